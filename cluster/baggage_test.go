@@ -25,7 +25,9 @@ func serveBagged() cluster.Endpoint {
 func TestBaggage_travelsOverHops(t *testing.T) {
 	eachFabric(t, func(w *world) {
 		const pass = cluster.Task[int, int, int, int, string]("pass")
-		a, b, c := w.node("a"), w.node("b"), w.node("c")
+		a := w.node("a")
+		b := w.node("b")
+		c := w.node("c")
 		local := w.spawn(c, "last", serveBagged())
 		w.spawn(c, "second", bagged.Serve(func(ctx context.Context, _ []byte) (string, error) { return bagged.Call(ctx, local, nil) }))
 		second := w.find(b, "second")

@@ -19,7 +19,9 @@ func TestBlip_H18_calleeComesBackLater(t *testing.T) {
 	for later, isLost := range map[time.Duration]bool{2 * time.Second: false, 5 * time.Second: false, 9 * time.Second: true} {
 		synctest.Test(t, func(t *testing.T) {
 			memory := transport.NewMemory()
-			busA, busB, busR := memory.Attach(), memory.Attach(), memory.Attach()
+			busA := memory.Attach()
+			busB := memory.Attach()
+			busR := memory.Attach()
 			r, errR := discovery.NewRegistrar(t.Context(), discovery.RegistrarConfig{Name: "r", Bus: busR, Fresh: true})
 			a, errA := cluster.Start(t.Context(), cluster.Config{Name: "a", Bus: busA})
 			b, errB := cluster.Start(t.Context(), cluster.Config{Name: "b", Bus: busB})

@@ -218,7 +218,9 @@ func TestCancel_C34_foreignCancelThroughASibling(t *testing.T) {
 	for _, inner := range []string{"k1", "k2"} { // k1 cancels itself.
 		t.Run(inner+" inside", func(t *testing.T) {
 			eachFabric(t, func(w *world) {
-				p, n1, n2 := w.node("p"), w.node("n1"), w.node("n2")
+				p := w.node("p")
+				n1 := w.node("n1")
+				n2 := w.node("n2")
 				up := make(chan struct{})
 				w.spawn(n1, "k1", both.Serve(func(ctx context.Context, c *child, arg int) (string, error) {
 					err := c.Started(ctx, arg)

@@ -57,7 +57,9 @@ func (d dialog) run(w *world) (e ending) {
 		d.cfg.Name = "a"
 		e.a = w.with(d.cfg)
 	}
-	handles, entered, done := make(chan *feedChild, 1), make(chan struct{}), make(chan struct{})
+	handles := make(chan *feedChild, 1)
+	entered := make(chan struct{})
+	done := make(chan struct{})
 	w.spawn(e.a, "actor", serveDouble(), feed.Serve(func(ctx context.Context, c *feedChild, arg int) (ret string, err error) {
 		handles <- c
 		defer func() {

@@ -186,13 +186,17 @@ func tryEnds(t *testing.T, nth int) {
 	rand.New(rand.NewPCG(seed, 0)).Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
 	all = all[:len(all)/nth]
 	inBubble(t, func(w *world) {
-		a, b, k := w.node("a"), w.node("b"), w.node("k")
+		a := w.node("a")
+		b := w.node("b")
+		k := w.node("k")
 		outcomes := make([][2]string, len(all))
 		for i, n := range []*cluster.Node{a, b} {
 			serve := stream.Serve(func(ctx context.Context, c *child, arg int) (string, error) { return all[arg].serve(ctx, c) })
 			w.spawn(a, "victim", serve)
 			w.spawn(a, "actor", serve)
-			actor, victim, killer := w.find(n, "actor"), w.find(n, "victim"), w.find(k, "victim")
+			actor := w.find(n, "actor")
+			victim := w.find(n, "victim")
+			killer := w.find(k, "victim")
 			time.AfterFunc(2500*time.Millisecond, func() {
 				if err := killer.Cancel(w.Context(), nil); err != nil {
 					t.Error(err)

@@ -16,7 +16,9 @@ func TestDirect_briefEndpointMayStay(t *testing.T) {
 		stay = -1
 	)
 	eachFabric(t, func(w *world) {
-		a, b, stays := w.node("a"), w.node("b"), make(chan struct{}, 1)
+		a := w.node("a")
+		b := w.node("b")
+		stays := make(chan struct{}, 1)
 		serve := func(ctx context.Context, n int) (int, error) {
 			if n == stay {
 				stays <- struct{}{}

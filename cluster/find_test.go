@@ -17,7 +17,9 @@ import (
 func TestFind_A14_A15_A36_theNewestOfAll(t *testing.T) {
 	t.Parallel()
 	eachFabric(t, func(w *world) {
-		a, b, c := w.node("a"), w.node("b"), w.node("c")
+		a := w.node("a")
+		b := w.node("b")
+		c := w.node("c")
 		older := w.spawn(a, "bob")
 		for _, n := range []*cluster.Node{a, b, c} {
 			w.eventually(func() error { return chooses(w, n, older.ID().UUID.String()) })

@@ -204,7 +204,9 @@ func TestHostile_H15_openedAndNeverStarted(t *testing.T) {
 // has left. No task starts, no context ends, and no name comes back.
 func TestHostile_H21_replay(t *testing.T) {
 	inBubble(t, func(w *world) {
-		registrar, a, b := w.node("first"), w.node("a"), w.node("b")
+		registrar := w.node("first")
+		a := w.node("a")
+		b := w.node("b")
 		s := newStranger(w)
 		defer s.leave()
 		var runs atomic.Int64

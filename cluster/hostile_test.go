@@ -77,7 +77,9 @@ func TestHostile_errors(t *testing.T) {
 func TestHostile_K09_cancelInAnothersName(t *testing.T) {
 	t.Parallel()
 	inBubble(t, func(w *world) {
-		a, b, victim := w.node("a"), w.node("b"), w.node("victim")
+		a := w.node("a")
+		b := w.node("b")
+		victim := w.node("victim")
 		_, childErr := linkedBy(w, a, b, func(c *parent) {
 			b.Raw(a, &actorcontext.Message{
 				Kind: actorcontext.Cancel, Context: c.ContextID(),

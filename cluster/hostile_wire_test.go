@@ -259,7 +259,9 @@ func TestHostile_H17_malformedFrame(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			eachFabric(t, func(w *world) {
-				a, b, other := w.node("a"), w.node("b"), w.node("other")
+				a := w.node("a")
+				b := w.node("b")
+				other := w.node("other")
 				undisturbed(w, a, other, func(*parent) {
 					parentErr, childErr := linked(w, a, b, func() {
 						if err := b.RawFrame(a, frame); err != nil {

@@ -37,7 +37,9 @@ func TestKill_travelsDownAChainWithItsReason(t *testing.T) {
 	t.Parallel()
 	for _, cause := range []error{nil, errOwn} {
 		clustertest.Test(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
-			a, b, far := c.Node("a"), c.Node("b"), c.Node("far")
+			a := c.Node("a")
+			b := c.Node("b")
+			far := c.Node("far")
 			running, killed := make(chan identity.UUID, 1), make(chan bool, 1)
 			leaf := spawnID(t, far, "leaf", slowCleaner(running, killed))
 			told := make(chan error, 1)
@@ -76,7 +78,9 @@ func TestStopID_waitsForTheEndOrKills(t *testing.T) {
 	t.Parallel()
 	eachFabric(t, func(w *world) {
 		a, b := w.node("a"), w.node("b")
-		running, killed, ended := make(chan identity.UUID, 1), make(chan bool, 1), make(chan error, 1)
+		running := make(chan identity.UUID, 1)
+		killed := make(chan bool, 1)
+		ended := make(chan error, 1)
 		w.spawn(a, "worker", slowCleaner(running, killed))
 		go func() {
 			_, err := cleanUp.Call(w.ctx(), w.find(b, "worker"), 0)
@@ -103,7 +107,9 @@ func TestStopID_waitsForTheEndOrKills(t *testing.T) {
 func TestCancelID_reachesARequestThatHasNoContext(t *testing.T) {
 	t.Parallel()
 	eachFabric(t, func(w *world) {
-		a, b, id := w.node("a"), w.node("b"), identity.New()
+		a := w.node("a")
+		b := w.node("b")
+		id := identity.New()
 		w.spawn(a, "idle") // Then the registrar knows the node.
 		ctx, end, err := a.BeginRequest(w.ctx(), "ann", id)
 		if err != nil {

@@ -243,7 +243,11 @@ func TestLarge_oldOnesMakeRoom(t *testing.T) {
 
 // Several goroutines may send large values on one stream.
 func TestLarge_manySenders(t *testing.T) {
-	const senders, each, size = 4, 3, 2 << 20
+	const (
+		senders = 4
+		each    = 3
+		size    = 2 << 20
+	)
 	blobs := cluster.Task[cluster.None, cluster.None, []byte, cluster.None, int]("blobs")
 	eachFabric(t, func(w *world) {
 		a, b := w.node("a"), w.node("b")
@@ -444,7 +448,11 @@ func TestLarge_givenUpWhileItWaits(t *testing.T) {
 // Values on streams that have no credit left do not keep the room that others need.
 func TestLarge_noCreditHalfWay(t *testing.T) {
 	t.Parallel()
-	const limit, streams, buffer = 4 << 20, 2, 4
+	const (
+		limit   = 4 << 20
+		streams = 2
+		buffer  = 4
+	)
 	blobs := cluster.Task[cluster.None, cluster.None, []byte, cluster.None, cluster.None]("blobs")
 	slowly(t, limit, func(t *testing.T, a, b *cluster.Node) {
 		read := make(chan struct{})

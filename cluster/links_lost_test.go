@@ -119,9 +119,13 @@ func TestLinks_H19_gap(t *testing.T) {
 				_, err := stream.Open(w.ctx(), w.find(b, "others"), 0, func(ctx context.Context, other *parent, _ int) error {
 					begun := time.Now()
 					parentErr, childErr := linkedBy(w, a, b, func(c *parent) {
-						from, to, side := b, a, actorcontext.Parent
+						from := b
+						to := a
+						side := actorcontext.Parent
 						if who == "child" {
-							from, to, side = a, b, actorcontext.Child
+							from = a
+							to = b
+							side = actorcontext.Child
 						}
 						for seq := range uint64(3) { // The first is missing.
 							err := from.RawData(to, &actorcontext.Message{

@@ -83,7 +83,9 @@ func story(t *testing.T, isLocal bool, happen func(runningCall) any, end func(co
 	t.Helper()
 	inBubble(t, func(w *world) {
 		n := w.with(cluster.Config{Name: "a", MaxTasks: 1, MaxMessage: 1 << 20, CancelGrace: 200 * time.Millisecond})
-		running, goOn, outcome := make(chan context.Context, 1), make(chan struct{}), make(chan string, 1)
+		running := make(chan context.Context, 1)
+		goOn := make(chan struct{})
+		outcome := make(chan string, 1)
 		p := w.spawnLocal(n, func(ctx context.Context) ([]byte, error) {
 			running <- ctx
 			<-goOn

@@ -84,7 +84,9 @@ func TestCancelID_onlyTheFirstSucceeds(t *testing.T) {
 	t.Parallel()
 	eachFabric(t, func(w *world) {
 		a, b := w.node("a"), w.node("b")
-		running, release, ended := make(chan struct{}, 1), make(chan struct{}), make(chan error, 1)
+		running := make(chan struct{}, 1)
+		release := make(chan struct{})
+		ended := make(chan error, 1)
 		w.spawn(a, "worker", cluster.Func[int, int]("wait").Serve(func(ctx context.Context, _ int) (int, error) {
 			running <- struct{}{}
 			<-release

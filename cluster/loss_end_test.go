@@ -33,7 +33,9 @@ func TestLoss_H00_everyContextInTime(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			clustertest.Test(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
-				a, b, other := c.Node("a"), c.Node("b"), c.Node("other")
+				a := c.Node("a")
+				b := c.Node("b")
+				other := c.Node("other")
 				ends := make(chan lostEnd, 20)
 				for _, n := range []*cluster.Node{a, b} {
 					spawnReporter(t, n, ends)

@@ -368,7 +368,9 @@ func TestMailbox_timer(t *testing.T) {
 	inBubble(t, func(w *world) {
 		d := newDesk()
 		p := w.spawn(w.node("a"), "desk", d.endpoints()...)
-		held, ticks, enough := holdTurn(w.ctx(), p), make(chan time.Time, 3), errors.New("enough")
+		held := holdTurn(w.ctx(), p)
+		ticks := make(chan time.Time, 3)
+		enough := errors.New("enough")
 		timer := inBackground(func() error {
 			return d.Every(w.Context(), time.Second, func(context.Context) error {
 				ticks <- time.Now()
@@ -386,7 +388,9 @@ func TestMailbox_timer(t *testing.T) {
 		if err := errors.Join(<-held, <-timer); !errors.Is(err, enough) {
 			w.Fatal(err)
 		}
-		if first, _, third := <-ticks, <-ticks, <-ticks; !third.After(first) {
+		first := <-ticks
+		<-ticks
+		if third := <-ticks; !third.After(first) {
 			w.Error("the ticks have piled up")
 		}
 	})

@@ -166,7 +166,9 @@ func TestOpenList_K09_everyCancelHasACanceller(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			eachFabric(t, func(w *world) {
-				root, n1, n2 := w.node("root"), w.node("n1"), w.node("n2")
+				root := w.node("root")
+				n1 := w.node("n1")
+				n2 := w.node("n2")
 				causes := make(chan error, 1)
 				w.spawn(n2, "leaf", stream.Serve(func(ctx context.Context, c *child, arg int) (string, error) {
 					defer func() { causes <- context.Cause(ctx) }()

@@ -16,7 +16,9 @@ func TestStopOwner_endsAllOfItsWork(t *testing.T) {
 	eachFabric(t, func(w *world) {
 		const calls = 300
 		const hold, relay = cluster.Func[int, int]("hold"), cluster.Func[int, int]("relay")
-		a, b, operator := w.node("a"), w.node("b"), w.node("operator")
+		a := w.node("a")
+		b := w.node("b")
+		operator := w.node("operator")
 		running, ends := make(chan struct{}, calls+2), make(chan error, calls+2)
 		w.spawn(a, "worker", hold.Serve(func(ctx context.Context, _ int) (int, error) {
 			running <- struct{}{}

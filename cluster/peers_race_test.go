@@ -17,7 +17,9 @@ func TestPeers_C33_D12_D16_twoCancelOneActor(t *testing.T) {
 	t.Parallel()
 	const openers = 50
 	eachFabric(t, func(w *world) {
-		a, b, c := w.node("a"), w.node("b"), w.node("c")
+		a := w.node("a")
+		b := w.node("b")
+		c := w.node("c")
 		tasks, errs := make(chan cluster.State, openers), make(chan error, openers)
 		w.spawn(a, "actor", stream.Serve(func(ctx context.Context, c *child, arg int) (string, error) {
 			defer func() { tasks <- c.State() }()
@@ -125,7 +127,9 @@ func TestPeers_D14_D17_actorCancelsItself(t *testing.T) {
 	t.Parallel()
 	eachFabric(t, func(w *world) {
 		a, b := w.node("a"), w.node("b")
-		wish, granted, ends := make(chan struct{}, 1), make(chan error, 1), make(chan cluster.State, 4)
+		wish := make(chan struct{}, 1)
+		granted := make(chan error, 1)
+		ends := make(chan cluster.State, 4)
 		var self *cluster.Portal
 		self = w.spawn(a, "actor", stream.Serve(func(ctx context.Context, c *child, arg int) (string, error) {
 			defer func() { ends <- c.State() }()

@@ -197,7 +197,9 @@ func TestPeers_C24_D11_failureBeforeStartedBeatsANestedAck(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			eachFabric(t, func(w *world) {
-				root, n1, n2 := w.node("root"), w.node("n1"), w.node("n2")
+				root := w.node("root")
+				n1 := w.node("n1")
+				n2 := w.node("n2")
 				slept := make(chan cluster.State, 1)
 				w.spawn(n2, "sleeper", stream.Serve(func(ctx context.Context, c *child, arg int) (string, error) {
 					defer func() { slept <- c.State() }()

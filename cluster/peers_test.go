@@ -29,7 +29,9 @@ type caught struct {
 
 func newCommon(w *world) *common {
 	x := &common{world: w, root: w.node("root"), slept: make(chan cluster.State, 2), caught: make(chan caught, 1), killed: make(chan caught, 1)}
-	n1, n2, n3 := w.node("n1"), w.node("n2"), w.node("n3")
+	n1 := w.node("n1")
+	n2 := w.node("n2")
+	n3 := w.node("n3")
 	w.spawn(n1, "sleeper", stream.Serve(func(ctx context.Context, c *child, arg int) (string, error) {
 		defer func() { x.slept <- c.State() }()
 		return started(ctx, c, arg)
@@ -58,7 +60,9 @@ func newCommon(w *world) *common {
 		<-ctx.Done()
 		return "", ctx.Err()
 	}))
-	x.sleeper, x.justCaller, x.canceller = w.find(x.root, "sleeper"), w.find(x.root, "just_caller"), w.find(x.root, "canceller")
+	x.sleeper = w.find(x.root, "sleeper")
+	x.justCaller = w.find(x.root, "just_caller")
+	x.canceller = w.find(x.root, "canceller")
 	return x
 }
 
@@ -140,7 +144,9 @@ func TestPeers_D01_D03_D04_D05_C34_horizontalCancel(t *testing.T) {
 		var waited error
 		var caller, kill caught
 		err := x.run(func(err error) error {
-			waited, caller, kill = err, within(w, "the end of just_caller's dialog", x.caught), within(w, "the cancel", x.killed)
+			waited = err
+			caller = within(w, "the end of just_caller's dialog", x.caught)
+			kill = within(w, "the cancel", x.killed)
 			x.wantView("D-01: just_caller, before root leaves", x.ctx2.State(), untouched)
 			x.wantView("D-01: canceller, before root leaves", x.ctx3.State(), untouched)
 			return err
@@ -203,7 +209,9 @@ type chained struct {
 // chain opens it, and calls act when all are up.
 func chain(w *world, act func(ctx context.Context, x *chained) error) *chained {
 	x := &chained{world: w}
-	root, n1, n2 := w.node("root"), w.node("n1"), w.node("n2")
+	root := w.node("root")
+	n1 := w.node("n1")
+	n2 := w.node("n2")
 	midEnd, leafEnd := make(chan cluster.State, 1), make(chan cluster.State, 1)
 	w.spawn(n2, "leaf", stream.Serve(func(ctx context.Context, c *child, arg int) (string, error) {
 		defer func() { leafEnd <- c.State() }()

@@ -94,14 +94,27 @@ type childProcess struct {
 // start starts the node of the process.
 func (b assignment) start(cfg Config) (*childProcess, error) {
 	kinds := cfg.Kinds
-	cfg.Kinds, cfg.Join, cfg.Peer, cfg.Bus, cfg.Control, cfg.Ring, cfg.StateDir = nil, b.Join, nil, nil, nil, "", ""
+	cfg.Kinds = nil
+	cfg.Join = b.Join
+	cfg.Peer = nil
+	cfg.Bus = nil
+	cfg.Control = nil
+	cfg.Ring = ""
+	cfg.StateDir = ""
 	cfg.isolated = true
 	cfg.Direct = "" // An explicit port belongs to the owner's process.
 	if b.NoDirect {
 		cfg.Direct = DirectOff
 	}
-	cfg.Keys, cfg.Credentials, cfg.Realm, cfg.Name = b.Keys, b.Credentials, b.Realm, b.Name
-	cfg.CancelGrace, cfg.OpenTimeout, cfg.Heartbeat, cfg.LinkTimeout, cfg.ResumeGrace = b.CancelGrace, b.OpenTimeout, b.Heartbeat, b.LinkTimeout, b.ResumeGrace
+	cfg.Keys = b.Keys
+	cfg.Credentials = b.Credentials
+	cfg.Realm = b.Realm
+	cfg.Name = b.Name
+	cfg.CancelGrace = b.CancelGrace
+	cfg.OpenTimeout = b.OpenTimeout
+	cfg.Heartbeat = b.Heartbeat
+	cfg.LinkTimeout = b.LinkTimeout
+	cfg.ResumeGrace = b.ResumeGrace
 	if cfg.Logger == nil {
 		_, stderr := process.Output()
 		cfg.Logger = slog.New(slog.NewTextHandler(stderr, &slog.HandlerOptions{Level: b.Level}))

@@ -147,7 +147,9 @@ func TestRegistry_A19_deadNamesakeHidesNobody(t *testing.T) {
 	t.Parallel()
 	eachFabric(t, func(w *world) {
 		w.crashes = true
-		a, b, c := w.node("a"), w.node("b"), w.node("c")
+		a := w.node("a")
+		b := w.node("b")
+		c := w.node("c")
 		live := w.spawn(a, "bob", serveDouble())
 		dead := w.spawn(b, "bob", serveDouble())
 		if p := w.find(c, "bob"); !p.ID().Equal(dead.ID()) {

@@ -13,7 +13,9 @@ func TestOffer_aServiceBelongsToItsNode(t *testing.T) {
 	t.Parallel()
 	clustertest.Test(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
 		const ask = cluster.Func[int, int]("ask")
-		a, b, ctx := c.Start(cluster.Config{Name: "a", MaxTasks: 1}), c.Node("b"), t.Context()
+		a := c.Start(cluster.Config{Name: "a", MaxTasks: 1})
+		b := c.Node("b")
+		ctx := t.Context()
 		p := b.Service(a.ID().Node, "desk")
 		if _, err := ask.Call(ctx, p, 1); !errors.Is(err, cluster.ErrNotFound) {
 			t.Errorf("before it is offered: %v", err)

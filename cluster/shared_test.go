@@ -120,7 +120,9 @@ func (d *depot) visits(t *testing.T, all ...*visit) {
 			}
 			time.Sleep(v.at)
 			v.err = d.Use(ctx, v.key, func(ctx context.Context, n int, first bool) error {
-				v.ran, v.v, v.first = true, n, first
+				v.ran = true
+				v.v = n
+				v.first = first
 				defer func() { v.cause = context.Cause(ctx) }()
 				if v.stays > 0 { // Timers that are due at once crash the race detector in a bubble: golang/go#76691.
 					select {

@@ -98,7 +98,9 @@ func TestSubscribe_E21_slowSubscriber(t *testing.T) {
 					if slowIsOriginal {
 						slow, quick = quick, slow
 					}
-					lags, next, at := 0, 0, 0
+					lags := 0
+					next := 0
+					at := 0
 					for v, err := range quick.All(ctx) {
 						if next++; err != nil || v != next-1 {
 							return fmt.Errorf("the quick one got %d, %w, want %d", v, err, next-1)

@@ -78,7 +78,9 @@ func TestSupervise_G35_givesUpWithTheLastCause(t *testing.T) {
 	t.Parallel()
 	inBubble(t, func(w *world) {
 		n := w.node("a")
-		runs, canceled, began := 0, false, time.Now()
+		runs := 0
+		canceled := false
+		began := time.Now()
 		err := n.Supervise(w.ctx(), cluster.Supervision{Restarts: 2, Backoff: time.Second}, func(ctx context.Context, nursery *cluster.Nursery) error {
 			nursery.Go(func(ctx context.Context) error { <-ctx.Done(); canceled = true; return ctx.Err() })
 			nursery.Go(func(context.Context) error { runs++; return fmt.Errorf("run %d: %w", runs, errOwn) })

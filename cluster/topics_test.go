@@ -44,7 +44,9 @@ func topics(scope context.Context, w *world, act func(flips <-chan struct{})) {
 	w.Helper()
 	root, publisher := w.node("root"), w.node("publisher")
 	w.spawn(publisher, "publisher", feed.Serve(publish))
-	flips, ups, ends := make(chan struct{}, 1), make(chan struct{}, runtime.NumCPU()+1), make(chan error, runtime.NumCPU()+1)
+	flips := make(chan struct{}, 1)
+	ups := make(chan struct{}, runtime.NumCPU()+1)
+	ends := make(chan error, runtime.NumCPU()+1)
 	var wg sync.WaitGroup
 	for i := range runtime.NumCPU() + 1 {
 		name := fmt.Sprint("subscriber", i)

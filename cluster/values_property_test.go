@@ -127,7 +127,9 @@ func (g *generator) declare(name string, writes, reads int) {
 func (g *generator) structure() (body string, isSendable bool) {
 	var fields []string
 	used := make(map[string]bool)
-	isSendable, exports, hides := true, false, false
+	isSendable = true
+	exports := false
+	hides := false
 	for range 1 + g.IntN(3) {
 		part := g.part(2)
 		name, line := string(rune('A'+g.IntN(4))), ""
@@ -140,7 +142,9 @@ func (g *generator) structure() (body string, isSendable bool) {
 			name = part.name[strings.IndexByte(part.name, '.')+1:]
 			line = []string{"", "", "*"}[g.IntN(3)] + part.name + " // embedded"
 		case 4:
-			name, line, part.isSendable = "mu", "mu sync.Mutex", true
+			name = "mu"
+			line = "mu sync.Mutex"
+			part.isSendable = true
 		default:
 			line = name + " " + part.name + []string{"", "", " `json:\",omitzero\"`"}[g.IntN(3)]
 		}

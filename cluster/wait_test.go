@@ -26,7 +26,9 @@ func awaitEnd(w *world, p *cluster.Portal) <-chan error {
 func TestWait_namesTheCancellerAndTheReason(t *testing.T) {
 	t.Parallel()
 	eachFabric(t, func(w *world) {
-		a, b, boss := w.node("a"), w.node("b"), w.node("boss")
+		a := w.node("a")
+		b := w.node("b")
+		boss := w.node("boss")
 		near := w.spawn(a, "actor")
 		far := b.Portal(near.ID())
 		ends, ctx := make(chan error, 4), w.ctx()

@@ -120,7 +120,10 @@ func (c *Cluster) Node(name string) *cluster.Node {
 func (c *Cluster) Start(cfg cluster.Config) *cluster.Node {
 	c.t.Helper()
 	bus := c.attach()
-	cfg.Join, cfg.Peer, cfg.Bus, cfg.Realm = "", nil, bus, ""
+	cfg.Join = ""
+	cfg.Peer = nil
+	cfg.Bus = bus
+	cfg.Realm = ""
 	ctx, cancel := context.WithTimeout(c.t.Context(), timeout)
 	defer cancel()
 	n, err := cluster.Start(ctx, cfg)

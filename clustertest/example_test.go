@@ -33,7 +33,9 @@ func ask(ctx context.Context, node *cluster.Node, article string) (price int, er
 // askThroughPartition tests ask. In your own test file, name it TestAsk.
 func askThroughPartition(t *testing.T) {
 	clustertest.Test(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
-		ctx, server, client := t.Context(), c.Node("server"), c.Node("client")
+		ctx := t.Context()
+		server := c.Node("server")
+		client := c.Node("client")
 		price := func(context.Context, string) (int, error) { return 42, nil }
 		shop, err := server.Spawn(ctx, "shop", Price.Serve(price))
 		if err != nil {

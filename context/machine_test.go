@@ -207,7 +207,9 @@ func TestMachine_R4_E06_sendingAfterTheEnd(t *testing.T) {
 func TestMachine_streamAllocatesNothing(t *testing.T) {
 	for _, policy := range []OverrunPolicy{OverrunDrops, OverrunBlocks} {
 		p, c := buffered(t, Buffer{Size: 4, Overrun: policy}, "p open", "c started")
-		msg, grant, total := Message{Kind: Yield}, Message{Kind: Grant}, uint64(0)
+		msg := Message{Kind: Yield}
+		grant := Message{Kind: Grant}
+		total := uint64(0)
 		if n := testing.AllocsPerRun(100, func() {
 			msg.Seq, _ = c.MaySend(Yield)
 			c.Sent(Yield)

@@ -80,7 +80,10 @@ func ended(asked bool, cause, failure error) *Machine {
 
 // R9, R10: what a parent raises.
 func TestMachine_R9_R10_C22_C23_C24_D02_D13_whatAParentRaises(t *testing.T) {
-	mine, byOther, relayed, remote := canceled(parentID, childID), canceled(otherID, childID), canceled(parentID, otherID), boom(childID)
+	mine := canceled(parentID, childID)
+	byOther := canceled(otherID, childID)
+	relayed := canceled(parentID, otherID)
+	remote := boom(childID)
 	relayed.Path = []identity.ActorID{otherID, childID}
 	other, round := canceled(parentID, otherID), canceled(parentID, childID)
 	round.Path = []identity.ActorID{childID, otherID}
@@ -130,7 +133,10 @@ func TestMachine_R9_R10_C22_C23_C24_D02_D13_whatAParentRaises(t *testing.T) {
 
 // R9, R10: what looks like the echo of an own cancel, and is none.
 func TestMachine_R9_R10_whatIsNoEcho(t *testing.T) {
-	mine, remote, plain, late := canceled(parentID, childID), boom(childID), context.Canceled, context.DeadlineExceeded
+	mine := canceled(parentID, childID)
+	remote := boom(childID)
+	plain := context.Canceled
+	late := context.DeadlineExceeded
 	expired, byOther := canceled(parentID, childID), canceled(otherID, childID)
 	expired.Cause, byOther.Cause = late, late
 	for _, tt := range []struct {

@@ -126,7 +126,9 @@ func (msg *Message) Parse(frame []byte) error {
 	if len(frame) == 0 {
 		return errShort
 	}
-	kind, ahead, baggage := Kind(frame[0]&^(fromChild|isAhead|hasBaggage)), frame[0]&isAhead != 0, frame[0]&hasBaggage != 0
+	kind := Kind(frame[0] &^ (fromChild | isAhead | hasBaggage))
+	ahead := frame[0]&isAhead != 0
+	baggage := frame[0]&hasBaggage != 0
 	if kind == 0 || kind >= numKinds || ahead && !mayAhead[kind] || baggage && !hasCall[kind] {
 		return fmt.Errorf("parse frame: unknown kind %d", frame[0]&^fromChild)
 	}
@@ -134,13 +136,19 @@ func (msg *Message) Parse(frame []byte) error {
 		return errShort
 	}
 	// Keep the previous strings, so that equal ones need no allocation.
-	name, node, endpoint := msg.Caller.Name, msg.Caller.Node.Name, msg.Endpoint
+	name := msg.Caller.Name
+	node := msg.Caller.Node.Name
+	endpoint := msg.Endpoint
 	// Clear msg only if its previous kind had fields that are not overwritten below. Skipping this makes
 	// streams faster.
 	if hasTarget[msg.Kind] || hasLate[msg.Kind] || hasSize[msg.Kind] {
 		*msg = Message{}
 	}
-	msg.Kind, msg.From, msg.Ahead, msg.Credit, msg.Err = kind, Side(frame[0]/fromChild), ahead, 0, nil
+	msg.Kind = kind
+	msg.From = Side(frame[0] / fromChild)
+	msg.Ahead = ahead
+	msg.Credit = 0
+	msg.Err = nil
 	msg.Context = identity.UUID(frame[1:])
 	r := reader{b: frame[prefix:]}
 	msg.Seq = r.number()

@@ -214,7 +214,9 @@ func (w *world) giveUp(side Side) {
 	w.lose(side)
 	l := letter{kind: Error, err: lostCause}
 	if side == Parent {
-		l.kind, l.err, w.parentAsked = Cancel, parentCause, true
+		l.kind = Cancel
+		l.err = parentCause
+		w.parentAsked = true
 	}
 	w.wire[side][1].add(l) // If there is no room, it is lost like others.
 }

@@ -238,7 +238,9 @@ func TestView_appliesTheChangesOfSeveralRegistrars(t *testing.T) {
 // A registrar that starts cannot report the end of an actor that it has never known.
 func TestQueryAll_dropsActorsThatEndedWhileNoRegistrarRan(t *testing.T) {
 	inBubble(t, func(w *world) {
-		old, host, caller := w.fresh(), w.node("host"), w.node("caller")
+		old := w.fresh()
+		host := w.node("host")
+		caller := w.node("caller")
 		ended, stays := host.register("pool"), host.register("pool")
 		if all, err := caller.QueryAll(w.Context(), "pool"); err != nil || len(all) != 2 {
 			w.Fatalf("the caller knows %v, want two actors: %v", all, err)

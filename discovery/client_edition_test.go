@@ -29,7 +29,9 @@ func TestQueryChanged_listsActorsOnlyAfterAChange(t *testing.T) {
 }
 
 func TestEdition_endsWhenAvoidedNodesChange(t *testing.T) {
-	v, now, node := newView(identity.NodeID{}), time.Now(), identity.New()
+	v := newView(identity.NodeID{})
+	now := time.Now()
+	node := identity.New()
 	v.entry(now, "pool")
 	last := v.editionOf(now, "pool")
 	for _, step := range []struct {

@@ -69,7 +69,9 @@ func TestClient_A36_queryAsksARegistrarOnce(t *testing.T) {
 func TestClient_A14_findWaitAndQueryChooseTheSame(t *testing.T) {
 	inBubble(t, func(w *world) {
 		w.fresh()
-		n, m, o := w.node("n"), w.node("m"), w.node("o")
+		n := w.node("n")
+		m := w.node("m")
+		o := w.node("o")
 		for i, at := range []*testNode{m, n, o, m} {
 			time.Sleep(time.Millisecond)
 			newest := at.register("bob")
@@ -88,7 +90,9 @@ func TestClient_A14_findWaitAndQueryChooseTheSame(t *testing.T) {
 func TestClient_notificationsKeepQueriesUpToDate(t *testing.T) {
 	inBubble(t, func(w *world) {
 		w.fresh()
-		n, m, o := w.node("n"), w.node("m"), w.node("o")
+		n := w.node("n")
+		m := w.node("m")
+		o := w.node("o")
 		older := m.register("bob")
 		n.wantQueried("alone", "bob", older)
 		time.Sleep(time.Millisecond)
@@ -138,7 +142,9 @@ func TestClient_refreshRepairsLostNotifications(t *testing.T) {
 func TestClient_A19_asksARegistrarIfAllCachedActorsAreDead(t *testing.T) {
 	inBubble(t, func(w *world) {
 		r := w.fresh()
-		n, m, o := w.node("n"), w.node("m"), w.node("o")
+		n := w.node("n")
+		m := w.node("m")
+		o := w.node("o")
 		old := m.register("bob")
 		n.wantQueried("alone", "bob", old)
 		w.broker.Cut(r.bus.MemoryBus, n.bus.MemoryBus) // Notifications are lost.
@@ -153,7 +159,9 @@ func TestClient_A19_asksARegistrarIfAllCachedActorsAreDead(t *testing.T) {
 func TestClient_A47_knownNamesWithoutRegistrars(t *testing.T) {
 	inBubble(t, func(w *world) {
 		r := w.fresh()
-		n, m, o := w.node("n"), w.node("m"), w.node("o")
+		n := w.node("n")
+		m := w.node("m")
+		o := w.node("o")
 		older := m.register("bob")
 		time.Sleep(time.Millisecond)
 		newer := o.register("bob")
@@ -226,7 +234,9 @@ func TestClient_A17_liveContextIsProof(t *testing.T) {
 func TestClient_nodeNotificationsHideAndRestoreAtOnce(t *testing.T) {
 	inBubble(t, func(w *world) {
 		w.fresh()
-		n, m, o := w.node("n"), w.node("m"), w.node("o")
+		n := w.node("n")
+		m := w.node("m")
+		o := w.node("o")
 		older := o.register("bob")
 		time.Sleep(time.Millisecond)
 		bob := m.register("bob")

@@ -123,7 +123,9 @@ func TestClient_findsOverSlowConnections(t *testing.T) {
 // A tombstone for a future incarnation must not use up the incarnations that a node needs to refute real evictions.
 func TestClient_A48_ignoresATombstoneForAFutureIncarnation(t *testing.T) {
 	inBubble(t, func(w *world) {
-		r, n, m := w.registrar(nil), w.node("n"), w.node("m")
+		r := w.registrar(nil)
+		n := w.node("n")
+		m := w.node("m")
 		bob := n.register("bob")
 		forgery := (&message{Kind: kindTombstone, Tombstones: []tombstone{{Node: n.id, Inc: finalIncarnation - 1, Reason: "forged"}}}).Encode()
 		if err := w.attach().Publish(n.subjects.Probe(n.id.UUID), "", forgery); err != nil {
@@ -159,7 +161,9 @@ func TestFind_A04_retriesTheProbeOfANewActor(t *testing.T) {
 		}
 		wait(2 * newFor)
 		for _, old := range []bool{true, false} {
-			gone, start, want := Entry{Actor: identity.ActorID{Name: "eve", UUID: identity.New()}}, time.Now(), propagationWait
+			gone := Entry{Actor: identity.ActorID{Name: "eve", UUID: identity.New()}}
+			start := time.Now()
+			want := propagationWait
 			gone.Actor.Node = aNode("gone")
 			gone.Registered = start
 			if old {

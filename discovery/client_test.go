@@ -109,7 +109,9 @@ func TestClient_registerWaitsForARegistrar(t *testing.T) {
 
 func TestClient_registersOnlyItsOwn_A48(t *testing.T) {
 	inBubble(t, func(w *world) {
-		r, n, m := w.registrar(nil), w.node("n"), w.node("m")
+		r := w.registrar(nil)
+		n := w.node("n")
+		m := w.node("m")
 		if err := n.Register(w.Context(), m.actor("bob"), nil); !errors.Is(err, fault.ErrMisuse) {
 			w.Errorf("Register of another node's actor = %v, want %v", err, fault.ErrMisuse)
 		}
@@ -182,7 +184,9 @@ func TestClient_waitEndsWithTheClient(t *testing.T) {
 
 func TestClient_newestNamesakeIsFound_A14_A15(t *testing.T) {
 	inBubble(t, func(w *world) {
-		r, n, m := w.registrar(nil), w.node("n"), w.node("m")
+		r := w.registrar(nil)
+		n := w.node("n")
+		m := w.node("m")
 		first := n.register("bob")
 		time.Sleep(time.Millisecond)
 		second := m.register("bob")
@@ -213,7 +217,10 @@ func TestClient_findsOnlyTheExactName_A16(t *testing.T) {
 
 func TestClient_findsTheLiveNamesake_A19(t *testing.T) {
 	inBubble(t, func(w *world) {
-		r, n, m, o := w.registrar(nil), w.node("n"), w.node("m"), w.node("o")
+		r := w.registrar(nil)
+		n := w.node("n")
+		m := w.node("m")
+		o := w.node("o")
 		living := n.register("bob")
 		time.Sleep(time.Millisecond)
 		m.register("bob") // The newest, found first.
@@ -234,7 +241,10 @@ func TestClient_findsTheLiveNamesake_A19(t *testing.T) {
 // If another actor has the name, a frozen node delays a lookup by two tries of a probe at most.
 func TestClient_frozenNodeIsPassedOver_A18(t *testing.T) {
 	inBubble(t, func(w *world) {
-		r, n, m, o := w.registrar(nil), w.node("n"), w.node("m"), w.node("o")
+		r := w.registrar(nil)
+		n := w.node("n")
+		m := w.node("m")
+		o := w.node("o")
 		older := o.register("bob")
 		time.Sleep(time.Millisecond)
 		m.register("bob")
@@ -256,7 +266,10 @@ func TestClient_frozenNodeIsPassedOver_A18(t *testing.T) {
 
 func TestClient_suspectComesLastAndIsCleared(t *testing.T) {
 	inBubble(t, func(w *world) {
-		r, n, m, o := w.fresh(), w.node("n"), w.node("m"), w.node("o")
+		r := w.fresh()
+		n := w.node("n")
+		m := w.node("m")
+		o := w.node("o")
 		older := o.register("bob")
 		time.Sleep(time.Millisecond)
 		bob := m.register("bob")
@@ -290,7 +303,9 @@ func TestClient_suspectComesLastAndIsCleared(t *testing.T) {
 
 func TestClient_actorThatItsNodeDoesNotHaveIsDropped(t *testing.T) {
 	inBubble(t, func(w *world) {
-		r, n, m := w.registrar(nil), w.node("n"), w.node("m")
+		r := w.registrar(nil)
+		n := w.node("n")
+		m := w.node("m")
 		bob := m.register("bob")
 		m.mu.Lock()
 		m.log.Drop(bob.UUID) // The registrars are not told.

@@ -66,7 +66,10 @@ func TestView_ownNamesakesEndInAnyOrder(t *testing.T) {
 func TestView_A14_newestOfOwnAndOthers(t *testing.T) {
 	here, there := aNode("here"), aNode("there")
 	v := newView(here)
-	first, second, third, fourth := anEntry("bob", here, 1), anEntry("bob", there, 2), anEntry("bob", here, 3), anEntry("bob", there, 4)
+	first := anEntry("bob", here, 1)
+	second := anEntry("bob", there, 2)
+	third := anEntry("bob", here, 3)
+	fourth := anEntry("bob", there, 4)
 	v.put(opOf(first))
 	wantNoBest(t, "before a registrar was asked", &v, viewStart, "bob")
 	answer(&v, viewStart, "bob", second)
@@ -112,7 +115,9 @@ func TestView_notificationDuringAQueryOutdatesItsAnswer(t *testing.T) {
 }
 
 func TestView_A47_nodeNotificationsHideAndRestore(t *testing.T) {
-	v, a, b := newView(identity.NodeID{}), aNode("a"), aNode("b")
+	v := newView(identity.NodeID{})
+	a := aNode("a")
+	b := aNode("b")
 	older, newer := anEntry("bob", a, 1), anEntry("bob", b, 2)
 	k := answer(&v, viewStart, "bob", newer, older)
 	v.applyNodeState(viewStart, b.UUID, nodeSuspect)
@@ -136,7 +141,9 @@ func TestView_A47_nodeNotificationsHideAndRestore(t *testing.T) {
 }
 
 func TestView_ownSuspicionExpires(t *testing.T) {
-	v, a, b := newView(identity.NodeID{}), aNode("a"), aNode("b")
+	v := newView(identity.NodeID{})
+	a := aNode("a")
+	b := aNode("b")
 	older, newer := anEntry("bob", a, 1), anEntry("bob", b, 2)
 	k := answer(&v, viewStart, "bob", newer, older)
 	if !v.avoid(viewStart, b.UUID, avoidSuspectFor, false) || v.avoid(viewStart, b.UUID, avoidSuspectFor, false) {
@@ -200,7 +207,9 @@ func TestView_expireRefreshesUsedNamesAndDropsTheRest(t *testing.T) {
 }
 
 func TestView_A47_partialAnswersRemoveNoActor(t *testing.T) {
-	v, a, b := newView(identity.NodeID{}), aNode("a"), aNode("b")
+	v := newView(identity.NodeID{})
+	a := aNode("a")
+	b := aNode("b")
 	older, newer := anEntry("bob", a, 1), anEntry("bob", b, 2)
 	k := answer(&v, viewStart, "bob", newer)
 	v.storeAnswer(viewStart, viewStart, k, k.version, []Entry{older}, answerPartial)

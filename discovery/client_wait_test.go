@@ -52,7 +52,9 @@ func TestClient_A13_waitForIgnoresEndedActors(t *testing.T) {
 
 func TestClient_A21_waitForIgnoresDeadActors(t *testing.T) {
 	inBubble(t, func(w *world) {
-		r, n, m := w.fresh(), w.node("n"), w.node("m")
+		r := w.fresh()
+		n := w.node("n")
+		m := w.node("m")
 		m.register("bob")
 		m.kill()
 		ctx, stop := context.WithTimeout(w.Context(), 10*time.Second)
@@ -122,7 +124,9 @@ func wantSeen(t *testing.T, when string, got []string, want ...string) {
 func TestClient_watchYieldsEachChange(t *testing.T) {
 	inBubble(t, func(w *world) {
 		r := w.fresh()
-		n, m, o := w.node("n"), w.node("m"), w.node("o")
+		n := w.node("n")
+		m := w.node("m")
+		o := w.node("o")
 		m.register("bob")
 		time.Sleep(time.Millisecond)
 		own := n.register("bob")

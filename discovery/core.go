@@ -158,7 +158,10 @@ func (c *core) broadcast(prefix string, node identity.NodeID, m *message) {
 
 // tick records the state of the registrar's connections and does all periodic work.
 func (c *core) tick(now time.Time, s *tickInfo) {
-	c.lastTick, c.health, c.busError, c.isAlone = now, s.health, s.busError, s.alone
+	c.lastTick = now
+	c.health = s.health
+	c.busError = s.busError
+	c.isAlone = s.alone
 	c.answerLimit = cmp.Or(s.answerLimit, maxAnswer)
 	c.registrars.self.Addr = s.addr
 	c.registrars.update(now, s.alive)

@@ -21,7 +21,9 @@ func (r *registry) diff(slots []*slot, asker identity.UUID, q *diff) ([]foundAct
 		sums.Add(h)
 		sizes[h.Bucket()] += s.answerSize()
 	}
-	answer, known, room := new(diff), q.Known(), r.answerLimit
+	answer := new(diff)
+	known := q.Known()
+	room := r.answerLimit
 	var isSent [numBuckets]bool
 	for bucket := int(q.From); bucket < numBuckets; bucket++ {
 		if sums[bucket] == known[bucket] {

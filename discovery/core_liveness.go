@@ -66,8 +66,13 @@ func (l *liveness) isSuspect() bool { return !l.suspectSince.IsZero() }
 
 // clearSuspicion discards the results of failed probes, and ends an open poll.
 func (l *liveness) clearSuspicion() {
-	l.refuted, l.suspectSince, l.reason, l.failed = false, time.Time{}, "", 0
-	l.presentSince, l.absentSince, l.poll = time.Time{}, time.Time{}, nil
+	l.refuted = false
+	l.suspectSince = time.Time{}
+	l.reason = ""
+	l.failed = 0
+	l.presentSince = time.Time{}
+	l.absentSince = time.Time{}
+	l.poll = nil
 }
 
 // isHeard reports whether this registrar has itself heard inst within the last missedBeats heartbeats.

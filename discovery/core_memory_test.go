@@ -25,7 +25,9 @@ func TestCore_freesTheMemoryOfEndedActors(t *testing.T) {
 		b.take()
 	}
 	uuid := func(i int) (id identity.UUID) {
-		id[0], id[1], id[2] = byte(i), byte(i>>8), byte(i>>16)
+		id[0] = byte(i)
+		id[1] = byte(i >> 8)
+		id[2] = byte(i >> 16)
 		return id
 	}
 	check := func(when string) {
@@ -73,7 +75,9 @@ func TestRegistry_archivedTombstonesHold(t *testing.T) {
 	if testing.Short() {
 		t.Skip("it stores 60,000 tombstones")
 	}
-	left, evicted, r := newAuthor(1), newAuthor(2), newRegistry(time.Second)
+	left := newAuthor(1)
+	evicted := newAuthor(2)
+	r := newRegistry(time.Second)
 	before := int(heapInUse())
 	first := tombstone{Node: left.head.Node, Inc: finalIncarnation}
 	r.addTombstone(epoch, first)

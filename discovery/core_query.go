@@ -228,7 +228,9 @@ func compareActors(a, b identity.ActorID) int {
 
 // report fills in the part of s that the core knows.
 func (c *core) report(now time.Time, s *Status) {
-	s.BusError, s.Draining, s.Degraded = c.busError, c.draining, c.degraded(now)
+	s.BusError = c.busError
+	s.Draining = c.draining
+	s.Degraded = c.degraded(now)
 	s.Known, _ = c.registrars.count()
 	s.Missing = c.registrars.dead()
 	s.Malformed += c.malformed // s already counts the messages that could not be decoded.

@@ -52,7 +52,9 @@ func TestRegistry_listsInParts(t *testing.T) {
 func TestRegistry_matchesInParts(t *testing.T) {
 	const instances, actors = 7, listBatch / 3
 	r := crowdedRegistry(instances, actors)
-	asked, parts, found := 0, 0, 0
+	asked := 0
+	parts := 0
+	found := 0
 	for rest := r.instancesFor(Query{}); len(rest) > 0; parts++ {
 		var some []identity.ActorID
 		some, rest = r.matchSome(func(a identity.ActorID) bool { asked++; return a.Name == "a5" }, rest)

@@ -43,7 +43,9 @@ func (r *registrarSet) update(now time.Time, alive []Member) {
 	var newcomers []Member
 	for _, m := range alive {
 		if k := r.find(m.ID); k != nil {
-			k.Member, k.alive, k.lastSeen = m, true, now
+			k.Member = m
+			k.alive = true
+			k.lastSeen = now
 		} else {
 			newcomers = append(newcomers, m)
 		}

@@ -119,7 +119,9 @@ func drawFacts(t *rapid.T, label string, authors []*author) []fact {
 func TestRegistry_mergeLaws(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		authors := []*author{drawAuthor(t, 0), drawAuthor(t, 1)}
-		x, y, z := drawFacts(t, "x", authors), drawFacts(t, "y", authors), drawFacts(t, "z", authors)
+		x := drawFacts(t, "x", authors)
+		y := drawFacts(t, "y", authors)
+		z := drawFacts(t, "z", authors)
 		of := func(facts ...[]fact) string {
 			return newRegistry(time.Second).learn(slices.Concat(facts...)).digest()
 		}

@@ -107,7 +107,9 @@ func (x *index) add(s *slot, endpoints []string) {
 	list.users++
 	s.endpoints = list
 	if first := x.names[s.name]; first != nil {
-		s.name, s.next, first.prev = first.name, first, s
+		s.name = first.name
+		s.next = first
+		first.prev = s
 	}
 	x.names[s.name] = s
 }

@@ -293,7 +293,9 @@ func TestCore_doesNotProbeInstancesKnownByGossip(t *testing.T) {
 }
 
 func TestCore_newerInstanceGetsTheOlderProbed_A44(t *testing.T) {
-	b, old, younger := newBench(t, 0), newAuthor(1), newAuthor(2)
+	b := newBench(t, 0)
+	old := newAuthor(1)
+	younger := newAuthor(2)
 	younger.head.Node.Name = old.head.Node.Name
 	b.heartbeat(old)
 	b.pass(minProbeInterval)
@@ -306,7 +308,9 @@ func TestCore_newerInstanceGetsTheOlderProbed_A44(t *testing.T) {
 }
 
 func TestCore_refusesToWriteForOthers_A48(t *testing.T) {
-	b, a, forger := newBench(t, 0), newAuthor(1), newAuthor(2)
+	b := newBench(t, 0)
+	a := newAuthor(1)
+	forger := newAuthor(2)
 	b.heartbeat(a)
 	a.write(op{Actor: testUUID('a', 1), Name: "bob"})
 	for _, kind := range []messageKind{kindUpdate, kindLeave} {

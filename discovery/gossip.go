@@ -92,7 +92,9 @@ func joinGossip(ctx context.Context, cfg GossipConfig, host gossipHost) (*gossip
 		}
 		return cfg.Seeds
 	}
-	g.savedAddrs, g.lookup, g.keys = host.Peers, cfg.lookup, cfg.Keys
+	g.savedAddrs = host.Peers
+	g.lookup = cfg.lookup
+	g.keys = cfg.Keys
 	g.queue.NumNodes = func() int { return int(g.alive.Load()) }
 	// Each broadcast is sent about 4*log10(members+1) times, as memberlist does with its own.
 	g.queue.RetransmitMult = 4

@@ -147,7 +147,9 @@ func TestGossip_everyBroadcastFitsAPacket(t *testing.T) {
 		}
 	}
 	c := memberlist.DefaultLANConfig()
-	label, encryption, headers := len("tandem-")+63+2, 45, 2+2+1
+	label := len("tandem-") + 63 + 2
+	encryption := 45
+	headers := 2 + 2 + 1
 	if room := c.UDPBufferSize - label - encryption - headers; room < maxBroadcast {
 		t.Errorf("a packet has room for %d bytes, want %d at least", room, maxBroadcast)
 	}

@@ -69,7 +69,9 @@ func (c GossipConfig) memberlist(label string, self identity.UUID, logger *slog.
 	// The name is new for each start, so a restarted process need not wait until its predecessor counts as dead.
 	m.Name = self.String()
 	m.Label = label
-	m.BindAddr, m.BindPort, m.AdvertisePort = bind.IP.String(), bind.Port, bind.Port
+	m.BindAddr = bind.IP.String()
+	m.BindPort = bind.Port
+	m.AdvertisePort = bind.Port
 	// Bind has no host, which means all interfaces.
 	if bind.IP == nil {
 		m.BindAddr = "0.0.0.0"

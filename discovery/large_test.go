@@ -18,7 +18,9 @@ func TestRegistrar_tellsAllOfALargeClusterOnlyWhatAllNeed(t *testing.T) {
 	inBubble(t, func(w *world) {
 		r := w.registrarOf(RegistrarConfig{Fresh: true, Oracle: subscribed{}})
 		defer r.bus.Kill() // Otherwise it would tell every node about the end of every other.
-		caller, steady, late := w.node("caller"), w.node("steady"), w.node("late")
+		caller := w.node("caller")
+		steady := w.node("steady")
+		late := w.node("late")
 		var toAll atomic.Int32
 		if _, err := caller.bus.Subscribe(caller.subjects.Node(), "", func(_, _ string, _ []byte) { toAll.Add(1) }); err != nil {
 			w.Fatal(err)

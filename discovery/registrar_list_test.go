@@ -10,7 +10,9 @@ import (
 
 func TestRegistrar_matchSelects(t *testing.T) {
 	inBubble(t, func(w *world) {
-		r, n, m := w.registrar(nil), w.node("n"), w.node("m")
+		r := w.registrar(nil)
+		n := w.node("n")
+		m := w.node("m")
 		bob := n.register("bob")
 		m.register("eve")
 		wait(time.Second)
@@ -26,7 +28,9 @@ func TestRegistrar_matchSelects(t *testing.T) {
 
 func TestRegistrar_listSelects(t *testing.T) {
 	inBubble(t, func(w *world) {
-		r, n, m := w.registrar(nil), w.node("n"), w.node("m")
+		r := w.registrar(nil)
+		n := w.node("n")
+		m := w.node("m")
 		n.register("bob")
 		n.register("eve")
 		m.register("bob")

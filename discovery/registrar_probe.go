@@ -59,7 +59,9 @@ func (r *Registrar) runProbe(ctx context.Context, p probe) probeResult {
 	if err != nil {
 		// Only a timeout or a refusal is evidence of death. After any other error, the probe is inconclusive.
 		res.noResponders = isRefused(err)
-		res.dead, res.reason, res.seenBy = errors.Is(err, fault.ErrUnreachable), clip(rootCause(err).Error()), seenBy
+		res.dead = errors.Is(err, fault.ErrUnreachable)
+		res.reason = clip(rootCause(err).Error())
+		res.seenBy = seenBy
 		// The brokers did not say who subscribes. But the probe was not refused, so it had a subscriber.
 		if res.seenBy == "" && !known && !res.noResponders {
 			res.seenBy = sourceBrokers

@@ -44,7 +44,9 @@ func TestRegistrar_killedNodeDisappears_A20(t *testing.T) {
 
 func TestRegistrar_frozenNodeDisappearsInTimeAndComesBack(t *testing.T) {
 	inBubble(t, func(w *world) {
-		r, n, m := w.registrar(nil), w.node("n"), w.node("m")
+		r := w.registrar(nil)
+		n := w.node("n")
+		m := w.node("m")
 		bob := n.register("bob")
 		wait(10 * time.Second)
 		n.bus.frozen.Store(true)
@@ -326,7 +328,9 @@ func TestRegistrar_waitsForSavedInstances(t *testing.T) {
 	inBubble(t, func(w *world) {
 		state := new(fake.Store)
 		r := w.registrarOf(RegistrarConfig{State: state})
-		n, m, o := w.node("n"), w.node("m"), w.node("o")
+		n := w.node("n")
+		m := w.node("m")
+		o := w.node("o")
 		bob := m.register("bob")
 		o.register("eve")
 		wait(2 * saveEvery)

@@ -223,8 +223,14 @@ func (w *simWorld) faultForgery() string {
 }
 
 func (w *simWorld) faultLossyNetwork() string {
-	w.drop, w.dup, w.delay = 0.3*w.rng.Float64(), 0.2*w.rng.Float64(), 0.2*w.rng.Float64()
-	w.undoLater(20*time.Second, func() { w.drop, w.dup, w.delay = 0, 0, 0 })
+	w.drop = 0.3 * w.rng.Float64()
+	w.dup = 0.2 * w.rng.Float64()
+	w.delay = 0.2 * w.rng.Float64()
+	w.undoLater(20*time.Second, func() {
+		w.drop = 0
+		w.dup = 0
+		w.delay = 0
+	})
 	return fmt.Sprintf("lossy network: drop %.2f dup %.2f delay %.2f", w.drop, w.dup, w.delay)
 }
 
@@ -292,9 +298,13 @@ func (w *simWorld) heal() {
 	w.markTrouble()
 	w.calm = true
 	w.bus, w.ring = simNet{}, simNet{}
-	w.drop, w.dup, w.delay = 0, 0, 0
+	w.drop = 0
+	w.dup = 0
+	w.delay = 0
 	for _, r := range w.registrars {
-		r.busDown, r.busSilent, r.health = false, false, 0
+		r.busDown = false
+		r.busSilent = false
+		r.health = 0
 		r.resume()
 		if !r.up() {
 			r.start()

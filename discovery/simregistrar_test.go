@@ -57,7 +57,10 @@ func (r *simRegistrar) start() {
 	r.id = r.w.uuid('r')
 	r.name, r.inbox = r.id.String(), r.w.subjects.Inbox(r.id, "")
 	r.core = newCore(r.clock(), r.id, r.String(), r.w.subjects, simBeat)
-	r.sees, r.health, r.paused, r.late = [simRegistrars]bool{}, 0, false, nil
+	r.sees = [simRegistrars]bool{}
+	r.health = 0
+	r.paused = false
+	r.late = nil
 	r.seen = make(map[identity.UUID]simSeen)
 	r.actors, r.hidden = make(map[identity.UUID]identity.NodeID), make(map[identity.UUID]bool)
 	r.started = r.w.now

@@ -63,7 +63,9 @@ type jaeger struct {
 
 func startJaeger(t *testing.T) *jaeger {
 	t.Helper()
-	query, store, receive := testkit.FreeAddr(t), testkit.FreeAddr(t), testkit.FreeAddr(t)
+	query := testkit.FreeAddr(t)
+	store := testkit.FreeAddr(t)
+	receive := testkit.FreeAddr(t)
 	there := backend(t, "jaeger", "--config", fmt.Sprintf(jaegerConfig, query, testkit.FreeAddr(t), store))
 	between := backend(t, "otelcol", "--config", fmt.Sprintf(collectorConfig, receive, store))
 	launch(t, nil, there)

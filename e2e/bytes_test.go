@@ -106,7 +106,10 @@ func TestBytes_thereAndBack(t *testing.T) {
 	command := func(name string, args ...string) func(*testing.T, io.Writer) error {
 		return func(t *testing.T, out io.Writer) error {
 			cmd := exec.CommandContext(t.Context(), name, args...)
-			cmd.Env, cmd.Stdin, cmd.Stdout, cmd.Stderr = append(os.Environ(), env...), f, out, t.Output()
+			cmd.Env = append(os.Environ(), env...)
+			cmd.Stdin = f
+			cmd.Stdout = out
+			cmd.Stderr = t.Output()
 			_, _ = f.Seek(0, io.SeekStart) // Otherwise the sum is wrong.
 			return cmd.Run()
 		}

@@ -21,7 +21,11 @@ func TestFigures_each(t *testing.T) {
 	if !*figures {
 		t.Skip("no -figures")
 	}
-	const files, rounds, queued = 2000, 5, 500
+	const (
+		files  = 2000
+		rounds = 5
+		queued = 500
+	)
 	o, cores := newRunCluster(t), runtime.NumCPU()
 	var names []string
 	for i := range files {

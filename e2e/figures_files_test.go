@@ -20,7 +20,11 @@ func TestFigures_smallFiles(t *testing.T) {
 	if !*figures {
 		t.Skip("no -figures")
 	}
-	const files, perDir, rounds = 100_000, 100, 3
+	const (
+		files  = 100_000
+		perDir = 100
+		rounds = 3
+	)
 	c := newFarCluster(t)
 	for i := range files {
 		path := filepath.Join(c.home, "in", fmt.Sprint(i/perDir), fmt.Sprint(i, ".txt"))

@@ -73,7 +73,9 @@ func TestLongFleet(t *testing.T) {
 
 	time.Sleep(*fleetIdle / 3) // The gossip about the joins ends.
 	span, n := (*fleetIdle * 2 / 3).Seconds(), float64(len(nodes))
-	ofNodes, ofRegistrars, packets := processorTime(nodes), processorTime(servers), udpPackets(t)
+	ofNodes := processorTime(nodes)
+	ofRegistrars := processorTime(servers)
+	packets := udpPackets(t)
 	time.Sleep(*fleetIdle * 2 / 3)
 	t.Logf("idle, each second: %.2f ms of processor time for a node, %.1f ms for a registrar, %.0f UDP packets on this machine",
 		(processorTime(nodes)-ofNodes)/span/n, (processorTime(servers)-ofRegistrars)/span/3, float64(udpPackets(t)-packets)/span)

@@ -36,7 +36,9 @@ func (h *history) runBatch(ctx context.Context, prefix string, random *rand.Rand
 			accepted = append(accepted, j)
 		}
 	}
-	pause, target, one := time.Duration(random.Float64()*random.Float64()*float64(3*time.Second)), random.IntN(5), random.IntN(60)
+	pause := time.Duration(random.Float64() * random.Float64() * float64(3*time.Second))
+	target := random.IntN(5)
+	one := random.IntN(60)
 	<-time.After(pause)
 	if len(accepted) == 0 {
 		return

@@ -156,7 +156,9 @@ func TestQueueEvidence_showsEachViolation(t *testing.T) {
 			{historyRun{ID: "d", State: "lost", Node: dead}, new(historyJob), ledgerEntry{"start": at(1)}},
 			{historyRun{ID: "e", State: "lost", Node: dead}, new(historyJob), nil},
 		} {
-			run.job.id, run.Actor.Name, r[run.ID] = run.ID, "pool", &run
+			run.job.id = run.ID
+			run.Actor.Name = "pool"
+			r[run.ID] = &run
 		}
 		c.spoil(r)
 		found := verifyQueue([]queuedRun{*r["a"], *r["b"], *r["c"], *r["d"], *r["e"]}, map[string]int{"pool": 2}, map[string]int{"w1": 1})

@@ -39,7 +39,12 @@ var (
 )
 
 // How many clients there are of each kind.
-const jobClients, batchClients, groupClients, bulkClients = 6, 4, 2, 6
+const (
+	jobClients   = 6
+	batchClients = 4
+	groupClients = 2
+	bulkClients  = 6
+)
 
 // Clients start, read and cancel jobs, runs and batches while three registrars, three gateways and three workers
 // fail at random, and so does their database if they have one. Jobs record in a ledger when they start, get a

@@ -53,7 +53,9 @@ func (h *history) ledger() map[string]ledgerEntry {
 func (h *history) verify(lists map[string]historyList) {
 	h.Helper()
 	ledger, evidence := h.ledger(), h.evidence(lists)
-	outcomes, violations, cancels := make(map[string]int), make(map[string]int), make(map[int]int)
+	outcomes := make(map[string]int)
+	violations := make(map[string]int)
+	cancels := make(map[int]int)
 	queued := queuedRuns(h.jobs, ledger, lists["g1"].Runs)
 	ofQueue := verifyQueue(queued, historyWorkers, h.deaths)
 	for _, j := range h.jobs {

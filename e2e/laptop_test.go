@@ -90,7 +90,9 @@ func (u *user) exits(code int, pattern, stdin string, args ...string) string {
 	u.Helper()
 	var out, errOut bytes.Buffer
 	cmd := u.command(args...)
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = strings.NewReader(stdin), &out, &errOut
+	cmd.Stdin = strings.NewReader(stdin)
+	cmd.Stdout = &out
+	cmd.Stderr = &errOut
 	if err := cmd.Run(); err != nil && !errors.As(err, new(*exec.ExitError)) {
 		u.Fatal(err)
 	}

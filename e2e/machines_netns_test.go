@@ -139,7 +139,10 @@ func TestLongMachines_threeCommandsMakeACluster(t *testing.T) {
 	testkit.Long(t)
 	t.Parallel()
 	all := newComputers(t, "a", "b", "c", "router")
-	a, b, c, router := all[0], all[1], all[2], all[3]
+	a := all[0]
+	b := all[1]
+	c := all[2]
+	router := all[3]
 	b.putBehind(router)
 	stopCapture := a.capture()
 
@@ -202,7 +205,10 @@ func TestLongMachines_outlastTheFirstOfThreeServers(t *testing.T) {
 	testkit.Long(t)
 	t.Parallel()
 	all := newComputers(t, "a", "b", "c", "worker")
-	a, b, c, worker := all[0], all[1], all[2], all[3]
+	a := all[0]
+	b := all[1]
+	c := all[2]
+	worker := all[3]
 	first := a.tandem("server")
 	login := first.prints(1, `^  tandem (login .*)$`)[1]
 	join := a.commandIn("token join")

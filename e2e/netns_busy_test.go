@@ -20,7 +20,9 @@ func TestLongNetns_H02_busyLink(t *testing.T) {
 	testkit.Long(t)
 	t.Parallel()
 	l := newDirectLab(t, "r1", "sleeper", "callers")
-	r1, far, callers := l.hosts[0], l.hosts[1], l.hosts[2]
+	r1 := l.hosts[0]
+	far := l.hosts[1]
+	callers := l.hosts[2]
 	far.narrow("100mbit")
 	url := "nats://" + r1.ip + ":4222"
 	r1.start("registrar", "serve", "--insecure", "--http", "127.0.0.1:8400", "--nats-listen", r1.ip+":4222")

@@ -26,7 +26,9 @@ func TestLongNetns_vanishedClientIsCutOffButPausedOneIsNot(t *testing.T) {
 	testkit.Long(t)
 	t.Parallel()
 	l := newLab(t, "server", "vanished", "paused")
-	server, vanished, paused := l.hosts[0], l.hosts[1], l.hosts[2]
+	server := l.hosts[0]
+	vanished := l.hosts[1]
+	paused := l.hosts[2]
 	dir := t.TempDir()
 	config, finish := filepath.Join(dir, "node.yaml"), filepath.Join(dir, "finish")
 	if err := os.WriteFile(config, []byte("pools:\n  sh: {command: [sh, -c], protocol: lines, workers: 2}\n"), 0o600); err != nil {

@@ -57,7 +57,9 @@ func TestLongNetns_A46_A47_partlyCutRegistrar(t *testing.T) {
 func cutRegistrar(t *testing.T, cut cutting) {
 	s := newSite(t, 3)
 	whole, r3 := s.registrars[:2], s.registrars[2]
-	n1, n2, n3 := s.nodes["n1"], s.nodes["n2"], s.nodes["n3"]
+	n1 := s.nodes["n1"]
+	n2 := s.nodes["n2"]
+	n3 := s.nodes["n3"]
 	begun := time.Now()
 	r3.drop(cut.in, cut.out)
 	wait := time.After(cut.lasts)

@@ -47,7 +47,9 @@ func TestLongNetns_A45_stoppedNodeIsEvicted(t *testing.T) {
 // stopNode stops the node n1 of a new site for d, and calls check before the node goes on.
 func stopNode(t *testing.T, d time.Duration, check func(s *site, begun time.Time)) {
 	s := newSite(t, 3)
-	n1, n2, n3 := s.nodes["n1"], s.nodes["n2"], s.nodes["n3"]
+	n1 := s.nodes["n1"]
+	n2 := s.nodes["n2"]
+	n3 := s.nodes["n3"]
 	begun := time.Now()
 	resume := strike(t, n1.program, syscall.SIGSTOP)
 	n1.dead = begun.Add(time.Second) // For a look: SIGSTOP needs a moment.

@@ -319,7 +319,9 @@ func (s *site) looks(n int) {
 // may miss who is slow to answer, but not the next one, too. No call to one of these may fail.
 func (s *site) foundNoDead(since time.Time, reachable ...*worker) {
 	s.Helper()
-	looks, longest, missed := 0, time.Duration(0), make(map[*worker]int) // In a row.
+	looks := 0
+	longest := time.Duration(0)
+	missed := make(map[*worker]int) // In a row.
 	for _, line := range s.looker.printed() {
 		var e struct {
 			Task         string

@@ -48,7 +48,9 @@ func serveStocked(t *testing.T, n int) stocked {
 				Output: []journal.RunFrame{{Kind: 2, Data: fmt.Appendf(nil, "%s: 4032x3024 to 1024x768, 212 kB\n", file)}},
 			}
 			if len(f.ids)%50 == 0 {
-				r.Run.State, r.Run.Reason, r.Run.Exit = journal.RunFailed, "exit status 1", new(1)
+				r.Run.State = journal.RunFailed
+				r.Run.Reason = "exit status 1"
+				r.Run.Exit = new(1)
 			}
 			entries, f.ids = append(entries, &store.Entry{Record: r, Source: store.FromReport}), append(f.ids, r.Run.ID)
 		}

@@ -150,7 +150,9 @@ func openAll(ctx context.Context, t *testing.T, root *cluster.Node, handle func(
 		}
 		return p
 	}
-	sleeper, caller, canceller := find("sleeper"), find("just_caller"), find("canceller")
+	sleeper := find("sleeper")
+	caller := find("just_caller")
+	canceller := find("canceller")
 	none := cluster.None{}
 	_, ended = sleep.Open(ctx, sleeper, none, func(ctx context.Context, c *idle, first string) error {
 		if first != "asleep" {

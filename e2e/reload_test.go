@@ -128,7 +128,9 @@ func (r *reloading) awaitEnd(answer string) {
 func TestReload_losesNoJob(t *testing.T) {
 	t.Parallel()
 	r := startReloading(t, "pools:\n"+pythonPool("same", "one")+pythonPool("changed", "one")+pythonPool("removed", "one"))
-	same, changed, removed := r.wantCall("same/who", "200"), r.wantCall("changed/who", "200"), r.wantCall("removed/who", "200")
+	same := r.wantCall("same/who", "200")
+	changed := r.wantCall("changed/who", "200")
+	removed := r.wantCall("removed/who", "200")
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	gate := filepath.Join(r.dir, "gate")

@@ -187,7 +187,11 @@ func (u *editor) command(event int, flags ...string) int {
 	script := fmt.Sprintf("case $0 in *[135].txt) [ ! -e %s ] || exit 1;; esac; %s", u.broken, u.script)
 	cmd := exec.CommandContext(soon(u.T), filepath.Join(bin, "node"), slices.Concat(
 		[]string{"exec", "sh", "--each", "-", "-k", "--results", u.top + "/logs"}, strings.Fields(u.flags), flags, []string{"--", script, "{}"})...)
-	cmd.Dir, cmd.Env, cmd.Stdin, cmd.Stdout, cmd.Stderr = dir, append(os.Environ(), u.env...), strings.NewReader(list), &u.printed, &u.said
+	cmd.Dir = dir
+	cmd.Env = append(os.Environ(), u.env...)
+	cmd.Stdin = strings.NewReader(list)
+	cmd.Stdout = &u.printed
+	cmd.Stderr = &u.said
 	if u.isOutside {
 		cmd.Dir = newDir(u.T, u.top)
 	}
@@ -206,7 +210,9 @@ func (u *editor) command(event int, flags ...string) int {
 		text, _ := os.ReadFile(u.top + "/logs/progress-v1")
 		return bytes.Count(text, []byte("\n"))
 	}
-	steps, last, jitter := u.IntN(3*len(u.lines)), progress(), time.Duration(u.IntN(3000))*time.Microsecond
+	steps := u.IntN(3 * len(u.lines))
+	last := progress()
+	jitter := time.Duration(u.IntN(3000)) * time.Microsecond
 	u.check(cmd.Start())
 	done := make(chan struct{})
 	go func() { _ = cmd.Wait(); close(done) }()

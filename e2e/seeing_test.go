@@ -218,7 +218,9 @@ func (s *scene) trace(w traced, x *journal.Explanation) answer {
 		}
 	}
 	a.Canceller, a.Reason = text(asked, "cancel.canceller"), text(asked, "cancel.reason")
-	a.Hops, a.Actors, a.Contexts = hops(a.Hops), len(actors), len(contexts)
+	a.Hops = hops(a.Hops)
+	a.Actors = len(actors)
+	a.Contexts = len(contexts)
 	return a
 }
 

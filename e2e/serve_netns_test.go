@@ -28,7 +28,9 @@ func TestLongServe_runsAnAppForACallerThatHasOnlyLoggedIn(t *testing.T) {
 	succeed(t, os.WriteFile(filepath.Join(installed, "tandem", "worker.py"), []byte(helper), 0o600))
 	env := []string{"PYTHONPATH=" + installed}
 	all := newComputers(t, "a", "b", "c")
-	a, b, c := all[0], all[1], all[2]
+	a := all[0]
+	b := all[1]
+	c := all[2]
 	succeed(t, os.CopyFS(b.home, os.DirFS("testdata/app")))
 	succeed(t, os.CopyFS(c.home, os.DirFS("testdata/app")))
 

@@ -157,7 +157,9 @@ func runIn(t *testing.T, dir string, env []string, name string, args ...string) 
 	ctx, stop := context.WithTimeout(t.Context(), npmTimeout)
 	defer stop()
 	cmd := exec.CommandContext(ctx, name, args...)
-	cmd.Dir, cmd.Env, cmd.WaitDelay = dir, append(os.Environ(), env...), time.Second
+	cmd.Dir = dir
+	cmd.Env = append(os.Environ(), env...)
+	cmd.WaitDelay = time.Second
 	out, err := cmd.CombinedOutput()
 	if err != nil {
 		t.Fatalf("%s %s: %v\n%s", name, strings.Join(args, " "), err, out)

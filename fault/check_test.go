@@ -13,7 +13,9 @@ import (
 
 // I-16: the sender of an error is the last actor in its path, and also its source if there was no relay.
 func TestCheck_I16_peersSpeakForThemselves(t *testing.T) {
-	peer, victim, relayed := actor("peer"), actor("victim"), actor("relayed")
+	peer := actor("peer")
+	victim := actor("victim")
+	relayed := actor("relayed")
 	node := identity.ActorID{Name: peer.Node.Name, UUID: peer.Node.UUID, Node: peer.Node}
 	moved := peer
 	moved.Node = victim.Node
@@ -57,7 +59,9 @@ func provenance(err error) (identity.ActorID, []identity.ActorID, string) {
 // I-16: what honest peers pack needs no correction, whatever it is, and the mark
 // of a lie is still there after more relays.
 func TestCheck_I16_marksTravel(t *testing.T) {
-	a, b, c := actor("a"), actor("b"), actor("c")
+	a := actor("a")
+	b := actor("b")
+	c := actor("c")
 	handmade := &RemoteError{Source: c, Message: "handmade"}
 	for _, err := range []error{errors.New("x"), ErrBusy, &Canceled{Canceller: c}, errors.Join(ErrBusy, ErrClosed), handmade, &Canceled{Canceller: c, Source: c}} {
 		for _, hop := range []identity.ActorID{a, b} {

@@ -46,9 +46,13 @@ func fit(b *box) (data []byte) {
 
 // trim shortens b to the limits in c. depth is how deeply b is nested, and 0 for the outermost box.
 func (b *box) trim(c *sizeLimits, depth int) {
-	stack, text, detail := c.stack, c.text, c.detail
+	stack := c.stack
+	text := c.text
+	detail := c.detail
 	if depth > 0 {
-		stack, text, detail = c.innerStack, c.innerText, c.innerDetail
+		stack = c.innerStack
+		text = c.innerText
+		detail = c.innerDetail
 		b.Flaw = clip(b.Flaw, text)
 		if n := len(b.Path) - c.innerPath; n > 0 {
 			b.Path = slices.Concat(b.Path[:1], b.Path[1+n:])

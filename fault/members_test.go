@@ -15,7 +15,10 @@ import (
 // whole is no cancel.
 func TestMembers_I07_D06_C23_eachKeepsItsSource(t *testing.T) {
 	known := appTypes(t)
-	leaf, killer, mid, top := actor("leaf"), actor("killer"), actor("mid"), actor("top")
+	leaf := actor("leaf")
+	killer := actor("killer")
+	mid := actor("mid")
+	top := actor("top")
 	got, _ := known.Unmarshal(known.Marshal(&diskError{Path: "p", Block: 2}, leaf))
 	canceled, _ := known.Unmarshal(known.Marshal(&Canceled{Canceller: killer, Cause: errQuota}, leaf))
 	err := fmt.Errorf("step 3: %w", errors.Join(canceled, errors.Join(fmt.Errorf("reading: %w", got), &LinkLost{Why: "silence"})))

@@ -83,7 +83,9 @@ func TestSane_boundsEndlessTrees(t *testing.T) {
 // No error makes Marshal panic, and what it packs arrives within bounds.
 func TestMarshal_hostileErrors(t *testing.T) {
 	a := actor("a")
-	many, deep, nested := make([]error, 10_000), ErrBusy, ErrBusy
+	many := make([]error, 10_000)
+	deep := ErrBusy
+	nested := ErrBusy
 	for i := range many {
 		many[i] = fmt.Errorf("no. %d: %w", i, ErrBusy)
 	}

@@ -61,7 +61,9 @@ func TestRemoteError_I04_I05_I06_I10_sourceSurvivesRelays(t *testing.T) {
 
 // What a relay wraps around an error stays, as the relay's.
 func TestRemoteError_notes(t *testing.T) {
-	a, b, c := actor("a"), actor("b"), actor("c")
+	a := actor("a")
+	b := actor("b")
+	c := actor("c")
 	err, _ := Unmarshal(Marshal(errors.New("disk on fire"), a))
 	for _, tt := range []struct{ format, want string }{
 		{"step 3: %w", "step 3"},
@@ -87,7 +89,10 @@ func TestRemoteError_notes(t *testing.T) {
 
 // D-06, I-11, K-08, K-09: canceller, source and root cause are never rewritten.
 func TestCanceled_D06_I11_K08_attributionSurvivesRelays(t *testing.T) {
-	leaf, mid, top, killer := actor("leaf"), actor("mid"), actor("top"), actor("killer")
+	leaf := actor("leaf")
+	mid := actor("mid")
+	top := actor("top")
+	killer := actor("killer")
 	want := &Canceled{Canceller: killer, Cause: ErrBusy, Wave: identity.New(), Hop: 2, Span: [25]byte{1, 2, 3}}
 	err := over(t, want, leaf, mid, top)
 	c, ok := errors.AsType[*Canceled](err)

@@ -64,7 +64,9 @@ func TestCancels_leaveOutRoutineEnds(t *testing.T) {
 		"a person with that text": {Event{Canceller: ann, Reason: reasonIdle}, false},
 	} {
 		var history cancelHistory
-		c.event.Kind, c.event.Actor, c.event.Wave = ActorCanceled, job, identity.New()
+		c.event.Kind = ActorCanceled
+		c.event.Actor = job
+		c.event.Wave = identity.New()
 		history.add(&c.event)
 		if (len(history.all) == 0) != c.isRoutine {
 			t.Errorf("%s: %d cancels are kept", name, len(history.all))

@@ -98,7 +98,9 @@ func (n *Node) ClaimKey(ctx context.Context, c Claim) (holder Claim, err error) 
 	ctx, stop := context.WithTimeoutCause(ctx, claimTimeout, ErrNoMajority)
 	defer stop()
 	for try := 1; ; try++ {
-		c.Attempt, c.Node, c.Started = identity.New(), n.id, false
+		c.Attempt = identity.New()
+		c.Node = n.id
+		c.Started = false
 		other, err := n.vote(ctx, c)
 		if other == nil && err == nil {
 			return c, nil

@@ -113,7 +113,9 @@ func explain(events []Event, of subject) (x *Explanation, hasEnded bool) {
 	if key == nil {
 		return x, false
 	}
-	x.Canceller, x.Reason, x.Wave = key.Canceller, key.Reason, key.Wave
+	x.Canceller = key.Canceller
+	x.Reason = key.Reason
+	x.Wave = key.Wave
 	x.Time, x.Trace = key.Time, cmp.Or(x.Trace, key.Trace)
 	// Only a request is reached without a context. An actor is canceled.
 	if x.Of == "actor" && key.Kind == CancelReached && key.Context == (identity.UUID{}) {

@@ -220,7 +220,11 @@ func TestLongExplain_takesTimeInProportion(t *testing.T) {
 	events := often(pool, jobs, true)
 	for _, e := range events {
 		if e.Kind == CancelReached { // The pool passed it on.
-			e.Actor, e.Peer, e.Canceller, e.Context, e.Hop = helper, pool, pool, identity.New(), 2
+			e.Actor = helper
+			e.Peer = pool
+			e.Canceller = pool
+			e.Context = identity.New()
+			e.Hop = 2
 			events = append(events, e)
 		}
 	}

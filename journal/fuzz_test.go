@@ -114,7 +114,9 @@ func FuzzQuestionsAndAnswers(f *testing.F) {
 	}
 	f.Add([]byte(TraceID{1}.String()))
 	n := NewNode(fuzzNode)
-	n.subjects, n.runs, n.running = newSubjects(""), fuzzKeeper{}, func(int) ([]Event, int) { return fuzzEvents(), len(Kinds) }
+	n.subjects = newSubjects("")
+	n.runs = fuzzKeeper{}
+	n.running = func(int) ([]Event, int) { return fuzzEvents(), len(Kinds) }
 	for _, e := range fuzzEvents() {
 		n.Add(&e)
 	}

@@ -200,7 +200,10 @@ func (g *cancelGraph) path(first *Event) (steps []Step) {
 	walk = func(key edge, depth int) {
 		done[key] = true
 		r := g.edges[key]
-		r.step.Depth, r.step.AfterMS, r.step.EndedMS, r.step.GivenUpMS = depth, since(r.step.AfterMS), since(r.step.EndedMS), since(r.step.GivenUpMS)
+		r.step.Depth = depth
+		r.step.AfterMS = since(r.step.AfterMS)
+		r.step.EndedMS = since(r.step.EndedMS)
+		r.step.GivenUpMS = since(r.step.GivenUpMS)
 		steps = append(steps, r.step)
 		// An actor may be reached over many contexts. Drop its finished edges, so that they are not scanned
 		// again each time.

@@ -97,7 +97,9 @@ func (n *Node) describeJobs(jobs []work.Job, end time.Time) {
 func (b *batch) halvePoolWork() (hasShrunk bool) {
 	for _, w := range b.PoolWork {
 		if w != nil && len(w.Jobs)+len(w.Waits) > 0 {
-			w.Jobs, w.Waits, hasShrunk = w.Jobs[:len(w.Jobs)/2], w.Waits[:len(w.Waits)/2], true
+			w.Jobs = w.Jobs[:len(w.Jobs)/2]
+			w.Waits = w.Waits[:len(w.Waits)/2]
+			hasShrunk = true
 		}
 	}
 	return hasShrunk
@@ -117,7 +119,9 @@ func checkPoolWork(w *work.Pool) error {
 		if !isJSONTime(j.Since) || j.Memory < 0 || j.CPU != nil && *j.CPU < 0 {
 			return fmt.Errorf("job %v has an impossible time or size", j.Context)
 		}
-		j.Since, j.Endpoint, j.Opener.Name = j.Since.UTC(), clip(j.Endpoint), clip(j.Opener.Name)
+		j.Since = j.Since.UTC()
+		j.Endpoint = clip(j.Endpoint)
+		j.Opener.Name = clip(j.Opener.Name)
 	}
 	return nil
 }

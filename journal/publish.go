@@ -80,7 +80,9 @@ func (n *Node) Add(e *Event) {
 	if e.Time.IsZero() {
 		e.Time = time.Now()
 	}
-	e.Reason, e.Cause, e.OriginReason = clip(e.Reason), clip(e.Cause), clip(e.OriginReason)
+	e.Reason = clip(e.Reason)
+	e.Cause = clip(e.Cause)
+	e.OriginReason = clip(e.OriginReason)
 	n.ring.Add(e, e.isRoutine())
 }
 
@@ -100,7 +102,10 @@ func (n *Node) events(entries []Entry[Event]) []Event {
 // Serve answers questions for the node's events, and for what runs now, until bus is closed.
 // running returns the oldest contexts, at most limit, and how many there are.
 func (n *Node) Serve(bus Bus, realm string, running func(limit int) (oldest []Event, total int)) error {
-	n.bus, n.realm, n.subjects, n.running = bus, realm, newSubjects(realm), running
+	n.bus = bus
+	n.realm = realm
+	n.subjects = newSubjects(realm)
+	n.running = running
 	_, err := bus.Subscribe(n.subjects.fetch(n.id.UUID), "", n.answer)
 	if err == nil {
 		_, err = bus.Subscribe(n.subjects.poll(), "", func(_, _ string, _ []byte) {

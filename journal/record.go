@@ -109,7 +109,11 @@ func (r *RunRecord) Fit(size int) {
 	const texts = 12 << 10 // An upper bound for the names in r.Run, which Size does not count.
 	if r.Size()+texts > size {
 		r.NoArgs, r.NoResult = r.NoArgs || r.Args != nil, r.NoResult || r.Result != nil
-		r.Args, r.Result, r.Details, r.Output, r.Cut = nil, nil, nil, nil, false
+		r.Args = nil
+		r.Result = nil
+		r.Details = nil
+		r.Output = nil
+		r.Cut = false
 	}
 }
 
@@ -188,7 +192,9 @@ func (r *Report) check(node identity.NodeID) error {
 		r.Cancels[i].trim()
 	}
 	if r.Claim != nil {
-		r.Claim.Node, r.Claim.Started, r.Claim.Owner = node, false, clip(r.Claim.Owner)
+		r.Claim.Node = node
+		r.Claim.Started = false
+		r.Claim.Owner = clip(r.Claim.Owner)
 	}
 	return nil
 }

@@ -78,8 +78,12 @@ func (r *Run) Event() Event {
 		e.Outcome = RunQueued
 	}
 	if r.IsOver() {
-		e.Kind, e.Time, e.TookMS = RunEnded, r.Ended, Milliseconds(r.Ended.Sub(r.Since))
-		e.Outcome, e.Canceller, e.Reason = r.State, r.Canceller, r.Reason
+		e.Kind = RunEnded
+		e.Time = r.Ended
+		e.TookMS = Milliseconds(r.Ended.Sub(r.Since))
+		e.Outcome = r.State
+		e.Canceller = r.Canceller
+		e.Reason = r.Reason
 	}
 	return e
 }
@@ -104,7 +108,9 @@ func (e *Event) run() Run {
 	}
 	if e.Kind == RunEnded {
 		r.Since, r.Ended = e.Time.Add(-time.Duration(e.TookMS*float64(time.Millisecond))), e.Time
-		r.State, r.Canceller, r.Reason = e.Outcome, e.Canceller, e.Reason
+		r.State = e.Outcome
+		r.Canceller = e.Canceller
+		r.Reason = e.Reason
 	}
 	return r
 }
@@ -112,7 +118,10 @@ func (e *Event) run() Run {
 // check validates a run that node reported, and returns an error if JSON cannot represent it. It also sets
 // r.Node, converts times to UTC, shortens long texts and hides standard input.
 func (r *Run) check(node identity.NodeID) error {
-	r.Node, r.Since, r.Begun, r.Ended = node, r.Since.UTC(), r.Begun.UTC(), r.Ended.UTC()
+	r.Node = node
+	r.Since = r.Since.UTC()
+	r.Begun = r.Begun.UTC()
+	r.Ended = r.Ended.UTC()
 	if !isJSONTime(r.Since) || !isJSONTime(r.Begun) || !isJSONTime(r.Ended) {
 		return errors.New("a run with a time that JSON cannot represent")
 	}

@@ -81,7 +81,9 @@ func (q *RunQuery) List(next func(RunQuery) (RunList, error)) (RunList, error) {
 	for rest, page := *q, all; err == nil && page.More && len(page.Runs) > 0 && len(all.Runs) < q.Limit; {
 		rest.Before, rest.Limit = page.Runs[len(page.Runs)-1].ID, q.Limit-len(all.Runs)
 		page, err = next(rest)
-		all.Runs, all.More, all.Doubt = append(all.Runs, page.Runs...), page.More, cmp.Or(all.Doubt, page.Doubt)
+		all.Runs = append(all.Runs, page.Runs...)
+		all.More = page.More
+		all.Doubt = cmp.Or(all.Doubt, page.Doubt)
 		if page.Trimmed && page.Oldest.After(all.Oldest) { // The history has dropped more meanwhile.
 			all.Oldest, all.Trimmed = page.Oldest, true
 		}

@@ -64,7 +64,9 @@ func sameCancelAs(key *Event, events []Event) (same []*Event) {
 		}
 		same = append(same, e)
 		if a, ok := e.asker(); ok {
-			askers[e], distinct[a], byContext[e.Context] = a, true, a
+			askers[e] = a
+			distinct[a] = true
+			byContext[e.Context] = a
 		}
 	}
 	if len(distinct) < 2 {

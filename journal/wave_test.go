@@ -16,7 +16,10 @@ func TestExplain_tellsApartCancelsWithOneID(t *testing.T) {
 	var events []Event
 	subjects := make(map[string][]identity.UUID)
 	for i, name := range []string{"ann", "ops"} {
-		who, run, context, why := as(name), as("owner"), identity.New(), "reason of "+name
+		who := as(name)
+		run := as("owner")
+		context := identity.New()
+		why := "reason of " + name
 		for _, e := range []Event{
 			{Kind: CancelRequested, Actor: run, Peer: pool, Opener: true, Context: context, Canceller: who, Reason: why, Hop: 1},
 			{Kind: CancelReached, Actor: pool, Peer: run, Context: context, Canceller: who, Reason: why, Hop: 1},

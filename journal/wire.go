@@ -215,8 +215,12 @@ func (b *batch) check(node string) error {
 		}
 		last = e.Seq
 		e.Node, e.Time = b.Node, e.Time.UTC()
-		e.Reason, e.Cause, e.OriginReason = clip(e.Reason), clip(e.Cause), clip(e.OriginReason)
-		e.Endpoint, e.Outcome, e.Kind = clip(e.Endpoint), clip(e.Outcome), Kind(clip(string(e.Kind)))
+		e.Reason = clip(e.Reason)
+		e.Cause = clip(e.Cause)
+		e.OriginReason = clip(e.OriginReason)
+		e.Endpoint = clip(e.Endpoint)
+		e.Outcome = clip(e.Outcome)
+		e.Kind = Kind(clip(string(e.Kind)))
 		for _, who := range [...]*identity.ActorID{&e.Actor, &e.Peer, &e.Canceller, &e.Origin} {
 			who.Name, who.Node.Name = clip(who.Name), clip(who.Node.Name)
 		}

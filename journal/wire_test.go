@@ -24,7 +24,9 @@ func TestBatch_whatPassesIsShown(t *testing.T) {
 		{Event{Time: time.Date(10000, 1, 1, 0, 0, 0, 0, time.UTC)}, false},
 		{Event{Time: time.Date(-1, 1, 1, 0, 0, 0, 0, time.UTC)}, false},
 	} {
-		tt.event.Seq, tt.event.Kind, tt.event.Actor = 1, ContextEnded, identity.ActorID{Name: "a", UUID: identity.New(), Node: node}
+		tt.event.Seq = 1
+		tt.event.Kind = ContextEnded
+		tt.event.Actor = identity.ActorID{Name: "a", UUID: identity.New(), Node: node}
 		data, err := encoder.Marshal(batch{Version: wireVersion, Node: node, To: 1, Events: []Event{tt.event}})
 		if err != nil {
 			t.Fatal(err)

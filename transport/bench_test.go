@@ -171,7 +171,9 @@ func TestPort_sendDoesNotAllocate(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer port.Close()
-	to, data, ctx := identity.New(), make([]byte, frameSize), t.Context()
+	to := identity.New()
+	data := make([]byte, frameSize)
+	ctx := t.Context()
 	for class := range transport.Class(2) {
 		send := func() {
 			if err := port.Send(ctx, to, class, data); err != nil {

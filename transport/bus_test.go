@@ -210,7 +210,9 @@ func TestBus_tooLarge_H22(t *testing.T) {
 
 func TestBus_close(t *testing.T) {
 	bustest.OnEachBackend(t, func(t *testing.T, be bustest.Backend) {
-		a, b, c := be.Bus(), be.Bus(), be.Bus()
+		a := be.Bus()
+		b := be.Bus()
+		c := be.Bus()
 		bustest.Echo(t, b, "echo")
 		asked := bustest.Subscribe(t, c, "silent", "")
 		pending := make(chan error)

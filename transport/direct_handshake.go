@@ -205,7 +205,9 @@ func (h *handshake) readHello() error {
 		return errors.New("it does not have the ticket of the offer")
 	}
 	if h.conn.peer == nil { // The peer dialed. Clearing the ticket keeps it from being used twice.
-		h.conn.peer, h.conn.peerAddr, from.direct.ticket = from, theirs.At, nil
+		h.conn.peer = from
+		h.conn.peerAddr = theirs.At
+		from.direct.ticket = nil
 	}
 	return nil
 }

@@ -77,7 +77,9 @@ func (t *table) shouldOffer(now time.Time, p *peer) bool {
 		return false
 	}
 	s.delay = min(max(minOfferDelay, 2*s.delay), maxOfferDelay)
-	s.sent, s.beats, s.offerAt = 0, 0, now.Add(s.delay)
+	s.sent = 0
+	s.beats = 0
+	s.offerAt = now.Add(s.delay)
 	return true
 }
 

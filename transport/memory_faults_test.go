@@ -154,7 +154,11 @@ func TestFault_reorderedArrivesWithoutASuccessor(t *testing.T) {
 
 func TestFault_delayKeepsOrder(t *testing.T) {
 	inFaulty(t, 1, func(w *faulty) {
-		const delay, jitter, every = 200 * time.Millisecond, 100 * time.Millisecond, 10 * time.Millisecond
+		const (
+			delay  = 200 * time.Millisecond
+			jitter = 100 * time.Millisecond
+			every  = 10 * time.Millisecond
+		)
 		w.memory.SetFault(w.a, w.b, transport.Fault{Delay: delay, Jitter: jitter})
 		for n := range 1000 {
 			w.send(n, n+1)

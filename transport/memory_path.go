@@ -54,7 +54,9 @@ func (p *memoryPath) decide() (f decision) {
 	f.drop = p.random.Float64() < p.fault.Drop
 	f.duplicate = p.random.Float64() < p.fault.Duplicate
 	for i := range f.copies {
-		reorder, behind, jitter := p.random.Float64(), p.random.IntN(reorderDepth), p.random.Float64()
+		reorder := p.random.Float64()
+		behind := p.random.IntN(reorderDepth)
+		jitter := p.random.Float64()
 		if reorder < p.fault.Reorder {
 			f.copies[i].behind = 1 + behind
 		}
@@ -229,7 +231,10 @@ func (p *memoryPath) dropAllLocked() {
 
 // reset empties both lists and stops the timer.
 func (p *memoryPath) reset() {
-	p.inOrder, p.reordered, p.bytes, p.last = nil, nil, 0, time.Time{}
+	p.inOrder = nil
+	p.reordered = nil
+	p.bytes = 0
+	p.last = time.Time{}
 	p.arm(time.Time{}) // With empty lists, arm does not use the time.
 }
 

@@ -82,7 +82,9 @@ func newRedialer(cfg DialConfig, b *brokers) *redialer {
 func (d *redialer) connected(addr string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.lost, d.isRacing, d.winner = addr, true, ""
+	d.lost = addr
+	d.isRacing = true
+	d.winner = ""
 }
 
 // endRound lets nats.go dial every address again. It reports whether the lost address has won the round. nats.go
@@ -91,7 +93,9 @@ func (d *redialer) endRound() (isBack bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	isBack = d.winner != "" && d.winner == d.lost
-	d.lost, d.isRacing, d.winner = "", false, ""
+	d.lost = ""
+	d.isRacing = false
+	d.winner = ""
 	return isBack
 }
 
@@ -152,7 +156,9 @@ func (d *redialer) race(network, addr string) (net.Conn, error) {
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.isRacing, d.winner, d.spare = false, winner, newSpare(won)
+	d.isRacing = false
+	d.winner = winner
+	d.spare = newSpare(won)
 	return nil, errSkipped
 }
 

@@ -169,7 +169,9 @@ func (c PortConfig) Listen(bus Bus, self identity.UUID, receiver Receiver) (*Por
 	p.table.versions = p.versions
 	p.timer.Stop() // armTimer sets it when something is due.
 	if dialer := failoverOf(bus); dialer != nil {
-		p.backups.dialer, p.backups.all, p.table.failovers = dialer, make(map[string]*backup), make(map[identity.UUID]*peer)
+		p.backups.dialer = dialer
+		p.backups.all = make(map[string]*backup)
+		p.table.failovers = make(map[identity.UUID]*peer)
 		p.backups.closing, p.backups.close = context.WithCancel(context.Background())
 	}
 	if err := p.subscribe(realm); err != nil {

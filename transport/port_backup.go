@@ -204,7 +204,9 @@ func (b *backup) disconnect() {
 	defer p.mu.Unlock()
 	p.table.dropBackup(time.Now(), b.bus)
 	p.wakeWriter()
-	b.bus, b.broker, b.peers = nil, "", nil
+	b.bus = nil
+	b.broker = ""
+	b.peers = nil
 }
 
 // serve makes the connection subscribe to exactly these peers, and sends the probes that are due.
@@ -230,7 +232,9 @@ func (b *backup) serve(peers map[identity.UUID]*peer) error {
 
 // listen subscribes to the messages of a peer.
 func (b *backup) listen(from identity.UUID) error {
-	p, bus, l := b.port, b.bus, new(listener)
+	p := b.port
+	bus := b.bus
+	l := new(listener)
 	b.peers[from] = l
 	var errs []error
 	for _, class := range []Class{Control, Data} {

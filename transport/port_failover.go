@@ -137,7 +137,9 @@ func (t *table) probeMessage(p *peer) []byte {
 		}
 	}
 	if b := p.lanes[Control].window.first; b != nil && len(b.data) <= smallControl {
-		h.session, h.number, h.dirty = p.session, b.number, p.isDirty
+		h.session = p.session
+		h.number = b.number
+		h.dirty = p.isDirty
 		return append(h.append(nil), b.data[batchHeader:]...)
 	}
 	if p.in.session == 0 { // There is neither a batch to repeat nor one to acknowledge.

@@ -83,7 +83,9 @@ func (c *incomingClass) reportGap(now time.Time) {
 	if c.gapAt == c.last+1 && now.Sub(c.gapTime) < gapReportInterval {
 		return
 	}
-	c.resend, c.gapAt, c.gapTime = true, c.last+1, now
+	c.resend = true
+	c.gapAt = c.last + 1
+	c.gapTime = now
 }
 
 // isUrgent reports whether an acknowledgment should be sent now.
@@ -107,7 +109,10 @@ func (in *incoming) takeAcks() (acks [2]ack) {
 	for i := range in.classes {
 		if c := &in.classes[i]; !c.due.IsZero() {
 			acks[i] = ack{in.session, c.last, c.resend}
-			c.due, c.resend, c.bytes, c.batches = time.Time{}, false, 0, 0
+			c.due = time.Time{}
+			c.resend = false
+			c.bytes = 0
+			c.batches = 0
 		}
 	}
 	return acks

@@ -207,7 +207,9 @@ func (l *lane) acknowledge(now time.Time, number uint64, resend bool, done func(
 // leaves the window.
 func (l *lane) advance(now time.Time, number uint64, done func(*batch)) {
 	probe, skipTo := l.probe, l.resendNext != nil && l.resendNext.number <= number
-	l.acked, l.probe, l.peer.ackedAt = number, 0, now
+	l.acked = number
+	l.probe = 0
+	l.peer.ackedAt = now
 	inFlight := l.cost
 	for b := l.window.first; b != nil && b.number <= number; b = l.window.first {
 		l.window.pop()
@@ -255,7 +257,11 @@ func (l *lane) retryIfDue(now time.Time) time.Time {
 
 // restart resets the numbering for a new session. It also resets the pace, because the network path to the
 // peer may have changed.
-func (l *lane) restart() { l.acked, l.last, l.pace = 0, 0, pace{} }
+func (l *lane) restart() {
+	l.acked = 0
+	l.last = 0
+	l.pace = pace{}
+}
 
 // clear empties the lane, for a new session. It calls done for each batch.
 func (l *lane) clear(done func(*batch)) {

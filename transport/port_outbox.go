@@ -152,7 +152,9 @@ func (t *table) takeBatch(now time.Time, l *lane) outMsg {
 func (t *table) ensureSession(now time.Time, p *peer) {
 	if p.session == 0 || p.isAllAcked() && now.Sub(p.sentAt) >= sessionIdle {
 		t.sessions++
-		p.session, p.isDirty, p.needsReset = t.sessions, p.needsReset, false
+		p.session = t.sessions
+		p.isDirty = p.needsReset
+		p.needsReset = false
 		for class := range p.lanes {
 			p.lanes[class].restart()
 		}
@@ -205,7 +207,9 @@ func (t *table) published(now time.Time, msg outMsg, err error) {
 		t.giveUp(msg.peer, fmt.Errorf("max_payload of the NATS server was lowered while messages were on their way; new ones fit: %w", err))
 		return
 	}
-	t.isDown, t.isDisconnected, t.downUntil = true, true, now.Add(downDelay)
+	t.isDown = true
+	t.isDisconnected = true
+	t.downUntil = now.Add(downDelay)
 	t.scheduleTick(t.downUntil)
 }
 

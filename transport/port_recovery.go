@@ -134,7 +134,9 @@ func (t *table) tickPeer(now time.Time, p *peer, isLate bool) (next time.Time) {
 // restore is called when the bus works again. Messages in flight may have been lost in either direction, so
 // it resumes the link with every peer.
 func (t *table) restore(now time.Time) {
-	t.isDown, t.isDisconnected, t.restoredAt = false, false, now
+	t.isDown = false
+	t.isDisconnected = false
+	t.restoredAt = now
 	for _, p := range t.peers {
 		t.resume(now, p)
 	}

@@ -96,11 +96,15 @@ func TestPort_unreliableBus_H18(t *testing.T) {
 func TestPort_silenceLosesTheLink(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		memory := transport.NewMemory()
-		busA, busB, busC := memory.Attach(), memory.Attach(), memory.Attach()
+		busA := memory.Attach()
+		busB := memory.Attach()
+		busC := memory.Attach()
 		for _, bus := range []*transport.MemoryBus{busA, busB, busC} {
 			t.Cleanup(func() { _ = bus.Close() })
 		}
-		a, b, c := listen(t, busA), listen(t, busB), listen(t, busC)
+		a := listen(t, busA)
+		b := listen(t, busB)
+		c := listen(t, busC)
 		send(t, a, b, transport.Data, "before")
 		expect(t, b, a, transport.Data, "before")
 		settled(t, a)
@@ -235,11 +239,15 @@ func TestPort_pingPongCostsNoAcks(t *testing.T) {
 func TestPort_stalledPeerDelaysNoOther_F15(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		memory := transport.NewMemory()
-		busA, busB, busC := memory.Attach(), memory.Attach(), memory.Attach()
+		busA := memory.Attach()
+		busB := memory.Attach()
+		busC := memory.Attach()
 		for _, bus := range []*transport.MemoryBus{busA, busB, busC} {
 			t.Cleanup(func() { _ = bus.Close() })
 		}
-		a, b, c := listen(t, busA), listen(t, busB), listen(t, busC)
+		a := listen(t, busA)
+		b := listen(t, busB)
+		c := listen(t, busC)
 		memory.Cut(busA, busB)
 		ctx, stop := context.WithTimeout(t.Context(), time.Second)
 		defer stop()

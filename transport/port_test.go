@@ -163,7 +163,9 @@ func TestPort_closeDeliversAccepted(t *testing.T) {
 
 func TestPort_unreachableAfterPeerClosed_H23(t *testing.T) {
 	bustest.OnEachBackend(t, func(t *testing.T, be bustest.Backend) {
-		a, b, c := listen(t, be.Bus()), listen(t, be.Bus()), listen(t, be.Bus())
+		a := listen(t, be.Bus())
+		b := listen(t, be.Bus())
+		c := listen(t, be.Bus())
 		send(t, a, b, transport.Control, "x")
 		send(t, a, c, transport.Control, "y")
 		expect(t, b, a, transport.Control, "x")
@@ -302,7 +304,11 @@ func TestPort_realmsAreApart(t *testing.T) {
 
 func TestPort_stress(t *testing.T) {
 	bustest.OnEachBackend(t, func(t *testing.T, be bustest.Backend) {
-		const ends, senders, n = 4, 2, 500
+		const (
+			ends    = 4
+			senders = 2
+			n       = 500
+		)
 		all := make([]*end, ends)
 		for i := range all {
 			all[i] = listen(t, be.Bus())

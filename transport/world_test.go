@@ -170,7 +170,11 @@ func (w *world) run(steps int) {
 
 // heal makes the link perfect and waits until all has arrived, or fails.
 func (w *world) heal() {
-	w.drop, w.duplicate, w.refuse, w.delay, w.isCut = 0, 0, 0, 0, false
+	w.drop = 0
+	w.duplicate = 0
+	w.refuse = 0
+	w.delay = 0
+	w.isCut = false
 	for range 60_000 {
 		w.step()
 		if w.isQuiet() {

@@ -91,7 +91,9 @@ func startProgram(t *testing.T, python bool, concurrency int, name string, args 
 	}
 	t.Cleanup(func() {
 		_ = syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL)
-		_, _, _ = cmd.Wait(), in.Close(), out.Close()
+		_ = cmd.Wait()
+		_ = in.Close()
+		_ = out.Close()
 	})
 	_ = out.SetReadDeadline(time.Now().Add(time.Minute))
 	h := &helper{host: host{T: t, Conn: NewConn(out, in), input: in}, python: python, concurrent: concurrency > 1, out: out}

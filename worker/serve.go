@@ -89,7 +89,9 @@ func (s *server) serve(concurrency int) error {
 		return err
 	}
 	ctx, cancel := context.WithCancelCause(context.Background())
-	s.ctx, s.running, s.ended = ctx, make(chan struct{}, max(1, concurrency)), make(chan error, 1)
+	s.ctx = ctx
+	s.running = make(chan struct{}, max(1, concurrency))
+	s.ended = make(chan error, 1)
 	s.wg.Go(s.read) // Ends with the connection.
 	err := <-s.ended
 	cancel(ErrNodeGone)

@@ -28,7 +28,9 @@ func decode(body []byte, f *Frame) (header, error) {
 	if at := textStart.FindSubmatchIndex(body[:1<<10]); at != nil {
 		start := at[1] - 1
 		end := start + 2 + bytes.IndexByte(body[start+1:], '"')
-		before, text, after := body[:start:start], body[start:end:end], body[end:]
+		before := body[:start:start]
+		text := body[start:end:end]
+		after := body[end:]
 		// If a brace can close the frame here, the string is a member of the frame itself.
 		if isLongText(text) && json.Valid(append(before, "0}"...)) {
 			const placeholder = `"\/"`

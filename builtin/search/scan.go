@@ -44,7 +44,9 @@ func (s *scanner) scan(r io.Reader, pattern []byte, emit func(int64, []byte) err
 		res.Lines++
 		return emit(line, text)
 	}
-	buf, line, nul := s.buf[:0], int64(1), false
+	buf := s.buf[:0]
+	line := int64(1)
+	nul := false
 	defer func() { s.buf = buf }()
 	for {
 		rest := len(buf) // the incomplete line left by the previous read

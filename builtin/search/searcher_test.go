@@ -72,7 +72,9 @@ func TestSearcher_answersBatchByBatch(t *testing.T) {
 	files := nasty()
 	files["name with \xff and\nnewline"] = "a needle"
 	query := tree(t, files)
-	lines, total, last := make(map[string]string), int64(0), ""
+	lines := make(map[string]string)
+	total := int64(0)
+	last := ""
 	sum, err := open(t, query, func(ctx context.Context, c *parent) error {
 		for name, content := range files { // One batch at a time.
 			last = name

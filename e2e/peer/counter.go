@@ -105,7 +105,9 @@ func (c *counter) ask(verb string, fence uint64, value int, id string) (stored i
 func (c *counter) call(ctx context.Context, client string) {
 	portal := c.node.Named("counter")
 	for n := 0; ctx.Err() == nil; n++ {
-		id, verb, arg := fmt.Sprint(client, ".", n), "read", ""
+		id := fmt.Sprint(client, ".", n)
+		verb := "read"
+		arg := ""
 		if rand.IntN(2) == 0 {
 			verb, arg = "add", id
 		}

@@ -211,7 +211,9 @@ func (e end) of(err error) end {
 	}
 	e.Err = err.Error()
 	if c, ok := errors.AsType[*cluster.Canceled](err); ok {
-		e.Canceller, e.Reason, e.Source = c.Canceller.Name, c.Reason(), c.Source.Name
+		e.Canceller = c.Canceller.Name
+		e.Reason = c.Reason()
+		e.Source = c.Source.Name
 	}
 	return e
 }

@@ -89,7 +89,10 @@ func (g *Gateway) follow(to *reply, r *http.Request, n *cluster.Node, run journa
 		f.Problem = api.Explain(err)
 		f.Outcome = outcomeOf(f.Problem)
 	case end.Run.IsOver():
-		f.Run, f.Result, f.Problem, id = &end.Run, end.Result, api.ProblemOf(end), frameEnd
+		f.Run = &end.Run
+		f.Result = end.Result
+		f.Problem = api.ProblemOf(end)
+		id = frameEnd
 		f.Outcome, f.Exit = outcomeOf(f.Problem), (*Exit)(end.Exit)
 		f.SetLink(web.Links(r.Context()).Run(run.ID))
 	default: // The client did not want to follow, and the run goes on.

@@ -34,7 +34,9 @@ type call struct {
 
 // runJob runs the job in the way that the request asks for. If mayHaveRun is false, it is certain that nothing has run.
 func (c *call) runJob() (a *answer, mayHaveRun bool) {
-	in, to, j := c.in, c.to, c.to.j
+	in := c.in
+	to := c.to
+	j := c.to.j
 	defer func() {
 		if a != nil { // It is nil in a panic.
 			a.instance = to.instance.Load()

@@ -102,7 +102,11 @@ func TestIDs_lastDigitsStandOnlyForOwnWork(t *testing.T) {
 		copy(id[12:], []byte{0xab, 0xcd, 0xef, last})
 		return id
 	}
-	const run, batch, request = "abcdef01", "abcdef02", "abcdef03"
+	const (
+		run     = "abcdef01"
+		batch   = "abcdef02"
+		request = "abcdef03"
+	)
 	start := func(owner string) {
 		p, err := w.near.Find(testkit.Soon(t), "math")
 		if err == nil {

@@ -83,7 +83,10 @@ func (w *world) serveLender(cfg pool.Config) *lender {
 	check(err)
 	g := NewForJobs(Config{}, w.near)
 	w.Cleanup(func() { check(g.Close(context.Background())) })
-	cfg.Command, cfg.Jobs, cfg.Grants, cfg.Ladder.Ask = []string{os.Args[0]}, jobs, g.Grants, testkit.Timeout
+	cfg.Command = []string{os.Args[0]}
+	cfg.Jobs = jobs
+	cfg.Grants = g.Grants
+	cfg.Ladder.Ask = testkit.Timeout
 	cfg.Ping.Interval = -1 // A worker is not free while it answers a ping.
 	p, err := pool.Start(testkit.Soon(w), cfg, nil)
 	check(err)

@@ -184,7 +184,9 @@ func newGateway(cfg Config) *Gateway {
 	g.jobs.Draining = g.draining
 	g.readers.Slots = &readers
 	g.keys.Max, g.keys.MaxBytes = g.cfg.MaxKeys, int(g.cfg.memoryShare(8, maxKeyBytes))
-	g.memory.Max, g.memory.PerOwner, g.memory.MaxCost = g.cfg.MaxMemory, g.cfg.OwnerMemory, g.cfg.maxCost()
+	g.memory.Max = g.cfg.MaxMemory
+	g.memory.PerOwner = g.cfg.OwnerMemory
+	g.memory.MaxCost = g.cfg.maxCost()
 	g.outputs.Max, g.outputs.PerOwner = g.cfg.MaxMemory/2, (g.cfg.OwnerMemory+1)/2 // Zero would mean no limit.
 	return g
 }

@@ -83,7 +83,9 @@ func (k *keyTable[A]) End(id ownedKey, answer *A, size int, now time.Time) {
 		return
 	}
 	a := e.Value.(*keyAttempt[A])
-	a.answer, a.size, a.at = answer, size, now
+	a.answer = answer
+	a.size = size
+	a.at = now
 	k.order.MoveToBack(e)
 	k.add(id.Owner, 1, size)
 	for k.bytes > k.MaxBytes {

@@ -54,7 +54,10 @@ func TestProxy_longCalls(t *testing.T) {
 			}
 			var log strings.Builder
 			cmd := exec.CommandContext(t.Context(), program, strings.Fields(proxy.args)...)
-			cmd.Dir, cmd.Env, cmd.Stdout, cmd.Stderr = dir, append(os.Environ(), "HOME="+dir, "XDG_CONFIG_HOME="+dir, "XDG_DATA_HOME="+dir), &log, &log
+			cmd.Dir = dir
+			cmd.Env = append(os.Environ(), "HOME="+dir, "XDG_CONFIG_HOME="+dir, "XDG_DATA_HOME="+dir)
+			cmd.Stdout = &log
+			cmd.Stderr = &log
 			if err := cmd.Start(); err != nil {
 				t.Fatal(err)
 			}

@@ -67,7 +67,9 @@ const brokenGrace = time.Second
 func (j *Job) Feed(ctx context.Context, isPartial bool, send func(context.Context, Sink) error) error {
 	in := &j.input
 	in.mu.Lock()
-	s, scope, turn := in.stream, in.scope, in.turn
+	s := in.stream
+	scope := in.scope
+	turn := in.turn
 	if s == nil {
 		in.mu.Unlock()
 		return noStream("%s takes no messages: it does not stream, has not started, or has ended", j)

@@ -100,7 +100,9 @@ func (m *machines) start(t *testing.T, machine, text string, keepsRunning bool) 
 	}
 	cmd := exec.CommandContext(context.WithoutCancel(t.Context()), "env", args...)
 	cmd.Env = append([]string{"HOME=" + home, "TMPDIR=" + home + "/.tmp", "USER=ann", "LOGNAME=ann", "LANG=C.UTF-8"}, m.env...)
-	cmd.Stdout, cmd.Stderr, cmd.SysProcAttr = &p.output, &p.output, &syscall.SysProcAttr{Setpgid: true}
+	cmd.Stdout = &p.output
+	cmd.Stderr = &p.output
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}

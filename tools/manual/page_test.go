@@ -40,7 +40,9 @@ func parse(page string) (steps []step, err error) {
 			if err != nil {
 				return nil, fmt.Errorf("line %d: %w", start, err)
 			}
-			steps, paragraph, before = append(steps, more...), nil, step{}
+			steps = append(steps, more...)
+			paragraph = nil
+			before = step{}
 		case strings.HasPrefix(strings.TrimSpace(lines[i]), "```"):
 			return nil, fmt.Errorf("line %d: an indented block would not run", i+1)
 		case m != nil && (m[1] == "eventually" || m[1] == "printed by" || m[1] == "not run"):

@@ -114,7 +114,9 @@ func run(ctx context.Context, pkg, folder, binary string, n int) (ok bool, err e
 	processors := []string{"2", "4", "1"}[n%3]
 	cmd := exec.CommandContext(ctx, binary, "-test.shuffle=on", "-test.v", "-test.timeout", limit.String(), "-test.run", *only, "-test.skip", *skip)
 	var out bytes.Buffer
-	cmd.Dir, cmd.Stdout, cmd.Stderr = folder, &out, &out
+	cmd.Dir = folder
+	cmd.Stdout = &out
+	cmd.Stderr = &out
 	cmd.Env = append(os.Environ(), "GOMAXPROCS="+processors)
 	begun := time.Now()
 	err = cmd.Run()

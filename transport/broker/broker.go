@@ -93,7 +93,9 @@ func (c Config) options() (*server.Options, error) {
 		MaxClosedClients: closedClients,
 	}
 	if c.TLS != nil {
-		o.TLS, o.TLSConfig, o.TLSTimeout = true, c.TLS, handshakeTimeout.Seconds()
+		o.TLS = true
+		o.TLSConfig = c.TLS
+		o.TLSTimeout = handshakeTimeout.Seconds()
 	}
 	if c.Advertise != "" {
 		// The server replaces port 0 with the one that it listens on.

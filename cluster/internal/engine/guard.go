@@ -76,7 +76,9 @@ func (t *Term) token() uint64 { return binary.BigEndian.Uint64(t.id.UUID[8:]) }
 func (t *Term) pass(ctx context.Context, e entrant, a *Actor, caller identity.ActorID) (round uint8, err error) {
 	for isNeeded := false; ; {
 		t.mu.Lock()
-		answer, round, ending := t.gate.enter(e, isNeeded), t.gate.round, t.ending
+		answer := t.gate.enter(e, isNeeded)
+		round := t.gate.round
+		ending := t.ending
 		// The work of a term that is shut may still need its actors. Only an entity that has ended takes no call at all.
 		if answer == refused && t.users > 0 && ending != nil && (!ending.isAtOnce || a.ID.UUID != t.id.UUID) && t.isOwn(caller) {
 			answer = admitted

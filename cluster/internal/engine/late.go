@@ -34,7 +34,9 @@ const unknownSkew = -1 << 60
 // the estimate of the skew.
 func (c *peerClock) isLate(now time.Time, msg *actorcontext.Message, limit time.Duration) bool {
 	// Seq is the time of sending by the peer's clock. It is capped so that the sums below cannot overflow.
-	arrived, sent, most := now.UnixMilli(), int64(min(msg.Seq, 1<<50)), limit.Milliseconds()
+	arrived := now.UnixMilli()
+	sent := int64(min(msg.Seq, 1<<50))
+	most := limit.Milliseconds()
 	if sent == 0 { // Earlier releases send no time, but an ID begins with one.
 		sent = min(identity.Born(msg.Context).UnixMilli(), arrived)
 	}

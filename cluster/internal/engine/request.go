@@ -73,7 +73,9 @@ func (n *Node) runningRequests() []journal.Event {
 		// names the actor that does the work instead.
 		e := journal.Event{Kind: journal.ContextOpened, Actor: r.id, Peer: r.id}
 		if s := opened[id]; s != nil {
-			e.Opener, e.Peer, e.Endpoint = true, s.Peer(), s.Endpoint()
+			e.Opener = true
+			e.Peer = s.Peer()
+			e.Endpoint = s.Endpoint()
 		}
 		all = append(all, e)
 	}

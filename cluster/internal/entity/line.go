@@ -100,7 +100,9 @@ func (l *line) next() *ticket {
 
 func (l *line) call(t *ticket) {
 	if !l.actor.Equal(t.found) {
-		l.actor, l.epoch, l.flying = t.found, l.epoch+1, 0
+		l.actor = t.found
+		l.epoch = l.epoch + 1
+		l.flying = 0
 	}
 	t.isCalled, t.epoch = true, l.epoch
 	l.flying++

@@ -30,7 +30,9 @@ func TestLine_letsCallsPassWhileNoneWaits(t *testing.T) {
 func TestLine_callsTheOldestFirst(t *testing.T) {
 	t.Parallel()
 	var l line
-	first, second, third := &ticket{number: 1}, &ticket{number: 2}, &ticket{number: 3}
+	first := &ticket{number: 1}
+	second := &ticket{number: 2}
+	third := &ticket{number: 3}
 	for _, each := range []*ticket{third, first, second} {
 		wantCalled(t, l.search(each), nil)
 	}

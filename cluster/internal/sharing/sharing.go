@@ -223,7 +223,9 @@ func (m *Manager[K, V]) release(key K, inst *instance[V], err error) {
 	if err == nil && !inst.isOpen && len(inst.users) > 0 {
 		err = fmt.Errorf("%w: Open returned without having called use", fault.ErrMisuse)
 	}
-	inst.closing, inst.isOver, inst.err = true, true, err
+	inst.closing = true
+	inst.isOver = true
+	inst.err = err
 	for u := range inst.users { // None, unless opening failed or use did not wait.
 		u.stop(cmp.Or(err, fault.ErrClosed))
 	}

@@ -36,7 +36,9 @@ func enforce(args []string) error {
 		return err
 	}
 	factory := informers.NewSharedInformerFactory(client, 0)
-	pods, namespaces, policies := factory.Core().V1().Pods(), factory.Core().V1().Namespaces(), factory.Networking().V1().NetworkPolicies()
+	pods := factory.Core().V1().Pods()
+	namespaces := factory.Core().V1().Namespaces()
+	policies := factory.Networking().V1().NetworkPolicies()
 	changed := make(chan struct{}, 1) // One pending notification covers all changes.
 	notify := func() {
 		select {
@@ -77,7 +79,9 @@ func enforce(args []string) error {
 			continue
 		}
 		cmd := exec.Command("nft", "-f", "-")
-		cmd.Stdin, cmd.Stdout, cmd.Stderr = strings.NewReader(rules), os.Stdout, os.Stderr
+		cmd.Stdin = strings.NewReader(rules)
+		cmd.Stdout = os.Stdout
+		cmd.Stderr = os.Stderr
 		if err := cmd.Run(); err != nil {
 			return fmt.Errorf("%s\nnft: %w", rules, err)
 		}

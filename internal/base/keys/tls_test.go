@@ -27,7 +27,9 @@ func issue(t *testing.T, name string, signer *tls.Certificate) tls.Certificate {
 	}
 	parent, by := c, key
 	if signer == nil {
-		c.IsCA, c.BasicConstraintsValid, c.KeyUsage = true, true, x509.KeyUsageCertSign
+		c.IsCA = true
+		c.BasicConstraintsValid = true
+		c.KeyUsage = x509.KeyUsageCertSign
 	} else {
 		parent, by = signer.Leaf, signer.PrivateKey.(*ecdsa.PrivateKey)
 	}

@@ -14,7 +14,12 @@ import (
 )
 
 func TestTokens_allowWhatTheirScopesSay(t *testing.T) {
-	const looks, works, all, hidden = "looks-looks-looks", "works-works-works", "all-all-all-all-all", "hidden-hidden-hidden"
+	const (
+		looks  = "looks-looks-looks"
+		works  = "works-works-works"
+		all    = "all-all-all-all-all"
+		hidden = "hidden-hidden-hidden"
+	)
 	sum := sha256.Sum256([]byte(hidden))
 	dir := t.TempDir()
 	text := "# comment\n\nobserve " + looks + "\ncall,cancel " + works + "\r\nadmin " + all + "\nobserve sha256:" + hex.EncodeToString(sum[:]) + "\n"

@@ -94,7 +94,11 @@ func (b *bench) exchange(n *benchNode) {
 			v.handle(b.moment(v), &r)
 			for _, l := range v.letters() {
 				if v.isOld {
-					l.Size, l.Members, l.Limit, l.Clock, l.Age = 0, nil, 0, 0, 0
+					l.Size = 0
+					l.Members = nil
+					l.Limit = 0
+					l.Clock = 0
+					l.Age = 0
 				}
 				n.receive(b.now, &l.answer)
 			}
@@ -149,7 +153,9 @@ func (b *bench) ask(voter string, fence uint64, why string) (against vote, ok bo
 	v := b.voters[voter]
 	r := request{Node: identity.NodeID{Name: "n", UUID: identity.New()}, Voter: voter, Lease: Default}
 	send := func(claims []claim, drops []drop) answer {
-		r.Seq, r.Claims, r.Drops = r.Seq+1, claims, drops
+		r.Seq = r.Seq + 1
+		r.Claims = claims
+		r.Drops = drops
 		v.handle(b.moment(v), &r)
 		return v.letters()[0].answer
 	}

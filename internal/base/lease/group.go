@@ -58,7 +58,9 @@ func (g *group) look(now, wait time.Duration, o Others) (hasAdded, hasRemoved bo
 	if now-g.looked > maxPause {
 		g.steady = now
 	}
-	g.looked, g.hasTwin, g.hasOthers = now, slices.Contains(o.Alive, g.self), g.hasOthers || len(o.Alive) > 0
+	g.looked = now
+	g.hasTwin = slices.Contains(o.Alive, g.self)
+	g.hasOthers = g.hasOthers || len(o.Alive) > 0
 	for _, name := range o.Alive {
 		if g.members[name] == nil && len(g.members) < maxMembers {
 			g.members[name], hasAdded = new(member), true
@@ -71,7 +73,9 @@ func (g *group) look(now, wait time.Duration, o Others) (hasAdded, hasRemoved bo
 			m.isAlive, g.steady = isAlive, now
 		}
 		if isAlive {
-			m.seen, m.isLost, g.alive = now, false, g.alive+1
+			m.seen = now
+			m.isLost = false
+			g.alive = g.alive + 1
 		} else if now-m.seen >= leaveTime && slices.Contains(o.Lost, name) {
 			m.isLost = true
 		}

@@ -92,7 +92,9 @@ func (h *holder) take(now time.Duration, name string, waits bool) *term {
 	}
 	// Three rounds allow for finding the voters, opening sessions, and the claim.
 	t := &term{name: name, waits: waits, ballots: make([]ballot, 0, len(h.peers)), attempt: &attempt{begun: now, deadline: now + 3*h.round()}}
-	h.terms[name], h.taking[t], h.deadline = t, struct{}{}, min(h.deadline, t.deadline)
+	h.terms[name] = t
+	h.taking[t] = struct{}{}
+	h.deadline = min(h.deadline, t.deadline)
 	h.unnumbered = append(h.unnumbered, t)
 	h.tick(now)
 	return t
@@ -163,7 +165,9 @@ func (h *holder) count(now time.Duration, t *term, p *peer, against *vote) {
 		return
 	}
 	if until := h.extend(t); now < until {
-		t.state, h.expiry, h.changes = holding, min(h.expiry, until), append(h.changes, t)
+		t.state = holding
+		h.expiry = min(h.expiry, until)
+		h.changes = append(h.changes, t)
 		t.attempt = nil
 		delete(h.taking, t)
 		for _, b := range t.ballots {

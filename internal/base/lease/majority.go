@@ -59,5 +59,7 @@ func (h *holder) regroup(p *peer, a *answer) {
 			h.extend(t)
 		}
 	}
-	p.voters, p.size, p.members = a.Voters, size, a.Members
+	p.voters = a.Voters
+	p.size = size
+	p.members = a.Members
 }

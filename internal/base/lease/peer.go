@@ -57,10 +57,15 @@ func (p *peer) send(h *holder, now time.Duration) request {
 		p.isSilent, p.todo = true, append(p.todo, p.claims...)
 	}
 	if now-p.retried >= h.round() {
-		p.retried, p.todo, p.later = now, append(p.todo, p.later...), nil
+		p.retried = now
+		p.todo = append(p.todo, p.later...)
+		p.later = nil
 	}
 	h.seq++
-	p.seq, p.sent, p.claims, p.dropped = h.seq, now, nil, min(len(p.drops), maxBatch)
+	p.seq = h.seq
+	p.sent = now
+	p.claims = nil
+	p.dropped = min(len(p.drops), maxBatch)
 	r := request{Node: h.node, Voter: p.name, Seq: p.seq, Lease: h.lease, Margin: h.margin, Drops: slices.Clone(p.drops[:p.dropped])}
 	if p.session == nil {
 		return r
@@ -85,10 +90,17 @@ func (p *peer) receive(h *holder, now time.Duration, a *answer) {
 		return
 	}
 	claims := p.claims
-	p.seq, p.claims, p.heard, p.isSilent, p.reading = 0, nil, now, false, read(p.sent, now, a)
+	p.seq = 0
+	p.claims = nil
+	p.heard = now
+	p.isSilent = false
+	p.reading = read(p.sent, now, a)
 	until := p.sent + min(a.Lease, h.lease)
 	if p.session == nil || p.session.epoch != a.Epoch {
-		p.session, p.todo, p.later, p.drops = &grant{a.Epoch, until}, nil, nil, nil
+		p.session = &grant{a.Epoch, until}
+		p.todo = nil
+		p.later = nil
+		p.drops = nil
 		for _, t := range h.terms {
 			if t.fence != 0 {
 				p.todo = append(p.todo, t)

@@ -119,9 +119,13 @@ func TestRule6_theWaitBeginsAgainAtANewRegistrar(t *testing.T) {
 	b := newBench(t, "a")
 	b.hold(b.node("a"), "x")
 	all := []*benchVoter{b.voters["a"], b.start("b", 3, 0), b.start("c", 3, 0)}
-	all[0].sees, all[1].sees, all[2].sees = &Others{}, &Others{Alive: []string{"c"}}, &Others{Alive: []string{"b"}}
+	all[0].sees = &Others{}
+	all[1].sees = &Others{Alive: []string{"c"}}
+	all[2].sees = &Others{Alive: []string{"b"}}
 	b.pass(Default)
-	all[0].sees, all[1].sees, all[2].sees = nil, nil, nil
+	all[0].sees = nil
+	all[1].sees = nil
+	all[2].sees = nil
 	b.pass(Default)
 	b.refused("x", Starting, "b", "c")
 }

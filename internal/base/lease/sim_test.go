@@ -189,7 +189,9 @@ func (s *simulation) boot(v *simVoter) {
 
 // fault breaks something, and schedules the next fault.
 func (s *simulation) fault() {
-	n, v, d := s.nodes[s.IntN(len(s.nodes))], s.voters[s.IntN(len(s.voters))], s.upTo(25*time.Second)
+	n := s.nodes[s.IntN(len(s.nodes))]
+	v := s.voters[s.IntN(len(s.voters))]
+	d := s.upTo(25 * time.Second)
 	cut := func(from, to *machine) {
 		s.cut[[2]*machine{from, to}] = true
 		s.after(d, func() { delete(s.cut, [2]*machine{from, to}) })
@@ -384,7 +386,11 @@ func TestLongSimulation_noticesAMissingRule(t *testing.T) {
 		"no floor after a start": {setting{count: 1}, sabotage{voter: func(v *voter) { v.initial = 0 }}},
 		"no margin":              {setting{count: 1}, sabotage{request: func(r *request) { r.Margin = 0 }}},
 		"no clocks of others":    {setting{count: 3, wrongClocks: true}, sabotage{answer: func(a *answer) { a.Clock = 0 }}},
-		"a fixed majority":       {setting{count: 3, regroups: true}, sabotage{answer: func(a *answer) { a.Voters, a.Size, a.Members = 3, 3, nil }}},
+		"a fixed majority": {setting{count: 3, regroups: true}, sabotage{answer: func(a *answer) {
+			a.Voters = 3
+			a.Size = 3
+			a.Members = nil
+		}}},
 		"any session renews a name": {setting{count: 3}, sabotage{holder: func(h *holder) {
 			for _, t := range h.terms {
 				for _, p := range h.peers {

@@ -118,7 +118,9 @@ func (v *voter) handle(now moment, r *request) {
 		s = &session{node: r.Node, epoch: v.epoch, names: make(map[*entry]struct{})}
 		v.sessions[r.Node.UUID] = s
 	}
-	a.Seq, a.Epoch, a.Lease = r.Seq, s.epoch, min(r.Lease, v.maxLease)
+	a.Seq = r.Seq
+	a.Epoch = s.epoch
+	a.Lease = min(r.Lease, v.maxLease)
 	s.seq, s.until = r.Seq, max(s.until, now.since+stretch(a.Lease+min(r.Margin, MaxMargin)))
 	a.High, a.Limit = v.bounds(now)
 	if now.since < v.ready { // Its floor may still be ahead of the other voters' clocks.
@@ -178,7 +180,11 @@ func (v *voter) claim(now moment, s *session, c claim) (against vote, ok bool) {
 		return vote{Reason: Ahead}, false
 	}
 	v.remember(e)
-	e.owner, e.Holder, e.Fence, e.Since, v.latest = s, s.node, c.Fence, now.wall, c.Fence
+	e.owner = s
+	e.Holder = s.node
+	e.Fence = c.Fence
+	e.Since = now.wall
+	v.latest = c.Fence
 	if c.Held {
 		v.remember(e)
 	}
@@ -206,14 +212,19 @@ func (v *voter) free(now moment, e *entry, why string) {
 		e.Last = EndedTerm{e.Holder, e.Fence, now.wall, strings.ToValidUTF8(why[:min(len(why), maxWhy)], "")}
 	}
 	delete(e.owner.names, e)
-	e.owner, e.Holder, e.Fence, e.Since = nil, identity.NodeID{}, 0, time.Time{}
+	e.owner = nil
+	e.Holder = identity.NodeID{}
+	e.Fence = 0
+	e.Since = time.Time{}
 	v.wake(now, e)
 	if !e.listed {
 		e.listed, v.ended = true, append(v.ended, e)
 	}
 	if len(v.ended) > maxEnded {
 		old := v.ended[0]
-		v.ended[0], v.ended, old.listed = nil, v.ended[1:], false
+		v.ended[0] = nil
+		v.ended = v.ended[1:]
+		old.listed = false
 		if old.owner == nil {
 			v.forgotten = max(v.forgotten, old.high)
 			delete(v.names, old.Name)

@@ -43,7 +43,13 @@ func (t *Tree) noteEarlierCPU() {
 // cpuOf returns the processor time of a process, and that of the descendants that it has reaped. Both are 0 if the
 // process is gone.
 func cpuOf(pid int) (own, reaped time.Duration) {
-	const user, system, childUser, childSystem = 11, 12, 13, 14 // Positions after the name, see proc_pid_stat(5).
+	// Positions after the name, see proc_pid_stat(5).
+	const (
+		user        = 11
+		system      = 12
+		childUser   = 13
+		childSystem = 14
+	)
 	b, _ := os.ReadFile(procPath(pid, "stat"))
 	fields := strings.Fields(string(b[bytes.LastIndexByte(b, ')')+1:]))
 	if len(fields) <= childSystem {

@@ -69,7 +69,10 @@ func NewStdio(c *Command, merge bool) (s Stdio, err error) {
 	s.Errs, c.Errors, wrong[2] = pipe(true)
 	if err = errors.Join(wrong[:]...); err != nil {
 		s.Close()
-		_, _, _ = c.Input.Close(), c.Output.Close(), c.Errors.Close() // Closing a nil file is harmless.
+		// Closing a nil file is harmless.
+		_ = c.Input.Close()
+		_ = c.Output.Close()
+		_ = c.Errors.Close()
 	} else if merge {
 		_ = c.Errors.Close() // Nothing was written.
 		c.Errors = c.Output
@@ -78,7 +81,11 @@ func NewStdio(c *Command, merge bool) (s Stdio, err error) {
 }
 
 // Close closes our ends.
-func (s Stdio) Close() { _, _, _ = s.In.Close(), s.Out.Close(), s.Errs.Close() }
+func (s Stdio) Close() {
+	_ = s.In.Close()
+	_ = s.Out.Close()
+	_ = s.Errs.Close()
+}
 
 // A Group is a set of trees that end when it is closed. Create it with [NewGroup]. It is safe for concurrent use.
 type Group struct {
@@ -197,7 +204,9 @@ func (c *pathCache) find(name string) (path string, err error) {
 		return c.path, nil
 	}
 	if path, err = exec.LookPath(name); err == nil {
-		c.name, c.path, c.found = name, path, time.Now()
+		c.name = name
+		c.path = path
+		c.found = time.Now()
 	}
 	return path, err
 }

@@ -291,7 +291,9 @@ func startAndEnd(t *testing.T, cycles int) {
 		tree.mustBeGone(t)
 	}
 	stubbornTree(t) // Create the resources that are created only once.
-	files, heap, begin := len(glob("/proc/self/fd/*")), heapInUse(), time.Now()
+	files := len(glob("/proc/self/fd/*"))
+	heap := heapInUse()
+	begin := time.Now()
 	t.Run("all", func(t *testing.T) {
 		for w := range 4 {
 			t.Run(strconv.Itoa(w), func(t *testing.T) {

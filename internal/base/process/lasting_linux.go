@@ -40,7 +40,10 @@ var errShimGone = errors.New("its shim was killed")
 func (g *Group) startLasting(ctx context.Context, t *Tree, c Command, r shim.Request) error {
 	hasOwnLeaf := slices.ContainsFunc(t.reservation.Limits, func(l shim.Limit) bool { return !l.IsV1 })
 	return g.withShim(ctx, t.reservation, c.Restrictions, func(s *lastingShim) error {
-		t.lasting, t.cmd, t.conn, t.records = s, s.cmd, s.conn, s.records
+		t.lasting = s
+		t.cmd = s.cmd
+		t.conn = s.conn
+		t.records = s.records
 		if !hasOwnLeaf {
 			t.leaf, r.Leaf = s.leaf, string(s.leaf)
 		}

@@ -59,7 +59,13 @@ func socketUser(pid int) string {
 
 // listeners returns the sockets that may accept a TCP connection to addr.
 func listeners(addr netip.AddrPort) (all []listener) {
-	const local, state, uid, inode = 1, 3, 7, 9 // Columns, see proc_net(5).
+	// Columns, see proc_net(5).
+	const (
+		local = 1
+		state = 3
+		uid   = 7
+		inode = 9
+	)
 	const listening = "0A"
 	for _, path := range []string{"/proc/net/tcp", "/proc/net/tcp6"} {
 		f, err := os.Open(path)

@@ -202,7 +202,12 @@ func childrenOf(pid int) (children []int, err error) {
 
 // readMember reads the state and the start time of a process.
 func readMember(pid int) (member, error) {
-	const state, threads, startTime = 0, 17, 19 // Positions after the name, see proc_pid_stat(5).
+	// Positions after the name, see proc_pid_stat(5).
+	const (
+		state     = 0
+		threads   = 17
+		startTime = 19
+	)
 	path := procPath(pid, "stat")
 	b, err := os.ReadFile(path)
 	if err != nil {

@@ -93,7 +93,9 @@ func (g *Group) StartReexec(ctx context.Context, c Command, task []byte) (a *Ree
 	}
 	defer answerReader.Close()
 	a = &Reexec{last: &tail{to: c.Stderr}}
-	c.Stderr, c.Files, c.lifeline = a.last, []*os.File{taskReader, answerWriter}, taskWriter
+	c.Stderr = a.last
+	c.Files = []*os.File{taskReader, answerWriter}
+	c.lifeline = taskWriter
 	c.Env = append([]string{reexecEnv + "=1"}, c.Env...)
 	if a.Tree, err = g.StartTree(ctx, c); err != nil {
 		_ = taskWriter.Close() // The tree may have closed it already.

@@ -46,7 +46,9 @@ func (t *Tree) sweep() int {
 		now, collected := time.Now(), reaper.collected.Load()
 		n++
 		if len(alive) > 0 || collected != dead {
-			lastSeen, dead, n = now, collected, 0
+			lastSeen = now
+			dead = collected
+			n = 0
 		}
 		if now.Sub(lastSeen) >= quietPeriod && n >= minScans {
 			return 0

@@ -119,7 +119,9 @@ func (g *Group) add(t *Tree, start func() error) error {
 
 // watch handles the records of the shim until the tree is gone, and then finishes the tree.
 func (t *Tree) watch() {
-	gone, leftovers, survivors := false, 0, 0
+	gone := false
+	leftovers := 0
+	survivors := 0
 	for !gone || t.lasting == nil { // Another shim still cleans up after its last record.
 		kind, value, err := readRecord(t.records)
 		if err != nil {

@@ -89,7 +89,9 @@ func (all *actors) prefer(a *actor) {
 // pick compares the first n actors that fit, and returns the one with the fewest jobs, or nil. Silent actors rank last.
 // Just before them rank actors that hold more than twice their share of the running jobs, because they may be stuck.
 func (d *Dispatcher) pick(n int, fits func(*actor) bool) (best *actor) {
-	order, fewest, seen := &d.actors.order, math.Inf(1), 0
+	order := &d.actors.order
+	fewest := math.Inf(1)
+	seen := 0
 	for a := range order.all() {
 		d.looked++
 		if !fits(a) {

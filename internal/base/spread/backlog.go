@@ -319,7 +319,9 @@ func (b *backlog) scan() {
 	now, j := b.d.now, b.jobs.first()
 	b.scanAt = (time.Time{})
 	if j != nil && b.waits && now.Sub(j.Since) >= minScanWait {
-		b.scannedAt, b.movable, b.scanAt = now, movedSubs, now.Add(scanEvery)
+		b.scannedAt = now
+		b.movable = movedSubs
+		b.scanAt = now.Add(scanEvery)
 		b.wakeAnother()
 		b.subscribeMore(1)
 	}

@@ -54,7 +54,9 @@ func (h *heap[T, O]) remove(v *T) {
 		return
 	}
 	last := h.all[end]
-	*o.position(v), h.all[end], h.all = 0, nil, h.all[:end]
+	*o.position(v) = 0
+	h.all[end] = nil
+	h.all = h.all[:end]
 	if i < end {
 		h.sift(i, last)
 	}

@@ -34,7 +34,10 @@ func TestCredit_isOnlyForAStreamOfShortJobs(t *testing.T) {
 			d.actors.end(now, a, c.took)
 		}
 		s := d.newBacklog(backlogKey{}, nil).target(a)
-		s.running, s.credit, s.creditAt, s.workedAt = c.running, c.credit, now.Add(-c.age), now.Add(-c.silent)
+		s.running = c.running
+		s.credit = c.credit
+		s.creditAt = now.Add(-c.age)
+		s.workedAt = now.Add(-c.silent)
 		if s.hasRoom() != c.want {
 			t.Errorf("%s: hasRoom = %v", name, !c.want)
 		}

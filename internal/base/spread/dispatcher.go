@@ -220,7 +220,9 @@ func (d *Dispatcher) Remove(now time.Time, j *Job) []Order {
 
 // use gives j, which does not wait, to a.
 func (d *Dispatcher) use(how Act, j *Job, a *actor, t *target, isPrefetch bool) {
-	j.actor, j.target, j.began = a, t, d.now
+	j.actor = a
+	j.target = t
+	j.began = d.now
 	d.actors.begin(a)
 	if t != nil {
 		t.running++
@@ -237,8 +239,12 @@ func (d *Dispatcher) use(how Act, j *Job, a *actor, t *target, isPrefetch bool) 
 // Done records that the actor of j has ended or refused it. After a failure, the actor may be gone.
 func (d *Dispatcher) Done(now time.Time, j *Job, hasFailed bool) []Order {
 	d.begin(now)
-	a, t, sub := j.actor, j.target, j.sub
-	j.actor, j.target, j.sub = nil, nil, nil
+	a := j.actor
+	t := j.target
+	sub := j.sub
+	j.actor = nil
+	j.target = nil
+	j.sub = nil
 	j.inPrefetched.remove()
 	d.actors.end(now, a, now.Sub(j.began))
 	if t == nil {

@@ -204,7 +204,9 @@ func (q *Queue) change(p *place, edit func()) {
 // insert adds a new place.
 func (q *Queue) insert(p *place) {
 	q.serial++
-	p.serial, p.grew, p.owner = q.serial, p.since, q.owners.get(p.caller.Owner)
+	p.serial = q.serial
+	p.grew = p.since
+	p.owner = q.owners.get(p.caller.Owner)
 	if p.kind != invitationPlace {
 		if q.places == nil {
 			q.places = make(map[uint64]*place)

@@ -71,7 +71,9 @@ func (q *Queue) Add(now time.Time, id uint64, caller Caller) (left uint64) {
 // isEarly reports whether a new job shall wait for the confirmation of an invitation.
 func (q *Queue) isEarly(job *place) bool {
 	// These count the invitations of its caller without a job, those of its owner's backlogs, and early jobs.
-	own, shared, early := 0, 0, 0
+	own := 0
+	shared := 0
+	early := 0
 	for _, p := range q.pending {
 		switch {
 		case p.mayBeFor(job) && p.kind == invitationPlace:
@@ -112,7 +114,11 @@ func (q *Queue) confirm(invitation *place, sender identity.UUID) (left uint64) {
 	if job == nil {
 		return 0
 	}
-	q.change(job, func() { job.since, job.early, job.due = invitation.since, false, true })
+	q.change(job, func() {
+		job.since = invitation.since
+		job.early = false
+		job.due = true
+	})
 	return q.endInvitation(invitation)
 }
 
@@ -283,7 +289,11 @@ func (q *Queue) cut(p *place, excess int64) {
 		return
 	}
 	n := jobsOf(min(excess, p.weight()))
-	q.change(p, func() { s.jobs, s.added, s.full = s.jobs-n, max(0, s.added-n), true })
+	q.change(p, func() {
+		s.jobs = s.jobs - n
+		s.added = max(0, s.added-n)
+		s.full = true
+	})
 }
 
 // Trim refuses the newest waiting jobs of one place, as Refuse does, if more than limit jobs wait; otherwise ok is

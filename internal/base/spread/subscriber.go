@@ -62,7 +62,10 @@ func (q *Queue) Update(now time.Time, id uint64, d *Demand) (hasLeft, isAsked bo
 			s.jobs, s.added = 0, 0
 			return
 		}
-		s.jobs, s.full, s.usesCredit, s.noWake = min(max(0, d.Jobs), maxJobs), false, d.UsesCredit, d.NoWake
+		s.jobs = min(max(0, d.Jobs), maxJobs)
+		s.full = false
+		s.usesCredit = d.UsesCredit
+		s.noWake = d.NoWake
 		s.added, p.since = max(0, s.jobs-before), now.Add(-max(0, d.Waited))
 		if s.added > 0 {
 			p.grew = now
@@ -130,7 +133,11 @@ func (q *Queue) invite(now time.Time, p *place) {
 	if next := q.nextAfter(p); next != nil && q.declines < maxDeclines && !s.isPrefetch {
 		s.nextSince = next.since
 	}
-	q.change(p, func() { s.invitations, s.held, s.open = s.invitations+1, s.held+1, s.open+1 })
+	q.change(p, func() {
+		s.invitations = s.invitations + 1
+		s.held = s.held + 1
+		s.open = s.open + 1
+	})
 	q.insert(&place{
 		kind: invitationPlace, since: p.since, caller: p.caller, subscriber: s, number: s.invitations, invited: now,
 	})

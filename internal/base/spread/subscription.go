@@ -154,7 +154,9 @@ func (d *Dispatcher) Receive(now time.Time, sub *Subscription, status *Status, r
 	if sub.state >= leaving {
 		return d.orders
 	}
-	t, b, isFirst := sub.target, sub.target.backlog, sub.state == opening
+	t := sub.target
+	b := sub.target.backlog
+	isFirst := sub.state == opening
 	if isFirst {
 		sub.state = active
 		b.asking--
@@ -310,7 +312,9 @@ func (sub *Subscription) close() {
 // Ended handles the end of the context of sub. err, which may be nil, is what jobs get if no other actor takes them.
 func (d *Dispatcher) Ended(now time.Time, sub *Subscription, end End, err error) []Order {
 	d.begin(now)
-	t, b, a := sub.target, sub.target.backlog, sub.target.actor
+	t := sub.target
+	b := sub.target.backlog
+	a := sub.target.actor
 	if end == NoEndpoint {
 		d.actors.demote(a, sub.IsOld)
 	}

@@ -54,7 +54,9 @@ func TakeJSON(data []byte) (JSON, error) {
 	if len(data) <= maxSmall || !utf8.Valid(data) || !json.Valid(data) {
 		return ParseJSON(data)
 	}
-	text, inString, isEscaped := data[:0], false, false
+	text := data[:0]
+	inString := false
+	isEscaped := false
 	for _, c := range data {
 		if inString || c > ' ' {
 			text = append(text, c)

@@ -137,7 +137,9 @@ func TestPayload_ofReleases(t *testing.T) {
 	}
 	for line := range strings.Lines(string(golden)) {
 		words := strings.Fields(line)
-		release, name, want := words[0], words[1], values[words[1]]
+		release := words[0]
+		name := words[1]
+		want := values[words[1]]
 		check := func(who string, decode func(into any) error) {
 			got := reflect.New(reflect.TypeOf(want).Elem()).Interface()
 			if err := decode(got); err != nil || differs(want, got) != "" {

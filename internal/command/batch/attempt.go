@@ -58,7 +58,9 @@ func (r *runner) execute(ctx context.Context, a *attempt) {
 	job := r.job(a.task)
 	job.Ledger, job.Key = r.before.ledger, a.key
 	job.Filled = slices.DeleteFunc(slices.Clone(job.Send), func(path string) bool { return slices.Contains(r.cfg.Job.Send, path) })
-	job.Stdout, job.Stderr, job.InBatch = &a.stdout, &a.stderr, true
+	job.Stdout = &a.stdout
+	job.Stderr = &a.stderr
+	job.InBatch = true
 	isWaiting := false
 	stopWaiting := func() {
 		if isWaiting {

@@ -32,7 +32,9 @@ func TestJudge_runsAJobAgainOnlyIfItsRunIsOver(t *testing.T) {
 
 func TestProgress_keepsAJobInDoubtUntilItsRefusal(t *testing.T) {
 	t.Parallel()
-	dir, refused, unsure := t.TempDir(), key{1}, key{2}
+	dir := t.TempDir()
+	refused := key{1}
+	unsure := key{2}
 	files, err := openResults(dir, "")
 	if err != nil {
 		t.Fatal(err)
@@ -54,7 +56,9 @@ func TestFollowRepeats_findsTheRunThatStandsForAJob(t *testing.T) {
 		listed[id] = journal.Run{ID: id, State: state, By: by, Repeats: repeats}
 		return id
 	}
-	twice, foreign, circle := add(journal.RunFailed, "ann", identity.UUID{}), add(journal.RunFailed, "ann", identity.UUID{}), identity.New()
+	twice := add(journal.RunFailed, "ann", identity.UUID{})
+	foreign := add(journal.RunFailed, "ann", identity.UUID{})
+	circle := identity.New()
 	success := add(journal.RunOK, "ann/laptop", add(journal.RunDeadline, "ann", twice))
 	add(journal.RunFailed, "ann", twice)
 	add(journal.RunOK, "bob", foreign)

@@ -87,7 +87,9 @@ func (t *table) tableStart() (line int) {
 		switch cells := t.cells(row); {
 		case isEmpty(cells):
 		case len(cells) > width:
-			line, width, count = row.Line, len(cells), 1
+			line = row.Line
+			width = len(cells)
+			count = 1
 		case len(cells) == width:
 			count++
 		}

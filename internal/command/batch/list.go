@@ -68,7 +68,10 @@ func parseRows(data []byte, nul, hasQuotes bool) ([]Item, error) {
 		return nil, err
 	}
 	rows := make([]Item, 0, strings.Count(text, "\n")+1)
-	start, startLine, line, inQuotes := 0, 1, 1, false
+	start := 0
+	startLine := 1
+	line := 1
+	inQuotes := false
 	endRow := func(end int) {
 		if row := strings.TrimPrefix(text[start:end], byteOrderMark); strings.TrimSpace(row) != "" {
 			rows = append(rows, Item{row, startLine})

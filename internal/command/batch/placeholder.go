@@ -75,7 +75,9 @@ func (t *Template) braces(text string) piece {
 	case column == "":
 		p.kind, p.part = allColumns, part
 	case isNumber && t.Format.hasColumns():
-		p.kind, p.column, p.part = oneColumn, n, part
+		p.kind = oneColumn
+		p.column = n
+		p.part = part
 	}
 	return p
 }
@@ -85,7 +87,9 @@ func (t *Template) pieces(text string) iter.Seq[piece] {
 	return func(yield func(piece) bool) {
 		for at := 0; at < len(text); {
 			p, size := t.firstPiece(text[at:])
-			p.before, p.rest, at = text[:at], text[at:], at+size
+			p.before = text[:at]
+			p.rest = text[at:]
+			at = at + size
 			if !yield(p) {
 				return
 			}

@@ -19,7 +19,10 @@ import (
 // queue queues the job of a as a run.
 func (r *runner) queue(ctx context.Context, a *attempt) {
 	job := r.job(a.task)
-	job.Queue, job.Batch, job.Stdout, job.Stderr = true, r.id, io.Discard, io.Discard
+	job.Queue = true
+	job.Batch = r.id
+	job.Stdout = io.Discard
+	job.Stderr = io.Discard
 	job.AtOnce = r.cfg.Jobs
 	earlier := r.before.submitted[a.key]
 	if earlier.batch == r.id {
@@ -57,7 +60,9 @@ func (r *runner) await(ctx context.Context, a *attempt) {
 		a.broken = a.closeLogs(r.files)
 		return
 	}
-	a.result.ID, a.begun, a.err = id, time.Now(), err
+	a.result.ID = id
+	a.begun = time.Now()
+	a.err = err
 	if err == nil {
 		a.takeEnd(&ended[0])
 	}

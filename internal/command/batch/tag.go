@@ -38,7 +38,9 @@ func (t *tagWriter) Write(data []byte) (written int, err error) {
 		if t.last == '\n' || t.last == '\r' && line[0] != '\n' {
 			t.buf = append(t.buf, t.tag...)
 		}
-		t.buf, t.last, rest = append(t.buf, line...), line[len(line)-1], rest[len(line):]
+		t.buf = append(t.buf, line...)
+		t.last = line[len(line)-1]
+		rest = rest[len(line):]
 		if len(rest) == 0 || len(t.buf) >= tagChunk {
 			_, err := t.w.Write(t.buf)
 			t.buf = t.buf[:0]

@@ -116,8 +116,13 @@ func (in input) job() (job remote.Job, err error) {
 		job.JSON, err = in.json(in.JSON)
 		return job, err
 	}
-	job.Program, job.Args, job.Dir, job.Into = true, in.words(job.Args, nil), in.text(job.Dir), in.text(job.Into)
-	job.Send, job.Exclude, job.Fetch = in.words(job.Send, nil), in.words(job.Exclude, literal), in.words(job.Fetch, literal)
+	job.Program = true
+	job.Args = in.words(job.Args, nil)
+	job.Dir = in.text(job.Dir)
+	job.Into = in.text(job.Into)
+	job.Send = in.words(job.Send, nil)
+	job.Exclude = in.words(job.Exclude, literal)
+	job.Fetch = in.words(job.Fetch, literal)
 	job.Env = maps.Clone(job.Env)
 	for name, text := range in.Job.Env {
 		if job.Env[name] = in.text(text); !utf8.ValidString(job.Env[name]) {

@@ -54,7 +54,9 @@ func (w *window) waits(workers, ahead int) {
 
 // refused records that the cluster had no room for a job, which is no longer active.
 func (w *window) refused() {
-	w.limit, w.wasRefused, w.isPaused = max(1, min(w.limit, w.active)), true, true
+	w.limit = max(1, min(w.limit, w.active))
+	w.wasRefused = true
+	w.isPaused = true
 }
 
 // tick lets the window grow if it is full although no job waits.

@@ -178,7 +178,10 @@ func (e *Error) print(w io.Writer, asJSON bool) {
 			Link    string `json:"link,omitempty"`
 		} `json:"error"`
 	}
-	body.Error.Code, body.Error.Message, body.Error.Hint, body.Error.Link = e.Code.String(), message, hint, link
+	body.Error.Code = e.Code.String()
+	body.Error.Message = message
+	body.Error.Hint = hint
+	body.Error.Link = link
 	enc := json.NewEncoder(w)
 	enc.SetEscapeHTML(false)
 	_ = enc.Encode(body) // There is nowhere left to report to.

@@ -36,7 +36,9 @@ take a batch, too.`,
   node batch 3f2a91c4 -o json | jq .counts.error`,
 		Args: cli.OptionalArg("ID|LABEL"),
 	}
-	c, out, flags := addConnection(cmd), cli.AddOutput(cmd), addLabelFlags(cmd)
+	c := addConnection(cmd)
+	out := cli.AddOutput(cmd)
+	flags := addLabelFlags(cmd)
 	limit := cmd.Flags().Int("limit", 20, "how many batches to list at most")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if len(args) > 0 || cmd.Flags().Changed("label") {
@@ -93,7 +95,9 @@ func resumeCommand() *cobra.Command {
 // changeCommand completes cmd, so that it applies change to a batch.
 func changeCommand(cmd *cobra.Command, change batches.Change) *cobra.Command {
 	cmd.Long += "\n\n" + labelHelp
-	c, out, flags := addConnection(cmd), cli.AddOutput(cmd), addLabelFlags(cmd)
+	c := addConnection(cmd)
+	out := cli.AddOutput(cmd)
+	flags := addLabelFlags(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		return withBatch(cmd, c, flags, args, func(ctx context.Context, to remote.Batches, ref batches.Ref) error {
 			b, err := to.Change(ctx, ref, change)

@@ -36,7 +36,9 @@ The values of variables and the input of a run are never kept. Give the variable
   node batch retry nightly --also lost --env API_KEY`,
 		Args: cli.Args("ID|LABEL"),
 	}
-	c, out, flags := addConnection(cmd), cli.AddOutput(cmd), addLabelFlags(cmd)
+	c := addConnection(cmd)
+	out := cli.AddOutput(cmd)
+	flags := addLabelFlags(cmd)
 	cmd.Flags().StringSliceVar(&r.Also, "also", nil, "also repeat runs of these `KINDS`: "+strings.Join(batches.Optional, ", ")+" (default: none)")
 	cmd.Flags().StringArrayVarP(&env, "env", "e", nil, "give a variable again, as `NAME=VALUE`, or as NAME for its value here; may be repeated (default: none)")
 	cmd.Flags().BoolVar(&r.NoInput, "no-input", false, "repeat runs that had input, or may have had some, with an empty input")

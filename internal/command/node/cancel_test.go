@@ -78,9 +78,13 @@ func TestCancel_readsTheAnswerOfTheRouteForRuns(t *testing.T) {
 	} {
 		var asksMore atomic.Bool
 		gw := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			status, code, more := http.StatusNotFound, "not-found", ""
+			status := http.StatusNotFound
+			code := "not-found"
+			more := ""
 			if strings.HasPrefix(r.URL.Path, "/v1/runs/") {
-				status, code, more = tt.status, tt.code, tt.more
+				status = tt.status
+				code = tt.code
+				more = tt.more
 			}
 			asksMore.CompareAndSwap(false, strings.HasPrefix(r.URL.Path, "/v1/contexts/"))
 			w.WriteHeader(status)

@@ -198,7 +198,9 @@ func (e *execution) run(cmd *cobra.Command, _ []string) error {
 	stderr := newPrinter(cmd.ErrOrStderr())
 	defer stderr.close()
 	job := e.job
-	job.Stdout, job.Stderr, job.Note = cmd.OutOrStdout(), cmd.ErrOrStderr(), stderr.write
+	job.Stdout = cmd.OutOrStdout()
+	job.Stderr = cmd.ErrOrStderr()
+	job.Note = stderr.write
 	job.Merge, job.Progress = e.shouldMerge(job.Stdout, job.Stderr), terminalOrNil(job.Stderr)
 	if e.stdin != "" {
 		job.Stdin, job.StdinIsJSON = cmd.InOrStdin(), e.stdin == stdinJSON

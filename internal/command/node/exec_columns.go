@@ -76,7 +76,9 @@ func (c *columnFlags) takeHeaderValue(args []string, dash int) ([]string, int, e
 
 // parseColumns checks the column flags, adds them to the template, and checks the template.
 func (b *each) parseColumns(cmd *cobra.Command) error {
-	b.Format, b.Escape, b.Tag = b.columns.format, b.columns.escape, b.columns.tag
+	b.Format = b.columns.format
+	b.Escape = b.columns.escape
+	b.Tag = b.columns.tag
 	for _, name := range []string{"colsep", "trim", "escape"} {
 		switch flag := cmd.Flags().Lookup(name); {
 		case flag.Changed && flag.Value.String() == "":

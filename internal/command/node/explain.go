@@ -76,7 +76,9 @@ output has a link to the trace.`,
   node explain 3f2a91c4 -o json | jq -r .canceller.name`,
 		Args: cli.Args("ID|LABEL"),
 	}
-	c, out, flags := addConnection(cmd), cli.AddOutput(cmd), addLabelFlags(cmd)
+	c := addConnection(cmd)
+	out := cli.AddOutput(cmd)
+	flags := addLabelFlags(cmd)
 	cmd.Long += ` It asks a registrar instead if it has --registrar,
 or if it has none of these flags and $REGISTRAR_ADDR is set, or if nothing is set.`
 	a := &asker{bearer: c.bearer}
@@ -150,7 +152,9 @@ func explain(cmd *cobra.Command, c *connection, a *asker, t topic) (x explained,
 		defer stop()
 		found, err := to.Explain(ctx, id)
 		if err == nil {
-			x.API, x.Explanation, x.Link = cli.API, *found, c.links().Of(found.Of, found.ID)
+			x.API = cli.API
+			x.Explanation = *found
+			x.Link = c.links().Of(found.Of, found.ID)
 		}
 		return err
 	})

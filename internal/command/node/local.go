@@ -206,7 +206,9 @@ func (l *local) load(outer *cobra.Command) error {
 	cmd.SetContext(outer.Context())
 	cmd.SetErr(outer.ErrOrStderr())
 	r := addRunner(cmd)
-	r.child, r.join, r.file = true, defaultNATS, l.file
+	r.child = true
+	r.join = defaultNATS
+	r.file = l.file
 	r.poolFlags = l.poolFlags
 	r.apps.names = l.apps
 	r.apps.python = l.python

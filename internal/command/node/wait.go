@@ -74,7 +74,9 @@ func wait(ctx context.Context, to remote.Cluster, refs []batches.Ref, w io.Write
 	if terminalOrNil(w) != nil {
 		watcher.Progress = line.show
 	}
-	code, total, counts := cli.OK, 0, new(batches.RunCounts)
+	code := cli.OK
+	total := 0
+	counts := new(batches.RunCounts)
 	link := ""
 	for _, ref := range refs {
 		ended, err := waitFor(ctx, watcher, ref)

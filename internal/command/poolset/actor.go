@@ -142,7 +142,10 @@ const (
 // long, and adds a hint to an error.
 func (s *Set) launch(name string, cfg pool.Config, start func(pool.Config, *slog.Logger) error) error {
 	log := s.log.With(slog.String("pool", name))
-	cfg.Name, cfg.NodeMemory, cfg.MaxMessage, cfg.Jobs = name, memlimit.Get(), s.node.MaxMessage(), s.jobs
+	cfg.Name = name
+	cfg.NodeMemory = memlimit.Get()
+	cfg.MaxMessage = s.node.MaxMessage()
+	cfg.Jobs = s.jobs
 	cfg.Grants = s.Grants
 	begun := time.Now()
 	// Log: The workers of a pool take long to start.

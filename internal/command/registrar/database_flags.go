@@ -47,9 +47,13 @@ func (f *DatabaseFlags) areGiven() bool {
 // Address returns the database that the flags or else the variables name, or nil. It removes the variables that may
 // have its password, so that no child process inherits them.
 func (f *DatabaseFlags) Address() (*postgres.Address, error) {
-	url, file, from := string(f.url), f.file, "--database"
+	url := string(f.url)
+	file := f.file
+	from := "--database"
 	if !f.areGiven() {
-		url, file, from = os.Getenv(databaseVar), os.Getenv(databaseFileVar), "$"+databaseVar
+		url = os.Getenv(databaseVar)
+		file = os.Getenv(databaseFileVar)
+		from = "$" + databaseVar
 	}
 	err := errors.Join(os.Unsetenv(databaseVar), os.Unsetenv(databaseFileVar))
 	switch {

@@ -64,7 +64,9 @@ func (l leases) Table() cli.Table {
 	for _, r := range l.Leases {
 		var since, lost, fence, uuid string
 		if r.Fence != 0 {
-			since, fence, uuid = cli.Ago(now, r.Since), strconv.FormatUint(r.Fence, 10), r.Holder.UUID.String()
+			since = cli.Ago(now, r.Since)
+			fence = strconv.FormatUint(r.Fence, 10)
+			uuid = r.Holder.UUID.String()
 		}
 		if r.Last.Why != "" {
 			lost = cli.Ago(now, r.Last.At)

@@ -48,7 +48,9 @@ func TestScripts(t *testing.T) {
 // member is a script command that runs a node with one actor until a signal. Only on SIGINT does the node leave the
 // cluster gracefully.
 func member() {
-	url, name, actor := os.Args[1], os.Args[2], os.Args[3]
+	url := os.Args[1]
+	name := os.Args[2]
+	actor := os.Args[3]
 	if err := runMember(url, name, actor); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)

@@ -129,7 +129,11 @@ type registrarHealth struct {
 
 // describe fills in what a registrar has said about itself, about what it cannot reach, and about the queue.
 func (s *registrarHealth) describe(status httpapi.Status, reach []string, queued ...string) {
-	s.id, s.Name, s.Nodes, s.Actors, s.CertificateExpires = status.ID, status.Name, status.Nodes, status.Actors, status.CertificateExpires
+	s.id = status.ID
+	s.Name = status.Name
+	s.Nodes = status.Nodes
+	s.Actors = status.Actors
+	s.CertificateExpires = status.CertificateExpires
 	s.Reason = strings.Join(slices.Concat(reach, problems(status), queued), "; ")
 	s.Healthy = s.Reason == ""
 }
@@ -280,7 +284,9 @@ func (c checkResult) severity() cli.Code {
 
 // line returns the output of a monitoring plugin: result, reason and performance data.
 func (c checkResult) line() string {
-	what, actors, nodes := "", 0, 0
+	what := ""
+	actors := 0
+	nodes := 0
 	for _, s := range c.Registrars {
 		actors, nodes = max(actors, s.Actors), max(nodes, s.Nodes)
 		if !s.Healthy {

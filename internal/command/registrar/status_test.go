@@ -55,7 +55,9 @@ func TestCheck_asksOnlyAboutUnnamedRegistrarsAndOnce(t *testing.T) {
 	t.Parallel()
 	members := []discovery.Member{{Name: "a", ID: identity.New()}, {Name: "b", ID: identity.New()}, {Name: "c", ID: identity.New()}, {Name: "d", ID: identity.New()}}
 	statusOf := func(m discovery.Member) (s httpapi.Status) {
-		s.ID, s.Name, s.Members = m.ID, m.Name, members
+		s.ID = m.ID
+		s.Name = m.Name
+		s.Members = members
 		return s
 	}
 	var checkups atomic.Int64

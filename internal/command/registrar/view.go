@@ -113,7 +113,9 @@ func (l members) Items() iter.Seq[any] { return items(l.Registrars) }
 
 // Table lists the fields, one per line.
 func (s status) Table() cli.Table {
-	nats, ready, degraded := "connected", "yes", "no"
+	nats := "connected"
+	ready := "yes"
+	degraded := "no"
 	if s.BusError != "" {
 		nats = s.BusError
 	}

@@ -80,7 +80,11 @@ func TestWait_countsOnlyWhatIsThere(t *testing.T) {
 		}
 		return list
 	}
-	const up, suspect, evicted = discovery.StateUp, discovery.StateSuspect, discovery.StateEvicted
+	const (
+		up      = discovery.StateUp
+		suspect = discovery.StateSuspect
+		evicted = discovery.StateEvicted
+	)
 	for _, tt := range []struct {
 		until string
 		count int

@@ -148,7 +148,9 @@ func (w *watcher) command(ctx context.Context, e httpapi.Event) error {
 // environment returns the variables for --exec. Other processes choose names and reasons, so these are passed in
 // variables, which the shell does not execute, and without control characters.
 func environment(e httpapi.Event) []string {
-	node, actor, uuid := "", "", ""
+	node := ""
+	actor := ""
+	uuid := ""
 	if e.Node != nil {
 		node, uuid = e.Node.Name, e.Node.UUID.String()
 	}

@@ -59,7 +59,9 @@ func TestDocs_errors(t *testing.T) {
 	for _, m := range regexp.MustCompile(`(?m)^([a-z-]+) +(.*)$`).FindAllStringSubmatch(string(catalog), -1) {
 		meanings[m[1]] = m[2]
 	}
-	page, sent, listed := strings.ReplaceAll(errorsHead, "'", "`"), problemsInSource(t), map[string]bool{}
+	page := strings.ReplaceAll(errorsHead, "'", "`")
+	sent := problemsInSource(t)
+	listed := map[string]bool{}
 	for _, sender := range senders {
 		page += "\n" + sender.head + "\n\n| code | HTTP status | exit code | meaning |\n|---|---|---|---|\n"
 		for _, code := range slices.Sorted(maps.Keys(sent)) {

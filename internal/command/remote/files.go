@@ -55,7 +55,10 @@ func (e *execution) prepareFiles(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	e.Dir, e.Fetch, e.Args, e.Env = plan.Dir, plan.Fetch, slices.Clone(e.Args), maps.Clone(e.Env)
+	e.Dir = plan.Dir
+	e.Fetch = plan.Fetch
+	e.Args = slices.Clone(e.Args)
+	e.Env = maps.Clone(e.Env)
 	for i, arg := range e.Args {
 		e.Args[i] = plan.Rewrite(arg)
 	}

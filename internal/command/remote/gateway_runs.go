@@ -82,7 +82,9 @@ func pass(f client.Frame, r runs.Reader) error {
 func endOf(f client.Frame) runs.End {
 	end := runs.End{Run: *f.Run, Result: f.Result, Exit: f.Exit}
 	if p := f.Problem; p != nil {
-		end.Source, end.ErrorType, end.Stack = p.Source, p.ErrorType, p.Stack
+		end.Source = p.Source
+		end.ErrorType = p.ErrorType
+		end.Stack = p.Stack
 	}
 	return end
 }

@@ -90,7 +90,10 @@ func execAt(t *testing.T, addr string, j Job) (output string, err error) {
 	}
 	defer gw.Close()
 	var out bytes.Buffer
-	j.Actor, j.Stdout, j.Stderr, j.Program = "busy", &out, &out, j.Endpoint == ""
+	j.Actor = "busy"
+	j.Stdout = &out
+	j.Stderr = &out
+	j.Program = j.Endpoint == ""
 	if !j.Program {
 		j.JSON = value.JSON(value.Null)
 	}

@@ -80,7 +80,9 @@ func (c *joined) execute(ctx context.Context, e *execution) error {
 
 // runJob runs the job of e, starts it as a run, or queues it.
 func (c *joined) runJob(ctx context.Context, e *execution) (end job.End) {
-	id, name, w := identity.New(), c.Node.ID().Name, e.work()
+	id := identity.New()
+	name := c.Node.ID().Name
+	w := e.work()
 	if e.Unattended > 0 {
 		ctx = c.Node.As(ctx, name, id)
 	}

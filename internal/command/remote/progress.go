@@ -26,7 +26,11 @@ type progress struct {
 func (p *progress) begin(verb string, total int64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.verb, p.done, p.total, p.begun, p.due = verb, 0, total, time.Now(), time.Now().Add(progressAfter)
+	p.verb = verb
+	p.done = 0
+	p.total = total
+	p.begun = time.Now()
+	p.due = time.Now().Add(progressAfter)
 }
 
 // add counts n more bytes, and draws the line if it is due.

@@ -35,21 +35,31 @@ func (e *execution) refused(code job.Code, mayHaveBegun bool, err error, h hints
 	exit, hint := cli.Failed, ""
 	switch code {
 	case job.CodeActorNotFound:
-		refusal, exit, hint = Absent, cli.NotFound, h.actor
+		refusal = Absent
+		exit = cli.NotFound
+		hint = h.actor
 	case job.CodeEndpointNotFound:
-		refusal, exit, hint = Absent, cli.NotFound, "name one of its endpoints: "+cli.Line("node exec", e.Actor)+"/ENDPOINT"
+		refusal = Absent
+		exit = cli.NotFound
+		hint = "name one of its endpoints: " + cli.Line("node exec", e.Actor) + "/ENDPOINT"
 	case job.CodeUnreachable:
-		refusal, exit, hint = Absent, cli.Unreachable, h.unreachable
+		refusal = Absent
+		exit = cli.Unreachable
+		hint = h.unreachable
 	case job.CodeNoQueue:
 		refusal, hint = Absent, "start a node of this release with: node run"
 	case job.CodeOldRegistrars:
 		refusal, hint = Denied, "nothing was queued; until then, leave out --priority, --group, and --jobs with -d"
 	case job.CodeNoDispatcher:
-		refusal, exit, hint = Busy, cli.Unreachable, "nothing was queued; try again in a moment, or see what is wrong with: registrar check"
+		refusal = Busy
+		exit = cli.Unreachable
+		hint = "nothing was queued; try again in a moment, or see what is wrong with: registrar check"
 	case job.CodeBusy, job.CodeStarting, job.CodeDraining, job.CodeNoStorage:
 		refusal, hint = Busy, "try again in a moment"
 	case job.CodeNotAllowed:
-		refusal, exit, hint = Denied, cli.Permission, h.owner
+		refusal = Denied
+		exit = cli.Permission
+		hint = h.owner
 	case job.CodeArgument, job.CodeBadRequest:
 		exit, hint = cli.Usage, "give an argument that fits with --json"
 	case job.CodeTooLarge:

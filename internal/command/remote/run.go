@@ -22,8 +22,11 @@ import (
 func (e *execution) superviseRun(ctx context.Context) error {
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
-	run, spec, from := e.run, e.spec, e.source() // The goroutine may outlast this attempt.
-	isShort := false                             // The run has not taken all of its input. It is valid once fed is closed.
+	// The goroutine may outlast this attempt.
+	run := e.run
+	spec := e.spec
+	from := e.source()
+	isShort := false // The run has not taken all of its input. It is valid once fed is closed.
 	fed := feed(func() {
 		switch err := e.cluster.feedRun(ctx, run, spec, from); {
 		case isCutOff(err): // A part of the input may be lost, so the work must not go on.

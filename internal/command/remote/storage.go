@@ -37,7 +37,11 @@ func (e *execution) place(ctx context.Context) error {
 		default:
 			return err
 		}
-		e.ID, e.Stack, e.Refusal, e.hasBegun, e.run = identity.UUID{}, "", NotRefused, false, journal.Run{}
+		e.ID = identity.UUID{}
+		e.Stack = ""
+		e.Refusal = NotRefused
+		e.hasBegun = false
+		e.run = journal.Run{}
 		if !e.input.rewind() {
 			return cli.Errorf(cli.Failed, "run the command again", "%w; a part of standard input is used up, so no other node was tried", err)
 		}

@@ -90,7 +90,9 @@ func TestWait_countsOnlyTheLastRunOfAJob(t *testing.T) {
 
 func TestWait_failsOnlyIfRunsMayBeMissing(t *testing.T) {
 	t.Parallel()
-	fresh, ancient, random := identity.New(), identity.UUID{6: 0x70}, identity.UUID{6: 0x40}
+	fresh := identity.New()
+	ancient := identity.UUID{6: 0x70}
+	random := identity.UUID{6: 0x40}
 	for name, c := range map[string]struct {
 		batch         identity.UUID
 		oldest, since time.Duration // Of the history and the run, from now.

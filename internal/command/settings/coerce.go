@@ -27,7 +27,10 @@ func (p *parser) coerce(name string, n *yaml.Node, t reflect.Type, sep string) (
 	}
 	n = resolve(n)
 	if n.Kind == yaml.ScalarNode && (n.Tag == "!!null" || n.Value == "" && t.Kind() != reflect.String) {
-		n.Tag, n.Value, n.Style = "!!null", "", 0 // A key without a value counts as absent.
+		// A key without a value counts as absent.
+		n.Tag = "!!null"
+		n.Value = ""
+		n.Style = 0
 		return nil
 	}
 	if v, ok := reflect.TypeAssert[selfDecoder](reflect.New(t)); ok { // The type decides which forms it takes.
@@ -151,7 +154,10 @@ func (p *parser) coerceList(name string, n *yaml.Node, sep string) error {
 		if err != nil {
 			return p.valueError(name, n, err)
 		}
-		n.Kind, n.Tag, n.Value, n.Style = yaml.SequenceNode, "!!seq", "", yaml.FlowStyle
+		n.Kind = yaml.SequenceNode
+		n.Tag = "!!seq"
+		n.Value = ""
+		n.Style = yaml.FlowStyle
 		for _, part := range parts {
 			n.Content = append(n.Content, &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!str", Value: part, Line: n.Line})
 		}
@@ -185,7 +191,9 @@ func (p *parser) coerceScalar(name string, n *yaml.Node, t reflect.Type) error {
 	}
 	// Without a tag and quotes, package yaml infers the type from the new text, so "5" can become an int. Strings and
 	// durations must stay text, even if they look like something else.
-	n.Value, n.Tag, n.Style = text, "", 0
+	n.Value = text
+	n.Tag = ""
+	n.Style = 0
 	if t.Kind() == reflect.String || t == reflect.TypeFor[time.Duration]() {
 		n.Tag = "!!str"
 	}
@@ -205,7 +213,9 @@ func listToMapping(n *yaml.Node) {
 			all = append(all, &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!str", Value: text, Line: item.Line})
 		}
 	}
-	n.Kind, n.Tag, n.Content = yaml.MappingNode, "!!map", all
+	n.Kind = yaml.MappingNode
+	n.Tag = "!!map"
+	n.Content = all
 }
 
 // valueError returns the usage error for an invalid value, with the hint of err if it has one. If the value is really a

@@ -104,7 +104,10 @@ var mention = regexp.MustCompile(`(\w*)(^|[^\w-])(tandem|node|registrar)[ \n]([\
 // mistakeIn returns what is wrong with the commands in text, or "". isNamed says that text goes through cli.Named.
 func mistakeIn(text string, isNamed bool) string {
 	for _, m := range mention.FindAllStringSubmatch(text, -1) {
-		before, gap, program, command := strings.ToLower(m[1]), m[2], m[3], m[4]
+		before := strings.ToLower(m[1])
+		gap := m[2]
+		program := m[3]
+		command := m[4]
 		exists := func(program string) bool { return cli.Named(program+" "+command) != program+" "+command }
 		inProse := before != "" && (gap == " " || gap == "\n")
 		switch {

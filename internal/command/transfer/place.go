@@ -42,7 +42,9 @@ func (t *fetch) place(dir *os.Root, temporary string, e *archive.Entry, f *facts
 	}
 	record := func(v verdict) error {
 		r := f.result(v)
-		r.Path, r.Size, r.ModTime = at, e.Size, e.ModTime.UnixNano()
+		r.Path = at
+		r.Size = e.Size
+		r.ModTime = e.ModTime.UnixNano()
 		return l.record(t.job, r)
 	}
 	v := f.verdict()

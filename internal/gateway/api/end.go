@@ -69,14 +69,18 @@ func problemFor(code job.Code, err error) *web.Problem {
 	switch code {
 	case job.CodeFailed:
 		if isRemote {
-			p.Source, p.ErrorType, p.Stack = remote.Source.String(), remote.Type, remote.Stack
+			p.Source = remote.Source.String()
+			p.ErrorType = remote.Type
+			p.Stack = remote.Stack
 		}
 	case job.CodeBusy:
 		if queue.IsRefused(err, queue.Full) {
 			p.Hint = "nothing was queued; try again when fewer runs wait, or cancel some"
 		}
 	case job.CodeBadRequest:
-		p.Detail, p.Source, p.ErrorType = remote.Message, remote.Source.String(), remote.Type
+		p.Detail = remote.Message
+		p.Source = remote.Source.String()
+		p.ErrorType = remote.Type
 	case job.CodeNoStorage:
 		full, _ := errors.AsType[*job.NotStoredError](err)
 		p.Source, p.ErrorType = full.Source, full.Label
@@ -89,7 +93,9 @@ func problemFor(code job.Code, err error) *web.Problem {
 	case job.CodeCanceled:
 		c, _ := fault.Cancellation(err)
 		first := c.Origin() // Name who began the cancel, not who passed it on.
-		p.Detail, p.Canceller, p.Reason = c.Error(), first.Canceller.String(), first.Reason()
+		p.Detail = c.Error()
+		p.Canceller = first.Canceller.String()
+		p.Reason = first.Reason()
 		if !c.Source.IsZero() {
 			p.Source = c.Source.String()
 		}

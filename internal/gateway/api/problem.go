@@ -71,7 +71,9 @@ func ProblemOf(end runs.End) (p *web.Problem) {
 		}
 	case journal.RunCanceled:
 		p = web.Problemf(http.StatusConflict, "canceled", "%s", run.Verdict())
-		p.Canceller, p.Reason, p.Stack = run.Canceller.String(), run.Reason, end.Stack
+		p.Canceller = run.Canceller.String()
+		p.Reason = run.Reason
+		p.Stack = end.Stack
 	case journal.RunDeadline:
 		p = web.Problemf(http.StatusGatewayTimeout, "deadline", "%s", run.Reason).WithHint("the work was canceled; X-Request-Timeout gives it more time")
 		p.Stack = end.Stack
@@ -82,7 +84,9 @@ func ProblemOf(end runs.End) (p *web.Problem) {
 		if end.ErrorType == worker.CodeBadRequest {
 			p = web.Problemf(http.StatusUnprocessableEntity, "bad-request", "%s", run.Reason)
 		}
-		p.Source, p.ErrorType, p.Stack = end.Source, end.ErrorType, end.Stack
+		p.Source = end.Source
+		p.ErrorType = end.ErrorType
+		p.Stack = end.Stack
 	}
 	return p
 }

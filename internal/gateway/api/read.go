@@ -51,7 +51,9 @@ func Describe(ctx context.Context, n *cluster.Node, end runs.End) RunState {
 	ctx, stop := context.WithTimeout(ctx, argumentsTimeout)
 	defer stop()
 	record, _ := runs.Client{Node: n}.Record(ctx, end.Run) // Without a registrar, the answer lacks the arguments.
-	state.Summary, state.Result, state.ResultGone = record.Run.Summary, end.Result, end.NoResult
+	state.Summary = record.Run.Summary
+	state.Result = end.Result
+	state.ResultGone = end.NoResult
 	if end.Source == "" && end.Stack == "" { // Its node may not have answered.
 		end = runs.RecordedEnd(end.Run, &record)
 	}

@@ -88,9 +88,13 @@ func (o *Output) Reserve(ctx context.Context, cost int64) error {
 			continue
 		case <-ctx.Done():
 		}
-		whose, limit, setting := "all clients", q.Max, "node run --http-memory"
+		whose := "all clients"
+		limit := q.Max
+		setting := "node run --http-memory"
 		if over == overOwner {
-			whose, limit, setting = o.owner, q.PerOwner, "limits.owner_memory"
+			whose = o.owner
+			limit = q.PerOwner
+			setting = "limits.owner_memory"
 		}
 		return web.Problemf(http.StatusTooManyRequests, CodeBusy, "no memory is left for this answer: large results and frames on their way to %s may take %s", whose, Size(limit)).
 			WithHint("try again in a moment, or use another node; the operator raises the limit with " + setting).WithRetry(1)

@@ -89,7 +89,9 @@ func (c *Client) stream(ctx context.Context, r request) (*Stream, error) {
 		return nil, err
 	}
 	s.silence.Store(-1)
-	s.ID, s.host, s.body = resp.Header.Get(headerContext), resp.Request.URL.Host, resp.Body
+	s.ID = resp.Header.Get(headerContext)
+	s.host = resp.Request.URL.Host
+	s.body = resp.Body
 	s.in = readers.Get().(*bufio.Reader)
 	s.in.Reset(watchedBody{s})
 	return s, nil

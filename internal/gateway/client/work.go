@@ -76,7 +76,9 @@ func (c *Client) work(actor string, spec job.Spec) request {
 		query: url.Values{}, header: http.Header{"Content-Type": {web.JSON}}, body: spec.Arg,
 	}
 	if spec.Program != nil {
-		r.path, r.query, r.body = "/v1/exec/"+segment(actor), url.Values{"endpoint": {spec.Endpoint}}, program(spec)
+		r.path = "/v1/exec/" + segment(actor)
+		r.query = url.Values{"endpoint": {spec.Endpoint}}
+		r.body = program(spec)
 	}
 	set := func(name, text string) {
 		if text != "" {

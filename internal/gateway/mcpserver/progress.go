@@ -62,7 +62,9 @@ func (p *progress) send(ctx context.Context, r *report) {
 	} else {
 		p.value += p.step
 	}
-	p.count, p.total, p.last = p.count+1, cmp.Or(r.Total, p.total), time.Now()
+	p.count = p.count + 1
+	p.total = cmp.Or(r.Total, p.total)
+	p.last = time.Now()
 	// A failed write ends the request, which cancels the work.
 	_ = p.request.Session.NotifyProgress(ctx, &mcp.ProgressNotificationParams{ProgressToken: token, Progress: p.value, Total: p.total, Message: r.Message})
 }

@@ -116,7 +116,10 @@ func imageIn(v value.JSON) []byte {
 
 // answer returns the answer for work that has ended by itself.
 func (r *result) answer() *mcp.CallToolResult {
-	data, image, output, note := []byte(r.value), imageIn(r.value), r.stdout.String(), ""
+	data := []byte(r.value)
+	image := imageIn(r.value)
+	output := r.stdout.String()
+	note := ""
 	if e := r.exit; e != nil {
 		if e.Signal != "" || !r.tool.IsSuccess(int(e.Status)) {
 			return r.failure(r.exitProblem())
@@ -221,7 +224,9 @@ func (r *result) exitProblem() *web.Problem {
 		e.Exit = "signal: " + r.exit.Signal
 	}
 	p := web.Problemf(http.StatusInternalServerError, "failed", "%v: %v", r.source, &e)
-	p.Source, p.ErrorType, p.Link = r.source.String(), e.ErrorType(), r.link
+	p.Source = r.source.String()
+	p.ErrorType = e.ErrorType()
+	p.Link = r.link
 	return p
 }
 
@@ -231,7 +236,9 @@ func (r *result) failure(p *web.Problem) *mcp.CallToolResult {
 	if a, err := r.richAnswer(r.refusal, nil); r.refusal != nil && err == nil && len(a.Content) > 0 {
 		return a
 	}
-	a, text, output := &mcp.CallToolResult{IsError: true}, strings.TrimSpace(p.Detail+"\n"+p.Hint), r.all.String()
+	a := &mcp.CallToolResult{IsError: true}
+	text := strings.TrimSpace(p.Detail + "\n" + p.Hint)
+	output := r.all.String()
 	if strings.TrimSpace(output) != "" {
 		text += "\n\n" + output
 	}

@@ -235,7 +235,9 @@ func (r *result) replay(ctx context.Context, client runs.Client, end runs.End) (
 			return nil
 		},
 	})
-	r.value, r.exit, r.source = end.Result, end.Exit, end.Run.Actor
+	r.value = end.Result
+	r.exit = end.Exit
+	r.source = end.Run.Actor
 	switch {
 	case err != nil:
 		return nil, err

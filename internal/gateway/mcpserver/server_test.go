@@ -33,7 +33,9 @@ func TestResult_longOutputKeepsBothEnds(t *testing.T) {
 
 func TestRecent_isBounded(t *testing.T) {
 	var r recent[int]
-	now, first, last := time.Unix(1e9, 0), identity.New(), identity.New()
+	now := time.Unix(1e9, 0)
+	first := identity.New()
+	last := identity.New()
 	has := func(id identity.UUID, after time.Duration) bool { _, ok := r.take(id, now.Add(after)); return ok }
 	r.add(first, 1, now)
 	for range maxRecent {

@@ -128,7 +128,9 @@ func newWorld(t *testing.T) *world {
 			t.Fatal(err)
 		}
 	}
-	dir, w, log := t.TempDir(), new(world), slog.New(slog.DiscardHandler)
+	dir := t.TempDir()
+	w := new(world)
+	log := slog.New(slog.DiscardHandler)
 	text, err := os.ReadFile("testdata/tools.yaml")
 	self, failure := os.Executable()
 	file := filepath.Join(dir, "tools.yaml")

@@ -83,7 +83,9 @@ func (t Tool) Served(listed []json.RawMessage) (offers []*Offer, errs []error) {
 		}
 		missing = slices.DeleteFunc(missing, func(name string) bool { return name == theirs.Name })
 		o := &Offer{Tool: t, Listed: &theirs, isServed: true}
-		o.Actor, o.Endpoint, o.Returns = t.From, theirs.Name, Content
+		o.Actor = t.From
+		o.Endpoint = theirs.Name
+		o.Returns = Content
 		name := t.Prefix + notInName().ReplaceAllString(theirs.Name, "_")
 		theirs.Name, theirs.Description = name[:min(len(name), maxName)], cmp.Or(theirs.Description, theirs.Title, theirs.Name)
 		theirs.Meta = nil // It may refer to resources of the server, which the gateway does not offer.

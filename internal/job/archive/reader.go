@@ -62,7 +62,9 @@ func (e *Entry) parse(h *tar.Header) (err error) {
 	if e.Name, err = Clean(h.Name); err != nil {
 		return err
 	}
-	e.Mode, e.ModTime, e.Size = fs.FileMode(h.Mode).Perm(), h.ModTime, max(0, h.Size)
+	e.Mode = fs.FileMode(h.Mode).Perm()
+	e.ModTime = h.ModTime
+	e.Size = max(0, h.Size)
 	switch h.Typeflag {
 	case tar.TypeReg, tar.TypeGNUSparse:
 	case tar.TypeDir:

@@ -252,7 +252,10 @@ func (w walk) copy(f *os.File, name string, size int64, wantsSum bool) (sum Sum,
 func (w *Writer) addEmpty(name string, info fs.FileInfo, target string) error {
 	h, sum := &tar.Header{Typeflag: tar.TypeDir, Name: name + "/"}, Sum{}
 	if !info.IsDir() {
-		h.Typeflag, h.Name, h.Linkname, sum = tar.TypeSymlink, name, target, SumOfLink(target)
+		h.Typeflag = tar.TypeSymlink
+		h.Name = name
+		h.Linkname = target
+		sum = SumOfLink(target)
 	}
 	err := w.header(h, info)
 	if err == nil && w.Added != nil {
@@ -267,7 +270,9 @@ func (w *Writer) header(h *tar.Header, info fs.FileInfo) error {
 		return err
 	}
 	// Only the format PAX has fractions of a second, which make needs.
-	h.Mode, h.ModTime, h.Format = int64(info.Mode().Perm()), info.ModTime(), tar.FormatPAX
+	h.Mode = int64(info.Mode().Perm())
+	h.ModTime = info.ModTime()
+	h.Format = tar.FormatPAX
 	return w.tar.WriteHeader(h)
 }
 

@@ -205,7 +205,10 @@ func (t *tally) add(r *journal.Run) bool {
 func (t *tally) describe(r *journal.Run) {
 	if !t.isDescribed {
 		t.isDescribed = true
-		t.Label, t.By, t.Actor, t.Since = r.Label, job.Owner(r.By), r.Actor.Name, r.Since
+		t.Label = r.Label
+		t.By = job.Owner(r.By)
+		t.Actor = r.Actor.Name
+		t.Since = r.Since
 	}
 	keepIfSame(&t.Label, r.Label)
 	keepIfSame(&t.By, job.Owner(r.By))

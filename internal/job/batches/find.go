@@ -215,7 +215,9 @@ func (f Finder) Describe(ctx context.Context, s Selection) (Batch, error) {
 	case failure != nil:
 		b.Doubt = cmp.Or(b.Doubt, failure.Error())
 	default:
-		b.Paused, b.AtOnce, b.Held = queued.Paused, queued.Limit, min(queued.Held, b.Counts.Queued)
+		b.Paused = queued.Paused
+		b.AtOnce = queued.Limit
+		b.Held = min(queued.Held, b.Counts.Queued)
 	}
 	return b, nil
 }

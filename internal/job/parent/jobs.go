@@ -91,7 +91,9 @@ func (j *Jobs) Remove(id identity.UUID, failure error) {
 	// Only the text is passed on. A failure that wraps a cancel or a timeout must not pass for one of the request.
 	cause := fmt.Errorf("the calling job has failed: %.*s", maxReason, failure.Error())
 	e.cancel = &cluster.Canceled{Canceller: state.Me, Cause: cause, Wave: identity.New(), Hop: 1}
-	e.ctx, e.owner, e.expiry = nil, state.Peer.Name, time.Now().Add(failureLife)
+	e.ctx = nil
+	e.owner = state.Peer.Name
+	e.expiry = time.Now().Add(failureLife)
 	j.failures = append(j.failures, e)
 	j.forget()
 }
@@ -154,7 +156,10 @@ func (j *Jobs) watch(ctx context.Context, c *cluster.Child[*string, cluster.None
 	cause := context.Cause(job)
 	passed := &cluster.Canceled{Canceller: state.Me, Cause: cause, Wave: identity.New(), Hop: 1}
 	if up, ok := errors.AsType[*cluster.Canceled](cause); ok {
-		passed.Wave, passed.Hop, passed.Span, passed.Kill = up.Wave, up.Hop+1, up.Span, up.Kill
+		passed.Wave = up.Wave
+		passed.Hop = up.Hop + 1
+		passed.Span = up.Span
+		passed.Kill = up.Kill
 	}
 	return fault.Marshal(passed, state.Me), nil
 }

@@ -32,7 +32,9 @@ func inScene(t *testing.T, test func(s *scene)) {
 			t.Fatal(err)
 		}
 		const work = cluster.Func[int, int]("work")
-		ids, ends, ended := make(chan identity.UUID), make(chan error), make(chan error)
+		ids := make(chan identity.UUID)
+		ends := make(chan error)
+		ended := make(chan error)
 		p, err := n.Spawn(t.Context(), "middle", work.Serve(func(ctx context.Context, _ int) (int, error) {
 			state, _ := cluster.Current(ctx)
 			jobs.Add(ctx, state.Context)

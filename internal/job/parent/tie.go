@@ -177,7 +177,9 @@ func record(ctx context.Context, n *cluster.Node, c *cluster.Canceled) {
 	me, _ := cluster.Self(ctx)
 	e := journal.Event{Kind: journal.CancelReached, Actor: me, Peer: c.Canceller, Canceller: c.Canceller, Reason: c.Reason(), Wave: c.Wave, Hop: c.Hop}
 	if first := c.Origin(); first != c {
-		e.Cause, e.Origin, e.OriginReason = first.Error(), first.Canceller, first.Reason()
+		e.Cause = first.Error()
+		e.Origin = first.Canceller
+		e.OriginReason = first.Reason()
 	}
 	n.Journal().Add(&e)
 }

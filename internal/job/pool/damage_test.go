@@ -222,7 +222,9 @@ func TestLongCancel_failsOneLaterJobForEachBrokenWorker(t *testing.T) {
 			}
 			t.Run(fmt.Sprintf("interpreter %d, concurrency %d", i, concurrency), func(t *testing.T) {
 				cfg := python(t)
-				cfg.Command, cfg.Concurrency, cfg.Env = []string{program, "-c", sharingScript}, concurrency, map[string]string{"URL": server.URL}
+				cfg.Command = []string{program, "-c", sharingScript}
+				cfg.Concurrency = concurrency
+				cfg.Env = map[string]string{"URL": server.URL}
 				open(t, cfg).cancelAndCheck(rand.New(rand.NewPCG(uint64(i), uint64(concurrency))), 20*times, concurrency)
 			})
 		}

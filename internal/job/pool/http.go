@@ -97,7 +97,9 @@ func (p *Pool) connect(w *proc, server adapter) error {
 	if err != nil {
 		return errors.Join(err, jobs.Close(), in.Close())
 	}
-	w.in, w.out, w.conn = in, out, worker.NewConn(out, in)
+	w.in = in
+	w.out = out
+	w.conn = worker.NewConn(out, in)
 	w.adapter.Go(func() { // Ends soon after the processes of w.
 		defer server.Close()
 		server.Serve(jobs, answers, w.cfg.Concurrency, func(why error) { p.broken(w, why) })

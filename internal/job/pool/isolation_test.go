@@ -41,7 +41,9 @@ require("./worker.cjs").serve({
 // spawner returns cfg for a pool of spawnerScript.
 func spawner(t *testing.T, cfg Config) Config {
 	t.Helper()
-	cfg.Dir, cfg.Command, cfg.Ladder.Ask = nodeJS(t).Dir, []string{"nodejs", "spawner.cjs"}, patience
+	cfg.Dir = nodeJS(t).Dir
+	cfg.Command = []string{"nodejs", "spawner.cjs"}
+	cfg.Ladder.Ask = patience
 	if err := os.WriteFile(filepath.Join(cfg.Dir, "spawner.cjs"), []byte(spawnerScript), 0o600); err != nil {
 		t.Fatal(err)
 	}

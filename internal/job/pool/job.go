@@ -134,8 +134,14 @@ func (p *Pool) schedule(j *job) error {
 	if ctx.Err() != nil { // It was canceled before.
 		return context.Cause(ctx)
 	}
-	j.assigned, j.callSent, j.answered, j.ended = make(chan struct{}), make(chan struct{}), make(chan struct{}), make(chan struct{})
-	j.active, j.endActive, j.output, j.endOutput = ctx, func() {}, ctx, func() {}
+	j.assigned = make(chan struct{})
+	j.callSent = make(chan struct{})
+	j.answered = make(chan struct{})
+	j.ended = make(chan struct{})
+	j.active = ctx
+	j.endActive = func() {}
+	j.output = ctx
+	j.endOutput = func() {}
 	if j.stream != nil || j.program != nil { // A plain call has no messages, and is faster without these contexts.
 		j.active, j.endActive = context.WithCancel(ctx)
 		defer j.endActive()
@@ -245,7 +251,10 @@ func (j *job) callFrame(w *proc) (_ *worker.Frame, err error) {
 		return nil, fmt.Errorf("%w %q: the pool was reloaded", cluster.ErrNoEndpoint, j.endpoint)
 	}
 	f := &worker.Frame{Kind: worker.KindCall, ID: j.id, Endpoint: j.endpoint, Traceparent: traceparent(j.ctx), Baggage: telemetry.InjectBaggage(j.ctx)}
-	f.JobID, f.Node, f.Caller, f.CallerID = j.info.ID, j.info.Node, j.info.Caller, j.info.CallerID
+	f.JobID = j.info.ID
+	f.Node = j.info.Node
+	f.Caller = j.info.Caller
+	f.CallerID = j.info.CallerID
 	if f.Arg, f.Bytes, err = w.encode(j.arg); err != nil {
 		return nil, badArgument(j.endpoint, err)
 	}
@@ -284,7 +293,10 @@ func (w *proc) assign(j *job) {
 	} else {
 		j.stderrMark = w.stderr.Begin(j.label())
 	}
-	w.jobs[j.id], w.used, j.worker, j.began = j, true, w, time.Now()
+	w.jobs[j.id] = j
+	w.used = true
+	j.worker = w
+	j.began = time.Now()
 	close(j.assigned)
 }
 
@@ -332,7 +344,9 @@ func (p *Pool) conclude(w *proc, j *job) {
 	in := scheduler.Input{Event: scheduler.Answered, Worker: w.id, Job: j.id, Outcome: j.answer.outcome(), Endpoint: j.endpoint}
 	in.Interrupted, in.TimedOut = j.answer.interrupted, isCanceled && j.isTimedOut()
 	if r := w.tree.Exceeded(); r != 0 { // The job may have caught the kernel's refusal.
-		j.err, in.Outcome, isFit = w.exceeded(r), scheduler.Neutral, false
+		j.err = w.exceeded(r)
+		in.Outcome = scheduler.Neutral
+		isFit = false
 	}
 	if w.release(j) != nil || !isFit {
 		p.step(scheduler.Input{Event: scheduler.Retired, Worker: w.id})

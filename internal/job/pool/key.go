@@ -77,11 +77,15 @@ func (k *Keyed) newKey(ctx context.Context, n *cluster.Node) (*keyWorker, error)
 	}
 	fence, _ := cluster.Fence(ctx)
 	s := &settings{Config: k.cfg.Config, rights: k.cfg.rights, decided: make(chan error, 1), dropped: make(chan struct{}), release: func() {}}
-	s.Workers, s.Queue, s.IdleTimeout = 1, min(s.Queue, 1), 0
+	s.Workers = 1
+	s.Queue = min(s.Queue, 1)
+	s.IdleTimeout = 0
 	s.Env = map[string]string{worker.EnvKey: escapeKey(cluster.Key(ctx)), worker.EnvKeyOwner: owner, worker.EnvFence: strconv.FormatUint(fence, 10)}
 	maps.Copy(s.Env, k.cfg.Env)
 	w.pool = newPool(s, k.group, k.log.With(slog.String("actor", w.actor.Name)))
-	w.pool.key, w.pool.meter, w.pool.reporter = w, k.meter, reporter{journal: n.Journal(), actor: w.actor}
+	w.pool.key = w
+	w.pool.meter = k.meter
+	w.pool.reporter = reporter{journal: n.Journal(), actor: w.actor}
 	return w, nil
 }
 

@@ -111,10 +111,15 @@ func (k *Keyed) Stats() Stats {
 	for w := range k.keys {
 		s := w.pool.Stats()
 		sum.addCounters(s)
-		sum.Starting, sum.Idle, sum.Busy, sum.Dying = sum.Starting+s.Starting, sum.Idle+s.Idle, sum.Busy+s.Busy, sum.Dying+s.Dying
+		sum.Starting = sum.Starting + s.Starting
+		sum.Idle = sum.Idle + s.Idle
+		sum.Busy = sum.Busy + s.Busy
+		sum.Dying = sum.Dying + s.Dying
 		sum.Running, sum.Queued = sum.Running+s.Running, sum.Queued+s.Queued+w.mailbox.Waiting()
 	}
-	sum.Workers, sum.Capacity, sum.Share = k.cfg.Workers, k.cfg.Workers, float64(sum.Queued)
+	sum.Workers = k.cfg.Workers
+	sum.Capacity = k.cfg.Workers
+	sum.Share = float64(sum.Queued)
 	sum.Down = k.unstarted >= downAfter && sum.Idle+sum.Busy == 0
 	return sum
 }

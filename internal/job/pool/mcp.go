@@ -38,7 +38,11 @@ func (p *Pool) launchMCP(ctx context.Context, w *proc, c process.Command) error 
 		w.tree, err = p.group.StartTree(ctx, c)
 	}
 	if err != nil {
-		_, _, _, _ = stdin.Close(), stdout.Close(), c.Input.Close(), c.Output.Close() // Closing a nil file is harmless.
+		// Closing a nil file is harmless.
+		_ = stdin.Close()
+		_ = stdout.Close()
+		_ = c.Input.Close()
+		_ = c.Output.Close()
 		return err
 	}
 	ping := w.cfg.Ping

@@ -121,7 +121,10 @@ func (m *meter) close() {
 	m.stats()
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.read, m.last.Down, m.last.NoStorage = nil, false, "" // A closed pool must not keep an alert firing.
+	// A closed pool must not keep an alert firing.
+	m.read = nil
+	m.last.Down = false
+	m.last.NoStorage = ""
 }
 
 // ended records how long it took to end a worker, unless it ended by itself.

@@ -206,9 +206,18 @@ func (p *Pool) Stats() Stats {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	s, now := p.count, p.machine.Stats()
-	s.Starting, s.Idle, s.Busy, s.Dying, s.Queued, s.Share = now.Starting, now.Idle, now.Busy, now.Stopping, now.Queued, now.Share
-	s.Workers, s.Running, s.Capacity = p.config().Workers, now.Running, now.Capacity
-	s.Suspect, s.Asleep, s.Down = now.Suspect, now.Asleep, now.Down
+	s.Starting = now.Starting
+	s.Idle = now.Idle
+	s.Busy = now.Busy
+	s.Dying = now.Stopping
+	s.Queued = now.Queued
+	s.Share = now.Share
+	s.Workers = p.config().Workers
+	s.Running = now.Running
+	s.Capacity = now.Capacity
+	s.Suspect = now.Suspect
+	s.Asleep = now.Asleep
+	s.Down = now.Down
 	if now.NoStorage {
 		s.Down, s.NoStorage = true, p.storage.problem()
 	}

@@ -82,7 +82,9 @@ func (p *Pool) start(o scheduler.Order, j *job) {
 	if j == nil {
 		w.stderr.Secret = rand.Text()
 	} else {
-		w.jobs[j.id], j.worker, j.began = j, w, time.Now()
+		w.jobs[j.id] = j
+		j.worker = w
+		j.began = time.Now()
 		w.stderr.Begin(j.label())
 	}
 	_, release, _ := w.cfg.holdGateway() // It cannot fail, because the settings hold it already.

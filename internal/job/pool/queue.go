@@ -48,7 +48,9 @@ func (p *Pool) join(j *job, in scheduler.Input) {
 	p.lastJob++
 	j.id = p.lastJob
 	p.jobs[j.id] = j
-	in.Event, in.Job, in.Caller.Owner = scheduler.Joined, j.id, j.owner
+	in.Event = scheduler.Joined
+	in.Job = j.id
+	in.Caller.Owner = j.owner
 	p.advance(in)
 }
 
@@ -134,7 +136,9 @@ func (e *Entrance) status(j *job) (s spread.Status, ok bool) {
 	var refusal error
 	switch {
 	case ok && e.isDraining():
-		s.Full, s.Credit, refusal = true, 0, e.errDraining()
+		s.Full = true
+		s.Credit = 0
+		refusal = e.errDraining()
 	case s.Full:
 		refusal = e.pool.errFull(j.owner, j.reason)
 	default:

@@ -206,7 +206,9 @@ func TestReload_oldWorkersFinishAndWaitingJobsStay(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			cfg := model(t, Config{Workers: 1, Slots: slots})
 			s := openReady(t, cfg)
-			running, waiting, reloaded := s.begin("hold", ""), make(chan replica, 1), make(chan error, 1)
+			running := s.begin("hold", "")
+			waiting := make(chan replica, 1)
+			reloaded := make(chan error, 1)
 			go func() {
 				r, _ := cluster.Func[any, replica]("about").Call(t.Context(), s.to, nil)
 				waiting <- r

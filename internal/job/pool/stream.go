@@ -93,7 +93,9 @@ func (s *duplex) next(previous message) (m message, ok bool) {
 	if len(s.buffer) == 0 {
 		return m, false
 	}
-	m, s.buffer[0], s.buffer = s.buffer[0], message{}, s.buffer[1:]
+	m = s.buffer[0]
+	s.buffer[0] = message{}
+	s.buffer = s.buffer[1:]
 	return m, true
 }
 

@@ -288,7 +288,9 @@ const maxEnded = 100_000
 func (c *Client) complete(ctx context.Context, r Request) (Answer, error) {
 	for sum := (Answer{}); ; {
 		a, err := c.Ask(ctx, r)
-		sum.Run, sum.Count, sum.OnTheirWay = a.Run, sum.Count+a.Count, sum.OnTheirWay+a.OnTheirWay
+		sum.Run = a.Run
+		sum.Count = sum.Count + a.Count
+		sum.OnTheirWay = sum.OnTheirWay + a.OnTheirWay
 		if len(sum.Ended) < maxEnded {
 			sum.Ended = append(sum.Ended, a.Ended...)
 		}

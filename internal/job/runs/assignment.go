@@ -52,7 +52,9 @@ func (m *Manager) startAssigned(ctx context.Context, f *flight, a *queue.Assignm
 		return
 	}
 	run := a.Run
-	run.State, run.Reason, run.Ended = journal.RunFailed, fmt.Sprintf("never begun: %v", err), time.Now().UTC()
+	run.State = journal.RunFailed
+	run.Reason = fmt.Sprintf("never begun: %v", err)
+	run.Ended = time.Now().UTC()
 	run.Moves, run.To = s.Past.Moves, identity.NodeID{}
 	m.noteEnd(t, journal.RunRecord{Run: run, NoArgs: true, Partial: true})
 }

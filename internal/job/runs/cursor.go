@@ -26,7 +26,9 @@ func (v View) cursor(last uint64, newestFirst iter.Seq[block]) cursor {
 		c.at = c.to - 1 // No frame has such a number, so the reader waits for the end.
 	} else if v.Tail != nil {
 		if after, skip := tail(newestFirst, last, *v.Tail); after >= c.at {
-			c.at, c.partial, c.skip = after, after+1, skip
+			c.at = after
+			c.partial = after + 1
+			c.skip = skip
 		}
 	}
 	if v.NoFollow {

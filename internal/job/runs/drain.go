@@ -91,7 +91,9 @@ func (m *Manager) moveAll() {
 		isStoring := m.hasStore()
 		m.mu.Lock()
 		q := &m.queue
-		lines, queued, isDraining := q.machine.Lines(), q.machine.Len(), q.draining
+		lines := q.machine.Lines()
+		queued := q.machine.Len()
+		isDraining := q.draining
 		q.moving, q.isStoring = queued > 0 && m.stopped.Err() == nil, isStoring
 		if isStoring && q.moving || isDraining {
 			m.carryOut(q.machine.Drain())

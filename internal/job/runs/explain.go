@@ -38,7 +38,12 @@ func ExplanationFor(owner string, x *journal.Explanation) *journal.Explanation {
 }
 
 // hidePath removes from x what else its cancel has reached.
-func hidePath(x *journal.Explanation) { x.Path, x.Others, x.Actors, x.Contexts = nil, nil, 0, 0 }
+func hidePath(x *journal.Explanation) {
+	x.Path = nil
+	x.Others = nil
+	x.Actors = 0
+	x.Contexts = 0
+}
 
 // Explain is [journal.Node.Explain]. If c has an Owner, it searches only the work of that owner, and returns what
 // [ExplanationFor] allows.

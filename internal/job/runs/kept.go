@@ -177,7 +177,9 @@ func (m *Manager) TakeCancels(cancels []journal.KeptCancel) {
 // just answered.
 func (m *Manager) catchUp(ctx context.Context) error {
 	m.mu.Lock()
-	asked, before, isRecent := time.Now(), m.cancels, time.Since(m.caughtUp) < offerTimeout
+	asked := time.Now()
+	before := m.cancels
+	isRecent := time.Since(m.caughtUp) < offerTimeout
 	m.mu.Unlock()
 	if isRecent {
 		return nil

@@ -35,7 +35,9 @@ func (l Limits) withDefaults(memoryLimit int64) Limits {
 	if memoryLimit > 0 {
 		memory = min(memory, memoryLimit/8)
 	}
-	l.Runs, l.Output, l.Memory = cmp.Or(l.Runs, Defaults.Runs), cmp.Or(l.Output, Defaults.Output), cmp.Or(l.Memory, int(memory))
+	l.Runs = cmp.Or(l.Runs, Defaults.Runs)
+	l.Output = cmp.Or(l.Output, Defaults.Output)
+	l.Memory = cmp.Or(l.Memory, int(memory))
 	l.Queued = cmp.Or(l.Queued, Defaults.Queued)
 	return l
 }

@@ -116,7 +116,9 @@ func (m *Manager) findLogged(id identity.UUID, next *update, c *cursor) piece {
 		return piece{}
 	}
 	p := c.pieces[0]
-	next.Frames, next.Dropped, c.at = block{First: p.first}, p.first-after-1, p.last
+	next.Frames = block{First: p.first}
+	next.Dropped = p.first - after - 1
+	c.at = p.last
 	return p
 }
 
@@ -126,7 +128,9 @@ func (m *Manager) complete(id identity.UUID, next *update, p piece) {
 	case p.size == 0:
 	case next.End != nil:
 		if end, ok := m.readEnd(id); ok {
-			next.End.Result, next.End.NoResult, next.End.Run.Kept = end.Result, false, true
+			next.End.Result = end.Result
+			next.End.NoResult = false
+			next.End.Run.Kept = true
 		}
 	default:
 		if next.Frames.Data = m.logs.ReadPart(id, p.file, p.offset, p.size); next.Frames.Data == nil {
@@ -153,7 +157,9 @@ func (m *Manager) splitSegment(id identity.UUID, after uint64) (pieces []piece) 
 				pieces = append(pieces, piece{file: file, offset: len(data) - len(b.Data), first: f.Seq})
 			}
 			p := &pieces[len(pieces)-1]
-			p.size, p.last, b = p.size+size, f.Seq, rest
+			p.size = p.size + size
+			p.last = f.Seq
+			b = rest
 		}
 		m.loading.Unlock()
 		if len(pieces) > 0 {

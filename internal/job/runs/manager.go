@@ -115,7 +115,10 @@ func NewManager(n *cluster.Node, limits Limits, log *slog.Logger, options ...Opt
 	m := &Manager{node: n, limits: limits, log: log, copies: semaphore.NewWeighted(limits.copies()), all: make(map[identity.UUID]*run), store: store{each: limits.Output, total: limits.Memory}}
 	m.pool = func(identity.UUID) *pool.Pool { return nil }
 	m.stopped, m.stop = context.WithCancel(context.Background())
-	m.taker, m.pools, m.standIns, m.poolsChanged = newTaker(), make(map[string]queue.Pool), make(map[queue.Selection]time.Time), make(chan struct{}, 1)
+	m.taker = newTaker()
+	m.pools = make(map[string]queue.Pool)
+	m.standIns = make(map[queue.Selection]time.Time)
+	m.poolsChanged = make(chan struct{}, 1)
 	m.queue.wake = make(chan struct{}, 1)
 	for _, change := range options {
 		change(m)
@@ -340,7 +343,9 @@ func (m *Manager) finish(r *run, end End, isRefused bool, err error) {
 		r.taken.leave()
 		m.giveBack(r.id, r.taken)
 		m.forget(r)
-		r.hasLeft, r.Run.Node, r.Run.Actor = true, identity.NodeID{}, identity.ActorID{Name: r.Run.Actor.Name}
+		r.hasLeft = true
+		r.Run.Node = identity.NodeID{}
+		r.Run.Actor = identity.ActorID{Name: r.Run.Actor.Name}
 		r.wakeReaders()
 		m.mu.Unlock()
 		return

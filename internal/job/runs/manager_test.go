@@ -200,7 +200,9 @@ func TestAttach_readerLearnsThatTheNodeHasDied(t *testing.T) {
 func TestAttach_slowReaderHoldsUpNobodyAndLearnsWhatItMissed(t *testing.T) {
 	inWorld(t, Limits{Output: 1 << 10}, func(w *world) {
 		const n = 10_000
-		run, next, gaps := w.start("burst", n, Forever), uint64(1), 0
+		run := w.start("burst", n, Forever)
+		next := uint64(1)
+		gaps := 0
 		step := func(from, to uint64) error {
 			if from != next {
 				w.Errorf("got number %d, want %d", from, next)

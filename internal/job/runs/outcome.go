@@ -68,10 +68,15 @@ func (e *End) setOutcome(err error) (wave identity.UUID) {
 		r.State, r.Reason = journal.RunLost, err.Error()
 	case c != nil:
 		first := c.Origin() // Name who began the cancel, not who passed it on.
-		r.State, r.Canceller, r.Reason, wave = journal.RunCanceled, first.Canceller, first.Reason(), c.Wave
+		r.State = journal.RunCanceled
+		r.Canceller = first.Canceller
+		r.Reason = first.Reason()
+		wave = c.Wave
 	case isRemote:
 		r.State, r.Reason = journal.RunFailed, err.Error()
-		e.Source, e.ErrorType, e.Stack = remote.Source.String(), remote.Type, job.CutMiddle(remote.Stack, maxStack)
+		e.Source = remote.Source.String()
+		e.ErrorType = remote.Type
+		e.Stack = job.CutMiddle(remote.Stack, maxStack)
 	case isLost:
 		r.State, r.Reason = journal.RunLost, err.Error()
 	default:

@@ -213,7 +213,9 @@ func (m *Manager) carryOut(orders []runqueue.Order) {
 
 // dequeue undoes the counting of enqueue, and returns what r has needed there. m.mu is held.
 func (m *Manager) dequeue(r *run) *waiting {
-	q, w, owner := &m.queue, r.waiting, job.Owner(r.Run.By)
+	q := &m.queue
+	w := r.waiting
+	owner := job.Owner(r.Run.By)
 	r.waiting = nil
 	q.size -= w.size
 	if q.byOwner[owner] -= w.size; q.byOwner[owner] == 0 {
@@ -236,7 +238,9 @@ func (m *Manager) endQueued(r *run, why error) {
 // it. m.mu is held.
 func (m *Manager) markLeft(r *run, node identity.NodeID) {
 	now := time.Now()
-	r.hasLeft, r.record, r.Run.Node = true, nil, node
+	r.hasLeft = true
+	r.record = nil
+	r.Run.Node = node
 	r.Run.Moves++
 	r.Run.Stored = node == (identity.NodeID{})
 	if r.timer != nil {

@@ -328,8 +328,12 @@ func TestQueue_timesApplyAsTheySay(t *testing.T) {
 	inFarm(t, Limits{}, func(f *farm) {
 		f.add("a")
 		f.submitAll(5)
-		enough, short, alone := jobSpec(5), jobSpec(6), jobSpec(7)
-		enough.Timeout, short.Timeout, alone.Unattended = 2*time.Second, time.Second/2, 2*time.Second
+		enough := jobSpec(5)
+		short := jobSpec(6)
+		alone := jobSpec(7)
+		enough.Timeout = 2 * time.Second
+		short.Timeout = time.Second / 2
+		alone.Unattended = 2 * time.Second
 		all := []journal.Run{f.submit(enough), f.submit(short), f.submit(alone)}
 		for i, want := range []string{"ok", "deadline: not done within 500ms", "canceled by a: nobody was attached for 2s"} {
 			if got := f.verdict(all[i]); got != want {

@@ -58,7 +58,9 @@ func (c Client) Attach(ctx context.Context, run journal.Run, v View, r Reader) (
 				return End{}, err
 			}
 			if record.Result != nil {
-				last.End.Result, last.End.NoResult, last.End.Run.Kept = record.Result, false, true
+				last.End.Result = record.Result
+				last.End.NoResult = false
+				last.End.Run.Kept = true
 			}
 			return *last.End, nil
 		case err == nil:

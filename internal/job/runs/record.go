@@ -83,7 +83,9 @@ func (m *Manager) describe(r *run, id identity.UUID, actor identity.ActorID, by 
 	p.Private = r.private
 	r.id, r.record = id, recordOf(id, actor, by, spec, p)
 	r.Run = r.record.Run
-	r.Run.Node, r.Run.Kept, r.Run.Summary = m.node.ID().Node, true, ""
+	r.Run.Node = m.node.ID().Node
+	r.Run.Kept = true
+	r.Run.Summary = ""
 }
 
 // recordOf returns the record of a new run, without a state and a node.
@@ -167,7 +169,9 @@ func (m *Manager) report(r *run) {
 	record.Frames = r.output.last
 	r.isRead = job.IsEmpty(r.Result) && record.Frames == 0
 	if r.private {
-		record.NoResult, d.Stack, d.Message = !job.IsEmpty(r.Result), "", ""
+		record.NoResult = !job.IsEmpty(r.Result)
+		d.Stack = ""
+		d.Message = ""
 		record.Run.Reason = r.publicReason()
 	} else {
 		record.Result, record.Output = r.Result, r.output.lastFrames()

@@ -71,7 +71,9 @@ func recordedRun(run journal.Run, record journal.RunRecord) (_ journal.Run, hasE
 	if hasEnd = !record.Partial && record.Run.IsOver() && !record.Run.Ended.IsZero(); hasEnd {
 		run = record.Run
 	}
-	run.Summary, run.Attached, run.Kept = "", 0, hasEnd && !record.NoResult && (len(record.Output) > 0 || record.Frames == 0 || record.Result != nil)
+	run.Summary = ""
+	run.Attached = 0
+	run.Kept = hasEnd && !record.NoResult && (len(record.Output) > 0 || record.Frames == 0 || record.Result != nil)
 	return run, hasEnd
 }
 

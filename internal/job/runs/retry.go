@@ -46,7 +46,10 @@ func optionsOf(s *job.Spec) []byte {
 	}
 	o := options{Unattended: s.Unattended, Timeout: s.Timeout, Kill: s.Kill, AtOnce: s.AtOnce, NoInput: s.NoInput}
 	if p := s.Program; p != nil {
-		o.IsProgram, o.Merge, o.Files, o.Env = true, p.Merge, p.Files, slices.Sorted(maps.Keys(p.Env))
+		o.IsProgram = true
+		o.Merge = p.Merge
+		o.Files = p.Files
+		o.Env = slices.Sorted(maps.Keys(p.Env))
 		if !utf8.ValidString(p.Dir) {
 			o.Dir = []byte(p.Dir)
 		}

@@ -52,7 +52,9 @@ func TestSpecOf_refusesWhatWasNotKept(t *testing.T) {
 			}
 		}
 	}
-	data, end, program := job.Input{Bytes: []byte("a")}, job.Input{End: true}, new(job.ExecArgs)
+	data := job.Input{Bytes: []byte("a")}
+	end := job.Input{End: true}
+	program := new(job.ExecArgs)
 	for _, tt := range []struct {
 		spec   job.Spec
 		change func(*journal.RunRecord)

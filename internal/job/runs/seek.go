@@ -72,7 +72,9 @@ func (m *Manager) takeOffer(o queue.Offer) {
 		t.seekers[key] = s
 		m.working.Go(func() { m.seek(s) })
 	}
-	s.offer, s.offers, s.offered = o, s.offers+1, time.Now()
+	s.offer = o
+	s.offers = s.offers + 1
+	s.offered = time.Now()
 	signal(s.changed)
 }
 

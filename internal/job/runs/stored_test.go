@@ -397,7 +397,11 @@ func TestStored_ordersByPriorityAndKeepsThePauseOfABatch(t *testing.T) {
 		batch := identity.New()
 		var all []journal.Run
 		for _, n := range []int{2, 0, 3, 1} {
-			all = append(all, f.submitWith(n, func(s *job.Spec) { s.Priority, s.Batch, s.AtOnce = -n, batch, 1 }))
+			all = append(all, f.submitWith(n, func(s *job.Spec) {
+				s.Priority = -n
+				s.Batch = batch
+				s.AtOnce = 1
+			}))
 		}
 		_, err := f.queueClient().ChangeBatch(f.Context(), queue.BatchChange{ID: batch, Paused: new(true)})
 		f.cluster.check(err)

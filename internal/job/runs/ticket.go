@@ -53,7 +53,9 @@ func (t *tickets) set(ticket identity.UUID, f fate, now time.Time) {
 		return
 	}
 	if t.recent == nil || now.Sub(t.since) >= keepTickets {
-		t.recent, t.older, t.since = make(map[identity.UUID]fate), t.recent, now
+		t.older = t.recent
+		t.recent = make(map[identity.UUID]fate)
+		t.since = now
 	}
 	t.recent[ticket] = f
 }

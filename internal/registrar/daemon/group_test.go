@@ -13,7 +13,9 @@ func TestGroupOf_countsARestartedRegistrarOnce(t *testing.T) {
 	member := func(id byte, name, addr, version string) discovery.Member {
 		return discovery.Member{ID: identity.UUID{id}, Name: name, Addr: addr, Version: version, Route: "0.0.0.0:6222 " + fmt.Sprint(id)}
 	}
-	self, b, c := member(5, "a", "10.0.0.1:1", "1"), member(2, "b", "10.0.0.2:1", "1"), member(3, "c", "10.0.0.3:1", "1")
+	self := member(5, "a", "10.0.0.1:1", "1")
+	b := member(2, "b", "10.0.0.2:1", "1")
+	c := member(3, "c", "10.0.0.3:1", "1")
 	type members = []discovery.Member
 	for what, test := range map[string]struct {
 		known            int

@@ -84,7 +84,9 @@ func (r *registrar) actors(is func(identity.ActorID) bool) []identity.ActorID {
 func (r *registrar) group() history.Group {
 	isReady := r.isReady() == nil // First, so that the members are at least those that made it ready.
 	g, voters := groupOf(r.discovery.Status()), r.voters()
-	g.Size, g.IsSet, g.IsReady = max(g.Size, voters), voters > 0, isReady
+	g.Size = max(g.Size, voters)
+	g.IsSet = voters > 0
+	g.IsReady = isReady
 	if len(g.Others) > 0 {
 		r.hasMet.Store(true)
 	}

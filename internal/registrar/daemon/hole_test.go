@@ -90,7 +90,10 @@ func TestRegistrar_answersOverABlackHole(t *testing.T) {
 	client := http.Client{Timeout: 20 * time.Second}
 	url := "http://" + r.listener.Addr().String() + "/v1/status"
 	close(h.swallow)
-	load, begin, longest, late := make([]byte, 64<<10), time.Now(), time.Duration(0), 0
+	load := make([]byte, 64<<10)
+	begin := time.Now()
+	longest := time.Duration(0)
+	late := 0
 	for r.bus.Err() == nil {
 		for range 1000 {
 			_ = r.bus.Publish("load", "", load)

@@ -341,7 +341,9 @@ func wantUse(ctx context.Context, t *testing.T, one, two *cluster.Node) {
 func TestKeys_areReplacedWhileAllRuns(t *testing.T) {
 	t.Parallel()
 	testkit.SkipIfShort(t)
-	dir, old, fresh := newKeys(t), t.TempDir(), t.TempDir()
+	dir := newKeys(t)
+	old := t.TempDir()
+	fresh := t.TempDir()
 	copyKeys(t, dir, old, func(ring [][]byte) [][]byte { return ring })
 	ready := lockedTrio(t, dir)
 	one := node(t, cluster.Config{Name: "one", Join: ready[0].NATSURL, Keys: dir})
@@ -420,7 +422,9 @@ func copyKeys(t *testing.T, from, to string, choose func([][]byte) [][]byte) {
 func TestKeys_lateOnesAreNotTooLate(t *testing.T) {
 	t.Parallel()
 	testkit.SkipIfShort(t)
-	before, after, own := newKeys(t), newKeys(t), t.TempDir()
+	before := newKeys(t)
+	after := newKeys(t)
+	own := t.TempDir()
 	copyKeys(t, before, own, func(ring [][]byte) [][]byte { return ring })
 	cfg := fixed(t, Config{Name: "r", Keys: before})
 	was, stop := start(t, cfg)

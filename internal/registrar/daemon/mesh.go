@@ -55,7 +55,9 @@ func (m *mesh) watch(now time.Time, s discovery.Status) {
 	apart := make(map[string]time.Time)
 	var found partition
 	var names []string
-	here, lowestHere, lowestThere := 1, s.ID.String(), ""
+	here := 1
+	lowestHere := s.ID.String()
+	lowestThere := ""
 	for member, server := range others(s) {
 		id := member.ID.String()
 		if m.broker.IsLinked(server) {

@@ -65,7 +65,9 @@ func start(t *testing.T, cfg Config) (r Ready, stop func() error) {
 // fixed gives a registrar that will start again ports that nobody else takes meanwhile.
 func fixed(t *testing.T, cfg Config) Config {
 	t.Helper()
-	cfg.HTTP, cfg.NATSListen, cfg.Gossip = testkit.FreeAddr(t), testkit.FreeAddr(t), testkit.FreeAddr(t)
+	cfg.HTTP = testkit.FreeAddr(t)
+	cfg.NATSListen = testkit.FreeAddr(t)
+	cfg.Gossip = testkit.FreeAddr(t)
 	return cfg
 }
 

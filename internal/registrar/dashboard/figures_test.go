@@ -20,7 +20,9 @@ func TestLongRoutes_countAndSearchALargeBatch(t *testing.T) {
 	testkit.Long(t)
 	t.Parallel()
 	o, users := newOffice(t, justAlice)
-	alice, batch, total := users["alice"], identity.New(), *manyRuns
+	alice := users["alice"]
+	batch := identity.New()
+	total := *manyRuns
 	began := time.Now()
 	var run journal.Run
 	for i := range total {

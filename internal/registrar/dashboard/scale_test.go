@@ -16,7 +16,11 @@ import (
 // each takes, from the start of its navigation.
 func TestLongPage_largeCluster(t *testing.T) {
 	testkit.Long(t)
-	const nodes, runsOfEach, batchSize = 200, 500, 20_000
+	const (
+		nodes      = 200
+		runsOfEach = 500
+		batchSize  = 20_000
+	)
 	w := newWorld(t, daemon.Config{})
 	var batch, failed identity.UUID
 	for i := range nodes {
@@ -33,7 +37,9 @@ func TestLongPage_largeCluster(t *testing.T) {
 				State: journal.RunOK, Since: now, Begun: now, Ended: now, Summary: fmt.Sprintf("page-%d-%d", i, k),
 			}
 			if k%50 == 0 {
-				run.State, run.Reason, failed = journal.RunFailed, fmt.Sprintf("page %d is empty", k), run.ID
+				run.State = journal.RunFailed
+				run.Reason = fmt.Sprintf("page %d is empty", k)
+				failed = run.ID
 			}
 			n.Journal().Report(journal.RunRecord{Run: run})
 		}

@@ -173,7 +173,9 @@ func (d *Dashboard) advance(at *cursor) []message {
 	if at.actors != now.actorsHash {
 		messages = append(messages, message{eventActors, now.actors})
 	}
-	at.missed, at.health, at.actors = missed, now.healthHash, now.actorsHash
+	at.missed = missed
+	at.health = now.healthHash
+	at.actors = now.actorsHash
 	if len(msg.Events)+len(msg.Changes)+msg.Left > 0 {
 		messages = append(messages, message{eventHappened, msg})
 	}

@@ -46,7 +46,9 @@ func TestHealth_showsWhoIsNotWellFirst(t *testing.T) {
 func TestHealth_aGuestWithoutActorsIsNoClient(t *testing.T) {
 	t.Parallel()
 	all := nodes(2)
-	all[0].Actors, all[1].Actors, all[1].GuestAddr = 0, 0, "127.0.0.1:7947"
+	all[0].Actors = 0
+	all[1].Actors = 0
+	all[1].GuestAddr = "127.0.0.1:7947"
 	if _, h := healthOf(View{Nodes: all}); h.Clients != 1 || h.Up != 1 {
 		t.Errorf("%d clients and %d nodes, want one of each", h.Clients, h.Up)
 	}

@@ -71,7 +71,11 @@ func do(ctx context.Context, n *cluster.Node, j job) error {
 }
 
 // childNode is the variable that makes this program a node, with that name.
-const childNode, childURL, childActors = "TANDEM_TEST_NODE", "TANDEM_TEST_URL", "TANDEM_TEST_ACTORS"
+const (
+	childNode   = "TANDEM_TEST_NODE"
+	childURL    = "TANDEM_TEST_URL"
+	childActors = "TANDEM_TEST_ACTORS"
+)
 
 func TestMain(m *testing.M) {
 	if os.Getenv(childNode) != "" {
@@ -125,7 +129,10 @@ func newWorld(t *testing.T, cfg daemon.Config) *world {
 	w := &world{T: t}
 	t.Cleanup(w.jobs.Wait)
 	if cfg.HTTP == "" {
-		cfg.Name, cfg.HTTP, cfg.NATSListen, cfg.Gossip = "demo", testkit.FreeAddr(t), testkit.FreeAddr(t), testkit.FreeAddr(t)
+		cfg.Name = "demo"
+		cfg.HTTP = testkit.FreeAddr(t)
+		cfg.NATSListen = testkit.FreeAddr(t)
+		cfg.Gossip = testkit.FreeAddr(t)
 	}
 	w.start(cfg)
 	return w

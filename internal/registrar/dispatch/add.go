@@ -90,11 +90,17 @@ func (s *session) add(a *queue.Add) queue.Answer {
 	if pool == nil {
 		s.declare(queue.Pool{Name: r.Actor.Name})
 	}
-	r.State, r.Stored, r.Kept, r.Node, r.To = journal.RunQueued, true, false, identity.NodeID{}, identity.NodeID{}
+	r.State = journal.RunQueued
+	r.Stored = true
+	r.Kept = false
+	r.Node = identity.NodeID{}
+	r.To = identity.NodeID{}
 	a.Record.HideStdin() // Clients of earlier releases leave it in.
 	e := &store.Entry{Record: &a.Record, Source: store.FromReport, Waiting: &a.Waiting}
 	if a.Waiting.Private = a.Waiting.Private || pool != nil && pool.Private; a.Waiting.Private {
-		a.Record.Args, a.Record.NoArgs, r.Summary = nil, true, ""
+		a.Record.Args = nil
+		a.Record.NoArgs = true
+		r.Summary = ""
 	}
 	if r.Group != "" {
 		a.Waiting.Order = s.order.NextOrder(orderOf(e), s.now.UnixMicro())

@@ -46,8 +46,13 @@ func (s *session) end(e *store.Entry, how ending) {
 	s.releaseParts(e.Waiting.Parts)
 	e = revise(e, 1)
 	r := &e.Record.Run
-	r.State, r.Canceller, r.Reason, r.Ended = how.state, how.canceller, how.reason, s.now.UTC()
-	e.Waiting, e.Restored, s.mustShow = nil, false, true
+	r.State = how.state
+	r.Canceller = how.canceller
+	r.Reason = how.reason
+	r.Ended = s.now.UTC()
+	e.Waiting = nil
+	e.Restored = false
+	s.mustShow = true
 	s.decide(e)
 }
 
@@ -172,7 +177,9 @@ func (s *session) releaseOne(e *store.Entry) bool {
 	}
 	s.unwait(e)
 	e = revise(e, 1)
-	e.Restored, e.Waiting.Released, s.mustShow = false, true, true
+	e.Restored = false
+	e.Waiting.Released = true
+	s.mustShow = true
 	s.decide(e)
 	s.wait(e)
 	return true
@@ -241,7 +248,9 @@ func (s *session) sweep(calls []*call) {
 		if w == nil {
 			continue
 		}
-		c.answer.Count, c.answer.More, w.count = w.count, len(w.ids) > 0 || s.isEnding(w), 0
+		c.answer.Count = w.count
+		c.answer.More = len(w.ids) > 0 || s.isEnding(w)
+		w.count = 0
 		c.answer.Ended, w.changed = w.changed, nil
 		w.touched, s.mustShow = s.now, true
 		if !c.answer.More {

@@ -31,7 +31,9 @@ func (s *session) assignmentOf(e *store.Entry) *assignment {
 	r := &e.Record.Run
 	a := &assignment{since: s.now, run: journal.Run{ID: r.ID, Actor: r.Actor, By: r.By, Batch: r.Batch, Group: r.Group, Node: r.Node, State: r.State}}
 	if e.Waiting != nil {
-		a.parts, a.cancel, a.moves = e.Waiting.Parts, e.Waiting.Cancel, r.Moves
+		a.parts = e.Waiting.Parts
+		a.cancel = e.Waiting.Cancel
+		a.moves = r.Moves
 	}
 	if a.cancel != nil {
 		a.moves -= queue.CancelMoves
@@ -46,7 +48,9 @@ func (s *session) settle(x *queue.Exchange) (a queue.Answer) {
 		if !record.Run.IsOver() {
 			continue
 		}
-		record.Run.Node, record.Run.Kept, record.Run.Attached = x.Node, false, 0
+		record.Run.Node = x.Node
+		record.Run.Kept = false
+		record.Run.Attached = 0
 		e := &store.Entry{Record: record, Source: store.FromReport}
 		if record.Partial { // The node reports the rest in its own time.
 			e.Source = store.FromList
@@ -101,7 +105,9 @@ func (s *session) takeBack(node identity.NodeID, r queue.Return) {
 	}
 	e = revise(e, queue.ReturnMoves-since)
 	run := &e.Record.Run
-	run.Node, run.To, run.Actor = identity.NodeID{}, identity.NodeID{}, identity.ActorID{Name: run.Actor.Name}
+	run.Node = identity.NodeID{}
+	run.To = identity.NodeID{}
+	run.Actor = identity.ActorID{Name: run.Actor.Name}
 	delete(s.assigned, r.Run)
 	s.decide(e)
 	s.wait(e) // First, so that its batch keeps its limit.
@@ -170,7 +176,9 @@ func (s *session) assign(taken map[identity.UUID]taking) {
 		x := t.call.Exchange
 		e = revise(e, 1)
 		run := &e.Record.Run
-		run.Node, run.To, run.Actor = x.Node, x.Node, x.Wants[t.want].Actor
+		run.Node = x.Node
+		run.To = x.Node
+		run.Actor = x.Wants[t.want].Actor
 		s.decide(e)
 		s.assigned[id] = s.assignmentOf(e)
 		t.call.answer.Assigned = append(t.call.answer.Assigned, queue.Assignment{Want: t.want, Run: *publicRun(e), Waiting: *e.Waiting})

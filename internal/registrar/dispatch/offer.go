@@ -56,7 +56,10 @@ func (s *session) look() {
 	if s.now.Sub(o.looked) < offerEvery {
 		return
 	}
-	o.actors, o.takers, o.proxy, o.looked = make(map[string][]identity.ActorID), s.cfg.Takers(), identity.NodeID{}, s.now
+	o.actors = make(map[string][]identity.ActorID)
+	o.takers = s.cfg.Takers()
+	o.proxy = identity.NodeID{}
+	o.looked = s.now
 	for _, a := range s.cfg.Actors(func(a identity.ActorID) bool { return s.isKnown(a.Name) || s.order.Waiting(a.Name) > 0 }) {
 		o.actors[a.Name] = append(o.actors[a.Name], a)
 	}

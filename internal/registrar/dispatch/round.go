@@ -332,7 +332,10 @@ func orderOf(e *store.Entry) *order.Run {
 	r := &e.Record.Run
 	o := &order.Run{ID: r.ID, Group: r.Group, Kind: order.Kind{Actor: r.Actor.Name, By: r.By, Batch: r.Batch, Priority: r.Priority, Held: e.Restored}}
 	if w := e.Waiting; w != nil {
-		o.Endpoint, o.Order, o.Replace, o.AtOnce = w.Endpoint, w.Order, w.Replace, w.AtOnce
+		o.Endpoint = w.Endpoint
+		o.Order = w.Order
+		o.Replace = w.Replace
+		o.AtOnce = w.AtOnce
 		o.Lasts = w.Released
 	}
 	return o

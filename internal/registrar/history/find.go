@@ -240,7 +240,9 @@ func (s *search) result() journal.RunList {
 	}
 	for _, e := range s.Entries {
 		r := s.census.judge(e)
-		r.Since, r.Begun, r.Ended = r.Since.UTC(), r.Begun.UTC(), r.Ended.UTC()
+		r.Since = r.Since.UTC()
+		r.Begun = r.Begun.UTC()
+		r.Ended = r.Ended.UTC()
 		switch now, isSaid := s.said[placeOf(&r)]; {
 		case now != nil && now.IsOver() && !r.IsOver():
 			summary := r.Summary

@@ -191,7 +191,9 @@ func (h *History) AddRun(r journal.Run) {
 
 // partial returns the entry for a run whose record is missing.
 func partial(r journal.Run, source store.Source) *store.Entry {
-	r.Kept, r.Attached, r.Summary = false, 0, ""
+	r.Kept = false
+	r.Attached = 0
+	r.Summary = ""
 	return &store.Entry{Record: &journal.RunRecord{Run: r, Partial: true, NoArgs: true}, Source: source}
 }
 

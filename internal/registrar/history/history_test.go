@@ -21,7 +21,9 @@ var names = []string{"r0", "r1", "r2"}
 
 func TestHistory_outlivesItsNodeAndEveryRegistrar(t *testing.T) {
 	inWorld(t, func(w *world) {
-		work, asker, begun := w.node("work"), w.node("asker"), time.Now()
+		work := w.node("work")
+		asker := w.node("asker")
+		begun := time.Now()
 		id := work.run(journal.RunOK)
 		job, wave := identity.New(), identity.New()
 		pool := identity.ActorID{Name: "pool", UUID: identity.New(), Node: work.id}
@@ -104,7 +106,10 @@ func TestPage_followsARunThatHasMoved(t *testing.T) {
 
 func TestPage_waitsForASilentNodeOnlyIfItIsAboutThatNode(t *testing.T) {
 	inWorld(t, func(w *world) {
-		frozen, fine, idle, r := w.node("frozen"), w.node("fine"), w.node("idle"), w.named("r0")
+		frozen := w.node("frozen")
+		fine := w.node("fine")
+		idle := w.node("idle")
+		r := w.named("r0")
 		stuck, mine := frozen.run(journal.RunRunning), fine.run(journal.RunOK)
 		w.pass(2 * time.Second)
 		frozen.bus.Stall()

@@ -87,7 +87,9 @@ func TestRestore_holdsRunsAtAllRegistrars(t *testing.T) {
 func (w *world) withStale(r []*registrar) (ended, old *store.Entry) {
 	w.stores = map[string]store.Config{"r0": {Age: time.Minute}, "r1": {Age: time.Minute}}
 	r[0], r[1] = w.restart(r[0]), w.restart(r[1])
-	term, ended, old := w.lead(r[0]), waitingRun(), waitingRun()
+	term := w.lead(r[0])
+	ended = waitingRun()
+	old = waitingRun()
 	w.check(term.Commit(w.Context(), entries(ended, old), nil))
 	w.pass(3 * time.Second)
 	r[2].stop()

@@ -47,7 +47,9 @@ func (h *History) vote(b ballot) {
 	isCaughtUp := h.hasAll(group)
 	v := journal.Vote{Attempt: b.claim.Attempt, Registrar: h.cfg.Self.ID, Voters: group.voters}
 	refuse := func(why error) {
-		v.Attempt, v.Refuses, v.Why = identity.UUID{}, v.Attempt, "registrar "+h.cfg.Self.Name+": "+why.Error()
+		v.Refuses = v.Attempt
+		v.Attempt = identity.UUID{}
+		v.Why = "registrar " + h.cfg.Self.Name + ": " + why.Error()
 		b.send(v)
 	}
 	if h.database != nil {

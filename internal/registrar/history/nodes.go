@@ -69,7 +69,11 @@ func (t *nodeTable) change(id identity.NodeID, f func(*node)) {
 func (h *History) reported(id identity.NodeID, r *journal.Report) {
 	h.nodes.change(id, func(n *node) {
 		h.noteRingAddr(n, r.RingAddr)
-		n.reported, n.answered, n.keeps, n.reports, n.isSilent = time.Now(), true, true, true, false
+		n.reported = time.Now()
+		n.answered = true
+		n.keeps = true
+		n.reports = true
+		n.isSilent = false
 		n.takes = r.Takes
 	})
 }
@@ -140,7 +144,10 @@ func (h *History) ask(id identity.NodeID, q journal.RunQuery, ids []identity.UUI
 	h.nodes.change(id, func(n *node) {
 		n.waiting, n.isSilent = max(n.waiting-1, 0), err != nil
 		if err == nil {
-			n.awaited, n.answered, n.keeps, n.reports = time.Now(), true, n.keeps || answer.Keeps, answer.Reports
+			n.awaited = time.Now()
+			n.answered = true
+			n.keeps = n.keeps || answer.Keeps
+			n.reports = answer.Reports
 			n.confirms, n.takes = answer.Confirms, answer.Takes || n.takes && !answer.Keeps
 			h.noteRingAddr(n, answer.RingAddr)
 		}

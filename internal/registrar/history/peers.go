@@ -198,7 +198,9 @@ func (h *History) copyFromPeers() {
 
 // copyRound gives each peer a turn, and updates state. It reports whether one of them has more to copy.
 func (h *History) copyRound(group Group, peers map[Registrar]*peer, state *groupState) (more bool) {
-	isSettled, hasSource, isBehind := true, false, false
+	isSettled := true
+	hasSource := false
+	isBehind := false
 	var others []Registrar
 	voters := max(group.Size, len(group.Others)+1)
 	state.heard = 0
@@ -206,10 +208,14 @@ func (h *History) copyRound(group Group, peers map[Registrar]*peer, state *group
 	for _, r := range group.Others {
 		p := peers[r]
 		t := h.copyFrom(r, p, func() {
-			state.isCurrent, state.isCaughtUp, state.isCopying = false, false, true
+			state.isCurrent = false
+			state.isCaughtUp = false
+			state.isCopying = true
 			h.peers.set(*state)
 		})
-		more, hasSource, isBehind = more || t.more, hasSource || t.isSource, isBehind || t.isBehind
+		more = more || t.more
+		hasSource = hasSource || t.isSource
+		isBehind = isBehind || t.isBehind
 		isSettled = isSettled && (p.isCopied || p.isGivenUp())
 		isOld := p.isAbsent() && slices.Contains(group.Unversioned, r.ID)
 		hasOld = hasOld || isOld || p.hasHistory && !p.hasQueue
@@ -221,7 +227,10 @@ func (h *History) copyRound(group Group, peers map[Registrar]*peer, state *group
 			others = append(others, r)
 		}
 	}
-	state.others, state.voters, state.isBehind, state.hasOld = others, voters, isBehind, hasOld
+	state.others = others
+	state.voters = voters
+	state.isBehind = isBehind
+	state.hasOld = hasOld
 	state.copied, state.hasNoQueue = copied, hasOld && !h.mayHaveQueue(state)
 	state.isCaughtUp = state.isCaughtUp || group.IsReady && (isSettled || hasSource)
 	state.isCurrent = state.isCurrent || isBehind || state.isCaughtUp
@@ -246,7 +255,9 @@ func (h *History) copyFrom(r Registrar, p *peer, lacksMuch func()) turn {
 			return turn{}
 		}
 		p.failingSince, p.hasHistory = time.Time{}, true
-		p.hasQueue, p.leads, p.promised = page.HasQueue, page.Leads, page.Promised
+		p.hasQueue = page.HasQueue
+		p.leads = page.Leads
+		p.promised = page.Promised
 		if file := page.Next.File; file != p.cursor.File { // Go on where the copying of that file ended before.
 			if p.cursor = h.store.CursorOf(r.Name, file); p.cursor.Change > 0 {
 				continue
@@ -449,7 +460,9 @@ func (h *History) answerPeer(_, reply string, data []byte) {
 		}
 	}
 	f.Later, f.Lacks = h.laterThan(q.Has), h.lacking(q.Lacks)
-	f.HasQueue, f.Leads, f.Promised = true, leads, promised
+	f.HasQueue = true
+	f.Leads = leads
+	f.Promised = promised
 	for _, list := range [...][]*store.Entry{f.Entries, f.Later} {
 		for i, e := range list {
 			list[i] = e.WithoutRequest()

@@ -69,7 +69,12 @@ func TestTerm_hasWhatEarlierTermsHaveCommitted(t *testing.T) {
 		note := func(kind store.NoteKind) *store.Entry {
 			return &store.Entry{Note: &store.Note{ID: identity.New(), Kind: kind, Data: []byte("data")}}
 		}
-		waiting, assigned, ended, part, pool, released := waitingRun(), waitingRun(), waitingRun(), note(store.NotePart), note(store.NotePool), note(store.NoteBatch)
+		waiting := waitingRun()
+		assigned := waitingRun()
+		ended := waitingRun()
+		part := note(store.NotePart)
+		pool := note(store.NotePool)
+		released := note(store.NoteBatch)
 		waiting.Record.Args = []byte("1")
 		end := moved(ended, "a")
 		end.Record.Run.State = journal.RunOK
@@ -158,7 +163,9 @@ func TestTerm_losesNoDecisionAmongRivals(t *testing.T) {
 
 func TestQueue_givesOutNoRestoredRunBeforeItsRelease(t *testing.T) {
 	withEachStore(t, func(w *world, r []*registrar) {
-		k, ran, waits := w.node("worker"), waitingRun().Held(), waitingRun().Held()
+		k := w.node("worker")
+		ran := waitingRun().Held()
+		waits := waitingRun().Held()
 		actor := identity.ActorID{Name: "pool", UUID: identity.New(), Node: k.id}
 		ran.Record.Run.Actor.Name, waits.Record.Run.Actor.Name = actor.Name, actor.Name
 		w.check(r[0].entries.Write(w.Context(), entries(ran, waits)))
@@ -184,7 +191,9 @@ func TestQueue_givesOutNoRestoredRunBeforeItsRelease(t *testing.T) {
 			w.Error("a node gets a run that is on hold")
 		}
 		end := ran.Record.Run // Its node still knows that it has run.
-		end.Node, end.Moves, end.State = k.id, 1, journal.RunOK
+		end.Node = k.id
+		end.Moves = 1
+		end.State = journal.RunOK
 		k.Report(journal.RunRecord{Run: end})
 		awaitHeld(1)
 		testkit.Retry(w, func() error { _, err := client.Release(w.Context(), queue.Selection{}); return err })

@@ -93,7 +93,9 @@ func waitingRun() *store.Entry {
 // moved returns the next version of the run e, which is at a node with that name.
 func moved(e *store.Entry, node string) *store.Entry {
 	next, r := *e, *e.Record
-	next.Record, r.Run.Node, r.Run.Moves = &r, identity.NodeID{Name: node, UUID: identity.New()}, r.Run.Moves+1
+	next.Record = &r
+	r.Run.Node = identity.NodeID{Name: node, UUID: identity.New()}
+	r.Run.Moves = r.Run.Moves + 1
 	return &next
 }
 

@@ -183,7 +183,9 @@ func TestVote_K6_holdsAKeyForItsTime(t *testing.T) {
 		run := partial(journal.Run{ID: identity.New(), State: journal.RunOK}, store.FromReport)
 		open := partial(journal.Run{ID: identity.New(), Node: gateway.id, State: journal.RunQueued}, store.FromList)
 		ofOpen := newClaim(3)
-		run.Record.Key, run.Age, ofOpen.Run = journal.Hash{2}, almost, open.ID()
+		run.Record.Key = journal.Hash{2}
+		run.Age = almost
+		ofOpen.Run = open.ID()
 		// The others copy them, with their age.
 		w.check(w.named("r0").store.Write(w.Context(), []*store.Entry{{Claim: new(newClaim(1)), Age: almost}, run, {Claim: &ofOpen, Age: almost}, open}))
 		for _, want := range [][3]bool{{true, true, true}, {false, false, true}} {

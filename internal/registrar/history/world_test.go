@@ -201,7 +201,9 @@ func (k *keeper) timesAsked() int {
 func (k *keeper) keep(r journal.Run) journal.Run {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	r.Node, r.Kept, r.By = k.id, true, "alice"
+	r.Node = k.id
+	r.Kept = true
+	r.By = "alice"
 	k.runs[r.ID] = r
 	return r
 }

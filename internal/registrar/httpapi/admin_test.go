@@ -122,8 +122,12 @@ func TestServer_strangersChangeNothing(t *testing.T) {
 		"a sandboxed page":  {func(r *http.Request) { r.Header.Set("Origin", "null") }, 403, "cross-site"},
 		"another port":      {func(r *http.Request) { r.Header.Set("Origin", "http://127.0.0.1:3000") }, 403, "cross-site"},
 		"who only deletes":  {func(r *http.Request) { r.Method, r.RemoteAddr = "DELETE", "10.0.0.1:9" }, 403, "loopback-only"},
-		"who only reads":    {func(r *http.Request) { r.Method, r.RemoteAddr, r.URL.Path = "GET", "10.0.0.1:9", "/v1/status" }, 200, ""},
-		"a made-up method":  {func(r *http.Request) { r.Method = "BREW" }, 405, "method"},
+		"who only reads": {func(r *http.Request) {
+			r.Method = "GET"
+			r.RemoteAddr = "10.0.0.1:9"
+			r.URL.Path = "/v1/status"
+		}, 200, ""},
+		"a made-up method": {func(r *http.Request) { r.Method = "BREW" }, 405, "method"},
 		"a form": {func(r *http.Request) {
 			*r = *post(evictPath, `{"reason":"x"}`)
 			r.Header.Set("Content-Type", "text/plain")

@@ -74,7 +74,9 @@ func TestServer_reportsTroubleEverywhereAndStaysReady(t *testing.T) {
 func TestServer_passesOnTheCheckupsOfOthers(t *testing.T) {
 	t.Parallel()
 	s, f := newFake(t)
-	well, old, silent := identity.New(), identity.New(), identity.New()
+	well := identity.New()
+	old := identity.New()
+	silent := identity.New()
 	f.status.ID, f.status.Name = identity.New(), "self"
 	f.status.Members = []discovery.Member{{Name: "well", ID: well}, {Name: "old", ID: old}, {Name: "silent", ID: silent}}
 	s.cfg.AskCheckup = func(_ context.Context, id identity.UUID) (Checkup, error) {

@@ -76,7 +76,9 @@ func TestListRuns_takesTheStateFailed(t *testing.T) {
 func TestHidesBatch_onlyIfItHadTheIDFirst(t *testing.T) {
 	t.Parallel()
 	as := func(name string) identity.ActorID { return identity.ActorID{Name: name, UUID: identity.New()} }
-	id, carol, since := identity.New(), as("carol"), time.Now()
+	id := identity.New()
+	carol := as("carol")
+	since := time.Now()
 	all := []journal.Run{{ID: identity.New(), Batch: id, By: "alice", Since: since, State: journal.RunCanceled, Canceller: carol}}
 	for name, tt := range map[string]struct {
 		known journal.Explanation

@@ -56,7 +56,10 @@ func TestExplain_callsOnlyThatRunningWhichItsNodeHas(t *testing.T) {
 	opened := journal.Event{Kind: journal.ContextOpened, Seq: 1, Time: time.Now(), Node: d.node, Actor: d.actor, Context: identity.New()}
 	d.ring.Add(&opened, true)
 	ended := opened
-	ended.Kind, ended.Seq, ended.Outcome, ended.Wave = journal.ContextEnded, 2, "canceled", identity.New()
+	ended.Kind = journal.ContextEnded
+	ended.Seq = 2
+	ended.Outcome = "canceled"
+	ended.Wave = identity.New()
 	for name, c := range map[string]struct {
 		history past
 		want    string
@@ -100,7 +103,9 @@ func TestHistory_saysWhatItDoesNotKnow(t *testing.T) {
 }
 
 func TestRuns_passOnTheirFilters(t *testing.T) {
-	batch, after, last := identity.New(), identity.New(), identity.New()
+	batch := identity.New()
+	after := identity.New()
+	last := identity.New()
 	p := &past{list: journal.RunList{Runs: []journal.Run{{ID: last, State: journal.RunOK}}, More: true}}
 	_, body := p.get(t, "/v1/runs?state=error,lost&label=caf%C3%A9&until=2030-01-31T00:00:00Z&limit=1&batch="+batch.String()+"&after="+after.String())
 	want := journal.RunQuery{States: "error,lost", Label: "café", Batch: batch, Before: after, Until: time.Date(2030, 1, 31, 0, 0, 0, 0, time.UTC), Limit: 1, Private: true}

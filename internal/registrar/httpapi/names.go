@@ -27,7 +27,9 @@ func sumUp(pools []journal.Pool) (names []PoolName) {
 		named[p.Actor.Name] = append(named[p.Actor.Name], p)
 	}
 	for _, name := range slices.SortedFunc(maps.Keys(named), strings.Compare) {
-		sum, nodes, waiting := PoolName{Name: name}, make(map[identity.UUID]bool), 0.0
+		sum := PoolName{Name: name}
+		nodes := make(map[identity.UUID]bool)
+		waiting := 0.0
 		for _, p := range named[name] {
 			nodes[p.Actor.Node.UUID] = true
 			sum.Workers += p.Workers

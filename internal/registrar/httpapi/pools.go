@@ -91,7 +91,9 @@ func (s *Server) describePools(name string) Pools {
 	if found.queueErr != nil {
 		list.QueueError = found.queueErr.Error()
 	} else {
-		list.QueueLasts, list.QueueBytes, list.QueueMaxBytes = new(found.queue.Lasts), found.queue.Bytes, found.queue.MaxBytes
+		list.QueueLasts = new(found.queue.Lasts)
+		list.QueueBytes = found.queue.Bytes
+		list.QueueMaxBytes = found.queue.MaxBytes
 	}
 	if name != "" {
 		list.Pools = slices.DeleteFunc(list.Pools, func(p NamedPool) bool { return p.Name != name })

@@ -206,7 +206,9 @@ func (w *poolWatch) noteActors(actors []discovery.Record) {
 			w.hosts[a.Actor.Node.UUID] = h
 		}
 		if a.Seq > h.seq {
-			h.seq, h.changed, h.isSettled = a.Seq, now, false
+			h.seq = a.Seq
+			h.changed = now
+			h.isSettled = false
 		}
 	}
 }

@@ -106,7 +106,9 @@ func TestServe_answersTheToolsOfNATS(t *testing.T) {
 }
 
 func TestServe_oneAnswers(t *testing.T) {
-	old, young, other := record("bob", 1), record("bob", 2), record("eve", 3)
+	old := record("bob", 1)
+	young := record("bob", 2)
+	other := record("eve", 3)
 	conn := serveTwo(t, old, young, other)
 	ask := func(endpoint, question string) *nats.Msg {
 		t.Helper()

@@ -57,7 +57,11 @@ func TestGuard_whoMayChangeThings(t *testing.T) {
 func TestGuard_plainProxyIsNotThisHost(t *testing.T) {
 	g := &Guard{Where: "registrar"}
 	for name, change := range map[string]func(r *http.Request){
-		"HTTP/1.0": func(r *http.Request) { r.Proto, r.ProtoMajor, r.ProtoMinor = "HTTP/1.0", 1, 0 },
+		"HTTP/1.0": func(r *http.Request) {
+			r.Proto = "HTTP/1.0"
+			r.ProtoMajor = 1
+			r.ProtoMinor = 0
+		},
 		"a page": func(r *http.Request) {
 			r.Header.Set("Origin", "https://tandem.example.org")
 			r.Header.Set("Sec-Fetch-Site", "same-origin") // The browser does not know of the proxy.

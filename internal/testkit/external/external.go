@@ -61,7 +61,10 @@ func (e *Server) options(config string, port int) *server.Options {
 	if err != nil {
 		e.t.Fatal(err)
 	}
-	options.Host, options.Port, options.NoSigs, options.NoLog = "127.0.0.1", port, true, true
+	options.Host = "127.0.0.1"
+	options.Port = port
+	options.NoSigs = true
+	options.NoLog = true
 	return options
 }
 

@@ -60,7 +60,9 @@ func convert(from []*trace.ResourceSpans) []Span {
 		for _, ss := range rs.GetScopeSpans() {
 			for _, p := range ss.GetSpans() {
 				span := convertSpan(p)
-				span.Service, span.Instance, span.Resource = service, instance, resource
+				span.Service = service
+				span.Instance = instance
+				span.Resource = resource
 				spans = append(spans, span)
 			}
 		}

@@ -34,7 +34,9 @@ func (p *Buffer[T]) Add(n uint64, value *T) (lost uint64) {
 	if p.Max == 0 {
 		return n
 	}
-	lost, p.numbers[p.oldest], *p.Value(0) = p.numbers[p.oldest], n, *value
+	lost = p.numbers[p.oldest]
+	p.numbers[p.oldest] = n
+	*p.Value(0) = *value
 	p.oldest = (p.oldest + 1) % p.Max
 	return lost
 }

@@ -9,7 +9,9 @@ import (
 
 func TestIndex_keepsTheNewestAndABusyGateway(t *testing.T) {
 	var x Index
-	first, last, gateway := identity.New(), identity.New(), identity.New()
+	first := identity.New()
+	last := identity.New()
+	gateway := identity.New()
 	x.Add(first, identity.New(), gateway)
 	for i := range 2 * maxPlaces {
 		opener := identity.New()
@@ -36,7 +38,9 @@ func TestSearch_asksAllUnlessAnswersRuleOutOtherNodes(t *testing.T) {
 	for _, name := range []string{"gateway", "worker", "second", "other"} {
 		nodes = append(nodes, identity.NodeID{Name: name, UUID: identity.New()})
 	}
-	gateway, worker, second := nodes[0].UUID, nodes[1].UUID, nodes[2].UUID
+	gateway := nodes[0].UUID
+	worker := nodes[1].UUID
+	second := nodes[2].UUID
 	works := Answer{Openers: []identity.UUID{gateway}}
 	opens := func(callees ...identity.UUID) Answer { return Answer{IsOpener: true, Callees: callees} }
 	for name, tc := range map[string]struct {

@@ -49,7 +49,9 @@ func (s *search) follow(nodes []identity.UUID) bool {
 			if a.HasContext {
 				return true
 			}
-			openers, callees, heard = append(openers, a.Openers...), append(callees, a.Callees...), append(heard, a.Node)
+			openers = append(openers, a.Openers...)
+			callees = append(callees, a.Callees...)
+			heard = append(heard, a.Node)
 			if a.IsOpener {
 				confirmed = append(confirmed, a.Node)
 			}

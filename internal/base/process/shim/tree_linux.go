@@ -114,7 +114,9 @@ func (t *tree) reap() bool {
 			return false
 		case err == nil && pid == t.program && !t.exited:
 			_ = syscall.Close(t.pidfd)
-			t.pidfd, t.exited, t.deadline = -1, true, time.Now().Add(LingerTime)
+			t.pidfd = -1
+			t.exited = true
+			t.deadline = time.Now().Add(LingerTime)
 			t.checkLimits()
 			t.ending = t.ending || !t.lingers
 			t.pending = appendRecord(t.pending, Exited, uint32(status))

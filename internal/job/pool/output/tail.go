@@ -36,7 +36,10 @@ type Tail struct {
 func (t *Tail) Begin(job string) (mark string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.lines, t.job, t.ended, t.skips = nil, job, false, t.Secret != ""
+	t.lines = nil
+	t.job = job
+	t.ended = false
+	t.skips = t.Secret != ""
 	t.isComplete, t.complete = false, nil
 	return t.Secret + job
 }
@@ -66,7 +69,10 @@ func (t *Tail) End() {
 func (t *Tail) Share() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.lines, t.ended, t.job, t.marked = nil, true, "", ""
+	t.lines = nil
+	t.ended = true
+	t.job = ""
+	t.marked = ""
 }
 
 // take keeps line if it may be quoted. It returns the line without a mark, and the label of the job that has
@@ -129,7 +135,9 @@ type Echo struct {
 
 // Write implements [io.Writer].
 func (e *Echo) Write(line []byte) (int, error) {
-	text, job, ok := line, e.Tail.latest(), true
+	text := line
+	job := e.Tail.latest()
+	ok := true
 	if e.IsStderr {
 		text, job, ok = e.Tail.take(line)
 	}

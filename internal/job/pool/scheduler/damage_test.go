@@ -39,7 +39,10 @@ func TestMachine_replacesItsOnlyWorkerIfItFailsAfterACancel(t *testing.T) {
 				t.Fatalf("%s: the worker is stopped before job %d", story, i+1)
 			}
 			in := ends[word[1]]
-			in.Event, in.Worker, in.Job, in.Endpoint = Answered, 1, uint64(i+1), word[:1]
+			in.Event = Answered
+			in.Worker = 1
+			in.Job = uint64(i + 1)
+			in.Endpoint = word[:1]
 			m.Step(m.now, submit(in.Job))
 			if strings.ContainsAny(word[1:], ".!t") {
 				m.Step(m.now, cancel(in.Job))

@@ -51,7 +51,9 @@ func (m *Machine) prefetch() int {
 func (m *Machine) Status(now time.Time, id uint64) (s spread.Status, ok bool) {
 	capacity := m.current.Workers * m.current.Concurrency
 	s, ok = m.queue.Status(now, id, capacity, m.prefetch())
-	s.Busy, s.Of, s.Soon = min(capacity, m.Stats().Running+m.queue.Held()), capacity, m.expected(false) > 0
+	s.Busy = min(capacity, m.Stats().Running+m.queue.Held())
+	s.Of = capacity
+	s.Soon = m.expected(false) > 0
 	return s, ok
 }
 

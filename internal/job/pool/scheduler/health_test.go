@@ -31,8 +31,12 @@ func (l workload) run(seed uint64) (result tally) {
 		at time.Time
 		in Input
 	}
-	random, m, begin := rand.New(rand.NewPCG(seed, 0)), New(), time.Unix(1e9, 0)
-	now, slots, submitted := begin, map[uint64]int{}, uint64(0)
+	random := rand.New(rand.NewPCG(seed, 0))
+	m := New()
+	begin := time.Unix(1e9, 0)
+	now := begin
+	slots := map[uint64]int{}
+	submitted := uint64(0)
 	var events []event
 	after := func(d time.Duration, in Input) {
 		i, _ := slices.BinarySearchFunc(events, now.Add(d+1), func(e event, at time.Time) int { return e.at.Compare(at) })
@@ -54,7 +58,9 @@ func (l workload) run(seed uint64) (result tally) {
 		if wake := m.Wake(); len(events) == 0 || !wake.IsZero() && wake.Before(events[0].at) {
 			now = wake
 		} else {
-			now, in, events = events[0].at, events[0].in, events[1:]
+			now = events[0].at
+			in = events[0].in
+			events = events[1:]
 		}
 		for _, o := range m.Step(now, in) {
 			if o.Action == Start {

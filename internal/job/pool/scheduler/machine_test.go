@@ -255,7 +255,9 @@ func (s *simulation) run(w *process, job uint64) (wrong string) {
 	case !s.open[job] || s.canceled[job] || s.ran[job]:
 		return "this job must not run"
 	}
-	s.ran[job], w.jobs, w.unanswered = true, append(w.jobs, job), append(w.unanswered, job)
+	s.ran[job] = true
+	w.jobs = append(w.jobs, job)
+	w.unanswered = append(w.unanswered, job)
 	return ""
 }
 
@@ -348,7 +350,9 @@ func drawRules(t *rapid.T, perJob bool, policy spread.Policy) Rules {
 		return r
 	}
 	r.MaxJobs, r.IdleTimeout = rapid.IntRange(0, 3).Draw(t, "jobs"), seconds("idle")
-	r.PingInterval, r.PingTimeout, r.PingBusy = 3*seconds("ping"), time.Minute, rapid.Bool().Draw(t, "busy")
+	r.PingInterval = 3 * seconds("ping")
+	r.PingTimeout = time.Minute
+	r.PingBusy = rapid.Bool().Draw(t, "busy")
 	if r.CancelTimeout = seconds("cancel"); r.CancelTimeout > 0 {
 		r.Concurrency, r.DrainTimeout = rapid.IntRange(1, 3).Draw(t, "concurrency"), seconds("drain")
 	}

@@ -73,9 +73,15 @@ func (m *Machine) start(g *generation, slot int, id uint64) {
 // accept lets w take jobs. The first worker of a trial proves that the new rules work.
 func (m *Machine) accept(w *worker, in Input) {
 	g := w.gen
-	w.state, w.keepable, w.pingable = ready, in.Keepable, in.Pingable
-	w.used, w.heard, w.turn = m.now, m.now, m.nextTurn()
-	g.slots[w.slot].startFailed, g.down, g.backoff = false, false, backoff{}
+	w.state = ready
+	w.keepable = in.Keepable
+	w.pingable = in.Pingable
+	w.used = m.now
+	w.heard = m.now
+	w.turn = m.nextTurn()
+	g.slots[w.slot].startFailed = false
+	g.down = false
+	g.backoff = backoff{}
 	m.review(g)
 	if m.trial != nil && g == m.trial.generation {
 		m.commit()
@@ -225,7 +231,9 @@ func (m *Machine) vacancies() (n, best int) {
 		}
 	}
 	if n == 0 && len(g.slots) < g.Workers { // The slots that have no entry yet are all vacant.
-		n, best, g.slots = 1, len(g.slots), append(g.slots, slot{})
+		n = 1
+		best = len(g.slots)
+		g.slots = append(g.slots, slot{})
 	}
 	return n + g.Workers - len(g.slots), best
 }

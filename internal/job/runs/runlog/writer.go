@@ -49,7 +49,9 @@ func (w *Writer) write(first uint64, data []byte) (err error) {
 		if w.file, err = os.OpenFile(w.dir.name(w.log.id, first), os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600); err != nil {
 			return err
 		}
-		w.first, w.size, data = first, 0, append([]byte(header), data...)
+		w.first = first
+		w.size = 0
+		data = append([]byte(header), data...)
 	}
 	n, err := w.file.Write(data)
 	w.size += n

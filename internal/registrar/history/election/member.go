@@ -197,7 +197,10 @@ func higher(a, b store.Ballot) store.Ballot {
 // answer describes the acceptor. m.mu is held.
 func (m *Member) answer(v verdict, c Condition) answer {
 	a := answer{From: Voter{Name: m.cfg.Name, ID: m.cfg.ID, File: m.file}, Verdict: v, Promised: m.promised}
-	a.Register, a.Size, a.Taken, a.HasLeaders = m.saved, len(m.saved.Decisions), m.taken, c.HasLeaders
+	a.Register = m.saved
+	a.Size = len(m.saved.Decisions)
+	a.Taken = m.taken
+	a.HasLeaders = c.HasLeaders
 	a.Register.Decisions = nil
 	return a
 }

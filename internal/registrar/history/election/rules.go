@@ -136,7 +136,9 @@ func (a *acceptor) take(r store.Round) bool {
 // release notes that the leader with ballot b has resigned.
 func (a *acceptor) release(b store.Ballot) {
 	if b == a.leader {
-		a.heard, a.asked, a.resigned = time.Time{}, time.Time{}, b
+		a.heard = time.Time{}
+		a.asked = time.Time{}
+		a.resigned = b
 	}
 }
 
@@ -250,7 +252,9 @@ func (f *following) note(now time.Time, b store.Ballot, a *answer) *follower {
 		i, f.followers = len(f.followers), append(f.followers, new(follower))
 	}
 	p := f.followers[i]
-	p.Voter, p.heard, p.beat = a.From, now, max(p.beat, a.Beat)
+	p.Voter = a.From
+	p.heard = now
+	p.beat = max(p.beat, a.Beat)
 	p.copied = cmp.Or(a.Copied, p.copied)
 	if r := a.Register.Round; r.Ballot == b {
 		p.saved = max(p.saved, r.Number)

@@ -130,7 +130,10 @@ func TestCandidacy_E7_takesTheHighestRegister(t *testing.T) {
 
 func TestCandidacy_E8_isSureOnlyIfEnoughRemember(t *testing.T) {
 	t.Parallel()
-	ofOne, ofThree, blank, copied := promise("", roundOf(1, 1), 1), promise("", roundOf(1, 1), 3), answer{}, answer{HasLeaders: true}
+	ofOne := promise("", roundOf(1, 1), 1)
+	ofThree := promise("", roundOf(1, 1), 3)
+	blank := answer{}
+	copied := answer{HasLeaders: true}
 	for what, c := range map[string]struct {
 		voters         int
 		promises       []answer

@@ -74,7 +74,9 @@ func (r row) values() [len(columns)]any {
 	var requested, priority, exit any
 	switch {
 	case r.Record != nil:
-		kind, state, run = "run", r.State(), r.Record.Run
+		kind = "run"
+		state = r.State()
+		run = r.Record.Run
 		requested, priority = moment(identity.Born(run.ID)), int64(run.Priority)
 		if requested == nil { // The index of tails has the rows that have this column.
 			requested = time.Unix(0, 0)
@@ -200,8 +202,13 @@ func encode(e *store.Entry) (encodedHead, encodedBody []byte) {
 		if len(r.Args)+len(r.Result)+len(r.Details)+len(r.Output) > 0 {
 			encodedBody = store.Marshal(body{Args: r.Args, Result: r.Result, Details: r.Details, Output: r.Output})
 		}
-		r.Args, r.Result, r.Details, r.Output = nil, nil, nil, nil
-		lean.Record, h.NoArgs, h.NoResult = &r, stripped.NoArgs, stripped.NoResult
+		r.Args = nil
+		r.Result = nil
+		r.Details = nil
+		r.Output = nil
+		lean.Record = &r
+		h.NoArgs = stripped.NoArgs
+		h.NoResult = stripped.NoResult
 	case e.Note != nil && e.Note.Kind == store.NotePart && len(e.Note.Data) > 0:
 		n := *e.Note
 		encodedBody = store.Marshal(body{Data: n.Data})
@@ -246,9 +253,14 @@ func (s *stored) entry() (*store.Entry, error) {
 	switch r := e.Record; {
 	case r != nil:
 		e.Restored = e.Restored || s.isRestored
-		r.Args, r.Result, r.Details, r.Output = b.Args, b.Result, b.Details, b.Output
+		r.Args = b.Args
+		r.Result = b.Result
+		r.Details = b.Details
+		r.Output = b.Output
 		if !s.hasBody {
-			r.NoArgs, r.NoResult, r.Cut = h.NoArgs, h.NoResult, false
+			r.NoArgs = h.NoArgs
+			r.NoResult = h.NoResult
+			r.Cut = false
 		}
 	case e.Note != nil && b.Data != nil:
 		e.Note.Data = b.Data

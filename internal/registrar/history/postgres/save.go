@@ -71,9 +71,13 @@ FROM unnest($1::uuid[], $2::bigint[], $3::boolean[]) n (id, version, needs) JOIN
 
 // merge returns the rows that entries would change.
 func (s saver) merge(ctx context.Context, entries []*store.Entry) (changed []row, err error) {
-	ids, versions, needs := make([]pgtype.UUID, len(entries)), make([]int64, len(entries)), make([]bool, len(entries))
+	ids := make([]pgtype.UUID, len(entries))
+	versions := make([]int64, len(entries))
+	needs := make([]bool, len(entries))
 	for i, e := range entries {
-		ids[i], versions[i], needs[i] = uuid(e.ID()), int64(e.Version()), needsEarlier(e)
+		ids[i] = uuid(e.ID())
+		versions[i] = int64(e.Version())
+		needs[i] = needsEarlier(e)
 	}
 	earlier := make(map[identity.UUID]stored)
 	var found stored
@@ -109,7 +113,9 @@ func withKey(e, earlier *store.Entry) *store.Entry {
 		return e
 	}
 	keyed, r := *e, *e.Record
-	keyed.Record, r.Key, r.Request = &r, earlier.Record.Key, earlier.Record.Request
+	keyed.Record = &r
+	r.Key = earlier.Record.Key
+	r.Request = earlier.Record.Request
 	return &keyed
 }
 

@@ -91,7 +91,9 @@ func newPool(cfg *pgx.ConnConfig, size int32) (*pgxpool.Pool, error) {
 	if err != nil {
 		return nil, errors.New("the variables that begin with PG do not describe a connection")
 	}
-	pool.ConnConfig, pool.MaxConns, pool.MaxConnIdleTime = cfg, size, time.Minute
+	pool.ConnConfig = cfg
+	pool.MaxConns = size
+	pool.MaxConnIdleTime = time.Minute
 	return pgxpool.NewWithConfig(context.Background(), pool)
 }
 

@@ -49,7 +49,9 @@ type health struct {
 }
 
 func (h *health) init() {
-	h.known, h.wake, h.turn = make(chan struct{}), make(chan struct{}, 1), make(chan struct{}, 1)
+	h.known = make(chan struct{})
+	h.wake = make(chan struct{}, 1)
+	h.turn = make(chan struct{}, 1)
 }
 
 // A summary is what the database says about itself.

@@ -92,14 +92,18 @@ func run(owner, state string) *store.Entry {
 
 func waiting() *store.Entry {
 	e := run("alice", journal.RunQueued)
-	e.Record.Run.Node, e.Record.Run.Stored, e.Waiting = identity.NodeID{}, true, &queue.Waiting{Request: []byte("request")}
+	e.Record.Run.Node = identity.NodeID{}
+	e.Record.Run.Stored = true
+	e.Waiting = &queue.Waiting{Request: []byte("request")}
 	return e
 }
 
 // moved returns the run e after so many more moves.
 func moved(e *store.Entry, moves int) *store.Entry {
 	next, r := *e, *e.Record
-	next.Record, next.Restored, r.Run.Moves = &r, false, r.Run.Moves+moves
+	next.Record = &r
+	next.Restored = false
+	r.Run.Moves = r.Run.Moves + moves
 	return &next
 }
 

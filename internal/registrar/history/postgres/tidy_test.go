@@ -33,7 +33,9 @@ func protected() (entries []*store.Entry, forever int) {
 	claim := func(of *store.Entry) *store.Entry {
 		return &store.Entry{Claim: &journal.Claim{Key: journal.Hash(append(of.Record.Run.ID[:], make([]byte, 16)...)), Attempt: identity.New(), Run: of.ID(), Owner: "alice"}}
 	}
-	open, keyed, claimed := run("alice", journal.RunRunning), run("alice", journal.RunOK), run("alice", journal.RunOK)
+	open := run("alice", journal.RunRunning)
+	keyed := run("alice", journal.RunOK)
+	claimed := run("alice", journal.RunOK)
 	keyed.Record.Key = journal.Hash{1}
 	return []*store.Entry{
 		open, claim(open), waiting(),

@@ -41,7 +41,9 @@ func TestHold_P8_lastsUntilARunMoves(t *testing.T) {
 		t.Error("a database without a history is put on hold")
 	}
 	s := open(t, url, Config{})
-	first, second, old := waiting(), waiting(), lead(t, s)
+	first := waiting()
+	second := waiting()
+	old := lead(t, s)
 	write(t, s, first, second, run("alice", journal.RunOK))
 	if n, err := Hold(t.Context(), address(t, url)); err != nil || n != 2 || old.Commit(t.Context(), nil, nil) == nil {
 		t.Errorf("%d runs are on hold, the error is %v, or the term goes on", n, err)
@@ -180,7 +182,9 @@ func TestReadDir_namesNoFileThatRemembersNoElection(t *testing.T) {
 
 func TestMove_P9_holdsOnlyWhatALateFileAdds(t *testing.T) {
 	t.Parallel()
-	url, known, added := pgtest.URL(t), waiting(), waiting()
+	url := pgtest.URL(t)
+	known := waiting()
+	added := waiting()
 	s := open(t, url, Config{})
 	write(t, s, known, waiting())
 	_, missing, err := Move(t.Context(), address(t, url), source(store.Backup{File: identity.New(), Voters: 3}, nil, known, added))

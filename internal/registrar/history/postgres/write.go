@@ -54,7 +54,9 @@ type buffer struct {
 }
 
 func (b *buffer) init() {
-	b.wake, b.hurry, b.next = make(chan struct{}, 1), make(chan struct{}, 1), newRound()
+	b.wake = make(chan struct{}, 1)
+	b.hurry = make(chan struct{}, 1)
+	b.next = newRound()
 }
 
 // add adds entries, and reports whether all had room. Otherwise it does not keep done.

@@ -49,7 +49,9 @@ func (t *txn) hasHad(n uint64) bool {
 func (s *Store) Changes(from Cursor, limit int) (changes []Change, next Cursor, more bool) {
 	f := s.file.Load()
 	f.view(func(t *txn) {
-		changes, next, more = nil, from, false
+		changes = nil
+		next = from
+		more = false
 		if t.Tx == nil {
 			return
 		}

@@ -56,7 +56,10 @@ func (c *chores) poll() {
 func (s *Store) tidy(ctx context.Context, f *file, c *chores, failure error) (isBusy bool, err error) {
 	c.poll()
 	if c.file != f {
-		c.file, c.isExpiring, c.isSweeping, c.sweep = f, true, true, sweep{}
+		c.file = f
+		c.isExpiring = true
+		c.isSweeping = true
+		c.sweep = sweep{}
 		c.endSalvage()
 		if f.snapshot().IsSalvaging {
 			c.endSalvage = s.startSalvage(ctx, f)

@@ -261,8 +261,12 @@ func TestSweep_dropsAChangeThatNoEntryNames(t *testing.T) {
 
 func TestStore_S16_countsDamagedRecordsUntilTheyAreMended(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		head, body, good := ended("alice", 1), ended("bob", 0), ended("carol", 1)
-		head.Record.Run.Label, head.Record.Key, body.Record.Result = "needle", journal.Hash{1}, []byte(`"needle"`)
+		head := ended("alice", 1)
+		body := ended("bob", 0)
+		good := ended("carol", 1)
+		head.Record.Run.Label = "needle"
+		head.Record.Key = journal.Hash{1}
+		body.Record.Result = []byte(`"needle"`)
 		data := bytes.ReplaceAll(fileWith(t, head, body, good), []byte("needle"), []byte("noodle"))
 		s, _, _ := openWith(t, data)
 		synctest.Wait() // No reader has to meet them.

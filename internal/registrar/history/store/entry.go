@@ -231,10 +231,17 @@ func complete(e, earlier *Entry) *Entry {
 	if e.Source == FromReport {
 		return e
 	}
-	whole, r, from := *e, *e.Record, earlier.Record
+	whole := *e
+	r := *e.Record
+	from := earlier.Record
 	whole.Record = &r
-	r.Args, r.NoArgs, r.Key, r.Request = from.Args, from.NoArgs, from.Key, from.Request
-	r.Run.Summary, r.Run.Label, r.Run.Batch = from.Run.Summary, cmp.Or(r.Run.Label, from.Run.Label), cmp.Or(r.Run.Batch, from.Run.Batch)
+	r.Args = from.Args
+	r.NoArgs = from.NoArgs
+	r.Key = from.Key
+	r.Request = from.Request
+	r.Run.Summary = from.Run.Summary
+	r.Run.Label = cmp.Or(r.Run.Label, from.Run.Label)
+	r.Run.Batch = cmp.Or(r.Run.Batch, from.Run.Batch)
 	r.Options, r.Run.Stored = from.Options, r.Run.Stored || from.Run.Stored
 	r.Run.Group, r.Run.Priority = cmp.Or(r.Run.Group, from.Run.Group), cmp.Or(r.Run.Priority, from.Run.Priority)
 	if whole.IsUnbegun() && whole.Waiting == nil { // A list of a node does not replace the request.

@@ -189,7 +189,9 @@ func (f *file) check(t *txn) error {
 	copy(f.id[:], t.Bucket(bucketMeta).Get(metaID))
 	if f.state = t.loadState(f.cfg.Wall()); f.state.IsRestored { // It lacks all between its backup and now.
 		now := f.snapshot().Clock.Now
-		f.state.Since, f.state.Clock.Jumps, f.state.IsRestored = now, nil, false
+		f.state.Since = now
+		f.state.Clock.Jumps = nil
+		f.state.IsRestored = false
 	}
 	return nil
 }
@@ -263,7 +265,9 @@ func (f *file) run(begin func(func(*bolt.Tx) error) error, do func(*txn) error) 
 	t := new(txn)
 	err := f.guard(func() error {
 		return begin(func(tx *bolt.Tx) error {
-			t.Tx, t.pages, t.state = tx, mappedPages(tx), f.snapshot()
+			t.Tx = tx
+			t.pages = mappedPages(tx)
+			t.state = f.snapshot()
 			return f.guard(func() error { return do(t) }) // After a panic, bbolt would read the file again to roll back.
 		})
 	})

@@ -77,7 +77,9 @@ func allOf(sets ...seeker) seeker {
 				return id, false
 			}
 			if id != candidate {
-				candidate, before, agreed = id, successor(id), 0
+				candidate = id
+				before = successor(id)
+				agreed = 0
 			}
 			agreed++
 		}
@@ -160,7 +162,10 @@ func (e *Entry) withoutBody() *Entry {
 		return e
 	}
 	head, r := *e, *e.Record
-	r.Args, r.Result, r.Details, r.Output = nil, nil, nil, nil
+	r.Args = nil
+	r.Result = nil
+	r.Details = nil
+	r.Output = nil
 	head.Record = &r
 	return &head
 }

@@ -167,7 +167,10 @@ func (e *stored) addBody(sealed []byte) bool {
 	if (sealed != nil || e.HasBody) && !unseal(sealed, &b) {
 		return false
 	}
-	e.Record.Args, e.Record.Result, e.Record.Details, e.Record.Output = b.Args, b.Result, b.Details, b.Output
+	e.Record.Args = b.Args
+	e.Record.Result = b.Result
+	e.Record.Details = b.Details
+	e.Record.Output = b.Output
 	return true
 }
 

@@ -22,7 +22,13 @@ const (
 	leafPage     = 0x02
 	freelistPage = 0x10
 
-	metaPageSize, metaRoot, metaFreelist, metaEnd, metaTx, metaSum, metaLength = 24, 32, 48, 56, 64, 72, 80
+	metaPageSize = 24
+	metaRoot     = 32
+	metaFreelist = 48
+	metaEnd      = 56
+	metaTx       = 64
+	metaSum      = 72
+	metaLength   = 80
 
 	maxDepth = 24 // Of a tree. One with billions of keys has less than half of that.
 )
@@ -74,7 +80,9 @@ func readPages(r io.ReaderAt, length int64) (p *pages, meta []byte) {
 			p.metas++
 		}
 		if isValid && (meta == nil || native.Uint64(m[metaTx:]) > native.Uint64(meta[metaTx:])) {
-			meta, p.size, p.count = m, size, min(native.Uint64(m[metaEnd:]), uint64(length/size))
+			meta = m
+			p.size = size
+			p.count = min(native.Uint64(m[metaEnd:]), uint64(length/size))
 		}
 	}
 	if meta == nil {

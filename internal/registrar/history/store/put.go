@@ -57,7 +57,9 @@ func (t *txn) passKey(e *item) error {
 func (t *txn) withKey(e, earlier *Entry) *Entry {
 	with := func(key, request journal.Hash) *Entry {
 		keyed, r := *e, *e.Record
-		keyed.Record, r.Key, r.Request = &r, key, request
+		keyed.Record = &r
+		r.Key = key
+		r.Request = request
 		return &keyed
 	}
 	if earlier != nil && earlier.Record != nil && earlier.hasKey() {
@@ -80,7 +82,11 @@ func (e *Entry) stripped() *Entry {
 	}
 	lean, r := *e, *e.Record
 	r.NoArgs, r.NoResult = r.NoArgs || r.Args != nil, r.NoResult || isResult(r.Result)
-	r.Args, r.Result, r.Details, r.Output, r.Cut = nil, nil, nil, nil, false
+	r.Args = nil
+	r.Result = nil
+	r.Details = nil
+	r.Output = nil
+	r.Cut = false
 	lean.Record, lean.isCut = &r, false
 	return &lean
 }

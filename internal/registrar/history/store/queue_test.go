@@ -63,7 +63,9 @@ func TestStore_S21_keepsNoRequestOfARunThatHasBegun(t *testing.T) {
 		for _, source := range []Source{FromList, FromReport} {
 			run := waiting(10)
 			mustWrite(t, s, run, changed(run, func(e *Entry, r *journal.Run) {
-				r.State, r.Moves, e.Source = state, 1, source
+				r.State = state
+				r.Moves = 1
+				e.Source = source
 				if source == FromList {
 					e.Waiting = nil
 				}
@@ -175,7 +177,11 @@ func TestLongUnsettled(t *testing.T) { readUnsettled(t, 10_000*testkit.Long(t)) 
 
 func readUnsettled(t *testing.T, runs int) {
 	t.Parallel()
-	s, part, pool, decided, canceled := open(t, Config{Size: DefaultSize}), note(NotePart), note(NotePool), waiting(1), waiting(1)
+	s := open(t, Config{Size: DefaultSize})
+	part := note(NotePart)
+	pool := note(NotePool)
+	decided := waiting(1)
+	canceled := waiting(1)
 	mustWrite(t, s, part, pool, canceled, ended("alice", 1), &Entry{Note: note(NoteBatch).Note, Released: true})
 	want := map[identity.UUID]bool{part.ID(): true, pool.ID(): true, decided.ID(): true}
 	for len(want) < runs {

@@ -55,7 +55,9 @@ type Register struct {
 func (s *Store) Election() (file identity.UUID, promise Ballot, r Register) {
 	f := s.file.Load()
 	f.view(func(t *txn) {
-		file, promise, r = (identity.UUID{}), (Ballot{}), (Register{})
+		file = (identity.UUID{})
+		promise = (Ballot{})
+		r = (Register{})
 		if t.Tx == nil {
 			return
 		}

@@ -101,7 +101,9 @@ func asEarlierRelease(t *testing.T, path string, entries []*Entry, gone ...*Entr
 func TestOpen_S20_goesOnAfterAnEarlierReleaseHasWritten(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		cfg := Config{Dir: t.TempDir(), Age: time.Hour}
-		s, run, gone := open(t, cfg), queued("alice", 10), queued("alice", 10)
+		s := open(t, cfg)
+		run := queued("alice", 10)
+		gone := queued("alice", 10)
 		mustWrite(t, s, run, gone)
 		check(t, s.Close())
 		entries := []*Entry{ended("bob", 10), reported(journal.Run{ID: run.ID(), By: "alice", State: journal.RunOK, Ended: time.Now()})}

@@ -172,7 +172,9 @@ func (s *Store) salvage(ctx context.Context, f *file) {
 		if s.file.Load() != f { // The next file has a salvage of its own.
 			return nil
 		}
-		t.state.IsSalvaging, t.state.SetAside, t.state.SetAsideAt = false, lost, t.state.Clock.Now
+		t.state.IsSalvaging = false
+		t.state.SetAside = lost
+		t.state.SetAsideAt = t.state.Clock.Now
 		if lost == 0 && old.Since != 0 {
 			t.state.Since = t.state.Clock.Now.minus(old.Clock.Now.since(max(old.Since, old.Expired, old.Evicted)))
 		}

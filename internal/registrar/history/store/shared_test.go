@@ -15,7 +15,9 @@ func TestReadDir_holdsWhatMayHaveBeenDecided(t *testing.T) {
 		waiting := func(id identity.UUID, moves int) *Entry {
 			return &Entry{Record: &journal.RunRecord{Run: journal.Run{ID: id, State: journal.RunQueued, Stored: true, Moves: moves}}, Source: FromReport}
 		}
-		decided, other, file := identity.New(), identity.New(), s.Status().ID
+		decided := identity.New()
+		other := identity.New()
+		file := s.Status().ID
 		register := &Register{Voters: 3, Decisions: Marshal([]*Entry{waiting(decided, 1)}), MustHold: mustHold}
 		done := make(chan error, 1)
 		s.Apply(Step{File: file, Entries: []*Entry{waiting(decided, 0), waiting(other, 0)}, Promise: Ballot{Number: 1}, Register: register}, func(err error) { done <- err })

@@ -52,7 +52,10 @@ func (s *Store) Status() Status {
 			return
 		}
 		st := &t.state
-		status.ID, status.Lasts, status.Bytes, status.IsSalvaging = f.id, !f.temporary, f.used(t), st.IsSalvaging
+		status.ID = f.id
+		status.Lasts = !f.temporary
+		status.Bytes = f.used(t)
+		status.IsSalvaging = st.IsSalvaging
 		status.Oldest, status.Reach = t.reach(st.Evicted)
 		status.IsTrimmed = st.Expired > st.Since || st.Evicted > 0
 		status.Short, status.Evicted = st.Evicted > 0 && st.Evicted >= st.Clock.ago(s.cfg.Age), st.Evictions

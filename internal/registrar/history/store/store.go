@@ -114,7 +114,9 @@ func (s *Store) usableFile() (f *file, err error) {
 		f, err = s.openFile("")
 	default:
 		_ = s.file.Swap(nil).close()
-		f, isSalvaging, err = nil, f.snapshot().IsSalvaging, f.broken.Load()
+		isSalvaging = f.snapshot().IsSalvaging
+		err = f.broken.Load()
+		f = nil
 	}
 	if errors.As(err, new(*brokenError)) && s.cfg.Dir != "" {
 		aside := s.placeAside(isSalvaging || wasSalvaging(path))

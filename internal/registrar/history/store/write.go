@@ -166,7 +166,10 @@ func (s *Store) commit(f *file) (wrote bool, err error) {
 			size += e.Size()
 		}
 	}
-	writes, steps, dropped, isFailing := slices.Concat(s.steps, s.queue[:n]), len(s.steps), s.dropped, s.failure != nil
+	writes := slices.Concat(s.steps, s.queue[:n])
+	steps := len(s.steps)
+	dropped := s.dropped
+	isFailing := s.failure != nil
 	s.mu.Unlock()
 	if len(writes) == 0 {
 		return false, nil
