@@ -42,6 +42,7 @@ nav:
       - sessions.md
       - agents.md
       - who-stopped-it.md
+      - registrar.md
   - Clients:
       - python.md
       - typescript.md
@@ -63,6 +64,7 @@ nav:
       - monitoring.md
       - troubleshooting.md
   - Explanation:
+      - how-it-works.md
       - guarantees.md
       - scheduling.md
       - performance.md
