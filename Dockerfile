@@ -8,6 +8,8 @@ COPY . .
 # they can be built again and compared. tools/dist/goreleaser.yaml explains the tag.
 ENV CGO_ENABLED=0
 RUN go build -tags grpcnotrace -trimpath -ldflags="-s -w" -o /out/bin/ ./cmd/tandem ./cmd/node ./cmd/registrar ./cmd/shim
+# A registrar without a home or --state-dir keeps its queue in /tmp.
+RUN mkdir -m 1777 /out/tmp
 
 FROM scratch
 ARG VERSION=0.4.0
@@ -19,7 +21,7 @@ LABEL org.opencontainers.image.title="tandem" \
       org.opencontainers.image.description="A distributed actor cluster for Go: tandem, registrar and node" \
       org.opencontainers.image.source="https://github.com/tandem-actors/tandem"
 COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/
-COPY --from=build /out/bin/ /bin/
+COPY --from=build /out/ /
 ENV PATH=/bin
 USER 65532:65532
 # HTTP API, NATS for nodes, NATS routes, gossip.

@@ -22,7 +22,7 @@ func TestFirstProcess_J02_reapsOrphans(t *testing.T) {
 	if out, err := exec.Command("unshare", "--pid", "--fork", "--mount-proc", "true").CombinedOutput(); err != nil {
 		t.Skipf("this machine makes no PID namespaces: %v: %s", err, out)
 	}
-	p := launch(t, nil, exec.Command("unshare", "--pid", "--fork", "--mount-proc", "--kill-child",
+	p := launch(t, emptyState(t), exec.Command("unshare", "--pid", "--fork", "--mount-proc", "--kill-child",
 		filepath.Join(bin, "registrar"), "serve", "--http=127.0.0.1:0", "--nats-listen=127.0.0.1:0", "--gossip=127.0.0.1:0"))
 	p.prints(1, "^gossip")
 	first := children(t, p.cmd.Process.Pid)[0]

@@ -113,7 +113,7 @@ func (h *host) ns() string { return h.lab.id + "-" + h.name }
 // start starts a binary on the host.
 func (h *host) start(name string, args ...string) *program {
 	h.lab.Helper()
-	return launch(h.lab.T, h.directEnv(), exec.Command("ip", append([]string{"netns", "exec", h.ns(), filepath.Join(bin, name)}, args...)...))
+	return launch(h.lab.T, append(emptyState(h.lab.T), h.directEnv()...), exec.Command("ip", append([]string{"netns", "exec", h.ns(), filepath.Join(bin, name)}, args...)...))
 }
 
 // drop makes packets vanish on their way to the host, and from it: those that a

@@ -42,7 +42,16 @@ func serve(t *testing.T, args ...string) *registrar {
 // serveFrom is serve with the commands in dir.
 func serveFrom(t *testing.T, dir string, args ...string) *registrar {
 	t.Helper()
-	r := &registrar{program: launch(t, nil, exec.Command(filepath.Join(dir, "registrar"), append(serveArgs(args...), "-o", "json")...))}
+	return serveWith(t, emptyState(t), dir, args...)
+}
+
+// emptyState returns the variables that give a registrar a default state directory which no other start has used.
+func emptyState(t *testing.T) []string { return []string{"XDG_STATE_HOME=" + t.TempDir()} }
+
+// serveWith is serveFrom with variables.
+func serveWith(t *testing.T, env []string, dir string, args ...string) *registrar {
+	t.Helper()
+	r := &registrar{program: launch(t, env, exec.Command(filepath.Join(dir, "registrar"), append(serveArgs(args...), "-o", "json")...))}
 	line := r.prints(1, `^\{.*"gossip_addr".*`)[0]
 	if err := json.Unmarshal([]byte(line), r); err != nil {
 		t.Fatalf("registrar serve printed %q: %v", line, err)

@@ -290,7 +290,7 @@ func TestStart_A43_readyFileFollowsNoLink(t *testing.T) {
 	if err := os.Symlink(victim, file); err != nil {
 		t.Fatal(err)
 	}
-	_, stderr, code := run(t, nil, "registrar", "serve", "--http", "127.0.0.1:0", "--nats-listen", "127.0.0.1:0", "--gossip", "127.0.0.1:0", "--ready-file", file)
+	_, stderr, code := run(t, emptyState(t), "registrar", "serve", "--http", "127.0.0.1:0", "--nats-listen", "127.0.0.1:0", "--gossip", "127.0.0.1:0", "--ready-file", file)
 	if code != 2 || !strings.Contains(stderr, "is not the ready file of a registrar") {
 		t.Errorf("exit code %d, %s", code, stderr)
 	}

@@ -150,6 +150,10 @@ var epoch = time.Unix(0, 0).UTC()
 func (i *image) files(dir string) ([]byte, error) {
 	var b bytes.Buffer
 	w := tar.NewWriter(&b)
+	// A registrar without a home or --state-dir keeps its queue there.
+	if err := w.WriteHeader(&tar.Header{Typeflag: tar.TypeDir, Name: "tmp/", Mode: 0o1777, ModTime: epoch}); err != nil {
+		return nil, err
+	}
 	add := func(name string, mode int64, text []byte) error {
 		return errors.Join(w.WriteHeader(&tar.Header{Name: name, Mode: mode, Size: int64(len(text)), ModTime: epoch}), write(w, text))
 	}

@@ -30,7 +30,8 @@ const (
 	Enroll Purpose = "enroll" // is the password with which servers and machines that have joined ask a server
 	mark   Purpose = "mark"   // gives the fingerprints that are shown to people
 
-	session Purpose = "session" // signs browser sessions
+	session  Purpose = "session"  // signs browser sessions
+	Handover Purpose = "handover" // protects a history on its way to the next registrar
 )
 
 // A Keyring is a file of keys. The first key is used, and all are accepted. It is safe for concurrent use.

@@ -19,3 +19,9 @@ func giveToOwner(dir, path string) error {
 	}
 	return nil
 }
+
+// isOwn reports whether a file belongs to the user of this process.
+func isOwn(info os.FileInfo) bool {
+	owner, ok := info.Sys().(*syscall.Stat_t)
+	return ok && int(owner.Uid) == os.Geteuid()
+}

@@ -36,6 +36,21 @@ func Open(path string) (*Dir, error) {
 	return &Dir{path}, nil
 }
 
+// MakePrivate creates a directory that only this user can enter. It refuses one that another user has put at path.
+func MakePrivate(path string) error {
+	if err := os.MkdirAll(path, 0o700); err != nil {
+		return err
+	}
+	info, err := os.Lstat(path)
+	if err != nil {
+		return err
+	}
+	if !isOwn(info) {
+		return fmt.Errorf("%s belongs to another user", path)
+	}
+	return os.Chmod(path, info.Mode().Perm()&0o700)
+}
+
 // File returns the file of that name. It need not exist.
 func (d *Dir) File(name string) *File { return &File{filepath.Join(d.path, name)} }
 

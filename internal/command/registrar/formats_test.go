@@ -197,7 +197,7 @@ func TestCommands_allHonorEveryFormat(t *testing.T) {
 		endless bool
 		stream  bool // not one document but many
 	}{
-		{command: "serve", args: []string{"--name", "r2", "--http", "127.0.0.1:0", "--nats-listen", "127.0.0.1:0", "--gossip", "127.0.0.1:0", "--log-level", "error"}, name: "r2", endless: true},
+		{command: "serve", args: []string{"--name", "r2", "--state-dir", t.TempDir(), "--http", "127.0.0.1:0", "--nats-listen", "127.0.0.1:0", "--gossip", "127.0.0.1:0", "--log-level", "error"}, name: "r2", endless: true},
 		{command: "list", name: "echo", list: "actors"},
 		{command: "find", args: []string{hostile}, name: hostile},
 		{command: "find", args: []string{hostile, "--all"}, name: hostile, list: "actors"},

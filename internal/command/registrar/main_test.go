@@ -35,6 +35,7 @@ func TestScripts(t *testing.T) {
 	testscript.Run(t, testscript.Params{
 		Dir:                 "testdata/script",
 		RequireExplicitExec: true,
+		Setup:               isolateState,
 		Cmds: map[string]func(*testscript.TestScript, bool, []string){
 			"exits":  exits,
 			"signal": sendSignal,
@@ -43,6 +44,12 @@ func TestScripts(t *testing.T) {
 			"mode":   mode,
 		},
 	})
+}
+
+// isolateState keeps the default state of a script's registrars in its own directory.
+func isolateState(env *testscript.Env) error {
+	env.Setenv("XDG_STATE_HOME", env.WorkDir+"/.state")
+	return nil
 }
 
 // member is a script command that runs a node with one actor until a signal. Only on SIGINT does the node leave the
@@ -132,6 +139,7 @@ func sendSignal(ts *testscript.TestScript, _ bool, args []string) {
 	path, err := exec.LookPath(args[2])
 	ts.Check(err)
 	cmd := exec.CommandContext(ctx, path, args[3:]...)
+	cmd.Env = append(os.Environ(), "XDG_STATE_HOME="+ts.Getenv("XDG_STATE_HOME"))
 	var stderr strings.Builder
 	cmd.Stderr = &stderr
 	stdout, err := cmd.StdoutPipe()

@@ -44,7 +44,9 @@ and shares what it knows with the registrars that --join names. It also runs a
 NATS server, unless --nats names one.
 
 It keeps a history of runs and cancels, which registrars copy from each other.
-Without --state-dir, its copy ends with the process. With --database, all
+The history holds the queue, and outlasts a restart. Without --state-dir, it is
+below ~/.local/state/tandem/registrars, where a registrar finds it again by its
+host, name, realm, key directory and NATS address. With --database, all
 registrars keep the history and the queue in PostgreSQL instead.
 
 When the registrar is ready, it prints its addresses on standard output, with -o
@@ -66,7 +68,7 @@ at once.`,
 	flags.StringVar(&s.Gossip, "gossip", "127.0.0.1:7946", "host:port for gossip with other registrars, TCP and UDP")
 	flags.StringVar(&s.Ring, "ring", "", "host:port for the membership of all processes, TCP and UDP (default: a free port on the host of --gossip)")
 	flags.StringVar(&s.Advertise, "advertise", "", "host name or address where others reach this registrar (default: from --gossip)")
-	flags.StringVar(&s.StateDir, "state-dir", "", "directory for this registrar alone, where it keeps the history and remembers the other registrars and dead nodes (default: none)")
+	flags.StringVar(&s.StateDir, "state-dir", "", "directory for this registrar alone, where it keeps the history and remembers the other registrars and dead nodes (default: only the history, below ~/.local/state/tandem/registrars)")
 	AddHistoryFlags(cmd, &s.Config)
 	s.database = AddDatabaseFlags(cmd)
 	AddQueueFlag(cmd, &s.Config)
@@ -101,6 +103,11 @@ func (s *server) run(cmd *cobra.Command, _ []string) error {
 	s.Logger = otelsetup.Logger(s.Logger)
 	s.Version = cli.ReadVersion().Version
 	s.Abort = cli.Abort(ctx)
+	if os.Getenv(handoverServerVar) == "true" {
+		return Explain(daemon.ServeHandover(ctx, s.Config), s.Config)
+	}
+	s.Handover = os.Getenv(handoverVar)
+	s.StateRoots = stateRoots()
 	s.Ready = func(r daemon.Ready) error { return s.announce(cmd.OutOrStdout(), r) }
 	err = errors.Join(Explain(daemon.Registrar(ctx, s.Config), s.Config), s.readyFile.remove())
 	if err == nil && ctx.Err() != nil {

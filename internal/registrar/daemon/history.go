@@ -41,6 +41,7 @@ func (r *registrar) startHistory() (err error) {
 		Bus:   r.data, Realm: r.cfg.Realm, Self: history.Registrar{Name: r.cfg.Name, ID: r.discovery.Status().ID},
 		Nodes: r.nodes, Group: r.group, Witness: r.newWitness(), Actors: r.actors, QueueFor: r.cfg.QueueFor, IsTemporary: r.cfg.IsStateTemporary,
 	})
+	r.mayShrink.Store(r.hasDefaultDir && len(r.cfg.Join) == 0 && !r.history.HasUnbegun())
 	r.journal, err = journal.Collect(journal.CollectorConfig{Bus: r.data, Realm: r.cfg.Realm, Logger: r.cfg.Logger, History: r.history})
 	if err != nil {
 		return err
@@ -90,6 +91,8 @@ func (r *registrar) group() history.Group {
 	if len(g.Others) > 0 {
 		r.hasMet.Store(true)
 	}
+	// A default directory may be left from a larger cluster. That must not stop the queue of a lone registrar.
+	g.IsSet = g.IsSet || r.mayShrink.Load() && !r.hasMet.Load()
 	// The registrars that it should join may be a majority on the other side of a split.
 	if len(r.cfg.Join) > 0 && !r.hasMet.Load() {
 		g.Size = max(g.Size, 2)

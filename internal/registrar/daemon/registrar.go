@@ -21,10 +21,10 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/address"
 	"github.com/tandem-actors/tandem/internal/base/keys"
 	"github.com/tandem-actors/tandem/internal/base/lease"
-	"github.com/tandem-actors/tandem/internal/base/statedir"
 	"github.com/tandem-actors/tandem/internal/base/weblink"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/registrar/clocks"
+	"github.com/tandem-actors/tandem/internal/registrar/handover"
 	"github.com/tandem-actors/tandem/internal/registrar/history"
 	"github.com/tandem-actors/tandem/internal/registrar/history/postgres"
 	"github.com/tandem-actors/tandem/internal/registrar/httpapi"
@@ -86,9 +86,15 @@ type Config struct {
 	// Fresh says that the cluster is new, so the registrar need not wait for earlier leases to expire.
 	Fresh bool
 	// StateDir is a directory for this registrar alone. There it remembers the addresses of
-	// other registrars, which nodes are dead, and the history. If empty, nothing outlasts the
-	// process. If it cannot be used, the error is a [*StateError].
+	// other registrars, which nodes are dead, and the history. If empty, see StateRoots.
+	// If it cannot be used, the error is a [*StateError].
 	StateDir string
+	// StateRoots apply without StateDir and Database. The history is then kept below the first one that can be used.
+	// If there is none, nothing outlasts the process.
+	StateRoots []StateRoot
+	// Handover is the host:port of the servers that carry the history in StateDir to the registrar's successor. It is
+	// for a lone registrar. If empty, the history stays where it is.
+	Handover string
 	// HistoryAge and HistorySize bound the history of runs and cancels. If zero, they have defaults.
 	HistoryAge  time.Duration
 	HistorySize int64
@@ -162,6 +168,7 @@ func Registrar(ctx context.Context, cfg Config) (err error) {
 		return err
 	}
 	r := &registrar{cfg: cfg, failed: make(chan error, 1)}
+	defer r.handOver(ctx)
 	defer func() {
 		if e := stop(r.parts(), cfg.StopGrace, cfg.Abort); e != nil {
 			err = errors.Join(err, fmt.Errorf("stop registrar: %w", e))
@@ -178,6 +185,9 @@ func Registrar(ctx context.Context, cfg Config) (err error) {
 	calm, stopCalm := context.WithCancel(ctx)
 	defer stopCalm()
 	r.wg.Go(func() { returnMemory(calm) })
+	if r.handover != nil {
+		r.discarding.Go(func() { r.handover.Discard(calm) })
+	}
 	select {
 	case <-ctx.Done():
 		return nil
@@ -222,6 +232,12 @@ type registrar struct {
 	served      chan error  // receives the result of the HTTP server, once
 	failed      chan error  // receives why the history cannot go on, at most once
 	wg          sync.WaitGroup
+
+	hasDefaultDir   bool
+	mayShrink       atomic.Bool      // whether the queue may go on without the registrars of an earlier start
+	handover        *handover.Client // nil without Config.Handover
+	discarding      sync.WaitGroup
+	isHistoryClosed atomic.Bool
 }
 
 // start starts the parts in order. After an error, the caller stops those that have started.
@@ -233,6 +249,9 @@ func (r *registrar) start(ctx context.Context) (err error) {
 		return err
 	}
 	if err := r.openState(); err != nil {
+		return err
+	}
+	if err := r.takeOver(ctx); err != nil {
 		return err
 	}
 	if r.listener, err = web.Listen(r.cfg.HTTP); err != nil {
@@ -251,6 +270,7 @@ func (r *registrar) start(ctx context.Context) (err error) {
 	if err := r.startDiscovery(ctx); err != nil {
 		return err
 	}
+	r.claimDefaultDir()
 	if err := r.startVoter(); err != nil {
 		return err
 	}
@@ -379,29 +399,6 @@ func (r *registrar) startMesh() {
 	r.stopMesh = func() { stop(); running.Wait() } // The server must not get new routes while it shuts down.
 	r.mesh.broker, r.mesh.log = r.broker, r.cfg.Logger
 	running.Go(func() { r.mesh.run(meshing, r.discovery.Status) })
-}
-
-// StateFile is the file in the state directory whose lock shows that a registrar runs there.
-const StateFile = "registrar"
-
-// openState checks that the state directory can be used, before anything starts.
-func (r *registrar) openState() error {
-	if r.cfg.StateDir == "" {
-		return nil
-	}
-	dir, err := statedir.Open(r.cfg.StateDir)
-	if err != nil {
-		return &StateError{err}
-	}
-	file := dir.File(StateFile)
-	if r.stateLock, err = file.Lock(); err != nil {
-		return &StateError{err}
-	}
-	if _, err := file.Load(); err != nil {
-		return &StateError{err}
-	}
-	r.state = file
-	return nil
 }
 
 // startRing joins the membership of all processes.

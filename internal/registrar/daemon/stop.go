@@ -75,6 +75,7 @@ func (r *registrar) closeService() error {
 	var err error
 	if r.history != nil { // Before the bus, over which it confirms its last writes.
 		err = r.history.Close()
+		r.isHistoryClosed.Store(true)
 	}
 	return errors.Join(err, r.data.Close())
 }

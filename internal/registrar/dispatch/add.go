@@ -113,8 +113,8 @@ func (s *session) add(a *queue.Add) queue.Answer {
 	s.joinSweeps(e)
 	if _, lasts := s.cfg.Room(); !lasts && !s.warned {
 		s.warned = true
-		// Log: The registrars have neither `--state-dir` nor `--database`, so the [queue](queue.md) does not outlast
-		// them.
+		// Log: The [queue](queue.md) is in temporary storage, such as a pod without a volume. See
+		// [what it outlasts](guarantees.md#what-is-stored).
 		s.cfg.Logger.Warn("queued runs end with the last registrar", slog.String("reason", "give the registrars --state-dir or --database"))
 	}
 	return queue.Answer{Run: publicRun(e)}

@@ -40,6 +40,9 @@ func (h *History) queueRoom() func() (int64, bool) {
 	return func() (int64, bool) { return store.QueueShare(h.store.Limit()), lasts() }
 }
 
+// HasUnbegun is [store.Store.HasUnbegun]. The history must not be in a database.
+func (h *History) HasUnbegun() bool { return h.store.HasUnbegun() }
+
 // takers returns whether each node that answers takes runs from the queue.
 func (h *History) takers() map[identity.NodeID]bool {
 	takes := make(map[identity.NodeID]bool)

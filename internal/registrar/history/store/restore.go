@@ -54,6 +54,17 @@ func Check(ctx context.Context, r io.Reader) (Backup, error) {
 	return Read(ctx, r, func(*Entry) error { return context.Cause(ctx) })
 }
 
+// DirHasUnbegun is [Store.HasUnbegun] for the directory of a stopped store.
+func DirHasUnbegun(dir string) bool {
+	if !mayHaveData(filepath.Join(dir, FileName)) {
+		return false
+	}
+	s := Open(unlimited(dir))
+	status := s.Status()
+	has := !status.Lasts || status.IsSalvaging || s.HasUnbegun()
+	return s.Close() != nil || has
+}
+
 // isDatabase reports whether r begins like a file of bbolt.
 func isDatabase(r *bufio.Reader) bool {
 	const at, magic = 16, 0xED0CDAED

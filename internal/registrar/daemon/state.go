@@ -1,0 +1,110 @@
+package daemon
+
+import (
+	"cmp"
+	"errors"
+	"log/slog"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/tandem-actors/tandem/internal/base/address"
+	"github.com/tandem-actors/tandem/internal/base/statedir"
+	"github.com/tandem-actors/tandem/internal/registrar/defaultdir"
+	"github.com/tandem-actors/tandem/internal/registrar/history/store"
+)
+
+// StateFile is the file in the state directory whose lock shows that a registrar runs there.
+const StateFile = defaultdir.StateFile
+
+// A StateRoot is a directory below which registrars without storage keep their histories.
+type StateRoot struct {
+	Path        string
+	IsTemporary bool // It may not outlast a restart of the machine.
+}
+
+// openState checks that the state directory can be used, before anything starts.
+func (r *registrar) openState() error {
+	if r.cfg.StateDir == "" {
+		return nil
+	}
+	dir, err := statedir.Open(r.cfg.StateDir)
+	if err != nil {
+		return &StateError{err}
+	}
+	file := dir.File(StateFile)
+	if r.stateLock, err = file.Lock(); err != nil {
+		return &StateError{err}
+	}
+	if _, err := file.Load(); err != nil {
+		return &StateError{err}
+	}
+	r.state = file
+	return nil
+}
+
+// claimDefaultDir gives a registrar without storage a directory for its history. The ports must be open, so that a
+// start that fails on them leaves nothing behind.
+//
+// The addresses of other registrars are not kept there. By the next start, they may belong to another cluster.
+func (r *registrar) claimDefaultDir() {
+	if r.cfg.StateDir != "" || r.cfg.Database != nil || len(r.cfg.StateRoots) == 0 {
+		return
+	}
+	var failures error
+	for _, root := range r.cfg.StateRoots {
+		path, lock, err := defaultdir.Claim(root.Path, r.cfg.label(r.ready()))
+		if err != nil {
+			failures = errors.Join(failures, err)
+			continue
+		}
+		r.stateLock = lock
+		r.cfg.StateDir = path
+		r.cfg.IsStateTemporary = r.cfg.IsStateTemporary || root.IsTemporary
+		r.cfg.HistorySize = cmp.Or(r.cfg.HistorySize, store.DefaultTemporarySize)
+		r.hasDefaultDir = true
+		// Log: The registrar has neither `--state-dir` nor `--database`, and keeps the history and the queue in `dir`.
+		r.cfg.Logger.Info("default state directory", slog.String("dir", path))
+		return
+	}
+	// Log: The registrar's history and queue end with its process. Give it `--state-dir`.
+	r.cfg.Logger.Warn("no default state directory", slog.Any("error", failures))
+}
+
+// label describes the registrar that has started with c. Nodes know a cluster by its NATS, so the other addresses
+// matter only if that has a new port at each start.
+func (c Config) label(ready Ready) defaultdir.Label {
+	host, _ := os.Hostname() // Without it, the other fields still tell most registrars apart.
+	urls := strings.Split(address.Strip(ready.NATSURL), ",")
+	slices.Sort(urls)
+	label := defaultdir.Label{
+		Owner: defaultdir.Owner{Host: host, Name: c.Name, Realm: c.Realm, Keys: absolute(c.Keys), Credentials: absolute(c.Credentials)},
+		NATS:  strings.Join(urls, ","), Gossip: ready.GossipAddr,
+	}
+	switch {
+	case c.NATS != "" || hasFixedPort(c.NATSListen):
+		label.Address = label.NATS
+	case hasFixedPort(c.Gossip):
+		label.Address = c.Gossip
+	case hasFixedPort(c.HTTP):
+		label.Address = c.HTTP
+	default:
+		label.Address = absolute(".")
+	}
+	return label
+}
+
+func hasFixedPort(addr string) bool {
+	_, port, _ := net.SplitHostPort(addr) // The registrar listens there, so it is valid.
+	return strings.TrimLeft(port, "0") != ""
+}
+
+// absolute returns the absolute form of path, if there is one.
+func absolute(path string) string {
+	if full, err := filepath.Abs(path); err == nil && path != "" {
+		return full
+	}
+	return path
+}
