@@ -110,7 +110,7 @@ func kubernetesWith(t *testing.T, path string, there object) http.HandlerFunc {
 		"/api":          {"kind": "APIVersions", "versions": []string{"v1"}},
 		"/api/v1":       kinds("v1", "Secret", "Service", "ServiceAccount", "Pod"),
 		"/apis":         {"kind": "APIGroupList", "groups": []object{{"name": "apps", "versions": []object{apps}, "preferredVersion": apps}}},
-		"/apis/apps/v1": kinds("apps/v1", "StatefulSet"),
+		"/apis/apps/v1": kinds("apps/v1", "StatefulSet", "Deployment"),
 		path:            there,
 	}
 	return func(w http.ResponseWriter, r *http.Request) {

@@ -53,3 +53,23 @@ func TestUpgrade_refusesAStepThatCouldEndSingletons(t *testing.T) {
 		}
 	}
 }
+
+func TestUpgrade_ofALoneRegistrarHasAHandover(t *testing.T) {
+	t.Parallel()
+	for value, want := range map[string]bool{
+		"registrar.replicas=1":               true,
+		"registrar.handover=null":            true, // As with the values of an earlier release.
+		"registrar.handover=false":           false,
+		`image.tag="0.3.0"`:                  false,
+		"registrar.replicas=3":               false,
+		"registrar.persistence.enabled=true": false,
+		`registrar.database.secret="db"`:     false,
+	} {
+		all := objects(t, value)
+		hasPod := all["Deployment/tandem-handover"] != nil
+		isUsed := strings.Contains(fmt.Sprint(mainContainer(all["StatefulSet/tandem-registrar"])["env"]), "tandem-handover:8400")
+		if hasPod != want || isUsed != want {
+			t.Errorf("%s: a handover pod exists: %v, and is used: %v; want %v", value, hasPod, isUsed, want)
+		}
+	}
+}

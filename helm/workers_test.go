@@ -158,7 +158,7 @@ func TestServiceAccount_mayBeAGroupsOwn(t *testing.T) {
 	}
 	want := map[string]string{
 		"ServiceAccount/tandem": "<nil>", "ServiceAccount/tandem-node-a": "map[role:a]", "ServiceAccount/both": "<nil>",
-		"StatefulSet/tandem-registrar": "tandem false", "Deployment/tandem-node": "tandem false",
+		"StatefulSet/tandem-registrar": "tandem false", "Deployment/tandem-handover": "tandem false", "Deployment/tandem-node": "tandem false",
 		"Deployment/tandem-node-a": "tandem-node-a true", "Deployment/tandem-node-b": "there false",
 		"Deployment/tandem-node-c": "both false", "Deployment/tandem-node-d": "both false",
 	}
@@ -198,7 +198,7 @@ func TestExtraObjects_areInstalled(t *testing.T) {
 func TestLabels_haveTheVersionOfThePodsImage(t *testing.T) {
 	t.Parallel()
 	for name, workload := range objects(t, `node.image.tag="0.1.0"`) {
-		isNode := strings.HasPrefix(name, "Deployment/")
+		isNode := strings.HasPrefix(name, "Deployment/tandem-node")
 		if isOld := strings.Contains(fmt.Sprint(workload["spec"]), "app.kubernetes.io/version:0.1.0"); isOld != isNode {
 			t.Errorf("the pods of %s have the old version: %t", name, isOld)
 		}

@@ -64,7 +64,7 @@ registrar:
   # the other one died or itself was cut off. Change it with `helm upgrade`, [in steps](#updates).
   replicas: 1
   # How long a stopping registrar still accepts requests, until all of Kubernetes has noticed. Then it has 10 seconds
-  # to stop. The sum is its terminationGracePeriodSeconds.
+  # to stop, and 2 minutes more for a handover. The sum is its terminationGracePeriodSeconds.
   preStopGrace: 3s
   # Bounds of the history of runs and cancels.
   history:
@@ -78,8 +78,11 @@ registrar:
     secret: ""
     # Which of its keys holds the URL. All its keys are files in /etc/tandem/database.
     key: uri
-  # A volume for each registrar. Without volumes or a database, the history and the queued runs last only while one pod is left to copy
-  # them from.
+  # Run a [small pod](../../docs/kubernetes.md#without-volumes) that holds the history and the queued runs while the
+  # registrar's pod is replaced. Only a single registrar without a volume or a database has it.
+  handover: true
+  # A volume for each registrar. Without volumes or a database, the history and the queued runs outlast updates and
+  # restarts of containers, but not the loss of all registrars' machines.
   persistence:
     # Create the volumes. In an installed release that takes three steps, which `helm upgrade` prints.
     enabled: false
@@ -158,7 +161,7 @@ registrar:
   priorityClassName: ""
   # Runtime class of the pods.
   runtimeClassName: ""
-  # Annotations of the StatefulSet.
+  # Annotations of the StatefulSet, and of the handover pod's Deployment.
   annotations: {}
 
 # Defaults for every group of nodes. A group can override each of them under `nodes`.

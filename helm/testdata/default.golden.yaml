@@ -149,6 +149,30 @@ metadata:
 automountServiceAccountToken: false
 
 ---
+# Source: tandem/templates/handover.yaml
+# By this name the registrar finds each handover pod, also one that is stopping.
+apiVersion: v1
+kind: Service
+metadata:
+  name: tandem-handover
+  labels:
+    helm.sh/chart: tandem-0.4.0
+    app.kubernetes.io/name: "tandem"
+    app.kubernetes.io/instance: "tandem"
+    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/component: handover
+spec:
+  clusterIP: None
+  publishNotReadyAddresses: true
+  selector:
+    app.kubernetes.io/name: "tandem"
+    app.kubernetes.io/instance: "tandem"
+    app.kubernetes.io/component: handover
+  ports:
+    - {name: tcp-handover, port: 8400}
+
+---
 # Source: tandem/templates/nodes-service.yaml
 # The names of nodes in stateful sets, and all nodes for who collects metrics.
 apiVersion: v1
@@ -251,6 +275,116 @@ spec:
     - {name: gossip-udp, port: 7946, targetPort: gossip-udp, protocol: UDP}
     - {name: nats, port: 4222, targetPort: nats}
 
+
+---
+# Source: tandem/templates/handover.yaml
+# Holds the history and the queue while the pod of the only registrar is replaced.
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  name: tandem-handover
+  labels:
+    helm.sh/chart: tandem-0.4.0
+    app.kubernetes.io/name: "tandem"
+    app.kubernetes.io/instance: "tandem"
+    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/component: handover
+spec:
+  replicas: 1
+  strategy: # An update replaces the registrar at the same time, so one pod must always be there.
+    type: RollingUpdate
+    rollingUpdate: {maxSurge: 1, maxUnavailable: 0}
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: "tandem"
+      app.kubernetes.io/instance: "tandem"
+      app.kubernetes.io/component: handover
+  template:
+    metadata:
+      labels:
+        app.kubernetes.io/component: handover
+        app.kubernetes.io/instance: tandem
+        app.kubernetes.io/name: tandem
+        app.kubernetes.io/version: 0.4.0
+      annotations:
+        cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes: tmp
+    spec:
+      serviceAccountName: "tandem"
+      automountServiceAccountToken: false
+      enableServiceLinks: false
+      terminationGracePeriodSeconds: 900
+      securityContext:
+        fsGroup: 65532
+        runAsGroup: 65532
+        runAsNonRoot: true
+        runAsUser: 65532
+        seccompProfile:
+          type: RuntimeDefault
+      affinity:
+        podAntiAffinity:
+          preferredDuringSchedulingIgnoredDuringExecution:
+          - podAffinityTerm:
+              labelSelector:
+                matchLabels:
+                  app.kubernetes.io/component: registrar
+                  app.kubernetes.io/instance: tandem
+                  app.kubernetes.io/name: tandem
+              topologyKey: kubernetes.io/hostname
+            weight: 100
+      topologySpreadConstraints:
+        - maxSkew: 1
+          topologyKey: kubernetes.io/hostname
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels:
+              app.kubernetes.io/name: "tandem"
+              app.kubernetes.io/instance: "tandem"
+              app.kubernetes.io/component: handover
+      containers:
+        - name: handover
+          image: "ghcr.io/tandem-actors/tandem:0.4.0"
+          imagePullPolicy: IfNotPresent
+          command: [/bin/registrar]
+          args:
+            - serve
+            - --http=:8400
+            - --state-dir=/tmp/handover
+          env:
+            - {name: TANDEM_HANDOVER_SERVER, value: "true"}
+            - {name: TANDEM_KEYS, value: /etc/tandem/keys}
+          ports:
+            - {name: handover, containerPort: 8400}
+          readinessProbe:
+            tcpSocket: {port: handover}
+            periodSeconds: 2
+          resources:
+            limits:
+              memory: 128Mi
+            requests:
+              cpu: 10m
+              memory: 32Mi
+          securityContext:
+            allowPrivilegeEscalation: false
+            capabilities:
+              drop:
+              - ALL
+            readOnlyRootFilesystem: true
+          volumeMounts:
+            - {name: tmp, mountPath: "/tmp"}
+            - {name: keys, mountPath: /etc/tandem/keys, readOnly: true}
+      volumes:
+        - {name: tmp, emptyDir: {}}
+        - name: keys
+          projected:
+            defaultMode: 0440
+            sources:
+              - secret:
+                  name: "tandem-keys"
+                  items:
+                    - {key: node, path: node}
+                    - {key: registrar, path: registrar}
+                    - {key: tokens, path: tokens}
 
 ---
 # Source: tandem/templates/nodes.yaml
@@ -426,7 +560,7 @@ spec:
       serviceAccountName: "tandem"
       automountServiceAccountToken: false
       enableServiceLinks: false
-      terminationGracePeriodSeconds: 13
+      terminationGracePeriodSeconds: 133
       securityContext:
         fsGroup: 65532
         runAsGroup: 65532
@@ -485,11 +619,12 @@ spec:
             - {name: TANDEM_KEYS, value: /etc/tandem/keys}
             - {name: TANDEM_VOTERS, value: "1"}
             - {name: TANDEM_STATE_TEMPORARY, value: "true"}
+            - {name: TANDEM_HANDOVER, value: "tandem-handover:8400"}
             - {name: TANDEM_DASHBOARD_URL, value: "off"}
           startupProbe:
             httpGet: {path: /livez, port: http}
             periodSeconds: 1
-            failureThreshold: 60
+            failureThreshold: 180
           livenessProbe:
             httpGet: {path: /livez, port: http}
             periodSeconds: 10

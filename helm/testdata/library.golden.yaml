@@ -21,6 +21,30 @@ spec:
       app.kubernetes.io/component: registrar
 
 ---
+# Source: tandem/templates/handover.yaml
+# By this name the registrar finds each handover pod, also one that is stopping.
+apiVersion: v1
+kind: Service
+metadata:
+  name: tandem-handover
+  labels:
+    helm.sh/chart: tandem-0.4.0
+    app.kubernetes.io/name: "tandem"
+    app.kubernetes.io/instance: "tandem"
+    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/component: handover
+spec:
+  clusterIP: None
+  publishNotReadyAddresses: true
+  selector:
+    app.kubernetes.io/name: "tandem"
+    app.kubernetes.io/instance: "tandem"
+    app.kubernetes.io/component: handover
+  ports:
+    - {name: tcp-handover, port: 8400}
+
+---
 # Source: tandem/templates/registrar-service.yaml
 # For nodes, programs and browsers.
 apiVersion: v1
@@ -75,6 +99,105 @@ spec:
 
 
 ---
+# Source: tandem/templates/handover.yaml
+# Holds the history and the queue while the pod of the only registrar is replaced.
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  name: tandem-handover
+  labels:
+    helm.sh/chart: tandem-0.4.0
+    app.kubernetes.io/name: "tandem"
+    app.kubernetes.io/instance: "tandem"
+    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/component: handover
+spec:
+  replicas: 1
+  strategy: # An update replaces the registrar at the same time, so one pod must always be there.
+    type: RollingUpdate
+    rollingUpdate: {maxSurge: 1, maxUnavailable: 0}
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: "tandem"
+      app.kubernetes.io/instance: "tandem"
+      app.kubernetes.io/component: handover
+  template:
+    metadata:
+      labels:
+        app.kubernetes.io/component: handover
+        app.kubernetes.io/instance: tandem
+        app.kubernetes.io/name: tandem
+        app.kubernetes.io/version: 0.4.0
+      annotations:
+        cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes: tmp
+    spec:
+      serviceAccountName: "default"
+      automountServiceAccountToken: false
+      enableServiceLinks: false
+      terminationGracePeriodSeconds: 900
+      securityContext:
+        fsGroup: 65532
+        runAsGroup: 65532
+        runAsNonRoot: true
+        runAsUser: 65532
+        seccompProfile:
+          type: RuntimeDefault
+      affinity:
+        podAntiAffinity:
+          preferredDuringSchedulingIgnoredDuringExecution:
+          - podAffinityTerm:
+              labelSelector:
+                matchLabels:
+                  app.kubernetes.io/component: registrar
+                  app.kubernetes.io/instance: tandem
+                  app.kubernetes.io/name: tandem
+              topologyKey: kubernetes.io/hostname
+            weight: 100
+      topologySpreadConstraints:
+        - maxSkew: 1
+          topologyKey: kubernetes.io/hostname
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels:
+              app.kubernetes.io/name: "tandem"
+              app.kubernetes.io/instance: "tandem"
+              app.kubernetes.io/component: handover
+      containers:
+        - name: handover
+          image: "ghcr.io/tandem-actors/tandem:0.4.0"
+          imagePullPolicy: IfNotPresent
+          command: [/bin/registrar]
+          args:
+            - serve
+            - --http=:8400
+            - --state-dir=/tmp/handover
+            - --insecure
+          env:
+            - {name: TANDEM_HANDOVER_SERVER, value: "true"}
+          ports:
+            - {name: handover, containerPort: 8400}
+          readinessProbe:
+            tcpSocket: {port: handover}
+            periodSeconds: 2
+          resources:
+            limits:
+              memory: 128Mi
+            requests:
+              cpu: 10m
+              memory: 32Mi
+          securityContext:
+            allowPrivilegeEscalation: false
+            capabilities:
+              drop:
+              - ALL
+            readOnlyRootFilesystem: true
+          volumeMounts:
+            - {name: tmp, mountPath: "/tmp"}
+      volumes:
+        - {name: tmp, emptyDir: {}}
+
+---
 # Source: tandem/templates/registrar.yaml
 apiVersion: apps/v1
 kind: StatefulSet
@@ -109,7 +232,7 @@ spec:
       serviceAccountName: "default"
       automountServiceAccountToken: false
       enableServiceLinks: false
-      terminationGracePeriodSeconds: 13
+      terminationGracePeriodSeconds: 133
       securityContext:
         fsGroup: 65532
         runAsGroup: 65532
@@ -168,11 +291,12 @@ spec:
             - {name: TANDEM_CLUSTER, value: "nats://tandem-registrar:4222"}
             - {name: TANDEM_VOTERS, value: "1"}
             - {name: TANDEM_STATE_TEMPORARY, value: "true"}
+            - {name: TANDEM_HANDOVER, value: "tandem-handover:8400"}
             - {name: TANDEM_DASHBOARD_URL, value: "off"}
           startupProbe:
             httpGet: {path: /livez, port: http}
             periodSeconds: 1
-            failureThreshold: 60
+            failureThreshold: 180
           livenessProbe:
             httpGet: {path: /livez, port: http}
             periodSeconds: 10

@@ -93,6 +93,18 @@ earlier versions, and images that were made from them, have /bin/node. */}}
 {{- default (printf "nats://%s-registrar:4222" (include "tandem.fullname" .)) .Values.nats.url }}
 {{- end }}
 
+{{/* The name of the handover pod's Deployment and Service; empty if the history needs none to outlast an update. */}}
+{{- define "tandem.handover" -}}
+{{- $registrar := .Values.registrar -}}
+{{- $stored := or (default dict $registrar.persistence).enabled (default dict $registrar.database).secret -}}
+{{- /* An image of release 0.4.0 or earlier has no handover, and a change of its pod would drop the queue. */}}
+{{- $tag := include "tandem.image" (list . nil) | regexFind "(^|/)tandem:0[.]([0-3][.][0-9]+|4[.]0)$" | splitList ":" | last -}}
+{{- $isOld := and $tag (ne $tag .Chart.AppVersion) -}}
+{{- if and (eq (int $registrar.replicas) 1) (not $stored) (not $isOld) (ne (toString $registrar.handover) "false") }}
+{{- include "tandem.fullname" . }}-handover
+{{- end }}
+{{- end }}
+
 {{/* The seconds of a duration like 1m30s or 500ms, rounded up; none if it is negative. */}}
 {{- define "tandem.seconds" -}}
 {{- $start := toDate "2006-01-02" "2000-01-01" -}}

@@ -90,6 +90,9 @@ env:
   {{- if $values.isTemporary }}
   - {name: TANDEM_STATE_TEMPORARY, value: "true"}
   {{- end }}
+  {{- with $values.handoverService }}
+  - {name: TANDEM_HANDOVER, value: "{{ . }}:8400"}
+  {{- end }}
   {{- with $values.links }}
   {{- /* Without it, links would have the address of a pod. */}}
   - {name: TANDEM_DASHBOARD_URL, value: {{ quote . }}}
@@ -106,7 +109,7 @@ envFrom: {{- toYaml . | nindent 2 }}
 startupProbe:
   httpGet: {path: /livez, port: http{{ $tls }}}
   periodSeconds: 1
-  failureThreshold: 60
+  failureThreshold: {{ ternary 60 180 (empty $values.handoverService) }}
 livenessProbe:
   httpGet: {path: /livez, port: http{{ $tls }}}
   periodSeconds: 10

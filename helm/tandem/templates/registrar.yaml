@@ -7,6 +7,7 @@
 {{- $history := default dict .Values.registrar.history }}
 {{- $database := default dict .Values.registrar.database }}
 {{- $volume := default dict .Values.registrar.persistence }}
+{{- $handover := include "tandem.handover" . }}
 {{- with lookup "apps/v1" "StatefulSet" .Release.Namespace $name }}
 {{- if ne (empty .spec.volumeClaimTemplates) (not $volume.enabled) }}
 {{- $kubectl := printf "kubectl -n %s" $.Release.Namespace }}
@@ -33,7 +34,7 @@ spec:
     metadata:
       {{- include "tandem.podMetadata" (list . .Values.registrar $component dict (printf "state,%s" (include "tandem.emptyDirs" .Values.registrar) | trimSuffix ",")) | nindent 6 }}
     spec:
-      {{- include "tandem.podSpec" (list . .Values.registrar $component (add 10 (include "tandem.seconds" .Values.registrar.preStopGrace))) | nindent 6 }}
+      {{- include "tandem.podSpec" (list . .Values.registrar $component (add (ternary 10 130 (empty $handover)) (include "tandem.seconds" .Values.registrar.preStopGrace))) | nindent 6 }}
       containers:
         - name: registrar
           image: {{ include "tandem.image" (list . nil) | quote }}
@@ -86,7 +87,7 @@ spec:
             - {name: nats-cluster, containerPort: 6222}
             {{- end }}
             {{- end }}
-          {{- include "tandem.container" (list . (merge (dict "voters" .Values.registrar.replicas "isTemporary" (not (default dict .Values.registrar.persistence).enabled) "links" (default "off" .Values.registrar.dashboardURL) "queueFor" (include "tandem.poolNames" .)) .Values.registrar)) | nindent 10 }}
+          {{- include "tandem.container" (list . (merge (dict "handoverService" $handover "voters" .Values.registrar.replicas "isTemporary" (not (default dict .Values.registrar.persistence).enabled) "links" (default "off" .Values.registrar.dashboardURL) "queueFor" (include "tandem.poolNames" .)) .Values.registrar)) | nindent 10 }}
           volumeMounts:
             - {name: state, mountPath: /var/lib/tandem}
             {{- if $database.secret }}
