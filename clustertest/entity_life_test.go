@@ -429,6 +429,7 @@ func TestEntity_evensOutAfterARollingRestart(t *testing.T) {
 	t.Parallel()
 	inRooms(t, func(r *rooms) {
 		const keys = 450
+		r.kind.Rebalance = true
 		r.kind.Idle = time.Hour
 		hosts, caller := []*cluster.Node{r.host("0"), r.host("1"), r.host("2")}, r.Node("caller")
 		shares := func(pause time.Duration) map[string]int {

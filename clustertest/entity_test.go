@@ -191,6 +191,42 @@ func TestEntity_staysAtFirstWhenNodesJoin(t *testing.T) {
 	}
 }
 
+func TestEntity_movesOnlyIfItsKindAsks(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct{ onFirst, onJoined, isPinned, wantMoves bool }{
+		"by default":                          {},
+		"with Rebalance":                      {onFirst: true, onJoined: true, wantMoves: true},
+		"with Rebalance and Pinned":           {onFirst: true, onJoined: true, isPinned: true},
+		"with Rebalance only on the new node": {onJoined: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			inRooms(t, func(r *rooms) {
+				const keys = 30
+				r.kind.Idle = time.Hour
+				r.kind.Pinned = c.isPinned
+				r.kind.Rebalance = c.onFirst
+				first := r.host("first")
+				for key := range keys {
+					r.visit(first.Entity("room", strconv.Itoa(key)))
+				}
+				r.kind.Rebalance = c.onJoined
+				joined := r.host("joined")
+				pass(time.Minute)
+				lost := 0
+				for key := range keys {
+					if r.visit(joined.Entity("room", strconv.Itoa(key))).Visits != 2 {
+						lost++
+					}
+				}
+				if (lost > 0) != c.wantMoves {
+					r.Errorf("%d of %d entities have lost their state; want moves: %v", lost, keys, c.wantMoves)
+				}
+			})
+		})
+	}
+}
+
 func TestEntity_endsWhenIdle(t *testing.T) {
 	t.Parallel()
 	inRooms(t, func(r *rooms) {

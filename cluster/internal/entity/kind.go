@@ -24,14 +24,14 @@ var errRemoved = errors.New("its kind was removed from its node")
 
 // A Kind is what a host needs to know of a cluster.Kind, which documents the fields.
 type Kind struct {
-	Name     string
-	Idle     time.Duration
-	Max      int
-	Pinned   bool
-	PerOwner bool
-	Allow    func(caller identity.ActorID) bool // If nil, only this node may start entities.
-	Admit    func(caller identity.ActorID, key string) error
-	Serve    func(ctx context.Context, own *nurseries.Scope, arg []byte) ([]driver.Endpoint, error)
+	Name      string
+	Idle      time.Duration
+	Max       int
+	Rebalance bool
+	PerOwner  bool
+	Allow     func(caller identity.ActorID) bool // If nil, only this node may start entities.
+	Admit     func(caller identity.ActorID, key string) error
+	Serve     func(ctx context.Context, own *nurseries.Scope, arg []byte) ([]driver.Endpoint, error)
 }
 
 // A hosted is a kind on one node.

@@ -13,8 +13,8 @@ import (
 )
 
 // An entity starts on the host that ranks first for its name. When a host joins, it ranks first for a share of the
-// running entities. Their nodes move them there, so all hosts have about as many without comparing their numbers. An
-// entity moves at most once for each host that joins.
+// running entities. If the kind has Rebalance, their nodes move them there, so all hosts have about as many without
+// comparing their numbers. An entity moves at most once for each host that joins.
 
 const (
 	moveEvery  = 5 * time.Second
@@ -56,7 +56,7 @@ func (r *Router) MoveAll(ctx context.Context) {
 	for sleep.For(ctx, moveEvery-rand.N(moveEvery/5)) == nil && !h.node.IsDraining() {
 		h.mu.RLock()
 		kinds := slices.Collect(maps.Values(h.kinds))
-		kinds = slices.DeleteFunc(kinds, func(k *hosted) bool { return k.Allow == nil || k.Pinned || k.Idle < 0 || k.count == 0 })
+		kinds = slices.DeleteFunc(kinds, func(k *hosted) bool { return k.Allow == nil || !k.Rebalance || k.Idle < 0 || k.count == 0 })
 		h.mu.RUnlock()
 		for _, k := range kinds {
 			if hosts, _ := r.hostsOf(ctx, k.Name); len(hosts) > 0 { // After an error, there are none.
