@@ -219,7 +219,7 @@ func TestLongMachines_outlastTheFirstOfThreeServers(t *testing.T) {
 	second.prints(1, `needs both until a third`)
 	c.tandem(further).prints(1, `^Tandem server c`)
 	askUntil(t, "three servers that are well, without a restart of the first", func() bool {
-		check := a.tandem("registrar check")
+		check := a.tandem("registrar check --strict")
 		members := a.tandem("registrar members -o name")
 		return check.wait() == 0 && members.wait() == 0 && len(members.printed()) == 3
 	})

@@ -30,7 +30,7 @@ func TestLongSingleton_outlastsChangesOfTheRegistrars(t *testing.T) {
 	reports := func(r *registrar, problem string) {
 		t.Helper()
 		askUntil(t, "registrar check reports "+problem, func() bool {
-			out, _, code := run(t, []string{"REGISTRAR_ADDR=" + r.HTTP}, "registrar", "check")
+			out, _, code := run(t, []string{"REGISTRAR_ADDR=" + r.HTTP}, "registrar", "check", "--strict")
 			return (code == 0) == (problem == "") && strings.Contains(out, problem)
 		})
 		store.awaitAdditions(t)

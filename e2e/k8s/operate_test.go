@@ -117,7 +117,7 @@ func (q question) post(url, token string) error {
 func (r *release) isWell(t *testing.T) {
 	t.Helper()
 	timeUntil(t, "registrar check passes", func() error {
-		_, err := r.try("exec", registrars, "--", "registrar", "check")
+		_, err := r.try("exec", registrars, "--", "registrar", "check", "--strict")
 		return err
 	})
 }

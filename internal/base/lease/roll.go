@@ -83,6 +83,16 @@ func (s *Server) Check() (err error) {
 	return err
 }
 
+// LacksMajority reports whether too few of the configured voters are alive to grant a name. [Server.Check] then says
+// what to do. It is false during the wait after a start, and if the number of voters is not configured.
+func (s *Server) LacksMajority() (lacks bool) {
+	s.do(func(now moment) {
+		g := &s.voter.group
+		lacks = !g.isUncounted() && 2*g.alive <= g.size() && now.since >= rollTimeout
+	})
+	return lacks
+}
+
 func (r *roll) problems(now time.Duration, g *group) (problems []string) {
 	add := func(format string, args ...any) { problems = append(problems, fmt.Sprintf(format, args...)) }
 	if problem := g.problem(); problem != "" {

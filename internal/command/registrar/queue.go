@@ -69,11 +69,8 @@ func askQueue(ctx context.Context, c *httpapi.Client) queueState {
 	}
 }
 
-// problems returns what needs an operator.
-func (s queueState) problems() (all []string) {
-	if s.QueueError != "" {
-		all = append(all, s.QueueError)
-	}
+// warnings returns the advice about a queue that is served.
+func (s queueState) warnings() (all []string) {
 	if s.Queue != nil {
 		for _, problem := range s.Queue.Problems() {
 			all = append(all, cli.Named(problem))
@@ -99,7 +96,10 @@ func (s queueState) rows(now time.Time) (rows [][]string) {
 			texts = append(texts, text)
 		}
 	}
-	for _, text := range append(texts, s.problems()...) {
+	if s.QueueError != "" {
+		texts = append(texts, s.QueueError)
+	}
+	for _, text := range append(texts, s.warnings()...) {
 		rows = append(rows, []string{"queue", text})
 	}
 	return rows

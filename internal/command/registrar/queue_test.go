@@ -28,6 +28,9 @@ func TestCheck_reportsProblemsOfTheQueue(t *testing.T) {
 	}{
 		"lasting":         {queue.Status{Queues: waiting, Lasts: true}, ""},
 		"in memory":       {queue.Status{Queues: waiting}, "--state-dir"},
+		"nearly full":     {queue.Status{Bytes: 95, MaxBytes: 100}, "warning: the queue is 95 % full"},
+		"on hold":         {queue.Status{Queues: []queue.Queue{{Held: 1}}}, "warning: restored runs"},
+		"failing runs":    {queue.Status{Queues: []queue.Queue{{Failing: []string{"n"}}}}, "warning: runs fail"},
 		"no dispatcher":   {web.Problemf(http.StatusServiceUnavailable, "no-dispatcher", "none"), "no registrar serves the queue"},
 		"earlier release": {web.Problemf(http.StatusNotFound, "no-operation", "none"), ""},
 		"beside one":      {web.Problemf(http.StatusNotImplemented, "old-registrars", "none"), ""},
@@ -48,7 +51,8 @@ func TestCheck_reportsProblemsOfTheQueue(t *testing.T) {
 		a := addAsker(new(cobra.Command), time.Minute)
 		a.addrs = []string{server.URL}
 		got, err := a.checkAll(t.Context())
-		if err != nil || got.Healthy != (c.want == "") || !strings.Contains(got.Registrars[0].Reason, c.want) {
+		found := got.Registrars[0].findings()
+		if err != nil || got.Healthy != (name != "no dispatcher") || (found == "") != (c.want == "") || !strings.Contains(found, c.want) {
 			t.Errorf("%s: got %+v, %v; want the problem %q", name, got, err, c.want)
 		}
 	}

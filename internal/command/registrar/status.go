@@ -44,23 +44,23 @@ func statusCommand() *cobra.Command {
 }
 
 func checkCommand() *cobra.Command {
-	var nagios bool
+	var nagios, strict bool
 	cmd := &cobra.Command{
 		Use:   "check",
 		Short: "Check whether registrars are well",
-		Long: `Check that every registrar of the cluster answers, is ready and has no problem.
+		Long: `Check that every registrar of the cluster answers, is ready and has no fault.
 Exits with code 0 if all are well, and with code 1 if not. Registrars that
 --registrar does not name are asked through those that it names.
 
-Each registrar tries the ports of the others. It also reports dead registrars,
-nodes that run but do not reach NATS, files of tokens, state or history that it
-cannot use, a history that has lost records or is shorter than asked, clocks
-that differ, registrars that do not vote, and a certificate that is about to
-expire.
+Each registrar tries the ports of the others. The check also fails for dead
+registrars, nodes that run but do not reach NATS, files of tokens, state or
+history that cannot be used, voters without a majority, a queue that no
+registrar serves, and a certificate that is about to expire.
 
-The registrars that are named also report a queue that no registrar serves or
-that is nearly full, runs on hold, nodes on which runs fail, and runs that wait
-only in memory.
+Warnings fail the check only with --strict. They are about a history that has
+lost records or is shorter than asked, clocks that differ, registrars that do
+not vote, a queue that is nearly full, runs on hold, nodes on which runs fail,
+and queued runs without lasting storage.
 
 With --nagios, print one line and exit with the code of a monitoring plugin: 0
 OK, 1 WARNING (some are not well), 2 CRITICAL (none answers), 3 UNKNOWN (the
@@ -69,6 +69,7 @@ check could not run).`,
   registrar check --registrar http://10.0.0.1:8400,http://10.0.0.2:8400 --nagios`,
 	}
 	cmd.Flags().BoolVar(&nagios, cli.NagiosFlag, false, "print one line, and exit with the codes of a monitoring plugin")
+	cmd.Flags().BoolVar(&strict, "strict", false, "fail for warnings, too")
 	a := addAsker(cmd, defaultTimeout)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if nagios && cmd.Flags().Changed("output") {
@@ -77,6 +78,9 @@ check could not run).`,
 		c, err := a.checkAll(cmd.Context())
 		if err != nil {
 			return err
+		}
+		if strict {
+			c.failWarnings()
 		}
 		if nagios {
 			fmt.Fprintln(cmd.OutOrStdout(), strings.Map(cli.Printable, c.line()))
@@ -122,20 +126,47 @@ type registrarHealth struct {
 	Actors  int    `json:"actors"`
 
 	CertificateExpires time.Time `json:"certificate_expires,omitzero"`
+	Warnings           []string  `json:"warnings,omitempty"` // Advice and past losses.
 
 	id          identity.UUID // Zero if nothing answers at Addr.
 	isUnchecked bool          // Via cannot ask it, or need not.
 }
 
 // describe fills in what a registrar has said about itself, about what it cannot reach, and about the queue.
-func (s *registrarHealth) describe(status httpapi.Status, reach []string, queued ...string) {
+func (s *registrarHealth) describe(status httpapi.Status, reach []string, queued queueState) {
 	s.id = status.ID
 	s.Name = status.Name
 	s.Nodes = status.Nodes
 	s.Actors = status.Actors
 	s.CertificateExpires = status.CertificateExpires
-	s.Reason = strings.Join(slices.Concat(reach, problems(status), queued), "; ")
+	s.Reason = joinReasons(slices.Concat(reach, faults(status), []string{queued.QueueError}))
 	s.Healthy = s.Reason == ""
+	s.Warnings = slices.Concat(status.Warnings, queued.warnings())
+}
+
+// findings returns the faults and then the warnings, or "".
+func (s *registrarHealth) findings() string {
+	texts := []string{s.Reason}
+	for _, text := range s.Warnings {
+		texts = append(texts, "warning: "+text)
+	}
+	return joinReasons(texts)
+}
+
+// joinReasons joins the texts that are not empty. It may modify the slice.
+func joinReasons(texts []string) string {
+	return strings.Join(slices.DeleteFunc(texts, func(text string) bool { return text == "" }), "; ")
+}
+
+// failWarnings turns all warnings into faults.
+func (c *checkResult) failWarnings() {
+	for i := range c.Registrars {
+		s := &c.Registrars[i]
+		s.Reason = s.findings()
+		s.Warnings = nil
+		s.Healthy = s.Reason == ""
+	}
+	c.Healthy = c.numHealthy() == len(c.Registrars)
 }
 
 // checkAll checks all registrars at the same time, within the timeout.
@@ -224,7 +255,7 @@ func (a *asker) checkOne(ctx context.Context, addr string, list *checklist) (s r
 		reach.Problems = []string{"it did not finish trying the ports of the others, which takes 4 seconds if one is closed: " + err.Error()}
 	}
 	wg.Wait()
-	s.describe(status, reach.Problems, queued.problems()...)
+	s.describe(status, reach.Problems, queued)
 	return s, others, context.Cause(ctx)
 }
 
@@ -235,7 +266,7 @@ func (s *registrarHealth) askThrough(ctx context.Context, c *httpapi.Client) boo
 	s.TookMS = time.Since(began).Milliseconds()
 	s.isUnchecked = false
 	if err == nil {
-		s.describe(checkup.Status, checkup.Problems)
+		s.describe(checkup.Status, checkup.Problems, queueState{})
 		return true
 	}
 	refusal, isRefusal := errors.AsType[*httpapi.StatusError](err)
@@ -246,13 +277,14 @@ func (s *registrarHealth) askThrough(ctx context.Context, c *httpapi.Client) boo
 	return !s.isUnchecked
 }
 
-// problems returns the problems that a registrar reports in its status.
-func problems(s httpapi.Status) []string {
+// faults returns the problems in the status of a registrar, without those that it lists as warnings.
+func faults(s httpapi.Status) []string {
 	state := cmp.Or(s.Degraded, s.NotReady, s.BusError)
 	if alive := max(len(s.Members), 1); state == "" && alive < s.Known {
 		state = fmt.Sprintf("it sees only %d of %d registrars", alive, s.Known)
 	}
-	return slices.DeleteFunc([]string{state, s.StateError, s.History.Error, s.Clock.Problem, s.VotersError, s.TokensError, s.CertificateError}, func(p string) bool { return p == "" })
+	problems := []string{state, s.StateError, s.History.Error, s.Clock.Problem, s.VotersError, s.TokensError, s.CertificateError}
+	return slices.DeleteFunc(problems, func(p string) bool { return p == "" || slices.Contains(s.Warnings, p) })
 }
 
 // numHealthy returns the number of healthy registrars.
@@ -289,8 +321,8 @@ func (c checkResult) line() string {
 	nodes := 0
 	for _, s := range c.Registrars {
 		actors, nodes = max(actors, s.Actors), max(nodes, s.Nodes)
-		if !s.Healthy {
-			what += ", " + cmp.Or(s.Name, s.Addr) + ": " + strings.ReplaceAll(s.Reason, "|", "/")
+		if found := s.findings(); found != "" {
+			what += ", " + cmp.Or(s.Name, s.Addr) + ": " + strings.ReplaceAll(found, "|", "/")
 		}
 	}
 	if what == "" {

@@ -27,11 +27,37 @@ func TestCheckAndStatus_showEveryProblem(t *testing.T) {
 		"clocks":  {Clock: httpapi.ClockStatus{Compared: 2, Problem: text}},
 		"voters":  {VotersError: text},
 	} {
-		if got := problems(s); !slices.Equal(got, []string{text}) {
+		if got := faults(s); !slices.Equal(got, []string{text}) {
 			t.Errorf("%s: check reports %q", name, got)
 		}
 		if got := fmt.Sprint(status(s).Table().Rows); !strings.Contains(got, name+" "+text) {
 			t.Errorf("%s: status shows %s", name, got)
+		}
+	}
+}
+
+func TestCheck_showsWarningsAndFailsOnlyIfStrict(t *testing.T) {
+	t.Parallel()
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Content-Type", "application/json")
+		fmt.Fprint(w, `{"name":"r","voters_error":"set --voters","warnings":["set --voters"]}`)
+	}))
+	t.Cleanup(server.Close)
+	for flags, want := range map[string]string{
+		"":                  "warning: set --voters",
+		"-o json":           `"warnings"`,
+		"--nagios":          "OK - 1 of 1 registrars are well, r: warning: set --voters |",
+		"--strict":          "warning: set --voters",
+		"--strict --nagios": "WARNING - 0 of 1 registrars are well, r: warning: set --voters |",
+	} {
+		var out strings.Builder
+		cmd := checkCommand()
+		cmd.SetOut(&out)
+		cmd.SetErr(&out)
+		cmd.SetArgs(append(strings.Fields(flags), "--registrar", server.URL))
+		err := cmd.ExecuteContext(t.Context())
+		if (err != nil) != strings.Contains(flags, "--strict") || !strings.Contains(out.String(), want) {
+			t.Errorf("check %s: got %q, %v; want %q", flags, &out, err, want)
 		}
 	}
 }

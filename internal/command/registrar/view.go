@@ -181,7 +181,7 @@ func (c checkResult) Table() cli.Table {
 			s.Addr = "through " + s.Via
 		}
 		t.Rows = append(t.Rows, []string{
-			s.Addr, s.Name, yes(s.Healthy), fmt.Sprintf("%d ms", s.TookMS), strconv.Itoa(s.Nodes), strconv.Itoa(s.Actors), s.Reason,
+			s.Addr, s.Name, yes(s.Healthy), fmt.Sprintf("%d ms", s.TookMS), strconv.Itoa(s.Nodes), strconv.Itoa(s.Actors), s.findings(),
 		})
 	}
 	return t

@@ -21,7 +21,7 @@ import (
 
 // Limit is how much two clocks may differ.
 //
-// Limit (cluster): Difference between the clocks of registrars: {}. `tandem registrar check` fails.
+// Limit (cluster): Difference between the clocks of registrars: {}. `tandem registrar check` warns.
 const Limit = time.Second
 
 const (

@@ -23,6 +23,8 @@ import (
 type Config struct {
 	// Look returns the current state of the cluster. The caller must not modify it.
 	Look func() View
+	// Warnings returns the warnings of the registrar's checks, for users who see the whole cluster. It may be nil.
+	Warnings func() []string
 	// Journal has the events of nodes.
 	Journal *journal.Ring[journal.Event]
 	// Cancels returns the events of recent cancels, even if many other events have followed. If nil, the page

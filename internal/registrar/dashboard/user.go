@@ -73,6 +73,7 @@ type profile struct {
 	Actions   bool      `json:"actions"`
 	MayStop   string    `json:"may_stop"`
 	MayRepeat string    `json:"may_repeat"`
+	Warnings  []string  `json:"warnings,omitempty"`
 }
 
 func (d *Dashboard) me(r *http.Request, u user) (profile, error) {
@@ -88,6 +89,14 @@ func (d *Dashboard) me(r *http.Request, u user) (profile, error) {
 	v, owner := d.cfg.Look(), web.Owner(r.Context())
 	return profile{
 		Registrar: v.Registrar, Now: time.Now().UTC(), Degraded: v.Degraded, Owner: owner, Login: owner != "", Cluster: u.only == "",
-		Actions: d.cfg.Cancel != nil, MayStop: whose(stoppers), MayRepeat: whose(repeaters),
+		Actions: d.cfg.Cancel != nil, MayStop: whose(stoppers), MayRepeat: whose(repeaters), Warnings: d.warningsFor(u),
 	}, nil
+}
+
+// warningsFor returns the registrar's warnings, unless u may see only one owner's work.
+func (d *Dashboard) warningsFor(u user) []string {
+	if u.only != "" || d.cfg.Warnings == nil {
+		return nil
+	}
+	return d.cfg.Warnings()
 }

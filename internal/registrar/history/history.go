@@ -159,9 +159,14 @@ func (h *History) Close() error {
 // Status describes the store.
 func (h *History) Status() store.Status {
 	status := h.entries.Status()
-	status.Problem = cmp.Or(status.Problem, h.unmoved())
-	if status.Problem == nil && h.terms != nil {
-		status.Problem = h.terms.Problem()
+	status.AddFault(h.unmoved())
+	if h.terms == nil {
+		return status
+	}
+	if isWarning, err := h.terms.Problem(); isWarning {
+		status.AddWarning(err)
+	} else {
+		status.AddFault(err)
 	}
 	return status
 }

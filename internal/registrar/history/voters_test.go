@@ -64,6 +64,9 @@ func TestLead_E14_countsRegistrarsThatHaveStoppedInOrder(t *testing.T) {
 		if r[0] = w.restart(r[0]); w.tryLead(r[0], 15*time.Second) != nil {
 			t.Fatal("one of three leads alone")
 		}
+		if r[0].Status().IsWarning {
+			t.Error("a queue without a majority is a warning, want a fault")
+		}
 		problem := fmt.Sprint(r[0].Status().Problem)
 		r[0].stop()
 		if !strings.Contains(problem, "--voters 1") || strings.Count(log.String(), problem) != 1 {

@@ -80,6 +80,8 @@ type Status struct {
 
 	History HistoryStatus `json:"history,omitzero" doc:"Absent at registrars of earlier releases."`
 	Clock   ClockStatus   `json:"clock,omitzero" doc:"Absent until the registrar has read the clock of another. Those of earlier releases do not take part."`
+
+	Warnings []string `json:"warnings,omitempty" doc:"The texts of voters_error, history.error and clock.error that are only advice or past losses. They fail no check."`
 }
 
 // A ClockStatus says how the clock of a registrar compares with those of the others.
@@ -121,7 +123,7 @@ func (s *Server) register(api huma.API) {
 		"The registrar is no longer ready, and leaves queries and evictions to the other registrars, but still answers lists."), s.drainRegistrar)
 	huma.Register(api, operation("livez", "/livez", "Whether the process works, whatever the state of the cluster"), s.livez)
 	huma.Register(api, operation("readyz", "/readyz", "Whether answers are up to date", http.StatusServiceUnavailable), s.readyz)
-	huma.Register(api, operation("healthz", "/healthz", "Whether there is no problem", http.StatusServiceUnavailable), s.healthz)
+	huma.Register(api, operation("healthz", "/healthz", "Whether there is no present fault", http.StatusServiceUnavailable), s.healthz)
 	describeHealth(api.OpenAPI().Paths["/healthz"].Get)
 }
 
@@ -278,7 +280,7 @@ func (s *Server) getStatus(context.Context, *struct{}) (*headed[Status], error) 
 func (s *Server) status(v view) Status {
 	status := Status{
 		API: apiVersion, Index: v.index.String(), Status: v.Status,
-		Watchers: len(s.watchers), Waiters: len(s.waiters), Ready: true, History: s.historyStatus(),
+		Watchers: len(s.watchers), Waiters: len(s.waiters), Ready: true,
 	}
 	if err := s.notReady(); err != nil {
 		status.Ready, status.NotReady = false, err.Error()
@@ -290,13 +292,6 @@ func (s *Server) status(v view) Status {
 	if status.CertificateExpires, err = s.certificate(); err != nil {
 		status.CertificateError = err.Error()
 	}
-	if s.cfg.Voter != nil {
-		if err := s.cfg.Voter.Check(); err != nil {
-			status.VotersError = err.Error()
-		}
-	}
-	if s.cfg.Clocks != nil {
-		status.Clock = ClockStatus(s.cfg.Clocks())
-	}
+	status.Warnings = warningsOf(s.gradedChecks(&status))
 	return status
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/registrar/clocks"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
+	"github.com/tandem-actors/tandem/internal/testkit"
 )
 
 // A troubled is a history with a fixed status.
@@ -29,45 +30,63 @@ func TestServer_reportsTroubleEverywhereAndStaysReady(t *testing.T) {
 	for name, c := range map[string]struct {
 		cfg     Config
 		metrics []string
+		health  int
 	}{
 		"lost records": {
 			Config{History: troubled{status: store.Status{Lost: 7, Problem: errors.New(text)}}},
-			[]string{"tandem_history_lost 7", "tandem_history_short 0"},
+			[]string{"tandem_history_lost 7", "tandem_history_short 0", `tandem_registrar_warning{check="history"} 0`},
+			503,
 		},
 		"a short history": {
-			Config{History: troubled{status: store.Status{Short: true, Evicted: 9, Problem: errors.New(text)}}},
+			Config{History: troubled{status: store.Status{Short: true, Evicted: 9, IsWarning: true, Problem: errors.New(text)}}},
 			[]string{"tandem_history_short 1", "tandem_history_evicted_total 9", "tandem_history_failing 0"},
+			200,
 		},
 		"a short history in place of a later release's": {
 			Config{History: troubled{status: store.Status{Short: true, IsFailing: true, Problem: errors.New(text)}}},
 			[]string{"tandem_history_short 1", "tandem_history_failing 1"},
+			503,
 		},
 		"no room for keys": {
 			Config{History: troubled{status: store.Status{Problem: errors.New(text)}}},
 			[]string{"tandem_history_failing 0"},
+			503,
 		},
 		"a wrong clock": {
 			Config{Clocks: func() clocks.Report { return clocks.Report{Compared: 2, Offset: -60, Problem: text} }},
-			[]string{"tandem_registrar_clock_offset_seconds -60"},
+			[]string{"tandem_registrar_clock_offset_seconds -60", `tandem_registrar_warning{check="clocks"} 1`},
+			200,
 		},
 	} {
-		w := newWorld(t, c.cfg)
-		for path, want := range map[string]int{"/healthz": 503, "/v1/status": 200} {
-			if resp, body := w.get("GET", path); resp.StatusCode != want || !strings.Contains(body, text) {
-				t.Errorf("%s: %s: %s, %s", name, path, resp.Status, body)
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			w := newWorld(t, c.cfg)
+			testkit.Eventually(t, "the registrar has started", func() bool { return w.registrar.Status().Degraded == "" })
+			for path, want := range map[string]int{"/healthz?verbose": c.health, "/v1/status": 200} {
+				if resp, body := w.get("GET", path); resp.StatusCode != want || !strings.Contains(body, text) {
+					t.Errorf("%s: %s: %s, %s", name, path, resp.Status, body)
+				}
 			}
-		}
-		for _, path := range []string{"/readyz", "/livez"} {
-			if resp, body := w.get("GET", path); resp.StatusCode != http.StatusOK {
-				t.Errorf("%s: %s: %s, %s", name, path, resp.Status, body)
+			if resp, body := w.get("GET", "/healthz"); resp.StatusCode != c.health || body != "ok\n" && !strings.Contains(body, text) {
+				t.Errorf("%s: /healthz: %s, %s; want %d", name, resp.Status, body, c.health)
 			}
-		}
-		_, body := w.get("GET", "/metrics")
-		for _, want := range c.metrics {
-			if !strings.Contains(body, "\n"+want+"\n") {
-				t.Errorf("%s: the metrics lack %q", name, want)
+			for _, path := range []string{"/v1/status", "/dashboard/me"} {
+				if _, body := w.get("GET", path); strings.Contains(body, `"warnings":["`+text) != (c.health == http.StatusOK) {
+					t.Errorf("%s: %s has the wrong warnings: %s", name, path, body)
+				}
 			}
-		}
+			for _, path := range []string{"/readyz", "/livez"} {
+				if resp, body := w.get("GET", path); resp.StatusCode != http.StatusOK {
+					t.Errorf("%s: %s: %s, %s", name, path, resp.Status, body)
+				}
+			}
+			_, body := w.get("GET", "/metrics")
+			for _, want := range c.metrics {
+				if !strings.Contains(body, "\n"+want+"\n") {
+					t.Errorf("%s: the metrics lack %q", name, want)
+				}
+			}
+		})
 	}
 }
 

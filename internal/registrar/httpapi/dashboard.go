@@ -20,7 +20,8 @@ func (s *Server) dashboard() *dashboard.Dashboard {
 			now := s.snapshots.get(v.Events)
 			return dashboard.View{Registrar: v.Name, Degraded: v.degraded, Taken: now.at, Nodes: now.nodes, Actors: now.actors, Ring: s.cfg.Ring}
 		},
-		Journal: s.cfg.Journal.Ring(), Cancels: s.cfg.Journal.Cancels, Missed: s.cfg.Journal.Missed, Registry: s.feed.Ring,
+		Warnings: func() []string { return warningsOf(s.gradedChecks(new(Status))) },
+		Journal:  s.cfg.Journal.Ring(), Cancels: s.cfg.Journal.Cancels, Missed: s.cfg.Journal.Missed, Registry: s.feed.Ring,
 		Admit: s.admit, Stop: s.draining, Cancel: cancel,
 		Explain: func(ctx context.Context, id, owner string) (*journal.Explanation, error) {
 			if owner != "" {

@@ -35,47 +35,75 @@ func (s *Server) notReady() error {
 	}
 }
 
-// A check is the result of one check of /healthz.
+// A check is the result of one check of /healthz. Only a present fault fails it.
 type check struct {
-	name string
-	err  error
+	name      string
+	err       error
+	isWarning bool // err is advice or a past loss, so the check passes.
 }
+
+func (c check) warns() bool { return c.err != nil && c.isWarning }
 
 func (s *Server) checks() []check {
 	status := s.cfg.Registrar.Status()
-	because := func(reason string) error {
-		if reason == "" {
-			return nil
-		}
-		return errors.New(reason)
-	}
 	checks := []check{
-		{"registry", nil}, // Status has returned, so the registry works.
-		{"ready", s.notReady()},
-		{"nats", because(status.BusError)},
-		{"degraded", because(status.Degraded)},
-		{"state", because(status.StateError)},
-		{"gossip", nil},
+		{name: "registry"}, // Status has returned, so the registry works.
+		{name: "ready", err: s.notReady()},
+		{name: "nats", err: errorOf(status.BusError)},
+		{name: "degraded", err: errorOf(status.Degraded)},
+		{name: "state", err: errorOf(status.StateError)},
+		{name: "gossip"},
 	}
 	if alive := max(len(status.Members), 1); alive < status.Known {
 		checks[len(checks)-1].err = fmt.Errorf("%d of %d registrars are alive", alive, status.Known)
 	}
-	if s.cfg.History != nil {
-		checks = append(checks, check{"history", s.cfg.History.Status().Problem})
-	}
-	if s.cfg.Voter != nil {
-		checks = append(checks, check{"voters", s.cfg.Voter.Check()})
-	}
-	if s.cfg.Clocks != nil {
-		checks = append(checks, check{"clocks", because(s.cfg.Clocks().Problem)})
-	}
+	checks = append(checks, s.gradedChecks(new(Status))...)
 	if s.cfg.Tokens != nil {
-		checks = append(checks, check{"tokens", s.cfg.Tokens.Err()})
+		checks = append(checks, check{name: "tokens", err: s.cfg.Tokens.Err()})
 	}
 	if cert, err := s.cfg.Certificate(); cert != nil {
-		checks = append(checks, check{"certificate", err})
+		checks = append(checks, check{name: "certificate", err: err})
 	}
 	return checks
+}
+
+// gradedChecks runs the checks that can end in a warning, and writes the same results to status.
+func (s *Server) gradedChecks(status *Status) (checks []check) {
+	if s.cfg.History != nil {
+		history := s.cfg.History.Status()
+		status.History = describeHistory(history)
+		checks = append(checks, check{name: "history", err: history.Problem, isWarning: history.IsWarning})
+	}
+	if s.cfg.Voter != nil {
+		err := s.cfg.Voter.Check()
+		if err != nil {
+			status.VotersError = err.Error()
+		}
+		checks = append(checks, check{name: "voters", err: err, isWarning: !s.cfg.Voter.LacksMajority()})
+	}
+	if s.cfg.Clocks != nil {
+		status.Clock = ClockStatus(s.cfg.Clocks())
+		checks = append(checks, check{name: "clocks", err: errorOf(status.Clock.Problem), isWarning: true})
+	}
+	return checks
+}
+
+// warningsOf returns the texts of the warnings among checks.
+func warningsOf(checks []check) (texts []string) {
+	for _, c := range checks {
+		if c.warns() {
+			texts = append(texts, c.err.Error())
+		}
+	}
+	return texts
+}
+
+// errorOf returns reason as an error, or nil if it is empty.
+func errorOf(reason string) error {
+	if reason == "" {
+		return nil
+	}
+	return errors.New(reason)
 }
 
 // A healthInput holds the query parameters of /healthz.
@@ -109,12 +137,15 @@ func (s *Server) healthz(_ context.Context, in *healthInput) (*plain, error) {
 	var list strings.Builder
 	var failed []string
 	for _, c := range s.checks() {
-		if c.err == nil {
+		switch {
+		case c.err == nil:
 			fmt.Fprintf(&list, "[+]%s ok\n", c.name)
-			continue
+		case c.isWarning:
+			fmt.Fprintf(&list, "[+]%s ok, warning: %v\n", c.name, c.err)
+		default:
+			fmt.Fprintf(&list, "[-]%s failed: %v\n", c.name, c.err)
+			failed = append(failed, fmt.Sprintf("%s: %v", c.name, c.err))
 		}
-		fmt.Fprintf(&list, "[-]%s failed: %v\n", c.name, c.err)
-		failed = append(failed, fmt.Sprintf("%s: %v", c.name, c.err))
 	}
 	answer := &plain{Status: http.StatusOK, ContentType: "text/plain; charset=utf-8", Body: []byte("ok\n")}
 	if len(failed) > 0 {

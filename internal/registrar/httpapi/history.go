@@ -27,12 +27,8 @@ type HistoryStatus struct {
 	Error  string    `json:"error,omitempty" doc:"What is wrong with the file, or what it has lost."`
 }
 
-func (s *Server) historyStatus() (h HistoryStatus) {
-	if s.cfg.History == nil {
-		return h
-	}
-	status := s.cfg.History.Status()
-	h = HistoryStatus{Oldest: status.Oldest, Bytes: status.Bytes, Lasts: status.Lasts, Lost: status.Lost, Short: status.Short}
+func describeHistory(status store.Status) HistoryStatus {
+	h := HistoryStatus{Oldest: status.Oldest, Bytes: status.Bytes, Lasts: status.Lasts, Lost: status.Lost, Short: status.Short}
 	if status.Problem != nil {
 		h.Error = status.Problem.Error()
 	}

@@ -85,6 +85,7 @@ var (
 	metricHistoryEvicted = counter("tandem_history_evicted_total", "Records and events that the limit on the size has removed.")
 
 	metricVoters      = gauge("tandem_voters_failing", "1 if a registrar does not vote on names, or more registrars run than should vote.")
+	metricWarning     = gauge("tandem_registrar_warning", "1 if a check of /healthz passes with a warning.", "check")
 	metricClockOffset = gauge("tandem_registrar_clock_offset_seconds", "How much the clock is ahead of that of the majority of registrars; without a majority, the largest difference.")
 )
 
@@ -140,6 +141,9 @@ func (m *metrics) Collect(out chan<- prometheus.Metric) {
 	}
 	if m.of.cfg.Clocks != nil {
 		send(metricClockOffset, m.of.cfg.Clocks().Offset)
+	}
+	for _, c := range m.of.gradedChecks(new(Status)) {
+		send(metricWarning, number(c.warns()), c.name)
 	}
 	m.collectQueue(send)
 	send(metricWatchers, float64(len(m.of.watchers)))

@@ -4,6 +4,8 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/tandem-actors/tandem/internal/base/lease"
 	"github.com/tandem-actors/tandem/transport"
@@ -13,7 +15,7 @@ func TestVoters_aProblemShowsInHealthAndMetrics(t *testing.T) {
 	t.Parallel()
 	for joins, want := range map[bool][2]string{
 		false: {"[+]voters ok", "tandem_voters_failing 0"},
-		true:  {"[-]voters failed: registrar r does not know how many registrars vote", "tandem_voters_failing 1"},
+		true:  {"[+]voters ok, warning: registrar r does not know how many registrars vote", "tandem_voters_failing 1"},
 	} {
 		bus := transport.NewMemory().Attach()
 		voter, err := lease.Serve(lease.ServerConfig{Bus: bus, Realm: "default", Name: "r", Joins: joins})
@@ -33,5 +35,33 @@ func TestVoters_aProblemShowsInHealthAndMetrics(t *testing.T) {
 		if !strings.Contains(metrics.Body.String(), want[1]) {
 			t.Errorf("/metrics lacks %q", want[1])
 		}
+	}
+}
+
+func TestVoters_failOnlyWithoutAMajority(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		voters int
+		others []string
+		want   string
+	}{
+		{0, nil, "[+]voters ok, warning: "},
+		{3, []string{"b"}, "[+]voters ok, warning: "},
+		{2, nil, "[-]voters failed: "},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			bus := transport.NewMemory().Attach()
+			others := func() lease.Others { return lease.Others{Alive: c.others} }
+			voter, err := lease.Serve(lease.ServerConfig{Bus: bus, Realm: "default", Name: "r", Joins: true, Voters: c.voters, Others: others})
+			if err != nil {
+				t.Fatal(err)
+			}
+			t.Cleanup(func() { voter.Close(); _ = bus.Close() })
+			time.Sleep(15 * time.Second)
+			s := &Server{cfg: Config{Voter: voter, Registrar: &fake{}}.withDefaults()}
+			if health, err := s.healthz(t.Context(), &healthInput{verbose: true}); err != nil || !strings.Contains(string(health.Body), c.want) {
+				t.Errorf("with %d voters and %v: got %s, %v; want %q", c.voters, c.others, health.Body, err, c.want)
+			}
+		})
 	}
 }

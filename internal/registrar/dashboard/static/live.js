@@ -28,7 +28,8 @@ export function report(source, answered) {
   const badge = byId('connection');
   badge.dataset.state = lost ? 'lost' : 'live';
   write(badge, lost ? 'Reconnecting' : 'Live');
-  write(byId('notice'), lost ? `The registrar does not answer. This is what was known at ${new Date(lost).toLocaleTimeString()}.` : sentence(me.degraded));
+  const notice = [me.degraded, ...(me.warnings ?? []).map((text) => `warning: ${text}`)].filter(Boolean).map(sentence).join(' ');
+  write(byId('notice'), lost ? `The registrar does not answer. This is what was known at ${new Date(lost).toLocaleTimeString()}.` : notice);
 }
 
 // poll calls task again and again while the tab is visible. task gets a signal, and returns the milliseconds until
@@ -57,7 +58,7 @@ export function start() {
   return new Promise((resolve) => {
     poll(async (signal) => {
       try {
-        Object.assign(me, { degraded: '' }, await get('dashboard/me', {}, signal));
+        Object.assign(me, { degraded: '', warnings: [] }, await get('dashboard/me', {}, signal));
         offset = Date.parse(me.now) - Date.now();
         resolve();
       } catch (error) {

@@ -108,21 +108,23 @@ func (m *Member) group() Electorate {
 }
 
 // Problem returns an error if the queue needs more registrars than the present cluster would (E14).
-func (m *Member) Problem() error {
+// isWarning says that the cluster still has as many as the queue needs.
+func (m *Member) Problem() (isWarning bool, err error) {
 	m.mu.Lock()
 	last := m.saved.Voters
 	m.mu.Unlock()
 	group := m.group()
 	if majority(group.after(last)) == majority(group.Size) {
-		return nil
+		return false, nil
 	}
-	return fmt.Errorf("the queue has had %d registrars and needs %d of them, but the cluster now has %d; "+
+	isWarning = group.Size >= majority(last)
+	return isWarning, fmt.Errorf("the queue has had %d registrars and needs %d of them, but the cluster now has %d; "+
 		"start the others, or if they are gone for good, restart with --voters %[3]d", last, majority(last), group.Size)
 }
 
 // Warn logs a problem that is new.
 func (m *Member) Warn() {
-	err := m.Problem()
+	_, err := m.Problem()
 	if hadWarned := m.hasWarned.Swap(err != nil); err != nil && !hadWarned {
 		// Log: Queued runs wait, or will after one more failure. Start the other registrars, or set `--voters` to the
 		// number that remain.

@@ -277,7 +277,7 @@ func (s *Store) Status() store.Status {
 	case !store.HasRoomForKey(s.cfg.Size, sum.keyBytes, sum.keyBytes):
 		status.Problem = errors.New("the history has no room for more keys, so starts with a new Idempotency-Key are refused; raise --history-size")
 	case sum.isShort:
-		status.Problem = fmt.Errorf("the history is full, and reaches back only to %s; raise --history-size, or lower --history-age", status.Oldest.Format(time.RFC3339))
+		status.AddWarning(fmt.Errorf("the history is full, and reaches back only to %s; raise --history-size, or lower --history-age", status.Oldest.Format(time.RFC3339)))
 	}
 	status.IsFailing = status.Failure != nil
 	return status

@@ -92,7 +92,7 @@ func TestTidy_P6_takesFromTheOwnerWhoUsesMost(t *testing.T) {
 		t.Errorf("the results have %d and %d bytes, and the status is %+v", len(first.Result), len(last.Result), s.Status())
 	}
 	many := fill(700, 0)
-	if status := s.Status(); read(t, s, many[0]) != nil || read(t, s, many[699]) == nil || status.Bytes > s.Limit() || !status.Short || status.Problem == nil {
+	if status := s.Status(); read(t, s, many[0]) != nil || read(t, s, many[699]) == nil || status.Bytes > s.Limit() || !status.Short || status.Problem == nil || !status.IsWarning {
 		t.Errorf("the oldest records are not those that are gone, or the status is wrong: %+v", status)
 	}
 	for i, e := range kept {

@@ -278,7 +278,7 @@ func TestStore_S16_countsDamagedRecordsUntilTheyAreMended(t *testing.T) {
 		if s.Get(head.ID()) != nil || !s.Get(body.ID()).Record.NoResult || !ofAlice || ofCarol || s.Admits(&journal.Claim{Key: journal.Hash{1}}) == nil {
 			t.Errorf("it has %+v and %+v; lists lack a run of alice: %v, of carol: %v", s.Get(head.ID()), s.Get(body.ID()), ofAlice, ofCarol)
 		}
-		wantProblem(t, s, "2 records")
+		wantFault(t, s, "2 records")
 		mustWrite(t, s, head, body)
 		if s.Get(head.ID()) == nil || s.Get(body.ID()).Record.Result == nil {
 			t.Error("the copies have not mended them")

@@ -61,7 +61,7 @@ func TestStore_S16_keepsTheLatestInMemoryWhileTheDiskIsFull(t *testing.T) {
 		if text := log.String(); strings.Count(text, "history is not saved") != 1 || !strings.Contains(text, "saved again") {
 			t.Errorf("the log has\n%s", text)
 		}
-		wantProblem(t, s, "could not be written")
+		wantWarning(t, s, "could not be written")
 		mustWrite(t, s, entries[:status.Dropped]...) // Their node repeats them.
 		pass(expireEvery)
 		wantProblem(t, s, "")
@@ -108,7 +108,7 @@ func TestStore_S13_fitsIntoADiskThatStaysFull(t *testing.T) {
 				if last := all[len(all)-1]; countKept(s, all) != len(all) || !isOnDisk(s, last) || s.Get(last.ID()).Record.Result == nil {
 					t.Errorf("%d of %d runs are kept, with the status %+v", countKept(s, all), len(all), s.Status())
 				}
-				wantProblem(t, s, "make room on its disk")
+				wantFault(t, s, "make room on its disk")
 				limitDisk(s, 0)
 				pass(2 * expireEvery)
 				wantProblem(t, s, "")

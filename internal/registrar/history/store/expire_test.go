@@ -83,6 +83,33 @@ func wantProblem(t *testing.T, s *Store, text string) {
 	}
 }
 
+func wantFault(t *testing.T, s *Store, text string) {
+	t.Helper()
+	wantProblem(t, s, text)
+	if s.Status().IsWarning {
+		t.Errorf("%q is a warning, want a fault", text)
+	}
+}
+
+func wantWarning(t *testing.T, s *Store, text string) {
+	t.Helper()
+	wantProblem(t, s, text)
+	if status := s.Status(); !status.IsWarning {
+		t.Errorf("%q is a fault, want a warning", status.Problem)
+	}
+}
+
+func TestStatus_aWarningHidesNoFault(t *testing.T) {
+	t.Parallel()
+	var s Status
+	s.AddWarning(errors.New("a"))
+	s.AddFault(errors.New("b"))
+	s.AddWarning(errors.New("c"))
+	if want := "a; also, b; also, c"; s.IsWarning || s.Problem.Error() != want {
+		t.Errorf("got %+v, want the fault %q", s, want)
+	}
+}
+
 func TestStore_S3_keepsWhatIsOpen(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		s := open(t, Config{Size: small, Age: time.Hour})
@@ -144,7 +171,7 @@ func TestAdmits_S5_givesKeysAShare(t *testing.T) {
 		if err := s.Admits(claimOf(queued("blue", 0)).Claim); err != nil {
 			t.Errorf("the keys of red leave no room for the first of blue: %v", err)
 		}
-		wantProblem(t, s, "no room for more keys")
+		wantFault(t, s, "no room for more keys")
 		if countKept(s, claims) != len(claims) || s.Status().Bytes > small {
 			t.Errorf("%d of %d keys are kept in %d bytes", countKept(s, claims), len(claims), s.Status().Bytes)
 		}
@@ -243,7 +270,7 @@ func TestStore_S9_leavesRoomBesideALongQueue(t *testing.T) {
 		if got := s.Get(run.ID()); got == nil || got.Record.Result == nil || countKept(s, queue) != len(queue) {
 			t.Errorf("the ended run is %+v, and %d of %d queued ones are kept", got, countKept(s, queue), len(queue))
 		}
-		wantProblem(t, s, "larger than its limit")
+		wantWarning(t, s, "larger than its limit")
 	})
 }
 
@@ -287,7 +314,7 @@ func TestStatus_S11_saysHowFarBackEachOwnerReaches(t *testing.T) {
 				t.Fatalf("it claims to reach back to %v, and the run of %v is %v", status.Oldest, at, s.Get(e.ID()))
 			}
 		}
-		wantProblem(t, s, "raise --history-size")
+		wantWarning(t, s, "raise --history-size")
 		if !status.Short || int(status.Evicted) != len(all)-countKept(s, all) {
 			t.Errorf("with %d of %d runs, the status is %+v", countKept(s, all), len(all), status)
 		}

@@ -65,7 +65,9 @@ func TestOpen_S15_salvagesAfterAStopBeforeTheNewFile(t *testing.T) {
 				if countKept(s, m.runs) < 150 {
 					t.Errorf("it has %d runs", countKept(s, m.runs))
 				}
-				wantProblem(t, s, "accept the loss")
+				wantFault(t, s, "are damaged")
+				s.missing.giveUp(time.Now().Add(KeyAge))
+				wantWarning(t, s, "accept the loss")
 			})
 		})
 	}

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
-	"strings"
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
@@ -33,19 +32,37 @@ type Status struct {
 	IsFailing bool
 	Failure   error // Why nothing can be written now, or nil.
 	Problem   error // That, and anything else that an operator should mend.
+	// IsWarning says that Problem has only advice and past losses, and no present fault.
+	IsWarning bool
+}
+
+// AddFault adds a present fault to Problem. It ignores nil.
+func (s *Status) AddFault(err error) {
+	if err != nil {
+		s.AddWarning(err)
+		s.IsWarning = false
+	}
+}
+
+// AddWarning adds advice or a past loss to Problem. err must not be nil.
+func (s *Status) AddWarning(err error) {
+	if s.Problem == nil {
+		s.Problem = err
+		s.IsWarning = true
+		return
+	}
+	s.Problem = fmt.Errorf("%w; also, %w", s.Problem, err)
 }
 
 // Status returns the state of s.
 func (s *Store) Status() Status {
 	s.mu.Lock()
 	status := Status{Oldest: s.opened.UTC(), Dropped: s.dropped, Lost: s.missing.count(), Failure: s.failure}
-	problems := []error{s.failure, s.refusal}
+	status.AddFault(s.failure)
+	status.AddFault(s.refusal)
 	status.IsFailing = s.failure != nil || s.refusal != nil
 	s.mu.Unlock()
-	if status.Lost > 0 {
-		problems = append(problems, fmt.Errorf("%d records of the history are damaged or could not be written, and no copy has replaced them yet; "+
-			"check the disk; without a copy, they are given up after a day", status.Lost))
-	}
+	s.reportMissing(&status)
 	f := s.file.Load()
 	f.view(func(t *txn) {
 		if t.Tx == nil {
@@ -61,42 +78,48 @@ func (s *Store) Status() Status {
 		status.Short, status.Evicted = st.Evicted > 0 && st.Evicted >= st.Clock.ago(s.cfg.Age), st.Evictions
 		if s.isSetAside(st) {
 			status.Lost += st.SetAside
-			problems = append(problems, fmt.Errorf("the history was damaged and has lost records; check the disk, and then restore a backup, "+
+			status.AddWarning(fmt.Errorf("the history was damaged and has lost records; check the disk, and then restore a backup, "+
 				"or remove %s to accept the loss", filepath.Join(s.cfg.Dir, damagedName)))
 		}
-		problems = append(problems, s.lackOfRoom(f, st, &status))
+		s.reportRoom(f, st, &status)
 	})
 	status.IsUnreadable = status.ID == identity.UUID{} && s.hasFile()
 	status.IsFailing = status.IsFailing || status.Lost > 0
-	var texts []string
-	for _, p := range problems {
-		if p != nil {
-			texts = append(texts, p.Error())
-		}
-	}
-	if len(texts) > 0 {
-		status.Problem = errors.New(strings.Join(texts, "; also, "))
-	}
 	return status
 }
 
-// lackOfRoom returns what the limit on the size costs now, or nil.
-func (s *Store) lackOfRoom(f *file, st *state, status *Status) error {
-	limit, advice := s.limit(f), "raise --history-size"
+// reportMissing adds the lost records to the problem of status. Damaged ones are a fault, because they block their keys.
+func (s *Store) reportMissing(status *Status) {
+	if status.Lost == 0 {
+		return
+	}
+	err := fmt.Errorf("%d records of the history are damaged or could not be written, and no copy has replaced them yet; "+
+		"check the disk; without a copy, they are given up after a day", status.Lost)
+	damaged := s.missing.some(1, func(a absence) bool { return a.isDamaged })
+	if len(damaged) > 0 {
+		status.AddFault(err)
+	} else {
+		status.AddWarning(err)
+	}
+}
+
+// reportRoom adds what the limit on the size costs now to the problem of status. A full disk is a fault.
+func (s *Store) reportRoom(f *file, st *state, status *Status) {
+	limit := s.limit(f)
+	advice, add := "raise --history-size", status.AddWarning
 	if f.ceiling.Load() > 0 {
-		advice = "make room on its disk"
+		advice, add = "make room on its disk", status.AddFault
 	}
 	switch {
 	case !hasRoomForKey(limit, st.Bytes[keyed], st.Bytes[keyed]):
-		return fmt.Errorf("the history has no room for more keys, so starts with a new Idempotency-Key are refused; %s", advice)
+		status.AddFault(fmt.Errorf("the history has no room for more keys, so starts with a new Idempotency-Key are refused; %s", advice))
 	case status.Short:
-		return fmt.Errorf("the history is full, and reaches back only to %s; %s, or lower --history-age", status.Oldest.Format(time.RFC3339), advice)
+		add(fmt.Errorf("the history is full, and reaches back only to %s; %s, or lower --history-age", status.Oldest.Format(time.RFC3339), advice))
 	case f.ceiling.Load() > 0:
-		return fmt.Errorf("the disk of the history is full, so old results and records make room for new ones; %s, or lower --history-size", advice)
+		add(fmt.Errorf("the disk of the history is full, so old results and records make room for new ones; %s, or lower --history-size", advice))
 	case status.Bytes > limit && sum(st.Bytes, classes)-sum(st.Bytes, keyed) > QueueShare(limit):
-		return fmt.Errorf("open runs and keys make the history larger than its limit; %s", advice)
+		add(fmt.Errorf("open runs and keys make the history larger than its limit; %s", advice))
 	}
-	return nil
 }
 
 // reach returns how far back the file has all entries, if the size limit has removed those up to evicted (S11).
