@@ -3,6 +3,8 @@ package gateway
 import (
 	"context"
 	"errors"
+	"fmt"
+	"regexp"
 	"strings"
 	"sync"
 	"testing"
@@ -61,9 +63,35 @@ func TestInternal_isRefusedAtEveryEntrance(t *testing.T) {
 		}
 	}
 	w.expect(403, `"begun":false`, "POST /v1/actors/kind:room/start?input=body", "", as("alice"))
-	w.expect(403, `"code":"not-allowed"`, "POST /v1/exec/kind:room", "", as("alice"))
+	w.expect(404, `"begun":false`, "POST /v1/exec/kind:room", "", as("alice"))
 	if p, err := w.near.Find(testkit.Soon(t), "tickets"); !errors.Is(err, cluster.ErrNotFound) {
 		t.Errorf("Find = %v, %v; want no actor", p, err)
+	}
+}
+
+// The endpoints of hosts are refused by name, so a new one must not be forgotten.
+func TestInternal_coversEveryEndpointOfAHost(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, Config{})
+	serve := func(context.Context, *cluster.Nursery) ([]cluster.Endpoint, error) { return nil, nil }
+	allow := func(identity.ActorID) bool { return true }
+	w.node(cluster.Config{Name: "host", Peer: w.far, Kinds: []cluster.Kind{
+		{Name: "shared", Serve: serve, Allow: allow},
+		{Name: "owned", Serve: serve, Allow: allow, PerOwner: true},
+	}})
+	for _, name := range []string{"kind:shared", "kind:owned"} {
+		host, err := w.near.WaitFor(testkit.Soon(t), name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		_, err = double.Call(testkit.Soon(t), host, 1)
+		declared := regexp.MustCompile(`declares "(.+)", not`).FindStringSubmatch(fmt.Sprint(err))
+		if declared == nil {
+			t.Fatalf("got %v, want the endpoints of %s", err, name)
+		}
+		for endpoint := range strings.SplitSeq(declared[1], `", "`) {
+			w.expect(403, "is internal", "POST /v1/actors/"+name+"/"+endpoint, "{}")
+		}
 	}
 }
 
@@ -79,6 +107,17 @@ func TestInternal_isNoTool(t *testing.T) {
 		if got := w.use(s, tool, nil); !strings.Contains(got, "is internal") {
 			t.Errorf("%s: got %q, want a refusal", tool, got)
 		}
+	}
+}
+
+func TestInternal_leavesOtherEndpointsOfItsNamesToUsers(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, Config{})
+	for _, name := range []string{"kind:mine", "mcp:tools"} {
+		if _, err := w.far.Spawn(testkit.Soon(t), name, double.Serve(func(_ context.Context, n int) (int, error) { return 2 * n, nil })); err != nil {
+			t.Fatal(err)
+		}
+		w.expect(200, "14", "POST /v1/actors/"+name+"/double", "7")
 	}
 }
 

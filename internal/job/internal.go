@@ -13,20 +13,25 @@ import (
 // have no name in the registry. The rest is named here. The node that takes the job checks it, so the rule also protects
 // nodes of earlier releases.
 const (
-	hostPrefix = "kind:"     // Begins the name of each actor that starts others.
-	announcer  = "mcp:tools" // The actors that tell gateways of the tools of apps.
+	hostPrefix   = "kind:"        // Begins the name of each actor that starts others.
+	announcer    = "mcp:tools"    // The actors that tell gateways of the tools of apps.
+	announcement = "announcement" // Their only endpoint.
 )
 
 // internalEndpoints are those that nodes and pools add to the actors of users. They are listed one by one, because users
 // may have others with the same prefixes.
 var internalEndpoints = []string{"actor:wait", "actor:holder", spread.Endpoint, spread.BacklogEndpoint, spread.WatchEndpoint}
 
-// CheckPublic returns a refusal with [CodeNotAllowed] if the actor, or one of the endpoints, is only for nodes.
+// hostEndpoints are all endpoints of an actor that starts others. The actors of users may have its prefix, too.
+var hostEndpoints = []string{"start", "condition", "entity", "owned-entity", "per-owner"}
+
+// CheckPublic returns a refusal with [CodeNotAllowed] if one of these endpoints of the actor is only for nodes.
 func CheckPublic(actor string, endpoints ...string) error {
-	if kind, isHost := strings.CutPrefix(actor, hostPrefix); isHost {
+	isOfHost := func(name string) bool { return slices.Contains(hostEndpoints, name) }
+	if kind, ok := strings.CutPrefix(actor, hostPrefix); ok && slices.ContainsFunc(endpoints, isOfHost) {
 		return internalError("actor", actor, fmt.Sprintf("to use an entity of this kind, call %.255sKEY", lease.KindPrefix(kind)))
 	}
-	if actor == announcer {
+	if actor == announcer && slices.Contains(endpoints, announcement) {
 		return internalError("actor", actor, "to list the tools, send tools/list to /mcp at a gateway")
 	}
 	for _, name := range endpoints {
