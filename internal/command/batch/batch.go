@@ -57,8 +57,9 @@ func (c *Config) links() weblink.Base {
 
 // A Batch is a list of jobs that are ready to run.
 type Batch struct {
-	cfg   Config
-	tasks []task // One for each item.
+	cfg       Config
+	tasks     []task // One for each item.
+	isOffline bool   // Earlier runs are not looked up, so all are in doubt.
 }
 
 // A task is a job before its template is filled, which takes less memory.
@@ -130,6 +131,15 @@ func (b *Batch) DryRun(ctx context.Context, c remote.Cluster) error {
 		fmt.Fprintf(b.cfg.Stderr, "%s would be skipped; --again runs all\n", jobs(skipped))
 	}
 	return nil
+}
+
+// DryRunOffline is [Batch.DryRun] for a cluster that cannot be asked. It also prints the jobs that an earlier command
+// has queued, unless they are known to have succeeded.
+func (b *Batch) DryRunOffline(ctx context.Context) error {
+	offline := *b
+	offline.isOffline = true
+	offline.cfg.RerunUnknown = true
+	return offline.DryRun(ctx, nil)
 }
 
 // Run runs the jobs on c, and prints a summary. When ctx is done, it cancels them as one cancel, and waits for their

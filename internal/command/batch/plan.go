@@ -69,7 +69,7 @@ func (b *Batch) newPlan(ctx context.Context, c remote.Cluster, files *results) (
 	if files != nil {
 		p.before.ledger.Record = files.recordResult
 	}
-	if !b.cfg.Again {
+	if !b.cfg.Again && !b.isOffline {
 		if p.lists, err = p.before.settle(ctx, c); err != nil {
 			return nil, err
 		}

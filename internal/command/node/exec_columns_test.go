@@ -120,6 +120,20 @@ func dryRun(t *testing.T, list string, args ...string) (stdout, stderr string, e
 	return out.String(), errs.String(), err
 }
 
+func TestDryRun_listsQueuedJobsWithoutTheCluster(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	const stored = "68021401cd50ac41297c6f2a0b44b25f ok\n" + // The jobs a and b.
+		"97a9a320455007535f6dc7d586b41c67 run 01a2b15d-47ca-7c07-b1b0-1c829e939003 01a2b15d-47c7-70b5-b51d-92b7813e7492\n"
+	if err := os.WriteFile(filepath.Join(dir, "progress-v1"), []byte(stored), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	got, stderr, err := dryRun(t, "a\nb\nc\n", "gzip", "-d", "--results", dir, "--gateway", "http://"+testkit.FreeAddr(t))
+	if err != nil || strings.Count(got, "\n") != 2 || !strings.Contains(got, "-- b\n") || !strings.Contains(stderr, "cannot be asked") {
+		t.Errorf("got %q, %q, %v; want the jobs b and c, and a note", got, stderr, err)
+	}
+}
+
 func TestColumns_giveTheArgumentsOfGNUParallel(t *testing.T) {
 	t.Parallel()
 	for _, tt := range likeGNU {

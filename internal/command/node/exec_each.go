@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -101,10 +102,7 @@ func (e *execution) runEach(cmd *cobra.Command) (code cli.Code, err error) {
 		return cli.OK, err
 	}
 	if e.each.dryRun {
-		if err = b.DryRun(cmd.Context(), nil); errors.Is(err, batch.ErrNeedsCluster) {
-			err = e.withCluster(cmd, "node-exec", b.DryRun)
-		}
-		return cli.OK, err
+		return cli.OK, e.dryRunBatch(cmd, b)
 	}
 	err = e.withCluster(cmd, "node-exec", func(ctx context.Context, to remote.Cluster) (err error) {
 		ctx, release := to.WithParent(ctx, e.job.Detach)
@@ -131,4 +129,18 @@ func (b *each) read(cmd *cobra.Command, t *batch.Template) ([]batch.Item, error)
 		return nil, cli.Errorf(cli.Usage, "give a file with a line for each job; for the files of a directory: find DIR -type f | node exec --each - ...", "--each: %s: %w", name, err)
 	}
 	return b.parseList(cmd, t, name, data)
+}
+
+// dryRunBatch prints the jobs of b that would run. It asks the cluster only about earlier runs, and also works without it.
+func (e *execution) dryRunBatch(cmd *cobra.Command, b *batch.Batch) error {
+	err := b.DryRun(cmd.Context(), nil)
+	if !errors.Is(err, batch.ErrNeedsCluster) {
+		return err
+	}
+	err = e.withCluster(cmd, "node-exec", b.DryRun)
+	if err == nil || cli.CodeOf(err) != cli.Unreachable && cli.CodeOf(err) != cli.Permission {
+		return err
+	}
+	fmt.Fprintln(cmd.ErrOrStderr(), "note: the cluster cannot be asked, so jobs that were queued earlier are listed, too:", strings.Map(cli.Printable, err.Error()))
+	return b.DryRunOffline(cmd.Context())
 }
