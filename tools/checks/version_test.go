@@ -19,7 +19,7 @@ func TestVersion_isTheSameEverywhere(t *testing.T) {
 		{"clients/python/pyproject.toml", `(?m)^version = "(.+)"`},
 		{"package.json", `"version": "(.+)"`},
 		{"package-lock.json", `"name": "tandem-actors",\s+"version": "(.+)"`},
-		{"CHANGELOG.md", `(?s)^.*?\n## (\S+)`},
+		{"CHANGELOG.md", `(?s)^.*?\n## (\d\S+)`},
 	} {
 		found := regexp.MustCompile(place.pattern).FindAllStringSubmatch(text(t, place.file), -1)
 		if found == nil {

@@ -60,6 +60,11 @@ def test_a_star_imports_nothing_of_apps():
     assert subprocess.check_output([sys.executable, "-c", code], text=True) == "False False\n"
 
 
+def test_the_clients_and_the_worker_load_without_the_dependencies_of_apps():
+    hide = "import sys; sys.modules.update(pydantic=None, pydantic_core=None, typing_extensions=None)"
+    subprocess.check_call([sys.executable, "-c", f"{hide}; from tandem import *; import tandem.worker"])
+
+
 def test_both_clients_have_the_same_methods():
     def public(cls):
         return {name for name in dir(cls) if not name.startswith("_")}
