@@ -3,9 +3,6 @@ package checks
 import (
 	"go/parser"
 	"go/token"
-	"io/fs"
-	"os"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -82,7 +79,7 @@ var owners = map[string][]string{
 	"go.etcd.io/bbolt":                  {"internal/registrar/history/store"},
 	"github.com/prometheus":             {"internal/registrar/httpapi", "internal/command/otelsetup"},
 	"github.com/spf13/cobra":            {"internal/command/cli/asking", "internal/command/cli", "internal/command/node", "internal/command/registrar", "internal/command/tandem", "internal/command/machine", "internal/command/saved", "examples/search"},
-	"net/http":                          {"internal/command/cli/asking", "internal/serve/web", "internal/gateway/budget", "internal/gateway", "internal/gateway/client", "internal/job/pool/httpworker", "internal/gateway/mcpserver", "internal/gateway/api", "internal/gateway/upload", "internal/registrar/httpapi", "internal/command/otelsetup", "internal/testkit/apidoc", "internal/testkit/otlpsink", "internal/registrar/daemon", "internal/registrar/dashboard", "internal/command/registrar", "internal/enroll", "internal/command/machine"},
+	"net/http":                          {"internal/command/cli/asking", "internal/serve/web", "internal/gateway/budget", "internal/gateway", "internal/gateway/client", "internal/job/pool/httpworker", "internal/gateway/mcpserver", "internal/gateway/api", "internal/gateway/upload", "internal/registrar/httpapi", "internal/command/otelsetup", "internal/testkit/apidoc", "internal/testkit/otlpsink", "internal/registrar/daemon", "internal/registrar/handover", "internal/registrar/dashboard", "internal/command/registrar", "internal/enroll", "internal/command/machine"},
 	"github.com/vbauerster/mpb":         {"examples/search"},
 	"github.com/chromedp":               {"internal/testkit/browser"},
 	"go.opentelemetry.io/otel/propagat": {"internal/gateway/mcpserver", "internal/command/remote", "internal/gateway", "internal/command/otelsetup"},
@@ -98,7 +95,6 @@ var owners = map[string][]string{
 	"golang.org/x/sys":                  {"transport", "internal/job/archive", "internal/base/process", "internal/serve/web"},
 	"html/template":                     nil, // With a template, the linker keeps all exported methods of all types: 8 MB.
 	"text/template":                     nil,
-	"golang.org/x/tools":                {"tools/cross"},
 	"golang.org/x/term":                 {"internal/command/batch", "internal/command/cli", "internal/command/node", "internal/command/registrar", "examples/search"},
 }
 
@@ -144,38 +140,4 @@ func TestLayers_importsGoDown(t *testing.T) {
 			}
 		}
 	})
-}
-
-// eachFile calls f for every Go file of the module outside of its root that is
-// not a test, with the file's package. Modules within are tools of ours.
-func eachFile(t *testing.T, f func(path, pkg string)) {
-	t.Helper()
-	files := 0
-	err := filepath.WalkDir(".", func(path string, d fs.DirEntry, err error) error {
-		pkg := filepath.ToSlash(filepath.Dir(path))
-		switch {
-		case err != nil:
-			return err
-		case d.IsDir() && path != "." && (strings.HasPrefix(d.Name(), ".") || d.Name() == "testdata" || d.Name() == "node_modules"):
-			return filepath.SkipDir
-		case d.IsDir() && path != "." && exists(filepath.Join(path, "go.mod")):
-			return filepath.SkipDir
-		case d.IsDir() || pkg == "." || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go"):
-			return nil
-		}
-		files++
-		f(path, pkg)
-		return nil
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if files == 0 {
-		t.Error("no files found: the test looks in the wrong place")
-	}
-}
-
-func exists(path string) bool {
-	_, err := os.Stat(path)
-	return err == nil
 }
