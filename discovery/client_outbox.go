@@ -56,7 +56,7 @@ func (u *unsent) take(h head) (head, []op) {
 	h.Seq, h.Hash = batch[n-1].Seq, u.hashes[n-1]
 	u.ops = u.ops[n:]
 	u.hashes = u.hashes[n:]
-	u.size = u.size - size
+	u.size -= size
 	// Release the arrays, which a burst may have made large.
 	if len(u.ops) == 0 {
 		u.ops, u.hashes = nil, nil

@@ -101,7 +101,7 @@ func (l *line) next() *ticket {
 func (l *line) call(t *ticket) {
 	if !l.actor.Equal(t.found) {
 		l.actor = t.found
-		l.epoch = l.epoch + 1
+		l.epoch++
 		l.flying = 0
 	}
 	t.isCalled, t.epoch = true, l.epoch

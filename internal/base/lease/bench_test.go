@@ -153,7 +153,7 @@ func (b *bench) ask(voter string, fence uint64, why string) (against vote, ok bo
 	v := b.voters[voter]
 	r := request{Node: identity.NodeID{Name: "n", UUID: identity.New()}, Voter: voter, Lease: Default}
 	send := func(claims []claim, drops []drop) answer {
-		r.Seq = r.Seq + 1
+		r.Seq++
 		r.Claims = claims
 		r.Drops = drops
 		v.handle(b.moment(v), &r)

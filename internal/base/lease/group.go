@@ -75,7 +75,7 @@ func (g *group) look(now, wait time.Duration, o Others) (hasAdded, hasRemoved bo
 		if isAlive {
 			m.seen = now
 			m.isLost = false
-			g.alive = g.alive + 1
+			g.alive++
 		} else if now-m.seen >= leaveTime && slices.Contains(o.Lost, name) {
 			m.isLost = true
 		}

@@ -290,7 +290,7 @@ func (q *Queue) cut(p *place, excess int64) {
 	}
 	n := jobsOf(min(excess, p.weight()))
 	q.change(p, func() {
-		s.jobs = s.jobs - n
+		s.jobs -= n
 		s.added = max(0, s.added-n)
 		s.full = true
 	})

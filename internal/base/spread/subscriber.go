@@ -134,9 +134,9 @@ func (q *Queue) invite(now time.Time, p *place) {
 		s.nextSince = next.since
 	}
 	q.change(p, func() {
-		s.invitations = s.invitations + 1
-		s.held = s.held + 1
-		s.open = s.open + 1
+		s.invitations++
+		s.held++
+		s.open++
 	})
 	q.insert(&place{
 		kind: invitationPlace, since: p.since, caller: p.caller, subscriber: s, number: s.invitations, invited: now,

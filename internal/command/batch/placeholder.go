@@ -89,7 +89,7 @@ func (t *Template) pieces(text string) iter.Seq[piece] {
 			p, size := t.firstPiece(text[at:])
 			p.before = text[:at]
 			p.rest = text[at:]
-			at = at + size
+			at += size
 			if !yield(p) {
 				return
 			}

@@ -62,7 +62,7 @@ func (p *progress) send(ctx context.Context, r *report) {
 	} else {
 		p.value += p.step
 	}
-	p.count = p.count + 1
+	p.count++
 	p.total = cmp.Or(r.Total, p.total)
 	p.last = time.Now()
 	// A failed write ends the request, which cancels the work.

@@ -111,10 +111,10 @@ func (k *Keyed) Stats() Stats {
 	for w := range k.keys {
 		s := w.pool.Stats()
 		sum.addCounters(s)
-		sum.Starting = sum.Starting + s.Starting
-		sum.Idle = sum.Idle + s.Idle
-		sum.Busy = sum.Busy + s.Busy
-		sum.Dying = sum.Dying + s.Dying
+		sum.Starting += s.Starting
+		sum.Idle += s.Idle
+		sum.Busy += s.Busy
+		sum.Dying += s.Dying
 		sum.Running, sum.Queued = sum.Running+s.Running, sum.Queued+s.Queued+w.mailbox.Waiting()
 	}
 	sum.Workers = k.cfg.Workers

@@ -27,13 +27,13 @@ type Stats struct {
 
 // addCounters adds the numbers of o that only grow.
 func (s *Stats) addCounters(o Stats) {
-	s.Started = s.Started + o.Started
-	s.Failed = s.Failed + o.Failed
-	s.Jobs = s.Jobs + o.Jobs
-	s.Refused = s.Refused + o.Refused
-	s.Late = s.Late + o.Late
-	s.Asked = s.Asked + o.Asked
-	s.Interrupted = s.Interrupted + o.Interrupted
-	s.Terminated = s.Terminated + o.Terminated
+	s.Started += o.Started
+	s.Failed += o.Failed
+	s.Jobs += o.Jobs
+	s.Refused += o.Refused
+	s.Late += o.Late
+	s.Asked += o.Asked
+	s.Interrupted += o.Interrupted
+	s.Terminated += o.Terminated
 	s.Killed, s.Survivors = s.Killed+o.Killed, s.Survivors+o.Survivors
 }

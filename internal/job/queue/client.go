@@ -289,8 +289,8 @@ func (c *Client) complete(ctx context.Context, r Request) (Answer, error) {
 	for sum := (Answer{}); ; {
 		a, err := c.Ask(ctx, r)
 		sum.Run = a.Run
-		sum.Count = sum.Count + a.Count
-		sum.OnTheirWay = sum.OnTheirWay + a.OnTheirWay
+		sum.Count += a.Count
+		sum.OnTheirWay += a.OnTheirWay
 		if len(sum.Ended) < maxEnded {
 			sum.Ended = append(sum.Ended, a.Ended...)
 		}

@@ -157,7 +157,7 @@ func (m *Manager) splitSegment(id identity.UUID, after uint64) (pieces []piece) 
 				pieces = append(pieces, piece{file: file, offset: len(data) - len(b.Data), first: f.Seq})
 			}
 			p := &pieces[len(pieces)-1]
-			p.size = p.size + size
+			p.size += size
 			p.last = f.Seq
 			b = rest
 		}

@@ -73,7 +73,7 @@ func (m *Manager) takeOffer(o queue.Offer) {
 		m.working.Go(func() { m.seek(s) })
 	}
 	s.offer = o
-	s.offers = s.offers + 1
+	s.offers++
 	s.offered = time.Now()
 	signal(s.changed)
 }

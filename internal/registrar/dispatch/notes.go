@@ -154,9 +154,9 @@ func (s *session) changeBatch(c *queue.BatchChange) queue.Answer {
 	var sum queue.Batch
 	for _, b := range found {
 		sum.Limit, sum.Paused = max(sum.Limit, b.Limit), sum.Paused || b.Setting.Paused
-		sum.Waiting = sum.Waiting + b.Waiting
-		sum.Held = sum.Held + b.Held
-		sum.Running = sum.Running + b.Working
+		sum.Waiting += b.Waiting
+		sum.Held += b.Held
+		sum.Running += b.Working
 	}
 	return queue.Answer{Batch: &sum}
 }

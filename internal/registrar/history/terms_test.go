@@ -95,7 +95,7 @@ func moved(e *store.Entry, node string) *store.Entry {
 	next, r := *e, *e.Record
 	next.Record = &r
 	r.Run.Node = identity.NodeID{Name: node, UUID: identity.New()}
-	r.Run.Moves = r.Run.Moves + 1
+	r.Run.Moves++
 	return &next
 }
 

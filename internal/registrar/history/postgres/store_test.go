@@ -103,7 +103,7 @@ func moved(e *store.Entry, moves int) *store.Entry {
 	next, r := *e, *e.Record
 	next.Record = &r
 	next.Restored = false
-	r.Run.Moves = r.Run.Moves + moves
+	r.Run.Moves += moves
 	return &next
 }
 

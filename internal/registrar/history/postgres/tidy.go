@@ -124,9 +124,9 @@ func (s *Store) expire(ctx context.Context, usages []*usage) error {
 			if size == 0 {
 				break
 			}
-			u.Total = u.Total - size
-			u.Bodies = u.Bodies - bodies
-			u.Plain = u.Plain - (size - bodies)
+			u.Total -= size
+			u.Bodies -= bodies
+			u.Plain -= size - bodies
 		}
 	}
 	return nil
@@ -180,9 +180,9 @@ func (s *Store) evict(ctx context.Context, usages []*usage) error {
 		if err := s.own.QueryRow(ctx, sql, u.Account, min(excess, s.cfg.Size/128)).Scan(&size); err != nil {
 			return err
 		}
-		excess = excess - size
-		u.Total = u.Total - size
-		*class = *class - size
+		excess -= size
+		u.Total -= size
+		*class -= size
 		if size == 0 {
 			*class = 0
 		}
