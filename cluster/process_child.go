@@ -135,7 +135,7 @@ func (b assignment) start(cfg Config) (*childProcess, error) {
 			return none, fmt.Errorf("%w: this process is for one actor of %v", ErrMisuse, b.Owner)
 		}
 		defer close(p.over)
-		return none, n.runOrdered(ctx, c, o, kinds[i])
+		return none, runOrdered(ctx, n, c, o, kinds[i])
 	})}), nil)
 	if err != nil {
 		return nil, shutdown.Join(err, n.Close())

@@ -146,7 +146,7 @@ func (t *Tie) watchAt(ctx context.Context, n *cluster.Node, node identity.NodeID
 		}
 		t.owner = *owner
 		t.begun()
-		return t.await(ctx, c)
+		return await(ctx, t, c)
 	})
 	if len(packed) > 0 {
 		cause, _ := fault.Unmarshal(packed) // If it is unreadable, the request ends by its disconnect.
@@ -156,7 +156,7 @@ func (t *Tie) watchAt(ctx context.Context, n *cluster.Node, node identity.NodeID
 }
 
 // await waits for the result of c. It asks for that result at once when the request wants it.
-func (t *Tie) await(ctx context.Context, c *cluster.Parent[cluster.None, cluster.None, []byte]) error {
+func await(ctx context.Context, t *Tie, c *cluster.Parent[cluster.None, cluster.None, []byte]) error {
 	ctx, stop := context.WithCancel(ctx)
 	var wg sync.WaitGroup
 	defer wg.Wait()

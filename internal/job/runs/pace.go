@@ -79,11 +79,11 @@ func (c Client) reserve(ctx context.Context, size int) error {
 }
 
 // accept answers the offer of a message of that size, when there is room for it.
-func (c Client) accept(ctx context.Context, s *attached, size int) error {
+func (c Client) accept(ctx context.Context, send func(context.Context, cluster.None) error, size int) error {
 	if err := c.reserve(ctx, size); err != nil {
 		return err
 	}
-	return s.Send(ctx, cluster.None{})
+	return send(ctx, cluster.None{})
 }
 
 // makeRoom makes room for the output and the result in a record. If it has to wait, it drops the record, calls

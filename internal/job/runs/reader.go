@@ -115,7 +115,7 @@ func (c Client) open(ctx context.Context, node identity.NodeID, a attachment, r 
 			if end, err = r.read(ctx, s, c.Room); err != nil || end.Offer == 0 {
 				break
 			}
-			err = c.accept(ctx, s, end.Offer)
+			err = c.accept(ctx, s.Send, end.Offer)
 		}
 		return nil
 	})
