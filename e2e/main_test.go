@@ -87,12 +87,19 @@ func build(m *testing.M) (int, error) {
 	}
 	defer os.RemoveAll(dir)
 	bin = dir
-	// No command may use or change the saved clusters of whoever runs the tests.
-	if err := os.Setenv("XDG_CONFIG_HOME", filepath.Join(dir, "config")); err != nil {
-		return 0, err
+	// No command may use or change the saved clusters or the state of whoever runs the tests.
+	for _, name := range []string{"XDG_CONFIG_HOME", "XDG_STATE_HOME"} {
+		if err := os.Setenv(name, filepath.Join(dir, name)); err != nil {
+			return 0, err
+		}
 	}
-	// Linking is much faster without the data for debuggers. Stack traces do not need it. The tag is that of releases.
-	cmd := exec.Command("go", "build", "-tags=grpcnotrace", "-ldflags=-w", "-o", dir+string(filepath.Separator), "../cmd/...", "../examples/search", "./peer")
+	// Linking is much faster without the data for debuggers. Stack traces do not need it.
+	cmd := exec.Command("go", "build", "-ldflags=-w", "-o", dir+string(filepath.Separator))
+	if os.Getenv("TANDEM_TEST_LONG") != "" {
+		// Releases have this tag. With it, Go compiles gRPC and all that imports it once more.
+		cmd.Args = append(cmd.Args, "-tags=grpcnotrace")
+	}
+	cmd.Args = append(cmd.Args, "../cmd/...", "../examples/search", "./peer")
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return 0, fmt.Errorf("build the binaries: %w\n%s", err, out)
 	}

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/internal/testkit/sim"
 	"github.com/tandem-actors/tandem/transport"
@@ -22,6 +23,7 @@ import (
 const anyPort = "127.0.0.1:0"
 
 func TestMain(m *testing.M) {
+	cluster.RunChild(cluster.Config{Kinds: []cluster.Kind{doubler}})
 	testkit.Parallel(6)
 	m.Run()
 }

@@ -17,10 +17,9 @@ const startTimeout = time.Minute
 
 // A Server listens on loopback, and ends with its test.
 type Server struct {
-	*server.Server
-
-	t    *testing.T
-	path string
+	server *server.Server // Not embedded, because Go would compile a wrapper for each of its 600 methods.
+	t      *testing.T
+	path   string
 }
 
 // Start starts a server with the configuration text config. If change is not nil, it can adjust the options first.
@@ -35,7 +34,7 @@ func Start(t *testing.T, config string, change func(*server.Options)) *Server {
 	if err != nil {
 		t.Fatal(err)
 	}
-	e.Server = s
+	e.server = s
 	s.Start()
 	t.Cleanup(func() { s.Shutdown(); s.WaitForShutdown() })
 	if !s.ReadyForConnections(startTimeout) {
@@ -44,10 +43,19 @@ func Start(t *testing.T, config string, change func(*server.Options)) *Server {
 	return e
 }
 
+// Addr returns the address for clients.
+func (e *Server) Addr() net.Addr { return e.server.Addr() }
+
+// ClientURL returns the URL for clients.
+func (e *Server) ClientURL() string { return e.server.ClientURL() }
+
+// WebsocketURL returns the URL for clients that use WebSocket.
+func (e *Server) WebsocketURL() string { return e.server.WebsocketURL() }
+
 // Reload changes the configuration while clients are connected.
 func (e *Server) Reload(config string) {
 	e.t.Helper()
-	if err := e.ReloadOptions(e.options(config, e.Addr().(*net.TCPAddr).Port)); err != nil {
+	if err := e.server.ReloadOptions(e.options(config, e.Addr().(*net.TCPAddr).Port)); err != nil {
 		e.t.Fatal(err)
 	}
 }
