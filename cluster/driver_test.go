@@ -114,9 +114,9 @@ func TestDriver_lostTaskDoesNotSpoilTheHealedLink(t *testing.T) {
 }
 
 // Openings that are refused as too many leave nothing behind.
-func TestDriver_refusedOpeningsLeaveNothing(t *testing.T) {
+func TestLongDriver_refusedOpeningsLeaveNothing(t *testing.T) {
 	// Not parallel: it measures the heap.
-	testkit.SkipIfShort(t)
+	testkit.Long(t)
 	synctest.Test(t, func(t *testing.T) {
 		n, err := cluster.Start(t.Context(), cluster.Config{Name: "a", MaxTasks: 1})
 		if err != nil {

@@ -22,9 +22,9 @@ import (
 // H-14: more nodes that nobody has heard of than a port remembers, many of them
 // with a call: memory stays bounded, the rest is refused and counted, and nothing
 // of them is kept.
-func TestHostile_H14_unknownNodes(t *testing.T) {
+func TestLongHostile_H14_unknownNodes(t *testing.T) {
 	// Not parallel: it measures the heap.
-	testkit.SkipIfShort(t)
+	testkit.Long(t)
 	eachFabric(t, func(w *world) {
 		a, b := w.node("a"), w.node("b")
 		s := newStranger(w)

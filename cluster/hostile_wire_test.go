@@ -15,6 +15,7 @@ import (
 	actorcontext "github.com/tandem-actors/tandem/context"
 	"github.com/tandem-actors/tandem/fault"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/internal/testkit/sim"
 	"github.com/tandem-actors/tandem/transport"
 )
@@ -350,8 +351,9 @@ func TestHostile_B23_forgedCaller(t *testing.T) {
 
 // B-29, H-14, H-21: a million messages for contexts that never were cost a counter
 // each, and no memory; those of a thousand for one that is go through.
-func TestHostile_B29_H21_unknownContexts(t *testing.T) {
+func TestLongHostile_B29_H21_unknownContexts(t *testing.T) {
 	// Not parallel: it measures the heap.
+	testkit.Long(t)
 	const perBatch = 1000
 	total := sim.Often(1_000_000)
 	eachFabric(t, func(w *world) {

@@ -7,13 +7,12 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/testkit"
 )
 
 // A registrar needs no more memory after many actors and nodes have come and gone than before.
-func TestCore_freesTheMemoryOfEndedActors(t *testing.T) {
-	if testing.Short() {
-		t.Skip("it registers 100,000 actors")
-	}
+func TestLongCore_freesTheMemoryOfEndedActors(t *testing.T) {
+	testkit.Long(t)
 	const actors, most = 50_000, 1 << 20 // most is in bytes
 	b, a := newBench(t, 1), newAuthor(1)
 	before := int(heapInUse())

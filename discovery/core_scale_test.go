@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/testkit"
 )
 
 // The size of a large registry, which one registrar must be able to hold.
@@ -176,12 +177,10 @@ func BenchmarkCore_heartbeat(b *testing.B) {
 	}
 }
 
-// TestCore_aMillionActorsFit measures a tenth of them and extrapolates, because all would take a minute under the
-// race detector. BenchmarkCore_find loads all.
-func TestCore_aMillionActorsFit(t *testing.T) {
-	if testing.Short() {
-		t.Skip("it registers 100,000 actors")
-	}
+// TestLongCore_aMillionActorsFit measures a tenth of them and extrapolates, because all would take too long.
+// BenchmarkCore_find loads all.
+func TestLongCore_aMillionActorsFit(t *testing.T) {
+	testkit.Long(t)
 	const actors = largeActors / 10
 	before := heapInUse()
 	l := newLoader(t)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/discovery/internal/fake"
+	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/internal/testkit/sim"
 )
 
@@ -214,7 +215,8 @@ func TestGossip_overRealSockets(t *testing.T) {
 }
 
 // The traffic of an idle registrar grows only by the size of a head for each node.
-func TestGossip_bytesPerNodeAreConstant(t *testing.T) {
+func TestLongGossip_bytesPerNodeAreConstant(t *testing.T) {
+	testkit.Long(t)
 	var least float64
 	for _, n := range []int{5, fake.RingSize()} {
 		inBubble(t, func(w *world) {

@@ -11,7 +11,8 @@ import (
 )
 
 // The traffic of an idle member does not grow with the ring. It sends only probes and their answers.
-func TestRing_bytesPerMemberAreConstant(t *testing.T) {
+func TestLongRing_bytesPerMemberAreConstant(t *testing.T) {
+	testkit.Long(t)
 	var least float64
 	for _, n := range []int{5, fake.RingSize()} {
 		sim.Bubble(t, func(t *testing.T) {

@@ -121,7 +121,8 @@ func (c *swarm) check(r *testRegistrar) error {
 }
 
 // Many nodes start at the same moment. Then all die at once, and restart under their old names.
-func TestSwarm_A44_joinStormAndMassRestart(t *testing.T) {
+func TestLongSwarm_A44_joinStormAndMassRestart(t *testing.T) {
+	testkit.Long(t)
 	inBubble(t, func(w *world) {
 		c := newSwarm(w)
 		c.start(fake.RingSize())

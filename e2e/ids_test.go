@@ -242,7 +242,8 @@ var explainWays = []idWay{
 
 // Each kind of id is canceled in each way, whole and by its last digits. The cells of one kind and form also cover each
 // way to explain.
-func TestIDs_workInEveryWayToCancelAndExplain(t *testing.T) {
+func TestLongIDs_workInEveryWayToCancelAndExplain(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	o := newRunCluster(t)
 	o.write("pools.yaml", idPools)

@@ -39,7 +39,8 @@ type user struct {
 }
 
 // Each part runs for alice with only her token, and for alice with the node key.
-func TestCommands_behaveTheSameJoinedAndThroughAGateway(t *testing.T) {
+func TestLongCommands_behaveTheSameJoinedAndThroughAGateway(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	o := newRunCluster(t)
 	o.write("laptop.yaml", fmt.Sprintf(laptopPools, o.mark))

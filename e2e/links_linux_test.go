@@ -60,7 +60,8 @@ func (u linkUser) started(kind string, args ...string) string {
 
 const wholeID = `[-0-9a-f]{36}`
 
-func TestLinks_arePrintedByCommands(t *testing.T) {
+func TestLongLinks_arePrintedByCommands(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	l := newLoneTandem(t, shellPool)
 	local, ways := l.startLocal()

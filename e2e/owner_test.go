@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/tandem-actors/tandem/internal/command/cli"
+	"github.com/tandem-actors/tandem/internal/testkit"
 )
 
 // answer sends a request with the token of who, and returns the status and the body.
@@ -38,7 +39,8 @@ func (o *runCluster) exits(want cli.Code, text string, args ...string) {
 }
 
 // Work that waits must not get the workers that the cancel frees.
-func TestOwner_cancelEndsRunningAndWaitingWork(t *testing.T) {
+func TestLongOwner_cancelEndsRunningAndWaitingWork(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	for name, cancel := range map[string]func(o *runCluster){
 		"command": func(o *runCluster) {

@@ -33,7 +33,8 @@ func waitedSince(p *httpapi.NamedPool, then time.Time) bool {
 	return p.WaitSeconds != nil && *p.WaitSeconds >= 1 && *p.WaitSeconds <= time.Since(then).Seconds()
 }
 
-func TestPoolList_countEachWaitingJobAndRunOnce(t *testing.T) {
+func TestLongPoolList_countEachWaitingJobAndRunOnce(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	c := newQueueCluster(t, bin, 1)
 	c.worker(bin, "a", gatePool)

@@ -176,7 +176,8 @@ func TestAttach_failsIfOutputIsMissing(t *testing.T) {
 	s.wants(`$node attach `+id+` >/dev/null`, 1, `frames of its output are missing`)
 }
 
-func TestCancel_waitsForTheCleanupOrKills(t *testing.T) {
+func TestLongCancel_waitsForTheCleanupOrKills(t *testing.T) {
+	testkit.Long(t)
 	s := newShell(t)
 	work := s.node("work", shPool)
 	const begun = `; until [ -e begun ]; do sleep 0.05; done; rm begun; `
@@ -274,7 +275,8 @@ func TestQueue_tellsCancelsAndDrains(t *testing.T) {
 	}
 }
 
-func TestPools_aNodeThatCannotStartItsProgramLosesNoJob(t *testing.T) {
+func TestLongPools_aNodeThatCannotStartItsProgramLosesNoJob(t *testing.T) {
+	testkit.Long(t)
 	s := newShell(t)
 	const settings = `pools: {convert: {command: [./%s], dir: ., protocol: lines, workers: 2}}`
 	s.wants(`for p in good bad; do printf '#!/bin/sh\nsleep 0.1\n' >$p; chmod +x $p; done`, 0, ``)

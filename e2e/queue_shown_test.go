@@ -70,7 +70,7 @@ func TestQueue_countsInTheMetricOfTheChartAndInCommands(t *testing.T) {
 		t.Fatal(err)
 	}
 	metric := string(regexp.MustCompile(`metric: \{name: (\w+)\}`).FindSubmatch(readme)[1]) + `{tandem_pool="s"} `
-	r := serve(t, "--queue-for", "s")
+	r := serveWith(t, append(emptyState(t), "TANDEM_STATE_TEMPORARY=true"), bin, "--queue-for", "s")
 	shows := func(want, command string, args ...string) {
 		t.Helper()
 		testkit.Retry(t, func() error {

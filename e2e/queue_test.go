@@ -114,7 +114,8 @@ func TestQueue_keepsNoRunBehindALongOne(t *testing.T) {
 }
 
 // A backup has all that the store has.
-func TestQueue_forgetsPrivateRequestsWhenRunsBegin(t *testing.T) {
+func TestLongQueue_forgetsPrivateRequestsWhenRunsBegin(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	withEachStore(t, func(t *testing.T, flags ...string) {
 		c := newQueueCluster(t, bin, 1, flags...)

@@ -55,7 +55,8 @@ var jobModes = []jobMode{
 	{"queued", "X-Tandem-Queue: true", []string{"--detach"}},
 }
 
-func TestEntrances_J3_giveTheSameOutcomeForEachRefusal(t *testing.T) {
+func TestLongEntrances_J3_giveTheSameOutcomeForEachRefusal(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	dir := t.TempDir()
 	tools := "tools:\n"

@@ -206,7 +206,8 @@ func TestLongRuns_outlastTheReplacementOfEverything(t *testing.T) {
 }
 
 // What a node knows of its runs, and what is left of that when the node is killed.
-func TestRuns_queuedAndLoggedOnOneNode(t *testing.T) {
+func TestLongRuns_queuedAndLoggedOnOneNode(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	o := newRunCluster(t)
 	o.write("one.yaml", `run_log_dir: `+o.path("logs")+`

@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/tandem-actors/tandem/internal/command/cli"
+	"github.com/tandem-actors/tandem/internal/testkit"
 )
 
 // gatedPool lacks the number of its workers. Its jobs note that they have begun, and end when the file "go" exists.
@@ -66,7 +67,8 @@ func (s *stalled) ids(state string) []string {
 	return strings.Fields(out)
 }
 
-func TestRuns_onASilentNodeAreNotOver(t *testing.T) {
+func TestLongRuns_onASilentNodeAreNotOver(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	s := newStalled(t, "a\nb\nc\n")
 	waiting := start(t, s.env, "node", "wait", s.batch)
@@ -91,7 +93,8 @@ func TestRuns_onASilentNodeAreNotOver(t *testing.T) {
 }
 
 // Each entrance cancels one run. The last cancel covers them all, so the reasons show whether the others were kept.
-func TestRuns_getTheirCancelsWhenTheirNodeIsBack(t *testing.T) {
+func TestLongRuns_getTheirCancelsWhenTheirNodeIsBack(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	s := newStalled(t, "a\nb\nc\nd\ne\nf\n")
 	ids := s.ids("unknown")
@@ -133,7 +136,8 @@ func TestRuns_getTheirCancelsWhenTheirNodeIsBack(t *testing.T) {
 	}
 }
 
-func TestRuns_onASilentNodeRunAgainOnRequest(t *testing.T) {
+func TestLongRuns_onASilentNodeRunAgainOnRequest(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	s := newStalled(t, "a\nb\nc\n")
 	s.gatedWorker("other")

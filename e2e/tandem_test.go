@@ -103,7 +103,8 @@ func TestTandem_passesItsNameToItsNodes(t *testing.T) {
 	l.expect(1, `hint: find out why with: td worker check sh -c exit node cancel\n`, "local", "--nodes=1", "--config", filepath.Join(l.dir, "node.yaml"))
 }
 
-func TestTandem_showsWhatRunsAndWaits(t *testing.T) {
+func TestLongTandem_showsWhatRunsAndWaits(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	l := newLoneTandem(t, shellPool)
 	_, ways := l.startLocal()

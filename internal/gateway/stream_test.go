@@ -249,7 +249,8 @@ func TestDisconnect_J20_cancelsTheWork(t *testing.T) {
 }
 
 // Both subtests wait for timeouts of real connections.
-func TestGateway_timeoutsOfConnections(t *testing.T) {
+func TestLongGateway_timeoutsOfConnections(t *testing.T) {
+	testkit.Long(t)
 	slow(t)
 	t.Run("a slow answer is not a client that left", func(t *testing.T) { // By then, the deadline for the body has passed.
 		t.Parallel()

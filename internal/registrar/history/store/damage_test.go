@@ -77,7 +77,8 @@ func use(t *testing.T, s *Store) {
 	}
 }
 
-func TestStore_S14_survivesACycle(t *testing.T) {
+func TestLongStore_S14_survivesACycle(t *testing.T) {
+	testkit.Long(t)
 	m := newImage(t)
 	for _, name := range [][]byte{bucketEntries, bucketBodies, bucketChanges, bucketLists, bucketIDs, bucketSlots} {
 		t.Run(string(name), func(t *testing.T) {
