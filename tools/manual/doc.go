@@ -7,7 +7,7 @@
 //
 //	TANDEM_TEST_PYTHON=$(.ci/python) go test ./tools/manual -run 'TestPages/first-job' -v
 //
-// $TANDEM_TEST_BIN may name a directory that has the command tandem already. TestREADME runs the console blocks of
+// $TANDEM_TEST_BIN may name a directory that has the command tandem already. TestPages/README runs the console blocks of
 // README.md in the same way.
 //
 // # Commands

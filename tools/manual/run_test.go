@@ -43,6 +43,11 @@ func TestPages(t *testing.T) {
 		"PYTHONPATH=" + root + "/clients/python/src", "PYTHONPYCACHEPREFIX=" + t.TempDir(), "PYTHONUNBUFFERED=1",
 	}
 	env = append(env, goEnv(t)...)
+	offline := fetchModules(t, root)
+	t.Run("README", func(t *testing.T) {
+		t.Parallel()
+		followPage(t, "README.md", stepsOfREADME(t), env)
+	})
 	for _, name := range slices.Concat(pagesOf(t, "Start"), pagesOf(t, "Guides"), pagesOf(t, "Go")) {
 		t.Run(strings.TrimSuffix(name, ".md"), func(t *testing.T) {
 			t.Parallel()
@@ -57,12 +62,36 @@ func TestPages(t *testing.T) {
 				if s.kind == "file" && strings.HasSuffix(s.text, ".py") && len(pythons) == 0 {
 					t.Skip("$TANDEM_TEST_PYTHON names no interpreter; .ci/python installs some")
 				}
+				if strings.Contains(s.text, "go mod tidy") && offline != nil {
+					t.Skip(offline)
+				}
 			}
-			r := &reader{T: t, page: "docs/" + name, machines: startMachines(t, env), words: map[string]string{}}
-			for _, r.step = range steps {
-				r.follow()
-			}
+			followPage(t, "docs/"+name, steps, env)
 		})
+	}
+}
+
+// stepsOfREADME returns the commands in the console blocks of README.md. It has no comments that steer the test, so each
+// query is repeated until it prints what the README shows.
+func stepsOfREADME(t *testing.T) []step {
+	t.Helper()
+	steps, err := parse(strings.NewReplacer("```sh", "```text", "```go", "```text").Replace(read(t, "README.md")))
+	if err != nil || len(steps) == 0 {
+		t.Fatalf("README.md: got %d commands and the error %v", len(steps), err)
+	}
+	isQuery := regexp.MustCompile(`^tandem (registrar list|ps|explain)\b`).MatchString
+	for i := range steps {
+		steps[i].repeats = isQuery(steps[i].text)
+	}
+	return steps
+}
+
+// followPage does the steps of a page on new machines.
+func followPage(t *testing.T, page string, steps []step, env []string) {
+	t.Helper()
+	r := &reader{T: t, page: page, machines: startMachines(t, env), words: map[string]string{}}
+	for _, r.step = range steps {
+		r.follow()
 	}
 }
 
@@ -80,22 +109,6 @@ func dependOnProduct(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-}
-
-// goEnv lets the go command on the machines work without a network, from the caches of this one. With -e, go mod tidy
-// does without the modules that only the tests of dependencies need.
-func goEnv(t *testing.T) []string {
-	t.Helper()
-	// With an empty cache, this would take longer than a command of a page may.
-	if out, err := exec.CommandContext(t.Context(), "go", "build", "../../clustertest").CombinedOutput(); err != nil {
-		t.Fatalf("build the library: %v\n%s", err, out)
-	}
-	out, err := exec.CommandContext(t.Context(), "go", "env", "GOCACHE", "GOMODCACHE", "GOFLAGS").Output()
-	if err != nil {
-		t.Fatalf("go env: %v", err)
-	}
-	v := strings.Split(string(out), "\n")
-	return []string{"GOCACHE=" + v[0], "GOMODCACHE=" + v[1], "GOFLAGS=-e -vet=off " + v[2], "GOPROXY=off", "GOSUMDB=off"}
 }
 
 // A reader does what a page says.
