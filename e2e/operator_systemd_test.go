@@ -30,7 +30,7 @@ until [ "$(systemctl show -P NRestarts tandem-node)" -gt 7 ]; do sleep 1; done
 ip addr add 10.0.0.4 dev lo
 export TANDEM_KEYS=/etc/tandem/keys
 registrar wait where --timeout 2m
-registrar check
+registrar check --strict
 node exec where
 node exec who
 `

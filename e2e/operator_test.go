@@ -84,7 +84,10 @@ func (d *deployment) check() (string, error) {
 
 func (d *deployment) isWell() {
 	d.Helper()
-	inMinutes(d.T, "registrar check passes", func() (string, bool) { out, err := d.check(); return out, err == nil })
+	inMinutes(d.T, "registrar check passes", func() (string, bool) {
+		out, err := d.check()
+		return out, err == nil && !strings.Contains(out, "warning:")
+	})
 }
 
 // inMinutes waits until look succeeds, and returns what it saw.

@@ -43,7 +43,7 @@ func tick(ctx context.Context, c *cluster.Child[none, none, int], ticks int) (no
 
 var guardKind = cluster.Kind{Name: "guard", Serve: func(_ context.Context, own *cluster.Nursery) ([]cluster.Endpoint, error) {
 	return []cluster.Endpoint{Stop.Serve(func(ctx context.Context, name string) (none, error) {
-		portal, err := own.Node().Find(ctx, name) // The nursery own lasts as long as this actor.
+		portal, err := own.Node().Find(ctx, name) // own is this actor's nursery.
 		if err != nil {
 			return none{}, err
 		}

@@ -28,20 +28,21 @@ var hostEndpoints = []string{"start", "condition", "entity", "owned-entity", "pe
 // CheckPublic returns a refusal with [CodeNotAllowed] if one of these endpoints of the actor is only for nodes.
 func CheckPublic(actor string, endpoints ...string) error {
 	isOfHost := func(name string) bool { return slices.Contains(hostEndpoints, name) }
-	if kind, ok := strings.CutPrefix(actor, hostPrefix); ok && slices.ContainsFunc(endpoints, isOfHost) {
-		return internalError("actor", actor, fmt.Sprintf("to use an entity of this kind, call %.255sKEY", lease.KindPrefix(kind)))
+	kind, isHost := strings.CutPrefix(actor, hostPrefix)
+	if i := slices.IndexFunc(endpoints, isOfHost); isHost && i >= 0 {
+		return internalError(actor+"/"+endpoints[i], fmt.Sprintf("to use an entity of this kind, call %.255sKEY", lease.KindPrefix(kind)))
 	}
 	if actor == announcer && slices.Contains(endpoints, announcement) {
-		return internalError("actor", actor, "to list the tools, send tools/list to /mcp at a gateway")
+		return internalError(actor+"/"+announcement, "to list the tools, send tools/list to /mcp at a gateway")
 	}
 	for _, name := range endpoints {
 		if slices.Contains(internalEndpoints, name) {
-			return internalError("endpoint", name, "call one of the actor's own endpoints")
+			return internalError(name, "call one of the actor's own endpoints")
 		}
 	}
 	return nil
 }
 
-func internalError(what, name, instead string) error {
-	return Refuse(CodeNotAllowed, fmt.Errorf("the %s %.255q is internal, and only nodes may call it; %s", what, name, instead))
+func internalError(endpoint, instead string) error {
+	return Refuse(CodeNotAllowed, fmt.Errorf("the endpoint %.255q is internal, and only nodes may call it; %s", endpoint, instead))
 }

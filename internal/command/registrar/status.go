@@ -54,7 +54,7 @@ Exits with code 0 if all are well, and with code 1 if not. Registrars that
 
 Each registrar tries the ports of the others. The check also fails for dead
 registrars, nodes that run but do not reach NATS, files of tokens, state or
-history that cannot be used, voters without a majority, a queue that no
+history that cannot be used, too few live voters, a queue that no
 registrar serves, and a certificate that is about to expire.
 
 Warnings fail the check only with --strict. They are about a history that has

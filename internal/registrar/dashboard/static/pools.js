@@ -24,7 +24,7 @@ export function warnings(answer) {
   return [
     warning(answer.queue_error, 'The number of queued runs is unknown. '),
     warning(percent >= 90 && `The queue is ${percent} % full`),
-    warning(!answer.queue_lasts && answer.pools.some((p) => p.queue?.waiting) && 'Queued runs end with the last registrar, because the queue is only in memory'),
+    warning(!answer.queue_lasts && answer.pools.some((p) => p.queue?.waiting) && 'Queued runs end with the last registrar, because the queue has no lasting storage'),
     warning(answer.silent?.length > 0 && `The figures lack ${count(answer.silent.length, 'silent node')}, such as ${answer.silent[0].name}`),
   ];
 }
