@@ -105,7 +105,7 @@ func TestRestart_withoutStorageAndFormerPeersServesTheQueue(t *testing.T) {
 func TestRestart_onAnEmptyDiskTakesOverRuns(t *testing.T) {
 	t.Parallel()
 	addr := testkit.FreeAddr(t)
-	server := start(t, []string{"TANDEM_HANDOVER_SERVER=true"}, "registrar", serveArgs("--http", addr, "--state-dir", t.TempDir())...)
+	server := start(t, []string{"TANDEM_HANDOVER_SERVER=" + addr}, "registrar", serveArgs("--state-dir", t.TempDir())...)
 	env := []string{"TANDEM_HANDOVER=" + addr}
 	c := newDefaultCluster(t, 1)
 	c.serveAllWith(env, "--state-dir", t.TempDir())

@@ -67,7 +67,7 @@ func TestUpgrade_ofALoneRegistrarHasAHandover(t *testing.T) {
 	} {
 		all := objects(t, value)
 		hasPod := all["Deployment/tandem-handover"] != nil
-		isUsed := strings.Contains(fmt.Sprint(mainContainer(all["StatefulSet/tandem-registrar"])["env"]), "tandem-handover:8400")
+		isUsed := strings.Contains(fmt.Sprint(mainContainer(all["StatefulSet/tandem-registrar"])["env"]), "tandem-handover:7948")
 		if hasPod != want || isUsed != want {
 			t.Errorf("%s: a handover pod exists: %v, and is used: %v; want %v", value, hasPod, isUsed, want)
 		}

@@ -170,7 +170,7 @@ spec:
     app.kubernetes.io/instance: "tandem"
     app.kubernetes.io/component: handover
   ports:
-    - {name: tcp-handover, port: 8400}
+    - {name: tcp-handover, port: 7948}
 
 ---
 # Source: tandem/templates/nodes-service.yaml
@@ -292,6 +292,7 @@ metadata:
     app.kubernetes.io/component: handover
 spec:
   replicas: 1
+  minReadySeconds: 2 # In place of a probe, which an image without the handover would fail.
   strategy: # An update replaces the registrar at the same time, so one pod must always be there.
     type: RollingUpdate
     rollingUpdate: {maxSurge: 1, maxUnavailable: 0}
@@ -348,16 +349,13 @@ spec:
           command: [/bin/registrar]
           args:
             - serve
-            - --http=:8400
             - --state-dir=/tmp/handover
           env:
-            - {name: TANDEM_HANDOVER_SERVER, value: "true"}
-            - {name: TANDEM_KEYS, value: /etc/tandem/keys}
+            - {name: TANDEM_HANDOVER_SERVER, value: ":7948"}
+            - {name: TANDEM_HANDOVER, value: "tandem-handover:7948"}
+            - {name: TANDEM_HANDOVER_KEYS, value: /etc/tandem/keys}
           ports:
-            - {name: handover, containerPort: 8400}
-          readinessProbe:
-            tcpSocket: {port: handover}
-            periodSeconds: 2
+            - {name: handover, containerPort: 7948}
           resources:
             limits:
               memory: 128Mi
@@ -371,20 +369,15 @@ spec:
               - ALL
             readOnlyRootFilesystem: true
           volumeMounts:
-            - {name: tmp, mountPath: "/tmp"}
+            - {name: tmp, mountPath: /tmp}
             - {name: keys, mountPath: /etc/tandem/keys, readOnly: true}
       volumes:
         - {name: tmp, emptyDir: {}}
         - name: keys
-          projected:
+          secret:
+            secretName: "tandem-keys"
             defaultMode: 0440
-            sources:
-              - secret:
-                  name: "tandem-keys"
-                  items:
-                    - {key: node, path: node}
-                    - {key: registrar, path: registrar}
-                    - {key: tokens, path: tokens}
+            items: [{key: registrar, path: registrar}]
 
 ---
 # Source: tandem/templates/nodes.yaml
@@ -619,12 +612,12 @@ spec:
             - {name: TANDEM_KEYS, value: /etc/tandem/keys}
             - {name: TANDEM_VOTERS, value: "1"}
             - {name: TANDEM_STATE_TEMPORARY, value: "true"}
-            - {name: TANDEM_HANDOVER, value: "tandem-handover:8400"}
+            - {name: TANDEM_HANDOVER, value: "tandem-handover:7948"}
             - {name: TANDEM_DASHBOARD_URL, value: "off"}
           startupProbe:
             httpGet: {path: /livez, port: http}
             periodSeconds: 1
-            failureThreshold: 180
+            failureThreshold: 240
           livenessProbe:
             httpGet: {path: /livez, port: http}
             periodSeconds: 10

@@ -91,7 +91,7 @@ env:
   - {name: TANDEM_STATE_TEMPORARY, value: "true"}
   {{- end }}
   {{- with $values.handoverService }}
-  - {name: TANDEM_HANDOVER, value: "{{ . }}:8400"}
+  - {name: TANDEM_HANDOVER, value: "{{ . }}:7948"}
   {{- end }}
   {{- with $values.links }}
   {{- /* Without it, links would have the address of a pod. */}}
@@ -109,7 +109,7 @@ envFrom: {{- toYaml . | nindent 2 }}
 startupProbe:
   httpGet: {path: /livez, port: http{{ $tls }}}
   periodSeconds: 1
-  failureThreshold: {{ ternary 60 180 (empty $values.handoverService) }}
+  failureThreshold: {{ ternary 60 240 (empty $values.handoverService) }}
 livenessProbe:
   httpGet: {path: /livez, port: http{{ $tls }}}
   periodSeconds: 10

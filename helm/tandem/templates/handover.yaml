@@ -1,7 +1,16 @@
 {{- include "tandem.complete" . }}
 {{- with $name := include "tandem.handover" . }}
 {{- $component := dict "app.kubernetes.io/component" "handover" }}
-{{- $values := pick $.Values.registrar "podLabels" "podAnnotations" "nodeSelector" "tolerations" "priorityClassName" "runtimeClassName" }}
+{{- /* Fresh keys keep a new release from the queue of an uninstalled one. */}}
+{{- if and $.Release.IsInstall (or $.Values.insecure $.Values.keys.existingSecret) }}
+{{- range (lookup "v1" "Pod" $.Release.Namespace "").items }}
+{{- $labels := default dict .metadata.labels }}
+{{- if and .metadata.deletionTimestamp (eq (get $labels "app.kubernetes.io/component") "handover") (eq (get $labels "app.kubernetes.io/instance") $.Release.Name) }}
+{{- fail (printf "a pod of the uninstalled release may still hold its queue, which this release would run. Wait a minute, or run `kubectl -n %s delete pod %s --now`." $.Release.Namespace .metadata.name) }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- $values := pick $.Values.registrar "nodeSelector" "tolerations" "priorityClassName" "runtimeClassName" }}
 {{- $_ := set $values "affinity" (pick (default dict $.Values.registrar.affinity) "nodeAffinity") }}
 {{- /* On the registrar's machine, a drain would evict both pods. */}}
 {{- $registrar := set (include "tandem.selectorLabels" $ | fromYaml) "app.kubernetes.io/component" "registrar" }}
@@ -19,7 +28,7 @@ spec:
     {{- include "tandem.selectorLabels" $ | nindent 4 }}
     {{- toYaml $component | nindent 4 }}
   ports:
-    - {name: tcp-handover, port: 8400}
+    - {name: tcp-handover, port: 7948}
 ---
 # Holds the history and the queue while the pod of the only registrar is replaced.
 apiVersion: apps/v1
@@ -28,6 +37,7 @@ metadata:
   {{- include "tandem.metadata" (list $ $name "handover" $.Values.registrar.annotations) | nindent 2 }}
 spec:
   replicas: 1
+  minReadySeconds: 2 # In place of a probe, which an image without the handover would fail.
   strategy: # An update replaces the registrar at the same time, so one pod must always be there.
     type: RollingUpdate
     rollingUpdate: {maxSurge: 1, maxUnavailable: 0}
@@ -48,22 +58,19 @@ spec:
           command: [/bin/registrar]
           args:
             - serve
-            - --http=:8400
             - --state-dir=/tmp/handover
             {{- if $.Values.insecure }}
             - --insecure
             {{- end }}
           env:
-            {{- /* The image of an earlier release ignores this, and runs a registrar that nobody joins. */}}
-            - {name: TANDEM_HANDOVER_SERVER, value: "true"}
+            {{- /* The image of an earlier release ignores these, and runs an idle registrar on the loopback interface. */}}
+            - {name: TANDEM_HANDOVER_SERVER, value: ":7948"}
+            - {name: TANDEM_HANDOVER, value: "{{ $name }}:7948"}
             {{- if not $.Values.insecure }}
-            - {name: TANDEM_KEYS, value: /etc/tandem/keys}
+            - {name: TANDEM_HANDOVER_KEYS, value: /etc/tandem/keys}
             {{- end }}
           ports:
-            - {name: handover, containerPort: 8400}
-          readinessProbe:
-            tcpSocket: {port: handover}
-            periodSeconds: 2
+            - {name: handover, containerPort: 7948}
           {{- with $.Values.registrar.resources }}
           {{- $resources := dict "requests" (dict "cpu" "10m" "memory" "32Mi") "limits" (dict "memory" "128Mi") }}
           {{- with (default dict .limits).cpu }}{{/* A quota may demand it. */}}
@@ -72,6 +79,18 @@ spec:
           resources: {{- toYaml $resources | nindent 12 }}
           {{- end }}
           securityContext: {{- toYaml (default dict $.Values.securityContext) | nindent 12 }}
-          volumeMounts: {{- include "tandem.mounts" (list $ dict) | trim | nindent 12 }}
-      volumes: {{- include "tandem.volumes" (list $ dict "node" "registrar" "tokens") | trim | nindent 8 }}
+          volumeMounts:
+            - {name: tmp, mountPath: /tmp}
+            {{- if not $.Values.insecure }}
+            - {name: keys, mountPath: /etc/tandem/keys, readOnly: true}
+            {{- end }}
+      volumes:
+        - {name: tmp, emptyDir: {}}
+        {{- if not $.Values.insecure }}
+        - name: keys
+          secret:
+            secretName: {{ include "tandem.keys" $ | quote }}
+            defaultMode: 0440
+            items: [{key: registrar, path: registrar}]
+        {{- end }}
 {{- end }}

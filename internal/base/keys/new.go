@@ -7,10 +7,11 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
 )
 
-// Create makes a keys directory at dir, with new keys and one admin token. It never overwrites a file: if one
-// exists, the error names it.
+// Create makes a keys directory at dir, with new keys, one admin token and a new [ID]. It never overwrites keys or
+// tokens: if such a file exists, the error names it.
 func Create(dir string) error {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return fmt.Errorf("make directory of keys: %w", err)
@@ -30,7 +31,19 @@ func Create(dir string) error {
 			return err
 		}
 	}
-	return nil
+	return os.WriteFile(filepath.Join(dir, idFile), []byte(rand.Text()+"\n"), 0o600)
+}
+
+const idFile = "tandem-id"
+
+// ID returns a text that is new after each [Create] in dir, and that a rotation keeps. It is no secret, and is empty
+// for keys that were made in another way.
+func ID(dir string) string {
+	if dir == "" {
+		return ""
+	}
+	text, _ := readText(filepath.Join(dir, idFile), maxFile) // The file is optional.
+	return strings.TrimSpace(text)
 }
 
 func random() []byte {

@@ -89,6 +89,12 @@ at once.`,
 }
 
 func (s *server) run(cmd *cobra.Command, _ []string) error {
+	s.Handover = os.Getenv(handoverVar)
+	handoverAddr := os.Getenv(handoverServerVar)
+	if handoverAddr != "" {
+		s.HTTP = handoverAddr
+		s.Keys = os.Getenv(handoverKeysVar)
+	}
 	if err := s.check(cmd); err != nil {
 		return err
 	}
@@ -103,10 +109,9 @@ func (s *server) run(cmd *cobra.Command, _ []string) error {
 	s.Logger = otelsetup.Logger(s.Logger)
 	s.Version = cli.ReadVersion().Version
 	s.Abort = cli.Abort(ctx)
-	if os.Getenv(handoverServerVar) == "true" {
+	if handoverAddr != "" {
 		return Explain(daemon.ServeHandover(ctx, s.Config), s.Config)
 	}
-	s.Handover = os.Getenv(handoverVar)
 	s.StateRoots = stateRoots()
 	s.Ready = func(r daemon.Ready) error { return s.announce(cmd.OutOrStdout(), r) }
 	err = errors.Join(Explain(daemon.Registrar(ctx, s.Config), s.Config), s.readyFile.remove())

@@ -11,7 +11,8 @@ import (
 // The chart sets these variables. They are not flags, which the images of earlier releases would refuse.
 const (
 	handoverVar       = "TANDEM_HANDOVER"        // See [daemon.Config].Handover.
-	handoverServerVar = "TANDEM_HANDOVER_SERVER" // If "true", serve runs a handover server in place of a registrar.
+	handoverServerVar = "TANDEM_HANDOVER_SERVER" // A host:port, where serve runs a handover server in place of a registrar.
+	handoverKeysVar   = "TANDEM_HANDOVER_KEYS"   // The directory with that server's registrar key.
 )
 
 // stateRoots returns where a registrar without storage may keep its history, the best place first.

@@ -17,17 +17,23 @@ import (
 
 // How long a registrar tries to reach a handover server. The cluster has no registrar meanwhile.
 const (
-	fetchTimeout     = 20 * time.Second
-	sendTimeout      = time.Second
-	sendQueueTimeout = 40 * time.Second // If runs wait. The DNS caches of Kubernetes may lack a server for 30 seconds.
+	fetchTimeout = 20 * time.Second
+	sendTimeout  = time.Second // For a history without runs.
 )
 
-// ServeHandover runs a handover server in place of a registrar, as [handover.Serve] does. It listens on cfg.HTTP, and
+// ServeHandover runs a handover server in place of a registrar, as [handover.Server] does. It listens on cfg.HTTP, and
 // keeps the files in cfg.StateDir.
 func ServeHandover(ctx context.Context, cfg Config) error {
-	c, err := openKeys(cfg.Keys, cfg.Realm)
-	if err != nil {
-		return err
+	s := &handover.Server{Dir: cfg.StateDir, Logger: cfg.Logger}
+	if cfg.Handover != "" {
+		s.Servers = cfg.handoverServers
+	}
+	if cfg.Keys != "" {
+		ring, err := keys.OpenKeyring(cfg.Keys, keys.Registrar)
+		if err != nil {
+			return err
+		}
+		s.Keys = ring
 	}
 	if _, err := statedir.Open(cfg.StateDir); err != nil {
 		return &StateError{err}
@@ -36,7 +42,11 @@ func ServeHandover(ctx context.Context, cfg Config) error {
 	if err != nil {
 		return &ListenError{PortHTTP, cfg.HTTP, err}
 	}
-	return handover.Serve(ctx, l, cfg.StateDir, c.registrars(), cfg.Abort)
+	return s.Serve(ctx, l, cfg.Abort)
+}
+
+func (c Config) handoverServers(ctx context.Context) ([]string, error) {
+	return handover.Lookup(ctx, c.Handover)
 }
 
 // registrars returns the keys that only registrars have.
@@ -47,23 +57,37 @@ func (c *credentials) registrars() *keys.Keyring {
 	return c.rings[keys.Registrar]
 }
 
-// takeOver fetches the history of the registrar's predecessor.
+// takeOver fetches the history of the registrar's predecessor, and makes sure that no copy runs the same queue.
 func (r *registrar) takeOver(ctx context.Context) error {
 	if r.cfg.Handover == "" || r.cfg.StateDir == "" || r.cfg.Database != nil {
 		return nil
 	}
-	r.handover = &handover.Client{
-		Servers: func(ctx context.Context) ([]string, error) { return handover.Lookup(ctx, r.cfg.Handover) },
-		Keys:    r.keys.registrars(), Dir: r.cfg.StateDir, Files: []string{witnessFile, store.FileName}, Timeout: fetchTimeout,
+	c := &handover.Client{
+		Servers: r.cfg.handoverServers, Logger: r.cfg.Logger,
+		Keys: r.keys.registrars(), Dir: r.cfg.StateDir, Files: []string{witnessFile, store.FileName}, Timeout: fetchTimeout,
 	}
-	switch err := r.handover.Fetch(ctx); {
+	switch err := c.Fetch(ctx); {
 	case errors.Is(err, handover.ErrNoAnswer) && ctx.Err() == nil:
-		// Log: The registrar starts with an empty history and queue. Check the chart's handover pod.
+		// Log: The registrar starts with an empty history and queue. Unless this is a first install, check the chart's
+		// handover pod.
 		r.cfg.Logger.Warn("history not taken over", slog.Any("error", err))
 	case err != nil:
 		return fmt.Errorf("take over the history: %w", err)
 	}
+	c.Timeout = handover.DNSTimeout
+	if err := c.Discard(ctx, func(why error) error { return r.holdQueue(ctx, why) }); err != nil {
+		return fmt.Errorf("take over the history: %w", err)
+	}
+	r.handover = c
 	return nil
+}
+
+// holdQueue puts the waiting runs on hold, because a successor may get them from a handover server.
+func (r *registrar) holdQueue(ctx context.Context, why error) error {
+	// Log: The handover pod may still have a copy of the queue, so waiting runs are put on hold. Delete that pod, and
+	// [release them](history.md#runs-on-hold) when it is gone.
+	r.cfg.Logger.Error("copy of the history not discarded; waiting runs are put on hold", slog.Any("error", why))
+	return store.HoldDir(context.WithoutCancel(ctx), r.cfg.StateDir)
 }
 
 // handOver leaves the history of a registrar that has stopped for its successor.
@@ -71,7 +95,10 @@ func (r *registrar) handOver(ctx context.Context) {
 	if r.handover == nil {
 		return
 	}
-	r.discarding.Wait()
+	r.sweeping.Wait()
+	if r.leavesOthers { // They go on with the queue, so a copy would be outdated.
+		return
+	}
 	ctx, stop := context.WithCancel(context.WithoutCancel(ctx))
 	var watching sync.WaitGroup
 	defer watching.Wait()
@@ -86,14 +113,14 @@ func (r *registrar) handOver(ctx context.Context) {
 	err := errors.New("the history is still open")
 	if r.history == nil || r.isHistoryClosed.Load() {
 		r.handover.Timeout = sendTimeout
-		if store.DirHasUnbegun(r.cfg.StateDir) {
-			r.handover.Timeout = sendQueueTimeout
+		if store.DirHasRuns(r.cfg.StateDir) {
+			r.handover.Timeout = handover.DNSTimeout
 		}
 		err = r.handover.Send(ctx)
 	}
 	if err != nil {
 		// Log: If the pod of the only registrar is replaced now, the history and the queue are lost. Check the chart's
-		// handover pod. This is expected in `helm uninstall`, and when you add registrars.
+		// handover pod, unless this is `helm uninstall`.
 		r.cfg.Logger.Warn("history not handed over", slog.Any("error", err))
 	}
 }

@@ -18,6 +18,10 @@ import (
 // reconnectTime is how long nodes may take to connect to a registrar that has just started.
 const reconnectTime = 3 * time.Second
 
+// returnTimeout is how long a registrar with waiting runs in a default directory waits for the registrars of its last
+// start. Then it goes on alone, which puts those runs on hold.
+const returnTimeout = 50 * time.Second
+
 // doubt returns why there may be nodes that the registrar does not know, or "".
 func (r *registrar) doubt() string {
 	if err := r.isReady(); err != nil {
@@ -41,7 +45,7 @@ func (r *registrar) startHistory() (err error) {
 		Bus:   r.data, Realm: r.cfg.Realm, Self: history.Registrar{Name: r.cfg.Name, ID: r.discovery.Status().ID},
 		Nodes: r.nodes, Group: r.group, Witness: r.newWitness(), Actors: r.actors, QueueFor: r.cfg.QueueFor, IsTemporary: r.cfg.IsStateTemporary,
 	})
-	r.mayShrink.Store(r.hasDefaultDir && len(r.cfg.Join) == 0 && !r.history.HasUnbegun())
+	r.beganIdle.Store(r.hasDefaultDir && !r.history.HasUnbegun())
 	r.journal, err = journal.Collect(journal.CollectorConfig{Bus: r.data, Realm: r.cfg.Realm, Logger: r.cfg.Logger, History: r.history})
 	if err != nil {
 		return err
@@ -91,10 +95,20 @@ func (r *registrar) group() history.Group {
 	if len(g.Others) > 0 {
 		r.hasMet.Store(true)
 	}
-	// A default directory may be left from a larger cluster. That must not stop the queue of a lone registrar.
-	g.IsSet = g.IsSet || r.mayShrink.Load() && !r.hasMet.Load()
-	// The registrars that it should join may be a majority on the other side of a split.
-	if len(r.cfg.Join) > 0 && !r.hasMet.Load() {
+	if r.hasMet.Load() {
+		return g
+	}
+	return r.alone(g, time.Since(r.started))
+}
+
+// alone adjusts g for a registrar that has met no other since its start, which was age ago.
+func (r *registrar) alone(g history.Group, age time.Duration) history.Group {
+	switch {
+	case len(r.cfg.Join) == 0:
+		// A default directory may be left from a larger cluster. That must not stop the queue for good.
+		g.IsSet = g.IsSet || r.hasDefaultDir && (r.beganIdle.Load() || age >= returnTimeout)
+	case r.voters() != 1 || age < joinTimeout:
+		// The registrars that it should join may be a majority on the other side of a split.
 		g.Size = max(g.Size, 2)
 	}
 	return g

@@ -186,7 +186,8 @@ func Registrar(ctx context.Context, cfg Config) (err error) {
 	defer stopCalm()
 	r.wg.Go(func() { returnMemory(calm) })
 	if r.handover != nil {
-		r.discarding.Go(func() { r.handover.Discard(calm) })
+		r.sweeping.Go(func() { r.handover.Sweep(calm) })
+		defer func() { r.leavesOthers = len(r.group().Others) > 0 }()
 	}
 	select {
 	case <-ctx.Done():
@@ -234,9 +235,10 @@ type registrar struct {
 	wg          sync.WaitGroup
 
 	hasDefaultDir   bool
-	mayShrink       atomic.Bool      // whether the queue may go on without the registrars of an earlier start
+	beganIdle       atomic.Bool      // whether a default directory had no waiting runs at the start
 	handover        *handover.Client // nil without Config.Handover
-	discarding      sync.WaitGroup
+	sweeping        sync.WaitGroup
+	leavesOthers    bool // whether other registrars were alive when the stop began
 	isHistoryClosed atomic.Bool
 }
 

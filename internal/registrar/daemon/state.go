@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/tandem-actors/tandem/internal/base/address"
+	"github.com/tandem-actors/tandem/internal/base/keys"
 	"github.com/tandem-actors/tandem/internal/base/statedir"
 	"github.com/tandem-actors/tandem/internal/registrar/defaultdir"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
@@ -80,8 +81,11 @@ func (c Config) label(ready Ready) defaultdir.Label {
 	urls := strings.Split(address.Strip(ready.NATSURL), ",")
 	slices.Sort(urls)
 	label := defaultdir.Label{
-		Owner: defaultdir.Owner{Host: host, Name: c.Name, Realm: c.Realm, Keys: absolute(c.Keys), Credentials: absolute(c.Credentials)},
-		NATS:  strings.Join(urls, ","), Gossip: ready.GossipAddr,
+		Owner: defaultdir.Owner{
+			Host: host, Name: c.Name, Realm: c.Realm,
+			Keys: absolute(c.Keys), KeysID: keys.ID(c.Keys), Credentials: absolute(c.Credentials),
+		},
+		NATS: strings.Join(urls, ","), Gossip: ready.GossipAddr,
 	}
 	switch {
 	case c.NATS != "" || hasFixedPort(c.NATSListen):

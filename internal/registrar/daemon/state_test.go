@@ -1,6 +1,14 @@
 package daemon
 
-import "testing"
+import (
+	"errors"
+	"os"
+	"testing"
+	"time"
+
+	"github.com/tandem-actors/tandem/internal/base/keys"
+	"github.com/tandem-actors/tandem/internal/registrar/history"
+)
 
 func TestLabel_tellsClustersApart(t *testing.T) {
 	t.Parallel()
@@ -24,6 +32,42 @@ func TestLabel_tellsClustersApart(t *testing.T) {
 		b := c.b.label(Ready{NATSURL: c.b.NATS + c.b.NATSListen})
 		if (a == b) != c.isSame {
 			t.Errorf("%s: got %+v and %+v, want equal: %v", name, a, b, c.isSame)
+		}
+	}
+}
+
+func TestLabel_tellsNewKeysFromRotatedOnes(t *testing.T) {
+	t.Parallel()
+	c := Config{Keys: newKeys(t)}
+	first := c.label(Ready{})
+	for _, step := range []keys.Step{keys.Add, keys.Use, keys.Drop} {
+		if err := keys.Change(c.Keys, step); err != nil || c.label(Ready{}) != first {
+			t.Errorf("a rotation changes the label (%v)", err)
+		}
+	}
+	if err := errors.Join(os.RemoveAll(c.Keys), keys.Create(c.Keys)); err != nil || c.label(Ready{}) == first {
+		t.Errorf("new keys keep the label (%v)", err)
+	}
+}
+
+func TestAlone_endsItsDoubt(t *testing.T) {
+	t.Parallel()
+	join := []string{"other"}
+	for name, c := range map[string]struct {
+		cfg  Config
+		age  time.Duration
+		want bool
+	}{
+		"others may return":   {Config{}, returnTimeout / 2, false},
+		"nobody has returned": {Config{}, returnTimeout, true},
+		"joins":               {Config{Join: join}, time.Hour, false},
+		"one voter, joining":  {Config{Join: join, Voters: 1}, 0, false},
+		"one voter":           {Config{Join: join, Voters: 1}, joinTimeout, true},
+	} {
+		r := &registrar{cfg: c.cfg, hasDefaultDir: true}
+		g := r.alone(history.Group{Size: 1, IsSet: c.cfg.Voters > 0}, c.age)
+		if got := g.IsSet && g.Size == 1; got != c.want {
+			t.Errorf("%s: it goes on alone: %v, want %v", name, got, c.want)
 		}
 	}
 }

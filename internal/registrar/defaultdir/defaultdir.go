@@ -34,6 +34,7 @@ type Owner struct {
 	Name        string `json:"name"`
 	Realm       string `json:"realm"`
 	Keys        string `json:"keys,omitempty"`        // A path.
+	KeysID      string `json:"keys_id,omitempty"`     // Tells new keys at that path from rotated ones.
 	Credentials string `json:"credentials,omitempty"` // A path.
 }
 

@@ -1,7 +1,9 @@
 // Package handover carries the history of a lone registrar to its successor, which starts with an empty disk.
 //
-// A registrar that has stopped sends its files to a server. The successor fetches them before it starts, and then has
-// the server discard them: an outdated copy would run queued runs again. The server does not interpret the files.
+// A registrar that has stopped sends its files to a server. The successor fetches them, and has the server discard
+// them before it starts: an outdated copy would run queued runs again. Each archive has an id, which stays in the
+// directories of its sender and its receiver until then. A server discards only the archive whose id it is given, and
+// sets any other aside.
 //
 // While the server itself is replaced, its host name stands for both processes. So a successor asks all addresses, and
 // a server does not stop while it holds files.
@@ -10,15 +12,18 @@ package handover
 import (
 	"archive/tar"
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
+	"log/slog"
 	"net"
 	"net/http"
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -31,7 +36,16 @@ const (
 	dialTimeout     = 2 * time.Second
 	retryPause      = 250 * time.Millisecond
 	transferTimeout = 2 * time.Minute // The chart gives a pod this much more time to stop and to start.
+	// nameTimeout is how long Fetch waits for a first address. It is short, because a first install has none either.
+	nameTimeout = 3 * time.Second
+	// DNSTimeout is how long an address may be missing. The DNS caches of Kubernetes lag by up to 30 seconds.
+	DNSTimeout = 40 * time.Second
 )
+
+// idFile has the id of an archive, and is its first file.
+const idFile = "handover-id"
+
+var errNoServer = errors.New("there is no handover server")
 
 // ErrNoAnswer says that a server which may hold the files does not answer.
 var ErrNoAnswer = errors.New("a handover server does not answer")
@@ -46,8 +60,10 @@ type Client struct {
 	Dir string
 	// Files are names in Dir. The directory counts as empty without the last one; the others may be missing.
 	Files []string
-	// Timeout is how long Send and Fetch try to reach a server. If zero, they try once.
+	// Timeout is how long Send, Fetch and Discard try to reach a server. If zero, they try once.
 	Timeout time.Duration
+	// Logger must not be nil.
+	Logger *slog.Logger
 }
 
 // Lookup returns each address of hostPort. A name that does not exist has none.
@@ -56,6 +72,8 @@ func Lookup(ctx context.Context, hostPort string) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
+	ctx, stop := context.WithTimeout(ctx, 5*dialTimeout)
+	defer stop()
 	addrs, err := net.DefaultResolver.LookupHost(ctx, host)
 	if e, ok := errors.AsType[*net.DNSError](err); ok && e.IsNotFound {
 		return nil, nil
@@ -71,8 +89,8 @@ func (c *Client) Send(ctx context.Context) error {
 	if c.isEmpty() {
 		return nil
 	}
-	return c.retry(ctx, func(addrs []string) error {
-		err := errors.New("there is no handover server")
+	return c.retry(ctx, c.Timeout, func(addrs []string) error {
+		err := errNoServer
 		for _, addr := range addrs {
 			if err = c.put(ctx, addr); err == nil {
 				break
@@ -88,7 +106,7 @@ func (c *Client) Fetch(ctx context.Context) error {
 		return nil
 	}
 	isHeld := false
-	err := c.retry(ctx, func(addrs []string) (failures error) {
+	err := c.retry(ctx, nameTimeout, func(addrs []string) (failures error) {
 		for _, addr := range addrs {
 			err := c.ask(ctx, http.MethodGet, addr, nil, func(r io.Reader) error {
 				isHeld = true
@@ -107,20 +125,89 @@ func (c *Client) Fetch(ctx context.Context) error {
 	return err
 }
 
-// Discard removes the files from all servers. It tries at least once, and goes on until it succeeds or ctx is done.
-func (c *Client) Discard(ctx context.Context) {
-	for pause := retryPause; ; pause = min(2*pause, 10*time.Second) {
-		// An abandoned request could arrive late, and remove the files of the next Send.
-		attempt, stop := context.WithTimeout(context.WithoutCancel(ctx), 3*dialTimeout)
-		addrs, err := c.Servers(attempt)
+// Discard has the server remove its copy of a directory that was sent or fetched. If that server does not confirm in
+// time, Discard calls disarm, which must make the directory safe to use beside its copy. After an error, the directory
+// must be neither used nor sent.
+func (c *Client) Discard(ctx context.Context, disarm func(why error) error) error {
+	path := filepath.Join(c.Dir, idFile)
+	id, err := os.ReadFile(path)
+	if errors.Is(err, fs.ErrNotExist) || c.isEmpty() {
+		return os.RemoveAll(path)
+	}
+	if err != nil {
+		return err
+	}
+	// A stop does not end the wait, or two quick updates in a row could disarm the directory.
+	ctx = context.WithoutCancel(ctx)
+	why := c.retry(ctx, c.Timeout, func(addrs []string) error {
+		failures := errors.New("no handover server has confirmed")
 		for _, addr := range addrs {
-			err = errors.Join(err, c.ask(attempt, http.MethodDelete, addr, nil, nil))
+			outcome, err := c.clear(ctx, addr, string(id))
+			if outcome == discarded {
+				return nil
+			}
+			failures = errors.Join(failures, err)
 		}
-		stop()
-		if err == nil || sleep.For(ctx, pause) != nil {
-			return
+		return failures
+	})
+	if why != nil {
+		if err := disarm(why); err != nil {
+			return err
 		}
 	}
+	return os.Remove(path)
+}
+
+// Sweep has all servers set their archives aside, so that no successor takes one for the files of this registrar. It
+// goes on until all have answered after [DNSTimeout], or ctx is done.
+func (c *Client) Sweep(ctx context.Context) {
+	began := time.Now()
+	hasWarned := false
+	for pause := retryPause; sleep.For(ctx, pause) == nil; pause = min(2*pause, 10*time.Second) {
+		addrs, failures := c.servers(ctx)
+		for _, addr := range addrs {
+			_, err := c.clear(ctx, addr, "")
+			failures = errors.Join(failures, err)
+		}
+		switch {
+		case time.Since(began) < DNSTimeout:
+		case failures == nil:
+			return
+		case !hasWarned:
+			hasWarned = true
+			// Log: The next update may lose the history and the queue. Check the chart's handover pod.
+			c.Logger.Warn("handover server does not answer", slog.Any("error", failures))
+		}
+	}
+}
+
+// clear has a server discard the archive with id, or set another aside. The outcome is empty if it holds none.
+func (c *Client) clear(ctx context.Context, addr, id string) (outcome string, err error) {
+	// An abandoned request could arrive late, and set the files of the next Send aside.
+	ctx, stop := context.WithTimeout(context.WithoutCancel(ctx), 3*dialTimeout)
+	defer stop()
+	err = c.ask(ctx, http.MethodDelete, addr, strings.NewReader(id), func(r io.Reader) (err error) {
+		outcome, err = readShort(r)
+		return err
+	})
+	if err == nil && outcome != "" && outcome != discarded {
+		logSetAside(c.Logger.With(slog.String("server", addr)), outcome)
+	}
+	return outcome, err
+}
+
+func readShort(r io.Reader) (string, error) {
+	text, err := io.ReadAll(io.LimitReader(r, 512))
+	return string(text), err
+}
+
+// servers returns at least one address, or an error.
+func (c *Client) servers(ctx context.Context) ([]string, error) {
+	addrs, err := c.Servers(ctx)
+	if err == nil && len(addrs) == 0 {
+		return nil, errNoServer
+	}
+	return addrs, err
 }
 
 func (c *Client) isEmpty() bool {
@@ -128,20 +215,24 @@ func (c *Client) isEmpty() bool {
 	return errors.Is(err, fs.ErrNotExist)
 }
 
-// retry calls try with the present servers until it succeeds, or c.Timeout is over.
-func (c *Client) retry(ctx context.Context, try func(addrs []string) error) error {
-	for deadline := time.Now().Add(c.Timeout); ; {
-		addrs, err := c.Servers(ctx)
+// retry calls try with the present servers until it succeeds, or c.Timeout is over. Until there has been a server,
+// the timeout is at most limit.
+func (c *Client) retry(ctx context.Context, limit time.Duration, try func(addrs []string) error) error {
+	for began := time.Now(); ; {
+		addrs, err := c.servers(ctx)
+		if !errors.Is(err, errNoServer) {
+			limit = c.Timeout
+		}
 		if err == nil {
 			err = try(addrs)
 		}
-		if err == nil || !time.Now().Before(deadline) || sleep.For(ctx, retryPause) != nil {
+		if err == nil || time.Since(began) >= min(limit, c.Timeout) || sleep.For(ctx, retryPause) != nil {
 			return err
 		}
 	}
 }
 
-// ask sends one request, and calls read if the answer has files.
+// ask sends one request, and calls read if the answer has a body.
 func (c *Client) ask(ctx context.Context, method, addr string, body io.Reader, read func(io.Reader) error) error {
 	request, err := http.NewRequestWithContext(ctx, method, "https://"+addr+route, body)
 	if err != nil {
@@ -162,7 +253,7 @@ func (c *Client) ask(ctx context.Context, method, addr string, body io.Reader, r
 	case answer.StatusCode == http.StatusOK && read != nil:
 		return read(answer.Body)
 	}
-	why, _ := io.ReadAll(io.LimitReader(answer.Body, 512)) // The status says enough without it.
+	why, _ := readShort(answer.Body) // The status says enough without it.
 	return fmt.Errorf("%s answers %s: %s", addr, answer.Status, why)
 }
 
@@ -177,6 +268,14 @@ func (c *Client) put(ctx context.Context, addr string) error {
 
 func (c *Client) pack(w io.Writer) error {
 	archive := tar.NewWriter(w)
+	id := rand.Text()
+	// This blocks until a server is connected, so the directory gets no id without one.
+	if err := archive.WriteHeader(&tar.Header{Name: idFile, Size: int64(len(id))}); err != nil {
+		return err
+	}
+	if err := save(filepath.Join(c.Dir, idFile), io.TeeReader(strings.NewReader(id), archive)); err != nil {
+		return err
+	}
 	for _, name := range c.Files {
 		if err := addFile(archive, filepath.Join(c.Dir, name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
@@ -203,13 +302,14 @@ func addFile(archive *tar.Writer, path string) error {
 }
 
 func (c *Client) unpack(r io.Reader) error {
+	names := append([]string{idFile}, c.Files...)
 	for archive := tar.NewReader(r); c.isEmpty(); {
 		header, err := archive.Next()
 		if err != nil {
 			return err
 		}
-		if i := slices.Index(c.Files, header.Name); i >= 0 { // A later release may send further files.
-			if err := save(filepath.Join(c.Dir, c.Files[i]), archive); err != nil {
+		if i := slices.Index(names, header.Name); i >= 0 { // A later release may send further files.
+			if err := save(filepath.Join(c.Dir, names[i]), archive); err != nil {
 				return err
 			}
 		}

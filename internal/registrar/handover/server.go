@@ -1,12 +1,14 @@
 package handover
 
 import (
+	"archive/tar"
 	"context"
 	"crypto/tls"
 	"errors"
 	"io"
 	"io/fs"
 	"log"
+	"log/slog"
 	"net"
 	"net/http"
 	"os"
@@ -17,20 +19,33 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/keys"
 )
 
-const route = "/v1/handover"
+const (
+	route = "/v1/handover"
+	// discarded answers a DELETE with the archive's id. Another id gets the path where the archive was set aside.
+	discarded = "discarded"
+	// holdTimeout is how long a stopping server waits for a successor. The chart kills it after 15 minutes.
+	holdTimeout = 14*time.Minute + 45*time.Second
+)
 
-// A server holds at most one archive.
-type server struct {
-	path string
+// A Server offers at most one archive.
+type Server struct {
+	// Dir has the archives.
+	Dir string
+	// Keys are those of which a client must have one. If nil, clients must have none either.
+	Keys *keys.Keyring
+	// Servers is that of the clients. If it stays empty, no successor can come. It may be nil.
+	Servers func(context.Context) ([]string, error)
+	// Logger must not be nil.
+	Logger *slog.Logger
 
-	mu       sync.Mutex // Guards isClosed, and is held while the archive changes.
+	mu       sync.Mutex // Guards what follows, and is held while the archive changes.
 	isClosed bool
+	asideAt  time.Time // When an archive was last set aside.
 }
 
-// Serve holds the files of a registrar in dir, for clients with one of the keys in ring. When ctx is done, it goes on
-// until it holds no files, or abort is closed. It closes l.
-func Serve(ctx context.Context, l net.Listener, dir string, ring *keys.Keyring, abort <-chan struct{}) error {
-	s := &server{path: filepath.Join(dir, "handover.tar")}
+// Serve answers clients until ctx is done, and then while somebody may come for an archive, unless abort is closed.
+// It closes l.
+func (s *Server) Serve(ctx context.Context, l net.Listener, abort <-chan struct{}) error {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET "+route, s.get)
 	mux.HandleFunc("PUT "+route, s.put)
@@ -39,9 +54,9 @@ func Serve(ctx context.Context, l net.Listener, dir string, ring *keys.Keyring, 
 	web := &http.Server{Handler: mux, ReadTimeout: transferTimeout, ReadHeaderTimeout: 5 * dialTimeout, ErrorLog: log.New(io.Discard, "", 0)}
 	failed := make(chan error, 1)
 	var serving sync.WaitGroup
-	serving.Go(func() { failed <- web.Serve(tls.NewListener(l, tlsConfig(ring))) })
+	serving.Go(func() { failed <- web.Serve(tls.NewListener(l, tlsConfig(s.Keys))) })
 	defer serving.Wait()
-	for ctx.Err() == nil || !s.tryClose() {
+	for wait := new(stopWait); ctx.Err() == nil || !s.tryClose() && !s.givesUp(ctx, wait); {
 		select {
 		case err := <-failed:
 			return errors.Join(err, web.Close())
@@ -56,45 +71,129 @@ func Serve(ctx context.Context, l net.Listener, dir string, ring *keys.Keyring, 
 	return web.Close()
 }
 
-// tryClose reports whether s holds no archive. If so, s accepts none from now on.
-func (s *server) tryClose() bool {
+// A stopWait is the wait of a stopping server for a successor.
+type stopWait struct {
+	began time.Time
+	named time.Time // When the servers last had an address.
+}
+
+// givesUp reports whether w has lasted too long, or the servers have lost their name, as after `helm uninstall`.
+func (s *Server) givesUp(ctx context.Context, w *stopWait) bool {
+	now := time.Now()
+	if w.began.IsZero() {
+		*w = stopWait{began: now, named: now}
+	}
+	if s.mayHaveName(context.WithoutCancel(ctx)) {
+		w.named = now
+	}
+	if now.Sub(w.began) < holdTimeout && now.Sub(w.named) < DNSTimeout {
+		return false
+	}
+	// Log: The handover pod ends, and the history and the queue in it are lost. This is expected in `helm uninstall`.
+	s.Logger.Warn("no registrar has fetched the history")
+	return true
+}
+
+func (s *Server) mayHaveName(ctx context.Context) bool {
+	if s.Servers == nil {
+		return true
+	}
+	addrs, err := s.Servers(ctx)
+	return err != nil || len(addrs) > 0
+}
+
+func (s *Server) path() string { return filepath.Join(s.Dir, "handover.tar") }
+
+// tryClose reports whether s offers no archive, and has set none aside lately. If so, s accepts none from now on.
+func (s *Server) tryClose() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.isClosed = s.isEmpty()
+	s.isClosed = s.isEmpty() && time.Since(s.asideAt) > holdTimeout
 	return s.isClosed
 }
 
-func (s *server) isEmpty() bool {
-	_, err := os.Stat(s.path)
+func (s *Server) isEmpty() bool {
+	_, err := os.Stat(s.path())
 	return errors.Is(err, fs.ErrNotExist)
 }
 
-func (s *server) get(w http.ResponseWriter, r *http.Request) {
+func (s *Server) get(w http.ResponseWriter, r *http.Request) {
 	if s.isEmpty() {
 		reply(w, nil)
 		return
 	}
-	http.ServeFile(w, r, s.path)
+	http.ServeFile(w, r, s.path())
 }
 
-func (s *server) put(w http.ResponseWriter, r *http.Request) {
+func (s *Server) put(w http.ResponseWriter, r *http.Request) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.isClosed {
 		reply(w, http.ErrServerClosed)
 		return
 	}
-	err := os.RemoveAll(s.path) // An earlier archive is outdated, even if this one does not arrive.
+	_, err := s.setAside() // An earlier archive is outdated, even if this one does not arrive.
 	if err == nil {
-		err = save(s.path, r.Body)
+		err = save(s.path(), r.Body)
 	}
 	reply(w, err)
 }
 
-func (s *server) discard(w http.ResponseWriter, _ *http.Request) {
+func (s *Server) discard(w http.ResponseWriter, r *http.Request) {
+	id, err := readShort(r.Body)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	reply(w, os.RemoveAll(s.path))
+	if err != nil || s.isEmpty() {
+		reply(w, err)
+		return
+	}
+	outcome := discarded
+	if s.holds(id) {
+		err = os.Remove(s.path())
+	} else {
+		outcome, err = s.setAside()
+	}
+	if err != nil {
+		reply(w, err)
+		return
+	}
+	_, _ = io.WriteString(w, outcome) // A client without an answer assumes that the archive remains.
+}
+
+// holds reports whether the archive is known to have id.
+func (s *Server) holds(id string) bool {
+	f, err := os.Open(s.path())
+	if err != nil {
+		return false
+	}
+	defer f.Close()
+	archive := tar.NewReader(f)
+	if _, err := archive.Next(); err != nil {
+		return false
+	}
+	own, err := readShort(archive)
+	return err == nil && own == id
+}
+
+// setAside renames the archive, if there is one, and returns its new path.
+func (s *Server) setAside() (string, error) {
+	if s.isEmpty() {
+		return "", nil
+	}
+	s.asideAt = time.Now()
+	path := filepath.Join(s.Dir, "set-aside-"+s.asideAt.UTC().Format("20060102T150405.000000000")+".tar")
+	if err := os.Rename(s.path(), path); err != nil {
+		return "", err
+	}
+	logSetAside(s.Logger, path)
+	return path, nil
+}
+
+func logSetAside(logger *slog.Logger, path string) {
+	const hint = "copy the file before the handover pod ends, unpack it with tar, and run: registrar restore history.db --state-dir DIR"
+	// Log: A registrar has started without the history in `file`, which lasts as long as the handover pod. You can
+	// [restore it](kubernetes.md#when-the-handover-pod-is-down).
+	logger.Error("history set aside", slog.String("file", path), slog.String("hint", hint))
 }
 
 func reply(w http.ResponseWriter, err error) {

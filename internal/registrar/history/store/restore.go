@@ -10,6 +10,9 @@ import (
 	"os"
 	"path/filepath"
 	"time"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/journal"
 )
 
 // unlimited returns the configuration of a store in dir that removes nothing. The limits apply when a registrar opens it.
@@ -55,14 +58,47 @@ func Check(ctx context.Context, r io.Reader) (Backup, error) {
 }
 
 // DirHasUnbegun is [Store.HasUnbegun] for the directory of a stopped store.
-func DirHasUnbegun(dir string) bool {
+func DirHasUnbegun(dir string) bool { return dirHas(dir, (*Store).HasUnbegun) }
+
+// DirHasRuns reports whether the directory of a stopped store may have a run in any state.
+func DirHasRuns(dir string) bool {
+	return dirHas(dir, func(s *Store) bool {
+		found, _ := s.Runs(journal.RunQuery{Limit: 1}, func(*Entry) bool { return true })
+		return len(found) > 0
+	})
+}
+
+func dirHas(dir string, finds func(*Store) bool) bool {
 	if !mayHaveData(filepath.Join(dir, FileName)) {
 		return false
 	}
 	s := Open(unlimited(dir))
 	status := s.Status()
-	has := !status.Lasts || status.IsSalvaging || s.HasUnbegun()
+	has := !status.Lasts || status.IsSalvaging || finds(s)
 	return s.Close() != nil || has
+}
+
+// HoldDir puts the queued runs in the directory of a stopped store on hold.
+func HoldDir(ctx context.Context, dir string) error {
+	s := Open(unlimited(dir))
+	err := s.Queued(s.Status().ID, identity.UUID{}, func(ids []identity.UUID) error {
+		var held []*Entry
+		size := 0
+		for i, id := range ids {
+			if e := s.Get(id); e != nil && e.IsUnbegun() {
+				held = append(held, e.Held())
+				size += e.Size()
+			}
+			if len(held) == maxWrites || size > maxBytes || i == len(ids)-1 {
+				if err := s.Write(ctx, held); err != nil {
+					return err
+				}
+				held, size = nil, 0
+			}
+		}
+		return nil
+	})
+	return errors.Join(err, s.Close())
 }
 
 // isDatabase reports whether r begins like a file of bbolt.
