@@ -57,11 +57,11 @@ type gossipHost struct {
 type gossipGroup struct {
 	group
 	host         gossipHost
-	done         context.Context                 // stops the delivery of queued messages
-	meta         []byte                          // name and route
-	queue        memberlist.TransmitLimitedQueue // pending broadcasts, at most two per instance
-	configured   []string                        // the seeds from the configuration
-	searchFailed atomic.Bool                     // the last search found no other registrar
+	done         context.Context // stops the delivery of queued messages
+	meta         []byte          // name and route
+	queue        broadcastQueue  // pending broadcasts, at most two per instance
+	configured   []string        // the seeds from the configuration
+	searchFailed atomic.Bool     // the last search found no other registrar
 
 	dropped, malformed atomic.Uint64 // see Counts
 	releases           memberReleases
@@ -95,9 +95,11 @@ func joinGossip(ctx context.Context, cfg GossipConfig, host gossipHost) (*gossip
 	g.savedAddrs = host.Peers
 	g.lookup = cfg.lookup
 	g.keys = cfg.Keys
-	g.queue.NumNodes = func() int { return int(g.alive.Load()) }
-	// Each broadcast is sent about 4*log10(members+1) times, as memberlist does with its own.
-	g.queue.RetransmitMult = 4
+	g.queue = &memberlist.TransmitLimitedQueue{
+		NumNodes: func() int { return int(g.alive.Load()) },
+		// Each broadcast is sent about 4*log10(members+1) times, as memberlist does with its own.
+		RetransmitMult: 4,
+	}
 	g.queue.QueueBroadcast(broadcast{"ballast", make([]byte, ballastSize)})
 	// A newline separates the name and the route in g.meta.
 	if len(cfg.Route) > maxRoute || strings.Contains(cfg.Route, "\n") {

@@ -29,7 +29,7 @@ const (
 // A group is the event delegate of its memberlist, which calls the Notify methods with its locks held. They must
 // therefore neither block nor call memberlist.
 type group struct {
-	list *memberlist.Memberlist
+	list memberList
 	self string // the name of this member, new for each start
 	// seeds returns the addresses to try in a search, besides the remembered ones.
 	seeds func(ctx context.Context) []string

@@ -18,7 +18,7 @@ type RingPort struct {
 	addr      string
 	ring      *Ring              // it has the sockets, and is opened on admission
 	config    *memberlist.Config // of the ring
-	guest     *memberlist.Memberlist
+	guest     memberList
 	isMember  bool // owned by run until it has ended
 	wg        sync.WaitGroup
 	closeOnce sync.Once
