@@ -246,7 +246,7 @@ func (c *Client) ask(ctx context.Context, method, addr string, body io.Reader, r
 	if err != nil {
 		return err
 	}
-	defer answer.Body.Close()
+	defer func() { _ = answer.Body.Close() }() // It was only read.
 	switch {
 	case answer.StatusCode == http.StatusNoContent:
 		return nil
