@@ -894,7 +894,7 @@ spec:
       serviceAccountName: "tandem"
       automountServiceAccountToken: false
       enableServiceLinks: false
-      terminationGracePeriodSeconds: 133
+      terminationGracePeriodSeconds: 183
       securityContext:
         runAsNonRoot: true
         seccompProfile:

@@ -230,7 +230,7 @@ spec:
       serviceAccountName: "default"
       automountServiceAccountToken: false
       enableServiceLinks: false
-      terminationGracePeriodSeconds: 133
+      terminationGracePeriodSeconds: 183
       securityContext:
         fsGroup: 65532
         runAsGroup: 65532

@@ -559,7 +559,7 @@ spec:
       serviceAccountName: "tandem"
       automountServiceAccountToken: false
       enableServiceLinks: false
-      terminationGracePeriodSeconds: 133
+      terminationGracePeriodSeconds: 183
       securityContext:
         fsGroup: 65532
         runAsGroup: 65532

@@ -1,16 +1,9 @@
 {{- include "tandem.complete" . }}
 {{- with $name := include "tandem.handover" . }}
 {{- $component := dict "app.kubernetes.io/component" "handover" }}
-{{- /* Fresh keys keep a new release from the queue of an uninstalled one. */}}
-{{- if and $.Release.IsInstall (or $.Values.insecure $.Values.keys.existingSecret) }}
-{{- range (lookup "v1" "Pod" $.Release.Namespace "").items }}
-{{- $labels := default dict .metadata.labels }}
-{{- if and .metadata.deletionTimestamp (eq (get $labels "app.kubernetes.io/component") "handover") (eq (get $labels "app.kubernetes.io/instance") $.Release.Name) }}
-{{- fail (printf "a pod of the uninstalled release may still hold its queue, which this release would run. Wait a minute, or run `kubectl -n %s delete pod %s --now`." $.Release.Namespace .metadata.name) }}
-{{- end }}
-{{- end }}
-{{- end }}
-{{- $values := pick $.Values.registrar "nodeSelector" "tolerations" "priorityClassName" "runtimeClassName" }}
+{{- $values := pick $.Values.registrar "nodeSelector" "tolerations" "priorityClassName" "runtimeClassName" "podLabels" }}
+{{- /* A policy or a service mesh may need the labels and annotations. But the pod has no metrics. */}}
+{{- $_ := set $values "podAnnotations" (omit (default dict $.Values.registrar.podAnnotations) "prometheus.io/scrape") }}
 {{- $_ := set $values "affinity" (pick (default dict $.Values.registrar.affinity) "nodeAffinity") }}
 {{- /* On the registrar's machine, a drain would evict both pods. */}}
 {{- $registrar := set (include "tandem.selectorLabels" $ | fromYaml) "app.kubernetes.io/component" "registrar" }}

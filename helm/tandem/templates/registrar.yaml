@@ -34,7 +34,7 @@ spec:
     metadata:
       {{- include "tandem.podMetadata" (list . .Values.registrar $component dict (printf "state,%s" (include "tandem.emptyDirs" .Values.registrar) | trimSuffix ",")) | nindent 6 }}
     spec:
-      {{- include "tandem.podSpec" (list . .Values.registrar $component (add (ternary 10 130 (empty $handover)) (include "tandem.seconds" .Values.registrar.preStopGrace))) | nindent 6 }}
+      {{- include "tandem.podSpec" (list . .Values.registrar $component (add (ternary 10 180 (empty $handover)) (include "tandem.seconds" .Values.registrar.preStopGrace))) | nindent 6 }}
       containers:
         - name: registrar
           image: {{ include "tandem.image" (list . nil) | quote }}

@@ -15,11 +15,8 @@ import (
 	"github.com/tandem-actors/tandem/internal/serve/web"
 )
 
-// How long a registrar tries to reach a handover server. The cluster has no registrar meanwhile.
-const (
-	fetchTimeout = 20 * time.Second
-	sendTimeout  = time.Second // For a history without runs.
-)
+// sendTimeout is how long a registrar tries to hand over a history without runs. The cluster has no registrar meanwhile.
+const sendTimeout = time.Second
 
 // ServeHandover runs a handover server in place of a registrar, as [handover.Server] does. It listens on cfg.HTTP, and
 // keeps the files in cfg.StateDir.
@@ -64,7 +61,7 @@ func (r *registrar) takeOver(ctx context.Context) error {
 	}
 	c := &handover.Client{
 		Servers: r.cfg.handoverServers, Logger: r.cfg.Logger,
-		Keys: r.keys.registrars(), Dir: r.cfg.StateDir, Files: []string{witnessFile, store.FileName}, Timeout: fetchTimeout,
+		Keys: r.keys.registrars(), Dir: r.cfg.StateDir, Files: []string{witnessFile, store.FileName}, Timeout: handover.DNSTimeout,
 	}
 	switch err := c.Fetch(ctx); {
 	case errors.Is(err, handover.ErrNoAnswer) && ctx.Err() == nil:
@@ -74,7 +71,6 @@ func (r *registrar) takeOver(ctx context.Context) error {
 	case err != nil:
 		return fmt.Errorf("take over the history: %w", err)
 	}
-	c.Timeout = handover.DNSTimeout
 	if err := c.Discard(ctx, func(why error) error { return r.holdQueue(ctx, why) }); err != nil {
 		return fmt.Errorf("take over the history: %w", err)
 	}

@@ -107,7 +107,7 @@ func (r *registrar) alone(g history.Group, age time.Duration) history.Group {
 	case len(r.cfg.Join) == 0:
 		// A default directory may be left from a larger cluster. That must not stop the queue for good.
 		g.IsSet = g.IsSet || r.hasDefaultDir && (r.beganIdle.Load() || age >= returnTimeout)
-	case r.voters() != 1 || age < joinTimeout:
+	case !r.hasDefaultDir || r.voters() != 1 || age < joinTimeout:
 		// The registrars that it should join may be a majority on the other side of a split.
 		g.Size = max(g.Size, 2)
 	}

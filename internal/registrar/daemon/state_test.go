@@ -69,5 +69,9 @@ func TestAlone_endsItsDoubt(t *testing.T) {
 		if got := g.IsSet && g.Size == 1; got != c.want {
 			t.Errorf("%s: it goes on alone: %v, want %v", name, got, c.want)
 		}
+		r.hasDefaultDir = false
+		if g := r.alone(history.Group{Size: 1, IsSet: c.cfg.Voters > 0}, c.age); g.IsSet && g.Size == 1 {
+			t.Errorf("%s: it goes on alone with --state-dir", name)
+		}
 	}
 }

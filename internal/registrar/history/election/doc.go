@@ -34,9 +34,10 @@
 //	E13 A queued run goes on hold if a registrar lacks it whose history no longer
 //	    reaches back to it. It may have ended there.
 //	E14 A term counts at least as many voters as the last one, unless an operator
-//	    has set their number. If it counts fewer, it puts all queued runs on hold
-//	    unless a majority of the old number has promised. A registrar that does not
-//	    answer is a voter, whatever its release.
+//	    has set their number, or a registrar without --state-dir or --join has
+//	    met no other since its start. If it counts fewer, it puts all queued runs
+//	    on hold unless a majority of the old number has promised. A registrar that
+//	    does not answer is a voter, whatever its release.
 //	E15 A term that counts more voters than the last one writes its first round only
 //	    when a majority has copied all from its leader.
 //
