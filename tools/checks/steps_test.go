@@ -41,6 +41,7 @@ func TestHiddenStep(t *testing.T) {
 		"if timer.Stop(); ok {}":              true,
 		"if ok {} else if a = b; b {}":        true,
 		"switch n := f(); k { case 1: g(n) }": true,
+		"switch n++; x.(type) {}":             true,
 		"a, b, c := 1, 2, 3":                  true,
 		"const a, b, c = 1, 2, 3":             true,
 	} {
@@ -76,6 +77,10 @@ func hiddenStep(n ast.Node) string {
 	case *ast.SwitchStmt:
 		if n.Init != nil && !tests(conditionsOf(n), n.Init) {
 			return "the cases ignore the statement before them"
+		}
+	case *ast.TypeSwitchStmt:
+		if n.Init != nil {
+			return "the type switch begins with another statement"
 		}
 	}
 	return ""

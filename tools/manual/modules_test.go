@@ -52,7 +52,8 @@ func fetchModules(t *testing.T, root string) error {
 	if err == nil {
 		return nil
 	}
-	if ctx.Err() == nil && !isFailedDownload(out) {
+	isOffline := ctx.Err() != nil || isFailedDownload(out)
+	if !isOffline || os.Getenv("TANDEM_TEST_CI") != "" { // CI must not skip the pages.
 		t.Fatalf("go mod tidy in a module that imports Tandem: %v\n%s", err, out)
 	}
 	return fmt.Errorf("go mod tidy cannot download its modules: %w\n%.2000s", err, out)
