@@ -99,3 +99,22 @@ func TestCore_workMayRunOnANodeThatHasStalled(t *testing.T) {
 		}
 	}
 }
+
+// A frozen node that goes on sends a heartbeat before it learns of its eviction, and refutes that only afterwards.
+func TestCore_workMayRunOnAnEvictedNodeThatIsHeardAgain(t *testing.T) {
+	for _, silence := range []time.Duration{0, 5 * time.Second} {
+		b := newBench(t, 0)
+		all := b.authors(10)
+		b.beats(benchBeat, all...)
+		b.beats(silence, all[1:]...)
+		b.timeToEvict(all[0], "", all[1:])
+		b.beats(benchBeat, all...)
+		b.wantState("before it refutes", all[0], StateEvicted)
+		if got := len(b.mayWork(b.now)); got != 10 {
+			t.Errorf("evicted after a silence of %v, and heard again: work may run on %d nodes, want 10", silence, got)
+		}
+		if got := len(b.mayWork(b.now.Add(stalledFor))); got != 9 {
+			t.Errorf("long after its last heartbeat, work may run on %d nodes, want 9", got)
+		}
+	}
+}

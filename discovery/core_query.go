@@ -183,13 +183,16 @@ const (
 )
 
 // mayWork returns the nodes on which work may run, unsorted: those that are up or suspect, or have stalled. A stalled
-// node was evicted, but may only be paused, so its work may still go on; see stallTime.
+// node was evicted, but may only be paused, so its work may still go on; see stallTime. So may that of a node that has
+// been heard since its eviction.
 func (r *registry) mayWork(now time.Time) (nodes []identity.NodeID) {
 	for _, inst := range r.list {
 		ts, isEvicted := r.tombstones[inst.head.Node.UUID]
 		at := time.Unix(0, ts.At)
 		hasStalled := isEvicted && !ts.IsFinal() && !inst.lastHeard.IsZero() && at.Sub(inst.lastHeard) >= r.beat+stallTime && now.Sub(at) < stalledFor
-		if hasStalled || r.state(inst) != StateEvicted {
+		// A node that goes on is heard before it learns of its eviction and refutes it.
+		isBack := isEvicted && inst.lastHeard.After(inst.since) && now.Sub(inst.lastHeard) < stalledFor
+		if hasStalled || isBack || r.state(inst) != StateEvicted {
 			nodes = append(nodes, inst.head.Node)
 		}
 	}
