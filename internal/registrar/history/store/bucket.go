@@ -15,7 +15,7 @@ func mappedPages(tx *bolt.Tx) *pages {
 	data := unsafe.Slice(*(**byte)(unsafe.Pointer(&info.Data)), tx.Size())
 	return &pages{
 		read: func(at, n int64) []byte { return data[at : at+n] }, size: int64(info.PageSize),
-		count: uint64(tx.Size()) / uint64(info.PageSize), checked: make(map[uint64]page),
+		count: uint64(tx.Size()) / uint64(info.PageSize), checked: make(map[uint64]page), forBolt: true,
 	}
 }
 

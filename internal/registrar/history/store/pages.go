@@ -58,6 +58,7 @@ type pages struct {
 	count   uint64          // How many the file has.
 	checked map[uint64]page // If nil, each use checks a page again.
 	metas   int             // How many meta pages readPages has found valid.
+	forBolt bool            // bbolt uses these pages, and needs more than that they can be read.
 }
 
 // readPages returns the pages of a file of that length, and its newest valid meta page.
@@ -182,6 +183,11 @@ func (p *pages) below(g page, i int) page {
 	c := p.page(g.child(i))
 	if c.len() == 0 || i > 0 && bytes.Compare(c.key(0), g.key(i)) < 0 || i+1 < g.len() && bytes.Compare(c.key(c.len()-1), g.key(i+1)) >= 0 {
 		damage("page %d is in the wrong place", g.child(i))
+	}
+	// When bbolt writes a page, it looks for the page's first key in the branch. If that is not there, it adds a child,
+	// and the old one goes on pointing to a page that is now free.
+	if p.forBolt && !bytes.Equal(c.key(0), g.key(i)) {
+		damage("page %d does not begin with the key that its branch has", g.child(i))
 	}
 	return c
 }
