@@ -215,6 +215,7 @@ func (p *Port) Flush(ctx context.Context) error {
 	defer stop()
 	p.mu.Lock()
 	flushed := p.table.flushed()
+	p.wakeWriter() // A frame may have been offered, and not pushed.
 	p.mu.Unlock()
 	select {
 	case <-flushed:

@@ -119,3 +119,27 @@ func TestPort_heardIgnoresLaterFrames(t *testing.T) {
 		_, _ = busA.Close(), busB.Close()
 	})
 }
+
+// A closing node flushes its port, and must not depend on the Push of whoever has offered a frame.
+func TestPort_flushSendsWhatWasOnlyOffered(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		memory := transport.NewMemory()
+		busA, busB := memory.Attach(), memory.Attach()
+		a, b := listen(t, busA), listen(t, busB)
+		synctest.Wait() // The writer sleeps.
+		if _, err := a.Ask(b.id, nil, []byte("an opening")); err != nil {
+			t.Fatal(err)
+		}
+		ctx, stop := context.WithTimeout(t.Context(), 30*time.Second)
+		defer stop()
+		start := time.Now()
+		err := a.Flush(ctx)
+		if took := time.Since(start); err != nil || took != 0 {
+			t.Errorf("Flush() = %v after %v", err, took)
+		}
+		a.shut()
+		expect(t, b, a, transport.Control, "an opening")
+		b.shut()
+		_, _ = busA.Close(), busB.Close()
+	})
+}
