@@ -128,8 +128,8 @@ func findAndCall(ctx context.Context, n *cluster.Node, name string, do func(p *c
 
 // Callers by name do not notice that a node drains and closes: no call fails, though
 // all the time there are some.
-func TestDrain_callersByNameDoNotNotice(t *testing.T) {
-	testkit.SkipIfShort(t)
+func TestLongDrain_callersByNameDoNotNotice(t *testing.T) {
+	testkit.LongOrRace(t)
 	eachFabric(t, func(w *world) {
 		client := w.node("client")
 		w.spawn(w.node("stays"), "actor", serveDouble())

@@ -116,7 +116,7 @@ func TestDriver_lostTaskDoesNotSpoilTheHealedLink(t *testing.T) {
 // Openings that are refused as too many leave nothing behind.
 func TestLongDriver_refusedOpeningsLeaveNothing(t *testing.T) {
 	// Not parallel: it measures the heap.
-	testkit.Long(t)
+	testkit.LongOrRace(t)
 	synctest.Test(t, func(t *testing.T) {
 		n, err := cluster.Start(t.Context(), cluster.Config{Name: "a", MaxTasks: 1})
 		if err != nil {

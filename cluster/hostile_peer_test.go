@@ -24,7 +24,7 @@ import (
 // of them is kept.
 func TestLongHostile_H14_unknownNodes(t *testing.T) {
 	// Not parallel: it measures the heap.
-	testkit.Long(t)
+	testkit.LongOrRace(t)
 	eachFabric(t, func(w *world) {
 		a, b := w.node("a"), w.node("b")
 		s := newStranger(w)
@@ -63,7 +63,8 @@ func TestLongHostile_H14_unknownNodes(t *testing.T) {
 
 // H-14: a peer that opens more than MaxTasks allows gets ErrBusy for the rest;
 // when it answers nothing, all that it holds is given up.
-func TestHostile_H14_opensWithoutEnd(t *testing.T) {
+func TestLongHostile_H14_opensWithoutEnd(t *testing.T) {
+	testkit.LongOrRace(t)
 	inBubble(t, func(w *world) {
 		a, b := w.with(cluster.Config{Name: "a", MaxTasks: 100}), w.node("b")
 		s := newStranger(w)

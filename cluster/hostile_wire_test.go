@@ -187,7 +187,8 @@ func undisturbed(w *world, a, b *cluster.Node, disturb func(c *parent)) {
 // H-14: garbage, truncated and oversize messages, messages of other versions and
 // with every bit flipped, on every subject of two nodes: all are dropped and
 // counted, and neither a context nor the nodes notice.
-func TestHostile_H14_garbage(t *testing.T) {
+func TestLongHostile_H14_garbage(t *testing.T) {
+	testkit.LongOrRace(t)
 	seed := seeds(1)[0]
 	t.Logf("seed %d", seed)
 	eachFabric(t, func(w *world) {
@@ -353,7 +354,7 @@ func TestHostile_B23_forgedCaller(t *testing.T) {
 // each, and no memory; those of a thousand for one that is go through.
 func TestLongHostile_B29_H21_unknownContexts(t *testing.T) {
 	// Not parallel: it measures the heap.
-	testkit.Long(t)
+	testkit.LongOrRace(t)
 	const perBatch = 1000
 	total := sim.Often(1_000_000)
 	eachFabric(t, func(w *world) {

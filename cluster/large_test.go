@@ -144,8 +144,8 @@ func TestLarge_olderNodes(t *testing.T) {
 
 // A stream that nobody reads holds no more than one value may have. The next one waits at its
 // sender, and other contexts are served.
-func TestLarge_nobodyReads(t *testing.T) {
-	testkit.SkipIfShort(t)
+func TestLongLarge_nobodyReads(t *testing.T) {
+	testkit.LongOrRace(t)
 	const size = 3 << 20
 	blobs := cluster.Task[cluster.None, cluster.None, cluster.None, []byte, cluster.None]("blobs")
 	eachFabric(t, func(w *world) {
@@ -197,7 +197,8 @@ func TestLarge_nobodyReads(t *testing.T) {
 }
 
 // Where old messages may be dropped, no sender waits, however large they are.
-func TestLarge_oldOnesMakeRoom(t *testing.T) {
+func TestLongLarge_oldOnesMakeRoom(t *testing.T) {
+	testkit.LongOrRace(t)
 	const size, last = 3 << 20, 9
 	blobs := cluster.Task[cluster.None, cluster.None, cluster.None, []byte, cluster.None]("blobs")
 	eachFabric(t, func(w *world) {

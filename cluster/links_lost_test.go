@@ -13,6 +13,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/clustertest"
 	actorcontext "github.com/tandem-actors/tandem/context"
+	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/internal/testkit/sim"
 )
 
@@ -242,7 +243,8 @@ func TestLinks_H23_nobodyListens(t *testing.T) {
 // H-24: a thousand contexts, a hundred nodes that crash under some of them:
 // afterwards no table holds anything, and descriptors, subscriptions and
 // goroutines are as before, which eachFabric checks.
-func TestLinks_H24_nothingLeaks(t *testing.T) {
+func TestLongLinks_H24_nothingLeaks(t *testing.T) {
+	testkit.LongOrRace(t)
 	t.Parallel()
 	eachFabric(t, func(w *world) {
 		w.crashes = true

@@ -259,7 +259,8 @@ func callOneAfterTheOther(t *testing.T, rounds int) {
 }
 
 // Also when the answers have to wait for room, behind streams that take all there is.
-func TestMaxTasks_oneAfterTheOtherOnABusyLink(t *testing.T) {
+func TestLongMaxTasks_oneAfterTheOtherOnABusyLink(t *testing.T) {
+	testkit.LongOrRace(t)
 	pour := cluster.Task[cluster.None, cluster.None, cluster.None, []byte, cluster.None]("pour")
 	inBubble(t, func(w *world) {
 		a, b := w.with(cluster.Config{Name: "a", MaxTasks: 3}), w.node("b")
@@ -303,8 +304,8 @@ func TestMaxTasks_oneAfterTheOtherOnABusyLink(t *testing.T) {
 }
 
 // A task keeps its place until its answer is on its way, so a peer that reads nothing cannot make the node hold more.
-func TestMaxTasks_answersThatWaitCount(t *testing.T) {
-	testkit.SkipIfShort(t)
+func TestLongMaxTasks_answersThatWaitCount(t *testing.T) {
+	testkit.LongOrRace(t)
 	const most = 100
 	text := strings.Repeat("x", 16<<10)
 	ask := cluster.Func[cluster.None, string]("ask")

@@ -264,8 +264,8 @@ func TestStream_F19_creditMakesTheSenderWait(t *testing.T) {
 }
 
 // With all defaults, a sender waits for a slow reader, whatever the size of its messages.
-func TestStream_slowReaderGetsEverything(t *testing.T) {
-	testkit.SkipIfShort(t)
+func TestLongStream_slowReaderGetsEverything(t *testing.T) {
+	testkit.LongOrRace(t)
 	const rows = cluster.Task[int, cluster.None, cluster.None, []byte, int]("rows")
 	eachFabric(t, func(w *world) {
 		a, b := w.node("a"), w.node("b")

@@ -229,7 +229,8 @@ func TestProcess_G16_G17_middleDies(t *testing.T) {
 
 // G-19, G-20, G-21, J-25: who cannot be asked, since its process is frozen, is killed, also
 // below others that must live long enough for it, and the first error stays as it is.
-func TestProcess_G19_G20_G21_J25_frozen(t *testing.T) {
+func TestLongProcess_G19_G20_G21_J25_frozen(t *testing.T) {
+	testkit.LongOrRace(t)
 	t.Parallel()
 	for _, kind := range []cluster.Kind{leaf, middle} {
 		t.Run(kind.Name, func(t *testing.T) {

@@ -15,6 +15,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/clustertest"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/testkit"
 )
 
 // This file tests the start and the end of entities.
@@ -425,7 +426,8 @@ func TestKeepAlive_countsAsACall(t *testing.T) {
 	})
 }
 
-func TestEntity_evensOutAfterARollingRestart(t *testing.T) {
+func TestLongEntity_evensOutAfterARollingRestart(t *testing.T) {
+	testkit.LongOrRace(t)
 	t.Parallel()
 	inRooms(t, func(r *rooms) {
 		const keys = 450

@@ -12,6 +12,7 @@ import (
 	"github.com/tandem-actors/tandem/discovery/internal/fake"
 	"github.com/tandem-actors/tandem/fault"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/internal/testkit/sim"
 	"github.com/tandem-actors/tandem/transport"
 )
@@ -148,7 +149,8 @@ func TestRegistrar_livingNamesakesCoexist(t *testing.T) {
 	})
 }
 
-func TestRegistrar_largeLogsCrossInParts(t *testing.T) {
+func TestLongRegistrar_largeLogsCrossInParts(t *testing.T) {
+	testkit.LongOrRace(t)
 	inBubble(t, func(w *world) {
 		n := w.node("n")
 		n.mu.Lock()
@@ -298,7 +300,8 @@ func TestRegistrar_loopDoesNotWaitForALostBus(t *testing.T) {
 	})
 }
 
-func TestRegistrar_answersFitAMessage(t *testing.T) {
+func TestLongRegistrar_answersFitAMessage(t *testing.T) {
+	testkit.LongOrRace(t)
 	inBubble(t, func(w *world) {
 		w.registrar(nil)
 		name := strings.Repeat("a", identity.MaxName)

@@ -122,7 +122,7 @@ func (c *swarm) check(r *testRegistrar) error {
 
 // Many nodes start at the same moment. Then all die at once, and restart under their old names.
 func TestLongSwarm_A44_joinStormAndMassRestart(t *testing.T) {
-	testkit.Long(t)
+	testkit.LongOrRace(t)
 	inBubble(t, func(w *world) {
 		c := newSwarm(w)
 		c.start(fake.RingSize())

@@ -37,7 +37,8 @@ http {
 
 // A file goes to a program or a worker on another node, and comes back. With -figures it has 500 MB, and no node may
 // grow by more than 64 MB.
-func TestBytes_thereAndBack(t *testing.T) {
+func TestLongBytes_thereAndBack(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	dir, size := t.TempDir(), int64(12e6)
 	if *figures {

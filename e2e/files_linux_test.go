@@ -27,7 +27,8 @@ const project = `mkdir -p calc .git; touch .git/HEAD; printf 'module example.com
 	printf 'package calc\nimport "testing"\nfunc TestTwo(t *testing.T) { t.Errorf("got %%d", Two()) }\n' >calc/calc_test.go
 	`
 
-func TestFiles(t *testing.T) {
+func TestLongFiles(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	dir, tmp := t.TempDir(), t.TempDir()
 	settings := filepath.Join(dir, "node.yaml")

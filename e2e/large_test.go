@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/testkit"
 )
 
 // weigh returns the checksum of what it gets.
@@ -28,7 +29,8 @@ const (
 // While a large value passes between two processes, small calls and cancels go on, and the receiver
 // holds less than four times the value. A value over the limit is refused. With -v the test shows how
 // long calls and cancels take, which depends on the machine.
-func TestLarge_besideSmallCalls(t *testing.T) {
+func TestLongLarge_besideSmallCalls(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	r := serve(t)
 	far := r.peer("far", "sleeper")

@@ -342,7 +342,8 @@ func TestExec_explainsCtrlZ(t *testing.T) {
 }
 
 // The stall is longer than brokers wait for a client, and than the default of ResumeGrace.
-func TestLinkTimeout_letsJobsSurviveAStall(t *testing.T) {
+func TestLongLinkTimeout_letsJobsSurviveAStall(t *testing.T) {
+	testkit.Long(t)
 	s := newShell(t)
 	s.env = append(s.env, "TANDEM_LIMITS_LINK_TIMEOUT=1m")
 	gate, work := s.node("gate", "{}", "--direct", "off"), s.node("work", strings.Replace(shPool, "workers: 1", "workers: 2", 1))

@@ -21,7 +21,8 @@ import (
 // an interrupt of a process takes its actors out of the registry, which
 // is another process, whether they idle or stream; the registrar stays, and so
 // does who was streamed with.
-func TestRegistry_A06_A07_interruptedProcessLeaves(t *testing.T) {
+func TestLongRegistry_A06_A07_interruptedProcessLeaves(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	for what, stream := range map[string]bool{"idle": false, "streaming": true} {
 		for _, sig := range []syscall.Signal{syscall.SIGINT, syscall.SIGTERM} {
@@ -119,7 +120,8 @@ func TestRegistry_A20_killedProcess(t *testing.T) {
 
 // many processes with an actor of one name: all of them start, waiting finds
 // one, all are canceled together, and nothing is left of them.
-func TestRegistry_A41_manyNamesakes(t *testing.T) {
+func TestLongRegistry_A41_manyNamesakes(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	for _, many := range []int{2, 4, 8} {
 		t.Run(fmt.Sprint(many), func(t *testing.T) {

@@ -31,7 +31,8 @@ func countsUp(t *testing.T, lines []string) (last int) {
 	return last
 }
 
-func TestRuns_outliveGatewayAndRegistrar(t *testing.T) {
+func TestLongRuns_outliveGatewayAndRegistrar(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	outliveOutage(t, 0)
 }

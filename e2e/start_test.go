@@ -87,7 +87,8 @@ func TestStart_A27_strangerOnTheAddress(t *testing.T) {
 }
 
 // nor is a stranger taken for the NATS or the registrar that it is not.
-func TestStart_A27_strangerIsNotAdopted(t *testing.T) {
+func TestLongStart_A27_strangerIsNotAdopted(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	for what, answer := range strangers {
 		t.Run(what, func(t *testing.T) {

@@ -178,7 +178,8 @@ func TestSearch_isLikeGrep(t *testing.T) {
 	}
 }
 
-func TestSearch_isLikeGrepOnRealCode(t *testing.T) {
+func TestLongSearch_isLikeGrepOnRealCode(t *testing.T) {
+	testkit.LongOrRace(t)
 	t.Parallel()
 	src := filepath.Join(runtime.GOROOT(), "src") //nolint:staticcheck // Any large tree will do.
 	if _, err := os.Stat(src); err != nil {

@@ -92,7 +92,8 @@ var routeAccess = map[string]access{
 	"GET /readyz":                       {everyone, everyone},
 }
 
-func TestAccess_everyRouteWithEveryScope(t *testing.T) {
+func TestLongAccess_everyRouteWithEveryScope(t *testing.T) {
+	testkit.LongOrRace(t)
 	slow(t)
 	all, set := visitors(t)
 	cfg := Config{Tokens: set, Tools: testTools, Metrics: http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})}

@@ -54,7 +54,8 @@ func TestRun_refusesLongBodiesBeforeTheyCome(t *testing.T) {
 }
 
 // What an actor in Go may be sent, a client of the gateway may send, too, and get.
-func TestRun_largeBodies(t *testing.T) {
+func TestLongRun_largeBodies(t *testing.T) {
+	testkit.LongOrRace(t)
 	t.Parallel()
 	if testing.Short() {
 		t.Skip("sends many megabytes")

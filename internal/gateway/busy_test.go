@@ -9,9 +9,11 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/internal/testkit"
 )
 
-func TestCancel_ofARunWhoseNodeIsOutOfTasks(t *testing.T) {
+func TestLongCancel_ofARunWhoseNodeIsOutOfTasks(t *testing.T) {
+	testkit.LongOrRace(t)
 	slow(t)
 	w := newRegistered(t, Config{})
 	full := w.node(cluster.Config{Name: "full", Join: w.join, MaxTasks: 4})

@@ -62,7 +62,8 @@ func (w *world) startCat(name string, headers ...string) (s *frameStream, path s
 
 const chunked = "Transfer-Encoding: chunked"
 
-func TestSend_streamsThroughAnyGateway(t *testing.T) {
+func TestLongSend_streamsThroughAnyGateway(t *testing.T) {
+	testkit.LongOrRace(t)
 	t.Parallel()
 	const maxBody = 200_000
 	home := newRegistered(t, Config{MaxBody: maxBody})

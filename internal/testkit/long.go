@@ -2,6 +2,8 @@ package testkit
 
 import (
 	"os"
+	"runtime/debug"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -24,4 +26,18 @@ func Long(t *testing.T) (times int) {
 		t.Fatalf("TANDEM_TEST_LONG is %q, want a number from 1 up", text)
 	}
 	return times
+}
+
+// LongOrRace is [Long] for a trial that make test-race runs, too.
+func LongOrRace(t *testing.T) {
+	t.Helper()
+	if testing.Short() || !HasRaceDetector() {
+		Long(t)
+	}
+}
+
+// HasRaceDetector reports whether the test was built with -race.
+func HasRaceDetector() bool {
+	info, ok := debug.ReadBuildInfo()
+	return ok && slices.Contains(info.Settings, debug.BuildSetting{Key: "-race", Value: "true"})
 }

@@ -170,7 +170,8 @@ func TestTree_J04_orphanOfAKilledShimIsCaught(t *testing.T) {
 }
 
 // With many processes, one scan takes much longer than the hopper needs to fork and exit.
-func TestTree_J04_hopperIsCaughtAmongManyProcesses(t *testing.T) {
+func TestLongTree_J04_hopperIsCaughtAmongManyProcesses(t *testing.T) {
+	testkit.LongOrRace(t)
 	if testing.Short() {
 		t.Skip("it starts 300 processes")
 	}

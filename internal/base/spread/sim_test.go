@@ -81,7 +81,8 @@ func (w *world) messagesForAJob() float64 { return float64(w.sent) / float64(len
 
 // Jobs of every kind wait hardly longer than they would in one queue for all workers, and no worker
 // is idle while one waits.
-func TestSpread_isLikeOneQueue(t *testing.T) {
+func TestLongSpread_isLikeOneQueue(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	for _, s := range []struct {
 		name           string

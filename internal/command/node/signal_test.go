@@ -63,7 +63,8 @@ func TestMain(m *testing.M) {
 
 // J-23, J-22: the node acts on SIGINT within a second while tasks that cannot be
 // stopped take every core and its table of tasks is full, and then it ends.
-func TestRun_J23_interruptUnderFullLoad(t *testing.T) {
+func TestLongRun_J23_interruptUnderFullLoad(t *testing.T) {
+	testkit.LongOrRace(t)
 	if testing.Short() {
 		t.Skip("keeps every core busy for seconds")
 	}

@@ -29,9 +29,9 @@ func TestMain(m *testing.M) {
 	testscript.Main(testkit.ParallelMain{M: m, N: 8}, map[string]func(){"registrar": Main, "member": member})
 }
 
-func TestScripts(t *testing.T) {
+func TestLongScripts(t *testing.T) {
 	t.Parallel()
-	testkit.SkipIfShort(t)
+	testkit.LongOrRace(t)
 	testscript.Run(t, testscript.Params{
 		Dir:                 "testdata/script",
 		RequireExplicitExec: true,

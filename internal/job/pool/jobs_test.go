@@ -205,9 +205,9 @@ func TestPool_J13_aWorkerThatDiesIdleIsReplaced(t *testing.T) {
 }
 
 // Scenario J-13: the same for a worker that dies when it gets a job.
-func TestPool_J13_deathAtAnyMoment(t *testing.T) {
+func TestLongPool_J13_deathAtAnyMoment(t *testing.T) {
 	t.Parallel()
-	testkit.SkipIfShort(t)
+	testkit.LongOrRace(t)
 	s := open(t, Config{Workers: 1}.as("worker"))
 	failed := 0
 	for n := range 40 {

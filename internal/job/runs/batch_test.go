@@ -9,6 +9,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job"
+	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -148,7 +149,8 @@ func TestRepeats_isLeftOutForAManagerOfAnEarlierRelease(t *testing.T) {
 	}
 }
 
-func TestQueue_takesMoreRunsForABatchAtAnyTime(t *testing.T) {
+func TestLongQueue_takesMoreRunsForABatchAtAnyTime(t *testing.T) {
+	testkit.LongOrRace(t)
 	t.Parallel()
 	for name, end := range map[string]func(f *farm, a *Manager, batch identity.UUID){
 		"ended": func(*farm, *Manager, identity.UUID) { time.Sleep(2 * keepEnded) },

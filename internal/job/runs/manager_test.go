@@ -16,6 +16,7 @@ import (
 	"github.com/tandem-actors/tandem/clustertest"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job"
+	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/journal"
 	"github.com/tandem-actors/tandem/transport"
 )
@@ -270,7 +271,8 @@ func TestRun_endsAtItsTimeout(t *testing.T) {
 	})
 }
 
-func TestManager_forgetsEndedRunsByNumberAndAge(t *testing.T) {
+func TestLongManager_forgetsEndedRunsByNumberAndAge(t *testing.T) {
+	testkit.LongOrRace(t)
 	inWorld(t, Limits{Runs: 2}, func(w *world) {
 		for range 3 {
 			w.start("count", 1, Forever)

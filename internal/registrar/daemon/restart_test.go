@@ -29,9 +29,9 @@ func again(t *testing.T, was Ready, join ...string) (Ready, func() error) {
 
 // Registrars are replaced one after the other: tasks that run over all of that
 // do not notice, and nobody is evicted.
-func TestRegistrar_rollingRestartLosesNoContext(t *testing.T) {
+func TestLongRegistrar_rollingRestartLosesNoContext(t *testing.T) {
 	t.Parallel()
-	testkit.SkipIfShort(t)
+	testkit.LongOrRace(t)
 	ready, stops := trio(t)
 	meshed(t, dial(t, ready[0].NATSURL), dial(t, ready[1].NATSURL), dial(t, ready[2].NATSURL))
 	one := node(t, cluster.Config{Name: "one", Join: ready[0].NATSURL})

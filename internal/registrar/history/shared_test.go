@@ -203,7 +203,8 @@ func TestQueue_givesOutNoRestoredRunBeforeItsRelease(t *testing.T) {
 	})
 }
 
-func TestClaimKey_hasOneWinnerUntilThatReleasesIt(t *testing.T) {
+func TestLongClaimKey_hasOneWinnerUntilThatReleasesIt(t *testing.T) {
+	testkit.LongOrRace(t)
 	withEachStore(t, func(w *world, _ []*registrar) {
 		gateways := []*keeper{w.node("g0"), w.node("g1"), w.node("g2")}
 		for key := range byte(5) {

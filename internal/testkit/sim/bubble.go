@@ -5,6 +5,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/tandem-actors/tandem/internal/testkit"
 )
 
 // Bubble runs f in a synctest bubble, in virtual time.
@@ -20,7 +22,7 @@ func Bubble(t *testing.T, f func(t *testing.T)) {
 	t.Helper()
 	runtime.GC() // Moves pooled values to the victim caches,
 	runtime.GC() // and drops them.
-	if hasRaceDetector() {
+	if testkit.HasRaceDetector() {
 		defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	}
 	synctest.Test(t, func(t *testing.T) {

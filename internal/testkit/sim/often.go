@@ -2,9 +2,9 @@ package sim
 
 import (
 	"flag"
-	"runtime/debug"
-	"slices"
 	"testing"
+
+	"github.com/tandem-actors/tandem/internal/testkit"
 )
 
 var fullRun = flag.Bool("full", false, "repeat things as often under the race detector as without it")
@@ -13,13 +13,8 @@ var fullRun = flag.Bool("full", false, "repeat things as often under the race de
 // detector, which is ten times slower, unless the flag -full is set. CI runs with and without the race detector.
 // With -short, it is always n/10.
 func Often(n int) int {
-	if testing.Short() || hasRaceDetector() && !*fullRun {
+	if testing.Short() || testkit.HasRaceDetector() && !*fullRun {
 		return n / 10
 	}
 	return n
-}
-
-func hasRaceDetector() bool {
-	info, ok := debug.ReadBuildInfo()
-	return ok && slices.Contains(info.Settings, debug.BuildSetting{Key: "-race", Value: "true"})
 }

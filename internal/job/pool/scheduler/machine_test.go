@@ -13,6 +13,7 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/spread"
+	"github.com/tandem-actors/tandem/internal/testkit"
 )
 
 // A simulation is a minimal pool that a machine drives. It checks the invariants.
@@ -387,7 +388,8 @@ func TestMachine_J10_J13_J21_randomInterleavings(t *testing.T) {
 }
 
 // The same for two jobs, in every possible order of the first events.
-func TestMachine_J10_J13_J21_allInterleavings(t *testing.T) {
+func TestLongMachine_J10_J13_J21_allInterleavings(t *testing.T) {
+	testkit.Long(t)
 	depth := 4
 	if testing.Short() {
 		depth = 3

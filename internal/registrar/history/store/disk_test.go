@@ -85,7 +85,8 @@ func TestStore_S13_expiresOnAFullDisk(t *testing.T) {
 	})
 }
 
-func TestStore_S13_fitsIntoADiskThatStaysFull(t *testing.T) {
+func TestLongStore_S13_fitsIntoADiskThatStaysFull(t *testing.T) {
+	testkit.LongOrRace(t)
 	for name, size := range map[string]int{"small results": 30 << 10, "large results": journal.MaxRecordResult} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(t *testing.T) {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -123,7 +124,8 @@ func TestStore_S3_keepsWhatIsOpen(t *testing.T) {
 	})
 }
 
-func TestStore_S4_keepsAKeyForItsTime(t *testing.T) {
+func TestLongStore_S4_keepsAKeyForItsTime(t *testing.T) {
+	testkit.LongOrRace(t)
 	for name, isClaimFirst := range map[string]bool{"the claim comes first": true, "the record comes first": false} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(t *testing.T) {
@@ -274,7 +276,8 @@ func TestStore_S9_leavesRoomBesideALongQueue(t *testing.T) {
 	})
 }
 
-func TestStore_S10_takesNoCopyOfWhatItHasRemoved(t *testing.T) {
+func TestLongStore_S10_takesNoCopyOfWhatItHasRemoved(t *testing.T) {
+	testkit.LongOrRace(t)
 	inBubble(t, func(t *testing.T) {
 		s, large := open(t, Config{Size: small}), open(t, Config{})
 		both := func(size int) func() *Entry {

@@ -11,6 +11,7 @@ import (
 	bolt "go.etcd.io/bbolt"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -120,7 +121,8 @@ func TestOpen_S20_goesOnAfterAnEarlierReleaseHasWritten(t *testing.T) {
 	})
 }
 
-func TestOpen_S13_makesRoomInAFullFileOfAnEarlierRelease(t *testing.T) {
+func TestLongOpen_S13_makesRoomInAFullFileOfAnEarlierRelease(t *testing.T) {
+	testkit.LongOrRace(t)
 	inBubble(t, func(t *testing.T) {
 		cfg := Config{Dir: t.TempDir()}
 		check(t, open(t, cfg).Close())
