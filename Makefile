@@ -67,7 +67,7 @@ conformance: ## What the tests and the long trials prove, scenario by scenario.
 	TANDEM_TEST_LONG=1 GOFLAGS="$$GOFLAGS -timeout=30m" go run ./tools/conformance $(ARGS)
 
 mcp-conformance: ## The official suite of MCP, against a gateway. It needs Node.js 22.
-	go test ./internal/gateway/mcpserver -count 1 -v -run Conformance -conformance "npx --yes $(MCPSUITE)"
+	go test ./internal/gateway/mcpserver/integration -count 1 -v -run Conformance -conformance "npx --yes $(MCPSUITE)"
 
 tools: ## What lint and the tests of the chart need.
 	.ci/tools

@@ -1,4 +1,6 @@
-package dashboard_test
+// Package integration_test tests the dashboard in a whole registrar. If these tests stood beside those inside the
+// package dashboard, Go would compile the registrar a second time for them.
+package integration_test
 
 import (
 	"context"

@@ -1,4 +1,4 @@
-package dashboard_test
+package integration_test
 
 import (
 	"fmt"
@@ -35,7 +35,7 @@ func TestRoutes_pagesAndFilesNeedNoTokenAndAreCached(t *testing.T) {
 		text, _ := io.ReadAll(resp.Body)
 		return resp.StatusCode, resp.Header.Get("ETag"), string(text)
 	}
-	frame, err := os.ReadFile("static/page.html")
+	frame, err := os.ReadFile("../static/page.html")
 	if err != nil {
 		t.Fatal(err)
 	}

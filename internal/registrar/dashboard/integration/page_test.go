@@ -1,4 +1,4 @@
-package dashboard_test
+package integration_test
 
 import (
 	"context"
@@ -278,7 +278,7 @@ func TestPage_isForBrowsers(t *testing.T) {
 // How a process ended that ignored all but the last is on the page.
 func TestPage_tellsWhatItTookToEndAProcess(t *testing.T) {
 	t.Parallel()
-	file, err := os.Open("../../../journal/testdata/frozen-process.jsonl")
+	file, err := os.Open("../../../../journal/testdata/frozen-process.jsonl")
 	if err != nil {
 		t.Fatal(err)
 	}

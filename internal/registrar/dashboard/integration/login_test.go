@@ -1,4 +1,4 @@
-package dashboard_test
+package integration_test
 
 import (
 	"context"

@@ -1,6 +1,8 @@
 //go:build unix
 
-package mcpserver_test
+// Package integration_test tests the MCP server in a whole gateway. If these tests stood beside those inside the
+// package mcpserver, Go would compile the gateway a second time for them.
+package integration_test
 
 import (
 	"bytes"
