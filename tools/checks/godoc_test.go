@@ -2,37 +2,48 @@ package checks
 
 import (
 	"fmt"
+	"go/importer"
+	"go/token"
 	"go/types"
+	"io"
+	"os"
+	"os/exec"
 	"slices"
 	"strings"
 	"testing"
-
-	"golang.org/x/tools/go/packages"
 )
 
 // go doc and pkg.go.dev show a method or a field only in the package that declares it, and follow no alias. So users
 // cannot read those that an internal package declares, or that belong to an unexported type behind an alias.
 func TestAPI_methodsAndFieldsCanBeRead(t *testing.T) {
 	t.Parallel()
-	var paths []string
+	imports := importer.ForCompiler(token.NewFileSet(), "gc", openExportData)
 	for _, dir := range public {
-		paths = append(paths, module+"/"+dir)
-	}
-	pkgs, err := packages.Load(&packages.Config{Mode: packages.NeedName | packages.NeedTypes}, paths...)
-	if err != nil || packages.PrintErrors(pkgs) > 0 || len(pkgs) != len(public) {
-		t.Fatalf("loaded %d of %d packages, with the errors above or %v", len(pkgs), len(public), err)
-	}
-	for _, pkg := range pkgs {
-		for _, name := range pkg.Types.Scope().Names() {
-			typ, ok := pkg.Types.Scope().Lookup(name).(*types.TypeName)
+		pkg, err := imports.Import(module + "/" + dir)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, name := range pkg.Scope().Names() {
+			typ, ok := pkg.Scope().Lookup(name).(*types.TypeName)
 			if !ok || !typ.Exported() {
 				continue
 			}
 			for _, fault := range unreadable(typ.Type()) {
-				t.Errorf("%s.%s %s, so go doc does not show it: declare it in an importable package", pkg.Name, name, fault)
+				t.Errorf("%s.%s %s, so go doc does not show it: declare it in an importable package", pkg.Name(), name, fault)
 			}
 		}
 	}
+}
+
+// openExportData compiles a package, and opens the file that describes its types.
+func openExportData(path string) (io.ReadCloser, error) {
+	list := exec.Command("go", "list", "-export", "-f", "{{.Export}}", path)
+	list.Stderr = os.Stderr
+	file, err := list.Output()
+	if err != nil {
+		return nil, fmt.Errorf("compile %s: %w", path, err)
+	}
+	return os.Open(strings.TrimSpace(string(file)))
 }
 
 // unreadable describes the parts of an exported type that have no page in the documentation.

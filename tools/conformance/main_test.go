@@ -80,7 +80,7 @@ func TestRun_helpIsNoMistake(t *testing.T) {
 
 func TestGoTest_readsWhatGoSays(t *testing.T) {
 	var errs strings.Builder
-	results, err := goTest([]string{"./testdata/fixture"}, &errs)
+	results, err := goTest([]string{"-vet=off", "./testdata/fixture"}, &errs)
 	if err == nil || !strings.Contains(err.Error(), "exit status 1") {
 		t.Errorf("error %v, want exit status 1", err)
 	}
