@@ -42,8 +42,8 @@ func ID(dir string) string {
 	if dir == "" {
 		return ""
 	}
-	text, _ := readText(filepath.Join(dir, idFile), maxFile) // The file is optional.
-	return strings.TrimSpace(text)
+	text, _ := os.ReadFile(filepath.Join(dir, idFile)) // The file is optional, and may have any mode.
+	return strings.TrimSpace(string(text))
 }
 
 func random() []byte {
