@@ -119,6 +119,9 @@ func (c *Client) Fetch(ctx context.Context) error {
 		}
 		return failures
 	})
+	if err == nil && isHeld && c.isEmpty() {
+		return fmt.Errorf("%w: the transfer broke off, and its server is gone", ErrNoAnswer)
+	}
 	if err != nil && !isHeld {
 		return fmt.Errorf("%w: %w", ErrNoAnswer, err)
 	}

@@ -2,6 +2,7 @@ package handover
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"io"
 	"log/slog"
@@ -83,6 +84,25 @@ func TestFetch_findsTheFilesUntilTheyAreDiscarded(t *testing.T) {
 	wantFetched(t, newClient(t, nil, "", holding), "", nil)
 }
 
+func TestFetch_reportsAHolderThatVanishes(t *testing.T) {
+	t.Parallel()
+	broken := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		_, _ = io.WriteString(w, "the start of an archive")
+	}))
+	broken.Listener = tls.NewListener(broken.Listener, tlsConfig(nil))
+	broken.Start()
+	defer broken.Close()
+	next, empty := broken.Listener.Addr().String(), serve(t, nil)
+	c := newClient(t, nil, "")
+	c.Timeout = time.Minute
+	c.Servers = func(context.Context) ([]string, error) {
+		addrs := []string{next}
+		next = empty
+		return addrs, nil
+	}
+	wantFetched(t, c, "", ErrNoAnswer)
+}
+
 func TestFetch_needsTheRegistrarKey(t *testing.T) {
 	t.Parallel()
 	ring := newKeys(t)
@@ -109,6 +129,9 @@ func TestServer_closesOnlyWithoutAnArchive(t *testing.T) {
 	}
 	if files, _ := os.ReadDir(s.Dir); len(files) != 1 || s.tryClose() {
 		t.Errorf("the server has %v, want it to keep the first archive", files)
+	}
+	if put(strings.NewReader("runs")) {
+		t.Error("a server that stays only for an earlier archive accepts a new one")
 	}
 	s.asideAt = time.Time{}
 	if !s.tryClose() || put(strings.NewReader("runs")) {

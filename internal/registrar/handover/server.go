@@ -104,12 +104,12 @@ func (s *Server) mayHaveName(ctx context.Context) bool {
 
 func (s *Server) path() string { return filepath.Join(s.Dir, "handover.tar") }
 
-// tryClose reports whether s offers no archive, and has set none aside lately. If so, s accepts none from now on.
+// tryClose reports whether s offers no archive, and has set none aside lately. Once s offers none, it accepts none.
 func (s *Server) tryClose() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.isClosed = s.isEmpty() && time.Since(s.asideAt) > holdTimeout
-	return s.isClosed
+	s.isClosed = s.isEmpty()
+	return s.isClosed && time.Since(s.asideAt) > holdTimeout
 }
 
 func (s *Server) isEmpty() bool {
