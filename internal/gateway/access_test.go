@@ -93,7 +93,7 @@ var routeAccess = map[string]access{
 }
 
 func TestLongAccess_everyRouteWithEveryScope(t *testing.T) {
-	testkit.LongOrRace(t)
+	testkit.Long(t)
 	slow(t)
 	all, set := visitors(t)
 	cfg := Config{Tokens: set, Tools: testTools, Metrics: http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})}

@@ -55,11 +55,8 @@ func TestRun_refusesLongBodiesBeforeTheyCome(t *testing.T) {
 
 // What an actor in Go may be sent, a client of the gateway may send, too, and get.
 func TestLongRun_largeBodies(t *testing.T) {
-	testkit.LongOrRace(t)
+	testkit.Long(t)
 	t.Parallel()
-	if testing.Short() {
-		t.Skip("sends many megabytes")
-	}
 	w := newWorld(t, Config{})
 	const text, bytes = cluster.Func[string, string]("text"), cluster.Func[[]byte, []byte]("bytes")
 	if _, err := w.far.Spawn(t.Context(), "large",

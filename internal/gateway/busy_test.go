@@ -13,7 +13,7 @@ import (
 )
 
 func TestLongCancel_ofARunWhoseNodeIsOutOfTasks(t *testing.T) {
-	testkit.LongOrRace(t)
+	testkit.Long(t)
 	slow(t)
 	w := newRegistered(t, Config{})
 	full := w.node(cluster.Config{Name: "full", Join: w.join, MaxTasks: 4})

@@ -63,7 +63,7 @@ func (w *world) startCat(name string, headers ...string) (s *frameStream, path s
 const chunked = "Transfer-Encoding: chunked"
 
 func TestLongSend_streamsThroughAnyGateway(t *testing.T) {
-	testkit.LongOrRace(t)
+	testkit.Long(t)
 	t.Parallel()
 	const maxBody = 200_000
 	home := newRegistered(t, Config{MaxBody: maxBody})

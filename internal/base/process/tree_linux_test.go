@@ -172,9 +172,6 @@ func TestTree_J04_orphanOfAKilledShimIsCaught(t *testing.T) {
 // With many processes, one scan takes much longer than the hopper needs to fork and exit.
 func TestLongTree_J04_hopperIsCaughtAmongManyProcesses(t *testing.T) {
 	testkit.LongOrRace(t)
-	if testing.Short() {
-		t.Skip("it starts 300 processes")
-	}
 	start(t, newGroup(t), `for i in $(seq 300); do sleep 1000 & done; echo up; wait`, Command{Ladder: atOnce})
 	eachMechanism(t, func(t *testing.T) {
 		g := newGroup(t)

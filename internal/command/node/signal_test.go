@@ -65,9 +65,6 @@ func TestMain(m *testing.M) {
 // stopped take every core and its table of tasks is full, and then it ends.
 func TestLongRun_J23_interruptUnderFullLoad(t *testing.T) {
 	testkit.LongOrRace(t)
-	if testing.Short() {
-		t.Skip("keeps every core busy for seconds")
-	}
 	url := startRegistry(t)
 	client, err := cluster.Start(testkit.Soon(t), cluster.Config{Name: "client", Join: url})
 	if err != nil {

@@ -31,7 +31,7 @@ func again(t *testing.T, was Ready, join ...string) (Ready, func() error) {
 // do not notice, and nobody is evicted.
 func TestLongRegistrar_rollingRestartLosesNoContext(t *testing.T) {
 	t.Parallel()
-	testkit.LongOrRace(t)
+	testkit.Long(t)
 	ready, stops := trio(t)
 	meshed(t, dial(t, ready[0].NATSURL), dial(t, ready[1].NATSURL), dial(t, ready[2].NATSURL))
 	one := node(t, cluster.Config{Name: "one", Join: ready[0].NATSURL})
