@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/tandem-actors/tandem/cluster/internal/entity"
 	"github.com/tandem-actors/tandem/discovery"
 	"github.com/tandem-actors/tandem/identity"
 )
@@ -25,6 +26,17 @@ func (n *Node) Starting(ctx context.Context, name string) (done func(), err erro
 		return nil, fmt.Errorf("say that %q starts: %w", name, err)
 	}
 	return func() { n.engine.Registry.Deregister(id.UUID, discovery.Why{Reason: "its start is over"}) }, nil
+}
+
+// Expects reports whether an actor of that name has gone with its node within the last minute, and so may be restarting.
+// For the name of an entity, it is about the nodes that have its kind.
+//
+// Expects exists for Tandem's own commands. Other programs should not need it.
+func (n *Node) Expects(ctx context.Context, name string) (bool, error) {
+	if route := entity.Parse(name); route != nil {
+		name = entity.HostName(route.Kind)
+	}
+	return n.engine.Registry.Expects(ctx, name)
 }
 
 // startingName returns the name of the entry for [Node.Starting]. A very long name is cut.

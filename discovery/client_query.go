@@ -36,6 +36,19 @@ func (c *Client) query(ctx context.Context, name string, known []Entry, p queryT
 	return others, state, nil
 }
 
+// Expects reports whether an actor with that name has just gone with its node (rule 20). Registrars of
+// earlier releases expect no name.
+func (c *Client) Expects(ctx context.Context, name string) (bool, error) {
+	if err := c.checkLookup(name); err != nil {
+		return false, err
+	}
+	answer, err := c.requester.Request(ctx, c.subjects.Query(), c.newQuery(name, nil, 0), postponeTimeout+shortQueryWait, 1)
+	if err != nil {
+		return false, fmt.Errorf("ask whether %q is expected: %w", name, err)
+	}
+	return answer.Has, nil
+}
+
 // firstAnswer sends the first request of a query.
 func (c *Client) firstAnswer(ctx context.Context, name string, known []Entry, p queryTimeout) (*message, error) {
 	q := c.newQuery(name, known, 0)

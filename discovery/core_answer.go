@@ -84,7 +84,7 @@ func (c *core) handleQuery(now time.Time, in input) { c.tryAnswer(now, postponed
 // answer is answerDoubtful: at once if the registry is settled, and else after postponeTimeout. Older nodes
 // cannot read that state. Their queries wait for the timeout and then get no answer.
 func (c *core) tryAnswer(now time.Time, q postponed) {
-	m := &message{Kind: kindAnswer}
+	m := &message{Kind: kindAnswer, Has: c.isExpected(now, q.Name)}
 	// A newer actor may be on a node that has not been heard yet, so the client must not cache the answer as fresh.
 	if now.Before(c.warmAt) {
 		m.State = answerPartial

@@ -43,6 +43,7 @@ type registry struct {
 	index         index
 	dropped       []*instance // forgotten instances whose actors are still in the index
 	events        []Event
+	absent        map[string]time.Time // until when names are expected back (rule 20)
 
 	// tombstoneVersion increases whenever tombstones changes, which shows that the state must be saved.
 	tombstoneVersion uint64
@@ -94,6 +95,7 @@ func newRegistry(beat time.Duration) *registry {
 		byName:      make(map[string][]*instance),
 		tombstones:  make(map[identity.UUID]tombstone),
 		index:       newIndex(),
+		absent:      make(map[string]time.Time),
 	}
 }
 
@@ -320,7 +322,7 @@ func (r *registry) replace(now time.Time, inst *instance, h head, steps []op) {
 		}
 	} else {
 		for _, s := range gone {
-			r.drop(now, inst, s.actor, Why{Reason: "not in its node's log any more"})
+			r.drop(now, inst, s.actor, Why{Reason: reasonUnlisted})
 		}
 		for _, step := range steps {
 			r.put(now, inst, step)
@@ -372,6 +374,7 @@ func (r *registry) drop(now time.Time, inst *instance, actor identity.UUID, why 
 	if r.hasTombstone(inst.head.Node.UUID) {
 		return
 	}
+	r.noteEnd(now, s, inst.endsWithNode(why))
 	t := EventActorDeregistered
 	if why.Canceller != "" {
 		t = EventActorCanceled
@@ -398,6 +401,7 @@ func (r *registry) addTombstone(now time.Time, ts tombstone) bool {
 		if ts.IsFinal() {
 			gone, left = EventActorDeregistered, EventNodeLeft
 		}
+		r.noteLoss(now, inst)
 		r.emitAll(now, gone, inst, ts.Reason)
 		r.emit(now, Event{Type: left, Node: ts.Node, Reason: ts.Reason, isMinor: ts.IsFinal() && inst.head.Seq == 0})
 		inst.since = now // replicaTTL and massFailureWindow count from here.
@@ -482,4 +486,5 @@ func (r *registry) sweep(now time.Time) {
 	}
 	r.instances, r.byName = shrink(r.instances, &r.peakInstances), shrink(r.byName, &r.peakNames)
 	r.sweepTombstones(now)
+	r.sweepAbsent(now)
 }

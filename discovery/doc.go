@@ -90,6 +90,8 @@
 //     on, that would add load just when a busy cluster makes nodes late. So only the nodes that use its names
 //     learn that an instance with few actors is suspect or back, and none learns that an instance has left
 //     that never had an actor, such as a command.
+//  20. Absence. When an actor goes with its node, registrars expect its name back for a minute.
+//     They do not if it has ended otherwise. Lookups fail all the same; only [Client.Expects] tells the difference.
 //
 // # Two gossip groups
 //

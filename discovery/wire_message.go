@@ -51,7 +51,7 @@ const (
 	kindState                              // registrar to registrar: periodic exchange of heads and tombstones
 	kindEvidence                           // node to registrars: Node does not answer, or does not have Actor
 	kindQuery                              // Node to one registrar: look up Name; Has means that it reads answerDoubtful
-	kindAnswer                             // answer to kindQuery: the actors, newest first
+	kindAnswer                             // answer to kindQuery: the actors, newest first; Has means that the name is expected (rule 20)
 	kindName                               // registrar to nodes: the actor in Found came (Has) or went; or its Node has State
 	kindNode                               // registrar to nodes: an instance has changed to State
 	kindVoteRequest                        // registrar to registrar: probe Node and vote; Has means that its lease expired

@@ -125,4 +125,7 @@ func TestServe_bringsToolsToTheGatewayOfAnotherNode(t *testing.T) {
 	}
 	lists("near:0 taken:own ")
 	testkit.Receive(t, "a notification", changed)
+
+	l.start("serve", fakePython, writeApp(t, l.dir, "app", "3", "", "env"))
+	answers(`{"name":"`+appVar+`"}`, "3") // The call waits for the restart.
 }

@@ -69,12 +69,13 @@ func (r *runner) waitForWorker() error {
 	// A drain refuses only work that has to wait, so the watch begins when the wait does.
 	unwatch := func() bool { return false }
 	defer func() { unwatch() }()
-	search = cluster.OnWaiting(search, func(place cluster.Waiting) {
+	waits := func(place cluster.Waiting) {
 		if r.work.NoWait {
 			refuse(errNoWorker)
 			return
 		}
 		if draining := r.job.table.Draining; draining != nil {
+			unwatch()
 			unwatch = context.AfterFunc(draining, func() { refuse(errWouldWait) })
 			if draining.Err() != nil {
 				return
@@ -83,8 +84,13 @@ func (r *runner) waitForWorker() error {
 		if r.work.Waits != nil {
 			r.work.Waits(place)
 		}
+	}
+	search = cluster.OnWaiting(search, waits)
+	waitsForPool := func() { waits(cluster.Waiting{Name: r.work.Actor, Jobs: 1}) }
+	return AwaitReturn(search, r.job.node, r.work.Actor, waitsForPool, func() (bool, error) {
+		err := r.job.node.Spread(search, r.work.Actor, r.assignTo)
+		return r.end.MayHaveBegun, err
 	})
-	return r.job.node.Spread(search, r.work.Actor, r.assignTo)
 }
 
 // assignTo gives the work to the actor of p, unless it has been canceled.

@@ -175,7 +175,7 @@ const noteAfter = time.Second
 
 // noteWait tells the user that the work has not begun because all workers are busy.
 func (e *execution) noteWait(w cluster.Waiting) {
-	e.note(fmt.Sprintf("waiting for a worker: %d of %d are busy, jobs ahead: %d\n", w.Busy, w.Workers, w.Ahead))
+	e.note(job.DescribeWait(w) + "\n")
 }
 
 func (e *execution) note(line string) {

@@ -25,9 +25,9 @@ type world struct {
 	node    *cluster.Node
 	watcher *Watcher
 
-	mu    sync.Mutex // guards the fields below
-	tools mcptool.Set
-	log   strings.Builder
+	mu            sync.Mutex // guards the fields below
+	tools, absent mcptool.Set
+	log           strings.Builder
 }
 
 func inWorld(t *testing.T, test func(w *world)) {
@@ -35,10 +35,10 @@ func inWorld(t *testing.T, test func(w *world)) {
 	clustertest.Test(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
 		w := &world{T: t, cluster: c}
 		w.node = w.cluster.Node("gateway")
-		w.watcher = NewWatcher(slog.New(slog.NewTextHandler(w, nil)), func(tools mcptool.Set) {
+		w.watcher = NewWatcher(slog.New(slog.NewTextHandler(w, nil)), func(tools, absent mcptool.Set) {
 			w.mu.Lock()
 			defer w.mu.Unlock()
-			w.tools = tools
+			w.tools, w.absent = tools, absent
 		})
 		defer w.watcher.Close()
 		w.watcher.Start(w.node)
@@ -118,6 +118,22 @@ func TestWatcher_offersToolsWhileANodeServesThem(t *testing.T) {
 			w.Fatal(err)
 		}
 		w.expect(2*roundInterval, "")
+	})
+}
+
+func TestWatcher_keepsToolsWhileTheirPoolIsExpected(t *testing.T) {
+	inWorld(t, func(w *world) {
+		n, _ := w.serve("p", textOf("p", "1", "a"))
+		w.expect(time.Second, "a=p:1")
+		w.cluster.Kill(n)
+		for _, want := range []int{1, 0} {
+			w.expect(50*time.Second, "")
+			w.mu.Lock()
+			if len(w.absent) != want {
+				w.Errorf("the absent tools are %v, want %d", w.absent, want)
+			}
+			w.mu.Unlock()
+		}
 	})
 }
 

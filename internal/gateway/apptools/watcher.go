@@ -33,7 +33,7 @@ const (
 // safe for concurrent use.
 type Watcher struct {
 	log     *slog.Logger
-	changed func(mcptool.Set)
+	changed func(tools, absent mcptool.Set)
 	life    context.Context // done after Close
 	end     context.CancelFunc
 	wake    chan struct{} // asks for a round; one pending request is enough
@@ -47,7 +47,9 @@ type Watcher struct {
 
 	// The goroutine of the rounds owns these fields.
 	sources map[identity.UUID]*source
+	recent  map[string]*recent // by pool
 	offered map[*version]bool
+	absent  map[*version]bool
 	clashes []string
 }
 
@@ -60,8 +62,8 @@ type source struct {
 }
 
 // NewWatcher returns a Watcher that passes all announced tools to changed whenever they change. It does nothing before
-// it is started.
-func NewWatcher(log *slog.Logger, changed func(mcptool.Set)) *Watcher {
+// it is started. absent has the tools of pools that are expected back.
+func NewWatcher(log *slog.Logger, changed func(tools, absent mcptool.Set)) *Watcher {
 	w := &Watcher{log: log, changed: changed, wake: make(chan struct{}, 1), next: make(chan struct{}), versions: map[string]*version{}}
 	w.life, w.end = context.WithCancel(context.Background())
 	return w
@@ -122,7 +124,7 @@ func (w *Watcher) askForRound() {
 func (w *Watcher) run(n *cluster.Node) {
 	for {
 		var later <-chan time.Time
-		if len(w.sources) > 0 {
+		if len(w.sources)+len(w.recent) > 0 {
 			later = time.After(roundInterval)
 		}
 		select {
@@ -165,6 +167,7 @@ func (w *Watcher) round(ctx context.Context, n *cluster.Node) {
 	}
 	_ = group.Wait() // No function returns an error.
 	w.sources = sources
+	w.updateRecent(ctx, n)
 	w.publish()
 }
 
@@ -232,10 +235,17 @@ func (w *Watcher) publish() {
 			offered[s.version] = true
 		}
 	}
+	absent := map[*version]bool{}
+	for _, r := range w.recent {
+		if r.isAbsent {
+			versions[r.version.text] = r.version
+			absent[r.version] = true
+		}
+	}
 	w.mu.Lock()
 	w.versions = versions
 	w.mu.Unlock()
-	if maps.Equal(offered, w.offered) {
+	if maps.Equal(offered, w.offered) && maps.Equal(absent, w.absent) {
 		return
 	}
 	tools, clashes := merge(slices.Collect(maps.Keys(offered)))
@@ -248,5 +258,7 @@ func (w *Watcher) publish() {
 	}
 	w.offered = offered
 	w.clashes = clashes
-	w.changed(tools)
+	w.absent = absent
+	absentTools, _ := merge(slices.Collect(maps.Keys(absent))) // Their clashes were logged while they ran.
+	w.changed(tools, absentTools)
 }

@@ -26,8 +26,9 @@ type work func(ctx context.Context, c *toolCall) (*mcp.CallToolResult, error)
 // An entry is a tool that the server offers.
 type entry struct {
 	*mcptool.Offer
-	work    work
-	forRuns bool // the server has added the tool, for the runs of other tools
+	work     work
+	forRuns  bool // the server has added the tool, for the runs of other tools
+	isAbsent bool // its pool is expected back: lists leave it out, and calls wait
 }
 
 // A catalog has the tools of a server. The zero catalog has none.
@@ -35,6 +36,7 @@ type catalog struct {
 	mu        sync.Mutex  // guards the fields below, and the tools of the SDK
 	settings  mcptool.Set // nil if there never were any tools
 	announced mcptool.Set // the tools of apps on any node
+	absent    mcptool.Set // those of apps that are expected back
 	sources   map[string]*source
 	runTools  map[string]entry // nil until a tool starts runs; they then stay, because runs outlive their tool
 	entries   map[string]entry
@@ -67,11 +69,11 @@ func (s *Server) SetTools(tools mcptool.Set) {
 }
 
 // setAnnounced replaces the tools that nodes announce.
-func (s *Server) setAnnounced(tools mcptool.Set) {
+func (s *Server) setAnnounced(tools, absent mcptool.Set) {
 	c := &s.catalog
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.announced = tools
+	c.announced, c.absent = tools, absent
 	if c.settings == nil {
 		c.settings = mcptool.Set{}
 	}
@@ -137,27 +139,33 @@ func (s *Server) publish() {
 			s.cfg.Logger.Warn("tool not offered", slog.String("reason", fmt.Sprintf("tools.%s: %v", key, err)))
 		}
 	}
-	for name, t := range c.announced {
-		switch old := c.entries[name]; {
-		case entries[name].Offer != nil:
-		case old.Offer != nil && reflect.DeepEqual(old.Tool, t): // Schemas take long to parse.
-			entries[name] = old
-		default:
-			offer, _ := t.Offer(name) // The watcher has ruled out an error.
-			entries[name] = entry{Offer: offer, work: useTool}
-		}
-	}
+	c.addAnnounced(entries, c.announced, false)
+	c.addAnnounced(entries, c.absent, true)
 	for name := range c.entries {
 		if entries[name].Offer == nil {
 			s.sdk.RemoveTools(name)
 		}
 	}
 	for name, e := range entries {
-		if old, ok := c.entries[name]; !ok || !reflect.DeepEqual(old.Tool, e.Tool) || !reflect.DeepEqual(old.Listed, e.Listed) {
+		if old, ok := c.entries[name]; !ok || old.isAbsent != e.isAbsent || !reflect.DeepEqual(old.Tool, e.Tool) || !reflect.DeepEqual(old.Listed, e.Listed) {
 			s.sdk.AddTool(e.Listed, s.handleCall)
 		}
 	}
 	c.entries = entries
+}
+
+// addAnnounced adds those of tools to entries whose names are free. c.mu is held.
+func (c *catalog) addAnnounced(entries map[string]entry, tools mcptool.Set, isAbsent bool) {
+	for name, t := range tools {
+		if entries[name].Offer != nil {
+			continue
+		}
+		offer := c.entries[name].Offer
+		if offer == nil || !reflect.DeepEqual(offer.Tool, t) { // Schemas take long to parse.
+			offer, _ = t.Offer(name) // The watcher has ruled out an error.
+		}
+		entries[name] = entry{Offer: offer, work: useTool, isAbsent: isAbsent}
+	}
 }
 
 // find returns the tool of that name.
@@ -173,14 +181,17 @@ func (c *catalog) shows(owner, name string) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	e, ok := c.entries[name]
-	return ok && e.Allows(owner) && (!e.forRuns || c.settings.AllowsRuns(owner) || c.announced.AllowsRuns(owner))
+	if !ok || e.isAbsent || !e.Allows(owner) {
+		return false
+	}
+	return !e.forRuns || c.settings.AllowsRuns(owner) || c.announced.AllowsRuns(owner) || c.absent.AllowsRuns(owner)
 }
 
 // callable returns the named tool if owner may call it. The error is that for an unknown tool, so that it does not
 // reveal which tools exist.
 func (c *catalog) callable(owner, name string) (entry, error) {
 	// An owner can always cancel runs, also those of a tool that was taken away since.
-	if e, ok := c.find(name); ok && e.Allows(owner) && (name == mcptool.RunCancel || c.shows(owner, name)) {
+	if e, ok := c.find(name); ok && e.Allows(owner) && (name == mcptool.RunCancel || e.isAbsent || c.shows(owner, name)) {
 		return e, nil
 	}
 	return entry{}, &jsonrpc.Error{Code: jsonrpc.CodeInvalidParams, Message: fmt.Sprintf("unknown tool %.64q", name)}

@@ -31,7 +31,7 @@ func (s *Server) runTools() map[string]entry {
 		if err = errors.Join(failure, err); err != nil {
 			panic("BUG: " + err.Error())
 		}
-		return entry{offer, work, true}
+		return entry{Offer: offer, work: work, forRuns: true}
 	}
 	return map[string]entry{
 		mcptool.RunStatus: tool(mcptool.RunStatus, "Show a run", "Shows the state of a run, its output and its result.", `{"required": ["id"], "properties": {

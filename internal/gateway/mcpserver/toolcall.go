@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"net/http"
 	"sync"
 	"sync/atomic"
@@ -172,5 +171,5 @@ func canceledBy(ctx context.Context) error {
 
 // waits reports the place of the call in the queue as progress.
 func (c *toolCall) waits(w cluster.Waiting) {
-	c.all.setProgress(fmt.Sprintf("waiting for a worker: %d of %d are busy, jobs ahead: %d", w.Busy, w.Workers, w.Ahead))
+	c.all.setProgress(job.DescribeWait(w))
 }

@@ -47,7 +47,14 @@ func (c Client) startAtEntity(ctx context.Context, name string, spec job.Spec) (
 		const why = "an entity takes its runs in the order of their arrival; leave out priorities, groups and limits"
 		return run, job.Refuse(job.CodeArgument, errors.New(why))
 	}
-	err = c.Node.Spread(ctx, name, func(p *cluster.Portal) (err error) { run, err = c.Start(ctx, p, spec); return err })
+	err = job.AwaitReturn(ctx, c.Node, name, func() {}, func() (mayHaveBegun bool, err error) {
+		err = c.Node.Spread(ctx, name, func(p *cluster.Portal) (err error) {
+			run, err = c.Start(ctx, p, spec)
+			mayHaveBegun = !job.IsRefusal(p, &spec, err)
+			return err
+		})
+		return mayHaveBegun, err
+	})
 	return run, err
 }
 

@@ -1,0 +1,45 @@
+package apptools
+
+import (
+	"context"
+	"time"
+
+	"github.com/tandem-actors/tandem/cluster"
+)
+
+// A recent is the version of a pool's tools that was served last. They can be called while the node of the pool
+// restarts, and such calls wait.
+type recent struct {
+	version  *version
+	seen     time.Time // when it was last served, or its pool was missing
+	isAbsent bool      // whether the pool is expected back
+}
+
+// keepRecent covers the time between the start or end of a pool and that of its announcement.
+const keepRecent = 2 * roundInterval
+
+// updateRecent notes what the sources serve, and which of the other pools are expected back.
+func (w *Watcher) updateRecent(ctx context.Context, n *cluster.Node) {
+	now := time.Now()
+	current := map[string]*recent{}
+	for _, s := range w.sources {
+		if s.isServed {
+			current[s.version.pool] = &recent{version: s.version, seen: now}
+		}
+	}
+	for pool, r := range w.recent {
+		if current[pool] != nil {
+			continue
+		}
+		if running, _ := query(ctx, n, pool); len(running) == 0 {
+			r.isAbsent, _ = n.Expects(ctx, pool) // Without a registrar, no call would wait.
+			if r.isAbsent {
+				r.seen = now
+			}
+		}
+		if now.Sub(r.seen) < keepRecent {
+			current[pool] = r
+		}
+	}
+	w.recent = current
+}

@@ -1,0 +1,83 @@
+package job_test
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/job"
+)
+
+func twice(_ context.Context, n int) (int, error) { return 2 * n, nil }
+
+func (w *world) must(err error) {
+	w.Helper()
+	if err != nil {
+		w.Fatal(err)
+	}
+}
+
+func TestRun_waitsForAnActorWhoseNodeRestarts(t *testing.T) {
+	t.Parallel()
+	for name, stop := range map[string]func(w *world){
+		"drain": func(w *world) { w.must(w.far.Drain(w.Context())) },
+		"close": func(w *world) { w.must(w.far.Close()) },
+		"kill":  func(w *world) { w.cluster.Kill(w.far) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			inWorld(t, func(w *world) {
+				w.spawn("calc")
+				stop(w)
+				ended := make(chan job.End, 1)
+				go func() { ended <- w.run(call("calc", "run", "21")) }()
+				time.Sleep(20 * time.Second)
+				w.far = w.cluster.Node("again")
+				done, err := w.far.Starting(w.Context(), "calc")
+				w.must(err)
+				time.Sleep(20 * time.Second)
+				w.spawn("calc", double.Serve(twice))
+				done()
+				w.must((<-ended).Err)
+			})
+		})
+	}
+}
+
+func TestRun_waitsOnlyForExpectedNamesAndNotForEver(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.spawn("calc")
+		w.must(w.spawn("ended").Cancel(w.Context(), nil))
+		w.must(w.near.Portal(w.spawn("canceled").ID()).Cancel(w.Context(), nil))
+		w.must(w.far.DrainActor(w.Context(), w.spawn("removed").ID()))
+		w.must(w.far.Close())
+		time.Sleep(5 * time.Second)
+		for _, c := range []struct {
+			actor         string
+			timeout       time.Duration
+			noWait, waits bool
+			want          job.Code
+		}{
+			{"typo", time.Second, false, false, job.CodeActorNotFound},
+			{"ended", time.Second, false, false, job.CodeActorNotFound},
+			{"canceled", time.Second, false, false, job.CodeActorNotFound},
+			{"removed", time.Second, false, false, job.CodeActorNotFound},
+			{"calc", time.Second, true, false, job.CodeBusy},
+			{"calc", time.Second, false, true, job.CodeDeadline},
+			{"calc", time.Minute, false, true, job.CodeActorNotFound},
+			{"calc", time.Second, false, false, job.CodeActorNotFound},
+		} {
+			hasWaited := false
+			work := call(c.actor, "run", "1")
+			work.NoWait = c.noWait
+			work.Waits = func(cluster.Waiting) { hasWaited = true }
+			j := w.begin()
+			ctx, stop := context.WithTimeout(j.Context(), c.timeout)
+			end := j.Run(ctx, &work)
+			stop()
+			if end.Code != c.want || end.MayHaveBegun || hasWaited != c.waits {
+				w.Errorf("%+v: got %s, %v; has waited: %t", c, end.Code, end.Err, hasWaited)
+			}
+		}
+	})
+}
