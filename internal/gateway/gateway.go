@@ -39,6 +39,8 @@ type Config struct {
 	// Insecure lets clients on other hosts run and cancel work, too. It has no effect if
 	// there are Tokens.
 	Insecure bool
+	// LocalOwners is that of [web.Guard].
+	LocalOwners bool
 	// Origins are the sites whose pages may use the gateway; see [web.Guard].
 	Origins []string
 	// Open has further routes, which check credentials of their own.
@@ -165,6 +167,7 @@ func New(cfg Config) *Gateway {
 	}
 	mux.HandleFunc("/", web.NotFound(mux))
 	guard := &web.Guard{Where: "node", Tokens: g.cfg.Tokens, Needs: scopeOf, Defers: checksScopes, Insecure: g.cfg.Insecure, Origins: g.cfg.Origins, Open: g.cfg.Open}
+	guard.LocalOwners = g.cfg.LocalOwners
 	guard.Count = countResponses(g.cfg.Meters, mux)
 	routes := web.WithLinks(traced(withParent(mux)), func() weblink.Address { return g.links.Load().Address() })
 	g.web = web.NewServer(guard.Protect(g.closeWhenStopping(routes), g.cfg.Logger), g.cfg.Logger)

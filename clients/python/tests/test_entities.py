@@ -89,17 +89,20 @@ def test_a_handle_learns_once_that_the_state_is_gone(local):
     assert calls.add.remote(b"d") == [b"d"]
 
 
-def test_a_handle_keeps_the_keys_of_owners_apart(local):
-    session, users = Session.of("owned"), ["ann", "bob", "ann", "bob/phone"]
-    assert [len(session.add.options(on_behalf_of=user).remote(b"a")) for user in users] == [1, 1, 2, 2]
-    assert [chat.note.options(on_behalf_of=user).remote() for user in users] == [1, 1, 2, 2]
+def test_users_share_the_keys_of_their_owner_as_on_a_server(local):
+    session, users = Session.of("owned"), ["ann", "bob", None, "bob/phone"]
+    assert [len(session.add.options(on_behalf_of=user).remote(b"a")) for user in users] == [1, 2, 3, 4]
+    assert [chat.note.options(on_behalf_of=user).remote() for user in users] == [1, 2, 3, 4]
     with pytest.raises(Refused):
         session.refuse.options(on_behalf_of="ann").start().result()
-    assert session.add.remote(b"a") == [b"a"]
-    tandem.cancel_entity(session)
     with pytest.raises(tandem.StateGone):
         session.die.options(on_behalf_of="ann").start().result()
-    assert [len(session.add.options(on_behalf_of=user).remote(b"a")) for user in users] == [1, 3, 2, 4]
+    assert session.add.options(on_behalf_of="bob").remote(b"a") == [b"a"]
+
+
+def test_a_handle_keeps_the_keys_of_owners_apart(local):
+    with local.client(owner="ann") as ann, local.client(owner="bob") as bob:
+        assert [client.call((chat.app.name, "note"), {}) for client in (ann, bob, ann, bob)] == [1, 1, 2, 2]
 
 
 def test_a_copy_of_a_handle_remembers_its_process(local):

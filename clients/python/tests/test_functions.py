@@ -195,7 +195,7 @@ def test_nested_calls_do_not_wait_for_the_room_of_their_parents():
 
 
 def test_a_function_calls_as_its_caller():
-    assert shop.whose.options(on_behalf_of="bob").remote() == "bob"
+    assert shop.whose.options(on_behalf_of="bob").remote() == "anyone/bob"
 
 
 def test_other_languages_use_plain_json(shop_cluster):

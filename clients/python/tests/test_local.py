@@ -1,9 +1,11 @@
 """tandem.local, the fixture for pytest, and how workers find an app."""
 
+import asyncio
 import json
 import os
 import subprocess
 import sys
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
@@ -48,6 +50,22 @@ def test_one_file_is_enough():
     done = python("my app.py", "0")
     assert (done.stdout, done.stderr) == ("7 7\n", "setup\nteardown\n")
     assert are_gone(written(Path("pids")))
+
+
+def test_clusters_start_and_close_in_any_thread_and_order():
+    pools = {"who": {"command": ["sh", "-c", "echo $TANDEM_JOB_CALLER"], "protocol": "lines", "allow": ["web"]}}
+    with ThreadPoolExecutor(1) as thread:
+        first = thread.submit(tandem.local(pools=pools).start).result()
+    with pytest.raises(tandem.Denied), tandem.Client() as client:  # On a server, this gives no rights either.
+        client.exec("who", on_behalf_of="web")
+    second = asyncio.run(tandem.local(pools=pools, owner="web").__aenter__())
+    first.close()
+    first.close()
+    assert tandem.Client().exec("who", on_behalf_of="bob").stdout.startswith(b"web/bob")
+    with pytest.raises(tandem.Denied, match="without a slash"), second.client(owner="web/bob") as client:
+        client.exec("who")
+    asyncio.run(asyncio.to_thread(second.close))
+    assert not {"TANDEM_GATEWAY", "TANDEM_TOKEN"} & os.environ.keys()
 
 
 def test_the_cluster_ends_after_a_kill():

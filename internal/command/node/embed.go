@@ -38,6 +38,7 @@ type Hosting struct {
 	Ready func(gateway string) error
 
 	log           *slog.Logger               // If set, it replaces the node's own.
+	isSupervised  bool                       // The node belongs to the local cluster of a program.
 	hasTelemetry  bool                       // Another node of this process has set up telemetry.
 	awaitsWorkers bool                       // Ready waits for all workers, and not only for the first of each pool.
 	listening     func(gateway string) error // If set, it is called before the node joins.

@@ -216,6 +216,8 @@ func (r *runner) gatewayConfig() gateway.Config {
 	return gateway.Config{
 		MaxBody: int64(r.message), MaxMemory: int64(r.memory), MemoryLimit: memlimit.Get(), OwnerRequests: r.ownerRequests, OwnerMemory: int64(r.ownerMemory),
 		Insecure: r.insecure, Origins: r.origins, Open: r.hosting.Open, Tools: r.offeredTools(),
+		// Where apps are tried out, users must share what they will share on a server.
+		LocalOwners: r.hosting.isSupervised || r.child && len(r.apps.names) > 0,
 	}
 }
 

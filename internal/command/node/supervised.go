@@ -27,6 +27,7 @@ type addresses struct {
 	Gateway   string `json:"gateway"`
 	Dashboard string `json:"dashboard"`
 	Cluster   string `json:"cluster"`
+	Owner     string `json:"owner"` // That of requests without a token. Earlier releases have none, and ignore tokens.
 }
 
 // A supervised is a local cluster that belongs to a program. All of its parts run in this process, because that starts
@@ -183,6 +184,7 @@ func (s *supervised) runNode(ctx context.Context, i int, h Hosting) error {
 	}
 	h.Keys = s.keys
 	h.log = s.log
+	h.isSupervised = true
 	h.awaitsWorkers = true // A short script would interrupt those that still start, which then print a traceback.
 	h.Ready = s.nodeIsReady
 	h.Flags = map[string]string{
@@ -197,6 +199,7 @@ func (s *supervised) runNode(ctx context.Context, i int, h Hosting) error {
 // export makes this cluster the one that workers find, in place of the user's local or saved one.
 func (s *supervised) export(gateway string) error {
 	s.where.Gateway = gateway
+	s.where.Owner = "anyone"
 	return errors.Join(os.Setenv(gatewayVar, gateway), os.Setenv(clusterVar, s.where.Cluster), os.Setenv("REGISTRAR_ADDR", s.where.Dashboard))
 }
 

@@ -99,6 +99,19 @@ func For(ctx context.Context, whom string) context.Context {
 	return context.WithValue(ctx, callerKey{}, whom)
 }
 
+// localOwner returns the owner of r under [Guard].LocalOwners.
+func localOwner(r *http.Request) (string, *Problem) {
+	token, _ := bearer(r)
+	owner, isNamed := strings.CutSuffix(token, "~local")
+	if !isNamed {
+		return anonymous, nil
+	}
+	if identity.CheckNewName(owner) != nil || strings.Contains(owner, "/") {
+		return "", Problemf(http.StatusUnauthorized, "token", "%.80q cannot be the name of an owner; give a name without a slash", owner)
+	}
+	return owner, nil
+}
+
 // withCaller returns r with its admission and caller in the context, or an error if [HeaderFor] is not a valid name.
 // name is what its token proves. It is empty on a server without tokens.
 func (g *Guard) withCaller(r *http.Request, name string) (*http.Request, *Problem) {

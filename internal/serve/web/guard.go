@@ -42,6 +42,9 @@ type Guard struct {
 	// Insecure lets every process that can connect change things. It has no effect if
 	// there are Tokens.
 	Insecure bool
+	// LocalOwners gives requests their owners as if there were tokens, so that [HeaderFor] cannot choose one. The owner is
+	// NAME with the token NAME~local, which proves nothing, and otherwise "anyone". It has no effect if there are Tokens.
+	LocalOwners bool
 	// Origins are the sites whose pages may send requests (CORS), as [ParseOrigin] returns them. All other rules
 	// apply to these requests, too.
 	Origins []string
@@ -82,6 +85,11 @@ func (g *Guard) check(r *http.Request) (*http.Request, *Problem) {
 	owner, refusal := g.admit(r)
 	if refusal != nil {
 		return nil, refusal
+	}
+	if g.LocalOwners && g.Tokens == nil {
+		if owner, refusal = localOwner(r); refusal != nil {
+			return nil, refusal
+		}
 	}
 	return g.withCaller(r, owner)
 }

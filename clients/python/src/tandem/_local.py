@@ -1,4 +1,4 @@
-"""A cluster on this machine that lives as long as a with block."""
+"""A cluster on this machine that lives as long as a with block, or until it is closed."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ import subprocess
 import sys
 import sysconfig
 import threading
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from typing import IO, Any
 
 from . import _serve
@@ -22,9 +22,12 @@ from ._errors import Error
 
 STOP_TIMEOUT = 60.0  # After so many seconds, a cluster that has not ended is killed.
 
+_lock = threading.Lock()
+_replaced: dict[App | str, dict[object, object]] = {}  # What each override of a place has replaced, the oldest first.
+
 
 class Cluster:
-    """What `tandem.local` returns. It runs while its `with` or `async with` block does."""
+    """What `tandem.local` returns. It runs while its `with` or `async with` block does, or from start to close."""
 
     url = ""
     """The URL of its gateway."""
@@ -35,17 +38,24 @@ class Cluster:
 
     _stop: contextlib.ExitStack | None = None
 
-    def __init__(self, apps: tuple[App, ...], pools: Mapping[str, Any]) -> None:
+    def __init__(self, apps: tuple[App, ...], pools: Mapping[str, Any], owner: str | None = None) -> None:
         for app in apps:
             if not isinstance(app, App):
                 raise TypeError(f"tandem.local takes apps, not {app!r}")
-        self._apps, self._pools = apps, pools
+        self._apps, self._pools, self._owner = apps, pools, owner
+        self._default_owner = ""  # Commands of earlier releases have none.
 
-    def client(self, **arguments: Any) -> Client:
-        """Returns a client of this cluster."""
-        return Client(self.url, "", **arguments)
+    def client(self, *, owner: str | None = None, **arguments: Any) -> Client:
+        """Returns a client of this cluster. With owner, it acts like one whose token has that name."""
+        return Client(self.url, self._token(owner or self._owner), **arguments)
 
-    def __enter__(self) -> Cluster:
+    def _token(self, owner: str | None) -> str:
+        if owner and not self._default_owner:
+            raise ValueError("owner= needs a cluster that has started, with a command tandem as new as this package")
+        return f"{owner or self._default_owner}~local" if self._default_owner else ""
+
+    def start(self) -> Cluster:
+        """Starts the cluster without a block, as in a notebook, and returns it when it is ready."""
         if _serve.is_loading:
             raise RuntimeError('a worker imports this file, so put tandem.local below `if __name__ == "__main__":`')
         if self._stop:
@@ -61,18 +71,28 @@ class Cluster:
             command = stop.enter_context(contextlib.closing(_Command()))
             addresses = command.start(settings)
             self.url, self.dashboard, self.address = (addresses[key] for key in ("gateway", "dashboard", "cluster"))
-            stop.callback(_set_gateway, os.environ.get("TANDEM_GATEWAY"))
-            _set_gateway(self.url)
+            self._default_owner = addresses.get("owner", "")
+            token = self._token(self._owner)
+            stop.callback(_override("TANDEM_GATEWAY", self.url))
+            if self._owner:
+                stop.callback(_override("TANDEM_TOKEN", token))
             for app in self._apps:
-                stop.callback(setattr, app, "_connection", app._connection)
-                app._connection = Connection(app._connection.max_calls, url=self.url, token="")
+                stop.callback(_override(app, Connection(app._connection.max_calls, url=self.url, token=token)))
             self._stop = stop.pop_all()
         return self
 
-    def __exit__(self, kind: object, error: BaseException | None, traceback: object) -> None:
-        stop, self._stop = self._stop, None
+    def close(self) -> None:
+        """Ends the cluster and its work. Any thread or task may call it, also twice."""
+        with _lock:
+            stop, self._stop = self._stop, None
         if stop:
             stop.close()
+
+    def __enter__(self) -> Cluster:
+        return self.start()
+
+    def __exit__(self, kind: object, error: BaseException | None, traceback: object) -> None:
+        self.close()
 
     async def __aenter__(self) -> Cluster:
         import asyncio
@@ -91,21 +111,48 @@ class Cluster:
         await asyncio.to_thread(self.__exit__, kind, error, traceback)
 
 
-def local(*apps: App, pools: Mapping[str, Any] | None = None) -> Cluster:
+def local(*apps: App, pools: Mapping[str, Any] | None = None, owner: str | None = None) -> Cluster:
     """Returns a cluster on this machine that runs the apps, and further pools as a settings file has them.
 
     Inside its block, the functions of the apps and new clients use it. It also ends if this process is killed.
     $TANDEM_GATEWAY is set there, too. What the workers print goes to standard error.
+    In a notebook, call `cluster = tandem.local(app).start()` in one cell, and `cluster.close()` in another.
+
+    All calls have one owner, as with one token on a server: "anyone", unless owner names another.
+    So on_behalf_of neither separates the keys of entities nor counts for the setting allow.
     """
-    return Cluster(apps, pools or {})
+    return Cluster(apps, pools or {}, owner)
 
 
-def _set_gateway(url: str | None) -> None:
-    """Lets clients and the programs that this process starts find the cluster."""
-    if url is None:
-        os.environ.pop("TANDEM_GATEWAY", None)
+def _override(place: App | str, value: object) -> Callable[[], None]:
+    """Sets the connection of an app, or a variable. The result undoes that. Clusters may close in any order."""
+    key = object()
+    with _lock:
+        before = place._connection if isinstance(place, App) else os.environ.get(place)
+        _replaced.setdefault(place, {})[key] = before
+        _put(place, value)
+
+    def undo() -> None:
+        with _lock:
+            values = _replaced[place]
+            later = list(values)[list(values).index(key) + 1 :]
+            if later:
+                values[later[0]] = values.pop(key)
+            else:
+                _put(place, values.pop(key))
+            if not values:
+                del _replaced[place]
+
+    return undo
+
+
+def _put(place: App | str, value: Any) -> None:
+    if isinstance(place, App):
+        place._connection = value
+    elif value is None:
+        os.environ.pop(place, None)
     else:
-        os.environ["TANDEM_GATEWAY"] = url
+        os.environ[place] = value
 
 
 def _find_command() -> str:
