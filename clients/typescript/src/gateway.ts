@@ -133,12 +133,13 @@ export class Gateway {
   /** Returns the response if it is a success, and throws otherwise. */
   async #send(request: Request, line: Line): Promise<Response> {
     const { method, path, query = {}, headers = {}, body, deadline = Infinity } = request;
+    const found = this.#jobToken ?? this.#route.tokens.given();
+    const given = typeof found === "object" ? await abortable(found, line.signal) : found;
+    this.#route.followRestart();
     const url = new URL("v1/" + path.map(encodeURIComponent).join("/"), this.#route.url);
     for (const [name, value] of Object.entries(query)) {
       if (value !== undefined) url.searchParams.set(name, String(value));
     }
-    const found = this.#jobToken ?? this.#route.tokens.given();
-    const given = typeof found === "object" ? await abortable(found, line.signal) : found;
     const now = performance.now();
     if (now >= deadline) throw notBegun("its time was up before the request could be sent");
     const sent = new Headers(this.#route.options.headers);
@@ -206,6 +207,7 @@ export class Gateway {
       return new TandemError({ code: "tls", detail, hint, begun: false }, { cause });
     }
     if (syscall === "connect" || /^(ECONNREFUSED|ENOTFOUND|EAI_AGAIN|UND_ERR_CONNECT_TIMEOUT)$/.test(code)) {
+      this.#route.followRestart({ isUnreachable: true }); // A process that has ended keeps its id until it is reaped.
       return new Unavailable({ code: "connect", detail, hint: "check the address, and that the node runs" }, { cause });
     }
     const isCrossOrigin = isBrowser && !this.#route.hasAnswered && location.origin !== this.#route.url.origin;

@@ -4,7 +4,7 @@ import { fetchTrusting, type Init } from "./https.js";
 import type { Peer } from "./line.js";
 import { pageLeft } from "./page.js";
 import { isBrowser } from "./platform.js";
-import { choose, type Saved } from "./saved.js";
+import { type Choice, choose, type Saved, successor } from "./saved.js";
 import { Tokens } from "./token.js";
 import { nodeOptions } from "./undici.js";
 import { clientUserName } from "./user.js";
@@ -52,12 +52,9 @@ export interface ClientOptions {
 }
 
 export class Route implements Peer {
-  readonly url: URL;
-  readonly name: string;
-  readonly saved: Saved | undefined;
   /** Whether it leads to the gateway for jobs, where each request has the token of the job that makes it. */
   readonly isForJobs: boolean;
-  readonly tokens: Tokens;
+  tokens: Tokens;
   /** The name for whom the client asks, unless a call has its own. */
   readonly user: string;
   /** Browsers open six connections to a host. Work takes five of them, so that a cancel always has one. */
@@ -66,22 +63,40 @@ export class Route implements Peer {
   readonly waits: boolean;
   hasAnswered = false;
   signs = 0;
+  #choice: Choice;
   #isProbing = false;
 
   constructor(readonly options: ClientOptions) {
     const { connections = isBrowser ? 5 : Infinity, headers = {} } = options;
     if (!(connections >= 1)) throw new RangeError(`connections is ${connections}, but must be at least 1`);
-    const { url, saved, isForJobs = false } = choose(options.url ?? undefined, options.use, options.token !== undefined);
-    const title = isForJobs ? "the gateway for jobs" : saved?.title;
-    this.url = url;
-    this.name = title ? `${url.href} (${title})` : url.href;
-    this.saved = saved;
-    this.isForJobs = isForJobs;
-    this.tokens = new Tokens(options.token, saved);
+    this.#choice = choose(options.url ?? undefined, options.use, options.token !== undefined);
+    this.isForJobs = this.#choice.isForJobs ?? false;
+    this.tokens = new Tokens(options.token, this.saved);
     this.user = clientUserName(options.onBehalfOf);
     this.connections = new Slots(connections);
     this.waits = !Object.entries(headers).some((header) => /^x-tandem-wait,\s*(false|f|0)\s*$/i.test(header.join()));
     pageLeft(); // From now on, it notices that the visitor leaves.
+  }
+
+  get url(): URL {
+    return this.#choice.url;
+  }
+
+  get saved(): Saved | undefined {
+    return this.#choice.saved;
+  }
+
+  get name(): string {
+    const title = this.isForJobs ? "the gateway for jobs" : this.saved?.title;
+    return title ? `${this.url.href} (${title})` : this.url.href;
+  }
+
+  /** Takes the new address, token and authority of `tandem local`, if that was restarted. */
+  followRestart({ isUnreachable = false } = {}): void {
+    const next = successor(this.#choice, isUnreachable);
+    if (!next) return;
+    this.#choice = next;
+    this.tokens = new Tokens(this.options.token, next.saved);
   }
 
   /** Sends a request. onSent is as for nodeOptions. */

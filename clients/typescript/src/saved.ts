@@ -8,6 +8,8 @@ export interface Choice {
   saved?: Saved;
   /** Whether it is the gateway for the jobs of the pool that has started this process. */
   isForJobs?: boolean;
+  /** The process of `tandem local`, if it is that cluster. */
+  pid?: number;
 }
 
 /** A saved cluster, or the local one. */
@@ -116,8 +118,15 @@ function local(): Choice | undefined {
   if (!content) return undefined;
   const [host, pid] = [text(file, content, "host"), content.pid];
   if (typeof pid !== "number" || pid <= 0 || pid !== (pid | 0)) throw damaged(file, '"pid" is no process id');
-  const runs = host === builtin("node:os").hostname() && attempt(() => globalThis.process.kill(pid, 0));
-  return runs ? choiceOf(localName, file, content) : undefined;
+  const runs = host === builtin("node:os").hostname() && isAlive(pid);
+  return runs ? { ...choiceOf(localName, file, content), pid } : undefined;
+}
+
+const isAlive = (pid: number): boolean => attempt(() => globalThis.process.kill(pid, 0)) ?? false;
+
+/** Returns the local cluster that runs now, if the choice was a local cluster that has ended or is unreachable. */
+export function successor({ pid }: Choice, isUnreachable: boolean): Choice | undefined {
+  return pid !== undefined && (isUnreachable || !isAlive(pid)) ? attempt(local) : undefined;
 }
 
 function choiceOf(name: string, file: string, entry: unknown): Choice {
@@ -133,7 +142,7 @@ function choiceOf(name: string, file: string, entry: unknown): Choice {
   if (needsCA && !attempt(() => new (builtin("node:crypto").X509Certificate)(ca))) {
     throw damaged(file, `the authority of ${title} is no certificate`);
   }
-  const remedy = isLocal ? "start `tandem local` again, and then this program" : "run `tandem login` again";
+  const remedy = isLocal ? "start `tandem local` again" : "run `tandem login` again";
   const saved = { title, remedy, token, ca: needsCA ? ca : "", readToken };
 
   function readToken(): string | undefined {

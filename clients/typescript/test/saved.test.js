@@ -200,6 +200,27 @@ test("a client takes a new saved token, but only that of its own gateway", async
   }
 });
 
+test("a client follows the local cluster only when that has ended", async (t) => {
+  const start = async (token) => local({ gateway: await listening(t, http.createServer(mock)), token });
+  local({ gateway: await listening(t, http.createServer(mock)), token: "first", pid: process.ppid });
+  const client = new Client();
+  await start("second");
+  assert.equal(await client.call("a/b"), "Bearer first");
+  t.mock.method(process, "kill", (pid) => pid === process.pid || assert.fail("ESRCH"));
+  assert.equal(await client.call("a/b"), "Bearer second");
+});
+
+test("a client that cannot reach the local cluster takes the next one, but no saved one", async (t) => {
+  const gateway = await listening(t, http.createServer(mock));
+  save({ a: { gateway, token: "production" } });
+  const file = local({ gateway: await ended(t) });
+  const [hasty, patient] = [new Client({ retry: 200 }), new Client()];
+  fs.rmSync(file);
+  await assert.rejects(hasty.call("a/b"), { code: "connect" });
+  local({ gateway, token: "next" });
+  assert.equal(await patient.call("a/b"), "Bearer next");
+});
+
 test("errors name the local cluster", async (t) => {
   local({ gateway: await listening(t, http.createServer(mock)) });
   await assert.rejects(new Client().call("a/refuse"), { name: "Denied", message: /`tandem local`/ });
