@@ -12,15 +12,17 @@
  *     });
  *
  * Values are JSON. Integers beyond Number.MAX_SAFE_INTEGER are BigInts; a number of that size is written with
- * E0 after its digits, and stays a number. An endpoint may also return or yield a Buffer.
+ * E0 after its digits, and stays a number. An endpoint may also return or yield a Buffer. A value that JSON would
+ * lose, such as a Map, a Set or NaN, fails the job with an error that names the field.
  *
  * When a job is canceled, job.signal aborts, and a generator ends at its next yield. Pass the signal to what you await,
  * and clean up in `finally`. The worker stays if the job leaves no thread, timer, request, connection or process
- * behind. To know that, serve installs an async hook and wraps Worker.postMessage; see Tracker.
+ * behind. To know that, serve installs an async hook and wraps methods of Worker and Socket; see Tracker.
  */
-const { AsyncResource, asyncWrapProviders, createHook, executionAsyncResource } = require("node:async_hooks");
+const { AsyncResource, asyncWrapProviders, createHook, executionAsyncId, executionAsyncResource } = require("node:async_hooks");
 const { Socket } = require("node:net");
 const { performance } = require("node:perf_hooks");
+const { Readable } = require("node:stream");
 const { setImmediate: nextTurn, setTimeout: sleep } = require("node:timers/promises");
 const { inspect } = require("node:util");
 const { Worker } = require("node:worker_threads");
@@ -44,7 +46,8 @@ const { Worker } = require("node:worker_threads");
  * @property {string} [callerId] The id of the request or run that the job belongs to, or of the calling actor.
  */
 /**
- * A generator function streams what it yields, and returns the result. Other functions only return it.
+ * A generator function streams what it yields, and returns the result. Other functions only return it, unless they
+ * are marked with `stream`.
  * @typedef {(arg: any, job: Job) => unknown} Endpoint
  */
 
@@ -79,24 +82,92 @@ function parse(text) {
 /** @param {Uint8Array} bytes */
 const base64 = (bytes) => Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString("base64");
 
+/** Returns the name of a built-in type, also for a value from another realm. @param {unknown} value */
+const kindOf = (value) => Object.prototype.toString.call(value).slice(8, -1);
+
+/** Returns a view of value if that is a Uint8Array or an ArrayBuffer. @param {any} value @returns {Uint8Array | undefined} */
+function bytesOf(value) {
+  const kind = value?.[Symbol.toStringTag];
+  if (kind === "Uint8Array") return value;
+  return kind === "ArrayBuffer" ? new Uint8Array(value) : undefined;
+}
+
+/** Reports whether value makes its items only when it is read. @param {any} value */
+const isLazy = (value) => !!value?.[Symbol.asyncIterator] || (!!value?.[Symbol.iterator] && typeof value.next === "function");
+
 /**
- * Is like JSON.stringify, but writes BigInts as integers, large numbers with the mark E0, and bytes as base64.
+ * Says what value is and what to do, if JSON would lose it. The TypeScript client has the same rules.
+ * @param {any} value
+ * @returns {string | undefined}
+ */
+function lossOf(value) {
+  if (typeof value === "number") return Number.isFinite(value) ? undefined : `${value}; send null or a string`;
+  if (typeof value === "symbol" || typeof value === "function") return `a ${typeof value}; send data`;
+  if (typeof value !== "object" || value === null || Array.isArray(value)) return undefined;
+  if (isLazy(value)) return "an iterator or a stream; collect its items in an array";
+  if (value.constructor === Object && !value[Symbol.iterator]) return undefined;
+  const kind = kindOf(value);
+  if (kind === "Number" || kind === "String" || kind === "Boolean") return lossOf(value.valueOf());
+  if (kind === "Map") return "a Map; convert it with Object.fromEntries";
+  if (kind === "Set") return "a Set; convert it with Array.from";
+  if (kind === "Promise") return "a Promise; await it";
+  const fields = Object.keys(value).filter((key) => typeof value[key] !== "function");
+  if (kind === "Error" && !fields.includes("message")) return "an Error; throw it, or send its message";
+  if (fields.length > 0 || (kind === "Object" && !value[Symbol.iterator] && !hidesData(value))) return undefined;
+  return `an instance of ${value.constructor?.name || kind} without public fields; convert it, or give it a toJSON method`;
+}
+
+/** Reports whether a class of value has getters or private fields. @param {object} value @returns {boolean} */
+function hidesData(value) {
+  const parent = Object.getPrototypeOf(value);
+  if (!parent || !Object.getPrototypeOf(parent)) return false;
+  const hasGetter = Object.values(Object.getOwnPropertyDescriptors(parent)).some((member) => member.get);
+  return hasGetter || String(parent.constructor).includes("this.#") || hidesData(parent);
+}
+
+/** Reports whether JSON.stringify alone writes value correctly, which is much faster. @param {any} value */
+function isPlain(value, depth = 0) {
+  if (typeof value === "number") return Math.abs(value) <= Number.MAX_SAFE_INTEGER;
+  if (typeof value !== "object") return typeof value === "string" || typeof value === "boolean" || value === undefined;
+  if (value === null) return true;
+  if (value.toJSON) return value instanceof Date && !Number.isNaN(value.getTime());
+  if (depth > 100) return false; // It may be a cycle.
+  if (Array.isArray(value)) return value.every((item) => isPlain(item, depth + 1));
+  if (ArrayBuffer.isView(value) || lossOf(value)) return false;
+  for (const key in value) {
+    if (Object.prototype.hasOwnProperty.call(value, key) && !isPlain(value[key], depth + 1)) return false;
+  }
+  return true;
+}
+
+/**
+ * Is like JSON.stringify, but writes BigInts as integers, large numbers with the mark E0, bytes as base64, and other
+ * typed arrays as arrays. It throws a TypeError for what JSON would lose.
  * @param {unknown} value
+ * @param {string} name What errors call the value.
  * @returns {string}
  */
-function stringify(value) {
-  try {
-    const text = JSON.stringify(value) ?? "null";
-    if (typeof value === "string" || !/\{"(type":"Buffer"|0":)|(^|[:,[])-?\d{16}/.test(text)) return text; // It is plain.
-  } catch (e) {
-    if (!(e instanceof TypeError)) throw e;
-  }
+function stringify(value, name) {
+  if (isPlain(value)) return JSON.stringify(value) ?? "null";
+  /** @type {{key: string, v: unknown}[]} The objects around the current field. */
+  const path = [];
   const text = JSON.stringify(value, function (key, v) {
-    if (this[key] instanceof Uint8Array) return base64(this[key]);
+    while (path.length > 0 && path.at(-1)?.v !== this) path.pop();
+    const original = this[key]; // v has been through toJSON.
+    const bytes = bytesOf(original);
+    if (bytes) return base64(bytes);
     if (typeof v === "bigint") return bigPrefix + v;
+    if (typeof v === "function" && path.length > 0 && !Array.isArray(this)) return undefined; // A method is no data.
+    if (ArrayBuffer.isView(v) && "length" in v) v = Array.from(/** @type {any} */ (v));
+    const loss = v === null && original && kindOf(original) === "Date" ? "an invalid Date; send null" : lossOf(v);
+    if (loss) {
+      const steps = [...path, { key }].slice(1).map(({ key }) => (/^\d+$/.test(key) ? `[${key}]` : `.${key}`));
+      throw new TypeError(`cannot send ${name}${steps.join("")} as JSON: it is ${loss}`);
+    }
+    if (typeof v === "object") path.push({ key, v });
     return Number.isInteger(v) && !Number.isSafeInteger(v) && Math.abs(v) < 1e21 ? `${bigPrefix}${v}E0` : v;
   });
-  return text.replace(new RegExp(`"${bigPrefix}([-E\\d]+)"`, "g"), "$1");
+  return text?.replace(new RegExp(`"${bigPrefix}([-E\\d]+)"`, "g"), "$1") ?? "null";
 }
 
 /** @param {number} length @param {number} limit */
@@ -201,8 +272,38 @@ class Tracker {
         if (this.work.size > 0 && !this.work.get(id)?.resource) this.work.delete(id);
       },
     }).enable();
+    this.watchThreads();
+    this.watchSockets();
+  }
 
-    // A thread from before the job may work for it. After a message of the job, it counts until it is seen idle.
+  /** A connection from before the job, as to a database, counts while the job has borrowed it or is owed an answer. */
+  watchSockets() {
+    const { work } = this;
+    const { ref, write } = Socket.prototype;
+    Socket.prototype.ref = /** @this {any} */ function () { // A pool calls this when it hands out an idle connection.
+      const run = /** @type {any} */ (executionAsyncResource())[owner];
+      const handle = this._handle?._parent ?? this._handle; // TLS wraps the handle.
+      if (run?.tracked && handle?.hasRef?.() === false) work.set(handle, { run, runs: () => !this.destroyed && handle.hasRef() });
+      return ref.call(this);
+    };
+    /** @type {WeakMap<Socket, {read: number, turn: number, isOneWay: boolean}>} */
+    const lastWrites = new WeakMap();
+    Socket.prototype.write = function (/** @type {[any, any?, any?]} */ ...args) {
+      const read = this.bytesRead;
+      if (read > 0) { // Nobody waits for a peer that has never answered, or that gets messages in a row, such as logs.
+        const run = /** @type {any} */ (executionAsyncResource())[owner];
+        const [last, turn] = [lastWrites.get(this), executionAsyncId()];
+        const isOneWay = last?.isOneWay || (last?.read === read && last.turn !== turn);
+        lastWrites.set(this, { read, turn, isOneWay });
+        if (isOneWay) work.delete(this);
+        else if (run?.tracked) work.set(this, { run, runs: () => !this.destroyed && this.bytesRead === read });
+      }
+      return write.apply(this, args);
+    };
+  }
+
+  /** A thread from before the job may work for it. After a message of the job, it counts until it is seen idle. */
+  watchThreads() {
     const { work } = this;
     const { postMessage } = Worker.prototype;
     Worker.prototype.postMessage = function (/** @type {[any, any?]} */ ...args) {
@@ -372,30 +473,35 @@ class Run {
   /**
    * Returns the members and the raw bytes of a frame with that value.
    * @param {unknown} value
+   * @param {string} name What errors call the value.
    * @returns {[string, Uint8Array?]}
    */
-  encode(value) {
-    if (value instanceof Uint8Array && this.maxBytes) {
-      checkLength(value.length, this.maxBytes);
-      return [`,"bytes":${value.length}`, value];
+  encode(value, name) {
+    const bytes = bytesOf(value);
+    if (bytes && this.maxBytes) {
+      checkLength(bytes.length, this.maxBytes);
+      return [`,"bytes":${bytes.length}`, bytes];
     }
-    const text = stringify(value instanceof Uint8Array ? base64(value) : value);
+    const text = stringify(bytes ? base64(bytes) : value, name);
     const limit = Math.max(maxFrame - 80, Math.floor((this.maxBytes * 4) / 3) + 1024);
     if (text.length * 3 > limit) checkLength(Buffer.byteLength(text), limit);
     return [`,"value":${text}`];
   }
 
   /**
-   * Sends what a generator yields, and returns its result.
-   * @param {AsyncGenerator | Generator} items
+   * Sends the items of a generator or another iterable, and returns its result.
+   * @param {any} source
    */
-  async relay(items) {
+  async relay(source) {
     const { connection } = this;
+    const items = source[Symbol.asyncIterator]?.() ?? source[Symbol.iterator]();
+    const destroy = source instanceof Readable ? () => source.destroy() : undefined;
+    if (destroy) this.job.signal.addEventListener("abort", destroy); // It may be silent for long.
     try {
       while (!this.canceled) {
         const { done, value } = await items.next();
         if (done) return value;
-        const [members, raw] = this.encode(value);
+        const [members, raw] = this.encode(value instanceof Promise ? await value : value, "item");
         this.credit -= connection.write(`{"frame":"message","id":${this.id}${members}}`, raw);
         while (!this.canceled && (this.window ? this.credit <= 0 : connection.output.writableNeedDrain)) {
           await this.changed();
@@ -407,7 +513,8 @@ class Run {
         }
       }
     } finally {
-      await items.return(null); // Runs what the generator has in `finally`.
+      destroy?.();
+      await items.return?.(null); // Runs what the generator has in `finally`.
     }
   }
 }
@@ -421,8 +528,28 @@ function currentJob() {
   return { jobId, node, token, traceparent, baggage, signal, deadline: run.deadline };
 }
 
-/** @param {Endpoint} endpoint */
-const streams = (endpoint) => /Generator/.test(Object.prototype.toString.call(endpoint));
+const streamMark = Symbol.for("tandem.stream");
+
+/**
+ * Marks an endpoint that streams but is no generator function, such as a generator behind a wrapper:
+ * `serve({ chat: stream(logged(chat)) })`. If it returns an iterable, or a promise of one, the caller gets the items.
+ * Any other value is the result, and so are arrays, strings and bytes.
+ * @param {Endpoint} endpoint
+ * @returns {Endpoint}
+ */
+function stream(endpoint) {
+  if (typeof endpoint !== "function") throw new TypeError("stream takes the function of an endpoint, not what it returns");
+  return new Proxy(endpoint, { get: (target, key) => key === streamMark || Reflect.get(target, key) });
+}
+
+/** @param {any} endpoint */
+const streams = (endpoint) => endpoint?.[streamMark] === true || kindOf(endpoint).includes("Generator");
+
+/** Reports whether value has items to stream, if an endpoint that streams returns it. @param {any} value */
+function hasItems(value) {
+  if (typeof value !== "object" || Array.isArray(value) || ArrayBuffer.isView(value)) return false;
+  return !!(value?.[Symbol.asyncIterator] ?? value?.[Symbol.iterator]);
+}
 
 /**
  * Runs jobs: one after the other, or as many at once as the setting `concurrency` of the pool says. The process exits
@@ -471,8 +598,15 @@ function serve(endpoints, { binary = false } = {}) {
     let kind = "result", members, raw;
     try {
       if (!Object.hasOwn(endpoints, endpoint)) throw new Error(`the worker has no endpoint ${endpoint}`);
-      const value = endpoints[endpoint](run.decode(arg), run.job);
-      [members, raw] = run.encode(await (streams(endpoints[endpoint]) ? run.relay(/** @type {any} */ (value)) : value));
+      let value = /** @type {any} */ (await endpoints[endpoint](run.decode(arg), run.job));
+      if (hasItems(value) && streams(endpoints[endpoint])) {
+        value = await run.relay(value);
+      } else if (isLazy(value) && !value.toJSON) { // The node has been told that this endpoint only has a result.
+        if (value instanceof Readable) value.on("error", () => {}).destroy();
+        throw new TypeError(`the endpoint ${endpoint} returned an iterator or a stream, but is no generator function; `
+          + `mark it in the worker: serve({ ${endpoint}: stream(handler) })`);
+      }
+      [members, raw] = run.encode(value, "result");
     } catch (e) {
       [kind, members] = ["error", failure(e)];
     }
@@ -512,4 +646,4 @@ function serve(endpoints, { binary = false } = {}) {
   }));
 }
 
-module.exports = { serve, slot, BadRequest };
+module.exports = { serve, stream, slot, BadRequest };

@@ -38,8 +38,8 @@ type MapCallOptions = MapOptions & Pick<WorkOptions, "timeout" | "onBehalfOf">;
  *
  * The constructor chooses the cluster, and throws a TypeError if it finds none or a saved file is damaged. It uses no
  * local or saved cluster if `$TANDEM_CLUSTER` or `$REGISTRAR_ADDR` is set, because these may mean another one. A new
- * saved token applies within a second. If the gateway or its certificate authority changes, as after a restart of
- * `tandem local`, create a new client.
+ * saved token applies within a second. A client that has found `tandem local` finds it again after a restart. If the
+ * gateway or the certificate authority of a saved cluster changes, create a new client.
  *
  * The client uses a saved token and authority only for their own cluster, and then trusts no other authority. Those
  * requests go through `node:https`. To use your own dispatcher of `fetch`, pass `url` and `token`.
@@ -79,7 +79,10 @@ export class Client {
    * Node.js worker sends stays a number, however large.
    *
    * An argument or result that is a `Uint8Array` travels as raw bytes, and so does an argument that is a `Blob`. Bytes
-   * inside a JSON value become base64 text.
+   * inside a JSON value become base64 text, and other typed arrays become arrays.
+   *
+   * A value that JSON would lose, such as a Map, a Set or NaN, throws a TypeError that names the field. As usual in JSON,
+   * `toJSON` applies, an object travels as its public fields, and `undefined` is left out or becomes null.
    */
   async call<Result = unknown>(target: Target, arg?: unknown, options: CallOptions = {}): Promise<Result> {
     return call(this.#gateway(options), this.#parent(), target, arg, options);

@@ -100,7 +100,7 @@ export class Input {
 
   async #add(item: unknown): Promise<Piece | undefined> {
     const bytes = this.#to.isProgram ? toBytes(item) : bytesOf(item);
-    if (!bytes) return this.#append("lines", encode(stringify(item) + "\n"));
+    if (!bytes) return this.#append("lines", encode(stringify(item, "message") + "\n"));
     let last: Piece | undefined;
     for (let at = 0; at < bytes.length; at += maxPiece) { // The copy lets the source use its buffer again.
       last = await this.#append("bytes", new Uint8Array(bytes.subarray(at, at + maxPiece)));

@@ -1,6 +1,8 @@
 // JSON as the worker helper treats it: integers beyond 2^53 - 1 are BigInts, and bytes inside a value are base64 text.
 // A number of that size gets the mark E0 after its digits. Nodes remove it for code in other languages.
 
+import { kindOf, lossOf } from "./loss.js";
+
 // On the way through JSON.parse and JSON.stringify, a BigInt or a large number is a string with this prefix.
 const bigPrefix = `bigint-${Math.random().toString(36).slice(2)}:`;
 
@@ -17,14 +19,27 @@ export function parse(text: string): unknown {
   );
 }
 
-/** Is like JSON.stringify, but writes BigInts as numbers, bytes as base64, and undefined as null. */
-export function stringify(value: unknown): string {
+/**
+ * Is like JSON.stringify, but writes BigInts as numbers, bytes as base64, other typed arrays as arrays, and undefined as
+ * null. It throws a TypeError for what JSON would lose, in which the value has that name.
+ */
+export function stringify(value: unknown, name = "value"): string {
+  const path: { key: string; converted: unknown }[] = []; // The objects around the current field.
   const text = JSON.stringify(value, function (this: Record<string, unknown>, key, converted: unknown) {
+    while (path.length > 0 && path.at(-1)?.converted !== this) path.pop();
     const original = this[key]; // A Buffer has already been through its toJSON.
-    if (original instanceof Blob) throw new TypeError("a Blob cannot be a part of a JSON value; pass it as input");
     const bytes = bytesOf(original);
     if (bytes) return base64(bytes);
     if (typeof converted === "bigint") return bigPrefix + converted;
+    if (typeof converted === "function" && path.length > 0 && !Array.isArray(this)) return undefined; // A method is no data.
+    if (ArrayBuffer.isView(converted) && "length" in converted) converted = Array.from(converted as Float64Array);
+    const isInvalidDate = converted === null && original !== null && kindOf(original) === "Date";
+    const loss = isInvalidDate ? "an invalid Date; send null" : lossOf(converted);
+    if (loss) {
+      const steps = [...path, { key }].slice(1).map(({ key }) => (/^\d+$/.test(key) ? `[${key}]` : `.${key}`));
+      throw new TypeError(`cannot send ${name}${steps.join("")} as JSON: it is ${loss}`);
+    }
+    if (typeof converted === "object") path.push({ key, converted });
     return isLarge(converted) ? `${bigPrefix}${converted}E0` : converted;
   }) as string | undefined;
   return text?.replace(new RegExp(`"${bigPrefix}([-E\\d]+)"`, "g"), "$1") ?? "null";

@@ -42,7 +42,7 @@ export interface InstanceOptions {
 /** Returns the request that runs an endpoint. Bytes are sent as they are, and everything else as JSON. */
 export function actorRequest(target: Target, arg: unknown): Request {
   const names = typeof target === "string" ? /^(.+)\/([^/]+)$/.exec(target)?.slice(1) : target;
-  if (!names?.[0] || !names[1]) throw new TypeError(`${stringify(target)} is not like "actor/endpoint"`);
+  if (!names?.[0] || !names[1]) throw new TypeError(`${stringify(target, "target")} is not like "actor/endpoint"`);
   const path = ["actors", names[0], names[1]];
   const bytes = arg instanceof Blob ? arg : bytesOf(arg);
   if (bytes) { // Nothing is heard while a large body is on its way.
@@ -59,7 +59,7 @@ export function actorRequest(target: Target, arg: unknown): Request {
 const minRate = 4;
 
 export function jsonRequest(path: string[], value: unknown): Request {
-  const body = stringify(value);
+  const body = stringify(value, "argument");
   const silence = maxSilence + Math.floor(body.length / minRate);
   return { method: "POST", path, body, headers: { "Content-Type": "application/json" }, silence };
 }

@@ -223,8 +223,8 @@ test("map releases the lock of a stream, however that ends", async () => {
 
 test("a large number keeps its digits, and gets a mark", async () => {
   const { stringify } = await internal("json.js");
-  const text = "[9007199254740991,9007199254740992E0,-1152921504606847000E0,1e+21,10000000000000000,null]";
-  assert.equal(stringify([2 ** 53 - 1, 2 ** 53, -(2 ** 60), 1e21, 10n ** 16n, Infinity]), text);
+  const text = "[9007199254740991,9007199254740992E0,-1152921504606847000E0,1e+21,10000000000000000]";
+  assert.equal(stringify([2 ** 53 - 1, 2 ** 53, -(2 ** 60), 1e21, 10n ** 16n]), text);
 });
 
 test("calls and runs join the active span of OpenTelemetry", async (t) => {
