@@ -3,122 +3,26 @@
 import collections
 import dataclasses
 import enum
-import ipaddress
 import json
 import math
 import random
+import traceback
 import uuid
 from collections.abc import Iterable
-from datetime import date, datetime, time, timedelta, timezone
+from datetime import date, datetime, time, timedelta
 from decimal import Decimal
+from fractions import Fraction
 from pathlib import PurePosixPath
-from typing import Annotated, Any, Literal, NamedTuple, Optional, Union
-from zoneinfo import ZoneInfo
+from typing import Annotated, Any, Optional, Union
 
 import numpy as np
 import pydantic
 import pytest
-from typing_extensions import TypedDict
+from drawn import BUILT_IN, OF_ANNOTATIONS, exactly, generate, send, signature
 
 import tandem
-from tandem import _docstring
+from tandem import _docstring, _raised, _tagged
 from tandem._signature import Signature
-
-
-class Color(enum.Enum):
-    RED = 1
-    BLUE = "blue"
-
-
-def send(annotation, value):
-    """Returns what a worker gets, after the JSON of the gateway."""
-
-    def function(x):
-        pass
-
-    function.__annotations__["x"] = annotation
-    message = Signature(function).write_arguments([value], {})
-    if not isinstance(message, bytes):
-        message = json.loads(json.dumps(message, allow_nan=False))
-    return Signature(function).read_arguments(message)[1]["x"]
-
-
-def exactly(value):
-    """Returns a description that is equal only for the same types and the same contents."""
-    kind = type(value)
-    if isinstance(value, np.ndarray):
-        return kind, value.dtype, value.shape, value.tobytes()
-    if isinstance(value, pydantic.BaseModel) or dataclasses.is_dataclass(value):
-        return kind, exactly(vars(value))
-    if isinstance(value, dict):
-        return kind, {exactly(key): exactly(item) for key, item in value.items()}
-    if isinstance(value, (set, frozenset)):
-        return kind, frozenset(map(exactly, value))
-    if isinstance(value, (list, tuple, collections.deque)):
-        return kind, tuple(map(exactly, value))
-    return kind, repr(value)
-
-
-def array(r):
-    dtype = r.choice(["u1", ">i4", "f2", "c16", "?", "<U3", "S2", "M8[ms]", [("a", "i2"), ("b", "f8", (2,))]])
-    shape = r.choice([(), (0,), (5,), (2, 3), (2, 0, 2)])
-    values = np.array([r.randrange(100) for _ in range(math.prod(shape))]).astype(dtype).reshape(shape)
-    return r.choice([values, values.T, values[::2] if shape else values])
-
-
-ZONES = [None, timezone.utc, timezone(timedelta(minutes=-90)), ZoneInfo("Europe/Berlin")]
-KEYS = {
-    int: lambda r: r.choice([0, -1, 2**53 + 1, -(10**30)]),
-    str: lambda r: r.choice(["", "1", "NaN", "$tuple", "$exact", "\0\n", "é😀", "2026-01-02", "iVRBTkRFTQAB"]),
-    bytes: lambda r: r.choice([b"", b"text", b"\x89TANDEM\x00\x01", r.randbytes(9)]),
-    date: lambda r: r.choice([date.min, date.max, date(2026, 2, 28)]),
-    uuid.UUID: lambda r: uuid.UUID(int=r.getrandbits(128)),
-}
-BUILT_IN = {
-    **KEYS,
-    bool: lambda r: r.random() < 0.5,
-    float: lambda r: r.choice([0.1, -0.0, 1e16, 1.0, 5e-324, math.inf, math.nan]),
-    datetime: lambda r: datetime(2026, 10, 25, 2, 30, 0, r.randrange(10**6), r.choice(ZONES), fold=r.randrange(2)),
-    time: lambda r: time(23, 59, 59, r.randrange(10**6), r.choice(ZONES)),
-    timedelta: lambda r: r.choice([timedelta.max, timedelta(microseconds=-1)]),
-    Decimal: lambda r: Decimal(r.choice(["1.10", "-0", "1E+30"])),
-    np.ndarray: array,
-}
-OF_ANNOTATIONS = {
-    Color: lambda r: r.choice(list(Color)),
-    Literal["a", 1]: lambda r: r.choice(["a", 1]),
-    PurePosixPath: lambda r: PurePosixPath("/a/é"),
-    ipaddress.IPv4Address: lambda r: ipaddress.IPv4Address(r.getrandbits(32)),
-}
-
-
-def generate(r, depth, leaves):
-    """Returns an annotation and a value for it."""
-    if depth == 0:
-        annotation = r.choice(list(leaves))
-        return annotation, leaves[annotation](r)
-    (a, x), (b, y) = (generate(r, r.randrange(depth), leaves) for _ in range(2))
-    key = r.choice(list(KEYS))
-    ways = [
-        lambda: (list[a], [x] * r.randrange(3)),
-        lambda: (tuple[a, b], (x, y)),
-        lambda: (dict[key, a], {KEYS[key](r): x for _ in range(r.randrange(3))}),
-        lambda: (set[key], {KEYS[key](r) for _ in range(3)}),
-        lambda: (Optional[a], r.choice([x, None])),
-    ]
-    if leaves is not BUILT_IN:
-        config = pydantic.ConfigDict(arbitrary_types_allowed=True, strict=r.random() < 0.5, alias_generator=str.upper)
-        ways += [
-            lambda: (Any, generate(r, depth, BUILT_IN)[1]),
-            lambda: (kind := dataclasses.make_dataclass("Data", [("a", a), ("b", b)]), kind(x, y)),
-            lambda: (kind := NamedTuple("Pair", [("a", a), ("b", b)]), kind(x, y)),
-            lambda: (TypedDict("Members", {"a": a, "b": b}), {"a": x, "b": y}),
-            lambda: (
-                kind := pydantic.create_model("Model", __config__=config, a=(a, ...), b=(b, ...)),
-                kind.model_construct(a=x, b=y),
-            ),
-        ]
-    return r.choice(ways)()
 
 
 @pytest.mark.parametrize("seed", range(3))
@@ -187,6 +91,10 @@ class Account(pydantic.BaseModel):
     _cache: int = 0
 
 
+def tell(secret):
+    raise ValueError(f"{secret.get_secret_value()} is weak")
+
+
 def cached():
     account = Account()
     account._cache = 1
@@ -204,7 +112,11 @@ def circle():
     [
         (list[Pet], [Pet("a"), Dog("b")], "x[1]"),
         (Any, {"a b": [Pet("a")]}, "x['a b'][0]"),
-        (Account, Account(password="hunter2"), "x.password"),
+        (pydantic.SecretStr, "hunter2", "x"),
+        (Annotated[pydantic.SecretStr, pydantic.AfterValidator(tell)], pydantic.SecretStr("hunter2"), "x"),
+        (pydantic.Secret[dict], pydantic.Secret[dict]({"hunter2": object()}), "x"),
+        (list[pydantic.StrictInt], [1, True], "x[1]"),
+        (list[int], [Decimal("1e999999")], "x[0]"),
         (Account, Account(note="hunter2"), "x.note"),
         (Account, cached(), "x._cache"),
         (Scaled, Scaled(7), "x.scale"),
@@ -226,7 +138,7 @@ def test_refusals_name_the_field_and_not_the_value(annotation, value, field):
     with pytest.raises(tandem.BadValue) as caught:
         send(annotation, value)
     assert caught.value.field == field
-    assert "hunter2" not in str(caught.value)
+    assert "hunter2" not in "".join(traceback.format_exception(caught.type, caught.value, None))
 
 
 @pytest.mark.parametrize(
@@ -245,6 +157,123 @@ def test_refusals_name_the_field_and_not_the_value(annotation, value, field):
 )
 def test_values_that_may_stand_for_their_annotation(annotation, value):
     assert send(annotation, value) == value
+
+
+@dataclasses.dataclass(frozen=True)
+class Point:
+    x: int = 0
+
+
+class Level(enum.IntEnum):
+    LOW = 1
+
+
+class Patch(pydantic.BaseModel, extra="forbid"):
+    id: uuid.UUID = pydantic.Field(default_factory=uuid.uuid4)
+    size: int = None
+    name: Optional[str] = pydantic.Field(None, serialization_alias="Name")
+    inner: Optional["Patch"] = None
+
+
+@pytest.mark.parametrize(
+    ("annotation", "value"),
+    [
+        (Account, Account(password="hunter2", note="")),
+        (pydantic.Secret[date], pydantic.Secret[date](date.min)),
+        (Patch, Patch(name=None, inner=Patch(size=1))),
+        (list[Union[Pet, Dog]], [Dog("a"), Pet("b")]),
+        (Union[int, Level], Level.LOW),
+        (Union[str, Fraction], Fraction(1, 3)),
+        (Union[str, pydantic.HttpUrl], pydantic.HttpUrl("https://example.com/")),
+        (Union[dict, Point], Point()),
+        (Union[str, collections.deque[int]], collections.deque([1])),
+        (dict[Union[str, PurePosixPath], int], {"a": 1, PurePosixPath("a"): 2}),
+        (set[Point], {Point(i) for i in range(20)}),
+        (dict[Point, bytes], {Point(1): b"\xff"}),
+        (pydantic.RootModel[list[Account]], pydantic.RootModel[list[Account]]([Account(password="a")])),
+        (Any, {"$fields.note": {}, "a": {"$is:Path": 1}}),
+        (tuple[str, Decimal], ("12e4567890", Decimal("1e-9999"))),
+    ],
+)
+def test_well_annotated_values_arrive(annotation, value):
+    assert exactly(send(annotation, value)) == exactly(value)
+
+
+def test_secrets_stay_out_of_text():
+    error = KeyError()
+    error.key = secret = pydantic.SecretStr("hunter2")
+    assert "Not sent: key has a secret" in _raised.describe(error, {"KeyError": KeyError}, True)["trace"]
+    with pytest.raises(tandem.BadValue, match=r"result\.password is a secret"):
+        signature(Account).write_result(Account(password=secret), is_exact=False)
+    with pytest.raises(tandem.BadValue, match="reason is left out"):
+        signature(Annotated[pydantic.SecretStr, pydantic.AfterValidator(tell)]).read_arguments({"x": "hunter2"})
+
+
+class Strict(pydantic.BaseModel, strict=True):
+    count: int
+    day: date
+    data: bytes = b""
+
+
+@pytest.mark.parametrize("more", [{}, {"data": "/w=="}])
+def test_strict_annotations_hold_for_plain_json(more):
+    def read(count):
+        return signature(Strict).read_arguments({"x": {"count": count, "day": "0001-01-01", **more}})[1]["x"]
+
+    assert read(5) == Strict(count=5, day=date.min, data=b"\xff" if more else b"")
+    for count in "5", True:
+        with pytest.raises(tandem.BadValue, match=r"x\.count is not valid"):
+            read(count)
+
+
+def packed(value, part=b""):
+    return _tagged.pack({"x": value, "$exact": 1}, [part])
+
+
+@pytest.mark.parametrize(
+    ("annotation", "message", "complaint"),
+    [
+        (int, packed({"$decimal": "1e99999"}), "digits"),
+        (Any, packed({"$decimal": [0, [1], -99999]}), "digits"),
+        (Optional[Decimal], {"x": "1e99_999 "}, "digits"),
+        (list[Fraction], {"x": ["1e-99999"]}, "digits"),
+        (dict[Fraction, int], packed({"1e99999": 1}), "digits"),
+        (Fraction, packed({"$is:Fraction": "1e99999"}), "digits"),
+        (Any, packed({"$array": [0, [10**9, 0], "u1"]}), "empty items"),
+        (Any, packed({"$array": [0, ["a", 10**7], "u1"]}), "shape"),
+        (Any, packed([{"$bytes": 0}] * 2), "twice"),
+        (np.ndarray, {"x": ["a" * 9000] + [""] * 9000}, "lengths"),
+    ],
+    ids=lambda value: value if isinstance(value, str) else "",
+)
+def test_small_values_that_would_cost_much_are_refused(annotation, message, complaint):
+    with pytest.raises(tandem.BadValue, match=complaint):
+        signature(annotation).read_arguments(message)
+
+
+def test_a_message_names_only_classes_of_the_annotation():
+    with pytest.raises(tandem.BadValue, match="does not expect"):
+        signature(Pet).read_arguments(packed({"$is:Dog": {"name": "rex"}}))
+
+
+@pytest.mark.parametrize(
+    ("annotation", "value", "result", "schema"),
+    [
+        (datetime, datetime.min, "0001-01-01T00:00:00", {"type": "string"}),
+        (time, time.min, "00:00:00", {"type": "string"}),
+        (timedelta, timedelta(seconds=1.5), "PT1.5S", {"type": "string"}),
+        (date, date.min, "0001-01-01", {"type": "string", "format": "date"}),
+        (Decimal, Decimal("1E+30"), "1E+30", {"type": "string"}),
+        (int, True, 1, {"type": "integer"}),
+        (Annotated[int, pydantic.PlainSerializer(lambda n: f"{n}")], 1, "1", {}),
+        (dict[Level, int], {Level.LOW: 1}, {"1": 1}, {"type": "object", "additionalProperties": {"type": "integer"}}),
+    ],
+)
+def test_results_fit_their_schema(annotation, value, result, schema):
+    announced = signature(annotation).output_schema()
+    announced.pop("description", None)
+    assert announced == schema
+    assert json.dumps(signature(annotation).write_result(value, is_exact=False)) == json.dumps(result)
 
 
 def test_arrays_travel_as_bytes():

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import builtins
 import functools
 import inspect
 import re
@@ -11,7 +12,8 @@ import weakref
 from collections.abc import AsyncIterator, Callable, Coroutine, Iterable, Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Protocol, TypeVar, overload
 
-from . import _entity
+from . import _entity, _signature
+from ._classes import Declared
 from ._connection import Connection
 from ._endpoint import Endpoint
 from ._function import Function, P, R, StreamFunction, add_members
@@ -20,6 +22,7 @@ from ._wire import Seconds
 Hook = TypeVar("Hook", bound=Callable[[], Any])
 E = TypeVar("E", bound=type[Exception])
 C = TypeVar("C", bound=type)
+T = TypeVar("T")
 
 APPS: weakref.WeakSet[App] = weakref.WeakSet()  # A worker finds its app here.
 
@@ -75,7 +78,8 @@ class App:
         self._modules = {self._module: None}  # All that have added something, in order.
         self._endpoints: dict[str, Endpoint] = {}
         self._kinds: dict[str, _entity.Kind] = {}  # By the name of the class.
-        self._errors: dict[str, type[Exception]] = {}
+        self._errors: dict[str, builtins.type[Exception]] = {}
+        self._types: dict[builtins.type, Declared] = {}
         self._setups: list[Callable[[], Any]] = []
         self._teardowns: list[Callable[[], Any]] = []
         self._connection = Connection()
@@ -158,8 +162,7 @@ class App:
         The hooks setup and teardown do not run in the process of an entity.
 
         Only methods can call functions and entities; __init__ and __exit__ get Denied. A key that calls itself gets
-        RuntimeError. Two keys that call each other wait until a timeout ends that. So does an entity that calls a
-        function while all workers of the app wait for the entity.
+        RuntimeError. Two keys that call each other wait until a timeout ends that.
         """
         given = _entity.settings_of(idle, {**pool, "workers": workers, "shared_keys": shared_keys})
 
@@ -191,6 +194,24 @@ class App:
         self._errors[kind.__name__] = kind
         self._modules[_running_module()] = None
         return kind
+
+    def type(self, kind: builtins.type[T], /, *, write: Callable[[T], Any], read: Callable[[Any], T]) -> None:
+        """Declares how the objects of a class travel, wherever they are in an argument or a result.
+
+        write returns a value that can travel, by its annotation if it has one. read makes the object from that value,
+        which comes from a caller and must not be trusted. Other languages send and get the value itself.
+        If the class has ==, the sender checks that the object arrives equal. A subclass needs its own declaration.
+        """
+        if not inspect.isclass(kind) or not callable(write) or not callable(read):
+            raise TypeError(f"app.type takes a class and two functions, unlike {kind!r}, {write!r} and {read!r}")
+        if kind in (bool, int, float, str, bytes, list, tuple, dict):
+            raise TypeError(f"{kind.__name__} travels as it is, and cannot be declared")
+        if other := next((other for other in self._types if other.__name__ == kind.__name__), None):
+            if other is not kind and not _is_redefinition(other, kind):
+                raise ValueError(f"the app {self.name} has a type {kind.__name__} already, in {other.__module__}")
+            del self._types[other]
+        self._types[kind] = _signature.declare(kind, write, read, self._types)
+        self._modules[_running_module()] = None
 
     def setup(self, hook: Hook) -> Hook:
         """Has each worker call hook before its first job. If hook is async, it runs on the functions' event loop."""

@@ -5,46 +5,118 @@ from __future__ import annotations
 import collections
 import dataclasses
 import numbers
-from collections.abc import Iterable, Mapping
+from collections.abc import Container, Iterable, Mapping
 from decimal import Decimal
 from functools import cached_property
 from typing import Any
 
 from pydantic import BaseModel
 
-from ._tagged import Refused, at, is_array, is_scalar
+from . import _frames
+from ._classes import SECRETS, Declared, origin
+from ._tagged import SIMPLE, Refused, at, is_array, is_scalar, step
 
-_SIMPLE = frozenset((type(None), bool, int, float, str, bytes))
 _MISSING = object()
+_CHANGED = "would arrive with another value: a validator changes it, or it is not sent"
 
 
-def check(sent: Any, arrived: Any) -> None:
-    """Raises Refused unless arrived equals sent, and has its type or a built-in type that may stand for it."""
-    if sent is arrived:
+class Comparison:
+    """is_blurred becomes true if an object of a class in wanted arrives equal, but with a built-in type."""
+
+    def __init__(
+        self, declared: Mapping[type, Declared], wanted: Container[type] = (), is_strict: bool = False
+    ) -> None:
+        self._declared, self._wanted, self._is_strict = declared, wanted, is_strict
+        self.is_blurred = False
+
+    def check(self, sent: Any, arrived: Any) -> None:
+        """Raises Refused unless arrived equals sent, and has its type or a built-in type that may stand for it."""
+        if sent is arrived:
+            return
+        if (kind := type(sent)) is not type(arrived):
+            self.is_blurred |= kind in self._wanted and origin(kind) is not origin(type(arrived))
+        elif kind in self._declared:
+            self._check_declared(sent, arrived)
+            return
+        elif _is_flat_record(kind, sent, arrived):
+            return
+        if is_scalar(sent):
+            sent = sent.item()
+        if arrived is _MISSING:
+            raise Refused("would not arrive")
+        if not _keeps_type(sent, arrived) or (self._is_strict and kind is bool):
+            was, becomes = type(sent).__name__, type(arrived).__name__
+            raise Refused(f"has the type {was}, but would arrive as {becomes}: change the value or its annotation")
+        if isinstance(sent, BaseModel):
+            self._check_each((name, value, getattr(arrived, name, _MISSING)) for name, value in _fields(sent))
+            _check_set_fields(sent, arrived)
+        elif dataclasses.is_dataclass(sent):
+            names = dict.fromkeys([*(field.name for field in dataclasses.fields(sent)), *_attributes(sent)])
+            self._check_each((name, getattr(sent, name, _MISSING), getattr(arrived, name, _MISSING)) for name in names)
+        elif isinstance(sent, Mapping):
+            self._check_each((key, value, arrived.get(key, _MISSING)) for key, value in sent.items())
+            self._check_items(list(sent), list(arrived), is_ordered=False)
+        elif isinstance(sent, (list, tuple, collections.deque)):
+            self._check_items(sent, arrived, is_ordered=True)
+        elif isinstance(sent, (set, frozenset)):
+            self._check_items(list(sent), list(arrived), is_ordered=False)
+        elif isinstance(sent, SECRETS):
+            if not arrives(sent.get_secret_value(), arrived.get_secret_value()):
+                raise Refused(_CHANGED)
+        elif _frames.name_of(sent):
+            _frames.check(sent, arrived, self.check)
+        elif not _is_equal(sent, arrived):
+            raise Refused(_CHANGED)
+
+    def _check_declared(self, sent: Any, arrived: Any) -> None:
+        """If == has no answer, as for tensors, NaN and classes without __eq__, both must be written alike."""
+        kind: Any = type(sent)
+        own = self._declared[kind]
+        if is_same(sent, arrived):
+            return
+        written = own.write(sent)
+        self.check(written, own.write(arrived))
+        if kind.__eq__ is not object.__eq__ and is_same(own.read(written), arrived):
+            raise Refused(f"would arrive with another value: writing and reading a {own.name} changes it")
+
+    def _check_each(self, entries: Iterable[tuple[Any, Any, Any]]) -> None:
+        for key, sent, arrived in entries:
+            at(key, self.check, sent, arrived)
+
+    def _check_items(self, sent: Any, arrived: Any, is_ordered: bool) -> None:
+        if len(sent) != len(arrived):
+            raise Refused(f"has {len(sent)} items, but would arrive with {len(arrived)}")
+        kinds = list(map(type, sent))
+        if SIMPLE.issuperset(kinds) and kinds == list(map(type, arrived)) and sent == arrived:
+            return
+        if not is_ordered:
+            equal = {item: item for item in arrived}
+            arrived = [equal.get(item, _MISSING) for item in sent]
+        self._check_each(zip(range(len(sent)) if is_ordered else sent, sent, arrived))
+
+
+def arrives(sent: Any, arrived: Any) -> bool:
+    try:
+        Comparison({}).check(sent, arrived)
+    except Refused:
+        return False
+    return True
+
+
+def is_same(one: Any, other: Any) -> bool:
+    """Reports whether == clearly says so."""
+    try:
+        return (one == other) is True
+    except (TypeError, ValueError, RuntimeError, ArithmeticError):
+        return False
+
+
+def _check_set_fields(sent: BaseModel, arrived: BaseModel) -> None:
+    if sent.__pydantic_root_model__ or sent.__pydantic_decorators__.model_serializers:  # They need not send fields.
         return
-    if (kind := type(sent)) is type(arrived) and _is_flat_record(kind, sent, arrived):
-        return
-    if is_scalar(sent):
-        sent = sent.item()
-    if arrived is _MISSING:
-        raise Refused("would not arrive")
-    if not _keeps_type(sent, arrived):
-        was, becomes = type(sent).__name__, type(arrived).__name__
-        raise Refused(f"has the type {was}, but would arrive as {becomes}: change the value or its annotation")
-    if isinstance(sent, BaseModel):
-        _check_each((name, value, getattr(arrived, name, _MISSING)) for name, value in _fields(sent))
-    elif dataclasses.is_dataclass(sent):
-        names = dict.fromkeys([*(field.name for field in dataclasses.fields(sent)), *_attributes(sent)])
-        _check_each((name, getattr(sent, name, _MISSING), getattr(arrived, name, _MISSING)) for name in names)
-    elif isinstance(sent, Mapping):
-        _check_each((key, value, arrived.get(key, _MISSING)) for key, value in sent.items())
-        _check_items(list(sent), list(arrived), is_ordered=False)
-    elif isinstance(sent, (list, tuple, collections.deque)):
-        _check_items(sent, arrived, is_ordered=True)
-    elif isinstance(sent, (set, frozenset)):
-        _check_items(list(sent), list(arrived), is_ordered=False)
-    elif not _is_equal(sent, arrived):
-        raise Refused("would arrive with another value: a validator changes it, or it is not sent")
+    if changed := (sent.model_fields_set ^ arrived.model_fields_set) & type(sent).model_fields.keys():
+        name = min(changed)
+        raise Refused(f"would arrive as {'unset' if name in sent.model_fields_set else 'set'}", step(name))
 
 
 def _is_flat_record(kind: type, sent: Any, arrived: Any) -> bool:
@@ -52,6 +124,8 @@ def _is_flat_record(kind: type, sent: Any, arrived: Any) -> bool:
     if hasattr(kind, "__dataclass_fields__"):
         fields = kind.__dataclass_fields__
     elif isinstance(sent, BaseModel) and sent.__pydantic_private__ is None and sent.__pydantic_extra__ is None:
+        if sent.__pydantic_fields_set__ != arrived.__pydantic_fields_set__:
+            return False
         fields = kind.__pydantic_fields__  # type: ignore[attr-defined]
     else:
         return False
@@ -59,13 +133,13 @@ def _is_flat_record(kind: type, sent: Any, arrived: Any) -> bool:
         return False
     for name in fields:
         was, becomes = getattr(sent, name, _MISSING), getattr(arrived, name, _MISSING)
-        if type(was) not in _SIMPLE or type(was) is not type(becomes) or was != becomes:
+        if type(was) not in SIMPLE or type(was) is not type(becomes) or was != becomes:
             return False
     return True
 
 
 def _keeps_type(sent: Any, arrived: Any) -> bool:
-    was, becomes = _origin(type(sent)), _origin(type(arrived))
+    was, becomes = origin(type(sent)), origin(type(arrived))
     if was is becomes:
         return True
     if isinstance(sent, BaseModel) or dataclasses.is_dataclass(sent) or sent is _MISSING:
@@ -75,12 +149,6 @@ def _keeps_type(sent: Any, arrived: Any) -> bool:
     if becomes in (float, complex):  # As for type checkers, an int may stand for a float.
         return isinstance(sent, numbers.Complex)
     return isinstance(sent, becomes)
-
-
-def _origin(kind: type) -> type:
-    """Returns Box for Box[int], if that is a model."""
-    origin: type | None = getattr(kind, "__pydantic_generic_metadata__", {}).get("origin")
-    return origin or kind
 
 
 def _fields(model: BaseModel) -> Iterable[tuple[str, Any]]:
@@ -95,23 +163,6 @@ def _attributes(value: Any) -> Iterable[str]:
     """Returns the names of all that an object holds, except for its cached properties."""
     names = getattr(value, "__dict__", ())
     return (n for n in names if n[:2] != "__" and not isinstance(getattr(type(value), n, None), cached_property))
-
-
-def _check_each(entries: Iterable[tuple[Any, Any, Any]]) -> None:
-    for key, sent, arrived in entries:
-        at(key, check, sent, arrived)
-
-
-def _check_items(sent: Any, arrived: Any, is_ordered: bool) -> None:
-    if len(sent) != len(arrived):
-        raise Refused(f"has {len(sent)} items, but would arrive with {len(arrived)}")
-    kinds = list(map(type, sent))
-    if _SIMPLE.issuperset(kinds) and kinds == list(map(type, arrived)) and sent == arrived:
-        return
-    if not is_ordered:
-        equal = {item: item for item in arrived}
-        arrived = [equal.get(item, _MISSING) for item in sent]
-    _check_each(zip(range(len(sent)) if is_ordered else sent, sent, arrived))
 
 
 def _is_equal(sent: Any, arrived: Any) -> bool:

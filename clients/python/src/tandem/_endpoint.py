@@ -28,7 +28,7 @@ class Endpoint:
 
     @functools.cached_property
     def signature(self) -> _signature.Signature:
-        return _signature.Signature(self.function)
+        return _signature.Signature(self.function, self.app._types)
 
     def schema(self) -> dict[str, Any]:
         description, parameters = _docstring.parse(inspect.getdoc(self.function) or "")

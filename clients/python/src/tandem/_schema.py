@@ -3,19 +3,60 @@
 from __future__ import annotations
 
 import base64
+import collections
 import math
+import re
+from collections.abc import Iterator, Mapping
 from typing import Any
 
 from pydantic.json_schema import GenerateJsonSchema, JsonSchemaValue
 from pydantic_core import core_schema, to_jsonable_python
 
-from ._tagged import Refused, at, is_array, is_scalar
+from . import _frames
+from ._arrival import UNKNOWN, ignores_extra
+from ._classes import SECRETS, Declared, is_users, keys_of, sees_input
+from ._errors import BadValue
+from ._tagged import MAX_DIGITS, Refused, at, attempt, is_array, is_scalar, read_decimal, step
 
 _JSON_TYPES: dict[type, str] = {str: "string", list: "array", dict: "object"}
+_COLLECTIONS = list, tuple, set, frozenset, collections.deque
+# Clients check these formats, and Python has values that fail: a time without a zone, 1.5 seconds, a URL with a "|".
+_NARROW_FORMATS = "date-time", "time", "duration", "uri", "email", "regex", "ipv6"
+_LONG_EXPONENT = re.compile(r"[eE][-+_]*\d[\d_]{4,}\s*$")
+# Limit (python): Characters that pad the texts of a JSON list to one width, as an array: {}. The value is refused.
+_MAX_PADDING = 1 << 26
 
 
 class Generator(GenerateJsonSchema):
     ignored_warning_kinds = {"skipped-choice", "non-serializable-default"}  # noqa: RUF012 # It is pydantic's.
+    declared: Mapping[type, Declared]
+
+    @classmethod
+    def of(cls, declared: Mapping[type, Declared]) -> type[Generator]:
+        return type(cls.__name__, (cls,), {"declared": declared})
+
+    def generate_inner(self, schema: Any) -> JsonSchemaValue:
+        """Promises no more about a result than each value of its type keeps."""
+        found = super().generate_inner(schema)
+        if self.mode != "serialization":
+            return found
+        inner = self.definitions.get(self.json_to_defs_refs.get(found.get("$ref")), found)  # type: ignore[arg-type]
+        if inner.get("format") in _NARROW_FORMATS:
+            inner.setdefault("description", f"Format: {inner.pop('format')}")
+        if schema["type"] == "decimal":
+            inner.pop("pattern", None)  # It lacks exponents.
+        if inner.get("format") == "ndarray":
+            inner["type"] = ["array", "number", "string", "boolean"]  # It may have no dimensions.
+        inner.pop("propertyNames", None)  # Keys become text.
+        inner.pop("uniqueItems", None)  # Different values may have the same JSON.
+        if schema["type"] == "default" and found.get("default", "") is None and schema["schema"]["type"] != "nullable":
+            return {"anyOf": [{k: v for k, v in found.items() if k != "default"}, {"type": "null"}], "default": None}
+        return found
+
+    def ser_schema(self, schema: Any) -> JsonSchemaValue | None:
+        if "return_schema" not in schema and is_users(schema.get("function")):
+            return {}  # pydantic would announce the type that the serializer gets.
+        return super().ser_schema(schema)
 
     def bytes_schema(self, schema: core_schema.BytesSchema) -> JsonSchemaValue:
         found = super().bytes_schema(schema)
@@ -23,15 +64,47 @@ class Generator(GenerateJsonSchema):
 
     def is_instance_schema(self, schema: core_schema.IsInstanceSchema) -> JsonSchemaValue:
         kind = schema["cls"]
+        if kind in self.declared:
+            return self._declared_schema(kind)
         if (kind.__module__, kind.__name__) == ("numpy", "ndarray"):
             return {"type": "array", "items": {}, "format": "ndarray"}
         return {}
+
+    def _declared_schema(self, kind: type) -> JsonSchemaValue:
+        declared = self.declared
+        self.declared = {other: own for other, own in declared.items() if other is not kind}  # It may contain itself.
+        found: JsonSchemaValue = self.generate_inner(declared[kind].codec().core_schema())["prefixItems"][0]
+        self.declared = declared
+        return found
 
     def handle_invalid_for_json_schema(self, schema: Any, error_info: str) -> JsonSchemaValue:
         return {}  # Validation decides.
 
     def field_title_should_be_set(self, schema: Any) -> bool:
         return False  # It would only repeat the name.
+
+
+class ForReading(Generator):
+    """Adds what Reviver and check_numbers need. Such a schema is not announced."""
+
+    def generate_inner(self, schema: Any) -> JsonSchemaValue:
+        found, form = super().generate_inner(schema), schema["type"]
+        inner = self.definitions.get(self.json_to_defs_refs.get(found.get("$ref")), found)  # type: ignore[arg-type]
+        if form in ("model-fields", "dataclass-args", "typed-dict"):
+            computed = [field.get("alias", field["property_name"]) for field in schema.get("computed_fields", ())]
+            inner["x-keys"] = [*keys_of(schema), *computed]
+        if ignores_extra(schema.get("cls")):
+            inner.pop("x-keys", None)
+        if sees_input(schema):
+            (inner if "ref" in schema else found)["x-open"] = True
+        if form == "decimal" or inner.get("format") == "fraction":
+            inner["x-number"] = "decimal" if form == "decimal" else "fraction"
+        if form == "dict" and "keys_schema" in schema:
+            inner["propertyNames"] = self.generate_inner(schema["keys_schema"])
+        return found
+
+    def _declared_schema(self, kind: type) -> JsonSchemaValue:
+        return {**super()._declared_schema(kind), "x-declared": self.declared[kind].name}
 
 
 def has_json_serializer(schema: Any) -> bool:
@@ -44,67 +117,167 @@ def has_json_serializer(schema: Any) -> bool:
     )
 
 
-def has_odd_number(value: Any) -> bool:
-    """Reports whether built-in values have a number of numpy, NaN or an infinity."""
-    if isinstance(value, (dict, list, tuple, set, frozenset)):
-        return any(map(has_odd_number, value.values() if isinstance(value, dict) else value))
-    return is_scalar(value) or (isinstance(value, float) and not math.isfinite(value))
+def has_special(value: Any, declared: Mapping[type, Declared]) -> bool:
+    """Reports whether built-in values have a number of numpy, NaN, an infinity, or an object of a declared class."""
+    if isinstance(value, (dict, *_COLLECTIONS)):
+        return any(has_special(item, declared) for item in (value.values() if isinstance(value, dict) else value))
+    return type(value) in declared or is_scalar(value) or (isinstance(value, float) and not math.isfinite(value))
 
 
-def flatten(value: Any) -> Any:
+def flatten(value: Any, declared: Mapping[type, Declared]) -> Any:
     """Returns built-in values as plain JSON."""
+    if own := declared.get(type(value)):
+        return flatten(own.codec().write_plain(own.write(value)), declared)
+    if isinstance(value, SECRETS):
+        raise Refused("is a secret, which only the app's own callers get: give it a serializer for others")
+    if _frames.name_of(value):
+        raise Refused("is a data frame, which JSON does not have: return its rows, or declare a form with app.type")
     if is_array(value) or is_scalar(value):
         value = value.tolist()
     if isinstance(value, float) and not math.isfinite(value):
         raise Refused(f"is {value}, which JSON does not have")
     if isinstance(value, (bytes, bytearray, memoryview)):
         return base64.b64encode(value).decode()
-    if isinstance(value, (list, tuple, set, frozenset)):
-        return [at(i, flatten, item) for i, item in enumerate(value)]
+    if isinstance(value, _COLLECTIONS):
+        return [at(i, flatten, item, declared) for i, item in enumerate(value)]
     if not isinstance(value, dict):
         return to_jsonable_python(value)
     if len(keys := to_jsonable_python(dict.fromkeys(value))) != len(value):
         raise Refused("has two keys that are the same in JSON")
-    return {key: at(key, flatten, item) for key, item in zip(keys, value.values())}
+    return {key: at(key, flatten, item, declared) for key, item in zip(keys, value.values())}
 
 
-def revive(data: Any, schema: Any, definitions: dict[str, Any]) -> Any:
-    """Returns JSON with bytes and arrays where its schema has them. pydantic would take base64 for the bytes."""
-    if type(data) not in _JSON_TYPES or not isinstance(schema, dict):
-        return data
-    schema = resolved(schema, definitions)
-    if choices := schema.get("anyOf") or schema.get("oneOf"):
-        return revive(data, _choose(data, choices, definitions), definitions)
-    if isinstance(data, str):
-        return _decoded(data) if schema.get("contentEncoding") == "base64" and "format" not in schema else data
-    if isinstance(data, dict):
+class Reviver:
+    """Puts bytes, arrays and declared objects into JSON where its schema has them. pydantic knows none of them."""
+
+    def __init__(self, whole: dict[str, Any], declared: Mapping[type, Declared], checks_keys: bool) -> None:
+        self._definitions, self._declared, self._checks_keys = whole.get("$defs", {}), declared, checks_keys
+        self.has_changed = False
+        self.secrets: list[Any] = []
+
+    def revive(self, data: Any, schema: Any, is_open: bool = False) -> Any:
+        """With is_open, something other than a field may want a key: a validator, or another member of a union."""
+        if not isinstance(schema, dict) or (type(data) not in _JSON_TYPES and not self._declared):
+            return data
+        schema = resolved(schema, self._definitions)
+        is_open |= "x-open" in schema
+        if schema.get("writeOnly"):
+            self.secrets.append(data)
+        if name := schema.get("x-declared"):
+            return self._own(name, data)
+        if schema.get("anyOf") or schema.get("oneOf"):
+            choices = list(_choices([schema], self._definitions))
+            is_open |= sum(_has_type(data, c) for c in choices) > 1 and not all(
+                "x-keys" in c and "x-open" not in c for c in choices if _has_type(data, c)
+            )
+            return self.revive(data, {**_choose(data, choices), "anyOf": None}, is_open)
+        if isinstance(data, dict):
+            return self._object(data, schema, is_open)
+        if isinstance(data, str) and schema.get("contentEncoding") == "base64" and "format" not in schema:
+            self.has_changed = True
+            return _decoded(data)
+        if not isinstance(data, list):
+            return data
+        if schema.get("format") == "ndarray":
+            self.has_changed = True
+            return _array(data)
+        return [at(i, self.revive, item, _item(schema, i), is_open) for i, item in enumerate(data)]
+
+    def _object(self, data: dict[str, Any], schema: dict[str, Any], is_open: bool) -> Any:
         known, others = schema.get("properties", {}), schema.get("additionalProperties")
-        return {key: at(key, revive, item, known.get(key, others), definitions) for key, item in data.items()}
-    if schema.get("format") == "ndarray":
-        return _array(data)
-    first, others = schema.get("prefixItems", ()), schema.get("items")
-    return [at(i, revive, item, first[i] if i < len(first) else others, definitions) for i, item in enumerate(data)]
+        is_closed = self._checks_keys and "x-keys" in schema and others is None and not is_open
+        if is_closed and (unknown := data.keys() - schema["x-keys"]):
+            raise Refused(UNKNOWN, step(min(unknown)))
+        return {key: at(key, self.revive, item, known.get(key, others), is_open) for key, item in data.items()}
+
+    def _own(self, name: str, data: Any) -> Any:
+        own = next(own for own in self._declared.values() if own.name == name)
+        self.has_changed = True
+        try:
+            return attempt(f"cannot be read as {name}", own.read, own.codec().read_plain(data))
+        except BadValue as error:
+            raise Refused(f"cannot be read: {error}") from None
+
+
+def has_long_number(data: Any) -> bool:
+    """Reports whether built-in values have text that could be a very long number."""
+    if isinstance(data, str):
+        return len(data) > MAX_DIGITS or bool(_LONG_EXPONENT.search(data))
+    if isinstance(data, dict):
+        return any(map(has_long_number, data.items()))
+    return isinstance(data, _COLLECTIONS) and any(map(has_long_number, data))
+
+
+def check_numbers(data: Any, schemas: list[Any], definitions: dict[str, Any]) -> None:
+    """Refuses such text where one of schemas would take it for a decimal or a fraction."""
+    choices = list({repr(choice): choice for choice in _choices(schemas, definitions)}.values())
+    if isinstance(data, str):
+        kinds = {choice.get("x-number", choice.get("format", choice.get("type"))) for choice in choices}
+        if "fraction" in kinds or ("decimal" in kinds and "string" not in kinds):
+            try:
+                read_decimal(data)
+            except ArithmeticError:
+                raise Refused(f"is no number of up to {MAX_DIGITS} digits", is_final=True) from None
+        return
+    for key, item in data.items() if isinstance(data, dict) else enumerate(data):
+        if has_long_number(key):
+            at(key, check_numbers, key, [choice.get("propertyNames") for choice in choices], definitions)
+        if has_long_number(item):
+            at(key, check_numbers, item, [inner for choice in choices for inner in _inside(choice, key)], definitions)
+
+
+def _inside(schema: dict[str, Any], key: Any) -> list[Any]:
+    """Returns the schemas that may apply to an item. A key that the schema lacks may be an alias of any field."""
+    if schema.get("type") == "array":
+        return [_item(schema, key)] if type(key) is int and key >= 0 else schema.get("prefixItems", [])
+    if key in (known := schema.get("properties", {})):
+        return [known[key]]
+    return [schema.get("additionalProperties"), *schema.get("patternProperties", {}).values(), *known.values()]
+
+
+def _item(schema: dict[str, Any], index: int) -> Any:
+    first = schema.get("prefixItems", ())
+    return first[index] if index < len(first) else schema.get("items")
+
+
+def _choices(schemas: list[Any], definitions: dict[str, Any]) -> Iterator[dict[str, Any]]:
+    """Yields schemas, with the members of each union in its place."""
+    for schema in (resolved(schema, definitions) for schema in schemas if isinstance(schema, dict)):
+        members = schema.get("anyOf") or schema.get("oneOf")
+        if members and schema.keys().isdisjoint(("x-number", "x-declared")):
+            for choice in _choices(members, definitions):
+                yield {**choice, "x-open": True} if "x-open" in schema else choice
+        else:
+            yield schema
+
+
+def _has_type(data: Any, schema: dict[str, Any]) -> bool:
+    own = _JSON_TYPES.get(type(data)) or {bool: "boolean", type(None): "null"}.get(type(data), "number")
+    return bool(schema.get("type", own) in ((own, "integer") if type(data) is int else (own,)))
 
 
 def resolved(schema: dict[str, Any], definitions: dict[str, Any]) -> dict[str, Any]:
     while "$ref" in schema:
-        schema = definitions[schema["$ref"].rpartition("/")[2]]
+        own = {key: item for key, item in schema.items() if key.startswith("x-")}
+        schema = {**definitions[schema["$ref"].rpartition("/")[2]], **own}
     return schema
 
 
-def _choose(data: Any, choices: list[dict[str, Any]], definitions: dict[str, Any]) -> dict[str, Any]:
+def _choose(data: Any, choices: list[dict[str, Any]]) -> dict[str, Any]:
     """Returns the member of a union that fits data best. Text stays text if it can."""
 
     def fit(choice: dict[str, Any]) -> tuple[bool, int]:
-        if choice.get("type", _JSON_TYPES[type(data)]) != _JSON_TYPES[type(data)]:
+        if not _has_type(data, choice):
             return False, -1
         if not isinstance(data, dict):
-            return True, "contentEncoding" not in choice and choice.get("format") != "ndarray"
+            return True, choice.keys().isdisjoint(("contentEncoding", "x-declared")) and choice.get(
+                "format"
+            ) != "ndarray"
         known = choice.get("properties", {})
         has_tags = all(data.get(key, of["const"]) == of["const"] for key, of in known.items() if "const" in of)
         return has_tags and data.keys() >= set(choice.get("required", ())), len(data.keys() & known)
 
-    return max((resolved(choice, definitions) for choice in choices), key=fit)
+    return max(choices, key=fit)
 
 
 def _decoded(text: str) -> bytes:
@@ -118,6 +291,11 @@ def _array(items: list[Any]) -> Any:
     import numpy
 
     try:
+        cells = numpy.array(items, dtype=object).ravel()
+        if str in set(map(type, cells)):
+            widths = [len(str(cell)) for cell in cells]
+            if max(widths) * len(widths) - sum(widths) > _MAX_PADDING:
+                raise Refused("has texts of too different lengths for an array: use a list")
         array = numpy.array(items)
         if not array.dtype.hasobject and array.tolist() == items:
             return array

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import collections.abc
 import contextlib
+import functools
 import inspect
 import json
 import re
-import types
 import typing
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
 import pydantic
@@ -17,6 +17,7 @@ from pydantic.fields import FieldInfo
 from typing_extensions import NotRequired, TypedDict
 
 from . import _schema, _tagged
+from ._classes import UNIONS, Declared
 from ._errors import BadValue
 from ._values import CONFIG, Codec
 
@@ -46,7 +47,8 @@ def _has_kind(function: Callable[..., Any], tests: Sequence[Callable[[Any], bool
 class Signature:
     """It is made at the first call, when the names in the annotations exist."""
 
-    def __init__(self, function: Callable[..., Any]) -> None:
+    def __init__(self, function: Callable[..., Any], declared: Mapping[type, Declared] | None = None) -> None:
+        self._declared = {} if declared is None else declared
         self._name, self._signature = function.__name__, inspect.signature(function)
         self._parameters = self._signature.parameters
         try:
@@ -54,10 +56,11 @@ class Signature:
         except (NameError, TypeError) as error:
             raise TypeError(f"the annotations of {self._name} must be valid when the program runs: {error}") from None
         self._codecs = {
-            name: Codec(name, _of_parameter(p, hints.get(name, Any))) for name, p in self._parameters.items()
+            name: Codec(name, _of_parameter(p, hints.get(name, Any)), declared) for name, p in self._parameters.items()
         }
         result = hints.get("return", Any)
-        self._result = Codec("result", _eager((*typing.get_args(result), Any)[0] if streams(function) else result))
+        result = _eager((*typing.get_args(result), Any)[0] if streams(function) else result)
+        self._result = Codec("result", result, declared, is_result=True)
         for codec in *self._codecs.values(), self._result:
             codec.prepare(self._name)
         self._required = {name for name, p in self._parameters.items() if p.default is p.empty and not _is_variadic(p)}
@@ -69,7 +72,7 @@ class Signature:
         """With shares, the message uses the memory of the arguments, so the caller must wait until it is sent."""
         given = self._bind(args, kwargs)
         parts: list[Any] = []
-        data = {name: self._codecs[name].write(value, parts) for name, value in given.items()}
+        data = {name: self._codecs[name].write(value, parts, with_secrets=True) for name, value in given.items()}
         data[EXACT] = 1
         message = _tagged.pack(data, parts)
         return message if shares else _tagged.copied(message)
@@ -123,7 +126,7 @@ class Signature:
         if not is_exact:
             return self._result.write_plain(value)
         parts: list[Any] = []
-        return _tagged.pack(self._result.write(value, parts), parts)
+        return _tagged.pack(self._result.write(value, parts, with_secrets=True), parts)
 
     # For other languages
 
@@ -133,22 +136,37 @@ class Signature:
         }
         arguments = TypedDict("Arguments", fields)  # type: ignore[misc]
         arguments.__pydantic_config__ = CONFIG  # type: ignore[attr-defined]
-        schema = pydantic.TypeAdapter(arguments).json_schema(schema_generator=_schema.Generator)
+        schema = pydantic.TypeAdapter(arguments).json_schema(schema_generator=_schema.Generator.of(self._declared))
         for name, member in schema["properties"].items():
             if name in descriptions:
                 member.setdefault("description", descriptions[name])
             if (default := self._parameters[name].default) is not inspect.Parameter.empty:
                 with contextlib.suppress(BadValue):  # A default need not fit its annotation.
-                    member["default"] = _schema.flatten(self._codecs[name].write_plain(default))
+                    member["default"] = _schema.flatten(self._codecs[name].write_plain(default), {})
         del schema["title"]
         return {**schema, "additionalProperties": False}
 
     def output_schema(self) -> dict[str, Any]:
         adapter = pydantic.TypeAdapter(tuple[self._result.annotation], config=CONFIG)  # type: ignore[name-defined]
-        whole = adapter.json_schema(mode="serialization", schema_generator=_schema.Generator)
+        whole = adapter.json_schema(mode="serialization", schema_generator=_schema.Generator.of(self._declared))
         schema, definitions = whole["prefixItems"][0], whole.get("$defs", {})
         schema = dict(_schema.resolved(schema, definitions))
         return {**schema, "$defs": definitions} if '"$ref"' in json.dumps(schema) else schema
+
+
+def declare(
+    kind: type, write: Callable[[Any], Any], read: Callable[[Any], Any], declared: Mapping[type, Declared]
+) -> Declared:
+    """Returns the declaration of a class. What write returns travels by its annotation."""
+
+    @functools.cache  # At first, the names in the annotation may not exist.
+    def codec() -> Codec:
+        hint = Any
+        with contextlib.suppress(NameError, TypeError):  # The function may be a library's.
+            hint = typing.get_type_hints(write, include_extras=True).get("return", Any)
+        return Codec(kind.__name__, hint, declared)
+
+    return Declared(kind.__name__, write, read, codec)
 
 
 def _is_variadic(parameter: inspect.Parameter) -> bool:
@@ -172,7 +190,7 @@ def _eager(hint: Any) -> Any:
     if origin in (collections.abc.Iterable, collections.abc.Collection):
         item: Any = (*args, Any)[0]
         return typing.Union[list[item], tuple[item, ...], set[item]]
-    if origin in (typing.Union, getattr(types, "UnionType", typing.Union)):
+    if origin in UNIONS:
         return typing.Union[tuple(map(_eager, args))]
     return hint
 

@@ -1,7 +1,7 @@
 """Writes Python's built-in values as JSON, exactly. Bytes and arrays stay out of the JSON, and follow it as they are.
 
 A value that JSON lacks is an object with one member, whose name is a tag: {"$tuple": [1, 2]}. Reading a tag makes only
-the value that this file says, and never runs code that the sender names.
+the value that this file says, or an object of a class that the receiver expects: {"$is:Path": "a.txt"}.
 
 A message without bytes or arrays is that JSON. Any other message is bytes: MAGIC, the length of a head in 4 bytes, the
 head, and the parts. The head is the JSON [value, [the length of each part]]. Zeros before each part align it.
@@ -11,6 +11,7 @@ from __future__ import annotations
 
 import base64
 import collections
+import dataclasses
 import enum
 import io
 import json
@@ -34,6 +35,16 @@ _ALIGNMENT = 16
 _LARGE = 1 << 16  # A part of so many bytes is not copied.
 _START = 1 << 12  # The parts of a message get memory of their own only if its head is within so many bytes.
 
+# Limit (python): Digits of a decimal or a fraction in a function's value, and its exponent: {} each. The value is
+# refused.
+MAX_DIGITS = 10000
+# Limit (python): Items of an array or a data frame that take no bytes, such as empty rows: {}. The value is refused.
+MAX_FREE_ITEMS = 1 << 20
+
+_NAMED = "$is:"
+_NOTE = "$fields.note"
+
+SIMPLE = frozenset((type(None), bool, int, float, str, bytes))
 _EXACT = frozenset((type(None), bool, int))
 _NESTING = frozenset((list, dict))
 
@@ -43,6 +54,44 @@ class Refused(Exception):
 
     def __init__(self, why: str, path: str = "", is_final: bool = False) -> None:
         self.why, self.path, self.is_final = why, path, is_final  # With is_final, no other way must be tried.
+
+
+@dataclasses.dataclass(eq=False)
+class Named:
+    """An object that names its class. encode takes the place of write for its content."""
+
+    name: str
+    content: Any
+    encode: Callable[[Any, list[Any]], Any] | None = None
+
+
+@dataclasses.dataclass(eq=False)
+class Noted:
+    """The fields of a record with a note, which is one more member. Older packages drop it as an unknown field.
+
+    With is_hidden, they would not drop it. The note then comes first in a $dict, under a key that occurs again.
+    """
+
+    fields: dict[str, Any]
+    note: dict[str, Any]
+    is_hidden: bool
+
+
+@dataclasses.dataclass(eq=False)
+class Hidden:
+    """The content of a secret. Its JSON is a part, so that lists of runs do not show it as text."""
+
+    content: Any
+
+
+def attempt(what: str, function: Callable[..., Any], *args: Any) -> Any:
+    """Calls the code of a library or of the user, and turns its exception into a refusal."""
+    try:
+        return function(*args)
+    except Refused:
+        raise
+    except Exception as error:
+        raise Refused(f"{what}: {type(error).__name__}: {error!s:.300}", is_final=True) from None
 
 
 def step(key: object) -> str:
@@ -70,6 +119,11 @@ def is_scalar(value: object) -> bool:
     return numpy is not None and isinstance(value, numpy.generic) and value.dtype.kind in "biufcSU"
 
 
+def is_built_in(value: object) -> bool:
+    """Reports whether value is a single one that travels with its own type."""
+    return type(value) in SIMPLE or type(value) in _WRITERS
+
+
 def write(value: Any, parts: list[Any]) -> Any:
     """Returns value as JSON with tags, and appends its bytes and arrays to parts."""
     kind = type(value)
@@ -86,6 +140,12 @@ def write(value: Any, parts: list[Any]) -> Any:
     if kind in _WRITERS:
         tag, convert = _WRITERS[kind]
         return {tag: convert(value)}
+    if kind is Noted:
+        return _write_noted(value, parts)
+    if kind is Named:
+        return {_NAMED + value.name: (value.encode or write)(value.content, parts)}
+    if kind is Hidden:
+        return _write_secret(value.content, parts)
     if isinstance(value, enum.Enum):
         return write(value.value, parts)
     if is_scalar(value) and not is_scalar(item := value.item()):
@@ -103,6 +163,24 @@ def write(value: Any, parts: list[Any]) -> Any:
     return write(_simplified(value), parts)
 
 
+def _write_noted(record: Noted, parts: list[Any]) -> Any:
+    data = _write_dict(record.fields, parts)
+    has_pairs = len(data) == 1 and "$dict" in data
+    if not record.is_hidden and not has_pairs:
+        return {**data, _NOTE: record.note}
+    pairs = data["$dict"] if has_pairs else [list(pair) for pair in data.items()]
+    return {"$dict": [[pairs[0][0], record.note], *pairs]}
+
+
+def _write_secret(content: Any, parts: list[Any]) -> Any:
+    try:
+        parts.append(json.dumps(write(content, parts)).encode())
+    except Refused as refused:
+        refused.path = ""  # Its keys are secret, too.
+        raise
+    return {"$secret": len(parts) - 1}
+
+
 def _simplified(value: Any) -> Any:
     """Returns the JSON that pydantic has for a value, such as the text of a path."""
     if isinstance(value, PurePath) or type(value).__module__ in ("ipaddress", "fractions"):
@@ -111,9 +189,9 @@ def _simplified(value: Any) -> Any:
         raise Refused("is an iterator, which cannot be sent: use a list", is_final=True)
     try:
         return pydantic_core.to_jsonable_python(value)
-    except ValueError:
+    except (ValueError, TypeError):
         kind = type(value).__name__
-        raise Refused(f"has the type {kind}, which cannot be sent: use a dataclass, a model or bytes") from None
+        raise Refused(f"has the type {kind}, which cannot be sent: use a dataclass, a model or app.type") from None
 
 
 def _checked(text: str) -> str:
@@ -145,7 +223,7 @@ def _write_dict(value: dict[Any, Any], parts: list[Any]) -> Any:
     else:  # Most are such.
         return dict(value)
     keys, items = _write_items(value, parts), [at(key, write, item, parts) for key, item in value.items()]
-    if all(type(key) is str for key in keys) and not (len(keys) == 1 and keys[0].startswith("$")):
+    if all(type(key) is str for key in keys) and _NOTE not in keys and not (len(keys) == 1 and keys[0].startswith("$")):
         return dict(zip(keys, items))
     return {"$dict": [[key, item] for key, item in zip(keys, items)]}
 
@@ -178,6 +256,14 @@ def _read_time(kind: type[datetime | time], text: str, fold: int, zone: str | No
     return value.replace(tzinfo=zoneinfo.ZoneInfo(zone))
 
 
+def read_decimal(text: str) -> Decimal:
+    """Returns a decimal of a sane size. It takes minutes to turn 1e9999999 into an integer or a fraction."""
+    number = Decimal(text)
+    if abs(number.adjusted()) > MAX_DIGITS or len(number.as_tuple().digits) > MAX_DIGITS:
+        raise Refused(f"is a number with more than {MAX_DIGITS} digits", is_final=True)
+    return number
+
+
 _WRITERS: dict[type, tuple[str, Callable[[Any], Any]]] = {
     datetime: ("$datetime", _write_time),
     time: ("$time", _write_time),
@@ -193,7 +279,7 @@ _READERS: dict[str, Callable[[Any], Any]] = {
     "$time": lambda members: _read_time(time, *members),
     "$date": date.fromisoformat,
     "$timedelta": lambda members: timedelta(*members),
-    "$decimal": Decimal,
+    "$decimal": read_decimal,
     "$uuid": UUID,
     "$complex": complex,
     "$float": float,
@@ -207,43 +293,113 @@ _READERS: dict[str, Callable[[Any], Any]] = {
 def has_tags(data: Any) -> bool:
     """Reports whether JSON has a tag that needs no part."""
     if type(data) is dict:
-        return (len(data) == 1 and next(iter(data)) in _READERS) or any(map(has_tags, data.values()))
+        tag = next(iter(data)) if len(data) == 1 else ""
+        return tag in _READERS or tag.startswith(_NAMED) or _NOTE in data or any(map(has_tags, data.values()))
     return type(data) is list and any(map(has_tags, data))
 
 
-def read(data: Any, parts: Sequence[Any]) -> Any:
-    """Undoes write. parts are those of write or of unpack."""
-    kind = type(data)
-    if kind is list:
-        return list(data) if _NESTING.isdisjoint(map(type, data)) else [read(item, parts) for item in data]
-    if kind is not dict:
-        return data
-    if len(data) != 1 or not (tag := next(iter(data))).startswith("$"):
-        if _NESTING.isdisjoint(map(type, data.values())):
-            return dict(data)
-        return {key: read(item, parts) for key, item in data.items()}
-    content = read(data[tag], parts)
-    if tag == "$bytes":
-        return part.getvalue() if type(part := parts[content]) is io.BytesIO else bytes(part)
-    if tag == "$array":
-        return _read_array(parts[content[0]], *content[1:])
-    if tag not in _READERS:
-        raise ValueError(f"the tag {tag!r:.40} is unknown: update the package tandem")
-    return _READERS[tag](content)
+class Reader:
+    """Undoes write. parts are those of write or of unpack. make gets the reader, the name of a class, and its JSON."""
+
+    def __init__(self, parts: Sequence[Any], make: Callable[[Reader, str, Any], Any], is_own: bool = False) -> None:
+        self._parts, self._make = parts, make
+        self.is_own = is_own  # Whether the sender checks its own message.
+        self._used: set[int] = set()
+        self._free_items = 0
+        self.notes: dict[int, tuple[Any, dict[str, Any]]] = {}  # Each keeps its dict, so that the id stays unique.
+        self.secrets: list[Any] = []
+
+    def note_of(self, fields: Any) -> dict[str, Any]:
+        return self.notes[id(fields)][1] if id(fields) in self.notes else {}
+
+    def read(self, data: Any) -> Any:
+        kind = type(data)
+        if kind is list:
+            if _NESTING.isdisjoint(map(type, data)):
+                return list(data)
+            return [at(i, self.read, item) for i, item in enumerate(data)]
+        if kind is not dict:
+            return data
+        if len(data) == 1 and (tag := next(iter(data))).startswith("$"):
+            return self._read_tag(tag, data[tag])
+        fields = dict(data)
+        if _NOTE in fields:
+            self.notes[id(fields)] = fields, fields.pop(_NOTE)
+        if not _NESTING.isdisjoint(map(type, fields.values())):
+            for key, item in fields.items():
+                if type(item) in _NESTING:
+                    fields[key] = at(key, self.read, item)
+        return fields
+
+    def read_with(self, make: Callable[[Reader, str, Any], Any], data: Any) -> Any:
+        """Reads a part of the message that has an annotation of its own."""
+        outer, self._make = self._make, make
+        try:
+            return self.read(data)
+        finally:
+            self._make = outer
+
+    def _read_tag(self, tag: str, content: Any) -> Any:
+        if tag.startswith(_NAMED):
+            return self._make(self, tag[len(_NAMED) :], content)
+        if tag == "$bytes":
+            return part.getvalue() if type(part := self._take(content)) is io.BytesIO else bytes(part)
+        if tag == "$secret":
+            self.secrets.append(self.read(json.loads(self._read_tag("$bytes", content))))
+            return self.secrets[-1]
+        if tag == "$array":
+            return self._array(*content)
+        if tag not in _READERS:
+            raise ValueError(f"the tag {tag!r:.40} is unknown: update the package tandem")
+        if type(content) not in (str, list):
+            raise ValueError(f"the tag {tag} wants text or a list")
+        return self._dict(content) if tag == "$dict" else _READERS[tag](self.read(content))
+
+    def _dict(self, pairs: list[Any]) -> dict[Any, Any]:
+        fields: dict[Any, Any] = {}
+        if len(pairs) > 1 and type(pairs[0][0]) is str and pairs[0][0] == pairs[1][0] and type(pairs[0][1]) is dict:
+            self.notes[id(fields)] = fields, pairs[0][1]
+        for written, item in pairs:
+            key = self.read(written)
+            fields[key] = at(key, self.read, item)
+        return fields
+
+    def _take(self, index: int) -> Any:
+        if index < 0 or index in self._used:  # A small message could stand for many copies.
+            raise ValueError("it uses the same bytes twice")
+        self._used.add(index)
+        return self._parts[index]
+
+    def _array(self, index: int, shape: list[int], description: Any) -> Any:
+        if len(shape) > 64 or not all(type(length) is int and length >= 0 for length in shape):
+            raise ValueError("an array has no valid shape")
+        part = self._take(index)
+        array = part if is_array(part) else _read_array(part, shape, self.read(description))
+        if not array.nbytes or array.dtype.names:
+            self._free_items += max(0, _count(array.shape, array.dtype) - array.nbytes)
+        if self._free_items > MAX_FREE_ITEMS:
+            raise Refused(f"is an array with more than {MAX_FREE_ITEMS} empty items", is_final=True)
+        if array is part:  # The sender checks its own message.
+            return array
+        # A small array must not keep a large message in memory.
+        return array if array.nbytes >= _LARGE and array.flags.writeable and array.flags.aligned else array.copy()
+
+
+def _count(shape: tuple[int, ...], dtype: Any) -> int:
+    """Returns how many items a loop over an array meets."""
+    if 0 in shape:
+        return math.prod(shape[: shape.index(0)])
+    return math.prod(shape) * max(1, sum(_count(dtype[name].shape, dtype[name].base) for name in dtype.names or ()))
 
 
 def _read_array(part: Any, shape: list[int], description: Any) -> Any:
-    if is_array(part):  # The sender checks its own message.
-        return part
     import numpy
     from numpy.lib.format import descr_to_dtype
 
     dtype, part = descr_to_dtype(description), part.getbuffer() if type(part) is io.BytesIO else part
     if dtype.hasobject or math.prod(shape) * dtype.itemsize != len(part):
         raise ValueError("an array does not fit its bytes")
-    array = numpy.ndarray(shape, dtype, part)
-    # A small array must not keep a large message in memory.
-    return array if len(part) >= _LARGE and array.flags.writeable and array.flags.aligned else array.copy()
+    return numpy.ndarray(shape, dtype, part)
 
 
 def pack(data: Any, parts: Sequence[Any]) -> Any:

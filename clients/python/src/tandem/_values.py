@@ -2,35 +2,60 @@
 
 pydantic turns models and dataclasses into built-in values and back, and _tagged writes those. The sender reads its own
 message as the receiver will, and compares. So the rule also holds for types and validators that this file has not met.
+The receiver may have another version of the annotation, so it compares, too: see _arrival.
 """
 
 from __future__ import annotations
 
+import dataclasses
 import functools
 import inspect
-from collections.abc import Sequence
-from typing import Any, Literal
+import json
+from collections.abc import Mapping, Sequence
+from typing import Any, Literal, NamedTuple
 
 import pydantic
 import pydantic_core
 
-from . import _compare, _schema, _tagged
+from . import _frames, _schema, _tagged
+from ._arrival import Arrival
+from ._classes import SECRETS, Classes, Declared, hints, is_record
+from ._compare import Comparison, is_same
 from ._errors import BadValue
-from ._tagged import Refused, is_plain, step
+from ._marks import Marker
+from ._tagged import Reader, Refused, at, attempt, is_plain, step
 
 CONFIG = pydantic.ConfigDict(arbitrary_types_allowed=True)  # For arrays.
 
 _AS_THEY_ARE = (type(None), bool, int, float, str)  # They need no validation if they are their annotation.
 # A field may have an alias only for validation. pydantic accepts its name from version 2.11 on.
-_BY_NAME = {"by_name": True} if "by_name" in inspect.signature(pydantic.TypeAdapter.validate_python).parameters else {}
+_HAS_BY_NAME = "by_name" in inspect.signature(pydantic.TypeAdapter.validate_python).parameters
+_BY_NAME: dict[str, Any] = {"by_name": True} if _HAS_BY_NAME else {}
 _LAX: dict[str, Any] = {"strict": False, **_BY_NAME}
+_DAMAGE = ValueError, TypeError, LookupError, ArithmeticError, AttributeError, ImportError, RuntimeError
+
+Mode = Literal["python", "json"]
+
+
+class _Form(NamedTuple):
+    mode: Mode  # A type may have a serializer only for JSON.
+    is_explicit: bool = False  # Whether objects name their class.
+
+
+_EXPLICIT = _Form("python", is_explicit=True)
+# The first two are those that released packages read.
+_FORMS = _Form("python"), _Form("json"), _EXPLICIT, _EXPLICIT._replace(mode="json")
 
 
 class Codec:
     """Sends and receives the values of one annotation. Errors call them name."""
 
-    def __init__(self, name: str, annotation: Any) -> None:
-        self._name, self.annotation = name, annotation
+    def __init__(
+        self, name: str, annotation: Any, declared: Mapping[type, Declared] | None = None, is_result: bool = False
+    ) -> None:
+        self._name, self.annotation, self._is_result = name, annotation, is_result
+        self._declared = {} if declared is None else declared
+        self._inner: dict[Any, Codec] = {}
         self._simple = _AS_THEY_ARE if annotation is Any else [kind for kind in _AS_THEY_ARE if annotation is kind]
 
     @functools.cached_property
@@ -40,7 +65,15 @@ class Codec:
 
     @functools.cached_property
     def _schema(self) -> dict[str, Any]:
-        return self._adapter.json_schema(schema_generator=_schema.Generator)
+        return self._adapter.json_schema(schema_generator=_schema.ForReading.of(self._declared))
+
+    @functools.cached_property
+    def _classes(self) -> Classes:
+        return Classes(self.annotation, self._adapter.core_schema)
+
+    def core_schema(self) -> Any:
+        """Returns pydantic's schema for a tuple with one such value."""
+        return self._adapter.core_schema
 
     @functools.cached_property
     def _has_json_serializer(self) -> bool:
@@ -55,97 +88,271 @@ class Codec:
             why = str(error).partition("\n\nFor further")[0]
             raise TypeError(f"pydantic cannot use the annotation of {self._name} in {function}: {why}") from None
 
-    def write(self, value: Any, parts: list[Any]) -> Any:
-        """Returns value as JSON with tags, and appends its bytes and arrays to parts."""
+    def write(self, value: Any, parts: list[Any], with_secrets: bool = False) -> Any:
+        """Returns value as JSON with tags, and appends its bytes and arrays to parts.
+
+        Secrets need with_secrets. The attributes of an exception go without, since they end up in logs.
+        """
         if type(value) in self._simple and is_plain(value):
             return value
         try:
-            return self._write(value, parts, "python")
-        except Refused as first:
-            if first.is_final:
-                raise self._bad(first) from None
-            try:  # A type may have a serializer only for JSON.
-                return self._write(value, parts, "json")
-            except Refused:
-                raise self._bad(first) from None
+            return self.encode(value, parts, with_secrets)
+        except Refused as refused:
+            raise self._bad(refused) from None
 
-    def _write(self, value: Any, parts: list[Any], mode: Literal["python", "json"]) -> Any:
+    def encode(self, value: Any, parts: list[Any], with_secrets: bool = True) -> Any:
+        """Is like write, for a part of a larger value. It raises Refused."""
+        written = self._write(value, parts)
+        if written.has_secrets and not with_secrets:
+            raise Refused("has a secret")
+        parts += written.parts
+        return written.data
+
+    def _write(self, value: Any, parts: list[Any]) -> _Written:
+        """Returns the first form in which value arrives."""
+        refusals, blurred = {}, None
+        for form in _FORMS:
+            comparison = Comparison(self._declared, self._classes.in_unions, self._classes.is_strict)
+            try:
+                written = self._write_as(value, parts, form, comparison)
+            except Refused as refused:
+                if refused.is_final:
+                    raise
+                refusals[form] = refused
+                continue
+            if not comparison.is_blurred:
+                return written
+            blurred = blurred or written
+        if blurred:
+            return blurred
+        raise refusals[_EXPLICIT]  # That form takes the most values, so it blames no field that could travel.
+
+    def _write_as(self, value: Any, parts: list[Any], form: _Form, compare: Comparison) -> _Written:
+        mode, is_explicit = form
         count = len(parts)
         try:
-            data = _tagged.write(self._dump(value, mode, round_trip=True), parts)
-            _compare.check(value, self._validate(_tagged.read(data, parts)))
-        except (Refused, RecursionError) as error:
+            dumped = self._dump_or_keep(value, mode) if is_explicit else self._dump(value, mode, round_trip=True)
+            marked = dumped
+            if is_explicit or self._classes.fields or self._declared:
+                marked = Marker(self._classes, self._declared, is_explicit).mark(value, dumped)
+            data = _tagged.write(marked, parts)
+            reader = Reader(parts, self._make, is_own=True)
+            arrived = self._read(reader, data)
+            compare.check(value, arrived)
+            return _Written(data, parts[count:], arrived, bool(reader.secrets), mode)
+        except RecursionError:
+            raise Refused("is nested too deeply", is_final=True) from None
+        finally:
             del parts[count:]
-            raise error if isinstance(error, Refused) else Refused("is nested too deeply") from None
-        return data
 
     def read(self, data: Any, parts: Sequence[Any]) -> Any:
         """Undoes write."""
         if type(data) in self._simple and is_plain(data):
             return data
         try:
-            return self._validate(_read_tags(data, parts))
+            return self._read(Reader(parts, self._make), data)
         except Refused as refused:
             raise self._bad(refused) from None
+
+    def _read(self, reader: Reader, data: Any) -> Any:
+        try:
+            data = reader.read_with(self._make, data)
+            value = self._validate(data)
+            self._settle_any(reader, data, value)
+            return value
+        except Refused as error:
+            refused = error
+        except _DAMAGE as error:
+            refused = Refused(f"cannot be read: {error}")
+        raise _without_secrets(refused, reader.secrets)
+
+    def _settle(self, reader: Reader, data: Any, value: Any, mode: Mode) -> None:
+        is_enough = not reader.notes and not self._classes.is_strict  # Whether == tells all that matters.
+        if data is value or (is_enough and not self._classes.fields and is_same(data, value)):
+            return
+        dumped = self._dump_or_keep(value, mode)
+        if not (is_enough and is_same(data, dumped)):
+            Arrival(self._classes, reader, self._is_result).settle(data, value, dumped)
+
+    def _settle_any(self, reader: Reader, data: Any, value: Any) -> None:
+        """Is like _settle. A message does not say in which mode it was written."""
+        if reader.is_own:
+            if reader.notes:
+                Arrival(self._classes, reader, self._is_result).settle(data, value, data)
+            return
+        try:
+            self._settle(reader, data, value, "python")
+        except Refused:
+            if not self._needs_json(value):
+                raise
+            self._settle(reader, data, value, "json")
+
+    def _needs_json(self, value: Any) -> bool:
+        try:
+            return self._write(value, []).mode == "json"
+        except Refused:
+            return False
+
+    def _make(self, reader: Reader, name: str, content: Any) -> Any:
+        """Returns an object that names its class. The validation of the value around it then takes it as it is."""
+        if own := next((own for own in self._declared.values() if own.name == name), None):
+            return attempt(f"cannot be read as {name}", own.read, own.codec()._read(reader, content))
+        if name in _frames.NAMES:
+            return attempt("cannot be read as Arrow", _frames.read, name, reader.read(content))
+        if not (kind := self._classes.by_name.get(name)):
+            raise Refused(f"has the type {name:.80}, which the receiver does not expect: it may have another version")
+        data = reader.read(content)
+        if issubclass(kind, pydantic.Secret):
+            return kind(data)
+        codec = self._codec_of(kind, kind)
+        if type(data) is not dict or not is_record(kind) or issubclass(kind, pydantic.RootModel):
+            value = codec._validate(data)
+        elif issubclass(kind, pydantic.BaseModel):
+            value = codec._validate(_model_input(kind, data, reader.note_of(data).get("unset", ())))
+        else:
+            value = codec._make_dataclass(data)
+        if not issubclass(kind, SECRETS):
+            codec._settle_any(reader, data, value)
+        return value
+
+    def _make_dataclass(self, data: dict[str, Any]) -> Any:
+        late = [field.name for field in dataclasses.fields(self.annotation) if not field.init and field.name in data]
+        value = self._validate({name: item for name, item in data.items() if name not in late})
+        for name in late:
+            codec = self._inner.get(name) or self._codec_of(name, hints(self.annotation).get(name, Any))
+            is_default = is_same(getattr(value, name, self), data[name])  # A default need not fit its annotation.
+            object.__setattr__(value, name, data[name] if is_default else at(name, codec._validate, data[name]))
+        return value
+
+    def _codec_of(self, key: Any, annotation: Any) -> Codec:
+        if key not in self._inner:
+            self._inner[key] = Codec(self._name, annotation, self._declared, self._is_result)
+        return self._inner[key]
 
     def write_plain(self, value: Any) -> Any:
         """Returns value as plain JSON, or as it is if it is bytes."""
         if type(value) in self._simple and is_plain(value):
             return value
-        parts: list[Any] = []
-        self.write(value, parts)  # It checks that value fits its annotation.
-        if type(value) is bytes:
-            return value
         try:
-            data = self._dump(value, "python")
+            written = self._write(value, [])  # It checks that value fits its annotation.
+            if type(value) is bytes:
+                return value
+            value = written.arrived  # It has the types that the schema announces, such as 1 for True.
+            data = self._dump_or_keep(value, "python", round_trip=False)
+            is_special = bool(written.parts) or _schema.has_special(data, self._declared)
             # In its mode for JSON, pydantic follows a type's own serializer, but it knows neither base64 nor numpy.
-            if not parts and not _schema.has_odd_number(data):
+            if not is_special:
                 return self._dump(value, "json")
-            if parts and self._has_json_serializer:  # It may hide something, so it must not be skipped.
+            if self._has_json_serializer:  # It may hide something, so it must not be skipped.
                 return self._write_own_json(value)
-            return _schema.flatten(data)
+            return _schema.flatten(self._dump(value, "python"), self._declared)
         except Refused as refused:
             raise self._bad(refused) from None
 
     def _write_own_json(self, value: Any) -> Any:
         try:
-            _compare.check(value, self.read_plain(data := self._dump(value, "json")))
+            Comparison(self._declared).check(value, self.read_plain(data := self._dump(value, "json")))
+            return _schema.flatten(data, {})
         except (Refused, BadValue):
-            raise Refused('has bytes or arrays beside a serializer for JSON: give that when_used="always"') from None
-        return data
+            raise Refused('has what JSON lacks beside a serializer for JSON: give that when_used="always"') from None
 
     def read_plain(self, data: Any) -> Any:
         """Returns the value for plain JSON."""
         if type(data) in self._simple and is_plain(data):
             return data
+        reviver = _schema.Reviver(self._schema, self._declared, checks_keys=not self._is_result)
         try:
-            schema = self._schema
-            return self._validate(_schema.revive(data, schema["prefixItems"][0], schema.get("$defs", {})))
-        except Refused as refused:
-            raise self._bad(refused) from None
+            revived = reviver.revive(data, self._schema["prefixItems"][0])
+            if not self._classes.is_strict:
+                return self._validate(revived)
+            if not reviver.has_changed:
+                return self._validate(data, as_json=True)
+            self._check_strictly(data)
+            return self._validate(revived)
+        except Refused as error:
+            refused = _without_secrets(error, reviver.secrets)
+        raise self._bad(refused)
 
-    def _dump(self, value: Any, mode: Literal["python", "json"], round_trip: bool = False) -> Any:
+    def _check_strictly(self, data: Any) -> None:
+        """Checks the types of JSON that has bytes or arrays. Other errors mean nothing: pydantic misreads those."""
+        self._check_numbers(data)
+        try:
+            self._adapter.validator.validate_json(json.dumps([data]), **_BY_NAME)
+        except pydantic.ValidationError as error:
+            if wrong := [e for e in error.errors() if e["type"].endswith("_type") and type(e["input"]) in _AS_THEY_ARE]:
+                raise _invalid(wrong) from None
+        except _DAMAGE:
+            return
+
+    def _dump(self, value: Any, mode: Mode, round_trip: bool = False) -> Any:
         dump = self._adapter.serializer.to_python
         try:
             return dump((value,), mode=mode, by_alias=True, round_trip=round_trip, warnings=False)[0]
         except (TypeError, ValueError, AttributeError) as error:
             raise Refused(f"cannot be sent: {error}") from None
 
-    def _validate(self, data: Any) -> Any:
+    def _dump_or_keep(self, value: Any, mode: Mode, round_trip: bool = True) -> Any:
+        """Returns value itself if pydantic cannot dump it, as with a set of records."""
         try:
+            return self._dump(value, mode, round_trip)
+        except Refused:
+            return value
+
+    def _check_numbers(self, data: Any) -> None:
+        if self._classes.has_long_numbers and _schema.has_long_number(data):
+            _schema.check_numbers(data, self._schema["prefixItems"], self._schema.get("$defs", {}))
+
+    def _validate(self, data: Any, as_json: bool = False) -> Any:
+        """Only in its mode for JSON does a strict annotation take text for a date, or an object for a dataclass."""
+        self._check_numbers(data)
+        try:
+            if as_json:
+                return self._adapter.validator.validate_json(json.dumps([data]), **_BY_NAME)[0]
             return self._adapter.validator.validate_python((data,), **_LAX)[0]
         except pydantic.ValidationError as error:
-            first, *others = error.errors(include_url=False, include_input=False)
-            more = f" (and {len(others)} more)" if others else ""
-            raise Refused(f"is not valid: {first['msg']}{more}", "".join(map(step, first["loc"][1:]))) from None
+            refused = _invalid(error.errors(include_url=False, include_input=False))
+        raise refused  # Without a context, since pydantic's error quotes the value.
 
     def _bad(self, refused: Refused) -> BadValue:
         field = self._name + refused.path
         return BadValue(f"{field} {refused.why}", code="bad-value", field=field)
 
 
-def _read_tags(data: Any, parts: Sequence[Any]) -> Any:
-    try:
-        return _tagged.read(data, parts)
-    except (ValueError, TypeError, LookupError, ArithmeticError, AttributeError, ImportError, RecursionError) as error:
-        raise Refused(f"cannot be read: {error}") from None
+@dataclasses.dataclass
+class _Written:
+    data: Any
+    parts: list[Any]
+    arrived: Any
+    has_secrets: bool
+    mode: Mode
+
+
+def _invalid(errors: list[pydantic_core.ErrorDetails]) -> Refused:
+    first, *others = errors
+    more = f" (and {len(others)} more)" if others else ""
+    return Refused(f"is not valid: {first['msg']}{more}", "".join(map(step, first["loc"][1:])))
+
+
+def _model_input(kind: type[pydantic.BaseModel], data: dict[str, Any], unset: Sequence[str]) -> dict[str, Any]:
+    """Returns the fields by their aliases. Defaults are left out, since validators do not expect them."""
+    given, fields = {}, kind.model_fields
+    for name, item in data.items():
+        if name not in fields:
+            given[name] = item
+        elif name not in unset or not is_same(fields[name].default, item):
+            alias = fields[name].validation_alias
+            given[alias if isinstance(alias, str) else name] = item
+    return given
+
+
+def _without_secrets(refused: Refused, secrets: list[Any]) -> Refused:
+    if not _quotes(refused.why.casefold(), secrets):
+        return refused
+    return Refused("is not valid; the reason is left out, because it quotes a secret", refused.path, refused.is_final)
+
+
+def _quotes(text: str, secret: Any) -> bool:
+    if isinstance(secret, (dict, list, tuple, set, frozenset)):
+        return any(_quotes(text, item) for item in (secret.values() if isinstance(secret, dict) else secret))
+    plain = (secret.decode(errors="replace") if isinstance(secret, bytes) else str(secret)).strip()
+    return bool(plain) and any(form.casefold() in text for form in (plain, repr(secret)))

@@ -1,0 +1,137 @@
+"""Compares a value that has arrived with its message, since the sender may have another version of the annotation."""
+
+from __future__ import annotations
+
+import enum
+from collections.abc import Mapping
+from typing import Any
+
+from . import _compare
+from ._classes import Classes, is_record, origin
+from ._marks import SEQUENCES, SETS, is_empty, is_flat, member, members
+from ._tagged import SIMPLE, Reader, Refused, at, is_built_in, step
+
+_HINT = "the sender may have another version of the app"
+UNKNOWN = f"is unknown to the receiver, and would be lost: {_HINT}"
+_CHANGED = f"would arrive changed: {_HINT}"
+_OPAQUE = object()  # A serializer stands between the message and the value, so they need not look alike.
+
+
+class Arrival:
+    """With may_ignore, a class that says extra="ignore" can drop fields."""
+
+    def __init__(self, classes: Classes, reader: Reader, may_ignore: bool) -> None:
+        self._classes, self._reader, self._may_ignore = classes, reader, may_ignore
+
+    def settle(self, data: Any, value: Any, dumped: Any) -> None:
+        """Raises Refused if value has lost or changed a part of data, and applies the notes to its models.
+
+        dumped is pydantic's dump of value, or else value. It shows where a serializer is at work.
+        """
+        if data is value or dumped is _OPAQUE:
+            return
+        kind = type(value)
+        if kind is type(data) and kind in SIMPLE and data == value:
+            return
+        if getattr(kind, "__pydantic_root_model__", False) and type(data) is not kind:
+            self.settle(data, value.root, value.root if dumped is value else dumped)
+        elif type(data) is dict and is_record(kind):
+            self._record(data, value, members(value) if dumped is value else dumped)
+        elif isinstance(data, dict) and isinstance(value, Mapping) and isinstance(dumped, Mapping):
+            self._mapping(data, value, dumped)
+        elif all(isinstance(each, SEQUENCES + SETS) for each in (data, value, dumped)):
+            self._items(data, value, dumped)
+        elif type(dumped) is kind and (dumped is value or _compare.is_same(dumped, value)):
+            self._leaf(data, value)
+
+    def _refuse(self, why: str, path: str = "") -> None:
+        if not self._reader.is_own:  # The sender has the original, and so tells more exactly what has changed.
+            raise Refused(why, path)
+
+    def _leaf(self, data: Any, value: Any) -> None:
+        if isinstance(value, enum.Enum) and type(data) in SIMPLE and type(value.value) in SIMPLE:
+            value = value.value
+        if not is_built_in(value):  # It travels in another form, as a path does.
+            return
+        if self._classes.is_strict and type(data) is bool and type(value) is not bool:
+            self._refuse(f"has the type bool, but the annotation is strict and wants {type(value).__name__}")
+        if not _compare.is_same(data, value) and not _compare.arrives(data, value):
+            self._refuse(_CHANGED)
+
+    def _record(self, data: dict[Any, Any], value: Any, dumped: Any) -> None:
+        kind, note = origin(type(value)), self._reader.note_of(data)
+        if note.get("class", kind.__name__) != kind.__name__:
+            self._refuse(f"has the type {note['class']:.80}, but would arrive as {kind.__name__}: {_HINT}")
+        if type(dumped) is not dict:
+            return
+        names, unset = self._classes.fields.get(kind, {}), set(note.get("unset", ()))
+        if self._classes.is_strict or not (is_flat(value) and _compare.is_same(data, vars(value))):
+            self._fields(data, value, dumped, unset)
+        if note and (given := getattr(value, "__pydantic_fields_set__", None)) is not None:
+            given.difference_update([names.get(key, key) for key in unset])
+            given.update([name for name in note.get("set", ()) if name in names])
+
+    def _fields(self, data: dict[Any, Any], value: Any, dumped: dict[Any, Any], unset: set[str]) -> None:
+        kind = origin(type(value))
+        names = self._classes.fields.get(kind, {})
+        by_name = {names.get(key, key): item for key, item in dumped.items()}
+        for key, item in data.items():
+            name = names.get(key, key)
+            if key in names or key in dumped:
+                if (field := member(value, name)) is not item:
+                    at(name, self.settle, item, field, by_name.get(name, _OPAQUE))
+            elif not (key in unset and is_empty(item)) and not (self._may_ignore and ignores_extra(kind)):
+                self._refuse(UNKNOWN, step(key))
+
+    def _mapping(self, data: dict[Any, Any], value: Mapping[Any, Any], dumped: Mapping[Any, Any]) -> None:
+        if len(value) != len(dumped):
+            return
+        own_keys = dict(zip(dumped, value))  # A TypedDict may have aliases.
+        new_keys = (key for key in dumped if key not in data and own_keys[key] not in data)
+        dumped_keys = dict(zip(value, dumped))
+        for key, item in data.items():
+            found = key if key in dumped else dumped_keys[key] if key in value else next(new_keys, _OPAQUE)
+            if found is _OPAQUE:
+                self._refuse(UNKNOWN, step(key))
+                continue
+            own = found if found in value else own_keys[found]
+            at(key, self.settle, key, own, found)
+            at(key, self.settle, item, value[own], dumped[found])
+
+    def _items(self, data: Any, value: Any, dumped: Any) -> None:
+        if len(value) != len(dumped):
+            return
+        has_grown = hasattr(value, "_fields") and len(data) < len(value)  # A named tuple has a new field.
+        if (len(data) != len(value) and not has_grown) or _form(data) not in (_form(value), _form(dumped)):
+            self._refuse(_CHANGED)
+        if not isinstance(value, SETS):
+            for i, each in enumerate(zip(data, value, dumped)):
+                at(i, self.settle, *each)
+        elif not isinstance(data, SETS):
+            self._unordered(data, list(zip(value, dumped)))
+        elif dumped == value and any(is_built_in(item) and item == item for item in value - data):
+            self._refuse(_CHANGED)
+
+    def _unordered(self, data: Any, pairs: list[tuple[Any, Any]]) -> None:
+        """Settles a set that has traveled as a list, as one of records does. Sorting finds the item for each."""
+        keys = sorted({key for item in data if type(item) is dict for key in item}, key=str)
+
+        def order(item: Any) -> str:
+            return _canonical([item.get(key) for key in keys] if type(item) is dict else item)
+
+        for item, pair in zip(sorted(data, key=order), sorted(pairs, key=lambda pair: order(pair[1]))):
+            self.settle(item, *pair)
+
+
+def _canonical(item: Any) -> str:
+    return repr(sorted(item.items(), key=repr) if type(item) is dict else item)
+
+
+def _form(items: Any) -> type:
+    return set if isinstance(items, SETS) else tuple if isinstance(items, tuple) else list
+
+
+def ignores_extra(kind: Any) -> bool:
+    """Reports whether the author of a class has asked to drop unknown fields."""
+    config = getattr(kind, "model_config", None) or getattr(kind, "__pydantic_config__", None) or {}
+    return config.get("extra") == "ignore"

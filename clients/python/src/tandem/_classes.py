@@ -1,0 +1,149 @@
+"""Finds the classes that an annotation mentions. A message can name only these, and those that the app declares."""
+
+from __future__ import annotations
+
+import collections
+import contextlib
+import enum
+import ipaddress
+import types
+import typing
+from collections.abc import Callable, Iterator
+from typing import TYPE_CHECKING, Any, NamedTuple
+
+import pydantic
+
+if TYPE_CHECKING:
+    from ._values import Codec
+
+SECRETS = pydantic.SecretStr, pydantic.SecretBytes, pydantic.Secret
+UNIONS = typing.Union, getattr(types, "UnionType", typing.Union)
+
+_BUILT_IN = "builtins", "typing", "collections.abc", "datetime", "decimal", "uuid", "numpy"  # Modules.
+# Given a network for a list, pydantic would list its addresses. A defaultdict needs its whole annotation.
+_UNNAMED = ipaddress.IPv4Network, ipaddress.IPv6Network, collections.defaultdict
+_FIELDS = "model-fields", "dataclass-args"
+
+
+class Declared(NamedTuple):
+    """How the values of a class are written and read."""
+
+    name: str
+    write: Callable[[Any], Any]
+    read: Callable[[Any], Any]
+    codec: Callable[[], Codec]  # For what write returns.
+
+
+class Classes:
+    """What an annotation, and pydantic's schema for it, say about classes."""
+
+    def __init__(self, annotation: Any, schema: Any) -> None:
+        self.by_name: dict[str, type] = {"SecretStr": pydantic.SecretStr, "SecretBytes": pydantic.SecretBytes}
+        self.in_unions: set[type] = set()
+        self.fields: dict[type, dict[str, str]] = {}  # For each record, the field that a key stands for.
+        self.is_strict = self.has_long_numbers = self.sees_all_keys = False
+        self._seen: dict[int, Any] = {}
+        self._add_annotation(annotation, is_member=False)
+        for node in nodes(schema):
+            self._add_node(node)
+        self.has_long_numbers |= "Fraction" in self.by_name
+        self._names = {key: name for name, kind in self.by_name.items() for key in (origin(kind), kind)}
+
+    def name_of(self, kind: type) -> str | None:
+        """Returns the name of a class, or of a base that stands for it, as Path does for PosixPath."""
+        bases = (kind, origin(kind)) if is_record(kind) else kind.__mro__
+        return next((self._names[base] for base in bases if base in self._names), None)
+
+    def _add_annotation(self, hint: Any, is_member: bool) -> None:
+        kind, args = typing.get_origin(hint) or hint, typing.get_args(hint)
+        if kind is typing.Annotated:
+            self._add_annotation(args[0], is_member)
+            return
+        if kind in UNIONS:
+            is_member |= sum(arg is not type(None) for arg in args) > 1
+            kind = None
+        for arg in args:
+            self._add_annotation(type(arg) if isinstance(arg, enum.Enum) else arg, is_member)
+        if is_member and isinstance(kind, type) and kind.__module__ not in _BUILT_IN:
+            self.in_unions.add(origin(kind))
+        if id(kind) in self._seen:
+            return
+        self._seen[id(kind)] = kind
+        if not isinstance(kind, type):
+            for name in "__value__", "__supertype__", "__bound__":  # An alias, a NewType, a TypeVar.
+                self._add_annotation(getattr(kind, name, None), is_member)
+        elif kind.__module__ not in _BUILT_IN and kind not in _UNNAMED:
+            name = kind.__name__
+            while self.by_name.setdefault(name, kind) is not kind:
+                name += "'"
+            for inner in hints(kind).values():
+                self._add_annotation(inner, is_member=False)
+
+    def _add_node(self, node: dict[str, Any]) -> None:
+        form, config = node["type"], node.get("config", {})
+        self.is_strict |= bool(config.get("strict") or (node.get("strict") and form != "str"))  # Paths have such text.
+        self.has_long_numbers |= form == "decimal"
+        self.sees_all_keys |= sees_input(node) or config.get("extra_fields_behavior") in ("allow", "forbid")
+        if form not in ("model", "dataclass"):
+            return
+        self._add_annotation(node["cls"], is_member=False)
+        known = self.fields.setdefault(origin(node["cls"]), {})
+        if not node.get("root_model"):
+            known.update(keys_of(next((inner for inner in nodes(node) if inner["type"] in _FIELDS), {})))
+
+
+def nodes(schema: Any) -> Iterator[dict[str, Any]]:
+    """Yields a schema of pydantic, and all those within it."""
+    if isinstance(schema, dict):
+        if is_node := isinstance(schema.get("type"), str):
+            yield schema
+        skipped = ("metadata", "default", "strict_schema") if is_node else ()
+        schema = [item for key, item in schema.items() if key not in skipped]
+    if isinstance(schema, (list, tuple)):
+        for item in schema:
+            yield from nodes(item)
+
+
+def keys_of(node: Any) -> dict[str, str]:
+    """Returns the field for each name and alias in the schema of a record's fields."""
+    fields = node.get("fields", {})
+    fields = fields if isinstance(fields, dict) else {field["name"]: field for field in fields}
+    keys = {name: name for name in fields}
+    for name, field in fields.items():
+        alias = field.get("validation_alias", name)
+        paths = [[alias]] if isinstance(alias, str) else alias if isinstance(alias[0], list) else [alias]
+        keys.update({path[0]: name for path in paths})
+    return {**keys, **{field.get("serialization_alias", name): name for name, field in fields.items()}}
+
+
+def is_users(function: Any) -> bool:
+    module = str(getattr(getattr(function, "func", function), "__module__", "pydantic"))
+    return not module.startswith("pydantic")
+
+
+def sees_input(node: Any) -> bool:
+    """Reports whether a schema hands its input to the user's code before pydantic looks at it."""
+    if node["type"] in ("function-before", "function-wrap", "function-plain"):
+        return isinstance(node["function"], dict) and is_users(node["function"]["function"])
+    return bool(node.get("custom_init"))
+
+
+def hints(kind: type) -> dict[str, Any]:
+    """Returns the annotations of the fields of a class, as far as they are known."""
+    if issubclass(kind, pydantic.BaseModel):
+        return {name: field.annotation for name, field in kind.model_fields.items()}
+    if is_record(kind) or issubclass(kind, (dict, tuple)):
+        with contextlib.suppress(NameError, TypeError):
+            return typing.get_type_hints(kind, include_extras=True)
+    return {}
+
+
+def is_record(kind: type) -> bool:
+    """Reports whether kind is a model or a dataclass."""
+    return hasattr(kind, "__pydantic_fields__") or hasattr(kind, "__dataclass_fields__")
+
+
+def origin(kind: type) -> type:
+    """Returns Box for Box[int], if that is a model."""
+    found: type | None = getattr(kind, "__pydantic_generic_metadata__", {}).get("origin")
+    return found or kind

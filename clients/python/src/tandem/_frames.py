@@ -1,0 +1,165 @@
+"""Writes the data frames and series of pandas and polars, and the tables of pyarrow, as streams of Arrow."""
+
+from __future__ import annotations
+
+import struct
+import sys
+from collections.abc import Callable
+from importlib import import_module
+from typing import Any
+
+from . import _tagged
+from ._tagged import MAX_FREE_ITEMS, Refused, at, attempt, step
+
+NAMES = "pandas.DataFrame", "pandas.Series", "polars.DataFrame", "polars.Series", "pyarrow.Table"
+
+
+def name_of(value: Any) -> str | None:
+    """Returns the name of the class, if value is a frame. A subclass has more, and does not count."""
+    kind = type(value)
+    package = kind.__module__.partition(".")[0]
+    name = f"{package}.{kind.__name__}"
+    return name if name in NAMES and getattr(sys.modules[package], kind.__name__) is kind else None
+
+
+def _need(package: str) -> Any:
+    try:
+        module = import_module(package)
+    except ImportError:
+        raise Refused(f"is a data frame: install {package} for the caller and the worker", is_final=True) from None
+    if package == "pyarrow" and int(module.__version__.partition(".")[0]) < 15:  # Earlier ones may unpickle.
+        raise Refused("is a data frame: update pyarrow to version 15 or later", is_final=True)
+    return module
+
+
+def write(frame: Any) -> dict[str, Any]:
+    """Returns the stream, and what Arrow does not keep."""
+    package, _, kind = str(name_of(frame)).partition(".")
+    arrow, written = _need("pyarrow"), {}
+    if kind == "Series":
+        written["name"], frame = frame.name, frame.to_frame("values")
+    if package == "pandas":
+        frame = attempt("cannot be written as Arrow", _from_pandas, frame, written)
+    elif package == "polars":
+        if objects := [name for name, dtype in frame.schema.items() if dtype == _need("polars").Object]:
+            raise Refused("has the dtype Object, which Arrow lacks", step(objects[0]), is_final=True)
+        frame = attempt("cannot be written as Arrow", frame.to_arrow)
+    sink = arrow.BufferOutputStream()
+    with arrow.ipc.new_stream(sink, frame.schema) as stream:
+        stream.write_table(frame)
+        if not frame.num_rows:  # Categories travel only with a batch.
+            stream.write_batch(arrow.record_batch([c.combine_chunks() for c in frame.columns], schema=frame.schema))
+    return {**written, "arrow": sink.getvalue().to_pybytes()}
+
+
+def read(name: str, written: dict[str, Any]) -> Any:
+    package, _, kind = name.partition(".")
+    _check_size(written["arrow"])
+    frame = _need("pyarrow").ipc.open_stream(written["arrow"]).read_all()
+    frame.validate(full=True)
+    if package == "pandas":
+        frame = _to_pandas(frame, written)
+    elif package == "polars":
+        frame = _need("polars").from_arrow(frame)
+    return frame["values"].rename(written["name"]) if kind == "Series" else frame
+
+
+def _from_pandas(frame: Any, written: dict[str, Any]) -> Any:
+    """Arrow makes text of labels, and arrays of lists. So labels, and objects other than text, travel beside it."""
+    written.update(index=_write_axis(frame.index), columns=_write_axis(frame.columns), attrs=frame.attrs, objects={})
+    labels, frame = frame.columns, frame.reset_index(drop=True)
+    frame.columns, frame.attrs = [str(i) for i in range(frame.shape[1])], {}
+    for key in [key for key, dtype in frame.dtypes.items() if dtype == "object"]:
+        is_text = _need("pandas").api.types.infer_dtype(frame[key], skipna=False) == "string"
+        written["objects"][key] = None if is_text else frame[key].tolist()
+        if not is_text:
+            at(labels[int(key)], _tagged.write, written["objects"][key], [])  # An error names the column.
+            frame[key] = False
+    return _need("pyarrow").Table.from_pandas(frame, preserve_index=False)
+
+
+def _to_pandas(table: Any, written: dict[str, Any]) -> Any:
+    pandas, index = _need("pandas"), _read_axis(written["index"])
+    frame = table.to_pandas().copy() if table.num_columns else pandas.DataFrame(index=index)  # A copy is writable.
+    for key, items in written["objects"].items():
+        frame[key] = pandas.Series(frame[key] if items is None else items, dtype=object)
+    frame.index, frame.columns, frame.attrs = index, _read_axis(written["columns"]), written["attrs"]
+    return frame
+
+
+def _write_axis(axis: Any) -> dict[str, Any]:
+    pandas, names = _need("pandas"), list(axis.names)
+    if isinstance(axis, pandas.RangeIndex):
+        return {"names": names, "range": [axis.start, axis.stop, axis.step]}
+    levels = [axis.get_level_values(i) for i in range(axis.nlevels)]
+    frame = pandas.DataFrame({i: pandas.Series(level, dtype=level.dtype) for i, level in enumerate(levels)})
+    frame.columns = pandas.RangeIndex(len(levels))
+    freq = axis.freqstr if isinstance(axis, (pandas.DatetimeIndex, pandas.TimedeltaIndex)) else None
+    return {"names": names, "levels": write(frame), "freq": freq, "multi": isinstance(axis, pandas.MultiIndex)}
+
+
+def _read_axis(written: dict[str, Any]) -> Any:
+    pandas = _need("pandas")
+    if "range" in written:
+        return pandas.RangeIndex(*written["range"], name=written["names"][0])
+    frame = read("pandas.DataFrame", written["levels"])
+    levels = [pandas.Index(level, dtype=level.dtype, tupleize_cols=False) for _, level in frame.items()]
+    axis = pandas.MultiIndex.from_arrays(levels) if written["multi"] else levels[0]
+    if written["freq"]:
+        axis.freq = written["freq"]
+    return axis.set_names(written["names"])
+
+
+def _check_size(stream: bytes) -> None:
+    """Refuses a stream that would grow far beyond its bytes. pyarrow has no such limit; the fields are Message.fbs'."""
+    items = 0
+    for message in _need("pyarrow").ipc.MessageReader.open_stream(stream):
+        if message.type == "schema":
+            continue
+        head = message.metadata.to_pybytes()
+        batch = _field(head, struct.unpack_from("<I", head)[0], 2)
+        if message.type == "dictionary":
+            batch = _field(head, batch, 1)
+        if _field(head, batch, 3):
+            raise Refused("is compressed Arrow: send it without compression")
+        columns = _field(head, batch, 1)
+        count = struct.unpack_from("<I", head, columns)[0]
+        items += sum(struct.unpack_from(f"<{2 * count}Q", head, columns + 4)[::2])
+    if items > MAX_FREE_ITEMS + 8 * len(stream):
+        raise Refused(f"has {items} cells, but hardly any data: give its empty columns a type", is_final=True)
+
+
+def _field(buffer: bytes, table: int, index: int) -> int:
+    """Returns the offset to which a field of a FlatBuffers table points, or 0 if the table lacks it."""
+    offsets = table - struct.unpack_from("<i", buffer, table)[0]
+    if 4 + 2 * index >= struct.unpack_from("<H", buffer, offsets)[0]:
+        return 0
+    offset = struct.unpack_from("<H", buffer, offsets + 4 + 2 * index)[0]
+    return int(offset and table + offset + struct.unpack_from("<I", buffer, table + offset)[0])
+
+
+def check(sent: Any, arrived: Any, check_value: Callable[[Any, Any], None]) -> None:
+    """Raises Refused with the column that would arrive changed."""
+    package, _, kind = str(name_of(sent)).partition(".")
+    if sent.shape != arrived.shape:
+        raise Refused("would arrive with another shape")
+    if kind == "Series":
+        at("name", check_value, sent.name, arrived.name)
+        sent, arrived = sent.to_frame("values"), arrived.to_frame("values")
+    if package == "pyarrow":  # Its equals takes NaN for a change.
+        check_value(write(sent), write(arrived))
+        return
+    if package == "pandas":
+        at("attrs", check_value, sent.attrs, arrived.attrs)
+        pairs = [(label, column, arrived.iloc[:, i]) for i, (label, column) in enumerate(sent.items())]
+        pairs = [("index", sent.index, arrived.index), ("columns", sent.columns, arrived.columns), *pairs]
+    else:
+        at("columns", check_value, sent.columns, arrived.columns)
+        pairs = list(zip(sent.columns, sent, arrived))
+    for label, was, becomes in pairs:
+        if was.dtype != becomes.dtype:
+            raise Refused(f"has the dtype {was.dtype}, but would arrive as {becomes.dtype}", step(label))
+        if str(was.dtype) == "object":
+            at(label, check_value, was.tolist(), becomes.tolist())
+        elif not was.equals(becomes):
+            raise Refused("would arrive with other values", step(label))

@@ -1,0 +1,140 @@
+"""Adds to pydantic's dump of a value what that leaves out.
+
+A note on a record says which fields are unset, and which member of a union it is. Older packages pass over notes.
+If that is not enough, each object names its class. Older packages refuse such a value, as they always have.
+"""
+
+from __future__ import annotations
+
+import collections
+import dataclasses
+from collections.abc import Mapping
+from typing import Any
+
+from pydantic import BaseModel
+
+from . import _frames
+from ._classes import SECRETS, Classes, Declared, is_record, origin
+from ._tagged import SIMPLE, Hidden, Named, Noted, Refused, at, attempt
+
+SEQUENCES = list, tuple, collections.deque
+SETS = set, frozenset
+
+
+class Marker:
+    """With is_explicit, all objects name their class. Without it, only those of declared classes do."""
+
+    def __init__(self, classes: Classes, declared: Mapping[type, Declared], is_explicit: bool) -> None:
+        self._classes, self._declared, self._is_explicit = classes, declared, is_explicit
+
+    def mark(self, value: Any, dumped: Any) -> Any:
+        """Returns dumped with marks. If pydantic cannot dump value, dumped is value."""
+        kind = type(value)
+        if kind in SIMPLE:
+            return dumped
+        if own := self._declared.get(kind):
+            written = attempt(f"cannot be written as {own.name}", own.write, value)
+            return Named(own.name, written, own.codec().encode)
+        if is_record(kind):
+            return self._record(value, dumped)
+        if not self._is_explicit:
+            return self._items(value, dumped)
+        if dumped is value and (name := _frames.name_of(value)):
+            return Named(name, _frames.write(value))
+        if not (name := self._classes.name_of(kind)):
+            return self._items(value, dumped)
+        if isinstance(value, SECRETS):
+            return Named(name, Hidden(self.mark(value.get_secret_value(), value.get_secret_value())))
+        if type(dumped) is kind or isinstance(value, (*SEQUENCES, dict)) or str(value) == str(dumped):
+            return Named(name, self._items(value, dumped))
+        return dumped  # It has a serializer.
+
+    def _items(self, value: Any, dumped: Any) -> Any:
+        if isinstance(value, Mapping) and isinstance(dumped, dict) and len(value) == len(dumped):
+            if SIMPLE.issuperset(map(type, value.values())) and SIMPLE.issuperset(map(type, value)):
+                return dumped
+            keys = dumped if value.keys() == dumped.keys() and SIMPLE.issuperset(map(type, value)) else value
+            return {self.mark(k, key): at(k, self.mark, value[k], dumped[key]) for k, key in zip(keys, dumped)}
+        if not isinstance(value, SEQUENCES + SETS) or SIMPLE.issuperset(map(type, value)):
+            return dumped
+        if isinstance(dumped, SETS) and dumped == value:
+            return type(dumped)(self.mark(item, item) for item in value)
+        if not isinstance(dumped, SEQUENCES) or len(value) != len(dumped):
+            return dumped
+        items = [at(i, self.mark, *pair) for i, pair in enumerate(zip(value, dumped))]
+        return tuple(items) if isinstance(dumped, tuple) else items
+
+    def _record(self, value: Any, dumped: Any) -> Any:
+        kind = type(value)
+        if getattr(kind, "__pydantic_root_model__", False):
+            marked = self.mark(value.root, value.root if dumped is value else dumped)
+        elif dumped is value or type(dumped) is dict:
+            marked = self._fields(value, members(value) if dumped is value else dumped)
+        else:
+            return dumped
+        name = self._is_explicit and self._classes.name_of(kind)
+        if not name and dumped is value:
+            raise Refused(f"has the type {kind.__name__}, which its annotation does not have")
+        return Named(name, marked) if name else marked
+
+    def _fields(self, value: Any, dumped: dict[str, Any]) -> Any:
+        kind = origin(type(value))
+        if (names := self._classes.fields.get(kind)) is None:
+            return dumped
+        marked = dumped
+        if self._is_explicit or not is_flat(value):
+            marked = {}
+            for key, item in dumped.items():
+                name = names.get(key, key)
+                marked[name if self._is_explicit else key] = at(name, self.mark, member(value, name), item)
+        note = _note_of(value, marked, {} if self._is_explicit else names)
+        if kind in self._classes.in_unions and not self._is_explicit:
+            note["class"] = kind.__name__
+        return Noted(marked, note, self._classes.sees_all_keys) if note and marked else marked
+
+
+def _note_of(record: Any, sent: dict[str, Any], names: dict[str, str]) -> dict[str, Any]:
+    """Lists the keys that are sent although they are unset, and the fields that are set although they are not sent."""
+    note = {}
+    if (given := getattr(record, "__pydantic_fields_set__", None)) is None:
+        fields = record.__dataclass_fields__
+        unset = [key for key, item in sent.items() if is_empty(item) and _is_default(fields.get(key), item)]
+    else:
+        unset = [key for key in sent if names.get(key, key) not in given]
+        if len(sent) - len(unset) < len(given):
+            note["set"] = sorted(given - {names.get(key, key) for key in sent})
+    return {**note, "unset": unset} if unset else note
+
+
+def _is_default(field: Any, item: Any) -> bool:
+    if field is None:
+        return False
+    return field.default_factory is type(item) or (type(field.default) is type(item) and field.default == item)
+
+
+def is_flat(record: Any) -> bool:
+    """Reports quickly whether a record has only simple fields. Most have."""
+    fields = getattr(record, "__dict__", None)
+    if not fields or getattr(record, "__pydantic_extra__", None):
+        return False
+    return SIMPLE.issuperset(map(type, fields.values()))
+
+
+def is_empty(value: Any) -> bool:
+    return (type(value) in SIMPLE or type(value) in (list, tuple, dict, *SETS)) and not value
+
+
+def member(record: Any, name: Any) -> Any:
+    """Returns a field of a record, or None. Unlike getattr, it does not warn about a deprecated field."""
+    if name in (fields := getattr(record, "__dict__", {})):
+        return fields[name]
+    if isinstance(record, BaseModel):
+        return (record.model_extra or {}).get(name)
+    return getattr(record, str(name), None)
+
+
+def members(record: Any) -> dict[str, Any]:
+    if isinstance(record, BaseModel):
+        excluded = {name for name, field in type(record).model_fields.items() if field.exclude}
+        return {name: item for name, item in record if name not in excluded}
+    return {f.name: getattr(record, f.name) for f in dataclasses.fields(record) if hasattr(record, f.name)}
