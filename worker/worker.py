@@ -22,7 +22,8 @@ task or process behind. To know that, serve wraps Thread.start and a few similar
 Each job has its own copy of the context variables, as they are after setup.
 
 All async handlers share one event loop. With `concurrency` above 1, plain handlers run in threads. There, a cancel
-cannot end a blocking call such as time.sleep. It arrives when the call returns, unless that place is unsafe.
+ends a wait for a query, an HTTP/1 answer, a child process, a queue.Queue, an event or a future. It cannot end other
+blocking calls, such as time.sleep and Lock.acquire. It arrives when the call returns, unless that place is unsafe.
 """
 from __future__ import annotations
 
@@ -51,16 +52,24 @@ _PIECE = 192 << 10  # Larger values are converted in pieces, because fresh memor
 
 
 class Canceled(BaseException):
-    """Raised in a plain handler whose job is canceled. The text says who canceled the job, and why."""
+    """Raised in a plain handler whose job is canceled. The text says who canceled the job, and why.
+
+    In the handler's own thread, the exception is also a KeyboardInterrupt, so libraries clean up as they do at Ctrl-C.
+    A child process that the handler waits for gets SIGINT. A query of psycopg, psycopg2, sqlite3 or duckdb is canceled.
+    """
 
     _stop: _Stop | None = None
 
     def __reduce__(self) -> tuple[Any, ...]:
-        return type(self), self.args  # A copy has no _stop.
+        return Canceled if type(self) is _Interrupt else type(self), self.args  # A copy has no _stop.
 
     def __del__(self) -> None:
         if self._stop and self.__traceback__:
             self._stop.repeat_if_lost(self.__traceback__)
+
+
+# Only the handler's own thread gets it. Elsewhere, a KeyboardInterrupt could end an event loop that other jobs need.
+_Interrupt: type[Canceled] = type("Canceled", (Canceled, KeyboardInterrupt), {})
 
 
 class BadRequest(ValueError):
@@ -98,6 +107,7 @@ class Job:
         self._window: int = get("window", 0)  # 0 if the node has no flow control.
         self._max_bytes: int = get("max_bytes", 0)  # 0 if the node takes no raw bytes.
         self._work: dict[Any, Callable[[Any], bool]] = {}  # What the job has started, and how to ask if it still runs.
+        self._borrowed: set[int] = set()  # The threads of executors that run what the job began before any cancel.
         self._began = time.monotonic()
         self._earlier_threads = _raw_threads()
         self._lock = threading.Lock()  # Guards the messages, the credit and the waiters.
@@ -269,7 +279,7 @@ class Job:
             self._exposed = threading.get_ident()
         if self.canceled and (exposed or current() is self):
             self._shield()
-            raise Canceled(self.canceled)
+            raise (_Interrupt if exposed else Canceled)(self.canceled)
 
     def _shielded(self, function: Callable[..., Any], *args: Any) -> Any:
         """Calls function. If a cancel would interrupt it, Canceled is raised at a later place instead."""
@@ -281,7 +291,6 @@ class Job:
                 self._exposed = threading.get_ident()
                 if self._stop:
                     self._stop.poke(sys._getframe(), threading.get_ident())
-                    _worker.to_follow.put(self)
 
     def _check_task(self) -> None:
         """Is like _resume for async code. Task.cancel is not enough: before Python 3.12, wait_for can swallow it."""
@@ -597,7 +606,13 @@ def _track_work() -> None:
     def submit(job: Job, submit: Any, executor: Any, fn: Any, /, *args: Any, **kwargs: Any) -> Any:
         def as_job() -> Any:
             _current.set(job)
-            return fn(*args, **kwargs)
+            if not is_cleanup:
+                job._borrowed.add(threading.get_ident())
+            try:
+                return fn(*args, **kwargs)
+            finally:
+                job._borrowed.discard(threading.get_ident())
+        is_cleanup = bool(job.canceled)
         if type(executor).__name__ == "InterpreterPoolExecutor":  # It cannot take a closure.
             return submit(executor, fn, *args, **kwargs)
         future = job._shielded(submit, executor, lambda: contextvars.copy_context().run(as_job))
@@ -640,20 +655,38 @@ def _helper_processes() -> list[int]:
     return [pid] if (pid := getattr(tracker, "_pid", None)) else []
 
 
-def _reap_children(since: float) -> None:
-    """Reaps the ended children that started after since, by time.monotonic. Only Linux lists them.
+def _children(pid: int) -> list[int]:
+    """Returns the children of the main thread of a process. Only Linux lists them."""
+    with contextlib.suppress(OSError), open(f"/proc/{pid}/task/{pid}/children") as children:
+        return [int(child) for child in children.read().split()]
+    return []
 
-    A cancel can interrupt a handler before it waits for a child.
-    """
-    with contextlib.suppress(OSError, AttributeError):
+
+def _has_started(pid: int, since: float) -> bool:
+    """Reports whether a process has started after since, by time.monotonic. Only Linux tells."""
+    with contextlib.suppress(OSError, AttributeError), open(f"/proc/{pid}/stat", "rb") as file:
         uptime = time.clock_gettime(time.CLOCK_BOOTTIME) - (time.monotonic() - since)
-        first_tick = int(uptime * os.sysconf("SC_CLK_TCK"))
-        with open(f"/proc/self/task/{os.getpid()}/children") as children:
-            pids = children.read().split()
-        for pid in pids:
-            with contextlib.suppress(OSError), open(f"/proc/{pid}/stat", "rb") as file:
-                if int(file.read().rpartition(b")")[2].split()[19]) >= first_tick:  # That field is the start time.
-                    os.waitpid(int(pid), os.WNOHANG)
+        start_tick = int(file.read().rpartition(b")")[2].split()[19])
+        return start_tick >= int(uptime * os.sysconf("SC_CLK_TCK"))
+    return False
+
+
+def _reap_children(since: float) -> None:
+    """Reaps the ended children that started after since. A cancel can interrupt a handler before it waits for one."""
+    for pid in _children(os.getpid()):
+        if _has_started(pid, since):
+            with contextlib.suppress(OSError):
+                os.waitpid(pid, os.WNOHANG)
+
+
+def _send_sigint(pid: int) -> None:
+    """Signals a process and its descendants. Like Ctrl-C, it leaves out those in other process groups."""
+    children = _children(pid)
+    with contextlib.suppress(OSError):
+        if os.getpgid(pid) == os.getpgrp():
+            os.kill(pid, signal.SIGINT)
+    for child in children:
+        _send_sigint(child)
 
 
 def _relay(job: Job, items: Generator[Any, None, Any]) -> Any:
@@ -836,18 +869,140 @@ def _operation(frame: Any) -> str:
     return str(dis.opname[frame.f_code.co_code[frame.f_lasti]])
 
 
+def _function_name(frame: Any) -> str:
+    return f"{frame.f_globals.get('__name__')}.{frame.f_code.co_name}"
+
+
+def _receiver(frames: list[Any], *functions: str) -> Any:
+    """Returns self of the first frame that runs one of the functions, or None."""
+    return next((frame.f_locals.get("self") for frame in frames if _function_name(frame) in functions), None)
+
+
+def _is_a(value: Any, module: str, name: str) -> bool:
+    """Is like isinstance, but neither imports the module nor runs the code of a proxy."""
+    return getattr(sys.modules.get(module), name, None) in type(value).__mro__
+
+
+@functools.lru_cache(maxsize=256)
+def _statement_names(code: types.CodeType, offset: int) -> frozenset[str]:
+    """Returns the variables and attributes that a statement has read when it reaches that offset."""
+    names: set[str] = set()
+    previous = ""
+    for op in dis.get_instructions(code):
+        if op.offset >= offset:
+            break
+        if op.opname == "POP_TOP" or op.opname.startswith("STORE_") and previous != "FOR_ITER":
+            names = set(op.argval[1:] if op.opname == "STORE_FAST_LOAD_FAST" else ())
+        elif op.opname.startswith(_NAME_OPS + ("LOAD_ATTR", "LOAD_METHOD", "LOAD_SUPER_ATTR")):
+            names.update(op.argval if isinstance(op.argval, tuple) else [op.argval])
+        previous = op.opname
+    return frozenset(names | {"self"} if "super" in names else names)
+
+
+def _operands(frame: Any, names: frozenset[str]) -> Iterator[Any]:
+    """Yields what the names may stand for, as variables of the frame and as their attributes. It runs no properties."""
+    variables = frame.f_locals
+    values = [variables.get(name, frame.f_globals.get(name)) for name in names]
+    for _ in range(4):
+        parents, values = [value for value in values if value is not None][:64], []
+        yield from parents
+        for parent in parents:
+            if type(parent) is functools.partial:
+                values += parent.func, *parent.args[:1]
+            elif type(parent) in (types.MethodType, types.BuiltinMethodType):
+                values.append(parent.__self__)
+            else:
+                values += (inspect.getattr_static(parent, name, None) for name in names)
+
+
+def _connections(top: Any) -> set[Any]:
+    """Returns the database connections for which a thread may be waiting.
+
+    A call in C has no frame, and Python does not show its arguments. So the statement that makes the call must tell.
+    """
+    if connection := _receiver(_job_frames(top)[:4], "psycopg.connection.wait"):
+        return {connection}
+    if not any(driver in sys.modules for driver in ("psycopg2", "sqlite3", "duckdb")):
+        return set()
+    found, names = set(), _statement_names(top.f_code, top.f_lasti)
+    for value in _operands(top, names):
+        if _is_a(value, "sqlite3", "Cursor") or _is_a(value, "psycopg2.extensions", "cursor"):
+            found.add(value.connection)
+        elif _is_a(value, "sqlite3", "Connection") or _is_duckdb(value) or _is_psycopg2(value):
+            found.add(value)
+    if not found and "psycopg2" in sys.modules and {"cursor", "execute"} <= names:  # connect().cursor().execute(…)
+        kind = sys.modules["psycopg2.extensions"].connection
+        return {value for value in gc.get_objects() if issubclass(type(value), kind) and not value.async_}
+    return found
+
+
+def _is_psycopg2(value: Any) -> bool:
+    return _is_a(value, "psycopg2.extensions", "connection")
+
+
+def _is_duckdb(value: Any) -> bool:
+    return _is_a(value, "duckdb", "DuckDBPyConnection") or value is sys.modules.get("duckdb")
+
+
+def _cancel_query(connection: Any) -> None:
+    if hasattr(connection, "interrupt"):
+        connection.interrupt()
+    elif connection.info.transaction_status != 1:  # That is PQTRANS_ACTIVE.
+        return
+    elif hasattr(connection, "cancel_safe"):
+        connection.cancel_safe(timeout=1)
+    else:
+        connection.cancel()
+
+
+def _end_wait(frames: list[Any]) -> bool:
+    """Makes the blocking call of a thread return early, if it knows how. The thread must then get its exception."""
+    if loop := _receiver(frames[1:2], "asyncio.base_events._run_once"):
+        loop.call_soon_threadsafe(lambda: None)
+        return True
+    owner = _receiver(frames[:1], "threading.wait", "socket.readinto", "ssl.read", "httpcore._backends.sync.read")
+    if isinstance(owner, threading.Condition):  # Queues, events, semaphores and futures wait for one.
+        if not owner.acquire(False):
+            return False
+        try:
+            waiter = frames[0].f_locals["waiter"]
+            getattr(owner, "_waiters").remove(waiter)
+            waiter.release()
+        finally:
+            owner.release()
+        return True
+    # Other protocols share their connections, or need them to stop the work.
+    if owner and any(_function_name(frame).startswith(("http.client.", "httpcore._sync.http11.")) for frame in frames):
+        import socket
+        socket.socket.shutdown(getattr(owner, "_sock", owner), socket.SHUT_RDWR)
+        return True
+    return False
+
+
 @functools.lru_cache(maxsize=None)
 def _monitoring_tool() -> int | None:
     """Returns the id by which sys.monitoring calls _Stop.step, or None if it cannot."""
     def on_instruction(code: types.CodeType, offset: int) -> None:
         if stop := _Stop.watching.get(threading.get_ident()):
             stop.step(sys._getframe(1))
+
+    def on_raise(code: types.CodeType, offset: int, error: BaseException) -> None:
+        if stop := _Stop.watching.get(threading.get_ident()):
+            stop.on_error(sys._getframe(1))
     for tool in (4, 3) if _monitoring else ():  # The others are for debuggers, profilers and the like.
         with contextlib.suppress(ValueError):
             _monitoring.use_tool_id(tool, "tandem")
             _monitoring.register_callback(tool, _monitoring.events.INSTRUCTION, on_instruction)
+            _monitoring.register_callback(tool, _monitoring.events.RAISE, on_raise)
             return tool
     return None
+
+
+def _monitor_errors(monitors: bool) -> None:
+    """Decides whether sys.monitoring calls _Stop.on_error. It can do that only for all threads and functions."""
+    if _worker.monitors_errors != monitors and (tool := _monitoring_tool()) is not None:
+        _worker.monitors_errors = monitors
+        _monitoring.set_events(tool, _monitoring.events.RAISE if monitors else 0)
 
 
 def _thread_tracer() -> Callable[[Any], Any] | None:
@@ -879,6 +1034,8 @@ class _Stop:
     A cancel waits for the end of an import. In cleanup, it waits for half of the grace period, and at the other risky
     places for _PATIENCE. It does not wait for a call that blocks at a place that is only _BUSY or _TAKING, because such
     a call has taken nothing yet, and could also fail by a timeout. In a thread, the exception follows such a call.
+
+    No signal reaches such a thread, or a driver that waits in C. There, unblock ends the call from outside.
     """
 
     watching: dict[int, _Stop] = {}  # By thread.
@@ -898,6 +1055,11 @@ class _Stop:
         self.has_threads = _thread._count() > _OWN_THREADS  # Those of other jobs count.
         self.is_safe = True  # Whether the handler got its exception only where it had to expect one.
         self.damage: str | None = None  # Why the worker must retire.
+        self.helpers = [t for t in threading.enumerate() if getattr(t, "_tandem_job", None) is job]
+        self.places: dict[int, tuple[int, int]] = {}  # Where unblock has last seen each thread.
+        self.unblocking = threading.Lock()  # Keeps the handler from going on, and from giving its connection away.
+        self.cut: int | None = None  # The id of the handler's frame whose query was canceled.
+        self.signaled: dict[int, float] = {}  # When each child has got SIGINT.
 
     def patience(self, risk: str, blocked: bool) -> float:
         if blocked and risk in (_BUSY, _TAKING):
@@ -908,7 +1070,8 @@ class _Stop:
 
     def look(self, top: Any, blocked: bool) -> bool:
         """Reports whether the cancel need not wait at this place."""
-        now, frames = time.monotonic(), _job_frames(top)
+        with self.unblocking:
+            now, frames = time.monotonic(), _job_frames(top)
         self.began = self.began or now
         risks = list(_stack_risks(frames))
         if sys.exc_info()[1]:  # Clauses with except clean up, too.
@@ -927,7 +1090,7 @@ class _Stop:
             if risk in (_HOLDING, _CLEANING):
                 self.damage = f"a cancel had to interrupt a job {risk}"
         self.unwatch()
-        error = Canceled(self.job.canceled)
+        error = _Interrupt(self.job.canceled)
         error._stop, self.thread = self, threading.get_ident()
         return error
 
@@ -939,10 +1102,9 @@ class _Stop:
         is_caught = last.tb_frame.f_lasti != last.tb_lasti or last.tb_frame in _job_frames(sys._getframe())
         if self.thread == threading.get_ident() and not is_caught:
             self.job._exposed = self.thread
-            _worker.to_follow.put(self.job)
 
     def on_signal(self, frame: Any) -> None:
-        if self.looking:
+        if self.looking or self.decodes_error(frame):
             return
         self.looking = True
         try:
@@ -950,7 +1112,9 @@ class _Stop:
             blocked = place == earlier and time.monotonic() > then + _BLOCKED
             # After other instructions, such as a jump, some versions of Python would skip a finally or __exit__.
             if self.look(frame, blocked) and (blocked or _operation(frame).startswith(("CALL", "PRECALL"))):
-                raise self.fire()
+                if not self.interrupt_duckdb(frame):
+                    self.interrupt_child(_job_frames(frame))
+                    raise self.fire()
             self.poke(frame, _worker.main)
             if place != earlier:
                 self.seen = place, time.monotonic()
@@ -959,6 +1123,8 @@ class _Stop:
 
     def step(self, frame: Any) -> None:
         if self.looking or self.job._exposed != threading.get_ident() or frame.f_globals is globals():
+            return
+        if self.decodes_error(frame):
             return
         self.looking, self.seen = True, (None, 0.0)
         try:
@@ -969,9 +1135,27 @@ class _Stop:
             can_fail = op.startswith(_NAME_OPS + ("FOR_ITER", "PUSH_NULL")) and op != "LOAD_FAST_AND_CLEAR"
             may_raise = can_fail or place in self.passed
             self.passed = set() if may_raise else self.passed | {place}
-            if self.look(frame, self.was_blocked) and may_raise:
+            with self.unblocking:
+                blocked, self.cut = self.was_blocked, None
+            if self.look(frame, blocked) and may_raise:
+                self.interrupt_child(_job_frames(frame))
                 raise self.fire()
             self.watch(self.outer)
+        finally:
+            self.looking = False
+
+    def decodes_error(self, frame: Any) -> bool:
+        """Reports whether a driver in C has called frame for the error of the canceled query. on_error comes next."""
+        return self.cut == id(frame.f_back) and _function_name(frame).startswith("encodings.")
+
+    def on_error(self, frame: Any) -> None:
+        """Replaces the error of a query that the cancel has ended. The handler expects Canceled, and might retry."""
+        if self.looking or self.job._exposed != threading.get_ident() or self.cut != id(frame):
+            return
+        self.looking, self.cut = True, None
+        try:
+            self.look(frame, True)
+            raise self.fire()
         finally:
             self.looking = False
 
@@ -979,6 +1163,8 @@ class _Stop:
         try:
             if event == "line":
                 self.step(frame)
+            elif event == "exception":
+                self.on_error(frame)
             if event != "call" and not self.poked and frame not in self.outer:
                 frame.f_trace = None
         finally:
@@ -1030,17 +1216,87 @@ class _Stop:
             self.was_blocked |= _risk(top, top.f_lasti) != _TAKING  # When a wait for a lock ends, the lock is taken.
         if not self.poke(top, thread) and self.look(top, self.was_blocked):  # In Python 3.8, it may move on meanwhile.
             import ctypes
-            error = type("Canceled", (Canceled,), {"__str__": lambda _, text=str(self.fire()): text})
+            error = type("Canceled", (_Interrupt,), {"__str__": lambda _, text=str(self.fire()): text})
             ctypes.pythonapi.PyThreadState_SetAsyncExc(ctypes.c_ulong(thread), ctypes.py_object(error))
-        frames = _job_frames(top)
-        for frame in frames:  # subprocess.run and call would kill their child if an exception reached them.
-            if frame.f_globals.get("__name__") == "subprocess" and frame.f_code.co_name in ("run", "call"):
-                waits = [self.patience(risk, True) for _, _, risk in _stack_risks(frames)]
-                if time.monotonic() >= self.arrived + max(waits, default=0):
-                    with contextlib.suppress(OSError, KeyError):
-                        child = frame.f_locals["process" if "process" in frame.f_locals else "p"]
-                        self.was_blocked, self.is_safe = True, False
-                        child.kill()
+
+    def helper_threads(self) -> set[int]:
+        """Returns the other threads that run what the job began before its cancel."""
+        return self.job._borrowed | {t.ident for t in threading.enumerate() if t.ident and t in self.helpers}
+
+    def unblock(self) -> None:
+        """Ends the calls in which the job's threads stay. A query would outlast even the worker. The lock is held."""
+        job, waited = self.job, time.monotonic() - self.arrived
+        threads = {job._exposed}
+        if waited > self.grace / 4:  # These get no exception, so they may first end by themselves.
+            threads.update(self.helper_threads())
+            if job._task and job._task is sys.modules["asyncio"].current_task(_worker.loop):  # It blocks the loop.
+                threads.add(_worker.main)
+        for thread in filter(None, threads):
+            # If a library is not as expected, the job goes on, and the node takes its next step.
+            with self.unblocking, contextlib.suppress(Exception):
+                top = _thread_frames()[thread]
+                earlier, self.places[thread] = self.places.get(thread), (id(top), top.f_lasti)
+                if earlier == self.places[thread] and not self.looking:
+                    self.unblock_thread(thread, top, waited)
+
+    def unblock_thread(self, thread: int, top: Any, waited: float) -> None:
+        frames, is_handler = _job_frames(top), thread == self.job._exposed
+        patience = max((self.patience(risk, True) for _, _, risk in _stack_risks(frames)), default=0)
+        if waited < patience:
+            return
+        connections = self.own_connections(top)
+        if self.places[thread] != (id(_thread_frames()[thread]), top.f_lasti):
+            return
+        for connection in connections:
+            self.end_query(connection, top, thread)
+        if is_handler and thread == _worker.main:
+            return  # The signal ends all other waits.
+        if self.interrupt_child(frames) or is_handler and not patience and self.poke(top, thread) and _end_wait(frames):
+            self.was_blocked |= is_handler
+            self.is_safe = False
+
+    def end_query(self, connection: Any, top: Any, thread: int) -> None:
+        self.is_safe = False
+        if thread == self.job._exposed:
+            self.cut = id(top)
+            self.poke(top, thread)
+            _monitor_errors(True)
+        _cancel_query(connection)
+
+    def interrupt_duckdb(self, top: Any) -> bool:
+        """Ends the main thread's query, if it has one. DuckDB would turn an exception into a RuntimeError."""
+        if "duckdb" in sys.modules and time.monotonic() < self.began + self.grace / 4:
+            with contextlib.suppress(Exception):
+                for connection in filter(_is_duckdb, self.own_connections(top)):
+                    self.end_query(connection, top, _worker.main)
+                    return True
+        return False
+
+    def own_connections(self, top: Any) -> set[Any]:
+        """Is like _connections, without those on which a query may be running that nobody has canceled."""
+        if not (connections := _connections(top)):
+            return connections
+        spared = _thread_frames()
+        for job in {self.job, *_worker.jobs.copy().values()}:
+            for thread in (job._exposed, *job._stop.helper_threads()) if job._stop else ():
+                spared.pop(thread or 0, None)
+        spared.pop(threading.get_ident(), None)
+        return connections.difference(*(_connections(other) for other in spared.values() if other is not top))
+
+    def interrupt_child(self, frames: list[Any]) -> bool:
+        """Does what Ctrl-C does to the job's child process that the frames wait for. Returns whether there is one."""
+        child = _receiver(frames, "subprocess.wait", "subprocess.communicate")
+        is_run = any(_function_name(frame) in ("subprocess.run", "subprocess.call") for frame in frames)
+        if not child or child.returncode is not None or not (is_run or _has_started(child.pid, self.job._began)):
+            return False
+        child._sigint_wait_secs = min(0.25, self.grace / 4)  # So long Popen waits for it after a KeyboardInterrupt.
+        if child.pid not in self.signaled:
+            self.signaled[child.pid] = time.monotonic()
+            _send_sigint(child.pid)
+        elif is_run and time.monotonic() > self.signaled[child.pid] + child._sigint_wait_secs:
+            with contextlib.suppress(OSError):
+                child.kill()  # Both functions would do that if an exception reached them.
+        return True
 
     def examine(self, error: BaseException) -> None:
         """Learns from the exception that has ended the handler what the cancel may have broken."""
@@ -1048,7 +1304,7 @@ class _Stop:
         while entry:
             frame = entry.tb_frame  # Some versions of contextlib add their __exit__ to a traceback that passes.
             if frame.f_globals is not globals() and frame.f_globals.get("__name__") != "contextlib":
-                names.append(f"{frame.f_globals.get('__name__')}.{frame.f_code.co_name}")
+                names.append(_function_name(frame))
                 risks.append(_risk(frame, entry.tb_lasti))
             entry = entry.tb_next
         if _CLEANING in risks or _IMPORTING in risks:
@@ -1097,6 +1353,7 @@ class _Worker:
         self.epoll: Any = None  # What the thread for frames waits on, if the main thread may read, too.
         self.main_reads = False  # Whether that epoll ignores the input.
         self.handles_signal = False  # See handle_signal.
+        self.monitors_errors = False  # See _monitor_errors.
         self.signal_wait = 0.5  # How many seconds on_signal waits for the cancel frame.
         self.writing = threading.Lock()
         self.forked = False  # Whether this is a child process of the worker.
@@ -1272,7 +1529,8 @@ class _Worker:
         """Returns the kind, members and raw bytes of the last frame of a job whose handler has raised error."""
         if self.forked:
             _exit_forked(error)
-        if isinstance(error, (KeyboardInterrupt, GeneratorExit)) and threading.get_ident() == self.main:
+        ends_worker = isinstance(error, (KeyboardInterrupt, GeneratorExit)) and not isinstance(error, Canceled)
+        if ends_worker and threading.get_ident() == self.main:
             job.canceled = job.canceled or "the worker is ending"  # The threads of the job may be watching for it.
             del self.jobs[job.id]
             raise error
@@ -1311,8 +1569,6 @@ class _Worker:
         self.write(_frame(f'"{kind}","id":{job.id},"clean":{"false" if left else "true"}{members}', raw))
         if job._is_tracked:
             job._has_answered = True
-            if stop:
-                self.to_follow.put(job)
 
     def other_processes(self, job: Job) -> str:
         """Returns the member others, or nothing."""
@@ -1333,16 +1589,18 @@ class _Worker:
         """Makes the handler of a canceled job raise an exception."""
         if job._task and self.loop:
             self.loop.call_soon_threadsafe(job._cancel_task)
-        elif job._exposed:
-            if job._exposed == self.main:
-                signal.pthread_kill(self.main, signal.SIGURG)
-            self.to_follow.put(job)
+        elif job._exposed == self.main:
+            signal.pthread_kill(self.main, signal.SIGURG)
+        self.to_follow.put(job)
 
     def follow_cancels(self) -> None:
-        """Looks after each canceled job every 20 ms, until its handler has got its exception or it has become clean."""
+        """Looks after each canceled job every 20 ms, until it has ended and has become clean."""
         jobs: set[Job] = set()
         while True:
-            jobs = {job for job in jobs if job._exposed or job._over and job._is_tracked} or {self.to_follow.get()}
+            jobs = {job for job in jobs if job._is_tracked}
+            if not jobs:
+                _monitor_errors(False)
+                jobs.add(self.to_follow.get())
             jobs.update(self.to_follow.get() for _ in range(self.to_follow.qsize()))
             time.sleep(0.02)  # A thread that streams soon reaches job.send, which is a safer place to stop.
             for job in jobs:
@@ -1354,6 +1612,8 @@ class _Worker:
                 signal.pthread_kill(self.main, signal.SIGURG)
             elif thread and job._stop:
                 job._stop.interrupt_thread(thread)
+            if job._stop and job._is_tracked:
+                job._stop.unblock()
         if job._is_tracked and job._has_answered and not job._leftover():
             job._is_tracked = False
             processes = self.other_processes(job) + _members(helpers=_helper_processes())
@@ -1436,6 +1696,8 @@ class _Worker:
                 try:
                     self.looping = True
                     self.loop.run_forever()
+                except Canceled:  # A task has got it from a future that it shares with a plain handler.
+                    pass
                 except SystemExit:  # If a task of a job has called sys.exit, that ends only the job.
                     if not self.jobs:
                         raise
@@ -1447,9 +1709,12 @@ class _Worker:
             else:
                 return
 
-    def run_thread(self) -> None:
+    def allow_tracing(self) -> None:
         with contextlib.suppress(ImportError, AttributeError):  # Not every Python has ctypes.pythonapi.
             self.tracers[threading.get_ident()] = _thread_tracer()
+
+    def run_thread(self) -> None:
+        self.allow_tracing()
         while True:
             self.for_threads.get()()
 
@@ -1549,6 +1814,7 @@ def serve(*handlers: Callable[..., Any], setup: Callable[[], Any] | None = None,
         features.append("settle")
     if _worker.concurrency == 1 and _worker.handlers.keys() - _worker.are_async:  # The main thread runs plain handlers.
         features.append("signal")
+        _worker.allow_tracing()
         if hasattr(select, "epoll"):
             _worker.epoll = select.epoll()
             _worker.epoll.register(3, select.EPOLLIN)

@@ -22,11 +22,14 @@ var trialSize = flag.Int("trial", 0, "run TestTrial with a file of so many MB")
 // listVariable names the interpreters to test with, separated as in PATH.
 const listVariable = "TANDEM_TEST_PYTHON"
 
-var testModules = strings.Fields("fastapi h11 httpx numpy opentelemetry pip pydantic pytest uvicorn")
+var testModules = strings.Fields("fastapi h11 httpx hypothesis numpy opentelemetry pip pydantic pytest uvicorn")
+
+// An interpreter that has only driverModules runs only the tests of database drivers.
+var driverModules = strings.Fields("asyncpg duckdb httpx pip psycopg psycopg2 pydantic pytest requests sqlalchemy")
 
 // A setup is what the tests need.
 type setup struct {
-	pythons  []string // Each has the modules of testModules.
+	pythons  []string // Each has the modules of testModules or of driverModules.
 	builder  string   // One of them that also has hatchling.
 	commands string   // The directory with the commands.
 	source   string   // A copy of the part of the repository that the package needs.
@@ -38,7 +41,11 @@ func TestPython(t *testing.T) {
 	for i, python := range s.pythons {
 		t.Run(fmt.Sprint("interpreter ", i+1), func(t *testing.T) {
 			t.Parallel()
-			t.Log(run(t, s.pytest(t, python, "tests")))
+			tests := "tests"
+			if !has(t, python, testModules...) {
+				tests = "tests/test_waits.py"
+			}
+			t.Log(run(t, s.pytest(t, python, tests)))
 		})
 	}
 	t.Run("from git", func(t *testing.T) {
@@ -80,7 +87,7 @@ func prepare(t *testing.T) *setup {
 		s.pythons, lacks = []string{"python3"}, t.Skipf
 	}
 	for _, python := range s.pythons {
-		if !has(t, python, testModules...) {
+		if !has(t, python, testModules...) && !has(t, python, driverModules...) {
 			lacks("%s is missing, or lacks one of %s; .ci/python installs interpreters for $%s", python, testModules, listVariable)
 		}
 		if has(t, python, "hatchling") {
