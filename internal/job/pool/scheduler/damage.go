@@ -12,6 +12,8 @@ package scheduler
 // All this only makes a worker suspect. It is replaced as soon as it is idle. Until then it gets the jobs for which no
 // other worker has room, because it may be sound, and its running jobs may never end. If the streak goes on, it is
 // condemned.
+//
+// The worker of a key has state, which no suspicion may cost. It ends only if it reports the damage itself.
 const (
 	damageStreak = 3
 	clearedAfter = 100 // So many successes of an endpoint clear it of all earlier cancels.
@@ -71,6 +73,9 @@ func (h *history) addCancel(isInterrupt bool) {
 
 // assess learns from the answer to a job whether a cancel has broken w.
 func (m *Machine) assess(w *worker, in Input, isCanceled bool) {
+	if w.gen.Once {
+		return
+	}
 	streak := w.history.add(in, isCanceled)
 	w.mayBeDamaged = w.mayBeDamaged || streak >= damageStreak
 	if streak > damageStreak {
