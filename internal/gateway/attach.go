@@ -69,11 +69,15 @@ func (g *Gateway) follow(to *reply, r *http.Request, n *cluster.Node, run journa
 		to.j = j
 		defer context.AfterFunc(r.Context(), to.disconnected)()
 		defer g.dismissOnDrain(n, j, run)()
+		if !view.NoFollow {
+			defer lendToRun(n, j, run).Close()
+		}
 		output := g.newOutput(r.Context())
 		defer output.Close() // Watch must end before the handler does.
 		// A client that pauses must not keep others waiting. It can attach again.
 		output.Watch(func(isWanted bool) { web.LimitWriteTimeout(r, isWanted) })
 		end, err = runs.Client{Node: n, Room: streamRoom{output, to}}.Attach(j.Context(), run, view, to.runReader())
+		err = orCycle(j, &end, err)
 	}
 	f, id := Frame{Type: frameEnd, Context: run.ID.String()}, ""
 	switch _, stops := errors.AsType[job.StoppingError](err); {

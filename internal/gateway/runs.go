@@ -119,7 +119,9 @@ func (g *Gateway) getRun(ctx context.Context, in *getRunInput) (*output[RunState
 		defer j.Close()
 		defer context.AfterFunc(ctx, func() { j.Cancel(leftBecause(ctx)) })()
 		defer g.dismissOnDrain(n, j, run)()
-		if end, err = (runs.Client{Node: n, Room: room}).Await(j.Context(), run, min(wait, g.cfg.MaxWait)); err != nil {
+		defer lendToRun(n, j, run).Close()
+		end, err = runs.Client{Node: n, Room: room}.Await(j.Context(), run, min(wait, g.cfg.MaxWait))
+		if err = orCycle(j, &end, err); err != nil {
 			return nil, api.Explain(err)
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/tandem-actors/tandem/fault"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/spread"
+	"github.com/tandem-actors/tandem/internal/job/lend"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/worker"
 )
@@ -34,6 +35,7 @@ const (
 	CodeTooLarge         Code = "too-large"
 	CodeNoStorage        Code = "no-storage" // See [NotStoredError].
 	CodeAvoided          Code = "avoided"    // Spec.Avoid names all actors that there are.
+	CodeCycle            Code = "cycle"      // See [lend.CycleError].
 	CodeIDRunning        Code = "id-running"
 )
 
@@ -73,6 +75,8 @@ func CodeOf(err error, actor identity.ActorID) Code {
 	switch {
 	case errors.As(err, new(*NotStoredError)):
 		return CodeNoStorage
+	case errors.As(err, new(*lend.CycleError)):
+		return CodeCycle
 	case errors.Is(err, spread.ErrAvoided):
 		return CodeAvoided
 	case errors.Is(err, ErrDisconnected):

@@ -153,6 +153,13 @@ func (q *Queue) Remove(id uint64) bool {
 	return true
 }
 
+// Withdraw is Remove for a job that gets a worker in another way. It leaves a job that waits for the confirmation of an
+// invitation, because a worker would stay held for it.
+func (q *Queue) Withdraw(id uint64) bool {
+	p := q.places[id]
+	return p != nil && !p.early && q.Remove(id)
+}
+
 // Clear removes all jobs and callers, and returns their ids.
 func (q *Queue) Clear() (ids []uint64) {
 	ids = slices.Sorted(maps.Keys(q.places))

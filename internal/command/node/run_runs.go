@@ -71,6 +71,7 @@ func (r *runner) newManager(n *cluster.Node, pools *poolset.Set, log *slog.Logge
 	m, err := runs.NewManager(n, limits, log, runs.WithLogs(r.logs), runs.WithPools(pools.Find))
 	if err == nil {
 		pools.Declare = m.Declare
+		pools.TakeLent = m.TakeLent
 	}
 	return m, err
 }

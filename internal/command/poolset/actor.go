@@ -146,6 +146,7 @@ func (s *Set) launch(name string, cfg pool.Config, start func(pool.Config, *slog
 	cfg.NodeMemory = memlimit.Get()
 	cfg.MaxMessage = s.node.MaxMessage()
 	cfg.Jobs = s.jobs
+	cfg.Waits = s.waits
 	cfg.Grants = s.Grants
 	begun := time.Now()
 	// Log: The workers of a pool take long to start.

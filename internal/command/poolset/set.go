@@ -17,6 +17,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/job/grant"
+	"github.com/tandem-actors/tandem/internal/job/lend"
 	"github.com/tandem-actors/tandem/internal/job/parent"
 	"github.com/tandem-actors/tandem/internal/job/pool"
 	"github.com/tandem-actors/tandem/internal/job/queue"
@@ -34,10 +35,13 @@ type Set struct {
 	Grants *grant.Table
 	// Declare is called when a pool begins to load, and when it is ready or has changed. It may be nil.
 	Declare func(queue.Pool)
+	// TakeLent fetches the queued runs that jobs wait for; see [lend.Offer]. If it is nil at Start, jobs lend nothing.
+	TakeLent func(lend.Loan, lend.Hold)
 
 	node    *cluster.Node
 	log     *slog.Logger
 	jobs    *parent.Jobs // of all pools; nil before Start
+	waits   *lend.Table  // likewise
 	current []*poolActor
 	leaving []*poolActor // pools that finish their jobs, or whose workers are ending
 	byActor sync.Map     // from the uuid of each running actor to its *pool.Pool
@@ -70,6 +74,11 @@ func (s *Set) Start(ctx context.Context, configs Configs) (err error) {
 	n := s.node
 	if s.jobs, err = parent.Offer(n); err != nil {
 		return err
+	}
+	if s.TakeLent != nil {
+		if s.waits, err = lend.Offer(n, s.TakeLent); err != nil {
+			return err
+		}
 	}
 	var mu sync.Mutex // guards s.current and err
 	var wg sync.WaitGroup
@@ -121,6 +130,9 @@ func (s *Set) Stop(ctx context.Context, why error) error {
 		wg.Go(func() { errs[i] = p.stop(ctx, why) })
 	}
 	wg.Wait()
+	if s.waits != nil {
+		s.waits.Close()
+	}
 	return errors.Join(errs...)
 }
 

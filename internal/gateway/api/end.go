@@ -43,6 +43,7 @@ var answers = map[job.Code]struct {
 	job.CodeTooLarge:         {http.StatusRequestEntityTooLarge, 0, "send less at once"},
 	job.CodeNoStorage:        {http.StatusServiceUnavailable, 1, "the work has not begun; send the request and its input again, with the source of this problem in X-Tandem-Avoid"},
 	job.CodeAvoided:          {http.StatusUnprocessableEntity, 0, "X-Tandem-Avoid names all that there are"},
+	job.CodeCycle:            {http.StatusConflict, 0, ""},
 	job.CodeIDRunning:        {http.StatusConflict, 0, ""},
 	job.CodeFailed:           {http.StatusInternalServerError, 0, ""},
 	job.CodeBadRequest:       {http.StatusUnprocessableEntity, 0, ""},

@@ -15,6 +15,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/job/lend"
 )
 
 // The variables that the processes of a pool get.
@@ -41,6 +42,7 @@ type Grant struct {
 	Pool   identity.ActorID // The actor that runs the job.
 	Caller string           // The name under which the job acts.
 	Calls  []string         // The actors that it may call.
+	Waiter lend.Waiter      // It records what the job waits for.
 
 	table *Table
 	token string

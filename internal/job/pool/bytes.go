@@ -35,7 +35,7 @@ func (e *Entrance) execs() (all []cluster.Endpoint) {
 
 // acceptProgram runs the program for the opener of a [jobs.Exec].
 func (s served) acceptProgram(ctx context.Context, opener *byteOpener, arg jobs.ExecArgs) (none jobs.Exit, err error) {
-	if err := s.enter(&s.jobs); err != nil {
+	if err := s.enterJob(ctx); err != nil {
 		return none, err
 	}
 	defer s.leave(&s.jobs)

@@ -16,6 +16,9 @@ func (c Config) checkCalls(wrong func(format string, args ...any)) {
 			wrong("calls: %w", err)
 		}
 	}
+	if c.FurtherWorkers > 0 && (c.PerKey || len(c.Slots) > 0) {
+		wrong("further_workers: with slots or per_key, a further worker would have no slot or key; leave it out")
+	}
 	if len(c.Calls) > 0 && (c.Protocol == HTTP || c.Protocol == MCP) {
 		wrong("calls: the jobs of protocol: %s get no token; leave calls out, and give the server a token in env", c.Protocol)
 	}

@@ -20,6 +20,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/process"
 	"github.com/tandem-actors/tandem/internal/base/spread"
 	"github.com/tandem-actors/tandem/internal/job/grant"
+	"github.com/tandem-actors/tandem/internal/job/lend"
 	"github.com/tandem-actors/tandem/internal/job/parent"
 	"github.com/tandem-actors/tandem/internal/job/pool/httpworker"
 	"github.com/tandem-actors/tandem/internal/job/pool/scheduler"
@@ -134,6 +135,12 @@ type Config struct {
 	//
 	// See package grant.
 	Calls []string `yaml:"calls" sep:","`
+	// FurtherWorkers is how many more workers may start for the calls and runs that jobs of this pool wait for; with -1,
+	// none. Default: 64 or four times [Config.Workers] if that is more, as far as memory and a range of users allow; none
+	// with [Config.Slots] or [Config.PerKey].
+	//
+	// See package lend.
+	FurtherWorkers int `yaml:"further_workers"`
 
 	// Name is the name of the pool in its metrics.
 	Name string `yaml:"-"`
@@ -145,6 +152,8 @@ type Config struct {
 	Jobs *parent.Jobs `yaml:"-"`
 	// Grants gets the tokens of jobs. Only Calls needs it.
 	Grants *grant.Table `yaml:"-"`
+	// Waits lets jobs lend their places. It may be nil.
+	Waits *lend.Table `yaml:"-"`
 	// MeterProvider gets the pool's metrics. If nil, the global one of OpenTelemetry does.
 	MeterProvider metric.MeterProvider `yaml:"-"`
 }
@@ -410,7 +419,7 @@ func (c Config) rules() scheduler.Rules {
 	r := scheduler.Rules{
 		Workers: c.Workers, Concurrency: c.Concurrency, Queue: c.Queue, PerJob: c.Protocol == Lines, Once: c.PerKey,
 		Policy:  spread.Policy{Fair: c.Fair, Workers: c.PerOwner.Workers, Queue: c.PerOwner.Queue},
-		MaxJobs: c.Recycle.Jobs, MaxMemory: int64(c.Recycle.Memory),
+		MaxJobs: c.Recycle.Jobs, MaxMemory: int64(c.Recycle.Memory), Further: c.furtherWorkers(),
 		CancelTimeout: c.Ladder.Ask, DrainTimeout: c.DrainTimeout, IdleTimeout: c.IdleTimeout,
 		PingInterval: c.Ping.Interval, PingTimeout: c.Ping.Timeout, PingBusy: c.Ping.Busy,
 	}

@@ -22,6 +22,8 @@
 // when it gets one. If too many jobs wait, it fails with [cluster.ErrBusy]. Jobs that come by [cluster.Node.Spread]
 // wait at their callers, for all pools of the same name; package spread explains how.
 //
+// A job that waits for work of its own pool lends its place, and a further worker starts (loans.go).
+//
 // When a worker dies, its jobs fail with an [*ExitError]. No job is run twice: the pool cannot know whether that
 // would do harm.
 //
@@ -33,7 +35,8 @@
 // processes. Only then does the call return, and a new worker start.
 //
 // A worker that runs other jobs drains first. Those that outlast [Config].DrainTimeout fail with a [*ReplacedError].
-// A worker that has stayed is replaced if it fails afterwards, because the cancel may have broken it.
+// A worker that has stayed is replaced if it fails afterwards, because the cancel may have broken it. That does
+// not apply to the worker of a key.
 //
 // # Rights and owners
 //

@@ -110,7 +110,7 @@ func (s served) acceptJob(ctx context.Context, opener *child, sent value.Undecod
 	if err != nil {
 		return null, badArgument(s.name, err)
 	}
-	if err := s.enter(&s.jobs); err != nil {
+	if err := s.enterJob(ctx); err != nil {
 		return null, err
 	}
 	defer s.leave(&s.jobs)
@@ -149,6 +149,21 @@ func (e *Entrance) enter(count *int) error {
 		return e.errDraining()
 	}
 	*count++
+	return nil
+}
+
+// enterJob is enter for the job of ctx. While e drains, it still takes the work that its jobs wait for.
+func (e *Entrance) enterJob(ctx context.Context) error {
+	refusal := e.enter(&e.jobs)
+	if refusal == nil || !e.pool.hasLoan(ctx) {
+		return refusal
+	}
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if e.jobs == 0 { // The drain is over.
+		return refusal
+	}
+	e.jobs++
 	return nil
 }
 

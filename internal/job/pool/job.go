@@ -16,6 +16,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/spread"
 	"github.com/tandem-actors/tandem/internal/base/value"
 	"github.com/tandem-actors/tandem/internal/job/grant"
+	"github.com/tandem-actors/tandem/internal/job/lend"
 	"github.com/tandem-actors/tandem/internal/job/pool/scheduler"
 	"github.com/tandem-actors/tandem/telemetry"
 	"github.com/tandem-actors/tandem/worker"
@@ -25,7 +26,7 @@ import (
 type child = cluster.Child[payload, value.Undecoded, payload]
 
 // A job is one call of an endpoint. A caller that waits in the queue (see package spread) is a job too, with
-// only id, ctx, owner, active, notify, ended, backlog and isReservation set.
+// only id, ctx, owner, active, notify, ended, backlog, borrower and isReservation set.
 type job struct {
 	id       uint64
 	ctx      context.Context // The context of the endpoint call.
@@ -39,6 +40,7 @@ type job struct {
 	program  *program // What the job runs, if the program has no protocol.
 
 	backlog       identity.UUID            // Set if the caller is a backlog.
+	borrower      identity.UUID            // Set if it stands for a loan to that caller.
 	isReservation bool                     // The caller waits for a [Reservation].
 	cpu           atomic.Pointer[cpuStart] // nil until its processor time counts.
 
@@ -152,6 +154,9 @@ func (p *Pool) schedule(j *job) error {
 	j.owner = ownerOf(state.Peer)
 	j.info = worker.Info{ID: state.Context.String(), Node: state.Me.Node.Name, Caller: state.Peer.Name, CallerID: state.Peer.UUID.String()}
 	j.grant = grant.Grant{Job: state.Context, Pool: state.Me, Caller: state.Peer.Name}
+	j.grant.Waiter = lend.Waiter{Table: p.config().Waits, Pool: p, Job: lend.Job{
+		ID: state.Context, Caller: state.Peer.UUID, Actor: state.Me, Endpoint: j.endpoint, Owner: j.owner,
+	}}
 	watched := p.config().Jobs
 	watched.Add(ctx, state.Context)
 	var failure error

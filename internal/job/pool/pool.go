@@ -212,9 +212,9 @@ func (p *Pool) Stats() Stats {
 	s.Dying = now.Stopping
 	s.Queued = now.Queued
 	s.Share = now.Share
-	s.Workers = p.config().Workers
+	s.Workers = p.config().Workers + now.Further
 	s.Running = now.Running
-	s.Capacity = now.Capacity
+	s.Capacity = now.Capacity + now.Further*p.config().Concurrency
 	s.Suspect = now.Suspect
 	s.Asleep = now.Asleep
 	s.Down = now.Down

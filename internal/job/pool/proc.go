@@ -243,7 +243,7 @@ func (p *Pool) report(w *proc) {
 		p.log.Info("worker stopped", program, id, slog.String("reason", w.retired))
 	case w.cause == scheduler.Damaged:
 		p.log.Info("worker stopped", program, id, slog.String("reason", "a job failed after a cancel, which may have broken the worker"))
-	case w.cause == scheduler.Idle:
+	case w.cause == scheduler.Idle && w.slot < w.cfg.Workers: // For a further worker, that is routine.
 		p.log.Info("worker stopped", program, id, slog.String("reason", "it was idle for "+w.cfg.IdleTimeout.String()))
 	}
 	if n := w.exit.Leftovers; n > 0 {

@@ -66,7 +66,7 @@ func (s *settings) workerCommand(slot int, more ...string) process.Command {
 		c.Env = append(c.Env, worker.EnvConcurrency+"="+strconv.Itoa(s.Concurrency))
 	}
 	if s.gateway != "" {
-		c.Env = append(c.Env, grant.EnvGateway+"="+s.gateway)
+		c.Env = append(c.Env, grant.EnvGateway+"="+s.gateway, envLends+"=1")
 	}
 	c.Restrictions = s.rights
 	return c

@@ -62,11 +62,8 @@ func (p *Pool) HasWorker(caller identity.UUID) bool {
 // Revoke refuses the job of the caller with that id and owner, unless it has a worker.
 func (p *Pool) Revoke(caller identity.UUID, owner string) { p.revoke(caller.String(), owner) }
 
-// Capacity returns how many jobs the pool can run at once.
-func (p *Pool) Capacity() int {
-	s := p.config()
-	return s.Workers * max(1, s.Concurrency)
-}
+// Capacity returns how many jobs the pool can run at once, with the further workers that it has now.
+func (p *Pool) Capacity() int { return p.Stats().Capacity }
 
 // EndpointNames returns the names of the endpoints that the pool offers now.
 func (p *Pool) EndpointNames() []string { return strings.Split(p.currentEntrance().names, "\n") }

@@ -6,7 +6,7 @@ type Stats struct {
 	Queued                      int     // Jobs that wait, now.
 	Share                       float64 // Like Queued, but a job that waits for n pools counts as 1/n.
 
-	Workers           int    // The number of slots.
+	Workers           int    // The number of slots, and of the further workers that live now.
 	Running, Capacity int    // Jobs that run, and how many may run at once.
 	Suspect           int    // Slots that get only trial jobs, because they keep failing.
 	Asleep            int    // Slots whose worker was stopped because it was idle.

@@ -183,6 +183,9 @@ type Want struct {
 	Endpoints []string         `cbor:"4,keyasint,omitempty"` // Those of the Offer that the actor serves for this owner.
 	Lacks     []string         `cbor:"5,keyasint,omitempty"` // The others.
 	Why       string           `cbor:"6,keyasint,omitempty"` // Why it lacks them.
+	// Run, unless it is zero, is the only run that is wanted, because a job waits for it. Dispatchers of earlier releases
+	// send the next one of the line.
+	Run identity.UUID `cbor:"7,keyasint,omitzero"`
 }
 
 // A Return says that a node has not begun a run, and never will with this assignment.

@@ -188,7 +188,8 @@ func (m *Manager) admit(ctx context.Context, by string, s *start, t *assignment)
 	if t == nil && s.Spec.NeedsQueue() {
 		return nil, fmt.Errorf("%w: only a queued run can have a priority, a group or a limit", cluster.ErrMisuse)
 	}
-	leaving, private := m.isLeaving(), s.Past.Private || m.isPrivate(s.Actor)
+	isLent := t != nil && t.seeker.isLent() // A drain waits for a job that waits for the run.
+	leaving, private := m.isLeaving() && !isLent, s.Past.Private || m.isPrivate(s.Actor)
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	switch running := len(m.all) - len(m.ended); {

@@ -11,6 +11,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/base/spread"
 	"github.com/tandem-actors/tandem/internal/job"
+	"github.com/tandem-actors/tandem/internal/job/lend"
 	"github.com/tandem-actors/tandem/internal/job/pool"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 )
@@ -32,11 +33,12 @@ type seekKey struct {
 	actor identity.UUID
 }
 
-// A seeker finds workers for the runs of an offer. The manager's lock guards its fields, but for the first three.
+// A seeker finds workers for the runs of an offer. The manager's lock guards its fields, but for the first four.
 type seeker struct {
 	key   seekKey
 	actor *cluster.Portal
-	pool  *pool.Pool // Nil unless the actor is a pool of this node.
+	pool  *pool.Pool    // Nil unless the actor is a pool of this node.
+	only  identity.UUID // See [queue.Want].Run.
 
 	offer    queue.Offer // Its Runs is how many more this node could get.
 	offers   int         // How many offers have come.
@@ -55,7 +57,7 @@ type seeker struct {
 // A place is a worker that a seeker has found.
 type place struct {
 	seeker *seeker
-	worker *pool.Reservation // Nil at other actors, which cannot hold a worker for a caller that is not known yet.
+	worker lend.Hold // Nil at other actors, which cannot hold a worker for a caller that is not known yet.
 	since  time.Time
 }
 
@@ -77,6 +79,27 @@ func (m *Manager) takeOffer(o queue.Offer) {
 	s.offered = time.Now()
 	signal(s.changed)
 }
+
+// TakeLent asks the queue for the run of l, for which a pool of this node holds a worker. It does not wait.
+func (m *Manager) TakeLent(l lend.Loan, worker lend.Hold) {
+	actor := l.Lender.Actor
+	p := m.pool(actor.UUID)
+	if p == nil {
+		worker.Release()
+		return
+	}
+	s := &seeker{
+		key: seekKey{queue.Line{Actor: actor.Name, Owner: l.Work.QueuedBy}, actor.UUID}, actor: m.node.Portal(actor), pool: p,
+		only: l.Work.ID, offer: queue.Offer{Runs: 1}, serves: p.EndpointNames(), places: 1,
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.taker.places = append(m.taker.places, &place{seeker: s, worker: worker, since: time.Now()})
+	signal(m.taker.wake)
+}
+
+// isLent reports whether s stands for one loan, and not for an offer.
+func (s *seeker) isLent() bool { return s.only != identity.UUID{} }
 
 // signal wakes the receiver of c without waiting.
 func signal(c chan<- struct{}) {

@@ -248,14 +248,14 @@ func (m *Manager) addWants(f *flight, busy map[*pool.Pool]int) {
 		s := p.seeker
 		i, isWanted := wants[s]
 		switch {
-		case m.taker.isClosed.Load() || time.Since(p.since) >= holdLasts || s.offer.Runs == 0:
+		case m.taker.isClosed.Load() && !s.isLent() || time.Since(p.since) >= holdLasts || s.offer.Runs == 0:
 			p.giveUp()
 			return true
-		case s.pool != nil && busy[s.pool] >= s.pool.Capacity(): // The end of a run comes in a moment.
+		case s.pool != nil && !s.isLent() && busy[s.pool] >= s.pool.Capacity(): // The end of a run comes in a moment.
 			return false
 		case !isWanted:
 			i, wants[s] = len(f.Wants), len(f.Wants)
-			f.Wants = append(f.Wants, queue.Want{Line: s.key.Line, Actor: s.actor.ID(), Endpoints: s.serves})
+			f.Wants = append(f.Wants, queue.Want{Line: s.key.Line, Actor: s.actor.ID(), Endpoints: s.serves, Run: s.only})
 			f.places, f.offers = append(f.places, nil), append(f.offers, s.offers)
 		}
 		f.Wants[i].Workers++

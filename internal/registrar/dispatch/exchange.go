@@ -138,7 +138,7 @@ func (s *session) take(calls []*call) map[identity.UUID]taking {
 			line := order.Line(w.Line)
 			n, isFree := s.health.Allow(s.now, line.Actor, w.Actor.Node, w.Workers)
 			for ; n > 0 && room > 0 && len(taken) < roundAssigned; n, room = n-1, room-1 {
-				id, ok := s.order.Take(line, w.Endpoints)
+				id, ok := s.takeFor(&w)
 				if !ok {
 					break
 				}
@@ -155,6 +155,14 @@ func (s *session) take(calls []*call) map[identity.UUID]taking {
 		}
 	}
 	return taken
+}
+
+// takeFor takes the next run for w out of the order.
+func (s *session) takeFor(w *queue.Want) (id identity.UUID, ok bool) {
+	if w.Run != (identity.UUID{}) {
+		return w.Run, s.order.TakeRun(order.Line(w.Line), w.Endpoints, w.Run)
+	}
+	return s.order.Take(order.Line(w.Line), w.Endpoints)
 }
 
 // assign assigns the runs that take has chosen. The round has read them.

@@ -122,15 +122,23 @@ func (w *worker) serves() bool {
 // that takes no job at the moment, for example because it drains or is about to be recycled.
 func (m *Machine) isServing() bool {
 	for _, w := range m.workers {
-		if w.state == ready && w.retiring != Outdated {
+		if w.state == ready && w.retiring != Outdated && !w.gen.isFurther {
 			return true
 		}
 	}
 	return false
 }
 
-// room returns how many more jobs w can take now.
+// room returns how many more jobs of the queue w can take now.
 func (m *Machine) room(w *worker) int {
+	if w.gen.isFurther {
+		return 0
+	}
+	return m.roomForLoans(w)
+}
+
+// roomForLoans returns for how many more loans w can be held now.
+func (m *Machine) roomForLoans(w *worker) int {
 	if !w.serves() {
 		return 0
 	}
@@ -140,8 +148,8 @@ func (m *Machine) room(w *worker) int {
 		if w.gen.MaxJobs > 0 {
 			n = min(n, w.gen.MaxJobs-w.given)
 		}
-		return n
-	case len(w.jobs) == 0 && m.mayTry(s):
+		return n - w.held
+	case len(w.jobs)+w.held == 0 && m.mayTry(s):
 		return 1
 	}
 	return 0

@@ -13,5 +13,6 @@
 //
 // The files divide the subject: machine.go handles events, dispatch.go assigns jobs, cancel.go decides whether a
 // worker survives a cancel, damage.go finds those that a cancel has broken, slots.go starts workers, health.go finds
-// those that keep failing, storage.go handles a full disk, and reload.go changes the rules.
+// those that keep failing, storage.go handles a full disk, reload.go changes the rules, and loans.go finds workers for
+// the work that jobs of the pool wait for.
 package scheduler

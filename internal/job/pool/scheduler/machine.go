@@ -20,6 +20,7 @@ type Machine struct {
 	queue spread.Queue
 	// surplus is how many jobs may wait beyond the limit, because a reload has lowered it since they came.
 	surplus int
+	lending lending
 
 	turn   uint64    // A counter that orders workers and slots by their latest use.
 	now    time.Time // The time of this step.
@@ -50,6 +51,7 @@ type worker struct {
 	keepable, pingable bool // See Input.
 
 	jobs  []job
+	held  int       // For how many loans it is held.
 	given int       // How many jobs it has got.
 	turn  uint64    // When it last got or ended a job, by Machine.turn.
 	used  time.Time // When it became ready, or last ended a job.
@@ -78,6 +80,9 @@ type job struct {
 	canceled, killed bool
 	settling         bool      // See Input.
 	deadline         time.Time // When a canceled job becomes overdue.
+
+	lender  uint64    // The job whose place it has, or 0.
+	turnEnd time.Time // When a stream gives that place back.
 }
 
 // Step handles an event and returns the orders that follow. They are valid until the next step.
@@ -97,6 +102,7 @@ func (m *Machine) Step(now time.Time, in Input) []Order {
 	}
 	m.endPause()
 	m.dispatch()
+	m.serveLoans()
 	m.startMissing()
 	m.limitQueue(in)
 	return m.orders
@@ -104,7 +110,10 @@ func (m *Machine) Step(now time.Time, in Input) []Order {
 
 // handle handles an event that is not about a worker.
 func (m *Machine) handle(in Input) {
+	m.noteForLoans(in)
 	switch in.Event {
+	case Borrowed:
+		m.borrow(in)
 	case Submitted, Joined:
 		m.submit(in)
 	case Confirmed:
@@ -210,7 +219,7 @@ func (m *Machine) supervise(w *worker) {
 		m.stop(w, w.retiring, 0)
 	case w.yielding:
 		m.stop(w, Outdated, 0)
-	case m.isPast(w.idleDeadline()) && m.queue.Demand() == 0:
+	case m.isPast(w.idleDeadline()) && (m.queue.Demand() == 0 || w.gen.isFurther):
 		w.gen.slots[w.slot].asleep = true
 		m.stop(w, Idle, 0)
 	}
@@ -227,7 +236,7 @@ func (m *Machine) supervise(w *worker) {
 
 // idleDeadline returns when w is stopped if it gets no job, or the zero time.
 func (w *worker) idleDeadline() time.Time {
-	if w.state != ready || len(w.jobs) > 0 || w.gen.IdleTimeout == 0 {
+	if w.state != ready || len(w.jobs)+w.held > 0 || w.gen.IdleTimeout == 0 {
 		return time.Time{}
 	}
 	return w.used.Add(w.gen.IdleTimeout)
@@ -236,7 +245,7 @@ func (w *worker) idleDeadline() time.Time {
 // pingDeadline returns when w gets a ping or must have answered it, or the zero time.
 func (w *worker) pingDeadline() time.Time {
 	switch {
-	case w.state != ready || !w.pingable || w.gen.PingInterval == 0 || len(w.jobs) > 0 && !w.gen.PingBusy:
+	case w.state != ready || !w.pingable || w.gen.PingInterval == 0 || len(w.jobs) > 0 && !w.gen.PingBusy || w.held > 0:
 		return time.Time{}
 	case w.pinged.IsZero():
 		return w.heard.Add(w.gen.PingInterval)
@@ -328,6 +337,7 @@ func (m *Machine) Wake() (at time.Time) {
 	}
 	consider(g.backoff.until)
 	consider(m.queue.Wake())
+	m.wakeForLoans(consider)
 	return at
 }
 
@@ -336,6 +346,9 @@ func (m *Machine) Stats() Stats {
 	g := m.current
 	s := Stats{Capacity: g.Workers * g.Concurrency, Suspect: g.suspects, Queued: m.queue.Waiting(), Share: m.queue.Share()}
 	for _, w := range m.workers {
+		if w.gen.isFurther {
+			s.Further++
+		}
 		switch {
 		case w.state == starting:
 			s.Starting++

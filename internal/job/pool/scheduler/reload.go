@@ -131,6 +131,8 @@ func (m *Machine) isVacant(g *generation, i int) bool {
 // conflicts reports whether slot i of a and slot k of b must not have workers at the same time.
 func conflicts(a *generation, i int, b *generation, k int) bool {
 	switch {
+	case a.isFurther || b.isFurther:
+		return false
 	case a == b:
 		return i == k
 	case a.Variables == nil && b.Variables == nil:

@@ -42,7 +42,7 @@ func dirty(worker, job uint64) Input {
 // short writes orders like "start 1 s0, run 1 j7, end j7 done".
 func short(orders []Order) string {
 	actions := [...]string{"start", "run", "ask", "stop", "kill", "ping", "end", "invite", "commit", "rollback", "probation", "tell"}
-	reasons := [...]string{"died", "done", "canceled", "refused", "overShare", "noWorker", "closed", "collateral"}
+	reasons := [...]string{"died", "done", "canceled", "refused", "overShare", "noWorker", "closed", "collateral", "returned"}
 	causes := [...]string{"", "cancel", "fault", "unresponsive", "failing", "recycled", "idle", "outdated", "closing", "damaged"}
 	var all []string
 	for _, o := range orders {

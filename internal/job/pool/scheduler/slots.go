@@ -21,6 +21,9 @@ type generation struct {
 	slots []slot
 	live  int // How many workers it has.
 
+	isFurther bool // It stands for one further worker; see loans.go.
+	firstSlot int  // The number by which its first slot is known outside the machine.
+
 	backoff  backoff   // It counts the failures that have left no slot able to start, and delays all slots.
 	failedAt time.Time // When backoff last counted a failure.
 	down     bool      // No worker can start, so jobs fail at once.
@@ -67,7 +70,7 @@ func (m *Machine) start(g *generation, slot int, id uint64) {
 	g.slots[slot].occupied = true
 	g.live++
 	m.workers = append(m.workers, w)
-	m.order(Order{Action: Start, Worker: w.id, Job: id, Slot: slot, Trial: g != m.current})
+	m.order(Order{Action: Start, Worker: w.id, Job: id, Slot: g.firstSlot + slot, Trial: g != m.current && !g.isFurther})
 }
 
 // accept lets w take jobs. The first worker of a trial proves that the new rules work.
@@ -106,6 +109,9 @@ func (m *Machine) fail(w *worker) {
 		return
 	}
 	g, s := w.gen, &w.gen.slots[w.slot]
+	if g.isFurther && w.given == 0 {
+		m.lending.pausedUntil = m.now.Add(furtherPause)
+	}
 	if w.state == ready && m.now.Sub(w.born) > stableAge {
 		s.backoff.failures = 0
 	}

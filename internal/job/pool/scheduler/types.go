@@ -15,6 +15,7 @@ type Rules struct {
 	Policy      spread.Policy // How owners share the pool.
 	PerJob      bool          // Each worker starts for one job and exits with it.
 	Once        bool          // No worker is replaced: the machine closes when one stops or exits.
+	Further     int           // How many further workers may run for loans; 0 means none.
 	// Variables has the environment variables of each slot, in a comparable form. It is nil if slots have none.
 	Variables []string
 
@@ -55,6 +56,7 @@ const (
 	Closed                  // The pool closes.
 	Unstored                // The files of the worker's job could not be stored, and the worker is gone.
 	Stored                  // Files were stored, so the disk has room.
+	Borrowed                // A caller asks for the place of a job. The machine treats that like a caller in the queue.
 )
 
 // An Outcome is what the end of a job says about the health of its worker.
@@ -72,11 +74,12 @@ type Input struct {
 	Event       Event
 	Worker, Job uint64
 
-	Caller spread.Caller  // For Submitted and Joined.
+	Caller spread.Caller  // For Submitted, Joined and Borrowed.
 	Node   identity.UUID  // For Submitted: that of the caller.
 	Ask    spread.Ask     // For Joined, if the caller has one job.
 	Demand *spread.Demand // For Updated, and for Joined if the caller is a backlog.
 	Rules  *Rules         // For Configured.
+	Loan   *Loan          // For Borrowed.
 
 	Keepable bool // For Ready: the worker may stay after a cancel.
 	Pingable bool // For Ready: the worker answers pings.
@@ -162,6 +165,7 @@ type Order struct {
 // Stats describe the current state of a [Machine].
 type Stats struct {
 	Starting, Idle, Busy, Stopping int // Workers.
+	Further                        int // Those of them that were started for loans.
 
 	Running   int  // Jobs that have a worker which is not stopping.
 	Capacity  int  // How many jobs the rules allow to run at once.

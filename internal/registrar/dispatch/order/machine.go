@@ -190,6 +190,24 @@ func (m *Machine) Take(line Line, endpoints []string) (id identity.UUID, ok bool
 	return id, true
 }
 
+// TakeRun is like Take for the run id, which need not be the first. It reports whether that could begin now.
+func (m *Machine) TakeRun(line Line, endpoints []string, id identity.UUID) bool {
+	for _, endpoint := range endpoints {
+		s := m.lines[line][endpoint]
+		if s == nil {
+			continue
+		}
+		for _, l := range s.lanes {
+			if l.ready.has(id) {
+				m.work(id, worker{l.Kind, l.batch, m.grouped[id]})
+				m.remove(l, id)
+				return true
+			}
+		}
+	}
+	return false
+}
+
 // Work adds a run that a node has already.
 func (m *Machine) Work(r *Run) {
 	w := worker{kind: r.Kind, batch: m.batchOf(r.Kind)}

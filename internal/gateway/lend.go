@@ -1,0 +1,42 @@
+package gateway
+
+import (
+	"context"
+	"errors"
+
+	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/job"
+	"github.com/tandem-actors/tandem/internal/job/grant"
+	"github.com/tandem-actors/tandem/internal/job/lend"
+	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+// lendToRun records that the job which has sent the request of reader waits for run; see package lend. The caller closes
+// the result, which is nil for other clients.
+func lendToRun(n *cluster.Node, reader *job.Job, run journal.Run) *lend.Wait {
+	granted := grant.Of(reader.Context())
+	if granted == nil || run.IsOver() {
+		return nil
+	}
+	work := lend.Work{ID: run.ID, Actor: run.Actor.Name, Endpoint: run.Endpoint}
+	if run.State == journal.RunQueued {
+		work.QueuedBy = job.Owner(run.By)
+	}
+	w := granted.Waiter.Wait(work, lend.Client{Refuse: reader.Cancel, IsQueued: func(ctx context.Context) bool {
+		now, err := runs.Client{Node: n}.Find(ctx, run.ID.String())
+		return err != nil || now.State == journal.RunQueued
+	}})
+	if run.State != journal.RunQueued {
+		w.SentTo(run.Actor)
+	}
+	return w
+}
+
+// orCycle returns the cycle for which reader was refused, unless it has got the end of its run. Otherwise it returns err.
+func orCycle(reader *job.Job, end *runs.End, err error) error {
+	if cycle, ok := errors.AsType[*lend.CycleError](context.Cause(reader.Context())); ok && !end.Run.IsOver() {
+		return cycle
+	}
+	return err
+}

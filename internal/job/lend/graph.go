@@ -1,0 +1,219 @@
+package lend
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/tandem-actors/tandem/identity"
+)
+
+// This file is pure. It finds lenders and cycles in what the nodes say about their waiting jobs.
+
+// A site names a pool. Unlike the id of its actor, it outlasts a reload.
+type site struct {
+	Name string
+	Node identity.NodeID
+}
+
+func siteOf(actor identity.ActorID) site { return site{actor.Name, actor.Node} }
+
+// A poolView describes a pool in which jobs wait for other work. Nodes send it to each other.
+type poolView struct {
+	Site site
+	Room Room
+	Jobs []*jobView // Only those that wait.
+}
+
+// A jobView describes a job that waits.
+type jobView struct {
+	Job   Job
+	Waits []*waitView
+
+	pool    *poolView
+	isStuck bool
+}
+
+// A waitView describes a [Wait].
+type waitView struct {
+	Work     Work
+	At       site // Where the work was sent, or zero.
+	HasBegun bool // If false, it may still have begun: a function does not say so.
+
+	job     *jobView
+	targets []site // The pools that could do the work; nil if they are not known.
+}
+
+// A graph says which jobs wait for which.
+type graph struct {
+	pools   map[site]*poolView
+	waits   []*waitView
+	waiters map[identity.UUID]*jobView // By the id of the work for which they wait.
+	doers   map[identity.UUID]*jobView // By the id of the work that they do.
+}
+
+func newGraph() *graph {
+	return &graph{pools: map[site]*poolView{}, waiters: map[identity.UUID]*jobView{}, doers: map[identity.UUID]*jobView{}}
+}
+
+// add adds the pools of a node.
+func (g *graph) add(pools []*poolView) {
+	for _, p := range pools {
+		g.pools[p.Site] = p
+		for _, j := range p.Jobs {
+			j.pool = p
+			g.doers[j.Job.Caller] = j
+			for _, w := range j.Waits {
+				w.job = j
+				g.waiters[w.Work.ID] = j
+				g.waits = append(g.waits, w)
+			}
+		}
+	}
+}
+
+// chain returns the job of w, the one that waits for that job, and so on.
+func (g *graph) chain(w *waitView) (jobs []*jobView) {
+	for j := w.job; j != nil && len(jobs) <= len(g.waits); j = g.waiters[j.Job.Caller] {
+		jobs = append(jobs, j)
+	}
+	return jobs
+}
+
+// lender returns the nearest job that waits for the work of w in a pool that could do it, or nil.
+func (g *graph) lender(w *waitView) *jobView {
+	for _, j := range g.chain(w) {
+		if j.Job.Actor.Name == w.Work.Actor {
+			return j
+		}
+	}
+	return nil
+}
+
+// blockers returns the jobs of which one must end before w can. It returns nil if w may end without any job of g.
+func (g *graph) blockers(w *waitView) (jobs []*jobView) {
+	if j := g.doers[w.Work.ID]; j != nil {
+		return []*jobView{j}
+	}
+	if w.HasBegun {
+		return nil
+	}
+	for _, s := range w.targets {
+		p := g.pools[s]
+		if p == nil || !p.Room.IsFull || p.Room.Running != len(p.Jobs) {
+			return nil
+		}
+		jobs = append(jobs, p.Jobs...)
+	}
+	return jobs
+}
+
+// isStuck reports whether w waits only for stuck jobs.
+func (g *graph) isStuck(w *waitView) bool {
+	jobs := g.blockers(w)
+	return len(jobs) > 0 && !slices.ContainsFunc(jobs, func(j *jobView) bool { return !j.isStuck })
+}
+
+// markStuck marks the jobs that can never end. It suspects all, and clears one after the other.
+func (g *graph) markStuck() {
+	for _, w := range g.waits {
+		w.job.isStuck = true
+	}
+	for hasChanged := true; hasChanged; {
+		hasChanged = false
+		for _, p := range g.pools {
+			for _, j := range p.Jobs {
+				if j.isStuck && !slices.ContainsFunc(j.Waits, g.isStuck) {
+					j.isStuck, hasChanged = false, true
+				}
+			}
+		}
+	}
+}
+
+// A knot is the wait at which a deadlock is undone.
+type knot struct {
+	wait   *waitView
+	depth  int
+	lender *jobView   // A job of a pool that has a further worker for the work. If nil, the work must be refused.
+	cycle  []*jobView // From a job that is in the way to the job of the wait.
+}
+
+// findKnot returns where to undo a deadlock, or nil if there is none. Nodes that see the same choose the same. A
+// further worker is better than a refusal. The deepest work comes first, because it is the closest to freeing a worker.
+func (g *graph) findKnot() *knot {
+	g.markStuck()
+	var lendable, others []*knot
+	for _, w := range g.waits {
+		if g.doers[w.Work.ID] != nil || !g.isStuck(w) {
+			continue
+		}
+		k, jobs := &knot{wait: w, depth: len(g.chain(w))}, g.blockers(w)
+		if i := slices.IndexFunc(jobs, func(j *jobView) bool { return j.pool.Room.Obstacle == "" }); i >= 0 {
+			k.lender = jobs[i]
+			lendable = append(lendable, k)
+		} else {
+			others = append(others, k)
+		}
+	}
+	for _, knots := range [][]*knot{lendable, others} {
+		slices.SortFunc(knots, func(a, b *knot) int {
+			return cmp.Or(cmp.Compare(b.depth, a.depth), slices.Compare(a.wait.Work.ID[:], b.wait.Work.ID[:]))
+		})
+		for _, k := range knots {
+			if k.cycle = g.path(k.wait, k.wait.job, map[*jobView]bool{}); k.cycle != nil {
+				return k
+			}
+		}
+	}
+	return nil
+}
+
+// path returns the stuck jobs through which w waits for goal, ending with goal, or nil.
+func (g *graph) path(w *waitView, goal *jobView, seen map[*jobView]bool) []*jobView {
+	if !g.isStuck(w) {
+		return nil
+	}
+	jobs := g.blockers(w)
+	if slices.Contains(jobs, goal) {
+		return []*jobView{goal}
+	}
+	for _, j := range jobs {
+		if seen[j] {
+			continue
+		}
+		seen[j] = true
+		for _, next := range j.Waits {
+			if rest := g.path(next, goal, seen); rest != nil {
+				return append([]*jobView{j}, rest...)
+			}
+		}
+	}
+	return nil
+}
+
+// refusal returns the error for the work of k. It does not name the jobs of other owners, which may reveal their keys.
+func (k *knot) refusal() *CycleError {
+	var steps []string
+	for _, j := range k.cycle {
+		if j.Job.Owner == k.wait.job.Job.Owner {
+			steps = append(steps, j.Job.Actor.Name+"/"+j.Job.Endpoint)
+		} else {
+			steps = append(steps, "a job of another owner")
+		}
+	}
+	full := k.cycle[0].pool
+	steps = append(steps, strings.TrimSuffix(full.Site.Name+"/"+k.wait.Work.Endpoint, "/"))
+	return &CycleError{Steps: steps, Obstacle: full.Room.Obstacle}
+}
+
+// A CycleError refuses work that could never begin, because all workers that could do it wait for it or for each other.
+type CycleError struct {
+	Steps    []string // Each waits for the next, and the last needs the worker of the first.
+	Obstacle string   // See [Room].
+}
+
+// Error names the cycle, and says what to do.
+func (e *CycleError) Error() string {
+	return "these calls would wait for each other forever: " + strings.Join(e.Steps, " -> ") + "; " + e.Obstacle
+}

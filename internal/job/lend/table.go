@@ -1,0 +1,179 @@
+// Package lend keeps the jobs of pools from waiting for each other forever.
+//
+// A job keeps its worker while it waits for a call or a run. If that work needs the job's own pool, directly or through
+// other jobs, the job lends its place: the pool holds a further worker for the work. The work also waits in the ordinary
+// way, and takes whichever worker it gets first. Package scheduler decides when a pool grants a [Loan].
+//
+// The gateway for jobs enters each [Wait] in the [Table] of its node. A lender on the same node is found there at once.
+// While waits last, the table also asks the nodes of the pools that they lead to. That finds lenders on other nodes, and
+// deadlocks, in which all workers that could do some work are waiting themselves. One wait of a deadlock then gets an
+// urgent loan. If no pool can grant that, the wait is refused with a [CycleError].
+//
+// A node that does not answer, like one of an earlier release, counts as making progress.
+//
+// wait.go follows one wait, survey.go asks other nodes, and graph.go draws the conclusions.
+package lend
+
+import (
+	"context"
+	"errors"
+	"sync"
+
+	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/spread"
+)
+
+// The services of a node. Their endpoints have a name that events, spans and metrics leave out.
+const (
+	waitsService = "waits"
+	listWaits    = cluster.Func[cluster.None, []*poolView](spread.WatchEndpoint)
+
+	loansService = "loans"
+	// borrow is [Pool.Lend]. Its message says that a worker is held.
+	borrow = cluster.Task[Loan, cluster.None, cluster.None, bool, bool](spread.WatchEndpoint)
+)
+
+// A Job is a job that has a worker.
+type Job struct {
+	ID       identity.UUID
+	Caller   identity.UUID // The id of the request or run that it does.
+	Actor    identity.ActorID
+	Endpoint string
+	Owner    string
+}
+
+// Work is a request or a run for which a job waits.
+type Work struct {
+	ID              identity.UUID
+	Actor, Endpoint string
+	QueuedBy        string // The owner of a run that waits in the queue of the registrars. Otherwise "".
+}
+
+// A Loan asks for the place of Lender.
+type Loan struct {
+	Lender   Job
+	Work     Work
+	IsUrgent bool // Nothing can go on without it.
+}
+
+// Room says whether a pool could begin more work.
+type Room struct {
+	Running  int    // How many jobs have a worker.
+	IsFull   bool   // No further job begins before one of these ends, except with an urgent loan.
+	Obstacle string // Why it cannot grant an urgent loan, and what to do about that. Empty if it can.
+}
+
+// A Pool runs jobs.
+type Pool interface {
+	Room() Room
+	// Lend calls held when it holds a worker for the work of l. It returns when the work has begun in this pool, the hold
+	// has ended, or ctx is done.
+	Lend(ctx context.Context, l Loan, held func(Hold)) (hasBegun bool)
+}
+
+// A Hold is a worker that a pool holds for a moment.
+type Hold interface {
+	// Use gives the worker to the next job of the caller with that id.
+	Use(caller identity.UUID)
+	// Release frees the worker, unless a job has taken it.
+	Release()
+}
+
+// A Table has the waits of the jobs of one node, which are as many as their open requests. It is safe for concurrent use.
+type Table struct {
+	node    *cluster.Node
+	take    func(Loan, Hold)
+	life    context.Context // Done when Close is called.
+	end     context.CancelFunc
+	changed chan struct{} // Signals that a wait has begun or ended.
+	wg      sync.WaitGroup
+
+	mu     sync.Mutex // Guards what follows, and parts of each wait.
+	byWork map[identity.UUID][]*Wait
+}
+
+// Offer returns an empty table, which other nodes can ask. The caller must close it. take fetches a queued run for the
+// worker that is held for it, and must not block.
+func Offer(n *cluster.Node, take func(Loan, Hold)) (*Table, error) {
+	t := &Table{node: n, take: take, changed: make(chan struct{}, 1), byWork: map[identity.UUID][]*Wait{}}
+	list := func(context.Context, cluster.None) ([]*poolView, error) { return describe(t.copyWaits()), nil }
+	if err := errors.Join(n.Offer(waitsService, listWaits.Serve(list)), n.Offer(loansService, borrow.Serve(t.serveLoan))); err != nil {
+		return nil, err
+	}
+	t.life, t.end = context.WithCancel(context.Background())
+	t.wg.Go(t.watch)
+	return t, nil
+}
+
+// Close ends all loans that t has asked for, and waits for its goroutines.
+func (t *Table) Close() {
+	t.mu.Lock()
+	t.end()
+	t.mu.Unlock()
+	t.wg.Wait()
+}
+
+// borrow is [Pool.Lend] for a lender on any node.
+func (t *Table) borrow(ctx context.Context, l Loan, held func()) (hasBegun bool, err error) {
+	node := l.Lender.Actor.Node
+	if node == t.node.ID().Node {
+		return t.lend(ctx, l, held)
+	}
+	p := t.node.Service(node, loansService).WithCancelGrace(askTimeout)
+	return borrow.Open(ctx, p, l, func(ctx context.Context, c *cluster.Parent[cluster.None, bool, bool], _ cluster.None) error {
+		for _, err := range c.All(ctx) {
+			if err != nil {
+				return err
+			}
+			held()
+		}
+		return nil
+	})
+}
+
+// serveLoan serves the endpoint borrow.
+func (t *Table) serveLoan(ctx context.Context, c *cluster.Child[cluster.None, cluster.None, bool], l Loan) (bool, error) {
+	if err := c.Started(ctx, cluster.None{}); err != nil {
+		return false, err
+	}
+	return t.lend(ctx, l, func() { _ = c.Send(ctx, true) }) // It fails only if the borrower has left.
+}
+
+var errNoLender = errors.New("the job that was to lend its place waits no longer")
+
+// lend is [Pool.Lend] for a lender on this node.
+func (t *Table) lend(ctx context.Context, l Loan, held func()) (hasBegun bool, err error) {
+	p := t.poolOf(l.Lender.ID)
+	if p == nil {
+		return false, errNoLender
+	}
+	return p.Lend(ctx, l, func(h Hold) {
+		if l.Work.QueuedBy != "" {
+			t.take(l, h)
+		}
+		held()
+	}), nil
+}
+
+// poolOf returns the pool of a job that waits, or nil.
+func (t *Table) poolOf(job identity.UUID) Pool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, waits := range t.byWork {
+		for _, w := range waits {
+			if w.waiter.Job.ID == job {
+				return w.waiter.Pool
+			}
+		}
+	}
+	return nil
+}
+
+// signal wakes the receiver of c without waiting.
+func signal(c chan<- struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
+}

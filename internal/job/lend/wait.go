@@ -1,0 +1,183 @@
+package lend
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/lease"
+	"github.com/tandem-actors/tandem/internal/base/sleep"
+)
+
+// A Waiter is a job that may wait for other work.
+type Waiter struct {
+	Table *Table // If nil, the job lends nothing.
+	Pool  Pool
+	Job   Job
+}
+
+// A Client is the side of a [Wait] that talks to the job.
+type Client struct {
+	// Held, unless it is nil, is called when a worker is held for the work. It must not block.
+	Held func()
+	// Refuse ends the wait because of a [*CycleError]. It must not block.
+	Refuse func(error)
+	// IsQueued is nil, except for a run. It reports whether that still waits for a worker.
+	IsQueued func(context.Context) bool
+}
+
+// A Wait says that a job waits for some work. On a nil *Wait, SentTo, Begun and Close do nothing.
+type Wait struct {
+	waiter  *Waiter
+	work    Work
+	client  Client
+	since   time.Time
+	changed chan struct{} // Signals that what Await looks at has changed.
+
+	// The table's mu guards what follows.
+	at         site
+	hasBegun   bool
+	isSurveyed bool               // Other nodes were searched for a lender.
+	loan       *Loan              // nil while no lender is known.
+	stop       context.CancelFunc // Gives up that loan; nil unless it is being asked for.
+	holder     identity.ActorID   // The actor that has held a worker for the work, or zero.
+}
+
+// Wait records that the job waits for work, until the result is closed. It returns nil if the job lends nothing.
+func (j *Waiter) Wait(work Work, c Client) *Wait {
+	t := j.Table
+	if t == nil {
+		return nil
+	}
+	w := &Wait{waiter: j, work: work, client: c, since: time.Now(), changed: make(chan struct{}, 1)}
+	w.hasBegun = c.IsQueued != nil && work.QueuedBy == ""
+	w.change(func() {
+		t.byWork[work.ID] = append(t.byWork[work.ID], w)
+		w.loan = t.nearbyLoan(w)
+	})
+	signal(t.changed)
+	return w
+}
+
+// nearbyLoan is [graph.lender] for the jobs of this node. It returns nil if they have no lender for w. mu is held.
+func (t *Table) nearbyLoan(w *Wait) *Loan {
+	job := &w.waiter.Job
+	for range len(t.byWork) {
+		if job.Actor.Name == w.work.Actor {
+			return &Loan{Lender: *job, Work: w.work}
+		}
+		above := t.byWork[job.Caller]
+		if len(above) == 0 {
+			break
+		}
+		job = &above[0].waiter.Job
+	}
+	return nil
+}
+
+// SentTo records that the work was sent to actor. With the zero actor, it records that the work has come back.
+func (w *Wait) SentTo(actor identity.ActorID) { w.change(func() { w.at = siteOf(actor) }) }
+
+// Begun records that the work has a worker.
+func (w *Wait) Begun() { w.change(func() { w.hasBegun = true }) }
+
+// Close ends w. It may be called twice.
+func (w *Wait) Close() {
+	w.change(func() {
+		t, id := w.waiter.Table, w.work.ID
+		w.hasBegun = true // It needs no worker any more.
+		t.byWork[id] = slices.DeleteFunc(t.byWork[id], func(other *Wait) bool { return other == w })
+		if len(t.byWork[id]) == 0 {
+			delete(t.byWork, id)
+		}
+		signal(t.changed)
+	})
+}
+
+// Await returns the actor that holds a worker for the work. It returns zero if there is no lender, or ctx is done. With
+// anywhere, it also waits for the search on other nodes.
+func (w *Wait) Await(ctx context.Context, anywhere bool) identity.ActorID {
+	for t := w.waiter.Table; ctx.Err() == nil && t.life.Err() == nil; {
+		t.mu.Lock()
+		holder, hasHope := w.holder, w.stop != nil || anywhere && !w.isSurveyed && !w.hasBegun
+		t.mu.Unlock()
+		if !holder.IsZero() || !hasHope {
+			return holder
+		}
+		select {
+		case <-w.changed:
+		case <-ctx.Done():
+		case <-t.life.Done():
+		}
+	}
+	return identity.ActorID{}
+}
+
+// change lets edit change w, and then asks for a loan or gives one up.
+func (w *Wait) change(edit func()) {
+	if w == nil {
+		return
+	}
+	t := w.waiter.Table
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	before := w.loan
+	edit()
+	defer signal(w.changed)
+	needsLoan := w.needsLoan()
+	if w.stop != nil && (!needsLoan || w.loan != before) {
+		w.stop()
+		w.stop = nil
+	}
+	if w.stop == nil && needsLoan && t.life.Err() == nil {
+		ctx, stop := context.WithCancel(t.life)
+		w.stop = stop
+		loan := w.loan
+		t.wg.Go(func() { w.borrow(ctx, loan) })
+	}
+}
+
+// needsLoan reports whether w has a lender whose place the work could use. The table's mu is held.
+func (w *Wait) needsLoan() bool {
+	if w.loan == nil || w.hasBegun || lease.IsEntity(w.work.Actor) { // An entity has only one process.
+		return false
+	}
+	return w.at == site{} || w.at == siteOf(w.loan.Lender.Actor)
+}
+
+// borrow asks for l until the work has begun, the lender is gone, or ctx is done.
+func (w *Wait) borrow(ctx context.Context, l *Loan) {
+	held := func() {
+		w.change(func() { w.holder = l.Lender.Actor })
+		if w.client.Held != nil {
+			w.client.Held()
+		}
+	}
+	for pause := minPause; ; pause = min(2*pause, maxPause) {
+		hasBegun, err := w.waiter.Table.borrow(ctx, *l, held)
+		switch {
+		case ctx.Err() != nil:
+			return
+		case err != nil: // The next survey looks for another lender.
+			w.change(func() { w.loan = nil })
+			return
+		case hasBegun && w.client.IsQueued == nil: // An earlier release of the queue may have sent another run.
+			w.Begun()
+			return
+		case sleep.For(ctx, pause) != nil || !w.mayNeedWorker(ctx):
+			return
+		}
+	}
+}
+
+// mayNeedWorker returns false if the work is a run that has left the queue, and records that.
+func (w *Wait) mayNeedWorker(ctx context.Context) bool {
+	ctx, stop := context.WithTimeout(ctx, askTimeout)
+	defer stop()
+	if w.client.IsQueued == nil || w.client.IsQueued(ctx) {
+		return true
+	}
+	w.Begun()
+	return false
+}

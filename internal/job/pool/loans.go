@@ -1,0 +1,101 @@
+package pool
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/base/spread"
+	"github.com/tandem-actors/tandem/internal/job/lend"
+	"github.com/tandem-actors/tandem/internal/job/pool/scheduler"
+	"github.com/tandem-actors/tandem/worker"
+)
+
+// This file lets jobs lend their places; see package lend.
+
+// envLends tells the clients in a worker that a call to their own pool cannot wait forever.
+const envLends = "TANDEM_JOB_LENDS"
+
+// Limit (pools): Further workers of a pool: {}, or four times `workers` if that is more. A call that could never begin
+// is refused with the code `cycle`. Setting: `further_workers`.
+const defaultFurther = 64
+
+// furtherWorkers returns how many further workers the pool may have. c has its defaults.
+func (c Config) furtherWorkers() int {
+	if c.PerKey || len(c.Slots) > 0 {
+		return 0
+	}
+	n := cmp.Or(c.FurtherWorkers, c.defaultWorkers(max(defaultFurther, 4*c.Workers)))
+	return min(max(0, n), maxWorkers)
+}
+
+// Lend implements [lend.Pool].
+func (p *Pool) Lend(ctx context.Context, l lend.Loan, held func(lend.Hold)) (hasBegun bool) {
+	j := &job{ctx: ctx, borrower: l.Work.ID, notify: make(chan struct{}, 1), ended: make(chan struct{}), active: ctx, endActive: func() {}}
+	p.addLoan(j, l)
+	defer context.AfterFunc(ctx, func() { p.giveUp(j) })()
+	select {
+	case <-j.notify:
+		held(&Reservation{p, j})
+		<-j.ended
+	case <-j.ended:
+	}
+	return j.reason == scheduler.Done
+}
+
+// addLoan passes l to the machine, as the waiting caller j.
+func (p *Pool) addLoan(j *job, l lend.Loan) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	loan, cfg := scheduler.Loan{IsUrgent: l.IsUrgent}, p.config()
+	// A program streams, too, but most end by themselves. Many at once would overload the machine.
+	loan.IsStream = cfg.Protocol != Lines && slices.Contains(cfg.serves, worker.Declared{Name: l.Work.Endpoint, Streams: true})
+	for id, other := range p.jobs {
+		switch known := &other.grant.Waiter.Job; {
+		case known.ID == l.Lender.ID:
+			loan.Lender = id
+		case known.Caller == l.Work.ID:
+			loan.Job = id
+		}
+	}
+	p.lastJob++
+	j.id = p.lastJob
+	p.jobs[j.id] = j
+	p.advance(scheduler.Input{Event: scheduler.Borrowed, Job: j.id, Caller: spread.Caller{ID: l.Work.ID}, Loan: &loan})
+}
+
+// hasLoan reports whether a job lends its place to the caller of the endpoint that runs in ctx.
+func (p *Pool) hasLoan(ctx context.Context) bool {
+	state, _ := cluster.Current(ctx)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, j := range p.jobs {
+		if j.borrower == state.Peer.UUID {
+			return true
+		}
+	}
+	return false
+}
+
+// Room implements [lend.Pool].
+func (p *Pool) Room() lend.Room {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.advance(scheduler.Input{Event: scheduler.Tick})
+	isFull, obstacle := p.machine.Room()
+	r := lend.Room{Running: p.machine.Stats().Running, IsFull: isFull}
+	switch cfg := p.config(); {
+	case obstacle == scheduler.NoObstacle:
+	case obstacle == scheduler.CannotStart:
+		r.Obstacle = fmt.Sprintf("a further worker of %s could not start: %v", cfg.Name, cmp.Or(cfg.failure, errStillFailing))
+	case cfg.PerKey:
+		r.Obstacle = "an entity takes one call at a time; pass what the last call needs as an argument, or make it after the first has returned"
+	case len(cfg.Slots) > 0:
+		r.Obstacle = fmt.Sprintf("all slots of %s are taken by jobs that wait; use a plain call, or move the caller to a pool without slots", cfg.Name)
+	default:
+		r.Obstacle = fmt.Sprintf("%s may start only %d further workers; nest fewer calls, or raise further_workers", cfg.Name, cfg.furtherWorkers())
+	}
+	return r
+}

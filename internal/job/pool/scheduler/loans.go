@@ -1,0 +1,280 @@
+package scheduler
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/tandem-actors/tandem/identity"
+)
+
+// A job that waits for work of its own pool lends its place to that work; see package lend. The loan gets a worker that
+// the queue leaves free, or else a further worker. Further workers serve only loans, so the queue cannot fill them with
+// more jobs that wait.
+//
+// A job has one place to lend. So a tree of calls is done depth first, and no more jobs compute than the rules allow.
+// If all trees grew until the limit, none could end. So the second half of the further workers is for urgent loans,
+// which come one at a time, for the deepest work.
+const (
+	// startDelay is how long a loan waits before a further worker starts for it. Another node may have a free one.
+	startDelay = 10 * time.Millisecond
+	// loanHold is how long a worker is held for the job of a loan.
+	loanHold = 2 * time.Second
+	// streamTurn is how long a stream keeps the place of its lender, who may make other calls before it reads on.
+	streamTurn = 100 * time.Millisecond
+	// Limit (pools): Idle time of a further worker: {}. It is stopped.
+	furtherIdle = 10 * time.Second
+	// furtherPause is how long no further worker starts after one has failed to.
+	furtherPause = 5 * time.Second
+)
+
+// A Loan asks for a worker for the job of [Input].Caller.
+type Loan struct {
+	Lender   uint64 // The job whose place it takes.
+	Job      uint64 // The caller's job if that has arrived, or 0.
+	IsStream bool
+	IsUrgent bool // It is granted even if the lender's place is in use.
+}
+
+// A loan is a Loan whose job has not begun.
+type loan struct {
+	Loan
+	id      uint64
+	caller  identity.UUID
+	startAt time.Time // From when a worker may start for it.
+	until   time.Time // When its hold ends; zero until it is granted.
+	worker  *worker   // The one that is held. With PerJob, it stays nil.
+}
+
+func (l *loan) isGranted() bool { return !l.until.IsZero() }
+
+// lending is the state of all loans.
+type lending struct {
+	loans       []*loan // The oldest first.
+	isMoving    bool    // A loan is granted, or will be without the end of any job.
+	pausedUntil time.Time
+}
+
+// An Obstacle is why a pool cannot grant an urgent loan.
+type Obstacle int
+
+// The obstacles.
+const (
+	NoObstacle  Obstacle = iota
+	AtLimit              // It has [Rules].Further further workers.
+	CannotStart          // A further worker has just failed to start.
+)
+
+// Room reports whether no job can begin before one ends, except with an urgent loan, and what prevents that.
+func (m *Machine) Room() (isFull bool, o Obstacle) {
+	isLimited := m.current.Policy.Workers > 0 && m.queue.Len() > 0 && m.queue.Held() == 0
+	isFull = !m.lending.isMoving && (isLimited || m.free()+m.expected(true) == 0)
+	switch s := m.takeStock(); {
+	case m.furtherWithRoom() != nil || s.stopping > 0:
+	case m.now.Before(m.lending.pausedUntil):
+		o = CannotStart
+	case s.workers >= m.current.Further:
+		o = AtLimit
+	}
+	return isFull, o
+}
+
+// borrow adds a loan.
+func (m *Machine) borrow(in Input) {
+	m.lending.loans = append(m.lending.loans, &loan{Loan: *in.Loan, id: in.Job, caller: in.Caller.ID, startAt: m.now.Add(startDelay)})
+}
+
+// noteForLoans applies an event of the queue to the loans that it concerns.
+func (m *Machine) noteForLoans(in Input) {
+	m.lending.loans = slices.DeleteFunc(m.lending.loans, func(l *loan) bool {
+		switch {
+		case in.Event == Submitted && in.Caller.ID == l.caller:
+			l.Job = in.Job
+		case in.Event == Confirmed && in.Job == l.id:
+			l.caller = in.Caller.ID
+		case in.Event == Canceled && in.Job == l.id:
+			m.endLoan(l, JobCanceled)
+			return true
+		}
+		return false
+	})
+}
+
+// endLoan frees the worker of l, and orders its end. The caller removes it.
+func (m *Machine) endLoan(l *loan, why Reason) {
+	if l.worker != nil {
+		l.worker.held--
+	}
+	m.end(l.id, why)
+}
+
+// serveLoans ends, grants and begins loans. It follows dispatch, and dispatches again if a hold has ended.
+func (m *Machine) serveLoans() {
+	m.lending.isMoving = false
+	if len(m.lending.loans) == 0 {
+		return
+	}
+	m.lending.loans = slices.DeleteFunc(m.lending.loans, m.settleLoan)
+	m.dispatch()
+	s := m.takeStock()
+	for _, l := range m.lending.loans {
+		if l.isGranted() || m.provide(l, &s) {
+			m.lending.isMoving = true
+		}
+	}
+	m.lending.loans = slices.DeleteFunc(m.lending.loans, m.settleLoan)
+}
+
+// settleLoan ends l if its job can begin, has begun, or will not get its worker. It reports whether l has ended.
+func (m *Machine) settleLoan(l *loan) bool {
+	isQueued := m.queue.Has(l.Job)
+	switch {
+	case m.closed:
+		m.endLoan(l, PoolClosed)
+	case l.Job != 0 && !isQueued && slices.ContainsFunc(m.workers, func(w *worker) bool { return w.find(l.Job) >= 0 }):
+		m.endLoan(l, Done)
+	case m.isPast(l.until), l.worker != nil && !l.worker.serves():
+		m.endLoan(l, Returned)
+	case l.isGranted() && isQueued && m.queue.Withdraw(l.Job):
+		m.beginLoan(l)
+		m.endLoan(l, Done)
+	default:
+		return false
+	}
+	return true
+}
+
+// beginLoan gives the job of l its worker.
+func (m *Machine) beginLoan(l *loan) {
+	w := l.worker
+	if w == nil {
+		w = m.startFurther(l.Job)
+	} else {
+		m.assign(w, l.Job)
+		m.order(Order{Action: Run, Worker: w.id, Job: l.Job})
+	}
+	j := &w.jobs[len(w.jobs)-1]
+	j.lender = l.Lender
+	if l.IsStream {
+		j.turnEnd = m.now.Add(streamTurn)
+	}
+}
+
+// A stock says what is left for loans.
+type stock struct {
+	spare    int             // Room in ordinary workers that the queue does not need.
+	workers  int             // Further workers that live, or are promised.
+	stopping int             // Those of them that end.
+	coming   int             // Room in those that start, or answer a ping.
+	lenders  map[uint64]bool // The jobs whose place is in use.
+}
+
+func (m *Machine) takeStock() stock {
+	s := stock{lenders: map[uint64]bool{}}
+	if g := m.current; !g.PerJob && (g.Policy.Workers == 0 || g.Further == 0) { // Other owners keep their share.
+		s.spare = m.free() - m.queue.Held()
+	}
+	for _, w := range m.workers {
+		if !w.gen.isFurther {
+			continue
+		}
+		s.workers++
+		if w.state >= stopping {
+			s.stopping++
+		} else if len(w.jobs) == 0 && !w.serves() {
+			s.coming += w.gen.Concurrency
+		}
+		for _, j := range w.jobs {
+			if !m.isPast(j.turnEnd) {
+				s.lenders[j.lender] = true
+			}
+		}
+	}
+	for _, l := range m.lending.loans {
+		if l.isGranted() && l.worker == nil {
+			s.workers++
+		}
+		if l.isGranted() && (l.worker == nil || l.worker.gen.isFurther) {
+			s.lenders[l.Lender] = true
+		}
+	}
+	return s
+}
+
+// provide grants l, or starts a worker for it. It returns false if l has to wait for the end of a job.
+func (m *Machine) provide(l *loan, s *stock) bool {
+	g := m.current
+	if s.spare > 0 {
+		s.spare--
+		m.grant(l, m.pick())
+		return true
+	}
+	if !l.IsUrgent && (s.lenders[l.Lender] || 2*len(s.lenders) >= g.Further*g.Concurrency) {
+		return false
+	}
+	switch w := m.furtherWithRoom(); {
+	case w != nil:
+		m.grant(l, w)
+	case s.coming > 0:
+		s.coming--
+	case s.workers >= g.Further || m.now.Before(m.lending.pausedUntil):
+		return s.stopping > 0
+	case !m.isPast(l.startAt):
+	case g.PerJob:
+		s.workers++
+		m.grant(l, nil)
+	default:
+		s.workers++
+		s.coming += g.Concurrency - 1
+		m.startFurther(0)
+	}
+	s.lenders[l.Lender] = true
+	return true
+}
+
+// grant holds w for the job of l, and invites its caller.
+func (m *Machine) grant(l *loan, w *worker) {
+	l.worker, l.until = w, m.now.Add(loanHold)
+	if w != nil {
+		w.held++
+	}
+	m.order(Order{Action: Invite, Job: l.id})
+}
+
+// furtherWithRoom returns the oldest further worker that has room, or nil. So the others become idle, and stop.
+func (m *Machine) furtherWithRoom() *worker {
+	for _, w := range m.workers {
+		if w.gen.isFurther && m.roomForLoans(w) > 0 {
+			return w
+		}
+	}
+	return nil
+}
+
+// startFurther starts a further worker, which is a generation of its own. If id is not 0, it exists only for that job.
+func (m *Machine) startFurther(id uint64) *worker {
+	g := &generation{Rules: m.current.Rules, slots: make([]slot, 1), isFurther: true, firstSlot: m.current.Workers}
+	g.IdleTimeout = min(cmp.Or(g.IdleTimeout, furtherIdle), furtherIdle)
+	for slices.ContainsFunc(m.workers, func(w *worker) bool { return w.gen.firstSlot+w.slot == g.firstSlot }) {
+		g.firstSlot++
+	}
+	m.start(g, 0, id)
+	return m.workers[len(m.workers)-1]
+}
+
+// wakeForLoans calls consider with each time at which a loan may change.
+func (m *Machine) wakeForLoans(consider func(time.Time)) {
+	if len(m.lending.loans) == 0 {
+		return
+	}
+	consider(m.lending.pausedUntil)
+	for _, l := range m.lending.loans {
+		consider(l.startAt)
+		consider(l.until)
+	}
+	for _, w := range m.workers {
+		for _, j := range w.jobs {
+			consider(j.turnEnd)
+		}
+	}
+}
