@@ -1,5 +1,6 @@
 """How a client finds `tandem local` and saved clusters. conftest.py gives each test an empty $XDG_CONFIG_HOME."""
 
+import asyncio
 import contextlib
 import http.server
 import json
@@ -18,6 +19,7 @@ import pytest
 from support import Relay, openssl
 
 import tandem
+from tandem._connection import Connection
 
 SECRET = "admin~secret"
 
@@ -198,6 +200,27 @@ def test_errors_name_the_cluster_and_not_its_token(connect, mock, caplog, monkey
     gateway = tandem.AsyncClient()._gateway
     shown = [caplog.text, caught.value, vars(caught.value), tandem.Client(), vars(gateway)]
     assert "secret" not in repr(shown)
+
+
+def test_a_client_follows_a_restarted_local_cluster(connect, mock):
+    with contextlib.closing(Relay(mock)) as first:
+        local(gateway=first.url, token="first")
+        view = connect().with_options(on_behalf_of="bob")
+        assert view.call("a/b") == "Bearer first"
+    local(gateway=mock, token="second")
+    assert view.call("a/b") == "Bearer second"
+
+
+def test_an_app_takes_no_saved_cluster_while_the_local_one_restarts(mock):
+    save(a={"gateway": mock, "token": "production"})
+    file, connection = local(gateway=mock, token="local"), Connection()
+
+    async def call():
+        return await connection.on_loop().client.call("a/b")
+
+    assert asyncio.run(call()) == "Bearer local"
+    file.unlink()
+    assert asyncio.run(call()) == "Bearer local"
 
 
 def test_only_the_saved_authority_is_trusted(connect, mock, authority, monkeypatch):

@@ -156,8 +156,8 @@ class Client:
     """A client of a Tandem gateway. Any number of threads may share it. AsyncClient documents the arguments.
 
     The client raises ValueError if it finds no cluster. It sends a saved token only to the saved gateway, and trusts
-    only the saved authority there. It follows changes of $TANDEM_TOKEN_FILE and of a saved token. Make a new client if
-    the cluster has a new address or authority, as after most restarts of `tandem local`.
+    only the saved authority there. It follows changes of $TANDEM_TOKEN_FILE and of a saved token. It finds
+    `tandem local` again after a restart. Make a new client if a saved cluster has a new address or authority.
 
     If the gateway has never answered, retries end after one second. The logger "tandem" reports each retry as INFO.
     A silent gateway raises ConnectionLost after about a minute, or after two for requests that read or cancel.

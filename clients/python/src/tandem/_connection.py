@@ -15,6 +15,7 @@ if TYPE_CHECKING:
     import asyncio
 
     from ._client import AsyncClient
+    from ._saved import Saved
 
 
 class Connection:
@@ -27,12 +28,22 @@ class Connection:
             raise ValueError(f"max_calls must be at least 1, not {max_calls}")
         self._given, self.max_calls = arguments, max_calls
         self._blocking: AsyncClient | None = None
+        self._local: Saved | None = None  # The cluster of `tandem local`, if a client has found that.
         self._loops: dict[asyncio.AbstractEventLoop, OnLoop] = {}
         if not self.is_worker:  # A child that is forked while another thread imports them would wait for that forever.
             from . import _blocking, _calls, _handle  # noqa: F401
 
     def _arguments(self) -> dict[str, Any]:
+        from ._saved import names_cluster
+
+        if self._local and not names_cluster():  # While it restarts, a new client would take a saved cluster.
+            return {**self._given, "use": self._local}
         return self._given or ({"use": "job"} if self.is_worker else {})
+
+    def _adopt(self, client: AsyncClient) -> AsyncClient:
+        if (saved := client._gateway.saved) and saved.is_local:
+            self._local = saved
+        return client
 
     def blocking(self) -> AsyncClient:
         """Returns a client whose coroutines are for `complete`."""
@@ -41,7 +52,7 @@ class Connection:
 
             client = Client(**self._arguments())
             weakref.finalize(self, client.close)
-            self._blocking = client._inner
+            self._blocking = self._adopt(client._inner)
         return self._blocking
 
     def on_loop(self) -> OnLoop:
@@ -53,7 +64,7 @@ class Connection:
 
             for closed in [other for other in list(self._loops) if other.is_closed()]:
                 self._loops.pop(closed, None)
-            found = self._loops[loop] = OnLoop(AsyncClient(**self._arguments()), self.max_calls)
+            found = self._loops[loop] = OnLoop(self._adopt(AsyncClient(**self._arguments())), self.max_calls)
         return found
 
 

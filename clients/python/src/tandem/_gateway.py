@@ -19,7 +19,7 @@ from ._http import Response, header_lines
 from ._io import BLOCK, IO, Extend, Stream
 from ._route import Headers, Route, Verify, parse_gateway
 from ._saved import Saved
-from ._token import find_token
+from ._token import Token, find_token
 
 # Limit (python): Silence of a gateway during a stream: {seconds}. The client raises `ConnectionLost`.
 SILENCE = 60.0  # A gateway that says nothing for so long is gone. Streams have a heartbeat every 3 seconds.
@@ -52,11 +52,34 @@ class _Connection:
         self.stream.close()
 
 
+class _Target:
+    """Where a gateway is, and how it is asked."""
+
+    def __init__(self, where: str | Saved, token: str | None, verify: Verify) -> None:
+        address, saved = (where.address, where) if isinstance(where, Saved) else (parse_gateway(where), None)
+        self.saved, self._given = saved, (token, verify)
+        self.name = f"{address.url} ({saved.title})" if saved else address.url
+        self.token = find_token(address, token, saved)
+        trust = saved if saved and saved.ca and verify is True else verify
+        self.has_saved_authority = trust is saved
+        self.route = Route(address, trust)
+
+    def current(self) -> _Target:
+        """Returns this target, or the new one after a restart of `tandem local`."""
+        successor = self.saved.successor() if self.saved else None
+        return _Target(successor, *self._given) if successor else self
+
+
 class _Shared:
     """What a gateway and its views learn together."""
 
-    is_closed = has_answered = False
+    is_closed = False
     last_probe = "", -math.inf  # The peer that has answered, and when.
+
+    def __init__(self, target: _Target) -> None:
+        self.target = target
+        # Whether the address is known to be right: the gateway has answered, or `tandem local` has announced it.
+        self.is_known = bool(target.saved and target.saved.is_local)
 
 
 class Gateway:
@@ -66,15 +89,29 @@ class Gateway:
         self, io: IO, where: str | Saved, token: str | None, verify: Verify, retry: float, headers: Mapping[str, str]
     ) -> None:
         self.io, self.retry = io, retry
-        address, saved = (where.address, where) if isinstance(where, Saved) else (parse_gateway(where), None)
-        self._saved = saved
-        self.name = f"{address.url} ({saved.title})" if saved else address.url
-        self.token = find_token(address, token, saved)
-        trust = saved if saved and saved.ca and verify is True else verify
-        self._has_saved_authority = trust is saved
-        self.route, self.headers = Route(address, trust), _added((), headers)
+        self.headers = _added((), headers)
         self._idle: collections.deque[_Connection] = collections.deque(maxlen=MAX_IDLE)  # Threads need no lock for it.
-        self.shared = _Shared()
+        self.shared = _Shared(_Target(where, token, verify))
+
+    @property
+    def name(self) -> str:
+        return self.shared.target.name
+
+    @name.setter
+    def name(self, name: str) -> None:
+        self.shared.target.name = name
+
+    @property
+    def route(self) -> Route:
+        return self.shared.target.route
+
+    @property
+    def token(self) -> Token:
+        return self.shared.target.token
+
+    @property
+    def saved(self) -> Saved | None:
+        return self.shared.target.saved
 
     def with_headers(self, headers: Mapping[str, str]) -> Gateway:
         """Returns a view whose requests also have these headers."""
@@ -105,6 +142,8 @@ class Gateway:
         return None
 
     async def connect(self, deadline: float, peer: str = "") -> _Connection:
+        if not peer:
+            self.shared.target = self.shared.target.current()
         try:
             return _Connection(*await self.route.connect(self.io, deadline, peer), self.io.owner())
         except OSError as error:
@@ -118,20 +157,20 @@ class Gateway:
         if "CERTIFICATE_VERIFY_FAILED" not in message:
             return Unavailable(message, code="connect")
         hint = "pass the file of your authority as verify="
-        if self._saved and self._has_saved_authority:
-            hint = f"only the saved authority is trusted; if the cluster has a new one, {self._saved.remedy}"
+        if self.saved and self.shared.target.has_saved_authority:
+            hint = f"only the saved authority is trusted; if the cluster has a new one, {self.saved.remedy}"
         if proxy and proxy.scheme == "https":
             hint += "; pass the file of the proxy's authority as $SSL_CERT_FILE"
         return Unavailable(message, code="certificate", hint=hint)
 
     def refused(self, error: Error) -> Error:
         """Returns the error of a request. If the token is at fault, it names a cluster that came from a file."""
-        if self._saved and isinstance(error, Denied):
+        if self.saved and isinstance(error, Denied):
             error.args = (f"{self.name}: {error.args[0]}",)
             if error.code == "token" and not self.token.is_saved:
                 error.hint = "the token is from token=, TANDEM_TOKEN or TANDEM_TOKEN_FILE, which override a saved one"
             elif error.code == "token":
-                error.hint = f"{self._saved.remedy}, or {error.hint}"
+                error.hint = f"{self.saved.remedy}, or {error.hint}"
         return error
 
     def put_back(self, connection: _Connection) -> None:
@@ -236,6 +275,7 @@ class Exchange:
             self._connection = connection = connection or gateway.take_idle()
             if not connection:
                 self._connection = connection = await gateway.connect(self._deadline)
+                token = gateway.token.header()  # It may be another cluster now.
                 head = self._head(request, token)  # Connecting has taken a part of the time.
             try:
                 timeout, extend = self._silence, None
@@ -257,7 +297,7 @@ class Exchange:
                     self._first = response.feed(await connection.stream.receive(timeout, extend))
             except OSError as error:
                 raise self._failure(error) from None
-            gateway.shared.has_answered = True
+            gateway.shared.is_known = True
             if response.status != 401 or not may_renew or not await gateway.token.renew(gateway.io, token):
                 break
             self.close()
@@ -409,7 +449,7 @@ class Retry:
             raise error
         now, gateway = time.monotonic(), self._gateway
         self._first_failure = self._first_failure or now
-        limit = gateway.retry if gateway.shared.has_answered else min(gateway.retry, FIRST_CONTACT)
+        limit = gateway.retry if gateway.shared.is_known else min(gateway.retry, FIRST_CONTACT)
         delay = max(self._backoff, error.retry_after) * random.uniform(1, 1.5)
         if now + delay > min(self._deadline, self._first_failure + limit):
             raise error

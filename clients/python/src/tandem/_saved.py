@@ -42,6 +42,14 @@ class Saved:
             raise ValueError(f"{self.title} is another one now")
         return now.token
 
+    def successor(self) -> Saved | None:
+        """Returns the local cluster that runs in place of this one, if that has another address or authority."""
+        try:
+            now = _local() if self.is_local else None
+        except ValueError:
+            return None
+        return now if now and now.file == self.file and (now.address, now.ca) != (self.address, self.ca) else None
+
     def invalid_authority(self) -> ValueError:
         return _damaged(self.file, f"the authority of {self.title} is no certificate")
 
@@ -51,12 +59,12 @@ class Saved:
         return "start `tandem local` again, and then this program" if self.is_local else "run `tandem login` again"
 
 
-def choose(url: str | None, use: str | None) -> str | Saved:
+def choose(url: str | None, use: str | Saved | None) -> str | Saved:
     """Returns the URL of the gateway that the arguments or the variables name, or else a cluster from the files."""
     if url and use:
         raise ValueError("pass the URL of a gateway or use=, not both")
     if use:
-        return _named(use, "use=")
+        return use if isinstance(use, Saved) else _named(use, "use=")
     if url := url or os.environ.get("TANDEM_GATEWAY") or os.environ.get("GATEWAY"):
         return url
     for variable in "TANDEM_CLUSTER", "REGISTRAR_ADDR":
