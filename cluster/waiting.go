@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/spread"
@@ -41,16 +42,32 @@ func (n *Node) waitingWork() (items []work.Item) {
 	for _, d := range n.spreading.all() {
 		d.mu.Lock()
 		for job := range d.machine.Jobs() {
-			ctx := searchOf(job).ctx
-			opener := *n.engine.Caller(ctx)
-			if r := work.RequestOf(ctx); r != nil {
-				opener.UUID = r.ID
-			}
-			items = append(items, work.Item{Opener: opener, Actor: identity.ActorID{Name: d.name}, Since: job.Since})
+			items = append(items, n.waitingItem(searchOf(job).ctx, d.name, job.Since))
 		}
 		d.mu.Unlock()
 	}
+	for key := range n.spreading.listed.Range {
+		item, _ := key.(*work.Item)
+		items = append(items, *item)
+	}
 	return items
+}
+
+func (n *Node) waitingItem(ctx context.Context, name string, since time.Time) work.Item {
+	opener := *n.engine.Caller(ctx)
+	if r := work.RequestOf(ctx); r != nil {
+		opener.UUID = r.ID
+	}
+	return work.Item{Opener: opener, Actor: identity.ActorID{Name: name}, Since: since}
+}
+
+// ListWaiting makes lists of work show that the job of ctx waits for an actor of that name, until done is called.
+//
+// ListWaiting exists for Tandem's own commands. Other programs should not need it.
+func (n *Node) ListWaiting(ctx context.Context, name string) (done func()) {
+	item := n.waitingItem(ctx, name, time.Now())
+	n.spreading.listed.Store(&item, nil)
+	return func() { n.spreading.listed.Delete(&item) }
 }
 
 // waiting describes a number of jobs, of which the oldest has that position.

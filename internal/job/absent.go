@@ -1,6 +1,7 @@
 package job
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"time"
@@ -11,35 +12,72 @@ import (
 
 const (
 	absentPause = 250 * time.Millisecond // Between two searches for a pool that is expected back.
-	// maxAbsence ends the wait if registrars do not: they may be gone, or the pool may keep coming and going.
+	// maxAbsence ends the wait if registrars do not: they may be gone, or unable to evict a silent node.
 	maxAbsence = 2 * time.Minute
 )
 
-// AwaitReturn calls search, which offers work to the actors with that name. It does so again while that is refused
-// because the name has just gone with its node; see [cluster.Node.Expects]. It calls waits when that wait begins.
-func AwaitReturn(ctx context.Context, n *cluster.Node, name string, waits func(), search func() (mayHaveBegun bool, err error)) error {
-	var since time.Time // Zero until the wait has begun.
-	for {
-		mayHaveBegun, err := search()
+// A Search finds an actor for one job. It waits for a name that has just gone with its node; see [cluster.Node.Expects].
+type Search struct {
+	Node *cluster.Node
+	Name string
+	// Waits is called when the job begins to wait, for a worker or for the name. It may be nil.
+	Waits func(cluster.Waiting)
+
+	since  time.Time // When the wait for the name has begun.
+	unlist func()    // It is nil unless the job waits for the name.
+}
+
+// Spread is like [cluster.Node.Spread]. It never calls do again when that may have begun the work.
+func (s *Search) Spread(ctx context.Context, do func(*cluster.Portal) (mayHaveBegun bool, err error)) error {
+	defer s.endWait()
+	ctx = cluster.OnWaiting(ctx, func(place cluster.Waiting) {
+		s.endWait()
+		s.notify(place)
+	})
+	for isLast := false; ; {
+		mayHaveBegun := false
+		err := s.Node.Spread(ctx, s.Name, func(p *cluster.Portal) (err error) {
+			s.endWait()
+			mayHaveBegun, err = do(p)
+			return err
+		})
 		if err == nil || mayHaveBegun || ctx.Err() != nil || !suggestsAbsence(err) {
 			return err
 		}
-		isExpected, doubt := n.Expects(ctx, name)
-		switch {
-		case since.IsZero() && !isExpected:
-			return err
-		case since.IsZero():
-			since = time.Now()
-			waits()
-		case !isExpected && doubt == nil, time.Since(since) >= maxAbsence:
-			if mayHaveBegun, err = search(); err == nil || mayHaveBegun { // A silent node may just have answered again.
-				return err
+		if isLast && s.unlist != nil {
+			return fmt.Errorf("%w; its node has stopped, and it is not back after %v", err, time.Since(s.since).Round(time.Second))
+		}
+		isExpected, doubt := s.Node.Expects(ctx, s.Name)
+		if s.unlist == nil {
+			if !isExpected {
+				return cmp.Or(context.Cause(ctx), err)
 			}
-			return fmt.Errorf("%w; its node has stopped, and it is not back after %v", err, time.Since(since).Round(time.Second))
+			s.beginWait(ctx)
 		}
+		// One more search follows, because a silent node may just have answered again.
+		isLast = !isExpected && doubt == nil || time.Since(s.since) >= maxAbsence
 		if sleep.For(ctx, absentPause) != nil {
-			return fmt.Errorf("wait for %q, whose node has stopped: %w", name, context.Cause(ctx))
+			return fmt.Errorf("wait for %q, whose node has stopped: %w", s.Name, context.Cause(ctx))
 		}
+	}
+}
+
+func (s *Search) beginWait(ctx context.Context) {
+	s.since = time.Now()
+	s.unlist = s.Node.ListWaiting(ctx, s.Name)
+	s.notify(cluster.Waiting{Name: s.Name, Jobs: 1})
+}
+
+func (s *Search) endWait() {
+	if s.unlist != nil {
+		s.unlist()
+		s.unlist = nil
+	}
+}
+
+func (s *Search) notify(place cluster.Waiting) {
+	if s.Waits != nil {
+		s.Waits(place)
 	}
 }
 

@@ -85,10 +85,9 @@ func (r *runner) waitForWorker() error {
 			r.work.Waits(place)
 		}
 	}
-	search = cluster.OnWaiting(search, waits)
-	waitsForPool := func() { waits(cluster.Waiting{Name: r.work.Actor, Jobs: 1}) }
-	return AwaitReturn(search, r.job.node, r.work.Actor, waitsForPool, func() (bool, error) {
-		err := r.job.node.Spread(search, r.work.Actor, r.assignTo)
+	s := Search{Node: r.job.node, Name: r.work.Actor, Waits: waits}
+	return s.Spread(search, func(p *cluster.Portal) (bool, error) {
+		err := r.assignTo(p)
 		return r.end.MayHaveBegun, err
 	})
 }

@@ -47,13 +47,10 @@ func (c Client) startAtEntity(ctx context.Context, name string, spec job.Spec) (
 		const why = "an entity takes its runs in the order of their arrival; leave out priorities, groups and limits"
 		return run, job.Refuse(job.CodeArgument, errors.New(why))
 	}
-	err = job.AwaitReturn(ctx, c.Node, name, func() {}, func() (mayHaveBegun bool, err error) {
-		err = c.Node.Spread(ctx, name, func(p *cluster.Portal) (err error) {
-			run, err = c.Start(ctx, p, spec)
-			mayHaveBegun = !job.IsRefusal(p, &spec, err)
-			return err
-		})
-		return mayHaveBegun, err
+	search := job.Search{Node: c.Node, Name: name}
+	err = search.Spread(ctx, func(p *cluster.Portal) (mayHaveBegun bool, err error) {
+		run, err = c.Start(ctx, p, spec)
+		return !job.IsRefusal(p, &spec, err), err
 	})
 	return run, err
 }
