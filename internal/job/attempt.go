@@ -183,6 +183,7 @@ func (r *runner) serveProgram(ctx, reading context.Context, program *programStre
 // serve hands a stream that has started to the client.
 func (r *runner) serve(ctx, reading context.Context, s *Stream) error {
 	r.hasStarted = true
+	r.wait.Begun()
 	if j := r.job; j != nil {
 		j.mu.Lock()
 		j.started = s

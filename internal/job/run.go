@@ -9,6 +9,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/attempts"
 	"github.com/tandem-actors/tandem/internal/base/spread"
+	"github.com/tandem-actors/tandem/internal/job/lend"
 	"github.com/tandem-actors/tandem/internal/job/parent"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -31,7 +32,7 @@ func (j *Job) Run(ctx context.Context, w *Work) End {
 	}
 	trying, tried := attempts.Begin(ctx)
 	r := &runner{ctx: trying, work: w, job: j, known: &j.table.known}
-	j.failure = r.waitForWorker()
+	j.failure = r.waitOrBorrow()
 	tried(j.failure)
 	end := r.conclude(j.failure)
 	if end.Err != nil && !end.MayHaveBegun && ctx.Err() != nil {
@@ -53,18 +54,19 @@ type runner struct {
 	work  *Work
 	job   *Job // nil in RunOn.
 	known *knownEndpoints
+	wait  *lend.Wait // nil unless a job has sent the request.
 	end   End
 
 	hasStarted bool // A task or a program has reported its start.
 }
 
-// waitForWorker offers the work to actors that have room, until one has not refused it.
-func (r *runner) waitForWorker() error {
+// waitForWorker offers the work to actors that have room, until one has not refused it. ctx ends only the wait.
+func (r *runner) waitForWorker(ctx context.Context) error {
 	if err := CheckPublic(r.work.Actor, r.work.wanted()...); err != nil {
 		return err
 	}
 	// Canceling search ends only the wait, not work that has begun.
-	search, refuse := context.WithCancelCause(r.work.Searching(r.ctx))
+	search, refuse := context.WithCancelCause(r.work.Searching(ctx))
 	defer refuse(nil)
 	// A drain refuses only work that has to wait, so the watch begins when the wait does.
 	unwatch := func() bool { return false }
@@ -100,7 +102,11 @@ func (r *runner) assignTo(p *cluster.Portal) error {
 		return context.Cause(r.ctx)
 	}
 	r.job.listed.IsAssigned.Store(true)
+	r.wait.SentTo(p.ID())
 	err := r.tryEndpoints(p)
+	if !r.end.MayHaveBegun {
+		r.wait.SentTo(identity.ActorID{})
+	}
 	r.job.listed.IsAssigned.Store(r.end.MayHaveBegun) // After a refusal, the job waits again.
 	return err
 }

@@ -1,0 +1,56 @@
+package job
+
+import (
+	"context"
+	"errors"
+
+	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/job/grant"
+	"github.com/tandem-actors/tandem/internal/job/lend"
+)
+
+// errLent ends the search for a worker, because a pool holds one for the work.
+var errLent = errors.New("a job has lent its place")
+
+// waitOrBorrow is waitForWorker. If a job has sent the request, the work may also get the place of a job that waits for
+// it; see package lend.
+func (r *runner) waitOrBorrow() error {
+	granted := grant.Of(r.job.ctx)
+	if granted == nil || granted.Waiter.Table == nil || r.work.NoWait || len(r.work.Avoid) > 0 {
+		return r.waitForWorker(r.ctx)
+	}
+	search, stop := context.WithCancelCause(r.ctx)
+	defer stop(nil)
+	work := lend.Work{ID: r.job.ID, Actor: r.work.Actor, Endpoint: r.work.Endpoint}
+	r.wait = granted.Waiter.Wait(work, lend.Client{Held: func() { stop(errLent) }, Refuse: r.job.cancel})
+	defer r.wait.Close()
+	err := r.waitForWorker(search)
+	if !r.end.MayHaveBegun && lacksWorker(err) {
+		err = r.useLoan(err)
+	}
+	if cycle, ok := errors.AsType[*lend.CycleError](context.Cause(r.ctx)); ok && err != nil {
+		return cycle
+	}
+	return err
+}
+
+// lacksWorker reports whether a loan can help work whose search has ended with err. A pool that drains is not found.
+func lacksWorker(err error) bool {
+	return errors.Is(err, errLent) || errors.Is(err, cluster.ErrBusy) || errors.Is(err, cluster.ErrDraining) || errors.Is(err, cluster.ErrNotFound)
+}
+
+// useLoan does the work in the place of its lender. If it has none, useLoan returns refusal.
+func (r *runner) useLoan(refusal error) error {
+	actor := r.wait.Await(r.ctx, errors.Is(refusal, cluster.ErrBusy))
+	switch {
+	case r.ctx.Err() != nil:
+		return context.Cause(r.ctx)
+	case actor.IsZero():
+		return refusal
+	}
+	err := r.assignTo(r.job.node.Portal(actor))
+	if !r.end.MayHaveBegun && (lacksWorker(err) || errors.Is(err, cluster.ErrNoEndpoint)) { // Another actor may take it.
+		return r.waitForWorker(r.ctx)
+	}
+	return err
+}
