@@ -153,7 +153,8 @@ class App:
         workers is the most keys on one machine; the default is 100.
         With shared_keys, all owners reach the same instance with the same key.
         calls adds to those of the app. Further arguments are settings of the pool, and override those of the app.
-        It does not inherit queue, idle_timeout, concurrency, slots, recycle, fair and per_owner. queue is for each key.
+        It does not inherit queue, idle_timeout, concurrency, slots, further_workers, recycle, fair and per_owner.
+        queue is for each key.
 
         __init__ takes no arguments, and runs before the first call. __enter__ or __aenter__ follows, if there is one.
         If they raise an exception, the first call gets it, and the next call starts a new process. If the process ends
@@ -162,7 +163,8 @@ class App:
         The hooks setup and teardown do not run in the process of an entity.
 
         Only methods can call functions and entities; __init__ and __exit__ get Denied. A key that calls itself gets
-        RuntimeError. Two keys that call each other wait until a timeout ends that.
+        RuntimeError. If keys wait for each other, also through functions, one call gets BadRequest with the code
+        "cycle".
         """
         given = _entity.settings_of(idle, {**pool, "workers": workers, "shared_keys": shared_keys})
 

@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import contextvars
 import math
+import os
 import random
+import sys
 import time
 import types
 from collections.abc import Awaitable, Callable, Generator
@@ -13,10 +15,9 @@ from typing import TYPE_CHECKING, Any, cast
 from . import _raised, _scope, _wire
 from ._connection import Connection, Room
 from ._data import Run
-from ._errors import Error, NotFound, RemoteError, Timeout, Unavailable
+from ._errors import BadRequest, Error, RemoteError, Timeout, Unavailable
 from ._gateway import Gateway
 from ._handler import current_job
-from ._in_place import InPlace, Turn, is_on_event_loop
 from ._io import T, Work
 from ._job import AsyncJob
 from ._map import AsyncResults
@@ -32,6 +33,9 @@ if TYPE_CHECKING:
 # Setting: `timeout`.
 LONGEST_WAIT = 3600.0  # For how many seconds a call without a timeout waits for room.
 PAUSE = 0.1  # Seconds between two attempts, on average.
+# Limit (python): Wait of a function for its own busy app, on a node of an earlier release: {seconds}. The call is
+# refused with the code `cycle`. Setting: `timeout`.
+OLD_NODE_WAIT = 30.0
 _NO_ROOM = ("busy", "starting")
 
 
@@ -47,30 +51,28 @@ class Caller:
         if options.on_behalf_of is not None:
             self.client = self.client.with_options(on_behalf_of=options.on_behalf_of)
         self._is_nested = app._is_served and current_job() is not None
-        if app._is_loaded and is_blocking and is_on_event_loop() and current_job():
+        self._last_answer = 0.0  # When a call of this caller last got a worker or a result, by time.monotonic.
+        if app._is_loaded and is_blocking and _is_on_event_loop() and current_job():
             raise RuntimeError(f"a blocking call of {endpoint.name} would stop the worker's event loop: await its .aio")
 
     async def call(self, message: Any) -> Any:
-        turn = Turn.of_task() if self._is_nested and self._loop else None
         deadline = self._deadline()
-        sending = self._in_room(deadline, self._send, _result, message, deadline, turn)
+        sending = self._in_room(deadline, self._send, _result, message, deadline)
         return await self.finish(await self.restoring(sending))
 
-    async def open(self, message: Any) -> AsyncJob[Any] | InPlace:
+    async def open(self, message: Any) -> AsyncJob[Any]:
         """Returns a stream whose block is entered."""
         deadline = self._deadline()
-        job: AsyncJob[Any] | InPlace
-        job = await self.restoring(self._in_room(deadline, self._send, AsyncJob.__aenter__, message, deadline, None))
-        return await job.__aenter__() if isinstance(job, InPlace) else job
+        return await self.restoring(self._in_room(deadline, self._send, AsyncJob.__aenter__, message, deadline))
 
     def map(
         self, inputs: Any, write: Callable[[Any], Any], concurrency: int, ordered: bool, return_exceptions: bool
     ) -> AsyncResults:
         """write returns the message for an input."""
-        io, turn = self.client._gateway.io, Turn()
+        io = self.client._gateway.io
 
         async def call(item: Any) -> Any:
-            return await self.restoring(self._send(_result_as_task, write(item), self._deadline(), turn))
+            return await self.restoring(self._send(_result_as_task, write(item), self._deadline()))
 
         def call_here(item: Any) -> Work[Any]:  # Another thread may repeat the request, for the same job and span.
             return _within(contextvars.copy_context(), call(item)) if self._is_blocking else call(item)
@@ -84,7 +86,7 @@ class Caller:
         async def start() -> str:
             while True:
                 try:
-                    queues = queue or self._is_nested  # The caller may hold the only worker.
+                    queues = queue or self._is_nested  # The run gets the place of the caller only while that waits.
                     return (await self._start_run(self.client, message, queues)).id
                 except Unavailable as error:
                     await self._pause(error, deadline)
@@ -100,7 +102,7 @@ class Caller:
             return await work(*args)
         room = self._loop.room
         if Connection.is_worker and current_job():  # The calls that other functions have made may wait for this one.
-            room = Turn.of_task().rooms.setdefault(room, Room(room.size))
+            room = vars(current_job()).setdefault("_rooms", {}).setdefault(room, Room(room.size))
         scope = _scope.current.get()
         was_canceled = scope and scope.reason
         await room.take(deadline)
@@ -113,8 +115,6 @@ class Caller:
 
     async def finish(self, answer: Any) -> Any:
         """Returns the result for what _send has returned."""
-        if isinstance(answer, InPlace):
-            answer = await self.restoring(answer.result())
         return self.endpoint.signature.read_result(answer)
 
     async def restoring(self, work: Awaitable[T]) -> T:
@@ -145,16 +145,13 @@ class Caller:
         options.order.add_to(request)
         return TiedRun(gateway, request, options.order, self.client._program_job)
 
-    async def _send(
-        self, use: Callable[[AsyncJob[Any]], Awaitable[Any]], message: Any, deadline: float, turn: Turn | None
-    ) -> Any:
-        """Returns what use does for the first job that is not refused, or an InPlace."""
-        gateway, key = self.client._gateway.for_caller(), self.options.key
-        # Nothing could end a plain function in place at its timeout, so a call that has one waits for a worker.
-        if may_stay := self._is_nested and deadline == math.inf and key is None and not self._is_queued:
+    async def _send(self, use: Callable[[AsyncJob[Any]], Awaitable[T]], message: Any, deadline: float) -> T:
+        """Returns what use does for the first job that is not refused."""
+        gateway, began = self.client._gateway.for_caller(), time.monotonic()
+        if may_hang := self._may_hang(deadline):
             gateway = gateway.with_headers({"X-Tandem-Wait": "false"})
             gateway.retry = 0
-        patience = min(deadline, time.monotonic() + LONGEST_WAIT)
+        patience = min(deadline, began + LONGEST_WAIT)
         while True:
             timeout = None if deadline == math.inf else max(deadline - time.monotonic(), 0)
             job: AsyncJob[Any]
@@ -164,15 +161,24 @@ class Caller:
                 job = self._job(gateway, message, timeout)
                 job._receive = receive
             try:
-                return await use(job)
-            except (Unavailable, NotFound) as error:  # A pool that drains is not found.
-                if error.begun or not may_stay:
-                    await self._pause(error, patience)
-                    continue
-            for _ in range(10):  # The turn is cheaper to ask for than a worker.
-                if not (turn and turn.is_taken):
-                    return InPlace(self.endpoint, copied(message), self._is_blocking, turn or Turn())
-                await gateway.io.sleep(PAUSE / 10)
+                answer = await use(job)
+                self._last_answer = time.monotonic()
+                return answer
+            except Unavailable as error:
+                if may_hang and time.monotonic() > max(began, self._last_answer) + OLD_NODE_WAIT:
+                    raise self._cycle() from None
+                await self._pause(error, patience)
+
+    def _may_hang(self, deadline: float) -> bool:
+        """Reports whether a plain call could wait forever for its caller's worker, because the node lends no places."""
+        is_plain = deadline == math.inf and self.options.key is None and not self._is_queued
+        return self._is_nested and is_plain and "TANDEM_JOB_LENDS" not in os.environ
+
+    def _cycle(self) -> Error:
+        app = self.endpoint.app.name
+        message = f"{app} -> {app}/{self.endpoint.name}: no worker has become free, so all may wait for each other"
+        hint = "this node is of an earlier release, and starts no further worker; update it, or give the call a timeout"
+        return BadRequest(message, code="cycle", begun=False, hint=hint)
 
     async def _pause(self, error: Error, deadline: float) -> None:
         """Waits before the next attempt, or raises error if there must be none."""
@@ -182,6 +188,11 @@ class Caller:
         if left <= 0:
             raise Timeout(f"not begun in time: {error.args[0]}", code="deadline", begun=False) from None
         await self.client._gateway.io.sleep(min(left, max(error.retry_after, PAUSE) * random.uniform(0.5, 1.5)))
+
+
+def _is_on_event_loop() -> bool:
+    asyncio = sys.modules.get("asyncio")
+    return bool(asyncio and asyncio._get_running_loop())
 
 
 async def _result(job: AsyncJob[Any]) -> Any:

@@ -30,6 +30,7 @@ F = TypeVar("F")
 _REFUSED = {
     "concurrency": "each key takes one call at a time",
     "slots": "its processes have keys; workers limits how many a machine runs",
+    "further_workers": "each key has one process",
     "recycle": "that would end a key and its state between two calls; use idle, or limits",
     "fair": "each key has its own process and queue",
     "per_owner": "each key has its own process and queue",

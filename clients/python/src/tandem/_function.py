@@ -289,8 +289,8 @@ class Function(_Remote[P, R], Generic[P, R, L]):
     def remote(self) -> Method[P, R]:
         """Calls the function on a worker, and returns its result.
 
-        Inside a function of the same app, the call runs in the calling worker if no other is free, as a part of the
-        calling job. If an async function calls a plain one there, that runs in a thread, which a cancel cannot end.
+        A function that waits for its own app lends its place, and a further worker starts if none is free. If that
+        cannot be, and the call could never begin, it raises BadRequest with the code "cycle".
         """
         return Method(self._call)
 

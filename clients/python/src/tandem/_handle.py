@@ -141,7 +141,7 @@ class _KeyCaller(Caller):
             raise TypeError("an entity takes calls in their order, so they have no priority, group, replace or at_once")
         self.key, self._owner = endpoint.key, endpoint.key.owner_at(self.client._gateway)
         self._expected = self.key.instances.get(self._owner, "")
-        info, self._is_nested = self.key.kind.info, False  # No other process can run the call in place.
+        info, self._is_nested = self.key.kind.info, False  # The call needs no worker of the functions.
         self._is_own = bool(self.key.kind.is_served and info and info.key == self.key.text and current_job())
 
     def headers(self) -> dict[str, str]:
