@@ -21,7 +21,7 @@ import (
 // serveWorker makes the test program the worker of BenchmarkWorker.
 func serveWorker() error {
 	return worker.Serve(
-		worker.Stream("lend", lend),
+		worker.Stream("lend", lendToken),
 		worker.Func("echo", func(_ context.Context, n int) (int, error) { return n, nil }),
 		worker.Func("bytes", func(_ context.Context, data []byte) ([]byte, error) { return data, nil }),
 		worker.Stream("count", func(_ context.Context, job *worker.Job, n int) (_ int, err error) {

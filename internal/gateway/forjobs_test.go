@@ -22,9 +22,9 @@ import (
 	"github.com/tandem-actors/tandem/worker"
 )
 
-// lend sends the gateway and the token of its job, so that a test can act as that job. It ends as its first message
+// lendToken sends the gateway and the token of its job, so that a test can act as that job. It ends as its first message
 // says. After a cancel, it cleans up for as long as the file cleanup exists.
-func lend(ctx context.Context, j *worker.Job, cleanup string) (worker.Info, error) {
+func lendToken(ctx context.Context, j *worker.Job, cleanup string) (worker.Info, error) {
 	info := worker.InfoOf(ctx)
 	err := j.Send([2]string{os.Getenv(grant.EnvGateway), info.Token})
 	for m := range j.Messages(ctx) {
