@@ -60,6 +60,9 @@ func (c *call) runJob() (a *answer, mayHaveRun bool) {
 	c.work.Waits = to.waits
 	c.work.Prepare = c.prepare
 	c.work.Serve = c.relayStream
+	if hold := c.g.cfg.Hold; hold != nil {
+		_ = hold(ctx) // If ctx is done, the job fails with its cause.
+	}
 	if in.mode.Unattended > 0 {
 		return c.startRun(ctx)
 	}

@@ -41,6 +41,8 @@ type Config struct {
 	Insecure bool
 	// LocalOwners is that of [web.Guard].
 	LocalOwners bool
+	// Hold returns when a call need not wait for a reload, which may add its endpoint. It may be nil.
+	Hold func(context.Context) error
 	// Origins are the sites whose pages may use the gateway; see [web.Guard].
 	Origins []string
 	// Open has further routes, which check credentials of their own.

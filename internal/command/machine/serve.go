@@ -46,9 +46,13 @@ It takes the first of these clusters:
   4. the one that this machine has joined, by "node join" or by this command
   5. that of "node server" on this machine
 
+With --reload, saving a file of an app loads the new code, and calls wait for that. If
+the new code has an error, the command prints it, and the old code stays.
+
 Signals and further settings are those of "node run". SIGUSR2 imports the apps again,
-and replaces their workers. If the new code fails to start, the old workers stay. SIGUSR1
-and --watch-config do not import the apps, and keep their pools and tools.`,
+and replaces their workers. Entities end only if the code or the settings of their app
+have changed. If the new code fails to start, the old workers stay. Without --reload,
+SIGUSR1 and --watch-config do not import the apps, and keep their pools and tools.`,
 		Example: `  node serve images:app
   node serve images.py --workers 4
   node serve images:app --join a.example --token join~…`,
@@ -65,7 +69,7 @@ and --watch-config do not import the apps, and keep their pools and tools.`,
 	cmd.Flags().StringVar(&s.join, "join", "", "`SERVER` of the cluster, with a token the first time; or the URL of its NATS server, as in $TANDEM_CLUSTER")
 	s.usageHint = "usage: node serve MODULE:APP --join SERVER --token TOKEN"
 	s.node = node.EmbedApps(cmd)
-	cli.GroupFlags(cmd, cli.FlagGroup{Title: "Flags", Flags: []string{"workers", "concurrency", "python", "join", "token", "token-file", "name", "state-dir"}})
+	cli.GroupFlags(cmd, cli.FlagGroup{Title: "Flags", Flags: []string{"reload", "workers", "concurrency", "python", "join", "token", "token-file", "name", "state-dir"}})
 	cmd.RunE = s.run
 	return cmd
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tandem-actors/tandem/internal/base/value"
+	"github.com/tandem-actors/tandem/internal/command/appcode"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/command/poolset"
 	"github.com/tandem-actors/tandem/internal/command/settings"
@@ -39,6 +40,8 @@ type imported struct {
 	settings      settings.List
 	tools         []string // their names
 	announcements []value.JSON
+	codes         []*appcode.Code          // Older Python packages report none.
+	codeOf        map[string]*appcode.Code // by pool
 }
 
 // overrides are the flags that only node serve shows, because other commands have pools to which they do not apply.
@@ -86,6 +89,7 @@ func (a *apps) importAll(cmd *cobra.Command, others poolset.Configs) error {
 		return err
 	}
 	a.pools = poolset.Configs{}
+	a.codeOf = map[string]*appcode.Code{}
 	for _, name := range a.names {
 		list, err := a.add(cmd.Context(), python, name, others, cmd.ErrOrStderr())
 		if err != nil {
@@ -98,7 +102,10 @@ func (a *apps) importAll(cmd *cobra.Command, others poolset.Configs) error {
 
 // add adds the pools and tools of the named app to a. others has the pools that belong to no app.
 func (a *apps) add(ctx context.Context, python python, name string, others poolset.Configs, stderr io.Writer) (settings.List, error) {
-	text, err := python.askSettings(ctx, name, stderr)
+	text, code, err := python.askSettings(ctx, name, stderr)
+	if code != nil {
+		a.codes = append(a.codes, code)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -124,6 +131,7 @@ func (a *apps) add(ctx context.Context, python python, name string, others pools
 		}
 		pools[pool] = cfg
 		a.pools[pool] = cfg
+		a.codeOf[pool] = code
 	}
 	if err = pools.Check(); err == nil {
 		err = a.addTools(tools, pools)

@@ -3,6 +3,7 @@ package node
 import (
 	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -15,12 +16,16 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/internal/base/process"
+	"github.com/tandem-actors/tandem/internal/command/appcode"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/command/settings"
 )
 
 // importTimeout is how long Python may take to import an app. Some modules load a model at their top.
 const importTimeout = 10 * time.Minute
+
+// maxCode bounds the report of an app's code, which has all of its own modules.
+const maxCode = 256 << 20
 
 const hintInstall = "install the package tandem-actors for that Python, see docs/install.md; or name another with --python"
 
@@ -69,39 +74,46 @@ func findPython(flag, self, active string) python {
 }
 
 // askSettings returns the settings of the named app as JSON. If that fails, Python's explanation goes to stderr. Its other
-// output is dropped, because each worker prints the same when it imports the app.
-func (p python) askSettings(ctx context.Context, app string, stderr io.Writer) (text []byte, err error) {
+// output is dropped, because each worker prints the same when it imports the app. code may be nil, and may come with an error.
+func (p python) askSettings(ctx context.Context, app string, stderr io.Writer) (text []byte, code *appcode.Code, err error) {
 	limited, stop := context.WithTimeoutCause(ctx, importTimeout, fmt.Errorf("it was not imported within %v", importTimeout))
 	defer stop()
-	out, errOut := &tailBuffer{max: settings.MaxJSON}, &tailBuffer{max: 64 << 10}
+	out, errOut := &tailBuffer{max: settings.MaxJSON + maxCode}, &tailBuffer{max: 64 << 10}
 	group := process.NewGroup()
 	defer func() { err = errors.Join(err, group.Close(limited)) }()
-	tree, err := group.StartTree(limited, process.Command{Path: p.path, Args: []string{"-m", "tandem", "settings", app}, Stdout: out, Stderr: errOut})
+	command := process.Command{Path: p.path, Args: []string{"-m", "tandem", "settings", app}, Env: []string{"TANDEM_CODE_REPORT=1"}, Stdout: out, Stderr: errOut}
+	tree, err := group.StartTree(limited, command)
 	if err != nil {
-		return nil, fmt.Errorf("app %s: start Python %v: %w", app, p, err)
+		return nil, nil, fmt.Errorf("app %s: start Python %v: %w", app, p, err)
 	}
 	select {
 	case <-tree.Done():
 	case <-limited.Done():
-		return nil, fmt.Errorf("app %s: %w", app, context.Cause(limited))
+		return nil, nil, fmt.Errorf("app %s: %w", app, context.Cause(limited))
 	}
 	exit, explanation := tree.Exit(), strings.TrimSpace(string(errOut.data))
-	if exit.Code == 0 {
-		for _, line := range slices.Backward(bytes.Split(out.data, []byte("\n"))) { // Imports may print, too.
-			if bytes.HasPrefix(line, []byte(`{"`)) {
-				return line, nil
+	for line := range bytes.SplitSeq(out.data, []byte("\n")) { // Imports may print, too.
+		switch {
+		case bytes.HasPrefix(line, []byte(`{"`)):
+			text = line
+		case bytes.HasPrefix(line, []byte(`code {"`)):
+			if err := json.Unmarshal(line[len("code "):], &code); err != nil {
+				return nil, nil, fmt.Errorf("app %s: read the list of its files: %w", app, err)
 			}
 		}
 	}
+	if exit.Code == 0 && text != nil {
+		return text, code, nil
+	}
 	// Python quotes the names of other modules.
 	if strings.Contains(explanation, "No module named tandem") {
-		return nil, cli.Errorf(cli.Failed, hintInstall, "app %s: Python %v lacks the package tandem-actors, or has one from before apps", app, p)
+		return nil, code, cli.Errorf(cli.Failed, hintInstall, "app %s: Python %v lacks the package tandem-actors, or has one from before apps", app, p)
 	}
 	if explanation == "" {
-		return nil, cli.Errorf(cli.Failed, hintInstall, "app %s: Python %v has printed no settings: %v", app, p, exit)
+		return nil, code, cli.Errorf(cli.Failed, hintInstall, "app %s: Python %v has printed no settings: %v", app, p, exit)
 	}
 	fmt.Fprintln(stderr, explanation)
-	return nil, cli.Errorf(cli.Failed, "its output says why; --python names another Python", "app %s: Python %v could not load it: %v", app, p, exit)
+	return nil, code, cli.Errorf(cli.Failed, "its output says why; --python names another Python", "app %s: Python %v could not load it: %v", app, p, exit)
 }
 
 // A tailBuffer keeps at least the last max bytes that were written to it, and at most twice as many.
@@ -110,9 +122,9 @@ type tailBuffer struct {
 	max  int
 }
 
-// Write never fails.
+// Write takes one line, and joins the parts of a long one again. It never fails.
 func (b *tailBuffer) Write(p []byte) (int, error) {
-	b.data = append(b.data, p...)
+	b.data = append(b.data, p[:min(len(p), process.MaxLine-1)]...)
 	if len(b.data) > 2*b.max {
 		b.data = slices.Clone(b.data[len(b.data)-b.max:])
 	}

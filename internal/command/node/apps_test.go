@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/tandem-actors/tandem/internal/command/appcode"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/command/poolset"
 )
@@ -65,7 +66,7 @@ func TestApps_flagsLeaveEntitiesAlone(t *testing.T) {
 	if err := os.WriteFile(path, []byte(script), 0o700); err != nil { //nolint:gosec // It is a program.
 		t.Fatal(err)
 	}
-	a := &apps{workers: 3, concurrency: 2, imported: imported{pools: poolset.Configs{}}}
+	a := &apps{workers: 3, concurrency: 2, imported: imported{pools: poolset.Configs{}, codeOf: map[string]*appcode.Code{}}}
 	if _, err := a.add(t.Context(), python{path: path}, "app", nil, t.Output()); err != nil {
 		t.Fatal(err)
 	}

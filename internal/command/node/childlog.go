@@ -43,6 +43,10 @@ type record struct {
 func (c *childLog) Write(line []byte) (int, error) {
 	var r record
 	err := json.Unmarshal(line, &r)
+	if err == nil && r.Msg == msgReloadFailed {
+		c.out.reloadFailure(c.name, r.Reason, r.Error)
+		return len(line), nil
+	}
 	for _, field := range []*string{&r.Actor, &r.Endpoint, &r.Canceller, &r.Reason, &r.Peer, &r.Why, &r.Error, &r.Pool, &r.Of, &r.Text} {
 		*field = squeeze(*field)
 	}
@@ -53,7 +57,7 @@ func (c *childLog) Write(line []byte) (int, error) {
 	case r.Msg == "worker output":
 		c.out.event(c.name, r.Pool+" | "+r.Line)
 	case r.Level != "INFO" && r.Level != "DEBUG", r.Msg == "context canceled", r.Msg == "worker stopped",
-		r.Msg == poolset.MsgLoading, r.Msg == poolset.MsgLoaded, r.Msg == msgReloaded:
+		r.Msg == poolset.MsgLoading, r.Msg == poolset.MsgLoaded, r.Msg == msgReloaded, r.Msg == msgCodeChanged:
 		c.out.event(c.name, r.String())
 	}
 	return len(line), nil

@@ -95,7 +95,7 @@ func TestHelp_hidesPasswords(t *testing.T) {
 func TestConfig_keysAreFlags(t *testing.T) {
 	run := runCommand()
 	known := map[string]bool{"config": true, "child": true, "help": true, "pool": true} // The file has a section for pools.
-	for _, flag := range append([]string{"app", "python"}, overrides...) {              // Like --pool, these make pools without a file.
+	for _, flag := range append([]string{"app", "python", "reload"}, overrides...) {    // Like --pool, these make pools without a file.
 		known[flag] = true
 	}
 	for _, k := range keys {

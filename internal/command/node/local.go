@@ -47,6 +47,7 @@ type local struct {
 	state             string // directory of the registrar
 	file              string // settings file from which the nodes take pools, tools and limits
 	watchFile         bool   // whether the nodes reload that file when it changes
+	watchesCode       bool   // whether they reload code when it changes
 	pools             poolset.Configs
 	poolFlags, apps   []string
 	python            string
@@ -87,11 +88,17 @@ end with this command, and so does the history of runs, unless --state-dir is gi
 
 ` + exportHelp + `
 
+With --reload, saving a file of an app loads the new code, and calls wait for that. If
+the new code has an error, the command prints it, and the old code stays.
+
 SIGUSR1 and SIGUSR2 make all nodes reload their pools and tools, see "node run --help".`,
 		Args: cli.Args(),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if l.isSupervised {
 				return l.supervise(cmd)
+			}
+			if l.watchesCode && !cmd.Flags().Changed("nodes") { // Each node imports the code, and prints its errors.
+				l.nodes = 1
 			}
 			return l.run(cmd, args)
 		},
@@ -102,7 +109,8 @@ SIGUSR1 and SIGUSR2 make all nodes reload their pools and tools, see "node run -
 	cmd.Flags().StringArrayVar(&l.poolFlags, "pool", nil, usagePool)
 	cmd.Flags().StringArrayVar(&l.apps, "app", nil, usageApp)
 	cmd.Flags().StringVar(&l.python, "python", "", usagePython)
-	cmd.Flags().IntVar(&l.nodes, "nodes", 3, "number of nodes")
+	cmd.Flags().IntVar(&l.nodes, "nodes", 3, "number of nodes; with --reload, the default is 1")
+	cmd.Flags().BoolVar(&l.watchesCode, "reload", false, usageReload)
 	cmd.Flags().StringVar(&l.http, "http", anyPort, "host:port of the registrar's HTTP API; port 0 picks a free port")
 	cmd.Flags().StringVar(&l.nats, "nats-listen", anyPort, "host:port of the NATS server; port 0 picks a free port")
 	cmd.Flags().StringVar(&l.gateway, "gateway", anyPort, "host:port of the gateway; port 0 picks a free port")
@@ -256,7 +264,7 @@ func (l *local) startNodes(ctx context.Context, registrar daemon.Ready) (nodes [
 		wg.Go(func() {
 			var ready childReady
 			args := []string{
-				"run", "--child", "--config", l.file, "--watch-config=" + strconv.FormatBool(l.watchFile),
+				"run", "--child", "--config", l.file, "--watch-config=" + strconv.FormatBool(l.watchFile), "--reload=" + strconv.FormatBool(l.watchesCode),
 				"--name", nodeName(i), "--join", registrar.NATSURL, "--realm", l.realm, "--keys", l.keys, "--nats-creds=", "--actor", strings.Join(l.builtIn(), ","),
 			}
 			for _, flag := range l.poolFlags {

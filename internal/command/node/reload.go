@@ -15,14 +15,17 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/base/process"
+	"github.com/tandem-actors/tandem/internal/command/appcode"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/command/poolset"
 	"github.com/tandem-actors/tandem/internal/command/settings"
 )
 
 const (
-	usageWatch  = "reload pools and tools when the settings file changes"
-	msgReloaded = "settings reloaded"
+	usageWatch      = "reload pools and tools when the settings file changes"
+	msgReloaded     = "settings reloaded"
+	msgReloadFailed = "reload failed"
+	msgCodeChanged  = "code changed"
 
 	// watchInterval is how often --watch-config looks at the file. A changed file is read when it has stayed the same
 	// for that long, because its writer may not be done.
@@ -67,6 +70,10 @@ type reloader struct {
 	apps    imported      // from the import whose workers run now
 	signals chan os.Signal
 	tried   os.FileInfo // the file just before it was last read; nil if it was missing
+
+	code      loadedCode      // what the workers run now
+	watcher   appcode.Watcher // It watches nothing without --reload.
+	snapshots appcode.Snapshots
 }
 
 // newReloader must be called before the settings are first read, so that no request or change is missed during the
@@ -77,7 +84,10 @@ func newReloader(r *runner, cmd *cobra.Command) *reloader {
 	return l
 }
 
-func (l *reloader) close() { signal.Stop(l.signals) }
+func (l *reloader) close() {
+	signal.Stop(l.signals)
+	_ = l.snapshots.Close() // They are temporary files.
+}
 
 // stat returns the state of the settings file, or nil. It follows symbolic links, which Kubernetes swaps to update a
 // ConfigMap.
@@ -97,7 +107,11 @@ func isSameVersion(a, b os.FileInfo) bool {
 // run carries out reloads, one after the other, until ctx is done.
 func (l *reloader) run(ctx context.Context, n *cluster.Node, pools *poolset.Set, f *httpServer, log *slog.Logger) {
 	l.apps = l.runner.apps.imported
-	var ticks <-chan time.Time
+	defer l.watcher.End(nil, false)
+	var ticks, codeTicks <-chan time.Time
+	if l.runner.watchesCode {
+		codeTicks = time.Tick(appcode.Interval)
+	}
 	if l.runner.watch {
 		ticks = time.Tick(watchInterval)
 	}
@@ -108,36 +122,65 @@ func (l *reloader) run(ctx context.Context, n *cluster.Node, pools *poolset.Set,
 			return
 		case sig := <-l.signals:
 			replaceAll = sig == replaceSignal
+		case <-codeTicks:
+			files := l.watcher.Due()
+			if len(files) == 0 {
+				continue
+			}
+			// Log: With `--reload`, the node loads the files in `reason`. Calls wait for that.
+			log.Info(msgCodeChanged, slog.String("reason", fmt.Sprintf("%.500s", strings.Join(files, ", "))))
 		case <-ticks:
 			before := seen
 			if seen = l.stat(); isSameVersion(seen, l.tried) || !isSameVersion(seen, before) {
 				continue
 			}
 		}
-		if applied, err := l.reload(ctx, n, pools, f, replaceAll, log); err != nil {
+		if applied, err := l.reload(ctx, n, pools, f, replaceAll, log); err != nil && ctx.Err() == nil && !errors.Is(err, appcode.ErrEdited) {
 			outcome := "the old settings hold"
+			if l.runner.watchesCode {
+				outcome = "the old code stays"
+			}
 			if applied {
 				outcome = "the other changes apply; reload again"
 			}
-			if e, ok := errors.AsType[*cli.Error](err); ok && e.Hint != "" {
+			if e, ok := errors.AsType[*cli.Error](err); ok && e.Hint != "" && !l.runner.watchesCode {
 				err = fmt.Errorf("%w; %s", err, cli.Named(e.Hint))
 			}
 			// Log: The old settings still apply, unless `reason` says otherwise. Correct what `error` names, and reload
 			// again.
-			log.Error("reload failed", slog.String("reason", outcome), slog.String("error", err.Error()))
+			log.Error(msgReloadFailed, slog.String("reason", outcome), slog.String("error", err.Error()))
 		}
 	}
 }
 
 // reload reads and applies the settings. If applied is false, nothing has changed.
 func (l *reloader) reload(ctx context.Context, n *cluster.Node, pools *poolset.Set, f *httpServer, replaceAll bool, log *slog.Logger) (applied bool, err error) {
-	next, all, err := l.read(ctx, replaceAll)
+	var found loadedCode
+	reading, stop := ctx, func() {}
+	if l.runner.watchesCode {
+		reading, stop = l.watcher.Begin(ctx)
+		defer func() { l.watcher.End(found.all, err != nil) }()
+	}
+	isFresh := replaceAll || l.runner.watchesCode
+	next, all, err := l.read(reading, isFresh)
+	if err == nil {
+		found = l.findCode(next, isFresh)
+	} else if next != nil {
+		found.all = next.apps.codes
+	}
+	if err == nil && l.runner.watchesCode {
+		err = l.prepareCode(reading, next, found, pools)
+	}
+	stop()
 	if err != nil {
 		return false, err
 	}
-	changes, applied, err := pools.Update(ctx, next.pools, replaceAll)
+	changes, applied, err := pools.Update(ctx, next.pools, found.outdated(l.code, replaceAll)...)
 	if !applied {
 		return false, err
+	}
+	if err == nil { // Otherwise a pool may still run its old code.
+		l.code = found
 	}
 	l.apps = next.apps.imported
 	f.setTools(next.offeredTools())
@@ -158,8 +201,8 @@ func (l *reloader) reload(ctx context.Context, n *cluster.Node, pools *poolset.S
 }
 
 // read returns the settings that the node would have if it started now with the same flags. It imports the apps
-// again only if replaceAll is set, because the tools of new code may not fit the workers that run the old.
-func (l *reloader) read(ctx context.Context, replaceAll bool) (*runner, settings.List, error) {
+// again only if isFresh is set, because the tools of new code may not fit the workers that run the old.
+func (l *reloader) read(ctx context.Context, isFresh bool) (*runner, settings.List, error) {
 	path := l.runner.file
 	if path == "" && l.runner.given == nil && len(l.runner.apps.names) == 0 {
 		return nil, nil, errors.New("the node was started without --config")
@@ -170,7 +213,7 @@ func (l *reloader) read(ctx context.Context, replaceAll bool) (*runner, settings
 	cmd := new(cobra.Command)
 	next := addRunner(cmd)
 	next.given = l.runner.given
-	if !replaceAll {
+	if !isFresh {
 		next.apps.imported = l.apps
 	}
 	if err := settings.CopyFlags(cmd.Flags(), l.cmd.Flags()); err != nil {
@@ -181,7 +224,7 @@ func (l *reloader) read(ctx context.Context, replaceAll bool) (*runner, settings
 	cmd.SetContext(ctx)
 	all, err := next.load(cmd)
 	if err != nil && output.Len() > 0 {
-		err = fmt.Errorf("%w: %s", err, strings.TrimSpace(output.String()))
+		err = fmt.Errorf("%w:\n%s", err, strings.TrimSpace(output.String()))
 	}
 	if err == nil && path != "" && next.isEmpty { // It is probably being written.
 		err = fmt.Errorf("%s is empty; to remove all pools and tools, write pools: {}", path)

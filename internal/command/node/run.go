@@ -70,6 +70,9 @@ type runner struct {
 	given     []byte  // settings as JSON, in place of the file
 	hosting   Hosting // zero unless the node is [Embedded]
 
+	watchesCode bool                        // whether a change of the workers' code causes a reload
+	hold        func(context.Context) error // waits for such a reload; nil without watchesCode
+
 	runSettings
 
 	ownerRequests, ownerRuns int // zero means no limit
@@ -96,7 +99,8 @@ in the file and where each value comes from.
 
 SIGUSR1 reloads the pools and tools from that file, and so does --watch-config when the
 file changes. New workers start, and old ones finish their jobs. SIGUSR2 also replaces
-the workers of unchanged pools. The log says "settings reloaded" or "reload failed".
+the workers of unchanged pools, except for entities whose code is known to be the same.
+The log says "settings reloaded" or "reload failed".
 
 SIGTERM drains the node: /readyz fails, new work goes to other nodes, requests that
 wait for a worker are refused, and running work may finish within --drain-grace. Then
@@ -118,6 +122,7 @@ func addRunner(cmd *cobra.Command) *runner {
 	cmd.Flags().StringArrayVar(&r.poolFlags, "pool", nil, usagePool)
 	r.apps.addFlags(cmd)
 	cmd.Flags().BoolVar(&r.watch, "watch-config", false, usageWatch)
+	cmd.Flags().BoolVar(&r.watchesCode, "reload", false, usageReload)
 	cmd.Flags().StringVar(&r.name, "name", "", "name of the node (default: a generated one)")
 	cmd.Flags().DurationVar(&r.joinTimeout, "join-timeout", joinTimeout, "how long to wait for the cluster's NATS server")
 	cmd.Flags().DurationVar(&r.grace, "cancel-grace", 3*time.Second, "how long canceled tasks may take to end before the node gives up on them, like 500ms")
@@ -144,7 +149,7 @@ func addRunner(cmd *cobra.Command) *runner {
 	return r
 }
 
-// run runs the node until a signal arrives. The HTTP server starts first, so that /livez answers while the node joins.
+// run runs the node until a signal arrives.
 func (r *runner) run(cmd *cobra.Command) error {
 	reloads := newReloader(r, cmd)
 	defer reloads.close()
@@ -152,6 +157,14 @@ func (r *runner) run(cmd *cobra.Command) error {
 	if reloads.initial, err = r.load(cmd); err != nil {
 		return err
 	}
+	if err := reloads.start(); err != nil {
+		return err
+	}
+	return r.runLoaded(cmd, reloads)
+}
+
+// runLoaded is run after the settings have been read. The HTTP server starts first, so that /livez answers while the node joins.
+func (r *runner) runLoaded(cmd *cobra.Command, reloads *reloader) (err error) {
 	ctx := cmd.Context()
 	r.systemd = drain.TakeSystemd()
 	if r.child {
@@ -162,6 +175,11 @@ func (r *runner) run(cmd *cobra.Command) error {
 		r.ready = answerWith[childReady](answer)
 	}
 	log := cmp.Or(r.hosting.log, cli.NewLogger(cmd.ErrOrStderr(), r.level))
+	if r.watchesCode && !r.child {
+		out := newPrinter(cmd.ErrOrStderr())
+		defer out.close()
+		log = slog.New(editingLog{Handler: log.Handler(), out: out})
+	}
 	cfg := r.gatewayConfig()
 	if !r.hosting.hasTelemetry {
 		// With --http there are metrics for /metrics, even if no exporter is configured.
@@ -215,7 +233,7 @@ func (r *runner) run(cmd *cobra.Command) error {
 func (r *runner) gatewayConfig() gateway.Config {
 	return gateway.Config{
 		MaxBody: int64(r.message), MaxMemory: int64(r.memory), MemoryLimit: memlimit.Get(), OwnerRequests: r.ownerRequests, OwnerMemory: int64(r.ownerMemory),
-		Insecure: r.insecure, Origins: r.origins, Open: r.hosting.Open, Tools: r.offeredTools(),
+		Insecure: r.insecure, Origins: r.origins, Open: r.hosting.Open, Tools: r.offeredTools(), Hold: r.hold,
 		// Where apps are tried out, users must share what they will share on a server.
 		LocalOwners: r.hosting.isSupervised || r.child && len(r.apps.names) > 0,
 	}
@@ -251,6 +269,7 @@ func (r *runner) offeredTools() mcptool.Set {
 // when abort is closed.
 func (r *runner) serve(ctx context.Context, n *cluster.Node, f *httpServer, reloads *reloader, log *slog.Logger, abort <-chan struct{}) error {
 	pools := poolset.New(n, log)
+	pools.Hold = r.hold
 	defer r.serveJobs(n, pools, log)()
 	manager, err := r.newManager(n, pools, log)
 	if err != nil {

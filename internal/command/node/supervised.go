@@ -87,8 +87,8 @@ func explainExit(err error, show func(name, output string)) error {
 // isolate checks the flags of a supervised cluster, and removes the variables that belong to another cluster.
 func (l *local) isolate(cmd *cobra.Command) error {
 	flags := cmd.Flags()
-	if flags.Changed("config") || l.watchFile || len(l.apps) > 0 {
-		return cli.Errorf(cli.Usage, "leave out --config, --watch-config and --app", "--supervised takes its settings from standard input")
+	if flags.Changed("config") || l.watchFile || l.watchesCode || len(l.apps) > 0 {
+		return cli.Errorf(cli.Usage, "leave out --config, --watch-config, --reload and --app", "--supervised takes its settings from standard input")
 	}
 	if !flags.Changed("nodes") {
 		l.nodes = 1

@@ -39,6 +39,7 @@ func (s *Set) open(ctx context.Context, name string, cfg pool.Config) (*poolActo
 	err := s.launch(name, cfg, func(full pool.Config, log *slog.Logger) (err error) {
 		if cfg.PerKey {
 			p.keys = &keyedPool{}
+			full.Hold = p.keys.holdWith(s.Hold)
 			p.keys.Keyed, err = pool.NewKeyed(full, log, &s.byActor)
 		} else {
 			p.pool, err = pool.Start(ctx, full, log)
@@ -148,6 +149,7 @@ func (s *Set) launch(name string, cfg pool.Config, start func(pool.Config, *slog
 	cfg.Jobs = s.jobs
 	cfg.Waits = s.waits
 	cfg.Grants = s.Grants
+	cfg.Hold = s.Hold
 	begun := time.Now()
 	// Log: The workers of a pool take long to start.
 	late := time.AfterFunc(slowStart, func() { log.Info(MsgLoading) })

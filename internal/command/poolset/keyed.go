@@ -3,12 +3,15 @@ package poolset
 import (
 	"context"
 	"fmt"
+	"log/slog"
+	"maps"
 	"slices"
 	"sync/atomic"
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/job/pool"
+	"github.com/tandem-actors/tandem/worker"
 )
 
 // A keyedPool is a pool with per_key, which the node offers as a kind.
@@ -67,4 +70,35 @@ func (k *keyedPool) withdraw() {
 	done, cancel := context.WithCancel(context.Background())
 	cancel()
 	_ = k.remove(done) // The error says that keys still run.
+}
+
+// holdWith returns hold, which may be nil, for the keys of k. If the reload has replaced k, the job goes to the next actor of its key.
+func (k *keyedPool) holdWith(hold func(context.Context) error) func(context.Context) error {
+	if hold == nil {
+		return nil
+	}
+	return func(ctx context.Context) error {
+		err := hold(ctx)
+		if err == nil && k.isWithdrawn.Load() {
+			return fmt.Errorf("%w: a reload has replaced its pool", cluster.ErrDraining)
+		}
+		return err
+	}
+}
+
+// TryKey starts and ends one worker of a pool with per_key, for the key "reload-check". [Set.Update] starts none.
+func (s *Set) TryKey(ctx context.Context, name string, cfg pool.Config) error {
+	env := map[string]string{worker.EnvKey: "reload-check", worker.EnvKeyOwner: "", worker.EnvFence: "0"}
+	maps.Copy(env, cfg.Env)
+	cfg.Env = env
+	cfg.PerKey = false
+	cfg.SharedKeys = false
+	cfg.Workers = 1
+	return s.launch(name, cfg, func(full pool.Config, log *slog.Logger) error {
+		p, err := pool.Start(ctx, full, log)
+		if err != nil {
+			return err
+		}
+		return p.Close(ctx)
+	})
 }

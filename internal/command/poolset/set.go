@@ -35,6 +35,8 @@ type Set struct {
 	Grants *grant.Table
 	// Declare is called when a pool begins to load, and when it is ready or has changed. It may be nil.
 	Declare func(queue.Pool)
+	// Hold returns when a new job need not wait for a reload. It may be nil.
+	Hold func(context.Context) error
 	// TakeLent fetches the queued runs that jobs wait for; see [lend.Offer]. If it is nil at Start, jobs lend nothing.
 	TakeLent func(lend.Loan, lend.Hold)
 
@@ -146,13 +148,13 @@ type change struct {
 }
 
 // Update makes the node run the pools in configs, and describes the changes. Pools keep their workers if their settings
-// are the same, unless replaceAll is set.
+// are the same, unless replace names them.
 //
 // No pool changes before each changed one has a ready worker. If one has none, applied is false. After that, an error
 // means that an actor could not be registered.
-func (s *Set) Update(ctx context.Context, configs Configs, replaceAll bool) (described []string, applied bool, err error) {
+func (s *Set) Update(ctx context.Context, configs Configs, replace ...string) (described []string, applied bool, err error) {
 	s.forgetEnded()
-	changes, err := s.plan(configs, replaceAll)
+	changes, err := s.plan(configs, replace)
 	if err != nil {
 		return nil, false, err
 	}
@@ -217,14 +219,14 @@ func (s *Set) remove(p *poolActor) {
 }
 
 // plan returns the pools to start or change, or an error if one of them cannot work.
-func (s *Set) plan(configs Configs, replaceAll bool) (changes []*change, err error) {
+func (s *Set) plan(configs Configs, replace []string) (changes []*change, err error) {
 	affected := Configs{}
 	for _, name := range slices.Sorted(maps.Keys(configs)) {
 		c := &change{name: name, cfg: configs[name]}
 		if i := slices.IndexFunc(s.current, func(p *poolActor) bool { return p.name == name }); i >= 0 {
 			c.old = s.current[i]
 			switch was := c.old.cfg; {
-			case !replaceAll && c.old.outdated == nil && reflect.DeepEqual(was, c.cfg):
+			case !slices.Contains(replace, name) && c.old.outdated == nil && reflect.DeepEqual(was, c.cfg):
 				continue
 			case was.PerKey || c.cfg.PerKey: // A new pool takes the place of the old one.
 			case (was.Protocol == pool.Lines) == (c.cfg.Protocol == pool.Lines):

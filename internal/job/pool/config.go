@@ -2,6 +2,7 @@ package pool
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"maps"
@@ -154,6 +155,8 @@ type Config struct {
 	Grants *grant.Table `yaml:"-"`
 	// Waits lets jobs lend their places. It may be nil.
 	Waits *lend.Table `yaml:"-"`
+	// Hold is called before a job for a worker is queued, and may delay or refuse it. It may be nil.
+	Hold func(context.Context) error `yaml:"-"`
 	// MeterProvider gets the pool's metrics. If nil, the global one of OpenTelemetry does.
 	MeterProvider metric.MeterProvider `yaml:"-"`
 }

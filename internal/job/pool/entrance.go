@@ -114,6 +114,11 @@ func (s served) acceptJob(ctx context.Context, opener *child, sent value.Undecod
 		return null, err
 	}
 	defer s.leave(&s.jobs)
+	if hold := s.pool.config().Hold; hold != nil && !s.isLines {
+		if err := hold(ctx); err != nil {
+			return null, err
+		}
+	}
 	if s.pool.key != nil && opener != nil { // A drain waits for a stream as for any other job.
 		defer cluster.KeepAlive(ctx)()
 	}

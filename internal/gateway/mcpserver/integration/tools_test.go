@@ -72,7 +72,7 @@ func (w *world) testLatePool(a *agent) {
 	}
 	configs := maps.Clone(w.configs)
 	configs["late"] = configs["server"]
-	if _, _, err := w.pools.Update(a.Context(), configs, false); err != nil {
+	if _, _, err := w.pools.Update(a.Context(), configs); err != nil {
 		a.Fatal(err)
 	}
 	testkit.Retry(a, func() error { // The client has no list with this tool.
