@@ -69,7 +69,10 @@ func TestTypeScript(t *testing.T) {
 		t.Run("Node.js", func(t *testing.T) {
 			tests, err := filepath.Glob(filepath.Join(app, "*.test.js"))
 			succeed(t, err)
-			t.Log(runIn(t, app, env, "nodejs", append([]string{"--test", "--test-reporter=spec", "--test-timeout=240000"}, tests...)...))
+			drivers, err := filepath.Abs("../clients/typescript/lint/node_modules")
+			succeed(t, err)
+			withDrivers := append([]string{"NODE_PATH=" + drivers}, env...)
+			t.Log(runIn(t, app, withDrivers, "nodejs", append([]string{"--test", "--test-reporter=spec", "--test-timeout=240000"}, tests...)...))
 		})
 		t.Run("Chromium", func(t *testing.T) {
 			ctx, stop := context.WithTimeout(browser.Open(t, site.URL), npmTimeout)

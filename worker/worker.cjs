@@ -17,9 +17,11 @@
  *
  * When a job is canceled, job.signal aborts, and a generator ends at its next yield. Pass the signal to what you await,
  * and clean up in `finally`. The worker stays if the job leaves no thread, timer, request, connection or process
- * behind. To know that, serve installs an async hook and wraps methods of Worker and Socket; see Tracker.
+ * behind. To know that, serve installs an async hook and wraps methods of Worker and Socket; see Tracker. The driver pg
+ * takes no signal, so the worker cancels its queries; see Postgres.
  */
 const { AsyncResource, asyncWrapProviders, createHook, executionAsyncId, executionAsyncResource } = require("node:async_hooks");
+const Module = require("node:module");
 const { Socket } = require("node:net");
 const { performance } = require("node:perf_hooks");
 const { Readable } = require("node:stream");
@@ -254,16 +256,22 @@ class Connection {
 
 const owner = Symbol("the run that has caused an async resource");
 
+/** @returns {Run | undefined} */
+const currentRun = () => /** @type {any} */ (executionAsyncResource())[owner];
+
+/** Calls action, and makes run the owner of what it starts. @param {Run | undefined} run @param {() => any} action */
+const runAs = (run, action) => Object.assign(new AsyncResource("Tandem"), { [owner]: run }).runInAsyncScope(action);
+
 /** Knows what jobs have started and what of it still runs. */
 class Tracker {
   constructor() {
-    /** @type {Map<unknown, {run: Run, runs: () => unknown, resource?: any}>} By async id, or by a key of its own. */
-    this.work = new Map();
+    /** @type {Map<unknown, {run: Run, runs: () => unknown, resource?: any, stop?: (isLate: boolean) => void}>} */
+    this.work = new Map(); // By async id, or by a key of its own.
     this.pruneAt = 64;
     void process.stdout, process.stderr; // Node.js opens them at their first use, which must not be in a job.
     createHook({
       init: (id, type, _, /** @type {any} */ resource) => {
-        const run = /** @type {any} */ (executionAsyncResource())[owner];
+        const run = currentRun();
         if (run === undefined) return;
         resource[owner] = run;
         if (type !== "PROMISE" && run.tracked) this.add(id, type, run, resource);
@@ -281,17 +289,18 @@ class Tracker {
     const { work } = this;
     const { ref, write } = Socket.prototype;
     Socket.prototype.ref = /** @this {any} */ function () { // A pool calls this when it hands out an idle connection.
-      const run = /** @type {any} */ (executionAsyncResource())[owner];
+      const run = currentRun();
       const handle = this._handle?._parent ?? this._handle; // TLS wraps the handle.
       if (run?.tracked && handle?.hasRef?.() === false) work.set(handle, { run, runs: () => !this.destroyed && handle.hasRef() });
       return ref.call(this);
     };
+    if (process.env.TANDEM_KEY) return; // A message may need no answer, and a guess must not cost a key its state.
     /** @type {WeakMap<Socket, {read: number, turn: number, isOneWay: boolean}>} */
     const lastWrites = new WeakMap();
     Socket.prototype.write = function (/** @type {[any, any?, any?]} */ ...args) {
       const read = this.bytesRead;
       if (read > 0) { // Nobody waits for a peer that has never answered, or that gets messages in a row, such as logs.
-        const run = /** @type {any} */ (executionAsyncResource())[owner];
+        const run = currentRun();
         const [last, turn] = [lastWrites.get(this), executionAsyncId()];
         const isOneWay = last?.isOneWay || (last?.read === read && last.turn !== turn);
         lastWrites.set(this, { read, turn, isOneWay });
@@ -307,7 +316,7 @@ class Tracker {
     const { work } = this;
     const { postMessage } = Worker.prototype;
     Worker.prototype.postMessage = function (/** @type {[any, any?]} */ ...args) {
-      const run = /** @type {any} */ (executionAsyncResource())[owner];
+      const run = currentRun();
       if (run?.tracked) {
         let since = this.performance.eventLoopUtilization();
         const runs = () => {
@@ -364,6 +373,120 @@ class Tracker {
   }
 }
 
+/** Cancels the queries that canceled jobs have made with the driver pg. They would outlast even the worker. */
+class Postgres {
+  // The names of these fields depend on the version of pg.
+  static active = (/** @type {any} */ client) => (client._queryQueue ? client._activeQuery : client.activeQuery);
+  static queue = (/** @type {any} */ client) => client._queryQueue ?? client.queryQueue ?? [];
+  static last = (/** @type {any} */ client) => Postgres.queue(client).at(-1) ?? Postgres.active(client);
+
+  /** @param {Tracker} tracker */
+  constructor(tracker) {
+    this.work = tracker.work;
+    const watch = (/** @type {any} */ { filename, exports }) => {
+      if (filename?.endsWith("/pg/lib/client.js") && exports.prototype?.query) this.watchClients(exports.prototype);
+      if (filename?.endsWith("/pg-pool/index.js") && exports.prototype?._release) this.watchPools(exports.prototype);
+    };
+    const { _cache, prototype } = /** @type {any} */ (Module);
+    const { load } = prototype;
+    Object.values(_cache ?? {}).filter(Boolean).forEach(watch);
+    prototype.load = function (/** @type {any[]} */ ...args) { // A job may be the first to import the driver.
+      const result = load.apply(this, args);
+      watch(this);
+      return result;
+    };
+  }
+
+  /** The connections and timers of a pool belong to no job. A job's wait for a client counts. @param {any} pools */
+  watchPools(pools) {
+    const { work } = this;
+    const { connect, _release } = pools;
+    pools._release = function (/** @type {any[]} */ ...args) {
+      work.delete(args[0]);
+      return runAs(undefined, () => _release.apply(this, args));
+    };
+    pools.connect = function (/** @type {any} */ callback) {
+      const [run, request] = [currentRun(), {}];
+      if (run?.tracked) work.set(request, { run, runs: () => true });
+      const receive = (/** @type {any} */ client) => { // It counts until the job returns it.
+        if (work.delete(request) && run && client) work.set(client, { run, runs: () => !client._ending });
+        return client;
+      };
+      if (!callback) return runAs(undefined, () => connect.call(this)).then(receive).finally(receive);
+      return runAs(undefined, () => connect.call(this, (/** @type {any[]} */ ...args) => {
+        receive(args[1]);
+        runAs(run, () => callback(...args));
+      }));
+    };
+  }
+
+  /** @param {any} clients */
+  watchClients(clients) {
+    const { work } = this;
+    const { query } = clients;
+    const cancel = this.cancel.bind(this);
+    clients.query = function (/** @type {any[]} */ ...args) {
+      const [run, before] = [currentRun(), Postgres.last(this)];
+      // A callback would otherwise count for the job that has opened the connection.
+      const result = query.apply(this, args.map((arg) => (typeof arg === "function" ? AsyncResource.bind(arg) : arg)));
+      const made = Postgres.last(this);
+      if (run?.tracked && made !== before && !this.pipeline) {
+        const isCleanup = run.canceled;
+        const runs = () => Postgres.active(this) === made || Postgres.queue(this).includes(made);
+        const stop = (/** @type {boolean} */ isLate) => {
+          if (Postgres.active(this) === made && (isLate || !isCleanup) && !/^\s*rollback/i.test(made.text)) cancel(this, run);
+        };
+        work.set(made, { run, runs, stop });
+      }
+      return result;
+    };
+  }
+
+  /** Asks the server to end the active query of a client. @param {any} client @param {Run} run */
+  cancel({ connection, host, port, processID, secretKey }, run) {
+    const { stream } = connection;
+    if (stream.isPaused() || !(stream.remotePort || host.startsWith("/"))) return;
+    const request = Buffer.alloc(16); // A CancelRequest.
+    [16, 80877102, processID, secretKey].forEach((word, i) => request.writeInt32BE(word | 0, 4 * i));
+    stream.pause(); // Until the server has acted, the request could hit the next query, which may be another job's.
+    const socket = new Socket().on("error", () => {}).on("close", () => stream.resume());
+    socket.connect(stream.remotePort ? { host: stream.remoteAddress, port: stream.remotePort } : { path: `${host}/.s.PGSQL.${port}` });
+    socket.setTimeout(5000, () => socket.destroy()).resume().write(request);
+    run.isSafe = false;
+    process.off("unhandledRejection", Postgres.onUnhandled).on("unhandledRejection", Postgres.onUnhandled);
+    if (this.work.has(connection)) return;
+    const onReady = (/** @type {any} */ { status }) => {
+      if (status === "E") return; // Later jobs cannot use the connection until the failed transaction has ended.
+      this.work.delete(connection);
+      connection.off("readyForQuery", onReady);
+    };
+    this.work.set(connection, { run, runs: () => !stream.destroyed });
+    connection.on("readyForQuery", onReady);
+  }
+
+  /** A canceled query that nobody awaits must not end the process. @param {any} error @param {any} promise */
+  static onUnhandled(error, promise) {
+    const isExpected = error?.code === "57014" && promise[owner]?.canceled;
+    if (!isExpected && process.listenerCount("unhandledRejection") === 1) throw error;
+  }
+
+  /**
+   * Follows a canceled job. Short queries may end by themselves, and cleanup has more time.
+   * @param {Run} run
+   * @param {number} graceMs
+   */
+  async stop(run, graceMs) {
+    const late = performance.now() + graceMs / 3;
+    await sleep(Math.min(50, graceMs / 4));
+    while (run.tracked) {
+      for (const w of this.work.values()) {
+        if (w.run === run) w.stop?.(performance.now() > late);
+      }
+      await sleep(20);
+    }
+  }
+}
+
 let lastPause = 0; // When a generator last let the event loop turn.
 
 /** The state of a job. */
@@ -386,6 +509,7 @@ class Run {
     this.waiters = [];
     this.inputEnded = false;
     this.canceled = false;
+    this.isSafe = true; // Whether the job got errors only where it had to expect a cancel.
     this.over = false;
     this.tracked = true; // Whether the Tracker records what the job starts. The node may still ask after the job's end.
     /** @type {number | undefined} When the caller stops waiting, by performance.now. */
@@ -521,8 +645,7 @@ class Run {
 
 /** Returns what the client of the package tandem-actors passes on from the job that calls it, if any does. */
 function currentJob() {
-  /** @type {Run | undefined} */
-  const run = /** @type {any} */ (executionAsyncResource())[owner];
+  const run = currentRun();
   if (!run || run.over) return undefined;
   const { jobId, node, token, traceparent, baggage, signal } = run.job;
   return { jobId, node, token, traceparent, baggage, signal, deadline: run.deadline };
@@ -569,7 +692,7 @@ function serve(endpoints, { binary = false } = {}) {
   const unclean = new Map();
   const concurrency = Number(process.env.TANDEM_WORKER_CONCURRENCY ?? 1);
   const tracker = new Tracker();
-  const outside = new AsyncResource("Tandem"); // Its timers belong to no job.
+  const postgres = new Postgres(tracker);
   const connection = new Connection((frame, size) => {
     if (frame.frame === "ping") {
       connection.write('{"frame":"pong"}');
@@ -579,8 +702,9 @@ function serve(endpoints, { binary = false } = {}) {
       run.scope.runInAsyncScope(execute, null, run, frame);
     } else {
       runs.get(frame.id)?.receive(frame, size);
-      const ended = frame.frame === "cancel" && unclean.get(frame.id);
-      if (ended) void settle(ended);
+      const canceled = frame.frame === "cancel" ? runs.get(frame.id) ?? unclean.get(frame.id) : undefined;
+      if (canceled) void postgres.stop(canceled, frame.grace_ms ?? 0);
+      if (canceled?.over) void settle(canceled);
     }
   });
 
@@ -613,7 +737,7 @@ function serve(endpoints, { binary = false } = {}) {
     if (run.canceled) await nextTurn(); // Work that only waits for promises goes on to its next timer or request.
     let clean;
     while (!(clean = tracker.isClean(run)) && performance.now() < run.waitUntil) await sleep(2);
-    if (run.canceled) [kind, members, raw] = ["canceled", `,"safe":true${kind === "error" ? members : ""}`, undefined];
+    if (run.canceled) [kind, members, raw] = ["canceled", `,"safe":${run.isSafe}${kind === "error" ? members : ""}`, undefined];
     const others = tracker.others(run); // A result needs them too, because a cancel may be on its way.
     if (others.length > 0) members += `,"others":[${others}]`;
     run.over = true;
@@ -624,7 +748,7 @@ function serve(endpoints, { binary = false } = {}) {
     connection.write(`{"frame":"${kind}","id":${run.id},"clean":${clean}${members}}`, raw);
     if (connection.input.destroyed && runs.size === 0) process.exit();
     run.tracked = !clean && concurrency > 1;
-    if (run.tracked && run.canceled) outside.runInAsyncScope(settle, null, run);
+    if (run.tracked && run.canceled) runAs(undefined, () => settle(run));
     else if (run.tracked) unclean.set(run.id, run);
     for (const old of unclean.values()) {
       if (unclean.size <= concurrency) break;
@@ -636,7 +760,10 @@ function serve(endpoints, { binary = false } = {}) {
   connection.output.on("drain", () => runs.forEach((run) => run.window || run.notify()));
   connection.input.on("close", () => {
     if (runs.size === 0) process.exit();
-    runs.forEach((run) => run.cancel("the node is gone", 0));
+    for (const run of runs.values()) {
+      run.cancel("the node is gone", 0);
+      void postgres.stop(run, 1000);
+    }
     setTimeout(() => process.exit(), 1000);
   });
   connection.write(JSON.stringify({

@@ -1,11 +1,10 @@
 // Values, streams and cancels in the worker helper, and the same values in the client. These tests need no cluster.
 import assert from "node:assert/strict";
-import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { createServer } from "node:http";
-import { after, test } from "node:test";
-import { fileURLToPath } from "node:url";
+import { test } from "node:test";
 
+import { start } from "./frames.js";
 import { internal, serving } from "./mock.js";
 import { accepted, nest, refused } from "./values.js";
 
@@ -18,43 +17,7 @@ const server = createServer({ keepAliveTimeout: 600_000 }, ({ url }, response) =
 await once(server.listen(0, "127.0.0.1").unref(), "listening");
 server.on("connection", (socket) => socket.unref());
 
-const program = [fileURLToPath(new URL("subject.mjs", import.meta.url)), server.address().port];
-const stdio = ["ignore", "ignore", "inherit", "pipe", "pipe"];
-const worker = spawn(process.execPath, program, { stdio, env: { ...process.env, TANDEM_WORKER: "1" } });
-after(() => worker.kill());
-
-async function* read() {
-  let data = Buffer.alloc(0);
-  for await (const chunk of worker.stdio[4]) {
-    data = Buffer.concat([data, chunk]);
-    while (data.length >= 4 && data.length >= 4 + data.readUInt32BE()) {
-      const end = 4 + data.readUInt32BE();
-      yield JSON.parse(data.subarray(4, end));
-      data = data.subarray(end);
-    }
-  }
-}
-
-function send(frame) {
-  const data = Buffer.from("size" + JSON.stringify(frame));
-  data.writeUInt32BE(data.length - 4);
-  worker.stdio[3].write(data);
-}
-
-const frames = read();
-const hello = (await frames.next()).value;
-let id = 0;
-
-/** Returns the last frame of a job, with its items. With a grace, it cancels the job at its first item. */
-async function run(endpoint, arg, grace) {
-  send({ frame: "call", id: ++id, endpoint, arg });
-  for (const items = []; ; ) {
-    const { value: frame } = await frames.next();
-    if (frame.frame !== "message") return { ...frame, items };
-    items.push(frame.value);
-    if (grace) send({ frame: "cancel", id, grace_ms: grace });
-  }
-}
+const { hello, run } = await start("subject.mjs", [server.address().port]);
 
 test("a value that JSON would lose fails by the name of its field", async (t) => {
   const { client } = await serving(t, []);
@@ -96,6 +59,12 @@ for (const [sender, path] of [["fetch", "/part"], ["http", "/part"], ["socket", 
     assert.equal((await run("request", { sender, paths: [path] }, 100)).clean, false);
   });
 }
+
+test("a single message without an answer does not cost a key its worker", async (t) => {
+  const { run } = await start("subject.mjs", [server.address().port], { TANDEM_KEY: "ann" }, t);
+  await run("request", { sender: "socket", paths: ["/whole"] }, 1);
+  assert.equal((await run("request", { sender: "socket", paths: ["/never"] }, 5000)).clean, true);
+});
 
 test("messages that get no answers leave a job clean", async () => {
   await run("request", { sender: "socket", paths: ["/never"] }, 1);
