@@ -8,8 +8,7 @@ import (
 )
 
 const (
-	// Limit (pools): Wait for a pool, an app or an actor whose last node has stopped or died: {}. Jobs then fail with
-	// `actor-not-found`.
+	// absenceTime is how long a name that has gone with its node is expected back.
 	absenceTime = time.Minute
 	// maxAbsent is how many such names a registrar remembers. Further ones count as unknown.
 	maxAbsent = 1 << 14

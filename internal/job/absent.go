@@ -11,9 +11,12 @@ import (
 )
 
 const (
-	absentPause = 250 * time.Millisecond // Between two searches for a pool that is expected back.
-	// maxAbsence ends the wait if registrars do not: they may be gone, or unable to evict a silent node.
-	maxAbsence = 2 * time.Minute
+	// Limit (pools): Wait for a pool, an app or an actor whose last node has stopped or died: {}. Jobs then fail with
+	// `actor-not-found`.
+	maxAbsence = time.Minute
+	// The pause between two searches grows with the wait, because each search of each job asks the registrars.
+	minAbsentPause = 250 * time.Millisecond
+	maxAbsentPause = 2 * time.Second
 )
 
 // A Search finds an actor for one job. It waits for a name that has just gone with its node; see [cluster.Node.Expects].
@@ -34,7 +37,7 @@ func (s *Search) Spread(ctx context.Context, do func(*cluster.Portal) (mayHaveBe
 		s.endWait()
 		s.notify(place)
 	})
-	for isLast := false; ; {
+	for {
 		mayHaveBegun := false
 		err := s.Node.Spread(ctx, s.Name, func(p *cluster.Portal) (err error) {
 			s.endWait()
@@ -44,19 +47,17 @@ func (s *Search) Spread(ctx context.Context, do func(*cluster.Portal) (mayHaveBe
 		if err == nil || mayHaveBegun || ctx.Err() != nil || !suggestsAbsence(err) {
 			return err
 		}
-		if isLast && s.unlist != nil {
-			return fmt.Errorf("%w; its node has stopped, and it is not back after %v", err, time.Since(s.since).Round(time.Second))
-		}
-		isExpected, doubt := s.Node.Expects(ctx, s.Name)
-		if s.unlist == nil {
-			if !isExpected {
+		if s.unlist == nil { // It asks only once, because a registrar that restarts forgets the name.
+			if isExpected, _ := s.Node.Expects(ctx, s.Name); !isExpected { // Without an answer, err is all that is known.
 				return cmp.Or(context.Cause(ctx), err)
 			}
 			s.beginWait(ctx)
 		}
-		// One more search follows, because a silent node may just have answered again.
-		isLast = !isExpected && doubt == nil || time.Since(s.since) >= maxAbsence
-		if sleep.For(ctx, absentPause) != nil {
+		waited := time.Since(s.since)
+		if waited >= maxAbsence {
+			return fmt.Errorf("%w; its node has stopped, and it is not back after %v", err, waited.Round(time.Second))
+		}
+		if sleep.For(ctx, min(minAbsentPause+waited/8, maxAbsentPause)) != nil {
 			return fmt.Errorf("wait for %q, whose node has stopped: %w", s.Name, context.Cause(ctx))
 		}
 	}

@@ -44,6 +44,23 @@ func TestRun_waitsForAnActorWhoseNodeRestarts(t *testing.T) {
 	}
 }
 
+func TestRun_keepsWaitingWhenRegistrarsForgetTheName(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.spawn("calc")
+		w.must(w.far.Close())
+		time.Sleep(50 * time.Second)
+		ended := make(chan job.End, 1)
+		go func() { ended <- w.run(call("calc", "run", "21")) }()
+		time.Sleep(30 * time.Second)
+		if isExpected, err := w.near.Expects(w.Context(), "calc"); isExpected || err != nil {
+			w.Errorf("Expects = %t, %v; want that the name is forgotten", isExpected, err)
+		}
+		w.far = w.cluster.Node("again")
+		w.spawn("calc", double.Serve(twice))
+		w.must((<-ended).Err)
+	})
+}
+
 func TestRun_waitsOnlyForExpectedNamesAndNotForEver(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.spawn("calc")
@@ -64,7 +81,7 @@ func TestRun_waitsOnlyForExpectedNamesAndNotForEver(t *testing.T) {
 			{"removed", time.Second, false, false, job.CodeActorNotFound},
 			{"calc", time.Second, true, false, job.CodeBusy},
 			{"calc", time.Second, false, true, job.CodeDeadline},
-			{"calc", time.Minute, false, true, job.CodeActorNotFound},
+			{"calc", 2 * time.Minute, false, true, job.CodeActorNotFound},
 			{"calc", time.Second, false, false, job.CodeActorNotFound},
 		} {
 			hasWaited := false
