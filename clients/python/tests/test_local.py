@@ -64,6 +64,8 @@ def test_clusters_start_and_close_in_any_thread_and_order():
     assert tandem.Client().exec("who", on_behalf_of="bob").stdout.startswith(b"web/bob")
     with pytest.raises(tandem.Denied, match="without a slash"), second.client(owner="web/bob") as client:
         client.exec("who")
+    with first, pytest.raises(tandem.Denied), tandem.Client() as client:  # It is not the owner of the other cluster.
+        client.exec("who")
     asyncio.run(asyncio.to_thread(second.close))
     assert not {"TANDEM_GATEWAY", "TANDEM_TOKEN"} & os.environ.keys()
 

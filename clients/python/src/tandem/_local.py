@@ -74,7 +74,7 @@ class Cluster:
             self._default_owner = addresses.get("owner", "")
             token = self._token(self._owner)
             stop.callback(_override("TANDEM_GATEWAY", self.url))
-            if self._owner:
+            if self._owner or "TANDEM_TOKEN" in _replaced:  # Another local cluster may have set its owner.
                 stop.callback(_override("TANDEM_TOKEN", token))
             for app in self._apps:
                 stop.callback(_override(app, Connection(app._connection.max_calls, url=self.url, token=token)))
