@@ -62,7 +62,7 @@ func (m *Machine) Status(now time.Time, id uint64) (s spread.Status, ok bool) {
 func (m *Machine) dispatch() {
 	g := m.current
 	for m.queue.Len() > 0 {
-		id, isInvite, ok := m.queue.Next(m.now, m.free(), m.prefetch())
+		id, isInvite, ok := m.queue.Next(m.now, m.freeForQueue(), m.prefetch())
 		switch {
 		case !ok:
 			return

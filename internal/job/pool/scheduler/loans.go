@@ -41,9 +41,10 @@ type loan struct {
 	Loan
 	id      uint64
 	caller  identity.UUID
-	startAt time.Time // From when a worker may start for it.
-	until   time.Time // When its hold ends; zero until it is granted.
-	worker  *worker   // The one that is held. With PerJob, it stays nil.
+	startAt time.Time   // From when a worker may start for it.
+	until   time.Time   // When its hold ends; zero until it is granted.
+	worker  *worker     // The one that is held. With PerJob, it stays nil.
+	gen     *generation // The one that has granted it.
 }
 
 func (l *loan) isGranted() bool { return !l.until.IsZero() }
@@ -68,15 +69,36 @@ const (
 // Room reports whether no job can begin before one ends, except with an urgent loan, and what prevents that.
 func (m *Machine) Room() (isFull bool, o Obstacle) {
 	isLimited := m.current.Policy.Workers > 0 && m.queue.Len() > 0 && m.queue.Held() == 0
-	isFull = !m.lending.isMoving && (isLimited || m.free()+m.expected(true) == 0)
+	isFull = !m.lending.isMoving && (isLimited || m.freeForQueue()+m.expected(true) == 0)
 	switch s := m.takeStock(); {
-	case m.furtherWithRoom() != nil || s.stopping > 0:
+	case s.spare > 0 || m.furtherWithRoom() != nil || s.stopping > 0:
 	case m.now.Before(m.lending.pausedUntil):
 		o = CannotStart
 	case s.workers >= m.current.Further:
 		o = AtLimit
 	}
 	return isFull, o
+}
+
+// freeForQueue is free without the places of jobs that have outlasted their lenders in a further worker.
+func (m *Machine) freeForQueue() int {
+	n := m.free()
+	for _, w := range m.workers {
+		if n == 0 || !w.gen.isFurther {
+			continue
+		}
+		for _, j := range w.jobs {
+			if n > 0 && !m.isRunning(j.lender) {
+				n--
+			}
+		}
+	}
+	return n
+}
+
+// isRunning reports whether the job id has a worker.
+func (m *Machine) isRunning(id uint64) bool {
+	return slices.ContainsFunc(m.workers, func(w *worker) bool { return w.find(id) >= 0 })
 }
 
 // borrow adds a loan.
@@ -131,9 +153,9 @@ func (m *Machine) settleLoan(l *loan) bool {
 	switch {
 	case m.closed:
 		m.endLoan(l, PoolClosed)
-	case l.Job != 0 && !isQueued && slices.ContainsFunc(m.workers, func(w *worker) bool { return w.find(l.Job) >= 0 }):
+	case l.Job != 0 && !isQueued && m.isRunning(l.Job):
 		m.endLoan(l, Done)
-	case m.isPast(l.until), l.worker != nil && !l.worker.serves():
+	case m.isPast(l.until), l.isGranted() && l.gen != m.current, l.worker != nil && !l.worker.serves():
 		m.endLoan(l, Returned)
 	case l.isGranted() && isQueued && m.queue.Withdraw(l.Job):
 		m.beginLoan(l)
@@ -175,6 +197,11 @@ func (m *Machine) takeStock() stock {
 		s.spare = m.free() - m.queue.Held()
 	}
 	for _, w := range m.workers {
+		for _, j := range w.jobs {
+			if j.lender != 0 && m.takesPlace(w) && !m.isPast(j.turnEnd) {
+				s.lenders[j.lender] = true
+			}
+		}
 		if !w.gen.isFurther {
 			continue
 		}
@@ -184,29 +211,33 @@ func (m *Machine) takeStock() stock {
 		} else if len(w.jobs) == 0 && !w.serves() {
 			s.coming += w.gen.Concurrency
 		}
-		for _, j := range w.jobs {
-			if !m.isPast(j.turnEnd) {
-				s.lenders[j.lender] = true
-			}
-		}
 	}
 	for _, l := range m.lending.loans {
 		if l.isGranted() && l.worker == nil {
 			s.workers++
 		}
-		if l.isGranted() && (l.worker == nil || l.worker.gen.isFurther) {
+		if l.isGranted() && m.takesPlace(l.worker) {
 			s.lenders[l.Lender] = true
 		}
 	}
 	return s
 }
 
+// takesPlace reports whether a loan of w, which may be nil, uses up the place of its lender. That of an ordinary worker
+// does only if owners have a limit.
+func (m *Machine) takesPlace(w *worker) bool {
+	return w == nil || w.gen.isFurther || m.current.Policy.Workers > 0
+}
+
 // provide grants l, or starts a worker for it. It returns false if l has to wait for the end of a job.
 func (m *Machine) provide(l *loan, s *stock) bool {
 	g := m.current
-	if s.spare > 0 {
+	if s.spare > 0 && (g.Policy.Workers == 0 || l.IsUrgent || !s.lenders[l.Lender]) {
 		s.spare--
 		m.grant(l, m.pick())
+		if m.takesPlace(l.worker) {
+			s.lenders[l.Lender] = true
+		}
 		return true
 	}
 	if !l.IsUrgent && (s.lenders[l.Lender] || 2*len(s.lenders) >= g.Further*g.Concurrency) {
@@ -235,6 +266,7 @@ func (m *Machine) provide(l *loan, s *stock) bool {
 // grant holds w for the job of l, and invites its caller.
 func (m *Machine) grant(l *loan, w *worker) {
 	l.worker, l.until = w, m.now.Add(loanHold)
+	l.gen = m.current
 	if w != nil {
 		w.held++
 	}

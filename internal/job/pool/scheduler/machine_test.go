@@ -31,6 +31,7 @@ type simulation struct {
 	invited  map[uint64]bool // Those that are waiting callers, and whether they were invited.
 	ran      map[uint64]bool // The jobs that have had a worker.
 	workers  map[uint64]*process
+	lends    bool // Jobs lend their places.
 	log      []any
 }
 
@@ -42,6 +43,8 @@ type process struct {
 	retired                   bool
 	jobs, unanswered, cleaned []uint64
 }
+
+func (w *process) isFurther() bool { return w.slot >= w.rules.Workers }
 
 func newSimulation(r Rules, reloads ...Rules) (*simulation, error) {
 	s := &simulation{
@@ -63,6 +66,7 @@ func (s *simulation) inputs(maxJobs uint64) []Input {
 	if s.jobs < maxJobs {
 		caller := spread.Caller{ID: identity.UUID{1 + byte(s.jobs%2)}, Owner: ownerOf(s.jobs + 1)}
 		in = append(in, Input{Event: Submitted, Job: s.jobs + 1, Caller: caller}, Input{Event: Joined, Job: s.jobs + 1, Caller: caller, Ask: spread.Ask{Queues: 1}})
+		in = append(in, s.loans(caller)...)
 	}
 	for _, job := range slices.Sorted(maps.Keys(s.open)) {
 		invited, isCaller := s.invited[job]
@@ -88,6 +92,20 @@ func (s *simulation) inputs(maxJobs uint64) []Input {
 	}
 	if !s.closed {
 		in = append(in, Input{Event: Closed})
+	}
+	return in
+}
+
+// loans returns a loan to caller for each job that runs.
+func (s *simulation) loans(caller spread.Caller) (in []Input) {
+	for _, job := range slices.Sorted(maps.Keys(s.open)) {
+		if s.lends && s.ran[job] {
+			l := &Loan{Lender: job, Job: s.jobs, IsUrgent: len(s.log)%2 == 0, IsStream: len(s.log)%3 == 0}
+			if _, isCaller := s.invited[l.Job]; isCaller {
+				l.Job = 0
+			}
+			in = append(in, Input{Event: Borrowed, Job: s.jobs + 1, Caller: caller, Loan: l})
+		}
 	}
 	return in
 }
@@ -132,10 +150,10 @@ func (s *simulation) happen(in Input) error {
 		if at := s.m.Wake(); !at.IsZero() {
 			s.now = at
 		}
-	case Submitted, Joined:
+	case Submitted, Joined, Borrowed:
 		s.jobs++
 		s.open[in.Job] = true
-		if in.Event == Joined {
+		if in.Event != Submitted {
 			s.invited[in.Job] = false
 		}
 	case Canceled, Killed:
@@ -230,8 +248,17 @@ func (s *simulation) start(o Order) (wrong string) {
 	if o.Trial {
 		w.rules = s.trial
 	}
-	if s.workers[o.Worker] != nil || s.closed || o.Slot >= w.rules.Workers || (o.Job != 0) != w.rules.PerJob {
+	if s.workers[o.Worker] != nil || s.closed || (o.Job != 0) != w.rules.PerJob {
 		return "this worker must not start"
+	}
+	further := 0
+	for _, other := range s.workers {
+		if other.isFurther() {
+			further++
+		}
+	}
+	if w.isFurther() && (!s.lends || further >= w.rules.Further) {
+		return "too many further workers"
 	}
 	for _, other := range s.workers {
 		a, b := w.rules.Variables, other.rules.Variables
@@ -267,7 +294,7 @@ func (s *simulation) end(o Order, in Input) (wrong string) {
 	switch {
 	case !s.open[o.Job]:
 		return "the job has ended before"
-	case o.Reason == Done && (s.canceled[o.Job] || isCaller && !invited):
+	case o.Reason == Done && (s.canceled[o.Job] || isCaller && !invited && !s.lends):
 		return "the job cannot be done"
 	case o.Reason == Refused && in.Event == Configured:
 		return "a reload has lost a waiting job"
@@ -294,7 +321,7 @@ func (s *simulation) check() error {
 			running[ownerOf(job)]++
 		}
 	}
-	if limit := r.Policy.Workers; limit > 0 && max(running["0"], running["1"]) > limit {
+	if limit := r.Policy.Workers; limit > 0 && !s.lends && max(running["0"], running["1"]) > limit {
 		return s.errorf("owners run %v jobs", running)
 	}
 	if n := s.m.Stats().Queued; len(s.reloads) == 0 && n > r.Queue+r.Workers*r.Concurrency {
@@ -322,6 +349,9 @@ func (s *simulation) settle() error {
 			return err
 		}
 	}
+	if len(s.m.lending.loans) > 0 || slices.ContainsFunc(s.m.workers, func(w *worker) bool { return w.held != 0 }) {
+		return s.errorf("a loan or its hold is left")
+	}
 	if err := s.happen(Input{Event: Closed}); err != nil {
 		return err
 	}
@@ -346,6 +376,8 @@ func drawRules(t *rapid.T, perJob bool, policy spread.Policy) Rules {
 	r := Rules{Workers: rapid.IntRange(1, 3).Draw(t, "workers"), Concurrency: 1, Queue: rapid.IntRange(0, 3).Draw(t, "queue"), PerJob: perJob, Policy: policy}
 	if rapid.Bool().Draw(t, "has variables") {
 		r.Variables = rapid.Permutation([]string{"a", "b", "c", "d"}).Draw(t, "variables")[:r.Workers]
+	} else {
+		r.Further = rapid.IntRange(0, 4).Draw(t, "further")
 	}
 	if perJob {
 		return r
@@ -360,8 +392,8 @@ func drawRules(t *rapid.T, perJob bool, policy spread.Policy) Rules {
 	return r
 }
 
-// Scenarios J-10, J-13, J-21 in random order, with reloads: each job ends once, no stopped worker gets a job, and
-// no two live workers share a slot.
+// Scenarios J-10, J-13, J-21 in random order, with reloads and loans: each job ends once, no stopped worker gets a job,
+// and no two live workers share a slot.
 func TestMachine_J10_J13_J21_randomInterleavings(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var policy spread.Policy
@@ -371,6 +403,7 @@ func TestMachine_J10_J13_J21_randomInterleavings(t *testing.T) {
 		perJob := rapid.IntRange(0, 3).Draw(t, "per job") == 3
 		rules := rapid.SliceOfN(rapid.Custom(func(t *rapid.T) Rules { return drawRules(t, perJob, policy) }), 1, 3).Draw(t, "rules")
 		s, err := newSimulation(rules[0], rules[1:]...)
+		s.lends = rapid.Bool().Draw(t, "lends")
 		for steps := rapid.IntRange(0, 300).Draw(t, "steps"); steps > 0 && err == nil; steps-- {
 			all := s.inputs(1000)
 			if !s.closed && rapid.IntRange(0, 50).Draw(t, "close") < 50 {

@@ -21,7 +21,7 @@ func (m *Machine) configure(r Rules) {
 	if r.PerJob && r.Variables == nil {
 		size = 0
 		for _, w := range m.workers { // Each slot that conflicts with an old worker needs an entry, see vacancies.
-			size = max(size, min(max(w.slot+1, len(w.gen.Variables)), r.Workers))
+			size = max(size, min(max(w.gen.firstSlot+w.slot+1, len(w.gen.Variables)), r.Workers))
 		}
 	}
 	g.slots = make([]slot, size)
@@ -130,9 +130,8 @@ func (m *Machine) isVacant(g *generation, i int) bool {
 
 // conflicts reports whether slot i of a and slot k of b must not have workers at the same time.
 func conflicts(a *generation, i int, b *generation, k int) bool {
+	i, k = a.firstSlot+i, b.firstSlot+k
 	switch {
-	case a.isFurther || b.isFurther:
-		return false
 	case a == b:
 		return i == k
 	case a.Variables == nil && b.Variables == nil:
