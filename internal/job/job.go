@@ -32,6 +32,8 @@ type Job struct {
 	done     chan struct{}              // Closed when Run has ended.
 	failure  error                      // That of Run; valid once done is closed.
 	input    input
+	sender   *grant.Grant // That of the job which has sent the request, or nil.
+	hasSlot  bool         // The table's mu guards it.
 	listed   work.Request // For the role ForNode.
 
 	mu      sync.Mutex      // Guards what follows.

@@ -15,6 +15,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/value"
 	"github.com/tandem-actors/tandem/internal/job"
+	"github.com/tandem-actors/tandem/internal/job/grant"
 )
 
 // A world has a node with a table of jobs, and a node for actors.
@@ -333,6 +334,29 @@ func TestTable_admitsCancelersWhenFull(t *testing.T) {
 			if code := job.CodeOf(err, identity.ActorID{}); code != job.CodeStopping {
 				w.Errorf("a closed table gives %v, with the code %s", err, code)
 			}
+		}
+	})
+}
+
+// noSlots refuses every request.
+type noSlots struct{ *testing.T }
+
+func (noSlots) TakeRequest(_, _ string) error { return cluster.ErrBusy }
+func (s noSlots) Release(string, int64)       { s.Error("a slot was released, but none was taken") }
+
+func TestTable_admitsOneRequestOfEachJobWhenFull(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.table.Slots = noSlots{w.T}
+		a, b := new(grant.Grant), new(grant.Grant)
+		var admitted []int
+		for i, sender := range []*grant.Grant{nil, a, a, b} {
+			if j, err := w.table.Begin(grant.With(w.Context(), sender), w.near, job.Request{By: "ann"}); err == nil {
+				w.Cleanup(j.Close)
+				admitted = append(admitted, i)
+			}
+		}
+		if !slices.Equal(admitted, []int{1, 3}) {
+			w.Errorf("the requests %v were admitted, want 1 and 3", admitted)
 		}
 	})
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/job/grant"
 	"github.com/tandem-actors/tandem/internal/job/parent"
 )
 
@@ -68,7 +69,7 @@ func (t *Table) Begin(ctx context.Context, n *cluster.Node, r Request) (*Job, er
 	if r.ID == (identity.UUID{}) {
 		r.ID = identity.New()
 	}
-	j := &Job{Request: r, Since: time.Now(), table: t, node: n, done: make(chan struct{})}
+	j := &Job{Request: r, Since: time.Now(), table: t, node: n, sender: grant.Of(ctx), done: make(chan struct{})}
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	switch {
@@ -79,10 +80,12 @@ func (t *Table) Begin(ctx context.Context, n *cluster.Node, r Request) (*Job, er
 	case t.all == nil:
 		t.all = make(map[identity.UUID]*Job)
 	}
-	if t.countsSlot(j) {
-		if err := t.Slots.TakeRequest(Owner(r.By), "running"); err != nil {
+	if t.Slots != nil && j.Role != Canceler {
+		err := t.Slots.TakeRequest(Owner(r.By), "running")
+		if err != nil && !t.isOnlyRequest(j) {
 			return nil, err
 		}
+		j.hasSlot = err == nil
 	}
 	if err := j.register(ctx); err != nil {
 		t.freeSlot(j)
@@ -92,10 +95,22 @@ func (t *Table) Begin(ctx context.Context, n *cluster.Node, r Request) (*Job, er
 	return j, nil
 }
 
-func (t *Table) countsSlot(j *Job) bool { return t.Slots != nil && j.Role != Canceler }
+// isOnlyRequest reports whether j comes from the job of a pool that has no other request. Then it needs no slot, because
+// all requests that have one may wait for that job. mu is held.
+func (t *Table) isOnlyRequest(j *Job) bool {
+	if j.sender == nil {
+		return false
+	}
+	for _, other := range t.all {
+		if other.sender == j.sender {
+			return false
+		}
+	}
+	return true
+}
 
 func (t *Table) freeSlot(j *Job) {
-	if t.countsSlot(j) {
+	if j.hasSlot {
 		t.Slots.Release(Owner(j.By), 1)
 	}
 }
