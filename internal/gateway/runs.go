@@ -109,6 +109,9 @@ func (g *Gateway) getRun(ctx context.Context, in *getRunInput) (*output[RunState
 	if err != nil {
 		return nil, err
 	}
+	if wait == 0 {
+		lendToPolled(ctx, n, run)
+	}
 	end, room := runs.End{Run: run}, answerRoom{g.newOutput(ctx), costJSON}
 	// The list has only the state. For the result, and to wait, ask the node of the run or the history.
 	if run.State == journal.RunOK && api.MayRead(ctx, run) || !run.IsOver() && wait > 0 {

@@ -36,6 +36,13 @@ def beside_a_stream() -> int:
         return [pid.remote() for _ in itertools.islice(values, 2)][0]  # noqa: RUF015
 
 
+def polled(function, count: int) -> int:
+    runs = [function.queue() for _ in range(count)]
+    while {run.status().state for run in runs} & {"queued", "running"}:
+        time.sleep(0.05)
+    return runs[0].result()
+
+
 WAYS = {
     "remote": lambda: pid.remote(),
     "timeout": lambda: pid.options(timeout=100).remote(),
@@ -45,6 +52,8 @@ WAYS = {
     "stream": beside_a_stream,
     "start": lambda: pid.start().result(),
     "queue": lambda: pid.queue().result(),
+    "polls": lambda: polled(pid, 17),  # More than a job waits for at once.
+    "polls of an app": lambda: polled(back, 1),
     "entity": lambda: Key.of("back").back.remote(),
     "run of an entity": lambda: Key.of("back").back.start().result(),
     "app": lambda: back.remote(),
@@ -106,7 +115,7 @@ def visit(key: str) -> int:
     return Key.of(key).pid.remote()
 
 
-@app.entity
+@app.entity(workers=2)
 class Key:
     def pid(self) -> int:
         return os.getpid()
@@ -117,6 +126,9 @@ class Key:
     def back_after(self, own: Path, other: Path) -> int:
         meet(own, other)
         return pid.remote()
+
+    def through(self, keys: list[str]) -> int:
+        return Key.of(keys[0]).through.remote(keys[1:]) if keys else os.getpid()
 
     def around(self) -> int:
         return visit.remote(tandem.current_entity().key)

@@ -82,6 +82,11 @@ class TestOneMachine:
             key.around.remote()
         assert key.pid.remote() == before
 
+    def test_a_new_key_is_refused_if_all_keys_wait_for_it(self):
+        assert Key.of("a").through.remote(["back"])
+        with pytest.raises(tandem.RemoteError, match=r"back/through -> \S+third/through; there is no room"):
+            Key.of("a").through.remote(["back", "third"])
+
     def test_of_two_keys_that_call_each_other_one_is_refused(self, tmp_path):
         with ThreadPoolExecutor() as threads:
             pairs = ("a", "back"), ("back", "a")

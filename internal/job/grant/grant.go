@@ -50,7 +50,7 @@ type Grant struct {
 	// The table's mu guards what follows. Most jobs call nothing, so these are made on first use.
 	life context.Context // Done when the job has ended.
 	end  context.CancelCauseFunc
-	runs map[identity.UUID]struct{}
+	runs map[identity.UUID]bool // True for those that it has polled.
 }
 
 // Life returns a context that is done when the job has ended. Its cause is then a [*cluster.Canceled] that says so.
@@ -80,9 +80,20 @@ func (g *Grant) AddRun(id identity.UUID) {
 	g.table.mu.Lock()
 	defer g.table.mu.Unlock()
 	if g.runs == nil {
-		g.runs = make(map[identity.UUID]struct{})
+		g.runs = make(map[identity.UUID]bool)
 	}
-	g.runs[id] = struct{}{}
+	g.runs[id] = false
+}
+
+// NotePoll records that the job has asked for the state of a run from AddRun, and reports whether it has done so before.
+func (g *Grant) NotePoll(id identity.UUID) (isRepeat bool) {
+	g.table.mu.Lock()
+	defer g.table.mu.Unlock()
+	isRepeat, ok := g.runs[id]
+	if ok {
+		g.runs[id] = true
+	}
+	return isRepeat
 }
 
 // HasRun reports whether AddRun has recorded id.

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/lease"
 )
 
 // This file is pure. It finds lenders and cycles in what the nodes say about their waiting jobs.
@@ -17,6 +18,9 @@ type site struct {
 }
 
 func siteOf(actor identity.ActorID) site { return site{actor.Name, actor.Node} }
+
+// hostSite names all keys that host has started. After a reload, old keys take no room from the new host.
+func hostSite(host identity.ActorID) site { return site{host.UUID.String(), host.Node} }
 
 // A poolView describes a pool in which jobs wait for other work. Nodes send it to each other.
 type poolView struct {
@@ -44,12 +48,17 @@ type waitView struct {
 	targets []site // The pools that could do the work; nil if they are not known.
 }
 
+// needsKey reports whether the work is for an entity that has not been found or started yet.
+func (w *waitView) needsKey() bool { return lease.IsEntity(w.Work.Actor) && w.At == site{} }
+
 // A graph says which jobs wait for which.
 type graph struct {
 	pools   map[site]*poolView
 	waits   []*waitView
 	waiters map[identity.UUID]*jobView // By the id of the work for which they wait.
 	doers   map[identity.UUID]*jobView // By the id of the work that they do.
+
+	ignoresPolls bool
 }
 
 func newGraph() *graph {
@@ -60,6 +69,9 @@ func newGraph() *graph {
 func (g *graph) add(pools []*poolView) {
 	for _, p := range pools {
 		g.pools[p.Site] = p
+		if p.Room.Keys > 0 {
+			g.addKey(p)
+		}
 		for _, j := range p.Jobs {
 			j.pool = p
 			g.doers[j.Job.Caller] = j
@@ -69,6 +81,17 @@ func (g *graph) add(pools []*poolView) {
 				g.waits = append(g.waits, w)
 			}
 		}
+	}
+}
+
+// addKey adds the job of a key to its host, which counts as a pool with one worker for each key that it may have.
+func (g *graph) addKey(key *poolView) {
+	s := hostSite(key.Room.Host)
+	if g.pools[s] == nil {
+		g.pools[s] = &poolView{Site: s, Room: Room{Running: key.Room.Keys, IsFull: true}}
+	}
+	if key.Room.Running == len(key.Jobs) {
+		g.pools[s].Jobs = append(g.pools[s].Jobs, key.Jobs...)
 	}
 }
 
@@ -92,6 +115,9 @@ func (g *graph) lender(w *waitView) *jobView {
 
 // blockers returns the jobs of which one must end before w can. It returns nil if w may end without any job of g.
 func (g *graph) blockers(w *waitView) (jobs []*jobView) {
+	if w.Work.IsPolled && g.ignoresPolls {
+		return nil
+	}
 	if j := g.doers[w.Work.ID]; j != nil {
 		return []*jobView{j}
 	}
@@ -139,9 +165,18 @@ type knot struct {
 	cycle  []*jobView // From a job that is in the way to the job of the wait.
 }
 
-// findKnot returns where to undo a deadlock, or nil if there is none. Nodes that see the same choose the same. A
-// further worker is better than a refusal. The deepest work comes first, because it is the closest to freeing a worker.
+// findKnot returns where to undo a deadlock, or nil. Polls can cause a loan, but no refusal, because they may stop.
 func (g *graph) findKnot() *knot {
+	if k := g.chooseKnot(); k == nil || k.lender != nil {
+		return k
+	}
+	g.ignoresPolls = true
+	return g.chooseKnot()
+}
+
+// chooseKnot is findKnot for the waits that count now. Nodes that see the same choose the same. A
+// further worker is better than a refusal. The deepest work comes first, because it is the closest to freeing a worker.
+func (g *graph) chooseKnot() *knot {
 	g.markStuck()
 	var lendable, others []*knot
 	for _, w := range g.waits {
@@ -203,8 +238,13 @@ func (k *knot) refusal() *CycleError {
 		}
 	}
 	full := k.cycle[0].pool
-	steps = append(steps, strings.TrimSuffix(full.Site.Name+"/"+k.wait.Work.Endpoint, "/"))
-	return &CycleError{Steps: steps, Obstacle: full.Room.Obstacle}
+	name, obstacle := full.Site.Name, full.Room.Obstacle
+	if k.wait.needsKey() {
+		name = k.wait.Work.Actor
+		obstacle = "there is no room for another key, because all are in calls that wait; raise workers for this kind of entity"
+	}
+	steps = append(steps, strings.TrimSuffix(name+"/"+k.wait.Work.Endpoint, "/"))
+	return &CycleError{Steps: steps, Obstacle: obstacle}
 }
 
 // A CycleError refuses work that could never begin, because all workers that could do it wait for it or for each other.

@@ -21,6 +21,16 @@ func full(name string, jobs ...*jobView) *poolView {
 	return &poolView{Site: site{Name: name}, Room: Room{Running: len(jobs), IsFull: true, Obstacle: "slots"}, Jobs: jobs}
 }
 
+// callsNewKey makes a the only key of a host with that limit, and lets b wait for another.
+func callsNewKey(limit int) func(a, b *poolView) {
+	return func(a, b *poolView) {
+		a.Room.Keys = limit
+		w := b.Jobs[0].Waits[0]
+		w.Work.Actor = "entity:a:new"
+		w.targets = []site{hostSite(a.Room.Host)}
+	}
+}
+
 func TestGraph_findsOnlyDeadlocks(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
@@ -34,6 +44,13 @@ func TestGraph_findsOnlyDeadlocks(t *testing.T) {
 		"a silent node":          {func(a, b *poolView) { b.Jobs[0].Waits[0].targets = []site{a.Site, {}} }, ""},
 		"a wait that leads away": {func(a, _ *poolView) { *a = *full("a", a.Jobs[0], waiting(8, 9, "away")) }, ""},
 		"another owner":          {func(a, _ *poolView) { a.Jobs[0].Job.Owner = "bob" }, "a job of another owner b/f a/g"},
+		"a poll":                 {func(a, _ *poolView) { a.Jobs[0].Waits[0].Work.IsPolled = true }, ""},
+		"a poll with a further worker": {func(a, _ *poolView) {
+			a.Jobs[0].Waits[0].Work.IsPolled = true
+			a.Room.Obstacle = ""
+		}, "lend a"},
+		"no room for a key": {callsNewKey(1), "a/f b/f entity:a:new/g"},
+		"room for a key":    {callsNewKey(2), ""},
 		"a loan before a refusal": {func(a, b *poolView) {
 			b.Jobs[0].Job.Caller = identity.UUID{9}
 			a.Room.Obstacle = ""

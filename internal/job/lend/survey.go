@@ -138,7 +138,7 @@ func (t *Table) find(view *waitView) *Wait {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, w := range t.byWork[view.Work.ID] {
-		if w.waiter.Job.ID == view.job.Job.ID {
+		if w.waiter.Job.ID == view.job.Job.ID && w.work == view.Work {
 			return w
 		}
 	}
@@ -151,14 +151,7 @@ func (t *Table) explore(g *graph) {
 	for done := 0; done < len(g.waits); {
 		var nodes []identity.NodeID
 		for _, w := range g.waits[done:] {
-			name := w.Work.Actor
-			if _, isKnown := sites[name]; !isKnown && !lease.IsEntity(name) {
-				sites[name] = t.lookUp(name)
-			}
-			w.targets = sites[name]
-			if w.At != (site{}) && lease.IsEntity(name) {
-				w.targets = []site{w.At}
-			}
+			w.targets = t.targets(w, sites)
 			for _, s := range w.targets {
 				if !asked[s.Node] {
 					asked[s.Node] = true
@@ -171,8 +164,23 @@ func (t *Table) explore(g *graph) {
 	}
 }
 
+// targets returns the pools that could do the work of w. known keeps the results of lookUp.
+func (t *Table) targets(w *waitView, known map[string][]site) []site {
+	name, toSite := w.Work.Actor, siteOf
+	switch {
+	case w.needsKey():
+		name, toSite = "kind:"+lease.KindOf(name), hostSite
+	case lease.IsEntity(name):
+		return []site{w.At}
+	}
+	if _, isKnown := known[name]; !isKnown {
+		known[name] = t.lookUp(name, toSite)
+	}
+	return known[name]
+}
+
 // lookUp returns the pools with that name, or nil if they are not known.
-func (t *Table) lookUp(name string) (sites []site) {
+func (t *Table) lookUp(name string, toSite func(identity.ActorID) site) (sites []site) {
 	ctx, stop := context.WithTimeout(t.life, askTimeout)
 	defer stop()
 	actors, err := t.node.QueryAll(ctx, name)
@@ -180,7 +188,7 @@ func (t *Table) lookUp(name string) (sites []site) {
 		return []site{{name, t.node.ID().Node}}
 	}
 	for _, a := range actors {
-		sites = append(sites, siteOf(a.ID()))
+		sites = append(sites, toSite(a.ID()))
 	}
 	return sites
 }

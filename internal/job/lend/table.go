@@ -11,7 +11,7 @@
 //
 // A node that does not answer, like one of an earlier release, counts as making progress.
 //
-// wait.go follows one wait, survey.go asks other nodes, and graph.go draws the conclusions.
+// wait.go follows one wait, poll.go turns polls into waits, survey.go asks other nodes, and graph.go draws the conclusions.
 package lend
 
 import (
@@ -48,6 +48,7 @@ type Work struct {
 	ID              identity.UUID
 	Actor, Endpoint string
 	QueuedBy        string // The owner of a run that waits in the queue of the registrars. Otherwise "".
+	IsPolled        bool   // The job only asks for its state, and so may end without it.
 }
 
 // A Loan asks for the place of Lender.
@@ -62,6 +63,10 @@ type Room struct {
 	Running  int    // How many jobs have a worker.
 	IsFull   bool   // No further job begins before one of these ends, except with an urgent loan.
 	Obstacle string // Why it cannot grant an urgent loan, and what to do about that. Empty if it can.
+
+	// For the pool of a key: the actor that has started it, and how many keys that may have.
+	Host identity.ActorID
+	Keys int
 }
 
 // A Pool runs jobs.
@@ -80,7 +85,8 @@ type Hold interface {
 	Release()
 }
 
-// A Table has the waits of the jobs of one node, which are as many as their open requests. It is safe for concurrent use.
+// A Table has the waits of the jobs of one node, which are as many as their open requests and polled runs.
+// It is safe for concurrent use.
 type Table struct {
 	node    *cluster.Node
 	take    func(Loan, Hold)

@@ -15,13 +15,15 @@ type Waiter struct {
 	Table *Table // If nil, the job lends nothing.
 	Pool  Pool
 	Job   Job
+
+	polls map[identity.UUID]context.CancelFunc // Ends the wait for each polled run. The table's mu guards it.
 }
 
 // A Client is the side of a [Wait] that talks to the job.
 type Client struct {
 	// Held, unless it is nil, is called when a worker is held for the work. It must not block.
 	Held func()
-	// Refuse ends the wait because of a [*CycleError]. It must not block.
+	// Refuse ends the wait because of a [*CycleError]. It must not block. Polled work is never refused.
 	Refuse func(error)
 	// IsQueued is nil, except for a run. It reports whether that still waits for a worker.
 	IsQueued func(context.Context) bool

@@ -25,6 +25,7 @@ const leasePoll = 50 * time.Millisecond
 // A keyWorker is one entity of a [Keyed]. It ends when its worker does, and the other way round.
 type keyWorker struct {
 	actor   identity.ActorID
+	kind    *Keyed
 	pool    *Pool
 	mailbox cluster.Mailbox // Keeps jobs in order. Only the one behind a running stream waits in the pool.
 
@@ -65,7 +66,7 @@ func (k *Keyed) runKey(ctx context.Context, own *cluster.Nursery, started func([
 
 // newKey returns the keyWorker for the entity in which ctx runs. Its pool lacks its timer and killCtx.
 func (k *Keyed) newKey(ctx context.Context, n *cluster.Node) (*keyWorker, error) {
-	w := &keyWorker{mailbox: cluster.Mailbox{Size: k.cfg.Queue, Timeout: maxTime}, workerLeaves: func() {}}
+	w := &keyWorker{kind: k, mailbox: cluster.Mailbox{Size: k.cfg.Queue, Timeout: maxTime}, workerLeaves: func() {}}
 	w.actor, _ = cluster.Self(ctx)
 	owner := ""
 	if !k.cfg.SharedKeys {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
@@ -40,6 +41,8 @@ type Keyed struct {
 	killCtx context.Context // Done when all processes must be killed at once.
 	abort   context.CancelFunc
 	wg      sync.WaitGroup // Counts the keys.
+
+	host atomic.Pointer[identity.ActorID] // nil before ReportAs.
 
 	mu        sync.Mutex // Guards what follows, and additions to wg. It is locked before the mutex of a Pool.
 	keys      map[*keyWorker]bool
@@ -97,6 +100,7 @@ func (k *Keyed) Close(ctx context.Context, why error) error {
 
 // ReportAs adds the state of the pool to the journal of n until Close. actor is the host of the kind on n.
 func (k *Keyed) ReportAs(actor identity.ActorID, n *cluster.Node) {
+	k.host.Store(&actor)
 	forget := n.Journal().AddPoolWork(actor.UUID, func() journal.Pool { return k.Stats().report(actor, 1) }, k.describeWork)
 	k.mu.Lock()
 	defer k.mu.Unlock()

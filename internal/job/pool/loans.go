@@ -86,6 +86,11 @@ func (p *Pool) Room() lend.Room {
 	p.advance(scheduler.Input{Event: scheduler.Tick})
 	isFull, obstacle := p.machine.Room()
 	r := lend.Room{Running: p.machine.Stats().Running, IsFull: isFull}
+	if p.key != nil {
+		if host := p.key.kind.host.Load(); host != nil {
+			r.Host, r.Keys = *host, p.key.kind.cfg.Workers
+		}
+	}
 	switch cfg := p.config(); {
 	case obstacle == scheduler.NoObstacle:
 	case obstacle == scheduler.CannotStart:
