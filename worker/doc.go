@@ -140,4 +140,7 @@
 // max_bytes plus 64 KiB, so that the same bytes also fit as base64. To save the work
 // of escaping a long string, a worker may send a message or result with the member text:
 // that many bytes of UTF-8 follow the JSON, and are the value.
+//
+// A call may have the member plain. Only the apps of the Python package need it: the
+// argument begins like their own format, but its caller has not declared it as that.
 package worker

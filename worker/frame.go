@@ -89,6 +89,7 @@ type Frame struct {
 	Token       string          `json:"token,omitempty"`
 	Window      int             `json:"window,omitempty"`    // each side's initial credit; 0 means no flow control
 	MaxBytes    int             `json:"max_bytes,omitempty"` // the limit of binary values; 0 means no binary frames
+	Plain       bool            `json:"plain,omitempty"`     // the argument only begins like the packed ones of a Python function
 
 	Value json.RawMessage `json:"value,omitempty"`
 	End   bool            `json:"end,omitempty"` // no more messages come

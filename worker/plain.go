@@ -90,6 +90,7 @@ func appendPlain(b []byte, h header) (_ []byte, ok bool) {
 	o.addString("token", f.Token)
 	o.addInt("window", int64(f.Window))
 	o.addInt("max_bytes", int64(f.MaxBytes))
+	o.addBool("plain", f.Plain)
 	o.addJSON("value", f.Value)
 	o.addBool("end", f.End)
 	o.addInt("credit", int64(f.Credit))

@@ -106,6 +106,7 @@ class Job:
         self.mark: str | None = get("mark")  # The line of standard error at which the job's output begins.
         self._window: int = get("window", 0)  # 0 if the node has no flow control.
         self._max_bytes: int = get("max_bytes", 0)  # 0 if the node takes no raw bytes.
+        self._is_plain: bool = get("plain", False)  # The argument only looks like a message of the package tandem.
         self._work: dict[Any, Callable[[Any], bool]] = {}  # What the job has started, and how to ask if it still runs.
         self._borrowed: set[int] = set()  # The threads of executors that run what the job began before any cancel.
         self._began = time.monotonic()
@@ -1430,7 +1431,8 @@ class _Worker:
         size = frame.get("bytes", 0)
         if "bytes" in frame:
             member = "arg" if kind == "call" else "value"
-            frame[member] = pipe.read(size, self.receive_bytes) if job and job._binary else pipe.read_base64(size)
+            receive = None if "plain" in frame else self.receive_bytes
+            frame[member] = pipe.read(size, receive) if job and job._binary else pipe.read_base64(size)
         if kind == "ping" and self.jobs and self.concurrency == 1:
             self.write(_frame('"pong"'))  # The job may have the main thread.
         elif kind == "ping":  # The answer proves that the main thread could start a job.

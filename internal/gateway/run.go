@@ -146,6 +146,7 @@ func (g *Gateway) decodeAndRun(c *call, r *http.Request, body *body) *answer {
 		to.w.Header().Set(headerApplied, fmt.Sprintf("wait=%d", int(timeout.Seconds())))
 	}
 	c.work = in.work(body.Data, timeout)
+	keepPlain(&c.work, r.Header)
 	defer func() { c.work = job.Work{} }() // It has the argument.
 	if in.Key == "" {
 		a, _ := c.runJob()

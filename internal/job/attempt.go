@@ -141,7 +141,7 @@ func (r atActor) crossesRefusal(ctx context.Context, spec *Spec, err error) bool
 
 // argument returns the argument for a function or a task.
 func (r atActor) argument(spec *Spec) value.Data {
-	return value.Data{Bytes: r.work.Bytes, JSON: spec.Arg}
+	return value.Data{Bytes: r.work.Bytes, JSON: spec.Arg, IsPlain: r.work.IsPlain}
 }
 
 func (r atActor) callFunction(ctx context.Context, spec *Spec) (err error) {

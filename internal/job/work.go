@@ -20,6 +20,9 @@ type Work struct {
 	Expect Expect
 	Window int // How many messages may be on their way to Serve. If zero, the node decides.
 
+	// IsPlain is that of [value.Data], for Bytes.
+	IsPlain bool
+
 	// NoWait refuses the work with [cluster.ErrBusy] if no worker is free.
 	NoWait bool
 

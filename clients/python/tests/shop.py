@@ -3,7 +3,7 @@
 import asyncio
 import os
 import time
-from collections.abc import AsyncIterator, Iterator
+from collections.abc import AsyncIterator, Generator, Iterator
 from dataclasses import dataclass
 from datetime import date
 from pathlib import Path
@@ -76,6 +76,12 @@ def is_copy(array: np.ndarray) -> bool:
 @app.function
 def size(data: bytes) -> int:
     return len(data)
+
+
+@app.function
+def export(photo: Photo, password: Optional[pydantic.SecretStr] = None) -> Generator[tuple[int, int], None, Photo]:
+    yield 1, 2
+    return photo if photo.data else object()
 
 
 @app.function

@@ -233,3 +233,20 @@ def test_one_argument_makes_a_tool(shop_cluster):
     assert tool["inputSchema"]["properties"]["width"] == width
     result = ask("tools/call", name="crop", arguments={"photo": {"data": "/wCA", "pixels": [1, 2, 3]}})
     assert result["structuredContent"] == {"data": "/wA=", "pixels": [2, 2], "taken": None}
+
+
+def test_what_a_generator_returns_arrives():
+    def relay(values):
+        yield (yield from values).data
+
+    values = shop.export.stream(PHOTO)
+    with pytest.raises(RuntimeError, match="read to its end"):
+        values.result  # noqa: B018
+    assert list(relay(values)) == [(1, 2), PHOTO.data]
+    assert values.result.taken == PHOTO.taken
+    run = shop.export.queue(PHOTO)
+    assert run.result().data == PHOTO.data
+    for values in run.stream(), shop.export.options(priority=1).stream(PHOTO):
+        assert list(relay(values)) == [(1, 2), PHOTO.data]
+    with pytest.raises(tandem.RemoteError, match="result has the type object"):
+        list(shop.export.stream(shop.Photo(b"", PHOTO.pixels)))

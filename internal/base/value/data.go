@@ -16,6 +16,8 @@ type Data struct {
 	// AsBase64 says that Bytes stand for their [Base64], which a reader may also decode as a string. Only
 	// [Undecoded.SentBytes] tells that from other text. If Bytes have spare capacity, Encode may move them within it.
 	AsBase64 bool
+	// IsPlain says that an argument only begins like the packed ones of a Python function. See [AsPlain].
+	IsPlain bool
 }
 
 // Encode returns the payload of d. isOld is as in [Decode]. readsTagged reports whether the reader knows
@@ -24,6 +26,8 @@ func (d Data) Encode(isOld, readsTagged func() bool) ([]byte, error) {
 	switch {
 	case d.Bytes == nil:
 		return d.JSON.Encode(isOld())
+	case d.IsPlain:
+		return AsPlain(EncodeRaw(d.Bytes), isOld), nil
 	case !d.AsBase64:
 		return EncodeRaw(d.Bytes), nil
 	case readsTagged():

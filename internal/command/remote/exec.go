@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/base/tagged"
 	"github.com/tandem-actors/tandem/internal/base/value"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/job"
@@ -118,7 +119,7 @@ func (e *execution) work() job.Work {
 		Priority: e.Priority, Group: e.Group, Replace: e.Replace, AtOnce: e.AtOnce,
 	}}
 	if !e.Program && (e.JSON != nil || e.Stdin != nil) {
-		w.Arg = e.JSON
+		w.Arg = tagged.Escape(e.JSON)
 		w.NoInput = e.Stdin == nil
 		return w
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/tagged"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/journal"
@@ -79,10 +80,12 @@ type follower struct {
 
 // follow prints the output and the result, and returns how the run has ended.
 func (f *follower) follow(ctx context.Context) (runs.End, error) {
+	shown := viewOf(ctx, f.cluster, f.run)
+	printShown := func(frame runs.Frame) error { return f.print(frame.Shown(shown)) }
 	for {
-		end, err := f.cluster.Attach(ctx, f.run, f.view, runs.Reader{Attached: f.attached, Frame: f.print, Gap: f.gap, Flush: f.out.Flush})
+		end, err := f.cluster.Attach(ctx, f.run, f.view, runs.Reader{Attached: f.attached, Frame: printShown, Gap: f.gap, Flush: f.out.Flush})
 		if err == nil {
-			_, _ = f.out.Write(runs.Frame{Kind: runs.Value, Data: end.Result}.Text()) // Flush returns the error.
+			_, _ = f.out.Write(runs.Frame{Kind: runs.Value, Data: shown(end.Result)}.Text()) // Flush returns the error.
 		}
 		if failure := f.out.Flush(); failure != nil {
 			return end, fmt.Errorf("print: %w", failure)
@@ -104,6 +107,15 @@ func (f *follower) follow(ctx context.Context) (runs.End, error) {
 			return end, ExplainRun(err)
 		}
 	}
+}
+
+// viewOf returns the view for the values of run. Programs read them, too, so in doubt they stay as they are.
+func viewOf(ctx context.Context, c Cluster, run journal.Run) tagged.View {
+	return tagged.NewView(func() bool {
+		ctx, stop := context.WithTimeout(ctx, answerTimeout)
+		defer stop()
+		return tagged.IsArguments(c.arguments(ctx, run))
+	})
 }
 
 // findAgain waits until the node of the run, which was lost with err, answers again or is known to be gone.

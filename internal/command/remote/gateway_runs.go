@@ -97,6 +97,11 @@ func (c viaGateway) feedRun(ctx context.Context, run journal.Run, spec job.Spec,
 	return c.send(ctx, run.ID.String(), true, spec.Program != nil, from)
 }
 
+func (c viaGateway) arguments(ctx context.Context, run journal.Run) []byte {
+	args, _ := c.gw.Arguments(ctx, run.ID) // They are nil after an error.
+	return args
+}
+
 func (c viaGateway) cancelRun(ctx context.Context, run journal.Run, reason string, kill bool) error {
 	_, err := c.gw.CancelRun(ctx, run.ID.String(), gateway.Why{Reason: reason, Kill: kill})
 	return err

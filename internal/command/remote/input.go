@@ -10,6 +10,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"github.com/tandem-actors/tandem/internal/base/tagged"
 	"github.com/tandem-actors/tandem/internal/base/value"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/job"
@@ -93,7 +94,7 @@ func (e *execution) sendLines(send func(job.Input) error) error {
 // standard input.
 func (e *execution) argument(ctx context.Context) (value.JSON, error) {
 	if !e.Program {
-		return e.JSON, nil
+		return tagged.Escape(e.JSON), nil
 	}
 	for _, a := range e.Args {
 		if err := checkText(a); err != nil {

@@ -143,6 +143,11 @@ func (c *joined) CancelBatch(ctx context.Context, batch identity.UUID, reason st
 	return n, ExplainRun(err)
 }
 
+func (c *joined) arguments(ctx context.Context, run journal.Run) []byte {
+	record, _ := c.Record(ctx, run) // It is empty after an error.
+	return record.Args
+}
+
 func (c *joined) cancelRun(ctx context.Context, run journal.Run, reason string, kill bool) error {
 	_, err := runs.Client{Node: c.Node, Kill: kill}.Cancel(ctx, run, reason)
 	return err

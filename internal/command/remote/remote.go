@@ -51,6 +51,8 @@ type Cluster interface {
 	execute(ctx context.Context, e *execution) error
 	// feedRun sends all input of from to a run that was started with spec, and then ends that input.
 	feedRun(ctx context.Context, run journal.Run, spec job.Spec, from source) error
+	// arguments returns those of a run, or nil if they cannot be read.
+	arguments(ctx context.Context, run journal.Run) []byte
 	// cancelRun cancels a run, and waits for its end.
 	cancelRun(ctx context.Context, run journal.Run, reason string, kill bool) error
 }

@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"encoding/json"
 	"net/http"
 	"net/url"
 	"strconv"
@@ -156,6 +157,13 @@ func (c *Client) Send(ctx context.Context, id string, isRun bool, m Messages) er
 func (c *Client) Run(ctx context.Context, id string) (run journal.Run, err error) {
 	err = c.call(ctx, request{method: http.MethodGet, path: "/v1/runs/" + segment(id)}, &run)
 	return run, err
+}
+
+// Arguments returns those of a run, or nil if they are not kept.
+func (c *Client) Arguments(ctx context.Context, run identity.UUID) ([]byte, error) {
+	var state struct{ Arguments json.RawMessage }
+	err := c.call(ctx, request{method: http.MethodGet, path: "/v1/runs/" + run.String()}, &state)
+	return state.Arguments, err
 }
 
 // Limits of a list: how many runs a Client asks for at once, and how long it waits for them.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"unicode/utf8"
 
+	"github.com/tandem-actors/tandem/internal/base/tagged"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -26,16 +27,24 @@ type page struct {
 	hasMore bool   // the run has output after the page
 }
 
+// viewOf returns the view for the result and the messages of run.
+func viewOf(ctx context.Context, client runs.Client, run journal.Run) tagged.View {
+	return tagged.NewView(func() bool {
+		record, err := client.Record(ctx, run)
+		return err != nil || runs.MayBeTagged(&record)
+	})
+}
+
 // readLog returns the page of the output of run that begins at from. If from is empty, it returns all output. If that
 // is too long, it returns both ends, and says between them how to read the rest.
-func readLog(ctx context.Context, client runs.Client, run journal.Run, from string) (page, error) {
+func readLog(ctx context.Context, client runs.Client, run journal.Run, shown tagged.View, from string) (page, error) {
 	var start cursor
 	_, _ = fmt.Sscanf(from, "%d:%d", &start.frames, &start.bytes) // The schema has checked it.
-	all, err := readPage(ctx, client, run, start, maxOutput)
+	all, err := readPage(ctx, client, run, shown, start, maxOutput)
 	if err != nil || from != "" || !all.hasMore {
 		return all, err
 	}
-	head, err := readPage(ctx, client, run, start, maxOutput/2)
+	head, err := readPage(ctx, client, run, shown, start, maxOutput/2)
 	if err != nil {
 		return head, err
 	}
@@ -43,7 +52,7 @@ func readLog(ctx context.Context, client runs.Client, run journal.Run, from stri
 	next := head.next
 	view := runs.View{After: next.frames, Tail: new(uint64(tailFrames)), NoFollow: true}
 	_, err = client.Attach(ctx, run, view, runs.Reader{Frame: func(f runs.Frame) error {
-		tail, next = append(tail, f.Text()...), cursor{frames: f.Seq}
+		tail, next = append(tail, f.Shown(shown).Text()...), cursor{frames: f.Seq}
 		tail = tail[max(0, len(tail)-maxOutput/2):]
 		return nil
 	}})
@@ -57,7 +66,7 @@ const tailFrames = 1000
 var errPageFull = errors.New("the page is full")
 
 // readPage returns up to size bytes of the output of run, from start on. It cuts no character.
-func readPage(ctx context.Context, client runs.Client, run journal.Run, start cursor, size int) (page, error) {
+func readPage(ctx context.Context, client runs.Client, run journal.Run, shown tagged.View, start cursor, size int) (page, error) {
 	var text []byte
 	next := start
 	_, err := client.Attach(ctx, run, runs.View{After: start.frames, NoFollow: true}, runs.Reader{
@@ -66,7 +75,7 @@ func readPage(ctx context.Context, client runs.Client, run journal.Run, start cu
 			return nil
 		},
 		Frame: func(f runs.Frame) error {
-			data := f.Text()
+			data := f.Shown(shown).Text()
 			data = data[min(len(data), next.bytes):]
 			room := max(0, size-len(text))
 			if len(data) <= room {

@@ -160,7 +160,9 @@ func (s *Server) runStatus(ctx context.Context, c *toolCall) (*mcp.CallToolResul
 			return withTexts(a, state), err
 		}
 	}
-	page, err := readLog(ctx, client, run, in.From)
+	shown := viewOf(ctx, client, run)
+	end.Result = shown(end.Result)
+	page, err := readLog(ctx, client, run, shown, in.From)
 	if err != nil {
 		return nil, err
 	}

@@ -260,6 +260,7 @@ func (j *job) callFrame(w *proc) (_ *worker.Frame, err error) {
 	f.Node = j.info.Node
 	f.Caller = j.info.Caller
 	f.CallerID = j.info.CallerID
+	f.Plain = j.arg.IsPlain
 	if f.Arg, f.Bytes, err = w.encode(j.arg); err != nil {
 		return nil, badArgument(j.endpoint, err)
 	}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/base/process"
+	"github.com/tandem-actors/tandem/internal/base/tagged"
 	"github.com/tandem-actors/tandem/internal/base/value"
 	"github.com/tandem-actors/tandem/worker"
 )
@@ -26,11 +27,13 @@ var null = payload{JSON: value.JSON(value.Null)}
 
 // decode returns the payload that a caller has sent.
 func decode(sent value.Undecoded) (v payload, err error) {
+	isPacked := sent.IsPacked()
 	if sent.IsBytes() {
 		v.Bytes, err = sent.Bytes()
 	} else {
 		v.JSON, err = sent.JSON()
 	}
+	v.IsPlain = !isPacked && (tagged.HasMagic(v.Bytes) || tagged.MayHaveMagicText(v.JSON))
 	return v, err
 }
 

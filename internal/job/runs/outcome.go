@@ -9,6 +9,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/fault"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/tagged"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -39,10 +40,11 @@ func (e *End) Failure() *Failure {
 
 // Trace returns the stack trace of the run for people, or "". For a failure, a last line has its type and its source.
 func (e *End) Trace() string {
+	stack := tagged.ShowTrace(e.Stack)
 	if e.Source == "" {
-		return e.Stack
+		return stack
 	}
-	return strings.TrimLeft(fmt.Sprintf("%s\n%s from %s\n", strings.TrimRight(e.Stack, "\n"), cmp.Or(e.ErrorType, "error"), e.Source), "\n")
+	return strings.TrimLeft(fmt.Sprintf("%s\n%s from %s\n", strings.TrimRight(stack, "\n"), cmp.Or(e.ErrorType, "error"), e.Source), "\n")
 }
 
 // setOutcome fills in the outcome of work that has ended with err. It returns the id of its cancel, if any.

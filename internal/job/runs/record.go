@@ -11,6 +11,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/tagged"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -134,7 +135,8 @@ func summaryOf(s *job.Spec) string {
 		if job.IsEmpty(s.Arg) {
 			return ""
 		}
-		return string(s.Arg[:min(len(s.Arg), maxSummary)])
+		text := tagged.Summary(s.Arg)
+		return string(text[:min(len(text), maxSummary)])
 	}
 	var words []string
 	for i, size := 0, 0; i < len(s.Program.Args) && size < maxSummary; i++ {

@@ -40,9 +40,11 @@ func (d *Dashboard) readLog(ctx context.Context, run journal.Run, e excerpt) (ex
 	if e.isTail {
 		v.Tail = new(uint64(tailLines))
 	}
+	shown := d.valuesOf(run)
+	add := func(f runs.Frame) error { return e.add(f.Shown(shown)) }
 	var end runs.End
 	err := d.cfg.WithNode(ctx, func(n *cluster.Node) (err error) {
-		end, err = runs.Client{Node: n}.Peek(ctx, run, v, runs.Reader{Frame: e.add, Gap: e.addGap})
+		end, err = runs.Client{Node: n}.Peek(ctx, run, v, runs.Reader{Frame: add, Gap: e.addGap})
 		return err
 	})
 	switch {
@@ -95,8 +97,9 @@ func (d *Dashboard) saveLog(w http.ResponseWriter, r *http.Request, u user) erro
 	// A browser that leaves fails the next write. The end of its request would count as a cancel.
 	ctx, stop := context.WithTimeout(d.life, longAction)
 	defer stop()
+	shown := d.valuesOf(run)
 	end, err := d.attach(ctx, run, runs.View{NoFollow: true}, runs.Reader{
-		Frame: func(f runs.Frame) error { return write(f.Text()) },
+		Frame: func(f runs.Frame) error { return write(f.Shown(shown).Text()) },
 		Gap:   func(_, _ uint64) error { return note(lineGone) },
 	})
 	switch {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/base/keys"
+	"github.com/tandem-actors/tandem/internal/base/tagged"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 	"github.com/tandem-actors/tandem/journal"
@@ -70,11 +71,19 @@ func (d *Dashboard) describeRun(ctx context.Context, id string, u user) (runDeta
 		return details, nil
 	}
 	c := d.contentsOf(ctx, run, true)
-	details.Arguments, details.ArgumentsCut = startOf(c.args)
-	details.Result, details.ResultCut = startOf(c.end.Result)
+	details.Arguments, details.ArgumentsCut = startOf(tagged.ShowArguments(c.args))
+	details.Result, details.ResultCut = startOf(d.valuesOf(run)(c.end.Result))
 	details.ArgumentsGone, details.ResultGone = c.noArgs, c.end.NoResult && c.doubt == ""
 	details.Error, details.Doubt = errorOf(&c.end), c.doubt
 	return details, nil
+}
+
+// valuesOf returns the view for the result and the messages of run.
+func (d *Dashboard) valuesOf(run journal.Run) tagged.View {
+	return tagged.NewView(func() bool {
+		record, _ := d.cfg.History.Record(run.ID)
+		return runs.MayBeTagged(record)
+	})
 }
 
 // startOf returns value, or its start if it is too large for a page.
@@ -101,7 +110,7 @@ func errorOf(end *runs.End) *runs.Failure {
 	if r := &end.Run; !r.IsOver() || r.State == journal.RunOK || r.State == journal.RunCanceled && end.Stack == "" {
 		return nil
 	}
-	return &runs.Failure{Type: end.ErrorType, Message: end.Run.Reason, Source: end.Source, Stack: end.Stack}
+	return &runs.Failure{Type: end.ErrorType, Message: end.Run.Reason, Source: end.Source, Stack: tagged.ShowTrace(end.Stack)}
 }
 
 // contents is what only the owner of a run and admins may read, except for the log.

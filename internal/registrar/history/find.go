@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/tagged"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -262,6 +263,7 @@ func (s *search) result() journal.RunList {
 		if !s.q.Private {
 			r.Summary = ""
 		}
+		showSummary(&r)
 		r.HideStdin()
 		list.Runs = append(list.Runs, r)
 	}
@@ -295,9 +297,13 @@ func (h *History) Record(id identity.UUID) (_ *journal.RunRecord, doubt string) 
 	}
 	record := *e.Record
 	record.Run = h.census().judge(e)
+	showSummary(&record.Run)
 	record.HideStdin()
 	return &record, ""
 }
+
+// showSummary removes the tags that earlier releases have left in the summary of a Python function's run.
+func showSummary(r *journal.Run) { r.Summary = string(tagged.Summary([]byte(r.Summary))) }
 
 // isStale reports whether another registrar has a later version of the open run e.
 func (h *History) isStale(e *store.Entry) bool {

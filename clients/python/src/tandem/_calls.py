@@ -22,7 +22,7 @@ from ._io import T, Work
 from ._job import AsyncJob
 from ._map import AsyncResults
 from ._options import Options
-from ._tagged import copied, receive
+from ._tagged import as_argument, receive
 from ._tied import UNATTENDED, TiedRun
 
 if TYPE_CHECKING:
@@ -95,7 +95,7 @@ class Caller:
 
     async def _start_run(self, client: AsyncClient, message: Any, queue: bool) -> Run:
         arguments = self.options._replace(on_behalf_of=None, replace=bool(self.options.replace))._asdict()
-        return await client.start(self.endpoint.target, message, queue=queue, **arguments)
+        return await client.start(self.endpoint.target, as_argument(message), queue=queue, **arguments)
 
     async def _in_room(self, deadline: float, work: Callable[..., Awaitable[T]], *args: Any) -> T:
         if not self._loop:  # Threads are few.
@@ -139,14 +139,14 @@ class Caller:
 
     def _tied_run(self, gateway: Gateway, message: Any) -> TiedRun:
         """Returns the job for a call that waits in the queue. Its timeout begins with its work."""
-        options, path = self.options, _wire.path("actors", *self.endpoint.target)
-        headers = _wire.run_headers(True, None, None, options.key, UNATTENDED, options.timeout)
-        request = _wire.Request("POST", path, {"Content-Type": _wire.JSON, **headers}, _wire.to_json(copied(message)))
+        options, request = self.options, _wire.run_request(self.endpoint.target, message)
+        request.headers.update(_wire.run_headers(True, None, None, options.key, UNATTENDED, options.timeout))
         options.order.add_to(request)
         return TiedRun(gateway, request, options.order, self.client._program_job)
 
     async def _send(self, use: Callable[[AsyncJob[Any]], Awaitable[T]], message: Any, deadline: float) -> T:
         """Returns what use does for the first job that is not refused."""
+        message = as_argument(message)
         gateway, began = self.client._gateway.for_caller(), time.monotonic()
         if may_hang := self._may_hang(deadline):
             gateway = gateway.with_headers({"X-Tandem-Wait": "false"})

@@ -322,8 +322,7 @@ class AsyncClient:
         The run is canceled when nobody has been attached for unattended seconds, or after timeout seconds.
         Without queue, timeout also limits the start itself, with its wait for a worker.
         """
-        body = _wire.to_json(await read_argument(self._gateway.io, arg))  # The argument of a run is always JSON.
-        request = Request("POST", _wire.path("actors", *_wire.split(target)), {"Content-Type": _wire.JSON}, body)
+        request = _wire.run_request(target, await read_argument(self._gateway.io, arg))
         order = Order(priority, group, replace, at_once)
         return await self._start(request, queue, order, label, batch, key, unattended, timeout, on_behalf_of)
 

@@ -109,10 +109,9 @@ class BadRequest(Error):
 class BadValue(Error, ValueError):
     """An argument or a result of an app's function would not arrive equal, or does not fit its annotation.
 
-    Private, excluded and secret fields are refused unless they would arrive equal. So are arrays of objects.
+    Private and excluded fields are refused unless they would arrive equal. So are arrays of objects.
     An equal value may change its type: an int for a float, a number of numpy, a bytearray for bytes, or a subclass of a
     built-in type arrives as the plain type. A time keeps a ZoneInfo, and any other zone arrives as its offset.
-    All fields of a model count as set.
     """
 
     begun = False

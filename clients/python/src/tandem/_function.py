@@ -63,6 +63,13 @@ class Values(Generic[R]):
         """Of a stream in a block: the id that `tandem cancel` and `tandem explain` take."""
         return str(getattr(self._source, "id", ""))
 
+    @property
+    def result(self) -> Any:
+        """Of a stream that was read to its end: what the generator has returned."""
+        if not hasattr(self._source, "returned"):
+            raise RuntimeError("only a stream that was read to its end has a result")
+        return self._source.returned
+
     async def _enter(self, is_blocking: bool) -> Self:
         if self._source:
             raise RuntimeError("these values can be read only once")
@@ -90,9 +97,9 @@ class Values(Generic[R]):
     def __aiter__(self) -> AsyncIterator[R]:
         return self if self._is_in_block else self._in_own_async_block()
 
-    def _in_own_block(self) -> Iterator[R]:
+    def _in_own_block(self) -> Generator[R, None, Any]:
         with self:
-            yield from self
+            return (yield from self)
 
     async def _in_own_async_block(self) -> AsyncIterator[R]:
         async with self:
@@ -124,7 +131,7 @@ class Values(Generic[R]):
         try:
             return complete(self.__anext__())
         except StopAsyncIteration:
-            raise StopIteration from None
+            raise StopIteration(getattr(self._source, "returned", None)) from None
 
     async def __anext__(self) -> R:
         if not self._is_in_block:
@@ -137,6 +144,7 @@ class _Stream:
     """Reads the values of a job by their annotation."""
 
     id = ""
+    returned: Any  # It is set at the end.
 
     def __init__(self, caller: Caller, open: Callable[[], Work[tuple[Any, bool | None]]]) -> None:
         self._caller, self._open = caller, open  # open returns an entered job, and whether its values have tags.
@@ -149,8 +157,14 @@ class _Stream:
         await self._job.__aexit__(kind, error, traceback)
 
     async def __anext__(self) -> Any:
-        message = await self._caller.restoring(self._job.__anext__())
-        return self._caller.endpoint.signature.read_result(message, self._is_exact)
+        signature = self._caller.endpoint.signature
+        try:
+            message = await self._caller.restoring(self._job.__anext__())
+        except StopAsyncIteration:
+            if not hasattr(self, "returned"):
+                self.returned = signature.read_returned(await self._job.result(), self._is_exact)
+            raise
+        return signature.read_result(message, self._is_exact)
 
 
 class FunctionRun(Generic[R]):
@@ -169,7 +183,10 @@ class FunctionRun(Generic[R]):
 
     @property
     def result(self) -> Method[..., R]:
-        """result(timeout=None) waits, and returns or raises as a call does. A timeout ends only the wait."""
+        """result(timeout=None) waits, and returns or raises as a call does. A timeout ends only the wait.
+
+        Of a generator, it returns what that has returned.
+        """
         return Method(self._result)
 
     @property
@@ -204,7 +221,8 @@ class FunctionRun(Generic[R]):
             message = await caller.restoring(_end_of(caller.client.attach(self.id, tail=0)))
             if run.state != "ok":
                 raise OutputLost(f"run {run.id} has ended as {run.state}: {run.reason}", code="result-gone", id=run.id)
-        return None if self._endpoint.streams else self._endpoint.signature.read_result(message, is_exact)
+        signature = self._endpoint.signature
+        return (signature.read_returned if self._endpoint.streams else signature.read_result)(message, is_exact)
 
     def _is_exact(self, run: Run) -> bool | None:
         """Reports whether the run answers with tags, if that is known. Callers in other languages get plain JSON."""

@@ -29,10 +29,10 @@ def current_job() -> Any:
 class Invocation:
     """One run of a function. As a context manager, it describes the function's exception for the caller."""
 
-    def __init__(self, endpoint: Endpoint, message: Any) -> None:
+    def __init__(self, endpoint: Endpoint, job: Any, message: Any) -> None:
         self._endpoint, self._signature = endpoint, endpoint.signature
         try:
-            self._args, self._kwargs, self._is_exact = self._signature.read_arguments(message)
+            self._args, self._kwargs, self._is_exact = self._signature.read_arguments(message, job._is_plain)
         except BadValue as error:
             raise helper().BadRequest(str(error)) from None
 
@@ -52,32 +52,39 @@ class Invocation:
         message = self._signature.write_result(value, self._is_exact)
         return copied(message) if self._endpoint.streams else message
 
+    def returned(self, value: Any) -> Any:
+        return copied(self._signature.write_returned(value, self._is_exact))
+
 
 def handler_of(endpoint: Endpoint) -> Callable[[Any, Any], Any]:
     """Returns a handler of the function's own kind, since that decides how the worker runs and cancels it."""
 
     def call(job: Any, message: Any) -> Any:
-        with Invocation(endpoint, message) as run:
+        with Invocation(endpoint, job, message) as run:
             return run.message(run.call())
 
     async def call_async(job: Any, message: Any) -> Any:
-        with Invocation(endpoint, message) as run:
+        with Invocation(endpoint, job, message) as run:
             result = run.call()
             return run.message(await result if inspect.isawaitable(result) else result)
 
-    def stream(job: Any, message: Any) -> Iterator[Any]:
-        with Invocation(endpoint, message) as run, contextlib.closing(_generator(run.call())) as values:
-            value = next(values, _END)
-            while value is not _END:
-                try:
-                    yield run.message(value)
-                except BaseException as error:  # The function sees a cancel at its own yield.
-                    value = _throw(values, error)
-                else:
-                    value = next(values, _END)
+    def stream(job: Any, message: Any) -> Generator[Any, None, Any]:
+        with Invocation(endpoint, job, message) as run, contextlib.closing(_generator(run.call())) as values:
+            try:
+                value = next(values)
+                while True:
+                    try:
+                        yield run.message(value)
+                    except BaseException as error:  # The function sees a cancel at its own yield.
+                        value = values.throw(error)
+                    else:
+                        value = next(values)
+            except StopIteration as end:
+                result = end.value
+            return run.returned(result)
 
     async def stream_async(job: Any, message: Any) -> AsyncIterator[Any]:
-        with Invocation(endpoint, message) as run:
+        with Invocation(endpoint, job, message) as run:
             values = run.call()
             values = await values if inspect.isawaitable(values) else values
             values = values if inspect.isasyncgen(values) else _async_generator(values)
@@ -100,11 +107,13 @@ def handler_of(endpoint: Endpoint) -> Callable[[Any, Any], Any]:
     return handler  # type: ignore[no-any-return]
 
 
-_END = object()
+def _generator(values: Any) -> Generator[Any, None, Any]:
+    return (yield from values)
 
 
-def _generator(values: Iterator[Any]) -> Generator[Any, None, None]:
-    yield from values
+def _without_result(values: Any) -> Iterator[Any]:
+    if (yield from values) is not None:
+        raise BadValue("result would be lost, since an async stream has none: yield it, or use no async wrapper")
 
 
 async def _async_generator(values: Any) -> AsyncGenerator[Any, None]:
@@ -112,12 +121,5 @@ async def _async_generator(values: Any) -> AsyncGenerator[Any, None]:
         async for value in values:
             yield value
     else:
-        for value in values:
+        for value in _without_result(values):
             yield value
-
-
-def _throw(values: Any, error: BaseException) -> Any:
-    try:
-        return values.throw(error)
-    except StopIteration:
-        return _END

@@ -59,6 +59,8 @@ class Signature:
             name: Codec(name, _of_parameter(p, hints.get(name, Any)), declared) for name, p in self._parameters.items()
         }
         result = hints.get("return", Any)
+        returned = (*typing.get_args(result)[2:], Any)[0] if streams(function) else Any
+        self._returned = Codec("result", _eager(returned), declared, is_result=True)  # What a generator returns.
         result = _eager((*typing.get_args(result), Any)[0] if streams(function) else result)
         self._result = Codec("result", result, declared, is_result=True)
         for codec in *self._codecs.values(), self._result:
@@ -89,19 +91,29 @@ class Signature:
 
     def read_result(self, message: Any, is_exact: bool | None = True) -> Any:
         """Returns a result, or one value of a stream. Without tags, both forms mean the same."""
+        return self._read(self._result, message, is_exact)
+
+    def read_returned(self, message: Any, is_exact: bool | None) -> Any:
+        """Returns what a generator has returned."""
+        return None if message is None else self._read(self._returned, message, is_exact)
+
+    def _read(self, codec: Codec, message: Any, is_exact: bool | None) -> Any:
         if is_exact is None:
             is_exact = _tagged.is_packed(message) or _tagged.has_tags(message)
         try:
-            return self._result.read(*_unpack(message)) if is_exact else self._result.read_plain(message)
+            return codec.read(*_unpack(message)) if is_exact else codec.read_plain(message)
         except BadValue as error:
             error.begun, error.hint = True, f"the worker may have another version of {self._name}"
             raise
 
     # The worker's side
 
-    def read_arguments(self, message: Any) -> tuple[Sequence[Any], dict[str, Any], bool]:
-        """Returns the positional arguments, those by keyword, and whether the caller reads tags."""
-        data, parts = _unpack(message)
+    def read_arguments(self, message: Any, is_plain: bool = False) -> tuple[Sequence[Any], dict[str, Any], bool]:
+        """Returns the positional arguments, those by keyword, and whether the caller reads tags.
+
+        With is_plain, message is not packed, however it begins.
+        """
+        data, parts = (message, ()) if is_plain else _unpack(message)
         if isinstance(data, (bytes, memoryview)) and self._parameters:  # The body of the request is the first argument.
             data, parts = {next(iter(self._parameters)): {"$bytes": 0}}, [data]
         if not isinstance(data := {} if data is None else data, dict):
@@ -123,10 +135,10 @@ class Signature:
         return bound.args, bound.kwargs, is_exact
 
     def write_result(self, value: Any, is_exact: bool) -> Any:
-        if not is_exact:
-            return self._result.write_plain(value)
-        parts: list[Any] = []
-        return _tagged.pack(self._result.write(value, parts, with_secrets=True), parts)
+        return _write(self._result, value, is_exact)
+
+    def write_returned(self, value: Any, is_exact: bool) -> Any:
+        return None if value is None else _write(self._returned, value, is_exact)
 
     # For other languages
 
@@ -193,6 +205,13 @@ def _eager(hint: Any) -> Any:
     if origin in UNIONS:
         return typing.Union[tuple(map(_eager, args))]
     return hint
+
+
+def _write(codec: Codec, value: Any, is_exact: bool) -> Any:
+    if not is_exact:
+        return codec.write_plain(value)
+    parts: list[Any] = []
+    return _tagged.pack(codec.write(value, parts, with_secrets=True), parts)
 
 
 def _unpack(message: Any) -> tuple[Any, Sequence[Any]]:

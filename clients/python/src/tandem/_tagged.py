@@ -5,6 +5,7 @@ the value that this file says, or an object of a class that the receiver expects
 
 A message without bytes or arrays is that JSON. Any other message is bytes: MAGIC, the length of a head in 4 bytes, the
 head, and the parts. The head is the JSON [value, [the length of each part]]. Zeros before each part align it.
+The content type of a request says that it is such. Go's package tagged shows these values, and must know each tag.
 """
 
 from __future__ import annotations
@@ -14,6 +15,7 @@ import collections
 import dataclasses
 import enum
 import io
+import itertools
 import json
 import math
 import sys
@@ -26,10 +28,7 @@ from uuid import UUID
 
 import pydantic_core
 
-from ._wire import Pieces
-
-MAGIC = b"\x89TANDEM\x00\x01"  # The last byte is the version. Nine bytes have the same base64 whatever follows.
-_MAGIC_TEXT = base64.b64encode(MAGIC).decode()  # A run keeps bytes as base64 text.
+from ._wire import MAGIC, MAGIC_TEXT, Pieces
 
 _ALIGNMENT = 16
 _LARGE = 1 << 16  # A part of so many bytes is not copied.
@@ -106,6 +105,18 @@ def at(key: object, function: Callable[..., Any], *args: Any) -> Any:
     except Refused as refused:
         refused.path = step(key) + refused.path
         raise
+
+
+def each(function: Callable[..., Any], *items: Any) -> list[Any]:
+    """Is like map, and adds the index to the path of a refusal."""
+    results: list[Any] = []
+    try:
+        for result in map(function, *items):
+            results.append(result)
+    except Refused as refused:
+        refused.path = step(len(results)) + refused.path
+        raise
+    return results
 
 
 def is_array(value: object) -> bool:
@@ -207,7 +218,7 @@ def _write_items(items: Any, parts: list[Any]) -> list[Any]:
     kinds = set(map(type, items))
     if kinds <= _EXACT or (kinds == {float} and all(map(math.isfinite, items))):
         return list(items)
-    return [at(i, write, item, parts) for i, item in enumerate(items)]
+    return each(write, items, itertools.repeat(parts))
 
 
 def is_plain(value: Any) -> bool:
@@ -317,7 +328,7 @@ class Reader:
         if kind is list:
             if _NESTING.isdisjoint(map(type, data)):
                 return list(data)
-            return [at(i, self.read, item) for i, item in enumerate(data)]
+            return each(self.read, data)
         if kind is not dict:
             return data
         if len(data) == 1 and (tag := next(iter(data))).startswith("$"):
@@ -404,7 +415,7 @@ def _read_array(part: Any, shape: list[int], description: Any) -> Any:
 
 def pack(data: Any, parts: Sequence[Any]) -> Any:
     """Returns the message for what write has returned. It may share the memory of arrays; see copied."""
-    if not parts and not (type(data) is str and data.startswith(_MAGIC_TEXT)):
+    if not parts and not (type(data) is str and data.startswith(MAGIC_TEXT)):
         return data
     buffers = [_bytes_of(part) if is_array(part) else part for part in parts]
     head = json.dumps([data, [len(buffer) for buffer in buffers]], separators=(",", ":")).encode()
@@ -427,6 +438,11 @@ def copied(message: Any) -> Any:
     return bytes(message) if isinstance(message, Pieces) else message
 
 
+def as_argument(message: Any) -> Any:
+    """Returns a message in the form for which the client names the format in the content type."""
+    return Pieces([message]) if type(message) is bytes else message
+
+
 def _bytes_of(array: Any) -> Any:
     return array.ravel().view("u1").data if array.nbytes else b""
 
@@ -441,7 +457,7 @@ class Unpacked(NamedTuple):
 def is_packed(message: Any) -> bool:
     """Reports whether message has the form for bytes."""
     if type(message) is str:
-        return message.startswith(_MAGIC_TEXT)
+        return message.startswith(MAGIC_TEXT)
     return type(message) is Unpacked or (type(message) in (bytes, memoryview) and message[: len(MAGIC)] == MAGIC)
 
 

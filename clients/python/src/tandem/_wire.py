@@ -22,6 +22,12 @@ LINES = "application/x-ndjson"
 BYTES = "application/octet-stream"
 FRAMES = "application/vnd.tandem.frames"
 
+# This begins a packed value of a function; see _tagged. The last byte is the version.
+MAGIC = b"\x89TANDEM\x00\x01"
+MAGIC_TEXT = base64.b64encode(MAGIC).decode()  # As a run keeps it. Nine bytes have the same base64 whatever follows.
+_PACKED = "; format=tandem-values"  # Earlier gateways ignore a parameter, but would take another type for JSON.
+_LIKE_PACKED = MAGIC, f'"{MAGIC_TEXT}'.encode()
+
 Frame = dict[str, Any]
 Target = Union[str, tuple[str, str]]
 Argument = Union[str, bytes, int, float, "os.PathLike[str]"]
@@ -40,7 +46,7 @@ _INVISIBLE = "[ \u034f\u115f\u1160\u17b4\u17b5\u180b-\u180f\u2800\u3164\ufe00-\u
 
 
 class Pieces:
-    """Bytes that are sent one piece after the other, because joining them would take long."""
+    """A packed value of a function. It is sent one piece after the other, because joining them would take long."""
 
     def __init__(self, pieces: list[Any]) -> None:
         self._tandem_pieces, self._size = pieces, sum(map(len, pieces))  # The worker helper knows the name, too.
@@ -90,10 +96,24 @@ def endpoint_request(target: Target, arg: Any) -> Request:
     """Returns the request that runs an endpoint. Bytes travel as they are, and everything else as JSON."""
     url = _endpoint_path(target if isinstance(target, str) else split(target))
     if isinstance(arg, (bytes, bytearray, memoryview)):
-        return Request("POST", url, {"Content-Type": BYTES}, bytes(arg))
+        return _plain_request(url, BYTES, bytes(arg))
     if isinstance(arg, Pieces):
-        return Request("POST", url, {"Content-Type": BYTES}, arg)
-    return Request("POST", url, {"Content-Type": JSON}, to_json(arg))
+        return Request("POST", url, {"Content-Type": BYTES + _PACKED}, arg)
+    return _plain_request(url, JSON, to_json(arg))
+
+
+def run_request(target: Target, arg: Any) -> Request:
+    """Is like endpoint_request for a run, whose argument is always JSON."""
+    url = path("actors", *split(target))
+    if isinstance(arg, Pieces):
+        return Request("POST", url, {"Content-Type": JSON + _PACKED}, to_json(bytes(arg)))
+    return _plain_request(url, JSON, to_json(arg))
+
+
+def _plain_request(url: str, kind: str, body: bytes) -> Request:
+    if body.startswith(_LIKE_PACKED):  # A gateway must not take us for the earlier package, which named no format.
+        kind += "; format=plain"
+    return Request("POST", url, {"Content-Type": kind}, body)
 
 
 def program_request(pool: Target, args: Iterable[Argument], env: Mapping[str, str] | None, **members: Any) -> Request:

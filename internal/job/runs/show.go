@@ -1,0 +1,20 @@
+package runs
+
+import (
+	"github.com/tandem-actors/tandem/internal/base/tagged"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+// MayBeTagged reports whether a run may answer in the format of package tagged. Only its arguments tell, and they are
+// not always kept. record may be nil.
+func MayBeTagged(record *journal.RunRecord) bool {
+	return record == nil || record.Args == nil && (record.NoArgs || record.Partial) || tagged.IsArguments(record.Args)
+}
+
+// Shown returns f with its value as view shows it.
+func (f Frame) Shown(view tagged.View) Frame {
+	if f.Kind == Value {
+		f.Data = view(f.Data)
+	}
+	return f
+}
