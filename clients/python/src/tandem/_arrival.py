@@ -23,6 +23,25 @@ class Arrival:
     def __init__(self, classes: Classes, reader: Reader, may_ignore: bool) -> None:
         self._classes, self._reader, self._may_ignore = classes, reader, may_ignore
 
+    def settle_quickly(self, data: Any, value: Any) -> bool:
+        """Is like settle if value plainly has the items and fields of data, as most have. Else it returns False."""
+        kind = type(value)
+        if kind is list and type(data) is list:
+            return len(data) == len(value) and all(map(self.settle_quickly, data, value))
+        if type(data) is not dict:
+            return data is value or (kind is type(data) and is_built_in(value) and _compare.is_same(data, value))
+        names, note = self._classes.fields.get(kind), self._reader.note_of(data)
+        fields = getattr(value, "__dict__", None)
+        if not names or not fields or data.keys() != fields.keys():
+            return False
+        if "class" in note and note["class"] != kind.__name__:
+            return False
+        for key, item in data.items():
+            if item is not fields[key] and not (names.get(key) == key and self.settle_quickly(item, fields[key])):
+                return False
+        _apply(note, value, names)
+        return True
+
     def settle(self, data: Any, value: Any, dumped: Any) -> None:
         """Raises Refused if value has lost or changed a part of data, and applies the notes to its models.
 
@@ -67,9 +86,7 @@ class Arrival:
         names, unset = self._classes.fields.get(kind, {}), set(note.get("unset", ()))
         if self._classes.is_strict or not (is_flat(value) and _compare.is_same(data, vars(value))):
             self._fields(data, value, dumped, unset)
-        if note and (given := getattr(value, "__pydantic_fields_set__", None)) is not None:
-            given.difference_update([names.get(key, key) for key in unset])
-            given.update([name for name in note.get("set", ()) if name in names])
+        _apply(note, value, names)
 
     def _fields(self, data: dict[Any, Any], value: Any, dumped: dict[Any, Any], unset: set[str]) -> None:
         kind = origin(type(value))
@@ -121,6 +138,15 @@ class Arrival:
 
         for item, pair in zip(sorted(data, key=order), sorted(pairs, key=lambda pair: order(pair[1]))):
             self.settle(item, *pair)
+
+
+def _apply(note: dict[str, Any], record: Any, names: dict[str, str]) -> None:
+    """Tells a model which of its fields are set."""
+    if note and (given := getattr(record, "__pydantic_fields_set__", None)) is not None:
+        for key in note.get("unset", ()):
+            given.discard(names.get(key, key))
+        if "set" in note:
+            given.update([name for name in note["set"] if name in names])
 
 
 def _canonical(item: Any) -> str:

@@ -5,16 +5,19 @@ from __future__ import annotations
 import collections
 import contextlib
 import enum
+import functools
 import ipaddress
 import types
 import typing
 from collections.abc import Callable, Iterator
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar
 
 import pydantic
 
 if TYPE_CHECKING:
     from ._values import Codec
+
+T = TypeVar("T")
 
 SECRETS = pydantic.SecretStr, pydantic.SecretBytes, pydantic.Secret
 UNIONS = typing.Union, getattr(types, "UnionType", typing.Union)
@@ -138,11 +141,18 @@ def hints(kind: type) -> dict[str, Any]:
     return {}
 
 
+def _cached(function: Callable[[type], T]) -> Callable[[type], T]:
+    """It takes long to look for an attribute that a class lacks."""
+    return functools.lru_cache(maxsize=1024)(function)
+
+
+@_cached
 def is_record(kind: type) -> bool:
     """Reports whether kind is a model or a dataclass."""
     return hasattr(kind, "__pydantic_fields__") or hasattr(kind, "__dataclass_fields__")
 
 
+@_cached
 def origin(kind: type) -> type:
     """Returns Box for Box[int], if that is a model."""
     found: type | None = getattr(kind, "__pydantic_generic_metadata__", {}).get("origin")

@@ -13,7 +13,7 @@ from typing import Any
 from pydantic import BaseModel
 
 from . import _frames
-from ._classes import SECRETS, Declared, origin
+from ._classes import SECRETS, Declared, is_record, origin
 from ._tagged import SIMPLE, Refused, at, is_array, is_scalar, step
 
 _MISSING = object()
@@ -81,7 +81,8 @@ class Comparison:
 
     def _check_each(self, entries: Iterable[tuple[Any, Any, Any]]) -> None:
         for key, sent, arrived in entries:
-            at(key, self.check, sent, arrived)
+            if sent is not arrived:
+                at(key, self.check, sent, arrived)
 
     def _check_items(self, sent: Any, arrived: Any, is_ordered: bool) -> None:
         if len(sent) != len(arrived):
@@ -121,9 +122,11 @@ def _check_set_fields(sent: BaseModel, arrived: BaseModel) -> None:
 
 def _is_flat_record(kind: type, sent: Any, arrived: Any) -> bool:
     """Reports quickly whether two dataclasses or models have only simple fields, and the same ones. Most have."""
-    if hasattr(kind, "__dataclass_fields__"):
-        fields = kind.__dataclass_fields__
-    elif isinstance(sent, BaseModel) and sent.__pydantic_private__ is None and sent.__pydantic_extra__ is None:
+    if not is_record(kind):
+        return False
+    if BaseModel not in kind.__mro__:  # isinstance takes longer.
+        fields = getattr(kind, "__dataclass_fields__", {})
+    elif sent.__pydantic_private__ is None and sent.__pydantic_extra__ is None:
         if sent.__pydantic_fields_set__ != arrived.__pydantic_fields_set__:
             return False
         fields = kind.__pydantic_fields__  # type: ignore[attr-defined]

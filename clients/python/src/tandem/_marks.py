@@ -15,10 +15,11 @@ from pydantic import BaseModel
 
 from . import _frames
 from ._classes import SECRETS, Classes, Declared, is_record, origin
-from ._tagged import SIMPLE, Hidden, Named, Noted, Refused, at, attempt
+from ._tagged import SIMPLE, Hidden, Named, Noted, Refused, at, attempt, each
 
 SEQUENCES = list, tuple, collections.deque
 SETS = set, frozenset
+_MAY_BE_EMPTY = SIMPLE | {list, tuple, dict, *SETS}
 
 
 class Marker:
@@ -61,7 +62,7 @@ class Marker:
             return type(dumped)(self.mark(item, item) for item in value)
         if not isinstance(dumped, SEQUENCES) or len(value) != len(dumped):
             return dumped
-        items = [at(i, self.mark, *pair) for i, pair in enumerate(zip(value, dumped))]
+        items = each(self.mark, value, dumped)
         return tuple(items) if isinstance(dumped, tuple) else items
 
     def _record(self, value: Any, dumped: Any) -> Any:
@@ -121,7 +122,7 @@ def is_flat(record: Any) -> bool:
 
 
 def is_empty(value: Any) -> bool:
-    return (type(value) in SIMPLE or type(value) in (list, tuple, dict, *SETS)) and not value
+    return type(value) in _MAY_BE_EMPTY and not value
 
 
 def member(record: Any, name: Any) -> Any:

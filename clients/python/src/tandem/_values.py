@@ -176,9 +176,13 @@ class Codec:
 
     def _settle_any(self, reader: Reader, data: Any, value: Any) -> None:
         """Is like _settle. A message does not say in which mode it was written."""
+        if reader.is_own and not reader.notes:
+            return
+        arrival = Arrival(self._classes, reader, self._is_result)
+        if self._classes.fields and arrival.settle_quickly(data, value):
+            return
         if reader.is_own:
-            if reader.notes:
-                Arrival(self._classes, reader, self._is_result).settle(data, value, data)
+            arrival.settle(data, value, data)
             return
         try:
             self._settle(reader, data, value, "python")
