@@ -1,4 +1,4 @@
-"""What type checkers must know about the functions of an app. mypy reads this file, and nothing runs it."""
+"""What type checkers must know about the functions of an app. mypy and pyright read this file, and nothing runs it."""
 
 from collections.abc import AsyncIterator, Iterator
 from typing import assert_type
