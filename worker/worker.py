@@ -690,6 +690,17 @@ def _send_sigint(pid: int) -> None:
         _send_sigint(child)
 
 
+def _interrupt_children(since: float) -> None:
+    """Gives the children that a canceled job has left a moment to stop their work. The node would only kill them."""
+    left = {pid for pid in _children(os.getpid()) if _has_started(pid, since)} - set(_helper_processes())
+    for pid in left:
+        _send_sigint(pid)
+    deadline = time.monotonic() + 0.25
+    while left.intersection(_children(os.getpid())) and time.monotonic() < deadline:
+        time.sleep(0.002)
+        _reap_children(since)
+
+
 def _relay(job: Job, items: Generator[Any, None, Any]) -> Any:
     """Sends what a generator yields, and returns its result. If sending fails, the yield raises the error."""
     with contextlib.closing(items):
@@ -916,7 +927,20 @@ def _operands(frame: Any, names: frozenset[str]) -> Iterator[Any]:
                 values += (inspect.getattr_static(parent, name, None) for name in names)
 
 
-def _connections(top: Any) -> set[Any]:
+def _awaited_descriptor(thread: int) -> int | None:
+    """Returns the one descriptor that a thread polls without a timeout, as libpq does. Only Linux tells."""
+    with contextlib.suppress(OSError, ValueError, LookupError):
+        native_id = {t.ident: t.native_id for t in threading.enumerate()}[thread]
+        with open(f"/proc/self/task/{native_id}/syscall") as file:
+            call, address, count, timeout = (int(word, 0) for word in file.read().split()[:4])
+        endless_poll = {"x86_64": (7, 0xFFFFFFFF), "aarch64": (73, 0)}[os.uname().machine]
+        if (call, timeout & 0xFFFFFFFF) == endless_poll and count == 1:
+            with open("/proc/self/mem", "rb") as memory:
+                return int.from_bytes(os.pread(memory.fileno(), 4, address), sys.byteorder)
+    return None
+
+
+def _connections(thread: int, top: Any) -> set[Any]:
     """Returns the database connections for which a thread may be waiting.
 
     A call in C has no frame, and Python does not show its arguments. So the statement that makes the call must tell.
@@ -931,9 +955,9 @@ def _connections(top: Any) -> set[Any]:
             found.add(value.connection)
         elif _is_a(value, "sqlite3", "Connection") or _is_duckdb(value) or _is_psycopg2(value):
             found.add(value)
-    if not found and "psycopg2" in sys.modules and {"cursor", "execute"} <= names:  # connect().cursor().execute(…)
+    if not found and "psycopg2" in sys.modules and (fd := _awaited_descriptor(thread)):  # As in cursor().execute(…).
         kind = sys.modules["psycopg2.extensions"].connection
-        return {value for value in gc.get_objects() if issubclass(type(value), kind) and not value.async_}
+        return {c for c in gc.get_objects() if issubclass(type(c), kind) and not c.closed and c.fileno() == fd}
     return found
 
 
@@ -1245,7 +1269,7 @@ class _Stop:
         patience = max((self.patience(risk, True) for _, _, risk in _stack_risks(frames)), default=0)
         if waited < patience:
             return
-        connections = self.own_connections(top)
+        connections = self.own_connections(thread, top)
         if self.places[thread] != (id(_thread_frames()[thread]), top.f_lasti):
             return
         for connection in connections:
@@ -1268,21 +1292,21 @@ class _Stop:
         """Ends the main thread's query, if it has one. DuckDB would turn an exception into a RuntimeError."""
         if "duckdb" in sys.modules and time.monotonic() < self.began + self.grace / 4:
             with contextlib.suppress(Exception):
-                for connection in filter(_is_duckdb, self.own_connections(top)):
+                for connection in filter(_is_duckdb, self.own_connections(_worker.main, top)):
                     self.end_query(connection, top, _worker.main)
                     return True
         return False
 
-    def own_connections(self, top: Any) -> set[Any]:
+    def own_connections(self, thread: int, top: Any) -> set[Any]:
         """Is like _connections, without those on which a query may be running that nobody has canceled."""
-        if not (connections := _connections(top)):
+        if not (connections := _connections(thread, top)):
             return connections
         spared = _thread_frames()
         for job in {self.job, *_worker.jobs.copy().values()}:
-            for thread in (job._exposed, *job._stop.helper_threads()) if job._stop else ():
-                spared.pop(thread or 0, None)
+            for canceled in (job._exposed, *job._stop.helper_threads()) if job._stop else ():
+                spared.pop(canceled or 0, None)
         spared.pop(threading.get_ident(), None)
-        return connections.difference(*(_connections(other) for other in spared.values() if other is not top))
+        return connections.difference(*(_connections(other, at) for other, at in spared.items() if other != thread))
 
     def interrupt_child(self, frames: list[Any]) -> bool:
         """Does what Ctrl-C does to the job's child process that the frames wait for. Returns whether there is one."""
@@ -1290,7 +1314,7 @@ class _Stop:
         is_run = any(_function_name(frame) in ("subprocess.run", "subprocess.call") for frame in frames)
         if not child or child.returncode is not None or not (is_run or _has_started(child.pid, self.job._began)):
             return False
-        child._sigint_wait_secs = min(0.25, self.grace / 4)  # So long Popen waits for it after a KeyboardInterrupt.
+        child._sigint_wait_secs = min(1, self.grace / 4)  # So long Popen waits for it after a KeyboardInterrupt.
         if child.pid not in self.signaled:
             self.signaled[child.pid] = time.monotonic()
             _send_sigint(child.pid)
@@ -1742,6 +1766,8 @@ class _Worker:
                 for task in asyncio.all_tasks(self.loop) - self.tasks:
                     task.cancel()
                 self.linger(lambda: asyncio.all_tasks(self.loop) - self.tasks)
+            if self.reap_since is not None and not self.forked:
+                _interrupt_children(self.reap_since)
 
     def linger(self, is_busy: Callable[[], Any]) -> None:
         """Lets tasks and threads run while is_busy returns true, for a second at most."""

@@ -14,6 +14,7 @@ import pytest
 from support import eventually
 
 import tandem
+from tandem._cancel import reason_of
 
 waiting = pytest.importorskip("waiting", reason="needs psycopg, psycopg2, SQLAlchemy and requests; see .ci/python")
 LONG = 1000
@@ -49,9 +50,11 @@ class Outside(http.server.ThreadingHTTPServer):
         return run
 
     def cancel(self, function, way):
-        self.start(function, way, LONG).cancel()
-        if way == "asyncpg" or way.startswith("psql"):  # The server has the cancel, but these may not await its answer.
-            eventually(lambda: not self.work())
+        run = self.start(function, way, LONG)
+        pids = self.database.execute("select pid from pg_stat_activity where wait_event = 'PgSleep'").fetchall()
+        run.cancel()
+        if way == "asyncpg":  # It waits until the query's process has its signal. That may still wait for a processor.
+            eventually(lambda: ") R " not in Path(f"/proc/{pids[0][0]}/stat").read_text())
         assert not self.work()
 
 
@@ -82,7 +85,7 @@ def outside(command):
             threading.Thread(target=outside.serve_forever, args=[0.05], daemon=True).start()
             try:
                 eventually(outside.connect)
-                with outside.database, tandem.local(waiting.alone, waiting.threads, waiting.hasty):
+                with outside.database, tandem.local(waiting.alone, waiting.threads, waiting.hasty, waiting.brief):
                     outside.database.execute("create table done (seconds int)")
                     yield outside
             finally:
@@ -119,6 +122,11 @@ def test_a_blocking_driver_in_an_async_function(outside, way):
     waiting.wait_behind_async.remote(way, 0)
 
 
+def test_a_child_that_the_function_leaves_behind(outside):
+    outside.cancel(waiting.leave_child, "psql")
+    waiting.leave_child.remote("psql", 0)
+
+
 def test_a_generator(outside):
     outside.cancel(waiting.stream, "psycopg")
     assert waiting.wait_alone.remote("psycopg", 0) == ["psycopg"]
@@ -144,6 +152,20 @@ def test_the_query_of_another_job_on_the_same_connection_goes_on(outside, way):
     second.join()
     assert not outside.work()
     assert way in waiting.wait_in_thread.remote(way, 0)
+
+
+def test_the_query_of_another_job_on_another_connection_goes_on(outside):
+    first = outside.start(waiting.wait_in_thread, "psycopg2 behind a call", LONG)
+    second = waiting.wait_in_thread.start("psycopg2 without a variable", LONG + 1)
+    eventually(lambda: len(outside.work()) == 2)
+    second.cancel()
+    assert outside.work() == [(waiting.insert(LONG),)]
+    first.cancel()
+    assert len(waiting.wait_in_thread.remote("psycopg2", 0)) == 2
+
+
+def test_the_calls_of_a_canceled_job_do_not_blame_ctrl_c():
+    assert reason_of(tandem.worker._Interrupt("canceled by ann")).endswith("canceled by ann")
 
 
 def test_a_cancel_ends_no_event_loop_of_another_thread(outside):

@@ -49,7 +49,7 @@ def url(seconds):
 
 
 @functools.cache
-def connection(driver):
+def connection(driver, name=""):
     made = driver.connect("")
     made.autocommit = True
     return made
@@ -58,6 +58,10 @@ def connection(driver):
 @functools.cache
 def engine(driver):
     return sqlalchemy.create_engine(f"postgresql+{driver}://", pool_size=1, max_overflow=0)
+
+
+def second_cursor():
+    return connection(psycopg2, "second").cursor()
 
 
 def with_psycopg2(seconds):
@@ -114,6 +118,7 @@ PLAIN = {
     "psycopg": lambda seconds: connection(psycopg).execute(insert(seconds)),
     "psycopg2": with_psycopg2,
     "psycopg2 without a variable": lambda seconds: connection(psycopg2).cursor().execute(insert(seconds)),
+    "psycopg2 behind a call": lambda seconds: second_cursor().execute(insert(seconds)),
     "sqlalchemy with psycopg": functools.partial(with_sqlalchemy, "psycopg"),
     "sqlalchemy with psycopg2": functools.partial(with_sqlalchemy, "psycopg2"),
     "asyncio.run": lambda seconds: asyncio.run(with_async_psycopg(seconds)),
@@ -151,6 +156,7 @@ def wait(way: str, seconds: int) -> list[str]:
 alone = tandem.App("alone", workers=1, ladder={"ask": "1m"})
 threads = tandem.App("threads", concurrency=4, ladder={"ask": "1m"})
 hasty = tandem.App("hasty", concurrency=4, ladder={"ask": "1s"})
+brief = tandem.App("brief", workers=1, ladder={"ask": "2s"})
 
 
 @alone.function
@@ -179,6 +185,12 @@ def stream(way: str, seconds: int) -> Iterator[str]:
 async def wait_async(way: str, seconds: int) -> int:
     await ASYNC[way](seconds)
     return os.getpid()
+
+
+@brief.function
+async def leave_child(program: str, seconds: int) -> None:
+    child = await asyncio.create_subprocess_exec(BIN / program, "-Xqc", insert(seconds))
+    await child.wait()
 
 
 @hasty.function

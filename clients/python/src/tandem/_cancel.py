@@ -30,7 +30,7 @@ def reason_of(error: BaseException | None) -> str:
         return "the client left the block"
     if isinstance(error, GeneratorExit):
         return "the client stopped reading"
-    if isinstance(error, KeyboardInterrupt):
+    if isinstance(error, KeyboardInterrupt) and type(error).__name__ != "Canceled":  # Of any copy of worker.py.
         return "the client was interrupted (Ctrl-C)"
     if isinstance(error, SystemExit):
         return "the client exited"
