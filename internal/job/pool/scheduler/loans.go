@@ -13,8 +13,8 @@ import (
 // more jobs that wait.
 //
 // A job has one place to lend. So a tree of calls is done depth first, and no more jobs compute than the rules allow.
-// If all trees grew until the limit, none could end. So the second half of the further workers is for urgent loans,
-// which come one at a time, for the deepest work.
+// If all trees grew until the limit, none could end. So the second half of the further workers is only for loans that
+// are deeper than all others, which lets one tree grow, and for urgent loans, which come one at a time.
 const (
 	// startDelay is how long a loan waits before a further worker starts for it. Another node may have a free one.
 	startDelay = 10 * time.Millisecond
@@ -41,6 +41,7 @@ type loan struct {
 	Loan
 	id      uint64
 	caller  identity.UUID
+	depth   int         // One more than that of its lender. An urgent loan is the deepest, so that only its tree grows.
 	startAt time.Time   // From when a worker may start for it.
 	until   time.Time   // When its hold ends; zero until it is granted.
 	worker  *worker     // The one that is held. With PerJob, it stays nil.
@@ -103,7 +104,15 @@ func (m *Machine) isRunning(id uint64) bool {
 
 // borrow adds a loan.
 func (m *Machine) borrow(in Input) {
-	m.lending.loans = append(m.lending.loans, &loan{Loan: *in.Loan, id: in.Job, caller: in.Caller.ID, startAt: m.now.Add(startDelay)})
+	l := &loan{Loan: *in.Loan, id: in.Job, caller: in.Caller.ID, depth: 1, startAt: m.now.Add(startDelay)}
+	for _, w := range m.workers {
+		for _, j := range w.jobs {
+			if j.id == l.Lender || l.IsUrgent {
+				l.depth = max(l.depth, j.depth+1)
+			}
+		}
+	}
+	m.lending.loans = append(m.lending.loans, l)
 }
 
 // noteForLoans applies an event of the queue to the loans that it concerns.
@@ -176,7 +185,7 @@ func (m *Machine) beginLoan(l *loan) {
 		m.order(Order{Action: Run, Worker: w.id, Job: l.Job})
 	}
 	j := &w.jobs[len(w.jobs)-1]
-	j.lender = l.Lender
+	j.lender, j.depth = l.Lender, l.depth
 	if l.IsStream {
 		j.turnEnd = m.now.Add(streamTurn)
 	}
@@ -189,6 +198,13 @@ type stock struct {
 	stopping int             // Those of them that end.
 	coming   int             // Room in those that start, or answer a ping.
 	lenders  map[uint64]bool // The jobs whose place is in use.
+	deepest  int             // The greatest depth of the loans that use these places.
+}
+
+// use records that a loan of that depth has the place of lender.
+func (s *stock) use(lender uint64, depth int) {
+	s.lenders[lender] = true
+	s.deepest = max(s.deepest, depth)
 }
 
 func (m *Machine) takeStock() stock {
@@ -199,7 +215,7 @@ func (m *Machine) takeStock() stock {
 	for _, w := range m.workers {
 		for _, j := range w.jobs {
 			if j.lender != 0 && m.takesPlace(w) && !m.isPast(j.turnEnd) {
-				s.lenders[j.lender] = true
+				s.use(j.lender, j.depth)
 			}
 		}
 		if !w.gen.isFurther {
@@ -217,7 +233,7 @@ func (m *Machine) takeStock() stock {
 			s.workers++
 		}
 		if l.isGranted() && m.takesPlace(l.worker) {
-			s.lenders[l.Lender] = true
+			s.use(l.Lender, l.depth)
 		}
 	}
 	return s
@@ -236,11 +252,12 @@ func (m *Machine) provide(l *loan, s *stock) bool {
 		s.spare--
 		m.grant(l, m.pick())
 		if m.takesPlace(l.worker) {
-			s.lenders[l.Lender] = true
+			s.use(l.Lender, l.depth)
 		}
 		return true
 	}
-	if !l.IsUrgent && (s.lenders[l.Lender] || 2*len(s.lenders) >= g.Further*g.Concurrency) {
+	mayGrow := 2*len(s.lenders) < g.Further*g.Concurrency || l.depth > s.deepest
+	if !l.IsUrgent && (!mayGrow || s.lenders[l.Lender]) {
 		return false
 	}
 	switch w := m.furtherWithRoom(); {
@@ -259,7 +276,7 @@ func (m *Machine) provide(l *loan, s *stock) bool {
 		s.coming += g.Concurrency - 1
 		m.startFurther(0)
 	}
-	s.lenders[l.Lender] = true
+	s.use(l.Lender, l.depth)
 	return true
 }
 

@@ -82,6 +82,7 @@ type job struct {
 	deadline         time.Time // When a canceled job becomes overdue.
 
 	lender  uint64    // The job whose place it has, or 0.
+	depth   int       // That of its loan, or 0.
 	turnEnd time.Time // When a stream gives that place back.
 }
 
