@@ -85,6 +85,11 @@ def export(photo: Photo, password: Optional[pydantic.SecretStr] = None) -> Gener
 
 
 @app.function
+async def export_later(photo: Photo) -> Generator[tuple[int, int], None, Photo]:
+    return export(photo)
+
+
+@app.function
 def fail(how: str) -> Item:
     if how == "result":
         return {"name": "a dict"}

@@ -246,7 +246,16 @@ def test_what_a_generator_returns_arrives():
     assert values.result.taken == PHOTO.taken
     run = shop.export.queue(PHOTO)
     assert run.result().data == PHOTO.data
-    for values in run.stream(), shop.export.options(priority=1).stream(PHOTO):
+    for values in run.stream(), shop.export.options(priority=1).stream(PHOTO), shop.export_later.stream(PHOTO):
         assert list(relay(values)) == [(1, 2), PHOTO.data]
-    with pytest.raises(tandem.RemoteError, match="result has the type object"):
-        list(shop.export.stream(shop.Photo(b"", PHOTO.pixels)))
+
+
+def test_what_a_generator_cannot_return_fails_only_those_who_ask_for_it():
+    empty, why = shop.Photo(b"", PHOTO.pixels), "result has the type object"
+    values, run = shop.export.stream(empty), shop.export.queue(empty)
+    with pytest.warns(UserWarning, match=why):
+        assert list(values) == [(1, 2)]
+    for ask in run.result, lambda: values.result:
+        with pytest.raises(tandem.BadValue, match=why):
+            ask()
+    assert run.status().state == "ok"

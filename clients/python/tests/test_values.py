@@ -182,7 +182,6 @@ class Patch(pydantic.BaseModel, extra="forbid"):
         (pydantic.Secret[date], pydantic.Secret[date](date.min)),
         (Patch, Patch(name=None, inner=Patch(size=1))),
         (list[Union[Pet, Dog]], [Dog("a"), Pet("b")]),
-        (Union[int, Level], Level.LOW),
         (Union[str, Fraction], Fraction(1, 3)),
         (Union[str, pydantic.HttpUrl], pydantic.HttpUrl("https://example.com/")),
         (Union[dict, Point], Point()),

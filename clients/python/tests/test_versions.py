@@ -1,6 +1,9 @@
 """A value arrives equal or fails by name, also if the two sides have different versions of its class."""
 
+import contextlib
 import dataclasses
+import enum
+import json
 import random
 from datetime import date
 from typing import Annotated, Optional, Union
@@ -12,6 +15,7 @@ from drawn import BUILT_IN, OF_ANNOTATIONS, answer, exactly, generate, send, sig
 from typing_extensions import TypedDict
 
 import tandem
+from tandem import _raised
 
 
 def model(name, fields, **config):
@@ -42,6 +46,10 @@ def nest(seed, kind, value):
     return kind, value, path
 
 
+def warns_of_b():
+    return pytest.warns(UserWarning, match=r"Request\.b in the result of function is unknown")
+
+
 # The field of the sender, what the sender sets, the field of the receiver, and what arrives, unless it fails.
 CHANGES = [
     ({"b": (bool, False)}, {"b": True}, {}, None),
@@ -64,22 +72,53 @@ CHANGES = [
 @pytest.mark.parametrize("seed", range(3))
 def test_drawn_versions(seed):
     r = random.Random(seed)
-    for ours, given, theirs, arrives in CHANGES * 3:
+    for ours, given, theirs, as_argument in CHANGES * 3:
         a, x = generate(r, r.randrange(2), {**BUILT_IN, **OF_ANNOTATIONS})
         form = r.choice([model, dataclass, typed_dict] if given and "c" not in theirs else [model, dataclass])
         old, new = (form("Request", {"a": (a, ...), **fields}) for fields in (ours, theirs))
         place, (carry, name) = r.random(), r.choice([(send, "x"), (answer, "result")])
+        is_dropped = carry is answer and "b" not in theirs
+        arrives = {} if is_dropped else as_argument
         want = None if arrives is None else build(new, a=x, **arrives)
         if want is not None and form is model:
             want.model_fields_set.intersection_update({"a", *given})
         annotation, value, path = nest(place, old, build(old, a=x, **given))
         other, want, _ = nest(place, new, want)
         if arrives is not None:
-            assert exactly(carry(annotation, value, other)) == exactly(want)
+            with warns_of_b() if is_dropped else contextlib.nullcontext():  # Any other warning is an error.
+                assert exactly(carry(annotation, value, other)) == exactly(want)
             continue
         with pytest.raises(tandem.BadValue) as caught:
             carry(annotation, value, other)
         assert caught.value.field == f"{name}{path}.b", caught.value
+
+
+@pytest.mark.parametrize("is_exact", [True, False])
+@pytest.mark.parametrize("form", [model, dataclass, typed_dict])
+def test_the_class_decides_about_an_unknown_field_of_a_result(form, is_exact):
+    ours = form("Request", {"a": (int, ...), "b": (int, ...)})
+
+    def check(**config):
+        fields = {"a": (int, ...)}
+        kind = model("Request", fields, **config) if form is model else form("Request", fields)
+        kind.__pydantic_config__ = config
+        message = signature(ours).write_result(ours(a=1, b=2), is_exact)
+        assert signature(kind).read_result(message, is_exact) == kind(a=1)
+
+    with warns_of_b():
+        check()
+    check(extra="ignore")
+    with pytest.raises(tandem.BadValue, match=r"result\.b "):
+        check(extra="forbid")
+
+
+def test_a_result_drops_a_field_of_an_unknown_class_but_no_key_of_a_dict():
+    fields = {"a": (pydantic.SecretStr, ...)}
+    ours, theirs = model("Request", {**fields, "b": (drawn.Color, ...)}), model("Request", fields)
+    with warns_of_b():
+        assert answer(ours, ours(a="a", b=1), theirs) == theirs(a="a")
+    with pytest.raises(tandem.BadValue):
+        answer(dict, {1: 0, "1": 0}, dict[int, int])
 
 
 @pytest.mark.parametrize("form", [model, dataclass])
@@ -116,6 +155,32 @@ def test_notes_have_a_form_that_released_packages_pass_over():
     lax, forbidding = (model("Patch", {"a": (int, 1)}, extra=extra) for extra in (None, "forbid"))
     assert lax(**signature(lax).write_result(lax(), True)) == lax(a=1)
     assert dict(signature(forbidding).write_result(forbidding(), True)["$dict"]) == {"a": 1}
+
+
+def test_an_enum_that_equals_its_text_keeps_the_form_that_released_packages_read():
+    size = enum.Enum("Size", {"BIG": "big"}, type=str)
+    assert signature(Union[size, str]).write_result(size.BIG, True) == "big"
+
+
+def test_a_model_with_unset_fields_passes_a_serializer():
+    patch = model("Patch", {"a": (int, 1), "b": (int, 2)})
+    assert exactly(send(pydantic.Json[patch], patch(a=1))) == exactly(patch(a=1))
+    as_text = pydantic.PlainSerializer(lambda value: value.model_dump_json())
+    own = Annotated[patch, as_text, pydantic.BeforeValidator(json.loads)]
+    assert signature(own).write_result(patch(), is_exact=False) == '{"a":1,"b":2}'
+    photo = model("Photo", {"data": (bytes, b""), "n": (Annotated[int, pydantic.PlainSerializer(str, str, "json")], 1)})
+    assert signature(photo).write_result(photo(), is_exact=False) == {"data": "", "n": "1"}
+
+
+def test_an_exception_with_an_unknown_field_keeps_its_class():
+    class RejectedError(Exception):
+        request: model("Request", {"a": (int, ...)})
+
+    remote = tandem.RemoteError("no")
+    remote.type = "RejectedError"
+    remote.traceback = _raised._DETAILS + json.dumps({"args": [], "request": {"a": 1, "b": 2}})
+    with pytest.warns(UserWarning, match=r"Request\.b in the exception"):
+        assert _raised.restore(remote, {remote.type: RejectedError}).request.a == 1
 
 
 @pytest.mark.usefixtures("command")

@@ -18,10 +18,8 @@ _OPAQUE = object()  # A serializer stands between the message and the value, so 
 
 
 class Arrival:
-    """With may_ignore, a class that says extra="ignore" can drop fields."""
-
-    def __init__(self, classes: Classes, reader: Reader, may_ignore: bool) -> None:
-        self._classes, self._reader, self._may_ignore = classes, reader, may_ignore
+    def __init__(self, classes: Classes, reader: Reader) -> None:
+        self._classes, self._reader = classes, reader
 
     def settle_quickly(self, data: Any, value: Any) -> bool:
         """Is like settle if value plainly has the items and fields of data, as most have. Else it returns False."""
@@ -97,8 +95,15 @@ class Arrival:
             if key in names or key in dumped:
                 if (field := member(value, name)) is not item:
                     at(name, self.settle, item, field, by_name.get(name, _OPAQUE))
-            elif not (key in unset and is_empty(item)) and not (self._may_ignore and ignores_extra(kind)):
-                self._refuse(UNKNOWN, step(key))
+            elif self._reader.dropped is not None or not (key in unset and is_empty(item)):
+                self._drop(kind, key)
+
+    def _drop(self, kind: type | None, key: Any) -> None:
+        """Only a result may lose a field, and only one that its class lacks."""
+        if kind is None or self._reader.dropped is None:
+            self._refuse(UNKNOWN, step(key))
+        elif not ignores_extra(kind):
+            self._reader.dropped.add(kind.__name__ + step(key))
 
     def _mapping(self, data: dict[Any, Any], value: Mapping[Any, Any], dumped: Mapping[Any, Any]) -> None:
         if len(value) != len(dumped):
@@ -109,7 +114,7 @@ class Arrival:
         for key, item in data.items():
             found = key if key in dumped else dumped_keys[key] if key in value else next(new_keys, _OPAQUE)
             if found is _OPAQUE:
-                self._refuse(UNKNOWN, step(key))
+                self._drop(self._classes.typed_dict_of(value, key), key)
                 continue
             own = found if found in value else own_keys[found]
             at(key, self.settle, key, own, found)

@@ -9,7 +9,7 @@ import functools
 import ipaddress
 import types
 import typing
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
 from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar
 
 import pydantic
@@ -45,6 +45,7 @@ class Classes:
         self.in_unions: set[type] = set()
         self.fields: dict[type, dict[str, str]] = {}  # For each record, the field that a key stands for.
         self.is_strict = self.has_long_numbers = self.sees_all_keys = False
+        self._typed_dicts: dict[type, dict[str, str]] = {}  # Like fields.
         self._seen: dict[int, Any] = {}
         self._add_annotation(annotation, is_member=False)
         for node in nodes(schema):
@@ -56,6 +57,12 @@ class Classes:
         """Returns the name of a class, or of a base that stands for it, as Path does for PosixPath."""
         bases = (kind, origin(kind)) if is_record(kind) else kind.__mro__
         return next((self._names[base] for base in bases if base in self._names), None)
+
+    def typed_dict_of(self, value: Mapping[Any, Any], lacking: Any) -> type | None:
+        """Returns the smallest TypedDict that has the keys of value, but not the key lacking."""
+        known = self._typed_dicts
+        fitting = [kind for kind, keys in known.items() if value.keys() <= keys.keys() and lacking not in keys]
+        return min(fitting, key=lambda kind: len(known[kind]), default=None)
 
     def _add_annotation(self, hint: Any, is_member: bool) -> None:
         kind, args = typing.get_origin(hint) or hint, typing.get_args(hint)
@@ -87,6 +94,8 @@ class Classes:
         self.is_strict |= bool(config.get("strict") or (node.get("strict") and form != "str"))  # Paths have such text.
         self.has_long_numbers |= form == "decimal"
         self.sees_all_keys |= sees_input(node) or config.get("extra_fields_behavior") in ("allow", "forbid")
+        if form == "typed-dict":
+            self._typed_dicts[node.get("cls", dict)] = keys_of(node)
         if form not in ("model", "dataclass"):
             return
         self._add_annotation(node["cls"], is_member=False)

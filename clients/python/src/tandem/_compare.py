@@ -5,7 +5,7 @@ from __future__ import annotations
 import collections
 import dataclasses
 import numbers
-from collections.abc import Container, Iterable, Mapping
+from collections.abc import Iterable, Mapping
 from decimal import Decimal
 from functools import cached_property
 from typing import Any
@@ -21,25 +21,21 @@ _CHANGED = "would arrive with another value: a validator changes it, or it is no
 
 
 class Comparison:
-    """is_blurred becomes true if an object of a class in wanted arrives equal, but with a built-in type."""
+    """With for_plain, it does not matter which fields are set, since plain JSON does not say so."""
 
-    def __init__(
-        self, declared: Mapping[type, Declared], wanted: Container[type] = (), is_strict: bool = False
-    ) -> None:
-        self._declared, self._wanted, self._is_strict = declared, wanted, is_strict
-        self.is_blurred = False
+    def __init__(self, declared: Mapping[type, Declared], is_strict: bool = False, for_plain: bool = False) -> None:
+        self._declared, self._is_strict, self._for_plain = declared, is_strict, for_plain
 
     def check(self, sent: Any, arrived: Any) -> None:
         """Raises Refused unless arrived equals sent, and has its type or a built-in type that may stand for it."""
         if sent is arrived:
             return
-        if (kind := type(sent)) is not type(arrived):
-            self.is_blurred |= kind in self._wanted and origin(kind) is not origin(type(arrived))
-        elif kind in self._declared:
-            self._check_declared(sent, arrived)
-            return
-        elif _is_flat_record(kind, sent, arrived):
-            return
+        if (kind := type(sent)) is type(arrived):
+            if kind in self._declared:
+                self._check_declared(sent, arrived)
+                return
+            if _is_flat_record(kind, sent, arrived):
+                return
         if is_scalar(sent):
             sent = sent.item()
         if arrived is _MISSING:
@@ -49,7 +45,8 @@ class Comparison:
             raise Refused(f"has the type {was}, but would arrive as {becomes}: change the value or its annotation")
         if isinstance(sent, BaseModel):
             self._check_each((name, value, getattr(arrived, name, _MISSING)) for name, value in _fields(sent))
-            _check_set_fields(sent, arrived)
+            if not self._for_plain:
+                _check_set_fields(sent, arrived)
         elif dataclasses.is_dataclass(sent):
             names = dict.fromkeys([*(field.name for field in dataclasses.fields(sent)), *_attributes(sent)])
             self._check_each((name, getattr(sent, name, _MISSING), getattr(arrived, name, _MISSING)) for name in names)
@@ -117,7 +114,8 @@ def _check_set_fields(sent: BaseModel, arrived: BaseModel) -> None:
         return
     if changed := (sent.model_fields_set ^ arrived.model_fields_set) & type(sent).model_fields.keys():
         name = min(changed)
-        raise Refused(f"would arrive as {'unset' if name in sent.model_fields_set else 'set'}", step(name))
+        how = "unset" if name in sent.model_fields_set else "set: if a serializer dumps it, use exclude_unset=True"
+        raise Refused(f"would arrive as {how}", step(name))
 
 
 def _is_flat_record(kind: type, sent: Any, arrived: Any) -> bool:

@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import uuid
+import warnings
 from collections.abc import AsyncIterable, AsyncIterator, Callable, Generator, Iterable, Iterator
 from typing import TYPE_CHECKING, Any, Generic, Literal, TypeVar, overload
 
 from typing_extensions import ParamSpec, Self
 
-from ._errors import Error, OutputLost
+from ._errors import BadValue, Error, OutputLost
 from ._io import Work
 from ._io_blocking import complete
 from ._options import Options
@@ -65,9 +66,11 @@ class Values(Generic[R]):
 
     @property
     def result(self) -> Any:
-        """Of a stream that was read to its end: what the generator has returned."""
+        """Of a stream that was read to its end: what the generator has returned. It may raise BadValue."""
         if not hasattr(self._source, "returned"):
             raise RuntimeError("only a stream that was read to its end has a result")
+        if self._source.refusal:
+            raise self._source.refusal
         return self._source.returned
 
     async def _enter(self, is_blocking: bool) -> Self:
@@ -145,6 +148,7 @@ class _Stream:
 
     id = ""
     returned: Any  # It is set at the end.
+    refusal: BadValue | None = None  # Why what the generator has returned did not arrive.
 
     def __init__(self, caller: Caller, open: Callable[[], Work[tuple[Any, bool | None]]]) -> None:
         self._caller, self._open = caller, open  # open returns an entered job, and whether its values have tags.
@@ -162,7 +166,11 @@ class _Stream:
             message = await self._caller.restoring(self._job.__anext__())
         except StopAsyncIteration:
             if not hasattr(self, "returned"):
-                self.returned = signature.read_returned(await self._job.result(), self._is_exact)
+                try:
+                    self.returned = signature.read_returned(await self._job.result(), self._is_exact)
+                except BadValue as error:
+                    self.returned, self.refusal = None, error
+                    warnings.warn(str(error), stacklevel=1)
             raise
         return signature.read_result(message, self._is_exact)
 

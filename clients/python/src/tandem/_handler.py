@@ -5,7 +5,7 @@ from __future__ import annotations
 import contextlib
 import inspect
 import sys
-from collections.abc import AsyncGenerator, AsyncIterable, AsyncIterator, Callable, Generator, Iterator
+from collections.abc import AsyncGenerator, AsyncIterable, Callable, Generator, Iterator
 from typing import TYPE_CHECKING, Any
 
 from . import _raised
@@ -83,16 +83,17 @@ def handler_of(endpoint: Endpoint) -> Callable[[Any, Any], Any]:
                 result = end.value
             return run.returned(result)
 
-    async def stream_async(job: Any, message: Any) -> AsyncIterator[Any]:
+    async def stream_async(job: Any, message: Any) -> Any:
+        returned: list[Any] = []
         with Invocation(endpoint, job, message) as run:
             values = run.call()
             values = await values if inspect.isawaitable(values) else values
-            values = values if inspect.isasyncgen(values) else _async_generator(values)
+            values = values if inspect.isasyncgen(values) else _async_generator(values, returned)
             try:
                 value = await values.__anext__()
                 while True:
                     try:
-                        yield run.message(value)
+                        await job.send(run.message(value))
                     except BaseException as error:
                         value = await values.athrow(error)
                     else:
@@ -101,7 +102,9 @@ def handler_of(endpoint: Endpoint) -> Callable[[Any, Any], Any]:
                 pass
             finally:
                 await values.aclose()
+            return run.returned(returned[0]) if returned else None
 
+    vars(stream_async)["streams"] = True  # As worker.stream does. An async generator could have no result.
     handler: Any = ((call, call_async), (stream, stream_async))[endpoint.streams][endpoint.is_async]
     handler.__name__ = endpoint.name
     return handler  # type: ignore[no-any-return]
@@ -111,15 +114,14 @@ def _generator(values: Any) -> Generator[Any, None, Any]:
     return (yield from values)
 
 
-def _without_result(values: Any) -> Iterator[Any]:
-    if (yield from values) is not None:
-        raise BadValue("result would be lost, since an async stream has none: yield it, or use no async wrapper")
+def _keeping_result(values: Any, returned: list[Any]) -> Iterator[Any]:
+    returned.append((yield from values))
 
 
-async def _async_generator(values: Any) -> AsyncGenerator[Any, None]:
+async def _async_generator(values: Any, returned: list[Any]) -> AsyncGenerator[Any, None]:
     if isinstance(values, AsyncIterable):
         async for value in values:
             yield value
     else:
-        for value in _without_result(values):
+        for value in _keeping_result(values, returned):
             yield value

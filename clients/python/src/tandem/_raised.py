@@ -12,7 +12,7 @@ from typing import Any
 
 from . import _tagged, _wire
 from ._errors import BadValue, RemoteError
-from ._values import Codec
+from ._values import Codec, warn_of
 
 Declared = Mapping[str, type[Exception]]  # By name.
 
@@ -86,9 +86,10 @@ def restore(remote: RemoteError, declared: Declared) -> Exception:
     trace, found, data = remote.traceback.rpartition(_DETAILS)
     if not found or not (kind := declared.get(remote.type)):
         return remote
+    dropped: set[str] = set()
     try:
         hints, members = _hints(kind), json.loads(data).items()
-        state = {name: Codec(name, hints.get(name, Any)).read(*_tagged.unpack(value)) for name, value in members}
+        state = {name: Codec(name, hints.get(name, Any)).read(*_tagged.unpack(item), dropped) for name, item in members}
         args = state.pop("args")
         built_in: Any = next(base for base in kind.__mro__ if base.__module__ == "builtins")
         error: Exception = built_in.__new__(kind, *args)
@@ -97,6 +98,7 @@ def restore(remote: RemoteError, declared: Declared) -> Exception:
             BaseException.__setattr__(error, name, value)  # A frozen dataclass refuses assignments.
     except (ValueError, TypeError, LookupError, AttributeError):  # The worker has another version of the class.
         return remote
+    warn_of(dropped, f"the exception {kind.__name__}")
     remote.traceback = trace
     BaseException.__setattr__(error, "__cause__", remote.with_traceback(None))
     return error

@@ -150,8 +150,9 @@ def flatten(value: Any, declared: Mapping[type, Declared]) -> Any:
 class Reviver:
     """Puts bytes, arrays and declared objects into JSON where its schema has them. pydantic knows none of them."""
 
-    def __init__(self, whole: dict[str, Any], declared: Mapping[type, Declared], checks_keys: bool) -> None:
-        self._definitions, self._declared, self._checks_keys = whole.get("$defs", {}), declared, checks_keys
+    def __init__(self, whole: dict[str, Any], declared: Mapping[type, Declared], dropped: set[str] | None) -> None:
+        self._definitions, self._declared = whole.get("$defs", {}), declared
+        self._dropped = dropped  # As in Reader.
         self.has_changed = False
         self.secrets: list[Any] = []
 
@@ -185,16 +186,18 @@ class Reviver:
 
     def _object(self, data: dict[str, Any], schema: dict[str, Any], is_open: bool) -> Any:
         known, others = schema.get("properties", {}), schema.get("additionalProperties")
-        is_closed = self._checks_keys and "x-keys" in schema and others is None and not is_open
+        is_closed = "x-keys" in schema and others is None and not is_open
         if is_closed and (unknown := data.keys() - schema["x-keys"]):
-            raise Refused(UNKNOWN, step(min(unknown)))
+            if self._dropped is None:
+                raise Refused(UNKNOWN, step(min(unknown)))
+            self._dropped.update(schema.get("title", "") + step(key) for key in unknown)
         return {key: at(key, self.revive, item, known.get(key, others), is_open) for key, item in data.items()}
 
     def _own(self, name: str, data: Any) -> Any:
         own = next(own for own in self._declared.values() if own.name == name)
         self.has_changed = True
         try:
-            return attempt(f"cannot be read as {name}", own.read, own.codec().read_plain(data))
+            return attempt(f"cannot be read as {name}", own.read, own.codec().read_plain(data, self._dropped))
         except BadValue as error:
             raise Refused(f"cannot be read: {error}") from None
 

@@ -19,9 +19,10 @@ from typing_extensions import NotRequired, TypedDict
 from . import _schema, _tagged
 from ._classes import UNIONS, Declared
 from ._errors import BadValue
-from ._values import CONFIG, Codec
+from ._values import CONFIG, Codec, warn_of
 
 EXACT = "$exact"  # This member of an argument says that it has tags, and that the caller reads them, too.
+_UNSENT = "tandem.unsent"  # The only member of a generator's result if that cannot be sent. It says why.
 
 
 def streams(function: Callable[..., Any]) -> bool:
@@ -60,9 +61,9 @@ class Signature:
         }
         result = hints.get("return", Any)
         returned = (*typing.get_args(result)[2:], Any)[0] if streams(function) else Any
-        self._returned = Codec("result", _eager(returned), declared, is_result=True)  # What a generator returns.
+        self._returned = Codec("result", _eager(returned), declared)  # What a generator returns.
         result = _eager((*typing.get_args(result), Any)[0] if streams(function) else result)
-        self._result = Codec("result", result, declared, is_result=True)
+        self._result = Codec("result", result, declared)
         for codec in *self._codecs.values(), self._result:
             codec.prepare(self._name)
         self._required = {name for name, p in self._parameters.items() if p.default is p.empty and not _is_variadic(p)}
@@ -95,16 +96,26 @@ class Signature:
 
     def read_returned(self, message: Any, is_exact: bool | None) -> Any:
         """Returns what a generator has returned."""
+        if type(message) is dict and message.keys() == {_UNSENT}:
+            error = BadValue(
+                f"{self._name} has run to its end, but {message[_UNSENT]}", code="bad-value", field="result"
+            )
+            error.begun = True
+            raise error
         return None if message is None else self._read(self._returned, message, is_exact)
 
     def _read(self, codec: Codec, message: Any, is_exact: bool | None) -> Any:
         if is_exact is None:
             is_exact = _tagged.is_packed(message) or _tagged.has_tags(message)
+        dropped: set[str] = set()
         try:
-            return codec.read(*_unpack(message)) if is_exact else codec.read_plain(message)
+            value = codec.read(*_unpack(message), dropped) if is_exact else codec.read_plain(message, dropped)
         except BadValue as error:
             error.begun, error.hint = True, f"the worker may have another version of {self._name}"
             raise
+        if dropped:
+            warn_of(dropped, f"the result of {self._name}")
+        return value
 
     # The worker's side
 
@@ -138,7 +149,14 @@ class Signature:
         return _write(self._result, value, is_exact)
 
     def write_returned(self, value: Any, is_exact: bool) -> Any:
-        return None if value is None else _write(self._returned, value, is_exact)
+        """A value that cannot be sent fails only those who ask for it. Most callers want only the stream."""
+        if value is None:
+            return None
+        try:
+            self._returned.prepare(self._name)
+            return _write(self._returned, value, is_exact)
+        except (BadValue, TypeError) as error:
+            return {_UNSENT: str(error)}
 
     # For other languages
 

@@ -319,6 +319,7 @@ class Reader:
         self._free_items = 0
         self.notes: dict[int, tuple[Any, dict[str, Any]]] = {}  # Each keeps its dict, so that the id stays unique.
         self.secrets: list[Any] = []
+        self.dropped: set[str] | None = None  # The unknown fields of a result. If None, such fields are refused.
 
     def note_of(self, fields: Any) -> dict[str, Any]:
         return self.notes[id(fields)][1] if id(fields) in self.notes else {}

@@ -11,6 +11,7 @@ import dataclasses
 import functools
 import inspect
 import json
+import warnings
 from collections.abc import Mapping, Sequence
 from typing import Any, Literal, NamedTuple
 
@@ -19,7 +20,7 @@ import pydantic_core
 
 from . import _frames, _schema, _tagged
 from ._arrival import Arrival
-from ._classes import SECRETS, Classes, Declared, hints, is_record
+from ._classes import SECRETS, Classes, Declared, hints, is_record, origin
 from ._compare import Comparison, is_same
 from ._errors import BadValue
 from ._marks import Marker
@@ -40,20 +41,19 @@ Mode = Literal["python", "json"]
 class _Form(NamedTuple):
     mode: Mode  # A type may have a serializer only for JSON.
     is_explicit: bool = False  # Whether objects name their class.
+    only_set: bool = False  # Whether unset fields are left out. No note reaches a model behind a serializer.
 
 
 _EXPLICIT = _Form("python", is_explicit=True)
-# The first two are those that released packages read.
-_FORMS = _Form("python"), _Form("json"), _EXPLICIT, _EXPLICIT._replace(mode="json")
+# Released packages do not read the explicit ones.
+_FORMS = _Form("python"), _Form("json"), _EXPLICIT, _EXPLICIT._replace(mode="json"), _Form("python", only_set=True)
 
 
 class Codec:
     """Sends and receives the values of one annotation. Errors call them name."""
 
-    def __init__(
-        self, name: str, annotation: Any, declared: Mapping[type, Declared] | None = None, is_result: bool = False
-    ) -> None:
-        self._name, self.annotation, self._is_result = name, annotation, is_result
+    def __init__(self, name: str, annotation: Any, declared: Mapping[type, Declared] | None = None) -> None:
+        self._name, self.annotation = name, annotation
         self._declared = {} if declared is None else declared
         self._inner: dict[Any, Codec] = {}
         self._simple = _AS_THEY_ARE if annotation is Any else [kind for kind in _AS_THEY_ARE if annotation is kind]
@@ -108,30 +108,24 @@ class Codec:
         parts += written.parts
         return written.data
 
-    def _write(self, value: Any, parts: list[Any]) -> _Written:
+    def _write(self, value: Any, parts: list[Any], for_plain: bool = False) -> _Written:
         """Returns the first form in which value arrives."""
-        refusals, blurred = {}, None
+        refusals = {}
+        comparison = Comparison(self._declared, self._classes.is_strict, for_plain)
         for form in _FORMS:
-            comparison = Comparison(self._declared, self._classes.in_unions, self._classes.is_strict)
             try:
-                written = self._write_as(value, parts, form, comparison)
+                return self._write_as(value, parts, form, comparison)
             except Refused as refused:
                 if refused.is_final:
                     raise
                 refusals[form] = refused
-                continue
-            if not comparison.is_blurred:
-                return written
-            blurred = blurred or written
-        if blurred:
-            return blurred
         raise refusals[_EXPLICIT]  # That form takes the most values, so it blames no field that could travel.
 
     def _write_as(self, value: Any, parts: list[Any], form: _Form, compare: Comparison) -> _Written:
-        mode, is_explicit = form
+        mode, is_explicit, only_set = form
         count = len(parts)
         try:
-            dumped = self._dump_or_keep(value, mode) if is_explicit else self._dump(value, mode, round_trip=True)
+            dumped = self._dump_or_keep(value, mode) if is_explicit else self._dump(value, mode, True, only_set)
             marked = dumped
             if is_explicit or self._classes.fields or self._declared:
                 marked = Marker(self._classes, self._declared, is_explicit).mark(value, dumped)
@@ -145,12 +139,14 @@ class Codec:
         finally:
             del parts[count:]
 
-    def read(self, data: Any, parts: Sequence[Any]) -> Any:
-        """Undoes write."""
+    def read(self, data: Any, parts: Sequence[Any], dropped: set[str] | None = None) -> Any:
+        """Undoes write. With dropped, it adds the names of unknown fields to that, and does not refuse them."""
         if type(data) in self._simple and is_plain(data):
             return data
+        reader = Reader(parts, self._make)
+        reader.dropped = dropped
         try:
-            return self._read(Reader(parts, self._make), data)
+            return self._read(reader, data)
         except Refused as refused:
             raise self._bad(refused) from None
 
@@ -172,13 +168,13 @@ class Codec:
             return
         dumped = self._dump_or_keep(value, mode)
         if not (is_enough and is_same(data, dumped)):
-            Arrival(self._classes, reader, self._is_result).settle(data, value, dumped)
+            Arrival(self._classes, reader).settle(data, value, dumped)
 
     def _settle_any(self, reader: Reader, data: Any, value: Any) -> None:
         """Is like _settle. A message does not say in which mode it was written."""
         if reader.is_own and not reader.notes:
             return
-        arrival = Arrival(self._classes, reader, self._is_result)
+        arrival = Arrival(self._classes, reader)
         if self._classes.fields and arrival.settle_quickly(data, value):
             return
         if reader.is_own:
@@ -205,7 +201,7 @@ class Codec:
             return attempt("cannot be read as Arrow", _frames.read, name, reader.read(content))
         if not (kind := self._classes.by_name.get(name)):
             raise Refused(f"has the type {name:.80}, which the receiver does not expect: it may have another version")
-        data = reader.read(content)
+        data = reader.read(content if reader.dropped is None else self._without_unknown(kind, content))
         if issubclass(kind, pydantic.Secret):
             return kind(data)
         codec = self._codec_of(kind, kind)
@@ -219,6 +215,13 @@ class Codec:
             codec._settle_any(reader, data, value)
         return value
 
+    def _without_unknown(self, kind: type, content: Any) -> Any:
+        """Empties the fields that a record will drop, since their classes may be unknown, too."""
+        names = self._classes.fields.get(origin(kind))
+        if not names or type(content) is not dict or self._classes.sees_all_keys:
+            return content
+        return {key: item if key in names or key.startswith("$") else None for key, item in content.items()}
+
     def _make_dataclass(self, data: dict[str, Any]) -> Any:
         late = [field.name for field in dataclasses.fields(self.annotation) if not field.init and field.name in data]
         value = self._validate({name: item for name, item in data.items() if name not in late})
@@ -230,7 +233,7 @@ class Codec:
 
     def _codec_of(self, key: Any, annotation: Any) -> Codec:
         if key not in self._inner:
-            self._inner[key] = Codec(self._name, annotation, self._declared, self._is_result)
+            self._inner[key] = Codec(self._name, annotation, self._declared)
         return self._inner[key]
 
     def write_plain(self, value: Any) -> Any:
@@ -238,7 +241,7 @@ class Codec:
         if type(value) in self._simple and is_plain(value):
             return value
         try:
-            written = self._write(value, [])  # It checks that value fits its annotation.
+            written = self._write(value, [], for_plain=True)  # It checks that value fits its annotation.
             if type(value) is bytes:
                 return value
             value = written.arrived  # It has the types that the schema announces, such as 1 for True.
@@ -255,16 +258,17 @@ class Codec:
 
     def _write_own_json(self, value: Any) -> Any:
         try:
-            Comparison(self._declared).check(value, self.read_plain(data := self._dump(value, "json")))
+            data = self._dump(value, "json")
+            Comparison(self._declared, for_plain=True).check(value, self.read_plain(data, set()))
             return _schema.flatten(data, {})
         except (Refused, BadValue):
             raise Refused('has what JSON lacks beside a serializer for JSON: give that when_used="always"') from None
 
-    def read_plain(self, data: Any) -> Any:
-        """Returns the value for plain JSON."""
+    def read_plain(self, data: Any, dropped: set[str] | None = None) -> Any:
+        """Is like read, for plain JSON."""
         if type(data) in self._simple and is_plain(data):
             return data
-        reviver = _schema.Reviver(self._schema, self._declared, checks_keys=not self._is_result)
+        reviver = _schema.Reviver(self._schema, self._declared, dropped)
         try:
             revived = reviver.revive(data, self._schema["prefixItems"][0])
             if not self._classes.is_strict:
@@ -288,10 +292,12 @@ class Codec:
         except _DAMAGE:
             return
 
-    def _dump(self, value: Any, mode: Mode, round_trip: bool = False) -> Any:
+    def _dump(self, value: Any, mode: Mode, round_trip: bool = False, only_set: bool = False) -> Any:
         dump = self._adapter.serializer.to_python
         try:
-            return dump((value,), mode=mode, by_alias=True, round_trip=round_trip, warnings=False)[0]
+            return dump(
+                (value,), mode=mode, by_alias=True, round_trip=round_trip, exclude_unset=only_set, warnings=False
+            )[0]
         except (TypeError, ValueError, AttributeError) as error:
             raise Refused(f"cannot be sent: {error}") from None
 
@@ -329,6 +335,12 @@ class _Written:
     arrived: Any
     has_secrets: bool
     mode: Mode
+
+
+def warn_of(dropped: set[str], where: str) -> None:
+    for field in dropped:
+        advice = 'update the caller, or give the class extra="ignore"'
+        warnings.warn(f"{field} in {where} is unknown, and is dropped: {advice}", stacklevel=1)
 
 
 def _invalid(errors: list[pydantic_core.ErrorDetails]) -> Refused:
