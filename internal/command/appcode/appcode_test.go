@@ -91,9 +91,9 @@ func TestOfCommand_changesOnlyWithWhatIsImported(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	command := []string{"node", "main.mjs"}
-	save(t, filepath.Join(dir, "main.mjs"), `import a from "./a.js"; import "@b/c/d"; require('./e'); writeFile("./data.json")`)
+	save(t, filepath.Join(dir, "main.mjs"), `import a from "./a.js"; import "@b/c/d"; require('./e'); writeFile("./data.json"); fork(join(here, "child.js"))`)
 	for file, counts := range map[string]bool{
-		"a.ts": true, "node_modules/@b/c/lib/x.js": true, "e/index.js": true,
+		"a.ts": true, "node_modules/@b/c/lib/x.js": true, "e/index.js": true, "child.js": true,
 		"data.json": false, "caller.mjs": false, "node_modules/other/x.js": false,
 	} {
 		before := OfCommand(command, dir)
@@ -101,6 +101,9 @@ func TestOfCommand_changesOnlyWithWhatIsImported(t *testing.T) {
 		if after := OfCommand(command, dir); !after.IsComplete() || (after.Version() != before.Version()) != counts {
 			t.Errorf("after %s, the code is %+v; want a new version: %v", file, after, counts)
 		}
+	}
+	if OfCommand([]string{"node", "-r", "./setup", "main.mjs"}, dir).IsComplete() {
+		t.Error("code that a flag adds to counts as complete")
 	}
 	save(t, filepath.Join(dir, "a.ts"), "await import(name)")
 	if OfCommand(command, dir).IsComplete() {

@@ -20,7 +20,8 @@ var (
 	// These also match in comments and strings, which at worst adds a file.
 	namedImport    = regexp.MustCompile(`\b(?:from|import|require)\s*\(?\s*["']([^"'\n]+)["']`)
 	computedImport = regexp.MustCompile(`\b(?:import|require)\(\s*(?:[^"'\s)]|["'][^"'\n]*["']\s*\+)`)
-	scriptName     = regexp.MustCompile(`["'](\.\.?/[^"'\n]+\.[cm]?[jt]s)["']`) // As for a thread or a child process.
+	scriptName     = regexp.MustCompile(`["']([^"'\n]+\.[cm]?[jt]s)["']`) // As for a thread or a child process.
+	loadingFlag    = regexp.MustCompile(`^(?:-r$|--(?:require|import|loader|experimental-loader|env-file))`)
 	packageName    = regexp.MustCompile(`^(?:@[\w.-]+/)?\w[\w.-]*`)
 )
 
@@ -29,6 +30,7 @@ var (
 func OfCommand(command []string, dir string) *Code {
 	s := scanner{Code{Sources: map[string][]byte{}, IsPartial: !isNode(command)}, map[string]bool{}}
 	for _, arg := range command {
+		s.IsPartial = s.IsPartial || loadingFlag.MatchString(arg) // Such code may also give imports another meaning.
 		if ext := filepath.Ext(arg); !slices.Contains(javaScript, ext) && !slices.Contains(otherScripts, ext) {
 			continue
 		}
@@ -79,7 +81,10 @@ func (s *scanner) addFile(path string) {
 		return
 	}
 	s.IsPartial = s.IsPartial || computedImport.Match(text)
-	for _, match := range slices.Concat(namedImport.FindAllSubmatch(text, -1), scriptName.FindAllSubmatch(text, -1)) {
+	for _, match := range scriptName.FindAllSubmatch(text, -1) {
+		s.addFile(filepath.Join(filepath.Dir(path), string(match[1])))
+	}
+	for _, match := range namedImport.FindAllSubmatch(text, -1) {
 		s.addImport(filepath.Dir(path), strings.TrimPrefix(string(match[1]), "file://"))
 	}
 }

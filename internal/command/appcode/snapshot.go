@@ -25,6 +25,9 @@ type Snapshots struct {
 // Pin returns cfg with the changes that make its workers run c.
 func (s *Snapshots) Pin(cfg pool.Config, c *Code) (pool.Config, error) {
 	stem, err := s.save(c)
+	if err == nil && cfg.User != "" {
+		err = os.Chmod(s.dir, 0o711) //nolint:gosec // That user must reach the files.
+	}
 	if err != nil {
 		return cfg, err
 	}
@@ -40,7 +43,7 @@ func (s *Snapshots) Pin(cfg pool.Config, c *Code) (pool.Config, error) {
 
 // save writes the files for c, unless they exist, and returns their path without its extension.
 //
-//nolint:gosec // Workers may run as other users. Nobody else can list the directory, or guess a version.
+//nolint:gosec // Workers may run as other users. Otherwise the directory is private.
 func (s *Snapshots) save(c *Code) (stem string, err error) {
 	if s.dir == "" {
 		if s.dir, err = os.MkdirTemp("", "tandem-code-"); err != nil {
@@ -54,7 +57,7 @@ func (s *Snapshots) save(c *Code) (stem string, err error) {
 		return stem, nil
 	}
 	sources, err := json.Marshal(c.Sources)
-	err = errors.Join(err, os.Chmod(s.dir, 0o711), os.WriteFile(stem+".json", sources, 0o644), os.WriteFile(stem+".cjs", nodeLoader, 0o644))
+	err = errors.Join(err, os.WriteFile(stem+".json", sources, 0o644), os.WriteFile(stem+".cjs", nodeLoader, 0o644))
 	s.versions[version] = err == nil
 	return stem, err
 }

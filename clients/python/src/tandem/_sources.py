@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import base64
+import contextlib
 import importlib.util
 import json
 import linecache
@@ -22,8 +23,9 @@ def import_from(read: Callable[[str, str], bytes | None]) -> None:
         if text is None:
             return usual(self, fullname)
         code = self.source_to_code(text, self.path)
-        lines = [line.decode("utf-8-sig", "replace") + "\n" for line in text.splitlines()]
-        linecache.cache[self.path] = len(text), None, lines, self.path  # For tracebacks.
+        with contextlib.suppress(SyntaxError, UnicodeError):  # The compiler may accept any bytes in comments.
+            lines = [line + "\n" for line in importlib.util.decode_source(text).removesuffix("\n").split("\n")]
+            linecache.cache[self.path] = len(text), None, lines, self.path  # For tracebacks.
         return code
 
     # A finder would miss the modules that are loaded by their files, or by the finder of an editable install.
