@@ -145,6 +145,7 @@ func (g *Gateway) decodeAndRun(c *call, r *http.Request, body *body) *answer {
 	if preferred {
 		to.w.Header().Set(headerApplied, fmt.Sprintf("wait=%d", int(timeout.Seconds())))
 	}
+	g.warnOfClaimedOwner(r, in.Name)
 	c.work = in.work(body.Data, timeout)
 	keepPlain(&c.work, r.Header)
 	defer func() { c.work = job.Work{} }() // It has the argument.

@@ -1,5 +1,6 @@
 """Edits the code of apps while tandem local and tandem serve run them."""
 
+import json
 import os
 import py_compile
 import re
@@ -33,6 +34,17 @@ class Counter:
         from parts import late
         self.n += 1
         return f"{words.WORD} {late.WORD} {self.n}"
+"""
+
+TWO_USERS = """
+import edited, tandem
+call = edited.Counter.of("shared").next
+call.options(on_behalf_of="ann").remote()
+tandem.cancel_entity(edited.Counter.of("shared"))
+try:
+    raise SystemExit("the loss of state was missed: " + call.options(on_behalf_of="bob").remote())
+except tandem.StateGone:
+    pass
 """
 
 
@@ -136,6 +148,10 @@ def test_serve_holds_the_calls_of_another_node():
             serve.shows(r"\| ZeroDivisionError")
             save("edited.py", APP)
             assert count(client) == "b x 3"
+            assert "on_behalf_of" not in local.log.read_text()
+            assert [count(client.with_options(on_behalf_of=user)) for user in ("ann", "bob")] == ["b x 1"] * 2
+            local.shows("on_behalf_of will not separate entities")
+    assert local.log.read_text().count("on_behalf_of") == 1
 
 
 def test_a_signal_ends_entities_only_if_their_code_has_changed():
@@ -153,9 +169,37 @@ def test_a_signal_ends_entities_only_if_their_code_has_changed():
         save("env/site-packages/library.py", "WORD = 'new'")
         local.reload()
         assert count(client) == "new y 1"
+        subprocess.run([sys.executable, "-c", TWO_USERS], check=True)
+        local.shows("export TANDEM_TOKEN=anyone~local")
+        assert "on_behalf_of" not in local.log.read_text()
 
 
-def test_workers_in_node_js_are_reloaded_too():
+@pytest.mark.parametrize(
+    "text",
+    [
+        "def f(name): __import__('plugins.' + name)",
+        "def f(): runpy.run_path('plugins/a-b.py')",
+        "def f(): exec(open('plugins/a-b.py').read())",
+        "def f(): sys.path.append('plugins')",
+        pytest.param("#" * 600_000, id="too long to parse"),
+    ],
+)
+def test_code_counts_that_no_import_statement_names(text):
+    save("parts/late.py", text)
+    save(".elsewhere/a-b.py", "-" * 100_000 + "1")  # The parser runs out of memory.
+    os.symlink(".elsewhere", "plugins")
+    os.symlink("..", "parts/loop")
+    latin = "# coding: latin-1\r\nimport inspect\r\ndef f(): 'é'\r\nassert 'é' in inspect.getsource(f)"
+    Path("words.py").write_bytes(latin.encode("latin-1"))
+    command = sys.executable, "-m", "tandem", "settings", "edited:app"
+    output = subprocess.check_output(command, env={**os.environ, "TANDEM_CODE_REPORT": "1"}, text=True)
+    sources = json.loads(re.findall("^code (.*)", output, re.MULTILINE)[0])["sources"]
+    assert sources[os.path.abspath("plugins/a-b.py")]
+    assert os.path.abspath("parts/loop/words.py") not in sources
+
+
+def test_workers_in_node_js_are_reloaded_too(monkeypatch):
+    monkeypatch.setenv("TMPDIR", os.getcwd())
     folders = [folder for folder in os.get_exec_path() if not Path(folder, "registrar").exists()]
     if not (node := shutil.which("node", path=os.pathsep.join(folders))):
         pytest.skip("needs Node.js")
@@ -175,3 +219,5 @@ def test_workers_in_node_js_are_reloaded_too():
         save("main.mjs", main)
         save("b.js", "module.exports = 'b'")
         assert count(client) == "b 1"
+        assert [folder.stat().st_mode & 0o777 for folder in Path().glob("tandem-code-*")] == [0o700]
+    assert not list(Path().glob("tandem-code-*"))

@@ -33,6 +33,7 @@ func (l *local) announce(ready daemon.Ready) (withdraw func()) {
 		gateway = scheme + "://127.0.0.1:" + port
 	}
 	found := saved.Local{Cluster: saved.Cluster{Gateway: gateway, Registrars: []string{ready.HTTPURL}}, NATS: ready.NATSURL, Realm: l.realm}
+	found.Token = l.ownerToken()
 	err := addKeys(&found, l.keys)
 	if err == nil {
 		withdraw, err = saved.Announce(found)
@@ -43,6 +44,14 @@ func (l *local) announce(ready daemon.Ready) (withdraw func()) {
 	}
 	l.isAnnounced = true
 	return withdraw
+}
+
+// ownerToken returns the token that tells clients that all of their users have one owner, or "" if they need none.
+func (l *local) ownerToken() string {
+	if len(l.apps) == 0 || l.keys != "" {
+		return ""
+	}
+	return "anyone~local"
 }
 
 // reservePort returns addr with a free port in place of port 0. It leaves a closed connection on that port, so that the
@@ -121,6 +130,9 @@ func (l *local) banner(ready daemon.Ready, registrar *process.Reexec, nodes []*p
 func (l *local) nextSteps(ready daemon.Ready, gateway string, pid int, node string) string {
 	keys, token := showKeys(l.keys)
 	exports := fmt.Sprintf("  export REGISTRAR_ADDR=%s\n  export GATEWAY=%s\n  export TANDEM_GATEWAY=%s\n  export TANDEM_CLUSTER=%s\n%s", ready.HTTPURL, gateway, gateway, ready.NATSURL, keys)
+	if owner := l.ownerToken(); owner != "" {
+		exports += "  export TANDEM_TOKEN=" + owner + "\n"
+	}
 	commands := l.commandsToTry() + fmt.Sprintf("  kill -9 %d\t# kills %s; watch how the others react\n", pid, node)
 	curls := fmt.Sprintf("  curl %s$REGISTRAR_ADDR/v1/actors\t# /openapi.json describes the API\n", token)
 	if slices.Contains(l.builtIn(), "echo") {
