@@ -12,7 +12,15 @@ const (
 	pollLasts = time.Minute
 	// maxPolls is for how many polled runs a job waits at once. The others follow when these are over.
 	maxPolls = 16
+	// pollYields is after how long without a poll a run makes room for others. The job may never poll its end.
+	pollYields = time.Second
 )
+
+// A poll is the wait for a polled run.
+type poll struct {
+	stop    context.CancelFunc
+	askedAt time.Time // When the job last asked.
+}
 
 // Poll is [Waiter.Wait] for a run whose state the job keeps asking for. The wait closes by itself, at the latest when
 // life is done. Poll returns nil if it adds no wait.
@@ -35,13 +43,22 @@ func (j *Waiter) Poll(life context.Context, work Work, c Client) *Wait {
 func (j *Waiter) addPoll(run identity.UUID, stop context.CancelFunc) bool {
 	j.Table.mu.Lock()
 	defer j.Table.mu.Unlock()
-	if j.polls[run] != nil || len(j.polls) >= maxPolls {
+	if p := j.polls[run]; p != nil {
+		p.askedAt = time.Now()
+		return false
+	}
+	if len(j.polls) >= maxPolls {
+		for _, p := range j.polls {
+			if time.Since(p.askedAt) >= pollYields {
+				p.stop() // The next poll finds room.
+			}
+		}
 		return false
 	}
 	if j.polls == nil {
-		j.polls = map[identity.UUID]context.CancelFunc{}
+		j.polls = map[identity.UUID]*poll{}
 	}
-	j.polls[run] = stop
+	j.polls[run] = &poll{stop: stop, askedAt: time.Now()}
 	return true
 }
 
@@ -52,7 +69,7 @@ func (j *Waiter) EndPoll(run identity.UUID) {
 	}
 	j.Table.mu.Lock()
 	defer j.Table.mu.Unlock()
-	if stop := j.polls[run]; stop != nil {
-		stop()
+	if p := j.polls[run]; p != nil {
+		p.stop()
 	}
 }

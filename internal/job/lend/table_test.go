@@ -34,9 +34,12 @@ func TestWaiter_pollsAreBoundedAndLeaveNoLoan(t *testing.T) {
 		defer table.Close()
 		j := &Waiter{Table: table, Pool: p, Job: Job{Caller: identity.New(), Actor: identity.ActorID{Name: "a", Node: n.ID().Node}}}
 		life, end := context.WithCancel(t.Context())
+		ask := func(run int) {
+			j.Poll(life, Work{ID: identity.UUID{byte(run)}, Actor: "a"}, Client{Refuse: func(err error) { t.Error(err) }})
+		}
 		poll := func() {
 			for i := range 4 * maxPolls {
-				j.Poll(life, Work{ID: identity.UUID{byte(i / 2)}, Actor: "a"}, Client{Refuse: func(err error) { t.Error(err) }})
+				ask(i / 2)
 			}
 		}
 		for i, step := range []struct {
@@ -47,6 +50,10 @@ func TestWaiter_pollsAreBoundedAndLeaveNoLoan(t *testing.T) {
 			{func() { j.EndPoll(identity.UUID{1}) }, maxPolls - 1},
 			{func() { <-time.After(pollLasts) }, 0},
 			{poll, maxPolls},
+			{func() { <-time.After(pollYields) }, maxPolls},
+			{func() { ask(0) }, maxPolls},
+			{func() { ask(maxPolls) }, 1}, // Only run 0 is still polled.
+			{func() { ask(maxPolls) }, 2},
 			{end, 0},
 		} {
 			step.do()

@@ -16,7 +16,7 @@ type Waiter struct {
 	Pool  Pool
 	Job   Job
 
-	polls map[identity.UUID]context.CancelFunc // Ends the wait for each polled run. The table's mu guards it.
+	polls map[identity.UUID]*poll // By the id of the run. The table's mu guards it.
 }
 
 // A Client is the side of a [Wait] that talks to the job.
