@@ -89,7 +89,8 @@ func Retire(ctx context.Context, reason string) {
 }
 
 // Slot returns the number of this worker in its pool, counted from 0. No two live workers
-// of a pool have the same slot, so it can select a device. Slot may be called before
+// of a pool have the same slot. In a pool with slots, it can select a device. In others, a
+// further worker has a number beyond those of the usual workers. Slot may be called before
 // [Serve]. Under nodes of earlier releases, it returns 0.
 func Slot() int {
 	slot, _ := strconv.Atoi(os.Getenv(EnvSlot))

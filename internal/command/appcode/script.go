@@ -95,7 +95,8 @@ func (s *scanner) addImport(dir, name string) {
 	case strings.HasPrefix(name, "node:"):
 	case strings.HasPrefix(name, ".") || filepath.IsAbs(name):
 		path := resolve(dir, name)
-		if s.addFile(path); s.Sources[path] != nil {
+		s.addFile(path)
+		if s.Sources[path] != nil {
 			return
 		}
 		s.IsPartial = s.IsPartial || read(filepath.Join(path, "package.json")) != nil
