@@ -8,9 +8,10 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/tandem-actors/tandem/internal/base/lazy"
 )
 
 var (
@@ -18,11 +19,11 @@ var (
 	otherScripts = []string{".py", ".rb", ".sh", ".pl", ".php", ".lua", ".R", ".jl"}
 
 	// These also match in comments and strings, which at worst adds a file.
-	namedImport    = regexp.MustCompile(`\b(?:from|import|require)\s*\(?\s*["']([^"'\n]+)["']`)
-	computedImport = regexp.MustCompile(`\b(?:import|require)\(\s*(?:[^"'\s)]|["'][^"'\n]*["']\s*\+)`)
-	scriptName     = regexp.MustCompile(`["']([^"'\n]+\.[cm]?[jt]s)["']`) // As for a thread or a child process.
-	loadingFlag    = regexp.MustCompile(`^(?:-r$|--(?:require|import|loader|experimental-loader|env-file))`)
-	packageName    = regexp.MustCompile(`^(?:@[\w.-]+/)?\w[\w.-]*`)
+	namedImport    = lazy.Regexp(`\b(?:from|import|require)\s*\(?\s*["']([^"'\n]+)["']`)
+	computedImport = lazy.Regexp(`\b(?:import|require)\(\s*(?:[^"'\s)]|["'][^"'\n]*["']\s*\+)`)
+	scriptName     = lazy.Regexp(`["']([^"'\n]+\.[cm]?[jt]s)["']`) // As for a thread or a child process.
+	loadingFlag    = lazy.Regexp(`^(?:-r$|--(?:require|import|loader|experimental-loader|env-file))`)
+	packageName    = lazy.Regexp(`^(?:@[\w.-]+/)?\w[\w.-]*`)
 )
 
 // OfCommand returns the code of a command that runs in dir: the scripts that it names, and what those in JavaScript or
@@ -30,7 +31,7 @@ var (
 func OfCommand(command []string, dir string) *Code {
 	s := scanner{Code{Sources: map[string][]byte{}, IsPartial: !isNode(command)}, map[string]bool{}}
 	for _, arg := range command {
-		s.IsPartial = s.IsPartial || loadingFlag.MatchString(arg) // Such code may also give imports another meaning.
+		s.IsPartial = s.IsPartial || loadingFlag().MatchString(arg) // Such code may also give imports another meaning.
 		if ext := filepath.Ext(arg); !slices.Contains(javaScript, ext) && !slices.Contains(otherScripts, ext) {
 			continue
 		}
@@ -80,11 +81,11 @@ func (s *scanner) addFile(path string) {
 		s.addFile(target)
 		return
 	}
-	s.IsPartial = s.IsPartial || computedImport.Match(text)
-	for _, match := range scriptName.FindAllSubmatch(text, -1) {
+	s.IsPartial = s.IsPartial || computedImport().Match(text)
+	for _, match := range scriptName().FindAllSubmatch(text, -1) {
 		s.addFile(filepath.Join(filepath.Dir(path), string(match[1])))
 	}
-	for _, match := range namedImport.FindAllSubmatch(text, -1) {
+	for _, match := range namedImport().FindAllSubmatch(text, -1) {
 		s.addImport(filepath.Dir(path), strings.TrimPrefix(string(match[1]), "file://"))
 	}
 }
@@ -105,10 +106,10 @@ func (s *scanner) addImport(dir, name string) {
 			s.addFile(strings.TrimSuffix(path, ".js") + ext) // TypeScript imports a.ts as a.js.
 			s.addFile(filepath.Join(path, "index"+ext))
 		}
-	case packageName.MatchString(name):
+	case packageName().MatchString(name):
 		for last := ""; dir != last; last, dir = dir, filepath.Dir(dir) {
 			// These files change with the packages that others depend on.
-			for _, entry := range []string{".package-lock.json", ".modules.yaml", ".yarn-integrity", packageName.FindString(name)} {
+			for _, entry := range []string{".package-lock.json", ".modules.yaml", ".yarn-integrity", packageName().FindString(name)} {
 				s.libraries[filepath.Join(dir, "node_modules", entry)] = true
 			}
 		}
