@@ -97,11 +97,7 @@ func prepare(t *testing.T) *setup {
 	if s.builder == "" {
 		lacks("none of %s has hatchling; .ci/python installs interpreters for $%s", s.pythons, listVariable)
 	}
-	run(t, command(t, "go", "build", "-ldflags=-w", "-o", s.commands+"/", "../../cmd/node", "../../cmd/registrar", "../../cmd/shim"))
-	// tandem.local needs only the command local, and linking another program takes seconds.
-	if err := os.Link(filepath.Join(s.commands, "node"), filepath.Join(s.commands, "tandem")); err != nil {
-		t.Fatal(err)
-	}
+	run(t, command(t, "go", "build", "-ldflags=-w", "-o", s.commands+"/", "../../cmd/..."))
 
 	project := filepath.Join(s.source, "clients", "python")
 	if err := os.CopyFS(project, os.DirFS(".")); err != nil {
