@@ -53,9 +53,12 @@ func (w *world) answerOn(c net.Conn) (*http.Response, string) {
 func (w *world) startCat(name string, headers ...string) (s *frameStream, path string) {
 	w.Helper()
 	s = w.frames(w.request("POST", "/v1/exec/sh", `{"args": ["`+name+`"], "input": true}`, append(headers, acceptFrames)...))
-	id := s.next().Context
+	first := s.next()
+	if first.Type == frameEnd {
+		w.Fatalf("%s has not begun: %+v", name, first.Problem)
+	}
 	if len(headers) == 0 {
-		return s, pathContexts + "/" + id + "/messages"
+		return s, pathContexts + "/" + first.Context + "/messages"
 	}
 	return s, pathRuns + "/" + s.resp.Header.Get(headerRun) + "/messages"
 }
