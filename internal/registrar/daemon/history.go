@@ -10,7 +10,6 @@ import (
 	"github.com/tandem-actors/tandem/discovery"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/registrar/history"
-	"github.com/tandem-actors/tandem/internal/registrar/history/postgres"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -51,23 +50,6 @@ func (r *registrar) startHistory() (err error) {
 		return err
 	}
 	return r.history.Serve(r.journal)
-}
-
-// openDatabase returns the database, or nil if there is none.
-func (r *registrar) openDatabase() (history.Database, error) {
-	if r.cfg.Database == nil {
-		return nil, nil
-	}
-	return postgres.Open(postgres.Config{
-		Address: r.cfg.Database, Realm: r.cfg.Realm, Age: r.cfg.HistoryAge, Size: r.cfg.HistorySize,
-		Name: r.cfg.Name, ID: r.discovery.Status().ID, Logger: r.cfg.Logger,
-		Others: func() (ids []identity.UUID) {
-			for _, other := range r.group().Others {
-				ids = append(ids, other.ID)
-			}
-			return ids
-		},
-	})
 }
 
 // nodes returns whether each node in the registry may be alive, and why some may be missing.
