@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/fxamacker/cbor/v2"
@@ -49,6 +50,9 @@ func Unmarshal(data []byte, v any) error { return decoder.Unmarshal(data, v) }
 var (
 	// ErrOld says that the registrars keep no queue. Nothing has changed.
 	ErrOld = errors.New("registrars of earlier releases keep no queue; update all registrars")
+	// ErrUnsupported says that the dispatcher is of release 0.4, and does not know the request. Unless the error also
+	// matches [ErrUnanswered], the request has not been sent.
+	ErrUnsupported = errors.New("the registrar that serves the queue is of the previous release; update it")
 	// ErrNoDispatcher says that no registrar serves the queue now. Nothing has changed.
 	ErrNoDispatcher error = unreachableError("no registrar serves the queue; more than half of them must run and be able to save it, or one must reach their database")
 	// ErrUnanswered says that a request has been sent, and may have been carried out.
@@ -85,6 +89,8 @@ func (e *RefusedError) Unwrap() error {
 		return ErrOld
 	case Invalid:
 		return fault.ErrMisuse
+	case NoRoomForKey:
+		return journal.ErrKeyRefused
 	default:
 		return nil
 	}
@@ -117,6 +123,7 @@ type Client struct {
 
 	mu       sync.Mutex // Guards answered.
 	answered time.Time
+	level    atomic.Int64 // Of the last answer.
 }
 
 // Ask sends r until the dispatcher answers, or its time is up. Unless the error matches [ErrUnanswered], nothing
@@ -130,10 +137,17 @@ func (c *Client) Ask(ctx context.Context, r Request) (Answer, error) {
 		if isSent && r.Add != nil {
 			limited = patient
 		}
-		if err := c.Find(limited); err != nil && isSent {
+		err := c.Find(limited)
+		isSupported := int(c.level.Load()) >= r.level()
+		switch {
+		case err != nil && isSent:
 			return Answer{}, errors.Join(ErrUnanswered, context.Cause(ctx))
-		} else if err != nil {
+		case err != nil:
 			return Answer{}, cmp.Or(context.Cause(ctx), err)
+		case !isSupported && isSent:
+			return Answer{}, errors.Join(ErrUnanswered, ErrUnsupported)
+		case !isSupported:
+			return Answer{}, ErrUnsupported
 		}
 		a, err := c.Try(limited, r)
 		if isSent && r.Add != nil && a.Refusal != 0 { // The run of an earlier try may still reach the store.
@@ -174,7 +188,14 @@ func (c *Client) send(ctx context.Context, r Request, timeout time.Duration) (a 
 	if err == nil {
 		err = Unmarshal(data, &a)
 	}
-	return a, err
+	if err != nil {
+		return a, err
+	}
+	c.level.Store(int64(a.Level))
+	if a.Level < r.level() { // Its term may be over, and the next dispatcher may have carried r out.
+		return a, ErrUnanswered
+	}
+	return a, nil
 }
 
 func (c *Client) setAnswered(at time.Time) {
@@ -236,6 +257,13 @@ func (c *Client) IsComplete(ctx context.Context) bool {
 func (c *Client) Fit(r *journal.RunRecord) {
 	work.Trim(r)
 	r.Fit(c.Bus.MaxPayload() - 2*MaxInline)
+}
+
+// Claim claims a key for a run that does not pass through the queue. It returns nil if the claim holds, and otherwise the
+// claim of that key for another run. The caller sets claim.Attempt, and may repeat the call with it.
+func (c *Client) Claim(ctx context.Context, claim journal.Claim) (holder *journal.Claim, err error) {
+	a, err := c.Ask(ctx, Request{Claim: &claim})
+	return a.Holder, err
 }
 
 // Status describes the queue.

@@ -30,6 +30,9 @@ const (
 	ReturnMoves = 3 // The node has returned it.
 )
 
+// Level is the level of the protocol. It is zero in release 0.4, whose dispatcher takes a Claim or a Start for a ping.
+const Level = 1
+
 // A Request asks the dispatcher for one thing. Without any, it only asks whether there is a dispatcher.
 type Request struct {
 	Sent time.Time `cbor:"1,keyasint"` // By the clock of the sender.
@@ -49,18 +52,29 @@ type Request struct {
 	IsOld bool `cbor:"12,keyasint,omitempty"`
 	// IsGlance, with Status, asks only for the counts of runs, and for no proof that the term of the dispatcher lasts.
 	IsGlance bool `cbor:"13,keyasint,omitempty"`
+
+	Claim *journal.Claim `cbor:"14,keyasint,omitempty"`
+}
+
+// level returns the lowest [Level] at which a dispatcher understands r.
+func (r *Request) level() int {
+	if r.Claim != nil {
+		return 1
+	}
+	return 0
 }
 
 // IsPing reports whether r only asks whether there is a dispatcher.
 func (r *Request) IsPing() bool {
 	return r.Add == nil && r.Upload == nil && r.Fetch == identity.UUID{} && r.Exchange == nil && r.Cancel == nil &&
-		r.Await == nil && r.Declare == nil && r.Batch == nil && r.Release == nil && !r.Status
+		r.Await == nil && r.Declare == nil && r.Batch == nil && r.Release == nil && !r.Status && r.Claim == nil
 }
 
 // An Answer answers a [Request].
 type Answer struct {
 	Refusal Refusal `cbor:"1,keyasint,omitempty"`
-	Why     string  `cbor:"2,keyasint,omitempty"` // The text of the refusal.
+	Why     string  `cbor:"2,keyasint,omitempty"`  // The text of the refusal.
+	Level   int     `cbor:"15,keyasint,omitempty"` // That of the dispatcher.
 
 	Run        *journal.Run    `cbor:"3,keyasint,omitempty"`  // After Add, Await, and the Cancel of one run.
 	Count      int             `cbor:"4,keyasint,omitempty"`  // How many runs a Cancel or a Release has changed.
@@ -69,6 +83,7 @@ type Answer struct {
 	OnTheirWay int             `cbor:"12,keyasint,omitempty"` // How many runs that a Cancel selects may be on their way to nodes.
 	HasOld     bool            `cbor:"13,keyasint,omitempty"` // In the answer to a ping: a registrar is of an earlier release.
 	Data       []byte          `cbor:"6,keyasint,omitempty"`  // Of the part.
+	Holder     *journal.Claim  `cbor:"16,keyasint,omitempty"` // The claim of the key for another run.
 
 	Assigned []Assignment `cbor:"7,keyasint,omitempty"`
 	Left     []int        `cbor:"8,keyasint,omitempty"`  // For each Want, roughly how many more runs could begin now.
@@ -83,13 +98,14 @@ type Refusal uint8
 
 // The refusals.
 const (
-	Unknown    Refusal = iota + 1 // It does not know the run, batch, part or name.
-	Full                          // The queue has no room.
-	NoEndpoint                    // The pool that last had the name lacks the endpoint.
-	NotAllowed                    // That pool does not allow the owner.
-	AskNode                       // Only a node with such an actor can tell whether the run is acceptable.
-	Old                           // A registrar is of an earlier release, so nodes keep new runs themselves.
-	Invalid                       // The request is wrong.
+	Unknown      Refusal = iota + 1 // It does not know the run, batch, part or name.
+	Full                            // The queue has no room.
+	NoEndpoint                      // The pool that last had the name lacks the endpoint.
+	NotAllowed                      // That pool does not allow the owner.
+	AskNode                         // Only a node with such an actor can tell whether the run is acceptable.
+	Old                             // A registrar is of an earlier release, so nodes keep new runs themselves.
+	Invalid                         // The request is wrong.
+	NoRoomForKey                    // Idempotency keys have used up their share of the store.
 )
 
 // An Add adds a run. It may be repeated.

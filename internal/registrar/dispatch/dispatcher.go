@@ -143,4 +143,7 @@ func (d *Dispatcher) receive(_, reply string, data []byte) {
 }
 
 // answer sends an answer. If it is lost, the request is repeated.
-func (c *Config) answer(reply string, a queue.Answer) { _ = c.Bus.Publish(reply, "", queue.Marshal(a)) }
+func (c *Config) answer(reply string, a queue.Answer) {
+	a.Level = queue.Level
+	_ = c.Bus.Publish(reply, "", queue.Marshal(a))
+}

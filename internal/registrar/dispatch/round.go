@@ -12,6 +12,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/registrar/dispatch/order"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
+	"github.com/tandem-actors/tandem/journal"
 )
 
 // Limits of one round.
@@ -47,7 +48,9 @@ type session struct {
 // A round is what one commit changes.
 type round struct {
 	now       time.Time
-	entries   map[identity.UUID]*store.Entry // Those that were read or written; nil for an id that has none.
+	entries   map[identity.UUID]*store.Entry  // Those that were read or written; nil for an id that has none.
+	holders   map[journal.Hash]*journal.Claim // Likewise for keys.
+	admitsKey map[string]bool                 // Whether each owner has room for a further key.
 	facts     []*store.Entry
 	decisions map[identity.UUID]*store.Entry
 	decided   int                             // Bytes of the decisions.
@@ -149,7 +152,7 @@ func gather(c <-chan identity.UUID, first identity.UUID) []identity.UUID {
 func (s *session) step(ctx context.Context, calls []*call, changed []identity.UUID, isDue bool) error {
 	s.round = round{
 		now: time.Now(), entries: make(map[identity.UUID]*store.Entry), decisions: make(map[identity.UUID]*store.Entry),
-		notices: make(map[identity.UUID]*queue.Notice),
+		notices: make(map[identity.UUID]*queue.Notice), holders: make(map[journal.Hash]*journal.Claim), admitsKey: make(map[string]bool),
 	}
 	named := slices.Clone(changed)
 	needsProof := false
@@ -160,6 +163,9 @@ func (s *session) step(ctx context.Context, calls []*call, changed []identity.UU
 		}
 	}
 	if err := s.read(ctx, named); err != nil {
+		return err
+	}
+	if err := s.readKeys(ctx, calls); err != nil {
 		return err
 	}
 	s.adoptChanged(changed)
@@ -190,6 +196,8 @@ func (c *call) appendIDs(ids []identity.UUID) []identity.UUID {
 	switch {
 	case c.Add != nil:
 		return append(ids, c.Add.Record.Run.ID)
+	case c.Claim != nil:
+		return append(ids, c.Claim.Attempt)
 	case c.Upload != nil:
 		return append(ids, c.Upload.ID)
 	case c.Cancel != nil:
@@ -211,6 +219,8 @@ func (s *session) handle(c *call) {
 	switch {
 	case c.Add != nil:
 		c.answer = s.add(c.Add)
+	case c.Claim != nil:
+		c.answer = s.claim(c.Claim)
 	case c.Upload != nil:
 		c.answer = s.upload(c.Upload)
 	case c.Fetch != identity.UUID{}:

@@ -5,6 +5,7 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
+	"github.com/tandem-actors/tandem/journal"
 )
 
 // A Store keeps the queue for all registrars, and lets one of them at a time change it.
@@ -22,6 +23,11 @@ type Term interface {
 	Open(ctx context.Context, yield func(*store.Entry)) error
 	// Get returns the entry for each id, or nil if there is none. The record of a run has its body only if whole is set.
 	Get(ctx context.Context, ids []identity.UUID, whole bool) ([]*store.Entry, error)
+	// Holders returns a claim for each key, or nil if the key is free. It prefers one whose run has started. The record
+	// of a run with that key counts as such a claim.
+	Holders(ctx context.Context, keys []journal.Hash) ([]*journal.Claim, error)
+	// AdmitsKey returns [store.ErrNoRoomForKey] if owner may have no further key. That error does not end the term.
+	AdmitsKey(ctx context.Context, owner string) error
 	// Commit stores entries. It returns nil only if they last, and no later term had begun when it was called. That
 	// also holds without entries, and then needs no disk.
 	//
