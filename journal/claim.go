@@ -142,7 +142,7 @@ func (n *Node) vote(ctx context.Context, c Claim) (other *Claim, err error) {
 			if t.holder != nil { // The deciding vote is that of a silent registrar.
 				return t.holder, nil
 			}
-			if len(t.votes) == 0 && n.hasOnlyOldRegistrars(ctx) {
+			if len(t.votes) == 0 && n.hasOnlyRunIndex(ctx) {
 				return nil, ErrNoHistory
 			}
 			send()
@@ -155,8 +155,8 @@ func (n *Node) vote(ctx context.Context, c Claim) (other *Claim, err error) {
 	}
 }
 
-// hasOnlyOldRegistrars reports whether a registrar answers, and none that keeps a history is connected.
-func (n *Node) hasOnlyOldRegistrars(ctx context.Context) bool {
+// hasOnlyRunIndex reports whether a [RunIndex] answers, and no registrar that keeps a history is connected.
+func (n *Node) hasOnlyRunIndex(ctx context.Context) bool {
 	ctx, stop := context.WithTimeout(ctx, answerTimeout)
 	defer stop()
 	nothing := must(encoder.Marshal(RunQuery{}))

@@ -110,7 +110,7 @@ type historyQuestion struct {
 	Runs   *RunQuery     `cbor:"1,keyasint,omitempty"`
 	Record identity.UUID `cbor:"2,keyasint,omitzero"`
 	Key    Hash          `cbor:"3,keyasint,omitzero"`
-	// Stored says that the node knows runs that have no node; see [Run].
+	// Stored says that the node knows runs that have no node. Registrars of release 0.4 need it.
 	Stored bool `cbor:"4,keyasint,omitempty"`
 }
 
@@ -140,7 +140,6 @@ func (c *Collector) ServeHistory(f Finder) (stop func(), err error) {
 			return nil
 		}
 		page := f.Page(q)
-		page.hideStored()
 		page.hideQueued()
 		return fit(&page, &page)
 	})
@@ -155,9 +154,6 @@ func (c *Collector) ServeHistory(f Finder) (stop func(), err error) {
 			return nil
 		case q.Runs != nil:
 			a.Runs = f.Page(*q.Runs)
-			if !q.Stored {
-				a.Runs.hideStored()
-			}
 		case q.Record != identity.UUID{}:
 			if a.Record, a.Runs.Doubt = f.Record(q.Record); a.Record != nil {
 				a.Record.Fit(bus.MaxPayload())

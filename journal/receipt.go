@@ -64,13 +64,13 @@ type ReceiptGiver interface {
 	GiveReceipt(node identity.NodeID, r *Report, send func(Receipt))
 }
 
-// ErrCancelsNotKept is the error of [Node.KeepCancels] if the registrars are of an earlier release.
-var ErrCancelsNotKept = errors.New("registrars of earlier releases keep no cancels")
+// ErrCancelsNotKept is the error of [Node.KeepCancels] if the [Collector] that answers has no [ReceiptGiver].
+var ErrCancelsNotKept = errors.New("the registrars keep no cancels")
 
 // Confirm returns nil when at least half of the registrars list these records. By then, the keeper of the node has got
-// all cancels that were kept for it before the call. The keeper calls it before it lets a queued run begin or move.
+// all cancels that were kept for it before the call.
 //
-// If most registrars are of earlier releases, no cancels are kept, and one answer suffices. The error matches
+// A [Collector] without a [ReceiptGiver] keeps no cancels, so its answer suffices. The error matches
 // [ErrNoMajority], unless ctx is done or the node is closed.
 func (n *Node) Confirm(ctx context.Context, records ...RunRecord) error {
 	var letters []*letter
@@ -110,44 +110,25 @@ func (n *Node) KeepCancels(ctx context.Context, cancels []KeptCancel) error {
 type receiptCount struct {
 	needsMajority bool // Otherwise half of the registrars suffice.
 	from          map[identity.UUID]bool
-	voters        int  // The largest number that a registrar has named.
-	hasOld        bool // A registrar of an earlier release has answered.
+	voters        int // The largest number that a registrar has named.
 }
 
-// add counts r, which is nil for the answer of an earlier release. It reports whether there are enough receipts.
+// add counts r, and reports whether there are enough receipts.
 func (c *receiptCount) add(r *Receipt) bool {
 	if c.from == nil {
 		c.from = make(map[identity.UUID]bool)
 	}
-	c.hasOld = c.hasOld || r == nil
-	if r != nil {
-		c.from[r.Registrar] = true
-		c.voters = max(c.voters, r.Voters, len(c.from))
-	}
+	c.from[r.Registrar] = true
+	c.voters = max(c.voters, r.Voters, len(c.from))
 	n := len(c.from)
 	if c.needsMajority {
 		return 2*n > c.voters
 	}
-	if c.hasOld && n > 0 { // Such answers do not say from whom they are, so all of them count as one.
-		n++
-	}
-	return n > 0 && 2*n >= c.voters
+	return 2*n >= c.voters
 }
 
-// A release says what a node has found out about its registrars.
-type release int
-
-const (
-	current      release = iota // At least one may give receipts.
-	oldAnswering                // They only confirm reports.
-	oldSilent                   // They ignore reports.
-)
-
-// oldFor is how long a node relies on having found only registrars of earlier releases.
-const oldFor = 5 * time.Second
-
 // collectReceipts sends a report to all registrars until count has enough receipts. The error is ErrCancelsNotKept if
-// it would have to wait for registrars of earlier releases.
+// nobody gives any.
 func (n *Node) collectReceipts(ctx context.Context, report []byte, count *receiptCount) error {
 	ctx, stop := context.WithTimeoutCause(ctx, claimTimeout, ErrNoMajority)
 	defer stop()
@@ -163,27 +144,18 @@ func (n *Node) collectReceipts(ctx context.Context, report []byte, count *receip
 		return n.bus.Publish(n.subjects.batches(n.id.UUID.String()), n.subjects.receipts(n.id.UUID, id), report)
 	}
 	for err = send(); !errors.Is(err, fault.ErrClosed); { // After other errors, the report is sent again.
-		known := n.receipts.known()
-		if known == oldSilent || known == oldAnswering && count.hasOld {
-			return ErrCancelsNotKept
-		}
 		select {
 		case r := <-answers:
-			if r != nil {
-				n.takeCancels(r.Cancels)
+			if r == nil {
+				return ErrCancelsNotKept
 			}
+			n.takeCancels(r.Cancels)
 			if count.add(r) {
 				return nil
 			}
 		case <-repeat.C:
-			switch {
-			case len(count.from) > 0 && count.hasOld && !count.needsMajority: // Most registrars are old.
+			if len(count.from) == 0 && n.hasOnlyRunIndex(ctx) {
 				return ErrCancelsNotKept
-			case len(count.from) > 0:
-			case count.hasOld:
-				n.receipts.found(oldAnswering)
-			case n.hasOnlyOldRegistrars(ctx):
-				n.receipts.found(oldSilent)
 			}
 			err = send()
 		case <-ctx.Done():
@@ -204,7 +176,7 @@ func (n *Node) takeCancels(cancels []KeptCancel) bool {
 	return ok
 }
 
-// DeliverCancels gives a node at most [MaxCancels] cancels. isTaken is false if the node is of an earlier release.
+// DeliverCancels gives a node at most [MaxCancels] cancels. isTaken is false if the node has no [CancelTaker].
 func (c *Collector) DeliverCancels(ctx context.Context, node identity.UUID, cancels []KeptCancel) (isTaken bool, err error) {
 	b, err := c.ask(ctx, node, must(encoder.Marshal(question{Cancels: cancels})))
 	if err != nil {
@@ -217,10 +189,8 @@ func (c *Collector) DeliverCancels(ctx context.Context, node identity.UUID, canc
 type receiptTable struct {
 	mu sync.Mutex // Guards what follows.
 	// waiting has a channel for each report, by the end of its reply subject. The channel gets nil for the answer of a
-	// registrar of an earlier release. The map is nil until the first report.
-	waiting  map[string]chan *Receipt
-	old      release
-	oldUntil time.Time
+	// History that gives no receipts. The map is nil until the first report.
+	waiting map[string]chan *Receipt
 }
 
 // open returns the channel on which the receipts for a report of n arrive.
@@ -245,32 +215,13 @@ func (t *receiptTable) close(id string) {
 
 func (t *receiptTable) receive(subject, _ string, data []byte) {
 	var r *Receipt
-	if isOld := len(data) == 1 && data[0] == wireVersion; !isOld && (decoder.Unmarshal(data, &r) != nil || r == nil) {
+	if isPlain := len(data) == 1 && data[0] == wireVersion; !isPlain && (decoder.Unmarshal(data, &r) != nil || r == nil) {
 		return
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if r != nil || t.old == oldSilent {
-		t.oldUntil = time.Time{}
-	}
 	select {
 	case t.waiting[subject[strings.LastIndexByte(subject, '.')+1:]] <- r:
 	default: // The report has enough receipts, or will be sent again.
 	}
-}
-
-// found records that no registrar gives receipts, so that the next reports need not wait to find that out.
-func (t *receiptTable) found(r release) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.old, t.oldUntil = r, time.Now().Add(oldFor)
-}
-
-func (t *receiptTable) known() release {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if time.Now().Before(t.oldUntil) {
-		return t.old
-	}
-	return current
 }

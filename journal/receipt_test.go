@@ -108,13 +108,3 @@ func TestAnswerRuns_doesNotDenyARunWhoseEndIsUnreported(t *testing.T) {
 		t.Errorf("the node lists %+v", b.Runs.Runs)
 	}
 }
-
-func TestReceiptCount_needsMoreThanAnOldRegistrar(t *testing.T) {
-	t.Parallel()
-	report, cancel := new(receiptCount), &receiptCount{needsMajority: true}
-	for i, r := range []*Receipt{nil, nil, {Registrar: identity.New(), Voters: 3}} {
-		if got := [2]bool{report.add(r), cancel.add(r)}; got != [2]bool{i == 2, false} {
-			t.Errorf("after answer %d, a report and a cancel have enough: %v", i, got)
-		}
-	}
-}

@@ -40,6 +40,8 @@ type Run struct {
 	Group    string `json:"group,omitempty" cbor:"22,keyasint,omitempty" doc:"Of the runs of one owner with this text, one works at a time."`
 	// Stored says that the run was queued at the registrars. Node is zero while it waits there, and if it has ended there.
 	Stored bool `json:"-" cbor:"23,keyasint,omitempty"`
+	// NeverBegun says that the run is lost, and that no worker can have taken it. Records up to release 0.4 lack it.
+	NeverBegun bool `json:"-" cbor:"24,keyasint,omitempty"`
 }
 
 // The states of a [Run].

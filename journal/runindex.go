@@ -164,6 +164,7 @@ func (q *RunQuery) merge(past []Run, answers []*batch, silent []identity.NodeID,
 	page.Keepers, page.Doubt = keepers[:min(len(keepers), maxKeepers)], doubt
 	if len(silent) > 0 {
 		page.Doubt = fmt.Sprintf("node %v does not answer", silent[0])
+		page.Silent = silent[0]
 	}
 	return page
 }

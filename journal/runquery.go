@@ -2,7 +2,6 @@ package journal
 
 import (
 	"bytes"
-	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -45,7 +44,7 @@ func (q *RunQuery) Check() error {
 	return nil
 }
 
-// isNew reports whether q has filters that registrars of earlier releases ignore.
+// isNew reports whether q has filters that a [RunIndex] may ignore.
 func (q *RunQuery) isNew() bool {
 	return q.States != "" || q.Label != "" || q.Batch != identity.UUID{} || !q.Since.IsZero() || !q.Until.IsZero()
 }
@@ -83,7 +82,9 @@ func (q *RunQuery) List(next func(RunQuery) (RunList, error)) (RunList, error) {
 		page, err = next(rest)
 		all.Runs = append(all.Runs, page.Runs...)
 		all.More = page.More
-		all.Doubt = cmp.Or(all.Doubt, page.Doubt)
+		if all.Doubt == "" {
+			all.Doubt, all.Silent = page.Doubt, page.Silent
+		}
 		if page.Trimmed && page.Oldest.After(all.Oldest) { // The history has dropped more meanwhile.
 			all.Oldest, all.Trimmed = page.Oldest, true
 		}
@@ -100,28 +101,20 @@ type RunList struct {
 	More    bool              `json:"more,omitempty" cbor:"2,keyasint,omitempty" doc:"Whether the limit has left out older runs."`
 	Doubt   string            `json:"doubt,omitempty" cbor:"3,keyasint,omitempty" doc:"Why runs may be missing."`
 	Keepers []identity.NodeID `json:"-" cbor:"4,keyasint,omitempty"` // Some of the nodes that can keep runs.
-	// Oldest is zero if the registrar is of an earlier release.
+	// Oldest is zero in the answer of a [RunIndex].
 	Oldest time.Time `json:"oldest,omitzero" cbor:"5,keyasint,omitzero" doc:"How far back the history reaches. Older runs may have existed."`
-	// Trimmed is false if the registrar is of an earlier release.
+	// Trimmed is false in the answer of a [RunIndex].
 	Trimmed bool `json:"trimmed,omitempty" cbor:"6,keyasint,omitempty" doc:"Whether a limit on the history's age or size has set oldest. Otherwise the history began then."`
+	// Silent is the node that does not answer, if Doubt is about that. Registrars of release 0.4 do not set it.
+	Silent identity.NodeID `json:"-" cbor:"7,keyasint,omitzero"`
 }
 
-// hideQueued shows queued runs as running, for processes of earlier releases. They take a state that they do not know
+// hideQueued shows queued runs as running, for programs of earlier releases. They take a state that they do not know
 // for an end.
 func (l *RunList) hideQueued() {
 	for i := range l.Runs {
 		if l.Runs[i].State == RunQueued {
 			l.Runs[i].State = RunRunning
-		}
-	}
-}
-
-// hideStored names a node for the runs that wait at the registrars, for processes of earlier releases. They ask that node,
-// which relays their requests.
-func (l *RunList) hideStored() {
-	for i := 0; i < len(l.Runs) && len(l.Keepers) > 0; i++ {
-		if r := &l.Runs[i]; r.Stored && !r.IsOver() && r.Node == (identity.NodeID{}) {
-			r.Node = l.Keepers[0]
 		}
 	}
 }
