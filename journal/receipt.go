@@ -26,6 +26,8 @@ type KeptCancel struct {
 	Reason string           `cbor:"7,keyasint,omitempty"`
 	Kill   bool             `cbor:"8,keyasint,omitempty"`
 	Wave   identity.UUID    `cbor:"9,keyasint,omitzero"`
+	// Replaces says that By is a newer run of the same group.
+	Replaces bool `cbor:"10,keyasint,omitempty"`
 }
 
 // MaxCancels is the most kept cancels in one message.

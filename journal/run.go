@@ -42,6 +42,8 @@ type Run struct {
 	Stored bool `json:"-" cbor:"23,keyasint,omitempty"`
 	// NeverBegun says that the run is lost, and that no worker can have taken it. Records up to release 0.4 lack it.
 	NeverBegun bool `json:"-" cbor:"24,keyasint,omitempty"`
+	// Replaced says that a newer run of its group has canceled it. Records up to release 0.4 lack it.
+	Replaced bool `json:"-" cbor:"25,keyasint,omitempty"`
 }
 
 // The states of a [Run].
