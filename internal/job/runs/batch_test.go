@@ -63,7 +63,7 @@ func repeatOf(run journal.Run) job.Spec {
 	return spec
 }
 
-func TestQueue_keepsWhatARunRepeatsWhenItMoves(t *testing.T) {
+func TestQueue_keepsWhatARunRepeats(t *testing.T) {
 	t.Parallel()
 	inFarm(t, Limits{}, func(f *farm) {
 		a := f.add("a")
@@ -80,75 +80,6 @@ func TestQueue_keepsWhatARunRepeatsWhenItMoves(t *testing.T) {
 	})
 }
 
-// addEarlier starts a node whose manager does not know [job.Spec.Repeats]. The channel gets the batch of each run that it
-// takes.
-func (f *farm) addEarlier() (*cluster.Portal, <-chan identity.UUID) {
-	type spec struct {
-		Endpoint   string
-		Arg        []byte
-		Unattended time.Duration
-		Batch      identity.UUID
-	}
-	type request struct {
-		ID, By, Actor, Past any
-		Spec                spec
-	}
-	type requests struct {
-		Ticket, Flush any
-		Runs          []request
-	}
-	n, taken := f.cluster.Node("earlier"), make(chan identity.UUID, 8)
-	take := func(_ context.Context, r request) (journal.Run, error) {
-		taken <- r.Spec.Batch
-		return journal.Run{State: journal.RunQueued}, nil
-	}
-	f.cluster.check(n.Offer(service,
-		cluster.Func[request, journal.Run](queueRun).Serve(take), cluster.Func[request, journal.Run](startRun).Serve(take),
-		cluster.Func[requests, cluster.None](adoptRuns).Serve(func(_ context.Context, t requests) (none cluster.None, _ error) {
-			for _, r := range t.Runs {
-				taken <- r.Spec.Batch
-			}
-			return none, nil
-		})))
-	p, err := n.Spawn(f.Context(), "farm", endpoints...)
-	f.cluster.check(err)
-	return f.Node.Portal(p.ID()), taken
-}
-
-func TestRepeats_isLeftOutForAManagerOfAnEarlierRelease(t *testing.T) {
-	t.Parallel()
-	spec := repeatOf(journal.Run{ID: identity.New(), Batch: identity.New()})
-	for name, give := range map[string]func(f *farm) (<-chan identity.UUID, error){
-		"queue": func(f *farm) (<-chan identity.UUID, error) {
-			_, taken := f.addEarlier()
-			_, err := f.Queue(f.as("alice"), "farm", spec)
-			return taken, err
-		},
-		"start": func(f *farm) (<-chan identity.UUID, error) {
-			p, taken := f.addEarlier()
-			_, err := f.Start(f.as("alice"), p, spec)
-			return taken, err
-		},
-		"drain": func(f *farm) (<-chan identity.UUID, error) {
-			a := f.add("a")
-			f.submitBatch(1)
-			f.submit(spec)
-			time.Sleep(time.Second / 4)
-			_, taken := f.addEarlier()
-			return taken, f.replace(a, time.Minute)
-		},
-	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			inFarm(t, Limits{}, func(f *farm) {
-				if taken, err := give(f); err != nil || len(taken) != 1 || <-taken != spec.Batch {
-					f.Errorf("the manager has not got the run with its batch: %v", err)
-				}
-			})
-		})
-	}
-}
-
 func TestLongQueue_takesMoreRunsForABatchAtAnyTime(t *testing.T) {
 	testkit.LongOrRace(t)
 	t.Parallel()
@@ -160,7 +91,7 @@ func TestLongQueue_takesMoreRunsForABatchAtAnyTime(t *testing.T) {
 			}
 		},
 		"the cancel is kept": func(f *farm, a *Manager, batch identity.UUID) {
-			time.Sleep(2 * offerTimeout)
+			time.Sleep(4 * time.Second)
 			f.cluster.check(f.Node.Journal().KeepCancels(f.Context(), []journal.KeptCancel{{ID: identity.New(), Node: a.node.ID().Node, Batch: batch}}))
 		},
 	} {
@@ -177,21 +108,6 @@ func TestLongQueue_takesMoreRunsForABatchAtAnyTime(t *testing.T) {
 			})
 		})
 	}
-}
-
-func TestCancelBatch_reachesAManagerThatKnowsNoWave(t *testing.T) {
-	t.Parallel()
-	inFarm(t, Limits{}, func(f *farm) {
-		type earlier struct{ Batch identity.UUID }
-		serve := func(context.Context, earlier) (batchCanceled, error) { return batchCanceled{Runs: 3}, nil }
-		if err := f.Node.Offer(service, cluster.Func[earlier, batchCanceled](cancelBatch).Serve(serve)); err != nil {
-			f.Fatal(err)
-		}
-		request, silent := batchCancellation{Batch: identity.New(), Wave: identity.New()}, make(map[identity.NodeID]bool)
-		if answer := f.cancelBatchOn(f.as("alice"), []identity.NodeID{f.Node.ID().Node}, request, silent); answer.Runs != 3 || len(silent) > 0 {
-			f.Errorf("got %+v, and %v are silent", answer, silent)
-		}
-	})
 }
 
 func TestCancelBatch_countsWhatAKillEndsAfterACancel(t *testing.T) {

@@ -32,7 +32,7 @@ type network struct {
 	unsure string // Why the registrar may not know all nodes.
 }
 
-// newNetwork returns a network whose registrar keeps no queue, like those of earlier releases.
+// newNetwork returns a network whose registrar keeps the queue.
 func newNetwork(t *testing.T) *network {
 	n := &network{t: t, memory: transport.NewMemory()}
 	bus := n.memory.Attach()
@@ -43,7 +43,7 @@ func newNetwork(t *testing.T) *network {
 	t.Cleanup(func() { _ = r.Close(context.Background()) })
 	n.registry = r
 	t.Cleanup(func() { n.stopHistory() })
-	n.startHistory(false, storage.Config{})
+	n.startHistory(true, storage.Config{})
 	return n
 }
 

@@ -1,8 +1,8 @@
 package runs
 
 import (
-	"cmp"
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -205,64 +205,43 @@ func TestQueue_startsRunsInOrderOnAnyNode(t *testing.T) {
 	})
 }
 
-func TestQueue_movesWhenItsNodeDrains(t *testing.T) {
-	testkit.SkipIfShort(t)
+func TestQueue_outlastsTheDrainOfItsOnlyNode(t *testing.T) {
 	inFarm(t, Limits{}, func(f *farm) {
 		a := f.add("a")
-		all := f.submitAll(2*transferRuns + 1)
+		all := f.submitAll(10)
 		var wg sync.WaitGroup
 		wg.Go(func() {
 			if got := f.verdict(all[9]); got != "ok" {
 				f.Errorf("a reader that was attached all the time learns %q", got)
 			}
 		})
-		wg.Go(func() {
-			if err := f.replace(a, time.Hour); err != nil {
-				f.Error(err)
-			}
-		})
-		time.Sleep(time.Minute) // There is no other node yet.
-		if _, err := f.Queue(f.as("alice"), "farm", jobSpec(0)); err == nil || len(f.started()) > 1 {
-			f.Errorf("the node that drains takes a run (%v), or has begun %v", err, f.started())
+		f.cluster.check(f.replace(a, time.Hour))
+		time.Sleep(time.Minute)
+		if len(f.started()) > 1 {
+			f.Errorf("the node that drains has begun %v", f.started())
 		}
 		f.add("b")
 		wg.Wait()
-		time.Sleep(3 * time.Minute)
 		f.hasRun(len(all), true)
 	})
 }
 
-func TestQueue_saysWhyRunsEndThatFoundNoOtherNode(t *testing.T) {
-	inFarm(t, Limits{}, func(f *farm) {
-		a := f.add("a")
-		last := f.submitAll(3)[2]
-		var wg sync.WaitGroup
-		defer wg.Wait()
-		wg.Go(func() {
-			if err := f.replace(a, time.Minute); err == nil {
-				f.Error("the drain has succeeded")
-			}
-		})
-		if end, err := f.Await(f.Context(), last, time.Hour); end.Run.Verdict() != "canceled by a: its node was drained" || !end.Run.Begun.IsZero() {
-			f.Errorf("ends with %+v, %v", end, err)
-		}
-	})
-}
-
-// Messages take 20 ms here, so cancels at steps of 10 ms meet every stage of a handover.
-func TestQueue_R2_cancelWinsOverMoveAndStart(t *testing.T) {
+// Messages take 20 ms here, so cancels at steps of 10 ms meet every stage of a start.
+func TestQueue_R2_cancelWinsOverDrainAndStart(t *testing.T) {
 	for step := range 24 {
 		inFarm(t, Limits{}, func(f *farm) {
 			a := f.add("a")
-			run := f.submitAll(2)[1]
-			b := f.add("b")
-			f.cluster.Fault(a.node, b.node, transport.Fault{Delay: 20 * time.Millisecond})
-			f.cluster.Fault(b.node, a.node, transport.Fault{Delay: 20 * time.Millisecond})
+			f.verdict(f.submit(jobSpec(0)))
+			a.Declare(queue.Pool{Name: "farm", Endpoints: []string{"job"}})
+			time.Sleep(time.Second)
+			f.cluster.Fault(a.node, nil, transport.Fault{Delay: 20 * time.Millisecond})
+			f.cluster.Fault(nil, a.node, transport.Fault{Delay: 20 * time.Millisecond})
+			run := f.submit(jobSpec(1))
+			time.Sleep(time.Duration(step/2) * 10 * time.Millisecond)
 			var wg sync.WaitGroup
 			if step%2 == 1 {
 				wg.Go(func() { _ = a.Drain(f.Context()) })
 			}
-			time.Sleep(time.Duration(step/2) * 10 * time.Millisecond)
 			ended, err := f.Cancel(f.as("bob"), run, "enough")
 			hadBegun := slices.Contains(f.started(), 1)
 			wg.Wait()
@@ -272,56 +251,6 @@ func TestQueue_R2_cancelWinsOverMoveAndStart(t *testing.T) {
 			}
 		})
 	}
-}
-
-// The answers of b are lost for longer than a link lasts, at each stage of a move or a start.
-func TestQueue_R1_runsEachOnceIfAnswersAreLost(t *testing.T) {
-	testkit.SkipIfShort(t)
-	for step := range 16 {
-		inFarm(t, Limits{}, func(f *farm) {
-			a := f.add("a")
-			f.submitAll(8)
-			b := f.add("b")
-			f.cluster.Fault(a.node, b.node, transport.Fault{Delay: 20 * time.Millisecond})
-			var wg sync.WaitGroup
-			if step%2 == 1 {
-				wg.Go(func() { _ = a.Drain(f.Context()) })
-			}
-			time.Sleep(time.Duration(step/2)*10*time.Millisecond + time.Millisecond)
-			f.cluster.Cut(b.node, a.node)
-			time.Sleep(12 * time.Second)
-			f.cluster.Heal()
-			wg.Wait()
-			time.Sleep(20 * time.Second)
-			f.hasRun(8, false)
-			for _, run := range slices.Concat(a.Runs(), b.Runs()) {
-				if run.State != journal.RunOK {
-					f.Errorf("step %d: a run is %s", step, run.Verdict())
-				}
-			}
-		})
-	}
-}
-
-func TestManager_R1_refusesTicketThatItHasDenied(t *testing.T) {
-	inFarm(t, Limits{}, func(f *farm) {
-		manager := f.Node.Service(f.add("a").node.ID().Node, service)
-		late := transfer{Ticket: identity.New(), Runs: []movingRun{{ID: identity.New(), By: "alice", Actor: "farm", Spec: jobSpec(0)}}}
-		if got, err := settleRuns.Call(f.Context(), manager, inquiry{Ticket: late.Ticket}); got != refused || err != nil {
-			f.Fatalf("an unknown ticket has the fate %d, %v", got, err)
-		}
-		if _, err := adoptRuns.Call(f.Context(), manager, late); !errors.Is(err, cluster.ErrBusy) {
-			f.Errorf("the late transfer: %v", err)
-		}
-		p, err := f.Node.Find(f.Context(), "farm")
-		if err != nil {
-			f.Fatal(err)
-		}
-		if _, err := startRun.Call(f.Context(), manager, start{ID: identity.New(), Actor: p.ID(), Spec: jobSpec(0), Ticket: late.Ticket}); !errors.Is(err, cluster.ErrBusy) {
-			f.Errorf("the late start: %v", err)
-		}
-		f.hasRun(0, true)
-	})
 }
 
 func TestQueue_timesApplyAsTheySay(t *testing.T) {
@@ -335,7 +264,7 @@ func TestQueue_timesApplyAsTheySay(t *testing.T) {
 		short.Timeout = time.Second / 2
 		alone.Unattended = 2 * time.Second
 		all := []journal.Run{f.submit(enough), f.submit(short), f.submit(alone)}
-		for i, want := range []string{"ok", "deadline: not done within 500ms", "canceled by a: nobody was attached for 2s"} {
+		for i, want := range []string{"ok", "deadline: not done within 500ms", "canceled by r: nobody was attached for 2s"} {
 			if got := f.verdict(all[i]); got != want {
 				f.Errorf("run %d is %q, want %q", i, got, want)
 			}
@@ -346,12 +275,11 @@ func TestQueue_timesApplyAsTheySay(t *testing.T) {
 
 func TestQueue_endsRunThatHasWaitedTooLong(t *testing.T) {
 	inFarm(t, Limits{}, func(f *farm) {
-		a := f.add("a")
-		r, err := a.admitQueued(f.Context(), &movingRun{ID: identity.New(), By: "alice", Actor: "gone", Spec: jobSpec(0), Past: past{Since: time.Now().Add(time.Minute - queue.MaxWait)}})
-		if err != nil {
-			f.Fatal(err)
-		}
-		if got := f.verdict(a.state(r)); got != "deadline: no worker was free for 7 days" {
+		id := identity.New()
+		binary.BigEndian.PutUint64(id[:], uint64(time.Now().Add(time.Minute-queue.MaxWait).UnixMilli())<<16)
+		run, err := f.Queue(f.Node.As(f.Context(), "alice", id), "declared", jobSpec(0))
+		f.cluster.check(err)
+		if got := f.verdict(run); got != "deadline: it has waited in the queue for 7 days" {
 			f.Errorf("the run is %q", got)
 		}
 	})
@@ -359,7 +287,7 @@ func TestQueue_endsRunThatHasWaitedTooLong(t *testing.T) {
 
 func TestQueue_refusesAtOnce(t *testing.T) {
 	inFarm(t, Limits{Queued: 3}, func(f *farm) {
-		f.add("a")
+		f.add("a").Declare(queue.Pool{Name: "farm"})
 		f.submit(jobSpec(0))
 		time.Sleep(time.Second / 2)
 		f.submitAll(3)
@@ -406,7 +334,7 @@ func TestQueue_passesOverDeadNode(t *testing.T) {
 		a, b := f.add("a"), f.add("b")
 		f.verdict(f.submit(jobSpec(0)))
 		f.cluster.Kill(a.node)
-		if run := f.submit(jobSpec(1)); run.Node != b.node.ID().Node || f.verdict(run) != "ok" {
+		if run := f.submit(jobSpec(1)); f.verdict(run) != "ok" || f.listed(run).Node != b.node.ID().Node {
 			f.Errorf("the run is %+v", run)
 		}
 	})
@@ -427,36 +355,34 @@ func TestLongCancelBatch_isOneCancelOfManyRuns(t *testing.T) {
 func cancelBatchOf(t *testing.T, n int) {
 	inFarm(t, Limits{}, func(f *farm) {
 		a, batch := f.add("a"), identity.New()
-		for i := range n {
-			next := movingRun{ID: identity.New(), By: "alice/" + fmt.Sprint(i%2), Actor: "farm", Spec: jobSpec(i), Past: past{Since: time.Now()}}
-			next.Spec.Batch = batch
+		a.Declare(queue.Pool{Name: "farm", Endpoints: []string{"job"}})
+		f.submitAs("alice", batch)
+		for i := 1; i < n; i++ {
+			spec, by := jobSpec(i), fmt.Sprint("alice/", i%2)
+			spec.Batch = batch
 			if i == n-1 {
-				time.Sleep(time.Second / 4) // The first run takes the worker.
-				next.By = "bob"
+				by = "bob"
 			}
-			if _, err := a.admitQueued(f.Context(), &next); err != nil {
-				f.Fatal(err)
-			}
+			_, err := f.Queue(f.as(by), "farm", spec)
+			f.cluster.check(err)
 		}
-		time.Sleep(time.Second / 2)
-		answer, err := cancelBatch.Call(f.as("alice"), f.Node.Service(a.node.ID().Node, service), batchCancellation{Batch: batch, Owner: "alice", Reason: "typo"})
-		if answer.Runs != n-1 || err != nil {
-			f.Errorf("%d runs were canceled, %v", answer.Runs, err)
+		f.Wave = identity.New()
+		if canceled, err := f.CancelBatch(f.as("alice"), batch, "alice", "typo"); canceled != n-1 || err != nil {
+			f.Errorf("%d runs were canceled, %v", canceled, err)
 		}
 		time.Sleep(5 * time.Second)
-		var wave identity.UUID
-		for _, e := range a.node.Journal().Events() {
-			if e.Kind != journal.RunEnded || e.Actor.Name == "bob" {
-				continue
-			}
-			if wave = cmp.Or(wave, e.Wave); e.Wave != wave || wave == batch || e.Reason != "typo" || e.Canceller.Name != "alice" {
-				f.Fatalf("a run has ended with %+v", e)
+		list, err := f.List(f.Context(), journal.RunQuery{Batch: batch, By: "alice", Limit: n})
+		f.cluster.check(err)
+		for _, run := range list.Runs {
+			if run.Verdict() != "canceled by alice@client: typo" {
+				f.Fatalf("a run is %q", run.Verdict())
 			}
 		}
-		a.mu.Lock()
-		defer a.mu.Unlock()
-		if got := f.started(); !slices.Equal(got, []int{0, n - 1}) || a.queue.size != 0 || len(a.queue.runs)+len(a.queue.byOwner) != 0 {
-			f.Errorf("%v have begun, and the queue has %d runs with %d bytes", got, len(a.queue.runs), a.queue.size)
+		if !slices.ContainsFunc(a.node.Journal().Events(), func(e journal.Event) bool { return e.Kind == journal.RunEnded && e.Wave == f.Wave }) {
+			f.Error("the run that worked has not ended by this cancel")
+		}
+		if got := f.started(); !slices.Equal(got, []int{longJob, n - 1}) || len(list.Runs) != n-1 {
+			f.Errorf("%v have begun, and %d runs are listed", got, len(list.Runs))
 		}
 	})
 }

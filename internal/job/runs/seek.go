@@ -112,6 +112,7 @@ func signal(c chan<- struct{}) {
 // seek finds one worker after the other, as long as the dispatcher has runs for them.
 func (m *Manager) seek(s *seeker) {
 	defer s.stop()
+	_ = m.catchUp(s.ctx) // Without the registrars, there are no runs either.
 	for checked := 0; m.awaitDemand(s); {
 		if err := m.checkOffer(s, &checked); err != nil {
 			continue

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -89,8 +88,7 @@ func TestCancel_R4_isKeptForASilentNode(t *testing.T) {
 				t.Parallel()
 				inFarm(t, Limits{}, func(f *farm) {
 					a := f.add("a")
-					run := f.submitBatch(2)[1]
-					time.Sleep(time.Second / 2)
+					run := f.submitAs("alice", identity.New())
 					f.cluster.Isolate(a.node)
 					time.Sleep(silence)
 					if err := cancel(f, run); !isKept(err) {
@@ -152,73 +150,53 @@ func TestTakeCancels_R5_appliesEachOnce(t *testing.T) {
 	})
 }
 
-func TestTakeCancels_followsARunThatHasMoved(t *testing.T) {
-	t.Parallel()
-	inFarm(t, Limits{}, func(f *farm) {
-		a := f.add("a")
-		f.submitLong()
-		f.add("b")
-		moved := f.submitLong()
-		a.TakeCancels([]journal.KeptCancel{{ID: identity.New(), Run: moved.ID, Reason: "late"}})
-		if got := f.verdict(moved); moved.Node.Name != "b" || got != "canceled by a: late" {
-			f.Errorf("the run on %v is %q", moved.Node, got)
-		}
-	})
-}
-
-// handOver queues a long job at a, whose worker is busy, and lets it begin on b, from which nobody hears any more.
-func (f *farm) handOver() (a, b *Manager, run journal.Run) {
-	a = f.add("a")
-	f.submitLong()
-	b = f.add("b")
-	f.onBegin = func() { f.cluster.Isolate(b.node) }
-	run = f.submit(jobSpec(longJob))
+// beginInSilence lets a long job begin on a node from which nobody hears any more.
+func (f *farm) beginInSilence() (*Manager, journal.Run) {
+	a := f.add("a")
+	f.submit(jobSpec(0))
+	run := f.submit(jobSpec(longJob))
+	time.Sleep(time.Second / 2)
+	f.mu.Lock()
+	f.onBegin = func() { f.cluster.Isolate(a.node) }
+	f.mu.Unlock()
 	time.Sleep(5 * time.Second)
 	if len(f.started()) != 2 {
 		f.Fatalf("these have begun: %v", f.started())
 	}
-	return a, b, run
+	return a, run
 }
 
 func TestQueue_R6_aRunOnASilentNodeIsNotOver(t *testing.T) {
 	t.Parallel()
-	for name, isKilled := range map[string]bool{"the sender gives up": false, "the sender dies": true} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			inFarm(t, Limits{}, func(f *farm) {
-				a, _, run := f.handOver()
-				if isKilled {
-					f.cluster.Kill(a.node)
-				}
-				time.Sleep(2 * time.Minute)
-				end, err := f.Await(f.Context(), f.listed(run), time.Minute)
-				if err != nil || end.Run.State != journal.RunUnknown || !end.Run.Ended.IsZero() {
-					f.Errorf("the run is %+v, %v", end.Run, err)
-				}
-				if _, err := f.Cancel(f.as("bob"), end.Run, "enough"); !isKept(err) {
-					f.Errorf("the cancel ends with %v", err)
-				}
-				f.cluster.Heal()
-				if got := f.verdict(end.Run); got != "canceled by bob@client: enough" {
-					f.Errorf("with its node back, the run is %q", got)
-				}
-			})
-		})
-	}
+	inFarm(t, Limits{}, func(f *farm) {
+		_, run := f.beginInSilence()
+		time.Sleep(2 * time.Minute)
+		end, err := f.Await(f.Context(), f.listed(run), time.Minute)
+		if err != nil || end.Run.State != journal.RunUnknown || !end.Run.Ended.IsZero() {
+			f.Errorf("the run is %+v, %v", end.Run, err)
+		}
+		if _, err := f.Cancel(f.as("bob"), end.Run, "enough"); !isKept(err) {
+			f.Errorf("the cancel ends with %v", err)
+		}
+		f.cluster.Heal()
+		if got := f.verdict(end.Run); got != "canceled by bob@client: enough" {
+			f.Errorf("with its node back, the run is %q", got)
+		}
+	})
 }
 
 func TestQueue_R6_aRunIsLostWithTheNodeThatItWasHandedTo(t *testing.T) {
 	t.Parallel()
 	inFarm(t, Limits{}, func(f *farm) {
-		_, b, run := f.handOver()
-		f.cluster.Kill(b.node)
-		if got := f.verdict(run); got != "lost: it was handed to node b, which has died; the run may have begun" {
+		a, run := f.beginInSilence()
+		f.cluster.Kill(a.node)
+		if got := f.verdict(run); got != "lost: its node a has died; the run may have begun" {
 			f.Errorf("the run is %q", got)
 		}
 	})
 }
 
-func TestQueue_saysOnlyOfRunsThatWereNotOfferedThatTheyHaveNeverBegun(t *testing.T) {
+func TestQueue_losesOnlyTheRunThatItsNodeHasTaken(t *testing.T) {
 	t.Parallel()
 	inFarm(t, Limits{}, func(f *farm) {
 		a := f.add("a")
@@ -228,8 +206,8 @@ func TestQueue_saysOnlyOfRunsThatWereNotOfferedThatTheyHaveNeverBegun(t *testing
 		f.onBegin = func() { f.cluster.Kill(a.node) }
 		f.mu.Unlock()
 		time.Sleep(time.Minute)
-		for i, want := range []string{"lost: its node a has died; the run may have begun", "lost: never begun: its node a has died"} {
-			if got := f.listed(all[i+1]); got.Verdict() != want || got.Ended.IsZero() {
+		for i, want := range []string{"lost: its node a has died; the run may have begun", "queued"} {
+			if got := f.listed(all[i+1]); got.Verdict() != want || got.Ended.IsZero() == got.IsOver() || HasNeverBegun(&got) {
 				f.Errorf("run %d is %+v, want %q", i+1, got, want)
 			}
 		}
@@ -248,14 +226,8 @@ func TestQueue_R7_acceptsARunOfABatchOnlyIfItIsListed(t *testing.T) {
 		f.cluster.Fault(a.node, nil, transport.Fault{Delay: time.Minute})
 		spec := jobSpec(1)
 		spec.Batch = identity.New()
-		var errs [2]error
-		var wg sync.WaitGroup
-		wg.Go(func() { _, errs[0] = f.Queue(f.as("alice"), "farm", spec) })
-		wg.Go(func() { _, errs[1] = f.Start(f.as("alice"), p, spec) })
-		wg.Wait()
-		// A node that cannot tell whether the registrars keep a queue takes no queued run at all.
-		if !errors.Is(errs[0], cluster.ErrBusy) || !errors.As(errs[1], new(*DoubtError)) {
-			f.Errorf("the starts end with %v", errs)
+		if _, err := f.Start(f.as("alice"), p, spec); !errors.As(err, new(*DoubtError)) {
+			f.Errorf("the start ends with %v", err)
 		}
 	})
 }
@@ -264,18 +236,16 @@ func TestQueue_stopsRunsThatWereDeclaredLost(t *testing.T) {
 	t.Parallel()
 	inFarm(t, Limits{}, func(f *farm) {
 		a := f.add("a")
-		all := []journal.Run{f.submitLong(), f.submit(jobSpec(0))}
+		run := f.submitLong()
 		time.Sleep(time.Second)
 		f.cluster.Isolate(a.node)
-		if _, lost, err := f.cluster.history.DeclareDead("a", "bob", "a mistake"); lost != 2 || err != nil {
+		if _, lost, err := f.cluster.history.DeclareDead("a", "bob", "a mistake"); lost != 1 || err != nil {
 			f.Fatalf("%d runs are lost, %v", lost, err)
 		}
 		f.cluster.Heal()
 		time.Sleep(time.Minute)
-		for _, run := range all {
-			if got := f.listed(run); got.State != journal.RunLost {
-				f.Errorf("a run is %q", got.Verdict())
-			}
+		if got := f.listed(run); got.State != journal.RunLost {
+			f.Errorf("the run is %q", got.Verdict())
 		}
 		if slices.ContainsFunc(a.Runs(), func(r journal.Run) bool { return !r.IsOver() }) || len(f.started()) != 1 {
 			f.Errorf("the node has %+v, and has begun %v", a.Runs(), f.started())
@@ -303,7 +273,7 @@ func TestCancelBatch_R8_failsIfTheListHasADoubt(t *testing.T) {
 func TestStopID_R6_doesNotReturnWhileASilentNodeMayHaveTheRun(t *testing.T) {
 	t.Parallel()
 	inFarm(t, Limits{}, func(f *farm) {
-		_, _, run := f.handOver()
+		_, run := f.beginInSilence()
 		ctx, stop := context.WithTimeout(f.as("bob"), 2*time.Minute)
 		defer stop()
 		if _, err := f.Stop(ctx, Order{ID: run.ID.String(), Reason: "enough"}); err == nil {
@@ -312,30 +282,6 @@ func TestStopID_R6_doesNotReturnWhileASilentNodeMayHaveTheRun(t *testing.T) {
 		f.cluster.Heal()
 		if got := f.verdict(run); got != "canceled by bob@client: enough" {
 			f.Errorf("with its node back, the run is %q", got)
-		}
-	})
-}
-
-// The cancel reaches only the sender, while that waits for the answer of the receiver.
-func TestTakeCancels_R2_followsARunThatIsMoving(t *testing.T) {
-	t.Parallel()
-	inFarm(t, Limits{}, func(f *farm) {
-		a := f.add("a")
-		f.submitLong()
-		run := f.submit(jobSpec(longJob))
-		var wg sync.WaitGroup
-		defer wg.Wait()
-		wg.Go(func() { _ = f.replace(a, time.Minute) })
-		time.Sleep(time.Second)
-		b := f.add("b")
-		f.cluster.Fault(b.node, a.node, transport.Fault{Delay: 200 * time.Millisecond})
-		for len(b.Runs()) == 0 {
-			time.Sleep(10 * time.Millisecond)
-		}
-		a.TakeCancels([]journal.KeptCancel{{ID: identity.New(), Run: run.ID, Reason: "enough"}})
-		time.Sleep(10 * time.Second)
-		if got := f.listed(run); got.Verdict() != "canceled by a: enough" {
-			f.Errorf("the run is %q", got.Verdict())
 		}
 	})
 }

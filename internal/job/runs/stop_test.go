@@ -220,7 +220,7 @@ func TestStop_findsARunThatEndsDuringItsCancel(t *testing.T) {
 		defer stop()
 		afterSearch := sync.OnceFunc(func() {
 			stop()
-			f.cluster.startHistory(false, storage.Config{})
+			f.cluster.startHistory(true, storage.Config{})
 			time.Sleep(time.Minute)
 		})
 		s, err := f.Stop(f.as("bob"), Order{ID: run.ID.String(), May: func(string) error { afterSearch(); return nil }})

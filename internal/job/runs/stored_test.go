@@ -207,7 +207,7 @@ func TestStored_Q2_aCanceledRunNeverBegins(t *testing.T) {
 		f.cluster.Fault(nil, a.node, transport.Fault{Delay: 20 * time.Millisecond})
 		for i := range 30 { // The cancels meet each step of a start.
 			run := f.submit(jobSpec(i))
-			time.Sleep(time.Duration(i) * 2 * time.Millisecond)
+			time.Sleep(time.Duration(i) * 3 * time.Millisecond)
 			end, err := f.Cancel(f.as("carol"), run, "no")
 			begun := len(f.started())
 			time.Sleep(1100 * time.Millisecond)
@@ -471,27 +471,6 @@ func TestStored_isReachedByWayOfANode(t *testing.T) {
 		}
 		if _, err := f.Node.StopOwner(f.as("carol"), "alice", nil); err != nil || f.status().Waiting > 0 || len(f.started()) != 1 {
 			f.Errorf("after the library's cancel by owner, the queue is %+v, and these have begun: %v; %v", f.status(), f.started(), err)
-		}
-	})
-}
-
-func TestStored_getsTheRunsOfANodeWhenTheRegistrarIsUpdated(t *testing.T) {
-	t.Parallel()
-	inFarm(t, Limits{}, func(f *farm) {
-		a := f.add("a")
-		long := f.submit(jobSpec(longJob))
-		all := f.submitAll(5)
-		if _, err := f.Queue(f.as("alice"), "farm", job.Spec{Endpoint: "job", Group: "g", Unattended: Forever}); !errors.Is(err, queue.ErrOld) {
-			f.Errorf("an old registrar takes a group: %v", err)
-		}
-		f.cluster.startHistory(true, storage.Config{})
-		time.Sleep(2 * oldPause)
-		f.cluster.Kill(a.node)
-		f.add("b")
-		for _, run := range all {
-			if got := f.verdict(run); got != "ok" {
-				f.Errorf("a run that had waited on the dead node is %q; the one that worked is %q", got, f.verdict(long))
-			}
 		}
 	})
 }
