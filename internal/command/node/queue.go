@@ -111,6 +111,9 @@ func describeQueue(q *queue.Queue, now time.Time) string {
 	if q.Actors == 0 {
 		line += ", NO POOL"
 	}
+	if len(q.Unserved) > 0 {
+		line += ", NO POOL TAKES SOME"
+	}
 	if len(q.Failing) > 0 {
 		line += ", FAILING on " + squeeze(strings.Join(q.Failing, ", "))
 	}

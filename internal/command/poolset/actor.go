@@ -174,7 +174,10 @@ func (s *Set) launch(name string, cfg pool.Config, start func(pool.Config, *slog
 // declare tells the queue which runs a pool takes. endpoints is nil while it loads.
 func (s *Set) declare(name string, cfg pool.Config, endpoints []string) {
 	if s.Declare != nil {
-		s.Declare(queue.Pool{Name: name, Endpoints: endpoints, NoPrograms: cfg.Protocol != pool.Lines, Allow: cfg.Allow, Private: !cfg.KeepsHistory()})
+		s.Declare(queue.Pool{
+			Name: name, Node: s.node.ID().Node.Name, Endpoints: endpoints, NoPrograms: cfg.Protocol != pool.Lines,
+			Allow: cfg.Allow, Private: !cfg.KeepsHistory(),
+		})
 	}
 }
 

@@ -87,7 +87,7 @@ func (e *RefusedError) Unwrap() error {
 		return fault.ErrNoEndpoint
 	case Old:
 		return ErrOld
-	case Invalid:
+	case Invalid, IDReused:
 		return fault.ErrMisuse
 	case NoRoomForKey:
 		return journal.ErrKeyRefused
@@ -133,8 +133,9 @@ func (c *Client) Ask(ctx context.Context, r Request) (Answer, error) {
 	defer stop()
 	patient, stopPatient := context.WithTimeout(ctx, doubtTimeout)
 	defer stopPatient()
+	isStart := r.Add != nil || r.Start != nil
 	for isSent := false; ; isSent = true {
-		if isSent && r.Add != nil {
+		if isSent && isStart {
 			limited = patient
 		}
 		err := c.Find(limited)
@@ -150,8 +151,9 @@ func (c *Client) Ask(ctx context.Context, r Request) (Answer, error) {
 			return Answer{}, ErrUnsupported
 		}
 		a, err := c.Try(limited, r)
-		if isSent && r.Add != nil && a.Refusal != 0 { // The run of an earlier try may still reach the store.
-			return Answer{}, ErrUnanswered
+		isFinal := a.Refusal == 0 || a.Refusal == KeyReused || a.Refusal == IDReused
+		if isSent && isStart && !isFinal { // An earlier try may still arrive, and be accepted.
+			return a, ErrUnanswered
 		}
 		if !errors.Is(err, ErrUnanswered) {
 			return a, err
@@ -257,6 +259,19 @@ func (c *Client) IsComplete(ctx context.Context) bool {
 func (c *Client) Fit(r *journal.RunRecord) {
 	work.Trim(r)
 	r.Fit(c.Bus.MaxPayload() - 2*MaxInline)
+}
+
+// Start stores a run and its key, if it has one, in one commit. If the id or the key has a run already, the answer has
+// that one. So the call may be repeated after any error. After [ErrUnanswered], the answer has the last refusal, if any.
+//
+// After [ErrUnsupported], the caller claims the key for the same id, and sends an Add.
+//
+// After [KeyClaimed], another start is under way or was interrupted. If that was surely a queued one, the caller may
+// complete it by a Start with the id of the Holder. Any other start may have begun its work.
+//
+// The parts of a request that is not stored are removed, so another call needs new ones.
+func (c *Client) Start(ctx context.Context, add *Add) (Answer, error) {
+	return c.Ask(ctx, Request{Start: add})
 }
 
 // Claim claims a key for a run that does not pass through the queue. It returns nil if the claim holds, and otherwise the

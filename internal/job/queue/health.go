@@ -58,6 +58,9 @@ func (s *Status) Problems() (problems []string) {
 	}
 	var failing []string
 	for _, q := range s.Queues {
+		if len(q.Unserved) > 0 {
+			problems = append(problems, fmt.Sprintf("runs of %s wait for a pool that takes them (%s): start one, or cancel them", q.Actor, strings.Join(q.Unserved, "; ")))
+		}
 		for _, node := range q.Failing {
 			failing = append(failing, q.Actor+"@"+node)
 		}

@@ -6,6 +6,7 @@
 package queue
 
 import (
+	"slices"
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
@@ -54,11 +55,12 @@ type Request struct {
 	IsGlance bool `cbor:"13,keyasint,omitempty"`
 
 	Claim *journal.Claim `cbor:"14,keyasint,omitempty"`
+	Start *Add           `cbor:"15,keyasint,omitempty"` // An Add that only a dispatcher which checks keys and ids may carry out.
 }
 
 // level returns the lowest [Level] at which a dispatcher understands r.
 func (r *Request) level() int {
-	if r.Claim != nil {
+	if r.Claim != nil || r.Start != nil {
 		return 1
 	}
 	return 0
@@ -67,7 +69,7 @@ func (r *Request) level() int {
 // IsPing reports whether r only asks whether there is a dispatcher.
 func (r *Request) IsPing() bool {
 	return r.Add == nil && r.Upload == nil && r.Fetch == identity.UUID{} && r.Exchange == nil && r.Cancel == nil &&
-		r.Await == nil && r.Declare == nil && r.Batch == nil && r.Release == nil && !r.Status && r.Claim == nil
+		r.Await == nil && r.Declare == nil && r.Batch == nil && r.Release == nil && !r.Status && r.level() == 0
 }
 
 // An Answer answers a [Request].
@@ -84,6 +86,7 @@ type Answer struct {
 	HasOld     bool            `cbor:"13,keyasint,omitempty"` // In the answer to a ping: a registrar is of an earlier release.
 	Data       []byte          `cbor:"6,keyasint,omitempty"`  // Of the part.
 	Holder     *journal.Claim  `cbor:"16,keyasint,omitempty"` // The claim of the key for another run.
+	IsRepeat   bool            `cbor:"17,keyasint,omitempty"` // Run was stored before, possibly by an earlier try of this request.
 
 	Assigned []Assignment `cbor:"7,keyasint,omitempty"`
 	Left     []int        `cbor:"8,keyasint,omitempty"`  // For each Want, roughly how many more runs could begin now.
@@ -106,6 +109,9 @@ const (
 	Old                             // A registrar is of an earlier release, so nodes keep new runs themselves.
 	Invalid                         // The request is wrong.
 	NoRoomForKey                    // Idempotency keys have used up their share of the store.
+	KeyReused                       // The key belongs to another request.
+	KeyClaimed                      // The key is claimed for a run that the store lacks. The answer has the Holder.
+	IDReused                        // The id belongs to a run of another owner, actor or request.
 )
 
 // An Add adds a run. It may be repeated.
@@ -132,7 +138,7 @@ type Waiting struct {
 
 	// The dispatcher sets the following fields.
 
-	Order    int64               `cbor:"8,keyasint,omitempty"`  // The place of the run in its group.
+	Order    int64               `cbor:"8,keyasint,omitempty"`  // The position of the run in its group.
 	Private  bool                `cbor:"9,keyasint,omitempty"`  // Its pool keeps arguments out of the history.
 	Cancel   *journal.KeptCancel `cbor:"10,keyasint,omitempty"` // It was canceled on its way to a node.
 	Released bool                `cbor:"11,keyasint,omitempty"` // It has been on hold, so MaxWait does not apply.
@@ -154,7 +160,11 @@ type Pool struct {
 	Private    bool     `cbor:"5,keyasint,omitempty"` // It keeps arguments out of the history.
 	MaxQueued  int      `cbor:"6,keyasint,omitempty"` // How many runs may wait. Zero sets no limit.
 	OwnerBytes int      `cbor:"7,keyasint,omitempty"` // The same for the bytes of the runs of one owner.
+	Node       string   `cbor:"8,keyasint,omitempty"` // The name of its node. Nodes of release 0.4 leave it out.
 }
+
+// Allows reports whether owner may use p.
+func (p *Pool) Allows(owner string) bool { return p.Allow == nil || slices.Contains(p.Allow, owner) }
 
 // A Line is the runs of one owner that wait for actors with one name.
 type Line struct {
@@ -262,12 +272,13 @@ type Status struct {
 
 // A Queue describes the queued runs of one name.
 type Queue struct {
-	Actor   string    `json:"actor" cbor:"1,keyasint" doc:"The name of the actors that do the work."`
-	Waiting int       `json:"waiting" cbor:"2,keyasint,omitempty" doc:"Runs that have not begun."`
-	Ready   int       `json:"ready" cbor:"3,keyasint,omitempty" doc:"Those among them that need only a worker. The others are on hold, or wait for their group or batch."`
-	Held    int       `json:"held" cbor:"4,keyasint,omitempty" doc:"Those that are on hold, because they were restored from a backup."`
-	Running int       `json:"running" cbor:"5,keyasint,omitempty" doc:"Runs from this queue that nodes have now."`
-	Oldest  time.Time `json:"oldest,omitzero" cbor:"6,keyasint,omitzero" doc:"When the oldest waiting run was requested."`
-	Actors  int       `json:"actors" cbor:"7,keyasint,omitempty" doc:"How many actors have the name now."`
-	Failing []string  `json:"failing,omitempty" cbor:"8,keyasint,omitempty" doc:"Nodes that get few runs, because theirs fail where those of other nodes do not."`
+	Actor    string    `json:"actor" cbor:"1,keyasint" doc:"The name of the actors that do the work."`
+	Waiting  int       `json:"waiting" cbor:"2,keyasint,omitempty" doc:"Runs that have not begun."`
+	Ready    int       `json:"ready" cbor:"3,keyasint,omitempty" doc:"Those among them that need only a worker. The others are on hold, or wait for their group or batch."`
+	Held     int       `json:"held" cbor:"4,keyasint,omitempty" doc:"Those that are on hold, because they were restored from a backup."`
+	Running  int       `json:"running" cbor:"5,keyasint,omitempty" doc:"Runs from this queue that nodes have now."`
+	Oldest   time.Time `json:"oldest,omitzero" cbor:"6,keyasint,omitzero" doc:"When the oldest waiting run was requested."`
+	Actors   int       `json:"actors" cbor:"7,keyasint,omitempty" doc:"How many actors have the name now."`
+	Failing  []string  `json:"failing,omitempty" cbor:"8,keyasint,omitempty" doc:"Nodes that get few runs, because theirs fail where those of other nodes do not."`
+	Unserved []string  `json:"unserved,omitempty" cbor:"9,keyasint,omitempty" doc:"Why all present actors refuse some of the ready runs. These wait for another actor."`
 }

@@ -2,8 +2,8 @@ package dispatch
 
 import (
 	"log/slog"
+	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
@@ -70,26 +70,30 @@ func (s *session) unwait(e *store.Entry) {
 	delete(s.readers.due, e.ID())
 }
 
-// add adds a run, unless the store has it.
+// add adds a run together with its key, unless the store has one of them.
 func (s *session) add(a *queue.Add) queue.Answer {
-	r := &a.Record.Run
-	if e := s.runAt(r.ID); e != nil && (e.Record.Run.Moves >= r.Moves || !e.IsOpen()) {
-		if isQueued(e) && s.decisions[r.ID] == nil { // It may be left from a commit that has failed.
-			s.state(e)
-		}
-		return queue.Answer{Run: publicRun(e)}
+	defer s.releaseLoose(a.Waiting.Parts...)
+	if answer, isRepeat := s.findEarlier(a); isRepeat {
+		return answer
 	}
 	if a.Pool != nil {
 		s.declare(*a.Pool)
 	}
-	pool := s.poolOf(r.Actor.Name)
-	if refused := s.check(a, pool); refused.Refusal != 0 {
-		s.releaseLoose(a.Waiting.Parts...)
+	line := lineOf(&a.Record.Run)
+	known := s.notes.names[line.Actor]
+	pool, isDeclared := known.poolFor(line.Owner, a.Waiting.Endpoint)
+	if refused := s.check(a, &pool, isDeclared); refused.Refusal != 0 {
 		return refused
 	}
-	if pool == nil {
-		s.declare(queue.Pool{Name: r.Actor.Name})
-	}
+	// A client also sets Checked if no node answers. So that counts only for actors that declare nothing.
+	s.noteEndpoint(line.Actor, a.Waiting.Endpoint, isDeclared || a.Checked && known.Variants == nil)
+	a.Waiting.Private = a.Waiting.Private || pool.Private || known.Private
+	return s.accept(a)
+}
+
+// accept stores a new run, and lets it wait.
+func (s *session) accept(a *queue.Add) queue.Answer {
+	r := &a.Record.Run
 	r.State = journal.RunQueued
 	r.Stored = true
 	r.Kept = false
@@ -97,7 +101,7 @@ func (s *session) add(a *queue.Add) queue.Answer {
 	r.To = identity.NodeID{}
 	a.Record.HideStdin() // Clients of earlier releases leave it in.
 	e := &store.Entry{Record: &a.Record, Source: store.FromReport, Waiting: &a.Waiting}
-	if a.Waiting.Private = a.Waiting.Private || pool != nil && pool.Private; a.Waiting.Private {
+	if a.Waiting.Private {
 		a.Record.Args = nil
 		a.Record.NoArgs = true
 		r.Summary = ""
@@ -107,6 +111,9 @@ func (s *session) add(a *queue.Add) queue.Answer {
 	}
 	for _, id := range a.Waiting.Parts {
 		delete(s.notes.loose, id)
+	}
+	if key := a.Record.Key; key != (journal.Hash{}) {
+		s.holders[key] = &journal.Claim{Key: key, Request: a.Record.Request, Run: r.ID, Started: true}
 	}
 	s.state(e)
 	s.wait(e)
@@ -127,47 +134,25 @@ func publicRun(e *store.Entry) *journal.Run {
 	return &r
 }
 
-// check returns the refusal of a, or the zero Answer. pool is nil if the name is not known.
-func (s *session) check(a *queue.Add, pool *queue.Pool) (refused queue.Answer) {
-	isStored := func(id identity.UUID) bool { return !s.notes.loose[id].IsZero() }
+// check returns the refusal of a, or the zero Answer. isDeclared says that pool takes the run.
+func (s *session) check(a *queue.Add, pool *queue.Pool, isDeclared bool) (refused queue.Answer) {
+	isMissing := func(id identity.UUID) bool { return s.notes.loose[id].IsZero() }
 	switch r := &a.Record.Run; {
 	case r.ID == identity.UUID{} || r.Actor.Name == "" || s.entries[r.ID] != nil && s.runAt(r.ID) == nil:
 		return refusal(queue.Invalid, "a queued run needs a new id, and the name of an actor")
-	case slices.ContainsFunc(a.Waiting.Parts, func(id identity.UUID) bool { return !isStored(id) }):
+	case slices.ContainsFunc(a.Waiting.Parts, isMissing):
 		return refusal(queue.Full, "the request of the run has taken more than %v to arrive; start it again", keepLoose)
 	case a.Accepted:
 		return refused
-	case s.cfg.HasOld():
-		return refusal(queue.Old, "%v", queue.ErrOld)
-	case !a.Checked:
-		refused = s.checkName(a, pool)
+	case a.Record.Key != journal.Hash{} && s.holders[a.Record.Key] == nil && !s.admitsKey[r.By]:
+		return s.refuseKey()
+	case !a.Checked && !isDeclared:
+		refused = s.checkName(lineOf(r), a.Waiting.Endpoint)
 	}
 	if refused.Refusal != 0 {
 		return refused
 	}
 	return s.checkRoom(a, pool)
-}
-
-// checkName returns a refusal if no actor may be able to do the run. What is known about the name may be out of date,
-// so a live actor has the last word.
-func (s *session) checkName(a *queue.Add, pool *queue.Pool) (refused queue.Answer) {
-	line, endpoint := lineOf(&a.Record.Run), a.Waiting.Endpoint
-	switch {
-	case pool == nil:
-		return refusal(queue.Unknown, "the cluster has had no actor %q", line.Actor)
-	case pool.Allow != nil && !slices.Contains(pool.Allow, line.Owner):
-		refused = refusal(queue.NotAllowed, "%q may not use this pool; the pool's operator can add that name to its setting allow", line.Owner)
-	case pool.Endpoints != nil && !slices.Contains(pool.Endpoints, endpoint):
-		refused = refusal(queue.NoEndpoint, "actor %q has last declared %q, but not %q", line.Actor, pool.Endpoints, endpoint)
-	case pool.NoPrograms && strings.HasSuffix(endpoint, spread.ProgramSuffix):
-		refused = refusal(queue.NoEndpoint, "actor %q is no pool of programs", line.Actor)
-	case pool.Endpoints != nil && s.hasTaker():
-		return refused
-	}
-	if len(s.actorsOf(line.Actor)) > 0 {
-		return refusal(queue.AskNode, "a node must check this run")
-	}
-	return refused
 }
 
 // checkRoom returns a refusal if the queue has no room for the run. Its last eighth is for owners with few runs.
@@ -179,7 +164,6 @@ func (s *session) checkRoom(a *queue.Add, pool *queue.Pool) (refused queue.Answe
 		return refusal(queue.Full, "the queue is full: its runs take %d of %d bytes; wait, cancel some, or raise --history-size of the registrars", s.usage.total, room)
 	case s.order.Size()+timerCost*len(s.readers.due) > maxMemory:
 		return refusal(queue.Full, "the queue is full: it has too many runs, or too many different batches, groups and priorities; wait, or cancel some")
-	case pool == nil:
 	case pool.MaxQueued > 0 && s.order.Waiting(line.Actor) >= pool.MaxQueued:
 		return refusal(queue.Full, "%d runs wait for %q, which is the limit of its node (limits.max_queued)", s.order.Waiting(line.Actor), line.Actor)
 	case pool.OwnerBytes > 0 && s.usage.byLine[line]+cost > int64(pool.OwnerBytes):
@@ -192,10 +176,8 @@ func (s *session) checkRoom(a *queue.Add, pool *queue.Pool) (refused queue.Answe
 func (s *session) status(isGlance bool) *queue.Status {
 	status := &queue.Status{Bytes: s.usage.total, Dispatcher: s.cfg.Name}
 	status.MaxBytes, status.Lasts = s.cfg.Room()
-	counts, names := s.order.Counts(), s.knownNames()
-	for name := range counts {
-		names = append(names, name)
-	}
+	counts, unserved := s.order.Counts(), s.unserved()
+	names := slices.Concat(s.cfg.QueueFor, slices.Collect(maps.Keys(s.notes.names)), slices.Collect(maps.Keys(counts)))
 	slices.Sort(names)
 	for _, name := range slices.Compact(names) {
 		c, oldest := counts[name], time.Time{}
@@ -208,7 +190,7 @@ func (s *session) status(isGlance bool) *queue.Status {
 		}
 		status.Queues = append(status.Queues, queue.Queue{
 			Actor: name, Waiting: c.Waiting, Ready: c.Ready, Held: c.Held, Running: c.Working, Oldest: oldest,
-			Actors: actors, Failing: s.health.Failing(name),
+			Actors: actors, Failing: s.health.Failing(name), Unserved: unserved[name],
 		})
 	}
 	return status

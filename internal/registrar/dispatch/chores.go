@@ -59,7 +59,7 @@ func (s *session) doChores(ctx context.Context) error {
 	if s.order.Size() == 0 && len(s.sweeps) == 0 { // A run whose entry was damaged has not been subtracted.
 		s.usage = newUsage()
 	}
-	s.failLacking()
+	s.checkLacks()
 	s.cancelUnattended()
 	if !s.health.IsEmpty() {
 		s.health.Retain(func(actor string, node identity.NodeID) bool {

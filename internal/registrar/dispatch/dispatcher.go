@@ -1,6 +1,7 @@
 package dispatch
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"sync"
@@ -118,21 +119,16 @@ func (d *Dispatcher) serve(ctx context.Context, term Term) error {
 	return s.run(ctx, in)
 }
 
-// maxPing is above the size of a request that only asks for the dispatcher.
-const maxPing = 32
-
 // receive gets each request of the cluster.
 func (d *Dispatcher) receive(_, reply string, data []byte) {
 	in, c := d.inbox.Load(), &call{reply: reply, size: len(data)}
-	if in == nil && len(data) > maxPing || reply == "" || queue.Unmarshal(data, &c.Request) != nil {
+	if in == nil || reply == "" || queue.Unmarshal(data, &c.Request) != nil {
 		return
 	}
+	c.Add = cmp.Or(c.Start, c.Add)
 	switch {
-	case in == nil && c.IsOld && d.cfg.HasNoQueue():
-		d.cfg.answer(reply, refusal(queue.Old, "%v", queue.ErrOld))
-	case in == nil:
 	case c.IsPing():
-		d.cfg.answer(reply, queue.Answer{HasOld: c.IsOld && d.cfg.HasOld()})
+		d.cfg.answer(reply, queue.Answer{})
 	case in.bytes.Load() < maxCallBytes:
 		select {
 		case in.calls <- c:

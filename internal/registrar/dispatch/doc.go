@@ -18,7 +18,8 @@
 // The name of each rule's test has its number. Package order has the rules of priorities, groups and batches.
 //
 //	Q1  A start is answered only when its whole request is committed. No limit
-//	    removes it: when the queue is full, the start is refused.
+//	    removes it: when the queue is full, the start is refused. An id or a key starts
+//	    one run: both are in that commit, and a repeat gets that run.
 //	Q2  A run stops waiting by one decision, which assigns it to a node or ends it.
 //	Q3  An assigned run waits again only if its node returns it. If that node
 //	    dies, the run is lost.
@@ -32,13 +33,15 @@
 //	    gone.
 //	Q9  The request of a run is removed when the run begins or ends.
 //	Q10 A run is accepted only for a name that the cluster has had, or that an
-//	    operator has declared.
+//	    operator has declared. It waits for an actor that takes it, and fails only
+//	    if none has ever had its endpoint.
 //
 // # Inside
 //
 // dispatcher.go receives requests and seeks terms, and round.go runs a term. add.go accepts runs, exchange.go gives them
 // to nodes, and end.go cancels and releases them. offer.go tells nodes of waiting runs, and await.go tells readers.
-// notes.go keeps names, settings of batches and parts of large requests. chores.go has what is due by time.
+// keys.go decides idempotency keys and repeats. names.go remembers pools, and notes.go the settings of batches and the
+// parts of large requests. chores.go has what is due by time.
 //
 // [Start] starts one goroutine, for which [Dispatcher.Close] waits.
 package dispatch

@@ -1,7 +1,6 @@
 package dispatch
 
 import (
-	"bytes"
 	"slices"
 	"time"
 
@@ -123,7 +122,7 @@ func (s *session) takeBack(node identity.NodeID, r queue.Return) {
 type taking struct {
 	call *call
 	want int
-	rank int // Its place among the runs of the round.
+	rank int // Its position among the runs of the round.
 }
 
 // take chooses the runs for the Wants of calls.
@@ -173,7 +172,7 @@ func (s *session) assign(taken map[identity.UUID]taking) {
 	}
 	for _, id := range ids {
 		e, t := s.runAt(id), taken[id]
-		if e == nil || !e.IsWaiting() || e.Waiting == nil { // Its entry is damaged, or a node had it before a restore.
+		if e == nil || !isQueued(e) { // Its entry is damaged, or a node had it before a restore.
 			s.order.End(id)
 			if e != nil && !e.IsWaiting() {
 				s.adopt(e)
@@ -181,6 +180,7 @@ func (s *session) assign(taken map[identity.UUID]taking) {
 			continue
 		}
 		s.unwait(e)
+		s.noteEndpoint(e.Record.Run.Actor.Name, e.Waiting.Endpoint, true)
 		x := t.call.Exchange
 		e = revise(e, 1)
 		run := &e.Record.Run
@@ -225,6 +225,3 @@ func (s *session) passCancel(a *assignment) {
 		n.Cancels = append(n.Cancels, *a.cancel)
 	}
 }
-
-// isBefore reports whether the node a has started before b.
-func isBefore(a, b identity.NodeID) bool { return bytes.Compare(a.UUID[:], b.UUID[:]) < 0 }

@@ -15,10 +15,13 @@ func (c *call) key() (_ journal.Hash, owner string) {
 	if c.Claim != nil {
 		return c.Claim.Key, c.Claim.Owner
 	}
+	if c.Add != nil {
+		return c.Add.Record.Key, c.Add.Record.Run.By
+	}
 	return journal.Hash{}, ""
 }
 
-// readKeys adds to the round who holds the keys of calls, and whether their owners have room for more.
+// readKeys adds to the round the claims and runs that hold the keys of calls, and whether the owners have room for more.
 func (s *session) readKeys(ctx context.Context, calls []*call) error {
 	var keys []journal.Hash
 	for _, c := range calls {
@@ -40,10 +43,50 @@ func (s *session) readKeys(ctx context.Context, calls []*call) error {
 		return nil
 	}
 	holders, err := s.term.Holders(ctx, keys)
-	for i, holder := range holders {
-		s.holders[keys[i]] = holder
+	if err != nil {
+		return err
 	}
-	return err
+	var runs []identity.UUID
+	for i, holder := range holders {
+		if holder != nil {
+			s.holders[keys[i]] = holder
+			runs = append(runs, holder.Run)
+		}
+	}
+	return s.read(ctx, runs)
+}
+
+// findEarlier answers a if an earlier start has its key or its id.
+func (s *session) findEarlier(a *queue.Add) (_ queue.Answer, isFound bool) {
+	r, holder := &a.Record.Run, s.holders[a.Record.Key]
+	e := s.runAt(r.ID)
+	if holder != nil {
+		e = s.runAt(holder.Run)
+	}
+	switch {
+	case holder != nil && e == nil && (holder.Run != r.ID || holder.Started):
+		refused := refusal(queue.KeyClaimed, "the key is claimed for run %v, which may have begun", holder.Run)
+		refused.Holder = holder
+		return refused, true
+	case holder != nil && holder.Request != a.Record.Request:
+		return refusal(queue.KeyReused, "the key was used for another request"), true
+	case e == nil:
+		return queue.Answer{}, false
+	case a.Accepted && e.IsOpen() && e.Record.Run.Moves < r.Moves: // It moves here from the memory of a node.
+		return queue.Answer{}, false
+	case holder == nil && !isSameStart(e.Record, &a.Record):
+		return refusal(queue.IDReused, "the id %v was used for another request; choose a new one", r.ID), true
+	}
+	if isQueued(e) && s.decisions[e.ID()] == nil { // It may be left from a commit that has failed.
+		s.state(e)
+	}
+	return queue.Answer{Run: publicRun(e), IsRepeat: true}, true
+}
+
+// isSameStart reports whether two records with one id can be of the same request. Not every record has its hash.
+func isSameStart(a, b *journal.RunRecord) bool {
+	var none journal.Hash
+	return lineOf(&a.Run) == lineOf(&b.Run) && (a.Request == b.Request || a.Request == none || b.Request == none)
 }
 
 // claim stores c, unless its key is held for another run. It stores a further claim for the same run, too, because the

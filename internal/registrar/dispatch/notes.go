@@ -1,8 +1,6 @@
 package dispatch
 
 import (
-	"bytes"
-	"maps"
 	"slices"
 	"time"
 
@@ -15,10 +13,6 @@ import (
 
 // Limits of notes.
 const (
-	// maxPools is for how many names the queue accepts runs without a live actor. Further names need one.
-	maxPools  = 4096
-	keepPool  = 30 * 24 * time.Hour // How long a name is known after its last actor.
-	renewPool = 24 * time.Hour      // How often that is written down while it has one.
 	// Limit (runs): Batches that are paused or limited: {}. Status 429.
 	maxSettings = 16 << 10
 	keepSetting = time.Hour       // How long the setting of a batch outlasts its last run.
@@ -28,14 +22,9 @@ const (
 
 // notes has the notes of the store that are not released.
 type notes struct {
-	pools   map[string]*poolNote
+	names   map[string]nameNote
 	batches map[order.BatchKey]*batchNote
 	loose   map[identity.UUID]time.Time // The parts that no run names, and since when.
-}
-
-type poolNote struct {
-	note *store.Note
-	pool queue.Pool
 }
 
 type batchNote struct {
@@ -52,21 +41,18 @@ type batchData struct {
 }
 
 func newNotes() notes {
-	return notes{make(map[string]*poolNote), make(map[order.BatchKey]*batchNote), make(map[identity.UUID]time.Time)}
+	return notes{make(map[string]nameNote), make(map[order.BatchKey]*batchNote), make(map[identity.UUID]time.Time)}
 }
 
 // adoptNote adds a note of the store.
 func (s *session) adoptNote(e *store.Entry) {
-	var pool queue.Pool
 	var b batchData
 	switch n := e.Note; {
 	case e.Released:
 	case n.Kind == store.NotePart:
 		s.notes.loose[n.ID] = s.now
-	case n.Kind == store.NotePool && queue.Unmarshal(n.Data, &pool) == nil:
-		if old := s.notes.pools[pool.Name]; old == nil || old.note.ID == n.ID || old.note.Changed.Before(n.Changed) {
-			s.notes.pools[pool.Name] = &poolNote{n, pool}
-		}
+	case n.Kind == store.NotePool:
+		s.adoptName(n)
 	case n.Kind == store.NoteBatch && queue.Unmarshal(n.Data, &b) == nil:
 		key := order.BatchKey{ID: b.ID, Owner: b.Owner}
 		s.notes.batches[key] = &batchNote{n, s.now}
@@ -88,47 +74,6 @@ func (s *session) writeNote(old *store.Note, kind store.NoteKind, data []byte) {
 // releaseNote releases a note.
 func (s *session) releaseNote(n *store.Note) {
 	s.decide(&store.Entry{Note: &store.Note{ID: n.ID, Kind: n.Kind, Revision: n.Revision}, Released: true})
-}
-
-// declare records which runs the actors of a name take.
-func (s *session) declare(p queue.Pool) {
-	old, data := s.notes.pools[p.Name], queue.Marshal(p)
-	switch {
-	case p.Name == "":
-	case old == nil && len(s.notes.pools) < maxPools:
-		s.writeNote(nil, store.NotePool, data)
-		s.offers.looked = time.Time{}
-	case old != nil && !bytes.Equal(old.note.Data, data):
-		s.writeNote(old.note, store.NotePool, data)
-	}
-}
-
-// poolOf returns what is known about a name, or nil if runs are not accepted for it.
-func (s *session) poolOf(name string) *queue.Pool {
-	if n := s.notes.pools[name]; n != nil {
-		return &n.pool
-	}
-	if s.isKnown(name) {
-		return &queue.Pool{Name: name}
-	}
-	return nil
-}
-
-func (s *session) isKnown(name string) bool {
-	return s.notes.pools[name] != nil || slices.Contains(s.cfg.QueueFor, name)
-}
-
-func (s *session) knownNames() []string {
-	return slices.AppendSeq(slices.Clone(s.cfg.QueueFor), maps.Keys(s.notes.pools))
-}
-
-// maxLoad is how long a pool is taken to load at most.
-const maxLoad = time.Hour
-
-// isLoading reports whether a pool with that name has lately begun to load. It may have endpoints that others lack.
-func (s *session) isLoading(name string) bool {
-	n := s.notes.pools[name]
-	return n != nil && n.pool.NoPrograms && n.pool.Endpoints == nil && s.now.Sub(n.note.Changed) < maxLoad
 }
 
 // changeBatch changes the setting of a batch, and describes the batch.
@@ -235,14 +180,5 @@ func (s *session) expireNotes() {
 			delete(s.notes.batches, key)
 		}
 	}
-	for name, n := range s.notes.pools {
-		switch age := s.now.Sub(n.note.Changed); {
-		case age < renewPool:
-		case s.order.Waiting(name) > 0 || len(s.actorsOf(name)) > 0:
-			s.writeNote(n.note, store.NotePool, n.note.Data)
-		case age > keepPool:
-			s.releaseNote(n.note)
-			delete(s.notes.pools, name)
-		}
-	}
+	s.expireNames()
 }

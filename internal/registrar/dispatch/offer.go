@@ -18,16 +18,18 @@ const (
 	// next chores, if it still waits.
 	firstOffers = 16
 	maxOffers   = 512 // In one notice.
-	// lackTimeout is how long all actors of a name must have refused some runs before these fail.
+	maxUnserved = 5   // How many reasons the status has for one name.
+	// lackTimeout is how long an actor is not offered the runs that it has refused. If all actors of the name refuse
+	// for that long an endpoint that none has ever had, its runs fail.
 	lackTimeout = 3 * time.Second
 )
 
 // offers has what is known about actors, and what they have been told.
 type offers struct {
-	actors map[string][]identity.ActorID // By name.
-	takers map[identity.NodeID]bool
-	proxy  identity.NodeID // It takes the runs for nodes that take none. Zero if no node takes any.
-	looked time.Time       // When the fields above were set.
+	actors    map[string][]identity.ActorID // By name.
+	takers    map[identity.NodeID]bool
+	proxy     identity.NodeID // It takes the runs for nodes that take none. Zero if no node takes any.
+	refreshed time.Time       // When the fields above were set.
 
 	told  map[order.Line]map[identity.UUID]bool // The actors that know of the runs of a line.
 	lacks map[need]*lack
@@ -50,21 +52,21 @@ func newOffers() offers {
 	return offers{told: make(map[order.Line]map[identity.UUID]bool), lacks: make(map[need]*lack)}
 }
 
-// look brings what is known about actors and nodes up to date, unless it is recent.
-func (s *session) look() {
+// refreshActors brings what is known about actors and nodes up to date, unless it is recent.
+func (s *session) refreshActors() {
 	o := &s.offers
-	if s.now.Sub(o.looked) < offerEvery {
+	if s.now.Sub(o.refreshed) < offerEvery {
 		return
 	}
 	o.actors = make(map[string][]identity.ActorID)
 	o.takers = s.cfg.Takers()
 	o.proxy = identity.NodeID{}
-	o.looked = s.now
+	o.refreshed = s.now
 	for _, a := range s.cfg.Actors(func(a identity.ActorID) bool { return s.isKnown(a.Name) || s.order.Waiting(a.Name) > 0 }) {
 		o.actors[a.Name] = append(o.actors[a.Name], a)
 	}
 	for node, takes := range o.takers {
-		if takes && (o.proxy == identity.NodeID{} || isBefore(node, o.proxy)) {
+		if takes && (o.proxy == identity.NodeID{} || slices.Compare(node.UUID[:], o.proxy.UUID[:]) < 0) {
 			o.proxy = node
 		}
 	}
@@ -72,14 +74,8 @@ func (s *session) look() {
 
 // actorsOf returns the live actors with a name that is known, or for which runs wait.
 func (s *session) actorsOf(name string) []identity.ActorID {
-	s.look()
+	s.refreshActors()
 	return s.offers.actors[name]
-}
-
-// hasTaker reports whether any node takes runs.
-func (s *session) hasTaker() bool {
-	s.look()
-	return s.offers.proxy != identity.NodeID{}
 }
 
 // offer tells actors of the runs that they do not know of. If chores are due, it goes through all lines.
@@ -90,28 +86,41 @@ func (s *session) offer(isDue bool) {
 		if len(actors) == 0 {
 			continue
 		}
-		o := queue.Offer{Line: queue.Line(line)}
-		for endpoint, n := range s.order.Ready(line) {
-			o.Endpoints, o.Runs = append(o.Endpoints, endpoint), o.Runs+n
-		}
-		most := math.MaxInt
+		ready, most := s.order.Ready(line), math.MaxInt
 		if !isDue { // Those that were told before will learn of the new runs when they ask.
-			most = max(firstOffers, o.Runs) - len(told)
+			most = max(firstOffers, s.offerFor(identity.ActorID{}, line, ready).Runs)
 			rand.Shuffle(len(actors), func(i, j int) { actors[i], actors[j] = actors[j], actors[i] })
 		}
 		if told == nil {
 			told = make(map[identity.UUID]bool)
 			s.offers.told[line] = told
 		}
-		for _, a := range actors[:max(0, min(len(actors), most))] {
-			told[a.UUID] = s.offerTo(a, o)
+		for _, a := range actors {
+			if len(told) >= most {
+				break
+			}
+			if o := s.offerFor(a, line, ready); o.Runs > 0 {
+				told[a.UUID] = s.sendOffer(o)
+			}
 		}
 	}
 }
 
-// offerTo adds o to the notice of the node that takes runs for an actor, and reports whether there was room.
-func (s *session) offerTo(a identity.ActorID, o queue.Offer) bool {
-	node := a.Node
+// offerFor returns the offer of the ready runs of a line, without those that the actor has just refused.
+func (s *session) offerFor(a identity.ActorID, line order.Line, ready map[string]int) queue.Offer {
+	o := queue.Offer{Line: queue.Line(line), Actor: a}
+	for endpoint, n := range ready {
+		if l := s.offers.lacks[need{line, endpoint}]; l == nil || s.now.Sub(l.actors[a.UUID]) >= lackTimeout {
+			o.Endpoints = append(o.Endpoints, endpoint)
+			o.Runs += n
+		}
+	}
+	return o
+}
+
+// sendOffer adds o to the notice of the node that takes runs for its actor, and reports whether there was room.
+func (s *session) sendOffer(o queue.Offer) bool {
+	node := o.Actor.Node
 	if takes, isKnown := s.offers.takers[node]; isKnown && !takes {
 		node = s.offers.proxy
 	}
@@ -122,7 +131,6 @@ func (s *session) offerTo(a identity.ActorID, o queue.Offer) bool {
 	if len(n.Offers) == maxOffers {
 		return false
 	}
-	o.Actor = a
 	n.Offers = append(n.Offers, o)
 	return true
 }
@@ -130,7 +138,7 @@ func (s *session) offerTo(a identity.ActorID, o queue.Offer) bool {
 // noteWant records what an actor has said about a line. isDone says that it knows of no further runs now.
 func (s *session) noteWant(w *queue.Want, isDone bool) {
 	line := order.Line(w.Line)
-	if isDone && len(w.Lacks) == 0 {
+	if isDone {
 		delete(s.offers.told[line], w.Actor.UUID)
 	}
 	for _, endpoint := range w.Lacks {
@@ -142,10 +150,10 @@ func (s *session) noteWant(w *queue.Want, isDone bool) {
 	}
 }
 
-// failLacking ends the runs that all actors of their name keep refusing. They would wait in vain.
-func (s *session) failLacking() {
+// checkLacks finds the runs that all actors of their name refuse. It ends those whose endpoint is a typo.
+func (s *session) checkLacks() {
 	for n, l := range s.offers.lacks {
-		maps.DeleteFunc(l.actors, func(_ identity.UUID, said time.Time) bool { return s.now.Sub(said) > lackTimeout })
+		maps.DeleteFunc(l.actors, func(_ identity.UUID, said time.Time) bool { return s.now.Sub(said) > 2*lackTimeout })
 		actors := s.actorsOf(n.Actor)
 		switch {
 		case len(l.actors) == 0:
@@ -154,7 +162,7 @@ func (s *session) failLacking() {
 			l.since = time.Time{}
 		case l.since.IsZero() || s.isLoading(n.Actor):
 			l.since = s.now
-		case s.now.Sub(l.since) >= lackTimeout:
+		case s.now.Sub(l.since) >= lackTimeout && s.mayBeTypo(n.Actor, n.endpoint):
 			ids := s.order.Extract(func(k *order.Kind) bool {
 				return k.Actor == n.Actor && k.Endpoint == n.endpoint && k.Owner() == n.Owner && !k.Held
 			})
@@ -162,4 +170,17 @@ func (s *session) failLacking() {
 			delete(s.offers.lacks, n)
 		}
 	}
+}
+
+// unserved returns for each name why all of its actors refuse some runs that could begin.
+func (s *session) unserved() map[string][]string {
+	reasons := make(map[string][]string)
+	for n, l := range s.offers.lacks {
+		if !l.since.IsZero() && s.order.Ready(n.Line)[n.endpoint] > 0 && !slices.Contains(reasons[n.Actor], l.why) {
+			all := append(reasons[n.Actor], l.why)
+			slices.Sort(all)
+			reasons[n.Actor] = all[:min(len(all), maxUnserved)]
+		}
+	}
+	return reasons
 }

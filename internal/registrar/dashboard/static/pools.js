@@ -14,6 +14,7 @@ export function troubles(pool) {
     down.length > full && `no working worker on ${count(down.length - full, 'node')}`,
     full > 0 && `cannot store files on ${count(full, 'node')}`,
     queue.held && `${number(queue.held)} on hold`,
+    queue.unserved && `runs wait for another pool: ${clean(queue.unserved.join('; '))}`,
     queue.failing && `failing on ${clean(queue.failing.join(', '))}`,
   ].filter(Boolean).join(', ');
 }

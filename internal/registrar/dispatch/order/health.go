@@ -78,12 +78,15 @@ func (h *Health) judge(actor string, r *record) (isWorse, isProven bool) {
 
 // Allow returns how many of the runs that a node wants it may have now, and whether it could have more.
 func (h *Health) Allow(now time.Time, actor string, node identity.NodeID, wanted int) (n int, isFree bool) {
+	if wanted == 0 { // It cannot do these runs, so it must not count as a node that would do better.
+		return 0, true
+	}
 	r := h.recordOf(actor, node)
 	isWorse, isProven := h.judge(actor, r)
 	switch {
 	case !isWorse:
 		return wanted, true
-	case now.Before(r.next) || wanted == 0:
+	case now.Before(r.next):
 		return 0, false
 	}
 	longest := maxDoubtPause

@@ -31,7 +31,7 @@ type Run struct {
 	ID identity.UUID
 	Kind
 	Group   string // Each owner has groups of their own.
-	Order   int64  // Its place in the group.
+	Order   int64  // Its position in the group.
 	Replace bool
 	AtOnce  int // The limit of its batch, unless that has a Setting. Zero changes nothing.
 }
@@ -356,7 +356,7 @@ func (m *Machine) laneOf(k Kind) *lane {
 	return l
 }
 
-// review puts l at its place in its heap, or takes it out. It forgets l if that is empty.
+// review puts l at its position in its heap, or takes it out. It forgets l if that is empty.
 func (m *Machine) review(l *lane) {
 	if m.isLoading {
 		return
