@@ -1,0 +1,104 @@
+package dispatch
+
+import (
+	"testing"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/registrar/history/store"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+func claims(key byte, run identity.UUID) queue.Request {
+	return queue.Request{Claim: &journal.Claim{Key: journal.Hash{key}, Request: journal.Hash{1}, Run: run, Owner: "alice", Attempt: identity.New()}}
+}
+
+func TestKey_Q1_isStoredWithItsRunOrNotAtAll(t *testing.T) {
+	inWorld(t, func(w *world) {
+		a := w.join("a", "job")
+		for _, fails := range []failure{beforeWrite, afterWrite} {
+			key := withKey(byte(fails), 1)
+			first := start(key)
+			w.fails = fails
+			w.ask(first)
+			got := w.expect(0, start(key, w.withPart))
+			if want := fails == afterWrite; got.IsRepeat != want || (got.Run.ID == first.Add.Record.Run.ID) != want {
+				w.Errorf("after failure %d, the repeat gets %+v", fails, got)
+			}
+			w.ask(w.ends(w.takes(a, got.Run.ID)[0], journal.RunOK))
+			if late := w.expect(0, first).Run; late.ID != got.Run.ID || late.State != journal.RunOK {
+				w.Errorf("a late start gets %+v, want the run that has ended", late)
+			}
+			w.expect(queue.KeyReused, start(withKey(byte(fails), 2), w.withPart))
+			w.hasParts(0)
+		}
+	})
+}
+
+func TestKey_Q1_goesToTheFirstOfARound(t *testing.T) {
+	inWorld(t, func(w *world) {
+		got := w.round(start(withKey(1, 1)), start(withKey(1, 1)), claims(1, identity.New()))
+		id := got[0].Run.ID
+		if got[1].Run.ID != id || got[2].Holder == nil || got[2].Holder.Run != id || !got[2].Holder.Started {
+			w.Errorf("after a start, others get %+v and %+v", got[1], got[2])
+		}
+		got = w.round(claims(2, identity.New()), claims(2, identity.New()), start(withKey(2, 1)))
+		if got[0].Holder != nil || got[1].Holder == nil || got[2].Refusal != queue.KeyClaimed {
+			w.Errorf("after a claim, the answers are %+v, %+v and %+v", got[0], got[1], got[2])
+		}
+		w.takes(w.join("a"), id)
+	})
+}
+
+func TestKey_Q1_anInterruptedStartIsCompletedWithItsID(t *testing.T) {
+	inWorld(t, func(w *world) {
+		id := identity.New()
+		w.ask(claims(1, id))
+		w.newTerm()
+		holder := w.expect(queue.KeyClaimed, start(withKey(1, 1))).Holder
+		w.expect(queue.KeyReused, start(withKey(1, 2), withID(holder.Run)))
+		w.add(withKey(1, 1), withID(holder.Run))
+		w.add(withKey(1, 1), withID(id)) // The first start was only slow.
+		w.takes(w.join("a"), id)
+	})
+}
+
+func TestKey_needsRoomOnlyIfItIsNew(t *testing.T) {
+	inWorld(t, func(w *world) {
+		claim := claims(1, identity.New())
+		w.ask(claim)
+		w.noMoreKeys = true
+		w.expect(queue.NoRoomForKey, claims(2, identity.New()))
+		w.expect(queue.NoRoomForKey, start(withKey(2, 1)))
+		w.expect(0, claim)
+		w.add(withKey(1, 1), withID(claim.Claim.Run))
+		w.add(withKey(1, 1))
+		w.add()
+	})
+}
+
+func TestClaim_holdsUntilItsOwnRelease(t *testing.T) {
+	inWorld(t, func(w *world) {
+		id := identity.New()
+		first, second := claims(1, id), claims(1, id)
+		w.round(first, second)
+		w.put(&store.Entry{Claim: first.Claim, Released: true})
+		w.expect(queue.KeyClaimed, start(withKey(1, 1)))
+		w.put(&store.Entry{Claim: second.Claim, Released: true})
+		w.expect(queue.Invalid, second)
+		w.add(withKey(1, 1))
+	})
+}
+
+func TestID_Q1_repeatsOnlyTheSameRequest(t *testing.T) {
+	inWorld(t, func(w *world) {
+		a := w.join("a", "job")
+		id := w.add(withKey(0, 1))
+		w.takes(a, id)
+		w.add(withID(id), withKey(0, 1), w.withPart)
+		w.expect(queue.IDReused, start(withID(id), withKey(0, 2)))
+		w.expect(queue.IDReused, start(withID(id), by("bob")))
+		w.takes(a)
+		w.hasParts(0)
+	})
+}

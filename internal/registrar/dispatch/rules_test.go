@@ -1,0 +1,210 @@
+package dispatch
+
+import (
+	"testing"
+	"time"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+func TestAdd_Q1_isAnsweredOnlyAfterItsCommit(t *testing.T) {
+	inWorld(t, func(w *world) {
+		a := w.join("a", "job")
+		for _, fails := range []failure{beforeWrite, afterWrite} {
+			r := start(w.withPart)
+			w.fails = fails
+			if got := w.ask(r); got != nil {
+				w.Fatalf("a failed commit is answered with %+v", got)
+			}
+			id := w.expect(0, r).Run.ID
+			w.newTerm()
+			w.takes(a, id)
+			w.expect(0, queue.Request{Fetch: r.Add.Waiting.Parts[0]})
+		}
+		w.expect(queue.Full, start(func(a *queue.Add) { a.Waiting.Parts = []identity.UUID{identity.New()} }))
+	})
+}
+
+func TestAdd_Q1_isRefusedWhileTheQueueIsFull(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.room = 3 * entryCost
+		first, second := w.add(), w.add()
+		w.newTerm()
+		w.expect(queue.Full, start(withKey(1, 1)))
+		w.add(withID(first))
+		w.takes(w.join("a", "job"), first, second)
+		w.add(withKey(1, 2))
+	})
+}
+
+func TestExchange_Q2_aRunGoesToOneNodeOrEnds(t *testing.T) {
+	inWorld(t, func(w *world) {
+		a, b := w.join("a", "job"), w.join("b", "job")
+		canceled, id := w.add(), w.add()
+		got := w.round(wants(a, 2), wants(b, 2), cancels(canceled))
+		if len(got[0].Assigned) != 1 || got[0].Assigned[0].Run.ID != id || len(got[1].Assigned) != 0 || got[2].Count != 1 {
+			w.Errorf("the answers are %+v, %+v and %+v; want one assignment and one cancel", got[0], got[1], got[2])
+		}
+		w.newTerm()
+		w.takes(b)
+		w.is(journal.RunCanceled, canceled)
+	})
+}
+
+func TestExchange_Q3_aReturnCountsOnlyForThePresentAssignment(t *testing.T) {
+	inWorld(t, func(w *world) {
+		a, b := w.join("a", "job"), w.join("b", "job")
+		id := w.add()
+		first := w.takes(a, id)[0]
+		w.round(returns(first), returns(first))
+		second := w.takes(a, id)[0]
+		w.round(returns(first))
+		w.takes(b)
+		foreign := second
+		foreign.Node = b.Node
+		w.round(returns(foreign))
+		w.takes(b)
+		w.leave(a)
+		w.pass(time.Hour)
+		w.takes(b)
+		w.put(w.report(second, journal.RunLost))
+		w.round(returns(second))
+		w.takes(b)
+	})
+}
+
+func TestExchange_Q3_aNodeLearnsOfTheRunsOfALostAnswer(t *testing.T) {
+	inWorld(t, func(w *world) {
+		a := w.join("a", "job")
+		id := w.add()
+		w.fails = afterWrite
+		w.ask(wants(a, 1))
+		w.pass(choresEvery)
+		told := w.notice(a).Unbegun
+		asked := w.ask(queue.Request{Exchange: &queue.Exchange{Node: a.Node, IsUnsure: true}}).Unbegun
+		if len(told) != 1 || len(asked) != 1 || told[0] != asked[0] {
+			w.Fatalf("the notice has %v, and the answer %v; want the run in both", told, asked)
+		}
+		w.ask(queue.Request{Exchange: &queue.Exchange{Node: a.Node, Returned: told}})
+		w.takes(a, id)
+	})
+}
+
+func TestExchange_Q4_aWorkerGetsItsNextRunWithTheEndOfTheLast(t *testing.T) {
+	inWorld(t, func(w *world) {
+		a := w.join("a", "job")
+		run := w.takes(a, w.add())[0]
+		w.round(start(), start(), start())
+		next := wants(a, 1)
+		next.Exchange.Ended = w.ends(run, journal.RunOK).Exchange.Ended
+		w.commits = 0
+		if got := w.ask(next); len(got.Assigned) != 1 || got.Left[0] != 2 || w.commits != 1 {
+			w.Errorf("got %+v after %d commits; want one run, two left, and one commit", got, w.commits)
+		}
+		w.is(journal.RunOK, run.ID)
+	})
+}
+
+func TestCancel_Q5_holdsForARunThatItsNodeReturns(t *testing.T) {
+	inWorld(t, func(w *world) {
+		a := w.join("a", "job")
+		run := w.takes(a, w.add())[0]
+		w.ask(cancels(run.ID))
+		w.is(journal.RunQueued, run.ID)
+		w.newTerm()
+		w.pass(choresEvery)
+		if n := w.notice(a); len(n.Cancels) != 1 || n.Unbegun[0].Moves != run.Moves {
+			w.Errorf("the node is told %+v, want the cancel and the assignment", n)
+		}
+		w.ask(returns(run))
+		w.is(journal.RunCanceled, run.ID)
+	})
+}
+
+func TestCancel_Q6_endsTheRunsThatJoinItsBatchMeanwhile(t *testing.T) {
+	inWorld(t, func(w *world) {
+		a, batch := w.join("a", "job"), identity.New()
+		var ids []identity.UUID
+		for range 2*roundRuns + 1 {
+			ids = append(ids, w.add(inBatch(batch)))
+		}
+		other := w.add()
+		cancel := queue.Request{Cancel: &queue.Cancel{ID: identity.New(), Batch: batch}}
+		first := w.ask(cancel)
+		ids = append(ids, w.add(inBatch(batch)))
+		w.takes(a, other)
+		if last := w.ask(cancel); !first.More || last.More || first.Count+last.Count != len(ids) {
+			w.Errorf("the answers count %d and %d runs, want %d in two steps", first.Count, last.Count, len(ids))
+		}
+		w.is(journal.RunCanceled, ids...)
+	})
+}
+
+func TestRelease_Q7_isNeededByRestoredRuns(t *testing.T) {
+	inWorld(t, func(w *world) {
+		a := w.join("a", "job")
+		run := w.takes(a, w.add())[0]
+		waiting := w.add()
+		w.put(w.entries[run.ID].Held(), w.entries[waiting].Held())
+		w.newTerm()
+		w.ask(returns(run))
+		w.takes(a)
+		w.ask(queue.Request{Release: &queue.Selection{Run: waiting}})
+		w.takes(a, waiting)
+		w.ask(queue.Request{Release: &queue.Selection{Actor: "farm"}})
+		w.newTerm()
+		w.takes(a, run.ID)
+	})
+}
+
+func TestGroup_Q8_pausesAfterALostRun(t *testing.T) {
+	inWorld(t, func(w *world) {
+		a := w.join("a", "job")
+		first, second := w.add(inGroup), w.add(inGroup)
+		lost := w.ends(w.takes(a, first)[0], journal.RunLost)
+		w.round(lost, lost)
+		w.pass(lostPause - choresEvery)
+		w.takes(a)
+		w.pass(choresEvery)
+		w.takes(a, second)
+	})
+}
+
+func TestGroup_Q8_waitsForTheRunThatItReplaces(t *testing.T) {
+	inWorld(t, func(w *world) {
+		a := w.join("a", "job")
+		run := w.takes(a, w.add(inGroup))[0]
+		waiting := w.add(inGroup)
+		newest := w.add(inGroup, func(a *queue.Add) { a.Waiting.Replace = true })
+		w.is(journal.RunCanceled, waiting)
+		w.notice(a)
+		w.newTerm()
+		w.takes(a)
+		if got := w.notice(a).Cancels; len(got) != 1 || got[0].Run != run.ID {
+			w.Errorf("the node gets the cancels %+v, want that of its run", got)
+		}
+		w.ask(w.ends(run, journal.RunCanceled))
+		w.takes(a, newest)
+	})
+}
+
+func TestRequest_Q9_isRemovedWhenItsRunBeginsOrEnds(t *testing.T) {
+	inWorld(t, func(w *world) {
+		runs := w.takes(w.join("a", "job"), w.add(w.withPart), w.add(w.withPart))
+		waiting := w.add(w.withPart)
+		start(w.withPart) // It is never sent.
+		w.newTerm()
+		w.pass(2 * keepLoose)
+		w.hasParts(3)
+		w.put(w.report(runs[0], journal.RunRunning))
+		w.pass(choresEvery)
+		w.hasParts(2)
+		w.round(w.ends(runs[1], journal.RunOK), cancels(waiting))
+		w.hasParts(0)
+		if got := w.entries[waiting].Waiting; got != nil {
+			w.Errorf("a canceled run keeps %+v", got)
+		}
+	})
+}

@@ -1,0 +1,320 @@
+package dispatch
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/registrar/history/store"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+// A failure says how a commit fails.
+type failure int
+
+const (
+	beforeWrite failure = iota + 1
+	afterWrite
+)
+
+var errCommit = errors.New("the commit has failed")
+
+// A memoryStore is a store and all of its terms.
+type memoryStore struct {
+	entries    map[identity.UUID]*store.Entry
+	commits    int
+	fails      failure // Of the next commit.
+	noMoreKeys bool
+}
+
+func (m *memoryStore) Lead(ctx context.Context) (Term, error) { return m, ctx.Err() }
+func (*memoryStore) Changed() <-chan identity.UUID            { return nil }
+func (*memoryStore) Done() <-chan struct{}                    { return nil }
+func (*memoryStore) Close()                                   {}
+
+func (m *memoryStore) Open(_ context.Context, yield func(*store.Entry)) error {
+	for _, e := range m.entries {
+		if e.IsOpen() || e.Note != nil && !e.Released {
+			yield(e)
+		}
+	}
+	return nil
+}
+
+func (m *memoryStore) Get(_ context.Context, ids []identity.UUID, _ bool) (found []*store.Entry, _ error) {
+	for _, id := range ids {
+		found = append(found, m.entries[id])
+	}
+	return found, nil
+}
+
+func (m *memoryStore) Holders(_ context.Context, keys []journal.Hash) ([]*journal.Claim, error) {
+	holders := make([]*journal.Claim, len(keys))
+	for i, key := range keys {
+		for id, e := range m.entries {
+			switch {
+			case e.Record != nil && e.Record.Key == key:
+				holders[i] = &journal.Claim{Key: key, Request: e.Record.Request, Run: id, Started: true}
+			case e.Claim != nil && e.Claim.Key == key && !e.Released && holders[i] == nil:
+				holders[i] = new(*e.Claim)
+				holders[i].Started = m.entries[e.Claim.Run] != nil
+			}
+		}
+	}
+	return holders, nil
+}
+
+func (m *memoryStore) AdmitsKey(context.Context, string) error {
+	if m.noMoreKeys {
+		return store.ErrNoRoomForKey
+	}
+	return nil
+}
+
+func (m *memoryStore) Commit(_ context.Context, facts, decisions []*store.Entry) error {
+	m.commits++
+	if m.fails != beforeWrite {
+		m.put(slices.Concat(facts, decisions)...)
+	}
+	if m.fails != 0 {
+		m.fails = 0
+		return errCommit
+	}
+	return nil
+}
+
+func (m *memoryStore) put(entries ...*store.Entry) {
+	for _, e := range entries {
+		m.entries[e.ID()] = store.Merge(m.entries[e.ID()], e)
+	}
+}
+
+// A recorder is a bus that keeps the last message for each subject.
+type recorder struct {
+	journal.Bus
+	sent map[string][]byte
+}
+
+func (recorder) MaxPayload() int { return 1 << 20 }
+
+func (r recorder) Publish(subject, _ string, data []byte) error {
+	r.sent[subject] = data
+	return nil
+}
+
+// A world drives a session round by round. It accepts runs for the name "farm".
+type world struct {
+	*testing.T
+	memoryStore
+	cfg     Config
+	session *session
+	sent    map[string][]byte
+	actors  []identity.ActorID
+	room    int64
+}
+
+func inWorld(t *testing.T, test func(*world)) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		w := &world{T: t, sent: make(map[string][]byte), room: 1 << 30}
+		w.entries = make(map[identity.UUID]*store.Entry)
+		w.cfg = Config{
+			Store: &w.memoryStore, Bus: recorder{sent: w.sent}, Name: "r", Logger: slog.New(slog.DiscardHandler), QueueFor: []string{"farm"},
+			Actors: func(func(identity.ActorID) bool) []identity.ActorID { return w.actors },
+			Takers: func() map[identity.NodeID]bool { return nil },
+			Room:   func() (int64, bool) { return w.room, true },
+		}
+		w.newTerm()
+		test(w)
+	})
+}
+
+func (w *world) check(err error) {
+	w.Helper()
+	if err != nil {
+		w.Fatal(err)
+	}
+}
+
+func (w *world) newTerm() {
+	w.session = newSession(&w.cfg, &w.memoryStore)
+	w.check(w.session.load(w.Context()))
+}
+
+func (w *world) step(calls []*call, isDue bool) {
+	if w.session.step(w.Context(), calls, nil, isDue) != nil {
+		w.newTerm()
+	}
+}
+
+// round sends requests in one round. The answer to each is nil if there is none.
+func (w *world) round(requests ...queue.Request) []*queue.Answer {
+	calls := make([]*call, len(requests))
+	for i, r := range requests {
+		r.Sent = time.Now()
+		calls[i] = &call{reply: identity.New().String()}
+		w.check(queue.Unmarshal(queue.Marshal(r), &calls[i].Request))
+	}
+	w.step(calls, false)
+	answers := make([]*queue.Answer, len(calls))
+	for i, c := range calls {
+		if data := w.sent[c.reply]; data != nil {
+			w.check(queue.Unmarshal(data, &answers[i]))
+		}
+	}
+	return answers
+}
+
+func (w *world) ask(r queue.Request) *queue.Answer { return w.round(r)[0] }
+
+// pass lets time pass, and then does the chores.
+func (w *world) pass(d time.Duration) {
+	time.Sleep(d)
+	w.step(nil, true)
+}
+
+// join adds a node with an actor. With endpoints, that is a pool.
+func (w *world) join(node string, endpoints ...string) identity.ActorID {
+	a := identity.ActorID{Name: "farm", UUID: identity.New(), Node: identity.NodeID{Name: node, UUID: identity.New()}}
+	w.actors = append(w.actors, a)
+	if endpoints != nil {
+		w.declare(queue.Pool{Node: node, Endpoints: endpoints})
+	}
+	w.pass(offerEvery)
+	return a
+}
+
+func (w *world) leave(a identity.ActorID) {
+	w.actors = slices.DeleteFunc(w.actors, func(other identity.ActorID) bool { return other == a })
+	w.pass(offerEvery)
+}
+
+func (w *world) declare(p queue.Pool) {
+	p.Name, p.NoPrograms = "farm", true
+	w.ask(queue.Request{Declare: []queue.Pool{p}})
+}
+
+// notice takes the last notice for the node of a.
+func (w *world) notice(a identity.ActorID) (n queue.Notice) {
+	subject := queue.NoticeSubject("", a.Node.UUID)
+	if data := w.sent[subject]; data != nil {
+		w.check(queue.Unmarshal(data, &n))
+	}
+	delete(w.sent, subject)
+	return n
+}
+
+// An option changes a start.
+type option func(*queue.Add)
+
+func at(endpoint string) option       { return func(a *queue.Add) { a.Waiting.Endpoint = endpoint } }
+func by(owner string) option          { return func(a *queue.Add) { a.Record.Run.By = owner } }
+func withID(id identity.UUID) option  { return func(a *queue.Add) { a.Record.Run.ID = id } }
+func inBatch(id identity.UUID) option { return func(a *queue.Add) { a.Record.Run.Batch = id } }
+func inGroup(a *queue.Add)            { a.Record.Run.Group = "g" }
+func checked(a *queue.Add)            { a.Checked = true }
+
+func withKey(key, request byte) option {
+	return func(a *queue.Add) { a.Record.Key, a.Record.Request = journal.Hash{key}, journal.Hash{request} }
+}
+
+// withPart uploads a part for the start.
+func (w *world) withPart(a *queue.Add) {
+	a.Waiting.Parts = []identity.UUID{identity.New()}
+	w.ask(queue.Request{Upload: &queue.Part{ID: a.Waiting.Parts[0], Data: []byte("large")}})
+}
+
+// start returns the start of a run of alice for the endpoint "job".
+func start(options ...option) queue.Request {
+	a := &queue.Add{Waiting: queue.Waiting{Endpoint: "job", Request: []byte("secret")}}
+	a.Record.Run = journal.Run{ID: identity.New(), Actor: identity.ActorID{Name: "farm"}, By: "alice"}
+	for _, o := range options {
+		o(a)
+	}
+	return queue.Request{Add: a}
+}
+
+func (w *world) add(options ...option) identity.UUID {
+	w.Helper()
+	return w.expect(0, start(options...)).Run.ID
+}
+
+// expect sends r, which must get that refusal, or none.
+func (w *world) expect(want queue.Refusal, r queue.Request) *queue.Answer {
+	w.Helper()
+	a := w.ask(r)
+	if a == nil || a.Refusal != want {
+		w.Fatalf("the answer is %+v, want the refusal %d", a, want)
+	}
+	return a
+}
+
+func wants(a identity.ActorID, workers int) queue.Request {
+	want := queue.Want{Line: queue.Line{Actor: "farm", Owner: "alice"}, Actor: a, Workers: workers, Endpoints: []string{"job"}}
+	return queue.Request{Exchange: &queue.Exchange{Node: a.Node, Wants: []queue.Want{want}}}
+}
+
+// takes asks for runs for a, which must get exactly these.
+func (w *world) takes(a identity.ActorID, want ...identity.UUID) (runs []journal.Run) {
+	w.Helper()
+	var got []identity.UUID
+	for _, given := range w.ask(wants(a, len(want)+1)).Assigned {
+		got, runs = append(got, given.Run.ID), append(runs, given.Run)
+	}
+	if !slices.Equal(got, want) {
+		w.Fatalf("%v has got the runs %v, want %v", a, got, want)
+	}
+	return runs
+}
+
+func returns(r journal.Run) queue.Request {
+	return queue.Request{Exchange: &queue.Exchange{Node: r.Node, Returned: []queue.Return{{Run: r.ID, Moves: r.Moves}}}}
+}
+
+// report returns what a node reports about the run r of an assignment.
+func (w *world) report(r journal.Run, state string) *store.Entry {
+	record := *w.entries[r.ID].Record
+	r.State = state
+	r.Moves += queue.NodeMoves
+	record.Run = r
+	return &store.Entry{Record: &record, Source: store.FromReport}
+}
+
+func (w *world) ends(r journal.Run, state string) queue.Request {
+	return queue.Request{Exchange: &queue.Exchange{Node: r.Node, Ended: []journal.RunRecord{*w.report(r, state).Record}}}
+}
+
+func cancels(id identity.UUID) queue.Request {
+	return queue.Request{Cancel: &queue.Cancel{ID: identity.New(), Run: id}}
+}
+
+// is checks the stored state of runs.
+func (w *world) is(want string, ids ...identity.UUID) {
+	w.Helper()
+	for _, id := range ids {
+		if r := w.entries[id].Record.Run; r.State != want {
+			w.Fatalf("run %v is %q, want %s", id, r.Verdict(), want)
+		}
+	}
+}
+
+func (w *world) hasParts(want int) {
+	w.Helper()
+	got := 0
+	for _, e := range w.entries {
+		if e.Note != nil && e.Note.Kind == store.NotePart && !e.Released {
+			got++
+		}
+	}
+	if got != want {
+		w.Fatalf("the store has %d parts, want %d", got, want)
+	}
+}
+
+func (w *world) status() *queue.Status { return w.ask(queue.Request{Status: true}).Status }
