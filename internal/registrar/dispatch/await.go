@@ -101,7 +101,7 @@ func (s *session) cancelUnattended() {
 	by := identity.ActorID{Name: s.cfg.Name, UUID: identity.New()}
 	s.sweeps = append(s.sweeps, &sweep{ids: ids, apply: func(e *store.Entry) bool {
 		if _, hasReader := s.readers.due[e.ID()]; isQueued(e) && !hasReader {
-			s.end(e, ending{journal.RunCanceled, by, fmt.Sprintf("nobody was attached for %v", e.Waiting.Unattended)})
+			s.end(e, ending{state: journal.RunCanceled, canceller: by, reason: fmt.Sprintf("nobody was attached for %v", e.Waiting.Unattended)})
 		}
 		return true
 	}})

@@ -19,12 +19,15 @@ const (
 
 // An ending is how a run ends that has not begun.
 type ending struct {
-	state     string
-	canceller identity.ActorID
-	reason    string
+	state      string
+	canceller  identity.ActorID
+	reason     string
+	isReplaced bool
 }
 
-func canceledBy(c *journal.KeptCancel) ending { return ending{journal.RunCanceled, c.By, c.Reason} }
+func canceledBy(c *journal.KeptCancel) ending {
+	return ending{journal.RunCanceled, c.By, c.Reason, c.Replaces}
+}
 
 // A sweep changes more runs than fit into a round. The order no longer has them, so none begins meanwhile.
 type sweep struct {
@@ -49,6 +52,7 @@ func (s *session) end(e *store.Entry, how ending) {
 	r.State = how.state
 	r.Canceller = how.canceller
 	r.Reason = how.reason
+	r.Replaced = how.isReplaced
 	r.Ended = s.now.UTC()
 	e.Waiting = nil
 	e.Restored = false
@@ -134,7 +138,7 @@ func (s *session) joinSweeps(e *store.Entry) {
 // replace ends or cancels the runs that newer ones of their groups replace.
 func (s *session) replace() {
 	for _, r := range s.order.Replacements() {
-		c := journal.KeptCancel{By: identity.ActorID{Name: r.By, UUID: r.Run}, Reason: "replaced by run " + journal.Short(r.Run), Wave: identity.New()}
+		c := journal.KeptCancel{By: identity.ActorID{Name: r.By, UUID: r.Run}, Reason: "replaced by run " + journal.Short(r.Run), Wave: identity.New(), Replaces: true}
 		if w := s.endAll(r.Waiting, canceledBy(&c)); w != nil {
 			w.done = func() { s.order.Replaced(r) }
 		}

@@ -179,10 +179,13 @@ func TestGroup_Q8_waitsForTheRunThatItReplaces(t *testing.T) {
 		waiting := w.add(inGroup)
 		newest := w.add(inGroup, func(a *queue.Add) { a.Waiting.Replace = true })
 		w.is(journal.RunCanceled, waiting)
+		if !w.entries[waiting].Record.Run.Replaced {
+			w.Error("the older run is not marked as replaced")
+		}
 		w.notice(a)
 		w.newTerm()
 		w.takes(a)
-		if got := w.notice(a).Cancels; len(got) != 1 || got[0].Run != run.ID {
+		if got := w.notice(a).Cancels; len(got) != 1 || got[0].Run != run.ID || !got[0].Replaces {
 			w.Errorf("the node gets the cancels %+v, want that of its run", got)
 		}
 		w.ask(w.ends(run, journal.RunCanceled))
