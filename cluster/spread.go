@@ -22,8 +22,7 @@ import (
 //
 // Pools have no room while all of their workers are busy. A job then waits on this node, and the
 // first pool with a free worker gets it, also one that starts meanwhile. Other actors always have
-// room. So do pools too old to let jobs wait at their callers, but they get only jobs that have not
-// begun to wait. The wait ends when ctx is done; [Config.OpenTimeout] does not count for it.
+// room. The wait ends when ctx is done; [Config.OpenTimeout] does not count for it.
 //
 // As with [Node.Try], another actor is tried only if one refuses the work ([ErrBusy], [ErrDraining],
 // [ErrNoEndpoint]) and nothing has run. The error is [ErrNotFound] if no actor has the name, and ErrBusy

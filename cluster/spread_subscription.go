@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"iter"
 	"strings"
 	"time"
 
@@ -13,11 +12,8 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/spread"
 )
 
-// These are the endpoints of pools at which jobs wait.
-const (
-	backlogTask  = Task[spread.Demand, spread.Status, spread.Demand, spread.Status, None](spread.BacklogEndpoint)
-	oldQueueTask = Task[spread.Ask, spread.Place, None, spread.Place, None](spread.Endpoint)
-)
+// backlogTask is the endpoint of pools at which jobs wait.
+const backlogTask = Task[spread.Demand, spread.Status, spread.Demand, spread.Status, None](spread.BacklogEndpoint)
 
 // A subscription keeps the context of a [spread.Subscription] open.
 type subscription struct {
@@ -36,12 +32,8 @@ func (d *dispatch) open(o spread.Order) bool {
 	sub := &subscription{dispatch: d, state: o.Subscription, pool: d.node.Portal(o.Actor)}
 	sub.left, sub.leave = context.WithCancel(context.Background())
 	o.Subscription.Data = sub
-	// An old pool knows a job by its caller. Any other subscription outlasts its first job, and has only the owner in
-	// common with it.
-	caller := o.Job.Caller
-	if !o.Subscription.IsOld {
-		caller.ID = o.Subscription.Backlog()
-	}
+	// A subscription outlasts its first job, and has only the owner in common with it.
+	caller := spread.Caller{ID: o.Subscription.Backlog(), Owner: o.Job.Caller.Owner}
 	return d.node.spreading.begin(func() { sub.run(d.as(caller)) })
 }
 
@@ -91,43 +83,27 @@ func (sub *subscription) run(ctx context.Context) {
 	if !ok {
 		return
 	}
-	var err error
-	if sub.state.IsOld {
-		_, err = oldQueueTask.Open(ctx, sub.pool, first.Ask(), func(_ context.Context, c *Parent[None, spread.Place, None], p spread.Place) error {
-			sub.send = func(spread.Demand) error { return c.Send(sub.left, None{}) }
-			follow(sub, p, c.All(sub.left), spread.Place.Status)
+	_, err := backlogTask.Open(ctx, sub.pool, first, func(_ context.Context, c *Parent[spread.Demand, spread.Status, None], s spread.Status) error {
+		sub.send = func(demand spread.Demand) error { return c.Send(sub.left, demand) }
+		if wants := sub.state.Wants(); s.Lacks(wants) { // It would refuse the jobs, after the wait.
+			sub.end(spread.Unfit, fmt.Errorf("%w: actor %q declares %q, not %q", ErrNoEndpoint, sub.dispatch.name, strings.Split(s.Endpoints, "\n"), wants[len(wants)-1]))
 			return nil
-		})
-	} else {
-		_, err = backlogTask.Open(ctx, sub.pool, first, func(_ context.Context, c *Parent[spread.Demand, spread.Status, None], s spread.Status) error {
-			sub.send = func(demand spread.Demand) error { return c.Send(sub.left, demand) }
-			if wants := sub.state.Wants(); s.Lacks(wants) { // It would refuse the jobs, after the wait.
-				sub.end(spread.Unfit, fmt.Errorf("%w: actor %q declares %q, not %q", ErrNoEndpoint, sub.dispatch.name, strings.Split(s.Endpoints, "\n"), wants[len(wants)-1]))
-				return nil
+		}
+		sub.receive(s)
+		for next, err := range c.All(sub.left) {
+			if err == nil {
+				sub.receive(next)
 			}
-			follow(sub, s, c.All(sub.left), func(s spread.Status) spread.Status { return s })
-			return nil
-		})
-	}
+		}
+		return nil
+	})
 	switch _, isCanceled := errors.AsType[*Canceled](err); {
 	case sub.pool.Refused(err, ErrNoEndpoint):
 		sub.end(spread.NoEndpoint, nil)
-	case sub.pool.Refused(err, ErrBusy):
-		sub.end(spread.Busy, err)
 	case isCanceled || errors.Is(err, ErrBusy) || errors.Is(err, ErrDraining):
 		sub.end(spread.Gone, err)
 	default: // Find says why, if no other actor is left.
 		sub.end(spread.Gone, nil)
-	}
-}
-
-// follow passes the first and all further values of the pool to the machine.
-func follow[V any](sub *subscription, first V, rest iter.Seq2[V, error], status func(V) spread.Status) {
-	sub.receive(status(first))
-	for v, err := range rest {
-		if err == nil {
-			sub.receive(status(v))
-		}
 	}
 }
 

@@ -15,20 +15,11 @@ const (
 	choices = 16
 )
 
-// An actorKind says how an actor lets jobs wait.
-type actorKind int
-
-const (
-	current actorKind = iota // It has BacklogEndpoint, or nothing else is known yet.
-	old                      // It may have only Endpoint.
-	plain                    // It has neither, so it takes any job at once.
-)
-
 // An actor is one of those that have the name, with the load that this node has put on it.
 type actor struct {
-	id     identity.ActorID
-	kind   actorKind
-	isGone bool // It no longer has the name.
+	id      identity.ActorID
+	isPlain bool // It is known to lack BacklogEndpoint, so it takes any job at once.
+	isGone  bool // It no longer has the name.
 
 	running int       // The number of jobs that have not ended.
 	counted int       // The number of waiting jobs that count there.
@@ -54,15 +45,11 @@ type actors struct {
 	plain   int         // How many are known to be plain.
 }
 
-// demote records that a lacks BacklogEndpoint or, if lacksBoth is set, also Endpoint.
-func (all *actors) demote(a *actor, lacksBoth bool) {
-	switch {
-	case a.kind == plain || a.isGone:
-	case lacksBoth:
-		a.kind = plain
+// markPlain records that a lacks BacklogEndpoint.
+func (all *actors) markPlain(a *actor) {
+	if !a.isPlain && !a.isGone {
+		a.isPlain = true
 		all.plain++
-	default:
-		a.kind = old
 	}
 }
 

@@ -45,7 +45,7 @@ type backlog struct {
 	inAll link[backlog]
 
 	jobs        heap[Job, oldestWaiting]
-	newest      heap[Job, newestWaiting]     // Those that have no ticket.
+	newest      heap[Job, newestWaiting]
 	unannounced heap[Job, oldestUnannounced] // Those that have not got the order Wait.
 
 	prefetched list[Job] // Jobs that were sent before a worker was free, and may be revoked. The oldest is first.
@@ -112,7 +112,7 @@ func (b *backlog) add(j *Job, a *actor) {
 	b.newest.add(j)
 	b.unannounced.add(j)
 	for id, isFinal := range j.refusedBy {
-		if refuser := b.d.actors.byID[id]; refuser != nil && refuser.kind != plain {
+		if refuser := b.d.actors.byID[id]; refuser != nil && !refuser.isPlain {
 			b.target(refuser).exclude(isFinal)
 		}
 	}
@@ -131,18 +131,6 @@ func (b *backlog) add(j *Job, a *actor) {
 
 // remove takes j out. from is the subscription whose invitation it takes, or nil.
 func (b *backlog) remove(j *Job, from *Subscription) {
-	if j.ticket != nil && j.ticket != from {
-		j.ticket.leave()
-	}
-	// With more subscriptions, this search costs too much. An old one for j is then replaced when it gets an
-	// invitation.
-	if b.subs.len <= Fanout {
-		for sub := range b.subs.all() {
-			if sub.IsOld && sub.job == j && sub != from { // The next job needs a subscription in its own name.
-				sub.leave()
-			}
-		}
-	}
 	b.uncount(from, b.jobs.len()-1)
 	b.jobs.remove(j)
 	b.newest.remove(j)
@@ -229,7 +217,7 @@ func (b *backlog) trySubscribe(a *actor) {
 // maySubscribe reports whether b could open a subscription to a.
 func (b *backlog) maySubscribe(a *actor) bool {
 	t := b.targets[a]
-	return a.kind != plain && !a.isGone && (t == nil || t.sub == nil && !t.isExcluded())
+	return !a.isPlain && !a.isGone && (t == nil || t.sub == nil && !t.isExcluded())
 }
 
 // subscribeMore opens up to n more subscriptions, and returns how many.
@@ -334,7 +322,7 @@ func (b *backlog) wakeAnother() {
 		return
 	}
 	for sub := range b.subs.all() {
-		if t := sub.target; sub.noWake && !sub.IsOld && !t.soon && t.position.Busy < t.position.Of {
+		if t := sub.target; sub.noWake && !t.soon && t.position.Busy < t.position.Of {
 			sub.noWake = false
 			t.setSoon(true)
 			sub.send()
@@ -350,7 +338,7 @@ func (b *backlog) hasScanned() bool { return b.d.now.Sub(b.scannedAt) < lingerFo
 func (b *backlog) usePlain(j *Job) bool {
 	var a *actor
 	if b.d.actors.plain > 0 {
-		a = b.d.pick(choices, func(a *actor) bool { return a.kind == plain && j.mayUse(a) })
+		a = b.d.pick(choices, func(a *actor) bool { return a.isPlain && j.mayUse(a) })
 	}
 	if a != nil {
 		b.remove(j, nil)

@@ -15,7 +15,7 @@ import (
 func TestBacklog_announcesTheRestOfABurst(t *testing.T) {
 	for _, pools := range []int{1, 3} {
 		w := newWorld(t, 1)
-		w.addPools(pools, today, scheduler.Rules{Workers: 1, Queue: 64})
+		w.addPools(pools, withQueue, scheduler.Rules{Workers: 1, Queue: 64})
 		w.addNodes(1)
 		for range 3 * pools {
 			w.submit(w.nodes[0], "", time.Minute)
@@ -32,7 +32,7 @@ func TestBacklog_announcesTheRestOfABurst(t *testing.T) {
 func TestBacklog_replacedPoolsDoNotRaiseTheLimit(t *testing.T) {
 	const queue = 5
 	w, rules := newWorld(t, 1), scheduler.Rules{Workers: 1, Queue: queue}
-	w.addPools(1, today, rules)
+	w.addPools(1, withQueue, rules)
 	w.addNodes(1)
 	n := w.nodes[0]
 	for range 1 + queue {
@@ -40,7 +40,7 @@ func TestBacklog_replacedPoolsDoNotRaiseTheLimit(t *testing.T) {
 	}
 	w.run(time.Second)
 	for range 3 {
-		w.addPools(1, today, rules)
+		w.addPools(1, withQueue, rules)
 		w.run(time.Second)
 		w.submit(n, "", time.Hour) // It replaces the one that the new worker has taken.
 		w.kill(w.up[0])
@@ -176,7 +176,7 @@ func TestBacklog_forgetsUnfitPoolsThatAreGone(t *testing.T) {
 func TestBacklog_keepsAJobWhoseSubscriptionMoves(t *testing.T) {
 	const pools = 300
 	w := newWorld(t, 1)
-	w.addPools(pools, today, scheduler.Rules{Workers: 1, Queue: 1})
+	w.addPools(pools, withQueue, scheduler.Rules{Workers: 1, Queue: 1})
 	w.addNodes(2)
 	fill := func() {
 		for range pools {

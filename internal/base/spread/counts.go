@@ -6,7 +6,7 @@ import "cmp"
 type counts struct {
 	counted int                // The sum of the counts of all subscriptions. The other jobs count nowhere yet.
 	unacked int                // How many of those their pools have not acknowledged yet.
-	loaded  list[Subscription] // The subscriptions whose count is not 0, except old ones.
+	loaded  list[Subscription] // The subscriptions whose count is not 0.
 
 	open, full list[target] // The subscribed targets, by whether the pool has refused to count more. They take turns.
 	hasRetried bool         // Full pools have been asked again for the jobs that count nowhere.
@@ -63,14 +63,8 @@ func (b *backlog) refuse(n int) {
 
 // count lets n more jobs count at the pool of t.
 func (t *target) count(n int) {
-	if sub := t.sub; !sub.IsOld {
-		sub.setCount(sub.count+n, sub.acked)
-		sub.send()
-		return
-	}
-	for range n {
-		t.open(t.backlog.newest.first(), true)
-	}
+	t.sub.setCount(t.sub.count+n, t.sub.acked)
+	t.sub.send()
 }
 
 // uncount stops counting a job that leaves, if need be, so that at most left jobs count. from is as for remove.
@@ -96,16 +90,9 @@ func (sub *Subscription) setCount(count, acked int) {
 	b.unacked += count - acked - (sub.count - sub.acked)
 	sub.target.actor.counted += count - sub.count
 	sub.count, sub.acked = count, acked
-	switch {
-	case count > 0 && !sub.IsOld:
+	if count > 0 {
 		b.loaded.pushBack(&sub.inLoaded, sub)
-	case count > 0:
-		sub.job.ticket = sub
-		b.newest.remove(sub.job)
-	case sub.job != nil && sub.job.ticket == sub:
-		sub.job.ticket = nil
-		b.newest.add(sub.job)
-	default:
+	} else {
 		sub.inLoaded.remove()
 	}
 }

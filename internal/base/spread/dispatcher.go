@@ -47,7 +47,6 @@ type Job struct {
 	// These fields are set while it waits.
 	backlog                     *backlog
 	serial                      uint64
-	ticket                      *Subscription // The subscription of its own by which it counts at an old pool, or nil.
 	position                    Position
 	oldest, newest, unannounced int // Its positions in the heaps of backlog.
 
@@ -131,7 +130,7 @@ const (
 type Order struct {
 	Act          Act
 	Subscription *Subscription
-	Job          *Job             // For Open: the job of an old subscription, or else any job of the backlog.
+	Job          *Job             // For Open: any job of the backlog.
 	Actor        identity.ActorID // For Open, Revoke, and the three that use an actor.
 	IsPrefetch   bool             // For those three: the job may have to wait at the actor, so Revoke may follow.
 	Position     Position         // For Wait.
@@ -165,7 +164,7 @@ func (d *Dispatcher) SetActors(now time.Time, ids []identity.ActorID) []Order {
 		if d.actors.byID[a.id.UUID] == nil {
 			a.isGone, went = true, append(went, a)
 			a.inOrder.remove()
-			if a.kind == plain {
+			if a.isPlain {
 				d.actors.plain--
 			}
 		}
@@ -188,7 +187,7 @@ func (d *Dispatcher) Add(now time.Time, j *Job) []Order {
 	key := backlogKey{j.Caller.Owner, strings.Join(j.Wants, "\n"), j.refusers, xor(j.avoided...)}
 	b := d.backlogs[key]
 	a := d.pick(choices, func(a *actor) bool { return j.mayUse(a) && (b == nil || !b.targets[a].isExcluded()) })
-	if a != nil && a.kind == plain {
+	if a != nil && a.isPlain {
 		d.use(UsePlain, j, a, nil, false)
 		return d.orders
 	}

@@ -68,11 +68,10 @@
 // Credit and prefetch partly replace each other: one busy caller gets credit, and several get prefetch. Revocation adds
 // no speed, but bounds the wait that the other two can cause. Queued runs and jobs with [NoWaitKey] use it, too.
 //
-// # Earlier releases
+// # Other callers and actors
 //
-// Old nodes subscribe once for each job, at [Endpoint]. Today's pools serve them in the same queue. At an old pool, a
-// backlog needs such a subscription, a ticket, for each job that counts there. Actors that have neither endpoint are
-// plain: they take any job at once.
+// Programs of release 0.2 subscribe once for each job, at [Endpoint]. Pools serve them in the same queue. Actors
+// without [BacklogEndpoint] are plain: they take any job at once.
 //
 // # Files
 //

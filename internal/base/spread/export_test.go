@@ -19,9 +19,6 @@ func (d *Dispatcher) Check() error {
 			}
 		}
 		for s := range b.allTargets.all() {
-			for sub := range s.tickets.all() {
-				add(sub)
-			}
 			if s.sub != nil {
 				add(s.sub)
 				subs++

@@ -14,7 +14,7 @@ import (
 // sent by ordinary calls. Events, spans and metrics leave these contexts out.
 const BacklogEndpoint = "pool:backlog"
 
-// Endpoint is like [BacklogEndpoint], but for one job, and the only one that the release before knows. The caller sends
+// Endpoint is like [BacklogEndpoint], but for one job. Programs of release 0.2 know only this one. The caller sends
 // an [Ask], and gets a [Place] at once and another one when it is invited. It then confirms with a message, unless
 // Ask.Single is set, and sends its job.
 const Endpoint = "pool:line"
@@ -131,13 +131,4 @@ type Place struct {
 	Ahead   int  `cbor:"ahead"`  // How many jobs and callers are before it.
 	Busy    int  `cbor:"busy"`   // How many workers are busy.
 	Of      int  `cbor:"of"`     // How many workers the pool has.
-}
-
-// Status returns the Status that says the same as p.
-func (p Place) Status() Status {
-	s := Status{Jobs: 1, Ahead: p.Ahead, Busy: p.Busy, Of: p.Of}
-	if p.Invited {
-		s.Invitations = 1
-	}
-	return s
 }

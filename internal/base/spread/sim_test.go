@@ -92,17 +92,15 @@ func TestLongSpread_isLikeOneQueue(t *testing.T) {
 		unit           time.Duration
 		burst          int
 		dies           bool
-		of             release
 		more           time.Duration // How much longer than in one queue the longest waits may be, besides half as long.
 	}{
-		{"even", 3, 3, .8, even, time.Second, 1, false, today, 2 * time.Millisecond},
-		{"uneven", 5, 5, .8, uneven, time.Second, 1, false, today, 2 * time.Millisecond},
-		{"uneven, pools die", 5, 5, .8, uneven, time.Second, 1, true, today, time.Second},
-		{"many pools", 24, 8, .9, even, time.Second, 1, false, today, 50 * time.Millisecond},
-		{"one caller", 10, 1, .9, even, time.Second, 1, false, today, 2 * time.Millisecond},
-		{"twelve at once", 3, 3, .3, func(*rand.Rand) float64 { return 1 }, time.Second, 12, false, today, 2 * time.Millisecond},
-		{"short", 10, 5, .9, even, 5 * time.Millisecond, 1, false, today, 10 * time.Millisecond},
-		{"pools of the release before", 3, 3, .8, even, time.Second, 1, false, subForEachJob, 2 * time.Millisecond},
+		{"even", 3, 3, .8, even, time.Second, 1, false, 2 * time.Millisecond},
+		{"uneven", 5, 5, .8, uneven, time.Second, 1, false, 2 * time.Millisecond},
+		{"uneven, pools die", 5, 5, .8, uneven, time.Second, 1, true, time.Second},
+		{"many pools", 24, 8, .9, even, time.Second, 1, false, 50 * time.Millisecond},
+		{"one caller", 10, 1, .9, even, time.Second, 1, false, 2 * time.Millisecond},
+		{"twelve at once", 3, 3, .3, func(*rand.Rand) float64 { return 1 }, time.Second, 12, false, 2 * time.Millisecond},
+		{"short", 10, 5, .9, even, 5 * time.Millisecond, 1, false, 10 * time.Millisecond},
 	} {
 		t.Run(s.name, func(t *testing.T) {
 			if testing.Short() && s.name != "even" {
@@ -110,13 +108,13 @@ func TestLongSpread_isLikeOneQueue(t *testing.T) {
 			}
 			const jobs = 6000
 			w, rules := newWorld(t, 7), scheduler.Rules{Workers: 4, Queue: 64}
-			w.addPools(s.pools, s.of, rules)
+			w.addPools(s.pools, withQueue, rules)
 			w.addNodes(s.callers)
 			gap := time.Duration(float64(s.unit) / (s.load * float64(4*s.pools)))
 			w.stream(jobs, s.burst, gap, func() time.Duration { return time.Duration(s.length(w.r) * float64(s.unit)) })
 			for i := 0; s.dies && i < jobs; i += 1000 {
 				w.after(time.Duration(i)*gap, func() { w.kill(w.up[w.r.IntN(len(w.up))]) })
-				w.after(time.Duration(i)*gap+10*time.Second, func() { w.addPools(1, s.of, rules) })
+				w.after(time.Duration(i)*gap+10*time.Second, func() { w.addPools(1, withQueue, rules) })
 			}
 			w.finish()
 			mean, p99 := summary(w.waits())
@@ -132,22 +130,21 @@ func TestLongSpread_isLikeOneQueue(t *testing.T) {
 
 func TestSpread_leavesNoWorkerIdle(t *testing.T) {
 	t.Parallel()
-	leaveNoWorkerIdle(t, []demand{{1, 6, today}, {3, 6, today}, {1, 6, subForEachJob}})
+	leaveNoWorkerIdle(t, []demand{{1, 6}, {3, 6}})
 }
 
 func TestLongSpread_leavesNoWorkerIdle(t *testing.T) {
 	t.Parallel()
-	demands := []demand{{1, 2000, today}, {20, 20, today}, {20, 400, today}, {3, 60, subForEachJob}}
+	demands := []demand{{1, 2000}, {20, 20}, {20, 400}}
 	if testkit.Long(t) > 1 {
-		demands = append(demands, demand{300, 300, today})
+		demands = append(demands, demand{300, 300})
 	}
 	leaveNoWorkerIdle(t, demands)
 }
 
-// A demand is a number of waiting jobs, how many callers they have, and the release of the pools.
+// A demand is a number of waiting jobs, and how many callers they have.
 type demand struct {
 	callers, waiting int
-	of               release
 }
 
 // leaveNoWorkerIdle checks that with 200 pools, a worker that becomes free gets a waiting job within a second, whoever
@@ -157,7 +154,7 @@ func leaveNoWorkerIdle(t *testing.T, demands []demand) {
 		t.Run(fmt.Sprintf("%+v", s), func(t *testing.T) {
 			const pools = 200
 			w, rules := newWorld(t, 1), scheduler.Rules{Workers: 1, Queue: 64}
-			w.addPools(pools, s.of, rules)
+			w.addPools(pools, withQueue, rules)
 			w.addNodes(1 + s.callers)
 			length := func() time.Duration { return 20*time.Second + time.Duration(w.r.Int64N(int64(time.Minute))) }
 			for range pools { // One after the other, as from a caller that does not know the jobs of others.
@@ -168,7 +165,7 @@ func leaveNoWorkerIdle(t *testing.T, demands []demand) {
 				w.submit(w.nodes[1+i%s.callers], "", length()/20)
 			}
 			w.run(3 * time.Second)
-			w.addPools(3, s.of, rules)
+			w.addPools(3, withQueue, rules)
 			w.run(100 * time.Millisecond)
 			for _, p := range w.up {
 				if p.free > 0 {
@@ -193,7 +190,7 @@ func TestSpread_revokesJobsThatWaitBehindLongOnes(t *testing.T) {
 	t.Parallel()
 	for _, callers := range []int{1, 3} {
 		w := newWorld(t, 1)
-		w.addPools(20, today, scheduler.Rules{Workers: 1, Queue: 64})
+		w.addPools(20, withQueue, scheduler.Rules{Workers: 1, Queue: 64})
 		w.addNodes(callers)
 		w.stream(3000, 1, 200*time.Microsecond, func() time.Duration {
 			if w.r.IntN(300) == 0 {
@@ -212,7 +209,7 @@ func TestSpread_revokesJobsThatWaitBehindLongOnes(t *testing.T) {
 func TestSpread_findsWorkersForOneJobAfterTheOther(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1)
-	w.addPools(200, today, scheduler.Rules{Workers: 1, Queue: 64})
+	w.addPools(200, withQueue, scheduler.Rules{Workers: 1, Queue: 64})
 	w.addNodes(2)
 	for i := range 200 {
 		w.submit(w.nodes[0], "", 10*time.Second+time.Duration(min(1, i%10))*time.Hour)
@@ -271,7 +268,7 @@ func TestLongSpread_costOfAJobDoesNotGrowWithThePools(t *testing.T) {
 				t.Skip("it takes longer than the others: make test-long TIMES=2 runs it")
 			}
 			cost(t, small, big, func(w *world, pools int) {
-				w.addPools(pools, today, scheduler.Rules{Workers: 1, Queue: 64})
+				w.addPools(pools, withQueue, scheduler.Rules{Workers: 1, Queue: 64})
 				w.addNodes(s.callers)
 				unit := float64(cmp.Or(s.unit, time.Duration(pools)*time.Millisecond))
 				w.stream(5*pools, 1, time.Duration(unit/(s.load*float64(pools))), func() time.Duration { return time.Duration(even(w.r) * unit) })
@@ -282,7 +279,7 @@ func TestLongSpread_costOfAJobDoesNotGrowWithThePools(t *testing.T) {
 		var sent []int
 		for _, pools := range []int{big, 2 * big} {
 			w := newWorld(t, 1)
-			w.addPools(pools, today, scheduler.Rules{Workers: 1, Queue: 64})
+			w.addPools(pools, withQueue, scheduler.Rules{Workers: 1, Queue: 64})
 			w.addNodes(2)
 			for range pools {
 				w.submit(w.nodes[0], "", time.Hour)
@@ -306,7 +303,7 @@ func TestLongSpread_costOfAJobDoesNotGrowWithTheBacklog(t *testing.T) {
 	for _, policy := range []spread.Policy{{}, {Fair: true}} {
 		t.Run(fmt.Sprintf("%+v", policy), func(t *testing.T) {
 			cost(t, small, 10*small, func(w *world, jobs int) {
-				w.addPools(4, today, scheduler.Rules{Workers: 2, Queue: jobs, Policy: policy})
+				w.addPools(4, withQueue, scheduler.Rules{Workers: 2, Queue: jobs, Policy: policy})
 				w.addNodes(2)
 				for i := range jobs {
 					w.after(time.Duration(i)*time.Millisecond, func() { w.submit(w.nodes[i%2], fmt.Sprint(i%3), 100*time.Millisecond) })
@@ -321,7 +318,7 @@ func TestSpread_streamsOfShortJobsDoNotAsk(t *testing.T) {
 	t.Parallel()
 	for _, s := range []struct{ pools, clients int }{{1, 1}, {1, 4}, {1, 8}, {1, 64}, {3, 1}, {3, 64}} {
 		w, left := newWorld(t, 1), 3000
-		w.addPools(s.pools, today, scheduler.Rules{Workers: 2, Queue: 64})
+		w.addPools(s.pools, withQueue, scheduler.Rules{Workers: 2, Queue: 64})
 		w.addNodes(1)
 		clients := make([]*simJob, s.clients)
 		for ; left > 0; w.run(50 * time.Microsecond) {
@@ -342,22 +339,20 @@ func TestSpread_streamsOfShortJobsDoNotAsk(t *testing.T) {
 // Workers on all nodes take the jobs of all callers in the order of their arrival.
 func TestSpread_servesTheLongestWaitFirst(t *testing.T) {
 	t.Parallel()
-	for _, of := range []release{today, subForEachJob} {
-		w := newWorld(t, 1)
-		w.addPools(8, of, scheduler.Rules{Workers: 1, Queue: 64})
-		w.addNodes(3)
-		for i := range 200 {
-			length := 8 * time.Second
-			if i < 8 { // Workers become free a second apart.
-				length = time.Duration(10+i) * time.Second
-			}
-			w.submit(w.nodes[w.r.IntN(3)], "", length)
-			w.run(10 * time.Millisecond)
+	w := newWorld(t, 1)
+	w.addPools(8, withQueue, scheduler.Rules{Workers: 1, Queue: 64})
+	w.addNodes(3)
+	for i := range 200 {
+		length := 8 * time.Second
+		if i < 8 { // Workers become free a second apart.
+			length = time.Duration(10+i) * time.Second
 		}
-		w.finish()
-		if !slices.IsSortedFunc(w.jobs, func(a, b *simJob) int { return a.began.Compare(b.began) }) {
-			t.Errorf("release %d: a job has overtaken another: %v", of, w.waits())
-		}
+		w.submit(w.nodes[w.r.IntN(3)], "", length)
+		w.run(10 * time.Millisecond)
+	}
+	w.finish()
+	if !slices.IsSortedFunc(w.jobs, func(a, b *simJob) int { return a.began.Compare(b.began) }) {
+		t.Errorf("a job has overtaken another: %v", w.waits())
 	}
 }
 
@@ -379,7 +374,7 @@ func TestSpread_boundsTheWaitingJobs(t *testing.T) {
 		{3, 2, 64, spread.Policy{Queue: 2}, 10 * time.Millisecond},
 	} {
 		w := newWorld(t, 1)
-		w.addPools(s.pools, today, scheduler.Rules{Workers: 2, Queue: s.queue, Policy: s.policy})
+		w.addPools(s.pools, withQueue, scheduler.Rules{Workers: 2, Queue: s.queue, Policy: s.policy})
 		w.addNodes(s.callers)
 		room := s.pools * (2 + s.queue)
 		if s.policy.Queue > 0 {
@@ -408,7 +403,7 @@ func TestSpread_survivesRandomEvents(t *testing.T) { surviveRandomEvents(t, 6) }
 
 func TestLongSpread_survivesRandomEvents(t *testing.T) { surviveRandomEvents(t, 30*testkit.Long(t)) }
 
-// surviveRandomEvents lets pools of all releases come and go, and cancels jobs of several owners. Each job ends once,
+// surviveRandomEvents lets pools and plain actors come and go, and cancels jobs of several owners. Each job ends once,
 // and nothing stays.
 func surviveRandomEvents(t *testing.T, seeds int) {
 	for seed := range uint64(seeds) {
@@ -418,7 +413,7 @@ func surviveRandomEvents(t *testing.T, seeds int) {
 			if w.r.IntN(3) == 0 {
 				rules.Policy = spread.Policy{Fair: w.r.IntN(2) == 0, Workers: w.r.IntN(3), Queue: w.r.IntN(4) - 1}
 			}
-			w.addPools(1, release(max(0, w.r.IntN(8)-5)), rules)
+			w.addPools(1, kind(max(0, w.r.IntN(8)-6)), rules)
 		}
 		for range 1 + w.r.IntN(24) {
 			addPool()

@@ -8,10 +8,7 @@ import (
 
 // A Subscription is the place of a backlog in the queue of one pool. Its driver keeps a context open for it.
 type Subscription struct {
-	// IsOld says that the subscription goes to [Endpoint], in the name of one job. Its Ask follows from its first
-	// Demand, and a Demand with a reply stands for the confirmation.
-	IsOld bool
-	Data  any
+	Data any
 
 	target *target
 	job    *Job // The only job that may take its invitation, or nil.
@@ -48,8 +45,7 @@ type End int
 // The ends.
 const (
 	Gone       End = iota // The actor has ended, cannot be reached, or has refused for another reason than those below.
-	Busy                  // The actor has refused with ErrBusy.
-	NoEndpoint            // The actor lacks the endpoint of the subscription.
+	NoEndpoint            // The actor lacks BacklogEndpoint.
 	Unfit                 // The actor lacks the endpoint of the jobs.
 )
 
@@ -60,43 +56,19 @@ func (b *backlog) subscribe(a *actor) {
 		b.orphans += oldest.acked
 		oldest.leave()
 	}
-	t, first := b.target(a), b.jobs.first()
-	sub := first.ticket
-	if sub == nil || sub.target != t {
-		sub = t.open(first, a.kind == old && sub == nil && b.counted < b.jobs.len())
-	}
-	t.adopt(sub)
-}
-
-// adopt makes sub the subscription by which the backlog waits at the pool of t.
-func (t *target) adopt(sub *Subscription) {
-	t.sub = sub
-	t.backlog.subs.pushBack(&sub.inSubs, sub)
-	t.backlog.open.pushFront(&t.inTurn, t)
-}
-
-// open opens a subscription to the pool of t. If the pool is old, the subscription is for j, and isTicket says whether
-// j counts there.
-func (t *target) open(j *Job, isTicket bool) *Subscription {
-	b := t.backlog
+	t := b.target(a)
 	noWake := b.subs.len >= Fanout && b.soon >= b.jobs.len() // A scan must not wake every sleeping pool for one job.
-	sub := &Subscription{IsOld: t.actor.kind == old, target: t, isDirty: true, noWake: noWake}
-	if sub.IsOld {
-		sub.job = j
-	}
-	if isTicket {
-		sub.setCount(1, 0)
-		t.tickets.pushBack(&sub.inSubs, sub)
-	}
+	t.sub = &Subscription{target: t, isDirty: true, noWake: noWake}
 	b.asking++
-	b.d.order(Order{Act: Open, Subscription: sub, Job: j, Actor: t.actor.id})
-	return sub
+	b.subs.pushBack(&t.sub.inSubs, t.sub)
+	b.open.pushFront(&t.inTurn, t)
+	b.d.order(Order{Act: Open, Subscription: t.sub, Job: b.jobs.first(), Actor: a.id})
 }
 
 // Wants returns the endpoints of which the jobs of sub need one, as far as they are known.
 func (sub *Subscription) Wants() []string { return sub.target.backlog.wants }
 
-// Backlog returns the id of the caller in whose name sub is opened, unless it is old. All subscriptions of a backlog
+// Backlog returns the id of the caller in whose name sub is opened. All subscriptions of a backlog
 // have the same, so that the reports of their pools can be compared.
 func (sub *Subscription) Backlog() identity.UUID { return sub.target.backlog.id }
 
@@ -117,29 +89,18 @@ func (d *Dispatcher) Flush(now time.Time, sub *Subscription) (demand Demand, ok 
 	}
 	sub.isDirty, sub.replies = false, nil
 	first := b.jobs.first()
-	if sub.IsOld {
-		first = sub.job
-	}
 	if first != nil {
 		demand.Waited = now.Sub(first.Since)
 	}
-	if sub.state == opening && b.jobs.len() == 1 && !sub.IsOld && !sub.usesCredit {
+	if sub.state == opening && b.jobs.len() == 1 && !sub.usesCredit {
 		sub.job, demand.Only = first, new(first.Caller.ID)
 	}
 	return demand, true
 }
 
-// Ask returns the Ask of an old subscription whose first Demand is d.
-func (d *Demand) Ask() Ask {
-	if d.Jobs > 0 {
-		return Ask{Queues: 1, Waited: d.Waited}
-	}
-	return Ask{Queues: Fanout, Waited: d.Waited} // The job counts elsewhere, so it weighs as little as it can.
-}
-
-// send has the pool get a new Demand. An old pool gets only the confirmation.
+// send has the pool get a new Demand.
 func (sub *Subscription) send() {
-	if sub.isDirty || sub.IsOld && len(sub.replies) == 0 {
+	if sub.isDirty {
 		return
 	}
 	sub.isDirty = true
@@ -160,7 +121,7 @@ func (d *Dispatcher) Receive(now time.Time, sub *Subscription, status *Status, r
 	if isFirst {
 		sub.state = active
 		b.asking--
-		if status.Invitations == 0 && !sub.IsOld {
+		if status.Invitations == 0 {
 			sub.job = nil // See Demand.Only.
 		}
 		if sub.isDirty && sub.job == nil {
@@ -238,10 +199,6 @@ func (sub *Subscription) answerFor(j *Job) {
 	t, b := sub.target, sub.target.backlog
 	sub.isDirty = true // After an invitation for Demand.Only, the pool wants no message, so send must order none.
 	if j.backlog == b {
-		if sub.IsOld {
-			sub.isDirty = false
-			sub.reply(sub.replied, new(j.Caller.ID))
-		}
 		sub.take(j)
 	} else {
 		b.d.actors.prefer(t.actor)
@@ -289,12 +246,10 @@ func (sub *Subscription) leave() {
 	sub.setCount(0, 0)
 	sub.inSubs.remove()
 	sub.inInvited.remove()
-	if t.sub == sub {
-		t.sub = nil
-		t.inTurn.remove()
-		if t.credit == 0 {
-			t.record(&Status{})
-		}
+	t.sub = nil
+	t.inTurn.remove()
+	if t.credit == 0 {
+		t.record(&Status{})
 	}
 	sub.state = leaving
 	if sub.users == 0 {
@@ -314,34 +269,23 @@ func (d *Dispatcher) Ended(now time.Time, sub *Subscription, end End, err error)
 	d.begin(now)
 	t := sub.target
 	b := sub.target.backlog
-	a := sub.target.actor
 	if end == NoEndpoint {
-		d.actors.demote(a, sub.IsOld)
+		d.actors.markPlain(t.actor)
 	}
 	if sub.state >= leaving {
 		sub.state = closed
 		return d.orders
 	}
 	count := sub.count
-	switch {
-	case end == NoEndpoint && a.kind == old:
-		sub.leave()
-		b.trySubscribe(a)
-	case end == NoEndpoint:
+	switch end {
+	case NoEndpoint:
 		sub.leave()
 		for ; count > 0 && !b.waits && b.usePlain(b.jobs.first()); count-- {
 		}
-	case end == Busy && sub.IsOld && sub != t.sub:
-		sub.leave()
-		t.setFull(err)
-	case end == Busy && sub.IsOld && t.tickets.len > 0: // Another subscription stands for the backlog there.
-		sub.leave()
-		t.adopt(t.tickets.first())
-		t.setFull(err)
-	case end == Unfit:
+	case Unfit:
 		t.unfit = err
 		t.exclude(true)
-	default:
+	case Gone:
 		if err != nil {
 			b.failure, b.failedAt = err, now
 		}

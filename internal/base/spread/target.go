@@ -15,10 +15,9 @@ const (
 type target struct {
 	backlog  *backlog
 	actor    *actor
-	sub      *Subscription      // By which the backlog waits there, or nil.
-	tickets  list[Subscription] // Further subscriptions to an old pool, one for each job that counts there.
-	position Position           // From the latest Status.
-	soon     bool               // Status.Soon of the same.
+	sub      *Subscription // By which the backlog waits there, or nil.
+	position Position      // From the latest Status.
+	soon     bool          // Status.Soon of the same.
 
 	running  int       // Jobs of the backlog that the pool has.
 	workedAt time.Time // When one of them last succeeded.
@@ -52,14 +51,10 @@ func (b *backlog) forget(t *target) {
 	}
 }
 
-// leave ends all subscriptions to the pool, and gives up its credit. The jobs that it had accepted go on waiting for
+// leave ends the subscription to the pool, and gives up its credit. The jobs that it had accepted go on waiting for
 // the others.
 func (t *target) leave() {
 	t.credit = 0
-	for sub := range t.tickets.all() {
-		t.backlog.orphans += sub.acked
-		sub.leave()
-	}
 	if sub := t.sub; sub != nil {
 		t.backlog.orphans += sub.acked
 		sub.leave()
@@ -151,7 +146,7 @@ func (t *target) tick() {
 		}
 	case t.hasCredit():
 		b.trySubscribe(t.actor)
-	case t.running == 0 && t.tickets.len == 0:
+	case t.running == 0:
 		b.forget(t)
 	}
 }

@@ -36,18 +36,17 @@ type world struct {
 
 var errFull = errors.New("full")
 
-// A release says which endpoints a pool has.
-type release int
+// A kind says whether an actor lets jobs wait.
+type kind int
 
 const (
-	today release = iota
-	subForEachJob
+	withQueue kind = iota
 	noQueue
 )
 
 type simPool struct {
 	id        identity.ActorID
-	release   release
+	kind      kind
 	machine   *scheduler.Machine
 	subs      map[uint64]*simSub
 	jobs      map[uint64]*simJob
@@ -179,11 +178,11 @@ func (w *world) finish() {
 }
 
 // addPools starts n pools.
-func (w *world) addPools(n int, of release, rules scheduler.Rules) {
+func (w *world) addPools(n int, of kind, rules scheduler.Rules) {
 	rules.PerJob, rules.Concurrency = true, 1
 	for range n {
 		p := &simPool{
-			id: identity.ActorID{UUID: w.newID(), Node: identity.NodeID{UUID: w.newID()}}, release: of, machine: scheduler.New(),
+			id: identity.ActorID{UUID: w.newID(), Node: identity.NodeID{UUID: w.newID()}}, kind: of, machine: scheduler.New(),
 			subs: map[uint64]*simSub{}, jobs: map[uint64]*simJob{}, free: rules.Workers, freeSince: w.now,
 		}
 		p.machine.Step(w.now, scheduler.Input{Event: scheduler.Configured, Rules: &rules})
@@ -280,20 +279,18 @@ func (w *world) open(sub *simSub) {
 		p := sub.pool
 		in := scheduler.Input{Event: scheduler.Joined, Job: sub.id, Caller: sub.caller, Demand: &d}
 		switch {
-		case p.release == noQueue || p.release == subForEachJob && !sub.state.IsOld:
+		case p.kind == noQueue:
 			w.end(sub, spread.NoEndpoint, nil)
 			return
 		case p.isDead:
 			w.end(sub, spread.Gone, nil)
 			return
-		case sub.state.IsOld:
-			in.Demand, in.Ask = nil, d.Ask()
 		}
 		p.subs[sub.id], sub.isDue = sub, true
 		w.step(p, in)
 		if p.subs[sub.id] == sub {
 			w.tell(sub)
-			if sub.isInvited && d.Only != nil && !sub.state.IsOld {
+			if sub.isInvited && d.Only != nil {
 				last := spread.Demand{Replies: []spread.Reply{{Invitation: 1, Caller: d.Only}}, Last: true}
 				w.step(p, scheduler.Input{Event: scheduler.Updated, Job: sub.id, Demand: &last})
 			}
@@ -307,9 +304,6 @@ func (w *world) flush(sub *simSub) {
 		return
 	}
 	in := scheduler.Input{Event: scheduler.Updated, Job: sub.id, Demand: &d}
-	if sub.state.IsOld {
-		in.Event = scheduler.Confirmed
-	}
 	w.send(&sub.down, func() { w.step(sub.pool, in) })
 }
 
@@ -326,9 +320,6 @@ func (w *world) tell(sub *simSub) {
 	}
 	s, _ := sub.pool.machine.Status(w.now, sub.id)
 	sub.isDue = false
-	if sub.state.IsOld {
-		s = spread.Place{Invited: sub.isInvited}.Status()
-	}
 	w.send(&sub.up, func() { w.obey(sub.from, sub.from.machine.Receive(w.now, sub.state, &s, errFull)) })
 }
 
@@ -387,7 +378,7 @@ func (w *world) step(p *simPool, in scheduler.Input) {
 		case sub == nil:
 			w.answer(p, o.Job, o.Reason != scheduler.Done)
 		case o.Reason == scheduler.Refused || o.Reason == scheduler.OverShare:
-			w.end(sub, spread.Busy, errFull)
+			w.end(sub, spread.Gone, errFull)
 		default:
 			w.end(sub, spread.Gone, nil)
 		}

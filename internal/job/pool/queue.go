@@ -149,7 +149,7 @@ func (e *Entrance) status(j *job) (s spread.Status, ok bool) {
 	return s, ok
 }
 
-// serveQueue keeps a caller of the release before in the queue until it leaves, or its job has arrived. It sends the
+// serveQueue keeps a caller with one job in the queue until it leaves, or its job has arrived. It sends the
 // caller its place at once, and again when the machine invites it.
 func (e *Entrance) serveQueue(ctx context.Context, c *cluster.Child[spread.Place, cluster.None, spread.Place], a spread.Ask) (cluster.None, error) {
 	p := e.pool
