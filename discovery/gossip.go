@@ -127,7 +127,8 @@ func (g *gossipGroup) Registrars() []Member {
 			continue // The member is not a Tandem process.
 		}
 		name, route, _ := strings.Cut(p.meta, "\n")
-		members = append(members, Member{Name: name, ID: id, Addr: p.addr, Route: route, Version: g.releaseOf(p.name)})
+		version, isKnown := g.releaseOf(p.name)
+		members = append(members, Member{Name: name, ID: id, Addr: p.addr, Route: route, Version: version, IsUnversioned: isKnown && version == ""})
 	}
 	slices.SortFunc(members, func(a, b Member) int {
 		return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.ID.String(), b.ID.String()))
@@ -254,7 +255,7 @@ func (g *gossipGroup) NotifyMsg(data []byte) {
 		g.malformed.Add(1)
 		return
 	}
-	if m.Release != "" {
+	if m.Kind == kindState {
 		g.recordRelease(m.From, m.Release)
 	}
 	g.host.Receive(m)

@@ -2,8 +2,12 @@ package discovery
 
 import (
 	"context"
+	"fmt"
 	"maps"
 	"sync"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/release"
 )
 
 // Registrars tell each other their version in kindState messages. It cannot be in memberlist's metadata, because
@@ -56,12 +60,35 @@ func (g *gossipGroup) recordRelease(id, version string) {
 	}
 }
 
-// releaseOf returns the version of a member, or "" if it has reported none.
-func (g *gossipGroup) releaseOf(id string) string {
+// releaseOf returns the version of a member. isKnown is false until a state of that member has arrived.
+func (g *gossipGroup) releaseOf(id string) (version string, isKnown bool) {
 	if id == g.self {
-		return g.host.Release
+		return g.host.Release, true
 	}
 	g.releases.mu.Lock()
 	defer g.releases.mu.Unlock()
-	return g.releases.byID[id]
+	version, isKnown = g.releases.byID[id]
+	return version, isKnown
+}
+
+func init() { release.OfNode = releaseOfNode }
+
+// releaseOfNode implements [release.OfNode].
+func releaseOfNode(ctx context.Context, bus release.Bus, realm string, node identity.UUID) (string, error) {
+	s, err := newSubjects(realm)
+	if err != nil {
+		return "", err
+	}
+	data, err := bus.Request(ctx, s.Probe(node), (&message{Kind: kindProbe, Node: node}).Encode())
+	if err != nil {
+		return "", err
+	}
+	answer, err := decodeMessage(data)
+	if err != nil {
+		return "", err
+	}
+	if answer.Kind != kindAlive {
+		return "", fmt.Errorf("node %v answers a probe with kind %d", node, answer.Kind)
+	}
+	return answer.Update.Head.Release, nil
 }

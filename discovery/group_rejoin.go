@@ -32,6 +32,7 @@ func (r *group) rejoin(ctx context.Context) {
 	for {
 		r.applyKeys()
 		r.search(ctx)
+		r.hasSearched.Store(true)
 		r.syncMembers(ctx)
 		select {
 		case <-time.After(rejoinPause()):

@@ -40,6 +40,8 @@ type Status struct {
 	HealthScore int `json:"health_score"`
 	// Version is the version of Tandem that this registrar runs. Releases before 0.4.0 do not report it.
 	Version string `json:"version,omitempty"`
+	// IsJoining says that the registrar has not yet tried all addresses of others once.
+	IsJoining bool `json:"-"`
 }
 
 // Status returns the state of the registrar.
@@ -49,6 +51,7 @@ func (r *Registrar) Status() Status {
 		Dropped: r.dropped.Load(), Malformed: r.malformed.Load(), Advisories: r.advisories, Version: release.Version,
 	}
 	if r.gossip != nil {
+		s.IsJoining = !r.gossip.hasSearched.Load() // First, so that the members include those that the search has found.
 		s.Members = r.gossip.Registrars()
 		s.HealthScore = r.gossip.HealthScore()
 		dropped, malformed := r.gossip.Counts()

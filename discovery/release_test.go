@@ -31,9 +31,22 @@ func TestGossip_spreadsVersions(t *testing.T) {
 				w.Errorf("registrar %d has version %q and %d members, want %s and 4", i, s.Version, len(s.Members), release.Version)
 			}
 			for _, m := range s.Members {
-				if isOld := m.ID == old.host.ID; isOld && m.Version != "" || !isOld && m.Version != release.Version {
+				if isOld := m.ID == old.host.ID; isOld && m.Version != "" || !isOld && m.Version != release.Version || m.IsUnversioned != isOld {
 					w.Errorf("registrar %d lists %+v; only %s reports no version", i, m, old.host.ID)
 				}
+			}
+		}
+	})
+}
+
+func TestGossip_takesNoMemberForOldBeforeItsStateArrives(t *testing.T) {
+	sim.Bubble(t, func(t *testing.T) {
+		var net sim.Gossip
+		g := startGossip(t, GossipConfig{transport: net.Join()})
+		for _, kind := range []messageKind{kindTombstone, kindState} {
+			g.NotifyMsg((&message{Kind: kind, From: "other"}).Encode())
+			if _, isKnown := g.releaseOf("other"); isKnown != (kind == kindState) {
+				t.Errorf("after a message of kind %d, the version is known: %t", kind, isKnown)
 			}
 		}
 	})
@@ -45,7 +58,7 @@ func TestGossip_forgetsTheVersionsOfFormerMembers(t *testing.T) {
 		g := startGossip(t, GossipConfig{transport: net.Join()})
 		for i := range 3 * maxRegistrars {
 			g.recordRelease(fmt.Sprint(i), "9.0.0")
-			if got := g.releaseOf(fmt.Sprint(i)); got != "9.0.0" || len(g.releases.byID) > maxRegistrars {
+			if got, _ := g.releaseOf(fmt.Sprint(i)); got != "9.0.0" || len(g.releases.byID) > maxRegistrars {
 				t.Fatalf("registrar %d has version %q, among %d", i, got, len(g.releases.byID))
 			}
 		}

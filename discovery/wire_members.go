@@ -12,6 +12,8 @@ type Member struct {
 	// Version is the version of Tandem that the registrar runs. It is empty for a release before 0.4.0, and for a
 	// moment after the registrar has joined.
 	Version string `json:"version,omitempty"`
+	// IsUnversioned says that the registrar has sent its state without a version, which proves a release before 0.4.0.
+	IsUnversioned bool `json:"-"`
 }
 
 // maxSeeds limits the addresses in a seedsMessage.

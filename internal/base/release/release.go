@@ -1,7 +1,13 @@
 // Package release has the version of Tandem.
 package release
 
-import "cmp"
+import (
+	"cmp"
+	"context"
+	"fmt"
+
+	"github.com/tandem-actors/tandem/identity"
+)
 
 // Version is the version of this source. The Makefile reads it here. Files that must repeat it are listed in
 // tools/checks/version_test.go.
@@ -10,3 +16,24 @@ const Version = "0.4.0"
 // Describe returns the version that another process has reported, for people. Releases before 0.4.0 neither report a
 // version nor pass one on.
 func Describe(version string) string { return cmp.Or(version, "unknown") }
+
+// Previous is the oldest release whose registrars, nodes and commands work with those of this source. It is also the
+// first one that reports a version. Programs of users may be of any release.
+const Previous = "0.4.0"
+
+// Upgrade says how a cluster gets here from a release before [Previous].
+const Upgrade = "upgrade through each release, first to " + Previous + ", or stop all servers and nodes and start them with the new release"
+
+// TooOld returns the error that refuses one of our own processes, such as "node a".
+func TooOld(process string) error {
+	return fmt.Errorf("%s is of a release before %s, which is too old for the others: %s", process, Previous, Upgrade)
+}
+
+// A Bus carries requests to other processes.
+type Bus interface {
+	Request(ctx context.Context, subject string, data []byte) ([]byte, error)
+}
+
+// OfNode asks a node for its version, which is empty before 0.4.0. Only our commands need that, so package discovery
+// sets this function instead of exporting it.
+var OfNode func(ctx context.Context, bus Bus, realm string, node identity.UUID) (string, error)

@@ -16,11 +16,14 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/address"
 	"github.com/tandem-actors/tandem/internal/base/duration"
+	"github.com/tandem-actors/tandem/internal/base/release"
 	"github.com/tandem-actors/tandem/internal/base/statedir"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/command/otelsetup"
 	"github.com/tandem-actors/tandem/internal/command/remote"
+	"github.com/tandem-actors/tandem/internal/job/compat"
 	"github.com/tandem-actors/tandem/internal/job/pool"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/transport"
@@ -99,6 +102,10 @@ func (m *member) start(ctx context.Context, log *slog.Logger) (*cluster.Node, er
 	})
 	if err != nil {
 		return nil, m.explain(err)
+	}
+	if registrars := queue.ClientOf(n.Journal()); compat.HasOldRegistrars(ctx, registrars.Bus, registrars.Realm) {
+		_ = n.Close() // It has no work, and the refusal matters more.
+		return nil, cli.Errorf(cli.Failed, "", "%w", release.TooOld("the registrar at "+address.Hide(cmp.Or(m.hostedURLs, m.join))))
 	}
 	return n, nil
 }

@@ -15,6 +15,7 @@ import (
 
 	"github.com/tandem-actors/tandem/discovery"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/release"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/command/cli/asking"
 	"github.com/tandem-actors/tandem/internal/registrar/httpapi"
@@ -55,7 +56,8 @@ Exits with code 0 if all are well, and with code 1 if not. Registrars that
 Each registrar tries the ports of the others. The check also fails for dead
 registrars, nodes that run but do not reach NATS, files of tokens, state or
 history that cannot be used, too few live voters, a queue that no
-registrar serves, and a certificate that is about to expire.
+registrar serves, a certificate that is about to expire, and registrars and
+nodes of a release that is too old.
 
 Warnings fail the check only with --strict. They are about a history that has
 lost records or is shorter than asked, clocks that differ, registrars that do
@@ -139,6 +141,10 @@ func (s *registrarHealth) describe(status httpapi.Status, reach []string, queued
 	s.Nodes = status.Nodes
 	s.Actors = status.Actors
 	s.CertificateExpires = status.CertificateExpires
+	if status.Version == "" {
+		s.Reason = release.TooOld("registrar " + status.Name).Error()
+		return
+	}
 	s.Reason = joinReasons(slices.Concat(reach, faults(status), []string{queued.QueueError}))
 	s.Healthy = s.Reason == ""
 	s.Warnings = slices.Concat(status.Warnings, queued.warnings())

@@ -70,7 +70,7 @@ func (r *registrar) actors(is func(identity.ActorID) bool) []identity.ActorID {
 // group describes the registrars.
 func (r *registrar) group() history.Group {
 	isReady := r.isReady() == nil // First, so that the members are at least those that made it ready.
-	g, voters := groupOf(r.discovery.Status()), r.voters()
+	g, voters := groupOf(withoutOld(r.discovery.Status())), r.voters()
 	g.Size = max(g.Size, voters)
 	g.IsSet = voters > 0
 	g.IsReady = isReady

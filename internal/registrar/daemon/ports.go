@@ -60,7 +60,7 @@ func (r *registrar) servePorts() error {
 	return err
 }
 
-// askPorts asks another registrar by NATS. Those of the first release do not answer.
+// askPorts asks another registrar by NATS.
 func (r *registrar) askPorts(ctx context.Context, m discovery.Member) (p ports, err error) {
 	ctx, stop := context.WithTimeout(ctx, askTimeout)
 	defer stop()
@@ -85,10 +85,10 @@ func (f *findings) addf(format string, args ...any) {
 	f.all = append(f.all, fmt.Sprintf(format, args...))
 }
 
-// probe returns what this registrar cannot reach, in sentences for operators.
+// probe returns what this registrar cannot reach or refuses, in sentences for operators.
 func (r *registrar) probe(ctx context.Context) []string {
-	var f findings
 	s := r.discovery.Status()
+	f := findings{all: append(oldRegistrars(s), r.oldNodes.refusals()...)}
 	for _, m := range slices.Concat(s.Members, s.Missing) {
 		if m.ID == s.ID {
 			continue

@@ -185,6 +185,7 @@ func Registrar(ctx context.Context, cfg Config) (err error) {
 	calm, stopCalm := context.WithCancel(ctx)
 	defer stopCalm()
 	r.wg.Go(func() { returnMemory(calm) })
+	r.wg.Go(func() { r.refuseOldProcesses(calm) })
 	if r.handover != nil {
 		r.sweeping.Go(func() { r.handover.Sweep(calm) })
 		defer func() { r.leavesOthers = len(r.group().Others) > 0 }()
@@ -227,6 +228,7 @@ type registrar struct {
 	journal     *journal.Collector
 	history     *history.History
 	clocks      *clocks.Monitor
+	oldNodes    oldNodes
 	hasMet      atomic.Bool // whether another registrar has been alive since the start
 	stopService func()      // stops the NATS API on data
 	stopBatches func()      // stops the answers about batches
@@ -387,7 +389,10 @@ func (r *registrar) startDiscovery(ctx context.Context) (err error) {
 		},
 		Oracle: r.bus, Disconnects: r.bus.Disconnects, Split: r.mesh.why,
 	})
-	return err
+	if err != nil {
+		return err
+	}
+	return r.refuseOldCluster(ctx)
 }
 
 // startMesh links the built-in NATS to those of the other registrars. A server whose routes change

@@ -1,0 +1,98 @@
+package daemon
+
+import (
+	"context"
+	"log/slog"
+	"slices"
+	"time"
+
+	"github.com/tandem-actors/tandem/discovery"
+	"github.com/tandem-actors/tandem/internal/base/release"
+	"github.com/tandem-actors/tandem/internal/base/sleep"
+)
+
+// This file refuses registrars of a release before release.Previous. A registrar that finds only such ones does not
+// start. One that runs goes on, and does not count them for its store. Nothing can make them exit.
+
+const (
+	// meetTimeout is how long a start waits for the first answer of another registrar.
+	meetTimeout = time.Second
+	// versionsTimeout is how long it waits for the versions of the rest, if that one is too old.
+	versionsTimeout = 3 * time.Second
+	meetPoll        = 5 * time.Millisecond
+	// oldEvery is how often a registrar looks for processes that are too old.
+	oldEvery = time.Second
+)
+
+// refuseOldCluster returns an error if the registrar has joined a cluster that is too old. It must be called before the
+// history is opened, so that the earlier release can still use the file.
+func (r *registrar) refuseOldCluster(ctx context.Context) error {
+	for begun := time.Now(); ctx.Err() == nil; {
+		if isDecided, err := judgeCluster(r.discovery.Status(), len(r.cfg.Join) > 0, time.Since(begun)); isDecided {
+			return err
+		}
+		_ = sleep.For(ctx, meetPoll) // The loop notices the end of ctx.
+	}
+	return nil
+}
+
+// judgeCluster decides whether a registrar may start, which has looked for others for the time waited.
+func judgeCluster(s discovery.Status, hasSeeds bool, waited time.Duration) (isDecided bool, err error) {
+	others := slices.DeleteFunc(slices.Clone(s.Members), func(m discovery.Member) bool { return m.ID == s.ID || isReplaced(s, m) })
+	old := slices.IndexFunc(others, isOld)
+	mayLearnMore := s.IsJoining || slices.ContainsFunc(others, func(m discovery.Member) bool { return !isOld(m) })
+	switch {
+	case slices.ContainsFunc(others, func(m discovery.Member) bool { return m.Version != "" }):
+		return true, nil
+	case old < 0:
+		return !mayLearnMore || waited >= meetTimeout, nil
+	case mayLearnMore && waited < versionsTimeout:
+		return false, nil
+	case len(others) == 1 && !hasSeeds: // That one has joined this one, and must not prevent its restart.
+		return true, nil
+	}
+	return true, refusalOf(others[old])
+}
+
+func isOld(m discovery.Member) bool { return m.IsUnversioned }
+
+func refusalOf(m discovery.Member) error {
+	return release.TooOld("registrar " + m.Name + " at " + m.Addr)
+}
+
+// withoutOld returns s without the registrars that are too old, dead or alive.
+func withoutOld(s discovery.Status) discovery.Status {
+	all := len(s.Members) + len(s.Missing)
+	s.Members = slices.DeleteFunc(slices.Clone(s.Members), isOld)
+	s.Missing = slices.DeleteFunc(slices.Clone(s.Missing), isOld)
+	if rest := len(s.Members) + len(s.Missing); rest < all {
+		s.Known = min(s.Known, rest) // Known may not count an old one yet, so a subtraction could remove another.
+	}
+	return s
+}
+
+// oldRegistrars returns a sentence for each live registrar that is too old.
+func oldRegistrars(s discovery.Status) (refusals []string) {
+	for _, m := range s.Members {
+		if isOld(m) && !isReplaced(s, m) {
+			refusals = append(refusals, refusalOf(m).Error())
+		}
+	}
+	return refusals
+}
+
+// refuseOldProcesses logs the registrars and nodes that are too old, and drains those nodes, until ctx is done.
+func (r *registrar) refuseOldProcesses(ctx context.Context) {
+	var logged []string
+	for sleep.For(ctx, oldEvery) == nil {
+		r.refuseOldNodes(ctx)
+		refusals := append(oldRegistrars(r.discovery.Status()), r.oldNodes.refusals()...)
+		for _, text := range refusals {
+			if !slices.Contains(logged, text) {
+				// Log: Stop the registrar or node that `reason` names, and [upgrade](upgrades.md) it.
+				r.cfg.Logger.Error("process of an old release refused", slog.String("reason", text))
+			}
+		}
+		logged = refusals
+	}
+}
