@@ -114,16 +114,3 @@ func TestPoolList_measureTheProcessesOfAJob(t *testing.T) {
 		})
 	}
 }
-
-func TestLongPoolList_ofAnEarlierReleaseHaveNoFigures(t *testing.T) {
-	t.Parallel()
-	old := earlierRelease(t)
-	c := newQueueCluster(t, bin, 1)
-	c.worker(old, "a", gatePool)
-	run := c.node(old, "exec", "-d", "gate", "--", "run")
-	c.startCommand(old, "exec", "gate", "--", "waits")
-	p := c.awaitPool("gate", func(p *httpapi.NamedPool) bool { return p.Waiting == 1 && len(p.Jobs) == 1 && p.Jobs[0].Run })
-	if j := p.Jobs[0]; !strings.HasSuffix(j.Job.String(), run) || j.CPUSeconds != nil || j.MemoryBytes != 0 || p.WaitSeconds != nil || p.Running != 1 {
-		t.Errorf("got %+v, want the run %s without figures", p, run)
-	}
-}

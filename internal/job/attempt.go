@@ -62,17 +62,11 @@ func (r atActor) lacksEndpoint(err error) bool {
 	return true
 }
 
-// askEndpoint has the actor do what spec says. It makes a second attempt if the endpoint is of the other kind, or if a
-// node of an earlier release does not know the field Merge.
+// askEndpoint has the actor do what spec says. It makes a second attempt if the endpoint is of the other kind.
 func (r atActor) askEndpoint(spec Spec) error {
 	kind := r.firstKind(&spec)
 	err := r.attempt(spec, kind)
 	switch {
-	case r.end.MayHaveBegun:
-	case spec.Program != nil && spec.Program.Merge && IsBadArgument(err):
-		spec.Program = new(*spec.Program)
-		spec.Program.Merge = false
-		err = r.attempt(spec, kind)
 	case !r.wasRefused(err, cluster.ErrWrongKind):
 	case kind == Function && r.work.Expect == CallFirst:
 		r.known.set(r.portal, spec.Endpoint, knownTask)

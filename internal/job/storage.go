@@ -5,7 +5,6 @@ import (
 	"strings"
 
 	"github.com/tandem-actors/tandem/cluster"
-	"github.com/tandem-actors/tandem/internal/base/lazy"
 )
 
 // These labels tell other processes that a node could not store the files of a job, whose program has not begun.
@@ -24,7 +23,7 @@ const NothingFits = "not even one byte fits; "
 type NotStoredError struct {
 	Err    error
 	Source string // The pool, as name@node.
-	Label  string // See [StorageType].
+	Label  string // [TypeNoStorage] or [TypeStorageInUse].
 }
 
 func (e *NotStoredError) Error() string { return e.Err.Error() }
@@ -35,22 +34,8 @@ func (e *NotStoredError) Unwrap() error { return e.Err }
 // StoresNothing reports whether smaller files would fail, too.
 func (e *NotStoredError) StoresNothing() bool { return strings.Contains(e.Error(), "): "+NothingFits) }
 
-// releasedStorageError matches the text with which pools of earlier releases report such an error. They send no label.
-// They use these first words only before the program starts, and the last ones are those of the system.
-var releasedStorageError = lazy.Regexp(`(?s)^the files were not received: .*: ` +
-	`(no space left on device|dis[ck] quota exceeded|file too large|read-only file system|input/output error)$`)
-
-// StorageType returns [TypeNoStorage] or [TypeStorageInUse] if the error of an [Exec], which has that label and
-// message, says that the node could not store the job's files. Otherwise it returns "".
-func StorageType(label, message string) string {
-	switch {
-	case label == TypeNoStorage, label == TypeStorageInUse:
-		return label
-	case releasedStorageError().MatchString(message):
-		return TypeNoStorage
-	}
-	return ""
-}
+// IsStorageType reports whether the error of an [Exec] says by that label that the node could not store the files.
+func IsStorageType(label string) bool { return label == TypeNoStorage || label == TypeStorageInUse }
 
 // NotStored returns nil unless err, the error of an [Exec], says that the pool p could not store the files. An error that
 // the actor has only passed on does not count.
@@ -59,8 +44,8 @@ func NotStored(p *cluster.Portal, err error) *NotStoredError {
 	if !ok || !remote.Source.Equal(p.ID()) || errors.As(err, new(*cluster.Canceled)) {
 		return nil
 	}
-	if label := StorageType(remote.Type, remote.Message); label != "" {
-		return &NotStoredError{err, p.ID().String(), label}
+	if IsStorageType(remote.Type) {
+		return &NotStoredError{err, p.ID().String(), remote.Type}
 	}
 	return nil
 }

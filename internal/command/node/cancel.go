@@ -176,7 +176,7 @@ func (c *cancellation) cancelID(ctx context.Context, cmd console, n *cluster.Nod
 	case errors.Is(err, cluster.ErrNotFound):
 		return unknownID(id, err)
 	case errors.Is(err, cluster.ErrUnreachable):
-		return cli.Errorf(cli.Unreachable, "try again in a moment; see which nodes are up with: registrar nodes; registrars of earlier releases cannot look for ids", "%w", err)
+		return cli.Errorf(cli.Unreachable, "try again in a moment; see which nodes are up with: registrar nodes", "%w", err)
 	}
 	return err
 }

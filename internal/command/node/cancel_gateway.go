@@ -68,26 +68,9 @@ func (c *cancellation) cancelIDThrough(ctx context.Context, cmd console, gw *cli
 		return stillEnding(id)
 	case errors.Is(err, context.DeadlineExceeded): // The gateway answers only when the work has ended.
 		return cli.Errorf(cli.Timeout, "end it at once with: node cancel "+id+" --kill", "%s has not ended yet, or the gateway does not answer", id)
-	case !gateway.CoversAllIDs(err) && (code == cli.NotFound || code == cli.Unreachable):
-		return c.cancelIDAsEarlier(ctx, cmd, gw, id, err)
+	case code == cli.NotFound && !gateway.CoversAllIDs(err): // A job with that id may go on.
+		return remote.OldGateway(err)
 	case code == cli.NotFound:
-		return unknownID(id, err)
-	}
-	return remote.ExplainGateway(err)
-}
-
-// cancelIDAsEarlier is the fallback for gateways of earlier releases, which cancel a running job, a context or an actor
-// only at the route for contexts. missing is the answer of the route for runs.
-func (c *cancellation) cancelIDAsEarlier(ctx context.Context, cmd console, gw *client.Client, id string, missing error) error {
-	answer, err := gw.CancelID(ctx, id, c.why)
-	switch {
-	case err == nil && answer.Ending:
-		return stillEnding(id)
-	case err == nil:
-		return printCanceled(cmd, &answer)
-	case remote.GatewayCode(missing) == cli.Unreachable: // A run or a batch may go on, whatever the other route says.
-		return remote.ExplainGateway(missing)
-	case remote.GatewayCode(err) == cli.NotFound:
 		return unknownID(id, err)
 	}
 	return remote.ExplainGateway(err)

@@ -28,7 +28,7 @@ func (c *cancellation) cancelOwner(ctx context.Context, cmd console, n *cluster.
 	case errors.As(err, new(*runs.SilentError)):
 		return remote.ExplainRun(err)
 	case errors.Is(err, cluster.ErrUnreachable):
-		return cli.Errorf(cli.Unreachable, "try again in a moment; see which nodes are up with: registrar nodes; registrars of earlier releases do not know owners", "%w", err)
+		return cli.Errorf(cli.Unreachable, "try again in a moment; see which nodes are up with: registrar nodes", "%w", err)
 	case err == nil && len(stopped) == 0:
 		return c.reportNoWork(cmd)
 	}
@@ -40,7 +40,7 @@ func (c *cancellation) cancelOwnerThrough(ctx context.Context, cmd console, gw *
 	answer, err := gw.CancelOwner(ctx, c.by, c.why)
 	// The gateway supports only GET at that path.
 	if p, ok := errors.AsType[*web.Problem](err); ok && p.Status == 405 {
-		return cli.Errorf(cli.Failed, "upgrade the gateway, or leave out --gateway", "this gateway is of an earlier release, which cannot cancel by owner")
+		return remote.OldGateway(err)
 	}
 	if err != nil {
 		return remote.ExplainGateway(err)

@@ -7,7 +7,6 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"strings"
-	"sync/atomic"
 	"testing"
 
 	"github.com/spf13/cobra"
@@ -65,18 +64,17 @@ func TestCancel_readsTheAnswerOfTheRouteForRuns(t *testing.T) {
 	t.Parallel()
 	const covers = `,"errors":[{"message":"every kind of id was looked for"}]`
 	for _, tt := range []struct {
-		status             int
-		code, more         string
-		exit               cli.Code
-		isEnding, asksMore bool
+		status     int
+		code, more string
+		exit       cli.Code
+		isEnding   bool
 	}{
-		{404, "run-not-found", covers, cli.NotFound, false, false},
-		{503, "in-doubt", covers, cli.Unreachable, false, false},
-		{404, "run-not-found", "", cli.NotFound, false, true}, // An earlier release.
-		{504, "deadline", `,"canceller":"bob"`, cli.Timeout, true, false},
-		{504, "deadline", "", cli.Timeout, false, false},
+		{404, "run-not-found", covers, cli.NotFound, false},
+		{503, "in-doubt", covers, cli.Unreachable, false},
+		{404, "run-not-found", "", cli.Failed, false}, // An earlier release.
+		{504, "deadline", `,"canceller":"bob"`, cli.Timeout, true},
+		{504, "deadline", "", cli.Timeout, false},
 	} {
-		var asksMore atomic.Bool
 		gw := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			status := http.StatusNotFound
 			code := "not-found"
@@ -86,14 +84,13 @@ func TestCancel_readsTheAnswerOfTheRouteForRuns(t *testing.T) {
 				code = tt.code
 				more = tt.more
 			}
-			asksMore.CompareAndSwap(false, strings.HasPrefix(r.URL.Path, "/v1/contexts/"))
 			w.WriteHeader(status)
 			fmt.Fprintf(w, `{"status":%d,"code":%q%s}`, status, code, more)
 		}))
 		exit, stderr := node(t, "cancel", "abcdef12", "--gateway", gw.URL)
 		gw.Close()
-		if exit != tt.exit || strings.Contains(stderr, "is canceled") != tt.isEnding || asksMore.Load() != tt.asksMore || exit == cli.NotFound && !strings.Contains(stderr, "node ps") {
-			t.Errorf("%+v: exits %d, asks the other route: %t, prints %s", tt, exit, asksMore.Load(), stderr)
+		if exit != tt.exit || strings.Contains(stderr, "is canceled") != tt.isEnding || exit == cli.NotFound && !strings.Contains(stderr, "node ps") {
+			t.Errorf("%+v: exits %d, prints %s", tt, exit, stderr)
 		}
 	}
 }

@@ -114,7 +114,7 @@ func explainBatchProblem(err error) error {
 		return cli.Errorf(cli.Unreachable, "check --gateway, and repeat the command", "%w", marked{err, cluster.ErrUnreachable})
 	case !ok:
 	case p.Code == "no-operation":
-		return cli.Errorf(cli.Failed, "upgrade the gateway, or use --join", "this gateway is of an earlier release, which knows a batch only as the id of its runs: %w", err)
+		return OldGateway(err)
 	case p.Code == gateway.CodeBatchNotFound:
 		return cli.Errorf(cli.NotFound, hintBatches, "%w", marked{err, batches.ErrUnknown})
 	case p.Code == "ambiguous":

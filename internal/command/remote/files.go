@@ -15,6 +15,7 @@ import (
 	"sync"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/base/release"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/command/transfer"
 	"github.com/tandem-actors/tandem/internal/job"
@@ -205,7 +206,7 @@ func (e *execution) explainFiles(err error) error {
 		return cli.Errorf(cli.Usage, "", "%w", err)
 	case (job.IsBadArgument(err) || hasCode(err, job.CodeArgument)) && strings.Contains(err.Error(), "field"):
 		e.Refusal = Denied
-		return cli.Errorf(cli.Failed, "upgrade the node of the pool", "%s runs on a node of an earlier release, which does not know %s: %w", e.Actor, flags, err)
+		return cli.Errorf(cli.Failed, release.Upgrade, "%s runs on a node of an earlier release, which does not know %s: %w", e.Actor, flags, err)
 	case errors.Is(err, cluster.ErrNoEndpoint), hasCode(err, job.CodeEndpointNotFound):
 		return cli.Errorf(cli.NotFound, flags+` need a pool with "protocol: lines", on a node of this release`, "%w", err)
 	}

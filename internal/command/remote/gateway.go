@@ -53,7 +53,7 @@ func (c viaGateway) Group(ctx context.Context, id identity.UUID) (context.Contex
 	held, release := context.WithCancel(context.WithoutCancel(ctx))
 	var wg sync.WaitGroup
 	wg.Go(func() {
-		// If this fails, the jobs fail in the same way, or the gateway is of an earlier release.
+		// If this fails, the jobs fail in the same way.
 		for again := true; again; again = sleep.For(group, holdPause) == nil {
 			c.hold(held, func(why error) { cancel(waveError{why, id}) })
 		}
@@ -87,7 +87,7 @@ func (c viaGateway) hold(ctx context.Context, canceled func(why error)) {
 }
 
 func (c viaGateway) execute(ctx context.Context, e *execution) error {
-	ask := c.askUntilBegun
+	ask := c.ask
 	if e.Queue {
 		ask = c.queue
 	}
@@ -99,8 +99,7 @@ func (c viaGateway) execute(ctx context.Context, e *execution) error {
 	err := w.Try(ctx, askFor, func(err error) bool {
 		p, ok := errors.AsType[*web.Problem](err)
 		hasBegun := e.hasBegun || ok && p.Begun != nil && *p.Begun
-		// A gateway of an earlier release has no route for programs.
-		return !hasBegun && (hasCode(err, job.CodeEndpointNotFound) || e.spec.Program != nil && hasCode(err, "no-operation"))
+		return !hasBegun && hasCode(err, job.CodeEndpointNotFound)
 	})
 	if err == nil {
 		return c.checkRun(ctx, e)
@@ -112,10 +111,9 @@ func (c viaGateway) execute(ctx context.Context, e *execution) error {
 	if !ok {
 		return ExplainGateway(err)
 	}
-	if e.Queue {
-		if failure := e.queueError(p); failure != nil {
-			return failure
-		}
+	if e.Queue && job.Code(p.Code) == job.CodeLinkLost && !p.IsRefusal() {
+		_ = e.ID.UnmarshalText([]byte(p.Instance)) // Without an id, the error only lacks a hint.
+		return cli.Errorf(cli.Unreachable, hintDoubt, "%w", p)
 	}
 	if failure := e.storageError(p); failure != nil {
 		return failure
@@ -144,40 +142,18 @@ func (e *execution) explainProblem(p *web.Problem, err error, h hints) error {
 	}
 }
 
-// queueError returns the error for a problem that only a queued run can have, or nil.
-func (e *execution) queueError(p *web.Problem) error {
-	switch {
-	case e.spec.NeedsQueue() && (isUnknownParameter(p) || p.Code == "no-operation"):
-		e.Refusal = Denied
-		return cli.Errorf(cli.Failed, "upgrade the gateway, or leave out --priority, --group, and --jobs with -d",
-			"nothing was queued, because the gateway is of an earlier release, which knows no priorities, groups and limits of batches")
-	case job.Code(p.Code) == job.CodeLinkLost && !p.IsRefusal():
-		_ = e.ID.UnmarshalText([]byte(p.Instance)) // Without an id, the error only lacks a hint.
-		return cli.Errorf(cli.Unreachable, hintDoubt, "%w", p)
-	}
-	return nil
-}
-
-// checkRun cancels a run that has started without its label or its batch, which a gateway of an earlier release
-// ignores. It does the same if a priority or a group is missing, as when a proxy drops headers.
+// checkRun cancels a run that has started without a part of its request, as when a proxy drops headers.
 func (c viaGateway) checkRun(ctx context.Context, e *execution) error {
-	why, hint := errNoLabels, "upgrade the gateway and the nodes, or leave out --label and --each"
-	switch {
-	case e.run.Priority != e.Priority || e.run.Group != e.Group:
-		why, hint = errNoOrder, "upgrade the gateway, and let proxies pass on all headers that begin with X-Tandem"
-	case e.run.Label == e.Label && e.run.Batch == e.Batch:
+	if e.run.Priority == e.Priority && e.run.Group == e.Group && e.run.Label == e.Label && e.run.Batch == e.Batch {
 		return nil
 	}
+	const hint = "upgrade the gateway, and let proxies pass on all headers that begin with X-Tandem"
+	why := errors.New("the run was canceled, because the gateway has ignored its priority, group, label or batch")
 	ctx, stop := context.WithTimeout(context.WithoutCancel(ctx), answerTimeout)
 	defer stop()
 	e.Refusal = Denied
 	return cli.Errorf(cli.Failed, hint, "%w", errors.Join(why, c.cancelRun(ctx, e.run, why.Error(), false)))
 }
-
-var (
-	errNoLabels = errors.New("the run was canceled, because an earlier release knows no labels and batches")
-	errNoOrder  = errors.New("the run was canceled, because the gateway has ignored its priority or its group")
-)
 
 func (c viaGateway) queue(ctx context.Context, e *execution) (err error) {
 	// A run that the gateway has accepted must be known, so that it can be canceled.
@@ -256,8 +232,8 @@ func (c viaGateway) cancel(ctx context.Context, e *execution, ids <-chan string,
 		var err error
 		if e.Unattended > 0 {
 			_, err = c.gw.CancelRun(ctx, id, why)
-		} else if _, err = c.gw.CancelID(ctx, id, why); isUnknownParameter(err) {
-			_, err = c.gw.CancelID(ctx, id, gateway.Why{Reason: why.Reason})
+		} else {
+			_, err = c.gw.CancelID(ctx, id, why)
 		}
 		if err != nil && ctx.Err() == nil && GatewayCode(err) != cli.NotFound { // Otherwise the work has ended.
 			e.note(cli.Text(fmt.Sprintf("the cancel was not confirmed: %v", err)))

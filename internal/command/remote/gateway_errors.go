@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/base/release"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/gateway"
 	"github.com/tandem-actors/tandem/internal/gateway/client"
@@ -44,7 +45,7 @@ func ExplainGateway(err error) error {
 		return err
 	}
 	if isUnknownParameter(err) {
-		return cli.Errorf(cli.Failed, "upgrade the gateway, or use --join", "this gateway is of an earlier release, which does not know a part of this request: %w", err)
+		return OldGateway(err)
 	}
 	hint := p.Hint
 	switch p.Code {
@@ -53,9 +54,14 @@ func ExplainGateway(err error) error {
 	case "ambiguous":
 		hint = HintDigits
 	case "no-operation":
-		hint = "give --gateway or $TANDEM_GATEWAY the URL of a gateway of this release"
+		hint = "give --gateway or $TANDEM_GATEWAY the URL of a gateway; if it is older than " + release.Previous + ", " + release.Upgrade
 	}
 	return cli.Errorf(GatewayCode(err), hint, "%w", err)
+}
+
+// OldGateway returns the error for a gateway that does not know a request, as its answer err shows.
+func OldGateway(err error) error {
+	return cli.Errorf(cli.Failed, release.Upgrade, "this gateway is of an earlier release, which does not know a part of this request: %w", err)
 }
 
 // explainRead is ExplainGateway for a request about a run. The result satisfies isCutOff if a later try may succeed.
@@ -85,7 +91,7 @@ func refusalOfGateway(err error) Refusal {
 	}
 	switch p, ok := errors.AsType[*web.Problem](err); {
 	case !ok:
-	case p.Status == 401, p.Status == 403, p.Code == "no-operation":
+	case p.Status == 401, p.Status == 403, p.Code == "no-operation", isUnknownParameter(p):
 		return Denied
 	case p.IsRefusal() && p.Status == 503: // It starts or stops.
 		return Busy

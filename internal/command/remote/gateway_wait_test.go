@@ -4,10 +4,6 @@ import (
 	"bytes"
 	"context"
 	"net"
-	"net/http/httptest"
-	"net/http/httputil"
-	"net/url"
-	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -34,11 +30,11 @@ func startBusyPool(t *testing.T, wait, work time.Duration) (addr string) {
 	}
 	t.Cleanup(func() { _ = n.Close() })
 	free := sync.OnceValue(func() time.Time { return time.Now().Add(wait) })
-	line := cluster.Task[spread.Ask, spread.Place, cluster.None, spread.Place, cluster.None](spread.Endpoint).Serve(
-		func(ctx context.Context, c *cluster.Child[spread.Place, cluster.None, spread.Place], _ spread.Ask) (none cluster.None, err error) {
-			_ = c.Started(ctx, spread.Place{})
+	line := cluster.Task[spread.Demand, spread.Status, spread.Demand, spread.Status, cluster.None](spread.BacklogEndpoint).Serve(
+		func(ctx context.Context, c *cluster.Child[spread.Status, spread.Demand, spread.Status], _ spread.Demand) (none cluster.None, err error) {
+			_ = c.Started(ctx, spread.Status{Jobs: 1})
 			if sleep.For(ctx, time.Until(free())) == nil {
-				_ = c.Send(ctx, spread.Place{Invited: true})
+				_ = c.Send(ctx, spread.Status{Jobs: 1, Invitations: 1})
 				for range c.All(ctx) {
 				}
 			}
@@ -68,18 +64,6 @@ func startBusyPool(t *testing.T, wait, work time.Duration) (addr string) {
 		serving.Wait()
 	})
 	return l.Addr().String()
-}
-
-// asEarlier returns the address of a proxy that makes the gateway at addr end every call and wait after its hour.
-func asEarlier(t *testing.T, addr string) string {
-	proxy := httptest.NewServer(&httputil.ReverseProxy{FlushInterval: -1, Rewrite: func(r *httputil.ProxyRequest) {
-		r.SetURL(&url.URL{Scheme: "http", Host: addr})
-		for _, name := range []string{"X-Tandem-No-Timeout", "X-Tandem-Timeout-From", "X-Request-Timeout"} {
-			r.Out.Header.Del(name)
-		}
-	}})
-	t.Cleanup(proxy.Close)
-	return proxy.URL
 }
 
 // execAt runs j on the actor "busy", and returns its output.
@@ -115,24 +99,6 @@ func TestExec_outlastsTheDefaultLimitOfAGateway(t *testing.T) {
 					}
 				})
 			}
-		}
-	}
-}
-
-func TestExec_waitsOnAtAGatewayOfAnEarlierRelease(t *testing.T) {
-	t.Parallel()
-	for _, j := range []Job{{}, {InBatch: true, Timeout: time.Hour}} {
-		if got, err := execAt(t, asEarlier(t, startBusyPool(t, 3*hour, 0)), j); got != "done\n" || err != nil {
-			t.Errorf("in a batch %t: got %q, %v", j.InBatch, got, err)
-		}
-	}
-}
-
-func TestExec_namesTheLimitOfAGatewayOfAnEarlierRelease(t *testing.T) {
-	t.Parallel()
-	for wait, j := range map[time.Duration]Job{0: {Endpoint: "long"}, time.Hour: {Timeout: time.Hour}} {
-		if _, err := execAt(t, asEarlier(t, startBusyPool(t, wait, time.Hour)), j); err == nil || !strings.Contains(err.Error(), "earlier release allows an hour") {
-			t.Errorf("endpoint %q: the error is %v", j.Endpoint, err)
 		}
 	}
 }

@@ -3,7 +3,6 @@ package remote
 import (
 	"context"
 
-	"github.com/tandem-actors/tandem/internal/base/work"
 	"github.com/tandem-actors/tandem/internal/job/listing"
 )
 
@@ -15,11 +14,7 @@ func (c *joined) Names(ctx context.Context) ([]string, error) { return c.Node.Na
 
 func (c viaGateway) Jobs(ctx context.Context, q listing.Query) (listing.List, error) {
 	list, err := c.gw.Jobs(ctx, q)
-	if !hasCode(err, "no-operation") {
-		return list, ExplainGateway(err)
-	}
-	active, err := listing.ActiveRuns(ctx, c.List, q)
-	return listing.Merge(&active, work.List{Doubt: "only runs are listed, because the gateway is of an earlier release"}, q.Limit), err
+	return list, ExplainGateway(err)
 }
 
 func (c viaGateway) Names(ctx context.Context) ([]string, error) {

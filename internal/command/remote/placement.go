@@ -38,7 +38,7 @@ func (p *placement) failed(e *job.NotStoredError) (pause time.Duration, ok bool)
 	}
 	_, wasAvoided := p.avoided[e.Source]
 	p.avoided[e.Source] = e.Label == job.TypeStorageInUse
-	if wasAvoided { // By a gateway of an earlier release.
+	if wasAvoided { // A proxy may have dropped the header.
 		return p.wait()
 	}
 	return 0, true

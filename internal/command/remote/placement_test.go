@@ -26,10 +26,10 @@ func TestPlacement_endsAfterEachNodeHadItsChance(t *testing.T) {
 		ignoresAvoid bool
 		want         []string // The attempts, and a dash for each pause.
 	}{
-		"too large":          {nodes: []string{"a", "b"}, want: []string{"a", "b"}},
-		"others take room":   {nodes: []string{"a", "b"}, inUse: []string{"a"}, want: strings.Fields("a b - a - a - a")},
-		"an earlier gateway": {nodes: []string{"a", "b"}, ignoresAvoid: true, want: strings.Fields("a a - a - a - a")},
-		"a large cluster":    {nodes: many, want: many[:maxFailures]},
+		"too large":              {nodes: []string{"a", "b"}, want: []string{"a", "b"}},
+		"others take room":       {nodes: []string{"a", "b"}, inUse: []string{"a"}, want: strings.Fields("a b - a - a - a")},
+		"a proxy drops the list": {nodes: []string{"a", "b"}, ignoresAvoid: true, want: strings.Fields("a a - a - a - a")},
+		"a large cluster":        {nodes: many, want: many[:maxFailures]},
 	} {
 		var p placement
 		var got []string
@@ -59,7 +59,7 @@ func TestStorageError_onlyTheOwnPoolProvesThatNothingHasBegun(t *testing.T) {
 	t.Parallel()
 	e := &execution{Job: Job{Actor: "sh"}, spec: job.Spec{Program: new(job.ExecArgs)}}
 	for source, want := range map[string]bool{"sh@a": true, "other@a": false, "": false} {
-		if got := e.storageError(&web.Problem{Code: "failed", Source: source, ErrorType: job.TypeNoStorage}); (got != nil) != want {
+		if got := e.storageError(&web.Problem{Code: string(job.CodeNoStorage), Source: source, ErrorType: job.TypeNoStorage}); (got != nil) != want {
 			t.Errorf("from %q: got %v, want %t", source, got != nil, want)
 		}
 	}

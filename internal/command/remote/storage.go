@@ -84,10 +84,9 @@ func (e *execution) giveUp(last error) error {
 	return cli.Errorf(cli.Failed, "no other node took the job; "+fix, "%w", last)
 }
 
-// storageError returns a job.NotStoredError if the problem says that the program's files were not stored, or else nil. A
-// gateway of an earlier release calls that a failure, but passes on its source and label.
+// storageError returns a job.NotStoredError if the problem says that the program's files were not stored, or else nil.
 func (e *execution) storageError(p *web.Problem) error {
-	if p.Code != string(job.CodeNoStorage) && p.Code != "failed" {
+	if p.Code != string(job.CodeNoStorage) {
 		return nil
 	}
 	return e.notStored(p, p.Source, p.ErrorType)
@@ -103,8 +102,7 @@ func (e *execution) runStorageError(end runs.End) error {
 
 // notStored wraps err, which has that source and label, if the job's own pool says by it that it has no room.
 func (e *execution) notStored(err error, source, label string) error {
-	label = job.StorageType(label, strings.TrimPrefix(err.Error(), source+": "))
-	if label == "" || e.spec.Program == nil || !strings.HasPrefix(source, e.Actor+"@") {
+	if !job.IsStorageType(label) || e.spec.Program == nil || !strings.HasPrefix(source, e.Actor+"@") {
 		return nil
 	}
 	return &job.NotStoredError{Err: err, Source: source, Label: label}

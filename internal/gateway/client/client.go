@@ -19,7 +19,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/weblink"
 	"github.com/tandem-actors/tandem/internal/gateway"
 	"github.com/tandem-actors/tandem/internal/job/runs"
@@ -139,15 +138,11 @@ func (r *CanceledRuns) Result() runs.Stopped {
 		return runs.Stopped{Work: *r.Stopped}
 	case r.Canceled != nil:
 		return runs.Stopped{Work: runs.Work{Kind: runs.KindBatch, ID: r.Batch}, Run: r.Run, Runs: *r.Canceled}
-	case r.Actor.Name == "": // A gateway of an earlier release has canceled a request that waited for a worker.
-		opener := identity.ActorID{Name: r.By, UUID: r.ID, Node: r.Node}
-		return runs.Stopped{Work: runs.Work{Kind: runs.KindRequest, ID: r.ID, Opener: opener}}
 	}
 	return runs.Stopped{Work: runs.Work{Kind: runs.KindRun, ID: r.ID}, Run: r.Run}
 }
 
-// CancelRun cancels what has that id, and returns when its work has ended. Gateways of earlier releases cancel only
-// runs, batches and requests that wait.
+// CancelRun cancels what has that id, and returns when its work has ended.
 func (c *Client) CancelRun(ctx context.Context, id string, why gateway.Why) (run CanceledRuns, err error) {
 	err = c.delete(ctx, "/v1/runs/"+url.PathEscape(id), queryOf(why), &run)
 	return run, err

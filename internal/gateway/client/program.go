@@ -2,16 +2,12 @@ package client
 
 import (
 	"encoding/json"
-	"errors"
-	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"unicode/utf8"
 
 	"github.com/tandem-actors/tandem/internal/gateway"
 	"github.com/tandem-actors/tandem/internal/job"
-	"github.com/tandem-actors/tandem/internal/serve/web"
 )
 
 // program returns the body of the request for the program of spec. JSON would replace bytes that are not UTF-8, so
@@ -46,18 +42,3 @@ func program(spec job.Spec) []byte {
 }
 
 func isNotUTF8(text string) bool { return !utf8.ValidString(text) }
-
-// explainBase64 replaces the problem of a gateway that does not know a member for base64. Other errors stay as they
-// are. Such a gateway names the member only in its text.
-func explainBase64(err error) error {
-	p, ok := errors.AsType[*web.Problem](err)
-	if !ok || p.Code != "argument" {
-		return err
-	}
-	for member, what := range map[string]string{"fetch": "a path to fetch", "dir": "the working directory", "env": "a variable"} {
-		if strings.Contains(p.Detail, `unknown field "`+member+`_base64"`) {
-			return fmt.Errorf("%s is not UTF-8, which this gateway of an earlier release cannot pass on; upgrade the gateway, or use --join", what)
-		}
-	}
-	return err
-}

@@ -38,7 +38,7 @@ func (c *Client) Open(ctx context.Context, actor string, spec job.Spec, fromWork
 		r.header.Set("X-Tandem-Timeout-From", "worker")
 	}
 	s, err := c.stream(ctx, r)
-	return s, explainBase64(err)
+	return s, err
 }
 
 // Hold opens a context that does nothing until it is canceled, as by a cancel of all work of its owner.
@@ -56,7 +56,7 @@ func (c *Client) Queue(ctx context.Context, actor string, spec job.Spec) (run jo
 		r.addOrder(&spec)
 	}
 	err = c.call(ctx, r, &run)
-	return run, explainBase64(err)
+	return run, err
 }
 
 // addOrder adds the priority, the group and the limit of spec to r.

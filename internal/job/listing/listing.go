@@ -79,7 +79,7 @@ func Jobs(ctx context.Context, n *cluster.Node, q Query) (List, error) {
 	case ctx.Err() != nil:
 		return List{}, context.Cause(ctx)
 	case errors.Is(err, cluster.ErrUnreachable):
-		found.Doubt = "only runs are listed, because no registrar answers that lists other jobs; those of earlier releases do not"
+		found.Doubt = "only runs are listed, because no registrar answers that lists other jobs"
 	case err != nil:
 		return List{}, err
 	}

@@ -163,20 +163,6 @@ func TestUsage_blamesOtherJobsOnlyIfTheyTookRoom(t *testing.T) {
 	}
 }
 
-func TestStorageType_knowsTheTextOfEarlierReleases(t *testing.T) {
-	t.Parallel()
-	for message, want := range map[string]string{
-		`the files were not received: "in/1": no space left on device`:                            jobs.TypeNoStorage,
-		`the files were not received: "no space left on device": file name too long`:              "",
-		`the program has ended (0), but not all results were fetched: read a: input/output error`: "",
-		`exit status 1: the files were not received: "in/1": no space left on device`:             "",
-	} {
-		if got := jobs.StorageType("", message); got != want {
-			t.Errorf("StorageType(%q) = %q, want %q", message, got, want)
-		}
-	}
-}
-
 // labelOf returns the label with which the pool p says by err that it has not stored files, or "".
 func labelOf(p *cluster.Portal, err error) string {
 	if failure := jobs.NotStored(p, err); failure != nil {

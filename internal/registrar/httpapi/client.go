@@ -139,14 +139,9 @@ func (c *Client) Status(ctx context.Context) (Status, error) {
 	return get[Status](ctx, c, "v1/status", nil)
 }
 
-// Reach asks the registrar to probe the ports of the others, which takes up to 4 seconds if one is closed. A
-// registrar of the first release lacks this operation, and Reach then reports no problems.
+// Reach asks the registrar to probe the ports of the others, which takes up to 4 seconds if one is closed.
 func (c *Client) Reach(ctx context.Context) (Reach, error) {
-	r, err := get[Reach](ctx, c, "v1/reach", nil)
-	if e, ok := errors.AsType[*StatusError](err); ok && e.Status == http.StatusNotFound {
-		err = nil
-	}
-	return r, err
+	return get[Reach](ctx, c, "v1/reach", nil)
 }
 
 // Evict evicts a node. If the node is alive, the error is a [*StatusError] of status 409; if it

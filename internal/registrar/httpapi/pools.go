@@ -193,14 +193,10 @@ func (s *survey) samples(now time.Time) []NamedPool {
 func (s *Server) poolJobs(pools []journal.PoolLoad) []PoolJob {
 	var jobs []PoolJob
 	var contexts []Running
-	var isRun map[identity.UUID]bool // Only for nodes that do not say it.
 	for _, p := range pools {
-		if p.IsOld && len(p.Work.Jobs) > 0 && isRun == nil {
-			isRun = s.runningRuns()
-		}
 		for _, j := range p.Work.Jobs {
 			job := PoolJob{
-				Run: j.IsRun || isRun[j.Opener.UUID], Context: j.Context, By: j.Opener.Name, Node: p.Actor.Node.Name,
+				Run: j.IsRun, Context: j.Context, By: j.Opener.Name, Node: p.Actor.Node.Name,
 				Endpoint: j.Endpoint, Since: j.Since, MemoryBytes: j.Memory, Shared: j.IsShared,
 			}
 			if j.CPU != nil {
@@ -215,15 +211,4 @@ func (s *Server) poolJobs(pools []journal.PoolLoad) []PoolJob {
 	}
 	slices.SortStableFunc(jobs, func(a, b PoolJob) int { return a.Since.Compare(b.Since) })
 	return jobs[:min(len(jobs), maxPoolJobs)]
-}
-
-// runningRuns returns the ids of the newest runs that run now.
-func (s *Server) runningRuns() map[identity.UUID]bool {
-	ids := make(map[identity.UUID]bool)
-	if s.cfg.Runs != nil {
-		for _, r := range s.cfg.Runs.Find(journal.RunQuery{Active: true, States: journal.RunRunning, Limit: journal.MaxPage}).Runs {
-			ids[r.ID] = true
-		}
-	}
-	return ids
 }
