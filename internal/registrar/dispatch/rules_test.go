@@ -60,7 +60,9 @@ func TestExchange_Q3_aReturnCountsOnlyForThePresentAssignment(t *testing.T) {
 		first := w.takes(a, id)[0]
 		w.round(returns(first), returns(first))
 		second := w.takes(a, id)[0]
-		w.round(returns(first))
+		if got := w.round(returns(first), wants(b, 1))[1].Assigned; got != nil {
+			w.Fatalf("after a late return, a second node gets %+v", got)
+		}
 		w.takes(b)
 		foreign := second
 		foreign.Node = b.Node
@@ -197,6 +199,8 @@ func TestRequest_Q9_isRemovedWhenItsRunBeginsOrEnds(t *testing.T) {
 	inWorld(t, func(w *world) {
 		runs := w.takes(w.join("a", "job"), w.add(w.withPart), w.add(w.withPart))
 		waiting := w.add(w.withPart)
+		w.add(w.withPart, withID(waiting))
+		w.hasParts(3)
 		start(w.withPart) // It is never sent.
 		w.newTerm()
 		w.pass(2 * keepLoose)
