@@ -85,8 +85,6 @@ func (e *RefusedError) Unwrap() error {
 		return fault.ErrBusy
 	case NoEndpoint:
 		return fault.ErrNoEndpoint
-	case Old:
-		return ErrOld
 	case Invalid, IDReused:
 		return fault.ErrMisuse
 	case NoRoomForKey:
@@ -216,10 +214,8 @@ func (c *Client) Find(ctx context.Context) error {
 		return nil
 	}
 	for timeout := pingTimeout; ctx.Err() == nil; timeout = min(timeout+pingTimeout/2, AnswerTimeout) {
-		a, err := c.send(ctx, Request{IsOld: timeout > pingTimeout}, timeout)
+		_, err := c.send(ctx, Request{}, timeout)
 		switch {
-		case err == nil && a.Refusal == Old:
-			return ErrOld
 		case err == nil:
 			c.setAnswered(time.Now())
 			return nil
@@ -249,10 +245,10 @@ func (c *Client) hasOldRegistrars(ctx context.Context) bool {
 	return errors.Is(err, fault.ErrUnreachable)
 }
 
-// IsComplete reports whether there is a dispatcher, and no registrar is of an earlier release.
+// IsComplete reports whether there is a dispatcher.
 func (c *Client) IsComplete(ctx context.Context) bool {
-	a, err := c.send(ctx, Request{IsOld: true}, AnswerTimeout)
-	return err == nil && a.Refusal == 0 && !a.HasOld
+	a, err := c.send(ctx, Request{}, AnswerTimeout)
+	return err == nil && a.Refusal == 0
 }
 
 // Fit applies the limits of the history to r, and makes it fit into a request.
@@ -289,7 +285,7 @@ func (c *Client) Status(ctx context.Context) (Status, error) {
 // Glance is [Client.Status] for regular samples. The dispatcher answers from its memory, and does not use its store. So
 // it may just have been replaced. The queues lack Actors.
 func (c *Client) Glance(ctx context.Context) (Status, error) {
-	return c.status(ctx, Request{Status: true, IsGlance: true})
+	return c.status(ctx, Request{Status: true, IsSample: true})
 }
 
 func (c *Client) status(ctx context.Context, r Request) (Status, error) {

@@ -48,11 +48,10 @@ type Request struct {
 	Batch    *BatchChange  `cbor:"9,keyasint,omitempty"`
 	Release  *Selection    `cbor:"10,keyasint,omitempty"` // Lets runs begin that are on hold.
 	Status   bool          `cbor:"11,keyasint,omitempty"`
-	// IsOld asks the registrars that are not the dispatcher whether another one is of an earlier release. They answer
-	// only if that is so.
-	IsOld bool `cbor:"12,keyasint,omitempty"`
-	// IsGlance, with Status, asks only for the counts of runs, and for no proof that the term of the dispatcher lasts.
-	IsGlance bool `cbor:"13,keyasint,omitempty"`
+	// Key 12 is in the pings of release 0.4.
+
+	// IsSample, with Status, asks only for the counts of runs, and for no proof that the term of the dispatcher lasts.
+	IsSample bool `cbor:"13,keyasint,omitempty"`
 
 	Claim *journal.Claim `cbor:"14,keyasint,omitempty"`
 	Start *Add           `cbor:"15,keyasint,omitempty"` // An Add that only a dispatcher which checks keys and ids may carry out.
@@ -72,7 +71,7 @@ func (r *Request) IsPing() bool {
 		r.Await == nil && r.Declare == nil && r.Batch == nil && r.Release == nil && !r.Status && r.level() == 0
 }
 
-// An Answer answers a [Request].
+// An Answer answers a [Request]. Release 0.4 has used key 13.
 type Answer struct {
 	Refusal Refusal `cbor:"1,keyasint,omitempty"`
 	Why     string  `cbor:"2,keyasint,omitempty"`  // The text of the refusal.
@@ -83,7 +82,6 @@ type Answer struct {
 	More       bool            `cbor:"5,keyasint,omitempty"`  // That is still under way, and the request must be repeated.
 	Ended      []identity.UUID `cbor:"11,keyasint,omitempty"` // Some of the runs that Count counts.
 	OnTheirWay int             `cbor:"12,keyasint,omitempty"` // How many runs that a Cancel selects may be on their way to nodes.
-	HasOld     bool            `cbor:"13,keyasint,omitempty"` // In the answer to a ping: a registrar is of an earlier release.
 	Data       []byte          `cbor:"6,keyasint,omitempty"`  // Of the part.
 	Holder     *journal.Claim  `cbor:"16,keyasint,omitempty"` // The claim of the key for another run.
 	IsRepeat   bool            `cbor:"17,keyasint,omitempty"` // Run was stored before, possibly by an earlier try of this request.
@@ -106,7 +104,7 @@ const (
 	NoEndpoint                      // The pool that last had the name lacks the endpoint.
 	NotAllowed                      // That pool does not allow the owner.
 	AskNode                         // Only a node with such an actor can tell whether the run is acceptable.
-	Old                             // A registrar is of an earlier release, so nodes keep new runs themselves.
+	_                               // Release 0.4 sends it beside a registrar without a queue.
 	Invalid                         // The request is wrong.
 	NoRoomForKey                    // Idempotency keys have used up their share of the store.
 	KeyReused                       // The key belongs to another request.
@@ -121,7 +119,7 @@ type Add struct {
 	// Checked says that a node has checked the run against a live actor. Pool describes that actor.
 	Checked bool  `cbor:"3,keyasint,omitempty"`
 	Pool    *Pool `cbor:"4,keyasint,omitempty"`
-	// Accepted says that a node has accepted the run earlier, so no limit applies.
+	// Accepted says that a node of release 0.4 has accepted the run earlier, so no limit applies.
 	Accepted bool `cbor:"5,keyasint,omitempty"`
 }
 
@@ -209,8 +207,8 @@ type Want struct {
 	Endpoints []string         `cbor:"4,keyasint,omitempty"` // Those of the Offer that the actor serves for this owner.
 	Lacks     []string         `cbor:"5,keyasint,omitempty"` // The others.
 	Why       string           `cbor:"6,keyasint,omitempty"` // Why it lacks them.
-	// Run, unless it is zero, is the only run that is wanted, because a job waits for it. Dispatchers of earlier releases
-	// send the next one of the line.
+	// Run, unless it is zero, is the only run that is wanted, because a job waits for it. A dispatcher of release 0.4
+	// may send the next one of the line.
 	Run identity.UUID `cbor:"7,keyasint,omitzero"`
 }
 

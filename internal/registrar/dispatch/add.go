@@ -173,7 +173,7 @@ func (s *session) checkRoom(a *queue.Add, pool *queue.Pool) (refused queue.Answe
 }
 
 // status describes the queue.
-func (s *session) status(isGlance bool) *queue.Status {
+func (s *session) status(isSample bool) *queue.Status {
 	status := &queue.Status{Bytes: s.usage.total, Dispatcher: s.cfg.Name}
 	status.MaxBytes, status.Lasts = s.cfg.Room()
 	counts, unserved := s.order.Counts(), s.unserved()
@@ -185,7 +185,7 @@ func (s *session) status(isGlance bool) *queue.Status {
 			oldest = identity.Born(c.Oldest)
 		}
 		actors := 0
-		if !isGlance { // It takes a search of the registry.
+		if !isSample { // It takes a search of the registry.
 			actors = len(s.actorsOf(name))
 		}
 		status.Queues = append(status.Queues, queue.Queue{

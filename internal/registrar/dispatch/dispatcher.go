@@ -28,10 +28,6 @@ type Config struct {
 	Actors func(is func(identity.ActorID) bool) []identity.ActorID
 	// Takers returns whether each live node takes runs from the queue. It leaves out those of which that is not known.
 	Takers func() map[identity.NodeID]bool
-	// HasOld reports whether a live registrar is of a release that keeps no queue.
-	HasOld func() bool
-	// HasNoQueue reports whether HasOld is true, and no term can have stored a run.
-	HasNoQueue func() bool
 	// Room returns how many bytes the waiting runs may take in the store, and whether that outlasts the registrars.
 	Room func() (bytes int64, lasts bool)
 }

@@ -23,7 +23,7 @@ func (w *world) serve() *queue.Client {
 	return &queue.Client{Bus: bus}
 }
 
-func TestGlance_leavesTheStoreAlone(t *testing.T) {
+func TestSample_leavesTheStoreAlone(t *testing.T) {
 	inWorld(t, func(w *world) {
 		c := w.serve()
 		if got, err := c.Glance(w.Context()); err != nil || len(got.Queues) != 1 || w.commits != 0 {

@@ -158,7 +158,7 @@ func (s *session) step(ctx context.Context, calls []*call, changed []identity.UU
 	needsProof := false
 	for _, c := range calls {
 		named = c.appendIDs(named)
-		if !c.IsGlance { // This registrar sends glances, too, so their time may not be that of another clock.
+		if !c.IsSample { // This registrar asks for samples, too, so their time may not be that of another clock.
 			s.chores.heard, needsProof = c.Sent, true
 		}
 	}
@@ -236,7 +236,7 @@ func (s *session) handle(c *call) {
 	case c.Batch != nil:
 		c.answer = s.changeBatch(c.Batch)
 	case c.Status:
-		c.answer.Status = s.status(c.IsGlance)
+		c.answer.Status = s.status(c.IsSample)
 	}
 	for _, p := range c.Declare {
 		s.declare(p)

@@ -27,9 +27,6 @@ func (h *History) queueStore() dispatch.Store {
 // hasOldPeer reports whether a live registrar is known to be of a release without a queue.
 func (h *History) hasOldPeer() bool { return h.peers.state().hasOld }
 
-// hasNoQueue implements [dispatch.Config.HasNoQueue].
-func (h *History) hasNoQueue() bool { return h.peers.state().hasNoQueue }
-
 // mayHaveQueue reports whether a registrar may have stored a queued run. After a lone term, this store alone shows that.
 // A registrar may have had such a term before it met those of an earlier release.
 func (h *History) mayHaveQueue(state *groupState) bool {

@@ -2,8 +2,6 @@ package history
 
 import (
 	"bytes"
-	"context"
-	"errors"
 	"fmt"
 	"log/slog"
 	"strings"
@@ -12,7 +10,6 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 )
 
@@ -189,36 +186,4 @@ func TestHasOldPeer_needsARegistrarWithoutAVersion(t *testing.T) {
 			}
 		}
 	})
-}
-
-func TestQueue_isCalledOldOnlyIfItCanHaveNoRun(t *testing.T) {
-	t.Parallel()
-	for name, c := range map[string]struct {
-		size int
-		runs []*store.Entry
-		want error
-	}{
-		"after an empty lone term": {1, nil, queue.ErrOld},
-		"after a lone term":        {1, entries(waitingRun()), queue.ErrNoDispatcher},
-		"after a term of two":      {2, nil, queue.ErrNoDispatcher},
-	} {
-		t.Run(name, func(t *testing.T) {
-			inGroup(t, c.size, func(w *world, r []*registrar) {
-				w.check(w.lead(r[0]).Commit(w.Context(), c.runs, nil))
-				for _, r := range r {
-					r.stop()
-				}
-				w.regroup(unserved(false))
-				alone := w.restart(r[0])
-				alone.cfg.Actors = func(func(identity.ActorID) bool) []identity.ActorID { return nil }
-				w.check(alone.serveQueue())
-				w.pass(5 * time.Second)
-				ctx, stop := context.WithTimeout(w.Context(), 5*time.Second)
-				defer stop()
-				if err := (&queue.Client{Bus: alone.bus}).Find(ctx); !errors.Is(err, c.want) {
-					t.Errorf("Find = %v, want %v", err, c.want)
-				}
-			})
-		})
-	}
 }
