@@ -155,8 +155,6 @@ func explainBatch(err error) error {
 		return web.Problemf(http.StatusConflict, "ambiguous", "%v", err).WithHint("give the whole id, and an owner in the parameter by")
 	case errors.Is(err, batches.ErrNotQueued):
 		return web.Problemf(http.StatusConflict, CodeNotQueued, "%v", err)
-	case errors.Is(err, batches.ErrTooOld):
-		return web.Problemf(http.StatusNotImplemented, CodeOldRegistrars, "%v", err)
 	case errors.Is(err, batches.ErrInvalid):
 		return web.Problemf(http.StatusBadRequest, "invalid", "%v", err)
 	}

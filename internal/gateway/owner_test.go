@@ -95,7 +95,7 @@ func TestOwner_hasIdempotencyKeysOfTheirOwn(t *testing.T) {
 
 func TestOwner_limitsLeaveRoomForOthers(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, Config{Tokens: people(t), OwnerRequests: 2, OwnerMemory: 6000})
+	w := newRegistered(t, Config{Tokens: people(t), OwnerRequests: 2, OwnerMemory: 6000})
 	text := `"` + strings.Repeat("x", 998) + `"`
 	w.hold("/v1/actors/math/wait", text, as("alice"))
 	w.expect(429, "limits.owner_memory", "POST /v1/actors/math/wait", text, as("alice"))

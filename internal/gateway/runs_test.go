@@ -1,7 +1,6 @@
 package gateway
 
 import (
-	"context"
 	"encoding/json"
 	"errors"
 	"io"
@@ -14,7 +13,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	tokens "github.com/tandem-actors/tandem/internal/base/keys"
 	"github.com/tandem-actors/tandem/internal/job/runs"
-	"github.com/tandem-actors/tandem/internal/registrar/daemon"
+	"github.com/tandem-actors/tandem/internal/registrar/registrartest"
 	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -23,20 +22,7 @@ import (
 // a program in Go, so the gateway's node does.
 func newRegistered(t *testing.T, cfg Config) *world {
 	t.Helper()
-	const free = "127.0.0.1:0"
-	ctx, stop := context.WithCancel(context.Background())
-	url, ended := make(chan string, 1), make(chan error, 1)
-	go func() {
-		defer close(url)
-		ended <- daemon.Registrar(ctx, daemon.Config{HTTP: free, NATSListen: free, Gossip: free, Fresh: true, StopGrace: testkit.Timeout, Ready: func(r daemon.Ready) error { url <- r.NATSURL; return nil }})
-	}()
-	t.Cleanup(func() {
-		stop()
-		if err := <-ended; err != nil {
-			t.Error(err)
-		}
-	})
-	w := &world{T: t, join: <-url}
+	w := &world{T: t, join: registrartest.Start(t)}
 	w.far, w.near = w.node(cluster.Config{Name: "far", Join: w.join}), w.node(cluster.Config{Name: "near", Join: w.join})
 	manager, err := runs.NewManager(w.near, runs.Limits{}, slog.New(slog.DiscardHandler))
 	if err != nil {

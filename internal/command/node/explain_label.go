@@ -44,7 +44,7 @@ func describeAt(c *httpapi.Client) func(context.Context, batches.Ref) (batches.B
 	}}
 	return func(ctx context.Context, ref batches.Ref) (b batches.Batch, err error) {
 		s, err := finder.Find(ctx, ref)
-		if errors.Is(err, batches.ErrTooOld) { // Lists cannot find the last digits of an id.
+		if errors.Is(err, batches.ErrNoDigits) { // Lists cannot find the last digits of an id.
 			ref.Kind = batches.KindLabel
 			s, err = finder.Find(ctx, ref)
 		}

@@ -13,11 +13,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tandem-actors/tandem/discovery"
 	"github.com/tandem-actors/tandem/internal/command/cli"
-	"github.com/tandem-actors/tandem/internal/registrar/natsapi"
+	"github.com/tandem-actors/tandem/internal/registrar/registrartest"
 	"github.com/tandem-actors/tandem/internal/testkit"
-	"github.com/tandem-actors/tandem/journal"
 	"github.com/tandem-actors/tandem/transport"
 	"github.com/tandem-actors/tandem/transport/broker"
 )
@@ -80,33 +78,6 @@ func TestCommands_sayThatNoRegistrarRuns(t *testing.T) {
 			t.Errorf("node %s exits %d, prints %q", args, code, stderr)
 		}
 	}
-}
-
-// startRegistry starts a broker with a registrar until the test ends.
-func startRegistry(t *testing.T) (url string) {
-	t.Helper()
-	b, err := broker.Start(t.Context(), broker.Config{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = b.Close() })
-	bus, err := transport.Dial(testkit.Soon(t), transport.DialConfig{URL: b.URL()})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = bus.Close() })
-	r, err := discovery.NewRegistrar(t.Context(), discovery.RegistrarConfig{Bus: bus})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = r.Close(context.Background()) })
-	if _, err = natsapi.Serve(bus, r, ""); err == nil {
-		_, err = (&journal.Locator{Bus: bus, Known: r.Known}).Serve()
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	return b.URL()
 }
 
 // Errors of this host are not reported as an unreachable cluster.
@@ -205,3 +176,6 @@ func TestRun_waitsForTheCluster(t *testing.T) {
 		t.Errorf("node run exits %d, want %d", got, cli.OK)
 	}
 }
+
+// startRegistry starts a registrar until the test ends.
+func startRegistry(t *testing.T) (url string) { return registrartest.Start(t) }

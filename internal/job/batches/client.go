@@ -47,8 +47,6 @@ func (c Client) Change(ctx context.Context, s Selection, change Change) (Batch, 
 	set, err := c.Queue.ChangeBatch(ctx, queue.BatchChange{ID: s.ID, Owner: s.OnlyBy, Limit: change.AtOnce, Paused: change.Paused})
 	restricts := change.Paused != nil && *change.Paused || change.AtOnce != nil && *change.AtOnce > 0
 	switch {
-	case errors.Is(err, queue.ErrOld):
-		return Batch{}, errorf(ErrTooOld, "%s cannot be paused or limited: %v", s.Name(), err)
 	case errors.Is(err, cluster.ErrNotFound) && restricts:
 		return Batch{}, errorf(ErrNotQueued, "%s cannot be paused or limited: its runs have ended, or were not queued", s.Name())
 	case err != nil && !errors.Is(err, cluster.ErrNotFound):
@@ -89,11 +87,7 @@ func (c Client) Release(ctx context.Context, r Release) (int, error) {
 		}
 		s.Batch = batch.ID
 	}
-	n, err := c.Queue.Release(ctx, s)
-	if errors.Is(err, queue.ErrOld) {
-		err = errorf(ErrTooOld, "%v", err)
-	}
-	return n, err
+	return c.Queue.Release(ctx, s)
 }
 
 // maxAtOnce is how many runs are being canceled or queued at a time.

@@ -162,7 +162,7 @@ func TestFind_saysWhatALabelStandsFor(t *testing.T) {
 		{Ref{Text: ids[0].String(), Kind: KindID, By: "bob"}, Selection{}, ErrUnknown},
 		{Ref{Text: none.String()}, Selection{}, ErrUnknown},
 		{Ref{Text: "20301231", Kind: KindLabel}, Selection{ID: ids[7], OnlyBy: "alice"}, nil},
-		{Ref{Text: "20301231"}, Selection{}, ErrTooOld},
+		{Ref{Text: "20301231"}, Selection{}, ErrNoDigits},
 		{Ref{}, Selection{}, ErrInvalid},
 	} {
 		tt.ref.Me = "alice"

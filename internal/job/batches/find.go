@@ -9,7 +9,6 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/base/hedge"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/queue"
@@ -33,32 +32,24 @@ const (
 
 // A Finder finds and counts batches.
 type Finder struct {
-	// List is used if no registrar answers questions about batches, or if Queue is nil.
+	// List also answers all questions about batches if Queue and Local are nil.
 	List  runs.Lister
 	Queue *queue.Client
 	// Local, unless it is nil, answers in place of the registrars.
 	Local *Source
 }
 
-// ask asks a registrar. Those of earlier releases only list runs, so then ask reads their lists.
+// ask asks a registrar.
 func (f Finder) ask(ctx context.Context, q question) (a answer, err error) {
-	if f.Local != nil {
+	switch {
+	case f.Local != nil:
 		return f.Local.answer(ctx, q)
+	case f.Queue == nil:
+		return (&Source{List: f.List}).answer(ctx, q)
 	}
-	if f.Queue != nil {
-		limited, stop := context.WithTimeout(ctx, answerTimeout)
-		defer stop()
-		q.ID = identity.New()
-		data, err := hedge.Ask(limited, f.Queue.Bus, subject(f.Queue.Realm), queue.Marshal(q), slowAnswer)
-		switch {
-		case err == nil:
-			err = queue.Unmarshal(data, &a)
-			return a, err
-		case limited.Err() != nil:
-			return a, cmp.Or(context.Cause(ctx), errorf(cluster.ErrUnreachable, "no registrar has answered a question about batches within %v", answerTimeout))
-		}
-	}
-	return (&Source{List: f.List}).answer(ctx, q)
+	q.ID = identity.New()
+	err = runs.Ask(ctx, f.Queue, runs.TopicBatches, answerTimeout, q, &a)
+	return a, err
 }
 
 // A doubt often passes within doubtTimeout, as after the start of a registrar.
@@ -230,7 +221,7 @@ func (f Finder) askQueue(ctx context.Context, s Selection) (queue.Batch, error) 
 	ctx, stop := context.WithTimeoutCause(ctx, queueTimeout, queue.ErrNoDispatcher)
 	defer stop()
 	b, err := f.Queue.ChangeBatch(ctx, queue.BatchChange{ID: s.ID, Owner: s.OnlyBy})
-	if errors.Is(err, queue.ErrOld) || errors.Is(err, cluster.ErrNotFound) {
+	if errors.Is(err, cluster.ErrNotFound) {
 		return queue.Batch{}, nil
 	}
 	return b, err

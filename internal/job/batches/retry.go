@@ -91,11 +91,8 @@ func (c Client) Retry(ctx context.Context, s Selection, me string, r Retry) (Ret
 	if len(f.runs) > 0 {
 		owner = f.runs[0].owner
 	}
-	// Only the queue of the registrars keeps two requests with one id from making two runs.
 	open, err := c.Queue.ChangeBatch(ctx, queue.BatchChange{ID: s.ID, Owner: owner})
-	if errors.Is(err, queue.ErrOld) {
-		return Retried{}, errorf(ErrTooOld, "the runs of %s cannot be repeated: %v", s.Name(), err)
-	} else if err != nil && !errors.Is(err, cluster.ErrNotFound) {
+	if err != nil && !errors.Is(err, cluster.ErrNotFound) {
 		return Retried{}, err
 	}
 	x := &retrier{client: runs.Client{Node: c.node}, Retry: r, atOnce: open.Limit, env: make(map[string]string), isUsed: make(map[string]bool)}

@@ -1,7 +1,6 @@
 package batches
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -10,8 +9,8 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/hedge"
-	"github.com/tandem-actors/tandem/internal/base/namespace"
 	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -34,18 +33,13 @@ type answer struct {
 const (
 	maxQuestions  = 128         // How many a registrar works on at a time. Further ones wait in its connection.
 	answerTimeout = time.Minute // Long enough to count millions of runs.
-	slowAnswer    = time.Second // After this time, a node asks the other registrars, too.
 )
-
-func subject(realm string) string {
-	return namespace.Of(cmp.Or(realm, identity.DefaultRealm)) + "api.batches"
-}
 
 // Serve answers the questions of nodes from s until stop is called. The functions of s must not fail.
 func Serve(bus journal.Bus, realm string, s Source) (stop func(), err error) {
 	serving, cancel := context.WithCancel(context.Background())
 	var answers singleflight.Group
-	unsubscribe, err := hedge.Serve(bus, subject(realm), maxQuestions, func(data []byte) []byte {
+	unsubscribe, err := hedge.Serve(bus, runs.Subject(realm, runs.TopicBatches), maxQuestions, func(data []byte) []byte {
 		shared, _, _ := answers.Do(string(data), func() (any, error) { return s.serve(serving, data), nil })
 		encoded, _ := shared.([]byte)
 		return encoded
@@ -84,7 +78,7 @@ func (s *Source) answer(ctx context.Context, q question) (a answer, err error) {
 	case !journal.IsID(q.Digits):
 		err = errors.New("an empty question about batches")
 	case s.Batches == nil:
-		err = errorf(ErrTooOld, "no registrar answers that finds a batch by its last digits; those of earlier releases need its whole id")
+		err = ErrNoDigits
 	default:
 		a.IDs, a.Doubt = s.Batches(q.Digits)
 	}

@@ -23,10 +23,10 @@ func (m *Manager) startAssigned(ctx context.Context, f *flight, a *queue.Assignm
 	if a.Want < 0 || a.Want >= len(f.places) || len(f.places[a.Want]) == 0 { // The dispatcher will ask about the run.
 		return
 	}
-	t := &assignment{f.places[a.Want][0], a.Run.Moves}
+	t := &assignment{f.places[a.Want][0], a.Run.Moves, a.Run.Since, a.Waiting.Private}
 	f.places[a.Want] = f.places[a.Want][1:]
 	request, err := Client{Node: m.node}.requestOf(ctx, &a.Waiting)
-	s := start{ID: a.Run.ID, Actor: t.seeker.actor.ID(), Spec: request.Spec, Past: past{a.Run.Since, a.Run.Moves + queue.NodeMoves, a.Waiting.Private}}
+	s := start{ID: a.Run.ID, Actor: t.seeker.actor.ID(), Spec: request.Spec}
 	m.mu.Lock()
 	m.taker.held[s.ID] = true
 	m.taker.busy[t.seeker.pool]++
@@ -55,7 +55,7 @@ func (m *Manager) startAssigned(ctx context.Context, f *flight, a *queue.Assignm
 	run.State = journal.RunFailed
 	run.Reason = fmt.Sprintf("never begun: %v", err)
 	run.Ended = time.Now().UTC()
-	run.Moves, run.To = s.Past.Moves, identity.NodeID{}
+	run.Moves, run.To = t.moves+queue.NodeMoves, identity.NodeID{}
 	m.noteEnd(t, journal.RunRecord{Run: run, NoArgs: true, Partial: true})
 }
 
@@ -98,6 +98,9 @@ func useWorker(r *run, by string) (done func()) {
 	return repeat(revokeAfter, r, func() { p.Revoke(r.id, job.Owner(by)) })
 }
 
+// goneTimeout is how long one question of awaitGone waits.
+const goneTimeout = 30 * time.Second
+
 // awaitGone returns when nothing is left of the work of r, which has a group and has ended with err. Its end lets the
 // next run of the group begin, so it must not come while that work may go on.
 func (m *Manager) awaitGone(r *run, err error) {
@@ -107,7 +110,7 @@ func (m *Manager) awaitGone(r *run, err error) {
 	for p := r.taken.seeker.pool; p != nil && p.HasWorker(r.id) && sleep.For(m.stopped, findPause) == nil; {
 	}
 	for r.taken.seeker.pool == nil && m.stopped.Err() == nil {
-		ctx, stop := context.WithTimeout(m.stopped, settleTimeout)
+		ctx, stop := context.WithTimeout(m.stopped, goneTimeout)
 		_, err := m.node.StopID(ctx, r.id.String(), context.Cause(r.ctx))
 		stop()
 		if err == nil || errors.Is(err, cluster.ErrNotFound) && !errors.Is(err, cluster.ErrUnreachable) {
@@ -141,5 +144,15 @@ func repeat(pause time.Duration, r *run, f func()) (stop func()) {
 		defer mu.Unlock()
 		timer.Stop()
 		timer = nil
+	}
+}
+
+// mayPass reports whether the reason for the refusal err may pass, or another actor may not have it.
+func mayPass(err error) bool {
+	switch job.Ended(job.Spec{}, err, false).Code {
+	case job.CodeBusy, job.CodeDraining, job.CodeActorNotFound, job.CodeEndpointNotFound, job.CodeUnreachable:
+		return true
+	default:
+		return false
 	}
 }

@@ -22,9 +22,6 @@ func (m *Manager) attach(ctx context.Context, c *cluster.Child[journal.Run, clus
 		r = m.fromLog(a.ID)
 	}
 	if r == nil {
-		if run, ok := m.findStored(ctx, a.ID); ok {
-			err = m.relayAttach(ctx, c, run, a.View)
-		}
 		return none, err
 	}
 	m.awaitBegin(ctx, r)
@@ -32,14 +29,14 @@ func (m *Manager) attach(ctx context.Context, c *cluster.Child[journal.Run, clus
 	defer m.countReader(r, a.View, -1)
 	at, state := m.newCursor(r, a.View), m.state(r)
 	at.wasQueued = r.taken != nil && state.State == journal.RunQueued
-	if err := c.Started(ctx, m.asOwn(state)); err != nil {
+	if err := c.Started(ctx, state); err != nil {
 		return none, err
 	}
 	reading, left := context.WithCancel(ctx)
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	defer left()
-	s := sender{m: m, r: r, to: c, at: at, isPaced: a.Paced, answers: make(chan struct{}, 1)}
+	s := sender{m: m, r: r, to: c, at: at, answers: make(chan struct{}, 1)}
 	wg.Go(func() {
 		defer left()
 		for _, err := range c.All(reading) { // This loop ends when the reader leaves.
@@ -82,7 +79,6 @@ type sender struct {
 	r       *run
 	to      *cluster.Child[journal.Run, cluster.None, update]
 	at      cursor
-	isPaced bool // The reader answers offers.
 	pace    pace
 	answers chan struct{} // Has a token when the reader has answered an offer.
 }
@@ -97,12 +93,12 @@ func (s *sender) step(ctx context.Context) (wait <-chan struct{}, err error) {
 	}
 	logged := s.m.findLogged(s.r.id, &next, &s.at)
 	size := next.size() + logged.size
-	if s.isPaced && !s.pace.allows(size) {
+	if !s.pace.allows(size) {
 		s.at.at = before
 		s.pace.grant(size)
 		return s.answers, s.to.Send(ctx, update{Offer: size})
 	}
-	release, err := s.m.reserveCopy(ctx, size, s.isPaced)
+	release, err := s.m.reserveCopy(ctx, size)
 	if err != nil {
 		return nil, err
 	}
@@ -168,7 +164,7 @@ func (m *Manager) next(r *run, c *cursor) (next update, changed <-chan struct{})
 	defer m.mu.Unlock()
 	switch {
 	case r.hasLeft, c.wasQueued && !r.isOnItsWay(): // The reader attaches again, and so learns that the run has begun.
-		next.End, next.Moved = &End{Run: m.asOwn(r.Run)}, true
+		next.End, next.Moved = &End{Run: r.Run}, true
 	// Once the run is over, frames beyond c.to are sent as well, so that its End never comes with output missing.
 	case c.at < r.output.last && (c.at < c.to || r.Run.IsOver()):
 		before := c.at

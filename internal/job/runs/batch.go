@@ -49,7 +49,7 @@ func FindBatch(ctx context.Context, list Lister, batch identity.UUID, owner stri
 	switch {
 	case len(found.Runs) > 0:
 		return found.Runs[0], true, nil
-	case err == nil && found.Doubt != "" && !found.Oldest.IsZero(): // Registrars without a history have no batches.
+	case err == nil && found.Doubt != "":
 		err = &refusalError{fmt.Sprintf("%v was not found, but may be a batch: %s", batch, found.Doubt), cluster.ErrUnreachable}
 	}
 	return newest, false, err
@@ -83,18 +83,20 @@ func WithoutRepeated(all []journal.Run) []journal.Run {
 // [cluster.ErrUnreachable] if some runs may go on. It is a [*SilentError] if a node is the reason.
 func (c Client) CancelBatch(ctx context.Context, batch identity.UUID, owner, reason string) (canceled int, err error) {
 	request := batchCancellation{Batch: batch, Owner: owner, Reason: reason, Kill: c.Kill, Wave: cmp.Or(c.Wave, identity.New())}
-	awaitQueue := c.beginCancelStored(ctx, request.kept(identity.ActorID{}))
+	awaitQueue := c.beginCancelStored(ctx, request.kept())
 	var nodes []identity.NodeID
 	var queueErr error
 	silent := make(map[identity.NodeID]bool)
-	// Runs move while they are canceled, so the rounds go on until one finds nothing new. The first needs only one page
+	// Runs begin while others are canceled, so the rounds go on until one finds nothing new. The first needs only one page
 	// of the list, because queued runs are the newest, and does not wait until that is free of doubt.
 	q := journal.RunQuery{Batch: batch, By: owner, Active: true, Limit: journal.MaxPage}
 	list, err := c.List(ctx, q)
 	for round := 0; ; round++ {
 		before := canceled
 		for _, run := range list.Runs {
-			nodes = append(nodes, nodesOf(&run)...)
+			if !IsStored(&run) {
+				nodes = append(nodes, run.Node)
+			}
 		}
 		if list.Doubt != "" { // The list may lack runs.
 			nodes = append(nodes, list.Keepers...)
@@ -102,8 +104,7 @@ func (c Client) CancelBatch(ctx context.Context, batch identity.UUID, owner, rea
 		// Queued runs come first. Otherwise they would take the workers that the others free.
 		for _, request.OnlyQueued = range []bool{true, false} {
 			nodes = slices.DeleteFunc(oldestFirst(nodes), func(n identity.NodeID) bool { return silent[n] })
-			answer := c.cancelBatchOn(ctx, nodes, request, silent)
-			canceled, nodes = canceled+answer.Runs, append(nodes, answer.Elsewhere...)
+			canceled += c.cancelBatchOn(ctx, nodes, request, silent)
 		}
 		if round == 0 {
 			var stored queue.Answer
@@ -123,7 +124,7 @@ func (c Client) CancelBatch(ctx context.Context, batch identity.UUID, owner, rea
 		}
 		if list, err = ListAll(ctx, c.List, q); hasLeftovers(&list, silent) { // They have been added since, or are on their way.
 			var stored queue.Answer
-			stored, queueErr = c.cancelStored(ctx, request.kept(identity.ActorID{}))
+			stored, queueErr = c.cancelStored(ctx, request.kept())
 			canceled += stored.Count
 			_ = sleep.For(ctx, time.Duration(round)*findPause) // The next round notices the end of ctx.
 		}
@@ -131,7 +132,7 @@ func (c Client) CancelBatch(ctx context.Context, batch identity.UUID, owner, rea
 	err = cmp.Or(err, queueErr)
 	if len(silent) > 0 {
 		what := fmt.Sprintf("%d runs of batch %s were canceled, but others", canceled, journal.Short(batch))
-		kept := c.keep(ctx, what, request.kept(identity.ActorID{}), slices.Collect(maps.Keys(silent))...)
+		kept := c.keep(ctx, what, request.kept(), slices.Collect(maps.Keys(silent))...)
 		if ctx.Err() == nil {
 			kept.Doubt = err
 			return canceled, kept
@@ -147,30 +148,17 @@ func hasLeftovers(list *journal.RunList, silent map[identity.NodeID]bool) bool {
 }
 
 // cancelBatchOn sends request to all nodes at once, and adds up their answers. It adds the nodes that fail to silent.
-func (c Client) cancelBatchOn(ctx context.Context, nodes []identity.NodeID, request batchCancellation, silent map[identity.NodeID]bool) (sum batchCanceled) {
+func (c Client) cancelBatchOn(ctx context.Context, nodes []identity.NodeID, request batchCancellation, silent map[identity.NodeID]bool) (sum int) {
 	var mu sync.Mutex // Guards sum and silent.
 	var wg sync.WaitGroup
 	for _, node := range nodes {
 		wg.Go(func() {
 			manager := c.Node.Service(node, service)
-			send := func(request batchCancellation) (batchCanceled, error) {
-				answer, err := cancelKept.Call(ctx, manager, request)
-				if manager.Refused(err, cluster.ErrNoEndpoint) {
-					return cancelBatch.Call(ctx, manager, request)
-				}
-				return answer, err
-			}
-			answer, err := send(request)
-			if job.IsBadArgument(err) { // The manager is of an earlier release.
-				plain := request
-				plain.Wave = identity.UUID{}
-				answer, err = send(plain)
-			}
+			answer, err := cancelBatch.Call(ctx, manager, request)
 			mu.Lock()
 			defer mu.Unlock()
-			sum.Runs, sum.Elsewhere = sum.Runs+answer.Runs, append(sum.Elsewhere, answer.Elsewhere...)
-			// A manager of an earlier release has no batches, and a node to which a run was offered may have no manager.
-			if err != nil && !manager.Refused(err, cluster.ErrNoEndpoint) && !manager.Refused(err, cluster.ErrNotFound) {
+			sum += answer.Runs
+			if err != nil && !manager.Refused(err, cluster.ErrNotFound) { // A node without a manager has no runs.
 				silent[node] = true
 			}
 		})
@@ -199,15 +187,9 @@ func (m *Manager) cancelBatch(ctx context.Context, b batchCancellation) (answer 
 	}
 	m.awaitFlight(ctx)
 	m.mu.Lock()
-	m.cancelQueued(m.queue.runs, isMeant, stop)
 	for _, r := range m.all {
 		if (r.isOnItsWay() || !b.OnlyQueued && r.Run.State == journal.RunRunning) && isMeant(r) {
 			stop(r)
-		}
-	}
-	for _, d := range m.queue.left {
-		if node := d.run.Run.Node; isMeant(d.run) && !slices.Contains(answer.Elsewhere, node) {
-			answer.Elsewhere = append(answer.Elsewhere, node)
 		}
 	}
 	m.mu.Unlock()

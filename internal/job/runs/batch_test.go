@@ -129,7 +129,7 @@ func TestCancelBatch_countsWhatAKillEndsAfterACancel(t *testing.T) {
 		cancel := func(kill bool) int {
 			ctx, stop := context.WithTimeout(f.as("alice"), time.Second)
 			defer stop()
-			return f.cancelBatchOn(ctx, []identity.NodeID{a.ID().Node}, batchCancellation{Batch: batch, Kill: kill}, make(map[identity.NodeID]bool)).Runs
+			return f.cancelBatchOn(ctx, []identity.NodeID{a.ID().Node}, batchCancellation{Batch: batch, Kill: kill}, make(map[identity.NodeID]bool))
 		}
 		cancel(false)
 		if first, second := cancel(true), cancel(true); first != 1 || second != 0 {

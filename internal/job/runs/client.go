@@ -97,37 +97,7 @@ func (e *refusalError) Unwrap() error { return e.why }
 // *refusalError if it is busy or draining, so that Start may try another.
 func (c Client) startOn(ctx context.Context, node identity.NodeID, p *cluster.Portal, spec job.Spec) (journal.Run, error) {
 	me, _ := cluster.Self(ctx)
-	run, err := c.call(ctx, node, start{ID: me.UUID, Actor: p.ID(), Spec: spec})
-	if isTooNew(err) && spec.Repeats != (identity.UUID{}) {
-		spec.Repeats = identity.UUID{}
-		run, err = c.call(ctx, node, start{ID: me.UUID, Actor: p.ID(), Spec: spec})
-	}
-	if isTooNew(err) && spec.Key != (journal.Hash{}) { // The claim holds without the key in the run's record.
-		spec.Key, spec.Request = journal.Hash{}, journal.Hash{}
-		run, err = c.call(ctx, node, start{ID: me.UUID, Actor: p.ID(), Spec: spec})
-	}
-	if isTooNew(err) && spec.Kill { // The timeout then leaves time to clean up.
-		spec.Kill = false
-		run, err = c.call(ctx, node, start{ID: me.UUID, Actor: p.ID(), Spec: spec})
-	}
-	if !isTooNew(err) {
-		return run, err
-	}
-	if spec.Label != "" || spec.Batch != (identity.UUID{}) {
-		err = fmt.Errorf("node %v is of an earlier release, which has no labels and batches: %w", node, err)
-	}
-	return run, job.Refuse("", err)
-}
-
-// isTooNew reports whether a manager has refused a start because it does not know some of its fields.
-func isTooNew(err error) bool {
-	bad, ok := errors.AsType[*cluster.BadMessage](err)
-	return ok && bad.What == "argument" && bad.Endpoint == string(startRun)
-}
-
-// call sends s to the manager on node. Its errors are those of startOn.
-func (c Client) call(ctx context.Context, node identity.NodeID, s start) (journal.Run, error) {
-	me, _ := cluster.Self(ctx)
+	s := start{ID: me.UUID, Actor: p.ID(), Spec: spec}
 	manager := c.Node.Service(node, service)
 	// The call gets an id of its own, because me.UUID is that of the run. WithLateMessages returns a run that has
 	// started even if ctx is canceled meanwhile.
@@ -230,7 +200,7 @@ func (c Client) relocate(ctx context.Context, run *journal.Run, err error) bool 
 	// Registrars learn a moment later where a queued run has gone, or that it is lost.
 	for deadline := time.Now().Add(findTimeout); ; {
 		now, err := c.Find(ctx, run.ID.String())
-		if err == nil && (now.IsOver() || now.Node != run.Node && now.Moves >= run.Moves) {
+		if err == nil && (now.IsOver() || now.Moves > run.Moves || now.Node != run.Node && now.Moves == run.Moves) {
 			*run = now
 			return true
 		}
@@ -246,9 +216,9 @@ func (c Client) Cancel(ctx context.Context, run journal.Run, reason string) (jou
 	return c.cancel(ctx, run, cancellation{ID: run.ID, Reason: reason, Kill: c.Kill})
 }
 
-// cancel sends request to the manager of run, and follows the run if that has moved.
+// cancel sends request to the manager of run, and follows the run if its node returns it.
 func (c Client) cancel(ctx context.Context, run journal.Run, request cancellation) (journal.Run, error) {
-	keep := func() error { return c.keep(ctx, "run "+journal.Short(run.ID), request.kept(), nodesOf(&run)...) }
+	keep := func() error { return c.keep(ctx, "run "+journal.Short(run.ID), request.kept(), run.Node) }
 	for !run.IsOver() {
 		var unnoted error // Why the run may wait again, if its node returns it.
 		if run, unnoted = c.cancelUnbegun(ctx, run, &request); run.IsOver() {
@@ -296,7 +266,7 @@ func (c Client) cancelUnbegun(ctx context.Context, run journal.Run, request *can
 }
 
 // IsInDoubt reports whether nobody knows if run goes on, or how it has ended. That includes a run that is lost without a
-// time of its end, as registrars of earlier releases list those of silent nodes.
+// time of its end, as after a restore.
 func IsInDoubt(run *journal.Run) bool {
 	return run.State == journal.RunUnknown || run.State == journal.RunLost && run.Ended.IsZero()
 }
@@ -306,10 +276,6 @@ func (c Client) cancelAt(ctx context.Context, run journal.Run, request cancellat
 	manager := c.Node.Service(run.Node, service)
 	now, err := cancelRun.Call(ctx, manager, request)
 	switch {
-	case (request.Kill || request.Wave != identity.UUID{}) && job.IsBadArgument(err): // The manager is of an earlier release.
-		request.Kill = false
-		request.Wave = identity.UUID{}
-		return cancelRun.Call(ctx, manager, request)
 	case manager.Refused(err, cluster.ErrBusy):
 		return Client{Node: c.Node, Kill: request.Kill}.cancelWork(ctx, run, request.Reason)
 	case errors.As(err, new(*cluster.LinkLost)): // Its node may have stalled, and be back soon.

@@ -3,10 +3,12 @@ package runs
 import (
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
-	"time"
 
+	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/journal"
@@ -14,9 +16,6 @@ import (
 
 // A manager tells the queue which pools its node has. So the queue can check and accept runs for them while no node is
 // up.
-
-// oldPause is how often a manager asks registrars of an earlier release whether they have been updated.
-const oldPause = 30 * time.Second
 
 // Declare tells the queue of the registrars about a pool of this node that is starting or has changed. It does not wait.
 func (m *Manager) Declare(p queue.Pool) {
@@ -43,29 +42,37 @@ func (m *Manager) declareAll() {
 		pools := slices.Collect(maps.Values(m.pools))
 		m.mu.Unlock()
 		if _, err := q.Ask(m.stopped, queue.Request{Declare: pools}); err != nil {
-			pause := retryPause
-			if errors.Is(err, queue.ErrOld) {
-				pause = oldPause
-			}
-			_ = sleep.For(m.stopped, pause) // The next round notices the stop.
+			_ = sleep.For(m.stopped, retryPause) // The next round notices the stop.
 			signal(m.poolsChanged)
 		}
 	}
 }
 
-// storeRun stores a run that this node has checked or accepted in the queue of the registrars. The errors are those of
-// [Client.Queue].
-func (m *Manager) storeRun(ctx context.Context, r *movingRun, isAccepted bool) (journal.Run, error) {
-	c := Client{Node: m.node}
-	add, err := c.prepareAdd(ctx, r)
-	if err != nil {
-		return journal.Run{}, err
+// submit checks a run against a live actor, and adds it to the queue in the name of the caller.
+func (m *Manager) submit(ctx context.Context, s submission) (run journal.Run, err error) {
+	if err := checkSpec(&s.Spec); err != nil {
+		return run, err
 	}
-	add.Checked, add.Accepted = true, isAccepted
+	if p := m.pool(s.Actor.UUID); p != nil {
+		if err := p.Admit(ctx); err != nil {
+			return run, err
+		}
+	}
+	if err := m.declared.check(ctx, m.node.Portal(s.Actor), s.Spec.Wanted()); err != nil {
+		return run, err
+	}
+	next := addition{ID: s.ID, By: caller(ctx).Name, Actor: s.Actor.Name, Spec: s.Spec, IsPrivate: m.isPrivate(s.Actor), IsChecked: true}
 	m.mu.Lock()
-	if p, ok := m.pools[r.Actor]; ok && !isAccepted {
-		add.Pool = &p
+	if p, ok := m.pools[s.Actor.Name]; ok {
+		next.Pool = &p
 	}
 	m.mu.Unlock()
-	return c.add(ctx, add)
+	run, err = Client{Node: m.node}.add(ctx, &next)
+	switch {
+	case errors.As(err, new(*DoubtError)): // This is the one error after which the client is in doubt.
+		return run, &cluster.LinkLost{Peer: identity.NodeID{Name: "the registrars"}, Why: queue.ErrUnanswered.Error()}
+	case errors.Is(err, queue.ErrNoDispatcher):
+		return run, fmt.Errorf("%w: %v", cluster.ErrBusy, err) //nolint:errorlint // A client must take it for a refusal.
+	}
+	return run, err
 }

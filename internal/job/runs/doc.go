@@ -15,23 +15,15 @@
 // A queued run waits in the store of the registrars, and a manager takes it from there when it has a worker. Package
 // dispatch has the rules of that queue, which the tests of this package prove.
 //
-// Registrars of earlier releases keep no queue. A run then waits in the memory of a manager, which starts it like any
-// client on the node of a free worker, and moves it to another manager when it drains. R1, R3 and R6 are about that.
-//
 // # Rules
 //
 // The name of each rule's test has its number.
 //
-//	R1  A queued run begins once at most. A manager refuses a handover whose
-//	    ticket it has denied.
-//	R2  A cancel follows a run that is just starting or moving. After the cancel
+//	R2  A cancel follows a run that is just starting. After the cancel
 //	    has returned, the run does not begin.
-//	R3  A queued run begins or moves only after the registrars have confirmed its
-//	    offer.
 //	R4  A cancel that cannot reach a node fails, and the registrars keep it. The
 //	    node applies it before it begins another queued run.
 //	R5  A kept cancel applies once, to the runs that the node has at that moment.
-//	R6  A manager does not end a run that a silent node may have.
 //	R7  A run of a batch is accepted only when the registrars list it.
 //	R8  The cancel of a batch fails if a list may lack some of its runs.
 //
@@ -43,11 +35,9 @@
 // log.go writes output to package runlog, and record.go reports to the registrars.
 //
 // seek.go finds workers for the runs that the registrars offer, take.go takes them, and declare.go tells the queue of
-// the node's pools. relay.go serves clients that look for a queued run on a node.
+// the node's pools. relay.go lets the cancels of package cluster find queued runs.
 //
-// Package runqueue decides what happens to runs in memory, and queue.go carries that out. attempt.go starts such a run,
-// and drain.go moves them, each after offer.go has told the registrars. ticket.go finds out who has a run if an answer
-// is lost. kept.go has both ends of a cancel for a silent node.
+// kept.go has both ends of a cancel for a silent node.
 //
 // [Client] is in client.go, submit.go, stored.go, reader.go, peek.go, replay.go, key.go and batch.go.
 package runs

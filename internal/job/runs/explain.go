@@ -2,12 +2,8 @@ package runs
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"slices"
-	"strings"
 
-	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -51,32 +47,5 @@ func (c Client) Explain(ctx context.Context, id string) (*journal.Explanation, e
 	if c.Owner == "" {
 		return c.Node.Journal().Explain(ctx, id)
 	}
-	x, err := c.Node.Journal().ExplainFor(ctx, id, c.Owner)
-	if errors.Is(err, errors.ErrUnsupported) {
-		return c.explainAmongAll(ctx, id)
-	}
-	return x, err
-}
-
-// explainAmongAll is Explain for registrars of earlier releases. They search the work of everyone, and take all cancels
-// with one id for one. So only what the subject was told itself is certain.
-func (c Client) explainAmongAll(ctx context.Context, id string) (*journal.Explanation, error) {
-	if run, _ := c.lookUpRun(ctx, id); run != nil && journal.IsOwnedBy(run.By, c.Owner) {
-		return run.Explain(), nil
-	}
-	x, err := c.Node.Journal().Explain(ctx, id)
-	switch {
-	case errors.Is(err, cluster.ErrNotFound), errors.Is(err, cluster.ErrMisuse):
-	case err != nil:
-		return nil, err
-	case ExplanationFor(c.Owner, x) != nil:
-		hidePath(x)
-		if !strings.HasPrefix(x.Reason, "canceled by "+x.Origin.String()) {
-			x.Origin, x.Cause = identity.ActorID{}, ""
-		}
-		x.Trace, x.TraceURL = journal.TraceID{}, ""
-		return x, nil
-	}
-	text := fmt.Sprintf("nothing is known about %q in the work of %s; registrars of an earlier release may need the whole id", id, c.Owner)
-	return nil, &refusalError{text, cluster.ErrNotFound}
+	return c.Node.Journal().ExplainFor(ctx, id, c.Owner)
 }

@@ -5,7 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
+	"maps"
 	"math"
 	"slices"
 	"strings"
@@ -74,17 +74,6 @@ func (c Client) self(ctx context.Context) identity.ActorID {
 	return c.Node.ID()
 }
 
-// nodesOf returns the nodes that may have run.
-func nodesOf(run *journal.Run) []identity.NodeID {
-	if IsStored(run) {
-		return nil
-	}
-	if run.To == (identity.NodeID{}) {
-		return []identity.NodeID{run.Node}
-	}
-	return []identity.NodeID{run.To, run.Node}
-}
-
 // StopOwner is [cluster.Node.StopOwner], and also leaves the cancel with the registrars for the runs of silent nodes.
 // It also cancels the runs of owner in the queue of the registrars, and returns them as requests.
 func (c Client) StopOwner(ctx context.Context, owner, reason string) ([]journal.Target, error) {
@@ -128,15 +117,7 @@ func (c Client) cause(reason string) (cause error) {
 func (c Client) cancelSilent(ctx context.Context, owner, reason string) error {
 	q := journal.RunQuery{By: owner, Active: true, Limit: math.MaxInt32}
 	ctx = context.WithoutCancel(ctx) // The search for the work may have used up the time. Each list has a deadline.
-	list, err := c.Node.Journal().FindRuns(ctx, q)
-	if errors.Is(err, cluster.ErrUnreachable) { // The registrars are away, or know no runs.
-		if _, err := c.Node.LocateOwner(ctx, owner); err != nil {
-			return err
-		}
-		if list, err = c.Node.Journal().FindRuns(ctx, q); errors.Is(err, cluster.ErrUnreachable) {
-			return nil
-		}
-	}
+	list, err := c.List(ctx, q)
 	isSilent := func(r journal.Run) bool { return r.State == journal.RunUnknown }
 	if (err != nil || list.Doubt != "") && !slices.ContainsFunc(list.Runs, isSilent) {
 		list, err = ListAll(ctx, c.List, q)
@@ -144,7 +125,7 @@ func (c Client) cancelSilent(ctx context.Context, owner, reason string) error {
 	var nodes []identity.NodeID
 	for _, run := range list.Runs {
 		if isSilent(run) {
-			nodes = append(nodes, nodesOf(&run)...)
+			nodes = append(nodes, run.Node)
 		}
 	}
 	if len(nodes) == 0 {
@@ -158,94 +139,56 @@ func (c Client) cancelSilent(ctx context.Context, owner, reason string) error {
 	return silent
 }
 
+const (
+	keepApplied    = 4 * time.Minute // How long a manager remembers a kept cancel at least.
+	catchUpTimeout = time.Second     // How long it waits for its kept cancels.
+)
+
 // TakeCancels implements [journal.CancelTaker].
 func (m *Manager) TakeCancels(cancels []journal.KeptCancel) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, c := range cancels {
 		// Each registrar sends it, and a repeat must not reach runs that were added since.
-		if m.applied.get(c.ID) == unseen && m.stopped.Err() == nil {
+		if m.applied[c.ID].IsZero() && m.stopped.Err() == nil {
 			m.apply(&c)
-			m.cancels++
 		}
-		m.applied.set(c.ID, taken, time.Now())
+		m.applied[c.ID] = time.Now()
 	}
+	maps.DeleteFunc(m.applied, func(_ identity.UUID, at time.Time) bool { return time.Since(at) > keepApplied })
 }
 
-// catchUp takes the cancels that were kept for this node, before it accepts a new run of a batch. Otherwise an earlier
-// cancel of that batch would end the run. It asks at most once in offerTimeout: no cancel is kept for a node that has
-// just answered.
-func (m *Manager) catchUp(ctx context.Context) error {
+// catchUp fetches the cancels that were kept for this node, before it takes queued runs. Otherwise an earlier cancel of a
+// batch would end the runs that were added since. No cancel is kept for a node that has just answered.
+func (m *Manager) catchUp(ctx context.Context) {
 	m.mu.Lock()
-	asked := time.Now()
-	before := m.cancels
-	isRecent := time.Since(m.caughtUp) < offerTimeout
+	isRecent := time.Since(m.caughtUp) < catchUpTimeout
 	m.mu.Unlock()
 	if isRecent {
-		return nil
+		return
 	}
-	limited, stop := context.WithTimeout(ctx, offerTimeout)
+	ctx, stop := context.WithTimeout(ctx, catchUpTimeout)
 	defer stop()
-	err := m.node.Journal().Confirm(limited)
+	if m.node.Journal().Confirm(ctx) != nil { // The registrars also deliver the cancels by themselves.
+		return
+	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	switch {
-	case m.cancels != before && time.Since(asked) >= offerTimeout: // The node has stalled, so the cancel may be the later one.
-		return fmt.Errorf("%w: this node is taking cancels that it has missed", cluster.ErrBusy)
-	case err == nil: // After an error, announce tells the client if the registrars are away.
-		m.caughtUp = asked
-	}
-	return context.Cause(ctx)
+	m.caughtUp = time.Now()
 }
 
 // apply cancels the runs that c selects. m.mu is held.
 func (m *Manager) apply(c *journal.KeptCancel) {
 	request := cancellation{Reason: c.Reason, Kill: c.Kill, By: cmp.Or(c.By, m.node.ID()), Wave: cmp.Or(c.Wave, c.ID)}
 	why := request.cause(m.stopped)
-	running, queued := m.all, m.queue.runs
-	if c.Run != (identity.UUID{}) { // Many such cancels may come at once, so they must not each go through all runs.
-		running, queued = only(running, c.Run), only(queued, c.Run)
-	}
-	isMeant := func(r *run) bool { return c.Selects(&r.Run) }
-	m.cancelQueued(queued, isMeant, func(r *run) { r.stop(why) })
-	for _, r := range running {
-		if !isMeant(r) || r.Run.State != "" && r.Run.IsOver() {
+	for _, r := range m.all {
+		if !c.Selects(&r.Run) || r.Run.State != "" && r.Run.IsOver() {
 			continue
 		}
 		if r.ctx.Err() != nil && why.Kill {
 			m.working.Go(func() { m.kill(m.stopped, r, why) })
 		}
 		r.stop(why)
-	}
-	var left []journal.Run // These have moved while the cancel was on its way.
-	for _, r := range queued {
-		if r.hasLeft && isMeant(r) {
-			left = append(left, r.Run)
-		}
-	}
-	if len(left) > 0 {
-		m.working.Go(func() { m.follow(left, request) })
-	}
-}
-
-// only returns the part of runs with that id.
-func only(runs map[identity.UUID]*run, id identity.UUID) map[identity.UUID]*run {
-	if r := runs[id]; r != nil {
-		return map[identity.UUID]*run{id: r}
-	}
-	return nil
-}
-
-// follow leaves request with the registrars for the nodes to which runs have moved.
-func (m *Manager) follow(runs []journal.Run, request cancellation) {
-	cancels := make([]journal.KeptCancel, len(runs))
-	for i, run := range runs {
-		request.ID = run.ID
-		cancels[i] = request.kept()
-		cancels[i].ID, cancels[i].Node = identity.New(), run.Node
-	}
-	if err := m.node.Journal().KeepCancels(m.stopped, cancels); err != nil {
-		m.log.Warn("run not canceled", slog.String("run", runs[0].ID.String()), slog.String("error", fmt.Sprintf("it has just moved to node %v: %v", runs[0].Node, err)))
 	}
 }
 

@@ -7,8 +7,7 @@ type Limits struct {
 	Runs   int // How many may run at once. The same number of ended runs is kept.
 	Queued int // How many may wait for a worker.
 	Output int // Bytes of output that are kept for each run.
-	// Memory is the bytes for the output and results of all runs. The arguments of running ones may take as much again,
-	// and so may the queued runs.
+	// Memory is the bytes for the output and results of all runs. The arguments of running ones may take as much again.
 	Memory int
 
 	OwnerRuns int // How many runs one owner may have running. Zero means no limit.

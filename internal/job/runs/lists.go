@@ -18,28 +18,16 @@ func (m *Manager) Runs() []journal.Run {
 			all = append(all, r.listed())
 		}
 	}
-	for id, r := range m.queue.runs {
-		if started := m.all[id]; r.waiting != nil && (started == nil || started.Run.State == "") {
-			all = append(all, r.listed())
-		}
-	}
 	return all
 }
 
-// RunsWith returns those of Runs that have one of the ids, without copying the others. It adds the runs that a queue
-// has just handed over, so that registrars do not declare them lost.
+// RunsWith returns those of Runs that have one of the ids, without copying the others.
 func (m *Manager) RunsWith(ids []identity.UUID) (found []journal.Run) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, id := range ids {
 		if r := m.all[id]; r != nil && r.Run.State != "" {
 			found = append(found, r.listed())
-		} else if r := m.queue.runs[id]; r != nil && r.waiting != nil {
-			found = append(found, r.listed())
-		} else if r := m.all[id]; r != nil && r.ticket != (identity.UUID{}) {
-			pending := r.Run
-			pending.State, pending.Moves = journal.RunQueued, 0 // The sender's report stays in force.
-			found = append(found, pending)
 		} else if m.taker.held[id] { // The manager has forgotten it before the registrars have its end.
 			for _, e := range m.taker.ended {
 				if e.record.Run.ID == id {

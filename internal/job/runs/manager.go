@@ -37,7 +37,7 @@ type Manager struct {
 	declared      declared
 	stopped       context.Context // Done after Stop.
 	stop          context.CancelFunc
-	working       sync.WaitGroup      // For the goroutine of each run, of each attempt to start one, and of a drain.
+	working       sync.WaitGroup      // For the goroutine of each run, seeker and stand-in.
 	copies        *semaphore.Weighted // Bytes of large messages on their way to readers.
 	poolsChanged  chan struct{}
 	stopExchanges func()     // Ends the exchanges with the queue, and its notices.
@@ -48,38 +48,30 @@ type Manager struct {
 	ended     []*run // The runs of all that are over, oldest first.
 	args      int    // Bytes of the arguments of runs whose work has not ended.
 	store     store
-	queue     memoryQueue
 	taker     *taker
 	pools     map[string]queue.Pool         // By name; see Declare.
 	standIns  map[queue.Selection]time.Time // Until when each waits for a cancel.
-	tickets   tickets
-	applied   tickets       // Has the ids of the kept cancels that were applied lately.
-	cancels   int           // How many kept cancels were applied.
-	caughtUp  time.Time     // When catchUp last asked for them, and got an answer.
-	isCutOff  bool          // The registrars have not confirmed the last offer.
-	readers   int           // The number of readers of all runs.
-	noReaders chan struct{} // nil until Stop; then it gets a token when the last reader leaves.
+	applied   map[identity.UUID]time.Time   // When each kept cancel has last arrived.
+	caughtUp  time.Time                     // When catchUp last asked for them, and got an answer.
+	readers   int                           // The number of readers of all runs.
+	noReaders chan struct{}                 // nil until Stop; then it gets a token when the last reader leaves.
 }
 
 // A run is the state of one run in its Manager.
 type run struct {
 	id          identity.UUID
-	ctx         context.Context         // Of the work, or of the wait in the queue.
+	ctx         context.Context         // Of the work.
 	stop        context.CancelCauseFunc // Cancels it.
 	begun       chan struct{}           // Closed when the actor has taken the work.
-	done        chan struct{}           // Closed when the work has ended, or the run has left the queue.
+	done        chan struct{}           // Closed when the work has ended.
 	err         error                   // Why the work did not begin. It may be read after done is closed.
-	inbox       chan delivery           // Input for the work; nil in the queue.
+	inbox       chan delivery           // Input for the work.
 	inputClosed chan struct{}           // Closed when the work takes no more input.
 	isFunction  bool                    // The endpoint was called. Only the goroutine of the work uses this.
 
 	taken *assignment // Nil unless the run is from the queue of the registrars. It is queued until it has begun.
 
-	// These are for the queue in memory. A run that starts becomes a new run with the same id, usually in another manager.
-	waiting *waiting        // nil unless the run is in the queue.
-	hasLeft bool            // The run was queued here, and Run says where it is now.
-	to      identity.NodeID // The node to which the queued run is offered, as the registrars may know.
-	ticket  identity.UUID   // Of the start, if the run has come from a queue.
+	hasLeft bool // The node has returned it to the queue.
 
 	private bool               // Arguments, result and output stay out of the history.
 	record  *journal.RunRecord // What all of its records have in common; nil after the last one.
@@ -119,13 +111,12 @@ func NewManager(n *cluster.Node, limits Limits, log *slog.Logger, options ...Opt
 	m.pools = make(map[string]queue.Pool)
 	m.standIns = make(map[queue.Selection]time.Time)
 	m.poolsChanged = make(chan struct{}, 1)
-	m.queue.wake = make(chan struct{}, 1)
+	m.applied = make(map[identity.UUID]time.Time)
 	for _, change := range options {
 		change(m)
 	}
 	err := n.Offer(service, startRun.Serve(m.start), attachRun.Serve(m.attach), sendToRun.Serve(m.send), cancelRun.Serve(m.cancel),
-		queueRun.Serve(m.submit), adoptRuns.Serve(m.adopt), settleRuns.Serve(m.settle), hasLog.Serve(m.hasLog),
-		cancelBatch.Serve(m.relayBatchCancel), cancelKept.Serve(m.cancelBatch), peekRun.Serve(m.peek))
+		queueRun.Serve(m.submit), hasLog.Serve(m.hasLog), cancelBatch.Serve(m.cancelBatch), peekRun.Serve(m.peek))
 	if err != nil {
 		return nil, err
 	}
@@ -156,16 +147,14 @@ func (m *Manager) start(ctx context.Context, s start) (journal.Run, error) {
 	}
 	isListed := true
 	if err == nil && ctx.Err() == nil {
-		_, isListed = m.announce(ctx, r)
+		isListed = m.announce(ctx, r)
 	}
 	if ctx.Err() != nil { // The caller will not learn of the run. That includes the time that announce has taken.
 		err = context.Cause(ctx)
-		if s.Ticket == (identity.UUID{}) { // With a ticket, it asks later.
-			r.stop(err)
-			select {
-			case <-r.done:
-			case <-time.After(abandonWait):
-			}
+		r.stop(err)
+		select {
+		case <-r.done:
+		case <-time.After(abandonWait):
 		}
 	}
 	run := m.state(r)
@@ -189,14 +178,13 @@ func (m *Manager) admit(ctx context.Context, by string, s *start, t *assignment)
 		return nil, fmt.Errorf("%w: only a queued run can have a priority, a group or a limit", cluster.ErrMisuse)
 	}
 	isLent := t != nil && t.seeker.isLent() // A drain waits for a job that waits for the run.
-	leaving, private := m.isLeaving() && !isLent, s.Past.Private || m.isPrivate(s.Actor)
+	leaving := m.isLeaving() && !isLent
+	private := t != nil && t.isPrivate || m.isPrivate(s.Actor)
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	switch running := len(m.all) - len(m.ended); {
 	case leaving || m.stopped.Err() != nil:
 		return nil, cluster.ErrDraining
-	case m.tickets.get(s.Ticket) != unseen:
-		return nil, errSettled
 	case m.all[s.ID] != nil && t != nil && m.all[s.ID].Run.IsOver(): // A run from a backup has been released.
 		m.forget(m.all[s.ID])
 	case m.all[s.ID] != nil:
@@ -212,13 +200,14 @@ func (m *Manager) admit(ctx context.Context, by string, s *start, t *assignment)
 	r := &run{
 		argSize: size,
 		begun:   make(chan struct{}), done: make(chan struct{}), inbox: make(chan delivery), inputClosed: make(chan struct{}),
-		unattended: s.Spec.Unattended, output: m.store.open(), ticket: s.Ticket, private: private, first: new(journal.RunRecord), taken: t,
+		unattended: s.Spec.Unattended, output: m.store.open(), private: private, first: new(journal.RunRecord), taken: t,
 	}
-	m.describe(r, s.ID, s.Actor, by, &s.Spec, s.Past)
+	m.describe(r, s, by)
 	if t != nil {
 		r.Run.State, r.Run.Stored = journal.RunQueued, true
+		r.Run.Since = t.queued.UTC()
+		r.Run.Moves = t.moves + queue.NodeMoves
 	}
-	m.tickets.set(s.Ticket, pending, time.Now())
 	ctx, release := limit(m.node.As(detached(ctx), by, s.ID), &s.Spec)
 	r.ctx, r.stop = context.WithCancelCause(ctx)
 	m.all[s.ID] = r
@@ -294,7 +283,6 @@ func (m *Manager) begin(r *run) {
 	if r.Run.Since.IsZero() { // It was not queued.
 		r.Run.Since = r.Run.Begun
 	}
-	m.tickets.set(r.ticket, taken, r.Run.Begun)
 	m.node.Journal().Add(new(r.Run.Event()))
 	m.reportBegin(r)
 	m.resetUnattended(r)
@@ -331,11 +319,6 @@ func (m *Manager) finish(r *run, end End, isRefused bool, err error) {
 	m.args -= r.argSize
 	if r.Run.State == "" { // The actor never took the work, so start returns the error.
 		r.err = err
-		result := failed
-		if isRefused {
-			result = refused
-		}
-		m.tickets.set(r.ticket, result, time.Now())
 		m.forget(r)
 		m.mu.Unlock()
 		return
@@ -415,9 +398,6 @@ func (m *Manager) find(id identity.UUID) (*run, error) {
 	if r := m.all[id]; r != nil && r.Run.State != "" {
 		return r, nil
 	}
-	if r := m.queue.runs[id]; r != nil {
-		return r, nil
-	}
 	return nil, &UnknownError{ID: id.String()}
 }
 
@@ -437,23 +417,19 @@ func (m *Manager) state(r *run) journal.Run {
 	return r.Run
 }
 
-// cancel cancels a run, and returns when its work has ended. If the run has left the queue, the result says where it
-// is.
+// cancel cancels a run, and returns when its work has ended. If the node has returned the run, the result has no node.
 func (m *Manager) cancel(ctx context.Context, c cancellation) (journal.Run, error) {
 	r, err := m.findArriving(ctx, c.ID)
 	if err != nil {
-		if run, ok := m.findStored(ctx, c.ID); ok {
-			return m.relayCancel(ctx, run, c)
-		}
 		return journal.Run{}, err
 	}
 	why := c.cause(ctx)
 	r.stop(why)
 	err = m.awaitCanceled(ctx, r, why)
-	return m.asOwn(m.state(r)), err
+	return m.state(r), err
 }
 
-// awaitCanceled returns when r, which was canceled with why, has ended or has left the queue.
+// awaitCanceled returns when r, which was canceled with why, has ended or was returned.
 func (m *Manager) awaitCanceled(ctx context.Context, r *run, why *cluster.Canceled) error {
 	if why.Kill && !errors.Is(context.Cause(r.ctx), why) { // Another cancel was first, or the timeout.
 		m.kill(ctx, r, why)

@@ -358,11 +358,9 @@ func TestManager_drainWaitsForResultThatNoRegistrarHas(t *testing.T) {
 // Registrars store what a node lists, so a list may say no more than a record.
 func TestManager_listsNoFailureTextOfPrivateRun(t *testing.T) {
 	inWorld(t, Limits{}, func(w *world) {
-		spec := job.Spec{Endpoint: "burst", Arg: []byte("1"), Unattended: Forever}
-		run, err := w.call(w.as("alice"), w.far.ID().Node, start{ID: identity.New(), Actor: w.actor.ID(), Spec: spec, Past: past{Private: true}})
-		if err != nil {
-			w.Fatal(err)
-		}
+		d := w.offer("burst", 0)
+		d.heard()
+		run := d.run
 		const text = "out of numbers"
 		if _, end := w.read(run, View{}, time.Minute); !strings.Contains(end.Run.Reason, text) {
 			w.Errorf("a reader learns %q", end.Run.Verdict())

@@ -63,11 +63,9 @@ func (e *End) setOutcome(err error) (wave identity.UUID) {
 		r.State, r.Reason = journal.RunOK, e.Exit.Warning()
 	case err == nil:
 		r.State = journal.RunOK
-	case isLate, errors.Is(err, errWaitedTooLong):
+	case isLate:
 		// This comes before the cancel, because a timeout also cancels the work.
 		r.State, r.Reason = journal.RunDeadline, err.Error()
-	case errors.Is(err, errInDoubt):
-		r.State, r.Reason = journal.RunLost, err.Error()
 	case c != nil:
 		first := c.Origin() // Name who began the cancel, not who passed it on.
 		r.State = journal.RunCanceled

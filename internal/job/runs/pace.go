@@ -2,7 +2,6 @@ package runs
 
 import (
 	"context"
-	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/journal"
@@ -35,13 +34,9 @@ func (p *pace) allows(size int) bool {
 // grant records that the reader has handled all messages, and asks for one of that size.
 func (p *pace) grant(size int) { *p = pace{granted: size} }
 
-// unpacedTimeout is how long a message to a reader of an earlier release holds up others. Such a reader gets no offers,
-// so it may leave a message waiting for any time.
-const unpacedTimeout = 10 * time.Second
-
 // reserveCopy waits until the manager has room for its copy of a message of that size. The caller calls release when the
 // message is sent.
-func (m *Manager) reserveCopy(ctx context.Context, size int, isPaced bool) (release func(), err error) {
+func (m *Manager) reserveCopy(ctx context.Context, size int) (release func(), err error) {
 	if size <= Large {
 		return func() {}, nil
 	}
@@ -49,15 +44,7 @@ func (m *Manager) reserveCopy(ctx context.Context, size int, isPaced bool) (rele
 	if err := m.copies.Acquire(ctx, weight); err != nil {
 		return nil, err
 	}
-	if isPaced {
-		return func() { m.copies.Release(weight) }, nil
-	}
-	timer := time.AfterFunc(unpacedTimeout, func() { m.copies.Release(weight) })
-	return func() {
-		if timer.Stop() {
-			m.copies.Release(weight)
-		}
-	}, nil
+	return func() { m.copies.Release(weight) }, nil
 }
 
 // A Room is the memory of a reader for messages of more than [Large] bytes.

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -96,37 +95,5 @@ func TestAttach_sendsLargeMessagesOnlyIntoRoom(t *testing.T) {
 	inEmptyWorld(t, func(w *world) {
 		defer w.withLogs(dir, Limits{Memory: 64 << 10})()
 		read(w, "xxxxxx", 7)
-	})
-}
-
-// Readers of earlier releases answer no offers. They get all, and hold up others only for a while.
-func TestAttach_servesReadersWithoutOffers(t *testing.T) {
-	t.Parallel()
-	inWorld(t, Limits{Output: 16 << 20}, func(w *world) {
-		w.spawnLarge()
-		run := w.start("large", 12, Forever)
-		time.Sleep(time.Minute)
-		var wg sync.WaitGroup
-		defer wg.Wait()
-		wg.Go(func() {
-			frames := 0
-			last, err := w.open(w.Context(), run.Node, attachment{ID: run.ID}, Reader{
-				Attached: func(journal.Run) error { return pause(w.Context(), 10*time.Minute) },
-				Frame:    func(Frame) error { frames++; return nil },
-			})
-			if err != nil || frames != 12 || last.size() != 1<<20+2 {
-				w.Errorf("got %d frames and a result of %d bytes, %v", frames, last.size(), err)
-			}
-		})
-		all := w.manager.limits.copies()
-		time.Sleep(unpacedTimeout / 2)
-		if w.manager.copies.TryAcquire(all) {
-			w.Error("a message that waits for its reader is not counted")
-		}
-		time.Sleep(unpacedTimeout)
-		if !w.manager.copies.TryAcquire(all) {
-			w.Fatal("a reader without offers holds up the others for ever")
-		}
-		w.manager.copies.Release(all)
 	})
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// peekRun returns output that exists already. Managers of earlier releases lack it.
+// peekRun returns output that exists already.
 const peekRun = cluster.Func[attachment, glimpse]("peek")
 
 // maxGlimpse is how many bytes of frames a glimpse has at most.
@@ -24,7 +24,7 @@ type glimpse struct {
 
 // Peek is [Client.Attach] with [View.NoFollow], for readers that ask again and again. Its result has only the Run, and it
 // calls only r.Frame and r.Gap. It leaves no events and does not keep an unattended run going, unless it has to attach: for
-// a large frame, or if the manager lacks the run or is of an earlier release.
+// a large frame, or if the manager lacks the run.
 func (c Client) Peek(ctx context.Context, run journal.Run, v View, r Reader) (End, error) {
 	v.NoFollow = true
 	for to := uint64(math.MaxUint64); run.Kept && !IsStored(&run); {

@@ -28,15 +28,10 @@ const (
 	attachRun = cluster.Task[attachment, journal.Run, cluster.None, update, cluster.None]("attach")
 	sendToRun = cluster.Func[input, bool]("send")
 	cancelRun = cluster.Func[cancellation, journal.Run]("cancel")
-
-	// Managers of earlier releases lack these.
-	queueRun    = cluster.Func[submission, journal.Run]("queue")
-	adoptRuns   = cluster.Func[transfer, cluster.None]("adopt")
-	settleRuns  = cluster.Func[inquiry, fate]("settle")
-	hasLog      = cluster.Func[identity.UUID, bool]("has-log")
-	cancelBatch = cluster.Func[batchCancellation, batchCanceled]("cancel-batch")
-	// cancelKept is cancelBatch for a client that cancels the queue of the registrars itself.
-	cancelKept = cluster.Func[batchCancellation, batchCanceled]("cancel-kept")
+	queueRun  = cluster.Func[submission, journal.Run]("queue")
+	hasLog    = cluster.Func[identity.UUID, bool]("has-log")
+	// cancelBatch reaches only the runs that the node has.
+	cancelBatch = cluster.Func[batchCancellation, batchCanceled]("cancel-kept")
 )
 
 // Forever is the [job.Spec.Unattended] of a run that needs no reader.
@@ -121,44 +116,6 @@ type start struct {
 	ID    identity.UUID
 	Actor identity.ActorID
 	Spec  job.Spec
-	// Ticket and Past are set if the run was queued, and the caller is the manager that hands it over.
-	Ticket identity.UUID `cbor:",omitzero"`
-	Past   past          `cbor:",omitzero"`
-}
-
-// A past is what a queued run takes along to another manager.
-type past struct {
-	Since   time.Time
-	Moves   int  // Including this one.
-	Private bool `cbor:",omitempty"` // The run's pool keeps arguments out of the history.
-}
-
-// A transfer hands queued runs over to another manager, which takes all or none. Without runs, it only asks whether the
-// manager is ready for some.
-type transfer struct {
-	Ticket identity.UUID
-	Runs   []movingRun `cbor:",omitempty"`
-	// Flush delays the answer until registrars know where the runs are. They would count as lost if the sender left
-	// before.
-	Flush bool `cbor:",omitempty"`
-}
-
-// A movingRun is a queued run in a transfer.
-type movingRun struct {
-	ID    identity.UUID
-	By    string
-	Actor string
-	Spec  job.Spec
-	Past  past
-	Trace traceContext `cbor:",omitzero"`
-}
-
-// An inquiry asks what has become of a start or a transfer whose answer was lost. If that has not arrived yet, the
-// manager will refuse it.
-type inquiry struct {
-	Ticket identity.UUID
-	Run    identity.UUID `cbor:",omitzero"`  // Of a start.
-	Cancel *cancellation `cbor:",omitempty"` // Applies if the start still waits for its actor.
 }
 
 // A submission asks for a queued run in the name of the caller.
@@ -181,7 +138,7 @@ type View struct {
 type attachment struct {
 	ID   identity.UUID
 	View View
-	// The reader answers each offer with a message; see [Large]. Managers of earlier releases refuse that.
+	// The reader answers each offer with a message; see [Large]. Managers of release 0.4 need it set.
 	Paced bool `cbor:",omitempty"`
 }
 
@@ -190,7 +147,7 @@ type update struct {
 	Frames  block  `cbor:",omitzero"`
 	Dropped uint64 `cbor:",omitempty"` // How many frames before these are no longer kept.
 	End     *End   `cbor:",omitempty"`
-	Moved   bool   `cbor:",omitempty"` // The queued run has started or moved. End.Run says where to attach next.
+	Moved   bool   `cbor:",omitempty"` // The queued run has begun or waits again. End.Run says where to attach next.
 	Offer   int    `cbor:",omitempty"` // The size of the next message, which waits for the reader's answer.
 }
 
@@ -223,7 +180,7 @@ type input struct {
 type cancellation struct {
 	ID     identity.UUID
 	Reason string `cbor:",omitempty"`
-	Kill   bool   `cbor:",omitempty"` // Managers of earlier releases refuse that, and the following fields.
+	Kill   bool   `cbor:",omitempty"`
 	// A manager that passes a cancel on names its canceller and its wave.
 	By   identity.ActorID `cbor:",omitzero"`
 	Wave identity.UUID    `cbor:",omitzero"`
@@ -245,17 +202,16 @@ type batchCancellation struct {
 	Reason     string `cbor:",omitempty"`
 	Kill       bool   `cbor:",omitempty"`
 	OnlyQueued bool   `cbor:",omitempty"`
-	// Wave is the id of the cancel. Managers of earlier releases refuse it, and use the id of the batch.
+	// Wave is the id of the cancel.
 	Wave identity.UUID `cbor:",omitzero"`
 }
 
-// kept returns b as a cancel of by, in the form that registrars take.
-func (b *batchCancellation) kept(by identity.ActorID) journal.KeptCancel {
-	return journal.KeptCancel{Batch: b.Batch, Owner: b.Owner, By: by, Reason: b.Reason, Kill: b.Kill, Wave: b.Wave}
+// kept returns b in the form that registrars take.
+func (b *batchCancellation) kept() journal.KeptCancel {
+	return journal.KeptCancel{Batch: b.Batch, Owner: b.Owner, Reason: b.Reason, Kill: b.Kill, Wave: b.Wave}
 }
 
 // A batchCanceled is the answer to a batchCancellation. It comes when the canceled runs have ended.
 type batchCanceled struct {
-	Runs      int               // How many runs were canceled.
-	Elsewhere []identity.NodeID `cbor:",omitempty"` // The nodes to which runs of the batch have just moved.
+	Runs int // How many runs were canceled.
 }

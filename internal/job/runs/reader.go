@@ -9,7 +9,6 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
-	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -75,20 +74,11 @@ func (c Client) Attach(ctx context.Context, run journal.Run, v View, r Reader) (
 // isGone reports whether the manager of run no longer has it in memory.
 func isGone(run journal.Run) bool { return run.IsOver() && !run.Kept }
 
-// attachAt attaches r at the manager on node, and returns the last message.
-func (c Client) attachAt(ctx context.Context, node identity.NodeID, id identity.UUID, v View, r Reader) (update, error) {
-	end, err := c.open(ctx, node, attachment{ID: id, View: v, Paced: true}, r)
-	if job.IsBadArgument(err) { // The manager is of an earlier release.
-		return c.open(ctx, node, attachment{ID: id, View: v}, r)
-	}
-	return end, err
-}
-
 // answerGrace is how long a reader that leaves still waits for the first answer of the manager.
 const answerGrace = 2 * time.Second
 
-// open is one attempt of attachAt.
-func (c Client) open(ctx context.Context, node identity.NodeID, a attachment, r Reader) (end update, err error) {
+// attachAt attaches r at the manager on node, and returns the last message.
+func (c Client) attachAt(ctx context.Context, node identity.NodeID, id identity.UUID, v View, r Reader) (end update, err error) {
 	if ctx.Err() != nil {
 		return end, context.Cause(ctx)
 	}
@@ -104,6 +94,7 @@ func (c Client) open(ctx context.Context, node identity.NodeID, a attachment, r 
 		}
 	})()
 	manager := c.Node.Service(node, service).WithBuffer(cluster.Buffer{Size: window, Overrun: cluster.OverrunBlocks})
+	a := attachment{ID: id, View: v, Paced: true}
 	began := false
 	_, failure := attachRun.Open(opening, manager, a, func(_ context.Context, s *attached, now journal.Run) error {
 		opened() // From now on, a done ctx ends the stream instead of canceling the context.

@@ -80,23 +80,22 @@ func (d *details) end(run journal.Run) End {
 }
 
 // describe fills in what a new run r says about itself, except for its state.
-func (m *Manager) describe(r *run, id identity.UUID, actor identity.ActorID, by string, spec *job.Spec, p past) {
-	p.Private = r.private
-	r.id, r.record = id, recordOf(id, actor, by, spec, p)
+func (m *Manager) describe(r *run, s *start, by string) {
+	r.id = s.ID
+	r.record = recordOf(s.ID, s.Actor, by, &s.Spec, r.private)
 	r.Run = r.record.Run
 	r.Run.Node = m.node.ID().Node
 	r.Run.Kept = true
 	r.Run.Summary = ""
 }
 
-// recordOf returns the record of a new run, without a state and a node.
-func recordOf(id identity.UUID, actor identity.ActorID, by string, spec *job.Spec, p past) *journal.RunRecord {
+// recordOf returns the record of a new run, without a state, a time and a node.
+func recordOf(id identity.UUID, actor identity.ActorID, by string, spec *job.Spec, isPrivate bool) *journal.RunRecord {
 	record := &journal.RunRecord{Key: spec.Key, Request: spec.Request, NoArgs: true, Run: journal.Run{
 		ID: id, Actor: actor, Endpoint: spec.Endpoint, By: by,
-		Label: spec.Label, Batch: spec.Batch, Repeats: spec.Repeats, Since: p.Since.UTC(), Moves: p.Moves,
-		Priority: spec.Priority, Group: spec.Group,
+		Label: spec.Label, Batch: spec.Batch, Repeats: spec.Repeats, Priority: spec.Priority, Group: spec.Group,
 	}}
-	if p.Private {
+	if isPrivate {
 		return record
 	}
 	record.Run.Summary = summaryOf(spec)
@@ -153,7 +152,7 @@ func summaryOf(s *job.Spec) string {
 func (r *run) currentRecord() journal.RunRecord {
 	record := *r.record
 	record.Run = r.Run
-	record.Run.Summary, record.Run.To = r.record.Run.Summary, r.to
+	record.Run.Summary = r.record.Run.Summary
 	return record
 }
 
@@ -217,7 +216,7 @@ func (r *run) publicReason() string {
 // listed returns the state of r for registrars, which store it if they have no record yet.
 func (r *run) listed() journal.Run {
 	listed := r.Run
-	listed.Reason, listed.To = r.publicReason(), r.to
+	listed.Reason = r.publicReason()
 	if r.isOnItsWay() { // The entry of the queue has the request, and must stay in force.
 		listed.Moves = 0
 	}
@@ -238,29 +237,18 @@ func (o *output) lastFrames() (frames []journal.RunFrame) {
 	return slices.Clip(frames[max(0, len(frames)-journal.MaxRecordFrames):])
 }
 
-// announce waits briefly until registrars list the new run r, so that its client finds it. It returns the first
-// state of r.
+// announce waits briefly until registrars list the new run r, so that its client finds it.
 //
 // A list decides whether a batch has ended, and where its cancel goes. So for a new run of a batch, announce waits for
 // half of the registrars. isListed is false if they have not answered.
-func (m *Manager) announce(ctx context.Context, r *run) (first journal.Run, isListed bool) {
+func (m *Manager) announce(ctx context.Context, r *run) (isListed bool) {
 	m.mu.Lock()
 	record := *r.first
 	r.first = nil
 	m.mu.Unlock()
-	isListed = true
-	if record.Run.Batch != (identity.UUID{}) && r.ticket == (identity.UUID{}) {
-		isListed = m.node.Journal().Confirm(ctx, record) == nil
-	} else {
-		m.node.Journal().Announce(ctx, record)
+	if record.Run.Batch != (identity.UUID{}) {
+		return m.node.Journal().Confirm(ctx, record) == nil
 	}
-	record.Run.Summary = ""
-	return record.Run, isListed
-}
-
-// flush waits briefly until registrars have stored the records of this node.
-func (m *Manager) flush(ctx context.Context) {
-	ctx, stop := context.WithTimeout(ctx, flushTimeout)
-	defer stop()
-	_ = m.node.Journal().AwaitReports(ctx) // Registrars of earlier releases store none.
+	m.node.Journal().Announce(ctx, record)
+	return true
 }

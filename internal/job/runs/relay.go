@@ -3,87 +3,22 @@ package runs
 import (
 	"cmp"
 	"context"
-	"sync"
 	"time"
 
-	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/fault"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// Clients of earlier releases, and the cancels of package cluster, look for a queued run on a node. A manager relays
-// what they ask to the queue of the registrars.
+// The cancels of package cluster look for work on nodes. So a manager opens a request that stands for queued runs, and
+// passes its cancel on to the queue.
 
 const (
 	standInFor  = 10 * time.Second // How long a stand-in waits for a cancel.
 	maxStandIns = 1024
 )
-
-// findStored returns a run that this manager lacks if it is from the queue of the registrars, and may be there or
-// elsewhere.
-func (m *Manager) findStored(ctx context.Context, id identity.UUID) (run journal.Run, ok bool) {
-	run, err := Client{Node: m.node}.Find(ctx, id.String())
-	return run, err == nil && run.Stored && run.Node != m.node.ID().Node
-}
-
-// asOwn returns run as a client sees it that needs a node for each run.
-func (m *Manager) asOwn(run journal.Run) journal.Run {
-	if IsStored(&run) {
-		run.Node = m.node.ID().Node
-	}
-	return run
-}
-
-// relayAttach serves a reader while run waits in the queue, and then tells it where to go.
-func (m *Manager) relayAttach(ctx context.Context, c *cluster.Child[journal.Run, cluster.None, update], run journal.Run, v View) error {
-	first := m.asOwn(run)
-	first.State = journal.RunQueued // With another state, the reader would not follow the run.
-	if err := c.Started(ctx, first); err != nil {
-		return err
-	}
-	reading, left := context.WithCancel(ctx)
-	var wg sync.WaitGroup
-	defer wg.Wait()
-	defer left()
-	wg.Go(func() {
-		defer left()
-		for range c.All(reading) { // This loop ends when the reader leaves.
-		}
-	})
-	var err error
-	if !v.NoFollow {
-		run, err = Client{Node: m.node}.awaitStored(reading, run, !v.OnlyEnd, Reader{})
-	}
-	if err == nil {
-		err = c.Send(reading, update{End: &End{Run: m.asOwn(run)}, Moved: !IsStored(&run)})
-	}
-	if err != nil && reading.Err() == nil {
-		return err
-	}
-	<-reading.Done()
-	return context.Cause(ctx)
-}
-
-// relayCancel cancels a run that findStored has returned.
-func (m *Manager) relayCancel(ctx context.Context, run journal.Run, c cancellation) (journal.Run, error) {
-	c.By = cmp.Or(c.By, caller(ctx))
-	return Client{Node: m.node}.cancel(ctx, run, c)
-}
-
-// relayBatchCancel is cancelBatch, and also cancels the runs of the batch that wait in the queue.
-func (m *Manager) relayBatchCancel(ctx context.Context, b batchCancellation) (batchCanceled, error) {
-	var stored queue.Answer
-	var failure error
-	b.Wave = cmp.Or(b.Wave, identity.New())
-	if b.OnlyQueued && b.Batch != (identity.UUID{}) {
-		stored, failure = Client{Node: m.node}.cancelStored(ctx, b.kept(caller(ctx)))
-	}
-	answer, err := m.cancelBatch(ctx, b)
-	answer.Runs += stored.Count
-	return answer, cmp.Or(err, failure)
-}
 
 // standIn opens a request that stands for the queued runs of s, or lets it last longer. It answers on reply if there is
 // one now. m.mu is held.
@@ -141,4 +76,18 @@ func (m *Manager) cancelFor(s queue.Selection, request *cancellation) {
 	}
 	for try() != nil && sleep.For(m.stopped, silentPause) == nil {
 	}
+}
+
+// cancellationOf returns the request that passes the cancel of ctx on to the run id, or nil if ctx has had none.
+func cancellationOf(ctx context.Context, id identity.UUID) *cancellation {
+	c, _ := fault.Cancellation(context.Cause(ctx))
+	if c == nil {
+		return nil
+	}
+	first := c.Origin()
+	passed := &cancellation{ID: id, Kill: c.Kill, By: first.Canceller, Wave: c.Wave}
+	if first.Cause != nil {
+		passed.Reason = first.Reason()
+	}
+	return passed
 }

@@ -21,8 +21,9 @@ import (
 // other jobs.
 
 const (
-	offerLasts = 3 * time.Second // How long an offer holds unless it is repeated.
-	maxSeekers = 4096            // Further offers wait for their repeat.
+	offerLasts = 3 * time.Second        // How long an offer holds unless it is repeated.
+	maxSeekers = 4096                   // Further offers wait for their repeat.
+	retryPause = 250 * time.Millisecond // After an actor or the dispatcher has failed a request.
 	// maxStarting is how many runs may be on their way to an actor that always has room.
 	maxStarting = 32
 )
@@ -112,7 +113,7 @@ func signal(c chan<- struct{}) {
 // seek finds one worker after the other, as long as the dispatcher has runs for them.
 func (m *Manager) seek(s *seeker) {
 	defer s.stop()
-	_ = m.catchUp(s.ctx) // Without the registrars, there are no runs either.
+	m.catchUp(s.ctx)
 	for checked := 0; m.awaitDemand(s); {
 		if err := m.checkOffer(s, &checked); err != nil {
 			continue

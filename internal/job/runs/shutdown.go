@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/sleep"
 )
 
 const (
@@ -13,7 +14,54 @@ const (
 	// groupTimeout is how long Stop waits for the end of runs that others wait for. A run of a group that takes longer is
 	// lost.
 	groupTimeout = 5 * time.Second
+	keepUnread   = time.Minute           // How long after its end an unread run holds up a drain.
+	drainPoll    = 20 * time.Millisecond // How often a drain checks whether it is done.
 )
+
+// Drain is [cluster.Node.Drain] for a node with runs. The node takes no more queued runs. Finally it gives clients a
+// minute to read results and output that the history lacks. It may be called several times.
+func (m *Manager) Drain(ctx context.Context) error {
+	m.mu.Lock()
+	m.closeTaker()
+	m.mu.Unlock()
+	if err := m.node.Drain(ctx); err != nil {
+		return err
+	}
+	returning, stop := context.WithTimeout(ctx, keepUnread) // Runs that the node does not return count as lost.
+	defer stop()
+	m.await(returning, m.taker.isSettled)
+	hasWaited := false
+	m.await(ctx, func() bool {
+		isDone := !slices.ContainsFunc(m.ended, m.holdsUpDrain)
+		hasWaited = hasWaited || !isDone
+		return isDone
+	})
+	if hasWaited && ctx.Err() == nil {
+		return m.node.Drain(ctx) // The last reader may still be reading.
+	}
+	return nil
+}
+
+// holdsUpDrain reports whether r has just ended, and its result or output would be lost with the node. That is also so
+// while no registrar has stored its record. m.mu is held.
+func (m *Manager) holdsUpDrain(r *run) bool {
+	if r.isRead || time.Since(r.Run.Ended) >= keepUnread {
+		return false
+	}
+	return !r.fitsRecord || !m.node.Journal().IsReported(r.id) || m.taker.held[r.id]
+}
+
+// await returns when isDone, which is called with m.mu held, returns true, or when ctx is done.
+func (m *Manager) await(ctx context.Context, isDone func() bool) {
+	for {
+		m.mu.Lock()
+		done := isDone()
+		m.mu.Unlock()
+		if done || sleep.For(ctx, drainPoll) != nil {
+			return
+		}
+	}
+}
 
 // Stop cancels all runs in the name of the node, with why as the cause, and refuses new ones. It waits briefly for
 // the readers to leave and for the registrars to store the records. It waits only for the work of groups and queued batches.
@@ -25,7 +73,6 @@ func (m *Manager) Stop(why error) {
 	m.closeTaker()
 	m.noReaders = noReaders
 	var awaited []*run
-	m.cancelQueued(m.queue.runs, func(*run) bool { return true }, func(r *run) { r.stop(why) })
 	for _, r := range m.all {
 		r.stop(why)
 		if r.Run.Group != "" || r.taken != nil && r.Run.Batch != (identity.UUID{}) { // Its end may let another run begin.
@@ -36,13 +83,10 @@ func (m *Manager) Stop(why error) {
 	}
 	readers := m.readers
 	m.mu.Unlock()
-	ctx, stop := context.WithTimeout(context.Background(), stopTimeout)
-	defer stop()
-	m.await(ctx, func() bool { return m.queue.machine.Len() == 0 }) // Searches for workers end in a moment.
 	if readers > 0 {
 		select {
 		case <-noReaders:
-		case <-ctx.Done():
+		case <-time.After(stopTimeout):
 		}
 	}
 	ending, stop := context.WithTimeout(context.Background(), groupTimeout)
@@ -62,7 +106,7 @@ func (m *Manager) Stop(why error) {
 	defer stop()
 	m.await(flushing, func() bool { return m.taker.isSettled() && len(m.taker.ended) == 0 })
 	m.stopExchanges()
-	m.flush(flushing)
+	_ = m.node.Journal().AwaitReports(flushing) // The node must stop even without registrars.
 }
 
 // Wait waits until the work of all runs has ended, and forgets them.
@@ -73,5 +117,4 @@ func (m *Manager) Wait() {
 	for _, r := range m.all {
 		m.forget(r)
 	}
-	m.forgetLeft(time.Now().Add(keepLeft))
 }

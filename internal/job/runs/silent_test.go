@@ -47,7 +47,7 @@ func isKept(err error) bool {
 	return ok && silent.Err == nil && errors.Is(err, cluster.ErrUnreachable)
 }
 
-func TestQueue_R3_beginsNothingWithoutTheRegistrars(t *testing.T) {
+func TestQueue_beginsNothingWithoutTheRegistrars(t *testing.T) {
 	t.Parallel()
 	inFarm(t, Limits{}, func(f *farm) {
 		a := f.add("a")
@@ -166,7 +166,7 @@ func (f *farm) beginInSilence() (*Manager, journal.Run) {
 	return a, run
 }
 
-func TestQueue_R6_aRunOnASilentNodeIsNotOver(t *testing.T) {
+func TestQueue_aRunOnASilentNodeIsNotOver(t *testing.T) {
 	t.Parallel()
 	inFarm(t, Limits{}, func(f *farm) {
 		_, run := f.beginInSilence()
@@ -185,7 +185,7 @@ func TestQueue_R6_aRunOnASilentNodeIsNotOver(t *testing.T) {
 	})
 }
 
-func TestQueue_R6_aRunIsLostWithTheNodeThatItWasHandedTo(t *testing.T) {
+func TestQueue_aRunIsLostWithTheNodeThatItWasHandedTo(t *testing.T) {
 	t.Parallel()
 	inFarm(t, Limits{}, func(f *farm) {
 		a, run := f.beginInSilence()
@@ -270,7 +270,7 @@ func TestCancelBatch_R8_failsIfTheListHasADoubt(t *testing.T) {
 	})
 }
 
-func TestStopID_R6_doesNotReturnWhileASilentNodeMayHaveTheRun(t *testing.T) {
+func TestStopID_doesNotReturnWhileASilentNodeMayHaveTheRun(t *testing.T) {
 	t.Parallel()
 	inFarm(t, Limits{}, func(f *farm) {
 		_, run := f.beginInSilence()

@@ -199,7 +199,7 @@ func (c Client) stopRun(ctx context.Context, o *Order, run journal.Run) (Stopped
 			return s, unconfirmedError{fmt.Errorf("run %s may still begin: the registrars have not confirmed its cancel: %w", journal.Short(run.ID), err)}
 		}
 		if !c.isEnding(ctx, o, now) {
-			return s, c.keep(ctx, "run "+journal.Short(run.ID), request.kept(), nodesOf(&now)...)
+			return s, c.keep(ctx, "run "+journal.Short(run.ID), request.kept(), now.Node)
 		}
 		s.IsEnding = true
 	} else if err != nil {

@@ -10,12 +10,15 @@ import (
 	"sync"
 	"time"
 
+	"go.opentelemetry.io/otel/trace"
+
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/journal"
+	"github.com/tandem-actors/tandem/telemetry"
 )
 
 // This file is the client's end of the queue that registrars keep.
@@ -35,18 +38,32 @@ func IsStored(run *journal.Run) bool {
 	return run.Stored && run.Node == identity.NodeID{} && !run.IsOver()
 }
 
+// An addition is a new run for the queue.
+type addition struct {
+	ID        identity.UUID
+	By        string
+	Actor     string
+	Spec      job.Spec
+	IsPrivate bool        // Its pool keeps arguments out of the history.
+	IsChecked bool        // See [queue.Add].Checked.
+	Pool      *queue.Pool // It may be nil.
+}
+
 // prepareAdd returns the request that stores r. It uploads the parts of a large one.
-func (c Client) prepareAdd(ctx context.Context, r *movingRun) (*queue.Add, error) {
+func (c Client) prepareAdd(ctx context.Context, r *addition) (*queue.Add, error) {
 	if size, most := r.Spec.Size(), c.Node.MaxMessage(); size > most {
 		return nil, &cluster.TooLarge{Size: size, Limit: most}
 	}
-	q, data := c.queueClient(), queue.Marshal(storedRequest{r.Spec, r.Trace})
+	q, data := c.queueClient(), queue.Marshal(storedRequest{r.Spec, traceOf(ctx)})
 	add := &queue.Add{
-		Record: *recordOf(r.ID, identity.ActorID{Name: r.Actor}, r.By, &r.Spec, r.Past),
+		Record:  *recordOf(r.ID, identity.ActorID{Name: r.Actor}, r.By, &r.Spec, r.IsPrivate),
+		Checked: r.IsChecked,
+		Pool:    r.Pool,
 		Waiting: queue.Waiting{
-			Size: len(data), Endpoint: r.Spec.Wanted(), Replace: r.Spec.Replace, AtOnce: r.Spec.AtOnce, Private: r.Past.Private,
+			Size: len(data), Endpoint: r.Spec.Wanted(), Replace: r.Spec.Replace, AtOnce: r.Spec.AtOnce, Private: r.IsPrivate,
 		},
 	}
+	add.Record.Run.Since = time.Now().UTC()
 	q.Fit(&add.Record)
 	if r.Spec.Unattended != Forever {
 		add.Waiting.Unattended = r.Spec.Unattended
@@ -68,7 +85,11 @@ func (c Client) prepareAdd(ctx context.Context, r *movingRun) (*queue.Add, error
 }
 
 // add stores a run. After a [*DoubtError], it may exist.
-func (c Client) add(ctx context.Context, add *queue.Add) (journal.Run, error) {
+func (c Client) add(ctx context.Context, r *addition) (journal.Run, error) {
+	add, err := c.prepareAdd(ctx, r)
+	if err != nil {
+		return journal.Run{}, err
+	}
 	a, err := c.queueClient().Ask(ctx, queue.Request{Add: add})
 	switch {
 	case errors.Is(err, queue.ErrUnanswered):
@@ -97,8 +118,7 @@ func (c Client) requestOf(ctx context.Context, w *queue.Waiting) (r storedReques
 	return r, nil
 }
 
-// cancelStored cancels the runs that cancel selects, as far as they have not begun. If the registrars keep no queue,
-// there are none.
+// cancelStored cancels the runs that cancel selects, as far as they have not begun.
 func (c Client) cancelStored(ctx context.Context, cancel journal.KeptCancel) (queue.Answer, error) {
 	cancel.ID, cancel.Wave = identity.New(), cmp.Or(cancel.Wave, identity.New())
 	if cancel.By.IsZero() {
@@ -106,7 +126,7 @@ func (c Client) cancelStored(ctx context.Context, cancel journal.KeptCancel) (qu
 	}
 	a, err := c.queueClient().Cancel(ctx, cancel)
 	switch {
-	case err == nil, errors.Is(err, queue.ErrOld) && cancel.Run == identity.UUID{}:
+	case err == nil:
 		return a, nil
 	case ctx.Err() != nil:
 		return a, context.Cause(ctx)
@@ -207,4 +227,23 @@ func (c Client) askStored(ctx context.Context, run journal.Run, isAttached bool)
 		return run, nil
 	}
 	return now, err
+}
+
+// A traceContext is the trace and the baggage of a queued run.
+type traceContext struct {
+	Trace   [16]byte
+	Span    [8]byte
+	Flags   byte
+	Baggage string `cbor:",omitempty"`
+}
+
+func traceOf(ctx context.Context) traceContext {
+	span := trace.SpanContextFromContext(ctx)
+	return traceContext{span.TraceID(), span.SpanID(), byte(span.TraceFlags()), telemetry.InjectBaggage(ctx)}
+}
+
+// context is the reverse of traceOf.
+func (t *traceContext) context() context.Context {
+	span := trace.NewSpanContext(trace.SpanContextConfig{TraceID: t.Trace, SpanID: t.Span, TraceFlags: trace.TraceFlags(t.Flags), Remote: true})
+	return telemetry.ExtractBaggage(trace.ContextWithSpanContext(context.Background(), span), t.Baggage)
 }

@@ -232,17 +232,16 @@ func TestStored_Q6_theCancelOfABatchEndsAllOfIt(t *testing.T) {
 		other := f.submit(jobSpec(-2))
 		time.Sleep(500 * time.Millisecond)
 		cancel := queue.Request{Cancel: &queue.Cancel{ID: identity.New(), Batch: batch, By: f.Node.ID()}}
-		late, err := f.prepareAdd(f.Context(), &movingRun{ID: identity.New(), By: "alice", Actor: "farm", Spec: job.Spec{Endpoint: "job", Batch: batch}})
-		f.cluster.check(err)
+		late := &addition{ID: identity.New(), By: "alice", Actor: "farm", Spec: job.Spec{Endpoint: "job", Batch: batch}}
 		if a, err := f.queueClient().Ask(f.Context(), cancel); !a.More || err != nil { // One round cannot end 300 runs.
 			f.Fatalf("the first answer is %+v, %v", a, err)
 		}
-		_, err = f.Client.add(f.Context(), late)
+		_, err := f.Client.add(f.Context(), late)
 		f.cluster.check(err)
 		if a, err := f.queueClient().Cancel(f.Context(), *cancel.Cancel); a.Count != 300-256 || err != nil {
 			f.Errorf("the rest of the cancel has ended %d runs, %v", a.Count, err)
 		}
-		if now, err := f.Find(f.Context(), late.Record.Run.ID.String()); err != nil || now.State != journal.RunCanceled {
+		if now, err := f.Find(f.Context(), late.ID.String()); err != nil || now.State != journal.RunCanceled {
 			f.Errorf("a run that was added during the cancel is %q, %v", now.State, err)
 		}
 		if n, err := f.CancelBatch(f.as("carol"), batch, "", ""); n != 1 || err != nil {
@@ -461,7 +460,7 @@ func TestStored_isReachedByWayOfANode(t *testing.T) {
 		if _, err := f.Node.StopID(f.as("carol"), all[0].ID.String(), errors.New("by id")); err != nil || f.verdict(all[0]) != "canceled by carol@client: by id" {
 			f.Errorf("after the library's cancel, the run is %q, %v", f.verdict(all[0]), err)
 		}
-		old := all[1] // As a client of an earlier release sees it.
+		old := all[1] // As a client sees it whose node has returned it.
 		old.Node, old.Stored = node, false
 		if end, err := f.Await(f.Context(), old, 0); err != nil || end.Run.State != journal.RunQueued {
 			f.Errorf("the node says %q, %v", end.Run.State, err)

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
@@ -16,9 +15,6 @@ import (
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/journal"
 )
-
-// ErrNoQueue is the error of [Client.Queue] if all managers are of earlier releases.
-var ErrNoQueue = fmt.Errorf("%w that waits: that needs a node of this release", ErrNoManager)
 
 // Queue adds a run that waits for a worker of any actor with that name, and returns it at once. ctx comes from
 // [cluster.Node.As], whose uuid becomes the id of the run. The queued runs of one owner start in the order of their
@@ -76,60 +72,45 @@ func (c Client) queue(ctx context.Context, name string, spec job.Spec) (run jour
 		return run, err
 	}
 	me, _ := cluster.Self(ctx)
-	r := movingRun{ID: me.UUID, By: me.Name, Actor: name, Spec: spec, Past: past{Since: time.Now()}, Trace: traceOf(ctx)}
-	add, err := c.prepareAdd(ctx, &r)
-	if err == nil {
-		run, err = c.add(ctx, add)
-	}
+	r := addition{ID: me.UUID, By: me.Name, Actor: name, Spec: spec}
+	run, err = c.add(ctx, &r)
 	isKnown := queue.IsRefused(err, queue.AskNode)
-	switch {
-	case errors.Is(err, queue.ErrOld) && spec.NeedsQueue():
-		return run, fmt.Errorf("priorities, groups and limits need a queue: %w", err)
-	case !isKnown && !queue.IsRefused(err, queue.Unknown) && !errors.Is(err, queue.ErrOld):
+	if !isKnown && !queue.IsRefused(err, queue.Unknown) {
 		return run, err
 	}
 	run, err = c.queueThroughNode(ctx, name, spec)
-	if run.Stored && run.State == journal.RunQueued { // The manager has put in its own node, for clients of earlier releases.
+	if run.Stored && run.State == journal.RunQueued { // A manager of release 0.4 puts in its own node.
 		run.Node = identity.NodeID{}
 	}
 	isUnchecked := errors.Is(err, cluster.ErrNotFound) || errors.Is(err, cluster.ErrDraining) || errors.Is(err, cluster.ErrUnreachable)
-	if isKnown && !mayExist(err) && (isUnchecked || spec.NeedsQueue() && job.IsBadArgument(err)) {
-		if add, err = c.prepareAdd(ctx, &r); err != nil { // The refusal has removed its parts.
-			return run, err
-		}
-		add.Checked = true
-		return c.add(ctx, add)
+	if isKnown && !mayExist(err) && isUnchecked {
+		r.IsChecked = true
+		return c.add(ctx, &r)
 	}
 	return run, err
 }
 
-// queueThroughNode gives a run to a manager beside an actor with that name, which checks it. That manager stores it at
-// the registrars, or keeps it if one of them, or the manager itself, is of an earlier release.
+// queueThroughNode gives a run to a manager beside an actor with that name, which checks it and adds it to the queue.
 func (c Client) queueThroughNode(ctx context.Context, name string, spec job.Spec) (run journal.Run, err error) {
 	me, _ := cluster.Self(ctx)
 	actors, err := c.Node.QueryAll(ctx, name)
 	if err != nil {
 		return journal.Run{}, err
 	}
-	ids, s := oldestActors(actors), submission{ID: me.UUID, Spec: spec}
+	s := submission{ID: me.UUID, Spec: spec}
 	var refusal error
 	// try reports whether the manager on node has taken the run, or has failed.
 	try := func(node identity.NodeID) bool {
 		manager := c.Node.Service(node, service)
-		calling := c.Node.As(ctx, me.Name, identity.New()) // As in call, because me.UUID is the id of the run.
+		calling := c.Node.As(ctx, me.Name, identity.New()) // As in startOn, because me.UUID is the id of the run.
 		// Ask for a sign of life first, because a run that is sent to a dead node is in doubt.
 		if _, err := hasLog.Call(calling, manager, s.ID); errors.As(err, new(*cluster.LinkLost)) {
 			refusal = cmp.Or[error](refusal, &refusalError{err.Error(), cluster.ErrUnreachable})
 			return false
 		}
 		run, err = queueRun.Call(calling, manager.WithLateMessages(), s)
-		if job.IsBadArgument(err) && s.Spec.Repeats != (identity.UUID{}) { // The manager is of an earlier release.
-			plain := s
-			plain.Spec.Repeats = identity.UUID{}
-			run, err = queueRun.Call(c.Node.As(ctx, me.Name, identity.New()), manager.WithLateMessages(), plain)
-		}
 		switch {
-		case manager.Refused(err, cluster.ErrNotFound), manager.Refused(err, cluster.ErrNoEndpoint): // It has no queue.
+		case manager.Refused(err, cluster.ErrNotFound): // The node has no manager.
 		case manager.Refused(err, cluster.ErrBusy):
 			refusal = &refusalError{err.Error(), cluster.ErrBusy}
 		case manager.Refused(err, cluster.ErrDraining):
@@ -139,15 +120,13 @@ func (c Client) queueThroughNode(ctx context.Context, name string, spec job.Spec
 		case errors.As(err, new(*cluster.LinkLost)), err != nil && ctx.Err() != nil:
 			err = &DoubtError{s.ID, err}
 			return true
-		case err == nil && run.State == journal.RunUnknown: // No list may show it, although it is in the queue.
-			err = &DoubtError{s.ID, journal.ErrNoMajority}
-			return true
 		default:
 			return true
 		}
 		return false
 	}
-	for _, s.Actor = range ids {
+	for _, p := range actors {
+		s.Actor = p.ID()
 		if try(s.Actor.Node) {
 			return run, err
 		}
@@ -155,23 +134,13 @@ func (c Client) queueThroughNode(ctx context.Context, name string, spec job.Spec
 	if refusal != nil {
 		return run, refusal
 	}
-	// No actor has a manager of this release beside it. This node comes last, because registrars leave out a keeper that
+	// No actor has a manager beside it. This node comes last, because registrars leave out a keeper that
 	// has been slow to answer them.
 	keepers, failure := c.keepers(ctx)
 	if slices.ContainsFunc(append(keepers, c.Node.ID().Node), try) {
 		return run, err
 	}
-	return run, cmp.Or(refusal, failure, ErrNoQueue)
-}
-
-// oldestActors returns the ids of actors, those on the oldest nodes first. All clients thus choose the same node for
-// the queued runs of a name, also after another node has joined, and that keeps the runs in order.
-func oldestActors(actors []*cluster.Portal) (ids []identity.ActorID) {
-	for _, p := range actors {
-		ids = append(ids, p.ID())
-	}
-	slices.SortStableFunc(ids, func(a, b identity.ActorID) int { return bytes.Compare(a.Node.UUID[:], b.Node.UUID[:]) })
-	return ids
+	return run, cmp.Or(refusal, failure, ErrNoManager)
 }
 
 // oldestFirst sorts nodes by the time of their start, and removes duplicates.

@@ -58,7 +58,9 @@ type ended struct {
 // An assignment is what a manager needs for a run that it has taken from the queue.
 type assignment struct {
 	*place
-	moves int // Of its assignment.
+	moves     int       // Of its assignment.
+	queued    time.Time // When the run was requested.
+	isPrivate bool      // See [queue.Waiting].Private.
 }
 
 func newTaker() *taker {

@@ -69,12 +69,13 @@ func (d *dispatcher) heard() (returned []queue.Return, ended []journal.RunRecord
 
 func (w *world) notify(n queue.Notice) { w.manager.receiveNotice("", "", queue.Marshal(n)) }
 
-// offer offers the manager a long run for an endpoint.
+// offer offers the manager a long, private run for an endpoint.
 func (w *world) offer(endpoint string, stall time.Duration) *dispatcher {
 	q := queue.ClientOf(w.far.Journal())
 	d := &dispatcher{Bus: q.Bus, stall: stall}
 	d.run = journal.Run{ID: identity.New(), By: "alice", Node: w.far.ID().Node, State: journal.RunQueued, Since: time.Now(), Moves: 1}
 	d.waiting.Request = queue.Marshal(storedRequest{Spec: job.Spec{Endpoint: endpoint, Arg: []byte("1000"), Unattended: Forever}})
+	d.waiting.Private = true
 	q.Bus = d
 	line := queue.Line{Actor: "math", Owner: "alice"}
 	w.notify(queue.Notice{Offers: []queue.Offer{{Line: line, Runs: 1, Endpoints: []string{endpoint}, Actor: w.actor.ID()}}})

@@ -222,9 +222,6 @@ func (m *Manager) send(ctx context.Context, in input) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	if r.inbox == nil { // It was queued, so its caller has waited for its start. It has ended without one.
-		return false, nil
-	}
 	m.noteInput(r, in.Input)
 	d := delivery{in.Input, make(chan error, 1)}
 	// The first round hands over d. Later rounds wait for the result, since a nil inbox blocks.

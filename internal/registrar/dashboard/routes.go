@@ -154,8 +154,6 @@ func problemOf(err error) *web.Problem {
 		return notFound("%v", err)
 	case errors.Is(err, batches.ErrNotQueued):
 		return web.Problemf(http.StatusConflict, "not-queued", "%v", err)
-	case errors.Is(err, batches.ErrTooOld):
-		return web.Problemf(http.StatusNotImplemented, "old-registrars", "%v", err)
 	case errors.Is(err, batches.ErrInvalid):
 		return invalid("%v", err)
 	}

@@ -29,7 +29,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/gateway"
 	"github.com/tandem-actors/tandem/internal/gateway/mcptool"
 	"github.com/tandem-actors/tandem/internal/job/runs"
-	"github.com/tandem-actors/tandem/internal/registrar/daemon"
+	"github.com/tandem-actors/tandem/internal/registrar/registrartest"
 	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/worker"
 )
@@ -145,14 +145,9 @@ func newWorld(t *testing.T) *world {
 	}
 
 	const free = "127.0.0.1:0"
-	ctx, stop := context.WithCancel(context.Background())
-	urls, ended := make(chan string, 1), make(chan error, 2)
-	go func() {
-		ready := func(r daemon.Ready) error { urls <- r.NATSURL; return nil }
-		ended <- daemon.Registrar(ctx, daemon.Config{HTTP: free, NATSListen: free, Gossip: free, StopGrace: testkit.Timeout, Ready: ready})
-	}()
-	t.Cleanup(func() { stop(); must(<-ended) })
-	join := testkit.Receive(t, "the registrar", urls)
+	ctx := context.Background()
+	ended := make(chan error, 1)
+	join := registrartest.Start(t)
 	node := func(name string) *cluster.Node {
 		n, err := cluster.Start(testkit.Soon(t), cluster.Config{Name: name, Join: join, LinkTimeout: testkit.Timeout})
 		must(err)

@@ -1,0 +1,54 @@
+package runs
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/hedge"
+	"github.com/tandem-actors/tandem/internal/base/namespace"
+	"github.com/tandem-actors/tandem/internal/base/sleep"
+	"github.com/tandem-actors/tandem/internal/job/queue"
+)
+
+// TopicBatches is the topic of the questions of package batches.
+const TopicBatches = "batches"
+
+const (
+	slowAnswer    = time.Second     // After this time, a node asks the other registrars, too.
+	reconnectWait = 2 * time.Second // How long a question waits for a node that has no connection.
+)
+
+// errUnserved says that no registrar listens to a topic. A question that is only slow or lost has another error.
+var errUnserved = fmt.Errorf("%w: no registrar listens", cluster.ErrUnreachable)
+
+// Subject returns where registrars get the questions about a topic.
+func Subject(realm, topic string) string {
+	return namespace.Of(cmp.Or(realm, identity.DefaultRealm)) + "api." + topic
+}
+
+// Ask sends a question to any registrar, over the bus of q. If none answers in time, the error matches
+// [cluster.ErrUnreachable].
+func Ask(ctx context.Context, q *queue.Client, topic string, timeout time.Duration, question, answer any) error {
+	limited, stop := context.WithTimeout(ctx, timeout)
+	defer stop()
+	var giveUp time.Time
+	for {
+		data, err := hedge.Ask(limited, q.Bus, Subject(q.Realm, topic), queue.Marshal(question), slowAnswer)
+		if err == nil {
+			return queue.Unmarshal(data, answer)
+		}
+		text := fmt.Sprintf("no registrar answers a question about %s: %v", topic, err)
+		giveUp = cmp.Or(giveUp, time.Now().Add(reconnectWait))
+		switch {
+		case errors.Is(err, cluster.ErrUnreachable):
+			return &refusalError{text, errUnserved}
+		case errors.Is(err, cluster.ErrClosed), time.Now().After(giveUp), sleep.For(limited, findPause) != nil:
+			return cmp.Or[error](context.Cause(ctx), &refusalError{text, cluster.ErrUnreachable})
+		}
+	}
+}

@@ -1,0 +1,39 @@
+// Package registrartest starts a whole registrar for a test. Unlike that of package clustertest, it keeps a history and
+// the queue of runs.
+package registrartest
+
+import (
+	"context"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/tandem-actors/tandem/internal/registrar/daemon"
+)
+
+// Start starts a registrar on free local ports until the test ends, and returns the URL at which nodes join it.
+func Start(t testing.TB) (url string) {
+	t.Helper()
+	const free = "127.0.0.1:0"
+	urls := make(chan string, 1)
+	cfg := daemon.Config{HTTP: free, NATSListen: free, Gossip: free, Fresh: true, StopGrace: time.Minute}
+	cfg.Ready = func(r daemon.Ready) error {
+		urls <- r.NATSURL
+		return nil
+	}
+	ctx, stop := context.WithCancel(context.Background())
+	var running sync.WaitGroup
+	running.Go(func() {
+		defer close(urls)
+		if err := daemon.Registrar(ctx, cfg); err != nil {
+			t.Error(err)
+		}
+	})
+	t.Cleanup(running.Wait)
+	t.Cleanup(stop)
+	url, ok := <-urls
+	if !ok {
+		t.Fatal("the registrar has not started")
+	}
+	return url
+}
