@@ -62,11 +62,13 @@ func Start(t *testing.T, host string) *Server {
 		host = "127.0.0.1"
 	}
 	s := create(t, host)
-	t.Cleanup(func() {
-		s.Crash()
-		_ = os.RemoveAll(s.dir) // It is in the directory for temporary files.
-	})
+	t.Cleanup(s.remove)
 	return s
+}
+
+func (s *Server) remove() {
+	s.Crash()
+	_ = os.RemoveAll(s.dir) // It is in the directory for temporary files.
 }
 
 // Proxy returns another address for the database at address. It leads through a proxy, which can cut its users off.
@@ -120,10 +122,10 @@ func execute(address, sql string) (value string, err error) {
 	return value, errors.Join(err, conn.Close(ctx))
 }
 
-// create makes the files of a server, and starts it.
-func create(t *testing.T, host string, args ...string) *Server {
+// newServer returns a server with an empty directory.
+func newServer(t *testing.T, host string, args ...string) *Server {
 	t.Helper()
-	initdb := Program(t, "initdb")
+	program := Program(t, "postgres")
 	dir, err := os.MkdirTemp("", "tandem-pg-") //nolint:usetesting // That of the test is closed to other users, and too long for a socket.
 	if err != nil {
 		t.Fatal(err)
@@ -131,13 +133,20 @@ func create(t *testing.T, host string, args ...string) *Server {
 	port := strconv.Itoa(testkit.FreePort(t))
 	s := &Server{Addr: net.JoinHostPort(host, port), dir: dir}
 	s.args = slices.Concat([]string{
-		Program(t, "postgres"), "-D", "data", "-k", dir, "-h", host, "-p", port,
+		program, "-D", "data", "-k", dir, "-h", host, "-p", port,
 		"-c", "max_connections=300", "-c", "password_encryption=md5", "-c", "dynamic_shared_memory_type=mmap",
 	}, args)
+	return s
+}
+
+// create makes the files of a server, and starts it.
+func create(t *testing.T, host string, args ...string) *Server {
+	t.Helper()
+	s := newServer(t, host, args...)
 	const script = `"$0" -D data -U postgres -E UTF8 --locale=C --no-sync -A trust &&
-		printf 'local all all trust\nhost all tandem all md5\n' >data/pg_hba.conf`
-	if out, err := s.command(t, "-c", script, initdb).CombinedOutput(); err != nil {
-		t.Fatalf("initdb: %v\n%s", errors.Join(err, os.RemoveAll(dir)), out)
+		printf 'local all all trust\nlocal replication all trust\nhost all tandem all md5\n' >data/pg_hba.conf`
+	if out, err := s.command(t, "-c", script, Program(t, "initdb")).CombinedOutput(); err != nil {
+		t.Fatalf("initdb: %v\n%s", errors.Join(err, os.RemoveAll(s.dir)), out)
 	}
 	s.Restart(t)
 	Exec(t, s.admin(), "CREATE ROLE tandem LOGIN PASSWORD '"+Password+"'")
@@ -162,6 +171,17 @@ func (s *Server) admin() string {
 	return fmt.Sprintf("host='%s' port=%s user=postgres dbname=postgres", s.dir, port)
 }
 
+// Admin is [Exec] as the superuser.
+func (s *Server) Admin(t *testing.T, sql string) string {
+	t.Helper()
+	return Exec(t, s.admin(), sql)
+}
+
+// URLAt returns the address of the schema public at the first of addrs that takes writes.
+func URLAt(addrs ...string) string {
+	return "postgres://" + url.UserPassword("tandem", Password).String() + "@" + strings.Join(addrs, ",") + "/postgres?sslmode=disable"
+}
+
 // URL returns the address of a new, empty schema.
 func (s *Server) URL(t *testing.T) string {
 	t.Helper()
@@ -176,12 +196,18 @@ func (s *Server) URL(t *testing.T) string {
 
 // watcher runs a server until it reads the name of a signal. If its input ends first, the tests are gone.
 const watcher = `"$@" >>log 2>&1 </dev/null &
-if read -r signal; then kill -s "$signal" $!; wait; else kill -s QUIT $!; wait; rm -rf "$0"; fi`
+if read -r signal; then kill -s "$signal" $!; wait; else kill -s QUIT $!; kill $!; wait; rm -rf "$0"; fi`
 
 // Restart starts the server again, after it has stopped it if necessary. It returns when the server answers.
 func (s *Server) Restart(t *testing.T) {
 	t.Helper()
 	s.Stop()
+	s.start(t, s.admin())
+}
+
+// start starts the process, and waits until it answers at address.
+func (s *Server) start(t *testing.T, address string) {
+	t.Helper()
 	cmd := s.command(t, append([]string{"-c", watcher, s.dir}, s.args...)...)
 	orders, err := cmd.StdinPipe()
 	if err == nil {
@@ -192,7 +218,7 @@ func (s *Server) Restart(t *testing.T) {
 	}
 	s.process, s.orders = cmd, orders
 	testkit.Retry(t, func() error {
-		if _, err := execute(s.admin(), "SELECT 1"); err != nil {
+		if _, err := execute(address, "SELECT 1"); err != nil {
 			log, _ := os.ReadFile(filepath.Join(s.dir, "log")) // It may not be there yet.
 			return fmt.Errorf("%w\n%s", err, log)
 		}
