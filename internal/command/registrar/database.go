@@ -2,6 +2,7 @@ package registrar
 
 import (
 	"context"
+	"encoding/hex"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -9,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -30,13 +32,13 @@ func (a *asker) remarkOnHold() {
 func databaseCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "database",
-		Short: "Move a history into PostgreSQL, or put its queue on hold",
+		Short: "Move a history into PostgreSQL, hold its queue, or assign it",
 		Long: `Work on the PostgreSQL database of "registrar serve --database". These commands
 connect to it themselves, and need no registrar.`,
 		Example: `  registrar database move /var/lib/tandem/registrar --database-file /etc/tandem/database
   registrar database hold --database-file /etc/tandem/database`,
 	}
-	cmd.AddCommand(moveCommand(), holdCommand())
+	cmd.AddCommand(moveCommand(), holdCommand(), assignCommand())
 	return cmd
 }
 
@@ -154,12 +156,12 @@ func holdCommand() *cobra.Command {
 		Use:   "hold",
 		Short: "Put the queued runs of a database on hold, after it has gone back in time",
 		Long: `Put all queued runs of a database on hold. Run this before a registrar connects
-to a database that has lost its latest changes: after a point-in-time recovery,
-the restore of a snapshot, or a failover to an asynchronous replica. Such a
-database has runs as queued that have run since.
+to a database that was restored from a snapshot of its files, or to a former
+primary. Such a database has runs as queued that have run since.
 
-Registrars notice a copy from pg_dump by themselves. "node queue release" lets
-the runs begin.`,
+A registrar notices that by itself only if it has kept running, or has kept its
+--state-dir. It always notices a failover, a point-in-time recovery and a copy
+from pg_dump. "node queue release" lets the runs begin.`,
 		Example: `  registrar database hold --database-file /etc/tandem/database`,
 	}
 	database := AddDatabaseFlags(cmd)
@@ -182,7 +184,44 @@ the runs begin.`,
 	return cmd
 }
 
-// held is the output of the command hold.
+func assignCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "assign FINGERPRINT",
+		Short: "Give a database to a new cluster",
+		Long: `Give a database to a cluster with other keys, as after the loss of all servers.
+A database knows its cluster, and refuses the registrars of others. Their log
+and "registrar check" then show the FINGERPRINT for this command.
+
+Stop the registrars of the earlier cluster first. Those of the new one need no
+restart. Queued runs are on hold until "node queue release" lets them begin.`,
+		Example: `  registrar database assign 9f86d081 --database-file /etc/tandem/database`,
+		Args:    cli.Args("FINGERPRINT"),
+	}
+	database := AddDatabaseFlags(cmd)
+	a := &asker{cmd: cmd, out: cli.AddOutput(cmd)}
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		fingerprint := strings.ToLower(args[0])
+		if raw, err := hex.DecodeString(fingerprint); (err != nil || len(raw) != 4) && fingerprint != postgres.NoKeys {
+			return cli.Errorf(cli.Usage, "copy it from the log of the registrar that is refused", "a fingerprint has eight hex digits, or is %s", postgres.NoKeys)
+		}
+		address, err := database.required()
+		if err != nil {
+			return err
+		}
+		queued, err := postgres.Assign(cmd.Context(), address, fingerprint)
+		switch {
+		case errors.Is(err, postgres.ErrInUse):
+			return cli.Errorf(cli.Failed, "stop the registrars of its cluster first", "%w", err)
+		case err != nil:
+			return hint(err, "the command can be repeated")
+		}
+		a.remarkOnHold()
+		return a.out.Print(cmd.OutOrStdout(), held{cli.API, address.String(), queued})
+	}
+	return cmd
+}
+
+// held is the output of the commands hold and assign.
 type held struct {
 	API      string `json:"api"`
 	Database string `json:"database"`

@@ -76,6 +76,9 @@ func (f *DatabaseFlags) Address() (*postgres.Address, error) {
 	if err != nil {
 		return nil, cli.Errorf(cli.Usage, databaseHint, "%s: %w", from, err)
 	}
+	if info, err := os.Stat(file); err == nil && info.Mode().IsRegular() { // A pipe can be read only once.
+		address.Reread = func() (string, error) { return readURL(file) }
+	}
 	return address, os.Unsetenv("PGPASSWORD")
 }
 

@@ -77,7 +77,7 @@ func TestDatabase_honorsEveryFormat(t *testing.T) {
 		if err := errors.Join(s.Write(t.Context(), []*store.Entry{{Record: &journal.RunRecord{Run: r}}}), s.Close()); err != nil {
 			t.Fatal(err)
 		}
-		for _, args := range [][]string{{"move", dir}, {"hold"}} {
+		for _, args := range [][]string{{"move", dir}, {"hold"}, {"assign", "no-keys"}} {
 			code, stdout, stderr := execute(t, false, slices.Concat([]string{"database"}, args, []string{"--database-file", file, "-o", format})...)
 			if code != cli.OK || !strings.Contains(stdout, "postgres") {
 				t.Fatalf("%s -o %s exits %d, prints %q and %q", args[0], format, code, stdout, stderr)

@@ -187,7 +187,7 @@ func TestCommands_allHonorEveryFormat(t *testing.T) {
 	w := newWorld(t)
 	_, actors := w.join("n1", "echo", hostile)
 	w.warm()
-	covered := map[string]bool{"database move": true, "database hold": true} // TestDatabase_honorsEveryFormat has these.
+	covered := map[string]bool{"database move": true, "database hold": true, "database assign": true} // TestDatabase_honorsEveryFormat has these.
 	keyDir, backup := filepath.Join(t.TempDir(), "keys"), filepath.Join(t.TempDir(), "backup")
 	for _, tt := range []struct {
 		command string

@@ -1,19 +1,37 @@
 package daemon
 
 import (
+	"encoding/hex"
+
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/keys"
+	"github.com/tandem-actors/tandem/internal/base/statedir"
 	"github.com/tandem-actors/tandem/internal/registrar/history"
 	"github.com/tandem-actors/tandem/internal/registrar/history/postgres"
 )
+
+// stampFile is the file in the state directory that says how far the database has come.
+const stampFile = "database.state"
 
 // openDatabase returns the database, or nil if there is none.
 func (r *registrar) openDatabase() (history.Database, error) {
 	if r.cfg.Database == nil {
 		return nil, nil
 	}
+	var stamp *statedir.File
+	if r.cfg.StateDir != "" {
+		dir, err := statedir.Open(r.cfg.StateDir)
+		if err != nil {
+			return nil, &StateError{err}
+		}
+		stamp = dir.File(stampFile)
+		if _, err := stamp.Load(); err != nil {
+			return nil, &StateError{err}
+		}
+	}
 	return postgres.Open(postgres.Config{
 		Address: r.cfg.Database, Realm: r.cfg.Realm, Age: r.cfg.HistoryAge, Size: r.cfg.HistorySize,
-		Name: r.cfg.Name, ID: r.discovery.Status().ID, Logger: r.cfg.Logger,
+		Name: r.cfg.Name, ID: r.discovery.Status().ID, Logger: r.cfg.Logger, Cluster: r.fingerprints, Stamp: stamp,
 		Others: func() (ids []identity.UUID) {
 			for _, other := range r.group().Others {
 				ids = append(ids, other.ID)
@@ -21,4 +39,17 @@ func (r *registrar) openDatabase() (history.Database, error) {
 			return ids
 		},
 	})
+}
+
+// fingerprints returns what tells this cluster from others. All registrars share a key at each step of a rotation. The
+// id of the keys also outlasts a rotation during which no registrar runs, but not every directory has one.
+func (r *registrar) fingerprints() []string {
+	if r.keys == nil {
+		return []string{postgres.NoKeys}
+	}
+	all := r.keys.rings[keys.Registrar].Fingerprints()
+	if id := keys.ID(r.cfg.Keys); id != "" {
+		all = append(all, hex.EncodeToString([]byte(id))) // The file may hold bytes that no text column takes.
+	}
+	return all
 }

@@ -1,19 +1,34 @@
 package postgres
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
 	"net"
+	"os"
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 
 	"github.com/jackc/pgx/v5"
 )
 
 // An Address says where a database is, and how to log in. Printing it shows no password.
-type Address struct{ cfg *pgx.ConnConfig }
+type Address struct {
+	// Reread returns the URL as it is now. If it is set, a store follows changes.
+	Reread func() (string, error)
+
+	password string // From $PGPASSWORD, which the caller may remove.
+	url      atomic.Pointer[parsedURL]
+}
+
+// A parsedURL is a URL with the contents of the files that it names.
+type parsedURL struct {
+	text string
+	cfg  *pgx.ConnConfig
+}
 
 // errMalformed has no part of the address, because any part of a malformed one may be its password (P10).
 var errMalformed = errors.New("want postgres://USER:PASSWORD@HOST:PORT/DATABASE with parameters such as ?sslmode=verify-full; " +
@@ -37,7 +52,9 @@ var (
 )
 
 // ParseAddress reads a URL as libpq does, with its variables and files.
-func ParseAddress(text string) (*Address, error) {
+func ParseAddress(text string) (*Address, error) { return parseAddress(text, os.Getenv("PGPASSWORD")) }
+
+func parseAddress(text, password string) (*Address, error) {
 	scheme, rest, _ := strings.Cut(strings.TrimSpace(text), "://")
 	if scheme != "postgres" && scheme != "postgresql" {
 		return nil, errMalformed
@@ -47,6 +64,10 @@ func ParseAddress(text string) (*Address, error) {
 			return nil, errMalformed
 		}
 		rest = strings.ReplaceAll(rest[:at], "@", "%40") + rest[at:]
+	}
+	if password != "" { // It overrides the file of passwords.
+		path, query, _ := strings.Cut(rest, "?")
+		rest = path + "?" + strings.TrimLeft(strings.TrimRight(query, "&")+"&passfile=", "&")
 	}
 	cfg, err := pgx.ParseConfig(scheme + "://" + rest)
 	if file, ok := errors.AsType[*fs.PathError](err); ok {
@@ -66,10 +87,26 @@ func ParseAddress(text string) (*Address, error) {
 			return nil, errMalformed
 		}
 	}
-	return &Address{cfg}, nil
+	cfg.Password = cmp.Or(cfg.Password, password)
+	a := &Address{password: password}
+	a.url.Store(&parsedURL{text, cfg})
+	return a, nil
+}
+
+// fresh reads the files of passwords and certificates again. While one is missing or half written, the last good
+// contents count.
+func (a *Address) fresh() *pgx.ConnConfig {
+	last := a.url.Load()
+	if again, err := parseAddress(last.text, a.password); err == nil {
+		next := again.url.Load()
+		next.cfg.Password = cmp.Or(next.cfg.Password, last.cfg.Password)
+		a.url.CompareAndSwap(last, next)
+	}
+	return a.url.Load().cfg.Copy()
 }
 
 // String returns the host, the port and the name of the database.
 func (a *Address) String() string {
-	return net.JoinHostPort(a.cfg.Host, strconv.Itoa(int(a.cfg.Port))) + "/" + a.cfg.Database
+	cfg := a.url.Load().cfg
+	return net.JoinHostPort(cfg.Host, strconv.Itoa(int(cfg.Port))) + "/" + cfg.Database
 }

@@ -9,8 +9,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/jackc/pgx/v5"
-
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 	"github.com/tandem-actors/tandem/journal"
@@ -53,9 +51,8 @@ func (s *Store) ask(ctx context.Context, query func(context.Context) error) erro
 }
 
 // collect returns the entries of a query.
-func collect(ctx context.Context, db querier, sql string, args ...any) (found []*store.Entry, err error) {
-	rows, _ := db.Query(ctx, sql, args...) // The rows have the error.
-	if err := eachEntry(rows, func(e *store.Entry) { found = append(found, e) }); err != nil {
+func collect(ctx context.Context, db session, sql string, args ...any) (found []*store.Entry, err error) {
+	if err := eachEntry(db.Query(ctx, sql, args...), func(e *store.Entry) { found = append(found, e) }); err != nil {
 		return nil, err
 	}
 	return found, nil
@@ -79,7 +76,7 @@ func (s *Store) Get(ctx context.Context, ids []identity.UUID, whole bool) (found
 	return found, err
 }
 
-func get(ctx context.Context, db querier, ids []identity.UUID, whole bool) ([]*store.Entry, error) {
+func get(ctx context.Context, db session, ids []identity.UUID, whole bool) ([]*store.Entry, error) {
 	if len(ids) == 0 {
 		return nil, nil
 	}
@@ -231,7 +228,7 @@ func (s *Store) Covers(ctx context.Context, owner string) (oldest time.Time, tri
 		SELECT greatest(since, expired, interval '1ms' + CASE WHEN $1 THEN evicted ELSE (SELECT evicted FROM tandem_accounts WHERE account = $2) END),
 			` + isTrimmed + ` FROM tandem_meta`
 	err = s.ask(ctx, func(ctx context.Context) error {
-		return s.readers.QueryRow(ctx, sql, owner == "", account(owner)).Scan(&oldest, &trimmed)
+		return s.readers.Query(ctx, sql, owner == "", account(owner)).Scan(&oldest, &trimmed)
 	})
 	return oldest, trimmed, err
 }
@@ -265,9 +262,7 @@ func (s *Store) Batches(ctx context.Context, id string) (batches []identity.UUID
 func (s *Store) ids(ctx context.Context, sql string, args ...any) (ids []identity.UUID, err error) {
 	err = s.read(ctx, func(ctx context.Context) error {
 		var id [16]byte
-		rows, _ := s.readers.Query(ctx, sql, args...) // The rows have the error.
-		_, err := pgx.ForEachRow(rows, []any{&id}, func() error { ids = append(ids, id); return nil })
-		return err
+		return s.readers.Query(ctx, sql, args...).each([]any{&id}, func() error { ids = append(ids, id); return nil })
 	})
 	if err != nil {
 		return nil, err

@@ -21,7 +21,7 @@ func isYoung(name string) string {
 // holderQuery finds what holds the key $1 for another run than $2. A claim lasts as long as the record of its run would,
 // because a record from a list or an event has no key.
 var holderQuery = `
-	SELECT e.head, e.kind = 'run' OR r.id IS NOT NULL AS started
+	SELECT e.head, e.kind = 'run' OR r.id IS NOT NULL AS started, coalesce(e.run, e.id) AS run
 	FROM tandem_entries e LEFT JOIN tandem_entries r ON r.id = e.run
 	WHERE e.key = $1 AND coalesce(e.run, e.id) <> $2 AND (` + isYoung("e") + ` OR ` + isYoung("r") + `)
 	ORDER BY started DESC, e.id DESC LIMIT 1`
@@ -39,7 +39,7 @@ var claimQuery = `
 func scanHolder(r pgx.Row) (*journal.Claim, error) {
 	var found stored
 	var isStarted bool
-	switch err := r.Scan(&found.head, &isStarted); {
+	switch err := r.Scan(&found.head, &isStarted, nil); {
 	case errors.Is(err, pgx.ErrNoRows):
 		return nil, nil
 	case err != nil:
@@ -59,7 +59,7 @@ func scanHolder(r pgx.Row) (*journal.Claim, error) {
 // Holder returns a claim of key, or nil. It prefers one whose run has started.
 func (s *Store) Holder(ctx context.Context, key journal.Hash) (holder *journal.Claim, err error) {
 	err = s.read(ctx, func(ctx context.Context) (err error) {
-		holder, err = scanHolder(s.readers.QueryRow(ctx, holderQuery, key[:], uuid(identity.UUID{})))
+		holder, err = scanHolder(s.readers.Query(ctx, holderQuery, key[:], uuid(identity.UUID{})))
 		return err
 	})
 	return holder, err
@@ -76,13 +76,13 @@ func (s *Store) Claim(ctx context.Context, c journal.Claim) (holder *journal.Cla
 		head, _ := encode(&store.Entry{Claim: &c})
 		return despiteLocks(ctx, s.readers, func() error {
 			// The two statements are one message and one transaction. The second sees all that was committed before the lock.
-			var b pgx.Batch
-			b.Queue(`SELECT pg_advisory_xact_lock($1)`, int64(binary.BigEndian.Uint64(c.Key[:])>>1))
-			b.Queue(claimQuery, c.Key[:], uuid(c.Run), uuid(c.Attempt), account(c.Owner), head, hasRoom).QueryRow(func(r pgx.Row) (err error) {
-				holder, err = scanHolder(r)
-				return err
+			return s.readers.send(ctx, func(b *pgx.Batch) {
+				b.Queue(`SELECT pg_advisory_xact_lock($1)`, int64(binary.BigEndian.Uint64(c.Key[:])>>1))
+				b.Queue(claimQuery, c.Key[:], uuid(c.Run), uuid(c.Attempt), account(c.Owner), head, hasRoom).QueryRow(func(r pgx.Row) (err error) {
+					holder, err = scanHolder(r)
+					return err
+				})
 			})
-			return s.readers.SendBatch(ctx, &b).Close()
 		})
 	})
 	switch {
@@ -103,6 +103,6 @@ func (s *Store) hasRoomForKey(ctx context.Context, owner string) (bool, error) {
 		return true, nil
 	}
 	var own int64
-	err := s.readers.QueryRow(ctx, `SELECT coalesce(max(key_bytes), 0) FROM tandem_accounts WHERE account = $1`, account(owner)).Scan(&own)
+	err := s.readers.Query(ctx, `SELECT coalesce(max(key_bytes), 0) FROM tandem_accounts WHERE account = $1`, account(owner)).Scan(&own)
 	return store.HasRoomForKey(s.cfg.Size, all, own), err
 }

@@ -6,7 +6,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgtype"
 
 	"github.com/tandem-actors/tandem/identity"
@@ -268,15 +267,14 @@ func (s *stored) entry() (*store.Entry, error) {
 	return e, nil
 }
 
-// eachEntry calls yield for the entry in each of the rows, and closes them. They have any error of their query.
-func eachEntry(rows pgx.Rows, yield func(*store.Entry)) error {
+// eachEntry calls yield for the entry in each row of a query.
+func eachEntry(query pending, yield func(*store.Entry)) error {
 	var s stored
-	_, err := pgx.ForEachRow(rows, s.targets(), func() error {
+	return query.each(s.targets(), func() error {
 		e, err := s.entry()
 		if err == nil {
 			yield(e)
 		}
 		return err
 	})
-	return err
 }

@@ -16,12 +16,12 @@ import (
 )
 
 // errDeposed is the error of a term that another has followed.
-var errDeposed = errors.New("another term has begun")
+var errDeposed = errors.New("another term has begun, or the database has changed without this one")
 
 // A saver merges entries into tandem_entries (P1).
 type saver struct {
-	db   querier
-	term identity.UUID // Unless it is zero, nothing is written once this term is over.
+	db   session
+	term *term // Unless it is nil, nothing is written once this term is over.
 	// declared is called for each entry whose run the table has as declared lost. It may be nil.
 	declared func(*store.Entry)
 	holds    bool // Each queued run that save adds or changes is put on hold.
@@ -81,8 +81,8 @@ func (s saver) merge(ctx context.Context, entries []*store.Entry) (changed []row
 	}
 	earlier := make(map[identity.UUID]stored)
 	var found stored
-	rows, _ := s.db.Query(ctx, readEarlier, ids, versions, needs) // The rows have the error.
-	if _, err := pgx.ForEachRow(rows, found.targets(), func() error { earlier[found.id.Bytes] = found; return nil }); err != nil {
+	query := s.db.Query(ctx, readEarlier, ids, versions, needs)
+	if err := query.each(found.targets(), func() error { earlier[found.id.Bytes] = found; return nil }); err != nil {
 		return nil, err
 	}
 	for i, next := range entries {
@@ -119,7 +119,7 @@ func withKey(e, earlier *store.Entry) *store.Entry {
 	return &keyed
 }
 
-// upsert writes rows. It returns whether the term $1 lasts, and the rows that need another look.
+// upsert writes rows. It writes nothing if the term $1 is over, and returns the rows that need another look.
 //
 // A row that follows none replaces the table's only where [store.Merge] would surely take it as it is. The bits of a
 // version above the eighth are the moves of a run, and those of a restored run may still rise below the fourth.
@@ -150,11 +150,11 @@ var upsert = func() string {
 				AND (e.key IS NULL OR excluded.key IS NOT NULL)
 			RETURNING id
 		)
-		SELECT lasts, ARRAY (SELECT id FROM n EXCEPT SELECT id FROM written) FROM term`,
+		SELECT ARRAY (SELECT id FROM n EXCEPT SELECT id FROM written)`,
 		strings.Join(names, ", "), strings.Join(arrays, ", "), strings.Join(updates[1:], ", "), tailDigits)
 }()
 
-// write writes rows in one statement, and returns those of entries that have met another version.
+// write writes rows in one message, and returns those of entries that have met another version.
 func (s saver) write(ctx context.Context, rows []row, entries []*store.Entry) (left []*store.Entry, err error) {
 	ages := make([]pgtype.Interval, len(rows))
 	var arrays [len(columns)][]any
@@ -168,17 +168,23 @@ func (s saver) write(ctx context.Context, rows []row, entries []*store.Entry) (l
 			arrays[c][i] = value
 		}
 	}
-	args := []any{optional(s.term), ages}
+	args := []any{nil, ages}
 	for _, array := range arrays {
 		args = append(args, array)
 	}
-	var lasts bool
 	var ids [][16]byte
-	if err := despiteLocks(ctx, s.db, func() error { return s.db.QueryRow(ctx, upsert, args...).Scan(&lasts, &ids) }); err != nil {
-		return nil, err
+	statements := func(b *pgx.Batch) {
+		if s.term != nil {
+			for _, r := range rows {
+				s.term.guardKey(b, r.Entry)
+			}
+			s.term.addStamp(b)
+			args[0] = uuid(s.term.id)
+		}
+		b.Queue(upsert, args...).QueryRow(func(r pgx.Row) error { return r.Scan(&ids) })
 	}
-	if !lasts {
-		return nil, errDeposed
+	if err := despiteLocks(ctx, s.db, func() error { return s.db.send(ctx, statements) }); err != nil {
+		return nil, err
 	}
 	isLeft := make(map[identity.UUID]bool, len(ids))
 	for _, id := range ids {

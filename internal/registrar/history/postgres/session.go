@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"net"
 	"time"
 
@@ -19,17 +20,35 @@ const (
 	choreTimeout   = 5 * time.Minute  // For what reads all entries.
 )
 
-// settings are those of every session. Each statement is written for an index, and the planner must not prefer a scan
-// because the table was small when it last looked.
+// settings are those of every transaction. Each statement is written for an index, and the planner must not prefer a
+// scan because the table was small when it last looked.
 const settings = `
-SET default_transaction_isolation = 'read committed'; SET client_encoding = 'UTF8';
-SET lock_timeout = '1s'; SET statement_timeout = '10min'; SET idle_in_transaction_session_timeout = '10s';
-SET tcp_keepalives_idle = 30; SET tcp_keepalives_interval = 10; SET tcp_keepalives_count = 3;
-SET enable_seqscan = off; SET enable_hashjoin = off; SET enable_mergejoin = off; SET jit = off;
-SELECT set_config('synchronous_commit', 'on', false) WHERE current_setting('synchronous_commit') IN ('off', 'local');`
+SELECT set_config('lock_timeout', '1s', true), set_config('statement_timeout', '10min', true),
+	set_config('application_name', '` + registrarName + `', true),
+	set_config('idle_in_transaction_session_timeout', '10s', true), set_config('jit', 'off', true),
+	set_config('enable_seqscan', 'off', true), set_config('enable_hashjoin', 'off', true), set_config('enable_mergejoin', 'off', true),
+	CASE WHEN current_setting('synchronous_commit') IN ('off', 'local') THEN set_config('synchronous_commit', 'on', true) END`
 
-// planOnce is for sessions whose statements find rows only by their ids.
-const planOnce = `SET plan_cache_mode = force_generic_plan;`
+// Further settings.
+const (
+	// planOnce is for statements that find rows only by their ids.
+	planOnce = `, set_config('plan_cache_mode', 'force_generic_plan', true)`
+	// noDisk is for changes that need not last before the next commit of a term, which also writes them.
+	noDisk = `, set_config('synchronous_commit', 'off', true)`
+)
+
+// setting returns a further setting.
+func setting(name, value string) string { return `, set_config('` + name + `', '` + value + `', true)` }
+
+// directSettings apply, and give a row, only on a direct connection: a pooler tells its clients a process id of its own.
+const directSettings = `
+SELECT set_config('tcp_keepalives_idle', '30', false), set_config('tcp_keepalives_interval', '10', false),
+	set_config('tcp_keepalives_count', '3', false), set_config('application_name', '%s', false) WHERE pg_backend_pid() = %d`
+
+const (
+	preparedKey = "prepared" // In the data of a direct connection, for the set of its prepared statements.
+	maxPrepared = 256        // Further statements are planned each time.
+)
 
 // The names under which sessions appear in pg_stat_activity.
 const (
@@ -37,19 +56,97 @@ const (
 	commandName   = "tandem command"
 )
 
-// A querier is a connection, a transaction or a pool.
-type querier interface {
-	Begin(ctx context.Context) (pgx.Tx, error)
-	Exec(ctx context.Context, sql string, args ...any) (pgconn.CommandTag, error)
-	Query(ctx context.Context, sql string, args ...any) (pgx.Rows, error)
-	QueryRow(ctx context.Context, sql string, args ...any) pgx.Row
+// A session runs statements on a connection, or on any of a pool. Behind a pooler, each transaction may reach another
+// process of the server. So each brings its own settings, and leaves nothing there (P10).
+type session struct {
+	conn *pgx.Conn
+	pool *pgxpool.Pool
+	more string // Further settings.
 }
 
-// config returns how to make sessions that have the settings, and more. They break when life ends, even if the
-// database does not answer.
-func (a *Address) config(life context.Context, name, more string, timeout time.Duration) *pgx.ConnConfig {
-	cfg := a.cfg.Copy()
-	cfg.RuntimeParams["application_name"] = name
+// with returns s with further settings.
+func (s session) with(more string) session {
+	s.more += more
+	return s
+}
+
+// use calls f with a session that has one connection.
+func (s session) use(ctx context.Context, f func(session) error) error {
+	if s.conn != nil {
+		return f(s)
+	}
+	return s.pool.AcquireFunc(ctx, func(c *pgxpool.Conn) error { return f(session{conn: c.Conn(), more: s.more}) })
+}
+
+// transact calls f with a session that is one transaction.
+func (s session) transact(ctx context.Context, f func(session) error) error {
+	return s.use(ctx, func(s session) error {
+		return pgx.BeginTxFunc(ctx, s.conn, pgx.TxOptions{IsoLevel: pgx.ReadCommitted}, func(pgx.Tx) error { return f(s) })
+	})
+}
+
+// send runs the statements that add queues, as one message and one transaction.
+func (s session) send(ctx context.Context, add func(*pgx.Batch)) error {
+	var b pgx.Batch
+	b.Queue(`SET transaction_isolation = 'read committed'`) // It ends with the transaction.
+	b.Queue(settings + s.more)
+	add(&b)
+	return s.use(ctx, func(s session) error {
+		prepared, isDirect := s.conn.PgConn().CustomData()[preparedKey].(map[string]bool)
+		for _, q := range b.QueuedQueries {
+			if isDirect && !prepared[q.SQL] && len(prepared) < maxPrepared {
+				if _, err := s.conn.Prepare(ctx, q.SQL, q.SQL); err != nil {
+					return err
+				}
+				prepared[q.SQL] = true
+			}
+		}
+		return s.conn.SendBatch(ctx, &b).Close()
+	})
+}
+
+// Exec runs a statement.
+func (s session) Exec(ctx context.Context, sql string, args ...any) (tag pgconn.CommandTag, err error) {
+	err = s.send(ctx, func(b *pgx.Batch) {
+		b.Queue(sql, args...).Exec(func(t pgconn.CommandTag) error { tag = t; return nil })
+	})
+	return tag, err
+}
+
+// Query returns a query, which runs when it is read.
+func (s session) Query(ctx context.Context, sql string, args ...any) pending {
+	return func(read func(pgx.Rows) error) error {
+		return s.send(ctx, func(b *pgx.Batch) { b.Queue(sql, args...).Query(read) })
+	}
+}
+
+// A pending runs a query, and calls read with its rows.
+type pending func(read func(pgx.Rows) error) error
+
+// each scans each row into targets as it arrives, and calls f.
+func (p pending) each(targets []any, f func() error) error {
+	return p(func(rows pgx.Rows) error {
+		_, err := pgx.ForEachRow(rows, targets, f)
+		return err
+	})
+}
+
+// Scan implements [pgx.Row].
+func (p pending) Scan(targets ...any) error {
+	missing := pgx.ErrNoRows
+	if err := p.each(targets, func() error { missing = nil; return nil }); err != nil {
+		return err
+	}
+	return missing
+}
+
+// config returns how to make the next connection. It breaks when life ends, even if the database does not answer.
+func (a *Address) config(life context.Context, name string, timeout time.Duration) *pgx.ConnConfig {
+	cfg := a.fresh()
+	delete(cfg.RuntimeParams, "application_name") // pgbouncer would pass it on to clients that have none.
+	cfg.RuntimeParams["client_encoding"] = "UTF8"
+	cfg.DefaultQueryExecMode = pgx.QueryExecModeCacheDescribe // It names no statements.
+	cfg.DescriptionCacheCapacity = maxPrepared
 	cfg.ConnectTimeout = cmp.Or(cfg.ConnectTimeout, timeout)
 	if cfg.ValidateConnect == nil {
 		cfg.ValidateConnect = pgconn.ValidateConnectTargetSessionAttrsReadWrite
@@ -57,7 +154,11 @@ func (a *Address) config(life context.Context, name, more string, timeout time.D
 	cfg.AfterConnect = func(ctx context.Context, conn *pgconn.PgConn) error {
 		ctx, stop := context.WithTimeout(ctx, timeout)
 		defer stop()
-		return conn.Exec(ctx, settings+more).Close()
+		results, err := conn.Exec(ctx, fmt.Sprintf(directSettings, name, conn.PID())).ReadAll()
+		if err == nil && len(results[0].Rows) > 0 {
+			conn.CustomData()[preparedKey] = make(map[string]bool)
+		}
+		return err
 	}
 	dial := cfg.DialFunc
 	cfg.DialFunc = func(ctx context.Context, network, addr string) (net.Conn, error) {
@@ -86,12 +187,15 @@ func (c *boundConn) Close() error {
 }
 
 // newPool returns a pool of at most size sessions. It connects when they are needed.
-func newPool(cfg *pgx.ConnConfig, size int32) (*pgxpool.Pool, error) {
+func newPool(config func() *pgx.ConnConfig, size int32) (*pgxpool.Pool, error) {
 	pool, err := pgxpool.ParseConfig("") // Only this makes a usable configuration.
 	if err != nil {
 		return nil, errors.New("the variables that begin with PG do not describe a connection")
 	}
-	pool.ConnConfig = cfg
+	pool.BeforeConnect = func(_ context.Context, cfg *pgx.ConnConfig) error {
+		*cfg = *config()
+		return nil
+	}
 	pool.MaxConns = size
 	pool.MaxConnIdleTime = time.Minute
 	return pgxpool.NewWithConfig(context.Background(), pool)
@@ -106,9 +210,11 @@ func hangUp(conn *pgx.Conn) {
 
 // The codes of errors of PostgreSQL.
 const (
+	codeUnsupported  = "0A000"
 	codeDeadlock     = "40P01"
 	codeNoPrivilege  = "42501"
 	codeNoTable      = "42P01"
+	codeWrongState   = "55000"
 	codeLockTimedOut = "55P03"
 )
 
@@ -129,7 +235,7 @@ WHERE application_name = '` + registrarName + `' AND usename = session_user AND 
 	AND pid IN (SELECT pid FROM pg_locks WHERE relation IN ('tandem_entries'::regclass, 'tandem_term'::regclass, 'tandem_meta'::regclass))`
 
 // despiteLocks repeats a statement while it times out on locks, until ctx is done (P5).
-func despiteLocks(ctx context.Context, db querier, statement func() error) error {
+func despiteLocks(ctx context.Context, db session, statement func() error) error {
 	for {
 		err := statement()
 		if code := codeOf(err); code != codeLockTimedOut && code != codeDeadlock {
@@ -144,7 +250,7 @@ func despiteLocks(ctx context.Context, db querier, statement func() error) error
 
 // awaitStandbys returns once the synchronous standbys have all that is committed. A commit whose wait for them was
 // canceled is visible, though a failover loses it. Only a statement that writes waits for them.
-func awaitStandbys(ctx context.Context, db querier) error {
+func awaitStandbys(ctx context.Context, db session) error {
 	return despiteLocks(ctx, db, func() error {
 		_, err := db.Exec(ctx, `UPDATE tandem_meta SET version = version`)
 		return err

@@ -22,8 +22,6 @@ const (
 	retryPause = 250 * time.Millisecond // After a failure.
 	// settleTime is how long after an outage registrars and nodes may take to write what they have kept.
 	settleTime = 5 * time.Second
-	// strangerTime is how long gossip may take to tell of the registrar that has the term.
-	strangerTime = 15 * time.Second
 )
 
 // Errors for clients, who are not told where the database is.
@@ -38,14 +36,15 @@ type health struct {
 	wake  chan struct{} // Asks for a look.
 	turn  chan struct{} // Is full during a look, so that no earlier result replaces a later one.
 
-	mu       sync.Mutex // Guards what follows.
-	failure  error      // Of the last look.
-	unsaved  error      // Of the last write.
-	untidy   error      // Of the last round of tidying.
-	unled    error      // Of the last try to begin a term.
-	failedAt time.Time  // When a look or a write has last failed.
-	summary  summary    // Of the last look that has worked.
-	strange  time.Time  // Since when a registrar has had the term that is not in this cluster.
+	mu         sync.Mutex // Guards what follows.
+	failure    error      // Of the last look.
+	unsaved    error      // Of the last write.
+	untidy     error      // Of the last round of tidying.
+	unled      error      // Of the last try to begin a term.
+	failedAt   time.Time  // When a look or a write has last failed.
+	summary    summary    // Of the last look that has worked.
+	stranger   error      // Names a registrar that has the term, and is not in this cluster.
+	unfollowed error      // Why a changed URL is not used.
 }
 
 func (h *health) init() {
@@ -56,13 +55,21 @@ func (h *health) init() {
 
 // A summary is what the database says about itself.
 type summary struct {
-	origin          string
+	place
+	accepted   place  // Where the registrars have last used the tables.
+	revision   string // Changes with tandem_meta.
+	cluster    []string
+	witnesses  []string
+	stamp      int64
+	lacksFiles bool // It has a queue from a minority of the registrars.
+
 	oldest          time.Time
 	isTrimmed       bool
 	isShort         bool
 	bytes, keyBytes int64
 	evictions       uint64
-	dispatcher      identity.UUID // Zero without a term.
+	isHeld          bool          // A term lasts.
+	holder          identity.UUID // Of the last term.
 	name            string        // Of that registrar.
 }
 
@@ -79,8 +86,7 @@ func (s *Store) watch() {
 			return
 		}
 		if err != nil { // The other sessions are probably as dead as this one.
-			s.readers.Reset()
-			s.own.Reset()
+			s.reconnect()
 			continue
 		}
 		select {
@@ -100,22 +106,20 @@ func (s *Store) check(ctx context.Context) error {
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
+	s.member.fingerprints = union(s.cfg.Cluster(), s.member.fingerprints)
 	sum, err := s.look(ctx)
+	s.saveStamp()
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
-	isStrange := sum.dispatcher != identity.UUID{} && sum.dispatcher != s.cfg.ID && !slices.Contains(s.cfg.Others(), sum.dispatcher)
-	s.record(&s.health.failure, err)
+	defer s.record(&s.health.failure, err) // Last, so that a usable database has its summary.
 	h := &s.health
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if err == nil {
 		h.summary = sum
 	}
-	h.strange = cmp.Or(h.strange, time.Now())
-	if !isStrange {
-		h.strange = time.Time{}
-	}
+	h.stranger = s.cfg.Address.explain(s.member.stranger)
 	return err
 }
 
@@ -174,45 +178,53 @@ func (e *databaseError) Unwrap() error { return e.cause }
 // Parts of statements about tandem_meta and tandem_term.
 const (
 	isTrimmed = `(coalesce(expired > since, false) OR evicted IS NOT NULL)`
-	// The session of a registrar that was killed ends at once. That of a frozen one lasts.
+	// The session of a registrar that was killed ends at once. That of a frozen one lasts. Behind a pooler,
+	// pid is null, which stands for any session.
 	termIsHeld = `(renewed > clock_timestamp() - interval '2s' AND EXISTS (SELECT FROM pg_stat_get_activity(tandem_term.pid)))`
 )
 
 // look makes the database usable if necessary, and describes it.
 func (s *Store) look(ctx context.Context) (sum summary, err error) {
+	others := s.cfg.Others()
+	s.known = union(s.known, others)
 	if err := migrate(ctx, s.own, s.cfg.Timeout); err != nil {
 		return sum, err
 	}
 	ctx, stop := context.WithTimeout(ctx, s.cfg.Timeout)
 	defer stop()
-	if sum.origin, err = originOf(ctx, s.own); err != nil {
-		return sum, err
-	}
-	const sql = `
-		SELECT realm IS NOT DISTINCT FROM $1 AND origin IS NOT DISTINCT FROM $2 AND used,
-			greatest(since, expired, evicted + interval '1ms'), ` + isTrimmed + `, coalesce(evicted > now() - $3::interval, false),
-			bytes, key_bytes, evictions, CASE WHEN ` + termIsHeld + ` THEN registrar END, coalesce(name, '')
-		FROM tandem_meta, tandem_term`
-	var isAdopted bool
-	var dispatcher *[16]byte
-	err = s.own.QueryRow(ctx, sql, s.cfg.Realm, sum.origin, s.cfg.Age).
-		Scan(&isAdopted, &sum.oldest, &sum.isTrimmed, &sum.isShort, &sum.bytes, &sum.keyBytes, &sum.evictions, &dispatcher, &sum.name)
-	if dispatcher != nil {
-		sum.dispatcher = *dispatcher
-	}
-	if err != nil || isAdopted {
-		return sum, err
-	}
-	if err := joinRealm(ctx, s.own, s.cfg.Realm); err != nil {
-		return sum, err
-	}
-	isHeld, err := adopt(ctx, s.own, sum.origin)
-	if isHeld {
-		// Log: The [database](postgresql.md) is a copy, or was filled from too few registrars. Cancel the runs that
-		// have run, and then run `tandem queue release`.
-		s.cfg.Logger.Warn("database may lack the latest changes, so its queued runs are on hold", slog.String("database", s.cfg.Address.String()))
+	for isSettled := false; !isSettled && err == nil; {
+		err = despiteLocks(ctx, s.own, func() (err error) {
+			seen := s.seen.last()
+			if sum, err = s.describe(ctx, s.own, &s.member); err == nil {
+				isSettled, err = s.settle(ctx, &sum, seen, others)
+			}
+			return err
+		})
 	}
 	return sum, err
+}
+
+// describe reads the summary of db. It fails if m must not use the tables.
+func (s *Store) describe(ctx context.Context, db session, m *member) (sum summary, err error) {
+	const sql = `
+		SELECT ` + thisServer + `, coalesce(origin, ''), server, timeline, m.xmin::text,
+			coalesce(realm, ''), cluster, witnesses, ` + lastStamp + `, has_queue AND voters > 0 AND 2 * cardinality(moved) <= voters,
+			greatest(since, expired, evicted + interval '1ms'), ` + isTrimmed + `, coalesce(evicted > now() - $1::interval, false),
+			bytes, key_bytes, evictions, ` + termIsHeld + `, coalesce(registrar, $2), coalesce(name, '')
+		FROM tandem_meta m, tandem_term`
+	var realm string
+	err = db.Query(ctx, sql, s.cfg.Age, uuid(identity.UUID{})).Scan(
+		&sum.server, &sum.accepted.origin, &sum.accepted.server, &sum.accepted.timeline, &sum.revision,
+		&realm, &sum.cluster, &sum.witnesses, &sum.stamp, &sum.lacksFiles,
+		&sum.oldest, &sum.isTrimmed, &sum.isShort,
+		&sum.bytes, &sum.keyBytes, &sum.evictions, &sum.isHeld, (*[16]byte)(&sum.holder), &sum.name)
+	if err := cmp.Or(err, checkRealm(realm, s.cfg.Realm)); err != nil {
+		return sum, err
+	}
+	if err := sum.locate(ctx, db); err != nil {
+		return sum, err
+	}
+	return sum, m.admit(time.Now(), &sum, union(s.cfg.Others(), []identity.UUID{s.cfg.ID}))
 }
 
 // usable returns an error unless the last look has found the database usable. It waits for the first look.
@@ -228,13 +240,16 @@ func (s *Store) usable(ctx context.Context) error {
 }
 
 // Origin tells databases apart. It is "" while the database cannot be used.
-func (s *Store) Origin() string {
+func (s *Store) Origin() string { return s.place().origin }
+
+// place returns where the last look has found the tables. It is zero while they cannot be used.
+func (s *Store) place() place {
 	s.health.mu.Lock()
 	defer s.health.mu.Unlock()
 	if s.health.failure != nil {
-		return ""
+		return place{}
 	}
-	return s.health.summary.origin
+	return s.health.summary.place
 }
 
 // Unsettled returns why registrars may still hold reports that the database lacks, or nil.
@@ -267,9 +282,8 @@ func (s *Store) Status() store.Status {
 		status.Problem = fmt.Errorf("%w; the history, keys and the queue wait for it", status.Failure)
 	case sum.origin == "":
 		status.Problem = fmt.Errorf("database %v has not answered yet", s.cfg.Address)
-	case !h.strange.IsZero() && time.Since(h.strange) > strangerTime:
-		status.Problem = fmt.Errorf("registrar %s dispatches the queue of database %v, and this registrar does not know it; "+
-			"if it is of another cluster, give each cluster a database or a schema of its own", sum.name, s.cfg.Address)
+	case h.stranger != nil:
+		status.Problem = h.stranger
 	case h.unled != nil:
 		status.Problem = fmt.Errorf("this registrar cannot serve the queue: %w", h.unled)
 	case h.untidy != nil:
@@ -278,6 +292,9 @@ func (s *Store) Status() store.Status {
 		status.Problem = errors.New("the history has no room for more keys, so starts with a new Idempotency-Key are refused; raise --history-size")
 	case sum.isShort:
 		status.AddWarning(fmt.Errorf("the history is full, and reaches back only to %s; raise --history-size, or lower --history-age", status.Oldest.Format(time.RFC3339)))
+	}
+	if h.unfollowed != nil {
+		status.AddWarning(fmt.Errorf("the new URL in the file of the database is not used: %w", h.unfollowed))
 	}
 	status.IsFailing = status.Failure != nil
 	return status

@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/statedir"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 )
 
@@ -19,6 +19,11 @@ type Config struct {
 	Address *Address
 	// Realm is the name of the cluster. If empty, [identity.DefaultRealm].
 	Realm string
+	// Cluster returns the present fingerprints of the cluster, or [NoKeys]. The database must know one of them, and
+	// learns the others. If nil, only the realm is checked.
+	Cluster func() []string
+	// Stamp keeps how far the database has come, so that the next start notices if it has gone back. It may be nil.
+	Stamp *statedir.File
 	// Age and Size limit the entries as in [store.Config]. If zero, [store.DefaultAge] and [store.DefaultSize].
 	Age  time.Duration
 	Size int64
@@ -42,12 +47,18 @@ const (
 // A Store is one registrar's access to the database. It is safe for concurrent use.
 type Store struct {
 	cfg     Config
-	readers *pgxpool.Pool
-	own     *pgxpool.Pool
+	readers session
+	own     session
 	buffer  buffer
 	health  health
+	seen    memory
 	// isDurable says that the last round has ended with all on the standbys. Only the writer uses it.
 	isDurable bool
+
+	// These belong to the look that has the turn.
+	member     member
+	known      []identity.UUID // The other registrars since the last look that has worked.
+	savedStamp int64
 
 	life    context.Context // It ends all sessions.
 	stop    context.CancelFunc
@@ -68,28 +79,41 @@ func Open(cfg Config) (_ *Store, err error) {
 	if cfg.Others == nil {
 		cfg.Others = func() []identity.UUID { return nil }
 	}
-	s := &Store{cfg: cfg, closing: make(chan struct{})}
+	if cfg.Cluster == nil {
+		cfg.Cluster = func() []string { return nil }
+	}
+	s := &Store{cfg: cfg, own: session{more: planOnce}, closing: make(chan struct{})}
+	if err := s.loadStamp(); err != nil {
+		return nil, err
+	}
 	s.buffer.init()
 	s.health.init()
 	s.life, s.stop = context.WithCancel(context.Background())
-	if s.readers, err = newPool(s.session(""), readSessions); err != nil {
+	if s.readers.pool, err = newPool(s.connection, readSessions); err != nil {
 		s.stop()
 		return nil, err
 	}
-	if s.own, err = newPool(s.session(planOnce), ownSessions); err != nil {
+	if s.own.pool, err = newPool(s.connection, ownSessions); err != nil {
 		s.stop()
-		s.readers.Close()
+		s.readers.pool.Close()
 		return nil, err
 	}
 	s.running.Go(s.watch)
 	s.running.Go(s.keepTidy)
+	s.running.Go(s.followURL)
 	s.writing.Go(s.write)
 	return s, nil
 }
 
-// session returns how to make a session of s that has more settings.
-func (s *Store) session(more string) *pgx.ConnConfig {
-	return s.cfg.Address.config(s.life, registrarName, more, s.cfg.Timeout)
+// connection returns how to make the next connection of s.
+func (s *Store) connection() *pgx.ConnConfig {
+	return s.cfg.Address.config(s.life, registrarName, s.cfg.Timeout)
+}
+
+// reconnect replaces the connections of the pools, each when it is idle.
+func (s *Store) reconnect() {
+	s.readers.pool.Reset()
+	s.own.pool.Reset()
 }
 
 // closeTimeout is how long Close writes what waits.
@@ -103,8 +127,9 @@ func (s *Store) Close() error {
 	late.Stop()
 	s.stop()
 	s.running.Wait()
-	s.readers.Close()
-	s.own.Close()
+	s.readers.pool.Close()
+	s.own.pool.Close()
+	s.saveStamp()
 	return nil
 }
 

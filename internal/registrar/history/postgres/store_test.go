@@ -46,7 +46,8 @@ func address(t *testing.T, url string) *Address {
 // start opens a store that closes with the test, and does not wait for the database.
 func start(t *testing.T, url string, cfg Config) *Store {
 	t.Helper()
-	cfg.Address, cfg.Timeout = address(t, url), cmp.Or(cfg.Timeout, testkit.Timeout)
+	cfg.Address = cmp.Or(cfg.Address, address(t, url))
+	cfg.Timeout = cmp.Or(cfg.Timeout, testkit.Timeout)
 	s, err := Open(cfg)
 	check(t, err)
 	t.Cleanup(func() { s.Close() })
@@ -246,7 +247,7 @@ func TestSession_commitsSynchronously(t *testing.T) {
 	t.Parallel()
 	s := open(t, pgtest.URL(t)+"%20-csynchronous_commit%3Doff", Config{})
 	var setting string
-	if err := s.own.QueryRow(t.Context(), `SHOW synchronous_commit`).Scan(&setting); err != nil || setting != "on" {
+	if err := s.own.Query(t.Context(), `SHOW synchronous_commit`).Scan(&setting); err != nil || setting != "on" {
 		t.Errorf("synchronous_commit is %q, error %v", setting, err)
 	}
 }
@@ -272,7 +273,7 @@ func TestParseAddress_P10ShowsNoPassword(t *testing.T) {
 	} {
 		a, err := ParseAddress(text)
 		shown := fmt.Sprintf("%v %+v", err, a)
-		if (err == nil) != (password != "") || err == nil && a.cfg.Password != password || slices.ContainsFunc([]string{"hu", "sh@"}, func(s string) bool { return strings.Contains(shown, s) }) {
+		if (err == nil) != (password != "") || err == nil && a.fresh().Password != password || slices.ContainsFunc([]string{"hu", "sh@"}, func(s string) bool { return strings.Contains(shown, s) }) {
 			t.Errorf("%q gives %s", text, shown)
 		}
 	}
@@ -364,7 +365,7 @@ func TestRuns_readsNoWaitingRunForTheStateUnknown(t *testing.T) {
 	}
 	sql, args := candidates(&q, q.Limit)
 	var plan string
-	check(t, s.readers.QueryRow(t.Context(), `EXPLAIN (ANALYZE, FORMAT YAML) `+sql, args...).Scan(&plan))
+	check(t, s.readers.Query(t.Context(), `EXPLAIN (ANALYZE, FORMAT YAML) `+sql, args...).Scan(&plan))
 	if regexp.MustCompile(`Rows Removed by Filter: \d\d`).MatchString(plan) {
 		t.Errorf("it reads the queue:\n%s", plan)
 	}

@@ -2,6 +2,7 @@ package postgres
 
 import (
 	"context"
+	"errors"
 	"maps"
 	"slices"
 	"sync"
@@ -13,6 +14,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/registrar/dispatch"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
+	"github.com/tandem-actors/tandem/journal"
 )
 
 // Intervals of terms. A term that is not renewed for two seconds may be taken; see termIsHeld. No time matters for
@@ -25,15 +27,25 @@ const (
 // takeTerm begins the term $1 if the last one is over. It also takes the term from a registrar that is cut off from this
 // one and sees fewer registrars, because most nodes then cannot reach it either.
 const takeTerm = `
-UPDATE tandem_term SET id = $1, registrar = $2, name = $3, sees = cardinality($4::uuid[]), pid = pg_backend_pid(), renewed = clock_timestamp()
-WHERE NOT ` + termIsHeld + ` OR registrar = $2 OR registrar <> ALL ($4) AND sees < cardinality($4)`
+WITH taken AS (
+	UPDATE tandem_term SET id = $1, registrar = $2, name = $3, sees = cardinality($4::uuid[]), renewed = clock_timestamp(),
+		pid = CASE WHEN pg_backend_pid() = $5::bigint THEN pg_backend_pid() END
+	WHERE ` + thisServer + ` = $6 AND (NOT ` + termIsHeld + ` OR registrar = $2 OR registrar <> ALL ($4) AND sees < cardinality($4))
+	RETURNING id
+) SELECT EXISTS (TABLE taken) WHERE ` + thisServer + ` = $6`
+
+// whileTerm ends a query that gives a row only if the database has the stamp $1, the term $2 and the server $3.
+const whileTerm = ` FROM tandem_term WHERE ` + lastStamp + ` >= $1 AND id = $2 AND ` + thisServer + ` = $3`
 
 // A term implements [dispatch.Term].
 type term struct {
-	store *Store
-	id    identity.UUID
-	lease *pgx.Conn // Takes and renews the term.
-	work  *pgx.Conn
+	store   *Store
+	id      identity.UUID
+	server  string  // Where it has begun.
+	stamp   int64   // Of its last commit.
+	lease   session // Takes and renews the term.
+	work    session
+	holders map[journal.Hash]identity.UUID // What Holders has found since the last commit: a run, or zero.
 
 	life     context.Context // Ends with the term.
 	end      context.CancelCauseFunc
@@ -43,7 +55,7 @@ type term struct {
 // Lead implements [dispatch.Store].
 func (s *Store) Lead(ctx context.Context) (dispatch.Term, error) {
 	for {
-		t := &term{store: s, id: identity.New()}
+		t := &term{store: s, id: identity.New(), holders: make(map[journal.Hash]identity.UUID)}
 		err := t.seek(ctx)
 		if err == nil {
 			s.note(&s.health.unled, nil)
@@ -52,6 +64,10 @@ func (s *Store) Lead(ctx context.Context) (dispatch.Term, error) {
 			return t, nil
 		}
 		t.hangUp()
+		if errors.Is(err, errOtherServer) { // The watcher may still be connected to the earlier one.
+			s.reconnect()
+			signal(s.health.wake)
+		}
 		if ctx.Err() == nil && s.usable(ctx) == nil { // Otherwise the watcher reports it.
 			s.note(&s.health.unled, err)
 		}
@@ -67,8 +83,8 @@ func (t *term) seek(ctx context.Context) (err error) {
 	if err := s.usable(ctx); err != nil {
 		return err
 	}
-	// A renewal need not wait for the disk. The next commit that waits also writes the beginning of the term.
-	if t.lease, err = pgx.ConnectConfig(ctx, s.session(`SET synchronous_commit = off;`)); err != nil {
+	t.lease.more, t.work.more = noDisk, planOnce
+	if t.lease.conn, err = pgx.ConnectConfig(ctx, s.connection()); err != nil {
 		return err
 	}
 	for {
@@ -82,16 +98,17 @@ func (t *term) seek(ctx context.Context) (err error) {
 			return err
 		}
 	}
-	// The database may have been replaced by a copy since the watcher last looked. Then this ends the term.
+	// The database may have gone back in time since the watcher last looked. Then this ends the term.
 	if err := s.check(ctx); err != nil {
 		return err
 	}
-	if t.work, err = pgx.ConnectConfig(ctx, s.session(planOnce)); err != nil {
+	if t.work.conn, err = pgx.ConnectConfig(ctx, s.connection()); err != nil {
 		return err
 	}
 	waiting, stop := context.WithTimeout(ctx, 2*s.cfg.Timeout)
 	defer stop()
-	if err := awaitStandbys(waiting, t.work); err != nil { // The term confirms what it finds.
+	// The term confirms what it finds, and this waits until the synchronous standbys have that.
+	if err := t.work.send(waiting, t.addStamp); err != nil {
 		return err
 	}
 	return t.extend(ctx)
@@ -105,11 +122,12 @@ func (t *term) take(ctx context.Context) (isTaken bool, err error) {
 	if err := t.store.usable(ctx); err != nil {
 		return false, err
 	}
-	err = despiteLocks(ctx, t.lease, func() error {
-		result, err := t.lease.Exec(ctx, takeTerm, uuid(t.id), uuid(cfg.ID), clean(cfg.Name, maxText), uuids(cfg.Others()))
-		isTaken = result.RowsAffected() > 0
-		return err
-	})
+	t.server = t.store.place().server
+	query := t.lease.Query(ctx, takeTerm, uuid(t.id), uuid(cfg.ID), clean(cfg.Name, maxText), uuids(cfg.Others()), t.lease.conn.PgConn().PID(), t.server)
+	err = despiteLocks(ctx, t.lease, func() error { return query.Scan(&isTaken) })
+	if errors.Is(err, pgx.ErrNoRows) {
+		return false, errOtherServer
+	}
 	return isTaken, err
 }
 
@@ -124,6 +142,9 @@ func (t *term) renew() {
 
 // extend renews t once.
 func (t *term) extend(ctx context.Context) error {
+	if err := t.store.seen.add(t.server, 0); err != nil {
+		return err
+	}
 	ctx, stop := context.WithTimeout(ctx, t.store.cfg.Timeout)
 	defer stop()
 	return despiteLocks(ctx, t.lease, func() error {
@@ -155,8 +176,7 @@ func (t *term) do(ctx context.Context, timeout time.Duration, statements func(co
 func (t *term) Open(ctx context.Context, yield func(*store.Entry)) error {
 	const sql = `SELECT ` + headColumns + ` FROM tandem_entries e WHERE state IN ('` + keptState + `', 'queued', 'running', 'unknown') ORDER BY state, id`
 	return t.do(ctx, choreTimeout, func(ctx context.Context) error {
-		rows, _ := t.work.Query(ctx, sql) // The rows have the error.
-		return eachEntry(rows, yield)
+		return eachEntry(t.work.Query(ctx, sql), yield)
 	})
 }
 
@@ -176,32 +196,52 @@ func (t *term) Commit(ctx context.Context, facts, decisions []*store.Entry) erro
 		entries.add(e)
 	}
 	return t.do(ctx, 2*t.store.cfg.Timeout, func(ctx context.Context) error {
-		if len(entries) > 0 {
-			return saver{db: t.work, term: t.id}.saveNew(ctx, slices.Collect(maps.Values(entries)))
+		defer clear(t.holders)
+		var err error
+		if len(entries) == 0 {
+			err = t.work.Query(ctx, `SELECT`+whileTerm, t.store.seen.last(), uuid(t.id), t.server).Scan()
+		} else {
+			err = saver{db: t.work, term: t}.saveNew(ctx, slices.Collect(maps.Values(entries)))
 		}
-		var lasts bool
-		if err := t.work.QueryRow(ctx, `SELECT id = $1 FROM tandem_term`, uuid(t.id)).Scan(&lasts); err != nil || lasts {
-			return err
+		if err != nil {
+			return asDeposed(err)
 		}
-		return errDeposed
+		return t.store.seen.add(t.server, t.stamp)
 	})
 }
 
 // Changed implements [dispatch.Term]. Only terms write queued runs and notes, and a term begins after all their writes.
 func (*term) Changed() <-chan identity.UUID { return nil }
 
+// addStamp adds a statement to b that leaves a stamp, and fails if t is over (P8).
+func (t *term) addStamp(b *pgx.Batch) {
+	const sql = addStamp + whileTerm + ` FOR KEY SHARE RETURNING stamp`
+	b.Queue(sql, t.store.seen.last(), uuid(t.id), t.server).QueryRow(func(r pgx.Row) error { return asDeposed(r.Scan(&t.stamp)) })
+}
+
+// asDeposed explains the error of a query that ends with whileTerm.
+func asDeposed(err error) error {
+	if errors.Is(err, pgx.ErrNoRows) {
+		return errDeposed
+	}
+	return err
+}
+
 // Done implements [dispatch.Term].
 func (t *term) Done() <-chan struct{} { return t.life.Done() }
 
-// Close implements [dispatch.Term]. The others notice that its session has ended.
+// Close implements [dispatch.Term].
 func (t *term) Close() {
 	t.end(context.Canceled)
 	t.renewing.Wait()
+	ctx, stop := context.WithTimeout(t.store.life, renewEvery)
+	defer stop()
+	_, _ = t.lease.Exec(ctx, endTerm+` WHERE id = $1`, uuid(t.id)) // Otherwise it expires.
 	t.hangUp()
 }
 
 func (t *term) hangUp() {
-	for _, conn := range []*pgx.Conn{t.work, t.lease} {
+	for _, conn := range []*pgx.Conn{t.work.conn, t.lease.conn} {
 		if conn != nil {
 			hangUp(conn)
 		}

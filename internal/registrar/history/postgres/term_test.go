@@ -101,7 +101,7 @@ func TestTake_needsATermThatIsOverOrCutOff(t *testing.T) {
 	}{{nil, false}, {[]identity.UUID{holder, identity.New()}, false}, {[]identity.UUID{identity.New()}, true}} {
 		rival := &term{store: open(t, url, Config{Others: func() []identity.UUID { return c.others }}), id: identity.New()}
 		var err error
-		rival.lease, err = pgx.Connect(t.Context(), url)
+		rival.lease.conn, err = pgx.Connect(t.Context(), url)
 		check(t, err)
 		if takes, err := rival.take(t.Context()); err != nil || takes != c.takes {
 			t.Errorf("a registrar that sees %v takes the term: %v, error %v", c.others, takes, err)
@@ -117,11 +117,11 @@ func TestStatus_namesADispatcherOfAnotherCluster(t *testing.T) {
 	pgtest.Exec(t, url, `UPDATE tandem_term SET renewed = 'infinity'`)
 	for want, others := range map[string][]identity.UUID{"<nil>": {holder}, "registrar far dispatches": nil} {
 		s := open(t, url, Config{Others: func() []identity.UUID { return others }})
-		s.health.mu.Lock()
-		if !s.health.strange.IsZero() {
-			s.health.strange = time.Now().Add(-strangerTime)
+		s.health.turn <- struct{}{}
+		if !s.member.strangeSince.IsZero() {
+			s.member.strangeSince = time.Now().Add(-strangerTime)
 		}
-		s.health.mu.Unlock()
+		<-s.health.turn
 		awaitProblem(t, s, want)
 	}
 }

@@ -68,13 +68,17 @@ func (s *Store) tidyIfDue(ctx context.Context) error {
 // tidy applies the limits, and records what the entries use. It returns how long counting has taken.
 func (s *Store) tidy(ctx context.Context) (counting time.Duration, err error) {
 	start := time.Now()
-	rows, _ := s.own.Query(ctx, `
+	query := s.own.Query(ctx, `
 		SELECT account, sum(`+entrySize+`),
 			coalesce(sum(512 + octet_length(head)) FILTER (WHERE keyed AND `+isYoung("e")+`), 0),
 			coalesce(sum(`+bodySize+`) FILTER (WHERE NOT pinned), 0),
 			coalesce(sum(512 + octet_length(head)) FILTER (WHERE NOT pinned AND NOT (keyed AND `+isYoung("e")+`)), 0)
-		FROM tandem_entries e GROUP BY account`) // The rows have the error.
-	usages, err := pgx.CollectRows(rows, pgx.RowToAddrOfStructByPos[usage])
+		FROM tandem_entries e GROUP BY account`)
+	var usages []*usage
+	err = query(func(rows pgx.Rows) (err error) {
+		usages, err = pgx.CollectRows(rows, pgx.RowToAddrOfStructByPos[usage])
+		return err
+	})
 	counting = time.Since(start)
 	if err != nil {
 		return counting, err
@@ -96,6 +100,7 @@ func (s *Store) tidy(ctx context.Context) (counting time.Duration, err error) {
 	_, err = s.own.Exec(ctx, `
 		WITH n AS (SELECT * FROM unnest($2::text[], $3::bigint[]) n (account, key_bytes)),
 		keyed AS (INSERT INTO tandem_accounts TABLE n ON CONFLICT (account) DO UPDATE SET key_bytes = excluded.key_bytes),
+		stamps AS (DELETE FROM tandem_commits WHERE stamp < `+lastStamp+`),
 		others AS (UPDATE tandem_accounts SET key_bytes = 0 WHERE key_bytes > 0 AND account <> ALL ($2)),
 		gone AS (DELETE FROM tandem_accounts WHERE key_bytes = 0 AND account <> ALL ($2) AND (evicted IS NULL OR evicted < (SELECT expired FROM tandem_meta)))
 		UPDATE tandem_meta SET bytes = $1, key_bytes = (SELECT coalesce(sum(key_bytes), 0) FROM n)`, total, accounts, keys)
@@ -107,7 +112,7 @@ func (s *Store) tidy(ctx context.Context) (counting time.Duration, err error) {
 func (s *Store) expire(ctx context.Context, usages []*usage) error {
 	var before time.Time
 	const begin = `UPDATE tandem_meta SET expired = greatest(expired, now() - $1::interval) RETURNING now() - $1::interval`
-	if err := s.own.QueryRow(ctx, begin, s.cfg.Age).Scan(&before); err != nil {
+	if err := s.own.Query(ctx, begin, s.cfg.Age).Scan(&before); err != nil {
 		return err
 	}
 	sql := `
@@ -118,7 +123,7 @@ func (s *Store) expire(ctx context.Context, usages []*usage) error {
 	for _, u := range usages {
 		for u.Plain > 0 {
 			var size, bodies int64
-			if err := s.own.QueryRow(ctx, sql, u.Account, before).Scan(&size, &bodies); err != nil {
+			if err := s.own.Query(ctx, sql, u.Account, before).Scan(&size, &bodies); err != nil {
 				return err
 			}
 			if size == 0 {
@@ -177,7 +182,7 @@ func (s *Store) evict(ctx context.Context, usages []*usage) error {
 			return nil
 		}
 		var size int64
-		if err := s.own.QueryRow(ctx, sql, u.Account, min(excess, s.cfg.Size/128)).Scan(&size); err != nil {
+		if err := s.own.Query(ctx, sql, u.Account, min(excess, s.cfg.Size/128)).Scan(&size); err != nil {
 			return err
 		}
 		excess -= size

@@ -5,8 +5,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/jackc/pgx/v5"
-
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 	"github.com/tandem-actors/tandem/internal/testkit/pgtest"
@@ -17,7 +15,7 @@ import (
 func openUntidy(t *testing.T, cfg Config) (s *Store, url string) {
 	t.Helper()
 	url = pgtest.URL(t)
-	check(t, address(t, url).transact(t.Context(), func(pgx.Tx) error { return nil }))
+	check(t, address(t, url).transact(t.Context(), func(session) error { return nil }))
 	pgtest.Exec(t, url, `UPDATE tandem_meta SET tidy_at = now() + interval '50 minutes'`)
 	return open(t, url, cfg), url
 }

@@ -1,6 +1,7 @@
 package postgres
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -8,7 +9,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgtype"
 
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
@@ -59,16 +59,16 @@ type Source func(yield func(*store.Entry) error) (store.Backup, error)
 // Restore puts a backup into a database that no registrar uses, and marks its open runs as restored. If the database has
 // entries, it fails unless replace is set. Then kept is the table that has them now. After an error nothing has changed.
 func Restore(ctx context.Context, a *Address, from Source, replace bool) (b store.Backup, kept string, err error) {
-	err = a.transact(ctx, func(tx pgx.Tx) (err error) {
+	err = a.transact(ctx, func(tx session) (err error) {
 		var hasEntries bool
-		switch err := tx.QueryRow(ctx, `SELECT EXISTS (TABLE tandem_entries)`).Scan(&hasEntries); {
+		switch err := tx.Query(ctx, `SELECT EXISTS (TABLE tandem_entries)`).Scan(&hasEntries); {
 		case err != nil:
 			return err
 		case hasEntries && !replace:
 			return ErrHasHistory
 		case hasEntries:
 			kept = "tandem_replaced_" + time.Now().UTC().Format("20060102_150405_") + time.Now().Format(".000")[1:]
-			if _, err := tx.Exec(ctx, `CREATE TABLE `+kept+` AS TABLE tandem_entries; TRUNCATE tandem_entries, tandem_accounts`); err != nil {
+			if _, err := tx.conn.Exec(ctx, `CREATE TABLE `+kept+` AS TABLE tandem_entries; TRUNCATE tandem_entries, tandem_accounts`); err != nil {
 				return err
 			}
 		}
@@ -88,9 +88,9 @@ func Restore(ctx context.Context, a *Address, from Source, replace bool) (b stor
 // database needs before a registrar starts. Otherwise the queued runs are on hold. Once a registrar has used the
 // database, its queue stays as it is, and only the queued runs that a file adds or changes are on hold.
 func Move(ctx context.Context, a *Address, from Source) (b store.Backup, missing int, err error) {
-	err = a.transact(ctx, func(tx pgx.Tx) (err error) {
+	err = a.transact(ctx, func(tx session) (err error) {
 		var isUsed, hasQueue bool
-		if err := tx.QueryRow(ctx, `SELECT used FROM tandem_meta`).Scan(&isUsed); err != nil {
+		if err := tx.Query(ctx, `SELECT used FROM tandem_meta`).Scan(&isUsed); err != nil {
 			return err
 		}
 		if b, hasQueue, err = copyFrom(ctx, saver{db: tx, holds: isUsed}, from); err != nil || isUsed {
@@ -101,40 +101,42 @@ func Move(ctx context.Context, a *Address, from Source) (b store.Backup, missing
 			UPDATE tandem_meta SET moved = array_remove(array_remove(moved, $1) || $1::uuid, NULL),
 				voters = greatest(voters, $2), since = least(since, $3), has_queue = has_queue OR $4
 			RETURNING CASE WHEN has_queue OR moved <> '{}' THEN greatest(voters / 2 + 1 - cardinality(moved), 0) ELSE 0 END`
-		return tx.QueryRow(ctx, sql, optional(b.File), b.Voters, moment(b.Oldest), hasQueue).Scan(&missing)
+		return tx.Query(ctx, sql, optional(b.File), b.Voters, moment(b.Oldest), hasQueue).Scan(&missing)
 	})
 	return b, missing, err
 }
 
 // transact calls change in a transaction during which no registrar writes (P9).
-func (a *Address) transact(ctx context.Context, change func(pgx.Tx) error) error {
-	return a.visit(ctx, func(conn *pgx.Conn) error {
-		if err := migrate(ctx, conn, commandTimeout); err != nil {
+func (a *Address) transact(ctx context.Context, change func(session) error) error {
+	return a.visit(ctx, commandTimeout, func(db session) error {
+		if err := migrate(ctx, db, commandTimeout); err != nil {
 			return err
 		}
-		origin, err := originOf(ctx, conn)
-		if err != nil {
+		var p place
+		if err := db.Query(ctx, `SELECT `+thisServer).Scan(&p.server); err != nil {
 			return err
 		}
-		return pgx.BeginFunc(ctx, conn, func(tx pgx.Tx) error {
-			const lock = `SET LOCAL lock_timeout = '30s'; LOCK tandem_entries, tandem_meta, tandem_term IN EXCLUSIVE MODE`
-			if _, err := tx.Exec(ctx, lock); err != nil {
+		if err := p.locate(ctx, db); err != nil {
+			return err
+		}
+		return db.with(setting("lock_timeout", "30s")).transact(ctx, func(tx session) error {
+			if _, err := tx.Exec(ctx, `LOCK tandem_term, tandem_entries, tandem_meta IN EXCLUSIVE MODE`); err != nil {
 				return err
 			}
 			var isInUse bool
-			if err := tx.QueryRow(ctx, `SELECT `+termIsHeld+` FROM tandem_term`).Scan(&isInUse); err != nil {
+			if err := tx.Query(ctx, `SELECT `+termIsHeld+` FROM tandem_term`).Scan(&isInUse); err != nil {
 				return err
 			}
 			if isInUse {
 				return ErrInUse
 			}
-			if _, err := tx.Exec(ctx, `WITH term AS (`+endTerm+`) UPDATE tandem_meta SET origin = coalesce(origin, $1), tidy_at = now()`, origin); err != nil {
+			if _, err := tx.Exec(ctx, `WITH term AS (`+endTerm+`) UPDATE tandem_meta SET origin = coalesce(origin, $1), tidy_at = now()`, p.origin); err != nil {
 				return err
 			}
 			if err := change(tx); err != nil {
 				return err
 			}
-			_, err = tx.Exec(ctx, `ANALYZE tandem_entries`)
+			_, err := tx.Exec(ctx, `ANALYZE tandem_entries`)
 			return err
 		})
 	})
@@ -156,7 +158,9 @@ func copyFrom(ctx context.Context, to saver, from Source) (b store.Backup, hasQu
 		return flush()
 	})
 	if err == nil && b.Realm != "" {
-		err = joinRealm(ctx, to.db, b.Realm)
+		var has string
+		err = to.db.Query(ctx, `UPDATE tandem_meta SET realm = coalesce(realm, $1) RETURNING realm`, b.Realm).Scan(&has)
+		err = cmp.Or(err, checkRealm(has, b.Realm))
 	}
 	if err != nil {
 		return b, false, err

@@ -1,0 +1,80 @@
+package postgres
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/tandem-actors/tandem/identity"
+)
+
+// NoKeys is the fingerprint of every cluster without keys.
+const NoKeys = "no-keys"
+
+// strangerTime is how long gossip may take to tell of the registrar that has the term.
+const strangerTime = 15 * time.Second
+
+const ownDatabase = "give each cluster a database or a schema of its own"
+
+// A member decides whether the tables are those of a registrar's cluster (P7).
+type member struct {
+	fingerprints []string  // All since the start, the present ones first. The database may have missed a rotation.
+	isAdmitted   bool      // It has used the tables.
+	strangeSince time.Time // Since when an unknown registrar has had the term.
+	stranger     error     // Names that registrar, after strangerTime.
+}
+
+// admit returns why the registrar must not use the tables, or nil. registrars are those of its cluster.
+func (m *member) admit(now time.Time, sum *summary, registrars []identity.UUID) error {
+	isKnown := slices.Contains(registrars, sum.holder)
+	isStrange := sum.isHeld && !isKnown
+	stranger := fmt.Errorf("registrar %s dispatches its queue, and this registrar does not know it; if it is of another cluster, %s", sum.name, ownDatabase)
+	switch {
+	case !isStrange:
+		m.strangeSince = time.Time{}
+		if isKnown || m.isAdmitted {
+			m.stranger = nil
+		}
+	case m.strangeSince.IsZero():
+		m.strangeSince = now
+	case now.Sub(m.strangeSince) > strangerTime:
+		m.stranger = stranger
+	}
+	matches := slices.ContainsFunc(m.fingerprints, func(f string) bool { return slices.Contains(sum.cluster, f) })
+	switch {
+	case len(m.fingerprints) == 0, isKnown && sum.isHeld, matches && m.fingerprints[0] != NoKeys:
+	case !matches && len(sum.cluster) > 0:
+		return fmt.Errorf("it belongs to another cluster, whose keys differ; %s, or, if that cluster is gone for good, "+
+			"run: tandem registrar database assign %s", ownDatabase, m.fingerprints[0])
+	case m.isAdmitted: // From here on no key proves anything, so the cluster that uses the tables keeps them.
+	case isStrange:
+		return stranger
+	case m.stranger != nil:
+		return fmt.Errorf("registrar %s of another cluster has used it; %s, or restart this registrar if that cluster is gone for good", sum.name, ownDatabase)
+	}
+	m.isAdmitted = true
+	return nil
+}
+
+// checkRealm returns an error if the tables have a realm that is not the wanted one (P7).
+func checkRealm(has, wanted string) error {
+	if has != "" && has != wanted {
+		return fmt.Errorf("it belongs to the realm %q, not to %q; %s", has, wanted, ownDatabase)
+	}
+	return nil
+}
+
+// Assign gives a database that no registrar uses to the cluster with a fingerprint, and does as [Hold] does.
+func Assign(ctx context.Context, a *Address, fingerprint string) (queued int, err error) {
+	if err := a.visit(ctx, commandTimeout, func(db session) error { return needTables(ctx, db) }); err != nil {
+		return 0, err
+	}
+	err = a.transact(ctx, func(tx session) error {
+		if _, err := tx.Exec(ctx, `UPDATE tandem_meta SET cluster = ARRAY[$1::text]`, fingerprint); err != nil {
+			return err
+		}
+		return tx.Query(ctx, holdAll, 0).Scan(&queued)
+	})
+	return queued, err
+}

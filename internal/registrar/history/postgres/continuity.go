@@ -1,0 +1,181 @@
+package postgres
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"slices"
+	"strconv"
+	"sync"
+	"time"
+
+	"github.com/tandem-actors/tandem/identity"
+)
+
+// A database that has lost commits shows runs as queued that have run (P8). So each commit of a term leaves a stamp,
+// and each registrar remembers the highest one that it has seen. A term lasts only on the server where it has begun.
+// The next server gets a term once the registrars have compared their stamps with it.
+
+// Parts of statements.
+const (
+	// thisServer changes with each start of PostgreSQL. A connection to a pooler may outlast that.
+	thisServer = `concat_ws('/', (date_part('epoch', pg_postmaster_start_time()) * 1e6)::bigint, current_database(), 'tandem_entries'::regclass::oid)`
+	lastStamp  = `(SELECT coalesce(max(stamp), 0) FROM tandem_commits)`
+	// addStamp adds a stamp that is at least $1.
+	addStamp = `INSERT INTO tandem_commits SELECT greatest($1::bigint, ` + lastStamp + ` + 1, (date_part('epoch', clock_timestamp()) * 1e6)::bigint)`
+)
+
+var (
+	errOtherServer = errors.New("it has restarted, or another server has taken its place")
+	errComparing   = errors.New("it has restarted or failed over, and not all registrars have checked that it has their commits")
+)
+
+// A memory is what a registrar has seen of its database.
+type memory struct {
+	mu     sync.Mutex // Guards what follows.
+	stamp  int64
+	server string
+	since  time.Time // When it first saw that server.
+}
+
+func (m *memory) last() int64 {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.stamp
+}
+
+// add notes a stamp. It fails if a later server has been compared without it.
+func (m *memory) add(server string, stamp int64) error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if server != m.server {
+		return errOtherServer
+	}
+	m.stamp = max(m.stamp, stamp)
+	return nil
+}
+
+// enter notes the server that has answered.
+func (m *memory) enter(server string) (since time.Time, isNew bool) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if isNew = server != m.server; isNew {
+		m.server, m.since = server, time.Now()
+	}
+	return m.since, isNew
+}
+
+// loadStamp reads the stamp of the registrar's last start.
+func (s *Store) loadStamp() error {
+	if s.cfg.Stamp == nil {
+		return nil
+	}
+	data, err := s.cfg.Stamp.Load()
+	if data != nil {
+		s.seen.stamp, err = strconv.ParseInt(string(data), 10, 64)
+	}
+	return err
+}
+
+// saveStamp keeps the stamp for the next start. After a failure, the next look tries again.
+func (s *Store) saveStamp() {
+	stamp := s.seen.last()
+	if s.cfg.Stamp != nil && stamp != s.savedStamp && s.cfg.Stamp.Save(strconv.AppendInt(nil, stamp, 10)) == nil {
+		s.savedStamp = stamp
+	}
+}
+
+// A place says where the tables are.
+type place struct{ origin, server, timeline string }
+
+// witness returns the entry of a registrar in tandem_meta.witnesses.
+func (p place) witness(id identity.UUID) string { return id.String() + "@" + p.server }
+
+// judge returns why the open runs must go on hold, or "". Otherwise mustWait says that one of awaited has not compared
+// its stamp yet. seen is this registrar's stamp, and known are the registrars that may have a higher one.
+func (sum *summary) judge(seen int64, awaited, known []identity.UUID) (doubt string, mustWait bool) {
+	isSilent := func(id identity.UUID) bool { return !slices.Contains(sum.witnesses, sum.witness(id)) }
+	switch was := sum.accepted; {
+	case was.origin != "" && was.origin != sum.origin:
+		return "it is a copy", false
+	case sum.lacksFiles:
+		return "it was filled from too few registrars", false
+	case sum.stamp < seen:
+		return "it has lost commits", false
+	case was.server == "" || was.server == sum.server:
+	case slices.ContainsFunc(awaited, isSilent):
+		return "", true
+	case was.timeline != sum.timeline && (isSilent(sum.holder) || slices.ContainsFunc(known, isSilent)):
+		return "it has failed over or was recovered, and a registrar that knew its last commits has not confirmed them", false
+	}
+	return "", false
+}
+
+// accept records the place and the cluster of the tables, and puts the open runs on hold if $2 is set. It changes
+// nothing if tandem_meta has changed since it was read.
+const accept = `
+WITH meta AS (
+	UPDATE tandem_meta SET epoch = epoch + $2::boolean::int, since = CASE WHEN $2 THEN now() ELSE since END,
+		origin = $3, server = $4, timeline = $5, realm = $6, cluster = $7,
+		witnesses = '{}', used = true, moved = '{}', voters = 0, has_queue = false
+	WHERE xmin::text = $8 AND ` + thisServer + ` = $4 RETURNING epoch
+), term AS (` + endTerm + ` FROM meta WHERE $2) ` + addStamp + ` FROM meta WHERE $2`
+
+// settle reports whether the tables can be used as sum describes them. Otherwise it takes a step toward that, and the
+// caller reads them again. seen is the stamp from before sum was read.
+func (s *Store) settle(ctx context.Context, sum *summary, seen int64, others []identity.UUID) (isSettled bool, err error) {
+	since, isNew := s.seen.enter(sum.server)
+	if isNew {
+		seen = s.seen.last() // No term of an earlier server raises it any more.
+		s.reconnect()
+	}
+	awaited := []identity.UUID{s.cfg.ID}
+	if time.Since(since) < 3*s.cfg.Timeout { // The others may need that long to give up the earlier server.
+		awaited = append(awaited, others...)
+	}
+	doubt, mustWait := sum.judge(seen, awaited, s.known)
+	cluster := union(sum.cluster, s.member.fingerprints)
+	db := s.own.with(noDisk)
+	switch {
+	case mustWait && slices.Contains(sum.witnesses, sum.witness(s.cfg.ID)):
+		return false, errComparing
+	case mustWait:
+		_, err := db.Exec(ctx, `UPDATE tandem_meta SET witnesses = witnesses || $1::text`, sum.witness(s.cfg.ID))
+		return false, err
+	case doubt == "" && sum.accepted == sum.place && len(cluster) == len(sum.cluster):
+		s.known = others
+		return true, s.seen.add(sum.server, sum.stamp)
+	}
+	held, err := db.Exec(ctx, accept, seen, doubt != "", sum.origin, sum.server, sum.timeline, s.cfg.Realm, cluster, sum.revision)
+	if err == nil && held.RowsAffected() > 0 {
+		// Log: The [database](postgresql.md) may have gone back in time, and `reason` says why. Cancel the runs that
+		// have run, and then run `tandem queue release`.
+		s.cfg.Logger.Warn("database may lack the latest changes, so its queued runs are on hold",
+			slog.String("database", s.cfg.Address.String()), slog.String("reason", doubt))
+	}
+	return false, err
+}
+
+// locate completes p, which has its server. The origin tells the tables from a dump: only a copy of the server's files
+// has the same. The timeline changes with a failover or a point-in-time recovery.
+func (p *place) locate(ctx context.Context, db session) error {
+	const from = ` FROM pg_database WHERE datname = current_database() AND ` + thisServer + ` = $1`
+	read := func(to *string, value, otherwise string) error {
+		err := db.Query(ctx, `SELECT `+value+from, p.server).Scan(to)
+		if code := codeOf(err); code == codeNoPrivilege || code == codeUnsupported || code == codeWrongState {
+			return db.Query(ctx, `SELECT `+otherwise+from, p.server).Scan(to)
+		}
+		return err
+	}
+	const table = `oid || '/' || 'tandem_entries'::regclass::oid`
+	if err := read(&p.origin, `(pg_control_system()).system_identifier || '/' || `+table, table); err != nil {
+		return err
+	}
+	// The control file has a new timeline only after a checkpoint. Without one to read, each start counts as a failover.
+	return read(&p.timeline, `left(pg_walfile_name(pg_current_wal_lsn()), 8)`, thisServer)
+}
+
+// union returns a, followed by those of b that it lacks.
+func union[T comparable](a, b []T) []T {
+	return append(slices.Clone(a), slices.DeleteFunc(slices.Clone(b), func(v T) bool { return slices.Contains(a, v) })...)
+}
