@@ -245,12 +245,6 @@ func (c *Client) hasOldRegistrars(ctx context.Context) bool {
 	return errors.Is(err, fault.ErrUnreachable)
 }
 
-// IsComplete reports whether there is a dispatcher.
-func (c *Client) IsComplete(ctx context.Context) bool {
-	a, err := c.send(ctx, Request{}, AnswerTimeout)
-	return err == nil && a.Refusal == 0
-}
-
 // Fit applies the limits of the history to r, and makes it fit into a request.
 func (c *Client) Fit(r *journal.RunRecord) {
 	work.Trim(r)
