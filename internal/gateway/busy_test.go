@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/tandem-actors/tandem/cluster"
-	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/internal/job/runs/manager"
 	"github.com/tandem-actors/tandem/internal/testkit"
 )
 
@@ -17,11 +17,11 @@ func TestLongCancel_ofARunWhoseNodeIsOutOfTasks(t *testing.T) {
 	slow(t)
 	w := newRegistered(t, Config{})
 	full := w.node(cluster.Config{Name: "full", Join: w.join, MaxTasks: 4})
-	manager, err := runs.NewManager(full, runs.Limits{}, slog.New(slog.DiscardHandler))
+	m, err := manager.New(full, manager.Limits{}, slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { manager.Stop(errClosed); manager.Wait() })
+	t.Cleanup(func() { m.Stop(errClosed); m.Wait() })
 	if _, err := full.Spawn(t.Context(), "other", repeat.Serve(w.repeat)); err != nil {
 		t.Fatal(err)
 	}

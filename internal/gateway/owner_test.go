@@ -16,7 +16,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/gateway/mcpserver"
 	"github.com/tandem-actors/tandem/internal/gateway/upload"
-	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/internal/job/runs/manager"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 	"github.com/tandem-actors/tandem/internal/testkit"
 )
@@ -110,11 +110,11 @@ func TestOwner_limitsLeaveRoomForOthers(t *testing.T) {
 func TestOwner_limitOfRuns(t *testing.T) {
 	t.Parallel()
 	w := newRegistered(t, Config{Tokens: people(t)})
-	manager, err := runs.NewManager(w.far, runs.Limits{OwnerRuns: 2, OwnerArgs: 100}, slog.New(slog.DiscardHandler))
+	m, err := manager.New(w.far, manager.Limits{OwnerRuns: 2, OwnerArgs: 100}, slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { manager.Stop(errClosed); manager.Wait() })
+	t.Cleanup(func() { m.Stop(errClosed); m.Wait() })
 	first := w.detach("repeat", "0", as("alice"))
 	w.expect(429, "limits.owner_memory", "POST /v1/actors/math/wait", `"`+strings.Repeat("x", 100)+`"`, as("alice"), "Prefer: respond-async")
 	w.detach("repeat", "0", as("alice"), "X-Tandem-For: carol")

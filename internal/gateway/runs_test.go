@@ -13,6 +13,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	tokens "github.com/tandem-actors/tandem/internal/base/keys"
 	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/internal/job/runs/manager"
 	"github.com/tandem-actors/tandem/internal/registrar/registrartest"
 	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/journal"
@@ -24,11 +25,11 @@ func newRegistered(t *testing.T, cfg Config) *world {
 	t.Helper()
 	w := &world{T: t, join: registrartest.Start(t)}
 	w.far, w.near = w.node(cluster.Config{Name: "far", Join: w.join}), w.node(cluster.Config{Name: "near", Join: w.join})
-	manager, err := runs.NewManager(w.near, runs.Limits{}, slog.New(slog.DiscardHandler))
+	m, err := manager.New(w.near, manager.Limits{}, slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { manager.Stop(errClosed); manager.Wait() })
+	t.Cleanup(func() { m.Stop(errClosed); m.Wait() })
 	w.populate()
 	testkit.Eventually(w, "the registrar knows a keeper", func() bool {
 		list, _ := runs.Client{Node: w.near}.List(t.Context(), journal.RunQuery{Limit: 1})

@@ -13,7 +13,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/command/poolset"
 	"github.com/tandem-actors/tandem/internal/job/pool"
-	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/internal/job/runs/manager"
 	"github.com/tandem-actors/tandem/internal/job/runs/runlog"
 )
 
@@ -29,9 +29,9 @@ type runSettings struct {
 
 // addRunFlags adds the flags for runs to cmd.
 func (s *runSettings) addRunFlags(cmd *cobra.Command) {
-	cmd.Flags().IntVar(&s.maxRuns, "max-runs", runs.Defaults.Runs, "how many runs this node keeps at once; further ones are refused because the node is busy")
-	cmd.Flags().IntVar(&s.maxQueued, "max-queued", runs.Defaults.Queued, "how many queued runs may wait for each pool of this node; with the default, only the room of the registrars limits them")
-	cmd.Flags().TextVar(&s.runOutput, "run-output", pool.Bytes(runs.Defaults.Output), "`size` of the latest output that is kept of each run")
+	cmd.Flags().IntVar(&s.maxRuns, "max-runs", manager.Defaults.Runs, "how many runs this node keeps at once; further ones are refused because the node is busy")
+	cmd.Flags().IntVar(&s.maxQueued, "max-queued", manager.Defaults.Queued, "how many queued runs may wait for each pool of this node; with the default, only the room of the registrars limits them")
+	cmd.Flags().TextVar(&s.runOutput, "run-output", pool.Bytes(manager.Defaults.Output), "`size` of the latest output that is kept of each run")
 	cmd.Flags().TextVar(&s.runMemory, "run-memory", pool.Bytes(0), "memory `size` for the output of all runs; 0 means 256MiB, or an eighth of the container's memory limit if that is less")
 	cmd.Flags().StringVar(&s.logDir, "run-log-dir", "", "directory for this node alone, which gets the whole output of its runs and serves it after a restart, too (default: none)")
 	cmd.Flags().TextVar(&s.logSize, "run-log-size", pool.Bytes(runlog.DefaultSize), "`size` of all logs in --run-log-dir; the oldest are removed")
@@ -63,12 +63,12 @@ func (s *runSettings) openLogs(log *slog.Logger) (release func(), err error) {
 }
 
 // newManager lets n keep runs.
-func (r *runner) newManager(n *cluster.Node, pools *poolset.Set, log *slog.Logger) (*runs.Manager, error) {
-	limits := runs.Limits{
+func (r *runner) newManager(n *cluster.Node, pools *poolset.Set, log *slog.Logger) (*manager.Manager, error) {
+	limits := manager.Limits{
 		Runs: r.maxRuns, Queued: r.maxQueued, Output: int(r.runOutput), Memory: int(r.runMemory),
 		OwnerRuns: r.ownerRuns, OwnerArgs: int(r.ownerMemory),
 	}
-	m, err := runs.NewManager(n, limits, log, runs.WithLogs(r.logs), runs.WithPools(pools.Find))
+	m, err := manager.New(n, limits, log, manager.WithLogs(r.logs), manager.WithPools(pools.Find))
 	if err == nil {
 		pools.Declare = m.Declare
 		pools.TakeLent = m.TakeLent

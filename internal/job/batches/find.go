@@ -48,7 +48,7 @@ func (f Finder) ask(ctx context.Context, q question) (a answer, err error) {
 		return (&Source{List: f.List}).answer(ctx, q)
 	}
 	q.ID = identity.New()
-	err = runs.Ask(ctx, f.Queue, runs.TopicBatches, answerTimeout, q, &a)
+	err = topic.Ask(ctx, f.Queue, q, &a)
 	return a, err
 }
 

@@ -165,7 +165,7 @@ func failureOf(r *journal.Run) failure {
 	switch {
 	case r.State == journal.RunLost && !runs.HasNeverBegun(r):
 		f.kind = AlsoLost
-	case r.State == journal.RunCanceled && r.Group != "" && strings.HasPrefix(r.Reason, "replaced by run "):
+	case runs.IsReplaced(r):
 		f.kind = AlsoReplaced
 	case r.State == journal.RunCanceled:
 		f.kind = AlsoCanceled

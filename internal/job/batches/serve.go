@@ -35,11 +35,13 @@ const (
 	answerTimeout = time.Minute // Long enough to count millions of runs.
 )
 
+var topic = runs.Topic{Name: "batches", Slow: time.Second, Timeout: answerTimeout}
+
 // Serve answers the questions of nodes from s until stop is called. The functions of s must not fail.
 func Serve(bus journal.Bus, realm string, s Source) (stop func(), err error) {
 	serving, cancel := context.WithCancel(context.Background())
 	var answers singleflight.Group
-	unsubscribe, err := hedge.Serve(bus, runs.Subject(realm, runs.TopicBatches), maxQuestions, func(data []byte) []byte {
+	unsubscribe, err := hedge.Serve(bus, topic.Subject(realm), maxQuestions, func(data []byte) []byte {
 		shared, _, _ := answers.Do(string(data), func() (any, error) { return s.serve(serving, data), nil })
 		encoded, _ := shared.([]byte)
 		return encoded

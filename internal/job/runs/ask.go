@@ -15,34 +15,36 @@ import (
 	"github.com/tandem-actors/tandem/internal/job/queue"
 )
 
-// TopicBatches is the topic of the questions of package batches.
-const TopicBatches = "batches"
+// A Topic is a kind of question that any registrar can answer.
+type Topic struct {
+	Name    string
+	Slow    time.Duration // After this time, a node asks the other registrars, too.
+	Timeout time.Duration
+}
 
-const (
-	slowAnswer    = time.Second     // After this time, a node asks the other registrars, too.
-	reconnectWait = 2 * time.Second // How long a question waits for a node that has no connection.
-)
+// reconnectWait is how long a question waits for a node that has no connection.
+const reconnectWait = 2 * time.Second
 
 // errUnserved says that no registrar listens to a topic. A question that is only slow or lost has another error.
 var errUnserved = fmt.Errorf("%w: no registrar listens", cluster.ErrUnreachable)
 
-// Subject returns where registrars get the questions about a topic.
-func Subject(realm, topic string) string {
-	return namespace.Of(cmp.Or(realm, identity.DefaultRealm)) + "api." + topic
+// Subject returns where registrars get the questions about t.
+func (t Topic) Subject(realm string) string {
+	return namespace.Of(cmp.Or(realm, identity.DefaultRealm)) + "api." + t.Name
 }
 
 // Ask sends a question to any registrar, over the bus of q. If none answers in time, the error matches
 // [cluster.ErrUnreachable].
-func Ask(ctx context.Context, q *queue.Client, topic string, timeout time.Duration, question, answer any) error {
-	limited, stop := context.WithTimeout(ctx, timeout)
+func (t Topic) Ask(ctx context.Context, q *queue.Client, question, answer any) error {
+	limited, stop := context.WithTimeout(ctx, t.Timeout)
 	defer stop()
 	var giveUp time.Time
 	for {
-		data, err := hedge.Ask(limited, q.Bus, Subject(q.Realm, topic), queue.Marshal(question), slowAnswer)
+		data, err := hedge.Ask(limited, q.Bus, t.Subject(q.Realm), queue.Marshal(question), t.Slow)
 		if err == nil {
 			return queue.Unmarshal(data, answer)
 		}
-		text := fmt.Sprintf("no registrar answers a question about %s: %v", topic, err)
+		text := fmt.Sprintf("no registrar answers a question about %s: %v", t.Name, err)
 		giveUp = cmp.Or(giveUp, time.Now().Add(reconnectWait))
 		switch {
 		case errors.Is(err, cluster.ErrUnreachable):

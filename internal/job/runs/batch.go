@@ -3,7 +3,6 @@ package runs
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"math"
@@ -82,7 +81,7 @@ func WithoutRepeated(all []journal.Run) []journal.Run {
 // If owner is not empty, it leaves the runs of other owners alone. The error matches
 // [cluster.ErrUnreachable] if some runs may go on. It is a [*SilentError] if a node is the reason.
 func (c Client) CancelBatch(ctx context.Context, batch identity.UUID, owner, reason string) (canceled int, err error) {
-	request := batchCancellation{Batch: batch, Owner: owner, Reason: reason, Kill: c.Kill, Wave: cmp.Or(c.Wave, identity.New())}
+	request := BatchCancellation{Batch: batch, Owner: owner, Reason: reason, Kill: c.Kill, Wave: cmp.Or(c.Wave, identity.New())}
 	awaitQueue := c.beginCancelStored(ctx, request.kept())
 	var nodes []identity.NodeID
 	var queueErr error
@@ -148,13 +147,13 @@ func hasLeftovers(list *journal.RunList, silent map[identity.NodeID]bool) bool {
 }
 
 // cancelBatchOn sends request to all nodes at once, and adds up their answers. It adds the nodes that fail to silent.
-func (c Client) cancelBatchOn(ctx context.Context, nodes []identity.NodeID, request batchCancellation, silent map[identity.NodeID]bool) (sum int) {
+func (c Client) cancelBatchOn(ctx context.Context, nodes []identity.NodeID, request BatchCancellation, silent map[identity.NodeID]bool) (sum int) {
 	var mu sync.Mutex // Guards sum and silent.
 	var wg sync.WaitGroup
 	for _, node := range nodes {
 		wg.Go(func() {
-			manager := c.Node.Service(node, service)
-			answer, err := cancelBatch.Call(ctx, manager, request)
+			manager := c.Node.Service(node, Service)
+			answer, err := CancelBatch.Call(ctx, manager, request)
 			mu.Lock()
 			defer mu.Unlock()
 			sum += answer.Runs
@@ -165,38 +164,4 @@ func (c Client) cancelBatchOn(ctx context.Context, nodes []identity.NodeID, requ
 	}
 	wg.Wait()
 	return sum
-}
-
-// cancelBatch cancels the runs of a batch on this node, and returns when they have ended.
-func (m *Manager) cancelBatch(ctx context.Context, b batchCancellation) (answer batchCanceled, err error) {
-	if b.Batch == (identity.UUID{}) {
-		return answer, fmt.Errorf("%w: a batch needs an id", cluster.ErrMisuse)
-	}
-	c := cancellation{Reason: b.Reason, Kill: b.Kill, Wave: cmp.Or(b.Wave, identity.New())}
-	isMeant := func(r *run) bool {
-		return r.Run.Batch == b.Batch && (b.Owner == "" || journal.IsOwnedBy(r.Run.By, b.Owner))
-	}
-	causes := make(map[*run]*cluster.Canceled)
-	stop := func(r *run) {
-		// A kill also counts the runs that are cleaning up after another cancel.
-		if earlier, ok := errors.AsType[*cluster.Canceled](context.Cause(r.ctx)); r.ctx.Err() == nil || b.Kill && ok && !earlier.Kill {
-			answer.Runs++
-		}
-		causes[r] = c.cause(ctx)
-		r.stop(causes[r])
-	}
-	m.awaitFlight(ctx)
-	m.mu.Lock()
-	for _, r := range m.all {
-		if (r.isOnItsWay() || !b.OnlyQueued && r.Run.State == journal.RunRunning) && isMeant(r) {
-			stop(r)
-		}
-	}
-	m.mu.Unlock()
-	for r, why := range causes {
-		if err := m.awaitCanceled(ctx, r, why); err != nil {
-			return answer, err
-		}
-	}
-	return answer, nil
 }

@@ -1,4 +1,4 @@
-package runs
+package runs_test
 
 import (
 	"context"
@@ -9,6 +9,8 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job"
+	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/internal/job/runs/manager"
 	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -47,7 +49,7 @@ func TestWithoutRepeated_dropsOnlyFailuresThatTheirOwnerHasRepeated(t *testing.T
 			all = append(all, journal.Run{ID: identity.UUID{byte(i + 1)}, State: r.state, Repeats: identity.UUID{r.repeats}, By: r.by, Batch: identity.UUID{r.batch, 1}})
 		}
 		got := ""
-		for _, r := range WithoutRepeated(all) {
+		for _, r := range runs.WithoutRepeated(all) {
 			got += strconv.Itoa(int(r.ID[0]))
 		}
 		if got != c.want {
@@ -65,7 +67,7 @@ func repeatOf(run journal.Run) job.Spec {
 
 func TestQueue_keepsWhatARunRepeats(t *testing.T) {
 	t.Parallel()
-	inFarm(t, Limits{}, func(f *farm) {
+	inFarm(t, manager.Limits{}, func(f *farm) {
 		a := f.add("a")
 		earlier := f.submitBatch(3)[0]
 		run := f.submit(repeatOf(earlier))
@@ -83,21 +85,21 @@ func TestQueue_keepsWhatARunRepeats(t *testing.T) {
 func TestLongQueue_takesMoreRunsForABatchAtAnyTime(t *testing.T) {
 	testkit.LongOrRace(t)
 	t.Parallel()
-	for name, end := range map[string]func(f *farm, a *Manager, batch identity.UUID){
-		"ended": func(*farm, *Manager, identity.UUID) { time.Sleep(2 * keepEnded) },
-		"canceled": func(f *farm, _ *Manager, batch identity.UUID) {
+	for name, end := range map[string]func(f *farm, a *machine, batch identity.UUID){
+		"ended": func(*farm, *machine, identity.UUID) { time.Sleep(2 * time.Hour) },
+		"canceled": func(f *farm, _ *machine, batch identity.UUID) {
 			if n, err := f.CancelBatch(f.as("alice"), batch, "", ""); n != 2 || err != nil {
 				f.Errorf("the cancel ends %d runs, %v", n, err)
 			}
 		},
-		"the cancel is kept": func(f *farm, a *Manager, batch identity.UUID) {
+		"the cancel is kept": func(f *farm, a *machine, batch identity.UUID) {
 			time.Sleep(4 * time.Second)
 			f.cluster.check(f.Node.Journal().KeepCancels(f.Context(), []journal.KeptCancel{{ID: identity.New(), Node: a.node.ID().Node, Batch: batch}}))
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			inFarm(t, Limits{}, func(f *farm) {
+			inFarm(t, manager.Limits{}, func(f *farm) {
 				a := f.add("a")
 				time.Sleep(time.Second / 4) // Registrars deliver cancels at whole seconds.
 				first := f.submitBatch(2)[0]
@@ -112,7 +114,7 @@ func TestLongQueue_takesMoreRunsForABatchAtAnyTime(t *testing.T) {
 
 func TestCancelBatch_countsWhatAKillEndsAfterACancel(t *testing.T) {
 	t.Parallel()
-	inFarm(t, Limits{}, func(f *farm) {
+	inFarm(t, manager.Limits{}, func(f *farm) {
 		a := f.add("a").node
 		p, err := a.Spawn(f.Context(), "stubborn", cluster.Func[int, int]("run").Serve(func(ctx context.Context, _ int) (int, error) {
 			<-cluster.Killed(ctx)
@@ -122,14 +124,15 @@ func TestCancelBatch_countsWhatAKillEndsAfterACancel(t *testing.T) {
 			f.Fatal(err)
 		}
 		batch := identity.New()
-		spec := job.Spec{Endpoint: "run", Arg: []byte("0"), Unattended: Forever, Batch: batch}
+		spec := job.Spec{Endpoint: "run", Arg: []byte("0"), Unattended: runs.Forever, Batch: batch}
 		if _, err := f.Start(f.as("alice"), f.Node.Portal(p.ID()), spec); err != nil {
 			f.Fatal(err)
 		}
 		cancel := func(kill bool) int {
 			ctx, stop := context.WithTimeout(f.as("alice"), time.Second)
 			defer stop()
-			return f.cancelBatchOn(ctx, []identity.NodeID{a.ID().Node}, batchCancellation{Batch: batch, Kill: kill}, make(map[identity.NodeID]bool))
+			answer, _ := runs.CancelBatch.Call(ctx, f.Node.Service(a.ID().Node, runs.Service), runs.BatchCancellation{Batch: batch, Kill: kill})
+			return answer.Runs
 		}
 		cancel(false)
 		if first, second := cancel(true), cancel(true); first != 1 || second != 0 {

@@ -97,11 +97,11 @@ func (e *refusalError) Unwrap() error { return e.why }
 // *refusalError if it is busy or draining, so that Start may try another.
 func (c Client) startOn(ctx context.Context, node identity.NodeID, p *cluster.Portal, spec job.Spec) (journal.Run, error) {
 	me, _ := cluster.Self(ctx)
-	s := start{ID: me.UUID, Actor: p.ID(), Spec: spec}
-	manager := c.Node.Service(node, service)
+	s := StartRequest{ID: me.UUID, Actor: p.ID(), Spec: spec}
+	manager := c.Node.Service(node, Service)
 	// The call gets an id of its own, because me.UUID is that of the run. WithLateMessages returns a run that has
 	// started even if ctx is canceled meanwhile.
-	run, err := startRun.Call(c.Node.As(ctx, me.Name, identity.New()), manager.WithLateMessages(), s)
+	run, err := StartRun.Call(c.Node.As(ctx, me.Name, identity.New()), manager.WithLateMessages(), s)
 	_, isLost := errors.AsType[*cluster.LinkLost](err)
 	if err != nil {
 		c.cancelUnanswered(ctx, node, me.UUID, err)
@@ -127,14 +127,9 @@ func (c Client) List(ctx context.Context, q journal.RunQuery) (journal.RunList, 
 		return list, nil
 	case ctx.Err() != nil:
 		return list, context.Cause(ctx)
-	case errors.Is(err, cluster.ErrUnreachable):
-		return list, &refusalError{"no registrar answers that knows runs; those of earlier releases do not: " + err.Error(), errNoLists}
 	}
 	return list, &refusalError{"no registrar answers: " + err.Error(), cluster.ErrUnreachable}
 }
-
-// errNoLists says that nobody listens to questions about runs. A question that is only slow or lost has another error.
-var errNoLists = fmt.Errorf("%w: no registrar lists runs", cluster.ErrUnreachable)
 
 // While a registrar cannot rule out that a run exists, Find asks again after findPause, until findTimeout.
 const (
@@ -154,13 +149,16 @@ func (c Client) Find(ctx context.Context, id string) (none journal.Run, err erro
 		if err != nil {
 			return none, err
 		}
-		switch run, err := onlyRun(&list, id); {
-		case run != nil:
-			return *run, nil
-		case err == nil:
+		a := answerOf(&list, id)
+		switch {
+		case len(a.Runs) == 1:
+			return a.Runs[0], nil
+		case len(a.Runs) > 1:
+			return none, severalRuns(id, a.Runs)
+		case a.Doubt == certain:
 			return none, &UnknownError{id, list.Oldest}
-		case len(list.Runs) > 1, time.Since(begun) >= findTimeout:
-			return none, err
+		case time.Since(begun) >= findTimeout:
+			return none, a.err()
 		}
 		select {
 		case <-time.After(findPause):
@@ -180,7 +178,7 @@ func (c Client) Send(ctx context.Context, run journal.Run, in job.Input) error {
 	if run.IsOver() {
 		return ErrNoInput
 	}
-	taken, err := sendToRun.Call(ctx, c.Node.Service(run.Node, service), input{run.ID, in})
+	taken, err := SendToRun.Call(ctx, c.Node.Service(run.Node, Service), InputRequest{run.ID, in})
 	if err == nil && !taken {
 		return ErrNoInput
 	}
@@ -213,11 +211,11 @@ func (c Client) relocate(ctx context.Context, run *journal.Run, err error) bool 
 // Cancel cancels run, and returns it when its work has ended. A run that is over stays as it is. If its node does
 // not answer, the error is a [*SilentError].
 func (c Client) Cancel(ctx context.Context, run journal.Run, reason string) (journal.Run, error) {
-	return c.cancel(ctx, run, cancellation{ID: run.ID, Reason: reason, Kill: c.Kill})
+	return c.cancel(ctx, run, Cancellation{ID: run.ID, Reason: reason, Kill: c.Kill})
 }
 
 // cancel sends request to the manager of run, and follows the run if its node returns it.
-func (c Client) cancel(ctx context.Context, run journal.Run, request cancellation) (journal.Run, error) {
+func (c Client) cancel(ctx context.Context, run journal.Run, request Cancellation) (journal.Run, error) {
 	keep := func() error { return c.keep(ctx, "run "+journal.Short(run.ID), request.kept(), run.Node) }
 	for !run.IsOver() {
 		var unnoted error // Why the run may wait again, if its node returns it.
@@ -253,7 +251,7 @@ func (c Client) cancel(ctx context.Context, run journal.Run, request cancellatio
 
 // cancelUnbegun sends request to the queue of the registrars if run is from there and may not have begun. It returns the
 // state of run, which no longer waits there unless there is an error.
-func (c Client) cancelUnbegun(ctx context.Context, run journal.Run, request *cancellation) (journal.Run, error) {
+func (c Client) cancelUnbegun(ctx context.Context, run journal.Run, request *Cancellation) (journal.Run, error) {
 	if !run.Stored || !run.Begun.IsZero() {
 		return run, nil
 	}
@@ -272,14 +270,14 @@ func IsInDoubt(run *journal.Run) bool {
 }
 
 // cancelAt sends request to the manager of run.
-func (c Client) cancelAt(ctx context.Context, run journal.Run, request cancellation) (journal.Run, error) {
-	manager := c.Node.Service(run.Node, service)
-	now, err := cancelRun.Call(ctx, manager, request)
+func (c Client) cancelAt(ctx context.Context, run journal.Run, request Cancellation) (journal.Run, error) {
+	manager := c.Node.Service(run.Node, Service)
+	now, err := CancelRun.Call(ctx, manager, request)
 	switch {
 	case manager.Refused(err, cluster.ErrBusy):
 		return Client{Node: c.Node, Kill: request.Kill}.cancelWork(ctx, run, request.Reason)
 	case errors.As(err, new(*cluster.LinkLost)): // Its node may have stalled, and be back soon.
-		return cancelRun.Call(ctx, manager, request)
+		return CancelRun.Call(ctx, manager, request)
 	}
 	return now, err
 }

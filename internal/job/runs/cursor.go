@@ -7,46 +7,43 @@ import (
 	"slices"
 )
 
-// A cursor is the position of a reader in the output of a run.
-type cursor struct {
-	wasQueued bool // The reader was told that the run, which is from the queue of the registrars, has not begun.
-
-	at, to  uint64  // The reader has the frames up to at, and wants those up to to.
-	partial uint64  // The number of the frame in which the reader's first line begins, if it begins within one.
-	skip    int     // The bytes of that frame before that line.
-	pieces  []piece // The unread parts of the segment of the log that was loaded last.
+// A Cursor is the position of a reader in the output of a run.
+type Cursor struct {
+	At, To  uint64 // The reader has the frames up to At, and wants those up to To.
+	partial uint64 // The number of the frame in which the reader's first line begins, if it begins within one.
+	skip    int    // The bytes of that frame before that line.
 }
 
-// cursor returns the position at which v begins. last is the number of the newest frame. newestFirst yields the blocks
+// Cursor returns the position at which v begins. last is the number of the newest frame. newestFirst yields the blocks
 // that are kept, which may overlap.
-func (v View) cursor(last uint64, newestFirst iter.Seq[block]) cursor {
-	// Keep at below the maximum. Otherwise a reader that follows the run would get the End at once.
-	c := cursor{at: min(v.After, math.MaxUint64-1), to: math.MaxUint64}
+func (v View) Cursor(last uint64, newestFirst iter.Seq[Block]) Cursor {
+	// Keep At below the maximum. Otherwise a reader that follows the run would get the End at once.
+	c := Cursor{At: min(v.After, math.MaxUint64-1), To: math.MaxUint64}
 	if v.OnlyEnd {
-		c.at = c.to - 1 // No frame has such a number, so the reader waits for the end.
+		c.At = c.To - 1 // No frame has such a number, so the reader waits for the end.
 	} else if v.Tail != nil {
-		if after, skip := tail(newestFirst, last, *v.Tail); after >= c.at {
-			c.at = after
+		if after, skip := tail(newestFirst, last, *v.Tail); after >= c.At {
+			c.At = after
 			c.partial = after + 1
 			c.skip = skip
 		}
 	}
 	if v.NoFollow {
-		c.to = last
+		c.To = last
 	}
 	return c
 }
 
 // tail returns where the last n lines of the frames up to last begin: skip bytes into the frame that follows after. A
 // value counts as one line, and so does a last line without a newline.
-func tail(newestFirst iter.Seq[block], last, n uint64) (after uint64, skip int) {
+func tail(newestFirst iter.Seq[Block], last, n uint64) (after uint64, skip int) {
 	after = last
 	if n == 0 {
 		return after, 0
 	}
 	isLastLine := true
 	for b := range newestFirst {
-		for _, f := range slices.Backward(slices.Collect(b.frames())) {
+		for _, f := range slices.Backward(slices.Collect(b.Frames())) {
 			if f.Seq > after {
 				continue
 			}
@@ -73,9 +70,9 @@ func tail(newestFirst iter.Seq[block], last, n uint64) (after uint64, skip int) 
 	return after - min(after, n), 0 // If frames are missing there, the reader is told.
 }
 
-// cutFirst removes from b what precedes the reader's first line.
-func (c *cursor) cutFirst(b *block) {
-	if f, rest, ok := b.cut(); ok && c.skip > 0 && f.Seq == c.partial {
-		b.Data = append(appendFrame(nil, f.Kind, f.Data[c.skip:]), rest.Data...)
+// CutFirst removes from b what precedes the reader's first line.
+func (c *Cursor) CutFirst(b *Block) {
+	if f, rest, ok := b.Cut(); ok && c.skip > 0 && f.Seq == c.partial {
+		b.Data = append(AppendFrame(nil, f.Kind, f.Data[c.skip:]), rest.Data...)
 	}
 }

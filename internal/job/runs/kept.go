@@ -5,11 +5,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"math"
 	"slices"
-	"strings"
-	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
@@ -133,66 +130,13 @@ func (c Client) cancelSilent(ctx context.Context, owner, reason string) error {
 	}
 	silent := c.keep(ctx, "runs of "+owner, journal.KeptCancel{Owner: owner, Reason: reason, Kill: c.Kill}, nodes...)
 	// A list also has a doubt for a silent node, which has just got the cancel.
-	if list.Doubt != "" && !slices.ContainsFunc(nodes, func(n identity.NodeID) bool { return strings.Contains(list.Doubt, "node "+n.String()+" ") }) {
+	if list.Doubt != "" && !slices.ContainsFunc(nodes, func(n identity.NodeID) bool { return isDoubtAbout(&list, n) }) {
 		silent.Doubt = errors.New("runs may be missing: " + list.Doubt)
 	}
 	return silent
 }
 
-const (
-	keepApplied    = 4 * time.Minute // How long a manager remembers a kept cancel at least.
-	catchUpTimeout = time.Second     // How long it waits for its kept cancels.
-)
-
-// TakeCancels implements [journal.CancelTaker].
-func (m *Manager) TakeCancels(cancels []journal.KeptCancel) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	for _, c := range cancels {
-		// Each registrar sends it, and a repeat must not reach runs that were added since.
-		if m.applied[c.ID].IsZero() && m.stopped.Err() == nil {
-			m.apply(&c)
-		}
-		m.applied[c.ID] = time.Now()
-	}
-	maps.DeleteFunc(m.applied, func(_ identity.UUID, at time.Time) bool { return time.Since(at) > keepApplied })
-}
-
-// catchUp fetches the cancels that were kept for this node, before it takes queued runs. Otherwise an earlier cancel of a
-// batch would end the runs that were added since. No cancel is kept for a node that has just answered.
-func (m *Manager) catchUp(ctx context.Context) {
-	m.mu.Lock()
-	isRecent := time.Since(m.caughtUp) < catchUpTimeout
-	m.mu.Unlock()
-	if isRecent {
-		return
-	}
-	ctx, stop := context.WithTimeout(ctx, catchUpTimeout)
-	defer stop()
-	if m.node.Journal().Confirm(ctx) != nil { // The registrars also deliver the cancels by themselves.
-		return
-	}
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.caughtUp = time.Now()
-}
-
-// apply cancels the runs that c selects. m.mu is held.
-func (m *Manager) apply(c *journal.KeptCancel) {
-	request := cancellation{Reason: c.Reason, Kill: c.Kill, By: cmp.Or(c.By, m.node.ID()), Wave: cmp.Or(c.Wave, c.ID)}
-	why := request.cause(m.stopped)
-	for _, r := range m.all {
-		if !c.Selects(&r.Run) || r.Run.State != "" && r.Run.IsOver() {
-			continue
-		}
-		if r.ctx.Err() != nil && why.Kill {
-			m.working.Go(func() { m.kill(m.stopped, r, why) })
-		}
-		r.stop(why)
-	}
-}
-
 // kept returns c in the form that registrars keep, without its id and its node.
-func (c *cancellation) kept() journal.KeptCancel {
+func (c *Cancellation) kept() journal.KeptCancel {
 	return journal.KeptCancel{Run: c.ID, By: c.By, Reason: c.Reason, Kill: c.Kill, Wave: c.Wave}
 }

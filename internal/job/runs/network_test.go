@@ -1,14 +1,17 @@
-package runs
+package runs_test
 
 import (
 	"context"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/discovery"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/job/batches"
+	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/registrar/history"
 	storage "github.com/tandem-actors/tandem/internal/registrar/history/store"
 	"github.com/tandem-actors/tandem/journal"
@@ -20,11 +23,12 @@ type network struct {
 	t       *testing.T
 	memory  *transport.Memory
 	history *history.History
-	events  *journal.Collector
 	dying   sync.WaitGroup
 
 	registry    *discovery.Registrar
 	stopHistory func()
+	stopIDs     func()       // Makes the registrar answer about ids like one of release 0.4.
+	batchDoubt  atomic.Value // Why it may not know all batches.
 
 	mu     sync.Mutex // Guards what follows.
 	buses  map[*cluster.Node]*transport.MemoryBus
@@ -43,20 +47,17 @@ func newNetwork(t *testing.T) *network {
 	t.Cleanup(func() { _ = r.Close(context.Background()) })
 	n.registry = r
 	t.Cleanup(func() { n.stopHistory() })
-	n.startHistory(true, storage.Config{})
+	n.startHistory(storage.Config{})
 	return n
 }
 
 // startHistory starts the history of the registrar, in place of the one that it has.
-func (n *network) startHistory(hasQueue bool, files storage.Config) {
+func (n *network) startHistory(files storage.Config) {
 	if n.stopHistory != nil {
 		n.stopHistory()
 	}
 	r, bus := n.registry, n.bus(nil)
-	var actors func(func(identity.ActorID) bool) []identity.ActorID
-	if hasQueue {
-		actors = func(is func(identity.ActorID) bool) []identity.ActorID { _, found := r.Match(is); return found }
-	}
+	actors := func(is func(identity.ActorID) bool) []identity.ActorID { _, found := r.Match(is); return found }
 	h := history.Open(history.Config{
 		Store: files, Actors: actors, QueueFor: []string{"declared"},
 		Bus: bus, Self: history.Registrar{Name: "r", ID: identity.New()}, Witness: n,
@@ -71,11 +72,22 @@ func (n *network) startHistory(hasQueue bool, files storage.Config) {
 	})
 	c, err := journal.Collect(journal.CollectorConfig{Bus: bus, History: h})
 	n.check(err)
-	n.history, n.events = h, c
+	n.history = h
 	n.check(h.Serve(c))
 	stop, err := (&journal.Locator{Bus: bus, Match: r.Match, Collector: c}).Serve()
 	n.check(err)
-	n.stopHistory = sync.OnceFunc(func() { stop(); c.Close(); _ = h.Close() })
+	list := func(_ context.Context, q journal.RunQuery) (journal.RunList, error) { return h.Page(q), nil }
+	find := func(digits string) ([]identity.UUID, string) {
+		if doubt, ok := n.batchDoubt.Load().(string); ok {
+			return nil, doubt
+		}
+		return h.Batches(digits)
+	}
+	stopBatches, err := batches.Serve(bus, "", batches.Source{List: list, Batches: find})
+	n.check(err)
+	n.stopIDs, err = runs.ServeIDs(bus, "", list, find)
+	n.check(err)
+	n.stopHistory = sync.OnceFunc(func() { n.stopIDs(); stopBatches(); stop(); c.Close(); _ = h.Close() })
 }
 
 func (n *network) check(err error) {

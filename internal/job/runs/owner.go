@@ -1,6 +1,7 @@
 package runs
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -71,7 +72,7 @@ func OwnBatches(ctx context.Context, list Lister, owner, id string) (batches []i
 	q := journal.RunQuery{By: owner, Limit: journal.MaxPage}
 	for read := 0; read < maxOwnRuns && len(batches) < 2; read += journal.MaxPage {
 		page, err := list(ctx, q)
-		if err != nil {
+		if err = cmp.Or(err, context.Cause(ctx)); err != nil {
 			return nil, err
 		}
 		for _, run := range page.Runs {

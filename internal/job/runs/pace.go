@@ -12,41 +12,6 @@ import (
 // larger message for which it has made room.
 const Large = 128 << 10
 
-// A pace decides which messages are offered to a reader before they are sent.
-type pace struct {
-	ahead   int // Bytes that were sent since the reader has last answered.
-	granted int // The size of the offer that it has just answered, or zero.
-}
-
-// allows reports whether a message of that size may be sent without an offer. If so, it counts as sent.
-func (p *pace) allows(size int) bool {
-	switch {
-	case size <= blockSize: // The window bounds these.
-	case p.ahead+size <= Large:
-		p.ahead += size
-	case size > p.granted:
-		return false
-	}
-	p.granted = 0
-	return true
-}
-
-// grant records that the reader has handled all messages, and asks for one of that size.
-func (p *pace) grant(size int) { *p = pace{granted: size} }
-
-// reserveCopy waits until the manager has room for its copy of a message of that size. The caller calls release when the
-// message is sent.
-func (m *Manager) reserveCopy(ctx context.Context, size int) (release func(), err error) {
-	if size <= Large {
-		return func() {}, nil
-	}
-	weight := min(int64(size), m.limits.copies())
-	if err := m.copies.Acquire(ctx, weight); err != nil {
-		return nil, err
-	}
-	return func() { m.copies.Release(weight) }, nil
-}
-
 // A Room is the memory of a reader for messages of more than [Large] bytes.
 type Room interface {
 	// Reserve returns when the reader may hold a message of that size. If it fails, the reader leaves. If ctx is

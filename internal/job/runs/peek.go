@@ -8,15 +8,12 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// peekRun returns output that exists already.
-const peekRun = cluster.Func[attachment, glimpse]("peek")
+// PeekRun returns output that exists already.
+const PeekRun = cluster.Func[Attachment, Excerpt]("peek")
 
-// maxGlimpse is how many bytes of frames a glimpse has at most.
-const maxGlimpse = 256 << 10
-
-// A glimpse is the first frames of a view. It is empty if the manager does not have the run, or the next frame is too large.
-type glimpse struct {
-	Updates []update    `cbor:",omitempty"`
+// An Excerpt is the first frames of a view. It is empty if the manager does not have the run, or the next frame is too large.
+type Excerpt struct {
+	Updates []Update    `cbor:",omitempty"`
 	At      uint64      `cbor:",omitempty"` // The number of the last frame in Updates.
 	Last    uint64      `cbor:",omitempty"` // The number of the newest frame of the run.
 	Run     journal.Run `cbor:",omitzero"`  // Its state before the frames were read.
@@ -28,7 +25,7 @@ type glimpse struct {
 func (c Client) Peek(ctx context.Context, run journal.Run, v View, r Reader) (End, error) {
 	v.NoFollow = true
 	for to := uint64(math.MaxUint64); run.Kept && !IsStored(&run); {
-		g, err := peekRun.Call(ctx, c.Node.Service(run.Node, service), attachment{ID: run.ID, View: v})
+		g, err := PeekRun.Call(ctx, c.Node.Service(run.Node, Service), Attachment{ID: run.ID, View: v})
 		if err != nil || g.Run.State == "" {
 			break
 		}
@@ -44,35 +41,4 @@ func (c Client) Peek(ctx context.Context, run journal.Run, v View, r Reader) (En
 	}
 	end, err := c.Attach(ctx, run, v, Reader{Frame: r.Frame, Gap: r.Gap})
 	return End{Run: end.Run}, err
-}
-
-// peek serves peekRun.
-func (m *Manager) peek(_ context.Context, a attachment) (g glimpse, _ error) {
-	r, _ := m.find(a.ID) // Without the run, the reader attaches, and so learns more.
-	if r == nil {
-		return g, nil
-	}
-	state := m.state(r)
-	if state.State == journal.RunQueued {
-		return g, nil
-	}
-	a.View.NoFollow = true
-	at := m.newCursor(r, a.View)
-	g = glimpse{At: at.at, Last: at.to, Run: state}
-	for size := 0; g.At < g.Last; g.At = at.at {
-		next, changed := m.next(r, &at)
-		if changed != nil || next.End != nil {
-			return glimpse{}, nil
-		}
-		logged := m.findLogged(r.id, &next, &at)
-		if size += next.size() + logged.size; size > maxGlimpse && len(g.Updates) == 0 {
-			return glimpse{}, nil
-		} else if size > maxGlimpse {
-			break
-		}
-		m.complete(r.id, &next, logged)
-		at.cutFirst(&next.Frames)
-		g.Updates = append(g.Updates, next)
-	}
-	return g, nil
 }

@@ -19,19 +19,22 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// service is the name under which a node offers its manager.
-const service = "runs"
+// Service is the name under which a node offers its manager.
+const Service = "runs"
+
+// Window is how many messages may be on their way from the work to its manager, or from there to a reader.
+const Window = 8
 
 // The endpoints of a manager.
 const (
-	startRun  = cluster.Func[start, journal.Run]("start")
-	attachRun = cluster.Task[attachment, journal.Run, cluster.None, update, cluster.None]("attach")
-	sendToRun = cluster.Func[input, bool]("send")
-	cancelRun = cluster.Func[cancellation, journal.Run]("cancel")
-	queueRun  = cluster.Func[submission, journal.Run]("queue")
-	hasLog    = cluster.Func[identity.UUID, bool]("has-log")
-	// cancelBatch reaches only the runs that the node has.
-	cancelBatch = cluster.Func[batchCancellation, batchCanceled]("cancel-kept")
+	StartRun  = cluster.Func[StartRequest, journal.Run]("start")
+	AttachRun = cluster.Task[Attachment, journal.Run, cluster.None, Update, cluster.None]("attach")
+	SendToRun = cluster.Func[InputRequest, bool]("send")
+	CancelRun = cluster.Func[Cancellation, journal.Run]("cancel")
+	QueueRun  = cluster.Func[Submission, journal.Run]("queue")
+	HasLog    = cluster.Func[identity.UUID, bool]("has-log")
+	// CancelBatch reaches only the runs that the node has.
+	CancelBatch = cluster.Func[BatchCancellation, BatchCanceled]("cancel-kept")
 )
 
 // Forever is the [job.Spec.Unattended] of a run that needs no reader.
@@ -99,8 +102,8 @@ func CheckOrder(s *job.Spec) error {
 	return CheckGroup(s.Group)
 }
 
-// checkSpec returns an error if no run can do s.
-func checkSpec(s *job.Spec) error {
+// CheckSpec returns an error if no run can do s.
+func CheckSpec(s *job.Spec) error {
 	err := cmp.Or(CheckLabel(s.Label), CheckOrder(s))
 	if s.Program != nil && len(s.Program.Fetch) > 0 {
 		err = errors.New("a run cannot fetch files, because nobody may be there to take them")
@@ -111,15 +114,15 @@ func checkSpec(s *job.Spec) error {
 	return nil
 }
 
-// A start asks for a run in the name of the caller.
-type start struct {
+// A StartRequest asks for a run in the name of the caller.
+type StartRequest struct {
 	ID    identity.UUID
 	Actor identity.ActorID
 	Spec  job.Spec
 }
 
-// A submission asks for a queued run in the name of the caller.
-type submission struct {
+// A Submission asks for a queued run in the name of the caller.
+type Submission struct {
 	ID identity.UUID
 	// Any actor with the name of Actor may do the work. The manager refuses work that Actor itself would refuse.
 	Actor identity.ActorID
@@ -134,25 +137,25 @@ type View struct {
 	OnlyEnd  bool    `cbor:",omitempty"` // No frames. Such a reader does not keep the run going.
 }
 
-// An attachment asks for the output of a run.
-type attachment struct {
+// An Attachment asks for the output of a run.
+type Attachment struct {
 	ID   identity.UUID
 	View View
 	// The reader answers each offer with a message; see [Large]. Managers of release 0.4 need it set.
 	Paced bool `cbor:",omitempty"`
 }
 
-// An update is a message to a reader. It has frames, an offer, or the End as the last message.
-type update struct {
-	Frames  block  `cbor:",omitzero"`
+// An Update is a message to a reader. It has frames, an offer, or the End as the last message.
+type Update struct {
+	Frames  Block  `cbor:",omitzero"`
 	Dropped uint64 `cbor:",omitempty"` // How many frames before these are no longer kept.
 	End     *End   `cbor:",omitempty"`
 	Moved   bool   `cbor:",omitempty"` // The queued run has begun or waits again. End.Run says where to attach next.
 	Offer   int    `cbor:",omitempty"` // The size of the next message, which waits for the reader's answer.
 }
 
-// size returns how many bytes of output and result u has.
-func (u *update) size() int {
+// Size returns how many bytes of output and result u has.
+func (u *Update) Size() int {
 	if u.End != nil {
 		return len(u.End.Result)
 	}
@@ -170,14 +173,14 @@ type End struct {
 	Stack     string    `cbor:",omitempty"` // The stack trace of a failure or of a cancel.
 }
 
-// An input is an Input for one run. The result says whether the run still takes input.
-type input struct {
+// An InputRequest is an Input for one run. The result says whether the run still takes input.
+type InputRequest struct {
 	ID    identity.UUID
 	Input job.Input
 }
 
-// A cancellation cancels a run in the name of the caller.
-type cancellation struct {
+// A Cancellation cancels a run in the name of the caller.
+type Cancellation struct {
 	ID     identity.UUID
 	Reason string `cbor:",omitempty"`
 	Kill   bool   `cbor:",omitempty"`
@@ -186,17 +189,18 @@ type cancellation struct {
 	Wave identity.UUID    `cbor:",omitzero"`
 }
 
-// cause returns the cause with which to cancel the work. ctx is that of the endpoint that has received c.
-func (c *cancellation) cause(ctx context.Context) *cluster.Canceled {
-	why := &cluster.Canceled{Canceller: cmp.Or(c.By, caller(ctx)), Wave: cmp.Or(c.Wave, identity.New()), Kill: c.Kill}
+// Cause returns the cause with which to cancel the work. ctx is that of the endpoint that has received c.
+func (c *Cancellation) Cause(ctx context.Context) *cluster.Canceled {
+	call, _ := cluster.Current(ctx)
+	why := &cluster.Canceled{Canceller: cmp.Or(c.By, call.Peer), Wave: cmp.Or(c.Wave, identity.New()), Kill: c.Kill}
 	if c.Reason != "" {
 		why.Cause = errors.New(c.Reason)
 	}
 	return why
 }
 
-// A batchCancellation cancels the runs of a batch in the name of the caller.
-type batchCancellation struct {
+// A BatchCancellation cancels the runs of a batch in the name of the caller.
+type BatchCancellation struct {
 	Batch      identity.UUID
 	Owner      string `cbor:",omitempty"` // If not empty, only the runs of this owner.
 	Reason     string `cbor:",omitempty"`
@@ -207,11 +211,11 @@ type batchCancellation struct {
 }
 
 // kept returns b in the form that registrars take.
-func (b *batchCancellation) kept() journal.KeptCancel {
+func (b *BatchCancellation) kept() journal.KeptCancel {
 	return journal.KeptCancel{Batch: b.Batch, Owner: b.Owner, Reason: b.Reason, Kill: b.Kill, Wave: b.Wave}
 }
 
-// A batchCanceled is the answer to a batchCancellation. It comes when the canceled runs have ended.
-type batchCanceled struct {
+// A BatchCanceled is the answer to a BatchCancellation. It comes when the canceled runs have ended.
+type BatchCanceled struct {
 	Runs int // How many runs were canceled.
 }

@@ -1,187 +1,31 @@
-package runs
+package runs_test
 
 import (
 	"context"
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"log/slog"
 	"slices"
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/base/spread"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/internal/job/runs/manager"
 	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/journal"
 	"github.com/tandem-actors/tandem/transport"
 )
 
-// A farm has nodes with one worker each, whose jobs take a second, and a node for clients. Its time is virtual.
-type farm struct {
-	*testing.T
-	Client
-	cluster  *network
-	limits   Limits
-	managers []*Manager
-
-	mu      sync.Mutex
-	begun   []int  // The arguments of the jobs, in the order of their starts.
-	onBegin func() // If not nil, the next job calls it first.
-}
-
-// longJob is the argument of a job that takes an hour.
-const longJob = -1
-
-func inFarm(t *testing.T, limits Limits, test func(f *farm)) {
-	synctest.Test(t, func(t *testing.T) {
-		c := newNetwork(t)
-		f := &farm{T: t, Client: Client{Node: c.Node("client")}, cluster: c, limits: limits}
-		defer func() {
-			c.Heal()
-			for _, m := range f.managers {
-				m.Stop(errors.New("the test is over"))
-			}
-			for _, m := range f.managers {
-				m.Wait()
-			}
-		}()
-		test(f)
-	})
-}
-
-// add starts a node whose actor has a line, as a pool does.
-func (f *farm) add(name string) *Manager {
-	n := f.cluster.Node(name)
-	m, err := NewManager(n, f.limits, slog.New(slog.DiscardHandler))
-	if err != nil {
-		f.Fatal(err)
-	}
-	f.managers = append(f.managers, m)
-	worker, arrived := make(chan struct{}, 1), make(chan struct{})
-	type caller = cluster.Child[spread.Place, cluster.None, spread.Place]
-	line := cluster.Task[spread.Ask, spread.Place, cluster.None, spread.Place, cluster.None](spread.Endpoint).Serve(
-		func(ctx context.Context, c *caller, _ spread.Ask) (none cluster.None, err error) {
-			ctx, left := context.WithCancel(ctx)
-			var wg sync.WaitGroup
-			defer wg.Wait()
-			defer left()
-			_ = c.Started(ctx, spread.Place{})
-			wg.Go(func() {
-				for range c.All(ctx) {
-				}
-				left()
-			})
-			select {
-			case worker <- struct{}{}:
-			case <-ctx.Done():
-				return none, nil
-			}
-			_ = c.Send(ctx, spread.Place{Invited: true})
-			select {
-			case arrived <- struct{}{}:
-			case <-ctx.Done():
-				<-worker
-			}
-			return none, nil
-		})
-	jobTask := cluster.Task[int, cluster.None, int, int, int]("job").Serve(func(ctx context.Context, c *counter, n int) (int, error) {
-		select {
-		case <-arrived:
-		case worker <- struct{}{}:
-		case <-ctx.Done():
-			return 0, context.Cause(ctx)
-		}
-		defer func() { <-worker }()
-		f.mu.Lock()
-		onBegin := f.onBegin
-		f.begun, f.onBegin = append(f.begun, n), nil
-		f.mu.Unlock()
-		if onBegin != nil {
-			onBegin()
-		}
-		_ = c.Started(ctx, cluster.None{})
-		_ = c.Send(ctx, n)
-		if n == longJob {
-			return n, pause(ctx, time.Hour)
-		}
-		return n, pause(ctx, time.Second)
-	})
-	if _, err := n.Spawn(f.Context(), "farm", line, jobTask); err != nil {
-		f.Fatal(err)
-	}
-	return m
-}
-
-func (f *farm) as(name string) context.Context { return f.Node.As(f.Context(), name, identity.New()) }
-
-func jobSpec(n int) job.Spec {
-	return job.Spec{Endpoint: "job", Arg: []byte(strconv.Itoa(n)), Unattended: Forever}
-}
-
-func (f *farm) submit(spec job.Spec) journal.Run {
-	f.Helper()
-	run, err := f.Queue(f.as("alice"), "farm", spec)
-	if err != nil || run.State != journal.RunQueued {
-		f.Fatalf("a new run is %q, %v", run.State, err)
-	}
-	return run
-}
-
-// submitAll queues the jobs from 0 to n-1.
-func (f *farm) submitAll(n int) (all []journal.Run) {
-	for i := range n {
-		all = append(all, f.submit(jobSpec(i)))
-	}
-	return all
-}
-
-func (f *farm) started() []int {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	return slices.Clone(f.begun)
-}
-
-// hasRun fails the test unless the jobs from 0 to n-1 have begun once each, and in order if isOrdered is set.
-func (f *farm) hasRun(n int, isOrdered bool) {
-	f.Helper()
-	got := f.started()
-	if !isOrdered {
-		slices.Sort(got)
-	}
-	if len(got) != n || !slices.IsSorted(got) || len(slices.Compact(slices.Clone(got))) != n {
-		f.Errorf("of %d jobs, these have begun: %v", n, got)
-	}
-}
-
-// replace drains and closes the node of m, as node run does.
-func (f *farm) replace(m *Manager, grace time.Duration) error {
-	ctx, stop := context.WithTimeout(f.Context(), grace)
-	defer stop()
-	err := m.Drain(ctx)
-	m.Stop(errors.New("its node was drained"))
-	_ = m.node.Close()
-	return err
-}
-
-func (f *farm) verdict(run journal.Run) string {
-	f.Helper()
-	end, err := f.Await(f.Context(), run, time.Hour)
-	if err != nil {
-		f.Fatal(err)
-	}
-	return end.Run.Verdict()
-}
-
 func TestQueue_startsRunsInOrderOnAnyNode(t *testing.T) {
-	inFarm(t, Limits{}, func(f *farm) {
+	inFarm(t, manager.Limits{}, func(f *farm) {
 		f.add("a")
 		all := f.submitAll(12)
 		time.Sleep(1500 * time.Millisecond)
@@ -189,9 +33,9 @@ func TestQueue_startsRunsInOrderOnAnyNode(t *testing.T) {
 		nodes := map[string]bool{}
 		for i, run := range all {
 			attached, output := 0, ""
-			end, err := f.Attach(f.Context(), run, View{}, Reader{
+			end, err := f.Attach(f.Context(), run, runs.View{}, runs.Reader{
 				Attached: func(journal.Run) error { attached++; return nil },
-				Frame:    func(frame Frame) error { output += string(frame.Data); return nil },
+				Frame:    func(frame runs.Frame) error { output += string(frame.Data); return nil },
 			})
 			if err != nil || end.Run.State != journal.RunOK || output != strconv.Itoa(i) || attached != 1 || !end.Run.Since.Equal(run.Since) {
 				f.Fatalf("run %d: attached %d times, got %q, then %+v, %v", i, attached, output, end, err)
@@ -206,7 +50,7 @@ func TestQueue_startsRunsInOrderOnAnyNode(t *testing.T) {
 }
 
 func TestQueue_outlastsTheDrainOfItsOnlyNode(t *testing.T) {
-	inFarm(t, Limits{}, func(f *farm) {
+	inFarm(t, manager.Limits{}, func(f *farm) {
 		a := f.add("a")
 		all := f.submitAll(10)
 		var wg sync.WaitGroup
@@ -229,7 +73,7 @@ func TestQueue_outlastsTheDrainOfItsOnlyNode(t *testing.T) {
 // Messages take 20 ms here, so cancels at steps of 10 ms meet every stage of a start.
 func TestQueue_R2_cancelWinsOverDrainAndStart(t *testing.T) {
 	for step := range 24 {
-		inFarm(t, Limits{}, func(f *farm) {
+		inFarm(t, manager.Limits{}, func(f *farm) {
 			a := f.add("a")
 			f.verdict(f.submit(jobSpec(0)))
 			a.Declare(queue.Pool{Name: "farm", Endpoints: []string{"job"}})
@@ -254,7 +98,7 @@ func TestQueue_R2_cancelWinsOverDrainAndStart(t *testing.T) {
 }
 
 func TestQueue_timesApplyAsTheySay(t *testing.T) {
-	inFarm(t, Limits{}, func(f *farm) {
+	inFarm(t, manager.Limits{}, func(f *farm) {
 		f.add("a")
 		f.submitAll(5)
 		enough := jobSpec(5)
@@ -274,7 +118,7 @@ func TestQueue_timesApplyAsTheySay(t *testing.T) {
 }
 
 func TestQueue_endsRunThatHasWaitedTooLong(t *testing.T) {
-	inFarm(t, Limits{}, func(f *farm) {
+	inFarm(t, manager.Limits{}, func(f *farm) {
 		id := identity.New()
 		binary.BigEndian.PutUint64(id[:], uint64(time.Now().Add(time.Minute-queue.MaxWait).UnixMilli())<<16)
 		run, err := f.Queue(f.Node.As(f.Context(), "alice", id), "declared", jobSpec(0))
@@ -286,7 +130,7 @@ func TestQueue_endsRunThatHasWaitedTooLong(t *testing.T) {
 }
 
 func TestQueue_refusesAtOnce(t *testing.T) {
-	inFarm(t, Limits{Queued: 3}, func(f *farm) {
+	inFarm(t, manager.Limits{Queued: 3}, func(f *farm) {
 		f.add("a").Declare(queue.Pool{Name: "farm"})
 		f.submit(jobSpec(0))
 		time.Sleep(time.Second / 2)
@@ -311,7 +155,7 @@ func TestQueue_refusesAtOnce(t *testing.T) {
 
 func TestQueue_usesItsOwnManagerIfRegistrarsNameNone(t *testing.T) {
 	t.Parallel()
-	inFarm(t, Limits{}, func(f *farm) {
+	inFarm(t, manager.Limits{}, func(f *farm) {
 		a := f.add("a")
 		if _, err := f.Node.Spawn(f.Context(), "bare", endpoints...); err != nil {
 			f.Fatal(err)
@@ -319,18 +163,18 @@ func TestQueue_usesItsOwnManagerIfRegistrarsNameNone(t *testing.T) {
 		f.cluster.Cut(a.node, nil) // The node misses one question.
 		_, _ = f.List(f.Context(), journal.RunQuery{ID: identity.New().String(), Limit: 1})
 		f.cluster.Heal()
-		if keepers, err := f.keepers(f.Context()); err != nil || len(keepers) > 0 {
-			f.Fatalf("the keepers are %v, %v; want none", keepers, err)
+		if list, err := f.List(f.Context(), journal.RunQuery{Limit: 1}); err != nil || len(list.Keepers) > 0 {
+			f.Fatalf("the keepers are %v, %v; want none", list.Keepers, err)
 		}
-		spec := job.Spec{Endpoint: "sleep", Arg: []byte("1"), Unattended: Forever}
-		if run, err := (Client{Node: a.node}).Queue(a.node.As(f.Context(), "alice", identity.New()), "bare", spec); err != nil || f.verdict(run) != "ok" {
+		spec := job.Spec{Endpoint: "sleep", Arg: []byte("1"), Unattended: runs.Forever}
+		if run, err := (runs.Client{Node: a.node}).Queue(a.node.As(f.Context(), "alice", identity.New()), "bare", spec); err != nil || f.verdict(run) != "ok" {
 			f.Errorf("the run is %q, %v", run.State, err)
 		}
 	})
 }
 
 func TestQueue_passesOverDeadNode(t *testing.T) {
-	inFarm(t, Limits{}, func(f *farm) {
+	inFarm(t, manager.Limits{}, func(f *farm) {
 		a, b := f.add("a"), f.add("b")
 		f.verdict(f.submit(jobSpec(0)))
 		f.cluster.Kill(a.node)
@@ -353,7 +197,7 @@ func TestLongCancelBatch_isOneCancelOfManyRuns(t *testing.T) {
 
 // cancelBatchOf queues n runs as one batch, and cancels all that belong to one owner.
 func cancelBatchOf(t *testing.T, n int) {
-	inFarm(t, Limits{}, func(f *farm) {
+	inFarm(t, manager.Limits{}, func(f *farm) {
 		a, batch := f.add("a"), identity.New()
 		a.Declare(queue.Pool{Name: "farm", Endpoints: []string{"job"}})
 		f.submitAs("alice", batch)
@@ -383,6 +227,59 @@ func cancelBatchOf(t *testing.T, n int) {
 		}
 		if got := f.started(); !slices.Equal(got, []int{longJob, n - 1}) || len(list.Runs) != n-1 {
 			f.Errorf("%v have begun, and %d runs are listed", got, len(list.Runs))
+		}
+	})
+}
+
+func TestSend_waitsWhileTheRunIsQueued(t *testing.T) {
+	t.Parallel()
+	inFarm(t, manager.Limits{Runs: 1}, func(f *farm) {
+		p, err := f.add("a").node.Spawn(f.Context(), "math", endpoints...)
+		f.cluster.check(err)
+		_, err = f.Start(f.as("alice"), f.Node.Portal(p.ID()), job.Spec{Endpoint: "sleep", Arg: []byte("10"), Unattended: runs.Forever})
+		f.cluster.check(err)
+		run, err := f.Queue(f.as("alice"), "math", job.Spec{Endpoint: "sum", Arg: []byte("1"), Unattended: runs.Forever})
+		f.cluster.check(err)
+		for _, in := range []job.Input{{Value: []byte("20")}, {End: true}} {
+			f.cluster.check(f.Send(f.Context(), run, in))
+		}
+		if end, err := f.Await(f.Context(), run, time.Minute); err != nil || string(end.Result) != "21" {
+			f.Errorf("ends with %+v, %v", end, err)
+		}
+	})
+}
+
+func TestAttach_followsARunThatItsNodeReturns(t *testing.T) {
+	t.Parallel()
+	inFarm(t, manager.Limits{}, func(f *farm) {
+		var tries atomic.Int32
+		a := f.add("a")
+		_, err := a.node.Spawn(f.Context(), "busy", cluster.Task[int, cluster.None, int, int, int]("job").Serve(
+			func(ctx context.Context, c *counter, n int) (int, error) {
+				if try := tries.Add(1); try < 12 {
+					time.Sleep(time.Duration(try*try) * 10 * time.Millisecond)
+					return 0, cluster.ErrBusy
+				}
+				return n, c.Started(ctx, cluster.None{})
+			}))
+		f.cluster.check(err)
+		f.cluster.Fault(a.node, nil, transport.Fault{Delay: 30 * time.Millisecond})
+		f.cluster.Fault(f.Node, a.node, transport.Fault{Delay: 50 * time.Millisecond})
+		run, err := f.Queue(f.as("alice"), "busy", jobSpec(0))
+		f.cluster.check(err)
+		if got := f.verdict(run); got != "ok" {
+			f.Errorf("the run is %q", got)
+		}
+	})
+}
+
+func TestStart_needsAManager(t *testing.T) {
+	t.Parallel()
+	inFarm(t, manager.Limits{}, func(f *farm) {
+		p, err := f.Node.Spawn(f.Context(), "math", endpoints...)
+		f.cluster.check(err)
+		if _, err := f.Start(f.as("alice"), p, job.Spec{}); !errors.Is(err, runs.ErrNoManager) {
+			f.Errorf("got %v, want %v", err, runs.ErrNoManager)
 		}
 	})
 }

@@ -78,7 +78,7 @@ func isGone(run journal.Run) bool { return run.IsOver() && !run.Kept }
 const answerGrace = 2 * time.Second
 
 // attachAt attaches r at the manager on node, and returns the last message.
-func (c Client) attachAt(ctx context.Context, node identity.NodeID, id identity.UUID, v View, r Reader) (end update, err error) {
+func (c Client) attachAt(ctx context.Context, node identity.NodeID, id identity.UUID, v View, r Reader) (end Update, err error) {
 	if ctx.Err() != nil {
 		return end, context.Cause(ctx)
 	}
@@ -93,10 +93,10 @@ func (c Client) attachAt(ctx context.Context, node identity.NodeID, id identity.
 			abort(context.Cause(ctx))
 		}
 	})()
-	manager := c.Node.Service(node, service).WithBuffer(cluster.Buffer{Size: window, Overrun: cluster.OverrunBlocks})
-	a := attachment{ID: id, View: v, Paced: true}
+	manager := c.Node.Service(node, Service).WithBuffer(cluster.Buffer{Size: Window, Overrun: cluster.OverrunBlocks})
+	a := Attachment{ID: id, View: v, Paced: true}
 	began := false
-	_, failure := attachRun.Open(opening, manager, a, func(_ context.Context, s *attached, now journal.Run) error {
+	_, failure := AttachRun.Open(opening, manager, a, func(_ context.Context, s *attached, now journal.Run) error {
 		opened() // From now on, a done ctx ends the stream instead of canceling the context.
 		began = true
 		if err = context.Cause(ctx); err == nil && r.Attached != nil {
@@ -117,14 +117,14 @@ func (c Client) attachAt(ctx context.Context, node identity.NodeID, id identity.
 }
 
 // attached is a reader's end of its context with a manager.
-type attached = cluster.Parent[cluster.None, update, cluster.None]
+type attached = cluster.Parent[cluster.None, Update, cluster.None]
 
 // errIdle says that it is time to call [Reader.Idle].
 var errIdle = errors.New("idle")
 
 // read reads s to its last message or to an offer. If r has an Idle function, read interrupts itself after each Pause
 // to call it.
-func (r *Reader) read(ctx context.Context, s *attached, room Room) (update, error) {
+func (r *Reader) read(ctx context.Context, s *attached, room Room) (Update, error) {
 	if r.Idle == nil {
 		return r.pass(ctx, s, room)
 	}
@@ -143,7 +143,7 @@ func (r *Reader) read(ctx context.Context, s *attached, room Room) (update, erro
 
 // pass gives the messages of s to the functions of r, up to the last one or an offer. It fails if ctx is done or
 // a function fails. It flushes only when no more messages wait, so that a burst takes few writes.
-func (r *Reader) pass(ctx context.Context, s *attached, room Room) (update, error) {
+func (r *Reader) pass(ctx context.Context, s *attached, room Room) (Update, error) {
 	for next, err := range s.All(ctx) {
 		if err == nil && next.End != nil {
 			return next, nil
@@ -155,7 +155,7 @@ func (r *Reader) pass(ctx context.Context, s *attached, room Room) (update, erro
 			err = r.Flush()
 		}
 		if err != nil {
-			return update{}, err
+			return Update{}, err
 		}
 		if next.Offer > 0 {
 			return next, nil
@@ -164,11 +164,11 @@ func (r *Reader) pass(ctx context.Context, s *attached, room Room) (update, erro
 			room.Passed()
 		}
 	}
-	return update{}, fmt.Errorf("%v has ended the output without an outcome", s.Peer())
+	return Update{}, fmt.Errorf("%v has ended the output without an outcome", s.Peer())
 }
 
 // take passes on the frames of a message, after reporting the gap before them, if there is one.
-func (r *Reader) take(next update) error {
+func (r *Reader) take(next Update) error {
 	if next.Dropped > 0 && r.Gap != nil {
 		first := next.Frames.First
 		if err := r.Gap(first-next.Dropped, first-1); err != nil {
@@ -178,7 +178,7 @@ func (r *Reader) take(next update) error {
 	if r.Frame == nil {
 		return nil
 	}
-	for f := range next.Frames.frames() {
+	for f := range next.Frames.Frames() {
 		if err := r.Frame(f); err != nil {
 			return err
 		}

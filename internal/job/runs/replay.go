@@ -43,14 +43,14 @@ func (c Client) replay(ctx context.Context, run journal.Run, v View, r Reader) (
 		return End{}, err
 	}
 	run, hasEnd := recordedRun(run, record)
-	frames := block{First: record.Frames - uint64(len(record.Output)) + 1}
+	frames := Block{First: record.Frames - uint64(len(record.Output)) + 1}
 	for _, f := range record.Output {
-		frames.Data = appendFrame(frames.Data, Kind(f.Kind), f.Data)
+		frames.Data = AppendFrame(frames.Data, Kind(f.Kind), f.Data)
 	}
-	at := v.cursor(record.Frames, slices.Values([]block{frames}))
+	at := v.Cursor(record.Frames, slices.Values([]Block{frames}))
 	// The reader misses the start of a frame that was cut, unless its first line begins later.
-	isCut := record.Cut && at.at < frames.First && (at.partial != frames.First || at.skip == 0)
-	if !hasEnd || record.NoResult || isCut || at.at+1 < frames.First {
+	isCut := record.Cut && at.At < frames.First && (at.partial != frames.First || at.skip == 0)
+	if !hasEnd || record.NoResult || isCut || at.At+1 < frames.First {
 		if node, ok := c.findLog(ctx, run); ok {
 			return c.readLog(ctx, node, run, v, r)
 		}
@@ -78,17 +78,17 @@ func recordedRun(run journal.Run, record journal.RunRecord) (_ journal.Run, hasE
 }
 
 // takeRecorded passes on the frames of a record that follow the cursor. If isCut is set, the first one is incomplete.
-func (r *Reader) takeRecorded(frames block, at cursor, isCut bool) error {
-	next := update{Frames: frames.after(at.at)}
-	if at.at+1 < frames.First {
-		next.Dropped = frames.First - at.at - 1
+func (r *Reader) takeRecorded(frames Block, at Cursor, isCut bool) error {
+	next := Update{Frames: frames.After(at.At)}
+	if at.At+1 < frames.First {
+		next.Dropped = frames.First - at.At - 1
 	}
 	if isCut && next.Dropped == 0 && r.Gap != nil { // The gap has the number of the frame whose start it stands for.
 		if err := r.Gap(frames.First, frames.First); err != nil {
 			return err
 		}
 	}
-	at.cutFirst(&next.Frames)
+	at.CutFirst(&next.Frames)
 	if err := r.take(next); err != nil || r.Flush == nil {
 		return err
 	}
@@ -113,7 +113,7 @@ func (c Client) findLog(ctx context.Context, run journal.Run) (node identity.Nod
 	for _, node := range nodes {
 		wg.Go(func() {
 			// A node that fails to answer has no log to offer.
-			if has, _ := hasLog.Call(ctx, c.Node.Service(node, service), run.ID); has {
+			if has, _ := HasLog.Call(ctx, c.Node.Service(node, Service), run.ID); has {
 				answers <- node
 			}
 		})

@@ -1,16 +1,13 @@
 package runs
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"slices"
-	"strings"
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
-	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -20,7 +17,7 @@ type meaning struct {
 	run     *journal.Run
 	batch   *journal.Run // The newest run of the batch.
 	targets []journal.Target
-	doubt   error // Why the targets may belong to a run or a batch nevertheless.
+	stored  idAnswer // After its doubt, the targets may belong to a run or a batch nevertheless.
 }
 
 // briefSearch limits a search that only completes what is known already, so that it does not wait for silent nodes.
@@ -33,69 +30,62 @@ func (c Client) resolve(ctx context.Context, o *Order) (meaning, error) {
 	if !journal.IsID(o.ID) {
 		return meaning{}, &refusalError{fmt.Sprintf("%.40q is not an id", o.ID), cluster.ErrNotFound}
 	}
-	whole, isWhole := wholeID(o.ID)
-	run, doubt := c.lookUpRun(ctx, o.ID)
-	switch {
-	case errors.As(doubt, new(*journal.AmbiguousError)):
-		return meaning{}, doubt
-	case run != nil && run.IsOver() && !isWhole:
-		return meaning{run: run}, c.checkUnique(ctx, o.ID, run)
-	case run != nil:
-		return meaning{run: run}, nil
-	}
-	var m meaning
-	if isWhole && !isUnlisted(doubt) {
-		var batchDoubt error
-		m.batch, batchDoubt = c.lookUpBatch(ctx, whole, o.Owner)
-		doubt = cmp.Or(doubt, batchDoubt)
-	}
+	_, isWhole := wholeID(o.ID)
+	a := c.lookUp(ctx, o)
+	m := meaning{stored: a}
 	var err error
-	if m.batch != nil {
-		m.targets, _ = c.locateBriefly(ctx, o.ID) // The batch is canceled even if the search for its command fails.
-	} else if m.targets, err = c.locate(ctx, o.ID); err != nil {
-		return c.resolveAgain(ctx, o, err, doubt)
-	}
-	m.doubt = doubt
 	switch {
-	case len(m.targets) == 0:
-	case !m.targets[0].IsRequest():
-		m.batch = nil
-	case !isWhole && !isUnlisted(doubt):
-		m.batch, _ = c.lookUpBatch(ctx, m.targets[0].Opener.UUID, o.Owner) // A command cancels its own runs.
+	case len(a.Runs) > 1:
+		return m, severalRuns(o.ID, a.Runs)
+	case len(a.Runs) == 1:
+		m.run = &a.Runs[0]
+		if m.run.IsOver() && !isWhole {
+			err = c.checkUnique(ctx, o.ID, m.run)
+		}
+		return m, err
+	case len(a.Batches) > 0 && isWhole:
+		m.targets, _ = c.locateBriefly(ctx, o.ID) // The batch is canceled even if the search for its command fails.
+	default:
+		if m.targets, err = c.locate(ctx, o.ID); err != nil {
+			return c.resolveMissing(ctx, o, err, a)
+		}
+	}
+	for _, newest := range a.Batches { // A request with the id of the batch is the command that adds its runs.
+		if len(m.targets) == 0 || m.targets[0].IsRequest() && m.targets[0].Opener.UUID == newest.Batch {
+			m.batch = &newest
+		}
 	}
 	return m, nil
 }
 
-// resolveAgain is called when the search for running work has failed with missing. doubt says why the earlier questions
-// may have missed a run or a batch, or is nil.
-func (c Client) resolveAgain(ctx context.Context, o *Order, missing, doubt error) (meaning, error) {
-	// The questions about runs may have used up the time, because they have waited for a silent node.
-	if errors.Is(missing, context.DeadlineExceeded) && doubt != nil && !isUnlisted(doubt) {
-		missing = doubt
+// resolveMissing is called when the search for running work has failed with missing. a is from before that search, during
+// which a request may have become a run. So only a later answer can deny the id.
+func (c Client) resolveMissing(ctx context.Context, o *Order, missing error, a idAnswer) (meaning, error) {
+	if errors.Is(missing, context.DeadlineExceeded) && a.Doubt == incomplete { // A silent node has used up the time.
+		missing = a.err()
 	}
 	isDenied := errors.Is(missing, cluster.ErrNotFound)
-	if !isDenied && (!errors.Is(missing, cluster.ErrUnreachable) || isUnlisted(doubt)) {
+	if !isDenied && (!errors.Is(missing, cluster.ErrUnreachable) || a.Doubt == unanswered) {
 		return meaning{}, missing
 	}
 	ctx = context.WithoutCancel(ctx) // The search may have used up the time. Each question has a deadline.
-	// A request may have become a run meanwhile, and a registrar that has just started may know more.
-	run, runDoubt := c.lookUpRun(ctx, o.ID)
-	if isDenied && errors.Is(doubt, errNoLists) && errors.Is(runDoubt, errNoLists) { // The registrars answer, but know no runs.
-		return meaning{}, missing
+	if len(a.Batches) == 0 || a.Doubt != certain {
+		a = c.lookUp(ctx, o)
 	}
-	if isDenied && run == nil && runDoubt != nil {
-		run, runDoubt = c.awaitRun(ctx, o.ID)
+	for begun := time.Now(); isDenied && a.Doubt == incomplete && time.Since(begun) < findTimeout && sleep.For(ctx, findPause) == nil; {
+		a = c.lookUp(ctx, o)
 	}
-	if run != nil {
-		return meaning{run: run}, nil
-	}
-	batch, batchDoubt := c.searchBatch(ctx, o, doubt != nil)
 	switch {
-	case batch != nil:
-		return meaning{batch: batch}, nil
-	case isDenied && (runDoubt != nil || batchDoubt != nil):
-		doubt = cmp.Or(runDoubt, batchDoubt)
-		return meaning{}, &refusalError{doubt.Error(), errors.Join(doubt, ErrMayBeRun)}
+	case len(a.Runs) == 1:
+		return meaning{run: &a.Runs[0]}, nil
+	case len(a.Runs) > 1:
+		return meaning{}, severalRuns(o.ID, a.Runs)
+	case len(a.Batches) == 1:
+		return meaning{batch: &a.Batches[0]}, nil
+	case len(a.Batches) > 1: // Their ids may be those of other owners.
+		return meaning{}, &journal.AmbiguousError{ID: o.ID, Matches: []string{"a batch", "another batch"}}
+	case isDenied && a.Doubt != certain:
+		return meaning{}, &refusalError{a.Why, errors.Join(cluster.ErrUnreachable, ErrMayBeRun)}
 	}
 	return meaning{}, missing
 }
@@ -104,46 +94,34 @@ func (c Client) resolveAgain(ctx context.Context, o *Order, missing, doubt error
 // a doubt.
 var ErrMayBeRun = errors.New("the id may be that of a run or a batch")
 
-// An unlistedError says that no registrar has answered a question about runs.
-type unlistedError struct{ error }
-
-// Unwrap returns the error of [Client.List].
-func (e unlistedError) Unwrap() error { return e.error }
-
-func isUnlisted(err error) bool { return errors.As(err, new(unlistedError)) }
-
-// lookUpRun asks once for the run whose id ends with id. If it returns nil and there may be one, the error says why.
-func (c Client) lookUpRun(ctx context.Context, id string) (*journal.Run, error) {
-	list, err := c.List(ctx, c.queryFor(id))
+// lookUp asks a registrar which runs or batches have the id of o.
+func (c Client) lookUp(ctx context.Context, o *Order) (a idAnswer) {
+	q := idQuestion{ID: o.ID, RunOwner: c.queryFor(o.ID).By, BatchOwner: o.Owner}
+	err := idTopic.Ask(ctx, c.queueClient(), q, &a)
+	if errors.Is(err, errUnserved) {
+		a, err = c.lookUpInSteps(ctx, q)
+	}
 	if err != nil {
-		return nil, unlistedError{err}
+		return idAnswer{Doubt: unanswered, Why: err.Error()}
 	}
-	return onlyRun(&list, id)
+	inUTC(a.Runs)
+	inUTC(a.Batches)
+	return a
 }
 
-// onlyRun returns the one run in the answer to a question for id. If there is none, the error says why one may exist.
-func onlyRun(list *journal.RunList, id string) (*journal.Run, error) {
-	switch {
-	case len(list.Runs) == 1:
-		return &list.Runs[0], nil
-	case len(list.Runs) > 1:
-		return nil, &journal.AmbiguousError{ID: id, Matches: []string{list.Runs[0].ID.String(), list.Runs[1].ID.String()}}
-	case list.Doubt != "":
-		return nil, &refusalError{fmt.Sprintf("run %s was not found, but may exist: %s", id, list.Doubt), cluster.ErrUnreachable}
+// inUTC converts the times of runs, which arrive in the local zone.
+func inUTC(runs []journal.Run) {
+	for i := range runs {
+		r := &runs[i]
+		r.Since = r.Since.UTC()
+		r.Begun = r.Begun.UTC()
+		r.Ended = r.Ended.UTC()
 	}
-	return nil, nil //nolint:nilnil // All nodes have denied the run.
 }
 
-// awaitRun is lookUpRun, but asks again for a while if there is a doubt.
-func (c Client) awaitRun(ctx context.Context, id string) (*journal.Run, error) {
-	switch run, err := c.Find(ctx, id); {
-	case err == nil:
-		return &run, nil
-	case errors.As(err, new(*UnknownError)):
-		return nil, nil //nolint:nilnil // All nodes have denied the run.
-	default:
-		return nil, err
-	}
+// severalRuns returns the error for an id that fits two runs.
+func severalRuns(id string, runs []journal.Run) error {
+	return &journal.AmbiguousError{ID: id, Matches: []string{runs[0].ID.String(), runs[1].ID.String()}}
 }
 
 // checkUnique returns a [*journal.AmbiguousError] if the digits of a run that is over also fit work that goes on.
@@ -164,49 +142,4 @@ func (c Client) locateBriefly(ctx context.Context, id string) ([]journal.Target,
 	ctx, stop := context.WithTimeout(ctx, briefSearch)
 	defer stop()
 	return c.locate(ctx, id)
-}
-
-// lookUpBatch returns the newest run of a batch. If it returns nil and there may be one, the error says why.
-func (c Client) lookUpBatch(ctx context.Context, id identity.UUID, owner string) (*journal.Run, error) {
-	newest, ok, err := FindBatch(ctx, c.List, id, owner)
-	if !ok {
-		return nil, err
-	}
-	return &newest, nil
-}
-
-// searchBatch is lookUpBatch for the id of o, which nothing else has. A whole id has been looked up before, so it is
-// looked up again only after a doubt. For the last digits, the explanation of a registrar has the whole id.
-func (c Client) searchBatch(ctx context.Context, o *Order, hadDoubt bool) (*journal.Run, error) {
-	id, isWhole := wholeID(o.ID)
-	if isWhole && !hadDoubt {
-		return nil, nil //nolint:nilnil // The registrars have denied the batch.
-	}
-	if !isWhole {
-		x, err := c.Explain(ctx, o.ID)
-		if err != nil {
-			return nil, batchDoubtOf(o.ID, err)
-		}
-		// Whatever is explained, a batch may have its id.
-		if id.UnmarshalText([]byte(x.ID)) != nil || !endsWith(id, o.ID) {
-			return nil, nil //nolint:nilerr,nilnil // There is no such batch.
-		}
-	}
-	return c.lookUpBatch(ctx, id, o.Owner)
-}
-
-// batchDoubtOf returns why a batch may have id although its explanation has failed with err, or nil if there is none.
-func batchDoubtOf(id string, err error) error {
-	several, isAmbiguous := errors.AsType[*journal.AmbiguousError](err)
-	switch {
-	case isAmbiguous && slices.ContainsFunc(several.Matches, func(m string) bool { return strings.HasPrefix(m, KindBatch+" ") }):
-		return &journal.AmbiguousError{ID: id, Matches: []string{"a batch", "something else"}} // Their ids may be those of others.
-	case errors.Is(err, cluster.ErrMisuse): // What matches has ended, or only begins with these digits.
-		return nil
-	case errors.Is(err, errors.ErrUnsupported): // Registrars of earlier releases know a batch only by its whole id.
-		return nil
-	case errors.Is(err, cluster.ErrNotFound) && !errors.Is(err, cluster.ErrUnreachable):
-		return nil
-	}
-	return &refusalError{fmt.Sprintf("%s was not found, but may be a batch: %v", id, err), cluster.ErrUnreachable}
 }

@@ -60,21 +60,14 @@ func optionsOf(s *job.Spec) []byte {
 	return nil
 }
 
-// noteInput records that r is about to get in.
-func (m *Manager) noteInput(r *run, in job.Input) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
+// NoteInput notes in record, which may be nil, that its run is about to get in.
+func NoteInput(record *journal.RunRecord, in job.Input) {
 	var o options
-	if r.record == nil || r.record.Options == nil || json.Unmarshal(r.record.Options, &o) != nil || o.NoInput || o.HadInput {
+	if record == nil || record.Options == nil || json.Unmarshal(record.Options, &o) != nil || o.NoInput || o.HadInput {
 		return
 	}
 	o.NoInput, o.HadInput = in.End, !in.End
-	r.record.Options, _ = json.Marshal(o) // All of its types can be encoded.
-}
-
-// HasNeverBegun reports whether a lost run is known to have waited until its node died.
-func HasNeverBegun(run *journal.Run) bool {
-	return run.Begun.IsZero() && strings.HasPrefix(run.Reason, "never begun: ")
+	record.Options, _ = json.Marshal(o) // All of its types can be encoded.
 }
 
 // A NotKeptError says what is missing to do the job of a run again.

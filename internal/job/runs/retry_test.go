@@ -48,7 +48,7 @@ func TestSpecOf_refusesWhatWasNotKept(t *testing.T) {
 	sent := func(inputs ...job.Input) func(*journal.RunRecord) {
 		return func(record *journal.RunRecord) {
 			for _, in := range inputs {
-				new(Manager).noteInput(&run{record: record}, in)
+				NoteInput(record, in)
 			}
 		}
 	}

@@ -1,4 +1,4 @@
-package runs
+package runs_test
 
 import (
 	"context"
@@ -10,6 +10,8 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/internal/job/runs/manager"
 	"github.com/tandem-actors/tandem/journal"
 	"github.com/tandem-actors/tandem/transport"
 )
@@ -43,13 +45,13 @@ func (f *farm) submitLong() journal.Run {
 }
 
 func isKept(err error) bool {
-	silent, ok := errors.AsType[*SilentError](err)
+	silent, ok := errors.AsType[*runs.SilentError](err)
 	return ok && silent.Err == nil && errors.Is(err, cluster.ErrUnreachable)
 }
 
 func TestQueue_beginsNothingWithoutTheRegistrars(t *testing.T) {
 	t.Parallel()
-	inFarm(t, Limits{}, func(f *farm) {
+	inFarm(t, manager.Limits{}, func(f *farm) {
 		a := f.add("a")
 		f.submitAll(3)
 		time.Sleep(time.Second / 2)
@@ -74,7 +76,7 @@ func TestCancel_R4_isKeptForASilentNode(t *testing.T) {
 			return err
 		},
 		"id": func(f *farm, run journal.Run) error {
-			_, err := f.Stop(f.as("bob"), Order{ID: journal.Short(run.ID), Reason: "enough"})
+			_, err := f.Stop(f.as("bob"), runs.Order{ID: journal.Short(run.ID), Reason: "enough"})
 			return err
 		},
 		"owner": func(f *farm, _ journal.Run) error {
@@ -86,7 +88,7 @@ func TestCancel_R4_isKeptForASilentNode(t *testing.T) {
 		for _, silence := range []time.Duration{0, time.Minute} {
 			t.Run(name+" after "+silence.String(), func(t *testing.T) {
 				t.Parallel()
-				inFarm(t, Limits{}, func(f *farm) {
+				inFarm(t, manager.Limits{}, func(f *farm) {
 					a := f.add("a")
 					run := f.submitAs("alice", identity.New())
 					f.cluster.Isolate(a.node)
@@ -109,7 +111,7 @@ func TestCancel_R4_isKeptForASilentNode(t *testing.T) {
 // A node that needs no receipt gets its cancels all the same.
 func TestCancel_R4_reachesWorkThatRuns(t *testing.T) {
 	t.Parallel()
-	inFarm(t, Limits{}, func(f *farm) {
+	inFarm(t, manager.Limits{}, func(f *farm) {
 		a := f.add("a")
 		run := f.submitLong()
 		f.cluster.Isolate(a.node)
@@ -126,7 +128,7 @@ func TestCancel_R4_reachesWorkThatRuns(t *testing.T) {
 
 func TestCancel_saysIfItIsNotKept(t *testing.T) {
 	t.Parallel()
-	inFarm(t, Limits{}, func(f *farm) {
+	inFarm(t, manager.Limits{}, func(f *farm) {
 		f.add("a")
 		run := f.submitLong()
 		f.cluster.Isolate(f.Node)
@@ -136,22 +138,8 @@ func TestCancel_saysIfItIsNotKept(t *testing.T) {
 	})
 }
 
-func TestTakeCancels_R5_appliesEachOnce(t *testing.T) {
-	t.Parallel()
-	inFarm(t, Limits{}, func(f *farm) {
-		a := f.add("a")
-		first, cancels := f.submitLong(), []journal.KeptCancel{{ID: identity.New(), Owner: "alice"}}
-		a.TakeCancels(cancels)
-		later := f.submit(jobSpec(0))
-		a.TakeCancels(cancels)
-		if first, later := f.verdict(first), f.verdict(later); first != "canceled by a: requested" || later != "ok" {
-			f.Errorf("the first run is %q, and the later one %q", first, later)
-		}
-	})
-}
-
 // beginInSilence lets a long job begin on a node from which nobody hears any more.
-func (f *farm) beginInSilence() (*Manager, journal.Run) {
+func (f *farm) beginInSilence() (*machine, journal.Run) {
 	a := f.add("a")
 	f.submit(jobSpec(0))
 	run := f.submit(jobSpec(longJob))
@@ -168,7 +156,7 @@ func (f *farm) beginInSilence() (*Manager, journal.Run) {
 
 func TestQueue_aRunOnASilentNodeIsNotOver(t *testing.T) {
 	t.Parallel()
-	inFarm(t, Limits{}, func(f *farm) {
+	inFarm(t, manager.Limits{}, func(f *farm) {
 		_, run := f.beginInSilence()
 		time.Sleep(2 * time.Minute)
 		end, err := f.Await(f.Context(), f.listed(run), time.Minute)
@@ -187,7 +175,7 @@ func TestQueue_aRunOnASilentNodeIsNotOver(t *testing.T) {
 
 func TestQueue_aRunIsLostWithTheNodeThatItWasHandedTo(t *testing.T) {
 	t.Parallel()
-	inFarm(t, Limits{}, func(f *farm) {
+	inFarm(t, manager.Limits{}, func(f *farm) {
 		a, run := f.beginInSilence()
 		f.cluster.Kill(a.node)
 		if got := f.verdict(run); got != "lost: its node a has died; the run may have begun" {
@@ -198,7 +186,7 @@ func TestQueue_aRunIsLostWithTheNodeThatItWasHandedTo(t *testing.T) {
 
 func TestQueue_losesOnlyTheRunThatItsNodeHasTaken(t *testing.T) {
 	t.Parallel()
-	inFarm(t, Limits{}, func(f *farm) {
+	inFarm(t, manager.Limits{}, func(f *farm) {
 		a := f.add("a")
 		all := f.submitAll(3)
 		time.Sleep(time.Second / 2)
@@ -207,7 +195,7 @@ func TestQueue_losesOnlyTheRunThatItsNodeHasTaken(t *testing.T) {
 		f.mu.Unlock()
 		time.Sleep(time.Minute)
 		for i, want := range []string{"lost: its node a has died; the run may have begun", "queued"} {
-			if got := f.listed(all[i+1]); got.Verdict() != want || got.Ended.IsZero() == got.IsOver() || HasNeverBegun(&got) {
+			if got := f.listed(all[i+1]); got.Verdict() != want || got.Ended.IsZero() == got.IsOver() || runs.HasNeverBegun(&got) {
 				f.Errorf("run %d is %+v, want %q", i+1, got, want)
 			}
 		}
@@ -216,7 +204,7 @@ func TestQueue_losesOnlyTheRunThatItsNodeHasTaken(t *testing.T) {
 
 func TestQueue_R7_acceptsARunOfABatchOnlyIfItIsListed(t *testing.T) {
 	t.Parallel()
-	inFarm(t, Limits{}, func(f *farm) {
+	inFarm(t, manager.Limits{}, func(f *farm) {
 		a := f.add("a")
 		f.submitBatch(1)
 		p, err := f.Node.Find(f.Context(), "farm")
@@ -226,7 +214,7 @@ func TestQueue_R7_acceptsARunOfABatchOnlyIfItIsListed(t *testing.T) {
 		f.cluster.Fault(a.node, nil, transport.Fault{Delay: time.Minute})
 		spec := jobSpec(1)
 		spec.Batch = identity.New()
-		if _, err := f.Start(f.as("alice"), p, spec); !errors.As(err, new(*DoubtError)) {
+		if _, err := f.Start(f.as("alice"), p, spec); !errors.As(err, new(*runs.DoubtError)) {
 			f.Errorf("the start ends with %v", err)
 		}
 	})
@@ -234,7 +222,7 @@ func TestQueue_R7_acceptsARunOfABatchOnlyIfItIsListed(t *testing.T) {
 
 func TestQueue_stopsRunsThatWereDeclaredLost(t *testing.T) {
 	t.Parallel()
-	inFarm(t, Limits{}, func(f *farm) {
+	inFarm(t, manager.Limits{}, func(f *farm) {
 		a := f.add("a")
 		run := f.submitLong()
 		time.Sleep(time.Second)
@@ -255,7 +243,7 @@ func TestQueue_stopsRunsThatWereDeclaredLost(t *testing.T) {
 
 func TestCancelBatch_R8_failsIfTheListHasADoubt(t *testing.T) {
 	t.Parallel()
-	inFarm(t, Limits{}, func(f *farm) {
+	inFarm(t, manager.Limits{}, func(f *farm) {
 		f.add("a")
 		batch := f.submitBatch(3)[0].Batch
 		f.cluster.mu.Lock()
@@ -264,7 +252,7 @@ func TestCancelBatch_R8_failsIfTheListHasADoubt(t *testing.T) {
 		if canceled, err := f.CancelBatch(f.as("bob"), batch, "", ""); canceled != 3 || !errors.Is(err, cluster.ErrUnreachable) {
 			f.Errorf("%d runs were canceled, %v", canceled, err)
 		}
-		if _, ok, err := FindBatch(f.Context(), f.List, identity.New(), ""); ok || !errors.Is(err, cluster.ErrUnreachable) {
+		if _, ok, err := runs.FindBatch(f.Context(), f.List, identity.New(), ""); ok || !errors.Is(err, cluster.ErrUnreachable) {
 			f.Errorf("another batch is found: %t, %v", ok, err)
 		}
 	})
@@ -272,11 +260,11 @@ func TestCancelBatch_R8_failsIfTheListHasADoubt(t *testing.T) {
 
 func TestStopID_doesNotReturnWhileASilentNodeMayHaveTheRun(t *testing.T) {
 	t.Parallel()
-	inFarm(t, Limits{}, func(f *farm) {
+	inFarm(t, manager.Limits{}, func(f *farm) {
 		_, run := f.beginInSilence()
 		ctx, stop := context.WithTimeout(f.as("bob"), 2*time.Minute)
 		defer stop()
-		if _, err := f.Stop(ctx, Order{ID: run.ID.String(), Reason: "enough"}); err == nil {
+		if _, err := f.Stop(ctx, runs.Order{ID: run.ID.String(), Reason: "enough"}); err == nil {
 			f.Error("the cancel has succeeded")
 		}
 		f.cluster.Heal()

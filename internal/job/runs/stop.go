@@ -5,11 +5,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -67,10 +69,10 @@ func (c Client) Stop(ctx context.Context, o Order) (Stopped, error) {
 	m, err := c.resolve(ctx, &o)
 	if err == nil && m.run == nil && m.batch == nil {
 		var stopped Stopped
-		if stopped, err = c.stopTargets(ctx, &o, m.targets); m.doubt == nil || !errors.Is(err, cluster.ErrNotFound) {
+		if stopped, err = c.stopTargets(ctx, &o, m.targets); m.stored.Doubt == certain || !errors.Is(err, cluster.ErrNotFound) {
 			return stopped, err
 		}
-		m, err = c.resolveAgain(ctx, &o, err, m.doubt) // The work has just ended, and may have been a run.
+		m, err = c.resolveMissing(ctx, &o, err, m.stored) // The work has just ended, and may have been a run.
 	}
 	switch {
 	case err != nil:
@@ -99,11 +101,11 @@ func (c Client) stopLocal(ctx context.Context, o *Order, j *LocalJob) (Stopped, 
 		return Stopped{}, err
 	}
 	if hasEnded && j.MayBeRun() {
-		switch run, doubt := c.startedRun(ctx, j.ID, func(error) bool { return true }); {
+		switch run, err := c.startedRun(ctx, j.ID, incomplete, unanswered); {
 		case run != nil:
 			return c.stopStarted(ctx, o, *run)
-		case doubt != nil:
-			return Stopped{}, mayHaveStarted(j.ID, doubt)
+		case err != nil:
+			return Stopped{}, err
 		}
 	}
 	return Stopped{Work: j.Work, IsEnding: !hasEnded}, nil
@@ -118,14 +120,15 @@ func (c Client) stopTargets(ctx context.Context, o *Order, targets []journal.Tar
 	stopped, err := c.Node.StopID(ctx, w.ID.String(), c.causeOf(ctx, o))
 	if w.Kind == KindRequest {
 		hasEnded := err == nil || errors.Is(err, cluster.ErrNotFound)
-		mayBeRun := hasEnded && targets[0].Endpoint == "" // A request that has opened a context starts no run.
-		switch run, doubt := c.startedRun(ctx, w.ID, func(doubt error) bool { return mayBeRun && isUnlisted(doubt) }); {
+		var matter []doubt                         // A silent node does not. If the request has asked it, see [Client.cancelUnanswered].
+		if hasEnded && targets[0].Endpoint == "" { // A request that has opened a context starts no run.
+			matter = []doubt{unanswered}
+		}
+		switch run, err := c.startedRun(ctx, w.ID, matter...); {
 		case run != nil:
 			return c.stopStarted(ctx, o, *run)
-		case !isUnlisted(doubt): // A silent node does not matter. If the request has asked it, see [Client.cancelUnanswered].
-		case errors.Is(doubt, cluster.ErrUnreachable): // The registrars answer, but know no runs.
-		case mayBeRun:
-			return Stopped{}, mayHaveStarted(w.ID, doubt)
+		case err != nil:
+			return Stopped{}, err
 		}
 	}
 	if len(stopped) == 0 {
@@ -160,24 +163,22 @@ func (c Client) mayStop(ctx context.Context, o *Order, targets []journal.Target)
 	return nil
 }
 
-// startedRun returns the run that the request id has started just before its cancel arrived. If it returns nil and there
-// may be one, the error says why. It waits for a doubt that matters to pass, such as that of a slow registrar.
-func (c Client) startedRun(ctx context.Context, id identity.UUID, matters func(doubt error) bool) (*journal.Run, error) {
+// startedRun returns the run that the request id has started just before its cancel arrived, or nil. It waits a moment for
+// the doubts that matter to pass, and fails if one stays.
+func (c Client) startedRun(ctx context.Context, id identity.UUID, matter ...doubt) (run *journal.Run, err error) {
+	o := &Order{ID: id.String()}
 	brief, stop := context.WithTimeout(ctx, briefSearch)
 	defer stop()
-	run, doubt := c.lookUpRun(brief, id.String())
-	if doubt == nil || isUnlisted(doubt) && brief.Err() == nil || !matters(doubt) {
-		return run, doubt
+	a := c.lookUp(brief, o)
+	for begun := time.Now(); slices.Contains(matter, a.Doubt); a = c.lookUp(ctx, o) {
+		if time.Since(begun) >= findTimeout || sleep.For(ctx, findPause) != nil {
+			return nil, fmt.Errorf("request %s has ended, but may have started a run: %w", journal.Short(id), a.err())
+		}
 	}
-	if run, doubt = c.awaitRun(ctx, id.String()); doubt != nil && ctx.Err() != nil {
-		doubt = unlistedError{doubt}
+	if len(a.Runs) > 0 {
+		run = &a.Runs[0]
 	}
-	return run, doubt
-}
-
-// mayHaveStarted returns the error for a request that has ended, and whose run may go on.
-func mayHaveStarted(id identity.UUID, doubt error) error {
-	return &refusalError{fmt.Sprintf("request %s has ended, but may have started a run: %v", journal.Short(id), doubt), cluster.ErrUnreachable}
+	return run, nil
 }
 
 // stopStarted is stopRun for the run of a request that o has just canceled, and which may have ended by that cancel.
@@ -192,7 +193,7 @@ func (c Client) stopRun(ctx context.Context, o *Order, run journal.Run) (Stopped
 	if err := o.may(run.By); err != nil {
 		return s, err
 	}
-	request := cancellation{ID: run.ID, Reason: o.Reason, Kill: c.Kill, Wave: o.Wave}
+	request := Cancellation{ID: run.ID, Reason: o.Reason, Kill: c.Kill, Wave: o.Wave}
 	now, err := c.cancel(ctx, run, request)
 	if err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) && !errors.As(err, new(*SilentError)) {
 		if IsStored(&now) {
@@ -225,8 +226,8 @@ func (c Client) isEnding(ctx context.Context, o *Order, run journal.Run) bool {
 	if stopped, _ := c.Node.StopID(ctx, run.ID.String(), c.causeOf(ctx, o)); len(stopped) > 0 {
 		return true
 	}
-	now, _ := c.lookUpRun(ctx, run.ID.String()) // It may have ended this moment.
-	return now != nil && now.IsOver() && !IsInDoubt(now)
+	now := c.lookUp(ctx, &Order{ID: run.ID.String()}).Runs // It may have ended this moment.
+	return len(now) > 0 && now[0].IsOver() && !IsInDoubt(&now[0])
 }
 
 func (c Client) stopBatch(ctx context.Context, o *Order, m meaning) (Stopped, error) {
@@ -272,8 +273,8 @@ func (c Client) causeOf(ctx context.Context, o *Order) error {
 	if o.Wave == (identity.UUID{}) {
 		return c.cause(o.Reason)
 	}
-	request := cancellation{Reason: o.Reason, Kill: c.Kill, By: c.self(ctx), Wave: o.Wave}
-	return request.cause(ctx)
+	request := Cancellation{Reason: o.Reason, Kill: c.Kill, By: c.self(ctx), Wave: o.Wave}
+	return request.Cause(ctx)
 }
 
 // The kinds of [Work].

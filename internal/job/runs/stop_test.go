@@ -1,4 +1,4 @@
-package runs
+package runs_test
 
 import (
 	"context"
@@ -10,6 +10,8 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/internal/job/runs/manager"
 	storage "github.com/tandem-actors/tandem/internal/registrar/history/store"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -17,8 +19,8 @@ import (
 var errNotYours = errors.New("it belongs to somebody else")
 
 // orderOf returns the order of an owner who may cancel only their own work.
-func orderOf(owner string, id identity.UUID) Order {
-	return Order{ID: id.String(), Owner: owner, May: func(name string) error {
+func orderOf(owner string, id identity.UUID) runs.Order {
+	return runs.Order{ID: id.String(), Owner: owner, May: func(name string) error {
 		if !journal.IsOwnedBy(name, owner) {
 			return errNotYours
 		}
@@ -74,13 +76,13 @@ func (f *farm) submitAs(owner string, batch identity.UUID) journal.Run {
 
 func TestStop_aBatchHidesNeitherAJobNorARun(t *testing.T) {
 	t.Parallel()
-	inFarm(t, Limits{}, func(f *farm) {
+	inFarm(t, manager.Limits{}, func(f *farm) {
 		f.add("a")
 		job, run := identity.New(), f.submitLong()
 		call := f.stick(f.Node.As(f.Context(), "alice", job), 0)
-		for id, want := range map[identity.UUID]string{job: KindJob, run.ID: KindRun} {
+		for id, want := range map[identity.UUID]string{job: runs.KindJob, run.ID: runs.KindRun} {
 			decoy := f.submitAs("eve", id)
-			s, err := f.Stop(f.as("bob"), Order{ID: id.String()})
+			s, err := f.Stop(f.as("bob"), runs.Order{ID: id.String()})
 			if now := f.listed(decoy); err != nil || s.Kind != want || s.ID != id || now.IsOver() {
 				f.Errorf("the cancel of a %s stops %v, %v; the run of the batch is %s", want, s, err, now.State)
 			}
@@ -93,7 +95,7 @@ func TestStop_aBatchHidesNeitherAJobNorARun(t *testing.T) {
 
 func TestStop_anOwnerCancelsOnlyTheirOwnWork(t *testing.T) {
 	t.Parallel()
-	inFarm(t, Limits{}, func(f *farm) {
+	inFarm(t, manager.Limits{}, func(f *farm) {
 		f.add("a")
 		batch, job := identity.New(), identity.New()
 		alices, eves := f.submitAs("alice", batch), f.submitAs("eve", batch)
@@ -122,17 +124,17 @@ func TestStop_anOwnerCancelsOnlyTheirOwnWork(t *testing.T) {
 
 func TestStop_aLocalJobNeedsNoRegistrar(t *testing.T) {
 	t.Parallel()
-	inFarm(t, Limits{}, func(f *farm) {
+	inFarm(t, manager.Limits{}, func(f *farm) {
 		f.cluster.Isolate(f.Node)
 		cancels := 0
-		local := &LocalJob{
-			Work:     Work{Kind: KindJob, ID: identity.New(), Opener: identity.ActorID{Name: "alice"}},
+		local := &runs.LocalJob{
+			Work:     runs.Work{Kind: runs.KindJob, ID: identity.New(), Opener: identity.ActorID{Name: "alice"}},
 			Cancel:   func(context.Context) (bool, error) { cancels++; return true, nil },
 			MayBeRun: func() bool { return false },
 		}
 		for owner, want := range map[string]error{"alice": nil, "eve": errNotYours} {
 			order := orderOf(owner, local.ID)
-			order.Local = func(identity.UUID) *LocalJob { return local }
+			order.Local = func(identity.UUID) *runs.LocalJob { return local }
 			if _, err := f.Stop(f.as(owner), order); !errors.Is(err, want) {
 				f.Errorf("%s gets %v, want %v", owner, err, want)
 			}
@@ -145,15 +147,15 @@ func TestStop_aLocalJobNeedsNoRegistrar(t *testing.T) {
 
 func TestStop_cancelsTheRunThatALocalJobHasJustStarted(t *testing.T) {
 	t.Parallel()
-	inFarm(t, Limits{}, func(f *farm) {
+	inFarm(t, manager.Limits{}, func(f *farm) {
 		f.add("a")
 		run := f.submitLong()
-		local := &LocalJob{
-			Work:     Work{Kind: KindJob, ID: run.ID},
+		local := &runs.LocalJob{
+			Work:     runs.Work{Kind: runs.KindJob, ID: run.ID},
 			Cancel:   func(context.Context) (bool, error) { return true, nil },
 			MayBeRun: func() bool { return true },
 		}
-		s, err := f.Stop(f.as("bob"), Order{ID: run.ID.String(), Local: func(identity.UUID) *LocalJob { return local }})
+		s, err := f.Stop(f.as("bob"), runs.Order{ID: run.ID.String(), Local: func(identity.UUID) *runs.LocalJob { return local }})
 		if err != nil || s.Run.State != journal.RunCanceled {
 			f.Errorf("the run is %q, %v", s.Run.State, err)
 		}
@@ -162,12 +164,12 @@ func TestStop_cancelsTheRunThatALocalJobHasJustStarted(t *testing.T) {
 
 func TestStop_saysNotFoundOnlyIfEveryoneHasDeniedTheID(t *testing.T) {
 	t.Parallel()
-	inFarm(t, Limits{}, func(f *farm) {
+	inFarm(t, manager.Limits{}, func(f *farm) {
 		a := f.add("a")
 		f.submitLong()
 		want := func(when string, want error) {
 			for _, id := range []string{identity.New().String(), "abcdef12"} {
-				if _, err := f.Stop(f.as("bob"), Order{ID: id}); !errors.Is(err, want) {
+				if _, err := f.Stop(f.as("bob"), runs.Order{ID: id}); !errors.Is(err, want) {
 					f.Errorf("%s %s: %v, want %v", id, when, err, want)
 				}
 			}
@@ -195,16 +197,16 @@ func (f *farm) withoutLists() (stop func()) {
 
 func TestStop_deniesNoRunWhileListsGetNoAnswer(t *testing.T) {
 	t.Parallel()
-	inFarm(t, Limits{}, func(f *farm) {
+	inFarm(t, manager.Limits{}, func(f *farm) {
 		defer f.withoutLists()()
-		order := Order{ID: identity.New().String()}
-		if _, err := f.Stop(f.as("bob"), order); !errors.Is(err, cluster.ErrNotFound) {
-			f.Errorf("if the registrars know no runs: %v", err)
+		order := runs.Order{ID: identity.New().String()}
+		if _, err := f.Stop(f.as("bob"), order); !errors.Is(err, runs.ErrMayBeRun) {
+			f.Errorf("if no registrar listens: %v", err)
 		}
-		stop, err := f.cluster.bus(nil).Subscribe("tandem.default.api.history", "", func(string, string, []byte) {})
+		stop, err := f.cluster.bus(nil).Subscribe("tandem.default.api.ids", "", func(string, string, []byte) {})
 		f.cluster.check(err)
 		defer stop()
-		if _, err := f.Stop(f.as("bob"), order); !errors.Is(err, ErrMayBeRun) || errors.Is(err, cluster.ErrNotFound) {
+		if _, err := f.Stop(f.as("bob"), order); !errors.Is(err, runs.ErrMayBeRun) || errors.Is(err, cluster.ErrNotFound) {
 			f.Errorf("if they do not answer: %v", err)
 		}
 	})
@@ -212,7 +214,7 @@ func TestStop_deniesNoRunWhileListsGetNoAnswer(t *testing.T) {
 
 func TestStop_findsARunThatEndsDuringItsCancel(t *testing.T) {
 	t.Parallel()
-	inFarm(t, Limits{}, func(f *farm) {
+	inFarm(t, manager.Limits{}, func(f *farm) {
 		f.add("a")
 		run, err := f.Begun(f.Context(), f.submit(jobSpec(1)))
 		f.cluster.check(err)
@@ -220,10 +222,10 @@ func TestStop_findsARunThatEndsDuringItsCancel(t *testing.T) {
 		defer stop()
 		afterSearch := sync.OnceFunc(func() {
 			stop()
-			f.cluster.startHistory(true, storage.Config{})
+			f.cluster.startHistory(storage.Config{})
 			time.Sleep(time.Minute)
 		})
-		s, err := f.Stop(f.as("bob"), Order{ID: run.ID.String(), May: func(string) error { afterSearch(); return nil }})
+		s, err := f.Stop(f.as("bob"), runs.Order{ID: run.ID.String(), May: func(string) error { afterSearch(); return nil }})
 		if err != nil || !s.HadEnded || s.Run.State != journal.RunOK {
 			f.Errorf("got %+v, %v", s, err)
 		}
@@ -232,12 +234,12 @@ func TestStop_findsARunThatEndsDuringItsCancel(t *testing.T) {
 
 func TestStop_saysEndingOnlyIfTheCancelHasArrived(t *testing.T) {
 	t.Parallel()
-	inFarm(t, Limits{}, func(f *farm) {
+	inFarm(t, manager.Limits{}, func(f *farm) {
 		a := f.add("a")
-		stop := func(id identity.UUID) (Stopped, error) {
+		stop := func(id identity.UUID) (runs.Stopped, error) {
 			ctx, stop := context.WithTimeout(f.as("bob"), time.Second)
 			defer stop()
-			return f.Stop(ctx, Order{ID: id.String()})
+			return f.Stop(ctx, runs.Order{ID: id.String()})
 		}
 		call := f.stick(f.as("alice"), 2*time.Second)
 		if s, err := stop(call.context); err != nil || !s.IsEnding {
@@ -255,11 +257,11 @@ func TestStop_saysEndingOnlyIfTheCancelHasArrived(t *testing.T) {
 
 func TestStop_doesNotTakeAnEndedRunForAJobWithTheSameDigits(t *testing.T) {
 	t.Parallel()
-	inFarm(t, Limits{}, func(f *farm) {
+	inFarm(t, manager.Limits{}, func(f *farm) {
 		f.add("a")
 		run := f.submit(jobSpec(1))
 		time.Sleep(time.Minute)
-		order := Order{ID: journal.Short(run.ID)}
+		order := runs.Order{ID: journal.Short(run.ID)}
 		if s, err := f.Stop(f.as("bob"), order); err != nil || !s.HadEnded || !strings.HasSuffix(s.String(), "had ended already: ok") {
 			f.Errorf("the run alone: %v, %v", s, err)
 		}
@@ -272,49 +274,45 @@ func TestStop_doesNotTakeAnEndedRunForAJobWithTheSameDigits(t *testing.T) {
 	})
 }
 
-func TestStop_deniesABatchOnlyIfARegistrarHas(t *testing.T) {
+func TestStop_findsABatchByItsDigitsWithEitherRelease(t *testing.T) {
 	t.Parallel()
-	const id = "abcdef12"
-	several := func(matches ...string) error {
-		return errors.Join(cluster.ErrMisuse, &journal.AmbiguousError{ID: id, Matches: matches})
-	}
-	for name, tt := range map[string]struct {
-		answer error
-		after  time.Duration
-		want   string
-	}{
-		"a denial":           {errors.New("unknown"), 0, "nothing that runs"},
-		"a doubt":            {cluster.ErrUnreachable, 0, "may be a batch"},
-		"no answer":          {errors.New("unknown"), 20 * time.Second, "may be a batch"},
-		"a batch and more":   {several("batch 1", "context 2"), 0, "a batch, something else"},
-		"other things alone": {several("context 1", "context 2"), 0, "nothing that runs"},
-	} {
-		inFarm(t, Limits{}, func(f *farm) {
-			stop, err := f.cluster.events.ServeExplanations(func(string) (*journal.Explanation, error) {
-				time.Sleep(tt.after)
-				return nil, tt.answer
-			})
-			f.cluster.check(err)
-			defer stop()
-			_, err = f.Stop(f.as("bob"), Order{ID: id})
-			isDenied := tt.want == "nothing that runs"
-			if err == nil || !strings.Contains(err.Error(), tt.want) || errors.Is(err, cluster.ErrNotFound) != isDenied || errors.Is(err, ErrMayBeRun) == isDenied {
-				f.Errorf("after %s: %v, want %q", name, err, tt.want)
+	for _, isEarlier := range []bool{false, true} {
+		inFarm(t, manager.Limits{}, func(f *farm) {
+			if isEarlier {
+				f.cluster.stopIDs()
 			}
-			time.Sleep(4 * tt.after)
+			f.add("a")
+			alices, eves := identity.New(), identity.New()
+			copy(eves[12:], alices[12:])
+			f.submitAs("alice", alices)
+			f.submitAs("eve", eves)
+			if s, err := f.Stop(f.as("bob"), runs.Order{ID: journal.Short(eves)}); !errors.As(err, new(*journal.AmbiguousError)) {
+				f.Errorf("two batches: %v, %v", s, err)
+			}
+			if s, err := f.Stop(f.as("eve"), runs.Order{ID: journal.Short(eves), Owner: "eve"}); err != nil || s.ID != eves || s.Runs != 1 {
+				f.Errorf("the batch of an owner: %v, %v", s, err)
+			}
+			unknown := runs.Order{ID: "abcdef12"}
+			if _, err := f.Stop(f.as("bob"), unknown); !errors.Is(err, cluster.ErrNotFound) {
+				f.Errorf("after a denial: %v", err)
+			}
+			f.cluster.batchDoubt.Store("it has just started")
+			if _, err := f.Stop(f.as("bob"), unknown); !errors.Is(err, runs.ErrMayBeRun) || errors.Is(err, cluster.ErrNotFound) {
+				f.Errorf("after a doubt: %v", err)
+			}
 		})
 	}
 }
 
 func TestStop_isInDoubtIfALocalRequestMayHaveStartedARun(t *testing.T) {
 	t.Parallel()
-	inFarm(t, Limits{}, func(f *farm) {
-		local := &LocalJob{
-			Work:     Work{Kind: KindRequest, ID: identity.New()},
+	inFarm(t, manager.Limits{}, func(f *farm) {
+		local := &runs.LocalJob{
+			Work:     runs.Work{Kind: runs.KindRequest, ID: identity.New()},
 			Cancel:   func(context.Context) (bool, error) { return true, nil },
 			MayBeRun: func() bool { return true },
 		}
-		order := Order{ID: local.ID.String(), Local: func(identity.UUID) *LocalJob { return local }}
+		order := runs.Order{ID: local.ID.String(), Local: func(identity.UUID) *runs.LocalJob { return local }}
 		doubt := func(why string) {
 			f.cluster.mu.Lock()
 			defer f.cluster.mu.Unlock()
@@ -324,8 +322,8 @@ func TestStop_isInDoubtIfALocalRequestMayHaveStartedARun(t *testing.T) {
 		if s, err := f.Stop(f.as("bob"), order); !errors.Is(err, cluster.ErrUnreachable) || !strings.Contains(err.Error(), "may have started a run") {
 			f.Errorf("while the doubt lasts: %v, %v", s, err)
 		}
-		time.AfterFunc(findTimeout-time.Second, func() { doubt("") })
-		if s, err := f.Stop(f.as("bob"), order); err != nil || s.Kind != KindRequest {
+		time.AfterFunc(2*time.Second, func() { doubt("") })
+		if s, err := f.Stop(f.as("bob"), order); err != nil || s.Kind != runs.KindRequest {
 			f.Errorf("if the doubt passes: %v, %v", s, err)
 		}
 	})
@@ -333,13 +331,13 @@ func TestStop_isInDoubtIfALocalRequestMayHaveStartedARun(t *testing.T) {
 
 func TestStop_cancelsAWaitingRequestBesideASilentNode(t *testing.T) {
 	t.Parallel()
-	inFarm(t, Limits{}, func(f *farm) {
+	inFarm(t, manager.Limits{}, func(f *farm) {
 		id := identity.New()
 		request, end, err := f.add("a").node.BeginRequest(f.Context(), "alice", id)
 		f.cluster.check(err)
 		context.AfterFunc(request, end)
 		f.cluster.Isolate(f.add("b").node)
-		if s, err := f.Stop(f.as("bob"), Order{ID: id.String()}); err != nil || s.Kind != KindRequest {
+		if s, err := f.Stop(f.as("bob"), runs.Order{ID: id.String()}); err != nil || s.Kind != runs.KindRequest {
 			f.Errorf("got %v, %v", s, err)
 		}
 	})
@@ -347,7 +345,7 @@ func TestStop_cancelsAWaitingRequestBesideASilentNode(t *testing.T) {
 
 func TestStart_leavesItsCancelForANodeThatDoesNotAnswer(t *testing.T) {
 	t.Parallel()
-	inFarm(t, Limits{}, func(f *farm) {
+	inFarm(t, manager.Limits{}, func(f *farm) {
 		a := f.add("a")
 		spec := jobSpec(longJob)
 		p, err := f.Node.Find(f.Context(), f.submit(jobSpec(1)).Actor.Name)
@@ -378,12 +376,12 @@ func TestParseStates(t *testing.T) {
 		"failed":         "canceled,deadline,error,lost",
 		"ok,failed,lost": "canceled,deadline,error,lost,ok",
 	} {
-		if got, err := ParseStates(text); got != want || err != nil {
+		if got, err := runs.ParseStates(text); got != want || err != nil {
 			t.Errorf("ParseStates(%q) = %q, %v; want %q", text, got, err, want)
 		}
 	}
 	for _, text := range []string{"done", "ok,", "Failed"} {
-		if _, err := ParseStates(text); err == nil || !strings.Contains(err.Error(), "and failed") {
+		if _, err := runs.ParseStates(text); err == nil || !strings.Contains(err.Error(), "and failed") {
 			t.Errorf("ParseStates(%q): %v", text, err)
 		}
 	}

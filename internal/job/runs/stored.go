@@ -23,9 +23,9 @@ import (
 
 // This file is the client's end of the queue that registrars keep.
 
-// A storedRequest is what a node needs to begin a queued run. Stores keep it, so its fields and those of [job.Spec] must
+// A StoredRequest is what a node needs to begin a queued run. Stores keep it, so its fields and those of [job.Spec] must
 // stay.
-type storedRequest struct {
+type StoredRequest struct {
 	Spec  job.Spec
 	Trace traceContext `cbor:",omitzero"`
 }
@@ -38,8 +38,8 @@ func IsStored(run *journal.Run) bool {
 	return run.Stored && run.Node == identity.NodeID{} && !run.IsOver()
 }
 
-// An addition is a new run for the queue.
-type addition struct {
+// An Addition is a new run for the queue.
+type Addition struct {
 	ID        identity.UUID
 	By        string
 	Actor     string
@@ -50,13 +50,13 @@ type addition struct {
 }
 
 // prepareAdd returns the request that stores r. It uploads the parts of a large one.
-func (c Client) prepareAdd(ctx context.Context, r *addition) (*queue.Add, error) {
+func (c Client) prepareAdd(ctx context.Context, r *Addition) (*queue.Add, error) {
 	if size, most := r.Spec.Size(), c.Node.MaxMessage(); size > most {
 		return nil, &cluster.TooLarge{Size: size, Limit: most}
 	}
-	q, data := c.queueClient(), queue.Marshal(storedRequest{r.Spec, traceOf(ctx)})
+	q, data := c.queueClient(), queue.Marshal(StoredRequest{r.Spec, traceOf(ctx)})
 	add := &queue.Add{
-		Record:  *recordOf(r.ID, identity.ActorID{Name: r.Actor}, r.By, &r.Spec, r.IsPrivate),
+		Record:  *RecordOf(r.ID, identity.ActorID{Name: r.Actor}, r.By, &r.Spec, r.IsPrivate),
 		Checked: r.IsChecked,
 		Pool:    r.Pool,
 		Waiting: queue.Waiting{
@@ -84,8 +84,8 @@ func (c Client) prepareAdd(ctx context.Context, r *addition) (*queue.Add, error)
 	return add, nil
 }
 
-// add stores a run. After a [*DoubtError], it may exist.
-func (c Client) add(ctx context.Context, r *addition) (journal.Run, error) {
+// Add stores a run, without the claim of a key and without asking a node. After a [*DoubtError], it may exist.
+func (c Client) Add(ctx context.Context, r *Addition) (journal.Run, error) {
 	add, err := c.prepareAdd(ctx, r)
 	if err != nil {
 		return journal.Run{}, err
@@ -102,8 +102,8 @@ func (c Client) add(ctx context.Context, r *addition) (journal.Run, error) {
 	return *a.Run, nil
 }
 
-// requestOf returns the request of a run that this node has been given.
-func (c Client) requestOf(ctx context.Context, w *queue.Waiting) (r storedRequest, err error) {
+// RequestOf returns the request of a run that this node has been given.
+func (c Client) RequestOf(ctx context.Context, w *queue.Waiting) (r StoredRequest, err error) {
 	data := w.Request
 	for _, id := range w.Parts {
 		a, err := c.queueClient().Ask(ctx, queue.Request{Fetch: id})
@@ -132,6 +132,23 @@ func (c Client) cancelStored(ctx context.Context, cancel journal.KeptCancel) (qu
 		return a, context.Cause(ctx)
 	}
 	return a, &refusalError{fmt.Sprintf("queued runs may still begin: %v; cancel again later", err), cluster.ErrUnreachable}
+}
+
+// CancelQueued carries out request for the run of s, or else for the queued runs of its owner. It also reaches those
+// that nodes have taken meanwhile.
+func (c Client) CancelQueued(ctx context.Context, s queue.Selection, request Cancellation) error {
+	c.Kill = request.Kill
+	if s.Run != (identity.UUID{}) {
+		_, err := c.cancel(ctx, journal.Run{ID: s.Run, State: journal.RunQueued, Stored: true}, request)
+		return err
+	}
+	cancel := request.kept()
+	cancel.Owner = s.Owner
+	if _, err := c.cancelStored(ctx, cancel); err != nil {
+		return err
+	}
+	_, err := c.cancelAssigned(c.Node.As(ctx, request.By.Name, identity.New()), s.Owner, request.Reason)
+	return err
 }
 
 // headStart is how long a cancel of many runs gives the dispatcher before it turns to the nodes. Queued runs would take
@@ -242,8 +259,9 @@ func traceOf(ctx context.Context) traceContext {
 	return traceContext{span.TraceID(), span.SpanID(), byte(span.TraceFlags()), telemetry.InjectBaggage(ctx)}
 }
 
-// context is the reverse of traceOf.
-func (t *traceContext) context() context.Context {
+// Context returns a ctx with the trace and the baggage of the client of r.
+func (r *StoredRequest) Context() context.Context {
+	t := &r.Trace
 	span := trace.NewSpanContext(trace.SpanContextConfig{TraceID: t.Trace, SpanID: t.Span, TraceFlags: trace.TraceFlags(t.Flags), Remote: true})
 	return telemetry.ExtractBaggage(trace.ContextWithSpanContext(context.Background(), span), t.Baggage)
 }

@@ -1,4 +1,4 @@
-package runs
+package runs_test
 
 import (
 	"bytes"
@@ -14,12 +14,14 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/internal/job/runs/manager"
 	storage "github.com/tandem-actors/tandem/internal/registrar/history/store"
 	"github.com/tandem-actors/tandem/journal"
 	"github.com/tandem-actors/tandem/transport"
 )
 
-// A storedFarm is a farm whose registrar keeps the queue.
+// A storedFarm is a farm whose registrar has a disk, and whose nodes declare their pools.
 type storedFarm struct {
 	*farm
 	files storage.Config
@@ -28,7 +30,7 @@ type storedFarm struct {
 func inStoredFarm(t *testing.T, test func(f *storedFarm)) {
 	t.Parallel()
 	files := storage.Config{Dir: t.TempDir(), Size: storage.MinSize}
-	inFarm(t, Limits{}, func(f *farm) {
+	inFarm(t, manager.Limits{}, func(f *farm) {
 		s := &storedFarm{f, files}
 		s.restart()
 		test(s)
@@ -36,10 +38,10 @@ func inStoredFarm(t *testing.T, test func(f *storedFarm)) {
 }
 
 // restart restarts the history with its disk.
-func (f *storedFarm) restart() { f.cluster.startHistory(true, f.files) }
+func (f *storedFarm) restart() { f.cluster.startHistory(f.files) }
 
 // add is that of a farm, and waits until the registrar knows the node.
-func (f *storedFarm) add(name string) *Manager {
+func (f *storedFarm) add(name string) *machine {
 	m := f.farm.add(name)
 	m.Declare(queue.Pool{Name: "farm", Endpoints: []string{"job"}})
 	time.Sleep(1500 * time.Millisecond)
@@ -50,7 +52,7 @@ func (f *storedFarm) add(name string) *Manager {
 func (f *storedFarm) withoutNodes() { f.cluster.check(f.replace(f.add("gone"), time.Minute)) }
 
 func (f *storedFarm) status() (q queue.Queue) {
-	status, err := f.queueClient().Status(f.Context())
+	status, err := queue.ClientOf(f.Node.Journal()).Status(f.Context())
 	f.cluster.check(err)
 	return status.Queues[slices.IndexFunc(status.Queues, func(q queue.Queue) bool { return q.Actor == "farm" })]
 }
@@ -96,7 +98,7 @@ func TestStored_Q1_outlivesAllNodesAndTheRegistrar(t *testing.T) {
 func TestStored_Q1_refusesRunsWhenItIsFull(t *testing.T) {
 	inStoredFarm(t, func(f *storedFarm) {
 		f.withoutNodes()
-		large := job.Spec{Endpoint: "job", Arg: bytes.Repeat([]byte("1"), 2<<20), Unattended: Forever}
+		large := job.Spec{Endpoint: "job", Arg: bytes.Repeat([]byte("1"), 2<<20), Unattended: runs.Forever}
 		accepted := 0
 		_, err := f.Queue(f.as("alice"), "farm", large)
 		for ; err == nil && accepted < 10; _, err = f.Queue(f.as("alice"), "farm", large) {
@@ -130,7 +132,7 @@ func TestStored_Q3_Q4_aCrashLosesOnlyWhatRuns(t *testing.T) {
 
 func TestStored_Q2_Q3_runsEachOnceIfMessagesAreLost(t *testing.T) {
 	inStoredFarm(t, func(f *storedFarm) {
-		nodes := []*Manager{f.add("a"), f.add("b")}
+		nodes := []*machine{f.add("a"), f.add("b")}
 		all := f.submitAll(20)
 		for i := range 8 { // A request arrives, and its answer does not.
 			f.cluster.Cut(nil, nodes[i%2].node)
@@ -146,10 +148,10 @@ func TestStored_Q2_Q3_runsEachOnceIfMessagesAreLost(t *testing.T) {
 }
 
 // assign has the dispatcher give a run to the node of m, which never learns of that.
-func (f *storedFarm) assign(m *Manager) journal.Run {
+func (f *storedFarm) assign(m *machine) journal.Run {
 	node := m.node.ID().Node
 	want := queue.Want{Line: queue.Line{Actor: "farm", Owner: "alice"}, Actor: identity.ActorID{Name: "farm", UUID: identity.New(), Node: node}, Workers: 1, Endpoints: []string{"job"}}
-	a, err := f.queueClient().Ask(f.Context(), queue.Request{Exchange: &queue.Exchange{Node: node, Wants: []queue.Want{want}}})
+	a, err := queue.ClientOf(f.Node.Journal()).Ask(f.Context(), queue.Request{Exchange: &queue.Exchange{Node: node, Wants: []queue.Want{want}}})
 	f.cluster.check(err)
 	return a.Assigned[0].Run
 }
@@ -232,13 +234,13 @@ func TestStored_Q6_theCancelOfABatchEndsAllOfIt(t *testing.T) {
 		other := f.submit(jobSpec(-2))
 		time.Sleep(500 * time.Millisecond)
 		cancel := queue.Request{Cancel: &queue.Cancel{ID: identity.New(), Batch: batch, By: f.Node.ID()}}
-		late := &addition{ID: identity.New(), By: "alice", Actor: "farm", Spec: job.Spec{Endpoint: "job", Batch: batch}}
-		if a, err := f.queueClient().Ask(f.Context(), cancel); !a.More || err != nil { // One round cannot end 300 runs.
+		late := &runs.Addition{ID: identity.New(), By: "alice", Actor: "farm", Spec: job.Spec{Endpoint: "job", Batch: batch}}
+		if a, err := queue.ClientOf(f.Node.Journal()).Ask(f.Context(), cancel); !a.More || err != nil { // One round cannot end 300 runs.
 			f.Fatalf("the first answer is %+v, %v", a, err)
 		}
-		_, err := f.Client.add(f.Context(), late)
+		_, err := f.Add(f.Context(), late)
 		f.cluster.check(err)
-		if a, err := f.queueClient().Cancel(f.Context(), *cancel.Cancel); a.Count != 300-256 || err != nil {
+		if a, err := queue.ClientOf(f.Node.Journal()).Cancel(f.Context(), *cancel.Cancel); a.Count != 300-256 || err != nil {
 			f.Errorf("the rest of the cancel has ended %d runs, %v", a.Count, err)
 		}
 		if now, err := f.Find(f.Context(), late.ID.String()); err != nil || now.State != journal.RunCanceled {
@@ -265,7 +267,7 @@ func TestStored_Q7_holdsTheRunsOfABackup(t *testing.T) {
 		_, err := f.Cancel(f.as("carol"), long, "")
 		f.cluster.check(err)
 		f.verdicts(all)
-		time.Sleep(keepEnded + time.Minute) // The node forgets them.
+		time.Sleep(time.Hour + time.Minute) // The node forgets them.
 		f.files.Dir = f.TempDir()
 		_, err = storage.Restore(f.Context(), &backup, f.files.Dir)
 		f.cluster.check(err)
@@ -275,7 +277,7 @@ func TestStored_Q7_holdsTheRunsOfABackup(t *testing.T) {
 		if len(f.started()) != 4 || f.status().Held != 3 || err != nil || !strings.HasPrefix(run.Reason, "on hold") {
 			f.Fatalf("after the restore, these have begun: %v; the queue is %+v, and a run is %+v, %v", f.started(), f.status(), run, err)
 		}
-		n, err := f.queueClient().Release(f.Context(), queue.Selection{Actor: "farm"})
+		n, err := queue.ClientOf(f.Node.Journal()).Release(f.Context(), queue.Selection{Actor: "farm"})
 		if got := f.verdicts(all); n != 3 || err != nil || got["ok"] != 3 || len(f.started()) != 7 {
 			f.Errorf("%d runs were released, %v, and have ended as %v", n, err, got)
 		}
@@ -287,7 +289,7 @@ func TestStored_Q7_freesTheRoomOfHeldRunsThatHaveRun(t *testing.T) {
 		f.withoutNodes()
 		_, err := f.Queue(f.as("alice"), "declared", jobSpec(0))
 		f.cluster.check(err)
-		before, err := f.queueClient().Status(f.Context())
+		before, err := queue.ClientOf(f.Node.Journal()).Status(f.Context())
 		f.cluster.check(err)
 		all := f.submitAll(3)
 		var backup bytes.Buffer
@@ -299,7 +301,7 @@ func TestStored_Q7_freesTheRoomOfHeldRunsThatHaveRun(t *testing.T) {
 		f.cluster.check(err)
 		f.restart()
 		time.Sleep(2 * time.Minute)
-		if after, err := f.queueClient().Status(f.Context()); err != nil || after.Total().Waiting != 1 || after.Bytes != before.Bytes {
+		if after, err := queue.ClientOf(f.Node.Journal()).Status(f.Context()); err != nil || after.Total().Waiting != 1 || after.Bytes != before.Bytes {
 			f.Errorf("the queue is %+v, %v; want one run with %d bytes", after, err, before.Bytes)
 		}
 	})
@@ -317,7 +319,7 @@ func TestStored_Q8_aRunBeginsWhenThoseThatItReplacesHaveEnded(t *testing.T) {
 			time.Sleep(900 * time.Millisecond) // It cleans up.
 			return n, err
 		})
-		var nodes []*Manager
+		var nodes []*machine
 		for _, name := range []string{"a", "b"} {
 			nodes = append(nodes, f.add(name))
 			_, err := nodes[len(nodes)-1].node.Spawn(f.Context(), "deploy", deploy)
@@ -340,7 +342,7 @@ func TestStored_Q8_aRunBeginsWhenThoseThatItReplacesHaveEnded(t *testing.T) {
 		}
 		last := submit(1, false)
 		fourth, _ = f.Begun(f.Context(), fourth)
-		nodes[slices.IndexFunc(nodes, func(m *Manager) bool { return m.node.ID().Node == fourth.Node })].Stop(errors.New("its node stops"))
+		nodes[slices.IndexFunc(nodes, func(m *machine) bool { return m.node.ID().Node == fourth.Node })].Stop(errors.New("its node stops"))
 		if got := f.verdict(last); got != "ok" || overlaps.Load() > 0 {
 			f.Errorf("the last run is %q, and %d have overlapped", got, overlaps.Load())
 		}
@@ -351,7 +353,7 @@ func TestStored_Q9_carriesALargeRequestAndRemovesIt(t *testing.T) {
 	inStoredFarm(t, func(f *storedFarm) {
 		_, err := f.add("a").node.Spawn(f.Context(), "declared", cluster.Func[string, int]("job").Serve(func(_ context.Context, s string) (int, error) { return len(s), nil }))
 		f.cluster.check(err)
-		run, err := f.Queue(f.as("alice"), "declared", job.Spec{Endpoint: "job", Arg: []byte(`"` + strings.Repeat("secret", 500_000) + `"`), Unattended: Forever})
+		run, err := f.Queue(f.as("alice"), "declared", job.Spec{Endpoint: "job", Arg: []byte(`"` + strings.Repeat("secret", 500_000) + `"`), Unattended: runs.Forever})
 		f.cluster.check(err)
 		if end, err := f.Await(f.Context(), run, time.Minute); err != nil || string(end.Result) != "3000000" {
 			f.Errorf("the run is %+v, %v", end, err)
@@ -369,7 +371,7 @@ func TestStored_Q10AcceptsOnlyWhatAnActorMayDo(t *testing.T) {
 	inStoredFarm(t, func(f *storedFarm) {
 		try := func(name, endpoint string, want error) journal.Run {
 			f.Helper()
-			run, err := f.Queue(f.as("alice"), name, job.Spec{Endpoint: endpoint, Arg: []byte("1"), Unattended: Forever})
+			run, err := f.Queue(f.as("alice"), name, job.Spec{Endpoint: endpoint, Arg: []byte("1"), Unattended: runs.Forever})
 			if !errors.Is(err, want) {
 				f.Errorf("%s/%s: %v, want %v", name, endpoint, err, want)
 			}
@@ -402,12 +404,12 @@ func TestStored_ordersByPriorityAndKeepsThePauseOfABatch(t *testing.T) {
 				s.AtOnce = 1
 			}))
 		}
-		_, err := f.queueClient().ChangeBatch(f.Context(), queue.BatchChange{ID: batch, Paused: new(true)})
+		_, err := queue.ClientOf(f.Node.Journal()).ChangeBatch(f.Context(), queue.BatchChange{ID: batch, Paused: new(true)})
 		f.cluster.check(err)
 		f.restart()
 		f.add("a")
 		f.add("b")
-		state, err := f.queueClient().ChangeBatch(f.Context(), queue.BatchChange{ID: batch, Paused: new(false)})
+		state, err := queue.ClientOf(f.Node.Journal()).ChangeBatch(f.Context(), queue.BatchChange{ID: batch, Paused: new(false)})
 		if want := (queue.Batch{Limit: 1, Waiting: 4}); err != nil || state != want {
 			f.Errorf("the batch is %+v, %v; want %+v", state, err, want)
 		}
@@ -427,7 +429,7 @@ func TestStored_cancelsAnUnattendedRun(t *testing.T) {
 		reading, stop := context.WithTimeout(f.Context(), time.Minute)
 		defer stop()
 		idle := 0
-		_, err := f.Attach(reading, run, View{}, Reader{Idle: func() error { idle++; return nil }, Pause: 7 * time.Second})
+		_, err := f.Attach(reading, run, runs.View{}, runs.Reader{Idle: func() error { idle++; return nil }, Pause: 7 * time.Second})
 		if reading.Err() == nil || idle != 8 {
 			f.Errorf("a reader has left early with %v, or was idle %d times", err, idle)
 		}
@@ -444,7 +446,7 @@ func TestStored_servesAnActorOnANodeWithoutAManager(t *testing.T) {
 		f.cluster.check(oldest.Drain(f.Context()))
 		_, err := f.cluster.Node("program").Spawn(f.Context(), "math", endpoints...)
 		f.cluster.check(err)
-		run, err := f.Queue(f.as("alice"), "math", job.Spec{Endpoint: "count", Arg: []byte("2"), Unattended: Forever})
+		run, err := f.Queue(f.as("alice"), "math", job.Spec{Endpoint: "sum", Arg: []byte("2"), NoInput: true, Unattended: runs.Forever})
 		f.cluster.check(err)
 		if f.verdict(run) != "ok" {
 			f.Errorf("the run is %q", f.verdict(run))

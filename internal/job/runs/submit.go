@@ -68,12 +68,12 @@ func (e *DoubtError) Unwrap() error { return job.Doubt(e.Err) }
 
 // queue is Queue without the claim of a key.
 func (c Client) queue(ctx context.Context, name string, spec job.Spec) (run journal.Run, err error) {
-	if err := checkSpec(&spec); err != nil {
+	if err := CheckSpec(&spec); err != nil {
 		return run, err
 	}
 	me, _ := cluster.Self(ctx)
-	r := addition{ID: me.UUID, By: me.Name, Actor: name, Spec: spec}
-	run, err = c.add(ctx, &r)
+	r := Addition{ID: me.UUID, By: me.Name, Actor: name, Spec: spec}
+	run, err = c.Add(ctx, &r)
 	isKnown := queue.IsRefused(err, queue.AskNode)
 	if !isKnown && !queue.IsRefused(err, queue.Unknown) {
 		return run, err
@@ -85,7 +85,7 @@ func (c Client) queue(ctx context.Context, name string, spec job.Spec) (run jour
 	isUnchecked := errors.Is(err, cluster.ErrNotFound) || errors.Is(err, cluster.ErrDraining) || errors.Is(err, cluster.ErrUnreachable)
 	if isKnown && !mayExist(err) && isUnchecked {
 		r.IsChecked = true
-		return c.add(ctx, &r)
+		return c.Add(ctx, &r)
 	}
 	return run, err
 }
@@ -97,18 +97,18 @@ func (c Client) queueThroughNode(ctx context.Context, name string, spec job.Spec
 	if err != nil {
 		return journal.Run{}, err
 	}
-	s := submission{ID: me.UUID, Spec: spec}
+	s := Submission{ID: me.UUID, Spec: spec}
 	var refusal error
 	// try reports whether the manager on node has taken the run, or has failed.
 	try := func(node identity.NodeID) bool {
-		manager := c.Node.Service(node, service)
+		manager := c.Node.Service(node, Service)
 		calling := c.Node.As(ctx, me.Name, identity.New()) // As in startOn, because me.UUID is the id of the run.
 		// Ask for a sign of life first, because a run that is sent to a dead node is in doubt.
-		if _, err := hasLog.Call(calling, manager, s.ID); errors.As(err, new(*cluster.LinkLost)) {
+		if _, err := HasLog.Call(calling, manager, s.ID); errors.As(err, new(*cluster.LinkLost)) {
 			refusal = cmp.Or[error](refusal, &refusalError{err.Error(), cluster.ErrUnreachable})
 			return false
 		}
-		run, err = queueRun.Call(calling, manager.WithLateMessages(), s)
+		run, err = QueueRun.Call(calling, manager.WithLateMessages(), s)
 		switch {
 		case manager.Refused(err, cluster.ErrNotFound): // The node has no manager.
 		case manager.Refused(err, cluster.ErrBusy):

@@ -4,15 +4,29 @@ import (
 	"context"
 
 	"github.com/tandem-actors/tandem/internal/job/batches"
+	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// serveBatches counts the runs of batches for nodes, from the history.
-func (r *registrar) serveBatches() (err error) {
-	r.stopBatches, err = batches.Serve(r.data, r.cfg.Realm, batches.Source{
+// serveBatches counts the runs of batches for nodes, and tells them what ids mean, from the history.
+func (r *registrar) serveBatches() error {
+	source := batches.Source{
 		List:    func(_ context.Context, q journal.RunQuery) (journal.RunList, error) { return r.history.Page(q), nil },
 		Scan:    func(_ context.Context, q journal.RunQuery) (journal.RunList, error) { return r.history.Scan(q), nil },
 		Batches: r.history.Batches,
-	})
-	return err
+	}
+	stopCounts, err := batches.Serve(r.data, r.cfg.Realm, source)
+	if err != nil {
+		return err
+	}
+	stopIDs, err := runs.ServeIDs(r.data, r.cfg.Realm, source.List, source.Batches)
+	if err != nil {
+		stopCounts()
+		return err
+	}
+	r.stopBatches = func() {
+		stopIDs()
+		stopCounts()
+	}
+	return nil
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/internal/job/runs/manager"
 	"github.com/tandem-actors/tandem/internal/registrar/history"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 	"github.com/tandem-actors/tandem/internal/testkit"
@@ -122,7 +123,7 @@ func (f *fleet) start(name string) *cluster.Node {
 // startWorker starts a node with the actor job, whose endpoints wait for their cancel.
 func (f *fleet) startWorker(name string) *cluster.Node {
 	n := f.start(name)
-	m, err := runs.NewManager(n, runs.Limits{}, slog.New(slog.DiscardHandler))
+	m, err := manager.New(n, manager.Limits{}, slog.New(slog.DiscardHandler))
 	f.must(err)
 	f.Cleanup(func() {
 		m.Stop(context.Canceled)

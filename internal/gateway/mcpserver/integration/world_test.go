@@ -28,7 +28,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/command/settings"
 	"github.com/tandem-actors/tandem/internal/gateway"
 	"github.com/tandem-actors/tandem/internal/gateway/mcptool"
-	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/internal/job/runs/manager"
 	"github.com/tandem-actors/tandem/internal/registrar/registrartest"
 	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/worker"
@@ -158,9 +158,9 @@ func newWorld(t *testing.T) *world {
 	w.far = far
 	w.pools = poolset.New(far, log)
 	t.Cleanup(func() { must(w.pools.Stop(ctx, context.Canceled)) })
-	manager, err := runs.NewManager(far, runs.Limits{}, log)
+	m, err := manager.New(far, manager.Limits{}, log)
 	must(errors.Join(err, w.pools.Start(ctx, w.configs)))
-	t.Cleanup(func() { manager.Stop(context.Canceled); manager.Wait() })
+	t.Cleanup(func() { m.Stop(context.Canceled); m.Wait() })
 
 	l, err := net.Listen("tcp", free)
 	must(err)

@@ -18,6 +18,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/keys"
 	tandemjob "github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/internal/job/runs/manager"
 	"github.com/tandem-actors/tandem/internal/registrar/daemon"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -89,7 +90,7 @@ func newOffice(t *testing.T, scopes map[string][]keys.Scope) (*office, map[strin
 	if err != nil {
 		t.Fatal(err)
 	}
-	m, err := runs.NewManager(n, runs.Limits{}, slog.New(slog.DiscardHandler))
+	m, err := manager.New(n, manager.Limits{}, slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(err)
 	}

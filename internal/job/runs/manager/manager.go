@@ -1,4 +1,4 @@
-package runs
+package manager
 
 import (
 	"context"
@@ -17,6 +17,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/pool"
 	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/job/runs/runlog"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -30,6 +31,7 @@ const keepEnded = time.Hour
 // A Manager holds the runs of a node. It is safe for concurrent use.
 type Manager struct {
 	node          *cluster.Node
+	dispatcher    *queue.Client
 	limits        Limits
 	log           *slog.Logger
 	logs          *runlog.Dir // nil if the node has no directory for logs.
@@ -57,7 +59,7 @@ type Manager struct {
 	noReaders chan struct{}                 // nil until Stop; then it gets a token when the last reader leaves.
 }
 
-// A run is the state of one run in its Manager.
+// A run is what a Manager holds of one run.
 type run struct {
 	id          identity.UUID
 	ctx         context.Context         // Of the work.
@@ -69,9 +71,9 @@ type run struct {
 	inputClosed chan struct{}           // Closed when the work takes no more input.
 	isFunction  bool                    // The endpoint was called. Only the goroutine of the work uses this.
 
-	taken *assignment // Nil unless the run is from the queue of the registrars. It is queued until it has begun.
-
-	hasLeft bool // The node has returned it to the queue.
+	state      state       // Only step changes it.
+	assignment *assignment // Nil unless the run is from the queue.
+	isReplaced bool        // Its first cancel was that of a newer run of its group.
 
 	private bool               // Arguments, result and output stay out of the history.
 	record  *journal.RunRecord // What all of its records have in common; nil after the last one.
@@ -81,7 +83,7 @@ type run struct {
 
 	argSize    int           // What the run adds to Manager.args.
 	unattended time.Duration // See Spec.Unattended.
-	End                      // Its Run has no state until the work has begun. Its Result is in output.
+	runs.End                 // What clients are told. Its Result is in output.
 	output     *output
 	hadResult  bool          // The work returned a result, which the store may have dropped since.
 	fitsRecord bool          // Its last record has all of its result and output.
@@ -101,12 +103,13 @@ func WithPools(find func(actor identity.UUID) *pool.Pool) Option {
 	return func(m *Manager) { m.pool = find }
 }
 
-// NewManager offers the service for runs on n. The caller calls Stop before it closes n, and Wait afterwards.
-func NewManager(n *cluster.Node, limits Limits, log *slog.Logger, options ...Option) (*Manager, error) {
+// New offers the service for runs on n. The caller calls Stop before it closes n, and Wait afterwards.
+func New(n *cluster.Node, limits Limits, log *slog.Logger, options ...Option) (*Manager, error) {
 	limits = limits.withDefaults(memlimit.Get())
 	m := &Manager{node: n, limits: limits, log: log, copies: semaphore.NewWeighted(limits.copies()), all: make(map[identity.UUID]*run), store: store{each: limits.Output, total: limits.Memory}}
 	m.pool = func(identity.UUID) *pool.Pool { return nil }
 	m.stopped, m.stop = context.WithCancel(context.Background())
+	m.dispatcher = queue.ClientOf(n.Journal())
 	m.taker = newTaker()
 	m.pools = make(map[string]queue.Pool)
 	m.standIns = make(map[queue.Selection]time.Time)
@@ -115,12 +118,12 @@ func NewManager(n *cluster.Node, limits Limits, log *slog.Logger, options ...Opt
 	for _, change := range options {
 		change(m)
 	}
-	err := n.Offer(service, startRun.Serve(m.start), attachRun.Serve(m.attach), sendToRun.Serve(m.send), cancelRun.Serve(m.cancel),
-		queueRun.Serve(m.submit), hasLog.Serve(m.hasLog), cancelBatch.Serve(m.cancelBatch), peekRun.Serve(m.peek))
+	err := n.Offer(runs.Service, runs.StartRun.Serve(m.start), runs.AttachRun.Serve(m.attach), runs.SendToRun.Serve(m.send), runs.CancelRun.Serve(m.cancel),
+		runs.QueueRun.Serve(m.submit), runs.HasLog.Serve(m.hasLog), runs.CancelBatch.Serve(m.cancelBatch), runs.PeekRun.Serve(m.peek))
 	if err != nil {
 		return nil, err
 	}
-	q := queue.ClientOf(n.Journal())
+	q := m.dispatcher
 	unsubscribe, err := q.Bus.Subscribe(queue.NoticeSubject(q.Realm, n.ID().Node.UUID), "", m.receiveNotice)
 	if err != nil {
 		return nil, err
@@ -134,7 +137,7 @@ func NewManager(n *cluster.Node, limits Limits, log *slog.Logger, options ...Opt
 }
 
 // start starts a run, and returns when its actor has taken the work or has refused it.
-func (m *Manager) start(ctx context.Context, s start) (journal.Run, error) {
+func (m *Manager) start(ctx context.Context, s runs.StartRequest) (journal.Run, error) {
 	r, err := m.admit(ctx, caller(ctx).Name, &s, nil)
 	if err != nil {
 		return journal.Run{}, err
@@ -157,7 +160,7 @@ func (m *Manager) start(ctx context.Context, s start) (journal.Run, error) {
 		case <-time.After(abandonWait):
 		}
 	}
-	run := m.state(r)
+	run := m.snapshot(r)
 	if !isListed {
 		run.State = journal.RunUnknown
 	}
@@ -169,9 +172,9 @@ const abandonWait = time.Second
 
 // admit adds a run if there is room, and starts its goroutine. The work acts in the name by, under the id of the run, and
 // does not end with ctx. t is nil unless the run was taken from the queue of the registrars.
-func (m *Manager) admit(ctx context.Context, by string, s *start, t *assignment) (*run, error) {
+func (m *Manager) admit(ctx context.Context, by string, s *runs.StartRequest, t *assignment) (*run, error) {
 	size := s.Spec.Size()
-	if err := checkSpec(&s.Spec); err != nil {
+	if err := runs.CheckSpec(&s.Spec); err != nil {
 		return nil, err
 	}
 	if t == nil && s.Spec.NeedsQueue() {
@@ -182,15 +185,15 @@ func (m *Manager) admit(ctx context.Context, by string, s *start, t *assignment)
 	private := t != nil && t.isPrivate || m.isPrivate(s.Actor)
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	switch running := len(m.all) - len(m.ended); {
+	switch open := len(m.all) - len(m.ended); {
 	case leaving || m.stopped.Err() != nil:
 		return nil, cluster.ErrDraining
-	case m.all[s.ID] != nil && t != nil && m.all[s.ID].Run.IsOver(): // A run from a backup has been released.
+	case m.all[s.ID] != nil && t != nil && m.all[s.ID].state == over: // A run from a backup has been released.
 		m.forget(m.all[s.ID])
 	case m.all[s.ID] != nil:
 		return nil, fmt.Errorf("%w: run %v exists already", cluster.ErrMisuse, s.ID)
-	case running >= m.limits.Runs:
-		return nil, fmt.Errorf("%w: this node has %d runs, which is its limit (limits.max_runs)", cluster.ErrBusy, running)
+	case open >= m.limits.Runs:
+		return nil, fmt.Errorf("%w: this node has %d runs, which is its limit (limits.max_runs)", cluster.ErrBusy, open)
 	case m.args+size > m.limits.Memory:
 		return nil, fmt.Errorf("%w: the arguments of this node's runs would have more than %d bytes (limits.run_memory)", cluster.ErrBusy, m.limits.Memory)
 	}
@@ -198,12 +201,13 @@ func (m *Manager) admit(ctx context.Context, by string, s *start, t *assignment)
 		return nil, err
 	}
 	r := &run{
-		argSize: size,
-		begun:   make(chan struct{}), done: make(chan struct{}), inbox: make(chan delivery), inputClosed: make(chan struct{}),
-		unattended: s.Spec.Unattended, output: m.store.open(), private: private, first: new(journal.RunRecord), taken: t,
+		state: starting, argSize: size,
+		begun: make(chan struct{}), done: make(chan struct{}), inbox: make(chan delivery), inputClosed: make(chan struct{}),
+		unattended: s.Spec.Unattended, output: m.store.open(), private: private, first: new(journal.RunRecord), assignment: t,
 	}
 	m.describe(r, s, by)
 	if t != nil {
+		r.state = assigned
 		r.Run.State, r.Run.Stored = journal.RunQueued, true
 		r.Run.Since = t.queued.UTC()
 		r.Run.Moves = t.moves + queue.NodeMoves
@@ -242,10 +246,10 @@ func (m *Manager) checkOwner(by string, size int) error {
 		return nil
 	}
 	owner := job.Owner(by)
-	running, bytes := m.usageOf(owner)
+	open, bytes := m.usageOf(owner)
 	switch size += bytes; {
-	case m.limits.OwnerRuns > 0 && running >= m.limits.OwnerRuns:
-		return fmt.Errorf("%w: %s has %d runs on this node, which is the limit for one owner (limits.owner_runs)", cluster.ErrBusy, owner, running)
+	case m.limits.OwnerRuns > 0 && open >= m.limits.OwnerRuns:
+		return fmt.Errorf("%w: %s has %d runs on this node, which is the limit for one owner (limits.owner_runs)", cluster.ErrBusy, owner, open)
 	case m.limits.OwnerArgs > 0 && size > m.limits.OwnerArgs:
 		return fmt.Errorf("%w: the arguments of the runs of %s on this node would have more than %d bytes (limits.owner_memory)", cluster.ErrBusy, owner, m.limits.OwnerArgs)
 	}
@@ -253,14 +257,13 @@ func (m *Manager) checkOwner(by string, size int) error {
 }
 
 // usageOf returns how many runs of owner have not ended, and the size of their arguments. m.mu is held.
-func (m *Manager) usageOf(owner string) (running, bytes int) {
+func (m *Manager) usageOf(owner string) (open, bytes int) {
 	for _, r := range m.all {
-		// A run that has not begun has no state, which IsOver takes for an end.
-		if (r.Run.State == "" || !r.Run.IsOver()) && journal.IsOwnedBy(r.Run.By, owner) {
-			running, bytes = running+1, bytes+r.argSize
+		if r.state != over && journal.IsOwnedBy(r.Run.By, owner) {
+			open, bytes = open+1, bytes+r.argSize
 		}
 	}
-	return running, bytes
+	return open, bytes
 }
 
 // caller returns the actor that has called the endpoint that runs in ctx.
@@ -273,11 +276,8 @@ func caller(ctx context.Context) identity.ActorID {
 func (m *Manager) begin(r *run) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if r.Run.State != "" && !r.isOnItsWay() || m.all[r.Run.ID] != r { // The timer of a function may fire after a refusal.
+	if !r.step(workBegun) {
 		return
-	}
-	if r.taken != nil {
-		r.taken.leave()
 	}
 	r.Run.State, r.Run.Begun = journal.RunRunning, time.Now().UTC()
 	if r.Run.Since.IsZero() { // It was not queued.
@@ -290,19 +290,29 @@ func (m *Manager) begin(r *run) {
 	close(r.begun)
 }
 
-// isOnItsWay reports whether r was taken from the queue, and has not begun. The manager's lock is held.
-func (r *run) isOnItsWay() bool { return r.taken != nil && r.Run.State == journal.RunQueued }
+// step applies e to r, and reports whether its state has changed. The manager's lock is held.
+func (r *run) step(e event) bool {
+	to := transitions[r.state][e]
+	if to == unchanged {
+		return false
+	}
+	if r.state == assigned {
+		r.assignment.leave()
+	}
+	r.state = to
+	return true
+}
 
 // resetUnattended stops the timer that cancels an unattended run, and starts it anew if r has no reader. m.mu
 // is held.
 func (m *Manager) resetUnattended(r *run) {
-	if r.Run.IsOver() || r.hasLeft { // The timer now forgets the run, and must keep running.
+	if r.state.isFinal() { // The timer now forgets the run, and must keep running.
 		return
 	}
 	if r.timer != nil {
 		r.timer.Stop()
 	}
-	if r.Run.Attached == 0 && r.unattended != Forever {
+	if r.Run.Attached == 0 && r.unattended != runs.Forever {
 		r.timer = time.AfterFunc(r.unattended, func() { r.stop(m.canceledByNode(fmt.Errorf("nobody was attached for %v", r.unattended))) })
 	}
 }
@@ -312,50 +322,48 @@ func (m *Manager) canceledByNode(why error) error {
 	return &cluster.Canceled{Canceller: m.node.ID(), Cause: why, Wave: identity.New()}
 }
 
-// finish records that the work of r has ended. The other parameters are the results of work. A run that has never
-// begun is forgotten, and leaves no record.
-func (m *Manager) finish(r *run, end End, isRefused bool, err error) {
+// finish records that the work of r has ended. The other parameters are the results of work.
+func (m *Manager) finish(r *run, end runs.End, isRefused bool, err error) {
 	m.mu.Lock()
 	m.args -= r.argSize
-	if r.Run.State == "" { // The actor never took the work, so start returns the error.
+	e := workEnded
+	if isRefused && r.ctx.Err() == nil && mayPass(err) {
+		e = workRefused
+	}
+	switch {
+	case !r.step(e): // Stop has concluded it.
+	case r.state == dropped:
 		r.err = err
 		m.forget(r)
-		m.mu.Unlock()
-		return
-	}
-	if r.isOnItsWay() && isRefused && r.ctx.Err() == nil && mayPass(err) {
-		r.taken.leave()
-		m.giveBack(r.id, r.taken)
+	case r.state == returned:
+		m.giveBack(r.id, r.assignment)
 		m.forget(r)
-		r.hasLeft = true
 		r.Run.Node = identity.NodeID{}
 		r.Run.Actor = identity.ActorID{Name: r.Run.Actor.Name}
 		r.wakeReaders()
-		m.mu.Unlock()
-		return
+	default:
+		m.conclude(r, end, err)
 	}
-	m.conclude(r, end, err)
+	isOver := r.state == over
 	info, result := r.Run, end.Result
 	end = r.End
 	m.mu.Unlock()
+	if !isOver {
+		return
+	}
 	m.closeLog(r, end, result)
 	// Log: A [run](queue.md) is over. `outcome` says how it ended.
 	m.log.Info("run ended", slog.String("run", info.ID.String()), slog.String("actor", info.Actor.Name),
 		slog.String("endpoint", info.Endpoint), slog.String("by", info.By), slog.String("outcome", info.Verdict()))
 }
 
-// conclude records the outcome of a run, notifies its readers and the registrars, and schedules its
+// conclude records the outcome of a run that is now over, notifies its readers and the registrars, and schedules its
 // removal. m.mu is held.
-func (m *Manager) conclude(r *run, end End, err error) {
-	if r.Run.IsOver() { // It has not begun, or Stop has already concluded it.
-		return
-	}
-	if r.isOnItsWay() {
-		r.taken.leave()
-	}
+func (m *Manager) conclude(r *run, end runs.End, err error) {
 	end.Run = r.Run
 	end.Run.Ended = time.Now().UTC()
-	wave := end.setOutcome(err)
+	wave := setOutcome(&end, err)
+	end.Run.Replaced = r.isReplaced && end.Run.State == journal.RunCanceled
 	r.End = end
 	m.report(r)
 	m.store.finish(r.output, end.Result)
@@ -395,10 +403,10 @@ func (m *Manager) forget(r *run) {
 func (m *Manager) find(id identity.UUID) (*run, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if r := m.all[id]; r != nil && r.Run.State != "" {
+	if r := m.all[id]; r != nil && r.state != starting {
 		return r, nil
 	}
-	return nil, &UnknownError{ID: id.String()}
+	return nil, &runs.UnknownError{ID: id.String()}
 }
 
 // findArriving is find, but also waits for a run that the queue of the registrars has just given to this node.
@@ -406,46 +414,13 @@ func (m *Manager) findArriving(ctx context.Context, id identity.UUID) (*run, err
 	if r, err := m.find(id); err == nil {
 		return r, nil
 	}
-	m.awaitFlight(ctx)
+	m.awaitRequest(ctx)
 	return m.find(id)
 }
 
-// state returns a copy of the current state of r. m.mu must not be held.
-func (m *Manager) state(r *run) journal.Run {
+// snapshot returns what clients are told of r now. m.mu must not be held.
+func (m *Manager) snapshot(r *run) journal.Run {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return r.Run
-}
-
-// cancel cancels a run, and returns when its work has ended. If the node has returned the run, the result has no node.
-func (m *Manager) cancel(ctx context.Context, c cancellation) (journal.Run, error) {
-	r, err := m.findArriving(ctx, c.ID)
-	if err != nil {
-		return journal.Run{}, err
-	}
-	why := c.cause(ctx)
-	r.stop(why)
-	err = m.awaitCanceled(ctx, r, why)
-	return m.state(r), err
-}
-
-// awaitCanceled returns when r, which was canceled with why, has ended or was returned.
-func (m *Manager) awaitCanceled(ctx context.Context, r *run, why *cluster.Canceled) error {
-	if why.Kill && !errors.Is(context.Cause(r.ctx), why) { // Another cancel was first, or the timeout.
-		m.kill(ctx, r, why)
-	}
-	select {
-	case <-r.done: // The node gives up on work that takes longer than its grace.
-		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
-}
-
-// kill ends the work of r without time to clean up. r has been canceled before, so its ctx cannot carry the kill.
-// Instead, the kill is sent to the run's id, with why as its cause.
-func (m *Manager) kill(ctx context.Context, r *run, why error) {
-	if state := m.state(r); state.State == journal.RunRunning {
-		_, _ = m.node.CancelID(ctx, state.ID.String(), why) // If it fails, the earlier cancel still ends the work.
-	}
 }

@@ -1,4 +1,4 @@
-package runs
+package manager
 
 import (
 	"cmp"
@@ -13,25 +13,26 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/journal"
 )
 
 // This file takes a run from the queue of the registrars to its begin, or back.
 
-// startAssigned starts a run that f has brought, or returns it.
-func (m *Manager) startAssigned(ctx context.Context, f *flight, a *queue.Assignment) {
-	if a.Want < 0 || a.Want >= len(f.places) || len(f.places[a.Want]) == 0 { // The dispatcher will ask about the run.
+// startAssigned starts a run that req has brought, or returns it.
+func (m *Manager) startAssigned(ctx context.Context, req *request, a *queue.Assignment) {
+	if a.Want < 0 || a.Want >= len(req.reservations) || len(req.reservations[a.Want]) == 0 { // The dispatcher will ask about the run.
 		return
 	}
-	t := &assignment{f.places[a.Want][0], a.Run.Moves, a.Run.Since, a.Waiting.Private}
-	f.places[a.Want] = f.places[a.Want][1:]
-	request, err := Client{Node: m.node}.requestOf(ctx, &a.Waiting)
-	s := start{ID: a.Run.ID, Actor: t.seeker.actor.ID(), Spec: request.Spec}
+	t := &assignment{req.reservations[a.Want][0], a.Run.Moves, a.Run.Since, a.Waiting.Private}
+	req.reservations[a.Want] = req.reservations[a.Want][1:]
+	stored, err := runs.Client{Node: m.node}.RequestOf(ctx, &a.Waiting)
+	s := runs.StartRequest{ID: a.Run.ID, Actor: t.seeker.actor.ID(), Spec: stored.Spec}
 	m.mu.Lock()
 	m.taker.held[s.ID] = true
 	m.taker.busy[t.seeker.pool]++
 	m.taker.lastStart = time.Now()
-	t.seeker.places--
+	t.seeker.reservations--
 	t.seeker.starting++
 	signal(t.seeker.changed)
 	m.mu.Unlock()
@@ -39,7 +40,7 @@ func (m *Manager) startAssigned(ctx context.Context, f *flight, a *queue.Assignm
 		err = fmt.Errorf("its arguments have %d bytes, and node %v allows %d (limits.run_memory, limits.owner_memory)", size, a.Run.Node, most)
 	}
 	if err == nil {
-		_, err = m.admit(request.Trace.context(), a.Run.By, &s, t)
+		_, err = m.admit(stored.Context(), a.Run.By, &s, t)
 	}
 	if err == nil {
 		return
@@ -78,7 +79,7 @@ func (m *Manager) giveBack(id identity.UUID, t *assignment) {
 
 // noteEnd gives the next exchange the end of a run that was taken. m.mu is held.
 func (m *Manager) noteEnd(t *assignment, record journal.RunRecord) {
-	(Client{Node: m.node}).queueClient().Fit(&record)
+	m.dispatcher.Fit(&record)
 	if record.Size() > maxEnd {
 		m.node.Journal().Report(record)
 		record = journal.RunRecord{Run: record.Run, NoArgs: true, Partial: true}
@@ -90,16 +91,18 @@ func (m *Manager) noteEnd(t *assignment, record journal.RunRecord) {
 // useWorker gives the run r, which was taken, its worker. If other work has that by now, r is refused after a moment.
 // The caller calls done when r has ended.
 func useWorker(r *run, by string) (done func()) {
-	p := r.taken.seeker.pool
+	p := r.assignment.seeker.pool
 	if p == nil {
 		return func() {}
 	}
-	r.taken.worker.Use(r.id)
+	r.assignment.worker.Use(r.id)
 	return repeat(revokeAfter, r, func() { p.Revoke(r.id, job.Owner(by)) })
 }
 
-// goneTimeout is how long one question of awaitGone waits.
-const goneTimeout = 30 * time.Second
+const (
+	goneTimeout = 30 * time.Second       // How long one question of awaitGone waits.
+	gonePause   = 200 * time.Millisecond // How often it asks a pool of this node.
+)
 
 // awaitGone returns when nothing is left of the work of r, which has a group and has ended with err. Its end lets the
 // next run of the group begin, so it must not come while that work may go on.
@@ -107,16 +110,16 @@ func (m *Manager) awaitGone(r *run, err error) {
 	if !errors.As(err, new(*cluster.TooSlow)) && !errors.As(err, new(*cluster.LinkLost)) {
 		return
 	}
-	for p := r.taken.seeker.pool; p != nil && p.HasWorker(r.id) && sleep.For(m.stopped, findPause) == nil; {
+	for p := r.assignment.seeker.pool; p != nil && p.HasWorker(r.id) && sleep.For(m.stopped, gonePause) == nil; {
 	}
-	for r.taken.seeker.pool == nil && m.stopped.Err() == nil {
+	for r.assignment.seeker.pool == nil && m.stopped.Err() == nil {
 		ctx, stop := context.WithTimeout(m.stopped, goneTimeout)
 		_, err := m.node.StopID(ctx, r.id.String(), context.Cause(r.ctx))
 		stop()
 		if err == nil || errors.Is(err, cluster.ErrNotFound) && !errors.Is(err, cluster.ErrUnreachable) {
 			return
 		}
-		_ = sleep.For(m.stopped, silentPause) // The loop notices the stop.
+		_ = sleep.For(m.stopped, 2*retryPause) // The loop notices the stop.
 	}
 }
 

@@ -1,4 +1,4 @@
-package runs
+package manager
 
 import (
 	"cmp"
@@ -9,7 +9,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/job/queue"
-	"github.com/tandem-actors/tandem/journal"
+	"github.com/tandem-actors/tandem/internal/job/runs"
 )
 
 // The cancels of package cluster look for work on nodes. So a manager opens a request that stands for queued runs, and
@@ -34,7 +34,7 @@ func (m *Manager) standIn(s queue.Selection, reply string) {
 		m.working.Go(func() { m.keepStandIn(ctx, s, end) })
 	}
 	m.standIns[s] = time.Now().Add(standInFor)
-	_ = Client{Node: m.node}.queueClient().Bus.Publish(reply, "", []byte{1}) // Without it, the search has a doubt.
+	_ = m.dispatcher.Bus.Publish(reply, "", []byte{1}) // Without it, the search has a doubt.
 }
 
 // keepStandIn waits for a cancel of the stand-in for s, whose request has ctx, and calls end when that is over.
@@ -56,36 +56,23 @@ func (m *Manager) keepStandIn(ctx context.Context, s queue.Selection, end func()
 
 // cancelFor carries out the cancel of a stand-in for s, if it has had one. The canceller waits for the end of the
 // stand-in, so this goes on until it has succeeded.
-func (m *Manager) cancelFor(s queue.Selection, request *cancellation) {
+func (m *Manager) cancelFor(s queue.Selection, request *runs.Cancellation) {
 	if request == nil {
 		return
 	}
-	c := Client{Node: m.node, Kill: request.Kill}
-	try := func() error {
-		if s.Run != (identity.UUID{}) {
-			_, err := c.cancel(m.stopped, journal.Run{ID: s.Run, State: journal.RunQueued, Stored: true}, *request)
-			return err
-		}
-		cancel := request.kept()
-		cancel.Owner = s.Owner
-		_, err := c.cancelStored(m.stopped, cancel)
-		if err == nil {
-			_, err = c.cancelAssigned(m.node.As(m.stopped, request.By.Name, identity.New()), s.Owner, request.Reason)
-		}
-		return err
-	}
-	for try() != nil && sleep.For(m.stopped, silentPause) == nil {
+	c := runs.Client{Node: m.node}
+	for c.CancelQueued(m.stopped, s, *request) != nil && sleep.For(m.stopped, 2*retryPause) == nil {
 	}
 }
 
 // cancellationOf returns the request that passes the cancel of ctx on to the run id, or nil if ctx has had none.
-func cancellationOf(ctx context.Context, id identity.UUID) *cancellation {
+func cancellationOf(ctx context.Context, id identity.UUID) *runs.Cancellation {
 	c, _ := fault.Cancellation(context.Cause(ctx))
 	if c == nil {
 		return nil
 	}
 	first := c.Origin()
-	passed := &cancellation{ID: id, Kill: c.Kill, By: first.Canceller, Wave: c.Wave}
+	passed := &runs.Cancellation{ID: id, Kill: c.Kill, By: first.Canceller, Wave: c.Wave}
 	if first.Cause != nil {
 		passed.Reason = first.Reason()
 	}

@@ -1,4 +1,4 @@
-package runs
+package manager
 
 import (
 	"context"
@@ -8,15 +8,13 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// window is how many messages may be on their way from the work to its manager, or from there to a reader.
-const window = 8
-
 // attach sends the output of a run until its reader leaves. A reader leaves by ending its direction
 // of the stream, so that a reload of a page is not recorded as a cancel.
-func (m *Manager) attach(ctx context.Context, c *cluster.Child[journal.Run, cluster.None, update], a attachment) (none cluster.None, err error) {
+func (m *Manager) attach(ctx context.Context, c *cluster.Child[journal.Run, cluster.None, runs.Update], a runs.Attachment) (none cluster.None, err error) {
 	r, err := m.findArriving(ctx, a.ID)
 	if err != nil {
 		r = m.fromLog(a.ID)
@@ -27,8 +25,8 @@ func (m *Manager) attach(ctx context.Context, c *cluster.Child[journal.Run, clus
 	m.awaitBegin(ctx, r)
 	m.countReader(r, a.View, +1)
 	defer m.countReader(r, a.View, -1)
-	at, state := m.newCursor(r, a.View), m.state(r)
-	at.wasQueued = r.taken != nil && state.State == journal.RunQueued
+	at, state := m.newCursor(r, a.View), m.snapshot(r)
+	at.wasQueued = state.State == journal.RunQueued
 	if err := c.Started(ctx, state); err != nil {
 		return none, err
 	}
@@ -62,7 +60,7 @@ func (m *Manager) attach(ctx context.Context, c *cluster.Child[journal.Run, clus
 
 // awaitBegin waits for a moment while r is on its way to a worker, so that a reader sees it running.
 func (m *Manager) awaitBegin(ctx context.Context, r *run) {
-	if r.taken == nil {
+	if r.assignment == nil {
 		return
 	}
 	select {
@@ -77,7 +75,7 @@ func (m *Manager) awaitBegin(ctx context.Context, r *run) {
 type sender struct {
 	m       *Manager
 	r       *run
-	to      *cluster.Child[journal.Run, cluster.None, update]
+	to      *cluster.Child[journal.Run, cluster.None, runs.Update]
 	at      cursor
 	pace    pace
 	answers chan struct{} // Has a token when the reader has answered an offer.
@@ -86,17 +84,17 @@ type sender struct {
 // step sends the next message or its offer, if there is one. Unless wait is nil, the next step is due when wait is
 // ready. The sender holds no output meanwhile, so that the store can free it.
 func (s *sender) step(ctx context.Context) (wait <-chan struct{}, err error) {
-	before := s.at.at
+	before := s.at.At
 	next, changed := s.m.next(s.r, &s.at)
 	if changed != nil {
 		return changed, nil
 	}
 	logged := s.m.findLogged(s.r.id, &next, &s.at)
-	size := next.size() + logged.size
+	size := next.Size() + logged.size
 	if !s.pace.allows(size) {
-		s.at.at = before
+		s.at.At = before
 		s.pace.grant(size)
-		return s.answers, s.to.Send(ctx, update{Offer: size})
+		return s.answers, s.to.Send(ctx, runs.Update{Offer: size})
 	}
 	release, err := s.m.reserveCopy(ctx, size)
 	if err != nil {
@@ -104,19 +102,19 @@ func (s *sender) step(ctx context.Context) (wait <-chan struct{}, err error) {
 	}
 	defer release()
 	s.m.complete(s.r.id, &next, logged)
-	s.at.cutFirst(&next.Frames)
+	s.at.CutFirst(&next.Frames)
 	if err := s.to.Send(ctx, next); err != nil || next.End == nil {
 		return nil, err
 	}
 	s.m.mu.Lock()
 	defer s.m.mu.Unlock()
-	s.r.isRead = s.r.isRead || !next.Moved && next.End.Run.IsOver() && (s.r.hadResult || s.at.at == s.r.output.last)
+	s.r.isRead = s.r.isRead || !next.Moved && next.End.Run.IsOver() && (s.r.hadResult || s.at.At == s.r.output.last)
 	return ctx.Done(), nil
 }
 
 // countReader adds n to the number of readers of r, and wakes Stop when the node's last reader has left. n is +1 or -1.
 // A reader that wants only the end does not count as attached, so it does not keep an unattended run going.
-func (m *Manager) countReader(r *run, v View, n int) {
+func (m *Manager) countReader(r *run, v runs.View, n int) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if !v.OnlyEnd {
@@ -131,16 +129,23 @@ func (m *Manager) countReader(r *run, v View, n int) {
 	}
 }
 
+// A cursor is what the manager knows of a reader.
+type cursor struct {
+	runs.Cursor
+	wasQueued bool    // The reader was told that the run has not begun.
+	pieces    []piece // The unread parts of the segment of the log that was loaded last.
+}
+
 // newCursor returns the cursor of a new reader of r.
-func (m *Manager) newCursor(r *run, v View) cursor {
+func (m *Manager) newCursor(r *run, v runs.View) cursor {
 	m.mu.Lock()
 	id, last := r.Run.ID, r.output.last
-	var blocks []block
+	var blocks []runs.Block
 	if v.Tail != nil {
 		blocks = slices.Clone(r.output.blocks)
 	}
 	m.mu.Unlock()
-	return v.cursor(last, func(yield func(block) bool) {
+	c := v.Cursor(last, func(yield func(runs.Block) bool) {
 		for _, b := range slices.Backward(blocks) {
 			if !yield(b) {
 				return
@@ -150,27 +155,28 @@ func (m *Manager) newCursor(r *run, v View) cursor {
 		defer m.loading.Unlock()
 		segments, _ := m.logs.Segments(id)
 		for _, first := range slices.Backward(segments) {
-			if (len(blocks) == 0 || first < blocks[0].First) && !yield(block{first, m.logs.Read(id, first)}) {
+			if (len(blocks) == 0 || first < blocks[0].First) && !yield(runs.Block{First: first, Data: m.logs.Read(id, first)}) {
 				return
 			}
 		}
 	})
+	return cursor{Cursor: c}
 }
 
 // next returns the next message for a reader, and advances its cursor. If there is no message yet, it returns a channel
 // that is closed when there may be one.
-func (m *Manager) next(r *run, c *cursor) (next update, changed <-chan struct{}) {
+func (m *Manager) next(r *run, c *cursor) (next runs.Update, changed <-chan struct{}) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	switch {
-	case r.hasLeft, c.wasQueued && !r.isOnItsWay(): // The reader attaches again, and so learns that the run has begun.
-		next.End, next.Moved = &End{Run: r.Run}, true
-	// Once the run is over, frames beyond c.to are sent as well, so that its End never comes with output missing.
-	case c.at < r.output.last && (c.at < c.to || r.Run.IsOver()):
-		before := c.at
-		next.Frames, c.at = r.output.read(before)
+	case r.state == returned, c.wasQueued && r.state != assigned: // The reader attaches again, and so learns that the run has begun.
+		next.End, next.Moved = &runs.End{Run: r.Run}, true
+	// Once the run is over, frames beyond c.To are sent as well, so that its End never comes with output missing.
+	case c.At < r.output.last && (c.At < c.To || r.state == over):
+		before := c.At
+		next.Frames, c.At = r.output.read(before)
 		next.Dropped = next.Frames.First - before - 1
-	case c.at >= c.to || r.Run.IsOver():
+	case c.At >= c.To || r.state == over:
 		next.End = new(r.End)
 		next.End.Result = r.output.result
 		next.End.NoResult = r.hadResult && r.output.result == nil
@@ -202,10 +208,10 @@ func (m *Manager) Output(id identity.UUID, size int) []byte {
 	m.mu.Lock()
 	blocks, result := slices.Clone(r.output.blocks), r.output.result
 	m.mu.Unlock()
-	text := Frame{Kind: Value, Data: result}.Text()
+	text := runs.Frame{Kind: runs.Value, Data: result}.Text()
 	for i := len(blocks) - 1; i >= 0 && len(text) < size; i-- {
 		var before []byte
-		for f := range blocks[i].frames() {
+		for f := range blocks[i].Frames() {
 			before = append(before, f.Text()...)
 		}
 		text = append(before, text...)

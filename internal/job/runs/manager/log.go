@@ -1,4 +1,4 @@
-package runs
+package manager
 
 import (
 	"context"
@@ -6,23 +6,24 @@ import (
 	"slices"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// This file defines the content of the files of package runlog, in version 1. A segment is the data of a [block]. The
+// This file defines the content of the files of package runlog, in version 1. A segment is the data of a [runs.Block]. The
 // end is a loggedEnd as JSON.
 
-// A loggedEnd is an [End] in a log.
+// A loggedEnd is an [runs.End] in a log.
 type loggedEnd struct {
 	Run    journal.Run `json:"run"`
 	Frames uint64      `json:"frames"` // How many there were, including those that the log has lost.
 	Result []byte      `json:"result,omitempty"`
-	details
+	runs.Details
 }
 
 // writeLog adds a frame to the log of r. Only the goroutine of the work calls it. A slow disk slows the work down, as
 // it would if the program wrote the file itself.
-func (m *Manager) writeLog(r *run, kind Kind, data []byte) {
+func (m *Manager) writeLog(r *run, kind runs.Kind, data []byte) {
 	r.written++
 	if m.logs == nil {
 		return
@@ -30,11 +31,11 @@ func (m *Manager) writeLog(r *run, kind Kind, data []byte) {
 	if r.log == nil {
 		r.log = m.logs.Create(r.id)
 	}
-	r.log.Write(r.written, appendFrame(nil, kind, data))
+	r.log.Write(r.written, runs.AppendFrame(nil, kind, data))
 }
 
 // closeLog writes how r has ended to its log.
-func (m *Manager) closeLog(r *run, end End, result []byte) {
+func (m *Manager) closeLog(r *run, end runs.End, result []byte) {
 	if m.logs == nil {
 		return
 	}
@@ -42,7 +43,7 @@ func (m *Manager) closeLog(r *run, end End, result []byte) {
 		r.log = m.logs.Create(r.id)
 	}
 	end.Run.Attached = 0
-	data, _ := json.Marshal(loggedEnd{end.Run, r.written, result, detailsOf(&end)}) // All of its types can be encoded.
+	data, _ := json.Marshal(loggedEnd{end.Run, r.written, result, runs.DetailsOf(&end)}) // All of its types can be encoded.
 	r.log.Close(data)
 }
 
@@ -70,9 +71,9 @@ func (m *Manager) fromLog(id identity.UUID) *run {
 	if !ok {
 		return nil
 	}
-	r := &run{id: id, output: new(output), End: End{Run: journal.Run{ID: id, State: journal.RunLost}}}
+	r := &run{id: id, state: over, output: new(output), End: runs.End{Run: journal.Run{ID: id, State: journal.RunLost}}}
 	if end, ok := m.readEnd(id); ok {
-		r.End = end.end(end.Run)
+		r.End = end.End(end.Run)
 		r.output.last, r.hadResult = end.Frames, len(end.Result) > 0
 		if len(end.Result) <= blockSize {
 			r.output.result = end.Result // A larger one is read again when the reader is ready for it.
@@ -82,7 +83,7 @@ func (m *Manager) fromLog(id identity.UUID) *run {
 		defer m.loading.Unlock()
 		first := segments[len(segments)-1]
 		r.output.last = first - 1
-		for f := range (block{first, m.logs.Read(id, first)}).frames() {
+		for f := range (runs.Block{First: first, Data: m.logs.Read(id, first)}).Frames() {
 			r.output.last = f.Seq
 		}
 	}
@@ -98,7 +99,7 @@ type piece struct {
 
 // findLogged returns the piece of the log that has what the store could not put into next, or the zero piece. Frames of
 // the log take the place of those in next, and the cursor moves back accordingly.
-func (m *Manager) findLogged(id identity.UUID, next *update, c *cursor) piece {
+func (m *Manager) findLogged(id identity.UUID, next *runs.Update, c *cursor) piece {
 	if next.End != nil && next.End.NoResult {
 		return piece{size: m.logs.Size(id, 0)}
 	}
@@ -116,14 +117,14 @@ func (m *Manager) findLogged(id identity.UUID, next *update, c *cursor) piece {
 		return piece{}
 	}
 	p := c.pieces[0]
-	next.Frames = block{First: p.first}
+	next.Frames = runs.Block{First: p.first}
 	next.Dropped = p.first - after - 1
-	c.at = p.last
+	c.At = p.last
 	return p
 }
 
 // complete reads p, the result of findLogged, into next. If its file is gone by now, the reader is told what it misses.
-func (m *Manager) complete(id identity.UUID, next *update, p piece) {
+func (m *Manager) complete(id identity.UUID, next *runs.Update, p piece) {
 	switch {
 	case p.size == 0:
 	case next.End != nil:
@@ -147,8 +148,8 @@ func (m *Manager) splitSegment(id identity.UUID, after uint64) (pieces []piece) 
 	for _, file := range segments[max(0, i-1):] {
 		m.loading.Lock()
 		data := m.logs.Read(id, file)
-		for b := (block{file, data}).after(after); ; {
-			f, rest, ok := b.cut()
+		for b := (runs.Block{First: file, Data: data}).After(after); ; {
+			f, rest, ok := b.Cut()
 			if !ok {
 				break
 			}

@@ -1,4 +1,4 @@
-package runs
+package manager
 
 import (
 	"context"
@@ -10,6 +10,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -74,7 +75,7 @@ func (w *world) offer(endpoint string, stall time.Duration) *dispatcher {
 	q := queue.ClientOf(w.far.Journal())
 	d := &dispatcher{Bus: q.Bus, stall: stall}
 	d.run = journal.Run{ID: identity.New(), By: "alice", Node: w.far.ID().Node, State: journal.RunQueued, Since: time.Now(), Moves: 1}
-	d.waiting.Request = queue.Marshal(storedRequest{Spec: job.Spec{Endpoint: endpoint, Arg: []byte("1000"), Unattended: Forever}})
+	d.waiting.Request = queue.Marshal(runs.StoredRequest{Spec: job.Spec{Endpoint: endpoint, Arg: []byte("1000"), Unattended: runs.Forever}})
 	d.waiting.Private = true
 	q.Bus = d
 	line := queue.Line{Actor: "math", Owner: "alice"}

@@ -1,4 +1,4 @@
-package runs
+package manager
 
 import (
 	"context"
@@ -11,6 +11,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -31,7 +32,6 @@ func (m *Manager) Declare(p queue.Pool) {
 
 // declareAll sends the pools of Declare whenever they have changed, until the manager stops.
 func (m *Manager) declareAll() {
-	q := Client{Node: m.node}.queueClient()
 	for {
 		select {
 		case <-m.poolsChanged:
@@ -41,7 +41,7 @@ func (m *Manager) declareAll() {
 		m.mu.Lock()
 		pools := slices.Collect(maps.Values(m.pools))
 		m.mu.Unlock()
-		if _, err := q.Ask(m.stopped, queue.Request{Declare: pools}); err != nil {
+		if _, err := m.dispatcher.Ask(m.stopped, queue.Request{Declare: pools}); err != nil {
 			_ = sleep.For(m.stopped, retryPause) // The next round notices the stop.
 			signal(m.poolsChanged)
 		}
@@ -49,8 +49,8 @@ func (m *Manager) declareAll() {
 }
 
 // submit checks a run against a live actor, and adds it to the queue in the name of the caller.
-func (m *Manager) submit(ctx context.Context, s submission) (run journal.Run, err error) {
-	if err := checkSpec(&s.Spec); err != nil {
+func (m *Manager) submit(ctx context.Context, s runs.Submission) (run journal.Run, err error) {
+	if err := runs.CheckSpec(&s.Spec); err != nil {
 		return run, err
 	}
 	if p := m.pool(s.Actor.UUID); p != nil {
@@ -61,15 +61,15 @@ func (m *Manager) submit(ctx context.Context, s submission) (run journal.Run, er
 	if err := m.declared.check(ctx, m.node.Portal(s.Actor), s.Spec.Wanted()); err != nil {
 		return run, err
 	}
-	next := addition{ID: s.ID, By: caller(ctx).Name, Actor: s.Actor.Name, Spec: s.Spec, IsPrivate: m.isPrivate(s.Actor), IsChecked: true}
+	next := runs.Addition{ID: s.ID, By: caller(ctx).Name, Actor: s.Actor.Name, Spec: s.Spec, IsPrivate: m.isPrivate(s.Actor), IsChecked: true}
 	m.mu.Lock()
 	if p, ok := m.pools[s.Actor.Name]; ok {
 		next.Pool = &p
 	}
 	m.mu.Unlock()
-	run, err = Client{Node: m.node}.add(ctx, &next)
+	run, err = runs.Client{Node: m.node}.Add(ctx, &next)
 	switch {
-	case errors.As(err, new(*DoubtError)): // This is the one error after which the client is in doubt.
+	case errors.As(err, new(*runs.DoubtError)): // This is the one error after which the client is in doubt.
 		return run, &cluster.LinkLost{Peer: identity.NodeID{Name: "the registrars"}, Why: queue.ErrUnanswered.Error()}
 	case errors.Is(err, queue.ErrNoDispatcher):
 		return run, fmt.Errorf("%w: %v", cluster.ErrBusy, err) //nolint:errorlint // A client must take it for a refusal.

@@ -1,4 +1,4 @@
-package runs
+package manager
 
 import (
 	"context"
@@ -41,22 +41,22 @@ type seeker struct {
 	pool  *pool.Pool    // Nil unless the actor is a pool of this node.
 	only  identity.UUID // See [queue.Want].Run.
 
-	offer    queue.Offer // Its Runs is how many more this node could get.
-	offers   int         // How many offers have come.
-	offered  time.Time
-	serves   []string // The endpoints of the offer that the actor has.
-	places   int      // Workers that it has found, and for which it has no answer yet.
-	starting int      // Runs that it has got, and that have not begun.
-	isPlain  bool     // The actor has no queue, because it always has room.
-	pause    bool     // The actor has refused a run.
+	offer        queue.Offer // Its Runs is how many more this node could get.
+	offers       int         // How many offers have come.
+	offered      time.Time
+	serves       []string // The endpoints of the offer that the actor has.
+	reservations int      // Workers that it has found, and for which it has no answer yet.
+	starting     int      // Runs that it has got, and that have not begun.
+	isPlain      bool     // The actor has no queue, because it always has room.
+	pause        bool     // The actor has refused a run.
 
 	changed chan struct{} // Signals that the fields above have changed.
 	ctx     context.Context
 	stop    context.CancelFunc
 }
 
-// A place is a worker that a seeker has found.
-type place struct {
+// A reservation is a worker that a seeker has found.
+type reservation struct {
 	seeker *seeker
 	worker lend.Hold // Nil at other actors, which cannot hold a worker for a caller that is not known yet.
 	since  time.Time
@@ -91,11 +91,11 @@ func (m *Manager) TakeLent(l lend.Loan, worker lend.Hold) {
 	}
 	s := &seeker{
 		key: seekKey{queue.Line{Actor: actor.Name, Owner: l.Work.QueuedBy}, actor.UUID}, actor: m.node.Portal(actor), pool: p,
-		only: l.Work.ID, offer: queue.Offer{Runs: 1}, serves: p.EndpointNames(), places: 1,
+		only: l.Work.ID, offer: queue.Offer{Runs: 1}, serves: p.EndpointNames(), reservations: 1,
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.taker.places = append(m.taker.places, &place{seeker: s, worker: worker, since: time.Now()})
+	m.taker.reservations = append(m.taker.reservations, &reservation{seeker: s, worker: worker, since: time.Now()})
 	signal(m.taker.wake)
 }
 
@@ -122,8 +122,8 @@ func (m *Manager) seek(s *seeker) {
 		m.mu.Lock()
 		s.pause = s.pause || err != nil && !errors.Is(err, context.DeadlineExceeded)
 		if err == nil {
-			s.places++
-			m.taker.places = append(m.taker.places, p)
+			s.reservations++
+			m.taker.reservations = append(m.taker.reservations, p)
 			signal(m.taker.wake)
 		}
 		m.mu.Unlock()
@@ -137,8 +137,8 @@ func (m *Manager) awaitDemand(s *seeker) bool {
 		if s.ctx.Err() != nil || time.Since(s.offered) > offerLasts {
 			s.offer.Runs = 0
 		}
-		mustPause, isWanted := s.pause, s.places < s.offer.Runs && s.hasRoom()
-		isDone := s.offer.Runs == 0 && s.places+s.starting == 0 && !mustPause || s.ctx.Err() != nil
+		mustPause, isWanted := s.pause, s.reservations < s.offer.Runs && s.hasRoom()
+		isDone := s.offer.Runs == 0 && s.reservations+s.starting == 0 && !mustPause || s.ctx.Err() != nil
 		s.pause = false
 		if isDone {
 			delete(m.taker.seekers, s.key)
@@ -166,19 +166,19 @@ func (m *Manager) awaitDemand(s *seeker) bool {
 func (s *seeker) hasRoom() bool {
 	switch {
 	case s.pool != nil:
-		return s.places < s.pool.Capacity()
+		return s.reservations < s.pool.Capacity()
 	case s.isPlain:
-		return s.places+s.starting < maxStarting
+		return s.reservations+s.starting < maxStarting
 	}
-	return s.places+s.starting == 0
+	return s.reservations+s.starting == 0
 }
 
 // roomFor returns how many more runs of owner the limits of this node allow. m.mu is held.
 func (m *Manager) roomFor(owner string) int {
 	room := m.limits.Runs - len(m.all) + len(m.ended)
 	if m.limits.OwnerRuns > 0 {
-		running, _ := m.usageOf(owner)
-		room = min(room, m.limits.OwnerRuns-running)
+		open, _ := m.usageOf(owner)
+		room = min(room, m.limits.OwnerRuns-open)
 	}
 	return room
 }
@@ -233,8 +233,8 @@ func (m *Manager) checkServes(s *seeker, endpoint string) error {
 const queueTask = cluster.Task[spread.Ask, spread.Place, cluster.None, spread.Place, cluster.None](spread.Endpoint)
 
 // findWorker waits until the actor of s has room for a run.
-func (m *Manager) findWorker(s *seeker) (_ *place, err error) {
-	p := &place{seeker: s}
+func (m *Manager) findWorker(s *seeker) (_ *reservation, err error) {
+	p := &reservation{seeker: s}
 	ctx, stop := m.whileOffered(s)
 	defer stop()
 	if s.pool != nil {

@@ -1,4 +1,4 @@
-package runs
+package manager
 
 import (
 	"cmp"
@@ -16,6 +16,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/value"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/pool"
+	"github.com/tandem-actors/tandem/internal/job/runs"
 )
 
 // refusalTimeout is how long a function may take to refuse its argument. Unlike a task, a function
@@ -38,7 +39,7 @@ func (e timeoutError) Error() string { return fmt.Sprintf("not done within %v", 
 func (timeoutError) Unwrap() error { return context.DeadlineExceeded }
 
 // timeoutOf returns how long the work of a run may take.
-func timeoutOf(s *job.Spec) time.Duration { return cmp.Or(s.Timeout, DefaultTimeout) }
+func timeoutOf(s *job.Spec) time.Duration { return cmp.Or(s.Timeout, runs.DefaultTimeout) }
 
 // limit returns a ctx that is also done when the timeout of the run has passed. Its cause is then a timeoutError, which
 // with s.Kill also tells the work not to clean up.
@@ -60,12 +61,12 @@ type keeper struct {
 
 // work has the actor of p do what spec says, and returns the result of r when the work has ended. isRefused says that
 // nothing has run.
-func (m *Manager) work(ctx context.Context, r *run, p *cluster.Portal, spec *job.Spec) (end End, isRefused bool, err error) {
+func (m *Manager) work(ctx context.Context, r *run, p *cluster.Portal, spec *job.Spec) (end runs.End, isRefused bool, err error) {
 	k := keeper{m, r, m.pool(p.ID().UUID)}
 	trying, tried := attempts.Begin(ctx)
-	ended := job.RunOn(trying, p, &job.Work{Spec: *spec, Expect: job.OpenFirst, Window: window, Prepare: k.prepare, Serve: k.serve})
+	ended := job.RunOn(trying, p, &job.Work{Spec: *spec, Expect: job.OpenFirst, Window: runs.Window, Prepare: k.prepare, Serve: k.serve})
 	// A refused run goes back to its client, which may ask elsewhere, or to the queue, unless its endpoint is missing.
-	if ended.MayHaveBegun || r.taken != nil && ended.Code == job.CodeEndpointNotFound {
+	if ended.MayHaveBegun || r.assignment != nil && ended.Code == job.CodeEndpointNotFound {
 		tried(ended.Err)
 	} else {
 		tried(nil)
@@ -73,7 +74,7 @@ func (m *Manager) work(ctx context.Context, r *run, p *cluster.Portal, spec *job
 	if ended.MayHaveBegun && r.isFunction {
 		m.begin(r)
 	}
-	end = End{Exit: ended.Exit, Stack: ended.Stack}
+	end = runs.End{Exit: ended.Exit, Stack: ended.Stack}
 	err = ended.Err
 	if err == nil && spec.Program == nil {
 		var result value.JSON
@@ -111,7 +112,7 @@ func (k keeper) serve(ctx, reading context.Context, s *job.Stream) error {
 	defer feed(ctx, k.r, s, nil)()
 	return s.CopyJSON(reading, func(v value.JSON, isFirst bool) error {
 		if !isFirst || !job.IsEmpty(v) { // A task that only reports its start produces no frame.
-			k.m.write(k.r, Value, v.OrNull())
+			k.m.write(k.r, runs.Value, v.OrNull())
 		}
 		return nil
 	})
@@ -130,24 +131,24 @@ func (k keeper) storeOutput(ctx, reading context.Context, s *job.Stream) error {
 	var stdout, stderr job.RuneBuffer
 	err := s.Copy(reading, func(o job.Message) error {
 		hasOutput()
-		k.m.write(k.r, Stdout, stdout.Next(o.Stdout))
-		k.m.write(k.r, Stderr, stderr.Next(o.Stderr))
+		k.m.write(k.r, runs.Stdout, stdout.Next(o.Stdout))
+		k.m.write(k.r, runs.Stderr, stderr.Next(o.Stderr))
 		return nil
 	})
-	k.m.write(k.r, Stdout, stdout) // No more bytes will come, so write any incomplete character as it is.
-	k.m.write(k.r, Stderr, stderr)
+	k.m.write(k.r, runs.Stdout, stdout) // No more bytes will come, so write any incomplete character as it is.
+	k.m.write(k.r, runs.Stderr, stderr)
 	return err
 }
 
 // write adds a frame to the output of r, unless data is empty.
-func (m *Manager) write(r *run, kind Kind, data []byte) {
+func (m *Manager) write(r *run, kind runs.Kind, data []byte) {
 	if len(data) == 0 {
 		return
 	}
 	m.writeLog(r, kind, data) // First, so that a reader finds there what the store drops at once.
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if !r.Run.IsOver() { // Stop ends a run before its work has ended. No frame may follow the end.
+	if r.state != over { // Stop ends a run before its work has ended. No frame may follow the end.
 		m.store.add(r.output, kind, data)
 		r.wakeReaders()
 	}
@@ -217,12 +218,14 @@ func isClosedFirst(ctx context.Context, c <-chan struct{}) bool {
 }
 
 // send gives input to the work of a run. It reports false if the work takes none.
-func (m *Manager) send(ctx context.Context, in input) (bool, error) {
+func (m *Manager) send(ctx context.Context, in runs.InputRequest) (bool, error) {
 	r, err := m.findArriving(ctx, in.ID)
 	if err != nil {
 		return false, err
 	}
-	m.noteInput(r, in.Input)
+	m.mu.Lock()
+	runs.NoteInput(r.record, in.Input)
+	m.mu.Unlock()
 	d := delivery{in.Input, make(chan error, 1)}
 	// The first round hands over d. Later rounds wait for the result, since a nil inbox blocks.
 	for inbox := r.inbox; ; inbox = nil {

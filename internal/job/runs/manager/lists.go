@@ -1,4 +1,4 @@
-package runs
+package manager
 
 import (
 	"github.com/tandem-actors/tandem/identity"
@@ -14,7 +14,7 @@ func (m *Manager) Runs() []journal.Run {
 	defer m.mu.Unlock()
 	all := make([]journal.Run, 0, len(m.all))
 	for _, r := range m.all {
-		if r.Run.State != "" {
+		if r.state != starting {
 			all = append(all, r.listed())
 		}
 	}
@@ -26,7 +26,7 @@ func (m *Manager) RunsWith(ids []identity.UUID) (found []journal.Run) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, id := range ids {
-		if r := m.all[id]; r != nil && r.Run.State != "" {
+		if r := m.all[id]; r != nil && r.state != starting {
 			found = append(found, r.listed())
 		} else if m.taker.held[id] { // The manager has forgotten it before the registrars have its end.
 			for _, e := range m.taker.ended {

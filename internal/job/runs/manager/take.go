@@ -1,4 +1,4 @@
-package runs
+package manager
 
 import (
 	"context"
@@ -18,7 +18,7 @@ import (
 // of earlier runs, and a worker counts as free only with that. So a crash loses no more runs than there are workers.
 
 const (
-	// holdLasts is how long a pool holds a worker. An older place is of no use.
+	// holdLasts is how long a pool holds a worker. An older reservation is of no use.
 	holdLasts = time.Second
 	// revokeAfter is how long a run may wait at its pool before it goes back to the queue, because other work has taken
 	// its worker.
@@ -35,17 +35,17 @@ type taker struct {
 	seekers  map[seekKey]*seeker
 
 	// These wait for the next exchange.
-	places   []*place // The oldest first.
-	lacks    map[seekKey]queue.Want
-	ended    []ended
-	returned []queue.Return
-	unbegun  map[identity.UUID]int // The runs that the dispatcher has asked about, and their Moves.
+	reservations []*reservation // The oldest first.
+	lacks        map[seekKey]queue.Want
+	ended        []ended
+	returned     []queue.Return
+	unbegun      map[identity.UUID]int // The runs that the dispatcher has asked about, and their Moves.
 
 	held      map[identity.UUID]bool // The runs whose end or return the dispatcher has not confirmed.
 	busy      map[*pool.Pool]int     // How many of them each pool has.
 	took      time.Duration          // How long the last exchange has taken.
 	lastStart time.Time              // When the last run was started.
-	inFlight  chan struct{}          // Closed when the exchange that may bring runs is over; nil if there is none.
+	pending   chan struct{}          // Closed when the exchange that may bring runs is over; nil if there is none.
 }
 
 // An ended is the end of a run that was taken.
@@ -57,7 +57,7 @@ type ended struct {
 
 // An assignment is what a manager needs for a run that it has taken from the queue.
 type assignment struct {
-	*place
+	*reservation
 	moves     int       // Of its assignment.
 	queued    time.Time // When the run was requested.
 	isPrivate bool      // See [queue.Waiting].Private.
@@ -111,50 +111,50 @@ func (m *Manager) closeTaker() {
 
 // exchangeAll does one exchange after the other, until ctx is done.
 func (m *Manager) exchangeAll(ctx context.Context) {
-	q := Client{Node: m.node}.queueClient()
 	for {
 		select {
 		case <-m.taker.wake:
 		case <-ctx.Done():
 			return
 		}
-		for m.exchange(ctx, q) {
+		for m.exchange(ctx) {
 		}
 	}
 }
 
-// A flight is an exchange with what it was made of.
-type flight struct {
+// A request is an exchange with what it was made of.
+type request struct {
 	queue.Exchange
-	places [][]*place // For each Want.
-	offers []int      // For each Want, how many offers its seeker had got.
+	reservations [][]*reservation // For each Want.
+	offers       []int            // For each Want, how many offers its seeker had got.
 }
 
 // exchange does an exchange if there is anything to say, and reports whether there was.
-func (m *Manager) exchange(ctx context.Context, q *queue.Client) bool {
+func (m *Manager) exchange(ctx context.Context) bool {
+	q := m.dispatcher
 	m.linger(ctx)
 	m.mu.Lock()
-	f := m.nextFlight(q.Bus.MaxPayload() / 2)
+	req := m.nextRequest(q.Bus.MaxPayload() / 2)
 	m.mu.Unlock()
-	if f == nil {
+	if req == nil {
 		return false
 	}
 	sent := time.Now()
-	a, err := q.Try(ctx, queue.Request{Exchange: &f.Exchange})
+	a, err := q.Try(ctx, queue.Request{Exchange: &req.Exchange})
 	if err == nil && time.Since(sent) > queue.AnswerTimeout { // The node has stalled, and may have missed cancels.
 		err = queue.ErrUnanswered
 	}
 	if err == nil {
 		m.mu.Lock()
 		m.taker.took = time.Since(sent)
-		m.settleFlight(f, &a)
+		m.settleRequest(req, &a)
 		m.mu.Unlock()
 		for i := range a.Assigned {
-			m.startAssigned(ctx, f, &a.Assigned[i])
+			m.startAssigned(ctx, req, &a.Assigned[i])
 		}
 	}
 	m.mu.Lock()
-	m.endFlight(f, err != nil)
+	m.endRequest(req, err != nil)
 	if err != nil {
 		m.reportEnded()
 	}
@@ -175,7 +175,7 @@ func (m *Manager) linger(ctx context.Context) {
 		m.mu.Lock()
 		left := min(t.took, maxLinger) - time.Since(t.lastStart)
 		// All runs have ended, and each has left a free worker.
-		isFull := len(t.ended)+len(t.returned) >= len(t.held) && len(t.places) >= len(t.ended)
+		isFull := len(t.ended)+len(t.returned) >= len(t.held) && len(t.reservations) >= len(t.ended)
 		m.mu.Unlock()
 		if left <= 0 || isFull {
 			return
@@ -202,15 +202,15 @@ func (m *Manager) reportEnded() {
 func awaitDispatcher(ctx context.Context, q *queue.Client) {
 	limited, stop := context.WithTimeout(ctx, holdLasts)
 	defer stop()
-	_ = sleep.For(limited, findPause) // The caller notices the end of ctx.
+	_ = sleep.For(limited, retryPause) // The caller notices the end of ctx.
 	if q.Find(limited) != nil {
 		<-limited.Done()
 	}
 }
 
-// nextFlight returns the next exchange, or nil if there is nothing to say. Its records have about room bytes at most.
+// nextRequest returns the next exchange, or nil if there is nothing to say. Its records have about room bytes at most.
 // m.mu is held.
-func (m *Manager) nextFlight(room int) *flight {
+func (m *Manager) nextRequest(room int) *request {
 	t := m.taker
 	for id, moves := range t.unbegun { // No exchange is under way, so a run that is not here will never come.
 		if !t.held[id] {
@@ -218,35 +218,35 @@ func (m *Manager) nextFlight(room int) *flight {
 		}
 	}
 	clear(t.unbegun)
-	f := &flight{Exchange: queue.Exchange{Node: m.node.ID().Node, Returned: slices.Clone(t.returned), IsUnsure: t.isUnsure}}
+	req := &request{Exchange: queue.Exchange{Node: m.node.ID().Node, Returned: slices.Clone(t.returned), IsUnsure: t.isUnsure}}
 	busy := maps.Clone(t.busy)
 	for _, e := range t.ended {
-		if room -= e.record.Size(); room < 0 && len(f.Ended) > 0 {
+		if room -= e.record.Size(); room < 0 && len(req.Ended) > 0 {
 			break
 		}
-		f.Ended = append(f.Ended, e.record)
+		req.Ended = append(req.Ended, e.record)
 		busy[e.pool]--
 	}
 	if !t.isUnsure {
-		m.addWants(f, busy)
+		m.addWants(req, busy)
 	}
 	for _, w := range t.lacks {
-		f.Wants = append(f.Wants, w)
+		req.Wants = append(req.Wants, w)
 	}
 	clear(t.lacks)
-	if len(f.Wants)+len(f.Ended)+len(f.Returned) == 0 && !f.IsUnsure {
+	if len(req.Wants)+len(req.Ended)+len(req.Returned) == 0 && !req.IsUnsure {
 		return nil
 	}
-	if len(f.places) > 0 {
-		t.inFlight = make(chan struct{})
+	if len(req.reservations) > 0 {
+		t.pending = make(chan struct{})
 	}
-	return f
+	return req
 }
 
-// addWants adds to f the places that can be used now. busy says how many runs each pool has after f. m.mu is held.
-func (m *Manager) addWants(f *flight, busy map[*pool.Pool]int) {
+// addWants adds to req the reservations that can be used now. busy says how many runs each pool has after req. m.mu is held.
+func (m *Manager) addWants(req *request, busy map[*pool.Pool]int) {
 	wants := make(map[*seeker]int)
-	m.taker.places = slices.DeleteFunc(m.taker.places, func(p *place) bool {
+	m.taker.reservations = slices.DeleteFunc(m.taker.reservations, func(p *reservation) bool {
 		s := p.seeker
 		i, isWanted := wants[s]
 		switch {
@@ -256,44 +256,44 @@ func (m *Manager) addWants(f *flight, busy map[*pool.Pool]int) {
 		case s.pool != nil && !s.isLent() && busy[s.pool] >= s.pool.Capacity(): // The end of a run comes in a moment.
 			return false
 		case !isWanted:
-			i, wants[s] = len(f.Wants), len(f.Wants)
-			f.Wants = append(f.Wants, queue.Want{Line: s.key.Line, Actor: s.actor.ID(), Endpoints: s.serves, Run: s.only})
-			f.places, f.offers = append(f.places, nil), append(f.offers, s.offers)
+			i, wants[s] = len(req.Wants), len(req.Wants)
+			req.Wants = append(req.Wants, queue.Want{Line: s.key.Line, Actor: s.actor.ID(), Endpoints: s.serves, Run: s.only})
+			req.reservations, req.offers = append(req.reservations, nil), append(req.offers, s.offers)
 		}
-		f.Wants[i].Workers++
-		f.places[i] = append(f.places[i], p)
+		req.Wants[i].Workers++
+		req.reservations[i] = append(req.reservations[i], p)
 		busy[s.pool]++
 		return true
 	})
 }
 
 // giveUp frees the worker of p, which gets no run. The manager's lock is held.
-func (p *place) giveUp() {
+func (p *reservation) giveUp() {
 	if p.worker != nil {
 		p.worker.Release()
 	}
-	p.seeker.places--
+	p.seeker.reservations--
 	signal(p.seeker.changed)
 }
 
-// settleFlight records that the dispatcher has committed f. m.mu is held.
-func (m *Manager) settleFlight(f *flight, a *queue.Answer) {
+// settleRequest records that the dispatcher has committed req. m.mu is held.
+func (m *Manager) settleRequest(req *request, a *queue.Answer) {
 	t := m.taker
-	for _, e := range t.ended[:len(f.Ended)] {
+	for _, e := range t.ended[:len(req.Ended)] {
 		delete(t.held, e.record.Run.ID)
 		t.free(e.pool)
 	}
-	for _, r := range f.Returned {
+	for _, r := range req.Returned {
 		delete(t.held, r.Run)
 	}
 	for _, r := range a.Unbegun {
 		t.unbegun[r.Run] = r.Moves
 	}
 	t.isUnsure = false
-	t.ended, t.returned = slices.Delete(t.ended, 0, len(f.Ended)), slices.Delete(t.returned, 0, len(f.Returned))
-	for i, left := range a.Left[:min(len(a.Left), len(f.places))] {
-		s := f.places[i][0].seeker
-		if s.offers != f.offers[i] { // A later offer may have overtaken the answer.
+	t.ended, t.returned = slices.Delete(t.ended, 0, len(req.Ended)), slices.Delete(t.returned, 0, len(req.Returned))
+	for i, left := range a.Left[:min(len(a.Left), len(req.reservations))] {
+		s := req.reservations[i][0].seeker
+		if s.offers != req.offers[i] { // A later offer may have overtaken the answer.
 			left = max(left, s.offer.Runs)
 		}
 		s.offer.Runs, s.offered = left, time.Now()
@@ -307,37 +307,37 @@ func (t *taker) free(p *pool.Pool) {
 	}
 }
 
-// endFlight frees the places of f that have got no run. m.mu is held.
-func (m *Manager) endFlight(f *flight, hasFailed bool) {
-	m.taker.isUnsure = m.taker.isUnsure || hasFailed && len(f.places) > 0
-	for _, places := range f.places {
-		for _, p := range places {
+// endRequest frees the reservations of req that have got no run. m.mu is held.
+func (m *Manager) endRequest(req *request, hasFailed bool) {
+	m.taker.isUnsure = m.taker.isUnsure || hasFailed && len(req.reservations) > 0
+	for _, reservations := range req.reservations {
+		for _, p := range reservations {
 			if hasFailed { // Until the next offer, so that other work gets the workers.
 				p.seeker.offer.Runs = 0
 			}
 			p.giveUp()
 		}
 	}
-	if t := m.taker; t.inFlight != nil {
-		close(t.inFlight)
-		t.inFlight = nil
+	if t := m.taker; t.pending != nil {
+		close(t.pending)
+		t.pending = nil
 	}
 }
 
 // isSettled reports whether the dispatcher has given the node no run that is neither begun nor returned. The manager's
 // lock is held.
 func (t *taker) isSettled() bool {
-	return t.inFlight == nil && !t.isUnsure && len(t.returned)+len(t.unbegun) == 0
+	return t.pending == nil && !t.isUnsure && len(t.returned)+len(t.unbegun) == 0
 }
 
-// awaitFlight waits until the manager has the runs that the dispatcher has given it so far. m.mu is not held.
-func (m *Manager) awaitFlight(ctx context.Context) {
+// awaitRequest waits until the manager has the runs that the dispatcher has given it so far. m.mu is not held.
+func (m *Manager) awaitRequest(ctx context.Context) {
 	m.mu.Lock()
-	inFlight := m.taker.inFlight
+	pending := m.taker.pending
 	m.mu.Unlock()
-	if inFlight != nil {
+	if pending != nil {
 		select {
-		case <-inFlight:
+		case <-pending:
 		case <-ctx.Done():
 		}
 	}

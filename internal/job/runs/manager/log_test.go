@@ -1,4 +1,4 @@
-package runs
+package manager
 
 import (
 	"context"
@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/clustertest"
+	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/job/runs/runlog"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -23,7 +24,7 @@ func (w *world) withLogs(dir string, limits Limits) (stop func()) {
 		w.Fatal(err)
 	}
 	w.far = w.cluster.Node("far")
-	m, err := NewManager(w.far, limits, log, WithLogs(logs))
+	m, err := New(w.far, limits, log, WithLogs(logs))
 	if err != nil {
 		w.Fatal(err)
 	}
@@ -41,16 +42,16 @@ func (w *world) withLogs(dir string, limits Limits) (stop func()) {
 
 func inEmptyWorld(t *testing.T, f func(w *world)) {
 	clustertest.Test(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
-		f(&world{T: t, Client: Client{Node: c.Node("near")}, cluster: c})
+		f(&world{T: t, Client: runs.Client{Node: c.Node("near")}, cluster: c})
 	})
 }
 
 // transcript returns what a reader of run gets, with gaps in brackets.
-func (w *world) transcript(ctx context.Context, run journal.Run, v View) (string, End) {
+func (w *world) transcript(ctx context.Context, run journal.Run, v runs.View) (string, runs.End) {
 	w.Helper()
 	var text strings.Builder
-	end, err := w.Attach(ctx, run, v, Reader{
-		Frame: func(f Frame) error { text.Write(f.Text()); return nil },
+	end, err := w.Attach(ctx, run, v, runs.Reader{
+		Frame: func(f runs.Frame) error { text.Write(f.Text()); return nil },
 		Gap:   func(from, to uint64) error { fmt.Fprintf(&text, "[%d-%d]", from, to); return nil },
 	})
 	if err != nil {
@@ -71,10 +72,10 @@ func TestLog_hasWhatMemoryHasLost(t *testing.T) {
 			return text.String()
 		}
 		stop := w.withLogs(dir, Limits{Output: 1 << 10, Memory: 64 << 10})
-		loud, large := w.start("burst", n, Forever), w.start("fill", 100<<10, Forever)
+		loud, large := w.start("burst", n, runs.Forever), w.start("fill", 100<<10, runs.Forever)
 		time.Sleep(time.Minute)
 		for _, when := range []string{"at first", "after a restart"} {
-			for from, v := range map[int]View{1: {}, 11: {After: 10}, 1001: {Tail: new(uint64(n - 1000))}} {
+			for from, v := range map[int]runs.View{1: {}, 11: {After: 10}, 1001: {Tail: new(uint64(n - 1000))}} {
 				if got, end := w.transcript(w.Context(), loud, v); got != lines(from) || end.Source != "math@far" {
 					w.Errorf("%s, from line %d: got %.40q, then %+v", when, from, got, end)
 				}
@@ -100,12 +101,12 @@ func TestLog_opensVersion1(t *testing.T) {
 		defer w.withLogs(dir, Limits{})()
 		run := journal.Run{Actor: w.actor.ID(), By: "alice", State: journal.RunLost, Reason: "its node has died"}
 		_ = run.ID.UnmarshalText([]byte("01a00000-0000-7000-8000-000000000001"))
-		got, end := w.transcript(w.Context(), run, View{})
+		got, end := w.transcript(w.Context(), run, runs.View{})
 		if got != "one\ntwo\n[3-3]four\n" || end.Run.Verdict() != "error: exit status 3" || end.Run.Label != "night" || end.Exit.Status != 3 || string(end.Result) != "42" {
 			w.Errorf("a whole log: %q, then %+v", got, end)
 		}
 		run.ID[15]++
-		if got, end := w.transcript(w.Context(), run, View{}); got != "last words\n" || end.Run.Verdict() != "lost: its node has died" {
+		if got, end := w.transcript(w.Context(), run, runs.View{}); got != "last words\n" || end.Run.Verdict() != "lost: its node has died" {
 			w.Errorf("the log of a node that was killed: %q, then %+v", got, end)
 		}
 	})

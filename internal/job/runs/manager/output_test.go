@@ -1,4 +1,4 @@
-package runs
+package manager
 
 import (
 	"bytes"
@@ -10,14 +10,15 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/tandem-actors/tandem/internal/job"
+	"github.com/tandem-actors/tandem/internal/job/runs"
 )
 
 // kept returns the frames of o after a number.
-func kept(o *output, after uint64) (frames []Frame) {
+func kept(o *output, after uint64) (frames []runs.Frame) {
 	for after < o.last {
-		var b block
+		var b runs.Block
 		b, after = o.read(after)
-		frames = slices.AppendSeq(frames, b.frames())
+		frames = slices.AppendSeq(frames, b.Frames())
 	}
 	return frames
 }
@@ -30,7 +31,7 @@ func TestStore_keepsTheNewestWithinItsBounds(t *testing.T) {
 		for n := range rapid.IntRange(1, 100).Draw(t, "frames") {
 			i := rapid.IntRange(0, 2).Draw(t, "run")
 			data := bytes.Repeat([]byte{byte(n)}, rapid.SampledFrom([]int{1, 127, 128, 5000, blockSize, 120 << 10}).Draw(t, "size"))
-			s.add(outputs[i], Stdout, data)
+			s.add(outputs[i], runs.Stdout, data)
 			written[i] = append(written[i], data)
 		}
 		memory := 0
@@ -61,12 +62,12 @@ func TestStore_keepsTheNewestWithinItsBounds(t *testing.T) {
 func TestStore_loudRunsLeaveQuietOnesAlone(t *testing.T) {
 	s := store{each: 1 << 20, total: 1 << 20}
 	quiet := s.open()
-	s.add(quiet, Value, []byte("1"))
+	s.add(quiet, runs.Value, []byte("1"))
 	s.finish(quiet, []byte("2"))
 	for range 8 {
 		loud := s.open()
 		for range 100 {
-			s.add(loud, Stdout, make([]byte, 20<<10))
+			s.add(loud, runs.Stdout, make([]byte, 20<<10))
 		}
 	}
 	if len(kept(quiet, 0)) != 1 || quiet.result == nil {
@@ -86,20 +87,6 @@ func TestLimits_fitIntoAContainer(t *testing.T) {
 			t.Errorf("with a limit of %d: %d by default, %d if it is set", limit, got.Memory, set.Memory)
 		}
 	}
-}
-
-func FuzzBlock(f *testing.F) {
-	f.Add([]byte("\x01\x01a\x02\x05b"))
-	f.Add([]byte("\x01\xff\xff\xff\xff\xff\xff\xff\xff\xff\x01"))
-	f.Fuzz(func(t *testing.T, data []byte) {
-		size := 0
-		for frame := range (block{1, data}).frames() {
-			size += 2 + len(frame.Data)
-		}
-		if size > len(data) {
-			t.Errorf("%d bytes of frames in %d", size, len(data))
-		}
-	})
 }
 
 func FuzzUnsplit(f *testing.F) {
@@ -124,8 +111,8 @@ func FuzzUnsplit(f *testing.F) {
 func TestStore_oldRunsMakeRoomForNewResults(t *testing.T) {
 	for name, fill := range map[string]func(*store, *output){
 		"results": func(s *store, o *output) { s.finish(o, make([]byte, 5<<10)) },
-		"output":  func(s *store, o *output) { s.add(o, Stdout, make([]byte, 5<<10)); s.finish(o, nil) },
-		"running": func(s *store, o *output) { s.add(o, Stdout, make([]byte, 5<<10)) },
+		"output":  func(s *store, o *output) { s.add(o, runs.Stdout, make([]byte, 5<<10)); s.finish(o, nil) },
+		"running": func(s *store, o *output) { s.add(o, runs.Stdout, make([]byte, 5<<10)) },
 	} {
 		s := store{each: 1 << 20, total: 1 << 20}
 		late := s.open() // It is the oldest, and ends last.
@@ -150,17 +137,17 @@ func TestView_tailCountsLines(t *testing.T) {
 		s := store{each: 1 << 20, total: 1 << 30}
 		o, text := s.open(), ""
 		for _, piece := range rapid.SliceOf(rapid.StringMatching(`[ab\n]{1,5}`)).Draw(t, "frames") {
-			s.add(o, Stdout, []byte(piece))
+			s.add(o, runs.Stdout, []byte(piece))
 			text += piece
 		}
 		n := rapid.IntRange(0, 8).Draw(t, "lines")
 		lines := slices.Collect(strings.Lines(text))
 		want, got := strings.Join(lines[max(0, len(lines)-n):], ""), ""
-		c := View{Tail: new(uint64(n))}.cursor(o.last, slices.Values(o.blocks))
-		if c.at < o.last {
-			b, _ := o.read(c.at)
-			c.cutFirst(&b)
-			for f := range b.frames() {
+		c := runs.View{Tail: new(uint64(n))}.Cursor(o.last, slices.Values(o.blocks))
+		if c.At < o.last {
+			b, _ := o.read(c.At)
+			c.CutFirst(&b)
+			for f := range b.Frames() {
 				got += string(f.Data)
 			}
 		}

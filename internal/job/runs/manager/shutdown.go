@@ -1,4 +1,4 @@
-package runs
+package manager
 
 import (
 	"context"
@@ -7,6 +7,7 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
+	"github.com/tandem-actors/tandem/internal/job/runs"
 )
 
 const (
@@ -75,10 +76,10 @@ func (m *Manager) Stop(why error) {
 	var awaited []*run
 	for _, r := range m.all {
 		r.stop(why)
-		if r.Run.Group != "" || r.taken != nil && r.Run.Batch != (identity.UUID{}) { // Its end may let another run begin.
+		if r.Run.Group != "" || r.assignment != nil && r.Run.Batch != (identity.UUID{}) { // Its end may let another run begin.
 			awaited = append(awaited, r)
-		} else {
-			m.conclude(r, End{}, why) // Now, since the node may be gone before the work has ended.
+		} else if r.step(nodeStopped) {
+			m.conclude(r, runs.End{}, why) // Now, since the node may be gone before the work has ended.
 		}
 	}
 	readers := m.readers
@@ -92,12 +93,12 @@ func (m *Manager) Stop(why error) {
 	ending, stop := context.WithTimeout(context.Background(), groupTimeout)
 	defer stop()
 	m.await(ending, func() bool {
-		return !slices.ContainsFunc(awaited, func(r *run) bool { return m.all[r.id] == r && !r.Run.IsOver() })
+		return !slices.ContainsFunc(awaited, func(r *run) bool { return r.state == assigned || r.state == running })
 	})
 	m.mu.Lock()
 	for _, r := range awaited {
-		if r.Run.Group == "" && m.all[r.id] == r {
-			m.conclude(r, End{}, why)
+		if r.Run.Group == "" && r.step(nodeStopped) {
+			m.conclude(r, runs.End{}, why)
 		}
 	}
 	m.reportEnded()

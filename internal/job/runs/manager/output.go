@@ -1,91 +1,19 @@
-package runs
+package manager
 
 import (
 	"encoding/binary"
-	"iter"
 	"slices"
 	"sort"
 
-	"github.com/tandem-actors/tandem/internal/job"
+	"github.com/tandem-actors/tandem/internal/job/runs"
 )
-
-// A Kind says what the data of a frame is.
-type Kind byte
-
-// The kinds of frames.
-const (
-	Value  Kind = iota + 1 // A message of an endpoint, as JSON.
-	Stdout                 // Bytes of a program's standard output.
-	Stderr                 // Bytes of a program's standard error.
-)
-
-// A Frame is a piece of the output of a run.
-type Frame struct {
-	Seq  uint64 // The first one is 1.
-	Kind Kind
-	Data []byte
-}
-
-// Text returns the frame for people. A value becomes a line: a string as it is, other values as JSON.
-func (f Frame) Text() []byte {
-	if f.Kind != Value {
-		return f.Data
-	}
-	return job.Line(f.Data)
-}
-
-// A block holds frames in a row, each as its kind, its length and its data. Bytes of a block never
-// change, so readers share them.
-type block struct {
-	First uint64 // The number of its first frame.
-	Data  []byte
-}
 
 // blockSize is how many bytes of small frames share a block.
 const blockSize = 16 << 10
 
-// cut returns the first frame of b and the rest. ok is false if b has no whole frame.
-func (b block) cut() (f Frame, rest block, ok bool) {
-	if len(b.Data) == 0 {
-		return f, b, false
-	}
-	size, n := binary.Uvarint(b.Data[1:])
-	if n <= 0 || size > uint64(len(b.Data)-1-n) {
-		return f, b, false
-	}
-	data := b.Data[1+n:]
-	return Frame{b.First, Kind(b.Data[0]), data[:size:size]}, block{b.First + 1, data[size:]}, true
-}
-
-// appendFrame appends a frame to the data of a block.
-func appendFrame(to []byte, kind Kind, data []byte) []byte {
-	return append(binary.AppendUvarint(append(to, byte(kind)), uint64(len(data))), data...)
-}
-
-// after returns the frames of b whose numbers are higher than seq. Its Data is empty if there are none.
-func (b block) after(seq uint64) block {
-	for ok := true; ok; {
-		var rest block
-		if _, rest, ok = b.cut(); ok && b.First > seq {
-			return b
-		}
-		b = rest
-	}
-	return block{First: b.First}
-}
-
-// frames yields the frames of b.
-func (b block) frames() iter.Seq[Frame] {
-	return func(yield func(Frame) bool) {
-		for f, rest, ok := b.cut(); ok && yield(f); {
-			f, rest, ok = rest.cut()
-		}
-	}
-}
-
 // An output is what is kept of one run: its latest frames, and its result.
 type output struct {
-	blocks []block
+	blocks []runs.Block
 	last   uint64 // The number of the newest frame that there was.
 	result []byte
 	length int // Bytes in blocks.
@@ -96,13 +24,13 @@ type output struct {
 // read returns the frames that follow number after, up to the end of their block, and the number of the last of
 // them. If the next frames were dropped, b begins later. If all were, b is empty. after must be less than
 // o.last.
-func (o *output) read(after uint64) (b block, last uint64) {
+func (o *output) read(after uint64) (b runs.Block, last uint64) {
 	if len(o.blocks) == 0 {
-		return block{First: o.last + 1}, o.last
+		return runs.Block{First: o.last + 1}, o.last
 	}
 	// next is the block after the one with frame after+1. If that frame was dropped, the oldest block takes its place.
 	next := max(1, sort.Search(len(o.blocks), func(i int) bool { return o.blocks[i].First > after+1 }))
-	b = o.blocks[next-1].after(after)
+	b = o.blocks[next-1].After(after)
 	if next < len(o.blocks) {
 		return b, o.blocks[next].First - 1
 	}
@@ -131,13 +59,13 @@ func (s *store) remove(o *output) {
 }
 
 // add adds a copy of data to o, as its next frame.
-func (s *store) add(o *output, kind Kind, data []byte) {
+func (s *store) add(o *output, kind runs.Kind, data []byte) {
 	var room [1 + binary.MaxVarintLen64]byte
 	head := binary.AppendUvarint(append(room[:0], byte(kind)), uint64(len(data)))
 	size := len(head) + len(data)
 	o.last++
 	if len(o.blocks) == 0 || len(o.blocks[len(o.blocks)-1].Data)+size > blockSize {
-		o.blocks = append(o.blocks, block{First: o.last})
+		o.blocks = append(o.blocks, runs.Block{First: o.last})
 	}
 	b := &o.blocks[len(o.blocks)-1]
 	before := cap(b.Data)
@@ -212,6 +140,6 @@ func (s *store) drop(o *output) {
 	}
 	o.length -= len(o.blocks[0].Data)
 	s.count(o, -cap(o.blocks[0].Data))
-	o.blocks[0] = block{} // Let the garbage collector free the data.
+	o.blocks[0] = runs.Block{} // Let the garbage collector free the data.
 	o.blocks = o.blocks[1:]
 }

@@ -1,4 +1,4 @@
-package runs
+package manager
 
 import (
 	"context"
@@ -16,6 +16,7 @@ import (
 	"github.com/tandem-actors/tandem/clustertest"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job"
+	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/journal"
 	"github.com/tandem-actors/tandem/transport"
@@ -24,7 +25,7 @@ import (
 // A world has a node that works and keeps runs, and another for clients. Its time is virtual.
 type world struct {
 	*testing.T
-	Client
+	runs.Client
 	cluster *clustertest.Cluster
 	far     *cluster.Node
 	manager *Manager
@@ -79,9 +80,9 @@ var endpoints = []cluster.Endpoint{
 
 func inWorld(t *testing.T, limits Limits, f func(w *world)) {
 	clustertest.Test(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
-		w := &world{T: t, Client: Client{Node: c.Node("near")}, cluster: c, far: c.Node("far")}
+		w := &world{T: t, Client: runs.Client{Node: c.Node("near")}, cluster: c, far: c.Node("far")}
 		var err error
-		if w.manager, err = NewManager(w.far, limits, slog.New(slog.DiscardHandler)); err != nil {
+		if w.manager, err = New(w.far, limits, slog.New(slog.DiscardHandler)); err != nil {
 			t.Fatal(err)
 		}
 		defer w.manager.Wait()
@@ -98,7 +99,7 @@ func inWorld(t *testing.T, limits Limits, f func(w *world)) {
 func (w *world) as(name string) context.Context { return w.Node.As(w.Context(), name, identity.New()) }
 
 func (w *world) try(spec job.Spec) (journal.Run, error) {
-	return w.startOn(w.as("alice"), w.far.ID().Node, w.actor, spec)
+	return w.Start(w.as("alice"), w.actor, spec)
 }
 
 func (w *world) start(endpoint string, n int, unattended time.Duration) journal.Run {
@@ -111,11 +112,11 @@ func (w *world) start(endpoint string, n int, unattended time.Duration) journal.
 }
 
 // read stays attached for at most d, and returns the values that it got.
-func (w *world) read(run journal.Run, v View, d time.Duration) (values []string, end End) {
+func (w *world) read(run journal.Run, v runs.View, d time.Duration) (values []string, end runs.End) {
 	w.Helper()
 	ctx, stop := context.WithTimeout(w.Context(), d)
 	defer stop()
-	end, err := w.Attach(ctx, run, v, Reader{Frame: func(f Frame) error { values = append(values, string(f.Data)); return nil }})
+	end, err := w.Attach(ctx, run, v, runs.Reader{Frame: func(f runs.Frame) error { values = append(values, string(f.Data)); return nil }})
 	if err != nil && ctx.Err() == nil {
 		w.Fatal(err)
 	}
@@ -134,17 +135,17 @@ func TestAttach_losesAndRepeatsNothing(t *testing.T) {
 	inWorld(t, Limits{}, func(w *world) {
 		run := w.start("count", 9, 5*time.Second)
 		var all []string
-		var end End
+		var end runs.End
 		for end.Run.State == "" {
 			var some []string
-			some, end = w.read(run, View{After: uint64(len(all))}, 1300*time.Millisecond)
+			some, end = w.read(run, runs.View{After: uint64(len(all))}, 1300*time.Millisecond)
 			all = append(all, some...)
 			time.Sleep(2 * time.Second)
 		}
 		if strings.Join(all, "") != "123456789" || end.Run.State != journal.RunOK || string(end.Result) != "9" {
 			w.Errorf("got %v, then %+v", all, end)
 		}
-		if last, _ := w.read(run, View{Tail: new(uint64(2))}, time.Second); strings.Join(last, "") != "89" {
+		if last, _ := w.read(run, runs.View{Tail: new(uint64(2))}, time.Second); strings.Join(last, "") != "89" {
 			w.Errorf("the last two are %v", last)
 		}
 		if slices.ContainsFunc(w.far.Journal().Events(), func(e journal.Event) bool { return e.Wave != identity.UUID{} }) {
@@ -157,7 +158,7 @@ func TestRun_endsWhenUnattendedForItsTime(t *testing.T) {
 	inWorld(t, Limits{}, func(w *world) {
 		run := w.start("count", 1000, 30*time.Second)
 		time.Sleep(29 * time.Second)
-		w.read(run, View{}, time.Minute)
+		w.read(run, runs.View{}, time.Minute)
 		left := time.Now()
 		end, err := w.Await(w.Context(), run, time.Hour) // This is not attending.
 		if took := time.Since(left); err != nil || took.Round(time.Second) != 30*time.Second || end.Run.Verdict() != "canceled by far: nobody was attached for 30s" {
@@ -168,12 +169,12 @@ func TestRun_endsWhenUnattendedForItsTime(t *testing.T) {
 
 func TestRun_outlivesItsClientAndTheBroker(t *testing.T) {
 	inWorld(t, Limits{}, func(w *world) {
-		run := w.start("count", 1000, Forever)
+		run := w.start("count", 1000, runs.Forever)
 		w.cluster.Kill(w.Node)
 		w.cluster.Blip(15 * time.Second)
 		time.Sleep(20 * time.Second)
 		w.Node = w.cluster.Node("other")
-		if values, end := w.read(run, View{NoFollow: true}, time.Minute); len(values) < 19 || end.Run.IsOver() {
+		if values, end := w.read(run, runs.View{NoFollow: true}, time.Minute); len(values) < 19 || end.Run.IsOver() {
 			w.Errorf("%d values, %+v", len(values), end)
 		}
 		for _, name := range []string{"bob", "carol"} { // The first cancel counts.
@@ -187,7 +188,7 @@ func TestRun_outlivesItsClientAndTheBroker(t *testing.T) {
 func TestAttach_readerLearnsThatTheNodeHasDied(t *testing.T) {
 	inWorld(t, Limits{}, func(w *world) {
 		var killed time.Time
-		_, err := w.Attach(w.Context(), w.start("sleep", 1000, Forever), View{}, Reader{Attached: func(journal.Run) error {
+		_, err := w.Attach(w.Context(), w.start("sleep", 1000, runs.Forever), runs.View{}, runs.Reader{Attached: func(journal.Run) error {
 			w.cluster.Kill(w.far)
 			killed = time.Now()
 			return nil
@@ -201,7 +202,7 @@ func TestAttach_readerLearnsThatTheNodeHasDied(t *testing.T) {
 func TestAttach_slowReaderHoldsUpNobodyAndLearnsWhatItMissed(t *testing.T) {
 	inWorld(t, Limits{Output: 1 << 10}, func(w *world) {
 		const n = 10_000
-		run := w.start("burst", n, Forever)
+		run := w.start("burst", n, runs.Forever)
 		next := uint64(1)
 		gaps := 0
 		step := func(from, to uint64) error {
@@ -211,19 +212,19 @@ func TestAttach_slowReaderHoldsUpNobodyAndLearnsWhatItMissed(t *testing.T) {
 			next = to + 1
 			return nil
 		}
-		end, err := w.Attach(w.Context(), run, View{}, Reader{
+		end, err := w.Attach(w.Context(), run, runs.View{}, runs.Reader{
 			Attached: func(journal.Run) error {
 				time.Sleep(time.Minute)
 				w.is(run, "error: math@far: out of numbers")
 				return nil
 			},
-			Frame: func(f Frame) error { return step(f.Seq, f.Seq) },
+			Frame: func(f runs.Frame) error { return step(f.Seq, f.Seq) },
 			Gap:   step,
 		})
 		if err != nil || next != n+1 || end.Source != "math@far" {
 			w.Errorf("ends before number %d with %+v, %v", next, end, err)
 		}
-		if _, err := w.Attach(w.Context(), run, View{}, Reader{Gap: func(_, _ uint64) error { gaps++; return nil }}); err != nil || gaps != 1 {
+		if _, err := w.Attach(w.Context(), run, runs.View{}, runs.Reader{Gap: func(_, _ uint64) error { gaps++; return nil }}); err != nil || gaps != 1 {
 			w.Errorf("a late reader is told of %d gaps, %v", gaps, err)
 		}
 	})
@@ -244,11 +245,8 @@ func TestStart_refusedWorkIsNoRun(t *testing.T) {
 		if _, err := w.try(job.Spec{Endpoint: "sleep", Arg: make([]byte, 2<<10)}); !w.actor.Refused(err, cluster.ErrBusy) {
 			w.Errorf("a large argument: %v", err)
 		}
-		if _, err := w.startOn(w.as("alice"), w.Node.ID().Node, w.actor, job.Spec{}); !errors.Is(err, ErrNoManager) {
-			w.Errorf("on a node without a keeper: %v", err)
-		}
-		w.start("sleep", 100, Forever)
-		w.start("count", 100, Forever)
+		w.start("sleep", 100, runs.Forever)
+		w.start("count", 100, runs.Forever)
 		if _, err := w.try(job.Spec{Endpoint: "sleep", Arg: []byte("1")}); !w.actor.Refused(err, cluster.ErrBusy) || !strings.Contains(err.Error(), "limits.max_runs") {
 			w.Errorf("one too many: %v", err)
 		}
@@ -261,7 +259,7 @@ func TestStart_refusedWorkIsNoRun(t *testing.T) {
 func TestRun_endsAtItsTimeout(t *testing.T) {
 	inWorld(t, Limits{}, func(w *world) {
 		for _, endpoint := range []string{"count", "sleep"} {
-			run, err := w.try(job.Spec{Endpoint: endpoint, Arg: []byte("100"), Unattended: Forever, Timeout: 5 * time.Second})
+			run, err := w.try(job.Spec{Endpoint: endpoint, Arg: []byte("100"), Unattended: runs.Forever, Timeout: 5 * time.Second})
 			if err != nil {
 				w.Fatal(err)
 			}
@@ -275,7 +273,7 @@ func TestLongManager_forgetsEndedRunsByNumberAndAge(t *testing.T) {
 	testkit.LongOrRace(t)
 	inWorld(t, Limits{Runs: 2}, func(w *world) {
 		for range 3 {
-			w.start("count", 1, Forever)
+			w.start("count", 1, runs.Forever)
 			time.Sleep(time.Minute)
 		}
 		if n := len(w.manager.Runs()); n != 2 {
@@ -290,17 +288,17 @@ func TestLongManager_forgetsEndedRunsByNumberAndAge(t *testing.T) {
 
 func TestSend_reachesTheWorkUntilItsInputEnds(t *testing.T) {
 	inWorld(t, Limits{}, func(w *world) {
-		run := w.start("sum", 1, Forever)
+		run := w.start("sum", 1, runs.Forever)
 		for _, in := range []job.Input{{Value: []byte("20")}, {Value: []byte("300")}, {End: true}} {
 			if err := w.Send(w.Context(), run, in); err != nil {
 				w.Fatal(err)
 			}
 		}
-		if _, end := w.read(run, View{}, time.Minute); string(end.Result) != "321" {
+		if _, end := w.read(run, runs.View{}, time.Minute); string(end.Result) != "321" {
 			w.Errorf("ends with %+v", end)
 		}
-		for _, run := range []journal.Run{run, w.start("sleep", 100, Forever)} {
-			if err := w.Send(w.Context(), run, job.Input{Value: []byte("1")}); !errors.Is(err, ErrNoInput) {
+		for _, run := range []journal.Run{run, w.start("sleep", 100, runs.Forever)} {
+			if err := w.Send(w.Context(), run, job.Input{Value: []byte("1")}); !errors.Is(err, runs.ErrNoInput) {
 				w.Errorf("%s: %v", run.Endpoint, err)
 			}
 		}
@@ -310,7 +308,7 @@ func TestSend_reachesTheWorkUntilItsInputEnds(t *testing.T) {
 // A node that drains waits for its runs, lets readers attach, takes no new runs, and says at last why the rest ends.
 func TestManager_drainsWithItsNode(t *testing.T) {
 	inWorld(t, Limits{}, func(w *world) {
-		short, long := w.start("count", 10, Forever), w.start("count", 1000, Forever)
+		short, long := w.start("count", 10, runs.Forever), w.start("count", 1000, runs.Forever)
 		var wg sync.WaitGroup
 		defer wg.Wait()
 		wg.Go(func() {
@@ -325,7 +323,7 @@ func TestManager_drainsWithItsNode(t *testing.T) {
 		if _, err := w.try(job.Spec{Endpoint: "count", Arg: []byte("1")}); !w.actor.Refused(err, cluster.ErrDraining) {
 			w.Errorf("a new run: %v", err)
 		}
-		if _, end := w.read(long, View{}, time.Minute); end.Run.Verdict() != "canceled by far: its node was drained" {
+		if _, end := w.read(long, runs.View{}, time.Minute); end.Run.Verdict() != "canceled by far: its node was drained" {
 			w.Errorf("ends with %+v", end)
 		}
 	})
@@ -335,7 +333,7 @@ func TestManager_drainsWithItsNode(t *testing.T) {
 func TestManager_drainWaitsForUnreadResult(t *testing.T) {
 	for wait, want := range map[time.Duration]time.Duration{20 * time.Second: 20 * time.Second, time.Hour: keepUnread} {
 		inWorld(t, Limits{}, func(w *world) {
-			run, begun := w.start("fill", journal.MaxRecordResult, Forever), time.Now()
+			run, begun := w.start("fill", journal.MaxRecordResult, runs.Forever), time.Now()
 			defer time.AfterFunc(wait, func() { w.is(run, "ok") }).Stop()
 			if err := w.manager.Drain(w.Context()); err != nil || time.Since(begun).Round(10*time.Second) != want {
 				w.Errorf("the drain has taken %v, want %v; %v", time.Since(begun), want, err)
@@ -347,7 +345,7 @@ func TestManager_drainWaitsForUnreadResult(t *testing.T) {
 // No registrar of this cluster stores records, so even a small result exists only on the node.
 func TestManager_drainWaitsForResultThatNoRegistrarHas(t *testing.T) {
 	inWorld(t, Limits{}, func(w *world) {
-		run, begun := w.start("fill", 1, Forever), time.Now()
+		run, begun := w.start("fill", 1, runs.Forever), time.Now()
 		defer time.AfterFunc(20*time.Second, func() { w.is(run, "ok") }).Stop()
 		if err := w.manager.Drain(w.Context()); err != nil || time.Since(begun).Round(10*time.Second) != 20*time.Second {
 			w.Errorf("the drain has taken %v, and the result was read after 20s; %v", time.Since(begun), err)
@@ -362,34 +360,13 @@ func TestManager_listsNoFailureTextOfPrivateRun(t *testing.T) {
 		d.heard()
 		run := d.run
 		const text = "out of numbers"
-		if _, end := w.read(run, View{}, time.Minute); !strings.Contains(end.Run.Reason, text) {
+		if _, end := w.read(run, runs.View{}, time.Minute); !strings.Contains(end.Run.Reason, text) {
 			w.Errorf("a reader learns %q", end.Run.Verdict())
 		}
 		for _, list := range [][]journal.Run{w.manager.Runs(), w.manager.RunsWith([]identity.UUID{run.ID})} {
 			if len(list) != 1 || list[0].State != journal.RunFailed || strings.Contains(list[0].Reason, text) {
 				w.Errorf("the node lists %+v", list)
 			}
-		}
-	})
-}
-
-func TestSend_waitsWhileTheRunIsQueued(t *testing.T) {
-	inFarm(t, Limits{Runs: 1}, func(f *farm) {
-		w := &world{T: f.T, Client: f.Client, far: f.add("far").node}
-		p, err := w.far.Spawn(w.Context(), "math", endpoints...)
-		if err != nil {
-			w.Fatal(err)
-		}
-		w.actor = w.Node.Portal(p.ID())
-		w.start("sleep", 10, Forever)
-		run, err := w.Queue(w.as("alice"), "math", job.Spec{Endpoint: "sum", Arg: []byte("1"), Unattended: Forever})
-		for _, in := range []job.Input{{Value: []byte("20")}, {End: true}} {
-			if err == nil {
-				err = w.Send(w.Context(), run, in)
-			}
-		}
-		if _, end := w.read(run, View{}, time.Minute); err != nil || string(end.Result) != "21" {
-			w.Errorf("ends with %+v, %v", end, err)
 		}
 	})
 }
@@ -409,7 +386,7 @@ func TestStart_leavesNoWorkBehindItsDeadline(t *testing.T) {
 		n, err := cluster.Start(t.Context(), cluster.Config{Bus: bus})
 		must(err)
 		defer n.Close()
-		m, err := NewManager(n, Limits{}, slog.New(slog.DiscardHandler))
+		m, err := New(n, Limits{}, slog.New(slog.DiscardHandler))
 		must(err)
 		defer m.Wait()
 		defer m.Stop(errors.New("the test is over"))
@@ -418,10 +395,20 @@ func TestStart_leavesNoWorkBehindItsDeadline(t *testing.T) {
 
 		ctx, stop := context.WithTimeout(n.As(t.Context(), "alice", identity.New()), 100*time.Millisecond)
 		defer stop()
-		_, err = m.start(ctx, start{ID: identity.New(), Actor: p.ID(), Spec: job.Spec{Endpoint: "count", Arg: []byte("1000"), Unattended: Forever}})
+		_, err = m.start(ctx, runs.StartRequest{ID: identity.New(), Actor: p.ID(), Spec: job.Spec{Endpoint: "count", Arg: []byte("1000"), Unattended: runs.Forever}})
 		synctest.Wait()
 		if !errors.Is(err, context.DeadlineExceeded) || n.Stats().Tasks != 0 {
 			t.Errorf("the start returns %v, and %d tasks run", err, n.Stats().Tasks)
+		}
+	})
+}
+
+func TestStart_R7_acceptsARunOfABatchOnlyIfItIsListed(t *testing.T) {
+	t.Parallel()
+	inWorld(t, Limits{}, func(w *world) { // Its registrar lists no runs.
+		spec := job.Spec{Endpoint: "count", Arg: []byte("100"), Unattended: runs.Forever, Batch: identity.New()}
+		if _, err := w.try(spec); !errors.As(err, new(*runs.DoubtError)) {
+			w.Errorf("the start ends with %v", err)
 		}
 	})
 }

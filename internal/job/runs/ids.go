@@ -1,0 +1,108 @@
+package runs
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/hedge"
+	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+// This file is the registrar's end of the question of what an id means. resolve.go asks it.
+
+// idTopic has a timeout that is long enough to replace a connection to a frozen broker.
+var idTopic = Topic{Name: "ids", Slow: 250 * time.Millisecond, Timeout: 8 * time.Second}
+
+// maxLookups is how many such questions a registrar works on at a time. Further ones wait in its connection.
+const maxLookups = 512
+
+// An idQuestion asks for the runs and batches that have an id, or its last digits.
+type idQuestion struct {
+	ID         string `cbor:"1,keyasint"`
+	RunOwner   string `cbor:"2,keyasint,omitempty"` // If not empty, the runs of others do not count.
+	BatchOwner string `cbor:"3,keyasint,omitempty"` // The same for batches.
+}
+
+// An idAnswer has up to two runs, or else up to two batches.
+type idAnswer struct {
+	Runs    []journal.Run `cbor:"1,keyasint,omitempty"`
+	Batches []journal.Run `cbor:"2,keyasint,omitempty"` // The newest run of each.
+	Doubt   doubt         `cbor:"3,keyasint,omitempty"`
+	Why     string        `cbor:"4,keyasint,omitempty"` // The doubt, for people.
+}
+
+// A doubt says what an idAnswer may lack.
+type doubt uint8
+
+const (
+	certain    doubt = iota
+	incomplete       // A node is silent, or the store cannot tell. This often passes.
+	unanswered       // No registrar has answered.
+)
+
+// err returns the doubt of a as an error.
+func (a *idAnswer) err() error { return &refusalError{a.Why, cluster.ErrUnreachable} }
+
+// A BatchFinder returns up to two batches whose ids end with these digits, and why there may be others.
+type BatchFinder func(digits string) (ids []identity.UUID, doubt string)
+
+// ServeIDs tells nodes what ids mean, until stop is called.
+func ServeIDs(bus journal.Bus, realm string, list Lister, batches BatchFinder) (stop func(), err error) {
+	return hedge.Serve(bus, idTopic.Subject(realm), maxLookups, func(data []byte) []byte {
+		var q idQuestion
+		if queue.Unmarshal(data, &q) != nil || !journal.IsID(q.ID) {
+			return nil
+		}
+		ctx, stop := context.WithTimeout(context.Background(), idTopic.Timeout)
+		defer stop()
+		a, err := q.answer(ctx, list, batches)
+		if err != nil { // Another registrar may answer.
+			return nil
+		}
+		return queue.Marshal(a)
+	})
+}
+
+// answer answers q. It fails if list does.
+func (q *idQuestion) answer(ctx context.Context, list Lister, batches BatchFinder) (a idAnswer, err error) {
+	found, err := list(ctx, journal.RunQuery{ID: q.ID, By: q.RunOwner, Limit: 2})
+	a = answerOf(&found, q.ID)
+	if err != nil || len(a.Runs) > 0 {
+		return a, err
+	}
+	whole, isWhole := wholeID(q.ID)
+	ids, why := []identity.UUID{whole}, ""
+	if !isWhole {
+		ids, why = batches(q.ID)
+	}
+	if len(ids) > 1 && q.BatchOwner != "" {
+		if ids, err = OwnBatches(ctx, list, q.BatchOwner, q.ID); err != nil {
+			return a, err
+		}
+	}
+	for _, id := range ids {
+		if found, err = list(ctx, journal.RunQuery{Batch: id, By: q.BatchOwner, Limit: 1}); err != nil {
+			return a, err
+		}
+		a.Batches = append(a.Batches, found.Runs...)
+		why = cmp.Or(why, found.Doubt)
+	}
+	if a.Doubt == certain && len(a.Batches) == 0 && why != "" {
+		a.Doubt = incomplete
+		a.Why = fmt.Sprintf("%s was not found, but may be a batch: %s", q.ID, why)
+	}
+	return a, nil
+}
+
+// answerOf returns what the list of the runs with an id says.
+func answerOf(list *journal.RunList, id string) idAnswer {
+	if len(list.Runs) == 0 && list.Doubt != "" {
+		return idAnswer{Doubt: incomplete, Why: fmt.Sprintf("run %s was not found, but may exist: %s", id, list.Doubt)}
+	}
+	return idAnswer{Runs: list.Runs}
+}

@@ -1,0 +1,137 @@
+package manager
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"time"
+
+	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+// cancel cancels a run, and returns when its work has ended. If the node has returned the run, the result has no node.
+func (m *Manager) cancel(ctx context.Context, c runs.Cancellation) (journal.Run, error) {
+	r, err := m.findArriving(ctx, c.ID)
+	if err != nil {
+		return journal.Run{}, err
+	}
+	why := c.Cause(ctx)
+	r.stop(why)
+	err = m.awaitCanceled(ctx, r, why)
+	return m.snapshot(r), err
+}
+
+// awaitCanceled returns when r, which was canceled with why, has ended or was returned.
+func (m *Manager) awaitCanceled(ctx context.Context, r *run, why *cluster.Canceled) error {
+	if why.Kill && !errors.Is(context.Cause(r.ctx), why) { // Another cancel was first, or the timeout.
+		m.kill(ctx, r, why)
+	}
+	select {
+	case <-r.done: // The node gives up on work that takes longer than its grace.
+		return nil
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+}
+
+// kill ends the work of r without time to clean up. r has been canceled before, so its ctx cannot carry the kill.
+// Instead, the kill is sent to the run's id, with why as its cause.
+func (m *Manager) kill(ctx context.Context, r *run, why error) {
+	if state := m.snapshot(r); state.State == journal.RunRunning {
+		_, _ = m.node.CancelID(ctx, state.ID.String(), why) // If it fails, the earlier cancel still ends the work.
+	}
+}
+
+// cancelBatch cancels the runs of a batch on this node, and returns when they have ended.
+func (m *Manager) cancelBatch(ctx context.Context, b runs.BatchCancellation) (answer runs.BatchCanceled, err error) {
+	if b.Batch == (identity.UUID{}) {
+		return answer, fmt.Errorf("%w: a batch needs an id", cluster.ErrMisuse)
+	}
+	c := runs.Cancellation{Reason: b.Reason, Kill: b.Kill, Wave: cmp.Or(b.Wave, identity.New())}
+	isMeant := func(r *run) bool {
+		return r.Run.Batch == b.Batch && (b.Owner == "" || journal.IsOwnedBy(r.Run.By, b.Owner))
+	}
+	causes := make(map[*run]*cluster.Canceled)
+	stop := func(r *run) {
+		// A kill also counts the runs that are cleaning up after another cancel.
+		if earlier, ok := errors.AsType[*cluster.Canceled](context.Cause(r.ctx)); r.ctx.Err() == nil || b.Kill && ok && !earlier.Kill {
+			answer.Runs++
+		}
+		causes[r] = c.Cause(ctx)
+		r.stop(causes[r])
+	}
+	m.awaitRequest(ctx)
+	m.mu.Lock()
+	for _, r := range m.all {
+		if (r.state == assigned || !b.OnlyQueued && r.state == running) && isMeant(r) {
+			stop(r)
+		}
+	}
+	m.mu.Unlock()
+	for r, why := range causes {
+		if err := m.awaitCanceled(ctx, r, why); err != nil {
+			return answer, err
+		}
+	}
+	return answer, nil
+}
+
+const (
+	keepApplied    = 4 * time.Minute // How long a manager remembers a kept cancel at least.
+	catchUpTimeout = time.Second     // How long it waits for its kept cancels.
+)
+
+// TakeCancels implements [journal.CancelTaker].
+func (m *Manager) TakeCancels(cancels []journal.KeptCancel) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, c := range cancels {
+		// Each registrar sends it, and a repeat must not reach runs that were added since.
+		if m.applied[c.ID].IsZero() && m.stopped.Err() == nil {
+			m.apply(&c)
+		}
+		m.applied[c.ID] = time.Now()
+	}
+	maps.DeleteFunc(m.applied, func(_ identity.UUID, at time.Time) bool { return time.Since(at) > keepApplied })
+}
+
+// catchUp fetches the cancels that were kept for this node, before it takes queued runs. Otherwise an earlier cancel of a
+// batch would end the runs that were added since. No cancel is kept for a node that has just answered.
+func (m *Manager) catchUp(ctx context.Context) {
+	m.mu.Lock()
+	isRecent := time.Since(m.caughtUp) < catchUpTimeout
+	m.mu.Unlock()
+	if isRecent {
+		return
+	}
+	ctx, stop := context.WithTimeout(ctx, catchUpTimeout)
+	defer stop()
+	if m.node.Journal().Confirm(ctx) != nil { // The registrars also deliver the cancels by themselves.
+		return
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.caughtUp = time.Now()
+}
+
+// apply cancels the runs that c selects. m.mu is held.
+func (m *Manager) apply(c *journal.KeptCancel) {
+	request := runs.Cancellation{Reason: c.Reason, Kill: c.Kill, By: cmp.Or(c.By, m.node.ID()), Wave: cmp.Or(c.Wave, c.ID)}
+	why := request.Cause(m.stopped)
+	for _, r := range m.all {
+		if !c.Selects(&r.Run) || r.state == over {
+			continue
+		}
+		if r.ctx.Err() == nil {
+			r.isReplaced = c.Replaces
+		} else if why.Kill {
+			m.working.Go(func() { m.kill(m.stopped, r, why) })
+		}
+		r.stop(why)
+	}
+}

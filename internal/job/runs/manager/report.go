@@ -1,0 +1,132 @@
+package manager
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/job"
+	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+const (
+	flushTimeout = 2 * time.Second       // How long a node waits for registrars to store its records.
+	briefRun     = 20 * time.Millisecond // The begin of a shorter run from the queue is not reported.
+)
+
+// describe fills in what a new run r says about itself, except for its state.
+func (m *Manager) describe(r *run, s *runs.StartRequest, by string) {
+	r.id = s.ID
+	r.record = runs.RecordOf(s.ID, s.Actor, by, &s.Spec, r.private)
+	r.Run = r.record.Run
+	r.Run.Node = m.node.ID().Node
+	r.Run.Kept = true
+	r.Run.Summary = ""
+}
+
+// currentRecord returns the record of r, without what only its end has. The manager's lock is held.
+func (r *run) currentRecord() journal.RunRecord {
+	record := *r.record
+	record.Run = r.Run
+	record.Run.Summary = r.record.Run.Summary
+	return record
+}
+
+// report tells the registrars the present state of r. At its end, r.Result is still set. m.mu is held.
+func (m *Manager) report(r *run) {
+	record := r.currentRecord()
+	if r.state != over {
+		if r.first != nil {
+			*r.first = record
+		}
+		m.node.Journal().Report(record)
+		return
+	}
+	d := runs.DetailsOf(&r.End)
+	record.Frames = r.output.last
+	r.isRead = job.IsEmpty(r.Result) && record.Frames == 0
+	if r.private {
+		record.NoResult = !job.IsEmpty(r.Result)
+		d.Stack = ""
+		d.Message = ""
+		record.Run.Reason = r.publicReason()
+	} else {
+		record.Result, record.Output = r.Result, r.output.lastFrames()
+		r.fitsRecord = len(r.Result) <= journal.MaxRecordResult && record.Frames == uint64(len(record.Output)) && r.output.length <= journal.MaxRecordOutput
+	}
+	if d != (runs.Details{}) {
+		record.Details = d.Encode()
+	}
+	r.record = nil
+	if r.assignment != nil {
+		m.noteEnd(r.assignment, record)
+		return
+	}
+	m.node.Journal().Report(record)
+}
+
+// reportBegin is report for a run that has just begun. Of a run from the queue, registrars know the node already, so
+// they are spared a write if it ends at once. m.mu is held.
+func (m *Manager) reportBegin(r *run) {
+	if r.assignment == nil {
+		m.report(r)
+		return
+	}
+	time.AfterFunc(briefRun, func() {
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		if r.state != over {
+			m.report(r)
+		}
+	})
+}
+
+// publicReason returns the reason of r for the history. The text of a failure may quote arguments or standard error.
+func (r *run) publicReason() string {
+	if r.private && r.Run.State == journal.RunFailed && r.Exit == nil {
+		return "its pool keeps the details out of the history"
+	}
+	return r.Run.Reason
+}
+
+// listed returns the state of r for registrars, which store it if they have no record yet.
+func (r *run) listed() journal.Run {
+	listed := r.Run
+	listed.Reason = r.publicReason()
+	if r.state == assigned { // The entry of the queue has the request, and must stay in force.
+		listed.Moves = 0
+	}
+	return listed
+}
+
+// lastFrames returns the newest frames of o, at least as many as a record can hold.
+func (o *output) lastFrames() (frames []journal.RunFrame) {
+	first := len(o.blocks)
+	for size := 0; first > 0 && size < 2*journal.MaxRecordOutput; first-- {
+		size += len(o.blocks[first-1].Data)
+	}
+	for _, b := range o.blocks[first:] {
+		for f := range b.Frames() {
+			frames = append(frames, journal.RunFrame{Kind: byte(f.Kind), Data: f.Data})
+		}
+	}
+	return slices.Clip(frames[max(0, len(frames)-journal.MaxRecordFrames):])
+}
+
+// announce waits briefly until registrars list the new run r, so that its client finds it.
+//
+// A list decides whether a batch has ended, and where its cancel goes. So for a new run of a batch, announce waits for
+// half of the registrars. isListed is false if they have not answered.
+func (m *Manager) announce(ctx context.Context, r *run) (isListed bool) {
+	m.mu.Lock()
+	record := *r.first
+	r.first = nil
+	m.mu.Unlock()
+	if record.Run.Batch != (identity.UUID{}) {
+		return m.node.Journal().Confirm(ctx, record) == nil
+	}
+	m.node.Journal().Announce(ctx, record)
+	return true
+}
