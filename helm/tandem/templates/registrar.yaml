@@ -9,6 +9,7 @@
 {{- $volume := default dict .Values.registrar.persistence }}
 {{- $handover := include "tandem.handover" . }}
 {{- with lookup "apps/v1" "StatefulSet" .Release.Namespace $name }}
+{{- include "tandem.checkUpgrade" (list $ .) }}
 {{- if ne (empty .spec.volumeClaimTemplates) (not $volume.enabled) }}
 {{- $kubectl := printf "kubectl -n %s" $.Release.Namespace }}
 {{- fail (printf "registrar.persistence.enabled has changed, and Kubernetes cannot change the volumes of a StatefulSet. 1. Run `%s delete statefulset %s --cascade=orphan`, which leaves its pods running. 2. Repeat this upgrade, without --wait. 3. Run `%s delete pod %s-0`, wait until the new pod is ready, and go on with the next number." $kubectl $name $kubectl $name) }}
