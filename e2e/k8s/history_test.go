@@ -58,20 +58,33 @@ func TestUpgrade_keepsRunsAndHistory(t *testing.T) {
 	}
 }
 
-// addVolumes follows the steps of docs/kubernetes.md. values turn the volumes on.
-func (r *release) addVolumes(t *testing.T, values []string) {
+// sharedDir returns a directory for a hostPath volume.
+func sharedDir(t *testing.T) string {
 	t.Helper()
-	for i := range 3 {
-		name, dir := fmt.Sprint(r.namespace, "-", i), t.TempDir()
-		if err := os.Chmod(dir, 0o777); err != nil { // Kubernetes does not set the owner of such a volume.
-			t.Fatal(err)
-		}
+	dir := t.TempDir()
+	if err := os.Chmod(dir, 0o777); err != nil { // Kubernetes does not set the owner of such a volume.
+		t.Fatal(err)
+	}
+	return dir
+}
+
+// provideVolumes makes n volumes for the claims of registrars.
+func (r *release) provideVolumes(t *testing.T, n int) {
+	t.Helper()
+	for i := range n {
+		name, dir := fmt.Sprint(r.namespace, "-", i), sharedDir(t)
 		r.apply(t, fmt.Sprintf(volume, name, dir))
 		t.Cleanup(func() { r.kubectl(t, "delete", "persistentvolume", name, "--wait=false") })
 	}
 	t.Cleanup(func() { // Helm leaves the claims.
 		r.kubectl(t, "delete", "persistentvolumeclaims", "--all", "--wait=false")
 	})
+}
+
+// addVolumes follows the steps of docs/kubernetes.md. values turn the volumes on.
+func (r *release) addVolumes(t *testing.T, values []string) {
+	t.Helper()
+	r.provideVolumes(t, 3)
 	upgrade := []string{"upgrade", "tandem", chart, "--namespace=" + r.namespace, "--set=" + strings.Join(values, ",")}
 	if _, err := try("helm", upgrade...); !strings.Contains(fmt.Sprint(err), "--cascade=orphan") {
 		t.Fatalf("a plain upgrade must name the steps: %v", err)

@@ -1,6 +1,6 @@
 #!/bin/bash
 # Builds what the tests of this directory need, Kubernetes included, and runs them on
-# the rig. Arguments are those of `go test`. $EARLIER_BIN may name a directory with node,
+# the rig. Arguments are those of `go test`. $EARLIER_BIN may name a directory with tandem, node,
 # registrar and shim of the last release, which saves building them.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
@@ -44,14 +44,14 @@ if [ ! -e "$RIG/python.tar" ]; then
 fi
 
 # The chart and the commands of the last release, from which a test upgrades.
-release=8bfb7bc
+release=f15b9df9
 export EARLIER=$RIG/$release
 rm -rf "$EARLIER" && mkdir "$EARLIER"
 git archive $release | tar -x -C "$EARLIER"
 if [ -n "${EARLIER_BIN:-}" ]; then
-	mkdir "$EARLIER/bin" && cp "$EARLIER_BIN"/{node,registrar,shim} "$EARLIER/bin"
+	mkdir "$EARLIER/bin" && cp "$EARLIER_BIN"/{tandem,node,registrar,shim} "$EARLIER/bin"
 else
-	go build -C "$EARLIER" -trimpath -buildvcs=false -ldflags='-s -w' -o bin/ ./cmd/node ./cmd/registrar ./cmd/shim
+	go build -C "$EARLIER" -trimpath -buildvcs=false -ldflags='-s -w' -o bin/ "${product[@]}"
 fi
 
 go test -exec "$PWD/e2e/k8s/rig.sh run" -count=1 -v -timeout=40m "$@" ./e2e/k8s

@@ -5,7 +5,6 @@ package k8s_test
 import (
 	"errors"
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -17,7 +16,8 @@ const (
 	modelImage = "registry.example.com/model" // as in the manual, where it has the tag 1
 )
 
-// testValues go with those of the manual. The chart of the last release takes them, too.
+// testValues go with those of the manual. The chart of the last release takes them, too. The argument is the
+// directory for the ledgers of jobs.
 const testValues = `
 registrar: {replicas: 3}
 gateway: {service: {type: NodePort}}
@@ -25,6 +25,8 @@ nodes:
   default: {replicas: 2}
   model:
     env: [{name: LOAD_SECONDS, value: "1"}]
+    extraVolumes: [{name: ledgers, hostPath: {path: %q}}]
+    extraVolumeMounts: [{name: ledgers, mountPath: /ledgers}]
     config:
       pools:
         sh: {command: [sh, -c], protocol: lines, workers: 2}
@@ -35,45 +37,30 @@ var generates = question{
 	target: "model/generate", body: `{"prompt": "to be", "max_tokens": 10}`, want: `"outcome":"ok"`, interval: 200 * time.Millisecond,
 }
 
-// A cluster of the last release is upgraded under load, and then gets a worker that was built as the manual says.
+// A cluster of the last release, with three registrars and no volumes, is upgraded under load. Then it gets a worker that
+// was built as the manual says.
 func TestWorkers_ofOnesOwn(t *testing.T) {
-	b, earlier := newBuilder(t), os.Getenv("EARLIER")
-	earlierChart := earlier + "/helm/tandem"
-	earlierImage := "ghcr.io/tandem-actors/tandem:" + version(t, earlierChart)
-	b.build(t, modelImage+":1", manual(t, "dockerfile"), example)
-	b.build(t, earlierImage, "FROM "+b.base+"\nCOPY node registrar shim /bin/", earlier+"/bin") // They may need its libc.
-	// The last release said to copy node and shim.
-	b.build(t, modelImage+":0", "FROM "+b.base+"\nCOPY --from="+earlierImage+" /bin/node /bin/shim /bin/\n"+
-		"COPY model.py /app/\nRUN node worker helper python > /app/worker.py", example)
-
-	r := prepare(t)
-	values := manual(t, "yaml")
-	earlierValues := strings.NewReplacer(`tag: "1"`, `tag: "0"`, "command: [/bin/tandem]", "").Replace(values)
-	deploy := func(t *testing.T, chartDir string, texts ...string) {
-		t.Helper()
-		args := []string{"upgrade", "--install", "tandem", chartDir, "--namespace=" + r.namespace, "--wait", "--timeout=" + (2 * waitTimeout).String()}
-		for _, text := range append(texts, testValues) {
-			args = append(args, "--values="+file(t, text))
-		}
-		run(t, "helm", args...)
-	}
-	upgrade := func(tag string, texts ...string) func(*testing.T) {
+	r := prepareUpgrade(t)
+	values, earlierValues := manual(t, "yaml"), earlierWorkers(t)
+	change := func(tag string, texts ...string) func(*testing.T) {
 		return func(t *testing.T) {
-			r.request(t, generates, func() {
-				deploy(t, chart, texts...)
-				r.runs(t, map[string]int{"ghcr.io/tandem-actors/tandem:" + version(t, chart): 5, modelImage + ":" + tag: 2})
-				r.isWell(t)
+			r.queueRuns(t, func() {
+				r.request(t, generates, func() {
+					r.deploy(t, chart, texts...)
+					r.runs(t, map[string]int{currentImage(t): 5, modelImage + ":" + tag: 2})
+					r.isWell(t)
+				})
 			})
 		}
 	}
-	deploy(t, earlierChart, earlierValues)
-	r.runs(t, map[string]int{earlierImage: 5, modelImage + ":0": 2})
+	r.installEarlier(t)
+	r.runs(t, map[string]int{earlierImage(t): 5, modelImage + ":0": 2})
 	for _, step := range []struct {
 		name string
 		run  func(*testing.T)
 	}{
-		{"an upgrade with the same values fails no job", upgrade("0", earlierValues)},
-		{"a change to the image of the manual fails no job", upgrade("1", values, "nodes: {model: {config: {run_log_dir: /logs, state_dir: /state}}}")},
+		{"an upgrade with the same values fails no job", change("0", earlierValues)},
+		{"a change to the image of the manual fails no job", change("1", values, "nodes: {model: {config: {run_log_dir: /logs, state_dir: /state}}}")},
 		{"a run is canceled, and the worker stays", r.cancelRun},
 		{"a worker has a name and a home", r.lookAtAccount},
 	} {
