@@ -25,7 +25,7 @@ import (
 var (
 	fleetLight   = flag.Int("fleet.light", 0, "add so many nodes to those of TestLongFleet, all in the process of the test")
 	fleetIdle    = flag.Duration("fleet.idle", 6*time.Second, "how long the nodes of TestLongFleet are watched")
-	fleetEarlier = flag.String("fleet.earlier", "", "directory with the commands of an earlier release, for one registrar and every tenth node")
+	fleetEarlier = flag.String("fleet.earlier", "", "directory with the commands of the previous release, for one registrar and every tenth node")
 )
 
 // Many nodes with the ring join, and none is evicted while it lives. The test logs what they cost.

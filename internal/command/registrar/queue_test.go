@@ -12,6 +12,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/tandem-actors/tandem/discovery"
+	"github.com/tandem-actors/tandem/internal/base/release"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/registrar/daemon"
@@ -36,7 +38,7 @@ func TestCheck_reportsProblemsOfTheQueue(t *testing.T) {
 		"beside one":      {web.Problemf(http.StatusNotImplemented, "old-registrars", "none"), ""},
 	} {
 		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			var answer any = httpapi.Status{}
+			var answer any = httpapi.Status{Status: discovery.Status{Version: release.Version}}
 			if r.URL.Path == "/v1/queues" {
 				answer = c.answer
 			}

@@ -15,6 +15,7 @@ import (
 
 	"github.com/tandem-actors/tandem/discovery"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/release"
 	"github.com/tandem-actors/tandem/internal/registrar/httpapi"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 )
@@ -40,7 +41,7 @@ func TestCheck_showsWarningsAndFailsOnlyIfStrict(t *testing.T) {
 	t.Parallel()
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "application/json")
-		fmt.Fprint(w, `{"name":"r","voters_error":"set --voters","warnings":["set --voters"]}`)
+		fmt.Fprint(w, `{"name":"r","version":"0.4.0","voters_error":"set --voters","warnings":["set --voters"]}`)
 	}))
 	t.Cleanup(server.Close)
 	for flags, want := range map[string]string{
@@ -59,6 +60,15 @@ func TestCheck_showsWarningsAndFailsOnlyIfStrict(t *testing.T) {
 		if (err != nil) != strings.Contains(flags, "--strict") || !strings.Contains(out.String(), want) {
 			t.Errorf("check %s: got %q, %v; want %q", flags, &out, err, want)
 		}
+	}
+}
+
+func TestCheck_failsForARegistrarWithoutAVersion(t *testing.T) {
+	t.Parallel()
+	var s registrarHealth
+	s.describe(httpapi.Status{Status: discovery.Status{Name: "r"}}, nil, queueState{})
+	if want := release.TooOld("registrar r").Error(); s.Healthy || s.Reason != want {
+		t.Errorf("got %+v, want %q", s, want)
 	}
 }
 
@@ -84,6 +94,7 @@ func TestCheck_asksOnlyAboutUnnamedRegistrarsAndOnce(t *testing.T) {
 		s.ID = m.ID
 		s.Name = m.Name
 		s.Members = members
+		s.Version = release.Version
 		return s
 	}
 	var checkups atomic.Int64
@@ -93,7 +104,7 @@ func TestCheck_asksOnlyAboutUnnamedRegistrarsAndOnce(t *testing.T) {
 		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			var answer any = statusOf(m)
 			if strings.HasSuffix(r.URL.Path, "/checkup") {
-				if m.Name == "a" { // It is of an earlier release.
+				if m.Name == "a" { // It cannot ask the others.
 					web.Problemf(http.StatusNotFound, "no-operation", "no such operation").Write(w)
 					return
 				}

@@ -1,0 +1,95 @@
+//go:build unix
+
+package e2e_test
+
+import (
+	"flag"
+	"os"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/tandem-actors/tandem/internal/base/release"
+	"github.com/tandem-actors/tandem/internal/testkit"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+var refuseFrom = flag.String("refuse.from", "", "directory with the commands of the release 8bfb7bc, for TestLongTooOld")
+
+// refusedRelease returns the directory with the commands of a release that is too old for this one.
+func refusedRelease(t *testing.T) string {
+	t.Helper()
+	testkit.Long(t)
+	if *refuseFrom == "" {
+		t.Skip("needs the commands of the release 8bfb7bc: name their directory with -refuse.from")
+	}
+	return *refuseFrom
+}
+
+// awaitRefusal waits until registrar check fails for that process.
+func (c *queueCluster) awaitRefusal(process string) {
+	c.Helper()
+	askUntil(c.T, "a check that names "+process, func() bool {
+		out, _, code := run(c.T, nil, "registrar", "check", "--registrar", c.registrars[0].HTTP)
+		return code == 1 && strings.Contains(out, release.TooOld(process).Error())
+	})
+}
+
+func TestLongTooOld_clusterGetsNoNewProcess(t *testing.T) {
+	t.Parallel()
+	old := refusedRelease(t)
+	c := newQueueCluster(t, old, 3)
+	c.worker(old, "a", gatePool)
+	jobs := numbered("job", 3)
+	batch := c.queue(old, jobs, "gate")
+	c.registrars[2].stop(syscall.SIGTERM)
+	before, err := os.ReadFile(c.path("r2/history.db"))
+	c.check(err)
+	for _, args := range [][]string{append([]string{"registrar"}, serveArgs(c.args[2]...)...), {"node", "run"}, {"node", "exec", "gate", "--", "new"}} {
+		if _, errOut, code := run(t, c.env(), args[0], args[1:]...); code != 1 || !strings.Contains(errOut, release.Upgrade) {
+			t.Errorf("%q exits with %d: %s", args, code, errOut)
+		}
+	}
+	if after, err := os.ReadFile(c.path("r2/history.db")); !slices.Equal(after, before) {
+		t.Errorf("the new registrar has changed the history: %v", err)
+	}
+	c.awaitRefusal("registrar r0")
+	c.serve(old, 2)
+	c.write("go", "")
+	c.awaitCounts(batch, counts{journal.RunOK: len(jobs)})
+	c.wantOnce(jobs)
+}
+
+func TestLongTooOld_registrarDoesNotStopTheQueue(t *testing.T) {
+	t.Parallel()
+	old := refusedRelease(t)
+	c := newQueueCluster(t, bin, 1)
+	c.worker(bin, "a", gatePool)
+	stray := serveFrom(t, old, "--name", "stray", "--join", c.registrars[0].Gossip)
+	c.awaitRefusal("registrar stray at " + stray.Gossip)
+	jobs := numbered("job", 5)
+	batch := c.queue(bin, jobs, "gate")
+	c.registrars[0].stop(syscall.SIGTERM)
+	c.serveAll(bin)
+	c.write("go", "")
+	c.awaitCounts(batch, counts{journal.RunOK: len(jobs)})
+	c.wantOnce(jobs)
+}
+
+func TestLongTooOld_nodeFinishesItsRunsAndExits(t *testing.T) {
+	t.Parallel()
+	old := refusedRelease(t)
+	c := newQueueCluster(t, old, 1)
+	node := c.worker(old, "a", gatePool, "--drain-grace", "0")
+	jobs := numbered("job", 3)
+	batch := c.queue(old, jobs, "gate")
+	c.registrars[0].stop(syscall.SIGTERM)
+	c.serveAll(bin)
+	c.awaitRefusal("node a")
+	c.write("go", "")
+	node.prints(1, release.TooOld("node a").Error())
+	c.awaitCounts(batch, counts{journal.RunOK: len(jobs)})
+	c.wantOnce(jobs)
+	node.wait()
+}

@@ -1,0 +1,78 @@
+package compat_test
+
+import (
+	"bytes"
+	"context"
+	"strings"
+	"testing"
+	"testing/synctest"
+
+	"github.com/tandem-actors/tandem/discovery"
+	"github.com/tandem-actors/tandem/fault"
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/release"
+	"github.com/tandem-actors/tandem/internal/job/compat"
+	"github.com/tandem-actors/tandem/transport"
+)
+
+type busFunc func(ctx context.Context, subject string, data []byte) ([]byte, error)
+
+func (f busFunc) Request(ctx context.Context, subject string, data []byte) ([]byte, error) {
+	return f(ctx, subject, data)
+}
+
+func TestHasOldRegistrars_needsProof(t *testing.T) {
+	t.Parallel()
+	nobody, silence := fault.ErrUnreachable, context.DeadlineExceeded
+	for name, answers := range map[string]map[string][]error{
+		"old":                 {"queue": {nobody, nobody}, "list": {nil, nil}},
+		"current":             {"queue": {nil, nil}, "list": {nil, nil}},
+		"no dispatcher":       {"queue": {silence, silence}, "list": {nil, nil}},
+		"in a user's program": {"queue": {nobody, nobody}, "list": {nobody, nobody}},
+		"starting":            {"queue": {nobody, silence}, "list": {nil, nil}},
+		"stopping":            {"queue": {nobody, nobody}, "list": {nil, nobody}},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			bus := busFunc(func(_ context.Context, subject string, _ []byte) ([]byte, error) {
+				_, api, _ := strings.Cut(subject, ".api.")
+				err := answers[api][0]
+				answers[api] = answers[api][1:]
+				return nil, err
+			})
+			if got := compat.HasOldRegistrars(t.Context(), bus, ""); got != (name == "old") {
+				t.Errorf("%s: got %t", name, got)
+			}
+		})
+	}
+}
+
+func TestCallers_refusesOnlyANodeThatAnswersWithoutAVersion(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		bus := transport.NewMemory().Attach()
+		defer bus.Close()
+		node := identity.NodeID{Name: "alice", UUID: identity.New()}
+		current := compat.Callers{Bus: bus}
+		if err := current.Check(t.Context(), node); err != nil {
+			t.Errorf("without an answer: %v", err)
+		}
+		client, err := discovery.Join(t.Context(), discovery.ClientConfig{Bus: bus, Node: node})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer client.Close(t.Context())
+		if err := current.Check(t.Context(), node); err != nil {
+			t.Errorf("with a version: %v", err)
+		}
+		old := compat.Callers{Bus: busFunc(func(ctx context.Context, subject string, data []byte) ([]byte, error) {
+			const emptyText = 0x60 // In CBOR.
+			answer, err := bus.Request(ctx, subject, data)
+			return bytes.ReplaceAll(answer, append([]byte{emptyText + byte(len(release.Version))}, release.Version...), []byte{emptyText}), err
+		})}
+		for range 2 {
+			if err := old.Check(t.Context(), node); err == nil || !strings.Contains(err.Error(), "alice is of a release before") {
+				t.Errorf("without a version: %v", err)
+			}
+		}
+	})
+}
