@@ -7,6 +7,7 @@ import (
 
 	"github.com/danielgtaylor/huma/v2"
 
+	"github.com/tandem-actors/tandem/internal/base/release"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 )
@@ -30,7 +31,7 @@ func (g *Gateway) listQueues(ctx context.Context, _ *struct{}) (*output[Queues],
 	}
 	switch status, err := queue.ClientOf(n.Journal()).Look(ctx); {
 	case errors.Is(err, queue.ErrOld):
-		return nil, web.Problemf(http.StatusNotImplemented, "old-registrars", "%v", err).WithHint("GET /v1/runs?state=queued lists the runs that wait on nodes")
+		return nil, web.Problemf(http.StatusNotImplemented, "old-registrars", "%v", err).WithHint(release.Upgrade)
 	case err != nil:
 		return nil, web.Problemf(http.StatusServiceUnavailable, "no-dispatcher", "%v", err).WithRetry(2).WithHint("ask an operator to run registrar check")
 	default:

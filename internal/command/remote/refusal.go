@@ -1,6 +1,7 @@
 package remote
 
 import (
+	"github.com/tandem-actors/tandem/internal/base/release"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/job"
 )
@@ -49,7 +50,7 @@ func (e *execution) refused(code job.Code, mayHaveBegun bool, err error, h hints
 	case job.CodeNoQueue:
 		refusal, hint = Absent, "start a node of this release with: node run"
 	case job.CodeOldRegistrars:
-		refusal, hint = Denied, "nothing was queued; until then, leave out --priority, --group, and --jobs with -d"
+		refusal, hint = Denied, "nothing was queued; "+release.Upgrade
 	case job.CodeNoDispatcher:
 		refusal = Busy
 		exit = cli.Unreachable

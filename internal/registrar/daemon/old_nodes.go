@@ -33,13 +33,30 @@ const (
 func (r *registrar) refuseOldNodes(ctx context.Context) {
 	forEachNode(ctx, r.oldNodes.update(time.Now(), r.discovery.Nodes()), func(ctx context.Context, node identity.NodeID) {
 		r.oldNodes.record(node, r.kindOf(ctx, node.UUID))
+		if r.oldNodes.isStuck(node) && r.isIdle(ctx, node.UUID) {
+			_ = r.drainOld(ctx, node, nil) // Its own grace ends those runs. After an error, the next round asks again.
+		}
 	})
 	forEachNode(ctx, r.oldNodes.toDrain(), func(ctx context.Context, node identity.NodeID) {
-		request := drain.Request{By: "registrar " + r.cfg.Name, Reason: refusalOfNode(node), Grace: new(oldGrace)}
-		if _, err := r.drainer()(ctx, node, request); err == nil || errors.Is(err, cluster.ErrNotFound) {
+		if err := r.drainOld(ctx, node, new(oldGrace)); err == nil || errors.Is(err, cluster.ErrNotFound) {
 			r.oldNodes.record(node, refusedNode)
 		}
 	})
+}
+
+func (r *registrar) drainOld(ctx context.Context, node identity.NodeID, grace *time.Duration) error {
+	_, err := r.drainer()(ctx, node, drain.Request{By: "registrar " + r.cfg.Name, Reason: refusalOfNode(node), Grace: grace})
+	return err
+}
+
+// isIdle reports whether a node says that none of its runs and workers is at work.
+func (r *registrar) isIdle(ctx context.Context, node identity.UUID) bool {
+	runs, err := r.journal.RunsOf(ctx, node, journal.RunQuery{States: journal.RunRunning, Limit: 1}, nil)
+	if err != nil || len(runs.Runs) > 0 {
+		return false
+	}
+	pools, err := r.journal.Pools(ctx, node, "")
+	return err == nil && !slices.ContainsFunc(pools, func(p journal.PoolLoad) bool { return p.Busy > 0 })
 }
 
 // forEachNode calls f for all nodes, with a deadline, and waits for the calls.
@@ -88,6 +105,7 @@ const (
 // An oldNode is a process that has sent a heartbeat without a version.
 type oldNode struct {
 	kind                nodeKind
+	isDraining          bool
 	isOurs, isUp        bool
 	firstSeen, lastSeen time.Time
 	askAt               time.Time // When it is asked again, if it seems to be a user's program.
@@ -114,9 +132,10 @@ func (o *oldNodes) update(now time.Time, records []discovery.NodeRecord) (ask []
 			upgraded[record.Node.Name] = true
 		case record.LastSeen.IsZero(): // An old registrar may have passed it on without its version.
 		case o.byID[record.Node] == nil:
-			o.byID[record.Node] = &oldNode{firstSeen: now, lastSeen: now}
+			o.byID[record.Node] = &oldNode{firstSeen: now, lastSeen: now, isDraining: record.Draining}
 		default:
 			o.byID[record.Node].lastSeen = now
+			o.byID[record.Node].isDraining = record.Draining
 		}
 	}
 	for id, n := range o.byID {
@@ -124,7 +143,7 @@ func (o *oldNodes) update(now time.Time, records []discovery.NodeRecord) (ask []
 		switch {
 		case !n.isUp && (!n.isOurs || upgraded[id.Name] || now.Sub(n.lastSeen) >= namedFor):
 			delete(o.byID, id)
-		case !n.isUp, n.kind == refusedNode:
+		case !n.isUp, n.kind == refusedNode && !n.isDraining:
 		case n.kind != userProgram || !now.Before(n.askAt):
 			n.askAt = now.Add(now.Sub(n.firstSeen)) // Each pause is twice as long as the last.
 			ask = append(ask, id)
@@ -142,6 +161,15 @@ func (o *oldNodes) record(node identity.NodeID, kind nodeKind) {
 	n.isOurs = n.isOurs || kind >= nodeWithQueue
 }
 
+// isStuck reports whether a node drains with queued runs, as when it has got one just before. It no longer starts them,
+// and no node of this release takes them.
+func (o *oldNodes) isStuck(node identity.NodeID) bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	n := o.byID[node]
+	return n.isDraining && n.kind == nodeWithQueue
+}
+
 // toDrain returns the nodes to drain. There are none while any may have queued runs, because those exist only in its
 // memory, and may need the pools of the others.
 func (o *oldNodes) toDrain() (nodes []identity.NodeID) {
@@ -149,7 +177,7 @@ func (o *oldNodes) toDrain() (nodes []identity.NodeID) {
 	defer o.mu.Unlock()
 	for id, n := range o.byID {
 		switch {
-		case !n.isUp:
+		case !n.isUp, n.isDraining:
 		case n.kind == nodeWithQueue, n.kind == silentNode:
 			return nil
 		case n.kind == ownNode:
