@@ -37,7 +37,7 @@ func startShell(t *testing.T) (url string) {
 
 const seeJob = "see how the job ended with: node explain ID\n"
 
-var shortID = regexp.MustCompile(`explain [0-9a-f]{8}\n`)
+var shortID = regexp.MustCompile(`explain [0-9a-f]{8}\n(  link: .*\n)?`)
 
 func TestExec_aProgramBehavesAsIfItRanHere(t *testing.T) {
 	url := startShell(t)
