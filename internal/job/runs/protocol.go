@@ -141,7 +141,7 @@ type View struct {
 type Attachment struct {
 	ID   identity.UUID
 	View View
-	// The reader answers each offer with a message; see [Large]. Managers of release 0.4 need it set.
+	// The reader answers each offer with a message; see [Large]. Only readers before release 0.4 do not.
 	Paced bool `cbor:",omitempty"`
 }
 

@@ -23,8 +23,8 @@ type meaning struct {
 // briefSearch limits a search that only completes what is known already, so that it does not wait for silent nodes.
 const briefSearch = 1500 * time.Millisecond
 
-// resolve decides what the id of o stands for. A run comes first, because its manager reaches it also while it is queued
-// or moves. Then comes other work that runs or waits. A batch comes last: clients choose its id, so it must not hide
+// resolve decides what the id of o stands for. A run comes first, because its manager reaches it also while it is queued.
+// Then comes other work that runs or waits. A batch comes last: clients choose its id, so it must not hide
 // anything.
 func (c Client) resolve(ctx context.Context, o *Order) (meaning, error) {
 	if !journal.IsID(o.ID) {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/release"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -15,6 +16,9 @@ import (
 // attach sends the output of a run until its reader leaves. A reader leaves by ending its direction
 // of the stream, so that a reload of a page is not recorded as a cancel.
 func (m *Manager) attach(ctx context.Context, c *cluster.Child[journal.Run, cluster.None, runs.Update], a runs.Attachment) (none cluster.None, err error) {
+	if !a.Paced { // It would never answer the offer of a large message.
+		return none, release.TooOld("the command or gateway " + caller(ctx).Node.Name)
+	}
 	r, err := m.findArriving(ctx, a.ID)
 	if err != nil {
 		r = m.fromLog(a.ID)
@@ -96,11 +100,11 @@ func (s *sender) step(ctx context.Context) (wait <-chan struct{}, err error) {
 		s.pace.grant(size)
 		return s.answers, s.to.Send(ctx, runs.Update{Offer: size})
 	}
-	release, err := s.m.reserveCopy(ctx, size)
+	free, err := s.m.reserveCopy(ctx, size)
 	if err != nil {
 		return nil, err
 	}
-	defer release()
+	defer free()
 	s.m.complete(s.r.id, &next, logged)
 	s.at.CutFirst(&next.Frames)
 	if err := s.to.Send(ctx, next); err != nil || next.End == nil {

@@ -50,6 +50,9 @@ func (m *Manager) declareAll() {
 
 // submit checks a run against a live actor, and adds it to the queue in the name of the caller.
 func (m *Manager) submit(ctx context.Context, s runs.Submission) (run journal.Run, err error) {
+	if err := m.callers.Check(ctx, caller(ctx).Node); err != nil {
+		return run, err
+	}
 	if err := runs.CheckSpec(&s.Spec); err != nil {
 		return run, err
 	}

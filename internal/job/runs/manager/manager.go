@@ -15,6 +15,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/memlimit"
 	"github.com/tandem-actors/tandem/internal/job"
+	"github.com/tandem-actors/tandem/internal/job/compat"
 	"github.com/tandem-actors/tandem/internal/job/pool"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
@@ -32,6 +33,7 @@ const keepEnded = time.Hour
 type Manager struct {
 	node          *cluster.Node
 	dispatcher    *queue.Client
+	callers       compat.Callers
 	limits        Limits
 	log           *slog.Logger
 	logs          *runlog.Dir // nil if the node has no directory for logs.
@@ -110,6 +112,7 @@ func New(n *cluster.Node, limits Limits, log *slog.Logger, options ...Option) (*
 	m.pool = func(identity.UUID) *pool.Pool { return nil }
 	m.stopped, m.stop = context.WithCancel(context.Background())
 	m.dispatcher = queue.ClientOf(n.Journal())
+	m.callers.Bus, m.callers.Realm = m.dispatcher.Bus, m.dispatcher.Realm
 	m.taker = newTaker()
 	m.pools = make(map[string]queue.Pool)
 	m.standIns = make(map[queue.Selection]time.Time)
@@ -138,6 +141,9 @@ func New(n *cluster.Node, limits Limits, log *slog.Logger, options ...Option) (*
 
 // start starts a run, and returns when its actor has taken the work or has refused it.
 func (m *Manager) start(ctx context.Context, s runs.StartRequest) (journal.Run, error) {
+	if err := m.callers.Check(ctx, caller(ctx).Node); err != nil {
+		return journal.Run{}, err
+	}
 	r, err := m.admit(ctx, caller(ctx).Name, &s, nil)
 	if err != nil {
 		return journal.Run{}, err
