@@ -39,8 +39,6 @@ func ExplainBatch(err error) error {
 		return cli.Errorf(cli.Usage, hintAmbiguous, "%w", err)
 	case errors.Is(err, batches.ErrInvalid), errors.Is(err, batches.ErrNotQueued):
 		return cli.Errorf(cli.Usage, "", "%w", err)
-	case errors.Is(err, batches.ErrTooOld):
-		return cli.Errorf(cli.Failed, hintUpdate, "%w", err)
 	}
 	return ExplainRun(err)
 }

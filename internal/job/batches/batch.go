@@ -125,7 +125,6 @@ var (
 	ErrUnknown   = errors.New("no such batch")
 	ErrAmbiguous = errors.New("several batches may be meant")
 	ErrNotQueued = errors.New("the queue has no run of the batch")
-	ErrTooOld    = errors.New("the registrars are of an earlier release")
 	ErrNoDigits  = errors.New("lists cannot find a batch by its last digits; give its whole id")
 	ErrInvalid   = errors.New("the request is wrong")
 )
