@@ -3,26 +3,34 @@
 package e2e_test
 
 import (
+	"context"
+	"encoding/json"
 	"flag"
 	"fmt"
+	"io"
+	"maps"
+	"net/http"
 	"os"
 	"slices"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
+	"time"
 
+	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/journal"
 )
 
-var updateFrom = flag.String("update.from", "", "directory with the commands of the release 8bfb7bc, for TestLongUpdate")
+var updateFrom = flag.String("update.from", "", "directory with the commands of the release f15b9df9, for TestLongUpdate")
 
-// earlierRelease returns the directory with the commands of a release whose nodes keep queued runs.
+// earlierRelease returns the directory with the commands of the previous release.
 func earlierRelease(t *testing.T) string {
 	t.Helper()
 	testkit.Long(t)
 	if *updateFrom == "" {
-		t.Skip("needs the commands of the release 8bfb7bc: name their directory with -update.from")
+		t.Skip("needs the commands of the release f15b9df9: name their directory with -update.from")
 	}
 	return *updateFrom
 }
@@ -30,7 +38,8 @@ func earlierRelease(t *testing.T) string {
 // An update is a cluster of an earlier release in which runs wait.
 type update struct {
 	*queueCluster
-	nodes []*program
+	nodes   []*program
+	empties bool // Registrars lose their state directories, as pods without volumes do.
 }
 
 func (u *update) startNode(from string, i int) {
@@ -58,11 +67,19 @@ func (u *update) renew(i int) {
 
 func (u *update) replaceRegistrar(i int) {
 	u.Helper()
+	u.stopRegistrar(i)
+	u.serve(bin, i)
+	u.awaitRegistrars()
+}
+
+func (u *update) stopRegistrar(i int) {
+	u.Helper()
 	if code := u.registrars[i].stop(syscall.SIGTERM); code != 0 {
 		u.Errorf("the registrar r%d exits with %d", i, code)
 	}
-	u.serve(bin, i)
-	u.awaitRegistrars()
+	if u.empties {
+		u.check(os.RemoveAll(u.path(fmt.Sprint("r", i))))
+	}
 }
 
 func (u *update) replaceRegistrars() {
@@ -79,17 +96,6 @@ func (u *update) inTheOrderOfTheManual() {
 		u.drain(i)
 		u.renew(i)
 	}
-}
-
-// throughASpareNode replaces a lone node. That does not exit until a node without pools has taken its runs.
-func (u *update) throughASpareNode() {
-	u.replaceRegistrars()
-	u.drain(0)
-	u.nodes[0].prints(1, `queued runs wait for another node`)
-	spare, _ := u.gateway(bin, "spare")
-	u.nodes[0].wait()
-	spare.stop(syscall.SIGTERM)
-	u.renew(0)
 }
 
 // asAStatefulSet replaces a node and a registrar at a time.
@@ -124,13 +130,13 @@ func TestLongUpdate_keepsQueuedRuns(t *testing.T) {
 		replace           func(*update)
 	}{
 		{"in the order of the manual", 3, 2, (*update).inTheOrderOfTheManual},
-		{"with one node", 1, 1, (*update).throughASpareNode},
+		{"with one node", 1, 1, (*update).inTheOrderOfTheManual},
 		{"as a StatefulSet", 3, 3, (*update).asAStatefulSet},
 		{"as a Deployment", 3, 2, (*update).asADeployment},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
-			u := &update{newQueueCluster(t, old, tt.registrars), make([]*program, tt.nodes)}
+			u := &update{queueCluster: newQueueCluster(t, old, tt.registrars), nodes: make([]*program, tt.nodes)}
 			for i := range u.nodes {
 				u.startNode(old, i)
 			}
@@ -163,6 +169,145 @@ func TestLongUpdate_keepsQueuedRuns(t *testing.T) {
 			}
 		})
 	}
+}
+
+// quickPool notes the argument of each job in the ledger.
+const quickPool = `pools: {quick: {command: [sh, -c, 'echo $1 >>ledger', sh], dir: ., protocol: lines, workers: 2}}`
+
+// startQuick starts a job of quickPool whose argument is its key. Only one whose key ends with 0 is not queued.
+func startQuick(ctx context.Context, url, key string) (id identity.UUID, err error) {
+	r, err := http.NewRequestWithContext(ctx, "POST", url+"/v1/exec/quick", strings.NewReader(fmt.Sprintf(`{"args":[%q]}`, key)))
+	if err != nil {
+		return id, err
+	}
+	r.Header.Set("Idempotency-Key", key)
+	if strings.HasSuffix(key, "0") {
+		r.Header.Set("Prefer", "respond-async")
+	} else {
+		r.Header.Set("X-Tandem-Queue", "true")
+	}
+	resp, err := http.DefaultClient.Do(r)
+	if err != nil {
+		return id, err
+	}
+	defer resp.Body.Close()
+	text, _ := io.ReadAll(resp.Body)
+	var run struct{ ID identity.UUID }
+	if resp.StatusCode >= 300 || json.Unmarshal(text, &run) != nil {
+		return id, fmt.Errorf("start %s: %d %s", key, resp.StatusCode, text)
+	}
+	return run.ID, nil
+}
+
+// keepStarting starts jobs at each gateway until stop is called. That returns the runs that were accepted, by their keys.
+func (u *update) keepStarting(urls ...string) (stop func() map[string]identity.UUID) {
+	ctx, cancel := context.WithCancel(u.Context())
+	var mu sync.Mutex // Guards accepted.
+	accepted := make(map[string]identity.UUID)
+	var clients sync.WaitGroup
+	for client, url := range urls {
+		clients.Go(func() {
+			for i := 0; ctx.Err() == nil; i++ {
+				<-time.After(30 * time.Millisecond)
+				key := fmt.Sprint("key", client, "-", i)
+				id, err := startQuick(u.Context(), url, key)
+				if err != nil {
+					u.Log(err)
+					continue
+				}
+				mu.Lock()
+				accepted[key] = id
+				mu.Unlock()
+			}
+		})
+	}
+	u.Cleanup(clients.Wait)
+	return func() map[string]identity.UUID {
+		cancel()
+		clients.Wait()
+		return accepted
+	}
+}
+
+func TestLongUpdate_runsEachAcceptedRunOnce(t *testing.T) {
+	old := earlierRelease(t)
+	t.Parallel()
+	for name, tt := range map[string]struct {
+		registrars      int
+		empties, atOnce bool
+	}{
+		"one":                   {registrars: 1},
+		"three":                 {registrars: 3},
+		"three without volumes": {registrars: 3, empties: true},
+		"three at once":         {registrars: 3, atOnce: true},
+		"five without volumes":  {registrars: 5, empties: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			u := &update{queueCluster: newQueueCluster(t, old, tt.registrars), empties: tt.empties}
+			u.worker(old, "slow", gatePool)
+			u.worker(old, "quick", quickPool)
+			_, oldURL := u.gateway(old, "old")
+			_, newURL := u.gateway(bin, "new")
+			waiting := numbered("waiting", 20)
+			batch := u.queue(old, waiting, "gate")
+			stop := u.keepStarting(oldURL, newURL)
+			u.awaitBegun(30)
+			for i := range u.registrars {
+				if tt.atOnce {
+					u.stopRegistrar(i)
+					continue
+				}
+				u.replaceRegistrar(i)
+				u.awaitBegun(len(u.ledger()) + 30)
+				for _, r := range u.registrars { // Both releases give whole lists.
+					(&queueCluster{T: t, registrars: []*registrar{r}}).awaitCounts(batch, counts{"running": 1, "queued": 19})
+				}
+			}
+			if tt.atOnce {
+				u.serveAll(bin)
+				u.awaitBegun(len(u.ledger()) + 30)
+			}
+			accepted := stop()
+			for key, want := range accepted {
+				if got, err := startQuick(soon(t), newURL, key); got != want {
+					t.Errorf("a repeat of %s gets run %v, %v; want %v", key, got, err, want)
+				}
+			}
+			u.write("go", "")
+			u.awaitCounts(batch, counts{"ok": len(waiting)})
+			u.awaitEmpty("quick")
+			// A start that has failed may have run, too.
+			all := slices.Concat(waiting, slices.Collect(maps.Keys(accepted)), u.ledger())
+			u.wantOnce(slices.Compact(slices.Sorted(slices.Values(all))))
+			t.Logf("%d starts were accepted", len(accepted))
+		})
+	}
+}
+
+func TestLongUpdate_holdsWaitingRunsInARollback(t *testing.T) {
+	old := earlierRelease(t)
+	t.Parallel()
+	u := &update{queueCluster: newQueueCluster(t, bin, 3)}
+	u.worker(old, "work", gatePool)
+	jobs := numbered("job", 10)
+	batch := u.queue(old, jobs, "gate")
+	u.awaitCounts(batch, counts{"running": 1, "queued": 9})
+	for i := range u.registrars {
+		u.stopRegistrar(i)
+		u.serve(old, i)
+		(&queueCluster{T: t, registrars: u.registrars[i:]}).awaitCounts(batch, counts{"running": 1, "queued": 9})
+	}
+	if held := u.status("gate").Held; held != 9 {
+		t.Errorf("%d runs are on hold, want 9", held)
+	}
+	u.node(old, "queue", "release")
+	u.write("go", "")
+	u.awaitCounts(batch, counts{"ok": len(jobs)})
+	u.replaceRegistrars() // Their files still have the runs as waiting.
+	u.awaitEmpty("gate")
+	u.awaitCounts(batch, counts{"ok": len(jobs)})
+	u.wantOnce(jobs)
 }
 
 func TestLongUpdate_mixesReleases(t *testing.T) {

@@ -22,16 +22,16 @@ func TestGroupOf_countsARestartedRegistrarOnce(t *testing.T) {
 		members, missing members
 		want             string
 	}{
-		"its predecessor":           {4, members{b, c, member(1, "a", self.Addr, "")}, nil, `3 voters, 2 others, 0 old, apart ""`},
-		"one with a clock ahead":    {4, members{b, c, member(9, "a", self.Addr, "")}, nil, `3 voters, 2 others, 0 old, apart ""`},
-		"that of another":           {4, members{b, c, member(1, "b", b.Addr, "")}, nil, `3 voters, 2 others, 0 old, apart ""`},
-		"before Known has both":     {3, members{b, member(1, "b", b.Addr, "")}, members{c}, `3 voters, 1 others, 0 old, apart ""`},
-		"at another host":           {4, members{b, c, member(1, "a", "10.0.0.9:1", "")}, nil, `4 voters, 3 others, 0 old, apart "a"`},
-		"an old one with this name": {3, members{b, member(1, "a", "10.0.0.1:2", "")}, nil, `3 voters, 2 others, 1 old, apart "a"`},
+		"its predecessor":            {4, members{b, c, member(1, "a", self.Addr, "")}, nil, `3 voters, 2 others, apart ""`},
+		"one with a clock ahead":     {4, members{b, c, member(9, "a", self.Addr, "")}, nil, `3 voters, 2 others, apart ""`},
+		"that of another":            {4, members{b, c, member(1, "b", b.Addr, "")}, nil, `3 voters, 2 others, apart ""`},
+		"before Known has both":      {3, members{b, member(1, "b", b.Addr, "")}, members{c}, `3 voters, 1 others, apart ""`},
+		"at another host":            {4, members{b, c, member(1, "a", "10.0.0.9:1", "")}, nil, `4 voters, 3 others, apart "a"`},
+		"another one with this name": {3, members{b, member(1, "a", "10.0.0.1:2", "")}, nil, `3 voters, 2 others, apart "a"`},
 	} {
 		s := discovery.Status{ID: self.ID, Known: test.known, Members: append(test.members, self), Missing: test.missing}
 		g, name := groupOf(s), apart(s, &fakeBroker{linked: map[string]bool{"2": true, "3": true}})
-		if got := fmt.Sprintf("%d voters, %d others, %d old, apart %q", g.Size, len(g.Others), len(g.Unversioned), name); got != test.want {
+		if got := fmt.Sprintf("%d voters, %d others, apart %q", g.Size, len(g.Others), name); got != test.want {
 			t.Errorf("%s: %s, want %s", what, got, test.want)
 		}
 	}

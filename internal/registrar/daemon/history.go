@@ -3,7 +3,6 @@ package daemon
 import (
 	"bytes"
 	"cmp"
-	"net"
 	"slices"
 	"time"
 
@@ -42,7 +41,7 @@ func (r *registrar) startHistory() (err error) {
 		Database: database, Fail: func(err error) { r.failed <- err },
 		Store: store.Config{Dir: r.cfg.StateDir, Age: r.cfg.HistoryAge, Size: r.cfg.HistorySize, Logger: r.cfg.Logger},
 		Bus:   r.data, Realm: r.cfg.Realm, Self: history.Registrar{Name: r.cfg.Name, ID: r.discovery.Status().ID},
-		Nodes: r.nodes, Group: r.group, Witness: r.newWitness(), Actors: r.actors, QueueFor: r.cfg.QueueFor, IsTemporary: r.cfg.IsStateTemporary,
+		Nodes: r.nodes, Group: r.group, Witness: r.newWitness(), Actors: r.actors, QueueFor: r.cfg.QueueFor, IsTemporary: r.cfg.IsStateTemporary && database == nil,
 	})
 	r.beganIdle.Store(r.hasDefaultDir && !r.history.HasUnbegun())
 	r.journal, err = journal.Collect(journal.CollectorConfig{Bus: r.data, Realm: r.cfg.Realm, Logger: r.cfg.Logger, History: r.history})
@@ -72,7 +71,7 @@ func (r *registrar) group() history.Group {
 	isReady := r.isReady() == nil // First, so that the members are at least those that made it ready.
 	g, voters := groupOf(withoutOld(r.discovery.Status())), r.voters()
 	g.Size = max(g.Size, voters)
-	g.IsSet = voters > 0
+	g.Voters = voters
 	g.IsReady = isReady
 	if len(g.Others) > 0 {
 		r.hasMet.Store(true)
@@ -88,7 +87,9 @@ func (r *registrar) alone(g history.Group, age time.Duration) history.Group {
 	switch {
 	case len(r.cfg.Join) == 0:
 		// A default directory may be left from a larger cluster. That must not stop the queue for good.
-		g.IsSet = g.IsSet || r.hasDefaultDir && (r.beganIdle.Load() || age >= returnTimeout)
+		if r.hasDefaultDir && (r.beganIdle.Load() || age >= returnTimeout) {
+			g.Voters = max(g.Voters, 1)
+		}
 	case !r.hasDefaultDir || r.voters() != 1 || age < joinTimeout:
 		// The registrars that it should join may be a majority on the other side of a split.
 		g.Size = max(g.Size, 2)
@@ -108,9 +109,6 @@ func groupOf(s discovery.Status) history.Group {
 			replaced++
 		default:
 			g.Others = append(g.Others, history.Registrar{Name: m.Name, ID: m.ID})
-			if m.Version == "" && !mayHaveMoved(s, m) {
-				g.Unversioned = append(g.Unversioned, m.ID)
-			}
 		}
 	}
 	if replaced > 0 { // Known may not count a successor yet, so the addresses set a floor.
@@ -127,16 +125,6 @@ func groupOf(s discovery.Status) history.Group {
 func isReplaced(s discovery.Status, m discovery.Member) bool {
 	return slices.ContainsFunc(s.Members, func(next discovery.Member) bool {
 		return next.Addr == m.Addr && (next.ID == s.ID || isLater(next, m))
-	})
-}
-
-// mayHaveMoved reports whether a later registrar on another host has the name of m. Then m is probably dead, and has
-// had no time to name its version. It still counts.
-func mayHaveMoved(s discovery.Status, m discovery.Member) bool {
-	host, _, _ := net.SplitHostPort(m.Addr) // Gossip has only valid addresses.
-	return slices.ContainsFunc(s.Members, func(next discovery.Member) bool {
-		nextHost, _, _ := net.SplitHostPort(next.Addr)
-		return next.Name == m.Name && nextHost != host && isLater(next, m)
 	})
 }
 

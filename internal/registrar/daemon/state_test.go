@@ -65,12 +65,12 @@ func TestAlone_endsItsDoubt(t *testing.T) {
 		"one voter":           {Config{Join: join, Voters: 1}, joinTimeout, true},
 	} {
 		r := &registrar{cfg: c.cfg, hasDefaultDir: true}
-		g := r.alone(history.Group{Size: 1, IsSet: c.cfg.Voters > 0}, c.age)
-		if got := g.IsSet && g.Size == 1; got != c.want {
+		g := r.alone(history.Group{Size: 1, Voters: c.cfg.Voters}, c.age)
+		if got := g.Voters > 0 && g.Size == 1; got != c.want {
 			t.Errorf("%s: it goes on alone: %v, want %v", name, got, c.want)
 		}
 		r.hasDefaultDir = false
-		if g := r.alone(history.Group{Size: 1, IsSet: c.cfg.Voters > 0}, c.age); g.IsSet && g.Size == 1 {
+		if g := r.alone(history.Group{Size: 1, Voters: c.cfg.Voters}, c.age); g.Voters > 0 && g.Size == 1 {
 			t.Errorf("%s: it goes on alone with --state-dir", name)
 		}
 	}

@@ -56,7 +56,6 @@ func (s *session) end(e *store.Entry, how ending) {
 	r.Ended = s.now.UTC()
 	e.Waiting = nil
 	e.Restored = false
-	s.mustShow = true
 	s.decide(e)
 }
 
@@ -116,7 +115,6 @@ func (s *session) cancelOne(e *store.Entry, c *journal.KeptCancel) bool {
 		e = revise(e, queue.CancelMoves)
 		e.Waiting.Cancel = &journal.KeptCancel{ID: c.ID, Run: e.ID(), By: c.By, Reason: c.Reason, Kill: c.Kill, Wave: c.Wave}
 		s.decide(e)
-		s.mustShow = true
 		if a := s.assigned[e.ID()]; a != nil && a.cancel == nil {
 			a.cancel, a.sendAt = e.Waiting.Cancel, s.now.Add(queue.AnswerTimeout)
 		}
@@ -183,7 +181,6 @@ func (s *session) releaseOne(e *store.Entry) bool {
 	e = revise(e, 1)
 	e.Restored = false
 	e.Waiting.Released = true
-	s.mustShow = true
 	s.decide(e)
 	s.wait(e)
 	return true
@@ -195,11 +192,6 @@ func (s *session) sweepOf(key any) *sweep {
 		return s.sweeps[i]
 	}
 	return nil
-}
-
-// isSwept reports whether a sweep has yet to change the run with that id.
-func (s *session) isSwept(id identity.UUID) bool {
-	return slices.ContainsFunc(s.sweeps, func(w *sweep) bool { return slices.Contains(w.ids, id) })
 }
 
 // ready is always ready to receive.
@@ -256,7 +248,7 @@ func (s *session) sweep(calls []*call) {
 		c.answer.More = len(w.ids) > 0 || s.isEnding(w)
 		w.count = 0
 		c.answer.Ended, w.changed = w.changed, nil
-		w.touched, s.mustShow = s.now, true
+		w.touched = s.now
 		if !c.answer.More {
 			w.key = nil
 		}

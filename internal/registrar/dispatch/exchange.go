@@ -54,7 +54,7 @@ func (s *session) settle(x *queue.Exchange) (a queue.Answer) {
 		if record.Partial { // The node reports the rest in its own time.
 			e.Source = store.FromList
 		}
-		s.state(e)
+		s.decide(store.Merge(s.decisions[e.ID()], e))
 		s.finish(&record.Run)
 	}
 	for _, r := range x.Returned {

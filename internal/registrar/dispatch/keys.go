@@ -77,9 +77,6 @@ func (s *session) findEarlier(a *queue.Add) (_ queue.Answer, isFound bool) {
 	case holder == nil && !isSameStart(e.Record, &a.Record):
 		return refusal(queue.IDReused, "the id %v was used for another request; choose a new one", r.ID), true
 	}
-	if isQueued(e) && s.decisions[e.ID()] == nil { // It may be left from a commit that has failed.
-		s.state(e)
-	}
 	return queue.Answer{Run: publicRun(e), IsRepeat: true}, true
 }
 
@@ -105,7 +102,7 @@ func (s *session) claim(c *journal.Claim) queue.Answer {
 	case holder == nil:
 		s.holders[c.Key] = c
 	}
-	s.state(&store.Entry{Claim: c})
+	s.decide(&store.Entry{Claim: c})
 	return queue.Answer{}
 }
 

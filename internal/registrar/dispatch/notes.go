@@ -126,14 +126,13 @@ func (s *session) setBatch(b *order.Batch, c *queue.BatchChange) {
 func (s *session) upload(p *queue.Part) queue.Answer {
 	room, _ := s.cfg.Room()
 	switch {
-	case s.entries[p.ID] != nil: // It may be left from a commit that has failed.
-		s.state(s.entries[p.ID])
+	case s.entries[p.ID] != nil: // It is a repeat.
 	case p.ID == identity.UUID{} || len(p.Data) > queue.MaxPart:
 		return refusal(queue.Invalid, "a part needs an id, and may have %d bytes", queue.MaxPart)
 	case len(s.notes.loose) >= maxLoose || s.usage.total+int64(len(s.notes.loose)*queue.MaxPart) > room:
 		return refusal(queue.Full, "the queue has no room for a large request now; wait, or raise --history-size of the registrars")
 	default:
-		s.state(&store.Entry{Note: &store.Note{ID: p.ID, Kind: store.NotePart, Data: p.Data}})
+		s.decide(&store.Entry{Note: &store.Note{ID: p.ID, Kind: store.NotePart, Data: p.Data}})
 		s.notes.loose[p.ID] = s.now
 	}
 	return queue.Answer{}

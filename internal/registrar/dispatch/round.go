@@ -51,10 +51,8 @@ type round struct {
 	entries   map[identity.UUID]*store.Entry  // Those that were read or written; nil for an id that has none.
 	holders   map[journal.Hash]*journal.Claim // Likewise for keys.
 	admitsKey map[string]bool                 // Whether each owner has room for a further key.
-	facts     []*store.Entry
 	decisions map[identity.UUID]*store.Entry
 	decided   int                             // Bytes of the decisions.
-	mustShow  bool                            // Lists must show the decisions before the calls are answered.
 	notices   map[identity.UUID]*queue.Notice // By node.
 }
 
@@ -101,13 +99,10 @@ func (s *session) run(ctx context.Context, in *inbox) error {
 	defer timer.Stop()
 	for {
 		var calls []*call
-		var changed []identity.UUID
 		isDue := false
 		select {
 		case c := <-in.calls:
 			calls = in.gather(c)
-		case id := <-s.term.Changed():
-			changed = gather(s.term.Changed(), id)
 		case <-timer.C:
 			isDue = true
 		case <-s.unfinished():
@@ -119,7 +114,7 @@ func (s *session) run(ctx context.Context, in *inbox) error {
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}
-		if err := s.step(ctx, calls, changed, isDue); err != nil {
+		if err := s.step(ctx, calls, isDue); err != nil {
 			return err
 		}
 		if next, isSooner := s.nextChores(); isDue || isSooner {
@@ -139,22 +134,13 @@ func (in *inbox) gather(first *call) []*call {
 	return calls
 }
 
-// gather returns first, and some of the ids that wait in c.
-func gather(c <-chan identity.UUID, first identity.UUID) []identity.UUID {
-	ids := []identity.UUID{first}
-	for len(c) > 0 && len(ids) < roundRuns {
-		ids = append(ids, <-c)
-	}
-	return ids
-}
-
 // step does one round.
-func (s *session) step(ctx context.Context, calls []*call, changed []identity.UUID, isDue bool) error {
+func (s *session) step(ctx context.Context, calls []*call, isDue bool) error {
 	s.round = round{
 		now: time.Now(), entries: make(map[identity.UUID]*store.Entry), decisions: make(map[identity.UUID]*store.Entry),
 		notices: make(map[identity.UUID]*queue.Notice), holders: make(map[journal.Hash]*journal.Claim), admitsKey: make(map[string]bool),
 	}
-	named := slices.Clone(changed)
+	var named []identity.UUID
 	needsProof := false
 	for _, c := range calls {
 		named = c.appendIDs(named)
@@ -168,7 +154,6 @@ func (s *session) step(ctx context.Context, calls []*call, changed []identity.UU
 	if err := s.readKeys(ctx, calls); err != nil {
 		return err
 	}
-	s.adoptChanged(changed)
 	if isDue {
 		if err := s.doChores(ctx); err != nil {
 			return err
@@ -243,19 +228,6 @@ func (s *session) handle(c *call) {
 	}
 }
 
-// adoptChanged adds the entries that have reached the store without the session, unless it has them.
-func (s *session) adoptChanged(ids []identity.UUID) {
-	for _, id := range ids {
-		e := s.entries[id]
-		if e == nil || s.assigned[id] != nil {
-			continue
-		}
-		if e.Record == nil || !s.order.Has(orderOf(e)) && !s.isSwept(id) {
-			s.adopt(e)
-		}
-	}
-}
-
 // read adds the entries with those ids to the round.
 func (s *session) read(ctx context.Context, ids []identity.UUID) error {
 	ids = slices.DeleteFunc(ids, func(id identity.UUID) bool {
@@ -280,12 +252,6 @@ func (s *session) runAt(id identity.UUID) *store.Entry {
 	return nil
 }
 
-// state adds a fact to the round.
-func (s *session) state(e *store.Entry) {
-	s.entries[e.ID()] = e
-	s.facts = append(s.facts, e)
-}
-
 // decide adds a decision to the round. It takes the place of an earlier one about the same entry.
 func (s *session) decide(e *store.Entry) {
 	s.entries[e.ID()] = e
@@ -295,13 +261,10 @@ func (s *session) decide(e *store.Entry) {
 
 // commit commits the round. Even without changes, an answer needs the proof that the term is not over.
 func (s *session) commit(ctx context.Context, hasAnswers bool) error {
-	if !hasAnswers && len(s.facts)+len(s.decisions) == 0 {
+	if !hasAnswers && len(s.decisions) == 0 {
 		return nil
 	}
-	if err := s.term.Commit(ctx, s.facts, slices.Collect(maps.Values(s.decisions))); err != nil || !s.mustShow {
-		return err
-	}
-	return s.term.Commit(ctx, nil, nil)
+	return s.term.Commit(ctx, slices.Collect(maps.Values(s.decisions)))
 }
 
 // tell sends the answers and the notices of a round that is committed.

@@ -30,16 +30,8 @@ type Term interface {
 	AdmitsKey(ctx context.Context, owner string) error
 	// Commit stores entries. It returns nil only if they last, and no later term had begun when it was called. That
 	// also holds without entries, and then needs no disk.
-	//
-	// A fact may become visible although Commit fails. A decision is one of several changes that terms could make to
-	// the same version of a run. It becomes visible only if every later term will see it.
-	//
-	// Get shows both kinds at once. The lists of all registrars show facts at once, and decisions after the next Commit,
-	// or after a moment without one.
-	Commit(ctx context.Context, facts, decisions []*store.Entry) error
-	// Changed gets the ids of queued runs and notes that have reached the store in another way, such as the facts of a
-	// Commit that had failed. It may be nil.
-	Changed() <-chan identity.UUID
+	// After an error, either all later terms see all of the entries, or nobody sees any.
+	Commit(ctx context.Context, entries []*store.Entry) error
 	// Done is closed when the term is over.
 	Done() <-chan struct{}
 	// Close ends the term, so that another registrar need not wait for it.

@@ -34,7 +34,6 @@ type memoryStore struct {
 }
 
 func (m *memoryStore) Lead(ctx context.Context) (Term, error) { return m, ctx.Err() }
-func (*memoryStore) Changed() <-chan identity.UUID            { return nil }
 func (*memoryStore) Done() <-chan struct{}                    { return nil }
 func (*memoryStore) Close()                                   {}
 
@@ -77,10 +76,10 @@ func (m *memoryStore) AdmitsKey(context.Context, string) error {
 	return nil
 }
 
-func (m *memoryStore) Commit(_ context.Context, facts, decisions []*store.Entry) error {
+func (m *memoryStore) Commit(_ context.Context, entries []*store.Entry) error {
 	m.commits++
 	if m.fails != beforeWrite {
-		m.put(slices.Concat(facts, decisions)...)
+		m.put(entries...)
 	}
 	if m.fails != 0 {
 		m.fails = 0
@@ -148,7 +147,7 @@ func (w *world) newTerm() {
 }
 
 func (w *world) step(calls []*call, isDue bool) {
-	if w.session.step(w.Context(), calls, nil, isDue) != nil {
+	if w.session.step(w.Context(), calls, isDue) != nil {
 		w.newTerm()
 	}
 }

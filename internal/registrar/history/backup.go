@@ -5,6 +5,7 @@ import (
 	"io"
 
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
+	"github.com/tandem-actors/tandem/journal"
 )
 
 // afterBackup ends the reason of a lost run that is known only from a backup.
@@ -12,17 +13,14 @@ const afterBackup = "; it is known only from a backup, and may have begun or end
 
 // BackupDoubt returns why a backup may lack what other registrars have, or "".
 func (h *History) BackupDoubt() string {
-	switch doubt, status := h.doubt(), h.entries.Status(); {
-	case doubt != "":
-		return doubt
-	case h.database != nil:
-		return h.doubtOf(status.Failure)
+	f, _ := h.stored(journal.RunQuery{Limit: 1}, census{}) // The doubt has the error.
+	switch status := h.entries.Status(); {
 	case status.Lost > 0:
 		return "registrar " + h.cfg.Self.Name + " has lost records, and no copy has replaced them"
-	case h.cfg.Store.Dir != "" && !status.Lasts:
+	case f.Doubt == "" && h.cfg.Store.Dir != "" && !status.Lasts:
 		return "registrar " + h.cfg.Self.Name + " cannot use the history in its state directory"
 	}
-	return ""
+	return f.Doubt
 }
 
 // Backup writes a backup of the history, as [store.Store.Backup] does. doubt says why it may lack something, or is "".

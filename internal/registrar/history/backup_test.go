@@ -2,6 +2,9 @@ package history
 
 import (
 	"bytes"
+	"errors"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -25,20 +28,21 @@ func TestRestore_registrarsCopyInBothDirections(t *testing.T) {
 	t.Parallel()
 	inWorld(t, func(w *world) {
 		began, k := w.named("r1").Status().Oldest, w.node("n")
-		// Only the backup has this run. The others have copied all of the file of r0 before.
+		// Only the backup has this run.
 		saved := partial(journal.Run{ID: identity.New(), State: journal.RunOK, Ended: time.Now()}, store.FromReport)
 		k.run(journal.RunOK)
 		w.pass(3 * time.Second)
-		w.check(w.named("r0").store.Write(w.Context(), []*store.Entry{saved}))
 		dir := w.restored(w.named("r0"))
+		file := store.Open(store.Config{Dir: dir})
+		w.check(errors.Join(file.Write(w.Context(), entries(saved)), file.Close()))
 		w.named("r0").stop()
 		later := k.run(journal.RunOK)
 		w.pass(time.Minute)
 		k.kill()
 		r0 := w.registrar("r0", dir)
 		w.pass(5 * time.Second)
-		if r0.store.Get(later) == nil || w.named("r1").store.Get(saved.ID()) == nil {
-			w.Errorf("r0 has %v of the others, and r1 has %v of the backup", r0.store.Get(later), w.named("r1").store.Get(saved.ID()))
+		if !r0.has(later) || !w.named("r1").has(saved.ID()) {
+			w.Errorf("r0 has %v of the others, and r1 has %v of the backup", r0.has(later), w.named("r1").has(saved.ID()))
 		}
 		if got := r0.Status().Oldest; got.Sub(began).Abs() > time.Second {
 			w.Errorf("with the gap filled, r0 reaches back to %v, want %v", got, began)
@@ -83,9 +87,28 @@ func TestBackup_saysThatRecordsAreLost(t *testing.T) {
 		if b, err := store.CheckBackup(&backup); err != nil || b.Lost != 1 {
 			w.Errorf("the backup is %+v; %v", b, err)
 		}
-		w.check(r.store.Write(w.Context(), []*store.Entry{e}))
+		w.check(r.entries.Write(w.Context(), []*store.Entry{e}))
+		w.pass(time.Second)
 		if r.BackupDoubt() != "" {
 			w.Errorf("after the run was mended, its doubt is %q", r.BackupDoubt())
 		}
 	})
+}
+
+// withDamagedResult starts r0 alone, with a run whose result is damaged.
+func (w *world) withDamagedResult() (*registrar, *store.Entry) {
+	for _, name := range names {
+		w.named(name).stop()
+	}
+	w.size = 1
+	dir, run := w.TempDir(), journal.Run{ID: identity.New(), State: journal.RunOK}
+	r, e := w.registrar("r0", dir), &store.Entry{Record: &journal.RunRecord{Run: run, Result: []byte(`"needle"`)}, Source: store.FromReport}
+	w.check(r.entries.Write(w.Context(), []*store.Entry{e}))
+	r.stop()
+	file, err := os.ReadFile(filepath.Join(dir, store.FileName))
+	w.check(err)
+	w.check(os.WriteFile(filepath.Join(dir, store.FileName), bytes.ReplaceAll(file, []byte("needle"), []byte("noodle")), 0o600))
+	r = w.registrar("r0", dir)
+	w.pass(2 * time.Second)
+	return r, e
 }

@@ -2,7 +2,6 @@ package history
 
 import (
 	"context"
-	"crypto/sha256"
 	"log/slog"
 
 	"github.com/tandem-actors/tandem/identity"
@@ -44,15 +43,14 @@ func (h *History) giveReceipts() {
 }
 
 func (h *History) giveReceipt(r receiptRequest) {
-	group := h.peers.state()
-	isCaughtUp := h.hasAll(group) // Otherwise it may have lost cancels, and not copied them back yet.
-	// The id outlasts a restart, so that one file is not counted twice.
-	sum := sha256.Sum256(append(group.file[:], h.cfg.Self.Name...))
-	receipt := journal.Receipt{Registrar: identity.UUID(sum[:16]), Voters: group.voters}
+	if h.uncompared() != nil {
+		return
+	}
+	receipt := journal.Receipt{Registrar: h.cfg.Self.ID, Voters: 1} // It speaks for the store.
 	entries := entriesOf(r.report)
 	if !r.report.Quick {
 		h.entries.Put(entries, func(err error) {
-			if err == nil && isCaughtUp {
+			if err == nil {
 				r.send(receipt)
 			}
 		})
@@ -71,7 +69,7 @@ func (h *History) giveReceipt(r receiptRequest) {
 	}
 	var more bool
 	receipt.Cancels, more, err = h.entries.CancelsFor(h.done, r.from.UUID, journal.MaxCancels)
-	if err == nil && isCaughtUp && !more {
+	if err == nil && !more {
 		r.send(receipt)
 	}
 }

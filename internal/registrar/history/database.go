@@ -1,13 +1,17 @@
 package history
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
+	"time"
 
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/namespace"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/registrar/dispatch"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
@@ -17,8 +21,8 @@ import (
 // store with that of the oldest one that answers, and fails if they differ.
 
 const (
-	// databaseWorkers is how many claims, and how many receipts, wait for a database at a time.
-	databaseWorkers = 8
+	// comparePause is the time between comparisons, until the registrar has joined the others.
+	comparePause = 100 * time.Millisecond
 	// maxMismatches is how often two databases must differ. Registrars do not notice at the same moment that theirs has
 	// been replaced by a copy.
 	maxMismatches = 3
@@ -29,24 +33,43 @@ var ErrOtherStore = errors.New("all registrars of a cluster must have the same d
 
 var errOtherDatabase = errors.New("another database than this one")
 
-// answerOrigin answers every question of another registrar with the origin of the database. To a registrar with a file,
-// that is no valid answer, so it counts this one as silent.
-func (h *History) answerOrigin(_, reply string, _ []byte) {
-	if reply != "" {
-		_ = h.cfg.Bus.Publish(reply, "", store.Marshal(h.database.Origin())) // If it is lost, the registrar asks again.
+// subject returns where a registrar says which store it has. Nodes can neither publish nor subscribe there.
+func (h *History) subject(registrar identity.UUID) string {
+	return namespace.Of(cmp.Or(h.cfg.Realm, identity.DefaultRealm)) + "reg.history." + registrar.String()
+}
+
+// serveOrigin answers every question of another registrar with the origin of the database. The answer of a registrar
+// with a file is no text.
+func (h *History) serveOrigin() error {
+	stop, err := h.cfg.Bus.Subscribe(h.subject(h.cfg.Self.ID), "", func(_, reply string, _ []byte) {
+		if reply != "" {
+			_ = h.cfg.Bus.Publish(reply, "", store.Marshal(h.cfg.Database.Origin())) // If it is lost, the registrar asks again.
+		}
+	})
+	if err == nil {
+		h.serving = append(h.serving, stop)
 	}
+	return err
+}
+
+// uncompared returns an error while the registrar must not vote, give receipts or lead (B2).
+func (h *History) uncompared() error {
+	if h.isCompared.Load() {
+		return nil
+	}
+	return errors.New("it has not yet found that the other registrars have the same database")
 }
 
 // compareStores compares the stores until the history closes. One with a database decides nothing before it has.
 func (h *History) compareStores() {
 	var alike Registrar
-	for mismatches, pause := 0, catchUpWait; ; {
+	for mismatches, pause := 0, comparePause; ; {
 		group := h.cfg.Group()
 		switch err := h.compareWithOldest(group, &alike); {
 		case err == nil:
 			mismatches = 0
 			if group.IsReady {
-				h.allowDecisions()
+				h.isCompared.Store(true)
 				pause = watchEvery
 			}
 		case errors.Is(err, errOtherDatabase) && mismatches+1 < maxMismatches:
@@ -61,39 +84,31 @@ func (h *History) compareStores() {
 	}
 }
 
-// allowDecisions lets a registrar with a database vote, give receipts and lead.
-func (h *History) allowDecisions() {
-	if state := h.peers.state(); h.database != nil && !state.isCaughtUp {
-		state.isCaughtUp = true
-		h.peers.set(state)
-	}
-}
-
 // compareWithOldest returns how the store of the oldest registrar that answers differs from this one's, or nil. alike is
 // a registrar that is known to have the same.
 func (h *History) compareWithOldest(group Group, alike *Registrar) error {
-	older := slices.DeleteFunc(slices.Clone(group.Others), func(r Registrar) bool { return !isOlder(r.ID, h.cfg.Self.ID) })
+	older := slices.DeleteFunc(slices.Clone(group.Others), func(r Registrar) bool { return slices.Compare(r.ID[:], h.cfg.Self.ID[:]) >= 0 })
 	slices.SortFunc(older, func(a, b Registrar) int { return slices.Compare(a.ID[:], b.ID[:]) })
 	for _, r := range older {
 		if r == *alike {
 			return nil
 		}
 		ctx, stop := context.WithTimeout(h.done, longWait)
-		answer, err := h.cfg.Bus.Request(ctx, h.subject(r.ID), store.Marshal(peerQuestion{}))
+		answer, err := h.cfg.Bus.Request(ctx, h.subject(r.ID), store.Marshal(struct{}{}))
 		stop()
 		if err != nil {
 			continue
 		}
 		var origin string
 		switch hasDatabase := store.Unmarshal(answer, &origin) == nil; {
-		case hasDatabase && h.database == nil:
+		case hasDatabase && h.cfg.Database == nil:
 			return fmt.Errorf("registrar %s has a database, and this one has none", r.Name)
-		case !hasDatabase && h.database != nil:
+		case !hasDatabase && h.cfg.Database != nil:
 			return fmt.Errorf("this registrar has a database, and registrar %s has none", r.Name)
 		case !hasDatabase:
-		case origin == "" || h.database.Origin() == "":
+		case origin == "" || h.cfg.Database.Origin() == "":
 			continue
-		case origin != h.database.Origin():
+		case origin != h.cfg.Database.Origin():
 			return fmt.Errorf("registrar %s has %w", r.Name, errOtherDatabase)
 		}
 		*alike = r
@@ -102,23 +117,23 @@ func (h *History) compareWithOldest(group Group, alike *Registrar) error {
 	return nil
 }
 
-// A sharedQueue is the queue in the database of a history.
+// A sharedQueue is the queue in the store of a history.
 type sharedQueue struct{ h *History }
 
 // Lead implements [dispatch.Store].
 func (q sharedQueue) Lead(ctx context.Context) (dispatch.Term, error) {
-	for !q.h.peers.state().isCaughtUp {
-		if err := sleep.For(ctx, catchUpWait/4); err != nil {
+	for q.h.uncompared() != nil {
+		if err := sleep.For(ctx, comparePause/4); err != nil {
 			return nil, err
 		}
 	}
-	return q.h.database.Lead(ctx)
+	return q.h.entries.Lead(ctx)
 }
 
 // unmoved returns an error if a registrar with a database still has a file, whose runs and keys nobody sees.
 func (h *History) unmoved() error {
 	path := filepath.Join(h.cfg.Store.Dir, store.FileName)
-	if h.database == nil || h.cfg.Store.Dir == "" {
+	if h.cfg.Database == nil || h.cfg.Store.Dir == "" {
 		return nil
 	}
 	if _, err := os.Stat(path); err != nil {

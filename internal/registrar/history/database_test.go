@@ -3,7 +3,6 @@ package history
 import (
 	"context"
 	"errors"
-	"io"
 	"os"
 	"path/filepath"
 	"strings"
@@ -12,7 +11,6 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/registrar/dispatch"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/journal"
@@ -20,7 +18,7 @@ import (
 
 // A flakyDatabase has its entries in a file, and fails the reads that a test names. So time can be virtual.
 type flakyDatabase struct {
-	file
+	Store
 	origin string
 	fails  func(read string) bool
 }
@@ -41,7 +39,7 @@ func unless[T any](v T, failure error) (none T, _ error) {
 }
 
 func (d *flakyDatabase) Get(ctx context.Context, ids []identity.UUID, whole bool) ([]*store.Entry, error) {
-	found, _ := d.file.Get(ctx, ids, whole)
+	found, _ := d.Store.Get(ctx, ids, whole)
 	return unless(found, d.failure("get"))
 }
 
@@ -49,39 +47,41 @@ func (d *flakyDatabase) Runs(ctx context.Context, q journal.RunQuery, selects fu
 	if err := d.failure("runs"); err != nil {
 		return nil, false, err
 	}
-	return d.file.Runs(ctx, q, selects)
+	return d.Store.Runs(ctx, q, selects)
 }
 
 func (d *flakyDatabase) CancelsFor(ctx context.Context, node identity.UUID, limit int) (cancels []journal.KeptCancel, more bool, err error) {
 	if err := d.failure("cancels"); err != nil {
 		return nil, false, err
 	}
-	return d.file.CancelsFor(ctx, node, limit)
+	return d.Store.CancelsFor(ctx, node, limit)
 }
 
-func (d *flakyDatabase) Events(_ context.Context, id string, limit int) ([]*store.Entry, error) {
-	return unless(d.Store.Events(id, limit), d.failure("events"))
+func (d *flakyDatabase) Events(ctx context.Context, id string, limit int) ([]*store.Entry, error) {
+	found, _ := d.Store.Events(ctx, id, limit)
+	return unless(found, d.failure("events"))
 }
 
-func (d *flakyDatabase) Batches(_ context.Context, id string) ([]identity.UUID, error) {
-	return unless(d.Store.Batches(id), d.failure("batches"))
+func (d *flakyDatabase) Batches(ctx context.Context, id string) ([]identity.UUID, error) {
+	found, _ := d.Store.Batches(ctx, id)
+	return unless(found, d.failure("batches"))
 }
 
-func (d *flakyDatabase) Holder(_ context.Context, key journal.Hash) (*journal.Claim, error) {
-	return unless(d.holder(key, identity.UUID{}), d.failure("holder"))
+func (d *flakyDatabase) Holder(ctx context.Context, key journal.Hash) (*journal.Claim, error) {
+	found, _ := d.Store.Holder(ctx, key)
+	return unless(found, d.failure("holder"))
 }
 
-func (d *flakyDatabase) Claim(_ context.Context, c journal.Claim) (*journal.Claim, error) {
-	return unless(d.holder(c.Key, c.Run), d.failure("claim"))
+func (d *flakyDatabase) Write(ctx context.Context, entries []*store.Entry) error {
+	return errors.Join(d.Store.Write(ctx, entries), d.failure("write"))
 }
 
 func (d *flakyDatabase) Covers(context.Context, string) (oldest time.Time, isTrimmed bool, err error) {
 	return oldest, false, d.failure("covers")
 }
 
-func (d *flakyDatabase) Unsettled() error                          { return d.failure("settled") }
-func (d *flakyDatabase) Origin() string                            { return d.origin }
-func (*flakyDatabase) Lead(context.Context) (dispatch.Term, error) { return nil, io.EOF }
+func (d *flakyDatabase) Unsettled() error { return d.failure("settled") }
+func (d *flakyDatabase) Origin() string   { return d.origin }
 
 func TestDatabase_B1_aFailedReadDecidesNothing(t *testing.T) {
 	t.Parallel()
@@ -108,17 +108,18 @@ func TestDatabase_B1_aFailedReadDecidesNothing(t *testing.T) {
 			_, err := s.r.Output(s.Context(), journal.Run{ID: identity.New()})
 			return err == nil
 		},
-		"runs: cancel": func(s scene) bool { s.r.closeQueue = func() {}; return s.r.StandIn("abcdef12", "") == nil },
+		"runs: cancel": func(s scene) bool { return s.r.StandIn("abcdef12", "") == nil },
 		"events: all":  func(s scene) bool { _, doubt := s.r.Events("abcdef12"); return doubt == "" },
 		"batches: id":  func(s scene) bool { _, doubt := s.r.Batches("abcdef12"); return doubt == "" },
 		"holder: key":  func(s scene) bool { _, err := s.k.FindKey(s.Context(), journal.Hash{1}); return err == nil },
-		"claim: vote":  func(s scene) bool { _, won, _ := s.claim(s.k, 1); return won },
+		"write: vote":  func(s scene) bool { _, won, _ := s.claim(s.k, 1); return won },
 	} {
 		for _, fails := range []bool{false, true} {
 			synctest.Test(t, func(t *testing.T) {
 				w := newWorld(t, 3)
+				w.hasQueue = true
 				w.configure = func(cfg *Config) {
-					cfg.Database = &flakyDatabase{file: file{store.Open(store.Config{})}, fails: func(read string) bool { return fails && strings.HasPrefix(name, read+":") }}
+					cfg.Database = &flakyDatabase{Store: openFile(t), fails: func(read string) bool { return fails && strings.HasPrefix(name, read+":") }}
 				}
 				if got := answers(scene{w, w.registrar("r0", ""), w.node("worker")}); got == fails {
 					t.Errorf("%s: the read fails: %v; there is an answer: %v", name, fails, got)
@@ -133,7 +134,7 @@ func TestDatabase_leavesRunningWorkWithinReachWhileItIsDown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, 1)
 		w.configure = func(cfg *Config) {
-			cfg.Database = &flakyDatabase{file: file{store.Open(store.Config{})}, fails: func(string) bool { return true }}
+			cfg.Database = &flakyDatabase{Store: openFile(t), fails: func(string) bool { return true }}
 		}
 		r := w.registrar("r0", "")
 		run := w.node("worker").run(journal.RunRunning)
@@ -166,7 +167,7 @@ func TestDatabase_B2_theYoungerOfTwoStoresFails(t *testing.T) {
 				w.configure = func(cfg *Config) {
 					cfg.Fail = func(err error) { failed <- err }
 					if origin != none {
-						cfg.Database = &flakyDatabase{file: file{store.Open(store.Config{})}, origin: origin}
+						cfg.Database = &flakyDatabase{Store: openFile(t), origin: origin}
 					}
 				}
 				r := w.registrar(name, "")
@@ -188,9 +189,11 @@ func TestDatabase_B2_theYoungerOfTwoStoresFails(t *testing.T) {
 			}
 			ctx, stop := context.WithTimeout(t.Context(), time.Second)
 			defer stop()
-			_, err := r.queueStore().Lead(ctx)
+			_, err := sharedQueue{r.History}.Lead(ctx)
+			w.serveQueue([]*registrar{r})
+			w.pass(time.Second)
 			claim := newClaim(1)
-			for what, does := range map[string]bool{"leads": errors.Is(err, io.EOF), "votes": w.isInFavor(claim, askVote(r, claim)), "is ready": r.Ready() == nil} {
+			for what, does := range map[string]bool{"leads": err == nil, "votes": w.isInFavor(claim, askVote(r, claim)), "is ready": r.Ready() == nil} {
 				if does != (c.want == "") {
 					t.Errorf("%+v: it %s: %v", c, what, does)
 				}
@@ -202,7 +205,7 @@ func TestDatabase_B2_theYoungerOfTwoStoresFails(t *testing.T) {
 func TestStatus_namesAFileThatIsNotInTheDatabase(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	h := Open(Config{Store: store.Config{Dir: dir}, Database: &flakyDatabase{file: file{store.Open(store.Config{})}}})
+	h := Open(Config{Store: store.Config{Dir: dir}, Database: &flakyDatabase{Store: openFile(t)}})
 	defer h.Close()
 	testkit.Retry(t, func() error { return h.Status().Problem })
 	if err := os.WriteFile(filepath.Join(dir, store.FileName), nil, 0o600); err != nil {

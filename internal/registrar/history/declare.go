@@ -52,13 +52,11 @@ func (h *History) DeclareDead(name, by, reason string) (node identity.NodeID, lo
 	d := death{how: fmt.Sprintf("was declared dead by %s: %s", by, reason)}
 	h.deaths.mu.Lock()
 	defer h.deaths.mu.Unlock()
-	if lost, err = h.loseRunsOf(node.UUID, d); err == nil {
-		h.deaths.dead[node.UUID] = d // For the runs that it has offered, or was offered.
-	}
+	lost, err = h.loseRunsOf(node.UUID, d)
 	return node, lost, err
 }
 
-// busyNodes returns the nodes that have open runs, or may have.
+// busyNodes returns the nodes that have open runs.
 func (h *History) busyNodes() ([]identity.NodeID, error) {
 	busy, err := h.entries.BusyNodes(h.done)
 	if err != nil {
@@ -74,9 +72,5 @@ func (h *History) busyNodes() ([]identity.NodeID, error) {
 			nodes[e.Record.Run.Node] = true
 		}
 	}
-	offered, err := h.entries.Offered(h.done, maxOffers)
-	for _, e := range offered {
-		nodes[e.Record.Run.Node], nodes[e.Record.Run.To] = true, true
-	}
-	return slices.Collect(maps.Keys(nodes)), err
+	return slices.Collect(maps.Keys(nodes)), nil
 }

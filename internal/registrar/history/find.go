@@ -41,9 +41,8 @@ type search struct {
 	*History
 	q      journal.RunQuery
 	census census
-	found                // From the store and the other registrars.
-	others *consultation // Nil until they have been asked.
-	stale  string        // Why too few of them have answered, or "".
+	found
+	failure error // Of reading the store.
 
 	mu sync.Mutex // Guards said and census.nodes while several nodes are asked.
 	// said has what nodes have just said about runs. It has nil for a run that its node does not have.
@@ -66,13 +65,11 @@ func (s *search) list() {
 }
 
 // lookUp finds the runs of a query with an id. If the store has none, or one whose node lacks it, a report may be on its
-// way or have gone to other registrars only. Then it asks these, and the nodes.
+// way. Then it asks the nodes.
 func (s *search) lookUp() {
 	s.read()
 	isChanged := s.refresh()
 	if len(s.Entries) == 0 || slices.ContainsFunc(s.Entries, s.isMissing) {
-		var asking sync.WaitGroup
-		asking.Go(func() { s.fetchFromPeers(s.q.ID) })
 		s.askedNodes = true
 		nodes := s.census.where(node.mayKeep)
 		// The id is that of a running job. If the job is a run, the node that has started it keeps it.
@@ -80,7 +77,6 @@ func (s *search) lookUp() {
 			nodes = slices.DeleteFunc(nodes, func(id identity.NodeID) bool { return !slices.Contains(seen, id.UUID) })
 		}
 		s.askAll(nodes)
-		asking.Wait()
 		isChanged = true
 	}
 	if isChanged {
@@ -88,60 +84,26 @@ func (s *search) lookUp() {
 	}
 }
 
-// read reads the runs from the store, and adds what the other registrars have. Only the first call asks them.
+// read reads the runs from the store. Once that has failed, the answer has a doubt, and also the runs with the id that
+// nodes have named. So running work can be followed and canceled meanwhile.
 func (s *search) read() {
-	if s.database != nil {
-		s.readDatabase()
+	if s.failure == nil {
+		s.found, s.failure = s.stored(s.q, s.census)
+	}
+	if s.failure == nil {
 		return
 	}
-	own := s.stored(s.q, s.census)
-	if s.others == nil {
-		suffices := (*consultation).hasMajority
-		// The end of a run is final, so no other registrar can know better.
-		if len(own.Entries) == 1 && own.Entries[0].Record.Run.IsOver() && own.Entries[0].ID().String() == s.q.ID {
-			suffices = func(*consultation) bool { return true }
-		}
-		s.others = new(s.consult(peerQuestion{Runs: &s.q, Has: versionsOf(own.Entries...)}, own.isGood(), suffices))
-		if !suffices(s.others) {
-			s.stale = cmp.Or(own.Doubt, s.others.doubt())
-		}
-	}
-	s.found = combine(own, s.others.answers, s.q.Limit, s.store.Head, s.census.selector(&s.q))
-	s.keepEnds(own.Entries, s.Entries)
-	s.Doubt = s.stale
-	if s.More && len(s.Entries) == 0 { // The next page would have no place to begin.
-		s.Doubt = cmp.Or(s.Doubt, "the registrars are still copying from each other")
-	}
-}
-
-// readDatabase is read for a database. Once that has failed, the answer has a doubt, and the runs with the id that nodes
-// have named. So running work can be followed and canceled meanwhile.
-func (s *search) readDatabase() {
-	if s.stale == "" {
-		entries, more, err := s.database.Runs(s.done, s.q, s.census.selector(&s.q))
-		s.stale = s.doubtOf(err)
-		if err == nil {
-			s.found = s.coverage(s.q)
-			s.Entries, s.More = entries, more
-			return
-		}
-	}
-	s.found = found{Doubt: s.stale}
 	named := make(map[identity.UUID]*store.Entry)
+	for _, e := range s.Entries {
+		named[e.ID()] = e
+	}
 	for _, r := range s.said {
 		if r != nil && s.q.ID != "" && s.q.Selects(r) {
 			named[r.ID] = store.Merge(named[r.ID], partial(*r, store.FromList))
 		}
 	}
 	s.Entries = slices.SortedFunc(maps.Values(named), func(a, b *store.Entry) int { return slices.Compare(b.Record.Run.ID[:], a.Record.Run.ID[:]) })
-	s.Entries, s.More = s.Entries[:min(len(named), s.q.Limit)], len(named) > s.q.Limit
-}
-
-// stored returns the runs in the file that q selects.
-func (h *History) stored(q journal.RunQuery, c census) found {
-	f := h.describeFor(q)
-	f.Entries, f.More = h.store.Runs(q, c.selector(&q))
-	return f
+	s.Entries, s.More = s.Entries[:min(len(named), s.q.Limit)], s.More || len(named) > s.q.Limit
 }
 
 // selector returns the function that reports whether q selects the run of an entry.
@@ -227,6 +189,7 @@ func (c census) judge(e *store.Entry) journal.Run {
 		r.State, r.Reason = journal.RunLost, fmt.Sprintf("its node %v has died or was cut off%s", r.Node, afterBackup)
 	case r.State == journal.RunQueued:
 		r.State, r.Reason = journal.RunLost, fmt.Sprintf("never begun: its node %v has died or was cut off", r.Node)
+		r.NeverBegun = true
 	default:
 		r.State, r.Reason = journal.RunLost, fmt.Sprintf("its node %v has died or was cut off", r.Node)
 	}
@@ -236,7 +199,7 @@ func (c census) judge(e *store.Entry) journal.Run {
 // result returns the answer.
 func (s *search) result() journal.RunList {
 	list := journal.RunList{More: s.More, Oldest: s.Oldest.UTC(), Trimmed: s.Trimmed, Keepers: s.census.keepers()}
-	if s.database != nil && list.Oldest.IsZero() { // A list without it is from a registrar that keeps no history.
+	if list.Oldest.IsZero() { // A list without it is from a registrar that keeps no history.
 		list.Oldest = time.Now().UTC()
 	}
 	for _, e := range s.Entries {
@@ -252,8 +215,6 @@ func (s *search) result() journal.RunList {
 			r.Kept, r.Attached = now.Kept, now.Attached
 		case r.Stored && r.State == journal.RunQueued: // If its node lacks it, it is on its way there or back.
 			r.Kept = true
-		case isSaid && !r.IsOver() && r.To != identity.NodeID{}:
-			r.State, r.Reason = journal.RunUnknown, fmt.Sprintf("node %v has not answered since the run was handed to it", r.To)
 		case isSaid && !r.IsOver():
 			r.State, r.Reason = journal.RunUnknown, fmt.Sprintf("its node %v no longer has it, and has not said how it ended", r.Node)
 			s.noteForgotten(r.ID)
@@ -267,33 +228,33 @@ func (s *search) result() journal.RunList {
 		r.HideStdin()
 		list.Runs = append(list.Runs, r)
 	}
-	list.Doubt = cmp.Or(s.census.doubt, s.Doubt, s.silence(list.Runs))
+	list.Doubt = cmp.Or(s.census.doubt, s.Doubt)
+	if id, ok := s.silent(list.Runs); ok && list.Doubt == "" {
+		list.Doubt, list.Silent = fmt.Sprintf("node %v does not answer", id), id
+	}
 	return list
 }
 
-// silence names a silent node that matters for the answer, or returns "".
-func (s *search) silence(runs []journal.Run) string {
+// silent returns a silent node that matters for the answer.
+func (s *search) silent(runs []journal.Run) (_ identity.NodeID, ok bool) {
 	isBatch := s.q.Batch != identity.UUID{} // A node that confirms has no such run that the registrars lack.
 	for _, id := range s.census.where(func(n node) bool { return n.isSilent && n.mayKeep() && (!isBatch || !n.confirms) }) {
 		if s.q.ID == "" || s.askedNodes || slices.ContainsFunc(runs, func(r journal.Run) bool { return r.Node == id }) {
-			return fmt.Sprintf("node %v does not answer", id)
+			return id, true
 		}
 	}
-	return ""
+	return identity.NodeID{}, false
 }
 
 // Record implements [journal.Finder].
 func (h *History) Record(id identity.UUID) (_ *journal.RunRecord, doubt string) {
 	e, err := h.get(id, true)
-	if err != nil {
+	if err != nil && (e == nil || e.IsOpen()) { // An end is final.
 		return nil, h.doubtOf(err)
 	}
-	if h.database == nil && (e == nil || e.Source != store.FromReport || e.IsOpen() && h.isStale(e)) {
-		h.fetchFromPeers(id.String())
-		e = h.store.Get(id)
-	}
 	if e == nil || e.Record == nil {
-		return nil, h.coverage(journal.RunQuery{ID: id.String()}).Doubt
+		f, _ := h.stored(journal.RunQuery{ID: id.String(), Limit: 1}, census{}) // The doubt has the error.
+		return nil, f.Doubt
 	}
 	record := *e.Record
 	record.Run = h.census().judge(e)
@@ -305,12 +266,6 @@ func (h *History) Record(id identity.UUID) (_ *journal.RunRecord, doubt string) 
 // showSummary removes the tags that earlier releases have left in the summary of a Python function's run.
 func showSummary(r *journal.Run) { r.Summary = string(tagged.Summary([]byte(r.Summary))) }
 
-// isStale reports whether another registrar has a later version of the open run e.
-func (h *History) isStale(e *store.Entry) bool {
-	c := h.consult(peerQuestion{Has: versionsOf(e)}, h.describe().isGood(), (*consultation).hasMajority)
-	return slices.ContainsFunc(c.answers, func(f found) bool { return len(f.Later) > 0 })
-}
-
 // Output returns the end of the output of r: from its node if that has it, and otherwise from its record.
 func (h *History) Output(ctx context.Context, r journal.Run) ([]byte, error) {
 	if r.Kept {
@@ -320,7 +275,7 @@ func (h *History) Output(ctx context.Context, r journal.Run) ([]byte, error) {
 	switch {
 	case record != nil:
 		return record.Text(), nil
-	case doubt != "" && h.database != nil:
+	case doubt != "":
 		return nil, errors.New(doubt)
 	}
 	return nil, nil
@@ -334,16 +289,12 @@ const (
 	maxContexts   = 128  // How many contexts of a cancel show the steps that ended their processes.
 )
 
-// Events returns the stored events that explain an id, or the end of one. Some may appear twice. doubt says why they
-// could not be read.
+// Events returns the stored events that explain an id, or the end of one. Some may appear twice. doubt says why some
+// may be missing.
 func (h *History) Events(id string) (events []journal.Event, doubt string) {
 	entries, err := h.readEvents(id)
 	if err != nil {
-		return nil, "registrar " + h.cfg.Self.Name + " cannot read the stored events"
-	}
-	if len(entries) == 0 || !h.peers.state().isCurrent {
-		theirs := h.askPeers(peerQuestion{Events: id}, func(f found) bool { return len(f.Entries) > 0 })
-		entries = append(entries, theirs.Entries...)
+		doubt = "registrar " + h.cfg.Self.Name + " cannot read the stored events"
 	}
 	for _, e := range entries {
 		if e.Event != nil {
@@ -352,13 +303,7 @@ func (h *History) Events(id string) (events []journal.Event, doubt string) {
 			events = append(events, event)
 		}
 	}
-	return events, ""
-}
-
-// storedEvents is readEvents for a file.
-func (h *History) storedEvents(id string) []*store.Entry {
-	all, _ := h.readEvents(id) // Its reads do not fail.
-	return all
+	return events, doubt
 }
 
 // readEvents returns the events that name id, and then those of their cancels.
@@ -389,7 +334,6 @@ func (h *History) IsRunning(ctx context.Context, on identity.NodeID, id identity
 
 // Batches returns up to two batches whose ids end with id. doubt says why the store may lack others.
 func (h *History) Batches(id string) (batches []identity.UUID, doubt string) {
-	doubt = h.doubt() // This comes first, because the store may catch up during the search.
 	batches, err := h.entries.Batches(h.done, id)
-	return batches, cmp.Or(doubt, h.doubtOf(err))
+	return batches, h.doubtOf(cmp.Or(h.uncompared(), err))
 }

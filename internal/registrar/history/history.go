@@ -3,13 +3,13 @@ package history
 import (
 	"cmp"
 	"context"
-	"errors"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/registrar/history/election"
+	"github.com/tandem-actors/tandem/internal/registrar/history/replica"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -29,7 +29,7 @@ type Config struct {
 	Group func() Group
 	// Witness tells dead nodes from silent ones. If nil, no node is found dead.
 	Witness Witness
-	// Actors and QueueFor are those of [dispatch.Config]. If Actors is nil, the history keeps no queue.
+	// Actors and QueueFor are those of [dispatch.Config]. If Actors is nil, the history keeps no queue and no keys.
 	Actors   func(is func(identity.ActorID) bool) []identity.ActorID
 	QueueFor []string
 	// IsTemporary says that the directory of Store does not outlast the machine.
@@ -39,56 +39,46 @@ type Config struct {
 }
 
 // A Registrar has a name that outlasts restarts, and an id that does not.
-type Registrar struct {
-	Name string
-	ID   identity.UUID
-}
+type Registrar = replica.Registrar
 
 // A Group is what a registrar knows about the others.
-type Group struct {
-	Others  []Registrar // Those that are alive.
-	Size    int         // How many there are, with this one and the dead ones.
-	IsReady bool        // This one has joined them, and its NATS reaches theirs.
-	IsSet   bool        // An operator has said how many there should be.
-
-	// Unversioned has the ids of those among Others that have not named their version, as earlier releases never do.
-	Unversioned []identity.UUID
-}
+type Group = replica.Group
 
 // A History implements [journal.History] and [journal.Finder].
 type History struct {
 	cfg       Config
-	entries   Store // One of the next two. The other is nil.
-	store     *store.Store
-	database  Database
+	entries   Store
 	collector *journal.Collector
 	nodes     nodeTable
-	peers     peerTable
 	deaths    deathTable
 	ballots   chan ballot
 	receipts  chan receiptRequest
-	terms     *election.Member // Nil with a database.
 	log       *slog.Logger
+
+	serveStore func() error
+	storeReady func() error
+	isCompared atomic.Bool // See [History.uncompared].
 
 	done       context.Context
 	stop       context.CancelFunc
 	running    sync.WaitGroup
 	serving    []func() // Each ends a subscription.
 	closeQueue func()   // Nil without a queue.
-	closeTerms func()   // Nil with a database.
 }
 
 // Open opens the history, which then takes events and reports. The caller must close it.
 func Open(cfg Config) *History {
-	h := &History{cfg: cfg, database: cfg.Database, ballots: make(chan ballot, maxBallots)}
+	h := &History{cfg: cfg, ballots: make(chan ballot, maxBallots)}
 	h.log = cmp.Or(cfg.Store.Logger, slog.New(slog.DiscardHandler))
-	if h.database == nil {
-		h.store = store.Open(cfg.Store)
-		h.entries, h.terms = file{h.store}, h.newMember()
+	if cfg.Database == nil {
+		files := replica.Open(replica.Config{File: cfg.Store, Bus: cfg.Bus, Realm: cfg.Realm, Self: cfg.Self, Group: cfg.Group})
+		h.entries = files
+		h.serveStore, h.storeReady = files.Serve, files.Ready
 	} else {
-		h.entries = h.database
-		h.peers.set(groupState{others: []Registrar{}, voters: 1, isCurrent: true, isCaughtUp: cfg.Fail == nil})
+		h.entries = cfg.Database
+		h.serveStore, h.storeReady = h.serveOrigin, h.uncompared
 	}
+	h.isCompared.Store(cfg.Database == nil || cfg.Fail == nil) // A file decides nothing without a majority of files.
 	h.receipts = make(chan receiptRequest, maxReceipts)
 	h.deaths.silentSince, h.deaths.dead = make(map[identity.UUID]time.Time), make(map[identity.UUID]death)
 	h.deaths.wake, h.deaths.noted = make(chan struct{}, 1), make(chan identity.UUID, journal.MaxPage)
@@ -98,24 +88,22 @@ func Open(cfg Config) *History {
 	return h
 }
 
+// workers is how many claims, and how many receipts, wait for the store at a time.
+const workers = 32
+
 // Serve makes the history answer nodes and other registrars. c is the collector that feeds it.
 func (h *History) Serve(c *journal.Collector) error {
 	h.collector = c
-	answer := h.answerPeer
-	if h.database != nil {
-		answer = h.answerOrigin
-	}
-	stop, err := h.cfg.Bus.Subscribe(h.subject(h.cfg.Self.ID), "", answer)
-	if err != nil {
+	if err := h.serveStore(); err != nil {
 		return err
 	}
-	h.serving = append(h.serving, stop)
 	if h.cfg.Actors != nil { // First, because a registrar that lists runs and ignores the queue counts as old.
 		if err := h.serveQueue(); err != nil {
 			return err
 		}
 	}
-	if stop, err = c.ServeHistory(h); err != nil {
+	stop, err := c.ServeHistory(h)
+	if err != nil {
 		return err
 	}
 	h.serving = append(h.serving, stop)
@@ -124,19 +112,10 @@ func (h *History) Serve(c *journal.Collector) error {
 	if h.cfg.Fail != nil {
 		h.running.Go(h.compareStores)
 	}
-	if h.database != nil {
-		for range databaseWorkers {
-			h.running.Go(h.giveReceipts)
-			h.running.Go(h.countBallots)
-		}
-		return nil
+	for range workers {
+		h.running.Go(h.giveReceipts)
+		h.running.Go(h.passBallots)
 	}
-	if h.closeTerms, err = h.terms.Serve(); err != nil {
-		return err
-	}
-	h.running.Go(h.giveReceipts)
-	h.running.Go(h.copyFromPeers)
-	h.running.Go(h.countBallots)
 	return nil
 }
 
@@ -149,9 +128,6 @@ func (h *History) Close() error {
 	if h.closeQueue != nil { // After the lists, because clients take lists without a queue for an earlier release.
 		h.closeQueue()
 	}
-	if h.closeTerms != nil { // After the queue, which would warn that it has lost its term.
-		h.closeTerms()
-	}
 	h.running.Wait()
 	return h.entries.Close()
 }
@@ -160,29 +136,11 @@ func (h *History) Close() error {
 func (h *History) Status() store.Status {
 	status := h.entries.Status()
 	status.AddFault(h.unmoved())
-	if h.terms == nil {
-		return status
-	}
-	if isWarning, err := h.terms.Problem(); isWarning {
-		status.AddWarning(err)
-	} else {
-		status.AddFault(err)
-	}
 	return status
 }
 
-// Ready returns an error while the registrar copies much from the others. A rolling update must wait for that, or the
-// last copy could go before there is a new one.
-// It does not wait for a database, but only for the answer that the others have the same.
-func (h *History) Ready() error {
-	if h.database != nil && !h.peers.state().isCaughtUp {
-		return errors.New("it has not yet found that the other registrars have the same database")
-	}
-	if h.peers.state().isCopying {
-		return errors.New("it is copying the history from the other registrars")
-	}
-	return nil
-}
+// Ready returns an error while a rolling update must wait for this registrar. It does not wait for a store that is down.
+func (h *History) Ready() error { return h.storeReady() }
 
 // AddEvent implements [journal.History].
 func (h *History) AddEvent(e *journal.Event) {

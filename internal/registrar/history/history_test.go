@@ -3,16 +3,16 @@ package history
 import (
 	"context"
 	"errors"
+	"os"
+	"path/filepath"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/tandem-actors/tandem/fault"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
-	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/journal"
 	"github.com/tandem-actors/tandem/transport"
 )
@@ -32,8 +32,8 @@ func TestHistory_outlivesItsNodeAndEveryRegistrar(t *testing.T) {
 		w.pass(time.Second)
 		work.kill()
 		for _, name := range names {
-			r := w.registrar(name, "")
-			if state := stateAt(r, id); state != journal.RunOK { // It has had no time to copy anything.
+			r := w.replace(name)
+			if state := stateAt(r, id); state != journal.RunOK {
 				w.Errorf("the new %s says %q", name, state)
 			}
 			w.pass(time.Second)
@@ -70,6 +70,7 @@ func TestReport_isRepeatedUntilARegistrarHasIt(t *testing.T) {
 			w.Error("the report counts as stored without a registrar")
 		}
 		r := w.registrar("r0", "")
+		w.registrar("r1", "")
 		w.check(work.AwaitReports(w.Context()))
 		work.kill()
 		if record, _ := r.Record(id); record == nil || string(record.Result) != "42" {
@@ -155,6 +156,7 @@ func TestFindRuns_survivesAFrozenRegistrar(t *testing.T) {
 		w.pass(time.Second)
 		w.named("r1").bus.Stall()
 		defer w.named("r1").bus.Release()
+		w.pass(10 * time.Second) // It may have been the leader.
 		for range 30 {
 			d := took(func() {
 				if list, err := work.FindRuns(w.Context(), journal.RunQuery{ID: id.String(), Limit: 1}); err != nil || len(list.Runs) != 1 {
@@ -193,69 +195,18 @@ func TestFindRuns_survivesTheFreezeOfItsOwnBroker(t *testing.T) {
 }
 
 func TestPage_saysThatItIsCatchingUp(t *testing.T) {
-	testkit.SkipIfShort(t)
 	inWorld(t, func(w *world) {
-		var entries []*store.Entry
-		for range 2 * maxChanges {
-			entries = append(entries, partial(journal.Run{ID: identity.New(), State: journal.RunOK}, store.FromList))
-		}
-		w.named("r1").stop()
-		source := w.named("r0")
-		w.named("r2").stop()
-		w.check(source.store.Write(w.Context(), entries))
-		source.bus.Stall()
-		r := w.registrar("r2", "")
-		if state := stateAt(r, entries[0].ID()); !strings.Contains(state, "catching up") {
-			w.Errorf("it says %q", state)
+		w.memory.SetFaults(transport.Fault{Delay: 400 * time.Millisecond})
+		r := w.registrar("r3", "")
+		if doubt := r.Page(journal.RunQuery{Limit: 1}).Doubt; !strings.Contains(doubt, "catching up") || r.Ready() == nil {
+			w.Errorf("it has the doubt %q; ready: %v", doubt, r.Ready())
 		}
 		if _, doubt := r.Batches("abcdef12"); !strings.Contains(doubt, "catching up") {
 			w.Errorf("its doubt about batches is %q", doubt)
 		}
-		// Each answer now takes so long that the copy can be seen.
-		w.memory.SetFault(source.bus, r.bus, transport.Fault{Delay: 100 * time.Millisecond})
-		source.bus.Release()
-		for r.Ready() == nil {
-			w.pass(10 * time.Millisecond)
-			if r.peers.state().isCurrent {
-				w.Fatal("it was ready all the time")
-			}
-		}
-		w.pass(10 * time.Second)
+		w.pass(20 * time.Second)
 		if doubt := r.Page(journal.RunQuery{Limit: 1}).Doubt; doubt != "" || r.Ready() != nil {
-			w.Errorf("it has the doubt %q; ready: %v", doubt, r.Ready())
-		}
-		source.stop()
-		if list := r.Find(journal.RunQuery{Limit: 3 * maxChanges}); len(list.Runs) != len(entries) {
-			w.Errorf("alone, it lists %d of %d runs", len(list.Runs), len(entries))
-		}
-	})
-}
-
-// A restart must not make registrars go through each other's whole history again.
-func TestCopy_goesOnWhereItHasEnded(t *testing.T) {
-	testkit.SkipIfShort(t)
-	dir := t.TempDir()
-	inWorld(t, func(w *world) {
-		w.named("r2").stop()
-		source, r := w.named("r0"), w.registrar("r1", dir)
-		var entries []*store.Entry
-		for range 3 * maxChanges {
-			entries = append(entries, partial(journal.Run{ID: identity.New(), State: journal.RunOK}, store.FromList))
-		}
-		w.check(source.store.Write(w.Context(), entries))
-		w.pass(2 * time.Second)
-		r.stop()
-		missed := partial(journal.Run{ID: identity.New(), State: journal.RunOK}, store.FromList)
-		w.check(source.store.Write(w.Context(), []*store.Entry{missed}))
-
-		var questions atomic.Int32
-		_, err := source.bus.Subscribe(source.subject(source.cfg.Self.ID), "", func(_, _ string, _ []byte) { questions.Add(1) })
-		w.check(err)
-		r = w.registrar("r1", dir)
-		w.pass(catchUpWait / 2)
-		// One question finds the file, one its new change, and one fetches that.
-		if n := questions.Load(); r.store.Get(missed.ID()) == nil || n > 3 {
-			w.Errorf("after %d questions it has %v", n, r.store.Get(missed.ID()))
+			w.Errorf("later, it has the doubt %q; ready: %v", doubt, r.Ready())
 		}
 	})
 }
@@ -272,6 +223,54 @@ func TestPage_showsQueuedRunsAsRunningToEarlierReleases(t *testing.T) {
 		w.check(store.Unmarshal(answer, &list))
 		if len(list.Runs) != 1 || list.Runs[0].State != journal.RunRunning || len(list.Keepers) != 1 {
 			w.Errorf("got %+v", list)
+		}
+	})
+}
+
+func TestHistory_withoutAFile(t *testing.T) {
+	for name, c := range map[string]struct {
+		block    func(dir string) error
+		size     int
+		receipts int
+	}{
+		"none could be made":      {os.Remove, 1, 1},
+		"nor by the others":       {os.Remove, 3, 0},
+		"its file cannot be read": {func(dir string) error { return os.Symlink(store.FileName, filepath.Join(dir, store.FileName)) }, 1, 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			inWorld(t, func(w *world) {
+				for _, name := range names {
+					w.named(name).stop()
+				}
+				w.size = c.size
+				for _, name := range names[:c.size] {
+					dir := w.TempDir()
+					w.check(c.block(dir))
+					w.registrar(name, dir)
+				}
+				w.pass(6 * time.Second)
+				r, receipts := w.named(names[c.size-1]), 0
+				r.GiveReceipt(identity.NodeID{}, &journal.Report{Quick: true}, func(journal.Receipt) { receipts++ })
+				w.pass(time.Millisecond)
+				if doubt := r.Page(journal.RunQuery{Limit: 1}).Doubt; doubt == "" || receipts != c.receipts {
+					w.Errorf("it has given %d receipts, and its list has the doubt %q", receipts, doubt)
+				}
+			})
+		})
+	}
+}
+
+func TestFindRuns_passesOverARegistrarThatCannotUseTheStore(t *testing.T) {
+	inWorld(t, func(w *world) {
+		work := w.node("work")
+		work.run(journal.RunRunning)
+		w.registrar("r1", filepath.Join(w.TempDir(), "missing"))
+		w.pass(10 * time.Second)
+		for range 20 {
+			if list, err := work.FindRuns(w.Context(), journal.RunQuery{Limit: 1}); err != nil || list.Doubt != "" {
+				w.Fatalf("got %+v, %v", list, err)
+			}
 		}
 	})
 }

@@ -1,9 +1,12 @@
 package history
 
 import (
+	"context"
 	"errors"
+	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -11,81 +14,62 @@ import (
 // maxBallots is how many claims wait for a vote. Their nodes repeat further ones.
 const maxBallots = 4096
 
+// ballotTimeout is how long one of them waits.
+const ballotTimeout = 5 * time.Second
+
 // A ballot is a claim that waits for the vote of this registrar.
 type ballot struct {
-	claim journal.Claim
-	send  func(journal.Vote)
+	claim   journal.Claim
+	send    func(journal.Vote)
+	expires time.Time
 }
 
 // Vote implements [journal.History].
 func (h *History) Vote(c journal.Claim, send func(journal.Vote)) {
 	select {
-	case h.ballots <- ballot{c, send}:
+	case h.ballots <- ballot{c, send, time.Now().Add(ballotTimeout)}:
 	default:
 	}
 }
 
-// countBallots votes on one claim after the other, so that it never votes for two with one key. A database sees to
-// that itself.
-func (h *History) countBallots() {
+// passBallots passes one claim after the other to the dispatcher, until the history closes.
+func (h *History) passBallots() {
 	for {
 		select {
 		case b := <-h.ballots:
-			h.vote(b)
+			h.pass(b)
 		case <-h.done.Done():
 			return
 		}
 	}
 }
 
-// vote answers b, or leaves it to the node to repeat it.
-func (h *History) vote(b ballot) {
-	group := h.peers.state()
-	if group.voters == 0 { // The first round of copying is not over.
+// pass answers b with the decision of the dispatcher, as a majority of one. Without a decision, the node repeats it.
+func (h *History) pass(b ballot) {
+	ctx, stop := context.WithDeadline(h.done, b.expires)
+	defer stop()
+	if h.uncompared() != nil || ctx.Err() != nil {
 		return
 	}
-	isCaughtUp := h.hasAll(group)
-	v := journal.Vote{Attempt: b.claim.Attempt, Registrar: h.cfg.Self.ID, Voters: group.voters}
-	refuse := func(why error) {
-		v.Refuses = v.Attempt
-		v.Attempt = identity.UUID{}
-		v.Why = "registrar " + h.cfg.Self.Name + ": " + why.Error()
-		b.send(v)
+	v := journal.Vote{Attempt: b.claim.Attempt, Registrar: h.cfg.Self.ID, Voters: 1}
+	err := h.entries.Write(ctx, nil) // The node may just have released the key.
+	if err == nil {
+		v.Holder, err = (&queue.Client{Bus: h.cfg.Bus, Realm: h.cfg.Realm}).Claim(ctx, b.claim)
 	}
-	if h.database != nil {
-		if !isCaughtUp {
-			return
+	switch {
+	case queue.IsRefused(err, queue.NoRoomForKey):
+		v.Why = err.Error()
+	case errors.Is(err, store.ErrNotSaved): // Only a lone registrar says that.
+		if v.Holder = h.Holder(b.claim.Key); v.Holder == nil || v.Holder.Run == b.claim.Run {
+			v.Holder, v.Why = nil, h.doubtOf(store.ErrNotSaved)
 		}
-		// One vote decides. So a registrar that cannot reach the database is silent, and leaves the claim to the others.
-		var err error
-		if v.Holder, err = h.database.Claim(h.done, b.claim); err == nil {
-			b.send(v)
-		} else if errors.Is(err, store.ErrNoRoomForKey) {
-			refuse(err)
-		}
+	case err != nil:
 		return
 	}
-	if v.Holder = (file{h.store}).holder(b.claim.Key, b.claim.Run); v.Holder != nil {
-		b.send(v)
-		return
+	if v.Why != "" { // No node may take it for a vote in favor.
+		v.Refuses, v.Attempt = v.Attempt, identity.UUID{}
 	}
-	if err := h.store.Admits(&b.claim); err != nil {
-		refuse(err)
-		return
-	}
-	if !isCaughtUp { // It may have lost its earlier votes, and has not copied them back yet.
-		return
-	}
-	if group.voters > 1 && h.store.Predates(b.claim.Attempt) { // It has had another id then, and would count twice.
-		return
-	}
-	h.store.Put([]*store.Entry{{Claim: &b.claim}}, func(err error) {
-		if err == nil {
-			b.send(v)
-		} else if !errors.Is(err, store.ErrBusy) {
-			refuse(store.ErrNotSaved) // The error itself names a file, which is not for clients.
-		}
-	})
+	b.send(v)
 }
 
 // Holder implements [journal.Finder].

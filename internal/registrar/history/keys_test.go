@@ -3,12 +3,16 @@ package history
 import (
 	"errors"
 	"fmt"
+	"path/filepath"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/journal"
 	"github.com/tandem-actors/tandem/transport"
@@ -21,7 +25,7 @@ func (w *world) claim(k *keeper, key byte) (holder journal.Claim, won bool, err 
 	return holder, err == nil && holder.Run == run, err
 }
 
-func TestClaimKey_K2_hasOneWinner(t *testing.T) {
+func TestClaimKey_hasOneWinner(t *testing.T) {
 	for name, c := range map[string]struct {
 		fault  transport.Fault
 		frozen bool
@@ -79,8 +83,7 @@ func TestClaimKey_K7_holdsUntilItIsReleased(t *testing.T) {
 		}
 		// The next majority has none of the registrars that voted.
 		for _, name := range []string{"r2", "r1"} {
-			w.registrar(name, "")
-			w.pass(time.Second)
+			w.replace(name)
 		}
 		w.named("r0").stop()
 		if holder, _, err := w.claim(b, 1); err != nil || holder.Run != first.Run || holder.Started {
@@ -100,7 +103,7 @@ func TestClaimKey_K7_holdsUntilItIsReleased(t *testing.T) {
 	})
 }
 
-func TestClaimKey_K1_needsAMajority(t *testing.T) {
+func TestClaimKey_needsAMajority(t *testing.T) {
 	inWorld(t, func(w *world) {
 		gateway := w.node("gateway")
 		w.named("r1").stop()
@@ -109,7 +112,7 @@ func TestClaimKey_K1_needsAMajority(t *testing.T) {
 		if _, _, err := w.claim(gateway, 1); !errors.Is(err, journal.ErrNoMajority) {
 			w.Errorf("with one of three: %v", err)
 		}
-		w.registrar("r1", "")
+		w.replace("r1")
 		if _, won, err := w.claim(gateway, 1); !won {
 			w.Errorf("the claim that failed has kept the key: %v", err)
 		}
@@ -139,6 +142,75 @@ func TestNode_worksWithARegistrarWithoutHistory(t *testing.T) {
 		}
 		if _, _, err := w.claim(work, 1); !errors.Is(err, journal.ErrNoHistory) {
 			w.Errorf("a claim ends with %v", err)
+		}
+	})
+}
+
+func newClaim(key byte) journal.Claim {
+	return journal.Claim{Key: journal.Hash{key}, Run: identity.New(), Attempt: identity.New()}
+}
+
+// askVote gives r a claim. The channel gets the answer.
+func askVote(r *registrar, c journal.Claim) <-chan journal.Vote {
+	votes := make(chan journal.Vote, 1)
+	r.Vote(c, func(v journal.Vote) { votes <- v })
+	return votes
+}
+
+// isInFavor reports whether votes has one that a node of any release would count for c.
+func (w *world) isInFavor(c journal.Claim, votes <-chan journal.Vote) bool {
+	w.pass(time.Second)
+	select {
+	case v := <-votes:
+		return v.Attempt == c.Attempt && v.Holder == nil
+	default:
+		return false
+	}
+}
+
+func TestVote_K6_holdsAKeyForItsTime(t *testing.T) {
+	inWorld(t, func(w *world) {
+		gateway, almost := w.node("gateway"), store.KeyAge-20*time.Second
+		run := partial(journal.Run{ID: identity.New(), State: journal.RunOK}, store.FromReport)
+		open := partial(journal.Run{ID: identity.New(), Node: gateway.id, State: journal.RunQueued}, store.FromList)
+		ofOpen := newClaim(3)
+		run.Record.Key = journal.Hash{2}
+		run.Age = almost
+		ofOpen.Run = open.ID()
+		// The others copy them, with their age.
+		w.check(w.named("r0").entries.Write(w.Context(), []*store.Entry{{Claim: new(newClaim(1)), Age: almost}, run, {Claim: &ofOpen, Age: almost}, open}))
+		for _, want := range [][3]bool{{true, true, true}, {false, false, true}} {
+			w.pass(15 * time.Second)
+			for _, name := range names {
+				for i, isHeld := range want {
+					if holder := w.named(name).Holder(journal.Hash{byte(i + 1)}); (holder != nil) != isHeld {
+						w.Errorf("at %s, key %d is held by %v; want it held: %v", name, i+1, holder, isHeld)
+					}
+				}
+			}
+		}
+	})
+}
+
+func TestVote_refusesAKeyThatCannotBeKept(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, 1)
+		w.hasQueue, w.stores = true, map[string]store.Config{"r0": {Size: 64 << 10}}
+		full, gateway := w.registrar("r0", ""), w.node("gateway")
+		first, _, err := w.claim(gateway, 1)
+		for key := byte(2); err == nil && key < 255; key++ {
+			_, _, err = w.claim(gateway, key)
+		}
+		if c := newClaim(255); !errors.Is(err, journal.ErrKeyRefused) || w.isInFavor(c, askVote(full, c)) {
+			w.Errorf("the last claim ends with %v, or a node would take the refusal for a vote in favor", err)
+		}
+		if holder, _, err := w.claim(gateway, 1); err != nil || holder.Run != first.Run {
+			w.Errorf("a repeated start gets %+v, %v", holder, err)
+		}
+		w.registrar("r0", filepath.Join(t.TempDir(), "missing"))
+		if _, _, err := w.claim(gateway, 1); !errors.Is(err, journal.ErrKeyRefused) || !strings.Contains(err.Error(), "registrar r0") {
+			w.Errorf("without a file, a claim ends with %v", err)
 		}
 	})
 }

@@ -1,7 +1,9 @@
 package history
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -10,6 +12,7 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
+	"github.com/tandem-actors/tandem/internal/registrar/history/replica"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -21,11 +24,11 @@ const (
 	maxSilence = 7 * 24 * time.Hour
 	// evictedAfter is when a silent node counts as evicted. The registry evicts none while very many are silent.
 	evictedAfter = 15 * time.Second
-	// awaitAll is how long after a death all registrars must be consulted. From then on, a majority suffices.
+	// awaitAll is how long after a death all registrars must reach the store. From then on, a majority suffices.
 	awaitAll = time.Minute
 	// watchPause is the shortest time between two looks at new nodes, of which thousands may start at once.
-	watchPause = 100 * time.Millisecond
-	maxOffers  = 4096 // How many runs that may have moved are looked into.
+	watchPause   = 100 * time.Millisecond
+	maxForgotten = 4096 // How many runs that their nodes lack are looked into.
 )
 
 // A Witness finds out whether the processes of nodes have ended.
@@ -40,7 +43,7 @@ type Witness interface {
 // A death says why a node counts as dead.
 type death struct {
 	how      string    // It follows the name of the node in a sentence.
-	awaitAll time.Time // Until then, all registrars must be consulted.
+	awaitAll time.Time // Until then, all registrars must reach the store.
 }
 
 // A deathTable has the nodes that do not answer, while they have open runs or kept cancels.
@@ -53,7 +56,6 @@ type deathTable struct {
 	mu          sync.Mutex // Guards what follows. It is held for a whole round.
 	silentSince map[identity.UUID]time.Time
 	dead        map[identity.UUID]death
-	offers      map[identity.UUID]uint32    // The versions of the runs that the last round has found in an offer.
 	forgotten   map[identity.UUID]time.Time // When the runs from noted were first noted.
 }
 
@@ -64,7 +66,7 @@ func (h *History) watchDeaths() {
 	for {
 		select {
 		case <-h.deaths.wake:
-			_, _, _ = h.watch(h.census())     // The next round finds a failure, too.
+			_, _ = h.watch(h.census())        // The next round finds a failure, too.
 			_ = sleep.For(h.done, watchPause) // The next round ends if the history closes.
 		case <-ticker.C:
 			h.checkDeaths()
@@ -79,26 +81,25 @@ func (h *History) checkDeaths() {
 	h.deaths.mu.Lock()
 	defer h.deaths.mu.Unlock()
 	c := h.census()
-	busy, offered, err := h.watch(c)
-	if err != nil { // The next round tries again.
+	busy, err := h.watch(c)
+	if err != nil { // The next round tries again. This registrar may be the one that is cut off.
+		clear(h.deaths.silentSince)
 		return
 	}
 	h.findDeaths(c, busy)
 	for node, d := range h.deaths.dead {
 		_, _ = h.loseRunsOf(node, d) // After an error, the next round tries again.
 	}
-	h.settleOffers(c, offered)
 	h.settleForgotten(c)
 }
 
-// watch tells the witness which nodes matter. It returns those that may have open runs, or have kept cancels, and
-// the runs that may have moved.
-func (h *History) watch(c census) (busy map[identity.UUID]bool, offered []*store.Entry, err error) {
+// watch tells the witness which nodes matter. It returns those that have open runs or kept cancels.
+func (h *History) watch(c census) (busy map[identity.UUID]bool, err error) {
 	watched := make(map[identity.UUID]string)
-	if busy, offered, err = h.readBusy(); err != nil {
+	if busy, err = h.readBusy(); err != nil {
 		// The witness must not forget a dead node while the store cannot be read, also not one from before a restart.
 		if h.deaths.watched == nil {
-			return nil, nil, err
+			return nil, err
 		}
 		maps.Copy(watched, h.deaths.watched)
 	}
@@ -114,23 +115,18 @@ func (h *History) watch(c census) (busy map[identity.UUID]bool, offered []*store
 	if h.cfg.Witness != nil {
 		h.cfg.Witness.Watch(maps.Clone(watched))
 	}
-	return busy, offered, err
+	return busy, err
 }
 
-// readBusy reads the results of watch from the store.
-func (h *History) readBusy() (busy map[identity.UUID]bool, offered []*store.Entry, err error) {
-	if offered, err = h.entries.Offered(h.done, maxOffers); err != nil {
-		return nil, nil, err
-	}
-	if busy, err = h.entries.BusyNodes(h.done); err != nil {
-		return nil, nil, err
+// readBusy reads the result of watch from the store.
+func (h *History) readBusy() (map[identity.UUID]bool, error) {
+	busy, err := h.entries.BusyNodes(h.done)
+	if err != nil {
+		return nil, err
 	}
 	hasCancels, err := h.entries.NodesWithCancels(h.done)
 	maps.Copy(busy, hasCancels)
-	for _, e := range offered {
-		busy[e.Record.Run.To.UUID] = true
-	}
-	return busy, offered, err
+	return busy, err
 }
 
 // findDeaths brings h.deaths up to date, and leaves only the silent nodes in busy. The lock of h.deaths is held.
@@ -144,7 +140,7 @@ func (h *History) findDeaths(c census, busy map[identity.UUID]bool) {
 	}
 	maps.DeleteFunc(t.dead, func(id identity.UUID, _ death) bool { return !busy[id] })
 	// A registrar that has just started, or is cut off itself, does not know who is silent.
-	if group := h.peers.state(); c.doubt != "" || 2*(len(group.others)+1) <= group.voters {
+	if c.doubt != "" {
 		clear(busy)
 	}
 	maps.DeleteFunc(t.silentSince, func(id identity.UUID, _ time.Time) bool { return !busy[id] })
@@ -184,6 +180,7 @@ func (h *History) loseRunsOf(node identity.UUID, d death) (lost int, err error) 
 			case r.State != journal.RunQueued:
 			case r.To == identity.NodeID{}:
 				r.Reason = "never begun: " + r.Reason
+				r.NeverBegun = true
 			default:
 				r.Reason += "; the run may have begun"
 			}
@@ -196,38 +193,6 @@ func (h *History) loseRunsOf(node identity.UUID, d death) (lost int, err error) 
 			h.releaseCancels(node, func([]journal.KeptCancel) bool { return true })
 			return lost, nil
 		}
-	}
-}
-
-// settleOffers declares runs lost that were offered to another node, if neither of the two has them. The lock of
-// h.deaths is held.
-func (h *History) settleOffers(c census, offered []*store.Entry) {
-	last := h.deaths.offers
-	h.deaths.offers = make(map[identity.UUID]uint32)
-	var stuck []*store.Entry // Nearly all offers are settled within a moment.
-	for _, e := range offered {
-		h.deaths.offers[e.ID()] = e.Version()
-		if last[e.ID()] == e.Version() {
-			stuck = append(stuck, e)
-		}
-	}
-	// The sender comes first. Once it lacks a run, it no longer sends it.
-	stuck = h.missingAt(c, stuck, func(r *journal.Run) identity.NodeID { return r.Node })
-	stuck = h.missingAt(c, stuck, func(r *journal.Run) identity.NodeID { return r.To })
-	var until time.Time
-	for _, e := range stuck {
-		if d := h.deaths.dead[e.Record.Run.To.UUID]; d.awaitAll.After(until) {
-			until = d.awaitAll
-		}
-	}
-	for some := range slices.Chunk(stuck, journal.MaxPage) {
-		// After an error, the next round tries again.
-		_, _ = h.declareLost(some, until, func(r *journal.Run) {
-			r.Reason = fmt.Sprintf("it was handed to node %v, which does not have it", r.To)
-			if d, isDead := h.deaths.dead[r.To.UUID]; isDead {
-				r.Reason = fmt.Sprintf("it was handed to node %v, which %s; the run may have begun", r.To, d.how)
-			}
-		})
 	}
 }
 
@@ -244,7 +209,7 @@ func (h *History) noteForgotten(run identity.UUID) {
 func (h *History) settleForgotten(c census) {
 	t := &h.deaths
 	for len(t.noted) > 0 {
-		if id := <-t.noted; t.forgotten[id].IsZero() && len(t.forgotten) < maxOffers {
+		if id := <-t.noted; t.forgotten[id].IsZero() && len(t.forgotten) < maxForgotten {
 			t.forgotten[id] = time.Now()
 		}
 	}
@@ -254,27 +219,23 @@ func (h *History) settleForgotten(c census) {
 			continue
 		}
 		delete(t.forgotten, id)
-		// A node of an earlier release may have handed the run to another one without saying so.
-		e, _ := h.get(id, false) // After an error, the next list notes it again.
-		if e != nil && e.IsOpen() && e.Record.Run.To == (identity.NodeID{}) && c.nodes[e.Record.Run.Node].confirms {
+		e, err := h.get(id, false) // After an error, the next list notes it again.
+		if err == nil && e != nil && e.IsOpen() && !e.IsUnbegun() {
 			due = append(due, e)
 		}
 	}
-	due = h.missingAt(c, due, func(r *journal.Run) identity.NodeID { return r.Node })
+	due = h.missingAt(c, due)
 	_, _ = h.declareLost(due, time.Time{}, func(r *journal.Run) { // After an error, the next list notes them again.
 		r.Reason, r.Ended = fmt.Sprintf("its node %v no longer has it, and has not said how it ended", r.Node), time.Time{}
 	})
 }
 
-// missingAt returns the runs that the node which nodeOf names does not have: it is dead, or says so. The lock of h.deaths
-// is held.
-func (h *History) missingAt(c census, runs []*store.Entry, nodeOf func(*journal.Run) identity.NodeID) (missing []*store.Entry) {
+// missingAt returns the runs whose nodes say that they do not have them.
+func (h *History) missingAt(c census, runs []*store.Entry) (missing []*store.Entry) {
 	byNode := make(map[identity.NodeID][]*store.Entry)
 	for _, e := range runs {
-		node := nodeOf(&e.Record.Run)
-		if _, isDead := h.deaths.dead[node.UUID]; isDead {
-			missing = append(missing, e)
-		} else if n, isAlive := c.nodes[node]; isAlive && !n.isSilent && len(byNode[node]) < journal.MaxPage {
+		node := e.Record.Run.Node
+		if n, isAlive := c.nodes[node]; isAlive && !n.isSilent && len(byNode[node]) < journal.MaxPage {
 			byNode[node] = append(byNode[node], e)
 		}
 	}
@@ -296,8 +257,8 @@ func (h *History) missingAt(c census, runs []*store.Entry, nodeOf func(*journal.
 	return missing
 }
 
-// declareLost declares runs lost, except those of which a registrar has a later report, and returns their number. Before
-// awaitAll it needs the answers of all registrars, and then those of a majority.
+// declareLost declares runs lost, except those of which the store has a later report, and returns their number. Before
+// awaitAll, all registrars must reach the store.
 //
 // explain gives each run its reason. It removes the time of the end if the run may well have succeeded: commands then do
 // not run its job again by themselves.
@@ -305,22 +266,9 @@ func (h *History) declareLost(runs []*store.Entry, awaitAll time.Time, explain f
 	if len(runs) == 0 {
 		return 0, nil
 	}
-	err := h.entries.Status().Failure // What is only in memory is not final.
-	if h.database != nil {
-		err = h.database.Unsettled()
-	}
-	if err != nil {
+	err := cmp.Or(h.uncompared(), h.entries.Unsettled())
+	if err != nil && (time.Now().Before(awaitAll) || !errors.Is(err, replica.ErrMemberAway)) {
 		return 0, err
-	}
-	c := h.consult(peerQuestion{Has: versionsOf(runs...)}, h.doubt() == "", (*consultation).hasAll)
-	if !c.hasMajority() || !c.hasAll() && time.Now().Before(awaitAll) {
-		return 0, fmt.Errorf("%w: %d of %d do", journal.ErrNoMajority, c.sound, c.voters)
-	}
-	hasLater := make(map[identity.UUID]bool) // The next round of copying fetches these.
-	for _, answer := range c.answers {
-		for _, e := range answer.Later {
-			hasLater[e.ID()] = true
-		}
 	}
 	stored, err := h.heads(runs)
 	if err != nil {
@@ -329,13 +277,14 @@ func (h *History) declareLost(runs []*store.Entry, awaitAll time.Time, explain f
 	var lost []*store.Entry
 	compared := make(map[identity.UUID]uint32)
 	for i, e := range runs {
-		if now := stored[i]; !hasLater[e.ID()] && now != nil && now.Version() == e.Version() {
+		if now := stored[i]; now != nil && now.Version() == e.Version() {
 			r := e.Record.Run
 			r.Ended = time.Now().UTC().Truncate(time.Millisecond)
 			explain(&r)
 			r.State, r.To = journal.RunLost, identity.NodeID{}
 			if e.Restored {
 				r.Reason, r.Ended = fmt.Sprintf("its node %v no longer has it%s", r.Node, afterBackup), time.Time{}
+				r.NeverBegun = false
 			}
 			lost, compared[e.ID()] = append(lost, partial(r, store.Declared)), e.Version()
 		}

@@ -18,7 +18,7 @@ import (
 // Limits and intervals of questions to nodes.
 const (
 	watchEvery   = time.Second            // How often new, silent and dead nodes are looked for.
-	shortWait    = 500 * time.Millisecond // For a node, or another registrar, without which there is an answer, too.
+	shortWait    = 500 * time.Millisecond // For a node without which there is an answer, too.
 	longWait     = 2 * time.Second        // For the node of the one run that was asked for.
 	youngFor     = 5 * time.Second        // How long after its start a node may still begin to keep runs.
 	maxAsks      = 64                     // How many nodes one question asks at a time.
@@ -155,7 +155,6 @@ func (h *History) ask(id identity.NodeID, q journal.RunQuery, ids []identity.UUI
 	entries := make([]*store.Entry, len(answer.Runs))
 	for i, r := range answer.Runs {
 		entries[i] = partial(r, store.FromList)
-		entries[i].Verdict = store.Alive
 	}
 	if len(entries) > 0 {
 		h.entries.Put(entries, nil)
@@ -179,7 +178,7 @@ func (h *History) watchNodes() {
 	for sleep.For(h.done, watchEvery) == nil {
 		c := h.census()
 		hasCancels, err := h.entries.NodesWithCancels(h.done)
-		if err == nil && h.hasAll(h.peers.state()) { // Otherwise the others may have delivered these long ago.
+		if err == nil && h.uncompared() == nil {
 			each(slices.DeleteFunc(slices.Collect(maps.Keys(c.nodes)), func(id identity.NodeID) bool { return !hasCancels[id.UUID] }), h.deliverCancels)
 		}
 		each(c.where(func(n node) bool {

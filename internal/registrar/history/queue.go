@@ -11,6 +11,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/registrar/dispatch"
+	"github.com/tandem-actors/tandem/internal/registrar/history/replica"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -21,7 +22,7 @@ const onHold = "on hold: the history was restored from a backup or has lost a pa
 // serveQueue starts the dispatcher of the queue.
 func (h *History) serveQueue() error {
 	cfg := dispatch.Config{
-		Store: h.queueStore(), Bus: h.cfg.Bus, Realm: h.cfg.Realm, Name: h.cfg.Self.Name, Logger: h.log, QueueFor: h.cfg.QueueFor,
+		Store: sharedQueue{h}, Bus: h.cfg.Bus, Realm: h.cfg.Realm, Name: h.cfg.Self.Name, Logger: h.log, QueueFor: h.cfg.QueueFor,
 		Actors: h.cfg.Actors, Takers: h.takers, Room: h.queueRoom(),
 	}
 	d, err := dispatch.Start(cfg)
@@ -33,15 +34,15 @@ func (h *History) serveQueue() error {
 
 // queueRoom returns the function for [dispatch.Config].Room. The queue may take three quarters of the history's size.
 func (h *History) queueRoom() func() (int64, bool) {
-	if h.database != nil {
-		return func() (int64, bool) { return store.QueueShare(h.database.Limit()), true }
-	}
-	lasts := sync.OnceValue(func() bool { return h.store.Status().Lasts && !h.cfg.IsTemporary }) // There is a file when a term has begun.
-	return func() (int64, bool) { return store.QueueShare(h.store.Limit()), lasts() }
+	lasts := sync.OnceValue(func() bool { return h.entries.Status().Lasts && !h.cfg.IsTemporary }) // There is a file when a term has begun.
+	return func() (int64, bool) { return store.QueueShare(h.entries.Limit()), lasts() }
 }
 
-// HasUnbegun is [store.Store.HasUnbegun]. The history must not be in a database.
-func (h *History) HasUnbegun() bool { return h.store.HasUnbegun() }
+// HasUnbegun reports whether the registrar's own file may have a queued run that has not begun.
+func (h *History) HasUnbegun() bool {
+	files, ok := h.entries.(*replica.Store)
+	return ok && files.HasUnbegun()
+}
 
 // takers returns whether each node that answers takes runs from the queue.
 func (h *History) takers() map[identity.NodeID]bool {
@@ -70,7 +71,7 @@ func (c census) keepers() []identity.NodeID {
 	return all[:min(len(all), maxKeepers)]
 }
 
-// standInWait is how long a database may take to find a queued run, and a node to open its stand-in.
+// standInWait is how long the store may take to find a queued run, and a node to open its stand-in.
 const standInWait = time.Second
 
 // StandIn is called before nodes are searched for the work with an id, or for that of an owner. If such a run is

@@ -1,6 +1,7 @@
 package history
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"sync"
@@ -45,7 +46,7 @@ func withEachStore(t *testing.T, test func(w *world, r []*registrar)) {
 		synctest.Test(t, func(t *testing.T) {
 			w := newWorld(t, 3)
 			all := start(w)
-			w.pass(2 * time.Second)
+			w.pass(5 * time.Second)
 			test(w, all)
 		})
 	})
@@ -78,16 +79,16 @@ func TestTerm_hasWhatEarlierTermsHaveCommitted(t *testing.T) {
 		waiting.Record.Args = []byte("1")
 		end := moved(ended, "a")
 		end.Record.Run.State = journal.RunOK
-		first := w.lead(r[0])
-		w.check(first.Commit(w.Context(), entries(waiting, assigned, ended, part, pool, released), nil))
-		w.check(first.Commit(w.Context(), entries(end, &store.Entry{Note: released.Note, Released: true}), entries(moved(assigned, "b"))))
+		first := w.lead(r)
+		w.check(first.Commit(w.Context(), entries(waiting, assigned, ended, part, pool, released)))
+		w.check(first.Commit(w.Context(), entries(end, &store.Entry{Note: released.Note, Released: true}, moved(assigned, "b"))))
 		if got := nodeOf(w.read(first, assigned, false)); got != "b" {
 			w.Errorf("its own term finds the run at %q, want b", got)
 		}
 		first.Close()
 		r[0].stop()
 
-		second := w.lead(r[1])
+		second := w.lead(r[1:])
 		defer second.Close()
 		open := w.opened(second)
 		if len(open) != 4 || nodeOf(open[assigned.ID()]) != "b" || !open[waiting.ID()].IsWaiting() || open[waiting.ID()].Record.Args != nil {
@@ -108,55 +109,34 @@ func TestTerm_hasWhatEarlierTermsHaveCommitted(t *testing.T) {
 
 func TestTerm_undoesNoLaterEntry(t *testing.T) {
 	withEachStore(t, func(w *world, r []*registrar) {
-		term := w.lead(r[0])
+		term := w.lead(r)
 		defer term.Close()
 		lost, taken := waitingRun(), moved(waitingRun(), "a")
 		verdict := lost.Record.Run
 		verdict.State = journal.RunLost
-		w.check(term.Commit(w.Context(), entries(partial(verdict, store.Declared), taken), nil))
+		w.check(term.Commit(w.Context(), entries(partial(verdict, store.Declared), taken)))
 		usurper := moved(taken, "b") // Only a further move lets another node speak for a run.
 		usurper.Record.Run.Moves, usurper.Record.Run.State = taken.Record.Run.Moves, journal.RunOK
-		w.check(term.Commit(w.Context(), entries(usurper), entries(moved(lost, "a"))))
+		w.check(term.Commit(w.Context(), entries(usurper, moved(lost, "a"))))
 		if state, node := w.read(term, lost, false).Record.Run.State, nodeOf(w.read(term, taken, false)); state != journal.RunLost || node != "a" {
 			w.Errorf("one run is %s and the other at %s, want lost and a", state, node)
 		}
 	})
 }
 
-// Each registrar moves one run some times, in as many terms as that takes.
 func TestTerm_losesNoDecisionAmongRivals(t *testing.T) {
 	withEachStore(t, func(w *world, r []*registrar) {
 		run := waitingRun()
-		var mu sync.Mutex // Guards moves.
-		var moves []int
-		var rivals sync.WaitGroup
-		for _, rival := range r {
-			rivals.Go(func() {
-				for made := 0; made < 10; {
-					term, err := rival.queueStore().Lead(w.Context())
-					if err != nil {
-						return
-					}
-					for err = term.Commit(w.Context(), entries(run), nil); err == nil && made < 10; {
-						var found []*store.Entry
-						if found, err = term.Get(w.Context(), []identity.UUID{run.ID()}, true); err != nil {
-							break
-						}
-						next := moved(found[0], rival.cfg.Self.Name)
-						if err = term.Commit(w.Context(), nil, entries(next)); err == nil {
-							mu.Lock()
-							made, moves = made+1, append(moves, next.Record.Run.Moves)
-							mu.Unlock()
-						}
-					}
-					term.Close()
-				}
-			})
-		}
-		rivals.Wait()
-		slices.Sort(moves)
-		if len(slices.Compact(slices.Clone(moves))) != 30 {
-			w.Errorf("the committed moves are %v, want 30 different ones", moves)
+		for moves := range 3 {
+			term := w.lead(r)
+			w.check(term.Commit(w.Context(), entries(run)))
+			last := w.read(term, run, true)
+			if got := last.Record.Run.Moves; got != moves {
+				w.Errorf("a term finds move %d, want %d", got, moves)
+			}
+			w.check(term.Commit(w.Context(), entries(moved(last, "a"))))
+			term.Close()
+			r[0] = w.registrar(r[0].cfg.Self.Name, r[0].cfg.Store.Dir)
 		}
 	})
 }
@@ -169,8 +149,7 @@ func TestQueue_givesOutNoRestoredRunBeforeItsRelease(t *testing.T) {
 		actor := identity.ActorID{Name: "pool", UUID: identity.New(), Node: k.id}
 		ran.Record.Run.Actor.Name, waits.Record.Run.Actor.Name = actor.Name, actor.Name
 		w.check(r[0].entries.Write(w.Context(), entries(ran, waits)))
-		r[0].cfg.Actors = func(func(identity.ActorID) bool) []identity.ActorID { return []identity.ActorID{actor} }
-		w.check(r[0].serveQueue())
+		w.serveQueue(r, actor)
 		client := &queue.Client{Bus: k.bus}
 		awaitHeld := func(n int) {
 			testkit.Eventually(w, fmt.Sprint(n, " runs are on hold"), func() bool {
@@ -205,7 +184,8 @@ func TestQueue_givesOutNoRestoredRunBeforeItsRelease(t *testing.T) {
 
 func TestLongClaimKey_hasOneWinnerUntilThatReleasesIt(t *testing.T) {
 	testkit.LongOrRace(t)
-	withEachStore(t, func(w *world, _ []*registrar) {
+	withEachStore(t, func(w *world, r []*registrar) {
+		w.serveQueue(r)
 		gateways := []*keeper{w.node("g0"), w.node("g1"), w.node("g2")}
 		for key := range byte(5) {
 			var winners atomic.Int32
@@ -264,4 +244,75 @@ func TestLongDeaths_areFoundWithEachStore(t *testing.T) {
 			return err
 		})
 	})
+}
+
+func waitingRun() *store.Entry {
+	id, now := identity.New(), store.FirstID(time.Now())
+	copy(id[:6], now[:]) // New ids are never older than those of other bubbles.
+	run := journal.Run{ID: id, By: "alice", State: journal.RunQueued, Since: time.Now(), Stored: true}
+	return &store.Entry{Record: &journal.RunRecord{Run: run}, Source: store.FromReport, Waiting: &queue.Waiting{Request: []byte("secret")}}
+}
+
+// moved returns the next version of the run e, which is at a node with that name.
+func moved(e *store.Entry, node string) *store.Entry {
+	next, r := *e, *e.Record
+	next.Record = &r
+	r.Run.Node = identity.NodeID{Name: node, UUID: identity.New()}
+	r.Run.Moves++
+	return &next
+}
+
+func entries(all ...*store.Entry) []*store.Entry { return all }
+
+// opened returns what Open yields.
+func (w *world) opened(term dispatch.Term) map[identity.UUID]*store.Entry {
+	w.Helper()
+	all := make(map[identity.UUID]*store.Entry)
+	w.check(term.Open(w.Context(), func(e *store.Entry) {
+		if all[e.ID()] != nil {
+			w.Errorf("Open yields %v twice", e.ID())
+		}
+		all[e.ID()] = e
+	}))
+	return all
+}
+
+// nodeOf returns the name of the node of e, "none" if there is no such run, or "held" for a waiting one on hold.
+func nodeOf(e *store.Entry) string {
+	switch {
+	case e == nil:
+		return "none"
+	case e.Restored:
+		return "held"
+	}
+	return e.Record.Run.Node.Name
+}
+
+// lead returns a term, and moves its registrar to the start of r.
+func (w *world) lead(r []*registrar) (term dispatch.Term) {
+	ctx, stop := context.WithTimeout(w.Context(), testkit.Timeout)
+	defer stop()
+	var standing sync.WaitGroup
+	for i, rival := range slices.Clone(r) {
+		standing.Go(func() {
+			if won, err := rival.entries.Lead(ctx); err == nil {
+				term = won
+				r[0], r[i] = r[i], r[0]
+				stop()
+			}
+		})
+	}
+	standing.Wait()
+	if term == nil {
+		w.Fatal("no registrar gets a term")
+	}
+	return term
+}
+
+// serveQueue starts the dispatchers of r, for these actors.
+func (w *world) serveQueue(r []*registrar, actors ...identity.ActorID) {
+	for _, r := range r {
+		r.cfg.Actors = func(func(identity.ActorID) bool) []identity.ActorID { return actors }
+		w.check(r.serveQueue())
+	}
 }

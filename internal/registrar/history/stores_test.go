@@ -16,10 +16,12 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/registrar/history/postgres"
+	"github.com/tandem-actors/tandem/internal/registrar/history/replica"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/internal/testkit/pgtest"
 	"github.com/tandem-actors/tandem/journal"
+	"github.com/tandem-actors/tandem/transport"
 )
 
 // The tests of this file and of shared_test.go run against both stores.
@@ -33,7 +35,7 @@ type subject struct {
 func eachStore(t *testing.T, test func(s subject)) {
 	t.Parallel()
 	for name, open := range map[string]func(*testing.T) Store{
-		"file":     func(t *testing.T) Store { return file{store.Open(store.Config{Dir: t.TempDir()})} },
+		"file":     openFile,
 		"database": func(t *testing.T) Store { return openDatabase(t, pgtest.URL(t), postgres.Config{}) },
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -43,6 +45,14 @@ func eachStore(t *testing.T, test func(s subject)) {
 			test(subject{t, s})
 		})
 	}
+}
+
+// openFile returns the store of a lone registrar.
+func openFile(t *testing.T) Store {
+	bus := transport.NewMemory().Attach()
+	t.Cleanup(func() { bus.Close() })
+	s := replica.Open(replica.Config{Bus: bus, Self: Registrar{ID: identity.New()}, Group: func() Group { return Group{Size: 1, IsReady: true} }})
+	return sure[Store](t)(s, s.Serve())
 }
 
 func openDatabase(t *testing.T, url string, cfg postgres.Config) *postgres.Store {
@@ -232,8 +242,7 @@ func TestStore_findsWhatNodesHave(t *testing.T) {
 		nodes := sure[map[identity.UUID]bool](s.T)
 		s.want("busy nodes", nodes(s.BusyNodes(s.Context())), map[identity.UUID]bool{nodeA.UUID: true})
 		s.want("nodes with cancels", nodes(s.NodesWithCancels(s.Context())), map[identity.UUID]bool{nodeB.UUID: true})
-		s.want("open runs", idsOf(s.found(s.OpenOn(s.Context(), nodeA.UUID, 9))), []identity.UUID{running.ID()})
-		s.want("offered runs", idsOf(s.found(s.Offered(s.Context(), 9))), []identity.UUID{offered.ID()})
+		s.want("open runs", idsOf(s.found(s.OpenOn(s.Context(), nodeA.UUID, 9))), []identity.UUID{offered.ID(), running.ID()})
 		got, more, err := s.CancelsFor(s.Context(), nodeB.UUID, 2)
 		s.want("cancels", []any{got, more, err}, []any{cancels[1:], true, nil})
 		s.write(&store.Entry{Cancel: &cancels[2], Released: true})

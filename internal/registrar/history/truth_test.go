@@ -26,11 +26,12 @@ func (w *world) cut(r *registrar, others ...string) (heal func()) {
 	}
 }
 
-// put writes a record to the stores of some registrars, as if only they had got its report.
+// put gives a record to some registrars, as if only they had got its report.
 func (w *world) put(run journal.Run, names ...string) {
 	for _, name := range names {
-		w.check(w.named(name).store.Write(w.Context(), []*store.Entry{{Record: &journal.RunRecord{Run: run, Result: []byte("42")}, Source: store.FromReport}}))
+		w.named(name).entries.Put(entries(&store.Entry{Record: &journal.RunRecord{Run: run, Result: []byte("42")}, Source: store.FromReport}), func(error) {})
 	}
+	w.pass(0)
 }
 
 // runAt returns a run as a registrar lists it.
@@ -43,13 +44,12 @@ func (w *world) runAt(name string, id identity.UUID) journal.Run {
 	return list.Runs[0]
 }
 
-func TestPage_H1_hasWhatAMajorityHas(t *testing.T) {
+func TestPage_hasWhatAMajorityHas(t *testing.T) {
 	t.Parallel()
 	inWorld(t, func(w *world) {
 		gone, batch := identity.NodeID{Name: "gone", UUID: identity.New()}, identity.New()
 		ended := journal.Run{ID: identity.New(), Node: gone, Batch: batch, State: journal.RunQueued}
 		w.put(ended, names...)
-		w.pass(copyEvery + copyEvery/2) // r2 does not copy for the next half second.
 		ended.State = journal.RunOK
 		w.put(ended, "r0", "r1")
 		var want []identity.UUID
@@ -63,9 +63,6 @@ func TestPage_H1_hasWhatAMajorityHas(t *testing.T) {
 		for _, run := range slices.Backward(list.Runs) {
 			got = append(got, run.ID)
 		}
-		if r.store.Head(want[0]) != nil {
-			w.Fatal("its store is not stale")
-		}
 		if !slices.Equal(got, want) || list.Doubt != "" {
 			w.Errorf("it lists %d active runs, want %d; doubt: %q", len(got), len(want), list.Doubt)
 		}
@@ -75,15 +72,17 @@ func TestPage_H1_hasWhatAMajorityHas(t *testing.T) {
 	})
 }
 
-func TestPage_H1_hasADoubtWithoutAMajority(t *testing.T) {
+func TestPage_hasADoubtWithoutAMajority(t *testing.T) {
 	t.Parallel()
 	inWorld(t, func(w *world) {
 		r, q := w.named("r2"), journal.RunQuery{Batch: identity.New(), Limit: 1}
-		w.cut(r, "r0")
+		w.cut(w.named("r0"), "r1", "r2")
+		w.pass(10 * time.Second)
 		if doubt := r.Page(q).Doubt; doubt != "" {
 			w.Errorf("with two of three: %q", doubt)
 		}
 		w.cut(r, "r1")
+		w.pass(10 * time.Second)
 		if doubt := r.Page(q).Doubt; !strings.Contains(doubt, "only 1 of 3 registrars") {
 			w.Errorf("with one of three: %q", doubt)
 		}
@@ -178,10 +177,9 @@ func TestDeclareLost_H3_skipsARunOfWhichAnotherRegistrarKnowsMore(t *testing.T) 
 	inWorld(t, func(w *world) {
 		run, r := journal.Run{ID: identity.New(), Node: identity.NodeID{Name: "off", UUID: identity.New()}, State: journal.RunRunning}, w.named("r0")
 		w.put(run, names...)
-		w.pass(copyEvery / 2)
 		run.State = journal.RunOK
 		w.put(run, "r2")
-		if _, lost, err := r.DeclareDead("off", "bob", "gone"); lost != 0 || err != nil {
+		if _, lost, err := r.DeclareDead("off", "bob", "gone"); lost != 0 || !errors.Is(err, ErrNotSilent) {
 			w.Errorf("%d runs are lost, %v", lost, err)
 		}
 	})
@@ -196,7 +194,7 @@ func TestDeclareLost_H3_needsAMajority(t *testing.T) {
 		w.cut(w.named("r2"), "r0", "r1")
 		work.kill()
 		w.pass(2 * awaitAll)
-		if majority, minority := w.runAt("r0", id).State, w.runAt("r2", id).State; majority != journal.RunLost || minority != journal.RunUnknown {
+		if majority, minority := w.runAt("r0", id).State, stateAt(w.named("r2"), id); majority != journal.RunLost || !strings.Contains(minority, "no majority") {
 			w.Errorf("two registrars say %q, and the third %q", majority, minority)
 		}
 	})
@@ -236,28 +234,20 @@ func TestDeclareDead_H4_isFinal(t *testing.T) {
 	})
 }
 
-func TestSettleOffers_H5_asksTheNodeToWhichARunWasOffered(t *testing.T) {
+// Nodes of earlier releases have offered queued runs to each other.
+func TestWatchDeaths_endsAStoredOffer(t *testing.T) {
 	t.Parallel()
 	inWorld(t, func(w *world) {
-		from, to := w.node("from"), w.node("to")
-		offer := func() journal.Run {
-			run := from.keep(journal.Run{ID: identity.New(), State: journal.RunQueued, Moves: 1, To: to.id})
-			w.check(from.Confirm(w.Context(), journal.RunRecord{Run: run}))
-			return run
-		}
-		taken, dropped := offer(), offer()
-		w.pass(5 * time.Second)
-		to.keep(journal.Run{ID: taken.ID, State: journal.RunRunning, Moves: 2})
-		to.bus.Stall()
-		from.kill()
-		w.pass(2 * awaitAll)
-		if got := w.runAt("r0", taken.ID).State; got != journal.RunUnknown {
-			w.Errorf("while the node is silent, its run is %q", got)
-		}
-		to.bus.Release()
-		w.pass(5 * time.Second)
-		if taken, dropped := w.runAt("r0", taken.ID).State, w.runAt("r0", dropped.ID).State; taken != journal.RunRunning || dropped != journal.RunLost {
-			w.Errorf("the run that it has is %q, and the other %q", taken, dropped)
+		dead, alive := w.node("dead"), w.node("alive")
+		dead.kill()
+		for _, from := range []*keeper{dead, alive} {
+			run := journal.Run{ID: identity.New(), Node: from.id, State: journal.RunQueued, Moves: 1, To: nodeB}
+			w.put(run, "r0")
+			w.runAt("r0", run.ID)
+			w.pass(awaitAll + 5*time.Second)
+			if got := w.runAt("r0", run.ID); got.State != journal.RunLost || got.NeverBegun {
+				w.Errorf("the offer of node %v is %+v", from.id, got)
+			}
 		}
 	})
 }
@@ -273,8 +263,7 @@ func TestKeepCancels_H6_reachTheNodeWithItsNextReceipt(t *testing.T) {
 		w.check(client.KeepCancels(w.Context(), []journal.KeptCancel{cancel}))
 		// None of the registrars that answer has got the cancel from the client.
 		for _, name := range []string{"r2", "r1"} {
-			w.registrar(name, "")
-			w.pass(time.Second)
+			w.replace(name)
 		}
 		w.named("r0").stop()
 		w.check(work.Confirm(w.Context()))
@@ -309,12 +298,11 @@ func TestKeepCancels_H6_holdBackReceiptsUntilAllAreDelivered(t *testing.T) {
 	})
 }
 
-func TestGiveReceipt_H7_needsARegistrarThatHasCaughtUp(t *testing.T) {
+func TestGiveReceipt_needsARegistrarThatHasCaughtUp(t *testing.T) {
 	t.Parallel()
 	inWorld(t, func(w *world) {
-		r, receipts := w.named("r0"), 0
-		w.pass(copyEvery / 2)
-		r.peers.set(groupState{voters: 3})
+		r, receipts := w.registrar("r0", ""), 0
+		w.cut(r, "r1", "r2")
 		for _, isQuick := range []bool{true, false} {
 			r.GiveReceipt(identity.NodeID{}, &journal.Report{Quick: isQuick}, func(journal.Receipt) { receipts++ })
 			w.pass(time.Millisecond)
@@ -370,12 +358,11 @@ func TestAddReport_H4_cancelsALostRunThatBeginsElsewhere(t *testing.T) {
 	})
 }
 
-func TestPage_H1_keepsAnEndThatItHasListed(t *testing.T) {
+func TestPage_keepsAnEndThatItHasListed(t *testing.T) {
 	t.Parallel()
 	inWorld(t, func(w *world) {
 		run, r := journal.Run{ID: identity.New(), Node: identity.NodeID{Name: "gone", UUID: identity.New()}, State: journal.RunQueued}, w.named("r2")
 		w.put(run, names...)
-		w.pass(copyEvery + copyEvery/2) // r2 does not copy for the next half second.
 		run.State = journal.RunOK
 		w.put(run, "r0", "r1")
 		first := r.Page(journal.RunQuery{Limit: 1}).Runs[0].State
@@ -385,7 +372,7 @@ func TestPage_H1_keepsAnEndThatItHasListed(t *testing.T) {
 		}
 		heal()
 		w.pass(10 * time.Second)
-		if e := r.store.Get(run.ID); string(e.Record.Result) != "42" {
+		if e, _ := r.get(run.ID, true); string(e.Record.Result) != "42" {
 			w.Errorf("its record is %+v", e.Record)
 		}
 	})

@@ -28,17 +28,18 @@ type world struct {
 	nodes      map[identity.NodeID]bool
 	ended      []identity.UUID // The nodes that were killed.
 
+	hasQueue  bool          // Registrars run their dispatchers.
 	configure func(*Config) // Unless it is nil, it completes the configuration of each registrar.
 }
 
 // inWorld runs test with three registrars, r0 to r2, that have caught up with each other.
 func inWorld(t *testing.T, test func(w *world)) {
 	synctest.Test(t, func(t *testing.T) {
-		w := &world{T: t, memory: transport.NewMemory(), registrars: make(map[string]*registrar), size: 3, nodes: make(map[identity.NodeID]bool)}
+		w := &world{T: t, memory: transport.NewMemory(), registrars: make(map[string]*registrar), size: 3, hasQueue: true, nodes: make(map[identity.NodeID]bool)}
 		for i := range w.size {
 			w.registrar(fmt.Sprint("r", i), "")
 		}
-		w.pass(2 * time.Second)
+		w.pass(5 * time.Second)
 		test(w)
 	})
 }
@@ -70,7 +71,7 @@ func (w *world) registrar(name, dir string) *registrar {
 	r, cfg := &registrar{bus: w.memory.Attach()}, w.stores[name]
 	cfg.Dir = dir
 	config := Config{
-		Store: cfg, Bus: r.bus, Self: Registrar{name, identity.New()}, Witness: w,
+		Store: cfg, Bus: r.bus, Self: Registrar{Name: name, ID: identity.New()}, Witness: w,
 		Nodes: func() (map[identity.NodeID]bool, string) {
 			w.mu.Lock()
 			defer w.mu.Unlock()
@@ -87,6 +88,9 @@ func (w *world) registrar(name, dir string) *registrar {
 			}
 			return g
 		},
+	}
+	if w.hasQueue {
+		config.Actors = func(func(identity.ActorID) bool) []identity.ActorID { return nil }
 	}
 	if w.configure != nil {
 		w.configure(&config)
@@ -109,6 +113,23 @@ func (w *world) registrar(name, dir string) *registrar {
 	defer w.mu.Unlock()
 	w.registrars[name] = r
 	return r
+}
+
+// replace starts a registrar without a state directory, and waits until it is ready.
+func (w *world) replace(name string) *registrar {
+	r := w.registrar(name, "")
+	for end := time.Now().Add(time.Minute); r.Ready() != nil; w.pass(100 * time.Millisecond) {
+		if time.Now().After(end) {
+			w.Fatal(r.Ready())
+		}
+	}
+	return r
+}
+
+// has reports whether r finds the entry with that id.
+func (r *registrar) has(id identity.UUID) bool {
+	e, _ := r.get(id, false)
+	return e != nil
 }
 
 func (*world) Watch(map[identity.UUID]string) {}

@@ -12,7 +12,7 @@ import (
 )
 
 func commit(t *testing.T, to *term, entries ...*store.Entry) error {
-	return to.Commit(t.Context(), entries, nil)
+	return to.Commit(t.Context(), entries)
 }
 
 // commitOnce commits entries in a term of their own.

@@ -272,12 +272,7 @@ func (s *Store) ids(ctx context.Context, sql string, args ...any) (ids []identit
 
 // OpenOn is [store.Store.OpenOn].
 func (s *Store) OpenOn(ctx context.Context, node identity.UUID, limit int) ([]*store.Entry, error) {
-	return s.heads(ctx, `WHERE pinned AND kind = 'run' AND node = $1 AND NOT offered ORDER BY id DESC LIMIT $2`, uuid(node), limit)
-}
-
-// Offered is [store.Store.Offered].
-func (s *Store) Offered(ctx context.Context, limit int) ([]*store.Entry, error) {
-	return s.heads(ctx, `WHERE offered ORDER BY id DESC LIMIT $1`, limit)
+	return s.heads(ctx, `WHERE pinned AND kind = 'run' AND node = $1 ORDER BY id DESC LIMIT $2`, uuid(node), limit)
 }
 
 // CancelsFor is [store.Store.CancelsFor].

@@ -2,7 +2,6 @@ package postgres
 
 import (
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
 
@@ -25,15 +24,6 @@ var holderQuery = `
 	FROM tandem_entries e LEFT JOIN tandem_entries r ON r.id = e.run
 	WHERE e.key = $1 AND coalesce(e.run, e.id) <> $2 AND (` + isYoung("e") + ` OR ` + isYoung("r") + `)
 	ORDER BY started DESC, e.id DESC LIMIT 1`
-
-// claimQuery is holderQuery that stores a claim if it finds nothing, and $6 says that there is room. A repeat
-// writes, too; see [awaitStandbys].
-var claimQuery = `
-	WITH holder AS (` + holderQuery + `), claim AS (
-		INSERT INTO tandem_entries (kind, version, keyed, key, run, id, account, head)
-		SELECT 'claim', 1, true, $1, $2, $3, $4, $5 WHERE $6 AND NOT EXISTS (TABLE holder)
-		ON CONFLICT (id) DO UPDATE SET version = tandem_entries.version
-	) TABLE holder`
 
 // scanHolder returns the result of holderQuery, or nil.
 func scanHolder(r pgx.Row) (*journal.Claim, error) {
@@ -63,35 +53,6 @@ func (s *Store) Holder(ctx context.Context, key journal.Hash) (holder *journal.C
 		return err
 	})
 	return holder, err
-}
-
-// Claim stores c, unless the key is held for another run. Then it returns that claim (P4). The error is
-// [store.ErrNoRoomForKey] if c is refused. After any other error, c may be stored or not.
-func (s *Store) Claim(ctx context.Context, c journal.Claim) (holder *journal.Claim, err error) {
-	var hasRoom bool
-	err = s.read(ctx, func(ctx context.Context) (err error) {
-		if hasRoom, err = s.hasRoomForKey(ctx, c.Owner); err != nil {
-			return err
-		}
-		head, _ := encode(&store.Entry{Claim: &c})
-		return despiteLocks(ctx, s.readers, func() error {
-			// The two statements are one message and one transaction. The second sees all that was committed before the lock.
-			return s.readers.send(ctx, func(b *pgx.Batch) {
-				b.Queue(`SELECT pg_advisory_xact_lock($1)`, int64(binary.BigEndian.Uint64(c.Key[:])>>1))
-				b.Queue(claimQuery, c.Key[:], uuid(c.Run), uuid(c.Attempt), account(c.Owner), head, hasRoom).QueryRow(func(r pgx.Row) (err error) {
-					holder, err = scanHolder(r)
-					return err
-				})
-			})
-		})
-	})
-	switch {
-	case err != nil:
-		return nil, err
-	case holder == nil && !hasRoom:
-		return nil, store.ErrNoRoomForKey
-	}
-	return holder, nil
 }
 
 // hasRoomForKey reports whether an owner may have a further key, by the last round of tidying.

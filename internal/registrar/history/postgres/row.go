@@ -37,7 +37,7 @@ var columns = [...]struct{ name, typ string }{
 	{"follows", "bigint"},
 	{"pinned", "boolean"},
 	{"keyed", "boolean"},
-	{"offered", "boolean"},
+	{"offered", "boolean"}, // Only release 0.4 sets it.
 	{"restored", "boolean"},
 	{"kind", "text"},
 	{"state", "text"},
@@ -106,7 +106,7 @@ func (r row) values() [len(columns)]any {
 	}
 	head, body := encode(r.Entry)
 	return [...]any{
-		uuid(r.ID()), int64(r.Version()), r.follows, r.IsPinned(), r.HasKey(), r.IsOffered(), r.Restored,
+		uuid(r.ID()), int64(r.Version()), r.follows, r.IsPinned(), r.HasKey(), false, r.Restored,
 		kind, text(state, maxIndexed), accountOf(r.Entry), subaccountOf(run.By), text(run.Label, maxIndexed),
 		optional(run.Batch), optional(run.Node.UUID), key, optional(claimed), text(subjects, maxText),
 		text(run.By, maxText), text(run.Actor.Name, maxText), text(run.Endpoint, maxText), text(run.Node.Name, maxText), text(run.Group, maxText),

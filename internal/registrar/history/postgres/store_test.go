@@ -10,7 +10,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -199,34 +198,6 @@ func TestBuffer_P3_isBounded(t *testing.T) {
 	}
 }
 
-func TestClaim_P4_hasOneWinner(t *testing.T) {
-	t.Parallel()
-	url := pgtest.URL(t)
-	stores := []*Store{open(t, url, Config{}), open(t, url, Config{})}
-	// Without the lock, each claim would see none of the others.
-	pgtest.Exec(t, url, `
-		CREATE FUNCTION slow() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN PERFORM pg_sleep(0.1); RETURN NEW; END';
-		CREATE TRIGGER slow BEFORE INSERT ON tandem_entries FOR EACH ROW EXECUTE FUNCTION slow()`)
-	var winners atomic.Int32
-	var claiming sync.WaitGroup
-	for i := range 4 {
-		claiming.Go(func() {
-			c := journal.Claim{Key: journal.Hash{1}, Run: identity.New(), Attempt: identity.New(), Owner: "nul\x00"}
-			testkit.Retry(t, func() error {
-				holder, err := stores[i%2].Claim(t.Context(), c)
-				if err == nil && holder == nil {
-					winners.Add(1)
-				}
-				return err
-			})
-		})
-	}
-	claiming.Wait()
-	if winners.Load() != 1 {
-		t.Errorf("%d claims have won, want 1", winners.Load())
-	}
-}
-
 func TestStore_P7_refusesAnotherRealmAndALaterSchema(t *testing.T) {
 	t.Parallel()
 	url := pgtest.URL(t)
@@ -320,18 +291,14 @@ func TestLongStore_P3_confirmsNoRepeatWithoutItsStandby(t *testing.T) {
 	t.Parallel()
 	server := pgtest.Start(t, "")
 	url, e := server.URL(t), run("alice", journal.RunOK)
-	c := journal.Claim{Key: journal.Hash{1}, Run: identity.New(), Attempt: identity.New()}
 	t.Run("the first tries", func(t *testing.T) { // They stand for commits that the standby lacks.
 		s := open(t, url, Config{})
 		write(t, s, e)
-		_, err := s.Claim(t.Context(), c)
-		check(t, err)
 	})
 	server.Set(t, "synchronous_standby_names", "missing")
 	server.Restart(t)
 	s := open(t, url, Config{})
 	for name, repeat := range map[string]func(context.Context) error{
-		"claim":  func(ctx context.Context) error { _, err := s.Claim(ctx, c); return err },
 		"report": func(ctx context.Context) error { return open(t, url, Config{}).Write(ctx, []*store.Entry{e}) },
 		"term": func(ctx context.Context) error {
 			term, err := s.Lead(ctx)

@@ -189,10 +189,10 @@ func (t *term) Get(ctx context.Context, ids []identity.UUID, whole bool) (found 
 	return found, err
 }
 
-// Commit implements [dispatch.Term] (P5). Facts and decisions are alike here.
-func (t *term) Commit(ctx context.Context, facts, decisions []*store.Entry) error {
-	entries := make(batch, len(facts)+len(decisions))
-	for _, e := range slices.Concat(facts, decisions) {
+// Commit implements [dispatch.Term] (P5).
+func (t *term) Commit(ctx context.Context, changes []*store.Entry) error {
+	entries := make(batch, len(changes))
+	for _, e := range changes {
 		entries.add(e)
 	}
 	return t.do(ctx, 2*t.store.cfg.Timeout, func(ctx context.Context) error {
@@ -209,9 +209,6 @@ func (t *term) Commit(ctx context.Context, facts, decisions []*store.Entry) erro
 		return t.store.seen.add(t.server, t.stamp)
 	})
 }
-
-// Changed implements [dispatch.Term]. Only terms write queued runs and notes, and a term begins after all their writes.
-func (*term) Changed() <-chan identity.UUID { return nil }
 
 // addStamp adds a statement to b that leaves a stamp, and fails if t is over (P8).
 func (t *term) addStamp(b *pgx.Batch) {

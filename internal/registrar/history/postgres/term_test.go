@@ -59,7 +59,7 @@ func TestCommit_P5_writesNothingAfterALaterTerm(t *testing.T) {
 		old := lead(t, s)
 		freeze(old)
 		next := lead(t, s)
-		if err := old.Commit(t.Context(), nil, entries); !errors.Is(err, errDeposed) {
+		if err := old.Commit(t.Context(), entries); !errors.Is(err, errDeposed) {
 			t.Errorf("the commit of %d entries gives %v", len(entries), err)
 		}
 		testkit.Receive(t, "the end of the term", old.Done())
@@ -80,7 +80,7 @@ func TestLead_P5_waitsForACommitThatIsUnderWay(t *testing.T) {
 		CREATE TRIGGER slow BEFORE INSERT ON tandem_entries FOR EACH ROW EXECUTE FUNCTION slow()`)
 	freeze(old)
 	committed := make(chan error, 1)
-	go func() { committed <- old.Commit(t.Context(), []*store.Entry{waiting()}, nil) }()
+	go func() { committed <- old.Commit(t.Context(), []*store.Entry{waiting()}) }()
 	testkit.Eventually(t, "the commit begins", func() bool {
 		return len(committed) > 0 || pgtest.Exec(t, url, `SELECT count(*) FROM pg_stat_activity JOIN pg_locks USING (pid) WHERE wait_event = 'PgSleep' AND relation = 'tandem_entries'::regclass`) != "0"
 	})
@@ -151,7 +151,7 @@ func TestLongLead_P5_endsASessionThatHoldsTheLock(t *testing.T) {
 	defer hangUp(frozen)
 	_, err = frozen.Exec(t.Context(), `BEGIN; SELECT FROM tandem_term FOR KEY SHARE`)
 	check(t, err)
-	check(t, lead(t, s).Commit(t.Context(), []*store.Entry{waiting()}, nil))
+	check(t, lead(t, s).Commit(t.Context(), []*store.Entry{waiting()}))
 }
 
 func TestLongLead_takesOverFromARegistrarThatIsCutOff(t *testing.T) {
@@ -163,7 +163,7 @@ func TestLongLead_takesOverFromARegistrarThatIsCutOff(t *testing.T) {
 	var old *term
 	testkit.Retry(t, func() error {
 		old = lead(t, cut)
-		return old.Commit(t.Context(), []*store.Entry{run}, nil)
+		return old.Commit(t.Context(), []*store.Entry{run})
 	})
 	proxy.Stall()
 	since := time.Now()
@@ -184,7 +184,7 @@ func TestLongStore_P3_outlastsACrashOfTheDatabase(t *testing.T) {
 	url := server.URL(t)
 	s := open(t, url, Config{})
 	old := lead(t, s)
-	check(t, old.Commit(t.Context(), []*store.Entry{waiting()}, nil))
+	check(t, old.Commit(t.Context(), []*store.Entry{waiting()}))
 	server.Crash()
 	testkit.Receive(t, "the end of the term", old.Done())
 	late, meanwhile := start(t, url, Config{}), run("alice", journal.RunRunning)
@@ -211,14 +211,14 @@ func TestLongOpen_streamsManyRuns(t *testing.T) {
 			last = waiting()
 			some = append(some, last)
 		}
-		check(t, filling.Commit(t.Context(), some, nil))
+		check(t, filling.Commit(t.Context(), some))
 	}
 	t.Logf("%d runs are written in %v", n, time.Since(since))
 	var rounds []time.Duration
 	for i := range 200 {
 		since = time.Now()
 		_, err := filling.Get(t.Context(), []identity.UUID{last.ID()}, true)
-		check(t, errors.Join(err, filling.Commit(t.Context(), nil, []*store.Entry{moved(last, i+1)})))
+		check(t, errors.Join(err, filling.Commit(t.Context(), []*store.Entry{moved(last, i+1)})))
 		rounds = append(rounds, time.Since(since))
 	}
 	slices.Sort(rounds)

@@ -116,12 +116,10 @@ func TestClaim_P6_refusesAKeyWithoutRoom(t *testing.T) {
 	}
 	write(t, s)
 	tidy(t, s)
-	claim := journal.Claim{Key: journal.Hash{2}, Attempt: identity.New(), Run: identity.New(), Owner: "alice"}
-	if _, err := s.Claim(t.Context(), claim); !errors.Is(err, store.ErrNoRoomForKey) {
+	if err := lead(t, s).AdmitsKey(t.Context(), "alice"); !errors.Is(err, store.ErrNoRoomForKey) {
 		t.Errorf("a new key gives %v", err)
 	}
-	claim.Key = journal.Hash{1}
-	if holder, err := s.Claim(t.Context(), claim); err != nil || holder == nil || !holder.Started {
+	if holder, err := s.Holder(t.Context(), journal.Hash{1}); err != nil || holder == nil || !holder.Started {
 		t.Errorf("an old key gives %+v and %v", holder, err)
 	}
 }

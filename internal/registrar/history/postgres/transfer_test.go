@@ -45,12 +45,12 @@ func TestHold_P8_lastsUntilARunMoves(t *testing.T) {
 	second := waiting()
 	old := lead(t, s)
 	write(t, s, first, second, run("alice", journal.RunOK))
-	if n, err := Hold(t.Context(), address(t, url)); err != nil || n != 2 || old.Commit(t.Context(), nil, nil) == nil {
+	if n, err := Hold(t.Context(), address(t, url)); err != nil || n != 2 || old.Commit(t.Context(), nil) == nil {
 		t.Errorf("%d runs are on hold, the error is %v, or the term goes on", n, err)
 	}
 	wantOpen(t, s, 2, 2)
 	term := lead(t, s)
-	check(t, term.Commit(t.Context(), []*store.Entry{first, waiting()}, []*store.Entry{moved(second, 1)}))
+	check(t, term.Commit(t.Context(), []*store.Entry{first, waiting(), moved(second, 1)}))
 	term.Close()
 	wantOpen(t, s, 3, 1)
 }

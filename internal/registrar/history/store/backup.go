@@ -39,7 +39,7 @@ type Backup struct {
 	Lost      uint64    `cbor:"6,keyasint,omitempty"` // As in [Status], after all entries were read.
 
 	// Only [ReadDir] sets these.
-	File   identity.UUID `cbor:"-"` // Zero if it remembers no election.
+	File   identity.UUID `cbor:"-"` // Zero if it has no vote.
 	Voters int           `cbor:"-"` // How many registrars the cluster has had.
 	Oldest time.Time     `cbor:"-"` // As in [Status].
 }

@@ -67,7 +67,7 @@ func (m image) withLeafAsRoot(names ...[]byte) []byte {
 func use(t *testing.T, s *Store) {
 	t.Helper()
 	list(s, journal.RunQuery{Limit: 1000})
-	s.Changes(Cursor{}, 1000)
+	s.Changes(0, 1000)
 	s.Put([]*Entry{ended("bob", 10)}, nil)
 	pass(2 * expireEvery)
 	next := ended("bob", 10)
@@ -95,7 +95,7 @@ func TestLongStore_S14_survivesACycle(t *testing.T) {
 					check(t, err)
 					check(t, file.Close())
 					list(running, journal.RunQuery{Limit: 1000})
-					running.Changes(Cursor{}, 1000)
+					running.Changes(0, 1000)
 					for _, e := range m.runs {
 						running.Get(e.ID())
 						running.WithKey(e.Record.Key)
@@ -191,7 +191,7 @@ func TestOpen_S15_setsADamagedFileAside(t *testing.T) {
 					t.Errorf("%d of %d bytes were set aside, and the log has\n%s", len(aside), len(c.data), log)
 				}
 				for _, e := range m.runs[:min(c.least*2, len(m.runs))] {
-					if got := s.Get(e.ID()); got == nil && s.Admits(&journal.Claim{Key: e.Record.Key}) == nil || got != nil && got.Record.Result == nil {
+					if got := s.Get(e.ID()); got == nil && s.Holder(e.Record.Key) == nil || got != nil && got.Record.Result == nil {
 						t.Fatalf("a run has lost its result, or its key is free: %+v", got)
 					}
 				}
@@ -219,7 +219,7 @@ func TestOpen_S15_countsEntriesThatHaveVanished(t *testing.T) {
 					t.Errorf("it lists %d of %d runs, and has lost %d", len(got), len(m.runs), lost)
 				}
 				for i, e := range m.runs {
-					if s.Get(e.ID()) == nil && s.Admits(&journal.Claim{Key: e.Record.Key}) == nil {
+					if s.Get(e.ID()) == nil && s.Holder(e.Record.Key) == nil {
 						t.Fatalf("the key of run %d is free", i)
 					}
 				}
@@ -254,7 +254,7 @@ func TestSweep_dropsAChangeThatNoEntryNames(t *testing.T) {
 		check(t, s.Close())
 		s = open(t, s.cfg)
 		pass(time.Second)
-		if changes, _, _ := s.Changes(Cursor{}, 10); len(changes) != 1 || changes[0].Version != e.Version() {
+		if changes, _, _ := s.Changes(0, 10); len(changes) != 1 || changes[0].Version != e.Version() {
 			t.Errorf("the changes are %+v, want only the last one", changes)
 		}
 	})
@@ -276,7 +276,7 @@ func TestStore_S16_countsDamagedRecordsUntilTheyAreMended(t *testing.T) {
 		}
 		_, _, ofAlice := s.Covers(journal.RunQuery{By: "alice"})
 		_, _, ofCarol := s.Covers(journal.RunQuery{By: "carol"})
-		if s.Get(head.ID()) != nil || !s.Get(body.ID()).Record.NoResult || !ofAlice || ofCarol || s.Admits(&journal.Claim{Key: journal.Hash{1}}) == nil {
+		if s.Get(head.ID()) != nil || !s.Get(body.ID()).Record.NoResult || !ofAlice || ofCarol || s.Holder(journal.Hash{1}) == nil {
 			t.Errorf("it has %+v and %+v; lists lack a run of alice: %v, of carol: %v", s.Get(head.ID()), s.Get(body.ID()), ofAlice, ofCarol)
 		}
 		wantFault(t, s, "2 records")

@@ -2,13 +2,12 @@
 // cancels that wait for their node, and notes of the queue.
 //
 // A new entry waits in memory until the store's one writer has written it, together with the others that wait. Readers
-// see it from the start. Entries with the same id merge by their versions (entry.go), in any order. The file numbers its
-// changes, so another registrar can ask for those after the last one that it has seen (changes.go).
+// see it from the start. Entries with the same id merge by their versions (entry.go), in any order.
 //
 // format.go describes the file, terms.go its indexes, and usage.go what each owner uses. find.go reads, write.go and
 // put.go write, and expire.go removes. clock.go has the time by which entries age. pages.go and sweep.go find damage,
-// and salvage.go rescues the rest of a damaged file. disk.go handles a full disk. queue.go reads for the queue, and
-// register.go writes for it.
+// and salvage.go rescues the rest of a damaged file. disk.go handles a full disk. queue.go reads for the queue, log.go
+// keeps the Raft log, copy.go compares stores, and format1.go reads what release 0.4 has left.
 //
 // # Rules
 //
@@ -38,12 +37,11 @@
 //	    and no large jump of the wall clock does.
 //	S18 A short time in which the store was closed counts toward Config.Age, but
 //	    never toward KeyAge.
-//	S19 A cursor from the lost future of a restored file skips no change.
 //	S20 A file that an earlier release has written opens whole, whatever the
 //	    registrar's clock says. Its entries are as old as the clocks of their nodes
 //	    said.
 //	S21 A run that has begun or ended has no request, and a released note no data.
-//	S22 A step of a term is written ahead of the entries that wait, and no reader
-//	    sees it before it is on disk.
-//	S23 A file that may have lost its last transaction remembers no election.
+//	S22 Nothing displaces a staged entry, and no later state of the log is saved
+//	    without it.
+//	S23 A file that may have lost a transaction or a part of its log is no member.
 package store

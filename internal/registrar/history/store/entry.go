@@ -44,9 +44,6 @@ type Entry struct {
 	isCut bool // The body of Record is damaged, and left out.
 }
 
-// IsCut reports whether e is a run whose body is damaged. Its encoding does not say so.
-func (e *Entry) IsCut() bool { return e.isCut }
-
 // A Source says from where a registrar knows the state of a run. Later sources tell more.
 type Source uint8
 
@@ -58,15 +55,11 @@ const (
 	Declared                 // A registrar has declared it lost. That is final, so nothing replaces such an entry.
 )
 
-// A Verdict is what one registrar thinks of a run that is not over. It is not a fact, since a node that was cut off may
-// return. So registrars do not copy it from each other. Only files of earlier releases have verdicts.
+// A Verdict is what a registrar of release 0.3 has thought of a run that was not over.
 type Verdict uint8
 
-// The verdicts. Zero leaves the earlier one in place.
-const (
-	Alive Verdict = iota + 1 // Its node has just listed it.
-	Lost                     // Its node is gone.
-)
+// Lost says that the node of the run was gone.
+const Lost Verdict = 2
 
 // IsValid reports whether e is exactly one thing.
 func (e *Entry) IsValid() bool {
@@ -92,13 +85,13 @@ func (e *Entry) ID() (id identity.UUID) {
 		return e.Note.ID
 	}
 	sum := sha256.Sum256(binary.BigEndian.AppendUint64(e.Node.UUID[:], e.Event.Seq))
-	id = firstID(e.Event.Time.Round(time.Microsecond)) // The encoding has no more, so copies get the same id.
+	id = FirstID(e.Event.Time.Round(time.Microsecond)) // The encoding has no more, so copies get the same id.
 	copy(id[6:], sum[:])
 	return id
 }
 
-// firstID returns the lowest id of the millisecond of t.
-func firstID(t time.Time) (id identity.UUID) {
+// FirstID returns the lowest id of the millisecond of t.
+func FirstID(t time.Time) (id identity.UUID) {
 	binary.BigEndian.PutUint64(id[:], uint64(min(max(t.UnixMilli(), 0), 1<<48-1))<<16)
 	return id
 }
@@ -145,13 +138,8 @@ func (e *Entry) IsOpen() bool { return e.Record != nil && !e.Record.Run.IsOver()
 // isPending reports whether e is a cancel that its node has not got yet.
 func (e *Entry) isPending() bool { return e.Cancel != nil && !e.Released }
 
-// isOffered reports whether e is an open run that may have gone to another node.
-func (e *Entry) isOffered() bool {
-	return e.IsOpen() && e.Record.Run.To != identity.NodeID{} && e.Record.Run.To != e.Record.Run.Node
-}
-
-// state returns the state under which the run of e is indexed.
-func (e *Entry) state() string {
+// State returns the state under which the run of e is indexed.
+func (e *Entry) State() string {
 	if r := &e.Record.Run; r.IsOver() || e.Verdict != Lost {
 		return r.State
 	}
@@ -163,19 +151,12 @@ func (e *Entry) state() string {
 func (e *Entry) touched() int64 {
 	born := identity.Born(e.ID()).UnixMilli()
 	switch {
-	case e.isPinned():
+	case e.IsPinned():
 		return math.MaxInt64
 	case e.Record != nil:
 		return max(born, e.Record.Run.Ended.UnixMilli())
 	}
 	return born
-}
-
-// SetAge sets the Age of an entry from an earlier release, by the time in the entry itself.
-func (e *Entry) SetAge(now time.Time) {
-	if !e.isPinned() {
-		e.Age = max(now.Sub(time.UnixMilli(e.touched())), time.Millisecond)
-	}
 }
 
 // Size returns roughly how many bytes of memory e takes.
@@ -195,12 +176,9 @@ func (e *Entry) Size() int {
 	return 512
 }
 
-// Merge returns what is known from two entries with the same id. If they say as much, it returns old.
-func Merge(old, next *Entry) *Entry { return merge(old, next) }
-
-// merge returns what is known from old and next, which have the same id. Either may be nil. The result is old itself if
+// Merge returns what is known from old and next, which have the same id. Either may be nil. The result is old itself if
 // next adds nothing.
-func merge(old, next *Entry) *Entry {
+func Merge(old, next *Entry) *Entry {
 	switch {
 	case old == nil || next == nil:
 		return cmp.Or(old, next)
@@ -218,16 +196,15 @@ func merge(old, next *Entry) *Entry {
 		return complete(next, old)
 	case old.isCut && !next.isCut && next.Version() == old.Version() && (next.Source == FromReport || next.Age > 0):
 		return next
-	case sameNode && old.IsOpen() && next.Verdict == Lost, sameNode && old.Verdict == Lost && next.Verdict == Alive:
-		judged := *old
-		judged.Verdict = next.Verdict
-		return &judged
 	}
 	return old
 }
 
 // complete returns e with what only the entry of an earlier state has, because the node's report is still missing.
 func complete(e, earlier *Entry) *Entry {
+	if e.Source == FromReport && earlier.HasKey() && !e.HasKey() {
+		return e.withKey(earlier.Record.Key, earlier.Record.Request)
+	}
 	if e.Source == FromReport {
 		return e
 	}

@@ -20,9 +20,9 @@ func capacity(limit int64) int64 { return limit - max(limit/8, min(limit/4, maxB
 // keyShare returns how many bytes of a limit keys may use (S5).
 func keyShare(limit int64) int64 { return capacity(limit) / 3 * 2 }
 
-// hasRoomForKey reports whether an owner may have a further key, if its keys have own bytes and all keys have all. The
+// HasRoomForKey reports whether an owner may have a further key, if its keys have own bytes and all keys have all. The
 // last eighth of the share is for owners with few keys.
-func hasRoomForKey(limit, all, own int64) bool {
+func HasRoomForKey(limit, all, own int64) bool {
 	share := keyShare(limit)
 	return all < share-share/8 || all < share && own < share/64
 }

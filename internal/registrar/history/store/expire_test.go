@@ -164,13 +164,13 @@ func TestAdmits_S5_givesKeysAShare(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		s := open(t, Config{Size: small})
 		var claims []*Entry
-		for c := claimOf(queued("red", 0)); s.Admits(c.Claim) == nil; c = claimOf(queued("red", 0)) {
+		for c := claimOf(queued("red", 0)); s.AdmitsKey(c.Claim.Owner) == nil; c = claimOf(queued("red", 0)) {
 			if claims = append(claims, c); len(claims) > small/overhead {
 				t.Fatal("keys take the whole size")
 			}
 			mustWrite(t, s, c)
 		}
-		if err := s.Admits(claimOf(queued("blue", 0)).Claim); err != nil {
+		if err := s.AdmitsKey("blue"); err != nil {
 			t.Errorf("the keys of red leave no room for the first of blue: %v", err)
 		}
 		wantFault(t, s, "no room for more keys")
@@ -178,7 +178,7 @@ func TestAdmits_S5_givesKeysAShare(t *testing.T) {
 			t.Errorf("%d of %d keys are kept in %d bytes", countKept(s, claims), len(claims), s.Status().Bytes)
 		}
 		pass(KeyAge + 2*expireEvery)
-		check(t, s.Admits(claimOf(queued("red", 0)).Claim))
+		check(t, s.AdmitsKey("red"))
 		wantProblem(t, s, "")
 	})
 }
@@ -284,7 +284,7 @@ func TestLongStore_S10_takesNoCopyOfWhatItHasRemoved(t *testing.T) {
 			return func() *Entry { e := ended("alice", size); large.Put([]*Entry{e}, nil); return e }
 		}
 		all := fill(t, s, 2000, both(100))
-		_, end, _ := s.Changes(Cursor{}, len(all))
+		_, end, _ := s.Changes(0, len(all))
 		gone := len(all) - countKept(s, all)
 		for _, e := range all[:gone] {
 			mustWrite(t, s, large.Get(e.ID()))

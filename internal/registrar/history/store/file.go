@@ -200,14 +200,14 @@ func (f *file) check(t *txn) error {
 func (f *file) create(isAnew bool) error {
 	now := f.cfg.Wall().UnixMilli()
 	f.id = identity.New()
-	f.state = state{Clock: clock{Now: firstMoment, Offset: now - int64(firstMoment)}, Since: firstMoment, Breaks: withBreak(nil, 0), IsSalvaging: isAnew}
+	f.state = state{Clock: clock{Now: firstMoment, Offset: now - int64(firstMoment)}, Since: firstMoment, IsSalvaging: isAnew}
 	return f.update(func(t *txn) error {
 		for _, name := range buckets {
 			if _, err := t.CreateBucket(name); err != nil {
 				return err
 			}
 		}
-		return errors.Join(t.setMeta(metaFormat, Format), t.setMeta(metaSince, now), t.Bucket(bucketMeta).Put(metaID, f.id[:]))
+		return errors.Join(t.setMeta(metaFormat, 1), t.setMeta(metaSince, now), t.Bucket(bucketMeta).Put(metaID, f.id[:]))
 	})
 }
 

@@ -26,7 +26,7 @@ const forever = 200 * 365 * 24 * time.Hour
 // sample returns the entries of testdata/format1.db.gz: a run, an event and a claim, with all of their fields.
 func sample() []*Entry {
 	at := time.Date(2026, 12, 1, 18, 0, 0, 0, time.UTC)
-	id := func(n byte) identity.UUID { id := firstID(at); id[15] = n; return id }
+	id := func(n byte) identity.UUID { id := FirstID(at); id[15] = n; return id }
 	pool, alice := identity.ActorID{Name: "sort", UUID: id(1), Node: nodeA}, identity.ActorID{Name: "alice", UUID: id(2), Node: nodeB}
 	return []*Entry{
 		{Source: FromReport, Record: &journal.RunRecord{
@@ -97,7 +97,7 @@ func TestOpen_readsFormat1(t *testing.T) {
 	run := want[0].Record.Run
 	byAll, _ := list(s, journal.RunQuery{By: run.By, States: run.State, Label: run.Label, Batch: run.Batch, Limit: 1})
 	byEnd, _ := list(s, journal.RunQuery{ID: journal.Short(run.ID), Limit: 1})
-	changes, _, _ := s.Changes(Cursor{}, 10)
+	changes, _, _ := s.Changes(0, 10)
 	counts := []int{len(byAll), len(byEnd), len(s.Events(want[1].Event.Wave.String(), 10)), len(s.WithKey(journal.Hash{5})), len(changes)}
 	if !slices.Equal(counts, []int{1, 1, 1, 2, 3}) {
 		t.Errorf("the indexes find %v", counts)
@@ -113,7 +113,7 @@ func TestOpen_leavesANewerFileAlone(t *testing.T) {
 
 	s, path, log := openWith(t, newer)
 	mustWrite(t, s, sample()[0])
-	if status := s.Status(); status.Lasts || !status.IsFailing || status.Problem == nil || !strings.Contains(status.Problem.Error(), "format 2 of a later release") {
+	if status := s.Status(); status.Lasts || !status.IsFailing || status.Problem == nil || !strings.Contains(status.Problem.Error(), "format 3 of a later release") {
 		t.Errorf("its status is %+v, and the log has\n%s", status, log)
 	}
 	if now, _ := os.ReadFile(path); !bytes.Equal(now, newer) {
@@ -133,7 +133,7 @@ func FuzzUnmarshal(f *testing.F) {
 		}
 		e.terms()
 		e.touched()
-		if merge(e, e) != e {
+		if Merge(e, e) != e {
 			t.Error("an entry adds something to itself")
 		}
 	})

@@ -123,7 +123,7 @@ func (s *Store) find(q search) (found []*Entry, more bool) {
 		found, more = nil, false
 		seek := anyOf(among(ids), q.in(t))
 		for id, ok := seek(cmp.Or(q.to, newest)); ok && !isOlder(id, q.from); id, ok = seek(id) {
-			if e := merge(t.get(id, false), waiting[id]); e != nil && q.is(e) {
+			if e := Merge(t.get(id, false), waiting[id]); e != nil && q.is(e) {
 				if more = len(found) == q.limit; more {
 					return
 				}
@@ -152,7 +152,7 @@ func (s *Store) get(id identity.UUID, whole bool) (e *Entry) {
 		waiting = w.merged
 	}
 	s.mu.Unlock()
-	s.file.Load().view(func(t *txn) { e = merge(t.get(id, whole), waiting) })
+	s.file.Load().view(func(t *txn) { e = Merge(t.get(id, whole), waiting) })
 	return e
 }
 
@@ -197,11 +197,11 @@ func ending(id string) func(*txn) seeker {
 // the state unknown.
 func (s *Store) Runs(q journal.RunQuery, selects func(*Entry) bool) (found []*Entry, more bool) {
 	within := search{
-		in: func(t *txn) seeker { return t.runs(&q) }, from: firstID(q.Since), to: cmp.Or(q.Before, newest), limit: q.Limit,
+		in: func(t *txn) seeker { return t.runs(&q) }, from: FirstID(q.Since), to: cmp.Or(q.Before, newest), limit: q.Limit,
 		mayBe: func(e *Entry) bool { return e.Record != nil && (q.ID == "" || endsWith(e.ID(), digits(q.ID))) },
 		is:    func(e *Entry) bool { return e.Record != nil && selects(e) },
 	}
-	if until := firstID(q.Until.Add(time.Millisecond)); !q.Until.IsZero() && isOlder(until, within.to) {
+	if until := FirstID(q.Until.Add(time.Millisecond)); !q.Until.IsZero() && isOlder(until, within.to) {
 		within.to = successor(until)
 	}
 	if q.ID != "" {
@@ -328,11 +328,16 @@ func (b *batchTable) idOf(t *txn, of term, run identity.UUID) (batch identity.UU
 
 // Events returns the newest events that help to explain an id, or the end of one; at most limit.
 func (s *Store) Events(id string, limit int) []*Entry {
-	d := digits(id)
-	found, _ := s.find(search{in: ending(id), limit: limit, is: func(e *Entry) bool {
-		return e.Event != nil && slices.ContainsFunc(subjects(e.Event), func(of [16]byte) bool { return endsWith(of, d) })
-	}})
+	found, _ := s.find(search{in: ending(id), limit: limit, is: Explains(id)})
 	return found
+}
+
+// Explains returns a function that reports whether an entry belongs to the result of [Store.Events].
+func Explains(id string) func(*Entry) bool {
+	d := digits(id)
+	return func(e *Entry) bool {
+		return e.Event != nil && slices.ContainsFunc(Subjects(e.Event), func(of [16]byte) bool { return endsWith(of, d) })
+	}
 }
 
 // WithKey returns the runs and the claims that hold a key, the newest first.
@@ -344,4 +349,27 @@ func (s *Store) WithKey(key journal.Hash) []*Entry {
 		},
 	})
 	return found
+}
+
+// Holder returns a claim of key, or nil. It prefers one whose run has started. A damaged entry keeps its key.
+func (s *Store) Holder(key journal.Hash) (holder *journal.Claim) {
+	for _, e := range s.WithKey(key) {
+		if r := e.Record; r != nil {
+			return &journal.Claim{Key: key, Request: r.Request, Run: r.Run.ID, Node: r.Run.Node, Started: true}
+		}
+		holder = new(*e.Claim)
+		if holder.Started = s.Head(holder.Run) != nil; holder.Started {
+			return holder
+		}
+	}
+	s.file.Load().view(func(t *txn) {
+		seek := t.seeker(hashed(byKey, string(key[:])))
+		for id, ok := seek(newest); ok; id, ok = seek(id) {
+			t.get(id, false)
+		}
+		if len(t.damaged) > 0 {
+			holder = &journal.Claim{Key: key, Run: t.damaged[0].ID, Started: true}
+		}
+	})
+	return holder
 }

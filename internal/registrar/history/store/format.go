@@ -15,17 +15,19 @@ import (
 
 // Format is the version of the file. It changes when an earlier release could no longer read and write the file. New
 // fields of entries need no new version, because readers skip what they do not know.
-const Format = 1
+//
+// A file has format 1 until it first enters a group.
+const Format = 2
 
 // The buckets of the file. Numbers are big-endian.
 var (
 	bucketMeta    = []byte("meta")    // The keys below.
 	bucketEntries = []byte("entries") // From an id to a header, and the sealed stored entry.
 	bucketBodies  = []byte("bodies")  // From the id of a run to its sealed body, which lists do not read.
-	bucketChanges = []byte("changes") // From the number of an entry's last change to its id and version.
+	bucketChanges = []byte("changes") // From the number of an entry's last change to its id and version. It shows lost pages.
 	bucketLists   = []byte("lists")   // Rows of terms, without values.
 	bucketIDs     = []byte("ids")     // The same for scattered terms, whose pages need room to grow.
-	bucketCursors = []byte("cursors") // From a file of another registrar to a Cursor.
+	bucketCursors = []byte("cursors") // The files of other registrars, in format 1.
 
 	buckets = [][]byte{bucketMeta, bucketEntries, bucketBodies, bucketChanges, bucketLists, bucketIDs, bucketCursors}
 
@@ -33,8 +35,9 @@ var (
 	bucketSlots   = []byte("slots")   // From a slot to its size.
 	bucketUsage   = []byte("usage")   // From an owner to its usage.
 	bucketReserve = []byte("reserve") // Zeros, which make room when the disk is full.
+	bucketLog     = []byte("log")     // From an index and a number to that piece of a sealed LogEntry.
 
-	laterBuckets = [][]byte{bucketSlots, bucketUsage, bucketReserve}
+	laterBuckets = [][]byte{bucketSlots, bucketUsage, bucketReserve, bucketLog}
 )
 
 // The keys of the bucket meta.
@@ -42,6 +45,7 @@ var (
 	metaFormat = []byte("format")
 	metaID     = []byte("id")    // The uuid of this file.
 	metaState  = []byte("state") // Its sealed state.
+	metaLog    = []byte("log")   // Its sealed LogState.
 
 	// Earlier releases have these in place of the state.
 	metaSince = []byte("since") // Unix milliseconds at which this file began, or one that it has copied.
@@ -79,9 +83,12 @@ type body struct {
 	Output  []journal.RunFrame `cbor:"4,keyasint,omitempty"`
 }
 
+// MaxEntries is the length of the longest list that [Unmarshal] reads.
+const MaxEntries = 128 << 10
+
 var (
 	encoder = must(cbor.EncOptions{Time: cbor.TimeUnixMicro}.EncMode())
-	decoder = must(cbor.DecOptions{MaxNestedLevels: 16, MaxArrayElements: 16 << 10, UTF8: cbor.UTF8DecodeInvalid}.DecMode())
+	decoder = must(cbor.DecOptions{MaxNestedLevels: 16, MaxArrayElements: MaxEntries, UTF8: cbor.UTF8DecodeInvalid}.DecMode())
 )
 
 func must[T any](v T, err error) T {
@@ -176,7 +183,7 @@ func (e *stored) addBody(sealed []byte) bool {
 
 // cut returns the run e as one whose body is unreadable.
 func (e *Entry) cut() *Entry {
-	cut := e.stripped()
+	cut := e.Stripped()
 	cut.Record.NoArgs, cut.Record.NoResult = true, cut.Record.NoResult || e.Record.Run.State == journal.RunOK
 	cut.isCut = true
 	return cut

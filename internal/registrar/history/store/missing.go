@@ -67,6 +67,13 @@ func (m *missingSet) some(limit int, is func(absence) bool) (ids []identity.UUID
 	return ids
 }
 
+func (m *missingSet) has(id identity.UUID) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	_, has := m.all[id]
+	return has
+}
+
 func (m *missingSet) count() uint64 {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -93,6 +100,13 @@ func (m *missingSet) giveUp(end time.Time) (damaged []identity.UUID) {
 // them.
 func (s *Store) Missing(limit int) []identity.UUID {
 	return s.missing.some(limit, func(absence) bool { return true })
+}
+
+// AddMissing notes entries that could not be copied, because they are damaged at their source.
+func (s *Store) AddMissing(ids []identity.UUID) {
+	for _, id := range ids {
+		s.missing.add(id, 0, true)
+	}
 }
 
 // forgetPresent ends the absence of dropped entries that the file has anyway, because they were repetitions.

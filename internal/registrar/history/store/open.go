@@ -10,18 +10,12 @@ import (
 
 // This file finds what is not settled yet: open runs, and cancels that their nodes have not got.
 
-// OpenOn returns the newest open runs of a node, at most limit. It leaves out those of [Store.Offered].
+// OpenOn returns the newest open runs of a node, at most limit.
 func (s *Store) OpenOn(node identity.UUID, limit int) []*Entry {
 	found, _ := s.find(search{
 		in: func(t *txn) seeker { return t.seeker(nodeTerm(node)) }, limit: limit,
-		is: func(e *Entry) bool { return e.IsOpen() && !e.isOffered() && e.Record.Run.Node.UUID == node },
+		is: func(e *Entry) bool { return e.IsOpen() && e.Record.Run.Node.UUID == node },
 	})
-	return found
-}
-
-// Offered returns the newest open runs that may have gone to another node, at most limit.
-func (s *Store) Offered(limit int) []*Entry {
-	found, _ := s.find(search{in: func(t *txn) seeker { return t.seeker(byOffer) }, limit: limit, is: (*Entry).isOffered})
 	return found
 }
 

@@ -14,27 +14,27 @@ import (
 // put merges next into the file, and reports whether that has changed anything.
 func (t *txn) put(next *Entry) (changed bool, err error) {
 	old := t.load(next.ID(), true)
-	e := &item{Entry: merge(old.entry(), next.withoutSpent()), stamp: max(1, t.state.Clock.Now.minus(max(next.Age, 0)))}
+	e := &item{Entry: Merge(old.entry(), next.WithoutSpent()), stamp: max(1, t.state.Clock.Now.minus(max(next.Age, 0)))}
 	switch {
 	case e.Entry == old.entry():
 		return false, nil
-	case e.isPinned():
+	case e.IsPinned():
 		e.stamp = never
 	case old != nil && old.stamp != never:
 		e.stamp = max(e.stamp, old.stamp)
 	}
-	if e.Record != nil && !e.hasKey() {
-		e.Entry = t.withKey(e.Entry, old.entry())
+	if e.Record != nil && !e.HasKey() {
+		e.Entry = t.withKey(e.Entry)
 	}
-	if next.Age > 0 && !e.isPinned() { // It is a copy, which a limit may have removed here before (S10).
+	if next.Age > 0 && !e.IsPinned() { // It is a copy, which a limit may have removed here before (S10).
 		u := t.usage(e.owner())
 		isGone := e.stamp < t.state.Expired || e.stamp <= u.evicted
-		holds := e.hasKey() && t.state.holdsKey(e.stamp)
+		holds := e.HasKey() && t.state.holdsKey(e.stamp)
 		if old == nil && !holds && (isGone || e.Claim != nil && !e.Released) {
 			return false, nil
 		}
 		if isGone || e.stamp <= u.stripped {
-			e.Entry = e.stripped()
+			e.Entry = e.Stripped()
 		}
 	}
 	return true, cmp.Or(t.replace(old, e), t.passKey(e))
@@ -45,38 +45,36 @@ func (t *txn) passKey(e *item) error {
 	if e.Claim == nil || e.Released {
 		return nil
 	}
-	if run := t.load(e.Claim.Run, false); run == nil || run.Record == nil || run.hasKey() {
+	if run := t.load(e.Claim.Run, false); run == nil || run.Record == nil || run.HasKey() {
 		return nil
 	}
 	run := t.load(e.Claim.Run, true)
-	return t.replace(run, &item{Entry: t.withKey(run.Entry, nil), stamp: run.stamp})
+	return t.replace(run, &item{Entry: t.withKey(run.Entry), stamp: run.stamp})
 }
 
-// withKey returns the run e with the key that its earlier entry or a claim has for it. Lists and events of nodes have no
+// withKey returns the run e with the key that a claim has for it. Lists and events of nodes have no
 // keys, and the record must hold the key for longer than the claim does (S4).
-func (t *txn) withKey(e, earlier *Entry) *Entry {
-	with := func(key, request journal.Hash) *Entry {
-		keyed, r := *e, *e.Record
-		keyed.Record = &r
-		r.Key = key
-		r.Request = request
-		return &keyed
-	}
-	if earlier != nil && earlier.Record != nil && earlier.hasKey() {
-		return with(earlier.Record.Key, earlier.Record.Request)
-	}
+func (t *txn) withKey(e *Entry) *Entry {
 	prefix := []byte(claimTerm(e.ID()))
 	c := t.Bucket(bucketIDs).Cursor()
 	for k, _ := c.Seek(prefix); bytes.HasPrefix(k, prefix); k, _ = c.Next() {
 		if claim := t.get(identity.UUID(k[len(prefix):]), false); claim != nil && claim.Claim != nil && claim.Claim.Run == e.ID() {
-			return with(claim.Claim.Key, claim.Claim.Request)
+			return e.withKey(claim.Claim.Key, claim.Claim.Request)
 		}
 	}
 	return e
 }
 
-// stripped returns e without its body, and with a record that says what is gone (S8).
-func (e *Entry) stripped() *Entry {
+// withKey returns the run e with a key.
+func (e *Entry) withKey(key, request journal.Hash) *Entry {
+	keyed, r := *e, *e.Record
+	keyed.Record = &r
+	r.Key, r.Request = key, request
+	return &keyed
+}
+
+// Stripped returns e without its body, and with a record that says what is gone (S8).
+func (e *Entry) Stripped() *Entry {
 	if e.Record == nil {
 		return e
 	}
@@ -127,7 +125,7 @@ func (t *txn) replace(old, e *item) (err error) {
 // logChange replaces the change old of an entry, and returns the number of the new one.
 func (t *txn) logChange(old uint64, id identity.UUID, version uint32) (uint64, error) {
 	b := t.packed(bucketChanges)
-	n := max(b.bolt.Sequence()+1, t.state.Breaks[len(t.state.Breaks)-1].To)
+	n := b.bolt.Sequence() + 1
 	return n, cmp.Or(b.bolt.SetSequence(n), t.dropChange(old, id), b.Put(number(n), changeValue(id, version)))
 }
 
@@ -172,5 +170,5 @@ func (t *txn) strip(id identity.UUID) error {
 	if e == nil {
 		return nil
 	}
-	return t.replace(e, &item{Entry: e.stripped(), stamp: e.stamp})
+	return t.replace(e, &item{Entry: e.Stripped(), stamp: e.stamp})
 }

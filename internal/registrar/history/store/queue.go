@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"time"
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/journal"
@@ -46,9 +45,9 @@ func (e *Entry) WithoutRequest() *Entry {
 	return &lean
 }
 
-// withoutSpent returns e without what the queue no longer needs: the request of a run that has begun or ended, and the
+// WithoutSpent returns e without what the queue no longer needs: the request of a run that has begun or ended, and the
 // data of a released note.
-func (e *Entry) withoutSpent() *Entry {
+func (e *Entry) WithoutSpent() *Entry {
 	switch {
 	case e.Waiting != nil && (e.Record == nil || e.Record.Run.State != journal.RunQueued):
 		lean := *e
@@ -71,13 +70,13 @@ func (e *Entry) withoutData() *Entry {
 func (s *Store) read(id identity.UUID, read func(*txn)) error {
 	f := s.file.Load()
 	if f == nil || f.id != id {
-		return errOtherFile
+		return ErrOtherFile
 	}
 	return f.run(f.db.View, func(t *txn) error { read(t); return nil })
 }
 
-// Lookup returns the entry for each id, or nil, from the file with that id. It merges them with those in later.
-func (s *Store) Lookup(file identity.UUID, ids []identity.UUID, whole bool, later map[identity.UUID]*Entry) ([]*Entry, error) {
+// Lookup returns the entry for each id, or nil, from the file with that id.
+func (s *Store) Lookup(file identity.UUID, ids []identity.UUID, whole bool) ([]*Entry, error) {
 	found := make([]*Entry, len(ids))
 	s.mu.Lock()
 	for i, id := range ids {
@@ -88,7 +87,7 @@ func (s *Store) Lookup(file identity.UUID, ids []identity.UUID, whole bool, late
 	s.mu.Unlock()
 	err := s.read(file, func(t *txn) {
 		for i, id := range ids {
-			found[i] = merge(merge(t.get(id, whole), later[id]), found[i])
+			found[i] = Merge(t.get(id, whole), found[i])
 			if !whole {
 				found[i] = found[i].withoutBody()
 			}
@@ -101,12 +100,9 @@ func (s *Store) Lookup(file identity.UUID, ids []identity.UUID, whole bool, late
 const openPage = 1024
 
 // Unsettled calls yield for each open run without its body, and for each note that is not released. Parts come without
-// their data. file and later are as for [Store.Lookup]. No transaction is open while yield runs.
-func (s *Store) Unsettled(ctx context.Context, file identity.UUID, later map[identity.UUID]*Entry, yield func(*Entry)) error {
-	others := make(map[identity.UUID]bool, len(later)) // The indexes may lack these.
-	for id := range later {
-		others[id] = true
-	}
+// their data. file is as for [Store.Lookup]. No transaction is open while yield runs.
+func (s *Store) Unsettled(ctx context.Context, file identity.UUID, yield func(*Entry)) error {
+	others := make(map[identity.UUID]bool) // The indexes may lack these.
 	s.mu.Lock()
 	for id, w := range s.waiting {
 		if w.merged.Record != nil || w.merged.Note != nil {
@@ -115,7 +111,7 @@ func (s *Store) Unsettled(ctx context.Context, file identity.UUID, later map[ide
 	}
 	s.mu.Unlock()
 	visit := func(ids []identity.UUID) error {
-		entries, err := s.Lookup(file, ids, false, later)
+		entries, err := s.Lookup(file, ids, false)
 		if err != nil {
 			return err
 		}
@@ -131,9 +127,9 @@ func (s *Store) Unsettled(ctx context.Context, file identity.UUID, later map[ide
 		}
 		return context.Cause(ctx)
 	}
-	err := s.eachPage(file, []term{hashed(byState, journal.RunQueued), hashed(byState, journal.RunRunning)}, newest, openPage, visit)
+	err := s.eachPage(file, []term{hashed(byState, journal.RunQueued), hashed(byState, journal.RunRunning)}, openPage, visit)
 	if err == nil {
-		err = s.eachPage(file, []term{byNote}, newest, 16, func(ids []identity.UUID) error { // Parts are large.
+		err = s.eachPage(file, []term{byNote}, 16, func(ids []identity.UUID) error { // Parts are large.
 			if f := s.file.Load(); f != nil {
 				defer f.release()
 			}
@@ -149,12 +145,25 @@ func (s *Store) Unsettled(ctx context.Context, file identity.UUID, later map[ide
 }
 
 // Queued calls visit with the ids of the queued runs of the file, some at a time and the oldest first, until it fails.
-// It stops before the id end, unless that is zero.
-func (s *Store) Queued(file, end identity.UUID, visit func([]identity.UUID) error) error {
-	if end == (identity.UUID{}) {
-		end = newest
+func (s *Store) Queued(visit func([]identity.UUID) error) error {
+	return s.eachPage(s.File(), []term{hashed(byState, journal.RunQueued)}, openPage, visit)
+}
+
+// Hold puts those of the runs on hold that have not begun, and returns their number. The file must not be in a group.
+func (s *Store) Hold(ctx context.Context, ids []identity.UUID) (n int, err error) {
+	for len(ids) > 0 && err == nil {
+		entries, _, read := s.Copies(ids, maxBytes)
+		ids = ids[read:]
+		var held []*Entry
+		for _, e := range entries {
+			if e.IsUnbegun() && !e.Restored {
+				held = append(held, e.Held())
+			}
+		}
+		n += len(held)
+		err = s.Write(ctx, held)
 	}
-	return s.eachPage(file, []term{hashed(byState, journal.RunQueued)}, end, openPage, visit)
+	return n, err
 }
 
 // errFound ends a search.
@@ -162,7 +171,7 @@ var errFound = errors.New("found")
 
 // HasUnbegun reports whether the file may have a run of the queue that has not begun.
 func (s *Store) HasUnbegun() bool {
-	return s.Queued(s.Status().ID, identity.UUID{}, func(ids []identity.UUID) error {
+	return slices.ContainsFunc(s.Log().unapplied(), (*Entry).IsUnbegun) || s.Queued(func(ids []identity.UUID) error {
 		for _, id := range ids {
 			if e := s.Head(id); e != nil && e.IsUnbegun() {
 				return errFound
@@ -172,13 +181,13 @@ func (s *Store) HasUnbegun() bool {
 	}) != nil
 }
 
-// eachPage calls visit with the ids below end that have one of the terms, in order and at most size at a time.
-func (s *Store) eachPage(file identity.UUID, terms []term, end identity.UUID, size int, visit func([]identity.UUID) error) error {
+// eachPage calls visit with the ids that have one of the terms, in order and at most size at a time.
+func (s *Store) eachPage(file identity.UUID, terms []term, size int, visit func([]identity.UUID) error) error {
 	for from := (identity.UUID{}); ; {
 		var ids []identity.UUID
 		err := s.read(file, func(t *txn) {
 			for _, of := range terms {
-				ids = append(ids, t.idsOf(of, from, end, size)...)
+				ids = append(ids, t.idsOf(of, from, size)...)
 			}
 		})
 		if err != nil || len(ids) == 0 {
@@ -193,15 +202,12 @@ func (s *Store) eachPage(file identity.UUID, terms []term, end identity.UUID, si
 	}
 }
 
-// idsOf returns the first ids of a term between from and end, without end; at most limit.
-func (t *txn) idsOf(of term, from, end identity.UUID, limit int) (ids []identity.UUID) {
-	c, last := t.index(of).Cursor(), row(of, end)
+// idsOf returns the first ids of a term that are not below from, at most limit.
+func (t *txn) idsOf(of term, from identity.UUID, limit int) (ids []identity.UUID) {
+	c, last := t.index(of).Cursor(), row(of, newest)
 	for k, _ := c.Seek(row(of, from)); k != nil && bytes.Compare(k, last) < 0 && len(ids) < limit; k, _ = c.Next() {
 		ids = append(ids, identity.UUID(k[len(of):]))
 	}
 	t.reads += len(ids) / 16
 	return ids
 }
-
-// FirstID returns the lowest id of the millisecond of t.
-func FirstID(t time.Time) identity.UUID { return firstID(t) }

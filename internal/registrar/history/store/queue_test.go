@@ -2,7 +2,6 @@ package store
 
 import (
 	"bytes"
-	"os"
 	"slices"
 	"testing"
 	"time"
@@ -31,13 +30,6 @@ func changed(e *Entry, change func(*Entry, *journal.Run)) *Entry {
 
 func note(kind NoteKind) *Entry {
 	return &Entry{Note: &Note{ID: idAt(time.Now()), Kind: kind, Data: []byte("data")}}
-}
-
-func apply(s *Store, step Step) error {
-	done := make(chan error, 1)
-	step.File = s.Status().ID
-	s.Apply(step, func(err error) { done <- err })
-	return <-done
 }
 
 func TestStore_S3_keepsTheQueueWithoutComplaint(t *testing.T) {
@@ -99,78 +91,6 @@ func TestMerge_prefersAHoldAndTheFieldsOfTheQueue(t *testing.T) {
 	}
 }
 
-func TestApply_S22_showsNothingThatIsNotOnDisk(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		s, run := open(t, Config{}), waiting(small)
-		limitDisk(s, 1)
-		err := apply(s, Step{Entries: []*Entry{run}, Promise: Ballot{Number: 1}})
-		limitDisk(s, 0)
-		pass(2 * retryPause)
-		if _, promise, _ := s.Election(); err == nil || s.Get(run.ID()) != nil || promise.Number != 0 {
-			t.Errorf("after the error %v, the store has a part of the step", err)
-		}
-		s.Apply(Step{File: identity.New(), Entries: []*Entry{run}}, func(got error) { err = got })
-		pass(0)
-		if err == nil || s.Get(run.ID()) != nil {
-			t.Error("it has written a step for another file")
-		}
-	})
-}
-
-func TestApply_S22_comesBeforeEntriesThatWait(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		s, released := open(t, Config{}), make(chan struct{})
-		s.Put(nil, func(error) { <-released })
-		pass(0)
-		var last *Entry
-		for range 2 * maxWrites {
-			last = ended("alice", 0)
-			s.Put([]*Entry{last}, nil)
-		}
-		isFirst := make(chan bool, 1)
-		s.Apply(Step{File: s.Status().ID}, func(err error) { isFirst <- err == nil && !isOnDisk(s, last) })
-		close(released)
-		if !<-isFirst {
-			t.Error("a step has waited for all entries")
-		}
-	})
-}
-
-func TestElection_S23_isForgottenIfTheFileMayHaveGoneBack(t *testing.T) {
-	t.Parallel()
-	cfg := Config{Dir: t.TempDir()}
-	s, register := open(t, cfg), Register{Round: Round{Ballot: Ballot{Number: 1}, Number: 1}, Voters: 1}
-	remembers := func() bool {
-		check(t, s.Close())
-		s = open(t, cfg)
-		_, _, r := s.Election()
-		return r.Round == register.Round
-	}
-	check(t, apply(s, Step{Promise: register.Round.Ballot, Register: &register}))
-	check(t, apply(s, Step{Promise: Ballot{Number: 2}}))
-	got := []bool{remembers()}
-	path := s.file.Load().path
-	check(t, s.Close())
-	data, err := os.ReadFile(path)
-	check(t, err)
-	data[metaTx]++
-	check(t, os.WriteFile(path, data, 0o600))
-	got = append(got, remembers(), remembers())
-	check(t, apply(s, Step{Promise: register.Round.Ballot, Register: &register}))
-	if got = append(got, remembers()); !slices.Equal(got, []bool{true, false, false, true}) {
-		t.Errorf("it remembers before the damage, after two starts, and after the next round: %v", got)
-	}
-}
-
-func TestCursorOf_ignoresTheCursorsOfEarlierReleases(t *testing.T) {
-	t.Parallel()
-	s, c := open(t, Config{}), Cursor{File: identity.New(), Change: 7}
-	check(t, s.await(t.Context(), nil, func(tx *txn) error { return tx.Bucket(bucketCursors).Put(append(c.File[:], "r1"...), seal(c)) }))
-	if got := s.CursorOf("r1", c.File); got.Change != 0 {
-		t.Errorf("it goes on after change %d", got.Change)
-	}
-}
-
 func TestUnsettled_yieldsEachOpenRunAndNoteOnce(t *testing.T) { readUnsettled(t, openPage+10) }
 
 func TestLongUnsettled(t *testing.T) { readUnsettled(t, 10_000*testkit.Long(t)) }
@@ -194,12 +114,9 @@ func readUnsettled(t *testing.T, runs int) {
 			want[e.ID()] = true
 		}
 	}
-	later := map[identity.UUID]*Entry{
-		decided.ID():  decided,
-		canceled.ID(): changed(canceled, func(_ *Entry, r *journal.Run) { r.State = journal.RunCanceled }),
-	}
+	s.Stage([]*Entry{decided, changed(canceled, func(_ *Entry, r *journal.Run) { r.State = journal.RunCanceled })})
 	began := time.Now()
-	check(t, s.Unsettled(t.Context(), s.Status().ID, later, func(e *Entry) {
+	check(t, s.Unsettled(t.Context(), s.Status().ID, func(e *Entry) {
 		if !want[e.ID()] || e.Record != nil && e.Record.Args != nil || e.Note != nil && (e.Note.Data == nil) != (e.Note.Kind == NotePart) {
 			t.Errorf("it yields %+v", e)
 		}
@@ -209,7 +126,7 @@ func readUnsettled(t *testing.T, runs int) {
 	if len(want) > 0 {
 		t.Errorf("it leaves out %d entries", len(want))
 	}
-	if s.Unsettled(t.Context(), identity.New(), nil, func(*Entry) {}) == nil {
+	if s.Unsettled(t.Context(), identity.New(), func(*Entry) {}) == nil {
 		t.Error("it reads another file")
 	}
 }

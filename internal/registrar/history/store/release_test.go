@@ -80,7 +80,7 @@ func asEarlierRelease(t *testing.T, path string, entries []*Entry, gone ...*Entr
 	check(t, err)
 	defer db.Close()
 	check(t, db.Update(func(tx *bolt.Tx) error {
-		old := &txn{Tx: tx, pages: mappedPages(tx), state: state{Breaks: []gap{{}}}}
+		old := &txn{Tx: tx, pages: mappedPages(tx)}
 		for _, e := range entries {
 			id := e.ID()
 			change, err := old.logChange(old.header(id).change, id, e.Version())

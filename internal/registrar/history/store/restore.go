@@ -23,7 +23,7 @@ func unlimited(dir string) Config {
 // Restore makes a new file in the empty directory dir. r is a backup, or a copy of the file of a stopped store. If it is
 // neither, or is not whole, the error is a [*BadBackupError]. After any error, dir holds nothing of use.
 //
-// The file has a new id and no cursors, so all registrars compare all their entries with it. It claims to reach back only
+// The file is in no group, so a group imports what it lacks of it. It claims to reach back only
 // to its own start, because it lacks what happened after the backup. Its open runs are marked as [Entry.Restored].
 func Restore(ctx context.Context, r io.Reader, dir string) (b Backup, err error) {
 	s := Open(unlimited(dir))
@@ -78,27 +78,17 @@ func dirHas(dir string, finds func(*Store) bool) bool {
 	return s.Close() != nil || has
 }
 
-// HoldDir puts the queued runs in the directory of a stopped store on hold.
-func HoldDir(ctx context.Context, dir string) error {
+// HoldDir puts the queued runs in the directory of a stopped store on hold. The file leaves its group.
+func HoldDir(ctx context.Context, dir string) (err error) {
 	s := Open(unlimited(dir))
-	err := s.Queued(s.Status().ID, identity.UUID{}, func(ids []identity.UUID) error {
-		var held []*Entry
-		size := 0
-		for i, id := range ids {
-			if e := s.Get(id); e != nil && e.IsUnbegun() {
-				held = append(held, e.Held())
-				size += e.Size()
-			}
-			if len(held) == maxWrites || size > maxBytes || i == len(ids)-1 {
-				if err := s.Write(ctx, held); err != nil {
-					return err
-				}
-				held, size = nil, 0
-			}
-		}
-		return nil
+	defer func() { err = errors.Join(err, s.Close()) }()
+	if err := s.Leave(ctx); err != nil {
+		return err
+	}
+	return s.Queued(func(ids []identity.UUID) error {
+		_, err := s.Hold(ctx, ids)
+		return err
 	})
-	return errors.Join(err, s.Close())
 }
 
 // isDatabase reports whether r begins like a file of bbolt.
@@ -137,6 +127,7 @@ func openCopy(r io.Reader, parent string, read func(*Store) (Backup, error)) (b 
 	}
 	s := Open(unlimited(dir))
 	defer func() { err = cmp.Or(err, s.Close()) }()
+	s.Stage(s.Log().unapplied())
 	// The store checks each page and entry that it reads. It sets a damaged file aside, and goes on with a new one.
 	b, err = read(s)
 	status := s.Status()

@@ -292,14 +292,6 @@ func blockKeys(rows [][]byte) func(*txn) error {
 	}
 }
 
-// Recopied records that the store has all that another registrar has. So the loss of a damaged file is over.
-func (s *Store) Recopied(ctx context.Context) error {
-	if f := s.file.Load(); f == nil || f.snapshot().SetAside == 0 {
-		return nil
-	}
-	return s.await(ctx, nil, func(t *txn) error { t.state.SetAside = 0; return nil })
-}
-
 // isSetAside reports whether the loss of a damaged file still matters: the history would have its entries, and the
 // operator has not removed it.
 func (s *Store) isSetAside(st *state) bool {

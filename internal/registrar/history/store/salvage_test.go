@@ -160,7 +160,7 @@ func TestSalvage_writesKeysTogether(t *testing.T) {
 		s, _, _ := openWith(t, m.without(bucketEntries))
 		pass(3 * retryPause)
 		for _, e := range m.runs {
-			if s.Admits(&journal.Claim{Key: e.Record.Key}) == nil {
+			if s.Holder(e.Record.Key) == nil {
 				t.Fatal("the key of a lost run is free")
 			}
 		}

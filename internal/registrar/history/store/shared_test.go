@@ -19,13 +19,14 @@ func TestReadDir_holdsWhatMayHaveBeenDecided(t *testing.T) {
 		other := identity.New()
 		file := s.Status().ID
 		register := &Register{Voters: 3, Decisions: Marshal([]*Entry{waiting(decided, 1)}), MustHold: mustHold}
-		done := make(chan error, 1)
-		s.Apply(Step{File: file, Entries: []*Entry{waiting(decided, 0), waiting(other, 0)}, Promise: Ballot{Number: 1}, Register: register}, func(err error) { done <- err })
-		if err := <-done; err != nil || s.Close() != nil {
+		err := s.await(t.Context(), []*Entry{waiting(decided, 0), waiting(other, 0)}, func(tx *txn) error {
+			return must(tx.CreateBucket(bucketElection)).Put(keyRegister, seal(register))
+		})
+		if err != nil || s.Close() != nil {
 			t.Fatal("the file is not written:", err)
 		}
 		got := make(map[identity.UUID]*Entry)
-		b, err := ReadDir(t.Context(), dir, func(e *Entry) error { got[e.ID()] = merge(got[e.ID()], e); return nil })
+		b, err := ReadDir(t.Context(), dir, func(e *Entry) error { got[e.ID()] = Merge(got[e.ID()], e); return nil })
 		if err != nil || b.File != file || b.Voters != 3 {
 			t.Fatalf("it reads %+v, error %v", b, err)
 		}

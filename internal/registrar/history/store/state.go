@@ -17,7 +17,7 @@ type state struct {
 
 	Evictions uint64         `cbor:"6,keyasint,omitempty"` // How many records that limit has removed.
 	Bytes     [classes]int64 `cbor:"7,keyasint"`           // The usage of all owners.
-	Breaks    []gap          `cbor:"8,keyasint,omitempty"` // Among the numbers of changes.
+	// Format 1 has used the key 8.
 
 	// An entry of an earlier release has no moment. It gets its time minus Shift, but at most Adopted.
 	Shift       int64  `cbor:"9,keyasint,omitempty"`
@@ -30,7 +30,7 @@ type state struct {
 
 	IsRestored bool `cbor:"23,keyasint,omitempty"` // Restore has made the file, and it has not been opened since.
 	// MayLackLast says that one of bbolt's two meta pages was damaged. bbolt may then have gone back by a transaction, so
-	// the register does not count until the next one is written.
+	// the file is no longer the member that it was.
 	MayLackLast bool `cbor:"24,keyasint,omitempty"`
 }
 
@@ -40,7 +40,6 @@ func (t *txn) loadState(wall time.Time) (s state) {
 	if !isKnown || s.Tx != t.ID() {
 		s = t.adopt(s, isKnown, wall)
 	}
-	s.Breaks = withBreak(s.Breaks, t.Bucket(bucketChanges).bolt.Sequence())
 	return s
 }
 
@@ -93,7 +92,7 @@ func (n *latest) add(e *stored) {
 		return
 	}
 	n.time = max(n.time, identity.Born(e.ID()).UnixMilli())
-	if !e.isPinned() {
+	if !e.IsPinned() {
 		n.time, n.stamp = max(n.time, e.touched()), max(n.stamp, e.Stamp)
 	}
 }
@@ -120,7 +119,7 @@ func (t *txn) firstBorn() time.Time {
 // stampOf returns the moment from which the age of e counts.
 func (s *state) stampOf(e *stored) moment {
 	switch {
-	case e.isPinned():
+	case e.IsPinned():
 		return never
 	case e.Stamp != 0 && e.Stamp != never:
 		return e.Stamp

@@ -111,7 +111,7 @@ func (s *Store) reportRoom(f *file, st *state, status *Status) {
 		advice, add = "make room on its disk", status.AddFault
 	}
 	switch {
-	case !hasRoomForKey(limit, st.Bytes[keyed], st.Bytes[keyed]):
+	case !HasRoomForKey(limit, st.Bytes[keyed], st.Bytes[keyed]):
 		status.AddFault(fmt.Errorf("the history has no room for more keys, so starts with a new Idempotency-Key are refused; %s", advice))
 	case status.Short:
 		add(fmt.Errorf("the history is full, and reaches back only to %s; %s, or lower --history-age", status.Oldest.Format(time.RFC3339), advice))
@@ -169,36 +169,30 @@ func (s *Store) Covers(q journal.RunQuery) (oldest time.Time, reach time.Duratio
 // ErrNoRoomForKey says that keys have used up their share of the size. The text follows the name of a registrar.
 var ErrNoRoomForKey = errors.New("its history has no room for more keys")
 
-// Admits returns why the store cannot take c and keep it for its time, or nil. The text is for clients.
-func (s *Store) Admits(c *journal.Claim) (err error) {
-	s.mu.Lock()
-	failure := s.failure
-	s.mu.Unlock()
+// AdmitsKey returns why the store cannot keep a further key of an owner for its time, or nil.
+func (s *Store) AdmitsKey(owner string) (err error) {
 	f := s.file.Load()
 	f.view(func(t *txn) {
-		switch {
-		case failure != nil || t.Tx == nil:
+		if t.Tx == nil {
 			err = ErrNotSaved
-		case !hasRoomForKey(s.limit(f), t.state.Bytes[keyed], t.usage(ownerOf(c.Owner)).bytes[keyed]):
+		} else if !HasRoomForKey(s.limit(f), t.state.Bytes[keyed], t.usage(ownerOf(owner)).bytes[keyed]) {
 			err = ErrNoRoomForKey
-		default:
-			seek := t.seeker(hashed(byKey, string(c.Key[:])))
-			for id, ok := seek(newest); ok; id, ok = seek(id) {
-				t.get(id, false)
-			}
-			if len(t.damaged) > 0 {
-				err = errors.New("its record of this key is damaged")
-			}
 		}
 	})
 	return err
 }
 
-// Predates reports whether the file had the entry with that id when it was opened, as it is now.
-func (s *Store) Predates(id identity.UUID) (is bool) {
-	s.file.Load().view(func(t *txn) {
-		h := t.header(id)
-		is = h.version > 0 && h.change < t.state.Breaks[len(t.state.Breaks)-1].To
-	})
-	return is
+// File returns the id of the file, or zero while there is none that can be read.
+func (s *Store) File() identity.UUID {
+	if f := s.file.Load(); f != nil && f.broken.Load() == nil {
+		return f.id
+	}
+	return identity.UUID{}
+}
+
+// Failure returns why nothing can be written now, or nil.
+func (s *Store) Failure() error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.failure
 }

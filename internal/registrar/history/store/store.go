@@ -56,7 +56,7 @@ type Store struct {
 
 	mu      sync.Mutex // Guards what follows.
 	queue   []write    // What the writer has yet to do, the oldest first.
-	steps   []write    // Those of Apply, which come before queue.
+	staged  []write    // The entries of Stage. They join the next transaction.
 	size    int        // Bytes of the entries in queue.
 	waiting map[identity.UUID]*waiter
 	failure error  // Why the last write has failed, or nil.
@@ -67,7 +67,7 @@ type Store struct {
 // A waiter is what the queue has of one id.
 type waiter struct {
 	merged *Entry
-	writes int // How many elements of the queue have that id.
+	writes int // How many writes have that id.
 }
 
 // Open opens the store. It cannot fail: without a usable file, the store keeps what fits into memory, and

@@ -18,7 +18,7 @@ var nodeA, nodeB = identity.NodeID{Name: "a", UUID: identity.UUID{1}}, identity.
 
 // idAt returns a new id of that time.
 func idAt(t time.Time) identity.UUID {
-	id, random := firstID(t), identity.New()
+	id, random := FirstID(t), identity.New()
 	copy(id[6:], random[6:])
 	return id
 }
@@ -82,7 +82,7 @@ func TestMerge_endsWithTheLastReport(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var got *Entry
 		for _, e := range rapid.Permutation(all).Draw(t, "order") {
-			got = merge(got, e)
+			got = Merge(got, e)
 		}
 		if got != last {
 			t.Fatalf("ends with %+v from source %d", got.Record.Run, got.Source)
@@ -94,10 +94,10 @@ func TestMerge_keepsWhatOnlyTheReportHas(t *testing.T) {
 	id := identity.New()
 	running := reported(journal.Run{ID: id, State: journal.RunRunning, Label: "night", Summary: "argument"})
 	ended := &Entry{Record: &journal.RunRecord{Run: journal.Run{ID: id, Node: nodeA, State: journal.RunOK}, Partial: true}}
-	if r := merge(running, ended).Record; r.Run.State != journal.RunOK || r.Run.Label != "night" || r.Run.Summary == "" || r.Args == nil || !r.Partial {
+	if r := Merge(running, ended).Record; r.Run.State != journal.RunOK || r.Run.Label != "night" || r.Run.Summary == "" || r.Args == nil || !r.Partial {
 		t.Errorf("after the event of its end: %+v", r)
 	}
-	if merge(running, reported(journal.Run{ID: id, Node: nodeB, State: journal.RunCanceled})) != running {
+	if Merge(running, reported(journal.Run{ID: id, Node: nodeB, State: journal.RunCanceled})) != running {
 		t.Error("a node has ended the run of another")
 	}
 }
@@ -236,10 +236,10 @@ func TestChanges_nameEachEntryOnceWithItsLastVersion(t *testing.T) {
 		want = append(want, Change{ID: id, Version: ended.Version()})
 	}
 	var got []Change
-	at := Cursor{File: identity.New(), Change: 1 << 62} // A place in a file that the registrar no longer has.
-	for more := true; more; {
+	var at uint64
+	for range 3 {
 		var page []Change
-		page, at, more = s.Changes(at, 2)
+		page, at, _ = s.Changes(at, 2)
 		got = append(got, page...)
 	}
 	if diff := cmp.Diff(want, got, cmp.Comparer(func(a, b Change) bool { return a == b })); diff != "" {
@@ -250,27 +250,9 @@ func TestChanges_nameEachEntryOnceWithItsLastVersion(t *testing.T) {
 		t.Errorf("a repeated entry is a change: %v", again)
 	}
 	mustWrite(t, other, s.Get(want[0].ID), reported(journal.Run{ID: want[1].ID, State: journal.RunRunning}))
-	if lacks := other.Lacks(got[:3]); !slices.Equal(lacks, []identity.UUID{want[1].ID, want[2].ID}) {
-		t.Errorf("of %v, the other store lacks %v", got[:3], lacks)
-	}
-}
-
-func TestChanges_S19_beginAnewForACursorThatTheFileHasLost(t *testing.T) {
-	t.Parallel()
-	backup := fileWith(t, ended("alice", 0))
-	s, _, _ := openWith(t, backup)
-	mustWrite(t, s, ended("alice", 0))
-	_, lost, _ := s.Changes(Cursor{}, 10)
-	for range 20 { // The numbers after a start are random, and may be below or above the cursor.
-		restored, _, _ := openWith(t, backup)
-		next := ended("alice", 0)
-		mustWrite(t, restored, next)
-		changes, at, _ := restored.Changes(lost, 10)
-		if !slices.ContainsFunc(changes, func(c Change) bool { return c.ID == next.ID() }) {
-			t.Fatalf("the changes after the restore are %v, without %v", changes, next.ID())
-		}
-		if again, _, _ := restored.Changes(at, 10); len(again) > 0 {
-			t.Fatalf("its own cursor gives %v", again)
+	for i, c := range got[:3] {
+		if has := other.Has(c.ID, c.Version); has != (i == 0) {
+			t.Errorf("the other store has change %d: %v", i, has)
 		}
 	}
 }

@@ -15,7 +15,7 @@ import (
 // short, so a reader checks each entry that it finds.
 type term string
 
-// The first bytes of terms.
+// The first bytes of terms. Earlier releases have also written "m".
 const (
 	byState  = "s" // The hash of the state of a run.
 	byOwner  = "o" // The hash of its owner.
@@ -26,7 +26,6 @@ const (
 	byEnd    = "e" // The last four bytes of an id, the last one first.
 	byCancel = "c" // The uuid of the node of a pending cancel.
 	byRun    = "r" // The id of the run of a claim.
-	byOffer  = "m" // Nothing. Its entries are the runs that may have gone to another node.
 	byNote   = "t" // Nothing. Its entries are the notes that are not released.
 )
 
@@ -76,7 +75,7 @@ func (e *Entry) terms() (all []term) {
 	case e == nil:
 	case e.Record != nil:
 		r := &e.Record.Run
-		all = append(ownerTerms(r.By), hashed(byState, e.state()), endTerm(r.ID))
+		all = append(ownerTerms(r.By), hashed(byState, e.State()), endTerm(r.ID))
 		if r.Label != "" {
 			all = append(all, hashed(byLabel, r.Label))
 		}
@@ -86,14 +85,11 @@ func (e *Entry) terms() (all []term) {
 		if e.IsOpen() && !e.IsWaiting() {
 			all = append(all, nodeTerm(r.Node.UUID))
 		}
-		if e.isOffered() {
-			all = append(all, byOffer)
-		}
 		if key := e.Record.Key; key != (journal.Hash{}) {
 			all = append(all, hashed(byKey, string(key[:])))
 		}
 	case e.Event != nil:
-		for _, id := range subjects(e.Event) {
+		for _, id := range Subjects(e.Event) {
 			all = append(all, endTerm(id))
 		}
 	case e.Note != nil:
@@ -108,8 +104,8 @@ func (e *Entry) terms() (all []term) {
 	return all
 }
 
-// subjects returns the ids whose end e helps to explain.
-func subjects(e *journal.Event) [][16]byte {
+// Subjects returns the ids whose end e helps to explain.
+func Subjects(e *journal.Event) [][16]byte {
 	ids := [][16]byte{e.Context, e.Wave, e.Trace}
 	switch {
 	case e.Kind == journal.ActorCanceled, e.Kind == journal.RunEnded, e.Kind == journal.ContextEnded && e.Opener:

@@ -55,18 +55,18 @@ func (e *Entry) Owner() string {
 	return who.Name
 }
 
-// isPinned reports whether e has no age, and stays for as long as it is in this state.
-func (e *Entry) isPinned() bool { return e.IsOpen() || e.isPending() || e.Note != nil && !e.Released }
+// IsPinned reports whether e has no age, and stays for as long as it is in this state.
+func (e *Entry) IsPinned() bool { return e.IsOpen() || e.isPending() || e.Note != nil && !e.Released }
 
-// hasKey reports whether e keeps work from running twice, and so must last for KeyAge.
-func (e *Entry) hasKey() bool {
+// HasKey reports whether e keeps work from running twice, and so must last for KeyAge.
+func (e *Entry) HasKey() bool {
 	return e.Record != nil && e.Record.Key != journal.Hash{} || e.Claim != nil && !e.Released || e.Cancel != nil && e.Released
 }
 
 // classOf returns the class of e without its body.
 func (s *state) classOf(e *Entry, stamp moment) class {
 	switch {
-	case e.hasKey() && s.holdsKey(stamp):
+	case e.HasKey() && s.holdsKey(stamp):
 		return keyed
 	case stamp == never:
 		return pinned
@@ -199,7 +199,7 @@ const overhead = 512
 // count gives an entry and its body their slots.
 func (t *txn) count(e *item) error {
 	s := slot{e.owner(), t.state.classOf(e.Entry, e.stamp), e.stamp, e.ID()}
-	if s.class == plain && e.hasKey() { // It has held its key until recently.
+	if s.class == plain && e.HasKey() { // It has held its key until recently.
 		if err := t.setSlot(slot{s.owner, keyed, s.stamp, s.id}, 0); err != nil {
 			return err
 		}
@@ -225,7 +225,7 @@ func (t *txn) uncount(e *item) error {
 // classes returns those in which e may have a slot.
 func (e *item) classes(s *state) []class {
 	all := []class{s.classOf(e.Entry, e.stamp)}
-	if all[0] == plain && e.hasKey() {
+	if all[0] == plain && e.HasKey() {
 		all = append(all, keyed)
 	}
 	if e.Record != nil {

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 )
 
@@ -23,8 +24,9 @@ const (
 
 // Errors of writing.
 var (
-	ErrBusy     = errors.New("the disk does not keep up with the history") // Too many entries wait for it.
-	ErrNotSaved = errors.New("the history cannot be written")
+	ErrBusy      = errors.New("the disk does not keep up with the history") // Too many entries wait for it.
+	ErrNotSaved  = errors.New("the history cannot be written")
+	ErrOtherFile = errors.New("the history has begun anew") // The file was damaged.
 )
 
 // A write is an element of the queue. Each of its fields may be nil.
@@ -77,13 +79,8 @@ func signal(c chan<- struct{}) {
 
 // hold queues e, unless an entry that waits already says as much. s.mu is held.
 func (s *Store) hold(e *Entry) {
-	id := e.ID()
-	w := s.waiting[id]
-	if w == nil {
-		w = new(waiter)
-		s.waiting[id] = w
-	}
-	merged := merge(w.merged, e)
+	w := s.waiterOf(e.ID())
+	merged := Merge(w.merged, e)
 	if merged == w.merged {
 		return
 	}
@@ -96,6 +93,21 @@ func (s *Store) hold(e *Entry) {
 	}
 }
 
+// waiterOf returns the waiter for an id, which it adds if necessary. s.mu is held.
+func (s *Store) waiterOf(id identity.UUID) *waiter {
+	if s.waiting[id] == nil {
+		s.waiting[id] = new(waiter)
+	}
+	return s.waiting[id]
+}
+
+// endWrite removes the waiter for an id after its last write. s.mu is held.
+func (s *Store) endWrite(id identity.UUID) {
+	if s.waiting[id].writes--; s.waiting[id].writes == 0 {
+		delete(s.waiting, id)
+	}
+}
+
 // drop notes that e will not be written. s.mu is held.
 func (s *Store) drop(e *Entry) {
 	s.dropped++
@@ -105,11 +117,8 @@ func (s *Store) drop(e *Entry) {
 // pop removes the first write of the queue. s.mu is held.
 func (s *Store) pop() {
 	if e := s.queue[0].entry; e != nil {
-		id := e.ID()
 		s.size -= e.Size()
-		if s.waiting[id].writes--; s.waiting[id].writes == 0 {
-			delete(s.waiting, id)
-		}
+		s.endWrite(e.ID())
 	}
 	s.queue[0] = write{}
 	s.queue = s.queue[1:]
@@ -166,12 +175,12 @@ func (s *Store) commit(f *file) (wrote bool, err error) {
 			size += e.Size()
 		}
 	}
-	writes := slices.Concat(s.steps, s.queue[:n])
-	steps := len(s.steps)
+	writes := slices.Concat(s.staged, s.queue[:n])
+	staged := len(s.staged)
 	dropped := s.dropped
 	isFailing := s.failure != nil
 	s.mu.Unlock()
-	if len(writes) == 0 {
+	if len(writes) == 0 || n == 0 && !isFailing {
 		return false, nil
 	}
 	if err := f.update(func(t *txn) error { return t.apply(writes) }); err != nil {
@@ -184,7 +193,10 @@ func (s *Store) commit(f *file) (wrote bool, err error) {
 	for range n {
 		s.pop()
 	}
-	s.steps = slices.Delete(s.steps, 0, steps)
+	for _, w := range s.staged[:staged] {
+		s.endWrite(w.entry.ID())
+	}
+	s.staged = slices.Delete(s.staged, 0, staged)
 	s.mu.Unlock()
 	for _, w := range writes {
 		if w.entry != nil {
@@ -228,10 +240,6 @@ func (s *Store) settle(err error) {
 	was := s.failure
 	s.failure = err
 	if err != nil {
-		for _, w := range s.steps {
-			failed = append(failed, w.done)
-		}
-		s.steps = nil
 		s.queue = slices.DeleteFunc(s.queue, func(w write) bool {
 			if w.done != nil {
 				failed = append(failed, w.done)

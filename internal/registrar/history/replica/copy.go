@@ -1,0 +1,251 @@
+package replica
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/registrar/history/store"
+	"github.com/tandem-actors/tandem/internal/registrar/history/upgrade"
+)
+
+// Files are compared and copied a page at a time. So neither side needs a long transaction, or memory for more.
+const (
+	pageSize  = 2048    // Versions.
+	copyBytes = 2 << 20 // Of entries.
+)
+
+// A question goes to a file or to a member, and is refused if that has changed. It asks for one thing.
+type question struct {
+	File   identity.UUID `cbor:"1,keyasint,omitzero"`
+	Member uint64        `cbor:"2,keyasint,omitempty"`
+
+	After     *identity.UUID  `cbor:"3,keyasint,omitempty"` // The next page of versions.
+	Get       []identity.UUID `cbor:"4,keyasint,omitempty"`
+	WantsPast bool            `cbor:"5,keyasint,omitempty"`
+	Commit    *store.Command  `cbor:"6,keyasint,omitempty"`
+	IsSolo    bool            `cbor:"7,keyasint,omitempty"` // No other file has had the entries of that import.
+}
+
+type answer struct {
+	Error    string          `cbor:"1,keyasint,omitempty"`
+	Versions []store.Change  `cbor:"2,keyasint,omitempty"`
+	Entries  []*store.Entry  `cbor:"3,keyasint,omitempty"`
+	Damaged  []identity.UUID `cbor:"4,keyasint,omitempty"`
+	Read     int             `cbor:"5,keyasint,omitempty"` // For how many of the ids these two are the answer.
+	Past     upgrade.Past    `cbor:"6,keyasint,omitzero"`
+	Applied  uint64          `cbor:"7,keyasint,omitempty"` // The leader's index after the commit.
+}
+
+func (s *Store) ask(ctx context.Context, to hello, q question) (*answer, error) {
+	q.File, q.Member = to.File, to.Log.Member
+	return s.link.ask(ctx, to.ID.String(), q)
+}
+
+func (s *Store) answer(ctx context.Context, q *question) (a answer, err error) {
+	switch {
+	case q.Commit != nil:
+		return s.answerCommit(ctx, q)
+	case q.After != nil:
+		a.Versions, err = s.versions(ctx, *q.After)
+	case q.WantsPast:
+		a.Past = s.old.Past()
+	default:
+		a.Entries, a.Damaged, a.Read = s.file.Copies(q.Get, copyBytes)
+	}
+	if s.file.File() != q.File || s.nodeState().Member != q.Member {
+		return a, store.ErrOtherFile
+	}
+	return a, err
+}
+
+func (s *Store) answerCommit(ctx context.Context, q *question) (a answer, err error) {
+	n := s.member()
+	if n == nil {
+		return a, errNoLeader
+	}
+	state, c := n.state(), q.Commit
+	c.Entries = store.Valid(c.Entries)
+	switch {
+	case state.Member != q.Member || !state.leads() || state.AppliedTerm != state.Term:
+		err = errNoLeader
+	case c.IsImport:
+		if c.Entries = s.admit(c.Entries, q.IsSolo); len(c.Entries) > 0 {
+			err = n.commit(ctx, state.epoch, c)
+		}
+	case len(c.Compared) > 0:
+		err = n.commit(ctx, state.epoch, c)
+	default: // There they merge with the same entries from the nodes.
+		err = s.Write(ctx, c.Entries)
+	}
+	return answer{Applied: n.state().Applied}, cmp.Or(err, context.Cause(state.epoch))
+}
+
+// admit returns what the group takes from an import (L6). It knows best whether its own runs must be on hold.
+func (s *Store) admit(entries []*store.Entry, isSolo bool) (admitted []*store.Entry) {
+	held := 0
+	for _, e := range entries {
+		released := *e
+		released.Restored = false
+		if s.file.Has(e.ID(), released.Version()) {
+			continue
+		}
+		if e.IsUnbegun() && !isSolo {
+			e = e.Held()
+			held++
+		}
+		admitted = append(admitted, e)
+	}
+	s.logHeld(held)
+	return admitted
+}
+
+// versions returns a page. The pages have all that was applied before the first.
+func (s *Store) versions(ctx context.Context, after identity.UUID) ([]store.Change, error) {
+	if after == (identity.UUID{}) {
+		if err := s.file.Write(ctx, nil); err != nil {
+			return nil, err
+		}
+	}
+	return s.file.Versions(s.file.File(), after, pageSize)
+}
+
+// A difference has the versions of an entry in two files. Zero stands for none.
+type difference struct {
+	id          identity.UUID
+	own, theirs uint32
+}
+
+func (d difference) isBehind() bool { return d.own < d.theirs }
+func (d difference) isAhead() bool  { return d.own > d.theirs }
+
+func idsWhere(page []difference, is func(difference) bool) (ids []identity.UUID) {
+	for _, d := range page {
+		if is(d) {
+			ids = append(ids, d.id)
+		}
+	}
+	return ids
+}
+
+// compare calls visit with the differences between this file and another, some at a time and in the order of their ids.
+func (s *Store) compare(ctx context.Context, other hello, visit func([]difference) error) error {
+	for after, more := (identity.UUID{}), true; more; {
+		a, err := s.ask(ctx, other, question{After: &after})
+		if err != nil {
+			return err
+		}
+		own, err := s.versions(ctx, after)
+		if err != nil {
+			return err
+		}
+		var page []difference
+		more = len(own)+len(a.Versions) >= pageSize
+		page, after = differences(own, a.Versions)
+		if err := visit(page); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// differences compares the first pageSize ids of two pages, and also returns the last of these.
+func differences(own, theirs []store.Change) (page []difference, last identity.UUID) {
+	for n := 0; n < pageSize && len(own)+len(theirs) > 0; n++ {
+		if len(theirs) == 0 || len(own) > 0 && bytes.Compare(own[0].ID[:], theirs[0].ID[:]) < 0 {
+			last = own[0].ID
+		} else {
+			last = theirs[0].ID
+		}
+		d := difference{id: last}
+		if len(own) > 0 && own[0].ID == last {
+			d.own, own = own[0].Version, own[1:]
+		}
+		if len(theirs) > 0 && theirs[0].ID == last {
+			d.theirs, theirs = theirs[0].Version, theirs[1:]
+		}
+		if d.own != d.theirs {
+			page = append(page, d)
+		}
+	}
+	return page, last
+}
+
+// fetch copies entries of another registrar into the file.
+func (s *Store) fetch(ctx context.Context, from hello, ids []identity.UUID) error {
+	for len(ids) > 0 {
+		a, err := s.ask(ctx, from, question{Get: ids})
+		if err != nil {
+			return err
+		}
+		// No write may outlast the copy, so this one does not end with ctx.
+		if err := s.file.Write(s.life, store.Valid(a.Entries)); err != nil {
+			return err
+		}
+		s.file.AddMissing(a.Damaged)
+		ids = ids[min(max(a.Read, 1), len(ids)):]
+	}
+	return nil
+}
+
+// push has a leader commit what only this file has.
+func (s *Store) push(leader hello, isSolo bool) error {
+	return s.compare(s.life, leader, func(page []difference) (err error) {
+		for ids := idsWhere(page, difference.isAhead); len(ids) > 0 && err == nil; {
+			entries, _, n := s.file.Copies(ids, maxBytes)
+			ids = ids[n:]
+			_, err = s.ask(s.life, leader, question{Commit: &store.Command{Entries: entries, IsImport: true}, IsSolo: isSolo})
+		}
+		return err
+	})
+}
+
+// catchUp copies the leader's file, and lets n go on from the snapshot (L4). The copy may have later entries, which the
+// log brings again. If the log has moved on too far meanwhile, the next copy has only that part to fetch.
+func (s *Store) catchUp(v *view, n *node, state nodeState) (err error) {
+	defer n.do(func() {
+		n.snapshot = nil
+		if err == nil {
+			err = n.raft.Step(state.snapshot)
+		}
+	})
+	i := slices.IndexFunc(v.others, func(h hello) bool { return h.Log.Member == state.snapshot.GetFrom() })
+	if i < 0 || state.snapshot.GetTerm() != state.Term {
+		return errNoLeader
+	}
+	leader := v.others[i]
+	isStale := func(d difference) bool {
+		if !d.isAhead() {
+			return false
+		}
+		e := s.file.Head(d.id)
+		return d.theirs > 0 || e != nil && e.IsPinned()
+	}
+	err = s.compare(state.epoch, leader, func(page []difference) error {
+		if err := s.file.Remove(s.life, idsWhere(page, isStale)); err != nil {
+			return err
+		}
+		return s.fetch(state.epoch, leader, idsWhere(page, func(d difference) bool { return d.theirs > 0 }))
+	})
+	if err != nil {
+		return fmt.Errorf("copy the history of registrar %s: %w", leader.Name, err)
+	}
+	return s.file.Copied(s.life, leader.Reach, true)
+}
+
+// mend fetches damaged entries from the members that are not behind this one.
+func (s *Store) mend(v *view, n *node) (err error) {
+	ids := s.file.Missing(pageSize)
+	for _, h := range v.others {
+		if h.Log.Group == v.self.Log.Group && h.Log.IsVoter() && h.Log.Applied >= v.self.Log.Applied {
+			err = cmp.Or(err, s.fetch(s.life, h, s.file.Missing(pageSize)))
+		}
+	}
+	if slices.ContainsFunc(ids, func(id identity.UUID) bool { return s.file.Has(id, 1) }) {
+		n.do(func() { n.endTerm(errImported) })
+	}
+	return err
+}

@@ -1,0 +1,198 @@
+package replica
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"math/rand/v2"
+	"sync"
+	"time"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/registrar/history/store"
+)
+
+// Intervals of surveys.
+const (
+	surveyEvery  = time.Second // While anything is about to change, it is retryPause.
+	helloTimeout = time.Second
+)
+
+// watchGroup surveys the registrars and does what follows from that, until the store closes.
+func (s *Store) watchGroup() {
+	var couldFound time.Time // Since when, or zero.
+	var warned time.Time
+	for s.life.Err() == nil {
+		err := s.resume()
+		change := s.changed.next()
+		v := s.survey()
+		s.view.Store(v)
+		wait, ok := v.founding()
+		if ok && v.best().ID == v.self.ID {
+			couldFound = cmp.Or(couldFound, time.Now())
+		} else {
+			couldFound = time.Time{}
+		}
+		if v.self.IsAble && err == nil {
+			err = s.act(v, !couldFound.IsZero() && time.Since(couldFound) >= wait)
+		}
+		if h := s.records.state(); h.isDown() && time.Since(h.since) > foundAfter && time.Since(warned) > 10*time.Minute {
+			// Log: Running work goes on. Unless other registrars have a majority, queued runs wait, and starts that are
+			// queued or have a key fail. `error` says what to do.
+			s.log.Warn("history is not available", slog.Any("error", errors.Join(h.failure, err)))
+			warned = time.Now()
+		}
+		s.records.put(nil, false, nil) // Its result keeps the status current.
+		if v.hasAll() && v.count(func(h hello) bool { return !h.IsServed || !h.Log.IsVoter() }) == 0 {
+			pause(s.life, surveyEvery, change)
+		} else {
+			pause(s.life, retryPause, change)
+		}
+	}
+}
+
+// resume starts a node if the file is a member, and none runs.
+func (s *Store) resume() error {
+	last := s.node.Load()
+	if s.member() != nil {
+		return nil
+	}
+	if last != nil {
+		last.close()
+		if err := s.file.Write(s.life, nil); err != nil { // It follows all that the last node has written.
+			return err
+		}
+		if why := context.Cause(last.life); errors.Is(why, errUnfit) {
+			// Log: The state directory is a copy, or has gone back in time. The registrar joins the others as a new member.
+			s.log.Warn("history is out of date", slog.Any("error", why))
+			return s.leave()
+		}
+	}
+	if l := s.file.Log(); l.Member != 0 {
+		s.node.Store(s.startNode(l))
+		s.changed.send()
+	}
+	return nil
+}
+
+// leave takes the file out of its group. Only the caller writes to it afterwards.
+func (s *Store) leave() error {
+	s.setFollowing(false)
+	s.node.Load().close()
+	if err := s.file.Leave(s.life); err != nil {
+		return err
+	}
+	s.node.Store(nil)
+	return nil
+}
+
+// act does the next step toward one group of all registrars.
+func (s *Store) act(v *view, mayFound bool) error {
+	s.followOld(v)
+	n, best := s.member(), v.best()
+	switch {
+	case mayFound:
+		return s.found(v)
+	case best.leads() && (v.self.Log.Member == 0 || v.self.Log.Group != best.Log.Group):
+		return s.join(v, best)
+	case n == nil:
+		return nil
+	case v.isCopy() || len(v.old) >= majority(v.size()) && s.old.HasLeader(s.life, v.old): // The latter follows a rollback.
+		n.stop(errUnfit)
+		return nil
+	case best.ID == v.self.ID && v.works(best.Log.Roster):
+		n.stand()
+	}
+	n.do(func() {
+		n.needed = v.needed()
+		n.compact()
+		if c := v.nextChange(n.Roster, n.followers()); c != nil && n.leads() && n.AppliedTerm == n.Term {
+			_ = n.raft.ProposeConfChange(c) // The next survey finds a change that is still missing.
+		}
+	})
+	if state := n.state(); state.snapshot != nil {
+		return s.catchUp(v, n, state)
+	}
+	return s.mend(v, n)
+}
+
+// join imports the file into the group of leader, and makes it a new member (L6). The leader then adds it.
+func (s *Store) join(v *view, leader hello) error {
+	if err := s.leave(); err != nil {
+		return err
+	}
+	if err := s.push(leader, v.self.Log.IsSolo && v.self.Log.Group != leader.Log.Group); err != nil {
+		return fmt.Errorf("give registrar %s what it lacks: %w", leader.Name, err)
+	}
+	return s.enter(v, store.LogState{Roster: leader.Log.Roster, Member: newMember()})
+}
+
+// enter saves the first state of a new member, and starts it.
+func (s *Store) enter(v *view, state store.LogState, further ...*store.Entry) error {
+	if err := s.file.SaveLog(s.life, store.Log{File: v.self.File, LogState: state}, further...); err != nil {
+		return err
+	}
+	return s.resume()
+}
+
+// newMember returns a new id. Raft reserves the lowest and the highest ones.
+func newMember() uint64 { return 1 + rand.Uint64N(1<<63) }
+
+// nodeState returns the state of the node, or else what the file has of it.
+func (s *Store) nodeState() nodeState {
+	if n := s.member(); n != nil {
+		return n.state()
+	}
+	return nodeState{LogState: s.file.Log().LogState}
+}
+
+func (s *Store) hello() hello {
+	status, state := s.file.Status(), s.nodeState()
+	h := hello{
+		Registrar: s.cfg.Self, Log: state.LogState, File: status.ID, Leader: state.leader, Reach: status.Reach, IsTrimmed: status.IsTrimmed,
+		IsAble:   status.ID != identity.UUID{} && status.Failure == nil && !status.IsSalvaging,
+		IsServed: s.records.state().failure == nil, IsCopying: state.snapshot != nil,
+	}
+	if state.Generation == 0 {
+		h.Past = s.old.Past()
+		h.Past.Decisions = nil
+	}
+	return h
+}
+
+func (s *Store) helloSubject(id identity.UUID) string { return s.link.prefix + "hello." + id.String() }
+
+func (s *Store) serveHellos() (stop func(), err error) {
+	return s.cfg.Bus.Subscribe(s.helloSubject(s.cfg.Self.ID), "", func(_, reply string, _ []byte) {
+		if reply != "" {
+			_ = s.cfg.Bus.Publish(reply, "", store.Marshal(s.hello())) // If it is lost, the next survey asks again.
+		}
+	})
+}
+
+// survey asks all registrars at once.
+func (s *Store) survey() *view {
+	v := &view{Group: s.cfg.Group(), self: s.hello()}
+	ctx, stop := context.WithTimeout(s.life, helloTimeout)
+	defer stop()
+	var mu sync.Mutex // Guards v.
+	var asking sync.WaitGroup
+	for _, r := range v.Others {
+		asking.Go(func() {
+			var h hello
+			data, err := s.cfg.Bus.Request(ctx, s.helloSubject(r.ID), nil)
+			isOld := err != nil && s.old.Answers(ctx, r.ID)
+			mu.Lock()
+			defer mu.Unlock()
+			if isOld {
+				v.old = append(v.old, r.ID)
+			} else if err == nil && store.Unmarshal(data, &h) == nil {
+				v.others = append(v.others, h)
+			}
+		})
+	}
+	asking.Wait()
+	return v
+}

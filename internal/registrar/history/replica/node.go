@@ -1,0 +1,379 @@
+package replica
+
+import (
+	"cmp"
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"log/slog"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"time"
+
+	"go.etcd.io/raft/v3"
+	"go.etcd.io/raft/v3/raftpb"
+	"go.etcd.io/raft/v3/tracker"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/registrar/history/store"
+)
+
+// Intervals of Raft.
+const (
+	tickEvery      = 100 * time.Millisecond
+	heartbeatTicks = 2
+	electionTicks  = 12              // A follower stands after one to two times as many without a leader.
+	heardFor       = 5 * time.Second // How long a silent member counts for L2. It is well below foundAfter.
+)
+
+var (
+	errNoLeader = errors.New("the registrars have no leader, or have just changed it")
+	errUnfit    = errors.New("the file does not fit the log of its group")
+)
+
+// A node is a running member. After any failure it stops, and the next one starts from the file, as after a crash.
+type node struct {
+	s        *Store
+	file     identity.UUID
+	life     context.Context // Its cause says why the node has stopped.
+	stop     context.CancelCauseFunc
+	running  sync.WaitGroup
+	ticker   *time.Ticker
+	progress pulse // An entry was applied.
+
+	mu sync.Mutex // Guards what follows.
+	nodeState
+	saver
+	raft     *raft.RawNode
+	log      memoryLog
+	endEpoch context.CancelCauseFunc
+	endTerm  context.CancelCauseFunc // Ends the last term of the queue.
+	results  map[uint64]chan uint64  // Each gets the index for a command or a read.
+	heard    map[uint64]time.Time    // When members have last sent something.
+	needed   int                     // How many voters a leader must hear.
+	silence  int                     // Ticks since the last heartbeat, or change of the leader.
+	hasStood bool
+}
+
+// A nodeState is a node at one moment.
+type nodeState struct {
+	store.LogState
+	leader   uint64
+	epoch    context.Context // Ends when the leader or the term changes.
+	snapshot *raftpb.Message // The node takes it when the file has a copy of the leader's. It may be nil.
+}
+
+func (s nodeState) leads() bool { return s.leader == s.Member }
+
+// startNode starts the member that l describes.
+func (s *Store) startNode(l store.Log) *node {
+	n := &node{s: s, file: l.File, saver: newSaver(l), results: make(map[uint64]chan uint64), heard: make(map[uint64]time.Time)}
+	n.LogState = l.LogState
+	n.needed = s.cfg.Group().needed()
+	n.life, n.stop = context.WithCancelCause(s.life)
+	n.epoch, n.endEpoch = context.WithCancelCause(n.life)
+	n.endTerm = func(error) {}
+	n.ticker = time.NewTicker(tickEvery)
+	n.do(func() {
+		n.loadLog(l.Entries)
+		var err error
+		n.raft, err = raft.NewRawNode(&raft.Config{
+			ID: l.Member, Storage: n.log, Applied: l.Applied, ElectionTick: electionTicks, HeartbeatTick: heartbeatTicks,
+			MaxSizePerMsg: maxBytes, MaxInflightMsgs: 256, MaxInflightBytes: 4 * maxBytes, MaxUncommittedEntriesSize: maxMessage,
+			AsyncStorageWrites: true, CheckQuorum: true, PreVote: true, DisableProposalForwarding: true, StepDownOnRemoval: true,
+			Logger: &raft.DefaultLogger{Logger: slog.NewLogLogger(slog.DiscardHandler, slog.LevelDebug)},
+		})
+		mustFit(err)
+	})
+	n.running.Go(n.keepSaving)
+	n.running.Go(n.keepTicking)
+	if n.state().IsAlone() {
+		n.stand()
+	}
+	return n
+}
+
+// close stops n, and waits for its goroutines. n may be nil.
+func (n *node) close() {
+	if n != nil {
+		n.stop(errNoLeader)
+		n.running.Wait()
+	}
+}
+
+func (n *node) state() nodeState {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.nodeState
+}
+
+// do calls f with the lock, unless n has stopped, and carries out what Raft then wants.
+func (n *node) do(f func()) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	defer func() {
+		if why := recover(); why != nil { // Raft panics if the file has gone back in time (L3).
+			n.stop(fmt.Errorf("%w: %v", errUnfit, why))
+		}
+	}()
+	if n.s.file.File() != n.file {
+		n.stop(store.ErrOtherFile)
+	}
+	if n.life.Err() != nil {
+		return
+	}
+	f()
+	for n.raft.HasReady() {
+		n.handle(n.raft.Ready())
+	}
+}
+
+// mustFit ends a call of do if the log contradicts itself.
+func mustFit(err error) {
+	if err != nil {
+		panic(err)
+	}
+}
+
+func (n *node) handle(ready raft.Ready) {
+	if status := n.raft.BasicStatus(); status.Lead != n.leader || status.GetTerm() != n.Term {
+		n.leader, n.silence = status.Lead, 0
+		n.endEpoch(errNoLeader)
+		n.epoch, n.endEpoch = context.WithCancelCause(n.life)
+		n.s.changed.send()
+	}
+	for _, m := range ready.Messages {
+		switch m.GetTo() {
+		case raft.LocalAppendThread:
+			n.appendLog(m, ready.MustSync)
+		case raft.LocalApplyThread:
+			for _, e := range m.GetEntries() {
+				n.apply(e)
+			}
+			n.send(m.GetResponses()...)
+		default:
+			n.send(m)
+		}
+	}
+	for _, read := range ready.ReadStates {
+		offer(n.results[binary.BigEndian.Uint64(read.RequestCtx)], read.Index)
+	}
+}
+
+func (n *node) send(messages ...*raftpb.Message) {
+	for _, m := range messages {
+		if m.GetTo() == n.Member {
+			_ = n.raft.Step(m) // It refuses only answers to a member that has been removed.
+			continue
+		}
+		data, err := proto.Marshal(m)
+		mustFit(err)
+		n.s.link.send(addressOf(m.GetTo()), message{Raft: data})
+		if m.GetType() == raftpb.MsgSnap { // So Raft repeats it, until the member has copied the file.
+			n.raft.ReportSnapshot(m.GetTo(), raft.SnapshotFailure)
+		}
+	}
+}
+
+// receive takes a message of another member.
+func (n *node) receive(data []byte) {
+	m := new(raftpb.Message)
+	if proto.Unmarshal(data, m) != nil {
+		return
+	}
+	n.do(func() {
+		n.heard[m.GetFrom()] = time.Now()
+		if m.GetType() == raftpb.MsgHeartbeat {
+			n.silence = 0
+		}
+		switch kind := m.GetType(); {
+		case n.snapshot == nil && kind == raftpb.MsgSnap && m.GetSnapshot().GetMetadata().GetIndex() > n.Commit:
+			n.snapshot = m
+			n.s.changed.send()
+			return
+		case n.snapshot == nil, kind == raftpb.MsgPreVote, kind == raftpb.MsgVote:
+		case kind == raftpb.MsgHeartbeat:
+			m.Commit = nil // The copy would remove entries that are later than those of its source.
+		default:
+			return
+		}
+		_ = n.raft.Step(m) // It refuses answers of members that have been removed.
+	})
+}
+
+// apply applies a committed entry.
+func (n *node) apply(e *raftpb.Entry) {
+	if e.GetTerm() != n.AppliedTerm {
+		n.s.changed.send()
+	}
+	n.Applied, n.AppliedTerm = e.GetIndex(), e.GetTerm()
+	n.idle.Reset(saveAfter)
+	n.progress.send()
+	if e.GetType() == raftpb.EntryConfChange {
+		change := new(raftpb.ConfChange)
+		mustFit(proto.Unmarshal(e.GetData(), change))
+		n.raft.ApplyConfChange(change)
+		n.Roster = changed(n.Roster, change)
+		n.ticker.Reset(tickEvery)
+		n.s.changed.send()
+		return
+	}
+	if len(e.GetData()) == 0 {
+		return
+	}
+	var c store.Command
+	mustFit(store.Unmarshal(e.GetData(), &c))
+	entries := store.Valid(c.Entries)
+	for _, compared := range c.Compared {
+		if now := n.s.file.Head(compared.ID); now == nil || now.Version() != compared.Version {
+			entries = slices.DeleteFunc(entries, func(e *store.Entry) bool { return e.ID() == compared.ID })
+		}
+	}
+	if c.IsImport && slices.ContainsFunc(entries, n.s.changesQueue) {
+		n.endTerm(errImported)
+	}
+	n.s.file.Stage(entries)
+	offer(n.results[c.ID], e.GetIndex())
+}
+
+// keepTicking gives Raft its messages and its time, until n stops.
+func (n *node) keepTicking() {
+	defer n.ticker.Stop()
+	unsubscribe, err := n.s.link.listen(addressOf(n.state().Member), n.receive)
+	if err != nil {
+		n.stop(err)
+		return
+	}
+	defer unsubscribe()
+	for {
+		if _, err := receive(n.life, n.ticker.C); err != nil {
+			return
+		}
+		n.do(n.tick)
+	}
+}
+
+func (n *node) tick() {
+	if n.leader != 0 || !n.isSaving { // An election waits for a slow disk.
+		n.raft.Tick()
+	}
+	if n.silence++; n.silence == 2*electionTicks { // A learner never stands, so it would keep its leader forever.
+		_ = n.raft.ForgetLeader() // It never fails, and a leader ignores it.
+	}
+	if !n.serves() {
+		n.endTerm(errNoLeader)
+	} else if n.IsAlone() {
+		n.ticker.Reset(surveyEvery)
+	}
+}
+
+// serves reports whether n leads, has all that earlier leaders have committed, and hears enough voters (L2). n.mu is held.
+func (n *node) serves() bool {
+	voters := 0
+	for _, m := range n.Members {
+		if m.IsVoter && (m.ID == n.Member || time.Since(n.heard[m.ID]) < heardFor) {
+			voters++
+		}
+	}
+	return n.leads() && n.AppliedTerm == n.Term && voters >= n.needed
+}
+
+// stand begins the first election after a start, which need not wait for a silent leader.
+func (n *node) stand() {
+	n.do(func() {
+		if !n.hasStood && n.leader == 0 {
+			_ = n.raft.Campaign() // If it fails, the ticks begin the next one.
+		}
+		n.hasStood = true
+	})
+}
+
+// commit commits c within an epoch in which n leads, and waits until it is applied. If c is nil, commit only proves that
+// n still leads, and has applied all that is committed.
+func (n *node) commit(ctx, epoch context.Context, c *store.Command) error {
+	ctx, stop := within(ctx, epoch)
+	defer stop()
+	id, result := rand.Uint64(), make(chan uint64, 1)
+	var data []byte
+	if c != nil {
+		c.ID = id
+		if data = store.Marshal(c); len(data) > maxMessage/2 || len(c.Entries) > store.MaxEntries {
+			return fmt.Errorf("a commit of %d entries with %d bytes is too large", len(c.Entries), len(data))
+		}
+	}
+	err := errNoLeader
+	n.do(func() {
+		n.results[id] = result
+		switch {
+		case epoch.Err() != nil:
+		case c != nil && (n.serves() || c.IsImport): // A group needs imports to get its majority.
+			err = n.raft.Propose(data)
+		case n.serves():
+			err = nil
+			n.raft.ReadIndex(binary.BigEndian.AppendUint64(nil, id))
+		}
+	})
+	defer n.do(func() { delete(n.results, id) })
+	if err != nil {
+		return err
+	}
+	index, err := receive(ctx, result)
+	if err != nil {
+		return err
+	}
+	return cmp.Or(n.awaitApplied(ctx, index), context.Cause(epoch))
+}
+
+// within returns a context that also ends with epoch.
+func within(ctx, epoch context.Context) (_ context.Context, stop func()) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	release := context.AfterFunc(epoch, func() { cancel(context.Cause(epoch)) })
+	return ctx, func() {
+		release()
+		cancel(nil)
+	}
+}
+
+func (n *node) awaitApplied(ctx context.Context, index uint64) error {
+	for progress := n.progress.next(); n.state().Applied < index; progress = n.progress.next() {
+		if _, err := receive(ctx, progress); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// followers returns what a leader knows about each other member. n.mu is held.
+func (n *node) followers() map[uint64]follower {
+	all := make(map[uint64]follower)
+	n.raft.WithProgress(func(id uint64, _ raft.ProgressType, p tracker.Progress) {
+		if id != n.Member && n.leads() {
+			isHeard := time.Since(n.heard[id]) < 3*heartbeatTicks*tickEvery
+			all[id] = follower{match: p.Match, isHeard: isHeard, isCurrent: isHeard && p.Match > 0 && p.Match+maxLag >= n.Commit}
+		}
+	})
+	return all
+}
+
+// handOver lets the best other voter lead, if n leads.
+func (n *node) handOver(ctx context.Context) {
+	var best uint64
+	epoch := n.state().epoch
+	n.do(func() {
+		followers := n.followers()
+		for _, m := range n.Voters() {
+			if f := followers[m.ID]; f.isCurrent && f.match > followers[best].match {
+				best = m.ID
+			}
+		}
+		if best != 0 {
+			n.raft.TransferLeader(best)
+		}
+	})
+	if best != 0 {
+		pause(ctx, closeTimeout, epoch.Done())
+	}
+}

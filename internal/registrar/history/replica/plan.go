@@ -1,0 +1,217 @@
+package replica
+
+import (
+	"bytes"
+	"cmp"
+	"maps"
+	"slices"
+	"time"
+
+	"go.etcd.io/raft/v3/raftpb"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/registrar/history/store"
+	"github.com/tandem-actors/tandem/internal/registrar/history/upgrade"
+)
+
+// This file decides about groups and their members. It has no clock, no lock and no I/O.
+
+// How long a registrar waits before it founds a group.
+const (
+	confirmAfter = 2 * time.Second  // If the answers may be from different moments, or a registrar is silent.
+	foundAfter   = 10 * time.Second // If a missing registrar could spare the waiting runs their hold.
+)
+
+func majority(n int) int { return n/2 + 1 }
+
+// needed returns how many voters a leader must hear (L2). Size counts only up to three, because it includes registrars
+// that were replaced.
+func (g Group) needed() int { return majority(max(g.Voters, min(g.Size, 3))) }
+
+// A hello is what a registrar says about itself.
+type hello struct {
+	Registrar
+	Log       store.LogState `cbor:"3,keyasint"`
+	File      identity.UUID  `cbor:"4,keyasint"`
+	Leader    uint64         `cbor:"5,keyasint,omitempty"`
+	IsAble    bool           `cbor:"6,keyasint,omitempty"` // It can read and write its file.
+	IsServed  bool           `cbor:"7,keyasint,omitempty"` // Its last entries have reached the log.
+	IsCopying bool           `cbor:"8,keyasint,omitempty"`
+	Reach     time.Duration  `cbor:"9,keyasint,omitempty"`  // How far back its file reaches.
+	IsTrimmed bool           `cbor:"10,keyasint,omitempty"` // A limit has set Reach.
+	Past      upgrade.Past   `cbor:"11,keyasint,omitzero"`  // Without the decisions.
+}
+
+func (h hello) leads() bool { return h.Leader != 0 && h.Leader == h.Log.Member }
+
+// A view is the result of one survey.
+type view struct {
+	Group
+	self   hello
+	others []hello         // Of the registrars of this release that have answered.
+	old    []identity.UUID // Those of release 0.4.
+}
+
+func (v *view) all() []hello { return append([]hello{v.self}, v.others...) }
+
+func (v *view) count(is func(hello) bool) int {
+	return len(slices.DeleteFunc(v.all(), func(h hello) bool { return !is(h) }))
+}
+
+func (v *view) answers(member uint64) bool {
+	return v.count(func(h hello) bool { return h.Log.Member == member }) > 0
+}
+
+// silent returns the voters of r that have not answered.
+func (v *view) silent(r store.Roster) []store.Member {
+	return slices.DeleteFunc(r.Voters(), func(m store.Member) bool { return v.answers(m.ID) })
+}
+
+// hasAll reports whether all registrars have answered that gossip calls alive.
+func (v *view) hasAll() bool { return v.IsReady && len(v.others)+len(v.old) == len(v.Others) }
+
+// works reports whether the group of r has a leader, or can elect one.
+func (v *view) works(r store.Roster) bool {
+	voters := len(r.Voters())
+	return voters-len(v.silent(r)) >= majority(voters) || v.count(func(h hello) bool { return h.Log.Group == r.Group && h.Leader != 0 }) > 0
+}
+
+// prefer orders false before true.
+func prefer(a, b bool) int {
+	switch {
+	case a == b:
+		return 0
+	case a:
+		return 1
+	}
+	return -1
+}
+
+// byKnowledge orders the files of one group. The last one speaks for the group, and founds the next.
+func byKnowledge(a, b hello) int {
+	return cmp.Or(
+		prefer(a.leads(), b.leads()),
+		prefer(a.IsAble, b.IsAble),
+		cmp.Compare(a.Log.Applied, b.Log.Applied),
+		a.Past.Round.Compare(b.Past.Round),
+		prefer(a.Past.IsWhole, b.Past.IsWhole),
+		bytes.Compare(b.ID[:], a.ID[:]),
+	)
+}
+
+// best returns who speaks for the group that all should be in. Files without a group count as one, which comes last.
+func (v *view) best() hello {
+	speakers := make(map[identity.UUID]hello)
+	for _, h := range slices.SortedFunc(slices.Values(v.all()), byKnowledge) {
+		speakers[h.Log.Group] = h
+	}
+	weight := func(r store.Roster) int { // One file that works by itself proves nothing about the others.
+		if voters := len(r.Voters()); voters > 1 && v.works(r) {
+			return voters
+		}
+		return 0
+	}
+	return slices.MaxFunc(slices.Collect(maps.Values(speakers)), func(a, b hello) int {
+		return cmp.Or(
+			cmp.Compare(weight(a.Log.Roster), weight(b.Log.Roster)),
+			cmp.Compare(a.Log.Generation, b.Log.Generation),
+			cmp.Compare(len(a.Log.Voters()), len(b.Log.Voters())),
+			bytes.Compare(b.Log.Group[:], a.Log.Group[:]),
+		)
+	})
+}
+
+// isCopy reports whether an older registrar has the same file, or the group has gone on without this one's knowledge (L3).
+func (v *view) isCopy() bool {
+	own := v.self.Log
+	return own.Member != 0 && slices.ContainsFunc(v.others, func(h hello) bool {
+		isTwin := h.Log.Member == own.Member && bytes.Compare(h.ID[:], v.self.ID[:]) < 0
+		return isTwin || own.IsAlone() && h.Log.Group == own.Group && h.leads() && h.Leader != own.Member
+	})
+}
+
+// lastSize returns how many registrars have last kept the history, or zero.
+func (v *view) lastSize() int {
+	best := v.best()
+	return cmp.Or(len(best.Log.Voters()), best.Past.Voters)
+}
+
+// size returns how many registrars the cluster has. Only an operator lowers that.
+func (v *view) size() int {
+	return max(v.Size, len(v.Others)+1, cmp.Or(v.Voters, v.lastSize()))
+}
+
+// founding reports whether the best registrar founds a group (L5), and for how long that must hold first.
+func (v *view) founding() (wait time.Duration, ok bool) {
+	best, size := v.best(), v.size()
+	able := v.count(func(h hello) bool { return h.IsAble })
+	switch {
+	case !v.IsReady || v.works(best.Log.Roster) || able+len(v.old) < majority(size):
+		return 0, false
+	case size-len(v.all()) >= majority(size): // The rest may be of release 0.4, and go on.
+		return 0, false
+	}
+	last := v.lastSize()
+	witnesses := len(v.old) + v.count(func(h hello) bool { return h.Past.IsWhole })
+	isNew := last == 0 && witnesses == 0
+	switch {
+	case !isNew && able+len(v.old) < max(size, last) && witnesses < majority(max(size, last)):
+		return foundAfter, true
+	case !v.hasAll() || best.Log.Generation > 0 && size > 1:
+		return confirmAfter, true
+	}
+	return 0, true
+}
+
+// A follower is what a leader knows about another member.
+type follower struct {
+	match     uint64 // How far its log is the leader's.
+	isHeard   bool   // It answers heartbeats.
+	isCurrent bool   // It also has nearly the whole log.
+}
+
+// nextChange returns what the leader changes about r, or nil (L3). A member that was removed joins again if it returns.
+func (v *view) nextChange(r store.Roster, followers map[uint64]follower) *raftpb.ConfChange {
+	change := func(kind raftpb.ConfChangeType, id uint64, name string) *raftpb.ConfChange {
+		return &raftpb.ConfChange{Type: &kind, NodeId: &id, Context: []byte(name)}
+	}
+	for _, h := range v.others {
+		isListed := slices.ContainsFunc(r.Members, func(m store.Member) bool { return m.ID == h.Log.Member })
+		if h.Log.Group == r.Group && h.Log.Member != 0 && !isListed {
+			return change(raftpb.ConfChangeAddLearnerNode, h.Log.Member, h.Name)
+		}
+	}
+	var next *store.Member // A learner that may vote.
+	for _, m := range r.Members {
+		switch answers := v.answers(m.ID); {
+		case !answers && followers[m.ID].isHeard: // The next survey shows whether it has stopped.
+			return nil
+		case !answers && !m.IsVoter:
+			return change(raftpb.ConfChangeRemoveNode, m.ID, m.Name)
+		case !m.IsVoter && followers[m.ID].isCurrent:
+			next = &m
+		}
+	}
+	silent, voters := v.silent(r), len(r.Voters())
+	// The silent voter goes first. Otherwise the new one would be ready while the group could not bear the next stop.
+	if i := slices.IndexFunc(silent, func(m store.Member) bool { return next != nil && m.Name == next.Name }); i >= 0 {
+		return change(raftpb.ConfChangeRemoveNode, silent[i].ID, silent[i].Name)
+	}
+	switch {
+	case len(silent) > 0 && (next != nil && voters%2 == 1 || voters > cmp.Or(v.Voters, max(v.Size, 3))):
+		return change(raftpb.ConfChangeRemoveNode, silent[0].ID, silent[0].Name)
+	case next != nil:
+		return change(raftpb.ConfChangeAddNode, next.ID, next.Name)
+	}
+	return nil
+}
+
+// changed returns r after c.
+func changed(r store.Roster, c *raftpb.ConfChange) store.Roster {
+	r.IsSolo = false
+	r.Members = slices.DeleteFunc(slices.Clone(r.Members), func(m store.Member) bool { return m.ID == c.GetNodeId() })
+	if c.GetType() != raftpb.ConfChangeRemoveNode {
+		r.Members = append(r.Members, store.Member{ID: c.GetNodeId(), Name: string(c.GetContext()), IsVoter: c.GetType() == raftpb.ConfChangeAddNode})
+	}
+	return r
+}

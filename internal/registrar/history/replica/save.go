@@ -1,0 +1,167 @@
+package replica
+
+import (
+	"context"
+	"math"
+	"slices"
+	"time"
+
+	"go.etcd.io/raft/v3"
+	"go.etcd.io/raft/v3/raftpb"
+
+	"github.com/tandem-actors/tandem/internal/registrar/history/store"
+)
+
+// Limits of the log. The file has only the entries that are not applied. Memory has more, for members that are behind.
+const (
+	minLog      = 1 << 20                // Bytes in memory.
+	maxLog      = 16 << 20               // The same, while a member needs them. Beyond that, it copies the file.
+	maxLag      = 256                    // By how many entries a member may be behind and still count as current.
+	saveAfter   = 100 * time.Millisecond // How long applied entries wait for a transaction that the log needs anyway.
+	saveTimeout = time.Minute            // A disk that takes longer counts as failed.
+)
+
+// A memoryLog is the log as Raft reads it.
+type memoryLog struct {
+	*raft.MemoryStorage
+	state *store.LogState
+}
+
+// Snapshot describes what is applied. The receiver copies the entries by itself.
+func (l memoryLog) Snapshot() (*raftpb.Snapshot, error) { return snapshotOf(*l.state), nil }
+
+func snapshotOf(s store.LogState) *raftpb.Snapshot {
+	members := &raftpb.ConfState{AutoLeave: new(false)}
+	for _, m := range s.Members {
+		if m.IsVoter {
+			members.Voters = append(members.Voters, m.ID)
+		} else {
+			members.Learners = append(members.Learners, m.ID)
+		}
+	}
+	return &raftpb.Snapshot{Data: store.Marshal(s.Roster), Metadata: &raftpb.SnapshotMetadata{ConfState: members, Index: &s.Applied, Term: &s.AppliedTerm}}
+}
+
+// A saver is what a node has yet to write. Raft goes on meanwhile, so a slow disk stops no heartbeats.
+type saver struct {
+	wake      chan struct{}
+	idle      *time.Timer
+	mustSave  bool
+	isSaving  bool
+	saved     store.LogState
+	unsaved   uint64            // The first index that the file lacks.
+	responses []*raftpb.Message // They are sent when all before them is on disk (L1).
+}
+
+func newSaver(l store.Log) saver {
+	return saver{wake: make(chan struct{}, 1), idle: time.NewTimer(saveAfter), saved: l.LogState, unsaved: l.Last + 1}
+}
+
+func (n *node) loadLog(entries []store.LogEntry) {
+	n.log = memoryLog{raft.NewMemoryStorage(), &n.LogState}
+	if n.Applied > 0 {
+		mustFit(n.log.ApplySnapshot(snapshotOf(n.LogState)))
+	}
+	mustFit(n.log.SetHardState(&raftpb.HardState{Term: new(n.Term), Vote: new(n.Vote), Commit: new(n.Commit)}))
+	for _, e := range entries {
+		mustFit(n.log.Append([]*raftpb.Entry{{Index: &e.Index, Term: &e.Term, Type: raftpb.EntryType(e.Type).Enum(), Data: e.Data}}))
+	}
+}
+
+// appendLog takes what Raft wants to have written.
+func (n *node) appendLog(m *raftpb.Message, mustSave bool) {
+	if m.Term != nil {
+		n.Term = m.GetTerm()
+		n.Vote = m.GetVote()
+		n.Commit = m.GetCommit()
+	}
+	if snapshot := m.GetSnapshot(); snapshot != nil {
+		n.Roster = store.Roster{}
+		mustFit(store.Unmarshal(snapshot.GetData(), &n.Roster))
+		mustFit(n.log.ApplySnapshot(snapshot))
+		n.Applied, n.AppliedTerm = snapshot.GetMetadata().GetIndex(), snapshot.GetMetadata().GetTerm()
+		n.Last, n.unsaved = n.Applied, n.Applied+1
+		n.progress.send()
+		mustSave = true
+	}
+	if entries := m.GetEntries(); len(entries) > 0 {
+		mustFit(n.log.Append(entries))
+		n.Last = entries[len(entries)-1].GetIndex()
+		n.unsaved = min(n.unsaved, entries[0].GetIndex())
+	}
+	n.mustSave = n.mustSave || mustSave
+	n.responses = append(n.responses, m.GetResponses()...)
+	offer(n.wake, struct{}{})
+}
+
+// logged returns the entries from first to last. n.mu is held.
+func (n *node) logged(first, last uint64) []*raftpb.Entry {
+	if first > last {
+		return nil
+	}
+	entries, _ := n.log.Entries(first, last+1, math.MaxUint64) // Its callers ask only for entries that it has.
+	return entries
+}
+
+// keepSaving writes the log until n stops, and then what n has applied.
+func (n *node) keepSaving() {
+	defer n.idle.Stop()
+	for err := error(nil); err == nil; {
+		select {
+		case <-n.wake:
+			err = n.save(false)
+		case <-n.idle.C:
+			err = n.save(true)
+		case <-n.life.Done():
+			_ = n.save(true) // After a failure, the next node applies the entries again.
+			return
+		}
+	}
+}
+
+// save writes all that Raft waits for in one transaction. With isIdle, applied entries are reason enough for one.
+func (n *node) save(isIdle bool) error {
+	n.mu.Lock()
+	l := store.Log{File: n.file, LogState: n.LogState}
+	for _, e := range n.logged(n.unsaved, n.Last) {
+		l.Entries = append(l.Entries, store.LogEntry{Index: e.GetIndex(), Term: e.GetTerm(), Type: int32(e.GetType()), Data: e.GetData()})
+	}
+	isNeeded := n.mustSave || isIdle && n.Applied != n.saved.Applied
+	responses := n.responses
+	n.responses, n.unsaved = nil, n.Last+1
+	n.mustSave, n.isSaving = false, isNeeded
+	n.mu.Unlock()
+	if isNeeded {
+		ctx, stop := context.WithTimeout(context.Background(), saveTimeout)
+		defer stop()
+		if err := n.s.file.SaveLog(ctx, l); err != nil {
+			n.stop(err)
+			return err
+		}
+	}
+	n.do(func() {
+		if isNeeded {
+			n.saved, n.isSaving = l.LogState, false
+		}
+		n.send(responses...)
+	})
+	return nil
+}
+
+// compact drops old entries from memory. n.mu is held.
+func (n *node) compact() {
+	const overhead = 128 // Bytes of an entry besides its data.
+	common := n.Applied  // All members have the entries up to here.
+	for _, f := range n.followers() {
+		common = min(common, f.match)
+	}
+	first, _ := n.log.FirstIndex() // It never fails.
+	size := 0
+	for _, e := range slices.Backward(n.logged(first, n.Applied)) {
+		size += overhead + len(e.GetData())
+		if size > maxLog || size > minLog && e.GetIndex() <= common {
+			mustFit(n.log.Compact(e.GetIndex()))
+			return
+		}
+	}
+}

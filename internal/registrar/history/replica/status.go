@@ -1,0 +1,99 @@
+package replica
+
+import (
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/registrar/history/store"
+)
+
+// ErrMemberAway says that a registrar does not reach the log. It may have reports that no other has.
+var ErrMemberAway = errors.New("a registrar does not reach the others")
+
+var errCatchingUp = errors.New("it is still catching up with the history of the other registrars")
+
+// settleTime is how long after an outage the registrars may still pass on what nodes have told them.
+const settleTime = 2 * time.Second
+
+// unavailable says why this registrar cannot use the log, and what to do.
+func (s *Store) unavailable() error {
+	v := s.view.Load()
+	best := v.best()
+	answering := len(v.all()) + len(v.old)
+	switch _, isFounding := v.founding(); {
+	case v.self.ID == identity.UUID{}:
+		return errCatchingUp
+	case !v.self.IsAble:
+		return errors.New("it cannot write its history, or is still reading a damaged one")
+	case answering < v.needed() || !v.works(best.Log.Roster) && answering < majority(v.size()):
+		return fmt.Errorf("the history has no majority: only %d of %d registrars answer; start the others, "+
+			"or if they are gone for good, restart with --voters %[1]d", answering, v.size())
+	case isFounding:
+		return errors.New("the history has no majority yet: the registrars are about to go on with the files that they have")
+	case !v.self.Log.IsVoter() || v.self.IsCopying:
+		return errCatchingUp
+	}
+	return errors.New("the history has no majority: too few registrars have caught up, can write, and reach each other")
+}
+
+// Status describes the file and the group.
+func (s *Store) Status() store.Status {
+	status, h := s.file.Status(), s.records.state()
+	status.Dropped += h.dropped + s.events.state().dropped
+	if h.isDown() && status.Failure == nil {
+		status.AddFault(h.failure)
+	}
+	if h.failure != nil {
+		return status
+	}
+	v := s.view.Load()
+	for _, m := range v.silent(v.self.Log.Roster) {
+		status.AddWarning(fmt.Errorf("registrar %s has a copy of the history, and does not answer; start it, or another in its place", m.Name))
+	}
+	for _, other := range v.others {
+		if other.IsCopying || !other.IsAble || other.Log.Applied+maxLag < v.self.Log.Applied {
+			status.AddWarning(fmt.Errorf("the history of registrar %s is behind; stop no other registrar until it has caught up", other.Name))
+		}
+	}
+	return status
+}
+
+// Ready returns an error while the group could not yet bear the stop of another registrar, so a rolling update waits. It
+// does not wait for a majority that is gone, or for a disk.
+func (s *Store) Ready() error {
+	v, state := s.view.Load(), s.nodeState()
+	others := s.cfg.Group().Others
+	best := v.best()
+	_, isFounding := v.founding()
+	var isReady bool
+	switch {
+	case len(others) == 0 || s.file.Failure() != nil:
+		isReady = true
+	case len(v.Others) == 0 || state.snapshot != nil || state.Group != best.Log.Group:
+	case state.IsVoter():
+		isReady = s.records.state().hasServed || !v.works(state.Roster) && v.hasAll() || state.leads() && len(v.all()) < v.needed()
+	case len(v.old) > 0:
+		isReady = !isFounding && !best.leads() && s.old.HasCaughtUp()
+	default:
+		isReady = !isFounding && state.Generation == 0 && v.hasAll()
+	}
+	if !isReady {
+		return errCatchingUp
+	}
+	return nil
+}
+
+// Unsettled returns why registrars may still hold reports that the log lacks, or nil.
+func (s *Store) Unsettled() error {
+	v := s.survey()
+	h := s.records.state()
+	switch {
+	case h.failure != nil:
+		return h.failure
+	case len(v.silent(v.self.Log.Roster)) > 0 || v.count(func(h hello) bool { return !h.IsServed }) > 0 || time.Since(h.since) < settleTime:
+		return ErrMemberAway
+	}
+	return nil
+}

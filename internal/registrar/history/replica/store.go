@@ -1,0 +1,179 @@
+package replica
+
+import (
+	"cmp"
+	"context"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/namespace"
+	"github.com/tandem-actors/tandem/internal/registrar/history/store"
+	"github.com/tandem-actors/tandem/internal/registrar/history/upgrade"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+// A Config configures a [Store]. It needs Bus, Self and Group.
+type Config struct {
+	File  store.Config
+	Bus   journal.Bus
+	Realm string
+	Self  Registrar
+	// Group returns the present state of the registrars.
+	Group func() Group
+}
+
+// A Registrar has a name that outlasts restarts, and an id that does not.
+type Registrar struct {
+	Name string        `cbor:"1,keyasint"`
+	ID   identity.UUID `cbor:"2,keyasint"`
+}
+
+// A Group is what a registrar knows about the others from gossip and its flags.
+type Group struct {
+	Others  []Registrar // Those that are alive.
+	Size    int         // How many there are, with this one and the dead ones.
+	Voters  int         // How many there should be, or zero if nobody has said.
+	IsReady bool        // This one has joined them, and its NATS reaches theirs.
+}
+
+// A Store is one registrar's part of the store. It is safe for concurrent use.
+type Store struct {
+	cfg  Config
+	log  *slog.Logger
+	file *store.Store
+	link *link
+	old  *upgrade.Peers
+
+	records, events *outbox
+	node            atomic.Pointer[node] // The last one, or nil. Only watchGroup replaces it.
+	view            atomic.Pointer[view] // From the last survey.
+	changed         pulse                // The node, its leader or its members have changed.
+
+	following   sync.Mutex // Is held while entries go to a file outside any group. It guards isFollowing.
+	isFollowing bool       // Registrars of release 0.4 still keep the history.
+
+	life    context.Context // It ends all goroutines.
+	stop    context.CancelFunc
+	running sync.WaitGroup
+	serving []func() // Each ends a subscription.
+}
+
+// Open opens the file. Reads and writes wait for [Store.Serve]. The caller must close the store.
+func Open(cfg Config) *Store {
+	s := &Store{cfg: cfg, file: store.Open(cfg.File), records: newOutbox(), events: newOutbox()}
+	s.log = cmp.Or(cfg.File.Logger, slog.New(slog.DiscardHandler))
+	s.life, s.stop = context.WithCancel(context.Background())
+	prefix := namespace.Of(cmp.Or(cfg.Realm, identity.DefaultRealm)) + "reg." // Nodes can neither publish nor subscribe there.
+	s.link = newLink(cfg.Bus, prefix+"raft.", cfg.Self.ID)
+	s.old = upgrade.New(upgrade.Config{File: s.file, Bus: cfg.Bus, Prefix: prefix, Self: cfg.Self.ID, Sync: s.sync})
+	s.view.Store(new(view))
+	return s
+}
+
+// answerers is how many questions of other registrars are answered at a time.
+const answerers = 16
+
+// Serve makes the store find its group, and answer the other registrars.
+func (s *Store) Serve() error {
+	for _, subscribe := range []func() (func(), error){s.serveHellos, s.link.serve, s.old.Serve} {
+		stop, err := subscribe()
+		if err != nil {
+			return err
+		}
+		s.serving = append(s.serving, stop)
+	}
+	for range answerers {
+		s.running.Go(func() { s.link.answerAll(s.life, s.answer) })
+	}
+	s.running.Go(s.watchGroup)
+	s.running.Go(func() { s.deliver(s.records) })
+	s.running.Go(func() { s.deliver(s.events) })
+	return nil
+}
+
+// closeTimeout is how long Close waits for the other registrars.
+const closeTimeout = time.Second
+
+// Close writes what waits, lets another member lead, and closes the file. Terms must be closed before.
+func (s *Store) Close() error {
+	ctx, stop := context.WithTimeout(s.life, closeTimeout)
+	defer stop()
+	if n := s.member(); n != nil && n.state().leader != 0 {
+		_ = s.records.await(ctx, nil) // Nodes repeat what was not confirmed.
+		_ = s.events.await(ctx, nil)
+		n.handOver(ctx)
+	}
+	s.stop()
+	for _, unsubscribe := range s.serving {
+		unsubscribe()
+	}
+	s.running.Wait()
+	s.node.Load().close()
+	if s.isAlone() { // No other registrar has these.
+		s.file.Put(append(s.records.entries(), s.events.entries()...), nil)
+	}
+	return s.file.Close()
+}
+
+// member returns the node, or nil if none runs.
+func (s *Store) member() *node {
+	if n := s.node.Load(); n != nil && n.life.Err() == nil {
+		return n
+	}
+	return nil
+}
+
+// A pulse wakes all who wait for it. The zero value is ready for use.
+type pulse struct {
+	mu sync.Mutex // Guards c.
+	c  chan struct{}
+}
+
+// next returns a channel that the next call of send closes.
+func (p *pulse) next() <-chan struct{} {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.c == nil {
+		p.c = make(chan struct{})
+	}
+	return p.c
+}
+
+func (p *pulse) send() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.c != nil {
+		close(p.c)
+		p.c = nil
+	}
+}
+
+// offer sends v unless c is full or nil.
+func offer[T any](c chan<- T, v T) {
+	select {
+	case c <- v:
+	default:
+	}
+}
+
+// receive waits for a value of c until ctx is done.
+func receive[T any](ctx context.Context, c <-chan T) (v T, err error) {
+	select {
+	case v = <-c:
+		return v, nil
+	case <-ctx.Done():
+		return v, context.Cause(ctx)
+	}
+}
+
+// pause waits for d, unless early gets a signal or ctx is done.
+func pause(ctx context.Context, d time.Duration, early <-chan struct{}) {
+	select {
+	case <-time.After(d):
+	case <-early:
+	case <-ctx.Done():
+	}
+}

@@ -1,0 +1,87 @@
+package replica
+
+import (
+	"context"
+	"errors"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/registrar/dispatch"
+	"github.com/tandem-actors/tandem/internal/registrar/history/store"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+var errImported = errors.New("queued runs have arrived from another file, so the queue is read again")
+
+// A term implements [dispatch.Term]. It lies within one term of Raft.
+type term struct {
+	node *node
+	file *store.Store
+	life context.Context // Its cause says why the term is over.
+	end  context.CancelCauseFunc
+}
+
+// Lead implements [dispatch.Store].
+func (s *Store) Lead(ctx context.Context) (dispatch.Term, error) {
+	for ctx.Err() == nil {
+		change := s.changed.next()
+		if n := s.member(); n != nil && n.state().leads() {
+			t := &term{node: n, file: s.file}
+			t.life, t.end = context.WithCancelCause(n.state().epoch)
+			n.do(func() { n.endTerm = t.end })
+			if t.failure(n.commit(ctx, t.life, new(store.Command))) == nil { // It follows all that an earlier term has proposed.
+				return t, nil
+			}
+		}
+		pause(ctx, surveyEvery, change)
+	}
+	return nil, context.Cause(ctx)
+}
+
+// changesQueue reports whether a dispatcher must know of e, which has not come from it.
+func (s *Store) changesQueue(e *store.Entry) bool {
+	stored := s.file.Head(e.ID())
+	return e.Note != nil || e.IsUnbegun() || stored != nil && stored.IsWaiting()
+}
+
+// failure returns why the term is over, or nil. It ends the term unless err is nil.
+func (t *term) failure(err error) error {
+	if err != nil {
+		t.end(err)
+	}
+	return context.Cause(t.life)
+}
+
+func (t *term) Open(ctx context.Context, yield func(*store.Entry)) error {
+	return t.failure(t.file.Unsettled(ctx, t.node.file, yield))
+}
+
+func (t *term) Get(_ context.Context, ids []identity.UUID, whole bool) ([]*store.Entry, error) {
+	entries, err := t.file.Lookup(t.node.file, ids, whole)
+	return entries, t.failure(err)
+}
+
+func (t *term) Holders(_ context.Context, keys []journal.Hash) (holders []*journal.Claim, err error) {
+	for _, key := range keys {
+		holders = append(holders, t.file.Holder(key)) // If the file fails meanwhile, so does the next commit.
+	}
+	return holders, t.failure(nil)
+}
+
+func (t *term) AdmitsKey(_ context.Context, owner string) error {
+	err := t.file.AdmitsKey(owner)
+	if errors.Is(err, store.ErrNoRoomForKey) {
+		return err
+	}
+	return t.failure(err)
+}
+
+func (t *term) Commit(ctx context.Context, entries []*store.Entry) error {
+	if len(entries) == 0 {
+		return t.failure(t.node.commit(ctx, t.life, nil))
+	}
+	return t.failure(t.node.commit(ctx, t.life, &store.Command{Entries: entries}))
+}
+
+func (t *term) Done() <-chan struct{} { return t.life.Done() }
+
+func (t *term) Close() { t.end(nil) }

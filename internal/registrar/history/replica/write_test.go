@@ -1,0 +1,140 @@
+package replica
+
+import (
+	"bytes"
+	"os"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/registrar/history/store"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+func TestWrite_L1_waitsForTheDisksOfAMajority(t *testing.T) {
+	inGroup(t, 3, func(w *world, _ []*registrar) {
+		term, r := w.lead()
+		release := w.holdDisk(r[1])
+		w.holdDisk(r[2])
+		confirmed := make(chan error, 1)
+		r[0].PutReport(entries(ended(waitingRun())), false, nil, func(err error) { confirmed <- err })
+		w.pass(10 * time.Second)
+		if len(confirmed) > 0 {
+			t.Error("a report is confirmed that one disk has")
+		}
+		w.check(term.Commit(w.Context(), nil)) // Slow disks end no term.
+		release()
+		w.check(<-confirmed)
+	})
+}
+
+func TestGet_L1_seesWhatIsCommittedOrFails(t *testing.T) {
+	inGroup(t, 3, func(w *world, _ []*registrar) {
+		term, r := w.lead()
+		run, over := waitingRun(), ended(waitingRun())
+		run.Record.Args = make([]byte, 300<<10) // It needs several messages and values.
+		time.AfterFunc(time.Second, w.holdDisk(r[2]))
+		w.check(term.Commit(w.Context(), entries(run, over)))
+		if got, err := r[2].Get(w.Context(), []identity.UUID{run.ID()}, true); err != nil || got[0] == nil {
+			t.Errorf("a slow follower has %v, %v", got, err)
+		}
+		w.isolate(r[0])
+		if term.Commit(w.Context(), entries(moved(run, "a"))) == nil || term.Commit(w.Context(), nil) == nil {
+			t.Error("a term without a majority goes on")
+		}
+		found, _, err := r[0].Runs(w.Context(), journal.RunQuery{Limit: 5}, func(*store.Entry) bool { return true })
+		if err == nil || len(found) != 1 || found[0].ID() != over.ID() {
+			t.Errorf("without a majority it lists %v, %v; want only the end, and an error", found, err)
+		}
+		w.commit(moved(run, "b"))
+		w.heal()
+		w.want(run, "b")
+	})
+}
+
+func TestPutReport_reachesTheLogOnce(t *testing.T) {
+	inGroup(t, 3, func(w *world, _ []*registrar) {
+		r := w.commit()
+		for _, receivers := range [][]*registrar{r, r[2:]} {
+			run, before := ended(waitingRun()), r[0].nodeState().Last
+			for _, r := range receivers {
+				r.PutReport(entries(run), false, nil, func(error) {})
+			}
+			w.pass(time.Second)
+			if n := r[0].nodeState().Last - before; n != 1 || r[1].file.Get(run.ID()) == nil {
+				t.Errorf("a report to %d registrars makes %d entries of the log", len(receivers), n)
+			}
+		}
+	})
+}
+
+func TestDeclare_leavesARunThatHasChanged(t *testing.T) {
+	inGroup(t, 3, func(w *world, _ []*registrar) {
+		runs := entries(moved(waitingRun(), "a"), moved(waitingRun(), "a"))
+		r := w.commit(runs[0], ended(runs[1]))
+		var lost []*store.Entry
+		compared := make(map[identity.UUID]uint32)
+		for _, e := range runs {
+			compared[e.ID()] = e.Version()
+			e = moved(e, "dead")
+			e.Source, e.Record.Run.State = store.Declared, journal.RunLost
+			lost = append(lost, e)
+		}
+		if written, err := r[1].Declare(w.Context(), lost, compared); err != nil || len(written) != 1 {
+			t.Errorf("Declare = %v, %v", written, err)
+		}
+		w.want(runs[0], "dead")
+		w.want(runs[1], "ended")
+	})
+}
+
+func TestStore_keepsNoLogAndWritesNothingWhileIdle(t *testing.T) {
+	inGroup(t, 3, func(w *world, r []*registrar) {
+		w.commit(waitingRun())
+		w.pass(time.Second)
+		for _, r := range r {
+			before, _ := os.ReadFile(r.path())
+			w.pass(5 * time.Second)
+			if after, _ := os.ReadFile(r.path()); !bytes.Equal(before, after) || len(r.file.Log().Entries) > 0 {
+				t.Errorf("%s has written, or still has the log %v", r.cfg.Self.Name, r.file.Log())
+			}
+		}
+	})
+}
+
+func TestLead_aLoneRegistrarGoesOnAtOnceAfterACrash(t *testing.T) {
+	inGroup(t, 1, func(w *world, r []*registrar) {
+		run := waitingRun()
+		w.commit(run)
+		w.crash(r[0])
+		var moved []string // The run is only in the log.
+		b, err := store.ReadDir(w.Context(), r[0].cfg.File.Dir, func(e *store.Entry) error {
+			moved = append(moved, placeOf(e))
+			return nil
+		})
+		if err != nil || b.Voters != 1 || b.File == (identity.UUID{}) || !slices.Equal(moved, []string{"waiting"}) || !store.DirHasUnbegun(r[0].cfg.File.Dir) {
+			t.Errorf("a move would get %v, %+v, %v", moved, b, err)
+		}
+		held := w.copyOf(r[0])
+		if r[0] = w.restart(r[0]); w.tryLead(r[0], time.Millisecond) == nil {
+			t.Error("it waits for an election")
+		}
+		w.want(run, "waiting")
+		r[0].stop()
+		w.check(store.HoldDir(w.Context(), held))
+		w.start("r0", held)
+		w.want(run, "held")
+	})
+}
+
+func TestClose_handsTheLeadOver(t *testing.T) {
+	inGroup(t, 3, func(w *world, _ []*registrar) {
+		r := w.commit()
+		r[0].stop()
+		w.pass(0)
+		if !r[1].leads() && !r[2].leads() {
+			t.Error("the others wait for an election")
+		}
+	})
+}

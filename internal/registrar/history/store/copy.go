@@ -1,0 +1,95 @@
+package store
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	"github.com/tandem-actors/tandem/identity"
+)
+
+// This file serves the comparison of two stores.
+
+// A Change says that a store has that version of an entry.
+type Change struct {
+	_       struct{} `cbor:",toarray"`
+	ID      identity.UUID
+	Version uint32
+}
+
+// Versions returns the first entries whose ids are above after, at most limit. It leaves out what is not on disk yet.
+func (s *Store) Versions(file, after identity.UUID, limit int) (page []Change, err error) {
+	from := successor(after)
+	err = s.read(file, func(t *txn) {
+		c := t.Bucket(bucketEntries).Cursor()
+		for k, v := c.Seek(from[:]); k != nil && len(page) < limit; k, v = c.Next() {
+			page = append(page, Change{ID: identity.UUID(k), Version: headerOf(v).version})
+		}
+		t.reads += len(page)
+	})
+	return page, err
+}
+
+// Has reports whether s has that version of an entry or a later one, without damage.
+func (s *Store) Has(id identity.UUID, version uint32) (has bool) {
+	s.mu.Lock()
+	w := s.waiting[id]
+	isWaiting := w != nil && w.merged.Version() >= version
+	s.mu.Unlock()
+	if isWaiting {
+		return true
+	}
+	s.file.Load().view(func(t *txn) { has = t.header(id).version >= version })
+	return has && !s.missing.has(id)
+}
+
+// Copies returns what another store may take of the first n of ids. It stops after about size bytes.
+func (s *Store) Copies(ids []identity.UUID, size int) (entries []*Entry, damaged []identity.UUID, n int) {
+	for ; n < len(ids) && size > 0; n++ {
+		e := s.Get(ids[n])
+		if s.missing.has(ids[n]) {
+			damaged = append(damaged, ids[n])
+		}
+		if e == nil || e.isCut && !e.Record.Run.Stored {
+			continue
+		}
+		if e.isCut && e.Source == FromReport { // Its state keeps the run from running twice. A whole entry replaces this one.
+			e = new(*e)
+			e.Source = FromList
+		}
+		entries = append(entries, e)
+		size -= e.Size()
+	}
+	return entries, damaged, n
+}
+
+// Valid removes what is no entry from a list that another process has encoded.
+func Valid(entries []*Entry) []*Entry {
+	return slices.DeleteFunc(entries, func(e *Entry) bool { return e == nil || !e.IsValid() })
+}
+
+// Remove removes entries from the file.
+func (s *Store) Remove(ctx context.Context, ids []identity.UUID) error {
+	if len(ids) == 0 {
+		return nil
+	}
+	return s.await(ctx, nil, func(t *txn) (err error) {
+		for _, id := range ids {
+			err = cmp.Or(err, t.remove(id, t.load(id, false)))
+		}
+		return err
+	})
+}
+
+// Copied records that s has all of another store, which reaches so far back. With isWhole, that one lacks nothing, so
+// the loss of a damaged file is over.
+func (s *Store) Copied(ctx context.Context, reach time.Duration, isWhole bool) error {
+	return s.await(ctx, nil, func(t *txn) error {
+		t.state.Since = min(t.state.Since, t.state.Clock.ago(reach)) // reach includes the times in which the file was closed.
+		if isWhole {
+			t.state.SetAside = 0
+		}
+		return nil
+	})
+}

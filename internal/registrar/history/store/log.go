@@ -1,0 +1,201 @@
+package store
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/binary"
+	"slices"
+
+	"github.com/tandem-actors/tandem/identity"
+)
+
+// This file keeps the part of the Raft log that is not applied yet. Package replica has the rules.
+
+// A Member is one file in a group.
+type Member struct {
+	ID      uint64 `cbor:"1,keyasint"`
+	Name    string `cbor:"2,keyasint"` // Of its registrar.
+	IsVoter bool   `cbor:"3,keyasint,omitempty"`
+}
+
+// A Roster describes a group of files with one log. Its slice never changes.
+type Roster struct {
+	Group      identity.UUID `cbor:"1,keyasint,omitzero"`
+	Generation int           `cbor:"2,keyasint,omitempty"` // Higher than that of the groups which it has replaced.
+	Members    []Member      `cbor:"3,keyasint,omitempty"`
+	IsSolo     bool          `cbor:"4,keyasint,omitempty"` // No other file has ever had its entries.
+}
+
+// Voters returns the members that vote.
+func (r Roster) Voters() []Member {
+	return slices.DeleteFunc(slices.Clone(r.Members), func(m Member) bool { return !m.IsVoter })
+}
+
+// A LogState is the place of a file in its group. It is zero until the file first enters one.
+type LogState struct {
+	Roster
+	Member      uint64 `cbor:"10,keyasint,omitempty"` // The id of this file. Zero if it has left the group.
+	Term        uint64 `cbor:"11,keyasint,omitempty"`
+	Vote        uint64 `cbor:"12,keyasint,omitempty"`
+	Commit      uint64 `cbor:"13,keyasint,omitempty"`
+	Applied     uint64 `cbor:"14,keyasint,omitempty"` // The file has all entries of the log up to this index.
+	AppliedTerm uint64 `cbor:"15,keyasint,omitempty"`
+	Last        uint64 `cbor:"16,keyasint,omitempty"` // Where the log ends.
+}
+
+// IsVoter reports whether the file votes in its group.
+func (s LogState) IsVoter() bool {
+	return slices.ContainsFunc(s.Members, func(m Member) bool { return m.ID == s.Member && m.IsVoter })
+}
+
+// IsAlone reports whether the file is the only member of its group. Then its whole log is committed.
+func (s LogState) IsAlone() bool { return len(s.Members) == 1 && s.IsVoter() }
+
+// A LogEntry is an entry of the log.
+type LogEntry struct {
+	Index uint64 `cbor:"1,keyasint"`
+	Term  uint64 `cbor:"2,keyasint"`
+	Type  int32  `cbor:"3,keyasint,omitempty"` // As in Raft. If zero, Data is empty or a Command.
+	Data  []byte `cbor:"4,keyasint,omitempty"`
+}
+
+// A Command is one commit.
+type Command struct {
+	ID       uint64   `cbor:"1,keyasint,omitempty"` // By this, its proposer recognizes it.
+	Entries  []*Entry `cbor:"2,keyasint,omitempty"`
+	IsImport bool     `cbor:"3,keyasint,omitempty"` // The entries are from a file outside the group.
+	// Compared has the versions that some runs must still have. Otherwise their entries are left out.
+	Compared []Change `cbor:"4,keyasint,omitempty"`
+}
+
+// A Log is what a file keeps for Raft.
+type Log struct {
+	LogState
+	File    identity.UUID
+	Entries []LogEntry // Consecutive ones, which end at Last.
+}
+
+// logPiece is how many bytes of a log entry one value has. bbolt needs adjacent free pages for a value.
+const logPiece = 128 << 10
+
+// Log returns the state of the log, and its entries after Applied. If damage may have changed them, Member is zero (S23).
+func (s *Store) Log() (l Log) {
+	f := s.file.Load()
+	f.view(func(t *txn) {
+		l = Log{}
+		if t.Tx == nil {
+			return
+		}
+		l.File = f.id
+		if !unseal(t.Bucket(bucketMeta).Get(metaLog), &l.LogState) || t.state.MayLackLast {
+			l.Member = 0
+		}
+		for index := l.Applied + 1; index <= l.Last; index++ {
+			var sealed []byte
+			c := t.Bucket(bucketLog).Cursor()
+			for k, v := c.Seek(number(index)); bytes.HasPrefix(k, number(index)); k, v = c.Next() {
+				sealed = append(sealed, v...)
+			}
+			var e LogEntry
+			if !unseal(sealed, &e) || e.Index != index {
+				l.Member = 0
+			}
+			l.Entries = append(l.Entries, e)
+		}
+	})
+	if l.IsAlone() {
+		l.Commit = l.Last
+	}
+	return l
+}
+
+// unapplied returns the entries that are only in l. Runs are on hold if their change may not be committed.
+func (l Log) unapplied() (entries []*Entry) {
+	for _, logged := range l.Entries {
+		var c Command
+		if logged.Type != 0 || Unmarshal(logged.Data, &c) != nil || len(c.Compared) > 0 { // Registrars declare runs lost again.
+			continue
+		}
+		for _, e := range Valid(c.Entries) {
+			if logged.Index > l.Commit && e.IsUnbegun() {
+				e = e.Held()
+			}
+			entries = append(entries, e)
+		}
+	}
+	return entries
+}
+
+// Stage shows committed entries to readers. They reach the file with the next transaction, and nothing displaces them (S22).
+func (s *Store) Stage(entries []*Entry) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, e := range entries {
+		w := s.waiterOf(e.ID())
+		w.merged = Merge(w.merged, e.WithoutSpent())
+		w.writes++
+		s.staged = append(s.staged, write{entry: e})
+	}
+}
+
+// SaveLog writes l, the staged entries and further ones in one transaction. The entries of l replace the end of the log.
+// From then on, the file has the present [Format].
+func (s *Store) SaveLog(ctx context.Context, l Log, further ...*Entry) error {
+	var refusal error
+	err := s.await(ctx, nil, func(t *txn) error {
+		if s.File() != l.File {
+			refusal = ErrOtherFile
+			return nil
+		}
+		for _, e := range further {
+			if _, err := t.put(e); err != nil {
+				return err
+			}
+		}
+		t.state.MayLackLast = false
+		return cmp.Or(t.migrate(), t.saveLog(l))
+	})
+	if err != nil {
+		return err
+	}
+	return refusal
+}
+
+func (t *txn) saveLog(l Log) (err error) {
+	b := t.packed(bucketLog)
+	first, end := number(l.Applied+1), number(l.Last+1-uint64(len(l.Entries)))
+	var spent [][]byte
+	c := b.Cursor()
+	for k, _ := c.First(); k != nil; k, _ = c.Next() {
+		if bytes.Compare(k, first) < 0 || bytes.Compare(k, end) >= 0 {
+			spent = append(spent, bytes.Clone(k))
+		}
+	}
+	for _, k := range spent {
+		err = cmp.Or(err, b.Delete(k))
+	}
+	for _, e := range l.Entries {
+		n := uint32(0)
+		for piece := range slices.Chunk(seal(e), logPiece) {
+			err = cmp.Or(err, b.Put(binary.BigEndian.AppendUint32(number(e.Index), n), piece))
+			n++
+		}
+	}
+	return cmp.Or(err, t.Bucket(bucketMeta).Put(metaLog, seal(l.LogState)))
+}
+
+// Leave takes the file out of its group for good. It keeps the entries of its log.
+func (s *Store) Leave(ctx context.Context) error {
+	l := s.Log()
+	if l.Member == 0 && len(l.Entries) == 0 {
+		return nil
+	}
+	if len(l.Members) == 2 { // The other member can commit nothing else in their place.
+		l.Commit = l.Last
+	}
+	entries := l.unapplied()
+	l.Member = 0
+	l.Last, l.Entries = l.Applied, nil
+	return s.SaveLog(ctx, l, entries...)
+}

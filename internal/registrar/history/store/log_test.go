@@ -1,0 +1,126 @@
+package store
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+// logWith returns the log of one of three members, whose only entry has entries and may not be committed.
+func logWith(s *Store, entries ...*Entry) Log {
+	roster := Roster{Generation: 1, Members: []Member{{ID: 1, IsVoter: true}, {ID: 2, IsVoter: true}, {ID: 3, IsVoter: true}}}
+	logged := LogEntry{Index: 1, Term: 1, Data: Marshal(Command{Entries: entries})}
+	return Log{File: s.File(), LogState: LogState{Roster: roster, Member: 1, Last: 1}, Entries: []LogEntry{logged}}
+}
+
+func TestStage_S22_outlastsAFullDisk(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		s, run := open(t, Config{}), waiting(small)
+		limitDisk(s, 1)
+		s.Stage([]*Entry{run})
+		if s.SaveLog(t.Context(), logWith(s)) == nil {
+			t.Error("the log is saved without a staged entry")
+		}
+		s.Put([]*Entry{waiting(maxWaiting)}, nil)
+		limitDisk(s, 0)
+		pass(2 * retryPause)
+		if !isOnDisk(s, run) {
+			t.Error("the entry was displaced")
+		}
+		if err := s.SaveLog(t.Context(), Log{File: identity.New()}); !errors.Is(err, ErrOtherFile) {
+			t.Errorf("the log of another file gives %v", err)
+		}
+	})
+}
+
+func TestStage_keepsTheKeyOfARun(t *testing.T) {
+	t.Parallel()
+	s, run := open(t, Config{}), waiting(1)
+	report := changed(run, func(_ *Entry, r *journal.Run) { r.Moves++ })
+	run.Record.Key = journal.Hash{1}
+	mustWrite(t, s, run)
+	s.Stage([]*Entry{report})
+	if s.Holder(run.Record.Key) == nil {
+		t.Error("the key is free until the next transaction")
+	}
+}
+
+func TestLog_S23_hasNoMemberAfterDamage(t *testing.T) {
+	t.Parallel()
+	for name, harm := range map[string]func([]byte){
+		"none":        func([]byte) {},
+		"a meta page": func(data []byte) { data[metaTx]++ },
+		"the log":     func(data []byte) { copy(data, bytes.ReplaceAll(data, []byte("alice"), []byte("alike"))) },
+	} {
+		cfg := Config{Dir: t.TempDir()}
+		s, path := open(t, cfg), filepath.Join(cfg.Dir, FileName)
+		check(t, errors.Join(s.SaveLog(t.Context(), logWith(s, waiting(2*logPiece))), s.Close()))
+		data := must(os.ReadFile(path))
+		harm(data)
+		check(t, os.WriteFile(path, data, 0o600))
+		for range 2 {
+			s = open(t, cfg)
+			if l := s.Log(); (l.Member != 0) != (name == "none") {
+				t.Errorf("damage: %s; the state is %+v", name, l.LogState)
+			}
+			check(t, s.Close())
+		}
+	}
+}
+
+func TestReadDir_hasWhatIsOnlyInTheLog(t *testing.T) {
+	t.Parallel()
+	for commit := range uint64(2) {
+		s := open(t, Config{Dir: t.TempDir()})
+		l := logWith(s, waiting(1))
+		l.Commit = commit
+		check(t, errors.Join(s.SaveLog(t.Context(), l), s.Close()))
+		var isHeld []bool
+		b, err := ReadDir(t.Context(), s.cfg.Dir, func(e *Entry) error {
+			isHeld = append(isHeld, e.Restored)
+			return nil
+		})
+		if err != nil || b.Voters != 3 || b.File != l.File || !slices.Equal(isHeld, []bool{commit == 0}) {
+			t.Errorf("with %d committed entries: %+v, %v; on hold: %v", commit, b, err, isHeld)
+		}
+	}
+}
+
+func TestSaveLog_leavesTheOldFormatAfterAFailure(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		s := openAt(t, unpack(t, "testdata/f15b9df9.db.gz"), written, Config{})
+		describe := func() (text string) {
+			s.file.Load().view(func(tx *txn) { text = fmt.Sprint("format ", tx.meta(metaFormat)) })
+			runs, _ := list(s, journal.RunQuery{Limit: 10})
+			decisions, _ := s.Register().Decided()
+			return fmt.Sprintf("%s, %d runs, %d decisions, member %d", text, len(runs), len(decisions), s.Log().Member)
+		}
+		limitDisk(s, 1)
+		for _, want := range []string{"format 1, 4 runs, 1 decisions, member 0", "format 2, 5 runs, 0 decisions, member 1"} {
+			err := s.SaveLog(t.Context(), logWith(s), waiting(small))
+			check(t, s.Close())
+			s = open(t, s.cfg)
+			if got := describe(); got != want {
+				t.Errorf("after the error %v: %s; want %s", err, got, want)
+			}
+		}
+	})
+}
+
+func TestCopies_spreadNoDamage(t *testing.T) {
+	t.Parallel()
+	run, over := waiting(1), ended("alice", 1)
+	run.Record.Args, over.Record.Args = []byte("needle"), []byte("needle")
+	s, _, _ := openWith(t, bytes.ReplaceAll(fileWith(t, run, over), []byte("needle"), []byte("noodle")))
+	got, damaged, _ := s.Copies([]identity.UUID{run.ID(), over.ID()}, maxBytes)
+	if len(got) != 1 || got[0].Waiting == nil || got[0].Version() >= run.Version() || len(damaged) != 2 {
+		t.Errorf("it gives %v, and calls %v damaged; want only the state of the queued run", got, damaged)
+	}
+}
