@@ -314,7 +314,9 @@ func (e *UnknownError) Error() string {
 // An AmbiguousError says that several IDs match the text.
 type AmbiguousError struct {
 	ID      string
-	Matches []string
+	Matches []string // For people.
+	// IDs has the whole id of each match, if the error is from a search for running work.
+	IDs []identity.UUID
 }
 
 // Error lists up to four of the matches.
@@ -391,5 +393,5 @@ func resolve(events []Event, id string) (subject, error) {
 	for i, full := range matches {
 		matches[i] = found[full] + " " + full
 	}
-	return subject{}, &AmbiguousError{id, matches}
+	return subject{}, &AmbiguousError{ID: id, Matches: matches}
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -225,35 +226,40 @@ func Locate(ctx context.Context, bus Bus, realm, id string) (found Located, err 
 // choose returns the targets that id refers to, or an [*AmbiguousError]. An actor takes precedence over the
 // contexts that it opened, and the contexts of a request take precedence over the request itself.
 func choose(targets []Target, id string) ([]Target, error) {
-	subjects := make(map[string][]Target) // The keys are the things that id may refer to.
+	type thing struct {
+		kind string
+		id   identity.UUID
+	}
+	subjects := make(map[thing][]Target) // The keys are the things that id may refer to.
 	for _, t := range targets {
 		switch {
 		case t.IsRequest():
 		case t.Context == (identity.UUID{}):
-			key := "actor " + t.Actor.UUID.String()
+			key := thing{"actor", t.Actor.UUID}
 			subjects[key] = append(subjects[key], t)
 		case matches(t.Context, id):
-			key := "context " + t.Context.String()
+			key := thing{"context", t.Context}
 			subjects[key] = append(subjects[key], t)
 		}
 	}
 	for _, t := range targets {
-		if t.Context != (identity.UUID{}) && !matches(t.Context, id) && subjects["actor "+t.Opener.UUID.String()] == nil {
-			key := "request " + t.Opener.UUID.String()
+		if t.Context != (identity.UUID{}) && !matches(t.Context, id) && subjects[thing{"actor", t.Opener.UUID}] == nil {
+			key := thing{"request", t.Opener.UUID}
 			subjects[key] = append(subjects[key], t)
 		}
 	}
 	for _, t := range targets {
-		if key := "request " + t.Opener.UUID.String(); t.IsRequest() && subjects[key] == nil {
+		if key := (thing{"request", t.Opener.UUID}); t.IsRequest() && subjects[key] == nil {
 			subjects[key] = []Target{t}
 		}
 	}
 	if len(subjects) > 1 {
 		e := &AmbiguousError{ID: id}
-		for subject := range subjects {
-			e.Matches = append(e.Matches, subject)
+		name := func(t thing) string { return t.kind + " " + t.id.String() }
+		for _, t := range slices.SortedFunc(maps.Keys(subjects), func(a, b thing) int { return cmp.Compare(name(a), name(b)) }) {
+			e.Matches = append(e.Matches, name(t))
+			e.IDs = append(e.IDs, t.id)
 		}
-		slices.Sort(e.Matches)
 		return nil, e
 	}
 	for _, meant := range subjects {

@@ -35,10 +35,12 @@ func TestExplanationFor_showsOnlyWhatConcernsTheOwner(t *testing.T) {
 
 func TestOwnTargets_ignoresTheWorkOfOthers(t *testing.T) {
 	t.Parallel()
-	locate := func(whole string) ([]journal.Target, error) { // Here, an id is the name of its owner and a digit.
-		return []journal.Target{{Opener: identity.ActorID{Name: whole[:3]}}}, nil
+	ids := []identity.UUID{{1}, {2}, {3}}
+	owners := map[string]string{ids[0].String(): "ann", ids[1].String(): "bob", ids[2].String(): "bob"}
+	locate := func(whole string) ([]journal.Target, error) {
+		return []journal.Target{{Opener: identity.ActorID{Name: owners[whole]}}}, nil
 	}
-	several := &journal.AmbiguousError{Matches: []string{"request ann1", "request bob1", "context bob2"}}
+	several := &journal.AmbiguousError{IDs: ids, Matches: []string{"request ann1", "request bob1", "context bob2"}}
 	for owner, want := range map[string]int{"ann": 1, "eve": 0} {
 		if targets, err := OwnTargets(owner, nil, several, locate); err != nil || len(targets) != want {
 			t.Errorf("%s gets %v, %v; want %d targets", owner, targets, err, want)

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"strings"
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
@@ -47,14 +46,13 @@ func OwnTargets(owner string, targets []journal.Target, err error, locate func(w
 	}
 	own := &journal.AmbiguousError{ID: several.ID}
 	targets = nil
-	for _, match := range several.Matches {
-		_, whole, _ := strings.Cut(match, " ")
-		found, err := locate(whole)
+	for i, whole := range several.IDs {
+		found, err := locate(whole.String())
 		if err != nil && !errors.Is(err, cluster.ErrNotFound) && !errors.As(err, new(*journal.AmbiguousError)) {
 			return nil, &refusalError{"not all nodes have answered the search for " + several.ID, cluster.ErrUnreachable}
 		}
 		if found = slices.DeleteFunc(found, isOther); len(found) > 0 {
-			targets, own.Matches = found, append(own.Matches, match)
+			targets, own.Matches = found, append(own.Matches, several.Matches[i])
 		}
 	}
 	if len(own.Matches) > 1 {
