@@ -102,16 +102,19 @@ func (e *runEvidence) verifySighting(s sighting) []string {
 	})
 }
 
-// verifyFinality checks that nobody contradicts a final state. A list may be behind others if it has a doubt, or
-// calls the run unknown: the node may have told its end to others and be cut off from these registrars. But a list may
-// not have another end, and a registrar may not take back what it has listed since its start.
+// verifyFinality checks that nobody contradicts a final state. A list with a doubt may be behind others. But it may
+// not call the run unknown or have another end, and a registrar may not take back what it has listed since its
+// start.
 func (e *runEvidence) verifyFinality(end sighting) (found []string) {
 	for _, s := range e.sightings {
 		switch {
 		case !isFinalState(end.State) || s.ID != end.ID || s.State == end.State:
 		case isFinalState(s.State):
 			found = append(found, "it has two final states")
-		case s.lastAsked.After(end.firstAnswered) && (!s.hasDoubt && s.State != "unknown" || s.source == end.source && strings.HasPrefix(s.source, sourceList+"r")):
+		case !s.lastAsked.After(end.firstAnswered):
+		case s.State == "unknown":
+			found = append(found, "it is unknown after its end")
+		case !s.hasDoubt, s.source == end.source && strings.HasPrefix(s.source, sourceList+"r"):
 			found = append(found, "it left a final state")
 		}
 	}
@@ -166,7 +169,8 @@ func TestRunEvidence_showsEachViolation(t *testing.T) {
 		{"", canceled(6, http.StatusOK)},
 		{"", canceled(0, http.StatusBadGateway)},
 		{"", seen(7, "running", doubted)},
-		{"", seen(7, "unknown")},
+		{"it is unknown after its end", seen(7, "unknown")},
+		{"it is unknown after its end", seen(7, "unknown", doubted)},
 		{"", seen(7, "running", func(s *sighting) { s.lastAsked = at(4) })}, // The answer was slow.
 		{"it ran twice", func(e *runEvidence) { e.ledger["start"] = append(e.ledger["start"], at(2)) }},
 		{"one key has two runs", func(e *runEvidence) { e.accepted = append(e.accepted, "b") }},
@@ -194,7 +198,7 @@ func TestRunEvidence_showsEachViolation(t *testing.T) {
 		}},
 		{"it left a final state", func(e *runEvidence) {
 			seen(6, "ok", func(s *sighting) { s.source = sourceList + "r1" })(e)
-			seen(7, "unknown", doubted, func(s *sighting) { s.source = sourceList + "r1" })(e)
+			seen(7, "running", doubted, func(s *sighting) { s.source = sourceList + "r1" })(e)
 		}},
 		{"it never ends", func(e *runEvidence) { e.last["a"] = map[string]string{"g1": "unknown", "r1": "unknown"} }},
 		{"the last lists differ", func(e *runEvidence) { e.last["a"]["r1"] = "lost" }},
