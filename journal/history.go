@@ -58,6 +58,11 @@ func (c *Collector) remember(e *Event) {
 func (c *Collector) receiveReport(node identity.NodeID, r *Report, reply string) {
 	giver, givesReceipts := c.cfg.History.(ReceiptGiver)
 	switch h := c.cfg.History; {
+	case h == nil && len(r.Ends) > 0 && reply != "":
+		for _, end := range r.Ends {
+			c.runs.put(end)
+		}
+		_ = c.cfg.Bus.Publish(reply, "", []byte{wireVersion})
 	case h == nil:
 	case r.Receipt && givesReceipts && reply != "":
 		giver.GiveReceipt(node, r, func(receipt Receipt) { _ = c.cfg.Bus.Publish(reply, "", must(encoder.Marshal(receipt))) })

@@ -53,11 +53,12 @@ type Node struct {
 	published uint64             // The number of the last published event. Only Publish uses it.
 	polled    chan struct{}      // Signals that a collector has polled for that number.
 
-	outbox   *outbox.Box[any] // The letters that no registrar has confirmed yet.
-	greeting atomic.Bool      // Registrars have not been told yet that the node keeps runs.
-	takes    atomic.Bool      // The keeper takes runs from the queue of the registrars.
-	unheard  atomic.Bool      // The last report was not confirmed in time.
-	ringAddr atomic.Value     // A string.
+	outbox   *outbox.Box[any]       // The letters that no registrar has confirmed yet.
+	greeting atomic.Bool            // Registrars have not been told yet that the node keeps runs.
+	takes    atomic.Bool            // The keeper takes runs from the queue of the registrars.
+	unheard  atomic.Bool            // The last report was not confirmed in time.
+	ringAddr atomic.Value           // A string.
+	overdue  atomic.Pointer[letter] // The last one for which PassEnds has waited in vain.
 	receipts receiptTable
 	listing  listing
 

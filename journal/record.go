@@ -167,6 +167,8 @@ type Report struct {
 	RingAddr string `cbor:"7,keyasint,omitempty"`
 	// Takes says that the node takes runs from the queue of the registrars.
 	Takes bool `cbor:"8,keyasint,omitempty"`
+	// Ends are runs that are over, also of other nodes, without anything private. Registrars of release 0.4 ignore them.
+	Ends []Run `cbor:"9,keyasint,omitempty"`
 }
 
 // check validates a report of node, which may be nil, and applies the limits to it.
@@ -184,6 +186,15 @@ func (r *Report) check(node identity.NodeID) error {
 		}
 		record.Partial = false
 		record.trim()
+	}
+	for i := range r.Ends {
+		end := &r.Ends[i]
+		if !end.IsOver() || !slices.Contains(RunStates, end.State) {
+			return errors.New("the end of a run that is not over")
+		}
+		if err := errors.Join(identity.CheckName(end.Node.Name), end.check(end.Node)); err != nil {
+			return err
+		}
 	}
 	for i := range r.Released {
 		r.Released[i].Node.Name, r.Released[i].Owner = clip(r.Released[i].Node.Name), clip(r.Released[i].Owner)

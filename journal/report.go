@@ -19,7 +19,7 @@ const (
 	announceWait  = 250 * time.Millisecond // The longest wait of Announce.
 )
 
-// A letter has a *RunRecord, or a *Claim that was released.
+// A letter has a *RunRecord, a *Run that is over, or a *Claim that was released.
 type letter = outbox.Letter[any]
 
 // Report gives the registrars the record of a run. The keeper of the run calls it whenever the state changes, each time
@@ -110,6 +110,8 @@ func (n *Node) encodeReport(letters []*letter, flags Report) ([]byte, []*letter)
 			switch v := l.Value.(type) {
 			case *Claim:
 				report.Released = append(report.Released, *v)
+			case *Run:
+				report.Ends = append(report.Ends, *v)
 			case *RunRecord:
 				record := *v
 				record.Fit(n.bus.MaxPayload())

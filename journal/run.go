@@ -44,6 +44,9 @@ type Run struct {
 	NeverBegun bool `json:"-" cbor:"24,keyasint,omitempty"`
 	// Replaced says that a newer run of its group has canceled it. Records up to release 0.4 lack it.
 	Replaced bool `json:"-" cbor:"25,keyasint,omitempty"`
+	// Unconfirmed says that the store may not have the right State. A node sets it for an end that it could not store; see
+	// [Node.PassEnds]. A registrar sets it in place of the state unknown while such an end may be on its way.
+	Unconfirmed bool `json:"-" cbor:"26,keyasint,omitempty"`
 }
 
 // The states of a [Run].
@@ -62,6 +65,9 @@ const (
 func (r *Run) IsOver() bool {
 	return r.State != RunQueued && r.State != RunRunning && r.State != RunUnknown
 }
+
+// IsSilent reports whether r is not known to have ended, and its node tells the registrars nothing about it.
+func (r *Run) IsSilent() bool { return r.State == RunUnknown || r.Unconfirmed && !r.IsOver() }
 
 // Verdict describes how r ended. If r has not ended, it returns the state.
 func (r *Run) Verdict() string {

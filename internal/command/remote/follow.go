@@ -100,7 +100,7 @@ func (f *follower) follow(ctx context.Context) (runs.End, error) {
 		if !isCutOff(err) {
 			return end, err
 		}
-		if f.view.NoFollow && f.run.State == journal.RunUnknown {
+		if f.view.NoFollow && f.run.IsSilent() {
 			return end, cli.Errorf(cli.Unreachable, HintSilent, "run %s: %s", journal.Short(f.run.ID), f.run.Verdict())
 		}
 		if err := f.findAgain(ctx, err); err != nil {
@@ -133,7 +133,7 @@ func (f *follower) findAgain(ctx context.Context, err error) error {
 		switch run, failure := f.cluster.Find(ctx, f.run.ID.String()); {
 		case errors.As(failure, new(*runs.UnknownError)):
 			return failure
-		case failure == nil && run.State != journal.RunUnknown:
+		case failure == nil && !run.IsSilent():
 			f.run = run
 			return nil
 		}

@@ -149,7 +149,7 @@ func (s *Server) runStatus(ctx context.Context, c *toolCall) (*mcp.CallToolResul
 		}
 	}
 	state += c.linkLine(run)
-	if run.State == journal.RunUnknown { // Only its node has the output.
+	if run.IsSilent() { // Only its node has the output.
 		return &mcp.CallToolResult{Content: texts(state + "\nThe run has not ended, and may go on. Do not start the work again; ask later.")}, nil
 	}
 	if in.From == "" && run.IsOver() && r.tool.NeedsWhole() {

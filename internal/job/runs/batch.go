@@ -154,6 +154,7 @@ func (c Client) cancelBatchOn(ctx context.Context, nodes []identity.NodeID, requ
 		wg.Go(func() {
 			manager := c.Node.Service(node, Service)
 			answer, err := CancelBatch.Call(ctx, manager, request)
+			c.Node.Journal().PassEnds(ctx, answer.Unstored...)
 			mu.Lock()
 			defer mu.Unlock()
 			sum += answer.Runs

@@ -116,7 +116,7 @@ func (c Client) startOn(ctx context.Context, node identity.NodeID, p *cluster.Po
 	case isLost:
 		err = job.Doubt(fmt.Errorf("run %v may have started: %w", me.UUID, err))
 	}
-	return run, err
+	return c.passOn(ctx, run), err
 }
 
 // List returns the runs that q selects. The error matches [cluster.ErrUnreachable] if no registrar answers.
@@ -227,14 +227,14 @@ func (c Client) cancel(ctx context.Context, run journal.Run, request Cancellatio
 		now, err := c.cancelAt(ctx, run, request)
 		switch isLost := errors.As(err, new(*cluster.LinkLost)); {
 		case err == nil:
-			run = now
+			run = c.passOn(ctx, now)
 		case isLost && unnoted != nil:
 			_ = keep() // The caller must cancel again in any case.
 			return run, unnoted
-		case isLost && run.State == journal.RunUnknown:
+		case isLost && run.IsSilent():
 			return run, keep()
 		case c.relocate(ctx, &run, err):
-		case isLost, run.State == journal.RunUnknown && run.To != identity.NodeID{}:
+		case isLost, run.IsSilent() && run.To != identity.NodeID{}:
 			return run, keep()
 		case ctx.Err() != nil: // The cancel may not have arrived.
 			_ = keep() // The caller has stopped waiting.
@@ -257,7 +257,7 @@ func (c Client) cancelUnbegun(ctx context.Context, run journal.Run, request *Can
 	}
 	request.Wave = cmp.Or(request.Wave, identity.New())
 	a, err := c.cancelStored(ctx, request.kept())
-	if err != nil || a.Run.Node == run.Node && !a.Run.IsOver() && run.State == journal.RunUnknown {
+	if err != nil || a.Run.Node == run.Node && !a.Run.IsOver() && run.IsSilent() {
 		return run, err
 	}
 	return *a.Run, nil

@@ -115,7 +115,7 @@ func (c Client) cancelSilent(ctx context.Context, owner, reason string) error {
 	q := journal.RunQuery{By: owner, Active: true, Limit: math.MaxInt32}
 	ctx = context.WithoutCancel(ctx) // The search for the work may have used up the time. Each list has a deadline.
 	list, err := c.List(ctx, q)
-	isSilent := func(r journal.Run) bool { return r.State == journal.RunUnknown }
+	isSilent := func(r journal.Run) bool { return r.IsSilent() }
 	if (err != nil || list.Doubt != "") && !slices.ContainsFunc(list.Runs, isSilent) {
 		list, err = ListAll(ctx, c.List, q)
 	}

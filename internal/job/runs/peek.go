@@ -35,7 +35,7 @@ func (c Client) Peek(ctx context.Context, run journal.Run, v View, r Reader) (En
 			}
 		}
 		if to = min(to, g.Last); g.At >= g.Last || g.At >= to && !g.Run.IsOver() {
-			return End{Run: g.Run}, nil
+			return End{Run: c.passOn(ctx, g.Run)}, nil
 		}
 		v = View{After: g.At, NoFollow: true}
 	}

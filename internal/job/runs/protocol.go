@@ -217,5 +217,6 @@ func (b *BatchCancellation) kept() journal.KeptCancel {
 
 // A BatchCanceled is the answer to a BatchCancellation. It comes when the canceled runs have ended.
 type BatchCanceled struct {
-	Runs int // How many runs were canceled.
+	Runs     int           // How many runs were canceled.
+	Unstored []journal.Run `cbor:",omitempty"` // The ends that the node could not store.
 }

@@ -100,7 +100,7 @@ func (c Client) attachAt(ctx context.Context, node identity.NodeID, id identity.
 		opened() // From now on, a done ctx ends the stream instead of canceling the context.
 		began = true
 		if err = context.Cause(ctx); err == nil && r.Attached != nil {
-			err = r.Attached(now)
+			err = r.Attached(c.passOn(ctx, now))
 		}
 		for err == nil {
 			if end, err = r.read(ctx, s, c.Room); err != nil || end.Offer == 0 {
@@ -112,6 +112,9 @@ func (c Client) attachAt(ctx context.Context, node identity.NodeID, id identity.
 	})
 	if !began { // Otherwise err says how reading has ended, and the close of the stream adds nothing.
 		return end, failure
+	}
+	if end.End != nil {
+		end.End.Run = c.passOn(ctx, end.End.Run)
 	}
 	return end, err
 }
@@ -196,7 +199,7 @@ func (c Client) Await(ctx context.Context, run journal.Run, timeout time.Duratio
 		limited, stop := context.WithTimeout(ctx, timeout)
 		defer stop()
 		for limited.Err() == nil {
-			if run.State != journal.RunUnknown {
+			if !run.IsSilent() {
 				end, err := c.Attach(limited, run, View{OnlyEnd: true}, Reader{})
 				if err == nil || limited.Err() == nil && !errors.As(err, new(*cluster.LinkLost)) {
 					return end, err
@@ -209,7 +212,7 @@ func (c Client) Await(ctx context.Context, run journal.Run, timeout time.Duratio
 			}
 		}
 	}
-	if run.State == journal.RunUnknown && ctx.Err() == nil {
+	if run.IsSilent() && ctx.Err() == nil {
 		return End{Run: run}, nil
 	}
 	return c.Attach(ctx, run, View{OnlyEnd: true, NoFollow: true}, Reader{})

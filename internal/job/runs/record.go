@@ -2,6 +2,7 @@ package runs
 
 import (
 	"cmp"
+	"context"
 	"encoding/json"
 	"strconv"
 	"strings"
@@ -73,6 +74,20 @@ func (d *Details) End(run journal.Run) End {
 		end.Exit = &job.Exit{Status: e.Status, Signal: e.Signal, Leftovers: e.Leftovers}
 	}
 	return end
+}
+
+// passOn returns a run as its node has told it. If the node could not store its end, passOn does that first.
+func (c Client) passOn(ctx context.Context, run journal.Run) journal.Run {
+	if !run.Unconfirmed || !run.IsOver() {
+		return run
+	}
+	run.Unconfirmed = false
+	public := run
+	if run.State == journal.RunFailed && run.Exit == nil { // Its pool may keep the text out of the history.
+		public.Reason = "its node has not reported the details"
+	}
+	c.Node.Journal().PassEnds(ctx, public)
+	return run
 }
 
 // RecordOf returns the record of a new run, without a state, a time and a node.

@@ -218,7 +218,7 @@ const confirmTimeout = time.Second
 // isEnding reports whether the work of run is known to be canceled. The manager answers only when the work has ended, so
 // its silence does not show that.
 func (c Client) isEnding(ctx context.Context, o *Order, run journal.Run) bool {
-	if run.State == journal.RunUnknown {
+	if run.IsSilent() {
 		return false
 	}
 	ctx, stop := context.WithTimeout(context.WithoutCancel(ctx), confirmTimeout)

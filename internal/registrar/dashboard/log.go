@@ -30,10 +30,10 @@ func (d *Dashboard) showLog(r *http.Request, u user) (excerpt, error) {
 
 // readLog fills e with the output that run has now.
 func (d *Dashboard) readLog(ctx context.Context, run journal.Run, e excerpt) (excerpt, error) {
-	if run.State == journal.RunUnknown {
+	if run.IsSilent() {
 		e.Doubt = run.Reason
 	}
-	if run.State == journal.RunUnknown || run.State == journal.RunQueued {
+	if run.IsSilent() || run.State == journal.RunQueued {
 		return e, nil
 	}
 	v := runs.View{After: e.After.seq}

@@ -29,7 +29,7 @@ func (m *Manager) attach(ctx context.Context, c *cluster.Child[journal.Run, clus
 	m.awaitBegin(ctx, r)
 	m.countReader(r, a.View, +1)
 	defer m.countReader(r, a.View, -1)
-	at, state := m.newCursor(r, a.View), m.snapshot(r)
+	at, state := m.newCursor(r, a.View), m.tell(r)
 	at.wasQueued = state.State == journal.RunQueued
 	if err := c.Started(ctx, state); err != nil {
 		return none, err
@@ -92,6 +92,9 @@ func (s *sender) step(ctx context.Context) (wait <-chan struct{}, err error) {
 	next, changed := s.m.next(s.r, &s.at)
 	if changed != nil {
 		return changed, nil
+	}
+	if next.End != nil && next.End.Run.IsOver() {
+		next.End.Run.Unconfirmed = s.m.tell(s.r).Unconfirmed
 	}
 	logged := s.m.findLogged(s.r.id, &next, &s.at)
 	size := next.Size() + logged.size

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"slices"
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
@@ -23,7 +24,7 @@ func (m *Manager) cancel(ctx context.Context, c runs.Cancellation) (journal.Run,
 	why := c.Cause(ctx)
 	r.stop(why)
 	err = m.awaitCanceled(ctx, r, why)
-	return m.snapshot(r), err
+	return m.tell(r), err
 }
 
 // awaitCanceled returns when r, which was canceled with why, has ended or was returned.
@@ -78,6 +79,7 @@ func (m *Manager) cancelBatch(ctx context.Context, b runs.BatchCancellation) (an
 			return answer, err
 		}
 	}
+	answer.Unstored = m.storeEnds(slices.Collect(maps.Keys(causes))...)
 	return answer, nil
 }
 

@@ -8,6 +8,8 @@
 //	    has returned, the run does not begin.
 //	R5  A kept cancel applies once, to the runs that the node has at that moment.
 //	R7  A run of a batch is accepted only when the registrars list it.
+//	R9  An end is stored before a client is told. If that fails, the client is
+//	    asked to store it. Workers never wait for that.
 //
 // # Inside
 //

@@ -166,7 +166,7 @@ func (m *Manager) start(ctx context.Context, s runs.StartRequest) (journal.Run, 
 		case <-time.After(abandonWait):
 		}
 	}
-	run := m.snapshot(r)
+	run := m.tell(r)
 	if !isListed {
 		run.State = journal.RunUnknown
 	}

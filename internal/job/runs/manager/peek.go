@@ -16,7 +16,7 @@ func (m *Manager) peek(_ context.Context, a runs.Attachment) (g runs.Excerpt, _ 
 	if r == nil {
 		return g, nil
 	}
-	state := m.snapshot(r)
+	state := m.tell(r)
 	if state.State == journal.RunQueued {
 		return g, nil
 	}

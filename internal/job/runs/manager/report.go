@@ -83,6 +83,28 @@ func (m *Manager) reportBegin(r *run) {
 	})
 }
 
+// tell returns the state of r for a client. If r is over, it stores that first (R9). m.mu is not held.
+func (m *Manager) tell(r *run) journal.Run {
+	run := m.snapshot(r)
+	run.Unconfirmed = run.IsOver() && len(m.storeEnds(r)) > 0
+	return run
+}
+
+// storeEnds waits briefly until the store has the ends among these runs, and returns those that it may still lack.
+func (m *Manager) storeEnds(all ...*run) (ends []journal.Run) {
+	m.mu.Lock()
+	for _, r := range all {
+		if r.state == over && (m.taker.held[r.id] || !m.node.Journal().IsReported(r.id)) {
+			ends = append(ends, r.listed())
+		}
+	}
+	m.mu.Unlock()
+	if m.node.Journal().StoreEnds(ends...) {
+		return nil
+	}
+	return ends
+}
+
 // publicReason returns the reason of r for the history. The text of a failure may quote arguments or standard error.
 func (r *run) publicReason() string {
 	if r.private && r.Run.State == journal.RunFailed && r.Exit == nil {

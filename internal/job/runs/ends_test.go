@@ -1,0 +1,110 @@
+package runs_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/internal/job/runs/manager"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+// tellers are the ways to learn from its node how a run has ended. Each returns the state.
+var tellers = map[string]func(*farm, journal.Run) (string, error){
+	"attach": func(f *farm, run journal.Run) (string, error) {
+		end, err := f.Attach(f.Context(), run, runs.View{}, runs.Reader{})
+		return end.Run.State, err
+	},
+	"peek": func(f *farm, run journal.Run) (string, error) {
+		time.Sleep(time.Second)
+		end, err := f.Peek(f.Context(), run, runs.View{}, runs.Reader{})
+		return end.Run.State, err
+	},
+	"begun": func(f *farm, run journal.Run) (string, error) {
+		time.Sleep(time.Second)
+		run.State = journal.RunQueued
+		run, err := f.Begun(f.Context(), run)
+		return run.State, err
+	},
+	"cancel": func(f *farm, run journal.Run) (string, error) {
+		run, err := f.Cancel(f.as("bob"), run, "")
+		return run.State, err
+	},
+	"cancel of the batch": func(f *farm, run journal.Run) (string, error) {
+		_, err := f.CancelBatch(f.as("bob"), run.Batch, "", "")
+		return journal.RunCanceled, err
+	},
+}
+
+// startJob starts a job without the queue, and waits until it is stored.
+func (f *farm) startJob(n int) journal.Run {
+	p, err := f.Node.Find(f.Context(), "farm")
+	f.cluster.check(err)
+	spec := jobSpec(n)
+	spec.Batch = identity.New()
+	run, err := f.Start(f.as("alice"), p, spec)
+	f.cluster.check(err)
+	time.Sleep(100 * time.Millisecond)
+	return run
+}
+
+func TestEnd_outlastsANodeThatCannotReachTheStore(t *testing.T) {
+	t.Parallel()
+	for name, tell := range tellers {
+		for kind, start := range map[string]func(*farm) journal.Run{
+			"started": func(f *farm) journal.Run { return f.startJob(0) },
+			"queued": func(f *farm) journal.Run {
+				run := f.submitBatch(1)[0]
+				time.Sleep(300 * time.Millisecond)
+				return f.listed(run)
+			},
+		} {
+			t.Run(name+" "+kind, func(t *testing.T) {
+				t.Parallel()
+				inFarm(t, manager.Limits{}, func(f *farm) {
+					a := f.add("a")
+					run := start(f)
+					f.cluster.Cut(a.node, nil)
+					told, err := tell(f, run)
+					f.cluster.check(err)
+					f.cluster.Kill(a.node)
+					f.cluster.Kill(f.Node)
+					if got, _ := f.cluster.history.Record(run.ID); got.Run.State != told || !got.Run.IsOver() {
+						f.Errorf("the client was told %q, and the store has %q", told, got.Run.Verdict())
+					}
+				})
+			})
+		}
+	}
+}
+
+func TestEnd_isToldAndRepeatedWhileTheStoreIsAway(t *testing.T) {
+	t.Parallel()
+	inFarm(t, manager.Limits{}, func(f *farm) {
+		a := f.add("a")
+		first := f.startJob(longJob)
+		b := f.add("b")
+		time.Sleep(time.Second)
+		second := f.startJob(longJob)
+		f.cluster.Cut(a.node, nil)
+		f.cluster.Cut(b.node, nil)
+		f.cluster.Cut(f.Node, nil)
+		cancel := func(run journal.Run, within time.Duration) {
+			asked := time.Now()
+			got, err := f.Cancel(f.as("bob"), run, "")
+			if err != nil || got.State != journal.RunCanceled || time.Since(asked) > within {
+				f.Errorf("after %v, the run is %q, %v", time.Since(asked), got.State, err)
+			}
+		}
+		cancel(first, 10*time.Second)
+		cancel(second, time.Second/2) // Only its node waits.
+		cancel(second, 0)
+		f.cluster.Heal()
+		f.cluster.Isolate(b.node)
+		time.Sleep(3 * time.Second)
+		if got := f.listed(second); got.State != journal.RunCanceled {
+			f.Errorf("the run is %q", got.Verdict())
+		}
+	})
+}
