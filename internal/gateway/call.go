@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"strings"
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
@@ -161,8 +160,6 @@ func (c *call) failed(end *job.End) *answer {
 	case in.program == nil:
 	case end.Code == job.CodeEndpointNotFound && !end.MayHaveBegun:
 		p.Detail = fmt.Sprintf("%s is no pool of programs, or has no endpoint %q", in.Name, cmp.Or(in.Endpoint, job.DefaultEndpoint))
-	case end.Code == job.CodeArgument && strings.Contains(p.Detail, "unknown field"):
-		p.Hint = "the node of the pool is of an earlier release, which lacks a part of this request, such as env, dir, files or fetch"
 	case end.Code == job.CodeArgument:
 		p.Hint = ""
 	}

@@ -2,7 +2,6 @@ package job
 
 import (
 	"errors"
-	"strings"
 
 	"github.com/tandem-actors/tandem/cluster"
 )
@@ -14,9 +13,6 @@ const (
 	// TypeStorageInUse says that the files of other jobs took room meanwhile, so a later attempt may succeed.
 	TypeStorageInUse = "storage_in_use"
 )
-
-// NothingFits follows the cause in the text of such an error, if smaller files would fail, too.
-const NothingFits = "not even one byte fits; "
 
 // A NotStoredError wraps the error of a pool that could not store the files of a job. The program has not begun. Only
 // the client can send the job to another node, because nobody else keeps its files.
@@ -30,9 +26,6 @@ func (e *NotStoredError) Error() string { return e.Err.Error() }
 
 // Unwrap returns the error of the pool.
 func (e *NotStoredError) Unwrap() error { return e.Err }
-
-// StoresNothing reports whether smaller files would fail, too.
-func (e *NotStoredError) StoresNothing() bool { return strings.Contains(e.Error(), "): "+NothingFits) }
 
 // IsStorageType reports whether the error of an [Exec] says by that label that the node could not store the files.
 func IsStorageType(label string) bool { return label == TypeNoStorage || label == TypeStorageInUse }

@@ -11,11 +11,9 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"sync"
 
 	"github.com/tandem-actors/tandem/cluster"
-	"github.com/tandem-actors/tandem/internal/base/release"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/command/transfer"
 	"github.com/tandem-actors/tandem/internal/job"
@@ -200,13 +198,10 @@ func isLocalFile(arg string) bool {
 func (e *execution) explainFiles(err error) error {
 	const flags = "--env, --dir, --send and --fetch"
 	switch {
-	case (job.IsNotAllowed(err) || hasCode(err, job.CodeNotAllowed)) && strings.Contains(err.Error(), "accept."):
-		return cli.Errorf(cli.Permission, "a pool must allow each of "+flags, "%w", err)
+	case job.IsNotAllowed(err), hasCode(err, job.CodeNotAllowed):
+		return cli.Errorf(cli.Permission, "a pool must allow its caller, and each of "+flags, "%w", err)
 	case pool.IsBadRequest(err), hasCode(err, job.CodeBadRequest):
 		return cli.Errorf(cli.Usage, "", "%w", err)
-	case (job.IsBadArgument(err) || hasCode(err, job.CodeArgument)) && strings.Contains(err.Error(), "field"):
-		e.Refusal = Denied
-		return cli.Errorf(cli.Failed, release.Upgrade, "%s runs on a node of an earlier release, which does not know %s: %w", e.Actor, flags, err)
 	case errors.Is(err, cluster.ErrNoEndpoint), hasCode(err, job.CodeEndpointNotFound):
 		return cli.Errorf(cli.NotFound, flags+` need a pool with "protocol: lines", on a node of this release`, "%w", err)
 	}

@@ -65,13 +65,9 @@ func (e *execution) isRepeated() bool { return len(e.placement.failures) > 0 }
 // giveUp returns the error of a job whose files no node has stored. last is that of its last attempt.
 func (e *execution) giveUp(last error) error {
 	var others []string
-	fix := "make room on a node, or add one"
 	for _, f := range e.placement.failures {
 		last = f.Err
 		others = append(others, f.Source)
-		if !f.StoresNothing() {
-			fix = "send less, or add a node with more room"
-		}
 	}
 	if len(others) == 0 {
 		return last
@@ -81,7 +77,7 @@ func (e *execution) giveUp(last error) error {
 	if others = slices.DeleteFunc(slices.Compact(others), func(s string) bool { return s == final }); len(others) > 0 {
 		last = fmt.Errorf("%w; they did not fit at %s either", last, strings.Join(others, ", "))
 	}
-	return cli.Errorf(cli.Failed, "no other node took the job; "+fix, "%w", last)
+	return cli.Errorf(cli.Failed, "no other node took the job; make room on a node, or add one", "%w", last)
 }
 
 // storageError returns a job.NotStoredError if the problem says that the program's files were not stored, or else nil.

@@ -2,11 +2,8 @@ package remote
 
 import (
 	"context"
-	"errors"
-	"strings"
 	"testing"
 
-	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/journal"
@@ -30,17 +27,6 @@ func TestCheckStored_failsUnlessTheProgramHasBegun(t *testing.T) {
 			if err := e.checkStored(t.Context()); (err != nil) != (exit == nil) {
 				t.Errorf("a run that is %s with the exit %v: got %v", state, exit, err)
 			}
-		}
-	}
-}
-
-func TestGiveUp_advisesToSendLessOnlyIfThatCanHelp(t *testing.T) {
-	t.Parallel()
-	e := new(execution)
-	for i, text := range []string{"(full): not even one byte fits; make room", "(full): make room"} {
-		e.placement.failed(&job.NotStoredError{Err: errors.New(text), Source: text})
-		if got, _ := errors.AsType[*cli.Error](e.giveUp(nil)); strings.Contains(got.Hint, "send less") != (i == 1) {
-			t.Errorf("after %q, the hint is %q", text, got.Hint)
 		}
 	}
 }

@@ -22,10 +22,13 @@ type storageError struct {
 // Error names the cause, and what the operator can do.
 func (e *storageError) Error() string {
 	fix := "make room there, or set the node's $TMPDIR to another disk"
-	if e.isInUse {
+	switch {
+	case e.isInUse:
 		fix = "other jobs had files there, too; run fewer at once, or " + fix
-	} else if e.isEarly {
-		fix = jobs.NothingFits + fix
+	case e.isEarly:
+		fix = "not even one byte fits; " + fix
+	default:
+		fix = "send less, " + fix
 	}
 	return fmt.Sprintf("the program has not begun, because its node cannot store the job's files in %s (%s): %s", e.dir, e.why(), fix)
 }

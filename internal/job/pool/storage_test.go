@@ -48,7 +48,7 @@ func TestStorage_onlyTheFaultsOfTheNodeMayBeRepeated(t *testing.T) {
 	} {
 		fault.Store(int64(errno))
 		got := s.transfer("echo begun", jobs.ExecArgs{Files: true}, tarOf("a", "1"))
-		if labelOf(s.to, got.err) != want || got.output != "" || want != "" && jobs.NotStored(s.to, got.err).StoresNothing() || errors.Is(got.err, cluster.ErrBusy) || !strings.Contains(got.err.Error(), errno.Error()) {
+		if labelOf(s.to, got.err) != want || got.output != "" || want != "" && !strings.Contains(jobs.NotStored(s.to, got.err).Error(), "send less") || errors.Is(got.err, cluster.ErrBusy) || !strings.Contains(got.err.Error(), errno.Error()) {
 			t.Errorf("%v: got %+v, want %q", errno, got.err, want)
 		}
 		if got := s.transfer("true", jobs.ExecArgs{Files: true}, tarOf("a", "1")); got.err != nil || s.pool.Stats().Down {
@@ -130,7 +130,7 @@ func TestStorage_aJobWithoutADirectoryIsRefused(t *testing.T) {
 	t.Setenv("TMPDIR", base+"/tmp")
 	for _, arg := range []jobs.ExecArgs{{Files: true}, {Fetch: []string{"a"}}, {}} {
 		got := s.transfer("true", arg, tarOf("a", "1"))
-		if !s.to.Refused(got.err, cluster.ErrBusy) || labelOf(s.to, got.err) == "" || !jobs.NotStored(s.to, got.err).StoresNothing() || !s.pool.Stats().Down {
+		if !s.to.Refused(got.err, cluster.ErrBusy) || labelOf(s.to, got.err) == "" || strings.Contains(jobs.NotStored(s.to, got.err).Error(), "send less") || !s.pool.Stats().Down {
 			t.Errorf("%+v: got %v and %+v, want a refusal of a failing pool", arg, got.err, s.pool.Stats())
 		}
 	}

@@ -18,9 +18,11 @@ import (
 
 const (
 	maxSummary = 1 << 10  // Bytes of the arguments from which the journal cuts a summary.
-	maxReason  = 1 << 10  // Bytes of a reason that the journal keeps.
 	maxDetails = 96 << 10 // Bytes of details that it keeps.
 )
+
+// MaxReason is how many bytes of a reason the journal keeps. It adds a mark to a longer one.
+const MaxReason = 1 << 10
 
 // Details has what an [End] says beyond the run and its result, as records and logs store it.
 type Details struct {
@@ -41,7 +43,7 @@ type storedExit struct {
 // DetailsOf returns the details of end.
 func DetailsOf(end *End) Details {
 	d := Details{Source: end.Source, ErrorType: end.ErrorType, Stack: end.Stack}
-	if end.Run.State == journal.RunFailed && len(end.Run.Reason) > maxReason {
+	if end.Run.State == journal.RunFailed && len(end.Run.Reason) > MaxReason {
 		d.Message = end.Run.Reason
 	}
 	if e := end.Exit; e != nil {

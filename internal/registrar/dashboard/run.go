@@ -132,7 +132,8 @@ func (d *Dashboard) contentsOf(ctx context.Context, run journal.Run, wantsResult
 	hasEnd := !record.Partial && record.Run.IsOver() && !record.Run.Ended.IsZero()
 	c.end.NoResult = record.NoResult || !hasEnd && run.State == journal.RunOK
 	// A record has a long reason only in part. If it lacks the arguments, its pool may keep the error out of it, too.
-	lacksError := run.State != journal.RunOK && run.Kept && (!hasEnd || record.NoArgs || strings.HasSuffix(c.end.Run.Reason, "…"))
+	isCut := len(run.Reason) > runs.MaxReason && c.end.Run.Reason == run.Reason
+	lacksError := run.State != journal.RunOK && run.Kept && (!hasEnd || record.NoArgs || isCut)
 	if !run.IsOver() || !lacksError && (!wantsResult || !c.end.NoResult) {
 		return c
 	}
