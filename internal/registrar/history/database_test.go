@@ -76,6 +76,11 @@ func (d *flakyDatabase) Write(ctx context.Context, entries []*store.Entry) error
 	return errors.Join(d.Store.Write(ctx, entries), d.failure("write"))
 }
 
+func (d *flakyDatabase) BusyNodes(ctx context.Context) (map[identity.UUID]bool, error) {
+	found, _ := d.Store.BusyNodes(ctx)
+	return unless(found, d.failure("busy"))
+}
+
 func (d *flakyDatabase) Covers(context.Context, string) (oldest time.Time, isTrimmed bool, err error) {
 	return oldest, false, d.failure("covers")
 }

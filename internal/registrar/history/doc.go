@@ -10,6 +10,7 @@
 //	H2  A run whose node is silent is unknown, which is no end. It is lost only
 //	    when the process of its node has ended, somebody has said so, the node has
 //	    been silent for seven days, or the node itself no longer has the run.
+//	    It becomes neither while ends from an outage may be on their way (outage.go).
 //	H3  A run is declared lost only if the store has no later report of it. For a
 //	    minute after the death of its node, all registrars must reach the store.
 //	H4  Lost is final. If the node comes back nevertheless, the run is canceled.
@@ -30,5 +31,6 @@
 // keys.go passes claims of keys to the dispatcher. entries.go has the interface of both stores, and database.go compares
 // those of the registrars.
 //
-// [History.Serve] starts goroutines for nodes, deaths, receipts, claims and that comparison. [History.Close] waits for them.
+// [History.Serve] starts goroutines for nodes, registrars, deaths, receipts, claims and that comparison.
+// [History.Close] waits for them.
 package history

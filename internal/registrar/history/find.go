@@ -93,6 +93,7 @@ func (s *search) read() {
 	if s.failure == nil {
 		return
 	}
+	s.census.mayLackEnds = true
 	named := make(map[identity.UUID]*store.Entry)
 	for _, e := range s.Entries {
 		named[e.ID()] = e
@@ -182,6 +183,8 @@ func (c census) judge(e *store.Entry) journal.Run {
 	case e.IsWaiting() && e.Restored:
 		r.Reason = onHold
 	case r.IsOver() || e.IsWaiting() || isAlive && !n.isSilent:
+	case c.mayLackEnds && e.IsOpen():
+		r.Unconfirmed, r.Reason = true, fmt.Sprintf("its node %v does not answer, and it may have ended", r.Node)
 	case isAlive || e.Verdict != store.Lost:
 		r.State, r.Reason = journal.RunUnknown, fmt.Sprintf("its node %v does not answer", r.Node)
 	// An earlier release has judged the other runs. They have no time of their end.
@@ -242,6 +245,9 @@ func (s *search) silent(runs []journal.Run) (_ identity.NodeID, ok bool) {
 		if s.q.ID == "" || s.askedNodes || slices.ContainsFunc(runs, func(r journal.Run) bool { return r.Node == id }) {
 			return id, true
 		}
+	}
+	if i := slices.IndexFunc(runs, func(r journal.Run) bool { return r.Unconfirmed }); i >= 0 {
+		return runs[i].Node, true
 	}
 	return identity.NodeID{}, false
 }

@@ -51,6 +51,7 @@ type History struct {
 	collector *journal.Collector
 	nodes     nodeTable
 	deaths    deathTable
+	outage    outage
 	ballots   chan ballot
 	receipts  chan receiptRequest
 	log       *slog.Logger
@@ -107,6 +108,11 @@ func (h *History) Serve(c *journal.Collector) error {
 		return err
 	}
 	h.serving = append(h.serving, stop)
+	if stop, err = h.cfg.Bus.Subscribe(h.pingSubject(h.cfg.Self.ID), "", h.answerPing); err != nil {
+		return err
+	}
+	h.serving = append(h.serving, stop)
+	h.running.Go(h.watchRegistrars)
 	h.running.Go(h.watchNodes)
 	h.running.Go(h.watchDeaths)
 	if h.cfg.Fail != nil {
@@ -166,6 +172,9 @@ func entriesOf(r *journal.Report) (entries []*store.Entry) {
 		record.Run.Kept, record.Run.Attached = false, 0 // Only a current answer of the node can show these two.
 		entries = append(entries, &store.Entry{Record: &record, Source: store.FromReport})
 	}
+	for _, end := range r.Ends {
+		entries = append(entries, partial(end, store.FromList))
+	}
 	for _, c := range r.Released {
 		entries = append(entries, &store.Entry{Claim: &c, Released: true})
 	}
@@ -177,7 +186,9 @@ func entriesOf(r *journal.Report) (entries []*store.Entry) {
 
 // AddReport implements [journal.History].
 func (h *History) AddReport(from identity.NodeID, r *journal.Report, confirm func()) {
-	h.reported(from, r)
+	if len(r.Ends) == 0 { // Gateways and commands pass ends on, and keep no runs.
+		h.reported(from, r)
+	}
 	lost := func(e *store.Entry) { h.cancelIfLost(from, e) }
 	h.entries.PutReport(entriesOf(r), r.Quick, lost, func(err error) {
 		if err == nil { // Otherwise another registrar confirms the report, or the node repeats it.

@@ -84,9 +84,13 @@ func (h *History) checkDeaths() {
 	busy, err := h.watch(c)
 	if err != nil { // The next round tries again. This registrar may be the one that is cut off.
 		clear(h.deaths.silentSince)
+		h.outage.prolong(backWait)
 		return
 	}
 	h.findDeaths(c, busy)
+	if h.outage.lasts() {
+		return
+	}
 	for node, d := range h.deaths.dead {
 		_, _ = h.loseRunsOf(node, d) // After an error, the next round tries again.
 	}

@@ -94,12 +94,17 @@ func (h *History) noteRingAddr(n *node, addr string) {
 type census struct {
 	nodes map[identity.NodeID]node
 	doubt string // Why nodes may be missing.
+	// mayLackEnds says that clients may have been told ends that are not stored yet.
+	mayLackEnds bool
 }
 
 // census brings the table up to date with the registry, and returns a copy.
 func (h *History) census() census {
 	isAlive, doubt := h.cfg.Nodes()
-	c := census{make(map[identity.NodeID]node, len(isAlive)), doubt}
+	if doubt != "" { // The registrar has just started, or is cut off.
+		h.outage.prolong(backWait)
+	}
+	c := census{make(map[identity.NodeID]node, len(isAlive)), doubt, h.outage.lasts()}
 	t := &h.nodes
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -1,0 +1,64 @@
+package history
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/sleep"
+)
+
+// During an outage, clients are told ends that the store lacks. These arrive soon after it (H2).
+const (
+	// Limit (failures): Time for which no run becomes `unknown` or `lost`: {} after the store is back, and {awayWait}
+	// after a registrar has fallen silent. Until then, the runs of a silent node keep their state, and lists have a doubt.
+	backWait = 5 * time.Second
+	awayWait = 20 * time.Second
+)
+
+// An outage says until when ends may be on their way to the store.
+type outage struct{ until atomic.Pointer[time.Time] }
+
+// prolong makes o last for at least d from now.
+func (o *outage) prolong(d time.Duration) {
+	next := time.Now().Add(d)
+	for old := o.until.Load(); (old == nil || old.Before(next)) && !o.until.CompareAndSwap(old, &next); {
+		old = o.until.Load()
+	}
+}
+
+func (o *outage) lasts() bool {
+	until := o.until.Load()
+	return until != nil && time.Now().Before(*until)
+}
+
+func (h *History) pingSubject(registrar identity.UUID) string { return h.subject(registrar) + ".ping" }
+
+func (h *History) answerPing(_, reply string, _ []byte) {
+	_ = h.cfg.Bus.Publish(reply, "", []byte{1}) // If it is lost, the other registrar is only more careful.
+}
+
+// watchRegistrars notes when a registrar falls silent, until the history closes. The nodes and gateways at its broker may
+// go on without the store. Gossip is too slow for that, and does not use the brokers.
+func (h *History) watchRegistrars() {
+	for before := int32(0); sleep.For(h.done, shortWait) == nil; {
+		ctx, stop := context.WithTimeout(h.done, shortWait)
+		var answers atomic.Int32
+		var asking sync.WaitGroup
+		for _, r := range h.cfg.Group().Others {
+			asking.Go(func() {
+				if _, err := h.cfg.Bus.Request(ctx, h.pingSubject(r.ID), nil); err == nil {
+					answers.Add(1)
+				}
+			})
+		}
+		asking.Wait()
+		stop()
+		if answers.Load() < before {
+			h.outage.prolong(awayWait)
+		}
+		before = answers.Load()
+	}
+}

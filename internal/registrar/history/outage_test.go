@@ -1,0 +1,63 @@
+package history
+
+import (
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+// wantUnconfirmed fails the test unless r lists a run in its last state, and says that this may be out of date.
+func (w *world) wantUnconfirmed(r *registrar, id identity.UUID) {
+	w.Helper()
+	list := r.Page(journal.RunQuery{ID: id.String(), Limit: 1})
+	if len(list.Runs) != 1 || list.Runs[0].State != journal.RunRunning || !list.Runs[0].IsSilent() || list.Doubt == "" {
+		w.Errorf("the list is %+v", list)
+	}
+}
+
+func TestOutage_H2_awaitsTheEndsThatWereToldWithoutTheStore(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, 1)
+		var isDown atomic.Bool
+		w.configure = func(cfg *Config) {
+			cfg.Database = &flakyDatabase{Store: openFile(t), fails: func(string) bool { return isDown.Load() }}
+		}
+		r := w.registrar("r0", "")
+		k, gateway := w.node("worker"), w.node("gateway")
+		told, untold := k.run(journal.RunRunning), k.run(journal.RunRunning)
+		w.pass(time.Second)
+		isDown.Store(true)
+		k.kill()
+		w.pass(time.Minute)
+		isDown.Store(false)
+		w.pass(3 * time.Second)
+		w.wantUnconfirmed(r, told)
+		gateway.PassEnds(t.Context(), journal.Run{ID: told, Node: k.id, State: journal.RunOK, Ended: time.Now()})
+		w.pass(backWait)
+		if a, b := stateAt(r, told), stateAt(r, untold); a != journal.RunOK || b != journal.RunLost {
+			t.Errorf("the runs are %q and %q, want ok and lost", a, b)
+		}
+	})
+}
+
+func TestOutage_H2_awaitsTheEndsBehindASilentRegistrar(t *testing.T) {
+	t.Parallel()
+	inWorld(t, func(w *world) {
+		k, r := w.node("worker"), w.named("r0")
+		run := k.run(journal.RunRunning)
+		w.pass(time.Second)
+		w.memory.Cut(k.bus, r.bus)
+		w.named("r2").stop()
+		w.pass(awayWait / 2)
+		w.wantUnconfirmed(r, run)
+		w.pass(awayWait)
+		if got := stateAt(r, run); got != journal.RunUnknown {
+			w.Errorf("in the end, the run is %q", got)
+		}
+	})
+}
