@@ -46,10 +46,9 @@ func TestLongDatabase(t *testing.T) {
 				s := store.Open(store.Config{Dir: ts.MkAbs(args[0])})
 				r := journal.Run{ID: identity.New(), By: "alice", Actor: identity.ActorID{Name: "pool"}, State: journal.RunQueued, Stored: true}
 				entries := []*store.Entry{{Record: &journal.RunRecord{Run: r}, Source: store.FromReport, Waiting: new(queue.Waiting)}}
-				ballot, done := store.Ballot{Number: 1}, make(chan error, 1)
-				register := &store.Register{Round: store.Round{Ballot: ballot, Number: 1}, Voters: 1}
-				s.Apply(store.Step{File: s.Status().ID, Entries: entries, Promise: ballot, Register: register}, func(err error) { done <- err })
-				ts.Check(<-done)
+				roster := store.Roster{Group: identity.New(), Generation: 1, Members: []store.Member{{ID: 1, IsVoter: true}}}
+				state := store.LogState{Roster: roster, Member: 1, Term: 1, Commit: 1, Applied: 1, AppliedTerm: 1, Last: 1}
+				ts.Check(s.SaveLog(t.Context(), store.Log{File: s.File(), LogState: state}, entries...))
 				ts.Check(s.Close())
 			},
 			// hides PID TEXT fails if the list of processes shows TEXT.
