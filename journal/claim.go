@@ -15,9 +15,8 @@ import (
 
 // A Claim reserves a key for one run, so that a request that is repeated at another node starts no second run.
 //
-// The node sends its claim to all registrars. Each one votes for it, unless it knows a claim of that key for another
-// run, or cannot keep the claim on its disk. The claim holds if a majority has voted for it. Any two majorities
-// share a registrar, so only one claim can hold. The package of the registrars' history lists the rules K1 to K9.
+// The registrar that serves the queue decides claims. [Node.ClaimKey] asks all registrars, and each one passes that
+// decision on, as a majority of one. Only those of release 0.4 vote by themselves, so that the node must count.
 type Claim struct {
 	Key     Hash          `cbor:"1,keyasint"` // Of the key and its owner.
 	Request Hash          `cbor:"2,keyasint"` // Of the request, to notice that the key is used for another one.
@@ -28,6 +27,8 @@ type Claim struct {
 	Attempt identity.UUID   `cbor:"4,keyasint,omitzero"`  // The id of the claim.
 	Node    identity.NodeID `cbor:"5,keyasint,omitzero"`  // The node that has made it.
 	Started bool            `cbor:"6,keyasint,omitempty"` // A registrar has a record of the run.
+	// Keeps says that the run can begin only on Node, and only under this attempt. [Node.ClaimKey] clears it.
+	Keeps bool `cbor:"8,keyasint,omitempty"`
 }
 
 // A Vote is the answer of a registrar to a [Claim].
@@ -100,7 +101,7 @@ func (n *Node) ClaimKey(ctx context.Context, c Claim) (holder Claim, err error) 
 	for try := 1; ; try++ {
 		c.Attempt = identity.New()
 		c.Node = n.id
-		c.Started = false
+		c.Started, c.Keeps = false, false
 		other, err := n.vote(ctx, c)
 		if other == nil && err == nil {
 			return c, nil

@@ -66,7 +66,7 @@ func TestLongRetry_finishesWhatADeadRequestHasBegun(t *testing.T) {
 	if _, err := w.far.Journal().ClaimKey(t.Context(), journal.Claim{Key: spec.Key, Request: spec.Request, Run: next, Owner: "alice"}); err != nil {
 		t.Fatal(err)
 	}
-	w.expect(200, `"queued":1`, "POST /v1/batches/night/retry", "", as("alice"))
+	w.expect(200, `"repeated":1`, "POST /v1/batches/night/retry", "", as("alice"))
 	w.expect(200, `"repeats":"`+old.String(), "GET /v1/runs/"+next.String(), "", as("alice"))
 }
 

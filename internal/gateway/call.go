@@ -11,7 +11,6 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/job"
-	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 )
 
@@ -31,7 +30,7 @@ type call struct {
 	output     programOutput // of a program
 }
 
-// runJob runs the job in the way that the request asks for. If mayHaveRun is false, it is certain that nothing has run.
+// runJob runs the job in the way that the request asks for. If mayHaveRun is false, a repeat cannot run it twice.
 func (c *call) runJob() (a *answer, mayHaveRun bool) {
 	in := c.in
 	to := c.to
@@ -52,7 +51,7 @@ func (c *call) runJob() (a *answer, mayHaveRun bool) {
 	// The other answers are not streams, and a heartbeat would begin one.
 	if !in.mode.Async && (!isBinary(in.Type) || in.Input != "" || in.Type == web.Bytes && to.kind == web.Frames) {
 		if in.mode.Unattended > 0 && to.kind != "" { // Set the header now: the first heartbeat sends all headers.
-			to.w.Header().Set(headerRun, j.ID.String())
+			to.w.Header().Set(headerRun, cmp.Or(in.mode.Run, j.ID).String())
 		}
 		to.startHeartbeats()
 	}
@@ -74,36 +73,6 @@ func (c *call) runJob() (a *answer, mayHaveRun bool) {
 		a = failure(err)
 	}
 	return a, true
-}
-
-// startRun makes the job a run.
-func (c *call) startRun(ctx context.Context) (a *answer, mayExist bool) {
-	run, end := runs.Client{Node: c.node}.StartJob(ctx, c.to.j, c.work)
-	if end.Err != nil {
-		if end.MayHaveBegun {
-			recordRun(ctx, c.to.j.ID)
-		}
-		return c.failed(&end), end.MayHaveBegun
-	}
-	return &answer{run: &run, isReplay: run.ID != c.to.j.ID}, true
-}
-
-// queueRun adds the job to the queue. It goes on if the client disconnects, so that no key is left in doubt.
-// The run gets a new id, because that of the job is in use on this node, which may be the one that gets the run.
-func (c *call) queueRun() (a *answer, mayExist bool) {
-	id, j := identity.New(), c.to.j
-	ctx, stop := context.WithTimeout(c.node.As(context.WithoutCancel(j.Context()), j.By, id), endTimeout)
-	defer stop()
-	run, end := runs.Client{Node: c.node}.QueueJob(ctx, c.work)
-	if end.Err == nil {
-		return &answer{run: &run, isReplay: run.ID != id}, true
-	}
-	a = c.failed(&end)
-	if end.MayHaveBegun {
-		a.problem.Instance = id.String() // That of the job would be wrong.
-		recordRun(ctx, id)
-	}
-	return a, end.MayHaveBegun
 }
 
 // prepare implements [job.Work].Prepare. It refuses an actor that the client does not expect and a stream that it cannot

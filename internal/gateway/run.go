@@ -149,18 +149,14 @@ func (g *Gateway) decodeAndRun(c *call, r *http.Request, body *body) *answer {
 	c.work = in.work(body.Data, timeout)
 	keepPlain(&c.work, r.Header)
 	defer func() { c.work = job.Work{} }() // It has the argument.
-	if in.Key == "" {
-		a, _ := c.runJob()
-		return a
+	switch {
+	case in.mode.Unattended > 0:
+		return c.startOnce(request)
+	case in.Key != "":
+		return g.once(to.w, ownedKey{Owner: keyOwner(to.j.Context()), Text: in.Key}, request, c.runJob)
 	}
-	ctx := to.j.Context()
-	if in.mode.Unattended > 0 {
-		c.work.SetKey(keyOwner(ctx), in.Key, request)
-		if a := repeatedRun(ctx, c.node, c.work.Spec); a != nil {
-			return a
-		}
-	}
-	return g.once(to.w, ownedKey{Owner: keyOwner(ctx), Text: in.Key}, request, c.runJob)
+	a, _ := c.runJob()
+	return a
 }
 
 // readRequest reads the argument of a request into b, and prepares the input if that is its body. It returns the hash
@@ -198,7 +194,7 @@ func (g *Gateway) readRequest(to *reply, r *http.Request, in *runInput, b *body,
 	return request, err
 }
 
-// readArgument reads the argument of a request into b. If the request has an Idempotency-Key, it also returns a hash of
+// readArgument reads the argument of a request into b. If the request has a key or an id, it also returns a hash of
 // all that must be the same when the request is repeated. maxMessage is the size of the largest message of the cluster.
 // An empty JSON body becomes null.
 func (b *body) readArgument(w http.ResponseWriter, r *http.Request, in *runInput, maxMessage int) (request [sha256.Size]byte, err error) {
@@ -214,13 +210,17 @@ func (b *body) readArgument(w http.ResponseWriter, r *http.Request, in *runInput
 	if err := b.Load(w, r, limit, cost); err != nil {
 		return request, err
 	}
-	if in.Key != "" {
+	if in.Key != "" || in.Run != "" {
 		hash := sha256.New()
 		// A write to a hash never fails.
+		if in.Key == "" { // Unlike keys, ids are common to all owners.
+			_, _ = fmt.Fprintf(hash, "owner %q ", keyOwner(r.Context()))
+		}
 		_, _ = fmt.Fprintf(hash, "%q %q %q %t ", in.Name, in.Endpoint, in.Type, in.mode.Unattended > 0)
 		if in.program != nil {
 			query := r.URL.Query()
 			query.Del(api.ParamOrdered)
+			query.Del(api.ParamRun)
 			_, _ = fmt.Fprintf(hash, "program %q ", query.Encode())
 		}
 		in.mode.AddTo(hash)

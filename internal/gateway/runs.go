@@ -15,7 +15,6 @@ import (
 	tokens "github.com/tandem-actors/tandem/internal/base/keys"
 	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/gateway/upload"
-	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 	"github.com/tandem-actors/tandem/journal"
@@ -226,17 +225,6 @@ func problemOfStop(id string, by identity.ActorID, stopped runs.Stopped, err err
 type sendToRunInput struct {
 	RunID
 	Messages
-}
-
-// repeatedRun returns the answer for a request whose key has started a run through any gateway, or nil.
-func repeatedRun(ctx context.Context, n *cluster.Node, spec job.Spec) *answer {
-	switch run, ok, err := (runs.Client{Node: n}).Repeated(ctx, spec); {
-	case err != nil:
-		return failure(api.ExplainStart(err))
-	case ok:
-		return &answer{run: &run, isReplay: true}
-	}
-	return nil
 }
 
 // answerRun answers a request that has started a run. If async is set, the answer is status 202 with the run's

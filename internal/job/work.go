@@ -2,9 +2,13 @@ package job
 
 import (
 	"context"
+	"crypto/sha256"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/lease"
 	"github.com/tandem-actors/tandem/internal/base/value"
+	"github.com/tandem-actors/tandem/journal"
 )
 
 // DefaultEndpoint is the endpoint of a pool of programs, unless its settings name another.
@@ -39,6 +43,15 @@ type Work struct {
 	Serve func(ctx, reading context.Context, s *Stream) error
 	// Start, unless it is nil, takes the place of Serve. It has a manager do the work on the actor of p, as a run.
 	Start func(ctx context.Context, p *cluster.Portal, spec Spec) error
+}
+
+// SetID prepares w for a start that may be repeated with the same id of its run. request is as for [Spec.SetKey], and
+// covers the owner. The queue takes an id only once. Any other run gets its id as its key.
+func (w *Work) SetID(id identity.UUID, request journal.Hash, isQueued bool) {
+	w.Request = request
+	if !isQueued || lease.IsEntity(w.Actor) {
+		w.Key = sha256.Sum256([]byte(id.String()))
+	}
 }
 
 // An Expect says what kind of endpoint an entrance takes. The name of an endpoint does not say whether it is a function,

@@ -9,6 +9,7 @@
 //	B4 A command forgets nothing about the jobs that are not in its list.
 //	B5 What can never work is refused before the first job.
 //	B6 The runs of one group are queued in the order of the list.
+//	B7 A job whose start was interrupted is queued again if it has no run, and never gets two.
 package batch
 
 import (

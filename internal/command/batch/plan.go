@@ -33,8 +33,9 @@ func (s step) isJob() bool { return s == toRun || s == toAwait }
 // A plan says what a command does, given what earlier ones have done. Making it changes no file.
 type plan struct {
 	*Batch
-	before *progress
-	lists  listedRuns
+	before  *progress
+	lists   listedRuns
+	missing map[key]bool // The jobs whose starts were interrupted, and have left no run.
 
 	todo      []task // In the order of the list.
 	skipped   int    // The jobs that have succeeded before.
@@ -49,7 +50,7 @@ type plan struct {
 	openBatches []identity.UUID // The batches in which runs of the list's jobs have not ended, the latest first.
 	lastBatch   identity.UUID   // The latest batch that an earlier command has queued, or zero.
 
-	followed []key                   // The jobs whose runs others have repeated.
+	followed []key                   // The jobs whose runs others have repeated, or that the cluster has confirmed only now.
 	settled  []key                   // The jobs whose runs were found to have succeeded.
 	adopted  []key                   // The jobs with files whose successes are from an earlier release.
 	restamps map[key]transfer.Inputs // Inputs that are not recorded as they are now, but count as the same.
@@ -70,10 +71,9 @@ func (b *Batch) newPlan(ctx context.Context, c remote.Cluster, files *results) (
 		p.before.ledger.Record = files.recordResult
 	}
 	if !b.cfg.Again && !b.isOffline {
-		if p.lists, err = p.before.settle(ctx, c); err != nil {
+		if err := p.askCluster(ctx, c, files != nil); err != nil {
 			return nil, err
 		}
-		p.followed = p.before.followRepeats(p.lists)
 	}
 	for _, t := range b.tasks {
 		p.add(ctx, t)
@@ -150,6 +150,13 @@ func (p *plan) addSubmitted(t task, s submission) {
 	e := judge(s.run, p.lists[s.batch])
 	if e.isListed {
 		p.noteBatch(s.batch)
+	}
+	if p.missing[t.key] {
+		p.todo = append(p.todo, t)
+		if !slices.Contains(p.openBatches, s.batch) {
+			p.openBatches = append(p.openBatches, s.batch)
+		}
+		return
 	}
 	if e.fate == inDoubt {
 		p.doubted = append(p.doubted, e)

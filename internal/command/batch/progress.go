@@ -22,7 +22,8 @@ import (
 // progressFile says what has become of jobs. Each line has the key of a job, and then one of:
 //
 //	ok                     It has succeeded.
-//	run RUN BATCH          It is queued as that run. RUN is zero in a line that is written just before.
+//	run RUN BATCH          It is queued as that run. RUN is zero while a gateway chooses the id.
+//	sending REPEATS        That run is about to be sent, until the next "run". It repeats that one, or zero.
 //	none                   It was certainly not queued.
 //	unprinted              Its output is in its logs, and has not been printed.
 //	kept                   Its output is that of its run, and has not been printed.
@@ -60,7 +61,9 @@ type progress struct {
 	inputs    map[key]transfer.Inputs
 	results   map[key][]transfer.Result
 	ledger    *transfer.Ledger
-	latest    map[string]int // For each fetched path, the number of its last line.
+	latest    map[string]int         // For each fetched path, the number of its last line.
+	sending   map[key]identity.UUID  // The submitted jobs that the cluster has not confirmed, and the runs that they repeat.
+	named     map[identity.UUID]bool // All runs in the file.
 }
 
 // loadProgress reads the progress in dir, which need not exist.
@@ -68,6 +71,7 @@ func loadProgress(dir string) (*progress, error) {
 	p := &progress{
 		make(map[key]bool), make(map[key]submission), make(map[key]submission), make(map[key]whereabouts), make(map[key]time.Time), make(map[key]key),
 		make(map[key]transfer.Inputs), make(map[key][]transfer.Result), transfer.NewLedger(), make(map[string]int),
+		make(map[key]identity.UUID), make(map[identity.UUID]bool),
 	}
 	return p, readLines(dir, p.add)
 }
@@ -124,7 +128,12 @@ func (p *progress) add(l progressLine) {
 		delete(p.submitted, k)
 	case "run":
 		if s := new(submission); s.run.UnmarshalText([]byte(first)) == nil && s.batch.UnmarshalText([]byte(second)) == nil {
-			p.submitted[k] = *s
+			p.submitted[k], p.named[s.run] = *s, true
+			delete(p.sending, k)
+		}
+	case "sending":
+		if repeats := new(identity.UUID); repeats.UnmarshalText([]byte(first)) == nil {
+			p.sending[k] = *repeats
 		}
 	case string(inLogs):
 		p.unprinted[k] = inLogs
@@ -198,7 +207,7 @@ func (r *results) forget(p *progress, jobs map[key]bool, runsToo bool) error {
 			if l.kind == "file" && jobs[l.key] {
 				l.kind = "had"
 			}
-			keeps := !jobs[l.key] || !runsToo && (l.kind == "run" || l.kind == "none") || l.kind == "ended" && !p.ended[l.key].IsZero()
+			keeps := !jobs[l.key] || !runsToo && (l.kind == "run" || l.kind == "sending" || l.kind == "none") || l.kind == "ended" && !p.ended[l.key].IsZero()
 			if l.kind == "had" {
 				result, ok := parseResult(l.rest)
 				keeps = ok && p.latest[result.Path] == l.number
@@ -268,6 +277,11 @@ func (r *results) recordResult(job transfer.JobID, f transfer.Result) error {
 
 func (r *results) recordSubmission(k key, s submission) error {
 	_, err := fmt.Fprintf(r.progress, "%x run %v %v\n", k[:], s.run, s.batch)
+	return err
+}
+
+func (r *results) recordSending(k key, s submission, repeats identity.UUID) error {
+	_, err := fmt.Fprintf(r.progress, "%x run %v %v\n%[1]x sending %[4]v\n", k[:], s.run, s.batch, repeats)
 	return err
 }
 

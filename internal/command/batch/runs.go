@@ -25,17 +25,29 @@ func (r *runner) queue(ctx context.Context, a *attempt) {
 	job.Stderr = io.Discard
 	job.AtOnce = r.cfg.Jobs
 	earlier := r.before.submitted[a.key]
+	if r.missing[a.key] {
+		if time.Since(identity.Born(earlier.run)) < remote.MaxRunIDAge { // The first request may still arrive.
+			job.RunID = earlier.run
+		}
+		earlier.run = r.before.sending[a.key]
+	}
 	if earlier.batch == r.id {
 		job.Repeats = earlier.run
 	}
-	// This command may die, or lose its connection, before it learns the id of the run.
-	if a.broken = r.files.recordSubmission(a.key, submission{batch: r.id}); a.broken != nil {
-		return
+	job.OnQueue = func(id identity.UUID) error { // This command may die before it has the answer.
+		a.broken = r.files.recordSending(a.key, submission{id, r.id}, job.Repeats)
+		return a.broken
 	}
+	isConfirmed := false
+	job.OnRun = func() { isConfirmed = true }
 	a.run(ctx, r.cluster, job)
 	switch {
-	case a.result.ID != identity.UUID{}: // After an error, the next command asks whether the run exists.
+	case a.broken != nil:
+	case a.result.ID != identity.UUID{} && isConfirmed:
 		a.broken = r.files.recordSubmission(a.key, submission{a.result.ID, r.id})
+	case a.result.ID != identity.UUID{}:
+		a.broken = r.files.recordSending(a.key, submission{a.result.ID, r.id}, job.Repeats)
+	case job.RunID != identity.UUID{}: // A refusal says nothing about the first request.
 	case a.result.Refusal == remote.NotRefused && (a.isCanceled || a.status() == cli.Unreachable || a.status() == cli.Timeout):
 	case job.Repeats != identity.UUID{}:
 		a.broken = r.files.recordSubmission(a.key, earlier)

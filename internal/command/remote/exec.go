@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/tagged"
 	"github.com/tandem-actors/tandem/internal/base/value"
 	"github.com/tandem-actors/tandem/internal/command/cli"
@@ -51,6 +52,7 @@ func (e *execution) attempt(ctx context.Context) error {
 	err := e.cluster.execute(limited, e)
 	if err == nil && e.Unattended > 0 {
 		e.ID = e.run.ID
+		e.RunID = identity.UUID{} // A further attempt is another run.
 		if e.OnRun != nil {
 			e.OnRun()
 		}

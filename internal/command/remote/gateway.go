@@ -104,6 +104,10 @@ func (c viaGateway) execute(ctx context.Context, e *execution) error {
 	if err == nil {
 		return c.checkRun(ctx, e)
 	}
+	if doubt, ok := errors.AsType[*runs.DoubtError](err); ok {
+		e.ID = doubt.ID
+		return cli.Errorf(cli.Unreachable, hintDoubt, "%w", err)
+	}
 	if !e.hasBegun {
 		e.Refusal = refusalOfGateway(err)
 	}
@@ -153,14 +157,6 @@ func (c viaGateway) checkRun(ctx context.Context, e *execution) error {
 	defer stop()
 	e.Refusal = Denied
 	return cli.Errorf(cli.Failed, hint, "%w", errors.Join(why, c.cancelRun(ctx, e.run, why.Error(), false)))
-}
-
-func (c viaGateway) queue(ctx context.Context, e *execution) (err error) {
-	// A run that the gateway has accepted must be known, so that it can be canceled.
-	ctx, stop := context.WithTimeout(context.WithoutCancel(ctx), answerTimeout)
-	defer stop()
-	e.run, err = c.gw.Queue(ctx, e.Actor, e.spec)
-	return err
 }
 
 // ask has the gateway do what e.spec says. When ctx is done, it cancels the work by its id, and goes on reading: a

@@ -80,13 +80,17 @@ func (c *joined) execute(ctx context.Context, e *execution) error {
 
 // runJob runs the job of e, starts it as a run, or queues it.
 func (c *joined) runJob(ctx context.Context, e *execution) (end job.End) {
-	id := identity.New()
+	id := cmp.Or(e.RunID, identity.New())
 	name := c.Node.ID().Name
 	w := e.work()
 	if e.Unattended > 0 {
 		ctx = c.Node.As(ctx, name, id)
 	}
 	if e.Queue {
+		if err := e.announce(id); err != nil {
+			return job.Ended(w.Spec, err, false)
+		}
+		w.SetID(id, journal.Hash{}, true) // This command uses an id for only one job.
 		e.run, end = c.QueueJob(ctx, w)
 		return end
 	}

@@ -101,6 +101,12 @@ type Job struct {
 	AtOnce   int
 	IsTied   bool // The user has not asked for a run, so it is canceled however this command ends.
 
+	// RunID, unless it is zero, repeats the start of that queued run, which may exist.
+	RunID identity.UUID
+	// OnQueue is called before a queued run is sent, and may be nil. id is zero if the gateway will choose it, so that the
+	// start cannot be repeated. After an error, nothing is sent.
+	OnQueue func(id identity.UUID) error
+
 	// Note gets a line for the user if the job waits long for a worker. It must not block, and may be nil.
 	Note func(line string)
 	// OnWait is called if the job has to wait for a worker, and OnBegin when it is known to have one. They run on the

@@ -6,6 +6,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/job"
+	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 	"github.com/tandem-actors/tandem/journal"
@@ -44,6 +45,8 @@ func ExplainStart(err error) error {
 	switch {
 	case errors.As(err, new(*cluster.LinkLost)), errors.As(err, new(*runs.DoubtError)):
 		return web.Problemf(http.StatusBadGateway, codeLinkLost, "%v", err).WithHint("ask GET " + Path + "/ID before you start it again")
+	case queue.IsRefused(err, queue.IDReused):
+		return IDReused()
 	case errors.Is(err, runs.ErrKeyReused):
 		return web.Problemf(http.StatusUnprocessableEntity, CodeKeyReused, "the Idempotency-Key was used for another request").
 			WithHint("use a new key, except to repeat the same request")

@@ -26,6 +26,7 @@ type Headers struct {
 	Label      string `header:"X-Tandem-Label" doc:"A text by which to find the run: up to 255 bytes of UTF-8, percent-encoded."`
 	Batch      string `header:"X-Tandem-Batch" doc:"A UUID that the client chooses. Runs that share it can be listed and canceled together."`
 	Repeats    string `header:"X-Tandem-Repeats" doc:"The whole id of an earlier run of the same batch and owner, whose job this run does again. node wait then ignores a failure of that run."`
+	Run        string `query:"run" doc:"The id that the run is to have: a UUID of version 7 from the last hour. The same request with the same id starts nothing more and gets that run, so it can be repeated after any failure. Gateways up to release 0.4 refuse the parameter."`
 	OrderHeaders
 }
 
@@ -37,6 +38,7 @@ type Mode struct {
 	Label      string
 	Batch      identity.UUID
 	Repeats    identity.UUID
+	Run        identity.UUID // The id that the client has chosen, or zero.
 	Order
 }
 
@@ -87,6 +89,9 @@ func (h *Headers) Mode(all http.Header, isJSON bool) (m Mode, err error) {
 		m.Repeats, err = parseID("X-Tandem-Repeats", h.Repeats)
 	}
 	if err != nil {
+		return m, err
+	}
+	if m.Run, err = parseRun(h.Run, m.Unattended > 0); err != nil {
 		return m, err
 	}
 	return m, m.checkOrder()

@@ -46,10 +46,13 @@ func (c *Client) Hold(ctx context.Context) (*Stream, error) {
 	return c.stream(ctx, request{method: http.MethodPost, path: "/v1/contexts", header: http.Header{"X-Tandem-Linger": {"true"}}})
 }
 
-// Queue adds a run that waits for a worker, and returns it at once. If spec has a priority, a group or a limit, a gateway
-// of an earlier release refuses it for an unknown query parameter.
-func (c *Client) Queue(ctx context.Context, actor string, spec job.Spec) (run journal.Run, err error) {
+// Queue adds a run that waits for a worker, and returns it at once. If id is not zero, the run gets it, and the call may
+// be repeated. A gateway of release 0.4 then refuses the request for an unknown query parameter.
+func (c *Client) Queue(ctx context.Context, actor string, id identity.UUID, spec job.Spec) (run journal.Run, err error) {
 	r := c.work(actor, spec)
+	if id != (identity.UUID{}) {
+		r.query.Set(api.ParamRun, id.String())
+	}
 	r.header.Set("X-Tandem-Queue", "true")
 	r.header.Set(web.HeaderPrefer, "respond-async") // Gateways of earlier releases then answer in the same form.
 	if spec.NeedsQueue() {

@@ -279,12 +279,5 @@ func (x *retrier) queue(ctx context.Context, old *journal.Run, spec job.Spec, id
 	spec.SetKey(job.Owner(old.By), "\x00repeat "+old.ID.String(), sha256.Sum256(old.ID[:]))
 	node := x.client.Node
 	run, err := x.client.Queue(node.As(ctx, old.By, id), old.Actor.Name, spec)
-	if errors.Is(err, runs.ErrKeyBusy) || errors.Is(err, runs.ErrKeyInDoubt) {
-		// The request that has the key seems to have died. Finish it with its own id, which the queue takes only once.
-		if holder, _ := node.Journal().FindKey(ctx, spec.Key); holder != nil {
-			id = holder.Run
-			run, err = x.client.Queue(node.As(ctx, old.By, id), old.Actor.Name, spec)
-		}
-	}
 	return run.ID == id, err
 }

@@ -103,8 +103,6 @@ func IsRefused(err error, as Refusal) bool {
 const (
 	// askTimeout is long enough for an election, and to replace a connection to a frozen broker.
 	askTimeout = 8 * time.Second
-	// doubtTimeout replaces askTimeout once an Add is unanswered, because giving up leaves the run in doubt.
-	doubtTimeout = 25 * time.Second
 	// AnswerTimeout is how long one try waits for its answer.
 	AnswerTimeout = 3 * time.Second
 	// Park is about how long the dispatcher keeps an [Await].
@@ -129,13 +127,8 @@ type Client struct {
 func (c *Client) Ask(ctx context.Context, r Request) (Answer, error) {
 	limited, stop := context.WithTimeout(ctx, askTimeout)
 	defer stop()
-	patient, stopPatient := context.WithTimeout(ctx, doubtTimeout)
-	defer stopPatient()
 	isStart := r.Add != nil || r.Start != nil
 	for isSent := false; ; isSent = true {
-		if isSent && isStart {
-			limited = patient
-		}
 		err := c.Find(limited)
 		isSupported := int(c.level.Load()) >= r.level()
 		switch {
@@ -253,19 +246,13 @@ func (c *Client) Fit(r *journal.RunRecord) {
 
 // Start stores a run and its key, if it has one, in one commit. If the id or the key has a run already, the answer has
 // that one. So the call may be repeated after any error. After [ErrUnanswered], the answer has the last refusal, if any.
-//
-// After [ErrUnsupported], the caller claims the key for the same id, and sends an Add.
-//
-// After [KeyClaimed], another start is under way or was interrupted. If that was surely a queued one, the caller may
-// complete it by a Start with the id of the Holder. Any other start may have begun its work.
-//
 // The parts of a request that is not stored are removed, so another call needs new ones.
 func (c *Client) Start(ctx context.Context, add *Add) (Answer, error) {
 	return c.Ask(ctx, Request{Start: add})
 }
 
 // Claim claims a key for a run that does not pass through the queue. It returns nil if the claim holds, and otherwise the
-// claim of that key for another run. The caller sets claim.Attempt, and may repeat the call with it.
+// claim that is in its way. The caller sets claim.Attempt, and may repeat the call with it.
 func (c *Client) Claim(ctx context.Context, claim journal.Claim) (holder *journal.Claim, err error) {
 	a, err := c.Ask(ctx, Request{Claim: &claim})
 	return a.Holder, err

@@ -121,6 +121,8 @@ type Add struct {
 	Pool    *Pool `cbor:"4,keyasint,omitempty"`
 	// Accepted says that a node of release 0.4 has accepted the run earlier, so no limit applies.
 	Accepted bool `cbor:"5,keyasint,omitempty"`
+	// Abandoned is the attempt of a claim whose node may have begun the run. The run is only listed, as one of that node.
+	Abandoned identity.UUID `cbor:"6,keyasint,omitzero"`
 }
 
 // Waiting is what a store keeps of a run only until that begins or ends.

@@ -53,16 +53,17 @@ type Client struct {
 // If the run has started, Start returns it even if ctx is done by then. If another run has the [job.Spec.Key], Start
 // returns that one. After a [*DoubtError], the run may exist.
 func (c Client) Start(ctx context.Context, p *cluster.Portal, spec job.Spec) (journal.Run, error) {
-	return c.once(ctx, &spec, func() (run journal.Run, mayHaveBegun bool, err error) {
-		if run, err = c.start(ctx, p, spec); err == nil && run.State == journal.RunUnknown {
-			return journal.Run{}, true, &DoubtError{run.ID, journal.ErrNoMajority}
+	run, err := c.once(ctx, p.ID().Name, &spec, func() (Started, error) { return c.start(ctx, p, spec) })
+	if isDoubt(err) && spec.Key != (journal.Hash{}) {
+		if run, ok, _ := c.Repeated(ctx, p.ID().Name, spec); ok { // Otherwise the doubt remains.
+			return run, nil
 		}
-		return run, !job.IsRefusal(p, &spec, err), err
-	})
+	}
+	return run, err
 }
 
-// start is Start without the claim of a key.
-func (c Client) start(ctx context.Context, p *cluster.Portal, spec job.Spec) (journal.Run, error) {
+// start is one try of Start.
+func (c Client) start(ctx context.Context, p *cluster.Portal, spec job.Spec) (Started, error) {
 	run, err := c.startOn(ctx, p.ID().Node, p, spec)
 	if !errors.Is(err, ErrNoManager) {
 		return run, err
@@ -95,28 +96,38 @@ func (e *refusalError) Unwrap() error { return e.why }
 
 // startOn starts the run through the manager on node. The error is ErrNoManager if the node has none, and a
 // *refusalError if it is busy or draining, so that Start may try another.
-func (c Client) startOn(ctx context.Context, node identity.NodeID, p *cluster.Portal, spec job.Spec) (journal.Run, error) {
+func (c Client) startOn(ctx context.Context, node identity.NodeID, p *cluster.Portal, spec job.Spec) (s Started, err error) {
 	me, _ := cluster.Self(ctx)
-	s := StartRequest{ID: me.UUID, Actor: p.ID(), Spec: spec}
-	manager := c.Node.Service(node, Service)
-	// The call gets an id of its own, because me.UUID is that of the run. WithLateMessages returns a run that has
-	// started even if ctx is canceled meanwhile.
-	run, err := StartRun.Call(c.Node.As(ctx, me.Name, identity.New()), manager.WithLateMessages(), s)
-	_, isLost := errors.AsType[*cluster.LinkLost](err)
-	if err != nil {
-		c.cancelUnanswered(ctx, node, me.UUID, err)
+	request := StartRequest{ID: me.UUID, Actor: p.ID(), Spec: spec}
+	manager := c.Node.Service(node, Service).WithLateMessages() // A run that has started is returned even after a cancel.
+	calling := c.Node.As(ctx, me.Name, identity.New())          // me.UUID is the id of the run.
+	if spec.Key == (journal.Hash{}) {
+		s.Run, err = StartRun.Call(calling, manager, request)
+	} else if s, err = StartOnce.Call(calling, manager, request); manager.Refused(err, cluster.ErrNoEndpoint) { // Release 0.4.
+		s, err = c.WithKey(ctx, node, &spec, func() (journal.Run, bool, error) {
+			run, err := StartRun.Call(calling, manager, request)
+			return run, !job.IsRefusal(p, &spec, asRefusal(manager, err)), err
+		})
 	}
+	c.cancelUnanswered(ctx, node, me.UUID, err)
+	if errors.As(err, new(*cluster.LinkLost)) || s.Run.State == journal.RunUnknown {
+		return Started{}, &DoubtError{me.UUID, cmp.Or(err, journal.ErrNoMajority)}
+	}
+	s.Run = c.passOn(ctx, s.Run)
+	return s, asRefusal(manager, err)
+}
+
+// asRefusal converts a refusal of manager itself, and returns other errors as they are.
+func asRefusal(manager *cluster.Portal, err error) error {
 	switch {
 	case manager.Refused(err, cluster.ErrNotFound):
-		err = ErrNoManager
+		return ErrNoManager
 	case manager.Refused(err, cluster.ErrBusy):
-		err = &refusalError{err.Error(), cluster.ErrBusy}
+		return &refusalError{err.Error(), cluster.ErrBusy}
 	case manager.Refused(err, cluster.ErrDraining):
-		err = &refusalError{err.Error(), cluster.ErrDraining}
-	case isLost:
-		err = job.Doubt(fmt.Errorf("run %v may have started: %w", me.UUID, err))
+		return &refusalError{err.Error(), cluster.ErrDraining}
 	}
-	return c.passOn(ctx, run), err
+	return err
 }
 
 // List returns the runs that q selects. The error matches [cluster.ErrUnreachable] if no registrar answers.

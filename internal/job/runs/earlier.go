@@ -2,10 +2,12 @@ package runs
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -49,4 +51,17 @@ func (c Client) lookUpInSteps(ctx context.Context, q idQuestion) (idAnswer, erro
 		}
 		return answer.IDs, answer.Doubt
 	})
+}
+
+// claimByVotes is [queue.Client.Claim] for registrars of release 0.4. It gives claim another attempt.
+func (c Client) claimByVotes(ctx context.Context, claim *journal.Claim) (*journal.Claim, error) {
+	holder, err := c.Node.Journal().ClaimKey(ctx, *claim)
+	claim.Attempt = holder.Attempt
+	switch {
+	case holder.Run == claim.Run, errors.Is(err, journal.ErrNoHistory): // Without a history, each gateway has its own keys.
+		return nil, nil
+	case errors.Is(err, journal.ErrKeyRefused):
+		return nil, &queue.RefusedError{Refusal: queue.NoRoomForKey, Why: err.Error()}
+	}
+	return &holder, err
 }

@@ -53,7 +53,7 @@ func (c Client) keep(ctx context.Context, what string, cancel journal.KeptCancel
 	return &SilentError{What: what, Node: nodes[0], Err: c.Node.Journal().KeepCancels(context.WithoutCancel(ctx), cancels)}
 }
 
-// cancelUnanswered is called when the start of the run id on node has failed with err. If somebody has canceled the
+// cancelUnanswered is called when the start of the run id on node has ended with err. If somebody has canceled the
 // request, and node has not answered, the run may exist. That cancel is then left with the registrars.
 func (c Client) cancelUnanswered(ctx context.Context, node identity.NodeID, id identity.UUID, err error) {
 	why, isCanceled := errors.AsType[*cluster.Canceled](context.Cause(ctx))

@@ -10,15 +10,16 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/job"
+	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/journal"
 )
 
 // Errors about the key of a [job.Spec]. Besides these, a start with a key may fail with [journal.ErrNoMajority] or
-// [journal.ErrKeyRefused]. After any of them, the request has started nothing.
+// [journal.ErrKeyRefused]. After any of them, the request has started nothing. Only release 0.4 leaves a key in doubt.
 var (
-	ErrKeyReused  = errors.New("the key was used for another request")
-	ErrKeyBusy    = errors.New("the first request with this key is just starting its run")
-	ErrKeyInDoubt = errors.New("the first request with this key has failed while it started its run, which may have begun")
+	ErrKeyReused  = job.Refuse("", errors.New("the key was used for another request"))
+	ErrKeyBusy    = job.Refuse("", errors.New("the first request with this key or id is just starting its run"))
+	ErrKeyInDoubt = job.Refuse("", errors.New("the first request with this key has failed while it started its run, which may have begun"))
 )
 
 const (
@@ -28,67 +29,80 @@ const (
 	keyDoubt = 30 * time.Second // After this long without a run, the first request counts as failed.
 )
 
-// Repeated returns the run that has the key of spec, if one registrar knows it. A caller asks before it waits for a
+// Repeated returns the run that has the key of spec, a request for the actor name. A caller asks before it waits for a
 // worker. ok may be false although there is such a run, which Start and Queue then find.
-func (c Client) Repeated(ctx context.Context, spec job.Spec) (run journal.Run, ok bool, err error) {
-	holder, _ := c.Node.Journal().FindKey(ctx, spec.Key)
-	if holder == nil {
-		return run, false, nil
-	}
-	return c.runOf(ctx, holder, &spec)
-}
-
-// runOf returns the run of another claim of the key of spec. ok is false if that run is not known, or not yet.
-func (c Client) runOf(ctx context.Context, holder *journal.Claim, spec *job.Spec) (run journal.Run, ok bool, err error) {
-	list, _ := c.List(ctx, journal.RunQuery{ID: holder.Run.String(), Limit: 1})
-	switch {
-	case len(list.Runs) == 0:
-		return run, false, nil
-	case holder.Request != spec.Request:
-		return run, false, ErrKeyReused
-	}
-	return list.Runs[0], true, nil
-}
-
-// once calls begin, unless another run has the key of spec; then it returns that run. It claims the key only now, when
-// nothing is left to wait for, because a claim outlives a node that dies.
-func (c Client) once(ctx context.Context, spec *job.Spec, begin func() (run journal.Run, mayExist bool, err error)) (journal.Run, error) {
-	var holder journal.Claim
-	if spec.Key != (journal.Hash{}) {
-		me, _ := cluster.Self(ctx)
-		var err error
-		holder, err = c.Node.Journal().ClaimKey(ctx, journal.Claim{Key: spec.Key, Request: spec.Request, Run: me.UUID, Owner: me.Name})
-		switch {
-		case errors.Is(err, journal.ErrNoHistory):
-			// With registrars of earlier releases, each gateway has its own keys.
-		case err != nil:
-			return journal.Run{}, job.Refuse("", err)
-		case holder.Run != me.UUID:
-			run, err := c.awaitRunOf(ctx, &holder, spec)
-			if err != nil {
-				err = job.Refuse("", err)
-			}
-			return run, err
+func (c Client) Repeated(ctx context.Context, name string, spec job.Spec) (run journal.Run, ok bool, err error) {
+	run, err = c.once(ctx, name, &spec, func() (s Started, _ error) {
+		if holder, _ := c.Node.Journal().FindKey(ctx, spec.Key); holder != nil && (holder.Started || holder.Keeps) {
+			s.Holder = holder
 		}
+		return s, nil
+	})
+	return run, run.ID != identity.UUID{}, err
+}
+
+// WithKey claims the key of spec for the run that ctx names, and calls begin if the claim holds. The run is to begin on
+// node, unless that is zero. WithKey releases the key unless the run may exist. Its error is that of begin.
+func (c Client) WithKey(ctx context.Context, node identity.NodeID, spec *job.Spec, begin func() (_ journal.Run, mayExist bool, _ error)) (s Started, err error) {
+	me, _ := cluster.Self(ctx)
+	claim := journal.Claim{Key: spec.Key, Request: spec.Request, Run: me.UUID, Owner: me.Name, Attempt: identity.New(), Node: node, Keeps: node != identity.NodeID{}}
+	s.Holder, err = c.queueClient().Claim(ctx, claim)
+	if errors.Is(err, queue.ErrUnanswered) {
+		c.Node.Journal().ReleaseKey(claim)
+	} else if errors.Is(err, queue.ErrUnsupported) || errors.Is(err, queue.ErrOld) {
+		s.Holder, err = c.claimByVotes(ctx, &claim)
+	}
+	if err != nil && !errors.As(err, &s.Refused) {
+		s.Refused = &queue.RefusedError{Why: err.Error()}
+	}
+	if s.Holder != nil || s.Refused != nil {
+		return s, nil
 	}
 	run, mayExist, err := begin()
-	if !mayExist && holder.Run != (identity.UUID{}) {
-		c.Node.Journal().ReleaseKey(holder)
+	if !mayExist && claim.Attempt != (identity.UUID{}) {
+		c.Node.Journal().ReleaseKey(claim)
 	}
-	return run, err
+	return Started{Run: run}, err
 }
 
-// awaitRunOf returns the run of the claim that has won the key of spec.
-func (c Client) awaitRunOf(ctx context.Context, holder *journal.Claim, spec *job.Spec) (journal.Run, error) {
-	for deadline := time.Now().Add(keyWait); ; {
-		run, ok, err := c.runOf(ctx, holder, spec)
+// once calls try until no claim without a run is in its way. It returns the run that has the key of spec.
+func (c Client) once(ctx context.Context, name string, spec *job.Spec, try func() (Started, error)) (none journal.Run, _ error) {
+	for deadline, isLast := time.Now().Add(keyWait), false; ; {
+		s, err := try()
 		switch {
-		case ok || err != nil:
-			return run, err
-		case !holder.Started && holder.Attempt != identity.UUID{} && time.Since(identity.Born(holder.Attempt)) > keyDoubt:
-			return run, fmt.Errorf("%w; its id is %v", ErrKeyInDoubt, holder.Run)
-		case time.Now().After(deadline) || sleep.For(ctx, findPause) != nil:
-			return run, ErrKeyBusy
+		case s.Refused != nil && s.Refused.Refusal == 0:
+			return none, job.Refuse(job.CodeNoDispatcher, fmt.Errorf("%w: %w", journal.ErrNoMajority, s.Refused))
+		case s.Refused != nil:
+			return none, job.Refuse("", s.Refused)
+		case s.Holder == nil:
+			return s.Run, err
 		}
+		list, _ := c.List(ctx, journal.RunQuery{ID: s.Holder.Run.String(), Limit: 1}) // After an error, the next round asks again.
+		switch isLate := time.Now().After(deadline); {
+		case s.Holder.Request != spec.Request && (isLate || len(list.Runs) > 0):
+			return none, ErrKeyReused
+		case len(list.Runs) > 0:
+			return list.Runs[0], nil
+		case isLast || sleep.For(ctx, findPause) != nil:
+			return none, ErrKeyBusy
+		case isLate && !s.Holder.Keeps && !s.Holder.Started && time.Since(identity.Born(s.Holder.Attempt)) > keyDoubt:
+			return none, fmt.Errorf("%w; its id is %v", ErrKeyInDoubt, s.Holder.Run)
+		case isLate:
+			c.listAbandoned(ctx, name, spec, s.Holder)
+			isLast = true
+		}
+	}
+}
+
+// listAbandoned has the registrars list the run of claim, unless its node still starts it. The run may have begun.
+func (c Client) listAbandoned(ctx context.Context, name string, spec *job.Spec, claim *journal.Claim) {
+	if !claim.Keeps {
+		return
+	}
+	record := RecordOf(claim.Run, identity.ActorID{Name: name}, claim.Owner, spec, true)
+	record.Run.Since, record.Partial = identity.Born(claim.Attempt).UTC(), true
+	has, err := HasRun.Call(c.Node.As(ctx, claim.Owner, identity.New()), c.Node.Service(claim.Node, Service), claim.Run)
+	if errors.As(err, new(*cluster.LinkLost)) || !has && time.Since(record.Run.Since) > keyDoubt {
+		_, _ = c.queueClient().Start(ctx, &queue.Add{Record: *record, Abandoned: claim.Attempt}) // The next repeat tries again.
 	}
 }

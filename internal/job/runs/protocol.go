@@ -16,6 +16,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/duration"
 	"github.com/tandem-actors/tandem/internal/job"
+	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -33,6 +34,8 @@ const (
 	CancelRun = cluster.Func[Cancellation, journal.Run]("cancel")
 	QueueRun  = cluster.Func[Submission, journal.Run]("queue")
 	HasLog    = cluster.Func[identity.UUID, bool]("has-log")
+	HasRun    = cluster.Func[identity.UUID, bool]("has-run")      // Also one that its actor may still refuse.
+	StartOnce = cluster.Func[StartRequest, Started]("start-once") // It claims the key first. Release 0.4 lacks these two.
 	// CancelBatch reaches only the runs that the node has.
 	CancelBatch = cluster.Func[BatchCancellation, BatchCanceled]("cancel-kept")
 )
@@ -119,6 +122,13 @@ type StartRequest struct {
 	ID    identity.UUID
 	Actor identity.ActorID
 	Spec  job.Spec
+}
+
+// Started is the answer to a start with a key.
+type Started struct {
+	Run     journal.Run
+	Holder  *journal.Claim      `cbor:",omitempty"` // Nothing has begun, because of this claim.
+	Refused *queue.RefusedError `cbor:",omitempty"` // Or the key was not stored. Refusal is zero if nobody has answered.
 }
 
 // A Submission asks for a queued run in the name of the caller.

@@ -34,13 +34,12 @@ func (c Client) QueueJob(ctx context.Context, w job.Work) (run journal.Run, end 
 		run, err = c.Queue(ctx, w.Actor, spec)
 		return err
 	}
-	err := w.Try(ctx, queue, func(err error) bool { return !mayExist(err) && errors.Is(err, cluster.ErrNoEndpoint) })
+	err := w.Try(ctx, queue, func(err error) bool { return !isDoubt(err) && errors.Is(err, cluster.ErrNoEndpoint) })
 	tried(err)
-	return run, job.Ended(last, err, mayExist(err))
+	return run, job.Ended(last, err, err == nil || isDoubt(err))
 }
 
-// mayExist reports whether the run may exist after [Client.Queue] has returned err.
-func mayExist(err error) bool { return err == nil || errors.As(err, new(*DoubtError)) }
+func isDoubt(err error) bool { return errors.As(err, new(*DoubtError)) }
 
 // crossedTimeout is how long CancelStarted waits for the end of the run.
 const crossedTimeout = 30 * time.Second

@@ -47,6 +47,7 @@ type Addition struct {
 	IsPrivate bool        // Its pool keeps arguments out of the history.
 	IsChecked bool        // See [queue.Add].Checked.
 	Pool      *queue.Pool // It may be nil.
+	needsKey  bool        // Only a dispatcher that decides keys may store it.
 }
 
 // prepareAdd returns the request that stores r. It uploads the parts of a large one.
@@ -84,22 +85,28 @@ func (c Client) prepareAdd(ctx context.Context, r *Addition) (*queue.Add, error)
 	return add, nil
 }
 
-// Add stores a run, without the claim of a key and without asking a node. After a [*DoubtError], it may exist.
-func (c Client) Add(ctx context.Context, r *Addition) (journal.Run, error) {
+// Add stores a run with its key, without asking a node. After a [*DoubtError], it may exist.
+func (c Client) Add(ctx context.Context, r *Addition) (none Started, _ error) {
 	add, err := c.prepareAdd(ctx, r)
 	if err != nil {
-		return journal.Run{}, err
+		return none, err
 	}
-	a, err := c.queueClient().Ask(ctx, queue.Request{Add: add})
-	switch {
+	request := queue.Request{Add: add}
+	if r.needsKey {
+		request = queue.Request{Start: add}
+	}
+	switch a, err := c.queueClient().Ask(ctx, request); {
 	case errors.Is(err, queue.ErrUnanswered):
-		return journal.Run{}, &DoubtError{add.Record.Run.ID, err}
-	case queue.IsRefused(err, queue.NotAllowed):
-		return journal.Run{}, job.Refuse(job.CodeNotAllowed, err)
+		return none, &DoubtError{r.ID, err}
+	case a.Refusal == queue.NotAllowed:
+		return none, job.Refuse(job.CodeNotAllowed, err)
+	case a.Refusal == queue.KeyReused, err == nil && job.Owner(a.Run.By) != job.Owner(r.By): // Release 0.4 checks no owner.
+		return none, ErrKeyReused
 	case err != nil:
-		return journal.Run{}, err
+		return Started{Holder: a.Holder}, err
+	default:
+		return Started{Run: *a.Run}, nil
 	}
-	return *a.Run, nil
 }
 
 // RequestOf returns the request of a run that this node has been given.

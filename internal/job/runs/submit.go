@@ -7,20 +7,25 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/lease"
+	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/journal"
 )
 
+// RepeatFor is how long a start in doubt is repeated, unless its caller stops waiting sooner.
+const RepeatFor = time.Minute
+
 // Queue adds a run that waits for a worker of any actor with that name, and returns it at once. ctx comes from
 // [cluster.Node.As], whose uuid becomes the id of the run. The queued runs of one owner start in the order of their
 // priorities, and then of their ids.
 //
-// After a [*DoubtError], the run may exist. After any other error it does not. The error matches
+// After a [*DoubtError], the run may exist, and the same id repeats the start. After any other error it does not. It matches
 // [cluster.ErrNotFound] or [cluster.ErrNoEndpoint] if no actor can do the work. If another run has the
 // [job.Spec.Key], Queue returns that one.
 //
@@ -32,10 +37,40 @@ func (c Client) Queue(ctx context.Context, name string, spec job.Spec) (journal.
 	if lease.IsEntity(name) {
 		return c.startAtEntity(ctx, name, spec)
 	}
-	return c.once(ctx, &spec, func() (journal.Run, bool, error) {
-		run, err := c.queue(ctx, name, spec)
-		return run, mayExist(err), err
-	})
+	run, err := c.queueOnce(ctx, name, spec)
+	doubt, mayExist := errors.AsType[*DoubtError](err)
+	for end := time.Now().Add(RepeatFor); mayExist && !isFinal(err); run, err = c.queueOnce(ctx, name, spec) {
+		if time.Now().After(end) || sleep.For(ctx, findPause) != nil {
+			return run, doubt
+		}
+	}
+	return run, err
+}
+
+// isFinal reports whether an earlier try of a start that has ended with err would end in the same way.
+func isFinal(err error) bool {
+	return err == nil || errors.Is(err, ErrKeyReused) || errors.Is(err, cluster.ErrMisuse) || errors.Is(err, cluster.ErrNoEndpoint)
+}
+
+// queueOnce is one try of Queue.
+func (c Client) queueOnce(ctx context.Context, name string, spec job.Spec) (journal.Run, error) {
+	var last Started
+	try := func() (_ Started, err error) {
+		last, err = c.queue(ctx, name, spec, spec.Key != journal.Hash{})
+		if errors.Is(err, queue.ErrUnsupported) && !isDoubt(err) {
+			last, err = c.WithKey(ctx, identity.NodeID{}, &spec, func() (journal.Run, bool, error) {
+				s, err := c.queue(ctx, name, spec, false)
+				return s.Run, err == nil || isDoubt(err), err
+			})
+		}
+		return last, err
+	}
+	run, err := c.once(ctx, name, &spec, try)
+	if h := last.Holder; err != nil && h != nil && !h.Keeps && !h.Started && h.Request == spec.Request {
+		ctx = c.Node.As(ctx, c.self(ctx).Name, h.Run) // Release 0.4 has stored only the key. The queue takes that id once.
+		return c.once(ctx, name, &spec, try)
+	}
+	return run, err
 }
 
 func (c Client) startAtEntity(ctx context.Context, name string, spec job.Spec) (run journal.Run, err error) {
@@ -66,28 +101,28 @@ func (e *DoubtError) Error() string {
 // Unwrap returns the reason, such as a [*cluster.LinkLost], marked so that nobody takes it for a refusal.
 func (e *DoubtError) Unwrap() error { return job.Doubt(e.Err) }
 
-// queue is Queue without the claim of a key.
-func (c Client) queue(ctx context.Context, name string, spec job.Spec) (run journal.Run, err error) {
+// queue adds a run, and asks a node to check it if the queue cannot. For needsKey, see [Addition].
+func (c Client) queue(ctx context.Context, name string, spec job.Spec, needsKey bool) (s Started, err error) {
 	if err := CheckSpec(&spec); err != nil {
-		return run, err
+		return s, err
 	}
 	me, _ := cluster.Self(ctx)
-	r := Addition{ID: me.UUID, By: me.Name, Actor: name, Spec: spec}
-	run, err = c.Add(ctx, &r)
+	r := Addition{ID: me.UUID, By: me.Name, Actor: name, Spec: spec, needsKey: needsKey}
+	s, err = c.Add(ctx, &r)
 	isKnown := queue.IsRefused(err, queue.AskNode)
 	if !isKnown && !queue.IsRefused(err, queue.Unknown) {
-		return run, err
+		return s, err
 	}
-	run, err = c.queueThroughNode(ctx, name, spec)
-	if run.Stored && run.State == journal.RunQueued { // A manager of release 0.4 puts in its own node.
-		run.Node = identity.NodeID{}
+	s.Run, err = c.queueThroughNode(ctx, name, spec)
+	if s.Run.Stored && s.Run.State == journal.RunQueued { // A manager of release 0.4 puts in its own node.
+		s.Run.Node = identity.NodeID{}
 	}
 	isUnchecked := errors.Is(err, cluster.ErrNotFound) || errors.Is(err, cluster.ErrDraining) || errors.Is(err, cluster.ErrUnreachable)
-	if isKnown && !mayExist(err) && isUnchecked {
+	if isKnown && !isDoubt(err) && isUnchecked {
 		r.IsChecked = true
 		return c.Add(ctx, &r)
 	}
-	return run, err
+	return s, err
 }
 
 // queueThroughNode gives a run to a manager beside an actor with that name, which checks it and adds it to the queue.
@@ -109,12 +144,10 @@ func (c Client) queueThroughNode(ctx context.Context, name string, spec job.Spec
 			return false
 		}
 		run, err = QueueRun.Call(calling, manager.WithLateMessages(), s)
-		switch {
-		case manager.Refused(err, cluster.ErrNotFound): // The node has no manager.
-		case manager.Refused(err, cluster.ErrBusy):
-			refusal = &refusalError{err.Error(), cluster.ErrBusy}
-		case manager.Refused(err, cluster.ErrDraining):
-			refusal = &refusalError{err.Error(), cluster.ErrDraining}
+		switch own := asRefusal(manager, err); {
+		case errors.Is(own, ErrNoManager):
+		case errors.As(own, new(*refusalError)):
+			refusal = own
 		case job.IsNotAllowed(err), errors.Is(err, cluster.ErrNoEndpoint): // Another actor of the name may differ.
 			refusal = cmp.Or(refusal, err)
 		case errors.As(err, new(*cluster.LinkLost)), err != nil && ctx.Err() != nil:

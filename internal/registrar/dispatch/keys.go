@@ -64,7 +64,13 @@ func (s *session) findEarlier(a *queue.Add) (_ queue.Answer, isFound bool) {
 		e = s.runAt(holder.Run)
 	}
 	switch {
-	case holder != nil && e == nil && (holder.Run != r.ID || holder.Started):
+	case a.Abandoned != identity.UUID{} && holder != nil && holder.Attempt == a.Abandoned && s.entries[r.ID] == nil:
+		r.State, r.Node = journal.RunRunning, holder.Node
+		s.decide(&store.Entry{Record: &a.Record, Source: store.FromEvent}) // Any word of that node replaces it.
+		return queue.Answer{}, true
+	case a.Abandoned != identity.UUID{}: // Its node has reported the run meanwhile, or has released the key.
+		return queue.Answer{}, true
+	case holder != nil && e == nil && (holder.Run != r.ID || holder.Started || holder.Keeps):
 		refused := refusal(queue.KeyClaimed, "the key is claimed for run %v, which may have begun", holder.Run)
 		refused.Holder = holder
 		return refused, true
@@ -87,14 +93,16 @@ func isSameStart(a, b *journal.RunRecord) bool {
 }
 
 // claim stores c, unless its key is held for another run. It stores a further claim for the same run, too, because the
-// release of the first one may be on its way.
+// release of the first one may be on its way. But only one claim lets a node begin the run.
 func (s *session) claim(c *journal.Claim) queue.Answer {
 	holder, old := s.holders[c.Key], s.entries[c.Attempt]
 	switch {
 	case c.Key == journal.Hash{} || c.Run == identity.UUID{} || c.Attempt == identity.UUID{}:
 		return refusal(queue.Invalid, "a claim needs a key, a run and an id")
-	case holder != nil && holder.Run != c.Run:
+	case holder != nil && (holder.Run != c.Run || c.Keeps && holder.Attempt != c.Attempt):
 		return queue.Answer{Holder: holder}
+	case c.Keeps && s.entries[c.Run] != nil:
+		return refusal(queue.IDReused, "the id %v was used for another request; choose a new one", c.Run)
 	case old != nil && (old.Claim == nil || old.Released):
 		return refusal(queue.Invalid, "a claim needs a new id, and %v has been used", c.Attempt)
 	case holder == nil && !s.admitsKey[c.Owner]:

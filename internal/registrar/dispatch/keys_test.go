@@ -102,3 +102,26 @@ func TestID_Q1_repeatsOnlyTheSameRequest(t *testing.T) {
 		w.hasParts(0)
 	})
 }
+
+func TestClaim_Q1_letsOneNodeBeginTheRun(t *testing.T) {
+	inWorld(t, func(w *world) {
+		keeps := func(key byte, run identity.UUID) queue.Request {
+			r := claims(key, run)
+			r.Claim.Keeps, r.Claim.Node = true, identity.NodeID{Name: "b", UUID: identity.New()}
+			return r
+		}
+		id := identity.New()
+		first, second := keeps(1, id), keeps(1, id)
+		if got := w.round(first, second, first); got[0].Holder != nil || got[1].Holder == nil || got[2].Holder != nil {
+			w.Errorf("two claims for one id, and a repeat, get %+v", got)
+		}
+		w.ask(start(withKey(1, 1), withID(id), func(a *queue.Add) { a.Abandoned = second.Claim.Attempt }))
+		w.expect(queue.KeyClaimed, start(withKey(1, 1), withID(id)))
+		w.ask(start(withKey(1, 1), withID(id), func(a *queue.Add) { a.Abandoned = first.Claim.Attempt }))
+		if run := w.expect(0, start(withKey(1, 1))).Run; run.ID != id || run.Node != first.Claim.Node {
+			w.Errorf("the abandoned run is %+v, want it on the node of its claim", run)
+		}
+		w.expect(queue.IDReused, keeps(2, id))
+		w.takes(w.join("a", "job"))
+	})
+}

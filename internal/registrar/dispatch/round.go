@@ -182,7 +182,7 @@ func (c *call) appendIDs(ids []identity.UUID) []identity.UUID {
 	case c.Add != nil:
 		return append(ids, c.Add.Record.Run.ID)
 	case c.Claim != nil:
-		return append(ids, c.Claim.Attempt)
+		return append(ids, c.Claim.Attempt, c.Claim.Run)
 	case c.Upload != nil:
 		return append(ids, c.Upload.ID)
 	case c.Cancel != nil:

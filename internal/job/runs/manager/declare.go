@@ -70,12 +70,12 @@ func (m *Manager) submit(ctx context.Context, s runs.Submission) (run journal.Ru
 		next.Pool = &p
 	}
 	m.mu.Unlock()
-	run, err = runs.Client{Node: m.node}.Add(ctx, &next)
+	added, err := runs.Client{Node: m.node}.Add(ctx, &next)
 	switch {
-	case errors.As(err, new(*runs.DoubtError)): // This is the one error after which the client is in doubt.
+	case errors.As(err, new(*runs.DoubtError)), errors.Is(err, runs.ErrKeyReused), added.Holder != nil: // The client asks the queue again.
 		return run, &cluster.LinkLost{Peer: identity.NodeID{Name: "the registrars"}, Why: queue.ErrUnanswered.Error()}
 	case errors.Is(err, queue.ErrNoDispatcher):
 		return run, fmt.Errorf("%w: %v", cluster.ErrBusy, err) //nolint:errorlint // A client must take it for a refusal.
 	}
-	return run, err
+	return added.Run, err
 }

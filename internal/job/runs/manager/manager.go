@@ -122,7 +122,8 @@ func New(n *cluster.Node, limits Limits, log *slog.Logger, options ...Option) (*
 		change(m)
 	}
 	err := n.Offer(runs.Service, runs.StartRun.Serve(m.start), runs.AttachRun.Serve(m.attach), runs.SendToRun.Serve(m.send), runs.CancelRun.Serve(m.cancel),
-		runs.QueueRun.Serve(m.submit), runs.HasLog.Serve(m.hasLog), runs.CancelBatch.Serve(m.cancelBatch), runs.PeekRun.Serve(m.peek))
+		runs.QueueRun.Serve(m.submit), runs.HasLog.Serve(m.hasLog), runs.CancelBatch.Serve(m.cancelBatch), runs.PeekRun.Serve(m.peek),
+		runs.StartOnce.Serve(m.startOnce), runs.HasRun.Serve(m.hasRun))
 	if err != nil {
 		return nil, err
 	}
@@ -171,6 +172,22 @@ func (m *Manager) start(ctx context.Context, s runs.StartRequest) (journal.Run, 
 		run.State = journal.RunUnknown
 	}
 	return run, err
+}
+
+// startOnce is start for a run with a key. This node claims that itself, so no crash of the client leaves a key without
+// a run.
+func (m *Manager) startOnce(ctx context.Context, s runs.StartRequest) (runs.Started, error) {
+	return runs.Client{Node: m.node}.WithKey(m.node.As(ctx, caller(ctx).Name, s.ID), m.node.ID().Node, &s.Spec, func() (journal.Run, bool, error) {
+		run, err := m.start(ctx, s)
+		has, _ := m.hasRun(ctx, run.ID) // It never fails.
+		return run, has || err == nil, err
+	})
+}
+
+func (m *Manager) hasRun(_ context.Context, id identity.UUID) (bool, error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.all[id] != nil, nil
 }
 
 // abandonWait is how long a start that has been given up waits for the end of its work.
@@ -335,6 +352,9 @@ func (m *Manager) finish(r *run, end runs.End, isRefused bool, err error) {
 	e := workEnded
 	if isRefused && r.ctx.Err() == nil && mayPass(err) {
 		e = workRefused
+	} else if r.state == starting && !isRefused && r.record.Key != (journal.Hash{}) {
+		e = keyUsed
+		r.err, r.Run.Since = err, time.Now().UTC()
 	}
 	switch {
 	case !r.step(e): // Stop has concluded it.

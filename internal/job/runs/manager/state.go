@@ -22,13 +22,14 @@ const (
 	workBegun   event = iota // The actor has taken the work. This may be repeated, or come after the end.
 	workRefused              // The actor has done nothing, for a reason that may pass, and the run is not canceled.
 	workEnded                // The work has ended in any other way.
+	keyUsed                  // It has ended without a begin, but may have done something. A repeat must find the run.
 	nodeStopped              // The node no longer waits for the end of the work.
 	numEvents
 )
 
 // transitions gives the state of a run after an event.
 var transitions = [numStates][numEvents]state{
-	starting: {workBegun: running, workRefused: dropped, workEnded: dropped},
+	starting: {workBegun: running, workRefused: dropped, workEnded: dropped, keyUsed: over},
 	assigned: {workBegun: running, workRefused: returned, workEnded: over, nodeStopped: over},
 	running:  {workRefused: over, workEnded: over, nodeStopped: over},
 }

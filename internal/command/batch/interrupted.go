@@ -1,0 +1,114 @@
+package batch
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/sleep"
+	"github.com/tandem-actors/tandem/internal/command/remote"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+// This file finds out what has become of the starts that earlier commands have sent without an answer, see B7.
+
+// askCluster finds out what has become of the jobs that earlier commands have submitted. If mayWait is set, it waits for
+// the starts that cannot be repeated by their ids.
+func (p *plan) askCluster(ctx context.Context, c remote.Cluster, mayWait bool) error {
+	wait := min(remote.LateStart, remote.LateStart-time.Since(p.lastWrite))
+	if err := p.findRuns(ctx, c); err != nil {
+		return err
+	}
+	var early []key
+	for _, t := range p.tasks {
+		if wait > 0 && p.missing[t.key] && (p.runOf(t.key) == identity.UUID{} || !p.cfg.Job.Detach) {
+			early = append(early, t.key)
+		}
+	}
+	if len(early) == 0 || !mayWait || p.cfg.RerunUnknown {
+		return nil
+	}
+	fmt.Fprintf(p.cfg.Stderr, "waiting %v for %s that an earlier command may have sent\n", wait.Round(time.Second), jobs(len(early)))
+	if err := sleep.For(ctx, wait); err != nil {
+		return err
+	}
+	return p.findRuns(ctx, c)
+}
+
+// findRuns lists the earlier runs, and sets p.missing.
+func (p *plan) findRuns(ctx context.Context, c remote.Cluster) (err error) {
+	if p.lists, err = p.before.settle(ctx, c); err != nil {
+		return err
+	}
+	p.missing = make(map[key]bool)
+	for batch := range p.lists {
+		lacking := p.lacking(ctx, c, batch)
+		if len(lacking) == 0 {
+			continue
+		}
+		history, err := c.List(ctx, journal.RunQuery{Batch: batch, Limit: 1})
+		if err != nil {
+			return remote.ExplainRun(err)
+		}
+		for _, k := range lacking { // The history may have dropped an older run.
+			p.missing[k] = identity.Born(cmp.Or(p.runOf(k), batch)).After(history.Oldest)
+		}
+	}
+	p.followed = append(p.followed, p.before.followRepeats(p.lists)...)
+	return nil
+}
+
+// lacking returns the jobs with interrupted starts for which batch has no run. It returns none if the history has lost
+// other runs of the batch, as after a restore.
+func (p *plan) lacking(ctx context.Context, c remote.Cluster, batch identity.UUID) (named []key) {
+	var unnamed []key
+	for k, s := range p.before.submitted {
+		_, isListed := p.lists[batch][s.run]
+		switch _, isSending := p.before.sending[k]; {
+		case s.batch != batch:
+		case s.run == identity.UUID{}:
+			unnamed = append(unnamed, k)
+		case isSending && isListed:
+			p.followed = append(p.followed, k)
+		case isSending:
+			named = append(named, k)
+		case !isListed:
+			return nil
+		}
+	}
+	return append(named, p.adoptRuns(ctx, c, batch, unnamed)...)
+}
+
+// adoptRuns finds the runs of jobs by their arguments, because release 0.4 has not recorded their ids. If it can account
+// for all runs of batch, it returns the jobs that have none.
+func (p *plan) adoptRuns(ctx context.Context, c remote.Cluster, batch identity.UUID, unnamed []key) []key {
+	if len(unnamed) == 0 {
+		return nil
+	}
+	var keys []key
+	var candidates []remote.Job
+	for _, t := range p.tasks {
+		if p.before.submitted[t.key] == (submission{batch: batch}) {
+			keys, candidates = append(keys, t.key), append(candidates, p.job(t))
+		}
+	}
+	adopted := make(map[key]identity.UUID)
+	for id, run := range p.lists[batch] {
+		if p.before.named[id] {
+			continue
+		}
+		found := remote.JobsOf(ctx, c, run, candidates)
+		if len(found) != 1 || len(keys) < len(unnamed) || adopted[keys[found[0]]] != (identity.UUID{}) {
+			return nil
+		}
+		adopted[keys[found[0]]] = id
+	}
+	for k, id := range adopted {
+		p.before.submitted[k], p.before.named[id] = submission{id, batch}, true
+		p.followed = append(p.followed, k)
+	}
+	return slices.DeleteFunc(keys, func(k key) bool { return p.runOf(k) != identity.UUID{} })
+}

@@ -1,0 +1,121 @@
+package remote
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"net/http"
+	"reflect"
+	"time"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/sleep"
+	"github.com/tandem-actors/tandem/internal/gateway/api"
+	"github.com/tandem-actors/tandem/internal/gateway/client"
+	"github.com/tandem-actors/tandem/internal/job"
+	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/internal/serve/web"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+const (
+	// MaxRunIDAge is how old a [Job.RunID] may be when a command begins. Gateways allow twice as much.
+	MaxRunIDAge = api.MaxIDAge / 2
+	// LateStart is how long after the end of its command a start may still arrive. A gateway goes on for 30 seconds.
+	LateStart = 40 * time.Second
+	// repeatPause is the time between two tries of a start in doubt.
+	repeatPause = 500 * time.Millisecond
+)
+
+// announce calls OnQueue.
+func (e *execution) announce(id identity.UUID) error {
+	if e.OnQueue == nil {
+		return nil
+	}
+	return e.OnQueue(id)
+}
+
+// queue queues the run of e, and repeats that while it is in doubt.
+func (c viaGateway) queue(ctx context.Context, e *execution) error {
+	id := cmp.Or(e.RunID, identity.New())
+	err := c.queueAs(ctx, e, id)
+	if isUnknownParameter(err) || hasCode(err, api.CodeRunID) { // Release 0.4, or a wrong clock.
+		return c.queueUnnamed(ctx, e)
+	}
+	if !mayHaveQueued(err) {
+		return err
+	}
+	e.RunID = id
+	doubt := &runs.DoubtError{ID: id, Err: err}
+	e.note("the cluster has not confirmed the run; asking again\n")
+	for end := time.Now().Add(runs.RepeatFor); time.Now().Before(end) && sleep.For(ctx, repeatPause) == nil; {
+		if err := c.queueAs(ctx, e, id); err == nil || hasCode(err, job.CodeEndpointNotFound) {
+			return err
+		}
+	}
+	return doubt
+}
+
+// queueUnnamed lets the gateway choose the id. If that repeats a start, it first makes sure that there is no run.
+func (c viaGateway) queueUnnamed(ctx context.Context, e *execution) (err error) {
+	if e.RunID != (identity.UUID{}) {
+		if err := sleep.For(ctx, LateStart); err != nil {
+			return err
+		}
+		if e.run, err = c.Find(ctx, e.RunID.String()); !errors.As(err, new(*runs.UnknownError)) {
+			return err
+		}
+		e.RunID = identity.UUID{}
+	}
+	return c.queueAs(ctx, e, identity.UUID{})
+}
+
+// queueAs sends one request for the run id.
+func (c viaGateway) queueAs(ctx context.Context, e *execution, id identity.UUID) (err error) {
+	if err := e.announce(id); err != nil {
+		return err
+	}
+	// A run that the gateway has accepted must be known, so that it can be canceled.
+	ctx, stop := context.WithTimeout(context.WithoutCancel(ctx), answerTimeout)
+	defer stop()
+	e.run, err = c.gw.Queue(ctx, e.Actor, id, e.spec)
+	return err
+}
+
+// mayHaveQueued reports whether a run may exist although its request has failed with err.
+func mayHaveQueued(err error) bool {
+	if lost, ok := errors.AsType[*client.ConnectionError](err); ok {
+		return lost.MayHaveArrived
+	}
+	p, ok := errors.AsType[*web.Problem](err)
+	return ok && (p.Code == api.CodeKeyRunning || !p.IsRefusal() && p.Status >= http.StatusBadGateway)
+}
+
+// JobsOf returns the indexes of the jobs that have the actor and the arguments of run. It returns none if the history
+// lacks these.
+func JobsOf(ctx context.Context, c Cluster, run journal.Run, jobs []Job) (found []int) {
+	args, isKept := decodeArguments(c.arguments(ctx, run))
+	for i, j := range jobs {
+		w := (&execution{Job: j}).work()
+		isSame := false
+		compare := func(spec job.Spec) error {
+			own, _ := decodeArguments(runs.RecordOf(run.ID, run.Actor, run.By, &spec, false).Args)
+			isSame = spec.Endpoint == run.Endpoint && reflect.DeepEqual(own, args)
+			return nil
+		}
+		err := w.Try(ctx, compare, func(error) bool { return !isSame })
+		if err == nil && isKept && isSame && j.Actor == run.Actor.Name {
+			found = append(found, i)
+		}
+	}
+	return found
+}
+
+func decodeArguments(data []byte) (v any, ok bool) {
+	d := json.NewDecoder(bytes.NewReader(data))
+	d.UseNumber()
+	err := d.Decode(&v)
+	return v, err == nil
+}

@@ -1,0 +1,96 @@
+package api
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"time"
+
+	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/job/grant"
+	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/internal/serve/web"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+// ParamRun is the name of the query parameter [Headers.Run]. Earlier gateways refuse it, but would ignore a header.
+const ParamRun = "run"
+
+// The codes of problems about an id that the client has chosen.
+const (
+	CodeRunID    = "run-id" // The same request may succeed without an id.
+	CodeIDReused = "id-reused"
+)
+
+const (
+	// MaxIDAge is how old a chosen id may be. Lists and the queue order runs by the time in their ids.
+	//
+	// Limit (gateway): Age of the id that a client gives its run: {}. The start gets 422.
+	MaxIDAge = time.Hour
+	// clockError is how far the clock of a client may be ahead.
+	clockError = time.Minute
+)
+
+func refuseID(format string, args ...any) *web.Problem {
+	return web.Problemf(http.StatusUnprocessableEntity, CodeRunID, format, args...)
+}
+
+// parseRun returns the id that the client has chosen, or zero if text is empty.
+func parseRun(text string, isRun bool) (id identity.UUID, err error) {
+	if text == "" {
+		return id, nil
+	}
+	err = id.UnmarshalText([]byte(text))
+	switch age := time.Since(identity.Born(id)).Round(time.Second); {
+	case !isRun:
+		return id, refuseID("only a run can have an id of your choice").WithHint("add X-Tandem-Queue: true, Prefer: respond-async or X-Tandem-Unattended")
+	case err != nil || id[6]>>4 != 7 || id[8]>>6 != 2:
+		return id, refuseID("run=%.40q is not a UUID of version 7", text).WithHint("make one for each run, or send any text as Idempotency-Key")
+	case age < -clockError:
+		return id, refuseID("the time in the id %v is %v ahead of the gateway's clock", id, -age).WithHint("check both clocks, or send an Idempotency-Key")
+	case age > MaxIDAge:
+		return id, refuseID("the id %v is %v old, and the limit is %v", id, age, MaxIDAge).
+			WithHint("ask GET " + Path + "/ID whether an earlier request has started it; if the id is new, check your clock")
+	}
+	return id, nil
+}
+
+// CheckRun returns an error unless the cluster can make sure that the id of m starts only one run.
+func (m *Mode) CheckRun(ctx context.Context, n *cluster.Node) error {
+	const useKey = "send an Idempotency-Key instead"
+	if m.Run == (identity.UUID{}) {
+		return nil
+	}
+	if grant.Of(ctx) != nil { // An id would give it access to other runs of its owner.
+		return refuseID("a job cannot choose the id of a run").WithHint(useKey)
+	}
+	if !m.Queue {
+		a, err := queue.ClientOf(n.Journal()).Ask(ctx, queue.Request{})
+		if err != nil {
+			return err
+		}
+		if a.Level == 0 {
+			return refuseID("with registrars of release 0.4, only a queued run can have an id of your choice").WithHint(useKey)
+		}
+	}
+	born, client := identity.Born(m.Run), runs.Client{Node: n}
+	if time.Since(born) < clockError {
+		return nil
+	}
+	list, err := client.List(ctx, journal.RunQuery{Limit: 1})
+	if err == nil && born.Before(list.Oldest) {
+		_, err = client.Find(ctx, m.Run.String())
+	}
+	if errors.As(err, new(*runs.UnknownError)) {
+		return refuseID("the id %v is older than the history, which may have lost its run", m.Run).WithHint("if the work may run twice, use a new id")
+	}
+	return err
+}
+
+// IDReused returns the problem for an id that something else has.
+func IDReused() *web.Problem {
+	return web.Problemf(http.StatusUnprocessableEntity, CodeIDReused, "the id of the run was used for another request").
+		WithHint("use a new id, except to repeat the same request")
+}

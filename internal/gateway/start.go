@@ -1,0 +1,93 @@
+package gateway
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/lease"
+	"github.com/tandem-actors/tandem/internal/gateway/api"
+	"github.com/tandem-actors/tandem/internal/job"
+	"github.com/tandem-actors/tandem/internal/job/grant"
+	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+// startOnce starts the run of c, unless its key or its id has one. request is the hash from readArgument.
+func (c *call) startOnce(request journal.Hash) *answer {
+	in, ctx := c.in, c.to.j.Context()
+	if err := in.mode.CheckRun(ctx, c.node); err != nil {
+		return refusal(err)
+	}
+	if in.Key != "" {
+		c.work.SetKey(keyOwner(ctx), in.Key, request)
+	} else if in.Run != "" {
+		c.work.SetID(in.mode.Run, request, in.mode.Queue)
+	}
+	a := c.findOrStart(ctx)
+	if in.Key == "" && a.problem != nil && a.problem.Code == api.CodeKeyReused {
+		return refusal(api.IDReused())
+	}
+	return a
+}
+
+// findOrStart answers with the run that has the key of the work, through whichever gateway, or else starts it.
+func (c *call) findOrStart(ctx context.Context) *answer {
+	if c.work.Key == (journal.Hash{}) {
+		a, _ := c.runJob()
+		return a
+	}
+	switch run, ok, err := (runs.Client{Node: c.node}).Repeated(ctx, c.in.Name, c.work.Spec); {
+	case err != nil:
+		return failure(api.ExplainStart(err))
+	case ok:
+		return &answer{run: &run, isReplay: true}
+	}
+	text := cmp.Or(c.in.Key, "\x00"+c.in.mode.Run.String()) // No header has a zero byte.
+	return c.g.once(c.to.w, ownedKey{Owner: keyOwner(ctx), Text: text}, c.work.Request, c.runJob)
+}
+
+// startRun makes the job a run.
+func (c *call) startRun(ctx context.Context) (a *answer, isFinal bool) {
+	j := c.to.j
+	id := cmp.Or(c.in.mode.Run, j.ID)
+	if id != j.ID {
+		ctx = c.node.As(ctx, j.By, id)
+	}
+	run, end := runs.Client{Node: c.node}.StartJob(ctx, j, c.work)
+	return c.answerStart(ctx, id, &run, &end)
+}
+
+// queueRun adds the job to the queue. It goes on if the client disconnects, so that a cancel finds the run.
+// The run does not get the id of the job, because that is in use on this node, which may be the one that gets the run.
+func (c *call) queueRun() (a *answer, isFinal bool) {
+	id, j := cmp.Or(c.in.mode.Run, identity.New()), c.to.j
+	ctx, stop := context.WithTimeout(c.node.As(context.WithoutCancel(j.Context()), j.By, id), endTimeout)
+	defer stop()
+	run, end := runs.Client{Node: c.node}.QueueJob(ctx, c.work)
+	return c.answerStart(ctx, id, &run, &end)
+}
+
+// answerStart returns the answer to the start of the run id. Unless that is final, a repeat must ask the cluster again.
+func (c *call) answerStart(ctx context.Context, id identity.UUID, run *journal.Run, end *job.End) (a *answer, isFinal bool) {
+	if end.Err == nil {
+		return &answer{run: run, isReplay: run.ID != id}, true
+	}
+	a = c.failed(end)
+	if !end.MayHaveBegun {
+		return a, false
+	}
+	a.problem.Instance = id.String()
+	recordRun(ctx, id)
+	switch {
+	case end.Code != job.CodeLinkLost:
+	case c.in.Key != "" || c.in.Run != "":
+		a.problem.Hint = "repeat the same request; it starts the run only if that does not exist"
+	case c.in.mode.Queue && !lease.IsEntity(c.in.Name) && grant.Of(ctx) == nil:
+		a.problem.Hint = fmt.Sprintf("repeat the request with run=%v in its query; it starts the run only if that does not exist", id)
+	default:
+		a.problem.Hint += "; a start with an Idempotency-Key can always be repeated"
+	}
+	return a, false
+}

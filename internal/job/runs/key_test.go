@@ -1,0 +1,149 @@
+package runs_test
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/job"
+	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/internal/job/runs/manager"
+	"github.com/tandem-actors/tandem/journal"
+	"github.com/tandem-actors/tandem/transport"
+)
+
+func keyed(spec job.Spec) job.Spec {
+	spec.SetKey("alice", "k", journal.Hash{1})
+	return spec
+}
+
+// actorOn returns the portal from n to the actor of m.
+func (f *farm) actorOn(n *cluster.Node, m *machine) *cluster.Portal {
+	all, err := n.QueryAll(f.Context(), "farm")
+	f.cluster.check(err)
+	for _, p := range all {
+		if p.ID().Node == m.node.ID().Node {
+			return p
+		}
+	}
+	f.Fatal("the node has no actor")
+	return nil
+}
+
+func TestQueue_repeatsAStartInDoubt(t *testing.T) {
+	t.Parallel()
+	for _, spec := range []job.Spec{jobSpec(1), keyed(jobSpec(1))} {
+		inFarm(t, manager.Limits{}, func(f *farm) {
+			f.add("a").Declare(queue.Pool{Name: "farm", Endpoints: []string{"job"}})
+			f.submit(jobSpec(0))
+			f.cluster.Cut(nil, f.Node)
+			time.AfterFunc(40*time.Second, f.cluster.Heal)
+			run, err := f.Queue(f.as("alice"), "farm", spec)
+			f.cluster.check(err)
+			f.verdict(run)
+			f.hasRun(2, true)
+		})
+	}
+}
+
+func TestQueue_completesAStartOfThePreviousRelease(t *testing.T) {
+	t.Parallel()
+	inFarm(t, manager.Limits{}, func(f *farm) {
+		f.add("a")
+		spec, id := keyed(jobSpec(0)), identity.New()
+		_, err := f.Node.Journal().ClaimKey(f.Context(), journal.Claim{Key: spec.Key, Request: spec.Request, Run: id, Owner: "alice"})
+		f.cluster.check(err)
+		if run := f.submit(spec); run.ID != id || f.verdict(run) != "ok" {
+			f.Errorf("got %+v, want a success of run %v", run, id)
+		}
+	})
+}
+
+func TestStart_aCrashAtAnyMomentBlocksNoKey(t *testing.T) {
+	t.Parallel()
+	for _, victim := range []string{"gateway", "node"} {
+		for after := time.Duration(0); after < 60*time.Millisecond; after += 9 * time.Millisecond {
+			inFarm(t, manager.Limits{}, func(f *farm) {
+				a, b := f.add("a"), f.add("b")
+				gateway, spec := f.cluster.Node("gateway"), keyed(jobSpec(0))
+				first, second := f.actorOn(gateway, a), f.actorOn(f.Node, b)
+				time.Sleep(3 * time.Second)
+				for _, way := range [][2]*cluster.Node{{gateway, a.node}, {a.node, nil}, {nil, a.node}} {
+					f.cluster.Fault(way[0], way[1], transport.Fault{Delay: 10 * time.Millisecond})
+				}
+				var wg sync.WaitGroup
+				defer wg.Wait()
+				wg.Go(func() {
+					_, _ = runs.Client{Node: gateway}.Start(gateway.As(f.Context(), "alice", identity.New()), first, spec)
+				})
+				time.Sleep(after)
+				f.cluster.Kill(map[string]*cluster.Node{"gateway": gateway, "node": a.node}[victim])
+				time.Sleep(time.Second)
+				run, err := f.Start(f.as("alice"), second, spec)
+				f.cluster.check(err)
+				time.Sleep(90 * time.Second)
+				run, err = f.Find(f.Context(), run.ID.String())
+				if err != nil || !run.IsOver() || len(f.started()) > 1 {
+					f.Errorf("the %s crashes after %v: the run is %q, %v, and has begun %d times", victim, after, run.Verdict(), err, len(f.started()))
+				}
+			})
+		}
+	}
+}
+
+func TestRepeated_listsTheRunOfASilentNodeAsUnknown(t *testing.T) {
+	t.Parallel()
+	inFarm(t, manager.Limits{}, func(f *farm) {
+		a, spec := f.add("a"), keyed(jobSpec(longJob))
+		f.onBegin = func() { f.cluster.Isolate(a.node) }
+		first, err := f.Start(f.as("alice"), f.actorOn(f.Node, a), spec)
+		f.cluster.check(err)
+		run, ok, err := f.Repeated(f.as("alice"), "farm", spec)
+		if !ok || run.ID != first.ID || run.State != journal.RunUnknown {
+			f.Errorf("got %+v, %v, want run %v as unknown", run, err, first.ID)
+		}
+		f.cluster.Heal()
+		time.Sleep(time.Minute)
+		if run, err = f.Find(f.Context(), run.ID.String()); err != nil || runs.IsInDoubt(&run) || run.Begun.IsZero() {
+			f.Errorf("when the node is back, the run is %+v, %v", run, err)
+		}
+	})
+}
+
+func TestStart_anIDBeginsOnOneNode(t *testing.T) {
+	t.Parallel()
+	inFarm(t, manager.Limits{}, func(f *farm) {
+		ctx := f.as("alice")
+		var wg sync.WaitGroup
+		for _, m := range []*machine{f.add("a"), f.add("b")} {
+			p := f.actorOn(f.Node, m)
+			wg.Go(func() {
+				if _, err := f.Start(ctx, p, keyed(jobSpec(0))); err != nil {
+					f.Error(err)
+				}
+			})
+		}
+		wg.Wait()
+		f.hasRun(1, true)
+	})
+}
+
+func TestStart_aRepeatFindsWorkThatHasFailedBeforeItsBegin(t *testing.T) {
+	t.Parallel()
+	inFarm(t, manager.Limits{}, func(f *farm) {
+		fail := func(context.Context, *counter, int) (int, error) { return 0, errors.New("half done") }
+		_, err := f.add("a").node.Spawn(f.Context(), "shaky", cluster.Task[int, cluster.None, int, int, int]("job").Serve(fail))
+		f.cluster.check(err)
+		p, err := f.Node.Find(f.Context(), "shaky")
+		f.cluster.check(err)
+		_, first := f.Start(f.as("alice"), p, keyed(jobSpec(0)))
+		if run, err := f.Start(f.as("alice"), p, keyed(jobSpec(0))); first == nil || err != nil || run.State != journal.RunFailed {
+			f.Errorf("after %v, the repeat gets %q, %v", first, run.Verdict(), err)
+		}
+	})
+}
