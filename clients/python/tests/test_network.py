@@ -252,3 +252,26 @@ def test_a_proxy_that_refuses(connect, script, monkeypatch):
     monkeypatch.setenv("HTTPS_PROXY", "ftp://me:secret@127.0.0.1")
     with pytest.raises(ValueError, match=r"not ftp://127\.0\.0\.1$"):
         connect("https://gateway.test")
+
+
+QUEUED = 202, "application/json", '{"id": "abcdef", "state": "queued"}'
+NO_IDS = refusal(422, "invalid", begun=False, errors=[{"location": "query.run"}])
+
+
+def test_a_start_in_doubt_is_repeated_with_its_id(connect, script):
+    url, paths = script(None, refusal(502, "link-lost"), QUEUED)
+    connect(url).start("a/b", queue=True)
+    assert paths == [paths[0]] * 3
+    url, paths = script(None, NO_IDS, QUEUED)
+    with pytest.raises(tandem.ConnectionLost, match="run_id=") as caught:
+        connect(url).start("a/b", queue=True)
+    assert paths == [f"/prefix/v1/actors/a/b?run={caught.value.id}"] * 2
+
+
+def test_a_start_at_an_earlier_gateway_is_not_repeated(connect, script):
+    url, paths = script(NO_IDS, None, NO_IDS, QUEUED)
+    with pytest.raises(tandem.ConnectionLost):
+        connect(url).start("a/b", queue=True)
+    assert paths[1:] == ["/prefix/v1/actors/a/b"]
+    with pytest.raises(tandem.BadRequest, match="earlier release"):
+        connect(url).start("a/b", run_id=tandem.new_run_id())

@@ -54,7 +54,7 @@ def test_an_earlier_gateway_starts_nothing(connect, serve):  # noqa: F811
         connect(url).start_exec(("a", "b"), priority=2, group="a b", replace=True, at_once=3)
     assert (caught.value.code, caught.value.begun) == ("old-gateway", False)
     head = heads.get()
-    assert head[0] == "POST /v1/exec/a?endpoint=b&ordered=true HTTP/1.1"
+    assert head[0].startswith("POST /v1/exec/a?endpoint=b&ordered=true&run=")
     assert {"Queue: true", "Priority: 2", "Group: a%20b", "Replace: true", "At-Once: 3"} <= {h[9:] for h in head}
 
 

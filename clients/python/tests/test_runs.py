@@ -119,3 +119,11 @@ def test_a_batch_is_paused_limited_and_repeated(client, tmp_path):
     assert client.runs(batch=batch, limit=1)[0].repeats == second.id
     with pytest.raises(tandem.NotFound):
         client.get_batch("no such label")
+
+
+@pytest.mark.parametrize("queue", [False, True])
+def test_an_id_starts_one_run(client, queue):
+    run_id = tandem.new_run_id()
+    assert [client.start("test/echo", 1, queue=queue, run_id=run_id).id for _ in range(2)] == [run_id] * 2
+    with pytest.raises(tandem.BadRequest, match="another request"):
+        client.start("test/echo", 2, queue=queue, run_id=run_id)

@@ -114,6 +114,8 @@ export class Unavailable extends TandemError {
 /** A connection was lost, to the gateway or behind it. The work may have run in part or in full. */
 export class ConnectionLost extends TandemError {
   override name = "ConnectionLost";
+  /** If this is set, the start of a run can be repeated with it as the option `runId`. */
+  declare runId?: string;
 }
 
 /** How a program has ended. */
@@ -195,6 +197,10 @@ export function errorOf(problem: Problem): TandemError {
   if (problem.errors?.some((each) => each.location === "query.ordered")) {
     const detail = "the gateway is of an earlier release, which knows no priorities, groups and limits of batches";
     return new BadRequest({ status, code: "old-gateway", detail, hint: "upgrade the gateway", begun: false });
+  }
+  if (problem.errors?.some((each) => each.location === "query.run")) {
+    const detail = "the gateway is of an earlier release, which chooses the id of each run itself";
+    return new BadRequest({ status, code: "run-id", detail, hint: "upgrade the gateway, or pass a key", begun: false });
   }
   if (code === "key-running" || (isRefusal && [429, 502, 503].includes(status))) return new Unavailable(problem);
   if (code === "key-in-doubt" || [502, 503, 504].includes(status)) return new ConnectionLost(problem);

@@ -53,8 +53,8 @@ export class Gateway {
     return within(limits, expired, (signal) => this.#route.connections.take(count, signal));
   }
 
-  /** Sends a request and returns its answer. It repeats what has not begun, and every GET and DELETE. */
-  async json<T>(request: Request): Promise<T> {
+  /** Sends a request and returns its answer. It repeats what has not begun, every GET and DELETE, and what is safe. */
+  async json<T>(request: Request, isSafe?: (error: unknown) => boolean): Promise<T> {
     const pause = this.retries(request.signal, request.deadline);
     for (;;) {
       const line = new Line(request, this.#route);
@@ -63,7 +63,7 @@ export class Gateway {
         return this.#parse(await line.wait(response.text()), response) as T;
       } catch (error) {
         line.close();
-        await pause(error, request.method !== "POST");
+        await pause(error, request.method !== "POST" || isSafe?.(error));
       } finally {
         line.close();
       }

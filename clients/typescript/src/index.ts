@@ -14,6 +14,7 @@ export type { ClientOptions } from "./route.js";
 export type {
   ActorID, AttachOptions, Run, RunError, RunFilter, RunID, RunList, RunState, StartOptions, WaitOptions,
 } from "./runs.js";
+export { newRunId } from "./start.js";
 export type { Sink, Source } from "./streams.js";
 export type { Entry } from "./tar.js";
 export type { InstanceOptions, Target, WorkOptions } from "./work.js";

@@ -6,6 +6,7 @@ import type { Gateway, Request } from "./gateway.js";
 import { type CancelOptions, Job } from "./job.js";
 import { pageLeft, pageShown } from "./page.js";
 import type { Parent } from "./parent.js";
+import { sendStart } from "./start.js";
 import { duration, onAbort, sleep, within } from "./waiting.js";
 import { sendCancel } from "./work.js";
 
@@ -106,6 +107,8 @@ export interface StartOptions {
   batch?: string;
   /** A repeated start with this key gets the first run. */
   key?: string;
+  /** The id of the run, from `newRunId`. With it, `key` or `queue`, the client repeats a start whose answer is lost. */
+  runId?: string;
   /** For how many milliseconds the run goes on while nobody is attached. By default until it is done. */
   unattended?: number;
   /** After how many milliseconds the run is canceled. By default 24 hours. Without queue, it also limits the start. */
@@ -168,9 +171,9 @@ function orderHeaders({ priority = 0, group, replace, atOnce = 0 }: StartOptions
 /** Sends a request that queues a run, and makes sure that the run has the order that options ask for. */
 async function enqueue(gateway: Gateway, request: Request, options: StartOptions): Promise<Run> {
   const order = orderHeaders(options);
-  if (Object.keys(order).length === 0) return gateway.json(request);
+  if (Object.keys(order).length === 0) return sendStart(gateway, request, options.runId);
   const query = { ...request.query, ordered: true }; // A gateway of an earlier release refuses it, unlike the headers.
-  const run = await gateway.json<Run>({ ...request, query, headers: { ...request.headers, ...order } });
+  const run = await sendStart<Run>(gateway, { ...request, query, headers: { ...request.headers, ...order } }, options.runId);
   if ((run.priority ?? 0) === (options.priority ?? 0) && run.group === options.group) return run;
   const detail = "the gateway has ignored the priority or the group";
   await cancel(gateway, run.id, { reason: detail });
@@ -178,7 +181,7 @@ async function enqueue(gateway: Gateway, request: Request, options: StartOptions
   throw new TandemError({ code: "old-gateway", detail: `run ${run.id} was canceled, because ${detail}`, hint });
 }
 
-export function start(gateway: Gateway, request: Request, parent: Parent, options: StartOptions): Promise<Run> {
+export async function start(gateway: Gateway, request: Request, parent: Parent, options: StartOptions): Promise<Run> {
   const { label, batch, key, unattended, timeout, signal, priority, group, atOnce } = options;
   const queue = options.queue || options.replace || [priority, group, atOnce].some((given) => given !== undefined);
   const headers = {
@@ -197,7 +200,8 @@ export function start(gateway: Gateway, request: Request, parent: Parent, option
   if (queue) return enqueue(gateway, { ...request, headers, signal }, options);
   const countsFrom = performance.now(); // Each attempt has the whole timeout, because the run needs that.
   const limits = { signal, silence: Infinity, countsFrom, deadline: countsFrom + (timeout ?? Infinity) };
-  return patiently(gateway, { ...request, headers, ...limits });
+  const free = await gateway.reserve(1, limits);
+  return sendStart<Run>(gateway, { ...request, headers, ...limits }, options.runId).finally(free);
 }
 
 export function list(gateway: Gateway, { state, since, until, signal, ...rest }: RunFilter): Promise<RunList> {

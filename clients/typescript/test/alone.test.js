@@ -17,6 +17,26 @@ const { FrameParser } = await internal("frames.js");
 const { pack } = await internal("tar.js");
 const { matches } = await internal("programs.js");
 
+describe("a start in doubt", () => {
+  const lost = (response) => response.destroy();
+  const queued = (response) => response.writeHead(202, { "Content-Type": "application/json" }).end("{}");
+  const noIDs = problem({ status: 422, code: "invalid", errors: [{ location: "query.run" }] });
+
+  test("is repeated with its id", async (t) => {
+    const { client, requests } = await serving(t, [lost, noIDs, problem({ status: 502, code: "link-lost" }), queued]);
+    const { runId } = await client.start("a/b", 1, { queue: true }).catch((error) => error);
+    assert.match(runId, /^\w{8}-\w{4}-7\w{3}-[89ab]\w{3}-\w{12}$/);
+    await client.start("a/b", 1, { queue: true, runId });
+    assert.deepEqual(requests.map(({ url }) => url), Array(4).fill(`/base/v1/actors/a/b?run=${runId}`));
+  });
+
+  test("is not repeated at an earlier gateway", async (t) => {
+    const { client, requests } = await serving(t, [noIDs, lost, queued]);
+    await assert.rejects(client.start("a/b", 1, { queue: true }), { name: "ConnectionLost" });
+    assert.equal(requests[1].url, "/base/v1/actors/a/b");
+  });
+});
+
 describe("priorities and groups", () => {
   test("an earlier gateway starts nothing", async (t) => {
     const errors = [{ location: "query.ordered", message: "unknown query parameter" }];
@@ -24,7 +44,7 @@ describe("priorities and groups", () => {
     const options = { priority: 2, group: "a b", replace: true, atOnce: 3 };
     await assert.rejects(client.start("a/b", 1, options), { name: "BadRequest", code: "old-gateway", begun: false });
     const [{ url, headers }] = requests;
-    assert.equal(url, "/base/v1/actors/a/b?ordered=true");
+    assert.equal(url.split("&run=")[0], "/base/v1/actors/a/b?ordered=true");
     const sent = ["queue", "priority", "group", "replace", "at-once"].map((name) => headers[`x-tandem-${name}`]);
     assert.deepEqual(sent, ["true", "2", "a%20b", "true", "3"]);
   });

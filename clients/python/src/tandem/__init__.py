@@ -60,6 +60,7 @@ if TYPE_CHECKING:
     from ._local import Cluster as Cluster
     from ._local import local as local
     from ._map import AsyncResults
+    from ._start import new_run_id
     from ._submit import AsyncCall
 else:
     # Only the modules of apps need pydantic. Any other name is in the first module of the client that has it.
@@ -67,7 +68,7 @@ else:
     _OF_APPS.update(current_job="._handler", cancel_entity="._handle")
     _OF_APPS.update(dict.fromkeys(("Entity", "EntityInfo", "current_entity", "method"), "._entity"))
     _OF_APPS.update(dict.fromkeys(("Function", "FunctionRun", "StreamFunction", "Values"), "._function"))
-    _OF_CLIENT = "._errors", "._data", "._job", "._map", "._submit", "._client", "._blocking"
+    _OF_CLIENT = "._errors", "._data", "._job", "._map", "._submit", "._start", "._client", "._blocking"
 
     if not _os.path.exists(_os.path.join(__path__[0], "worker.py")):  # In a checkout, it is beside Go's package worker.
         __path__.append(_os.path.normpath(_os.path.join(__path__[0], "../../../../worker")))
@@ -104,6 +105,7 @@ __all__ = [
     "Batch",
     "Retried",
     "entity",
+    "new_run_id",
     "Error",
     "BadRequest",
     "BadValue",

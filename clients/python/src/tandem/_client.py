@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import copy
+import math
 import time
 import uuid
 from collections.abc import AsyncIterable, Callable, Iterable, Mapping
@@ -23,6 +24,7 @@ from ._map import AsyncResults
 from ._order import Order
 from ._program import Program, ProgramJob
 from ._route import Verify
+from ._start import StartRetry
 from ._submit import AsyncCall, Submitter
 from ._wire import Argument, Request, Seconds, Target
 
@@ -308,6 +310,7 @@ class AsyncClient:
         label: str | None = None,
         batch: str | uuid.UUID | None = None,
         key: str | None = None,
+        run_id: str | uuid.UUID | None = None,
         unattended: Seconds | None = None,
         timeout: Seconds | None = None,
         on_behalf_of: str | None = None,
@@ -318,13 +321,14 @@ class AsyncClient:
         With replace, the run cancels the older ones of its group, and begins when their processes are gone.
         batch is a UUID of your choice, by which runs are listed and canceled together.
         at_once is how many runs of that batch may work at once. It implies queue, as do priority and group.
-        A repeated start with the same key returns the first one's run.
+        A repeated start with the same key, or the same run_id from new_run_id, returns the first one's run.
+        With either, or with queue, the client itself repeats a start whose answer is lost.
         The run is canceled when nobody has been attached for unattended seconds, or after timeout seconds.
         Without queue, timeout also limits the start itself, with its wait for a worker.
         """
         request = _wire.run_request(target, await read_argument(self._gateway.io, arg))
         order = Order(priority, group, replace, at_once)
-        return await self._start(request, queue, order, label, batch, key, unattended, timeout, on_behalf_of)
+        return await self._start(request, queue, order, label, batch, key, run_id, unattended, timeout, on_behalf_of)
 
     async def start_exec(
         self,
@@ -342,6 +346,7 @@ class AsyncClient:
         label: str | None = None,
         batch: str | uuid.UUID | None = None,
         key: str | None = None,
+        run_id: str | uuid.UUID | None = None,
         unattended: Seconds | None = None,
         timeout: Seconds | None = None,
         on_behalf_of: str | None = None,
@@ -349,7 +354,7 @@ class AsyncClient:
         """Is like start, for the program of a pool. Its standard input is empty."""
         request = _wire.program_request(pool, args, env, dir=dir, merge=merge)
         order = Order(priority, group, replace, at_once)
-        return await self._start(request, queue, order, label, batch, key, unattended, timeout, on_behalf_of)
+        return await self._start(request, queue, order, label, batch, key, run_id, unattended, timeout, on_behalf_of)
 
     async def _start(
         self,
@@ -359,6 +364,7 @@ class AsyncClient:
         label: str | None,
         batch: str | uuid.UUID | None,
         key: str | None,
+        run_id: str | uuid.UUID | None,
         unattended: Seconds | None,
         timeout: Seconds | None,
         on_behalf_of: str | None,
@@ -370,14 +376,16 @@ class AsyncClient:
         parent = _trace.join(_parent.find_parent(self._program_job), gateway.headers)
         request.headers.update(parent.headers(is_run=True))
         seconds = _wire.seconds(timeout)
+        deadline = math.inf if queue else time.monotonic() + seconds
+        retry = StartRetry(gateway, request, run_id, deadline)
         if queue:  # Its time begins with its work, and may be too short for a request.
-            run = parse_run(await gateway.ask(request, probes=True, attempt=seconds + _job.LATE))
+            run = parse_run(await gateway.ask(request, probes=True, attempt=seconds + _job.LATE, retry=retry))
             if error := order.error_for(run):
                 await cancel(gateway, "runs", run.id, error.args[0], False)
                 raise error
             return run
         request.on_time = time.monotonic() + MAX_LAG  # Each attempt has the whole timeout, because the run needs that.
-        return parse_run(await gateway.ask(request, probes=True, deadline=time.monotonic() + seconds, late=_job.LATE))
+        return parse_run(await gateway.ask(request, probes=True, deadline=deadline, late=_job.LATE, retry=retry))
 
     async def runs(
         self,

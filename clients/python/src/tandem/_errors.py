@@ -190,6 +190,9 @@ def from_problem(problem: dict[str, Any], id: str = "", instance: str = "") -> E
     elif any(e.get("location") == "query.ordered" for e in get("errors") or ()):
         message = "the gateway is of an earlier release, which knows no priorities, groups and limits of batches"
         kind, code, begun, more = BadRequest, "old-gateway", False, {"hint": "upgrade the gateway"}
+    elif any(e.get("location") == "query.run" for e in get("errors") or ()):
+        message = "the gateway is of an earlier release, which chooses the id of each run itself"
+        kind, code, begun, more = BadRequest, "run-id", False, {"hint": "upgrade the gateway, or pass a key"}
     elif code in _BY_CODE:
         kind = _BY_CODE[code]
     elif status in (429, 502, 503, 504):

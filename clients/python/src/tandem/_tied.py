@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import copy
 import math
 from typing import Any
 
@@ -10,9 +11,10 @@ from ._attach import Attachment
 from ._data import parse_run
 from ._errors import ConnectionLost, Error, Unavailable
 from ._files import Source
-from ._gateway import Exchange, Gateway, Retry
+from ._gateway import Exchange, Gateway
 from ._order import Order
 from ._parent import NO_PARENT, Parent
+from ._start import StartRetry
 from ._wire import Frame, Request
 
 UNATTENDED = 60.0  # How long the run outlasts a client that dies. That is enough to attach again.
@@ -45,7 +47,8 @@ class TiedRun(Attachment):
 
     async def _queue(self, request: Request) -> dict[str, Any]:
         """Is like Gateway.ask. If it is interrupted, the exchange stays open, so that the job can learn its id."""
-        retry = Retry(self._gateway)
+        request = copy.copy(request)
+        retry = StartRetry(self._gateway, request)
         while True:
             if self._withdrawal:
                 raise self._canceled(None)
@@ -56,8 +59,9 @@ class TiedRun(Attachment):
                 self._exchange.close()
                 return answer
             except Error as error:
-                self._owns_work = error.begun
+                self._owns_work = error.begun or retry.is_in_doubt
                 delay = retry.delay(error)
+                self.id = retry.id if retry.is_in_doubt else self.id
             self._exchange.close()
             await self._io.sleep(delay)
 

@@ -1,0 +1,57 @@
+"""Gives a run its id, so that its start can be repeated."""
+
+from __future__ import annotations
+
+import math
+import os
+import time
+import uuid
+from urllib.parse import quote
+
+from ._errors import ConnectionLost, Error
+from ._gateway import Gateway, Retry
+from ._wire import Request
+
+_last_ticks = 0
+
+
+def new_run_id() -> str:
+    """Returns a value for the option run_id: a UUID of version 7. Gateways accept it for an hour."""
+    global _last_ticks
+    ticks = _last_ticks = max(time.time_ns() * 4096 // 1_000_000, _last_ticks + 1)  # The queue orders runs by id.
+    high = (ticks >> 12) << 16 | 0x7000 | ticks & 0xFFF
+    return str(uuid.UUID(int=high << 64 | 1 << 63 | int.from_bytes(os.urandom(8), "big") >> 2))
+
+
+class StartRetry(Retry):
+    """Adds an id to the request that starts a run, and then also repeats it while it is in doubt.
+
+    A run without a queue or a key gets only an id that the caller has chosen, because that needs the registrars.
+    """
+
+    is_in_doubt = False
+
+    def __init__(self, gateway: Gateway, request: Request, chosen: object = None, deadline: float = math.inf) -> None:
+        super().__init__(gateway, deadline)
+        self._request, self._path, self._is_chosen = request, request.path, chosen is not None
+        self.id = ""
+        if chosen == "":
+            raise ValueError("run_id is empty; pass None, or the result of tandem.new_run_id()")
+        if self._is_chosen or "X-Tandem-Queue" in request.headers or "Idempotency-Key" in request.headers:
+            self.id = str(chosen) if self._is_chosen else new_run_id()
+            request.path += ("&" if "?" in request.path else "?") + "run=" + quote(self.id, safe="")
+
+    def delay(self, error: Error, is_repeatable: bool = False) -> float:
+        if self.id and error.code == "run-id" and not self._is_chosen and not self.is_in_doubt:
+            self.id, self._request.path = "", self._path  # An earlier gateway, a wrong clock, or the token of a job.
+            return 0
+        is_lost = bool(self.id) and isinstance(error, ConnectionLost) and error.code != "key-in-doubt"
+        self.is_in_doubt = self.is_in_doubt or is_lost
+        try:
+            return super().delay(error, is_lost)
+        except Error:
+            if not self.is_in_doubt or (error.begun and not is_lost):
+                raise
+        how = "the same key" if "Idempotency-Key" in self._request.headers else f"run_id={self.id!r}"
+        hint = f"the run may exist; a start with {how} returns it, or starts it"
+        raise ConnectionLost(error.args[0], code=error.code, http_status=error.http_status, hint=hint, id=self.id)

@@ -1,0 +1,45 @@
+// Gives a run its id, so that its start can be repeated.
+
+import { ConnectionLost, TandemError } from "./errors.js";
+import type { Gateway, Request } from "./gateway.js";
+
+let lastTicks = 0n;
+
+/** Returns a value for the option `runId`: a UUID of version 7. Gateways accept it for an hour. */
+export function newRunId(): string {
+  const now = BigInt(Date.now()) << 12n;
+  lastTicks = now > lastTicks ? now : lastTicks + 1n; // The queue orders runs by id.
+  const [random = 0n] = crypto.getRandomValues(new BigUint64Array(1));
+  const digits = lastTicks.toString(16).padStart(15, "0") + ((random >> 2n) | (1n << 63n)).toString(16);
+  return digits.replace(/(.{8})(.{4})(.{3})(.{4})/, "$1-$2-7$3-$4-");
+}
+
+/**
+ * Sends the request that starts a run. If the run has an id, it also repeats the request while that is in doubt.
+ * A run without a queue or a key gets only an id that the caller has chosen, because that needs the registrars.
+ */
+export async function sendStart<T>(gateway: Gateway, request: Request, chosen: string | undefined): Promise<T> {
+  if (chosen === "") throw new TypeError("runId is empty; leave it out, or pass the result of newRunId()");
+  const hasKey = !!request.headers?.["Idempotency-Key"];
+  if (!chosen && !hasKey && !request.headers?.["X-Tandem-Queue"]) return gateway.json(request);
+  const run = chosen ?? newRunId();
+  const doubts: ConnectionLost[] = [];
+  const isSafe = (error: unknown): boolean => {
+    if (!(error instanceof ConnectionLost) || error.code === "key-in-doubt") return false;
+    doubts.push(error);
+    return true;
+  };
+  try {
+    return await gateway.json({ ...request, query: { ...request.query, run } }, isSafe);
+  } catch (error) {
+    if (!(error instanceof TandemError)) throw error;
+    const doubt = doubts.at(-1);
+    if (!doubt && !chosen && error.code === "run-id") return gateway.json(request); // An earlier gateway, or a wrong clock.
+    if (!doubt || (error.begun && error !== doubt)) throw error;
+    const how = hasKey ? "the same key" : `runId: "${run}"`;
+    const hint = doubt.status === 0 && doubt.hint ? doubt.hint : `a start with ${how} returns the run, or starts it`;
+    const lost = new ConnectionLost({ code: doubt.code, status: doubt.status, detail: doubt.message, hint }, { cause: error });
+    lost.runId = run;
+    throw lost;
+  }
+}
