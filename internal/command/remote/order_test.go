@@ -2,6 +2,7 @@ package remote
 
 import (
 	"bytes"
+	"context"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -56,11 +57,21 @@ func TestExec_saysWhyAGatewayHasNotQueuedTheRun(t *testing.T) {
 		t.Cleanup(gw.Close)
 		var out bytes.Buffer
 		j := Job{Actor: "a", Queue: true, Detach: true, Unattended: runs.Forever, Priority: 3, Group: "a b", Replace: true, Stdout: &out, Stderr: &out}
-		result, err := Exec(t.Context(), Through(gw), j)
+		ctx, giveUp := context.WithCancel(t.Context())
+		t.Cleanup(giveUp)
+		var sent identity.UUID
+		j.OnQueue = func(id identity.UUID) error {
+			if id == sent { // It repeats a start in doubt.
+				giveUp()
+			}
+			sent = id
+			return nil
+		}
+		result, err := Exec(ctx, Through(gw), j)
 		if err == nil || !strings.Contains(err.Error(), tt.text) || cli.CodeOf(err) != tt.code || result.Refusal != tt.refusal || isCanceled.Load() != tt.isCanceled {
 			t.Errorf("%+v: %+v, %v, canceled: %t", tt, result, err, isCanceled.Load())
 		}
-		if mayExist := tt.refusal == NotRefused; (result.ID == id) != mayExist {
+		if mayExist := tt.refusal == NotRefused; (result.ID == sent && sent != identity.UUID{}) != mayExist {
 			t.Errorf("%+v: the id is %v", tt, result.ID)
 		}
 	}
