@@ -76,7 +76,7 @@ func TestStops_coverEveryEntrance(t *testing.T) {
 		"node logs", "node ps", "node run", "node runs", "node top", "node version", "node wait", "node worker",
 		// These only change queued runs, or queue runs again that outlast their request.
 		"node batch", "node queue", "POST /v1/queue/release", "POST /v1/batches/{id}/retry",
-		"POST /v1/batches/{id}/pause", "POST /v1/batches/{id}/resume", "POST /v1/batches/{id}/limit",
+		"POST /v1/batches/{id}/pause", "POST /v1/batches/{id}/resume", "POST /v1/batches/{id}/limit", "POST /v1/batches/{id}/size",
 	}
 	for _, d := range entryPoints {
 		known = append(known, d.route)

@@ -70,6 +70,7 @@ var routeAccess = map[string]access{
 	"POST /v1/batches/{id}/pause":       {"cancel call", "cancel"},
 	"POST /v1/batches/{id}/resume":      {"cancel call", "cancel"},
 	"POST /v1/batches/{id}/limit":       {"cancel call", "cancel"},
+	"POST /v1/batches/{id}/size":        {"call", "call"},
 	"POST /v1/batches/{id}/retry":       {"call", ""},
 	"POST /v1/queue/release":            {"", ""},
 	"GET /v1/contexts":                  {"observe call", "observe"},

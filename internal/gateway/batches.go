@@ -14,10 +14,12 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/identity"
 	tokens "github.com/tandem-actors/tandem/internal/base/keys"
 	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/batches"
+	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 )
 
@@ -93,6 +95,9 @@ func (g *Gateway) registerBatches(routes huma.API) {
 		func(ctx context.Context, in *limitBatchInput) (*output[BatchState], error) {
 			return g.changeBatch(ctx, &in.BatchRef, batches.Change{AtOnce: &in.AtOnce})
 		})
+	huma.Register(routes, describe("size-batch", http.MethodPost, "/{id}/size", "Say how many jobs a batch will have",
+		"Send this before the first run. The batch is not ok until the client's owner has that many runs in it, without repeated ones. "+
+			"A later size replaces this one. Send it again if 15 seconds may pass without a new run. This needs the scope call."), g.sizeBatch)
 
 	retry := describe("retry-batch", http.MethodPost, "/{id}/retry", "Queue the failed runs of a batch again",
 		"Each new run has the batch and the owner of the old one, and names it in repeats. The request can be repeated, also at the same time, and queues no job twice. "+
@@ -201,6 +206,38 @@ func (g *Gateway) changeBatch(ctx context.Context, in *BatchRef, change batches.
 	}
 	b, err := batches.ClientOf(n).Change(ctx, s, change)
 	return &output[BatchState]{BatchState{apiVersion, b, web.Links(ctx).Batch(b.ID)}}, explainBatch(err)
+}
+
+// A SizedBatch confirms the size of a batch.
+type SizedBatch struct {
+	API  string `json:"api" enum:"v1"`
+	Size int    `json:"size"`
+}
+
+type sizeBatchInput struct {
+	ID      string `path:"id" maxLength:"36" doc:"The whole id of the batch."`
+	Size    int    `query:"size" required:"true" minimum:"0" maximum:"1000000000" doc:"The number of jobs. Zero removes the size."`
+	Stopped bool   `query:"stopped" doc:"The client adds no more runs, so nobody need wait for missing ones."`
+	Claim
+}
+
+func (g *Gateway) sizeBatch(ctx context.Context, in *sizeBatchInput) (*output[SizedBatch], error) {
+	if refusal := web.Require(ctx, tokens.Call); refusal != nil {
+		return nil, refusal
+	}
+	size := queue.Size{Owner: job.Owner(web.Caller(ctx)), Jobs: in.Size, Stopped: in.Stopped}
+	if size.Batch.UnmarshalText([]byte(in.ID)) != nil || size.Batch == (identity.UUID{}) {
+		return nil, web.Problemf(http.StatusBadRequest, "invalid", "%q is not the whole id of a batch", in.ID).WithHint("give the UUID that its runs have in X-Tandem-Batch")
+	}
+	n, err := g.ready()
+	if err != nil {
+		return nil, err
+	}
+	_, err = queue.ClientOf(n.Journal()).Ask(ctx, queue.Request{Size: &size})
+	if errors.Is(err, queue.ErrUnsupported) {
+		return nil, web.Problemf(http.StatusNotImplemented, CodeOldRegistrars, "the size of a batch cannot be stored: %v", queue.ErrUnsupported)
+	}
+	return &output[SizedBatch]{SizedBatch{apiVersion, in.Size}}, explainBatch(err)
 }
 
 type cancelBatchInput struct {

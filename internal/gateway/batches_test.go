@@ -22,12 +22,13 @@ func (w *world) tryBatchRoute(route string, all []visitor, may access) {
 	if path += "?by=alice"; strings.Contains(path, "/limit") {
 		path += "&at_once=1"
 	}
+	path = strings.Replace(path, "/size?by=alice", "/size?size=2", 1)
 	for _, v := range all {
 		if !may.allows(v) {
 			w.expect(map[bool]int{false: 403, true: 401}[v.scope == "unknown"], "", method+" "+path, "", v.headers()...)
 		}
 	}
-	if b := w.batch(batch, alice.headers()...); b.Counts.Open() != 1 || b.Paused || b.AtOnce != 0 {
+	if b := w.batch(batch, alice.headers()...); b.Counts.Open() != 1 || b.Paused || b.AtOnce != 0 || b.Size != 0 {
 		w.Errorf("after %s was refused, the batch is %+v", route, b)
 	}
 	for _, v := range all {
@@ -116,4 +117,24 @@ func TestBatches_aCancelByLabelReachesOnlyWhatIsMeant(t *testing.T) {
 	w.awaitCounts(first.String(), "1 running, 1 canceled", as("admin"))
 	w.expect(200, `"canceled":1`, "DELETE /v1/batches/loose", "", as("admin"))
 	w.awaitCounts("loose", "1 running", as("bob"))
+}
+
+func TestBatches_haveASizeForEachOwner(t *testing.T) {
+	t.Parallel()
+	w := newRegistered(t, Config{Tokens: people(t)})
+	id := identity.New()
+	size := "POST /v1/batches/" + id.String() + "/size?size="
+	w.detach("double", "1", inBatch(id, "x", "alice")...)
+	w.awaitCounts(id.String(), "1 ok", as("alice"))
+	w.expect(200, "", size+"3&stopped=true", "", as("alice"))
+	w.expect(200, "", size+"1", "", as("bob"))
+	if b := w.batch("x", as("alice")); b.Size != 3 || b.Missing != 2 || !b.Over || b.State != journal.RunUnknown {
+		t.Errorf("with one of three runs: %+v", b)
+	}
+	w.expect(200, "", size+"1", "", as("alice"))
+	if b := w.batch("x", as("alice")); b.Missing != 0 || b.State != journal.RunOK {
+		t.Errorf("with a lower size: %+v", b)
+	}
+	w.expect(422, "", size+"-1", "", as("alice"))
+	w.expect(400, "whole id", "POST /v1/batches/x/size?size=1", "", as("alice"))
 }

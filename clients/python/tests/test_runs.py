@@ -97,6 +97,14 @@ def test_lists_have_pages(client, monkeypatch):
     assert len(client.runs(batch=batch, limit=3)) == 3
 
 
+def test_a_batch_is_not_ok_before_it_has_its_size(client):
+    batch = uuid.uuid4()
+    client.set_batch_size(batch, 2)
+    for want in [("unknown", 1), ("ok", 0)]:
+        client.wait(client.start("test/echo", 1, queue=True, batch=batch))
+        eventually(lambda want=want: ((b := client.get_batch(batch)).state, b.missing) == want)
+
+
 def test_a_batch_is_paused_limited_and_repeated(client, tmp_path):
     batch, label = uuid.uuid4(), f"a/é {uuid.uuid4()}"
     options = {"batch": batch, "label": label, "at_once": 1}

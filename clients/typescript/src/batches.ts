@@ -29,6 +29,12 @@ export interface Batch extends Selection {
   counts: Record<RunState, number>;
   /** Failed runs that a later run repeats. No other number includes them. */
   repeated: number;
+  /** How many jobs its client has announced. */
+  size?: number;
+  /** How many of these have no run. The state is not ok while there are any. */
+  missing?: number;
+  /** Whether its client still seems to add the missing runs. */
+  adding?: boolean;
   since: string;
   ended?: string;
   paused: boolean;
@@ -91,6 +97,10 @@ export function change(
   atOnce?: number,
 ): Promise<Batch> {
   return gateway.json({ method: "POST", path: [...pathOf(batch), action], query: { by, at_once: atOnce }, signal });
+}
+
+export async function setSize(gateway: Gateway, batch: string, size: number, signal?: AbortSignal): Promise<void> {
+  await gateway.json({ method: "POST", path: [...pathOf(batch), "size"], query: { size }, signal });
 }
 
 export function retry(gateway: Gateway, batch: string, options: RetryOptions): Promise<Retried> {

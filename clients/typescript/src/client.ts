@@ -237,6 +237,14 @@ export class Client {
     return batches.change(this.#gateway(), batch, "limit", options, atOnce);
   }
 
+  /**
+   * Says how many runs you will start in the batch with this UUID. Call it before the first one. The batch is not ok until
+   * it has that many. It waits for missing runs until 15 seconds after the last start, or after the last such call.
+   */
+  async setBatchSize(batch: string, size: number, options: { signal?: AbortSignal } = {}): Promise<void> {
+    return batches.setSize(this.#gateway(), batch, size, options.signal);
+  }
+
   /** Queues the failed runs of a batch again. A second call queues no job twice. The result says what it skipped. */
   async retryBatch(batch: string, options: batches.RetryOptions = {}): Promise<batches.Retried> {
     return batches.retry(this.#gateway(), batch, options);

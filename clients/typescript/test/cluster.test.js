@@ -306,6 +306,14 @@ describe("runs", () => {
     assert.equal((await client.wait(newer)).state, "ok");
   });
 
+  test("a batch says how many of its jobs have no run", async () => {
+    const batch = randomUUID();
+    await client.setBatchSize(batch, 3);
+    await client.startExec("sh", ["true"], { batch, queue: true });
+    const { size, missing } = await client.getBatch(batch);
+    assert.deepEqual([size, missing], [3, 2]);
+  });
+
   test("a batch is paused, limited and repeated", async () => {
     const options = { batch: randomUUID(), label: `a/é ${randomUUID()}`, atOnce: 1 };
     const { batch, label } = options;

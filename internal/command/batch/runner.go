@@ -103,6 +103,11 @@ func newRunner(p *plan, c remote.Cluster, files *results) *runner {
 func (r *runner) run(ctx context.Context) (cli.Code, error) {
 	begun := time.Now()
 	r.announce()
+	stopAdding, err := r.expect(ctx)
+	if err != nil {
+		return cli.OK, err
+	}
+	defer stopAdding()
 	stopping, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	r.cancel = cancel

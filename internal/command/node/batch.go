@@ -151,9 +151,16 @@ func printBatch(cmd console, out *cli.Output, b *batches.Batch, links func() web
 }
 
 func printDoubt(cmd console, b *batches.Batch) {
-	if b.Doubt != "" {
+	if b.Over && b.Missing > 0 {
+		printLack(cmd, b)
+	} else if b.Doubt != "" {
 		fmt.Fprint(cmd.ErrOrStderr(), cli.Text(b.Name()+" may differ: "+b.Doubt))
 	}
+}
+
+// printLack says that b lacks jobs, and how to queue them.
+func printLack(cmd console, b *batches.Batch) {
+	fmt.Fprintf(cmd.ErrOrStderr(), "%s is incomplete: %s\n  hint: %s\n", b.Name(), b.Lack(), cli.Named(remote.HintMissing))
 }
 
 func printBatches(cmd console, out *cli.Output, list batches.BatchList) error {
@@ -167,15 +174,17 @@ func printBatches(cmd console, out *cli.Output, list batches.BatchList) error {
 		fmt.Fprint(cmd.ErrOrStderr(), cli.Text("batches and runs may be missing: "+list.Doubt))
 		return nil
 	}
-	for i := range list.Batches {
-		printDoubt(cmd, &list.Batches[i])
+	for _, b := range list.Batches {
+		if !b.Over || b.Missing == 0 { // Otherwise its row says it.
+			printDoubt(cmd, &b)
+		}
 	}
 	return nil
 }
 
 // progressOf says in one line how far b is.
 func progressOf(b *batches.Batch) string {
-	return fmt.Sprintf("%d/%d done: %s", b.Done, b.Total, b.Counts.Text())
+	return fmt.Sprintf("%d/%d done: %s", b.Done, b.Total+b.Missing, b.Counts.Text())
 }
 
 // stateOf returns the state of b, with what keeps its runs from beginning.
@@ -189,6 +198,9 @@ func stateOf(b *batches.Batch) string {
 	}
 	if b.Held > 0 {
 		parts = append(parts, fmt.Sprintf("%d on hold", b.Held))
+	}
+	if b.Missing > 0 {
+		parts = append(parts, fmt.Sprintf("%d not queued", b.Missing))
 	}
 	return strings.Join(parts, ", ")
 }
@@ -228,7 +240,7 @@ func (l batchList) Table() cli.Table {
 	t := cli.Table{Header: []string{"ID", "ACTOR", "BY", "SINCE", "DONE", "RUNNING", "FAILED", "STATE", "LABEL", "ENDED", "BATCH"}, Wide: 2}
 	for _, b := range l.Batches {
 		t.Rows = append(t.Rows, []string{
-			journal.Short(b.ID), squeeze(b.Actor), squeeze(b.By), cli.Ago(time.Now(), b.Since), fmt.Sprintf("%d/%d", b.Done, b.Total),
+			journal.Short(b.ID), squeeze(b.Actor), squeeze(b.By), cli.Ago(time.Now(), b.Since), fmt.Sprintf("%d/%d", b.Done, b.Total+b.Missing),
 			strconv.Itoa(b.Counts.Running), strconv.Itoa(b.Counts.Failed()), stateOf(&b), squeeze(b.Label), cli.Moment(b.Ended), b.ID.String(),
 		})
 	}

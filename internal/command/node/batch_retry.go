@@ -61,6 +61,9 @@ The values of variables and the input of a run are never kept. Give the variable
 				return err
 			}
 			out.PrintLink(cmd.ErrOrStderr(), link)
+			if b, err := to.Describe(ctx, ref); err == nil && b.Missing > 0 && !b.Adding {
+				printLack(cmd, &b)
+			}
 			return reportSkipped(cmd, &result)
 		})
 	}

@@ -15,8 +15,12 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/spf13/cobra"
+
 	"github.com/tandem-actors/tandem/internal/command/cli"
+	"github.com/tandem-actors/tandem/internal/command/remote"
 	"github.com/tandem-actors/tandem/internal/job/batches"
+	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/registrar/daemon"
 	"github.com/tandem-actors/tandem/internal/testkit"
 )
@@ -137,6 +141,46 @@ func TestBatch_isFoundByItsLabelAndRepeated(t *testing.T) {
 		u.each("2 skipped", "-d --label decade --env KEY=1", script, "a", "b")
 		u.each("a 1b 2", "-k --env KEY=1", script, "a", "b")
 		u.expect(0, "released runs: 0", "queue release --batch "+id)
+	})
+}
+
+// stopAt leaves a batch as a command does that has stopped early in a list with so many lines.
+func (u *batchUser) stopAt(id string, lines int) {
+	u.Helper()
+	size := queue.Size{Jobs: lines, Stopped: true}
+	if err := size.Batch.UnmarshalText([]byte(id)); err != nil {
+		u.Fatal(err)
+	}
+	top, cmd := root(), &cobra.Command{Use: "size"}
+	c := addConnection(cmd)
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		return c.withCluster(cmd, "size", func(ctx context.Context, to remote.Cluster) error { return to.Batches().SetSize(ctx, size) })
+	}
+	top.AddCommand(cmd)
+	if code := cli.Run(u.Context(), top, strings.Fields("size "+u.way), io.Discard, u.Output()); code != cli.OK {
+		u.FailNow()
+	}
+}
+
+func TestBatch_isNoSuccessUntilEachLineHasARun(t *testing.T) {
+	slow(t)
+	inBothWays(t, func(u *batchUser) {
+		const flags = "-d --label part"
+		id := u.each("2 queued", flags, "true", "a", "b")
+		u.expect(0, `"size": 2`, "batch -o json "+id)
+		u.stopAt(id, 3)
+		const lack = "no run was queued for 1 of its 3 jobs"
+		u.expect(1, "2 ok.*"+lack+".*repeat the same", "wait part")
+		u.expect(0, "unknown, 1 not queued.*2/3 done", "batch "+id)
+		u.expect(0, lack, "explain -o json "+id)
+		u.expect(0, lack, "batch retry part")
+		u.each(id+".*1 skipped", flags, "true", "a")
+		u.expect(1, lack, "wait "+id)
+		u.each("no longer waits for 1 job", flags, "true", "a", "b")
+		u.expect(0, "2 runs: 2 ok", "wait "+id)
+		u.stopAt(id, 3)
+		u.each(id+".*2 queued", flags, "true", "a", "b", "c", "d")
+		u.expect(0, "4 runs: 4 ok", "wait "+id)
 	})
 }
 

@@ -36,6 +36,9 @@ failed run of a batch does not count if a later run of that batch repeats its jo
 history may have dropped runs of a batch, and the others have succeeded, the code is 5.
 For a single run that has failed, the command also prints the stack trace.
 
+The command also waits for lines that are still being queued. If their client has stopped,
+or has been silent for 15 seconds, it says how many are missing, and the code is 1.
+
 Ctrl-C and --timeout only end the wait. Waiting does not count as being attached. If the
 cluster cannot be reached meanwhile, the command tries again for five minutes. A run whose
 node does not answer has not ended: the command says so, and goes on waiting.`,
@@ -78,6 +81,7 @@ func wait(ctx context.Context, to remote.Cluster, refs []batches.Ref, w io.Write
 	total := 0
 	counts := new(batches.RunCounts)
 	link := ""
+	var lack error
 	for _, ref := range refs {
 		ended, err := waitFor(ctx, watcher, ref)
 		line.say("")
@@ -88,6 +92,7 @@ func wait(ctx context.Context, to remote.Cluster, refs []batches.Ref, w io.Write
 			return err
 		}
 		total += len(ended.Runs) + ended.OK
+		lack = cmp.Or(lack, ended.Lack)
 		counts.OK += ended.OK
 		for _, run := range ended.Runs {
 			*counts.Of(run.State)++
@@ -110,7 +115,7 @@ func wait(ctx context.Context, to remote.Cluster, refs []batches.Ref, w io.Write
 		fmt.Fprintf(w, "%d runs: %s\n", total, counts.Text())
 	}
 	fmt.Fprint(w, cli.LinkLine(link))
-	return cli.Silent(code)
+	return cmp.Or(lack, cli.Silent(code))
 }
 
 // waitFor waits for what has the id in ref, or else for the runs of that label.

@@ -48,7 +48,7 @@ func progressBar(b *batches.Batch, width int) string {
 		text = "paused, " + text
 	}
 	if room := min(maxBar, width-len(text)-len("[] ")); room >= minBar {
-		full := room * min(max(b.Done, 0), b.Total) / max(1, b.Total)
+		full := room * min(max(b.Done, 0), b.Total) / max(1, b.Total+b.Missing)
 		text = "[" + strings.Repeat("#", full) + strings.Repeat("-", room-full) + "] " + text
 	}
 	return text[:max(0, min(len(text), width))]

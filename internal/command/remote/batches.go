@@ -11,6 +11,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/gateway/client"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/batches"
+	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 )
 
@@ -22,6 +23,8 @@ type Batches interface {
 	Cancel(ctx context.Context, ref batches.Ref, reason string, kill bool) (batches.Selection, int, error)
 	Retry(ctx context.Context, ref batches.Ref, r batches.Retry) (batches.Retried, error)
 	Release(ctx context.Context, r batches.Release) (int, error)
+	// SetSize fills in the owner. It does nothing if the gateway or the registrars are too old to keep a size.
+	SetSize(ctx context.Context, size queue.Size) error
 }
 
 const (
@@ -93,6 +96,15 @@ func (c joinedBatches) Release(ctx context.Context, r batches.Release) (int, err
 	return n, ExplainBatch(err)
 }
 
+func (c joinedBatches) SetSize(ctx context.Context, size queue.Size) error {
+	size.Owner = c.me
+	_, err := c.client.Queue.Ask(ctx, queue.Request{Size: &size})
+	if errors.Is(err, queue.ErrUnsupported) {
+		return nil
+	}
+	return ExplainBatch(err)
+}
+
 // gatewayBatches acts in the name of a token.
 type gatewayBatches struct{ gw *client.Client }
 
@@ -112,7 +124,7 @@ func explainBatchProblem(err error) error {
 		return cli.Errorf(cli.Unreachable, "check --gateway, and repeat the command", "%w", marked{err, cluster.ErrUnreachable})
 	case !ok:
 	case p.Code == "no-operation":
-		return OldGateway(err)
+		return OldGateway(marked{err, errors.ErrUnsupported})
 	case p.Code == gateway.CodeBatchNotFound:
 		return cli.Errorf(cli.NotFound, hintBatches, "%w", marked{err, batches.ErrUnknown})
 	case p.Code == "ambiguous":
@@ -161,4 +173,14 @@ func (c gatewayBatches) Release(ctx context.Context, r batches.Release) (int, er
 	defer stop()
 	n, err := c.gw.Release(ctx, r)
 	return n, explainBatchProblem(err)
+}
+
+func (c gatewayBatches) SetSize(ctx context.Context, size queue.Size) error {
+	ctx, stop := context.WithTimeout(ctx, describeTimeout)
+	defer stop()
+	err := c.gw.SizeBatch(ctx, size)
+	if p, ok := errors.AsType[*web.Problem](err); ok && (p.Code == "no-operation" || p.Code == gateway.CodeOldRegistrars) {
+		return nil
+	}
+	return explainBatchProblem(err)
 }

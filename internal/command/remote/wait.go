@@ -87,7 +87,7 @@ func Wait(ctx context.Context, c Cluster, id string, note func(line string)) ([]
 
 func (w *waiter) wait(ctx context.Context) (Ended, error) {
 	ended, err := w.poll(ctx)
-	return Ended{ended, w.runs.ID, w.unlisted}, err
+	return Ended{ended, w.runs.ID, w.unlisted, w.lack}, err
 }
 
 // poll calls check until the runs have ended.
@@ -100,6 +100,9 @@ func (w *waiter) poll(ctx context.Context) ([]journal.Run, error) {
 	for pause := minPoll; ended == nil; pause = min(maxPoll, pause*3/2) {
 		if err := sleep.For(ctx, pause); err != nil {
 			return nil, context.Cause(ctx)
+		}
+		if err != nil {
+			w.cutOff = time.Now()
 		}
 		switch ended, err = w.check(ctx); {
 		case err == nil:
@@ -126,6 +129,8 @@ type waiter struct {
 	isFound  bool
 	runs     batches.Selection // Zero for a run.
 	unlisted int               // See [Ended.OK].
+	lack     error             // See [Ended.Lack].
+	cutOff   time.Time         // When the cluster has last not answered.
 	silent   identity.NodeID   // The node of the last note.
 }
 
@@ -211,9 +216,17 @@ func (w *waiter) endOfBatch(ctx context.Context) ([]journal.Run, error) {
 		w.report(ctx)
 		return nil, nil
 	}
-	if w.unlisted = w.countSuccesses(ctx); w.unlisted > 0 {
+	if isComplete, err := w.checkSize(ctx); !isComplete {
+		return nil, err
+	}
+	if w.unlisted > 0 {
 		return []journal.Run{}, nil
 	}
+	return w.listEnded(ctx)
+}
+
+// listEnded is endOfBatch for a batch that gets no more runs.
+func (w *waiter) listEnded(ctx context.Context) ([]journal.Run, error) {
 	list, err := listBatch(ctx, w.cluster, w.runs)
 	all := list.Runs
 	switch {

@@ -2,11 +2,14 @@ package remote
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
+	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/command/cli"
+	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/batches"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -25,6 +28,7 @@ type Ended struct {
 	Runs  []journal.Run
 	Batch identity.UUID // It is zero for a run, and for runs without a batch.
 	OK    int           // How many more have succeeded. Those of a large batch are only counted, unless one has failed.
+	Lack  error         // Says that jobs of the batch have no run, or is nil.
 }
 
 // Wait waits for the run or the batch with that id.
@@ -43,6 +47,7 @@ type watch struct {
 	next     time.Time // When to count again.
 	isPaused bool
 	isHeld   bool
+	isShort  bool // Jobs had no run yet.
 }
 
 const (
@@ -97,18 +102,34 @@ func (w *waiter) noteChanges(b *batches.Batch) {
 	w.watch.isPaused, w.watch.isHeld = b.Paused, b.Held > 0
 }
 
-// countSuccesses returns the number of runs of a large batch if all have succeeded, and otherwise zero.
-func (w *waiter) countSuccesses(ctx context.Context) int {
-	if w.watch == nil || w.runs.ID == (identity.UUID{}) || !w.runs.IsBatch() {
-		return 0
+// HintMissing is the hint for a batch that lacks jobs.
+const HintMissing = "its client has stopped early, or lines were refused; repeat the same node exec --each ... -d, or the program that has made the batch"
+
+// checkSize reports whether a batch without open runs gets no further ones. It notes the jobs that are missing then, and
+// the successes that need not be listed.
+func (w *waiter) checkSize(ctx context.Context) (isComplete bool, err error) {
+	if w.watch == nil || w.runs.ID == (identity.UUID{}) {
+		return true, nil
 	}
-	q := w.runs.Query()
-	q.Limit = journal.MaxPage
-	if first, err := w.cluster.List(ctx, q); err != nil || !first.More {
-		return 0
+	b, err := w.cluster.Batches().Describe(ctx, batches.Ref{Text: w.runs.ID.String(), Kind: batches.KindID, By: job.Owner(w.runs.OnlyBy)})
+	w.lack = nil
+	switch {
+	case errors.Is(err, errors.ErrUnsupported):
+		return true, nil
+	case err != nil:
+		return false, err
+	case b.Adding, b.Missing > 0 && time.Since(w.cutOff) < batches.AddPause: // Its client may have been cut off, too.
+		if !w.watch.isShort {
+			w.note(fmt.Sprintf("%s has %d of %d jobs so far; waiting for its client to queue the others\n", b.Name(), b.Total, b.Size))
+		}
+		w.watch.isShort = true
+		return false, nil
+	case !b.Over && b.Doubt != "" && b.Counts.Open() == 0:
+		return false, marked{errors.New("runs may be missing: " + b.Doubt), cluster.ErrUnreachable}
+	case b.Missing > 0:
+		w.lack = cli.Errorf(cli.Failed, HintMissing, "%s is incomplete: %s", b.Name(), b.Lack())
+	case b.Selection == w.runs && b.Over && b.State == journal.RunOK && b.Repeated == 0 && b.Total > journal.MaxPage:
+		w.unlisted = b.Total
 	}
-	if b, ok := w.describe(ctx); ok && b.Over && b.State == journal.RunOK && b.Repeated == 0 {
-		return b.Total
-	}
-	return 0
+	return true, nil
 }

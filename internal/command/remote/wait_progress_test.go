@@ -34,10 +34,10 @@ func TestWatcher_saysOnceWhyABatchWaits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := batches.Selection{ID: identity.New()}
 		h := &history{runs: []journal.Run{{ID: identity.New(), Batch: s.ID, State: journal.RunQueued}}}
-		states := []batches.Batch{{Paused: true}, {Doubt: "no dispatcher"}, {Paused: true, Held: 1}, {Held: 1}}
+		states := []batches.Batch{{Paused: true}, {Doubt: "no dispatcher"}, {Paused: true, Held: 1}, {Held: 1}, {Over: true}}
 		next := func() (b batches.Batch) {
 			b, states = states[0], states[1:]
-			if len(states) == 0 {
+			if len(states) == 1 {
 				h.runs[0].State = journal.RunOK
 			}
 			b.Selection = s
@@ -65,6 +65,26 @@ func TestWatcher_listsALargeBatchUnlessAllHaveSucceeded(t *testing.T) {
 		if err != nil || (ended.OK > 0) != (state == journal.RunOK) || (len(ended.Runs) > 0) == (state == journal.RunOK) {
 			t.Errorf("%s: %d runs are listed and %d counted, %v", state, len(ended.Runs), ended.OK, err)
 		}
+	}
+}
+
+func TestWatcher_waitsForMissingJobsWhileTheirClientAdds(t *testing.T) {
+	t.Parallel()
+	for _, missing := range []int{0, 13} {
+		synctest.Test(t, func(t *testing.T) {
+			s := batches.Selection{ID: identity.New()}
+			h := &history{runs: []journal.Run{{ID: identity.New(), Batch: s.ID, State: journal.RunOK}}}
+			states := []batches.Batch{{Missing: 20, Adding: true}, {Doubt: "the size is unreadable"}, {Over: true, Missing: missing}}
+			asked := 0
+			next := func() batches.Batch {
+				asked++
+				return states[min(asked, len(states))-1]
+			}
+			ended, err := Watcher{Cluster: counted{h, describer{next: next}}, Note: func(string) {}}.WaitFor(t.Context(), s)
+			if err != nil || asked < len(states) || (ended.Lack != nil) != (missing > 0) {
+				t.Errorf("with %d missing: got %+v, %v, after %d questions", missing, ended, err, asked)
+			}
+		})
 	}
 }
 

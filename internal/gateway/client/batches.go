@@ -9,6 +9,7 @@ import (
 
 	"github.com/tandem-actors/tandem/internal/gateway"
 	"github.com/tandem-actors/tandem/internal/job/batches"
+	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 )
 
@@ -51,6 +52,12 @@ func (c *Client) ChangeBatch(ctx context.Context, ref batches.Ref, change batche
 	}
 	err = c.call(ctx, r, &b)
 	return b, err
+}
+
+// SizeBatch sets the size of a batch for the owner of the client.
+func (c *Client) SizeBatch(ctx context.Context, s queue.Size) error {
+	r := batchRequest(http.MethodPost, batches.Ref{Text: s.Batch.String()}, "/size", "size", strconv.Itoa(s.Jobs), "stopped", strconv.FormatBool(s.Stopped))
+	return c.call(ctx, r, new(gateway.SizedBatch))
 }
 
 // CancelBatch cancels the runs of a batch, and returns when their work has ended.

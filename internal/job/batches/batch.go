@@ -1,7 +1,7 @@
 // Package batches finds, counts, changes, cancels and repeats the runs of a batch, for commands and gateways.
 //
-// A batch is the runs that have one [journal.Run.Batch]. Nothing else is stored of it, except for its limit and its
-// pause, which the queue has. A registrar counts the runs, so that they need not be sent.
+// A batch is the runs that have one [journal.Run.Batch]. The store counts them whenever one changes, and keeps the size
+// that their client has announced. The queue has the limit and the pause.
 package batches
 
 import (
@@ -52,14 +52,18 @@ type Batch struct {
 	By        string `json:"by,omitempty" cbor:"3,keyasint,omitempty" doc:"The owner, if all runs have the same one."`
 	Actor     string `json:"actor,omitempty" cbor:"4,keyasint,omitempty" doc:"The name of the actor, if all runs have the same one."`
 
-	State string        `json:"state" cbor:"5,keyasint" enum:"running,queued,unknown,canceled,lost,deadline,error,ok" doc:"The first of these states in which a run is. It is unknown in place of ok if there is a doubt."`
+	State string        `json:"state" cbor:"5,keyasint" enum:"running,queued,unknown,canceled,lost,deadline,error,ok" doc:"The first of these states in which a run is. It is unknown in place of ok if there is a doubt, or if jobs are missing."`
 	Run   identity.UUID `json:"run,omitzero" cbor:"6,keyasint,omitzero" doc:"The newest run that is in this state."`
-	Over  bool          `json:"over" cbor:"7,keyasint,omitempty" doc:"Whether all runs are known to have ended. A client may still add others."`
+	Over  bool          `json:"over" cbor:"7,keyasint,omitempty" doc:"Whether all runs are known to have ended, and adding is false. A client may still add others."`
 
 	Total    int       `json:"total" cbor:"8,keyasint,omitempty" doc:"The sum of the counts."`
 	Done     int       `json:"done" cbor:"9,keyasint,omitempty" doc:"How many of these runs have ended."`
 	Counts   RunCounts `json:"counts" cbor:"10,keyasint"`
 	Repeated int       `json:"repeated" cbor:"11,keyasint,omitempty" doc:"Failed runs that a later run repeats. No other number includes them."`
+
+	Size    int  `json:"size,omitempty" cbor:"15,keyasint,omitempty" doc:"How many jobs its client has announced."`
+	Missing int  `json:"missing,omitempty" cbor:"16,keyasint,omitempty" doc:"How many of these have no run. The total does not include them."`
+	Adding  bool `json:"adding,omitempty" cbor:"17,keyasint,omitempty" doc:"Whether jobs are missing, and the client has added a run or set the size in the last 15 seconds."`
 
 	Since time.Time `json:"since" cbor:"12,keyasint" doc:"When the first run was requested."`
 	Ended time.Time `json:"ended,omitzero" cbor:"13,keyasint,omitzero" doc:"When the last run ended, if all are over."`
@@ -68,6 +72,11 @@ type Batch struct {
 	Paused bool `json:"paused" cbor:"-" doc:"Whether its queued runs are kept from beginning."`
 	AtOnce int  `json:"at_once,omitempty" cbor:"-" doc:"How many of its queued runs may work at once, if there is a limit."`
 	Held   int  `json:"held,omitempty" cbor:"-" doc:"How many queued runs are on hold, because they were restored from a backup."`
+}
+
+// Lack says how many jobs of b are missing.
+func (b *Batch) Lack() string {
+	return fmt.Sprintf("no run was queued for %d of its %d jobs", b.Missing, b.Size)
 }
 
 // RunCounts has the number of runs in each state.

@@ -3,171 +3,37 @@ package batches
 import (
 	"cmp"
 	"context"
+	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job"
-	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// A Source has the runs from which questions about batches are answered.
-type Source struct {
-	// List asks a majority of the registrars.
-	List runs.Lister
-	// Scan is a cheaper List, which may lag behind. If it is nil, List is used.
-	Scan runs.Lister
-	// Batches returns up to two batches whose ids end with these digits, and why there may be others. It may be nil.
-	Batches func(digits string) (ids []identity.UUID, doubt string)
-	// Watch is called when a count begins, which may happen twice for one answer. Its result gets each run that is counted
-	// one by one, the newest first. Watch may be nil.
-	Watch func() (counted func(*journal.Run))
+// AddPause is how long a batch waits for missing jobs after its client has last added a run or set the size.
+//
+// Limit (runs): Silence of a client whose batch lacks jobs: {}. The batch can then be over, and `tandem wait` fails.
+const AddPause = 15 * time.Second
+
+// outcomes are the states of runs, in the order in which they decide the state of a batch.
+var outcomes = []string{
+	journal.RunRunning, journal.RunQueued, journal.RunUnknown,
+	journal.RunCanceled, journal.RunLost, journal.RunDeadline, journal.RunFailed, journal.RunOK,
 }
 
-// scanPage is how many runs are read at once.
-const scanPage = 4096
+func hasFailed(r *journal.Run) bool { return r.IsOver() && r.State != journal.RunOK }
 
-// each passes the runs that q selects to visit, the newest first, until that returns false. The newest come from List.
-// The result has no runs.
-func (s *Source) each(ctx context.Context, q journal.RunQuery, visit func(*journal.Run) bool) (all journal.RunList, err error) {
-	list := s.List
-	q.Limit = journal.MaxPage
-	for ctx.Err() == nil {
-		page, err := list(ctx, q)
-		if err != nil {
-			return all, err
-		}
-		all.Doubt = cmp.Or(all.Doubt, page.Doubt)
-		if all.Oldest.IsZero() || page.Trimmed && page.Oldest.After(all.Oldest) {
-			all.Oldest, all.Trimmed = page.Oldest, page.Trimmed
-		}
-		for i := range page.Runs {
-			if !visit(&page.Runs[i]) {
-				all.More = true
-				return all, nil
-			}
-		}
-		if !page.More || len(page.Runs) == 0 {
-			return all, nil
-		}
-		q.Before, q.Limit = page.Runs[len(page.Runs)-1].ID, scanPage
-		if s.Scan != nil {
-			list = s.Scan
-		}
-	}
-	return all, context.Cause(ctx)
-}
-
-// A search asks for the batches of the runs that its fields select.
-type search struct {
-	Label  string `cbor:"1,keyasint,omitempty"`
-	By     string `cbor:"2,keyasint,omitempty"`
-	Active bool   `cbor:"3,keyasint,omitempty"`
-	Limit  int    `cbor:"4,keyasint,omitempty"`
-}
-
-// maxSearched is how many runs a search without a label reads.
-const maxSearched = 200_000
-
-// search returns the ids of batches, by the age of their newest runs. With a label, zero stands for runs without one.
-func (s *Source) search(ctx context.Context, q search) (a answer, err error) {
-	read := 0
-	list, err := s.each(ctx, journal.RunQuery{Label: q.Label, By: q.By, Active: q.Active}, func(r *journal.Run) bool {
-		read++
-		switch {
-		case q.Label == "" && read > maxSearched:
-			return false
-		case q.Label == "" && r.Batch == identity.UUID{}, slices.Contains(a.IDs, r.Batch):
-			return true
-		case len(a.IDs) >= min(q.Limit, MaxList+1):
-			return false
-		}
-		a.IDs = append(a.IDs, r.Batch)
-		return q.Limit > 1 || q.Label == "" // Nobody asks whether the newest batch of a label is the only one.
-	})
-	a.More, a.Doubt = list.More, list.Doubt
-	return a, err
-}
-
-// A census asks for the counts of a selection.
-type census struct {
-	Selection Selection `cbor:"1,keyasint"`
-	// Queued, unless it is zero, is the number of queued runs, which are then not read.
-	Queued int `cbor:"2,keyasint,omitempty"`
-}
-
-var (
-	failedStates = []string{journal.RunCanceled, journal.RunLost, journal.RunDeadline, journal.RunFailed}
-	// outcomes are the states of runs, in the order in which they decide the state of a batch.
-	outcomes = slices.Concat([]string{journal.RunRunning, journal.RunQueued, journal.RunUnknown}, failedStates, []string{journal.RunOK})
-)
-
-// doubtChanged is the doubt of a count that a later list contradicts.
-const doubtChanged = "runs have changed while they were counted"
-
-// count counts the runs of a selection. If some were added meanwhile, it counts once more.
-func (s *Source) count(ctx context.Context, c census) (*Batch, error) {
-	b, err := s.countOnce(ctx, c)
-	if err == nil && b.Doubt == doubtChanged {
-		return s.countOnce(ctx, c)
-	}
-	return b, err
-}
-
-func (s *Source) countOnce(ctx context.Context, c census) (*Batch, error) {
-	t := tally{Batch: Batch{Selection: c.Selection}, newest: make(map[string]identity.UUID), repeats: make(map[repeat]bool)}
-	if s.Watch != nil {
-		t.counted = s.Watch()
-	}
-	q := c.Selection.Query()
-	if c.Queued > 0 {
-		t.Counts.Queued = c.Queued
-		q.States = strings.Join(slices.Concat(failedStates, []string{journal.RunOK, journal.RunRunning, journal.RunUnknown}), ",")
-		first := c.Selection.Query()
-		first.States, first.Limit = journal.RunQueued, 1
-		list, err := s.List(ctx, first)
-		if err != nil {
-			return nil, err
-		}
-		for i := range list.Runs {
-			t.describe(&list.Runs[i])
-			t.newest[journal.RunQueued] = list.Runs[i].ID
-		}
-	}
-	list, err := s.each(ctx, q, t.add)
-	if err == nil && list.Doubt == "" && s.Scan != nil && t.Counts.Open() == 0 {
-		list.Doubt, err = s.confirm(ctx, &t)
-	}
-	return t.result(&list), err
-}
-
-// confirm returns a doubt if other registrars know an open or a failed run, although t has counted none.
-func (s *Source) confirm(ctx context.Context, t *tally) (doubt string, err error) {
-	if t.read < journal.MaxPage { // All have come from List.
-		return "", nil
-	}
-	q := t.Query()
-	q.States = strings.Join([]string{journal.RunQueued, journal.RunRunning, journal.RunUnknown}, ",")
-	if t.Counts.Failed()+t.Repeated == 0 {
-		q.States += "," + strings.Join(failedStates, ",")
-	}
-	list, err := (&Source{List: s.List}).each(ctx, q, func(r *journal.Run) bool { return !t.Has(r) })
-	if list.More {
-		return doubtChanged, err
-	}
-	return list.Doubt, err
-}
-
-// A tally counts runs, which it gets in the order of a list.
-type tally struct {
+// A counter adds up the tallies of a selection.
+type counter struct {
 	Batch
-	read        int
-	isDescribed bool                     // Label, By and Actor are set.
-	newest      map[string]identity.UUID // By state.
-	repeats     map[repeat]bool          // The runs that are repeated, and have not come yet.
-	counted     func(*journal.Run)       // It may be nil.
+	source  *Source
+	all     queue.Tally
+	owners  map[string]*queue.Tally
+	repeats map[repeat]bool
+	special map[identity.UUID]bool // The runs that do not count in their stored states.
 }
 
 // A repeat is a run that a run of this owner says it repeats.
@@ -176,78 +42,131 @@ type repeat struct {
 	owner string
 }
 
-// add counts r, and returns true.
-func (t *tally) add(r *journal.Run) bool {
-	t.read++
-	if !t.Has(r) {
+// Count describes a selection by its tallies. It looks up only runs that work now or were repeated, and [Batch.Run].
+func (s *Source) Count(ctx context.Context, of Selection) (*Batch, error) {
+	c := counter{
+		Batch: Batch{Selection: of}, source: s,
+		owners: make(map[string]*queue.Tally), repeats: make(map[repeat]bool), special: make(map[identity.UUID]bool),
+	}
+	list, err := each(ctx, s.List, atWork(of.Query()), func(r *journal.Run) bool {
+		if r.State == journal.RunUnknown {
+			c.special[r.ID] = true
+		}
 		return true
+	})
+	if err != nil {
+		return nil, err
 	}
-	self := repeat{r.ID, job.Owner(r.By)}
-	isRepeated := t.repeats[self] && r.IsOver() && r.State != journal.RunOK
-	delete(t.repeats, self)
-	if r.Repeats != (identity.UUID{}) {
-		t.repeats[repeat{r.Repeats, self.owner}] = true
+	silent := maps.Clone(c.special)
+	c.Doubt = cmp.Or(list.Doubt, s.Store.Tallies(queue.TallyQuery{Batch: of.ID, Label: of.OnlyLabel}, c.add))
+	c.correct(silent)
+	c.conclude(&list)
+	q := of.Query()
+	q.States, q.Limit = c.State, 1
+	_, err = each(ctx, s.List, q, func(r *journal.Run) bool {
+		if of.Has(r) && !c.isRepeated(r) {
+			c.Run = r.ID
+		}
+		return c.Run == identity.UUID{}
+	})
+	c.Run = cmp.Or(c.Run, c.all.Newest) // The last run has just left that state.
+	if c.State == journal.RunOK && (c.Doubt != "" || c.Missing > 0) {
+		c.State = journal.RunUnknown
 	}
-	t.describe(r)
-	if isRepeated {
-		t.Repeated++
-		return true
-	}
-	if t.counted != nil {
-		t.counted(r)
-	}
-	*t.Counts.Of(r.State)++
-	t.newest[r.State] = cmp.Or(t.newest[r.State], r.ID)
-	return true
+	return &c.Batch, err
 }
 
-// describe notes all about r but its count.
-func (t *tally) describe(r *journal.Run) {
-	if !t.isDescribed {
-		t.isDescribed = true
-		t.Label = r.Label
-		t.By = job.Owner(r.By)
-		t.Actor = r.Actor.Name
-		t.Since = r.Since
+func (c *counter) selects(r *journal.Run) bool { return new(c.Query()).Selects(r) && c.Has(r) }
+
+func (c *counter) isRepeated(r *journal.Run) bool {
+	return hasFailed(r) && c.repeats[repeat{r.ID, job.Owner(r.By)}]
+}
+
+func (c *counter) add(t *queue.Tally) {
+	if !c.selects(runOf(t)) {
+		return
 	}
-	keepIfSame(&t.Label, r.Label)
-	keepIfSame(&t.By, job.Owner(r.By))
-	keepIfSame(&t.Actor, r.Actor.Name)
-	if r.Since.Before(t.Since) {
-		t.Since = r.Since
-	}
-	if r.Ended.After(t.Ended) {
-		t.Ended = r.Ended
+	owner := job.Owner(t.By)
+	c.keepIfSame(&c.Label, t.Label)
+	c.keepIfSame(&c.By, owner)
+	c.keepIfSame(&c.Actor, t.Actor)
+	c.all.Add(t)
+	sumOf(c.owners, owner).Add(t)
+	*c.Counts.Of(t.State) += t.Runs
+	// Only a later run counts, so runs that repeat each other cannot hide their failures.
+	if t.Repeats != (identity.UUID{}) && slices.Compare(t.Repeats[:], t.Newest[:]) < 0 {
+		c.repeats[repeat{t.Repeats, owner}] = true
+		c.special[t.Repeats] = true
 	}
 }
 
-func keepIfSame(text *string, other string) {
-	if *text != other {
+func (c *counter) keepIfSame(text *string, other string) {
+	if len(c.owners) == 0 {
+		*text = other
+	} else if *text != other {
 		*text = ""
 	}
 }
 
-// result returns the batch. list says what may be missing.
-func (t *tally) result(list *journal.RunList) *Batch {
-	b := t.Batch
-	b.Done = b.Counts.OK + b.Counts.Failed()
-	b.Total = b.Done + b.Counts.Open()
-	b.Over = b.Done == b.Total && list.Doubt == ""
-	if !b.Over {
-		b.Ended = time.Time{}
+// correct leaves out the failed runs that others repeat, and counts the runs of silent nodes as unknown.
+func (c *counter) correct(silent map[identity.UUID]bool) {
+	for ids := range slices.Chunk(slices.Collect(maps.Keys(c.special)), 4*journal.MaxPage) {
+		found, doubt := c.source.Store.Counted(ids)
+		c.Doubt = cmp.Or(c.Doubt, doubt)
+		for _, r := range found {
+			switch n := c.Counts.Of(r.State); {
+			case !c.selects(&r) || *n == 0:
+			case c.isRepeated(&r):
+				*n--
+				c.Repeated++
+				c.owners[job.Owner(r.By)].Runs--
+				if c.source.Repeated != nil {
+					c.source.Repeated(r.ID)
+				}
+			case silent[r.ID] && !r.IsOver():
+				*n--
+				c.Counts.Unknown++
+			}
+		}
 	}
-	if b.Doubt = list.Doubt; b.Doubt == "" && b.Total > 0 && b.ID != (identity.UUID{}) && MayLackRuns(list, b.ID, b.Since) {
-		b.Doubt = OlderThanHistory(list)
+}
+
+// compareSizes finds the jobs that have no run. Each owner has a size of its own, since anybody may add to a batch.
+func (c *counter) compareSizes() {
+	for owner, has := range c.owners {
+		size, age, doubt := c.source.Store.Size(c.ID, owner)
+		c.Doubt = cmp.Or(c.Doubt, doubt)
+		c.Size += size.Jobs
+		if size.Jobs > has.Runs {
+			c.Missing += size.Jobs - has.Runs
+			c.Adding = c.Adding || !size.Stopped && min(age, time.Since(identity.Born(has.Newest)).Abs()) < AddPause
+		}
 	}
-	b.State = journal.RunUnknown
-	if i := slices.IndexFunc(outcomes, func(state string) bool { return *b.Counts.Of(state) > 0 }); i >= 0 {
-		b.State = outcomes[i]
+}
+
+// conclude sets what follows from the counts. list says how far back the history reaches.
+func (c *counter) conclude(list *journal.RunList) {
+	if c.IsBatch() && job.Owner(c.OnlyBy) == c.OnlyBy {
+		c.compareSizes()
 	}
-	b.Run = t.newest[b.State]
-	if b.State == journal.RunOK && b.Doubt != "" {
-		b.State = journal.RunUnknown
+	c.Since = c.all.Since
+	c.Done = c.Counts.OK + c.Counts.Failed()
+	c.Total = c.Done + c.Counts.Open()
+	c.Over = c.Done == c.Total && c.Doubt == "" && !c.Adding
+	if c.Over {
+		c.Ended = c.all.Ended
 	}
-	return &b
+	switch {
+	case c.Total > 0 && c.ID != identity.UUID{} && MayLackRuns(list, c.ID, c.Since):
+		c.Doubt = cmp.Or(c.Doubt, OlderThanHistory(list))
+		c.Missing = 0 // These jobs may have run.
+	case c.Over && c.Missing > 0: // Clients of release 0.4 show only this.
+		c.Doubt = c.Lack()
+	}
+	c.State = journal.RunUnknown
+	if i := slices.IndexFunc(outcomes, func(state string) bool { return *c.Counts.Of(state) > 0 }); i >= 0 {
+		c.State = outcomes[i]
+	}
 }
 
 const (

@@ -2,10 +2,11 @@ package batches
 
 import (
 	"context"
+	"encoding/binary"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -14,6 +15,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -68,60 +70,55 @@ func TestCount_agreesWithWait(t *testing.T) {
 	})
 }
 
+// A sized is a store in which alice has given each batch a size.
+type sized struct {
+	listed
+	size  queue.Size
+	age   time.Duration
+	doubt string
+}
+
+func (s sized) Size(_ identity.UUID, owner string) (queue.Size, time.Duration, string) {
+	if owner != "alice" {
+		return queue.Size{}, 0, ""
+	}
+	return s.size, s.age, s.doubt
+}
+
 func TestCount_neverGuessesAnEndOrASuccess(t *testing.T) {
 	t.Parallel()
-	batch := identity.New()
 	for name, tt := range map[string]struct {
-		change func(majority *history)
-		isOver bool
-		state  string
+		history history
+		store   sized
+		pause   time.Duration // After the last run.
+		want    string
 	}{
-		"all is known":                  {func(*history) {}, true, journal.RunOK},
-		"a node is silent":              {func(h *history) { h.doubt = "node a does not answer" }, false, journal.RunUnknown},
-		"the history has dropped runs":  {func(h *history) { h.oldest = time.Now().Add(time.Hour) }, true, journal.RunUnknown},
-		"only others know an open run":  {func(h *history) { h.runs[0].State = journal.RunRunning }, false, journal.RunUnknown},
-		"only others know of a failure": {func(h *history) { h.runs[0].State = journal.RunFailed }, false, journal.RunUnknown},
+		"no size":                {want: "ok true 0"},
+		"all are queued":         {store: sized{size: queue.Size{Jobs: 2}}, want: "ok true 0"},
+		"more are queued":        {store: sized{size: queue.Size{Jobs: 1}}, want: "ok true 0"},
+		"a node is silent":       {history: history{doubt: "silent"}, want: "unknown false 0"},
+		"the size is unreadable": {store: sized{doubt: "down"}, want: "unknown false 0"},
+		"runs have expired":      {history: history{oldest: time.Now()}, store: sized{size: queue.Size{Jobs: 3, Stopped: true}}, want: "unknown true 0"},
+		"runs still come":        {store: sized{size: queue.Size{Jobs: 3}, age: AddPause}, want: "unknown false 1"},
+		"the size still comes":   {store: sized{size: queue.Size{Jobs: 3}}, pause: 2 * AddPause, want: "unknown false 1"},
+		"the client has died":    {store: sized{size: queue.Size{Jobs: 3}, age: AddPause}, pause: 2 * AddPause, want: "unknown true 1"},
+		"the client has stopped": {store: sized{size: queue.Size{Jobs: 3, Stopped: true}}, want: "unknown true 1"},
 	} {
-		majority := new(history)
-		for range journal.MaxPage + 2 {
-			majority.add(batch, "", journal.RunOK)
-		}
-		own := &history{runs: slices.Clone(majority.runs[1:])}
-		tt.change(majority)
-		b, err := (&Source{List: majority.list, Scan: own.list}).count(t.Context(), census{Selection: Selection{ID: batch}})
-		if err != nil || b.Over != tt.isOver || b.State != tt.state || (b.Doubt == "") != (tt.state == journal.RunOK) {
-			t.Errorf("%s: got %+v, %v", name, b, err)
-		}
-	}
-}
-
-func TestCount_includesARunThatIsAddedMeanwhile(t *testing.T) {
-	t.Parallel()
-	h, batch := new(history), identity.New()
-	for range journal.MaxPage + 1 {
-		h.add(batch, "", journal.RunOK)
-	}
-	add := sync.OnceFunc(func() { h.add(batch, "", journal.RunQueued) })
-	scan := func(ctx context.Context, q journal.RunQuery) (journal.RunList, error) {
-		add()
-		return h.list(ctx, q)
-	}
-	b, err := (&Source{List: h.list, Scan: scan}).count(t.Context(), census{Selection: Selection{ID: batch}})
-	if err != nil || b.Counts.Queued != 1 || b.Doubt != "" {
-		t.Errorf("got %+v, %v", b, err)
-	}
-}
-
-func TestCount_doesNotReadWhatTheQueueHasCounted(t *testing.T) {
-	t.Parallel()
-	h, batch := new(history), identity.New()
-	h.add(batch, "night", journal.RunOK)
-	for range 50 {
-		h.add(batch, "night", journal.RunQueued)
-	}
-	b, err := (&Source{List: h.list}).count(t.Context(), census{Selection: Selection{ID: batch}, Queued: 50})
-	if err != nil || b.Counts.Text() != "50 queued, 1 ok" || b.Over || b.Label != "night" || h.read != 2 {
-		t.Errorf("got %+v, %v, after reading %d runs", b, err, h.read)
+		synctest.Test(t, func(t *testing.T) {
+			h, batch := &tt.history, identity.UUID{1}
+			for _, state := range []string{journal.RunFailed, journal.RunOK, journal.RunOK, journal.RunOK} {
+				id := &h.add(batch, "", state).ID
+				binary.BigEndian.PutUint64(id[:], uint64(time.Now().UnixMilli())<<16|uint64(len(h.runs)))
+			}
+			h.runs[1].Repeats = h.runs[0].ID
+			h.runs[2].By = "bob"
+			time.Sleep(tt.pause)
+			tt.store.listed = newListed(t.Context(), (&history{runs: h.runs}).list)
+			b, err := (&Source{List: h.list, Store: tt.store}).Count(t.Context(), Selection{ID: batch})
+			if got := fmt.Sprintf("%s %t %d", b.State, b.Over, b.Missing); err != nil || got != tt.want || h.read != 1 {
+				t.Errorf("%s: got %q, %v, after listing %d runs; want %q", name, got, err, h.read, tt.want)
+			}
+		})
 	}
 }
 

@@ -10,7 +10,6 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
-	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/journal"
@@ -44,8 +43,10 @@ func (f Finder) ask(ctx context.Context, q question) (a answer, err error) {
 	switch {
 	case f.Local != nil:
 		return f.Local.answer(ctx, q)
+	case f.Queue == nil && q.Digits != "":
+		return a, ErrNoDigits
 	case f.Queue == nil:
-		return (&Source{List: f.List}).answer(ctx, q)
+		return (&Source{List: f.List, Store: newListed(ctx, f.List)}).answer(ctx, q)
 	}
 	q.ID = identity.New()
 	err = topic.Ask(ctx, f.Queue, q, &a)
@@ -179,22 +180,13 @@ func (f Finder) count(ctx context.Context, c census) (Batch, error) {
 	return b, err
 }
 
-const (
-	// queueTimeout keeps a queue without a dispatcher from delaying the counts for long.
-	queueTimeout = 4 * time.Second
-	// manyQueued is the number of queued runs from which the queue's count replaces that of the history. The two are
-	// taken at different moments, so the total may then be off by the runs that have begun in between.
-	manyQueued = 20_000
-)
+// queueTimeout keeps a queue without a dispatcher from delaying the counts for long.
+const queueTimeout = 4 * time.Second
 
 // Describe counts the runs of s.
 func (f Finder) Describe(ctx context.Context, s Selection) (Batch, error) {
 	queued, failure := f.askQueue(ctx, s)
-	c := census{Selection: s}
-	if s.IsBatch() && job.Owner(s.OnlyBy) == s.OnlyBy && queued.Waiting >= manyQueued {
-		c.Queued = queued.Waiting
-	}
-	b, err := f.count(ctx, c)
+	b, err := f.count(ctx, census{s})
 	switch {
 	case err != nil:
 		return b, err
@@ -233,7 +225,7 @@ const MaxList = 100
 // A BatchList has the latest batches.
 type BatchList struct {
 	Batches []Batch `json:"batches" doc:"The one with the newest run comes first."`
-	More    bool    `json:"more,omitempty" doc:"Whether there may be older batches. Without a label, only the newest 200,000 runs are searched."`
+	More    bool    `json:"more,omitempty" doc:"Whether there may be older batches."`
 	Doubt   string  `json:"doubt,omitempty" doc:"Why batches may be missing."`
 }
 

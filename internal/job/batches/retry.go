@@ -129,14 +129,14 @@ func findFailures(ctx context.Context, list runs.Lister, s Selection, me string)
 	patient := func(ctx context.Context, q journal.RunQuery) (journal.RunList, error) {
 		return runs.ListAll(ctx, list, q)
 	}
-	_, err := (&Source{List: patient}).each(ctx, journal.RunQuery{Batch: s.ID}, func(r *journal.Run) bool {
+	_, err := each(ctx, patient, journal.RunQuery{Batch: s.ID, Limit: journal.MaxPage}, func(r *journal.Run) bool {
 		owner := job.Owner(r.By)
 		if r.Repeats != (identity.UUID{}) && r.Repeats != r.ID {
 			isRepeated[repeat{r.Repeats, owner}] = true
 		}
 		if q := s.Query(); q.Selects(r) {
 			isOwner[owner] = true
-			if r.IsOver() && r.State != journal.RunOK {
+			if hasFailed(r) {
 				f.runs = append(f.runs, failureOf(r))
 			}
 		}

@@ -23,6 +23,11 @@ type question struct {
 	Digits string        `cbor:"4,keyasint,omitempty"` // Asks for the batches whose ids end with these.
 }
 
+// A census asks for the counts of a selection. Release 0.4 has used key 2.
+type census struct {
+	Selection Selection `cbor:"1,keyasint"`
+}
+
 type answer struct {
 	IDs   []identity.UUID `cbor:"1,keyasint,omitempty"`
 	More  bool            `cbor:"2,keyasint,omitempty"`
@@ -32,7 +37,7 @@ type answer struct {
 
 const (
 	maxQuestions  = 128         // How many a registrar works on at a time. Further ones wait in its connection.
-	answerTimeout = time.Minute // Long enough to count millions of runs.
+	answerTimeout = time.Minute // A registrar of release 0.4 may read millions of runs.
 )
 
 var topic = runs.Topic{Name: "batches", Slow: time.Second, Timeout: answerTimeout}
@@ -76,13 +81,11 @@ func (s *Source) answer(ctx context.Context, q question) (a answer, err error) {
 	case q.Search != nil:
 		return s.search(ctx, *q.Search)
 	case q.Census != nil:
-		a.Batch, err = s.count(ctx, *q.Census)
+		a.Batch, err = s.Count(ctx, q.Census.Selection)
 	case !journal.IsID(q.Digits):
 		err = errors.New("an empty question about batches")
-	case s.Batches == nil:
-		err = ErrNoDigits
 	default:
-		a.IDs, a.Doubt = s.Batches(q.Digits)
+		a.IDs, a.Doubt = s.Store.Batches(q.Digits)
 	}
 	return a, err
 }

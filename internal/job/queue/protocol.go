@@ -31,7 +31,7 @@ const (
 	ReturnMoves = 3 // The node has returned it.
 )
 
-// Level is the level of the protocol. It is zero in release 0.4, whose dispatcher takes a Claim or a Start for a ping.
+// Level is the level of the protocol. It is zero in release 0.4, whose dispatcher takes a Claim, Start or Size for a ping.
 const Level = 1
 
 // A Request asks the dispatcher for one thing. Without any, it only asks whether there is a dispatcher.
@@ -55,11 +55,12 @@ type Request struct {
 
 	Claim *journal.Claim `cbor:"14,keyasint,omitempty"`
 	Start *Add           `cbor:"15,keyasint,omitempty"` // An Add that only a dispatcher which checks keys and ids may carry out.
+	Size  *Size          `cbor:"20,keyasint,omitempty"`
 }
 
 // level returns the lowest [Level] at which a dispatcher understands r.
 func (r *Request) level() int {
-	if r.Claim != nil || r.Start != nil {
+	if r.Claim != nil || r.Start != nil || r.Size != nil {
 		return 1
 	}
 	return 0

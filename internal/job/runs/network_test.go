@@ -83,12 +83,20 @@ func (n *network) startHistory(files storage.Config) {
 		}
 		return h.Batches(digits)
 	}
-	stopBatches, err := batches.Serve(bus, "", batches.Source{List: list, Batches: find})
+	stopBatches, err := batches.Serve(bus, "", batches.Source{List: list, Store: doubtingStore{h, find}})
 	n.check(err)
 	n.stopIDs, err = runs.ServeIDs(bus, "", list, find)
 	n.check(err)
 	n.stopHistory = sync.OnceFunc(func() { n.stopIDs(); stopBatches(); stop(); c.Close(); _ = h.Close() })
 }
+
+// A doubtingStore finds batches by another function.
+type doubtingStore struct {
+	batches.Store
+	find func(string) ([]identity.UUID, string)
+}
+
+func (s doubtingStore) Batches(digits string) ([]identity.UUID, string) { return s.find(digits) }
 
 func (n *network) check(err error) {
 	n.t.Helper()

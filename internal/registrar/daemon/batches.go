@@ -11,15 +11,14 @@ import (
 // serveBatches counts the runs of batches for nodes, and tells them what ids mean, from the history.
 func (r *registrar) serveBatches() error {
 	source := batches.Source{
-		List:    func(_ context.Context, q journal.RunQuery) (journal.RunList, error) { return r.history.Page(q), nil },
-		Scan:    func(_ context.Context, q journal.RunQuery) (journal.RunList, error) { return r.history.Scan(q), nil },
-		Batches: r.history.Batches,
+		List:  func(_ context.Context, q journal.RunQuery) (journal.RunList, error) { return r.history.Page(q), nil },
+		Store: r.history,
 	}
 	stopCounts, err := batches.Serve(r.data, r.cfg.Realm, source)
 	if err != nil {
 		return err
 	}
-	stopIDs, err := runs.ServeIDs(r.data, r.cfg.Realm, source.List, source.Batches)
+	stopIDs, err := runs.ServeIDs(r.data, r.cfg.Realm, source.List, r.history.Batches)
 	if err != nil {
 		stopCounts()
 		return err

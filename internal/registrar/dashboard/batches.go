@@ -18,8 +18,8 @@ import (
 
 const (
 	usualBatches = 20
-	// quickRuns is how many runs are scanned for a first answer. Reading 100,000 takes more than a second.
-	quickRuns = 16_000
+	// maxSurveyed is how many of the newest failed runs of a batch are grouped by their errors.
+	maxSurveyed = 20_000
 )
 
 // finder returns a finder that reads the history of this registrar.
@@ -29,61 +29,18 @@ func (d *Dashboard) finder() batches.Finder {
 		q.Private = true
 		return h.Page(q), nil
 	}
-	scan := func(_ context.Context, q journal.RunQuery) (journal.RunList, error) {
-		q.Private = true
-		return h.Scan(q), nil
-	}
-	return batches.Finder{List: list, Queue: d.cfg.Queue, Local: &batches.Source{List: list, Scan: scan, Batches: h.Batches}}
+	return batches.Finder{List: list, Queue: d.cfg.Queue, Local: &batches.Source{List: list, Store: h}}
 }
 
-// recallCount is [recall] for an answer that may need to read many runs. Until that is known, the answer is made of the
-// newest runs, and isCounting is set. Each count that lacks runs then has a doubt.
-func recallCount[T any](ctx context.Context, d *Dashboard, q question, find func(context.Context, batches.Finder) (T, error)) (_ T, isCounting bool, err error) {
-	whole := func(ctx context.Context) (T, error) { return find(ctx, d.finder()) }
-	if d.lists.knows(q) {
-		answer, err := recall(ctx, d.lists, q, whole)
-		return answer, false, err
-	}
-	type quick struct {
-		answer T
-		isCut  bool
-	}
-	first, err := recall(ctx, d.lists, struct{ question }{q}, func(ctx context.Context) (a quick, err error) {
-		f, left := d.finder(), quickRuns
-		scan := f.Local.Scan
-		f.Local.Scan = func(ctx context.Context, q journal.RunQuery) (journal.RunList, error) {
-			if left <= 0 {
-				a.isCut = true
-				return journal.RunList{Doubt: "older runs are still being counted"}, nil
-			}
-			page, err := scan(ctx, q)
-			left -= len(page.Runs)
-			return page, err
-		}
-		a.answer, err = find(ctx, f)
-		return a, err
-	})
-	if err == nil && first.isCut {
-		_, _, err = d.lists.begin(q, func(ctx context.Context) (any, error) { return whole(ctx) })
-	}
-	return first.answer, first.isCut, err
-}
-
-type batchList struct {
-	batches.BatchList
-	Counting bool `json:"counting,omitempty"` // A later answer has more.
-}
-
-func (d *Dashboard) listBatches(r *http.Request, u user) (list batchList, err error) {
+func (d *Dashboard) listBatches(r *http.Request, u user) (list batches.BatchList, err error) {
 	limit, err := limitOf(r, usualBatches, batches.MaxList)
 	if err != nil {
 		return list, err
 	}
 	q := questionOf(r, user{only: u.only}, strconv.Itoa(limit))
-	list.BatchList, list.Counting, err = recallCount(r.Context(), d, q, func(ctx context.Context, f batches.Finder) (batches.BatchList, error) {
-		return f.Recent(ctx, "", u.only, limit)
+	return recall(r.Context(), d.lists, q, func(ctx context.Context) (batches.BatchList, error) {
+		return d.finder().Recent(ctx, "", u.only, limit)
 	})
-	return list, err
 }
 
 // findBatch returns the runs of the batch whose id ends with id to which the route applies. Batches that u may not see do
@@ -153,33 +110,30 @@ type batchDetails struct {
 	LeftSeconds  float64         `json:"left_seconds,omitempty"`
 	Failures     []*failureGroup `json:"failures"`
 	MoreFailures int             `json:"more_failures,omitempty"`
-	Counting     bool            `json:"counting,omitempty"` // A later answer has more.
+	Ungrouped    int             `json:"ungrouped,omitempty"` // Older failed runs, which were not read.
 }
 
 func (d *Dashboard) showBatch(r *http.Request, u user) (batchDetails, error) {
 	q := questionOf(r, u, "")
-	details, isCounting, err := recallCount(r.Context(), d, q, func(ctx context.Context, f batches.Finder) (details batchDetails, err error) {
+	return recall(r.Context(), d.lists, q, func(ctx context.Context) (details batchDetails, err error) {
 		selected, err := d.findBatch(ctx, q.id, u)
 		if err != nil {
 			return details, err
 		}
-		var s *survey
-		f.Local.Watch = func() func(*journal.Run) {
-			s = &survey{history: d.cfg.History, user: u, types: make(map[string]string)}
-			return s.add
-		}
+		s := &survey{history: d.cfg.History, user: u, types: make(map[string]string), isRepeated: make(map[identity.UUID]bool)}
+		f := d.finder()
+		f.Local.Repeated = func(run identity.UUID) { s.isRepeated[run] = true }
 		if details.Batch, err = f.Describe(ctx, selected); err != nil {
 			return details, err
 		}
+		failed := details.Counts.Failed()
+		s.read(selected.Query(), min(details.Counts.OK, 5*recentEnds), journal.RunOK)
+		s.read(selected.Query(), min(failed, maxSurveyed), journal.RunFailed, journal.RunCanceled, journal.RunDeadline, journal.RunLost)
 		details.Failures, details.MoreFailures = s.failures.largest()
+		details.Ungrouped = max(failed-maxSurveyed, 0)
 		if !details.Paused {
 			details.LeftSeconds = math.Ceil(timeLeft(s.spans, details.Counts.Open()-details.Held, time.Now()).Seconds())
 		}
 		return details, nil
 	})
-	details.Counting = isCounting
-	if isCounting {
-		details.LeftSeconds = 0
-	}
-	return details, err
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/discovery"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/job/batches"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -62,15 +63,21 @@ type History interface {
 	Page(q journal.RunQuery) journal.RunList
 	Scan(q journal.RunQuery) journal.RunList
 	Record(id identity.UUID) (_ *journal.RunRecord, doubt string)
-	Batches(digits string) (ids []identity.UUID, doubt string)
+	batches.Store
 }
 
 type noHistory struct{}
 
-func (noHistory) Page(journal.RunQuery) journal.RunList             { return journal.RunList{} }
-func (noHistory) Scan(journal.RunQuery) journal.RunList             { return journal.RunList{} }
-func (noHistory) Record(identity.UUID) (*journal.RunRecord, string) { return nil, "" }
-func (noHistory) Batches(string) ([]identity.UUID, string)          { return nil, "" }
+func (noHistory) Page(journal.RunQuery) journal.RunList               { return journal.RunList{} }
+func (noHistory) Scan(journal.RunQuery) journal.RunList               { return journal.RunList{} }
+func (noHistory) Record(identity.UUID) (*journal.RunRecord, string)   { return nil, "" }
+func (noHistory) Batches(string) ([]identity.UUID, string)            { return nil, "" }
+func (noHistory) Tallies(queue.TallyQuery, func(*queue.Tally)) string { return "" }
+func (noHistory) Counted([]identity.UUID) ([]journal.Run, string)     { return nil, "" }
+
+func (noHistory) Size(identity.UUID, string) (queue.Size, time.Duration, string) {
+	return queue.Size{}, 0, ""
+}
 
 // A View is what a registrar knows at one moment.
 type View struct {

@@ -69,14 +69,6 @@ func recall[T any](ctx context.Context, m *memo, key any, find func(context.Cont
 	return value, last.err
 }
 
-// knows reports whether m has an answer for key that may still be given.
-func (m *memo) knows(key any) bool {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	e := m.entries[key]
-	return e != nil && e.last != nil && time.Since(e.last.fresh) <= maxStale
-}
-
 // begin returns the last answer for key if that may still be given, and a search unless it is fresh.
 func (m *memo) begin(key any, find func(context.Context) (any, error)) (last, next *search, err error) {
 	m.mu.Lock()

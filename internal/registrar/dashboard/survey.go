@@ -3,8 +3,10 @@ package dashboard
 import (
 	"cmp"
 	"slices"
+	"strings"
 	"time"
 
+	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -25,12 +27,28 @@ type survey struct {
 	spans    []span
 	types    map[string]string // The last type of error for each generalized message.
 	typed    int               // How many records have been read.
+
+	isRepeated map[identity.UUID]bool
+}
+
+// read adds the newest n runs of q that are in one of the states, and that no other repeats.
+func (s *survey) read(q journal.RunQuery, n int, states ...string) {
+	q.States, q.Private = strings.Join(states, ","), true
+	for more := true; more && n > 0; {
+		q.Limit = min(n+len(s.isRepeated), scanPage)
+		page := s.history.Scan(q)
+		for _, run := range page.Runs {
+			q.Before = run.ID
+			if n > 0 && !s.isRepeated[run.ID] {
+				s.add(&run)
+				n--
+			}
+		}
+		more = page.More && len(page.Runs) > 0
+	}
 }
 
 func (s *survey) add(run *journal.Run) {
-	if !run.IsOver() {
-		return
-	}
 	if run.State != journal.RunCanceled && !run.Begun.IsZero() && !run.Ended.IsZero() { // A cancel says nothing about the rate.
 		s.spans = append(s.spans, span{run.Begun.UnixMilli(), run.Ended.UnixMilli()})
 	}

@@ -122,6 +122,16 @@ func (s *session) setBatch(b *order.Batch, c *queue.BatchChange) {
 	s.writeNote(old, store.NoteBatch, queue.Marshal(data))
 }
 
+// setSize stores the size of a batch. Revisions begin with the time, since other stores may keep a note that has expired here.
+func (s *session) setSize(size *queue.Size) {
+	id := queue.SizeID(size.Batch, size.Owner)
+	n := &store.Note{ID: id, Kind: store.NoteSize, Owner: size.Owner, Data: queue.Marshal(size), Revision: uint32(s.now.Unix() / 4)}
+	if old := s.entries[id]; old != nil && old.Note != nil {
+		n.Revision = max(n.Revision, old.Note.Revision+1)
+	}
+	s.decide(&store.Entry{Note: n})
+}
+
 // upload stores a part of a request.
 func (s *session) upload(p *queue.Part) queue.Answer {
 	room, _ := s.cfg.Room()

@@ -183,6 +183,8 @@ func (c *call) appendIDs(ids []identity.UUID) []identity.UUID {
 		return append(ids, c.Add.Record.Run.ID)
 	case c.Claim != nil:
 		return append(ids, c.Claim.Attempt, c.Claim.Run)
+	case c.Size != nil:
+		return append(ids, queue.SizeID(c.Size.Batch, c.Size.Owner))
 	case c.Upload != nil:
 		return append(ids, c.Upload.ID)
 	case c.Cancel != nil:
@@ -220,6 +222,8 @@ func (s *session) handle(c *call) {
 		s.await(c)
 	case c.Batch != nil:
 		c.answer = s.changeBatch(c.Batch)
+	case c.Size != nil:
+		s.setSize(c.Size)
 	case c.Status:
 		c.answer.Status = s.status(c.IsSample)
 	}

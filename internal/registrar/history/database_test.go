@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/journal"
@@ -62,9 +63,11 @@ func (d *flakyDatabase) Events(ctx context.Context, id string, limit int) ([]*st
 	return unless(found, d.failure("events"))
 }
 
-func (d *flakyDatabase) Batches(ctx context.Context, id string) ([]identity.UUID, error) {
-	found, _ := d.Store.Batches(ctx, id)
-	return unless(found, d.failure("batches"))
+func (d *flakyDatabase) Tallies(ctx context.Context, q queue.TallyQuery, yield func(*queue.Tally)) error {
+	if err := d.failure("batches"); err != nil {
+		return err
+	}
+	return d.Store.Tallies(ctx, q, yield)
 }
 
 func (d *flakyDatabase) Holder(ctx context.Context, key journal.Hash) (*journal.Claim, error) {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/registrar/dispatch"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 	"github.com/tandem-actors/tandem/journal"
@@ -31,7 +32,7 @@ type Store interface {
 	Get(ctx context.Context, ids []identity.UUID, whole bool) ([]*store.Entry, error)
 	Runs(ctx context.Context, q journal.RunQuery, selects func(*store.Entry) bool) (found []*store.Entry, more bool, err error)
 	Events(ctx context.Context, id string, limit int) ([]*store.Entry, error)
-	Batches(ctx context.Context, id string) ([]identity.UUID, error)
+	Tallies(ctx context.Context, q queue.TallyQuery, yield func(*queue.Tally)) error
 	// Holder returns a claim of key, or nil. It prefers one whose run has started.
 	Holder(ctx context.Context, key journal.Hash) (*journal.Claim, error)
 	OpenOn(ctx context.Context, node identity.UUID, limit int) ([]*store.Entry, error)

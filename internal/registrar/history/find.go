@@ -337,9 +337,3 @@ func (h *History) IsRunning(ctx context.Context, on identity.NodeID, id identity
 	defer stop()
 	return h.collector.IsRunning(ctx, on.UUID, id)
 }
-
-// Batches returns up to two batches whose ids end with id. doubt says why the store may lack others.
-func (h *History) Batches(id string) (batches []identity.UUID, doubt string) {
-	batches, err := h.entries.Batches(h.done, id)
-	return batches, h.doubtOf(cmp.Or(h.uncompared(), err))
-}

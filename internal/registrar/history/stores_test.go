@@ -220,7 +220,7 @@ func TestStore_findsBatchesAndEventsByTheEndsOfIDs(t *testing.T) {
 		}
 		s.write(events...)
 		for id, want := range map[string]int{batch.String(): 1, batch.String()[28:]: 2, wave.String(): 0} {
-			s.want("batches of "+id, len(sure[[]identity.UUID](s.T)(s.Batches(s.Context(), id))), want)
+			s.want("batches of "+id, len(s.tallies(queue.TallyQuery{Digits: id})), want)
 		}
 		slices.Reverse(events)
 		s.want("events of the cancel", idsOf(s.found(s.Events(s.Context(), journal.Short(wave), 3))), idsOf(events[:3]))

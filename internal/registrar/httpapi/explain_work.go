@@ -60,7 +60,7 @@ func hidesBatch(known *journal.Explanation, all []journal.Run) bool {
 
 // explainBatch explains the batch of the runs all, with the path of the cancel that decides its outcome.
 func (s *Server) explainBatch(all []journal.Run, doubt string) *journal.Explanation {
-	x := describeBatch(all, doubt)
+	x := describeBatch(all, cmp.Or(doubt, s.lackOf(all[0].Batch)))
 	if x.Outcome == journal.RunCanceled {
 		events, _ := s.eventsFor(x.ID) // Without events, the run still says who canceled it.
 		if run, err := journal.Explain(events, x.ID); err == nil && run.Of == runs.KindRun && run.Canceller.Equal(x.Canceller) {

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/job/batches"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -12,7 +13,7 @@ import (
 // A History has what a registrar keeps for longer than its journal.
 type History interface {
 	Events(id string) (events []journal.Event, doubt string)
-	Batches(id string) (batches []identity.UUID, doubt string)
+	batches.Store
 	IsRunning(ctx context.Context, on identity.NodeID, id identity.UUID) (bool, error)
 	Status() store.Status
 }
@@ -33,4 +34,18 @@ func describeHistory(status store.Status) HistoryStatus {
 		h.Error = status.Problem.Error()
 	}
 	return h
+}
+
+// lackOf says which jobs of a batch have no run, or why some may have none. Otherwise it returns "".
+func (s *Server) lackOf(batch identity.UUID) string {
+	if s.cfg.History == nil {
+		return ""
+	}
+	list := func(_ context.Context, q journal.RunQuery) (journal.RunList, error) { return s.findRuns(q), nil }
+	source := batches.Source{List: list, Store: s.cfg.History}
+	b, _ := source.Count(context.Background(), batches.Selection{ID: batch, OnlyBy: s.explainsFor}) // list does not fail.
+	if b.Missing > 0 {
+		return b.Lack()
+	}
+	return b.Doubt
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -29,7 +30,13 @@ type past struct {
 func (p *past) Events(string) (events []journal.Event, doubt string) { return p.events, "" }
 func (p *past) Status() store.Status                                 { return store.Status{Oldest: time.Now(), Problem: p.problem} }
 
-func (p *past) Batches(string) ([]identity.UUID, string) { return p.batches, p.doubt }
+func (p *past) Batches(string) ([]identity.UUID, string)          { return p.batches, p.doubt }
+func (*past) Tallies(queue.TallyQuery, func(*queue.Tally)) string { return "" }
+func (*past) Counted([]identity.UUID) ([]journal.Run, string)     { return nil, "" }
+
+func (*past) Size(identity.UUID, string) (queue.Size, time.Duration, string) {
+	return queue.Size{}, 0, ""
+}
 
 func (p *past) IsRunning(context.Context, identity.NodeID, identity.UUID) (bool, error) {
 	return p.isRunning, p.silence

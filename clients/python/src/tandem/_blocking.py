@@ -233,4 +233,5 @@ class Client:
     pause_batch = _blocking(AsyncClient.pause_batch)
     resume_batch = _blocking(AsyncClient.resume_batch)
     limit_batch = _blocking(AsyncClient.limit_batch)
+    set_batch_size = _blocking(AsyncClient.set_batch_size)
     retry_batch = _blocking(AsyncClient.retry_batch)

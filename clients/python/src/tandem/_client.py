@@ -470,6 +470,14 @@ class AsyncClient:
         """Sets how many runs of a batch may work at once. 0 removes the limit."""
         return await self._ask_batch("POST", _wire.path("batches", str(batch), "limit", at_once=at_once, by=by))
 
+    async def set_batch_size(self, batch: str | uuid.UUID, size: int) -> None:
+        """Says how many runs you will start in the batch with this UUID. Call it before the first one.
+
+        The batch is not ok until it has that many, so nobody takes a part for the whole if your program dies.
+        It waits for missing runs until 15 seconds after the last start, or after the last call of this method.
+        """
+        await self._gateway.for_caller().ask(Request("POST", _wire.path("batches", str(batch), "size", size=size)))
+
     async def _ask_batch(self, method: str, path: str) -> Batch:
         return parse_batch(await self._gateway.for_caller().ask(Request(method, path)))
 

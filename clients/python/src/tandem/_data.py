@@ -162,6 +162,12 @@ class Batch:
     """Why runs may be missing, or why paused, at_once and held may be wrong."""
     link: str = field(default="", compare=False)
     """Its page in the dashboard, if the gateway knows that address. Batches in a list have none."""
+    size: int = 0
+    """How many jobs its client has announced, or 0."""
+    missing: int = 0
+    """How many of these have no run. The state is not ok while there are any."""
+    is_adding: bool = False
+    """Whether its client still seems to add the missing runs."""
 
 
 def parse_batch(batch: dict[str, Any]) -> Batch:
@@ -182,6 +188,9 @@ def parse_batch(batch: dict[str, Any]) -> Batch:
         paused=batch["paused"],
         at_once=get("at_once", 0),
         held=get("held", 0),
+        size=get("size", 0),
+        missing=get("missing", 0),
+        is_adding=get("adding", False),
         doubt=get("doubt", ""),
         link=get("link", ""),
     )

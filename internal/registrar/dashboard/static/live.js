@@ -87,7 +87,7 @@ export class Live {
       }
       this.draw();
       if (this.refusal) return 3000;
-      return this.answer.counting ? 100 : pause(this.answer); // The registrar has sent a part, and will soon have the rest.
+      return pause(this.answer);
     });
   }
 

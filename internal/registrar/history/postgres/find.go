@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -244,18 +245,27 @@ func (s *Store) Events(ctx context.Context, id string, limit int) ([]*store.Entr
 		ORDER BY id DESC LIMIT $2)) ORDER BY id DESC`, digits(id), limit)
 }
 
-// Batches is [store.Store.Batches].
-func (s *Store) Batches(ctx context.Context, id string) (batches []identity.UUID, err error) {
-	if !journal.IsID(id) {
-		return nil, nil
+// Tallies is [store.Store.Tallies].
+func (s *Store) Tallies(ctx context.Context, q queue.TallyQuery, yield func(*queue.Tally)) error {
+	var f filter
+	if q.Label != "" {
+		f.add(`label = ?`, clean(q.Label, maxIndexed))
+	} else {
+		f.add(`batch > ?`, uuid(identity.UUID{}))
 	}
-	// Each step skips the other runs of a batch.
-	const next = `SELECT batch FROM tandem_entries WHERE right(batch::text, 6) = right($1, 6) AND batch `
-	return s.ids(ctx, `
-		WITH RECURSIVE b (found) AS (
-			(`+next+`IS NOT NULL ORDER BY batch LIMIT 1)
-			UNION ALL SELECT (`+next+`> found ORDER BY batch LIMIT 1) FROM b WHERE found IS NOT NULL
-		) SELECT found FROM b WHERE replace(found::text, '-', '') LIKE '%' || $1 LIMIT 2`, digits(id))
+	if q.Batch != (identity.UUID{}) {
+		f.add(`batch = ?`, uuid(q.Batch))
+	}
+	if q.Digits != "" {
+		f.add(`right(batch::text, 6) = right(?, 6) AND replace(batch::text, '-', '') LIKE '%' || ?`, digits(q.Digits))
+	}
+	sql := `SELECT batch, label, repeats, owner, actor, state, sum(runs), max(newest)::uuid, min(since), coalesce(max(ended), '0001-01-01Z')
+		FROM tandem_tallies WHERE ` + f.String() + ` GROUP BY 1, 2, 3, 4, 5, 6 HAVING sum(runs) <> 0`
+	var t queue.Tally
+	targets := []any{(*[16]byte)(&t.Batch), &t.Label, (*[16]byte)(&t.Repeats), &t.By, &t.Actor, &t.State, &t.Runs, (*[16]byte)(&t.Newest), &t.Since, &t.Ended}
+	return s.read(ctx, func(ctx context.Context) error {
+		return s.readers.Query(ctx, sql, f.args...).each(targets, func() error { yield(&t); return nil })
+	})
 }
 
 // ids returns the result of a query for ids.

@@ -100,7 +100,7 @@ func (r row) values() [len(columns)]any {
 		kind, run.Node = "cancel", r.Cancel.Node
 	default:
 		kind = "note"
-		if !r.Released {
+		if r.IsPinned() {
 			state = keptState
 		}
 	}

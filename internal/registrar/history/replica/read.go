@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -8,6 +9,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -98,9 +100,10 @@ func (s *Store) Events(ctx context.Context, id string, limit int) ([]*store.Entr
 	return read(ctx, s, func() []*store.Entry { return s.file.Events(id, limit) })
 }
 
-// Batches is [store.Store.Batches].
-func (s *Store) Batches(ctx context.Context, id string) ([]identity.UUID, error) {
-	return read(ctx, s, func() []identity.UUID { return s.file.Batches(id) })
+// Tallies is [store.Store.Tallies].
+func (s *Store) Tallies(ctx context.Context, q queue.TallyQuery, yield func(*queue.Tally)) error {
+	damage, err := read(ctx, s, func() error { return s.file.Tallies(q, yield) })
+	return cmp.Or(err, damage)
 }
 
 // Holder is [store.Store.Holder].

@@ -68,6 +68,10 @@ func (s *Store) tidy(ctx context.Context, f *file, c *chores, failure error) (is
 	if c.isSweeping && failure == nil {
 		isBusy, failure = c.stepSweep(f)
 	}
+	if !isBusy && failure == nil && f.snapshot().Tallied != newest {
+		failure = f.update((*txn).tallyMore)
+		signal(s.wake)
+	}
 	// Removing comes also after a failure, because it makes room on a full disk.
 	isTick, isFailing := c.isExpiring, failure != nil
 	if isTick || isFailing {

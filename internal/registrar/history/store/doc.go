@@ -8,6 +8,7 @@
 // put.go write, and expire.go removes. clock.go has the time by which entries age. pages.go and sweep.go find damage,
 // and salvage.go rescues the rest of a damaged file. disk.go handles a full disk. queue.go reads for the queue, log.go
 // keeps the Raft log, copy.go compares stores, and format1.go reads what release 0.4 has left.
+// tally.go counts the runs of batches.
 //
 // # Rules
 //

@@ -200,7 +200,7 @@ func (f *file) check(t *txn) error {
 func (f *file) create(isAnew bool) error {
 	now := f.cfg.Wall().UnixMilli()
 	f.id = identity.New()
-	f.state = state{Clock: clock{Now: firstMoment, Offset: now - int64(firstMoment)}, Since: firstMoment, IsSalvaging: isAnew}
+	f.state = state{Clock: clock{Now: firstMoment, Offset: now - int64(firstMoment)}, Since: firstMoment, IsSalvaging: isAnew, Tallied: newest}
 	return f.update(func(t *txn) error {
 		for _, name := range buckets {
 			if _, err := t.CreateBucket(name); err != nil {

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"sort"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
@@ -111,13 +110,7 @@ func (s *Store) find(q search) (found []*Entry, more bool) {
 	if q.mayBe == nil {
 		q.mayBe = q.is
 	}
-	// Memory comes first: an entry that leaves it afterwards is in the file by then.
-	waiting := make(map[identity.UUID]*Entry)
-	s.mu.Lock()
-	for id, w := range s.waiting {
-		waiting[id] = w.merged
-	}
-	s.mu.Unlock()
+	waiting := s.unwritten()
 	ids := slices.DeleteFunc(slices.Collect(maps.Keys(waiting)), func(id identity.UUID) bool { return !q.mayBe(waiting[id]) })
 	s.file.Load().view(func(t *txn) {
 		found, more = nil, false
@@ -137,6 +130,17 @@ func (s *Store) find(q search) (found []*Entry, more bool) {
 		}
 	}
 	return found, more
+}
+
+// unwritten returns the entries in memory. Call it before reading the file, which then has those that have left since.
+func (s *Store) unwritten() map[identity.UUID]*Entry {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	waiting := make(map[identity.UUID]*Entry)
+	for id, w := range s.waiting {
+		waiting[id] = w.merged
+	}
+	return waiting
 }
 
 // Get returns the entry with that id, with all of its record, or nil.
@@ -254,76 +258,6 @@ func (t *txn) onNodes() seeker {
 		ids = append(ids, identity.UUID(k[len(byNode)+len(newest):]))
 	}
 	return among(ids)
-}
-
-// Batches returns up to two batches whose ids end with id.
-func (s *Store) Batches(id string) (batches []identity.UUID) {
-	d := digits(id)
-	isNew := func(e *Entry) bool {
-		return e.Record != nil && e.Record.Run.Batch != identity.UUID{} && endsWith(e.Record.Run.Batch, d) && !slices.Contains(batches, e.Record.Run.Batch)
-	}
-	for len(batches) < 2 {
-		found, _ := s.find(search{in: func(t *txn) seeker { return s.batches.ending(t, d) }, is: isNew, limit: 1})
-		if len(found) == 0 {
-			break
-		}
-		batches = append(batches, found[0].Record.Run.Batch)
-	}
-	return batches
-}
-
-// A batchTable remembers the id of the batch behind each term of the index, which has only a hash of it. So a record of
-// each batch is read once, and not for each search. The zero value is empty.
-type batchTable struct {
-	mu  sync.Mutex // Guards ids.
-	ids map[term]identity.UUID
-}
-
-// ending returns the seeker for one run of each batch whose id ends with the digits d.
-func (b *batchTable) ending(t *txn, d string) seeker {
-	if t.Tx == nil {
-		return anyOf()
-	}
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	var found []identity.UUID
-	batches := 0
-	c := t.index(byBatch).Cursor()
-	size := len(hashed(byBatch, ""))
-	for k, _ := c.Seek([]byte(byBatch)); bytes.HasPrefix(k, []byte(byBatch)) && len(k) == size+len(newest); {
-		of := term(k[:size])
-		run := identity.UUID(k[size:])
-		batch, ok := b.idOf(t, of, run)
-		if !ok || endsWith(batch, d) && t.get(run, false) == nil { // The record is damaged or gone. Take the next one.
-			k, _ = c.Next()
-			continue
-		}
-		if endsWith(batch, d) {
-			found = append(found, run)
-		}
-		batches++
-		k, _ = c.Seek(append(row(of, newest), 0))
-	}
-	if len(b.ids) > 2*batches { // Most have expired.
-		b.ids = nil
-	}
-	return among(found)
-}
-
-// idOf returns the id of the batch that has a term. If that is not known yet, it reads run. b.mu must be held.
-func (b *batchTable) idOf(t *txn, of term, run identity.UUID) (batch identity.UUID, ok bool) {
-	if batch, ok = b.ids[of]; ok {
-		return batch, true
-	}
-	e := t.get(run, false)
-	if !slices.Contains(e.terms(), of) {
-		return batch, false
-	}
-	if b.ids == nil {
-		b.ids = make(map[term]identity.UUID)
-	}
-	b.ids[of] = e.Record.Run.Batch
-	return e.Record.Run.Batch, true
 }
 
 // Events returns the newest events that help to explain an id, or the end of one; at most limit.

@@ -36,8 +36,9 @@ var (
 	bucketUsage   = []byte("usage")   // From an owner to its usage.
 	bucketReserve = []byte("reserve") // Zeros, which make room when the disk is full.
 	bucketLog     = []byte("log")     // From an index and a number to that piece of a sealed LogEntry.
+	bucketTallies = []byte("tallies") // From a tallyKey to its sealed tally.
 
-	laterBuckets = [][]byte{bucketSlots, bucketUsage, bucketReserve, bucketLog}
+	laterBuckets = [][]byte{bucketTallies, bucketSlots, bucketUsage, bucketReserve, bucketLog}
 )
 
 // The keys of the bucket meta.

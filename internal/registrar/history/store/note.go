@@ -13,6 +13,7 @@ type Note struct {
 	Revision uint32        `cbor:"3,keyasint,omitempty"` // Of two notes with one id, the higher revision wins.
 	Data     []byte        `cbor:"4,keyasint,omitempty"`
 	Changed  time.Time     `cbor:"5,keyasint,omitzero"`
+	Owner    string        `cbor:"6,keyasint,omitempty"` // Whom it counts against.
 }
 
 // A NoteKind says what the data of a note is. Only the queue reads it.
@@ -23,6 +24,7 @@ const (
 	NotePart  NoteKind = iota + 1 // A piece of a large request.
 	NotePool                      // A name for which runs are accepted.
 	NoteBatch                     // The limit or the pause of a batch.
+	NoteSize                      // The size of a batch. It is never released, and ages as a run that has ended does.
 )
 
 // IsWaiting reports whether e is a run that waits in the queue of the store. No node has it.

@@ -107,6 +107,7 @@ func (t *txn) replace(old, e *item) (err error) {
 	if old != nil {
 		err = t.uncount(old)
 	}
+	err = cmp.Or(err, t.retally(id, old.entry(), e.Entry))
 	head := stored{Entry: *e.withoutBody(), Stamp: e.stamp}
 	head.Age = 0
 	if r := e.Record; r != nil && len(r.Args)+len(r.Result)+len(r.Details)+len(r.Output) > 0 {
@@ -161,6 +162,7 @@ func (t *txn) remove(id identity.UUID, e *item) (err error) {
 	if e != nil {
 		err = errors.Join(t.uncount(e), t.reindex(id, e.terms(), nil))
 	}
+	err = cmp.Or(err, t.retally(id, e.entry(), nil))
 	return cmp.Or(err, t.dropChange(t.header(id).change, id), t.Bucket(bucketBodies).Delete(id[:]), t.Bucket(bucketEntries).Delete(id[:]))
 }
 

@@ -28,6 +28,9 @@ type state struct {
 	SetAside    uint64 `cbor:"13,keyasint,omitempty"` // At least so many entries of it are lost.
 	SetAsideAt  moment `cbor:"14,keyasint,omitempty"`
 
+	// The tallies count the entries whose ids are below Tallied. If it is zero, they are void. Release 0.4 drops it.
+	Tallied identity.UUID `cbor:"15,keyasint,omitzero"`
+
 	IsRestored bool `cbor:"23,keyasint,omitempty"` // Restore has made the file, and it has not been opened since.
 	// MayLackLast says that one of bbolt's two meta pages was damaged. bbolt may then have gone back by a transaction, so
 	// the file is no longer the member that it was.
@@ -71,6 +74,7 @@ func (t *txn) adopt(s state, isKnown bool, wall time.Time) state {
 		}
 		s.Since = min(moment(since-s.Clock.Offset), s.Clock.Now)
 	}
+	s.Tallied = identity.UUID{}
 	s.IsUncounted, s.Bytes = true, [classes]int64{}
 	for _, u := range t.usages() {
 		for c, n := range u.bytes {

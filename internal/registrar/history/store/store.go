@@ -51,7 +51,6 @@ type Store struct {
 	stop    context.CancelFunc
 	writing sync.WaitGroup // The writer.
 	missing missingSet
-	batches batchTable
 	hadFile atomic.Bool // It has had a file since it was opened.
 
 	mu      sync.Mutex // Guards what follows.

@@ -93,7 +93,7 @@ func (e *Entry) terms() (all []term) {
 			all = append(all, endTerm(id))
 		}
 	case e.Note != nil:
-		if !e.Released {
+		if e.IsPinned() {
 			all = []term{byNote}
 		}
 	case e.isPending():

@@ -48,6 +48,8 @@ func (e *Entry) Owner() string {
 		return e.Record.Run.By
 	case e.Claim != nil:
 		return e.Claim.Owner
+	case e.Note != nil:
+		return e.Note.Owner
 	case e.Event == nil:
 		return ""
 	}
@@ -56,7 +58,9 @@ func (e *Entry) Owner() string {
 }
 
 // IsPinned reports whether e has no age, and stays for as long as it is in this state.
-func (e *Entry) IsPinned() bool { return e.IsOpen() || e.isPending() || e.Note != nil && !e.Released }
+func (e *Entry) IsPinned() bool {
+	return e.IsOpen() || e.isPending() || e.Note != nil && !e.Released && e.Note.Kind != NoteSize
+}
 
 // HasKey reports whether e keeps work from running twice, and so must last for KeyAge.
 func (e *Entry) HasKey() bool {

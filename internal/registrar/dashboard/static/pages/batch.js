@@ -2,7 +2,7 @@
 
 import { cancelBatch, pauseBatch, repeatFailures, withoutActions } from '../actions.js';
 import { address } from '../api.js';
-import { batchBadge, counts, progress } from '../batches.js';
+import { batchBadge, counts, expected, progress } from '../batches.js';
 import { el, name } from '../dom.js';
 import { Live, since } from '../live.js';
 import { card, copyLink, facts, heading, link, note, time, warning } from '../parts.js';
@@ -22,7 +22,7 @@ export function show(main, query, id) {
     const actions = [pauseBatch, repeatFailures, cancelBatch].map((action) => action(batch, live.refresh));
     return [
       heading(batch.label ?? `Batch ${short(batch.id)}`, batchBadge(batch), actions, copyLink()),
-      batch.counting ? warning('Older runs are still being counted') : warning(batch.doubt, 'The figures may be wrong. '),
+      batch.missing > 0 && batch.over ? warning(batch.doubt, 'Repeat the command that has made this batch. ') : warning(batch.doubt, 'The figures may be wrong. '),
       summary(batch),
       failures(batch),
     ];
@@ -36,7 +36,7 @@ const runsOf = (batch, state, ...text) => link('runs', { q: `batch:${batch.id}`,
 
 function summary(batch) {
   return card('progress', 'Progress', el('div', { className: 'tools' }, runsOf(batch, '', 'Show all runs')),
-    el('p', { className: 'verdict' }, `${number(batch.done)} of ${count(batch.total, 'run')} ended`, el('span', { id: 'left', className: 'note' }, timeLeft(batch))),
+    el('p', { className: 'verdict' }, `${number(batch.done)} of ${count(expected(batch), 'run')} ended`, el('span', { id: 'left', className: 'note' }, timeLeft(batch))),
     progress(batch),
     el('ul', { className: 'counts' }, counts(batch).map(([state, n]) => el('li', { data: { state, key: state } }, runsOf(batch, state, `${number(n)} ${stateName(state)}`)))),
     facts({
@@ -45,6 +45,7 @@ function summary(batch) {
       Requested: time(batch.since),
       Duration: duration(batch.ended ? Date.parse(batch.ended) - Date.parse(batch.since) : since(batch.since)),
       Limit: batch.at_once && `${count(batch.at_once, 'run')} at once`,
+      'Not queued': batch.missing && `${count(batch.missing, 'job')}${batch.adding ? ', still being added' : ''}`,
       'On hold': batch.held && count(batch.held, 'run'),
       Repeated: batch.repeated && `${count(batch.repeated, 'earlier failure')}, not counted above`,
       Id: el('code', {}, batch.id),
@@ -63,5 +64,6 @@ function failures(batch) {
     runsIn(batch, runs),
     n > runs.length && note(`These are the newest ${runs.length}. `, runsOf(batch, state, `Show all that ${state === 'canceled' || state === 'lost' ? 'were ' : ''}${stateName(state)}`)));
   return batch.failures?.length > 0 && card('failures', 'Failures by error', undefined, batch.failures.map(group),
+    batch.ungrouped > 0 && note(`These groups leave out ${count(batch.ungrouped, 'older run')}.`),
     batch.more_failures > 0 && note(`${count(batch.more_failures, 'more run')} had other errors. `, runsOf(batch, 'error,deadline,lost', 'Show all failures')));
 }

@@ -10,8 +10,8 @@ const limit = 30;
 export function show(main) {
   const list = el('section', { id: 'batches', ariaLabel: 'Batches' });
   main.append(heading('Batches'), list);
-  new Live(list, 'dashboard/batches', { limit }, ({ batches, more, doubt, counting }) => [
-    counting ? warning('Older runs are still being counted') : warning(doubt, 'Some batches may be missing. '),
+  new Live(list, 'dashboard/batches', { limit }, ({ batches, more, doubt }) => [
+    warning(doubt, 'Some batches may be missing. '),
     batches?.some((batch) => batch.id) ? batchTable(batches) : note('There is no batch yet. ', el('code', {}, 'tandem exec --each FILE -d POOL'), ' starts one.'),
     more && el('div', { className: 'foot' }, note('These are the latest batches. To find an older one, look for its id or its label at the top of the page.')),
   ]);

@@ -1,0 +1,127 @@
+package batches
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+// A Store has the counts and the sizes of batches. Package history implements it.
+type Store interface {
+	Tallies(q queue.TallyQuery, yield func(*queue.Tally)) (doubt string)
+	Counted(ids []identity.UUID) (found []journal.Run, doubt string)
+	Size(batch identity.UUID, owner string) (size queue.Size, age time.Duration, doubt string)
+	Batches(digits string) (ids []identity.UUID, doubt string)
+}
+
+// A Source answers questions about batches.
+type Source struct {
+	List  runs.Lister
+	Store Store
+	// Repeated, unless it is nil, gets each failed run that a count leaves out.
+	Repeated func(run identity.UUID)
+}
+
+// each passes the runs that q selects to visit, the newest first, until that returns false. q.Limit is the size of the
+// first page. The result is the last page, with the doubt of any.
+func each(ctx context.Context, list runs.Lister, q journal.RunQuery, visit func(*journal.Run) bool) (journal.RunList, error) {
+	for doubt := ""; ctx.Err() == nil; {
+		page, err := list(ctx, q)
+		doubt = cmp.Or(doubt, page.Doubt)
+		page.Doubt = doubt
+		isStopped := slices.ContainsFunc(page.Runs, func(r journal.Run) bool { return !visit(&r) })
+		if err != nil || isStopped || !page.More || len(page.Runs) == 0 {
+			return page, err
+		}
+		q.Before, q.Limit = page.Runs[len(page.Runs)-1].ID, journal.MaxPage
+	}
+	return journal.RunList{}, context.Cause(ctx)
+}
+
+// atWork narrows q to the runs that nodes work on. A list of them brings the store up to date, and says what it may lack.
+func atWork(q journal.RunQuery) journal.RunQuery {
+	q.States, q.Limit = journal.RunRunning+","+journal.RunUnknown, journal.MaxPage
+	return q
+}
+
+// A search asks for the batches of the runs that its fields select.
+type search struct {
+	Label  string `cbor:"1,keyasint,omitempty"`
+	By     string `cbor:"2,keyasint,omitempty"`
+	Active bool   `cbor:"3,keyasint,omitempty"`
+	Limit  int    `cbor:"4,keyasint,omitempty"`
+}
+
+// search returns the ids of batches, by the age of their newest runs. With a label, zero stands for runs without one.
+func (s *Source) search(ctx context.Context, q search) (answer, error) {
+	wanted := journal.RunQuery{Label: q.Label, By: q.By, Active: q.Active}
+	list, err := s.List(ctx, atWork(wanted))
+	sums := make(map[identity.UUID]*queue.Tally)
+	doubt := s.Store.Tallies(queue.TallyQuery{Label: q.Label}, func(t *queue.Tally) {
+		if wanted.Selects(runOf(t)) {
+			sumOf(sums, t.Batch).Add(t)
+		}
+	})
+	maps.DeleteFunc(sums, func(_ identity.UUID, t *queue.Tally) bool { return t.Runs <= 0 })
+	ids := slices.SortedFunc(maps.Keys(sums), func(a, b identity.UUID) int { return slices.Compare(sums[b].Newest[:], sums[a].Newest[:]) })
+	n := min(len(ids), max(q.Limit, 0), MaxList+1)
+	return answer{IDs: ids[:n], More: n < len(ids), Doubt: cmp.Or(list.Doubt, doubt)}, err
+}
+
+// runOf returns what the runs of t have in common.
+func runOf(t *queue.Tally) *journal.Run {
+	return &journal.Run{Batch: t.Batch, Label: t.Label, By: t.By, State: t.State}
+}
+
+func sumOf[K comparable](sums map[K]*queue.Tally, key K) *queue.Tally {
+	if sums[key] == nil {
+		sums[key] = new(queue.Tally)
+	}
+	return sums[key]
+}
+
+// A listed is the store of a client that can only list runs. It serves one question.
+type listed struct {
+	read   func(journal.RunQuery, func(*journal.Run) bool) (journal.RunList, error)
+	failed map[identity.UUID]journal.Run
+}
+
+func newListed(ctx context.Context, list runs.Lister) listed {
+	read := func(q journal.RunQuery, visit func(*journal.Run) bool) (journal.RunList, error) {
+		return each(ctx, list, q, visit)
+	}
+	return listed{read, make(map[identity.UUID]journal.Run)}
+}
+
+func (l listed) Tallies(q queue.TallyQuery, yield func(*queue.Tally)) (doubt string) {
+	list, err := l.read(journal.RunQuery{Batch: q.Batch, Label: q.Label, Limit: journal.MaxPage}, func(r *journal.Run) bool {
+		if hasFailed(r) {
+			l.failed[r.ID] = *r
+		}
+		yield(new(queue.TallyOf(r)))
+		return true
+	})
+	if err != nil {
+		return err.Error()
+	}
+	return list.Doubt
+}
+
+func (l listed) Counted(ids []identity.UUID) (found []journal.Run, doubt string) {
+	for _, id := range ids {
+		found = append(found, l.failed[id]) // No selection has the zero run.
+	}
+	return found, ""
+}
+
+func (listed) Size(identity.UUID, string) (queue.Size, time.Duration, string) {
+	return queue.Size{}, 0, ""
+}
+func (listed) Batches(string) ([]identity.UUID, string) { return nil, ErrNoDigits.Error() }

@@ -1,0 +1,48 @@
+package history
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+// Tallies calls yield for the tallies that q selects. doubt says why they may be wrong.
+func (h *History) Tallies(q queue.TallyQuery, yield func(*queue.Tally)) (doubt string) {
+	return h.doubtOf(cmp.Or(h.uncompared(), h.entries.Tallies(h.done, q, yield)))
+}
+
+// Batches returns up to two batches whose ids end with id. doubt says why the store may lack others.
+func (h *History) Batches(id string) (batches []identity.UUID, doubt string) {
+	doubt = h.Tallies(queue.TallyQuery{Digits: id}, func(t *queue.Tally) {
+		if len(batches) < 2 && !slices.Contains(batches, t.Batch) {
+			batches = append(batches, t.Batch)
+		}
+	})
+	return batches, doubt
+}
+
+// Counted returns the runs with these ids, in the states in which the tallies have them.
+func (h *History) Counted(ids []identity.UUID) (found []journal.Run, doubt string) {
+	entries, err := h.entries.Get(h.done, ids, false)
+	for _, e := range entries {
+		if e != nil && e.Record != nil {
+			r := e.Record.Run
+			r.State = e.State()
+			found = append(found, r)
+		}
+	}
+	return found, h.doubtOf(err)
+}
+
+// Size returns the size that owner has given a batch, if any, and how long ago that was.
+func (h *History) Size(batch identity.UUID, owner string) (size queue.Size, age time.Duration, doubt string) {
+	e, err := h.get(queue.SizeID(batch, owner), false)
+	if err == nil && e != nil && e.Note != nil {
+		age, err = e.Age, queue.Unmarshal(e.Note.Data, &size)
+	}
+	return size, age, h.doubtOf(err)
+}

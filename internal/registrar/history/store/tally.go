@@ -1,0 +1,144 @@
+package store
+
+import (
+	"bytes"
+	"cmp"
+	"crypto/sha256"
+	"errors"
+	"slices"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+// tally returns sign times the tally of e, which may be nil. Its Runs are zero if e is in none.
+func (e *Entry) tally(sign int) (t queue.Tally) {
+	if e != nil && e.Record != nil && (e.Record.Run.Batch != identity.UUID{} || e.Record.Run.Label != "") {
+		t = queue.TallyOf(&e.Record.Run)
+		t.State, t.Runs = e.State(), sign
+	}
+	return t
+}
+
+// tallyKey returns the batch of t, the term of its label, and a hash of the rest.
+func tallyKey(t *queue.Tally) []byte {
+	sum := sha256.Sum256(Marshal([]string{t.Label, t.By, t.Actor, t.State, string(t.Repeats[:])}))
+	return slices.Concat(t.Batch[:], []byte(hashed(byLabel, t.Label)), sum[:16])
+}
+
+// retally counts next in place of old, before the entry with that id changes. Either may be nil.
+func (t *txn) retally(id identity.UUID, old, next *Entry) error {
+	if !isOlder(id, t.state.Tallied) || old != nil && old.tally(1) == next.tally(1) {
+		return nil
+	}
+	if old == nil && t.Bucket(bucketEntries).Get(id[:]) != nil { // It is damaged, so its tally is not known.
+		return t.voidTallies()
+	}
+	return cmp.Or(t.addTally(next.tally(+1)), t.addTally(old.tally(-1)))
+}
+
+func (t *txn) voidTallies() error {
+	t.state.Tallied = identity.UUID{}
+	return nil
+}
+
+func (t *txn) addTally(change queue.Tally) error {
+	if change.Runs == 0 {
+		return nil
+	}
+	b, key := t.Bucket(bucketTallies), tallyKey(&change)
+	if value := b.Get(key); value != nil {
+		var old queue.Tally
+		if !unseal(value, &old) {
+			return t.voidTallies()
+		}
+		change.Add(&old)
+	}
+	if change.Runs == 0 {
+		return b.Delete(key)
+	}
+	return b.Put(key, seal(change))
+}
+
+// tallyMore does one step of counting anew. The first steps remove the void tallies.
+func (t *txn) tallyMore() (err error) {
+	from := t.state.Tallied
+	if void := t.keys(bucketTallies, nil); from == (identity.UUID{}) && len(void) > 0 {
+		for _, key := range void {
+			err = cmp.Or(err, t.Bucket(bucketTallies).Delete(key))
+		}
+		return err
+	}
+	keys := t.keys(bucketEntries, from[:])
+	t.state.Tallied = newest
+	if len(keys) == maxWrites {
+		t.state.Tallied = successor(identity.UUID(keys[maxWrites-1]))
+	}
+	for _, key := range keys {
+		err = cmp.Or(err, t.addTally(t.get(identity.UUID(key), false).tally(1)))
+	}
+	return err
+}
+
+// keys returns the first keys of a bucket that are not below from, at most maxWrites.
+func (t *txn) keys(name, from []byte) (keys [][]byte) {
+	c := t.Bucket(name).Cursor()
+	for k, _ := c.Seek(append([]byte{}, from...)); k != nil && len(keys) < maxWrites; k, _ = c.Next() {
+		keys = append(keys, bytes.Clone(k))
+	}
+	return keys
+}
+
+// Tallies calls yield for the tallies that q selects. It reads only the runs that the file has not counted yet.
+func (s *Store) Tallies(q queue.TallyQuery, yield func(*queue.Tally)) (err error) {
+	pass := func(t queue.Tally) {
+		if t.Runs != 0 && selectsBatch(&q, t.Batch) && cmp.Or(q.Label, t.Label) == t.Label {
+			yield(&t)
+		}
+	}
+	waiting := s.unwritten()
+	s.file.Load().view(func(t *txn) {
+		if t.state.Tallied != (identity.UUID{}) && !t.readTallies(&q, pass) {
+			err = errors.New("it has a damaged count of runs, and counts them again")
+		}
+		seek := t.runs(&journal.RunQuery{Batch: q.Batch, Label: q.Label})
+		for id, ok := seek(newest); ok && !isOlder(id, t.state.Tallied); id, ok = seek(id) {
+			pass(t.get(id, false).tally(1))
+		}
+		for id, e := range waiting {
+			old := t.get(id, false)
+			pass(Merge(old, e).tally(+1))
+			pass(old.tally(-1))
+		}
+	})
+	if err != nil {
+		s.enqueue(nil, write{apply: (*txn).voidTallies})
+	}
+	return err
+}
+
+func selectsBatch(q *queue.TallyQuery, batch identity.UUID) bool {
+	return cmp.Or(q.Batch, batch) == batch && (batch != identity.UUID{} || q.Label != "") && endsWith(batch, digits(q.Digits))
+}
+
+// readTallies passes on the candidates for q. It reports false if one is damaged.
+func (t *txn) readTallies(q *queue.TallyQuery, pass func(queue.Tally)) bool {
+	var prefix []byte
+	if q.Batch != (identity.UUID{}) {
+		prefix = q.Batch[:]
+	}
+	label := []byte(hashed(byLabel, q.Label))
+	c := t.Bucket(bucketTallies).Cursor()
+	for k, v := c.Seek(q.Batch[:]); k != nil && bytes.HasPrefix(k, prefix); k, v = c.Next() {
+		if q.Label != "" && !bytes.Contains(k, label) || !selectsBatch(q, identity.UUID(k)) {
+			continue
+		}
+		var found queue.Tally
+		if !unseal(v, &found) {
+			return false
+		}
+		pass(found)
+	}
+	return true
+}
