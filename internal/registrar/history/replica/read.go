@@ -47,11 +47,22 @@ func read[T any](ctx context.Context, s *Store, get func() T) (T, error) {
 	return found, err
 }
 
+// isFinal reports whether the file has the last record of a run. Then a read of it need not wait for the log.
+func (s *Store) isFinal(id identity.UUID) bool {
+	n, e := s.member(), s.file.Head(id)
+	return n != nil && n.state().IsVoter() && e != nil && e.Record != nil && e.Record.Run.IsOver() && e.Source >= store.FromReport
+}
+
 // Get returns the entry for each id, or nil. The record of a run has its body only if whole is set.
 func (s *Store) Get(ctx context.Context, ids []identity.UUID, whole bool) ([]*store.Entry, error) {
 	get := s.file.Head
 	if whole {
 		get = s.file.Get
+	}
+	if len(ids) == 1 && s.isFinal(ids[0]) {
+		if e := get(ids[0]); e != nil {
+			return []*store.Entry{e}, nil
+		}
 	}
 	return read(ctx, s, func() (entries []*store.Entry) {
 		for _, id := range ids {
@@ -63,6 +74,11 @@ func (s *Store) Get(ctx context.Context, ids []identity.UUID, whole bool) ([]*st
 
 // Runs is [store.Store.Runs]. Without a majority, it returns the runs that have ended, and an error.
 func (s *Store) Runs(ctx context.Context, q journal.RunQuery, selects func(*store.Entry) bool) (found []*store.Entry, more bool, err error) {
+	if q.ID != "" {
+		if found, _ = s.file.Runs(q, selects); len(found) == 1 && found[0].ID().String() == q.ID && s.isFinal(found[0].ID()) {
+			return found, false, nil
+		}
+	}
 	found, err = read(ctx, s, func() (found []*store.Entry) {
 		found, more = s.file.Runs(q, selects)
 		return found

@@ -47,6 +47,12 @@ func TestGet_L1_seesWhatIsCommittedOrFails(t *testing.T) {
 		if err == nil || len(found) != 1 || found[0].ID() != over.ID() {
 			t.Errorf("without a majority it lists %v, %v; want only the end, and an error", found, err)
 		}
+		for e, isFinal := range map[*store.Entry]bool{run: false, over: true} {
+			_, _, ofRuns := r[0].Runs(w.Context(), journal.RunQuery{ID: e.ID().String(), Limit: 1}, func(*store.Entry) bool { return true })
+			if _, ofGet := r[0].Get(w.Context(), []identity.UUID{e.ID()}, true); (ofGet == nil) != isFinal || (ofRuns == nil) != isFinal {
+				t.Errorf("the lookups of a run that is %s end with %v and %v", placeOf(e), ofRuns, ofGet)
+			}
+		}
 		w.commit(moved(run, "b"))
 		w.heal()
 		w.want(run, "b")
