@@ -103,7 +103,7 @@ func (w *waiter) noteChanges(b *batches.Batch) {
 }
 
 // HintMissing is the hint for a batch that lacks jobs.
-const HintMissing = "its client has stopped early, or lines were refused; repeat the same node exec --each ... -d, or the program that has made the batch"
+const HintMissing = "its client has stopped early, or lines were refused; repeat the same program or command to queue the rest: node exec ... --each FILE -d"
 
 // checkSize reports whether a batch without open runs gets no further ones. It notes the jobs that are missing then, and
 // the successes that need not be listed.
