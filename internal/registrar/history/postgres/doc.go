@@ -23,7 +23,7 @@
 //
 // address.go, follow.go and session.go connect, schema.go migrates, and status.go watches the database. cluster.go
 // checks whose it is, and continuity.go whether it has gone back in time. row.go encodes entries, save.go merges them,
-// and write.go has the buffer. find.go and keys.go read, term.go and term_keys.go serve the queue, tidy.go applies the
+// and write.go empties the outbox. find.go reads, term.go serves the queue and keys.go its keys, tidy.go applies the
 // limits, and transfer.go has backups and imports.
 //
 // [Open] starts a goroutine for each of: watching, following the URL, writing and tidying. [Store.Close] waits for

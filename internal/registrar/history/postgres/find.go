@@ -18,7 +18,7 @@ import (
 // read calls query once all that was put is written (P2). Its error is for clients.
 func (s *Store) read(ctx context.Context, query func(context.Context) error) error {
 	return s.ask(ctx, func(ctx context.Context) error {
-		if !s.buffer.isEmpty() {
+		if s.outbox.Usage().Bytes > 0 {
 			if err := s.Write(ctx, nil); err != nil {
 				return err
 			}
@@ -222,7 +222,7 @@ func digits(id string) string { return strings.ToLower(strings.ReplaceAll(id, "-
 
 // Covers returns how far back the database has all runs of an owner, or of all owners, and whether a limit has set that.
 func (s *Store) Covers(ctx context.Context, owner string) (oldest time.Time, trimmed bool, err error) {
-	if s.buffer.hasRefused() {
+	if time.Since(s.outbox.Usage().RefusedAt) < settleTime { // Its node may not have repeated the run.
 		return oldest, false, errors.New("the database of the history has not got all reports yet")
 	}
 	const sql = `

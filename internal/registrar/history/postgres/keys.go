@@ -1,13 +1,14 @@
 package postgres
 
 import (
+	"cmp"
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -17,12 +18,12 @@ func isYoung(name string) string {
 	return fmt.Sprintf(`(%[1]s.pinned OR %[1]s.changed > now() - interval '%[2]d seconds')`, name, int(store.KeyAge.Seconds()))
 }
 
-// holderQuery finds what holds the key $1 for another run than $2. A claim lasts as long as the record of its run would,
+// holderQuery finds what holds the key $1. A claim lasts as long as the record of its run would,
 // because a record from a list or an event has no key.
 var holderQuery = `
 	SELECT e.head, e.kind = 'run' OR r.id IS NOT NULL AS started, coalesce(e.run, e.id) AS run
 	FROM tandem_entries e LEFT JOIN tandem_entries r ON r.id = e.run
-	WHERE e.key = $1 AND coalesce(e.run, e.id) <> $2 AND (` + isYoung("e") + ` OR ` + isYoung("r") + `)
+	WHERE e.key = $1 AND (` + isYoung("e") + ` OR ` + isYoung("r") + `)
 	ORDER BY started DESC, e.id DESC LIMIT 1`
 
 // scanHolder returns the result of holderQuery, or nil.
@@ -49,21 +50,59 @@ func scanHolder(r pgx.Row) (*journal.Claim, error) {
 // Holder returns a claim of key, or nil. It prefers one whose run has started.
 func (s *Store) Holder(ctx context.Context, key journal.Hash) (holder *journal.Claim, err error) {
 	err = s.read(ctx, func(ctx context.Context) (err error) {
-		holder, err = scanHolder(s.readers.Query(ctx, holderQuery, key[:], uuid(identity.UUID{})))
+		holder, err = scanHolder(s.readers.Query(ctx, holderQuery, key[:]))
 		return err
 	})
 	return holder, err
 }
 
-// hasRoomForKey reports whether an owner may have a further key, by the last round of tidying.
-func (s *Store) hasRoomForKey(ctx context.Context, owner string) (bool, error) {
+// Holders implements [dispatch.Term].
+func (t *term) Holders(ctx context.Context, keys []journal.Hash) ([]*journal.Claim, error) {
+	holders := make([]*journal.Claim, len(keys))
+	ask := func(b *pgx.Batch) {
+		for i, key := range keys {
+			b.Queue(holderQuery, key[:]).QueryRow(func(r pgx.Row) (err error) {
+				holders[i], err = scanHolder(r)
+				t.holders[key] = cmp.Or(holders[i], new(journal.Claim)).Run
+				return err
+			})
+		}
+	}
+	err := t.do(ctx, 2*t.store.cfg.Timeout, func(ctx context.Context) error { return t.work.send(ctx, ask) })
+	return holders, err
+}
+
+// guardKey adds statements to b that end t if another run has got the key of e since Holders (P4). Registrars of release
+// 0.4 decide claims themselves, under the same lock.
+func (t *term) guardKey(b *pgx.Batch, e *store.Entry) {
+	var c journal.Claim
+	if e.Record != nil {
+		c.Key, c.Run = e.Record.Key, e.ID()
+	} else if e.Claim != nil && !e.Released {
+		c = *e.Claim
+	}
+	if holder, isRead := t.holders[c.Key]; isRead {
+		b.Queue(`SELECT pg_advisory_xact_lock($1)`, int64(binary.BigEndian.Uint64(c.Key[:])>>1))
+		b.Queue(endTerm+` WHERE id = $2 AND (SELECT run FROM (`+holderQuery+`) h) NOT IN ($3::uuid, $4::uuid)`,
+			c.Key[:], uuid(t.id), uuid(holder), uuid(c.Run))
+	}
+}
+
+// AdmitsKey implements [dispatch.Term]. It goes by the last round of tidying.
+func (t *term) AdmitsKey(ctx context.Context, owner string) error {
+	s := t.store
 	s.health.mu.Lock()
 	all := s.health.summary.keyBytes
 	s.health.mu.Unlock()
 	if store.HasRoomForKey(s.cfg.Size, all, all) {
-		return true, nil
+		return nil
 	}
 	var own int64
-	err := s.readers.Query(ctx, `SELECT coalesce(max(key_bytes), 0) FROM tandem_accounts WHERE account = $1`, account(owner)).Scan(&own)
-	return store.HasRoomForKey(s.cfg.Size, all, own), err
+	err := t.do(ctx, 2*s.cfg.Timeout, func(ctx context.Context) error {
+		return s.readers.Query(ctx, `SELECT coalesce(max(key_bytes), 0) FROM tandem_accounts WHERE account = $1`, account(owner)).Scan(&own)
+	})
+	if err == nil && !store.HasRoomForKey(s.cfg.Size, all, own) {
+		return store.ErrNoRoomForKey
+	}
+	return err
 }

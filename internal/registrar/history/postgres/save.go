@@ -12,7 +12,6 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
-	"github.com/tandem-actors/tandem/journal"
 )
 
 // errDeposed is the error of a term that another has followed.
@@ -22,8 +21,8 @@ var errDeposed = errors.New("another term has begun, or the database has changed
 type saver struct {
 	db   session
 	term *term // Unless it is nil, nothing is written once this term is over.
-	// declared is called for each entry whose run the table has as declared lost. It may be nil.
-	declared func(*store.Entry)
+	// declared gets the runs of the entries that the table has as declared lost. It may be nil.
+	declared batch
 	holds    bool // Each queued run that save adds or changes is put on hold.
 	// compared has the versions that the entries must replace. If nil, they may replace any.
 	compared map[identity.UUID]uint32
@@ -95,28 +94,16 @@ func (s saver) merge(ctx context.Context, entries []*store.Entry) (changed []row
 			continue
 		}
 		if old != nil && old.Source == store.Declared && s.declared != nil {
-			s.declared(old)
+			s.declared[old.ID()] = old
 		}
 		if e := store.Merge(old, next); e != old {
 			if s.holds && e.IsUnbegun() {
 				e = e.Held()
 			}
-			changed = append(changed, row{withKey(e, old), pgtype.Int8{Int64: was.version, Valid: true}, next.Age})
+			changed = append(changed, row{e, pgtype.Int8{Int64: was.version, Valid: true}, next.Age})
 		}
 	}
 	return changed, nil
-}
-
-// withKey returns e with the key of its earlier entry, which may be nil.
-func withKey(e, earlier *store.Entry) *store.Entry {
-	if earlier == nil || earlier.Record == nil || e.Record == nil || e.Record.Key != (journal.Hash{}) {
-		return e
-	}
-	keyed, r := *e, *e.Record
-	keyed.Record = &r
-	r.Key = earlier.Record.Key
-	r.Request = earlier.Record.Request
-	return &keyed
 }
 
 // upsert writes rows. It writes nothing if the term $1 is over, and returns the rows that need another look.
@@ -195,17 +182,3 @@ func (s saver) write(ctx context.Context, rows []row, entries []*store.Entry) (l
 
 // A batch has at most one entry for each id.
 type batch map[identity.UUID]*store.Entry
-
-// add merges e into b, and returns by how many bytes b has grown.
-func (b batch) add(e *store.Entry) (grown int) {
-	id := e.ID()
-	old := b[id]
-	if old != nil {
-		grown -= old.Size()
-	}
-	b[id] = store.Merge(old, e)
-	if b[id] != old {
-		b[id] = withKey(b[id], old)
-	}
-	return grown + b[id].Size()
-}

@@ -132,10 +132,7 @@ func (s *Store) record(failure *error, err error) {
 	if err != nil {
 		h.failedAt = time.Now()
 	}
-	now := h.failure
-	if now == nil {
-		now = h.unsaved
-	}
+	now := cmp.Or(h.failure, h.unsaved)
 	h.mu.Unlock()
 	if !hadFailed && now != nil {
 		s.cfg.Logger.Error("history is not saved", slog.Any("error", now))
@@ -268,7 +265,7 @@ func (s *Store) Unsettled() error {
 
 // Status describes the database as it was a moment ago. Bytes is from the last round of tidying.
 func (s *Store) Status() store.Status {
-	dropped := s.buffer.droppedSoFar()
+	dropped := s.outbox.Usage().Dropped
 	h := &s.health
 	h.mu.Lock()
 	defer h.mu.Unlock()

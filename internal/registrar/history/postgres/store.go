@@ -11,6 +11,7 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/statedir"
+	"github.com/tandem-actors/tandem/internal/registrar/history/outbox"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 )
 
@@ -40,7 +41,7 @@ type Config struct {
 
 // How many sessions a registrar has. A term has two more.
 const (
-	readSessions = 6 // For reads and claims.
+	readSessions = 6
 	ownSessions  = 3 // One for each goroutine, so that lists do not hold them up.
 )
 
@@ -49,11 +50,13 @@ type Store struct {
 	cfg     Config
 	readers session
 	own     session
-	buffer  buffer
+	outbox  *outbox.Box // P3
 	health  health
 	seen    memory
-	// isDurable says that the last round has ended with all on the standbys. Only the writer uses it.
-	isDurable bool
+
+	// These belong to the writer, and describe its last round.
+	isDurable bool  // It has ended with all on the standbys.
+	declared  batch // Its runs that the table has as declared lost.
 
 	// These belong to the look that has the turn.
 	member     member
@@ -82,11 +85,10 @@ func Open(cfg Config) (_ *Store, err error) {
 	if cfg.Cluster == nil {
 		cfg.Cluster = func() []string { return nil }
 	}
-	s := &Store{cfg: cfg, own: session{more: planOnce}, closing: make(chan struct{})}
+	s := &Store{cfg: cfg, own: session{more: planOnce}, outbox: outbox.New(maxWaiting), closing: make(chan struct{})}
 	if err := s.loadStamp(); err != nil {
 		return nil, err
 	}
-	s.buffer.init()
 	s.health.init()
 	s.life, s.stop = context.WithCancel(context.Background())
 	if s.readers.pool, err = newPool(s.connection, readSessions); err != nil {

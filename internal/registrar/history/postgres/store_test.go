@@ -173,28 +173,17 @@ func TestStore_P3_keepsEntriesWhileItCannotWrite(t *testing.T) {
 	awaitProblem(t, s, "<nil>")
 }
 
-func TestBuffer_P3_isBounded(t *testing.T) {
+func TestStore_P3_refusesEntriesThatFindNoRoom(t *testing.T) {
 	t.Parallel()
-	var b buffer
-	b.init()
+	s := start(t, pgtest.URL(t)+"_missing", Config{})
 	result := make([]byte, 1<<20)
-	large := func() []*store.Entry {
+	for range 100 {
 		e := run("alice", journal.RunOK)
 		e.Record.Result = result
-		return []*store.Entry{e}
+		s.Put([]*store.Entry{e}, nil)
 	}
-	repeated := large()
-	for range 100 {
-		if !b.add(repeated, nil, func(error) {}) {
-			t.Fatal("repeats take room")
-		}
-	}
-	for range 100 {
-		b.add(large(), nil, nil)
-		b.finish(b.take()) // A write has failed.
-	}
-	if b.add(large(), nil, func(error) {}) || b.next.size > maxWaiting+2<<20 || b.droppedSoFar() < 70 || !b.hasRefused() {
-		t.Errorf("it has %d bytes, and has dropped %d entries", b.next.size, b.droppedSoFar())
+	if err := s.Write(t.Context(), []*store.Entry{waiting()}); !errors.Is(err, store.ErrBusy) || s.Status().Dropped < 70 {
+		t.Errorf("a write gives %v, and %d entries are dropped", err, s.Status().Dropped)
 	}
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/registrar/dispatch"
+	"github.com/tandem-actors/tandem/internal/registrar/history/outbox"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -193,7 +194,7 @@ func (t *term) Get(ctx context.Context, ids []identity.UUID, whole bool) (found 
 func (t *term) Commit(ctx context.Context, changes []*store.Entry) error {
 	entries := make(batch, len(changes))
 	for _, e := range changes {
-		entries.add(e)
+		outbox.Merge(entries, e)
 	}
 	return t.do(ctx, 2*t.store.cfg.Timeout, func(ctx context.Context) error {
 		defer clear(t.holders)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgtype"
 
+	"github.com/tandem-actors/tandem/internal/registrar/history/outbox"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 )
 
@@ -152,7 +153,7 @@ func copyFrom(ctx context.Context, to saver, from Source) (b store.Backup, hasQu
 	}
 	b, err = from(func(e *store.Entry) error {
 		hasQueue = hasQueue || e.IsUnbegun()
-		if size += entries.add(e); len(entries) < maxWrites && size < maxBytes {
+		if size += outbox.Merge(entries, e); len(entries) < maxWrites && size < maxBytes {
 			return nil
 		}
 		return flush()

@@ -114,16 +114,16 @@ func (s *Store) setFollowing(is bool) {
 }
 
 // flushBesideOld is flush for a file outside any group. That is current if it has all of a majority of release 0.4.
-func (s *Store) flushBesideOld(o *outbox) error {
+func (s *Store) flushBesideOld(o *sender) error {
 	s.following.Lock()
 	defer s.following.Unlock()
 	v := s.view.Load()
 	if !s.isFollowing || len(v.old) < majority(v.size()) {
 		return s.unavailable()
 	}
-	entries := o.entries()
+	entries := o.Entries()
 	s.file.Put(entries, nil)
-	o.remove(entries)
+	o.Remove(entries)
 	if s.old.Copy(s.life, v.old, v.size(), s.file.Write) != nil {
 		return s.unavailable()
 	}

@@ -44,7 +44,7 @@ func (s *Store) watchGroup() {
 			s.log.Warn("history is not available", slog.Any("error", errors.Join(h.failure, err)))
 			warned = time.Now()
 		}
-		s.records.put(nil, false, nil) // Its result keeps the status current.
+		s.records.Put(nil, false, nil) // Its result keeps the status current.
 		if v.hasAll() && v.count(func(h hello) bool { return !h.IsServed || !h.Log.IsVoter() }) == 0 {
 			pause(s.life, surveyEvery, change)
 		} else {

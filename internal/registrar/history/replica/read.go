@@ -27,7 +27,7 @@ func (s *Store) sync(ctx context.Context) error {
 	}
 	ctx, stop := context.WithTimeoutCause(ctx, readTimeout, store.ErrBusy)
 	defer stop()
-	if err := s.records.await(ctx, nil); !isReadable(err) {
+	if err := s.records.Await(ctx, nil); !isReadable(err) {
 		return err
 	}
 	return nil
@@ -110,8 +110,8 @@ func (s *Store) Covers(_ context.Context, owner string) (oldest time.Time, isTri
 func (s *Store) Events(ctx context.Context, id string, limit int) ([]*store.Entry, error) {
 	ctx, stop := context.WithTimeoutCause(ctx, readTimeout, store.ErrBusy)
 	defer stop()
-	if !s.records.state().isDown() && slices.ContainsFunc(s.events.entries(), store.Explains(id)) {
-		_ = s.events.await(ctx, nil) // The read fails, too.
+	if !s.records.state().isDown() && slices.ContainsFunc(s.events.Entries(), store.Explains(id)) {
+		_ = s.events.Await(ctx, nil) // The read fails, too.
 	}
 	return read(ctx, s, func() []*store.Entry { return s.file.Events(id, limit) })
 }

@@ -41,7 +41,7 @@ func (s *Store) unavailable() error {
 // Status describes the file and the group.
 func (s *Store) Status() store.Status {
 	status, h := s.file.Status(), s.records.state()
-	status.Dropped += h.dropped + s.events.state().dropped
+	status.Dropped += s.records.Usage().Dropped + s.events.Usage().Dropped
 	if h.isDown() && status.Failure == nil {
 		status.AddFault(h.failure)
 	}

@@ -47,7 +47,7 @@ type Store struct {
 	link *link
 	old  *upgrade.Peers
 
-	records, events *outbox
+	records, events *sender
 	node            atomic.Pointer[node] // The last one, or nil. Only watchGroup replaces it.
 	view            atomic.Pointer[view] // From the last survey.
 	changed         pulse                // The node, its leader or its members have changed.
@@ -63,7 +63,7 @@ type Store struct {
 
 // Open opens the file. Reads and writes wait for [Store.Serve]. The caller must close the store.
 func Open(cfg Config) *Store {
-	s := &Store{cfg: cfg, file: store.Open(cfg.File), records: newOutbox(), events: newOutbox()}
+	s := &Store{cfg: cfg, file: store.Open(cfg.File), records: newSender(), events: newSender()}
 	s.log = cmp.Or(cfg.File.Logger, slog.New(slog.DiscardHandler))
 	s.life, s.stop = context.WithCancel(context.Background())
 	prefix := namespace.Of(cmp.Or(cfg.Realm, identity.DefaultRealm)) + "reg." // Nodes can neither publish nor subscribe there.
@@ -102,8 +102,8 @@ func (s *Store) Close() error {
 	ctx, stop := context.WithTimeout(s.life, closeTimeout)
 	defer stop()
 	if n := s.member(); n != nil && n.state().leader != 0 {
-		_ = s.records.await(ctx, nil) // Nodes repeat what was not confirmed.
-		_ = s.events.await(ctx, nil)
+		_ = s.records.Await(ctx, nil) // Nodes repeat what was not confirmed.
+		_ = s.events.Await(ctx, nil)
 		n.handOver(ctx)
 	}
 	s.stop()
@@ -113,7 +113,7 @@ func (s *Store) Close() error {
 	s.running.Wait()
 	s.node.Load().close()
 	if s.isAlone() { // No other registrar has these.
-		s.file.Put(append(s.records.entries(), s.events.entries()...), nil)
+		s.file.Put(append(s.records.Entries(), s.events.Entries()...), nil)
 	}
 	return s.file.Close()
 }

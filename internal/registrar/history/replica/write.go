@@ -1,23 +1,20 @@
 package replica
 
 import (
-	"cmp"
 	"context"
 	"errors"
-	"maps"
 	"slices"
 	"sync"
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/registrar/history/outbox"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 )
 
 // Limits and intervals of writing.
 const (
 	maxWaiting = 12 << 20  // Bytes of entries in an outbox. Further ones are refused.
-	maxRoutine = 1 << 20   // Beyond that many, routine ends are left out.
-	maxWaiters = 1 << 16   // How many callers wait for an outbox. Further ones are refused.
 	maxBytes   = 512 << 10 // Of the entries in one message, unless the last one has more.
 	// gatherTime is how long entries wait for others at the leader, unless somebody waits for them. Nodes send theirs to
 	// all registrars. So a follower waits three times as long, and then mostly finds them in its file.
@@ -36,142 +33,64 @@ func isReadable(err error) bool {
 	return err == nil || errors.Is(err, errFollowing) || errors.Is(err, store.ErrNotSaved)
 }
 
-// An outbox has entries on their way to the log. Events have one of their own, so that they hold up nothing else.
-type outbox struct {
-	wake  chan struct{} // Signals that something waits.
-	hurry chan struct{} // Signals that it is urgent.
+// A sender has entries on their way to the log. Events have one of their own, so that they hold up nothing else.
+type sender struct {
+	*outbox.Box
 
-	mu      sync.Mutex // Guards what follows.
-	waiting map[identity.UUID]*store.Entry
-	size    int
-	waiters []func(error)
+	mu sync.Mutex // Guards health.
 	health
 }
 
-// health says how the rounds of an outbox have gone.
+// health says how the rounds of a sender have gone.
 type health struct {
 	failure   error     // Of the last one.
 	since     time.Time // When they last began or ceased to fail.
 	hasServed bool      // One has succeeded.
-	dropped   uint64    // Entries that have found no room, and whose senders were not told.
 }
 
 // isDown reports whether rounds have failed for longer than an election takes.
 func (h health) isDown() bool { return !isReadable(h.failure) && time.Since(h.since) >= patience }
 
-func newOutbox() *outbox {
-	return &outbox{
-		wake: make(chan struct{}, 1), hurry: make(chan struct{}, 1), waiting: make(map[identity.UUID]*store.Entry),
-		health: health{failure: errNoLeader, since: time.Now()},
-	}
+func newSender() *sender {
+	return &sender{Box: outbox.New(maxWaiting), health: health{failure: errNoLeader, since: time.Now()}}
 }
 
-// put adds entries. Unless done is nil, it gets the result of a round that begins after the call.
-func (o *outbox) put(entries []*store.Entry, isUrgent bool, done func(error)) {
-	o.mu.Lock()
-	fits := len(o.waiters) < maxWaiters && (o.size < maxWaiting || len(entries) == 0)
-	for _, e := range entries {
-		switch {
-		case done == nil && e.Event != nil && e.Event.IsRoutineEnd() && o.size >= maxRoutine:
-		case fits:
-			o.add(e)
-		case done == nil:
-			o.dropped++
-		}
-	}
-	if fits && done != nil {
-		o.waiters = append(o.waiters, done)
-	}
-	o.mu.Unlock()
-	if !fits && done != nil {
-		done(store.ErrBusy)
-	}
-	offer(o.wake, struct{}{})
-	if isUrgent {
-		offer(o.hurry, struct{}{})
-	}
-}
-
-// add merges e with what waits. o.mu is held.
-func (o *outbox) add(e *store.Entry) {
-	id := e.ID()
-	if old := o.waiting[id]; old != nil {
-		o.size -= old.Size()
-		e = store.Merge(old, e)
-	}
-	o.waiting[id] = e
-	o.size += e.Size()
-}
-
-// await is put that waits for the result.
-func (o *outbox) await(ctx context.Context, entries []*store.Entry) error {
-	done := make(chan error, 1)
-	o.put(entries, true, func(err error) { done <- err })
-	result, err := receive(ctx, done)
-	return cmp.Or(result, err)
-}
-
-func (o *outbox) entries() []*store.Entry {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	return slices.Collect(maps.Values(o.waiting))
-}
-
-// remove removes entries that are delivered, unless later ones have taken their place.
-func (o *outbox) remove(entries []*store.Entry) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	for _, e := range entries {
-		if id := e.ID(); o.waiting[id] == e {
-			delete(o.waiting, id)
-			o.size -= e.Size()
-		}
-	}
-}
-
-func (o *outbox) state() health {
+func (o *sender) state() health {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return o.health
 }
 
 // round calls flush, and gives its result to those who have waited before. During an election, they go on waiting.
-func (o *outbox) round(flush func(*outbox) error) error {
-	o.mu.Lock()
-	n := len(o.waiters)
-	o.mu.Unlock()
-	err := flush(o)
+func (o *sender) round(flush func(*sender, []*store.Entry) error) error {
+	entries, finish := o.Round()
+	err := flush(o, entries)
 	o.mu.Lock()
 	if isReadable(err) != isReadable(o.failure) {
 		o.since = time.Now()
 	}
 	o.failure = err
 	o.hasServed = o.hasServed || err == nil
-	if !isReadable(err) && !o.isDown() {
-		n = 0
-	}
-	waiters := slices.Clone(o.waiters[:n])
-	o.waiters = slices.Delete(o.waiters, 0, n)
 	o.mu.Unlock()
-	for _, done := range waiters {
-		done(err)
+	if isReadable(err) || o.state().isDown() {
+		finish(err)
 	}
 	return err
 }
 
 // deliver does the rounds of o, until the store closes.
-func (s *Store) deliver(o *outbox) {
+func (s *Store) deliver(o *sender) {
 	for s.life.Err() == nil {
 		change := s.changed.next()
 		if !isReadable(o.round(s.flush)) {
 			pause(s.life, retryPause, change)
 			continue
 		}
-		_, _ = receive(s.life, o.wake) // The loop ends if the store closes.
+		_, _ = receive(s.life, o.Wake) // The loop ends if the store closes.
 		if s.leads() {
-			pause(s.life, gatherTime, o.hurry)
+			pause(s.life, gatherTime, o.Hurry)
 		} else {
-			pause(s.life, 3*gatherTime, o.hurry)
+			pause(s.life, 3*gatherTime, o.Hurry)
 		}
 	}
 }
@@ -182,20 +101,19 @@ func (s *Store) leads() bool {
 }
 
 // flush commits the entries of o. If it succeeds, the file has all that was committed before the call (L1).
-func (s *Store) flush(o *outbox) error {
+func (s *Store) flush(o *sender, entries []*store.Entry) error {
 	n := s.member()
 	switch {
 	case s.file.Failure() != nil && s.isAlone(): // Work without a key goes on, and the file gets its records when it can.
-		entries := o.entries()
 		s.file.Put(entries, nil)
-		o.remove(entries)
+		o.Remove(entries)
 		return store.ErrNotSaved
 	case n == nil:
 		return s.flushBesideOld(o)
 	case n.state().leader == 0:
 		return s.unavailable()
 	}
-	for entries := o.entries(); ; {
+	for {
 		var news []*store.Entry
 		taken := 0
 		for size := 0; taken < len(entries) && size < maxBytes; taken++ {
@@ -207,7 +125,7 @@ func (s *Store) flush(o *outbox) error {
 		if s.submit(s.life, n, store.Command{Entries: news}) != nil {
 			return s.unavailable()
 		}
-		o.remove(entries[:taken])
+		o.Remove(entries[:taken])
 		if entries = entries[taken:]; len(entries) == 0 {
 			return nil
 		}
@@ -240,8 +158,8 @@ func (s *Store) submit(ctx context.Context, n *node, c store.Command) error {
 	return n.awaitApplied(ctx, a.Applied)
 }
 
-// outboxFor returns the outbox for entries that belong together.
-func (s *Store) outboxFor(entries []*store.Entry) *outbox {
+// senderFor returns the sender for entries that belong together.
+func (s *Store) senderFor(entries []*store.Entry) *sender {
 	if len(entries) > 0 && entries[0].Event != nil {
 		return s.events
 	}
@@ -251,7 +169,7 @@ func (s *Store) outboxFor(entries []*store.Entry) *outbox {
 // Put adds entries without waiting. Unless done is nil, it is called with nil once they are committed, or with an error.
 // It must not block, and may never be called if the store closes. After an error, the entries may still be written.
 func (s *Store) Put(entries []*store.Entry, done func(error)) {
-	s.outboxFor(entries).put(entries, done != nil, done)
+	s.senderFor(entries).Put(entries, done != nil, done)
 }
 
 // PutReport is Put that also calls lost for each open run among entries that was declared lost. With isQuick, done does
@@ -266,16 +184,16 @@ func (s *Store) PutReport(entries []*store.Entry, isQuick bool, lost func(*store
 		}
 	}
 	if isQuick {
-		s.records.put(entries, false, nil)
+		s.records.Put(entries, false, nil)
 		done(nil)
 		return
 	}
-	s.records.put(entries, s.leads(), done)
+	s.records.Put(entries, s.leads(), done)
 }
 
 // Write is [Store.Put] that waits.
 func (s *Store) Write(ctx context.Context, entries []*store.Entry) error {
-	return s.outboxFor(entries).await(ctx, entries)
+	return s.senderFor(entries).Await(ctx, entries)
 }
 
 // Declare writes entries that declare runs lost, each only if its run still has its version in compared. It returns

@@ -1,0 +1,151 @@
+// Package outbox holds the entries of a registrar on their way to the log or the database.
+package outbox
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/registrar/history/store"
+)
+
+// Limits of a box, besides its own.
+const (
+	maxEvents    = 12 << 20 // Beyond that many bytes, events are refused.
+	routineShare = 12       // Beyond that part of its limit, routine ends are left out.
+	maxWaiters   = 1 << 16  // How many callers wait. Further ones are refused.
+)
+
+// A Box has at most one entry for each id. Anybody may put entries, and one goroutine delivers them in rounds.
+type Box struct {
+	Wake  chan struct{} // Signals that something waits.
+	Hurry chan struct{} // Signals that it is urgent.
+	limit int
+
+	mu        sync.Mutex // Guards what follows.
+	waiting   map[identity.UUID]*store.Entry
+	waiters   []func(error)
+	usage Usage
+}
+
+// New returns a box that refuses entries while it has limit bytes.
+func New(limit int) *Box {
+	return &Box{Wake: make(chan struct{}, 1), Hurry: make(chan struct{}, 1), limit: limit, waiting: make(map[identity.UUID]*store.Entry)}
+}
+
+// Put adds entries. Unless done is nil, it gets [store.ErrBusy], or the result of a round that begins after the call.
+func (b *Box) Put(entries []*store.Entry, isUrgent bool, done func(error)) {
+	if !b.add(entries, done) && done != nil {
+		done(store.ErrBusy)
+	}
+	signal(b.Wake)
+	if isUrgent {
+		signal(b.Hurry)
+	}
+}
+
+// add reports whether all entries had room. Otherwise it does not keep done.
+func (b *Box) add(entries []*store.Entry, done func(error)) (fits bool) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	fits = len(b.waiters) < maxWaiters
+	for _, e := range entries {
+		switch {
+		case done == nil && e.Event != nil && e.Event.IsRoutineEnd() && b.usage.Bytes >= b.limit/routineShare:
+		case b.usage.Bytes >= b.limit || e.Event != nil && b.usage.Bytes >= maxEvents:
+			fits = false
+			if done == nil { // Otherwise the caller is told.
+				b.usage.Dropped++
+			}
+			if e.Record != nil {
+				b.usage.RefusedAt = time.Now()
+			}
+		default:
+			b.usage.Bytes += Merge(b.waiting, e)
+		}
+	}
+	if fits && done != nil {
+		b.waiters = append(b.waiters, done)
+	}
+	return fits
+}
+
+// Merge merges e into entries, and returns by how many bytes they have grown.
+func Merge(entries map[identity.UUID]*store.Entry, e *store.Entry) (grown int) {
+	if old := entries[e.ID()]; old != nil {
+		grown -= old.Size()
+		e = store.Merge(old, e)
+	}
+	entries[e.ID()] = e
+	return grown + e.Size()
+}
+
+// Await is an urgent Put that waits for the result.
+func (b *Box) Await(ctx context.Context, entries []*store.Entry) error {
+	done := make(chan error, 1)
+	b.Put(entries, true, func(err error) { done <- err })
+	select {
+	case err := <-done:
+		return err
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+}
+
+// Round returns the entries, which stay until they are removed. finish gives the result of the round to those who wait
+// now. If it is not called, they get that of a later round.
+func (b *Box) Round() (entries []*store.Entry, finish func(error)) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	waiters := slices.Clone(b.waiters)
+	return slices.Collect(maps.Values(b.waiting)), func(err error) {
+		b.mu.Lock()
+		b.waiters = slices.Delete(b.waiters, 0, len(waiters))
+		b.mu.Unlock()
+		for _, done := range waiters {
+			done(err)
+		}
+	}
+}
+
+// Entries returns the entries that are not delivered yet.
+func (b *Box) Entries() []*store.Entry {
+	entries, _ := b.Round()
+	return entries
+}
+
+// Remove removes entries that are delivered, unless later ones have taken their place.
+func (b *Box) Remove(entries []*store.Entry) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for _, e := range entries {
+		if id := e.ID(); b.waiting[id] == e {
+			delete(b.waiting, id)
+			b.usage.Bytes -= e.Size()
+		}
+	}
+}
+
+// A Usage says what a box has, and what it has refused.
+type Usage struct {
+	Bytes     int
+	Dropped   uint64    // Entries that have found no room, and whose senders were not told.
+	RefusedAt time.Time // When a run has last found no room.
+}
+
+// Usage describes b.
+func (b *Box) Usage() Usage {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.usage
+}
+
+func signal(c chan<- struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
+}
