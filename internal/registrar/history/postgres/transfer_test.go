@@ -55,21 +55,29 @@ func TestHold_P8_lastsUntilARunMoves(t *testing.T) {
 	wantOpen(t, s, 3, 1)
 }
 
+// copyByDump replaces the schema of copied with that of url. It makes one dump with each flag.
+func copyByDump(t *testing.T, url, copied string, flags ...string) {
+	t.Helper()
+	schema := func(url string) string { return url[strings.LastIndex(url, "test_"):] }
+	script := "DROP SCHEMA " + schema(copied) + ";"
+	for _, flag := range flags {
+		dump, err := exec.Command(pgtest.Program(t, "pg_dump"), flag, "--inserts", "--schema", schema(url), url).Output()
+		check(t, err)
+		for line := range strings.Lines(strings.ReplaceAll(string(dump), schema(url), schema(copied))) {
+			if !strings.HasPrefix(line, `\`) { // Those are for psql.
+				script += line
+			}
+		}
+	}
+	pgtest.Exec(t, copied, script)
+}
+
 func TestStore_P8_holdsTheRunsOfADump(t *testing.T) {
 	t.Parallel()
 	url, copied := pgtest.URL(t), pgtest.URL(t)
 	s := open(t, url, Config{})
 	write(t, s, waiting())
-	schema := func(url string) string { return url[strings.LastIndex(url, "test_"):] }
-	dump, err := exec.Command(pgtest.Program(t, "pg_dump"), "--inserts", "--schema", schema(url), url).Output()
-	check(t, err)
-	script := "DROP SCHEMA " + schema(copied) + ";"
-	for line := range strings.Lines(strings.ReplaceAll(string(dump), schema(url), schema(copied))) {
-		if !strings.HasPrefix(line, `\`) { // Those are for psql.
-			script += line
-		}
-	}
-	pgtest.Exec(t, copied, script)
+	copyByDump(t, url, copied, "--no-owner")
 	restored := open(t, copied, Config{})
 	wantOpen(t, restored, 1, 1)
 	write(t, restored, waiting())

@@ -19,11 +19,30 @@ CREATE INDEX tandem_tallies_by_label ON tandem_tallies (label);
 CREATE INDEX tandem_tallies_by_tail ON tandem_tallies (right(batch::text, 6));
 CREATE INDEX tandem_tallies_to_sum ON tandem_tallies (batch) WHERE NOT is_sum;
 
--- The run that a run repeats. Release 0.4 has it only in the CBOR of the head: key 20, and then a UUID of version 7.
-CREATE FUNCTION tandem_repeats(head bytea) RETURNS uuid LANGUAGE sql IMMUTABLE AS $$
-	SELECT CASE WHEN position(decode('1450', 'hex') IN head) > 0
-		THEN substring(encode(head, 'hex') FROM '1450(0[0-3].{10}7...[89ab].{15})')::uuid END
-$$;
+-- The run that a run repeats. Release 0.4 has it only in the CBOR of the head, whose seventh byte begins the run.
+-- Texts and arguments may hold any bytes, so this goes from item to item. A damaged head causes no error.
+CREATE FUNCTION tandem_repeats(head bytea) RETURNS uuid LANGUAGE plpgsql IMMUTABLE AS $$
+DECLARE
+	mark  bytea = decode('1450', 'hex');             -- The key 20, and the start of 16 bytes.
+	items bigint = least(position(mark IN head), 1); -- Those of the run that are left. Most heads need no look.
+	done  int = 6;                                   -- Bytes.
+	kind int; n int; width int;
+BEGIN
+	WHILE items > 0 AND done + 18 <= length(head) LOOP
+		IF substr(head, done + 1, 2) = mark THEN
+			RETURN encode(substr(head, done + 3, 16), 'hex');
+		END IF;
+		kind = get_byte(head, done) >> 5;
+		n = get_byte(head, done) & 31;
+		width = CASE WHEN n < 24 THEN 0 ELSE 1 << (n - 24) END;
+		IF width > 0 THEN
+			n = ('x' || right('0000' || encode(substr(head, done + 2, width), 'hex'), 6))::bit(24)::int;
+		END IF;
+		done = done + 1 + width + CASE WHEN kind IN (2, 3) THEN n ELSE 0 END; -- Bytes and texts.
+		items = items - 1 + CASE WHEN kind = 5 THEN 2 * n ELSE 0 END;         -- Maps. A run has no arrays or tags.
+	END LOOP;
+	RETURN NULL;
+END $$;
 
 CREATE FUNCTION tandem_tally() RETURNS trigger LANGUAGE plpgsql AS $$
 DECLARE zero uuid = '00000000-0000-0000-0000-000000000000';
@@ -34,7 +53,9 @@ BEGIN
 	FROM entries WHERE batch IS NOT NULL OR label IS NOT NULL GROUP BY 1, 2, 3, 4, 5, 6;
 	RETURN NULL;
 END $$;
-CREATE TRIGGER tandem_added AFTER INSERT ON tandem_entries REFERENCING NEW TABLE entries EXECUTE FUNCTION tandem_tally('1');
+-- A dump is restored without a search path, and brings its own tallies.
+CREATE TRIGGER tandem_added AFTER INSERT ON tandem_entries REFERENCING NEW TABLE entries
+	WHEN (current_schema() IS NOT NULL) EXECUTE FUNCTION tandem_tally('1');
 CREATE TRIGGER tandem_after AFTER UPDATE ON tandem_entries REFERENCING NEW TABLE entries EXECUTE FUNCTION tandem_tally('1');
 CREATE TRIGGER tandem_before AFTER UPDATE ON tandem_entries REFERENCING OLD TABLE entries EXECUTE FUNCTION tandem_tally('-1');
 CREATE TRIGGER tandem_removed AFTER DELETE ON tandem_entries REFERENCING OLD TABLE entries EXECUTE FUNCTION tandem_tally('-1');
