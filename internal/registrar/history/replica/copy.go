@@ -174,19 +174,27 @@ func differences(own, theirs []store.Change) (page []difference, last identity.U
 	return page, last
 }
 
+// A copier writes the entries that another registrar has for ids.
+type copier func(ctx context.Context, ids []identity.UUID, entries []*store.Entry) error
+
+func (s *Store) merge(ctx context.Context, _ []identity.UUID, entries []*store.Entry) error {
+	return s.file.Write(ctx, entries)
+}
+
 // fetch copies entries of another registrar into the file.
-func (s *Store) fetch(ctx context.Context, from hello, ids []identity.UUID) error {
+func (s *Store) fetch(ctx context.Context, from hello, ids []identity.UUID, write copier) error {
 	for len(ids) > 0 {
 		a, err := s.ask(ctx, from, question{Get: ids})
 		if err != nil {
 			return err
 		}
+		read := min(max(a.Read, 1), len(ids))
 		// No write may outlast the copy, so this one does not end with ctx.
-		if err := s.file.Write(s.life, store.Valid(a.Entries)); err != nil {
+		if err := write(s.life, ids[:read], store.Valid(a.Entries)); err != nil {
 			return err
 		}
 		s.file.AddMissing(a.Damaged)
-		ids = ids[min(max(a.Read, 1), len(ids)):]
+		ids = ids[read:]
 	}
 	return nil
 }
@@ -217,18 +225,8 @@ func (s *Store) catchUp(v *view, n *node, state nodeState) (err error) {
 		return errNoLeader
 	}
 	leader := v.others[i]
-	isStale := func(d difference) bool {
-		if !d.isAhead() {
-			return false
-		}
-		e := s.file.Head(d.id)
-		return d.theirs > 0 || e != nil && e.IsPinned()
-	}
 	err = s.compare(state.epoch, leader, func(page []difference) error {
-		if err := s.file.Remove(s.life, idsWhere(page, isStale)); err != nil {
-			return err
-		}
-		return s.fetch(state.epoch, leader, idsWhere(page, func(d difference) bool { return d.theirs > 0 }))
+		return s.fetch(state.epoch, leader, idsWhere(page, func(difference) bool { return true }), s.file.Replace)
 	})
 	if err != nil {
 		return fmt.Errorf("copy the history of registrar %s: %w", leader.Name, err)
@@ -241,7 +239,7 @@ func (s *Store) mend(v *view, n *node) (err error) {
 	ids := s.file.Missing(pageSize)
 	for _, h := range v.others {
 		if h.Log.Group == v.self.Log.Group && h.Log.IsVoter() && h.Log.Applied >= v.self.Log.Applied {
-			err = cmp.Or(err, s.fetch(s.life, h, s.file.Missing(pageSize)))
+			err = cmp.Or(err, s.fetch(s.life, h, s.file.Missing(pageSize), s.merge))
 		}
 	}
 	if slices.ContainsFunc(ids, func(id identity.UUID) bool { return s.file.Has(id, 1) }) {

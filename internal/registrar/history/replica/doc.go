@@ -19,7 +19,8 @@
 //	L5  A majority of the registrars founds a group if no group can elect a leader.
 //	    If commits may be lost, waiting runs go on hold.
 //	L6  A file of another group, or of none, is imported before it joins. The
-//	    waiting runs that it adds go on hold, unless no other file has had them.
+//	    waiting runs that it adds go on hold, unless no other file has had them. If
+//	    its group is a later one, nothing is served until then.
 //
 // # Inside
 //

@@ -39,9 +39,8 @@ func (s *Store) found(v *view) error {
 		pasts = append(pasts, past)
 	}
 	decisions, isSure := upgrade.Decide(pasts, v.size())
-	if generation > 0 { // Of two voters, each has all commits.
-		decisions = nil
-		isSure = len(v.self.Log.Members) == 2 && v.self.Log.IsVoter() && v.size() > 1
+	if generation > 0 {
+		decisions, isSure = nil, v.hasAllCommits()
 	}
 	if !isSure {
 		if err := s.file.Queued(s.hold); err != nil {
@@ -58,7 +57,7 @@ func (s *Store) found(v *view) error {
 func (s *Store) gather(self, other hello) (upgrade.Past, error) {
 	mayHaveRemoved := func(h hello, id identity.UUID) bool { return h.IsTrimmed && time.Since(identity.Born(id)) > h.Reach }
 	err := s.compare(s.life, other, func(page []difference) error {
-		if err := s.fetch(s.life, other, idsWhere(page, difference.isBehind)); err != nil {
+		if err := s.fetch(s.life, other, idsWhere(page, difference.isBehind), s.merge); err != nil {
 			return err
 		}
 		return s.hold(idsWhere(page, func(d difference) bool {

@@ -102,11 +102,12 @@ func (s *Store) act(v *view, mayFound bool) error {
 	case v.isCopy() || len(v.old) >= majority(v.size()) && s.old.HasLeader(s.life, v.old): // The latter follows a rollback.
 		n.stop(errUnfit)
 		return nil
-	case best.ID == v.self.ID && v.works(best.Log.Roster):
-		n.stand()
 	}
 	n.do(func() {
-		n.needed = v.needed()
+		n.needed, n.isOutdated = v.needed(), v.isOutdated()
+		if best.ID == v.self.ID && v.works(best.Log.Roster) {
+			n.stand()
+		}
 		n.compact()
 		if c := v.nextChange(n.Roster, n.followers()); c != nil && n.leads() && n.AppliedTerm == n.Term {
 			_ = n.raft.ProposeConfChange(c) // The next survey finds a change that is still missing.
@@ -126,6 +127,7 @@ func (s *Store) join(v *view, leader hello) error {
 	if err := s.push(leader, v.self.Log.IsSolo && v.self.Log.Group != leader.Log.Group); err != nil {
 		return fmt.Errorf("give registrar %s what it lacks: %w", leader.Name, err)
 	}
+	leader.Log.IsSolo = false // This file is about to have the same entries.
 	return s.enter(v, store.LogState{Roster: leader.Log.Roster, Member: newMember()})
 }
 

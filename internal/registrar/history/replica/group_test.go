@@ -111,6 +111,47 @@ func TestGroup_L4_revivesNoRunWhoseEndHasExpired(t *testing.T) {
 	})
 }
 
+func TestGroup_L4_revivesNoRunWhoseEndExpiresDuringTheCopy(t *testing.T) {
+	inGroup(t, 3, func(w *world, r []*registrar) {
+		run := waitingRun()
+		w.commit(run)
+		w.pass(time.Second)
+		r[2].stop()
+		w.commit(ended(run))
+		w.pass(time.Second)
+		w.file.Age = 30 * time.Second
+		w.restart(r[0])
+		w.restart(r[1])
+		leader := w.commit()[0]
+		w.pass(time.Second)
+		w.memory.SetFaults(transport.Fault{Delay: 50 * time.Millisecond})
+		stale := w.restart(r[2])
+		w.await("it copies", func() bool { return stale.nodeState().snapshot != nil })
+		release := w.holdDisk(stale) // It waits with the leader's versions.
+		w.await("the end has expired", func() bool { return leader.file.Get(run.ID()) == nil })
+		w.pass(time.Second)
+		release()
+		w.want(run, "none")
+	})
+}
+
+func TestGroup_L4_dropsAMoveThatWasNeverCommitted(t *testing.T) {
+	inGroup(t, 3, func(w *world, _ []*registrar) {
+		run := waitingRun()
+		w.commit(run)
+		term, r := w.lead()
+		w.isolate(r[0])
+		if term.Commit(w.Context(), entries(moved(run, "a"))) == nil {
+			t.Error("one of three commits")
+		}
+		r[0].stop()
+		w.commit(ended(run))
+		w.check(store.HoldDir(w.Context(), r[0].cfg.File.Dir)) // It leaves its group, as after damage.
+		w.restart(r[0])
+		w.want(run, "ended")
+	})
+}
+
 func TestGroup_L4_catchesUpWhileEntriesArrive(t *testing.T) {
 	inGroup(t, 3, func(w *world, _ []*registrar) {
 		var runs []*store.Entry
@@ -209,6 +250,56 @@ func TestGroup_L6_holdsOnlyWhatAnImportAdds(t *testing.T) {
 		if err := term.Commit(w.Context(), nil); !errors.Is(err, errImported) {
 			t.Errorf("the term that lacks the run has the error %v", err)
 		}
+	})
+}
+
+func TestGroup_L6_importsALaterGroupBeforeItServes(t *testing.T) {
+	inGroup(t, 3, func(w *world, r []*registrar) {
+		run := waitingRun()
+		w.commit(run)
+		w.pass(time.Second)
+		r[1].stop()
+		r[2].stop()
+		w.change(func() { w.voters = 1 })
+		w.want(run, "held")
+		w.commit(ended(run))
+		w.change(func() { w.voters = 3 })
+		w.pass(2 * surveyEvery)
+		time.AfterFunc(10*time.Second, w.holdDisk(r[0]))
+		w.restart(r[1])
+		w.restart(r[2])
+		if got := placeOf(w.commit()[0].file.Get(run.ID())); got != "ended" {
+			t.Errorf("a dispatcher has the run as %q", got)
+		}
+		w.want(run, "ended")
+	})
+}
+
+func TestGroup_L6_takesNoUnfinishedCopyForTheOnlyFile(t *testing.T) {
+	inGroup(t, 1, func(w *world, _ []*registrar) {
+		w.memory.SetFaults(transport.Fault{Delay: 50 * time.Millisecond})
+		r := w.start("r1", "")
+		w.await("it copies", func() bool { return r.nodeState().snapshot != nil })
+		if r.file.Log().IsSolo {
+			t.Error("an import would not put its runs on hold")
+		}
+	})
+}
+
+func TestGroup_L3_replacesASecondRegistrarThatDiesWhileItCopies(t *testing.T) {
+	inGroup(t, 1, func(w *world, _ []*registrar) {
+		run := waitingRun()
+		w.commit(run)
+		w.change(func() { w.voters = 2 })
+		w.memory.SetFaults(transport.Fault{Delay: 50 * time.Millisecond})
+		r := w.start("r1", w.TempDir())
+		for _, next := range []func(*registrar) *registrar{w.replace, w.restart} {
+			w.await("it copies", func() bool { return r.nodeState().snapshot != nil })
+			w.crash(r)
+			w.pass(2 * foundAfter)
+			r = next(r)
+		}
+		w.want(run, "waiting")
 	})
 }
 

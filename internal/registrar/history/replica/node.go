@@ -26,6 +26,7 @@ const (
 	tickEvery      = 100 * time.Millisecond
 	heartbeatTicks = 2
 	electionTicks  = 12              // A follower stands after one to two times as many without a leader.
+	stalledTicks   = 30              // A leader hands over if its disk is behind those of a majority for so long.
 	heardFor       = 5 * time.Second // How long a silent member counts for L2. It is well below foundAfter.
 )
 
@@ -47,15 +48,17 @@ type node struct {
 	mu sync.Mutex // Guards what follows.
 	nodeState
 	saver
-	raft     *raft.RawNode
-	log      memoryLog
-	endEpoch context.CancelCauseFunc
-	endTerm  context.CancelCauseFunc // Ends the last term of the queue.
-	results  map[uint64]chan uint64  // Each gets the index for a command or a read.
-	heard    map[uint64]time.Time    // When members have last sent something.
-	needed   int                     // How many voters a leader must hear.
-	silence  int                     // Ticks since the last heartbeat, or change of the leader.
-	hasStood bool
+	raft       *raft.RawNode
+	log        memoryLog
+	endEpoch   context.CancelCauseFunc
+	endTerm    context.CancelCauseFunc // Ends the last term of the queue.
+	results    map[uint64]chan uint64  // Each gets the index for a command or a read.
+	heard      map[uint64]time.Time    // When members have last sent something.
+	needed     int                     // How many voters a leader must hear.
+	silence    int                     // Ticks since the last heartbeat, or change of the leader.
+	stalled    int                     // Ticks for which a committed entry has waited for the disk.
+	hasStood   bool
+	isOutdated bool // As of the last survey.
 }
 
 // A nodeState is a node at one moment.
@@ -91,7 +94,7 @@ func (s *Store) startNode(l store.Log) *node {
 	n.running.Go(n.keepSaving)
 	n.running.Go(n.keepTicking)
 	if n.state().IsAlone() {
-		n.stand()
+		n.do(n.stand)
 	}
 	return n
 }
@@ -191,8 +194,10 @@ func (n *node) receive(data []byte) {
 		}
 		switch kind := m.GetType(); {
 		case n.snapshot == nil && kind == raftpb.MsgSnap && m.GetSnapshot().GetMetadata().GetIndex() > n.Commit:
-			n.snapshot = m
-			n.s.changed.send()
+			if n.Applied == n.Commit { // Otherwise the log could bring back what the copy removes.
+				n.snapshot = m
+				n.s.changed.send()
+			}
 			return
 		case n.snapshot == nil, kind == raftpb.MsgPreVote, kind == raftpb.MsgVote:
 		case kind == raftpb.MsgHeartbeat:
@@ -210,6 +215,7 @@ func (n *node) apply(e *raftpb.Entry) {
 		n.s.changed.send()
 	}
 	n.Applied, n.AppliedTerm = e.GetIndex(), e.GetTerm()
+	n.stalled = 0
 	n.idle.Reset(saveAfter)
 	n.progress.send()
 	if e.GetType() == raftpb.EntryConfChange {
@@ -263,6 +269,11 @@ func (n *node) tick() {
 	if n.silence++; n.silence == 2*electionTicks { // A learner never stands, so it would keep its leader forever.
 		_ = n.raft.ForgetLeader() // It never fails, and a leader ignores it.
 	}
+	if n.Applied < n.Commit {
+		if n.stalled++; n.stalled%stalledTicks == 0 {
+			n.transfer()
+		}
+	}
 	if !n.serves() {
 		n.endTerm(errNoLeader)
 	} else if n.IsAlone() {
@@ -278,17 +289,15 @@ func (n *node) serves() bool {
 			voters++
 		}
 	}
-	return n.leads() && n.AppliedTerm == n.Term && voters >= n.needed
+	return n.leads() && n.AppliedTerm == n.Term && voters >= n.needed && !n.isOutdated
 }
 
-// stand begins the first election after a start, which need not wait for a silent leader.
+// stand begins the first election after a start, which need not wait for a silent leader. n.mu is held.
 func (n *node) stand() {
-	n.do(func() {
-		if !n.hasStood && n.leader == 0 {
-			_ = n.raft.Campaign() // If it fails, the ticks begin the next one.
-		}
-		n.hasStood = true
-	})
+	if !n.hasStood && n.leader == 0 {
+		_ = n.raft.Campaign() // If it fails, the ticks begin the next one.
+	}
+	n.hasStood = true
 }
 
 // commit commits c within an epoch in which n leads, and waits until it is applied. If c is nil, commit only proves that
@@ -358,22 +367,26 @@ func (n *node) followers() map[uint64]follower {
 	return all
 }
 
-// handOver lets the best other voter lead, if n leads.
-func (n *node) handOver(ctx context.Context) {
+// transfer asks the best other voter to lead, if n leads and there is one. n.mu is held.
+func (n *node) transfer() (isAsked bool) {
 	var best uint64
-	epoch := n.state().epoch
-	n.do(func() {
-		followers := n.followers()
-		for _, m := range n.Voters() {
-			if f := followers[m.ID]; f.isCurrent && f.match > followers[best].match {
-				best = m.ID
-			}
+	followers := n.followers()
+	for _, m := range n.Voters() {
+		if f := followers[m.ID]; f.isCurrent && f.match > followers[best].match {
+			best = m.ID
 		}
-		if best != 0 {
-			n.raft.TransferLeader(best)
-		}
-	})
+	}
 	if best != 0 {
+		n.raft.TransferLeader(best)
+	}
+	return best != 0
+}
+
+// handOver is transfer that waits for the election.
+func (n *node) handOver(ctx context.Context) {
+	epoch, isAsked := n.state().epoch, false
+	n.do(func() { isAsked = n.transfer() })
+	if isAsked {
 		pause(ctx, closeTimeout, epoch.Done())
 	}
 }

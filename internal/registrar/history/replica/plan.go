@@ -163,6 +163,17 @@ func (v *view) founding() (wait time.Duration, ok bool) {
 	return 0, true
 }
 
+// hasAllCommits reports whether this file lacks nothing of a group that has ended. Of two voters, each has all commits.
+// But with a third registrar, the other one may have founded a group since.
+func (v *view) hasAllCommits() bool {
+	return len(v.self.Log.Members) == 2 && v.self.Log.IsVoter() && (v.size() == 2 || v.Voters == 2)
+}
+
+// isOutdated reports whether a file of a later group has yet to be imported (L6). It may have run the waiting runs.
+func (v *view) isOutdated() bool {
+	return v.count(func(h hello) bool { return h.IsAble && h.Log.Generation > v.self.Log.Generation }) > 0
+}
+
 // A follower is what a leader knows about another member.
 type follower struct {
 	match     uint64 // How far its log is the leader's.

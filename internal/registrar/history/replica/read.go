@@ -15,17 +15,20 @@ import (
 )
 
 const (
-	readTimeout = 5 * time.Second // How long a read waits for the log.
+	readTimeout    = 5 * time.Second // How long a read waits for the log.
+	runningTimeout = time.Second     // The same for a running run, about which its node can be asked.
 	// doubtPause delays a failure while other registrars are served. Nodes then ask those, and take the first answer.
 	doubtPause = 400 * time.Millisecond
 )
+
+var errSlow = errors.New("the history does not answer in time: the registrars are electing a leader, or their disks are slow")
 
 // sync waits until the file has all that is committed, and all that this registrar has put, except for events.
 func (s *Store) sync(ctx context.Context) error {
 	if h := s.records.state(); h.isDown() {
 		return h.failure
 	}
-	ctx, stop := context.WithTimeoutCause(ctx, readTimeout, store.ErrBusy)
+	ctx, stop := context.WithTimeoutCause(ctx, readTimeout, errSlow)
 	defer stop()
 	if err := s.records.Await(ctx, nil); !isReadable(err) {
 		return err
@@ -75,9 +78,16 @@ func (s *Store) Get(ctx context.Context, ids []identity.UUID, whole bool) ([]*st
 // Runs is [store.Store.Runs]. Without a majority, it returns the runs that have ended, and an error.
 func (s *Store) Runs(ctx context.Context, q journal.RunQuery, selects func(*store.Entry) bool) (found []*store.Entry, more bool, err error) {
 	if q.ID != "" {
-		if found, _ = s.file.Runs(q, selects); len(found) == 1 && found[0].ID().String() == q.ID && s.isFinal(found[0].ID()) {
-			return found, false, nil
-		}
+		found, _ = s.file.Runs(q, selects)
+	}
+	switch {
+	case len(found) != 1:
+	case found[0].ID().String() == q.ID && s.isFinal(found[0].ID()):
+		return found, false, nil
+	case found[0].State() == journal.RunRunning:
+		limited, stop := context.WithTimeoutCause(ctx, runningTimeout, errSlow)
+		defer stop()
+		ctx = limited
 	}
 	found, err = read(ctx, s, func() (found []*store.Entry) {
 		found, more = s.file.Runs(q, selects)
@@ -108,7 +118,7 @@ func (s *Store) Covers(_ context.Context, owner string) (oldest time.Time, isTri
 
 // Events is [store.Store.Events].
 func (s *Store) Events(ctx context.Context, id string, limit int) ([]*store.Entry, error) {
-	ctx, stop := context.WithTimeoutCause(ctx, readTimeout, store.ErrBusy)
+	ctx, stop := context.WithTimeoutCause(ctx, readTimeout, errSlow)
 	defer stop()
 	if !s.records.state().isDown() && slices.ContainsFunc(s.events.Entries(), store.Explains(id)) {
 		_ = s.events.Await(ctx, nil) // The read fails, too.

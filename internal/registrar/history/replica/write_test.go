@@ -59,6 +59,32 @@ func TestGet_L1_seesWhatIsCommittedOrFails(t *testing.T) {
 	})
 }
 
+func TestWrite_goesOnIfTheDiskOfTheLeaderHangs(t *testing.T) {
+	inGroup(t, 3, func(w *world, _ []*registrar) {
+		r, run := w.commit(), ended(waitingRun())
+		w.holdDisk(r[0])
+		r[1].Put(entries(run), nil)
+		w.pass(10 * time.Second)
+		w.check(r[1].Write(w.Context(), entries(run)))
+	})
+}
+
+func TestRuns_leavesARunningRunToItsNodeWhileTheLogHangs(t *testing.T) {
+	inGroup(t, 1, func(w *world, r []*registrar) {
+		waits, runs := waitingRun(), moved(waitingRun(), "a")
+		runs.Record.Run.State = journal.RunRunning
+		w.commit(waits, runs)
+		time.AfterFunc(2*runningTimeout, w.holdDisk(r[0]))
+		r[0].Put(entries(ended(waitingRun())), nil)
+		for _, e := range entries(runs, waits) {
+			_, _, err := r[0].Runs(w.Context(), journal.RunQuery{ID: journal.Short(e.ID()), Limit: 2}, func(found *store.Entry) bool { return found.ID() == e.ID() })
+			if hasWaited := err == nil; hasWaited != (e == waits) {
+				t.Errorf("the lookup of a run that is %s ends with %v", e.State(), err)
+			}
+		}
+	})
+}
+
 func TestPutReport_reachesTheLogOnce(t *testing.T) {
 	inGroup(t, 3, func(w *world, _ []*registrar) {
 		r := w.commit()

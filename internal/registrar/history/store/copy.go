@@ -69,14 +69,24 @@ func Valid(entries []*Entry) []*Entry {
 	return slices.DeleteFunc(entries, func(e *Entry) bool { return e == nil || !e.IsValid() })
 }
 
-// Remove removes entries from the file.
-func (s *Store) Remove(ctx context.Context, ids []identity.UUID) error {
-	if len(ids) == 0 {
-		return nil
-	}
-	return s.await(ctx, nil, func(t *txn) (err error) {
-		for _, id := range ids {
-			err = cmp.Or(err, t.remove(id, t.load(id, false)))
+// Replace writes the entries that a leader has for ids, also in place of those that a merge would keep. If the leader
+// has none for an id, an entry stays only if it can expire.
+func (s *Store) Replace(ctx context.Context, ids []identity.UUID, entries []*Entry) error {
+	return s.await(ctx, entries, func(t *txn) (err error) {
+		copied := make(map[identity.UUID]bool)
+		for _, e := range entries {
+			id := e.ID()
+			copied[id] = true
+			if t.header(id).version != e.Version() {
+				removal := t.remove(id, t.load(id, false))
+				_, write := t.put(e)
+				err = cmp.Or(err, removal, write)
+			}
+		}
+		for _, id := range slices.DeleteFunc(slices.Clone(ids), func(id identity.UUID) bool { return copied[id] }) {
+			if old := t.load(id, false); old != nil && old.IsPinned() {
+				err = cmp.Or(err, t.remove(id, old))
+			}
 		}
 		return err
 	})
