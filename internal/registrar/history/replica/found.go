@@ -121,7 +121,7 @@ func (s *Store) flushBesideOld(o *sender) error {
 		return s.unavailable()
 	}
 	entries := o.Entries()
-	s.file.Put(entries, nil)
+	s.file.Put(entries)
 	o.Remove(entries)
 	if s.old.Copy(s.life, v.old, v.size(), s.file.Write) != nil {
 		return s.unavailable()

@@ -113,7 +113,7 @@ func (s *Store) Close() error {
 	s.running.Wait()
 	s.node.Load().close()
 	if s.isAlone() { // No other registrar has these.
-		s.file.Put(append(s.records.Entries(), s.events.Entries()...), nil)
+		s.file.Put(append(s.records.Entries(), s.events.Entries()...))
 	}
 	return s.file.Close()
 }

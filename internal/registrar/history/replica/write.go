@@ -105,7 +105,7 @@ func (s *Store) flush(o *sender, entries []*store.Entry) error {
 	n := s.member()
 	switch {
 	case s.file.Failure() != nil && s.isAlone(): // Work without a key goes on, and the file gets its records when it can.
-		s.file.Put(entries, nil)
+		s.file.Put(entries)
 		o.Remove(entries)
 		return store.ErrNotSaved
 	case n == nil:

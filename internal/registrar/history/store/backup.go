@@ -25,8 +25,7 @@ const (
 	backupPrefix = "tandem history backup "
 	backupMagic  = backupPrefix + "1\n"
 
-	maxFrame   = 32 << 20 // Bytes. No entry comes near that.
-	backupPage = 512      // How many ids one transaction reads.
+	maxFrame = 32 << 20 // Bytes. No entry comes near that.
 )
 
 // A Backup describes a backup.
@@ -73,7 +72,7 @@ func IsBackup(r *bufio.Reader) bool {
 // No lock or transaction is held while w blocks.
 func (s *Store) Backup(ctx context.Context, w io.Writer, b Backup) error {
 	return WriteBackup(w, b, func(b *Backup, yield func(*Entry) error) error {
-		if err := s.each(ctx, yield); err != nil {
+		if err := s.each(ctx, s.File(), everything, yield); err != nil {
 			return err
 		}
 		if status := s.Status(); status.Problem != nil { // Only now, because reading finds damage.
@@ -101,78 +100,6 @@ func WriteBackup(w io.Writer, b Backup, each func(b *Backup, yield func(*Entry) 
 		return err
 	}
 	return buffer.Flush()
-}
-
-// errFileFailed is the error of a backup whose file cannot be read to its end.
-var errFileFailed = errors.New("the file of the history cannot be read")
-
-// each calls yield once for each entry, until it fails.
-func (s *Store) each(ctx context.Context, yield func(*Entry) error) error {
-	f, waiting := s.file.Load(), make(map[identity.UUID]bool)
-	s.mu.Lock()
-	for id := range s.waiting { // First, because entries move from there to the file.
-		waiting[id] = true
-	}
-	s.mu.Unlock()
-	size := 0
-	visit := func(id identity.UUID) error {
-		e := s.Get(id)
-		if e == nil || ctx.Err() != nil {
-			return context.Cause(ctx)
-		}
-		if size += e.Size(); size > maxBytes && f != nil { // Large entries would otherwise pile up in the resident memory.
-			size = 0
-			f.release()
-		}
-		return yield(e)
-	}
-	for id := range waiting {
-		if err := visit(id); err != nil {
-			return err
-		}
-	}
-	// The last page is empty. So it also shows that the file has worked for all entries before it.
-	for place := new(scan); ; {
-		ids, ok := place.next(f)
-		if !ok || s.file.Load() != f {
-			return errFileFailed
-		}
-		if len(ids) == 0 {
-			return nil
-		}
-		for _, id := range ids {
-			if waiting[id] {
-				continue
-			}
-			if err := visit(id); err != nil {
-				return err
-			}
-		}
-	}
-}
-
-// A scan goes through the ids of a file in order. It ends with the id that was the last when it began.
-type scan struct{ from, last []byte }
-
-// next returns the next ids. ok is false if the file cannot be read.
-func (p *scan) next(f *file) (ids []identity.UUID, ok bool) {
-	f.view(func(t *txn) {
-		ids, ok = nil, t.Tx != nil
-		if !ok {
-			return
-		}
-		c := t.Bucket(bucketEntries).Cursor()
-		if p.from == nil {
-			last, _ := c.Last()
-			p.from, p.last = []byte{}, bytes.Clone(last)
-		}
-		for k, _ := c.Seek(p.from); k != nil && bytes.Compare(k, p.last) <= 0 && len(ids) < backupPage; k, _ = c.Next() {
-			var id identity.UUID
-			copy(id[:], k)
-			ids, p.from = append(ids, id), append(bytes.Clone(k), 0)
-		}
-	})
-	return ids, ok
 }
 
 // CheckBackup reads a backup to its end. If it is not whole, the error is a [*BadBackupError]; other errors are from r.

@@ -56,7 +56,7 @@ func restoredDir(t *testing.T, backup []byte) (string, Backup) {
 func TestRestore_hasEveryEntryInANewFile(t *testing.T) {
 	t.Parallel()
 	s, key := open(t, Config{Dir: t.TempDir()}), journal.Hash{1}
-	runs := runsWith(2*backupPage+1, 100)
+	runs := runsWith(openPage+1, 100)
 	queued := reported(journal.Run{ID: identity.New(), State: journal.RunQueued})
 	others := []*Entry{
 		queued,
@@ -122,7 +122,7 @@ func (f writerFunc) Write(p []byte) (int, error) { return f(p) }
 func TestBackup_slowClientDoesNotKeepTheFileFromGrowing(t *testing.T) {
 	t.Parallel()
 	s := open(t, Config{Dir: t.TempDir()})
-	before := runsWith(backupPage+100, 1<<10)
+	before := runsWith(openPage+100, 1<<10)
 	mustWrite(t, s, before...)
 	var b bytes.Buffer
 	grow := sync.OnceFunc(func() {
@@ -146,11 +146,8 @@ func TestBackup_hasWhatWaitsForTheDisk(t *testing.T) {
 	s := open(t, Config{Dir: t.TempDir()})
 	runs := runsWith(2, 1)
 	mustWrite(t, s, runs[0])
-	isStuck, resume := make(chan struct{}), make(chan struct{})
-	defer close(resume)
-	s.Put(nil, func(error) { close(isStuck); <-resume })
-	<-isStuck
-	s.Put(runs, nil)
+	defer close(stall(s))
+	s.Put(runs)
 	if got, err := CheckBackup(bytes.NewReader(backupOf(t, s))); err != nil || got.Entries != 2 {
 		t.Errorf("got %+v, %v; want 2 entries", got, err)
 	}
@@ -187,7 +184,7 @@ func TestCheck_refusesEveryChangeOfABackup(t *testing.T) {
 
 func FuzzCheckBackup(f *testing.F) {
 	s := Open(Config{})
-	s.Put(runsWith(2, 10), nil)
+	s.Put(runsWith(2, 10))
 	f.Add(backupOf(f, s))
 	s.Close()
 	f.Fuzz(func(t *testing.T, data []byte) {

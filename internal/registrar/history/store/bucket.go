@@ -21,12 +21,15 @@ func mappedPages(tx *bolt.Tx) *pages {
 
 // A bucket is a bucket of bbolt that checks each page before bbolt reads it (S14).
 type bucket struct {
-	bolt  *bolt.Bucket // Nil if the file has no such bucket yet. Then it reads as empty.
+	bolt  *bolt.Bucket // Nil without a file, or if that has no such bucket yet. Then it reads as empty.
 	pages *pages
 }
 
 // Bucket returns the bucket with that name.
 func (t *txn) Bucket(name []byte) bucket {
+	if t.Tx == nil {
+		return bucket{}
+	}
 	bucket{t.Cursor().Bucket(), t.pages}.check(name, t.Writable())
 	return bucket{t.Tx.Bucket(name), t.pages}
 }

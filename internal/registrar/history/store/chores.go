@@ -9,63 +9,40 @@ import (
 // chores says what the writer has to do besides writing the queue.
 type chores struct {
 	file       *file // To which the rest applies.
-	isExpiring bool
-	isSweeping bool // The next step of sweep is due.
+	expireAt   time.Time
+	sweepAt    time.Time // When the next step of sweep is due.
 	sweep      sweep
-	endSalvage func() // Stops the salvage into file, if there is one, and waits for its end.
-
-	expiry    *time.Ticker
-	sweepNext *time.Timer
+	endSalvage func() // Nil without a salvage into file.
 }
 
-func newChores() *chores {
-	return &chores{endSalvage: func() {}, expiry: time.NewTicker(expireEvery), sweepNext: time.NewTimer(sweepEvery)}
-}
-
+// stop ends the salvage, and waits for that.
 func (c *chores) stop() {
-	c.endSalvage()
-	c.expiry.Stop()
-	c.sweepNext.Stop()
+	if c.endSalvage != nil {
+		c.endSalvage()
+	}
 }
 
 // await waits until a chore is due, wake is signaled, or ctx is done.
 func (c *chores) await(ctx context.Context, wake <-chan struct{}) {
 	select {
-	case <-c.expiry.C:
-		c.isExpiring = true
-	case <-c.sweepNext.C:
-		c.isSweeping = true
+	case <-time.After(min(time.Until(c.expireAt), time.Until(c.sweepAt))):
 	case <-wake:
 	case <-ctx.Done():
-	}
-}
-
-// poll notes the chores that have become due.
-func (c *chores) poll() {
-	select {
-	case <-c.expiry.C:
-		c.isExpiring = true
-	case <-c.sweepNext.C:
-		c.isSweeping = true
-	default:
 	}
 }
 
 // tidy does one step of each chore that is due, and reports whether it has more to do at once. failure is the result of
 // writing the queue; tidy returns that or its own.
 func (s *Store) tidy(ctx context.Context, f *file, c *chores, failure error) (isBusy bool, err error) {
-	c.poll()
+	now := time.Now()
 	if c.file != f {
-		c.file = f
-		c.isExpiring = true
-		c.isSweeping = true
-		c.sweep = sweep{}
-		c.endSalvage()
+		c.stop()
+		*c = chores{file: f, expireAt: now, sweepAt: now}
 		if f.snapshot().IsSalvaging {
 			c.endSalvage = s.startSalvage(ctx, f)
 		}
 	}
-	if c.isSweeping && failure == nil {
+	if !now.Before(c.sweepAt) && failure == nil {
 		isBusy, failure = c.stepSweep(f)
 	}
 	if !isBusy && failure == nil && f.snapshot().Tallied != newest {
@@ -73,18 +50,20 @@ func (s *Store) tidy(ctx context.Context, f *file, c *chores, failure error) (is
 		signal(s.wake)
 	}
 	// Removing comes also after a failure, because it makes room on a full disk.
-	isTick, isFailing := c.isExpiring, failure != nil
+	isTick, isFailing := !now.Before(c.expireAt), failure != nil
 	if isTick || isFailing {
-		c.isExpiring, err = f.shrink(func(t *txn, b *budget) error {
+		var more bool
+		more, err = f.shrink(func(t *txn, b *budget) error {
 			if err := t.expire(s.cfg.Age, b); err != nil || !t.state.IsUncounted || !isFailing {
 				return err
 			}
 			return t.relieve(f.ceiling.Load() > 0 && f.used(t) > capacity(minCeiling), b)
 		})
-		isBusy, c.isExpiring = isBusy || c.isExpiring, c.isExpiring || err != nil
-	}
-	if isTick && !isFailing && !c.isExpiring {
-		err = s.maintain(f)
+		isBusy = isBusy || more
+		if !isFailing && !more && err == nil {
+			c.expireAt = now.Add(expireEvery)
+			err = s.maintain(f)
+		}
 	}
 	if !isFailing {
 		failure = err
@@ -111,13 +90,12 @@ func (c *chores) stepSweep(f *file) (isBusy bool, err error) {
 	case err != nil:
 		return false, err
 	case isOver:
-		c.sweepNext.Reset(sweepEvery)
+		c.sweepAt = time.Now().Add(sweepEvery)
 	case f.snapshot().IsUncounted: // The limit on the size waits for this.
 		return true, nil
 	default:
-		c.sweepNext.Reset(sweepPause)
+		c.sweepAt = time.Now().Add(sweepPause)
 	}
-	c.isSweeping = false
 	return false, nil
 }
 
@@ -127,21 +105,15 @@ func (s *Store) maintain(f *file) error {
 		f.ceiling.Store(0)
 	}
 	_ = f.keepReserve() // If there is no room for it, entries may still fit.
-	s.missing.forgetPresent(f)
 	f.release()
 	return s.giveUp(f)
 }
 
 // evict removes entries if the file is too large, and reports whether it has done so.
 func (s *Store) evict(f *file) (hasEvicted bool, err error) {
-	var size int64
-	f.view(func(t *txn) {
-		size = 0
-		if t.Tx != nil && !t.state.IsUncounted {
-			size = excess(s.limit(f), f.used(t), t.state.Bytes)
-		}
-	})
-	if size <= 0 {
+	st := f.snapshot()
+	size := Excess(s.limit(f), f.space().used, sum(st.Bytes, keyed), st.Bytes[routine])
+	if size <= 0 || st.IsUncounted {
 		return false, nil
 	}
 	_, err = f.shrink(func(t *txn, b *budget) error { return t.evict(size, b) })

@@ -32,16 +32,15 @@ func (s *Store) Versions(file, after identity.UUID, limit int) (page []Change, e
 }
 
 // Has reports whether s has that version of an entry or a later one, without damage.
-func (s *Store) Has(id identity.UUID, version uint32) (has bool) {
-	s.mu.Lock()
-	w := s.waiting[id]
-	isWaiting := w != nil && w.merged.Version() >= version
-	s.mu.Unlock()
-	if isWaiting {
-		return true
-	}
-	s.file.Load().view(func(t *txn) { has = t.header(id).version >= version })
-	return has && !s.missing.has(id)
+func (s *Store) Has(id identity.UUID, version uint32) bool {
+	e := s.inMemory(id)
+	return e != nil && e.Version() >= version || s.versionOnDisk(id) >= version && !s.missing.has(id)
+}
+
+// versionOnDisk returns the version of an entry in the file, or zero.
+func (s *Store) versionOnDisk(id identity.UUID) (version uint32) {
+	s.file.Load().view(func(t *txn) { version = t.header(id).version })
+	return version
 }
 
 // Copies returns what another store may take of the first n of ids. It stops after about size bytes.

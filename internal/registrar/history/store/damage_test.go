@@ -68,7 +68,7 @@ func use(t *testing.T, s *Store) {
 	t.Helper()
 	list(s, journal.RunQuery{Limit: 1000})
 	s.Changes(0, 1000)
-	s.Put([]*Entry{ended("bob", 10)}, nil)
+	s.Put([]*Entry{ended("bob", 10)})
 	pass(2 * expireEvery)
 	next := ended("bob", 10)
 	mustWrite(t, s, next)
@@ -100,7 +100,7 @@ func TestLongStore_S14_survivesACycle(t *testing.T) {
 						running.Get(e.ID())
 						running.WithKey(e.Record.Key)
 					}
-					running.Put([]*Entry{ended("bob", 10)}, nil)
+					running.Put([]*Entry{ended("bob", 10)})
 					check(t, running.Close())
 					for path, s := range map[string]*Store{path: atStart, otherPath: open(t, running.cfg)} {
 						use(t, s)
@@ -236,7 +236,7 @@ func TestStore_S15_takesABucketWithinABucketForDamage(t *testing.T) {
 			_, err := tx.Bucket(bucketBodies).bolt.CreateBucket(new(e.ID())[:])
 			return err
 		}))
-		s.Put([]*Entry{e}, nil)
+		s.Put([]*Entry{e})
 		use(t, s)
 		_, err := os.Stat(path + ".damaged")
 		check(t, err)

@@ -19,6 +19,15 @@ const (
 	maxReserve = 3 << 20 // Enough to write the largest leaf again.
 )
 
+// A space has sizes of a file, in bytes.
+type space struct{ size, used, reserve int64 }
+
+// space measures f. The result is zero if it cannot be read.
+func (f *file) space() (s space) {
+	_ = f.read(func(t *txn) { s = space{t.Size(), f.used(t), t.reserve()} }) // The next write fails, too.
+	return s
+}
+
 // isFull reports whether err says that the disk has no room.
 func isFull(err error) bool {
 	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) || errors.Is(err, syscall.EFBIG) || errors.Is(err, bolterrors.ErrMaxSizeReached)
@@ -32,12 +41,7 @@ func (f *file) lacksRoom(err error) bool {
 
 // probe tries whether the file can grow. Only the writer calls it, so bbolt does not use these pages meanwhile.
 func (f *file) probe() error {
-	var end int64
-	f.view(func(t *txn) {
-		if t.Tx != nil {
-			end = t.Size()
-		}
-	})
+	end := f.space().size
 	if end == 0 {
 		return os.ErrClosed
 	}
@@ -58,12 +62,8 @@ func (t *txn) reserve() int64 { return int64(len(t.Bucket(bucketReserve).Get(buc
 
 // keepReserve lets the reserve grow with the file.
 func (f *file) keepReserve() error {
-	var has, wants int64
-	f.view(func(t *txn) {
-		if t.Tx != nil {
-			has, wants = t.reserve(), min(f.used(t)/4, maxReserve)
-		}
-	})
+	s := f.space()
+	has, wants := s.reserve, min(s.used/4, maxReserve)
 	if wants < minReserve || wants <= has || wants < 2*has && wants < maxReserve {
 		return nil
 	}
@@ -73,11 +73,7 @@ func (f *file) keepReserve() error {
 // roomToCount returns an error if counting the entries of an earlier release could take the last free pages. Such a file
 // has no reserve yet, so nothing could be removed after that.
 func (f *file) roomToCount() error {
-	isTight := false
-	f.view(func(t *txn) {
-		isTight = t.Tx != nil && t.state.IsUncounted && f.used(t) > minCeiling && t.Size()-f.used(t) < 4*minReserve
-	})
-	if !isTight {
+	if s := f.space(); !f.snapshot().IsUncounted || s.used <= minCeiling || s.size-s.used >= 4*minReserve {
 		return nil
 	}
 	return f.keepReserve()
@@ -115,22 +111,18 @@ func (f *file) noteFailure(err error) {
 	case f.fullSince == 0:
 		f.fullSince = now
 	case now.since(f.fullSince) >= fullGrace || f.ceiling.Load() > 0:
-		f.view(func(t *txn) {
-			if t.Tx != nil {
-				f.ceiling.Store(max(f.used(t), minCeiling))
-			}
-		})
+		f.ceiling.Store(max(f.space().used, minCeiling))
 	}
 }
 
 // isFragmented reports whether a write has failed with err although the file, which cannot grow, has many free pages.
 // bbolt needs adjacent pages for a leaf, and a leaf may have four large bodies.
-func (f *file) isFragmented(err error) (is bool) {
+func (f *file) isFragmented(err error) bool {
 	if f.ceiling.Load() == 0 || !f.lacksRoom(err) {
 		return false
 	}
-	f.view(func(t *txn) { is = t.Tx != nil && !t.state.IsUncounted && t.Size()-f.used(t) > maxBytes })
-	return is
+	s := f.space()
+	return !f.snapshot().IsUncounted && s.size-s.used > maxBytes
 }
 
 // removeBodies removes the oldest bodies of runs that are over, and reports whether there were any. It removes many at

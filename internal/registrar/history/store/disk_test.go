@@ -41,13 +41,15 @@ func TestStore_S16_keepsTheLatestInMemoryWhileTheDiskIsFull(t *testing.T) {
 		mustWrite(t, s, repeated)
 		limitDisk(s, 1)
 		entries := []*Entry{ended("alice", small)}
-		s.Put([]*Entry{entries[0], repeated}, nil)
+		s.Put([]*Entry{entries[0], repeated})
 		for range maxWaiting/journal.MaxRecordResult + 4 {
 			entries = append(entries, ended("alice", journal.MaxRecordResult))
-			if s.Write(t.Context(), entries[len(entries)-1:]) == nil {
+			s.Put(entries[len(entries)-1:])
+			if s.Write(t.Context(), nil) == nil {
 				t.Fatal("a write was confirmed")
 			}
 		}
+		pass(retryPause)
 		first, last := entries[0], entries[len(entries)-1]
 		status := s.Status()
 		if status.Failure == nil || !status.IsFailing || status.Dropped == 0 || status.Lost != status.Dropped || s.Get(first.ID()) != nil || s.Get(last.ID()) == nil {
@@ -102,7 +104,7 @@ func TestLongStore_S13_fitsIntoADiskThatStaysFull(t *testing.T) {
 				pass(fullGrace)
 				for range 16 << 20 / size {
 					all = append(all, ended("alice", size))
-					s.Put(all[len(all)-1:], nil)
+					s.Put(all[len(all)-1:])
 					pass(100 * time.Millisecond)
 				}
 				pass(10 * retryPause)

@@ -27,15 +27,16 @@ func HasRoomForKey(limit, all, own int64) bool {
 	return all < share-share/8 || all < share && own < share/64
 }
 
-// excess returns how many bytes must go from a file that uses used. A quarter of the capacity always remains for the
-// entries that may be removed, so the file exceeds its limit rather than lose all of them to those that may not (S9).
-func excess(limit, used int64, bytes [classes]int64) int64 {
+// Excess returns how many bytes must go if entries use used. A limit may remove removable of these, which include
+// routineEnds. A quarter of the capacity always remains for them, so the store exceeds its limit rather than lose all of
+// them to the others (S9).
+func Excess(limit, used, removable, routineEnds int64) int64 {
 	over := used - capacity(limit)
 	if over <= 0 {
 		return 0
 	}
 	// A little more than necessary, so that not every write is followed by a removal.
-	return min(over+limit/128, max(sum(bytes, keyed)-capacity(limit)/4, bytes[routine]))
+	return min(over+limit/128, max(removable-capacity(limit)/4, routineEnds))
 }
 
 // A budget limits the work of a transaction.

@@ -201,17 +201,16 @@ func TestStore_S6_removesRoutineEndsFirst(t *testing.T) {
 
 func TestPut_S6_leavesOutRoutineEndsWhileTheDiskIsSlow(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		s, release := open(t, Config{}), make(chan struct{})
-		s.Put(nil, func(error) { <-release })
-		synctest.Wait()
+		s := open(t, Config{})
+		release := stall(s)
 		node := identity.ActorID{Name: nodeA.Name, UUID: nodeA.UUID, Node: nodeA}
-		for size := 0; size <= maxWaiting; {
+		for size := 0; size <= maxQueued; {
 			e := canceledBy(node, "it was idle")
-			s.Put([]*Entry{e}, nil)
+			s.Put([]*Entry{e})
 			size += e.Size()
 		}
 		cancel := canceledBy(identity.ActorID{Name: "alice", UUID: identity.New()}, "we need the machine")
-		s.Put([]*Entry{cancel}, nil)
+		s.Put([]*Entry{cancel})
 		close(release)
 		synctest.Wait()
 		if !isOnDisk(s, cancel) {
@@ -281,7 +280,7 @@ func TestLongStore_S10_takesNoCopyOfWhatItHasRemoved(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		s, large := open(t, Config{Size: small}), open(t, Config{})
 		both := func(size int) func() *Entry {
-			return func() *Entry { e := ended("alice", size); large.Put([]*Entry{e}, nil); return e }
+			return func() *Entry { e := ended("alice", size); large.Put([]*Entry{e}); return e }
 		}
 		all := fill(t, s, 2000, both(100))
 		_, end, _ := s.Changes(0, len(all))

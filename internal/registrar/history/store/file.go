@@ -21,7 +21,8 @@ import (
 // FileName is the name of the file in the state directory.
 const FileName = "history.db"
 
-// releaseAfter is after how many reads of entries the mapped pages of the file are released.
+// releaseAfter is after how many reads of entries the mapped pages of the file are released. A large entry counts
+// as several.
 const releaseAfter = 256
 
 // A file is an open database.
@@ -211,9 +212,20 @@ func (f *file) create(isAnew bool) error {
 	})
 }
 
-// view reads the file. If f is nil or fails, read gets a txn without entries; it must be prepared for a second call.
+// errFileFailed is the error of a read without a file.
+var errFileFailed = errors.New("the file of the history cannot be read")
+
+// read reads the file, which may be nil.
+func (f *file) read(read func(*txn)) error {
+	if f == nil {
+		return errFileFailed
+	}
+	return f.run(f.db.View, func(t *txn) error { read(t); return nil })
+}
+
+// view is read for answers that go on without the file. After a failure, it calls read again with a txn that has nothing.
 func (f *file) view(read func(*txn)) {
-	if f == nil || f.run(f.db.View, func(t *txn) error { read(t); return nil }) != nil {
+	if f.read(read) != nil {
 		read(new(txn))
 	}
 }
@@ -274,7 +286,7 @@ func (f *file) run(begin func(func(*bolt.Tx) error) error, do func(*txn) error) 
 	for _, c := range t.damaged {
 		f.missing.add(c.ID, c.Version, true)
 	}
-	if f.reads.Add(int64(t.reads)) >= releaseAfter {
+	if f.reads.Add(int64(t.reads+t.bytesRead/(maxBytes/releaseAfter))) >= releaseAfter {
 		f.release()
 	}
 	return err

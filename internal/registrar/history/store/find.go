@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"maps"
+	"math"
 	"slices"
 	"sort"
 	"strings"
@@ -32,7 +33,7 @@ func (t *txn) seeker(of term) seeker {
 		} else {
 			k, _ = c.Prev()
 		}
-		if id, ok := bytes.CutPrefix(k, []byte(of)); ok {
+		if id, ok := bytes.CutPrefix(k, []byte(of)); ok && k != nil {
 			return identity.UUID(id), true
 		}
 		return identity.UUID{}, false
@@ -116,7 +117,7 @@ func (s *Store) find(q search) (found []*Entry, more bool) {
 		found, more = nil, false
 		seek := anyOf(among(ids), q.in(t))
 		for id, ok := seek(cmp.Or(q.to, newest)); ok && !isOlder(id, q.from); id, ok = seek(id) {
-			if e := Merge(t.get(id, false), waiting[id]); e != nil && q.is(e) {
+			if e := Merge(t.get(id, false), waiting[id].withoutBody()); e != nil && q.is(e) {
 				if more = len(found) == q.limit; more {
 					return
 				}
@@ -124,11 +125,6 @@ func (s *Store) find(q search) (found []*Entry, more bool) {
 			}
 		}
 	})
-	for i, e := range found {
-		if waiting[e.ID()] != nil {
-			found[i] = e.withoutBody()
-		}
-	}
 	return found, more
 }
 
@@ -143,6 +139,13 @@ func (s *Store) unwritten() map[identity.UUID]*Entry {
 	return waiting
 }
 
+// inMemory is [Store.unwritten] for one id.
+func (s *Store) inMemory(id identity.UUID) *Entry {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.waiting[id].merged
+}
+
 // Get returns the entry with that id, with all of its record, or nil.
 func (s *Store) Get(id identity.UUID) *Entry { return s.get(id, true) }
 
@@ -150,12 +153,7 @@ func (s *Store) Get(id identity.UUID) *Entry { return s.get(id, true) }
 func (s *Store) Head(id identity.UUID) *Entry { return s.get(id, false).withoutBody() }
 
 func (s *Store) get(id identity.UUID, whole bool) (e *Entry) {
-	var waiting *Entry
-	s.mu.Lock()
-	if w := s.waiting[id]; w != nil {
-		waiting = w.merged
-	}
-	s.mu.Unlock()
+	waiting := s.inMemory(id)
 	s.file.Load().view(func(t *txn) { e = Merge(t.get(id, whole), waiting) })
 	return e
 }
@@ -166,10 +164,7 @@ func (e *Entry) withoutBody() *Entry {
 		return e
 	}
 	head, r := *e, *e.Record
-	r.Args = nil
-	r.Result = nil
-	r.Details = nil
-	r.Output = nil
+	body{}.putInto(&r)
 	head.Record = &r
 	return &head
 }
@@ -178,22 +173,25 @@ func (e *Entry) withoutBody() *Entry {
 const maxMatches = 4096
 
 // ending returns the candidates for the end of an id.
-func ending(id string) func(*txn) seeker {
-	prefix, ok := endPrefix(id)
-	return func(t *txn) seeker {
-		switch {
-		case !ok || t.Tx == nil:
-			return anyOf()
-		case len(prefix) == len(endTerm(newest)):
-			return t.seeker(prefix)
-		}
-		var ids []identity.UUID
-		c := t.index(prefix).Cursor()
-		for k, _ := c.Seek([]byte(prefix)); bytes.HasPrefix(k, []byte(prefix)) && len(ids) < maxMatches; k, _ = c.Next() {
-			ids = append(ids, identity.UUID(k[len(prefix)+1:]))
-		}
-		return among(ids)
+func (t *txn) ending(id string) seeker {
+	switch prefix, ok := endPrefix(id); {
+	case !ok:
+		return anyOf()
+	case len(prefix) == len(endTerm(newest)):
+		return t.seeker(prefix)
+	default:
+		return t.startingWith(prefix, maxMatches)
 	}
+}
+
+// startingWith returns the seeker for the entries of all terms that start with prefix, at most limit.
+func (t *txn) startingWith(prefix term, limit int) seeker {
+	var ids []identity.UUID
+	c := t.index(prefix).Cursor()
+	for k, _ := c.Seek([]byte(prefix)); bytes.HasPrefix(k, []byte(prefix)) && len(ids) < limit; k, _ = c.Next() {
+		ids = append(ids, identity.UUID(k[len(k)-len(newest):]))
+	}
+	return among(ids)
 }
 
 // Runs returns the newest runs for which selects is true, at most q.Limit, and whether there are more. It reads only
@@ -208,14 +206,14 @@ func (s *Store) Runs(q journal.RunQuery, selects func(*Entry) bool) (found []*En
 	if until := FirstID(q.Until.Add(time.Millisecond)); !q.Until.IsZero() && isOlder(until, within.to) {
 		within.to = successor(until)
 	}
-	if q.ID != "" {
-		within.in = ending(q.ID)
-	}
 	return s.find(within)
 }
 
 // runs returns the candidates for q, by all of its filters that have an index.
 func (t *txn) runs(q *journal.RunQuery) seeker {
+	if q.ID != "" {
+		return t.ending(q.ID)
+	}
 	states := journal.RunStates
 	if q.States != "" {
 		states = strings.Split(q.States, ",")
@@ -227,7 +225,7 @@ func (t *txn) runs(q *journal.RunQuery) seeker {
 		case slices.Contains(states, state) && (isOpen || !q.Active), state == journal.RunRunning && mayBeUnknown:
 			inState = append(inState, t.seeker(hashed(byState, state)))
 		case state == journal.RunQueued && mayBeUnknown:
-			inState = append(inState, t.onNodes())
+			inState = append(inState, t.startingWith(byNode, math.MaxInt)) // Not those that wait in the queue.
 		}
 	}
 	var sets []seeker
@@ -247,22 +245,9 @@ func (t *txn) runs(q *journal.RunQuery) seeker {
 	return allOf(sets...)
 }
 
-// onNodes returns the seeker for the open runs that do not wait in the queue of the store.
-func (t *txn) onNodes() seeker {
-	if t.Tx == nil {
-		return anyOf()
-	}
-	var ids []identity.UUID
-	c := t.index(byNode).Cursor()
-	for k, _ := c.Seek([]byte(byNode)); bytes.HasPrefix(k, []byte(byNode)); k, _ = c.Next() {
-		ids = append(ids, identity.UUID(k[len(byNode)+len(newest):]))
-	}
-	return among(ids)
-}
-
 // Events returns the newest events that help to explain an id, or the end of one; at most limit.
 func (s *Store) Events(id string, limit int) []*Entry {
-	found, _ := s.find(search{in: ending(id), limit: limit, is: Explains(id)})
+	found, _ := s.find(search{in: func(t *txn) seeker { return t.ending(id) }, limit: limit, is: Explains(id)})
 	return found
 }
 

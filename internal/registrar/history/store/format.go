@@ -84,6 +84,11 @@ type body struct {
 	Output  []journal.RunFrame `cbor:"4,keyasint,omitempty"`
 }
 
+func (b body) putInto(r *journal.RunRecord) {
+	r.Args, r.Result = b.Args, b.Result
+	r.Details, r.Output = b.Details, b.Output
+}
+
 // MaxEntries is the length of the longest list that [Unmarshal] reads.
 const MaxEntries = 128 << 10
 
@@ -122,7 +127,7 @@ type txn struct {
 	pages     *pages
 	state     state    // A transaction that writes saves its changes.
 	reads     int      // How many entries it has looked for.
-	bytesRead int      // The size of the bodies among them.
+	bytesRead int      // Their size.
 	damaged   []Change // Those that were unreadable.
 }
 
@@ -138,9 +143,6 @@ func (t *txn) setMeta(key []byte, n int64) error {
 }
 
 func (t *txn) header(id identity.UUID) header {
-	if t.Tx == nil {
-		return header{}
-	}
 	t.reads++
 	return headerOf(t.Bucket(bucketEntries).Get(id[:]))
 }
@@ -175,10 +177,7 @@ func (e *stored) addBody(sealed []byte) bool {
 	if (sealed != nil || e.HasBody) && !unseal(sealed, &b) {
 		return false
 	}
-	e.Record.Args = b.Args
-	e.Record.Result = b.Result
-	e.Record.Details = b.Details
-	e.Record.Output = b.Output
+	b.putInto(e.Record)
 	return true
 }
 
@@ -209,14 +208,12 @@ func (t *txn) get(id identity.UUID, whole bool) *Entry { return t.load(id, whole
 
 // load is [txn.get] for an item.
 func (t *txn) load(id identity.UUID, whole bool) *item {
-	if t.Tx == nil {
-		return nil
-	}
 	t.reads++
 	value := t.Bucket(bucketEntries).Get(id[:])
 	if value == nil {
 		return nil
 	}
+	t.bytesRead += len(value)
 	e := decode(id[:], value)
 	if e == nil {
 		t.damaged = append(t.damaged, Change{ID: id, Version: headerOf(value).version})
@@ -246,6 +243,9 @@ func (t *txn) packed(name []byte) bucket {
 
 // index returns the bucket with the rows of a term.
 func (t *txn) index(of term) bucket {
+	if of == everything {
+		return t.Bucket(bucketEntries)
+	}
 	if of.isScattered() {
 		return t.Bucket(bucketIDs)
 	}

@@ -53,7 +53,7 @@ func (r Register) Decided() (entries []*Entry, mustHold bool) {
 // Register returns the register of a file of format 1. It is zero if damage may have changed it (S23).
 func (s *Store) Register() (r Register) {
 	s.file.Load().view(func(t *txn) {
-		if t.Tx == nil || t.state.MayLackLast || !unseal(t.Bucket(bucketElection).Get(keyRegister), &r) {
+		if t.state.MayLackLast || !unseal(t.Bucket(bucketElection).Get(keyRegister), &r) {
 			r = Register{}
 		}
 	})

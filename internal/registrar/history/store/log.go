@@ -127,19 +127,16 @@ func (l Log) unapplied() (entries []*Entry) {
 	return entries
 }
 
-// Stage shows committed entries to readers. They reach the file with the next transaction, and nothing displaces them (S22).
+// Stage shows committed entries to readers. They reach the file with the next write, and nothing displaces them (S22).
 func (s *Store) Stage(entries []*Entry) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, e := range entries {
-		w := s.waiterOf(e.ID())
-		w.merged = Merge(w.merged, e.WithoutSpent())
-		w.writes++
-		s.staged = append(s.staged, write{entry: e})
+		s.push(write{entry: e, isStaged: true})
 	}
 }
 
-// SaveLog writes l, the staged entries and further ones in one transaction. The entries of l replace the end of the log.
+// SaveLog writes l and further entries in one transaction, after the staged ones. The entries of l replace the end of the log.
 // From then on, the file has the present [Format].
 func (s *Store) SaveLog(ctx context.Context, l Log, further ...*Entry) error {
 	var refusal error

@@ -28,7 +28,8 @@ func TestStage_S22_outlastsAFullDisk(t *testing.T) {
 		if s.SaveLog(t.Context(), logWith(s)) == nil {
 			t.Error("the log is saved without a staged entry")
 		}
-		s.Put([]*Entry{waiting(maxWaiting)}, nil)
+		s.Put([]*Entry{waiting(maxWaiting)})
+		pass(retryPause)
 		limitDisk(s, 0)
 		pass(2 * retryPause)
 		if !isOnDisk(s, run) {

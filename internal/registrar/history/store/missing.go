@@ -1,6 +1,7 @@
 package store
 
 import (
+	"cmp"
 	"maps"
 	"sync"
 	"time"
@@ -29,18 +30,14 @@ func (m *missingSet) add(id identity.UUID, version uint32, isDamaged bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	a, isKnown := m.all[id]
-	switch {
-	case isKnown:
-	case len(m.all) == maxMissing:
+	if !isKnown && len(m.all) == maxMissing {
 		m.further, m.last = m.further+1, time.Now()
 		return
-	case m.all == nil:
-		m.all = make(map[identity.UUID]absence)
-		fallthrough
-	default:
-		a.since = time.Now()
 	}
-	m.all[id] = absence{max(a.version, version), a.since, a.isDamaged || isDamaged}
+	if m.all == nil {
+		m.all = make(map[identity.UUID]absence)
+	}
+	m.all[id] = absence{max(a.version, version), cmp.Or(a.since, time.Now()), a.isDamaged || isDamaged}
 }
 
 // written notes that e is on disk. A copy ends the absence in any case, because other registrars have nothing better.
@@ -106,24 +103,6 @@ func (s *Store) Missing(limit int) []identity.UUID {
 func (s *Store) AddMissing(ids []identity.UUID) {
 	for _, id := range ids {
 		s.missing.add(id, 0, true)
-	}
-}
-
-// forgetPresent ends the absence of dropped entries that the file has anyway, because they were repetitions.
-func (m *missingSet) forgetPresent(f *file) {
-	ids := m.some(maxMissing, func(a absence) bool { return !a.isDamaged })
-	versions := make([]uint32, len(ids))
-	f.view(func(t *txn) {
-		for i, id := range ids {
-			versions[i] = t.header(id).version
-		}
-	})
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	for i, id := range ids {
-		if a := m.all[id]; !a.isDamaged && versions[i] >= a.version {
-			delete(m.all, id)
-		}
 	}
 }
 

@@ -12,60 +12,40 @@ import (
 
 // OpenOn returns the newest open runs of a node, at most limit.
 func (s *Store) OpenOn(node identity.UUID, limit int) []*Entry {
-	found, _ := s.find(search{
-		in: func(t *txn) seeker { return t.seeker(nodeTerm(node)) }, limit: limit,
-		is: func(e *Entry) bool { return e.IsOpen() && e.Record.Run.Node.UUID == node },
-	})
+	found, _ := s.onNode(nodeTerm(node), limit)
 	return found
 }
 
 // CancelsFor returns the newest pending cancels for a node, at most limit, and whether there are more. They are in
 // the order in which they were made, so that the first canceller of a run is the one who is named.
 func (s *Store) CancelsFor(node identity.UUID, limit int) (cancels []journal.KeptCancel, more bool) {
-	found, more := s.find(search{
-		in: func(t *txn) seeker { return t.seeker(cancelTerm(node)) }, limit: limit,
-		is: func(e *Entry) bool { return e.isPending() && e.Cancel.Node.UUID == node },
-	})
+	found, more := s.onNode(cancelTerm(node), limit)
 	for _, e := range slices.Backward(found) {
 		cancels = append(cancels, *e.Cancel)
 	}
 	return cancels, more
 }
 
-// BusyNodes returns the nodes that have open runs.
-func (s *Store) BusyNodes() map[identity.UUID]bool {
-	return s.nodesOf(byNode, func(e *Entry) (node identity.UUID, ok bool) {
-		if ok = e.IsOpen() && !e.IsWaiting(); ok {
-			node = e.Record.Run.Node.UUID
-		}
-		return node, ok
-	})
+// onNode returns the newest entries that have that term of a node.
+func (s *Store) onNode(of term, limit int) (found []*Entry, more bool) {
+	return s.find(search{in: func(t *txn) seeker { return t.seeker(of) }, is: func(e *Entry) bool { return e.nodeTerm() == of }, limit: limit})
 }
+
+// BusyNodes returns the nodes that have open runs.
+func (s *Store) BusyNodes() map[identity.UUID]bool { return s.nodesOf(byNode) }
 
 // NodesWithCancels returns the nodes for which there are pending cancels.
-func (s *Store) NodesWithCancels() map[identity.UUID]bool {
-	return s.nodesOf(byCancel, func(e *Entry) (node identity.UUID, ok bool) {
-		if ok = e.isPending(); ok {
-			node = e.Cancel.Node.UUID
-		}
-		return node, ok
-	})
-}
+func (s *Store) NodesWithCancels() map[identity.UUID]bool { return s.nodesOf(byCancel) }
 
-// nodesOf returns the nodes in the terms of one kind. nodeOf returns that of an entry that is not in the file yet.
-func (s *Store) nodesOf(kind string, nodeOf func(*Entry) (identity.UUID, bool)) map[identity.UUID]bool {
+// nodesOf returns the nodes in the terms of one kind.
+func (s *Store) nodesOf(kind string) map[identity.UUID]bool {
 	nodes := make(map[identity.UUID]bool)
-	s.mu.Lock()
-	for _, w := range s.waiting {
-		if node, ok := nodeOf(w.merged); ok {
-			nodes[node] = true
+	for _, e := range s.unwritten() {
+		if node, ok := bytes.CutPrefix([]byte(e.nodeTerm()), []byte(kind)); ok {
+			nodes[identity.UUID(node)] = true
 		}
 	}
-	s.mu.Unlock()
 	s.file.Load().view(func(t *txn) {
-		if t.Tx == nil {
-			return
-		}
 		c := t.Bucket(bucketLists).Cursor()
 		for k, _ := c.Seek([]byte(kind)); bytes.HasPrefix(k, []byte(kind)); {
 			node := identity.UUID(k[len(kind):])

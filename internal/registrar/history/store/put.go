@@ -78,15 +78,11 @@ func (e *Entry) Stripped() *Entry {
 	if e.Record == nil {
 		return e
 	}
-	lean, r := *e, *e.Record
-	r.NoArgs, r.NoResult = r.NoArgs || r.Args != nil, r.NoResult || isResult(r.Result)
-	r.Args = nil
-	r.Result = nil
-	r.Details = nil
-	r.Output = nil
-	r.Cut = false
-	lean.Record, lean.isCut = &r, false
-	return &lean
+	lean, r := e.withoutBody(), e.Record
+	lean.Record.NoArgs = r.NoArgs || r.Args != nil
+	lean.Record.NoResult = r.NoResult || isResult(r.Result)
+	lean.Record.Cut, lean.isCut = false, false
+	return lean
 }
 
 // isResult reports whether result says more than that there is none.

@@ -2,8 +2,9 @@ package store
 
 import (
 	"bytes"
+	"cmp"
 	"context"
-	"errors"
+	"maps"
 	"slices"
 
 	"github.com/tandem-actors/tandem/identity"
@@ -69,10 +70,10 @@ func (e *Entry) withoutData() *Entry {
 // read reads the file with that id.
 func (s *Store) read(id identity.UUID, read func(*txn)) error {
 	f := s.file.Load()
-	if f == nil || f.id != id {
+	if f != nil && f.id != id {
 		return ErrOtherFile
 	}
-	return f.run(f.db.View, func(t *txn) error { read(t); return nil })
+	return f.read(read)
 }
 
 // Lookup returns the entry for each id, or nil, from the file with that id.
@@ -80,9 +81,7 @@ func (s *Store) Lookup(file identity.UUID, ids []identity.UUID, whole bool) ([]*
 	found := make([]*Entry, len(ids))
 	s.mu.Lock()
 	for i, id := range ids {
-		if w := s.waiting[id]; w != nil {
-			found[i] = w.merged
-		}
+		found[i] = s.waiting[id].merged
 	}
 	s.mu.Unlock()
 	err := s.read(file, func(t *txn) {
@@ -102,51 +101,33 @@ const openPage = 1024
 // Unsettled calls yield for each open run without its body, and for each note that is not released. Parts come without
 // their data. file is as for [Store.Lookup]. No transaction is open while yield runs.
 func (s *Store) Unsettled(ctx context.Context, file identity.UUID, yield func(*Entry)) error {
-	others := make(map[identity.UUID]bool) // The indexes may lack these.
-	s.mu.Lock()
-	for id, w := range s.waiting {
-		if w.merged.Record != nil || w.merged.Note != nil {
-			others[id] = true
-		}
-	}
-	s.mu.Unlock()
-	visit := func(ids []identity.UUID) error {
+	err := s.walk(file, []term{hashed(byState, journal.RunQueued), hashed(byState, journal.RunRunning)}, func(ids []identity.UUID) error {
 		entries, err := s.Lookup(file, ids, false)
-		if err != nil {
-			return err
-		}
-		for i, e := range entries {
-			delete(others, ids[i])
-			switch {
-			case e == nil || !e.IsOpen() && (e.Note == nil || e.Released):
-			case e.Note != nil && e.Note.Kind == NotePart:
-				yield(e.withoutData())
-			default:
+		for _, e := range entries {
+			if err == nil && e != nil && e.IsOpen() {
 				yield(e)
 			}
 		}
-		return context.Cause(ctx)
+		return cmp.Or(err, context.Cause(ctx))
+	})
+	if err != nil {
+		return err
 	}
-	err := s.eachPage(file, []term{hashed(byState, journal.RunQueued), hashed(byState, journal.RunRunning)}, openPage, visit)
-	if err == nil {
-		err = s.eachPage(file, []term{byNote}, 16, func(ids []identity.UUID) error { // Parts are large.
-			if f := s.file.Load(); f != nil {
-				defer f.release()
-			}
-			return visit(ids)
-		})
-	}
-	for id := range others {
-		if err == nil {
-			err = visit([]identity.UUID{id})
+	return s.each(ctx, file, byNote, func(e *Entry) error {
+		switch {
+		case e.Note == nil || !e.IsPinned():
+		case e.Note.Kind == NotePart:
+			yield(e.withoutData())
+		default:
+			yield(e)
 		}
-	}
-	return err
+		return nil
+	})
 }
 
-// Queued calls visit with the ids of the queued runs of the file, some at a time and the oldest first, until it fails.
+// Queued calls visit with ids that include those of all queued runs, some at a time, until it fails.
 func (s *Store) Queued(visit func([]identity.UUID) error) error {
-	return s.eachPage(s.File(), []term{hashed(byState, journal.RunQueued)}, openPage, visit)
+	return s.walk(s.File(), []term{hashed(byState, journal.RunQueued)}, visit)
 }
 
 // Hold puts those of the runs on hold that have not begun, and returns their number. The file must not be in a group.
@@ -166,46 +147,69 @@ func (s *Store) Hold(ctx context.Context, ids []identity.UUID) (n int, err error
 	return n, err
 }
 
-// errFound ends a search.
-var errFound = errors.New("found")
-
 // HasUnbegun reports whether the file may have a run of the queue that has not begun.
 func (s *Store) HasUnbegun() bool {
-	return slices.ContainsFunc(s.Log().unapplied(), (*Entry).IsUnbegun) || s.Queued(func(ids []identity.UUID) error {
-		for _, id := range ids {
-			if e := s.Head(id); e != nil && e.IsUnbegun() {
-				return errFound
+	return s.mayHave(journal.RunQueued, (*Entry).IsUnbegun)
+}
+
+// mayHave reports whether the file or its log may have a run in one of states for which is returns true.
+func (s *Store) mayHave(states string, is func(*Entry) bool) bool {
+	file := s.File()
+	isLogged := slices.ContainsFunc(s.Log().unapplied(), is)
+	_, isFound := s.Runs(journal.RunQuery{States: states}, is) // There are more than none.
+	return isLogged || isFound || file == identity.UUID{} || file != s.File()
+}
+
+// each is [Store.walk] for whole entries. It reads one at a time, because they may be large.
+func (s *Store) each(ctx context.Context, file identity.UUID, of term, yield func(*Entry) error) error {
+	return s.walk(file, []term{of}, func(ids []identity.UUID) error {
+		for one := range slices.Chunk(ids, 1) {
+			found, err := s.Lookup(file, one, true)
+			if err == nil && found[0] != nil {
+				err = yield(found[0])
+			}
+			if err != nil || ctx.Err() != nil {
+				return cmp.Or(err, context.Cause(ctx))
 			}
 		}
 		return nil
-	}) != nil
+	})
 }
 
-// eachPage calls visit with the ids that have one of the terms, in order and at most size at a time.
-func (s *Store) eachPage(file identity.UUID, terms []term, size int, visit func([]identity.UUID) error) error {
-	for from := (identity.UUID{}); ; {
+// walk calls visit with the ids that have one of the terms, in order and some at a time, up to the one that was the newest
+// when it began. Then it visits the other ids that were in memory, whatever their terms.
+func (s *Store) walk(file identity.UUID, terms []term, visit func([]identity.UUID) error) error {
+	waiting := s.unwritten()
+	var from, last identity.UUID
+	err := s.read(file, func(t *txn) { last, _ = t.seeker(everything)(newest) })
+	for err == nil {
 		var ids []identity.UUID
-		err := s.read(file, func(t *txn) {
+		err = s.read(file, func(t *txn) {
 			for _, of := range terms {
-				ids = append(ids, t.idsOf(of, from, size)...)
+				ids = append(ids, t.idsOf(of, from, last)...)
 			}
 		})
-		if err != nil || len(ids) == 0 {
+		if err != nil {
 			return err
+		}
+		if len(ids) == 0 {
+			return visit(slices.Collect(maps.Keys(waiting)))
 		}
 		slices.SortFunc(ids, func(a, b identity.UUID) int { return bytes.Compare(a[:], b[:]) })
-		ids = ids[:min(len(ids), size)]
+		ids = ids[:min(len(ids), openPage)]
 		from = successor(ids[len(ids)-1])
-		if err := visit(ids); err != nil {
-			return err
+		for _, id := range ids {
+			delete(waiting, id)
 		}
+		err = visit(ids)
 	}
+	return err
 }
 
-// idsOf returns the first ids of a term that are not below from, at most limit.
-func (t *txn) idsOf(of term, from identity.UUID, limit int) (ids []identity.UUID) {
-	c, last := t.index(of).Cursor(), row(of, newest)
-	for k, _ := c.Seek(row(of, from)); k != nil && bytes.Compare(k, last) < 0 && len(ids) < limit; k, _ = c.Next() {
+// idsOf returns a page of the ids of a term, from first to last.
+func (t *txn) idsOf(of term, first, last identity.UUID) (ids []identity.UUID) {
+	c, end := t.index(of).Cursor(), row(of, last)
+	for k, _ := c.Seek(row(of, first)); k != nil && bytes.Compare(k, end) <= 0 && len(ids) < openPage; k, _ = c.Next() {
 		ids = append(ids, identity.UUID(k[len(of):]))
 	}
 	t.reads += len(ids) / 16

@@ -136,14 +136,14 @@ func TestLongOpen_S13_makesRoomInAFullFileOfAnEarlierRelease(t *testing.T) {
 			asEarlierRelease(t, path, part)
 		}
 		// The disk must be full before the writer begins, so this test takes its place.
-		s := &Store{cfg: open(t, Config{}).cfg, waiting: make(map[identity.UUID]*waiter)}
+		s := &Store{cfg: open(t, Config{}).cfg, waiting: make(map[identity.UUID]waiter)}
 		f, err := s.openFile(cfg.Dir)
 		check(t, err)
 		defer f.close()
 		s.file.Store(f)
 		f.db.NoSync = true
 		f.view(func(tx *txn) { f.db.MaxSize, f.db.AllocSize = int(tx.Size()), 0 })
-		c := newChores()
+		c := new(chores)
 		defer c.stop()
 		hasFailed := false
 		for i := 0; f.snapshot().IsUncounted; i++ {

@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/journal"
 )
 
 // unlimited returns the configuration of a store in dir that removes nothing. The limits apply when a registrar opens it.
@@ -28,26 +27,14 @@ func unlimited(dir string) Config {
 func Restore(ctx context.Context, r io.Reader, dir string) (b Backup, err error) {
 	s := Open(unlimited(dir))
 	defer func() { err = cmp.Or(err, s.Close()) }()
-	var batch []*Entry
-	size := 0
-	add := func(e *Entry) (err error) {
+	b, err = read(ctx, r, dir, func(e *Entry) error {
 		if e.Record != nil && !e.Record.Run.IsOver() {
-			marked := *e
-			marked.Restored, e = true, &marked
+			e = e.Held()
 		}
-		if batch, size = append(batch, e), size+e.Size(); len(batch) == maxWrites || size > maxBytes {
-			err = s.Write(ctx, batch)
-			batch, size = nil, 0
-		}
-		return err
-	}
-	if in := bufio.NewReaderSize(r, 64<<10); isDatabase(in) {
-		b, err = readCopy(ctx, in, dir, add)
-	} else {
-		b, err = readBackup(in, add)
-	}
+		return s.feed(ctx, e)
+	})
 	if err == nil {
-		err = s.await(ctx, batch, func(t *txn) error { t.state.IsRestored = true; return nil })
+		err = s.await(ctx, nil, func(t *txn) error { t.state.IsRestored = true; return nil })
 	}
 	return b, err
 }
@@ -62,10 +49,7 @@ func DirHasUnbegun(dir string) bool { return dirHas(dir, (*Store).HasUnbegun) }
 
 // DirHasRuns reports whether the directory of a stopped store may have a run in any state.
 func DirHasRuns(dir string) bool {
-	return dirHas(dir, func(s *Store) bool {
-		found, _ := s.Runs(journal.RunQuery{Limit: 1}, func(*Entry) bool { return true })
-		return len(found) > 0
-	})
+	return dirHas(dir, func(s *Store) bool { return s.mayHave("", func(e *Entry) bool { return e.Record != nil }) })
 }
 
 func dirHas(dir string, finds func(*Store) bool) bool {
@@ -98,20 +82,37 @@ func isDatabase(r *bufio.Reader) bool {
 	return err == nil && binary.NativeEndian.Uint32(start[at:]) == magic
 }
 
-// readCopy calls yield for each entry of the file that r has. It works on a copy in a new directory below parent.
-func readCopy(ctx context.Context, r io.Reader, parent string, yield func(*Entry) error) (Backup, error) {
-	b, err := openCopy(r, parent, func(s *Store) (b Backup, err error) {
-		err = s.each(ctx, func(e *Entry) error { b.Entries++; return yield(e) })
-		return b, err
-	})
+// Read calls yield for each entry of a backup, or of a copy of a file. Only a nil error says that these were all. The
+// errors are those of [Restore]. A copy needs room in the directory for temporary files.
+func Read(ctx context.Context, r io.Reader, yield func(*Entry) error) (Backup, error) {
+	return read(ctx, r, "", yield)
+}
+
+// read is [Read] with the directory that has room for a copy.
+func read(ctx context.Context, r io.Reader, dir string, yield func(*Entry) error) (Backup, error) {
+	in := bufio.NewReaderSize(r, 64<<10)
+	if !isDatabase(in) {
+		return readBackup(in, yield)
+	}
+	b, err := readCopy(ctx, in, dir, yield)
 	if err == nil && b.Entries == 0 {
 		err = badBackup("it has no records")
 	}
-	return b, err
+	return Backup{Entries: b.Entries}, err
 }
 
-// openCopy calls read with a store that has a copy of the file in r, in a new directory below parent.
-func openCopy(r io.Reader, parent string, read func(*Store) (Backup, error)) (b Backup, err error) {
+// ReadDir is [Read] for the file of a stopped store. It does not change that file, and needs room for a copy in dir.
+func ReadDir(ctx context.Context, dir string, yield func(*Entry) error) (Backup, error) {
+	f, err := os.Open(filepath.Join(dir, FileName))
+	if err != nil {
+		return Backup{}, err
+	}
+	defer f.Close()
+	return readCopy(ctx, f, dir, yield)
+}
+
+// readCopy calls yield for each entry of the file that r has. It works on a copy in a new directory below parent.
+func readCopy(ctx context.Context, r io.Reader, parent string, yield func(*Entry) error) (b Backup, err error) {
 	dir, err := os.MkdirTemp(parent, "tandem-history-*")
 	if err != nil {
 		return b, err
@@ -127,12 +128,11 @@ func openCopy(r io.Reader, parent string, read func(*Store) (Backup, error)) (b 
 	}
 	s := Open(unlimited(dir))
 	defer func() { err = cmp.Or(err, s.Close()) }()
-	s.Stage(s.Log().unapplied())
 	// The store checks each page and entry that it reads. It sets a damaged file aside, and goes on with a new one.
-	b, err = read(s)
+	b, err = s.export(ctx, yield)
 	status := s.Status()
 	switch _, missing := os.Stat(filepath.Join(dir, damagedName)); {
-	case missing == nil || status.Lost > 0 || errors.Is(err, errFileFailed) && status.Failure == nil:
+	case missing == nil || status.Lost > 0 || errors.As(err, new(*brokenError)) || status.IsUnreadable && status.Failure == nil:
 		return b, badBackup("it is damaged, or is another database than a history")
 	case err != nil:
 		return b, cmp.Or(status.Failure, err)
@@ -140,4 +140,41 @@ func openCopy(r io.Reader, parent string, read func(*Store) (Backup, error)) (b 
 		return b, badBackup("it is of a later release")
 	}
 	return b, nil
+}
+
+// export calls yield for each entry, also if it is only in the log or the register. Runs are on hold if their last change
+// may not be committed.
+func (s *Store) export(ctx context.Context, yield func(*Entry) error) (Backup, error) {
+	l, register := s.Log(), s.Register()
+	b := Backup{File: l.File, Voters: cmp.Or(len(l.Voters()), register.Voters, s.peers()+1), Oldest: s.Status().Oldest}
+	if !l.IsVoter() && register.Voters == 0 { // It may lack any decision.
+		b.File = identity.UUID{}
+	}
+	decisions, mustHold := register.Decided()
+	for i, e := range decisions {
+		if e.IsUnbegun() {
+			decisions[i] = e.Held()
+		}
+	}
+	s.Stage(append(decisions, l.unapplied()...))
+	err := s.each(ctx, l.File, everything, func(e *Entry) error {
+		b.Entries++
+		if mustHold && e.IsUnbegun() {
+			e = e.Held()
+		}
+		return yield(e)
+	})
+	return b, err
+}
+
+// peers returns from how many registrars a file of format 1 has copied.
+func (s *Store) peers() int {
+	names := make(map[string]bool)
+	s.file.Load().view(func(t *txn) {
+		c := t.Bucket(bucketCursors).Cursor()
+		for k, _ := c.First(); len(k) >= len(identity.UUID{}); k, _ = c.Next() {
+			names[string(k[len(identity.UUID{}):])] = true
+		}
+	})
+	return len(names)
 }

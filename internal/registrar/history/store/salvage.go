@@ -35,11 +35,10 @@ func openWreck(handle *os.File) *wreck {
 	length, _ := handle.Seek(0, io.SeekEnd) // After a failure, the file reads as no database.
 	p, meta := readPages(handle, length)
 	w := &wreck{pages: p, buckets: make(map[string][]byte), tx: int(native.Uint64(meta[metaTx:]))}
-	w.walk(p.page(native.Uint64(meta[metaRoot:])), 0, make(map[uint64]bool), func(name, value []byte) bool {
+	w.lost = w.walk(context.Background(), p.page(native.Uint64(meta[metaRoot:])), 0, make(map[uint64]bool), func(name, value []byte) {
 		if isValidBucket(value) {
 			w.buckets[string(name)] = value
 		}
-		return true
 	})
 	return w
 }
@@ -56,37 +55,32 @@ func (w *wreck) root(name []byte) page {
 	return value[bucketHeader:]
 }
 
-// each calls yield for the readable keys of a bucket, until it returns false.
-func (w *wreck) each(name []byte, yield func(k, v []byte) bool) {
+// each calls yield for the readable keys of a bucket, until ctx is done. It returns how many pages are unreadable.
+func (w *wreck) each(ctx context.Context, name []byte, yield func(k, v []byte)) (lost uint64) {
 	var root page
-	if survives(func() { root = w.root(name) }) {
-		w.walk(root, 0, make(map[uint64]bool), yield)
-	} else {
-		w.lost++
+	if !survives(func() { root = w.root(name) }) {
+		return 1
 	}
+	return w.walk(ctx, root, 0, make(map[uint64]bool), yield)
 }
 
 // walk is [wreck.each] for the keys below g. seen has the branches that it has entered.
-func (w *wreck) walk(g page, depth int, seen map[uint64]bool, yield func(k, v []byte) bool) bool {
-	for i := range g.len() {
+func (w *wreck) walk(ctx context.Context, g page, depth int, seen map[uint64]bool, yield func(k, v []byte)) (lost uint64) {
+	for i := 0; i < g.len() && ctx.Err() == nil; i++ {
 		var c page
 		switch {
 		case g.isLeaf():
-			if !yield(g.key(i), g.value(i)) {
-				return false
-			}
+			yield(g.key(i), g.value(i))
 		case depth == maxDepth || seen[g.child(i)] || !survives(func() { c = w.below(g, i) }):
-			w.lost++
+			lost++
 		default:
 			if !c.isLeaf() {
 				seen[g.child(i)] = true
 			}
-			if !w.walk(c, depth+1, seen, yield) {
-				return false
-			}
+			lost += w.walk(ctx, c, depth+1, seen, yield)
 		}
 	}
-	return true
+	return lost
 }
 
 // get returns the value of a key, or nil. ok is false if damage hides it.
@@ -168,7 +162,7 @@ func (s *Store) salvage(ctx context.Context, f *file) {
 		readWreck(second, read)
 		lost++ // It may have replaced another one.
 	}
-	s.insist(ctx, nil, func(t *txn) error {
+	s.insist(ctx, func(t *txn) error {
 		if s.file.Load() != f { // The next file has a salvage of its own.
 			return nil
 		}
@@ -187,9 +181,9 @@ func (s *Store) salvage(ctx context.Context, f *file) {
 	}
 }
 
-// insist writes entries and calls apply, and repeats that until it succeeds or ctx is done.
-func (s *Store) insist(ctx context.Context, entries []*Entry, apply func(*txn) error) {
-	for ctx.Err() == nil && s.await(ctx, entries, apply) != nil {
+// insist waits for the staged entries and for apply, which may be nil. It repeats that until it succeeds or ctx is done.
+func (s *Store) insist(ctx context.Context, apply func(*txn) error) {
+	for ctx.Err() == nil && s.await(ctx, nil, apply) != nil {
 		_ = sleep.For(ctx, retryPause)
 	}
 }
@@ -199,20 +193,16 @@ func (s *Store) salvageEntries(ctx context.Context, w *wreck) (old state) {
 	old, isKnown := w.state()
 	if !isKnown || old.Tx != w.tx { // An earlier release has written, or the state is damaged.
 		var n latest
-		lost := w.lost
-		w.each(bucketEntries, func(_, v []byte) bool { n.add(decode(nil, v)); return ctx.Err() == nil })
-		w.lost = lost // The next pass counts them.
+		w.each(ctx, bucketEntries, func(_, v []byte) { n.add(decode(nil, v)) })
 		old.date(n, isKnown, s.cfg.Wall())
 	}
-	var entries []*Entry
 	var seen uint64
-	size := 0
-	w.each(bucketEntries, func(_, v []byte) bool {
+	lostPages := w.each(ctx, bucketEntries, func(_, v []byte) {
 		seen++
 		e := decode(nil, v)
 		if e == nil {
 			w.lost++
-			return true
+			return
 		}
 		e.Age = old.ageOf(old.stampOf(e))
 		if e.Record != nil {
@@ -222,13 +212,11 @@ func (s *Store) salvageEntries(ctx context.Context, w *wreck) (old state) {
 				e.Entry = *e.cut()
 			}
 		}
-		if entries, size = append(entries, &e.Entry), size+e.Size(); len(entries) == maxWrites || size > maxBytes {
-			s.insist(ctx, entries, nil)
-			entries, size = nil, 0
+		if s.feed(ctx, &e.Entry) != nil {
+			s.insist(ctx, nil)
 		}
-		return ctx.Err() == nil
 	})
-	s.insist(ctx, entries, nil)
+	w.lost += lostPages
 	if had := w.leastEntries(ctx); had > seen {
 		w.lost, w.isShort = max(w.lost, had-seen), true
 	}
@@ -238,45 +226,38 @@ func (s *Store) salvageEntries(ctx context.Context, w *wreck) (old state) {
 // leastEntries returns how many entries w has had, judging by their changes and their bodies.
 func (w *wreck) leastEntries(ctx context.Context) uint64 {
 	var changes, bodies uint64
-	lost := w.lost
-	w.each(bucketChanges, func(k, v []byte) bool {
+	w.each(ctx, bucketChanges, func(k, v []byte) {
 		if _, ok := changedID(k, v); ok {
 			changes++
 		}
-		return ctx.Err() == nil
 	})
-	w.each(bucketBodies, func(k, _ []byte) bool {
+	w.each(ctx, bucketBodies, func(k, _ []byte) {
 		if len(k) == len(identity.UUID{}) {
 			bodies++
 		}
-		return ctx.Err() == nil
 	})
-	w.lost = lost // Damage in these buckets loses no entry.
 	return max(changes, bodies)
 }
 
 // salvageKeys leaves a damaged entry in the place of each lost one that had a key. So that key is not given away.
 func (s *Store) salvageKeys(ctx context.Context, w *wreck) {
-	lost := w.lost
-	if lost == 0 {
+	if w.lost == 0 {
 		return
 	}
 	var rows [][]byte
-	w.each(bucketIDs, func(k, _ []byte) bool {
+	w.each(ctx, bucketIDs, func(k, _ []byte) {
 		if len(k) != len(row(hashed(byKey, ""), newest)) || string(k[:1]) != byKey {
-			return true
+			return
 		}
 		if value, ok := w.get(bucketEntries, k[len(k)-len(newest):]); !ok || (value != nil || w.isShort) && decode(nil, value) == nil {
 			rows = append(rows, bytes.Clone(k))
 		}
 		if len(rows) == maxWrites {
-			s.insist(ctx, nil, blockKeys(rows))
+			s.insist(ctx, blockKeys(rows))
 			rows = nil
 		}
-		return ctx.Err() == nil
 	})
-	s.insist(ctx, nil, blockKeys(rows))
-	w.lost = lost // The new file has indexes of its own.
+	s.insist(ctx, blockKeys(rows))
 }
 
 // blockKeys returns a write that adds these rows of keys, each with a damaged entry, unless the file has that entry.

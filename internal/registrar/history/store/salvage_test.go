@@ -36,7 +36,7 @@ func TestSalvage_S16_countsRunsWithoutTheirBodiesUntilTheyAreMended(t *testing.T
 			s = open(t, s.cfg)
 		}
 		for _, e := range m.runs {
-			s.Put([]*Entry{aged(e, time.Second)}, nil)
+			s.Put([]*Entry{aged(e, time.Second)})
 		}
 		pass(time.Second)
 		for _, e := range m.runs {
@@ -100,9 +100,9 @@ func TestStore_S15_runsOneSalvageAtATime(t *testing.T) {
 		dir, log := t.TempDir(), new(testkit.Log)
 		check(t, os.WriteFile(filepath.Join(dir, damagedName), m.data, 0o600))
 		// Without a writer, the first salvage waits. So this test takes the place of the writer.
-		s := &Store{cfg: open(t, Config{Logger: log.Logger()}).cfg, waiting: make(map[identity.UUID]*waiter)}
+		s := &Store{cfg: open(t, Config{Logger: log.Logger()}).cfg, waiting: make(map[identity.UUID]waiter)}
 		s.cfg.Dir = dir
-		c := newChores()
+		c := new(chores)
 		defer c.stop()
 		for i := range 20 {
 			f, err := s.usableFile()

@@ -64,10 +64,7 @@ func (s *Store) Status() Status {
 	s.mu.Unlock()
 	s.reportMissing(&status)
 	f := s.file.Load()
-	f.view(func(t *txn) {
-		if t.Tx == nil {
-			return
-		}
+	_ = f.read(func(t *txn) { // After a failure, ID is zero.
 		st := &t.state
 		status.ID = f.id
 		status.Lasts = !f.temporary
@@ -144,10 +141,7 @@ const maxDoubts = 256
 func (s *Store) Covers(q journal.RunQuery) (oldest time.Time, reach time.Duration, isDamaged bool) {
 	ids := s.missing.some(maxDoubts, func(a absence) bool { return a.isDamaged })
 	oldest = s.opened.UTC()
-	s.file.Load().view(func(t *txn) {
-		if t.Tx == nil {
-			return
-		}
+	_ = s.file.Load().read(func(t *txn) { // The status shows a failure.
 		evicted := t.state.Evicted
 		if q.By != "" {
 			evicted = t.usage(ownerOf(q.By)).evicted
@@ -155,11 +149,7 @@ func (s *Store) Covers(q journal.RunQuery) (oldest time.Time, reach time.Duratio
 		oldest, reach = t.reach(evicted)
 		isDamaged = len(ids) == maxDoubts
 		for _, id := range ids {
-			seek := t.runs(&q)
-			if q.ID != "" {
-				seek = ending(q.ID)(t)
-			}
-			found, _ := seek(successor(id))
+			found, _ := t.runs(&q)(successor(id))
 			isDamaged = isDamaged || found == id && t.get(id, false) == nil
 		}
 	})

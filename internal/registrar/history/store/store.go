@@ -55,9 +55,8 @@ type Store struct {
 
 	mu      sync.Mutex // Guards what follows.
 	queue   []write    // What the writer has yet to do, the oldest first.
-	staged  []write    // The entries of Stage. They join the next transaction.
 	size    int        // Bytes of the entries in queue.
-	waiting map[identity.UUID]*waiter
+	waiting map[identity.UUID]waiter
 	failure error  // Why the last write has failed, or nil.
 	refusal error  // Why a temporary file is used in place of that in cfg.Dir, or nil.
 	dropped uint64 // How many entries were never written.
@@ -79,7 +78,7 @@ func Open(cfg Config) *Store {
 	if cfg.Wall == nil {
 		cfg.Wall = time.Now
 	}
-	s := &Store{cfg: cfg, opened: cfg.Wall(), wake: make(chan struct{}, 1), waiting: make(map[identity.UUID]*waiter)}
+	s := &Store{cfg: cfg, opened: cfg.Wall(), wake: make(chan struct{}, 1), waiting: make(map[identity.UUID]waiter)}
 	_, err := s.usableFile()
 	s.settle(err)
 	ctx, stop := context.WithCancel(context.Background())

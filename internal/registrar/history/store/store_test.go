@@ -122,11 +122,8 @@ func TestRuns_agreeWithAFullScan(t *testing.T) {
 	}
 	mustWrite(t, s, entries[:100]...)
 	// The writer is held up, so the others stay in memory.
-	held, release := make(chan struct{}), make(chan struct{})
-	defer close(release)
-	s.Put(nil, func(error) { close(held); <-release })
-	<-held
-	s.Put(entries[100:], nil)
+	defer close(stall(s))
+	s.Put(entries[100:])
 
 	rapid.Check(t, func(t *rapid.T) {
 		some := func(what string) journal.Run { return rapid.SampledFrom(all).Draw(t, what) }
@@ -255,4 +252,16 @@ func TestChanges_nameEachEntryOnceWithItsLastVersion(t *testing.T) {
 			t.Errorf("the other store has change %d: %v", i, has)
 		}
 	}
+}
+
+// stall holds up the writer of s, until resume is closed.
+func stall(s *Store) (resume chan struct{}) {
+	isStalled, resume := make(chan struct{}), make(chan struct{})
+	s.enqueue(nil, write{apply: func(*txn) error {
+		close(isStalled)
+		<-resume
+		return nil
+	}})
+	<-isStalled
+	return resume
 }

@@ -15,6 +15,9 @@ import (
 // short, so a reader checks each entry that it finds.
 type term string
 
+// everything is the term of all entries. Its rows are their own keys.
+const everything term = ""
+
 // The first bytes of terms. Earlier releases have also written "m".
 const (
 	byState  = "s" // The hash of the state of a run.
@@ -69,6 +72,17 @@ func endPrefix(id string) (term, bool) {
 // isScattered reports whether new rows of t fall all over the index, rather than at the end of a few terms.
 func (t term) isScattered() bool { return t[:1] == byEnd || t[:1] == byKey || t[:1] == byRun }
 
+// nodeTerm returns the term of the node that has yet to settle e, or "".
+func (e *Entry) nodeTerm() term {
+	switch {
+	case e.IsOpen() && !e.IsWaiting():
+		return nodeTerm(e.Record.Run.Node.UUID)
+	case e.isPending():
+		return cancelTerm(e.Cancel.Node.UUID)
+	}
+	return ""
+}
+
 // terms returns the terms of e, which may be nil.
 func (e *Entry) terms() (all []term) {
 	switch {
@@ -82,8 +96,8 @@ func (e *Entry) terms() (all []term) {
 		if r.Batch != (identity.UUID{}) {
 			all = append(all, hashed(byBatch, string(r.Batch[:])))
 		}
-		if e.IsOpen() && !e.IsWaiting() {
-			all = append(all, nodeTerm(r.Node.UUID))
+		if on := e.nodeTerm(); on != "" {
+			all = append(all, on)
 		}
 		if key := e.Record.Key; key != (journal.Hash{}) {
 			all = append(all, hashed(byKey, string(key[:])))

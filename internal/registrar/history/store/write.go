@@ -8,16 +8,16 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 )
 
 // Limits and intervals of writing.
 const (
-	maxWaiting  = 24 << 20    // Bytes of entries that wait in memory.
-	maxRoutine  = 2 << 20     // Beyond that many, routine ends are left out.
-	maxWrites   = 512         // Entries of one transaction.
-	maxBytes    = 4 << 20     // Their bytes.
+	maxWaiting  = 24 << 20    // Bytes of entries that stay in memory after a write has failed. Older ones are dropped.
+	maxQueued   = 36 << 20    // Beyond that many, Put drops new ones.
+	maxRoutine  = 2 << 20     // Beyond that many, it leaves out routine ends.
+	maxBytes    = 4 << 20     // Of the entries in one transaction.
+	maxWrites   = 512         // Entries in one step of a chore.
 	retryPause  = time.Second // After a write has failed.
 	expireEvery = time.Minute
 )
@@ -29,108 +29,39 @@ var (
 	ErrOtherFile = errors.New("the history has begun anew") // The file was damaged.
 )
 
-// A write is an element of the queue. Each of its fields may be nil.
+// A write is an element of the queue: an entry, or else the last two fields, of which either may be nil.
 type write struct {
-	entry *Entry
-	apply func(*txn) error
-	done  func(error) // Is called once: when all up to here is on disk, or when writing has failed.
+	entry    *Entry
+	isStaged bool
+	apply    func(*txn) error
+	done     chan<- error // Gets one result: when all up to here is on disk, or when writing has failed.
 }
 
-// Put adds entries without waiting. Unless done is nil, it is called with nil once they are on disk, or with an error.
-// It must not block.
-//
-// While the file cannot be written, the entries displace the oldest ones in memory. If the file is only slow, Put
-// refuses what does not fit, with [ErrBusy].
-func (s *Store) Put(entries []*Entry, done func(error)) { s.enqueue(entries, write{done: done}) }
-
-// enqueue adds entries to the queue, and last after them.
-func (s *Store) enqueue(entries []*Entry, last write) {
+// Put adds entries without waiting. While the file cannot be written, the latest ones stay in memory.
+func (s *Store) Put(entries []*Entry) {
 	s.mu.Lock()
-	if last.done == nil && s.size >= maxRoutine { // Routine ends must not hold up or displace the rest (S6).
-		entries = slices.DeleteFunc(slices.Clone(entries), func(e *Entry) bool { return e.Event != nil && e.Event.IsRoutineEnd() })
-	}
-	err := s.failure
-	if err == nil && s.size >= maxWaiting {
-		for _, e := range entries {
-			s.drop(e)
-		}
-		err, entries = ErrBusy, nil
-	}
+	defer s.mu.Unlock()
 	for _, e := range entries {
-		s.hold(e)
+		old := s.waiting[e.ID()].merged
+		switch merged := Merge(old, e); {
+		case merged == old:
+		case s.size >= maxRoutine && e.Event != nil && e.Event.IsRoutineEnd(): // These must not displace the rest (S6).
+		case s.size >= maxQueued:
+			s.drop(e)
+		default:
+			s.push(write{entry: merged}) // It has all that waits, because an earlier write may be displaced.
+		}
 	}
-	if err == nil && (last.done != nil || last.apply != nil) {
-		s.queue = append(s.queue, last)
-	}
-	s.mu.Unlock()
 	signal(s.wake)
-	if err != nil && last.done != nil {
-		last.done(err)
-	}
 }
 
-// signal wakes the receiver of c without waiting.
-func signal(c chan<- struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
-}
-
-// hold queues e, unless an entry that waits already says as much. s.mu is held.
-func (s *Store) hold(e *Entry) {
-	w := s.waiterOf(e.ID())
-	merged := Merge(w.merged, e)
-	if merged == w.merged {
-		return
-	}
-	w.merged, w.writes = merged, w.writes+1
-	// The last write of an id has all that waits, because an earlier one may be displaced.
-	s.queue, s.size = append(s.queue, write{entry: merged}), s.size+merged.Size()
-	for s.failure != nil && s.size > maxWaiting {
-		s.drop(s.queue[0].entry) // After a failure, the queue has only entries.
-		s.pop()
-	}
-}
-
-// waiterOf returns the waiter for an id, which it adds if necessary. s.mu is held.
-func (s *Store) waiterOf(id identity.UUID) *waiter {
-	if s.waiting[id] == nil {
-		s.waiting[id] = new(waiter)
-	}
-	return s.waiting[id]
-}
-
-// endWrite removes the waiter for an id after its last write. s.mu is held.
-func (s *Store) endWrite(id identity.UUID) {
-	if s.waiting[id].writes--; s.waiting[id].writes == 0 {
-		delete(s.waiting, id)
-	}
-}
-
-// drop notes that e will not be written. s.mu is held.
-func (s *Store) drop(e *Entry) {
-	s.dropped++
-	s.missing.add(e.ID(), e.Version(), false)
-}
-
-// pop removes the first write of the queue. s.mu is held.
-func (s *Store) pop() {
-	if e := s.queue[0].entry; e != nil {
-		s.size -= e.Size()
-		s.endWrite(e.ID())
-	}
-	s.queue[0] = write{}
-	s.queue = s.queue[1:]
-}
-
-// Write is [Store.Put] that waits until the entries are on disk.
+// Write waits until entries are on disk, and all that came before them. After an error, they may still be written.
 func (s *Store) Write(ctx context.Context, entries []*Entry) error { return s.await(ctx, entries, nil) }
 
 // await queues entries and then apply, which may be nil, and waits until both are on disk.
 func (s *Store) await(ctx context.Context, entries []*Entry, apply func(*txn) error) error {
 	done := make(chan error, 1)
-	s.enqueue(entries, write{apply: apply, done: func(err error) { done <- err }})
+	s.enqueue(entries, write{apply: apply, done: done})
 	select {
 	case err := <-done:
 		return err
@@ -139,9 +70,84 @@ func (s *Store) await(ctx context.Context, entries []*Entry, apply func(*txn) er
 	}
 }
 
+// enqueue adds entries to the queue, and last after them, unless the file cannot be written.
+func (s *Store) enqueue(entries []*Entry, last write) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.failure != nil {
+		offer(last.done, s.failure)
+		return
+	}
+	for _, e := range entries {
+		s.push(write{entry: e})
+	}
+	s.queue = append(s.queue, last)
+	signal(s.wake)
+}
+
+// feed stages one of many entries. It waits for the disk whenever enough of them have gathered.
+func (s *Store) feed(ctx context.Context, e *Entry) error {
+	s.mu.Lock()
+	s.push(write{entry: e, isStaged: true})
+	isFull := s.size >= maxBytes/4
+	s.mu.Unlock()
+	if isFull {
+		return s.Write(ctx, nil)
+	}
+	return nil
+}
+
+// offer sends v unless c is full or nil.
+func offer[T any](c chan<- T, v T) {
+	select {
+	case c <- v:
+	default:
+	}
+}
+
+// signal wakes the receiver of c without waiting.
+func signal(c chan<- struct{}) { offer(c, struct{}{}) }
+
+// push queues the write of an entry, and shows that to readers. s.mu is held.
+func (s *Store) push(w write) {
+	id := w.entry.ID()
+	old := s.waiting[id]
+	s.waiting[id] = waiter{Merge(old.merged, w.entry.WithoutSpent()), old.writes + 1}
+	s.size += w.entry.Size()
+	s.queue = append(s.queue, w)
+}
+
+// finish ends a write that leaves the queue. s.mu is held.
+func (s *Store) finish(w write, err error) {
+	if w.entry == nil {
+		offer(w.done, err)
+		return
+	}
+	s.size -= w.entry.Size()
+	id := w.entry.ID()
+	if old := s.waiting[id]; old.writes > 1 {
+		s.waiting[id] = waiter{old.merged, old.writes - 1}
+	} else {
+		delete(s.waiting, id)
+	}
+	if err == nil {
+		s.missing.written(w.entry)
+	} else {
+		s.drop(w.entry)
+	}
+}
+
+// drop notes that e will not be written, unless it is a repetition of what the file has. s.mu is held.
+func (s *Store) drop(e *Entry) {
+	if s.versionOnDisk(e.ID()) < e.Version() {
+		s.dropped++
+		s.missing.add(e.ID(), e.Version(), false)
+	}
+}
+
 // run writes the queue and does the chores, until ctx is done and the queue is empty or cannot be written.
 func (s *Store) run(ctx context.Context) {
-	c := newChores()
+	c := new(chores)
 	defer c.stop()
 	for {
 		f, err := s.usableFile()
@@ -170,42 +176,26 @@ func (s *Store) commit(f *file) (wrote bool, err error) {
 	s.mu.Lock()
 	n := 0
 	// A transaction must fit into the part of the limit that entries leave free.
-	for size, most := 0, int(min(s.limit(f)/32, maxBytes)); n < min(len(s.queue), maxWrites) && size < most; n++ {
+	for size, most := 0, int(min(s.limit(f)/32, maxBytes)); n < len(s.queue) && size < most; n++ {
 		if e := s.queue[n].entry; e != nil {
 			size += e.Size()
 		}
 	}
-	writes := slices.Concat(s.staged, s.queue[:n])
-	staged := len(s.staged)
-	dropped := s.dropped
-	isFailing := s.failure != nil
+	writes := s.queue[:n] // Only the writer removes any.
+	isDue := s.failure != nil || slices.ContainsFunc(s.queue, func(w write) bool { return !w.isStaged })
 	s.mu.Unlock()
-	if len(writes) == 0 || n == 0 && !isFailing {
+	if n == 0 || !isDue {
 		return false, nil
 	}
 	if err := f.update(func(t *txn) error { return t.apply(writes) }); err != nil {
 		return false, err
 	}
 	s.mu.Lock()
-	if isFailing { // Newer entries may have displaced some of these.
-		n -= int(min(s.dropped-dropped, uint64(n)))
-	}
-	for range n {
-		s.pop()
-	}
-	for _, w := range s.staged[:staged] {
-		s.endWrite(w.entry.ID())
-	}
-	s.staged = slices.Delete(s.staged, 0, staged)
-	s.mu.Unlock()
+	defer s.mu.Unlock()
 	for _, w := range writes {
-		if w.entry != nil {
-			s.missing.written(w.entry)
-		}
-		if w.done != nil {
-			w.done(nil)
-		}
+		s.finish(w, nil)
 	}
+	s.queue = slices.Delete(s.queue, 0, n)
 	return true, nil
 }
 
@@ -229,28 +219,23 @@ func (t *txn) apply(writes []write) error {
 	return result
 }
 
-// settle records how the last write went, and logs a change. After a failure only entries stay in the queue, and those
-// who wait for them get the error.
+// settle records how the last write went, and logs a change. After a failure, those who wait get the error. Only the staged
+// entries stay in the queue, and the latest others.
 func (s *Store) settle(err error) {
+	s.mu.Lock()
 	if err != nil {
 		err = fmt.Errorf("%w: %w", ErrNotSaved, err)
-	}
-	var failed []func(error)
-	s.mu.Lock()
-	was := s.failure
-	s.failure = err
-	if err != nil {
 		s.queue = slices.DeleteFunc(s.queue, func(w write) bool {
-			if w.done != nil {
-				failed = append(failed, w.done)
+			leaves := w.entry == nil || !w.isStaged && s.size > maxWaiting
+			if leaves {
+				s.finish(w, err)
 			}
-			return w.entry == nil
+			return leaves
 		})
 	}
+	was := s.failure
+	s.failure = err
 	s.mu.Unlock()
-	for _, done := range failed {
-		done(err)
-	}
 	if err != nil && was == nil {
 		// Log: The registrar works on, and keeps the latest records in memory. Check the space in `--state-dir`
 		// (without one, in `$TMPDIR`), or the database that `error` names.

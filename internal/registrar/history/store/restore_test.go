@@ -1,6 +1,9 @@
 package store
 
 import (
+	"errors"
+	"os"
+	"path/filepath"
 	"testing"
 
 	"github.com/tandem-actors/tandem/identity"
@@ -32,6 +35,31 @@ func TestReadDir_holdsWhatMayHaveBeenDecided(t *testing.T) {
 		}
 		if e := got[decided]; !e.Restored || e.Record.Run.Moves != 1 || got[other].Restored != mustHold {
 			t.Errorf("with MustHold %v, it has %+v and %+v", mustHold, e, got[other])
+		}
+	}
+}
+
+func TestRestore_hasTheLastDecisionsInAFileOfFormat1(t *testing.T) {
+	t.Parallel()
+	s, run := open(t, Config{Dir: t.TempDir()}), waiting(1)
+	canceled := changed(run, func(_ *Entry, r *journal.Run) { r.State = journal.RunCanceled })
+	check(t, s.await(t.Context(), []*Entry{run}, func(tx *txn) error {
+		return must(tx.CreateBucket(bucketElection)).Put(keyRegister, seal(Register{Voters: 1, Decisions: Marshal([]*Entry{canceled})}))
+	}))
+	check(t, s.Close())
+	dir, _ := restoredDir(t, must(os.ReadFile(filepath.Join(s.cfg.Dir, FileName))))
+	if open(t, Config{Dir: dir}).Get(run.ID()).IsOpen() {
+		t.Error("the cancel is lost")
+	}
+}
+
+func TestDirHasRuns_readsTheLog(t *testing.T) {
+	t.Parallel()
+	for _, logged := range []*Entry{waiting(1), note(NotePool)} {
+		s := open(t, Config{Dir: t.TempDir()})
+		check(t, errors.Join(s.SaveLog(t.Context(), logWith(s, logged)), s.Close()))
+		if has := DirHasRuns(s.cfg.Dir); has != (logged.Record != nil) {
+			t.Errorf("with %+v in the log, it has runs: %v", logged, has)
 		}
 	}
 }
