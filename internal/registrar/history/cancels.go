@@ -15,43 +15,21 @@ import (
 // maxReceipts is how many reports wait for their receipts. Their nodes repeat further ones.
 const maxReceipts = 256
 
-// A receiptRequest is a report that waits for its receipt.
-type receiptRequest struct {
-	from   identity.NodeID
-	report *journal.Report
-	send   func(journal.Receipt)
-}
-
 // GiveReceipt implements [journal.ReceiptGiver].
 func (h *History) GiveReceipt(from identity.NodeID, r *journal.Report, send func(journal.Receipt)) {
-	select {
-	case h.receipts <- receiptRequest{from, r, send}:
-	default:
-	}
+	offer(h.receipts, func() { h.giveReceipt(from, r, send) })
 }
 
-// giveReceipts stores the reports that want a receipt, until the history closes.
-func (h *History) giveReceipts() {
-	for {
-		select {
-		case r := <-h.receipts:
-			h.giveReceipt(r)
-		case <-h.done.Done():
-			return
-		}
-	}
-}
-
-func (h *History) giveReceipt(r receiptRequest) {
+func (h *History) giveReceipt(from identity.NodeID, r *journal.Report, send func(journal.Receipt)) {
 	if h.uncompared() != nil {
 		return
 	}
 	receipt := journal.Receipt{Registrar: h.cfg.Self.ID, Voters: 1} // It speaks for the store.
-	entries := entriesOf(r.report)
-	if !r.report.Quick {
+	entries := entriesOf(r)
+	if !r.Quick {
 		h.entries.Put(entries, func(err error) {
 			if err == nil {
-				r.send(receipt)
+				send(receipt)
 			}
 		})
 		return
@@ -65,12 +43,12 @@ func (h *History) giveReceipt(r receiptRequest) {
 		if stored[i] == nil || stored[i].Version() < e.Version() { // The store had no room.
 			return
 		}
-		h.cancelIfLost(r.from, stored[i])
+		h.cancelIfLost(from, stored[i])
 	}
 	var more bool
-	receipt.Cancels, more, err = h.entries.CancelsFor(h.done, r.from.UUID, journal.MaxCancels)
+	receipt.Cancels, more, err = h.entries.CancelsFor(h.done, from.UUID, journal.MaxCancels)
 	if err == nil && !more {
-		r.send(receipt)
+		send(receipt)
 	}
 }
 

@@ -52,6 +52,13 @@ func (h *History) serveOrigin() error {
 	return err
 }
 
+// askOrigin asks a registrar which store it has.
+func (h *History) askOrigin(r Registrar, wait time.Duration) ([]byte, error) {
+	ctx, stop := context.WithTimeout(h.done, wait)
+	defer stop()
+	return h.cfg.Bus.Request(ctx, h.subject(r.ID), store.Marshal(struct{}{}))
+}
+
 // uncompared returns an error while the registrar must not vote, give receipts or lead (B2).
 func (h *History) uncompared() error {
 	if h.isCompared.Load() {
@@ -93,9 +100,7 @@ func (h *History) compareWithOldest(group Group, alike *Registrar) error {
 		if r == *alike {
 			return nil
 		}
-		ctx, stop := context.WithTimeout(h.done, longWait)
-		answer, err := h.cfg.Bus.Request(ctx, h.subject(r.ID), store.Marshal(struct{}{}))
-		stop()
+		answer, err := h.askOrigin(r, longWait)
 		if err != nil {
 			continue
 		}
@@ -117,17 +122,14 @@ func (h *History) compareWithOldest(group Group, alike *Registrar) error {
 	return nil
 }
 
-// A sharedQueue is the queue in the store of a history.
-type sharedQueue struct{ h *History }
-
 // Lead implements [dispatch.Store].
-func (q sharedQueue) Lead(ctx context.Context) (dispatch.Term, error) {
-	for q.h.uncompared() != nil {
+func (h *History) Lead(ctx context.Context) (dispatch.Term, error) {
+	for h.uncompared() != nil {
 		if err := sleep.For(ctx, comparePause/4); err != nil {
 			return nil, err
 		}
 	}
-	return q.h.entries.Lead(ctx)
+	return h.entries.Lead(ctx)
 }
 
 // unmoved returns an error if a registrar with a database still has a file, whose runs and keys nobody sees.

@@ -4,8 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
-	"slices"
+	"sync"
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/journal"
@@ -21,27 +20,24 @@ var (
 // that. If the node comes back nevertheless, they are canceled. The error is a [*journal.AmbiguousError] if several
 // silent nodes have the name.
 func (h *History) DeclareDead(name, by, reason string) (node identity.NodeID, lost int, err error) {
-	busy, err := h.busyNodes()
+	named, err := h.busyNodes(name)
 	if err != nil {
 		return node, 0, err
 	}
-	named := slices.DeleteFunc(busy, func(n identity.NodeID) bool { return n.Name != name && n.UUID.String() != name })
 	if len(named) == 0 {
 		return node, 0, fmt.Errorf("%.64q: %w", name, ErrNotSilent)
 	}
 	ctx, stop := context.WithTimeout(h.done, longWait)
 	defer stop()
-	isSilent := make([]bool, len(named))
-	each(named, func(n identity.NodeID) {
-		_, err := h.collector.RunsOf(ctx, n.UUID, journal.RunQuery{}, []identity.UUID{{}})
-		isSilent[slices.Index(named, n)] = err != nil
-	})
+	var mu sync.Mutex // Guards node and silent.
 	var silent []string
-	for i, n := range named {
-		if isSilent[i] {
+	each(named, func(n identity.NodeID) {
+		if _, err := h.collector.RunsOf(ctx, n.UUID, journal.RunQuery{}, []identity.UUID{{}}); err != nil {
+			mu.Lock()
+			defer mu.Unlock()
 			node, silent = n, append(silent, n.UUID.String())
 		}
-	}
+	})
 	switch len(silent) {
 	case 0:
 		return named[0], 0, ErrAlive
@@ -56,21 +52,17 @@ func (h *History) DeclareDead(name, by, reason string) (node identity.NodeID, lo
 	return node, lost, err
 }
 
-// busyNodes returns the nodes that have open runs.
-func (h *History) busyNodes() ([]identity.NodeID, error) {
+// busyNodes returns the nodes with that name or uuid that have open runs.
+func (h *History) busyNodes(name string) (named []identity.NodeID, err error) {
 	busy, err := h.entries.BusyNodes(h.done)
-	if err != nil {
-		return nil, err
-	}
-	nodes := make(map[identity.NodeID]bool)
 	for id := range busy {
 		open, err := h.entries.OpenOn(h.done, id, 1)
 		if err != nil {
 			return nil, err
 		}
-		for _, e := range open {
-			nodes[e.Record.Run.Node] = true
+		if len(open) > 0 && (open[0].Record.Run.Node.Name == name || id.String() == name) {
+			named = append(named, open[0].Record.Run.Node)
 		}
 	}
-	return slices.Collect(maps.Keys(nodes)), nil
+	return named, err
 }

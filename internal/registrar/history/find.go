@@ -27,7 +27,7 @@ func (h *History) Page(q journal.RunQuery) journal.RunList {
 	if q.Limit = min(q.Limit, journal.MaxPage); q.Limit <= 0 {
 		return journal.RunList{}
 	}
-	s := &search{History: h, q: q, census: h.census(), said: make(map[place]*journal.Run)}
+	s := h.newSearch(q, h.census())
 	if q.ID != "" {
 		s.lookUp()
 	} else {
@@ -48,6 +48,10 @@ type search struct {
 	// said has what nodes have just said about runs. It has nil for a run that its node does not have.
 	said       map[place]*journal.Run
 	askedNodes bool // Nodes that keep runs were needed for the answer, not only for the state of its runs.
+}
+
+func (h *History) newSearch(q journal.RunQuery, c census) *search {
+	return &search{History: h, q: q, census: c, said: make(map[place]*journal.Run)}
 }
 
 // A place is a run on a node.
@@ -114,25 +118,35 @@ func (c census) selector(q *journal.RunQuery) func(*store.Entry) bool {
 
 // isMissing reports whether e is an open run that its node does not have, because it has moved or the node is gone.
 func (s *search) isMissing(e *store.Entry) bool {
-	r, isSaid := s.said[placeOf(&e.Record.Run)]
 	_, isAlive := s.census.nodes[e.Record.Run.Node]
-	return e.IsOpen() && !e.IsWaiting() && (!isAlive || isSaid && r == nil)
+	return e.IsOpen() && !e.IsWaiting() && (!isAlive || s.isDenied(e))
+}
+
+// isDenied reports whether the node of the run e has said that it does not have it.
+func (s *search) isDenied(e *store.Entry) bool {
+	r, isSaid := s.said[placeOf(&e.Record.Run)]
+	return isSaid && r == nil
 }
 
 // askAll asks nodes for the runs of the query, unless they are known to be silent.
 func (s *search) askAll(nodes []identity.NodeID) {
 	q := journal.RunQuery{ID: s.q.ID, By: s.q.By, Active: s.q.Active, Before: s.q.Before, Limit: s.q.Limit}
 	each(slices.DeleteFunc(nodes, func(id identity.NodeID) bool { return s.census.nodes[id].isSilent }), func(id identity.NodeID) {
-		page, _ := s.ask(id, q, nil, shortWait)
-		s.note(id, page)
+		s.askNode(id, q, nil, shortWait)
 	})
 }
 
-// note records the answer of a node, or that it gave none.
-func (s *search) note(id identity.NodeID, page journal.RunList) {
+// askNode is [History.ask] that records the answer, or that there was none.
+func (s *search) askNode(id identity.NodeID, q journal.RunQuery, runs []identity.UUID, wait time.Duration) {
+	page, ok := s.ask(id, q, runs, wait)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.nodes.change(id, func(n *node) { s.census.nodes[id] = *n })
+	if ok && !page.More {
+		for _, run := range runs {
+			s.said[place{run, id.UUID}] = nil
+		}
+	}
 	for _, r := range page.Runs {
 		s.said[placeOf(&r)] = &r
 	}
@@ -142,7 +156,6 @@ func (s *search) note(id identity.NodeID, page journal.RunList) {
 // output, and who reads it. It reports whether the state of a run has changed.
 func (s *search) refresh() (isChanged bool) {
 	ids := make(map[identity.NodeID][]identity.UUID) // The newest first.
-	var nodes []identity.NodeID
 	wait := shortWait
 	for _, e := range s.Entries {
 		r := &e.Record.Run
@@ -154,21 +167,11 @@ func (s *search) refresh() (isChanged bool) {
 		if s.q.ID != "" && !n.isSilent {
 			wait = longWait
 		}
-		if ids[r.Node] = append(ids[r.Node], r.ID); len(ids[r.Node]) == 1 {
-			nodes = append(nodes, r.Node)
-		}
+		ids[r.Node] = append(ids[r.Node], r.ID)
 	}
-	each(nodes, func(id identity.NodeID) {
+	each(slices.Collect(maps.Keys(ids)), func(id identity.NodeID) {
 		// Nodes of earlier releases ignore the ids, so the query must include these runs.
-		page, ok := s.ask(id, journal.RunQuery{ID: s.q.ID, Before: s.q.Before, Limit: journal.MaxPage}, ids[id], wait)
-		s.note(id, page)
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		for _, run := range ids[id] {
-			if p := (place{run, id.UUID}); ok && !page.More && s.said[p] == nil {
-				s.said[p] = nil
-			}
-		}
+		s.askNode(id, journal.RunQuery{ID: s.q.ID, Before: s.q.Before, Limit: journal.MaxPage}, ids[id], wait)
 	})
 	return slices.ContainsFunc(s.Entries, func(e *store.Entry) bool {
 		r, isSaid := s.said[placeOf(&e.Record.Run)]
@@ -220,7 +223,7 @@ func (s *search) result() journal.RunList {
 			r.Kept = true
 		case isSaid && !r.IsOver():
 			r.State, r.Reason = journal.RunUnknown, fmt.Sprintf("its node %v no longer has it, and has not said how it ended", r.Node)
-			s.noteForgotten(r.ID)
+			offer(s.deaths.noted, r.ID)
 		default:
 			r.Kept = r.State == journal.RunQueued || r.State == journal.RunRunning
 		}

@@ -52,8 +52,8 @@ type History struct {
 	nodes     nodeTable
 	deaths    deathTable
 	outage    outage
-	ballots   chan ballot
-	receipts  chan receiptRequest
+	ballots   chan func()
+	receipts  chan func()
 	log       *slog.Logger
 
 	serveStore func() error
@@ -69,7 +69,7 @@ type History struct {
 
 // Open opens the history, which then takes events and reports. The caller must close it.
 func Open(cfg Config) *History {
-	h := &History{cfg: cfg, ballots: make(chan ballot, maxBallots)}
+	h := &History{cfg: cfg, ballots: make(chan func(), maxBallots)}
 	h.log = cmp.Or(cfg.Store.Logger, slog.New(slog.DiscardHandler))
 	if cfg.Database == nil {
 		files := replica.Open(replica.Config{File: cfg.Store, Bus: cfg.Bus, Realm: cfg.Realm, Self: cfg.Self, Group: cfg.Group})
@@ -80,7 +80,7 @@ func Open(cfg Config) *History {
 		h.serveStore, h.storeReady = h.serveOrigin, h.uncompared
 	}
 	h.isCompared.Store(cfg.Database == nil || cfg.Fail == nil) // A file decides nothing without a majority of files.
-	h.receipts = make(chan receiptRequest, maxReceipts)
+	h.receipts = make(chan func(), maxReceipts)
 	h.deaths.silentSince, h.deaths.dead = make(map[identity.UUID]time.Time), make(map[identity.UUID]death)
 	h.deaths.wake, h.deaths.noted = make(chan struct{}, 1), make(chan identity.UUID, journal.MaxPage)
 	h.deaths.forgotten = make(map[identity.UUID]time.Time)
@@ -108,10 +108,6 @@ func (h *History) Serve(c *journal.Collector) error {
 		return err
 	}
 	h.serving = append(h.serving, stop)
-	if stop, err = h.cfg.Bus.Subscribe(h.pingSubject(h.cfg.Self.ID), "", h.answerPing); err != nil {
-		return err
-	}
-	h.serving = append(h.serving, stop)
 	h.running.Go(h.watchRegistrars)
 	h.running.Go(h.watchNodes)
 	h.running.Go(h.watchDeaths)
@@ -119,10 +115,30 @@ func (h *History) Serve(c *journal.Collector) error {
 		h.running.Go(h.compareStores)
 	}
 	for range workers {
-		h.running.Go(h.giveReceipts)
-		h.running.Go(h.passBallots)
+		h.running.Go(func() { h.work(h.receipts) })
+		h.running.Go(func() { h.work(h.ballots) })
 	}
 	return nil
+}
+
+// work does one task after the other, until the history closes.
+func (h *History) work(tasks <-chan func()) {
+	for {
+		select {
+		case do := <-tasks:
+			do()
+		case <-h.done.Done():
+			return
+		}
+	}
+}
+
+// offer sends v unless c is full.
+func offer[T any](c chan<- T, v T) {
+	select {
+	case c <- v:
+	default:
+	}
 }
 
 // Close stops the history, and writes what has arrived.

@@ -17,50 +17,29 @@ const maxBallots = 4096
 // ballotTimeout is how long one of them waits.
 const ballotTimeout = 5 * time.Second
 
-// A ballot is a claim that waits for the vote of this registrar.
-type ballot struct {
-	claim   journal.Claim
-	send    func(journal.Vote)
-	expires time.Time
-}
-
 // Vote implements [journal.History].
 func (h *History) Vote(c journal.Claim, send func(journal.Vote)) {
-	select {
-	case h.ballots <- ballot{c, send, time.Now().Add(ballotTimeout)}:
-	default:
-	}
+	expires := time.Now().Add(ballotTimeout)
+	offer(h.ballots, func() { h.vote(c, expires, send) })
 }
 
-// passBallots passes one claim after the other to the dispatcher, until the history closes.
-func (h *History) passBallots() {
-	for {
-		select {
-		case b := <-h.ballots:
-			h.pass(b)
-		case <-h.done.Done():
-			return
-		}
-	}
-}
-
-// pass answers b with the decision of the dispatcher, as a majority of one. Without a decision, the node repeats it.
-func (h *History) pass(b ballot) {
-	ctx, stop := context.WithDeadline(h.done, b.expires)
+// vote answers c with the decision of the dispatcher, as a majority of one. Without a decision, the node repeats it.
+func (h *History) vote(c journal.Claim, expires time.Time, send func(journal.Vote)) {
+	ctx, stop := context.WithDeadline(h.done, expires)
 	defer stop()
 	if h.uncompared() != nil || ctx.Err() != nil {
 		return
 	}
-	v := journal.Vote{Attempt: b.claim.Attempt, Registrar: h.cfg.Self.ID, Voters: 1}
+	v := journal.Vote{Attempt: c.Attempt, Registrar: h.cfg.Self.ID, Voters: 1}
 	err := h.entries.Write(ctx, nil) // The node may just have released the key.
 	if err == nil {
-		v.Holder, err = (&queue.Client{Bus: h.cfg.Bus, Realm: h.cfg.Realm}).Claim(ctx, b.claim)
+		v.Holder, err = (&queue.Client{Bus: h.cfg.Bus, Realm: h.cfg.Realm}).Claim(ctx, c)
 	}
 	switch {
 	case queue.IsRefused(err, queue.NoRoomForKey):
 		v.Why = err.Error()
 	case errors.Is(err, store.ErrNotSaved): // Only a lone registrar says that.
-		if v.Holder = h.Holder(b.claim.Key); v.Holder == nil || v.Holder.Run == b.claim.Run {
+		if v.Holder = h.Holder(c.Key); v.Holder == nil || v.Holder.Run == c.Run {
 			v.Holder, v.Why = nil, h.doubtOf(store.ErrNotSaved)
 		}
 	case err != nil:
@@ -69,7 +48,7 @@ func (h *History) pass(b ballot) {
 	if v.Why != "" { // No node may take it for a vote in favor.
 		v.Refuses, v.Attempt = v.Attempt, identity.UUID{}
 	}
-	b.send(v)
+	send(v)
 }
 
 // Holder implements [journal.Finder].

@@ -148,7 +148,7 @@ func (h *History) findDeaths(c census, busy map[identity.UUID]bool) {
 		clear(busy)
 	}
 	maps.DeleteFunc(t.silentSince, func(id identity.UUID, _ time.Time) bool { return !busy[id] })
-	var suspects []identity.NodeID
+	var suspects []identity.UUID
 	for id := range busy {
 		if t.silentSince[id].IsZero() {
 			t.silentSince[id] = time.Now()
@@ -158,15 +158,15 @@ func (h *History) findDeaths(c census, busy map[identity.UUID]bool) {
 		case silence >= maxSilence:
 			t.dead[id] = death{how: "has been silent for 7 days"}
 		case h.cfg.Witness != nil && (!listed[id] || silence >= evictedAfter):
-			suspects = append(suspects, identity.NodeID{UUID: id})
+			suspects = append(suspects, id)
 		}
 	}
 	var mu sync.Mutex // Guards t.dead meanwhile.
-	each(suspects, func(id identity.NodeID) {
-		if h.cfg.Witness.HasEnded(h.done, id.UUID) {
+	each(suspects, func(id identity.UUID) {
+		if h.cfg.Witness.HasEnded(h.done, id) {
 			mu.Lock()
 			defer mu.Unlock()
-			t.dead[id.UUID] = death{"has died", time.Now().Add(awaitAll)}
+			t.dead[id] = death{"has died", time.Now().Add(awaitAll)}
 		}
 	})
 }
@@ -200,14 +200,6 @@ func (h *History) loseRunsOf(node identity.UUID, d death) (lost int, err error) 
 	}
 }
 
-// noteForgotten is called for an open run that its node no longer has.
-func (h *History) noteForgotten(run identity.UUID) {
-	select {
-	case h.deaths.noted <- run:
-	default:
-	}
-}
-
 // settleForgotten declares runs lost whose nodes have lacked them for a minute. The reports of their ends were dropped,
 // or are missing from a backup. The lock of h.deaths is held.
 func (h *History) settleForgotten(c census) {
@@ -228,37 +220,13 @@ func (h *History) settleForgotten(c census) {
 			due = append(due, e)
 		}
 	}
-	due = h.missingAt(c, due)
+	s := h.newSearch(journal.RunQuery{}, c)
+	s.Entries = due
+	s.refresh()
+	due = slices.DeleteFunc(due, func(e *store.Entry) bool { return !s.isDenied(e) })
 	_, _ = h.declareLost(due, time.Time{}, func(r *journal.Run) { // After an error, the next list notes them again.
 		r.Reason, r.Ended = fmt.Sprintf("its node %v no longer has it, and has not said how it ended", r.Node), time.Time{}
 	})
-}
-
-// missingAt returns the runs whose nodes say that they do not have them.
-func (h *History) missingAt(c census, runs []*store.Entry) (missing []*store.Entry) {
-	byNode := make(map[identity.NodeID][]*store.Entry)
-	for _, e := range runs {
-		node := e.Record.Run.Node
-		if n, isAlive := c.nodes[node]; isAlive && !n.isSilent && len(byNode[node]) < journal.MaxPage {
-			byNode[node] = append(byNode[node], e)
-		}
-	}
-	var mu sync.Mutex // Guards missing.
-	each(slices.Collect(maps.Keys(byNode)), func(node identity.NodeID) {
-		var ids []identity.UUID
-		for _, e := range byNode[node] {
-			ids = append(ids, e.ID())
-		}
-		page, ok := h.ask(node, journal.RunQuery{Limit: journal.MaxPage}, ids, watchEvery)
-		mu.Lock()
-		defer mu.Unlock()
-		for _, e := range byNode[node] {
-			if ok && !page.More && !slices.ContainsFunc(page.Runs, func(r journal.Run) bool { return r.ID == e.ID() }) {
-				missing = append(missing, e)
-			}
-		}
-	})
-	return missing
 }
 
 // declareLost declares runs lost, except those of which the store has a later report, and returns their number. Before

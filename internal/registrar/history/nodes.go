@@ -80,13 +80,9 @@ func (h *History) reported(id identity.NodeID, r *journal.Report) {
 
 // noteRingAddr records the address of n. The witness must try a new one at once, because the node may die soon.
 func (h *History) noteRingAddr(n *node, addr string) {
-	if addr == "" || n.ringAddr != "" {
-		return
-	}
-	n.ringAddr = addr
-	select {
-	case h.deaths.wake <- struct{}{}:
-	default:
+	if addr != "" && n.ringAddr == "" {
+		n.ringAddr = addr
+		offer(h.deaths.wake, struct{}{})
 	}
 }
 
@@ -167,12 +163,12 @@ func (h *History) ask(id identity.NodeID, q journal.RunQuery, ids []identity.UUI
 	return answer.RunList, err == nil
 }
 
-// each calls f for all nodes, several at a time.
-func each(nodes []identity.NodeID, f func(identity.NodeID)) {
+// each calls f for all nodes or registrars, several at a time.
+func each[T any](all []T, f func(T)) {
 	var asking errgroup.Group
 	asking.SetLimit(maxAsks)
-	for _, id := range nodes {
-		asking.Go(func() error { f(id); return nil })
+	for _, one := range all {
+		asking.Go(func() error { f(one); return nil })
 	}
 	_ = asking.Wait() // Nothing fails.
 }

@@ -1,12 +1,9 @@
 package history
 
 import (
-	"context"
-	"sync"
 	"sync/atomic"
 	"time"
 
-	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 )
 
@@ -34,28 +31,16 @@ func (o *outage) lasts() bool {
 	return until != nil && time.Now().Before(*until)
 }
 
-func (h *History) pingSubject(registrar identity.UUID) string { return h.subject(registrar) + ".ping" }
-
-func (h *History) answerPing(_, reply string, _ []byte) {
-	_ = h.cfg.Bus.Publish(reply, "", []byte{1}) // If it is lost, the other registrar is only more careful.
-}
-
 // watchRegistrars notes when a registrar falls silent, until the history closes. The nodes and gateways at its broker may
 // go on without the store. Gossip is too slow for that, and does not use the brokers.
 func (h *History) watchRegistrars() {
 	for before := int32(0); sleep.For(h.done, shortWait) == nil; {
-		ctx, stop := context.WithTimeout(h.done, shortWait)
 		var answers atomic.Int32
-		var asking sync.WaitGroup
-		for _, r := range h.cfg.Group().Others {
-			asking.Go(func() {
-				if _, err := h.cfg.Bus.Request(ctx, h.pingSubject(r.ID), nil); err == nil {
-					answers.Add(1)
-				}
-			})
-		}
-		asking.Wait()
-		stop()
+		each(h.cfg.Group().Others, func(r Registrar) {
+			if _, err := h.askOrigin(r, shortWait); err == nil {
+				answers.Add(1)
+			}
+		})
 		if answers.Load() < before {
 			h.outage.prolong(awayWait)
 		}

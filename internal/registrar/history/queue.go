@@ -22,7 +22,7 @@ const onHold = "on hold: the history was restored from a backup or has lost a pa
 // serveQueue starts the dispatcher of the queue.
 func (h *History) serveQueue() error {
 	cfg := dispatch.Config{
-		Store: sharedQueue{h}, Bus: h.cfg.Bus, Realm: h.cfg.Realm, Name: h.cfg.Self.Name, Logger: h.log, QueueFor: h.cfg.QueueFor,
+		Store: h, Bus: h.cfg.Bus, Realm: h.cfg.Realm, Name: h.cfg.Self.Name, Logger: h.log, QueueFor: h.cfg.QueueFor,
 		Actors: h.cfg.Actors, Takers: h.takers, Room: h.queueRoom(),
 	}
 	d, err := dispatch.Start(cfg)
