@@ -124,7 +124,7 @@ func (w *waiter) checkSize(ctx context.Context) (isComplete bool, err error) {
 		}
 		w.watch.isShort = true
 		return false, nil
-	case !b.Over && b.Doubt != "" && b.Counts.Open() == 0:
+	case !b.Over && b.Doubt != "" && (b.Counts.Open() == 0 || b.Selection == w.runs): // Its size may be unknown.
 		return false, marked{errors.New("runs may be missing: " + b.Doubt), cluster.ErrUnreachable}
 	case b.Missing > 0:
 		w.lack = cli.Errorf(cli.Failed, HintMissing, "%s is incomplete: %s", b.Name(), b.Lack())

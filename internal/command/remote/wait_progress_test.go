@@ -74,7 +74,12 @@ func TestWatcher_waitsForMissingJobsWhileTheirClientAdds(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			s := batches.Selection{ID: identity.New()}
 			h := &history{runs: []journal.Run{{ID: identity.New(), Batch: s.ID, State: journal.RunOK}}}
-			states := []batches.Batch{{Missing: 20, Adding: true}, {Doubt: "the size is unreadable"}, {Over: true, Missing: missing}}
+			states := []batches.Batch{
+				{Missing: 20, Adding: true},
+				{Doubt: "the size is unreadable"},
+				{Selection: s, Doubt: "the registrar lags", Counts: batches.RunCounts{Running: 1}},
+				{Over: true, Missing: missing},
+			}
 			asked := 0
 			next := func() batches.Batch {
 				asked++
