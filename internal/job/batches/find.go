@@ -98,16 +98,15 @@ func (f Finder) Find(ctx context.Context, ref Ref) (Selection, error) {
 func (f Finder) findID(ctx context.Context, ref Ref) (Selection, error) {
 	ids := make([]identity.UUID, 1)
 	if ids[0].UnmarshalText([]byte(strings.ReplaceAll(ref.Text, "-", ""))) != nil {
-		a, err := f.ask(ctx, question{Digits: ref.Text})
+		q := question{Digits: ref.Text, By: ref.By}
+		a, err := f.ask(ctx, q)
 		if err == nil && len(a.IDs) == 0 && a.Doubt != "" {
-			a, err = f.askSure(ctx, question{Digits: ref.Text}, ref.Text)
-		}
-		if ids = a.IDs; err == nil && len(ids) > 1 && ref.By != "" {
-			ids, err = runs.OwnBatches(ctx, f.List, ref.By, ref.Text)
+			a, err = f.askSure(ctx, q, ref.Text)
 		}
 		if err != nil {
 			return Selection{}, err
 		}
+		ids = a.IDs
 	}
 	if len(ids) > 1 { // They may be those of other owners, so the text does not name them.
 		return Selection{}, errorf(ErrAmbiguous, "%q fits the ids of several batches", ref.Text)

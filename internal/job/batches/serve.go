@@ -21,6 +21,7 @@ type question struct {
 	Search *search       `cbor:"2,keyasint,omitempty"`
 	Census *census       `cbor:"3,keyasint,omitempty"`
 	Digits string        `cbor:"4,keyasint,omitempty"` // Asks for the batches whose ids end with these.
+	By     string        `cbor:"5,keyasint,omitempty"` // Narrows them to those of an owner. Release 0.4 ignores it.
 }
 
 // A census asks for the counts of a selection. Release 0.4 has used key 2.
@@ -85,7 +86,7 @@ func (s *Source) answer(ctx context.Context, q question) (a answer, err error) {
 	case !journal.IsID(q.Digits):
 		err = errors.New("an empty question about batches")
 	default:
-		a.IDs, a.Doubt = s.Store.Batches(q.Digits)
+		a.IDs, a.Doubt = s.Store.Batches(q.Digits, q.By)
 	}
 	return a, err
 }

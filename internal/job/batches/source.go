@@ -18,7 +18,7 @@ type Store interface {
 	Tallies(q queue.TallyQuery, yield func(*queue.Tally)) (doubt string)
 	Counted(ids []identity.UUID) (found []journal.Run, doubt string)
 	Size(batch identity.UUID, owner string) (size queue.Size, age time.Duration, doubt string)
-	Batches(digits string) (ids []identity.UUID, doubt string)
+	Batches(digits, owner string) (ids []identity.UUID, doubt string)
 }
 
 // A Source answers questions about batches.
@@ -124,4 +124,4 @@ func (l listed) Counted(ids []identity.UUID) (found []journal.Run, doubt string)
 func (listed) Size(identity.UUID, string) (queue.Size, time.Duration, string) {
 	return queue.Size{}, 0, ""
 }
-func (listed) Batches(string) ([]identity.UUID, string) { return nil, ErrNoDigits.Error() }
+func (listed) Batches(_, _ string) ([]identity.UUID, string) { return nil, ErrNoDigits.Error() }

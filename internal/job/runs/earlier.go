@@ -36,7 +36,7 @@ func isDoubtAbout(list *journal.RunList, node identity.NodeID) bool {
 
 // lookUpInSteps answers q with the questions that registrars of release 0.4 know.
 func (c Client) lookUpInSteps(ctx context.Context, q idQuestion) (idAnswer, error) {
-	return q.answer(ctx, c.List, func(digits string) ([]identity.UUID, string) {
+	return q.answer(ctx, c.List, func(digits, _ string) ([]identity.UUID, string) {
 		type question struct { // This and the answer are parts of those of package batches.
 			Digits string `cbor:"4,keyasint"`
 		}

@@ -48,8 +48,8 @@ const (
 // err returns the doubt of a as an error.
 func (a *idAnswer) err() error { return &refusalError{a.Why, cluster.ErrUnreachable} }
 
-// A BatchFinder returns up to two batches whose ids end with these digits, and why there may be others.
-type BatchFinder func(digits string) (ids []identity.UUID, doubt string)
+// A BatchFinder returns up to two batches of owner, or of anybody, whose ids end with digits, and why there may be others.
+type BatchFinder func(digits, owner string) (ids []identity.UUID, doubt string)
 
 // ServeIDs tells nodes what ids mean, until stop is called.
 func ServeIDs(bus journal.Bus, realm string, list Lister, batches BatchFinder) (stop func(), err error) {
@@ -78,12 +78,7 @@ func (q *idQuestion) answer(ctx context.Context, list Lister, batches BatchFinde
 	whole, isWhole := wholeID(q.ID)
 	ids, why := []identity.UUID{whole}, ""
 	if !isWhole {
-		ids, why = batches(q.ID)
-	}
-	if len(ids) > 1 && q.BatchOwner != "" {
-		if ids, err = OwnBatches(ctx, list, q.BatchOwner, q.ID); err != nil {
-			return a, err
-		}
+		ids, why = batches(q.ID, q.BatchOwner)
 	}
 	for _, id := range ids {
 		if found, err = list(ctx, journal.RunQuery{Batch: id, By: q.BatchOwner, Limit: 1}); err != nil {

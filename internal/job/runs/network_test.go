@@ -77,11 +77,11 @@ func (n *network) startHistory(files storage.Config) {
 	stop, err := (&journal.Locator{Bus: bus, Match: r.Match, Collector: c}).Serve()
 	n.check(err)
 	list := func(_ context.Context, q journal.RunQuery) (journal.RunList, error) { return h.Page(q), nil }
-	find := func(digits string) ([]identity.UUID, string) {
+	find := func(digits, owner string) ([]identity.UUID, string) {
 		if doubt, ok := n.batchDoubt.Load().(string); ok {
 			return nil, doubt
 		}
-		return h.Batches(digits)
+		return h.Batches(digits, owner)
 	}
 	stopBatches, err := batches.Serve(bus, "", batches.Source{List: list, Store: doubtingStore{h, find}})
 	n.check(err)
@@ -93,10 +93,12 @@ func (n *network) startHistory(files storage.Config) {
 // A doubtingStore finds batches by another function.
 type doubtingStore struct {
 	batches.Store
-	find func(string) ([]identity.UUID, string)
+	find runs.BatchFinder
 }
 
-func (s doubtingStore) Batches(digits string) ([]identity.UUID, string) { return s.find(digits) }
+func (s doubtingStore) Batches(digits, owner string) ([]identity.UUID, string) {
+	return s.find(digits, owner)
+}
 
 func (n *network) check(err error) {
 	n.t.Helper()

@@ -1,13 +1,11 @@
 package runs
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"slices"
 
 	"github.com/tandem-actors/tandem/cluster"
-	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -59,29 +57,4 @@ func OwnTargets(owner string, targets []journal.Target, err error, locate func(w
 		return nil, own
 	}
 	return targets, nil
-}
-
-// maxOwnRuns is how many of the newest runs of an owner [OwnBatches] reads.
-const maxOwnRuns = 200_000
-
-// OwnBatches returns up to two batches that have a run of owner, and whose ids end with id. It reads the runs of owner
-// by list, so it is only for an id that fits several batches.
-func OwnBatches(ctx context.Context, list Lister, owner, id string) (batches []identity.UUID, err error) {
-	q := journal.RunQuery{By: owner, Limit: journal.MaxPage}
-	for read := 0; read < maxOwnRuns && len(batches) < 2; read += journal.MaxPage {
-		page, err := list(ctx, q)
-		if err = cmp.Or(err, context.Cause(ctx)); err != nil {
-			return nil, err
-		}
-		for _, run := range page.Runs {
-			q.Before = run.ID
-			if run.Batch != (identity.UUID{}) && endsWith(run.Batch, id) && !slices.Contains(batches, run.Batch) {
-				batches = append(batches, run.Batch)
-			}
-		}
-		if !page.More {
-			break
-		}
-	}
-	return batches[:min(len(batches), 2)], nil
 }

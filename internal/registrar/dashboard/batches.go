@@ -4,7 +4,6 @@ import (
 	"context"
 	"math"
 	"net/http"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -51,10 +50,7 @@ func (d *Dashboard) findBatch(ctx context.Context, id string, u user) (none batc
 	}
 	ids, doubt := make([]identity.UUID, 1), ""
 	if !parseID(id, &ids[0]) {
-		ids, doubt = d.cfg.History.Batches(id)
-	}
-	if len(ids) > 1 && u.sees != "" {
-		ids = d.ownBatches(ctx, id, u.sees)
+		ids, doubt = d.cfg.History.Batches(id, u.sees)
 	}
 	if len(ids) > 1 {
 		return none, ambiguous(id)
@@ -72,24 +68,6 @@ func (d *Dashboard) findBatch(ctx context.Context, id string, u user) (none batc
 		return none, web.Problemf(http.StatusServiceUnavailable, "in-doubt", "batch %s was not found, but may exist: %s", id, doubt).WithRetry(1)
 	}
 	return none, notFound("no batch has the id %s", id)
-}
-
-// ownBatches returns up to two batches of owner whose ids end with id. It reads all runs of owner, which is needed only if
-// several batches have these digits.
-func (d *Dashboard) ownBatches(ctx context.Context, id, owner string) (ids []identity.UUID) {
-	for q := (journal.RunQuery{By: owner, Limit: scanPage}); ctx.Err() == nil && len(ids) < 2; {
-		page := d.cfg.History.Scan(q)
-		for _, run := range page.Runs {
-			q.Before = run.ID
-			if run.Batch != (identity.UUID{}) && endsWith(run.Batch, id) && !slices.Contains(ids, run.Batch) {
-				ids = append(ids, run.Batch)
-			}
-		}
-		if !page.More || len(page.Runs) == 0 {
-			break
-		}
-	}
-	return ids
 }
 
 // parseID reports whether text has all digits of an id, and stores that in id.

@@ -71,7 +71,7 @@ type noHistory struct{}
 func (noHistory) Page(journal.RunQuery) journal.RunList               { return journal.RunList{} }
 func (noHistory) Scan(journal.RunQuery) journal.RunList               { return journal.RunList{} }
 func (noHistory) Record(identity.UUID) (*journal.RunRecord, string)   { return nil, "" }
-func (noHistory) Batches(string) ([]identity.UUID, string)            { return nil, "" }
+func (noHistory) Batches(_, _ string) ([]identity.UUID, string)       { return nil, "" }
 func (noHistory) Tallies(queue.TallyQuery, func(*queue.Tally)) string { return "" }
 func (noHistory) Counted([]identity.UUID) ([]journal.Run, string)     { return nil, "" }
 

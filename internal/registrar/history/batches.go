@@ -15,10 +15,11 @@ func (h *History) Tallies(q queue.TallyQuery, yield func(*queue.Tally)) (doubt s
 	return h.doubtOf(cmp.Or(h.uncompared(), h.entries.Tallies(h.done, q, yield)))
 }
 
-// Batches returns up to two batches whose ids end with id. doubt says why the store may lack others.
-func (h *History) Batches(id string) (batches []identity.UUID, doubt string) {
+// Batches returns up to two batches whose ids end with id, and that have a run of owner unless that is empty. doubt says
+// why the store may lack others.
+func (h *History) Batches(id, owner string) (batches []identity.UUID, doubt string) {
 	doubt = h.Tallies(queue.TallyQuery{Digits: id}, func(t *queue.Tally) {
-		if len(batches) < 2 && !slices.Contains(batches, t.Batch) {
+		if (owner == "" || journal.IsOwnedBy(t.By, owner)) && len(batches) < 2 && !slices.Contains(batches, t.Batch) {
 			batches = append(batches, t.Batch)
 		}
 	})

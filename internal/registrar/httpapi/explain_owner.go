@@ -55,21 +55,6 @@ func starterOf(e *journal.Event) identity.ActorID {
 	return e.Peer
 }
 
-// findBatches returns up to two batches whose ids end with id. doubt says why there may be others.
-func (s *Server) findBatches(id string) (batches []identity.UUID, doubt string) {
-	if batches, doubt = s.cfg.History.Batches(id); s.explainsFor == "" || len(batches) == 0 {
-		return batches, doubt
-	}
-	if len(batches) == 1 && len(s.findRuns(journal.RunQuery{Batch: batches[0], By: s.explainsFor, Limit: 1}).Runs) == 0 {
-		return nil, doubt
-	}
-	if len(batches) > 1 {
-		list := func(_ context.Context, q journal.RunQuery) (journal.RunList, error) { return s.findRuns(q), nil }
-		batches, _ = runs.OwnBatches(context.Background(), list, s.explainsFor, id) // list does not fail.
-	}
-	return batches, doubt
-}
-
 // locate asks the nodes for the running work with that id.
 func (s *Server) locate(ctx context.Context, id string) (journal.Located, error) {
 	found, err := s.cfg.Locate(ctx, id)

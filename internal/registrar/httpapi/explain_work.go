@@ -136,7 +136,7 @@ func (s *Server) withBatch(id string, x *journal.Explanation, err error) (*journ
 	case err == nil && whole.UnmarshalText([]byte(x.ID)) == nil, whole.UnmarshalText([]byte(id)) == nil:
 		batches = append(batches, whole)
 	case s.cfg.History != nil && journal.IsID(id):
-		batches, doubt = s.findBatches(id)
+		batches, doubt = s.cfg.History.Batches(id, s.explainsFor)
 	}
 	if len(batches) > 1 || len(batches) == 1 && isAmbiguous(err) {
 		return nil, ambiguousBatches(id, batches, err)

@@ -30,7 +30,7 @@ type past struct {
 func (p *past) Events(string) (events []journal.Event, doubt string) { return p.events, "" }
 func (p *past) Status() store.Status                                 { return store.Status{Oldest: time.Now(), Problem: p.problem} }
 
-func (p *past) Batches(string) ([]identity.UUID, string)          { return p.batches, p.doubt }
+func (p *past) Batches(_, _ string) ([]identity.UUID, string)     { return p.batches, p.doubt }
 func (*past) Tallies(queue.TallyQuery, func(*queue.Tally)) string { return "" }
 func (*past) Counted([]identity.UUID) ([]journal.Run, string)     { return nil, "" }
 

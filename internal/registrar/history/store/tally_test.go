@@ -79,3 +79,17 @@ func TestTallies_S16_areMadeAnewAfterDamage(t *testing.T) {
 		wantTally(t, s, 3)
 	})
 }
+
+func TestTallies_andTheSizeAreRestored(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		s := open(t, Config{Dir: t.TempDir()})
+		size := &Entry{Note: &Note{ID: queue.SizeID(identity.New(), "alice"), Kind: NoteSize}}
+		mustWrite(t, s, append(batchOf(3), size)...)
+		dir, _ := restoredDir(t, backupOf(t, s))
+		s = open(t, Config{Dir: dir})
+		wantTally(t, s, 3)
+		if s.Get(size.ID()) == nil {
+			t.Error("the size is lost")
+		}
+	})
+}
