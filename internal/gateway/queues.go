@@ -29,7 +29,7 @@ func (g *Gateway) listQueues(ctx context.Context, _ *struct{}) (*output[Queues],
 	if err != nil {
 		return nil, err
 	}
-	switch status, err := queue.ClientOf(n.Journal()).Look(ctx); {
+	switch status, err := queue.ClientOf(n.Journal()).Status(ctx); {
 	case errors.Is(err, queue.ErrOld):
 		return nil, web.Problemf(http.StatusNotImplemented, "old-registrars", "%v", err).WithHint(release.Upgrade)
 	case err != nil:

@@ -10,7 +10,7 @@ import (
 )
 
 func (c *joined) Queues(ctx context.Context) (queue.Status, error) {
-	status, err := queue.ClientOf(c.Node.Journal()).Look(ctx)
+	status, err := queue.ClientOf(c.Node.Journal()).Status(ctx)
 	return status, explainQueues(ctx, err)
 }
 

@@ -10,7 +10,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/serve/web"
 )
 
-// Queues describes the queued runs. Its errors include those of [queue.Client.Look].
+// Queues describes the queued runs. Its errors include those of [queue.Client.Status].
 func (c *Client) Queues(ctx context.Context) (queue.Status, error) {
 	ctx, stop := context.WithTimeout(ctx, pageTimeout)
 	defer stop()

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -117,9 +116,8 @@ type Client struct {
 	Bus   journal.Bus
 	Realm string
 
-	mu       sync.Mutex // Guards answered.
-	answered time.Time
-	level    atomic.Int64 // Of the last answer.
+	answered atomic.Pointer[time.Time] // When the last answer came. Nil after a request without one.
+	level    atomic.Int64              // Of the last answer.
 }
 
 // Ask sends r until the dispatcher answers, or its time is up. Unless the error matches [ErrUnanswered], nothing
@@ -160,11 +158,8 @@ func (c *Client) Try(ctx context.Context, r Request) (a Answer, err error) {
 	}
 	a, err = c.send(ctx, r, timeout)
 	if err != nil && !errors.As(err, new(*fault.TooLarge)) {
-		c.setAnswered(time.Time{})
+		c.answered.Store(nil)
 		return Answer{}, ErrUnanswered
-	}
-	if err == nil {
-		c.setAnswered(time.Now())
 	}
 	if a.Refusal != 0 {
 		err = &RefusedError{a.Refusal, a.Why}
@@ -188,29 +183,20 @@ func (c *Client) send(ctx context.Context, r Request, timeout time.Duration) (a 
 	if a.Level < r.level() { // Its term may be over, and the next dispatcher may have carried r out.
 		return a, ErrUnanswered
 	}
+	c.answered.Store(new(time.Now()))
 	return a, nil
-}
-
-func (c *Client) setAnswered(at time.Time) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.answered = at
 }
 
 // Find returns nil when there is a dispatcher. So a request is not left in doubt while there is none. The error is
 // [ErrOld], or [ErrNoDispatcher] when ctx is done, which must have a deadline.
 func (c *Client) Find(ctx context.Context) error {
-	c.mu.Lock()
-	isRecent := time.Since(c.answered) < trustFor
-	c.mu.Unlock()
-	if isRecent && ctx.Err() == nil {
+	if at := c.answered.Load(); at != nil && time.Since(*at) < trustFor && ctx.Err() == nil {
 		return nil
 	}
 	for timeout := pingTimeout; ctx.Err() == nil; timeout = min(timeout+pingTimeout/2, AnswerTimeout) {
 		_, err := c.send(ctx, Request{}, timeout)
 		switch {
 		case err == nil:
-			c.setAnswered(time.Now())
 			return nil
 		case errors.Is(err, fault.ErrClosed):
 			return ErrNoDispatcher
@@ -244,13 +230,6 @@ func (c *Client) Fit(r *journal.RunRecord) {
 	r.Fit(c.Bus.MaxPayload() - 2*MaxInline)
 }
 
-// Start stores a run and its key, if it has one, in one commit. If the id or the key has a run already, the answer has
-// that one. So the call may be repeated after any error. After [ErrUnanswered], the answer has the last refusal, if any.
-// The parts of a request that is not stored are removed, so another call needs new ones.
-func (c *Client) Start(ctx context.Context, add *Add) (Answer, error) {
-	return c.Ask(ctx, Request{Start: add})
-}
-
 // Claim claims a key for a run that does not pass through the queue. It returns nil if the claim holds, and otherwise the
 // claim that is in its way. The caller sets claim.Attempt, and may repeat the call with it.
 func (c *Client) Claim(ctx context.Context, claim journal.Claim) (holder *journal.Claim, err error) {
@@ -258,7 +237,7 @@ func (c *Client) Claim(ctx context.Context, claim journal.Claim) (holder *journa
 	return a.Holder, err
 }
 
-// Status describes the queue.
+// Status describes the queue. If ctx is done first, the error is [ErrNoDispatcher].
 func (c *Client) Status(ctx context.Context) (Status, error) {
 	return c.status(ctx, Request{Status: true})
 }
@@ -271,6 +250,9 @@ func (c *Client) Glance(ctx context.Context) (Status, error) {
 
 func (c *Client) status(ctx context.Context, r Request) (Status, error) {
 	a, err := c.Ask(ctx, r)
+	if err != nil && ctx.Err() != nil || errors.Is(err, ErrUnanswered) {
+		return Status{}, ErrNoDispatcher
+	}
 	if err != nil {
 		return Status{}, err
 	}

@@ -61,7 +61,7 @@ func TestStart_afterALostTryTrustsOnlyAFinalRefusal(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for refusal, isFinal := range map[queue.Refusal]bool{queue.Full: false, queue.AskNode: false, queue.KeyReused: true, queue.IDReused: true} {
 			c := &queue.Client{Bus: &script{answers: []*queue.Answer{ping, nil, ping, {Level: queue.Level, Refusal: refusal}}}}
-			a, err := c.Start(t.Context(), new(queue.Add))
+			a, err := c.Ask(t.Context(), queue.Request{Start: new(queue.Add)})
 			if a.Refusal != refusal || queue.IsRefused(err, refusal) != isFinal || errors.Is(err, queue.ErrUnanswered) == isFinal {
 				t.Errorf("refusal %d: got %+v, %v; want final: %t", refusal, a, err, isFinal)
 			}

@@ -1,21 +1,10 @@
 package queue
 
 import (
-	"context"
-	"errors"
 	"fmt"
 	"strings"
 	"time"
 )
-
-// Look is [Client.Status] for those who only show the queue. If ctx is done first, the error is [ErrNoDispatcher].
-func (c *Client) Look(ctx context.Context) (Status, error) {
-	s, err := c.Status(ctx)
-	if err != nil && ctx.Err() != nil || errors.Is(err, ErrUnanswered) {
-		err = ErrNoDispatcher
-	}
-	return s, err
-}
 
 // Age returns how long the oldest run has waited, or zero if none waits.
 func (q *Queue) Age(now time.Time) time.Duration {

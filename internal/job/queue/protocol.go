@@ -85,7 +85,6 @@ type Answer struct {
 	OnTheirWay int             `cbor:"12,keyasint,omitempty"` // How many runs that a Cancel selects may be on their way to nodes.
 	Data       []byte          `cbor:"6,keyasint,omitempty"`  // Of the part.
 	Holder     *journal.Claim  `cbor:"16,keyasint,omitempty"` // The claim of the key for another run.
-	IsRepeat   bool            `cbor:"17,keyasint,omitempty"` // Run was stored before, possibly by an earlier try of this request.
 
 	Assigned []Assignment `cbor:"7,keyasint,omitempty"`
 	Left     []int        `cbor:"8,keyasint,omitempty"`  // For each Want, roughly how many more runs could begin now.
@@ -113,7 +112,8 @@ const (
 	IDReused                        // The id belongs to a run of another owner, actor or request.
 )
 
-// An Add adds a run. It may be repeated.
+// An Add stores a run and its key in one commit. It may be repeated: if the id or the key has a run, the answer has that
+// one. The parts of a request that is not stored are removed.
 type Add struct {
 	Record  journal.RunRecord `cbor:"1,keyasint"`
 	Waiting Waiting           `cbor:"2,keyasint"`

@@ -100,11 +100,8 @@ func (c Client) CancelBatch(ctx context.Context, batch identity.UUID, owner, rea
 		if list.Doubt != "" { // The list may lack runs.
 			nodes = append(nodes, list.Keepers...)
 		}
-		// Queued runs come first. Otherwise they would take the workers that the others free.
-		for _, request.OnlyQueued = range []bool{true, false} {
-			nodes = slices.DeleteFunc(oldestFirst(nodes), func(n identity.NodeID) bool { return silent[n] })
-			canceled += c.cancelBatchOn(ctx, nodes, request, silent)
-		}
+		nodes = slices.DeleteFunc(oldestFirst(nodes), func(n identity.NodeID) bool { return silent[n] })
+		canceled += c.cancelBatchOn(ctx, nodes, request, silent)
 		if round == 0 {
 			var stored queue.Answer
 			stored, queueErr = awaitQueue()

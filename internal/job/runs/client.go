@@ -170,10 +170,7 @@ func (c Client) Find(ctx context.Context, id string) (none journal.Run, err erro
 			return none, &UnknownError{id, list.Oldest}
 		case time.Since(begun) >= findTimeout:
 			return none, a.err()
-		}
-		select {
-		case <-time.After(findPause):
-		case <-ctx.Done():
+		case sleep.For(ctx, findPause) != nil:
 			return none, context.Cause(ctx)
 		}
 	}
@@ -302,9 +299,7 @@ func (c Client) cancelWork(ctx context.Context, run journal.Run, reason string) 
 		if now, err := c.Find(ctx, run.ID.String()); err != nil || now.IsOver() {
 			return now, err
 		}
-		select {
-		case <-time.After(findPause):
-		case <-ctx.Done():
+		if sleep.For(ctx, findPause) != nil {
 			return run, context.Cause(ctx)
 		}
 	}

@@ -103,6 +103,7 @@ func (c Client) listAbandoned(ctx context.Context, name string, spec *job.Spec, 
 	record.Run.Since, record.Partial = identity.Born(claim.Attempt).UTC(), true
 	has, err := HasRun.Call(c.Node.As(ctx, claim.Owner, identity.New()), c.Node.Service(claim.Node, Service), claim.Run)
 	if errors.As(err, new(*cluster.LinkLost)) || !has && time.Since(record.Run.Since) > keyDoubt {
-		_, _ = c.queueClient().Start(ctx, &queue.Add{Record: *record, Abandoned: claim.Attempt}) // The next repeat tries again.
+		add := &queue.Add{Record: *record, Abandoned: claim.Attempt}
+		_, _ = c.queueClient().Ask(ctx, queue.Request{Start: add}) // The next repeat tries again.
 	}
 }

@@ -32,7 +32,7 @@ const (
 	AttachRun = cluster.Task[Attachment, journal.Run, cluster.None, Update, cluster.None]("attach")
 	SendToRun = cluster.Func[InputRequest, bool]("send")
 	CancelRun = cluster.Func[Cancellation, journal.Run]("cancel")
-	QueueRun  = cluster.Func[Submission, journal.Run]("queue")
+	QueueRun  = cluster.Func[StartRequest, journal.Run]("queue")
 	HasLog    = cluster.Func[identity.UUID, bool]("has-log")
 	HasRun    = cluster.Func[identity.UUID, bool]("has-run")      // Also one that its actor may still refuse.
 	StartOnce = cluster.Func[StartRequest, Started]("start-once") // It claims the key first. Release 0.4 lacks these two.
@@ -120,7 +120,7 @@ func CheckSpec(s *job.Spec) error {
 // A StartRequest asks for a run in the name of the caller.
 type StartRequest struct {
 	ID    identity.UUID
-	Actor identity.ActorID
+	Actor identity.ActorID // A queued run is checked against it, and may go to any actor with its name.
 	Spec  job.Spec
 }
 
@@ -129,14 +129,6 @@ type Started struct {
 	Run     journal.Run
 	Holder  *journal.Claim      `cbor:",omitempty"` // Nothing has begun, because of this claim.
 	Refused *queue.RefusedError `cbor:",omitempty"` // Or the key was not stored. Refusal is zero if nobody has answered.
-}
-
-// A Submission asks for a queued run in the name of the caller.
-type Submission struct {
-	ID identity.UUID
-	// Any actor with the name of Actor may do the work. The manager refuses work that Actor itself would refuse.
-	Actor identity.ActorID
-	Spec  job.Spec
 }
 
 // A View says which output a reader wants.
@@ -215,7 +207,7 @@ type BatchCancellation struct {
 	Owner      string `cbor:",omitempty"` // If not empty, only the runs of this owner.
 	Reason     string `cbor:",omitempty"`
 	Kill       bool   `cbor:",omitempty"`
-	OnlyQueued bool   `cbor:",omitempty"`
+	OnlyQueued bool   `cbor:",omitempty"` // Release 0.4 sets it in a first request.
 	// Wave is the id of the cancel.
 	Wave identity.UUID `cbor:",omitzero"`
 }

@@ -27,58 +27,84 @@ type Reader struct {
 // reader leaves, and the run goes on. An error is never that of the work: after a [*cluster.LinkLost], too, the run may
 // go on, and the reader may attach again.
 func (c Client) Attach(ctx context.Context, run journal.Run, v View, r Reader) (End, error) {
-	attached, hasStarted := r.Attached, false
-	var failure error // Of attached.
-	r.Attached = func(now journal.Run) error {
-		run, hasStarted = now, now.State != journal.RunQueued
+	attached := r.Attached
+	r.Attached = func(now journal.Run) (err error) {
 		if attached != nil {
-			failure, attached = attached(now), nil
+			err = attached(now)
+			attached = nil
 		}
-		return failure
+		return err
 	}
-	for !isGone(run) {
-		if IsStored(&run) {
-			if err := r.Attached(run); err != nil || v.NoFollow {
-				return End{Run: run}, err
+	end, err := c.follow(ctx, &run, v, r)
+	if errors.Is(err, errGone) {
+		return c.replay(ctx, run, v, r)
+	}
+	if err != nil {
+		return end, err
+	}
+	return c.withResult(ctx, end)
+}
+
+// errGone says that a run is over, and that its manager is not known to have it.
+var errGone = errors.New("the node no longer has the run")
+
+// follow attaches r wherever run is, and keeps *run up to date. It calls r.Attached again whenever the run has begun or
+// waits again.
+func (c Client) follow(ctx context.Context, run *journal.Run, v View, r Reader) (End, error) {
+	attached, mayRepeat := r.Attached, true
+	r.Attached = func(now journal.Run) error {
+		*run = now
+		err := attached(now)
+		mayRepeat = err == nil && now.State == journal.RunQueued
+		return err
+	}
+	await := func(ctx context.Context) (journal.Run, error) { return c.awaitStored(ctx, *run, !v.OnlyEnd) }
+	for !run.IsOver() || run.Kept {
+		if IsStored(run) {
+			err := r.Attached(*run)
+			if err == nil && !v.NoFollow && r.Flush != nil {
+				err = r.Flush()
 			}
-			var err error
-			if run, err = c.awaitStored(ctx, run, !v.OnlyEnd, r); err != nil {
+			if err != nil || v.NoFollow {
+				return End{Run: *run}, err
+			}
+			if *run, err = withIdle(ctx, &r, await); err != nil {
 				return End{}, err
 			}
 			continue
 		}
-		last, err := c.attachAt(ctx, run.Node, run.ID, v, r)
-		switch {
+		switch last, err := c.attachAt(ctx, run.Node, *run, v, r); {
 		case err == nil && last.Moved:
-			run = last.End.Run
-		case err == nil && last.End.NoResult: // The history may have it.
-			record, _ := c.Record(ctx, last.End.Run)
-			if err := c.makeRoom(ctx, &record, func() error { return r.Attached(last.End.Run) }); err != nil {
-				return End{}, err
-			}
-			if record.Result != nil {
-				last.End.Result = record.Result
-				last.End.NoResult = false
-				last.End.Run.Kept = true
-			}
-			return *last.End, nil
+			*run = last.End.Run
 		case err == nil:
 			return *last.End, nil
-		case hasStarted || failure != nil || !c.relocate(ctx, &run, err):
+		case !mayRepeat || !c.relocate(ctx, run, err):
 			return End{}, err
 		}
 	}
-	return c.replay(ctx, run, v, r)
+	return End{}, errGone
 }
 
-// isGone reports whether the manager of run no longer has it in memory.
-func isGone(run journal.Run) bool { return run.IsOver() && !run.Kept }
+// withResult returns end with the result from the history, if its node has dropped that.
+func (c Client) withResult(ctx context.Context, end End) (End, error) {
+	if !end.NoResult {
+		return end, nil
+	}
+	record, _ := c.Record(ctx, end.Run) // Without it, the result stays missing.
+	err := c.makeRoom(ctx, &record, func() error { return nil })
+	if record.Result != nil {
+		end.Result = record.Result
+		end.NoResult = false
+		end.Run.Kept = true
+	}
+	return end, err
+}
 
 // answerGrace is how long a reader that leaves still waits for the first answer of the manager.
 const answerGrace = 2 * time.Second
 
 // attachAt attaches r at the manager on node, and returns the last message.
-func (c Client) attachAt(ctx context.Context, node identity.NodeID, id identity.UUID, v View, r Reader) (end Update, err error) {
+func (c Client) attachAt(ctx context.Context, node identity.NodeID, run journal.Run, v View, r Reader) (end Update, err error) {
 	if ctx.Err() != nil {
 		return end, context.Cause(ctx)
 	}
@@ -94,7 +120,7 @@ func (c Client) attachAt(ctx context.Context, node identity.NodeID, id identity.
 		}
 	})()
 	manager := c.Node.Service(node, Service).WithBuffer(cluster.Buffer{Size: Window, Overrun: cluster.OverrunBlocks})
-	a := Attachment{ID: id, View: v, Paced: true}
+	a := Attachment{ID: run.ID, View: v, Paced: true}
 	began := false
 	_, failure := AttachRun.Open(opening, manager, a, func(_ context.Context, s *attached, now journal.Run) error {
 		opened() // From now on, a done ctx ends the stream instead of canceling the context.
@@ -102,8 +128,9 @@ func (c Client) attachAt(ctx context.Context, node identity.NodeID, id identity.
 		if err = context.Cause(ctx); err == nil && r.Attached != nil {
 			err = r.Attached(c.passOn(ctx, now))
 		}
+		pass := func(ctx context.Context) (Update, error) { return r.pass(ctx, s, c.Room) }
 		for err == nil {
-			if end, err = r.read(ctx, s, c.Room); err != nil || end.Offer == 0 {
+			if end, err = withIdle(ctx, &r, pass); err != nil || end.Offer == 0 {
 				break
 			}
 			err = c.accept(ctx, s.Send, end.Offer)
@@ -125,21 +152,20 @@ type attached = cluster.Parent[cluster.None, Update, cluster.None]
 // errIdle says that it is time to call [Reader.Idle].
 var errIdle = errors.New("idle")
 
-// read reads s to its last message or to an offer. If r has an Idle function, read interrupts itself after each Pause
-// to call it.
-func (r *Reader) read(ctx context.Context, s *attached, room Room) (Update, error) {
+// withIdle returns the result of wait. If r has an Idle function, it interrupts wait after each Pause to call that.
+func withIdle[T any](ctx context.Context, r *Reader, wait func(context.Context) (T, error)) (T, error) {
 	if r.Idle == nil {
-		return r.pass(ctx, s, room)
+		return wait(ctx)
 	}
 	for {
 		limited, stop := context.WithTimeoutCause(ctx, r.Pause, errIdle)
-		end, err := r.pass(limited, s, room)
+		result, err := wait(limited)
 		stop()
 		if !errors.Is(err, errIdle) {
-			return end, err
+			return result, err
 		}
 		if err := r.Idle(); err != nil {
-			return end, err
+			return result, err
 		}
 	}
 }
@@ -224,26 +250,17 @@ var errBegun = errors.New("the run has begun")
 // Begun waits while run is queued, and returns it when it has begun or is over. Waiting does not count as being
 // attached.
 func (c Client) Begun(ctx context.Context, run journal.Run) (journal.Run, error) {
-	for run.State == journal.RunQueued || run.State == journal.RunUnknown {
-		if IsStored(&run) {
-			var err error
-			if run, err = c.awaitStored(ctx, run, false, Reader{}); err != nil {
-				return run, err
-			}
-			continue
-		}
-		last, err := c.attachAt(ctx, run.Node, run.ID, View{OnlyEnd: true}, Reader{Attached: func(now journal.Run) error {
-			run = now
-			if now.State != journal.RunQueued {
-				return errBegun
-			}
-			return nil
-		}})
-		if err == nil {
-			run = last.End.Run
-		} else if !errors.Is(err, errBegun) && !c.relocate(ctx, &run, err) {
-			return run, err
-		}
+	if run.State != journal.RunQueued && run.State != journal.RunUnknown {
+		return run, nil
 	}
-	return run, nil
+	_, err := c.follow(ctx, &run, View{OnlyEnd: true}, Reader{Attached: func(now journal.Run) error {
+		if now.State != journal.RunQueued {
+			return errBegun
+		}
+		return nil
+	}})
+	if errors.Is(err, errBegun) || errors.Is(err, errGone) {
+		return run, nil
+	}
+	return run, err
 }

@@ -110,17 +110,19 @@ func RecordOf(id identity.UUID, actor identity.ActorID, by string, spec *job.Spe
 	return record
 }
 
+// programArgs are the arguments of a program in its record.
+type programArgs struct {
+	Args  []string `json:"args"`
+	Exact [][]byte `json:"args_base64,omitempty"` // Only if some are not UTF-8.
+	Dir   string   `json:"dir,omitempty"`
+}
+
 // argumentsOf returns the arguments as JSON. Of a program, it leaves out the variables, which often hold secrets.
 func argumentsOf(s *job.Spec) []byte {
 	if s.Program == nil {
 		return s.Arg
 	}
-	var stored struct {
-		Args  []string `json:"args"`
-		Exact [][]byte `json:"args_base64,omitempty"` // Only if some are not UTF-8.
-		Dir   string   `json:"dir,omitempty"`
-	}
-	stored.Args, stored.Dir = []string{}, s.Program.Dir
+	stored := programArgs{Args: []string{}, Dir: s.Program.Dir}
 	for _, arg := range s.Program.Args {
 		stored.Args = append(stored.Args, string(arg))
 		if !utf8.Valid(arg) {

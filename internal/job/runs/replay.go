@@ -130,7 +130,7 @@ func (c Client) readLog(ctx context.Context, node identity.NodeID, run journal.R
 	run.Kept = true
 	attached := r.Attached
 	r.Attached = func(journal.Run) error { return attached(run) }
-	last, err := c.attachAt(ctx, node, run.ID, v, r)
+	last, err := c.attachAt(ctx, node, run, v, r)
 	if err != nil {
 		return End{}, fmt.Errorf("read the log on node %v: %w", node, err)
 	}

@@ -127,11 +127,7 @@ func (o *options) missingInput(record *journal.RunRecord) string {
 
 // program is the reverse of argumentsOf.
 func (o *options) program(args []byte, env map[string]string) (*job.ExecArgs, error) {
-	var stored struct {
-		Args  []string `json:"args"`
-		Exact [][]byte `json:"args_base64"`
-		Dir   string   `json:"dir"`
-	}
+	var stored programArgs
 	if err := json.Unmarshal(args, &stored); err != nil {
 		return nil, &NotKeptError{"its arguments cannot be read: " + err.Error()}
 	}

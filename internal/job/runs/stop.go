@@ -197,7 +197,7 @@ func (c Client) stopRun(ctx context.Context, o *Order, run journal.Run) (Stopped
 	now, err := c.cancel(ctx, run, request)
 	if err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) && !errors.As(err, new(*SilentError)) {
 		if IsStored(&now) {
-			return s, unconfirmedError{fmt.Errorf("run %s may still begin: the registrars have not confirmed its cancel: %w", journal.Short(run.ID), err)}
+			return s, unconfirmed(fmt.Errorf("run %s may still begin: the registrars have not confirmed its cancel: %w", journal.Short(run.ID), err))
 		}
 		if !c.isEnding(ctx, o, now) {
 			return s, c.keep(ctx, "run "+journal.Short(run.ID), request.kept(), now.Node)
@@ -250,7 +250,7 @@ func (c Client) stopBatch(ctx context.Context, o *Order, m meaning) (Stopped, er
 		canceled += more
 	}
 	if errors.Is(err, context.DeadlineExceeded) { // Nodes answer only when their runs have ended.
-		err = unconfirmedError{fmt.Errorf("not all runs of batch %s are known to have ended: %w", journal.Short(id), err)}
+		err = unconfirmed(fmt.Errorf("not all runs of batch %s are known to have ended: %w", journal.Short(id), err))
 	}
 	if err != nil {
 		return failed, err
@@ -262,11 +262,10 @@ func (c Client) stopBatch(ctx context.Context, o *Order, m meaning) (Stopped, er
 	return s, nil
 }
 
-// An unconfirmedError is a timeout after which work may go on.
-type unconfirmedError struct{ error }
-
-// Unwrap returns the timeout and [cluster.ErrUnreachable].
-func (e unconfirmedError) Unwrap() []error { return []error{e.error, cluster.ErrUnreachable} }
+// unconfirmed marks a timeout after which work may go on.
+func unconfirmed(err error) error {
+	return &refusalError{err.Error(), errors.Join(err, cluster.ErrUnreachable)}
+}
 
 // causeOf returns the cause with which the library cancels for o.
 func (c Client) causeOf(ctx context.Context, o *Order) error {

@@ -198,59 +198,23 @@ func (c Client) cancelAssigned(ctx context.Context, owner, reason string) (ids [
 	return ids, nil
 }
 
-// awaitStored waits while run is in the queue of the registrars, and returns its next state. r gets the calls of a
-// reader without output. If isAttached is set, the wait keeps the run from being canceled as unattended.
-func (c Client) awaitStored(ctx context.Context, run journal.Run, isAttached bool, r Reader) (journal.Run, error) {
-	if r.Flush != nil {
-		if err := r.Flush(); err != nil {
-			return run, err
-		}
-	}
-	for idle := time.Now(); IsStored(&run); {
-		limited, stop := context.WithCancel(ctx)
-		if r.Idle != nil {
-			stop()
-			limited, stop = context.WithDeadline(ctx, idle.Add(r.Pause))
-		}
-		now, err := c.askStored(limited, run, isAttached)
-		isIdle := limited.Err() != nil
-		stop()
+// awaitStored returns the state of run when it no longer waits in the queue. While there is no dispatcher, it asks the
+// lists. If isAttached is set, the wait keeps the run from being canceled as unattended.
+func (c Client) awaitStored(ctx context.Context, run journal.Run, isAttached bool) (journal.Run, error) {
+	for {
+		a, err := c.queueClient().Ask(ctx, queue.Request{Await: &queue.Await{Run: run.ID, Attached: isAttached}})
 		switch {
-		case err == nil:
-			run = now
-		case ctx.Err() != nil:
+		case err == nil && a.Run == nil:
+		case err == nil && !IsStored(a.Run):
+			return *a.Run, nil
+		case sleep.For(ctx, findPause) != nil: // The dispatcher has too many readers, or does not know the run yet.
 			return run, context.Cause(ctx)
-		case !isIdle:
-			return run, err
-		default:
-			idle, err = time.Now(), r.Idle()
-			if err != nil {
-				return run, err
+		case err != nil: // If the run waits for the registrars, so does its reader.
+			if now, err := c.Find(ctx, run.ID.String()); !IsStored(&now) && !errors.Is(err, cluster.ErrUnreachable) {
+				return cmp.Or(now, run), err
 			}
 		}
 	}
-	return run, nil
-}
-
-// askStored returns the state of run when it no longer waits, or after a few seconds. While there is no dispatcher, it
-// asks the lists.
-func (c Client) askStored(ctx context.Context, run journal.Run, isAttached bool) (journal.Run, error) {
-	a, err := c.queueClient().Ask(ctx, queue.Request{Await: &queue.Await{Run: run.ID, Attached: isAttached}})
-	switch {
-	case err == nil && a.Run == nil:
-		return run, nil
-	case err == nil && !IsStored(a.Run):
-		return *a.Run, nil
-	case sleep.For(ctx, findPause) != nil: // The dispatcher has too many readers, or does not know the run yet.
-		return run, context.Cause(ctx)
-	case err == nil:
-		return run, nil
-	}
-	now, err := c.Find(ctx, run.ID.String())
-	if errors.Is(err, cluster.ErrUnreachable) { // The run waits for the registrars, and so does its reader.
-		return run, nil
-	}
-	return now, err
 }
 
 // A traceContext is the trace and the baggage of a queued run.

@@ -132,7 +132,7 @@ func (c Client) queueThroughNode(ctx context.Context, name string, spec job.Spec
 	if err != nil {
 		return journal.Run{}, err
 	}
-	s := Submission{ID: me.UUID, Spec: spec}
+	s := StartRequest{ID: me.UUID, Spec: spec}
 	var refusal error
 	// try reports whether the manager on node has taken the run, or has failed.
 	try := func(node identity.NodeID) bool {

@@ -290,7 +290,7 @@ func (r *registrar) start(ctx context.Context) (err error) {
 		Ring: r.ring.Members, Ready: r.isServing, Probe: r.probe, Certificate: r.certificate, Version: r.cfg.Version, Logger: r.cfg.Logger,
 		Links:  links,
 		Clocks: r.clocks.Report, AskCheckup: r.askCheckup, Backups: r.history, Locate: r.locate, Enrolling: r.cfg.Enrolling,
-		Queue: (&queue.Client{Bus: r.data, Realm: r.cfg.Realm}).Look,
+		Queue: (&queue.Client{Bus: r.data, Realm: r.cfg.Realm}).Status,
 		Pools: r.journal.Pools, GlanceAtQueue: (&queue.Client{Bus: r.data, Realm: r.cfg.Realm}).Glance,
 		Work: r.work(),
 	})

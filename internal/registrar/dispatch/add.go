@@ -115,7 +115,7 @@ func (s *session) accept(a *queue.Add) queue.Answer {
 	if key := a.Record.Key; key != (journal.Hash{}) {
 		s.holders[key] = &journal.Claim{Key: key, Request: a.Record.Request, Run: r.ID, Started: true}
 	}
-	s.decide(e)
+	s.write(e)
 	s.wait(e)
 	s.joinSweeps(e)
 	if _, lasts := s.cfg.Room(); !lasts && !s.warned {

@@ -58,7 +58,7 @@ func (s *session) await(c *call) {
 // wakeReaders answers the readers of the runs that no longer wait. If chores are due, it also answers those that have
 // waited long enough, without a run.
 func (s *session) wakeReaders(isDue bool) {
-	for id, e := range s.decisions {
+	for id, e := range s.writes {
 		if len(s.readers.parked[id]) > 0 && !e.IsWaiting() {
 			s.answerReaders(id, publicRun(e), func(reader) bool { return true })
 		}

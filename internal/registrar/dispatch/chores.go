@@ -2,7 +2,6 @@ package dispatch
 
 import (
 	"context"
-	"encoding/binary"
 	"maps"
 	"slices"
 	"time"
@@ -61,11 +60,9 @@ func (s *session) doChores(ctx context.Context) error {
 	}
 	s.checkLacks()
 	s.cancelUnattended()
-	if !s.health.IsEmpty() {
-		s.health.Retain(func(actor string, node identity.NodeID) bool {
-			return slices.ContainsFunc(s.actorsOf(actor), func(a identity.ActorID) bool { return a.Node == node })
-		})
-	}
+	s.health.Retain(func(actor string, node identity.NodeID) bool {
+		return slices.ContainsFunc(s.actorsOf(actor), func(a identity.ActorID) bool { return a.Node == node })
+	})
 	if s.now.Sub(s.chores.expired) >= expireEvery {
 		s.chores.expired = s.now
 		s.expireNotes()
@@ -102,36 +99,22 @@ func (s *session) dropHeld(e *store.Entry) {
 	}
 }
 
-// recount reads how much room the waiting runs take, and which parts of requests no run names.
+// recount reads how much room the waiting runs take.
 func (s *session) recount(ctx context.Context) error {
-	var parts []identity.UUID
-	isUsed := make(map[identity.UUID]bool)
 	s.usage, s.chores.mustRecount = newUsage(), false
-	err := s.term.Open(ctx, func(e *store.Entry) {
-		if e.Note != nil && e.Note.Kind == store.NotePart {
-			parts = append(parts, e.ID())
-		} else if isQueued(e) {
+	return s.readOpen(ctx, func(e *store.Entry) {
+		if isQueued(e) {
 			s.usage.count(e, +1)
-		}
-		if e.Waiting != nil {
-			for _, id := range e.Waiting.Parts {
-				isUsed[id] = true
-			}
+		} else if e.Note != nil && e.Note.Kind == store.NotePart {
+			s.adoptNote(e)
 		}
 	})
-	for _, id := range parts {
-		if !isUsed[id] && s.notes.loose[id].IsZero() {
-			s.notes.loose[id] = s.now
-		}
-	}
-	return err
 }
 
 // expireRuns ends the runs that have waited for too long. The clock of another process must agree, so that one wrong
 // clock does not end the whole queue.
 func (s *session) expireRuns() {
-	var limit identity.UUID
-	millis := min(s.now.UnixMilli(), s.chores.heard.UnixMilli()) - queue.MaxWait.Milliseconds()
-	binary.BigEndian.PutUint64(limit[:], uint64(max(millis, 0))<<16)
+	now := slices.MinFunc([]time.Time{s.now, s.chores.heard}, time.Time.Compare)
+	limit := store.FirstID(now.Add(-queue.MaxWait))
 	s.endAll(s.order.ExtractOlder(limit), ending{state: journal.RunDeadline, reason: "it has waited in the queue for 7 days"})
 }

@@ -20,7 +20,7 @@
 //	Q1  A start is answered only when its whole request is committed. No limit
 //	    removes it: when the queue is full, the start is refused. An id or a key starts
 //	    one run: both are in that commit, and a repeat gets that run.
-//	Q2  A run stops waiting by one decision, which assigns it to a node or ends it.
+//	Q2  A run stops waiting by one commit, which assigns it to a node or ends it.
 //	Q3  An assigned run waits again only if its node returns it. If that node
 //	    dies, the run is lost.
 //	Q4  A node has no more runs than workers, counting those whose end is not

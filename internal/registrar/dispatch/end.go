@@ -56,7 +56,7 @@ func (s *session) end(e *store.Entry, how ending) {
 	r.Ended = s.now.UTC()
 	e.Waiting = nil
 	e.Restored = false
-	s.decide(e)
+	s.write(e)
 }
 
 // endAll ends runs that the order no longer has. It returns their sweep, or nil if there are none.
@@ -114,7 +114,7 @@ func (s *session) cancelOne(e *store.Entry, c *journal.KeptCancel) bool {
 	case e.Waiting.Cancel == nil:
 		e = revise(e, queue.CancelMoves)
 		e.Waiting.Cancel = &journal.KeptCancel{ID: c.ID, Run: e.ID(), By: c.By, Reason: c.Reason, Kill: c.Kill, Wave: c.Wave}
-		s.decide(e)
+		s.write(e)
 		if a := s.assigned[e.ID()]; a != nil && a.cancel == nil {
 			a.cancel, a.sendAt = e.Waiting.Cancel, s.now.Add(queue.AnswerTimeout)
 		}
@@ -181,7 +181,7 @@ func (s *session) releaseOne(e *store.Entry) bool {
 	e = revise(e, 1)
 	e.Restored = false
 	e.Waiting.Released = true
-	s.decide(e)
+	s.write(e)
 	s.wait(e)
 	return true
 }
@@ -222,7 +222,7 @@ func (s *session) sweepNext() (ids []identity.UUID) {
 func (s *session) sweep(calls []*call) {
 	room := roundRuns
 	for _, w := range s.sweeps {
-		for ; len(w.ids) > 0 && room > 0 && s.decided < roundDecisions; w.ids, room = w.ids[1:], room-1 {
+		for ; len(w.ids) > 0 && room > 0 && s.written < roundWritten; w.ids, room = w.ids[1:], room-1 {
 			if e := s.runAt(w.ids[0]); e != nil && w.apply(e) {
 				w.count++
 				if w.key != nil && len(w.changed) < maxChanged {

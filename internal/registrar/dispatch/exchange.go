@@ -54,7 +54,7 @@ func (s *session) settle(x *queue.Exchange) (a queue.Answer) {
 		if record.Partial { // The node reports the rest in its own time.
 			e.Source = store.FromList
 		}
-		s.decide(store.Merge(s.decisions[e.ID()], e))
+		s.write(store.Merge(s.writes[e.ID()], e))
 		s.finish(&record.Run)
 	}
 	for _, r := range x.Returned {
@@ -108,7 +108,7 @@ func (s *session) takeBack(node identity.NodeID, r queue.Return) {
 	run.To = identity.NodeID{}
 	run.Actor = identity.ActorID{Name: run.Actor.Name}
 	delete(s.assigned, r.Run)
-	s.decide(e)
+	s.write(e)
 	s.wait(e) // First, so that its batch keeps its limit.
 	s.order.End(r.Run)
 	if c := e.Waiting.Cancel; c != nil {
@@ -187,7 +187,7 @@ func (s *session) assign(taken map[identity.UUID]taking) {
 		run.Node = x.Node
 		run.To = x.Node
 		run.Actor = x.Wants[t.want].Actor
-		s.decide(e)
+		s.write(e)
 		s.assigned[id] = s.assignmentOf(e)
 		t.call.answer.Assigned = append(t.call.answer.Assigned, queue.Assignment{Want: t.want, Run: *publicRun(e), Waiting: *e.Waiting})
 	}

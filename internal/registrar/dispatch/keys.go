@@ -66,7 +66,7 @@ func (s *session) findEarlier(a *queue.Add) (_ queue.Answer, isFound bool) {
 	switch {
 	case a.Abandoned != identity.UUID{} && holder != nil && holder.Attempt == a.Abandoned && s.entries[r.ID] == nil:
 		r.State, r.Node = journal.RunRunning, holder.Node
-		s.decide(&store.Entry{Record: &a.Record, Source: store.FromEvent}) // Any word of that node replaces it.
+		s.write(&store.Entry{Record: &a.Record, Source: store.FromEvent}) // Any word of that node replaces it.
 		return queue.Answer{}, true
 	case a.Abandoned != identity.UUID{}: // Its node has reported the run meanwhile, or has released the key.
 		return queue.Answer{}, true
@@ -83,7 +83,7 @@ func (s *session) findEarlier(a *queue.Add) (_ queue.Answer, isFound bool) {
 	case holder == nil && !isSameStart(e.Record, &a.Record):
 		return refusal(queue.IDReused, "the id %v was used for another request; choose a new one", r.ID), true
 	}
-	return queue.Answer{Run: publicRun(e), IsRepeat: true}, true
+	return queue.Answer{Run: publicRun(e)}, true
 }
 
 // isSameStart reports whether two records with one id can be of the same request. Not every record has its hash.
@@ -110,7 +110,7 @@ func (s *session) claim(c *journal.Claim) queue.Answer {
 	case holder == nil:
 		s.holders[c.Key] = c
 	}
-	s.decide(&store.Entry{Claim: c})
+	s.write(&store.Entry{Claim: c})
 	return queue.Answer{}
 }
 

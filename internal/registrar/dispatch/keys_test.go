@@ -22,7 +22,7 @@ func TestKey_Q1_isStoredWithItsRunOrNotAtAll(t *testing.T) {
 			w.fails = fails
 			w.ask(first)
 			got := w.expect(0, start(key, w.withPart))
-			if want := fails == afterWrite; got.IsRepeat != want || (got.Run.ID == first.Add.Record.Run.ID) != want {
+			if want := fails == afterWrite; (got.Run.ID == first.Add.Record.Run.ID) != want {
 				w.Errorf("after failure %d, the repeat gets %+v", fails, got)
 			}
 			w.ask(w.ends(w.takes(a, got.Run.ID)[0], journal.RunOK))

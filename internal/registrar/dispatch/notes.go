@@ -67,13 +67,13 @@ func (s *session) writeNote(old *store.Note, kind store.NoteKind, data []byte) {
 		n.ID, n.Revision = old.ID, old.Revision+1
 	}
 	e := &store.Entry{Note: n}
-	s.decide(e)
+	s.write(e)
 	s.adoptNote(e)
 }
 
 // releaseNote releases a note.
 func (s *session) releaseNote(n *store.Note) {
-	s.decide(&store.Entry{Note: &store.Note{ID: n.ID, Kind: n.Kind, Revision: n.Revision}, Released: true})
+	s.write(&store.Entry{Note: &store.Note{ID: n.ID, Kind: n.Kind, Revision: n.Revision}, Released: true})
 }
 
 // changeBatch changes the setting of a batch, and describes the batch.
@@ -129,7 +129,7 @@ func (s *session) setSize(size *queue.Size) {
 	if old := s.entries[id]; old != nil && old.Note != nil {
 		n.Revision = max(n.Revision, old.Note.Revision+1)
 	}
-	s.decide(&store.Entry{Note: n})
+	s.write(&store.Entry{Note: n})
 }
 
 // upload stores a part of a request.
@@ -142,7 +142,7 @@ func (s *session) upload(p *queue.Part) queue.Answer {
 	case len(s.notes.loose) >= maxLoose || s.usage.total+int64(len(s.notes.loose)*queue.MaxPart) > room:
 		return refusal(queue.Full, "the queue has no room for a large request now; wait, or raise --history-size of the registrars")
 	default:
-		s.decide(&store.Entry{Note: &store.Note{ID: p.ID, Kind: store.NotePart, Data: p.Data}})
+		s.write(&store.Entry{Note: &store.Note{ID: p.ID, Kind: store.NotePart, Data: p.Data}})
 		s.notes.loose[p.ID] = s.now
 	}
 	return queue.Answer{}

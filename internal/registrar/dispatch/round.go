@@ -21,8 +21,8 @@ const (
 	roundBytes    = 2 << 20 // Of the requests.
 	roundRuns     = 256     // How many runs it ends.
 	roundAssigned = 96      // How many it assigns. Each may have 80 KB.
-	// roundDecisions is the bytes of decisions after which sweeps wait for the next round.
-	roundDecisions = 4 << 20
+	// roundWritten is the bytes of writes after which sweeps wait for the next round.
+	roundWritten = 4 << 20
 )
 
 var errTermOver = errors.New("its term is over: it has lost the other registrars or its store")
@@ -51,8 +51,8 @@ type round struct {
 	entries   map[identity.UUID]*store.Entry  // Those that were read or written; nil for an id that has none.
 	holders   map[journal.Hash]*journal.Claim // Likewise for keys.
 	admitsKey map[string]bool                 // Whether each owner has room for a further key.
-	decisions map[identity.UUID]*store.Entry
-	decided   int                             // Bytes of the decisions.
+	writes    map[identity.UUID]*store.Entry
+	written   int                             // Bytes of the writes.
 	notices   map[identity.UUID]*queue.Notice // By node.
 }
 
@@ -65,9 +65,16 @@ func newSession(cfg *Config, term Term) *session {
 
 // load reads all that is open from the store.
 func (s *session) load(ctx context.Context) error {
+	err := s.readOpen(ctx, s.adopt)
+	s.order.Loaded()
+	return err
+}
+
+// readOpen yields all that is open. The parts that its runs name are not loose afterwards.
+func (s *session) readOpen(ctx context.Context, yield func(*store.Entry)) error {
 	used := make(map[identity.UUID]bool) // The parts of requests.
 	err := s.term.Open(ctx, func(e *store.Entry) {
-		s.adopt(e)
+		yield(e)
 		if e.Waiting != nil {
 			for _, id := range e.Waiting.Parts {
 				used[id] = true
@@ -75,7 +82,6 @@ func (s *session) load(ctx context.Context) error {
 		}
 	})
 	maps.DeleteFunc(s.notes.loose, func(id identity.UUID, _ time.Time) bool { return used[id] })
-	s.order.Loaded()
 	return err
 }
 
@@ -137,7 +143,7 @@ func (in *inbox) gather(first *call) []*call {
 // step does one round.
 func (s *session) step(ctx context.Context, calls []*call, isDue bool) error {
 	s.round = round{
-		now: time.Now(), entries: make(map[identity.UUID]*store.Entry), decisions: make(map[identity.UUID]*store.Entry),
+		now: time.Now(), entries: make(map[identity.UUID]*store.Entry), writes: make(map[identity.UUID]*store.Entry),
 		notices: make(map[identity.UUID]*queue.Notice), holders: make(map[journal.Hash]*journal.Claim), admitsKey: make(map[string]bool),
 	}
 	var named []identity.UUID
@@ -256,19 +262,19 @@ func (s *session) runAt(id identity.UUID) *store.Entry {
 	return nil
 }
 
-// decide adds a decision to the round. It takes the place of an earlier one about the same entry.
-func (s *session) decide(e *store.Entry) {
+// write adds e to the commit of the round, in place of an earlier entry with its id.
+func (s *session) write(e *store.Entry) {
 	s.entries[e.ID()] = e
-	s.decisions[e.ID()] = e
-	s.decided += e.Size()
+	s.writes[e.ID()] = e
+	s.written += e.Size()
 }
 
 // commit commits the round. Even without changes, an answer needs the proof that the term is not over.
 func (s *session) commit(ctx context.Context, hasAnswers bool) error {
-	if !hasAnswers && len(s.decisions) == 0 {
+	if !hasAnswers && len(s.writes) == 0 {
 		return nil
 	}
-	return s.term.Commit(ctx, slices.Collect(maps.Values(s.decisions)))
+	return s.term.Commit(ctx, slices.Collect(maps.Values(s.writes)))
 }
 
 // tell sends the answers and the notices of a round that is committed.

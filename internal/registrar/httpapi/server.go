@@ -45,7 +45,7 @@ type Config struct {
 	History History
 	// Locate asks the nodes for the work with an id; see [journal.Locate]. If nil, only events explain an id.
 	Locate func(ctx context.Context, id string) (journal.Located, error)
-	// Queue returns the state of the queue, as [queue.Client.Look] does. If nil, the registrar keeps no queue.
+	// Queue returns the state of the queue, as [queue.Client.Status] does. If nil, the registrar keeps no queue.
 	Queue func(ctx context.Context) (queue.Status, error)
 	// GlanceAtQueue is Queue for the history of pools, as [queue.Client.Glance] is. If nil, that has no queued runs.
 	GlanceAtQueue func(ctx context.Context) (queue.Status, error)

@@ -119,7 +119,7 @@ func (s *sender) step(ctx context.Context) (wait <-chan struct{}, err error) {
 	return ctx.Done(), nil
 }
 
-// countReader adds n to the number of readers of r, and wakes Stop when the node's last reader has left. n is +1 or -1.
+// countReader adds n to the number of readers of r. n is +1 or -1.
 // A reader that wants only the end does not count as attached, so it does not keep an unattended run going.
 func (m *Manager) countReader(r *run, v runs.View, n int) {
 	m.mu.Lock()
@@ -128,12 +128,7 @@ func (m *Manager) countReader(r *run, v runs.View, n int) {
 		r.Run.Attached += n
 		m.resetUnattended(r)
 	}
-	if m.readers += n; m.readers == 0 {
-		select {
-		case m.noReaders <- struct{}{}:
-		default: // Stop is not waiting, or has been woken already.
-		}
-	}
+	m.readers += n
 }
 
 // A cursor is what the manager knows of a reader.

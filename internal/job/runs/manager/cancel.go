@@ -54,9 +54,7 @@ func (m *Manager) cancelBatch(ctx context.Context, b runs.BatchCancellation) (an
 		return answer, fmt.Errorf("%w: a batch needs an id", cluster.ErrMisuse)
 	}
 	c := runs.Cancellation{Reason: b.Reason, Kill: b.Kill, Wave: cmp.Or(b.Wave, identity.New())}
-	isMeant := func(r *run) bool {
-		return r.Run.Batch == b.Batch && (b.Owner == "" || journal.IsOwnedBy(r.Run.By, b.Owner))
-	}
+	meant := journal.KeptCancel{Batch: b.Batch, Owner: b.Owner}
 	causes := make(map[*run]*cluster.Canceled)
 	stop := func(r *run) {
 		// A kill also counts the runs that are cleaning up after another cancel.
@@ -69,7 +67,7 @@ func (m *Manager) cancelBatch(ctx context.Context, b runs.BatchCancellation) (an
 	m.awaitRequest(ctx)
 	m.mu.Lock()
 	for _, r := range m.all {
-		if (r.state == assigned || !b.OnlyQueued && r.state == running) && isMeant(r) {
+		if (r.state == assigned || !b.OnlyQueued && r.state == running) && meant.Selects(&r.Run) {
 			stop(r)
 		}
 	}

@@ -49,7 +49,7 @@ func (m *Manager) declareAll() {
 }
 
 // submit checks a run against a live actor, and adds it to the queue in the name of the caller.
-func (m *Manager) submit(ctx context.Context, s runs.Submission) (run journal.Run, err error) {
+func (m *Manager) submit(ctx context.Context, s runs.StartRequest) (run journal.Run, err error) {
 	if err := m.callers.Check(ctx, caller(ctx).Node); err != nil {
 		return run, err
 	}

@@ -47,18 +47,17 @@ type Manager struct {
 	stopExchanges func()     // Ends the exchanges with the queue, and its notices.
 	loading       sync.Mutex // Held while a whole file of a log is in memory for a reader.
 
-	mu        sync.Mutex // Guards what follows, and what changes in each run.
-	all       map[identity.UUID]*run
-	ended     []*run // The runs of all that are over, oldest first.
-	args      int    // Bytes of the arguments of runs whose work has not ended.
-	store     store
-	taker     *taker
-	pools     map[string]queue.Pool         // By name; see Declare.
-	standIns  map[queue.Selection]time.Time // Until when each waits for a cancel.
-	applied   map[identity.UUID]time.Time   // When each kept cancel has last arrived.
-	caughtUp  time.Time                     // When catchUp last asked for them, and got an answer.
-	readers   int                           // The number of readers of all runs.
-	noReaders chan struct{}                 // nil until Stop; then it gets a token when the last reader leaves.
+	mu       sync.Mutex // Guards what follows, and what changes in each run.
+	all      map[identity.UUID]*run
+	ended    []*run // The runs of all that are over, oldest first.
+	args     int    // Bytes of the arguments of runs whose work has not ended.
+	store    store
+	taker    *taker
+	pools    map[string]queue.Pool         // By name; see Declare.
+	standIns map[queue.Selection]time.Time // Until when each waits for a cancel.
+	applied  map[identity.UUID]time.Time   // When each kept cancel has last arrived.
+	caughtUp time.Time                     // When catchUp last asked for them, and got an answer.
+	readers  int                           // The number of readers of all runs.
 }
 
 // A run is what a Manager holds of one run.

@@ -115,7 +115,7 @@ func (m *Manager) seek(s *seeker) {
 	defer s.stop()
 	m.catchUp(s.ctx)
 	for checked := 0; m.awaitDemand(s); {
-		if err := m.checkOffer(s, &checked); err != nil {
+		if !m.checkOffer(s, &checked) {
 			continue
 		}
 		p, err := m.findWorker(s)
@@ -183,16 +183,14 @@ func (m *Manager) roomFor(owner string) int {
 	return room
 }
 
-var errServesNone = errors.New("the actor can do none of the runs")
-
 // checkOffer finds out which endpoints of the offer the actor of s serves, unless that offer is the one that was checked
 // last. The dispatcher is told of the others.
-func (m *Manager) checkOffer(s *seeker, checked *int) error {
+func (m *Manager) checkOffer(s *seeker, checked *int) (servesAny bool) {
 	m.mu.Lock()
 	o, offers := s.offer, s.offers
 	m.mu.Unlock()
 	if offers == *checked {
-		return nil
+		return true
 	}
 	*checked = offers
 	lacking := queue.Want{Line: o.Line, Actor: o.Actor}
@@ -212,9 +210,8 @@ func (m *Manager) checkOffer(s *seeker, checked *int) error {
 	}
 	if len(serves) == 0 {
 		s.offer.Runs = 0
-		return errServesNone
 	}
-	return nil
+	return len(serves) > 0
 }
 
 // checkServes returns why the actor of s would refuse all runs of its line for an endpoint, or nil.

@@ -68,11 +68,9 @@ func (m *Manager) await(ctx context.Context, isDone func() bool) {
 // the readers to leave and for the registrars to store the records. It waits only for the work of groups and queued batches.
 func (m *Manager) Stop(why error) {
 	why = m.canceledByNode(why)
-	noReaders := make(chan struct{}, 1)
 	m.mu.Lock()
 	m.stop()
 	m.closeTaker()
-	m.noReaders = noReaders
 	var awaited []*run
 	for _, r := range m.all {
 		r.stop(why)
@@ -82,14 +80,10 @@ func (m *Manager) Stop(why error) {
 			m.conclude(r, runs.End{}, why) // Now, since the node may be gone before the work has ended.
 		}
 	}
-	readers := m.readers
 	m.mu.Unlock()
-	if readers > 0 {
-		select {
-		case <-noReaders:
-		case <-time.After(stopTimeout):
-		}
-	}
+	leaving, stop := context.WithTimeout(context.Background(), stopTimeout)
+	defer stop()
+	m.await(leaving, func() bool { return m.readers == 0 })
 	ending, stop := context.WithTimeout(context.Background(), groupTimeout)
 	defer stop()
 	m.await(ending, func() bool {

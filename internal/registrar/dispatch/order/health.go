@@ -118,6 +118,3 @@ func (h *Health) Retain(has func(actor string, node identity.NodeID) bool) {
 		}
 	}
 }
-
-// IsEmpty reports whether h knows no node.
-func (h *Health) IsEmpty() bool { return len(h.actors) == 0 }
