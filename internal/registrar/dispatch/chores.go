@@ -27,6 +27,8 @@ type chores struct {
 	heard         time.Time       // What the clock of the last sender of a request has said.
 	held          []identity.UUID // The runs on hold that checkHeld reads next.
 	mustRecount   bool            // A run has stopped waiting, and what it has taken in the store is not known.
+	resumeGroups  func()          // Ends the pause with which the term has begun.
+	resumeAt      time.Time
 }
 
 // nextChores returns when chores are due, and whether that is sooner than it said before.
@@ -44,6 +46,9 @@ func (s *session) doChores(ctx context.Context) error {
 		return nil
 	}
 	s.chores.done = s.now
+	if !s.now.Before(s.chores.resumeAt) {
+		s.chores.resumeGroups()
+	}
 	for ids := range slices.Chunk(slices.Collect(maps.Keys(s.assigned)), 4*roundRuns) {
 		entries, err := s.term.Get(ctx, ids, false)
 		if err != nil {

@@ -54,7 +54,7 @@ func (s *session) settle(x *queue.Exchange) (a queue.Answer) {
 		if record.Partial { // The node reports the rest in its own time.
 			e.Source = store.FromList
 		}
-		s.write(store.Merge(s.writes[e.ID()], e))
+		s.write(store.Merge(s.entries[e.ID()], e)) // The answers of this round must agree with the store.
 		s.finish(&record.Run)
 	}
 	for _, r := range x.Returned {

@@ -67,6 +67,9 @@ func newSession(cfg *Config, term Term) *session {
 func (s *session) load(ctx context.Context) error {
 	err := s.readOpen(ctx, s.adopt)
 	s.order.Loaded()
+	// A run of a group may just have been lost, and its pause is not stored (Q8).
+	s.chores.resumeGroups = s.order.PauseGroups()
+	s.chores.resumeAt = s.now.Add(lostPause)
 	return err
 }
 

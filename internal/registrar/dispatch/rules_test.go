@@ -6,6 +6,7 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -171,6 +172,29 @@ func TestGroup_Q8_pausesAfterALostRun(t *testing.T) {
 		w.takes(a)
 		w.pass(choresEvery)
 		w.takes(a, second)
+	})
+}
+
+func TestGroup_Q8_pausesAcrossANewTerm(t *testing.T) {
+	inWorld(t, func(w *world) {
+		a := w.join("a", "job")
+		first, second := w.add(inGroup), w.add(inGroup)
+		w.ask(w.ends(w.takes(a, first)[0], journal.RunLost))
+		w.newTerm()
+		w.pass(lostPause - choresEvery)
+		w.takes(a, w.add())
+		w.pass(choresEvery)
+		w.takes(a, second)
+	})
+}
+
+func TestExchange_tellsNoEndThatTheStoreIgnores(t *testing.T) {
+	inWorld(t, func(w *world) {
+		run := w.takes(w.join("a", "job"), w.add())[0]
+		lost := w.report(run, journal.RunLost)
+		lost.Source = store.Declared
+		w.put(lost)
+		w.is(w.round(w.ends(run, journal.RunOK), cancels(run.ID))[1].Run.State, run.ID)
 	})
 }
 

@@ -122,6 +122,7 @@ func (t *trial) act() {
 // finish lets the nodes work without faults, and checks that nothing is left.
 func (t *trial) finish() {
 	t.isCalm = true
+	t.pass(lostPause)
 	for i := range 100 {
 		t.work(t.actors[i%2])
 		for len(t.working) > 0 {

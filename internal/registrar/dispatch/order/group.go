@@ -2,6 +2,7 @@ package order
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 
 	"github.com/tandem-actors/tandem/identity"
@@ -15,7 +16,7 @@ type group struct {
 	key     groupKey
 	members []member // Those that wait, in the order of their arrival.
 	working []identity.UUID
-	ending  int // Replacements whose waiting runs have not ended yet.
+	ending  int // Replacements whose waiting runs have not ended yet, and pauses.
 }
 
 // A member is a waiting run of a group.
@@ -134,4 +135,20 @@ func (m *Machine) Replacements() (all []Replacement) {
 	}
 	clear(m.replacing)
 	return all
+}
+
+// PauseGroups lets no run begin of the present groups in which none works, until resume is called.
+func (m *Machine) PauseGroups() (resume func()) {
+	idle := slices.DeleteFunc(slices.Collect(maps.Values(m.groups)), func(g *group) bool { return len(g.working) > 0 })
+	for _, g := range idle {
+		m.demote(g)
+		g.ending++
+	}
+	return func() {
+		for _, g := range idle {
+			g.ending--
+			m.promote(g)
+		}
+		idle = nil
+	}
 }
