@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/job/runs/manager"
 	"github.com/tandem-actors/tandem/journal"
@@ -105,6 +106,39 @@ func TestEnd_isToldAndRepeatedWhileTheStoreIsAway(t *testing.T) {
 		time.Sleep(3 * time.Second)
 		if got := f.listed(second); got.State != journal.RunCanceled {
 			f.Errorf("the run is %q", got.Verdict())
+		}
+	})
+}
+
+func TestEnd_thatAClientHasStoredHidesNoResult(t *testing.T) {
+	t.Parallel()
+	inFarm(t, manager.Limits{}, func(f *farm) {
+		a := f.add("a")
+		run := f.startJob(7)
+		f.cluster.Cut(a.node, nil)
+		f.verdict(run)
+		time.Sleep(time.Minute)
+		if end, err := f.Await(f.Context(), f.listed(run), 0); err != nil || string(end.Result) != "7" {
+			f.Errorf("a later reader gets the result %q, %v; want 7", end.Result, err)
+		}
+		f.cluster.Kill(a.node)
+		if end, err := f.Await(f.Context(), f.listed(run), 0); err != nil || !end.NoResult {
+			f.Errorf("without the node, a reader gets %+v, %v; want to be told that the result is gone", end, err)
+		}
+	})
+}
+
+func TestQueue_aRepeatGetsAResultThatOnlyItsNodeHas(t *testing.T) {
+	t.Parallel()
+	inFarm(t, manager.Limits{}, func(f *farm) {
+		f.add("a").Declare(queue.Pool{Name: "farm", Endpoints: []string{"job"}, Private: true})
+		ctx := f.as("alice")
+		for try := range 2 {
+			run, err := f.Queue(ctx, "farm", jobSpec(7))
+			f.cluster.check(err)
+			if end, err := f.Await(ctx, run, time.Minute); err != nil || string(end.Result) != "7" {
+				f.Errorf("try %d gets the result %q, %v; want 7", try, end.Result, err)
+			}
 		}
 	})
 }

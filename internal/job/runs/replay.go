@@ -51,7 +51,7 @@ func (c Client) replay(ctx context.Context, run journal.Run, v View, r Reader) (
 	// The reader misses the start of a frame that was cut, unless its first line begins later.
 	isCut := record.Cut && at.At < frames.First && (at.partial != frames.First || at.skip == 0)
 	if !hasEnd || record.NoResult || isCut || at.At+1 < frames.First {
-		if node, ok := c.findLog(ctx, run); ok {
+		if node, ok := c.findLog(ctx, run, record.Partial); ok {
 			return c.readLog(ctx, node, run, v, r)
 		}
 	}
@@ -62,7 +62,8 @@ func (c Client) replay(ctx context.Context, run journal.Run, v View, r Reader) (
 		return End{}, err
 	}
 	end := RecordedEnd(run, &record)
-	end.Result, end.NoResult = record.Result, record.NoResult
+	end.Result = record.Result
+	end.NoResult = record.NoResult || !hasEnd && run.State == journal.RunOK && run.Exit == nil
 	return end, nil
 }
 
@@ -95,9 +96,9 @@ func (r *Reader) takeRecorded(frames Block, at Cursor, isCut bool) error {
 	return r.Flush()
 }
 
-// findLog returns a node that has the log of run. A node gets a new id when it restarts, and perhaps a new name, so
-// findLog asks the nodes that have the run's actor now, and others that keep runs.
-func (c Client) findLog(ctx context.Context, run journal.Run) (node identity.NodeID, ok bool) {
+// findLog returns a node that has the log of run, or has it in memory after all. A node gets a new id when it restarts,
+// and perhaps a new name, so findLog asks the nodes that have the run's actor now, and others that keep runs.
+func (c Client) findLog(ctx context.Context, run journal.Run, isPartial bool) (node identity.NodeID, ok bool) {
 	ctx, stop := context.WithTimeout(ctx, 2*logTimeout)
 	defer stop()
 	nodes, _ := c.keepers(ctx) // Without a registrar, there is nobody to ask.
@@ -107,13 +108,21 @@ func (c Client) findLog(ctx context.Context, run journal.Run) (node identity.Nod
 	for _, p := range actors {
 		nodes = append(nodes, p.ID().Node)
 	}
+	mayHaveIt := run.State != journal.RunLost && run.Node != identity.NodeID{}
+	if isPartial && mayHaveIt { // Its node may be cut off from the registrars.
+		nodes = append(nodes, run.Node)
+	}
 	nodes = oldestFirst(nodes)
 	answers := make(chan identity.NodeID, len(nodes))
 	var wg sync.WaitGroup
 	for _, node := range nodes {
 		wg.Go(func() {
 			// A node that fails to answer has no log to offer.
-			if has, _ := HasLog.Call(ctx, c.Node.Service(node, Service), run.ID); has {
+			has, err := HasLog.Call(ctx, c.Node.Service(node, Service), run.ID)
+			if err == nil && !has && mayHaveIt && node == run.Node {
+				has, _ = HasRun.Call(ctx, c.Node.Service(node, Service), run.ID)
+			}
+			if has {
 				answers <- node
 			}
 		})
@@ -137,5 +146,5 @@ func (c Client) readLog(ctx context.Context, node identity.NodeID, run journal.R
 	if last.End.Run.By == "" {
 		last.End.Run = run
 	}
-	return *last.End, nil
+	return c.withResult(ctx, *last.End)
 }
