@@ -292,7 +292,7 @@ func (c Client) cancelAt(ctx context.Context, run journal.Run, request Cancellat
 
 // cancelWork is Cancel for a run whose node is too busy for calls. A cancel by id needs no task on any node.
 func (c Client) cancelWork(ctx context.Context, run journal.Run, reason string) (journal.Run, error) {
-	if _, err := c.Node.StopID(ctx, run.ID.String(), c.cause(reason)); err != nil && !errors.Is(err, cluster.ErrNotFound) {
+	if _, err := c.StopWork(ctx, run, c.Node.StopID, c.cause(reason)); err != nil && !errors.Is(err, cluster.ErrNotFound) {
 		return run, err
 	}
 	for { // The manager learns of the end a moment after the work's node.

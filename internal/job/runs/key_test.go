@@ -147,3 +147,46 @@ func TestStart_aRepeatFindsWorkThatHasFailedBeforeItsBegin(t *testing.T) {
 		}
 	})
 }
+
+func TestID_ofOtherWorkGivesARunNoPowerOverThat(t *testing.T) {
+	t.Parallel()
+	inFarm(t, manager.Limits{}, func(f *farm) {
+		_, err := f.add("a").node.Spawn(f.Context(), "stubborn", cluster.Func[int, int]("job").Serve(func(ctx context.Context, _ int) (int, error) {
+			<-ctx.Done()
+			time.Sleep(2 * time.Second)
+			return 0, context.Cause(ctx)
+		}))
+		f.cluster.check(err)
+		actor, err := f.Node.Spawn(f.Context(), "bystander")
+		f.cluster.check(err)
+		alices := identity.New()
+		f.stick(f.Node.As(f.Context(), "alice", alices), 0)
+		for kind, id := range map[string]identity.UUID{runs.KindJob: alices, runs.KindActor: actor.ID().UUID} {
+			run, err := f.Queue(f.Node.As(f.Context(), "eve", id), "stubborn", jobSpec(0))
+			f.cluster.check(err)
+			time.Sleep(time.Second)
+			for _, kill := range []bool{false, true} {
+				ctx, stop := context.WithTimeout(f.as("eve"), time.Second/4)
+				_, _ = runs.Client{Node: f.Node, Kill: kill}.Stop(ctx, orderOf("eve", id))
+				stop()
+			}
+			f.verdict(run)
+			if s, err := f.Stop(f.as("bob"), runs.Order{ID: id.String()}); err != nil || s.Kind != kind {
+				f.Errorf("after the run has ended, a cancel of the %s gives %v, %v", kind, s, err)
+			}
+		}
+	})
+}
+
+func TestID_ofAnotherOwnersRunShowsNoOutput(t *testing.T) {
+	t.Parallel()
+	inFarm(t, manager.Limits{}, func(f *farm) {
+		f.add("a")
+		run := f.startJob(longJob)
+		run.By = "eve" // As the history says if it has lacked the first run.
+		_, err := f.Peek(f.Context(), run, runs.View{}, runs.Reader{})
+		if !errors.As(err, new(*runs.UnknownError)) {
+			f.Errorf("got %v, want an unknown run", err)
+		}
+	})
+}

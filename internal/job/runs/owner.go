@@ -58,3 +58,29 @@ func OwnTargets(owner string, targets []journal.Target, err error, locate func(w
 	}
 	return targets, nil
 }
+
+// A Stopper is [cluster.Node.StopID] or [cluster.Node.CancelID].
+type Stopper func(ctx context.Context, id string, cause error) ([]journal.Target, error)
+
+// StopWork calls stop for the work of run. A client may have given run the id of an actor or of another owner's job,
+// which must go on.
+func (c Client) StopWork(ctx context.Context, run journal.Run, stop Stopper, cause error) ([]journal.Target, error) {
+	targets, err := c.Node.Locate(ctx, run.ID.String())
+	if err != nil {
+		return nil, err
+	}
+	if !hasOthers(targets, &run) {
+		return stop(ctx, run.ID.String(), cause)
+	}
+	for _, t := range targets {
+		if t.Opener.Name == run.By && t.Opener.UUID == run.ID && !t.IsRequest() {
+			return stop(ctx, t.Context.String(), cause)
+		}
+	}
+	return nil, cluster.ErrNotFound
+}
+
+// hasOthers reports whether any of targets is not the work of run.
+func hasOthers(targets []journal.Target, run *journal.Run) bool {
+	return slices.ContainsFunc(targets, func(t journal.Target) bool { return t.Opener.Name != run.By || t.Opener.UUID != run.ID })
+}

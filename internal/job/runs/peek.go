@@ -26,7 +26,7 @@ func (c Client) Peek(ctx context.Context, run journal.Run, v View, r Reader) (En
 	v.NoFollow = true
 	for to := uint64(math.MaxUint64); run.Kept && !IsStored(&run); {
 		g, err := PeekRun.Call(ctx, c.Node.Service(run.Node, Service), Attachment{ID: run.ID, View: v})
-		if err != nil || g.Run.State == "" {
+		if err != nil || g.Run.State == "" || checkSame(&run, &g.Run) != nil {
 			break
 		}
 		for _, next := range g.Updates {

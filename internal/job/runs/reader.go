@@ -1,6 +1,7 @@
 package runs
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,6 +10,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
+	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -125,7 +127,7 @@ func (c Client) attachAt(ctx context.Context, node identity.NodeID, run journal.
 	_, failure := AttachRun.Open(opening, manager, a, func(_ context.Context, s *attached, now journal.Run) error {
 		opened() // From now on, a done ctx ends the stream instead of canceling the context.
 		began = true
-		if err = context.Cause(ctx); err == nil && r.Attached != nil {
+		if err = cmp.Or(context.Cause(ctx), checkSame(&run, &now)); err == nil {
 			err = r.Attached(c.passOn(ctx, now))
 		}
 		pass := func(ctx context.Context) (Update, error) { return r.pass(ctx, s, c.Room) }
@@ -144,6 +146,15 @@ func (c Client) attachAt(ctx context.Context, node identity.NodeID, run journal.
 		end.End.Run = c.passOn(ctx, end.End.Run)
 	}
 	return end, err
+}
+
+// checkSame returns an error if a node has answered with another owner's run. It may keep one that the history lacks,
+// and whose id a client has chosen again.
+func checkSame(asked, told *journal.Run) error {
+	if asked.By != "" && told.By != "" && job.Owner(asked.By) != job.Owner(told.By) {
+		return &UnknownError{ID: asked.ID.String()}
+	}
+	return nil
 }
 
 // attached is a reader's end of its context with a manager.

@@ -38,11 +38,7 @@ func (c Client) resolve(ctx context.Context, o *Order) (meaning, error) {
 	case len(a.Runs) > 1:
 		return m, severalRuns(o.ID, a.Runs)
 	case len(a.Runs) == 1:
-		m.run = &a.Runs[0]
-		if m.run.IsOver() && !isWhole {
-			err = c.checkUnique(ctx, o.ID, m.run)
-		}
-		return m, err
+		return c.resolveRun(ctx, o.ID, &a.Runs[0])
 	case len(a.Batches) > 0 && isWhole:
 		m.targets, _ = c.locateBriefly(ctx, o.ID) // The batch is canceled even if the search for its command fails.
 	default:
@@ -124,18 +120,25 @@ func severalRuns(id string, runs []journal.Run) error {
 	return &journal.AmbiguousError{ID: id, Matches: []string{runs[0].ID.String(), runs[1].ID.String()}}
 }
 
-// checkUnique returns a [*journal.AmbiguousError] if the digits of a run that is over also fit work that goes on.
-func (c Client) checkUnique(ctx context.Context, id string, run *journal.Run) error {
+// resolveRun decides what an id means that fits run. A run that is over must not hide work that goes on.
+func (c Client) resolveRun(ctx context.Context, id string, run *journal.Run) (meaning, error) {
+	m := meaning{run: run}
+	if !run.IsOver() {
+		return m, nil
+	}
 	targets, err := c.locateBriefly(ctx, id)
 	if errors.As(err, new(*journal.AmbiguousError)) {
-		return err
+		return m, err
 	}
 	for _, t := range targets {
 		if w := workOf(t, id); w.ID != run.ID {
-			return &journal.AmbiguousError{ID: id, Matches: []string{w.Kind + " " + w.ID.String(), "run " + run.ID.String()}}
+			return m, &journal.AmbiguousError{ID: id, Matches: []string{w.Kind + " " + w.ID.String(), "run " + run.ID.String()}}
 		}
 	}
-	return nil
+	if hasOthers(targets, run) {
+		return meaning{targets: targets}, nil
+	}
+	return m, nil
 }
 
 func (c Client) locateBriefly(ctx context.Context, id string) ([]journal.Target, error) {

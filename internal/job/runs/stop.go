@@ -223,7 +223,7 @@ func (c Client) isEnding(ctx context.Context, o *Order, run journal.Run) bool {
 	}
 	ctx, stop := context.WithTimeout(context.WithoutCancel(ctx), confirmTimeout)
 	defer stop()
-	if stopped, _ := c.Node.StopID(ctx, run.ID.String(), c.causeOf(ctx, o)); len(stopped) > 0 {
+	if stopped, _ := c.StopWork(ctx, run, c.Node.StopID, c.causeOf(ctx, o)); len(stopped) > 0 {
 		return true
 	}
 	now := c.lookUp(ctx, &Order{ID: run.ID.String()}).Runs // It may have ended this moment.

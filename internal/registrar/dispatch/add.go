@@ -138,8 +138,8 @@ func publicRun(e *store.Entry) *journal.Run {
 func (s *session) check(a *queue.Add, pool *queue.Pool, isDeclared bool) (refused queue.Answer) {
 	isMissing := func(id identity.UUID) bool { return s.notes.loose[id].IsZero() }
 	switch r := &a.Record.Run; {
-	case r.ID == identity.UUID{} || r.Actor.Name == "" || s.entries[r.ID] != nil && s.runAt(r.ID) == nil:
-		return refusal(queue.Invalid, "a queued run needs a new id, and the name of an actor")
+	case r.ID == identity.UUID{} || r.Actor.Name == "":
+		return refusal(queue.Invalid, "a queued run needs an id, and the name of an actor")
 	case slices.ContainsFunc(a.Waiting.Parts, isMissing):
 		return refusal(queue.Full, "the request of the run has taken more than %v to arrive; start it again", keepLoose)
 	case a.Accepted:

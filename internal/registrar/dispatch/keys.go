@@ -76,12 +76,14 @@ func (s *session) findEarlier(a *queue.Add) (_ queue.Answer, isFound bool) {
 		return refused, true
 	case holder != nil && holder.Request != a.Record.Request:
 		return refusal(queue.KeyReused, "the key was used for another request"), true
+	case e == nil && (s.isTaken(r.ID) || r.ID == r.Batch):
+		return refuseID(r.ID), true
 	case e == nil:
 		return queue.Answer{}, false
 	case a.Accepted && e.IsOpen() && e.Record.Run.Moves < r.Moves: // It moves here from the memory of a node.
 		return queue.Answer{}, false
 	case holder == nil && !isSameStart(e.Record, &a.Record):
-		return refusal(queue.IDReused, "the id %v was used for another request; choose a new one", r.ID), true
+		return refuseID(r.ID), true
 	}
 	return queue.Answer{Run: publicRun(e)}, true
 }
@@ -101,8 +103,8 @@ func (s *session) claim(c *journal.Claim) queue.Answer {
 		return refusal(queue.Invalid, "a claim needs a key, a run and an id")
 	case holder != nil && (holder.Run != c.Run || c.Keeps && holder.Attempt != c.Attempt):
 		return queue.Answer{Holder: holder}
-	case c.Keeps && s.entries[c.Run] != nil:
-		return refusal(queue.IDReused, "the id %v was used for another request; choose a new one", c.Run)
+	case c.Keeps && s.isTaken(c.Run):
+		return refuseID(c.Run)
 	case old != nil && (old.Claim == nil || old.Released):
 		return refusal(queue.Invalid, "a claim needs a new id, and %v has been used", c.Attempt)
 	case holder == nil && !s.admitsKey[c.Owner]:
@@ -116,4 +118,11 @@ func (s *session) claim(c *journal.Claim) queue.Answer {
 
 func (s *session) refuseKey() queue.Answer {
 	return refusal(queue.NoRoomForKey, "registrar %s: %v", s.cfg.Name, store.ErrNoRoomForKey)
+}
+
+// isTaken reports whether a new run cannot have id. It would hide a batch with that id.
+func (s *session) isTaken(id identity.UUID) bool { return s.entries[id] != nil || s.order.HasBatch(id) }
+
+func refuseID(id identity.UUID) queue.Answer {
+	return refusal(queue.IDReused, "the id %v was used for another request or a batch; choose a new one", id)
 }

@@ -125,3 +125,19 @@ func TestClaim_Q1_letsOneNodeBeginTheRun(t *testing.T) {
 		w.takes(w.join("a", "job"))
 	})
 }
+
+func TestID_ofAnOpenBatchIsRefused(t *testing.T) {
+	inWorld(t, func(w *world) {
+		batch := identity.New()
+		w.expect(queue.IDReused, start(withID(batch), inBatch(batch)))
+		run := w.add(inBatch(batch))
+		w.expect(queue.IDReused, start(withID(batch), by("bob")))
+		claim := claims(1, batch)
+		claim.Claim.Keeps = true
+		w.expect(queue.IDReused, claim)
+		w.ask(cancels(run))
+		if w.session.order.HasBatch(batch) {
+			w.Error("a batch without runs takes memory")
+		}
+	})
+}

@@ -181,7 +181,7 @@ func (s *session) expireNotes() {
 		}
 	}
 	for key, n := range s.notes.batches {
-		if s.order.HasBatch(key) {
+		if s.order.HasBatch(key.ID) {
 			n.used = s.now
 		} else if s.now.Sub(n.used) > keepSetting {
 			s.releaseNote(n.note)

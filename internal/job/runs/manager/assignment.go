@@ -114,7 +114,7 @@ func (m *Manager) awaitGone(r *run, err error) {
 	}
 	for r.assignment.seeker.pool == nil && m.stopped.Err() == nil {
 		ctx, stop := context.WithTimeout(m.stopped, goneTimeout)
-		_, err := m.node.StopID(ctx, r.id.String(), context.Cause(r.ctx))
+		_, err := runs.Client{Node: m.node}.StopWork(ctx, m.snapshot(r), m.node.StopID, context.Cause(r.ctx))
 		stop()
 		if err == nil || errors.Is(err, cluster.ErrNotFound) && !errors.Is(err, cluster.ErrUnreachable) {
 			return

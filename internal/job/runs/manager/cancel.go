@@ -44,7 +44,7 @@ func (m *Manager) awaitCanceled(ctx context.Context, r *run, why *cluster.Cancel
 // Instead, the kill is sent to the run's id, with why as its cause.
 func (m *Manager) kill(ctx context.Context, r *run, why error) {
 	if state := m.snapshot(r); state.State == journal.RunRunning {
-		_, _ = m.node.CancelID(ctx, state.ID.String(), why) // If it fails, the earlier cancel still ends the work.
+		_, _ = runs.Client{Node: m.node}.StopWork(ctx, state, m.node.CancelID, why) // If it fails, the earlier cancel still ends the work.
 	}
 }
 

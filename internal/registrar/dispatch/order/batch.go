@@ -57,6 +57,7 @@ func (m *Machine) batchOf(k Kind) *batch {
 		b := &batch{key: key, setting: m.settings[key], lanes: make(map[*lane]bool)}
 		b.isOpen = b.room() > 0
 		m.batches[key] = b
+		m.owners[key.ID]++
 	}
 	return m.batches[key]
 }
@@ -71,8 +72,11 @@ func (m *Machine) reviewBatch(b *batch) {
 			}
 		}
 	}
-	if len(b.lanes) == 0 && b.working == 0 {
+	if len(b.lanes) == 0 && b.working == 0 && m.batches[b.key] == b {
 		delete(m.batches, b.key)
+		if m.owners[b.key.ID]--; m.owners[b.key.ID] == 0 {
+			delete(m.owners, b.key.ID)
+		}
 	}
 }
 
@@ -96,8 +100,8 @@ type Batch struct {
 	Count
 }
 
-// HasBatch reports whether a run of that batch waits or works.
-func (m *Machine) HasBatch(key BatchKey) bool { return m.batches[key] != nil }
+// HasBatch reports whether a run of a batch with that id waits or works.
+func (m *Machine) HasBatch(id identity.UUID) bool { return m.owners[id] > 0 }
 
 // Batches describes the batches with that id, one for each owner.
 func (m *Machine) Batches(id identity.UUID) (found []Batch) {

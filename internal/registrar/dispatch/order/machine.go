@@ -59,6 +59,7 @@ type Machine struct {
 	lanes    map[Kind]*lane
 	lines    map[Line]map[string]*laneHeap // By endpoint. It has only heaps with lanes.
 	batches  map[BatchKey]*batch
+	owners   map[identity.UUID]int // How many batches have each id.
 	settings map[BatchKey]Setting
 	groups   map[groupKey]*group
 	grouped  map[identity.UUID]*group // The groups of waiting runs.
@@ -92,7 +93,7 @@ func New() *Machine {
 		lanes: make(map[Kind]*lane), lines: make(map[Line]map[string]*laneHeap), batches: make(map[BatchKey]*batch),
 		settings: make(map[BatchKey]Setting), groups: make(map[groupKey]*group), grouped: make(map[identity.UUID]*group),
 		working: make(map[identity.UUID]worker), waiting: make(map[string]int), changed: make(map[Line]bool),
-		replacing: make(map[*group]bool), isLoading: true,
+		replacing: make(map[*group]bool), owners: make(map[identity.UUID]int), isLoading: true,
 	}
 }
 
