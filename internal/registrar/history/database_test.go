@@ -118,7 +118,7 @@ func TestDatabase_B1_aFailedReadDecidesNothing(t *testing.T) {
 		},
 		"runs: cancel": func(s scene) bool { return s.r.StandIn("abcdef12", "") == nil },
 		"events: all":  func(s scene) bool { _, doubt := s.r.Events("abcdef12"); return doubt == "" },
-		"batches: id":  func(s scene) bool { _, doubt := s.r.Batches("abcdef12"); return doubt == "" },
+		"batches: id":  func(s scene) bool { _, doubt := s.r.Batches("abcdef12", ""); return doubt == "" },
 		"holder: key":  func(s scene) bool { _, err := s.k.FindKey(s.Context(), journal.Hash{1}); return err == nil },
 		"write: vote":  func(s scene) bool { _, won, _ := s.claim(s.k, 1); return won },
 	} {

@@ -201,7 +201,7 @@ func TestPage_saysThatItIsCatchingUp(t *testing.T) {
 		if doubt := r.Page(journal.RunQuery{Limit: 1}).Doubt; !strings.Contains(doubt, "catching up") || r.Ready() == nil {
 			w.Errorf("it has the doubt %q; ready: %v", doubt, r.Ready())
 		}
-		if _, doubt := r.Batches("abcdef12"); !strings.Contains(doubt, "catching up") {
+		if _, doubt := r.Batches("abcdef12", ""); !strings.Contains(doubt, "catching up") {
 			w.Errorf("its doubt about batches is %q", doubt)
 		}
 		w.pass(20 * time.Second)
