@@ -97,7 +97,7 @@ func (s *Store) Runs(ctx context.Context, q journal.RunQuery, selects func(*stor
 		found = slices.DeleteFunc(found, (*store.Entry).IsOpen)
 		return found, more && len(found) > 0, err
 	}
-	if _, _, isDamaged := s.file.Covers(q); isDamaged {
+	if _, isDamaged := s.file.Covers(q); isDamaged {
 		err = errors.New("it has a damaged record that belongs in this answer")
 	}
 	return found, more, err
@@ -106,7 +106,7 @@ func (s *Store) Runs(ctx context.Context, q journal.RunQuery, selects func(*stor
 // Covers returns how far back the store has all runs of an owner, or of all owners, and whether a limit has set that.
 func (s *Store) Covers(_ context.Context, owner string) (oldest time.Time, isTrimmed bool, err error) {
 	status := s.file.Status()
-	oldest, _, _ = s.file.Covers(journal.RunQuery{By: owner})
+	oldest, _ = s.file.Covers(journal.RunQuery{By: owner})
 	switch {
 	case status.Failure != nil && status.Dropped > 0:
 		err = errors.New("it cannot save its history, and lacks a part of it")

@@ -274,8 +274,8 @@ func TestStore_S16_countsDamagedRecordsUntilTheyAreMended(t *testing.T) {
 		if missing := s.Missing(10); len(missing) != 2 || s.Status().Lost != 2 || slices.Contains(missing, good.ID()) {
 			t.Errorf("%v are missing, and the status is %+v", missing, s.Status())
 		}
-		_, _, ofAlice := s.Covers(journal.RunQuery{By: "alice"})
-		_, _, ofCarol := s.Covers(journal.RunQuery{By: "carol"})
+		_, ofAlice := s.Covers(journal.RunQuery{By: "alice"})
+		_, ofCarol := s.Covers(journal.RunQuery{By: "carol"})
 		if s.Get(head.ID()) != nil || !s.Get(body.ID()).Record.NoResult || !ofAlice || ofCarol || s.Holder(journal.Hash{1}) == nil {
 			t.Errorf("it has %+v and %+v; lists lack a run of alice: %v, of carol: %v", s.Get(head.ID()), s.Get(body.ID()), ofAlice, ofCarol)
 		}

@@ -25,10 +25,11 @@ func TestWrite_S1_confirmsOnlyWhatIsOnDisk(t *testing.T) {
 			}
 		}
 		again := ended("alice", 200<<10)
-		for range 2 { // The second time, it waits in memory already.
+		for range 2 {
 			if s.Write(t.Context(), []*Entry{again}) == nil {
 				t.Error("a write to a full disk was confirmed")
 			}
+			s.Put([]*Entry{again}) // The second time, it waits in memory already.
 		}
 	})
 }

@@ -7,7 +7,6 @@ import (
 	"encoding/binary"
 	"fmt"
 	"hash/crc32"
-	"math"
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
@@ -146,17 +145,13 @@ func (e *Entry) State() string {
 	return journal.RunLost
 }
 
-// touched returns the Unix milliseconds, by the clock of a node, from which earlier releases count the age of e.
-// Open runs and pending cancels have no age.
+// touched returns the Unix milliseconds, by the clock of a node, from which release 0.3 has counted the age of e.
 func (e *Entry) touched() int64 {
 	born := identity.Born(e.ID()).UnixMilli()
-	switch {
-	case e.IsPinned():
-		return math.MaxInt64
-	case e.Record != nil:
-		return max(born, e.Record.Run.Ended.UnixMilli())
+	if e.Record == nil {
+		return born
 	}
-	return born
+	return max(born, e.Record.Run.Ended.UnixMilli())
 }
 
 // Size returns roughly how many bytes of memory e takes.

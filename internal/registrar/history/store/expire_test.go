@@ -160,7 +160,7 @@ func TestLongStore_S4_keepsAKeyForItsTime(t *testing.T) {
 	}
 }
 
-func TestAdmits_S5_givesKeysAShare(t *testing.T) {
+func TestAdmitsKey_S5_givesKeysAShare(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		s := open(t, Config{Size: small})
 		var claims []*Entry
@@ -306,8 +306,8 @@ func TestStatus_S11_saysHowFarBackEachOwnerReaches(t *testing.T) {
 		mustWrite(t, s, ended("blue", 0))
 		all := fill(t, s, 2000, func() *Entry { return ended("red", 0) })
 		status := s.Status()
-		ofRed, _, _ := s.Covers(journal.RunQuery{By: "red/x"})
-		ofBlue, _, _ := s.Covers(journal.RunQuery{By: "blue"})
+		ofRed, _ := s.Covers(journal.RunQuery{By: "red/x"})
+		ofBlue, _ := s.Covers(journal.RunQuery{By: "blue"})
 		if !ofRed.Equal(status.Oldest) || !ofBlue.Equal(begun) {
 			t.Errorf("it reaches back to %v, for red to %v, and for blue to %v", status.Oldest, ofRed, ofBlue)
 		}

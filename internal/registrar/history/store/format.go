@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 	"hash/crc32"
+	"math"
 	"time"
 
 	"github.com/fxamacker/cbor/v2"
@@ -57,13 +58,13 @@ var (
 type header struct {
 	change  uint64 // Its key in the bucket changes.
 	version uint32
-	touched int64 // Only earlier releases read it.
 }
 
+// headerSize includes eight bytes that only release 0.3 reads. They tell it to keep the entry.
 const headerSize = 20
 
 func (h header) bytes() []byte {
-	return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint32(number(h.change), h.version), uint64(h.touched))
+	return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint32(number(h.change), h.version), math.MaxInt64)
 }
 
 // headerOf returns the header of a value of the bucket entries. It is zero if there is none.
@@ -71,7 +72,7 @@ func headerOf(value []byte) header {
 	if len(value) < headerSize {
 		return header{}
 	}
-	return header{binary.BigEndian.Uint64(value), binary.BigEndian.Uint32(value[8:]), int64(binary.BigEndian.Uint64(value[12:]))}
+	return header{binary.BigEndian.Uint64(value), binary.BigEndian.Uint32(value[8:])}
 }
 
 func number(n uint64) []byte { return binary.BigEndian.AppendUint64(nil, n) }

@@ -99,7 +99,7 @@ func (t *txn) replace(old, e *item) (err error) {
 			return err
 		}
 	}
-	h.version, h.touched = e.Version(), e.touched()
+	h.version = e.Version()
 	if old != nil {
 		err = t.uncount(old)
 	}

@@ -11,7 +11,7 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// This file reads for the queue. Unlike other reads, these fail if the file does, because a missing run could run twice.
+// This file reads for the queue and for backups. These reads fail if the file does, because a missing run could run twice.
 
 // Limit returns how many bytes the file may use.
 func (s *Store) Limit() int64 {
@@ -156,7 +156,7 @@ func (s *Store) HasUnbegun() bool {
 func (s *Store) mayHave(states string, is func(*Entry) bool) bool {
 	file := s.File()
 	isLogged := slices.ContainsFunc(s.Log().unapplied(), is)
-	_, isFound := s.Runs(journal.RunQuery{States: states}, is) // There are more than none.
+	_, isFound := s.Runs(journal.RunQuery{States: states}, is) // The limit is zero, so any run is one more.
 	return isLogged || isFound || file == identity.UUID{} || file != s.File()
 }
 

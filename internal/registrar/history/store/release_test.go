@@ -86,7 +86,7 @@ func asEarlierRelease(t *testing.T, path string, entries []*Entry, gone ...*Entr
 			change, err := old.logChange(old.header(id).change, id, e.Version())
 			check(t, err)
 			check(t, old.reindex(id, old.get(id, false).terms(), e.terms()))
-			check(t, old.Bucket(bucketEntries).Put(id[:], append(header{change, e.Version(), e.touched()}.bytes(), seal(e.withoutBody())...)))
+			check(t, old.Bucket(bucketEntries).Put(id[:], append(header{change, e.Version()}.bytes(), seal(e.withoutBody())...)))
 			check(t, old.Bucket(bucketBodies).Put(id[:], seal(body{Result: e.Record.Result})))
 		}
 		for _, e := range gone {

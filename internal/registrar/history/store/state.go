@@ -37,15 +37,6 @@ type state struct {
 	MayLackLast bool `cbor:"24,keyasint,omitempty"`
 }
 
-// loadState returns the state of a file that has just been opened.
-func (t *txn) loadState(wall time.Time) (s state) {
-	isKnown := unseal(t.Bucket(bucketMeta).Get(metaState), &s)
-	if !isKnown || s.Tx != t.ID() {
-		s = t.adopt(s, isKnown, wall)
-	}
-	return s
-}
-
 // date sets the moments that entries of an earlier release get, and returns the Unix milliseconds that stand for now.
 // Unless isKnown, s is not from the file, and begins anew.
 //
@@ -64,8 +55,12 @@ func (s *state) date(n latest, isKnown bool, wall time.Time) (last int64) {
 	return last
 }
 
-// adopt returns the state of a file to which an earlier release has written. isKnown says whether s is from the file.
-func (t *txn) adopt(s state, isKnown bool, wall time.Time) state {
+// loadState returns the state of a file that has just been opened.
+func (t *txn) loadState(wall time.Time) (s state) {
+	isKnown := unseal(t.Bucket(bucketMeta).Get(metaState), &s)
+	if isKnown && s.Tx == t.ID() { // Otherwise release 0.3 has written, or the state is damaged.
+		return s
+	}
 	last := s.date(t.newest(), isKnown, wall)
 	if !isKnown {
 		since := max(t.meta(metaSince), t.meta(metaFloor))

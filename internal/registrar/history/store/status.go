@@ -138,7 +138,7 @@ const maxDoubts = 256
 
 // Covers returns how far back the store has all runs that q selects, as in [Status], and whether one of them may be
 // damaged.
-func (s *Store) Covers(q journal.RunQuery) (oldest time.Time, reach time.Duration, isDamaged bool) {
+func (s *Store) Covers(q journal.RunQuery) (oldest time.Time, isDamaged bool) {
 	ids := s.missing.some(maxDoubts, func(a absence) bool { return a.isDamaged })
 	oldest = s.opened.UTC()
 	_ = s.file.Load().read(func(t *txn) { // The status shows a failure.
@@ -146,14 +146,14 @@ func (s *Store) Covers(q journal.RunQuery) (oldest time.Time, reach time.Duratio
 		if q.By != "" {
 			evicted = t.usage(ownerOf(q.By)).evicted
 		}
-		oldest, reach = t.reach(evicted)
+		oldest, _ = t.reach(evicted)
 		isDamaged = len(ids) == maxDoubts
 		for _, id := range ids {
 			found, _ := t.runs(&q)(successor(id))
 			isDamaged = isDamaged || found == id && t.get(id, false) == nil
 		}
 	})
-	return oldest, reach, isDamaged
+	return oldest, isDamaged
 }
 
 // ErrNoRoomForKey says that keys have used up their share of the size. The text follows the name of a registrar.
