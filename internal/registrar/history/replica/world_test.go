@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -36,8 +37,9 @@ type world struct {
 
 type registrar struct {
 	*Store
-	bus  *transport.MemoryBus
-	stop func()
+	bus      *transport.MemoryBus
+	stop     func()
+	diskHold atomic.Pointer[chan struct{}] // Writes wait until it is closed.
 }
 
 // A narrowBus takes only small messages.
@@ -116,6 +118,11 @@ func (w *world) settle() {
 func (w *world) start(name, dir string) *registrar {
 	r, file := &registrar{bus: w.memory.Attach()}, w.file
 	file.Dir = dir
+	file.BeforeWrite = func() {
+		if hold := r.diskHold.Load(); hold != nil {
+			<-*hold
+		}
+	}
 	r.Store = Open(Config{File: file, Bus: narrowBus{r.bus}, Self: Registrar{name, identity.New()}, Group: func() Group {
 		w.mu.Lock()
 		defer w.mu.Unlock()
@@ -275,7 +282,7 @@ func entries(all ...*store.Entry) []*store.Entry { return all }
 // holdDisk lets r write nothing until release is called.
 func (w *world) holdDisk(r *registrar) (release func()) {
 	released := make(chan struct{})
-	r.file.Put(nil, func(error) { <-released })
+	r.diskHold.Store(&released)
 	w.pass(0)
 	release = sync.OnceFunc(func() { close(released) })
 	w.Cleanup(release)

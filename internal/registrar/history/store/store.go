@@ -40,6 +40,8 @@ type Config struct {
 	Logger *slog.Logger
 	// Wall reads the wall clock. If nil, it is [time.Now].
 	Wall func() time.Time
+	// BeforeWrite is called before each round of the writer, unless it is nil. Tests make a slow disk with it.
+	BeforeWrite func()
 }
 
 // A Store holds entries. It is safe for concurrent use.

@@ -150,6 +150,9 @@ func (s *Store) run(ctx context.Context) {
 	c := new(chores)
 	defer c.stop()
 	for {
+		if s.cfg.BeforeWrite != nil {
+			s.cfg.BeforeWrite()
+		}
 		f, err := s.usableFile()
 		more, isBusy := false, false
 		if err == nil {
