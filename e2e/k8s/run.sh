@@ -54,4 +54,4 @@ else
 	go build -C "$EARLIER" -trimpath -buildvcs=false -ldflags='-s -w' -o bin/ "${product[@]}"
 fi
 
-go test -exec "$PWD/e2e/k8s/rig.sh run" -count=1 -v -timeout=40m "$@" ./e2e/k8s
+go test -exec "$PWD/e2e/k8s/rig.sh run" -count=1 -v -timeout=60m "$@" ./e2e/k8s

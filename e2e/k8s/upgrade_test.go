@@ -41,7 +41,8 @@ func TestUpgrade_ofOneRegistrarWithAVolume(t *testing.T) {
 }
 
 // earlierRepository keeps the image of the last release apart from that of this source, which may have the same tag.
-const earlierRepository = "localhost/earlier/tandem"
+// It does not end with tandem, so the chart does not know the release from the image.
+const earlierRepository = "localhost/tandem-earlier"
 
 func earlierChart() string { return os.Getenv("EARLIER") + "/helm/tandem" }
 

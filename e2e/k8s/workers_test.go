@@ -48,9 +48,9 @@ func TestWorkers_ofOnesOwn(t *testing.T) {
 				r.request(t, generates, func() {
 					r.deploy(t, chart, texts...)
 					r.runs(t, map[string]int{currentImage(t): 5, modelImage + ":" + tag: 2})
-					r.isWell(t)
 				})
 			})
+			r.isWell(t) // It would warn of runs that wait at registrars without volumes.
 		}
 	}
 	r.installEarlier(t)
