@@ -22,16 +22,21 @@ func (p *plan) askCluster(ctx context.Context, c remote.Cluster, mayWait bool) e
 	if err := p.findRuns(ctx, c); err != nil {
 		return err
 	}
-	var early []key
+	p.sameID = make(map[key]bool)
+	others := 0
 	for _, t := range p.tasks {
-		if wait > 0 && p.missing[t.key] && (p.runOf(t.key) == identity.UUID{} || !p.cfg.Job.Detach) {
-			early = append(early, t.key)
+		switch id := p.runOf(t.key); {
+		case !p.missing[t.key]:
+		case p.cfg.Job.Detach && id != identity.UUID{} && time.Since(identity.Born(id)) < remote.MaxRunIDAge:
+			p.sameID[t.key] = true
+		default:
+			others++
 		}
 	}
-	if len(early) == 0 || !mayWait || p.cfg.RerunUnknown {
+	if others == 0 || wait <= 0 || !mayWait || p.cfg.RerunUnknown {
 		return nil
 	}
-	fmt.Fprintf(p.cfg.Stderr, "waiting %v for %s that an earlier command may have sent\n", wait.Round(time.Second), jobs(len(early)))
+	fmt.Fprintf(p.cfg.Stderr, "waiting %v for %s that an earlier command may have sent\n", wait.Round(time.Second), jobs(others))
 	if err := sleep.For(ctx, wait); err != nil {
 		return err
 	}

@@ -1,6 +1,8 @@
 package batch
 
 import (
+	"context"
+	"encoding/binary"
 	"encoding/json"
 	"errors"
 	"io"
@@ -12,6 +14,7 @@ import (
 	"slices"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
@@ -127,4 +130,44 @@ func TestRun_B7_queuesExactlyTheMissingLines(t *testing.T) {
 			}
 		})
 	}
+}
+
+// A lateCluster lists its one run from a certain time on.
+type lateCluster struct {
+	remote.Cluster
+	run     journal.Run
+	arrives time.Time
+}
+
+func (c lateCluster) List(context.Context, journal.RunQuery) (list journal.RunList, _ error) {
+	if time.Now().After(c.arrives) {
+		list.Runs = []journal.Run{c.run}
+	}
+	return list, nil
+}
+
+func TestPlan_B7_waitsForAStartWhoseIDIsTooOldToRepeat(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		run := journal.Run{ID: identity.New(), Batch: identity.New(), State: journal.RunQueued}
+		binary.BigEndian.PutUint64(run.ID[:], uint64(time.Now().Add(-remote.MaxRunIDAge).UnixMilli())<<16|0x7000)
+		cfg := Config{Items: []Item{{Text: "a"}}, Dir: t.TempDir(), Stdout: io.Discard, Stderr: io.Discard}
+		cfg.Job = remote.Job{Actor: "sh", Program: true, Args: []string{"{}"}, Detach: true, Unattended: runs.Forever}
+		b, err := New(cfg)
+		if err != nil {
+			t.Fatal(err)
+		}
+		files, err := openResults(b.cfg.Dir, "")
+		if err != nil {
+			t.Fatal(err)
+		}
+		recordErr := files.recordSending(b.tasks[0].key, submission{run.ID, run.Batch}, identity.UUID{})
+		p, err := b.newPlan(t.Context(), lateCluster{run: run, arrives: time.Now().Add(20 * time.Second)}, files)
+		if err := errors.Join(recordErr, err, files.close()); err != nil {
+			t.Fatal(err)
+		}
+		if len(p.todo) > 0 || p.pending != 1 {
+			t.Errorf("the plan queues %d jobs, and has found %d runs", len(p.todo), p.pending)
+		}
+	})
 }

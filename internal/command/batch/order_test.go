@@ -45,6 +45,10 @@ func TestRun_queuesTheRunsOfAGroupInOrder(t *testing.T) {
 			http.NotFound(w, r)
 			return
 		}
+		if strings.HasSuffix(r.URL.Path, "/size") {
+			_, _ = io.WriteString(w, "{}")
+			return
+		}
 		arg, _ := io.ReadAll(r.Body)
 		mu.Lock()
 		defer mu.Unlock()

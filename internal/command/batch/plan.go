@@ -36,6 +36,7 @@ type plan struct {
 	before  *progress
 	lists   listedRuns
 	missing map[key]bool // The jobs whose starts were interrupted, and have left no run.
+	sameID  map[key]bool // Those of them that keep the ids of their runs. The others have waited for late starts.
 
 	todo      []task // In the order of the list.
 	skipped   int    // The jobs that have succeeded before.

@@ -26,7 +26,7 @@ func (r *runner) queue(ctx context.Context, a *attempt) {
 	job.AtOnce = r.cfg.Jobs
 	earlier := r.before.submitted[a.key]
 	if r.missing[a.key] {
-		if time.Since(identity.Born(earlier.run)) < remote.MaxRunIDAge { // The first request may still arrive.
+		if r.sameID[a.key] { // The first request may still arrive.
 			job.RunID = earlier.run
 		}
 		earlier.run = r.before.sending[a.key]
