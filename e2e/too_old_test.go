@@ -70,6 +70,16 @@ func TestLongTooOld_registrarDoesNotStopTheQueue(t *testing.T) {
 	c.awaitRefusal("registrar stray at " + stray.Gossip)
 	jobs := numbered("job", 5)
 	batch := c.queue(bin, jobs, "gate")
+	c.awaitBegun(1)
+	id, _, _ := c.try(bin, "exec", "--queue", "gate", "--", "last")
+	for range 10 { // Either registrar may answer.
+		if _, errOut, code := c.try(bin, "logs", strings.TrimSpace(id)); code != 0 {
+			t.Errorf("logs of a waiting run exits with %d: %s", code, errOut)
+		}
+	}
+	if _, errOut, code := c.try(bin, "cancel", strings.TrimSpace(id)); code != 0 {
+		t.Errorf("its cancel exits with %d: %s", code, errOut)
+	}
 	c.registrars[0].stop(syscall.SIGTERM)
 	c.serveAll(bin)
 	c.write("go", "")
