@@ -139,3 +139,14 @@ func (k *keyTable[A]) add(owner string, count, bytes int) {
 		delete(k.kept, owner)
 	}
 }
+
+// Kept returns the answer that is kept for a key, or nil.
+func (k *keyTable[A]) Kept(id ownedKey, request [sha256.Size]byte, now time.Time) *A {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.expire(now)
+	if e, ok := k.all[id]; ok && e.Value.(*keyAttempt[A]).request == request {
+		return e.Value.(*keyAttempt[A]).answer
+	}
+	return nil
+}

@@ -221,6 +221,7 @@ func (b *body) readArgument(w http.ResponseWriter, r *http.Request, in *runInput
 			query := r.URL.Query()
 			query.Del(api.ParamOrdered)
 			query.Del(api.ParamRun)
+			query.Del(api.ParamFresh)
 			_, _ = fmt.Fprintf(hash, "program %q ", query.Encode())
 		}
 		in.mode.AddTo(hash)

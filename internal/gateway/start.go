@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
+	"time"
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/lease"
@@ -17,35 +19,42 @@ import (
 // startOnce starts the run of c, unless its key or its id has one. request is the hash from readArgument.
 func (c *call) startOnce(request journal.Hash) *answer {
 	in, ctx := c.in, c.to.j.Context()
-	if err := in.mode.CheckRun(ctx, c.node); err != nil {
-		return refusal(err)
-	}
 	if in.Key != "" {
 		c.work.SetKey(keyOwner(ctx), in.Key, request)
 	} else if in.Run != "" {
 		c.work.SetID(in.mode.Run, request, in.mode.Queue)
 	}
 	a := c.findOrStart(ctx)
-	if in.Key == "" && a.problem != nil && a.problem.Code == api.CodeKeyReused {
+	switch {
+	case a.problem == nil:
+	case in.Key == "" && a.problem.Code == api.CodeKeyReused:
 		return refusal(api.IDReused())
+	case in.Key != "" && a.problem.Code == string(job.CodeNoDispatcher) && a.problem.IsRefusal(): // Keys have their own code.
+		return refusal(api.NoMajority(a.problem.Detail))
 	}
 	return a
 }
 
 // findOrStart answers with the run that has the key of the work, through whichever gateway, or else starts it.
 func (c *call) findOrStart(ctx context.Context) *answer {
+	if err := c.in.mode.CheckRun(ctx, c.node); err != nil {
+		return refusal(err)
+	}
 	if c.work.Key == (journal.Hash{}) {
 		a, _ := c.runJob()
 		return a
 	}
+	key := ownedKey{Owner: keyOwner(ctx), Text: cmp.Or(c.in.Key, "\x00"+c.in.mode.Run.String())} // No header has a zero byte.
+	first := c.g.keys.Kept(key, c.work.Request, time.Now())
 	switch run, ok, err := (runs.Client{Node: c.node}).Repeated(ctx, c.in.Name, c.work.Spec); {
 	case err != nil:
 		return failure(api.ExplainStart(err))
+	case ok && run.IsOver() && run.Begun.IsZero() && first != nil && first.problem != nil:
+		// The start itself has failed, so a repeat gets that failure.
 	case ok:
 		return &answer{run: &run, isReplay: true}
 	}
-	text := cmp.Or(c.in.Key, "\x00"+c.in.mode.Run.String()) // No header has a zero byte.
-	return c.g.once(c.to.w, ownedKey{Owner: keyOwner(ctx), Text: text}, c.work.Request, c.runJob)
+	return c.g.once(c.to.w, key, c.work.Request, c.runJob)
 }
 
 // startRun makes the job a run.
@@ -89,5 +98,8 @@ func (c *call) answerStart(ctx context.Context, id identity.UUID, run *journal.R
 	default:
 		a.problem.Hint += "; a start with an Idempotency-Key can always be repeated"
 	}
-	return a, false
+	return a, c.in.Key != "" && !slices.Contains(interruptions, end.Code)
 }
+
+// interruptions are the ends of a start that say nothing about its work. They must not block its key.
+var interruptions = []job.Code{job.CodeLinkLost, job.CodeGone, job.CodeStopping, job.CodeDeadline}

@@ -1,12 +1,18 @@
 package gateway
 
 import (
+	"context"
 	"encoding/binary"
+	"errors"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/testkit"
+	"github.com/tandem-actors/tandem/transport"
 )
 
 func TestRuns_anIDStartsOneRunOfOneOwner(t *testing.T) {
@@ -51,5 +57,52 @@ func TestRuns_anIDMustBeRecent(t *testing.T) {
 	} {
 		w.expect(422, want, "POST /v1/actors/math/double?run="+id, "1", queued)
 	}
+	for _, off := range []time.Duration{-30 * time.Second, 50 * time.Second} {
+		w.expect(422, "differs from the gateway's clock", "POST /v1/actors/math/double?fresh=true&run="+in(off), "1", queued)
+	}
 	w.expect(422, "only a run", "POST /v1/actors/math/double?run="+in(0), "1")
+}
+
+func TestRuns_aKeyRepeatsTheFailureOfItsStart(t *testing.T) {
+	t.Parallel()
+	w := newRegistered(t, Config{Insecure: true})
+	var calls atomic.Int32
+	fail := func(context.Context, *cluster.Child[cluster.None, int, int], int) (int, error) {
+		calls.Add(1)
+		return 0, errors.New("half done")
+	}
+	if _, err := w.near.Spawn(t.Context(), "shaky", cluster.Task[int, cluster.None, int, int, int]("job").Serve(fail)); err != nil {
+		t.Fatal(err)
+	}
+	for range 2 {
+		w.expect(500, "half done", "POST /v1/actors/shaky/job", "1", "Prefer: respond-async", "Idempotency-Key: k")
+	}
+	if n := calls.Load(); n != 1 {
+		t.Errorf("the work has begun %d times", n)
+	}
+}
+
+// A busWithoutQueue gets no answer from the queue.
+type busWithoutQueue struct{ *transport.NATS }
+
+func (b busWithoutQueue) Request(ctx context.Context, subject string, data []byte) ([]byte, error) {
+	if subject != queue.Subject("") {
+		return b.NATS.Request(ctx, subject, data)
+	}
+	<-ctx.Done()
+	return nil, ctx.Err()
+}
+
+func TestLongRuns_aKeyNeedsAMajority(t *testing.T) {
+	t.Parallel()
+	testkit.Long(t)
+	w := newRegistered(t, Config{Insecure: true})
+	bus, err := transport.Dial(testkit.Soon(t), transport.DialConfig{URL: w.join})
+	if err != nil {
+		t.Fatal(err)
+	}
+	other := &world{T: t, near: w.node(cluster.Config{Name: "other", Bus: busWithoutQueue{bus}})}
+	other.serve(Config{Insecure: true})
+	other.expect(503, "no-majority", "POST /v1/actors/math/double", "1", queued, "Idempotency-Key: k")
+	other.expect(503, "no-majority", "POST /v1/actors/math/double?run="+identity.New().String(), "1", "Prefer: respond-async", "Idempotency-Key: k")
 }

@@ -261,11 +261,11 @@ NO_IDS = refusal(422, "invalid", begun=False, errors=[{"location": "query.run"}]
 def test_a_start_in_doubt_is_repeated_with_its_id(connect, script):
     url, paths = script(None, refusal(502, "link-lost"), QUEUED)
     connect(url).start("a/b", queue=True)
-    assert paths == [paths[0]] * 3
+    assert paths == [paths[1] + "&fresh=true", paths[1], paths[1]]
     url, paths = script(None, NO_IDS, QUEUED)
     with pytest.raises(tandem.ConnectionLost, match="run_id=") as caught:
         connect(url).start("a/b", queue=True)
-    assert paths == [f"/prefix/v1/actors/a/b?run={caught.value.id}"] * 2
+    assert paths == [f"/prefix/v1/actors/a/b?run={caught.value.id}{rest}" for rest in ("&fresh=true", "")]
 
 
 def test_a_start_at_an_earlier_gateway_is_not_repeated(connect, script):
@@ -275,3 +275,12 @@ def test_a_start_at_an_earlier_gateway_is_not_repeated(connect, script):
     assert paths[1:] == ["/prefix/v1/actors/a/b"]
     with pytest.raises(tandem.BadRequest, match="earlier release"):
         connect(url).start("a/b", run_id=tandem.new_run_id())
+
+
+def test_a_start_has_an_id_only_if_the_clock_is_right(connect, script):
+    url, paths = script(refusal(422, "run-id", begun=False), QUEUED, QUEUED, QUEUED)
+    client = connect(url)
+    for _ in range(3):
+        client.start("a/b", queue=True)
+    assert ["run=" in path for path in paths] == [True, False, True, True]
+    assert ["fresh=" in path for path in paths] == [True, False, True, False]

@@ -47,6 +47,10 @@ export class Gateway {
     return this.#route.name;
   }
 
+  get clock(): Route["clock"] {
+    return this.#route.clock;
+  }
+
   /** Waits until work may hold count connections, and returns the function that frees them. */
   reserve(count: number, limits: Limits): Promise<() => void> {
     const expired = (): Error => notBegun("other work of this client holds all of its connections");
@@ -54,7 +58,7 @@ export class Gateway {
   }
 
   /** Sends a request and returns its answer. It repeats what has not begun, every GET and DELETE, and what is safe. */
-  async json<T>(request: Request, isSafe?: (error: unknown) => boolean): Promise<T> {
+  async json<T>(request: Request, isSafe?: (error: unknown, isSilent: boolean) => boolean): Promise<T> {
     const pause = this.retries(request.signal, request.deadline);
     for (;;) {
       const line = new Line(request, this.#route);
@@ -63,7 +67,7 @@ export class Gateway {
         return this.#parse(await line.wait(response.text()), response) as T;
       } catch (error) {
         line.close();
-        await pause(error, request.method !== "POST" || isSafe?.(error));
+        await pause(error, request.method !== "POST" || isSafe?.(error, line.isSilent));
       } finally {
         line.close();
       }

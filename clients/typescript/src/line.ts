@@ -42,6 +42,8 @@ export function notBegun(why: string, cause?: unknown): Timeout {
 /** A Line closes when the request's signal aborts, when the gateway stays silent, or if it is unanswered too long. */
 export class Line {
   silence: number;
+  /** Whether the silence of the gateway has closed the line. */
+  isSilent = false;
   /** The time from which the timeout in the request's header counts. */
   countsFrom = 0;
   /** When the request got its connection. If fetch does not tell, it is when fetch was called. */
@@ -129,6 +131,7 @@ export class Line {
   }
 
   #closeAsSilent(ms: number): void {
+    this.isSilent = true;
     this.#control.abort(this.lost(`it was silent for ${ms / 1000} s`));
   }
 

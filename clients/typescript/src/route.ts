@@ -62,6 +62,8 @@ export class Route implements Peer {
   /** Whether work may wait for a worker, or be tried again for that. */
   readonly waits: boolean;
   hasAnswered = false;
+  /** Whether the gateway has accepted a fresh id for a run. */
+  readonly clock = { isRight: false };
   signs = 0;
   #choice: Choice;
   #isProbing = false;

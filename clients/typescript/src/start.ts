@@ -23,14 +23,19 @@ export async function sendStart<T>(gateway: Gateway, request: Request, chosen: s
   const hasKey = !!request.headers?.["Idempotency-Key"];
   if (!chosen && !hasKey && !request.headers?.["X-Tandem-Queue"]) return gateway.json(request);
   const run = chosen ?? newRunId();
+  // The gateway refuses a fresh id if our clock would put the run in the wrong place.
+  const query = { ...request.query, run, fresh: chosen || gateway.clock.isRight ? undefined : true };
   const doubts: ConnectionLost[] = [];
-  const isSafe = (error: unknown): boolean => {
+  const isSafe = (error: unknown, isSilent: boolean): boolean => {
     if (!(error instanceof ConnectionLost) || error.code === "key-in-doubt") return false;
     doubts.push(error);
-    return true;
+    query.fresh = undefined;
+    return !isSilent; // Silence has used up the time.
   };
   try {
-    return await gateway.json({ ...request, query: { ...request.query, run } }, isSafe);
+    const started = await gateway.json<T>({ ...request, query }, isSafe);
+    if (query.fresh) gateway.clock.isRight = true;
+    return started;
   } catch (error) {
     if (!(error instanceof TandemError)) throw error;
     const doubt = doubts.at(-1);

@@ -27,7 +27,14 @@ describe("a start in doubt", () => {
     const { runId } = await client.start("a/b", 1, { queue: true }).catch((error) => error);
     assert.match(runId, /^\w{8}-\w{4}-7\w{3}-[89ab]\w{3}-\w{12}$/);
     await client.start("a/b", 1, { queue: true, runId });
-    assert.deepEqual(requests.map(({ url }) => url), Array(4).fill(`/base/v1/actors/a/b?run=${runId}`));
+    const path = `/base/v1/actors/a/b?run=${runId}`;
+    assert.deepEqual(requests.map(({ url }) => url), [`${path}&fresh=true`, path, path, path]);
+  });
+
+  test("has an id only if the clock is right", async (t) => {
+    const { client, requests } = await serving(t, [problem({ status: 422, code: "run-id" }), queued, queued, queued]);
+    for (let i = 0; i < 3; i++) await client.start("a/b", 1, { queue: true });
+    assert.deepEqual(requests.map(({ url }) => url.match(/run|fresh/g)), [["run", "fresh"], null, ["run", "fresh"], ["run"]]);
   });
 
   test("is not repeated at an earlier gateway", async (t) => {

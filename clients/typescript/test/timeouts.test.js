@@ -64,7 +64,7 @@ for (const [name, limit, expected, step] of [
   ["wait with a timeout", 7500, "Timeout", (client) => client.wait("abcdef", { timeout: 2000 })],
   ["call with bytes", 40_000, "ConnectionLost", (client) => client.call("a/b", Uint8Array.of(1))],
   ["start", 40_000, "ConnectionLost", (client) => client.start("a/b")],
-  ["start with queue", 120_000, "ConnectionLost", (client) => client.start("a/b", null, { queue: true })],
+  ["start with queue", 40_000, "ConnectionLost", (client) => client.start("a/b", null, { queue: true })],
   ["cancel", 120_000, "ConnectionLost", (client) => client.cancel("abcdef")],
 ]) {
   test(`${name} ends if the gateway is frozen`, async (t) => {

@@ -6,7 +6,6 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"net/http"
 	"reflect"
 	"time"
 
@@ -40,6 +39,7 @@ func (e *execution) announce(id identity.UUID) error {
 // queue queues the run of e, and repeats that while it is in doubt.
 func (c viaGateway) queue(ctx context.Context, e *execution) error {
 	id := cmp.Or(e.RunID, identity.New())
+	begun := time.Now()
 	err := c.queueAs(ctx, e, id)
 	if isUnknownParameter(err) || hasCode(err, api.CodeRunID) { // Release 0.4, or a wrong clock.
 		return c.queueUnnamed(ctx, e)
@@ -49,8 +49,11 @@ func (c viaGateway) queue(ctx context.Context, e *execution) error {
 	}
 	e.RunID = id
 	doubt := &runs.DoubtError{ID: id, Err: err}
+	if time.Since(begun) >= answerTimeout { // The gateway is frozen, or has itself repeated the start for so long.
+		return doubt
+	}
 	e.note("the cluster has not confirmed the run; asking again\n")
-	for end := time.Now().Add(runs.RepeatFor); time.Now().Before(end) && sleep.For(ctx, repeatPause) == nil; {
+	for time.Since(begun) < runs.RepeatFor && sleep.For(ctx, repeatPause) == nil {
 		if err := c.queueAs(ctx, e, id); err == nil || hasCode(err, job.CodeEndpointNotFound) {
 			return err
 		}
@@ -80,7 +83,8 @@ func (c viaGateway) queueAs(ctx context.Context, e *execution, id identity.UUID)
 	// A run that the gateway has accepted must be known, so that it can be canceled.
 	ctx, stop := context.WithTimeout(context.WithoutCancel(ctx), answerTimeout)
 	defer stop()
-	e.run, err = c.gw.Queue(ctx, e.Actor, id, e.spec)
+	isFresh := id != e.RunID
+	e.run, err = c.gw.Queue(ctx, e.Actor, id, isFresh, e.spec)
 	return err
 }
 
@@ -90,7 +94,7 @@ func mayHaveQueued(err error) bool {
 		return lost.MayHaveArrived
 	}
 	p, ok := errors.AsType[*web.Problem](err)
-	return ok && (p.Code == api.CodeKeyRunning || !p.IsRefusal() && p.Status >= http.StatusBadGateway)
+	return ok && (p.Code == api.CodeKeyRunning || !p.IsRefusal() && p.Status >= 502)
 }
 
 // JobsOf returns the indexes of the jobs that have the actor and the arguments of run. It returns none if the history

@@ -15,8 +15,12 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// ParamRun is the name of the query parameter [Headers.Run]. Earlier gateways refuse it, but would ignore a header.
-const ParamRun = "run"
+// The names of the query parameters [Headers.Run] and [Headers.Fresh]. Earlier gateways refuse them, but would ignore
+// a header.
+const (
+	ParamRun   = "run"
+	ParamFresh = "fresh"
+)
 
 // The codes of problems about an id that the client has chosen.
 const (
@@ -31,23 +35,27 @@ const (
 	MaxIDAge = time.Hour
 	// clockError is how far the clock of a client may be ahead.
 	clockError = time.Minute
+	// freshError is how far the time in a fresh id may be off, which includes the way of the request.
+	freshError = 2 * time.Second
 )
 
 func refuseID(format string, args ...any) *web.Problem {
 	return web.Problemf(http.StatusUnprocessableEntity, CodeRunID, format, args...)
 }
 
-// parseRun returns the id that the client has chosen, or zero if text is empty.
-func parseRun(text string, isRun bool) (id identity.UUID, err error) {
-	if text == "" {
+// parseRun returns the id that the client has chosen, or zero.
+func (h *Headers) parseRun(isRun bool) (id identity.UUID, err error) {
+	if h.Run == "" {
 		return id, nil
 	}
-	err = id.UnmarshalText([]byte(text))
+	err = id.UnmarshalText([]byte(h.Run))
 	switch age := time.Since(identity.Born(id)).Round(time.Second); {
 	case !isRun:
 		return id, refuseID("only a run can have an id of your choice").WithHint("add X-Tandem-Queue: true, Prefer: respond-async or X-Tandem-Unattended")
 	case err != nil || id[6]>>4 != 7 || id[8]>>6 != 2:
-		return id, refuseID("run=%.40q is not a UUID of version 7", text).WithHint("make one for each run, or send any text as Idempotency-Key")
+		return id, refuseID("run=%.40q is not a UUID of version 7", h.Run).WithHint("make one for each run, or send any text as Idempotency-Key")
+	case h.Fresh && age.Abs() > freshError:
+		return id, refuseID("the time in the new id %v differs from the gateway's clock by %v", id, age.Abs()).WithHint("check both clocks, or leave out the id")
 	case age < -clockError:
 		return id, refuseID("the time in the id %v is %v ahead of the gateway's clock", id, -age).WithHint("check both clocks, or send an Idempotency-Key")
 	case age > MaxIDAge:
@@ -68,7 +76,7 @@ func (m *Mode) CheckRun(ctx context.Context, n *cluster.Node) error {
 	}
 	if !m.Queue {
 		a, err := queue.ClientOf(n.Journal()).Ask(ctx, queue.Request{})
-		if err != nil {
+		if err != nil && !errors.Is(err, queue.ErrOld) {
 			return err
 		}
 		if a.Level == 0 {

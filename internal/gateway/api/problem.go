@@ -55,13 +55,18 @@ func ExplainStart(err error) error {
 	case errors.Is(err, runs.ErrKeyInDoubt):
 		return web.Problemf(http.StatusConflict, CodeKeyInDoubt, "%v", err).WithHint("no run with that id is known; if the work may run twice, use a new key")
 	case errors.Is(err, journal.ErrNoMajority):
-		return web.Problemf(http.StatusServiceUnavailable, "no-majority", "%v", err).WithRetry(2).
-			WithHint("an Idempotency-Key needs more than half of the registrars; try again later")
+		return NoMajority(err.Error())
 	case errors.Is(err, journal.ErrKeyRefused):
 		return web.Problemf(http.StatusServiceUnavailable, "key-not-stored", "%v", err).WithRetry(30).
 			WithHint("nothing has begun; try again later, or ask an operator to run registrar check")
 	}
 	return err
+}
+
+// NoMajority returns the problem for an Idempotency-Key that no registrar can decide.
+func NoMajority(detail string) *web.Problem {
+	return web.Problemf(http.StatusServiceUnavailable, "no-majority", "%s", detail).WithRetry(2).
+		WithHint("an Idempotency-Key needs more than half of the registrars, or their database; try again later")
 }
 
 // ProblemOf returns what went wrong with a run that is over, or nil.

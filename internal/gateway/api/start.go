@@ -27,6 +27,7 @@ type Headers struct {
 	Batch      string `header:"X-Tandem-Batch" doc:"A UUID that the client chooses. Runs that share it can be listed and canceled together."`
 	Repeats    string `header:"X-Tandem-Repeats" doc:"The whole id of an earlier run of the same batch and owner, whose job this run does again. node wait then ignores a failure of that run."`
 	Run        string `query:"run" doc:"The id that the run is to have: a UUID of version 7 from the last hour. The same request with the same id starts nothing more and gets that run, so it can be repeated after any failure. Gateways up to release 0.4 refuse the parameter."`
+	Fresh      bool   `query:"fresh" doc:"The id in run was made just now, and has never been sent. Runs are ordered by their ids, so the gateway refuses it if its clock differs by more than two seconds."`
 	OrderHeaders
 }
 
@@ -91,7 +92,7 @@ func (h *Headers) Mode(all http.Header, isJSON bool) (m Mode, err error) {
 	if err != nil {
 		return m, err
 	}
-	if m.Run, err = parseRun(h.Run, m.Unattended > 0); err != nil {
+	if m.Run, err = h.parseRun(m.Unattended > 0); err != nil {
 		return m, err
 	}
 	return m, m.checkOrder()

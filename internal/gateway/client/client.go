@@ -42,6 +42,7 @@ type Client struct {
 	parent             Parent
 	transport          http.Transport
 	links              web.SeenLinks
+	hasRightClock      atomic.Bool // The gateway has accepted a fresh id.
 }
 
 // New returns a client of the gateway at addr, a URL or host:port. claim names the person for whom the client acts, and

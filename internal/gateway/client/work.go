@@ -37,8 +37,7 @@ func (c *Client) Open(ctx context.Context, actor string, spec job.Spec, fromWork
 	if fromWorker {
 		r.header.Set("X-Tandem-Timeout-From", "worker")
 	}
-	s, err := c.stream(ctx, r)
-	return s, err
+	return c.stream(ctx, r)
 }
 
 // Hold opens a context that does nothing until it is canceled, as by a cancel of all work of its owner.
@@ -47,11 +46,15 @@ func (c *Client) Hold(ctx context.Context) (*Stream, error) {
 }
 
 // Queue adds a run that waits for a worker, and returns it at once. If id is not zero, the run gets it, and the call may
-// be repeated. A gateway of release 0.4 then refuses the request for an unknown query parameter.
-func (c *Client) Queue(ctx context.Context, actor string, id identity.UUID, spec job.Spec) (run journal.Run, err error) {
+// be repeated. A gateway of release 0.4 then refuses the request for an unknown query parameter. isFresh says that id
+// was made just now. It is then refused if this machine's clock would put the run in the wrong place.
+func (c *Client) Queue(ctx context.Context, actor string, id identity.UUID, isFresh bool, spec job.Spec) (run journal.Run, err error) {
 	r := c.work(actor, spec)
 	if id != (identity.UUID{}) {
 		r.query.Set(api.ParamRun, id.String())
+	}
+	if isFresh && !c.hasRightClock.Load() {
+		r.query.Set(api.ParamFresh, "true")
 	}
 	r.header.Set("X-Tandem-Queue", "true")
 	r.header.Set(web.HeaderPrefer, "respond-async") // Gateways of earlier releases then answer in the same form.
@@ -59,6 +62,9 @@ func (c *Client) Queue(ctx context.Context, actor string, id identity.UUID, spec
 		r.addOrder(&spec)
 	}
 	err = c.call(ctx, r, &run)
+	if isFresh && err == nil {
+		c.hasRightClock.Store(true)
+	}
 	return run, err
 }
 

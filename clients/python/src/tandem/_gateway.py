@@ -74,6 +74,7 @@ class _Shared:
     """What a gateway and its views learn together."""
 
     is_closed = False
+    has_right_clock = False  # Whether the gateway has accepted a fresh id for a run.
     last_probe = "", -math.inf  # The peer that has answered, and when.
 
     def __init__(self, target: _Target) -> None:
@@ -200,6 +201,7 @@ class Gateway:
             exchange = Exchange(self, silence, min(deadline, time.monotonic() + attempt), late, probes)
             try:
                 await exchange.send(request)
+                retry.accepted()
                 return await exchange.json()
             except Error as error:
                 if exchange.is_overdue(error):
@@ -439,6 +441,9 @@ class Retry:
         """Notes that the request has made progress."""
         self._first_failure: float | None = None
         self._backoff = 0.05
+
+    def accepted(self) -> None:
+        """Is called when the gateway has accepted the request."""
 
     def delay(self, error: Error, is_repeatable: bool = False) -> float:
         """Returns the seconds to wait after error, or raises error if the request must not be sent again."""

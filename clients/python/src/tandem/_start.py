@@ -12,6 +12,8 @@ from ._errors import ConnectionLost, Error
 from ._gateway import Gateway, Retry
 from ._wire import Request
 
+_FRESH = "&fresh=true"  # The gateway refuses the id if our clock would put the run in the wrong place.
+
 _last_ticks = 0
 
 
@@ -40,6 +42,12 @@ class StartRetry(Retry):
         if self._is_chosen or "X-Tandem-Queue" in request.headers or "Idempotency-Key" in request.headers:
             self.id = str(chosen) if self._is_chosen else new_run_id()
             request.path += ("&" if "?" in request.path else "?") + "run=" + quote(self.id, safe="")
+            if not self._is_chosen and not gateway.shared.has_right_clock:
+                request.path += _FRESH
+
+    def accepted(self) -> None:
+        if self._request.path.endswith(_FRESH):
+            self._gateway.shared.has_right_clock = True
 
     def delay(self, error: Error, is_repeatable: bool = False) -> float:
         if self.id and error.code == "run-id" and not self._is_chosen and not self.is_in_doubt:
@@ -47,8 +55,10 @@ class StartRetry(Retry):
             return 0
         is_lost = bool(self.id) and isinstance(error, ConnectionLost) and error.code != "key-in-doubt"
         self.is_in_doubt = self.is_in_doubt or is_lost
+        if is_lost:
+            self._request.path = self._request.path.removesuffix(_FRESH)
         try:
-            return super().delay(error, is_lost)
+            return super().delay(error, is_lost and error.code != "silent")  # Silence has used up the time.
         except Error:
             if not self.is_in_doubt or (error.begun and not is_lost):
                 raise

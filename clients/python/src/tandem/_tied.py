@@ -55,6 +55,7 @@ class TiedRun(Attachment):
             self._exchange, self._owns_work = Exchange(self._gateway), True
             try:
                 await self._exchange.send(request)
+                retry.accepted()
                 answer = await self._exchange.json()
                 self._exchange.close()
                 return answer
