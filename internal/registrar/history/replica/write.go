@@ -20,7 +20,7 @@ const (
 	// all registrars. So a follower waits three times as long, and then mostly finds them in its file.
 	gatherTime     = 50 * time.Millisecond
 	retryPause     = 100 * time.Millisecond
-	forwardTimeout = 2 * time.Second
+	forwardTimeout = 3 * time.Second // For three round trips, since the leader first ends the round that it is in.
 	// patience is how long reads and writes wait for an election. If there is still no leader, they fail at once.
 	patience = 3 * time.Second
 )
