@@ -46,7 +46,7 @@ func (m *member) admit(now time.Time, sum *summary, registrars []identity.UUID) 
 	case len(m.fingerprints) == 0, isKnown && sum.isHeld, matches && m.fingerprints[0] != NoKeys:
 	case !matches && len(sum.cluster) > 0:
 		return fmt.Errorf("it belongs to another cluster, whose keys differ; %s, or, if that cluster is gone for good, "+
-			"run: registrar database assign %s", ownDatabase, m.fingerprints[0])
+			"run the registrar's command: database assign %s", ownDatabase, m.fingerprints[0])
 	case m.isAdmitted: // From here on no key proves anything, so the cluster that uses the tables keeps them.
 	case isStrange:
 		return stranger
