@@ -21,7 +21,7 @@ func (w *world) refuses(a identity.ActorID) {
 	}
 }
 
-func TestName_Q10_aTypoIsRefusedAtTheStart(t *testing.T) {
+func TestName_Q10ATypoIsRefusedAtTheStart(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.cfg.QueueFor = nil
 		w.expect(queue.Unknown, start())
@@ -36,7 +36,7 @@ func TestName_Q10_aTypoIsRefusedAtTheStart(t *testing.T) {
 	})
 }
 
-func TestName_Q10_aTypoThatNobodyCouldCheckFailsLater(t *testing.T) {
+func TestName_Q10ATypoThatNobodyCouldCheckFailsLater(t *testing.T) {
 	inWorld(t, func(w *world) {
 		right, wrong := w.add(), w.add(at("jbo"))
 		old := w.join("old", "other")
@@ -51,7 +51,7 @@ func TestName_Q10_aTypoThatNobodyCouldCheckFailsLater(t *testing.T) {
 	})
 }
 
-func TestName_Q10_runsWaitForThePoolThatTakesThem(t *testing.T) {
+func TestName_Q10RunsWaitForThePoolThatTakesThem(t *testing.T) {
 	t.Parallel()
 	for name, meanwhile := range map[string]func(*world){
 		"it is gone":             func(*world) {},
@@ -83,7 +83,7 @@ func TestName_Q10_runsWaitForThePoolThatTakesThem(t *testing.T) {
 	}
 }
 
-func TestName_Q10_runsWaitForAnActorThatDeclaresNothing(t *testing.T) {
+func TestName_Q10RunsWaitForAnActorThatDeclaresNothing(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.add()
 		unchecked := w.add()
@@ -97,7 +97,7 @@ func TestName_Q10_runsWaitForAnActorThatDeclaresNothing(t *testing.T) {
 	})
 }
 
-func TestName_Q10_runsOfThePreviousReleaseWait(t *testing.T) {
+func TestName_Q10RunsOfThePreviousReleaseWait(t *testing.T) {
 	inWorld(t, func(w *world) {
 		id := w.add()
 		old := w.join("old", "other")
@@ -113,7 +113,7 @@ func TestName_Q10_runsOfThePreviousReleaseWait(t *testing.T) {
 	})
 }
 
-func TestName_Q10_whatAnUpdateRemovesIsRefused(t *testing.T) {
+func TestName_Q10WhatAnUpdateRemovesIsRefused(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.leave(w.join("a", "job"))
 		w.declare(queue.Pool{Node: "a", Endpoints: []string{"job"}, Allow: []string{"bob"}, Private: true})

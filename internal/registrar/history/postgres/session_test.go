@@ -16,7 +16,7 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-func TestLongSession_P10_leavesNothingAtAPooler(t *testing.T) {
+func TestLongSession_P10LeavesNothingAtAPooler(t *testing.T) {
 	testkit.Long(t)
 	t.Parallel()
 	server := pgtest.Start(t, "")
@@ -45,7 +45,7 @@ func TestLongSession_P10_leavesNothingAtAPooler(t *testing.T) {
 	}
 }
 
-func TestSession_P10_setsOnlyItsTransaction(t *testing.T) {
+func TestSession_P10SetsOnlyItsTransaction(t *testing.T) {
 	t.Parallel()
 	a := address(t, pgtest.URL(t)+"%20-cdefault_transaction_isolation%3Dserializable")
 	const sql = `SELECT concat_ws(' ', current_setting('transaction_isolation'), current_setting('enable_seqscan'), EXISTS (TABLE pg_prepared_statements))`
@@ -58,7 +58,7 @@ func TestSession_P10_setsOnlyItsTransaction(t *testing.T) {
 	}
 }
 
-func TestLongStore_P10_followsANewPassword(t *testing.T) {
+func TestLongStore_P10FollowsANewPassword(t *testing.T) {
 	testkit.Long(t)
 	t.Parallel()
 	server := pgtest.Start(t, "")
@@ -89,7 +89,7 @@ func TestUseURL_P7_keepsToTheTablesOfItsCluster(t *testing.T) {
 	}
 }
 
-func TestAddress_P10_readsItsFilesAgain(t *testing.T) {
+func TestAddress_P10ReadsItsFilesAgain(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	put := func(name, text string) { check(t, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600)) }
