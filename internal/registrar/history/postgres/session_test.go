@@ -22,7 +22,9 @@ func TestLongSession_P10LeavesNothingAtAPooler(t *testing.T) {
 	server := pgtest.Start(t, "")
 	server.Admin(t, `ALTER ROLE tandem SET default_transaction_isolation = serializable`)
 	url := server.Pooler(t).URL
-	const state = `SELECT string_agg(name || '=' || setting, ' ') || (SELECT count(*) FROM pg_prepared_statements) FROM pg_settings`
+	// A server process lists the defaults of PL/pgSQL once it has run a function.
+	const state = `SELECT string_agg(name || '=' || setting, ' ') || (SELECT count(*) FROM pg_prepared_statements)
+		FROM pg_settings WHERE source <> 'default'`
 	before := pgtest.Exec(t, url, state)
 	_, _, err := Restore(t.Context(), address(t, url), source(store.Backup{}, nil, waiting()), false)
 	check(t, err)
