@@ -82,6 +82,7 @@ func (f *ForJobs) handler() http.Handler {
 		"GET " + pathRuns + "/{id}/events":        f.checkStarted("run-not-found"),
 		"POST " + pathRuns + "/{id}/messages":     f.checkStarted("run-not-found"),
 		"DELETE " + pathRuns + "/{id}":            f.checkStarted("run-not-found"),
+		"POST " + pathBatches + "/{id}/size":      func(*http.Request) *web.Problem { return refuseBatch() },
 		"/":                                       refuseRoute,
 	} {
 		mux.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) {
@@ -154,6 +155,12 @@ func refuseRoute(r *http.Request) *web.Problem {
 		WithHint("it starts work, and uses or cancels that work by its id; for anything else, use an ordinary gateway and token")
 }
 
+// refuseBatch returns the refusal of a job that begins a batch, or adds to one.
+func refuseBatch() *web.Problem {
+	return web.Problemf(http.StatusForbidden, string(job.CodeNotAllowed), "a job cannot put runs into a batch; start single runs, or calls that end with the job").
+		WithHint("leave out X-Tandem-Batch and X-Tandem-Repeats, or use an ordinary gateway and token")
+}
+
 // checkRun refuses a run that the job which has sent the request of ctx may not start.
 func checkRun(ctx context.Context, mode *api.Mode) error {
 	switch granted := grant.Of(ctx); {
@@ -162,8 +169,7 @@ func checkRun(ctx context.Context, mode *api.Mode) error {
 		return web.Problemf(http.StatusForbidden, string(job.CodeNotAllowed), "this job has started %d runs, which is the limit", grant.MaxRuns).
 			WithHint("let several jobs start them")
 	case mode.Batch != identity.UUID{} || mode.Repeats != identity.UUID{}: // The batch may be one of its owner.
-		return web.Problemf(http.StatusForbidden, string(job.CodeNotAllowed), "a job cannot put runs into a batch; start single runs, or calls that end with the job").
-			WithHint("leave out X-Tandem-Batch and X-Tandem-Repeats, or use an ordinary gateway and token")
+		return refuseBatch()
 	case mode.Group != "": // The run could hold up or cancel any run of its owner.
 		return web.Problemf(http.StatusForbidden, string(job.CodeNotAllowed), "a job cannot put runs into a group, because that reaches runs which it has not started").
 			WithHint("leave out X-Tandem-Group and X-Tandem-Replace, or use an ordinary gateway and token")
