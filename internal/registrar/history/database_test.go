@@ -197,7 +197,7 @@ func TestDatabase_B2_theYoungerOfTwoStoresFails(t *testing.T) {
 			}
 			ctx, stop := context.WithTimeout(t.Context(), time.Second)
 			defer stop()
-			_, err := r.History.Lead(ctx)
+			_, err := r.Lead(ctx)
 			w.serveQueue([]*registrar{r})
 			w.pass(time.Second)
 			claim := newClaim(1)

@@ -1,7 +1,6 @@
 package history
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -238,7 +237,10 @@ func (h *History) declareLost(runs []*store.Entry, awaitAll time.Time, explain f
 	if len(runs) == 0 {
 		return 0, nil
 	}
-	err := cmp.Or(h.uncompared(), h.entries.Unsettled())
+	if err := h.uncompared(); err != nil {
+		return 0, err
+	}
+	err := h.entries.Unsettled()
 	if err != nil && (time.Now().Before(awaitAll) || !errors.Is(err, replica.ErrMemberAway)) {
 		return 0, err
 	}

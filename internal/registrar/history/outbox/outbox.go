@@ -25,10 +25,10 @@ type Box struct {
 	Hurry chan struct{} // Signals that it is urgent.
 	limit int
 
-	mu        sync.Mutex // Guards what follows.
-	waiting   map[identity.UUID]*store.Entry
-	waiters   []func(error)
-	usage Usage
+	mu      sync.Mutex // Guards what follows.
+	waiting map[identity.UUID]*store.Entry
+	waiters []func(error)
+	usage   Usage
 }
 
 // New returns a box that refuses entries while it has limit bytes.

@@ -132,11 +132,12 @@ func (s *Store) record(failure *error, err error) {
 	if err != nil {
 		h.failedAt = time.Now()
 	}
-	now := cmp.Or(h.failure, h.unsaved)
+	fails := h.failure != nil || h.unsaved != nil
+	now := *failure
 	h.mu.Unlock()
-	if !hadFailed && now != nil {
+	if !hadFailed && fails {
 		s.cfg.Logger.Error("history is not saved", slog.Any("error", now))
-	} else if hadFailed && now == nil {
+	} else if hadFailed && !fails {
 		s.cfg.Logger.Info("history is saved again")
 	}
 }
@@ -215,7 +216,10 @@ func (s *Store) describe(ctx context.Context, db session, m *member) (sum summar
 		&realm, &sum.cluster, &sum.witnesses, &sum.stamp, &sum.lacksFiles,
 		&sum.oldest, &sum.isTrimmed, &sum.isShort,
 		&sum.bytes, &sum.keyBytes, &sum.evictions, &sum.isHeld, (*[16]byte)(&sum.holder), &sum.name)
-	if err := cmp.Or(err, checkRealm(realm, s.cfg.Realm)); err != nil {
+	if err != nil {
+		return sum, err
+	}
+	if err := checkRealm(realm, s.cfg.Realm); err != nil {
 		return sum, err
 	}
 	if err := sum.locate(ctx, db); err != nil {
