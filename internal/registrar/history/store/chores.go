@@ -39,6 +39,7 @@ func (s *Store) tidy(ctx context.Context, f *file, c *chores, failure error) (is
 		c.stop()
 		*c = chores{file: f, expireAt: now, sweepAt: now}
 		if f.snapshot().IsSalvaging {
+			s.settle(failure) // Otherwise the salvage may get the failure of the last file, and pause.
 			c.endSalvage = s.startSalvage(ctx, f)
 		}
 	}
