@@ -40,7 +40,7 @@ func (s *Store) watchGroup() {
 		}
 		if h := s.records.state(); h.isDown() && time.Since(h.since) > foundAfter && time.Since(warned) > 10*time.Minute {
 			// Log: Running work goes on. Unless other registrars have a majority, queued runs wait, and starts that are
-			// queued or have a key fail. `error` says what to do.
+			// queued or have a key fail; `error` says what to do.
 			s.log.Warn("history is not available", slog.Any("error", errors.Join(h.failure, err)))
 			warned = time.Now()
 		}
