@@ -72,10 +72,12 @@ func TestRun_B7_queuesExactlyTheMissingLines(t *testing.T) {
 	for name, c := range map[string]struct {
 		isUnnamed, isOld, isTrimmed bool
 		losses                      int
+		age                         time.Duration
 		arrived                     string // The argument of the one run that exists.
 		want                        []string
 	}{
 		"with ids":                    {arrived: "a", want: []string{"a", "b", "c"}},
+		"a start is very late":        {arrived: "a", age: 50 * time.Minute, want: []string{"a", "b", "c"}},
 		"answers get lost":            {arrived: "a", losses: 2, want: []string{"a", "b", "c"}},
 		"the history is too short":    {arrived: "a", isTrimmed: true, want: []string{"a", "c"}},
 		"a file of release 0.4":       {arrived: "a", isUnnamed: true, want: []string{"a", "b", "c"}},
@@ -99,6 +101,7 @@ func TestRun_B7_queuesExactlyTheMissingLines(t *testing.T) {
 				g.list.Oldest = time.Now().Add(time.Hour)
 			}
 			ids := []identity.UUID{g.add(identity.New(), batch, c.arrived).ID, identity.New()}
+			binary.BigEndian.PutUint64(ids[1][:], uint64(time.Now().Add(-c.age).UnixMilli())<<16|0x7000)
 			files, err := openResults(cfg.Dir, "")
 			check(err)
 			for i, id := range ids {

@@ -20,8 +20,8 @@ import (
 )
 
 const (
-	// MaxRunIDAge is how old a [Job.RunID] may be when a command begins. Gateways allow twice as much.
-	MaxRunIDAge = api.MaxIDAge / 2
+	// MaxRunIDAge is how long a start is repeated with its id. Until then, a gateway may still queue the first request.
+	MaxRunIDAge = api.MaxIDAge + LateStart
 	// LateStart is how long after the end of its command a start may still arrive. A gateway goes on for 30 seconds.
 	LateStart = 40 * time.Second
 	// repeatPause is the time between two tries of a start in doubt.
@@ -41,7 +41,7 @@ func (c viaGateway) queue(ctx context.Context, e *execution) error {
 	id := cmp.Or(e.RunID, identity.New())
 	begun := time.Now()
 	err := c.queueAs(ctx, e, id)
-	if isUnknownParameter(err) || hasCode(err, api.CodeRunID) { // Release 0.4, or a wrong clock.
+	if isUnknownParameter(err) || hasCode(err, api.CodeRunID) { // Release 0.4, a wrong clock, or an id that is too old.
 		return c.queueUnnamed(ctx, e)
 	}
 	if !mayHaveQueued(err) {
