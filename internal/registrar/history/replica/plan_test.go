@@ -51,6 +51,12 @@ func TestFounding_L5(t *testing.T) {
 			v.Others = append(v.Others, make([]Registrar, n)...)
 		}
 	}
+	withOldFiles := func(v *view) {
+		v.self.Past.Voters, v.self.Past.IsWhole = 3, true
+		for i := range v.others {
+			v.others[i].Past = v.self.Past
+		}
+	}
 	for name, c := range map[string]struct {
 		voters int
 		files  string
@@ -72,6 +78,8 @@ func TestFounding_L5(t *testing.T) {
 		"alone by an operator":      {1, "A", nil, foundAfter},
 		"beside two of release 0.4": {3, ".", withOld(2), never},
 		"beside one of release 0.4": {3, "..", withOld(1), 0},
+		"two files of release 0.4":  {3, "..", withOldFiles, foundAfter},
+		"all files of release 0.4":  {3, "...", withOldFiles, 0},
 	} {
 		v := viewOf(c.voters, files(roster(1, "ABC"), c.files))
 		if c.change != nil {
