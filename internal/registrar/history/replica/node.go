@@ -57,8 +57,8 @@ type node struct {
 	needed     int                     // How many voters a leader must hear.
 	silence    int                     // Ticks since the last heartbeat, or change of the leader.
 	stalled    int                     // Ticks for which a committed entry has waited for the disk.
-	hasStood   bool
-	isOutdated bool // As of the last survey.
+	isFresh    bool                    // It has neither stood nor had a leader since its start.
+	isOutdated bool                    // As of the last survey.
 }
 
 // A nodeState is a node at one moment.
@@ -75,6 +75,7 @@ func (s nodeState) leads() bool { return s.leader == s.Member }
 func (s *Store) startNode(l store.Log) *node {
 	n := &node{s: s, file: l.File, saver: newSaver(l), results: make(map[uint64]chan uint64), heard: make(map[uint64]time.Time)}
 	n.LogState = l.LogState
+	n.isFresh = true
 	n.needed = s.cfg.Group().needed()
 	n.life, n.stop = context.WithCancelCause(s.life)
 	n.epoch, n.endEpoch = context.WithCancelCause(n.life)
@@ -144,6 +145,7 @@ func mustFit(err error) {
 func (n *node) handle(ready raft.Ready) {
 	if status := n.raft.BasicStatus(); status.Lead != n.leader || status.GetTerm() != n.Term {
 		n.leader, n.silence = status.Lead, 0
+		n.isFresh = n.isFresh && n.leader == 0
 		n.endEpoch(errNoLeader)
 		n.epoch, n.endEpoch = context.WithCancelCause(n.life)
 		n.s.changed.send()
@@ -294,10 +296,10 @@ func (n *node) serves() bool {
 
 // stand begins the first election after a start, which need not wait for a silent leader. n.mu is held.
 func (n *node) stand() {
-	if !n.hasStood && n.leader == 0 {
+	if n.isFresh {
 		_ = n.raft.Campaign() // If it fails, the ticks begin the next one.
 	}
-	n.hasStood = true
+	n.isFresh = false
 }
 
 // commit commits c within an epoch in which n leads, and waits until it is applied. If c is nil, commit only proves that
