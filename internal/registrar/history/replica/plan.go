@@ -157,7 +157,7 @@ func (v *view) founding() (wait time.Duration, ok bool) {
 	switch {
 	case !isNew && able+len(v.old) < max(size, last) && witnesses < majority(max(size, last)):
 		return foundAfter, true
-	case len(v.old) == 0 && able < last: // All have stopped at once. Only the last one may have an interrupted start.
+	case len(v.old) == 0 && able < last: // A start that only the missing file has would go on hold (L6).
 		return foundAfter, true
 	case !v.hasAll() || best.Log.Generation > 0 && size > 1:
 		return confirmAfter, true
