@@ -9,6 +9,7 @@ import (
 	"math/rand/v2"
 	"strconv"
 	"sync"
+	"syscall"
 	"time"
 
 	"github.com/tandem-actors/tandem/fault"
@@ -264,6 +265,7 @@ func nextEpoch(now time.Time, s Store) (uint64, error) {
 	if s == nil {
 		return epoch, nil
 	}
+	byClock := epoch
 	text, err := s.Load()
 	if err != nil {
 		return 0, err
@@ -278,5 +280,10 @@ func nextEpoch(now time.Time, s Store) (uint64, error) {
 		}
 		epoch = max(epoch, last+1)
 	}
-	return epoch, s.Save([]byte(strconv.FormatUint(epoch, 10)))
+	err = s.Save([]byte(strconv.FormatUint(epoch, 10)))
+	isFull := errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)
+	if isFull && epoch == byClock { // The clock orders the next start, too, as it does without a Store.
+		return epoch, nil
+	}
+	return epoch, err
 }

@@ -197,7 +197,7 @@ func (c *Client) findSlow(ctx context.Context, name string) (id identity.ActorID
 		retryErr := err
 		// This node lost its connection between the query and the probe. Clearing isKnown makes shouldRetry wait for
 		// the connection, although an actor is cached.
-		if err == nil && verifyErr != nil && c.wasOffline() {
+		if errors.Is(verifyErr, errSilentBus) || err == nil && verifyErr != nil && c.wasOffline() {
 			retryErr, isKnown = &offlineError{verifyErr}, false
 		}
 		if !s.shouldRetry(ctx, retryErr, isKnown) {

@@ -398,6 +398,9 @@ func TestClient_findRetriesAfterItsOwnConnectionFailed(t *testing.T) {
 		m.bus.silent.Store(true)
 		time.AfterFunc(probeTries*probeWait+probeWait+100*time.Millisecond, func() { m.bus.silent.Store(false) })
 		m.wantFound("bob", bob)
+		m.bus.silent.Store(true)
+		time.AfterFunc(2*reconnectWait, func() { m.bus.silent.Store(false) })
+		m.wantFound("bob", bob)
 	})
 }
 

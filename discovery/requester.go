@@ -42,6 +42,8 @@ func (r *requester) Timeout(wait time.Duration, tries int) time.Duration {
 	return time.Duration(tries)*wait + min(2*r.RoundTrip(), maxSlack)
 }
 
+var errSilentBus = errors.New("no answer over a silent bus")
+
 // Probe asks a node for its head and whether it has the actor. After a timeout, Probe checks its own connection,
 // because a bus may take seconds to notice that it is dead. A timeout is evidence against the node only if the
 // connection works. actor is zero if only the node matters. The error matches [fault.ErrUnreachable] if the node does
@@ -53,7 +55,7 @@ func (r *requester) Probe(ctx context.Context, node, actor identity.UUID, tries 
 		ctx, stop := context.WithTimeout(ctx, r.Timeout(probeWait, 1))
 		defer stop()
 		if lost := r.Bus.Flush(ctx); lost != nil {
-			return nil, fmt.Errorf("probe %v: no answer over a silent bus: %w", node, lost)
+			return nil, fmt.Errorf("probe %v: %w: %w", node, errSilentBus, lost)
 		}
 	}
 	if err == nil && (answer.Kind != kindAlive || answer.Update.Head.Node.UUID != node) {

@@ -4,6 +4,8 @@ import (
 	"errors"
 	"net"
 	"sync"
+	"sync/atomic"
+	"time"
 )
 
 // maxHeld is the number of held bytes at which sendLater writes them.
@@ -19,6 +21,7 @@ type socket struct {
 	writeNow   func([]byte) int // writes as much as the kernel takes without blocking
 	isBuffered bool             // false during the handshake, when Write blocks as usual
 	needsFlush chan struct{}    // signals writeLoop that there is a backlog
+	fullReadAt atomic.Int64     // since startTime, as a [time.Duration]
 
 	mu      sync.Mutex // guards the fields below, and calls of writeNow
 	held    *[]byte    // what was written since hold, or nil
@@ -27,6 +30,24 @@ type socket struct {
 }
 
 var errBacklog = errors.New("the peer does not read")
+
+// fullPacket is the size from which a packet is probably part of a larger message.
+const fullPacket = 1000
+
+// startTime lets an atomic hold a reading of the monotonic clock.
+var startTime = time.Now()
+
+// Read implements [io.Reader].
+func (s *socket) Read(p []byte) (int, error) {
+	n, err := s.TCPConn.Read(p)
+	if n >= fullPacket {
+		s.fullReadAt.Store(int64(time.Since(startTime)))
+	}
+	return n, err
+}
+
+// lastFullRead returns when a full packet has last arrived.
+func (s *socket) lastFullRead() time.Time { return startTime.Add(time.Duration(s.fullReadAt.Load())) }
 
 // hold makes s collect what is written until release. TLS writes one record of 16 KiB at a time, and a system call
 // costs as much as encrypting a record.

@@ -84,6 +84,7 @@ func TestPort_holdsAFullBatchOnlyIfAnotherIsReady(t *testing.T) {
 		to := p.table.peerForSend(time.Now, identity.New())
 		to.direct.conn = c
 		defer func() { to.direct.conn = nil }()
+		widen(time.Now(), p.table, &to.lanes[Data])
 		for range 2 {
 			p.table.put(&to.lanes[Data], make([]byte, batchSize*3/4), nil, batchSize)
 		}

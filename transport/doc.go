@@ -47,11 +47,18 @@
 // first connection that receives a message from the peer carries the link, until the bus works for it again.
 // The bus keeps its connection meanwhile, so a false alarm loses nothing. port_failover.go has the rules.
 //
+// # Slow links
+//
+// No transfer puts much data ahead of other messages. A lane has a window (port_pace.go), and the large requests and
+// answers of the cluster travel in pieces (nats_pieces.go). Data that is only late is not sent again. While data moves
+// slowly, the timeouts of a link (port_slack.go) and of a connection to a broker (nats_watch.go) are longer.
+// [PortConfig.Grace] stays the same, so it bounds how long a silent peer goes unnoticed.
+//
 // # Goroutines
 //
 // A port has one writer, which publishes what senders do not publish themselves, resends batches and sends
 // acknowledgments. A direct connection has a reader and a writer. A backup connection has a goroutine that opens and
-// closes it. Close ends these goroutines and waits for them.
+// closes it. Close ends these goroutines and waits for them. A [NATS] bus has a goroutine that pings its broker.
 //
 // # When a peer is lost
 //

@@ -23,10 +23,11 @@ import (
 )
 
 // With its defaults, nats.go notices a silent server after 4 to 6 minutes and blocks a publisher
-// for one minute. With these values, it notices within 6 seconds and blocks for 2.
+// for one minute. With these values, it notices within 6 seconds and blocks for 2. A link that
+// lags gets more time; see watchedConn.
 const (
 	pingInterval   = 2 * time.Second
-	pingsMissed    = 2
+	pongTimeout    = 4 * time.Second
 	connectTimeout = time.Second
 	loginTimeout   = 2200 * time.Millisecond // until the server has accepted the login; servers allow 2 seconds
 	writeTimeout   = 2 * time.Second
@@ -181,6 +182,7 @@ func (n *NATS) start(conn *nats.Conn) error {
 	if conn.IsClosed() {
 		n.closed(conn)
 	}
+	n.startPings()
 	return nil
 }
 
@@ -215,10 +217,9 @@ func isFileError(err error) bool {
 func (n *NATS) options(d nats.CustomDialer) []nats.Option {
 	options := []nats.Option{
 		nats.Name(n.cfg.Name),
-		nats.PingInterval(pingInterval),
-		nats.MaxPingsOutstanding(pingsMissed),
+		nats.PingInterval(0), // See startPings.
 		nats.Timeout(loginTimeout),
-		nats.SetCustomDialer(d),
+		nats.SetCustomDialer(watchingDialer{d, n}),
 		nats.FlusherTimeout(writeTimeout),
 		nats.SyncQueueLen(surveyAnswers), // Only a survey subscribes synchronously.
 		nats.CustomReconnectDelay(n.nextReconnectDelay),

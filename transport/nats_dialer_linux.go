@@ -3,6 +3,7 @@ package transport
 import (
 	"net"
 	"syscall"
+	"time"
 
 	"golang.org/x/sys/unix"
 )
@@ -12,9 +13,13 @@ import (
 // second earlier than the pings of NATS.
 func dialer() *net.Dialer {
 	return &net.Dialer{Timeout: connectTimeout, Control: func(_, _ string, c syscall.RawConn) error {
-		// If the option cannot be set, the pings still notice a dead connection.
-		return c.Control(func(fd uintptr) {
-			_ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_USER_TIMEOUT, int(sendTimeout.Milliseconds()))
-		})
+		return setSendTimeout(c, sendTimeout)
 	}}
+}
+
+func setSendTimeout(c syscall.RawConn, d time.Duration) error {
+	// If the option cannot be set, the pings still notice a dead connection.
+	return c.Control(func(fd uintptr) {
+		_ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_USER_TIMEOUT, int(d.Milliseconds()))
+	})
 }

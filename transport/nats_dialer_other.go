@@ -2,7 +2,13 @@
 
 package transport
 
-import "net"
+import (
+	"net"
+	"syscall"
+	"time"
+)
 
 // dialer returns the dialer for connections to brokers. The pings of NATS notice a dead connection.
 func dialer() *net.Dialer { return &net.Dialer{Timeout: connectTimeout} }
+
+func setSendTimeout(syscall.RawConn, time.Duration) error { return nil }

@@ -144,6 +144,22 @@ func TestPort_fullControlIsBusy(t *testing.T) {
 	})
 }
 
+func TestPort_errorsLeaveRoomForAcknowledgments(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		_, a, b := stalled(t)
+		for _, size := range []int{1 << 10, 32} {
+			data, sent := make([]byte, size), 0
+			for a.Send(t.Context(), b.id, transport.Control, data) == nil {
+				sent += size
+			}
+			if sent < 3<<20 || sent > 9<<20 {
+				t.Errorf("the port has taken %d bytes in frames of %d", sent, size)
+			}
+		}
+	})
+}
+
 // fill sends data frames until one waits, and returns what becomes of it.
 func fill(ctx context.Context, t *testing.T, a, b *end) <-chan error {
 	t.Helper()

@@ -40,6 +40,8 @@ type incomingClass struct {
 	resend         bool      // the next ack reports a gap
 	gapAt          uint64    // the number of the batch that was last reported missing
 	gapTime        time.Time // when it was reported
+	burst          int       // bytes since the peer has last paused; its window grows with them
+	bulkAt         time.Time // when much data was last unacknowledged
 }
 
 // receive records a numbered batch of size bytes, and schedules its acknowledgment. If lost is set, the batch
@@ -64,9 +66,21 @@ func (in *incoming) receive(now time.Time, class Class, h *header, size int) (v 
 	c.last++
 	c.bytes += size
 	c.batches++
+	c.countBurst(now, size)
 	c.resend = false // Any gap that was to be reported has been filled.
 	c.scheduleAck(now)
 	return batchAccepted, lost
+}
+
+// countBurst makes the first acknowledgments of a burst urgent, so that a small window grows without ackDelay.
+func (c *incomingClass) countBurst(now time.Time, size int) {
+	if c.bytes <= bulk {
+		return
+	}
+	if now.Sub(c.bulkAt) > paceLasts {
+		c.burst = 0
+	}
+	c.burst, c.bulkAt = min(c.burst+size, 4*ackBytes), now
 }
 
 // scheduleAck makes an acknowledgment due after ackDelay, unless one is already pending.
@@ -91,7 +105,7 @@ func (c *incomingClass) reportGap(now time.Time) {
 // isUrgent reports whether an acknowledgment should be sent now.
 func (in *incoming) isUrgent() bool {
 	for i := range in.classes {
-		if c := &in.classes[i]; c.resend || c.bytes >= ackBytes || c.batches >= ackBatches {
+		if c := &in.classes[i]; c.resend || c.bytes >= max(initialWindow/2, c.burst/4) || c.batches >= ackBatches {
 			return true
 		}
 	}

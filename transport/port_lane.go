@@ -9,8 +9,9 @@ import (
 // These limits say how many bytes may be queued in a lane. A lane below its limit accepts a frame of any
 // size, so that small frames cannot starve a large one.
 const (
-	controlQueueLimit = 4 << 20 // doubled for frames of at most smallControl bytes
+	controlQueueLimit = 4 << 20 // doubled for frames of at most smallControl bytes, and tripled for tinyControl
 	smallControl      = 4 << 10
+	tinyControl       = 32
 	dataQueueLimit    = 1 << 20
 )
 
@@ -44,6 +45,7 @@ type batch struct {
 	number    uint64    // the sequence number in its session and class; zero while queued
 	takenAt   time.Time // when the batch entered the window
 	isResent  bool      // taken more than once, so its round-trip time is ambiguous
+	isTail    bool      // see probeTail
 	published bool      // the bus has accepted it at least once
 	inFlight  bool      // a goroutine is publishing it, so data must not be reused
 	dropped   bool      // released; data is reused once inFlight is false
@@ -69,7 +71,7 @@ type lane struct {
 
 	window list[*batch] // unacknowledged batches, numbered acked+1 to last
 	cost   int          // total cost of window
-	pace   pace         // limits cost for the data class
+	pace   pace         // limits cost; see windowSize
 	acked  uint64       // the highest number that the peer has acknowledged
 	last   uint64       // the highest number assigned
 
@@ -103,13 +105,15 @@ func newLane(p *peer, realm string, self identity.UUID, class Class) lane {
 }
 
 // isFull reports whether the lane has no space for a frame of that size. The control lane reserves as much
-// space again for small frames, because large frames start work and small ones end it. The data lane stays
-// full for all senders while one of them waits for room. Otherwise new senders could starve the one that
-// waits.
+// space again for small frames, because large frames start work and small ones end it. It does so once more
+// for acknowledgments and heartbeats, whose senders cannot wait for room. The data lane stays full for all
+// senders while one of them waits for room. Otherwise new senders could starve the one that waits.
 func (l *lane) isFull(size int) bool {
 	switch {
 	case l.class == Data:
 		return l.size >= l.queueLimit() || l.room != nil
+	case size <= tinyControl:
+		return l.size >= 3*l.queueLimit()
 	case size <= smallControl:
 		return l.size >= 2*l.queueLimit()
 	}
@@ -145,10 +149,10 @@ func (l *lane) maySend() bool {
 	return l.resendNext != nil || l.waiting.first != nil && l.cost < l.windowSize()
 }
 
-// windowSize returns how many bytes may be unacknowledged. The control class gets the full window even on a
-// slow link, because a node that shuts down sends all its cancels at once.
+// windowSize returns how many bytes may be unacknowledged. Small control frames get the full window even on a
+// slow link, because a node that shuts down sends all its cancels at once. A batch must be waiting.
 func (l *lane) windowSize() int {
-	if l.class == Control {
+	if b := l.waiting.first; l.class == Control && len(b.data) <= max(b.frames, 1)*fullPacket {
 		return maxWindow
 	}
 	return l.pace.window()
@@ -177,6 +181,7 @@ func (l *lane) take(now time.Time) *batch {
 	}
 	l.window.push(b)
 	l.cost += b.cost()
+	l.pace.sent(now, l.cost)
 	return b
 }
 
@@ -211,14 +216,19 @@ func (l *lane) advance(now time.Time, number uint64, done func(*batch)) {
 	l.probe = 0
 	l.peer.ackedAt = now
 	inFlight := l.cost
+	if oldest := l.window.first; oldest != nil { // A closed port has none.
+		l.peer.gauge.Add(now, now.Sub(oldest.takenAt), l.peer.movedAt.After(oldest.takenAt))
+	}
 	for b := l.window.first; b != nil && b.number <= number; b = l.window.first {
 		l.window.pop()
 		l.cost -= b.cost()
-		if b.number == number { // Only the newest batch is measured: older ones have also waited for it.
+		// Only the newest batch with frames is measured: older ones have also waited for it.
+		if !b.isTail && (b.number == number || b.number+1 == number && l.window.first.isTail) {
 			l.pace.acknowledged(now.Sub(b.takenAt), b.isResent, inFlight-l.cost, inFlight, number, l.last)
 		}
 		done(b)
 	}
+	l.pace.correct(l.peer.lanes[Control].pace.minRTT)
 	if skipTo { // The batch that was to be resent next has arrived, so go on with the oldest that has not.
 		l.resendNext = l.window.first
 	}
@@ -241,15 +251,19 @@ func (l *lane) rewind(now time.Time) {
 	l.retryAt = now.Add(l.retry)
 }
 
-// retryIfDue schedules the oldest batch as a probe if the retransmission timeout has expired. It returns when
+// retryIfDue schedules a probe if the retransmission timeout has expired. It returns when
 // to call it next. The window must not be empty.
-func (l *lane) retryIfDue(now time.Time) time.Time {
+func (t *table) retryIfDue(now time.Time, l *lane) time.Time {
 	if now.Before(l.retryAt) {
 		return l.retryAt
 	}
 	l.retry = min(2*l.retry, maxRetryDelay)
 	l.retryAt = now.Add(l.retry)
-	if l.resendNext == nil { // Otherwise a resend is already under way.
+	switch {
+	case l.resendNext != nil: // A resend is already under way.
+	case l.isBulky():
+		t.probeTail(l)
+	default:
 		l.resendNext, l.probe = l.window.first, l.window.first.number
 	}
 	return l.retryAt

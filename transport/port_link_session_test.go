@@ -192,6 +192,7 @@ func TestLink_survivesAPauseOfItsOwnProcess(t *testing.T) {
 func TestLink_slowIsNotLost(t *testing.T) {
 	w := newWorld(t, 1, time.Second)
 	a, b := w.ends[0], w.ends[1]
+	w.widen(a)
 	for range 10 {
 		w.offer(a, Data, batchSize)
 	}

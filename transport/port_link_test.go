@@ -121,6 +121,7 @@ func TestLink_acksTravelWithData(t *testing.T) {
 func TestLink_gapIsReportedAtOnceAndOnce_H19(t *testing.T) {
 	w := newWorld(t, 1, time.Hour)
 	a, b := w.ends[0], w.ends[1]
+	w.widen(a)
 	w.lose(a, 2)
 	w.wantArrived(a, 3)
 	w.heal()
@@ -229,6 +230,7 @@ func TestLink_muchIsAcknowledgedAtOnce(t *testing.T) {
 	} {
 		w := newWorld(t, 1, time.Hour)
 		a := w.ends[0]
+		w.widen(a)
 		for range c.batches {
 			w.offer(a, Data, c.size)
 			msg, _ := a.take(w.now)

@@ -3,13 +3,20 @@ package transport
 import (
 	"cmp"
 	"time"
+
+	"github.com/tandem-actors/tandem/internal/base/lag"
 )
 
 const (
-	// initialWindow is the window of a data lane before anything has been measured.
-	initialWindow = 2 * ackBytes
+	// initialWindow is the window of a data lane before anything has been measured, and on a link that needs
+	// slowTrip longer than it could.
+	initialWindow = lag.Small
+	slowTrip      = 400 * time.Millisecond
 
-	// minWindow is the smallest window on a slow link. The largest window is maxWindow.
+	// paceLasts is how long a window outlasts the traffic for which it has grown. The link may get slower meanwhile.
+	paceLasts = 5 * time.Second
+
+	// minWindow is the smallest window on any other congested link. The largest window is maxWindow.
 	minWindow = 2 * batchSize
 
 	// paceSlack is how far a round trip may exceed the fastest one before the link counts as congested. It
@@ -29,32 +36,58 @@ type pace struct {
 	// cutAt is the number of the newest batch at the time limit was last halved. Batches up to it were sent
 	// with the old window, so their delay does not halve the window again.
 	cutAt uint64
+	// movedAt is the number of the newest batch that was first sent on an earlier route.
+	movedAt uint64
+
+	usedAt time.Time // when much data was last unacknowledged
 }
 
 // window returns how many bytes may be unacknowledged. Below that, a lane may send one more batch of any
 // size.
 func (p *pace) window() int { return cmp.Or(p.limit, initialWindow) }
 
+// sent records that inFlight bytes are unacknowledged now.
+func (p *pace) sent(now time.Time, inFlight int) {
+	if inFlight <= bulk {
+		return
+	}
+	if now.Sub(p.usedAt) > paceLasts {
+		p.limit = 0
+	}
+	p.usedAt = now
+}
+
 // acknowledged adapts the window after an acknowledgment that covered arrived of the inFlight bytes. number
 // is the newest batch that it covered, rtt is that batch's round-trip time, and last is the newest batch
 // sent. A resent batch does not change the window, because it is unknown which copy was acknowledged.
 func (p *pace) acknowledged(rtt time.Duration, isRepeated bool, arrived, inFlight int, number, last uint64) {
 	p.lastRTT = rtt
-	if isRepeated {
+	if isRepeated && number <= p.movedAt { // Its first copy may have been faster than this route can be.
 		return
 	}
 	if p.minRTT == 0 || rtt < p.minRTT {
 		p.minRTT = max(rtt, 1) // Zero would mean that nothing was measured.
 	}
 	switch {
+	case isRepeated:
 	case rtt <= p.minRTT+paceSlack/2:
 		// Grow only a window that is at least half used. Less traffic does not show that the link can carry
 		// more.
 		if 2*inFlight >= p.window() {
 			p.limit = min(p.window()+arrived, maxWindow)
 		}
+	case rtt > p.minRTT+slowTrip && number > p.cutAt:
+		p.limit, p.cutAt = max(p.window()/2, initialWindow), last
 	case rtt > p.minRTT+paceSlack && number > p.cutAt:
 		p.limit, p.cutAt = max(p.window()/2, minWindow), last
+	}
+}
+
+// correct takes the round trip of small messages for the shortest one, if the batches need far longer because of their
+// size. small is zero if it is unknown.
+func (p *pace) correct(small time.Duration) {
+	if small > 0 && p.minRTT > small+slowTrip {
+		p.minRTT, p.limit = small, initialWindow
 	}
 }
 

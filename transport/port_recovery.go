@@ -98,6 +98,7 @@ func (t *table) tickPeer(now time.Time, p *peer, isLate bool) (next time.Time) {
 			continue
 		}
 		// Each new acknowledgment restarts the grace period, so a link that is only slow is not lost.
+		// It gets no slack, because a peer that has given up the link relies on its end.
 		end := l.waitingSince.Add(t.grace)
 		if isLate { // This process was paused, so acknowledgments may be waiting to be read; see lateTick.
 			end = now.Add(lateTick)
@@ -110,14 +111,15 @@ func (t *table) tickPeer(now time.Time, p *peer, isLate bool) (next time.Time) {
 			t.giveUp(p, fmt.Errorf("%s for %v", why, t.grace))
 			break
 		}
-		if at := t.blockedAt(l); !at.IsZero() && !now.Before(at) {
+		slack := l.routeSlack(now)
+		if at := postpone(t.blockedAt(l), slack); !at.IsZero() && !now.Before(at) {
 			t.blocked = append(t.blocked, t.detach(now, p))
 		}
-		if at := t.stalledAt(l); !at.IsZero() && !now.Before(at) {
+		if at := postpone(t.stalledAt(l), slack); !at.IsZero() && !now.Before(at) {
 			t.failOver(now, p)
 		}
-		next = earlier(next, earlier(t.blockedAt(l), t.stalledAt(l)))
-		next = earlier(next, earlier(end, l.retryIfDue(now)))
+		next = earlier(next, earlier(postpone(t.blockedAt(l), slack), postpone(t.stalledAt(l), slack)))
+		next = earlier(next, earlier(end, t.retryIfDue(now, l)))
 		t.markReady(l)
 	}
 	next = earlier(next, t.tickFailover(now, p))
@@ -129,6 +131,14 @@ func (t *table) tickPeer(now time.Time, p *peer, isLate bool) (next time.Time) {
 		t.queueAck(p)
 	}
 	return next
+}
+
+// postpone adds d to a time that is not zero.
+func postpone(at time.Time, d time.Duration) time.Time {
+	if at.IsZero() {
+		return at
+	}
+	return at.Add(d)
 }
 
 // restore is called when the bus works again. Messages in flight may have been lost in either direction, so
@@ -157,7 +167,8 @@ func (t *table) resume(now time.Time, p *peer) {
 // resetPace discards what was measured about the network path to p.
 func (p *peer) resetPace() {
 	for class := range p.lanes {
-		p.lanes[class].pace = pace{}
+		p.lanes[class].pace = pace{movedAt: p.lanes[class].last}
+		p.in.classes[class].burst = 0
 	}
 }
 

@@ -21,10 +21,11 @@ const fewFrames = 2
 // Send sends frame to node. It copies the frame, which may share a message with others. Send does
 // not report loss: [Receiver.Lost] does.
 //
-// Up to 4 MiB of control frames wait for each node, and another 4 MiB of frames up to 4 KiB. Beyond
-// that, the error is [fault.ErrBusy]. Up to 1 MiB of data frames wait. Beyond that, Send waits
-// until half of them have left, ctx is done, or the port is closed, which is [fault.ErrClosed]. Up
-// to 4 MiB of each class are published without an acknowledgment.
+// Up to 4 MiB of control frames wait for each node, another 4 MiB of frames up to 4 KiB, and as much
+// again of frames up to 32 bytes. Beyond that, the error is [fault.ErrBusy]. Up to 1 MiB of data
+// frames wait. Beyond that, Send waits until half of them have left, ctx is done, or the port is
+// closed, which is [fault.ErrClosed]. Up to 4 MiB of each class are published without an
+// acknowledgment.
 //
 // A frame larger than MaxFrame is a [*fault.TooLarge]. A frame to this node itself is
 // [fault.ErrMisuse]. If the node speaks no common version, the error is a [*fault.Incompatible].

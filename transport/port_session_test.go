@@ -201,8 +201,8 @@ func TestPort_forgetMakesRoom(t *testing.T) {
 			result <- nil
 		}()
 		synctest.Wait()
-		if s := a.Stats(); s.KeptBytes < 1<<19 || s.KeptBytes > 1<<20 || s.WaitingBytes < 1<<19 || s.WaitingBytes > 2<<20 {
-			t.Errorf("%d bytes kept, %d waiting, want half of 1 MiB and as much, to all of it", s.KeptBytes, s.WaitingBytes)
+		if s := a.Stats(); s.KeptBytes < 64<<10 || s.KeptBytes > 128<<10 || s.WaitingBytes < 1<<19 || s.WaitingBytes > 2<<20 {
+			t.Errorf("%d bytes kept, %d waiting, want one frame and about 1 MiB", s.KeptBytes, s.WaitingBytes)
 		}
 		a.Forget(b.id)
 		if err := testkit.Receive(t, "Send", result); err != nil {

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/lag"
 )
 
 const (
@@ -116,6 +117,9 @@ type peer struct {
 	sentAt  time.Time // when the newest batch was first published
 	usedAt  time.Time // when a new batch was last sent, or a numbered one received
 	ackedAt time.Time // when the peer last acknowledged a new batch
+	movedAt time.Time // see recordMove
+	bulkAt  time.Time // when a large batch has last arrived
+	gauge   lag.Gauge // outlasts sessions and connections
 
 	checkAt   time.Time // if isScheduled: when tick looks at the peer; may be early
 	heapIndex int       // if isScheduled: the position in table.timers
@@ -213,6 +217,7 @@ func (p *peer) isIdle() bool {
 func (t *table) receive(now time.Time, p *peer, class Class, h *header, size int) (v batchResult, lost bool) {
 	t.recordVersion(p, h.version)
 	p.direct.misses, p.isAbsent = 0, false // The peer is alive, whatever brokers have reported.
+	p.recordMove(now, size)
 	// A peer requests a resend of both classes when it has a new connection. The network path may have
 	// changed, so the measured pace is discarded.
 	isBack := h.acks[Control].resend && h.acks[Data].resend
@@ -221,7 +226,7 @@ func (t *table) receive(now time.Time, p *peer, class Class, h *header, size int
 			l := &p.lanes[c]
 			l.acknowledge(now, a.number, a.resend, t.release)
 			if isBack {
-				l.pace = pace{}
+				l.pace = pace{movedAt: l.last}
 			}
 			t.markReady(l)
 		}

@@ -102,6 +102,7 @@ func TestTable_peersTakeTurns_F15(t *testing.T) {
 	lanes := []*lane{laneOf(2, Data), laneOf(3, Data), laneOf(4, Control)}
 	for range 2 {
 		for _, l := range lanes {
+			widen(now, tab, l)
 			tab.put(l, nil, make([]byte, batchSize), batchSize)
 		}
 	}

@@ -70,7 +70,9 @@ func (n *Node) beat(now time.Time) {
 			continue
 		}
 		l.acknowledged(n.Port.Acknowledged(l.id.UUID)) // A Pong may be delayed behind data.
-		why, idle := l.beat(now, connected, reconnected, n.limits)
+		limits := n.limits
+		limits.Silence += n.Port.Slack(l.id.UUID)
+		why, idle := l.beat(now, connected, reconnected, limits)
 		if idle == 0 && errors.Is(connection, fault.ErrClosed) { // No reconnect will come, so do not wait.
 			why = "this node's connection is closed for good"
 		}
@@ -250,9 +252,10 @@ func (n *Node) IsSilent(id identity.ActorID) bool {
 	if l == nil {
 		return false
 	}
+	slack := n.Port.Slack(id.Node.UUID)
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return !l.isIdle() && !l.liveness.HeardSince(time.Now().Add(-2*n.Cfg.Heartbeat))
+	return !l.isIdle() && !l.liveness.HeardSince(time.Now().Add(-2*n.Cfg.Heartbeat-slack))
 }
 
 // HasExited reports whether the link with a node was lost because its process is gone. After any other

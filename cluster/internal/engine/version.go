@@ -5,6 +5,7 @@ import (
 
 	actorcontext "github.com/tandem-actors/tandem/context"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/work"
 	"github.com/tandem-actors/tandem/telemetry"
 )
 
@@ -34,10 +35,10 @@ func (n *Node) SupportsV3(ctx context.Context, id identity.NodeID) (isV3, known 
 	}
 }
 
-// baggageFor returns the OpenTelemetry baggage of ctx, encoded, if the node id can read it. It may block as SupportsV3
+// baggageFor returns the baggage and the lineage of ctx, encoded, if the node id can read them. It may block as SupportsV3
 // does. Baggage must never make a call fail, so it is left out if it would take more than half a frame.
 func (n *Node) baggageFor(ctx context.Context, id identity.NodeID) string {
-	baggage := telemetry.InjectBaggage(ctx)
+	baggage := work.AppendLineage(ctx, telemetry.InjectBaggage(ctx))
 	if baggage == "" || len(baggage) > n.Port.MaxFrame()/2 {
 		return ""
 	}

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tandem-actors/tandem/internal/base/lag"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 )
 
@@ -69,17 +70,22 @@ const askAgain = time.Second
 
 // Ask sends a question to one registrar, and returns the first answer. That registrar may be frozen, or the
 // question lost. So after slow, and then every askAgain, it also asks all of them. It fails if the first request fails,
-// which it does when ctx is done.
+// which it does when ctx is done. Of several large answers, only one is fetched for as long as it makes progress.
 func Ask(ctx context.Context, bus Bus, subject string, data []byte, slow time.Duration) ([]byte, error) {
 	var asking sync.WaitGroup
 	defer asking.Wait()
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
 	other := make(chan []byte, 1)
+	var first lead
+	own := first.watch(ctx)
 	asking.Go(func() {
 		for wait := slow; sleep.For(ctx, wait) == nil; wait = askAgain {
+			if first.isAhead(nil) {
+				continue
+			}
 			asking.Go(func() {
-				if answer, err := bus.Request(ctx, subject+ToAll, data); err == nil {
+				if answer, err := bus.Request(first.watch(ctx), subject+ToAll, data); err == nil {
 					select {
 					case other <- answer:
 					default: // Another answer was faster.
@@ -89,9 +95,36 @@ func Ask(ctx context.Context, bus Bus, subject string, data []byte, slow time.Du
 			})
 		}
 	})
-	answer, err := bus.Request(ctx, subject, data)
+	answer, err := bus.Request(own, subject, data)
 	if err != nil && len(other) > 0 {
 		return <-other, nil
 	}
 	return answer, err
+}
+
+// A lead says which request is getting a large answer.
+type lead struct {
+	mu      sync.Mutex // Guards what follows.
+	request *int       // Only its address matters.
+	until   time.Time  // When its next piece is overdue.
+}
+
+// watch returns the context for one request. Its answer pauses while that of another request is ahead.
+func (l *lead) watch(ctx context.Context) context.Context {
+	request := new(int)
+	return lag.Watch(ctx, func(time.Duration) {
+		for l.isAhead(request) && sleep.For(ctx, askAgain/4) == nil {
+		}
+		until := time.Now().Add(askAgain + lag.Slack(ctx))
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		l.request, l.until = request, until
+	})
+}
+
+// isAhead reports whether the answer of another request makes progress.
+func (l *lead) isAhead(request *int) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.request != request && time.Now().Before(l.until)
 }

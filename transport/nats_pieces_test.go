@@ -1,0 +1,117 @@
+package transport_test
+
+import (
+	"bytes"
+	"crypto/rand"
+	"errors"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats.go"
+
+	"github.com/tandem-actors/tandem/fault"
+	"github.com/tandem-actors/tandem/internal/base/lag"
+	"github.com/tandem-actors/tandem/transport/broker"
+	"github.com/tandem-actors/tandem/transport/internal/bustest"
+)
+
+func TestRequest_travelsInPiecesIfBothEndsKnowThem(t *testing.T) {
+	t.Parallel()
+	url := bustest.StartBroker(t, broker.Config{}).URL()
+	client, server := bustest.Dial(t, url), bustest.Dial(t, url)
+	defer client.Close()
+	defer server.Close()
+	bustest.Echo(t, server, "new")
+	old, err := nats.Connect(url)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer old.Close()
+	old.Subscribe("old", func(m *nats.Msg) { m.Respond(m.Data) })
+	old.Flush()
+	bustest.Flush(t, server)
+	data := make([]byte, 900_000)
+	rand.Read(data)
+	for _, subject := range []string{"new", "old"} {
+		pieces, inPieces := 0, subject == "new"
+		ctx := lag.Watch(t.Context(), func(time.Duration) { pieces++ })
+		for _, want := range [][]byte{data[:1], data} {
+			if got, err := client.Request(ctx, subject, want); err != nil || !bytes.HasSuffix(got, want) {
+				t.Errorf("%s: got %d bytes and %v, want the %d that were sent", subject, len(got), err, len(want))
+			}
+		}
+		if inPieces && pieces < 10 || !inPieces && pieces > 0 {
+			t.Errorf("%s: %d pieces; want five or more in each direction: %v", subject, pieces, inPieces)
+		}
+	}
+	if got, err := old.Request("new", data, time.Minute); err != nil || !bytes.HasSuffix(got.Data, data) {
+		t.Errorf("a plain client gets no whole answer: %v", err)
+	}
+}
+
+// ErrUnreachable would say that nobody has got the request.
+func TestRequest_answerThatBreaksOffIsNotUnreachable(t *testing.T) {
+	t.Parallel()
+	url := bustest.StartBroker(t, broker.Config{}).URL()
+	client, server := bustest.Dial(t, url), bustest.Dial(t, url)
+	defer client.Close()
+	defer server.Close()
+	bustest.Echo(t, server, "s")
+	bustest.Flush(t, server)
+	ctx, stop := lag.WithTimeout(t.Context(), 3*time.Second)
+	defer stop()
+	_, err := client.Request(lag.Watch(ctx, func(time.Duration) { server.Close() }), "s", make([]byte, 100_000))
+	if err == nil || errors.Is(err, fault.ErrUnreachable) {
+		t.Errorf("Request() = %v, want an error that leaves the request in doubt", err)
+	}
+}
+
+func TestRequest_staysWholeForAnOldSubscriberThatAnswersSecond(t *testing.T) {
+	t.Parallel()
+	url := bustest.StartBroker(t, broker.Config{}).URL()
+	client, server := bustest.Dial(t, url), bustest.Dial(t, url)
+	defer client.Close()
+	defer server.Close()
+	bustest.Echo(t, server, "s")
+	bustest.Flush(t, server)
+	old, err := nats.Connect(url)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer old.Close()
+	requests, _ := old.SubscribeSync("s")
+	old.Flush()
+	ctx := lag.Watch(t.Context(), func(time.Duration) {})
+	for _, size := range []int{1, 1, 100_000} { // The second answer follows the first one of old.
+		if _, err := client.Request(ctx, "s", make([]byte, size)); err != nil {
+			t.Fatal(err)
+		}
+		m, err := requests.NextMsg(time.Minute)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if len(m.Data) != size {
+			t.Fatalf("the old subscriber gets %d bytes, want %d", len(m.Data), size)
+		}
+		m.Respond(nil)
+		old.Flush()
+	}
+}
+
+// A broker may allow only 30 subscriptions.
+func TestRequest_keptAnswersNeedNoSubscriptions(t *testing.T) {
+	t.Parallel()
+	b := bustest.StartBroker(t, broker.Config{})
+	bus := bustest.Dial(t, b.URL())
+	defer bus.Close()
+	keep := func(answers int) (subscriptions int) {
+		for range answers {
+			bustest.Publish(t, bus, "_INBOX.a~whole0", "", string(make([]byte, 2*lag.Small)))
+		}
+		bustest.Flush(t, bus)
+		return b.Subscriptions()
+	}
+	if one, many := keep(1), keep(40); many > one {
+		t.Errorf("%d subscriptions with many answers, want %d as with one", many, one)
+	}
+}
