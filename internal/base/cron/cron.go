@@ -1,0 +1,138 @@
+// Package cron computes the ticks of schedules. It reads no clock.
+package cron
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+	_ "time/tzdata" // Small images and Windows have no time zones.
+
+	"github.com/robfig/cron/v3"
+
+	"github.com/tandem-actors/tandem/internal/base/duration"
+)
+
+// These say what a tick does while the last run of its schedule has not ended.
+const (
+	Skip    = "skip"
+	Wait    = "wait"
+	Replace = "replace"
+)
+
+const (
+	maxText  = 255 // Bytes of an expression, or of the name of a time zone.
+	allHours = 1<<24 - 1
+)
+
+// An Expr is a cron expression in a time zone.
+type Expr struct {
+	every  time.Duration      // If it is not zero, the other fields are not used.
+	fields *cron.SpecSchedule // It works on local times that are written as UTC.
+	zone   *time.Location
+}
+
+// Check returns an error unless these are the settings of a schedule. Only text may not be empty.
+func Check(text, timezone, overlap string) error {
+	if !slices.Contains([]string{"", Skip, Wait, Replace}, overlap) {
+		return fmt.Errorf("overlap %.40q: give skip, wait or replace", overlap)
+	}
+	_, err := Parse(text, timezone)
+	return err
+}
+
+// Parse reads five fields as in a crontab, a word like "@daily", or an interval like "@every 90s". An empty timezone is
+// UTC.
+func Parse(text, timezone string) (*Expr, error) {
+	zone, err := time.LoadLocation(timezone)
+	if err != nil || len(timezone) > maxText || strings.Contains(strings.ToLower(timezone), "local") { // Servers may differ in that.
+		return nil, fmt.Errorf("unknown time zone %.60q; give a name like Europe/Berlin or UTC", timezone)
+	}
+	e := &Expr{zone: zone}
+	if err := e.read(text); err != nil {
+		return nil, fmt.Errorf(`cron expression %.60q: %w; give one like "30 3 * * mon-fri", "@daily" or "@every 10m"`, text, err)
+	}
+	return e, nil
+}
+
+func (e *Expr) read(text string) (err error) {
+	if len(text) > maxText {
+		return fmt.Errorf("it has more than %d bytes", maxText)
+	}
+	if strings.Contains(text, "=") { // The library would take it for a time zone, or panic.
+		return errors.New("the time zone is a setting of its own")
+	}
+	fields := strings.Fields(text)
+	if len(fields) == 5 {
+		fields[4] = withSundayAsZero(fields[4])
+	}
+	text = strings.Join(fields, " ")
+	if interval, ok := strings.CutPrefix(text, "@every "); ok {
+		if e.every, err = duration.Parse(interval); err != nil || e.every <= 0 || e.every%time.Second != 0 {
+			return errors.New("an interval needs a unit, and must be one or more whole seconds")
+		}
+		return nil
+	}
+	parsed, err := cron.ParseStandard(text)
+	if err != nil {
+		return err
+	}
+	e.fields, _ = parsed.(*cron.SpecSchedule) // Only intervals have another type.
+	e.fields.Location = time.UTC
+	if e.fields.Minute == 0 || e.fields.Hour == 0 || e.fields.Next(time.Unix(0, 0)).IsZero() {
+		return errors.New("no date matches it")
+	}
+	return nil
+}
+
+// Next returns the first tick after a time, in UTC, or zero if there is none within five years.
+//
+// When the clocks of the zone change, an expression for every hour follows them. Any other ticks once for the times that
+// are skipped, at the change, and only the first time for those that are repeated.
+func (e *Expr) Next(after time.Time) time.Time {
+	after = after.UTC()
+	if e.every != 0 {
+		return after.Truncate(e.every).Add(e.every)
+	}
+	isHourly := e.fields.Hour&allHours == allHours
+	from := after.Add(e.offset(after))
+	if change, _ := after.In(e.zone).ZoneBounds(); !isHourly && !change.IsZero() {
+		before := change.UTC().Add(-time.Second)
+		from = latest(from, before.Add(e.offset(before)))
+	}
+	for start := after; ; {
+		local := e.fields.Next(from)
+		if local.IsZero() {
+			return local
+		}
+		tick := local.Add(-e.offset(start))
+		_, end := start.In(e.zone).ZoneBounds()
+		if end.IsZero() {
+			return latest(tick, start)
+		}
+		if !end.After(start) { // ZoneBounds leaves out the last day of a leap year.
+			end = end.Add(24 * time.Hour)
+		}
+		if tick.Before(end) {
+			return latest(tick, start)
+		}
+		start = end.UTC()
+		if isHourly {
+			from = start.Add(e.offset(start) - time.Second)
+		}
+	}
+}
+
+// offset returns how far the zone is ahead of UTC at t.
+func (e *Expr) offset(t time.Time) time.Duration {
+	_, seconds := t.In(e.zone).Zone()
+	return time.Duration(seconds) * time.Second
+}
+
+func latest(a, b time.Time) time.Time {
+	if a.After(b) {
+		return a
+	}
+	return b
+}
