@@ -16,16 +16,16 @@
 // are never needed. See internal/base/process/shim for the protocol.
 //
 // The shim is a small binary named "shim" beside this program, or the one that
-// $TANDEM_SHIM names. Without either, this program starts itself as the shim.
+// $TANDEM_SHIM names. Without either, or with one of an earlier release, this program starts itself as the shim.
 //
 // A shim has one tree at a time. After a program whose standard streams are all pipes of the caller, it waits a few
 // seconds for another one with the same [Restrictions], because a new shim costs more than many programs do.
 //
-// If a shim is killed, the kernel kills its program, and this process looks for
+// If a shim is killed, the kernel kills its program's process group, and this process looks for
 // the rest. It finds the processes of a tree by their limit of file locks: that
 // limits nothing, and a program inherits it even if it drops its environment. If the
-// shim and this process are killed at the same moment, what the program has started
-// may live on.
+// shim and this process are killed at the same moment, processes that have left the group
+// live on until a successor calls [Lineage.End].
 //
 // On other systems a Tree is the program's process group. Processes that leave the
 // group are lost.
@@ -36,6 +36,12 @@
 // in the program's own protocol, then sends SIGINT, then SIGTERM, and at last kills
 // the whole tree. What a program leaves behind is killed when it ends, or with
 // [Command].Linger a second later.
+//
+// # Deadlines
+//
+// The shim kills its tree at a deadline, also while this process is frozen, and at once when the machine wakes after
+// one. A program gets its deadline by [Command].Deadline, and each job of a worker by [Tree.AddDeadline]. If the shim is
+// stopped too, the kernel kills it 3 seconds after the deadline, and with it the program's process group.
 //
 // # Leftovers
 //

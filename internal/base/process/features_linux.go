@@ -20,24 +20,34 @@ const shimVar = "TANDEM_SHIM"
 // features describes what this machine offers to contain trees. The kernel and the files do not change while a
 // process runs, so they are detected once.
 type features struct {
-	shim      string // the path of the shim
-	restricts bool   // whether that shim supports shim.Restrictions
-	lasts     bool   // whether it supports shim.Lasting
-	groups    string // the control group below which trees get theirs; empty if there is none
+	shim     string // the path of the shim
+	outdated string // see OutdatedShim
+	groups   string // the control group below which trees get theirs; empty if there is none
 }
 
-var findFeatures = sync.OnceValues(func() (features, error) {
+var findFeatures = sync.OnceValues(detectFeatures)
+
+func detectFeatures() (features, error) {
 	path, err := shimPath()
 	if err != nil {
 		return features{}, err
 	}
-	m := features{shim: path, lasts: path == self || contains(path, shim.Lasts), groups: ownGroup()}
-	m.restricts = m.lasts || contains(path, shim.Restricts)
+	m := features{shim: path, groups: ownGroup()}
+	if path != self && !contains(path, shim.Enforces) {
+		m.shim, m.outdated = self, path
+	}
 	if !m.groupsWork() {
 		m.groups = ""
 	}
 	return m, nil
-})
+}
+
+// OutdatedShim returns the path of the installed shim if that is of an earlier release, and otherwise "". Such a shim
+// knows no deadlines, so this program starts itself in its place.
+func OutdatedShim() string {
+	m, _ := findFeatures() // StartTree returns the error.
+	return m.outdated
+}
 
 // shimPath returns the path in $TANDEM_SHIM, or else the file "shim" beside this program, or else this program
 // itself (see the init of package shim). A file that is not a shim of this protocol version is an error in $TANDEM_SHIM, and is

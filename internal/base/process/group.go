@@ -47,6 +47,12 @@ type Command struct {
 	// Linger lets the processes that the program has started go on for [LingerTime] after it has ended by
 	// itself, for example to write the rest of its output. Then they are killed, see [Exit].Leftovers.
 	Linger bool
+	// Deadline, unless it is zero, is the deadline of the tree with [ProgramID], see [Tree.AddDeadline]. If it has
+	// passed, the start fails with [ErrExpired].
+	Deadline Instant
+	// IsWorker says that the second of Files is a pipe for the frames of package worker. A deadline then does not apply
+	// if that pipe holds the answer of the job with its ID.
+	IsWorker bool
 	// Files are descriptors 3, 4, … of the program.
 	Files []*os.File
 	// Input is the program's standard input, which is otherwise empty. Output and Errors become its standard

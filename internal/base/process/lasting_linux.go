@@ -24,6 +24,7 @@ type lastingShim struct {
 	conn    *os.File
 	records *bufio.Reader // Reads conn.
 	leaf    shim.Leaf     // The control group of its trees, unless their limits have one; may be empty.
+	leafTag uint64        // It gives leaf its name.
 	rights  *Restrictions // Those of all its trees; may be nil.
 	expiry  *time.Timer   // Runs while it is idle.
 	isGone  bool          // Whether close has been called.
@@ -84,10 +85,7 @@ func (g *Group) newLastingShim(ctx context.Context, rights *Restrictions) (*last
 	if err != nil {
 		return nil, err
 	}
-	if !m.lasts {
-		m.shim = self // The shim is of an earlier release.
-	}
-	s := &lastingShim{rights: rights, leaf: m.leaf(newTag())}
+	s := &lastingShim{rights: rights}
 	if s.cmd, s.conn, err = newShim(m.shim, []string{shim.Name, shim.Lasting}, shim.LastingEnv); err != nil {
 		return nil, err
 	}
@@ -96,9 +94,12 @@ func (g *Group) newLastingShim(ctx context.Context, rights *Restrictions) (*last
 	if err != nil {
 		return nil, errors.Join(err, s.conn.Close())
 	}
+	tagShim(s.cmd.Process.Pid)
+	s.leafTag = tags.take()
+	s.leaf = m.leaf(s.leafTag)
 	s.records = bufio.NewReaderSize(s.conn, 4*shim.RecordSize)
 	_ = s.conn.SetReadDeadline(time.Now().Add(shimTimeout))
-	if _, _, err := readRecord(s.records); err != nil {
+	if _, _, err := readRecord(s.conn, s.records); err != nil {
 		s.close()
 		return nil, fmt.Errorf("shim %s: %w", m.shim, err)
 	}
@@ -147,6 +148,7 @@ func (s *lastingShim) close() {
 	_ = s.cmd.Process.Kill() // All that it would clean up is the business of this process, which is alive.
 	_, _ = s.cmd.Wait(), s.conn.Close()
 	s.leaf.Remove()
+	tags.release(s.leafTag)
 }
 
 // releaseShim makes the shim of a idle, if a has one. The directory and the groups of a are removed.

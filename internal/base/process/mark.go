@@ -2,8 +2,8 @@ package process
 
 import "errors"
 
-// ErrCannotTell is matched by the error of [Tree.StartedSince] when the processes of a tree cannot be listed
-// reliably. The tree may then have new processes.
+// ErrCannotTell is matched by the error of [Tree.StartedSince] and [Lineage.End] when processes cannot be listed
+// reliably. Some may then run that were not found.
 var ErrCannotTell = errors.New("cannot tell which processes are running")
 
 // A Mark is a moment in the life of a [Tree]. It separates the processes that started before it from those that

@@ -49,11 +49,7 @@ func (t *Tree) Mark() Mark {
 }
 
 // currentTick reads the clock that the start times in /proc refer to.
-func currentTick() int64 {
-	var now unix.Timespec
-	_ = unix.ClockGettime(unix.CLOCK_BOOTTIME, &now) // Every supported kernel has this clock.
-	return now.Nano() / int64(clockTick)
-}
+func currentTick() int64 { return int64(Now()) / int64(clockTick) }
 
 // StartedSince returns the IDs of the tree's live processes that started after m. Daemons and orphans count,
 // and zombies do not. An empty result is reliable even while processes fork and exit: if StartedSince cannot
@@ -150,8 +146,8 @@ type member struct {
 // walk lists the descendants of the tree's shim, without those for which skip is true and their descendants.
 // With an error, the list may be incomplete: a process has ended during the walk, or /proc hides it.
 func (t *Tree) walk(skip func(member) bool) (members []member, err error) {
-	if self, _ := os.Readlink("/proc/self"); self != strconv.Itoa(os.Getpid()) {
-		return nil, errors.New("/proc is missing or belongs to another PID namespace")
+	if err := checkProc(); err != nil {
+		return nil, err
 	}
 	for queue := []int{t.cmd.Process.Pid}; len(queue) > 0; queue = queue[1:] {
 		children, listErr := childrenOf(queue[0])
@@ -178,6 +174,14 @@ func (t *Tree) walk(skip func(member) bool) (members []member, err error) {
 	default:
 		return members, err
 	}
+}
+
+// checkProc returns an error unless the IDs in /proc are those that this process uses.
+func checkProc() error {
+	if self, _ := os.Readlink("/proc/self"); self != strconv.Itoa(os.Getpid()) {
+		return errors.New("/proc is missing or belongs to another PID namespace")
+	}
+	return nil
 }
 
 // childrenOf returns the children of all threads of a process. With an error, the list may be incomplete.

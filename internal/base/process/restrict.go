@@ -64,6 +64,8 @@ type reservation struct {
 	tag   uint64    // See shim.Job.
 	claim io.Closer // Keeps other trees from getting the same user. May be nil.
 	tmp   *tmpDir   // May be nil.
+	// hasSurvivors says that processes with the tag are left, so that no other tree may get it.
+	hasSurvivors bool
 	// keeper is the lasting shim that cleans up if this process is killed. It may be nil.
 	keeper *lastingShim
 }

@@ -26,12 +26,9 @@ func (r Restrictions) prepareSystem() error {
 	return nil
 }
 
-// newTag returns a random tag, see [shim.Job]. It is never RLIM_INFINITY.
-func newTag() uint64 { return rand.Uint64() >> 1 }
-
-// take gives a a random tag, and the user and control groups that r asks for. r may be nil.
+// take gives a a tag, and the user and control groups that r asks for. r may be nil.
 func (a *reservation) take(r *Restrictions) (err error) {
-	a.tag = newTag()
+	a.tag = tags.take()
 	if r == nil {
 		return nil
 	}
@@ -55,7 +52,13 @@ func (a *reservation) take(r *Restrictions) (err error) {
 	return nil
 }
 
-func (a *reservation) removeGroups() { a.Limits.Remove() }
+// removeGroups removes the control groups, and releases the tag that names them.
+func (a *reservation) removeGroups() {
+	a.Limits.Remove()
+	if !a.hasSurvivors {
+		tags.release(a.tag)
+	}
+}
 
 // Exceeded returns the resource whose limit the tree has exceeded, or 0. Such a tree is about to be
 // killed, if it still runs.

@@ -1,8 +1,6 @@
 package process
 
 import (
-	"errors"
-	"fmt"
 	"os"
 	"slices"
 	"strconv"
@@ -67,14 +65,19 @@ func (t *Tree) sweep() int {
 func (t *Tree) HasSurvivors() bool { return len(killTagged(t.tag)) > 0 }
 
 // killTagged kills the processes that have a tree's tag, and returns those that have not ended yet.
+func killTagged(tag uint64) (alive []int) {
+	return killMatching(func(pid int) bool { return hasTag(pid, tag) })
+}
+
+// killMatching kills the processes that match, and returns those that have not ended yet.
 //
-// A process that keeps forking and exiting is never in a list of processes for long. So killTagged also tries the
+// A process that keeps forking and exiting is never in a list of processes for long. So killMatching also tries the
 // IDs that the kernel has assigned since the list was made, until there are no new ones. That ends, because trying
 // an ID is much faster than forking, and a killed process cannot fork.
-func killTagged(tag uint64) (alive []int) {
+func killMatching(matches func(pid int) bool) (alive []int) {
 	try := func(pid int) {
-		if hasTag(pid, tag) {
-			_ = syscall.Kill(pid, syscall.SIGKILL) // If that is not allowed, it is reported as a survivor.
+		if matches(pid) {
+			killIf(pid, matches) // If that is not allowed, it is reported as a survivor.
 			alive = append(alive, pid)
 		}
 	}
@@ -95,6 +98,19 @@ func killTagged(tag uint64) (alive []int) {
 	return slices.DeleteFunc(slices.Compact(alive), hasEnded)
 }
 
+// killIf kills a process that has matched, unless another process has got its ID since.
+func killIf(pid int, matches func(pid int) bool) {
+	switch fd, err := unix.PidfdOpen(pid, 0); {
+	case err == nil:
+		if matches(pid) {
+			_ = unix.PidfdSendSignal(fd, unix.SIGKILL, nil, 0)
+		}
+		_ = unix.Close(fd)
+	case matches(pid): // It is a thread, or the kernel has no pidfds.
+		_ = syscall.Kill(pid, syscall.SIGKILL)
+	}
+}
+
 func allPIDs() (pids []int) {
 	entries, _ := os.ReadDir("/proc") // Without /proc, the list is empty.
 	for _, e := range entries {
@@ -109,17 +125,6 @@ func allPIDs() (pids []int) {
 func hasEnded(pid int) bool {
 	state, _ := shim.Stat(pid)
 	return state == 'Z' || state == 'X' || state == 0
-}
-
-// hasTag reports whether a process has a tree's tag, which is its limit of file locks.
-func hasTag(pid int, tag uint64) bool {
-	var limit unix.Rlimit
-	err := unix.Prlimit(pid, unix.RLIMIT_LOCKS, nil, &limit)
-	// The file is slower, but also covers the processes of other users.
-	if err != nil && !errors.Is(err, unix.ESRCH) {
-		return field(fmt.Sprintf("/proc/%d/limits", pid), "Max file locks") == strconv.FormatUint(tag, 10)
-	}
-	return err == nil && limit.Cur == tag
 }
 
 // newestPID returns the ID that the kernel has assigned last, or 0 if that is unknown.

@@ -54,14 +54,16 @@ func (d *tmpDir) remove() error {
 
 // RemoveOldTmps removes the temporary directories of trees whose shim and host were both killed. It skips those
 // that this process may not remove.
-func RemoveOldTmps() {
-	entries, _ := os.ReadDir(os.TempDir())
+func RemoveOldTmps() { removeOldTmps(os.TempDir()) }
+
+func removeOldTmps(dir string) {
+	entries, _ := os.ReadDir(dir)
 	for _, e := range entries {
 		isOurs, _ := filepath.Match(tmpPrefix+"????????????", e.Name())
 		if !isOurs || !e.IsDir() {
 			continue
 		}
-		path := filepath.Join(os.TempDir(), e.Name())
+		path := filepath.Join(dir, e.Name())
 		_ = ownerOf(e).Do(func() error {
 			lock, err := lockDir(path)
 			if err != nil {

@@ -82,6 +82,10 @@ type Exit struct {
 	Survivors int
 	// Exceeded is the resource whose limit the tree has exceeded, or 0. See [Restrictions].
 	Exceeded Resource
+	// Expired says that the shim has killed the program at a deadline.
+	Expired bool
+	// ShimDied says that the program has died with its shim. The kernel kills a shim that is stopped past a deadline.
+	ShimDied bool
 	// TmpError says why the temporary directory of the tree could not be removed, or is nil.
 	TmpError error
 }
@@ -363,6 +367,7 @@ func (t *Tree) finish(leftovers, survivors int) {
 	t.exit.Leftovers, t.exit.Survivors = leftovers, survivors
 	t.setRung(t.exit.Rung)
 	t.mu.Unlock()
+	t.reservation.hasSurvivors = survivors > 0
 	t.exit.TmpError = t.release() // No lock: it is read only after done is closed.
 	_ = t.lifeline.Close()        // Closing a nil file is harmless.
 	t.group.forget(t)

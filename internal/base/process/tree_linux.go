@@ -3,10 +3,12 @@ package process
 import (
 	"context"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"io"
 	"os"
 	"os/exec"
+	"sync"
 	"sync/atomic"
 	"syscall"
 	"time"
@@ -19,6 +21,9 @@ import (
 // shimTimeout is how long a new shim may take to report whether its program runs.
 const shimTimeout = 10 * time.Second
 
+// secondRead is how long a shim gets after its deadline, see readRecord.
+const secondRead = 500 * time.Millisecond
+
 // A sysTree is the part of a Tree that is specific to Linux: the connection with its shim, see package shim.
 type sysTree struct {
 	conn    *os.File
@@ -29,6 +34,12 @@ type sysTree struct {
 	dir     string       // The working directory of the program, or empty.
 
 	earlierCPU atomic.Int64 // See noteEarlierCPU.
+
+	ordering sync.Mutex // Held while an order is written, and while isDetached is set. It is locked before mu.
+	adding   sync.Mutex // Held until the shim has answered shim.Add.
+	added    chan bool  // Gets that answer.
+	expired  []uint32   // The values of shim.Expired. Only watch uses it until the tree is done.
+	lone     loneDeadline
 
 	hasDeadline bool // Whether the shim has a deadline to end the tree. Guarded by mu.
 	isDetached  bool // Whether the shim takes no more orders, because it may have another tree. Guarded by mu.
@@ -55,10 +66,9 @@ func (g *Group) startTree(ctx context.Context, t *Tree, c Command) error {
 	r.Job = shim.Job{Tag: t.tag, Files: len(c.Files), Leaf: string(t.leaf), Dir: c.Dir, Path: program.Path, Args: program.Args}
 	if c.Restrictions != nil {
 		r.Restrictions = &t.reservation.Restrictions
-		if !m.restricts {
-			m.shim = self // The shim is of an earlier release.
-		}
 	}
+	r.Deadline, r.IsWorker = int64(c.Deadline), c.IsWorker
+	t.added = make(chan bool, 1)
 	if c.Input != nil && c.Output != nil && c.Errors != nil && len(c.Files) == 0 {
 		return g.startLasting(ctx, t, c, r)
 	}
@@ -123,7 +133,7 @@ func (t *Tree) watch() {
 	leftovers := 0
 	survivors := 0
 	for !gone || t.lasting == nil { // Another shim still cleans up after its last record.
-		kind, value, err := readRecord(t.records)
+		kind, value, err := readRecord(t.conn, t.records)
 		if err != nil {
 			if !gone && t.PID() == 0 {
 				t.started <- fmt.Errorf("shim %s: %w; %w", t.cmd.Path, err, ErrMayHaveRun)
@@ -140,22 +150,18 @@ func (t *Tree) watch() {
 			t.started <- t.explain(syscall.Errno(value))
 			gone = true
 		case shim.Exited:
-			status := syscall.WaitStatus(value)
-			if status.Signaled() {
-				t.ended(-1, status.Signal())
-			} else {
-				t.ended(status.ExitStatus(), 0)
-			}
-			t.setDeadline(t.linger)
+			t.reaped(syscall.WaitStatus(value))
+		case shim.Added:
+			t.added <- value != 0 // Only one answer is due at a time.
+		case shim.Expired:
+			t.expired = append(t.expired, value)
 		case shim.Exceeded:
 			t.exceed(Resource(value))
 		case shim.Gone:
 			gone, leftovers = true, int(value)
 		}
 	}
-	t.mu.Lock()
-	t.isDetached = true
-	t.mu.Unlock()
+	t.detach()
 	if !gone { // The shim was killed, or is stuck.
 		_ = t.cmd.Process.Kill()
 		t.exceed(t.Exceeded())
@@ -169,9 +175,30 @@ func (t *Tree) watch() {
 	select {
 	case <-t.exited:
 	default:
+		t.exit.ShimDied = true       // No lock: it is read only after done is closed.
 		t.ended(-1, syscall.SIGKILL) // The kernel sends it when the shim dies.
 	}
 	t.finish(leftovers, survivors)
+}
+
+// reaped records the end of the program. It may have ended by itself just before a deadline.
+func (t *Tree) reaped(status syscall.WaitStatus) {
+	if status.Signaled() {
+		t.exit.Expired = len(t.expired) > 0 && status.Signal() == syscall.SIGKILL // No lock: it is read only after done is closed.
+		t.ended(-1, status.Signal())
+	} else {
+		t.ended(status.ExitStatus(), 0)
+	}
+	t.setDeadline(t.linger)
+}
+
+// detach ends the orders to the shim.
+func (t *Tree) detach() {
+	t.ordering.Lock()
+	defer t.ordering.Unlock()
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.isDetached = true
 }
 
 // exceed records which limit the tree has exceeded.
@@ -181,10 +208,16 @@ func (t *Tree) exceed(r Resource) {
 	t.exit.Exceeded = r
 }
 
-// readRecord returns the next record of a shim.
-func readRecord(records io.Reader) (kind byte, value uint32, err error) {
+// readRecord returns the next record of a shim. records reads conn. The deadline of conn may have passed while this
+// process was frozen, so readRecord then tries once more.
+func readRecord(conn *os.File, records io.Reader) (kind byte, value uint32, err error) {
 	var b [shim.RecordSize]byte
-	if _, err := io.ReadFull(records, b[:]); err != nil {
+	n, err := io.ReadFull(records, b[:])
+	if errors.Is(err, os.ErrDeadlineExceeded) {
+		_ = conn.SetReadDeadline(time.Now().Add(secondRead)) // If it fails, so does the read.
+		_, err = io.ReadFull(records, b[n:])
+	}
+	if err != nil {
 		return 0, 0, err
 	}
 	return b[0], binary.LittleEndian.Uint32(b[1:]), nil
@@ -193,6 +226,9 @@ func readRecord(records io.Reader) (kind byte, value uint32, err error) {
 // explain returns why the program could not be started. A missing directory has the same errno as a missing
 // program, so explain checks the directory first.
 func (t *Tree) explain(err error) error {
+	if errors.Is(err, syscall.ETIME) {
+		return ErrExpired
+	}
 	if t.dir != "" {
 		if _, statErr := os.Stat(t.dir); statErr != nil {
 			return statErr
@@ -210,13 +246,20 @@ func (t *Tree) end() {
 	t.order(shim.End)
 }
 
-// order sends the shim an order. The socket has room for the few that a tree gets.
-func (t *Tree) order(b byte) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if !t.isDetached {
-		_, _ = t.conn.Write([]byte{b})
+// order sends the shim an order. If the socket stays full for shimTimeout, the shim is stuck, and is killed.
+func (t *Tree) order(b ...byte) {
+	t.ordering.Lock()
+	defer t.ordering.Unlock()
+	if t.isDetached {
+		return
 	}
+	for range 2 { // This process may be frozen during one try.
+		_ = t.conn.SetWriteDeadline(time.Now().Add(shimTimeout / 2))
+		if _, err := t.conn.Write(b); !errors.Is(err, os.ErrDeadlineExceeded) { // So few bytes are written whole.
+			return
+		}
+	}
+	_ = t.cmd.Process.Kill()
 }
 
 // setDeadline gives the shim delay plus Ladder.Kill to end the tree. After that, watch kills the shim.

@@ -14,6 +14,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/tandem-actors/tandem/internal/base/process/shim"
 	"github.com/tandem-actors/tandem/internal/testkit"
 )
 
@@ -466,5 +467,24 @@ func init() {
 		fmt.Println("up")
 		block(context.Background())
 		return nil
+	}
+}
+
+func TestReadRecord_readsWhatCameDuringAFreeze(t *testing.T) {
+	t.Parallel()
+	ours, theirs, err := os.Pipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer ours.Close()
+	defer theirs.Close()
+	if _, err := theirs.Write([]byte{shim.Started, 7, 0, 0, 0}); err != nil {
+		t.Fatal(err)
+	}
+	if err := ours.SetReadDeadline(time.Unix(1, 0)); err != nil {
+		t.Fatal(err)
+	}
+	if kind, pid, err := readRecord(ours, ours); kind != shim.Started || pid != 7 {
+		t.Errorf("got %q, %d, %v; want the record", kind, pid, err)
 	}
 }

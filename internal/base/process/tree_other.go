@@ -40,6 +40,9 @@ func (g *Group) startTree(ctx context.Context, t *Tree, c Command) error {
 
 // startProgram starts the program itself. It runs on the spawner.
 func (g *Group) startProgram(t *Tree, c Command) error {
+	if c.Deadline != 0 && c.Deadline <= Now() {
+		return ErrExpired
+	}
 	t.cmd = exec.Command(c.Path, c.Args...)
 	t.cmd.Env = append([]string{}, c.Env...) // If it were nil, the program would inherit everything.
 	t.cmd.Dir = c.Dir
@@ -130,3 +133,31 @@ func disown()      {}
 
 // ReapAsInit does nothing here, because containers run Linux.
 func ReapAsInit() (done func()) { return func() {} }
+
+// AddDeadline only returns [ErrExpired] if the moment has passed, see [EnforcesDeadlines].
+func (t *Tree) AddDeadline(_ uint64, at Instant) error {
+	if at <= Now() {
+		return ErrExpired
+	}
+	return nil
+}
+
+// ExtendDeadline does nothing here.
+func (t *Tree) ExtendDeadline(uint64, Instant) {}
+
+// HasExpired always reports false here.
+func (t *Tree) HasExpired(uint64) bool { return false }
+
+// AddLoneDeadline is [Tree.AddDeadline] here, except that zero is no deadline.
+func (t *Tree) AddLoneDeadline(id uint64, at Instant) error {
+	if at == 0 {
+		return nil
+	}
+	return t.AddDeadline(id, at)
+}
+
+// RemoveDeadline does nothing here.
+func (t *Tree) RemoveDeadline(uint64) {}
+
+// OutdatedShim returns "", because these systems have no shims.
+func OutdatedShim() string { return "" }

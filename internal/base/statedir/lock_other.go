@@ -2,7 +2,13 @@
 
 package statedir
 
-import "os"
+import (
+	"errors"
+	"os"
+)
 
-// tryLock always succeeds: state files are locked only on Unix.
-func tryLock(*os.File) bool { return true }
+// LockFile fails, because files are locked only on Unix.
+func LockFile(*os.File) error { return errors.ErrUnsupported }
+
+// ShareFile fails as [LockFile] does.
+func ShareFile(*os.File) error { return errors.ErrUnsupported }

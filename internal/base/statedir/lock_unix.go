@@ -8,8 +8,17 @@ import (
 	"syscall"
 )
 
-// tryLock locks f, and returns false if another process holds the lock. On a file system without locks it returns
-// true.
-func tryLock(f *os.File) bool {
-	return !errors.Is(syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB), syscall.EWOULDBLOCK)
+// LockFile locks f until it is closed. It does not wait: the error is [ErrInUse] if the file is locked already. Any
+// other error says that the file system has no locks.
+func LockFile(f *os.File) error { return flock(f, syscall.LOCK_EX) }
+
+// ShareFile is [LockFile] for a reader. Several readers can hold the lock at once.
+func ShareFile(f *os.File) error { return flock(f, syscall.LOCK_SH) }
+
+func flock(f *os.File, how int) error {
+	err := syscall.Flock(int(f.Fd()), how|syscall.LOCK_NB)
+	if errors.Is(err, syscall.EWOULDBLOCK) {
+		return ErrInUse
+	}
+	return err
 }

@@ -68,7 +68,7 @@ func (d *Dir) Install(from, name, keep string) error {
 	if err = os.Rename(from, target); err != nil && keep != "" {
 		err = errors.Join(err, os.Rename(keep, target))
 	}
-	return errors.Join(err, syncDir(d.path))
+	return errors.Join(err, Sync(d.path))
 }
 
 // A File holds state that is replaced atomically: after a crash it has either the old or the new content.
@@ -85,7 +85,7 @@ func (f *File) Lock() (io.Closer, error) {
 	if err != nil {
 		return nil, fmt.Errorf("lock state: %w", err)
 	}
-	if !tryLock(lock) {
+	if errors.Is(LockFile(lock), ErrInUse) { // A file system without locks is used all the same.
 		_ = lock.Close() // Nothing was written.
 		return nil, fmt.Errorf("state directory %s: %w", filepath.Dir(f.path), ErrInUse)
 	}
@@ -178,11 +178,11 @@ func ReplaceWith(path string, mode fs.FileMode, write func(*os.File) error) (err
 	if err != nil {
 		return errors.Join(err, os.Remove(w.Name()))
 	}
-	return syncDir(filepath.Dir(path))
+	return Sync(filepath.Dir(path))
 }
 
-// syncDir flushes the directory at path, so that a rename in it survives a crash.
-func syncDir(path string) error {
+// Sync flushes the directory at path, so that a rename in it survives a crash.
+func Sync(path string) error {
 	d, err := os.Open(path)
 	if err != nil {
 		return err

@@ -3,7 +3,7 @@
 //
 // A shim adopts the orphans of its program. So when the kernel says that the shim has no children, no process of
 // the tree is left, not even a daemon in a session of its own. The shim kills its tree when the program has ended
-// (see [Linger]), when the host orders it, and when the host is gone.
+// (see [Linger]), when the host orders it, when the host is gone, and at a deadline (see [DeadlineOrder]).
 //
 // A shim runs the one program of its command line, or with [Lasting] many, one after another.
 //
@@ -15,6 +15,7 @@ package shim
 import (
 	"errors"
 	"strconv"
+	"strings"
 	"time"
 )
 
@@ -49,24 +50,54 @@ type Job struct {
 	Args []string
 	// Restrictions apply to the program. If nil, it has the rights of the host.
 	Restrictions *Restrictions
+	// Deadline, unless it is 0, is the first deadline of the tree, see [DeadlineOrder]. If it has passed, the start fails
+	// with ETIME.
+	Deadline int64
+	// IsWorker says that the program's descriptor 4 is a pipe for the frames of package worker. A deadline does not
+	// apply if the answer of its job waits there. A lasting shim ignores this field.
+	IsWorker bool
 }
+
+const (
+	deadlineOption = "--deadline="
+	workerOption   = "--worker"
+)
 
 // Argv returns the command line of a shim that runs j.
 func (j Job) Argv() []string {
-	argv := append([]string{Name}, j.Restrictions.options()...)
+	argv := []string{Name}
+	if j.Deadline != 0 {
+		argv = append(argv, deadlineOption+strconv.FormatInt(j.Deadline, 10))
+	}
+	if j.IsWorker {
+		argv = append(argv, workerOption)
+	}
+	argv = append(argv, j.Restrictions.options()...)
 	argv = append(argv, strconv.FormatUint(j.Tag, 10), strconv.Itoa(j.Files), j.Leaf, j.Dir, j.Path)
 	return append(argv, j.Args...)
 }
 
-var errUsage = errors.New(Lasts)
+var errUsage = errors.New(Enforces)
 
 // maxFiles is the largest Job.Files.
 const maxFiles = 1024
 
 // parse is the inverse of [Job.Argv].
 func parse(argv []string) (Job, error) {
-	if len(argv) == 0 || argv[0] != Name {
+	if len(argv) < 3 || argv[0] != Name {
 		return Job{}, errUsage
+	}
+	var deadline int64
+	if text, ok := strings.CutPrefix(argv[1], deadlineOption); ok {
+		var err error
+		if deadline, err = strconv.ParseInt(text, 10, 64); err != nil {
+			return Job{}, errUsage
+		}
+		argv = argv[1:]
+	}
+	isWorker := argv[1] == workerOption
+	if isWorker {
+		argv = argv[1:]
 	}
 	r, argv, ok := parseRestrictions(argv[1:])
 	if !ok || len(argv) < 6 {
@@ -77,10 +108,13 @@ func parse(argv []string) (Job, error) {
 	if err1 != nil || err2 != nil || files < 0 || files > maxFiles {
 		return Job{}, errUsage
 	}
-	return Job{Tag: tag, Files: files, Leaf: argv[2], Dir: argv[3], Path: argv[4], Args: argv[5:], Restrictions: r}, nil
+	return Job{
+		Tag: tag, Files: files, Leaf: argv[2], Dir: argv[3], Path: argv[4], Args: argv[5:],
+		Restrictions: r, Deadline: deadline, IsWorker: isWorker,
+	}, nil
 }
 
-// End orders a shim to kill its tree. Each order of the host is one byte. A byte other than End and Linger is the
+// End orders a shim to kill its tree. Each order but a [DeadlineOrder] is one byte. A byte without a name is the
 // number of a signal for the program's process group. Closing the socket also means End.
 const End = 0
 
@@ -99,6 +133,8 @@ const (
 	Failed   = 'f' // The program could not be started. The value is the errno.
 	Exited   = 'x' // The program has ended. The value is its wait status.
 	Exceeded = 'e' // The tree has exceeded a limit and is being killed. The value is the Resource.
+	Added    = 'a' // The answer to [Add]. The value is 1, or 0 if the deadline had passed.
+	Expired  = 'd' // A deadline has passed, and the tree is being killed. The value is the low half of its ID.
 	// Gone is the last record of a tree: the whole tree has ended and is reaped. With Linger, the value is the number
 	// of processes that were killed after the program had ended.
 	Gone = 'g'

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-var everything = Job{Leaf: "/a,b", Path: "x", Args: []string{"x"}, Restrictions: &Restrictions{
+var everything = Job{Deadline: 1 << 62, IsWorker: true, Leaf: "/a,b", Path: "x", Args: []string{"x"}, Restrictions: &Restrictions{
 	User: &User{UID: 1, GID: 2, Groups: []uint32{3, 4}, Private: true}, Tmp: "/tmp/a=b",
 	Limits: Limits{{Resource: Memory, Max: 1 << 40, Group: "/a,b"}, {Resource: Processes, Max: 1, Group: "/c", IsV1: true}},
 }}

@@ -66,6 +66,9 @@ func readRequest() (r Request, files []uintptr, ok bool) {
 		if n <= 0 && err != syscall.EINTR {
 			return r, nil, false
 		}
+		if n > 0 && isDeadlineOrder(header[0]) {
+			_, _ = readDeadlineOrder(header[0]) // If the host is gone, the next read notices it.
+		}
 		if messages, _ := syscall.ParseSocketControlMessage(control[:controlSize]); len(messages) > 0 {
 			fds, _ := syscall.ParseUnixRights(&messages[0])
 			for _, fd := range fds {

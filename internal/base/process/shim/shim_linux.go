@@ -20,10 +20,12 @@ const (
 
 // A shim is the state of this process that outlasts a tree.
 type shim struct {
-	failure error // Why this process cannot adopt orphans, or nil.
-	leaf    Leaf  // The control group that the shim has created, or empty.
-	leafFD  int   // Its descriptor.
-	score   oomScore
+	failure  error // Why this process cannot adopt orphans, or nil.
+	leaf     Leaf  // The control group that the shim has created, or empty.
+	leafFD   int   // Its descriptor.
+	score    oomScore
+	alarm    *alarm
+	killPipe killPipe
 }
 
 // A program without a shim beside it starts itself as the shim, under the name [Name]. The check is in init, so that no
@@ -53,7 +55,7 @@ func Main() {
 		refuseOrders()
 	}()
 	closeOnExec()
-	s := &shim{failure: prctl(setSubreaper, 1, 0), score: openOOMScore()}
+	s := &shim{failure: prctl(setSubreaper, 1, 0), score: openOOMScore(), alarm: newAlarm(), killPipe: newKillPipe()}
 	if isLasting {
 		s.serve()
 	} else {
@@ -80,6 +82,9 @@ func (s *shim) runOnce(job Job) {
 		reportFailure(err)
 		return
 	}
+	if job.IsWorker {
+		t.answers = openAnswers(files)
+	}
 	// The other end of a pipe sees EOF only when the shim has closed its copy too.
 	null, err := syscall.Open("/dev/null", syscall.O_RDWR|syscall.O_CLOEXEC, 0)
 	for _, fd := range files {
@@ -100,7 +105,10 @@ func (s *shim) start(r Request, files []uintptr) (t *tree, err error) {
 		return nil, s.failure
 	}
 	setTag(r.Tag)
-	t = &tree{pidfd: -1, lingers: r.Linger}
+	t = &tree{pidfd: -1, answers: -1, lingers: r.Linger, deadlines: deadlines{alarm: s.alarm}}
+	if r.Deadline != 0 && !t.deadlines.add(ProgramID, r.Deadline) {
+		return nil, syscall.ETIME
+	}
 	// If the shim is killed, the kernel kills the program. The signal is tied to the forking thread, but no thread
 	// of the shim ends early.
 	sys := &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
@@ -112,7 +120,12 @@ func (s *shim) start(r Request, files []uintptr) (t *tree, err error) {
 		fork = s.forkRestricted
 	}
 	t.program, err = fork(t, r.Job, syscall.ProcAttr{Dir: r.Dir, Env: r.Env, Files: files, Sys: sys})
-	return t, err
+	if err != nil {
+		t.deadlines.removeAll()
+		return nil, err
+	}
+	s.killPipe.setGroup(t.program)
+	return t, nil
 }
 
 // hasPidfds reports whether a descriptor can tell of the end of a process. Sandboxes that lack the feature refuse to

@@ -26,9 +26,12 @@ type tree struct {
 	leaf    Leaf // The control group of the program, or empty.
 
 	lingers   bool      // Whether the host has ordered Linger.
-	deadline  time.Time // When LingerTime is over. It is zero while the program runs.
+	lingerEnd time.Time // When LingerTime is over. It is zero while the program runs.
 	killed    uint32    // The number of processes killed after the program had ended.
 	hasKilled bool      // Whether the shim has killed the control group.
+
+	deadlines deadlines
+	answers   int // The pipe of a worker's frames, or -1.
 
 	limits   Limits
 	exceeded bool // Whether an exceeded limit has been reported.
@@ -42,17 +45,19 @@ type tree struct {
 // children, which means that the whole tree is gone.
 func (t *tree) run() {
 	defer t.checkLimits()
+	defer t.deadlines.removeAll()
 	t.pending = appendRecord(nil, Started, uint32(t.program))
 	for checked := time.Now(); ; {
 		flush(t.pending)
 		t.pending = t.pending[:0]
 		t.await()
+		t.checkDeadlines()
 		now := time.Now()
 		if now.Sub(checked) >= checkInterval {
 			checked = now
 			t.checkLimits()
 		}
-		t.ending = t.ending || t.exited && now.After(t.deadline)
+		t.ending = t.ending || t.exited && now.After(t.lingerEnd)
 		if t.ending && !t.exited {
 			_ = syscall.Kill(-t.program, syscall.SIGKILL)
 		}
@@ -66,6 +71,7 @@ func (t *tree) run() {
 				_ = syscall.Kill(pid, syscall.SIGKILL)
 			}
 			t.hasKilled = true
+			t.deadlines.removeAll()
 		}
 	}
 }
@@ -76,20 +82,24 @@ func (t *tree) await() {
 	switch {
 	case t.ending: // One scan can miss a process that forks and exits.
 		limit = killInterval
-	case t.pidfd < 0:
+	case t.pidfd < 0, t.deadlines.first != 0 && t.deadlines.alarm.fd < 0:
 		limit = watchInterval
 	case len(t.limits) > 0:
 		limit = checkInterval
 	}
-	polled := [...]pollFD{{fd: hostFD, wanted: readable}, {fd: int32(t.pidfd), wanted: readable}}
+	polled := [...]pollFD{{fd: hostFD, wanted: readable}, {fd: int32(t.pidfd), wanted: readable}, {fd: t.deadlines.alarm.fd, wanted: readable}}
 	if t.hostIsGone {
 		polled[0].fd = -1
 	}
 	poll(polled[:], limit, t.mayBeShort)
 	t.mayBeShort = false
-	if polled[0].returned == 0 {
-		return
+	if polled[0].returned != 0 {
+		t.takeOrder()
 	}
+}
+
+// takeOrder reads one order, and carries it out.
+func (t *tree) takeOrder() {
 	var order [1]byte
 	switch n, err := syscall.Read(hostFD, order[:]); {
 	case err == syscall.EINTR:
@@ -97,6 +107,9 @@ func (t *tree) await() {
 		t.ending, t.hostIsGone = true, true
 	case order[0] == End:
 		t.ending = true
+	case isDeadlineOrder(order[0]):
+		t.changeDeadline(order[0])
+		t.mayBeShort = true // A worker with short runs may get two such orders for each.
 	case order[0] != Linger && !t.exited:
 		_ = syscall.Kill(-t.program, syscall.Signal(order[0]))
 	}
@@ -116,7 +129,7 @@ func (t *tree) reap() bool {
 			_ = syscall.Close(t.pidfd)
 			t.pidfd = -1
 			t.exited = true
-			t.deadline = time.Now().Add(LingerTime)
+			t.lingerEnd = time.Now().Add(LingerTime)
 			t.checkLimits()
 			t.ending = t.ending || !t.lingers
 			t.pending = appendRecord(t.pending, Exited, uint32(status))
