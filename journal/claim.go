@@ -10,6 +10,7 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/hedge"
+	"github.com/tandem-actors/tandem/internal/base/lag"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 )
 
@@ -96,7 +97,7 @@ func (t *tally) add(v Vote) (won, lost bool) {
 // After an error the key is not claimed. The error matches [ErrNoMajority], [ErrKeyRefused] or
 // [ErrNoHistory], unless ctx is done.
 func (n *Node) ClaimKey(ctx context.Context, c Claim) (holder Claim, err error) {
-	ctx, stop := context.WithTimeoutCause(ctx, claimTimeout, ErrNoMajority)
+	ctx, stop := lag.WithTimeoutCause(ctx, claimTimeout, ErrNoMajority)
 	defer stop()
 	for try := 1; ; try++ {
 		c.Attempt = identity.New()
@@ -158,7 +159,7 @@ func (n *Node) vote(ctx context.Context, c Claim) (other *Claim, err error) {
 
 // hasOnlyRunIndex reports whether a [RunIndex] answers, and no registrar that keeps a history is connected.
 func (n *Node) hasOnlyRunIndex(ctx context.Context) bool {
-	ctx, stop := context.WithTimeout(ctx, answerTimeout)
+	ctx, stop := lag.WithTimeout(ctx, answerTimeout)
 	defer stop()
 	nothing := must(encoder.Marshal(RunQuery{}))
 	if _, err := n.bus.Request(ctx, n.subjects.runs(), nothing); err != nil {

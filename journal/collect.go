@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/lag"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/journal/internal/hints"
 )
@@ -303,7 +304,7 @@ func (c *Collector) Running(ctx context.Context, node identity.UUID) (Load, erro
 func (c *Collector) fetch(g gap) (b *batch, err error) {
 	data := must(encoder.Marshal(g.question))
 	for range fetchTries {
-		ctx, stop := context.WithTimeout(c.done, answerTimeout)
+		ctx, stop := lag.WithTimeout(c.done, answerTimeout)
 		b, err = c.ask(ctx, g.node, data)
 		stop()
 		if err == nil && (b.After != g.After || b.To > g.To) {

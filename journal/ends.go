@@ -4,6 +4,8 @@ import (
 	"context"
 	"slices"
 	"time"
+
+	"github.com/tandem-actors/tandem/internal/base/lag"
 )
 
 const (
@@ -62,7 +64,7 @@ func (n *Node) addEnds(ends []Run) (letters []*letter) {
 
 // sendEnds sends letters ahead of the outbox, and reports whether they are stored.
 func (n *Node) sendEnds(letters []*letter) bool {
-	ctx, stop := context.WithTimeout(context.Background(), endWait)
+	ctx, stop := lag.WithTimeout(context.Background(), endWait)
 	defer stop()
 	for some := range slices.Chunk(letters, maxBatch) {
 		for len(some) > 0 {

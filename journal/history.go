@@ -11,6 +11,7 @@ import (
 	"github.com/tandem-actors/tandem/fault"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/hedge"
+	"github.com/tandem-actors/tandem/internal/base/lag"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 )
 
@@ -196,7 +197,7 @@ func isUnserved(err error) bool { return errors.Is(err, fault.ErrUnreachable) }
 
 // askAndRetry is hedge.Ask with a deadline. It also waits a moment for a node that is changing its broker.
 func (n *Node) askAndRetry(ctx context.Context, subject string, question, answer any) error {
-	ctx, stop := context.WithTimeout(ctx, historyTimeout)
+	ctx, stop := lag.WithTimeout(ctx, historyTimeout)
 	defer stop()
 	request := must(encoder.Marshal(question))
 	for giveUp := (time.Time{}); ; {
@@ -229,7 +230,15 @@ func (n *Node) FindRuns(ctx context.Context, q RunQuery) (RunList, error) {
 			isOld, err = true, n.askAndRetry(ctx, n.subjects.runs(), q, &a.Runs)
 		}
 		for i := 0; i < len(a.Runs.Runs) && err == nil; i++ {
-			err = a.Runs.Runs[i].check(a.Runs.Runs[i].Node)
+			r := &a.Runs.Runs[i]
+			settlesAt := r.SettlesAt.UTC() // check drops it, because only a registrar may set it.
+			err = r.check(r.Node)
+			if isJSONTime(settlesAt) {
+				r.SettlesAt = settlesAt
+			}
+			if q.Tree != (identity.UUID{}) && r.ID != q.Tree && r.Ancestors == "" {
+				err = errors.New("it is of an earlier release, which cannot select a tree; update all registrars")
+			}
 		}
 		if err != nil {
 			return RunList{}, fmt.Errorf("ask a registrar for runs: %w", err)

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/lag"
 	"github.com/tandem-actors/tandem/internal/base/work"
 	"github.com/tandem-actors/tandem/journal/internal/outbox"
 )
@@ -51,16 +52,18 @@ type Node struct {
 	running   func(limit int) (oldest []Event, total int)
 	waiting   func() []work.Item // Lists the jobs that wait for a worker. It may be nil.
 	published uint64             // The number of the last published event. Only Publish uses it.
+	unflushed atomic.Int64       // Bytes that may not have reached the broker.
 	polled    chan struct{}      // Signals that a collector has polled for that number.
 
-	outbox   *outbox.Box[any]       // The letters that no registrar has confirmed yet.
-	greeting atomic.Bool            // Registrars have not been told yet that the node keeps runs.
-	takes    atomic.Bool            // The keeper takes runs from the queue of the registrars.
-	unheard  atomic.Bool            // The last report was not confirmed in time.
-	ringAddr atomic.Value           // A string.
-	overdue  atomic.Pointer[letter] // The last one for which PassEnds has waited in vain.
-	receipts receiptTable
-	listing  listing
+	outbox    *outbox.Box[any]       // The letters that no registrar has confirmed yet.
+	greeting  atomic.Bool            // Registrars have not been told yet that the node keeps runs.
+	takes     atomic.Bool            // The keeper takes runs from the queue of the registrars.
+	unheard   atomic.Bool            // The last report was not confirmed in time.
+	ringAddr  atomic.Value           // A string.
+	overdue   atomic.Pointer[letter] // The last one for which PassEnds has waited in vain.
+	receipts  receiptTable
+	transfers lag.Meter
+	listing   listing
 
 	mu    sync.Mutex // Guards what follows.
 	pools map[identity.UUID]poolSource
@@ -127,7 +130,7 @@ func (n *Node) Serve(bus Bus, realm string, running func(limit int) (oldest []Ev
 func (n *Node) Publish(ctx context.Context) {
 	var reporting sync.WaitGroup
 	defer reporting.Wait()
-	reporting.Go(func() { n.deliver(ctx) })
+	reporting.Go(func() { n.deliver(lag.Watch(ctx, n.transfers.Moved)) })
 	pause := time.NewTimer(0)
 	defer pause.Stop()
 	for {
@@ -139,6 +142,7 @@ func (n *Node) Publish(ctx context.Context) {
 				}
 				wait = retryInterval
 			}
+			n.awaitBroker(ctx)
 		} else {
 			select {
 			case <-next.Changed:
@@ -154,6 +158,15 @@ func (n *Node) Publish(ctx context.Context) {
 		case <-pause.C:
 		case <-ctx.Done():
 		}
+	}
+}
+
+// awaitBroker keeps events from piling up on a slow link. They wait in the ring instead.
+func (n *Node) awaitBroker(ctx context.Context) {
+	bus, canFlush := n.bus.(interface{ Flush(context.Context) error })
+	if canFlush && n.unflushed.Load() > lag.Small {
+		_ = bus.Flush(ctx) // It has a timeout of its own. Collectors ask for what is lost.
+		n.unflushed.Store(0)
 	}
 }
 
@@ -247,7 +260,9 @@ func (n *Node) answerRunning(q *question, b *batch) {
 
 // send publishes b to all collectors.
 func (n *Node) send(b *batch) error {
-	return n.bus.Publish(n.subjects.batches(n.id.UUID.String()), "", n.encode(b))
+	data := n.encode(b)
+	n.unflushed.Add(int64(len(data)))
+	return n.bus.Publish(n.subjects.batches(n.id.UUID.String()), "", data)
 }
 
 // encode encodes b, or as many of its first events or runs as fit into a message.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/tandem-actors/tandem/fault"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/lag"
 )
 
 // A KeptCancel is a cancel of runs whose node could not be reached. Registrars keep it until that node has it. It
@@ -132,7 +133,7 @@ func (c *receiptCount) add(r *Receipt) bool {
 // collectReceipts sends a report to all registrars until count has enough receipts. The error is ErrCancelsNotKept if
 // nobody gives any.
 func (n *Node) collectReceipts(ctx context.Context, report []byte, count *receiptCount) error {
-	ctx, stop := context.WithTimeoutCause(ctx, claimTimeout, ErrNoMajority)
+	ctx, stop := lag.WithTimeoutCause(ctx, claimTimeout, ErrNoMajority)
 	defer stop()
 	id := identity.New().String()
 	answers, err := n.receipts.open(n, id)
@@ -140,7 +141,8 @@ func (n *Node) collectReceipts(ctx context.Context, report []byte, count *receip
 		return err
 	}
 	defer n.receipts.close(id)
-	repeat := time.NewTicker(claimRepeat)
+	// Repeats of a large report must not fill a slow link.
+	repeat := time.NewTicker(claimRepeat * time.Duration(1+len(report)/(lag.Small/4)))
 	defer repeat.Stop()
 	send := func() error {
 		return n.bus.Publish(n.subjects.batches(n.id.UUID.String()), n.subjects.receipts(n.id.UUID, id), report)

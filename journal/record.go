@@ -6,6 +6,7 @@ import (
 	"errors"
 	"slices"
 	"strings"
+	"time"
 	"unicode"
 
 	"github.com/tandem-actors/tandem/identity"
@@ -37,6 +38,10 @@ type RunRecord struct {
 
 	// Options has what else a node needs to do the job again. It has no arguments, and no values of variables.
 	Options []byte `cbor:"13,keyasint,omitempty"`
+
+	// NoRetry says that no attempt may follow this end. RetryIn, unless it is zero, is the pause that the job has asked for.
+	NoRetry bool          `cbor:"14,keyasint,omitempty"`
+	RetryIn time.Duration `cbor:"15,keyasint,omitempty"`
 }
 
 // A Hash is a SHA-256 sum.
@@ -68,6 +73,10 @@ const (
 // Size returns roughly how many bytes r takes in a message or in memory.
 func (r *RunRecord) Size() int {
 	size := 512 + len(r.Run.Reason) + len(r.Run.Label) + len(r.Run.Summary) + len(r.Args) + len(r.Result) + len(r.Details) + len(r.Options)
+	size += len(r.Run.Unique) + len(r.Run.Ancestors)
+	for _, a := range r.Run.Earlier() {
+		size += 128 + len(a.Reason)
+	}
 	for _, f := range r.Output {
 		size += 32 + len(f.Data)
 	}
@@ -163,7 +172,7 @@ type Report struct {
 	Receipt bool `cbor:"5,keyasint,omitempty"`
 	// Cancels are for other nodes. Only a report with Receipt has some.
 	Cancels []KeptCancel `cbor:"6,keyasint,omitempty"`
-	// RingAddr is the address of the node in the ring, if it has one. A registrar may not be able to reach it.
+	// RingAddr is the address of the node in the ring, if it has one. Only registrars of release 0.4 use it.
 	RingAddr string `cbor:"7,keyasint,omitempty"`
 	// Takes says that the node takes runs from the queue of the registrars.
 	Takes bool `cbor:"8,keyasint,omitempty"`

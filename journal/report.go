@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/lag"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/journal/internal/outbox"
 )
@@ -47,7 +48,7 @@ func (n *Node) Announce(ctx context.Context, r RunRecord) {
 	if n.unheard.Load() {
 		return
 	}
-	limited, stop := context.WithTimeout(ctx, announceWait)
+	limited, stop := lag.WithTimeout(ctx, announceWait)
 	defer stop()
 	data, _ := n.encodeReport([]*letter{l}, Report{Quick: true})
 	if _, err := n.bus.Request(limited, n.subjects.batches(n.id.UUID.String()), data); err != nil && ctx.Err() == nil {
@@ -70,7 +71,7 @@ func (n *Node) AwaitReports(ctx context.Context) error {
 // deliver sends the letters of the outbox until ctx is done, and then one last report.
 func (n *Node) deliver(ctx context.Context) {
 	subject := n.subjects.batches(n.id.UUID.String())
-	for {
+	for isAnswered := false; ; {
 		greeting := n.greeting.Swap(false)
 		data, letters := n.encodeReport(n.outbox.Next(maxBatch, min(maxReport, n.bus.MaxPayload())), Report{})
 		if len(letters) > 0 && ctx.Err() != nil || len(letters) == 0 && greeting {
@@ -86,10 +87,15 @@ func (n *Node) deliver(ctx context.Context) {
 			}
 			continue
 		}
-		limited, stop := context.WithTimeout(ctx, reportTimeout)
+		// An empty report finds out whether a large one is worth sending, and whether it can travel in pieces.
+		if !isAnswered && len(data) > lag.Small {
+			data, letters = n.encodeReport(nil, Report{})
+		}
+		limited, stop := lag.WithTimeout(ctx, reportTimeout)
 		_, err := n.bus.Request(limited, subject, data)
 		stop()
-		n.unheard.Store(err != nil)
+		isAnswered = err == nil
+		n.unheard.Store(!isAnswered)
 		pause := retryInterval
 		if err == nil {
 			n.outbox.Confirm(letters)

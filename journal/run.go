@@ -47,6 +47,31 @@ type Run struct {
 	// Unconfirmed says that the store may not have the right State. A node sets it for an end that it could not store; see
 	// [Node.PassEnds]. A registrar sets it in place of the state unknown while such an end may be on its way.
 	Unconfirmed bool `json:"-" cbor:"26,keyasint,omitempty"`
+
+	// LostAfter is the lease that its node enforces: the work is killed when the registrars have not confirmed the run for
+	// that long. Zero means none.
+	LostAfter time.Duration `json:"-" cbor:"27,keyasint,omitempty"`
+	// KilledAfter is how long after its begin the work is killed at the latest, also if its node is frozen. That is its
+	// timeout and the steps that end it. Zero means that nothing promises this.
+	KilledAfter time.Duration `json:"-" cbor:"28,keyasint,omitempty"`
+	// SettlesAt is not stored. Registrars set it in their answers.
+	SettlesAt time.Time `json:"settles_at,omitzero" cbor:"29,keyasint,omitzero" doc:"When an unknown run becomes lost, unless its node comes back. An outage of the registrars delays that."`
+
+	Attempt int `json:"attempt,omitempty" cbor:"30,keyasint,omitempty" doc:"The number of its latest attempt, or of the one for which it has last waited. Missing means 1."`
+	Retries int `json:"retries,omitempty" cbor:"31,keyasint,omitempty" doc:"How many attempts may follow the first."`
+	// Attempts is a pointer, so that runs can be compared. [Run.Earlier] reads it.
+	Attempts  *[]Attempt    `json:"attempts,omitempty" cbor:"32,keyasint,omitempty" doc:"Its last 20 earlier attempts, the oldest first."`
+	NotBefore time.Time     `json:"not_before,omitzero" cbor:"33,keyasint,omitzero" doc:"When it is due, after a delay or the pause before a retry."`
+	Expires   time.Time     `json:"expires,omitzero" cbor:"34,keyasint,omitzero" doc:"When it ends as deadline, unless it has begun."`
+	Unique    string        `json:"unique,omitempty" cbor:"35,keyasint,omitempty" doc:"Until it ends, a start by its owner with this text gets this run."`
+	Parent    identity.UUID `json:"parent,omitzero" cbor:"36,keyasint,omitzero" doc:"The run or job that has started it."`
+	// Ancestors ends with Parent.
+	Ancestors Lineage       `json:"-" cbor:"37,keyasint,omitempty"`
+	After     identity.UUID `json:"after,omitzero" cbor:"38,keyasint,omitzero" doc:"The run, batch or tree whose end it waits for."`
+	Schedule  string        `json:"schedule,omitempty" cbor:"39,keyasint,omitempty" doc:"The schedule that has started it."`
+	Drained   bool          `json:"drained,omitempty" cbor:"40,keyasint,omitempty" doc:"Whether only the stop of its node has canceled it."`
+	Progress  *Progress     `json:"progress,omitempty" cbor:"41,keyasint,omitempty" doc:"What its job has last reported."`
+	Tick      time.Time     `json:"tick,omitzero" cbor:"42,keyasint,omitzero" doc:"The time of its schedule for which it was queued."`
 }
 
 // The states of a [Run].
@@ -129,18 +154,23 @@ func (e *Event) run() Run {
 // r.Node, converts times to UTC, shortens long texts and hides standard input.
 func (r *Run) check(node identity.NodeID) error {
 	r.Node = node
-	r.Since = r.Since.UTC()
-	r.Begun = r.Begun.UTC()
-	r.Ended = r.Ended.UTC()
-	if !isJSONTime(r.Since) || !isJSONTime(r.Begun) || !isJSONTime(r.Ended) {
+	r.InUTC()
+	r.SettlesAt = time.Time{}
+	isJSON := true
+	r.eachTime(func(t *time.Time) { isJSON = isJSON && isJSONTime(*t) })
+	if !isJSON {
 		return errors.New("a run with a time that JSON cannot represent")
 	}
 	r.HideStdin()
 	for _, text := range []*string{
 		&r.Actor.Name, &r.Actor.Node.Name, &r.Endpoint, &r.By, &r.State, &r.Canceller.Name, &r.Canceller.Node.Name,
-		&r.Reason, &r.Label, &r.Summary, &r.To.Name, &r.Group,
+		&r.Reason, &r.Label, &r.Summary, &r.To.Name, &r.Group, &r.Unique, &r.Schedule,
 	} {
 		*text = clip(*text)
+	}
+	r.Ancestors = r.Ancestors.With()
+	if p := r.Progress; p != nil {
+		r.Progress = &Progress{p.Done, p.Total, clip(p.Text)}
 	}
 	return nil
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/hedge"
+	"github.com/tandem-actors/tandem/internal/base/lag"
 )
 
 const (
@@ -94,7 +95,7 @@ func (x *RunIndex) Find(q RunQuery) RunList {
 
 // Output returns the end of the output of r.
 func (x *RunIndex) Output(ctx context.Context, r Run) ([]byte, error) {
-	ctx, stop := context.WithTimeout(ctx, locateAll)
+	ctx, stop := lag.WithTimeout(ctx, locateAll)
 	defer stop()
 	b, err := x.Collector.ask(ctx, r.Node.UUID, must(encoder.Marshal(question{Output: r.ID})))
 	if err != nil {

@@ -29,6 +29,8 @@ type RunQuery struct {
 	Until time.Time `cbor:"10,keyasint,omitzero"`
 	// Private asks for the Summary of each run. The caller must remove it from runs that its client may not read.
 	Private bool `cbor:"11,keyasint,omitempty"`
+	// Tree selects the run with this id, and the descendants of that run or job.
+	Tree identity.UUID `cbor:"12,keyasint,omitzero"`
 }
 
 // RunStates lists all states of a [Run].
@@ -57,6 +59,7 @@ func (q *RunQuery) Selects(r *Run) bool {
 		(q.States == "" || strings.Contains(","+q.States+",", ","+r.State+",")) &&
 		(q.Label == "" || r.Label == q.Label) &&
 		(q.Batch == identity.UUID{} || r.Batch == q.Batch) &&
+		(q.Tree == identity.UUID{} || r.ID == q.Tree || r.Ancestors.Has(q.Tree)) &&
 		(q.Since.IsZero() || !identity.Born(r.ID).Before(q.Since.Truncate(time.Millisecond))) &&
 		(q.Until.IsZero() || identity.Born(r.ID).Before(q.Until)) &&
 		(q.Before == identity.UUID{} || isOlder(r.ID, q.Before))

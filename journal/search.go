@@ -8,6 +8,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/lag"
 )
 
 // Limits of a search, in which a registrar asks all nodes on behalf of one node.
@@ -16,6 +17,7 @@ const (
 	locateAsks     = 128                    // How many nodes one search asks concurrently.
 	locateWait     = 500 * time.Millisecond // How long one node may take to answer.
 	locateAll      = 2 * time.Second        // How long a whole search may take.
+	locateSlow     = 6 * time.Second        // The same with slow links. The node that has asked waits a little longer.
 )
 
 // How long a node waits for the registrar that got its question, before it asks all of them.
@@ -27,7 +29,9 @@ const (
 // askAll returns the answers of nodes to q, and the nodes that gave none in time. total is how many nodes the whole
 // search may ask.
 func askAll(bus Bus, subjects subjects, nodes []identity.NodeID, q question, total int) (answers []*batch, silent []identity.NodeID) {
-	ctx, stop := context.WithTimeout(context.Background(), locateAll)
+	ctx, cancel := context.WithTimeout(context.Background(), locateSlow)
+	defer cancel()
+	ctx, stop := lag.WithTimeout(ctx, locateAll)
 	defer stop()
 	request := must(encoder.Marshal(q))
 	wait := locateWait
@@ -39,7 +43,7 @@ func askAll(bus Bus, subjects subjects, nodes []identity.NodeID, q question, tot
 	asking.SetLimit(locateAsks)
 	for _, n := range nodes {
 		asking.Go(func() error {
-			limited, stop := context.WithTimeout(ctx, wait)
+			limited, stop := lag.WithTimeout(ctx, wait)
 			defer stop()
 			b, err := ask(limited, bus, subjects, n.UUID, request)
 			mu.Lock()

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/lag"
 	"github.com/tandem-actors/tandem/internal/base/work"
 )
 
@@ -25,6 +26,10 @@ func init() {
 			n.queue = create(n.bus, n.realm)
 		}
 		return n.queue
+	}
+	work.Transfers = func(node any) *lag.Meter {
+		n, _ := node.(*Node)
+		return &n.transfers
 	}
 	work.Find = func(ctx context.Context, node any, owner string) (work.List, error) {
 		n, _ := node.(*Node)

@@ -66,6 +66,9 @@
 // canceled job that it has not ended yet, it says that this cancel has broken it. Its other
 // jobs then get only the pool's drain_timeout.
 //
+// A hello may have the member lost_after, which maps names of endpoints to the leases of
+// their runs, like "15m" or "never"; see [Endpoint.WithLostAfter].
+//
 // At the end of descriptor 3, the worker must exit at once.
 //
 // The member id only matches frames to jobs. The members job_id, node, caller and caller_id
@@ -143,4 +146,19 @@
 //
 // A call may have the member plain. Only the apps of the Python package need it: the
 // argument begins like their own format, but its caller has not declared it as that.
+//
+// # Background work
+//
+// A node that supports this section has "background" in the environment variable
+// TANDEM_WORKER_FEATURES, a list with commas. Under other nodes, a worker must send no
+// progress, and should fail at its start if it has defaults or schedules.
+//
+//	hello    defaults: {ENDPOINT: {retries, retry_on, retry_delay, timeout}},
+//	         schedules: [{endpoint, cron, timezone, overlap}]
+//	call     attempt, retries, after: {id, state, canceller, reason}
+//	error    no_retry: true; or retry_ms
+//	progress id, value: {done, total, text}            from the worker, during a job
+//
+// [Defaults], [Schedule], [Job], [NoRetry], [Retry] and [Progress] describe these members.
+// An endpoint has at most one schedule. An error with one of the two codes is not retried.
 package worker

@@ -7,12 +7,25 @@ import (
 	"fmt"
 	"os"
 	"strconv"
+	"time"
 )
 
 // An Endpoint is a function that a worker serves, see [Func] and [Stream].
 type Endpoint struct {
 	Declared
-	run func(ctx context.Context, job *Job, call *Frame) (any, error)
+	run       func(ctx context.Context, job *Job, call *Frame) (any, error)
+	lostAfter time.Duration
+	defaults  Defaults
+	schedule  *Schedule
+}
+
+// WithLostAfter returns e with a lease for its runs: a run is killed and lost when no
+// registrar has confirmed its node for d, which must be from 10 seconds to 6 days. If d is
+// negative, the runs have no lease. If it is zero, the setting of the pool applies. A run can
+// override d. Nodes of earlier releases ignore it.
+func (e Endpoint) WithLostAfter(d time.Duration) Endpoint {
+	e.lostAfter = d
+	return e
 }
 
 // Func returns an endpoint that callers call: run gets an argument and returns a
@@ -33,7 +46,7 @@ func Stream[Arg, Ret any](name string, run func(ctx context.Context, job *Job, a
 }
 
 func endpoint[Arg, Ret any](name string, streams bool, run func(context.Context, *Job, Arg) (Ret, error)) Endpoint {
-	return Endpoint{Declared{name, streams}, func(ctx context.Context, job *Job, call *Frame) (any, error) {
+	return Endpoint{Declared: Declared{name, streams}, run: func(ctx context.Context, job *Job, call *Frame) (any, error) {
 		var arg Arg
 		if err := parseArg(call, &arg); err != nil {
 			return nil, BadRequest(fmt.Errorf("argument of %q: %w", name, err))

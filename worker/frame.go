@@ -17,6 +17,9 @@ const (
 	// EnvConcurrency is the environment variable that says how many jobs the worker
 	// gets at once. If it is not set, the worker gets one.
 	EnvConcurrency = "TANDEM_WORKER_CONCURRENCY"
+	// EnvFeatures is the environment variable that lists the optional parts of the protocol
+	// that the node supports, with commas between them.
+	EnvFeatures = "TANDEM_WORKER_FEATURES"
 	// EnvKey is the environment variable that holds the key of a worker in a pool with
 	// per_key, percent-encoded as in the name of its actor.
 	EnvKey = "TANDEM_KEY"
@@ -49,6 +52,7 @@ const (
 	KindCredit   Kind = "credit"
 	KindRetire   Kind = "retire"
 	KindClean    Kind = "clean"
+	KindProgress Kind = "progress"
 )
 
 // A Feature is an optional part of the protocol. A worker lists its features in hello.
@@ -64,6 +68,9 @@ const (
 	FeatureSignal     Feature = "signal"
 	FeatureSettle     Feature = "settle"
 	FeatureNumbers    Feature = "numbers"
+
+	// FeatureBackground is a feature of the node; see [EnvFeatures].
+	FeatureBackground Feature = "background"
 )
 
 // A Frame is one message of the protocol. Its Kind decides which fields are set; see
@@ -75,6 +82,10 @@ type Frame struct {
 	Version   int        `json:"version,omitempty"`
 	Endpoints []Declared `json:"endpoints,omitempty"`
 	Features  []Feature  `json:"features,omitempty"`
+	// LostAfter has the leases of endpoints by their names, like "15m" or "never".
+	LostAfter map[string]string   `json:"lost_after,omitempty"`
+	Defaults  map[string]Defaults `json:"defaults,omitempty"` // by the names of endpoints
+	Schedules []Schedule          `json:"schedules,omitempty"`
 
 	Endpoint    string          `json:"endpoint,omitempty"`
 	Arg         json.RawMessage `json:"arg,omitempty"`
@@ -91,6 +102,10 @@ type Frame struct {
 	MaxBytes    int             `json:"max_bytes,omitempty"` // the limit of binary values; 0 means no binary frames
 	Plain       bool            `json:"plain,omitempty"`     // the argument only begins like the packed ones of a Python function
 
+	Attempt int    `json:"attempt,omitempty"` // from 1; 0 stands for 1
+	Retries int    `json:"retries,omitempty"`
+	After   *After `json:"after,omitempty"`
+
 	Value json.RawMessage `json:"value,omitempty"`
 	End   bool            `json:"end,omitempty"` // no more messages come
 
@@ -104,6 +119,9 @@ type Frame struct {
 	Message string `json:"message,omitempty"`
 	Trace   string `json:"trace,omitempty"`
 	Code    string `json:"code,omitempty"` // empty, [CodeBadRequest] or [CodeExpected]
+
+	NoRetry bool  `json:"no_retry,omitempty"` // see [NoRetry]
+	RetryMS int64 `json:"retry_ms,omitempty"` // see [Retry]
 
 	Clean  bool  `json:"clean,omitempty"`  // the job has left no thread or task running
 	Others []int `json:"others,omitempty"` // the ids of child processes that belong to other jobs

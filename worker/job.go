@@ -28,12 +28,20 @@ type Job struct {
 	// MaxBytes is the node's limit for the size of a result or message. Under nodes of
 	// earlier releases it is 0, and [MaxFrame] is the limit.
 	MaxBytes int
+	// Attempt counts the attempts of the job's run, from 1. It is 1 for a plain call.
+	Attempt int
+	// Retries is how often the run may be repeated. The last attempt is Retries+1.
+	Retries int
+	// After is nil unless the run has waited for other work.
+	After *After
 
 	id      uint64
 	info    Info
 	conn    *Conn
 	streams bool
 	window  int // 0 if the job has no flow control
+
+	canReport bool // whether the node takes progress
 
 	ctx    context.Context // done when the job is canceled or over
 	cancel context.CancelCauseFunc
@@ -57,6 +65,7 @@ type message struct {
 func newJob(ctx context.Context, conn *Conn, call *Frame, streams bool) *Job {
 	j := &Job{
 		Traceparent: call.Traceparent, Baggage: call.Baggage, MaxBytes: call.MaxBytes,
+		Attempt: max(1, call.Attempt), Retries: call.Retries, After: call.After,
 		id: call.ID, info: Info{call.JobID, call.Node, call.Caller, call.CallerID, call.Token}, conn: conn, streams: streams,
 		window: call.Window, credit: call.Window,
 	}
@@ -210,11 +219,14 @@ func (j *Job) frame(kind Kind, v any) (f *Frame, err error) {
 
 // failure returns the frame that ends the job with err. Its type is what the method
 // ErrorType of err returns, as in OpenTelemetry. Without that method, it is the Go type of
-// err, without the wrappers of fmt.Errorf and [BadRequest].
+// err, without the wrappers of fmt.Errorf and of this package.
 func (j *Job) failure(err error) *Frame {
 	f := &Frame{Kind: KindError, ID: j.id, Message: err.Error()}
 	if _, ok := errors.AsType[*badRequest](err); ok {
 		f.Code = CodeBadRequest
+	}
+	if hint, ok := errors.AsType[*retryHint](err); ok {
+		f.NoRetry, f.RetryMS = hint.isFinal, hint.delayMS
 	}
 	for ; err != nil; err = errors.Unwrap(err) {
 		if typed, ok := err.(interface{ ErrorType() string }); ok {
@@ -222,7 +234,7 @@ func (j *Job) failure(err error) *Frame {
 			break
 		}
 		f.Type = reflect.TypeOf(err).String()
-		if f.Type != "*fmt.wrapError" && f.Type != "*worker.badRequest" {
+		if f.Type != "*fmt.wrapError" && f.Type != "*worker.badRequest" && f.Type != "*worker.retryHint" {
 			break
 		}
 	}

@@ -71,8 +71,11 @@ func appendPlain(b []byte, h header) (_ []byte, ok bool) {
 	default:
 		return b, false
 	}
-	if f.Version != 0 || f.GraceMS != 0 || len(f.Endpoints)+len(f.Features)+len(f.Others)+len(f.Helpers) > 0 ||
+	if f.Version != 0 || f.GraceMS != 0 || len(f.Endpoints)+len(f.Features)+len(f.Others)+len(f.Helpers)+len(f.LostAfter) > 0 ||
 		f.Type+f.Message+f.Trace+f.Code+f.Canceller+f.Reason+f.Left != "" || f.Safe || f.ID > math.MaxInt64 {
+		return b, false
+	}
+	if len(f.Defaults)+len(f.Schedules) > 0 || f.After != nil || f.NoRetry || f.RetryMS != 0 {
 		return b, false
 	}
 	o := object{text: append(append(append(b, `{"frame":"`...), f.Kind...), '"'), isPlain: true}
@@ -91,6 +94,8 @@ func appendPlain(b []byte, h header) (_ []byte, ok bool) {
 	o.addInt("window", int64(f.Window))
 	o.addInt("max_bytes", int64(f.MaxBytes))
 	o.addBool("plain", f.Plain)
+	o.addInt("attempt", int64(f.Attempt))
+	o.addInt("retries", int64(f.Retries))
 	o.addJSON("value", f.Value)
 	o.addBool("end", f.End)
 	o.addInt("credit", int64(f.Credit))

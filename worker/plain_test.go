@@ -44,6 +44,11 @@ func TestAppendPlain_agreesWithPackageJSON(t *testing.T) {
 			v.SetString("<x>")
 		case v.Kind() == reflect.Bool:
 			v.SetBool(true)
+		case v.Kind() == reflect.Map:
+			v.Set(reflect.MakeMap(v.Type()))
+			v.SetMapIndex(reflect.ValueOf("x"), reflect.Zero(v.Type().Elem()))
+		case v.Kind() == reflect.Pointer:
+			v.Set(reflect.New(v.Type().Elem()))
 		case v.Kind() != reflect.Slice:
 			v.Set(reflect.ValueOf(1).Convert(v.Type()))
 		case v.Type().Elem().Kind() == reflect.Uint8:

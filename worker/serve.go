@@ -9,6 +9,7 @@ import (
 	"os"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"time"
 )
@@ -48,6 +49,7 @@ func Serve(endpoints ...Endpoint) error {
 	closeOnExec(4)
 	concurrency, _ := strconv.Atoi(os.Getenv(EnvConcurrency))
 	s := &server{conn: NewConn(os.NewFile(3, "jobs"), os.NewFile(4, "results")), endpoints: endpoints, marks: stderr}
+	s.isNodeOld = !slices.Contains(strings.Split(os.Getenv(EnvFeatures), ","), string(FeatureBackground))
 	defer s.awaitJobs()
 	return s.serve(concurrency)
 }
@@ -68,6 +70,7 @@ var stderr = os.Stderr
 type server struct {
 	conn      *Conn
 	endpoints []Endpoint
+	isNodeOld bool            // it lacks FeatureBackground
 	marks     io.Writer       // gets the mark of each job
 	ctx       context.Context // the parent of the jobs' contexts; done when the node is gone
 	running   chan struct{}   // a semaphore with one value for each running job
@@ -80,12 +83,11 @@ type server struct {
 func (s *server) serve(concurrency int) error {
 	// The first call may be large, and only that call tells the node's limit.
 	s.conn.maxRead.Store(math.MaxInt32)
-	hello := Frame{Kind: KindHello, Version: Version}
-	hello.Features = []Feature{FeatureConcurrent, FeatureFlow, FeatureBinary, FeaturePing}
-	for _, e := range s.endpoints {
-		hello.Endpoints = append(hello.Endpoints, e.Declared)
+	hello := s.hello()
+	if s.isNodeOld && len(hello.Defaults)+len(hello.Schedules) > 0 {
+		return errOldNode
 	}
-	if err := s.conn.Write(&hello); err != nil {
+	if err := s.conn.Write(hello); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithCancelCause(context.Background())
@@ -99,6 +101,29 @@ func (s *server) serve(concurrency int) error {
 		return nil
 	}
 	return err
+}
+
+// hello returns the first frame.
+func (s *server) hello() *Frame {
+	hello := &Frame{Kind: KindHello, Version: Version, LostAfter: map[string]string{}, Defaults: map[string]Defaults{}}
+	hello.Features = []Feature{FeatureConcurrent, FeatureFlow, FeatureBinary, FeaturePing}
+	for _, e := range s.endpoints {
+		hello.Endpoints = append(hello.Endpoints, e.Declared)
+		if e.lostAfter < 0 {
+			hello.LostAfter[e.Name] = "never"
+		} else if e.lostAfter > 0 {
+			hello.LostAfter[e.Name] = e.lostAfter.String()
+		}
+		if e.defaults != (Defaults{}) {
+			hello.Defaults[e.Name] = e.defaults
+		}
+		if e.schedule != nil {
+			schedule := *e.schedule
+			schedule.Endpoint = e.Name
+			hello.Schedules = append(hello.Schedules, schedule)
+		}
+	}
+	return hello
 }
 
 // awaitJobs waits until no job runs, for at most exitTimeout. Jobs that take longer end
@@ -144,6 +169,7 @@ func (s *server) run(call *Frame) {
 	s.conn.maxWrite.Store(int64(call.MaxBytes))
 	e := s.endpoint(call.Endpoint)
 	j := newJob(s.ctx, s.conn, call, e.Streams)
+	j.canReport = !s.isNodeOld
 	s.jobs.Store(j.id, j)
 	defer s.jobs.CompareAndDelete(j.id, j)
 	s.wg.Go(s.read)

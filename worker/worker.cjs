@@ -37,6 +37,12 @@ const { Worker } = require("node:worker_threads");
  * @typedef {object} JobFields
  * @property {AbortSignal} signal Aborts when the job is canceled. Its reason says by whom, and why.
  * @property {(reason: string) => void} retire Asks the node to replace this worker when its jobs have ended.
+ * @property {(done: number, total?: number, text?: string) => void} progress Says how far the job is, in whole numbers.
+ *   Its run shows the latest report.
+ * @property {number} attempt Counts the attempts of a run, from 1.
+ * @property {number} retries How often the run may be repeated. The last attempt is retries + 1.
+ * @property {{id: string, state: string, canceller?: string, reason?: string}} [after] How the run, batch or tree has
+ *   ended for which the run has waited.
  * @property {number} slot The number of this worker in its pool, from 0.
  * @property {string} [traceparent] The W3C header of that name.
  * @property {string} [baggage] The W3C header of that name.
@@ -56,12 +62,31 @@ const { Worker } = require("node:worker_threads");
 const maxFrame = 16 << 20; // Bytes of JSON in a frame, unless the node allows more.
 const maxUnread = 1024; // Messages. With more, the worker stops reading, if the node has no flow control.
 const maxText = 256 << 10; // Characters of an error's message or trace.
+const maxBurst = 10; // So many reports of progress in 100 ms are sent at once. Of further ones, only the last is.
+
+const isNodeOld = !process.env.TANDEM_WORKER_FEATURES?.split(",").includes("background");
 
 /** The number of this worker in its pool, from 0. No two live workers of a pool have the same slot. */
 const slot = Number(process.env.TANDEM_WORKER_SLOT ?? 0);
 
 /** Throw it if the caller is at fault. A gateway answers with status 422 and the message. */
 class BadRequest extends Error {}
+
+/** Throw it to fail a run for good, even if the run has retries left. */
+class NoRetry extends Error {}
+
+/** Throw it to fail an attempt, and to choose the pause before the next one. The run needs a retry left. */
+class Retry extends Error {
+  /** @param {number} [delay] In milliseconds. Without it, the pause is the usual one. @param {string} [message] */
+  constructor(delay, message = "the job has asked for another attempt") {
+    super(message);
+    if (delay !== undefined && !isCount(delay)) throw new RangeError(`the delay is ${delay}, but must be a number of milliseconds`);
+    this.delay = delay;
+  }
+}
+
+/** @param {unknown} n */
+const isCount = (n) => typeof n === "number" && n >= 0 && n <= Number.MAX_SAFE_INTEGER;
 
 // On the way through JSON.parse and JSON.stringify, a BigInt or a large number is a string with this prefix.
 const bigPrefix = `bigint-${Math.random().toString(36).slice(2)}:`;
@@ -187,7 +212,8 @@ function failure(e) {
     : [typeof e, typeof e === "string" ? e : inspect(e)];
   const code = e instanceof BadRequest ? "bad_request" : undefined;
   const members = { type: String(type), message: String(message).slice(0, maxText), trace, code };
-  return "," + JSON.stringify(members).slice(1, -1);
+  const delay = e instanceof Retry && e.delay !== undefined ? Math.max(1, Math.ceil(e.delay)) : undefined;
+  return "," + JSON.stringify({ ...members, no_retry: e instanceof NoRetry || undefined, retry_ms: delay }).slice(1, -1);
 }
 
 /** The two descriptors of a worker. */
@@ -517,6 +543,12 @@ class Run {
     this.waitUntil = 0; // How long a canceled job waits for what it has started, by performance.now.
     /** @type {AbortController | undefined} Made at its first use, because that is slow. */
     this.control = undefined;
+    /** @type {object | undefined} The latest report, until it is sent. */
+    this.progress = undefined;
+    /** @type {unknown} Set while a timer is about to send that. */
+    this.progressTimer = undefined;
+    this.reports = 0; // See maxBurst.
+    this.burstEnd = 0;
     this.scope = Object.assign(new AsyncResource("TandemJob"), { [owner]: this });
     const run = this;
     /** @type {Job} */
@@ -526,11 +558,32 @@ class Run {
       retire(reason) {
         connection.write(JSON.stringify({ frame: "retire", reason: String(reason).slice(0, maxText) }));
       },
+      progress: (done, total, text) => this.report(done, total ?? 0, text ?? ""),
+      attempt: call.attempt ?? 1, retries: call.retries ?? 0, after: call.after,
       slot, traceparent: call.traceparent, baggage: call.baggage, deadlineMs: call.deadline_ms,
       jobId: call.job_id, node: call.node, caller: call.caller, callerId: call.caller_id,
       [Symbol.asyncIterator]: () => this.messages(),
     };
     Object.defineProperty(this.job, "token", { value: call.token, writable: true }); // console.log leaves it out.
+  }
+
+  /** @param {number} done @param {number} total @param {string} text */
+  report(done, total, text) {
+    if (!isCount(done) || !isCount(total)) throw new RangeError(`progress takes counts from 0, unlike ${done} of ${total}`);
+    if (isNodeOld || this.over) return;
+    const now = performance.now();
+    if (now > this.burstEnd) [this.reports, this.burstEnd] = [0, now + 100];
+    this.progress = { done: Math.floor(done), total: Math.floor(total), text: String(text).slice(0, 256) };
+    if (++this.reports <= maxBurst) return this.sendProgress();
+    this.progressTimer ??= runAs(undefined, () => setTimeout(() => { // It is no leftover of the job.
+      this.progressTimer = undefined;
+      this.sendProgress();
+    }, 100));
+  }
+
+  sendProgress() {
+    if (this.progress) this.connection.write(JSON.stringify({ frame: "progress", id: this.id, value: this.progress }));
+    this.progress = undefined;
   }
 
   /** Resolves at the next call of notify. */
@@ -668,6 +721,74 @@ function stream(endpoint) {
 /** @param {any} endpoint */
 const streams = (endpoint) => endpoint?.[streamMark] === true || kindOf(endpoint).includes("Generator");
 
+const leaseMark = Symbol.for("tandem.lostAfter");
+
+/**
+ * Gives the runs of an endpoint a lease: `serve({ train: lostAfter("5m", train) })`. A run is killed and lost when no
+ * registrar has confirmed its machine for that long. A run can override it.
+ * @param {string} lease From "10s" to "6d", or "never" for none.
+ * @param {Endpoint} endpoint
+ * @returns {Endpoint}
+ */
+function lostAfter(lease, endpoint) {
+  if (typeof lease !== "string" || typeof endpoint !== "function") {
+    throw new TypeError('lostAfter takes a time like "5m" or "never", and then the function of an endpoint');
+  }
+  return marked(endpoint, leaseMark, lease);
+}
+
+const defaultsMark = Symbol.for("tandem.defaults");
+const scheduleMark = Symbol.for("tandem.schedule");
+
+/**
+ * Sets options for the queued runs of an endpoint: `serve({ ocr: defaults({ retries: 3, timeout: "10m" }, ocr) })`.
+ * Times are milliseconds, or texts like "5s". A run can override each option.
+ * @param {{retries?: number, retryOn?: readonly ("error" | "timeout" | "drained" | "lost")[],
+ *   retryDelay?: number | string, timeout?: number | string}} options
+ * @param {Endpoint} endpoint
+ * @returns {Endpoint}
+ */
+function defaults({ retries, retryOn, retryDelay, timeout, ...rest }, endpoint) {
+  if (Object.keys(rest).length > 0 || !Number.isSafeInteger(retries ?? 0) || retryOn?.length === 0 || typeof endpoint !== "function") {
+    throw new TypeError('defaults takes options like { retries: 3, retryOn: ["error"], retryDelay: "5s", timeout: "10m" }, '
+      + "and then the function of an endpoint");
+  }
+  const time = (/** @type {number | string | undefined} */ t) => (typeof t === "number" ? `${t}ms` : t);
+  return marked(endpoint, defaultsMark, { retries, retry_on: retryOn?.toString(), retry_delay: time(retryDelay), timeout: time(timeout) });
+}
+
+/**
+ * Has the cluster queue a run of an endpoint at these times, with the argument null:
+ * `serve({ cleanup: schedule({ cron: "0 3 * * *" }, cleanup) })`.
+ * @param {{cron: string, timezone?: string, overlap?: "skip" | "wait" | "replace"}} options timezone is UTC by default.
+ *   overlap applies if the last run is still open, and is "skip" by default.
+ * @param {Endpoint} endpoint
+ * @returns {Endpoint}
+ */
+function schedule({ cron, timezone, overlap, ...rest }, endpoint) {
+  if (Object.keys(rest).length > 0 || typeof cron !== "string" || typeof endpoint !== "function") {
+    throw new TypeError("schedule takes { cron, timezone, overlap }, and then the function of an endpoint");
+  }
+  return marked(endpoint, scheduleMark, { cron, timezone, overlap });
+}
+
+/** @param {Endpoint} endpoint @param {symbol} mark @param {unknown} value @returns {Endpoint} */
+function marked(endpoint, mark, value) {
+  return new Proxy(endpoint, { get: (target, key) => (key === mark ? value : Reflect.get(target, key)) });
+}
+
+/** Returns the members of hello that come from marks. @param {Record<string, any>} endpoints */
+function declarations(endpoints) {
+  const marks = (/** @type {symbol} */ mark) =>
+    Object.entries(endpoints).map(([name, endpoint]) => [name, endpoint?.[mark]]).filter(([, value]) => value !== undefined);
+  const options = marks(defaultsMark);
+  const schedules = marks(scheduleMark).map(([endpoint, given]) => ({ endpoint, ...given }));
+  if (isNodeOld && options.length + schedules.length > 0) {
+    throw new Error("the node is of an earlier release, which would ignore the defaults and schedules of endpoints: upgrade the node");
+  }
+  return { lost_after: Object.fromEntries(marks(leaseMark)), defaults: Object.fromEntries(options), schedules };
+}
+
 /** Reports whether value has items to stream, if an endpoint that streams returns it. @param {any} value */
 function hasItems(value) {
   if (typeof value !== "object" || Array.isArray(value) || ArrayBuffer.isView(value)) return false;
@@ -684,6 +805,7 @@ function serve(endpoints, { binary = false } = {}) {
   if (!process.env.TANDEM_WORKER) {
     throw new Error("not started by a node: add the program to a pool, or test it with: node worker check COMMAND");
   }
+  const declared = declarations(endpoints);
   delete process.env.TANDEM_WORKER; // Programs that endpoints start must not inherit it.
   Reflect.set(globalThis, Symbol.for("tandem.currentJob"), currentJob); // The client may not import this copy.
   /** @type {Map<number, Run>} */
@@ -740,6 +862,7 @@ function serve(endpoints, { binary = false } = {}) {
     if (run.canceled) [kind, members, raw] = ["canceled", `,"safe":${run.isSafe}${kind === "error" ? members : ""}`, undefined];
     const others = tracker.others(run); // A result needs them too, because a cancel may be on its way.
     if (others.length > 0) members += `,"others":[${others}]`;
+    run.sendProgress();
     run.over = true;
     run.inbox = [];
     run.notify();
@@ -770,7 +893,8 @@ function serve(endpoints, { binary = false } = {}) {
     frame: "hello", version: 1,
     features: ["clean", "concurrent", "flow", "binary", "ping", "numbers", ...(concurrency > 1 ? ["settle"] : [])],
     endpoints: Object.entries(endpoints).map(([name, endpoint]) => ({ name, streams: streams(endpoint) })),
+    ...declared,
   }));
 }
 
-module.exports = { serve, stream, slot, BadRequest };
+module.exports = { serve, stream, lostAfter, defaults, schedule, slot, BadRequest, NoRetry, Retry };

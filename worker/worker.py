@@ -29,10 +29,12 @@ from __future__ import annotations
 
 import _thread, base64, binascii, collections, concurrent.futures, contextlib, contextvars, dis, functools, gc, inspect
 import io, json, math, os, queue, re, select, signal, stat, sys, threading, time, traceback, types
-from typing import TYPE_CHECKING, Any, AsyncGenerator, Callable, Generator, Iterator, NoReturn, Tuple, TypeVar, Union
+from typing import TYPE_CHECKING, Any, AsyncGenerator, Callable, Generator, Iterator, NamedTuple, NoReturn, Tuple
+from typing import TypeVar, Union
 
 if TYPE_CHECKING:
     import asyncio  # Other imports of it are inside functions, because it is slow to load.
+    import datetime
 
 Handler = TypeVar("Handler", bound=Callable[..., Any])
 _Raw = Union[bytes, str]  # What follows the JSON of a frame. A str is ASCII.
@@ -48,6 +50,7 @@ _OWN_THREADS = 2  # How many threads serve starts.
 _PATIENCE = 0.2  # Seconds that a cancel waits at most of the places where it could do harm.
 _BLOCKED = 0.01  # Seconds after which the main thread counts as blocked if it has not moved.
 _SMALL = 16 << 10  # So many bytes are cheap to copy: they are read ahead, or joined for one write.
+_BURST = 10  # So many reports of progress in a tenth of a second are sent at once. Of further ones, only the last is.
 _PIECE = 192 << 10  # Larger values are converted in pieces, because fresh memory is slow. A multiple of 3, for base64.
 
 
@@ -76,6 +79,51 @@ class BadRequest(ValueError):
     """Raise it if the caller is at fault. A gateway answers with status 422 and the text of the error."""
 
 
+class NoRetry(Exception):
+    """Raise it to fail a run for good, even if the run has retries left."""
+
+    _tandem_retry = {"no_retry": True}
+
+
+class Retry(Exception):
+    """Raise it to fail an attempt, and to choose the pause before the next one. The run needs a retry left.
+
+    delay is seconds, a timedelta, or a text like "1m30s". Without it, the pause is the usual one.
+    """
+
+    def __init__(self, delay: float | datetime.timedelta | str | None = None, message: str = "") -> None:
+        self.delay = None if delay is None else _seconds(delay)
+        self._tandem_retry = {} if self.delay is None else {"retry_ms": max(1, round(min(self.delay, 1e9) * 1000))}
+        super().__init__(message or "the job has asked for another attempt")
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        return type(self), (self.delay, str(self))
+
+
+def _seconds(delay: Any) -> float:
+    units, part = {"ms": 0.001, "s": 1, "m": 60, "h": 3600, "d": 86400}, r"(\d+(?:\.\d+)?)(ms|[smhd])"
+    if isinstance(delay, str) and re.fullmatch(f"(?:{part})+", delay):
+        return sum(float(count) * units[unit] for count, unit in re.findall(part, delay))
+    seconds = delay.total_seconds() if hasattr(delay, "total_seconds") else delay
+    if not isinstance(seconds, (int, float)) or not 0 <= seconds < math.inf:
+        raise ValueError(f'a delay is seconds, a timedelta, or a text like "1m30s", unlike {delay!r}')
+    return float(seconds)
+
+
+def _retry_members(error: BaseException) -> dict[str, Any]:
+    """Returns what a NoRetry or Retry adds to an error frame, also if it is from another copy of this module."""
+    return dict(inspect.getattr_static(error, "_tandem_retry", {}))
+
+
+class After(NamedTuple):
+    """How the run, batch or tree has ended for which a run has waited."""
+
+    id: str
+    state: str  # Like "ok", "error" or "canceled".
+    canceller: str = ""
+    reason: str = ""
+
+
 class Job:
     """One run of a handler. Iterate over it, with `for` or `async for`, to read the messages of the caller."""
 
@@ -90,6 +138,8 @@ class Job:
     _wait_until = 0.0  # How long a canceled job waits for its threads and tasks, by time.monotonic.
     _unread = _unsent = 0  # Bytes in the inbox and in the outbox.
     _consumed = 0  # Bytes of messages that were read, but not yet returned as credit.
+    _progress: tuple[int, int, str] | None = None  # The latest report, until it is sent.
+    _reports, _burst_end = 0, 0.0  # See _BURST.
     _input_ended = _over = _has_answered = False
 
     def __init__(self, call: dict[str, Any] | None = None) -> None:
@@ -102,6 +152,10 @@ class Job:
         self.traceparent: str | None = get("traceparent")  # The W3C header of that name.
         self.baggage: str | None = get("baggage")  # The W3C header of that name.
         self.deadline_ms: int | None = get("deadline_ms")  # How long the caller will wait.
+        self.attempt: int = get("attempt", 1)  # Counts the attempts of a run, from 1.
+        self.retries: int = get("retries", 0)  # How often the run may be repeated. The last attempt is retries + 1.
+        after = get("after")
+        self.after: After | None = After._make(after.get(name, "") for name in After._fields) if after else None
         self.id: int = get("id", 0)  # Matches frames to the job.
         self.mark: str | None = get("mark")  # The line of standard error at which the job's output begins.
         self._window: int = get("window", 0)  # 0 if the node has no flow control.
@@ -111,7 +165,7 @@ class Job:
         self._borrowed: set[int] = set()  # The threads of executors that run what the job began before any cancel.
         self._began = time.monotonic()
         self._earlier_threads = _raw_threads()
-        self._lock = threading.Lock()  # Guards the messages, the credit and the waiters.
+        self._lock = threading.Lock()  # Guards the messages, the progress, the credit and the waiters.
         self._inbox: collections.deque[tuple[Any, int]] = collections.deque()  # Values, with the sizes of their frames.
         self._outbox: collections.deque[_Frame] = collections.deque()  # Messages that wait for credit.
         self._credit = self._window  # Bytes that the job may send.
@@ -148,6 +202,31 @@ class Job:
         self._flush()
         if full or not on_loop:
             self._wait(lambda: not self._outbox)
+
+    def progress(self, done: int, total: int | None = None, text: str = "") -> None:
+        """Says how far the job is, in whole numbers. Its run shows the latest report. Async code does not await it."""
+        if not (0 <= done < 1 << 63 and 0 <= (total or 0) < 1 << 63):
+            raise ValueError(f"progress takes counts from 0, unlike {done!r} of {total!r}")
+        if self.id and _worker.can_report:
+            self._shielded(self._report, (int(done), int(total or 0), str(text or "")[:256]))
+
+    def _report(self, progress: tuple[int, int, str]) -> None:
+        with self._lock:
+            if (now := time.monotonic()) > self._burst_end:
+                self._reports, self._burst_end = 0, now + 0.1
+            self._reports += 1
+            unsent, self._progress = self._progress, progress
+            if self._reports <= _BURST or _worker.forked:
+                self._send_progress()
+            elif not unsent:
+                _worker.to_follow.put(None)
+
+    def _send_progress(self) -> None:
+        """Sends the latest report, unless that has happened. The lock is held."""
+        if self._progress and not self._over:
+            value = dict(zip(("done", "total", "text"), self._progress))
+            self._progress = None
+            _worker.write(_frame('"progress"' + _members(id=self.id, value=value)))
 
     def retire(self, reason: str) -> None:
         """Asks the node to replace this worker when its jobs have ended, for example because its device has failed."""
@@ -528,7 +607,7 @@ def _write_mark(job: Job) -> None:
 
 def _failure(job: Job, error: BaseException) -> str:
     """Returns the members of the frame that ends a job with the error that is being handled."""
-    code = {"code": "bad_request"} if isinstance(error, BadRequest) else {}
+    code = {"code": "bad_request"} if isinstance(error, BadRequest) else _retry_members(error)
     with contextlib.suppress(Exception):  # The package tandem describes the errors of its functions itself.
         return _members(**{**getattr(error, "_tandem_members"), **code})
     trace, kind = traceback.format_exc()[-_PIECE:], type(error).__name__
@@ -1368,7 +1447,8 @@ class _Worker:
         self.for_threads: queue.SimpleQueue[Callable[[], Any]] = queue.SimpleQueue()
         self.threads = 0  # How many threads take jobs from for_threads.
         self.tracers: dict[int, Callable[[Any], Any] | None] = {}  # By thread; see _thread_tracer.
-        self.to_follow: queue.SimpleQueue[Job] = queue.SimpleQueue()
+        self.to_follow: queue.SimpleQueue[Job | None] = queue.SimpleQueue()  # None says that progress is unsent.
+        self.can_report = False  # Whether the node takes progress.
         self.unclean: dict[int, Job] = {}  # The latest jobs that have left something. A cancel may be on its way.
         self.has_interrupted = False  # Whether any cancel was not safe.
         self.context = contextvars.Context()  # Each job gets a copy.
@@ -1570,6 +1650,8 @@ class _Worker:
         if self.forked:
             _exit_forked(None)
         with job._lock:
+            if job._progress:
+                job._send_progress()
             job._over = True
             job._credit = 0  # Threads that outlive the job send nothing.
             if job._outbox:
@@ -1620,17 +1702,21 @@ class _Worker:
         self.to_follow.put(job)
 
     def follow_cancels(self) -> None:
-        """Looks after each canceled job every 20 ms, until it has ended and has become clean."""
-        jobs: set[Job] = set()
+        """Looks after each canceled job every 20 ms, until it has ended and has become clean. Also sends progress."""
+        jobs: set[Job | None] = set()
         while True:
-            jobs = {job for job in jobs if job._is_tracked}
+            jobs = {job for job in jobs if job and job._is_tracked}
             if not jobs:
                 _monitor_errors(False)
                 jobs.add(self.to_follow.get())
             jobs.update(self.to_follow.get() for _ in range(self.to_follow.qsize()))
             time.sleep(0.02)  # A thread that streams soon reaches job.send, which is a safer place to stop.
-            for job in jobs:
+            for job in filter(None, jobs):
                 self.follow(job)
+            for job in self.jobs.copy().values():
+                if job._progress:
+                    with job._lock:
+                        job._send_progress()
 
     def follow(self, job: Job) -> None:
         with job._lock:
@@ -1791,6 +1877,64 @@ def stream(handler: Handler) -> Handler:
     return handler
 
 
+def lost_after(lease: str) -> Callable[[Handler], Handler]:
+    """Gives the runs of a handler a lease from "10s" to "6d", or none with "never": `@worker.lost_after("5m")`.
+
+    A run is killed and lost when no registrar has confirmed its machine for that long. A run can override it.
+    """
+    if not isinstance(lease, str):
+        raise TypeError(f'lost_after takes a time like "5m", or "never", unlike {lease!r}')
+    return _marker("_tandem_lost_after", lease)
+
+
+def defaults(*, retries: int | None = None, retry_on: str | None = None, retry_delay: str | None = None,
+             timeout: str | None = None) -> Callable[[Handler], Handler]:
+    """Sets options for the queued runs of a handler: `@worker.defaults(retries=3, timeout="10m")`.
+
+    The texts are as for the flags with these names. A run can override each option.
+    """
+    if retries is not None and type(retries) is not int:
+        raise TypeError(f"retries is a whole number, unlike {retries!r}")
+    texts = _given_texts(retry_on=retry_on, retry_delay=retry_delay, timeout=timeout)
+    return _marker("_tandem_defaults", texts if retries is None else {"retries": retries, **texts})
+
+
+def schedule(cron: str, timezone: str | None = None, overlap: str | None = None) -> Callable[[Handler], Handler]:
+    """Has the cluster queue a run of a handler at these times, with the argument None: `@worker.schedule("0 3 * * *")`.
+
+    timezone is UTC by default. overlap applies if the last run is still open: "skip" (default), "wait" or "replace".
+    """
+    return _marker("_tandem_schedule", _given_texts(cron=cron or "", timezone=timezone, overlap=overlap))
+
+
+def _given_texts(**options: object) -> dict[str, object]:
+    for name, value in options.items():
+        if value is not None and not isinstance(value, str):
+            raise TypeError(f"{name} is a text, unlike {value!r}")
+    return {name: value for name, value in options.items() if value is not None}
+
+
+def _marker(name: str, value: object) -> Callable[[Handler], Handler]:
+    def mark(handler: Handler) -> Handler:
+        setattr(handler, name, value)
+        return handler
+
+    return mark
+
+
+def _declarations() -> dict[str, Any]:
+    """Returns the members of hello that come from decorators. It exits if the node would ignore one."""
+    def marks(mark: str, kind: type) -> dict[str, Any]:
+        return {name: v for name, h in _worker.handlers.items() if isinstance(v := getattr(h, mark, None), kind)}
+
+    options = {name: given for name, given in marks("_tandem_defaults", dict).items() if any(given.values())}
+    schedules = [{"endpoint": name, **given} for name, given in marks("_tandem_schedule", dict).items() if given]
+    if (options or schedules) and not _worker.can_report:
+        sys.exit("the node is of an earlier release, which would ignore the retries, timeouts and schedules of "
+                 "functions: upgrade the node")
+    return {"lost_after": marks("_tandem_lost_after", str), "defaults": options, "schedules": schedules}
+
+
 def _is_importing() -> bool:
     """Reports whether the import of a module has led to this call, and not the code of the main program."""
     modules = (frame for frame, _ in traceback.walk_stack(sys._getframe()) if frame.f_code.co_name == "<module>")
@@ -1828,6 +1972,8 @@ def serve(*handlers: Callable[..., Any], setup: Callable[[], Any] | None = None,
     _worker.stream, _worker.are_async, _worker.take_bytes = (
         {h.__name__ for h in handlers if test(h)} for test in (_streams, _is_async, _takes_bytes))
     _worker.binary = binary
+    _worker.can_report = "background" in os.environ.get("TANDEM_WORKER_FEATURES", "").split(",")
+    declared = _declarations()
     os.register_at_fork(after_in_child=_worker.after_fork)
     _track_work()
     if _worker.concurrency > 1:
@@ -1847,7 +1993,7 @@ def serve(*handlers: Callable[..., Any], setup: Callable[[], Any] | None = None,
             _worker.epoll = select.epoll()
             _worker.epoll.register(3, select.EPOLLIN)
     threading.Thread(target=_worker.follow_cancels, name="cancels", daemon=True).start()
-    _worker.write(_frame('"hello"' + _members(version=1, endpoints=endpoints, features=features)))
+    _worker.write(_frame('"hello"' + _members(version=1, endpoints=endpoints, features=features, **declared)))
     threading.Thread(target=_worker.read, name="frames", daemon=True).start()
     try:
         _worker.run_main()

@@ -195,6 +195,9 @@ func readAnswer(resp *http.Response, hasToken bool, answer any) error {
 	switch status := resp.StatusCode; {
 	case status == http.StatusOK:
 		if err := body.Decode(answer); err != nil {
+			if errors.Is(err, io.ErrUnexpectedEOF) || errors.As(err, new(net.Error)) {
+				err = fmt.Errorf("%w: %w", ErrUnreachable, err)
+			}
 			return fmt.Errorf("read its answer: %w", err)
 		}
 		return nil

@@ -93,6 +93,7 @@ func (f *fixture) age() {
 func (f *fixture) keep() {
 	var wg sync.WaitGroup
 	wg.Go(func() { f.Keep(f.Context()) })
+	wg.Go(func() { f.KeepCertificate(f.Context(), f.self.Load().Host) })
 	f.Cleanup(wg.Wait)
 }
 
@@ -311,4 +312,17 @@ func FuzzLedger(f *testing.F) {
 			}
 		}
 	})
+}
+
+// A full disk must not keep a server from starting.
+func TestAnnounce_rewritesNothingThatIsUnchanged(t *testing.T) {
+	t.Parallel()
+	f := newServer(t, "a", nil)
+	for _, name := range []string{selfFile, ledgerFile} {
+		path := filepath.Join(f.State.dir, name)
+		before := must(os.Stat(path))
+		if err := f.Announce(must(f.State.Self())); err != nil || !os.SameFile(before, must(os.Stat(path))) {
+			t.Errorf("%s was written again: %v", name, err)
+		}
+	}
 }

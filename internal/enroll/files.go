@@ -1,6 +1,7 @@
 package enroll
 
 import (
+	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -50,9 +51,14 @@ func readFile[T any](dir, name string, parse func([]byte) (T, error)) (v T, err 
 
 func asText(data []byte) (string, error) { return string(data), nil }
 
-// writeFile replaces a file in dir, so that only the owner of dir can read it.
+// writeFile replaces a file in dir, so that only the owner of dir can read it. It leaves a file alone that has
+// this content, so that a restart needs no room on the disk.
 func writeFile(dir, name string, data []byte) error {
-	return statedir.ReplacePrivate(filepath.Join(dir, name), data)
+	path := filepath.Join(dir, name)
+	if old, err := os.ReadFile(path); err == nil && bytes.Equal(old, data) {
+		return nil
+	}
+	return statedir.ReplacePrivate(path, data)
 }
 
 func encodeJSON(v any) []byte {

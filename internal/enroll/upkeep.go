@@ -40,10 +40,14 @@ func (s *State) Share(ctx context.Context, l *Ledger, servers []Server) []error 
 	return errs
 }
 
-// Keep renews the server's certificate and shares its ledger, until ctx is done. It is called after [Service.Announce].
+// KeepCertificate renews the certificate for host until ctx is done. It must run while the server starts: if the clock
+// is set meanwhile, the server's own node refuses the certificate.
+func (s *Service) KeepCertificate(ctx context.Context, host string) {
+	s.repeat(ctx, shareInterval, "renew the certificate", everyByWallClock(renewInterval, func() error { return s.renew(host) }))
+}
+
+// Keep shares the server's ledger until ctx is done. It is called after [Service.Announce].
 func (s *Service) Keep(ctx context.Context) {
-	var wg sync.WaitGroup
-	wg.Go(func() { s.repeat(ctx, renewInterval, "renew the certificate", s.renew) })
 	shared := make(map[Server][sha256.Size]byte)
 	done := "" // The stamp of the files whose content all servers have.
 	s.repeat(ctx, shareInterval, "share tokens with other servers", func() (err error) {
@@ -54,7 +58,19 @@ func (s *Service) Keep(ctx context.Context) {
 		}
 		return err
 	})
-	wg.Wait()
+}
+
+// everyByWallClock returns a function that calls chore if the time of day has changed by interval since its last call,
+// in either direction. Otherwise it returns the last result. So a clock that is corrected takes effect at once.
+func everyByWallClock(interval time.Duration, chore func() error) func() error {
+	var last time.Time
+	var err error
+	return func() error {
+		if now := time.Now().Round(0); now.Sub(last).Abs() >= interval {
+			last, err = now, chore()
+		}
+		return err
+	}
 }
 
 // stamp returns a text that changes with the ledger and the file of tokens. Files have coarse times, so it keeps changing
@@ -92,8 +108,8 @@ func (s *Service) repeat(ctx context.Context, pause time.Duration, what string, 
 	}
 }
 
-func (s *Service) renew() error {
-	isRenewed, err := s.State.Renew(s.self.Load().Host, time.Now())
+func (s *Service) renew(host string) error {
+	isRenewed, err := s.State.Renew(host, time.Now())
 	if isRenewed && err == nil {
 		// Log: New connections get the new certificate.
 		s.Log.Info("certificate renewed", slog.String("reason", "it was due, or an address is new"))

@@ -73,6 +73,12 @@ var routeAccess = map[string]access{
 	"POST /v1/batches/{id}/size":        {"call", "call"},
 	"POST /v1/batches/{id}/retry":       {"call", ""},
 	"POST /v1/queue/release":            {"", ""},
+	"GET /v1/schedules":                 {"observe call", "observe"},
+	"PUT /v1/schedules/{name}":          {"call", "call"},
+	"DELETE /v1/schedules/{name}":       {"call", ""},
+	"POST /v1/schedules/{name}/pause":   {"cancel call", "cancel"},
+	"POST /v1/schedules/{name}/resume":  {"call", ""},
+	"POST /v1/schedules/{name}/run":     {"call", ""},
 	"GET /v1/contexts":                  {"observe call", "observe"},
 	"POST /v1/contexts":                 {"call", "call"},
 	"DELETE /v1/contexts":               {"cancel call", "cancel"},
@@ -87,6 +93,7 @@ var routeAccess = map[string]access{
 	"DELETE /v1/runs/{id}":              {"cancel call", "cancel"},
 	"GET /v1/runs/{id}/events":          {"call", ""},
 	"POST /v1/runs/{id}/messages":       {"call", ""},
+	"POST /v1/runs/{id}/retry":          {"call", ""},
 	"POST /mcp":                         {"tools call", "tools call"},
 	"GET /metrics":                      {"observe", "observe"},
 	"GET /livez":                        {everyone, everyone},
@@ -105,6 +112,10 @@ func TestLongAccess_everyRouteWithEveryScope(t *testing.T) {
 	_, document := w.do("GET", "/openapi.json", "")
 	testkit.CoversRoutes(t, slices.Collect(maps.Keys(routeAccess)), document, 1, ".")
 	for route, access := range routeAccess {
+		if strings.Contains(route, pathSchedules) {
+			w.tryScheduleRoute(route, all, access)
+			continue
+		}
 		if strings.Contains(route, pathBatches) || strings.Contains(route, pathRelease) {
 			w.tryBatchRoute(route, all, access)
 			continue
@@ -153,7 +164,10 @@ func (w *world) tryRoute(through *world, route string, v visitor, want bool) {
 	request := strings.NewReplacer("{name}/{endpoint}", "math/double", "exec/{name}", "exec/sh", "{name}", "spare", "{id}", id).Replace(route)
 	method, path, _ := strings.Cut(request, " ")
 	body := map[string]string{"POST": "21"}[method]
+	success := 200
 	switch path {
+	case run + "/retry":
+		body, success = "", 400 // The run has not ended.
 	case pathMCP:
 		body = `{"jsonrpc":"2.0","id":1,"method":"ping"}`
 	case "/v1/exec/sh":
@@ -164,7 +178,7 @@ func (w *world) tryRoute(through *world, route string, v visitor, want bool) {
 	}
 	resp, got := through.do(method, path, body, v.headers(session...)...)
 	refusal := map[bool]int{false: 403, true: 401}[v.scope == "unknown"]
-	if want && resp.StatusCode != 200 || !want && resp.StatusCode != refusal {
+	if want && resp.StatusCode != success || !want && resp.StatusCode != refusal {
 		w.Errorf("%s by %v: %s, %s; allowed: %t", route, v, resp.Status, got, want)
 	}
 	if stream != nil && !want {

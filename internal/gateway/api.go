@@ -48,7 +48,7 @@ type Options struct {
 	From      string `header:"X-Tandem-Timeout-From" enum:"request,worker" doc:"With worker, the time for the work begins when a pool takes it, so the wait for a worker does not count."`
 	Avoid     string `header:"X-Tandem-Avoid" maxLength:"16384" doc:"Actors that must not get the work, as in the source of the problem no-storage: percent-encoded, with commas between them. Not for queued runs."`
 	Parent    string `header:"Traceparent" doc:"The trace that the work belongs to (W3C Trace Context)."`
-	Job       string `header:"X-Tandem-Parent" doc:"The job that sends the request, as JOB_ID@NODE. If that job is canceled, so is this work, with the same cause."`
+	Job       string `header:"X-Tandem-Parent" doc:"The job that sends the request, as JOB_ID@NODE. If that job is canceled, so is this work, with the same cause. A run goes on, but belongs to the tree of the job, if both have one owner."`
 	Instance  string `header:"X-Tandem-Instance" doc:"The id of an entity's actor, from an earlier answer. If the entity is now another actor, nothing runs, and the answer has status 409 and the code state-gone. Not for queued runs."`
 	api.Headers
 	Claim
@@ -100,6 +100,7 @@ type Canceled struct {
 	All       []string `json:"all,omitempty" doc:"With all=true, name@node of each actor that was canceled."`
 	Others    int      `json:"others,omitempty" doc:"How many more actors of that name go on. all=true cancels them, too."`
 	Ending    bool     `json:"ending,omitempty" doc:"The work of a context has not ended yet. The status is then 202."`
+	api.TreeCounts
 }
 
 // output is a body with status 200.
@@ -145,10 +146,12 @@ func (g *Gateway) register(routes huma.API) {
 	g.registerExec(routes)
 	g.registerHold(routes)
 	g.registerRuns(routes)
+	g.registerRetry(routes)
 	g.registerBatches(routes)
 	g.registerExplain(routes)
 	g.registerListing(routes)
 	g.registerQueues(routes)
+	g.registerSchedules(routes)
 	describeMCP(routes)
 	huma.Register(routes, operation("livez", http.MethodGet, "/livez", "Whether the process works, even without its cluster"),
 		func(context.Context, *struct{}) (*output[web.Health], error) {
@@ -174,7 +177,7 @@ func startOperation(routes huma.API, id, path, summary string, plain ...string) 
 		headerContext:  {Description: "Id of the context. Traces have it as tandem.peer.id, and node explain takes it.", Schema: text},
 		headerInstance: {Description: "Id of the actor that was chosen, if the name is that of an entity. Problems have it, too.", Schema: text},
 		headerApplied:  {Description: "Confirms the header Prefer.", Schema: text},
-		headerReplayed: {Description: "true if this is the stored answer for an Idempotency-Key.", Schema: text},
+		headerReplayed: {Description: "true if this is the stored answer for an Idempotency-Key, or the open run for X-Tandem-Unique.", Schema: text},
 		headerRun:      {Description: "Id of the run, if the work is one.", Schema: text},
 		"Location":     {Description: "With status 202, the path of the run.", Schema: text},
 	}

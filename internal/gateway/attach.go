@@ -19,12 +19,14 @@ import (
 
 type attachInput struct {
 	RunID
-	After  uint64 `query:"after" doc:"Only frames after this seq."`
-	Tail   int64  `query:"tail" minimum:"-1" default:"-1" doc:"Only the last so many of the values, or of the lines of a program, that exist already. -1 means all."`
-	Follow bool   `query:"follow" default:"true" doc:"With false, the stream ends after the frames that exist already."`
-	LastID string `header:"Last-Event-ID" doc:"Replaces after and tail. Browsers send it when they reconnect."`
-	Accept string `header:"Accept" hidden:"true"`
+	After   uint64 `query:"after" doc:"Only frames after this seq."`
+	Tail    int64  `query:"tail" minimum:"-1" default:"-1" doc:"Only the last so many of the values, or of the lines of a program, that exist already. -1 means all."`
+	Follow  bool   `query:"follow" default:"true" doc:"With false, the stream ends after the frames that exist already."`
+	Attempt int    `query:"attempt" minimum:"0" doc:"Only the output and the end of this attempt, from 1. By default, the stream has the current attempt and all that follow."`
+	LastID  string `header:"Last-Event-ID" doc:"Replaces after and tail. Browsers send it when they reconnect."`
+	Accept  string `header:"Accept" hidden:"true"`
 	Pause
+	Caller
 }
 
 // attach answers with the output of a run.
@@ -33,7 +35,7 @@ func (g *Gateway) attach(w http.ResponseWriter, r *http.Request, in *attachInput
 	if err != nil {
 		return err
 	}
-	view := runs.View{After: in.After, NoFollow: !in.Follow}
+	view := runs.View{After: in.After, NoFollow: !in.Follow, Attempt: in.Attempt}
 	switch {
 	case in.LastID == frameEnd: // The client has seen the end. Status 204 stops a browser from reconnecting.
 		w.WriteHeader(http.StatusNoContent)
@@ -49,34 +51,43 @@ func (g *Gateway) attach(w http.ResponseWriter, r *http.Request, in *attachInput
 	if err != nil {
 		return err
 	}
+	if latest := max(run.Attempt, 1); in.Attempt > latest {
+		return web.Problemf(http.StatusNotFound, "attempt-not-found", "run %v has no attempt %d; its latest is %d", run.ID, in.Attempt, latest)
+	}
 	w.Header().Set(headerRun, run.ID.String())
 	to := g.newReply(w, in.Accept)
 	if err := to.setPause(r, false); err != nil {
 		return err
 	}
 	if r.Method != http.MethodHead { // An answer to HEAD has no body, so it must not wait for the run.
-		g.follow(to, r, n, run, view)
+		defer g.watchCaller(r.Context(), n, in.Caller, run, false)()
+		_ = g.follow(to, r, n, run, view) // The client has been told.
 	}
 	return nil
 }
 
-// follow streams the output of a run until its end, or until the client leaves.
-func (g *Gateway) follow(to *reply, r *http.Request, n *cluster.Node, run journal.Run, view runs.View) {
+// follow streams the output of a run until its end, or until the client leaves. It returns why reading has failed,
+// after it has told the client.
+func (g *Gateway) follow(to *reply, r *http.Request, n *cluster.Node, run journal.Run, view runs.View) error {
 	var end runs.End
 	j, err := g.beginReader(r.Context(), n)
 	if err == nil {
 		defer j.Close()
 		to.j = j
 		defer context.AfterFunc(r.Context(), to.disconnected)()
-		defer g.dismissOnDrain(n, j, run)()
+		if !to.isCall { // No other gateway can take a call over.
+			defer g.dismissOnDrain(n, j, run)()
+		}
 		if !view.NoFollow {
-			defer lendToRun(n, j, run).Close()
+			defer lendToRun(n, j, run)()
 		}
 		output := g.newOutput(r.Context())
 		defer output.Close() // Watch must end before the handler does.
 		// A client that pauses must not keep others waiting. It can attach again.
 		output.Watch(func(isWanted bool) { web.LimitWriteTimeout(r, isWanted) })
-		end, err = runs.Client{Node: n, Room: streamRoom{output, to}}.Attach(j.Context(), run, view, to.runReader())
+		client := runs.Client{Node: n, Room: streamRoom{output, to}, Gateway: n.ID().Node.Name}
+		client.HasVanished = func() bool { return web.HasVanished(r) }
+		end, err = client.Attach(j.Context(), run, view, to.runReader())
 		err = orCycle(j, &end, err)
 	}
 	f, id := Frame{Type: frameEnd, Context: run.ID.String()}, ""
@@ -85,10 +96,10 @@ func (g *Gateway) follow(to *reply, r *http.Request, n *cluster.Node, run journa
 		p := api.Explain(err)
 		p.Detail = "read run " + run.ID.String() + ": " + p.Detail
 		p.Write(to.w)
-		return
-	case stops: // End the stream without a last frame, so that the client attaches again through another gateway.
+		return err
+	case stops && !to.isCall: // End the stream without a last frame, so that the client attaches again through another gateway.
 		_ = to.flush() // The client is gone if it fails.
-		return
+		return err
 	case err != nil: // Reading has failed. The frame has no Run, because the run may go on.
 		f.Problem = api.Explain(err)
 		f.Outcome = outcomeOf(f.Problem)
@@ -104,6 +115,7 @@ func (g *Gateway) follow(to *reply, r *http.Request, n *cluster.Node, run journa
 	}
 	out := to.open()
 	_ = errors.Join(f.Send(out, id), out.Flush()) // The client is gone if it fails.
+	return err
 }
 
 // readerGrace is how long a gateway that drains still serves readers of runs on other nodes.
@@ -134,9 +146,16 @@ func (r *reply) runReader() runs.Reader {
 		Attached: func(run journal.Run) error {
 			return errors.Join(send(Frame{Type: frameStarted, Context: run.ID.String(), Run: &run}), flush())
 		},
-		Frame: func(f runs.Frame) error { return send(r.frameOf(f)) },
-		Gap:   func(from, to uint64) error { return send(Frame{Type: frameGap, Seq: to, Dropped: to - from + 1}) },
-		Flush: flush, Idle: r.heartbeat, Pause: r.interval,
+		Retried: func(run journal.Run) error {
+			return errors.Join(send(Frame{Type: frameRetry, Run: &run}), flush())
+		},
+		Progress: func(p journal.Progress) error {
+			return errors.Join(send(Frame{Type: frameHeartbeat, Progress: &p}), flush())
+		},
+		Frame:   func(f runs.Frame) error { return send(r.frameOf(f)) },
+		Gap:     func(from, to uint64) error { return send(Frame{Type: frameGap, Seq: to, Dropped: to - from + 1}) },
+		Skipped: func(to uint64) error { return send(Frame{Type: frameHeartbeat, Seq: to}) },
+		Flush:   flush, Idle: r.heartbeat, Pause: r.interval,
 	}
 }
 

@@ -23,6 +23,7 @@ func serveWorker() error {
 	return worker.Serve(
 		worker.Stream("lend", lendToken),
 		worker.Func("echo", func(_ context.Context, n int) (int, error) { return n, nil }),
+		worker.Func("flaky", failSlowly),
 		worker.Func("bytes", func(_ context.Context, data []byte) ([]byte, error) { return data, nil }),
 		worker.Stream("count", func(_ context.Context, job *worker.Job, n int) (_ int, err error) {
 			for i := 0; i < n && err == nil; i++ {

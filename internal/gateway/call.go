@@ -9,9 +9,11 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/work"
 	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/serve/web"
+	"github.com/tandem-actors/tandem/journal"
 )
 
 // A call connects a job with the HTTP request that has asked for it.
@@ -22,7 +24,9 @@ type call struct {
 	in   *runInput
 	work job.Work
 
-	expected identity.UUID // the only actor that may get the work, or zero
+	expected identity.UUID   // the only actor that may get the work, or zero
+	lineage  journal.Lineage // of the job that has sent the request
+	queued   *queuedCall     // nil unless the request is one
 
 	streaming  context.Context // the ctx for a task or a program, which Config.MaxWait does not limit
 	fromWorker limit
@@ -45,7 +49,8 @@ func (c *call) runJob() (a *answer, mayHaveRun bool) {
 	}
 	var fromRequest limit
 	fromRequest, c.fromWorker = c.g.limitsOf(in, c.work.Timeout)
-	ctx, streaming, stop := fromRequest.since(j.Since).apply(j.Context(), j.Context())
+	ctx := work.WithLineage(j.Context(), string(c.lineage))
+	ctx, streaming, stop := fromRequest.since(j.Since).apply(ctx, ctx)
 	defer stop()
 	c.streaming = streaming
 	// The other answers are not streams, and a heartbeat would begin one.

@@ -22,6 +22,12 @@ type Why struct {
 	Kill   bool   `query:"kill" doc:"Kill the processes of the work at once, without time to clean up. For a context or a run, this also works after another cancel."`
 	Wave   string `query:"wave" format:"uuid" doc:"An id for the cancel, chosen by the client. Cancels of requests with the same id are one cancel for node explain."`
 	Claim
+	Tree bool // Also cancel all descendants. Only the routes that have a [TreeParam] set it.
+}
+
+// A TreeParam extends the cancel of an id.
+type TreeParam struct {
+	WithTree bool `query:"tree" doc:"Also cancel all runs that descend from the run or job, even if the run has ended. The tree then takes no new run."`
 }
 
 // reason returns Reason as an error, or nil if it is empty.
@@ -98,6 +104,7 @@ type Target struct {
 type cancelContextInput struct {
 	ID string `path:"id" doc:"Id of a job, as in the header X-Tandem-Context, or of a context, a run, a batch or an actor. Its last eight digits are enough."`
 	Why
+	TreeParam
 }
 
 // explainID returns the problem for an id that could not be canceled.
@@ -142,15 +149,16 @@ func (g *Gateway) cancelContext(ctx context.Context, in *cancelContextInput) (*c
 	// The cancel must go on if the client disconnects: users press Stop and close the page.
 	ctx, stop := context.WithTimeout(context.WithoutCancel(asClient(ctx, n)), endTimeout)
 	defer stop()
+	in.Tree = in.WithTree
 	stopped, err := g.stop(ctx, n, in.ID, in.Why)
 	if err != nil {
 		return nil, explainID(err)
 	}
-	if stopped.HadEnded {
+	if stopped.HadEnded && !in.Tree {
 		return nil, explainID(stopped.NotFound())
 	}
 	by, _ := cluster.Self(ctx)
-	answer := Canceled{API: apiVersion, Canceled: stopped.ID.String(), Canceller: by.String(), Ending: stopped.IsEnding}
+	answer := Canceled{API: apiVersion, Canceled: stopped.ID.String(), Canceller: by.String(), Ending: stopped.IsEnding, TreeCounts: api.CountsOf(&stopped)}
 	if stopped.IsEnding {
 		return &cancelOutput{http.StatusAccepted, answer}, nil
 	}
@@ -159,7 +167,7 @@ func (g *Gateway) cancelContext(ctx context.Context, in *cancelContextInput) (*c
 
 // stop is [runs.Client.Stop] with the rights of the client, and with the jobs of this gateway.
 func (g *Gateway) stop(ctx context.Context, n *cluster.Node, id string, why Why) (runs.Stopped, error) {
-	order := runs.Order{ID: id, Reason: why.Reason}
+	order := runs.Order{ID: id, Reason: why.Reason, Tree: why.Tree}
 	_ = order.Wave.UnmarshalText([]byte(why.Wave)) // Without a wave, the cancel gets a new one.
 	order.Local = func(id identity.UUID) *runs.LocalJob { return g.localJob(id, why) }
 	order.May = func(name string) error {

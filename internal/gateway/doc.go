@@ -12,6 +12,7 @@
 //	GET    /v1/runs/{id}/events           read the output of a run
 //	POST   /v1/runs/{id}/messages         send input to a run
 //	DELETE /v1/runs/{id}                  cancel a run
+//	POST   /v1/runs/{id}/retry            repeat an ended run
 //	POST   /mcp                           use tools by the Model Context Protocol
 //
 // The API describes itself at /openapi.json. Errors are problem details (RFC 9457).
@@ -25,7 +26,7 @@
 // That name also owns the work. With the scope call, a token lists, feeds and cancels only the work of its owner.
 //
 // With X-Tandem-Unattended or Prefer: respond-async, a request starts a run instead, which
-// outlives the request and the gateway; see package runs.
+// outlives the request and the gateway; see package runs. With call=true, the request owns a queued run.
 //
 // # Jobs as clients
 //

@@ -140,6 +140,10 @@ func (f *ForJobs) checkStarted(code string) func(*http.Request) *web.Problem {
 			return nil
 		}
 		if id, ok := granted.FindRun(text); ok {
+			if granted.IsShared(id) && !strings.HasPrefix(r.Pattern, http.MethodGet) {
+				return web.Problemf(http.StatusForbidden, string(job.CodeNotAllowed), "this job has not started the unique run %v, so it can only read it", id).
+					WithHint("use an ordinary gateway and token")
+			}
 			_, route, _ := strings.Cut(r.Pattern, " ")
 			r.URL.Path, r.URL.RawPath = strings.Replace(route, "{id}", id.String(), 1), "" // The last digits may also fit other work.
 			return nil
@@ -173,6 +177,31 @@ func checkRun(ctx context.Context, mode *api.Mode) error {
 	case mode.Group != "": // The run could hold up or cancel any run of its owner.
 		return web.Problemf(http.StatusForbidden, string(job.CodeNotAllowed), "a job cannot put runs into a group, because that reaches runs which it has not started").
 			WithHint("leave out X-Tandem-Group and X-Tandem-Replace, or use an ordinary gateway and token")
+	case !mayAwait(granted, mode.Spec().After):
+		return web.Problemf(http.StatusForbidden, string(job.CodeNotAllowed), "a job's run can wait only for a run that this job has started, or for the job's own run").
+			WithHint("give the id of such a run, or use an ordinary gateway and token")
+	}
+	return nil
+}
+
+// mayAwait reports whether a run of the job may wait for after, which may be zero. That run learns how it has ended.
+func mayAwait(granted *grant.Grant, after identity.UUID) bool {
+	return after == identity.UUID{} || granted.HasRun(after) || granted.Lineage.Has(after)
+}
+
+// limitFound limits what a job gets of the run in a, if its id or its unique text has found other work of its owner.
+func limitFound(ctx context.Context, in *runInput, a *answer) error {
+	switch granted, run := grant.Of(ctx), a.run; {
+	case granted == nil:
+	case run.Parent == parent.Last(granted.Lineage): // This job or an earlier attempt has started it.
+	case run.ID == in.mode.Run:
+		return api.IDReused()
+	case in.Unique == "" || !a.isReplay:
+	case run.Actor.Name == in.Name:
+		granted.AddShared(run.ID)
+	default:
+		return web.Problemf(http.StatusForbidden, string(job.CodeNotAllowed), "an open run of another actor has this unique text, and a job cannot get that run").
+			WithHint("use a text that only runs of this actor have")
 	}
 	return nil
 }

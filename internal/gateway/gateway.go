@@ -23,6 +23,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/gateway/mcptool"
 	"github.com/tandem-actors/tandem/internal/gateway/upload"
 	"github.com/tandem-actors/tandem/internal/job"
+	"github.com/tandem-actors/tandem/internal/job/parent"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 	"github.com/tandem-actors/tandem/telemetry"
@@ -145,6 +146,7 @@ type Gateway struct {
 	spool   upload.Spool
 	jobs    job.Table
 	readers job.Table // requests that read or await runs
+	parents parent.Watcher
 	keys    keyTable[answer]
 	memory  budget.Memory // bytes for bodies
 	outputs budget.Quota  // bytes for large results and frames of runs
@@ -209,6 +211,9 @@ func scopeOf(r *http.Request) tokens.Scope {
 // checksScopes reports whether the handler of r decides which scope it needs. On these routes, the scope depends on who
 // owns the work, or is the scope tools, so the guard cannot decide by the method alone.
 func checksScopes(r *http.Request) bool {
+	if r.URL.Path == pathSchedules || strings.HasPrefix(r.URL.Path, pathSchedules+"/") {
+		return true
+	}
 	if r.URL.Path == pathContexts || r.URL.Path == pathJobs || r.Method == http.MethodDelete && strings.HasPrefix(r.URL.Path, pathContexts+"/") {
 		return true
 	}

@@ -3,8 +3,12 @@ package gateway
 import (
 	"context"
 	"errors"
+	"sync"
+	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/grant"
 	"github.com/tandem-actors/tandem/internal/job/lend"
@@ -12,15 +16,108 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// lendToRun records that the job which has sent the request of reader waits for run; see package lend. The caller closes
-// the result, which is nil for other clients.
-func lendToRun(n *cluster.Node, reader *job.Job, run journal.Run) *lend.Wait {
+const (
+	// lendRound is how often a job that waits looks for further runs that need its worker.
+	lendRound = 500 * time.Millisecond
+	// maxTreeLoans is for how many runs of a tree a job counts as waiting at once.
+	maxTreeLoans = 16
+	// maxLendSearch is how many runs of a tree one round looks at.
+	maxLendSearch = 1000
+	// maxLendChain is how many steps of after one round follows.
+	maxLendChain = 64
+)
+
+// lendToRun records that the job which has sent the request of reader waits for run, until stop is called; see package
+// lend. It does nothing for other clients.
+func lendToRun(n *cluster.Node, reader *job.Job, run journal.Run) (stop func()) {
 	granted := grant.Of(reader.Context())
-	if granted == nil || run.IsOver() {
-		return nil
+	if granted == nil || granted.Waiter.Table == nil || run.IsOver() {
+		return func() {}
 	}
+	w := waitFor(n, granted, run, reader.Cancel)
+	ctx, cancel := context.WithCancel(reader.Context())
+	var wg sync.WaitGroup
+	wg.Go(func() {
+		lendToPredecessors(ctx, n, run)
+		// A wait ends its loan when the run begins, so each retry needs a new one.
+		for (run.State == journal.RunQueued || run.MayRetry()) && sleep.For(ctx, lendRound) == nil {
+			if !w.HasBegun() {
+				continue
+			}
+			if now, err := (runs.Client{Node: n}).Find(ctx, run.ID.String()); err == nil {
+				run = now
+			}
+			if run.State == journal.RunQueued && run.Attempt > 1 {
+				w.Close()
+				w = waitFor(n, granted, run, reader.Cancel)
+			}
+		}
+	})
+	return func() {
+		cancel()
+		wg.Wait()
+		w.Close()
+	}
+}
+
+// lendToPredecessors lets the job of ctx wait for the work after which run is to begin, until run has left the queue.
+func lendToPredecessors(ctx context.Context, n *cluster.Node, run journal.Run) {
+	for ctx.Err() == nil {
+		first := firstPredecessor(ctx, n, run)
+		if first == (identity.UUID{}) {
+			return
+		}
+		stop := lendToTree(ctx, n, first)
+		_ = sleep.For(ctx, lendRound) // The loop checks ctx.
+		stop()
+		if now, err := (runs.Client{Node: n}).Find(ctx, run.ID.String()); err == nil {
+			run = now
+		}
+	}
+}
+
+// firstPredecessor follows After from a run that waits for its first attempt. It returns the farthest id whose tree has an
+// open run, or else run.After. For other runs, it returns zero.
+func firstPredecessor(ctx context.Context, n *cluster.Node, run journal.Run) (first identity.UUID) {
+	if run.State != journal.RunQueued || run.Attempt > 1 {
+		return first
+	}
+	first = run.After
+	for i := 0; i < maxLendChain && run.State == journal.RunQueued && run.After != (identity.UUID{}); i++ {
+		open := openRuns(ctx, n, run.After)
+		if len(open) == 0 {
+			break
+		}
+		first, run = run.After, open[len(open)-1]
+	}
+	return first
+}
+
+// openRuns returns the open runs of a tree, the oldest last. After an error it returns none, and the next round asks again.
+func openRuns(ctx context.Context, n *cluster.Node, root identity.UUID) []journal.Run {
+	list, _ := runs.Client{Node: n}.List(ctx, journal.RunQuery{Tree: root, Active: true, Limit: maxLendSearch})
+	return list.Runs
+}
+
+// lendToTree records that the job of ctx waits for the oldest open runs of a tree, until stop is called.
+func lendToTree(ctx context.Context, n *cluster.Node, root identity.UUID) (stop func()) {
+	var waits []*lend.Wait
+	open := openRuns(ctx, n, root)
+	for _, run := range open[max(0, len(open)-maxTreeLoans):] {
+		waits = append(waits, waitFor(n, grant.Of(ctx), run, nil))
+	}
+	return func() {
+		for _, w := range waits {
+			w.Close()
+		}
+	}
+}
+
+// waitFor records that a job waits for run. If refuse is nil, the wait is never refused.
+func waitFor(n *cluster.Node, granted *grant.Grant, run journal.Run, refuse func(error)) *lend.Wait {
 	work, client := awaited(n, run)
-	client.Refuse = reader.Cancel
+	work.IsPolled = refuse == nil
+	client.Refuse = refuse
 	w := granted.Waiter.Wait(work, client)
 	if run.State != journal.RunQueued {
 		w.SentTo(run.Actor)

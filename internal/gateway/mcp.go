@@ -26,7 +26,7 @@ const (
 // newMCP returns the server for MCP clients, with the tools of the settings.
 func (g *Gateway) newMCP() *mcpserver.Server {
 	s := mcpserver.New(mcpserver.Config{
-		Jobs: &g.jobs, Listeners: &g.listens, StopRun: g.stopRunForMCP, Logger: g.cfg.Logger,
+		Jobs: &g.jobs, Listeners: &g.listens, StopRun: g.stopRunForMCP, Lineage: g.lineageOf, Logger: g.cfg.Logger,
 		Room:    func(request context.Context) runs.Room { return answerRoom{g.newOutput(request), costMCP} },
 		Version: g.cfg.Version, Heartbeat: g.cfg.Heartbeat, MaxWait: g.cfg.MaxWait, MaxWatch: g.cfg.MaxContexts,
 	})
@@ -99,6 +99,6 @@ func (b *body) readMessages(w http.ResponseWriter, r *http.Request) (mcpserver.B
 }
 
 // stopRunForMCP implements [mcpserver.Config].StopRun.
-func (g *Gateway) stopRunForMCP(ctx context.Context, n *cluster.Node, id, reason string, kill bool) (runs.Stopped, error) {
-	return g.stopRun(ctx, n, id, Why{Reason: reason, Kill: kill})
+func (g *Gateway) stopRunForMCP(ctx context.Context, n *cluster.Node, id, reason string, kill, tree bool) (runs.Stopped, error) {
+	return g.stopRun(ctx, n, id, Why{Reason: reason, Kill: kill, Tree: tree})
 }

@@ -7,6 +7,7 @@ import (
 	"net/url"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/gateway/api"
@@ -47,12 +48,13 @@ func TestOrder_headersReachTheSpec(t *testing.T) {
 	batch := identity.New()
 	in := new(runInput)
 	in.Batch = batch.String()
+	in.LostAfter = "90"
 	in.OrderHeaders = api.OrderHeaders{Priority: "3", Group: "a%20b", Replace: "true", AtOnce: "2"}
 	var err error
 	if in.mode, err = in.Mode(http.Header{}, true); err != nil {
 		t.Fatal(err)
 	}
-	if s := in.work(nil, 0).Spec; !in.mode.Queue || s.Priority != 3 || s.Group != "a b" || !s.Replace || s.AtOnce != 2 || s.Batch != batch {
+	if s := in.work(nil, 0).Spec; !in.mode.Queue || s.Priority != 3 || s.Group != "a b" || !s.Replace || s.AtOnce != 2 || s.Batch != batch || s.LostAfter != 90*time.Second {
 		t.Errorf("the spec is %+v, and the mode %+v", s, in.mode)
 	}
 }
@@ -68,5 +70,23 @@ func TestOrder_leavesTheHashOfOtherRequests(t *testing.T) {
 	got, err := b.readArgument(httptest.NewRecorder(), r, in, 1<<20)
 	if want := sha256.Sum256([]byte(`"sh" "" "application/json" true program "arg=a" null`)); err != nil || got != want {
 		t.Errorf("the hash is %x, %v, want %x", got, err, want)
+	}
+}
+
+func TestLostAfter_isCheckedAndIsPartOfAKey(t *testing.T) {
+	t.Parallel()
+	w := newRegistered(t, Config{Insecure: true})
+	const double, key = "POST /v1/actors/math/double", "Idempotency-Key: k"
+	w.expect(501, "cannot enforce a lease", double+"?lost_after=90", "1", queued, key) // It is an actor in Go.
+	w.expect(202, "", double+"?lost_after=never", "1", queued, key)
+	w.expect(202, "", double+"?lost_after=Never", "1", queued, key)
+	for _, query := range []string{"", "?lost_after=91"} {
+		w.expect(422, "key-reused", double+query, "1", queued, key)
+	}
+	for _, route := range []string{double, "POST /v1/exec/math"} {
+		w.expect(400, "only a run can have lost_after", route+"?lost_after=1m", "")
+		for _, text := range []string{"0", "-1", "9", "7d", "NaN", "soon"} {
+			w.expect(400, "from 10s to 6d", route+"?lost_after="+text, "", queued)
+		}
 	}
 }

@@ -68,9 +68,9 @@ func TestOwner_listsAndCancelsAllOwnWork(t *testing.T) {
 	if !slices.Equal(answer.Canceled, want) {
 		t.Errorf("canceled %s, want %s", answer.Canceled, want)
 	}
-	attached.next() // Its first value.
+	attached.nextEvent() // Its first value.
 	for _, r := range []*clientStream{here, there, attached} {
-		if f := r.next(); f.Problem == nil || f.Problem.Canceller != "alice@near" || f.Problem.Reason != "done" {
+		if f := r.nextEvent(); f.Problem == nil || f.Problem.Canceller != "alice@near" || f.Problem.Reason != "done" {
 			t.Errorf("a stream ends with %+v, %+v", f, f.Problem)
 		}
 	}
@@ -197,7 +197,7 @@ func TestStream_largeValuesArriveWhole(t *testing.T) {
 		r.next()
 		w.expect(200, "", "POST /v1/contexts/"+r.id+"/messages?end=true", `"`+text+`"`)
 		var got string
-		if f := r.next(); json.Unmarshal(f.Value, &got) != nil || got != text || r.next().Outcome != "ok" {
+		if f := r.nextEvent(); json.Unmarshal(f.Value, &got) != nil || got != text || r.nextEvent().Outcome != "ok" {
 			t.Errorf("%s: %.80s", accept, f.Value)
 		}
 	}

@@ -1,11 +1,16 @@
 package gateway
 
 import (
+	"context"
 	"net/http"
+	"time"
 
+	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/gateway/api"
+	"github.com/tandem-actors/tandem/internal/job/grant"
 	"github.com/tandem-actors/tandem/internal/job/parent"
 	"github.com/tandem-actors/tandem/internal/serve/web"
+	"github.com/tandem-actors/tandem/journal"
 )
 
 // headerParent names the job that sends a request; see package parent.
@@ -24,4 +29,39 @@ func withParent(h http.Handler) http.Handler {
 		}
 		h.ServeHTTP(w, r)
 	})
+}
+
+// lineageTimeout is how long work that is not queued waits for the lineage of its job, before it begins without one.
+const lineageTimeout = 2 * time.Second
+
+// lineageOf returns the lineage of the job that has sent the request of ctx, if there is one. It fails only for a queued
+// run, which the cancel of its tree would otherwise miss.
+func (g *Gateway) lineageOf(ctx context.Context, n *cluster.Node, isQueued bool) (journal.Lineage, error) {
+	sender, ok := parent.Of(ctx)
+	if !ok {
+		return "", nil
+	}
+	if granted := grant.Of(ctx); granted != nil {
+		return granted.Lineage, nil
+	}
+	if isQueued {
+		return g.parents.Lineage(ctx, n, sender, web.Caller(ctx))
+	}
+	ctx, stop := context.WithTimeout(ctx, lineageTimeout)
+	defer stop()
+	lineage, _ := g.parents.Lineage(ctx, n, sender, web.Caller(ctx)) // Such work needs no registrar.
+	return lineage, nil
+}
+
+// relate connects the work of c with the job that has sent it.
+func (c *call) relate() (err error) {
+	mode := &c.in.mode
+	if mode.IsCall {
+		c.queued = c.tieToCaller()
+	}
+	c.lineage, err = c.g.lineageOf(c.to.j.Context(), c.node, mode.Queue)
+	if mode.Unattended > 0 {
+		c.work.Parent, c.work.Ancestors = parent.Last(c.lineage), c.lineage
+	}
+	return err
 }

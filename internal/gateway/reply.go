@@ -30,6 +30,7 @@ type reply struct {
 	started    *Frame
 	startDelay time.Duration
 
+	isCall     bool // the run that the client reads ends with the request
 	mayBeShort bool // the first frame may stay in the buffer for shortProgram
 
 	isRaw  bool // the client gets the bytes of a stream without frames

@@ -53,7 +53,9 @@ func (g *Gateway) serveJob(w http.ResponseWriter, r *http.Request, in *runInput)
 	w.Header().Set(headerContext, j.ID.String())
 	body := g.newBody(r.Context())
 	defer body.Free() // The memory reserved for the body also covers the answer, which may be as large.
-	a := g.decodeAndRun(&call{g: g, node: n, to: to, in: in}, r, body)
+	c := &call{g: g, node: n, to: to, in: in}
+	defer func() { c.queued.close() }()
+	a := g.decodeAndRun(c, r, body)
 	body.Data = nil // Drop the argument now, because writing the answer may take long.
 	if a.run != nil {
 		body.Free()
@@ -63,11 +65,15 @@ func (g *Gateway) serveJob(w http.ResponseWriter, r *http.Request, in *runInput)
 			to.stopHeartbeats()
 			w.Header().Set(headerReplayed, "true")
 		}
-		run := api.CancelStarted(j.Context(), n, *a.run, context.Cause(j.Context()), g.cfg.Logger)
+		run := *a.run
+		isOwn := !a.isReplay || in.Unique == "" // Another request may have started a unique run.
+		if isOwn {
+			run = api.CancelStarted(j.Context(), n, run, context.Cause(j.Context()), g.cfg.Logger)
+		}
 		if !in.mode.Queue {
 			to.noteInstance(a.run.Actor)
 		}
-		g.answerRun(to, r, n, run, in.mode.Async)
+		c.answerRun(r, run, isOwn)
 		return nil
 	}
 	to.end(a)
@@ -149,6 +155,9 @@ func (g *Gateway) decodeAndRun(c *call, r *http.Request, body *body) *answer {
 	c.work = in.work(body.Data, timeout)
 	keepPlain(&c.work, r.Header)
 	defer func() { c.work = job.Work{} }() // It has the argument.
+	if err := c.relate(); err != nil {
+		return refusal(err)
+	}
 	switch {
 	case in.mode.Unattended > 0:
 		return c.startOnce(request)
@@ -210,7 +219,7 @@ func (b *body) readArgument(w http.ResponseWriter, r *http.Request, in *runInput
 	if err := b.Load(w, r, limit, cost); err != nil {
 		return request, err
 	}
-	if in.Key != "" || in.Run != "" {
+	if in.Key != "" || in.mode.Run != (identity.UUID{}) {
 		hash := sha256.New()
 		// A write to a hash never fails.
 		if in.Key == "" { // Unlike keys, ids are common to all owners.
@@ -220,8 +229,11 @@ func (b *body) readArgument(w http.ResponseWriter, r *http.Request, in *runInput
 		if in.program != nil {
 			query := r.URL.Query()
 			query.Del(api.ParamOrdered)
+			query.Del(api.ParamBackground)
+			query.Del(api.ParamCall)
 			query.Del(api.ParamRun)
 			query.Del(api.ParamFresh)
+			query.Del(api.ParamLostAfter)
 			_, _ = fmt.Fprintf(hash, "program %q ", query.Encode())
 		}
 		in.mode.AddTo(hash)
@@ -244,11 +256,13 @@ func (b *body) readArgument(w http.ResponseWriter, r *http.Request, in *runInput
 
 // work describes the job of in. arg is its argument, and timeout may be zero.
 func (in *runInput) work(arg []byte, timeout time.Duration) job.Work {
-	w := job.Work{Actor: in.Name, NoWait: !in.Wait, Spec: job.Spec{
-		Endpoint: in.Endpoint, Arg: arg, NoInput: in.NoInput && in.mode.Unattended > 0, Avoid: parseAvoid(in.Avoid),
-		Unattended: in.mode.Unattended, Timeout: timeout, Kill: in.Kill, Label: in.mode.Label, Batch: in.mode.Batch, Repeats: in.mode.Repeats,
-	}}
-	in.mode.Apply(&w.Spec)
+	w := job.Work{Actor: in.Name, NoWait: !in.Wait, Spec: in.mode.Spec()}
+	w.Endpoint = in.Endpoint
+	w.Arg = arg
+	w.NoInput = in.NoInput && in.mode.Unattended > 0
+	w.Avoid = parseAvoid(in.Avoid)
+	w.Timeout = timeout
+	w.Kill = in.Kill
 	switch {
 	case in.program != nil:
 		w.Arg = nil

@@ -42,8 +42,8 @@ func (g *Gateway) registerRuns(routes huma.API) {
 	}
 	huma.Register(routes, describe(operation("list-runs", http.MethodGet, pathRuns, "List runs", 400, 403, 502, 503),
 		"A token with the scope observe lists all runs of the cluster. One with the scope call lists those of its owner."), g.listRuns)
-	huma.Register(routes, operation("get-run", http.MethodGet, pathRuns+"/{id}", "Show a run, or wait for its end", 400, 403, 404, 409, 429, 502, 503), g.getRun)
-	huma.Register(routes, describe(operation("cancel-run", http.MethodDelete, pathRuns+"/{id}", "Cancel a run, a batch, or whatever else has an id", 403, 404, 409, 502, 503),
+	huma.Register(routes, operation("get-run", http.MethodGet, pathRuns+"/{id}", "Show a run, or wait for its end", 400, 403, 404, 409, 429, 501, 502, 503), g.getRun)
+	huma.Register(routes, describe(operation("cancel-run", http.MethodDelete, pathRuns+"/{id}", "Cancel a run, a batch, or whatever else has an id", 403, 404, 409, 501, 502, 503),
 		"The answer comes when the work has ended, with all of its processes. A run that is over stays as it is, so the request can be repeated. "+
 			"If the node of a run does not answer, the status is 502, and the registrars keep the cancel for that node. "+
 			"The id of a batch cancels its runs as one cancel. The id of a job, a context or an actor works, too."), g.cancelRun)
@@ -90,6 +90,7 @@ func (g *Gateway) listRuns(ctx context.Context, in *api.Filter) (*output[Runs], 
 type getRunInput struct {
 	RunID
 	Wait string `query:"wait" doc:"Answer when the run is over, or after this time, like 30s. Waiting does not count as being attached."`
+	Tree bool   `query:"tree" doc:"Add the member tree. With wait, answer when the run and all of its descendants are over."`
 }
 
 // getRun returns the state of a run, after waiting for its end if the client asks for that.
@@ -111,6 +112,13 @@ func (g *Gateway) getRun(ctx context.Context, in *getRunInput) (*output[RunState
 	if wait == 0 {
 		lendToPolled(ctx, n, run)
 	}
+	var tree *runs.Tree
+	if in.Tree {
+		if tree, err = g.awaitTree(ctx, n, &run, min(wait, g.cfg.MaxWait)); err != nil {
+			return nil, api.Explain(err)
+		}
+		wait = 0
+	}
 	end, room := runs.End{Run: run}, answerRoom{g.newOutput(ctx), costJSON}
 	// The list has only the state. For the result, and to wait, ask the node of the run or the history.
 	if run.State == journal.RunOK && api.MayRead(ctx, run) || !run.IsOver() && wait > 0 {
@@ -121,7 +129,7 @@ func (g *Gateway) getRun(ctx context.Context, in *getRunInput) (*output[RunState
 		defer j.Close()
 		defer context.AfterFunc(ctx, func() { j.Cancel(leftBecause(ctx)) })()
 		defer g.dismissOnDrain(n, j, run)()
-		defer lendToRun(n, j, run).Close()
+		defer lendToRun(n, j, run)()
 		end, err = runs.Client{Node: n, Room: room}.Await(j.Context(), run, min(wait, g.cfg.MaxWait))
 		if err = orCycle(j, &end, err); err != nil {
 			return nil, api.Explain(err)
@@ -131,6 +139,7 @@ func (g *Gateway) getRun(ctx context.Context, in *getRunInput) (*output[RunState
 		end = endOfFailure(ctx, n, run)
 	}
 	state := api.Describe(ctx, n, end)
+	state.Tree = tree
 	// This counts the arguments, too, and a result that a node of an earlier release has sent without asking.
 	if size := len(state.Result) + len(state.Arguments); size > runs.Large {
 		if err := room.Reserve(ctx, size); err != nil {
@@ -155,8 +164,10 @@ func endOfFailure(ctx context.Context, n *cluster.Node, run journal.Run) runs.En
 }
 
 type cancelRunInput struct {
+	Caller
 	RunID
 	Why
+	TreeParam
 }
 
 // cancelRun cancels what has an id in the name of the client, and describes it as a run when its work has ended.
@@ -166,6 +177,12 @@ func (g *Gateway) cancelRun(ctx context.Context, in *cancelRunInput) (*output[Ru
 		return nil, err
 	}
 	ctx = asClient(ctx, n)
+	if in.Job != "" { // If that job is canceled, its cancel comes first.
+		if run, err := findRun(ctx, n, in.ID, tokens.Cancel); err == nil {
+			g.watchCaller(ctx, n, in.Caller, run, in.Kill)()
+		}
+	}
+	in.Tree = in.WithTree
 	stopped, err := g.stopRun(ctx, n, in.ID, in.Why)
 	if p, ok := errors.AsType[*web.Problem](err); ok && (p.Status == http.StatusNotFound || p.Status == http.StatusBadGateway || p.Code == CodeInDoubt) {
 		p.Add(&huma.ErrorDetail{Location: "path.id", Message: anyKind})
@@ -174,7 +191,9 @@ func (g *Gateway) cancelRun(ctx context.Context, in *cancelRunInput) (*output[Ru
 		return nil, err
 	}
 	by, _ := cluster.Self(ctx)
-	return &output[RunState]{api.StateAfter(stopped, by, in.Reason).Linked(ctx)}, nil
+	state := api.StateAfter(stopped, by, in.Reason)
+	state.TreeCounts = api.CountsOf(&stopped)
+	return &output[RunState]{state.Linked(ctx)}, nil
 }
 
 // anyKind is the detail by which a problem of cancelRun differs from that of earlier releases.
@@ -227,21 +246,31 @@ type sendToRunInput struct {
 	Messages
 }
 
-// answerRun answers a request that has started a run. If async is set, the answer is status 202 with the run's
-// location. Otherwise it is the stream of the run's output.
-func (g *Gateway) answerRun(to *reply, r *http.Request, n *cluster.Node, run journal.Run, async bool) {
+// answerRun answers a request that has started a run, or has got that of another request. The answer is status 202, or
+// the stream of the run's output.
+func (c *call) answerRun(r *http.Request, run journal.Run, isOwn bool) {
+	to := c.to
 	to.stopHeartbeats()
 	to.tellInstance()
 	h := to.w.Header() // Headers have no effect once a heartbeat was sent, but the first frame has the id, too.
 	h.Set(headerRun, run.ID.String())
 	h.Set(headerContext, run.ID.String())
-	if !async {
-		g.follow(to, r, n, run, runs.View{})
-		return
+	switch {
+	case c.in.mode.Async:
+		h.Set(headerApplied, api.RespondAsync)
+		writeAccepted(to.w, r, run)
+	case c.queued != nil && isOwn:
+		to.isCall = true
+		c.queued.answer(r, run)
+	default:
+		_ = c.g.follow(to, r, c.node, run, runs.View{}) // The client has been told.
 	}
-	h.Set("Location", fmt.Sprintf("%s/%v", pathRuns, run.ID))
-	h.Set(headerApplied, api.RespondAsync)
-	h.Set("Content-Type", web.JSON)
-	to.w.WriteHeader(http.StatusAccepted)
-	_ = huma.DefaultJSONFormat.Marshal(to.w, api.StateOf(run).Linked(r.Context())) // The client is gone if it fails.
+}
+
+// writeAccepted answers r with status 202 and the state of run.
+func writeAccepted(w http.ResponseWriter, r *http.Request, run journal.Run) {
+	w.Header().Set("Location", fmt.Sprintf("%s/%v", pathRuns, run.ID))
+	w.Header().Set("Content-Type", web.JSON)
+	w.WriteHeader(http.StatusAccepted)
+	_ = huma.DefaultJSONFormat.Marshal(w, api.StateOf(run).Linked(r.Context())) // The client is gone if it fails.
 }

@@ -21,15 +21,16 @@ import (
 
 // newRegistered returns a world with a real registrar. The actor's node keeps no runs, like that of
 // a program in Go, so the gateway's node does.
-func newRegistered(t *testing.T, cfg Config) *world {
+func newRegistered(t *testing.T, cfg Config, options ...manager.Option) *world {
 	t.Helper()
 	w := &world{T: t, join: registrartest.Start(t)}
 	w.far, w.near = w.node(cluster.Config{Name: "far", Join: w.join}), w.node(cluster.Config{Name: "near", Join: w.join})
-	m, err := manager.New(w.near, manager.Limits{}, slog.New(slog.DiscardHandler))
+	m, err := manager.New(w.near, manager.Limits{}, slog.New(slog.DiscardHandler), options...)
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { m.Stop(errClosed); m.Wait() })
+	w.manager = m
 	w.populate()
 	testkit.Eventually(w, "the registrar knows a keeper", func() bool {
 		list, _ := runs.Client{Node: w.near}.List(t.Context(), journal.RunQuery{Limit: 1})

@@ -21,12 +21,15 @@ func (c *call) startOnce(request journal.Hash) *answer {
 	in, ctx := c.in, c.to.j.Context()
 	if in.Key != "" {
 		c.work.SetKey(keyOwner(ctx), in.Key, request)
-	} else if in.Run != "" {
+	} else if in.mode.Run != (identity.UUID{}) {
 		c.work.SetID(in.mode.Run, request, in.mode.Queue)
 	}
 	a := c.findOrStart(ctx)
 	switch {
 	case a.problem == nil:
+		if err := limitFound(ctx, in, a); err != nil {
+			return refusal(err)
+		}
 	case in.Key == "" && a.problem.Code == api.CodeKeyReused:
 		return refusal(api.IDReused())
 	case in.Key != "" && a.problem.Code == string(job.CodeNoDispatcher) && a.problem.IsRefusal(): // Keys have their own code.
@@ -74,7 +77,7 @@ func (c *call) queueRun() (a *answer, isFinal bool) {
 	id, j := cmp.Or(c.in.mode.Run, identity.New()), c.to.j
 	ctx, stop := context.WithTimeout(c.node.As(context.WithoutCancel(j.Context()), j.By, id), endTimeout)
 	defer stop()
-	run, end := runs.Client{Node: c.node}.QueueJob(ctx, c.work)
+	run, end := runs.Client{Node: c.node, Gateway: c.node.ID().Node.Name}.QueueJob(ctx, c.work)
 	return c.answerStart(ctx, id, &run, &end)
 }
 
@@ -88,10 +91,12 @@ func (c *call) answerStart(ctx context.Context, id identity.UUID, run *journal.R
 		return a, false
 	}
 	a.problem.Instance = id.String()
-	recordRun(ctx, id)
+	if !c.in.mode.IsUsersID { // Such an id may be that of another run.
+		recordRun(ctx, id)
+	}
 	switch {
 	case end.Code != job.CodeLinkLost:
-	case c.in.Key != "" || c.in.Run != "":
+	case c.in.Key != "" || c.in.mode.Run != identity.UUID{}:
 		a.problem.Hint = "repeat the same request; it starts the run only if that does not exist"
 	case c.in.mode.Queue && !lease.IsEntity(c.in.Name) && grant.Of(ctx) == nil:
 		a.problem.Hint = fmt.Sprintf("repeat the request with run=%v in its query; it starts the run only if that does not exist", id)

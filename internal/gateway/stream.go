@@ -27,7 +27,9 @@ const (
 	frameStderr = "stderr"
 	frameFiles  = "files"
 
-	frameGap = "gap" // Only runs have it.
+	// Only runs have these.
+	frameGap   = "gap"
+	frameRetry = "retry"
 )
 
 type (

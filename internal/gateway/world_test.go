@@ -20,6 +20,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/job/pool"
+	"github.com/tandem-actors/tandem/internal/job/runs/manager"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/internal/testkit/apidoc"
@@ -80,7 +81,8 @@ type world struct {
 	far, near *cluster.Node
 	gateway   *Gateway
 	url, addr string
-	join      string // The address of the registrar, if there is one.
+	join      string           // The address of the registrar, if there is one.
+	manager   *manager.Manager // That of near, if there is a registrar.
 	client    *http.Client
 	ended     chan error // Why each endpoint that waits ended.
 }

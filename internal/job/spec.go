@@ -37,6 +37,13 @@ type Spec struct {
 	// Repeats is the earlier run of the batch whose job this one does again. A manager that does not know the field gets
 	// the run without it.
 	Repeats identity.UUID `cbor:",omitzero"`
+	// LostAfter is the lease of the run: its job is killed when no registrar has confirmed its node for this long. Zero
+	// leaves that to others, and a negative value asks for none; see [Spec.Lease].
+	LostAfter time.Duration `cbor:",omitempty"`
+	// Parent is the run or job that starts this one. If that is no run, Ancestors has the jobs above it, up to the nearest
+	// run. The dispatcher knows the rest.
+	Parent    identity.UUID   `cbor:",omitzero"`
+	Ancestors journal.Lineage `cbor:",omitempty"`
 
 	// Only the queue of the registrars acts on the following fields.
 
@@ -44,6 +51,18 @@ type Spec struct {
 	Group    string `cbor:",omitempty"` // Of the runs of one owner with this text, one works at a time.
 	Replace  bool   `cbor:",omitempty"` // The run cancels the older ones of its Group.
 	AtOnce   int    `cbor:",omitempty"` // How many runs of its Batch may work at once. Zero sets no limit.
+
+	Retries    *int          `cbor:",omitempty"` // How many attempts may follow the first. If nil, its function decides.
+	RetryOn    RetryOn       `cbor:",omitempty"`
+	RetryDelay time.Duration `cbor:",omitempty"` // The first pause.
+	Delay      time.Duration `cbor:",omitempty"` // The run is due after this time, or at At.
+	At         time.Time     `cbor:",omitzero"`
+	ExpiresIn  time.Duration `cbor:",omitempty"` // It ends unless it has begun this long after it was queued, or at ExpiresAt.
+	ExpiresAt  time.Time     `cbor:",omitzero"`
+	Unique     string        `cbor:",omitempty"` // While a run of the owner with this text is open, a start gets that one.
+	After      identity.UUID `cbor:",omitzero"`  // It waits for the success of this run or batch.
+	AfterTree  bool          `cbor:",omitempty"` // It also waits for the descendants of that run.
+	AfterAny   bool          `cbor:",omitempty"` // Any end will do.
 }
 
 // SetKey makes s start at most one run in the cluster for this key of this owner. request is a hash of all that must be
@@ -55,7 +74,7 @@ func (s *Spec) SetKey(owner, key string, request journal.Hash) {
 
 // NeedsQueue reports whether only a queued run can do what s says.
 func (s *Spec) NeedsQueue() bool {
-	return s.Priority != 0 || s.Group != "" || s.Replace || s.AtOnce != 0
+	return s.Priority != 0 || s.Group != "" || s.Replace || s.AtOnce != 0 || s.Plan() != nil
 }
 
 // Wanted returns the name of the endpoint that the actor must declare.

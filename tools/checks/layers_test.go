@@ -76,6 +76,7 @@ var owners = map[string][]string{
 	"github.com/modelcontextprotocol":   {"internal/gateway/mcpserver", "internal/gateway/mcptool"},
 	"github.com/google/jsonschema-go":   {"internal/testkit/apidoc", "internal/gateway/mcptool"},
 	"github.com/jackc/pgx":              {"internal/registrar/history/postgres", "internal/testkit/pgtest"},
+	"github.com/robfig/cron":            {"internal/base/cron"},
 	"go.etcd.io/bbolt":                  {"internal/registrar/history/store"},
 	"go.etcd.io/raft":                   {"internal/registrar/history/replica"},
 	"github.com/prometheus":             {"internal/registrar/httpapi", "internal/command/otelsetup"},
@@ -93,7 +94,7 @@ var owners = map[string][]string{
 	"go.yaml.in/yaml":                   {"internal/command/cli", "internal/command/settings"},
 	"github.com/mattn/go-runewidth":     {"internal/command/node"},
 	"golang.org/x/sync":                 {"discovery", "journal", "internal/command/batch", "internal/command/remote", "internal/gateway/apptools", "internal/job/batches", "internal/job/runs/manager", "internal/registrar/history", "tools/soak"},
-	"golang.org/x/sys":                  {"transport", "internal/job/archive", "internal/base/process", "internal/serve/web"},
+	"golang.org/x/sys":                  {"transport", "internal/job/archive", "internal/job/runs/notes", "internal/base/process", "internal/serve/web"},
 	"html/template":                     nil, // With a template, the linker keeps all exported methods of all types: 8 MB.
 	"text/template":                     nil,
 	"golang.org/x/term":                 {"internal/command/batch", "internal/command/cli", "internal/command/node", "internal/command/registrar", "examples/search"},
@@ -101,7 +102,7 @@ var owners = map[string][]string{
 
 // pure lists the state machines, and impure what they may not import: they have
 // no clock, no lock and no wire.
-var pure = []string{"context", "cluster/internal/supervision", "internal/job/pool/scheduler", "internal/registrar/dispatch/order", "internal/base/spread"}
+var pure = []string{"context", "cluster/internal/supervision", "internal/job/pool/scheduler", "internal/registrar/dispatch/order", "internal/registrar/dispatch/silence", "internal/registrar/dispatch/tree", "internal/base/spread"}
 
 var impure = []string{"context", "log/slog", "math/rand/v2", "net", "os", "sync", "sync/atomic"}
 

@@ -193,6 +193,11 @@ func (q *Queue) Next(now time.Time, free, prefetch int) (id uint64, invite, ok b
 	if invitations > 0 {
 		p = earlier[place, oldestPlace](p, l.callers.first())
 	}
+	return q.serve(now, p)
+}
+
+// serve gives a worker to p, which may be nil. It returns what Next does.
+func (q *Queue) serve(now time.Time, p *place) (id uint64, invite, ok bool) {
 	switch {
 	case p == nil:
 		return 0, false, false

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/lag"
 )
 
 // An Item is a context that runs, or a job that waits for a worker.
@@ -47,6 +48,8 @@ var (
 	// Queue returns the client with which node reaches the queue of the registrars. The first call makes it with
 	// create, which gets a journal.Bus. The node must be served.
 	Queue func(node any, create func(bus any, realm string) any) any
+	// Transfers returns the meter of the records that node sends to registrars.
+	Transfers func(node any) *lag.Meter
 	// Trim applies the limits of the history to a *journal.RunRecord.
 	Trim func(record any)
 )

@@ -68,12 +68,14 @@ func (r *runner) execute(ctx context.Context, a *attempt) {
 			r.change(func(w *window) { w.waiting-- })
 		}
 	}
+	job.OnOutage = r.offerNote
 	job.OnWait = func(place cluster.Waiting) {
 		stopWaiting()
 		isWaiting = true
 		r.change(func(w *window) { w.waits(place.Workers, place.Ahead) })
 	}
 	job.OnBegin = func() { stopWaiting(); a.begun = time.Now() }
+	job.OnRetry = a.stdout.reset // Only the last attempt has the result.
 	job.OnRun = func() { r.queued <- a }
 	a.run(ctx, r.cluster, job)
 	stopWaiting()
@@ -85,7 +87,7 @@ func (r *runner) execute(ctx context.Context, a *attempt) {
 		if r.hasFiles() {
 			s.inputs = &a.result.Inputs
 		}
-		a.broken = a.record(r.files, r.cfg.describe(&job), s)
+		a.broken = errors.Join(r.recordIfInDoubt(ctx, a), a.record(r.files, r.cfg.describe(&job), s))
 	} else {
 		_ = a.stderr.close() // It has only warnings about the files to send, which the next attempt repeats.
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/command/remote"
 	"github.com/tandem-actors/tandem/internal/job"
+	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -51,7 +52,7 @@ func (p *progress) settle(ctx context.Context, c remote.Cluster) (listedRuns, er
 		if c == nil {
 			return nil, ErrNeedsCluster
 		}
-		all, err := remote.BatchRuns(ctx, c, s.batch)
+		all, err := s.list(ctx, c)
 		if err != nil {
 			return nil, cli.WithHint(fmt.Errorf("ask which runs of batch %v have succeeded: %w", s.batch, err), "--again runs all jobs without asking")
 		}
@@ -61,6 +62,20 @@ func (p *progress) settle(ctx context.Context, c remote.Cluster) (listedRuns, er
 		}
 	}
 	return lists, nil
+}
+
+// isAlone reports whether the run of s has no batch. Its own id then stands for one.
+func (s submission) isAlone() bool { return s.run == s.batch }
+
+// list returns the runs of the batch of s.
+func (s submission) list(ctx context.Context, c remote.Cluster) ([]journal.Run, error) {
+	if !s.isAlone() {
+		return remote.BatchRuns(ctx, c, s.batch)
+	}
+	if run, err := c.Find(ctx, s.run.String()); err == nil {
+		return []journal.Run{run}, nil
+	}
+	return nil, nil // Its job stays in doubt.
 }
 
 // followRepeats replaces each failed run of a job with the last one that repeats it, as after node batch retry. It
@@ -109,7 +124,7 @@ func fateOf(run *journal.Run) fate {
 	switch {
 	case run.State == journal.RunOK:
 		return succeeded
-	case runs.IsInDoubt(run):
+	case runs.IsInDoubt(run), queue.IsLostByTime(run):
 		return inDoubt
 	case !run.IsOver():
 		return goesOn

@@ -1,11 +1,14 @@
 package batch
 
 import (
+	"context"
 	"errors"
 	"testing"
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/command/remote"
+	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -21,6 +24,9 @@ func TestJudge_runsAJobAgainOnlyIfItsRunIsOver(t *testing.T) {
 		{State: journal.RunCanceled, Ended: now}: mustRun,
 		{State: journal.RunFailed, Ended: now}:   mustRun,
 		{State: journal.RunOK, Ended: now}:       succeeded,
+
+		{State: journal.RunLost, Ended: now, Reason: "its node b is silent; it may have succeeded"}: inDoubt,
+		{State: journal.RunFailed, Ended: now, Reason: "its own text; it may have succeeded"}:       mustRun,
 	} {
 		batch := map[identity.UUID]journal.Run{id: run}
 		got := [...]fate{judge(id, batch).fate, judge(identity.UUID{}, batch).fate, judge(identity.New(), batch).fate}
@@ -69,5 +75,62 @@ func TestFollowRepeats_findsTheRunThatStandsForAJob(t *testing.T) {
 		if followed := p.followRepeats(listedRuns{batch: listed}); p.submitted[key{}].run != want || (len(followed) == 1) != (want != first) {
 			t.Errorf("%+v leads to %+v, want %+v", listed[first], listed[p.submitted[key{}].run], listed[want])
 		}
+	}
+}
+
+// A oneRun is a cluster that can only find that run.
+type oneRun struct {
+	remote.Cluster
+	run journal.Run
+}
+
+func (c *oneRun) Find(context.Context, string) (journal.Run, error) { return c.run, nil }
+
+func TestPlan_awaitsTheTrueEndOfAFollowedRunThatIsLostByTime(t *testing.T) {
+	t.Parallel()
+	cfg := Config{Items: []Item{{Text: "a"}}, Dir: t.TempDir()}
+	cfg.Job = remote.Job{Actor: "sh", Program: true, Args: []string{"{}"}, Queue: true, Unattended: time.Minute}
+	b, err := New(cfg)
+	if err != nil {
+		t.Fatal(err)
+	}
+	files, err := openResults(b.cfg.Dir, "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	c := &oneRun{run: journal.Run{ID: identity.New(), State: journal.RunLost, Ended: time.Now(), Reason: "silent" + queue.MayHaveSucceeded}}
+	a := &attempt{task: b.tasks[0], result: remote.Result{ID: c.run.ID}}
+	a.takeEnd(&c.run)
+	r := &runner{plan: &plan{Batch: b}, cluster: c, files: files}
+	if err := errors.Join(r.recordIfInDoubt(t.Context(), a), files.close()); err != nil {
+		t.Fatal(err)
+	}
+	type counts struct{ unknown, skipped, batches int }
+	for state, want := range map[string]counts{journal.RunLost: {unknown: 1}, journal.RunOK: {skipped: 1}, journal.RunFailed: {}} {
+		c.run.State = state
+		p, err := b.newPlan(t.Context(), c, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := (counts{p.unknown, p.skipped, len(p.openBatches)}); got != want {
+			t.Errorf("if the run is %s, the plan has %+v, want %+v", state, got, want)
+		}
+	}
+
+	// The job runs again nevertheless, and exits with 1.
+	c.run.State = journal.RunLost
+	if r.plan, err = b.newPlan(t.Context(), c, nil); err != nil {
+		t.Fatal(err)
+	}
+	if r.files, err = openResults(b.cfg.Dir, ""); err != nil {
+		t.Fatal(err)
+	}
+	a = &attempt{task: b.tasks[0], result: remote.Result{ID: identity.New()}}
+	a.takeEnd(&journal.Run{State: journal.RunFailed, Exit: new(1)})
+	if err := errors.Join(r.recordIfInDoubt(t.Context(), a), r.files.close()); err != nil {
+		t.Fatal(err)
+	}
+	if p, err := b.newPlan(t.Context(), c, nil); err != nil || p.unknown != 0 {
+		t.Errorf("the job is still in doubt after a later failure: %v", err)
 	}
 }

@@ -40,6 +40,12 @@ func (o *output) create() {
 	}
 }
 
+// reset drops all that has been written.
+func (o *output) reset() {
+	*o = output{path: o.path, err: o.close()}
+	o.create()
+}
+
 // close closes the file, and returns its first failure.
 func (o *output) close() error {
 	if o.file != nil {

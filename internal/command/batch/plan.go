@@ -149,7 +149,7 @@ func (p *plan) add(ctx context.Context, t task) {
 // addSubmitted adds what is to be done for a job that an earlier command has queued.
 func (p *plan) addSubmitted(t task, s submission) {
 	e := judge(s.run, p.lists[s.batch])
-	if e.isListed {
+	if e.isListed && !s.isAlone() {
 		p.noteBatch(s.batch)
 	}
 	if p.missing[t.key] {
@@ -178,7 +178,7 @@ func (p *plan) addSubmitted(t task, s submission) {
 		p.todo = append(p.todo, t)
 		return
 	}
-	if e.run.ID != (identity.UUID{}) && !slices.Contains(p.openBatches, s.batch) {
+	if e.run.ID != (identity.UUID{}) && !s.isAlone() && !slices.Contains(p.openBatches, s.batch) {
 		p.openBatches = append(p.openBatches, s.batch)
 	}
 }
@@ -192,7 +192,9 @@ func (p *plan) noteBatch(id identity.UUID) {
 // skip adds a job that has succeeded, and whose output is at w.
 func (p *plan) skip(t task, w whereabouts) {
 	p.skipped++
-	p.noteBatch(p.before.lastRun[t.key].batch)
+	if s := p.before.lastRun[t.key]; !s.isAlone() {
+		p.noteBatch(s.batch)
+	}
 	for _, r := range p.before.results[t.key] {
 		p.before.ledger.Hold(t.key, r)
 	}

@@ -34,8 +34,10 @@ type runner struct {
 	files   *results
 	id      identity.UUID
 	display *display
-	notes   chan string   // Any goroutine may offer a line for the user.
-	queued  chan *attempt // Gets a job whose run exists, while the job goes on.
+	notes   chan string // Any goroutine may offer a line for the user.
+
+	lastNote string        // The last line from notes. Only their receiver uses it.
+	queued   chan *attempt // Gets a job whose run exists, while the job goes on.
 
 	queuing map[string]bool // The groups for which a run is being queued.
 
@@ -174,7 +176,10 @@ func (r *runner) loop(ctx context.Context, begun time.Time) {
 		case a := <-r.queued:
 			r.freeGroup(a)
 		case line := <-r.notes:
-			r.display.say(line)
+			if line != r.lastNote { // All runs tell of the same outage.
+				r.lastNote = line
+				r.display.say(line)
+			}
 		case <-ticker.C:
 			r.change((*window).tick)
 			if ctx.Err() == nil {

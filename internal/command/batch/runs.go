@@ -56,15 +56,33 @@ func (r *runner) queue(ctx context.Context, a *attempt) {
 	}
 }
 
+// recordIfInDoubt records the run of a, which this command has followed, if it is lost and may have succeeded. The next
+// command then asks for its end. Any other end replaces such a record.
+func (r *runner) recordIfInDoubt(ctx context.Context, a *attempt) error {
+	if r.mayHaveSucceeded(ctx, a) {
+		return r.files.recordSubmission(a.key, submission{run: a.result.ID, batch: a.result.ID})
+	}
+	earlier, isRecorded := r.before.submitted[a.key]
+	hasRun := a.result.Refusal == remote.NotRefused && (a.err == nil || a.result.ID != identity.UUID{})
+	if isRecorded && earlier.isAlone() && hasRun && !a.isCanceled {
+		return r.files.recordRefusal(a.key)
+	}
+	return nil
+}
+
+// mayHaveSucceeded reports whether a has followed a run whose true end is not known.
+func (r *runner) mayHaveSucceeded(ctx context.Context, a *attempt) bool {
+	if r.cfg.Job.Unattended <= 0 || a.result.ID == (identity.UUID{}) || a.err == nil || a.isCanceled {
+		return false
+	}
+	run, err := r.cluster.Find(ctx, a.result.ID.String())
+	return err != nil || fateOf(&run) == inDoubt
+}
+
 // await waits for the run that an earlier command has queued, and takes its end for that of the job.
 func (r *runner) await(ctx context.Context, a *attempt) {
 	id := r.runOf(a.key)
-	ended, err := remote.Wait(ctx, r.cluster, id.String(), func(line string) {
-		select {
-		case r.notes <- line:
-		default: // Another run has just said the same.
-		}
-	})
+	ended, err := remote.Wait(ctx, r.cluster, id.String(), r.offerNote)
 	if err == nil {
 		a.lost = remote.Attach(ctx, r.cluster, id.String(), runs.View{}, &a.stdout, &a.stderr)
 	}
@@ -79,6 +97,14 @@ func (r *runner) await(ctx context.Context, a *attempt) {
 		a.takeEnd(&ended[0])
 	}
 	a.broken = a.record(r.files, r.cfg.describe(new(r.job(a.task))), success{})
+}
+
+// offerNote shows the user a line about a run. It does not block.
+func (r *runner) offerNote(line string) {
+	select {
+	case r.notes <- line:
+	default: // Another run has just said the same.
+	}
 }
 
 // takeEnd makes the end of run that of a.

@@ -121,6 +121,9 @@ func BearerOf(cmd *cobra.Command) *Bearer {
 	return nil
 }
 
+// IsSaved reports whether b has the token or the authority of a saved cluster.
+func (b *Bearer) IsSaved() bool { return b.savedToken != "" || b.savedCA != "" }
+
 // FallBack sets the token and the authority, in PEM, that b uses if no flag or variable has one. Both may be empty.
 func (b *Bearer) FallBack(token, authority string) {
 	b.savedToken = token

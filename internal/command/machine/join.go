@@ -6,7 +6,10 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"net/http"
+	"net/http/httptrace"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -24,6 +27,9 @@ const refreshInterval = 30 * time.Second
 
 // serverTimeout is the default of --join-timeout. After a power failure, the servers may start later than this machine.
 const serverTimeout = "10m"
+
+// serverPause is the time between two tries to send a token.
+const serverPause = time.Second
 
 // A machine waits up to enrollTimeout while another of its commands uses a token, and looks every enrollPause.
 const (
@@ -145,7 +151,7 @@ func (j *joiner) connect(ctx context.Context, log *slog.Logger) (urls string, er
 	switch {
 	case j.token != "" && (j.member == nil || !j.member.HasUsed(j.token)):
 		// A key from an earlier token may still do.
-		if err = j.enroll(ctx); j.member != nil && errors.Is(err, enroll.ErrUnreachable) {
+		if err = j.enroll(ctx); j.member != nil && isAway(err) {
 			err = j.findServers(ctx)
 		}
 	case j.member == nil:
@@ -171,11 +177,10 @@ func (j *joiner) findServers(ctx context.Context) (err error) {
 	case errors.Is(err, enroll.ErrFalseServer):
 		const hint = "check the address; if the server was set up anew, remove this machine's state directory, and join with a new token"
 		return cli.Errorf(cli.Permission, hint, "the server is not of the cluster that this machine remembers in %s", j.dir)
-	case errors.As(err, new(*web.Problem)) && j.addr != "", errors.Is(err, enroll.ErrSkew):
+	case errors.As(err, new(*web.Problem)) && !isAway(err) && j.addr != "", errors.Is(err, enroll.ErrSkew):
 		return err
 	case err != nil:
-		// Log: No server answers at the start of `tandem join` or `tandem serve`. Start one, or give its new address.
-		j.log.Warn("waiting for a server", slog.String("url", j.member.URLs()), slog.String("error", err.Error()))
+		j.warnOfWait(j.member.URLs(), err)
 	}
 	return nil
 }
@@ -194,16 +199,52 @@ func (j *joiner) enroll(ctx context.Context) error {
 	case j.addr == "":
 		j.addr = j.member.Servers[0].At(j.member.Servers[0].API)
 	}
-	grant, err := enroll.Client{Addr: j.addr, Pin: pin}.Enroll(ctx, enroll.Join, j.token)
+	server := enroll.Client{Addr: j.addr, Pin: pin}
+	grant, err := j.awaitGrant(ctx, server)
 	if err != nil {
 		return err
 	}
-	// The node would wait for minutes, as it must after a restart.
-	if err := enroll.CheckPort(ctx, grant.Servers[0].At(grant.Servers[0].NATS), "the server's NATS"); err != nil {
-		return err
+	// The node would wait for minutes at a port that a firewall closes. It must wait if the whole server has just failed.
+	if closed := enroll.CheckPort(ctx, grant.Servers[0].At(grant.Servers[0].NATS), "the server's NATS"); closed != nil {
+		if _, err := server.Info(ctx); !isAway(err) {
+			return closed
+		}
 	}
 	j.member, err = enroll.SaveMember(j.dir, j.token, grant)
 	return err
+}
+
+// awaitGrant sends the token. A new machine repeats that while the server is away, for the time of --join-timeout. If
+// that flag is not given and nothing takes a connection, the address is probably wrong, so it fails at once.
+func (j *joiner) awaitGrant(ctx context.Context, server enroll.Client) (*enroll.Grant, error) {
+	timeout, isGiven := j.node.JoinTimeout()
+	var isReached atomic.Bool
+	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{TLSHandshakeStart: func() { isReached.Store(true) }})
+	begun := time.Now()
+	for isFirst := true; ; isFirst = false {
+		grant, err := server.Enroll(ctx, enroll.Join, j.token)
+		mayWait := j.member == nil && (isGiven || isReached.Load()) && time.Since(begun) < timeout
+		if !isAway(err) || !mayWait {
+			return grant, err
+		}
+		if isFirst {
+			j.warnOfWait(j.addr, err)
+		}
+		if err := sleep.For(ctx, serverPause); err != nil {
+			return nil, err
+		}
+	}
+}
+
+// isAway reports whether err says that a server does not answer, or is starting.
+func isAway(err error) bool {
+	p, ok := errors.AsType[*web.Problem](err)
+	return errors.Is(err, enroll.ErrUnreachable) || ok && p.Status == http.StatusServiceUnavailable
+}
+
+func (j *joiner) warnOfWait(url string, err error) {
+	// Log: No server answers at the start of `tandem join` or `tandem serve`. Start one, or give its new address.
+	j.log.Warn("waiting for a server", slog.String("url", url), slog.String("error", err.Error()))
 }
 
 // refresh keeps the addresses of the servers up to date for the next start, until ctx is done.

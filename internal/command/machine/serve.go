@@ -6,6 +6,7 @@ import (
 	"errors"
 	"log/slog"
 	"os"
+	"path/filepath"
 	"strconv"
 	"strings"
 
@@ -209,11 +210,11 @@ func (s *appServer) runAtServer(cmd *cobra.Command) error {
 }
 
 // hosting gives cmd the defaults of join, and returns what a node in the cluster of a server needs. It has no state
-// directory, which is for one node alone.
+// directory, which is for one node alone, and notes its runs below that of the machine.
 func (s *appServer) hosting(cmd *cobra.Command) node.Hosting {
 	_ = cli.SetDefault(cmd, "ring", "") // The values are valid.
 	_ = cli.SetDefault(cmd, "join-timeout", serverTimeout)
-	return node.Hosting{Ready: func(string) error { return s.logServing(s.member.URLs()) }}
+	return node.Hosting{SharedDir: filepath.Join(s.dir, "serve"), Ready: func(string) error { return s.logServing(s.member.URLs()) }}
 }
 
 func (s *appServer) logServing(url string) error {

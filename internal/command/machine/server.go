@@ -110,6 +110,7 @@ func (s *server) run(cmd *cobra.Command, _ []string) (err error) {
 			if err := s.prepare(starting, log); err != nil {
 				return "", explain(err, enroll.JoinServer)
 			}
+			s.wg.Go(func() { s.service.KeepCertificate(serving, s.Advertise) })
 			isReady := make(chan struct{})
 			s.Ready = func(r daemon.Ready) error {
 				s.ready = r

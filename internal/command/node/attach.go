@@ -43,7 +43,7 @@ written at one time. For a program, --tail counts lines instead.`,
 			view.Tail = &tail
 		}
 		return c.withCluster(cmd, "node-attach", func(ctx context.Context, to remote.Cluster) error {
-			run, err := to.Find(ctx, args[0])
+			run, err := remote.FindFor(ctx, to, args[0], view, cmd.ErrOrStderr())
 			if err != nil {
 				return remote.ExplainRun(err)
 			}

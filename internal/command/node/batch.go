@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"iter"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -13,9 +14,11 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/weblink"
 	"github.com/tandem-actors/tandem/internal/command/cli"
+	"github.com/tandem-actors/tandem/internal/command/cli/asking"
 	"github.com/tandem-actors/tandem/internal/command/remote"
 	"github.com/tandem-actors/tandem/internal/gateway"
 	"github.com/tandem-actors/tandem/internal/job/batches"
+	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -42,10 +45,7 @@ take a batch, too.`,
 	limit := cmd.Flags().Int("limit", 20, "how many batches to list at most")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if len(args) > 0 || cmd.Flags().Changed("label") {
-			return withBatch(cmd, c, flags, args, func(ctx context.Context, to remote.Batches, ref batches.Ref) error {
-				b, err := to.Describe(ctx, ref)
-				return printBatch(cmd, out, &b, c.links, err)
-			})
+			return showBatch(cmd, c, out, flags, args)
 		}
 		if *limit < 1 || *limit > batches.MaxList {
 			return cli.Errorf(cli.Usage, fmt.Sprintf("give a number from 1 to %d", batches.MaxList), "--limit %d: out of range", *limit)
@@ -134,6 +134,26 @@ already, they go on.`,
 		return change(cmd, args[:last])
 	}
 	return cmd
+}
+
+// showBatch prints the batch that args name, and the silent nodes that have runs of it.
+func showBatch(cmd *cobra.Command, c *connection, out *cli.Output, flags *labelFlags, args []string) error {
+	refs, err := flags.refs(cmd, args)
+	if err != nil {
+		return err
+	}
+	return c.withCluster(cmd, "node-batch", func(ctx context.Context, to remote.Cluster) error {
+		b, err := to.Batches().Describe(ctx, refs[0])
+		if err := printBatch(cmd, out, &b, c.links, err); err != nil || b.Counts.Unknown == 0 {
+			return err
+		}
+		q := b.Query()
+		q.States, q.Limit = journal.RunUnknown, journal.MaxPage
+		list, _ := to.List(ctx, q) // Without it, the counts still say that runs are unknown.
+		own := slices.DeleteFunc(list.Runs, func(r journal.Run) bool { return !b.Has(&r) })
+		fmt.Fprint(cmd.ErrOrStderr(), remote.SilentLines(queue.SilentNodesOf(own), asking.ForCluster(cmd)))
+		return nil
+	})
 }
 
 // printBatch prints b, unless it was not found because of failure.

@@ -17,7 +17,6 @@ import (
 
 func retryCommand() *cobra.Command {
 	var r batches.Retry
-	var env []string
 	cmd := &cobra.Command{
 		Use:   "retry ID | LABEL",
 		Short: "Queue the failed runs of a batch again",
@@ -26,7 +25,8 @@ it began. The new run has the same request, batch and owner, and names the old o
 that another one repeats is left alone. So the command can be repeated, also after it has
 failed half way.
 
-Runs that were canceled, replaced, or lost while they may have worked need --also.
+Runs that were canceled, replaced, or lost while they may have worked need --also. A run that
+only the drain of its node has canceled is repeated without it.
 
 The values of variables and the input of a run are never kept. Give the variables again with
 --env. A run that cannot be repeated as it was is skipped and named, and the exit code is 1.
@@ -40,15 +40,14 @@ The values of variables and the input of a run are never kept. Give the variable
 	out := cli.AddOutput(cmd)
 	flags := addLabelFlags(cmd)
 	cmd.Flags().StringSliceVar(&r.Also, "also", nil, "also repeat runs of these `KINDS`: "+strings.Join(batches.Optional, ", ")+" (default: none)")
-	cmd.Flags().StringArrayVarP(&env, "env", "e", nil, "give a variable again, as `NAME=VALUE`, or as NAME for its value here; may be repeated (default: none)")
-	cmd.Flags().BoolVar(&r.NoInput, "no-input", false, "repeat runs that had input, or may have had some, with an empty input")
+	env := addRepeatFlags(cmd, &r)
 	cmd.Flags().BoolVar(&r.DryRun, "dry-run", false, "only say what would be queued")
 	_ = cmd.RegisterFlagCompletionFunc("also", cobra.FixedCompletions(batches.Optional, cobra.ShellCompDirectiveNoFileComp)) // The flag exists.
 	cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {
 		if err := r.Check(); err != nil {
 			return cli.Errorf(cli.Usage, "separate several with commas", "--also: %w", err)
 		}
-		if r.Env, err = parseVariables(env); err != nil {
+		if r.Env, err = parseVariables(*env); err != nil {
 			return err
 		}
 		return withBatch(cmd, c, flags, args, func(ctx context.Context, to remote.Batches, ref batches.Ref) error {
@@ -107,6 +106,9 @@ func (r retried) Table() cli.Table {
 		noun = "run"
 	}
 	line := fmt.Sprintf("%s %d %s of %s again", verb, r.Queued, noun, r.Name())
+	if r.Drained > 0 {
+		line += fmt.Sprintf("; drained among them: %d", r.Drained)
+	}
 	if r.Repeated > 0 {
 		line += fmt.Sprintf("; repeated before: %d", r.Repeated)
 	}

@@ -29,7 +29,7 @@ import (
 type batchUser struct {
 	*testing.T
 	way, registrar string // The flags that name the cluster.
-	dir            string
+	nats, dir      string
 }
 
 // inBothWays runs test as a node and through a gateway, on one cluster. The two have different names.
@@ -61,7 +61,7 @@ func inBothWays(t *testing.T, test func(u *batchUser)) {
 	for name, way := range map[string]string{"joined": "--join=" + r.NATSURL, "gateway": "--gateway=http://" + gateway} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			u := &batchUser{T: t, way: way + " --as=" + name, registrar: "--registrar=" + r.HTTPURL + " --as=" + name, dir: t.TempDir()}
+			u := &batchUser{T: t, way: way + " --as=" + name, registrar: "--registrar=" + r.HTTPURL + " --as=" + name, nats: r.NATSURL, dir: t.TempDir()}
 			testkit.Eventually(t, "the cluster is ready", func() bool {
 				_, out := u.run("batch")
 				code, _ := u.run("exec sh", "--", "true")

@@ -10,9 +10,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/command/remote"
 	"github.com/tandem-actors/tandem/internal/gateway"
+	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -41,6 +43,9 @@ until the work has ended, with all of its processes, for up to a minute. If a no
 have the id does not answer, the exit code is 5. The cancel of a run or a batch is then kept,
 and takes effect when that node is back.
 
+Runs that the work has started go on, and the command says how many. --tree cancels these,
+too, with all of their descendants, also if ID itself has ended. The tree then takes no new run.
+
 A canceled job gets time to clean up. --kill kills its processes at once, also if the job
 is cleaning up after an earlier cancel.
 
@@ -54,11 +59,13 @@ should use --label. With it, --by takes the label of another owner.
 
 With --by alone, all requests and runs that were started under that name end, on all nodes,
 also those that wait. alice includes alice/bob. Use it after you have revoked a token.
+It also pauses the schedules of that owner.
 
 Others see the name of --as as the canceller, or through a gateway the name that your token
 proves.`,
 		Example: `  node cancel 3f2a91c4 --reason "too expensive"
   node cancel 3f2a91c4 77b0d2e1 --kill
+  node cancel 3f2a91c4 --tree
   node cancel echo --all
   node cancel --label nightly
   node cancel --by alice --reason "token revoked"
@@ -73,6 +80,7 @@ proves.`,
 	}
 	c.connection = addConnection(cmd)
 	cmd.Flags().BoolVar(&c.all, "all", false, "cancel all actors of that name, on all nodes")
+	cmd.Flags().BoolVar(&c.why.Tree, "tree", false, "also cancel all runs that the job or run with that ID has started, and theirs")
 	cmd.Flags().StringVar(&c.by, "by", "", "cancel all work of this `OWNER`, such as the name of a token (default: none)")
 	cmd.Flags().StringVar(&c.label, "label", "", "cancel your runs with this `TEXT` as their label (default: none)")
 	cmd.Flags().BoolVar(&c.why.Kill, "kill", false, "kill the processes of the work at once, without time to clean up")
@@ -83,6 +91,8 @@ proves.`,
 func (c *cancellation) run(cmd *cobra.Command, targets []string) error {
 	what := "NAME"
 	switch {
+	case c.why.Tree && (len(targets) == 0 || c.all || !journal.IsID(targets[0])):
+		return cli.Errorf(cli.Usage, "give an id, without --all, --by and --label; node ps lists the ids", "--tree is only for the id of a job or a run")
 	case cmd.Flags().Changed("label"):
 		return c.cancelByFlag(cmd)
 	case len(targets) == 0 && c.by == "":
@@ -117,6 +127,9 @@ func (c *cancellation) run(cmd *cobra.Command, targets []string) error {
 
 // cancelTarget cancels the actor of that name, or what has that id.
 func (c *cancellation) cancelTarget(ctx context.Context, cmd console, n *cluster.Node, target string) error {
+	if c.why.Tree {
+		return c.cancelID(ctx, cmd, n, target)
+	}
 	// A target that looks like an id is one only if no actor has that name.
 	if journal.IsID(target) {
 		if _, err := n.Find(ctx, target); errors.Is(err, cluster.ErrNotFound) {
@@ -165,12 +178,14 @@ func cancelAll(ctx context.Context, cmd console, n *cluster.Node, name string, c
 
 // cancelID cancels what has that id, and waits for its end.
 func (c *cancellation) cancelID(ctx context.Context, cmd console, n *cluster.Node, id string) error {
-	ctx, stop := context.WithTimeoutCause(ctx, cancelTimeout, stillEnding(id))
+	ctx, stop := context.WithTimeoutCause(ctx, cancelTimeout, c.stillEnding(id))
 	defer stop()
-	stopped, err := runs.Client{Node: n, Kill: c.why.Kill}.Stop(ctx, runs.Order{ID: id, Reason: c.why.Reason})
+	stopped, err := runs.Client{Node: n, Kill: c.why.Kill}.Stop(ctx, runs.Order{ID: id, Reason: c.why.Reason, Tree: c.why.Tree})
 	switch {
 	case err == nil:
-		return printStopped(cmd, id, stopped)
+		return c.printStopped(cmd, id, stopped)
+	case c.why.Tree && job.CodeOf(err, identity.ActorID{}) == job.CodeArgument:
+		return notATree(err)
 	case stopped.Kind != "", errors.As(err, new(*journal.AmbiguousError)):
 		return remote.ExplainRun(err)
 	case errors.Is(err, cluster.ErrNotFound):
@@ -182,18 +197,32 @@ func (c *cancellation) cancelID(ctx context.Context, cmd console, n *cluster.Nod
 }
 
 // printStopped prints what the cancel of id has stopped.
-func printStopped(cmd console, id string, stopped runs.Stopped) error {
+func (c *cancellation) printStopped(cmd console, id string, stopped runs.Stopped) error {
 	if stopped.IsEnding {
-		return stillEnding(id)
+		return c.stillEnding(id)
 	}
 	_, err := fmt.Fprintln(cmd.OutOrStdout(), strings.Map(cli.Printable, stopped.String()))
+	if stopped.GoOn > 0 {
+		fmt.Fprintln(cmd.ErrOrStderr(), cli.Named("cancel them, too, with: node cancel --tree"), id)
+	}
 	return err
 }
 
 // stillEnding returns the error for work that takes too long to end after its cancel.
-func stillEnding(id string) error {
-	return cli.Errorf(cli.Timeout, "end it at once with: node cancel "+id+" --kill", "%s is canceled, but has not ended yet", id)
+func (c *cancellation) stillEnding(id string) error {
+	return cli.Errorf(cli.Timeout, c.hintKill(id), "%s is canceled, but has not ended yet", id)
 }
+
+// hintKill says how to end the same work at once.
+func (c *cancellation) hintKill(id string) string {
+	if c.why.Tree {
+		id += " --tree"
+	}
+	return "end it at once with: node cancel " + id + " --kill"
+}
+
+// notATree returns the error for --tree with the id of a batch or an actor.
+func notATree(err error) error { return cli.Errorf(cli.Usage, "leave out --tree", "%w", err) }
 
 // unknownID returns the error for an id that nothing has.
 func unknownID(id string, err error) error {

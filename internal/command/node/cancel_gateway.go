@@ -14,6 +14,8 @@ import (
 	"github.com/tandem-actors/tandem/internal/command/remote"
 	"github.com/tandem-actors/tandem/internal/gateway"
 	"github.com/tandem-actors/tandem/internal/gateway/client"
+	"github.com/tandem-actors/tandem/internal/job"
+	"github.com/tandem-actors/tandem/internal/serve/web"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -40,6 +42,9 @@ func (c *cancellation) throughGateway(cmd *cobra.Command, targets []string) erro
 
 // cancelThrough cancels the actor of that name, or what has that id.
 func (c *cancellation) cancelThrough(ctx context.Context, cmd console, gw *client.Client, target string) error {
+	if c.why.Tree {
+		return c.cancelIDThrough(ctx, cmd, gw, target)
+	}
 	answer, err := gw.CancelActor(ctx, target, c.all, c.why)
 	// The target is no name, or the token may not cancel actors. It may still be the id of work, which its owner can
 	// cancel with fewer rights.
@@ -61,13 +66,16 @@ func (c *cancellation) cancelThrough(ctx context.Context, cmd console, gw *clien
 // cancelIDThrough is cancelID through a gateway.
 func (c *cancellation) cancelIDThrough(ctx context.Context, cmd console, gw *client.Client, id string) error {
 	answer, err := gw.CancelRun(ctx, id, c.why)
+	if p, ok := errors.AsType[*web.Problem](err); ok && c.why.Tree && job.Code(p.Code) == job.CodeArgument {
+		return notATree(err)
+	}
 	switch code := remote.GatewayCode(err); {
 	case err == nil:
-		return printStopped(cmd, id, answer.Result())
+		return c.printStopped(cmd, id, answer.Result())
 	case gateway.IsEnding(err):
-		return stillEnding(id)
+		return c.stillEnding(id)
 	case errors.Is(err, context.DeadlineExceeded): // The gateway answers only when the work has ended.
-		return cli.Errorf(cli.Timeout, "end it at once with: node cancel "+id+" --kill", "%s has not ended yet, or the gateway does not answer", id)
+		return cli.Errorf(cli.Timeout, c.hintKill(id), "%s has not ended yet, or the gateway does not answer", id)
 	case code == cli.NotFound && !gateway.CoversAllIDs(err): // A job with that id may go on.
 		return remote.OldGateway(err)
 	case code == cli.NotFound:

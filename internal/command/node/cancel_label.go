@@ -33,7 +33,7 @@ func (c *cancellation) cancelByFlag(cmd *cobra.Command) error {
 
 // orLabel is called with the result of the cancel of targets. If the only one has matched nothing, it may be a label.
 func (c *cancellation) orLabel(ctx context.Context, cmd console, to remote.Cluster, targets []string, result error) error {
-	if len(targets) != 1 || c.all || !errors.As(result, new(unmatchedError)) {
+	if len(targets) != 1 || c.all || c.why.Tree || !errors.As(result, new(unmatchedError)) {
 		return result
 	}
 	ref := batches.Ref{Text: targets[0], Kind: batches.KindLabel}

@@ -24,6 +24,9 @@ func (c *cancellation) cancelOwner(ctx context.Context, cmd console, n *cluster.
 			return errors.Join(err, failure)
 		}
 	}
+	if err == nil {
+		c.reportPaused(ctx, cmd, remote.Joined(n))
+	}
 	switch {
 	case errors.As(err, new(*runs.SilentError)):
 		return remote.ExplainRun(err)
@@ -50,6 +53,7 @@ func (c *cancellation) cancelOwnerThrough(ctx context.Context, cmd console, gw *
 			return err
 		}
 	}
+	c.reportPaused(ctx, cmd, remote.Through(gw))
 	switch {
 	case answer.Ending:
 		return c.ownerStillEnding()
@@ -57,6 +61,18 @@ func (c *cancellation) cancelOwnerThrough(ctx context.Context, cmd console, gw *
 		return c.reportNoWork(cmd)
 	}
 	return nil
+}
+
+// reportPaused names the paused schedules of the owner, so that none stops unnoticed.
+func (c *cancellation) reportPaused(ctx context.Context, cmd console, to remote.Cluster) {
+	ctx, stop := context.WithTimeout(ctx, askTimeout)
+	defer stop()
+	list, _ := to.Schedules().List(ctx, c.by) // The cancel has succeeded, and earlier releases have no schedules.
+	for _, s := range list {
+		if s.Paused {
+			fmt.Fprint(cmd.ErrOrStderr(), cli.Text(cli.Named("a schedule is paused; resume it with: node schedule resume ")+cli.Quote(s.Name, "--by", s.Owner)))
+		}
+	}
 }
 
 // reportNoWork says that nothing was canceled. It fails if --by looks like a whole token, or like a caller in a log,

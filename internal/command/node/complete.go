@@ -44,16 +44,19 @@ var completions = map[string]completion{
 	"attach":  {sources: []source{runIDs}, rest: cobra.ShellCompDirectiveNoFileComp},
 	"logs":    {sources: []source{runIDs, batchNames}, rest: cobra.ShellCompDirectiveNoFileComp},
 	"wait":    {sources: []source{runIDs, batchNames}, many: true},
+	"retry":   {sources: []source{runIDs}, rest: cobra.ShellCompDirectiveNoFileComp},
 	"batch":   {sources: []source{batchNames}, rest: cobra.ShellCompDirectiveNoFileComp},
-	"pause":   {sources: []source{batchNames}, rest: cobra.ShellCompDirectiveNoFileComp},
-	"resume":  {sources: []source{batchNames}, rest: cobra.ShellCompDirectiveNoFileComp},
-	"limit":   {sources: []source{batchNames}, rest: cobra.ShellCompDirectiveNoFileComp},
-	"retry":   {sources: []source{batchNames}, rest: cobra.ShellCompDirectiveNoFileComp},
+
+	"batch pause":  {sources: []source{batchNames}, rest: cobra.ShellCompDirectiveNoFileComp},
+	"batch resume": {sources: []source{batchNames}, rest: cobra.ShellCompDirectiveNoFileComp},
+	"batch limit":  {sources: []source{batchNames}, rest: cobra.ShellCompDirectiveNoFileComp},
+	"batch retry":  {sources: []source{batchNames}, rest: cobra.ShellCompDirectiveNoFileComp},
 }
 
 // complete completes the arguments of cmd. It prints nothing if the cluster does not answer.
 func (c *connection) complete(cmd *cobra.Command, args []string, typed string) ([]cobra.Completion, cobra.ShellCompDirective) {
-	how, ok := completions[cmd.Name()]
+	_, path, _ := strings.Cut(cmd.CommandPath(), " ")
+	how, ok := completions[path]
 	switch {
 	case !ok:
 		return nil, cobra.ShellCompDirectiveNoFileComp

@@ -31,6 +31,7 @@ var keys = []settings.Key{
 	{Name: "insecure", Flag: "insecure"},
 	{Name: "state_dir", Flag: "state-dir"},
 	{Name: "run_log_dir", Flag: "run-log-dir"},
+	{Name: "lost_after", Flag: "lost-after"},
 	{Name: "log_level", Flag: "log-level"},
 	{Name: "watch_config", Flag: "watch-config"},
 	{Name: "actors", Flag: "actor"},
@@ -57,7 +58,7 @@ func Keys() []settings.Key { return slices.Clone(keys) }
 // localKeys returns the settings that the nodes of node local take from a file or the environment.
 func localKeys() []settings.Key {
 	return slices.DeleteFunc(slices.Clone(keys), func(k settings.Key) bool {
-		return !strings.HasPrefix(k.Name, "limits.") && k.Flag != "allow-origin"
+		return !strings.HasPrefix(k.Name, "limits.") && k.Flag != "allow-origin" && k.Flag != "lost-after"
 	})
 }
 
@@ -88,7 +89,7 @@ func (r *runner) read(path string) (*settings.File, error) {
 }
 
 // load completes the flags from the environment and the settings file, checks all settings, and returns them with their
-// origins. A child of node local takes only pools, tools, limits and allowed origins from these sources, because it
+// origins. A child of node local takes only pools, tools, limits, the lease and allowed origins from these sources, because it
 // gets everything else as flags.
 func (r *runner) load(cmd *cobra.Command) (settings.List, error) {
 	file, err := r.read(r.file)

@@ -33,7 +33,8 @@ type connection struct {
 	gateway string
 	bearer  *cli.Bearer
 
-	findLinks func() weblink.Base // See [connection.links].
+	isExpected bool                // A gateway that does not answer is taken to be away, even if it has never answered.
+	findLinks  func() weblink.Base // See [connection.links].
 }
 
 // addConnection gives cmd these flags, adds their rule to its help, and completes its arguments.
@@ -80,6 +81,9 @@ func (c *connection) client() (*client.Client, error) {
 	gw, err := client.New(c.gateway, c.name)
 	if err != nil {
 		return nil, cli.Errorf(cli.Usage, "give the URL of a node with --http, like http://127.0.0.1:8080", "--gateway: %w", err)
+	}
+	if c.isExpected || c.bearer.IsSaved() {
+		gw.Expect()
 	}
 	return gw, c.bearer.Equip(gw)
 }

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"os"
 	"slices"
+	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -24,6 +25,8 @@ type Embedded struct {
 // Hosting is what that command brings.
 type Hosting struct {
 	Keys, StateDir string
+	// SharedDir gets the notes of runs if there is no StateDir. Other nodes may use it, too.
+	SharedDir string
 	// Flags has values for flags of node run. They stand before variables and the settings file.
 	Flags map[string]string
 	// HTTPFlag is the name that the flag --http has in the command, if that is another.
@@ -45,7 +48,7 @@ type Hosting struct {
 }
 
 // hostedFlags are the flags of node run whose values follow from [Hosting].
-var hostedFlags = []string{"join", "keys", "state-dir", "realm", "nats-creds", "insecure", "child"}
+var hostedFlags = []string{"join", "keys", "state-dir", "realm", "nats-creds", "insecure", "child", "shared-dir"}
 
 // Embed gives cmd the flags of node run, except for those that it has itself, those in without, and those that follow
 // from [Hosting]. defaults replaces the defaults of some.
@@ -106,6 +109,12 @@ func (e *Embedded) NamesCluster() bool {
 
 // Cluster returns the value of --join, once the node has read its settings.
 func (e *Embedded) Cluster() string { return e.runner.join }
+
+// JoinTimeout returns the value of --join-timeout, once the node has read its settings, and whether the user has set it.
+func (e *Embedded) JoinTimeout() (timeout time.Duration, isGiven bool) {
+	f := e.inner.Flags().Lookup("join-timeout")
+	return e.runner.joinTimeout, f.Changed || f.Value.String() != f.DefValue
+}
 
 // setAll gives a flag that may be repeated these values, as if the user had typed them.
 func (e *Embedded) setAll(flag string, values []string) error {

@@ -34,8 +34,10 @@ const execGrace = 30 * time.Second
 type execution struct {
 	*connection
 	each        each
+	plan        planFlags
 	job         remote.Job
 	json, stdin string
+	lostAfter   string
 	env         []string
 	unattended  string
 	errorCode   uint8 // exit code for the command's own failures; if zero, the code of the error
@@ -44,8 +46,11 @@ type execution struct {
 // execGroups are the sections of the flags in the help of exec.
 var execGroups = []cli.FlagGroup{
 	{Title: "The job", Flags: []string{"json", "stdin", "timeout", "kill", "error-code"}},
-	{Title: "Runs, which go on without this command", Flags: []string{"detach", "queue", "unattended", "label"}},
+	{Title: "Runs, which go on without this command", Flags: []string{"detach", "queue", "unattended", "lost-after", "label"}},
 	{Title: "The order of queued runs", Flags: []string{"priority", "group", "replace"}},
+	{Title: "Retries, which queue the work as a run", Flags: retryFlagNames},
+	{Title: "Queued runs that begin later", Flags: laterFlags},
+	{Title: "Queued runs that exist only once", Flags: onceFlags},
 	{Title: "Variables and files of a program", Flags: []string{"env", "dir", "send", "exclude", "fetch", "into"}},
 	{Title: "Batches: one job for each line, which {} stands for", Flags: slices.Concat([]string{"each", "tag"}, eachFlags)},
 	{Title: "Columns in the lines of a batch: {1}, {2} or {name}", Flags: []string{"colsep", "csv", "header", "trim", "escape"}},
@@ -74,6 +79,8 @@ https://github.com/tandem-actors/tandem/blob/main/docs/first-job.md`,
   node exec go --send . --fetch cover.out -- test -coverprofile cover.out ./...
   node exec -d countdown -- 3600
   node exec deploy --group staging --replace -- v1.4.2
+  node exec -d ocr --retries 3 --delay 5m --unique doc-42 -- 42
+  node exec -d notify --after-tree 3f2a91c4 --after-any -- 42
   find /data -name '*.log' | node exec gzip --each - --send {} --fetch {}.gz -- -9 {}
   node exec convert --each photos.csv --csv --header -- {file} -resize {width} {file.}.png
   node exec images/resize --each photos.txt --json '{"file": "{}", "width": 100}'`,
@@ -85,6 +92,7 @@ https://github.com/tandem-actors/tandem/blob/main/docs/first-job.md`,
 	e.each.addFlags(cmd)
 	e.addFileFlags(cmd)
 	e.addOrderFlags(cmd)
+	e.addPlanFlags(cmd)
 	e.grace = execGrace
 	cmd.Flags().StringVar(&e.json, "json", "", "argument of the endpoint, as JSON (default: null)")
 	cmd.Flags().StringVarP(&e.stdin, "stdin", "i", "", "also send standard input: to a program as it is, else each line as text; with --stdin=json each line is a JSON value")
@@ -93,6 +101,7 @@ https://github.com/tandem-actors/tandem/blob/main/docs/first-job.md`,
 	cmd.Flags().BoolVar(&e.job.Kill, "kill", false, "at Ctrl-C or --timeout, kill the processes of the work at once, without time to clean up")
 	cmd.Flags().BoolVarP(&e.job.Detach, "detach", "d", false, "start a run, print its id and return")
 	cmd.Flags().StringVar(&e.unattended, "unattended", "", "let the work go on for this `TIME` while nobody is attached, like 30s or forever (default: 0; with -d, forever)")
+	cmd.Flags().StringVar(&e.lostAfter, "lost-after", "", "kill the run and call it lost if its machine is silent for this `TIME`, like 5m or never (default: as its pool or machine says; in a group, 15m)")
 	cmd.Flags().BoolVar(&e.job.Queue, "queue", false, "as -d, but return at once: the run waits in the cluster for a worker")
 	cmd.Flags().StringVar(&e.job.Label, "label", "", "a `TEXT` by which node runs finds the run (default: none)")
 	cmd.Flags().Uint8Var(&e.errorCode, "error-code", 0, "exit with this `CODE` if this command fails itself, not the program (default: see help exit-codes)")
@@ -172,6 +181,9 @@ func (e *execution) parseRun(cmd *cobra.Command) (err error) {
 	if job.Detach && job.Unattended == 0 {
 		return cli.Errorf(cli.Usage, "leave out one of them", "with -d and --unattended 0, the work would end at once")
 	}
+	if err := e.parsePlan(cmd); err != nil {
+		return err
+	}
 	if err := e.parseOrder(cmd); err != nil {
 		return err
 	}
@@ -181,7 +193,7 @@ func (e *execution) parseRun(cmd *cobra.Command) (err error) {
 	if err := runs.CheckLabel(job.Label); err != nil {
 		return cli.Errorf(cli.Usage, "give one short line of text", "--label: %w", err)
 	}
-	return nil
+	return e.parseLostAfter(cmd)
 }
 
 // withErrorCode gives the exit code of --error-code to err, a failure of this command itself.
@@ -195,6 +207,9 @@ func (e *execution) withErrorCode(err error) error {
 // run runs the work in a goroutine, and reports signals and the outcome. It writes through a printer, so it handles
 // signals even while the terminal is stopped.
 func (e *execution) run(cmd *cobra.Command, _ []string) error {
+	if err := e.findAfter(cmd); err != nil {
+		return e.withErrorCode(err)
+	}
 	stderr := newPrinter(cmd.ErrOrStderr())
 	defer stderr.close()
 	job := e.job

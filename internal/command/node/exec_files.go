@@ -38,11 +38,11 @@ func (e *execution) parseFiles() (err error) {
 	case e.json != "" || e.stdin == stdinJSON:
 		return cli.Errorf(cli.Usage, "JSON is for endpoints; give a program arguments after --", "--env, --dir, --send and --fetch are only for programs")
 	case len(job.Send)+len(job.Fetch) > 0 && job.IsTied:
-		return cli.Errorf(cli.Usage, "leave out --priority and --group, or have the program load and store its files", "a queued run cannot --send or --fetch, because the cluster keeps no files")
+		return cli.Errorf(cli.Usage, "leave out the flags that queue it, like --priority, --group and --retries, or have the program load and store its files", "a queued run cannot --send or --fetch, because the cluster keeps no files")
 	case len(job.Fetch) > 0 && job.Unattended > 0:
 		return cli.Errorf(cli.Usage, "leave out -d, --queue and --unattended, or have the program store its results", "a run cannot --fetch, because the cluster keeps no files")
 	case len(job.Send) > 0 && (job.Queue || job.Detach && e.each.list != ""):
-		return cli.Errorf(cli.Usage, "without --queue, --priority, --group or --each, -d waits for a worker and sends the files to it", "a queued run cannot --send, because the cluster keeps no files")
+		return cli.Errorf(cli.Usage, "without --each and the flags that queue it, like --queue, --group and --retries, -d waits for a worker and sends the files to it", "a queued run cannot --send, because the cluster keeps no files")
 	}
 	job.Program = true
 	return nil

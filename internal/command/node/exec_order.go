@@ -12,7 +12,7 @@ import (
 )
 
 // orderFlags are the flags that make the work a queued run, whatever their values are.
-var orderFlags = []string{"priority", "group"}
+var orderFlags = slices.Concat([]string{"priority", "group"}, retryFlagNames, laterFlags, onceFlags)
 
 // tiedUnattended is how long a queued run outlasts the command that follows it, if that dies without a cancel. It is long
 // enough to attach again after the loss of a gateway or a registrar.
@@ -25,8 +25,8 @@ func (e *execution) addOrderFlags(cmd *cobra.Command) {
 	f.BoolVar(&e.job.Replace, "replace", false, "cancel your older runs of the --group, and begin when their processes are gone")
 }
 
-// parseOrder checks the flags of addOrderFlags, and makes the work a queued run if there are any. It is called when the
-// other flags of runs have been read.
+// parseOrder checks the flags of addOrderFlags, and makes the work a queued run if one of orderFlags is given. It is
+// called when the other flags of runs have been read.
 func (e *execution) parseOrder(cmd *cobra.Command) error {
 	j, given := &e.job, cmd.Flags().Changed
 	switch {
@@ -47,6 +47,20 @@ func (e *execution) parseOrder(cmd *cobra.Command) error {
 	if j.Unattended == 0 {
 		j.IsTied = true
 		j.Unattended = tiedUnattended
+	}
+	return nil
+}
+
+// parseLostAfter checks --lost-after. It is called after parseOrder, which may make the work a run.
+func (e *execution) parseLostAfter(cmd *cobra.Command) (err error) {
+	if !cmd.Flags().Changed("lost-after") {
+		return nil
+	}
+	if e.job.LostAfter, err = job.ParseLostAfter(e.lostAfter); err != nil {
+		return cli.Errorf(cli.Usage, "say how long the machine of the run may be silent", "--lost-after %.40q: %w", e.lostAfter, err)
+	}
+	if e.job.Unattended == 0 {
+		return cli.Errorf(cli.Usage, "add -d, --queue or --unattended; other work ends as soon as its machine is silent", "--lost-after: only runs have a lease")
 	}
 	return nil
 }

@@ -15,7 +15,9 @@ import (
 	"github.com/tandem-actors/tandem/internal/command/remote"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/batches"
+	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/registrar/httpapi"
+	"github.com/tandem-actors/tandem/journal"
 )
 
 // askTimeout is the default of --timeout.
@@ -54,7 +56,8 @@ func explainCommand() *cobra.Command {
 		Use:   "explain ID | LABEL",
 		Short: "Show who stopped a job or an actor, when and why",
 		Long: `Show who stopped a job or an actor, when and why. If it was canceled, also show
-what else the same cancel stopped, by what path and how fast.
+what else the same cancel stopped, by what path and how fast. For a run that was retried,
+also show its earlier attempts.
 
 ID is the id of a job, a run, a batch, a context, an actor, a cancel or a trace. Logs, traces
 and errors have them, as do answers of a gateway, in the header X-Tandem-Context. The last
@@ -155,6 +158,7 @@ func explain(cmd *cobra.Command, c *connection, a *asker, t topic) (x explained,
 			x.API = cli.API
 			x.Explanation = *found
 			x.Link = c.links().Of(found.Of, found.ID)
+			x.addAttempts(ctx, to.Find)
 		}
 		return err
 	})
@@ -182,6 +186,7 @@ func (a *asker) explain(ctx context.Context, t topic) (x explained, err error) {
 	defer stop()
 	x.Explained, err = c.Explain(ctx, id)
 	x.Link = c.Links().Of(x.Of, x.ID)
+	x.addAttempts(ctx, c.Run)
 	return x, failure(err)
 }
 
@@ -221,11 +226,29 @@ func (l explainedLease) Names() iter.Seq[string] {
 // An explained is a registrar's explanation, with the methods that package cli needs to print it.
 type explained struct {
 	httpapi.Explained
-	Link string `json:"link,omitempty"`
+	Link     string            `json:"link,omitempty"`
+	Attempts []journal.Attempt `json:"attempts,omitempty"`
+}
+
+// addAttempts adds the earlier attempts if x explains a run.
+func (x *explained) addAttempts(ctx context.Context, find func(ctx context.Context, id string) (journal.Run, error)) {
+	if x.Of == runs.KindRun {
+		run, _ := find(ctx, x.ID) // Events may explain a run that the history no longer has.
+		x.Attempts = run.Earlier()
+	}
 }
 
 // Table is the explanation in words.
-func (x explained) Table() cli.Table { return cli.Table{Text: x.Lines()} }
+func (x explained) Table() cli.Table {
+	lines := x.Lines()
+	if len(x.Attempts) > 0 {
+		lines = append(lines, "", "earlier attempts; "+cli.Named("node logs --attempt N")+" prints their output:")
+	}
+	for _, a := range x.Attempts {
+		lines = append(lines, cli.Moment(a.Ended)+"  "+remote.DescribeAttempt(&a))
+	}
+	return cli.Table{Text: lines}
+}
 
 // Names returns the name of the canceller, if there is one.
 func (x explained) Names() iter.Seq[string] {

@@ -22,6 +22,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/process"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/command/poolset"
+	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/registrar/daemon"
 	"github.com/tandem-actors/tandem/internal/registrar/httpapi"
 )
@@ -44,7 +45,9 @@ type local struct {
 	http, nats, realm string
 	gateway, keys     string
 	origins           []string
-	state             string // directory of the registrar
+	state             string // directory of the registrar, and of the notes of all nodes
+	notes             string // see shareNotes
+	lostAfter         job.LostAfter
 	file              string // settings file from which the nodes take pools, tools and limits
 	watchFile         bool   // whether the nodes reload that file when it changes
 	watchesCode       bool   // whether they reload code when it changes
@@ -120,6 +123,7 @@ SIGUSR1 and SIGUSR2 make all nodes reload their pools and tools, see "node run -
 	cmd.Flags().BoolVar(&l.actions, "dashboard-actions", true, "let users of the dashboard cancel and kill work, pause batches and run failures again; without keys, only from this machine")
 	cmd.Flags().StringVar(&l.file, "config", os.Getenv("TANDEM_CONFIG"), "settings file whose pools, tools, limits and allowed origins apply to every node; also $TANDEM_CONFIG (default: none)")
 	cmd.Flags().StringVar(&l.state, "state-dir", "", "directory in which the history of runs and cancels lasts until the next start (default: none)")
+	cmd.Flags().Var(&l.lostAfter, "lost-after", usageLostAfter)
 	cmd.Flags().BoolVar(&l.watchFile, "watch-config", false, usageWatch)
 	cmd.Flags().BoolVar(&l.isSupervised, "supervised", false, usageSupervised)
 	return cmd
@@ -158,6 +162,7 @@ func (l *local) run(cmd *cobra.Command, _ []string) (err error) {
 	l.out.isMuted.Store(l.demo != nil)
 	defer l.out.close()
 	defer l.pools.RemoveOldTmps()
+	defer l.shareNotes()()
 	l.group = process.NewGroup()
 	grace, cancel := untilSecondSignal(ctx)
 	defer cancel()
@@ -266,6 +271,10 @@ func (l *local) startNodes(ctx context.Context, registrar daemon.Ready) (nodes [
 			args := []string{
 				"run", "--child", "--config", l.file, "--watch-config=" + strconv.FormatBool(l.watchFile), "--reload=" + strconv.FormatBool(l.watchesCode),
 				"--name", nodeName(i), "--join", registrar.NATSURL, "--realm", l.realm, "--keys", l.keys, "--nats-creds=", "--actor", strings.Join(l.builtIn(), ","),
+			}
+			args = append(args, "--shared-dir="+l.notes)
+			if l.lostAfter != 0 {
+				args = append(args, "--lost-after="+l.lostAfter.String())
 			}
 			for _, flag := range l.poolFlags {
 				args = append(args, "--pool="+flag)

@@ -36,12 +36,16 @@ The exit code is 0 however the run has ended, unless output is missing. "node wa
 	c, flags := addConnection(cmd), addLabelFlags(cmd)
 	follow := cmd.Flags().BoolP("follow", "f", false, "also print new output, until the run ends")
 	tail := cmd.Flags().StringP("tail", "n", "all", "begin with the last `N` lines of a program, or messages of an endpoint")
+	attempt := cmd.Flags().Int("attempt", 0, "print only the output of attempt `N` of a run that was retried, from 1 (default: the latest)")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		refs, err := flags.refs(cmd, args)
 		if err != nil {
 			return err
 		}
-		view := runs.View{NoFollow: !*follow}
+		if cmd.Flags().Changed("attempt") && *attempt < 1 {
+			return cli.Errorf(cli.Usage, "the first attempt is 1; node explain lists them", "--attempt %d: out of range", *attempt)
+		}
+		view := runs.View{NoFollow: !*follow, Attempt: *attempt}
 		if *tail != "all" && *tail != "-1" { // So docker and kubectl say it.
 			n, err := strconv.ParseUint(*tail, 10, 63)
 			if err != nil {
@@ -63,7 +67,14 @@ func logs(ctx context.Context, cmd console, to remote.Cluster, ref batches.Ref, 
 			return err
 		}
 	}
-	b, err := describeInstead(ctx, to, ref, err)
+	missing := err
+	describe := func() (batches.Batch, error) { return describeInstead(ctx, to, ref, missing) }
+	var b batches.Batch
+	if view.NoFollow {
+		b, err = describe()
+	} else {
+		b, err = remote.Persist(ctx, remote.NotesTo(cmd.ErrOrStderr()), describe)
+	}
 	if err != nil {
 		return err
 	}

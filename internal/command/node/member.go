@@ -96,10 +96,11 @@ func (m *member) start(ctx context.Context, log *slog.Logger) (*cluster.Node, er
 	}
 	ctx, cancel := context.WithTimeout(ctx, cmp.Or(m.joinTimeout, joinTimeout))
 	defer cancel()
-	n, err := cluster.Start(ctx, cluster.Config{
+	cfg := cluster.Config{
 		Name: m.name, Join: cmp.Or(m.hostedURLs, m.join), Keys: m.keys, Credentials: m.credentials, Realm: m.realm, Ring: m.ring, Direct: m.direct, StateDir: m.state,
 		CancelGrace: m.grace, LinkTimeout: m.linkTimeout, OpenTimeout: openTimeout, MaxTasks: m.tasks, Buffer: cluster.Buffer{Size: m.buffer, Overrun: cluster.OverrunAdapts}, MaxMessage: int(m.message), Logger: log,
-	})
+	}
+	n, err := m.awaitServer(ctx, log, func() (*cluster.Node, error) { return cluster.Start(ctx, cfg) })
 	if err != nil {
 		return nil, m.explain(err)
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tandem-actors/tandem/internal/command/cli"
+	"github.com/tandem-actors/tandem/internal/command/cli/asking"
 	"github.com/tandem-actors/tandem/internal/command/remote"
 	"github.com/tandem-actors/tandem/internal/gateway"
 	"github.com/tandem-actors/tandem/internal/job/queue"
@@ -23,11 +24,14 @@ func queueCommand() *cobra.Command {
 		Long: `Show the queue of each name for which runs are accepted, even if no pool has that name now.
 
 WAITING runs have not begun. Those that are READY need only a worker. The others wait for
-their group or batch, or are HELD after a restore. FAILING names the nodes that get few
-runs, because theirs fail where those of other nodes do not.
+their group or batch, are not due, or are HELD after a restore. FAILING names the nodes that
+get few runs, because theirs fail where those of other nodes do not. With -o wide, UNKNOWN
+counts the running runs whose nodes do not answer, and BEHIND the runs that these hold up.
+LATER counts the runs that are not due: they wait for a time, or for the end of other runs.
 
-Standard error says what needs an operator. Through a gateway, the token needs the scope
-observe. "node runs --state queued" lists the runs themselves.`,
+Standard error says what needs an operator. It names silent nodes, and says when their
+runs will be settled. Through a gateway, the token needs the scope observe.
+"node runs --state queued" lists the runs themselves.`,
 		Example: `  node queue
   node queue -o json | jq '.queues[] | select(.actors == 0 and .ready > 0) | .actor'`,
 		Args: cli.Args(),
@@ -45,6 +49,7 @@ observe. "node runs --state queued" lists the runs themselves.`,
 			for _, problem := range status.Problems() {
 				fmt.Fprintln(cmd.ErrOrStderr(), strings.Map(cli.Printable, cli.Named(problem)))
 			}
+			fmt.Fprint(cmd.ErrOrStderr(), remote.SilentLines(status.Silent, asking.ForCluster(cmd)))
 			return nil
 		})
 	}
@@ -57,11 +62,16 @@ type queueList gateway.Queues
 
 // Table has a row for each name.
 func (l queueList) Table() cli.Table {
-	t := cli.Table{Header: []string{"ACTOR", "WAITING", "READY", "HELD", "RUNNING", "OLDEST", "POOLS", "FAILING", "SINCE"}, Wide: 1}
+	t := cli.Table{Header: []string{"ACTOR", "WAITING", "READY", "HELD", "RUNNING", "OLDEST", "POOLS", "FAILING", "SINCE", "UNKNOWN", "BEHIND", "LATER"}, Wide: 4}
 	for _, q := range l.Queues {
+		var unknown, behind string
+		if l.CountsUnknown {
+			unknown, behind = strconv.Itoa(q.Unknown), strconv.Itoa(q.Behind)
+		}
 		t.Rows = append(t.Rows, []string{
 			squeeze(q.Actor), strconv.Itoa(q.Waiting), strconv.Itoa(q.Ready), strconv.Itoa(q.Held), strconv.Itoa(q.Running),
 			cli.Ago(time.Now(), q.Oldest), strconv.Itoa(q.Actors), squeeze(strings.Join(q.Failing, ",")), cli.Moment(q.Oldest),
+			unknown, behind, strconv.Itoa(q.Later),
 		})
 	}
 	return t
@@ -96,14 +106,20 @@ func describeQueue(q *queue.Queue, now time.Time) string {
 		wait = "queued run waits"
 	}
 	line := fmt.Sprintf("%s  %d %s", squeeze(q.Actor), q.Waiting, wait)
-	if q.Waiting > 0 {
+	if q.Waiting > q.Later {
 		line += fmt.Sprintf(", the oldest for %v", q.Age(now).Round(time.Second))
 	}
-	if n := q.Waiting - q.Ready - q.Held; n > 0 {
+	if q.Later > 0 {
+		line += fmt.Sprintf(", %d not due", q.Later)
+	}
+	if n := q.Waiting - q.Ready - q.Held - q.Later; n > 0 {
 		line += fmt.Sprintf(", %d for their group or batch", n)
 	}
 	if q.Running > 0 {
 		line += fmt.Sprintf(", %d running", q.Running)
+	}
+	if q.Unknown > 0 {
+		line += fmt.Sprintf(", %d of them UNKNOWN", q.Unknown)
 	}
 	if q.Held > 0 {
 		line += fmt.Sprintf(", %d ON HOLD", q.Held)
@@ -118,4 +134,15 @@ func describeQueue(q *queue.Queue, now time.Time) string {
 		line += ", FAILING on " + squeeze(strings.Join(q.Failing, ", "))
 	}
 	return line
+}
+
+// describeSilent returns the lines of top for a node with unknown runs. Top cuts lines, so these fit into 80 columns.
+func describeSilent(n *queue.SilentNode, now time.Time) []string {
+	left := max(0, n.SettlesAt.Sub(now)).Round(time.Second)
+	return []string{
+		fmt.Sprintf("%s  SILENT, unknown runs: %d, held up: %d", squeeze(n.Node.Name), n.Runs, n.Behind),
+		fmt.Sprintf("  settled in %v; if that machine is off, an admin can do it now with:", left),
+		"    " + cli.Named(`registrar declare-dead --reason gone \`),
+		"      --node " + n.Node.UUID.String(),
+	}
 }

@@ -43,6 +43,8 @@ func commands(registrar string) cli.Commands {
 		"exec": execCommand, "ps": psCommand, "logs": logsCommand, "cancel": cancelCommand, "explain": explainCommand,
 		"runs": runsCommand, "attach": attachCommand, "wait": waitCommand, "batch": batchCommand, "queue": queueCommand,
 		"run": runCommand, "config": configCommand, "top": topCommand, "worker": workerCommand, "version": cli.VersionCommand,
+		"schedule": scheduleCommand,
+		"retry":    retryRunCommand,
 
 		"local":   func() *cobra.Command { return localCommand(registrar) },
 		registrar: func() *cobra.Command { return registrarCommand(registrar) },

@@ -11,7 +11,6 @@ import (
 	"os"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -141,7 +140,7 @@ func addRunner(cmd *cobra.Command) *runner {
 	r.addRunFlags(cmd)
 	cmd.Flags().StringVar(&r.ring, "ring", "127.0.0.1:0", "host:port (TCP and UDP) of the gossip that detects dead processes; port 0 picks a free port, empty turns it off")
 	cmd.Flags().StringVar(&r.direct, "direct", "", "host:port (TCP) for direct connections between nodes; off sends everything through NATS (default: a free port, with keys on the host of --ring, else on 127.0.0.1)")
-	cmd.Flags().StringVar(&r.state, "state-dir", "", "directory for this node alone, so that restarts stay in order even if the clock is set back (default: none)")
+	cmd.Flags().StringVar(&r.state, "state-dir", "", "directory for this node alone, where it notes its runs and their ends, so that a restart settles them (default: notes go below ~/.local/state/tandem/nodes)")
 	cmd.Flags().BoolVar(&r.insecure, "insecure", false, "allow --http, --ring and --direct on network addresses without keys; anyone who can connect may run and cancel everything")
 	cmd.Flags().TextVar(&r.level, "log-level", slog.LevelInfo, "lowest `level` to log: debug, info, warn or error")
 	cmd.Flags().BoolVar(&r.child, "child", false, "started by node local")
@@ -193,6 +192,7 @@ func (r *runner) runLoaded(cmd *cobra.Command, reloads *reloader) (err error) {
 	}
 	log = otelsetup.Logger(log)
 
+	r.succeed(ctx, log) // First, because the servers may be away for long.
 	if r.hosting.Connect != nil {
 		if r.hostedURLs, err = r.hosting.Connect(ctx, log); err != nil {
 			return err
@@ -300,28 +300,11 @@ func (r *runner) serve(ctx context.Context, n *cluster.Node, f *httpServer, relo
 			abort, why = r.drainNode(ctx, drainer, log, abort)
 		}
 	}
-	manager.Stop(why)
+	manager.CancelAll(why)
 	f.drain(why)
 	closed := make(chan error, 1)
 	// After an abort, serve does not wait for this goroutine. The process ends, and the workers end with it.
-	go func() {
-		// No timeout is needed: [pool.Ladder] limits the time.
-		limited, stop := context.WithCancel(context.Background())
-		if r.child {
-			limited, stop = context.WithTimeout(limited, poolGrace)
-		}
-		defer stop()
-		var wg sync.WaitGroup
-		var failure error
-		wg.Go(func() { failure = pools.Stop(limited, why) })
-		if why != errStopping && why != errDrained {
-			wg.Wait() // The cause of the node's own cancel would not name the operator.
-		}
-		err := n.Close()
-		wg.Wait()
-		manager.Wait()
-		closed <- errors.Join(err, failure)
-	}()
+	go func() { closed <- r.leave(n, pools, manager, why) }()
 	select {
 	case e := <-closed:
 		return errors.Join(err, e)
@@ -332,20 +315,26 @@ func (r *runner) serve(ctx context.Context, n *cluster.Node, f *httpServer, relo
 
 // spawn starts the actors and pools, opens the gateway, and reports to node local that the node is ready.
 func (r *runner) spawn(ctx context.Context, n *cluster.Node, pools *poolset.Set, f *httpServer, log *slog.Logger) error {
-	limited, cancel := context.WithTimeout(ctx, startTimeout+r.pools.StartTimeout())
-	defer cancel()
 	r.pools.WarnOfNames(r.actors, log)
 	r.warnOfTools(log)
+	pools.Register = func(try func(context.Context) error) error { return register(ctx, r.joinTimeout, log, try) }
 	for _, name := range r.actors {
-		if _, err := n.Spawn(limited, name, actors[name]()); err != nil {
+		err := pools.Register(func(ctx context.Context) error {
+			_, err := n.Spawn(ctx, name, actors[name]())
+			return err
+		})
+		if err != nil {
 			return err
 		}
 	}
 	r.pools.WarnOfKeys(r.keys, r.credentials, log)
+	limited, cancel := context.WithTimeout(ctx, startTimeout+r.pools.StartTimeout())
+	defer cancel()
 	if err := pools.Start(limited, r.pools); err != nil {
 		return err
 	}
-	if err := r.announcer.Set(ctx, n, r.apps.announcements); err != nil {
+	announce := func(ctx context.Context) error { return r.announcer.Set(ctx, n, r.apps.announcements) }
+	if err := pools.Register(announce); err != nil {
 		return err
 	}
 	f.use(n) // Before the report, after which node local prints the gateway's address.

@@ -14,8 +14,10 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/duration"
 	"github.com/tandem-actors/tandem/internal/command/cli"
+	"github.com/tandem-actors/tandem/internal/command/cli/asking"
 	"github.com/tandem-actors/tandem/internal/command/remote"
 	"github.com/tandem-actors/tandem/internal/gateway"
+	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -23,7 +25,7 @@ import (
 func runsCommand() *cobra.Command {
 	q := journal.RunQuery{Private: true}
 	var states []string
-	var batch, since, until string
+	var tree, batch, since, until string
 	cmd := &cobra.Command{
 		Use:   "runs",
 		Short: "List runs: who started them, where, and how they ended",
@@ -45,6 +47,7 @@ If runs are left out or may be missing, standard error says so, with every forma
 	cmd.Flags().StringSliceVar(&states, "state", nil, "only runs in one of these `STATES`: "+strings.Join(journal.RunStates, ", ")+"; failed is every end but ok (default: all)")
 	cmd.Flags().StringVar(&q.Label, "label", "", "only runs with exactly this `TEXT` as their label (default: all)")
 	cmd.Flags().StringVar(&batch, "batch", "", "only runs of the batch with this whole `ID` (default: all)")
+	cmd.Flags().StringVar(&tree, "tree", "", "only the run or job with this `ID` and its descendants (default: all)")
 	cmd.Flags().StringVar(&since, "since", "", "only runs that were started at this `TIME` or later: 2h or 3d ago, 2030-01-31, or '2030-01-31 18:00' (default: all)")
 	cmd.Flags().StringVar(&until, "until", "", "only runs that were started before this `TIME` (default: all)")
 	cmd.Flags().IntVar(&q.Limit, "limit", 100, "how many runs to list at most; --batch alone lists all")
@@ -52,10 +55,18 @@ If runs are left out or may be missing, standard error says so, with every forma
 		if err := parseFilters(&q, states, batch, since, until); err != nil {
 			return err
 		}
+		if cmd.Flags().Changed("tree") && !journal.IsID(tree) {
+			return notARun(tree)
+		}
 		if batch != "" && !cmd.Flags().Changed("limit") {
 			q.Limit = math.MaxInt32
 		}
-		return c.withCluster(cmd, "node-runs", func(ctx context.Context, to remote.Cluster) error {
+		return c.withCluster(cmd, "node-runs", func(ctx context.Context, to remote.Cluster) (err error) {
+			if tree != "" {
+				if q.Tree, err = remote.WholeID(ctx, to, tree); err != nil {
+					return err
+				}
+			}
 			list, err := to.List(ctx, q)
 			if err != nil {
 				return err
@@ -64,6 +75,7 @@ If runs are left out or may be missing, standard error says so, with every forma
 				return err
 			}
 			fmt.Fprint(cmd.ErrOrStderr(), remote.Omissions(&list, q.Batch))
+			fmt.Fprint(cmd.ErrOrStderr(), remote.SilentLines(queue.SilentNodesOf(list.Runs), asking.ForCluster(cmd)))
 			return nil
 		})
 	}
@@ -99,12 +111,20 @@ func parseTime(flag, text string, now time.Time) (time.Time, error) {
 	if ago, err := duration.Parse(text); err == nil && ago >= 0 {
 		return now.Add(-ago), nil
 	}
-	for _, layout := range timeLayouts {
-		if t, err := time.ParseInLocation(layout, text, now.Location()); err == nil {
-			return t, nil
-		}
+	if t, ok := parseMoment(text, now.Location()); ok {
+		return t, nil
 	}
 	return time.Time{}, cli.Errorf(cli.Usage, "give how long ago, like 90m or 3d, or a time like 2030-01-31 or '2030-01-31 18:00'", "%s %.40q: not a time", flag, text)
+}
+
+// parseMoment reads a time in one of timeLayouts.
+func parseMoment(text string, local *time.Location) (_ time.Time, ok bool) {
+	for _, layout := range timeLayouts {
+		if t, err := time.ParseInLocation(layout, text, local); err == nil {
+			return t, true
+		}
+	}
+	return time.Time{}, false
 }
 
 // A runList is a list of runs, with the methods that package cli needs to print it.
@@ -112,16 +132,20 @@ type runList gateway.Runs
 
 // Table has a row for each run.
 func (l runList) Table() cli.Table {
-	t := cli.Table{Header: []string{"ID", "ACTOR", "BY", "NODE", "SINCE", "STATE", "LABEL", "ARGUMENTS", "ENDPOINT", "ATTACHED", "ENDED", "BATCH", "PRIORITY", "GROUP"}, Wide: 6}
+	t := cli.Table{Header: []string{"ID", "ACTOR", "BY", "NODE", "SINCE", "STATE", "LABEL", "ARGUMENTS", "ENDPOINT", "ATTACHED", "ENDED", "BATCH", "PRIORITY", "GROUP", "PARENT", "UNIQUE", "SCHEDULE"}, Wide: 9}
 	for _, r := range l.Runs {
-		batch := ""
+		var batch, parent string
+		if r.Parent != (identity.UUID{}) {
+			parent = journal.Short(r.Parent)
+		}
 		if r.Batch != (identity.UUID{}) {
 			batch = r.Batch.String()
 		}
+		state := fmt.Sprintf("%.200s%s", squeeze(r.Verdict()), remote.Details(&r, time.Now()))
 		t.Rows = append(t.Rows, []string{
-			journal.Short(r.ID), squeeze(r.Actor.Name), squeeze(r.By), squeeze(r.Node.Name), cli.Ago(time.Now(), r.Since), fmt.Sprintf("%.200s", squeeze(r.Verdict())),
+			journal.Short(r.ID), squeeze(r.Actor.Name), squeeze(r.By), squeeze(r.Node.Name), cli.Ago(time.Now(), r.Since), state,
 			squeeze(r.Label), squeeze(r.Summary), squeeze(r.Endpoint), strconv.Itoa(r.Attached), cli.Moment(r.Ended), batch,
-			strconv.Itoa(r.Priority), squeeze(r.Group),
+			strconv.Itoa(r.Priority), squeeze(r.Group), parent, squeeze(r.Unique), squeeze(r.Schedule),
 		})
 	}
 	return t

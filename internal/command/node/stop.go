@@ -2,12 +2,15 @@ package node
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"sync"
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/command/cli"
+	"github.com/tandem-actors/tandem/internal/command/poolset"
+	"github.com/tandem-actors/tandem/internal/job/runs/manager"
 	"github.com/tandem-actors/tandem/internal/serve/drain"
 )
 
@@ -65,6 +68,31 @@ func (r *runner) drainNode(ctx context.Context, d *drain.Drainer, log *slog.Logg
 			return abort, errDrained
 		}
 	}
+}
+
+// leave stops the pools, reports the ends of the runs, and closes the node.
+func (r *runner) leave(n *cluster.Node, pools *poolset.Set, m *manager.Manager, why stopError) error {
+	// No timeout is needed: the ladders of the pools limit the time.
+	limited, stop := context.WithCancel(context.Background())
+	if r.child {
+		limited, stop = context.WithTimeout(limited, poolGrace)
+	}
+	defer stop()
+	stopping, stopped := context.WithCancel(context.Background())
+	var wg sync.WaitGroup
+	var failure error
+	wg.Go(func() {
+		defer stopped()
+		failure = pools.Stop(limited, why)
+	})
+	m.Leave(stopping)
+	if why != errStopping && why != errDrained {
+		wg.Wait() // The cause of the node's own cancel would not name the operator.
+	}
+	err := n.Close()
+	wg.Wait()
+	m.Wait()
+	return errors.Join(err, failure, m.CloseNotes(failure == nil))
 }
 
 // holdSystemd keeps systemd from killing the node between the signal that ends ctx and the call of release.

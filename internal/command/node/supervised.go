@@ -183,12 +183,16 @@ func (s *supervised) runNode(ctx context.Context, i int, h Hosting) error {
 		}
 	}
 	h.Keys = s.keys
+	h.SharedDir = s.state
 	h.log = s.log
 	h.isSupervised = true
 	h.awaitsWorkers = true // A short script would interrupt those that still start, which then print a traceback.
 	h.Ready = s.nodeIsReady
 	h.Flags = map[string]string{
 		"name": nodeName(i), "join": s.where.Cluster, "join-timeout": startTimeout.String(), "realm": s.realm, "ring": "", "drain-grace": "0",
+	}
+	if s.lostAfter != 0 {
+		h.Flags["lost-after"] = s.lostAfter.String()
 	}
 	if i == 0 {
 		h.Flags["http"] = s.gateway

@@ -279,6 +279,9 @@ func (s *snapshot) poolLines() (lines []string) {
 	return lines
 }
 
+// maxSilentNodes is how many silent nodes top describes.
+const maxSilentNodes = 3
+
 // queueLines describes the queues that are in use, or says why they are unknown.
 func (s *snapshot) queueLines(now time.Time) (lines []string) {
 	if s.queueErr != nil && !errors.Is(s.queueErr, queue.ErrOld) {
@@ -288,6 +291,13 @@ func (s *snapshot) queueLines(now time.Time) (lines []string) {
 		if !q.IsIdle() {
 			lines = append(lines, describeQueue(&q, now))
 		}
+	}
+	silent := queue.MostUrgent(s.queues.Silent, maxSilentNodes)
+	for _, n := range silent {
+		lines = append(lines, describeSilent(&n, now)...)
+	}
+	if more := len(s.queues.Silent) - len(silent); more > 0 {
+		lines = append(lines, fmt.Sprintf("further silent nodes with unknown runs: %d", more))
 	}
 	return lines
 }

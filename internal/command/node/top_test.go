@@ -99,6 +99,35 @@ func TestTop_showsQueuedRuns(t *testing.T) {
 	}
 }
 
+func TestTop_showsUnknownRunsIn80Columns(t *testing.T) {
+	t.Parallel()
+	now := time.Now()
+	b := queue.SilentNode{Node: identity.NodeID{Name: "b\x1b", UUID: identity.New()}, Runs: 2, Behind: 5, SettlesAt: now.Add(168*time.Hour - time.Second)}
+	s := snapshot{queues: queue.Status{
+		Queues: []queue.Queue{{Actor: "model", Running: 3, Unknown: 2, Actors: 1}},
+		Silent: append(make([]queue.SilentNode, maxSilentNodes), b),
+	}}
+	got := screen(s.lines(now), 80)
+	for _, want := range []string{
+		"3 running, 2 of them UNKNOWN", "b�  SILENT, unknown runs: 2, held up: 5", "settled in 167h59m59s", "now with:",
+		`registrar declare-dead --reason gone \`, "--node " + b.Node.UUID.String(), "further silent nodes with unknown runs: 1",
+	} {
+		if !strings.Contains(got, want) {
+			t.Errorf("%q lacks %q", got, want)
+		}
+	}
+}
+
+func TestQueue_showsNoZeroThatWasNotCounted(t *testing.T) {
+	t.Parallel()
+	for isCounted, want := range map[bool]string{true: "0,0", false: ","} {
+		row := queueList{Status: queue.Status{CountsUnknown: isCounted, Queues: make([]queue.Queue, 1)}}.Table().Rows[0]
+		if got := strings.Join(row[len(row)-3:len(row)-1], ","); got != want {
+			t.Errorf("counted %t: UNKNOWN and BEHIND are %q, want %q", isCounted, got, want)
+		}
+	}
+}
+
 func TestTop_showsDrainingNodes(t *testing.T) {
 	s := snapshot{nodes: httpapi.Nodes{Nodes: []discovery.NodeRecord{
 		{Node: identity.NodeID{Name: "a"}, State: discovery.StateUp},

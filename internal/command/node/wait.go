@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"time"
 
@@ -13,6 +14,7 @@ import (
 
 	"github.com/tandem-actors/tandem/internal/base/weblink"
 	"github.com/tandem-actors/tandem/internal/command/cli"
+	"github.com/tandem-actors/tandem/internal/command/cli/asking"
 	"github.com/tandem-actors/tandem/internal/command/remote"
 	"github.com/tandem-actors/tandem/internal/job/batches"
 	"github.com/tandem-actors/tandem/internal/job/runs"
@@ -26,7 +28,8 @@ func waitCommand() *cobra.Command {
 		Short: "Wait for the end of runs, and exit with their status",
 		Long: `Wait until runs have ended. An ID is that of a run, or of a batch, as
 "node exec --each FILE -d" prints it. Its last eight digits are enough. A terminal shows
-the progress of a batch. The command says so if that is paused, or has runs on hold.
+the progress of a run or a batch. The command says so if a batch is paused, or has runs on
+hold. A run that is retried ends with its last attempt.
 
 ` + labelHelp + `
 
@@ -40,30 +43,39 @@ The command also waits for lines that are still being queued. If their client ha
 or has been silent for 15 seconds, it says how many are missing, and the code is 1.
 
 Ctrl-C and --timeout only end the wait. Waiting does not count as being attached. If the
-cluster cannot be reached meanwhile, the command tries again for five minutes. A run whose
-node does not answer has not ended: the command says so, and goes on waiting.`,
+cluster cannot be reached meanwhile, the command tries again until --timeout. A run whose
+node does not answer has not ended. The command names that node, says when the run will
+be settled, and goes on waiting.`,
 		Example: `  node wait 3f2a91c4 77b0d2e1
   node wait $(node exec gzip --each files.txt -d)
+  node wait --tree 3f2a91c4
   node wait nightly`,
 		Args: someArgs("ID|LABEL"),
 	}
 	c, flags := addConnection(cmd), addLabelFlags(cmd)
 	cmd.Flags().DurationVar(&timeout, "timeout", 0, "give up after this time, like 10m, with exit code 4 (default: never)")
+	isTree := cmd.Flags().Bool("tree", false, "also wait for all runs that the run with that ID has started, and theirs")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		refs, err := flags.refs(cmd, args)
 		if err != nil {
 			return err
 		}
+		if *isTree && slices.ContainsFunc(refs, func(ref batches.Ref) bool { return !mayBeWork(ref) }) {
+			return cli.Errorf(cli.Usage, "give an id, without --by and --label; node runs lists the ids", "--tree is only for the id of a run")
+		}
 		if timeout < 0 {
 			return cli.Errorf(cli.Usage, "give a duration, like 500ms or 10s", "--timeout %v: negative", timeout)
 		}
+		deadline := time.Now().Add(timeout)
+		c.isExpected = timeout > 0
+		c.joinTimeout = max(timeout, joinTimeout)
 		return c.withCluster(cmd, "node-wait", func(ctx context.Context, to remote.Cluster) error {
 			if timeout > 0 {
 				var stop context.CancelFunc
-				ctx, stop = context.WithTimeoutCause(ctx, timeout, cli.Errorf(cli.Timeout, "the runs go on; see them with: node runs --active", "not ended within %v", timeout))
+				ctx, stop = context.WithDeadlineCause(ctx, deadline, cli.Errorf(cli.Timeout, "the runs go on; see them with: node runs --active", "not ended within %v", timeout))
 				defer stop()
 			}
-			return wait(ctx, to, refs, cmd.ErrOrStderr(), c.links)
+			return wait(ctx, remote.Watcher{Cluster: to, IsTree: *isTree, FinishHint: asking.ForCluster(cmd)}, refs, cmd.ErrOrStderr(), c.links)
 		})
 	}
 	return cmd
@@ -71,11 +83,12 @@ node does not answer has not ended: the command says so, and goes on waiting.`,
 
 // wait waits for the runs and batches that refs name, and reports to w how they have ended. It links to the first
 // of them that has failed.
-func wait(ctx context.Context, to remote.Cluster, refs []batches.Ref, w io.Writer, links func() weblink.Base) error {
+func wait(ctx context.Context, watcher remote.Watcher, refs []batches.Ref, w io.Writer, links func() weblink.Base) error {
 	line := &progressLine{w: w}
-	watcher := remote.Watcher{Cluster: to, Note: line.say}
+	watcher.Note = line.say
 	if terminalOrNil(w) != nil {
 		watcher.Progress = line.show
+		watcher.State = line.showText
 	}
 	code := cli.OK
 	total := 0
@@ -103,7 +116,7 @@ func wait(ctx context.Context, to remote.Cluster, refs []batches.Ref, w io.Write
 				code, link = remote.StatusOf(&run), cmp.Or(links().Batch(ended.Batch), links().Run(run.ID))
 			}
 			if len(refs) == 1 && len(ended.Runs)+ended.OK == 1 {
-				if trace := remote.TraceOf(ctx, to, run); trace != "" {
+				if trace := remote.TraceOf(ctx, watcher.Cluster, run); trace != "" {
 					fmt.Fprint(w, cli.Text(trace))
 				}
 			}
@@ -121,12 +134,13 @@ func wait(ctx context.Context, to remote.Cluster, refs []batches.Ref, w io.Write
 // waitFor waits for what has the id in ref, or else for the runs of that label.
 func waitFor(ctx context.Context, w remote.Watcher, ref batches.Ref) (ended remote.Ended, err error) {
 	if mayBeWork(ref) {
-		if ended, err = w.Wait(ctx, ref.Text); !errors.As(err, new(*runs.UnknownError)) {
+		if ended, err = w.Wait(ctx, ref.Text); w.IsTree || !errors.As(err, new(*runs.UnknownError)) {
 			return ended, err
 		}
 		ref.Kind = batches.KindLabel
 	}
-	b, err := describeInstead(ctx, w.Cluster, ref, err)
+	missing := err
+	b, err := remote.Persist(ctx, w.Note, func() (batches.Batch, error) { return describeInstead(ctx, w.Cluster, ref, missing) })
 	if err != nil {
 		return ended, err
 	}

@@ -5,31 +5,51 @@ import (
 	"io"
 	"os"
 	"strings"
+	"unicode/utf8"
 
 	"golang.org/x/term"
 
+	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/job/batches"
 )
 
 // clearLine moves the cursor to the beginning of its line, and erases the line.
 const clearLine = "\r\x1b[K"
 
-// A progressLine keeps the progress of a batch below the other text on a terminal.
+// A progressLine keeps the progress of a run or a batch below the other text on a terminal.
 type progressLine struct {
 	w       io.Writer
 	isShown bool
 }
 
 // show draws the progress of b. The writer must be a terminal.
-func (p *progressLine) show(b *batches.Batch) {
-	width := 80
-	if f, ok := p.w.(*os.File); ok {
-		if columns, _, err := term.GetSize(int(f.Fd())); err == nil && columns > 0 {
-			width = columns
+func (p *progressLine) show(b *batches.Batch) { p.showText(progressBar(b, p.width())) }
+
+// showText draws as much of text as fits. The writer must be a terminal.
+func (p *progressLine) showText(text string) {
+	text = strings.Map(cli.Printable, text)
+	room := p.width()
+	for i, r := range text {
+		room -= min(2, utf8.RuneLen(r)) // Any character but ASCII may take two columns.
+		if room < 0 {
+			text = text[:i]
+			break
 		}
 	}
-	fmt.Fprint(p.w, clearLine+progressBar(b, width-1))
-	p.isShown = true
+	if text != "" || p.isShown {
+		fmt.Fprint(p.w, clearLine+text)
+		p.isShown = text != ""
+	}
+}
+
+// width returns how many columns the line may have.
+func (p *progressLine) width() int {
+	if f, ok := p.w.(*os.File); ok {
+		if columns, _, err := term.GetSize(int(f.Fd())); err == nil && columns > 0 {
+			return columns - 1
+		}
+	}
+	return 79
 }
 
 // say prints text in place of the progress.

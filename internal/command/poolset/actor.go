@@ -71,6 +71,8 @@ func (p *poolActor) spawn(ctx context.Context, n *cluster.Node) error {
 	if p.keys != nil {
 		return p.addKind(ctx, n)
 	}
+	p.set.spawning.Store(p.name, nil)
+	defer p.set.spawning.Delete(p.name)
 	spawned := make(chan error, 1)
 	p.wg.Go(func() { // The goroutine ends with the actor.
 		var actor *cluster.Portal
@@ -78,7 +80,7 @@ func (p *poolActor) spawn(ctx context.Context, n *cluster.Node) error {
 			if actor, err = nursery.Spawn(ctx, p.name, p.pool.Endpoints()...); err == nil {
 				p.set.byActor.Store(actor.ID().UUID, p.pool)
 				p.pool.ReportAs(actor.ID(), n)
-				p.set.declare(p.name, p.cfg, p.pool.EndpointNames())
+				p.set.declare(p.name, p.cfg, p.pool)
 				p.mu.Lock()
 				p.actor = actor
 				p.mu.Unlock()
@@ -171,14 +173,20 @@ func (s *Set) launch(name string, cfg pool.Config, start func(pool.Config, *slog
 	return cli.Errorf(cli.Failed, "find out why with: node worker check "+cli.Verbatim(cli.Quote(cfg.Command...)), "%w", err)
 }
 
-// declare tells the queue which runs a pool takes. endpoints is nil while it loads.
-func (s *Set) declare(name string, cfg pool.Config, endpoints []string) {
-	if s.Declare != nil {
-		s.Declare(queue.Pool{
-			Name: name, Node: s.node.ID().Node.Name, Endpoints: endpoints, NoPrograms: cfg.Protocol != pool.Lines,
-			Allow: cfg.Allow, Private: !cfg.KeepsHistory(),
-		})
+// declare tells the queue which runs a pool takes. ready is nil while it loads.
+func (s *Set) declare(name string, cfg pool.Config, ready *pool.Pool) {
+	if s.Declare == nil {
+		return
 	}
+	p := queue.Pool{Name: name, Node: s.node.ID().Node.Name, NoPrograms: cfg.Protocol != pool.Lines, Allow: cfg.Allow, Private: !cfg.KeepsHistory()}
+	if ready != nil {
+		p.Endpoints, p.Allow = ready.EndpointNames(), ready.Owners()
+		p.Schedules = make(map[string]queue.Timing)
+		for _, d := range ready.Schedules() {
+			p.Schedules[d.Endpoint] = queue.Timing{Cron: d.Cron, Timezone: d.Timezone, Overlap: d.Overlap}
+		}
+	}
+	s.Declare(p)
 }
 
 // announce tells the cluster that the workers of a pool are starting, until done is called.

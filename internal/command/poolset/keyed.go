@@ -28,6 +28,7 @@ func hostName(kind string) string { return "kind:" + kind }
 // the pool closes.
 func (p *poolActor) addKind(ctx context.Context, n *cluster.Node) (err error) {
 	k := p.keys
+	k.isWithdrawn.Store(false)                      // An earlier try may have failed.
 	earlier, _ := n.QueryAll(ctx, hostName(p.name)) // The registry may still list the host from before a reload.
 	if k.remove, err = n.AddKind(ctx, k.Kind()); err != nil {
 		return err

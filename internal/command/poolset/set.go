@@ -15,12 +15,14 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/process"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/job/grant"
 	"github.com/tandem-actors/tandem/internal/job/lend"
 	"github.com/tandem-actors/tandem/internal/job/parent"
 	"github.com/tandem-actors/tandem/internal/job/pool"
 	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/job/tied"
 )
 
 // slotTimeout is how long a reload waits for the jobs that occupy a slot which a new worker needs.
@@ -35,18 +37,21 @@ type Set struct {
 	Grants *grant.Table
 	// Declare is called when a pool begins to load, and when it is ready or has changed. It may be nil.
 	Declare func(queue.Pool)
+	// Register calls try, which registers a pool at Start, and may repeat it. If it is nil, there is one try.
+	Register func(try func(context.Context) error) error
 	// Hold returns when a new job need not wait for a reload. It may be nil.
 	Hold func(context.Context) error
 	// TakeLent fetches the queued runs that jobs wait for; see [lend.Offer]. If it is nil at Start, jobs lend nothing.
 	TakeLent func(lend.Loan, lend.Hold)
 
-	node    *cluster.Node
-	log     *slog.Logger
-	jobs    *parent.Jobs // of all pools; nil before Start
-	waits   *lend.Table  // likewise
-	current []*poolActor
-	leaving []*poolActor // pools that finish their jobs, or whose workers are ending
-	byActor sync.Map     // from the uuid of each running actor to its *pool.Pool
+	node     *cluster.Node
+	log      *slog.Logger
+	jobs     *parent.Jobs // of all pools; nil before Start
+	waits    *lend.Table  // likewise
+	current  []*poolActor
+	leaving  []*poolActor // pools that finish their jobs, or whose workers are ending
+	byActor  sync.Map     // from the uuid of each running actor to its *pool.Pool
+	spawning sync.Map     // has the names whose newest actor byActor may lack
 }
 
 // New returns a Set without pools.
@@ -57,6 +62,13 @@ func (s *Set) Find(actor identity.UUID) *pool.Pool {
 	found, _ := s.byActor.Load(actor)
 	p, _ := found.(*pool.Pool)
 	return p
+}
+
+// IsSpawning reports whether a registrar may know an actor with that name that Find does not know yet. It is safe for
+// concurrent use, too.
+func (s *Set) IsSpawning(name string) bool {
+	_, is := s.spawning.Load(name)
+	return is
 }
 
 // A StartError says why a pool has not started.
@@ -77,10 +89,22 @@ func (s *Set) Start(ctx context.Context, configs Configs) (err error) {
 	if s.jobs, err = parent.Offer(n); err != nil {
 		return err
 	}
+	if err := tied.Offer(n); err != nil {
+		return err
+	}
 	if s.TakeLent != nil {
 		if s.waits, err = lend.Offer(n, s.TakeLent); err != nil {
 			return err
 		}
+	}
+	if len(configs) > 0 && process.OutdatedShim() != "" {
+		// Log: The shim `program` cannot enforce timeouts and leases, so the node starts itself in its place, which takes
+		// more memory. Install the shim of this release.
+		s.log.Warn("shim is of an earlier release", slog.String("program", process.OutdatedShim()))
+	}
+	register := s.Register
+	if register == nil {
+		register = func(try func(context.Context) error) error { return try(ctx) }
 	}
 	var mu sync.Mutex // guards s.current and err
 	var wg sync.WaitGroup
@@ -89,7 +113,7 @@ func (s *Set) Start(ctx context.Context, configs Configs) (err error) {
 			defer s.announce(ctx, name, cfg)()
 			p, failure := s.open(ctx, name, cfg)
 			if failure == nil {
-				failure = p.spawn(ctx, n)
+				failure = register(func(ctx context.Context) error { return p.spawn(ctx, n) })
 			}
 			mu.Lock()
 			defer mu.Unlock()
@@ -318,7 +342,7 @@ func (s *Set) roll(ctx context.Context, c *change, b *pool.Barrier) error {
 		return err
 	}
 	if p.outdated == nil {
-		s.declare(p.name, p.cfg, p.pool.EndpointNames())
+		s.declare(p.name, p.cfg, p.pool)
 		return nil
 	}
 	previous := p.actor

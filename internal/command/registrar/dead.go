@@ -22,10 +22,10 @@ func declareDeadCommand() *cobra.Command {
 		Long: `Declare a silent node dead. Its runs, whose state is unknown, become lost.
 "node wait" then returns, and repeating a batch runs their jobs again.
 
-Registrars do this by themselves when they can see that the process of the node
-has ended. They cannot if its machine is off or out of reach. Make sure that it
-is off: a node that is only cut off goes on with its running work until it is
-back. If the node answers, nothing changes.
+Without this command, a run is settled when its machine is back, or after its
+lease or its timeout; "node queue" says when. Make sure that the machine is off:
+a node that is only cut off goes on with its running work. If the node answers,
+nothing changes. If it later reports that a run had ended, that end counts.
 
 If the cluster has keys, this needs a token with the scope admin. Without keys,
 it works only on the host of the registrar.`,

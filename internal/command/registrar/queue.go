@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -13,6 +14,7 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/command/cli"
+	"github.com/tandem-actors/tandem/internal/command/cli/asking"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/registrar/daemon"
 	"github.com/tandem-actors/tandem/internal/registrar/httpapi"
@@ -53,10 +55,12 @@ func CheckQueueFlag(cfg *daemon.Config) (err error) {
 type queueState struct {
 	Queue      *queue.Status `json:"queue,omitempty"`
 	QueueError string        `json:"queue_error,omitempty"` // Why Queue is unknown.
+
+	silent []string // Describes the nodes with unknown runs.
 }
 
 // askQueue asks for the state of the queue. A failure is part of the result.
-func askQueue(ctx context.Context, c *httpapi.Client) queueState {
+func (a *asker) askQueue(ctx context.Context, c *httpapi.Client) queueState {
 	switch status, err := c.Queues(ctx); {
 	case errors.Is(err, queue.ErrOld):
 		return queueState{}
@@ -65,8 +69,22 @@ func askQueue(ctx context.Context, c *httpapi.Client) queueState {
 	case err != nil:
 		return queueState{QueueError: "the state of the queue is unknown: " + err.Error()}
 	default:
-		return queueState{Queue: &status}
+		return queueState{Queue: &status, silent: queue.DescribeSilent(status.Silent, time.Now(), asking.ForCluster(a.cmd))}
 	}
+}
+
+// isHeldUp reports whether runs wait behind unknown ones. Only then is a silent node a fault: a laptop may sleep.
+func (s queueState) isHeldUp() bool { return s.Queue != nil && s.Queue.Total().Behind > 0 }
+
+// faults returns what keeps queued runs from beginning.
+func (s queueState) faults() []string {
+	if s.QueueError != "" {
+		return []string{s.QueueError}
+	}
+	if s.isHeldUp() {
+		return s.silent
+	}
+	return nil
 }
 
 // warnings returns the advice about a queue that is served.
@@ -75,6 +93,9 @@ func (s queueState) warnings() (all []string) {
 		for _, problem := range s.Queue.Problems() {
 			all = append(all, cli.Named(problem))
 		}
+	}
+	if !s.isHeldUp() {
+		all = append(all, s.silent...)
 	}
 	return all
 }
@@ -89,17 +110,20 @@ func (s queueState) rows(now time.Time) (rows [][]string) {
 			if one.Waiting == 0 {
 				continue
 			}
-			text := fmt.Sprintf("%s: %d waiting, the oldest for %v", one.Actor, one.Waiting, one.Age(now).Round(time.Second))
+			text := fmt.Sprintf("%s: %d waiting", one.Actor, one.Waiting)
+			if one.Waiting > one.Later {
+				text += fmt.Sprintf(", the oldest for %v", one.Age(now).Round(time.Second))
+			}
+			if one.Later > 0 {
+				text += fmt.Sprintf(", %d not due", one.Later)
+			}
 			if one.Actors == 0 {
 				text += ", no pool"
 			}
 			texts = append(texts, text)
 		}
 	}
-	if s.QueueError != "" {
-		texts = append(texts, s.QueueError)
-	}
-	for _, text := range append(texts, s.warnings()...) {
+	for _, text := range slices.Concat(texts, s.faults(), s.warnings()) {
 		rows = append(rows, []string{"queue", text})
 	}
 	return rows

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tandem-actors/tandem/discovery"
+	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/release"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/job/queue"
@@ -20,6 +21,33 @@ import (
 	"github.com/tandem-actors/tandem/internal/registrar/httpapi"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 )
+
+// checkQueue checks a registrar that gives this answer about its queue.
+func checkQueue(t *testing.T, about any) checkResult {
+	t.Helper()
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		var answer any = httpapi.Status{Status: discovery.Status{Version: release.Version}}
+		if r.URL.Path == "/v1/queues" {
+			answer = about
+		}
+		if p, ok := answer.(*web.Problem); ok {
+			p.Write(w)
+			return
+		}
+		w.Header().Set("Content-Type", "application/json")
+		_ = json.NewEncoder(w).Encode(answer)
+	}))
+	t.Cleanup(server.Close)
+	a := addAsker(new(cobra.Command), time.Minute)
+	if err := a.cmd.Flags().Set("registrar", server.URL); err != nil {
+		t.Fatal(err)
+	}
+	got, err := a.checkAll(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	return got
+}
 
 func TestCheck_reportsProblemsOfTheQueue(t *testing.T) {
 	t.Parallel()
@@ -37,25 +65,10 @@ func TestCheck_reportsProblemsOfTheQueue(t *testing.T) {
 		"earlier release": {web.Problemf(http.StatusNotFound, "no-operation", "none"), ""},
 		"beside one":      {web.Problemf(http.StatusNotImplemented, "old-registrars", "none"), ""},
 	} {
-		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			var answer any = httpapi.Status{Status: discovery.Status{Version: release.Version}}
-			if r.URL.Path == "/v1/queues" {
-				answer = c.answer
-			}
-			if p, ok := answer.(*web.Problem); ok {
-				p.Write(w)
-				return
-			}
-			w.Header().Set("Content-Type", "application/json")
-			_ = json.NewEncoder(w).Encode(answer)
-		}))
-		t.Cleanup(server.Close)
-		a := addAsker(new(cobra.Command), time.Minute)
-		a.addrs = []string{server.URL}
-		got, err := a.checkAll(t.Context())
+		got := checkQueue(t, c.answer)
 		found := got.Registrars[0].findings()
-		if err != nil || got.Healthy != (name != "no dispatcher") || (found == "") != (c.want == "") || !strings.Contains(found, c.want) {
-			t.Errorf("%s: got %+v, %v; want the problem %q", name, got, err, c.want)
+		if got.Healthy != (name != "no dispatcher") || (found == "") != (c.want == "") || !strings.Contains(found, c.want) {
+			t.Errorf("%s: got %+v; want the problem %q", name, got, c.want)
 		}
 	}
 }
@@ -93,6 +106,27 @@ func TestQueueFor_comesFromTheFlagAndTheVariable(t *testing.T) {
 		err := CheckQueueFlag(&cfg)
 		if c.want == nil && cli.CodeOf(err) != cli.Usage || c.want != nil && (err != nil || !slices.Equal(cfg.QueueFor, c.want)) {
 			t.Errorf("%q and %q: got %q, %v; want %q", c.variable, c.args, cfg.QueueFor, err, c.want)
+		}
+	}
+}
+
+func TestCheck_failsWhileUnknownRunsHoldUpOthers(t *testing.T) {
+	t.Parallel()
+	node := identity.NodeID{Name: "b", UUID: identity.New()}
+	for behind := range 2 {
+		got := checkQueue(t, queue.Status{
+			Lasts: true, Unknown: 1,
+			Queues: []queue.Queue{{Actor: "job", Running: 1, Unknown: 1, Waiting: behind, Behind: behind}},
+			Silent: []queue.SilentNode{{Node: node, Runs: 1, Behind: behind, SettlesAt: time.Unix(0, 0)}},
+		})
+		if got.Healthy != (behind == 0) {
+			t.Errorf("with %d runs behind, healthy is %t", behind, got.Healthy)
+		}
+		command := fmt.Sprintf("registrar declare-dead --node %v --reason gone --registrar %s", node.UUID, got.Registrars[0].Addr)
+		for _, want := range []string{"node b is silent", "settled by 1970-01-01T00:00:00Z", command} {
+			if found := got.Registrars[0].findings(); strings.Count(found, want) != 1 {
+				t.Errorf("with %d runs behind: got %q, want %q once", behind, found, want)
+			}
 		}
 	}
 }

@@ -34,7 +34,7 @@ func statusCommand() *cobra.Command {
 			if err != nil {
 				return fullStatus{}, err
 			}
-			return fullStatus{status(own), askQueue(ctx, c)}, nil
+			return fullStatus{status(own), a.askQueue(ctx, c)}, nil
 		})
 		if err != nil {
 			return err
@@ -56,13 +56,13 @@ Exits with code 0 if all are well, and with code 1 if not. Registrars that
 Each registrar tries the ports of the others. The check also fails for dead
 registrars, nodes that run but do not reach NATS, files of tokens, state or
 history that cannot be used, too few live voters, a queue that no
-registrar serves, a certificate that is about to expire, and registrars and
-nodes of a release that is too old.
+registrar serves, unknown runs that hold up their group or batch, a certificate
+that is about to expire, and registrars and nodes of a release that is too old.
 
 Warnings fail the check only with --strict. They are about a history that has
 lost records or is shorter than asked, clocks that differ, registrars that do
 not vote, a queue that is nearly full, runs on hold, nodes on which runs fail,
-and queued runs without lasting storage.
+other unknown runs, and queued runs without lasting storage.
 
 With --nagios, print one line and exit with the code of a monitoring plugin: 0
 OK, 1 WARNING (some are not well), 2 CRITICAL (none answers), 3 UNKNOWN (the
@@ -145,7 +145,7 @@ func (s *registrarHealth) describe(status httpapi.Status, reach []string, queued
 		s.Reason = release.TooOld("registrar " + status.Name).Error()
 		return
 	}
-	s.Reason = joinReasons(slices.Concat(reach, faults(status), []string{queued.QueueError}))
+	s.Reason = joinReasons(slices.Concat(reach, faults(status), queued.faults()))
 	s.Healthy = s.Reason == ""
 	s.Warnings = slices.Concat(status.Warnings, queued.warnings())
 }
@@ -255,7 +255,7 @@ func (a *asker) checkOne(ctx context.Context, addr string, list *checklist) (s r
 		wg.Go(func() { list.once(m.ID, func() bool { return others[i].askThrough(timed, c) }) })
 	}
 	var queued queueState
-	wg.Go(func() { queued = askQueue(timed, c) })
+	wg.Go(func() { queued = a.askQueue(timed, c) })
 	reach, err := c.Reach(timed)
 	if err != nil {
 		reach.Problems = []string{"it did not finish trying the ports of the others, which takes 4 seconds if one is closed: " + err.Error()}

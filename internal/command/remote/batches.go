@@ -12,7 +12,9 @@ import (
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/batches"
 	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/serve/web"
+	"github.com/tandem-actors/tandem/journal"
 )
 
 // Batches is a [batches.Client] for a command. It fills in [batches.Ref.Me].
@@ -22,6 +24,7 @@ type Batches interface {
 	Change(ctx context.Context, ref batches.Ref, change batches.Change) (batches.Batch, error)
 	Cancel(ctx context.Context, ref batches.Ref, reason string, kill bool) (batches.Selection, int, error)
 	Retry(ctx context.Context, ref batches.Ref, r batches.Retry) (batches.Retried, error)
+	RetryRun(ctx context.Context, run journal.Run, r batches.Retry) (repeat journal.Run, isNew bool, err error)
 	Release(ctx context.Context, r batches.Release) (int, error)
 	// SetSize fills in the owner. It does nothing if the gateway or the registrars are too old to keep a size.
 	SetSize(ctx context.Context, size queue.Size) error
@@ -30,6 +33,7 @@ type Batches interface {
 const (
 	hintBatches   = "list the batches with: node batch; --by OWNER takes the label of somebody else"
 	hintAmbiguous = "give the whole id, which node batch -o wide shows; --by OWNER selects the runs of one owner"
+	hintNotKept   = "--env gives variables again, and --no-input an empty input; otherwise start the work again with node exec"
 	hintUpdate    = "update all registrars"
 )
 
@@ -40,6 +44,8 @@ func ExplainBatch(err error) error {
 		return cli.Errorf(cli.NotFound, hintBatches, "%w", err)
 	case errors.Is(err, batches.ErrAmbiguous):
 		return cli.Errorf(cli.Usage, hintAmbiguous, "%w", err)
+	case errors.As(err, new(*runs.NotKeptError)):
+		return cli.Errorf(cli.Failed, hintNotKept, "%w", err)
 	case errors.Is(err, batches.ErrInvalid), errors.Is(err, batches.ErrNotQueued):
 		return cli.Errorf(cli.Usage, "", "%w", err)
 	}
@@ -91,6 +97,11 @@ func (c joinedBatches) Retry(ctx context.Context, ref batches.Ref, r batches.Ret
 	return with(ctx, c, ref, func(s batches.Selection) (batches.Retried, error) { return c.client.Retry(ctx, s, c.me, r) })
 }
 
+func (c joinedBatches) RetryRun(ctx context.Context, run journal.Run, r batches.Retry) (journal.Run, bool, error) {
+	repeat, isNew, err := c.client.RetryRun(ctx, run, r)
+	return repeat, isNew, ExplainBatch(err)
+}
+
 func (c joinedBatches) Release(ctx context.Context, r batches.Release) (int, error) {
 	n, err := c.client.Release(ctx, r)
 	return n, ExplainBatch(err)
@@ -129,6 +140,8 @@ func explainBatchProblem(err error) error {
 		return cli.Errorf(cli.NotFound, hintBatches, "%w", marked{err, batches.ErrUnknown})
 	case p.Code == "ambiguous":
 		return cli.Errorf(cli.Usage, hintAmbiguous, "%w", marked{err, batches.ErrAmbiguous})
+	case p.Code == gateway.CodeNotKept:
+		return cli.Errorf(cli.Failed, hintNotKept, "%w", err)
 	case p.Code == gateway.CodeOldRegistrars:
 		return cli.Errorf(cli.Failed, hintUpdate, "%w", err)
 	}
@@ -166,6 +179,13 @@ func (c gatewayBatches) Retry(ctx context.Context, ref batches.Ref, r batches.Re
 	defer stop()
 	result, err := c.gw.RetryBatch(ctx, ref, r)
 	return result, explainBatchProblem(err)
+}
+
+func (c gatewayBatches) RetryRun(ctx context.Context, run journal.Run, r batches.Retry) (journal.Run, bool, error) {
+	ctx, stop := context.WithTimeout(ctx, countTimeout)
+	defer stop()
+	repeat, isNew, err := c.gw.RetryRun(ctx, run.ID, r)
+	return repeat, isNew, explainBatchProblem(err)
 }
 
 func (c gatewayBatches) Release(ctx context.Context, r batches.Release) (int, error) {

@@ -28,6 +28,7 @@ type execution struct {
 	out       *bufio.Writer // buffers Stdout
 	spec      job.Spec      // what the actor was last asked to do
 	run       journal.Run   // the run that has started, if the job is one
+	askedID   identity.UUID // the id with which a queued run was last sent
 
 	deadline    time.Time // when the timeout ends, once it counts
 	hasBegun    bool      // a worker has the job
@@ -115,10 +116,13 @@ func (e *execution) because(cause error) error {
 
 // work describes the job. Without an argument or input for an endpoint, it asks for a program first.
 func (e *execution) work() job.Work {
+	p := &e.Options
 	w := job.Work{Actor: e.Actor, Spec: job.Spec{
 		Endpoint: e.Endpoint, Avoid: e.placement.avoid(),
 		Unattended: e.Unattended, Timeout: e.Timeout, Kill: e.Kill, Label: e.Label, Batch: e.Batch, Repeats: e.Repeats,
-		Priority: e.Priority, Group: e.Group, Replace: e.Replace, AtOnce: e.AtOnce,
+		Priority: e.Priority, Group: e.Group, Replace: e.Replace, AtOnce: e.AtOnce, LostAfter: e.LostAfter,
+		Retries: p.Retries, RetryOn: p.RetryOn, RetryDelay: p.RetryDelay, Unique: p.Unique,
+		Delay: p.Delay, At: p.At, ExpiresIn: p.ExpiresIn, ExpiresAt: p.ExpiresAt, After: p.After, AfterTree: p.AfterTree, AfterAny: p.AfterAny,
 	}}
 	if !e.Program && (e.JSON != nil || e.Stdin != nil) {
 		w.Arg = tagged.Escape(e.JSON)

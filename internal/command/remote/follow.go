@@ -6,27 +6,29 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"sync/atomic"
 	"time"
 
+	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/lag"
+	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/base/tagged"
 	"github.com/tandem-actors/tandem/internal/command/cli"
+	"github.com/tandem-actors/tandem/internal/job"
+	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// A follower that has lost its run tries again every reattachPause, for reattachTime.
-const (
-	reattachPause = 250 * time.Millisecond
-	// Limit (failures): Time in which a command tries to attach again: {}. The command exits with code 5, and the run
-	// goes on.
-	reattachTime = 5 * time.Minute
-)
+// Limit (failures): Time in which a command that does not follow a run tries to read the rest of its output: {}. The
+// command exits with code 5.
+const readTimeout = 5 * time.Minute
 
 // Attach prints the output of the run with that id, and returns the error that [Exec] and [ExitStatus] would have
 // returned. When ctx is done, the run goes on.
 func Attach(ctx context.Context, c Cluster, id string, view runs.View, stdout, stderr io.Writer) error {
-	run, err := c.Find(ctx, id)
+	run, err := FindFor(ctx, c, id, view, stderr)
 	if err != nil {
 		return ExplainRun(err)
 	}
@@ -56,9 +58,11 @@ func AttachTo(ctx context.Context, c Cluster, run journal.Run, view runs.View, s
 
 // whyQueued returns the line that says what a queued run waits for.
 func whyQueued(run *journal.Run) string {
-	switch {
+	switch details := Details(run, time.Now()); {
 	case run.Reason != "":
-		return cli.Text("the run is queued: " + run.Reason)
+		return cli.Text("the run is queued: " + run.Reason + details)
+	case details != "":
+		return cli.Text("the run is queued" + details)
 	case run.Group != "":
 		return cli.Text(fmt.Sprintf("the run waits for a worker, or for its turn in the group %q", run.Group))
 	}
@@ -72,18 +76,27 @@ type follower struct {
 	view    runs.View // the frames that are still to be printed
 	out     *bufio.Writer
 	errOut  io.Writer
-	lost    time.Time // when the connection to the run was lost; zero while attached
-	dropped uint64    // number of frames that were no longer kept
+	away    outage
+	isAway  atomic.Bool       // The run cannot be reached. Other goroutines may read it.
+	note    func(line string) // Gets the lines about an outage. If it is nil, errOut does.
+	dropped uint64            // number of frames that were no longer kept
+	told    toldAttempts
+	onRetry func() // See [Job.OnRetry].
 
-	isOfExec bool // The command has started the run, and reports a failure as it does for other work.
+	isLeaving bool // The command has canceled the run, and does not wait for the end of an outage.
+	isOfExec  bool // The command has started the run, and reports a failure as it does for other work.
 }
 
 // follow prints the output and the result, and returns how the run has ended.
 func (f *follower) follow(ctx context.Context) (runs.End, error) {
+	if f.note == nil {
+		f.note = NotesTo(f.errOut)
+	}
+	f.away = outage{note: f.note, action: "trying to attach again", isFound: true}
 	shown := viewOf(ctx, f.cluster, f.run)
 	printShown := func(frame runs.Frame) error { return f.print(frame.Shown(shown)) }
 	for {
-		end, err := f.cluster.Attach(ctx, f.run, f.view, runs.Reader{Attached: f.attached, Frame: printShown, Gap: f.gap, Flush: f.out.Flush})
+		end, err := f.cluster.Attach(ctx, f.run, f.view, runs.Reader{Attached: f.attached, Retried: f.retried, Frame: printShown, Gap: f.gap, Skipped: f.skip, Flush: f.out.Flush})
 		if err == nil {
 			_, _ = f.out.Write(runs.Frame{Kind: runs.Value, Data: shown(end.Result)}.Text()) // Flush returns the error.
 		}
@@ -97,11 +110,11 @@ func (f *follower) follow(ctx context.Context) (runs.End, error) {
 		if trace != "" {
 			fmt.Fprint(f.errOut, cli.Text(trace))
 		}
-		if !isCutOff(err) {
+		if f.isLeaving || !IsPassing(err) && !errors.As(err, new(*runs.UnknownError)) {
 			return end, err
 		}
 		if f.view.NoFollow && f.run.IsSilent() {
-			return end, cli.Errorf(cli.Unreachable, HintSilent, "run %s: %s", journal.Short(f.run.ID), f.run.Verdict())
+			return end, cli.Errorf(cli.Unreachable, queue.HintSettle(f.run.Node), "run %s: %s", journal.Short(f.run.ID), f.run.Verdict())
 		}
 		if err := f.findAgain(ctx, err); err != nil {
 			return end, ExplainRun(err)
@@ -112,7 +125,7 @@ func (f *follower) follow(ctx context.Context) (runs.End, error) {
 // viewOf returns the view for the values of run. Programs read them, too, so in doubt they stay as they are.
 func viewOf(ctx context.Context, c Cluster, run journal.Run) tagged.View {
 	return tagged.NewView(func() bool {
-		ctx, stop := context.WithTimeout(ctx, answerTimeout)
+		ctx, stop := lag.WithTimeout(ctx, answerTimeout)
 		defer stop()
 		return tagged.IsArguments(c.arguments(ctx, run))
 	})
@@ -120,37 +133,87 @@ func viewOf(ctx context.Context, c Cluster, run journal.Run) tagged.View {
 
 // findAgain waits until the node of the run, which was lost with err, answers again or is known to be gone.
 func (f *follower) findAgain(ctx context.Context, err error) error {
-	if f.lost.IsZero() {
-		f.lost = time.Now()
-		fmt.Fprint(f.errOut, cli.Text(fmt.Sprintf("%v; trying to attach again", err)))
+	f.isAway.Store(true)
+	if f.view.NoFollow {
+		var stop context.CancelFunc
+		ctx, stop = context.WithDeadlineCause(ctx, f.away.since().Add(readTimeout), err)
+		defer stop()
 	}
-	for time.Since(f.lost) < reattachTime {
-		select {
-		case <-time.After(reattachPause):
-		case <-ctx.Done():
-			return context.Cause(ctx)
+	silence := waiter{cluster: f.cluster, note: f.note}
+	for {
+		if err := f.away.endure(ctx, err); err != nil {
+			return err
 		}
 		switch run, failure := f.cluster.Find(ctx, f.run.ID.String()); {
-		case errors.As(failure, new(*runs.UnknownError)):
-			return failure
-		case failure == nil && !run.IsSilent():
+		case failure != nil:
+			err = failure
+		case run.IsSilent():
+			silence.goesOn(ctx, &run)
+			err = marked{fmt.Errorf("run %s: its node does not answer", journal.Short(run.ID)), cluster.ErrUnreachable}
+		default:
 			f.run = run
 			return nil
 		}
 	}
-	return err
 }
 
 func (f *follower) attached(journal.Run) error {
-	if !f.lost.IsZero() {
-		f.lost = time.Time{}
-		fmt.Fprintln(f.errOut, "attached again")
+	f.view.Tail = nil // Another tail would leave out what the run writes during an outage.
+	f.isAway.Store(false)
+	if f.away.end() {
+		f.note("attached again\n")
 	}
 	return nil
 }
 
+// retried is called after the last output of a failed attempt.
+func (f *follower) retried(run journal.Run) error {
+	lines := f.told.news(&run)
+	if lines == "" || f.view.Attempt != 0 {
+		return nil
+	}
+	if err := f.out.Flush(); err != nil {
+		return err
+	}
+	if !f.view.NoFollow { // Only the output of the last attempt decides the exit code.
+		f.dropped = 0
+	}
+	if f.onRetry != nil {
+		f.onRetry()
+	}
+	_, err := io.WriteString(f.errOut, lines)
+	return err
+}
+
+// hold returns from, but with its input held back during an outage. Input that is cut off on its way ends the run.
+func (f *follower) hold(ctx context.Context, from source) source {
+	return func(send func(job.Input) error) error {
+		await := func() (err error) {
+			for f.isAway.Load() && err == nil {
+				err = sleep.For(ctx, minRetry)
+			}
+			return err
+		}
+		err := from(func(in job.Input) error {
+			if err := await(); err != nil {
+				return err
+			}
+			return send(in)
+		})
+		if err != nil {
+			return err
+		}
+		return await()
+	}
+}
+
+func (f *follower) skip(to uint64) error {
+	f.view.After = to
+	return nil
+}
+
 func (f *follower) print(frame runs.Frame) (err error) {
-	f.view.After, f.view.Tail = frame.Seq, nil
+	f.view.After = frame.Seq
 	if frame.Kind != runs.Stderr {
 		_, err = f.out.Write(frame.Text())
 	} else if err = f.out.Flush(); err == nil {
@@ -176,6 +239,8 @@ func outcome(end runs.End) error {
 		return cli.Errorf(cli.NotFound, "a node keeps output for an hour at most, unless it has --run-log-dir; the history keeps a part of it, unless the pool has history: false", "run %s: %s; its output is no longer kept", id, run.Verdict())
 	case run.State == journal.RunOK || !run.IsOver():
 		return nil
+	case run.State == journal.RunDeadline && run.Begun.IsZero() && !run.Expires.IsZero():
+		return cli.Errorf(cli.Timeout, "node exec --expires gives it more time to begin", "run %s: %s", id, run.Reason)
 	case run.State == journal.RunDeadline:
 		return cli.Errorf(cli.Timeout, "the work was canceled; node exec --timeout gives it more time", "run %s: %s", id, run.Reason)
 	case run.State == journal.RunFailed:

@@ -148,11 +148,14 @@ func (e *execution) explainProblem(p *web.Problem, err error, h hints) error {
 
 // checkRun cancels a run that has started without a part of its request, as when a proxy drops headers.
 func (c viaGateway) checkRun(ctx context.Context, e *execution) error {
-	if e.run.Priority == e.Priority && e.run.Group == e.Group && e.run.Label == e.Label && e.run.Batch == e.Batch {
+	hasOrder := e.run.Priority == e.Priority && e.run.Group == e.Group && e.run.Label == e.Label && e.run.Batch == e.Batch
+	hasPlan := e.run.Unique == e.Options.Unique && e.run.After == e.Options.After && (e.Options.Delay == 0 || !e.run.NotBefore.IsZero())
+	// A run that an earlier command may have started is never canceled.
+	if hasOrder && hasPlan || e.isShared() || e.run.ID == e.ChosenID && e.needsOwnID() {
 		return nil
 	}
 	const hint = "upgrade the gateway, and let proxies pass on all headers that begin with X-Tandem"
-	why := errors.New("the run was canceled, because the gateway has ignored its priority, group, label or batch")
+	why := errors.New("the run was canceled, because the gateway has ignored its priority, group, label, batch or another option")
 	ctx, stop := context.WithTimeout(context.WithoutCancel(ctx), answerTimeout)
 	defer stop()
 	e.Refusal = Denied
@@ -361,13 +364,15 @@ func (c viaGateway) send(ctx context.Context, id string, isRun, isBytes bool, fr
 }
 
 // post sends m. While the gateway has no room for the request, it tries again, until ctx is done. If a part of m
-// has arrived, it fails instead, because the work would get that part twice.
+// has arrived, it fails instead, because the work would get that part twice. Input for a run also waits for a
+// gateway that is away.
 func (c viaGateway) post(ctx context.Context, id string, isRun bool, m client.Messages) error {
 	for {
 		err := c.gw.Send(ctx, id, isRun, m)
 		switch p, _ := errors.AsType[*web.Problem](err); {
 		case hasCode(err, job.CodeNoStream), hasCode(err, "context-not-found"):
 			return runs.ErrNoInput
+		case isRun && IsPassing(err) && (len(m.Data) == 0 || refusalOfGateway(err) != NotRefused):
 		case !hasCode(err, job.CodeBusy), p.Begun != nil && *p.Begun:
 			return explainRead(cmp.Or(context.Cause(ctx), err))
 		}

@@ -8,6 +8,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/release"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/gateway"
+	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/gateway/client"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/serve/web"
@@ -45,6 +46,14 @@ func ExplainGateway(err error) error {
 		return err
 	}
 	if isUnknownParameter(err) {
+		for _, detail := range p.Errors {
+			if detail != nil && detail.Location == "query."+api.ParamLostAfter {
+				return cli.Errorf(cli.Failed, "upgrade the gateway, or leave out --lost-after", "this gateway is of an earlier release, which has no leases: %w", err)
+			}
+			if detail != nil && detail.Location == "query."+api.ParamBackground {
+				return cli.Errorf(cli.Failed, "nothing was queued; upgrade the gateway", "this gateway is of an earlier release, which has no retries, times, --after, --unique or --id: %w", err)
+			}
+		}
 		return OldGateway(err)
 	}
 	hint := p.Hint

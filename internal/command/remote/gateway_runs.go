@@ -3,8 +3,13 @@ package remote
 import (
 	"context"
 	"errors"
+	"fmt"
+	"sync"
+	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/lag"
+	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/gateway"
 	"github.com/tandem-actors/tandem/internal/gateway/client"
 	"github.com/tandem-actors/tandem/internal/job"
@@ -18,7 +23,7 @@ func (c viaGateway) List(ctx context.Context, q journal.RunQuery) (journal.RunLi
 }
 
 func (c viaGateway) Find(ctx context.Context, id string) (journal.Run, error) {
-	ctx, stop := context.WithTimeout(ctx, answerTimeout)
+	ctx, stop := lag.WithTimeout(ctx, answerTimeout)
 	defer stop()
 	run, err := c.gw.Run(ctx, id)
 	if hasCode(err, "run-not-found") {
@@ -56,6 +61,9 @@ func (c viaGateway) Attach(ctx context.Context, run journal.Run, v runs.View, r 
 	if ctx.Err() != nil {
 		return runs.End{}, context.Cause(ctx)
 	}
+	if hasCode(err, "run-not-found") {
+		return runs.End{}, &runs.UnknownError{ID: run.ID.String()}
+	}
 	return runs.End{}, explainRead(err)
 }
 
@@ -66,12 +74,20 @@ func pass(f client.Frame, r runs.Reader) error {
 		if f.Run != nil {
 			return r.Attached(*f.Run)
 		}
+	case "retry":
+		if f.Run != nil && r.Retried != nil {
+			return r.Retried(*f.Run)
+		}
 	case "value":
 		return r.Frame(runs.Frame{Seq: f.Seq, Kind: runs.Value, Data: f.Value})
 	case "stdout":
 		return r.Frame(runs.Frame{Seq: f.Seq, Kind: runs.Stdout, Data: f.Bytes})
 	case "stderr":
 		return r.Frame(runs.Frame{Seq: f.Seq, Kind: runs.Stderr, Data: f.Bytes})
+	case "heartbeat":
+		if f.Seq > 0 && r.Skipped != nil {
+			return r.Skipped(f.Seq)
+		}
 	case "gap":
 		return r.Gap(f.Seq-f.Dropped+1, f.Seq)
 	}
@@ -94,6 +110,11 @@ func (c viaGateway) feedRun(ctx context.Context, run journal.Run, spec job.Spec,
 	if spec.NoInput && (spec.Program != nil || run.State == journal.RunQueued) {
 		return nil
 	}
+	if run.State == journal.RunQueued { // Input that waits at the gateway would be in doubt after an outage.
+		if err := c.post(ctx, run.ID.String(), true, client.Messages{IsBytes: spec.Program != nil}); err != nil {
+			return err
+		}
+	}
 	return c.send(ctx, run.ID.String(), true, spec.Program != nil, from)
 }
 
@@ -103,8 +124,32 @@ func (c viaGateway) arguments(ctx context.Context, run journal.Run) []byte {
 }
 
 func (c viaGateway) cancelRun(ctx context.Context, run journal.Run, reason string, kill bool) error {
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	ctx, stop := context.WithCancelCause(ctx)
+	defer stop(nil)
+	wg.Go(func() { stop(c.awaitSilence(ctx)) }) // The answer takes as long as the work cleans up.
 	_, err := c.gw.CancelRun(ctx, run.ID.String(), gateway.Why{Reason: reason, Kill: kill})
 	return err
+}
+
+// While a cancel waits, the gateway gets a request after each probePause, and must answer it within probeTimeout.
+const (
+	probePause   = 2 * time.Second
+	probeTimeout = 8 * time.Second
+)
+
+// awaitSilence returns an error when the gateway has stopped answering, or ctx is done.
+func (c viaGateway) awaitSilence(ctx context.Context) error {
+	for sleep.For(ctx, probePause) == nil {
+		limited, stop := context.WithTimeout(ctx, probeTimeout)
+		err := c.gw.Ping(limited)
+		stop()
+		if errors.Is(err, context.DeadlineExceeded) {
+			return fmt.Errorf("it was silent for %v", probeTimeout)
+		}
+	}
+	return context.Cause(ctx)
 }
 
 func (c viaGateway) CancelBatch(ctx context.Context, batch identity.UUID, reason string, kill bool) (int, error) {

@@ -10,6 +10,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/job"
+	"github.com/tandem-actors/tandem/internal/job/parent"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -21,6 +22,12 @@ const MinLinkTimeout = 1500 * time.Millisecond
 type joined struct {
 	runs.Client
 	jobs job.Table
+
+	// WithParent sets these.
+	lineage      journal.Lineage // Ends with the job of which this process is a part, or is empty.
+	lineageErr   error           // Why that is unknown.
+	parent       parent.Job
+	locateParent func() ([]journal.Target, error) // Nil outside of a job.
 }
 
 // Joined returns the cluster that n has joined. Jobs run in the name of n.
@@ -80,17 +87,25 @@ func (c *joined) execute(ctx context.Context, e *execution) error {
 
 // runJob runs the job of e, starts it as a run, or queues it.
 func (c *joined) runJob(ctx context.Context, e *execution) (end job.End) {
-	id := cmp.Or(e.RunID, identity.New())
+	id := cmp.Or(e.ChosenID, e.RunID, identity.New())
 	name := c.Node.ID().Name
 	w := e.work()
 	if e.Unattended > 0 {
+		w.Ancestors = c.lineage
+		if c.lineageErr != nil && e.Queue { // It would outlast the cancel of its tree. Other runs need no registrar.
+			var err error
+			if w.Ancestors, err = new(parent.Watcher).Lineage(ctx, c.Node, c.parent, name); err != nil {
+				return job.Ended(w.Spec, err, false)
+			}
+		}
+		w.Parent = parent.Last(w.Ancestors)
 		ctx = c.Node.As(ctx, name, id)
 	}
 	if e.Queue {
 		if err := e.announce(id); err != nil {
 			return job.Ended(w.Spec, err, false)
 		}
-		w.SetID(id, journal.Hash{}, true) // This command uses an id for only one job.
+		w.SetID(id, e.requestHash(), true)
 		e.run, end = c.QueueJob(ctx, w)
 		return end
 	}

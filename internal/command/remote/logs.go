@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/lag"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/job/batches"
 	"github.com/tandem-actors/tandem/internal/job/listing"
@@ -20,7 +21,7 @@ import (
 // Logs prints the output of the run with that id, or of the batch with that whole id. Unlike [Attach], it fails only
 // if it cannot print all that view selects, however the run has ended.
 func Logs(ctx context.Context, c Cluster, id string, view runs.View, stdout, stderr io.Writer) error {
-	run, err := c.Find(ctx, id)
+	run, err := FindFor(ctx, c, id, view, stderr)
 	if errors.As(err, new(*runs.UnknownError)) {
 		if batch, ok, _ := FindBatch(ctx, c, id); ok { // Unlike other searches, this works with earlier releases.
 			return LogsOfBatch(ctx, c, batches.Selection{ID: batch}, view, stdout, stderr)
@@ -34,7 +35,10 @@ func Logs(ctx context.Context, c Cluster, id string, view runs.View, stdout, std
 }
 
 func logsOf(ctx context.Context, c Cluster, run journal.Run, view runs.View, stdout, stderr io.Writer) error {
-	if run.State == journal.RunQueued {
+	if last := max(1, run.Attempt); view.Attempt > last {
+		return cli.Errorf(cli.NotFound, "list its attempts with: node explain "+journal.Short(run.ID), "run %s has no attempt %d; its latest is %d", journal.Short(run.ID), view.Attempt, last)
+	}
+	if run.State == journal.RunQueued && (view.Attempt == 0 || view.Attempt >= run.Attempt) {
 		fmt.Fprint(stderr, whyQueued(&run))
 	}
 	f := follower{cluster: c, run: run, view: view, out: bufio.NewWriter(stdout), errOut: stderr}
@@ -83,7 +87,7 @@ func TraceOf(ctx context.Context, c Cluster, run journal.Run) string {
 	if run.State != journal.RunFailed || run.Exit != nil {
 		return ""
 	}
-	ctx, stop := context.WithTimeout(ctx, answerTimeout)
+	ctx, stop := lag.WithTimeout(ctx, answerTimeout)
 	defer stop()
 	end, _ := c.Attach(ctx, run, runs.View{Tail: new(uint64(0)), NoFollow: true}, runs.Reader{
 		Attached: func(journal.Run) error { return nil },

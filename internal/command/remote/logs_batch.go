@@ -28,6 +28,9 @@ const maxFollowed = 128
 // LogsOfBatch is [Logs] for each run of s that has begun, the oldest first. Each line begins with the id of its run and a
 // tab. If view follows, it returns when all runs have ended.
 func LogsOfBatch(ctx context.Context, c Cluster, s batches.Selection, view runs.View, stdout, stderr io.Writer) error {
+	if view.Attempt != 0 {
+		return cli.Errorf(cli.Usage, "give the id of one run; node runs lists them", "--attempt is not for a batch or a label")
+	}
 	ctx, fail := context.WithCancelCause(ctx)
 	p := &logPrinter{cluster: c, view: view, stdout: stdout, stderr: stderr, fail: fail, isSeen: make(map[identity.UUID]bool)}
 	p.followers.SetLimit(maxFollowed)
@@ -35,21 +38,26 @@ func LogsOfBatch(ctx context.Context, c Cluster, s batches.Selection, view runs.
 	defer fail(nil)
 	q := s.Query()
 	q.Limit = math.MaxInt32
-	for sure := time.Now(); ; {
+	away := outage{note: NotesTo(&lineTagger{p: p, to: stderr}), action: "trying again"}
+	for {
 		begun := time.Now()
 		list, err := runs.ListAll(ctx, c.List, q)
 		pause := max(maxPoll, 4*time.Since(begun))
 		all := slices.DeleteFunc(list.Runs, func(r journal.Run) bool { return !s.Has(&r) })
 		isOver := !slices.ContainsFunc(all, func(r journal.Run) bool { return !r.IsOver() })
 		if err == nil || !isOver {
-			sure = time.Now()
+			away.end()
 		}
 		p.printNew(ctx, all)
 		switch {
-		case err != nil && (view.NoFollow || !isCutOff(err) || time.Since(sure) > reattachTime):
+		case err != nil && (view.NoFollow || !IsPassing(err)):
 			return cmp.Or(context.Cause(ctx), ExplainRun(err))
 		case err == nil && (view.NoFollow || isOver):
 			return p.finish(ctx, &list, s, all)
+		case err != nil && isOver:
+			if err := away.endure(ctx, err); err != nil {
+				return err
+			}
 		case sleep.For(ctx, pause) != nil:
 			return context.Cause(ctx)
 		}

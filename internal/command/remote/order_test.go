@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/command/cli"
@@ -33,6 +34,7 @@ func TestExec_saysWhyAGatewayHasNotQueuedTheRun(t *testing.T) {
 		isCanceled bool
 	}{
 		{422, problem(422, "invalid", `, "errors": [{"message": "unknown query parameter"}]`), "earlier release", cli.Failed, Denied, false},
+		{422, problem(422, "invalid", `, "errors": [{"message": "unknown query parameter", "location": "query.lost_after"}]`), "has no leases", cli.Failed, Denied, false},
 		{501, problem(501, "old-registrars", notBegun), "detail", cli.Failed, Denied, false},
 		{503, problem(503, "no-dispatcher", notBegun), "detail", cli.Unreachable, Busy, false},
 		{429, problem(429, "busy", notBegun), "detail", cli.Failed, Busy, false},
@@ -43,7 +45,7 @@ func TestExec_saysWhyAGatewayHasNotQueuedTheRun(t *testing.T) {
 		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			if r.Method == http.MethodDelete {
 				isCanceled.Store(true)
-			} else if got := fmt.Sprint(r.URL.Query()["ordered"], r.Header["X-Tandem-Priority"], r.Header["X-Tandem-Group"], r.Header["X-Tandem-Replace"]); got != "[true] [3] [a%20b] [true]" {
+			} else if got := fmt.Sprint(r.URL.Query()["ordered"], r.URL.Query()["lost_after"], r.Header["X-Tandem-Priority"], r.Header["X-Tandem-Group"], r.Header["X-Tandem-Replace"]); got != "[true] [1m] [3] [a%20b] [true]" {
 				t.Errorf("the request has %s", got)
 			}
 			w.WriteHeader(tt.status)
@@ -56,7 +58,7 @@ func TestExec_saysWhyAGatewayHasNotQueuedTheRun(t *testing.T) {
 		}
 		t.Cleanup(gw.Close)
 		var out bytes.Buffer
-		j := Job{Actor: "a", Queue: true, Detach: true, Unattended: runs.Forever, Priority: 3, Group: "a b", Replace: true, Stdout: &out, Stderr: &out}
+		j := Job{Actor: "a", Queue: true, Detach: true, Unattended: runs.Forever, Priority: 3, Group: "a b", Replace: true, LostAfter: time.Minute, Stdout: &out, Stderr: &out}
 		ctx, giveUp := context.WithCancel(t.Context())
 		t.Cleanup(giveUp)
 		var sent identity.UUID

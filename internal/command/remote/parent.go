@@ -4,13 +4,21 @@ import (
 	"context"
 	"net/url"
 	"os"
+	"sync"
+	"time"
 
 	"go.opentelemetry.io/otel/propagation"
 
+	"github.com/tandem-actors/tandem/internal/base/work"
 	"github.com/tandem-actors/tandem/internal/gateway/client"
 	"github.com/tandem-actors/tandem/internal/job/parent"
+	"github.com/tandem-actors/tandem/internal/job/tied"
+	"github.com/tandem-actors/tandem/journal"
 	"github.com/tandem-actors/tandem/telemetry"
 )
+
+// lineageTimeout is how long a call waits for the lineage of its job, before it begins without one.
+const lineageTimeout = 2 * time.Second
 
 // parentOfProcess returns the job of which this process is a part, according to the variables that pools set. It is
 // zero outside of a job.
@@ -36,12 +44,43 @@ func (c *joined) WithParent(ctx context.Context, isRun bool) (context.Context, f
 	}
 	ctx = propagation.TraceContext{}.Extract(ctx, propagation.MapCarrier{"traceparent": p.Traceparent})
 	ctx = telemetry.ExtractBaggage(ctx, p.Baggage)
+	c.parent = job
+	c.locateParent = sync.OnceValues(func() ([]journal.Target, error) {
+		limited, stop := context.WithTimeout(context.Background(), idTimeout)
+		defer stop()
+		return n.Locate(limited, job.ID.String())
+	})
+	watcher := new(parent.Watcher)
+	limited := ctx
+	if !isRun {
+		var stop context.CancelFunc
+		limited, stop = context.WithTimeout(ctx, lineageTimeout)
+		defer stop()
+	}
+	c.lineage, c.lineageErr = watcher.Lineage(limited, n, job, n.ID().Name)
 	if isRun {
 		return ctx, func() {}
 	}
-	tied, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
-	tie := new(parent.Watcher).Tie(n.As(ctx, n.ID().Name, n.ID().UUID), n, job, cancel)
+	ctx = work.WithLineage(ctx, string(c.lineage))
+	bound, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
+	tie := watcher.Tie(n.As(ctx, n.ID().Name, n.ID().UUID), n, job, cancel)
 	// A pool signals the processes of a canceled job, and the signal may overtake the cancel.
 	unwatch := context.AfterFunc(ctx, func() { cancel(tie.Cause(context.Cause(ctx))) })
-	return tied, func() { unwatch(); tie.Close(); cancel(nil) }
+	return bound, func() { unwatch(); tie.Close(); cancel(nil) }
+}
+
+func (viaGateway) tieRun(ctx context.Context, _ journal.Run, _ bool) (context.Context, func()) {
+	return client.AsCall(ctx), func() {}
+}
+
+func (c *joined) tieRun(ctx context.Context, run journal.Run, kill bool) (context.Context, func()) {
+	if c.locateParent == nil {
+		return ctx, func() {}
+	}
+	found, err := c.locateParent()
+	if err != nil { // The run then ends as that of a command outside of a job.
+		return ctx, func() {}
+	}
+	call := tied.Call{Run: run, Job: c.parent, Kill: kill, IsTrusted: true}
+	return ctx, call.WatchAt(c.Node, found[0].Actor.Node)
 }

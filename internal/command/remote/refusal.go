@@ -3,7 +3,9 @@ package remote
 import (
 	"github.com/tandem-actors/tandem/internal/base/release"
 	"github.com/tandem-actors/tandem/internal/command/cli"
+	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/job"
+	"github.com/tandem-actors/tandem/internal/job/queue"
 )
 
 // A Refusal says why a job has certainly not begun.
@@ -34,7 +36,14 @@ type hints struct {
 func (e *execution) refused(code job.Code, mayHaveBegun bool, err error, h hints) error {
 	var refusal Refusal
 	exit, hint := cli.Failed, ""
+	if queue.IsRefused(err, queue.Stopped) {
+		code = api.CodeParentCanceled
+	} else if e.hasOptions() && (queue.IsRefused(err, queue.Invalid) || queue.IsRefused(err, queue.IDReused)) {
+		code = job.CodeArgument
+	}
 	switch code {
+	case api.CodeParentCanceled:
+		refusal, hint = Denied, "nothing was started; let the job end"
 	case job.CodeActorNotFound:
 		refusal = Absent
 		exit = cli.NotFound
@@ -63,6 +72,9 @@ func (e *execution) refused(code job.Code, mayHaveBegun bool, err error, h hints
 		hint = h.owner
 	case job.CodeArgument, job.CodeBadRequest:
 		exit, hint = cli.Usage, "give an argument that fits with --json"
+		if e.hasOptions() {
+			hint = "nothing was queued; check the flags of the run, and its argument"
+		}
 	case job.CodeTooLarge:
 		hint = "send less at once"
 	default:

@@ -39,8 +39,10 @@ type Cluster interface {
 	CancelBatch(ctx context.Context, batch identity.UUID, reason string, kill bool) (int, error)
 	// Batches returns the client for batches.
 	Batches() Batches
+	// Schedules returns the client for schedules.
+	Schedules() Schedules
 	// WithParent returns the ctx for the work of this process. If the process is a part of a job, its work belongs to
-	// that job's trace. Unless it is a run, it also ends with that job's cancel as its cause. WithParent is called
+	// that job's trace and tree. Unless it is a run, it also ends with that job's cancel as its cause. WithParent is called
 	// once, before any work. The caller must call release when the work has ended.
 	WithParent(ctx context.Context, isRun bool) (_ context.Context, release func())
 	// Group returns a ctx for many jobs. When ctx is done, they end by one cancel, which has that id. The caller must
@@ -53,6 +55,10 @@ type Cluster interface {
 	feedRun(ctx context.Context, run journal.Run, spec job.Spec, from source) error
 	// arguments returns those of a run, or nil if they cannot be read.
 	arguments(ctx context.Context, run journal.Run) []byte
+	// tree counts the runs of the tree of root.
+	tree(ctx context.Context, root journal.Run) (runs.Tree, error)
+	// tieRun makes run end with the job of this process, if there is one, while it is followed in the returned ctx.
+	tieRun(ctx context.Context, run journal.Run, kill bool) (_ context.Context, untie func())
 	// cancelRun cancels a run, and waits for its end.
 	cancelRun(ctx context.Context, run journal.Run, reason string, kill bool) error
 }
@@ -93,6 +99,7 @@ type Job struct {
 	Label      string
 	Batch      identity.UUID
 	Repeats    identity.UUID // The earlier run of Batch whose job this run does again. [Wait] then ignores its failure.
+	LostAfter  time.Duration // The lease of a run, see [job.Spec].
 
 	// Only queued runs take these, see [job.Spec].
 	Priority int
@@ -101,6 +108,10 @@ type Job struct {
 	AtOnce   int
 	IsTied   bool // The user has not asked for a run, so it is canceled however this command ends.
 
+	// Options has the fields for which [job.Spec.Plan] stands. Its other fields are not used.
+	Options job.Spec
+	// ChosenID, unless it is zero, is the id that the user wants for the queued run.
+	ChosenID identity.UUID
 	// RunID, unless it is zero, repeats the start of that queued run, which may exist.
 	RunID identity.UUID
 	// OnQueue is called before a queued run is sent, and may be nil. id is zero if the gateway will choose it, so that the
@@ -109,12 +120,16 @@ type Job struct {
 
 	// Note gets a line for the user if the job waits long for a worker. It must not block, and may be nil.
 	Note func(line string)
+	// OnOutage gets the lines about a run that cannot be reached. It must not block. If it is nil, Stderr gets them.
+	OnOutage func(line string)
 	// OnWait is called if the job has to wait for a worker, and OnBegin when it is known to have one. They run on the
 	// goroutine of [Exec], and may be nil.
 	OnWait  func(cluster.Waiting)
 	OnBegin func()
 	// OnRun is called in the same way when the job has become a run, which may be queued.
 	OnRun func()
+	// OnRetry is called in the same way when all output so far is that of failed attempts.
+	OnRetry func()
 	// Links returns the dashboard, for the link to a run that has started. It may be nil.
 	Links func() weblink.Base
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/job"
+	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -20,12 +21,16 @@ import (
 // superviseRun sends standard input to the run that has started. With Detach it then prints the run's id; otherwise
 // it prints the run's output meanwhile. It cancels the run on Ctrl-C, or if the input cannot be delivered.
 func (e *execution) superviseRun(ctx context.Context) error {
+	if e.isShared() {
+		return e.shareRun(ctx)
+	}
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
 	// The goroutine may outlast this attempt.
 	run := e.run
 	spec := e.spec
-	from := e.source()
+	f := e.follower()
+	from := f.hold(ctx, e.source())
 	isShort := false // The run has not taken all of its input. It is valid once fed is closed.
 	fed := feed(func() {
 		switch err := e.cluster.feedRun(ctx, run, spec, from); {
@@ -59,26 +64,52 @@ func (e *execution) superviseRun(ctx context.Context) error {
 		}
 		return e.cancelRun(ctx, nil)
 	}
-	return e.followRun(ctx)
+	return e.followRun(ctx, f)
+}
+
+// shareRun is superviseRun for the run of an earlier start. This command neither feeds nor cancels it.
+func (e *execution) shareRun(ctx context.Context) error {
+	if !e.Detach || !isOnePipe(e.Stdout, e.Stderr) {
+		fmt.Fprintf(e.Stderr, "nothing was queued: run %s has this --unique text, and has not ended\n", journal.Short(e.run.ID))
+	}
+	if !e.Detach {
+		return e.followRun(ctx, e.follower())
+	}
+	_, err := fmt.Fprintln(e.Stdout, e.run.ID)
+	return err
+}
+
+func (e *execution) follower() *follower {
+	return &follower{cluster: e.cluster, run: e.run, out: e.out, errOut: e.Stderr, note: e.OnOutage, onRetry: e.OnRetry, isOfExec: true}
 }
 
 // followRun prints the output of the run until that has ended.
-func (e *execution) followRun(ctx context.Context) error {
+func (e *execution) followRun(ctx context.Context, f *follower) error {
 	if !e.InBatch {
 		fmt.Fprintf(e.Stderr, "run %s\n", journal.Short(e.run.ID))
 		e.printLink()
 	}
-	f := follower{cluster: e.cluster, run: e.run, out: e.out, errOut: e.Stderr, isOfExec: true}
+	untie := func() {}
+	if e.IsTied && !e.isShared() {
+		ctx, untie = e.cluster.tieRun(ctx, e.run, e.Kill)
+	}
 	stopNote := e.noteQueued(ctx)
 	end, err := f.follow(ctx)
 	stopNote()
+	untie()
+	if !e.spec.NoInput && end.Run.State == journal.RunFailed && max(end.Run.Attempt, 1) <= end.Run.Retries {
+		fmt.Fprintln(e.Stderr, "the run had retries left, but an attempt that has taken input, even an empty one, is never retried")
+	}
 	e.Node = cmp.Or(end.Run.Actor.Node.Name, e.Node)
 	if !end.Run.Begun.IsZero() {
 		e.Took = end.Run.Ended.Sub(end.Run.Begun)
 	}
 	switch {
+	case err != nil && e.isShared():
+		fmt.Fprintf(e.Stderr, cli.Named("the run was not canceled, because this command has not queued it; to end it: node cancel %s\n"), journal.Short(e.run.ID))
+		return err
 	case err != nil && ctx.Err() != nil && (e.IsTied || !cli.IsHungUp(ctx)):
-		return e.cancelRun(ctx, &f)
+		return e.cancelRun(ctx, f)
 	case err != nil && e.IsTied: // The reader of the output may have left.
 		failed, stop := context.WithCancelCause(ctx)
 		stop(err)
@@ -88,7 +119,7 @@ func (e *execution) followRun(ctx context.Context) error {
 	case e.runStorageError(end) != nil:
 		return e.runStorageError(end)
 	case f.dropped > 0 && end.Run.State == journal.RunOK:
-		return cli.Errorf(cli.Failed, "a run does not wait for its readers: leave out --unattended, --priority and --group, or raise limits.run_output of its node", "the run ended well, but %d frames of its output are missing", f.dropped)
+		return cli.Errorf(cli.Failed, "a run does not wait for its readers: leave out --unattended and the flags that queue it, like --priority, or raise limits.run_output of its node", "the run ended well, but %d frames of its output are missing", f.dropped)
 	case end.Exit != nil:
 		e.Exit = *end.Exit
 		return nil
@@ -147,6 +178,7 @@ func (e *execution) cancelRun(ctx context.Context, f *follower) error {
 	if err := e.cluster.cancelRun(ctx, e.run, why.Error(), e.Kill); err != nil {
 		fmt.Fprint(e.Stderr, cli.Text(fmt.Sprintf(cli.Named("the run may go on: %v\nend it with: node cancel %s"), err, journal.Short(e.run.ID))))
 	} else if f != nil {
+		f.isLeaving = true
 		_, _ = f.follow(ctx) // The cancel is the error to report.
 	}
 	return why
@@ -160,9 +192,6 @@ func isCutOff(err error) bool {
 // HintDigits is the hint for an id that several things have.
 const HintDigits = "give more digits; the last ones differ most, since ids begin with the time"
 
-// HintSilent is the hint for a run whose node does not answer.
-const HintSilent = "if that node is gone for good, an operator ends its runs with: registrar declare-dead --node NAME --reason WHY"
-
 // hintDoubt is the hint for a run that may exist, or may go on.
 const hintDoubt = "see what runs with: node runs; and which nodes are up with: registrar nodes"
 
@@ -173,6 +202,7 @@ func Cancel(ctx context.Context, c Cluster, run journal.Run, reason string, kill
 
 // ExplainRun gives an error of a [runs.Client] an exit code and a hint.
 func ExplainRun(err error) error {
+	var silent *runs.SilentError
 	switch {
 	case errors.As(err, new(*cli.Error)): // It has them already.
 	case errors.As(err, new(*runs.UnknownError)):
@@ -181,8 +211,8 @@ func ExplainRun(err error) error {
 		return cli.Errorf(cli.Usage, HintDigits, "%w", err)
 	case errors.Is(err, runs.ErrNoManager):
 		return cli.Errorf(cli.Failed, "start a node of this release with: node run", "%w", err)
-	case errors.As(err, new(*runs.SilentError)):
-		return cli.Errorf(cli.Unreachable, HintSilent, "%w", err)
+	case errors.As(err, &silent):
+		return cli.Errorf(cli.Unreachable, queue.HintSettle(silent.Node), "%w", err)
 	case isCutOff(err), errors.As(err, new(*runs.DoubtError)):
 		return cli.Errorf(cli.Unreachable, hintDoubt, "%w", err)
 	}

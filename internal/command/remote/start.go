@@ -4,12 +4,15 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"crypto/sha256"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"reflect"
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/lag"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/gateway/client"
@@ -28,20 +31,41 @@ const (
 	repeatPause = 500 * time.Millisecond
 )
 
-// announce calls OnQueue.
+// announce records the id with which the run is sent, and calls OnQueue.
 func (e *execution) announce(id identity.UUID) error {
+	e.askedID = id
 	if e.OnQueue == nil {
 		return nil
 	}
 	return e.OnQueue(id)
 }
 
+// isShared reports whether the run is that of an earlier start with the same unique text.
+func (e *execution) isShared() bool {
+	return e.Options.Unique != "" && e.run.Unique == e.Options.Unique && e.run.ID != e.askedID
+}
+
+// needsOwnID reports whether a gateway must not choose the id of the run.
+func (e *execution) needsOwnID() bool { return e.ChosenID != identity.UUID{} || e.Options.Unique != "" }
+
+// hasOptions reports whether the job has Options or a ChosenID.
+func (e *execution) hasOptions() bool { return e.needsOwnID() || e.Options.Plan() != nil }
+
+// requestHash tells apart the jobs to which a user gives the same id. It is zero for an id of this command, which has
+// only one job.
+func (e *execution) requestHash() journal.Hash {
+	if e.ChosenID == (identity.UUID{}) {
+		return journal.Hash{}
+	}
+	return sha256.Sum256(fmt.Appendf(nil, "%q %q %q %q %q %q", e.Actor, e.Endpoint, e.Args, []byte(e.JSON), e.Env, e.Dir))
+}
+
 // queue queues the run of e, and repeats that while it is in doubt.
 func (c viaGateway) queue(ctx context.Context, e *execution) error {
-	id := cmp.Or(e.RunID, identity.New())
+	id := cmp.Or(e.ChosenID, e.RunID, identity.New())
 	begun := time.Now()
 	err := c.queueAs(ctx, e, id)
-	if isUnknownParameter(err) || hasCode(err, api.CodeRunID) { // Release 0.4, a wrong clock, or an id that is too old.
+	if !e.needsOwnID() && (isUnknownParameter(err) || hasCode(err, api.CodeRunID)) { // Release 0.4, a wrong clock, or an id that is too old.
 		return c.queueUnnamed(ctx, e)
 	}
 	if !mayHaveQueued(err) {
@@ -81,8 +105,12 @@ func (c viaGateway) queueAs(ctx context.Context, e *execution, id identity.UUID)
 		return err
 	}
 	// A run that the gateway has accepted must be known, so that it can be canceled.
-	ctx, stop := context.WithTimeout(context.WithoutCancel(ctx), answerTimeout)
+	ctx, stop := lag.WithTimeout(context.WithoutCancel(ctx), answerTimeout)
 	defer stop()
+	if e.needsOwnID() {
+		e.run, err = c.gw.QueueAs(ctx, e.Actor, id, e.spec)
+		return err
+	}
 	isFresh := id != e.RunID
 	e.run, err = c.gw.Queue(ctx, e.Actor, id, isFresh, e.spec)
 	return err

@@ -30,7 +30,7 @@ func FindBatch(ctx context.Context, c Cluster, id string) (batch identity.UUID, 
 	if batch.UnmarshalText([]byte(id)) != nil || batch == (identity.UUID{}) {
 		return batch, false, nil
 	}
-	if _, ok, err = runs.FindBatch(ctx, c.List, batch, ""); !isCutOff(err) { // Gateways of earlier releases refuse the question.
+	if _, ok, err = runs.FindBatch(ctx, c.List, batch, ""); !isCutOff(err) && !IsPassing(err) { // Gateways of earlier releases refuse the question.
 		err = nil
 	}
 	return batch, ok, err
@@ -92,37 +92,34 @@ func (w *waiter) wait(ctx context.Context) (Ended, error) {
 
 // poll calls check until the runs have ended.
 func (w *waiter) poll(ctx context.Context) ([]journal.Run, error) {
-	ended, err := w.check(ctx)
-	if err != nil && (!isCutOff(err) || !w.isFound) {
-		return nil, ExplainRun(err)
-	}
-	var lost time.Time
-	for pause := minPoll; ended == nil; pause = min(maxPoll, pause*3/2) {
-		if err := sleep.For(ctx, pause); err != nil {
-			return nil, context.Cause(ctx)
-		}
+	away := outage{note: w.note, action: "trying again"}
+	for pause := minPoll; ; pause = min(maxPoll, pause*3/2) {
+		ended, err := w.check(ctx)
 		if err != nil {
+			away.isFound = w.isFound
+			if err := away.endure(ctx, err); err != nil {
+				return nil, ExplainRun(err)
+			}
 			w.cutOff = time.Now()
+			continue
 		}
-		switch ended, err = w.check(ctx); {
-		case err == nil:
-			lost = time.Time{}
-		case ctx.Err() != nil:
-			return nil, context.Cause(ctx)
-		case !isCutOff(err) || !lost.IsZero() && time.Since(lost) > reattachTime:
-			return nil, ExplainRun(err)
-		case lost.IsZero():
-			lost = time.Now()
-			w.note(cli.Text(fmt.Sprintf("%v; trying again", err)))
+		if away.end() {
+			w.note("the cluster answers again\n")
+		}
+		if ended != nil {
+			return ended, nil
+		}
+		if err := sleep.For(ctx, pause); err != nil {
+			return nil, err
 		}
 	}
-	return ended, nil
 }
 
-// A waiter waits for a run or a batch.
+// A waiter waits for a run, a tree or a batch.
 type waiter struct {
 	cluster Cluster
 	id      string
+	isTree  bool // See [Watcher.IsTree].
 	note    func(line string)
 	watch   *watch // If nil, the user is told nothing about the state of a batch.
 
@@ -131,11 +128,14 @@ type waiter struct {
 	unlisted int               // See [Ended.OK].
 	lack     error             // See [Ended.Lack].
 	cutOff   time.Time         // When the cluster has last not answered.
-	silent   identity.NodeID   // The node of the last note.
+	silent   silence
 }
 
 // check returns the runs if all have ended, and otherwise nil.
 func (w *waiter) check(ctx context.Context) ([]journal.Run, error) {
+	if w.isTree {
+		return w.endOfTree(ctx)
+	}
 	var doubt error
 	if !w.isFound {
 		var batch identity.UUID
@@ -175,19 +175,12 @@ func (w *waiter) findShortBatch(ctx context.Context) (doubt error) {
 	return nil
 }
 
-// goesOn tells the user if the node of a run that has not ended is silent.
-func (w *waiter) goesOn(run *journal.Run) {
-	if node := cmp.Or(run.To, run.Node); run.State == journal.RunUnknown && w.silent != node {
-		w.silent = node
-		w.note(cli.Text(fmt.Sprintf("run %s: %s; still waiting\n%s", journal.Short(run.ID), run.Reason, HintSilent)))
-	}
-}
-
 // endOfRun returns the run if it has ended, and otherwise nil.
 func (w *waiter) endOfRun(ctx context.Context) ([]journal.Run, error) {
 	run, err := w.cluster.Find(ctx, w.id)
 	if err != nil || !run.IsOver() {
-		w.goesOn(&run)
+		w.goesOn(ctx, &run)
+		w.showRun(&run, "")
 		return nil, err
 	}
 	if run.State != journal.RunOK && run.Summary == "" { // A joined command gets the arguments only in lists.
@@ -212,7 +205,7 @@ func (w *waiter) endOfBatch(ctx context.Context) ([]journal.Run, error) {
 	}
 	// A doubt does not matter while any run is known to go on.
 	if i := slices.IndexFunc(active.Runs, func(r journal.Run) bool { return w.runs.Has(&r) }); i >= 0 {
-		w.goesOn(&active.Runs[i])
+		w.goesOn(ctx, &active.Runs[i])
 		w.report(ctx)
 		return nil, nil
 	}
@@ -233,6 +226,9 @@ func (w *waiter) listEnded(ctx context.Context) ([]journal.Run, error) {
 	case err != nil:
 		return nil, err
 	case len(all) == 0:
+		if time.Since(w.cutOff) < relearnTime {
+			return nil, nil
+		}
 		return nil, cli.Errorf(cli.NotFound, "list the runs with: node runs -o wide", "the runs of %s are no longer known", w.runs.Name())
 	case slices.ContainsFunc(all, func(r journal.Run) bool { return !r.IsOver() }):
 		return nil, nil

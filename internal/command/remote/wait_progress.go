@@ -17,10 +17,16 @@ import (
 // A Watcher waits for runs as [Wait] does, and also tells the user how a batch is doing.
 type Watcher struct {
 	Cluster Cluster
+	// IsTree makes Wait take only the id of a run, and also wait for its descendants.
+	IsTree bool
 	// Note also gets a line when a batch is paused or resumed, or has runs on hold.
 	Note func(line string)
 	// Progress gets the state of a batch about once a second, and more rarely for a large one. It may be nil.
 	Progress func(*batches.Batch)
+	// State gets the state of a run or a tree in the same way, or "" for a plain run. The text is not safe for a terminal.
+	State func(text string)
+	// FinishHint adapts a hint that ends with a command of registrar. If nil, it is [cli.Named].
+	FinishHint func(hint string) string
 }
 
 // Ended has the runs for which a [Watcher] has waited.
@@ -33,16 +39,18 @@ type Ended struct {
 
 // Wait waits for the run or the batch with that id.
 func (w Watcher) Wait(ctx context.Context, id string) (Ended, error) {
-	return (&waiter{cluster: w.Cluster, id: id, note: w.Note, watch: &watch{progress: w.Progress}}).wait(ctx)
+	return (&waiter{cluster: w.Cluster, id: id, isTree: w.IsTree, note: w.Note, silent: silence{finish: w.FinishHint}, watch: &watch{progress: w.Progress, state: w.State}}).wait(ctx)
 }
 
 // WaitFor waits for the runs of s.
 func (w Watcher) WaitFor(ctx context.Context, s batches.Selection) (Ended, error) {
-	return (&waiter{cluster: w.Cluster, note: w.Note, isFound: true, runs: s, watch: &watch{progress: w.Progress}}).wait(ctx)
+	return (&waiter{cluster: w.Cluster, note: w.Note, isFound: true, runs: s, silent: silence{finish: w.FinishHint}, watch: &watch{progress: w.Progress}}).wait(ctx)
 }
 
-// A watch is what a waiter has told the user about a batch.
+// A watch is what a waiter has told the user about a run or a batch.
 type watch struct {
+	state    func(text string)
+	told     toldAttempts
 	progress func(*batches.Batch)
 	next     time.Time // When to count again.
 	isPaused bool
@@ -57,6 +65,23 @@ const (
 	progressPause = 4
 	notesPause    = 20
 )
+
+// showRun tells the user how run is doing. prefix goes before its state.
+func (w *waiter) showRun(run *journal.Run, prefix string) {
+	if w.watch == nil {
+		return
+	}
+	if lines := w.watch.told.news(run); lines != "" {
+		w.note(lines)
+	}
+	switch details := Details(run, time.Now()); {
+	case w.watch.state == nil:
+	case prefix == "" && details == "":
+		w.watch.state("")
+	default:
+		w.watch.state(prefix + run.State + details)
+	}
+}
 
 // describe counts the runs. ok is false after any failure, as with a gateway of an earlier release.
 func (w *waiter) describe(ctx context.Context) (b batches.Batch, ok bool) {

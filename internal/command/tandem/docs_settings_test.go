@@ -84,7 +84,7 @@ func kindOf(typ reflect.Type) string {
 		typ = typ.Elem()
 	}
 	kind := cmp.Or(
-		map[string]string{"Duration": "duration", "Bytes": "size", "Word": "text", "Args": "list"}[typ.Name()],
+		map[string]string{"Duration": "duration", "LostAfter": "duration", "Bytes": "size", "Word": "text", "Args": "list"}[typ.Name()],
 		map[reflect.Kind]string{reflect.Bool: "switch", reflect.Int: "number", reflect.String: "text", reflect.Slice: "list", reflect.Map: "map"}[typ.Kind()],
 	)
 	if kind == "" {

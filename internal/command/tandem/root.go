@@ -59,7 +59,7 @@ var groups = []struct {
 	commands []string
 }{
 	{"Everyday commands:", []string{"exec", "ps", "logs", "cancel", "explain"}},
-	{"Runs, which go on without their client:", []string{"runs", "attach", "wait", "batch", "queue"}},
+	{"Runs, which go on without their client:", []string{"runs", "attach", "wait", "retry", "batch", "queue", "schedule"}},
 	{"Starting a cluster:", []string{"demo", "local", "server", "join", "serve", "token"}},
 	{"Choosing a cluster:", []string{"login", "logout", "clusters", "use"}},
 	{"Operating a cluster:", []string{"run", "config", "top", "worker", "registrar"}},

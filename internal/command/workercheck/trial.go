@@ -139,10 +139,15 @@ func (t *Trial) next(l link, limit time.Duration) (*worker.Frame, error) {
 	}
 }
 
-// read returns the next frame, if it comes within limit.
+// read returns the next frame, if it comes within limit. It checks and skips progress.
 func (l link) read(limit time.Duration) (*worker.Frame, error) {
 	_ = l.out.SetReadDeadline(time.Now().Add(limit))
 	f, err := l.conn.Read()
+	for err == nil && f.Kind == worker.KindProgress {
+		if _, err = pool.ParseProgress(f); err == nil {
+			f, err = l.conn.Read()
+		}
+	}
 	switch {
 	case errors.Is(err, os.ErrDeadlineExceeded):
 		return nil, fmt.Errorf("nothing came on descriptor 4 within %v", limit)

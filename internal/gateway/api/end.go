@@ -32,7 +32,7 @@ var answers = map[job.Code]struct {
 	job.CodeActorNotFound:    {http.StatusNotFound, 0, hintNames},
 	job.CodeEndpointNotFound: {http.StatusNotFound, 0, hintNames},
 	job.CodeUnreachable:      {http.StatusBadGateway, 1, "check that a registrar is running; or try again, if the node of the actor has just crashed"},
-	job.CodeNoQueue:          {http.StatusNotImplemented, 0, "update a node, or leave out the headers that make the work a run"},
+	job.CodeNoQueue:          {http.StatusNotImplemented, 0, "update a node, or leave out lost_after or the headers that make the work a run"},
 	job.CodeOldRegistrars:    {http.StatusNotImplemented, 0, "queued runs need updated registrars; " + release.Upgrade},
 	job.CodeNoDispatcher:     {http.StatusServiceUnavailable, 2, "nothing has changed; try again in a moment, or ask an operator to run registrar check"},
 	job.CodeBusy:             {http.StatusTooManyRequests, 1, ""},

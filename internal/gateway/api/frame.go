@@ -11,21 +11,22 @@ import (
 
 // A Frame is one message of a stream.
 type Frame struct {
-	Type     string          `json:"type" enum:"started,value,heartbeat,end,stdout,stderr,gap,files" doc:"started: the endpoint runs, and value is its first one. value: one more. heartbeat: nothing happened for a while; SSE has a comment instead, unless the frame has the member waiting. end: the last frame. A stream without it was cut. stdout, stderr: value is text from a program. gap: frames of a run, up to seq, are no longer kept. files: bytes is a part of the tar archive with what a program was asked to fetch. Skip frames of other types."`
-	Seq      uint64          `json:"seq,omitempty" doc:"Number of the frame in the output of a run, from 1."`
-	Context  string          `json:"context,omitempty" doc:"Id of the context, in the first and the last frame."`
-	Instance string          `json:"instance,omitempty" doc:"The value of the header X-Tandem-Instance, in the frames started and end. A run has it in its state."`
-	Value    json.RawMessage `json:"value,omitempty" doc:"Any JSON."`
-	Outcome  string          `json:"outcome,omitempty" enum:"ok,error,canceled,deadline,link_lost" doc:"How the work ended, in the last frame."`
-	Result   json.RawMessage `json:"result,omitempty" doc:"The result of the endpoint, if the outcome is ok. Any JSON."`
-	Problem  *web.Problem    `json:"problem,omitempty" doc:"What went wrong, if the outcome is not ok."`
-	Bytes    []byte          `json:"bytes,omitempty" doc:"The exact output of a program, if it is not UTF-8."`
-	Dropped  uint64          `json:"dropped,omitempty" doc:"How many frames a gap stands for."`
-	Run      *journal.Run    `json:"run,omitempty" doc:"The state of a run, in the first and the last frame."`
-	Waiting  *Waiting        `json:"waiting,omitempty" doc:"In a heartbeat that comes when the work has waited 50 ms for a worker, or earlier."`
-	Exit     *Exit           `json:"exit,omitempty" doc:"In the last frame of a program that has ended by itself."`
-	Link     string          `json:"link,omitempty" doc:"In the last frame of a program whose exit status is not 0: its page in the dashboard, if the address of that is known."`
-	Size     *int            `json:"size,omitempty" doc:"Only in application/vnd.tandem.frames: so many raw bytes follow the newline of this frame. They are its value, or in the last frame its result."`
+	Type     string            `json:"type" enum:"started,value,heartbeat,end,stdout,stderr,gap,files,retry" doc:"started: the endpoint runs, and value is its first one. value: one more. heartbeat: nothing happened for a while; SSE has a comment instead, unless the frame has the member waiting or progress. end: the last frame. A stream without it was cut. stdout, stderr: value is text from a program. gap: frames of a run, up to seq, are no longer kept. files: bytes is a part of the tar archive with what a program was asked to fetch. retry: an attempt has failed, and the run goes on. Skip frames of other types."`
+	Seq      uint64            `json:"seq,omitempty" doc:"Number of the frame in the output of a run, from 1."`
+	Context  string            `json:"context,omitempty" doc:"Id of the context, in the first and the last frame."`
+	Instance string            `json:"instance,omitempty" doc:"The value of the header X-Tandem-Instance, in the frames started and end. A run has it in its state."`
+	Value    json.RawMessage   `json:"value,omitempty" doc:"Any JSON."`
+	Outcome  string            `json:"outcome,omitempty" enum:"ok,error,canceled,deadline,link_lost" doc:"How the work ended, in the last frame."`
+	Result   json.RawMessage   `json:"result,omitempty" doc:"The result of the endpoint, if the outcome is ok. Any JSON."`
+	Problem  *web.Problem      `json:"problem,omitempty" doc:"What went wrong, if the outcome is not ok."`
+	Bytes    []byte            `json:"bytes,omitempty" doc:"The exact output of a program, if it is not UTF-8."`
+	Dropped  uint64            `json:"dropped,omitempty" doc:"How many frames a gap stands for."`
+	Run      *journal.Run      `json:"run,omitempty" doc:"The state of a run, in the first and the last frame, and in retry."`
+	Progress *journal.Progress `json:"progress,omitempty" doc:"In a heartbeat that comes when the job of a run has reported its progress."`
+	Waiting  *Waiting          `json:"waiting,omitempty" doc:"In a heartbeat that comes when the work has waited 50 ms for a worker, or earlier."`
+	Exit     *Exit             `json:"exit,omitempty" doc:"In the last frame of a program that has ended by itself."`
+	Link     string            `json:"link,omitempty" doc:"In the last frame of a program whose exit status is not 0: its page in the dashboard, if the address of that is known."`
+	Size     *int              `json:"size,omitempty" doc:"Only in application/vnd.tandem.frames: so many raw bytes follow the newline of this frame. They are its value, or in the last frame its result."`
 
 	Raw []byte `json:"-"` // the bytes that Size counts
 }
@@ -60,7 +61,7 @@ func (f Frame) Send(out *web.Stream, id string) error {
 // isPlain reports whether appendPlain can encode f. That holds for most values, and for the end of a successful call.
 func (f *Frame) isPlain() bool {
 	return f.Problem == nil && len(f.Bytes) == 0 && f.Dropped == 0 && f.Run == nil && f.Waiting == nil && f.Exit == nil && f.Link == "" &&
-		isPlainJSON(f.Value) && isPlainJSON(f.Result)
+		f.Progress == nil && isPlainJSON(f.Value) && isPlainJSON(f.Result)
 }
 
 // isPlainJSON reports whether package json would write text as it is, or omit it.

@@ -45,6 +45,9 @@ func refuseID(format string, args ...any) *web.Problem {
 
 // parseRun returns the id that the client has chosen, or zero.
 func (h *Headers) parseRun(isRun bool) (id identity.UUID, err error) {
+	if h.ID != "" {
+		return h.parseUsersID()
+	}
 	if h.Run == "" {
 		return id, nil
 	}
@@ -52,7 +55,7 @@ func (h *Headers) parseRun(isRun bool) (id identity.UUID, err error) {
 	switch age := time.Since(identity.Born(id)).Round(time.Second); {
 	case !isRun:
 		return id, refuseID("only a run can have an id of your choice").WithHint("add X-Tandem-Queue: true, Prefer: respond-async or X-Tandem-Unattended")
-	case err != nil || id[6]>>4 != 7 || id[8]>>6 != 2:
+	case err != nil || !isVersion7(id):
 		return id, refuseID("run=%.40q is not a UUID of version 7", h.Run).WithHint("make one for each run, or send any text as Idempotency-Key")
 	case h.Fresh && age.Abs() > freshError:
 		return id, refuseID("the time in the new id %v differs from the gateway's clock by %v", id, age.Abs()).WithHint("check both clocks, or leave out the id")
@@ -65,10 +68,27 @@ func (h *Headers) parseRun(isRun bool) (id identity.UUID, err error) {
 	return id, nil
 }
 
+// parseUsersID returns the id in the header X-Tandem-Run. Its problems do not have [CodeRunID], because the client must
+// not try again without the id.
+func (h *Headers) parseUsersID() (identity.UUID, error) {
+	id, err := parseWholeID(h.ID)
+	switch {
+	case h.Run != "":
+		err = errors.New("the parameter run gives an id, too; leave out one of the two")
+	case err != nil || !isVersion7(id):
+		err = errors.New("want a UUID of version 7, because runs are ordered by the time in their ids")
+	case time.Until(identity.Born(id)) > clockError:
+		err = errors.New("its time is ahead of the gateway's clock; check both clocks")
+	}
+	return id, inHeader("X-Tandem-Run", h.ID, err)
+}
+
+func isVersion7(id identity.UUID) bool { return id[6]>>4 == 7 && id[8]>>6 == 2 }
+
 // CheckRun returns an error unless the cluster can make sure that the id of m starts only one run.
 func (m *Mode) CheckRun(ctx context.Context, n *cluster.Node) error {
 	const useKey = "send an Idempotency-Key instead"
-	if m.Run == (identity.UUID{}) {
+	if m.Run == (identity.UUID{}) || m.IsUsersID {
 		return nil
 	}
 	if grant.Of(ctx) != nil { // An id would give it access to other runs of its owner.

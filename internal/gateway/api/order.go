@@ -37,10 +37,8 @@ func (h *OrderHeaders) needsQueue() bool { return h.Priority+h.Group+h.AtOnce !=
 
 // parse reads h. all are the headers of the request.
 func (h *OrderHeaders) parse(all http.Header) (o Order, err error) {
-	for _, name := range []string{"X-Tandem-Priority", "X-Tandem-Group", "X-Tandem-Replace", "X-Tandem-At-Once"} {
-		if values := all.Values(name); len(values) > 1 || len(values) == 1 && values[0] == "" {
-			return o, web.Problemf(http.StatusBadRequest, "invalid", "%s is empty, or is there twice", name).WithHint("give it one value, or leave it out")
-		}
+	if err := checkSingle(all, []string{"X-Tandem-Priority", "X-Tandem-Group", "X-Tandem-Replace", "X-Tandem-At-Once"}); err != nil {
+		return o, err
 	}
 	if o.Priority, err = parseNumber("X-Tandem-Priority", h.Priority); err != nil {
 		return o, err
@@ -53,6 +51,16 @@ func (h *OrderHeaders) parse(all http.Header) (o Order, err error) {
 	}
 	o.Replace, err = parseBool("X-Tandem-Replace", h.Replace)
 	return o, err
+}
+
+// checkSingle returns a problem if a header with one of these canonical names is empty, or is there twice.
+func checkSingle(all http.Header, names []string) error {
+	for _, name := range names {
+		if values := all[name]; len(values) > 1 || len(values) == 1 && values[0] == "" {
+			return web.Problemf(http.StatusBadRequest, "invalid", "%s is empty, or is there twice", name).WithHint("give it one value, or leave it out")
+		}
+	}
+	return nil
 }
 
 // parseNumber returns the whole number in the header of that name, or zero if text is empty.

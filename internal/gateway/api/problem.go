@@ -20,6 +20,9 @@ const (
 	CodeKeyInDoubt = "key-in-doubt"
 )
 
+// CodeParentCanceled is the code of the problem if a job starts a run after the cancel of its tree, batch or owner.
+const CodeParentCanceled = "parent-canceled"
+
 const codeLinkLost = string(job.CodeLinkLost)
 
 // Explain returns the problem for an error with which a [runs.Client] has failed to find or use a run.
@@ -45,6 +48,10 @@ func ExplainStart(err error) error {
 	switch {
 	case errors.As(err, new(*cluster.LinkLost)), errors.As(err, new(*runs.DoubtError)):
 		return web.Problemf(http.StatusBadGateway, codeLinkLost, "%v", err).WithHint("ask GET " + Path + "/ID before you start it again")
+	case queue.IsRefused(err, queue.Stopped):
+		return web.Problemf(http.StatusConflict, CodeParentCanceled, "%v", err).WithHint("nothing was started; let the job end")
+	case queue.IsRefused(err, queue.Invalid):
+		return web.Problemf(http.StatusUnprocessableEntity, string(job.CodeArgument), "%v", err) // The usual hint is about the body.
 	case queue.IsRefused(err, queue.IDReused):
 		return IDReused()
 	case errors.Is(err, runs.ErrKeyReused):
@@ -84,6 +91,9 @@ func ProblemOf(end runs.End) (p *web.Problem) {
 		p.Stack = end.Stack
 	case journal.RunDeadline:
 		p = web.Problemf(http.StatusGatewayTimeout, "deadline", "%s", run.Reason).WithHint("the work was canceled; X-Request-Timeout gives it more time")
+		if run.Begun.IsZero() && !run.Expires.IsZero() {
+			p.Hint = "X-Tandem-Expires says how long a run may wait"
+		}
 		p.Stack = end.Stack
 	case journal.RunLost:
 		p = web.Problemf(http.StatusBadGateway, codeLinkLost, "%s", run.Reason).WithHint("the work is not started again")

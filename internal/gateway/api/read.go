@@ -37,7 +37,18 @@ type RunState struct {
 	Canceled   *int            `json:"canceled,omitempty" doc:"Only after the cancel of a batch: how many of its runs were canceled. The other members then describe its newest run."`
 	Link       string          `json:"link,omitempty" doc:"Its page in the dashboard, if the address of that is known."`
 	Stopped    *runs.Work      `json:"stopped,omitempty" doc:"Only after the cancel of something that is neither a run nor a batch: what that was. The other members then describe it as a canceled run."`
+	Tree       *runs.Tree      `json:"tree,omitempty" doc:"With tree=true, the state of the run and its descendants together."`
+	TreeCounts
 }
+
+// TreeCounts say what a cancel has done to the descendants of its work.
+type TreeCounts struct {
+	Descendants int `json:"descendants,omitempty" doc:"After a cancel with tree=true: how many descendants were canceled."`
+	GoOn        int `json:"go_on,omitempty" doc:"After a cancel without tree=true: how many descendants go on."`
+}
+
+// CountsOf returns the counts of s.
+func CountsOf(s *runs.Stopped) TreeCounts { return TreeCounts{s.Descendants, s.GoOn} }
 
 // StateOf returns the document for run, without what only its owner may read.
 func StateOf(run journal.Run) RunState { return RunState{API: apiVersion, Run: run} }
@@ -83,6 +94,7 @@ type Filter struct {
 	State  string `query:"state" maxLength:"255" doc:"Only runs in one of these states, separated by commas. failed stands for every end but ok."`
 	Label  string `query:"label" maxLength:"255" doc:"Only runs with exactly this label."`
 	Batch  string `query:"batch" doc:"Only runs of the batch with this UUID."`
+	Tree   string `query:"tree" doc:"Only the run with this whole id, and the descendants of that run or job."`
 	Since  string `query:"since" doc:"Only runs that were requested at this time or later: RFC 3339, or how long ago, like 2h."`
 	Until  string `query:"until" doc:"Only runs that were requested before this time."`
 	After  string `query:"after" doc:"Only runs that follow this one in the list: next of the page before."`
@@ -96,11 +108,12 @@ func (f *Filter) query() (journal.RunQuery, error) {
 	if q.States, err = runs.ParseStates(f.State); err != nil {
 		return q, web.Problemf(http.StatusBadRequest, "invalid", "state: %v", err)
 	}
-	var wrong [4]error
+	var wrong [5]error
 	q.Batch, wrong[0] = parseID("batch", f.Batch)
 	q.Before, wrong[1] = parseID("after", f.After)
 	q.Since, wrong[2] = parseTime("since", f.Since)
 	q.Until, wrong[3] = parseTime("until", f.Until)
+	q.Tree, wrong[4] = parseID("tree", f.Tree)
 	return q, cmp.Or(wrong[:]...)
 }
 

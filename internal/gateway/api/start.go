@@ -3,6 +3,8 @@ package api
 import (
 	"cmp"
 	"context"
+	"fmt"
+	"io"
 	"log/slog"
 	"net/http"
 	"net/url"
@@ -11,6 +13,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 	"github.com/tandem-actors/tandem/journal"
@@ -28,7 +31,10 @@ type Headers struct {
 	Repeats    string `header:"X-Tandem-Repeats" doc:"The whole id of an earlier run of the same batch and owner, whose job this run does again. node wait then ignores a failure of that run."`
 	Run        string `query:"run" doc:"The id that the run is to have: a UUID of version 7 from the last hour. The same request with the same id starts nothing more and gets that run, so it can be repeated after any failure. Gateways up to release 0.4 refuse the parameter."`
 	Fresh      bool   `query:"fresh" doc:"The id in run was made just now, and has never been sent. Runs are ordered by their ids, so the gateway refuses it if its clock differs by more than two seconds."`
+	LostAfter  string `query:"lost_after" doc:"The lease of the run: from 10s to 6d, or never. If no registrar confirms its node for so long, its job is killed, and then the run is lost. The default is that of its function or machine, or else 15m in a group. Gateways up to release 0.4 refuse the parameter."`
+	Call       bool   `query:"call" doc:"The work waits in the queue as a run, but ends with its client and its parent, like any call. The answer is the stream of that run. Gateways up to release 0.4 refuse the parameter."`
 	OrderHeaders
+	PlanHeaders
 }
 
 // A Mode is what a request says about its run.
@@ -36,30 +42,40 @@ type Mode struct {
 	Unattended time.Duration // Zero unless the work is a run.
 	Async      bool          // The client wants the id of the run, not its output.
 	Queue      bool
+	IsCall     bool // The queued run ends with its request.
 	Label      string
 	Batch      identity.UUID
 	Repeats    identity.UUID
 	Run        identity.UUID // The id that the client has chosen, or zero.
+	IsUsersID  bool          // Run is from the header, so it may be old, and a job may choose it.
+	LostAfter  time.Duration // See [job.Spec].
 	Order
+
+	plan *job.Spec // From [PlanHeaders.parsePlan].
 }
+
+// callUnattended is how long the run of a call goes on if its gateway could not cancel it.
+//
+// Limit (gateway): Time for which a queued call outlasts a gateway that has crashed: {}. Its run is then canceled.
+const callUnattended = time.Minute
 
 // hintEncode is the hint for a text in a header that cannot be read.
 const hintEncode = "percent-encode it as UTF-8: %25 for %"
 
+// hintRun is the hint for an option that only a run can have.
+const hintRun = "add X-Tandem-Queue: true, Prefer: respond-async or X-Tandem-Unattended"
+
 // Mode reads h, and the header Prefer in all. isJSON says whether the body is JSON, as the argument of a run must be.
 func (h *Headers) Mode(all http.Header, isJSON bool) (m Mode, err error) {
-	if m.Order, err = h.parse(all); err != nil {
+	if m, err = h.queueMode(all); err != nil {
 		return m, err
 	}
-	if m.Queue, err = parseBool("X-Tandem-Queue", h.Queue); err != nil {
-		return m, err
-	}
-	if h.needsQueue() && !m.Queue && h.Queue != "" {
-		return m, web.Problemf(http.StatusBadRequest, "invalid", "only a queued run can have a priority, a group or a limit").WithHint("leave out X-Tandem-Queue: false")
-	}
-	m.Queue = m.Queue || h.needsQueue()
 	_, async := web.Preference(all.Values(web.HeaderPrefer), RespondAsync)
 	switch {
+	case h.Call && (async || h.Unattended != ""):
+		return m, web.Problemf(http.StatusBadRequest, "invalid", "a call ends with its client").WithHint("leave out call=true, or respond-async and X-Tandem-Unattended")
+	case h.Call:
+		m.Unattended = callUnattended
 	case h.Unattended != "":
 		if m.Unattended, err = runs.ParseUnattended(h.Unattended); err != nil {
 			return m, web.Problemf(http.StatusBadRequest, "unattended", "X-Tandem-Unattended: %.40q: %v", h.Unattended, err)
@@ -73,11 +89,11 @@ func (h *Headers) Mode(all http.Header, isJSON bool) (m Mode, err error) {
 	case m.Unattended == 0 && m.Queue:
 		return m, web.Problemf(http.StatusBadRequest, "unattended", "with X-Tandem-Unattended: 0, a queued run would end at once").WithHint("leave out one of the two headers")
 	case m.Unattended == 0 && h.Label+h.Batch != "":
-		return m, web.Problemf(http.StatusBadRequest, "invalid", "only a run can have a label or a batch").WithHint("add X-Tandem-Queue: true, Prefer: respond-async or X-Tandem-Unattended")
+		return m, web.Problemf(http.StatusBadRequest, "invalid", "only a run can have a label or a batch").WithHint(hintRun)
 	case h.Repeats != "" && h.Batch == "":
 		return m, web.Problemf(http.StatusBadRequest, "invalid", "only a run of a batch can repeat another").WithHint("add X-Tandem-Batch with the batch of the earlier run")
 	}
-	if m.Async = (async || m.Queue) && m.Unattended > 0; m.Async {
+	if m.Async = (async || m.Queue) && m.Unattended > 0 && !h.Call; m.Async {
 		all.Del(web.HeaderPrefer) // With respond-async, wait limits the time to the answer (RFC 7240), not the run.
 	}
 	if m.Label, err = url.PathUnescape(h.Label); err == nil {
@@ -95,7 +111,77 @@ func (h *Headers) Mode(all http.Header, isJSON bool) (m Mode, err error) {
 	if m.Run, err = h.parseRun(m.Unattended > 0); err != nil {
 		return m, err
 	}
+	if m.LostAfter, err = h.parseLostAfter(m.Unattended > 0); err != nil {
+		return m, err
+	}
 	return m, m.checkOrder()
+}
+
+// queueMode reads the headers that make work wait in the queue.
+func (h *Headers) queueMode(all http.Header) (m Mode, err error) {
+	if m.Order, err = h.parse(all); err != nil {
+		return m, err
+	}
+	if m.plan, err = h.parsePlan(all); err != nil {
+		return m, err
+	}
+	if m.Queue, err = parseBool("X-Tandem-Queue", h.Queue); err != nil {
+		return m, err
+	}
+	isImplied := h.needsQueue() || m.plan != nil || h.Call
+	if isImplied && !m.Queue && h.Queue != "" {
+		return m, web.Problemf(http.StatusBadRequest, "invalid", "only a queued run can have a priority, a group or a limit, or options such as retries and a delay").
+			WithHint("leave out X-Tandem-Queue: false")
+	}
+	m.Queue = m.Queue || isImplied
+	m.IsCall = h.Call
+	m.IsUsersID = h.ID != ""
+	return m, nil
+}
+
+// Spec returns a spec with all that m says.
+func (m *Mode) Spec() (spec job.Spec) {
+	if m.plan != nil {
+		spec = *m.plan
+	}
+	spec.Unattended = m.Unattended
+	spec.Label = m.Label
+	spec.Batch = m.Batch
+	spec.Repeats = m.Repeats
+	spec.LostAfter = m.LostAfter
+	m.Apply(&spec)
+	return spec
+}
+
+// ParamLostAfter is the name of the query parameter [Headers.LostAfter]. It is no header, because gateways of release 0.4
+// would ignore that.
+const ParamLostAfter = "lost_after"
+
+// parseLostAfter returns the lease that h asks for.
+func (h *Headers) parseLostAfter(isRun bool) (time.Duration, error) {
+	if h.LostAfter == "" {
+		return 0, nil
+	}
+	d, err := job.ParseLostAfter(withUnit(h.LostAfter))
+	if err != nil {
+		return 0, web.Problemf(http.StatusBadRequest, "invalid", "%s: %.40q: %v", ParamLostAfter, h.LostAfter, err)
+	}
+	if !isRun {
+		return 0, web.Problemf(http.StatusBadRequest, "invalid", "only a run can have %s", ParamLostAfter).WithHint(hintRun)
+	}
+	return d, nil
+}
+
+// AddTo writes the options of m to the hash of a request. Like [Order.AddTo], it leaves out what is not set.
+func (m *Mode) AddTo(hash io.Writer) {
+	m.Order.AddTo(hash)
+	addPlanTo(hash, m.plan)
+	if m.IsCall {
+		_, _ = io.WriteString(hash, "call ") // A write to a hash never fails.
+	}
+	if m.LostAfter != 0 {
+		_, _ = fmt.Fprintf(hash, "lost after %d ", m.LostAfter) // A write to a hash never fails.
+	}
 }
 
 // parseBool returns the value of the header of that name, or false if text is empty.

@@ -19,6 +19,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/value"
 	"github.com/tandem-actors/tandem/internal/gateway/mcptool"
+	"github.com/tandem-actors/tandem/internal/job"
 )
 
 // Name is the name of the actors that announce tools.
@@ -41,6 +42,8 @@ type announcement struct {
 	Tools map[string]tool `json:"tools"`
 	// Queued has the tools with a priority or a group. Gateways of earlier releases would offer them without these.
 	Queued map[string]tool `json:"queued_tools,omitempty"`
+	// Leased has the tools with a lease, for the same reason.
+	Leased map[string]tool `json:"leased_tools,omitempty"`
 }
 
 // A tool is what an announcement may say of a [mcptool.Tool]. It names no actor, and no command line.
@@ -56,6 +59,7 @@ type tool struct {
 	Priority    *int           `json:"priority,omitempty"`
 	Group       string         `json:"group,omitempty"`
 	Replace     bool           `json:"replace,omitempty"`
+	LostAfter   job.LostAfter  `json:"lost_after,omitempty"`
 	Allow       []string       `json:"allow,omitempty"`
 	ReadOnly    bool           `json:"read_only,omitempty"`
 	Destructive *bool          `json:"destructive,omitempty"`
@@ -66,20 +70,22 @@ type tool struct {
 // Encode returns the announcement of the tools of a pool, which the owners in allow may use. It returns an error unless
 // gateways would offer all of them.
 func Encode(pool string, allow []string, tools mcptool.Set) (value.JSON, error) {
-	a := announcement{Pool: pool, Allow: allow, Tools: map[string]tool{}, Queued: map[string]tool{}}
+	a := announcement{Pool: pool, Allow: allow, Tools: map[string]tool{}, Queued: map[string]tool{}, Leased: map[string]tool{}}
 	for name, t := range tools {
 		if !t.IsFunction() || t.ActorOf(name) != pool {
 			return nil, fmt.Errorf("tools.%s: it is not a function of the pool %s", name, pool)
 		}
 		hints := t.Annotations
 		list := a.Tools
-		if t.IsQueued() {
+		if t.LostAfter != 0 {
+			list = a.Leased
+		} else if t.IsQueued() {
 			list = a.Queued
 		}
 		list[name] = tool{
 			Description: t.Description, Title: t.Title, Endpoint: t.Endpoint, Input: t.Input, Output: t.Output,
 			Returns: t.Returns, Timeout: t.Timeout, Detach: t.Detach, Allow: t.Allow,
-			Priority: t.Priority, Group: string(t.Group), Replace: t.Replace,
+			Priority: t.Priority, Group: string(t.Group), Replace: t.Replace, LostAfter: t.LostAfter,
 			ReadOnly: hints.ReadOnly, Destructive: hints.Destructive, Idempotent: hints.Idempotent, OpenWorld: hints.OpenWorld,
 		}
 	}
@@ -117,6 +123,7 @@ func decode(text []byte) (*version, error) {
 		a.Tools = map[string]tool{}
 	}
 	maps.Copy(a.Tools, a.Queued)
+	maps.Copy(a.Tools, a.Leased)
 	if len(a.Tools) > maxTools {
 		return new(version), fmt.Errorf("the pool %s has %d tools, more than %d", a.Pool, len(a.Tools), maxTools)
 	}
@@ -145,7 +152,7 @@ func (a *announcement) settingsOf(name string) mcptool.Tool {
 		Actor: a.Pool, ActorAllows: a.Allow,
 		Description: t.Description, Title: t.Title, Endpoint: t.Endpoint, Input: t.Input, Output: t.Output,
 		Returns: t.Returns, Timeout: t.Timeout, Detach: t.Detach, Allow: t.Allow,
-		Priority: t.Priority, Group: mcptool.Word(t.Group), Replace: t.Replace,
+		Priority: t.Priority, Group: mcptool.Word(t.Group), Replace: t.Replace, LostAfter: t.LostAfter,
 		Annotations: mcptool.Annotations{ReadOnly: t.ReadOnly, Destructive: t.Destructive, Idempotent: t.Idempotent, OpenWorld: t.OpenWorld},
 	}
 }

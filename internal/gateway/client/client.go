@@ -21,6 +21,7 @@ import (
 
 	"github.com/tandem-actors/tandem/internal/base/weblink"
 	"github.com/tandem-actors/tandem/internal/gateway"
+	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 	"github.com/tandem-actors/tandem/journal"
@@ -31,6 +32,9 @@ const maxAnswer = 256 << 20
 
 const (
 	connectTimeout = 10 * time.Second
+	// Without pings, new requests would keep using a connection of HTTP/2 whose server has vanished.
+	pingAfter   = 10 * time.Second
+	pingTimeout = silenceChecks*silenceStep - pingAfter
 	// maxIdle is how many connections wait for another request. Without HTTP/2, each job of a batch needs one.
 	maxIdle = 1024
 )
@@ -43,6 +47,8 @@ type Client struct {
 	transport          http.Transport
 	links              web.SeenLinks
 	hasRightClock      atomic.Bool // The gateway has accepted a fresh id.
+	isExpected         atomic.Bool // The address is known to be right.
+	hasAnswered        atomic.Bool
 }
 
 // New returns a client of the gateway at addr, a URL or host:port. claim names the person for whom the client acts, and
@@ -57,6 +63,7 @@ func New(addr, claim string) (*Client, error) {
 		transport: http.Transport{
 			Proxy: http.ProxyFromEnvironment, DialContext: (&net.Dialer{Timeout: connectTimeout}).DialContext, TLSHandshakeTimeout: connectTimeout,
 			ForceAttemptHTTP2: true, DisableCompression: true, MaxIdleConnsPerHost: maxIdle, IdleConnTimeout: web.ClientIdleTimeout,
+			HTTP2: &http.HTTP2Config{SendPingTimeout: pingAfter, PingTimeout: pingTimeout},
 		},
 	}, nil
 }
@@ -75,6 +82,9 @@ func (c *Client) Authorize(token string) {
 
 // Trust sets how the client verifies certificates. If cfg is nil, it uses the system's roots.
 func (c *Client) Trust(cfg *tls.Config) { c.transport.TLSClientConfig = cfg }
+
+// Expect says that the address is right. Otherwise a failure to connect counts as lasting until a server has answered.
+func (c *Client) Expect() { c.isExpected.Store(true) }
 
 // Links returns the dashboard that the answers so far have named. It is empty if none has.
 func (c *Client) Links() weblink.Base { return c.links.Base() }
@@ -99,6 +109,11 @@ func (c *Client) Check(ctx context.Context) error {
 		return nil
 	}
 	return err
+}
+
+// Ping sends a request that a gateway answers without its cluster.
+func (c *Client) Ping(ctx context.Context) error {
+	return c.call(ctx, request{method: http.MethodGet, path: "/livez"}, new(any))
 }
 
 // CancelActor cancels the newest actor of that name, or all of them.
@@ -130,10 +145,17 @@ type CanceledRuns struct {
 	journal.Run
 	Canceled *int       // How many runs of the batch were canceled; nil for anything else.
 	Stopped  *runs.Work // What was canceled, if that is neither a run nor a batch.
+	api.TreeCounts
 }
 
 // Result returns what the gateway has stopped.
 func (r *CanceledRuns) Result() runs.Stopped {
+	s := r.work()
+	s.Descendants, s.GoOn = r.Descendants, r.GoOn
+	return s
+}
+
+func (r *CanceledRuns) work() runs.Stopped {
 	switch {
 	case r.Stopped != nil:
 		return runs.Stopped{Work: *r.Stopped}
@@ -155,6 +177,9 @@ func queryOf(why gateway.Why) url.Values {
 	if why.Kill {
 		query.Set("kill", "true")
 	}
+	if why.Tree {
+		query.Set("tree", "true")
+	}
 	if why.Wave != "" {
 		query.Set("wave", why.Wave)
 	}
@@ -163,7 +188,7 @@ func queryOf(why gateway.Why) url.Values {
 
 // delete sends a DELETE request. Status 202 also counts as success: the work is canceled, and still cleans up.
 func (c *Client) delete(ctx context.Context, path string, query url.Values, into any) error {
-	return c.call(ctx, request{method: http.MethodDelete, path: path, query: query}, into)
+	return c.call(ctx, request{method: http.MethodDelete, path: path, query: query, header: c.callHeader(ctx)}, into)
 }
 
 // headerContext has the id of a request's work. A problem gets it as its Instance.
@@ -173,6 +198,7 @@ const headerContext = "X-Tandem-Context"
 type ConnectionError struct {
 	Err            error
 	MayHaveArrived bool // A gateway may have begun to do what was asked.
+	IsLasting      bool // The address, a certificate or a login seems to be wrong, so waiting does not help.
 }
 
 // Error returns the text of Err.
@@ -183,8 +209,29 @@ func (e *ConnectionError) Unwrap() error { return e.Err }
 
 // strangerError returns the error for an answer that comes from another server, such as a proxy. Only after a 5xx may
 // that server have passed the request on.
-func strangerError(resp *http.Response) error {
-	return &ConnectionError{fmt.Errorf("the answer of %s is not that of a gateway: %s", resp.Request.URL.Host, resp.Status), resp.StatusCode >= 500}
+func (c *Client) strangerError(resp *http.Response) error {
+	err := &ConnectionError{Err: fmt.Errorf("the answer of %s is not that of a gateway: %s", resp.Request.URL.Host, resp.Status)}
+	switch status := resp.StatusCode; {
+	case status >= 500:
+		err.MayHaveArrived = true
+	case status == http.StatusNotFound: // Some proxies answer so while they have no gateway.
+		err.IsLasting = !c.hasAnswered.Load()
+	default:
+		err.IsLasting = status != http.StatusTooManyRequests && status != http.StatusRequestTimeout
+	}
+	return err
+}
+
+// unanswered returns the error for a request to host that has failed with err.
+func (c *Client) unanswered(host string, err error, isConnected bool) error {
+	if isConnected {
+		c.Expect()
+	}
+	isUntrusted := errors.As(err, new(*tls.CertificateVerificationError)) || errors.As(err, new(tls.RecordHeaderError))
+	return &ConnectionError{
+		Err: fmt.Errorf("no gateway answers at %s: %w", host, err), MayHaveArrived: isConnected,
+		IsLasting: isUntrusted || !c.isExpected.Load(),
+	}
 }
 
 type request struct {
@@ -200,13 +247,18 @@ func (c *Client) call(ctx context.Context, r request, into any) error {
 	if err != nil {
 		return err
 	}
+	return c.decode(ctx, resp, into)
+}
+
+// decode reads the body of resp into into, and closes it.
+func (c *Client) decode(ctx context.Context, resp *http.Response, into any) error {
 	defer resp.Body.Close() //nolint:errcheck // Nothing was written.
-	data, err := io.ReadAll(io.LimitReader(resp.Body, maxAnswer))
+	data, err := io.ReadAll(io.LimitReader(moving(ctx, resp.Body), maxAnswer))
 	if err != nil {
-		return &ConnectionError{fmt.Errorf("the answer of the gateway at %s was cut off: %w", resp.Request.URL.Host, err), true}
+		return &ConnectionError{Err: fmt.Errorf("the answer of the gateway at %s was cut off: %w", resp.Request.URL.Host, err), MayHaveArrived: true}
 	}
 	if json.Unmarshal(data, into) != nil {
-		return strangerError(resp)
+		return c.strangerError(resp)
 	}
 	return nil
 }
@@ -222,6 +274,7 @@ func (c *Client) send(ctx context.Context, r request) (*http.Response, error) {
 	if err != nil {
 		return nil, err
 	}
+	watchUpload(req, r.body)
 	req.URL.RawQuery = r.query.Encode()
 	maps.Copy(req.Header, r.header)
 	req.Header.Set(web.HeaderFor, c.claim)
@@ -230,10 +283,12 @@ func (c *Client) send(ctx context.Context, r request) (*http.Response, error) {
 	}
 	resp, err := c.transport.RoundTrip(req) // It follows no redirect, which would turn the request into a GET.
 	if err != nil {
-		return nil, &ConnectionError{fmt.Errorf("no gateway answers at %s: %w", req.URL.Host, err), isConnected.Load()}
+		return nil, c.unanswered(req.URL.Host, err, isConnected.Load())
 	}
+	c.Expect()
 	c.links.Note(resp)
 	if resp.StatusCode == http.StatusOK || resp.StatusCode == http.StatusAccepted {
+		c.hasAnswered.Store(true)
 		return resp, nil
 	}
 	defer resp.Body.Close() //nolint:errcheck // Nothing was written.
@@ -242,5 +297,5 @@ func (c *Client) send(ctx context.Context, r request) (*http.Response, error) {
 		problem.Instance = cmp.Or(problem.Instance, resp.Header.Get(headerContext))
 		return nil, problem
 	}
-	return nil, strangerError(resp)
+	return nil, c.strangerError(resp)
 }

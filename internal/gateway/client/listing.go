@@ -6,13 +6,14 @@ import (
 	"net/url"
 	"strconv"
 
+	"github.com/tandem-actors/tandem/internal/base/lag"
 	"github.com/tandem-actors/tandem/internal/gateway"
 	"github.com/tandem-actors/tandem/internal/job/listing"
 )
 
 // Jobs returns the jobs and runs of q that run or wait now.
 func (c *Client) Jobs(ctx context.Context, q listing.Query) (list listing.List, err error) {
-	ctx, stop := context.WithTimeout(ctx, pageTimeout)
+	ctx, stop := lag.WithTimeout(ctx, pageTimeout)
 	defer stop()
 	query := url.Values{"limit": {strconv.Itoa(q.Limit)}}
 	if q.By != "" {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net/http"
 
+	"github.com/tandem-actors/tandem/internal/base/lag"
 	"github.com/tandem-actors/tandem/internal/gateway"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/serve/web"
@@ -12,7 +13,7 @@ import (
 
 // Queues describes the queued runs. Its errors include those of [queue.Client.Status].
 func (c *Client) Queues(ctx context.Context) (queue.Status, error) {
-	ctx, stop := context.WithTimeout(ctx, pageTimeout)
+	ctx, stop := lag.WithTimeout(ctx, pageTimeout)
 	defer stop()
 	var answer gateway.Queues
 	err := c.call(ctx, request{method: http.MethodGet, path: "/v1/queues"}, &answer)

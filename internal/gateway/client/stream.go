@@ -13,6 +13,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/tandem-actors/tandem/internal/base/lag"
 	"github.com/tandem-actors/tandem/internal/gateway"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/serve/web"
@@ -34,18 +35,19 @@ const maxFrame = 1 << 30
 
 // A Frame is a message of a [Stream]; see [gateway.Frame].
 type Frame struct {
-	Type    string
-	Context string
-	Seq     uint64
-	Dropped uint64
-	Value   json.RawMessage
-	Result  json.RawMessage
-	Problem *web.Problem
-	Run     *journal.Run
-	Waiting *gateway.Waiting
-	Exit    *job.Exit
-	Size    *int
-	Bytes   []byte // The output of a program.
+	Type     string
+	Context  string
+	Seq      uint64
+	Dropped  uint64
+	Value    json.RawMessage
+	Result   json.RawMessage
+	Problem  *web.Problem
+	Run      *journal.Run
+	Waiting  *gateway.Waiting
+	Progress *journal.Progress
+	Exit     *job.Exit
+	Size     *int
+	Bytes    []byte // The output of a program.
 }
 
 // A Stream reads the frames of an answer. It skips heartbeats that say nothing.
@@ -78,10 +80,10 @@ func (c *Client) stream(ctx context.Context, r request) (*Stream, error) {
 	s.timer.Reset(silenceStep) // Only now may the function use s.timer.
 	r.header.Set("Accept", accept)
 	r.header.Set("X-Tandem-Max-Pause", "1h") // The output may go to a pager.
-	resp, err := c.send(ctx, r)
+	resp, err := c.send(lag.Watch(ctx, s.uploaded), r)
 	if err == nil && !strings.Contains(accept, mediaType(resp)) {
 		_ = resp.Body.Close() // Nothing was written.
-		err = strangerError(resp)
+		err = c.strangerError(resp)
 	}
 	if err != nil {
 		cancel(nil)
@@ -95,6 +97,13 @@ func (c *Client) stream(ctx context.Context, r request) (*Stream, error) {
 	s.in = readers.Get().(*bufio.Reader)
 	s.in.Reset(watchedBody{s})
 	return s, nil
+}
+
+// uploaded records that the gateway has taken more of the request.
+func (s *Stream) uploaded(time.Duration) {
+	if n := s.silence.Load(); n > 0 {
+		s.silence.CompareAndSwap(n, 0)
+	}
 }
 
 // mediaType returns the type of the body of resp, without parameters. It is never empty.
@@ -113,7 +122,7 @@ type watchedBody struct{ s *Stream }
 func (b watchedBody) Read(data []byte) (int, error) {
 	b.s.silence.Store(0)
 	defer b.s.silence.Store(-1)
-	return b.s.body.Read(data)
+	return b.s.body.Read(data[:min(len(data), maxStep)])
 }
 
 // Next returns the next frame. It must not be called after the frame "end". The error is a [*ConnectionError].
@@ -124,10 +133,10 @@ func (s *Stream) Next() (Frame, error) {
 			err = errors.New("it was closed")
 		}
 		if err != nil {
-			return f, &ConnectionError{fmt.Errorf("the connection to the gateway at %s was lost: %w", s.host, err), true}
+			return f, &ConnectionError{Err: fmt.Errorf("the connection to the gateway at %s was lost: %w", s.host, err), MayHaveArrived: true}
 		}
 		s.hasEnd = f.Type == "end"
-		if f.Type != "heartbeat" || f.Waiting != nil {
+		if f.Type != "heartbeat" || f.Waiting != nil || f.Progress != nil || f.Seq > 0 {
 			return f, nil
 		}
 	}

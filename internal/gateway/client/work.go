@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/lag"
 	"github.com/tandem-actors/tandem/internal/gateway"
 	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/job"
@@ -24,8 +25,23 @@ type Parent struct {
 	Traceparent, Baggage string
 }
 
-// WorkFor makes all work that c starts belong to the trace of p. Unless the work is a run, it also ends with that job.
+// WorkFor makes all work that c starts belong to the trace and the tree of p. Unless the work is a run, it also ends with that job.
 func (c *Client) WorkFor(p Parent) { c.parent = p }
+
+// callKey is the context key of [AsCall].
+type callKey struct{}
+
+// AsCall returns a ctx in which the runs that a client follows or cancels end with its [Parent], and name that job's
+// canceller. Gateways of release 0.4 ignore it.
+func AsCall(ctx context.Context) context.Context { return context.WithValue(ctx, callKey{}, true) }
+
+// callHeader returns the header for [AsCall].
+func (c *Client) callHeader(ctx context.Context) http.Header {
+	if ctx.Value(callKey{}) == nil || c.parent.Job == "" {
+		return http.Header{}
+	}
+	return http.Header{"X-Tandem-Calling-Job": {c.parent.Job}}
+}
 
 // Open has an actor of that name do what spec says. The work is a run if spec.Unattended is not zero. With fromWorker,
 // the wait for a worker does not count for spec.Timeout. Without a timeout, only gateways of earlier releases set one.
@@ -49,23 +65,32 @@ func (c *Client) Hold(ctx context.Context) (*Stream, error) {
 // be repeated. A gateway of release 0.4 then refuses the request for an unknown query parameter. isFresh says that id
 // was made just now. It is then refused if this machine's clock would put the run in the wrong place.
 func (c *Client) Queue(ctx context.Context, actor string, id identity.UUID, isFresh bool, spec job.Spec) (run journal.Run, err error) {
-	r := c.work(actor, spec)
+	r := c.queued(actor, spec)
 	if id != (identity.UUID{}) {
 		r.query.Set(api.ParamRun, id.String())
 	}
 	if isFresh && !c.hasRightClock.Load() {
 		r.query.Set(api.ParamFresh, "true")
 	}
-	r.header.Set("X-Tandem-Queue", "true")
-	r.header.Set(web.HeaderPrefer, "respond-async") // Gateways of earlier releases then answer in the same form.
-	if spec.NeedsQueue() {
-		r.addOrder(&spec)
-	}
 	err = c.call(ctx, r, &run)
 	if isFresh && err == nil {
 		c.hasRightClock.Store(true)
 	}
 	return run, err
+}
+
+// queued returns the request that queues spec.
+func (c *Client) queued(actor string, spec job.Spec) request {
+	r := c.work(actor, spec)
+	r.header.Set("X-Tandem-Queue", "true")
+	r.header.Set(web.HeaderPrefer, "respond-async") // Gateways of earlier releases then answer in the same form.
+	if spec.NeedsQueue() {
+		r.addOrder(&spec)
+	}
+	if spec.Plan() != nil {
+		r.addPlan(&spec)
+	}
+	return r
 }
 
 // addOrder adds the priority, the group and the limit of spec to r.
@@ -98,9 +123,9 @@ func (c *Client) work(actor string, spec job.Spec) request {
 	set("Traceparent", c.parent.Traceparent)
 	set("Baggage", c.parent.Baggage)
 	set("X-Tandem-Label", url.PathEscape(spec.Label))
+	set("X-Tandem-Parent", c.parent.Job)
 	switch spec.Unattended {
 	case 0:
-		set("X-Tandem-Parent", c.parent.Job)
 	case runs.Forever:
 		set("X-Tandem-Unattended", "forever")
 	default:
@@ -111,6 +136,9 @@ func (c *Client) work(actor string, spec job.Spec) request {
 	}
 	if spec.Timeout > 0 && spec.Kill {
 		set("X-Tandem-Kill", "true")
+	}
+	if spec.LostAfter != 0 {
+		r.query.Set(api.ParamLostAfter, job.LostAfter(spec.LostAfter).String())
 	}
 	if spec.NoInput && spec.Program == nil && spec.Unattended > 0 {
 		set("X-Tandem-No-Input", "true")
@@ -184,7 +212,7 @@ const (
 // Runs returns the runs that q selects. Whether they have a summary depends on the token, not on q.Private.
 func (c *Client) Runs(ctx context.Context, q journal.RunQuery) (journal.RunList, error) {
 	return q.List(func(q journal.RunQuery) (page journal.RunList, err error) {
-		ctx, stop := context.WithTimeout(ctx, pageTimeout)
+		ctx, stop := lag.WithTimeout(ctx, pageTimeout)
 		defer stop()
 		err = c.call(ctx, request{method: http.MethodGet, path: "/v1/runs", query: queryOfRuns(&q)}, &page)
 		return page, err
@@ -203,6 +231,7 @@ func queryOfRuns(q *journal.RunQuery) url.Values {
 	set("state", q.States, q.States != "")
 	set("label", q.Label, q.Label != "")
 	set("batch", q.Batch.String(), q.Batch != identity.UUID{})
+	set("tree", q.Tree.String(), q.Tree != identity.UUID{})
 	set("after", q.Before.String(), q.Before != identity.UUID{})
 	set("since", q.Since.Format(time.RFC3339Nano), !q.Since.IsZero())
 	set("until", q.Until.Format(time.RFC3339Nano), !q.Until.IsZero())
@@ -218,8 +247,11 @@ func (c *Client) Explain(ctx context.Context, id string) (*journal.Explanation, 
 // Events returns the output of a run.
 func (c *Client) Events(ctx context.Context, run identity.UUID, v runs.View) (*Stream, error) {
 	query := url.Values{"after": {strconv.FormatUint(v.After, 10)}, "follow": {strconv.FormatBool(!v.NoFollow)}}
+	if v.Attempt != 0 {
+		query.Set("attempt", strconv.Itoa(v.Attempt))
+	}
 	if v.Tail != nil {
 		query.Set("tail", strconv.FormatUint(min(*v.Tail, 1<<62), 10))
 	}
-	return c.stream(ctx, request{method: http.MethodGet, path: "/v1/runs/" + run.String() + "/events", query: query, header: http.Header{}})
+	return c.stream(ctx, request{method: http.MethodGet, path: "/v1/runs/" + run.String() + "/events", query: query, header: c.callHeader(ctx)})
 }

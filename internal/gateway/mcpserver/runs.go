@@ -11,8 +11,10 @@ import (
 
 	"github.com/modelcontextprotocol/go-sdk/mcp"
 
+	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/keys"
+	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/gateway/mcptool"
 	"github.com/tandem-actors/tandem/internal/job"
@@ -42,6 +44,7 @@ func (s *Server) runTools() map[string]entry {
 		mcptool.RunCancel: tool(mcptool.RunCancel, "Cancel a run", "Cancels a run, and returns when all of its processes have ended.", `{"required": ["id"], "properties": {
 			"id": {"type": "string", "description": "The id of the run. That of a job or a batch works, too."},
 			"reason": {"type": "string", "maxLength": 1024, "description": "Why. Everyone involved is told."},
+			"tree": {"type": "boolean", "description": "Also cancel all runs that it has started, and theirs."},
 			"kill": {"type": "boolean", "description": "Kill its processes at once, without time to clean up."}}}`,
 			mcptool.Annotations{Idempotent: true}, runCancel),
 		mcptool.RunList: tool(mcptool.RunList, "List runs", "Lists your runs with their ids and states, the newest first.", `{"properties": {
@@ -53,9 +56,9 @@ func (s *Server) runTools() map[string]entry {
 
 // runArgs are the arguments of the tools for runs.
 type runArgs struct {
-	ID, Reason, From string
-	Wait, Limit      float64
-	Kill, Active     bool
+	ID, Reason, From   string
+	Wait, Limit        float64
+	Kill, Tree, Active bool
 }
 
 func (c *toolCall) runArgs() (in runArgs) {
@@ -96,7 +99,7 @@ func (c *toolCall) startRun(ctx context.Context) (*mcp.CallToolResult, error) {
 	if err != nil && !errors.Is(err, runs.ErrNoInput) { // A program need not read all of it.
 		if c.job.Context().Err() == nil { // Otherwise cancelRun cancels the run, in the name of the canceller.
 			// The caller gets err, whether the cancel succeeds or not.
-			_, _ = c.cfg.StopRun(ctx, c.node, c.run.ID.String(), "its input could not be sent", false)
+			_, _ = c.cfg.StopRun(ctx, c.node, c.run.ID.String(), "its input could not be sent", false, false)
 		}
 		return nil, fmt.Errorf("run %v did not get its input: %w", c.run.ID, err)
 	}
@@ -122,17 +125,24 @@ func (c *toolCall) startOrQueue(ctx context.Context, w job.Work) (journal.Run, j
 	return client.QueueJob(ctx, w)
 }
 
+// findPause is how often run_status asks while no registrar answers.
+const findPause = time.Second
+
 // runStatus implements the tool run_status. It waits for the end of the run if the arguments ask for that. Then it
 // returns the output and the result of the run, and last its state.
 func (s *Server) runStatus(ctx context.Context, c *toolCall) (*mcp.CallToolResult, error) {
 	in := c.runArgs()
+	deadline := time.Now().Add(time.Duration(in.Wait * float64(time.Second)))
 	run, err := api.Find(ctx, c.node, in.ID, keys.Admin)
+	for errors.Is(err, cluster.ErrUnreachable) && time.Until(deadline) > findPause && sleep.For(ctx, findPause) == nil {
+		run, err = api.Find(ctx, c.node, in.ID, keys.Admin)
+	}
 	if err != nil {
 		return nil, err
 	}
 	room := &statusRoom{Room: c.cfg.Room(c.request)}
 	client := runs.Client{Node: c.node, Room: room}
-	end, err := client.Await(ctx, run, time.Duration(in.Wait*float64(time.Second)))
+	end, err := client.Await(ctx, run, time.Until(deadline))
 	if err != nil {
 		return nil, err
 	}
@@ -148,8 +158,11 @@ func (s *Server) runStatus(ctx context.Context, c *toolCall) (*mcp.CallToolResul
 			state = fmt.Sprintf("Run %v: error: exit status 0 means failure for this tool", run.ID)
 		}
 	}
-	state += c.linkLine(run)
+	state += describeAttempts(&run) + c.linkLine(run)
 	if run.IsSilent() { // Only its node has the output.
+		if !run.SettlesAt.IsZero() {
+			state += "\nUnless its node comes back, it counts as lost at " + run.SettlesAt.UTC().Format(time.RFC3339) + "."
+		}
 		return &mcp.CallToolResult{Content: texts(state + "\nThe run has not ended, and may go on. Do not start the work again; ask later.")}, nil
 	}
 	if in.From == "" && run.IsOver() && r.tool.NeedsWhole() {
@@ -254,10 +267,10 @@ func (r *result) replay(ctx context.Context, client runs.Client, end runs.End) (
 // runCancel implements the tool run_cancel.
 func runCancel(ctx context.Context, c *toolCall) (*mcp.CallToolResult, error) {
 	in := c.runArgs()
-	stopped, err := c.cfg.StopRun(ctx, c.node, in.ID, in.Reason, in.Kill)
+	stopped, err := c.cfg.StopRun(ctx, c.node, in.ID, in.Reason, in.Kill, in.Tree)
 	text := stopped.String()
 	if stopped.Kind == runs.KindRun {
-		text = describeRun(stopped.Run)
+		text = describeRun(stopped.Run) + describeDescendants(&stopped)
 	}
 	return &mcp.CallToolResult{Content: texts(text)}, err
 }
@@ -295,6 +308,3 @@ func (c *toolCall) linkLine(run journal.Run) string {
 	}
 	return ""
 }
-
-// describeRun returns the line that tells a model the state of run.
-func describeRun(run journal.Run) string { return fmt.Sprintf("Run %v: %s", run.ID, run.Verdict()) }

@@ -32,6 +32,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/serve/web"
+	"github.com/tandem-actors/tandem/journal"
 )
 
 const (
@@ -52,7 +53,9 @@ type Config struct {
 	// Room returns the memory for reading a run. It is held until request is done.
 	Room func(request context.Context) runs.Room
 	// StopRun cancels what has that id, if the client of ctx may, and waits for its end.
-	StopRun func(ctx context.Context, n *cluster.Node, id, reason string, kill bool) (runs.Stopped, error)
+	StopRun func(ctx context.Context, n *cluster.Node, id, reason string, kill, tree bool) (runs.Stopped, error)
+	// Lineage returns that of the job which has sent the request of ctx, if there is one.
+	Lineage func(ctx context.Context, n *cluster.Node, isQueued bool) (journal.Lineage, error)
 
 	Logger    *slog.Logger
 	Version   string        // the version that clients are told

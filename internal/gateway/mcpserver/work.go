@@ -10,18 +10,25 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/base/value"
+	basework "github.com/tandem-actors/tandem/internal/base/work"
 	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/job"
+	"github.com/tandem-actors/tandem/internal/job/parent"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 )
 
 // useTool runs the job of the call, or starts it as a run.
 func useTool(ctx context.Context, c *toolCall) (*mcp.CallToolResult, error) {
+	lineage, err := c.cfg.Lineage(ctx, c.node, c.tool.IsQueued())
+	if err != nil {
+		return nil, err
+	}
 	if c.tool.Detach {
+		c.order.Parent, c.order.Ancestors = parent.Last(lineage), lineage
 		return c.startRun(ctx)
 	}
 	w := c.work()
-	end := c.job.Run(ctx, &w)
+	end := c.job.Run(basework.WithLineage(ctx, string(lineage)), &w)
 	if end.Err != nil {
 		return nil, c.explain(&end)
 	}
@@ -31,7 +38,6 @@ func useTool(ctx context.Context, c *toolCall) (*mcp.CallToolResult, error) {
 		c.link = web.Links(c.request).Explain(end.Context)
 		return c.answer(), nil
 	}
-	var err error
 	if c.value, err = end.JSON(); err != nil {
 		return nil, err
 	}

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/tandem-actors/tandem/internal/base/value"
 	"github.com/tandem-actors/tandem/internal/job"
@@ -13,19 +14,22 @@ import (
 // IsQueued reports whether a call of t queues its run, and does not wait for a worker.
 func (t Tool) IsQueued() bool { return t.Priority != nil || t.Group != "" }
 
-// order returns the priority and the group of t as a Spec. The group still has its placeholders.
+// order returns the priority, the group and the lease of t as a Spec. The group still has its placeholders.
 func (t Tool) order() job.Spec {
-	spec := job.Spec{Group: string(t.Group), Replace: t.Replace}
+	spec := job.Spec{Group: string(t.Group), Replace: t.Replace, LostAfter: time.Duration(t.LostAfter)}
 	if t.Priority != nil {
 		spec.Priority = *t.Priority
 	}
 	return spec
 }
 
-// checkOrder returns the first mistake in the priority and the group of t.
+// checkOrder returns the first mistake in the priority, the group and the lease of t.
 func (t Tool) checkOrder() error {
 	if err := runs.CheckOrder(new(t.order())); err != nil {
 		return fmt.Errorf("priority, group, replace: %w", err)
+	}
+	if t.LostAfter != 0 && !t.Detach {
+		return errors.New("lost_after: only runs have a lease; add detach: true")
 	}
 	if t.IsQueued() && !t.Detach {
 		return errors.New("priority, group: only runs have these; add detach: true")
@@ -43,8 +47,8 @@ func (o *Offer) checkGroup() error {
 	return nil
 }
 
-// Order returns a Spec with the priority and the group for a call with these arguments, which [Offer.Argument] has
-// accepted.
+// Order returns a Spec with the priority, the group and the lease for a call with these arguments, which
+// [Offer.Argument] has accepted.
 func (o *Offer) Order(arguments json.RawMessage) (job.Spec, error) {
 	spec := o.order()
 	if o.Group == "" {

@@ -7,7 +7,7 @@ import (
 
 func TestOrder_fillsTheGroupFromTheArguments(t *testing.T) {
 	t.Parallel()
-	tool := Tool{Description: "d", Detach: true, Args: Args{{"{version}"}}, Priority: new(5), Group: "deploy {site}", Replace: true}
+	tool := Tool{Description: "d", Detach: true, Args: Args{{"{version}"}}, Priority: new(5), Group: "deploy {site}", Replace: true, LostAfter: -1}
 	o, err := tool.Offer("deploy")
 	if err != nil {
 		t.Fatal(err)
@@ -16,7 +16,7 @@ func TestOrder_fillsTheGroupFromTheArguments(t *testing.T) {
 	if _, program, err := o.Argument(arguments); err != nil || len(program.Args) != 1 {
 		t.Errorf("the program gets %+v, %v", program, err)
 	}
-	if spec, err := o.Order(arguments); err != nil || spec.Priority != 5 || spec.Group != "deploy eu" || !spec.Replace {
+	if spec, err := o.Order(arguments); err != nil || spec.Priority != 5 || spec.Group != "deploy eu" || !spec.Replace || spec.LostAfter != -1 {
 		t.Errorf("Order = %+v, %v", spec, err)
 	}
 	for arguments, want := range map[string]string{``: "missing", `null`: "missing", `{"site": ""}`: "empty", `{"site": "a\nb"}`: "one line"} {
@@ -29,10 +29,11 @@ func TestOrder_fillsTheGroupFromTheArguments(t *testing.T) {
 func TestOrder_refusesSettingsThatCannotWork(t *testing.T) {
 	t.Parallel()
 	for want, tool := range map[string]Tool{
-		"add detach":      {Priority: new(0)},
-		"has no group":    {Detach: true, Replace: true},
-		"a priority must": {Detach: true, Priority: new(2_000_000)},
-		"no property":     {Detach: true, Group: "{site}"},
+		"add detach":       {Priority: new(0)},
+		"lost_after: only": {LostAfter: -1},
+		"has no group":     {Detach: true, Replace: true},
+		"a priority must":  {Detach: true, Priority: new(2_000_000)},
+		"no property":      {Detach: true, Group: "{site}"},
 	} {
 		tool.Description = "d"
 		if err := (Set{"t": tool}).Check(); err == nil || !strings.Contains(err.Error(), want) {

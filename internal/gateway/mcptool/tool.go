@@ -14,6 +14,7 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/lazy"
+	"github.com/tandem-actors/tandem/internal/job"
 )
 
 // A Set holds the tools that a gateway offers, by name.
@@ -73,6 +74,9 @@ type Tool struct {
 	Group Word `yaml:"group"`
 	// Replace makes a call cancel the older runs of its group.
 	Replace bool `yaml:"replace"`
+	// LostAfter is the lease of the run of a call, like 5m or never, and needs [Tool.Detach]. Default: that of its
+	// function or machine.
+	LostAfter job.LostAfter `yaml:"lost_after"`
 	// Allow lists the names of the tokens that see the tool and may call it. Default: all.
 	Allow []string `yaml:"allow" sep:","`
 
@@ -166,13 +170,13 @@ func (t Tool) check(name string) error {
 func (t Tool) checkFrom() error {
 	allowed := Tool{
 		From: t.From, Only: t.Only, Prefix: t.Prefix, Timeout: t.Timeout, Allow: t.Allow, ActorAllows: t.ActorAllows,
-		Detach: t.Detach, Priority: t.Priority, Group: t.Group, Replace: t.Replace,
+		Detach: t.Detach, Priority: t.Priority, Group: t.Group, Replace: t.Replace, LostAfter: t.LostAfter,
 	}
 	switch err := identity.CheckName(t.From); {
 	case err != nil:
 		return fmt.Errorf("from: %w", err)
 	case !reflect.DeepEqual(t, allowed):
-		return errors.New("from: the server describes its tools itself; beside from, set nothing but only, prefix, timeout, detach, priority, group, replace and allow")
+		return errors.New("from: the server describes its tools itself; beside from, set nothing but only, prefix, timeout, detach, priority, group, replace, lost_after and allow")
 	case len(t.Prefix) > maxName/2 || notInName().MatchString(t.Prefix):
 		return errors.New("prefix: give up to 32 letters of English, digits, underscores and hyphens")
 	}

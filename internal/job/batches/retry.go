@@ -24,8 +24,8 @@ import (
 
 // The kinds of runs that are repeated only on request.
 const (
-	AlsoLost     = "lost" // Unless it has certainly not begun.
-	AlsoCanceled = "canceled"
+	AlsoLost     = "lost"     // Unless it has certainly not begun.
+	AlsoCanceled = "canceled" // Unless only the stop of its node has done that.
 	AlsoReplaced = "replaced"
 )
 
@@ -45,6 +45,7 @@ type Retry struct {
 type Retried struct {
 	Selection
 	Queued   int            `json:"queued" doc:"How many runs this request has queued."`
+	Drained  int            `json:"drained,omitempty" doc:"How many of these repeat a run that only the stop of its node had canceled."`
 	Repeated int            `json:"repeated" doc:"How many failed runs another run repeats already."`
 	LeftOut  map[string]int `json:"left_out,omitempty" doc:"How many runs were left alone, by the value of also that would repeat them."`
 	Skipped  int            `json:"skipped" doc:"How many runs should have been repeated, and could not be."`
@@ -91,20 +92,38 @@ func (c Client) Retry(ctx context.Context, s Selection, me string, r Retry) (Ret
 	if len(f.runs) > 0 {
 		owner = f.runs[0].owner
 	}
-	open, err := c.Queue.ChangeBatch(ctx, queue.BatchChange{ID: s.ID, Owner: owner})
-	if err != nil && !errors.Is(err, cluster.ErrNotFound) {
+	x, err := c.newRetrier(ctx, s.ID, owner, r)
+	if err != nil {
 		return Retried{}, err
 	}
-	x := &retrier{client: runs.Client{Node: c.node}, Retry: r, atOnce: open.Limit, env: make(map[string]string), isUsed: make(map[string]bool)}
 	x.result = Retried{Selection: f.Selection, Repeated: f.repeated, LeftOut: make(map[string]int)}
-	maps.Copy(x.env, r.Env)
-	for name, text := range r.EnvBase64 {
-		x.env[name] = string(text)
-	}
 	if err := x.repeatAll(ctx, f.runs); err != nil {
 		return x.result, fmt.Errorf("%d runs of %s were queued again, and others are left: %w", x.result.Queued, s.Name(), err)
 	}
 	return x.result, nil
+}
+
+// RetryRun queues the job of an ended run again, as a new run of the same owner. isNew is false if an earlier request has
+// done that. The error is a [*runs.NotKeptError] if the history lacks a part of the request.
+func (c Client) RetryRun(ctx context.Context, run journal.Run, r Retry) (again journal.Run, isNew bool, err error) {
+	short := journal.Short(run.ID)
+	switch {
+	case r.DryRun:
+		return again, false, errorf(ErrInvalid, "only the retry of a batch has a dry run")
+	case runs.IsInDoubt(&run):
+		return again, false, errorf(ErrInvalid, "run %s cannot be repeated, because it may go on: %s", short, run.Reason)
+	case !run.IsOver():
+		return again, false, errorf(ErrInvalid, "run %s is still %s; wait for its end, or cancel it", short, run.State)
+	}
+	x, err := c.newRetrier(ctx, run.Batch, job.Owner(run.By), r)
+	if err != nil {
+		return again, false, err
+	}
+	id := identity.New()
+	if again, _, err = x.queue(ctx, run.ID, id); err != nil {
+		return journal.Run{}, false, fmt.Errorf("repeat run %s: %w", short, err)
+	}
+	return again, again.ID == id, nil
 }
 
 // failures are the failed runs of a selection that no other run repeats.
@@ -117,9 +136,10 @@ type failures struct {
 // A failure is what [Client.Retry] keeps in memory of a failed run.
 type failure struct {
 	repeat
-	kind     string // One of Optional, or empty.
-	hasGroup bool
-	doubt    string // Why it may not have ended.
+	kind      string // One of Optional, or empty.
+	hasGroup  bool
+	isDrained bool
+	doubt     string // Why it may not have ended.
 }
 
 // findFailures reads all runs of the batch of s. It fails if some may be missing, because these may be repeats.
@@ -161,13 +181,13 @@ func findFailures(ctx context.Context, list runs.Lister, s Selection, me string)
 }
 
 func failureOf(r *journal.Run) failure {
-	f := failure{repeat: repeat{r.ID, job.Owner(r.By)}, hasGroup: r.Group != ""}
+	f := failure{repeat: repeat{r.ID, job.Owner(r.By)}, hasGroup: r.Group != "", isDrained: r.Drained}
 	switch {
 	case r.State == journal.RunLost && !runs.HasNeverBegun(r):
 		f.kind = AlsoLost
 	case runs.IsReplaced(r):
 		f.kind = AlsoReplaced
-	case r.State == journal.RunCanceled:
+	case r.State == journal.RunCanceled && !r.Drained:
 		f.kind = AlsoCanceled
 	}
 	if runs.IsInDoubt(r) {
@@ -186,6 +206,24 @@ type retrier struct {
 	mu     sync.Mutex // Guards the fields below.
 	result Retried
 	isUsed map[string]bool // By the name of a variable.
+}
+
+// newRetrier returns a retrier for runs of owner. batch is zero for a run that has none.
+func (c Client) newRetrier(ctx context.Context, batch identity.UUID, owner string, r Retry) (*retrier, error) {
+	x := &retrier{client: runs.Client{Node: c.node}, Retry: r, env: make(map[string]string), isUsed: make(map[string]bool)}
+	maps.Copy(x.env, r.Env)
+	for name, text := range r.EnvBase64 {
+		x.env[name] = string(text)
+	}
+	if batch == (identity.UUID{}) {
+		return x, nil
+	}
+	open, err := c.Queue.ChangeBatch(ctx, queue.BatchChange{ID: batch, Owner: owner})
+	if err != nil && !errors.Is(err, cluster.ErrNotFound) {
+		return nil, err
+	}
+	x.atOnce = open.Limit
+	return x, nil
 }
 
 // repeatAll queues the jobs of all in their order. It stops at an error that is not that of one run.
@@ -228,22 +266,10 @@ func (x *retrier) repeat(ctx context.Context, f failure, id identity.UUID) error
 		x.skip(f, f.doubt)
 		return nil
 	}
-	record, err := x.client.Record(ctx, journal.Run{ID: f.run})
-	if err != nil {
-		return err
-	}
-	spec, err := runs.SpecOf(&record, x.env, x.NoInput)
-	spec.AtOnce = cmp.Or(x.atOnce, spec.AtOnce)
-	if lease.MayBeOwned(record.Run.Actor.Name, job.Owner(record.Run.By)) {
-		x.skip(f, "the name of its entity does not tell the key for certain; start the run again yourself")
-		return nil
-	}
-	isNew := true
-	if err == nil && !x.DryRun {
-		isNew, err = x.queue(ctx, &record.Run, spec, id)
-	}
+	run, spec, err := x.queue(ctx, f.run, id)
 	switch {
-	case errors.As(err, new(*runs.NotKeptError)), errors.Is(err, cluster.ErrNotFound), errors.Is(err, cluster.ErrNoEndpoint), job.IsNotAllowed(err), queue.IsRefused(err, queue.NotAllowed):
+	case errors.As(err, new(*runs.NotKeptError)), errors.Is(err, errEntity),
+		errors.Is(err, cluster.ErrNotFound), errors.Is(err, cluster.ErrNoEndpoint), job.IsNotAllowed(err), queue.IsRefused(err, queue.NotAllowed):
 		x.skip(f, err.Error())
 		return nil
 	case err != nil:
@@ -251,8 +277,11 @@ func (x *retrier) repeat(ctx context.Context, f failure, id identity.UUID) error
 	}
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	if isNew {
+	if run.ID == id {
 		x.result.Queued++
+		if f.isDrained {
+			x.result.Drained++
+		}
 	} else {
 		x.result.Repeated++
 	}
@@ -273,11 +302,29 @@ func (x *retrier) skip(f failure, why string) {
 	}
 }
 
-// queue queues spec as the run id, in the name of the owner of old. isNew is false if another request has done that.
-func (x *retrier) queue(ctx context.Context, old *journal.Run, spec job.Spec, id identity.UUID) (isNew bool, err error) {
+// errEntity refuses to repeat a run.
+var errEntity = errorf(ErrInvalid, "the name of its entity does not tell the key for certain; start the run again yourself")
+
+// queue queues the job of the run ended as the run id, in the name of its owner. If another request has done that, the
+// result has another id.
+func (x *retrier) queue(ctx context.Context, ended, id identity.UUID) (run journal.Run, spec job.Spec, err error) {
+	record, err := x.client.Record(ctx, journal.Run{ID: ended})
+	if err != nil {
+		return run, spec, err
+	}
+	old := &record.Run
+	if lease.MayBeOwned(old.Actor.Name, job.Owner(old.By)) {
+		return run, spec, errEntity
+	}
+	if spec, err = runs.SpecOf(&record, x.env, x.NoInput); err != nil || x.DryRun {
+		return journal.Run{ID: id}, spec, err
+	}
+	spec.AtOnce = cmp.Or(x.atOnce, spec.AtOnce)
+	if old.Batch == (identity.UUID{}) { // Nobody is attached to the new run.
+		spec.Unattended = runs.Forever
+	}
 	// No header can have a zero byte, so no client's key is this one.
 	spec.SetKey(job.Owner(old.By), "\x00repeat "+old.ID.String(), sha256.Sum256(old.ID[:]))
-	node := x.client.Node
-	run, err := x.client.Queue(node.As(ctx, old.By, id), old.Actor.Name, spec)
-	return run.ID == id, err
+	run, err = x.client.Queue(x.client.Node.As(ctx, old.By, id), old.Actor.Name, spec)
+	return run, spec, err
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job/lend"
+	"github.com/tandem-actors/tandem/journal"
 )
 
 // The variables that the processes of a pool get.
@@ -38,19 +39,21 @@ var (
 // A Grant says what one job may do. Its exported fields must not change after [Table.Issue]. Its methods are for grants
 // that [Table.Find] has returned, and are safe for concurrent use.
 type Grant struct {
-	Job    identity.UUID    // The id of the job's context.
-	Pool   identity.ActorID // The actor that runs the job.
-	Caller string           // The name under which the job acts.
-	Calls  []string         // The actors that it may call.
-	Waiter lend.Waiter      // It records what the job waits for.
+	Job     identity.UUID    // The id of the job's context.
+	Lineage journal.Lineage  // The ancestors of the runs that it starts.
+	Pool    identity.ActorID // The actor that runs the job.
+	Caller  string           // The name under which the job acts.
+	Calls   []string         // The actors that it may call.
+	Waiter  lend.Waiter      // It records what the job waits for.
 
 	table *Table
 	token string
 
 	// The table's mu guards what follows. Most jobs call nothing, so these are made on first use.
-	life context.Context // Done when the job has ended.
-	end  context.CancelCauseFunc
-	runs map[identity.UUID]bool // True for those that it has polled.
+	life   context.Context // Done when the job has ended.
+	end    context.CancelCauseFunc
+	runs   map[identity.UUID]bool // True for those that it has polled.
+	shared map[identity.UUID]bool // Those of runs that others have started.
 }
 
 // Life returns a context that is done when the job has ended. Its cause is then a [*cluster.Canceled] that says so.
@@ -79,10 +82,33 @@ func (g *Grant) Revoke(hasFailed bool) {
 func (g *Grant) AddRun(id identity.UUID) {
 	g.table.mu.Lock()
 	defer g.table.mu.Unlock()
+	g.add(id)
+}
+
+// AddShared is AddRun for a unique run that the job has found. Unless it has started that run, it may only read it.
+func (g *Grant) AddShared(id identity.UUID) {
+	g.table.mu.Lock()
+	defer g.table.mu.Unlock()
+	if _, ok := g.runs[id]; !ok {
+		g.add(id)
+		g.shared[id] = true
+	}
+}
+
+// add records a run. The caller holds the table's mu.
+func (g *Grant) add(id identity.UUID) {
 	if g.runs == nil {
 		g.runs = make(map[identity.UUID]bool)
+		g.shared = make(map[identity.UUID]bool)
 	}
 	g.runs[id] = false
+}
+
+// IsShared reports whether the job may only read the run id.
+func (g *Grant) IsShared(id identity.UUID) bool {
+	g.table.mu.Lock()
+	defer g.table.mu.Unlock()
+	return g.shared[id]
 }
 
 // NotePoll records that the job has asked for the state of a run from AddRun, and reports whether it has done so before.

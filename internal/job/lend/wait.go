@@ -84,6 +84,14 @@ func (w *Wait) SentTo(actor identity.ActorID) { w.change(func() { w.at = siteOf(
 // Begun records that the work has a worker.
 func (w *Wait) Begun() { w.change(func() { w.hasBegun = true }) }
 
+// HasBegun reports whether the work is known to have got a worker.
+func (w *Wait) HasBegun() bool {
+	t := w.waiter.Table
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return w.hasBegun
+}
+
 // Close ends w. It may be called twice.
 func (w *Wait) Close() {
 	w.change(func() {

@@ -48,6 +48,13 @@ type ActiveJob struct {
 	Priority int           `json:"priority,omitempty" doc:"The priority of a run."`
 	Group    string        `json:"group,omitempty" doc:"The group of a run."`
 	Reason   string        `json:"reason,omitempty" doc:"Why a queued run cannot begin, if it is on hold."`
+
+	Attempt   int               `json:"attempt,omitempty" doc:"The attempt at which a run is. Missing means 1."`
+	Retries   int               `json:"retries,omitempty" doc:"How many attempts may follow the first."`
+	NotBefore time.Time         `json:"not_before,omitzero" doc:"When a run is due, after a delay or the pause before a retry."`
+	Parent    identity.UUID     `json:"parent,omitzero" doc:"The run or job that has started a run."`
+	After     identity.UUID     `json:"after,omitzero" doc:"The run, batch or tree whose end a run waits for."`
+	Progress  *journal.Progress `json:"progress,omitempty" doc:"What the job of a run has last reported."`
 }
 
 func (j *ActiveJob) waits() bool { return j.State == Waiting || j.State == journal.RunQueued }
@@ -211,6 +218,7 @@ func ofRun(r *journal.Run) ActiveJob {
 	j := ActiveJob{
 		ID: r.ID, Kind: KindRun, State: r.State, Actor: r.Actor.Name, Endpoint: r.Endpoint, By: r.By, Since: r.Since.UTC(),
 		Label: r.Label, Batch: r.Batch, Summary: r.Summary, Priority: r.Priority, Group: r.Group,
+		Attempt: r.Attempt, Retries: r.Retries, NotBefore: r.NotBefore.UTC(), Parent: r.Parent, After: r.After, Progress: r.Progress,
 	}
 	if j.waits() {
 		j.Reason = r.Reason

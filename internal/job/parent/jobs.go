@@ -6,6 +6,8 @@
 //
 // If the job fails, its node makes a cancel that names the failure. If it succeeds, its requests go on.
 //
+// A run outlasts the job that starts it. It only records its ancestors, which [Watcher.Lineage] finds.
+//
 // A [Tie] only reads: it cannot cancel or delay the job. The whole id of a job counts as proof that the client belongs
 // to it, because otherwise only nodes and those who may observe the cluster know that id.
 package parent
@@ -32,7 +34,7 @@ const service = "jobs"
 const watch = cluster.Task[identity.UUID, *string, cluster.None, cluster.None, []byte](spread.WatchEndpoint)
 
 const (
-	// failureLife is how long a failed job is remembered, for its requests that are still on their way or are retried.
+	// failureLife is how long a failed or canceled job is remembered, for its requests that are on their way or are retried.
 	failureLife = time.Minute
 	// maxFailures limits the failed jobs that are remembered. The oldest is forgotten first.
 	maxFailures = 4096
@@ -40,7 +42,7 @@ const (
 	maxReason = 300
 )
 
-// Jobs holds the running jobs of a node, and those that have just failed. A nil *Jobs holds none.
+// Jobs holds the running jobs of a node, and those that have just failed or been canceled. A nil *Jobs holds none.
 type Jobs struct {
 	mu       sync.Mutex
 	byID     map[identity.UUID]*entry
@@ -49,17 +51,18 @@ type Jobs struct {
 
 // An entry is one of the [Jobs]. Their mutex guards it.
 type entry struct {
-	id     identity.UUID
-	ctx    context.Context // That of the job's endpoint; nil after a failure, so that it can be freed.
-	owner  string          // This and the fields below are set by a failure.
-	cancel *cluster.Canceled
-	expiry time.Time
+	id      identity.UUID
+	ctx     context.Context   // That of the job's endpoint; nil after its end, so that it can be freed.
+	owner   string            // This and the fields below are set by its end.
+	cancel  *cluster.Canceled // Only after a failure.
+	lineage lineage
+	expiry  time.Time
 }
 
 // Offer returns an empty Jobs, which other nodes can watch until n closes.
 func Offer(n *cluster.Node) (*Jobs, error) {
 	j := &Jobs{byID: make(map[identity.UUID]*entry)}
-	return j, n.Offer(service, watch.Serve(j.watch))
+	return j, errors.Join(n.Offer(service, watch.Serve(j.watch)), n.Offer(lineageService, askLineage.Serve(j.lineage)))
 }
 
 // Add adds the endpoint that runs in ctx as the job id, until Remove is called. It replaces an earlier job with that id.
@@ -83,14 +86,17 @@ func (j *Jobs) Remove(id identity.UUID, failure error) {
 	if e == nil || e.ctx == nil {
 		return
 	}
-	if failure == nil || e.ctx.Err() != nil {
+	if failure == nil && e.ctx.Err() == nil {
 		delete(j.byID, id)
 		return
 	}
 	state, _ := cluster.Current(e.ctx)
-	// Only the text is passed on. A failure that wraps a cancel or a timeout must not pass for one of the request.
-	cause := fmt.Errorf("the calling job has failed: %.*s", maxReason, failure.Error())
-	e.cancel = &cluster.Canceled{Canceller: state.Me, Cause: cause, Wave: identity.New(), Hop: 1}
+	if failure != nil && e.ctx.Err() == nil {
+		// Only the text is passed on. A failure that wraps a cancel or a timeout must not pass for one of the request.
+		cause := fmt.Errorf("the calling job has failed: %.*s", maxReason, failure.Error())
+		e.cancel = &cluster.Canceled{Canceller: state.Me, Cause: cause, Wave: identity.New(), Hop: 1}
+	}
+	e.lineage = lineageOf(e.ctx)
 	e.ctx = nil
 	e.owner = state.Peer.Name
 	e.expiry = time.Now().Add(failureLife)
@@ -134,6 +140,9 @@ func (j *Jobs) watch(ctx context.Context, c *cluster.Child[*string, cluster.None
 		return fault.Marshal(e.cancel, e.cancel.Canceller), c.Started(ctx, &e.owner)
 	}
 	job := e.ctx
+	if job == nil {
+		return nil, c.Started(ctx, nil)
+	}
 	state, _ := cluster.Current(job)
 	waiting, stop := context.WithCancel(ctx)
 	defer stop()

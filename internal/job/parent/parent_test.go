@@ -12,12 +12,16 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/clustertest"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/journal"
 )
 
 // A scene has a node with jobs, and a gateway's node.
 type scene struct {
 	*testing.T
+	network *clustertest.Cluster
 	gate    *cluster.Node
+	far     *cluster.Node
 	watcher Watcher
 	begin   func() (job Job, end func(error)) // end returns when the job has.
 }
@@ -26,6 +30,7 @@ func inScene(t *testing.T, test func(s *scene)) {
 	t.Helper()
 	clustertest.Test(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
 		n, s := c.Node("far"), &scene{T: t, gate: c.Node("gate")}
+		s.network, s.far = c, n
 		s.watcher.remember(n.ID().Node)
 		jobs, err := Offer(n)
 		if err != nil {
@@ -82,6 +87,38 @@ func (s *scene) expect(ctx context.Context, reason string) {
 	if got != want {
 		s.Errorf("the request ends with %q, want %q", got, want)
 	}
+}
+
+func TestLineage_needsOnlyTheNodeOfItsJob(t *testing.T) {
+	t.Parallel()
+	inScene(t, func(s *scene) {
+		other := s.network.Node("other")
+		// The registrar of this cluster cannot search for ids.
+		locator := journal.Locator{Bus: queue.ClientOf(s.far.Journal()).Bus, Known: func() ([]identity.NodeID, []identity.ActorID) {
+			return []identity.NodeID{s.far.ID().Node, other.ID().Node}, nil
+		}}
+		stop, err := locator.Serve()
+		if err != nil {
+			s.Fatal(err)
+		}
+		defer stop()
+		job, end := s.begin()
+		defer end(nil)
+		time.Sleep(time.Second)
+		s.network.Partition(other)
+		defer s.network.Heal()
+		ended := Job{ID: identity.New(), Node: "far"}
+		begun := time.Now()
+		if l, err := s.watcher.Lineage(s.Context(), s.gate, ended, "far"); err != nil || l != "" || time.Since(begun) > lineageTimeout/3 {
+			s.Errorf("a job that has ended has the lineage %q, %v, after %v", l, err, time.Since(begun))
+		}
+		if _, err := search(s.Context(), s.gate, Job{ID: ended.ID, Node: "other"}); err == nil {
+			s.Error("a job on a silent node counts as ended")
+		}
+		if l, err := new(Watcher).Lineage(s.Context(), s.gate, job, s.far.ID().Name); err != nil || Last(l) != job.ID {
+			s.Errorf("a job on another node has the lineage %q, %v", l, err)
+		}
+	})
 }
 
 func TestTie_failureCancelsTheRequest(t *testing.T) {

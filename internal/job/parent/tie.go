@@ -28,7 +28,7 @@ const (
 // A Job names a parent.
 type Job struct {
 	ID   identity.UUID
-	Node string // The name of its node. It only saves a search.
+	Node string // The name of its node.
 }
 
 // Parse reads ID@NODE, where ID is a whole id and NODE may be percent-encoded.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/job/parent"
 )
 
 // This file lets jobs call the actors that the setting calls names; see package grant.
@@ -55,6 +56,7 @@ func (s *settings) issueToken(j *job) string {
 		return ""
 	}
 	j.grant.Calls = s.Calls
+	j.grant.Lineage = parent.LineageOf(j.ctx)
 	return s.Grants.Issue(&j.grant)
 }
 

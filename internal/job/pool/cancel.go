@@ -104,6 +104,10 @@ func (w *proc) isKeepable() bool {
 // left, the machine learns that and drains w. awaitClean goes on looking until w is stopped, because the threads
 // and processes may still end, or the processes may turn out to be those of another job.
 func (p *Pool) awaitClean(w *proc, j *job) bool {
+	if w.cfg.Protocol == HTTP && j.guard != nil && errors.Is(j.guard.Err(), ErrLeaseEnded) { // D6
+		p.reportLeftover(w, j, "a request without a lease", false)
+		return false
+	}
 	a := j.answer
 	if w.has(worker.FeatureClean) && !a.clean {
 		p.reportLeftover(w, j, cmp.Or(a.left, "a thread or task"), a.cleaned != nil)
@@ -169,7 +173,7 @@ func (w *proc) leftover(j *job, a *answer) string {
 
 // isTimedOut reports whether the deadline of the canceled job j has passed.
 func (j *job) isTimedOut() bool {
-	deadline, ok := j.ctx.Deadline()
+	deadline, ok := j.deadline()
 	return ok && time.Until(deadline) < deadlineSlack
 }
 

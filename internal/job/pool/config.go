@@ -20,6 +20,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/bytesize"
 	"github.com/tandem-actors/tandem/internal/base/process"
 	"github.com/tandem-actors/tandem/internal/base/spread"
+	jobs "github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/grant"
 	"github.com/tandem-actors/tandem/internal/job/lend"
 	"github.com/tandem-actors/tandem/internal/job/parent"
@@ -88,6 +89,10 @@ type Config struct {
 	Recycle Recycle `yaml:"recycle"`
 	// StartTimeout is how long a worker may take to be ready for jobs; with [Config.PerKey], at most 5m. Default: 1m.
 	StartTimeout time.Duration `yaml:"start_timeout"`
+	// LostAfter gives the runs of the pool a lease, of at least 10s: a run is killed and lost when no registrar has
+	// confirmed its machine for that long. With `never`, they have none. A run or a function can override it. Default:
+	// that of the machine, or else 15m for a run in a group.
+	LostAfter jobs.LostAfter `yaml:"lost_after"`
 
 	// PerKey runs one worker for each key in the cluster. [Config.Workers] is then how many keys a node runs: by
 	// default 100, as far as memory and a range of users allow. [Config.Queue] applies to each key, and [Config.Tmp]
@@ -317,6 +322,9 @@ func (c Config) checkVariables(wrong func(format string, args ...any)) {
 // checkLifetime reports the mistakes in the settings that say how many jobs a worker runs at once, and how long it
 // stays. It calls wrong for each.
 func (c Config) checkLifetime(wrong func(format string, args ...any)) {
+	if err := jobs.CheckLostAfter(time.Duration(c.LostAfter)); err != nil {
+		wrong("lost_after: %w", err)
+	}
 	if c.Concurrency < 0 || c.Concurrency > maxConcurrency {
 		wrong("concurrency: %d is not between 1 and %d", c.Concurrency, maxConcurrency)
 	}

@@ -38,6 +38,20 @@
 // A worker that has stayed is replaced if it fails afterwards, because the cancel may have broken it. That does
 // not apply to the worker of a key.
 //
+// # Deadlines of runs
+//
+// The job of a run has a timeout, and may have a lease; see [Guard] (guard.go, expiry.go).
+//
+//   - D1. The job begins only when its shim has the deadline or a slightly earlier one, and never after the deadline.
+//   - D2. The job is canceled before that deadline. If it ends in time, its worker and other jobs go on.
+//   - D3. At the deadline, the shim kills the program or the whole worker, also while this process is frozen.
+//   - D4. A job that has finished by then keeps its result, and its worker lives. The shim cannot see the answers of
+//     HTTP and MCP servers, nor one that waits behind a full pipe. After a freeze of more than ten minutes, it may also
+//     have killed an idle worker; see [process.Tree.AddLoneDeadline].
+//   - D5. A lease that has ended is never extended.
+//   - D6. An HTTP server does not confirm that it has ended a request. So it is replaced when a lease ends, because
+//     other work may begin in the place of that run. After a timeout it stays, as after any cancel.
+//
 // # Rights and owners
 //
 // [Config] can take rights away from jobs (rights.go), and say who may use the pool (owner.go).

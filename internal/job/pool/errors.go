@@ -157,6 +157,8 @@ func (p *Pool) outcome(j *job) error {
 	switch w := j.worker; {
 	case j.complete && w.exit.Exceeded == 0: // The worker had answered before it ended.
 		return j.err
+	case j.guard.explain(w) != nil:
+		return j.guard.Err()
 	case j.reason == scheduler.Collateral:
 		return w.culprit
 	case w.cfg.Concurrency > 1 && errors.As(w.failure, new(*worker.BadFrame)): // It may quote another job's output.
@@ -165,6 +167,9 @@ func (p *Pool) outcome(j *job) error {
 		return fmt.Errorf("worker died: %w", w.failure)
 	}
 }
+
+// errWorkerExpired is the failure of a worker that its shim has killed at the deadline of a job.
+var errWorkerExpired = errors.New("it was killed, because one of its runs went on past its timeout or its lost_after")
 
 // errStillFailing stands in for the failure of a worker that has not exited yet.
 var errStillFailing = errors.New("the node's log says why")

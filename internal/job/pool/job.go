@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -35,6 +36,8 @@ type job struct {
 	info     worker.Info // What the job learns about itself.
 	grant    grant.Grant // What it may call. It is issued when a process gets the job.
 	arg      payload
+	guard    *Guard   // nil unless the job is that of a run.
+	tracker  *Tracker // Likewise.
 	opener   *child   // nil if the endpoint does not stream.
 	stream   *duplex  // Its messages from and to a worker; nil if it has none.
 	program  *program // What the job runs, if the program has no protocol.
@@ -151,6 +154,7 @@ func (p *Pool) schedule(j *job) error {
 		defer j.endOutput()
 	}
 	state, _ := cluster.Current(ctx)
+	p.findRun(j, state.Peer.UUID)
 	j.owner = ownerOf(state.Peer)
 	j.info = worker.Info{ID: state.Context.String(), Node: state.Me.Node.Name, Caller: state.Peer.Name, CallerID: state.Peer.UUID.String()}
 	j.grant = grant.Grant{Job: state.Context, Pool: state.Me, Caller: state.Peer.Name}
@@ -181,11 +185,25 @@ func (p *Pool) schedule(j *job) error {
 	if err != nil {
 		p.logFailure(j, err)
 	}
+	if IsBadRequest(err) {
+		j.tracker.setHint(true, 0)
+	}
 	failure = j.failure(err)
 	if p.key != nil {
 		return p.key.explain(j, err)
 	}
 	return err
+}
+
+// findRun gives j the guard and the tracker of its caller, if that is a run.
+func (p *Pool) findRun(j *job, caller identity.UUID) {
+	if g, ok := p.guards.Load(caller); ok {
+		j.guard = g.(*Guard)
+	}
+	if t, ok := p.trackers.Load(caller); ok {
+		j.tracker = t.(*Tracker)
+		j.tracker.watch(j.ctx)
+	}
 }
 
 // failure returns why j has failed in its worker, or nil. err is its outcome, which is nil for any status of an exec.
@@ -205,6 +223,16 @@ func (j *job) failure(err error) error {
 // callWorker sends j to w, and returns when the machine has ended j and the opener has got its output.
 func (p *Pool) callWorker(w *proc, j *job) {
 	call, err := j.callFrame(w)
+	if err == nil {
+		err = j.armWorker(w)
+	}
+	defer j.guard.removeDeadline()
+	if errors.Is(err, os.ErrProcessDone) { // The job fails with its worker.
+		close(j.callSent)
+		p.broken(w, os.ErrClosed)
+		<-j.ended
+		return
+	}
 	if err != nil {
 		close(j.callSent)
 		j.fail(err)
@@ -225,6 +253,9 @@ func (p *Pool) callWorker(w *proc, j *job) {
 	}
 	select {
 	case <-j.answered:
+		if j.complete { // A canceled job keeps its deadline until nothing is left of it.
+			j.guard.removeDeadline()
+		}
 		j.revokeToken() // The opener may still take long to read the job's messages.
 		p.conclude(w, j)
 		<-j.ended
@@ -237,6 +268,7 @@ func (p *Pool) callWorker(w *proc, j *job) {
 	if j.answer != nil {
 		j.result = j.answer.result
 		j.fail(j.answer.err)
+		j.noteTimeout()
 	}
 }
 
@@ -261,6 +293,7 @@ func (j *job) callFrame(w *proc) (_ *worker.Frame, err error) {
 	f.Caller = j.info.Caller
 	f.CallerID = j.info.CallerID
 	f.Plain = j.arg.IsPlain
+	j.tracker.describe(f)
 	if f.Arg, f.Bytes, err = w.encode(j.arg); err != nil {
 		return nil, badArgument(j.endpoint, err)
 	}
@@ -269,7 +302,7 @@ func (j *job) callFrame(w *proc) (_ *worker.Frame, err error) {
 		f.Window = window
 	}
 	// A request to a server ends by the cancel. Its own timeout would come first, and count as a failure.
-	if deadline, ok := j.ctx.Deadline(); ok && w.cfg.Protocol == Worker {
+	if deadline, ok := j.deadline(); ok && w.cfg.Protocol == Worker {
 		f.DeadlineMS = max(1, time.Until(deadline).Milliseconds())
 	}
 	return f, nil
@@ -347,6 +380,7 @@ func (p *Pool) conclude(w *proc, j *job) {
 	if isLeaving || isCanceled && !p.awaitClean(w, j) {
 		return
 	}
+	j.guard.removeDeadline() // It must not hit the next job, while the opener of this one still reads.
 	in := scheduler.Input{Event: scheduler.Answered, Worker: w.id, Job: j.id, Outcome: j.answer.outcome(), Endpoint: j.endpoint}
 	in.Interrupted, in.TimedOut = j.answer.interrupted, isCanceled && j.isTimedOut()
 	if r := w.tree.Exceeded(); r != 0 { // The job may have caught the kernel's refusal.

@@ -1,6 +1,7 @@
 package pool
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -46,6 +47,7 @@ func (p *Pool) launch(ctx context.Context, w *proc) (err error) {
 	if w.cfg.Protocol == MCP {
 		return p.launchMCP(ctx, w, c)
 	}
+	c.IsWorker = true
 	w.tree, w.in, w.out, err = Dial(ctx, p.group, c)
 	w.conn = worker.NewConn(w.out, w.in)
 	return err
@@ -60,16 +62,16 @@ type link struct {
 
 // Dial starts a process that has the descriptors of a worker. in and out are our ends of its descriptors 3 and 4.
 func Dial(ctx context.Context, group *process.Group, c process.Command) (tree *process.Tree, in, out *os.File, err error) {
-	jobs, in, err := os.Pipe()
+	calls, in, err := os.Pipe()
 	if err != nil {
 		return nil, nil, nil, err
 	}
 	out, answers, err := os.Pipe()
 	if err != nil {
-		return nil, nil, nil, errors.Join(err, jobs.Close(), in.Close())
+		return nil, nil, nil, errors.Join(err, calls.Close(), in.Close())
 	}
-	c.Env = append(c.Env, worker.Env+"="+strconv.Itoa(worker.Version))
-	c.Files = []*os.File{jobs, answers}
+	c.Env = append(c.Env, worker.Env+"="+strconv.Itoa(worker.Version), worker.EnvFeatures+"="+string(worker.FeatureBackground))
+	c.Files = []*os.File{calls, answers}
 	if tree, err = group.StartTree(ctx, c); err != nil {
 		return nil, nil, nil, errors.Join(err, in.Close(), out.Close())
 	}
@@ -107,7 +109,8 @@ func CheckHello(f *worker.Frame) error {
 			return fmt.Errorf("it declares the endpoint %q twice", d.Name)
 		}
 	}
-	return nil
+	_, err := declaredTerms(f)
+	return cmp.Or(err, checkSchedules(f))
 }
 
 // accept checks the hello of w. The first worker with the same settings decides which endpoints the pool has.
@@ -120,10 +123,14 @@ func (p *Pool) accept(w *proc, f *worker.Frame) error {
 	if n := w.cfg.Concurrency; n > 1 && !w.has(worker.FeatureConcurrent) {
 		return fmt.Errorf("it runs one job at a time, but the pool has concurrency: %d; update its library (node worker helper prints the current one), or leave that setting out", n)
 	}
+	if w.cfg.PerKey && len(f.Defaults)+len(f.Schedules) > 0 {
+		return errors.New("it declares defaults or schedules, but the runs of a pool with per_key do not wait in the queue; leave them out")
+	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if w.cfg.serves == nil {
-		w.cfg.serves = f.Endpoints
+		w.cfg.serves, w.cfg.schedules = f.Endpoints, f.Schedules
+		w.cfg.terms, _ = declaredTerms(f) // CheckHello has accepted them.
 	}
 	for _, d := range w.cfg.serves {
 		if !slices.Contains(f.Endpoints, d) {

@@ -9,6 +9,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/spread"
 	jobs "github.com/tandem-actors/tandem/internal/job"
+	"github.com/tandem-actors/tandem/internal/job/queue"
 )
 
 // ownerOf returns the owner of a caller's jobs.
@@ -32,8 +33,18 @@ func (p *Pool) Admit(ctx context.Context) error {
 // Allows returns an error if owner may not use the pool.
 func (p *Pool) Allows(owner string) error { return p.config().allows(owner) }
 
+// Owners returns the owners that may use the pool, or none if all may. The caller must not change them.
+func (p *Pool) Owners() []string { return p.config().owners() }
+
+func (s *settings) owners() []string {
+	if len(s.Allow) == 0 || len(s.schedules) == 0 {
+		return s.Allow
+	}
+	return append(slices.Clip(s.Allow), spread.OwnerOf(queue.AppOwner(s.Name)))
+}
+
 func (s *settings) allows(owner string) error {
-	if len(s.Allow) > 0 && !slices.Contains(s.Allow, owner) {
+	if len(s.Allow) > 0 && !slices.Contains(s.owners(), owner) {
 		return &notAllowedError{fmt.Sprintf("%q may not use this pool; the pool's operator can add that name to its setting allow", owner)}
 	}
 	return nil

@@ -18,16 +18,18 @@ import (
 
 // A Pool runs jobs in processes. It is safe for concurrent use.
 type Pool struct {
-	cfg     atomic.Pointer[settings] // See config.
-	log     *slog.Logger
-	group   *process.Group
-	meter   *meter
-	abort   context.CancelFunc // Kills all processes at once.
-	killCtx context.Context    // Done after abort. It belongs to the pool, not to a call.
-	closing chan struct{}      // Closed when Close is called.
-	wg      sync.WaitGroup     // For the goroutines of all workers.
-	storage storage
-	key     *keyWorker // nil unless the pool runs one key of a [Keyed], which then owns group and meter.
+	cfg      atomic.Pointer[settings] // See config.
+	log      *slog.Logger
+	group    *process.Group
+	meter    *meter
+	abort    context.CancelFunc // Kills all processes at once.
+	killCtx  context.Context    // Done after abort. It belongs to the pool, not to a call.
+	closing  chan struct{}      // Closed when Close is called.
+	wg       sync.WaitGroup     // For the goroutines of all workers.
+	storage  storage
+	guards   sync.Map   // Maps the UUID of a caller to its [*Guard].
+	trackers sync.Map   // Maps it to its [*Tracker].
+	key      *keyWorker // nil unless the pool runs one key of a [Keyed], which then owns group and meter.
 
 	mu       sync.Mutex // Guards what follows.
 	machine  *scheduler.Machine

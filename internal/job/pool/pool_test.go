@@ -46,6 +46,8 @@ func TestMain(m *testing.M) {
 			fmt.Fprintln(os.Stderr, err)
 			os.Exit(1)
 		}
+	case "background":
+		serveBackground()
 	case "http":
 		serveHTTP()
 	case "odd":
@@ -105,13 +107,13 @@ type crew struct{ Worker, Helper, Sleep int }
 func endpoints() []worker.Endpoint {
 	return []worker.Endpoint{
 		worker.Func("double", func(_ context.Context, n int) (int, error) { return 2 * n, nil }),
-		worker.Func("pid", func(context.Context, any) (int, error) { return os.Getpid(), nil }),
+		worker.Func("pid", func(context.Context, any) (int, error) { return os.Getpid(), nil }).WithLostAfter(time.Hour),
 		worker.Func("linger", func(ctx context.Context, _ any) (any, error) {
 			<-ctx.Done()
 			return nil, context.Cause(ctx)
 		}),
 		worker.Func("fail", func(_ context.Context, text string) (int, error) { return 0, errors.New(text) }),
-		worker.Func("panic", func(context.Context, any) (int, error) { panic("oh") }),
+		worker.Func("panic", func(context.Context, any) (int, error) { panic("oh") }).WithLostAfter(-1),
 		worker.Func("mutter", func(_ context.Context, text string) (any, error) {
 			_, err := os.Stderr.WriteString(text)
 			return nil, err

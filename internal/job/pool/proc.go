@@ -267,6 +267,8 @@ func (w *proc) explain() error {
 	case w.tree == nil: // There is no exit status.
 	case w.exit.Exceeded != 0:
 		return w.exceeded(w.exit.Exceeded)
+	case w.exit.Expired:
+		return errWorkerExpired
 	case errors.Is(err, io.EOF) || errors.Is(err, syscall.EPIPE) || errors.Is(err, os.ErrClosed):
 		err = exit
 	case exit.Stderr != "":

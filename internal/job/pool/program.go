@@ -60,14 +60,14 @@ func (p *Pool) runProgram(ctx context.Context, w *proc, j *job) {
 		return
 	}
 	switch {
-	case err == nil && (w.tree == nil || w.exit.Exceeded != 0): // That says nothing about the slot.
+	case err == nil && (w.tree == nil || w.exit.Exceeded != 0 || isExpiry(j.err)): // That says nothing about the slot.
 	case err == nil && w.exit.Code == 0:
 		in.Outcome = scheduler.Success
 	case err == nil:
 		in.Outcome = scheduler.Failure
 	case errors.Is(err, syscall.E2BIG): // No other pool could start it either.
 		j.fail(&cluster.BadMessage{What: "argument", Endpoint: j.endpoint, Want: "arguments of a program", Why: err.Error() + "; use stdin"})
-	case ctx.Err() != nil || errors.Is(err, process.ErrMayHaveRun) || IsBadRequest(err):
+	case ctx.Err() != nil || errors.Is(err, process.ErrMayHaveRun) || IsBadRequest(err) || isExpiry(err):
 		j.fail(err)
 	default:
 		in.Event = scheduler.Unstarted
@@ -98,6 +98,7 @@ func (p *Pool) startProgram(ctx context.Context, w *proc, j *job) (process.Stdio
 	}
 	c.Linger = true
 	c.Env = append(c.Env, "TANDEM_JOB_ID="+j.info.ID, "TANDEM_JOB_NODE="+j.info.Node, "TANDEM_JOB_CALLER="+j.info.Caller, "TANDEM_JOB_CALLER_ID="+j.info.CallerID)
+	c.Env = append(c.Env, j.attemptEnv()...)
 	if token := w.cfg.issueToken(j); token != "" {
 		c.Env = append(c.Env, grant.EnvToken+"="+token)
 	}
@@ -107,11 +108,15 @@ func (p *Pool) startProgram(ctx context.Context, w *proc, j *job) (process.Stdio
 	if b := telemetry.InjectBaggage(j.ctx); b != "" {
 		c.Env = append(c.Env, "BAGGAGE="+b)
 	}
-	s, err := process.NewStdio(&c, j.program.merge)
+	var s process.Stdio
+	err := j.guard.begin(process.ProgramID, func(kill process.Instant) (_ *process.Tree, err error) {
+		c.Deadline = kill
+		if s, err = process.NewStdio(&c, j.program.merge); err == nil {
+			w.tree, err = p.group.StartTree(ctx, c)
+		}
+		return w.tree, err
+	})
 	if err != nil {
-		return s, err
-	}
-	if w.tree, err = p.group.StartTree(ctx, c); err != nil {
 		s.Close()
 		return s, err
 	}
@@ -124,6 +129,7 @@ func (p *Pool) startProgram(ctx context.Context, w *proc, j *job) (process.Stdio
 func (p *Pool) superviseProgram(ctx context.Context, w *proc, j *job, s process.Stdio) error {
 	to := j.program.client
 	to.started(j.active)
+	stdout, stderr := j.watchReports(s.Out, s.Errs)
 
 	failed := make(chan error, 4) // There is room for each stream, and for the program.
 	// check cancels the job if a stream has failed, unless the job is canceled already.
@@ -163,12 +169,15 @@ func (p *Pool) superviseProgram(ctx context.Context, w *proc, j *job, s process.
 	})
 	wg.Go(func() { // Ends with the program, too.
 		log, flush := process.ByLine(p.echo(w, "stderr"))
-		pass(io.TeeReader(s.Errs, log), to.stderr)
+		pass(io.TeeReader(stderr, log), to.stderr)
 		flush()
 	})
-	pass(s.Out, to.stdout)
+	pass(stdout, to.stdout)
 	wg.Wait()
 	unlimit() // All output has been passed on.
+	if err := j.guard.explain(w); err != nil {
+		return err
+	}
 	if w.exit.Exceeded != 0 {
 		err := w.exceeded(w.exit.Exceeded)
 		if j.program.sendsStderr {
@@ -202,7 +211,7 @@ func awaitProgram(ctx context.Context, w *proc, j *job, s process.Stdio) process
 		process.Widen(s.Errs)
 	}
 	var due <-chan time.Time
-	if deadline, ok := j.ctx.Deadline(); ok {
+	if deadline, ok := j.deadline(); ok {
 		due = time.After(time.Until(deadline) - resultMargin)
 	}
 	select {
@@ -214,7 +223,7 @@ func awaitProgram(ctx context.Context, w *proc, j *job, s process.Stdio) process
 		}
 	}
 	exit := w.tree.Stop(w.killCtx, nil)
-	if ctx.Err() != nil || exit.Exceeded != 0 {
+	if ctx.Err() != nil || exit.Exceeded != 0 || exit.Expired {
 		exit.Leftovers = 0 // The program did not end by itself.
 	}
 	return exit

@@ -68,6 +68,11 @@ func (p *Pool) route(w *proc, f *worker.Frame, size int) error {
 			j.stream.addCredit(f.Credit)
 		}
 		return nil
+	case worker.KindProgress:
+		if progress, err := ParseProgress(f); err == nil { // A wrong report is no reason to end a job.
+			j.tracker.setProgress(progress)
+		}
+		return nil
 	case worker.KindMessage:
 		if j.stream == nil {
 			return &worker.BadFrame{Why: fmt.Sprintf("a message of %q, which was not declared to stream", j.endpoint)}
@@ -84,7 +89,8 @@ func (p *Pool) route(w *proc, f *worker.Frame, size int) error {
 		}
 	case worker.KindError:
 		a.err = &JobError{Type: f.Type, Message: f.Message, Stack: f.Trace}
-		a.isExpected = f.Code == worker.CodeExpected
+		a.isExpected = f.Code == worker.CodeExpected || f.NoRetry || f.RetryMS > 0
+		j.tracker.readError(f)
 		if f.Code == worker.CodeBadRequest { // The message is for the caller, to whom a traceback says nothing.
 			a.err = &JobError{Type: f.Type, Message: f.Message, BadRequest: true}
 		}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/tandem-actors/tandem/fault"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/lag"
 	"github.com/tandem-actors/tandem/internal/base/namespace"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/base/work"
@@ -84,7 +85,7 @@ func (e *RefusedError) Unwrap() error {
 		return fault.ErrBusy
 	case NoEndpoint:
 		return fault.ErrNoEndpoint
-	case Invalid, IDReused:
+	case Invalid, IDReused, Stopped:
 		return fault.ErrMisuse
 	case NoRoomForKey:
 		return journal.ErrKeyRefused
@@ -102,7 +103,7 @@ func IsRefused(err error, as Refusal) bool {
 const (
 	// askTimeout is long enough for an election, and to replace a connection to a frozen broker.
 	askTimeout = 8 * time.Second
-	// AnswerTimeout is how long one try waits for its answer.
+	// AnswerTimeout is how long one try waits for its answer. The time of a slow link comes on top.
 	AnswerTimeout = 3 * time.Second
 	// Park is about how long the dispatcher keeps an [Await].
 	Park = 3 * time.Second
@@ -123,7 +124,7 @@ type Client struct {
 // Ask sends r until the dispatcher answers, or its time is up. Unless the error matches [ErrUnanswered], nothing
 // has changed. It is a [*RefusedError] if the answer is a refusal.
 func (c *Client) Ask(ctx context.Context, r Request) (Answer, error) {
-	limited, stop := context.WithTimeout(ctx, askTimeout)
+	limited, stop := lag.WithTimeout(ctx, askTimeout)
 	defer stop()
 	isStart := r.Add != nil || r.Start != nil
 	for isSent := false; ; isSent = true {
@@ -140,7 +141,7 @@ func (c *Client) Ask(ctx context.Context, r Request) (Answer, error) {
 			return Answer{}, ErrUnsupported
 		}
 		a, err := c.Try(limited, r)
-		isFinal := a.Refusal == 0 || a.Refusal == KeyReused || a.Refusal == IDReused
+		isFinal := a.Refusal == 0 || a.Refusal == KeyReused || a.Refusal == IDReused || a.Refusal == Stopped
 		if isSent && isStart && !isFinal { // An earlier try may still arrive, and be accepted.
 			return a, ErrUnanswered
 		}
@@ -169,10 +170,13 @@ func (c *Client) Try(ctx context.Context, r Request) (a Answer, err error) {
 
 // send sends r, and waits for the first answer.
 func (c *Client) send(ctx context.Context, r Request, timeout time.Duration) (a Answer, err error) {
-	ctx, stop := context.WithTimeout(ctx, timeout)
+	ctx, stop := lag.WithTimeout(ctx, timeout)
 	defer stop()
 	r.Sent = time.Now()
 	data, err := c.Bus.Request(ctx, Subject(c.Realm), Marshal(r))
+	if err == nil && r.Exchange != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) {
+		err = ctx.Err() // The node has stalled, and may have missed cancels of the runs that it was given.
+	}
 	if err == nil {
 		err = Unmarshal(data, &a)
 	}
@@ -211,7 +215,7 @@ func (c *Client) Find(ctx context.Context) error {
 
 // hasOldRegistrars reports whether a registrar answers, although none listens to requests about the queue.
 func (c *Client) hasOldRegistrars(ctx context.Context) bool {
-	ctx, stop := context.WithTimeout(ctx, AnswerTimeout)
+	ctx, stop := lag.WithTimeout(ctx, AnswerTimeout)
 	defer stop()
 	_, err := c.Bus.Request(ctx, prefix(c.Realm)+"api.runs", Marshal(journal.RunQuery{}))
 	if errors.Is(err, fault.ErrUnreachable) { // A registrar may know no runs at all, as that of package clustertest.
@@ -261,6 +265,10 @@ func (c *Client) status(ctx context.Context, r Request) (Status, error) {
 	for i := range status.Queues {
 		status.Queues[i].Oldest = status.Queues[i].Oldest.UTC()
 	}
+	for i := range status.Silent {
+		n := &status.Silent[i]
+		n.Since, n.SettlesAt = n.Since.UTC(), n.SettlesAt.UTC()
+	}
 	return status, nil
 }
 
@@ -290,7 +298,7 @@ const maxEnded = 100_000
 func (c *Client) complete(ctx context.Context, r Request) (Answer, error) {
 	for sum := (Answer{}); ; {
 		a, err := c.Ask(ctx, r)
-		sum.Run = a.Run
+		sum.Run, sum.Tree = a.Run, a.Tree
 		sum.Count += a.Count
 		sum.OnTheirWay += a.OnTheirWay
 		if len(sum.Ended) < maxEnded {

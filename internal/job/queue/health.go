@@ -22,8 +22,11 @@ func (s *Status) Total() (sum Queue) {
 	for _, q := range s.Queues {
 		sum.Waiting += q.Waiting
 		sum.Ready += q.Ready
+		sum.Later += q.Later
 		sum.Held += q.Held
 		sum.Running += q.Running
+		sum.Unknown += q.Unknown
+		sum.Behind += q.Behind
 		if !q.Oldest.IsZero() && (sum.Oldest.IsZero() || q.Oldest.Before(sum.Oldest)) {
 			sum.Oldest = q.Oldest
 		}

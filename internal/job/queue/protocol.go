@@ -6,6 +6,7 @@
 package queue
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -32,7 +33,8 @@ const (
 )
 
 // Level is the level of the protocol. It is zero in release 0.4, whose dispatcher takes a Claim, Start or Size for a ping.
-const Level = 1
+// Level 2 has leases, Gone and Forecast. Level 3 has plans, trees and schedules.
+const Level = 3
 
 // A Request asks the dispatcher for one thing. Without any, it only asks whether there is a dispatcher.
 type Request struct {
@@ -56,10 +58,28 @@ type Request struct {
 	Claim *journal.Claim `cbor:"14,keyasint,omitempty"`
 	Start *Add           `cbor:"15,keyasint,omitempty"` // An Add that only a dispatcher which checks keys and ids may carry out.
 	Size  *Size          `cbor:"20,keyasint,omitempty"`
+
+	Gone *Gone `cbor:"21,keyasint,omitempty"`
+	// Forecast asks when these runs become lost if their nodes stay silent.
+	Forecast []identity.UUID `cbor:"22,keyasint,omitempty"`
+
+	Tree *Tree        `cbor:"23,keyasint,omitempty"`
+	Join *journal.Run `cbor:"24,keyasint,omitempty"` // See [Client.Join].
+	Loss *Loss        `cbor:"25,keyasint,omitempty"`
+
+	Schedule *ScheduleRequest `cbor:"40,keyasint,omitempty"`
+	Declared *Declared        `cbor:"41,keyasint,omitempty"` // It comes with Declare, and a dispatcher of release 0.4 ignores it.
 }
 
 // level returns the lowest [Level] at which a dispatcher understands r.
 func (r *Request) level() int {
+	add := cmp.Or(r.Start, r.Add)
+	if r.Tree != nil || r.Join != nil || r.Loss != nil || r.Schedule != nil || add != nil && add.Waiting.Plan != nil {
+		return 3
+	}
+	if r.Gone != nil || r.Forecast != nil || add != nil && add.Waiting.Limits.NeedsLease() {
+		return 2
+	}
 	if r.Claim != nil || r.Start != nil || r.Size != nil {
 		return 1
 	}
@@ -69,7 +89,7 @@ func (r *Request) level() int {
 // IsPing reports whether r only asks whether there is a dispatcher.
 func (r *Request) IsPing() bool {
 	return r.Add == nil && r.Upload == nil && r.Fetch == identity.UUID{} && r.Exchange == nil && r.Cancel == nil &&
-		r.Await == nil && r.Declare == nil && r.Batch == nil && r.Release == nil && !r.Status && r.level() == 0
+		r.Await == nil && r.Declare == nil && r.Declared == nil && r.Batch == nil && r.Release == nil && !r.Status && r.level() == 0
 }
 
 // An Answer answers a [Request]. Release 0.4 has used key 13.
@@ -86,9 +106,19 @@ type Answer struct {
 	Data       []byte          `cbor:"6,keyasint,omitempty"`  // Of the part.
 	Holder     *journal.Claim  `cbor:"16,keyasint,omitempty"` // The claim of the key for another run.
 
+	IsGatewayAway bool `cbor:"30,keyasint,omitempty"` // After an Await of no run: no live node has the name of its Gateway.
+
 	Assigned []Assignment `cbor:"7,keyasint,omitempty"`
 	Left     []int        `cbor:"8,keyasint,omitempty"`  // For each Want, roughly how many more runs could begin now.
 	Unbegun  []Return     `cbor:"14,keyasint,omitempty"` // As in a [Notice], if the node is unsure.
+
+	Over      []identity.UUID `cbor:"21,keyasint,omitempty"` // The runs of Exchange.Renew that are not renewed.
+	SettlesIn []time.Duration `cbor:"22,keyasint,omitempty"` // For each run of Forecast. Negative if it is not known.
+
+	Retried []identity.UUID `cbor:"23,keyasint,omitempty"` // The runs of Exchange.Ended for which that was not the last attempt.
+	Tree    TreeState       `cbor:"24,keyasint,omitzero"`
+
+	Schedules []ScheduleState `cbor:"40,keyasint,omitempty"`
 
 	Batch  *Batch  `cbor:"9,keyasint,omitempty"`
 	Status *Status `cbor:"10,keyasint,omitempty"`
@@ -110,6 +140,8 @@ const (
 	KeyReused                       // The key belongs to another request.
 	KeyClaimed                      // The key is claimed for a run that the store lacks. The answer has the Holder.
 	IDReused                        // The id belongs to a run of another owner, actor or request.
+	StillAnswers                    // The node of a [Gone] has just answered.
+	Stopped                         // The tree, the batch or the owner of the run's parent has been canceled.
 )
 
 // An Add stores a run and its key in one commit. It may be repeated: if the id or the key has a run, the answer has that
@@ -132,10 +164,13 @@ type Waiting struct {
 	Parts   []identity.UUID `cbor:"2,keyasint,omitempty"` // In place of a Request that exceeds MaxInline.
 	Size    int             `cbor:"3,keyasint,omitempty"` // Of the whole request.
 
-	Endpoint   string        `cbor:"4,keyasint,omitempty"` // The one that the actor must declare.
-	Unattended time.Duration `cbor:"5,keyasint,omitempty"` // How long the run may wait without a reader. Zero means forever.
-	Replace    bool          `cbor:"6,keyasint,omitempty"` // It cancels the older runs of its group.
-	AtOnce     int           `cbor:"7,keyasint,omitempty"` // The limit of its batch, unless that has been changed.
+	Endpoint   string        `cbor:"4,keyasint,omitempty"`  // The one that the actor must declare.
+	Unattended time.Duration `cbor:"5,keyasint,omitempty"`  // How long the run may wait without a reader. Zero means forever.
+	Replace    bool          `cbor:"6,keyasint,omitempty"`  // It cancels the older runs of its group.
+	AtOnce     int           `cbor:"7,keyasint,omitempty"`  // The limit of its batch, unless that has been changed.
+	Limits     *Limits       `cbor:"12,keyasint,omitempty"` // Nil if release 0.4 has written the entry.
+	Gateway    string        `cbor:"30,keyasint,omitempty"` // As in an [Await], for the client that has queued the run.
+	Plan       *Plan         `cbor:"13,keyasint,omitempty"`
 
 	// The dispatcher sets the following fields.
 
@@ -143,12 +178,21 @@ type Waiting struct {
 	Private  bool                `cbor:"9,keyasint,omitempty"`  // Its pool keeps arguments out of the history.
 	Cancel   *journal.KeptCancel `cbor:"10,keyasint,omitempty"` // It was canceled on its way to a node.
 	Released bool                `cbor:"11,keyasint,omitempty"` // It has been on hold, so MaxWait does not apply.
+
+	IsDelayed    bool          `cbor:"14,keyasint,omitempty"` // It waits for its NotBefore.
+	Pause        time.Duration `cbor:"19,keyasint,omitempty"` // How long that takes at most. Zero if the client has named a time.
+	IsAfterBatch bool          `cbor:"15,keyasint,omitempty"` // Its After is a batch.
+	AfterEnd     *Outcome      `cbor:"16,keyasint,omitempty"` // How its After has ended. It waits while this is nil.
+	Due          time.Time     `cbor:"17,keyasint,omitzero"`  // MaxWait counts from here. If zero, it counts from the time in its id.
+	Avoid        string        `cbor:"18,keyasint,omitempty"` // The name of a node that does not get it yet.
 }
 
 // A Part is a piece of a large request.
 type Part struct {
 	ID   identity.UUID `cbor:"1,keyasint"`
 	Data []byte        `cbor:"2,keyasint"`
+	// Earlier has the parts of the same request that were sent before. They are kept for as long as more follow.
+	Earlier []identity.UUID `cbor:"3,keyasint,omitempty"`
 }
 
 // A Pool says which runs the actors with a name take. The queue remembers it, and so can check runs while there is no
@@ -162,6 +206,8 @@ type Pool struct {
 	MaxQueued  int      `cbor:"6,keyasint,omitempty"` // How many runs may wait. Zero sets no limit.
 	OwnerBytes int      `cbor:"7,keyasint,omitempty"` // The same for the bytes of the runs of one owner.
 	Node       string   `cbor:"8,keyasint,omitempty"` // The name of its node. Nodes of release 0.4 leave it out.
+
+	Schedules map[string]Timing `cbor:"-"` // By endpoint. They travel in a [Declared].
 }
 
 // Allows reports whether owner may use p.
@@ -200,6 +246,8 @@ type Exchange struct {
 	Returned []Return            `cbor:"4,keyasint,omitempty"`
 	// IsUnsure says that an earlier exchange has failed. It asks which runs the node has been given and has not begun.
 	IsUnsure bool `cbor:"5,keyasint,omitempty"`
+	// Renew has the runs of [Client.Renew]. An exchange with nothing else may be sent at any time.
+	Renew []identity.UUID `cbor:"6,keyasint,omitempty"`
 }
 
 // A Want asks for runs of a line, for which an actor has reserved workers.
@@ -213,6 +261,12 @@ type Want struct {
 	// Run, unless it is zero, is the only run that is wanted, because a job waits for it. A dispatcher of release 0.4
 	// may send the next one of the line.
 	Run identity.UUID `cbor:"7,keyasint,omitzero"`
+	// Enforces decides the limits of each assigned run, which the node must then enforce. It is nil from a node of
+	// release 0.4, which gets no run that needs a lease.
+	Enforces *Enforcement `cbor:"8,keyasint,omitempty"`
+	// Plans says that the node can do runs with a [Plan]. Defaults has what the functions among Endpoints declare.
+	Plans    bool              `cbor:"9,keyasint,omitempty"`
+	Defaults map[string]Policy `cbor:"10,keyasint,omitempty"`
 }
 
 // A Return says that a node has not begun a run, and never will with this assignment.
@@ -243,7 +297,18 @@ type Cancel = journal.KeptCancel
 type Await struct {
 	Run      identity.UUID `cbor:"1,keyasint"`
 	Attached bool          `cbor:"2,keyasint,omitempty"` // The sender counts as a reader meanwhile.
+	Gateway  string        `cbor:"3,keyasint,omitempty"` // The name of the node that serves the reader, unless that is a node itself.
+	Left     Leaving       `cbor:"4,keyasint,omitempty"` // If not zero, the gateway reports that the reader has left.
 }
+
+// A Leaving says how a client has left its gateway.
+type Leaving int
+
+// The values of a [Leaving].
+const (
+	Disconnected Leaving = iota + 1
+	Vanished             // Its machine has stopped answering.
+)
 
 // A BatchChange changes a batch that has open runs. With neither Limit nor Paused, it only asks for its state.
 type BatchChange struct {
@@ -269,17 +334,25 @@ type Status struct {
 	MaxBytes   int64   `json:"max_bytes" cbor:"3,keyasint,omitempty" doc:"At this size, further runs are refused."`
 	Lasts      bool    `json:"lasts" cbor:"4,keyasint,omitempty" doc:"Whether the queue is on a disk or in a database. Otherwise it ends with the last registrar."`
 	Dispatcher string  `json:"dispatcher" cbor:"5,keyasint,omitempty" doc:"The registrar that gives runs to nodes now."`
+
+	Unknown int          `json:"unknown,omitempty" cbor:"16,keyasint,omitempty" doc:"Runs whose nodes do not answer, also those that were never queued."`
+	Silent  []SilentNode `json:"silent,omitempty" cbor:"17,keyasint,omitempty" doc:"Those nodes, at most 256. The one that has been silent longest is first."`
+
+	CountsUnknown bool `json:"counts_unknown" cbor:"18,keyasint,omitempty" doc:"Whether a missing unknown, silent or behind means none. Release 0.4 does not count these."`
 }
 
 // A Queue describes the queued runs of one name.
 type Queue struct {
 	Actor    string    `json:"actor" cbor:"1,keyasint" doc:"The name of the actors that do the work."`
 	Waiting  int       `json:"waiting" cbor:"2,keyasint,omitempty" doc:"Runs that have not begun."`
-	Ready    int       `json:"ready" cbor:"3,keyasint,omitempty" doc:"Those among them that need only a worker. The others are on hold, or wait for their group or batch."`
+	Ready    int       `json:"ready" cbor:"3,keyasint,omitempty" doc:"Those among them that need only a worker. The others are on hold, are not due, or wait for their group or batch."`
 	Held     int       `json:"held" cbor:"4,keyasint,omitempty" doc:"Those that are on hold, because they were restored from a backup."`
 	Running  int       `json:"running" cbor:"5,keyasint,omitempty" doc:"Runs from this queue that nodes have now."`
-	Oldest   time.Time `json:"oldest,omitzero" cbor:"6,keyasint,omitzero" doc:"When the oldest waiting run was requested."`
+	Oldest   time.Time `json:"oldest,omitzero" cbor:"6,keyasint,omitzero" doc:"When the oldest waiting run was requested, or became due. Runs that are not due do not count."`
 	Actors   int       `json:"actors" cbor:"7,keyasint,omitempty" doc:"How many actors have the name now."`
 	Failing  []string  `json:"failing,omitempty" cbor:"8,keyasint,omitempty" doc:"Nodes that get few runs, because theirs fail where those of other nodes do not."`
 	Unserved []string  `json:"unserved,omitempty" cbor:"9,keyasint,omitempty" doc:"Why all present actors refuse some of the ready runs. These wait for another actor."`
+	Unknown  int       `json:"unknown,omitempty" cbor:"16,keyasint,omitempty" doc:"Those of the running runs whose nodes do not answer."`
+	Behind   int       `json:"behind,omitempty" cbor:"17,keyasint,omitempty" doc:"Waiting runs that are not ready, because unknown runs occupy their groups or batches."`
+	Later    int       `json:"later,omitempty" cbor:"18,keyasint,omitempty" doc:"Waiting runs that are not due: they wait for a time, or for the end of other runs."`
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/hedge"
+	"github.com/tandem-actors/tandem/internal/base/lag"
 	"github.com/tandem-actors/tandem/internal/base/namespace"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/job/queue"
@@ -36,7 +37,7 @@ func (t Topic) Subject(realm string) string {
 // Ask sends a question to any registrar, over the bus of q. If none answers in time, the error matches
 // [cluster.ErrUnreachable].
 func (t Topic) Ask(ctx context.Context, q *queue.Client, question, answer any) error {
-	limited, stop := context.WithTimeout(ctx, t.Timeout)
+	limited, stop := lag.WithTimeout(ctx, t.Timeout)
 	defer stop()
 	var giveUp time.Time
 	for {

@@ -44,6 +44,11 @@ type Client struct {
 	Owner string
 	// Wave is the id of its cancels of batches. If it is zero, each gets a new one.
 	Wave identity.UUID
+	// Gateway is the name of Node if that queues or reads for a client outside of the cluster. A run then waits for
+	// that client while no node has the name.
+	Gateway string
+	// HasVanished reports whether the machine of that client has stopped answering. It may be nil.
+	HasVanished func() bool
 }
 
 // Start starts a run on the actor of p, and returns when the actor has taken the work. ctx comes
@@ -53,6 +58,9 @@ type Client struct {
 // If the run has started, Start returns it even if ctx is done by then. If another run has the [job.Spec.Key], Start
 // returns that one. After a [*DoubtError], the run may exist.
 func (c Client) Start(ctx context.Context, p *cluster.Portal, spec job.Spec) (journal.Run, error) {
+	if err := c.join(ctx, &spec); err != nil {
+		return journal.Run{}, err
+	}
 	run, err := c.once(ctx, p.ID().Name, &spec, func() (Started, error) { return c.start(ctx, p, spec) })
 	if isDoubt(err) && spec.Key != (journal.Hash{}) {
 		if run, ok, _ := c.Repeated(ctx, p.ID().Name, spec); ok { // Otherwise the doubt remains.
@@ -102,10 +110,12 @@ func (c Client) startOn(ctx context.Context, node identity.NodeID, p *cluster.Po
 	manager := c.Node.Service(node, Service).WithLateMessages() // A run that has started is returned even after a cancel.
 	calling := c.Node.As(ctx, me.Name, identity.New())          // me.UUID is the id of the run.
 	if spec.Key == (journal.Hash{}) {
-		s.Run, err = StartRun.Call(calling, manager, request)
+		s.Run, err = callManager(calling, StartRun, manager, request)
+		err = explainOld(manager, &spec, err)
 	} else if s, err = StartOnce.Call(calling, manager, request); manager.Refused(err, cluster.ErrNoEndpoint) { // Release 0.4.
 		s, err = c.WithKey(ctx, node, &spec, func() (journal.Run, bool, error) {
-			run, err := StartRun.Call(calling, manager, request)
+			run, err := callManager(calling, StartRun, manager, request)
+			err = explainOld(manager, &spec, err)
 			return run, !job.IsRefusal(p, &spec, asRefusal(manager, err)), err
 		})
 	}
@@ -126,6 +136,8 @@ func asRefusal(manager *cluster.Portal, err error) error {
 		return &refusalError{err.Error(), cluster.ErrBusy}
 	case manager.Refused(err, cluster.ErrDraining):
 		return &refusalError{err.Error(), cluster.ErrDraining}
+	case refusesLease(manager, err):
+		return job.Refuse(job.CodeNoQueue, err)
 	}
 	return err
 }
@@ -193,6 +205,16 @@ func (c Client) Send(ctx context.Context, run journal.Run, in job.Input) error {
 		return ErrNoInput
 	}
 	taken, err := SendToRun.Call(ctx, c.Node.Service(run.Node, Service), InputRequest{run.ID, in})
+	isRefused := err == nil && !taken || errors.As(err, new(*cluster.RemoteError))
+	if isRefused && run.Retries > 0 {
+		now, err := c.askStored(ctx, run.ID)
+		if err != nil {
+			return err
+		}
+		if attemptOf(&now) > attemptOf(&run) { // So no earlier attempt has taken input.
+			return c.Send(ctx, now, in)
+		}
+	}
 	if err == nil && !taken {
 		return ErrNoInput
 	}
@@ -225,15 +247,15 @@ func (c Client) relocate(ctx context.Context, run *journal.Run, err error) bool 
 // Cancel cancels run, and returns it when its work has ended. A run that is over stays as it is. If its node does
 // not answer, the error is a [*SilentError].
 func (c Client) Cancel(ctx context.Context, run journal.Run, reason string) (journal.Run, error) {
-	return c.cancel(ctx, run, Cancellation{ID: run.ID, Reason: reason, Kill: c.Kill})
+	return c.CancelAs(ctx, run, Cancellation{ID: run.ID, Reason: reason, Kill: c.Kill})
 }
 
-// cancel sends request to the manager of run, and follows the run if its node returns it.
-func (c Client) cancel(ctx context.Context, run journal.Run, request Cancellation) (journal.Run, error) {
+// CancelAs is Cancel with a whole request. It follows the run if that waits again.
+func (c Client) CancelAs(ctx context.Context, run journal.Run, request Cancellation) (journal.Run, error) {
 	keep := func() error { return c.keep(ctx, "run "+journal.Short(run.ID), request.kept(), run.Node) }
 	for !run.IsOver() {
-		var unnoted error // Why the run may wait again, if its node returns it.
-		if run, unnoted = c.cancelUnbegun(ctx, run, &request); run.IsOver() {
+		var unnoted error // Why the run may wait again, if its node returns it or its attempt fails.
+		if run, unnoted = c.cancelInQueue(ctx, run, &request); run.IsOver() {
 			break
 		} else if IsStored(&run) {
 			return run, unnoted
@@ -263,11 +285,20 @@ func (c Client) cancel(ctx context.Context, run journal.Run, request Cancellatio
 	return run, nil
 }
 
-// cancelUnbegun sends request to the queue of the registrars if run is from there and may not have begun. It returns the
-// state of run, which no longer waits there unless there is an error.
-func (c Client) cancelUnbegun(ctx context.Context, run journal.Run, request *Cancellation) (journal.Run, error) {
-	if !run.Stored || !run.Begun.IsZero() {
+// errMayRetry says that the cancel of a run with retries is not known to be stored.
+var errMayRetry = &refusalError{"the run may be retried, because the registrars have not confirmed its cancel; cancel again later", cluster.ErrUnreachable}
+
+// cancelInQueue sends request to the queue of the registrars if run is from there, and may still begin or be retried. It
+// returns the state of run, which no longer waits there unless there is an error.
+func (c Client) cancelInQueue(ctx context.Context, run journal.Run, request *Cancellation) (journal.Run, error) {
+	hasBegun := !run.Begun.IsZero()
+	if !run.Stored || hasBegun && !run.MayRetry() {
 		return run, nil
+	}
+	if hasBegun && !run.IsSilent() { // Its work must not wait for a dispatcher that is away.
+		var stop context.CancelFunc
+		ctx, stop = context.WithTimeoutCause(ctx, headStart, errMayRetry)
+		defer stop()
 	}
 	request.Wave = cmp.Or(request.Wave, identity.New())
 	a, err := c.cancelStored(ctx, request.kept())

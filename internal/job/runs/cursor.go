@@ -17,6 +17,7 @@ type Cursor struct {
 // Cursor returns the position at which v begins. last is the number of the newest frame. newestFirst yields the blocks
 // that are kept, which may overlap.
 func (v View) Cursor(last uint64, newestFirst iter.Seq[Block]) Cursor {
+	v.After = max(v.After, last-last%framesPerAttempt) // The numbers of earlier attempts are no gap.
 	// Keep At below the maximum. Otherwise a reader that follows the run would get the End at once.
 	c := Cursor{At: min(v.After, math.MaxUint64-1), To: math.MaxUint64}
 	if v.OnlyEnd {

@@ -6,7 +6,9 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -65,3 +67,53 @@ func (c Client) claimByVotes(ctx context.Context, claim *journal.Claim) (*journa
 	}
 	return &holder, err
 }
+
+// lacksField reports whether err is how a manager of release 0.4 refuses a field that it does not know.
+func lacksField(manager *cluster.Portal, err error) bool {
+	remote, ok := errors.AsType[*cluster.RemoteError](err)
+	return ok && job.IsBadArgument(err) && remote.Source.Equal(manager.ID())
+}
+
+// callManager sends s to an endpoint of manager. One of release 0.4 gets the run without its parent, for which no client
+// has asked.
+func callManager(ctx context.Context, f cluster.Func[StartRequest, journal.Run], manager *cluster.Portal, s StartRequest) (journal.Run, error) {
+	run, err := f.Call(ctx, manager, s)
+	if s.Spec.Parent == (identity.UUID{}) || !lacksField(manager, err) {
+		return run, err
+	}
+	s.Spec.Parent, s.Spec.Ancestors = identity.UUID{}, ""
+	return f.Call(ctx, manager, s)
+}
+
+// lacksOption reports whether err is how a manager of release 0.4 refuses the lease or the plan of spec.
+func lacksOption(manager *cluster.Portal, spec *job.Spec, err error) bool {
+	return lacksField(manager, err) && (spec.LostAfter != 0 || spec.Plan() != nil)
+}
+
+// planOptions names the options of [job.Spec.Plan] in errors.
+const planOptions = "retries, delay, at, expires, unique and after"
+
+// explainOld replaces an error for which lacksOption holds, and returns others as they are.
+func explainOld(manager *cluster.Portal, spec *job.Spec, err error) error {
+	if !lacksOption(manager, spec, err) {
+		return err
+	}
+	if spec.Plan() != nil {
+		const text = "node %v is of an earlier release: upgrade it, or queue the run without " + planOptions
+		return job.Refuse(job.CodeNoQueue, fmt.Errorf(text, manager.ID().Node))
+	}
+	const text = "node %v is of an earlier release, which has no leases: upgrade it, or start the run without lost-after"
+	return job.Refuse(job.CodeNoQueue, fmt.Errorf(text, manager.ID().Node))
+}
+
+// errOldDispatcher refuses a run with a lease. A dispatcher of release 0.4 would give it to nodes that ignore the lease.
+var errOldDispatcher = job.Refuse(job.CodeOldRegistrars,
+	errors.New("the registrar that serves the queue is of an earlier release, which has no leases: upgrade it, or queue the run without lost-after"))
+
+// These refuse what a dispatcher of release 0.4 would ignore.
+var (
+	errNoPlans = job.Refuse(job.CodeOldRegistrars,
+		errors.New("the registrar that serves the queue is of an earlier release: upgrade it, or queue the run without "+planOptions))
+	errNoTrees = job.Refuse(job.CodeOldRegistrars,
+		errors.New("the registrar that serves the queue is of an earlier release, which has no trees: upgrade it"))
+)

@@ -42,6 +42,9 @@ type machine struct {
 // longJob is the argument of a job that takes an hour.
 const longJob = -1
 
+// flakyJob is the argument of a job that sends how many jobs have begun, and fails unless these are three.
+const flakyJob = -100
+
 func inFarm(t *testing.T, limits manager.Limits, test func(f *farm)) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newNetwork(t)
@@ -111,6 +114,9 @@ func (f *farm) add(name string) *machine {
 			onBegin()
 		}
 		_ = c.Started(ctx, cluster.None{})
+		if n == flakyJob {
+			return n, f.flake(ctx, c)
+		}
 		_ = c.Send(ctx, n)
 		if n == longJob {
 			return n, pause(ctx, time.Hour)
@@ -121,6 +127,15 @@ func (f *farm) add(name string) *machine {
 		f.Fatal(err)
 	}
 	return m
+}
+
+func (f *farm) flake(ctx context.Context, c *counter) error {
+	n := len(f.started())
+	_ = c.Send(ctx, n)
+	if err := pause(ctx, time.Second); err != nil || n == 3 {
+		return err
+	}
+	return errors.New("not yet")
 }
 
 func (f *farm) as(name string) context.Context { return f.Node.As(f.Context(), name, identity.New()) }

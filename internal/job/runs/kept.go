@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
@@ -77,10 +78,12 @@ func (c Client) StopOwner(ctx context.Context, owner, reason string) ([]journal.
 	if identity.CheckName(owner) != nil {
 		return c.Node.StopOwner(ctx, owner, nil) // It says what is wrong.
 	}
+	asked := time.Now()
 	awaitQueue := c.beginCancelStored(ctx, journal.KeptCancel{Owner: owner, Reason: reason, Kill: c.Kill})
+	isLate := time.Since(asked) >= headStart // The jobs that end now may still queue runs, and these may begin.
 	stopped, err := c.Node.StopOwner(ctx, owner, c.cause(reason))
 	stored, failure := awaitQueue()
-	if failure == nil && stored.OnTheirWay > 0 {
+	if failure == nil && (stored.OnTheirWay > 0 || isLate) {
 		var ids []identity.UUID
 		ids, failure = c.cancelAssigned(ctx, owner, reason)
 		stored.Ended = append(stored.Ended, ids...)

@@ -84,6 +84,9 @@ func TestStart_aCrashAtAnyMomentBlocksNoKey(t *testing.T) {
 				time.Sleep(after)
 				f.cluster.Kill(map[string]*cluster.Node{"gateway": gateway, "node": a.node}[victim])
 				time.Sleep(time.Second)
+				if victim == "node" {
+					f.cluster.ReportGone(a.node)
+				}
 				run, err := f.Start(f.as("alice"), second, spec)
 				f.cluster.check(err)
 				time.Sleep(90 * time.Second)

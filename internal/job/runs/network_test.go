@@ -11,6 +11,7 @@ import (
 	"github.com/tandem-actors/tandem/discovery"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job/batches"
+	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/registrar/history"
 	storage "github.com/tandem-actors/tandem/internal/registrar/history/store"
@@ -60,7 +61,7 @@ func (n *network) startHistory(files storage.Config) {
 	actors := func(is func(identity.ActorID) bool) []identity.ActorID { _, found := r.Match(is); return found }
 	h := history.Open(history.Config{
 		Store: files, Actors: actors, QueueFor: []string{"declared"},
-		Bus: bus, Self: history.Registrar{Name: "r", ID: identity.New()}, Witness: n,
+		Bus: bus, Self: history.Registrar{Name: "r", ID: identity.New()},
 		Group: func() history.Group { return history.Group{Size: 1, IsReady: true} },
 		Nodes: func() (map[identity.NodeID]bool, string) {
 			isAlive := make(map[identity.NodeID]bool)
@@ -112,7 +113,7 @@ func (n *network) Node(name string) *cluster.Node {
 	node, err := cluster.Start(n.t.Context(), cluster.Config{Name: name, Bus: bus})
 	n.check(err)
 	n.t.Cleanup(func() {
-		if err := node.Close(); err != nil && !n.HasEnded(context.Background(), node.ID().Node.UUID) {
+		if err := node.Close(); err != nil && !n.isKilled(node.ID().Node.UUID) {
 			n.t.Errorf("close %s: %v", name, err)
 		}
 	})
@@ -164,15 +165,21 @@ func (n *network) Kill(node *cluster.Node) {
 	n.dead = append(n.dead, node.ID().Node.UUID)
 }
 
+// ReportGone says for a successor of a killed node that this has ended.
+func (n *network) ReportGone(node *cluster.Node) {
+	n.t.Helper()
+	gone := queue.Gone{Node: node.ID().Node, By: identity.NodeID{Name: "successor", UUID: identity.New()}}
+	_, err := (&queue.Client{Bus: n.bus(nil)}).ReportGone(n.t.Context(), gone)
+	n.check(err)
+}
+
 func (n *network) doubt() string {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.unsure
 }
 
-func (*network) Watch(map[identity.UUID]string) {}
-
-func (n *network) HasEnded(_ context.Context, node identity.UUID) bool {
+func (n *network) isKilled(node identity.UUID) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return slices.Contains(n.dead, node)

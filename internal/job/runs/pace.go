@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -38,9 +39,9 @@ func (c Client) accept(ctx context.Context, send func(context.Context, cluster.N
 	return send(ctx, cluster.None{})
 }
 
-// makeRoom makes room for the output and the result in a record. If it has to wait, it drops the record, calls
-// beforeWait, and asks for the record again afterwards.
-func (c Client) makeRoom(ctx context.Context, record *journal.RunRecord, beforeWait func() error) (err error) {
+// makeRoom makes room for the output and the result in the record with that id. If it has to wait, it drops the record,
+// calls beforeWait, and asks for the record again afterwards.
+func (c Client) makeRoom(ctx context.Context, id identity.UUID, record *journal.RunRecord, beforeWait func() error) (err error) {
 	run, size := record.Run, len(record.Result)
 	for _, f := range record.Output {
 		size += len(f.Data)
@@ -55,7 +56,7 @@ func (c Client) makeRoom(ctx context.Context, record *journal.RunRecord, beforeW
 		return err
 	}
 	if err = c.Room.Reserve(ctx, size); err == nil {
-		*record, err = c.Record(ctx, run)
+		*record, err = c.recordAt(ctx, id, run)
 	}
 	return err
 }

@@ -24,9 +24,10 @@ type Excerpt struct {
 // a large frame, or if the manager lacks the run.
 func (c Client) Peek(ctx context.Context, run journal.Run, v View, r Reader) (End, error) {
 	v.NoFollow = true
-	for to := uint64(math.MaxUint64); run.Kept && !IsStored(&run); {
+	isCurrent := v.Attempt == 0 && v.firstAttempt(&run) == attemptOf(&run)
+	for to := uint64(math.MaxUint64); isCurrent && run.Kept && !IsStored(&run); {
 		g, err := PeekRun.Call(ctx, c.Node.Service(run.Node, Service), Attachment{ID: run.ID, View: v})
-		if err != nil || g.Run.State == "" || checkSame(&run, &g.Run) != nil {
+		if err != nil || g.Run.State == "" || checkSame(&run, &g.Run) != nil || attemptOf(&g.Run) != attemptOf(&run) {
 			break
 		}
 		for _, next := range g.Updates {

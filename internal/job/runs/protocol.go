@@ -107,7 +107,10 @@ func CheckOrder(s *job.Spec) error {
 
 // CheckSpec returns an error if no run can do s.
 func CheckSpec(s *job.Spec) error {
-	err := cmp.Or(CheckLabel(s.Label), CheckOrder(s))
+	err := cmp.Or(CheckLabel(s.Label), CheckOrder(s), s.CheckPlan())
+	if wrong := job.CheckLostAfter(s.LostAfter); wrong != nil {
+		err = fmt.Errorf("a lease of %v: %w", s.LostAfter, wrong)
+	}
 	if s.Program != nil && len(s.Program.Fetch) > 0 {
 		err = errors.New("a run cannot fetch files, because nobody may be there to take them")
 	}
@@ -137,6 +140,9 @@ type View struct {
 	Tail     *uint64 `cbor:",omitempty"` // If not nil, limits how many existing values or lines are sent.
 	NoFollow bool    `cbor:",omitempty"` // Only the frames that exist already.
 	OnlyEnd  bool    `cbor:",omitempty"` // No frames. Such a reader does not keep the run going.
+	// Attempt asks only for the output and the end of that attempt. Zero follows the run, from the last attempt that has
+	// begun, or from that of After. Managers do not get it.
+	Attempt int `cbor:"-"`
 }
 
 // An Attachment asks for the output of a run.
@@ -147,13 +153,16 @@ type Attachment struct {
 	Paced bool `cbor:",omitempty"`
 }
 
-// An Update is a message to a reader. It has frames, an offer, or the End as the last message.
+// An Update is a message to a reader. It has frames, progress, an offer, or the End as the last message.
 type Update struct {
 	Frames  Block  `cbor:",omitzero"`
 	Dropped uint64 `cbor:",omitempty"` // How many frames before these are no longer kept.
+	Skipped uint64 `cbor:",omitempty"` // See [Reader.Skipped].
 	End     *End   `cbor:",omitempty"`
 	Moved   bool   `cbor:",omitempty"` // The queued run has begun or waits again. End.Run says where to attach next.
 	Offer   int    `cbor:",omitempty"` // The size of the next message, which waits for the reader's answer.
+
+	Progress *journal.Progress `cbor:",omitempty"`
 }
 
 // Size returns how many bytes of output and result u has.

@@ -117,13 +117,13 @@ func TestQueue_timesApplyAsTheySay(t *testing.T) {
 	})
 }
 
-func TestQueue_endsRunThatHasWaitedTooLong(t *testing.T) {
+func TestQueue_doesNotCountTheAgeOfAnIDAsWaiting(t *testing.T) {
 	inFarm(t, manager.Limits{}, func(f *farm) {
 		id := identity.New()
 		binary.BigEndian.PutUint64(id[:], uint64(time.Now().Add(time.Minute-queue.MaxWait).UnixMilli())<<16)
 		run, err := f.Queue(f.Node.As(f.Context(), "alice", id), "declared", jobSpec(0))
 		f.cluster.check(err)
-		if got := f.verdict(run); got != "deadline: it has waited in the queue for 7 days" {
+		if got := f.verdict(run); got != journal.RunQueued {
 			f.Errorf("the run is %q", got)
 		}
 	})

@@ -19,15 +19,21 @@ type Reader struct {
 	Attached func(journal.Run) error     // Is called first, with the state of the run.
 	Frame    func(Frame) error           // Gets each frame once, in order.
 	Gap      func(from, to uint64) error // Gets a range of frames that are no longer kept.
+	Skipped  func(to uint64) error       // Gets the last frame that a Tail of zero leaves out, after which to attach again.
 	Flush    func() error                // Is called when all frames that have arrived were passed on.
 	Idle     func() error                // Is called every Pause.
 	Pause    time.Duration               // The interval for Idle.
+
+	Retried  func(journal.Run) error      // Is called after the output of a failed attempt, which is the last of Attempts.
+	Progress func(journal.Progress) error // Gets the latest progress when that has changed.
 }
 
 // Attach gives the output of run to r, and returns how the run has ended. It follows a queued run to the node where
-// that starts. If the node of the run is gone, the output comes from its log or from the history. When ctx is done, the
-// reader leaves, and the run goes on. An error is never that of the work: after a [*cluster.LinkLost], too, the run may
-// go on, and the reader may attach again.
+// each attempt starts. If the node of the run is gone, the output comes from its log or from the history. When ctx is
+// done, the reader leaves, and the run goes on.
+//
+// An error is never that of the work: after a [*cluster.LinkLost], too, the run may go on, and the reader may attach
+// again.
 func (c Client) Attach(ctx context.Context, run journal.Run, v View, r Reader) (End, error) {
 	attached := r.Attached
 	r.Attached = func(now journal.Run) (err error) {
@@ -37,54 +43,17 @@ func (c Client) Attach(ctx context.Context, run journal.Run, v View, r Reader) (
 		}
 		return err
 	}
-	end, err := c.follow(ctx, &run, v, r)
-	if errors.Is(err, errGone) {
-		return c.replay(ctx, run, v, r)
-	}
-	if err != nil {
+	f := c.newFollower(run, v, r)
+	end, err := f.follow(ctx)
+	switch {
+	case errors.Is(err, errOtherAttempt):
+		return c.replayAttempt(ctx, f.run, v.Attempt, f.view, r)
+	case errors.Is(err, errGone):
+		return c.replay(ctx, run.ID, f.run, f.view, r)
+	case err != nil:
 		return end, err
 	}
 	return c.withResult(ctx, end)
-}
-
-// errGone says that a run is over, and that its manager is not known to have it.
-var errGone = errors.New("the node no longer has the run")
-
-// follow attaches r wherever run is, and keeps *run up to date. It calls r.Attached again whenever the run has begun or
-// waits again.
-func (c Client) follow(ctx context.Context, run *journal.Run, v View, r Reader) (End, error) {
-	attached, mayRepeat := r.Attached, true
-	r.Attached = func(now journal.Run) error {
-		*run = now
-		err := attached(now)
-		mayRepeat = err == nil && now.State == journal.RunQueued
-		return err
-	}
-	await := func(ctx context.Context) (journal.Run, error) { return c.awaitStored(ctx, *run, !v.OnlyEnd) }
-	for !run.IsOver() || run.Kept {
-		if IsStored(run) {
-			err := r.Attached(*run)
-			if err == nil && !v.NoFollow && r.Flush != nil {
-				err = r.Flush()
-			}
-			if err != nil || v.NoFollow {
-				return End{Run: *run}, err
-			}
-			if *run, err = withIdle(ctx, &r, await); err != nil {
-				return End{}, err
-			}
-			continue
-		}
-		switch last, err := c.attachAt(ctx, run.Node, *run, v, r); {
-		case err == nil && last.Moved:
-			*run = last.End.Run
-		case err == nil:
-			return *last.End, nil
-		case !mayRepeat || !c.relocate(ctx, run, err):
-			return End{}, err
-		}
-	}
-	return End{}, errGone
 }
 
 // withResult returns end with the result from the history, if its node has dropped that.
@@ -93,7 +62,7 @@ func (c Client) withResult(ctx context.Context, end End) (End, error) {
 		return end, nil
 	}
 	record, _ := c.Record(ctx, end.Run) // Without it, the result stays missing.
-	err := c.makeRoom(ctx, &record, func() error { return nil })
+	err := c.makeRoom(ctx, end.Run.ID, &record, func() error { return nil })
 	if record.Result != nil {
 		end.Result = record.Result
 		end.NoResult = false
@@ -207,8 +176,22 @@ func (r *Reader) pass(ctx context.Context, s *attached, room Room) (Update, erro
 	return Update{}, fmt.Errorf("%v has ended the output without an outcome", s.Peer())
 }
 
+// flush calls Flush, if r has it.
+func (r *Reader) flush() error {
+	if r.Flush == nil {
+		return nil
+	}
+	return r.Flush()
+}
+
 // take passes on the frames of a message, after reporting the gap before them, if there is one.
 func (r *Reader) take(next Update) error {
+	if next.Progress != nil && r.Progress != nil {
+		return r.Progress(*next.Progress)
+	}
+	if next.Skipped > 0 && r.Skipped != nil {
+		return r.Skipped(next.Skipped)
+	}
 	if next.Dropped > 0 && r.Gap != nil {
 		first := next.Frames.First
 		if err := r.Gap(first-next.Dropped, first-1); err != nil {
@@ -238,7 +221,8 @@ func (c Client) Await(ctx context.Context, run journal.Run, timeout time.Duratio
 		for limited.Err() == nil {
 			if !run.IsSilent() {
 				end, err := c.Attach(limited, run, View{OnlyEnd: true}, Reader{})
-				if err == nil || limited.Err() == nil && !errors.As(err, new(*cluster.LinkLost)) {
+				isAway := errors.As(err, new(*cluster.LinkLost)) || errors.Is(err, cluster.ErrUnreachable)
+				if err == nil || limited.Err() == nil && !isAway {
 					return end, err
 				}
 			}
@@ -264,14 +248,15 @@ func (c Client) Begun(ctx context.Context, run journal.Run) (journal.Run, error)
 	if run.State != journal.RunQueued && run.State != journal.RunUnknown {
 		return run, nil
 	}
-	_, err := c.follow(ctx, &run, View{OnlyEnd: true}, Reader{Attached: func(now journal.Run) error {
+	f := c.newFollower(run, View{OnlyEnd: true}, Reader{Attached: func(now journal.Run) error {
 		if now.State != journal.RunQueued {
 			return errBegun
 		}
 		return nil
 	}})
+	_, err := f.follow(ctx)
 	if errors.Is(err, errBegun) || errors.Is(err, errGone) {
-		return run, nil
+		return f.run, nil
 	}
-	return run, err
+	return f.run, err
 }

@@ -98,6 +98,7 @@ func RecordOf(id identity.UUID, actor identity.ActorID, by string, spec *job.Spe
 		ID: id, Actor: actor, Endpoint: spec.Endpoint, By: by,
 		Label: spec.Label, Batch: spec.Batch, Repeats: spec.Repeats, Priority: spec.Priority, Group: spec.Group,
 	}}
+	spec.Relate(&record.Run)
 	if isPrivate {
 		return record
 	}

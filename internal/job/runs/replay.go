@@ -10,6 +10,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/lag"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -19,9 +20,15 @@ const logTimeout = time.Second
 // Record returns what the history has of run. If it has nothing, the record is Partial. The caller decides who may read
 // it. The error matches [cluster.ErrUnreachable] if no registrar answers.
 func (c Client) Record(ctx context.Context, run journal.Run) (journal.RunRecord, error) {
-	record, err := c.Node.Journal().FindRecord(ctx, run.ID)
+	return c.recordAt(ctx, run.ID, run)
+}
+
+// recordAt is Record for the id of run, or for that of an earlier attempt.
+func (c Client) recordAt(ctx context.Context, id identity.UUID, run journal.Run) (journal.RunRecord, error) {
+	record, err := c.Node.Journal().FindRecord(ctx, id)
 	switch {
 	case err == nil:
+		record.Run.ID = run.ID
 		return record, nil
 	case ctx.Err() != nil:
 		return record, context.Cause(ctx)
@@ -32,12 +39,12 @@ func (c Client) Record(ctx context.Context, run journal.Run) (journal.RunRecord,
 }
 
 // replay is Attach for a run that its manager no longer has in memory. In the result, Run.Kept is false if the result
-// of the run, or all of its output, is gone.
-func (c Client) replay(ctx context.Context, run journal.Run, v View, r Reader) (End, error) {
-	record, err := c.Record(ctx, run)
+// of the run, or all of its output, is gone. id is that of the record.
+func (c Client) replay(ctx context.Context, id identity.UUID, run journal.Run, v View, r Reader) (End, error) {
+	record, err := c.recordAt(ctx, id, run)
 	if err == nil {
 		now, _ := recordedRun(run, record)
-		err = c.makeRoom(ctx, &record, func() error { return r.Attached(now) }) // A stream can then send heartbeats.
+		err = c.makeRoom(ctx, id, &record, func() error { return r.Attached(now) }) // A stream can then send heartbeats.
 	}
 	if err != nil {
 		return End{}, err
@@ -90,26 +97,26 @@ func (r *Reader) takeRecorded(frames Block, at Cursor, isCut bool) error {
 		}
 	}
 	at.CutFirst(&next.Frames)
-	if err := r.take(next); err != nil || r.Flush == nil {
+	if err := r.take(next); err != nil {
 		return err
 	}
-	return r.Flush()
+	return r.flush()
 }
 
 // findLog returns a node that has the log of run, or has it in memory after all. A node gets a new id when it restarts,
 // and perhaps a new name, so findLog asks the nodes that have the run's actor now, and others that keep runs.
 func (c Client) findLog(ctx context.Context, run journal.Run, isPartial bool) (node identity.NodeID, ok bool) {
-	ctx, stop := context.WithTimeout(ctx, 2*logTimeout)
+	brief, stop := lag.WithTimeout(ctx, 2*logTimeout)
 	defer stop()
-	nodes, _ := c.keepers(ctx) // Without a registrar, there is nobody to ask.
-	looking, stopLooking := context.WithTimeout(ctx, logTimeout)
+	nodes, unlisted := c.keepers(brief)
+	looking, stopLooking := context.WithTimeout(ctx, logTimeout+lag.Slack(brief))
 	defer stopLooking()
 	actors, _ := c.Node.FindAll(looking, run.Actor.Name)
 	for _, p := range actors {
 		nodes = append(nodes, p.ID().Node)
 	}
 	mayHaveIt := run.State != journal.RunLost && run.Node != identity.NodeID{}
-	if isPartial && mayHaveIt { // Its node may be cut off from the registrars.
+	if (isPartial || unlisted != nil) && mayHaveIt { // Its node may be slow, or cut off from the registrars.
 		nodes = append(nodes, run.Node)
 	}
 	nodes = oldestFirst(nodes)
@@ -117,10 +124,16 @@ func (c Client) findLog(ctx context.Context, run journal.Run, isPartial bool) (n
 	var wg sync.WaitGroup
 	for _, node := range nodes {
 		wg.Go(func() {
+			timeout := 2*logTimeout + lag.Slack(brief)
+			if node.Name == run.Node.Name { // Its link may be full. If it is dead, the loss of the link ends the wait.
+				timeout += lag.MaxSlack
+			}
+			ctx, stop := context.WithTimeout(ctx, timeout)
+			defer stop()
 			// A node that fails to answer has no log to offer.
-			has, err := HasLog.Call(ctx, c.Node.Service(node, Service), run.ID)
+			has, err := HasLog.Call(ctx, c.Node.Service(node, Service), LogID(&run))
 			if err == nil && !has && mayHaveIt && node == run.Node {
-				has, _ = HasRun.Call(ctx, c.Node.Service(node, Service), run.ID)
+				has, _ = HasRun.Call(ctx, c.Node.Service(node, Service), LogID(&run))
 			}
 			if has {
 				answers <- node
@@ -139,11 +152,11 @@ func (c Client) readLog(ctx context.Context, node identity.NodeID, run journal.R
 	run.Kept = true
 	attached := r.Attached
 	r.Attached = func(journal.Run) error { return attached(run) }
-	last, err := c.attachAt(ctx, node, run, v, r)
+	last, err := c.attachAt(ctx, node, journal.Run{ID: LogID(&run), By: run.By}, v, r)
 	if err != nil {
 		return End{}, fmt.Errorf("read the log on node %v: %w", node, err)
 	}
-	if last.End.Run.By == "" {
+	if last.End.Run.By == "" || !last.End.Run.IsOver() {
 		last.End.Run = run
 	}
 	return c.withResult(ctx, *last.End)

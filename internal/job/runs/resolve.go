@@ -108,10 +108,7 @@ func (c Client) lookUp(ctx context.Context, o *Order) (a idAnswer) {
 // inUTC converts the times of runs, which arrive in the local zone.
 func inUTC(runs []journal.Run) {
 	for i := range runs {
-		r := &runs[i]
-		r.Since = r.Since.UTC()
-		r.Begun = r.Begun.UTC()
-		r.Ended = r.Ended.UTC()
+		runs[i].InUTC()
 	}
 }
 

@@ -11,7 +11,6 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -24,10 +23,15 @@ type options struct {
 	Timeout    time.Duration `json:"timeout,omitempty"`
 	Kill       bool          `json:"kill,omitempty"`
 	AtOnce     int           `json:"at_once,omitempty"`
+	LostAfter  time.Duration `json:"lost_after,omitempty"`
 	// NoInput says that the input has ended before it had any data. HadInput says that it had some.
 	// [journal.RunRecord.HideStdin] changes both.
 	NoInput  bool `json:"no_input,omitempty"`
 	HadInput bool `json:"had_input,omitempty"`
+
+	Retries    *int          `json:"retries,omitempty"`
+	RetryOn    job.RetryOn   `json:"retry_on,omitempty"`
+	RetryDelay time.Duration `json:"retry_delay,omitempty"`
 
 	IsProgram bool     `json:"program,omitempty"`
 	Merge     bool     `json:"merge,omitempty"`
@@ -39,12 +43,12 @@ type options struct {
 // maxOptions is the size of the largest options that a record has.
 const maxOptions = 4 << 10
 
-// optionsOf returns the options for the record of a run, or nil if it cannot be repeated anyway.
+// optionsOf returns the options for the record of a run, or nil if they are too large.
 func optionsOf(s *job.Spec) []byte {
-	if s.Batch == (identity.UUID{}) {
-		return nil
+	o := options{
+		Unattended: s.Unattended, Timeout: s.Timeout, Kill: s.Kill, AtOnce: s.AtOnce, LostAfter: s.LostAfter, NoInput: s.NoInput,
+		Retries: s.Retries, RetryOn: s.RetryOn, RetryDelay: s.RetryDelay,
 	}
-	o := options{Unattended: s.Unattended, Timeout: s.Timeout, Kill: s.Kill, AtOnce: s.AtOnce, NoInput: s.NoInput}
 	if p := s.Program; p != nil {
 		o.IsProgram = true
 		o.Merge = p.Merge
@@ -79,7 +83,8 @@ func (e *NotKeptError) Error() string { return e.why }
 // SpecOf returns the spec for a run that repeats the one of record. env has the values of its variables. If noInput is
 // set, input that the run had is replaced with none. The error is a [*NotKeptError].
 //
-// The new run does not replace others of its group, because these may be newer than the job.
+// The new run does not replace others of its group, because these may be newer than the job. It has no parent, and
+// waits neither for a time nor for another run.
 func SpecOf(record *journal.RunRecord, env map[string]string, noInput bool) (job.Spec, error) {
 	var o options
 	switch {
@@ -95,8 +100,9 @@ func SpecOf(record *journal.RunRecord, env map[string]string, noInput bool) (job
 		return job.Spec{}, &NotKeptError{why}
 	}
 	spec := job.Spec{
-		Endpoint: run.Endpoint, NoInput: o.NoInput || noInput, Unattended: o.Unattended, Timeout: o.Timeout, Kill: o.Kill,
+		Endpoint: run.Endpoint, NoInput: o.NoInput || noInput, Unattended: o.Unattended, Timeout: o.Timeout, Kill: o.Kill, LostAfter: o.LostAfter,
 		Label: run.Label, Batch: run.Batch, Repeats: run.ID, Priority: run.Priority, Group: run.Group, AtOnce: o.AtOnce,
+		Retries: o.Retries, RetryOn: o.RetryOn, RetryDelay: o.RetryDelay, Unique: run.Unique,
 	}
 	if !o.IsProgram {
 		spec.Arg = record.Args

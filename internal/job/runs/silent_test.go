@@ -178,6 +178,7 @@ func TestQueue_aRunIsLostWithTheNodeThatItWasHandedTo(t *testing.T) {
 	inFarm(t, manager.Limits{}, func(f *farm) {
 		a, run := f.beginInSilence()
 		f.cluster.Kill(a.node)
+		f.cluster.ReportGone(a.node)
 		if got := f.verdict(run); got != "lost: its node a has died; the run may have begun" {
 			f.Errorf("the run is %q", got)
 		}
@@ -194,6 +195,7 @@ func TestQueue_losesOnlyTheRunThatItsNodeHasTaken(t *testing.T) {
 		f.onBegin = func() { f.cluster.Kill(a.node) }
 		f.mu.Unlock()
 		time.Sleep(time.Minute)
+		f.cluster.ReportGone(a.node)
 		for i, want := range []string{"lost: its node a has died; the run may have begun", "queued"} {
 			if got := f.listed(all[i+1]); got.Verdict() != want || got.Ended.IsZero() == got.IsOver() || runs.HasNeverBegun(&got) {
 				f.Errorf("run %d is %+v, want %q", i+1, got, want)

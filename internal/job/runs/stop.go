@@ -21,6 +21,7 @@ type Order struct {
 	ID     string        // The whole id, or at least its last six digits.
 	Reason string        // It may be empty.
 	Wave   identity.UUID // The id of the cancel. If zero, it gets a new one.
+	Tree   bool          // Also cancel the descendants of the run or job, and wait for their ends.
 
 	// May returns an error unless the canceller may cancel work that was started under name. For an actor and the work
 	// that it has opened, name is empty. If May is nil, everything may be canceled.
@@ -62,25 +63,37 @@ func (c Client) Stop(ctx context.Context, o Order) (Stopped, error) {
 	if !o.SeesAll {
 		c.Owner = o.Owner
 	}
+	if o.Tree {
+		return c.stopTree(ctx, &o)
+	}
+	s, err := c.stopOne(ctx, &o)
+	if err == nil {
+		s.GoOn = c.countGoOn(ctx, &s)
+	}
+	return s, err
+}
+
+// stopOne is Stop without regard to descendants.
+func (c Client) stopOne(ctx context.Context, o *Order) (Stopped, error) {
 	// A kill after a cancel or a timeout cannot be carried by the job's ctx. It must go to the node of the worker.
 	if j := o.localJob(); j != nil && (!c.Kill || !j.IsCanceled) {
-		return c.stopLocal(ctx, &o, j)
+		return c.stopLocal(ctx, o, j)
 	}
-	m, err := c.resolve(ctx, &o)
+	m, err := c.resolve(ctx, o)
 	if err == nil && m.run == nil && m.batch == nil {
 		var stopped Stopped
-		if stopped, err = c.stopTargets(ctx, &o, m.targets); m.stored.Doubt == certain || !errors.Is(err, cluster.ErrNotFound) {
+		if stopped, err = c.stopTargets(ctx, o, m.targets); m.stored.Doubt == certain || !errors.Is(err, cluster.ErrNotFound) {
 			return stopped, err
 		}
-		m, err = c.resolveMissing(ctx, &o, err, m.stored) // The work has just ended, and may have been a run.
+		m, err = c.resolveMissing(ctx, o, err, m.stored) // The work has just ended, and may have been a run.
 	}
 	switch {
 	case err != nil:
 		return Stopped{}, err
 	case m.run != nil:
-		return c.stopRun(ctx, &o, *m.run)
+		return c.stopRun(ctx, o, *m.run)
 	}
-	return c.stopBatch(ctx, &o, m)
+	return c.stopBatch(ctx, o, m)
 }
 
 // localJob returns the job of this process that o names by its whole id, or nil.
@@ -194,7 +207,7 @@ func (c Client) stopRun(ctx context.Context, o *Order, run journal.Run) (Stopped
 		return s, err
 	}
 	request := Cancellation{ID: run.ID, Reason: o.Reason, Kill: c.Kill, Wave: o.Wave}
-	now, err := c.cancel(ctx, run, request)
+	now, err := c.CancelAs(ctx, run, request)
 	if err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) && !errors.As(err, new(*SilentError)) {
 		if IsStored(&now) {
 			return s, unconfirmed(fmt.Errorf("run %s may still begin: the registrars have not confirmed its cancel: %w", journal.Short(run.ID), err))
@@ -258,6 +271,12 @@ func (c Client) stopBatch(ctx context.Context, o *Order, m meaning) (Stopped, er
 	s := Stopped{Work: Work{Kind: KindBatch, ID: id}, Run: *m.batch, Runs: canceled, HadEnded: canceled == 0 && !isAdding}
 	if ended, err := c.Cancel(ctx, s.Run, o.Reason); err == nil { // The run is over, so this only returns how.
 		s.Run = ended
+	} else if stored := c.lookUp(ctx, &Order{ID: s.Run.ID.String()}).Runs; len(stored) > 0 { // Its node has gone meanwhile.
+		s.Run = stored[0]
+	}
+	if !s.Run.IsOver() {
+		const text = "batch %s is canceled, but the registrars have not confirmed the end of run %s; cancel again later"
+		return failed, &refusalError{fmt.Sprintf(text, journal.Short(id), journal.Short(s.Run.ID)), cluster.ErrUnreachable}
 	}
 	return s, nil
 }
@@ -315,10 +334,29 @@ type Stopped struct {
 	Runs     int         // How many runs of the batch were canceled.
 	HadEnded bool        // The run or the batch has ended without this cancel.
 	IsEnding bool        // The work is canceled, and has not ended yet.
+
+	Descendants int // How many of them an order with Tree has canceled.
+	GoOn        int // How many go on after another order, as far as that is known.
 }
 
 // String says in one line what was stopped, for people. Names and reasons in it may contain control characters.
 func (s Stopped) String() string {
+	text := s.describe()
+	switch {
+	case s.Descendants == 1:
+		return text + "; canceled 1 descendant"
+	case s.Descendants > 1:
+		return fmt.Sprintf("%s; canceled %d descendants", text, s.Descendants)
+	case s.GoOn == 1:
+		return text + "; 1 descendant goes on, unless you cancel the tree"
+	case s.GoOn > 1:
+		return fmt.Sprintf("%s; %d descendants go on, unless you cancel the tree", text, s.GoOn)
+	}
+	return text
+}
+
+// describe is String without the descendants.
+func (s Stopped) describe() string {
 	id := journal.Short(s.ID)
 	switch s.Kind {
 	case KindActor:

@@ -44,14 +44,15 @@ type Addition struct {
 	By        string
 	Actor     string
 	Spec      job.Spec
+	Gateway   string      // See [Client.Gateway].
 	IsPrivate bool        // Its pool keeps arguments out of the history.
 	IsChecked bool        // See [queue.Add].Checked.
 	Pool      *queue.Pool // It may be nil.
 	needsKey  bool        // Only a dispatcher that decides keys may store it.
 }
 
-// prepareAdd returns the request that stores r. It uploads the parts of a large one.
-func (c Client) prepareAdd(ctx context.Context, r *Addition) (*queue.Add, error) {
+// PrepareAdd returns the request that stores r. It uploads the parts of a large one.
+func (c Client) PrepareAdd(ctx context.Context, r *Addition) (*queue.Add, error) {
 	if size, most := r.Spec.Size(), c.Node.MaxMessage(); size > most {
 		return nil, &cluster.TooLarge{Size: size, Limit: most}
 	}
@@ -62,19 +63,22 @@ func (c Client) prepareAdd(ctx context.Context, r *Addition) (*queue.Add, error)
 		Pool:    r.Pool,
 		Waiting: queue.Waiting{
 			Size: len(data), Endpoint: r.Spec.Wanted(), Replace: r.Spec.Replace, AtOnce: r.Spec.AtOnce, Private: r.IsPrivate,
+			Limits: &queue.Limits{LostAfter: r.Spec.LostAfter, Timeout: cmp.Or(r.Spec.Timeout, DefaultTimeout), IsDefault: r.Spec.Timeout == 0},
+			Plan:   r.Spec.Plan(),
 		},
 	}
 	add.Record.Run.Since = time.Now().UTC()
 	q.Fit(&add.Record)
 	if r.Spec.Unattended != Forever {
 		add.Waiting.Unattended = r.Spec.Unattended
+		add.Waiting.Gateway = r.Gateway
 	}
 	if len(data) <= queue.MaxInline {
 		add.Waiting.Request = data
 		return add, nil
 	}
 	for piece := range slices.Chunk(data, min(queue.MaxPart, q.Bus.MaxPayload()/2)) {
-		part := &queue.Part{ID: identity.New(), Data: piece}
+		part := &queue.Part{ID: identity.New(), Data: piece, Earlier: add.Waiting.Parts}
 		if _, err := q.Ask(ctx, queue.Request{Upload: part}); errors.Is(err, queue.ErrUnanswered) {
 			return nil, queue.ErrNoDispatcher // Without its run, a part is removed.
 		} else if err != nil {
@@ -87,7 +91,7 @@ func (c Client) prepareAdd(ctx context.Context, r *Addition) (*queue.Add, error)
 
 // Add stores a run with its key, without asking a node. After a [*DoubtError], it may exist.
 func (c Client) Add(ctx context.Context, r *Addition) (none Started, _ error) {
-	add, err := c.prepareAdd(ctx, r)
+	add, err := c.PrepareAdd(ctx, r)
 	if err != nil {
 		return none, err
 	}
@@ -98,6 +102,10 @@ func (c Client) Add(ctx context.Context, r *Addition) (none Started, _ error) {
 	switch a, err := c.queueClient().Ask(ctx, request); {
 	case errors.Is(err, queue.ErrUnanswered):
 		return none, &DoubtError{r.ID, err}
+	case errors.Is(err, queue.ErrUnsupported) && add.Waiting.Plan != nil:
+		return none, errNoPlans
+	case errors.Is(err, queue.ErrUnsupported) && add.Waiting.Limits.NeedsLease():
+		return none, errOldDispatcher
 	case a.Refusal == queue.NotAllowed:
 		return none, job.Refuse(job.CodeNotAllowed, err)
 	case a.Refusal == queue.KeyReused, err == nil && job.Owner(a.Run.By) != job.Owner(r.By): // Release 0.4 checks no owner.
@@ -146,7 +154,7 @@ func (c Client) cancelStored(ctx context.Context, cancel journal.KeptCancel) (qu
 func (c Client) CancelQueued(ctx context.Context, s queue.Selection, request Cancellation) error {
 	c.Kill = request.Kill
 	if s.Run != (identity.UUID{}) {
-		_, err := c.cancel(ctx, journal.Run{ID: s.Run, State: journal.RunQueued, Stored: true}, request)
+		_, err := c.CancelAs(ctx, journal.Run{ID: s.Run, State: journal.RunQueued, Stored: true}, request)
 		return err
 	}
 	cancel := request.kept()
@@ -202,7 +210,7 @@ func (c Client) cancelAssigned(ctx context.Context, owner, reason string) (ids [
 // lists. If isAttached is set, the wait keeps the run from being canceled as unattended.
 func (c Client) awaitStored(ctx context.Context, run journal.Run, isAttached bool) (journal.Run, error) {
 	for {
-		a, err := c.queueClient().Ask(ctx, queue.Request{Await: &queue.Await{Run: run.ID, Attached: isAttached}})
+		a, err := c.queueClient().Ask(ctx, queue.Request{Await: &queue.Await{Run: run.ID, Attached: isAttached, Gateway: c.Gateway}})
 		switch {
 		case err == nil && a.Run == nil:
 		case err == nil && !IsStored(a.Run):
@@ -215,6 +223,20 @@ func (c Client) awaitStored(ctx context.Context, run journal.Run, isAttached boo
 			}
 		}
 	}
+}
+
+// leaveTimeout is how long a gateway waits for the dispatcher to confirm that a reader has left.
+const leaveTimeout = 250 * time.Millisecond
+
+// leaveStored tells the dispatcher that the client of a gateway no longer reads run.
+func (c Client) leaveStored(ctx context.Context, run identity.UUID) {
+	ctx, stop := context.WithTimeout(context.WithoutCancel(ctx), leaveTimeout)
+	defer stop()
+	last := queue.Await{Run: run, Attached: true, Gateway: c.Gateway, Left: queue.Disconnected}
+	if c.HasVanished != nil && c.HasVanished() {
+		last.Left = queue.Vanished
+	}
+	_, _ = c.queueClient().Try(ctx, queue.Request{Await: &last}) // Without it, the run only waits longer.
 }
 
 // A traceContext is the trace and the baggage of a queued run.

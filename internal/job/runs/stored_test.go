@@ -120,6 +120,7 @@ func TestStored_Q3_Q4_aCrashLosesOnlyWhatRuns(t *testing.T) {
 		all := f.submitAll(30)
 		time.Sleep(2500 * time.Millisecond)
 		f.cluster.Kill(a.node)
+		f.cluster.ReportGone(a.node)
 		time.Sleep(3 * time.Second)
 		f.cluster.check(f.replace(b, time.Minute))
 		f.add("c")
@@ -174,6 +175,7 @@ func TestStored_Q3_aDrainReturnsTheRunsOfAFailedExchange(t *testing.T) {
 		time.AfterFunc(4*time.Second, f.cluster.Heal)
 		f.cluster.check(f.replace(a, time.Hour))
 		f.cluster.Kill(a.node)
+		f.cluster.ReportGone(a.node)
 		f.add("b")
 		if got := f.verdicts(all); got["ok"] != 2 {
 			f.Errorf("the runs have ended as %v", got)

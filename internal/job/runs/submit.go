@@ -75,7 +75,7 @@ func (c Client) queueOnce(ctx context.Context, name string, spec job.Spec) (jour
 
 func (c Client) startAtEntity(ctx context.Context, name string, spec job.Spec) (run journal.Run, err error) {
 	if spec.NeedsQueue() {
-		const why = "an entity takes its runs in the order of their arrival; leave out priorities, groups and limits"
+		const why = "an entity takes its runs in the order of their arrival; leave out priorities, groups and limits, and also retries, times, unique and after"
 		return run, job.Refuse(job.CodeArgument, errors.New(why))
 	}
 	search := job.Search{Node: c.Node, Name: name}
@@ -107,7 +107,7 @@ func (c Client) queue(ctx context.Context, name string, spec job.Spec, needsKey 
 		return s, err
 	}
 	me, _ := cluster.Self(ctx)
-	r := Addition{ID: me.UUID, By: me.Name, Actor: name, Spec: spec, needsKey: needsKey}
+	r := Addition{ID: me.UUID, By: me.Name, Actor: name, Spec: spec, Gateway: c.Gateway, needsKey: needsKey}
 	s, err = c.Add(ctx, &r)
 	isKnown := queue.IsRefused(err, queue.AskNode)
 	if !isKnown && !queue.IsRefused(err, queue.Unknown) {
@@ -143,11 +143,15 @@ func (c Client) queueThroughNode(ctx context.Context, name string, spec job.Spec
 			refusal = cmp.Or[error](refusal, &refusalError{err.Error(), cluster.ErrUnreachable})
 			return false
 		}
-		run, err = QueueRun.Call(calling, manager.WithLateMessages(), s)
+		run, err = callManager(calling, QueueRun, manager.WithLateMessages(), s)
 		switch own := asRefusal(manager, err); {
 		case errors.Is(own, ErrNoManager):
 		case errors.As(own, new(*refusalError)):
 			refusal = own
+		case refusesLease(manager, err):
+			refusal = cmp.Or(refusal, own)
+		case lacksOption(manager, &spec, err):
+			refusal = cmp.Or(refusal, explainOld(manager, &spec, err))
 		case job.IsNotAllowed(err), errors.Is(err, cluster.ErrNoEndpoint): // Another actor of the name may differ.
 			refusal = cmp.Or(refusal, err)
 		case errors.As(err, new(*cluster.LinkLost)), err != nil && ctx.Err() != nil:

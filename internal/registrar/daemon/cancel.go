@@ -19,15 +19,17 @@ import (
 const cancelTimeout = 8 * time.Second
 
 // canceller returns the function that cancels actors and contexts for API clients and dashboard users.
-func (r *registrar) canceller() func(context.Context, dashboard.Cancel) error {
-	return func(ctx context.Context, c dashboard.Cancel) error {
+func (r *registrar) canceller() func(context.Context, dashboard.Cancel) (int, error) {
+	return func(ctx context.Context, c dashboard.Cancel) (goOn int, err error) {
 		ctx, stop := context.WithTimeout(ctx, cancelTimeout)
 		defer stop()
-		return r.node.use(ctx, 0, func(n *cluster.Node) error {
+		err = r.node.use(ctx, 0, func(n *cluster.Node) (err error) {
 			// Log: The user in `by` cancels something through the dashboard or the API.
-			r.cfg.Logger.Info("dashboard cancels", slog.String("actor", c.Actor.String()), slog.String("id", c.ID), slog.String("owner", c.Owner), slog.Bool("all", c.All), slog.String("by", c.By), slog.String("reason", c.Reason))
-			return cancel(n.As(ctx, c.By, identity.New()), n, c)
+			r.cfg.Logger.Info("dashboard cancels", slog.String("actor", c.Actor.String()), slog.String("id", c.ID), slog.String("owner", c.Owner), slog.Bool("all", c.All), slog.Bool("tree", c.Tree), slog.String("by", c.By), slog.String("reason", c.Reason))
+			goOn, err = cancel(n.As(ctx, c.By, identity.New()), n, c)
+			return err
 		})
+		return goOn, err
 	}
 }
 
@@ -43,7 +45,7 @@ func (r *registrar) drainer() func(context.Context, identity.NodeID, drain.Reque
 }
 
 // cancel cancels what c names, through n.
-func cancel(ctx context.Context, n *cluster.Node, c dashboard.Cancel) (err error) {
+func cancel(ctx context.Context, n *cluster.Node, c dashboard.Cancel) (goOn int, err error) {
 	var cause error
 	if c.Reason != "" {
 		cause = errors.New(c.Reason)
@@ -54,7 +56,7 @@ func cancel(ctx context.Context, n *cluster.Node, c dashboard.Cancel) (err error
 	client := runs.Client{Node: n, Kill: c.Kill}
 	switch {
 	case c.ID != "":
-		err = cancelID(ctx, client, c.Order(c.ID))
+		goOn, err = cancelID(ctx, client, c.Order(c.ID))
 	case c.Owner != "":
 		var stopped []journal.Target
 		if stopped, err = client.StopOwner(ctx, c.Owner, c.Reason); errors.Is(err, context.DeadlineExceeded) && len(stopped) > 0 {
@@ -65,21 +67,21 @@ func cancel(ctx context.Context, n *cluster.Node, c dashboard.Cancel) (err error
 	default:
 		err = n.Portal(c.Actor).Cancel(ctx, cause)
 	}
-	return err
+	return goOn, err
 }
 
-// cancelID carries out order, and returns the error that [dashboard.Config] wants for its result.
-func cancelID(ctx context.Context, client runs.Client, order runs.Order) error {
+// cancelID carries out order, and returns what [dashboard.Config] wants for its result.
+func cancelID(ctx context.Context, client runs.Client, order runs.Order) (goOn int, _ error) {
 	stopped, err := client.Stop(ctx, order)
 	switch {
 	case err != nil:
-		return err
-	case stopped.HadEnded:
-		return stopped.NotFound()
+		return 0, err
+	case stopped.HadEnded && !order.Tree:
+		return 0, stopped.NotFound()
 	case stopped.IsEnding:
-		return dashboard.ErrEnding
+		return stopped.GoOn, dashboard.ErrEnding
 	}
-	return nil
+	return stopped.GoOn, nil
 }
 
 // locate asks the nodes for the work with that id.

@@ -61,7 +61,7 @@ func (r *registrar) takeOver(ctx context.Context) error {
 	}
 	c := &handover.Client{
 		Servers: r.cfg.handoverServers, Logger: r.cfg.Logger,
-		Keys: r.keys.registrars(), Dir: r.cfg.StateDir, Files: []string{witnessFile, store.FileName}, Timeout: handover.DNSTimeout,
+		Keys: r.keys.registrars(), Dir: r.cfg.StateDir, Files: []string{store.FileName}, Timeout: handover.DNSTimeout,
 	}
 	switch err := c.Fetch(ctx); {
 	case errors.Is(err, handover.ErrNoAnswer) && ctx.Err() == nil:

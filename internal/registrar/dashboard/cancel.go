@@ -38,6 +38,7 @@ type Cancel struct {
 	Owner  string           `json:"-"`    // Without Actor and ID: all work of this owner.
 	Only   string           `json:"-"`    // With ID: if not empty, only the work of this owner may be canceled.
 	All    bool             `json:"all"`  // Cancel all actors with Actor's name.
+	Tree   bool             `json:"tree"` // With ID: also cancel its descendants.
 	Kill   bool             `json:"kill"` // Give the work no time to clean up.
 	Reason string           `json:"reason"`
 	// The canceller; see [web.Caller]. The page sends only the user's claimed name, if any.
@@ -46,7 +47,7 @@ type Cancel struct {
 
 // Order returns the order with which c cancels the work with that id.
 func (c *Cancel) Order(id string) runs.Order {
-	return runs.Order{ID: id, Reason: c.Reason, Owner: c.Only, May: func(name string) error {
+	return runs.Order{ID: id, Tree: c.Tree, Reason: c.Reason, Owner: c.Only, May: func(name string) error {
 		if c.Only != "" && !journal.IsOwnedBy(name, c.Only) {
 			return errNotOwn
 		}
@@ -100,10 +101,17 @@ func (d *Dashboard) cancel(w http.ResponseWriter, r *http.Request, u user) error
 	}
 	ctx, done := d.act(maxAction)
 	defer done()
+	goOn := 0
 	if err = d.aim(ctx, &c, r.PathValue("id"), u); err == nil {
-		err = d.cfg.Cancel(ctx, c)
+		goOn, err = d.cfg.Cancel(ctx, c)
 	}
 	switch {
+	case goOn > 0:
+		w.Header().Set("Content-Type", web.JSON)
+		if errors.Is(err, ErrEnding) {
+			w.WriteHeader(http.StatusAccepted)
+		}
+		_ = json.NewEncoder(w).Encode(map[string]int{"go_on": goOn}) // The browser is gone if it fails.
 	case err == nil:
 		w.WriteHeader(http.StatusNoContent)
 	case errors.Is(err, ErrEnding):

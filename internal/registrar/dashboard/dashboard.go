@@ -40,7 +40,8 @@ type Config struct {
 	// Stop, once closed, ends all streams.
 	Stop <-chan struct{}
 	// Cancel cancels an actor in the name of a user of the page. If nil, the page is read-only.
-	Cancel func(ctx context.Context, c Cancel) error
+	// goOn counts the descendants that outlast the cancel.
+	Cancel func(ctx context.Context, c Cancel) (goOn int, err error)
 	// Explain explains an id within the work of owner, or within all work if that is empty.
 	Explain func(ctx context.Context, id, owner string) (*journal.Explanation, error)
 	// Logger gets the changes that users make.

@@ -33,7 +33,8 @@ type excerpt struct {
 	Skipped bool     `json:"skipped,omitempty"`
 	Doubt   string   `json:"doubt,omitempty"` // Why the log cannot be read now.
 
-	isTail      bool // When it is full, it drops its first pieces, and does not refuse further ones.
+	isTail      bool   // When it is full, it drops its first pieces, and does not refuse further ones.
+	before      uint64 // The frames of the attempt have higher numbers.
 	size, lines int
 }
 
@@ -56,7 +57,7 @@ func (e *excerpt) add(f runs.Frame) error {
 	text := f.Text()
 	if e.isTail {
 		e.lines += bytes.Count(text, []byte("\n"))
-		e.Skipped = e.Skipped || e.After.seq == 0 && f.Seq > 1 || e.lines >= tailLines
+		e.Skipped = e.Skipped || e.After.seq == 0 && f.Seq > e.before+1 || e.lines >= tailLines
 	}
 	if f.Kind == runs.Stdout || f.Kind == runs.Stderr {
 		begun := &e.After.begun[f.Kind-runs.Stdout]

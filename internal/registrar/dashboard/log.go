@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"strconv"
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/job/runs"
@@ -36,6 +37,7 @@ func (d *Dashboard) readLog(ctx context.Context, run journal.Run, e excerpt) (ex
 	if run.IsSilent() || run.State == journal.RunQueued {
 		return e, nil
 	}
+	e.before = runs.FramesBefore(&run)
 	v := runs.View{After: e.After.seq}
 	if e.isTail {
 		v.Tail = new(uint64(tailLines))
@@ -69,13 +71,19 @@ const (
 	lineLost = "[the run is lost, and so is any output that follows]\n"
 )
 
-// saveLog answers with all output that is kept, as a file.
+// saveLog answers with all output that is kept, as a file. The parameter attempt selects an earlier attempt.
 func (d *Dashboard) saveLog(w http.ResponseWriter, r *http.Request, u user) error {
 	run, release, err := d.beginDownload(r, u)
 	if err != nil {
 		return err
 	}
 	defer release()
+	v := runs.View{NoFollow: true}
+	if text := r.URL.Query().Get("attempt"); text != "" {
+		if v.Attempt, err = strconv.Atoi(text); err != nil || v.Attempt < 1 || v.Attempt > max(1, run.Attempt) {
+			return notFound("run %s has no attempt %.40q", journal.Short(run.ID), text)
+		}
+	}
 	hasBegun, isInLine := false, false
 	write := func(text []byte) error {
 		if !hasBegun {
@@ -98,7 +106,7 @@ func (d *Dashboard) saveLog(w http.ResponseWriter, r *http.Request, u user) erro
 	ctx, stop := context.WithTimeout(d.life, longAction)
 	defer stop()
 	shown := d.valuesOf(run)
-	end, err := d.attach(ctx, run, runs.View{NoFollow: true}, runs.Reader{
+	end, err := d.attach(ctx, run, v, runs.Reader{
 		Frame: func(f runs.Frame) error { return write(f.Shown(shown).Text()) },
 		Gap:   func(_, _ uint64) error { return note(lineGone) },
 	})

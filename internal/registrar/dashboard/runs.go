@@ -77,6 +77,9 @@ func filterOf(r *http.Request, u user) (f runFilter, err error) {
 	if text := p.Get("after"); text != "" && !parseID(text, &f.query.Before) {
 		return f, badFilter("after: want a whole id, not %.40q", text)
 	}
+	if text := p.Get("tree"); text != "" && !parseID(text, &f.query.Tree) {
+		return f, badFilter("tree: want a whole id, not %.40q", text)
+	}
 	f.query.Limit, err = limitOf(r, usualRuns, maxRuns)
 	return f, err
 }
@@ -137,7 +140,7 @@ func (r *listedRun) hasWords(words []string) bool {
 	if len(words) == 0 {
 		return true
 	}
-	text := strings.ToLower(strings.Join([]string{r.ID.String(), r.By, r.Actor.String(), r.Endpoint, r.Label, r.ErrorType, r.Reason, r.Summary}, " "))
+	text := strings.ToLower(strings.Join([]string{r.ID.String(), r.By, r.Actor.String(), r.Endpoint, r.Label, r.Unique, r.Schedule, r.ErrorType, r.Reason, r.Summary}, " "))
 	return !slices.ContainsFunc(words, func(word string) bool { return !strings.Contains(text, word) })
 }
 

@@ -1,6 +1,7 @@
 package dispatch
 
 import (
+	"fmt"
 	"log/slog"
 	"maps"
 	"slices"
@@ -19,7 +20,7 @@ const (
 	// each run; {bytes} of a registrar's memory. The start gets 429; the last eighth is kept for owners with few runs.
 	// Setting: `--history-size`, `--max-queued`.
 	maxMemory = 64 << 20 // Bytes of the dispatcher's own memory: 2.7 million runs, or 120,000 with groups.
-	timerCost = 96       // What a run adds to that if it needs a reader.
+	timerCost = 160      // What a run adds to that if it needs a reader.
 )
 
 // A usage says how many bytes waiting runs take in the store.
@@ -33,9 +34,12 @@ func newUsage() usage {
 	return usage{byOwner: make(map[string]int64), byLine: make(map[queue.Line]int64)}
 }
 
-// costOf returns the bytes of a waiting run. Its record has a copy of the arguments.
-func costOf(w *queue.Waiting) int64 {
-	return int64(entryCost + w.Size + min(w.Size, journal.MaxRecordArgs))
+// costOf returns the bytes of a waiting run. Its record has a copy of the arguments, and an index has its ancestors
+// once more. Its attempts count from the start, because a retry cannot be refused.
+func costOf(r *journal.Run, w *queue.Waiting) int64 {
+	request := w.Size + min(w.Size, journal.MaxRecordArgs)
+	attempts := attemptCost * min(max(r.Retries, 0), maxAttempts)
+	return int64(entryCost + request + attempts + len(r.Unique) + 2*len(r.Ancestors))
 }
 
 func lineOf(r *journal.Run) queue.Line {
@@ -44,7 +48,7 @@ func lineOf(r *journal.Run) queue.Line {
 
 // count adds the waiting run e if sign is 1, and subtracts it if sign is -1.
 func (u *usage) count(e *store.Entry, sign int64) {
-	line, bytes := lineOf(&e.Record.Run), sign*costOf(e.Waiting)
+	line, bytes := lineOf(&e.Record.Run), sign*costOf(&e.Record.Run, e.Waiting)
 	u.total = max(0, u.total+bytes)
 	if u.byOwner[line.Owner] += bytes; u.byOwner[line.Owner] <= 0 {
 		delete(u.byOwner, line.Owner)
@@ -58,9 +62,10 @@ func (u *usage) count(e *store.Entry, sign int64) {
 func (s *session) wait(e *store.Entry) {
 	s.order.Add(orderOf(e))
 	s.usage.count(e, +1)
-	if d := e.Waiting.Unattended; d > 0 {
-		s.readers.due[e.ID()] = s.now.Add(d)
-	}
+	s.expectReader(e)
+	s.setAlarm(e)
+	s.afters.add(e)
+	s.opened(&e.Record.Run)
 }
 
 // unwait undoes wait. The order may have given up e already.
@@ -68,6 +73,8 @@ func (s *session) unwait(e *store.Entry) {
 	s.order.Remove(orderOf(e))
 	s.usage.count(e, -1)
 	delete(s.readers.due, e.ID())
+	s.dropAlarm(e)
+	s.afters.remove(e)
 }
 
 // add adds a run together with its key, unless the store has one of them.
@@ -76,10 +83,23 @@ func (s *session) add(a *queue.Add) queue.Answer {
 	if answer, isRepeat := s.findEarlier(a); isRepeat {
 		return answer
 	}
+	r := &a.Record.Run
+	if refused := s.setAncestors(r); refused.Refusal != 0 {
+		return refused
+	}
+	if e := s.holderOf(r); e != nil {
+		return queue.Answer{Run: publicRun(e)}
+	}
+	if refused := s.setTimes(r, &a.Waiting); refused.Refusal != 0 {
+		return refused
+	}
+	if refused := s.checkAfter(r, &a.Waiting); refused.Refusal != 0 {
+		return refused
+	}
 	if a.Pool != nil {
 		s.declare(*a.Pool)
 	}
-	line := lineOf(&a.Record.Run)
+	line := lineOf(r)
 	known := s.notes.names[line.Actor]
 	pool, isDeclared := known.poolFor(line.Owner, a.Waiting.Endpoint)
 	if refused := s.check(a, &pool, isDeclared); refused.Refusal != 0 {
@@ -99,12 +119,21 @@ func (s *session) accept(a *queue.Add) queue.Answer {
 	r.Kept = false
 	r.Node = identity.NodeID{}
 	r.To = identity.NodeID{}
+	r.LostAfter, r.KilledAfter = 0, 0
+	s.untrack(r.ID)      // It may move here from the memory of a node.
 	a.Record.HideStdin() // Clients of earlier releases leave it in.
 	e := &store.Entry{Record: &a.Record, Source: store.FromReport, Waiting: &a.Waiting}
 	if a.Waiting.Private {
 		a.Record.Args = nil
 		a.Record.NoArgs = true
 		r.Summary = ""
+	}
+	if p := a.Waiting.Plan; p != nil {
+		a.Waiting.Endpoint += planned
+		setRetries(r, queue.Policy{}.Under(p).Retries)
+	}
+	if !a.Accepted && s.now.Sub(identity.Born(r.ID)) > oldID {
+		a.Waiting.Due = s.now.Truncate(time.Second)
 	}
 	if r.Group != "" {
 		a.Waiting.Order = s.order.NextOrder(orderOf(e), s.now.UnixMicro())
@@ -131,6 +160,7 @@ func (s *session) accept(a *queue.Add) queue.Answer {
 func publicRun(e *store.Entry) *journal.Run {
 	r := e.Record.Run
 	r.Summary, r.Kept = "", !r.IsOver()
+	r.InUTC()
 	return &r
 }
 
@@ -152,17 +182,32 @@ func (s *session) check(a *queue.Add, pool *queue.Pool, isDeclared bool) (refuse
 	if refused.Refusal != 0 {
 		return refused
 	}
-	return s.checkRoom(a, pool)
+	refused = s.checkRoom(a, pool)
+	if refused.Refusal == 0 {
+		return refused
+	}
+	if root, open := s.sizeOfTree(&a.Record.Run); open >= smallTree {
+		refused.Why += fmt.Sprintf("; the tree of %v has %d open runs", root, open)
+	}
+	return refused
+}
+
+// bytes returns how much of the room of the queue is taken.
+func (s *session) bytes() int64 { return s.usage.total + s.reserved }
+
+// memory returns roughly how many bytes of memory the waiting runs take.
+func (s *session) memory() int {
+	return s.order.Size() + s.later.alarms.Size() + timerCost*len(s.readers.due) + uniqueCost*len(s.uniques.keys) + afterCost*s.afters.count
 }
 
 // checkRoom returns a refusal if the queue has no room for the run. Its last eighth is for owners with few runs.
 func (s *session) checkRoom(a *queue.Add, pool *queue.Pool) (refused queue.Answer) {
-	line, cost := lineOf(&a.Record.Run), costOf(&a.Waiting)
+	line, cost := lineOf(&a.Record.Run), costOf(&a.Record.Run, &a.Waiting)
 	room, _ := s.cfg.Room()
-	switch all, own := s.usage.total+cost, s.usage.byOwner[line.Owner]+cost; {
+	switch all, own := s.bytes()+cost, s.usage.byOwner[line.Owner]+cost; {
 	case all > room || all > room-room/8 && own > room/64:
-		return refusal(queue.Full, "the queue is full: its runs take %d of %d bytes; wait, cancel some, or raise --history-size of the registrars", s.usage.total, room)
-	case s.order.Size()+timerCost*len(s.readers.due) > maxMemory:
+		return refusal(queue.Full, "the queue is full: its runs take %d of %d bytes; wait, cancel some, or raise --history-size of the registrars", s.bytes(), room)
+	case s.memory() > maxMemory:
 		return refusal(queue.Full, "the queue is full: it has too many runs, or too many different batches, groups and priorities; wait, or cancel some")
 	case pool.MaxQueued > 0 && s.order.Waiting(line.Actor) >= pool.MaxQueued:
 		return refusal(queue.Full, "%d runs wait for %q, which is the limit of its node (limits.max_queued)", s.order.Waiting(line.Actor), line.Actor)
@@ -174,14 +219,14 @@ func (s *session) checkRoom(a *queue.Add, pool *queue.Pool) (refused queue.Answe
 
 // status describes the queue.
 func (s *session) status(isSample bool) *queue.Status {
-	status := &queue.Status{Bytes: s.usage.total, Dispatcher: s.cfg.Name}
+	status := &queue.Status{Bytes: s.bytes(), Dispatcher: s.cfg.Name, CountsUnknown: true}
 	status.MaxBytes, status.Lasts = s.cfg.Room()
 	counts, unserved := s.order.Counts(), s.unserved()
 	names := slices.Concat(s.cfg.QueueFor, slices.Collect(maps.Keys(s.notes.names)), slices.Collect(maps.Keys(counts)))
 	slices.Sort(names)
 	for _, name := range slices.Compact(names) {
 		c, oldest := counts[name], time.Time{}
-		if c.Waiting > 0 {
+		if c.Waiting > c.Later {
 			oldest = identity.Born(c.Oldest)
 		}
 		actors := 0
@@ -189,9 +234,10 @@ func (s *session) status(isSample bool) *queue.Status {
 			actors = len(s.actorsOf(name))
 		}
 		status.Queues = append(status.Queues, queue.Queue{
-			Actor: name, Waiting: c.Waiting, Ready: c.Ready, Held: c.Held, Running: c.Working, Oldest: oldest,
+			Actor: name, Waiting: c.Waiting, Ready: c.Ready, Held: c.Held, Later: c.Later, Running: c.Working, Oldest: oldest,
 			Actors: actors, Failing: s.health.Failing(name), Unserved: unserved[name],
 		})
 	}
+	s.addUnknown(status)
 	return status
 }

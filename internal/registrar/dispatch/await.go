@@ -1,13 +1,11 @@
 package dispatch
 
 import (
-	"fmt"
 	"slices"
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job/queue"
-	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -18,7 +16,7 @@ const maxParked = 32 << 10
 type readers struct {
 	parked map[identity.UUID][]reader
 	count  int
-	due    map[identity.UUID]time.Time // When each run that needs a reader is canceled.
+	due    map[identity.UUID]*attendance // For each run that needs a reader.
 }
 
 // A reader is an Await that has not been answered.
@@ -28,7 +26,7 @@ type reader struct {
 }
 
 func newReaders() readers {
-	return readers{parked: make(map[identity.UUID][]reader), due: make(map[identity.UUID]time.Time)}
+	return readers{parked: make(map[identity.UUID][]reader), due: make(map[identity.UUID]*attendance)}
 }
 
 // await keeps c while its run waits.
@@ -37,6 +35,7 @@ func (s *session) await(c *call) {
 	e := s.runAt(id)
 	if e == nil {
 		c.answer = refusal(queue.Unknown, "the queue has no run %v", id)
+		c.answer.IsGatewayAway = c.Await.Gateway != "" && !s.liveNames().isAlive[c.Await.Gateway]
 		return
 	}
 	c.answer.Run = publicRun(e)
@@ -44,11 +43,11 @@ func (s *session) await(c *call) {
 		return
 	}
 	until := s.now.Add(queue.Park)
-	if d := e.Waiting.Unattended; d > 0 && c.Await.Attached { // Nobody tells when the reader leaves, so it must ask often.
+	if d := e.Waiting.Unattended; d > 0 && c.Await.Attached { // A reader may leave without a word, so it must ask often.
 		until = s.now.Add(min(d/2, choresEvery))
-		s.readers.due[id] = until.Add(choresEvery + d)
+		s.attend(e, c.Await, until)
 	}
-	if s.readers.count < maxParked {
+	if s.readers.count < maxParked && c.Await.Left == 0 {
 		s.readers.parked[id] = append(s.readers.parked[id], reader{c.reply, until})
 		s.readers.count++
 		c.reply = ""
@@ -84,25 +83,4 @@ func (s *session) answerReaders(id identity.UUID, run *journal.Run, isDue func(r
 	if len(s.readers.parked[id]) == 0 {
 		delete(s.readers.parked, id)
 	}
-}
-
-// cancelUnattended cancels the runs that have been without a reader for too long.
-func (s *session) cancelUnattended() {
-	var ids []identity.UUID
-	for id, due := range s.readers.due {
-		if !s.now.Before(due) {
-			ids = append(ids, id)
-			delete(s.readers.due, id)
-		}
-	}
-	if len(ids) == 0 {
-		return
-	}
-	by := identity.ActorID{Name: s.cfg.Name, UUID: identity.New()}
-	s.sweeps = append(s.sweeps, &sweep{ids: ids, apply: func(e *store.Entry) bool {
-		if _, hasReader := s.readers.due[e.ID()]; isQueued(e) && !hasReader {
-			s.end(e, ending{state: journal.RunCanceled, canceller: by, reason: fmt.Sprintf("nobody was attached for %v", e.Waiting.Unattended)})
-		}
-		return true
-	}})
 }

@@ -56,6 +56,9 @@ func (s *session) doChores(ctx context.Context) error {
 		}
 		s.checkAssigned(ids, entries)
 	}
+	if err := s.judge(ctx); err != nil {
+		return err
+	}
 	if err := s.checkHeld(ctx); err != nil {
 		return err
 	}
@@ -63,6 +66,7 @@ func (s *session) doChores(ctx context.Context) error {
 	if s.order.Size() == 0 && len(s.sweeps) == 0 { // A run whose entry was damaged has not been subtracted.
 		s.usage = newUsage()
 	}
+	s.afters.poll()
 	s.checkLacks()
 	s.cancelUnattended()
 	s.health.Retain(func(actor string, node identity.NodeID) bool {
@@ -71,7 +75,10 @@ func (s *session) doChores(ctx context.Context) error {
 	if s.now.Sub(s.chores.expired) >= expireEvery {
 		s.chores.expired = s.now
 		s.expireNotes()
+		s.expireMarks()
+		s.expireOriginals()
 		s.expireRuns()
+		s.saveProgress()
 		if s.chores.mustRecount {
 			return s.recount(ctx)
 		}

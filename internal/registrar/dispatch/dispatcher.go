@@ -17,6 +17,7 @@ import (
 // A Config configures a [Dispatcher]. Only Realm and QueueFor may be zero.
 type Config struct {
 	Store  Store
+	Past   Past
 	Bus    journal.Bus
 	Realm  string
 	Name   string // Of this registrar.
@@ -26,10 +27,14 @@ type Config struct {
 
 	// Actors returns the live actors for which is returns true.
 	Actors func(is func(identity.ActorID) bool) []identity.ActorID
+	// Nodes returns whether each known node is alive, and why some may be missing.
+	Nodes func() (isAlive map[identity.NodeID]bool, doubt string)
 	// Takers returns whether each live node takes runs from the queue. It leaves out those of which that is not known.
 	Takers func() map[identity.NodeID]bool
 	// Room returns how many bytes the waiting runs may take in the store, and whether that outlasts the registrars.
 	Room func() (bytes int64, lasts bool)
+	// Gone carries out the word that a node has ended, and then calls answer, unless it has failed. It must not block.
+	Gone func(g queue.Gone, answer func(queue.Answer))
 }
 
 // Limits of the requests that wait for their round. Their senders repeat further ones.
@@ -52,8 +57,9 @@ type Dispatcher struct {
 
 // An inbox has the requests that wait for a round of one term.
 type inbox struct {
-	calls chan *call
-	bytes atomic.Int64
+	calls   chan *call
+	bytes   atomic.Int64
+	surveys chan Survey
 }
 
 // A call is a request, and the answer that it gets when its round is committed.
@@ -62,6 +68,7 @@ type call struct {
 	reply  string // Empty if it gets no answer in this round.
 	size   int
 	answer queue.Answer
+	roots  []identity.UUID // Of its tree.
 }
 
 // Start starts a dispatcher. The caller must close it.
@@ -109,7 +116,7 @@ func (d *Dispatcher) serve(ctx context.Context, term Term) error {
 	if err := s.load(ctx); err != nil {
 		return err
 	}
-	in := &inbox{calls: make(chan *call, maxCalls)}
+	in := &inbox{calls: make(chan *call, maxCalls), surveys: make(chan Survey, 1)}
 	d.inbox.Store(in)
 	defer d.inbox.Store(nil)
 	return s.run(ctx, in)
@@ -125,6 +132,10 @@ func (d *Dispatcher) receive(_, reply string, data []byte) {
 	switch {
 	case c.IsPing():
 		d.cfg.answer(reply, queue.Answer{})
+	case c.Gone != nil:
+		d.cfg.Gone(*c.Gone, func(a queue.Answer) { d.cfg.answer(reply, a) })
+	case len(c.Forecast) > journal.MaxPage || c.Exchange != nil && len(c.Exchange.Renew) > queue.MaxRenewed:
+		d.cfg.answer(reply, refusal(queue.Invalid, "a forecast may name %d runs, and a renewal %d", journal.MaxPage, queue.MaxRenewed))
 	case in.bytes.Load() < maxCallBytes:
 		select {
 		case in.calls <- c:

@@ -13,6 +13,8 @@
 //	            ▼   +3: its node returns it; with a noted cancel, it is over
 //	           over
 //
+// A run that is retried waits again, as if its node had returned it.
+//
 // # Rules
 //
 // The name of each rule's test has its number. Package order has the rules of priorities, groups and batches.
@@ -21,27 +23,62 @@
 //	    removes it: when the queue is full, the start is refused. An id or a key starts
 //	    one run: both are in that commit, and a repeat gets that run.
 //	Q2  A run stops waiting by one commit, which assigns it to a node or ends it.
-//	Q3  An assigned run waits again only if its node returns it. If that node
-//	    dies, the run is lost.
+//	Q3  An assigned run waits again only if its node returns it, or by Q14. If that
+//	    node dies, the run is lost.
 //	Q4  A node has no more runs than workers, counting those whose end is not
 //	    committed.
 //	Q5  A run that was canceled on its way to a node ends if the node returns it.
 //	Q6  The cancel of a batch also ends the runs that are added while it lasts.
 //	Q7  A run from a backup is on hold until it is released, also if its node
-//	    returns it.
+//	    returns it, or it is retried.
 //	Q8  The next run of a group begins only when the processes of the last one are
 //	    gone.
-//	Q9  The request of a run is removed when the run begins or ends.
+//	Q9  The request of a run is removed when its last attempt begins, or the run ends.
 //	Q10 A run is accepted only for a name that the cluster has had, or that an
 //	    operator has declared. It waits for an actor that takes it, and fails only
 //	    if none has ever had its endpoint.
+//	Q11 A run is lost when package silence says so, whether it was queued or not. A
+//	    renewal is confirmed only while the term lasts, and never for a run that is over.
+//	Q12 A run whose node has been silent for 15 minutes does not count for the limit
+//	    of its batch. It still occupies its group.
+//	Q13 An assignment has the limits that its node enforces, and no others. A run whose
+//	    client has asked for a lease goes only to an actor that enforces it.
+//	Q14 One commit stores the end of an attempt as final, or lets the run wait again. A
+//	    lost attempt is retried only if its work is known to be gone. The run keeps its
+//	    place in its group, and prefers another node.
+//	Q15 No attempt follows a cancel.
+//	Q16 No run begins before it is due, and no first attempt after it has expired. The
+//	    time that it may wait counts from when it is due.
+//	Q17 An owner has at most one open run with a unique text. A second start gets it.
+//	Q18 The cancel of a tree reaches all descendants, and the tree takes no new run. The
+//	    jobs that the cancel of a batch or an owner has met start no run either.
+//	Q19 A run that waits for a run, a batch or a tree begins after its success, and is
+//	    otherwise canceled, unless any end will do. A cycle is refused.
+//	Q20 Neither a node nor a dispatcher of release 0.4 begins a run with a plan.
+//
+// Schedules have these rules:
+//
+//	S1  A tick fires once: its run and the new state of its schedule are one commit.
+//	S2  Of the ticks that an outage or a full queue has delayed, one is made up.
+//	S3  The runs of a schedule form a group. While the last one is open, a tick is
+//	    skipped, or replaces it, or waits unless another does.
+//	S4  The cancel of an owner's work pauses that owner's schedules. No tick of a
+//	    pause is made up.
+//	S5  A declared schedule stays as it is while a live node declares it so, or no
+//	    node has its pool.
 //
 // # Inside
 //
 // dispatcher.go receives requests and seeks terms, and round.go runs a term. add.go accepts runs, exchange.go gives them
 // to nodes, and end.go cancels and releases them. offer.go tells nodes of waiting runs, and await.go tells readers.
+// unattended.go cancels the runs whose readers have left.
 // keys.go decides idempotency keys and repeats. names.go remembers pools, and notes.go the settings of batches and the
-// parts of large requests. chores.go has what is due by time.
+// parts of large requests. chores.go has what is due by time. verdict.go renews leases and ends the runs of silent
+// nodes, and unknown.go describes these runs.
+//
+// retry.go decides on the end of an attempt, and later.go on times. unique.go, tree.go and after.go relate runs to each
+// other, with the help of relatives.go. mark.go remembers the cancels that forbid new runs.
+// schedule.go queues the ticks of schedules, schedule_change.go answers clients, and schedule_declared.go follows pools.
 //
 // [Start] starts one goroutine, for which [Dispatcher.Close] waits.
 package dispatch

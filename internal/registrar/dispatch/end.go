@@ -35,6 +35,8 @@ type sweep struct {
 	apply func(*store.Entry) bool // Changes one of them, and reports whether that counts.
 	done  func()                  // Is called after the last one. It may be nil.
 
+	isInOrder bool // The order still has its runs, and they are not due.
+
 	// Only the sweep of a request has the following fields.
 	key     any                 // The same for a repeat of the request.
 	cancel  *journal.KeptCancel // It also takes the runs that are added and that this selects. It may be nil.
@@ -57,6 +59,7 @@ func (s *session) end(e *store.Entry, how ending) {
 	e.Waiting = nil
 	e.Restored = false
 	s.write(e)
+	s.closed(r)
 }
 
 // endAll ends runs that the order no longer has. It returns their sweep, or nil if there are none.
@@ -92,12 +95,17 @@ func (s *session) cancel(c *journal.KeptCancel) queue.Answer {
 	if s.sweepOf(c.ID) != nil {
 		return queue.Answer{}
 	}
-	var ids []identity.UUID
+	var ids, onNodes []identity.UUID
 	for id, a := range s.assigned {
-		if a.run.State == journal.RunQueued && c.Selects(&a.run) {
+		if !c.Selects(&a.run) {
+			continue
+		}
+		onNodes = append(onNodes, id)
+		if a.run.Stored && a.run.State == journal.RunQueued {
 			ids = append(ids, id)
 		}
 	}
+	s.mark(c, false, onNodes)
 	onTheirWay := len(ids)
 	ids = append(ids, s.order.Extract(func(k *order.Kind) bool { return c.Selects(&journal.Run{By: k.By, Batch: k.Batch}) })...)
 	s.sweeps = append(s.sweeps, &sweep{ids: ids, key: c.ID, cancel: c, apply: func(e *store.Entry) bool { return s.cancelOne(e, c) }})
@@ -106,6 +114,7 @@ func (s *session) cancel(c *journal.KeptCancel) queue.Answer {
 
 // cancelOne ends the run e if it waits, and reports whether it has. If e is on its way to a node, it notes the cancel.
 func (s *session) cancelOne(e *store.Entry, c *journal.KeptCancel) bool {
+	s.forbidRetry(e.ID(), c)
 	switch {
 	case !e.IsOpen() || e.Waiting == nil:
 	case e.IsWaiting():
@@ -113,7 +122,7 @@ func (s *session) cancelOne(e *store.Entry, c *journal.KeptCancel) bool {
 		return true
 	case e.Waiting.Cancel == nil:
 		e = revise(e, queue.CancelMoves)
-		e.Waiting.Cancel = &journal.KeptCancel{ID: c.ID, Run: e.ID(), By: c.By, Reason: c.Reason, Kill: c.Kill, Wave: c.Wave}
+		e.Waiting.Cancel = cancelFor(e.ID(), c)
 		s.write(e)
 		if a := s.assigned[e.ID()]; a != nil && a.cancel == nil {
 			a.cancel, a.sendAt = e.Waiting.Cancel, s.now.Add(queue.AnswerTimeout)
@@ -122,15 +131,41 @@ func (s *session) cancelOne(e *store.Entry, c *journal.KeptCancel) bool {
 	return false
 }
 
-// joinSweeps hands a run that has begun to wait to a cancel that is under way and selects it.
-func (s *session) joinSweeps(e *store.Entry) {
+// cancelFor returns c as the cancel of one run.
+func cancelFor(run identity.UUID, c *journal.KeptCancel) *journal.KeptCancel {
+	return &journal.KeptCancel{ID: c.ID, Run: run, By: c.By, Reason: c.Reason, Kill: c.Kill, Wave: c.Wave}
+}
+
+// stopRun cancels the run e wherever it is.
+func (s *session) stopRun(e *store.Entry, c *journal.KeptCancel) {
+	s.discover(e)
+	s.cancelOne(e, c)
+	if a := s.assigned[e.ID()]; a != nil && e.IsOpen() {
+		s.stopAssigned(a, c)
+	}
+}
+
+// stopAssigned passes c to the node of a, until the run or the term is over. It reports whether c is its first cancel.
+func (s *session) stopAssigned(a *assignment, c *journal.KeptCancel) (isFirst bool) {
+	isFirst = a.cancel == nil
+	if isFirst || c.Kill {
+		a.cancel = cancelFor(a.run.ID, c)
+	}
+	a.sendAt = time.Time{}
+	s.passCancel(a)
+	return isFirst
+}
+
+// joinSweeps hands a run that has begun to wait to a cancel that is under way and selects it, if there is one.
+func (s *session) joinSweeps(e *store.Entry) bool {
 	for _, w := range s.sweeps {
 		if w.cancel != nil && w.key != nil && w.cancel.Selects(&e.Record.Run) {
 			s.order.Remove(orderOf(e))
 			w.ids = append(w.ids, e.ID())
-			return
+			return true
 		}
 	}
+	return false
 }
 
 // replace ends or cancels the runs that newer ones of their groups replace.
@@ -201,9 +236,9 @@ var ready = func() chan struct{} {
 	return c
 }()
 
-// unfinished returns a channel that is ready if a sweep needs another round.
+// unfinished returns a channel that is ready if a sweep or a target needs another round.
 func (s *session) unfinished() <-chan struct{} {
-	if slices.ContainsFunc(s.sweeps, func(w *sweep) bool { return len(w.ids) > 0 }) {
+	if len(s.afters.due) > 0 || slices.ContainsFunc(s.sweeps, func(w *sweep) bool { return len(w.ids) > 0 }) {
 		return ready
 	}
 	return nil
@@ -236,9 +271,12 @@ func (s *session) sweep(calls []*call) {
 	}
 	for _, c := range calls {
 		var w *sweep
-		if c.Cancel != nil {
+		switch {
+		case c.Cancel != nil:
 			w = s.sweepOf(c.Cancel.ID)
-		} else if c.Release != nil {
+		case c.Tree != nil && c.Tree.Cancel != nil:
+			w = s.sweepOf(c.Tree.Cancel.ID)
+		case c.Release != nil:
 			w = s.sweepOf(*c.Release)
 		}
 		if w == nil {
@@ -263,7 +301,7 @@ func (s *session) sweep(calls []*call) {
 func (s *session) isEnding(w *sweep) bool {
 	return w.cancel != nil && slices.ContainsFunc(s.sweeps, func(other *sweep) bool {
 		if len(other.ids) == 0 || other.cancel == nil {
-			return len(other.ids) > 0 && other.key == nil
+			return len(other.ids) > 0 && other.key == nil && !other.isInOrder
 		}
 		a, b := w.cancel.Batch, other.cancel.Batch
 		return a == b || a == identity.UUID{} || b == identity.UUID{}

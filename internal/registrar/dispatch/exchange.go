@@ -1,6 +1,7 @@
 package dispatch
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -28,7 +29,7 @@ type assignment struct {
 
 func (s *session) assignmentOf(e *store.Entry) *assignment {
 	r := &e.Record.Run
-	a := &assignment{since: s.now, run: journal.Run{ID: r.ID, Actor: r.Actor, By: r.By, Batch: r.Batch, Group: r.Group, Node: r.Node, State: r.State}}
+	a := &assignment{since: s.now, run: journal.Run{ID: r.ID, Actor: r.Actor, By: r.By, Batch: r.Batch, Group: r.Group, Node: r.Node, State: r.State, Stored: r.Stored}}
 	if e.Waiting != nil {
 		a.parts = e.Waiting.Parts
 		a.cancel = e.Waiting.Cancel
@@ -54,15 +55,16 @@ func (s *session) settle(x *queue.Exchange) (a queue.Answer) {
 		if record.Partial { // The node reports the rest in its own time.
 			e.Source = store.FromList
 		}
-		s.write(store.Merge(s.entries[e.ID()], e)) // The answers of this round must agree with the store.
-		s.finish(&record.Run)
+		if s.conclude(e) {
+			a.Retried = append(a.Retried, e.ID())
+		}
 	}
 	for _, r := range x.Returned {
 		s.takeBack(x.Node, r)
 	}
 	if x.IsUnsure {
 		for id, given := range s.assigned {
-			if given.run.Node == x.Node && given.run.State == journal.RunQueued {
+			if given.run.Node == x.Node && given.run.Stored && given.freeAt.IsZero() && given.run.State == journal.RunQueued {
 				a.Unbegun = append(a.Unbegun, queue.Return{Run: id, Moves: given.moves})
 			}
 		}
@@ -71,17 +73,19 @@ func (s *session) settle(x *queue.Exchange) (a queue.Answer) {
 }
 
 // finish frees what an assigned run has occupied, now that it is over.
-func (s *session) finish(r *journal.Run) {
+func (s *session) finish(end *journal.RunRecord) {
+	r := &end.Run
 	a := s.assigned[r.ID]
 	if a == nil {
 		return
 	}
-	s.releaseParts(a.parts)
+	s.releaseParts(slices.Concat(a.parts, s.dropOriginal(r.ID)))
 	a.parts = nil
+	s.silence.Forget(r.ID)
+	s.noteHealth(a, end)
+	s.closed(&a.run)
 	switch {
-	case r.State == journal.RunOK, r.State == journal.RunFailed, r.State == journal.RunDeadline:
-		s.health.Ended(a.run.Actor.Name, a.run.Actor.Node, r.State != journal.RunOK)
-	case r.State != journal.RunLost || a.run.Group == "":
+	case !a.run.Stored || r.State != journal.RunLost || a.run.Group == "":
 	case a.freeAt.IsZero():
 		a.freeAt = s.now.Add(lostPause)
 		return
@@ -91,6 +95,22 @@ func (s *session) finish(r *journal.Run) {
 	delete(s.assigned, r.ID)
 	s.order.End(r.ID)
 }
+
+// noteHealth records the end of an attempt, if that says something about its node.
+func (s *session) noteHealth(a *assignment, end *journal.RunRecord) {
+	r := &end.Run
+	hasFailed := isFailure(r.State) && !end.NoRetry && end.RetryIn == 0
+	if !a.run.Stored || !hasFailed && r.State != journal.RunOK {
+		return
+	}
+	outcome := order.Outcome{Began: a.since, HasFailed: hasFailed}
+	if earlier := r.Earlier(); len(earlier) > 0 && isFailure(earlier[len(earlier)-1].State) {
+		outcome.FailedOn = earlier[len(earlier)-1].Node
+	}
+	s.health.Ended(s.now, order.Line(lineOf(&a.run)), a.run.Actor.Node, outcome)
+}
+
+func isFailure(state string) bool { return state == journal.RunFailed || state == journal.RunDeadline }
 
 // takeBack lets a run wait again that node has returned.
 func (s *session) takeBack(node identity.NodeID, r queue.Return) {
@@ -102,19 +122,27 @@ func (s *session) takeBack(node identity.NodeID, r queue.Return) {
 	if since < 0 || since > queue.CancelMoves { // It is about an earlier assignment.
 		return
 	}
-	e = revise(e, queue.ReturnMoves-since)
+	s.requeue(revise(e, queue.ReturnMoves-since))
+}
+
+// requeue takes the run e from its node, and lets it wait unless it is canceled. It modifies e.
+func (s *session) requeue(e *store.Entry) {
 	run := &e.Record.Run
 	run.Node = identity.NodeID{}
 	run.To = identity.NodeID{}
 	run.Actor = identity.ActorID{Name: run.Actor.Name}
-	delete(s.assigned, r.Run)
+	run.LostAfter, run.KilledAfter = 0, 0
+	s.untrack(run.ID)
+	s.dropOriginal(run.ID)
 	s.write(e)
 	s.wait(e) // First, so that its batch keeps its limit.
-	s.order.End(r.Run)
-	if c := e.Waiting.Cancel; c != nil {
+	s.order.End(run.ID)
+	c := e.Waiting.Cancel
+	if c == nil && !s.joinSweeps(e) {
+		c = s.cancelOf(run)
+	}
+	if c != nil {
 		s.end(e, canceledBy(c))
-	} else {
-		s.joinSweeps(e)
 	}
 }
 
@@ -135,9 +163,10 @@ func (s *session) take(calls []*call) map[identity.UUID]taking {
 		room := max(1, s.cfg.Bus.MaxPayload()/(2*queue.MaxInline)) // So many fit into the answer.
 		for i, w := range c.Exchange.Wants {
 			line := order.Line(w.Line)
-			n, isFree := s.health.Allow(s.now, line.Actor, w.Actor.Node, w.Workers)
+			s.addNeeds(&w)
+			n, isFree := s.health.Allow(s.now, line, w.Actor.Node, w.Workers)
 			for ; n > 0 && room > 0 && len(taken) < roundAssigned; n, room = n-1, room-1 {
-				id, ok := s.takeFor(&w)
+				id, ok := s.takeFor(&w, isFree)
 				if !ok {
 					break
 				}
@@ -156,12 +185,37 @@ func (s *session) take(calls []*call) map[identity.UUID]taking {
 	return taken
 }
 
-// takeFor takes the next run for w out of the order.
-func (s *session) takeFor(w *queue.Want) (id identity.UUID, ok bool) {
-	if w.Run != (identity.UUID{}) {
-		return w.Run, s.order.TakeRun(order.Line(w.Line), w.Endpoints, w.Run)
+// addNeeds extends w to the runs that need more than their endpoint: its node takes or lacks them (Q13, Q20).
+func (s *session) addNeeds(w *queue.Want) {
+	for name := range s.order.Ready(order.Line(w.Line)) {
+		switch endpoint, needs := order.Split(name); {
+		case endpoint == name:
+		case slices.Contains(w.Lacks, endpoint):
+			w.Lacks = append(w.Lacks, name)
+		case !slices.Contains(w.Endpoints, endpoint):
+		case needs.Lease && (w.Enforces == nil || !w.Enforces.Leases):
+			w.Lacks = append(w.Lacks, name)
+			w.Why = cmp.Or(w.Why, "only pools of this release on Linux enforce lost-after")
+		case needs.Plan && !w.Plans:
+			w.Lacks = append(w.Lacks, name)
+			w.Why = cmp.Or(w.Why, "only nodes of this release take runs with retries, times, unique or after")
+		case needs.Avoid == "" || needs.Avoid != w.Actor.Node.Name || w.Run != identity.UUID{}:
+			w.Endpoints = append(w.Endpoints, name)
+		}
 	}
-	return s.order.Take(order.Line(w.Line), w.Endpoints)
+}
+
+// takeFor takes the next run for w out of the order. Unless isFree, its node is failing.
+func (s *session) takeFor(w *queue.Want, isFree bool) (id identity.UUID, ok bool) {
+	line := order.Line(w.Line)
+	switch {
+	case w.Run != identity.UUID{}:
+		return w.Run, s.order.TakeRun(line, w.Endpoints, w.Run)
+	case isFree:
+		return s.order.Take(line, w.Endpoints)
+	default:
+		return s.order.TakeTrial(line, w.Endpoints, s.health.Trials(line, w.Actor.Node))
+	}
 }
 
 // assign assigns the runs that take has chosen. The round has read them.
@@ -176,20 +230,30 @@ func (s *session) assign(taken map[identity.UUID]taking) {
 			s.order.End(id)
 			if e != nil && !e.IsWaiting() {
 				s.adopt(e)
+			} else {
+				s.closed(&journal.Run{ID: id, By: t.call.Exchange.Wants[t.want].Line.Owner})
 			}
 			continue
 		}
+		if s.hasCome(expiryOf(&e.Record.Run)) { // Its alarm has not had its turn.
+			s.order.End(id)
+			s.end(e, expired)
+			continue
+		}
+		waiting := s.withReaderTime(e)
+		waiting.Endpoint = endpointOf(&waiting)
 		s.unwait(e)
-		s.noteEndpoint(e.Record.Run.Actor.Name, e.Waiting.Endpoint, true)
+		s.noteEndpoint(e.Record.Run.Actor.Name, waiting.Endpoint, true)
 		x := t.call.Exchange
 		e = revise(e, 1)
 		run := &e.Record.Run
 		run.Node = x.Node
 		run.To = x.Node
 		run.Actor = x.Wants[t.want].Actor
+		s.setTerms(e, &x.Wants[t.want], &waiting)
 		s.write(e)
-		s.assigned[id] = s.assignmentOf(e)
-		t.call.answer.Assigned = append(t.call.answer.Assigned, queue.Assignment{Want: t.want, Run: *publicRun(e), Waiting: *e.Waiting})
+		s.track(e)
+		t.call.answer.Assigned = append(t.call.answer.Assigned, queue.Assignment{Want: t.want, Run: *publicRun(e), Waiting: waiting})
 	}
 }
 
@@ -198,21 +262,38 @@ func (s *session) checkAssigned(ids []identity.UUID, entries []*store.Entry) {
 	for i, e := range entries {
 		a := s.assigned[ids[i]]
 		switch {
+		case e == nil && !a.run.Stored && s.now.Sub(a.since) < joinWithin:
+			continue
 		case e == nil || e.Record == nil: // Only runs that are over are removed.
-			s.finish(&journal.Run{ID: ids[i], State: journal.RunLost})
+			s.finish(&journal.RunRecord{Run: journal.Run{ID: ids[i], State: journal.RunLost}})
 			continue
 		case !e.IsOpen():
-			s.finish(&e.Record.Run)
+			s.finish(e.Record)
 			continue
 		case e.Waiting == nil:
-			s.releaseParts(a.parts)
-			a.parts, a.run.State = nil, journal.RunRunning
+			s.noteBegun(a)
 		case s.now.Sub(a.since) >= choresEvery:
 			if n := s.noticeFor(a.run.Node); len(n.Unbegun) < roundRuns {
 				n.Unbegun = append(n.Unbegun, queue.Return{Run: ids[i], Moves: a.moves})
 			}
 		}
+		a.run.Node = e.Record.Run.Node
+		s.watch(&e.Record.Run)
+		if m := s.treeMarkOf(&a.run); m != nil && a.cancel == nil {
+			a.cancel = cancelFor(ids[i], &m.Cancel)
+		}
 		s.passCancel(a)
+	}
+}
+
+// noteBegun records that the run of a has begun, and still works.
+func (s *session) noteBegun(a *assignment) {
+	if !s.originals[a.run.ID].mayRetry() {
+		s.releaseParts(a.parts)
+	}
+	a.parts, a.run.State = nil, journal.RunRunning
+	if a.run.Stored {
+		s.health.Works(s.now, order.Line(lineOf(&a.run)), a.run.Actor.Node, a.since)
 	}
 }
 

@@ -16,15 +16,16 @@ const (
 	// Limit (runs): Batches that are paused or limited: {}. Status 429.
 	maxSettings = 16 << 10
 	keepSetting = time.Hour       // How long the setting of a batch outlasts its last run.
-	keepLoose   = 2 * time.Minute // How long a part waits for its run.
+	keepLoose   = 2 * time.Minute // How long a part waits for its run, or for the next part.
 	maxLoose    = 1024            // How many parts may.
 )
 
 // notes has the notes of the store that are not released.
 type notes struct {
-	names   map[string]nameNote
-	batches map[order.BatchKey]*batchNote
-	loose   map[identity.UUID]time.Time // The parts that no run names, and since when.
+	names    map[string]nameNote
+	batches  map[order.BatchKey]*batchNote
+	loose    map[identity.UUID]time.Time // The parts that no run names, and since when.
+	progress []*store.Note               // Of the silence. There are several only after stores were merged.
 }
 
 type batchNote struct {
@@ -41,7 +42,7 @@ type batchData struct {
 }
 
 func newNotes() notes {
-	return notes{make(map[string]nameNote), make(map[order.BatchKey]*batchNote), make(map[identity.UUID]time.Time)}
+	return notes{names: make(map[string]nameNote), batches: make(map[order.BatchKey]*batchNote), loose: make(map[identity.UUID]time.Time)}
 }
 
 // adoptNote adds a note of the store.
@@ -51,6 +52,14 @@ func (s *session) adoptNote(e *store.Entry) {
 	case e.Released:
 	case n.Kind == store.NotePart:
 		s.notes.loose[n.ID] = s.now
+	case n.Kind == store.NoteProgress:
+		s.notes.progress = append(s.notes.progress, n)
+	case n.Kind == store.NoteOriginal:
+		s.adoptOriginal(n)
+	case n.Kind == store.NoteMark:
+		s.adoptMark(n)
+	case n.Kind == store.NoteSchedule:
+		s.adoptSchedule(n)
 	case n.Kind == store.NotePool:
 		s.adoptName(n)
 	case n.Kind == store.NoteBatch && queue.Unmarshal(n.Data, &b) == nil:
@@ -139,11 +148,16 @@ func (s *session) upload(p *queue.Part) queue.Answer {
 	case s.entries[p.ID] != nil: // It is a repeat.
 	case p.ID == identity.UUID{} || len(p.Data) > queue.MaxPart:
 		return refusal(queue.Invalid, "a part needs an id, and may have %d bytes", queue.MaxPart)
-	case len(s.notes.loose) >= maxLoose || s.usage.total+int64(len(s.notes.loose)*queue.MaxPart) > room:
+	case len(s.notes.loose) >= maxLoose || s.bytes()+int64(len(s.notes.loose)*queue.MaxPart) > room:
 		return refusal(queue.Full, "the queue has no room for a large request now; wait, or raise --history-size of the registrars")
 	default:
 		s.write(&store.Entry{Note: &store.Note{ID: p.ID, Kind: store.NotePart, Data: p.Data}})
 		s.notes.loose[p.ID] = s.now
+		for _, id := range p.Earlier {
+			if _, isLoose := s.notes.loose[id]; isLoose {
+				s.notes.loose[id] = s.now
+			}
+		}
 	}
 	return queue.Answer{}
 }

@@ -109,12 +109,18 @@ func (s *session) offer(isDue bool) {
 // offerFor returns the offer of the ready runs of a line, without those that the actor has just refused.
 func (s *session) offerFor(a identity.ActorID, line order.Line, ready map[string]int) queue.Offer {
 	o := queue.Offer{Line: queue.Line(line), Actor: a}
-	for endpoint, n := range ready {
-		if l := s.offers.lacks[need{line, endpoint}]; l == nil || s.now.Sub(l.actors[a.UUID]) >= lackTimeout {
+	for name, n := range ready {
+		endpoint, needs := order.Split(name)
+		if needs.Avoid != "" && needs.Avoid == a.Node.Name {
+			continue
+		}
+		if l := s.offers.lacks[need{line, name}]; l == nil || s.now.Sub(l.actors[a.UUID]) >= lackTimeout {
 			o.Endpoints = append(o.Endpoints, endpoint)
 			o.Runs += n
 		}
 	}
+	slices.Sort(o.Endpoints)
+	o.Endpoints = slices.Compact(o.Endpoints)
 	return o
 }
 
@@ -164,7 +170,7 @@ func (s *session) checkLacks() {
 			l.since = s.now
 		case s.now.Sub(l.since) >= lackTimeout && s.mayBeTypo(n.Actor, n.endpoint):
 			ids := s.order.Extract(func(k *order.Kind) bool {
-				return k.Actor == n.Actor && k.Endpoint == n.endpoint && k.Owner() == n.Owner && !k.Held
+				return k.Actor == n.Actor && k.Endpoint == n.endpoint && k.Owner() == n.Owner && !k.Held && !k.Later
 			})
 			s.endAll(ids, ending{state: journal.RunFailed, reason: "never begun: " + l.why})
 			delete(s.offers.lacks, n)

@@ -11,6 +11,8 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/registrar/dispatch/order"
+	"github.com/tandem-actors/tandem/internal/registrar/dispatch/silence"
+	"github.com/tandem-actors/tandem/internal/registrar/dispatch/tree"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -34,15 +36,25 @@ type session struct {
 	round
 
 	order    *order.Machine
+	silence  *silence.Machine
 	health   order.Health
 	usage    usage
-	assigned map[identity.UUID]*assignment // The runs that nodes have.
+	assigned map[identity.UUID]*assignment // The runs that nodes have. The order lacks those that discover has added.
 	sweeps   []*sweep
 	notes    notes
 	readers  readers
 	offers   offers
 	chores   chores
 	warned   bool // It has said that the queue does not last.
+
+	later     later
+	originals map[identity.UUID]*original // By run.
+	reserved  int64                       // The sum of their costs.
+	uniques   uniques
+	forest    *tree.Forest
+	marks     marks
+	afters    afters
+	schedules schedules
 }
 
 // A round is what one commit changes.
@@ -59,7 +71,9 @@ type round struct {
 func newSession(cfg *Config, term Term) *session {
 	return &session{
 		cfg: cfg, term: term, order: order.New(), usage: newUsage(), assigned: make(map[identity.UUID]*assignment),
-		notes: newNotes(), readers: newReaders(), offers: newOffers(), round: round{now: time.Now()},
+		notes: newNotes(), readers: newReaders(), offers: newOffers(), round: round{now: time.Now()}, silence: silence.New(time.Now()),
+		later: later{latest: make(map[identity.UUID]time.Time), read: time.Now()}, originals: make(map[identity.UUID]*original),
+		uniques: newUniques(), forest: tree.New(), marks: newMarks(), afters: newAfters(), schedules: newSchedules(),
 	}
 }
 
@@ -67,6 +81,10 @@ func newSession(cfg *Config, term Term) *session {
 func (s *session) load(ctx context.Context) error {
 	err := s.readOpen(ctx, s.adopt)
 	s.order.Loaded()
+	s.resumeProgress()
+	s.resumeOriginals()
+	s.resumeTrees()
+	s.excuseReaders()
 	// A run of a group may just have been lost, and its pause is not stored (Q8).
 	s.chores.resumeGroups = s.order.PauseGroups()
 	s.chores.resumeAt = s.now.Add(lostPause)
@@ -76,14 +94,23 @@ func (s *session) load(ctx context.Context) error {
 // readOpen yields all that is open. The parts that its runs name are not loose afterwards.
 func (s *session) readOpen(ctx context.Context, yield func(*store.Entry)) error {
 	used := make(map[identity.UUID]bool) // The parts of requests.
-	err := s.term.Open(ctx, func(e *store.Entry) {
-		yield(e)
-		if e.Waiting != nil {
-			for _, id := range e.Waiting.Parts {
+	use := func(w *queue.Waiting) {
+		if w != nil {
+			for _, id := range w.Parts {
 				used[id] = true
 			}
 		}
+	}
+	err := s.term.Open(ctx, func(e *store.Entry) {
+		yield(e)
+		use(e.Waiting)
 	})
+	for _, o := range s.originals {
+		use(o.Waiting)
+	}
+	for _, e := range s.writes {
+		use(e.Waiting)
+	}
 	maps.DeleteFunc(s.notes.loose, func(id identity.UUID, _ time.Time) bool { return used[id] })
 	return err
 }
@@ -93,10 +120,14 @@ func (s *session) adopt(e *store.Entry) {
 	switch {
 	case e.Note != nil:
 		s.adoptNote(e)
-	case !e.IsOpen() || !e.Record.Run.Stored:
+	case e.Record == nil:
+	case !e.IsOpen():
+		s.closed(&e.Record.Run)
+	case !e.Record.Run.Stored:
+		s.track(e)
 	case !e.IsWaiting():
 		s.order.Work(orderOf(e))
-		s.assigned[e.ID()] = s.assignmentOf(e)
+		s.track(e)
 	case e.Waiting != nil:
 		s.wait(e)
 	}
@@ -106,14 +137,20 @@ func (s *session) adopt(e *store.Entry) {
 func (s *session) run(ctx context.Context, in *inbox) error {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
+	alarm := time.NewTimer(choresEvery)
+	defer alarm.Stop()
 	for {
 		var calls []*call
 		isDue := false
 		select {
 		case c := <-in.calls:
 			calls = in.gather(c)
+		case v := <-in.surveys:
+			s.takeSurvey(v)
+			continue
 		case <-timer.C:
 			isDue = true
+		case <-alarm.C:
 		case <-s.unfinished():
 			if len(in.calls) > 0 {
 				calls = in.gather(<-in.calls)
@@ -128,6 +165,9 @@ func (s *session) run(ctx context.Context, in *inbox) error {
 		}
 		if next, isSooner := s.nextChores(); isDue || isSooner {
 			timer.Reset(next)
+		}
+		if at, ok := s.later.alarms.Next(); ok {
+			alarm.Reset(time.Until(at))
 		}
 	}
 }
@@ -149,10 +189,11 @@ func (s *session) step(ctx context.Context, calls []*call, isDue bool) error {
 		now: time.Now(), entries: make(map[identity.UUID]*store.Entry), writes: make(map[identity.UUID]*store.Entry),
 		notices: make(map[identity.UUID]*queue.Notice), holders: make(map[journal.Hash]*journal.Claim), admitsKey: make(map[string]bool),
 	}
+	s.silence.Advance(s.now)
 	var named []identity.UUID
 	needsProof := false
 	for _, c := range calls {
-		named = c.appendIDs(named)
+		named = append(c.appendIDs(named), s.untracked(c.Forecast)...)
 		if !c.IsSample { // This registrar asks for samples, too, so their time may not be that of another clock.
 			s.chores.heard, needsProof = c.Sent, true
 		}
@@ -160,16 +201,17 @@ func (s *session) step(ctx context.Context, calls []*call, isDue bool) error {
 	if err := s.read(ctx, named); err != nil {
 		return err
 	}
-	if err := s.readKeys(ctx, calls); err != nil {
+	if err := s.prepare(ctx, calls, isDue); err != nil {
 		return err
-	}
-	if isDue {
-		if err := s.doChores(ctx); err != nil {
-			return err
-		}
 	}
 	for _, c := range calls {
 		s.handle(c)
+	}
+	if err := s.serveSchedules(ctx, calls, isDue); err != nil {
+		return err
+	}
+	if err := s.renew(ctx, calls); err != nil {
+		return err
 	}
 	s.replace()
 	taken := s.take(calls)
@@ -178,6 +220,11 @@ func (s *session) step(ctx context.Context, calls []*call, isDue bool) error {
 	}
 	s.assign(taken)
 	s.sweep(calls)
+	for _, c := range calls {
+		if c.Tree != nil {
+			c.answer.Tree = s.describeTree(c.Tree, c.roots)
+		}
+	}
 	if err := s.commit(ctx, needsProof); err != nil {
 		return err
 	}
@@ -185,11 +232,30 @@ func (s *session) step(ctx context.Context, calls []*call, isDue bool) error {
 	return nil
 }
 
+// prepare reads what else calls need, and does what is due without them.
+func (s *session) prepare(ctx context.Context, calls []*call, isDue bool) error {
+	if err := s.readKeys(ctx, calls); err != nil {
+		return err
+	}
+	if err := s.readRelatives(ctx, calls); err != nil {
+		return err
+	}
+	if err := s.reviewTargets(ctx); err != nil {
+		return err
+	}
+	if isDue {
+		if err := s.doChores(ctx); err != nil {
+			return err
+		}
+	}
+	return s.wakeDue(ctx)
+}
+
 // appendIDs appends the ids of the entries that c is about.
 func (c *call) appendIDs(ids []identity.UUID) []identity.UUID {
 	switch {
 	case c.Add != nil:
-		return append(ids, c.Add.Record.Run.ID)
+		return append(append(ids, c.Add.Record.Run.ID), namedAncestors(&c.Add.Record.Run)...)
 	case c.Claim != nil:
 		return append(ids, c.Claim.Attempt, c.Claim.Run)
 	case c.Size != nil:
@@ -202,7 +268,18 @@ func (c *call) appendIDs(ids []identity.UUID) []identity.UUID {
 		return append(ids, c.Release.Run)
 	case c.Await != nil:
 		return append(ids, c.Await.Run)
+	case c.Tree != nil:
+		return append(ids, c.Tree.Root)
+	case c.Join != nil:
+		return append(append(ids, c.Join.ID), namedAncestors(c.Join)...)
+	case c.Loss != nil:
+		return append(ids, c.Loss.Runs...)
 	case c.Exchange != nil:
+		for i := range c.Exchange.Ended {
+			if r := &c.Exchange.Ended[i].Run; r.MayRetry() {
+				ids = append(ids, r.ID)
+			}
+		}
 		for _, r := range c.Exchange.Returned {
 			ids = append(ids, r.Run)
 		}
@@ -213,6 +290,13 @@ func (c *call) appendIDs(ids []identity.UUID) []identity.UUID {
 // handle does for c all that needs no further entries.
 func (s *session) handle(c *call) {
 	switch {
+	case c.answer.Refusal != 0:
+	case c.Tree != nil:
+		c.answer = s.cancelTree(c.Tree, c.roots)
+	case c.Join != nil:
+		c.answer = s.join(c.Join)
+	case c.Loss != nil:
+		c.answer = s.lose(c.Loss)
 	case c.Add != nil:
 		c.answer = s.add(c.Add)
 	case c.Claim != nil:
@@ -233,6 +317,8 @@ func (s *session) handle(c *call) {
 		c.answer = s.changeBatch(c.Batch)
 	case c.Size != nil:
 		s.setSize(c.Size)
+	case c.Forecast != nil:
+		c.answer = s.forecast(c.Forecast)
 	case c.Status:
 		c.answer.Status = s.status(c.IsSample)
 	}
@@ -318,11 +404,16 @@ func orderOf(e *store.Entry) *order.Run {
 	r := &e.Record.Run
 	o := &order.Run{ID: r.ID, Group: r.Group, Kind: order.Kind{Actor: r.Actor.Name, By: r.By, Batch: r.Batch, Priority: r.Priority, Held: e.Restored}}
 	if w := e.Waiting; w != nil {
-		o.Endpoint = w.Endpoint
+		o.Endpoint = endpointOf(w)
 		o.Order = w.Order
 		o.Replace = w.Replace
 		o.AtOnce = w.AtOnce
 		o.Lasts = w.Released
+		o.Needs = order.Needs{Lease: w.Limits.NeedsLease(), Plan: w.Plan != nil, Avoid: w.Avoid}
+		o.Later = isLater(e)
+		if !o.Later && !w.Due.IsZero() { // The runs of one minute share a lane.
+			o.Due = store.FirstID(w.Due.Truncate(time.Minute))
+		}
 	}
 	return o
 }

@@ -29,6 +29,7 @@ var errCommit = errors.New("the commit has failed")
 type memoryStore struct {
 	entries    map[identity.UUID]*store.Entry
 	commits    int
+	reads      int
 	fails      failure // Of the next commit.
 	noMoreKeys bool
 }
@@ -47,6 +48,7 @@ func (m *memoryStore) Open(_ context.Context, yield func(*store.Entry)) error {
 }
 
 func (m *memoryStore) Get(_ context.Context, ids []identity.UUID, _ bool) (found []*store.Entry, _ error) {
+	m.reads++
 	for _, id := range ids {
 		found = append(found, m.entries[id])
 	}
@@ -255,7 +257,7 @@ func (w *world) expect(want queue.Refusal, r queue.Request) *queue.Answer {
 }
 
 func wants(a identity.ActorID, workers int) queue.Request {
-	want := queue.Want{Line: queue.Line{Actor: "farm", Owner: "alice"}, Actor: a, Workers: workers, Endpoints: []string{"job"}}
+	want := queue.Want{Line: queue.Line{Actor: "farm", Owner: "alice"}, Actor: a, Workers: workers, Endpoints: []string{"job"}, Plans: true}
 	return queue.Request{Exchange: &queue.Exchange{Node: a.Node, Wants: []queue.Want{want}}}
 }
 

@@ -8,9 +8,6 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// afterBackup ends the reason of a lost run that is known only from a backup.
-const afterBackup = "; it is known only from a backup, and may have begun or ended since"
-
 // BackupDoubt returns why a backup may lack what other registrars have, or "".
 func (h *History) BackupDoubt() string {
 	f, _ := h.stored(journal.RunQuery{Limit: 1}, census{}) // The doubt has the error.

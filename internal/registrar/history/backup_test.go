@@ -65,6 +65,7 @@ func TestRestore_noRegistrarSaysThatAQueuedRunHasNeverBegun(t *testing.T) {
 		started := time.Now()
 		all := []*registrar{w.registrar("r0", dir), w.registrar("r1", ""), w.registrar("r2", "")}
 		w.pass(2 * time.Minute)
+		w.check(w.succeed(k))
 		for _, r := range all {
 			list := r.Page(journal.RunQuery{ID: id.String(), Limit: 1})
 			if len(list.Runs) != 1 || list.Runs[0].State != journal.RunLost || !strings.Contains(list.Runs[0].Reason, "may have begun") ||

@@ -41,9 +41,6 @@ func (h *History) Counted(ids []identity.UUID) (found []journal.Run, doubt strin
 
 // Size returns the size that owner has given a batch, if any, and how long ago that was.
 func (h *History) Size(batch identity.UUID, owner string) (size queue.Size, age time.Duration, doubt string) {
-	e, err := h.get(queue.SizeID(batch, owner), false)
-	if err == nil && e != nil && e.Note != nil {
-		age, err = e.Age, queue.Unmarshal(e.Note.Data, &size)
-	}
+	size, age, err := past{h.entries}.size(h.done, batch, owner)
 	return size, age, h.doubtOf(err)
 }

@@ -3,6 +3,7 @@ package history
 import (
 	"context"
 	"log/slog"
+	"slices"
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
@@ -26,6 +27,7 @@ func (h *History) giveReceipt(from identity.NodeID, r *journal.Report, send func
 	}
 	receipt := journal.Receipt{Registrar: h.cfg.Self.ID, Voters: 1} // It speaks for the store.
 	entries := entriesOf(r)
+	defer h.noteLimits(from, r)
 	if !r.Quick {
 		h.entries.Put(entries, func(err error) {
 			if err == nil {
@@ -40,7 +42,7 @@ func (h *History) giveReceipt(from identity.NodeID, r *journal.Report, send func
 		return
 	}
 	for i, e := range entries {
-		if stored[i] == nil || stored[i].Version() < e.Version() { // The store had no room.
+		if stored[i] == nil || stored[i].Version() < e.Version() && !stored[i].IsVerdict() { // The store had no room.
 			return
 		}
 		h.cancelIfLost(from, stored[i])
@@ -52,13 +54,19 @@ func (h *History) giveReceipt(from identity.NodeID, r *journal.Report, send func
 	}
 }
 
-// cancelIfLost is called for a run that is not over at its node. If the history has declared it lost, which is final,
+// cancelIfLost is called for a run that is not over at its node. If the history has called it lost,
 // the node gets a cancel. e may be nil.
 func (h *History) cancelIfLost(node identity.NodeID, e *store.Entry) {
-	if e != nil && e.Source == store.Declared {
-		c := &journal.KeptCancel{ID: identity.New(), Node: node, Run: e.ID(), Reason: "the registrars have declared it lost"}
+	if e != nil && (e.IsVerdict() || isLostOn(node, e)) {
+		c := &journal.KeptCancel{ID: identity.New(), Node: node, Run: e.ID(), Reason: store.VerdictCancel}
 		h.entries.Put([]*store.Entry{{Cancel: c}}, nil)
 	}
+}
+
+// isLostOn reports whether an earlier attempt of the run e was lost on node, and a later one has gone to another node.
+func isLostOn(node identity.NodeID, e *store.Entry) bool {
+	return e.Record != nil && e.Record.Run.Node != node && !e.IsWaiting() &&
+		slices.ContainsFunc(e.Record.Run.Earlier(), func(a journal.Attempt) bool { return a.Node == node && a.State == journal.RunLost })
 }
 
 // deliverCancels gives a node the cancels that were kept for it.
@@ -73,6 +81,11 @@ func (h *History) deliverCancels(node identity.NodeID) {
 		}
 		return err == nil
 	})
+}
+
+// dropCancels stops keeping the cancels for a node that has ended.
+func (h *History) dropCancels(node identity.UUID) {
+	h.releaseCancels(node, func([]journal.KeptCancel) bool { return true })
 }
 
 // releaseCancels passes the cancels for a node to isDone, some at a time, and stops keeping them while that is true.

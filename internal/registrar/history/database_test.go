@@ -84,12 +84,16 @@ func (d *flakyDatabase) BusyNodes(ctx context.Context) (map[identity.UUID]bool, 
 	return unless(found, d.failure("busy"))
 }
 
+func (d *flakyDatabase) OpenOn(ctx context.Context, node identity.UUID, limit int) ([]*store.Entry, error) {
+	found, _ := d.Store.OpenOn(ctx, node, limit)
+	return unless(found, d.failure("open"))
+}
+
 func (d *flakyDatabase) Covers(context.Context, string) (oldest time.Time, isTrimmed bool, err error) {
 	return oldest, false, d.failure("covers")
 }
 
-func (d *flakyDatabase) Unsettled() error { return d.failure("settled") }
-func (d *flakyDatabase) Origin() string   { return d.origin }
+func (d *flakyDatabase) Origin() string { return d.origin }
 
 func TestDatabase_B1_aFailedReadDecidesNothing(t *testing.T) {
 	t.Parallel()
@@ -106,11 +110,10 @@ func TestDatabase_B1_aFailedReadDecidesNothing(t *testing.T) {
 		run := s.k.run(journal.RunRunning)
 		s.pass(time.Second)
 		s.k.kill()
-		s.pass(time.Minute)
-		return stateAt(s.r, run) == journal.RunLost
+		return s.succeed(s.k) == nil || stateAt(s.r, run) == journal.RunLost
 	}
 	for name, answers := range map[string]func(scene) bool{
-		"runs: list": isListed, "covers: list": isListed, "cancels: receipt": isConfirmed, "get: receipt": isConfirmed, "get: lost": isLost, "settled: lost": isLost,
+		"runs: list": isListed, "covers: list": isListed, "cancels: receipt": isConfirmed, "get: receipt": isConfirmed, "open: lost": isLost,
 		"get: record": func(s scene) bool { _, doubt := s.r.Record(identity.New()); return doubt == "" },
 		"get: output": func(s scene) bool {
 			_, err := s.r.Output(s.Context(), journal.Run{ID: identity.New()})

@@ -1,7 +1,6 @@
 package history
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"sync"
@@ -27,12 +26,10 @@ func (h *History) DeclareDead(name, by, reason string) (node identity.NodeID, lo
 	if len(named) == 0 {
 		return node, 0, fmt.Errorf("%.64q: %w", name, ErrNotSilent)
 	}
-	ctx, stop := context.WithTimeout(h.done, longWait)
-	defer stop()
 	var mu sync.Mutex // Guards node and silent.
 	var silent []string
 	each(named, func(n identity.NodeID) {
-		if _, err := h.collector.RunsOf(ctx, n.UUID, journal.RunQuery{}, []identity.UUID{{}}); err != nil {
+		if !h.answers(n) {
 			mu.Lock()
 			defer mu.Unlock()
 			node, silent = n, append(silent, n.UUID.String())
@@ -45,10 +42,7 @@ func (h *History) DeclareDead(name, by, reason string) (node identity.NodeID, lo
 	default:
 		return node, 0, &journal.AmbiguousError{ID: name, Matches: silent}
 	}
-	d := death{how: fmt.Sprintf("was declared dead by %s: %s", by, reason)}
-	h.deaths.mu.Lock()
-	defer h.deaths.mu.Unlock()
-	lost, err = h.loseRunsOf(node.UUID, d)
+	lost, err = h.loseRunsOf(node.UUID, fmt.Sprintf("was declared dead by %s: %s", by, reason))
 	return node, lost, err
 }
 

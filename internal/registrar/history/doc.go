@@ -8,12 +8,13 @@
 // The name of each rule's test has its number.
 //
 //	H2  A run whose node is silent is unknown, which is no end. It is lost only
-//	    when the process of its node has ended, somebody has said so, the node has
-//	    been silent for seven days, or the node itself no longer has the run.
-//	    It becomes neither while ends from an outage may be on their way (outage.go).
-//	H3  A run is declared lost only if the store has no later report of it. For a
-//	    minute after the death of its node, all registrars must reach the store.
-//	H4  Lost is final. If the node comes back nevertheless, the run is canceled.
+//	    when its node has ended, an operator has said so, the dispatcher finds its
+//	    time over, or the node itself no longer has the run. Lists do not call it
+//	    unknown while ends from an outage may be on their way (outage.go).
+//	H3  The word that a node has ended settles its runs at once. The word of a
+//	    successor is refused while the node answers.
+//	H4  A true end replaces a verdict. If the node comes back with the run still
+//	    open, the run is canceled.
 //	H6  A receipt has all cancels that the store keeps for the node. A cancel
 //	    is kept until its node has it, or is dead.
 //	K6  A key is held for store.KeyAge after its claim, while its run is open, and
@@ -27,10 +28,10 @@
 // # Inside
 //
 // find.go answers questions from the store's indexes. A node is asked only about its own runs in the answer, or if an id
-// is in no index (nodes.go). lost.go and declare.go declare runs lost, cancels.go gives receipts and delivers cancels, and
-// keys.go passes claims of keys to the dispatcher. entries.go has the interface of both stores, and database.go compares
-// those of the registrars.
+// is in no index (nodes.go). survey.go tells the dispatcher of silent nodes. gone.go, declare.go and forgotten.go call
+// runs lost on somebody's word. cancels.go gives receipts and delivers cancels, and keys.go passes claims of keys to the
+// dispatcher. entries.go has the interface of both stores, and database.go compares those of the registrars.
 //
-// [History.Serve] starts goroutines for nodes, registrars, deaths, receipts, claims and that comparison.
+// [History.Serve] starts goroutines for nodes, registrars, surveys, verdicts, receipts, claims and that comparison.
 // [History.Close] waits for them.
 package history

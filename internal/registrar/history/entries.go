@@ -24,9 +24,6 @@ type Store interface {
 	// lost. With isQuick, done may be called before the entries are on disk. None of the three may block.
 	PutReport(entries []*store.Entry, isQuick bool, lost func(*store.Entry), done func(error))
 	Write(ctx context.Context, entries []*store.Entry) error
-	// Declare writes entries that declare runs lost, and returns those that it has surely written. It leaves out
-	// each run that no longer has its version in compared.
-	Declare(ctx context.Context, lost []*store.Entry, compared map[identity.UUID]uint32) ([]*store.Entry, error)
 
 	// Get returns the entry for each id, or nil. The record of a run has its body only if whole is set.
 	Get(ctx context.Context, ids []identity.UUID, whole bool) ([]*store.Entry, error)
@@ -42,8 +39,6 @@ type Store interface {
 	// Covers returns how far back the store has all runs of an owner, or of all owners, and whether a limit has set that.
 	Covers(ctx context.Context, owner string) (oldest time.Time, isTrimmed bool, err error)
 
-	// Unsettled returns why registrars may still hold reports that the store lacks, or nil.
-	Unsettled() error
 	Limit() int64
 	Status() store.Status
 	Backup(ctx context.Context, w io.Writer, b store.Backup) error
@@ -59,11 +54,15 @@ type Database interface {
 
 // heads returns what the store now has of each of the entries, without the bodies of records.
 func (h *History) heads(entries []*store.Entry) ([]*store.Entry, error) {
+	return h.entries.Get(h.done, idsOf(entries), false)
+}
+
+func idsOf(entries []*store.Entry) []identity.UUID {
 	ids := make([]identity.UUID, len(entries))
 	for i, e := range entries {
 		ids[i] = e.ID()
 	}
-	return h.entries.Get(h.done, ids, false)
+	return ids
 }
 
 // doubtOf returns the doubt that follows from the error of a read, or "".
@@ -94,7 +93,7 @@ type found struct {
 
 // stored returns the runs that q selects. If the error is not nil, it is also the doubt.
 func (h *History) stored(q journal.RunQuery, c census) (f found, err error) {
-	f.Entries, f.More, err = h.entries.Runs(h.done, q, c.selector(&q))
+	f.Entries, f.More, err = past{h.entries}.runs(h.done, q, c)
 	doubt := err
 	if err == nil {
 		f.Oldest, f.Trimmed, doubt = h.entries.Covers(h.done, q.By)

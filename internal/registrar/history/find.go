@@ -138,7 +138,9 @@ func (s *search) askAll(nodes []identity.NodeID) {
 
 // askNode is [History.ask] that records the answer, or that there was none.
 func (s *search) askNode(id identity.NodeID, q journal.RunQuery, runs []identity.UUID, wait time.Duration) {
-	page, ok := s.ask(id, q, runs, wait)
+	ctx, stop := context.WithTimeout(s.done, maxWait) // Even if the answer makes progress.
+	defer stop()
+	page, ok := s.ask(ctx, id, q, runs, wait)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.nodes.change(id, func(n *node) { s.census.nodes[id] = *n })
@@ -192,7 +194,7 @@ func (c census) judge(e *store.Entry) journal.Run {
 		r.State, r.Reason = journal.RunUnknown, fmt.Sprintf("its node %v does not answer", r.Node)
 	// An earlier release has judged the other runs. They have no time of their end.
 	case e.Restored:
-		r.State, r.Reason = journal.RunLost, fmt.Sprintf("its node %v has died or was cut off%s", r.Node, afterBackup)
+		r.State, r.Reason = journal.RunLost, fmt.Sprintf("its node %v has died or was cut off%s", r.Node, store.AfterBackup)
 	case r.State == journal.RunQueued:
 		r.State, r.Reason = journal.RunLost, fmt.Sprintf("never begun: its node %v has died or was cut off", r.Node)
 		r.NeverBegun = true
@@ -210,20 +212,21 @@ func (s *search) result() journal.RunList {
 	}
 	for _, e := range s.Entries {
 		r := s.census.judge(e)
-		r.Since = r.Since.UTC()
-		r.Begun = r.Begun.UTC()
-		r.Ended = r.Ended.UTC()
+		r.InUTC()
 		switch now, isSaid := s.said[placeOf(&r)]; {
+		case now != nil && now.Moves < r.Moves && r.Attempts != nil: // The node speaks of an earlier attempt.
+			r.Kept = !r.IsOver()
 		case now != nil && now.IsOver() && !r.IsOver():
 			summary := r.Summary
 			r, r.Summary = *now, summary
 		case now != nil:
 			r.Kept, r.Attached = now.Kept, now.Attached
+			r.Progress = cmp.Or(now.Progress, r.Progress)
 		case r.Stored && r.State == journal.RunQueued: // If its node lacks it, it is on its way there or back.
 			r.Kept = true
 		case isSaid && !r.IsOver():
 			r.State, r.Reason = journal.RunUnknown, fmt.Sprintf("its node %v no longer has it, and has not said how it ended", r.Node)
-			offer(s.deaths.noted, r.ID)
+			r.SettlesAt = s.forgotten.note(r.ID).UTC().Round(time.Second)
 		default:
 			r.Kept = r.State == journal.RunQueued || r.State == journal.RunRunning
 		}
@@ -233,6 +236,9 @@ func (s *search) result() journal.RunList {
 		showSummary(&r)
 		r.HideStdin()
 		list.Runs = append(list.Runs, r)
+	}
+	if s.failure == nil {
+		s.forecast(list.Runs)
 	}
 	list.Doubt = cmp.Or(s.census.doubt, s.Doubt)
 	if id, ok := s.silent(list.Runs); ok && list.Doubt == "" {
@@ -261,12 +267,21 @@ func (h *History) Record(id identity.UUID) (_ *journal.RunRecord, doubt string) 
 	if err != nil && (e == nil || e.IsOpen()) { // An end is final.
 		return nil, h.doubtOf(err)
 	}
+	if e != nil && e.Note != nil && e.Note.Kind == store.NoteAttempt {
+		var attempt journal.RunRecord
+		if err := store.Unmarshal(e.Note.Data, &attempt); err != nil {
+			return nil, h.doubtOf(err)
+		}
+		e = &store.Entry{Record: &attempt}
+	}
 	if e == nil || e.Record == nil {
 		f, _ := h.stored(journal.RunQuery{ID: id.String(), Limit: 1}, census{}) // The doubt has the error.
 		return nil, f.Doubt
 	}
 	record := *e.Record
-	record.Run = h.census().judge(e)
+	judged := []journal.Run{h.census().judge(e)}
+	h.forecast(judged)
+	record.Run = judged[0]
 	showSummary(&record.Run)
 	record.HideStdin()
 	return &record, ""

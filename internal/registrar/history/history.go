@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/registrar/dispatch"
 	"github.com/tandem-actors/tandem/internal/registrar/history/replica"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 	"github.com/tandem-actors/tandem/journal"
@@ -23,12 +24,12 @@ type Config struct {
 	Realm    string
 	// Self is this registrar.
 	Self Registrar
+	// HeardAt returns when the last heartbeat of a node has arrived, or zero. It may be nil.
+	HeardAt func(identity.NodeID) time.Time
 	// Nodes returns whether each node in the registry may be alive, and why some may be missing, or "".
 	Nodes func() (isAlive map[identity.NodeID]bool, doubt string)
 	// Group returns the present state of the registrars.
 	Group func() Group
-	// Witness tells dead nodes from silent ones. If nil, no node is found dead.
-	Witness Witness
 	// Actors and QueueFor are those of [dispatch.Config]. If Actors is nil, the history keeps no queue and no keys.
 	Actors   func(is func(identity.ActorID) bool) []identity.ActorID
 	QueueFor []string
@@ -50,10 +51,12 @@ type History struct {
 	entries   Store
 	collector *journal.Collector
 	nodes     nodeTable
-	deaths    deathTable
+	gone      goneTable
+	forgotten forgottenTable
 	outage    outage
 	ballots   chan func()
 	receipts  chan func()
+	words     chan func()
 	log       *slog.Logger
 
 	serveStore func() error
@@ -63,8 +66,8 @@ type History struct {
 	done       context.Context
 	stop       context.CancelFunc
 	running    sync.WaitGroup
-	serving    []func() // Each ends a subscription.
-	closeQueue func()   // Nil without a queue.
+	serving    []func()                            // Each ends a subscription.
+	dispatcher atomic.Pointer[dispatch.Dispatcher] // Nil without a queue.
 }
 
 // Open opens the history, which then takes events and reports. The caller must close it.
@@ -81,15 +84,15 @@ func Open(cfg Config) *History {
 	}
 	h.isCompared.Store(cfg.Database == nil || cfg.Fail == nil) // A file decides nothing without a majority of files.
 	h.receipts = make(chan func(), maxReceipts)
-	h.deaths.silentSince, h.deaths.dead = make(map[identity.UUID]time.Time), make(map[identity.UUID]death)
-	h.deaths.wake, h.deaths.noted = make(chan struct{}, 1), make(chan identity.UUID, journal.MaxPage)
-	h.deaths.forgotten = make(map[identity.UUID]time.Time)
+	h.words = make(chan func(), maxWords)
+	h.gone.all = make(map[identity.UUID]string)
+	h.forgotten.due = make(map[identity.UUID]time.Time)
 	h.nodes.all = make(map[identity.NodeID]*node)
 	h.done, h.stop = context.WithCancel(context.Background())
 	return h
 }
 
-// workers is how many claims, and how many receipts, wait for the store at a time.
+// workers is how many claims, receipts and words about ended nodes each wait for the store at a time.
 const workers = 32
 
 // Serve makes the history answer nodes and other registrars. c is the collector that feeds it.
@@ -110,13 +113,15 @@ func (h *History) Serve(c *journal.Collector) error {
 	h.serving = append(h.serving, stop)
 	h.running.Go(h.watchRegistrars)
 	h.running.Go(h.watchNodes)
-	h.running.Go(h.watchDeaths)
+	h.running.Go(h.watchSilence)
+	h.running.Go(h.watchForgotten)
 	if h.cfg.Fail != nil {
 		h.running.Go(h.compareStores)
 	}
 	for range workers {
 		h.running.Go(func() { h.work(h.receipts) })
 		h.running.Go(func() { h.work(h.ballots) })
+		h.running.Go(func() { h.work(h.words) })
 	}
 	return nil
 }
@@ -147,8 +152,8 @@ func (h *History) Close() error {
 	for _, stop := range h.serving {
 		stop()
 	}
-	if h.closeQueue != nil { // After the lists, because clients take lists without a queue for an earlier release.
-		h.closeQueue()
+	if d := h.dispatcher.Load(); d != nil { // After the lists, because clients take lists without a queue for an earlier release.
+		d.Close()
 	}
 	h.running.Wait()
 	return h.entries.Close()
@@ -202,7 +207,8 @@ func entriesOf(r *journal.Report) (entries []*store.Entry) {
 
 // AddReport implements [journal.History].
 func (h *History) AddReport(from identity.NodeID, r *journal.Report, confirm func()) {
-	if len(r.Ends) == 0 { // Gateways and commands pass ends on, and keep no runs.
+	// Gateways and commands pass ends on, and keep no runs. A report of only keys or cancels may leave out Takes.
+	if len(r.Ends) == 0 && (len(r.Records) > 0 || len(r.Released)+len(r.Cancels) == 0) {
 		h.reported(from, r)
 	}
 	lost := func(e *store.Entry) { h.cancelIfLost(from, e) }
@@ -211,4 +217,5 @@ func (h *History) AddReport(from identity.NodeID, r *journal.Report, confirm fun
 			confirm()
 		}
 	})
+	h.noteLimits(from, r)
 }

@@ -214,3 +214,20 @@ func TestVote_refusesAKeyThatCannotBeKept(t *testing.T) {
 		}
 	})
 }
+
+func TestRelease_ofAKeyLeavesItsNodeATakerOfQueuedRuns(t *testing.T) {
+	t.Parallel()
+	inWorld(t, func(w *world) {
+		h, node := w.named("r0"), identity.NodeID{Name: "work", UUID: identity.New()}
+		release := &journal.Report{Released: []journal.Claim{{Attempt: identity.New()}}}
+		h.AddReport(node, release, func() {})
+		if _, isKnown := h.takers()[node]; isKnown {
+			w.Error("the release has decided whether its node takes runs")
+		}
+		h.AddReport(node, &journal.Report{Takes: true}, func() {})
+		h.AddReport(node, release, func() {})
+		if !h.takers()[node] {
+			w.Error("the node no longer takes runs")
+		}
+	})
+}

@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/lag"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 	"github.com/tandem-actors/tandem/journal"
@@ -36,11 +37,12 @@ type node struct {
 	reports  bool
 	confirms bool      // See [journal.NodeRuns].
 	takes    bool      // It takes runs from the queue.
-	ringAddr string    // As the node has said, or "".
+	limited  time.Time // See [History.noteLimits].
 	isSilent bool      // It has left the last question unanswered.
 	isCopied bool      // All of its runs have been fetched.
 	waiting  int       // How many questions wait for it.
 	awaited  time.Time // Since when they have waited without any answer.
+	gauge    lag.Gauge // Of its answers.
 }
 
 // mustBeAsked reports whether the node may have runs that are not in the store, even if nothing has failed.
@@ -68,7 +70,6 @@ func (t *nodeTable) change(id identity.NodeID, f func(*node)) {
 // reported records a report of a node.
 func (h *History) reported(id identity.NodeID, r *journal.Report) {
 	h.nodes.change(id, func(n *node) {
-		h.noteRingAddr(n, r.RingAddr)
 		n.reported = time.Now()
 		n.answered = true
 		n.keeps = true
@@ -78,11 +79,14 @@ func (h *History) reported(id identity.NodeID, r *journal.Report) {
 	})
 }
 
-// noteRingAddr records the address of n. The witness must try a new one at once, because the node may die soon.
-func (h *History) noteRingAddr(n *node, addr string) {
-	if addr != "" && n.ringAddr == "" {
-		n.ringAddr = addr
-		offer(h.deaths.wake, struct{}{})
+// noteLimits is called when r has been put. If it has a run with limits or a parent that was not queued, the next survey
+// reads that.
+func (h *History) noteLimits(from identity.NodeID, r *journal.Report) {
+	for i := range r.Records {
+		if run := &r.Records[i].Run; !run.Stored && !run.IsOver() && (max(run.LostAfter, run.KilledAfter) > 0 || run.Ancestors != "") {
+			h.nodes.change(from, func(n *node) { n.limited = time.Now() })
+			return
+		}
 	}
 }
 
@@ -126,7 +130,7 @@ func (c census) where(is func(node) bool) []identity.NodeID {
 }
 
 // ask asks a node for runs, and stores them. It reports false if there is no answer.
-func (h *History) ask(id identity.NodeID, q journal.RunQuery, ids []identity.UUID, wait time.Duration) (journal.RunList, bool) {
+func (h *History) ask(ctx context.Context, id identity.NodeID, q journal.RunQuery, ids []identity.UUID, wait time.Duration) (journal.RunList, bool) {
 	isCrowded := false
 	h.nodes.change(id, func(n *node) {
 		if n.waiting == 0 {
@@ -139,20 +143,26 @@ func (h *History) ask(id identity.NodeID, q journal.RunQuery, ids []identity.UUI
 	if isCrowded {
 		return journal.RunList{}, false
 	}
-	ctx, stop := context.WithTimeout(h.done, wait)
+	ctx, stop := h.withAnswerTimeout(ctx, id, wait)
 	defer stop()
+	began := time.Now()
 	answer, err := h.collector.RunsOf(ctx, id.UUID, q, ids)
+	isSilent := err != nil && (ctx.Err() == nil || !h.isOnlySlow(id))
 	h.nodes.change(id, func(n *node) {
-		n.waiting, n.isSilent = max(n.waiting-1, 0), err != nil
+		n.waiting, n.isSilent = max(n.waiting-1, 0), isSilent
+		n.isCopied = n.isCopied && err == nil // Its runs may get verdicts while it is silent.
 		if err == nil {
+			n.gauge.Add(time.Now(), time.Since(began), true)
 			n.awaited = time.Now()
 			n.answered = true
 			n.keeps = n.keeps || answer.Keeps
 			n.reports = answer.Reports
 			n.confirms, n.takes = answer.Confirms, answer.Takes || n.takes && !answer.Keeps
-			h.noteRingAddr(n, answer.RingAddr)
 		}
 	})
+	if err == nil {
+		h.gone.remove(id.UUID)
+	}
 	entries := make([]*store.Entry, len(answer.Runs))
 	for i, r := range answer.Runs {
 		entries[i] = partial(r, store.FromList)
@@ -191,7 +201,7 @@ func (h *History) watchNodes() {
 // copyRuns fetches all runs of a node, whose reports may have gone to other registrars only.
 func (h *History) copyRuns(id identity.NodeID) {
 	for q := (journal.RunQuery{Limit: journal.MaxPage}); ; {
-		page, ok := h.ask(id, q, nil, watchEvery)
+		page, ok := h.ask(h.done, id, q, nil, watchEvery)
 		if !ok {
 			return
 		}

@@ -9,7 +9,7 @@ import (
 
 // During an outage, clients are told ends that the store lacks. These arrive soon after it (H2).
 const (
-	// Limit (failures): Time for which no run becomes `unknown` or `lost`: {} after the store is back, and {awayWait}
+	// Limit (failures): Time for which no run becomes `unknown`: {} after the store is back, and {awayWait}
 	// after a registrar has fallen silent. Until then, the runs of a silent node keep their state, and lists have a doubt.
 	backWait = 5 * time.Second
 	awayWait = 20 * time.Second

@@ -39,8 +39,8 @@ func TestOutage_H2_awaitsTheEndsThatWereToldWithoutTheStore(t *testing.T) {
 		w.wantUnconfirmed(r, told)
 		gateway.PassEnds(t.Context(), journal.Run{ID: told, Node: k.id, State: journal.RunOK, Ended: time.Now()})
 		w.pass(backWait)
-		if a, b := stateAt(r, told), stateAt(r, untold); a != journal.RunOK || b != journal.RunLost {
-			t.Errorf("the runs are %q and %q, want ok and lost", a, b)
+		if a, b := stateAt(r, told), stateAt(r, untold); a != journal.RunOK || b != journal.RunUnknown {
+			t.Errorf("the runs are %q and %q, want ok and unknown", a, b)
 		}
 	})
 }

@@ -23,13 +23,17 @@ const onHold = "on hold: the history was restored from a backup or has lost a pa
 func (h *History) serveQueue() error {
 	cfg := dispatch.Config{
 		Store: h, Bus: h.cfg.Bus, Realm: h.cfg.Realm, Name: h.cfg.Self.Name, Logger: h.log, QueueFor: h.cfg.QueueFor,
-		Actors: h.cfg.Actors, Takers: h.takers, Room: h.queueRoom(),
+		Actors: h.cfg.Actors, Nodes: h.cfg.Nodes, Takers: h.takers, Room: h.queueRoom(), Gone: h.takeGone, Past: past{h.entries},
 	}
 	d, err := dispatch.Start(cfg)
-	if err == nil {
-		h.closeQueue = d.Close
-	}
+	h.dispatcher.Store(d)
 	return err
+}
+
+// hasTerm reports whether this registrar serves the queue now.
+func (h *History) hasTerm() bool {
+	d := h.dispatcher.Load()
+	return d != nil && d.HasTerm()
 }
 
 // queueRoom returns the function for [dispatch.Config].Room. The queue may take three quarters of the history's size.
@@ -77,7 +81,7 @@ const standInWait = time.Second
 // StandIn is called before nodes are searched for the work with an id, or for that of an owner. If such a run is
 // queued, it has a node open a request that stands for it. The error says why the search may miss queued runs.
 func (h *History) StandIn(id, owner string) error {
-	if h.closeQueue == nil {
+	if h.dispatcher.Load() == nil {
 		return nil
 	}
 	q := journal.RunQuery{ID: id, By: owner, States: journal.RunQueued, Limit: 1}

@@ -124,6 +124,25 @@ func TestTerm_undoesNoLaterEntry(t *testing.T) {
 	})
 }
 
+func TestTerm_S24_replacesAVerdictOnlyByAnEnd(t *testing.T) {
+	withEachStore(t, func(w *world, r []*registrar) {
+		term := w.lead(r)
+		defer term.Close()
+		given := moved(waitingRun(), "a")
+		w.check(term.Commit(w.Context(), entries(given)))
+		returned, ended := given.Record.Run, given.Record.Run
+		returned.Moves += queue.ReturnMoves
+		ended.State, ended.Moves = journal.RunOK, ended.Moves+queue.NodeMoves
+		want := []string{journal.RunLost, journal.RunLost, journal.RunOK}
+		for i, e := range entries(given.Lose(time.Now(), "is silent"), reportOf(returned), reportOf(ended)) {
+			w.check(term.Commit(w.Context(), entries(e)))
+			if got := w.read(term, given, false).State(); got != want[i] {
+				w.Errorf("after step %d, the run is %s, want %s", i, got, want[i])
+			}
+		}
+	})
+}
+
 func TestTerm_losesNoDecisionAmongRivals(t *testing.T) {
 	withEachStore(t, func(w *world, r []*registrar) {
 		run := waitingRun()
@@ -228,13 +247,14 @@ func TestKeepCancels_reachTheNodeWithEachStore(t *testing.T) {
 	})
 }
 
-func TestLongDeaths_areFoundWithEachStore(t *testing.T) {
+func TestLongDeclareDead_worksWithEachStore(t *testing.T) {
 	testkit.Long(t)
 	withEachStore(t, func(w *world, r []*registrar) {
 		k, reader := w.node("worker"), w.node("reader")
 		running, ended := k.run(journal.RunRunning), k.run(journal.RunOK)
 		w.check(k.AwaitReports(w.Context()))
 		k.kill()
+		testkit.Retry(w, func() error { _, _, err := r[0].DeclareDead("worker", "bob", "gone"); return err })
 		testkit.Eventually(w, "the run is lost", func() bool { return stateAt(r[1], running) == journal.RunLost })
 		testkit.Retry(w, func() error {
 			record, err := reader.FindRecord(w.Context(), ended)

@@ -51,7 +51,7 @@ func eachStore(t *testing.T, test func(s subject)) {
 func openFile(t *testing.T) Store {
 	bus := transport.NewMemory().Attach()
 	t.Cleanup(func() { bus.Close() })
-	s := replica.Open(replica.Config{Bus: bus, Self: Registrar{ID: identity.New()}, Group: func() Group { return Group{Size: 1, IsReady: true} }})
+	s := replica.Open(replica.Config{File: store.Config{Size: store.DefaultSize}, Bus: bus, Self: Registrar{ID: identity.New()}, Group: func() Group { return Group{Size: 1, IsReady: true} }})
 	return sure[Store](t)(s, s.Serve())
 }
 
@@ -101,13 +101,6 @@ var nodeA, nodeB = identity.NodeID{Name: "a", UUID: identity.UUID{1}}, identity.
 
 func reportOf(r journal.Run) *store.Entry {
 	return &store.Entry{Record: &journal.RunRecord{Run: r, Args: []byte(`"argument"`)}, Source: store.FromReport}
-}
-
-func idsOf(entries []*store.Entry) (ids []identity.UUID) {
-	for _, e := range entries {
-		ids = append(ids, e.ID())
-	}
-	return ids
 }
 
 func TestStore_endsWithTheLastReportInAnyOrder(t *testing.T) {

@@ -98,7 +98,7 @@ func TestPage_H2_callsRunsOfASilentNodeUnknown(t *testing.T) {
 		w.pass(2 * time.Second)
 		work.bus.Stall()
 		w.setAlive(work, false) // It is evicted, but its process lives.
-		w.pass(2 * awaitAll)
+		w.pass(2 * forgottenAfter)
 		active := r.Page(journal.RunQuery{Active: true, States: journal.RunUnknown, Limit: 5}).Runs
 		if len(active) != 2 || !active[0].Ended.IsZero() || len(r.Page(journal.RunQuery{States: journal.RunLost, Limit: 5}).Runs) > 0 {
 			w.Errorf("active are %+v", active)
@@ -121,7 +121,7 @@ func TestPage_H2_callsRunsOfADeadNodeLost(t *testing.T) {
 		work.run(journal.RunQueued)
 		w.pass(2 * time.Second)
 		work.kill()
-		w.pass(3 * time.Second)
+		w.check(w.succeed(work))
 		lost := w.named("r0").Page(journal.RunQuery{States: "error,lost", Limit: 5}).Runs
 		if len(lost) != 2 || lost[0].Reason != "never begun: its node work has died" || lost[1].Reason != "its node work has died" || lost[1].Ended.IsZero() {
 			w.Errorf("lost are %+v", lost)
@@ -132,25 +132,7 @@ func TestPage_H2_callsRunsOfADeadNodeLost(t *testing.T) {
 	})
 }
 
-func TestWatchDeaths_givesUpOnANodeAfterSevenDays(t *testing.T) {
-	t.Parallel()
-	inWorld(t, func(w *world) {
-		run, r := journal.Run{ID: identity.New(), Node: identity.NodeID{Name: "off", UUID: identity.New()}, State: journal.RunRunning}, w.named("r0")
-		w.put(run, names...)
-		w.pass(2 * time.Second)
-		r.deaths.mu.Lock()
-		r.deaths.silentSince[run.Node.UUID] = time.Now().Add(time.Minute - maxSilence)
-		r.deaths.mu.Unlock()
-		for _, want := range []string{"unknown: its node off does not answer", "lost: its node off has been silent for 7 days"} {
-			w.pass(45 * time.Second)
-			if got := w.runAt("r1", run.ID); got.Verdict() != want {
-				w.Errorf("the run is %q, want %q", got.Verdict(), want)
-			}
-		}
-	})
-}
-
-func TestDeclareLost_H3_waitsForTheRegistrarThatMayHaveTheEnd(t *testing.T) {
+func TestGone_H4_yieldsToTheEndAtARegistrarThatWasCutOff(t *testing.T) {
 	t.Parallel()
 	inWorld(t, func(w *world) {
 		work := w.node("work")
@@ -160,8 +142,9 @@ func TestDeclareLost_H3_waitsForTheRegistrarThatMayHaveTheEnd(t *testing.T) {
 		ended.State = journal.RunOK
 		w.put(ended, "r2")
 		work.kill()
-		w.pass(awaitAll / 2)
-		if got := w.runAt("r0", ended.ID).State; got != journal.RunUnknown {
+		w.pass(10 * time.Second)
+		w.check(w.succeed(work))
+		if got := w.runAt("r0", ended.ID).State; got != journal.RunLost {
 			w.Errorf("without r2, the run is %q", got)
 		}
 		heal()
@@ -172,7 +155,7 @@ func TestDeclareLost_H3_waitsForTheRegistrarThatMayHaveTheEnd(t *testing.T) {
 	})
 }
 
-func TestDeclareLost_H3_skipsARunOfWhichAnotherRegistrarKnowsMore(t *testing.T) {
+func TestDeclareDead_skipsARunOfWhichAnotherRegistrarKnowsMore(t *testing.T) {
 	t.Parallel()
 	inWorld(t, func(w *world) {
 		run, r := journal.Run{ID: identity.New(), Node: identity.NodeID{Name: "off", UUID: identity.New()}, State: journal.RunRunning}, w.named("r0")
@@ -185,7 +168,7 @@ func TestDeclareLost_H3_skipsARunOfWhichAnotherRegistrarKnowsMore(t *testing.T) 
 	})
 }
 
-func TestDeclareLost_H3_needsAMajority(t *testing.T) {
+func TestGone_needsAMajority(t *testing.T) {
 	t.Parallel()
 	inWorld(t, func(w *world) {
 		work := w.node("work")
@@ -193,14 +176,15 @@ func TestDeclareLost_H3_needsAMajority(t *testing.T) {
 		w.pass(2 * time.Second)
 		w.cut(w.named("r2"), "r0", "r1")
 		work.kill()
-		w.pass(2 * awaitAll)
+		w.pass(time.Minute)
+		w.check(w.succeed(work))
 		if majority, minority := w.runAt("r0", id).State, stateAt(w.named("r2"), id); majority != journal.RunLost || !strings.Contains(minority, "no majority") {
 			w.Errorf("two registrars say %q, and the third %q", majority, minority)
 		}
 	})
 }
 
-func TestDeclareDead_H4_isFinal(t *testing.T) {
+func TestDeclareDead_H4_cancelsTheRunAndYieldsToItsEnd(t *testing.T) {
 	t.Parallel()
 	inWorld(t, func(w *world) {
 		work, r := w.node("work"), w.named("r0")
@@ -223,11 +207,14 @@ func TestDeclareDead_H4_isFinal(t *testing.T) {
 		if got := work.taken(); len(got) == 0 || !got[0].Selects(&run) {
 			w.Errorf("the node has got the cancels %+v", got)
 		}
-		run.State, run.Moves = journal.RunOK, 2
+		if got := w.runAt("r0", run.ID); got.Verdict() != "lost: its node work was declared dead by bob: gone" {
+			w.Errorf("before its end, the run is %q", got.Verdict())
+		}
+		run.State = journal.RunOK
 		work.Report(journal.RunRecord{Run: work.keep(run)})
 		w.pass(2 * time.Second)
 		for _, name := range names {
-			if got := w.runAt(name, run.ID); got.Verdict() != "lost: its node work was declared dead by bob: gone" {
+			if got := w.runAt(name, run.ID); got.State != journal.RunOK {
 				w.Errorf("%s says %q", name, got.Verdict())
 			}
 		}
@@ -235,16 +222,17 @@ func TestDeclareDead_H4_isFinal(t *testing.T) {
 }
 
 // Nodes of earlier releases have offered queued runs to each other.
-func TestWatchDeaths_endsAStoredOffer(t *testing.T) {
+func TestVerdict_endsAStoredOffer(t *testing.T) {
 	t.Parallel()
 	inWorld(t, func(w *world) {
 		dead, alive := w.node("dead"), w.node("alive")
 		dead.kill()
+		w.check(w.succeed(dead))
 		for _, from := range []*keeper{dead, alive} {
 			run := journal.Run{ID: identity.New(), Node: from.id, State: journal.RunQueued, Moves: 1, To: nodeB}
 			w.put(run, "r0")
 			w.runAt("r0", run.ID)
-			w.pass(awaitAll + 5*time.Second)
+			w.pass(forgottenAfter + 5*time.Second)
 			if got := w.runAt("r0", run.ID); got.State != journal.RunLost || got.NeverBegun {
 				w.Errorf("the offer of node %v is %+v", from.id, got)
 			}
@@ -337,7 +325,7 @@ func TestPage_H2_callsARunLostThatItsNodeHasForgotten(t *testing.T) {
 			if got := w.runAt("r0", run.ID); got.State != want || !got.Ended.IsZero() {
 				w.Errorf("the run is %+v, want %s", got, want)
 			}
-			w.pass(awaitAll * 2 / 3)
+			w.pass(forgottenAfter * 2 / 3)
 		}
 	})
 }
@@ -348,6 +336,7 @@ func TestAddReport_H4_cancelsALostRunThatBeginsElsewhere(t *testing.T) {
 		from, to := w.node("from"), w.node("to")
 		run := w.runAt("r0", from.run(journal.RunQueued))
 		from.kill()
+		w.check(w.succeed(from))
 		w.pass(5 * time.Second)
 		run.State, run.Moves = journal.RunRunning, 2
 		to.Report(journal.RunRecord{Run: to.keep(run)})

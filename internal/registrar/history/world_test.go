@@ -26,7 +26,6 @@ type world struct {
 	size       int
 	stores     map[string]store.Config // Of the registrars that start, except for the directory.
 	nodes      map[identity.NodeID]bool
-	ended      []identity.UUID // The nodes that were killed.
 
 	hasQueue  bool          // Registrars run their dispatchers.
 	configure func(*Config) // Unless it is nil, it completes the configuration of each registrar.
@@ -71,7 +70,7 @@ func (w *world) registrar(name, dir string) *registrar {
 	r, cfg := &registrar{bus: w.memory.Attach()}, w.stores[name]
 	cfg.Dir = dir
 	config := Config{
-		Store: cfg, Bus: r.bus, Self: Registrar{Name: name, ID: identity.New()}, Witness: w,
+		Store: cfg, Bus: r.bus, Self: Registrar{Name: name, ID: identity.New()},
 		Nodes: func() (map[identity.NodeID]bool, string) {
 			w.mu.Lock()
 			defer w.mu.Unlock()
@@ -132,14 +131,6 @@ func (r *registrar) has(id identity.UUID) bool {
 	return e != nil
 }
 
-func (*world) Watch(map[identity.UUID]string) {}
-
-func (w *world) HasEnded(_ context.Context, node identity.UUID) bool {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return slices.Contains(w.ended, node)
-}
-
 func (w *world) named(name string) *registrar {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -173,9 +164,6 @@ func (w *world) node(name string) *keeper {
 		publishing.Wait()
 		k.bus.Close()
 		w.setAlive(k, false)
-		w.mu.Lock()
-		defer w.mu.Unlock()
-		w.ended = append(w.ended, k.id.UUID)
 	})
 	w.Cleanup(k.kill)
 	w.setAlive(k, true)

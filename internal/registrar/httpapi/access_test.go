@@ -93,7 +93,7 @@ func TestAccess_everyRouteOfTheDashboardWithEveryScope(t *testing.T) {
 	end()
 	fill := strings.NewReplacer("{id}", identity.New().String(), "{file}", "style.css", "{$}", "")
 	for _, isReadOnly := range []bool{false, true} {
-		w := newWorld(t, Config{Tokens: tokens, ReadOnly: isReadOnly, Cancel: func(context.Context, dashboard.Cancel) error { return nil }})
+		w := newWorld(t, Config{Tokens: tokens, ReadOnly: isReadOnly, Cancel: func(context.Context, dashboard.Cancel) (int, error) { return 0, nil }})
 		for route, opens := range pageScopes {
 			method, path, _ := strings.Cut(fill.Replace(route), " ")
 			for token, has := range scopes {
@@ -111,7 +111,7 @@ func TestAccess_everyRouteOfTheDashboardWithEveryScope(t *testing.T) {
 
 func TestAccess_everyRouteWithEveryScope(t *testing.T) {
 	tokens, scopes := tokenOfEachScope(t)
-	w := newWorld(t, Config{Runs: oneRun{}, Tokens: tokens, Cancel: func(context.Context, dashboard.Cancel) error { return nil }})
+	w := newWorld(t, Config{Runs: oneRun{}, Tokens: tokens, Cancel: func(context.Context, dashboard.Cancel) (int, error) { return 0, nil }})
 	_, document := w.get("GET", "/openapi.json")
 	testkit.CoversRoutes(t, slices.Collect(maps.Keys(routeScopes)), document, 0, ".", "../dashboard")
 	ended, end := context.WithCancel(t.Context()) // So streams do not go on.

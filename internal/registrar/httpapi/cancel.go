@@ -20,12 +20,13 @@ type Canceled struct {
 	Canceled  string `json:"canceled" doc:"The id or the owner that the request names."`
 	Canceller string `json:"canceller" doc:"In whose name."`
 	Ending    bool   `json:"ending,omitempty" doc:"The work has not ended yet. The status is then 202."`
+	GoOn      int    `json:"go_on,omitempty" doc:"After a cancel without tree=true: how many descendants go on."`
 }
 
 func cancelOperation() huma.Operation {
 	return huma.Operation{
 		OperationID: "cancel", Method: http.MethodDelete, Path: "/v1/contexts/{id}", Summary: "Cancel a job or whatever else has an id, wherever it runs",
-		Description: "The id is that of a job, a context, a run, a batch or an actor. Only that ends. The answer comes when the work has ended, or after 8 seconds with status 202. " +
+		Description: "The id is that of a job, a context, a run, a batch or an actor. Without tree, only that ends. The answer comes when the work has ended, or after 8 seconds with status 202. " +
 			"Status 503 with the code in-doubt means that a node which may have it does not answer. " +
 			"This needs a token with the scope cancel. Without tokens, only processes on the host of the registrar can do it.",
 		Errors: []int{http.StatusUnauthorized, http.StatusForbidden, http.StatusNotFound, http.StatusConflict, http.StatusBadGateway, http.StatusServiceUnavailable},
@@ -33,7 +34,8 @@ func cancelOperation() huma.Operation {
 }
 
 type cancelInput struct {
-	ID string `path:"id" minLength:"6" maxLength:"36" doc:"The id, or at least its last six hex digits. The first ones are not enough: they are the time, which others share."`
+	ID   string `path:"id" minLength:"6" maxLength:"36" doc:"The id, or at least its last six hex digits. The first ones are not enough: they are the time, which others share."`
+	Tree bool   `query:"tree" doc:"Also cancel all descendants of the run or job, even if that has ended. The tree then takes no new run."`
 	Why
 }
 
@@ -53,7 +55,7 @@ func (s *Server) cancel(ctx context.Context, in *cancelInput) (*cancelOutput, er
 	if s.cfg.Cancel == nil || !journal.IsID(in.ID) {
 		return nil, web.Problemf(http.StatusNotFound, "not-found", "nothing that runs has the id %.40q", in.ID)
 	}
-	return s.stopWork(ctx, in.ID, dashboard.Cancel{ID: in.ID, Reason: in.Reason, Kill: in.Kill})
+	return s.stopWork(ctx, in.ID, dashboard.Cancel{ID: in.ID, Tree: in.Tree, Reason: in.Reason, Kill: in.Kill})
 }
 
 func cancelOwnerOperation() huma.Operation {
@@ -82,18 +84,18 @@ func (s *Server) cancelOwner(ctx context.Context, in *cancelOwnerInput) (*cancel
 // stopWork carries out c in the client's name. what is the ID or owner to report in the response.
 func (s *Server) stopWork(ctx context.Context, what string, c dashboard.Cancel) (*cancelOutput, error) {
 	c.By = web.Caller(ctx)
-	err := s.cfg.Cancel(ctx, c)
+	goOn, err := s.cfg.Cancel(ctx, c)
 	switch {
 	case isAmbiguous(err):
 		return nil, web.Problemf(http.StatusConflict, "ambiguous", "%v", err)
 	case errors.Is(err, fault.ErrNotFound):
 		return nil, web.Problemf(http.StatusNotFound, "not-found", "%v", err)
 	case errors.Is(err, dashboard.ErrEnding):
-		return &cancelOutput{http.StatusAccepted, Canceled{apiVersion, what, c.By, true}}, nil
+		return &cancelOutput{http.StatusAccepted, Canceled{apiVersion, what, c.By, true, goOn}}, nil
 	case errors.Is(err, fault.ErrUnreachable):
 		return nil, web.Problemf(http.StatusServiceUnavailable, "in-doubt", "%v", err).WithHint("the work may not have been canceled; try again in a moment").WithRetry(1)
 	case err != nil:
 		return nil, web.Problemf(http.StatusBadGateway, "not-canceled", "%v", err)
 	}
-	return &cancelOutput{http.StatusOK, Canceled{apiVersion, what, c.By, false}}, nil
+	return &cancelOutput{http.StatusOK, Canceled{apiVersion, what, c.By, false, goOn}}, nil
 }

@@ -68,6 +68,7 @@ func (s *Server) findExplanation(ctx context.Context, id string) (*journal.Expla
 	if err != nil {
 		return nil, err
 	}
+	s.addSilentNodes(x)
 	if s.cfg.TraceURL != "" && x.Trace != (journal.TraceID{}) {
 		x.TraceURL = strings.ReplaceAll(s.cfg.TraceURL, "{trace_id}", x.Trace.String())
 	}

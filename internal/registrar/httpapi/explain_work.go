@@ -12,6 +12,7 @@ import (
 	"github.com/tandem-actors/tandem/fault"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job"
+	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -207,4 +208,25 @@ func (s *Server) explainRunning(ctx context.Context, id string, unknown error) (
 		x.Job = t.Opener.UUID
 	}
 	return x, nil
+}
+
+// addSilentNodes adds to the reason of an unknown run when it will be settled, and how to do that now. It does the same
+// for the unknown runs of a batch in which nothing else runs.
+func (s *Server) addSilentNodes(x *journal.Explanation) {
+	q := journal.RunQuery{By: s.explainsFor, States: journal.RunUnknown, Limit: maxBatchRuns}
+	switch {
+	case x.Outcome != journal.RunUnknown && (x.Of != runs.KindBatch || x.Outcome != journal.RunQueued):
+		return
+	case x.Of == runs.KindRun:
+		q.ID = x.ID
+	case x.Of != runs.KindBatch || q.Batch.UnmarshalText([]byte(x.ID)) != nil:
+		return
+	}
+	// Clients show a reason as it is, so it needs the whole command.
+	withProgram := strings.NewReplacer("registrar ", "tandem registrar ").Replace
+	texts := queue.DescribeSilent(queue.SilentNodesOf(s.findRuns(q).Runs), time.Now(), withProgram)
+	if x.Reason != "" {
+		texts = slices.Insert(texts, 0, x.Reason)
+	}
+	x.Reason = strings.Join(texts, "; ")
 }

@@ -27,6 +27,8 @@ type Pools struct {
 
 	QueueBytes    int64 `json:"queue_bytes,omitempty" doc:"How much room all queued runs take."`
 	QueueMaxBytes int64 `json:"queue_max_bytes,omitempty" doc:"At this size, further runs are refused."`
+
+	Unknown []queue.SilentNode `json:"unknown,omitempty" doc:"The nodes whose runs are unknown, of any pool."`
 }
 
 // A NamedPool sums up the pools and the queued runs of one name.
@@ -35,7 +37,7 @@ type NamedPool struct {
 	Workers     int            `json:"workers" doc:"How many workers the pools can have."`
 	Busy        int            `json:"busy" doc:"Workers that have a job."`
 	Idle        int            `json:"idle" doc:"Workers that wait for one."`
-	Waiting     int            `json:"waiting" doc:"Jobs that wait at their callers or at the pools, and queued runs. Each counts once."`
+	Waiting     int            `json:"waiting" doc:"Jobs that wait at their callers or at the pools, and queued runs that are due. Each counts once."`
 	Running     int            `json:"running" doc:"Jobs and runs that have a worker. Without a pool, the runs from the queue that nodes have."`
 	WaitSeconds *float64       `json:"wait_seconds,omitempty" doc:"How long the oldest of them has waited, or 0 if none waits. Absent if only nodes of earlier releases know it."`
 	Down        int            `json:"down,omitempty" doc:"How many of the pools have no working worker, or cannot store the files of jobs."`
@@ -94,6 +96,7 @@ func (s *Server) describePools(name string) Pools {
 		list.QueueLasts = new(found.queue.Lasts)
 		list.QueueBytes = found.queue.Bytes
 		list.QueueMaxBytes = found.queue.MaxBytes
+		list.Unknown = found.queue.Silent
 	}
 	if name != "" {
 		list.Pools = slices.DeleteFunc(list.Pools, func(p NamedPool) bool { return p.Name != name })
@@ -160,7 +163,7 @@ func sumPools(pools []journal.PoolLoad, q *queue.Queue, now time.Time) NamedPool
 	sum.Waiting = wholeJobs(waiting)
 	longest := work.LongestWait(waits)
 	if q != nil {
-		sum.Waiting += q.Waiting
+		sum.Waiting += q.Waiting - q.Later // More workers would not help those.
 		longest = max(longest, q.Age(now))
 		if len(pools) == 0 {
 			sum.Running = q.Running

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 	"time"
 	"unicode/utf8"
 
@@ -14,6 +15,9 @@ import (
 const (
 	// labelPool has the name of a queue. The metrics of pools have the same label, so queries can join them.
 	labelPool = "tandem_pool"
+	// labelSilent and labelSilentUUID name a silent node. Kubernetes uses the label node for its machines.
+	labelSilent     = "tandem_node"
+	labelSilentUUID = "tandem_node_uuid"
 	// maxQueueLabels is how many names get series.
 	// Limit (cluster): Queues that have metrics: the {} with the most runs. The others are only counted.
 	maxQueueLabels = 1000
@@ -31,15 +35,24 @@ var (
 	metricQueueOmitted  = gauge("tandem_queue_names_omitted", "Names that have no series, because there are too many.")
 
 	metricQueueWaiting = gauge("tandem_queue_runs_waiting", "Queued runs that have not begun.", labelPool)
-	// Metric: Waiting runs that need only a worker. The others are on hold, or wait for their group or batch.
+	// Metric: Waiting runs that need only a worker. The others are on hold, are not due, or wait for their group or batch.
 	metricQueueReady   = gauge("tandem_queue_runs_ready", "Waiting runs that need only a worker.", labelPool)
+	metricQueueLater   = gauge("tandem_queue_runs_later", "Waiting runs that are not due: they wait for a time, or for the end of other runs.", labelPool)
 	metricQueueHeld    = gauge("tandem_queue_runs_held", "Waiting runs that are on hold after a restore.", labelPool)
 	metricQueueRunning = gauge("tandem_queue_runs_running", "Runs from the queue that nodes have now.", labelPool)
-	// Metric: How long the oldest run has waited, even if it is not ready; 0 if none waits.
+	// Metric: How long the oldest run has waited since it became due, even if it is not ready; 0 if none is due.
 	metricQueueAge = gauge("tandem_queue_oldest_age_seconds", "How long the oldest run has waited; 0 if none waits.", labelPool)
 	// Metric: Pools and other actors that have the name.
 	metricQueueActors  = gauge("tandem_queue_actors", "Actors that have the name.", labelPool)
 	metricQueueFailing = gauge("tandem_queue_failing_nodes", "Nodes whose runs fail where those of other nodes do not.", labelPool)
+	metricQueueUnknown = gauge("tandem_queue_runs_unknown", "Running runs from the queue whose nodes do not answer.", labelPool)
+	metricQueueBehind  = gauge("tandem_queue_runs_behind", "Waiting runs whose groups or batches are held up by unknown runs.", labelPool)
+
+	// Metric: Runs whose nodes do not answer, also those that were never queued. The metrics of unknown runs are missing
+	// while a registrar of release 0.4 serves the queue.
+	metricUnknown      = gauge("tandem_runs_unknown", "Runs whose nodes do not answer, also those that were never queued.")
+	metricSilentRuns   = gauge("tandem_silent_node_runs", "Unknown runs of a node that does not answer.", labelSilent, labelSilentUUID)
+	metricSilentSettle = gauge("tandem_silent_node_settle_time_seconds", "When the last unknown run of that node becomes lost, in Unix time.", labelSilent, labelSilentUUID)
 )
 
 // collectQueue sends the metrics of the queue. It leaves out those that it does not know, because an autoscaler would
@@ -61,11 +74,25 @@ func (m *metrics) collectQueue(send func(d description, value float64, labels ..
 	for _, q := range labeled {
 		send(metricQueueWaiting, float64(q.Waiting), q.Actor)
 		send(metricQueueReady, float64(q.Ready), q.Actor)
+		send(metricQueueLater, float64(q.Later), q.Actor)
 		send(metricQueueHeld, float64(q.Held), q.Actor)
 		send(metricQueueRunning, float64(q.Running), q.Actor)
 		send(metricQueueAge, q.Age(time.Now()).Seconds(), q.Actor)
 		send(metricQueueActors, float64(q.Actors), q.Actor)
 		send(metricQueueFailing, float64(len(q.Failing)), q.Actor)
+	}
+	if !s.CountsUnknown {
+		return
+	}
+	for _, q := range labeled {
+		send(metricQueueUnknown, float64(q.Unknown), q.Actor)
+		send(metricQueueBehind, float64(q.Behind), q.Actor)
+	}
+	send(metricUnknown, float64(s.Unknown))
+	for _, n := range s.Silent {
+		name := strings.ToValidUTF8(n.Node.Name, "?")
+		send(metricSilentRuns, float64(n.Runs), name, n.Node.UUID.String())
+		send(metricSilentSettle, float64(n.SettlesAt.Unix()), name, n.Node.UUID.String())
 	}
 }
 

@@ -13,6 +13,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 )
 
@@ -42,15 +43,41 @@ func TestQueueMetrics_countRunsAlsoWithoutAPool(t *testing.T) {
 			return queue.Status{Bytes: 5, MaxBytes: 50, Lasts: true, Queues: []queue.Queue{
 				{Actor: "empty"},
 				{Actor: "skewed", Waiting: 1, Oldest: time.Now().Add(time.Hour)},
-				{Actor: "m", Waiting: 9, Ready: 6, Held: 2, Running: 3, Oldest: time.Now().Add(-time.Minute), Failing: []string{"a"}},
+				{Actor: "m", Waiting: 9, Ready: 6, Held: 2, Later: 1, Running: 3, Oldest: time.Now().Add(-time.Minute), Failing: []string{"a"}},
 			}}, nil
 		})
 		for _, want := range []string{
 			"dispatcher[] 1", "lasts[] 1", "size_bytes[] 5", "max_bytes[] 50", "names_omitted[] 0",
 			"runs_waiting[m] 9", "runs_ready[m] 6", "runs_held[m] 2", "runs_running[m] 3", "oldest_age_seconds[m] 60", "actors[m] 0", "failing_nodes[m] 1",
-			"runs_waiting[empty] 0", "oldest_age_seconds[empty] 0", "oldest_age_seconds[skewed] 0",
+			"runs_later[m] 1", "runs_waiting[empty] 0", "oldest_age_seconds[empty] 0", "oldest_age_seconds[skewed] 0",
 		} {
 			if !slices.Contains(got, "tandem_queue_"+want) {
+				t.Errorf("%q lacks %s", got, want)
+			}
+		}
+	})
+}
+
+func TestPools_doNotCountRunsThatAreNotDue(t *testing.T) {
+	t.Parallel()
+	if got := sumPools(nil, &queue.Queue{Waiting: 9, Later: 7}, time.Now()).Waiting; got != 2 {
+		t.Errorf("%d jobs wait, want 2", got)
+	}
+}
+
+func TestQueueMetrics_nameSilentNodes(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		silent := queue.SilentNode{Node: identity.NodeID{Name: "b\xff", UUID: identity.New()}, Runs: 3, SettlesAt: time.Unix(900, 0)}
+		got := queueSeries(func(context.Context) (queue.Status, error) {
+			return queue.Status{CountsUnknown: true, Unknown: 3, Silent: []queue.SilentNode{silent}, Queues: []queue.Queue{{Actor: "m", Unknown: 2, Behind: 7}}}, nil
+		})
+		labels := fmt.Sprintf("[b? %v] ", silent.Node.UUID)
+		for _, want := range []string{
+			"runs_unknown[] 3", "queue_runs_unknown[m] 2", "queue_runs_behind[m] 7",
+			"silent_node_runs" + labels + "3", "silent_node_settle_time_seconds" + labels + "900",
+		} {
+			if !slices.Contains(got, "tandem_"+want) {
 				t.Errorf("%q lacks %s", got, want)
 			}
 		}
@@ -66,6 +93,12 @@ func TestQueueMetrics_haveNoNumbersThatAreUnknown(t *testing.T) {
 		}
 		if got := queueSeries(func(context.Context) (queue.Status, error) { return queue.Status{}, queue.ErrOld }); got != nil {
 			t.Errorf("beside an earlier release: %q", got)
+		}
+		got := fmt.Sprint(queueSeries(func(context.Context) (queue.Status, error) {
+			return queue.Status{Queues: []queue.Queue{{Actor: "m", Running: 1}}}, nil
+		}))
+		if !strings.Contains(got, "runs_running[m] 1") || strings.Contains(got, "unknown") || strings.Contains(got, "behind") {
+			t.Errorf("with a dispatcher that does not count unknown runs: %s", got)
 		}
 	})
 }

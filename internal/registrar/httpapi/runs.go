@@ -78,6 +78,7 @@ type runsInput struct {
 	State  string `query:"state" maxLength:"255" doc:"Only runs in one of these states, separated by commas. failed stands for every end but ok."`
 	Label  string `query:"label" maxLength:"1024" doc:"Only runs with exactly this label."`
 	Batch  string `query:"batch" format:"uuid" doc:"Only runs of this batch."`
+	Tree   string `query:"tree" format:"uuid" doc:"Only the run with this id, and the descendants of that run or job."`
 	Since  string `query:"since" maxLength:"64" doc:"Only runs that were requested at this time or later: RFC 3339, or how long ago, like 2h."`
 	Until  string `query:"until" maxLength:"64" doc:"Only runs that were requested before this time."`
 	After  string `query:"after" format:"uuid" doc:"Only runs that follow this one in the list: next of the page before."`
@@ -107,7 +108,7 @@ func (in *runsInput) query() (q journal.RunQuery, err error) {
 		}
 		return nil
 	}
-	err = cmp.Or(id(in.Batch, &q.Batch), id(in.After, &q.Before), moment(in.Since, &q.Since), moment(in.Until, &q.Until))
+	err = cmp.Or(id(in.Batch, &q.Batch), id(in.Tree, &q.Tree), id(in.After, &q.Before), moment(in.Since, &q.Since), moment(in.Until, &q.Until))
 	return q, err
 }
 
@@ -188,6 +189,12 @@ func reach(l journal.RunList) (text string) {
 		text += "; something may be missing: " + l.Doubt
 	}
 	return text
+}
+
+// Run returns the run with a whole id.
+func (c *Client) Run(ctx context.Context, id string) (journal.Run, error) {
+	details, err := get[RunDetails](ctx, c, "v1/runs/"+url.PathEscape(id), nil)
+	return details.Run, err
 }
 
 // Runs returns the first runs that q selects by its owner, label, batch, states and cursor.

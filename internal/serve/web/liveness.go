@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/tls"
 	"net"
+	"net/http"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -43,6 +44,7 @@ type monitor struct {
 	timeout time.Duration
 	cancel  context.CancelFunc // Cancels the requests of conn.
 
+	hasVanished  atomic.Bool
 	writeTimeout atomic.Int64 // of the latest response, as a [time.Duration]; if zero, no deadline is extended
 
 	mu         sync.Mutex  // Guards the fields below, and is held during a check.
@@ -93,6 +95,7 @@ func (m *monitor) check() {
 	}
 	// It takes two checks, because the answer to a packet that was just sent may be on its way.
 	if state.closed || state.silence >= m.timeout && state.unanswered && m.unanswered {
+		m.hasVanished.Store(state.silence >= m.timeout)
 		m.cancel() // net/http notices a closed connection only while it reads from it.
 		m.reset()
 		return
@@ -104,6 +107,12 @@ func (m *monitor) check() {
 	m.limitBackoff(state)
 	step := m.timeout / 20
 	m.timer.Reset(min(max(m.timeout-step-state.silence, step), m.timeout/4))
+}
+
+// HasVanished reports whether the connection of r was closed because the client's machine has stopped answering.
+func HasVanished(r *http.Request) bool {
+	m, ok := r.Context().Value(monitorKey{}).(*monitor)
+	return ok && m.hasVanished.Load()
 }
 
 // reset closes the connection, and discards unsent data.

@@ -52,7 +52,7 @@ func (g *Guard) cors(w http.ResponseWriter, r *http.Request) (answered bool) {
 		h.Set("Access-Control-Expose-Headers", "*")
 		return false
 	}
-	h.Set("Access-Control-Allow-Methods", "GET, HEAD, POST, DELETE")
+	h.Set("Access-Control-Allow-Methods", "GET, HEAD, POST, PUT, DELETE")
 	h.Set("Access-Control-Allow-Headers", "Authorization, *") // The wildcard does not cover Authorization.
 	h.Set("Access-Control-Max-Age", preflightSeconds)
 	if r.Header.Get("Access-Control-Request-Private-Network") == "true" { // Chromium asks this for a public page.

@@ -96,3 +96,22 @@ func codeAndHint(e *httpapi.StatusError) (code cli.Code, what string) {
 		return cli.Failed, "its log may say more"
 	}
 }
+
+// ForCluster returns a function like [cli.Named] for a hint that ends with a command of registrar. It adds the flags with
+// which cmd has chosen its cluster, so that the command can be pasted. It leaves out URLs with a login.
+func ForCluster(cmd *cobra.Command) func(hint string) string {
+	var words []string
+	for _, name := range []string{"use", "registrar", "keys", "token-file"} {
+		if !cmd.Flags().Changed(name) {
+			continue
+		}
+		text := cmd.Flag(name).Value.String()
+		if list, err := cmd.Flags().GetStringSlice(name); err == nil {
+			text = strings.Join(list, ",")
+		}
+		if name != "registrar" || !strings.Contains(text, "@") {
+			words = append(words, "--"+name, text)
+		}
+	}
+	return func(hint string) string { return strings.TrimSpace(cli.Named(hint) + " " + cli.Quote(words...)) }
+}

@@ -79,10 +79,50 @@ func (m *Machine) dispatch() {
 	}
 }
 
+// dispatchOthers gives each slot in which only the jobs of one owner have failed to the other owners.
+func (m *Machine) dispatchOthers() {
+	g := m.current
+	if g.suspects == 0 {
+		return
+	}
+	for i := range g.slots {
+		for s := &g.slots[i]; m.isWantedByOthers(s); {
+			w, room := m.roomIn(i)
+			id, isInvite, ok := m.queue.NextOfOthers(m.now, s.owner, m.leftForQueue(room))
+			if !ok {
+				break
+			}
+			switch {
+			case isInvite:
+				m.order(Order{Action: Invite, Job: id})
+			case g.PerJob:
+				m.start(g, i, id)
+			default:
+				m.assign(w, id)
+				m.order(Order{Action: Run, Worker: w.id, Job: id})
+			}
+		}
+	}
+}
+
+// roomIn returns the worker of a slot, if any, and how many jobs the slot could take if it were not suspect.
+func (m *Machine) roomIn(slot int) (_ *worker, room int) {
+	g := m.current
+	if g.PerJob && !g.slots[slot].occupied && m.mayStart(slot) {
+		return nil, 1
+	}
+	for _, w := range m.workers {
+		if !g.PerJob && w.gen == g && w.slot == slot && w.serves() {
+			return w, w.unused()
+		}
+	}
+	return nil, 0
+}
+
 // assign records that w has got a job.
 func (m *Machine) assign(w *worker, id uint64) {
 	g := w.gen
-	w.jobs = append(w.jobs, job{id: id, began: m.now, probe: g.isProbeDue(&g.slots[w.slot])})
+	w.jobs = append(w.jobs, job{id: id, owner: m.owners[id], began: m.now, probe: g.isProbeDue(&g.slots[w.slot])})
 	w.turn = m.nextTurn()
 	if w.given++; g.MaxJobs > 0 && w.given >= g.MaxJobs {
 		w.retiring = Recycled
@@ -144,15 +184,20 @@ func (m *Machine) roomForLoans(w *worker) int {
 	}
 	switch s := &w.gen.slots[w.slot]; {
 	case !s.suspect:
-		n := w.gen.Concurrency - len(w.jobs)
-		if w.gen.MaxJobs > 0 {
-			n = min(n, w.gen.MaxJobs-w.given)
-		}
-		return n - w.held
+		return w.unused()
 	case len(w.jobs)+w.held == 0 && m.mayTry(s):
 		return 1
 	}
 	return 0
+}
+
+// unused returns how many more jobs the rules let w take.
+func (w *worker) unused() int {
+	n := w.gen.Concurrency - len(w.jobs)
+	if w.gen.MaxJobs > 0 {
+		n = min(n, w.gen.MaxJobs-w.given)
+	}
+	return n - w.held
 }
 
 // free returns how many more jobs can begin now.

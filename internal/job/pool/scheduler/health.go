@@ -13,6 +13,8 @@ import (
 // probes have failed to rule out chance, the worker is replaced. The slot stays suspect, so its replacement
 // must succeed in a probe, too, and probes become rare.
 //
+// While all failures of the streak have one owner, the slot still takes the waiting jobs of the others.
+//
 // If all slots would be suspect, the jobs are at fault. For that reason a pool with one worker never judges it.
 const (
 	minStreak     = 2    // A slot is never suspect after fewer failures in a row.
@@ -43,6 +45,8 @@ type health struct {
 // A streak describes the failures of a slot since its last success.
 type streak struct {
 	length   int
+	owner    string    // That of the latest failure.
+	isMixed  bool      // The failures have several owners.
 	probes   int       // How many of the failures were probes.
 	replaced int       // How many workers were replaced for them.
 	failedAt time.Time // When the latest one happened.
@@ -51,7 +55,7 @@ type streak struct {
 }
 
 // judge records the outcome of a job of w, and retires w if it is to blame for its failures.
-func (m *Machine) judge(w *worker, outcome Outcome, probe bool) {
+func (m *Machine) judge(w *worker, outcome Outcome, j job) {
 	g, s := w.gen, &w.gen.slots[w.slot]
 	if outcome == Neutral || g != m.current {
 		return
@@ -70,12 +74,14 @@ func (m *Machine) judge(w *worker, outcome Outcome, probe bool) {
 		return
 	}
 	s.failures++
+	s.isMixed = s.isMixed || s.length > 0 && s.owner != j.owner
+	s.owner = j.owner
 	s.length++
 	s.failedAt, s.latest = m.now, g.successes
 	if s.length <= minStreak {
 		s.first = g.successes
 	}
-	if probe && s.suspect {
+	if j.probe && s.suspect {
 		s.probes++
 		if math.Pow(g.siblingRate(s), float64(minStreak+s.probes)) < replaceChance {
 			s.replaced++
@@ -156,6 +162,11 @@ func (m *Machine) mayTry(s *slot) bool {
 		return false
 	}
 	return m.current.isProbeDue(s) || m.isPast(m.current.retryTime(s))
+}
+
+// isWantedByOthers reports whether s is suspect because of one owner, and others wait.
+func (m *Machine) isWantedByOthers(s *slot) bool {
+	return s.suspect && !s.isMixed && m.queue.HasOthers(s.owner)
 }
 
 // rank is 1 for a slot that should get a job only if no other one has room, and otherwise 0.

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tandem-actors/tandem/internal/base/spread"
 	"github.com/tandem-actors/tandem/internal/testkit"
 )
 
@@ -134,6 +135,32 @@ func TestHealth_aRepairedDeviceIsUsedAgain(t *testing.T) {
 	l.fails = func(job, _ uint64, slot int) bool { return slot == 1 && job < 1000 }
 	if got := l.run(1); got.Suspect != 0 || got.failed > 6 {
 		t.Errorf("%+v, want no suspect slot", got)
+	}
+}
+
+func TestHealth_badJobsSlowOnlyTheirOwner(t *testing.T) {
+	t.Parallel()
+	bob := func(event Event, job uint64) Input {
+		return Input{Event: event, Job: job, Caller: spread.Caller{Owner: "bob"}, Ask: spread.Ask{Single: true}}
+	}
+	fails := func(job uint64) Input { return Input{Event: Answered, Worker: 2, Job: job, Outcome: Failure} }
+	suspect := started(Rules{Workers: 2, Queue: 9}, script{
+		{0, submit(1), "run 1 j1"},
+		{0, submit(2), "run 2 j2"},
+		{0, fails(2), "end j2 done"},
+		{0, submit(3), "run 2 j3"},
+		{0, fails(3), "end j3 done, probation s1"},
+		{0, submit(4), ""},
+	})
+	for name, rest := range map[string]script{
+		"a job":           {{0, bob(Submitted, 5), "run 2 j5"}, {0, answer(2, 5), "end j5 done, run 2 j4"}},
+		"a caller":        {{0, bob(Joined, 5), "invite j5"}, {0, bob(Joined, 6), ""}, {0, bob(Submitted, 7), "end j5 done, run 2 j7"}},
+		"a broken worker": {{0, bob(Submitted, 5), "run 2 j5"}, {0, fails(5), "end j5 done"}, {0, bob(Submitted, 6), ""}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			slices.Concat(suspect, rest).play(t)
+		})
 	}
 }
 

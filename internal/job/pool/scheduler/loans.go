@@ -82,8 +82,10 @@ func (m *Machine) Room() (isFull bool, o Obstacle) {
 }
 
 // freeForQueue is free without the places of jobs that have outlasted their lenders in a further worker.
-func (m *Machine) freeForQueue() int {
-	n := m.free()
+func (m *Machine) freeForQueue() int { return m.leftForQueue(m.free()) }
+
+// leftForQueue returns how many of n free places those jobs leave.
+func (m *Machine) leftForQueue(n int) int {
 	for _, w := range m.workers {
 		if n == 0 || !w.gen.isFurther {
 			continue

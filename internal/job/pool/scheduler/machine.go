@@ -18,6 +18,8 @@ type Machine struct {
 
 	// queue has the jobs that wait, here or at their callers.
 	queue spread.Queue
+	// owners has the owner of each job that has arrived and not ended.
+	owners map[uint64]string
 	// surplus is how many jobs may wait beyond the limit, because a reload has lowered it since they came.
 	surplus int
 	lending lending
@@ -28,7 +30,7 @@ type Machine struct {
 }
 
 // New returns a machine without rules.
-func New() *Machine { return &Machine{current: &generation{}} }
+func New() *Machine { return &Machine{current: &generation{}, owners: make(map[uint64]string)} }
 
 // A state is a stage in the life of a worker.
 type state int
@@ -74,6 +76,7 @@ type worker struct {
 // A job is a job that has a worker.
 type job struct {
 	id    uint64
+	owner string
 	began time.Time
 	probe bool // It tests a suspect slot, and its failure counts as proof.
 
@@ -103,6 +106,7 @@ func (m *Machine) Step(now time.Time, in Input) []Order {
 	}
 	m.endPause()
 	m.dispatch()
+	m.dispatchOthers()
 	m.serveLoans()
 	m.startMissing()
 	m.limitQueue(in)
@@ -111,6 +115,9 @@ func (m *Machine) Step(now time.Time, in Input) []Order {
 
 // handle handles an event that is not about a worker.
 func (m *Machine) handle(in Input) {
+	if in.Event == Submitted {
+		m.owners[in.Job] = in.Caller.Owner
+	}
 	m.noteForLoans(in)
 	switch in.Event {
 	case Borrowed:
@@ -191,7 +198,7 @@ func (m *Machine) answer(w *worker, in Input) {
 	default:
 		m.queue.Took(m.now, m.now.Sub(j.began))
 		m.end(j.id, Done)
-		m.judge(w, in.Outcome, j.probe)
+		m.judge(w, in.Outcome, j)
 	}
 	w.jobs = slices.Delete(w.jobs, i, i+1)
 	w.used, w.turn = m.now, m.nextTurn()
@@ -277,7 +284,7 @@ func (m *Machine) exit(w *worker, in Input) {
 		m.queue.Took(m.now, m.now.Sub(w.jobs[0].began))
 		w.gen.worked(w.slot)
 		if w.gen.Variables != nil { // Other slots are all alike, so none can be at fault.
-			m.judge(w, in.Outcome, w.jobs[0].probe)
+			m.judge(w, in.Outcome, w.jobs[0])
 		}
 	default:
 		m.fail(w)
@@ -400,5 +407,6 @@ func (m *Machine) order(o Order) { m.orders = append(m.orders, o) }
 // end orders that a job ends.
 func (m *Machine) end(id uint64, why Reason) {
 	m.queue.Ended(id)
+	delete(m.owners, id)
 	m.order(Order{Action: End, Job: id, Reason: why})
 }

@@ -104,7 +104,7 @@ func (m *Machine) fail(w *worker) {
 	if len(w.jobs) > 0 {
 		// A job may be to blame. No pause is needed, because this cannot repeat without another job.
 		if i := slices.IndexFunc(w.jobs, func(j job) bool { return !j.canceled }); i >= 0 {
-			m.judge(w, Failure, w.jobs[i].probe)
+			m.judge(w, Failure, w.jobs[i])
 		}
 		return
 	}
@@ -213,7 +213,7 @@ func (m *Machine) wakeSlots() {
 	need := m.queue.Demand() - free - m.expected(false)
 	for _, suspect := range []bool{false, true} {
 		for i := range g.slots {
-			if s := &g.slots[i]; need > 0 && s.asleep && s.suspect == suspect && (!suspect || m.mayTry(s)) {
+			if s := &g.slots[i]; need > 0 && s.asleep && s.suspect == suspect && (!suspect || m.mayTry(s) || m.isWantedByOthers(s)) {
 				s.asleep = false
 				need -= g.Concurrency
 			}

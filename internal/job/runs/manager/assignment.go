@@ -22,9 +22,19 @@ import (
 // startAssigned starts a run that req has brought, or returns it.
 func (m *Manager) startAssigned(ctx context.Context, req *request, a *queue.Assignment) {
 	if a.Want < 0 || a.Want >= len(req.reservations) || len(req.reservations[a.Want]) == 0 { // The dispatcher will ask about the run.
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		delete(m.leases, a.Run.ID)
 		return
 	}
-	t := &assignment{req.reservations[a.Want][0], a.Run.Moves, a.Run.Since, a.Waiting.Private}
+	t := &assignment{
+		reservation: req.reservations[a.Want][0], moves: a.Run.Moves, run: a.Run, after: a.Waiting.AfterEnd, isPrivate: a.Waiting.Private,
+		lostAfter: a.Run.LostAfter, killedAfter: a.Run.KilledAfter, confirmed: req.sent,
+		client: attendance{gateway: a.Waiting.Gateway, promised: a.Waiting.Unattended},
+	}
+	if limits := a.Waiting.Limits; limits != nil {
+		t.timeout = limits.Timeout
+	}
 	req.reservations[a.Want] = req.reservations[a.Want][1:]
 	stored, err := runs.Client{Node: m.node}.RequestOf(ctx, &a.Waiting)
 	s := runs.StartRequest{ID: a.Run.ID, Actor: t.seeker.actor.ID(), Spec: stored.Spec}
@@ -38,6 +48,12 @@ func (m *Manager) startAssigned(ctx context.Context, req *request, a *queue.Assi
 	m.mu.Unlock()
 	if size, most := s.Spec.Size(), min(m.limits.Memory, cmp.Or(m.limits.OwnerArgs, m.limits.Memory)); size > most { // It would come back for ever.
 		err = fmt.Errorf("its arguments have %d bytes, and node %v allows %d (limits.run_memory, limits.owner_memory)", size, a.Run.Node, most)
+	}
+	if err == nil {
+		err = m.checkRetries(req, a)
+	}
+	if err == nil {
+		err = m.confirmLate(ctx, s.ID, t)
 	}
 	if err == nil {
 		_, err = m.admit(stored.Context(), a.Run.By, &s, t)
@@ -57,7 +73,7 @@ func (m *Manager) startAssigned(ctx context.Context, req *request, a *queue.Assi
 	run.Reason = fmt.Sprintf("never begun: %v", err)
 	run.Ended = time.Now().UTC()
 	run.Moves, run.To = t.moves+queue.NodeMoves, identity.NodeID{}
-	m.noteEnd(t, journal.RunRecord{Run: run, NoArgs: true, Partial: true})
+	m.noteEnd(t, journal.RunRecord{Run: run, NoArgs: true, Partial: true, NoRetry: true})
 }
 
 // leave records that the run of t has begun, or never will. The manager's lock is held.
@@ -71,6 +87,7 @@ func (t *assignment) leave() {
 
 // giveBack returns a run that has certainly not begun. m.mu is held.
 func (m *Manager) giveBack(id identity.UUID, t *assignment) {
+	m.release(id)
 	m.taker.returned = append(m.taker.returned, queue.Return{Run: id, Moves: t.moves})
 	m.taker.free(t.seeker.pool)
 	t.seeker.pause = true
@@ -80,9 +97,10 @@ func (m *Manager) giveBack(id identity.UUID, t *assignment) {
 // noteEnd gives the next exchange the end of a run that was taken. m.mu is held.
 func (m *Manager) noteEnd(t *assignment, record journal.RunRecord) {
 	m.dispatcher.Fit(&record)
-	if record.Size() > maxEnd {
+	m.rememberEnd(record)
+	if record.Size() > maxEnd && !record.Run.MayRetry() {
 		m.node.Journal().Report(record)
-		record = journal.RunRecord{Run: record.Run, NoArgs: true, Partial: true}
+		record = journal.RunRecord{Run: record.Run, NoArgs: true, Partial: true, NoRetry: record.NoRetry}
 	}
 	m.taker.ended = append(m.taker.ended, ended{record: record, pool: t.seeker.pool})
 	signal(m.taker.wake)
@@ -100,26 +118,37 @@ func useWorker(r *run, by string) (done func()) {
 }
 
 const (
-	goneTimeout = 30 * time.Second       // How long one question of awaitGone waits.
-	gonePause   = 200 * time.Millisecond // How often it asks a pool of this node.
+	goneTimeout = 30 * time.Second       // How long one question of stopAtActor waits.
+	gonePause   = 200 * time.Millisecond // How often awaitGone asks a pool of this node.
 )
 
-// awaitGone returns when nothing is left of the work of r, which has a group and has ended with err. Its end lets the
-// next run of the group begin, so it must not come while that work may go on.
-func (m *Manager) awaitGone(r *run, err error) {
+// awaitGone returns when nothing is left of the work of r, which has ended with err. Its end lets its next attempt or
+// the next run of its group begin, so it must not come while that work may go on.
+//
+// It returns the error of the run. That is its cancel if a pool has ended the work after all.
+func (m *Manager) awaitGone(r *run, err error) error {
 	if !errors.As(err, new(*cluster.TooSlow)) && !errors.As(err, new(*cluster.LinkLost)) {
-		return
+		return err
 	}
-	for p := r.assignment.seeker.pool; p != nil && p.HasWorker(r.id) && sleep.For(m.stopped, gonePause) == nil; {
+	if r.pool == nil {
+		m.stopAtActor(r)
+		return err
 	}
-	for r.assignment.seeker.pool == nil && m.stopped.Err() == nil {
-		ctx, stop := context.WithTimeout(m.stopped, goneTimeout)
+	for r.pool.HasWorker(r.id) && sleep.For(m.left, gonePause) == nil {
+	}
+	return cmp.Or(context.Cause(r.ctx), err)
+}
+
+// stopAtActor cancels the work of r until the node of its actor says that nothing is left, or this node has left.
+func (m *Manager) stopAtActor(r *run) {
+	for m.left.Err() == nil {
+		ctx, stop := context.WithTimeout(m.left, goneTimeout)
 		_, err := runs.Client{Node: m.node}.StopWork(ctx, m.snapshot(r), m.node.StopID, context.Cause(r.ctx))
 		stop()
 		if err == nil || errors.Is(err, cluster.ErrNotFound) && !errors.Is(err, cluster.ErrUnreachable) {
 			return
 		}
-		_ = sleep.For(m.stopped, 2*retryPause) // The loop notices the stop.
+		_ = sleep.For(m.left, 2*retryPause) // The loop notices the stop.
 	}
 }
 

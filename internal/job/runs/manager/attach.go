@@ -2,6 +2,8 @@ package manager
 
 import (
 	"context"
+	"errors"
+	"math"
 	"slices"
 	"sync"
 	"time"
@@ -27,12 +29,18 @@ func (m *Manager) attach(ctx context.Context, c *cluster.Child[journal.Run, clus
 		return none, err
 	}
 	m.awaitBegin(ctx, r)
-	m.countReader(r, a.View, +1)
-	defer m.countReader(r, a.View, -1)
+	var broken error // Why the stream from the reader has ended.
+	m.countReader(ctx, r, a.View, +1, nil)
+	defer func() { m.countReader(ctx, r, a.View, -1, errors.Join(err, broken)) }()
 	at, state := m.newCursor(r, a.View), m.tell(r)
 	at.wasQueued = state.State == journal.RunQueued
 	if err := c.Started(ctx, state); err != nil {
 		return none, err
+	}
+	if tail := a.View.Tail; tail != nil && *tail == 0 && !a.View.NoFollow && at.At > 0 && !state.IsOver() {
+		if err := c.Send(ctx, runs.Update{Skipped: at.At}); err != nil {
+			return none, err
+		}
 	}
 	reading, left := context.WithCancel(ctx)
 	var wg sync.WaitGroup
@@ -42,6 +50,7 @@ func (m *Manager) attach(ctx context.Context, c *cluster.Child[journal.Run, clus
 	wg.Go(func() {
 		defer left()
 		for _, err := range c.All(reading) { // This loop ends when the reader leaves.
+			broken = err
 			if err == nil && len(s.answers) == 0 {
 				s.answers <- struct{}{}
 			}
@@ -96,7 +105,7 @@ func (s *sender) step(ctx context.Context) (wait <-chan struct{}, err error) {
 	if next.End != nil && next.End.Run.IsOver() {
 		next.End.Run.Unconfirmed = s.m.tell(s.r).Unconfirmed
 	}
-	logged := s.m.findLogged(s.r.id, &next, &s.at)
+	logged := s.m.findLogged(s.r.logID, &next, &s.at)
 	size := next.Size() + logged.size
 	if !s.pace.allows(size) {
 		s.at.At = before
@@ -108,7 +117,7 @@ func (s *sender) step(ctx context.Context) (wait <-chan struct{}, err error) {
 		return nil, err
 	}
 	defer free()
-	s.m.complete(s.r.id, &next, logged)
+	s.m.complete(s.r.logID, &next, logged)
 	s.at.CutFirst(&next.Frames)
 	if err := s.to.Send(ctx, next); err != nil || next.End == nil {
 		return nil, err
@@ -119,12 +128,15 @@ func (s *sender) step(ctx context.Context) (wait <-chan struct{}, err error) {
 	return ctx.Done(), nil
 }
 
-// countReader adds n to the number of readers of r. n is +1 or -1.
+// countReader adds n to the number of readers of r. n is +1, or -1 for a reader that has left with err.
 // A reader that wants only the end does not count as attached, so it does not keep an unattended run going.
-func (m *Manager) countReader(r *run, v runs.View, n int) {
+func (m *Manager) countReader(ctx context.Context, r *run, v runs.View, n int, err error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if !v.OnlyEnd {
+		r.client.gateway = gatewayOf(caller(ctx))
+		r.client.isCut = r.client.gateway != "" && errors.As(err, new(*cluster.LinkLost))
+		r.client.promised = 0
 		r.Run.Attached += n
 		m.resetUnattended(r)
 	}
@@ -134,14 +146,15 @@ func (m *Manager) countReader(r *run, v runs.View, n int) {
 // A cursor is what the manager knows of a reader.
 type cursor struct {
 	runs.Cursor
-	wasQueued bool    // The reader was told that the run has not begun.
-	pieces    []piece // The unread parts of the segment of the log that was loaded last.
+	wasQueued bool              // The reader was told that the run has not begun.
+	pieces    []piece           // The unread parts of the segment of the log that was loaded last.
+	progress  *journal.Progress // The last that the reader has got.
 }
 
 // newCursor returns the cursor of a new reader of r.
 func (m *Manager) newCursor(r *run, v runs.View) cursor {
 	m.mu.Lock()
-	id, last := r.Run.ID, r.output.last
+	id, last := r.logID, r.output.last
 	var blocks []runs.Block
 	if v.Tail != nil {
 		blocks = slices.Clone(r.output.blocks)
@@ -171,14 +184,21 @@ func (m *Manager) next(r *run, c *cursor) (next runs.Update, changed <-chan stru
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	switch {
-	case r.state == returned, c.wasQueued && r.state != assigned: // The reader attaches again, and so learns that the run has begun.
+	case r.state == returned, c.wasQueued && r.Run.State != journal.RunQueued: // The reader attaches again, and so learns that the run has begun.
 		next.End, next.Moved = &runs.End{Run: r.Run}, true
+	case c.progress != r.progress && r.state == running && c.To == math.MaxUint64:
+		c.progress = r.progress
+		next.Progress = r.progress
 	// Once the run is over, frames beyond c.To are sent as well, so that its End never comes with output missing.
 	case c.At < r.output.last && (c.At < c.To || r.state == over):
 		before := c.At
 		next.Frames, c.At = r.output.read(before)
 		next.Dropped = next.Frames.First - before - 1
-	case c.At >= c.To || r.state == over:
+	case r.isRetried:
+		next.End, next.Moved = &runs.End{Run: r.Run}, true
+	case c.At >= c.To && !r.Run.IsOver():
+		next.End = &runs.End{Run: r.Run}
+	case r.Run.IsOver():
 		next.End = new(r.End)
 		next.End.Result = r.output.result
 		next.End.NoResult = r.hadResult && r.output.result == nil

@@ -15,26 +15,28 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// cancel cancels a run, and returns when its work has ended. If the node has returned the run, the result has no node.
+// cancel cancels a run, and returns when its work has ended. If the run waits again, the result has no node.
 func (m *Manager) cancel(ctx context.Context, c runs.Cancellation) (journal.Run, error) {
 	r, err := m.findArriving(ctx, c.ID)
 	if err != nil {
 		return journal.Run{}, err
 	}
 	why := c.Cause(ctx)
-	r.stop(why)
+	m.mu.Lock()
+	m.cancelForGood(r, why)
+	m.mu.Unlock()
 	err = m.awaitCanceled(ctx, r, why)
 	return m.tell(r), err
 }
 
-// awaitCanceled returns when r, which was canceled with why, has ended or was returned.
+// awaitCanceled returns when r, which was canceled with why, has ended or waits again.
 func (m *Manager) awaitCanceled(ctx context.Context, r *run, why *cluster.Canceled) error {
 	if why.Kill && !errors.Is(context.Cause(r.ctx), why) { // Another cancel was first, or the timeout.
 		m.kill(ctx, r, why)
 	}
 	select {
 	case <-r.done: // The node gives up on work that takes longer than its grace.
-		return nil
+		return r.awaitDecision(ctx)
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
@@ -62,12 +64,12 @@ func (m *Manager) cancelBatch(ctx context.Context, b runs.BatchCancellation) (an
 			answer.Runs++
 		}
 		causes[r] = c.Cause(ctx)
-		r.stop(causes[r])
+		m.cancelForGood(r, causes[r])
 	}
 	m.awaitRequest(ctx)
 	m.mu.Lock()
 	for _, r := range m.all {
-		if (r.state == assigned || !b.OnlyQueued && r.state == running) && meant.Selects(&r.Run) {
+		if (r.state == assigned || r.undecided != nil || !b.OnlyQueued && r.state == running) && meant.Selects(&r.Run) {
 			stop(r)
 		}
 	}
@@ -124,7 +126,7 @@ func (m *Manager) apply(c *journal.KeptCancel) {
 	request := runs.Cancellation{Reason: c.Reason, Kill: c.Kill, By: cmp.Or(c.By, m.node.ID()), Wave: cmp.Or(c.Wave, c.ID)}
 	why := request.Cause(m.stopped)
 	for _, r := range m.all {
-		if !c.Selects(&r.Run) || r.state == over {
+		if !c.Selects(&r.Run) || r.Run.IsOver() {
 			continue
 		}
 		if r.ctx.Err() == nil {
@@ -132,6 +134,6 @@ func (m *Manager) apply(c *journal.KeptCancel) {
 		} else if why.Kill {
 			m.working.Go(func() { m.kill(m.stopped, r, why) })
 		}
-		r.stop(why)
+		m.cancelForGood(r, why)
 	}
 }

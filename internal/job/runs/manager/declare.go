@@ -4,14 +4,17 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/internal/job/schedules"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -30,23 +33,44 @@ func (m *Manager) Declare(p queue.Pool) {
 	signal(m.poolsChanged)
 }
 
-// declareAll sends the pools of Declare whenever they have changed, until the manager stops.
+// declareAll sends the pools of Declare whenever they have changed, until the manager stops. It repeats their schedules,
+// because a new dispatcher does not know which nodes declare them.
 func (m *Manager) declareAll() {
+	var again <-chan time.Time
 	for {
+		isRepeat := false
 		select {
 		case <-m.poolsChanged:
+		case <-again:
+			isRepeat = true
 		case <-m.stopped.Done():
 			return
 		}
 		m.mu.Lock()
 		pools := slices.Collect(maps.Values(m.pools))
 		m.mu.Unlock()
-		if _, err := m.dispatcher.Ask(m.stopped, queue.Request{Declare: pools}); err != nil {
+		r := queue.Request{Declared: schedules.Client{Node: m.node}.Declared(pools)}
+		if !isRepeat {
+			r.Declare = pools
+		}
+		a, err := m.dispatcher.Ask(m.stopped, r)
+		if err != nil && !isRepeat {
 			_ = sleep.For(m.stopped, retryPause) // The next round notices the stop.
 			signal(m.poolsChanged)
 		}
+		if !slices.ContainsFunc(pools, func(p queue.Pool) bool { return len(p.Schedules) > 0 }) {
+			continue
+		}
+		again = time.After(queue.RedeclareEvery)
+		if err == nil && a.Level < scheduleLevel {
+			// Log: A function declares a schedule, and the servers are of release 0.4. It begins once they are updated.
+			m.log.Warn("schedules do not run", slog.Any("error", queue.ErrUnsupported))
+		}
 	}
 }
+
+// scheduleLevel is the first [queue.Level] with schedules.
+const scheduleLevel = 3
 
 // submit checks a run against a live actor, and adds it to the queue in the name of the caller.
 func (m *Manager) submit(ctx context.Context, s runs.StartRequest) (run journal.Run, err error) {
@@ -62,6 +86,9 @@ func (m *Manager) submit(ctx context.Context, s runs.StartRequest) (run journal.
 		}
 	}
 	if err := m.declared.check(ctx, m.node.Portal(s.Actor), s.Spec.Wanted()); err != nil {
+		return run, err
+	}
+	if err := checkLimits(m.enforcer(s.Actor.UUID), &s, nil); err != nil {
 		return run, err
 	}
 	next := runs.Addition{ID: s.ID, By: caller(ctx).Name, Actor: s.Actor.Name, Spec: s.Spec, IsPrivate: m.isPrivate(s.Actor), IsChecked: true}

@@ -30,7 +30,7 @@ func (m *Manager) RunsWith(ids []identity.UUID) (found []journal.Run) {
 			found = append(found, r.listed())
 		} else if m.taker.held[id] { // The manager has forgotten it before the registrars have its end.
 			for _, e := range m.taker.ended {
-				if e.record.Run.ID == id {
+				if e.record.Run.ID == id && !e.record.Run.MayRetry() {
 					e.record.Run.Summary, e.record.Run.Kept = "", false
 					found = append(found, e.record.Run)
 				}

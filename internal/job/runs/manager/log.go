@@ -29,7 +29,7 @@ func (m *Manager) writeLog(r *run, kind runs.Kind, data []byte) {
 		return
 	}
 	if r.log == nil {
-		r.log = m.logs.Create(r.id)
+		r.log = m.logs.Create(r.logID)
 	}
 	r.log.Write(r.written, runs.AppendFrame(nil, kind, data))
 }
@@ -40,7 +40,7 @@ func (m *Manager) closeLog(r *run, end runs.End, result []byte) {
 		return
 	}
 	if r.log == nil {
-		r.log = m.logs.Create(r.id)
+		r.log = m.logs.Create(r.logID)
 	}
 	end.Run.Attached = 0
 	data, _ := json.Marshal(loggedEnd{end.Run, r.written, result, runs.DetailsOf(&end)}) // All of its types can be encoded.
@@ -71,7 +71,7 @@ func (m *Manager) fromLog(id identity.UUID) *run {
 	if !ok {
 		return nil
 	}
-	r := &run{id: id, state: over, output: new(output), End: runs.End{Run: journal.Run{ID: id, State: journal.RunLost}}}
+	r := &run{id: id, logID: id, state: over, output: new(output), End: runs.End{Run: journal.Run{ID: id, State: journal.RunLost}}}
 	if end, ok := m.readEnd(id); ok {
 		r.End = end.End(end.Run)
 		r.output.last, r.hadResult = end.Frames, len(end.Result) > 0

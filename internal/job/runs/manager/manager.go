@@ -1,12 +1,13 @@
 package manager
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"log/slog"
-	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/semaphore"
@@ -14,12 +15,15 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/memlimit"
+	"github.com/tandem-actors/tandem/internal/base/process"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/compat"
 	"github.com/tandem-actors/tandem/internal/job/pool"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/internal/job/runs/notes"
 	"github.com/tandem-actors/tandem/internal/job/runs/runlog"
+	"github.com/tandem-actors/tandem/internal/job/runs/succession"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -38,8 +42,10 @@ type Manager struct {
 	log           *slog.Logger
 	logs          *runlog.Dir // nil if the node has no directory for logs.
 	pool          func(actor identity.UUID) *pool.Pool
+	isSpawning    func(name string) bool // It may be nil.
+	access        accessProbes
 	declared      declared
-	stopped       context.Context // Done after Stop.
+	stopped       context.Context // Done after CancelAll.
 	stop          context.CancelFunc
 	working       sync.WaitGroup      // For the goroutine of each run, seeker and stand-in.
 	copies        *semaphore.Weighted // Bytes of large messages on their way to readers.
@@ -47,22 +53,38 @@ type Manager struct {
 	stopExchanges func()     // Ends the exchanges with the queue, and its notices.
 	loading       sync.Mutex // Held while a whole file of a log is in memory for a reader.
 
-	mu       sync.Mutex // Guards what follows, and what changes in each run.
-	all      map[identity.UUID]*run
-	ended    []*run // The runs of all that are over, oldest first.
-	args     int    // Bytes of the arguments of runs whose work has not ended.
-	store    store
-	taker    *taker
-	pools    map[string]queue.Pool         // By name; see Declare.
-	standIns map[queue.Selection]time.Time // Until when each waits for a cancel.
-	applied  map[identity.UUID]time.Time   // When each kept cancel has last arrived.
-	caughtUp time.Time                     // When catchUp last asked for them, and got an answer.
-	readers  int                           // The number of readers of all runs.
+	successor     *succession.Successor // Nil if the node has no state directory, and so is notes.
+	notes         *notes.File
+	lostAfter     time.Duration // See WithLostAfter.
+	enforcer      func(actor identity.UUID) enforcer
+	now           func() process.Instant
+	left          context.Context // Done after Leave.
+	endsChanged   chan struct{}
+	leasesChanged chan struct{}
+	warnOfRetries sync.Once
+
+	mu        sync.Mutex // Guards what follows, and what changes in each run.
+	all       map[identity.UUID]*run
+	ended     []*run                 // The runs of all that are over, oldest first.
+	attempts  map[identity.UUID]*run // The attempts of runs with retries, by their logID.
+	retried   []*run                 // Those whose runs have waited again, oldest first. They are not in all.
+	stopCause error                  // That of CancelAll.
+	args      int                    // Bytes of the arguments of runs whose work has not ended.
+	store     store
+	taker     *taker
+	leases    map[identity.UUID]*lease
+	unstored  map[identity.UUID]*unstored
+	pools     map[string]queue.Pool         // By name; see Declare.
+	standIns  map[queue.Selection]time.Time // Until when each waits for a cancel.
+	applied   map[identity.UUID]time.Time   // When each kept cancel has last arrived.
+	caughtUp  time.Time                     // When catchUp last asked for them, and got an answer.
+	readers   int                           // The number of readers of all runs.
 }
 
 // A run is what a Manager holds of one run.
 type run struct {
 	id          identity.UUID
+	logID       identity.UUID           // See [runs.LogID].
 	ctx         context.Context         // Of the work.
 	stop        context.CancelCauseFunc // Cancels it.
 	begun       chan struct{}           // Closed when the actor has taken the work.
@@ -72,25 +94,40 @@ type run struct {
 	inputClosed chan struct{}           // Closed when the work takes no more input.
 	isFunction  bool                    // The endpoint was called. Only the goroutine of the work uses this.
 
-	state      state       // Only step changes it.
-	assignment *assignment // Nil unless the run is from the queue.
-	isReplaced bool        // Its first cancel was that of a newer run of its group.
+	state      state           // Only step changes it.
+	assignment *assignment     // Nil unless the run is from the queue.
+	pool       enforcer        // Nil unless its actor is a pool of this node.
+	guard      guard           // Nil unless a shim enforces its deadlines.
+	timeout    process.Instant // That of guard.
+	isReplaced bool            // Its first cancel was that of a newer run of its group.
+	isCanceled bool            // A person or a program has canceled it.
+	wave       identity.UUID   // Of the cancel that has ended it.
+
+	decided      chan struct{} // Closed when the dispatcher has the end, or the run is returned; nil without a retry left.
+	undecided    *runs.End     // The end of the attempt until then.
+	isRetried    bool          // That end was not final.
+	noRetry      bool          // See [journal.RunRecord], also for retryIn.
+	retryIn      time.Duration
+	hadInput     atomic.Bool
+	refusesInput bool // See errInputWithRetry.
 
 	private bool               // Arguments, result and output stay out of the history.
 	record  *journal.RunRecord // What all of its records have in common; nil after the last one.
 	first   *journal.RunRecord // Gets its first record, if announce will need that.
 	log     *runlog.Writer     // Only the goroutine of the work uses it, and written.
-	written uint64             // The number of frames so far.
+	written uint64             // The number of the last frame.
 
 	argSize    int           // What the run adds to Manager.args.
 	unattended time.Duration // See Spec.Unattended.
-	runs.End                 // What clients are told. Its Result is in output.
+	client     attendance
+	runs.End   // What clients are told. Its Result is in output.
 	output     *output
-	hadResult  bool          // The work returned a result, which the store may have dropped since.
-	fitsRecord bool          // Its last record has all of its result and output.
-	isRead     bool          // A reader has got its result and output, or it has neither.
-	changed    chan struct{} // Closed at the next frame, or at the end; nil if no reader waits.
-	timer      *time.Timer   // Cancels the run while it has no reader; forgets it after its end.
+	progress   *journal.Progress // What readers get. It follows Run.Progress.
+	hadResult  bool              // The work returned a result, which the store may have dropped since.
+	fitsRecord bool              // Its last record has all of its result and output.
+	isRead     bool              // A reader has got its result and output, or it has neither.
+	changed    chan struct{}     // Closed at the next frame, or at the end; nil if no reader waits.
+	timer      *time.Timer       // Forgets the run after its end.
 }
 
 // An Option changes a new Manager.
@@ -103,6 +140,10 @@ func WithLogs(dir *runlog.Dir) Option { return func(m *Manager) { m.logs = dir }
 func WithPools(find func(actor identity.UUID) *pool.Pool) Option {
 	return func(m *Manager) { m.pool = find }
 }
+
+// WithSpawning makes a Manager ignore the offers for a name while is returns true. Without its pool, a run would get
+// neither its defaults nor its lease. The dispatcher repeats its offers.
+func WithSpawning(is func(name string) bool) Option { return func(m *Manager) { m.isSpawning = is } }
 
 // New offers the service for runs on n. The caller calls Stop before it closes n, and Wait afterwards.
 func New(n *cluster.Node, limits Limits, log *slog.Logger, options ...Option) (*Manager, error) {
@@ -117,26 +158,50 @@ func New(n *cluster.Node, limits Limits, log *slog.Logger, options ...Option) (*
 	m.standIns = make(map[queue.Selection]time.Time)
 	m.poolsChanged = make(chan struct{}, 1)
 	m.applied = make(map[identity.UUID]time.Time)
+	m.attempts = make(map[identity.UUID]*run)
+	m.leases = make(map[identity.UUID]*lease)
+	m.unstored = make(map[identity.UUID]*unstored)
+	m.endsChanged = make(chan struct{}, 1)
+	m.leasesChanged = make(chan struct{}, 1)
+	m.enforcer, m.now = m.findEnforcer, process.Now
 	for _, change := range options {
 		change(m)
 	}
+	if m.successor != nil {
+		m.notes = m.successor.CreateNotes(n.ID().Node)
+	}
+	if err := m.serve(); err != nil {
+		return nil, errors.Join(err, m.notes.Close(notes.Settled))
+	}
+	return m, nil
+}
+
+// serve offers the endpoints of m, and starts its goroutines.
+func (m *Manager) serve() error {
+	n := m.node
+	exchanging, stop := context.WithCancel(context.Background())
+	m.left, m.stopExchanges = exchanging, stop
 	err := n.Offer(runs.Service, runs.StartRun.Serve(m.start), runs.AttachRun.Serve(m.attach), runs.SendToRun.Serve(m.send), runs.CancelRun.Serve(m.cancel),
 		runs.QueueRun.Serve(m.submit), runs.HasLog.Serve(m.hasLog), runs.CancelBatch.Serve(m.cancelBatch), runs.PeekRun.Serve(m.peek),
 		runs.StartOnce.Serve(m.startOnce), runs.HasRun.Serve(m.hasRun))
 	if err != nil {
-		return nil, err
+		return err
 	}
 	q := m.dispatcher
 	unsubscribe, err := q.Bus.Subscribe(queue.NoticeSubject(q.Realm, n.ID().Node.UUID), "", m.receiveNotice)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	exchanging, stop := context.WithCancel(context.Background())
 	m.stopExchanges = sync.OnceFunc(func() { stop(); unsubscribe() })
 	m.working.Go(func() { m.exchangeAll(exchanging) })
 	m.working.Go(m.declareAll)
+	m.working.Go(func() { m.renewAll(exchanging) })
+	m.working.Go(func() { m.watchEnds(exchanging) })
+	if m.successor != nil {
+		m.working.Go(func() { m.successor.Run(exchanging, q, n.ID().Node) })
+	}
 	n.Journal().KeepRuns(m)
-	return m, nil
+	return nil
 }
 
 // start starts a run, and returns when its actor has taken the work or has refused it.
@@ -186,7 +251,7 @@ func (m *Manager) startOnce(ctx context.Context, s runs.StartRequest) (runs.Star
 func (m *Manager) hasRun(_ context.Context, id identity.UUID) (bool, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.all[id] != nil, nil
+	return cmp.Or(m.all[id], m.attempts[id]) != nil, nil
 }
 
 // abandonWait is how long a start that has been given up waits for the end of its work.
@@ -200,7 +265,11 @@ func (m *Manager) admit(ctx context.Context, by string, s *runs.StartRequest, t 
 		return nil, err
 	}
 	if t == nil && s.Spec.NeedsQueue() {
-		return nil, fmt.Errorf("%w: only a queued run can have a priority, a group or a limit", cluster.ErrMisuse)
+		return nil, fmt.Errorf("%w: only a queued run can have a priority, a group or a limit, or retries, times, unique or after", cluster.ErrMisuse)
+	}
+	limiter := m.enforcer(s.Actor.UUID)
+	if err := checkLimits(limiter, s, t); err != nil {
+		return nil, err
 	}
 	isLent := t != nil && t.seeker.isLent() // A drain waits for a job that waits for the run.
 	leaving := m.isLeaving() && !isLent
@@ -216,6 +285,8 @@ func (m *Manager) admit(ctx context.Context, by string, s *runs.StartRequest, t 
 		return nil, fmt.Errorf("%w: run %v exists already", cluster.ErrMisuse, s.ID)
 	case open >= m.limits.Runs:
 		return nil, fmt.Errorf("%w: this node has %d runs, which is its limit (limits.max_runs)", cluster.ErrBusy, open)
+	case !m.hasRoomForNotes():
+		return nil, fmt.Errorf("%w: this node keeps too many ends that no registrar has stored yet (limits.run_memory)", cluster.ErrBusy)
 	case m.args+size > m.limits.Memory:
 		return nil, fmt.Errorf("%w: the arguments of this node's runs would have more than %d bytes (limits.run_memory)", cluster.ErrBusy, m.limits.Memory)
 	}
@@ -223,21 +294,19 @@ func (m *Manager) admit(ctx context.Context, by string, s *runs.StartRequest, t 
 		return nil, err
 	}
 	r := &run{
-		state: starting, argSize: size,
+		state: starting, argSize: size, pool: limiter,
 		begun: make(chan struct{}), done: make(chan struct{}), inbox: make(chan delivery), inputClosed: make(chan struct{}),
 		unattended: s.Spec.Unattended, output: m.store.open(), private: private, first: new(journal.RunRecord), assignment: t,
 	}
 	m.describe(r, s, by)
-	if t != nil {
-		r.state = assigned
-		r.Run.State, r.Run.Stored = journal.RunQueued, true
-		r.Run.Since = t.queued.UTC()
-		r.Run.Moves = t.moves + queue.NodeMoves
-	}
-	ctx, release := limit(m.node.As(detached(ctx), by, s.ID), &s.Spec)
-	r.ctx, r.stop = context.WithCancelCause(ctx)
+	m.prepareAttempt(r, &s.Spec)
+	r.ctx, r.stop = context.WithCancelCause(m.node.As(detached(ctx), by, s.ID))
 	m.all[s.ID] = r
 	m.args += size
+	m.enforce(r, &s.Spec)
+	release := r.limit(&s.Spec)
+	m.rememberBegin(r)
+	tracker := m.track(r)
 	m.working.Go(func() {
 		defer close(r.done)
 		defer release()
@@ -245,10 +314,11 @@ func (m *Manager) admit(ctx context.Context, by string, s *runs.StartRequest, t 
 			defer useWorker(r, by)()
 		}
 		end, isRefused, err := m.work(r.ctx, r, m.node.Portal(s.Actor), &s.Spec)
-		if s.Spec.Group != "" {
-			m.awaitGone(r, err)
+		if s.Spec.Group != "" || r.mayRetry() {
+			err = m.awaitGone(r, err)
 		}
-		m.finish(r, end, isRefused, err)
+		m.untrack(r, tracker)
+		m.finish(r, end, isRefused, m.unguard(r, &s.Spec, err))
 	})
 	return r, nil
 }
@@ -325,110 +395,17 @@ func (r *run) step(e event) bool {
 	return true
 }
 
-// resetUnattended stops the timer that cancels an unattended run, and starts it anew if r has no reader. m.mu
-// is held.
-func (m *Manager) resetUnattended(r *run) {
-	if r.state.isFinal() { // The timer now forgets the run, and must keep running.
-		return
-	}
-	if r.timer != nil {
-		r.timer.Stop()
-	}
-	if r.Run.Attached == 0 && r.unattended != runs.Forever {
-		r.timer = time.AfterFunc(r.unattended, func() { r.stop(m.canceledByNode(fmt.Errorf("nobody was attached for %v", r.unattended))) })
-	}
-}
-
 // canceledByNode returns a cancel cause that names this node as the canceller.
 func (m *Manager) canceledByNode(why error) error {
 	return &cluster.Canceled{Canceller: m.node.ID(), Cause: why, Wave: identity.New()}
 }
 
-// finish records that the work of r has ended. The other parameters are the results of work.
-func (m *Manager) finish(r *run, end runs.End, isRefused bool, err error) {
-	m.mu.Lock()
-	m.args -= r.argSize
-	e := workEnded
-	if isRefused && r.ctx.Err() == nil && mayPass(err) {
-		e = workRefused
-	} else if r.state == starting && !isRefused && r.record.Key != (journal.Hash{}) {
-		e = keyUsed
-		r.err, r.Run.Since = err, time.Now().UTC()
-	}
-	switch {
-	case !r.step(e): // Stop has concluded it.
-	case r.state == dropped:
-		r.err = err
-		m.forget(r)
-	case r.state == returned:
-		m.giveBack(r.id, r.assignment)
-		m.forget(r)
-		r.Run.Node = identity.NodeID{}
-		r.Run.Actor = identity.ActorID{Name: r.Run.Actor.Name}
-		r.wakeReaders()
-	default:
-		m.conclude(r, end, err)
-	}
-	isOver := r.state == over
-	info, result := r.Run, end.Result
-	end = r.End
-	m.mu.Unlock()
-	if !isOver {
-		return
-	}
-	m.closeLog(r, end, result)
-	// Log: A [run](queue.md) is over. `outcome` says how it ended.
-	m.log.Info("run ended", slog.String("run", info.ID.String()), slog.String("actor", info.Actor.Name),
-		slog.String("endpoint", info.Endpoint), slog.String("by", info.By), slog.String("outcome", info.Verdict()))
-}
-
-// conclude records the outcome of a run that is now over, notifies its readers and the registrars, and schedules its
-// removal. m.mu is held.
-func (m *Manager) conclude(r *run, end runs.End, err error) {
-	end.Run = r.Run
-	end.Run.Ended = time.Now().UTC()
-	wave := setOutcome(&end, err)
-	end.Run.Replaced = r.isReplaced && end.Run.State == journal.RunCanceled
-	r.End = end
-	m.report(r)
-	m.store.finish(r.output, end.Result)
-	r.hadResult, r.Result = !job.IsEmpty(end.Result), nil // Only the store holds the result, so that it can free it.
-	e := r.Run.Event()
-	e.Wave, e.Reason = wave, r.publicReason()
-	m.node.Journal().Add(&e)
-	r.wakeReaders()
-
-	if r.timer != nil {
-		r.timer.Stop()
-	}
-	r.timer = time.AfterFunc(keepEnded, func() {
-		m.mu.Lock()
-		defer m.mu.Unlock()
-		m.forget(r)
-	})
-	if m.ended = append(m.ended, r); len(m.ended) > m.limits.Runs {
-		m.forget(m.ended[0])
-	}
-}
-
-// forget drops a run that does not run. m.mu is held.
-func (m *Manager) forget(r *run) {
-	if r.timer != nil {
-		r.timer.Stop()
-	}
-	if m.all[r.Run.ID] == r { // A run whose start was refused may have been started again.
-		delete(m.all, r.Run.ID)
-	}
-	m.ended = slices.DeleteFunc(m.ended, func(other *run) bool { return other == r })
-	m.store.remove(r.output)
-}
-
-// find returns the run with that id. A start counts only when the work has begun, because the actor may still refuse
-// it.
+// find returns the run or the attempt with that id. A start counts only when the work has begun, because the actor may
+// still refuse it.
 func (m *Manager) find(id identity.UUID) (*run, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if r := m.all[id]; r != nil && r.state != starting {
+	if r := cmp.Or(m.all[id], m.attempts[id]); r != nil && r.state != starting {
 		return r, nil
 	}
 	return nil, &runs.UnknownError{ID: id.String()}

@@ -78,13 +78,14 @@ var endpoints = []cluster.Endpoint{
 	cluster.Func[int, int]("full").Serve(func(context.Context, int) (int, error) { return 0, cluster.ErrBusy }),
 }
 
-func inWorld(t *testing.T, limits Limits, f func(w *world)) {
+func inWorld(t *testing.T, limits Limits, f func(w *world), options ...Option) {
 	clustertest.Test(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
 		w := &world{T: t, Client: runs.Client{Node: c.Node("near")}, cluster: c, far: c.Node("far")}
 		var err error
-		if w.manager, err = New(w.far, limits, slog.New(slog.DiscardHandler)); err != nil {
+		if w.manager, err = New(w.far, limits, slog.New(slog.DiscardHandler), options...); err != nil {
 			t.Fatal(err)
 		}
+		defer w.manager.CloseNotes(true)
 		defer w.manager.Wait()
 		defer w.manager.Stop(errors.New("the test is over"))
 		p, err := w.far.Spawn(t.Context(), "math", endpoints...)

@@ -35,6 +35,8 @@ func setOutcome(e *runs.End, err error) (wave identity.UUID) {
 		r.State, r.Reason = journal.RunOK, e.Exit.Warning()
 	case err == nil:
 		r.State = journal.RunOK
+	case errors.As(err, new(*leaseError)), errors.Is(err, errAbandoned):
+		r.State, r.Reason = journal.RunLost, err.Error()
 	case isLate:
 		// This comes before the cancel, because a timeout also cancels the work.
 		r.State, r.Reason = journal.RunDeadline, err.Error()

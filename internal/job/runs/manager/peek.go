@@ -28,13 +28,13 @@ func (m *Manager) peek(_ context.Context, a runs.Attachment) (g runs.Excerpt, _ 
 		if changed != nil || next.End != nil {
 			return runs.Excerpt{}, nil
 		}
-		logged := m.findLogged(r.id, &next, &at)
+		logged := m.findLogged(r.logID, &next, &at)
 		if size += next.Size() + logged.size; size > maxExcerpt && len(g.Updates) == 0 {
 			return runs.Excerpt{}, nil
 		} else if size > maxExcerpt {
 			break
 		}
-		m.complete(r.id, &next, logged)
+		m.complete(r.logID, &next, logged)
 		at.CutFirst(&next.Frames)
 		g.Updates = append(g.Updates, next)
 	}

@@ -31,6 +31,7 @@ func (r *run) currentRecord() journal.RunRecord {
 	record := *r.record
 	record.Run = r.Run
 	record.Run.Summary = r.record.Run.Summary
+	record.Run.Progress = r.publicProgress()
 	return record
 }
 
@@ -45,8 +46,12 @@ func (m *Manager) report(r *run) {
 		return
 	}
 	d := runs.DetailsOf(&r.End)
-	record.Frames = r.output.last
-	r.isRead = job.IsEmpty(r.Result) && record.Frames == 0
+	record.NoRetry, record.RetryIn = r.noRetry, r.retryIn
+	frames := r.output.last - runs.FramesBefore(&r.Run)
+	if frames > 0 {
+		record.Frames = r.output.last
+	}
+	r.isRead = job.IsEmpty(r.Result) && frames == 0
 	if r.private {
 		record.NoResult = !job.IsEmpty(r.Result)
 		d.Stack = ""
@@ -54,7 +59,7 @@ func (m *Manager) report(r *run) {
 		record.Run.Reason = r.publicReason()
 	} else {
 		record.Result, record.Output = r.Result, r.output.lastFrames()
-		r.fitsRecord = len(r.Result) <= journal.MaxRecordResult && record.Frames == uint64(len(record.Output)) && r.output.length <= journal.MaxRecordOutput
+		r.fitsRecord = len(r.Result) <= journal.MaxRecordResult && frames == uint64(len(record.Output)) && r.output.length <= journal.MaxRecordOutput
 	}
 	if d != (runs.Details{}) {
 		record.Details = d.Encode()
@@ -65,6 +70,8 @@ func (m *Manager) report(r *run) {
 		return
 	}
 	m.node.Journal().Report(record)
+	m.dispatcher.Fit(&record)
+	m.rememberEnd(record)
 }
 
 // reportBegin is report for a run that has just begun. Of a run from the queue, registrars know the node already, so
@@ -94,7 +101,7 @@ func (m *Manager) tell(r *run) journal.Run {
 func (m *Manager) storeEnds(all ...*run) (ends []journal.Run) {
 	m.mu.Lock()
 	for _, r := range all {
-		if r.state == over && (m.taker.held[r.id] || !m.node.Journal().IsReported(r.id)) {
+		if r.Run.IsOver() && (m.taker.held[r.id] || !m.node.Journal().IsReported(r.id)) {
 			ends = append(ends, r.listed())
 		}
 	}
@@ -102,6 +109,7 @@ func (m *Manager) storeEnds(all ...*run) (ends []journal.Run) {
 	if m.node.Journal().StoreEnds(ends...) {
 		return nil
 	}
+	m.awaitSync()
 	return ends
 }
 
@@ -117,7 +125,8 @@ func (r *run) publicReason() string {
 func (r *run) listed() journal.Run {
 	listed := r.Run
 	listed.Reason = r.publicReason()
-	if r.state == assigned { // The entry of the queue has the request, and must stay in force.
+	listed.Progress = r.publicProgress()
+	if r.Run.State == journal.RunQueued { // The entry of the queue has the request, and must stay in force.
 		listed.Moves = 0
 	}
 	return listed

@@ -67,7 +67,7 @@ func (m *Manager) takeOffer(o queue.Offer) {
 	t, key := m.taker, seekKey{o.Line, o.Actor.UUID}
 	s := t.seekers[key]
 	if s == nil {
-		if t.isClosed.Load() || len(t.seekers) >= maxSeekers {
+		if t.isClosed.Load() || len(t.seekers) >= maxSeekers || m.isSpawning != nil && m.isSpawning(o.Actor.Name) {
 			return
 		}
 		s = &seeker{key: key, actor: m.node.Portal(o.Actor), pool: m.pool(o.Actor.UUID), changed: make(chan struct{}, 1)}
@@ -175,6 +175,9 @@ func (s *seeker) hasRoom() bool {
 
 // roomFor returns how many more runs of owner the limits of this node allow. m.mu is held.
 func (m *Manager) roomFor(owner string) int {
+	if !m.hasRoomForNotes() {
+		return 0
+	}
 	room := m.limits.Runs - len(m.all) + len(m.ended)
 	if m.limits.OwnerRuns > 0 {
 		open, _ := m.usageOf(owner)

@@ -1,19 +1,23 @@
 package manager
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"slices"
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/lag"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
+	"github.com/tandem-actors/tandem/internal/base/work"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 )
 
 const (
-	stopTimeout = 500 * time.Millisecond // How long Stop waits for readers to learn why their runs ended.
-	// groupTimeout is how long Stop waits for the end of runs that others wait for. A run of a group that takes longer is
-	// lost.
+	stopTimeout = 500 * time.Millisecond // How long CancelAll waits for readers to learn why their runs ended.
+	// groupTimeout is how long Leave waits for the end of runs that others wait for, beyond the ladders of its pools. A run
+	// of a group that takes longer is lost.
 	groupTimeout = 5 * time.Second
 	keepUnread   = time.Minute           // How long after its end an unread run holds up a drain.
 	drainPoll    = 20 * time.Millisecond // How often a drain checks whether it is done.
@@ -30,7 +34,7 @@ func (m *Manager) Drain(ctx context.Context) error {
 	}
 	returning, stop := context.WithTimeout(ctx, keepUnread) // Runs that the node does not return count as lost.
 	defer stop()
-	m.await(returning, m.taker.isSettled)
+	m.await(returning, m.taker.isDone)
 	hasWaited := false
 	m.await(ctx, func() bool {
 		isDone := !slices.ContainsFunc(m.ended, m.holdsUpDrain)
@@ -64,19 +68,26 @@ func (m *Manager) await(ctx context.Context, isDone func() bool) {
 	}
 }
 
-// Stop cancels all runs in the name of the node, with why as the cause, and refuses new ones. It waits briefly for
-// the readers to leave and for the registrars to store the records. It waits only for the work of groups and queued batches.
+// errAbandoned ends a run with a group or a retry, if its work has outlasted its node.
+var errAbandoned = errors.New("its node has stopped, and has not seen the canceled work end")
+
+// Stop is [Manager.CancelAll] and then [Manager.Leave].
 func (m *Manager) Stop(why error) {
+	m.CancelAll(why)
+	m.Leave(context.Background())
+}
+
+// CancelAll cancels all runs in the name of the node, with why as the cause, and refuses new ones. It waits briefly for
+// the readers to leave.
+func (m *Manager) CancelAll(why error) {
 	why = m.canceledByNode(why)
 	m.mu.Lock()
 	m.stop()
+	m.stopCause = cmp.Or(m.stopCause, why)
 	m.closeTaker()
-	var awaited []*run
 	for _, r := range m.all {
 		r.stop(why)
-		if r.Run.Group != "" || r.assignment != nil && r.Run.Batch != (identity.UUID{}) { // Its end may let another run begin.
-			awaited = append(awaited, r)
-		} else if r.step(nodeStopped) {
+		if !r.holdsUpOthers() && r.step(nodeStopped) {
 			m.conclude(r, runs.End{}, why) // Now, since the node may be gone before the work has ended.
 		}
 	}
@@ -84,22 +95,48 @@ func (m *Manager) Stop(why error) {
 	leaving, stop := context.WithTimeout(context.Background(), stopTimeout)
 	defer stop()
 	m.await(leaving, func() bool { return m.readers == 0 })
+}
+
+// holdsUpOthers reports whether the end of r may let another run or attempt begin. The manager's lock is held.
+func (r *run) holdsUpOthers() bool {
+	return !r.state.isFinal() && r.assignment != nil && (r.mayRetry() || r.Run.Group != "" || r.Run.Batch != identity.UUID{})
+}
+
+// hasNone reports whether no run is selected. m.mu is held.
+func (m *Manager) hasNone(selects func(*run) bool) bool {
+	for _, r := range m.all {
+		if selects(r) {
+			return false
+		}
+	}
+	return true
+}
+
+// Leave follows [Manager.CancelAll], and gives every run an end (R14). It waits for the work of groups and queued batches,
+// in pools of this node for as long as their ladders take. ctx is done when these pools have stopped. Finally Leave waits
+// briefly for the registrars to store the records.
+func (m *Manager) Leave(ctx context.Context) {
+	m.await(ctx, func() bool {
+		return m.hasNone(func(r *run) bool { return r.holdsUpOthers() && r.pool != nil })
+	})
 	ending, stop := context.WithTimeout(context.Background(), groupTimeout)
 	defer stop()
-	m.await(ending, func() bool {
-		return !slices.ContainsFunc(awaited, func(r *run) bool { return r.state == assigned || r.state == running })
-	})
+	m.await(ending, func() bool { return m.hasNone((*run).holdsUpOthers) })
 	m.mu.Lock()
-	for _, r := range awaited {
-		if r.Run.Group == "" && r.step(nodeStopped) {
+	for _, r := range m.all {
+		why := context.Cause(r.ctx)
+		if r.Run.Group != "" || r.mayRetry() {
+			why = errAbandoned
+		}
+		if r.step(nodeStopped) {
 			m.conclude(r, runs.End{}, why)
 		}
 	}
 	m.reportEnded()
 	m.mu.Unlock()
-	flushing, stop := context.WithTimeout(context.Background(), flushTimeout)
+	flushing, stop := work.Transfers(m.node.Journal()).WithTimeout(context.Background(), flushTimeout, lag.MaxSlack)
 	defer stop()
-	m.await(flushing, func() bool { return m.taker.isSettled() && len(m.taker.ended) == 0 })
+	m.await(flushing, m.taker.isDone)
 	m.stopExchanges()
 	_ = m.node.Journal().AwaitReports(flushing) // The node must stop even without registrars.
 }
@@ -110,6 +147,9 @@ func (m *Manager) Wait() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, r := range m.all {
+		m.forget(r)
+	}
+	for _, r := range m.attempts {
 		m.forget(r)
 	}
 }

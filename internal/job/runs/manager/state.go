@@ -9,7 +9,7 @@ const (
 	starting               // Its client waits for the actor to take it. Nobody else sees the run.
 	assigned               // It is from the queue, and on its way to a worker. It is listed as queued.
 	running                // The actor has taken the work.
-	over                   // It has an outcome.
+	over                   // Its work has an outcome. If a retry may follow, see attempt.go.
 	dropped                // It has never begun. Its client gets the error, and it leaves no record.
 	returned               // It has never begun, and goes back to the queue.
 	numStates

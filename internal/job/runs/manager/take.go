@@ -8,7 +8,10 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/lag"
+	"github.com/tandem-actors/tandem/internal/base/process"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
+	"github.com/tandem-actors/tandem/internal/base/work"
 	"github.com/tandem-actors/tandem/internal/job/pool"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/journal"
@@ -23,7 +26,7 @@ const (
 	// revokeAfter is how long a run may wait at its pool before it goes back to the queue, because other work has taken
 	// its worker.
 	revokeAfter = 500 * time.Millisecond
-	// maxEnd is the size of the largest record that an exchange carries whole.
+	// maxEnd is the size of the largest record that an exchange carries whole, unless its run may be retried.
 	maxEnd = 128 << 10
 )
 
@@ -58,9 +61,15 @@ type ended struct {
 // An assignment is what a manager needs for a run that it has taken from the queue.
 type assignment struct {
 	*reservation
-	moves     int       // Of its assignment.
-	queued    time.Time // When the run was requested.
-	isPrivate bool      // See [queue.Waiting].Private.
+	moves     int            // Of its assignment.
+	run       journal.Run    // As the queue has it.
+	after     *queue.Outcome // See [queue.Waiting].AfterEnd.
+	isPrivate bool           // See [queue.Waiting].Private.
+	client    attendance
+
+	timeout                time.Duration   // Zero if the store has none.
+	lostAfter, killedAfter time.Duration   // As the store has them.
+	confirmed              process.Instant // When the last request was sent that has confirmed the run.
 }
 
 func newTaker() *taker {
@@ -127,6 +136,8 @@ type request struct {
 	queue.Exchange
 	reservations [][]*reservation // For each Want.
 	offers       []int            // For each Want, how many offers its seeker had got.
+	sent         process.Instant
+	level        int // That of the answer.
 }
 
 // exchange does an exchange if there is anything to say, and reports whether there was.
@@ -140,13 +151,12 @@ func (m *Manager) exchange(ctx context.Context) bool {
 		return false
 	}
 	sent := time.Now()
-	a, err := q.Try(ctx, queue.Request{Exchange: &req.Exchange})
-	if err == nil && time.Since(sent) > queue.AnswerTimeout { // The node has stalled, and may have missed cancels.
-		err = queue.ErrUnanswered
-	}
+	req.sent = m.now()
+	a, err := q.Try(lag.Watch(ctx, work.Transfers(m.node.Journal()).Moved), queue.Request{Exchange: &req.Exchange})
 	if err == nil {
 		m.mu.Lock()
 		m.taker.took = time.Since(sent)
+		req.level = a.Level
 		m.settleRequest(req, &a)
 		m.mu.Unlock()
 		for i := range a.Assigned {
@@ -169,11 +179,11 @@ func (m *Manager) exchange(ctx context.Context) bool {
 const maxLinger = 5 * time.Millisecond
 
 // linger waits for a moment while runs have just been started, because these may end at once. Each exchange costs a write
-// to disk, which short runs thus share. It waits no longer than an exchange takes.
+// to disk, which short runs thus share. It waits no longer than three exchanges take.
 func (m *Manager) linger(ctx context.Context) {
 	for t := m.taker; ctx.Err() == nil; {
 		m.mu.Lock()
-		left := min(t.took, maxLinger) - time.Since(t.lastStart)
+		left := min(3*t.took, maxLinger) - time.Since(t.lastStart)
 		// All runs have ended, and each has left a free worker.
 		isFull := len(t.ended)+len(t.returned) >= len(t.held) && len(t.reservations) >= len(t.ended)
 		m.mu.Unlock()
@@ -191,7 +201,7 @@ func (m *Manager) linger(ctx context.Context) {
 // held.
 func (m *Manager) reportEnded() {
 	for i := range m.taker.ended {
-		if e := &m.taker.ended[i]; !e.isReported && !e.record.Partial {
+		if e := &m.taker.ended[i]; !e.isReported && !e.record.Partial && !e.record.Run.MayRetry() {
 			m.node.Journal().Report(e.record)
 			e.isReported = true
 		}
@@ -200,7 +210,7 @@ func (m *Manager) reportEnded() {
 
 // awaitDispatcher returns when there is a dispatcher, or after a while.
 func awaitDispatcher(ctx context.Context, q *queue.Client) {
-	limited, stop := context.WithTimeout(ctx, holdLasts)
+	limited, stop := lag.WithTimeout(ctx, holdLasts)
 	defer stop()
 	_ = sleep.For(limited, retryPause) // The caller notices the end of ctx.
 	if q.Find(limited) != nil {
@@ -257,7 +267,10 @@ func (m *Manager) addWants(req *request, busy map[*pool.Pool]int) {
 			return false
 		case !isWanted:
 			i, wants[s] = len(req.Wants), len(req.Wants)
-			req.Wants = append(req.Wants, queue.Want{Line: s.key.Line, Actor: s.actor.ID(), Endpoints: s.serves, Run: s.only})
+			req.Wants = append(req.Wants, queue.Want{
+				Line: s.key.Line, Actor: s.actor.ID(), Endpoints: s.serves, Run: s.only, Enforces: m.enforcement(s.key.actor, s.serves),
+				Plans: true, Defaults: m.defaults(s.key.actor, s.serves),
+			})
 			req.reservations, req.offers = append(req.reservations, nil), append(req.offers, s.offers)
 		}
 		req.Wants[i].Workers++
@@ -282,12 +295,21 @@ func (m *Manager) settleRequest(req *request, a *queue.Answer) {
 	for _, e := range t.ended[:len(req.Ended)] {
 		delete(t.held, e.record.Run.ID)
 		t.free(e.pool)
+		if !e.record.Partial && m.unstored[e.record.Run.ID] != nil {
+			m.release(e.record.Run.ID)
+		}
+		m.decide(e.record.Run.ID, slices.Contains(a.Retried, e.record.Run.ID))
 	}
 	for _, r := range req.Returned {
 		delete(t.held, r.Run)
 	}
 	for _, r := range a.Unbegun {
 		t.unbegun[r.Run] = r.Moves
+	}
+	// The node may still have an attempt that the dispatcher has called lost. It returns the next one when it is asked.
+	a.Assigned = slices.DeleteFunc(a.Assigned, func(next queue.Assignment) bool { return next.Run.Attempt > 1 && t.held[next.Run.ID] })
+	for i := range a.Assigned { // The download of their requests may take longer than a lease.
+		m.addLease(&a.Assigned[i].Run, req.sent)
 	}
 	t.isUnsure = false
 	t.ended, t.returned = slices.Delete(t.ended, 0, len(req.Ended)), slices.Delete(t.returned, 0, len(req.Returned))
@@ -329,6 +351,9 @@ func (m *Manager) endRequest(req *request, hasFailed bool) {
 func (t *taker) isSettled() bool {
 	return t.pending == nil && !t.isUnsure && len(t.returned)+len(t.unbegun) == 0
 }
+
+// isDone is isSettled, but also requires that the dispatcher has all ends.
+func (t *taker) isDone() bool { return t.isSettled() && len(t.ended) == 0 }
 
 // awaitRequest waits until the manager has the runs that the dispatcher has given it so far. m.mu is not held.
 func (m *Manager) awaitRequest(ctx context.Context) {

@@ -2,6 +2,7 @@ package manager
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"sync"
 	"testing"
@@ -25,14 +26,27 @@ type dispatcher struct {
 	isAssigned bool
 	returned   []queue.Return
 	ended      []journal.RunRecord
+	renewals   int
+	isAway     bool          // It answers nothing.
+	hasVerdict bool          // It renews no run.
+	delay      time.Duration // How long the answer to a renewal takes.
 }
 
 func (d *dispatcher) Request(_ context.Context, _ string, data []byte) ([]byte, error) {
 	var r queue.Request
 	var a queue.Answer
 	err := queue.Unmarshal(data, &r)
+	d.mu.Lock()
+	isAway, delay := d.isAway, d.delay
+	d.mu.Unlock()
+	if isAway {
+		return nil, errors.New("no server")
+	}
 	if r.Exchange != nil {
 		a = d.exchange(r.Exchange)
+		if len(r.Exchange.Renew) > 0 {
+			time.Sleep(delay)
+		}
 	}
 	if len(a.Assigned) > 0 {
 		time.Sleep(d.stall)
@@ -46,14 +60,25 @@ func (d *dispatcher) exchange(x *queue.Exchange) queue.Answer {
 	d.returned = append(d.returned, x.Returned...)
 	d.ended = append(d.ended, x.Ended...)
 	a := queue.Answer{Left: make([]int, len(x.Wants))}
+	d.renewals += len(x.Renew)
+	if d.hasVerdict {
+		a.Over = x.Renew
+	}
 	if x.IsUnsure {
 		a.Unbegun = d.unbegun()
 	}
 	if len(x.Wants) > 0 && !d.isAssigned {
 		d.isAssigned = true
 		a.Assigned = []queue.Assignment{{Run: d.run, Waiting: d.waiting}}
+		x.Wants[0].Enforces.Apply(&a.Assigned[0].Run, &d.waiting)
 	}
 	return a
+}
+
+func (d *dispatcher) change(f func()) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	f()
 }
 
 func (d *dispatcher) unbegun() []queue.Return {
@@ -72,15 +97,40 @@ func (w *world) notify(n queue.Notice) { w.manager.receiveNotice("", "", queue.M
 
 // offer offers the manager a long, private run for an endpoint.
 func (w *world) offer(endpoint string, stall time.Duration) *dispatcher {
+	return w.offerSpec(job.Spec{Endpoint: endpoint, Arg: []byte("1000")}, func(d *dispatcher) { d.stall = stall })
+}
+
+// offerSpec offers the manager a private run of spec, after it has called prepare.
+func (w *world) offerSpec(spec job.Spec, prepare ...func(*dispatcher)) *dispatcher {
+	spec.Unattended = runs.Forever
 	q := queue.ClientOf(w.far.Journal())
-	d := &dispatcher{Bus: q.Bus, stall: stall}
-	d.run = journal.Run{ID: identity.New(), By: "alice", Node: w.far.ID().Node, State: journal.RunQueued, Since: time.Now(), Moves: 1}
-	d.waiting.Request = queue.Marshal(runs.StoredRequest{Spec: job.Spec{Endpoint: endpoint, Arg: []byte("1000"), Unattended: runs.Forever}})
+	d := &dispatcher{Bus: q.Bus}
+	d.run = journal.Run{ID: identity.New(), By: "alice", Node: w.far.ID().Node, State: journal.RunQueued, Since: time.Now(), Moves: 1, Group: spec.Group}
+	d.waiting.Request = queue.Marshal(runs.StoredRequest{Spec: spec})
 	d.waiting.Private = true
+	d.waiting.Endpoint = spec.Endpoint
+	d.waiting.Limits = &queue.Limits{LostAfter: spec.LostAfter, Timeout: timeoutOf(&spec)}
+	for _, f := range prepare {
+		f(d)
+	}
 	q.Bus = d
 	line := queue.Line{Actor: "math", Owner: "alice"}
-	w.notify(queue.Notice{Offers: []queue.Offer{{Line: line, Runs: 1, Endpoints: []string{endpoint}, Actor: w.actor.ID()}}})
+	w.notify(queue.Notice{Offers: []queue.Offer{{Line: line, Runs: 1, Endpoints: []string{spec.Endpoint}, Actor: w.actor.ID()}}})
 	return d
+}
+
+func TestTake_takesNoRunForAPoolThatIsBeingRegistered(t *testing.T) {
+	t.Parallel()
+	inWorld(t, Limits{}, func(w *world) {
+		WithSpawning(func(name string) bool { return name == "math" })(w.manager)
+		d := w.offer("count", 0)
+		time.Sleep(2 * time.Second)
+		d.change(func() {
+			if d.isAssigned {
+				w.Error("the node has asked for the run")
+			}
+		})
+	})
 }
 
 func TestTake_returnsNoRunThatItHolds(t *testing.T) {

@@ -41,14 +41,21 @@ func (timeoutError) Unwrap() error { return context.DeadlineExceeded }
 // timeoutOf returns how long the work of a run may take.
 func timeoutOf(s *job.Spec) time.Duration { return cmp.Or(s.Timeout, runs.DefaultTimeout) }
 
-// limit returns a ctx that is also done when the timeout of the run has passed. Its cause is then a timeoutError, which
-// with s.Kill also tells the work not to clean up.
-func limit(ctx context.Context, s *job.Spec) (context.Context, context.CancelFunc) {
-	var cause error = timeoutError(timeoutOf(s))
+// timeoutCause returns a timeoutError, which with s.Kill also tells the work not to clean up.
+func timeoutCause(s *job.Spec) error {
 	if s.Kill {
-		cause = cluster.Kill(cause)
+		return cluster.Kill(timeoutError(timeoutOf(s)))
 	}
-	return context.WithTimeoutCause(ctx, timeoutOf(s), cause)
+	return timeoutError(timeoutOf(s))
+}
+
+// limit ends r.ctx at the timeout of the run, unless its guard does. After a freeze, that first looks for a result.
+func (r *run) limit(s *job.Spec) (release func()) {
+	if r.guard != nil {
+		return func() { r.stop(nil) }
+	}
+	r.ctx, release = context.WithTimeoutCause(r.ctx, timeoutOf(s), timeoutCause(s))
+	return release
 }
 
 // A keeper is the client of the job of a run. It stores the output, and passes input on.
@@ -62,6 +69,9 @@ type keeper struct {
 // work has the actor of p do what spec says, and returns the result of r when the work has ended. isRefused says that
 // nothing has run.
 func (m *Manager) work(ctx context.Context, r *run, p *cluster.Portal, spec *job.Spec) (end runs.End, isRefused bool, err error) {
+	if err := m.awaitNote(); err != nil {
+		return end, true, err
+	}
 	k := keeper{m, r, m.pool(p.ID().UUID)}
 	trying, tried := attempts.Begin(ctx)
 	ended := job.RunOn(trying, p, &job.Work{Spec: *spec, Expect: job.OpenFirst, Window: runs.Window, Prepare: k.prepare, Serve: k.serve})
@@ -82,7 +92,7 @@ func (m *Manager) work(ctx context.Context, r *run, p *cluster.Portal, spec *job
 			end.Result = result.OrNull()
 		}
 	}
-	if deadline, _ := ctx.Deadline(); errors.Is(err, context.DeadlineExceeded) && !time.Now().Before(deadline) {
+	if deadline, ok := ctx.Deadline(); ok && errors.Is(err, context.DeadlineExceeded) && !time.Now().Before(deadline) {
 		err = timeoutError(timeoutOf(spec)) // The actor may have noticed it first.
 	}
 	return end, !ended.MayHaveBegun, err
@@ -166,15 +176,21 @@ func feed(ctx context.Context, r *run, s *job.Stream, ready <-chan struct{}) (st
 	ctx, cancel := context.WithCancel(ctx)
 	var wg sync.WaitGroup
 	wg.Go(func() {
-		defer close(r.inputClosed)
 		for isOpen := !s.Spec.NoInput; isOpen; {
 			select {
 			case d := <-r.inbox:
+				if !r.refusesInput { // The end counts, too: the next attempt would wait for it.
+					r.hadInput.Store(true)
+				}
 				isOpen = d.deliver(ctx, s, ready)
 			case <-ctx.Done():
-				return
+				if r.mayRetry() && !r.hadInput.Load() { // Senders wait until it is known whether an attempt follows.
+					return
+				}
+				isOpen = false
 			}
 		}
+		close(r.inputClosed)
 	})
 	return func() {
 		cancel()
@@ -223,6 +239,9 @@ func (m *Manager) send(ctx context.Context, in runs.InputRequest) (bool, error) 
 	if err != nil {
 		return false, err
 	}
+	if r.refusesInput && !in.Input.End {
+		return false, errInputWithRetry
+	}
 	m.mu.Lock()
 	runs.NoteInput(r.record, in.Input)
 	m.mu.Unlock()
@@ -231,14 +250,16 @@ func (m *Manager) send(ctx context.Context, in runs.InputRequest) (bool, error) 
 	for inbox := r.inbox; ; inbox = nil {
 		select {
 		case inbox <- d:
+			continue
 		case err := <-d.sent:
 			return true, err
 		case <-r.inputClosed:
-			if len(d.sent) == 0 { // Otherwise the input was taken, and the next round returns the result.
-				return false, nil
-			}
+		case <-r.decided:
 		case <-ctx.Done():
 			return false, context.Cause(ctx)
+		}
+		if len(d.sent) == 0 { // Otherwise the input was taken, and the next round returns the result.
+			return false, nil
 		}
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/registrar/httpapi"
 )
@@ -44,4 +45,27 @@ func TestPage_showsQueuedRunsOrThatTheyAreUnknown(t *testing.T) {
 	isGone.Store(true)
 	p.Shows(".warning", "The number of queued runs is unknown.")
 	p.Counts("#depth", 0)
+}
+
+// The overview also warns if the last pool has vanished with its node.
+func TestPage_namesSilentNodesAndHowToSettleTheirRuns(t *testing.T) {
+	t.Parallel()
+	at := time.Date(2030, 6, 15, 12, 0, 0, 0, time.UTC)
+	laptop := queue.SilentNode{Node: identity.NodeID{Name: "laptop", UUID: identity.New()}, Runs: 1, SettlesAt: at}
+	gpu := queue.SilentNode{Node: identity.NodeID{Name: "<b>gpu", UUID: identity.New()}, Runs: 2, Behind: 18, SettlesAt: at}
+	var hasQueue atomic.Bool
+	p := open(t, withAnswer(t, "/v1/pools", func(*http.Request) any {
+		answer := httpapi.Pools{Pools: []httpapi.NamedPool{}, Unknown: []queue.SilentNode{laptop, laptop, laptop, laptop, laptop, gpu}}
+		if hasQueue.Load() {
+			answer.Pools = []httpapi.NamedPool{{Name: "model", Running: 2, Waiting: 18, Queue: &queue.Queue{Unknown: 2}}}
+		}
+		return answer
+	}))
+	p.Shows(".warning", "Node <b>gpu does not answer", "2 unknown runs, and holds up 18 queued runs",
+		"tandem registrar declare-dead --node "+gpu.Node.UUID.String()+" --reason gone")
+	p.Counts(`.warning time[datetime="2030-06-15T12:00:00Z"]`, 5)
+	p.Shows(".warning", "also unknown on 1 more node")
+	hasQueue.Store(true)
+	p.Shows("#pools tr", "model", "2 unknown runs")
+	p.Keep()
 }

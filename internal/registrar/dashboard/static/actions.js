@@ -26,19 +26,30 @@ function askToCancel({ title, text, submit, path, body, more, outcome, done }) {
     ],
     async send(form) {
       const why = { reason: form['cancel-reason'].value, by: form['cancel-by'].value, kill: form['cancel-kill'].checked, all: form['cancel-all']?.checked };
-      return outcome(await post(path, { ...body, ...why }).finally(done));
+      return outcome(await post(path, { tree: form['cancel-tree']?.checked, ...body, ...why }).finally(done));
     },
   });
 }
 
-const ended = (answer) => (answer.status === 202 ? 'It is canceled, but has not ended yet.' : 'It is canceled, and has ended.');
+const goOn = ({ go_on: n }) => (n ? ` ${count(n, 'descendant')} ${n === 1 ? 'goes' : 'go'} on, unless you cancel the tree.` : '');
+const ended = (answer) => (answer.status === 202 ? 'It is canceled, but has not ended yet.' : 'It is canceled, and has ended.') + goOn(answer);
 
 // cancelJob cancels one run or job. what is the word for it.
 export function cancelJob(what, id, by, done) {
   const ask = () => askToCancel({
-    title: `Cancel ${what} ${short(id)}?`, text: `Only this ${what} ends.`, submit: `Cancel the ${what}`, path: `dashboard/cancel/${id}`, outcome: ended, done,
+    title: `Cancel ${what} ${short(id)}?`, text: `Only this ${what} ends, unless you include its tree.`, submit: `Cancel the ${what}`, path: `dashboard/cancel/${id}`, outcome: ended, done,
+    more: checkbox('cancel-tree', 'Include its tree: all runs that it has started, and theirs'),
   });
   return mayStop(by) && button(`Cancel this ${what}…`, ask, 'button danger');
+}
+
+// cancelTree cancels a run or job with all of its descendants.
+export function cancelTree(id, done) {
+  const ask = () => askToCancel({
+    title: `Cancel the tree of ${short(id)}?`, text: 'All of its runs end, also those that this list leaves out, and it takes no new run.', submit: 'Cancel the tree',
+    path: `dashboard/cancel/${encodeURIComponent(id)}`, body: { tree: true }, outcome: ended, done,
+  });
+  return mayStop() && button('Cancel this tree…', ask, 'button danger');
 }
 
 // cancelActor cancels an actor. If others have its name, it offers to cancel them, too.
@@ -63,7 +74,7 @@ export function cancelRuns(ids, done) {
     throw new Refusal(502, { detail: `${text}. ${count(failed.length, 'run')} may go on, such as ${short(failed[0].id)}: ${failed[0].why}` });
   }
   const ask = () => askToCancel({
-    title: `Cancel ${runs}?`, text: 'Only the selected work ends.', submit: `Cancel ${runs}`, path: 'dashboard/runs/cancel', body: { ids }, outcome, done,
+    title: `Cancel ${runs}?`, text: 'Only the selected work ends. Runs that it has queued go on.', submit: `Cancel ${runs}`, path: 'dashboard/runs/cancel', body: { ids }, outcome, done,
   });
   return ids.length > 0 && button(`Cancel ${runs}…`, ask, 'button danger');
 }

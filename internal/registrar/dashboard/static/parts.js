@@ -28,6 +28,13 @@ export const note = (...children) => el('p', { className: 'note' }, children);
 // warning returns a message that something may be wrong or missing, or nothing if why is empty.
 export const warning = (why, text = '') => why && el('p', { className: 'warning' }, text, sentence(why));
 
+// silence warns that a node does not answer. text says what follows from that, and at when its runs will be settled.
+export function silence(node, text, at) {
+  return el('p', { className: 'warning' }, 'Node ', el('bdi', {}, clean(node.name)), ` does not answer. ${text}. `,
+    at && ['This will be settled by ', time(at), '. '],
+    'If that machine is off, an admin settles it now with ', el('code', {}, `tandem registrar declare-dead --node ${node.uuid} --reason gone`));
+}
+
 // facts returns a list of the members of an object that have a value.
 export function facts(values) {
   return el('dl', { className: 'facts' },

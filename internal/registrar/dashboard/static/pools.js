@@ -1,8 +1,10 @@
 // Pools and their queues, as lists show them.
 
 import { el, name } from './dom.js';
-import { link, table, warning } from './parts.js';
+import { link, silence, table, warning } from './parts.js';
 import { clean, count, duration, number } from './text.js';
+
+const maxSilent = 5; // So many nodes with unknown runs get a warning each.
 
 // troubles returns what keeps a pool from working.
 export function troubles(pool) {
@@ -13,6 +15,7 @@ export function troubles(pool) {
     nodes.length === 0 && !queue.actors && 'no pool',
     down.length > full && `no working worker on ${count(down.length - full, 'node')}`,
     full > 0 && `cannot store files on ${count(full, 'node')}`,
+    queue.unknown && count(queue.unknown, 'unknown run'),
     queue.held && `${number(queue.held)} on hold`,
     queue.unserved && `runs wait for another pool: ${clean(queue.unserved.join('; '))}`,
     queue.failing && `failing on ${clean(queue.failing.join(', '))}`,
@@ -27,6 +30,9 @@ export function warnings(answer) {
     warning(percent >= 90 && `The queue is ${percent} % full`),
     warning(!answer.queue_lasts && answer.pools.some((p) => p.queue?.waiting) && 'Queued runs end with the last registrar, because the queue has no lasting storage'),
     warning(answer.silent?.length > 0 && `The figures lack ${count(answer.silent.length, 'silent node')}, such as ${answer.silent[0].name}`),
+    ...(answer.unknown ?? []).toSorted((a, b) => b.behind - a.behind).slice(0, maxSilent).map((n) => silence(n.node,
+      `It has ${count(n.runs, 'unknown run')}${n.behind ? `, and holds up ${count(n.behind, 'queued run')}` : ''}`, n.settles_at)),
+    warning(answer.unknown?.length > maxSilent && `Runs are also unknown on ${count(answer.unknown.length - maxSilent, 'more node')}`),
   ];
 }
 

@@ -3,7 +3,7 @@
 import { el, name } from './dom.js';
 import { since } from './live.js';
 import { ago, link, table } from './parts.js';
-import { clean, duration, short, who } from './text.js';
+import { clean, duration, lasting, number, short, who } from './text.js';
 
 const stateNames = { ok: 'succeeded', error: 'failed', deadline: 'timed out' };
 
@@ -36,6 +36,18 @@ export function took(run) {
   return ['queued', 'lost', 'unknown'].includes(run.state) || Number.isNaN(ms) || (!run.begun && !run.node?.name) ? '' : duration(ms);
 }
 
+// progress returns what the job of a run has last reported.
+export const progress = ({ progress: p }) => p && [number(p.done), p.total && ` of ${number(p.total)}`, p.text && `: ${p.text}`].filter(Boolean).join('');
+
+// attempt says which attempt a run with retries has reached.
+export const attempt = ({ attempt: n = 1, retries = 0 }) => (retries > 0 || n > 1) && `${n} of ${Math.max(n, retries + 1)}`;
+
+// remark returns the text after the state of a run.
+function remark(run) {
+  const left = run.state === 'queued' && run.not_before ? -since(run.not_before) : 0;
+  return [cause(run), run.attempt > 1 && `attempt ${attempt(run)}`, left > 0 && `due in ${lasting(left)}`, isActive(run) && progress(run)].filter(Boolean).join(', ');
+}
+
 // cause says why a run has not succeeded.
 function cause(run) {
   const parts = run.state === 'canceled' ? [`by ${who(run.canceller)}`, run.reason] : [run.error_type, withoutSource(run, run.reason ?? '')];
@@ -57,7 +69,7 @@ export function runTable(runs, select) {
     link(`runs/${run.id}`, {}, el('code', {}, short(run.id))),
     [run.label && name(run.label, { className: 'label' }), ' ', name(target(run), { className: 'actor' }), ' ', name(run.summary, { className: 'arguments' })],
     name(run.by),
-    [badge(run.state), ' ', name(cause(run), { className: 'note' })],
+    [badge(run.state), ' ', name(remark(run), { className: 'note' })],
     took(run),
     ago(run.since),
   ]);

@@ -26,6 +26,7 @@ type batch struct {
 	newest  identity.UUID // The run that has set atOnce.
 	lanes   map[*lane]bool
 	working int
+	exempt  int  // How many of these do not count for the limit.
 	isOpen  bool // It had room when its lanes were last reviewed.
 }
 
@@ -44,7 +45,7 @@ func (b *batch) room() int {
 	case b.limit() == 0:
 		return math.MaxInt
 	}
-	return max(0, b.limit()-b.working)
+	return max(0, b.limit()-b.working+b.exempt)
 }
 
 // batchOf returns the batch of k, which it adds if necessary, or nil if k has none.
@@ -102,6 +103,9 @@ type Batch struct {
 
 // HasBatch reports whether a run of a batch with that id waits or works.
 func (m *Machine) HasBatch(id identity.UUID) bool { return m.owners[id] > 0 }
+
+// IsOpen is like HasBatch for the runs of one owner.
+func (m *Machine) IsOpen(key BatchKey) bool { return m.batches[key] != nil }
 
 // Batches describes the batches with that id, one for each owner.
 func (m *Machine) Batches(id identity.UUID) (found []Batch) {

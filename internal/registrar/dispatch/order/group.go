@@ -40,6 +40,27 @@ func (m *Machine) groupOf(r *Run) *group {
 	return m.groups[key]
 }
 
+func (g *group) indexOf(id identity.UUID) int {
+	return slices.IndexFunc(g.members, func(x member) bool { return x.id == id })
+}
+
+// GroupOf returns the group of a waiting run, or "".
+func (m *Machine) GroupOf(id identity.UUID) string {
+	if g := m.grouped[id]; g != nil {
+		return g.key.name
+	}
+	return ""
+}
+
+// Following calls yield for each run that waits behind the waiting run id in its group.
+func (m *Machine) Following(id identity.UUID, yield func(run, batch identity.UUID)) {
+	if g := m.grouped[id]; g != nil {
+		for _, x := range g.members[g.indexOf(id)+1:] {
+			yield(x.id, x.lane.Batch)
+		}
+	}
+}
+
 // NextOrder returns an Order for r that is at least now, and above those of the waiting runs of its group.
 func (m *Machine) NextOrder(r *Run, now int64) int64 {
 	if g := m.groups[groupKey{r.Owner(), r.Group}]; g != nil && len(g.members) > 0 {
@@ -71,7 +92,7 @@ func (m *Machine) join(r *Run, l *lane) {
 func (m *Machine) leave(g *group, id identity.UUID) {
 	delete(m.grouped, id)
 	m.size -= memberCost + len(g.key.name)
-	g.members = without(g.members, slices.IndexFunc(g.members, func(x member) bool { return x.id == id }))
+	g.members = without(g.members, g.indexOf(id))
 	m.promote(g)
 }
 

@@ -9,110 +9,233 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 )
 
-// A node is failing if its last runs have all failed, and that would hardly happen at the rate of failures of another
-// node with the same actor. So a list with many bad inputs slows no node down.
+// A row of failures may come from the node or from the inputs. A node is suspected if that row would hardly happen at
+// the rate of failures of another node. It then gets only trials of that owner's runs. Trials come from other places in
+// the line, so a healthy node soon gets a good input, which ends the suspicion.
 const (
 	minFailures = 3
 	unlikely    = 0.002
 	firstRate   = 0.2 // The rate that is assumed of a node before its first run has ended.
 	rateWindow  = 8   // Roughly how many runs the rate covers.
 
-	firstPause = time.Second
-	// maxPause is the longest time between two runs of a failing node. Until the other node has shown that it does
-	// better, it is maxDoubtPause.
+	// A run goes well when it has worked for minWork, and workFactor times as long as the failures took.
+	minWork    = 10 * time.Second
+	workFactor = 10
+
+	// quickTrials is how many trials a node gets at firstPause if its runs have succeeded earlier.
+	quickTrials = 20
+	firstPause  = time.Second
+	// maxPause is the longest time between two trials. Until another node has shown that it does better, it is
+	// maxDoubtPause.
 	maxPause      = time.Minute
 	maxDoubtPause = 5 * time.Second
+
+	forgetAfter = 24 * time.Hour // For the record of an owner without runs.
 )
 
 // A Health knows how the runs of each node have ended lately. The zero value is ready for use.
 type Health struct {
-	actors map[string]map[identity.NodeID]*record
+	actors map[string]map[identity.NodeID]*nodeHealth
+	now    time.Time // The latest time that it was given.
 }
 
-// A record is about the runs that one node has got for one name.
+// A nodeHealth is about the runs that one node has got for one name.
+type nodeHealth struct {
+	owners       map[string]*record
+	hasSucceeded bool
+	wentWell     time.Time // When a run of any owner last did.
+}
+
+// A record is about those of one owner.
 type record struct {
-	failures     int     // In a row.
-	trials       int     // Runs that it has got since it is failing.
+	streak
+	node         *nodeHealth
 	rate         float64 // Of failures.
 	hasSucceeded bool
-	next         time.Time // When it may get another trial.
+	worked       time.Duration // The longest that a run was seen to work since the last failure.
+	used         time.Time
 }
 
-func (h *Health) recordOf(actor string, node identity.NodeID) *record {
+// A streak is a row of failures.
+type streak struct {
+	failures int
+	proofs   int           // How many of the runs have then succeeded on another node.
+	since    time.Time     // Of the first failure.
+	took     time.Duration // How long the latest failure took.
+	trials   int
+	next     time.Time // When the node may get another trial.
+}
+
+// longEnough returns after how long a run has done better than those of s.
+func (s *streak) longEnough() time.Duration { return max(minWork, workFactor*s.took) }
+
+// findRecord returns nil if there is no such record.
+func (h *Health) findRecord(line Line, node identity.NodeID) *record {
+	if n := h.actors[line.Actor][node]; n != nil {
+		return n.owners[line.Owner]
+	}
+	return nil
+}
+
+// useRecord returns a record, which it adds if necessary.
+func (h *Health) useRecord(now time.Time, line Line, node identity.NodeID) *record {
 	if h.actors == nil {
-		h.actors = make(map[string]map[identity.NodeID]*record)
+		h.actors = make(map[string]map[identity.NodeID]*nodeHealth)
 	}
-	if h.actors[actor] == nil {
-		h.actors[actor] = make(map[identity.NodeID]*record)
+	if h.actors[line.Actor] == nil {
+		h.actors[line.Actor] = make(map[identity.NodeID]*nodeHealth)
 	}
-	if h.actors[actor][node] == nil {
-		h.actors[actor][node] = &record{rate: firstRate}
+	n := h.actors[line.Actor][node]
+	if n == nil {
+		n = &nodeHealth{owners: make(map[string]*record)}
+		h.actors[line.Actor][node] = n
 	}
-	return h.actors[actor][node]
+	r := n.owners[line.Owner]
+	if r == nil {
+		r = &record{node: n, rate: firstRate}
+		n.owners[line.Owner] = r
+	}
+	h.now, r.used = now, now
+	return r
 }
 
-// Ended records that a run has succeeded or failed on a node.
-func (h *Health) Ended(actor string, node identity.NodeID, hasFailed bool) {
-	r := h.recordOf(actor, node)
+// An Outcome says how an attempt has ended.
+type Outcome struct {
+	Began     time.Time
+	HasFailed bool
+	FailedOn  identity.NodeID // Where the previous attempt has failed, if any has.
+}
+
+// Ended records that an attempt has succeeded or failed on a node.
+func (h *Health) Ended(now time.Time, line Line, node identity.NodeID, o Outcome) {
+	r := h.useRecord(now, line, node)
 	r.rate -= r.rate / rateWindow
-	if hasFailed {
-		r.rate += 1.0 / rateWindow
-		r.failures++
-	} else {
-		*r = record{rate: r.rate, hasSucceeded: true}
+	if !o.HasFailed {
+		r.streak = streak{}
+		r.hasSucceeded, r.node.hasSucceeded = true, true
+		r.node.wentWell = now
+		if earlier := h.findRecord(line, o.FailedOn); earlier != nil && earlier.failures > 0 {
+			earlier.proofs++
+		}
+		return
+	}
+	r.rate += 1.0 / rateWindow
+	if r.failures > 0 && o.FailedOn == node { // One input counts once.
+		return
+	}
+	if r.failures == 0 {
+		r.since = now
+	}
+	r.failures++
+	r.took = now.Sub(o.Began)
+	r.worked = 0
+}
+
+// Works records that a run still works on a node.
+func (h *Health) Works(now time.Time, line Line, node identity.NodeID, began time.Time) {
+	r := h.useRecord(now, line, node)
+	if began.Before(r.since) { // The node may have broken since.
+		return
+	}
+	age := now.Sub(began)
+	r.worked = max(r.worked, age)
+	if age < r.longEnough() {
+		return
+	}
+	r.streak = streak{}
+	if began.After(r.node.wentWell) {
+		r.node.wentWell = began
 	}
 }
 
-// judge reports whether r does much worse than another node, and whether such a node has had a success.
-func (h *Health) judge(actor string, r *record) (isWorse, isProven bool) {
+// servesOthers reports whether a run of another owner has gone well on the node of r during its streak.
+func (r *record) servesOthers() bool { return r.node.wentWell.After(r.since) }
+
+// isTrusted reports whether the earlier successes of the node still outweigh the streak of r.
+func (r *record) isTrusted() bool {
+	return r.node.hasSucceeded && r.trials < quickTrials && r.proofs < minFailures
+}
+
+// judge reports whether r does much worse than another node, and whether runs have gone well on such a node.
+func (h *Health) judge(line Line, r *record) (isWorse, isProven bool) {
 	if r.failures < minFailures {
 		return false, false
 	}
-	for _, other := range h.actors[actor] {
+	if r.proofs >= minFailures && len(h.actors[line.Actor]) > 1 {
+		return true, true
+	}
+	compareWith := func(other *record) {
 		if other.failures < minFailures && math.Pow(other.rate, float64(r.failures)) < unlikely {
-			isWorse, isProven = true, isProven || other.hasSucceeded
+			isWorse = true
+			isProven = isProven || other.hasSucceeded || other.worked >= r.longEnough()
 		}
 	}
-	return isWorse, isProven
+	for _, n := range h.actors[line.Actor] {
+		if same := n.owners[line.Owner]; same != nil {
+			compareWith(same)
+		} else if !r.servesOthers() { // The runs of other owners may keep all healthy nodes busy.
+			for _, other := range n.owners {
+				compareWith(other)
+			}
+		}
+	}
+	return isWorse, isProven && !r.isTrusted()
 }
 
-// Allow returns how many of the runs that a node wants it may have now, and whether it could have more.
-func (h *Health) Allow(now time.Time, actor string, node identity.NodeID, wanted int) (n int, isFree bool) {
+// Allow returns how many of the runs that a node wants it may have now, and whether it could have more. If it could
+// not, the run is a trial.
+func (h *Health) Allow(now time.Time, line Line, node identity.NodeID, wanted int) (n int, isFree bool) {
 	if wanted == 0 { // It cannot do these runs, so it must not count as a node that would do better.
 		return 0, true
 	}
-	r := h.recordOf(actor, node)
-	isWorse, isProven := h.judge(actor, r)
+	r := h.useRecord(now, line, node)
+	isWorse, isProven := h.judge(line, r)
+	longest := maxDoubtPause
 	switch {
 	case !isWorse:
 		return wanted, true
 	case now.Before(r.next):
 		return 0, false
-	}
-	longest := maxDoubtPause
-	if isProven {
+	case isProven:
 		longest = maxPause
+	case r.isTrusted():
+		longest = firstPause
 	}
 	r.next = now.Add(min(firstPause<<min(r.trials, 8), longest))
 	r.trials++
 	return 1, false
 }
 
-// Failing returns the names of the nodes whose runs for actor fail where those of another node succeed, sorted.
+// Trials returns how many trials Allow has given a node since its runs last went well.
+func (h *Health) Trials(line Line, node identity.NodeID) int {
+	if r := h.findRecord(line, node); r != nil {
+		return r.trials
+	}
+	return 0
+}
+
+// Failing returns the names of the nodes whose runs for actor fail where those of another node go well, sorted.
 func (h *Health) Failing(actor string) (names []string) {
-	for node, r := range h.actors[actor] {
-		if _, isProven := h.judge(actor, r); isProven {
-			names = append(names, node.Name)
+	for node, n := range h.actors[actor] {
+		for owner, r := range n.owners {
+			_, isProven := h.judge(Line{actor, owner}, r)
+			if isProven && (r.proofs >= minFailures || !r.servesOthers()) {
+				names = append(names, node.Name)
+				break
+			}
 		}
 	}
 	slices.Sort(names)
 	return names
 }
 
-// Retain forgets the nodes that no longer have the actor.
+// Retain forgets the nodes that no longer have the actor, and the owners that have long had no runs.
 func (h *Health) Retain(has func(actor string, node identity.NodeID) bool) {
 	for actor, nodes := range h.actors {
-		maps.DeleteFunc(nodes, func(node identity.NodeID, _ *record) bool { return !has(actor, node) })
+		maps.DeleteFunc(nodes, func(node identity.NodeID, _ *nodeHealth) bool { return !has(actor, node) })
+		for _, n := range nodes {
+			maps.DeleteFunc(n.owners, func(_ string, r *record) bool { return h.now.Sub(r.used) > forgetAfter })
+		}
 		if len(nodes) == 0 {
 			delete(h.actors, actor)
 		}

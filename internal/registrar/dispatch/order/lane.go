@@ -2,6 +2,7 @@ package order
 
 import (
 	"bytes"
+	"cmp"
 	"slices"
 
 	"github.com/tandem-actors/tandem/identity"
@@ -25,7 +26,7 @@ func (l *lane) cost() int { return laneCost + len(l.Actor) + len(l.Endpoint) + l
 // room returns how many runs of l could begin now.
 func (l *lane) room() int {
 	switch {
-	case l.Held:
+	case l.Held || l.Later:
 		return 0
 	case l.batch != nil:
 		return min(len(l.ready), l.batch.room())
@@ -40,6 +41,9 @@ func (l *lane) oldest() identity.UUID {
 	}
 	return l.ready[0]
 }
+
+// since returns an id with the time since which the oldest run of l has waited.
+func (l *lane) since() identity.UUID { return cmp.Or(l.Due, l.oldest()) }
 
 // before reports whether the first run of l begins before that of other.
 func (l *lane) before(other *lane) bool {
@@ -101,11 +105,12 @@ func (l *idList) remove(id identity.UUID) bool {
 	return ok
 }
 
-// without removes element i of s. The first one leaves most often, so the others are not copied then.
+// without removes element i of s. The first ones leave most often, so it moves the shorter side.
 func without[T any](s []T, i int) []T {
-	if i > 0 {
+	if i > len(s)/2 {
 		return slices.Delete(s, i, i+1)
 	}
+	copy(s[1:], s[:i])
 	clear(s[:1])
 	return s[1:]
 }

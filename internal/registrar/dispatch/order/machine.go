@@ -4,7 +4,7 @@
 // little more than its id. Each endpoint of a line has a heap of the lanes whose first run could begin now. So no step
 // depends on how many runs wait.
 //
-// A [Health] decides how many runs a node gets whose runs keep failing.
+// A [Health] decides how many runs a node gets whose runs keep failing. [Alarms] has the times for which runs wait.
 //
 // # Rules
 //
@@ -14,8 +14,10 @@
 //	    is first, and then the one with the lowest id.
 //	O2  One run of a group works at a time. They begin in the order of their arrival.
 //	O3  A run with Replace replaces all runs of its group that have arrived earlier.
-//	O4  No run begins whose batch is paused or at its limit, or that is on hold.
-//	O5  A node gets few runs while its runs fail and those of another node do not.
+//	O4  No run begins whose batch is paused or at its limit, that is on hold, or
+//	    that is not due.
+//	O5  A node gets few of an owner's runs while these fail there and go well on
+//	    another node. Those few come from other places in the line.
 package order
 
 import (
@@ -42,7 +44,10 @@ type Kind struct {
 	Batch               identity.UUID
 	Priority            int
 	Held                bool
-	Lasts               bool // ExtractOlder leaves it alone, as it does one that is held.
+	Later               bool          // It is not due. It keeps its place in its group.
+	Needs               Needs         // Take and Ready know its endpoint by a longer name; see [Split].
+	Due                 identity.UUID // Unless it is zero, the run is as old as this id.
+	Lasts               bool          // ExtractOlder leaves it alone, as it does one that is held.
 }
 
 // Owner returns the owner of the runs: alice for alice/bob.
@@ -74,9 +79,10 @@ type Machine struct {
 
 // A worker is a run that a node has.
 type worker struct {
-	kind  Kind
-	batch *batch // Nil without one.
-	group *group // Likewise.
+	kind     Kind
+	batch    *batch // Nil without one.
+	group    *group // Likewise.
+	isExempt bool   // From the limit of its batch.
 }
 
 // Roughly how many bytes of memory the parts of a machine take.
@@ -148,6 +154,26 @@ func (m *Machine) Remove(r *Run) {
 	}
 }
 
+// RemoveAll removes those of the runs that wait. ids is sorted. It looks at every waiting run.
+func (m *Machine) RemoveAll(ids []identity.UUID) {
+	if len(ids) == 0 {
+		return
+	}
+	gone := idList(ids)
+	for _, l := range m.lanes {
+		before := len(l.ready)
+		l.ready = slices.DeleteFunc(l.ready, func(id identity.UUID) bool { return gone.has(id) && m.grouped[id] == nil })
+		if len(l.ready) < before {
+			m.shrink(l, before-len(l.ready))
+		}
+	}
+	for _, id := range ids {
+		if g := m.grouped[id]; g != nil {
+			m.remove(g.members[g.indexOf(id)].lane, id)
+		}
+	}
+}
+
 // RemoveHeld removes the run with that id if it is on hold, and reports whether it was.
 func (m *Machine) RemoveHeld(id identity.UUID) bool {
 	for _, l := range m.lanes {
@@ -164,14 +190,19 @@ func (m *Machine) remove(l *lane, id identity.UUID) {
 	if !l.ready.remove(id) {
 		l.parked.remove(id)
 	}
-	m.size -= runCost
-	if m.waiting[l.Actor]--; m.waiting[l.Actor] == 0 {
-		delete(m.waiting, l.Actor)
-	}
-	m.review(l)
+	m.shrink(l, 1)
 	if g := m.grouped[id]; g != nil {
 		m.leave(g, id)
 	}
+}
+
+// shrink records that l has lost n runs.
+func (m *Machine) shrink(l *lane, n int) {
+	m.size -= n * runCost
+	if m.waiting[l.Actor] -= n; m.waiting[l.Actor] == 0 {
+		delete(m.waiting, l.Actor)
+	}
+	m.review(l)
 }
 
 // Take returns the next run of a line that wants one of the endpoints. That run then works.
@@ -186,7 +217,7 @@ func (m *Machine) Take(line Line, endpoints []string) (id identity.UUID, ok bool
 		return id, false
 	}
 	id = first.ready[0]
-	m.work(id, worker{first.Kind, first.batch, m.grouped[id]})
+	m.work(id, worker{kind: first.Kind, batch: first.batch, group: m.grouped[id]})
 	m.remove(first, id)
 	return id, true
 }
@@ -200,7 +231,7 @@ func (m *Machine) TakeRun(line Line, endpoints []string, id identity.UUID) bool 
 		}
 		for _, l := range s.lanes {
 			if l.ready.has(id) {
-				m.work(id, worker{l.Kind, l.batch, m.grouped[id]})
+				m.work(id, worker{kind: l.Kind, batch: l.batch, group: m.grouped[id]})
 				m.remove(l, id)
 				return true
 			}
@@ -232,6 +263,7 @@ func (m *Machine) work(id identity.UUID, w worker) {
 
 // End removes a run that works.
 func (m *Machine) End(id identity.UUID) {
+	m.Exempt(id, false)
 	w := m.working[id]
 	delete(m.working, id)
 	if w.batch != nil {
@@ -272,7 +304,7 @@ func (m *Machine) Extract(selects func(*Kind) bool) (all []identity.UUID) {
 // ExtractOlder removes the waiting runs whose ids are lower than limit, and returns these.
 func (m *Machine) ExtractOlder(limit identity.UUID) (all []identity.UUID) {
 	for _, l := range m.lanes {
-		for !l.Held && !l.Lasts && l.len() > 0 && compare(l.oldest(), limit) < 0 {
+		for !l.Held && !l.Later && !l.Lasts && l.len() > 0 && compare(l.since(), limit) < 0 {
 			id := l.oldest()
 			all = append(all, id)
 			m.remove(l, id)
@@ -316,8 +348,8 @@ func (m *Machine) Lines(onlyChanged bool) (lines []Line) {
 
 // A Count describes the runs of one name.
 type Count struct {
-	Waiting, Ready, Held, Working int
-	Oldest                        identity.UUID // Of the waiting runs.
+	Waiting, Ready, Held, Later, Working int
+	Oldest                               identity.UUID // Of the waiting runs that are due.
 }
 
 // Counts returns the counts for each name that has runs.
@@ -325,8 +357,10 @@ func (m *Machine) Counts() map[string]Count {
 	counts := make(map[string]Count)
 	for _, l := range m.lanes {
 		c := counts[l.Actor]
-		if c.Waiting == 0 || compare(l.oldest(), c.Oldest) < 0 {
-			c.Oldest = l.oldest()
+		if l.Later {
+			c.Later += l.len()
+		} else if c.Waiting == c.Later || compare(l.since(), c.Oldest) < 0 {
+			c.Oldest = l.since()
 		}
 		c.Waiting += l.len()
 		c.Ready += l.room()
@@ -368,13 +402,13 @@ func (m *Machine) review(l *lane) {
 		heap.Fix(l.heap, l.index)
 		m.changed[line] = true
 	case isReady:
-		l.heap = m.heapOf(line, l.Endpoint)
+		l.heap = m.heapOf(line, l.wanted())
 		heap.Push(l.heap, l)
 		m.changed[line] = true
 	case l.heap != nil:
 		heap.Remove(l.heap, l.index)
 		if l.heap.Len() == 0 {
-			delete(m.lines[line], l.Endpoint)
+			delete(m.lines[line], l.wanted())
 		}
 		l.heap = nil
 		if len(m.lines[line]) == 0 {

@@ -6,7 +6,6 @@ import (
 	"math/rand/v2"
 	"slices"
 	"testing"
-	"time"
 
 	"github.com/tandem-actors/tandem/identity"
 )
@@ -185,52 +184,5 @@ func TestMachine_O1_O2_O3_O4_agreesWithAModel(t *testing.T) {
 		if left := machine.Size() + len(machine.lanes) + len(machine.lines) + len(machine.batches) + len(machine.groups) + len(machine.grouped); left != 0 {
 			t.Fatalf("seed %d: an empty machine keeps %+v", seed, machine)
 		}
-	}
-}
-
-// share returns how many of 300 runs the first of three nodes gets. A run takes a second, unless it fails.
-func share(fails func(node int) bool) (got int, failing []string, took time.Duration) {
-	var h Health
-	var busy [3]time.Time
-	nodes := [3]identity.NodeID{{Name: "a"}, {Name: "b"}, {Name: "c"}}
-	start := time.Unix(0, 0)
-	now := start
-	for left := 300; left > 0; now = now.Add(10 * time.Millisecond) {
-		for i, node := range nodes {
-			if now.Before(busy[i]) {
-				continue
-			}
-			if !busy[i].IsZero() {
-				h.Ended("job", node, false)
-				busy[i] = time.Time{}
-			}
-			if n, _ := h.Allow(now, "job", node, 1); n == 0 {
-				continue
-			}
-			left--
-			if i == 0 {
-				got++
-			}
-			if fails(i) {
-				h.Ended("job", node, true)
-			} else {
-				busy[i] = now.Add(time.Second)
-			}
-		}
-	}
-	return got, h.Failing("job"), now.Sub(start)
-}
-
-func TestHealth_O5_slowsOnlyANodeThatDoesWorse(t *testing.T) {
-	t.Parallel()
-	if got, failing, _ := share(func(node int) bool { return node == 0 }); got > 15 || !slices.Equal(failing, []string{"a"}) {
-		t.Errorf("a broken node got %d of 300 runs, and %q are failing", got, failing)
-	}
-	if _, failing, took := share(func(int) bool { return true }); took > 2*time.Second || len(failing) > 0 {
-		t.Errorf("300 runs that fail anywhere took %v, and %q are failing", took, failing)
-	}
-	rng := rand.New(rand.NewPCG(1, 0))
-	if _, _, took := share(func(int) bool { return rng.IntN(2) == 0 }); took > time.Minute {
-		t.Errorf("300 runs of which half fail anywhere took %v; three nodes need 50 s", took)
 	}
 }

@@ -159,6 +159,10 @@ func candidates(q *journal.RunQuery, limit int) (sql string, args []any) {
 	if q.Batch != (identity.UUID{}) {
 		f.add(`batch = ?`, uuid(q.Batch))
 	}
+	if q.Tree != (identity.UUID{}) {
+		const isBelow = `ancestors IS NOT NULL AND string_to_array(rtrim(ancestors), ' ') @> ARRAY[?::text]`
+		f.add(`(`+isBelow+` OR id = ?::text::uuid AND kind = 'run')`, digits(q.Tree.String()))
+	}
 	if q.ID != "" {
 		f.add(`requested IS NOT NULL AND right(id::text, 6) = right(?, 6) AND replace(id::text, '-', '') LIKE '%' || ?`, digits(q.ID))
 	}

@@ -60,6 +60,7 @@ var columns = [...]struct{ name, typ string }{
 	{"ended", "timestamptz"},
 	{"exit_status", "bigint"},
 	{"reason", "text"},
+	{"ancestors", "text"},
 	{"head", "bytea"},
 	{"body", "bytea"},
 }
@@ -110,7 +111,8 @@ func (r row) values() [len(columns)]any {
 		kind, text(state, maxIndexed), accountOf(r.Entry), subaccountOf(run.By), text(run.Label, maxIndexed),
 		optional(run.Batch), optional(run.Node.UUID), key, optional(claimed), text(subjects, maxText),
 		text(run.By, maxText), text(run.Actor.Name, maxText), text(run.Endpoint, maxText), text(run.Node.Name, maxText), text(run.Group, maxText),
-		priority, requested, moment(run.Begun), moment(run.Ended), exit, text(run.Reason, maxText), head, body,
+		priority, requested, moment(run.Begun), moment(run.Ended), exit, text(run.Reason, maxText),
+		text(string(run.Ancestors), maxText), head, body,
 	}
 }
 

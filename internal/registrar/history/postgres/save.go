@@ -24,8 +24,6 @@ type saver struct {
 	// declared gets the runs of the entries that the table has as declared lost. It may be nil.
 	declared batch
 	holds    bool // Each queued run that save adds or changes is put on hold.
-	// compared has the versions that the entries must replace. If nil, they may replace any.
-	compared map[identity.UUID]uint32
 }
 
 // save stores entries, whose ids differ. It reads the table first, so entries that are there already cost no write.
@@ -90,10 +88,7 @@ func (s saver) merge(ctx context.Context, entries []*store.Entry) (changed []row
 			continue
 		}
 		old, _ := was.entry() // The new entry replaces a damaged one.
-		if s.compared != nil && (old == nil || old.Version() != s.compared[next.ID()]) {
-			continue
-		}
-		if old != nil && old.Source == store.Declared && s.declared != nil {
+		if old != nil && old.IsVerdict() && s.declared != nil {
 			s.declared[old.ID()] = old
 		}
 		if e := store.Merge(old, next); e != old {
@@ -131,7 +126,7 @@ var upsert = func() string {
 			FROM n WHERE (SELECT lasts FROM term) ORDER BY id
 			ON CONFLICT (id) DO UPDATE SET %[3]s, epoch = excluded.epoch,
 				changed = CASE WHEN e.pinned THEN excluded.changed ELSE greatest(e.changed, excluded.changed) END
-			WHERE e.version = excluded.follows OR excluded.follows IS NULL AND e.kind = excluded.kind
+			WHERE e.version = excluded.follows OR excluded.follows IS NULL AND e.kind = excluded.kind AND e.state IS DISTINCT FROM 'lost'
 				AND excluded.version > (e.version | CASE WHEN e.epoch < excluded.epoch THEN 15 ELSE 0 END)
 				AND (e.node IS NOT DISTINCT FROM excluded.node OR excluded.version >> 8 > e.version >> 8)
 				AND (e.key IS NULL OR excluded.key IS NOT NULL)

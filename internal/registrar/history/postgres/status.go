@@ -24,11 +24,8 @@ const (
 	settleTime = 5 * time.Second
 )
 
-// Errors for clients, who are not told where the database is.
-var (
-	errUnusable  = errors.New("the database of the history cannot be used now; the status of the registrar says why")
-	errUnsettled = errors.New("the database of the history has only just become usable")
-)
+// errUnusable is for clients, who are not told where the database is.
+var errUnusable = errors.New("the database of the history cannot be used now; the status of the registrar says why")
 
 // A health is what a store knows about its database.
 type health struct {
@@ -41,7 +38,6 @@ type health struct {
 	unsaved    error      // Of the last write.
 	untidy     error      // Of the last round of tidying.
 	unled      error      // Of the last try to begin a term.
-	failedAt   time.Time  // When a look or a write has last failed.
 	summary    summary    // Of the last look that has worked.
 	stranger   error      // Names a registrar that has the term, and is not in this cluster.
 	unfollowed error      // Why a changed URL is not used.
@@ -129,9 +125,6 @@ func (s *Store) record(failure *error, err error) {
 	h.mu.Lock()
 	hadFailed := h.failure != nil || h.unsaved != nil
 	*failure = s.cfg.Address.explain(err)
-	if err != nil {
-		h.failedAt = time.Now()
-	}
 	fails := h.failure != nil || h.unsaved != nil
 	now := *failure
 	h.mu.Unlock()
@@ -251,20 +244,6 @@ func (s *Store) place() place {
 		return place{}
 	}
 	return s.health.summary.place
-}
-
-// Unsettled returns why registrars may still hold reports that the database lacks, or nil.
-func (s *Store) Unsettled() error {
-	h := &s.health
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	switch {
-	case h.failure != nil || h.unsaved != nil:
-		return errUnusable
-	case !h.failedAt.IsZero() && time.Since(h.failedAt) < settleTime:
-		return errUnsettled
-	}
-	return nil
 }
 
 // Status describes the database as it was a moment ago. Bytes is from the last round of tidying.

@@ -161,7 +161,7 @@ func TestStore_P3_keepsEntriesWhileItCannotWrite(t *testing.T) {
 	s := open(t, url, Config{})
 	pgtest.Exec(t, url, `ALTER TABLE tandem_entries ADD CONSTRAINT broken CHECK (false)`)
 	e := run("alice", journal.RunOK)
-	if s.Write(t.Context(), []*store.Entry{e}) == nil || s.Unsettled() == nil {
+	if s.Write(t.Context(), []*store.Entry{e}) == nil {
 		t.Fatal("it confirms what is not written")
 	}
 	if found, err := s.Get(t.Context(), []identity.UUID{e.ID()}, false); err == nil {
@@ -245,33 +245,6 @@ func TestStatus_P10NamesAWrongPasswordWithoutShowingIt(t *testing.T) {
 	awaitProblem(t, s, "password authentication failed")
 	if problem := s.Status().Problem.Error(); strings.Contains(problem, "s3cret") || strings.Contains(problem, "\n") {
 		t.Errorf("the problem is %q", problem)
-	}
-}
-
-func TestDeclare_P1_replacesOnlyWhatWasCompared(t *testing.T) {
-	t.Parallel()
-	url := pgtest.URL(t)
-	s := open(t, url, Config{})
-	same, changed := run("alice", journal.RunRunning), run("alice", journal.RunRunning)
-	write(t, s, same, moved(changed, 1))
-	var lost []*store.Entry
-	compared := make(map[identity.UUID]uint32)
-	for _, e := range []*store.Entry{same, changed} {
-		verdict := moved(e, 0)
-		verdict.Source, verdict.Record.Run.State = store.Declared, journal.RunLost
-		lost, compared[e.ID()] = append(lost, verdict), e.Version()
-	}
-	pgtest.Exec(t, url, `ALTER TABLE tandem_entries ADD CONSTRAINT broken CHECK (state <> 'lost')`)
-	if written, err := s.Declare(t.Context(), lost, compared); err == nil || len(written) > 0 {
-		t.Errorf("%d runs are declared lost in a table that refuses it, error %v", len(written), err)
-	}
-	pgtest.Exec(t, url, `ALTER TABLE tandem_entries DROP CONSTRAINT broken`)
-	if !read(t, s, same).IsOpen() {
-		t.Error("a failed verdict is written later")
-	}
-	written, err := s.Declare(t.Context(), lost, compared)
-	if err != nil || len(written) != 1 || read(t, s, same).IsOpen() || !read(t, s, changed).IsOpen() {
-		t.Errorf("%d runs are declared lost, want the one that has not changed; error %v", len(written), err)
 	}
 }
 

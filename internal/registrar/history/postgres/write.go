@@ -4,7 +4,6 @@ import (
 	"context"
 	"log/slog"
 	"math/rand/v2"
-	"slices"
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
@@ -16,8 +15,6 @@ const (
 	maxWaiting = 24 << 20 // Bytes of entries that wait in memory. Further ones are refused.
 	maxWrites  = 512      // Entries of one statement.
 	maxBytes   = 4 << 20  // Their bytes.
-	// maxDeclared is how many runs one statement declares lost. It also has their arguments.
-	maxDeclared = 64
 	// slowRound is from when a round may have waited for a commit of another registrar, which has then given up.
 	slowRound = time.Second
 	// gatherTime is the longest that a write waits for others, unless it is urgent. Each registrar gets each report, and
@@ -53,34 +50,6 @@ func (s *Store) PutReport(entries []*store.Entry, isQuick bool, lost func(*store
 // Write is [Store.Put] that waits until the entries, and all that were put before them, are committed.
 func (s *Store) Write(ctx context.Context, entries []*store.Entry) error {
 	return s.outbox.Await(ctx, entries)
-}
-
-// Declare writes entries that declare runs lost, each only if its run still has its version in compared. It returns
-// those that it has surely written. They never wait in the outbox, because they would replace whatever came meanwhile.
-func (s *Store) Declare(ctx context.Context, lost []*store.Entry, compared map[identity.UUID]uint32) (written []*store.Entry, err error) {
-	to := saver{db: s.readers, compared: compared}
-	for some := range slices.Chunk(lost, maxDeclared) {
-		err := s.read(ctx, func(ctx context.Context) error {
-			rows, err := to.merge(ctx, some)
-			if err != nil || len(rows) == 0 {
-				return err
-			}
-			left, err := to.write(ctx, rows, some)
-			if err != nil {
-				return err
-			}
-			for _, r := range rows {
-				if !slices.ContainsFunc(left, func(e *store.Entry) bool { return e.ID() == r.ID() }) {
-					written = append(written, r.Entry)
-				}
-			}
-			return nil
-		})
-		if err != nil {
-			return written, err
-		}
-	}
-	return written, nil
 }
 
 // write writes one round after the other, until the store closes.

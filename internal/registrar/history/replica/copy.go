@@ -76,8 +76,6 @@ func (s *Store) answerCommit(ctx context.Context, q *question) (a answer, err er
 		if c.Entries = s.admit(c.Entries, q.IsSolo); len(c.Entries) > 0 {
 			err = n.commit(ctx, state.epoch, c)
 		}
-	case len(c.Compared) > 0:
-		err = n.commit(ctx, state.epoch, c)
 	default: // There they merge with the same entries from the nodes.
 		err = s.Write(ctx, c.Entries)
 	}

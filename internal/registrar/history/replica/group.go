@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/lag"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 )
 
@@ -177,7 +178,7 @@ func (s *Store) serveHellos() (stop func(), err error) {
 // survey asks all registrars at once.
 func (s *Store) survey() *view {
 	v := &view{Group: s.cfg.Group(), self: s.hello()}
-	ctx, stop := context.WithTimeout(s.life, helloTimeout)
+	ctx, stop := lag.WithTimeout(s.life, helloTimeout)
 	defer stop()
 	var mu sync.Mutex // Guards v.
 	var asking sync.WaitGroup

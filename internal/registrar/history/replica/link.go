@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/lag"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -22,13 +23,16 @@ const (
 	askTimeout   = 10 * time.Second
 )
 
-// A message has one of its last three fields set.
+// A message has one of Raft, Question and Answer.
 type message struct {
 	From     identity.UUID `cbor:"1,keyasint,omitzero"`
 	Call     uint64        `cbor:"2,keyasint,omitempty"` // Is the same in a question and its answer.
 	Raft     []byte        `cbor:"3,keyasint,omitempty"`
 	Question *question     `cbor:"4,keyasint,omitempty"`
 	Answer   *answer       `cbor:"5,keyasint,omitempty"`
+	Home     string        `cbor:"6,keyasint,omitempty"` // An address at which the sender confirms pieces.
+
+	place logPlace
 }
 
 // A piece is a part of an encoded message that the broker takes.
@@ -45,21 +49,33 @@ type link struct {
 	prefix    string
 	self      identity.UUID
 	questions chan message
+	life      context.Context // It ends the lanes.
+	sending   sync.WaitGroup
+	meter     lag.Meter
 
-	mu    sync.Mutex // Guards calls.
+	mu    sync.Mutex // Guards what follows.
 	calls map[uint64]chan *answer
+	lanes map[string]*lane
 }
 
-func newLink(bus journal.Bus, prefix string, self identity.UUID) *link {
-	return &link{bus: bus, prefix: prefix, self: self, questions: make(chan message, maxQuestions), calls: make(map[uint64]chan *answer)}
+func newLink(life context.Context, bus journal.Bus, prefix string, self identity.UUID) *link {
+	return &link{
+		life: life, bus: bus, prefix: prefix, self: self,
+		questions: make(chan message, maxQuestions), calls: make(map[uint64]chan *answer), lanes: make(map[string]*lane),
+	}
 }
 
 func addressOf(member uint64) string { return strconv.FormatUint(member, 16) }
 
+func (l *link) pieceSize() int { return max(l.bus.MaxPayload()-1<<10, 1<<10) }
+
 func (l *link) send(address string, m message) {
 	data := store.Marshal(m)
 	p := piece{Message: rand.Uint64(), Size: len(data)}
-	for p.Data = range slices.Chunk(data, max(l.bus.MaxPayload()-1<<10, 1<<10)) {
+	if l.enqueue(address, parcel{p.Message, data, m.place}) {
+		return
+	}
+	for p.Data = range slices.Chunk(data, l.pieceSize()) {
 		_ = l.bus.Publish(l.prefix+address, "", store.Marshal(p)) // An error is a loss like any other.
 		p.Offset += len(p.Data)
 	}
@@ -71,21 +87,33 @@ func (l *link) serve() (stop func(), err error) { return l.listen(l.self.String(
 // listen receives the messages for an address, and passes those of Raft to step.
 func (l *link) listen(address string, step func([]byte)) (stop func(), err error) {
 	partial := make(map[uint64][]byte)
-	return l.bus.Subscribe(l.prefix+address, "", func(_, _ string, data []byte) {
+	var partialAt time.Time // When partial has last grown.
+	return l.bus.Subscribe(l.prefix+address, "", func(_, reply string, data []byte) {
+		if reply != "" {
+			_ = l.bus.Publish(reply, "", nil) // An error is a loss like any other.
+		}
 		var p piece
 		if store.Unmarshal(data, &p) != nil || p.Size > maxMessage || p.Offset != len(partial[p.Message]) {
 			return
 		}
 		data = append(partial[p.Message], p.Data...)
 		delete(partial, p.Message)
-		var m message
-		switch {
-		case len(data) < p.Size:
+		if p.Offset > 0 {
+			l.meter.Moved(time.Since(partialAt))
+		}
+		if len(data) < p.Size {
 			if len(partial) == maxPartial {
 				clear(partial)
 			}
-			partial[p.Message] = data
-		case store.Unmarshal(data, &m) != nil:
+			partial[p.Message], partialAt = data, time.Now()
+			return
+		}
+		var m message
+		if store.Unmarshal(data, &m) != nil {
+			return
+		}
+		l.addLane(m.Home)
+		switch {
 		case m.Question != nil:
 			offer(l.questions, m)
 		case m.Answer != nil:
@@ -100,13 +128,13 @@ func (l *link) listen(address string, step func([]byte)) (stop func(), err error
 
 // ask sends a question, and waits for its answer.
 func (l *link) ask(ctx context.Context, address string, q question) (*answer, error) {
-	ctx, stop := context.WithTimeout(ctx, askTimeout)
+	ctx, stop := l.withTimeout(ctx, askTimeout)
 	defer stop()
 	call, answers := rand.Uint64(), make(chan *answer, 1)
 	l.mu.Lock()
 	l.calls[call] = answers
 	l.mu.Unlock()
-	l.send(address, message{From: l.self, Call: call, Question: &q})
+	l.send(address, message{From: l.self, Call: call, Question: &q, Home: l.self.String()})
 	a, err := receive(ctx, answers)
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -124,12 +152,12 @@ func (l *link) answerAll(ctx context.Context, handle func(context.Context, *ques
 		if err != nil {
 			return
 		}
-		limited, stop := context.WithTimeout(ctx, askTimeout)
+		limited, stop := l.withTimeout(ctx, askTimeout)
 		a, err := handle(limited, m.Question)
 		stop()
 		if err != nil {
 			a = answer{Error: err.Error()}
 		}
-		l.send(m.From.String(), message{Call: m.Call, Answer: &a})
+		l.send(m.From.String(), message{Call: m.Call, Answer: &a, Home: l.self.String()})
 	}
 }

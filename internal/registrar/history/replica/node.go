@@ -176,7 +176,11 @@ func (n *node) send(messages ...*raftpb.Message) {
 		}
 		data, err := proto.Marshal(m)
 		mustFit(err)
-		n.s.link.send(addressOf(m.GetTo()), message{Raft: data})
+		out := message{Raft: data, Home: addressOf(n.Member)}
+		if m.GetType() == raftpb.MsgApp {
+			out.place = logPlace{m.GetTerm(), m.GetIndex()}
+		}
+		n.s.link.send(addressOf(m.GetTo()), out)
 		if m.GetType() == raftpb.MsgSnap { // So Raft repeats it, until the member has copied the file.
 			n.raft.ReportSnapshot(m.GetTo(), raft.SnapshotFailure)
 		}
@@ -235,11 +239,6 @@ func (n *node) apply(e *raftpb.Entry) {
 	var c store.Command
 	mustFit(store.Unmarshal(e.GetData(), &c))
 	entries := store.Valid(c.Entries)
-	for _, compared := range c.Compared {
-		if now := n.s.file.Head(compared.ID); now == nil || now.Version() != compared.Version {
-			entries = slices.DeleteFunc(entries, func(e *store.Entry) bool { return e.ID() == compared.ID })
-		}
-	}
 	if c.IsImport && slices.ContainsFunc(entries, n.s.changesQueue) {
 		n.endTerm(errImported)
 	}

@@ -3,19 +3,12 @@ package replica
 import (
 	"errors"
 	"fmt"
-	"time"
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 )
 
-// ErrMemberAway says that a registrar does not reach the log. It may have reports that no other has.
-var ErrMemberAway = errors.New("a registrar does not reach the others")
-
 var errCatchingUp = errors.New("it is still catching up with the history of the other registrars")
-
-// settleTime is how long after an outage the registrars may still pass on what nodes have told them.
-const settleTime = 2 * time.Second
 
 // unavailable says why this registrar cannot use the log, and what to do.
 func (s *Store) unavailable() error {
@@ -81,19 +74,6 @@ func (s *Store) Ready() error {
 	}
 	if !isReady {
 		return errCatchingUp
-	}
-	return nil
-}
-
-// Unsettled returns why registrars may still hold reports that the log lacks, or nil.
-func (s *Store) Unsettled() error {
-	v := s.survey()
-	h := s.records.state()
-	switch {
-	case h.failure != nil:
-		return h.failure
-	case len(v.silent(v.self.Log.Roster)) > 0 || v.count(func(h hello) bool { return !h.IsServed }) > 0 || time.Since(h.since) < settleTime:
-		return ErrMemberAway
 	}
 	return nil
 }

@@ -67,7 +67,7 @@ func Open(cfg Config) *Store {
 	s.log = cmp.Or(cfg.File.Logger, slog.New(slog.DiscardHandler))
 	s.life, s.stop = context.WithCancel(context.Background())
 	prefix := namespace.Of(cmp.Or(cfg.Realm, identity.DefaultRealm)) + "reg." // Nodes can neither publish nor subscribe there.
-	s.link = newLink(cfg.Bus, prefix+"raft.", cfg.Self.ID)
+	s.link = newLink(s.life, cfg.Bus, prefix+"raft.", cfg.Self.ID)
 	s.old = upgrade.New(upgrade.Config{File: s.file, Bus: cfg.Bus, Prefix: prefix, Self: cfg.Self.ID, Sync: s.sync})
 	s.view.Store(new(view))
 	return s
@@ -112,6 +112,7 @@ func (s *Store) Close() error {
 	}
 	s.running.Wait()
 	s.node.Load().close()
+	s.link.wait()
 	if s.isAlone() { // No other registrar has these.
 		s.file.Put(append(s.records.Entries(), s.events.Entries()...))
 	}

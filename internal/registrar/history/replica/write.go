@@ -3,11 +3,9 @@ package replica
 import (
 	"context"
 	"errors"
-	"slices"
 	"sync"
 	"time"
 
-	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/registrar/history/outbox"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 )
@@ -149,7 +147,7 @@ func (s *Store) submit(ctx context.Context, n *node, c store.Command) error {
 	}
 	ctx, stop := within(ctx, state.epoch)
 	defer stop()
-	ctx, cancel := context.WithTimeout(ctx, forwardTimeout)
+	ctx, cancel := s.link.withTimeout(ctx, forwardTimeout)
 	defer cancel()
 	a, err := s.link.ask(ctx, addressOf(state.leader), question{Member: state.leader, Commit: &c})
 	if err != nil {
@@ -179,7 +177,7 @@ func (s *Store) PutReport(entries []*store.Entry, isQuick bool, lost func(*store
 		if !e.IsOpen() {
 			continue
 		}
-		if stored := s.file.Head(e.ID()); stored != nil && stored.Source == store.Declared {
+		if stored := s.file.Head(e.ID()); stored != nil && stored.IsVerdict() {
 			lost(stored)
 		}
 	}
@@ -194,17 +192,4 @@ func (s *Store) PutReport(entries []*store.Entry, isQuick bool, lost func(*store
 // Write is [Store.Put] that waits.
 func (s *Store) Write(ctx context.Context, entries []*store.Entry) error {
 	return s.senderFor(entries).Await(ctx, entries)
-}
-
-// Declare writes entries that declare runs lost, each only if its run still has its version in compared. It returns
-// those that it has surely written.
-func (s *Store) Declare(ctx context.Context, lost []*store.Entry, compared map[identity.UUID]uint32) ([]*store.Entry, error) {
-	c := store.Command{Entries: lost}
-	for id, version := range compared {
-		c.Compared = append(c.Compared, store.Change{ID: id, Version: version})
-	}
-	if n := s.member(); n == nil || s.submit(ctx, n, c) != nil {
-		return nil, s.unavailable()
-	}
-	return slices.DeleteFunc(slices.Clone(lost), func(e *store.Entry) bool { return !s.file.Has(e.ID(), e.Version()) }), nil
 }

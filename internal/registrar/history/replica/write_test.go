@@ -101,26 +101,6 @@ func TestPutReport_reachesTheLogOnce(t *testing.T) {
 	})
 }
 
-func TestDeclare_leavesARunThatHasChanged(t *testing.T) {
-	inGroup(t, 3, func(w *world, _ []*registrar) {
-		runs := entries(moved(waitingRun(), "a"), moved(waitingRun(), "a"))
-		r := w.commit(runs[0], ended(runs[1]))
-		var lost []*store.Entry
-		compared := make(map[identity.UUID]uint32)
-		for _, e := range runs {
-			compared[e.ID()] = e.Version()
-			e = moved(e, "dead")
-			e.Source, e.Record.Run.State = store.Declared, journal.RunLost
-			lost = append(lost, e)
-		}
-		if written, err := r[1].Declare(w.Context(), lost, compared); err != nil || len(written) != 1 {
-			t.Errorf("Declare = %v, %v", written, err)
-		}
-		w.want(runs[0], "dead")
-		w.want(runs[1], "ended")
-	})
-}
-
 func TestStore_keepsNoLogAndWritesNothingWhileIdle(t *testing.T) {
 	inGroup(t, 3, func(w *world, r []*registrar) {
 		w.commit(waitingRun())

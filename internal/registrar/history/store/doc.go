@@ -44,4 +44,5 @@
 //	S22 Nothing displaces a staged entry, and no later state of the log is saved
 //	    without it.
 //	S23 A file that may have lost a transaction or a part of its log is no member.
+//	S24 A verdict replaces each open state of its run, and only a true end replaces it.
 package store

@@ -51,14 +51,17 @@ const (
 	FromEvent  Source = iota // It has the owner, the actor and the outcome.
 	FromList                 // The node has listed it, without anything private.
 	FromReport               // The node has reported its record.
-	Declared                 // A registrar has declared it lost. That is final, so nothing replaces such an entry.
+	Declared                 // A registrar of release 0.4 has declared it lost. That is final, so nothing replaces such an entry.
 )
 
-// A Verdict is what a registrar of release 0.3 has thought of a run that was not over.
+// A Verdict is what a registrar has thought of a run that was not over.
 type Verdict uint8
 
-// Lost says that the node of the run was gone.
-const Lost Verdict = 2
+// The verdicts.
+const (
+	Lost  Verdict = 2 // Release 0.3 has found its node gone, and has left its state as it was.
+	Given Verdict = 3 // See [Entry.Lose].
+)
 
 // IsValid reports whether e is exactly one thing.
 func (e *Entry) IsValid() bool {
@@ -145,6 +148,11 @@ func (e *Entry) State() string {
 	return journal.RunLost
 }
 
+// Outcome returns how the run of e has ended.
+func (e *Entry) Outcome() *queue.Outcome {
+	return &queue.Outcome{State: e.State(), Canceller: e.Record.Run.Canceller, Reason: e.Record.Run.Reason}
+}
+
 // touched returns the Unix milliseconds, by the clock of a node, from which release 0.3 has counted the age of e.
 func (e *Entry) touched() int64 {
 	born := identity.Born(e.ID()).UnixMilli()
@@ -187,6 +195,10 @@ func Merge(old, next *Entry) *Entry {
 	switch sameNode := was.Node.UUID == now.Node.UUID; {
 	case !sameNode && now.Moves <= was.Moves && next.Source != Declared: // Only the node to which a run has moved may speak for it.
 		return old
+	case old.IsVerdict() && !now.IsOver():
+		return old
+	case next.Version() > old.Version() && old.IsVerdict() && now.State == journal.RunCanceled && now.Reason == VerdictCancel:
+		return complete(next, old).under(old)
 	case next.Version() > old.Version():
 		return complete(next, old)
 	case old.isCut && !next.isCut && next.Version() == old.Version() && (next.Source == FromReport || next.Age > 0):
@@ -218,6 +230,12 @@ func complete(e, earlier *Entry) *Entry {
 	r.Run.Group, r.Run.Priority = cmp.Or(r.Run.Group, from.Run.Group), cmp.Or(r.Run.Priority, from.Run.Priority)
 	if whole.IsUnbegun() && whole.Waiting == nil { // A list of a node does not replace the request.
 		whole.Waiting = earlier.Waiting
+	}
+	if e.Source == FromEvent { // An event has no limits.
+		r.Run.LostAfter, r.Run.KilledAfter = from.Run.LostAfter, from.Run.KilledAfter
+	}
+	if r.Run.Attempt == 0 && r.Run.Ancestors == "" { // Events lack these fields, and so do lists of release 0.4.
+		r.Run.Inherit(&from.Run)
 	}
 	r.Run.Repeats = cmp.Or(r.Run.Repeats, from.Run.Repeats)
 	r.Run.Begun, r.Run.Moves = cmp.Or(r.Run.Begun, from.Run.Begun), max(r.Run.Moves, from.Run.Moves)

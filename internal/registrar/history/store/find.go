@@ -239,6 +239,10 @@ func (t *txn) runs(q *journal.RunQuery) seeker {
 	if q.Batch != (identity.UUID{}) {
 		sets = append(sets, t.seeker(hashed(byBatch, string(q.Batch[:]))))
 	}
+	if q.Tree != (identity.UUID{}) {
+		below, root := t.seeker(hashed(byTree, string(q.Tree[:]))), among([]identity.UUID{q.Tree})
+		sets = append(sets, anyOf(below, root))
+	}
 	if len(sets) == 0 || q.States != "" || q.Active {
 		sets = append(sets, anyOf(inState...))
 	}

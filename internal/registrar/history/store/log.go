@@ -65,8 +65,6 @@ type Command struct {
 	ID       uint64   `cbor:"1,keyasint,omitempty"` // By this, its proposer recognizes it.
 	Entries  []*Entry `cbor:"2,keyasint,omitempty"`
 	IsImport bool     `cbor:"3,keyasint,omitempty"` // The entries are from a file outside the group.
-	// Compared has the versions that some runs must still have. Otherwise their entries are left out.
-	Compared []Change `cbor:"4,keyasint,omitempty"`
 }
 
 // A Log is what a file keeps for Raft.
@@ -114,7 +112,7 @@ func (s *Store) Log() (l Log) {
 func (l Log) unapplied() (entries []*Entry) {
 	for _, logged := range l.Entries {
 		var c Command
-		if logged.Type != 0 || Unmarshal(logged.Data, &c) != nil || len(c.Compared) > 0 { // Registrars declare runs lost again.
+		if logged.Type != 0 || Unmarshal(logged.Data, &c) != nil {
 			continue
 		}
 		for _, e := range Valid(c.Entries) {

@@ -21,11 +21,19 @@ type NoteKind uint8
 
 // The kinds of notes.
 const (
-	NotePart  NoteKind = iota + 1 // A piece of a large request.
-	NotePool                      // A name for which runs are accepted.
-	NoteBatch                     // The limit or the pause of a batch.
-	NoteSize                      // The size of a batch. It is never released, and ages as a run that has ended does.
+	NotePart     NoteKind = iota + 1 // A piece of a large request.
+	NotePool                         // A name for which runs are accepted.
+	NoteBatch                        // The limit or the pause of a batch.
+	NoteSize                         // The size of a batch. It is never released, and ages as a run that has ended does.
+	NoteProgress                     // How long runs have worked, and nodes have been silent.
+	NoteOriginal                     // A run as it was assigned, with the request for its next attempt.
+	NoteAttempt                      // The record of an attempt that was not the last. It ages as a size does.
+	NoteMark                         // The cancel of a tree, a batch or an owner.
+	NoteSchedule                     // A schedule.
 )
+
+// ages reports whether notes of this kind are removed by the limits of the history, and never released.
+func (k NoteKind) ages() bool { return k == NoteSize || k == NoteAttempt }
 
 // IsWaiting reports whether e is a run that waits in the queue of the store. No node has it.
 func (e *Entry) IsWaiting() bool {

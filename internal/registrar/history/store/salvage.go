@@ -174,7 +174,7 @@ func (s *Store) salvage(ctx context.Context, f *file) {
 		}
 		return nil
 	})
-	if ctx.Err() == nil {
+	if ctx.Err() == nil && s.file.Load() == f {
 		// Log: The readable records of the damaged file are now in the new one. `unreadable` counts the pages and
 		// records that were lost.
 		s.cfg.Logger.Info("damaged history is read", slog.Uint64("unreadable", lost))

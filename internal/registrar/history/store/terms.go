@@ -29,6 +29,7 @@ const (
 	byEnd    = "e" // The last four bytes of an id, the last one first.
 	byCancel = "c" // The uuid of the node of a pending cancel.
 	byRun    = "r" // The id of the run of a claim.
+	byTree   = "a" // The hash of an ancestor of a run.
 	byNote   = "t" // Nothing. Its entries are the notes that are not released.
 )
 
@@ -95,6 +96,9 @@ func (e *Entry) terms() (all []term) {
 		}
 		if r.Batch != (identity.UUID{}) {
 			all = append(all, hashed(byBatch, string(r.Batch[:])))
+		}
+		for _, id := range r.Ancestors.IDs() {
+			all = append(all, hashed(byTree, string(id[:])))
 		}
 		if on := e.nodeTerm(); on != "" {
 			all = append(all, on)

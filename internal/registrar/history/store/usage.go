@@ -59,7 +59,7 @@ func (e *Entry) Owner() string {
 
 // IsPinned reports whether e has no age, and stays for as long as it is in this state.
 func (e *Entry) IsPinned() bool {
-	return e.IsOpen() || e.isPending() || e.Note != nil && !e.Released && e.Note.Kind != NoteSize
+	return e.IsOpen() || e.isPending() || e.Note != nil && !e.Released && !e.Note.Kind.ages()
 }
 
 // HasKey reports whether e keeps work from running twice, and so must last for KeyAge.

@@ -47,7 +47,7 @@ function showCluster(main, totals) {
 // pools lists the pools at which the most jobs wait.
 function pools(answer) {
   const busiest = answer.pools.toSorted((a, b) => b.waiting - a.waiting || b.running - a.running).slice(0, few);
-  return (busiest.length > 0 || answer.queue_error) && card('pools', 'Pools', all('pools', {}), warnings(answer), busiest.length > 0 && poolTable(busiest));
+  return (busiest.length > 0 || answer.queue_error || answer.unknown) && card('pools', 'Pools', all('pools', {}), warnings(answer), busiest.length > 0 && poolTable(busiest));
 }
 
 // showJobs lists the user's work that is not a run.

@@ -27,7 +27,8 @@ export function show(main, query) {
       warnings(answer),
       warning(troubles(pool)),
       figures(['busy', `${number(pool.busy)} of ${number(pool.workers)}`, 'workers busy'], ['running', number(pool.running), 'running'],
-        ['waiting', number(pool.waiting), 'waiting'], pool.wait_seconds > 0 && ['longest', longestWait(pool), 'longest wait']),
+        ['waiting', number(pool.waiting), 'waiting'], pool.queue?.later > 0 && ['later', number(pool.queue.later), 'not due'],
+        pool.wait_seconds > 0 && ['longest', longestWait(pool), 'longest wait']),
       blocked(pool.queue),
       el('div', { className: 'halves', data: { key: 'plots' } },
         card('depth', 'Jobs that wait', undefined, plot(history, 'waiting', depths, number)),
@@ -40,7 +41,7 @@ export function show(main, query) {
 
 // blocked says how many queued runs wait for more than a worker.
 function blocked(queue) {
-  const n = queue ? queue.waiting - queue.ready - queue.held : 0;
+  const n = queue ? queue.waiting - queue.ready - queue.held - (queue.later ?? 0) : 0;
   return n > 0 && el('p', { id: 'blocked', className: 'note' }, `${count(n, 'queued run')} ${n === 1 ? 'waits for its' : 'wait for their'} group or batch.`);
 }
 

@@ -6,8 +6,8 @@ import { el, name } from '../dom.js';
 import { explanation } from '../explanation.js';
 import { Live, me } from '../live.js';
 import { Log } from '../log.js';
-import { block, card, copyLink, facts, heading, link, note, time, warning } from '../parts.js';
-import { badge, isActive, target, took, withoutSource } from '../runs.js';
+import { block, card, copyLink, facts, heading, link, note, silence, table, time, warning } from '../parts.js';
+import { attempt, badge, isActive, progress, target, took, withoutSource } from '../runs.js';
 import { clean, duration, indented, sentence, short } from '../text.js';
 
 export function show(main, query, id) {
@@ -23,6 +23,7 @@ export function show(main, query, id) {
       heading(`Run ${short(run.id)}`, badge(run.state), isActive(run) && cancelJob('run', run.id, run.by, live.refresh), copyLink()),
       warning(answer.doubt, 'A part of this run cannot be shown now. '),
       outcome(answer),
+      attempts(answer),
       el('div', { className: 'halves', data: { key: 'halves' } }, details(run), el('div', {}, values(answer))),
     ];
   }, pause);
@@ -36,7 +37,7 @@ function outcome({ run, error = {}, explanation: x }) {
       !x?.path?.length && run.begun && note('The path of the cancel is not available.'),
       error.stack && [el('h3', {}, 'Where it was'), block(error.stack, 'Traceback')]);
   }
-  if (run.state === 'unknown') return warning('Its node does not answer. The run may go on');
+  if (run.state === 'unknown') return silence(run.node, 'The run may go on', run.settles_at);
   if (run.state === 'ok' || isActive(run)) return warning(run.reason);
   const [first, ...more] = withoutSource(run, error.message ?? run.reason ?? '').split('\n');
   const isLong = first.length > 300;
@@ -46,19 +47,41 @@ function outcome({ run, error = {}, explanation: x }) {
     error.stack && block(error.stack, 'Traceback'));
 }
 
+// attempts lists the earlier attempts of a run.
+function attempts({ run, unreadable }) {
+  const columns = { id: 'Attempt', by: 'Node', command: 'End', took: 'Duration', age: 'Log' };
+  return run.attempts && card('attempts', 'Earlier attempts', undefined, table(columns, run.attempts, (a) => [
+    String(a.attempt),
+    String(a.attempt),
+    name(a.node?.name),
+    [badge(a.state), ' ', name(a.reason, { className: 'note' })],
+    took(a),
+    !unreadable && el('a', { href: address(`dashboard/runs/${run.id}/log.txt`, { attempt: a.attempt }), download: '' }, 'Save'),
+  ]));
+}
+
 function details(run) {
   const filter = (key, text) => link('runs', { q: `${key}:"${text}"` }, name(text));
   const page = (section, id) => id && link(`${section}/${id}`, {}, el('code', {}, short(id)));
   return card('run-facts', 'Details', undefined, facts({
     Command: me.cluster ? link('pools', { name: run.actor.name.replace(/^entity:([^:]*):.*/, 'kind:$1') }, name(target(run))) : name(target(run)),
     Node: run.actor.node?.name && name(run.actor.node.name),
+    Progress: run.progress && name(progress(run)),
+    Attempt: attempt(run),
     Owner: filter('by', run.by),
     Label: run.label && (run.label.includes('"') ? name(run.label) : filter('label', run.label)),
     Batch: page('batches', run.batch),
     Repeats: page('runs', run.repeats),
+    'Started by': run.parent && link('runs', { q: `tree:${run.parent}` }, el('code', {}, short(run.parent))),
+    Tree: link('runs', { q: `tree:${run.id}` }, 'Runs that it has started'),
+    After: run.after && el('code', {}, short(run.after)),
+    Schedule: run.schedule && name(run.schedule),
+    Unique: run.unique && name(run.unique),
     Group: run.group && name(run.group),
     Priority: run.priority && String(run.priority),
     Requested: time(run.since),
+    Due: time(run.not_before),
+    Expires: !run.begun && time(run.expires),
     Waited: run.begun && duration(Date.parse(run.begun) - Date.parse(run.since)),
     Duration: took(run),
     Ended: time(run.ended),

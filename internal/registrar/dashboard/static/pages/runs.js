@@ -1,6 +1,6 @@
 // The list of runs. Its address has the filter and the page.
 
-import { cancelRuns, mayStop } from '../actions.js';
+import { cancelRuns, cancelTree, mayStop } from '../actions.js';
 import { address } from '../api.js';
 import { el, patch } from '../dom.js';
 import { Live } from '../live.js';
@@ -16,7 +16,7 @@ const states = { '': 'All', queued: 'Queued', 'running,unknown': 'Running', 'err
 // request returns the query of the route for that of the page.
 function request({ q = '', state, after }) {
   const [query, words] = [{ state, after, limit: pageSize }, []];
-  for (const [, key, quoted, word] of q.matchAll(/(?:(label|by|batch|actor):)?(?:"([^"]*)"?|(\S+))/g)) {
+  for (const [, key, quoted, word] of q.matchAll(/(?:(label|by|batch|tree|actor):)?(?:"([^"]*)"?|(\S+))/g)) {
     if (key) query[key] = quoted ?? word;
     else words.push(quoted ?? word);
   }
@@ -28,7 +28,7 @@ export function show(main, query) {
   const [top, choices, list] = [el('div'), el('nav', { id: 'run-states', className: 'choices', ariaLabel: 'State' }), el('div', { id: 'run-list' })];
   const filter = el('input', {
     id: 'run-filter', type: 'search', value: query.q ?? '', placeholder: 'Any text, label:, by:, actor:, batch:', spellcheck: false, maxLength: 400,
-    ariaLabel: 'Filter runs by any text, or by label:, by:, actor: and batch:',
+    ariaLabel: 'Filter runs by any text, or by label:, by:, actor:, batch: and tree:',
   });
   main.append(top, el('section', { ariaLabel: 'Runs' }, el('div', { className: 'head' }, choices, el('div', { className: 'tools' }, filter)), list));
 
@@ -45,7 +45,8 @@ export function show(main, query) {
   });
 
   function drawTop() {
-    patch(top, heading('Runs', undefined, cancelRuns([...selected], live.refresh), copyLink()));
+    const { tree } = request(query);
+    patch(top, heading('Runs', undefined, tree && cancelTree(tree, live.refresh), cancelRuns([...selected], live.refresh), copyLink()));
     patch(choices, Object.entries(states).map(([state, text]) =>
       el('a', { href: address('runs', { state, q: query.q }), ariaCurrent: state === (query.state ?? '') ? 'true' : undefined }, text)));
   }

@@ -1,0 +1,157 @@
+package node
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/command/cli"
+	"github.com/tandem-actors/tandem/internal/command/remote"
+	"github.com/tandem-actors/tandem/internal/job"
+	"github.com/tandem-actors/tandem/internal/job/batches"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+// These are the names of the planFlags.
+var (
+	laterFlags = []string{"delay", "at", "expires", "after", "after-tree", "after-any"}
+	onceFlags  = []string{"unique", "id"}
+)
+
+// planFlags say when and how often a queued run begins.
+type planFlags struct {
+	retry              *retryFlags
+	delay, at, expires string
+	after, afterTree   []string // They are lists, so that a second value is not dropped.
+	afterDigits        string   // Their value, unless it is a whole id.
+	id                 string
+}
+
+func (e *execution) addPlanFlags(cmd *cobra.Command) {
+	p, f := &e.plan, cmd.Flags()
+	p.retry = addRetryFlags(cmd)
+	f.StringVar(&p.delay, "delay", "", "let the run wait for this `TIME`, like 30s or 2d (default: 0)")
+	f.StringVar(&p.at, "at", "", "let the run wait until this `TIME`, like '2030-01-31 18:00' here, or 2030-01-31T18:00:00Z (default: now)")
+	f.StringVar(&p.expires, "expires", "", "end the run if it has not begun by this `TIME`: a duration from now, or a time as for --at (default: none)")
+	f.StringArrayVar(&p.after, "after", nil, "begin when the run or batch with this `ID` has succeeded; any other end cancels the run (default: none)")
+	f.StringArrayVar(&p.afterTree, "after-tree", nil, "as --after, but also wait for all descendants of the run with this `ID` (default: none)")
+	f.BoolVar(&e.job.Options.AfterAny, "after-any", false, "with --after or --after-tree, begin after any end; a program reads it in $TANDEM_AFTER_STATE")
+	f.StringVar(&e.job.Options.Unique, "unique", "", "if one of your runs with this `TEXT` has not ended, use that run and queue nothing (default: none)")
+	f.StringVar(&p.id, "id", "", "give the run this `UUID` of version 7; the same command then gets the same run (default: a new one)")
+}
+
+// parsePlan checks the flags of addPlanFlags, and sets e.job.Options and e.job.ChosenID.
+func (e *execution) parsePlan(cmd *cobra.Command) error {
+	p, plan := &e.plan, &e.job.Options
+	for _, err := range []error{p.retry.parse(cmd, plan), p.parseTimes(cmd, plan), p.parseAfter(cmd, plan), e.parseOnce(cmd)} {
+		if err != nil {
+			return err
+		}
+	}
+	given := cmd.Flags().Changed
+	switch {
+	case given("each") && given("delay") && !e.job.Detach:
+		return cli.Errorf(cli.Usage, "add -d, or use --at", "without -d, --each queues its jobs one by one, so their delays would add up")
+	case e.stdin != "" && plan.Retries != nil && *plan.Retries > 0:
+		return cli.Errorf(cli.Usage, "leave out one of them: the cluster keeps no input for a second attempt", "both -i and --retries")
+	}
+	return nil
+}
+
+// parseTimes reads --delay, --at and --expires.
+func (p *planFlags) parseTimes(cmd *cobra.Command, plan *job.Spec) (err error) {
+	const hintLocal = "a local time works, too, like '2030-01-31 18:00'"
+	given := cmd.Flags().Changed
+	if given("delay") && given("at") {
+		return cli.Errorf(cli.Usage, "leave out one of them", "both --delay and --at")
+	}
+	if given("delay") {
+		if plan.Delay, err = job.ParseDelay(p.delay); err != nil {
+			return cli.Errorf(cli.Usage, "say how long the run waits; --at takes a time", "--delay %.40q: %w", p.delay, err)
+		}
+	}
+	if given("at") {
+		if plan.At, err = job.ParseAt(withZone(p.at)); err != nil {
+			return cli.Errorf(cli.Usage, hintLocal+"; --delay takes a duration", "--at %.40q: %w", p.at, err)
+		}
+	}
+	if given("expires") {
+		if plan.ExpiresIn, plan.ExpiresAt, err = job.ParseExpires(withZone(p.expires)); err != nil {
+			return cli.Errorf(cli.Usage, hintLocal, "--expires %.40q: %w", p.expires, err)
+		}
+	}
+	return nil
+}
+
+// withZone returns a local time in the format of RFC 3339, and any other text as it is.
+func withZone(text string) string {
+	if t, ok := parseMoment(text, time.Local); ok {
+		return t.Format(time.RFC3339Nano)
+	}
+	return text
+}
+
+// parseAfter reads --after, --after-tree and --after-any. It leaves the last digits of an id to findAfter.
+func (p *planFlags) parseAfter(cmd *cobra.Command, plan *job.Spec) error {
+	plan.AfterTree = cmd.Flags().Changed("after-tree")
+	switch n := len(p.after) + len(p.afterTree); {
+	case n == 0 && plan.AfterAny:
+		return cli.Errorf(cli.Usage, "add --after ID or --after-tree ID", "--after-any needs something to wait for")
+	case n == 0:
+		return nil
+	case n > 1:
+		return cli.Errorf(cli.Usage, "to wait for many runs, give the id of their batch or their tree", "a run takes only one --after or --after-tree")
+	}
+	id := slices.Concat(p.after, p.afterTree)[0]
+	if !journal.IsID(id) {
+		return notARun(id)
+	}
+	if plan.After.UnmarshalText([]byte(id)) != nil || plan.After == (identity.UUID{}) {
+		p.afterDigits = id
+	}
+	return nil
+}
+
+// findAfter asks the cluster for the whole id of --after or --after-tree, if the user has given only its last digits.
+func (e *execution) findAfter(cmd *cobra.Command) error {
+	if e.plan.afterDigits == "" || e.each.dryRun {
+		return nil
+	}
+	return e.withCluster(cmd, "node-exec", func(ctx context.Context, to remote.Cluster) (err error) {
+		e.job.Options.After, err = remote.WholeID(ctx, to, e.plan.afterDigits)
+		e.each.Job.Options.After = e.job.Options.After
+		return err
+	})
+}
+
+// parseOnce checks --unique, and reads --id.
+func (e *execution) parseOnce(cmd *cobra.Command) error {
+	given := cmd.Flags().Changed
+	for _, name := range onceFlags {
+		switch {
+		case given(name) && given("each"):
+			return cli.Errorf(cli.Usage, "leave out --"+name+": a repeated --each skips the lines that have a run", "both --each and --%s", name)
+		case given(name) && e.stdin != "":
+			return cli.Errorf(cli.Usage, "leave out one of them: the run may exist, with input of its own", "both -i and --%s", name)
+		}
+	}
+	if e.job.Options.Unique == "" && given("unique") { // A script's variable is not set.
+		return cli.Errorf(cli.Usage, "give a text, like --unique doc-42", "--unique: empty")
+	}
+	if err := job.CheckUnique(e.job.Options.Unique); err != nil {
+		return cli.Errorf(cli.Usage, "give one short line of text", "--unique: %w", err)
+	}
+	const hint = "make one with uuidgen --time-v7, or with tandem.new_id() in Python"
+	id := &e.job.ChosenID
+	switch {
+	case !given("id"):
+	case id.UnmarshalText([]byte(e.plan.id)) != nil || !batches.HasTime(*id):
+		return cli.Errorf(cli.Usage, hint, "--id %.40q: not a UUID of version 7", e.plan.id)
+	case time.Until(identity.Born(*id)) > time.Minute: // Ids order the lists of runs.
+		return cli.Errorf(cli.Usage, hint, "--id %v: its time is in the future", *id)
+	}
+	return nil
+}

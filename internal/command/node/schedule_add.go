@@ -1,0 +1,100 @@
+package node
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/spf13/cobra"
+
+	"github.com/tandem-actors/tandem/internal/base/cron"
+	"github.com/tandem-actors/tandem/internal/base/value"
+	"github.com/tandem-actors/tandem/internal/command/cli"
+	"github.com/tandem-actors/tandem/internal/command/remote"
+	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/job/schedules"
+)
+
+// scheduleFlags holds the flags and arguments of schedule add.
+type scheduleFlags struct {
+	schedules.Definition
+	json    string
+	env     []string
+	retries int
+}
+
+func addScheduleCommand() *cobra.Command {
+	s := new(scheduleFlags)
+	cmd := &cobra.Command{
+		Use:   "add NAME ACTOR[/ENDPOINT] --cron EXPRESSION [-- ARG...]",
+		Short: "Add a schedule, or replace yours with that name",
+		Long: `Add a schedule whose runs do what "node exec --queue" would do. If you have one with that
+name, it is replaced; if that is paused, it stays so.
+
+The runs of a schedule never overlap. While the last one is open, a tick is skipped. With
+--overlap wait, one run waits behind it; with --overlap replace, the new run cancels it.
+After an outage of the servers, one missed tick is made up.`,
+		Example: `  node schedule add nightly backup --cron '0 3 * * *' --timezone Europe/Berlin -- --all
+  node schedule add news feeds/poll --cron '@every 10m' --json '{"feed": 7}' --retries 2`,
+		Args: s.parse,
+	}
+	c, out := addConnection(cmd), cli.AddOutput(cmd)
+	f := cmd.Flags()
+	f.StringVar(&s.Cron, "cron", "", "an `EXPRESSION` of five fields as in a crontab, or like @daily or '@every 10m' (required)")
+	f.StringVar(&s.Timezone, "timezone", "UTC", "the time `ZONE` of --cron, like Europe/Berlin")
+	f.StringVar(&s.Overlap, "overlap", cron.Skip, "the `RULE` for a tick while the last run is open: skip, wait or replace")
+	f.StringVar(&s.json, "json", "", "argument of the endpoint, as JSON (default: null)")
+	f.StringArrayVar(&s.env, "env", nil, "a variable for the program, as `NAME=VALUE`; may be repeated (default: none)")
+	f.StringVar(&s.Timeout, "timeout", "", "cancel each run after this `TIME` (default: as its function says, or 24h)")
+	f.IntVar(&s.retries, "retries", 0, "repeat a failed run up to `N` times (default: as its function says, or 0)")
+	f.StringVar(&s.RetryOn, "retry-on", "", "the `REASONS` for a retry: error, timeout, drained, lost (default: error,drained)")
+	f.StringVar(&s.RetryDelay, "retry-delay", "", "the `TIME` before the first retry (default: 1s)")
+	f.StringVar(&s.LostAfter, "lost-after", "", "call a run lost if its machine is silent for this `TIME` (default: as its pool or machine says, or 15m)")
+	f.IntVar(&s.Priority, "priority", 0, "runs with a higher `N` begin before your others (default: 0)")
+	f.StringVar(&s.Label, "label", "", "a `TEXT` by which node runs finds the runs (default: none)")
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		return printSchedule(cmd, c, out, queue.PutSchedule, func(ctx context.Context, to remote.Schedules) (queue.ScheduleState, error) {
+			return to.Put(ctx, args[0], &s.Definition)
+		})
+	}
+	return cmd
+}
+
+// parse checks the arguments and flags, and completes the definition.
+func (s *scheduleFlags) parse(cmd *cobra.Command, args []string) (err error) {
+	if dash := cmd.ArgsLenAtDash(); dash >= 0 {
+		args, s.Args = args[:dash], args[dash:]
+	}
+	if err := cli.Args("NAME", "ACTOR")(cmd, args); err != nil {
+		return err
+	}
+	if s.Cron == "" {
+		return cli.Errorf(cli.Usage, "say when it runs, like --cron '0 3 * * *' or --cron '@every 10m'", "missing --cron")
+	}
+	s.Actor = args[1]
+	if i := strings.LastIndexByte(args[1], '/'); i >= 0 {
+		s.Actor, s.Endpoint = args[1][:i], args[1][i+1:]
+	}
+	if cmd.Flags().Changed("retries") {
+		s.Retries = &s.retries
+	}
+	if s.Env, err = parseVariables(s.env); err != nil {
+		return err
+	}
+	if texts := slices.Concat(s.Args, slices.Collect(maps.Values(s.Env))); !utf8.ValidString(strings.Join(texts, " ")) {
+		return cli.Errorf(cli.Usage, "", "the arguments and variables of a schedule must be UTF-8")
+	}
+	if s.json != "" {
+		arg, err := value.ParseJSON([]byte(s.json))
+		if err != nil {
+			return cli.Errorf(cli.Usage, `a JSON string needs its own quotes: --json '"hello"'`, "--json %.100q: %w", s.json, err)
+		}
+		s.Arg = []byte(arg)
+	}
+	if err := s.Check(args[0]); err != nil {
+		return cli.Errorf(cli.Usage, "", "%w", err)
+	}
+	return nil
+}

@@ -1,0 +1,74 @@
+package remote
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/command/cli"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+// This file describes the attempts, the plan and the progress of a run. Its texts are not yet safe for a terminal.
+
+// Details returns what follows the state of run: its attempt, what it waits for, and its progress, in parentheses after
+// a space. A plain run has none.
+func Details(run *journal.Run, now time.Time) string {
+	var parts []string
+	if run.Attempt > 1 {
+		parts = append(parts, fmt.Sprintf("attempt %d of %d", run.Attempt, max(run.Attempt, run.Retries+1)))
+	}
+	if run.State == journal.RunQueued && run.NotBefore.After(now) {
+		parts = append(parts, "due in "+max(time.Second, run.NotBefore.Sub(now).Round(time.Second)).String())
+	}
+	if run.State == journal.RunQueued && run.After != (identity.UUID{}) && run.Attempt <= 1 {
+		parts = append(parts, "after "+journal.Short(run.After))
+	}
+	if run.Progress != nil && run.State != journal.RunOK {
+		parts = append(parts, progressText(run.Progress))
+	}
+	if len(parts) == 0 {
+		return ""
+	}
+	return " (" + strings.Join(parts, ", ") + ")"
+}
+
+// progressText returns a text like "3/10 reading".
+func progressText(p *journal.Progress) string {
+	count := strconv.FormatInt(p.Done, 10)
+	if p.Total > 0 {
+		count += "/" + strconv.FormatInt(p.Total, 10)
+	}
+	return fmt.Sprintf("%.80s", oneLine(count+" "+p.Text))
+}
+
+// DescribeAttempt says on one line where and how an attempt has ended.
+func DescribeAttempt(a *journal.Attempt) string {
+	end := a.State
+	if a.Drained {
+		end = "drained"
+	}
+	if a.Reason != "" {
+		end += ": " + a.Reason
+	}
+	return oneLine(fmt.Sprintf("attempt %d on %s: %s", a.Number, a.Node.Name, end))
+}
+
+func oneLine(text string) string { return strings.Join(strings.Fields(text), " ") }
+
+// toldAttempts is the number of the last failed attempt of which the user has been told.
+type toldAttempts int
+
+// news returns a line for each later attempt of run that has failed. The lines are safe for a terminal.
+func (t *toldAttempts) news(run *journal.Run) string {
+	var lines strings.Builder
+	for _, a := range run.Earlier() {
+		if a.Number > int(*t) {
+			*t = toldAttempts(a.Number)
+			lines.WriteString(cli.Text("run " + journal.Short(run.ID) + " is retried after " + DescribeAttempt(&a)))
+		}
+	}
+	return lines.String()
+}

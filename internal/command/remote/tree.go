@@ -1,0 +1,80 @@
+package remote
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/lag"
+	"github.com/tandem-actors/tandem/internal/command/cli"
+	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+func (c *joined) tree(ctx context.Context, root journal.Run) (runs.Tree, error) {
+	return c.AwaitTree(ctx, root, 0)
+}
+
+func (c viaGateway) tree(ctx context.Context, root journal.Run) (runs.Tree, error) {
+	ctx, stop := lag.WithTimeout(ctx, answerTimeout)
+	defer stop()
+	tree, err := c.gw.Tree(ctx, root.ID)
+	return tree, explainRead(err)
+}
+
+// endOfTree returns nil until all runs of the tree have ended. It then lists them only if one has failed.
+func (w *waiter) endOfTree(ctx context.Context) ([]journal.Run, error) {
+	root, err := w.cluster.Find(ctx, w.id)
+	if err != nil {
+		return nil, err
+	}
+	w.isFound = true
+	tree, err := w.cluster.tree(ctx, root)
+	switch {
+	case err != nil:
+		return nil, err
+	case !tree.Over:
+		w.goesOn(ctx, &root)
+		w.showRun(&root, fmt.Sprintf("open runs: %d; the root: ", tree.Open))
+		return nil, nil
+	case tree.Failed == 0:
+		return []journal.Run{}, nil
+	}
+	list, err := runs.ListAll(ctx, w.cluster.List, journal.RunQuery{Tree: root.ID, Limit: math.MaxInt32, Private: true})
+	ended := slices.DeleteFunc(list.Runs, func(r journal.Run) bool { return !r.IsOver() })
+	if err != nil || !slices.ContainsFunc(ended, func(r journal.Run) bool { return r.State != journal.RunOK }) {
+		// The token of a job may wait for a tree, but may not list it.
+		w.lack = cli.Errorf(cli.Failed, "list them with: node runs --state failed --tree "+journal.Short(root.ID), "not all runs of the tree have succeeded")
+		return []journal.Run{}, nil
+	}
+	slices.Reverse(ended)
+	return ended, nil
+}
+
+// WholeID returns the id of the run, the batch or the job that ends with digits. It does not look up a whole id.
+func WholeID(ctx context.Context, c Cluster, digits string) (id identity.UUID, _ error) {
+	if id.UnmarshalText([]byte(digits)) == nil && id != (identity.UUID{}) {
+		return id, nil
+	}
+	run, missing := c.Find(ctx, digits)
+	if !errors.As(missing, new(*runs.UnknownError)) {
+		return run.ID, ExplainRun(missing)
+	}
+	ctx, stop := lag.WithTimeout(ctx, answerTimeout)
+	defer stop()
+	x, err := c.Explain(ctx, digits)
+	if err == nil {
+		for _, text := range []string{x.ID, x.Job.String()} {
+			if strings.HasSuffix(text, strings.ToLower(digits)) && id.UnmarshalText([]byte(text)) == nil && id != (identity.UUID{}) {
+				return id, nil
+			}
+		}
+	} else if cli.CodeOf(err) != cli.NotFound {
+		return id, err
+	}
+	return id, ExplainRun(missing)
+}

@@ -1,0 +1,143 @@
+package api
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"strconv"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/job"
+	"github.com/tandem-actors/tandem/internal/serve/web"
+)
+
+// The names of the query parameters [PlanHeaders.Background] and [Headers.Call].
+const (
+	ParamBackground = "background"
+	ParamCall       = "call"
+)
+
+// RetryHeaders are the headers that say when a run is tried again.
+type RetryHeaders struct {
+	Retries    string `header:"X-Tandem-Retries" doc:"How many attempts may follow the first. The default is that of the function, or else 0. It implies X-Tandem-Queue."`
+	RetryOn    string `header:"X-Tandem-Retry-On" doc:"After which ends the run is tried again: error, timeout, drained or lost, with commas between them. The default is error,drained."`
+	RetryDelay string `header:"X-Tandem-Retry-Delay" doc:"The pause before the first retry, like 5s. Later pauses are longer. The default is 1s."`
+}
+
+// PlanHeaders are the headers for retries, for a later begin and for unique runs. Each implies the queue.
+type PlanHeaders struct {
+	RetryHeaders
+	Delay      string `header:"X-Tandem-Delay" doc:"The run is due after this time, like 10m. It implies X-Tandem-Queue."`
+	At         string `header:"X-Tandem-At" doc:"The run is due at this time (RFC 3339). It implies X-Tandem-Queue."`
+	Expires    string `header:"X-Tandem-Expires" doc:"A duration from now, or a time. If the run has not begun by then, it ends in the state deadline. It implies X-Tandem-Queue."`
+	Unique     string `header:"X-Tandem-Unique" doc:"A text in UTF-8, percent-encoded. While a run of the owner with this text is open, the request gets that run, with Idempotency-Replayed. It implies X-Tandem-Queue."`
+	After      string `header:"X-Tandem-After" doc:"The whole id of a run or a batch of the same owner. The run begins when that has succeeded, and is canceled otherwise. It implies X-Tandem-Queue."`
+	AfterTree  string `header:"X-Tandem-After-Tree" doc:"In place of X-Tandem-After: the whole id of a run, whose descendants count, too."`
+	AfterAny   string `header:"X-Tandem-After-Any" doc:"With true, the run begins after any end of the work for which it waits."`
+	ID         string `header:"X-Tandem-Run" doc:"The id that the run is to have: a UUID of version 7, of any age. While the history has that run, the same request starts nothing more and gets it. It implies X-Tandem-Queue."`
+	Background bool   `query:"background" doc:"It changes nothing here. Gateways up to release 0.4 ignore the headers for retries, times, unique runs, after and the id, but refuse a request with this parameter."`
+}
+
+// planNames are the names of [PlanHeaders].
+var planNames = []string{
+	"X-Tandem-Retries", "X-Tandem-Retry-On", "X-Tandem-Retry-Delay", "X-Tandem-Delay", "X-Tandem-At", "X-Tandem-Expires",
+	"X-Tandem-Unique", "X-Tandem-After", "X-Tandem-After-Tree", "X-Tandem-After-Any", "X-Tandem-Run",
+}
+
+// Parse sets the fields of spec that h has. The error is a problem.
+func (h RetryHeaders) Parse(spec *job.Spec) error {
+	return cmp.Or(
+		parseOption("X-Tandem-Retries", h.Retries, &spec.Retries, job.ParseRetries),
+		parseOption("X-Tandem-Retry-On", h.RetryOn, &spec.RetryOn, job.ParseRetryOn),
+		parseOption("X-Tandem-Retry-Delay", withUnit(h.RetryDelay), &spec.RetryDelay, job.ParseRetryDelay),
+	)
+}
+
+// parsePlan returns a spec that has only what h says, or nil if h says nothing. all are the headers of the request.
+func (h *PlanHeaders) parsePlan(all http.Header) (*job.Spec, error) {
+	if err := checkSingle(all, planNames); err != nil {
+		return nil, err
+	}
+	isAny, err := parseBool("X-Tandem-After-Any", h.AfterAny)
+	if err != nil || !isAny && *h == (PlanHeaders{AfterAny: h.AfterAny, Background: h.Background}) {
+		return nil, err
+	}
+	if h.After != "" && h.AfterTree != "" {
+		return nil, web.Problemf(http.StatusBadRequest, "invalid", "a run waits for only one run, batch or tree").
+			WithHint("leave out X-Tandem-After or X-Tandem-After-Tree")
+	}
+	spec := &job.Spec{AfterAny: isAny, AfterTree: h.AfterTree != ""}
+	if h.Expires != "" {
+		spec.ExpiresIn, spec.ExpiresAt, err = job.ParseExpires(withUnit(h.Expires))
+	}
+	for _, err := range []error{
+		inHeader("X-Tandem-Expires", h.Expires, err),
+		h.Parse(spec),
+		parseOption("X-Tandem-Delay", withUnit(h.Delay), &spec.Delay, job.ParseDelay),
+		parseOption("X-Tandem-At", h.At, &spec.At, job.ParseAt),
+		parseOption("X-Tandem-Unique", h.Unique, &spec.Unique, parseText),
+		parseOption("X-Tandem-After", h.After, &spec.After, parseWholeID),
+		parseOption("X-Tandem-After-Tree", h.AfterTree, &spec.After, parseWholeID),
+	} {
+		if err != nil {
+			return nil, err
+		}
+	}
+	if err := spec.CheckPlan(); err != nil {
+		return nil, web.Problemf(http.StatusBadRequest, "invalid", "%v", err)
+	}
+	return spec, nil
+}
+
+// parseOption reads the header of that name into field, unless text is empty.
+func parseOption[T any](name, text string, field *T, parse func(string) (T, error)) (err error) {
+	if text != "" {
+		*field, err = parse(text)
+	}
+	return inHeader(name, text, err)
+}
+
+// inHeader returns the problem for an error in the header of that name, or nil.
+func inHeader(name, text string, err error) error {
+	if err == nil {
+		return nil
+	}
+	return web.Problemf(http.StatusBadRequest, "invalid", "%s: %.40q: %.200v", name, text, err)
+}
+
+// withUnit returns the text of a duration with a unit. In a request, a number counts seconds.
+func withUnit(text string) string {
+	if _, err := strconv.ParseFloat(text, 64); err == nil {
+		return text + "s"
+	}
+	return text
+}
+
+func parseText(encoded string) (string, error) {
+	text, err := url.PathUnescape(encoded)
+	if err != nil {
+		return "", errors.New(hintEncode)
+	}
+	return text, nil
+}
+
+func parseWholeID(text string) (id identity.UUID, err error) {
+	if id.UnmarshalText([]byte(text)) != nil || id == (identity.UUID{}) {
+		return id, errors.New("want a whole id")
+	}
+	return id, nil
+}
+
+// addPlanTo writes the result of [PlanHeaders.parsePlan] to the hash of a request, unless it has only defaults.
+func addPlanTo(hash io.Writer, s *job.Spec) {
+	if s == nil || s.Plan() == nil {
+		return
+	}
+	// A write to a hash never fails.
+	_, _ = fmt.Fprintf(hash, "retries %d %d %d ", *cmp.Or(s.Retries, new(-1)), s.RetryOn, s.RetryDelay)
+	_, _ = fmt.Fprintf(hash, "times %d %d %d %d ", s.Delay, s.At.UnixMicro(), s.ExpiresIn, s.ExpiresAt.UnixMicro())
+	_, _ = fmt.Fprintf(hash, "unique %q after %v %t %t ", s.Unique, s.After, s.AfterTree, s.AfterAny)
+}

@@ -1,0 +1,22 @@
+package apptools
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/tandem-actors/tandem/internal/gateway/mcptool"
+	"github.com/tandem-actors/tandem/internal/job"
+)
+
+func TestEncode_showsALeaseOnlyToGatewaysThatKnowIt(t *testing.T) {
+	t.Parallel()
+	const lease = job.LostAfter(time.Minute)
+	text, err := Encode("app", nil, mcptool.Set{"f": {Actor: "app", Endpoint: "f", Description: "d", Detach: true, LostAfter: lease}})
+	if err != nil || !strings.Contains(string(text), `"tools":{},"leased_tools"`) {
+		t.Fatalf("Encode = %s, %v; want only leased tools", text, err)
+	}
+	if v, err := decode(text); err != nil || v.tools["f"].LostAfter != lease {
+		t.Errorf("decode = %+v, %v; want the lease %v", v.tools, err, lease)
+	}
+}

@@ -1,0 +1,69 @@
+package client
+
+import (
+	"context"
+	"encoding/json"
+	"net/http"
+	"net/url"
+	"strconv"
+	"time"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/gateway/api"
+	"github.com/tandem-actors/tandem/internal/job"
+	"github.com/tandem-actors/tandem/internal/job/batches"
+	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/internal/serve/web"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+// QueueAs is [Client.Queue] for an id that the user has chosen. That may have any age.
+func (c *Client) QueueAs(ctx context.Context, actor string, id identity.UUID, spec job.Spec) (run journal.Run, err error) {
+	r := c.queued(actor, spec)
+	r.query.Set(api.ParamBackground, "true")
+	r.header.Set("X-Tandem-Run", id.String())
+	err = c.call(ctx, r, &run)
+	return run, err
+}
+
+// addPlan adds the options of [job.Spec.Plan] to r. Gateways of release 0.4 then refuse it.
+func (r *request) addPlan(spec *job.Spec) {
+	r.query.Set(api.ParamBackground, "true")
+	set := func(name, text string, isSet bool) {
+		if isSet {
+			r.header.Set(name, text)
+		}
+	}
+	if spec.Retries != nil {
+		r.header.Set("X-Tandem-Retries", strconv.Itoa(*spec.Retries))
+	}
+	set("X-Tandem-Retry-On", spec.RetryOn.String(), spec.RetryOn != 0)
+	set("X-Tandem-Retry-Delay", seconds(spec.RetryDelay.Seconds()), spec.RetryDelay != 0)
+	set("X-Tandem-Delay", seconds(spec.Delay.Seconds()), spec.Delay != 0)
+	set("X-Tandem-At", spec.At.Format(time.RFC3339Nano), !spec.At.IsZero())
+	set("X-Tandem-Expires", seconds(spec.ExpiresIn.Seconds()), spec.ExpiresIn != 0)
+	set("X-Tandem-Expires", spec.ExpiresAt.Format(time.RFC3339Nano), !spec.ExpiresAt.IsZero())
+	set("X-Tandem-Unique", url.PathEscape(spec.Unique), spec.Unique != "")
+	set("X-Tandem-After", spec.After.String(), spec.After != identity.UUID{} && !spec.AfterTree)
+	set("X-Tandem-After-Tree", spec.After.String(), spec.AfterTree)
+	set("X-Tandem-After-Any", "true", spec.AfterAny)
+}
+
+// Tree returns the state of a run and its descendants. It does not wait for their end.
+func (c *Client) Tree(ctx context.Context, root identity.UUID) (runs.Tree, error) {
+	var state struct{ Tree runs.Tree }
+	err := c.call(ctx, request{method: http.MethodGet, path: "/v1/runs/" + root.String(), query: url.Values{"tree": {"true"}}}, &state)
+	return state.Tree, err
+}
+
+// RetryRun queues the job of an ended run again. isNew is false if an earlier request has done that.
+func (c *Client) RetryRun(ctx context.Context, id identity.UUID, retry batches.Retry) (repeat journal.Run, isNew bool, err error) {
+	r := request{method: http.MethodPost, path: "/v1/runs/" + id.String() + "/retry", header: http.Header{"Content-Type": {web.JSON}}}
+	r.body, _ = json.Marshal(retry) // All of its types can be encoded.
+	resp, err := c.send(ctx, r)
+	if err != nil {
+		return repeat, false, err
+	}
+	err = c.decode(ctx, resp, &repeat)
+	return repeat, resp.Header.Get("Idempotency-Replayed") == "", err
+}

@@ -1,0 +1,45 @@
+package client
+
+import (
+	"bytes"
+	"context"
+	"io"
+	"net/http"
+	"time"
+
+	"github.com/tandem-actors/tandem/internal/base/lag"
+)
+
+// maxStep limits one read of a body, because net/http may wait until a buffer is full.
+const maxStep = 256 << 10
+
+// A movingReader tells the timeouts of package lag that a body makes progress.
+type movingReader struct {
+	ctx    context.Context // Read cannot take one.
+	from   io.Reader
+	readAt time.Time
+}
+
+func moving(ctx context.Context, from io.Reader) io.Reader {
+	return &movingReader{ctx, from, time.Now()}
+}
+
+// Read implements [io.Reader].
+func (r *movingReader) Read(p []byte) (int, error) {
+	n, err := r.from.Read(p[:min(len(p), maxStep)])
+	if n > 0 {
+		lag.Moved(r.ctx, time.Since(r.readAt))
+		r.readAt = time.Now()
+	}
+	return n, err
+}
+
+// watchUpload makes req report the progress of its body, if that is large.
+func watchUpload(req *http.Request, body []byte) {
+	if len(body) <= lag.Small {
+		return
+	}
+	open := func() io.ReadCloser { return io.NopCloser(moving(req.Context(), bytes.NewReader(body))) }
+	req.Body = open()
+	req.GetBody = func() (io.ReadCloser, error) { return open(), nil }
+}

@@ -1,0 +1,43 @@
+package client
+
+import (
+	"context"
+	"encoding/json"
+	"net/http"
+
+	"github.com/tandem-actors/tandem/internal/gateway"
+	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/job/schedules"
+	"github.com/tandem-actors/tandem/internal/serve/web"
+)
+
+const pathSchedules = "/v1/schedules"
+
+// Schedules has the methods of [schedules.Client], for a gateway.
+type Schedules struct{ Client *Client }
+
+// List returns the schedules of owner. If that is empty, it returns all that the client may see.
+func (s Schedules) List(ctx context.Context, owner string) ([]queue.ScheduleState, error) {
+	var answer gateway.Schedules
+	err := s.Client.call(ctx, request{method: http.MethodGet, path: pathSchedules, query: withoutEmpty("by", owner)}, &answer)
+	return answer.Schedules, err
+}
+
+// Put adds a schedule, or replaces the one with that name.
+func (s Schedules) Put(ctx context.Context, name string, d *schedules.Definition) (state queue.ScheduleState, err error) {
+	r := request{method: http.MethodPut, path: pathSchedules + "/" + segment(name), header: http.Header{"Content-Type": {web.JSON}}}
+	if r.body, err = json.Marshal(d); err == nil {
+		err = s.Client.call(ctx, r, &state)
+	}
+	return state, err
+}
+
+// Change pauses, resumes, runs or removes a schedule. owner may be empty.
+func (s Schedules) Change(ctx context.Context, name, owner string, action queue.ScheduleAction) (state queue.ScheduleState, err error) {
+	r := request{method: http.MethodDelete, path: pathSchedules + "/" + segment(name), query: withoutEmpty("by", owner)}
+	if action != queue.RemoveSchedule {
+		r.method, r.path = http.MethodPost, r.path+"/"+string(action)
+	}
+	err = s.Client.call(ctx, r, &state)
+	return state, err
+}

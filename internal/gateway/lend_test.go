@@ -1,0 +1,45 @@
+package gateway
+
+import (
+	"context"
+	"errors"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/job/lend"
+	"github.com/tandem-actors/tandem/internal/job/pool"
+	"github.com/tandem-actors/tandem/internal/job/runs/manager"
+)
+
+// failSlowly fails when its caller has had time to learn that it has begun.
+func failSlowly(context.Context, int) (int, error) {
+	<-time.After(lendRound)
+	return 0, errors.New("not this time")
+}
+
+func TestLend_theOnlyWorkerServesRetriesPredecessorsAndTrees(t *testing.T) {
+	slow(t)
+	var served atomic.Pointer[pool.Pool]
+	w := newRegistered(t, Config{Insecure: true}, manager.WithPools(func(identity.UUID) *pool.Pool { return served.Load() }))
+	waits, err := lend.Offer(w.near, w.manager.TakeLent)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(waits.Close)
+	l := w.serveLender(pool.Config{Workers: 1, Calls: []string{"lender"}, Waits: waits})
+	served.Store(l.pool)
+	b := l.borrow("")
+	defer b.finish("return")
+	add := func(endpoint, header string) string {
+		return b.state(202, "POST /v1/actors/lender/"+endpoint, "1", b.auth, header, "X-Tandem-Retry-Delay: 1ms").ID.String()
+	}
+	b.expect(200, `"error":{`, "GET /v1/runs/"+add("flaky", "X-Tandem-Retries: 1")+"?wait=20s", "", b.auth)
+	last := add("echo", queued)
+	for range 2 {
+		last = add("echo", "X-Tandem-After: "+last)
+	}
+	b.expect(200, `"result":1`, "GET /v1/runs/"+last+"?wait=20s", "", b.auth)
+	b.expect(200, `"over":true`, "GET /v1/runs/"+add("echo", queued)+"?tree=true&wait=20s", "", b.auth)
+}

@@ -1,0 +1,51 @@
+package mcpserver
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+// describeRun returns the line that tells a model the state of run.
+func describeRun(run journal.Run) string {
+	line := fmt.Sprintf("Run %v: %s", run.ID, run.Verdict())
+	if run.Attempt > 1 {
+		line += fmt.Sprintf("; attempt %d of %d", run.Attempt, run.Retries+1)
+	}
+	if run.State == journal.RunQueued && run.NotBefore.After(time.Now()) {
+		line += "; due at " + run.NotBefore.UTC().Format(time.RFC3339)
+	}
+	if p := run.Progress; p != nil {
+		line += fmt.Sprintf("; progress %d", p.Done)
+		if p.Total > 0 {
+			line += fmt.Sprintf(" of %d", p.Total)
+		}
+		if p.Text != "" {
+			line += fmt.Sprintf(" %q", p.Text)
+		}
+	}
+	return line
+}
+
+// describeAttempts returns a further line for each earlier attempt of run.
+func describeAttempts(run *journal.Run) string {
+	var lines strings.Builder
+	for _, a := range run.Earlier() {
+		fmt.Fprintf(&lines, "\nAttempt %d on %s: %s: %.200q", a.Number, a.Node.Name, a.State, a.Reason)
+	}
+	return lines.String()
+}
+
+// describeDescendants returns a further line about the descendants of a canceled run, or "".
+func describeDescendants(s *runs.Stopped) string {
+	switch {
+	case s.GoOn > 0:
+		return fmt.Sprintf("\nRuns that it has started and that go on: %d. To stop them, cancel it again with tree: true.", s.GoOn)
+	case s.Descendants > 0:
+		return fmt.Sprintf("\nRuns that it has started and that were canceled: %d.", s.Descendants)
+	}
+	return ""
+}

@@ -1,0 +1,135 @@
+package gateway
+
+import (
+	"context"
+	"net/http"
+
+	"github.com/danielgtaylor/huma/v2"
+
+	"github.com/tandem-actors/tandem/cluster"
+	tokens "github.com/tandem-actors/tandem/internal/base/keys"
+	"github.com/tandem-actors/tandem/internal/gateway/api"
+	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/job/schedules"
+	"github.com/tandem-actors/tandem/internal/serve/web"
+)
+
+const (
+	pathSchedules   = "/v1/schedules" // The handlers of its routes check the scopes of tokens themselves.
+	maxScheduleBody = 32 << 10
+)
+
+// CodeScheduleNotFound is the code of the problem that an owner has no schedule with that name.
+const CodeScheduleNotFound = "schedule-not-found"
+
+// A Schedule describes a schedule.
+type Schedule struct {
+	API string `json:"api" enum:"v1"`
+	queue.ScheduleState
+}
+
+// Schedules lists schedules.
+type Schedules struct {
+	API       string                `json:"api" enum:"v1"`
+	Schedules []queue.ScheduleState `json:"schedules"`
+}
+
+func (g *Gateway) registerSchedules(routes huma.API) {
+	list := operation("list-schedules", http.MethodGet, pathSchedules, "List schedules with their next and last runs", 403, 501, 502, 503)
+	list.Description = "A token with the scope observe sees all. One with the scope call sees those of its owner."
+	huma.Register(routes, list, g.listSchedules)
+
+	put := operation("put-schedule", http.MethodPut, pathSchedules+"/{name}", "Add or replace a schedule", 400, 403, 404, 413, 429, 501, 502, 503)
+	put.Description = "This needs the scope call. The schedule and its runs belong to the owner of the token, and outlast that token. A paused schedule stays paused."
+	put.MaxBodyBytes = maxScheduleBody
+	huma.Register(routes, put, g.putSchedule)
+
+	change := func(action queue.ScheduleAction, method, path string, others tokens.Scope, summary, text string) {
+		op := operation(string(action)+"-schedule", method, pathSchedules+"/{name}"+path, summary, 400, 403, 404, 429, 501, 502, 503)
+		op.Description = text + " A token with the scope call may do this to the schedules of its owner. Others need the scope " + string(others) + "."
+		huma.Register(routes, op, func(ctx context.Context, in *changeScheduleInput) (*output[Schedule], error) {
+			return g.changeSchedule(ctx, in, action, others)
+		})
+	}
+	change(queue.PauseSchedule, http.MethodPost, "/pause", tokens.Cancel, "Keep a schedule from queuing runs", "Its runs go on.")
+	change(queue.ResumeSchedule, http.MethodPost, "/resume", tokens.Admin, "Let a paused schedule queue runs again", "No tick is made up.")
+	change(queue.RunSchedule, http.MethodPost, "/run", tokens.Admin, "Queue a run of a schedule now", "The answer names it in last_run. If one waits already, that is the run.")
+	change(queue.RemoveSchedule, http.MethodDelete, "", tokens.Admin, "Remove a schedule", "Its runs go on.")
+}
+
+// schedulesOf returns the client for the request of ctx.
+func schedulesOf(ctx context.Context, n *cluster.Node) schedules.Client {
+	me, _ := cluster.Self(asClient(ctx, n))
+	return schedules.Client{Node: n, By: me.Name}
+}
+
+type listSchedulesInput struct {
+	By string `query:"by" maxLength:"255" doc:"Only the schedules of this owner."`
+}
+
+func (g *Gateway) listSchedules(ctx context.Context, in *listSchedulesInput) (*output[Schedules], error) {
+	by, err := ownerFor(ctx, in.By, tokens.Observe)
+	if err != nil {
+		return nil, err
+	}
+	n, err := g.ready()
+	if err != nil {
+		return nil, err
+	}
+	all, err := schedulesOf(ctx, n).List(ctx, by)
+	return &output[Schedules]{Schedules{apiVersion, all}}, ExplainSchedule(err)
+}
+
+type putScheduleInput struct {
+	Name string `path:"name" doc:"Letters, digits, dots, colons, hyphens and underscores. Each owner has names of their own."`
+	Claim
+	Body schedules.Definition
+}
+
+func (g *Gateway) putSchedule(ctx context.Context, in *putScheduleInput) (*output[Schedule], error) {
+	if refusal := web.Require(ctx, tokens.Call); refusal != nil {
+		return nil, refusal
+	}
+	n, err := g.ready()
+	if err != nil {
+		return nil, err
+	}
+	ctx, stop := context.WithTimeout(ctx, endTimeout)
+	defer stop()
+	state, err := schedulesOf(ctx, n).Put(ctx, in.Name, &in.Body)
+	return &output[Schedule]{Schedule{apiVersion, state}}, ExplainSchedule(err)
+}
+
+type changeScheduleInput struct {
+	Name string `path:"name" maxLength:"512" doc:"The name of the schedule, percent-encoded. It is POOL%2FFUNCTION for one that a function declares."`
+	By   string `query:"by" maxLength:"255" doc:"Its owner. The default is that of the client, or the app that declares it."`
+	Claim
+}
+
+func (g *Gateway) changeSchedule(ctx context.Context, in *changeScheduleInput, action queue.ScheduleAction, others tokens.Scope) (*output[Schedule], error) {
+	n, err := g.ready()
+	if err != nil {
+		return nil, err
+	}
+	c := schedulesOf(ctx, n)
+	if refusal := web.RequireOwner(ctx, c.Key(in.Name, in.By).Owner, others); refusal != nil {
+		return nil, refusal
+	}
+	state, err := c.Change(ctx, in.Name, in.By, action)
+	return &output[Schedule]{Schedule{apiVersion, state}}, ExplainSchedule(err)
+}
+
+// ExplainSchedule returns the problem for an error of a [schedules.Client], or nil.
+func ExplainSchedule(err error) error {
+	switch {
+	case err == nil:
+		return nil
+	case queue.IsRefused(err, queue.Unknown):
+		return web.Problemf(http.StatusNotFound, CodeScheduleNotFound, "%v", err).WithHint("GET " + pathSchedules + " lists the schedules")
+	case queue.IsRefused(err, queue.Invalid):
+		return web.Problemf(http.StatusBadRequest, "invalid", "%v", err)
+	case queue.IsRefused(err, queue.Full):
+		return api.Problem(err).WithHint("") // The text says what to do.
+	}
+	return api.Problem(err)
+}

@@ -1,0 +1,68 @@
+package gateway
+
+import (
+	"encoding/json"
+	"strings"
+	"testing"
+)
+
+const yearly = `{"cron": "@yearly", "actor": "math", "endpoint": "double", "arg": 21}`
+
+// tryScheduleRoute has all use a route on a schedule of alice.
+func (w *world) tryScheduleRoute(route string, all []visitor, may access) {
+	w.Helper()
+	request, body := strings.Replace(route, "{name}", "s", 1), yearly
+	if !strings.HasPrefix(route, "PUT") {
+		request, body = request+"?by=alice", ""
+	}
+	for _, v := range all {
+		w.expect(200, "", "PUT /v1/schedules/s", yearly, alice.headers()...)
+		status := map[bool]int{false: 403, true: 401}[v.scope == "unknown"]
+		if may.allows(v) {
+			status = 200
+		}
+		w.expect(status, "", request, body, v.headers()...)
+	}
+	w.expect(200, "", "DELETE /v1/contexts?by=alice", "", alice.headers()...)
+}
+
+func TestSchedules_belongToTheirOwner(t *testing.T) {
+	t.Parallel()
+	w := newRegistered(t, Config{Tokens: people(t)})
+	w.expect(200, `-01-01T00:00:00Z"`, "PUT /v1/schedules/s", yearly, as("alice"))
+	w.expect(200, `"schedules":[]`, "GET /v1/schedules", "", as("bob"))
+	w.expect(404, CodeScheduleNotFound, "DELETE /v1/schedules/s", "", as("bob"))
+	w.expect(403, "", "POST /v1/schedules/math%2Fdouble/run", "", as("bob"))
+
+	var s Schedule
+	if err := json.Unmarshal([]byte(w.expect(200, "", "POST /v1/schedules/s/run", "", as("alice"))), &s); err != nil {
+		t.Fatal(err)
+	}
+	w.expect(200, `"result":42`, "GET /v1/runs/"+s.LastRun.String()+"?wait=30s", "", as("alice"))
+	w.expect(200, `"schedule":"s"`, "GET /v1/runs", "", as("alice"))
+	w.expect(200, "", "DELETE /v1/contexts?by=alice", "", as("alice"))
+	w.expect(200, `"paused":true`, "GET /v1/schedules", "", as("alice"))
+}
+
+func TestSchedules_refuseWhatCannotRun(t *testing.T) {
+	t.Parallel()
+	w := newRegistered(t, Config{})
+	for _, c := range []struct {
+		status         int
+		want, from, to string
+	}{
+		{400, "cron expression", "@yearly", "* * *"},
+		{404, "actor-not-found", "math", "nobody"},
+		{404, "endpoint-not-found", "double", "typo"},
+		{400, "an entity", "math", "entity:cart:1"},
+		{400, "either", "21", `21, "args": ["a"]`},
+		{400, "timeout", "21", `21, "timeout": "-1s"`},
+		{400, "retries", "21", `21, "retries": -1`},
+		{400, "4096 bytes", "21", `"` + strings.Repeat("a", 5000) + `"`},
+		{422, "time_zone", "21", `21, "time_zone": "UTC"`},
+	} {
+		w.expect(c.status, c.want, "PUT /v1/schedules/s", strings.Replace(yearly, c.from, c.to, 1))
+	}
+	w.expect(400, "a name", "PUT /v1/schedules/math%2Fdouble", yearly)
+	w.expect(200, `"schedules":[]`, "GET /v1/schedules", "")
+}

@@ -1,0 +1,97 @@
+package job
+
+import (
+	"cmp"
+	"errors"
+	"strings"
+	"time"
+
+	"github.com/tandem-actors/tandem/internal/base/duration"
+)
+
+// Values of [Spec.LostAfter].
+const (
+	// NeverLost asks for no lease, whatever the function, the machine or the group says.
+	NeverLost time.Duration = -1
+	// DefaultLostAfter is the lease of a run in a group, unless another is set.
+	// Limit (runs): Lease of a run in a group: {}. `--lost-after` changes it.
+	DefaultLostAfter = 15 * time.Minute
+	// MinLostAfter is the shortest lease. A shorter one could end while the registrars choose a dispatcher.
+	// Limit (runs): Shortest `--lost-after`: {}. A shorter one is refused.
+	MinLostAfter = 10 * time.Second
+	// MaxLostAfter is the longest lease. It ends before the seventh day, after which every silent run counts as lost.
+	// Limit (runs): Longest `--lost-after`: {}. A longer one is refused.
+	MaxLostAfter = 6 * 24 * time.Hour
+)
+
+const textNever = "never"
+
+var errLostAfter = errors.New("want a duration from 10s to 6d, such as 15m, or never")
+
+// ParseLostAfter reads a duration or "never", for which it returns [NeverLost]. It refuses zero, which could mean both
+// "at once" and "never".
+func ParseLostAfter(text string) (time.Duration, error) {
+	if strings.EqualFold(text, textNever) {
+		return NeverLost, nil
+	}
+	d, err := duration.Parse(text)
+	if err != nil || d <= 0 || CheckLostAfter(d) != nil {
+		return 0, errLostAfter
+	}
+	return d, nil
+}
+
+// CheckLostAfter returns an error if d is a lease that is too short or too long.
+func CheckLostAfter(d time.Duration) error {
+	if d > 0 && (d < MinLostAfter || d > MaxLostAfter) {
+		return errLostAfter
+	}
+	return nil
+}
+
+// Lease returns the lease of a run of s, or zero for none. The first setting holds: that of s, of its function or pool,
+// of its machine, and then the default for a group.
+func (s *Spec) Lease(function, machine time.Duration) time.Duration {
+	d := cmp.Or(s.LostAfter, function, machine)
+	if d == 0 && s.Group != "" {
+		return DefaultLostAfter
+	}
+	return max(0, d)
+}
+
+// LostAfter is a value of [Spec.LostAfter] in a flag or a setting. Its text is empty if it is not set.
+type LostAfter time.Duration
+
+// String returns a text that Set accepts.
+func (l LostAfter) String() string {
+	switch {
+	case l == 0:
+		return ""
+	case l < 0:
+		return textNever
+	}
+	text := strings.Replace(time.Duration(l).String(), "m0s", "m", 1)
+	return strings.Replace(text, "h0m", "h", 1)
+}
+
+// Set reads text as [ParseLostAfter] does. An empty text unsets l.
+func (l *LostAfter) Set(text string) error {
+	if text == "" {
+		*l = 0
+		return nil
+	}
+	d, err := ParseLostAfter(text)
+	if err == nil {
+		*l = LostAfter(d)
+	}
+	return err
+}
+
+// Type names the value in the help of a flag.
+func (*LostAfter) Type() string { return "time" }
+
+// MarshalText is like String.
+func (l LostAfter) MarshalText() ([]byte, error) { return []byte(l.String()), nil }
+
+// UnmarshalText is like Set.
+func (l *LostAfter) UnmarshalText(text []byte) error { return l.Set(string(text)) }

@@ -1,0 +1,134 @@
+package parent
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/sleep"
+	"github.com/tandem-actors/tandem/internal/base/spread"
+	"github.com/tandem-actors/tandem/internal/base/work"
+	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+const (
+	// lineageService is the name under which a node tells the lineages of its jobs.
+	lineageService = "lineages"
+	// askLineage returns the lineage of the job with the given id, or zero if the node does not know that job.
+	askLineage = cluster.Func[identity.UUID, lineage](spread.WatchEndpoint)
+	// lineageTimeout is how long the search for a lineage may take.
+	lineageTimeout = 10 * time.Second
+	// searchPause is the pause before a search that has failed is repeated.
+	searchPause = 200 * time.Millisecond
+)
+
+// A lineage is that of a job, with its owner; see package work.
+type lineage struct {
+	IDs   journal.Lineage
+	Owner string
+}
+
+// LineageOf returns the lineage of the job whose endpoint runs in ctx.
+func LineageOf(ctx context.Context) journal.Lineage { return lineageOf(ctx).IDs }
+
+// Last returns the job whose lineage l is, or zero.
+func Last(l journal.Lineage) (id identity.UUID) {
+	if ids := l.IDs(); len(ids) > 0 {
+		id = ids[len(ids)-1]
+	}
+	return id
+}
+
+func lineageOf(ctx context.Context) lineage {
+	state, _ := cluster.Current(ctx)
+	return extend(journal.Lineage(work.ReceivedLineage(ctx)), state.Peer, state.Context)
+}
+
+// extend adds a job to the lineage of its caller, under the id that people see. opened is the id of its context.
+func extend(caller journal.Lineage, opener identity.ActorID, opened identity.UUID) lineage {
+	id := opener.UUID
+	if id == opener.Node.UUID {
+		id = opened
+	}
+	return lineage{IDs: caller.With(id), Owner: spread.OwnerOf(opener.Name)}
+}
+
+// lineage serves askLineage.
+func (j *Jobs) lineage(_ context.Context, id identity.UUID) (lineage, error) {
+	found := j.find(id)
+	if found == nil {
+		return lineage{}, nil
+	}
+	e := j.read(found)
+	if e.ctx == nil {
+		return e.lineage, nil
+	}
+	return lineageOf(e.ctx), nil
+}
+
+// Lineage returns the lineage of job, for work that it starts under the name by. It is empty if the cluster has no such job,
+// or if that has another owner. It fails only if the job's own node cannot be asked, with [cluster.ErrUnreachable].
+func (w *Watcher) Lineage(ctx context.Context, n *cluster.Node, job Job, by string) (journal.Lineage, error) {
+	ctx, stop := context.WithTimeout(n.As(ctx, n.ID().Name, n.ID().UUID), lineageTimeout)
+	defer stop()
+	l, err := w.findLineage(ctx, n, job)
+	first := err // A later error may say only that the time is up.
+	for err != nil && sleep.For(ctx, searchPause) == nil {
+		l, err = w.findLineage(ctx, n, job)
+	}
+	if err != nil {
+		return "", fmt.Errorf("%w: find the job that has sent the request, on node %.80q: %s", cluster.ErrUnreachable, job.Node, first.Error())
+	}
+	if l.Owner != spread.OwnerOf(by) {
+		return "", nil
+	}
+	return l.IDs, nil
+}
+
+// findLineage finds the node of job, and asks it.
+func (w *Watcher) findLineage(ctx context.Context, n *cluster.Node, job Job) (lineage, error) {
+	if node := w.guess(n, job.Node); node != (identity.NodeID{}) {
+		brief, stop := context.WithTimeout(ctx, askTimeout) // The node may have restarted.
+		defer stop()
+		if l, err := askLineage.Call(brief, lineagesOf(n, node), job.ID); err == nil && l != (lineage{}) {
+			return l, nil
+		}
+	}
+	found, err := search(ctx, n, job)
+	if err != nil || found == nil {
+		return lineage{}, err
+	}
+	w.remember(found.Actor.Node)
+	p := lineagesOf(n, found.Actor.Node)
+	l, err := askLineage.Call(ctx, p, job.ID)
+	if p.Refused(err, cluster.ErrNotFound) { // Nodes of release 0.4 lack the service.
+		return extend("", found.Opener, job.ID), nil
+	}
+	return l, err
+}
+
+// search returns where job runs, or nil. Unlike [cluster.Node.Locate], it ignores silent nodes that have other names.
+func search(ctx context.Context, n *cluster.Node, job Job) (target *journal.Target, _ error) {
+	registrars := queue.ClientOf(n.Journal())
+	found, err := journal.Locate(ctx, registrars.Bus, registrars.Realm, job.ID.String())
+	switch {
+	case err != nil:
+	case len(found.Targets) > 0 && found.Targets[0].Context == job.ID:
+		target = &found.Targets[0]
+	case slices.ContainsFunc(found.Silent, func(node identity.NodeID) bool { return node.Name == job.Node }):
+		err = errors.New("that node does not answer")
+	case found.Doubt != "":
+		err = errors.New(found.Doubt)
+	}
+	return target, err
+}
+
+// lineagesOf returns the service of node. A call that is canceled hardly waits for a node that does not answer.
+func lineagesOf(n *cluster.Node, node identity.NodeID) *cluster.Portal {
+	return n.Service(node, lineageService).WithCancelGrace(deathTimeout)
+}

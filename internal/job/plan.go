@@ -1,0 +1,168 @@
+package job
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+	"unicode"
+	"unicode/utf8"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/duration"
+	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+// This file reads and checks the options that say when a run begins, and when it is tried again. The errors of parsers say
+// what is wanted, and their callers name the option.
+
+const (
+	// MaxRetries is the highest [Spec.Retries].
+	// Limit (runs): Most `--retries`: {}. More are refused.
+	MaxRetries = 10_000
+	// MaxUnique is the size of the longest [Spec.Unique].
+	// Limit (runs): Text of `--unique`: {bytes}. A longer one is refused.
+	MaxUnique = 256
+)
+
+// RetryOn is a set of the ends after which a run is tried again.
+type RetryOn = queue.RetryOn
+
+var (
+	errRetries = fmt.Errorf("want a number from 0 to %d", MaxRetries)
+	errDelay   = errors.New("want a duration from 0s to 3660d, such as 30s or 2h")
+	errPause   = errors.New("want a duration above 0s and up to 3660d, such as 30s or 2h")
+	errTime    = errors.New("want a time with its zone, such as 2030-01-31T08:00:00Z or 2030-01-31T09:00:00+01:00")
+	errExpires = errors.New("want a duration above 0s, such as 10m, or a time with its zone, such as 2030-01-31T08:00:00Z")
+)
+
+// ParseRetries reads [Spec.Retries].
+func ParseRetries(text string) (*int, error) {
+	n, err := strconv.Atoi(text)
+	if err != nil || CheckRetries(n) != nil {
+		return nil, errRetries
+	}
+	return &n, nil
+}
+
+// CheckRetries returns an error unless a run may have n retries.
+func CheckRetries(n int) error {
+	if n < 0 || n > MaxRetries {
+		return errRetries
+	}
+	return nil
+}
+
+// ParseRetryOn reads [Spec.RetryOn], such as "error,lost".
+func ParseRetryOn(text string) (RetryOn, error) { return queue.ParseRetryOn(text) }
+
+// ParseRetryDelay reads [Spec.RetryDelay]. It refuses zero, which would mean the default.
+func ParseRetryDelay(text string) (time.Duration, error) {
+	d, err := ParseDelay(text)
+	if err != nil || d == 0 {
+		return 0, errPause
+	}
+	return d, nil
+}
+
+// ParseDelay reads [Spec.Delay].
+func ParseDelay(text string) (time.Duration, error) {
+	d, err := duration.Parse(text)
+	if err != nil || checkDelay(d) != nil {
+		return 0, errDelay
+	}
+	return d, nil
+}
+
+func checkDelay(d time.Duration) error {
+	if d < 0 || d > queue.MaxDelay {
+		return errDelay
+	}
+	return nil
+}
+
+// ParseAt reads [Spec.At] in the format of RFC 3339.
+func ParseAt(text string) (time.Time, error) {
+	t, err := time.Parse(time.RFC3339, text)
+	if err != nil || t.IsZero() {
+		return time.Time{}, errTime
+	}
+	return t.UTC(), checkTime(t)
+}
+
+// checkTime refuses times that not all encodings can represent.
+func checkTime(t time.Time) error {
+	if !t.IsZero() && (t.Year() < 1970 || t.Year() > 2200) {
+		return errors.New("want a time in the years 1970 to 2200")
+	}
+	return nil
+}
+
+// ParseExpires reads either [Spec.ExpiresIn] or [Spec.ExpiresAt].
+func ParseExpires(text string) (in time.Duration, at time.Time, err error) {
+	if in, err = ParseRetryDelay(text); err == nil {
+		return in, at, nil
+	}
+	if at, err = ParseAt(text); errors.Is(err, errTime) {
+		err = errExpires
+	}
+	return 0, at, err
+}
+
+// CheckUnique returns an error unless text can be a [Spec.Unique].
+func CheckUnique(text string) error {
+	if len(text) > MaxUnique || !utf8.ValidString(text) || strings.ContainsFunc(text, unicode.IsControl) {
+		return fmt.Errorf("want at most %d bytes of UTF-8, without control characters", MaxUnique)
+	}
+	return nil
+}
+
+// CheckPlan returns an error if an option of [Spec.Plan] is out of range, or contradicts another. The error names it.
+func (s *Spec) CheckPlan() error {
+	switch {
+	case s.Delay != 0 && !s.At.IsZero():
+		return errors.New("delay and at both say when the run is due; give only one")
+	case s.ExpiresIn != 0 && !s.ExpiresAt.IsZero():
+		return errors.New("expires is a duration or a time; give only one")
+	case (s.AfterTree || s.AfterAny) && s.After == identity.UUID{}:
+		return errors.New("after-any needs something to wait for; give an id with after or after-tree")
+	case s.RetryOn&^queue.OnAny != 0:
+		return errors.New("retry-on: want error, timeout, drained or lost")
+	}
+	return cmp.Or(
+		inOption("retries", CheckRetries(*cmp.Or(s.Retries, new(0)))),
+		inOption("retry-delay", checkDelay(s.RetryDelay)),
+		inOption("delay", checkDelay(s.Delay)),
+		inOption("at", checkTime(s.At)),
+		inOption("expires", cmp.Or(checkDelay(s.ExpiresIn), checkTime(s.ExpiresAt))),
+		inOption("unique", CheckUnique(s.Unique)),
+	)
+}
+
+func inOption(name string, err error) error {
+	if err == nil {
+		return nil
+	}
+	return fmt.Errorf("%s: %w", name, err)
+}
+
+// Plan returns [queue.Waiting].Plan. It is nil unless s asks for retries, times, Unique or After.
+func (s *Spec) Plan() *queue.Plan {
+	p := queue.Plan{
+		Retries: s.Retries, RetryOn: s.RetryOn, RetryDelay: s.RetryDelay, Delay: s.Delay, At: s.At.UTC(),
+		ExpiresIn: s.ExpiresIn, ExpiresAt: s.ExpiresAt.UTC(), AfterTree: s.AfterTree, AfterAny: s.AfterAny,
+	}
+	if p == (queue.Plan{}) && s.Unique == "" && s.After == (identity.UUID{}) {
+		return nil
+	}
+	return new(p)
+}
+
+// Relate sets the fields by which a new run of s refers to others.
+func (s *Spec) Relate(r *journal.Run) {
+	r.Unique, r.After = s.Unique, s.After
+	r.Parent, r.Ancestors = s.Parent, s.Ancestors.With(s.Parent)
+}

@@ -1,0 +1,187 @@
+package pool
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"reflect"
+	"sync"
+	"time"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/process"
+)
+
+// A Guard holds the job of one run to its [Deadlines]. It is safe for concurrent use.
+type Guard struct {
+	pool   *Pool
+	caller identity.UUID
+
+	mu       sync.Mutex // Guards what follows.
+	expiry   expiry
+	err      error
+	isClosed bool
+	timer    *time.Timer   // For check.
+	tree     *process.Tree // nil unless a shim has the deadline.
+	id       uint64        // That of the deadline in tree.
+	sent     process.Instant
+}
+
+// Guard applies d to the job that the caller with that id sends next. The guard must be closed.
+func (p *Pool) Guard(caller identity.UUID, d Deadlines) *Guard {
+	g := &Guard{pool: p, caller: caller, expiry: expiry{Deadlines: d}}
+	p.guards.Store(caller, g)
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.timer = time.AfterFunc(g.expiry.pause(process.Now()), g.check)
+	return g
+}
+
+// Extend moves the end of the lease to a later moment, unless it has passed. It does not wait.
+func (g *Guard) Extend(lease process.Instant) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.expiry.extend(process.Now(), lease)
+	g.timer.Reset(0)
+}
+
+// Expire has the job canceled as at the end of a lease, also if it has none. It does not wait.
+func (g *Guard) Expire() {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.expiry.isRevoked = true
+	g.timer.Reset(0)
+}
+
+// Err returns [ErrLeaseEnded] or [ErrTimedOut] if the job was canceled, killed or not begun for that reason.
+func (g *Guard) Err() error {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.err
+}
+
+// Close releases g. A job that has not ended keeps the deadline that its shim has.
+func (g *Guard) Close() {
+	g.pool.guards.CompareAndDelete(g.caller, g)
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.isClosed = true
+	g.timer.Stop()
+}
+
+// check cancels the job if that is due, and tells the shim of a longer lease.
+func (g *Guard) check() {
+	g.mu.Lock()
+	if g.isClosed {
+		g.mu.Unlock()
+		return
+	}
+	now := process.Now()
+	why := g.expiry.step(now)
+	g.err = cmp.Or(g.err, why)
+	g.timer.Reset(g.expiry.pause(now))
+	kill, _ := g.expiry.killAt()
+	isExtended := g.tree != nil && kill > g.sent
+	tree, id := g.tree, g.id
+	g.sent = kill
+	g.mu.Unlock()
+	if why != nil {
+		g.expiry.Cancel(why)
+	}
+	if isExtended {
+		tree.ExtendDeadline(id, kill)
+	}
+}
+
+// begin calls start, which gives a shim the deadline with that id, unless it is too late for the job. g may be nil, and
+// the deadline is then zero.
+func (g *Guard) begin(id uint64, start func(kill process.Instant) (*process.Tree, error)) error {
+	if g == nil {
+		_, err := start(0)
+		return err
+	}
+	g.mu.Lock()
+	kill, whyKilled := g.expiry.killAt()
+	g.err = cmp.Or(g.err, g.expiry.begin(process.Now()))
+	why := g.err
+	g.mu.Unlock()
+	if why != nil {
+		return why
+	}
+	tree, err := start(kill)
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if errors.Is(err, process.ErrExpired) {
+		g.err = cmp.Or(g.err, whyKilled)
+		return g.err
+	}
+	if g.sent > kill { // The lease was extended meanwhile.
+		g.timer.Reset(0)
+	}
+	g.tree, g.id = tree, id
+	g.sent = kill
+	return err
+}
+
+// removeDeadline undoes begin for a job that no longer runs. It may be called twice, and g may be nil.
+func (g *Guard) removeDeadline() {
+	if g == nil {
+		return
+	}
+	g.mu.Lock()
+	tree, id := g.tree, g.id
+	g.tree = nil
+	g.mu.Unlock()
+	if tree != nil {
+		tree.RemoveDeadline(id)
+	}
+}
+
+// explain returns the error of the job if its own deadline has ended w, and otherwise nil. g may be nil.
+func (g *Guard) explain(w *proc) error {
+	if g == nil || !w.exit.Expired && !w.exit.ShimDied {
+		return nil
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if kill, why := g.expiry.killAt(); kill != 0 && kill <= process.Now() {
+		g.err = cmp.Or(g.err, why)
+	} else if w.tree.HasExpired(g.id) { // An extension has reached the shim too late.
+		g.err = cmp.Or(g.err, ErrLeaseEnded)
+	}
+	return g.err
+}
+
+// armWorker gives the shim of w the deadline of j, if j has one. After an error, j must not begin.
+func (j *job) armWorker(w *proc) error {
+	return j.guard.begin(j.id, func(kill process.Instant) (*process.Tree, error) {
+		switch {
+		case w.cfg.Concurrency <= 1:
+			return w.tree, w.tree.AddLoneDeadline(j.id, kill)
+		case kill == 0:
+			return nil, nil
+		}
+		return w.tree, w.tree.AddDeadline(j.id, kill)
+	})
+}
+
+// noteTimeout tells the guard if the error of j says that a worker in Go has noticed the timeout before this process.
+func (j *job) noteTimeout() {
+	e, ok := errors.AsType[*JobError](j.err)
+	if g := j.guard; g != nil && ok && e.Type == reflect.TypeOf(context.DeadlineExceeded).String() && j.isTimedOut() {
+		g.mu.Lock()
+		defer g.mu.Unlock()
+		g.err = cmp.Or(g.err, ErrTimedOut)
+	}
+}
+
+// deadline returns until when the caller of j waits, as [context.Context] does.
+func (j *job) deadline() (_ time.Time, ok bool) {
+	if j.guard == nil || j.guard.expiry.Timeout == 0 {
+		return j.ctx.Deadline()
+	}
+	return time.Now().Add(j.guard.expiry.Timeout.Sub(process.Now())), true
+}
+
+// isExpiry reports whether err is that of a job whose time is over.
+func isExpiry(err error) bool { return errors.Is(err, ErrLeaseEnded) || errors.Is(err, ErrTimedOut) }

@@ -1,0 +1,116 @@
+package pool
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/tandem-actors/tandem/internal/base/cron"
+	"github.com/tandem-actors/tandem/internal/base/duration"
+	"github.com/tandem-actors/tandem/internal/base/process"
+	jobs "github.com/tandem-actors/tandem/internal/job"
+	"github.com/tandem-actors/tandem/worker"
+)
+
+// Terms say how a pool ends the runs of an endpoint, and what its function declares for them.
+type Terms struct {
+	IsEnforced bool          // A shim enforces [Deadlines], so they also hold while this process is frozen.
+	Grace      time.Duration // How long a canceled job may take to end.
+	LostAfter  time.Duration // That of the function, or else of the pool. Zero is unset, and negative is never.
+
+	// These are the [worker.Defaults] of the function. Zero is unset.
+	Retries             int
+	RetryOn             jobs.RetryOn
+	RetryDelay, Timeout time.Duration
+}
+
+// Terms returns the terms of an endpoint under the current settings.
+func (p *Pool) Terms(endpoint string) Terms {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	cfg := p.config()
+	t := cfg.terms[endpoint]
+	t.IsEnforced, t.Grace = process.EnforcesDeadlines, cfg.cancelGrace()
+	t.LostAfter = cmp.Or(t.LostAfter, time.Duration(cfg.LostAfter))
+	return t
+}
+
+// Schedules returns the schedules that the workers declare. The caller must not change them.
+func (p *Pool) Schedules() []worker.Schedule { return p.config().schedules }
+
+// declaredTerms returns the terms in a hello, by endpoint.
+func declaredTerms(hello *worker.Frame) (all map[string]Terms, err error) {
+	all = make(map[string]Terms)
+	for name, defaults := range hello.Defaults {
+		if err = checkDeclared(hello, "defaults", name); err != nil {
+			return nil, err
+		}
+		if all[name], err = parseDefaults(defaults); err != nil {
+			return nil, fmt.Errorf("its endpoint %q has the %w", name, err)
+		}
+	}
+	for name, lease := range hello.LostAfter {
+		if err = checkDeclared(hello, "lost_after", name); err != nil {
+			return nil, err
+		}
+		t := all[name]
+		if t.LostAfter, err = jobs.ParseLostAfter(lease); err != nil {
+			return nil, fmt.Errorf("its endpoint %q has the lost_after %.100q: %w", name, lease, err)
+		}
+		all[name] = t
+	}
+	return all, nil
+}
+
+// checkDeclared returns an error unless hello has the endpoint for which it declares something.
+func checkDeclared(hello *worker.Frame, what, endpoint string) error {
+	if !slices.ContainsFunc(hello.Endpoints, func(d worker.Declared) bool { return d.Name == endpoint }) {
+		return fmt.Errorf("it declares %s for %.100q, which is none of its endpoints", what, endpoint)
+	}
+	return nil
+}
+
+func parseDefaults(d worker.Defaults) (t Terms, err error) {
+	t.Retries = d.Retries
+	if err = jobs.CheckRetries(d.Retries); err != nil {
+		return t, fmt.Errorf("retries %d: %w", d.Retries, err)
+	}
+	if d.RetryOn != "" {
+		if t.RetryOn, err = jobs.ParseRetryOn(d.RetryOn); err != nil {
+			return t, fmt.Errorf("retry_on %.100q: %w", d.RetryOn, err)
+		}
+	}
+	if d.RetryDelay != "" {
+		if t.RetryDelay, err = jobs.ParseRetryDelay(d.RetryDelay); err != nil {
+			return t, fmt.Errorf("retry_delay %.100q: %w", d.RetryDelay, err)
+		}
+	}
+	if d.Timeout != "" {
+		if t.Timeout, err = duration.Parse(d.Timeout); err != nil || t.Timeout <= 0 {
+			return t, fmt.Errorf("timeout %.100q: want a duration above 0s, such as 10m", d.Timeout)
+		}
+	}
+	return t, nil
+}
+
+// Limit (pools): Schedules that a worker declares: {}. With more, the pool does not start.
+const maxSchedules = 256
+
+func checkSchedules(hello *worker.Frame) error {
+	if len(hello.Schedules) > maxSchedules {
+		return fmt.Errorf("it declares more than %d schedules; spread them over several pools", maxSchedules)
+	}
+	for i, s := range hello.Schedules {
+		if err := checkDeclared(hello, "a schedule", s.Endpoint); err != nil {
+			return err
+		}
+		if slices.ContainsFunc(hello.Schedules[:i], func(o worker.Schedule) bool { return o.Endpoint == s.Endpoint }) {
+			return fmt.Errorf("it declares two schedules for %q; declare one, and add the other to the cluster by hand", s.Endpoint)
+		}
+		if err := cron.Check(s.Cron, s.Timezone, s.Overlap); err != nil {
+			return fmt.Errorf("the schedule of its endpoint %q: %w", s.Endpoint, err)
+		}
+	}
+	return nil
+}

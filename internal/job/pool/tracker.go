@@ -1,0 +1,150 @@
+package pool
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/journal"
+	"github.com/tandem-actors/tandem/worker"
+)
+
+// An Attempt is what a job learns about its run.
+type Attempt struct {
+	Number  int          // From 1.
+	Retries int          // How often the run may be repeated.
+	After   worker.After // Zero unless the run has waited for other work.
+	// OnProgress gets each report of the job. It must not block, and may be nil.
+	OnProgress func(journal.Progress)
+}
+
+// A Tracker collects what the job of one run reports. It is safe for concurrent use. A nil Tracker collects nothing.
+type Tracker struct {
+	pool    *Pool
+	caller  identity.UUID
+	attempt Attempt
+
+	mu       sync.Mutex      // Guards what follows.
+	ctx      context.Context // That of the job; nil until it has arrived.
+	progress *journal.Progress
+	noRetry  bool
+	delay    time.Duration
+}
+
+// Track applies a to the job that the caller with that id sends next. The tracker must be closed.
+func (p *Pool) Track(caller identity.UUID, a Attempt) *Tracker {
+	t := &Tracker{pool: p, caller: caller, attempt: a}
+	p.trackers.Store(caller, t)
+	return t
+}
+
+// Progress returns the latest report, or nil. The caller must not change it.
+func (t *Tracker) Progress() *journal.Progress {
+	if t == nil {
+		return nil
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.progress
+}
+
+// Hint returns what the ended job has said about another attempt. A bad request, a declared error and a cancel by id
+// want none. delay is zero unless the job has chosen the pause.
+func (t *Tracker) Hint() (noRetry bool, delay time.Duration) {
+	if t == nil {
+		return false, 0
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.noRetry || t.isCanceledByID(), t.delay
+}
+
+// watch records the ctx of the job.
+func (t *Tracker) watch(ctx context.Context) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.ctx = ctx
+}
+
+// isCanceledByID reports whether the job has a cancel that is not from its run, its pool or its node. If the job fails
+// at the same time, its run sees only the failure. t.mu is held.
+func (t *Tracker) isCanceledByID() bool {
+	if t.ctx == nil {
+		return false
+	}
+	state, _ := cluster.Current(t.ctx)
+	c, ok := errors.AsType[*cluster.Canceled](context.Cause(t.ctx))
+	return ok && !slices.Contains([]identity.UUID{t.caller, state.Me.UUID, state.Me.Node.UUID}, c.Canceller.UUID)
+}
+
+// Close releases t. Progress and Hint still work.
+func (t *Tracker) Close() {
+	if t != nil {
+		t.pool.trackers.CompareAndDelete(t.caller, t)
+	}
+}
+
+// describe adds the attempt to a call frame.
+func (t *Tracker) describe(call *worker.Frame) {
+	if t == nil {
+		return
+	}
+	call.Attempt, call.Retries = t.attempt.Number, t.attempt.Retries
+	if t.attempt.After != (worker.After{}) {
+		call.After = &t.attempt.After
+	}
+}
+
+func (t *Tracker) setHint(noRetry bool, delay time.Duration) {
+	if t == nil {
+		return
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.noRetry, t.delay = noRetry, delay
+}
+
+// readError takes the hint from an error frame.
+func (t *Tracker) readError(f *worker.Frame) {
+	delay := time.Duration(min(max(0, f.RetryMS), math.MaxInt64/int64(time.Millisecond))) * time.Millisecond
+	t.setHint(f.NoRetry || f.Code == worker.CodeExpected && delay == 0, delay)
+}
+
+// ParseProgress returns the value of a progress frame.
+func ParseProgress(f *worker.Frame) (p worker.Progress, err error) {
+	if json.Unmarshal(f.Value, &p) != nil || p.Done < 0 || p.Total < 0 {
+		return p, &worker.BadFrame{Why: fmt.Sprintf("progress needs a value with the whole numbers done and total, unlike %.80q", f.Value)}
+	}
+	return p, nil
+}
+
+// maxProgressText is in characters.
+//
+// Limit (runs): Characters in the text of a job's progress: {}. The rest is cut off.
+const maxProgressText = 200
+
+func (t *Tracker) setProgress(p worker.Progress) {
+	if t == nil {
+		return
+	}
+	latest := journal.Progress{Done: p.Done, Total: p.Total, Text: cutText(p.Text, maxProgressText)}
+	t.mu.Lock()
+	t.progress = &latest
+	t.mu.Unlock()
+	if t.attempt.OnProgress != nil {
+		t.attempt.OnProgress(latest)
+	}
+}
+
+// cutText returns the first n characters of text as valid UTF-8. It replaces zero bytes, which no variable can hold.
+func cutText(text string, n int) string {
+	return strings.ReplaceAll(strings.ToValidUTF8(fmt.Sprintf("%.*s", n, text), "\uFFFD"), "\x00", "\uFFFD")
+}

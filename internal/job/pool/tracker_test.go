@@ -1,0 +1,248 @@
+//go:build unix
+
+package pool
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"testing"
+	"testing/iotest"
+	"time"
+
+	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/identity"
+	jobs "github.com/tandem-actors/tandem/internal/job"
+	"github.com/tandem-actors/tandem/journal"
+	"github.com/tandem-actors/tandem/worker"
+)
+
+// serveBackground is a worker that reports its attempt as progress, and then ends as its argument says.
+func serveBackground() {
+	work := worker.Func("work", func(ctx context.Context, how string) (any, error) {
+		j := worker.JobOf(ctx)
+		worker.Report(ctx, worker.Progress{Done: int64(j.Attempt), Total: int64(j.Retries), Text: j.After.Reason})
+		if how == "wait" {
+			<-ctx.Done()
+		}
+		err := errors.New("no luck")
+		return nil, map[string]error{"fail": err, "final": worker.NoRetry(err), "later": worker.Retry(err, 90*time.Second), "bad": worker.BadRequest(err)}[how]
+	})
+	work = work.WithDefaults(worker.Defaults{Retries: 3, RetryOn: "lost", RetryDelay: "5s", Timeout: "10m"})
+	if err := worker.Serve(work.WithSchedule(worker.Schedule{Cron: "0 3 * * *", Timezone: "Europe/Berlin"})); err != nil {
+		fmt.Fprintln(os.Stderr, err)
+	}
+}
+
+const backgroundPython = `
+import time, worker
+
+@worker.defaults(retries=3, retry_on="lost", retry_delay="5s", timeout="10m")
+@worker.schedule("0 3 * * *", "Europe/Berlin")
+def work(job, how):
+    for i in range(100):
+        job.progress(i)
+    job.progress(job.attempt, job.retries, job.after.reason)
+    if how == "wait":
+        time.sleep(600)
+    raise {"final": worker.NoRetry(), "later": worker.Retry("1m30s"), "bad": worker.BadRequest()}[how]
+
+worker.serve(work)
+`
+
+const backgroundNodeJS = `
+const { serve, defaults, schedule, NoRetry, Retry, BadRequest } = require("./worker.cjs");
+
+async function work(how, job) {
+  for (let i = 0; i < 100; i++) job.progress(i);
+  job.progress(job.attempt, job.retries, job.after.reason);
+  if (how === "wait") await require("node:events").once(job.signal, "abort");
+  throw { final: new NoRetry(), later: new Retry(90000), bad: new BadRequest() }[how];
+}
+const nightly = schedule({ cron: "0 3 * * *", timezone: "Europe/Berlin" }, work);
+serve({ work: defaults({ retries: 3, retryOn: ["lost"], retryDelay: 5000, timeout: "10m" }, nightly) });
+`
+
+// eachBackgroundWorker runs test with the same worker in each language.
+func eachBackgroundWorker(t *testing.T, test func(*testing.T, Config)) {
+	for name, c := range map[string]struct {
+		config func(*testing.T) Config
+		source string
+	}{
+		"go":     {config: func(*testing.T) Config { return Config{Workers: 1}.as("background") }},
+		"python": {python, backgroundPython},
+		"nodejs": {nodeJS, backgroundNodeJS},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			cfg := c.config(t)
+			if c.source != "" {
+				if err := os.WriteFile(filepath.Join(cfg.Dir, cfg.Command[len(cfg.Command)-1]), []byte(c.source), 0o600); err != nil {
+					t.Fatal(err)
+				}
+			}
+			test(t, cfg)
+		})
+	}
+}
+
+// track returns the ctx for the second attempt of a run that has waited for a canceled one.
+func (s *fixture) track(reason string) (context.Context, *Tracker) {
+	id := identity.New()
+	tracker := s.pool.Track(id, Attempt{Number: 2, Retries: 3, After: worker.After{ID: "x", State: "canceled", Reason: reason}})
+	s.Cleanup(tracker.Close)
+	return s.near.As(s.ctx(), "ann", id), tracker
+}
+
+// reported returns the progress and the hint of t as text.
+func reported(t *Tracker) string {
+	noRetry, delay := t.Hint()
+	p := t.Progress()
+	if p == nil {
+		p = new(journal.Progress)
+	}
+	return fmt.Sprintf("%d/%d %s %v %v", p.Done, p.Total, p.Text, noRetry, delay)
+}
+
+func TestTracker_connectsAWorkerWithItsRun(t *testing.T) {
+	t.Parallel()
+	eachBackgroundWorker(t, func(t *testing.T, cfg Config) {
+		cfg.Name, cfg.Allow = "pool/a", []string{"ann"} // The name of an owner ends at a slash.
+		s := open(t, cfg)
+		if got := s.pool.Terms("work"); got.Retries != 3 || got.RetryOn.String() != "lost" || got.RetryDelay != 5*time.Second || got.Timeout != 10*time.Minute {
+			t.Errorf("the terms are %+v", got)
+		}
+		if got := s.pool.Schedules(); !slices.Equal(got, []worker.Schedule{{Endpoint: "work", Cron: "0 3 * * *", Timezone: "Europe/Berlin"}}) {
+			t.Errorf("the schedules are %+v", got)
+		}
+		if s.pool.Allows("app:pool") != nil || s.pool.Allows("app:other") == nil {
+			t.Error("the pool must allow the owner of its own schedules, and that of no others")
+		}
+		work, to := cluster.Func[string, any]("work"), s.near.Portal(s.to.ID())
+		for how, hint := range map[string]string{"fail": "false 0s", "final": "true 0s", "bad": "true 0s", "later": "false 1m30s"} {
+			ctx, tracker := s.track("Stop")
+			if _, err := work.Call(ctx, to, how); err == nil || reported(tracker) != "2/3 Stop "+hint {
+				t.Errorf("%s: %v, and it has reported %q", how, err, reported(tracker))
+			}
+		}
+		ctx, tracker := s.track("Stop")
+		ctx, cancel := context.WithCancel(ctx)
+		defer cancel()
+		tracker.attempt.OnProgress = func(p journal.Progress) {
+			if p.Text == "Stop" {
+				cancel()
+			}
+		}
+		_, err := work.Call(ctx, to, "wait")
+		if !errors.Is(ctx.Err(), context.Canceled) {
+			t.Errorf("the last report has not arrived during the job: %v", err)
+		}
+	})
+}
+
+func TestTracker_wantsNoRetryAfterACancelByID(t *testing.T) {
+	t.Parallel()
+	s := open(t, Config{Workers: 1}.as("background"))
+	for _, isByID := range []bool{false, true} {
+		ctx, tracker := s.track("Stop")
+		ctx, cancel := context.WithCancel(ctx)
+		var wg sync.WaitGroup
+		tracker.attempt.OnProgress = func(journal.Progress) {
+			wg.Go(func() {
+				if !isByID {
+					cancel()
+				} else if _, err := s.near.CancelID(s.near.As(s.ctx(), "bob", identity.New()), tracker.caller.String(), nil); err != nil {
+					t.Error(err)
+				}
+			})
+		}
+		_, err := cluster.Func[string, any]("work").Call(ctx, s.near.Portal(s.to.ID()), "wait")
+		wg.Wait()
+		cancel()
+		if noRetry, _ := tracker.Hint(); noRetry != isByID {
+			t.Errorf("after %v, noRetry is %t", err, noRetry)
+		}
+	}
+}
+
+func TestPool_workerRefusesANodeThatWouldIgnoreItsDefaults(t *testing.T) {
+	t.Parallel()
+	eachBackgroundWorker(t, func(t *testing.T, cfg Config) {
+		cfg.Command = append([]string{"env", "-u", worker.EnvFeatures}, cfg.Command...)
+		if _, err := Start(t.Context(), cfg, nil); err == nil || !strings.Contains(err.Error(), "upgrade the node") {
+			t.Errorf("Start = %v", err)
+		}
+	})
+}
+
+func TestTracker_connectsAProgramWithItsRun(t *testing.T) {
+	t.Parallel()
+	const script = `exec >&2; echo "$TANDEM_JOB_REPORT progress $TANDEM_ATTEMPT/$TANDEM_RETRIES $TANDEM_AFTER_STATE $TANDEM_AFTER_REASON"
+		echo "$TANDEM_JOB_REPORT retry 1m"; exit 1`
+	s := open(t, Config{Workers: 1, Command: []string{"sh", "-c", script}, Protocol: Lines})
+	discard := func(_, reading context.Context, stream *jobs.Stream) error {
+		return stream.Copy(reading, func(jobs.Message) error { return nil })
+	}
+	for _, merge := range []bool{false, true} {
+		ctx, tracker := s.track("a\x00b")
+		work := &jobs.Work{Spec: jobs.Spec{Endpoint: "run", Program: &jobs.ExecArgs{Merge: merge}, NoInput: true}, Serve: discard}
+		end := jobs.RunOn(ctx, s.near.Portal(s.to.ID()), work)
+		if got, want := reported(tracker), "2/3 canceled a\uFFFDb false 1m0s"; got != want {
+			t.Errorf("merge %v: %v, and it has reported %q, want %q", merge, end.Err, got, want)
+		}
+	}
+}
+
+func TestReportReader_findsReportsInAnyChunks(t *testing.T) {
+	t.Parallel()
+	for output, want := range map[string]string{
+		"M: progress 1\n50%M: progress 2/3 a b\r\nM: no-retry":                      "2/3 a b true 0s",
+		"M: progress -1\nM: progress 1/x\nM: retry soon\nN: no-retry\nM:\nno-retry": "0/0  false 0s",
+		"M: progress 7 " + strings.Repeat("x", 2*maxReport) + "\nM: retry 2s\n":     "7/0 " + strings.Repeat("x", maxProgressText) + " false 2s",
+	} {
+		for _, from := range []io.Reader{strings.NewReader(output), iotest.OneByteReader(strings.NewReader(output))} {
+			r := &reportReader{from: from, mark: []byte("M: "), tracker: new(Tracker)}
+			if passed, _ := io.ReadAll(r); string(passed) != output || reported(r.tracker) != want {
+				t.Errorf("%.80q has reported %q, want %q", output, reported(r.tracker), want)
+			}
+		}
+	}
+}
+
+func TestTracker_declaredErrorWantsNoRetry(t *testing.T) {
+	t.Parallel()
+	tracker := new(Tracker)
+	tracker.readError(&worker.Frame{Code: worker.CodeExpected})
+	if noRetry, _ := tracker.Hint(); !noRetry {
+		t.Error("it may be retried")
+	}
+}
+
+func TestCheckHello_refusesWrongDeclarations(t *testing.T) {
+	t.Parallel()
+	daily := worker.Schedule{Endpoint: "f", Cron: "@daily"}
+	for want, f := range map[string]worker.Frame{
+		`defaults for "g"`:         {Defaults: map[string]worker.Defaults{"g": {}}},
+		"retries":                  {Defaults: map[string]worker.Defaults{"f": {Retries: -1}}},
+		"retry_on":                 {Defaults: map[string]worker.Defaults{"f": {RetryOn: "rain"}}},
+		"retry_delay":              {Defaults: map[string]worker.Defaults{"f": {RetryDelay: "soon"}}},
+		"timeout":                  {Defaults: map[string]worker.Defaults{"f": {Timeout: "0s"}}},
+		`schedule for "g"`:         {Schedules: []worker.Schedule{{Endpoint: "g", Cron: "@daily"}}},
+		"two schedules":            {Schedules: []worker.Schedule{daily, daily}},
+		"schedule of its":          {Schedules: []worker.Schedule{{Endpoint: "f", Cron: "61 * * * *"}}},
+		strconv.Itoa(maxSchedules): {Schedules: make([]worker.Schedule, maxSchedules+1)},
+	} {
+		f.Kind, f.Version = worker.KindHello, worker.Version
+		f.Endpoints = []worker.Declared{{Name: "f"}}
+		if err := CheckHello(&f); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("CheckHello = %v, want %q", err, want)
+		}
+	}
+}

@@ -1,0 +1,79 @@
+package queue
+
+import (
+	"time"
+
+	"github.com/tandem-actors/tandem/identity"
+)
+
+// RedeclareEvery is how often a node repeats a [Declared] that has schedules.
+const RedeclareEvery = 30 * time.Second
+
+// AppOwner returns the owner of the schedules that a pool declares, and of their runs. No token can have that name.
+func AppOwner(pool string) string { return "app:" + pool }
+
+// A Timing says when a schedule queues runs. Package cron checks it.
+type Timing struct {
+	Cron     string `json:"cron" cbor:"1,keyasint" doc:"Five fields as in a crontab, a word like @daily, or an interval like @every 30s."`
+	Timezone string `json:"timezone,omitempty" cbor:"2,keyasint,omitempty" doc:"A name like Europe/Berlin. The default is UTC."`
+	Overlap  string `json:"overlap,omitempty" cbor:"3,keyasint,omitempty" doc:"What a tick does while the last run has not ended: skip, which is the default, wait or replace."`
+}
+
+// A ScheduleKey identifies a schedule.
+type ScheduleKey struct {
+	Owner string `json:"owner" cbor:"4,keyasint" doc:"The owner of the schedule and of its runs. It is app:POOL for one that a function declares."`
+	Name  string `json:"name" cbor:"5,keyasint" doc:"It is POOL/FUNCTION for one that a function declares."`
+}
+
+// A Schedule queues a copy of a run at each of its ticks. Stores keep it, so its fields must stay.
+type Schedule struct {
+	ScheduleKey
+	Timing
+	Template Add `cbor:"6,keyasint"` // It has a group, and no parts.
+}
+
+// Declared has the schedules that the pools of a node declare.
+type Declared struct {
+	Node  identity.NodeID       `cbor:"1,keyasint"`
+	Pools map[string][]Schedule `cbor:"2,keyasint,omitempty"` // By name. It has each pool that has loaded.
+}
+
+// A ScheduleAction is what a [ScheduleRequest] does.
+type ScheduleAction string
+
+// The actions.
+const (
+	ListSchedules  ScheduleAction = "list" // Those of Key.Owner, or all if that is empty.
+	PutSchedule    ScheduleAction = "put"
+	PauseSchedule  ScheduleAction = "pause"
+	ResumeSchedule ScheduleAction = "resume"
+	RunSchedule    ScheduleAction = "run"
+	RemoveSchedule ScheduleAction = "remove"
+)
+
+// A ScheduleRequest lists schedules, or changes one. It may be repeated. The answer has their states, and More if a list
+// has further pages.
+type ScheduleRequest struct {
+	Action ScheduleAction `cbor:"1,keyasint"`
+	Key    ScheduleKey    `cbor:"2,keyasint"`
+	Put    *Schedule      `cbor:"3,keyasint,omitempty"`
+	ID     identity.UUID  `cbor:"4,keyasint,omitzero"`  // It is the same in a repeat. The run of RunSchedule gets it.
+	By     string         `cbor:"5,keyasint,omitempty"` // Who asks.
+	After  ScheduleKey    `cbor:"6,keyasint,omitzero"`  // The last one of the previous page.
+}
+
+// A ScheduleState describes a schedule, without the arguments of its runs.
+type ScheduleState struct {
+	ScheduleKey
+	Timing
+	Actor     string        `json:"actor" cbor:"6,keyasint" doc:"The name of the actors that do the work."`
+	Endpoint  string        `json:"endpoint" cbor:"7,keyasint"`
+	Declared  bool          `json:"declared" cbor:"8,keyasint,omitempty" doc:"Whether a function declares it."`
+	Paused    bool          `json:"paused" cbor:"9,keyasint,omitempty"`
+	Next      time.Time     `json:"next,omitzero" cbor:"10,keyasint,omitzero" doc:"Its next tick. A paused schedule has none."`
+	LastRun   identity.UUID `json:"last_run,omitzero" cbor:"11,keyasint,omitzero" doc:"The id of its latest run."`
+	LastAt    time.Time     `json:"last_at,omitzero" cbor:"12,keyasint,omitzero" doc:"When that run was queued."`
+	LastState string        `json:"last_state,omitempty" cbor:"13,keyasint,omitempty" doc:"The stored state of that run, while the history has it."`
+	Skipped   int           `json:"skipped,omitempty" cbor:"14,keyasint,omitempty" doc:"How many ticks were skipped because that run had not ended."`
+	Reason    string        `json:"reason,omitempty" cbor:"15,keyasint,omitempty" doc:"Who has paused it, or why it cannot queue a run now."`
+}

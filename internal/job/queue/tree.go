@@ -1,0 +1,41 @@
+package queue
+
+import (
+	"context"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+// A Tree names a run or a job with all of its descendants that have the same owner.
+type Tree struct {
+	Root identity.UUID `cbor:"1,keyasint"`
+	By   string        `cbor:"2,keyasint,omitempty"` // Who has started Root. It is needed only if that is no run.
+	// Cancel, unless it is nil, cancels the runs of the tree, which then takes no new ones. Its Run, Batch and Owner are
+	// not used. The dispatcher passes it on to the nodes until their runs have ended.
+	Cancel *Cancel `cbor:"3,keyasint,omitempty"`
+}
+
+// A TreeState counts the runs of a tree that are not over.
+type TreeState struct {
+	Descendants int  `cbor:"1,keyasint,omitempty"`
+	IsRootOpen  bool `cbor:"2,keyasint,omitempty"` // False if the root is no run.
+	Unknown     int  `cbor:"3,keyasint,omitempty"` // Those whose nodes are silent, including the root.
+}
+
+// Tree returns the state of a tree. After a cancel, none of its runs waits, and canceled counts the descendants that
+// this cancel has reached first. It does not wait for those that nodes have. Its errors are those of [Client.Ask].
+func (c *Client) Tree(ctx context.Context, t Tree) (_ TreeState, canceled int, _ error) {
+	a, err := c.complete(ctx, Request{Tree: &t})
+	return a.Tree, a.Count, err
+}
+
+// Join adds a run with a parent to its tree, just before it starts without the queue. r needs ID, By, Parent and
+// Ancestors, and Join corrects the last two. The refusal [Stopped] forbids the start.
+func (c *Client) Join(ctx context.Context, r *journal.Run) error {
+	a, err := c.Ask(ctx, Request{Join: r})
+	if err == nil && a.Run != nil {
+		r.Parent, r.Ancestors = a.Run.Parent, a.Run.Ancestors
+	}
+	return err
+}

@@ -1,0 +1,80 @@
+package queue
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+// This file describes unknown runs for people.
+
+// SilentNodesOf returns the nodes of the unknown runs among all, without Since and Behind. SettlesAt is zero if a run
+// lacks it, as from a registrar of release 0.4.
+func SilentNodesOf(all []journal.Run) (nodes []SilentNode) {
+	index := make(map[identity.NodeID]int)
+	for _, r := range all {
+		if r.State != journal.RunUnknown {
+			continue
+		}
+		id := cmp.Or(r.To, r.Node)
+		if _, ok := index[id]; !ok {
+			index[id] = len(nodes)
+			nodes = append(nodes, SilentNode{Node: id, SettlesAt: r.SettlesAt})
+		}
+		n := &nodes[index[id]]
+		n.Runs++
+		if r.SettlesAt.IsZero() || !n.SettlesAt.IsZero() && r.SettlesAt.After(n.SettlesAt) {
+			n.SettlesAt = r.SettlesAt
+		}
+	}
+	return nodes
+}
+
+// Describe says how many runs of n are unknown, what waits for them, and when they will be settled.
+func (n *SilentNode) Describe(now time.Time) string {
+	text := fmt.Sprintf("node %v is silent: %s unknown", n.Node, countRuns(n.Runs))
+	if !n.SettlesAt.IsZero() {
+		left := max(0, n.SettlesAt.Sub(now)).Round(time.Second)
+		text += fmt.Sprintf(", and will be settled by %s (in %v)", n.SettlesAt.UTC().Format(time.RFC3339), left)
+	}
+	if n.Behind > 0 {
+		text += fmt.Sprintf("; %s held up by that", countRuns(n.Behind))
+	}
+	return text
+}
+
+func countRuns(n int) string {
+	if n == 1 {
+		return "1 run is"
+	}
+	return fmt.Sprintf("%d runs are", n)
+}
+
+// HintSettle ends with the command that settles the runs of node now. That has the uuid, because the next node on the
+// machine has the same name.
+func HintSettle(node identity.NodeID) string {
+	return fmt.Sprintf("if that machine is off, an admin settles its runs now with: registrar declare-dead --node %v --reason gone", node.UUID)
+}
+
+// MostUrgent returns up to limit of the nodes. Those that hold up the most runs come first.
+func MostUrgent(nodes []SilentNode, limit int) []SilentNode {
+	nodes = slices.Clone(nodes)
+	slices.SortStableFunc(nodes, func(a, b SilentNode) int { return cmp.Compare(b.Behind, a.Behind) })
+	return nodes[:min(len(nodes), limit)]
+}
+
+// DescribeSilent returns a text for each of a few nodes, and one that counts the others. Nodes that hold up runs come
+// first. finish adapts the command in a [HintSettle] to the reader.
+func DescribeSilent(nodes []SilentNode, now time.Time, finish func(hint string) string) (texts []string) {
+	for _, n := range MostUrgent(nodes, maxNamed) {
+		texts = append(texts, n.Describe(now)+"; "+finish(HintSettle(n.Node)))
+	}
+	if len(nodes) > maxNamed {
+		texts = append(texts, fmt.Sprintf("further silent nodes with unknown runs: %d", len(nodes)-maxNamed))
+	}
+	return texts
+}

@@ -1,0 +1,73 @@
+package runs
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+// This file finds the output of each attempt of a run.
+
+// framesPerAttempt is how many numbers each attempt has for its frames. Nobody knows how many a lost attempt has used, so
+// the next one cannot simply count on. The numbers of all attempts fit into a number of JavaScript.
+const framesPerAttempt = 100_000_000_000
+
+// attemptOf returns the number of the attempt at which run is, from 1.
+func attemptOf(run *journal.Run) int { return max(run.Attempt, 1) }
+
+// FramesBefore returns the number after which the frames of the current attempt of run begin.
+func FramesBefore(run *journal.Run) uint64 { return uint64(max(run.Attempt-1, 0)) * framesPerAttempt }
+
+// LogID returns the id under which a node keeps the output of the current attempt of run. For a run with retries that is
+// not its own id, so no reader takes the end in the log of an attempt for the end of the run.
+func LogID(run *journal.Run) identity.UUID {
+	if run.Retries == 0 && run.Attempt <= 1 {
+		return run.ID
+	}
+	id := queue.AttemptID(run.ID, attemptOf(run))
+	copy(id[:6], run.ID[:]) // The time, by which old logs are removed.
+	id[6] |= 0x80           // No run has this version.
+	return id
+}
+
+// firstAttempt returns the attempt of run with which v begins.
+func (v View) firstAttempt(run *journal.Run) int {
+	switch {
+	case v.Attempt != 0:
+		return v.Attempt
+	case v.OnlyEnd:
+	case v.After > 0:
+		return min(int(v.After/framesPerAttempt)+1, attemptOf(run))
+	case run.Begun.IsZero():
+		return max(run.Attempt-1, 1)
+	}
+	return attemptOf(run)
+}
+
+// replayAttempt gives r the output of the earlier attempt n of run, and returns the end of that attempt.
+func (c Client) replayAttempt(ctx context.Context, run journal.Run, n int, v View, r Reader) (End, error) {
+	i := slices.IndexFunc(run.Earlier(), func(a journal.Attempt) bool { return a.Number == n })
+	if i < 0 {
+		const text = "run %s has no attempt %d; it has those from %d to %d"
+		last := attemptOf(&run)
+		return End{}, &refusalError{fmt.Sprintf(text, journal.Short(run.ID), n, last-len(run.Earlier()), last), cluster.ErrNotFound}
+	}
+	return c.replay(ctx, queue.AttemptID(run.ID, n), atAttempt(run, &run.Earlier()[i]), v, r)
+}
+
+// atAttempt returns run as it would be if a had been its last attempt.
+func atAttempt(run journal.Run, a *journal.Attempt) journal.Run {
+	run.Attempt, run.Attempts = a.Number, nil
+	run.Node, run.Actor = a.Node, identity.ActorID{Name: run.Actor.Name}
+	run.Begun, run.Ended = a.Begun, a.Ended
+	run.State, run.Reason = a.State, a.Reason
+	run.Exit, run.Drained = a.Exit, a.Drained
+	run.Canceller = identity.ActorID{}
+	run.Progress = nil
+	return run
+}

@@ -1,0 +1,194 @@
+package runs
+
+import (
+	"cmp"
+	"context"
+	"errors"
+
+	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/sleep"
+	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+var (
+	// errGone says that a run is over, and that its manager is not known to have it.
+	errGone = errors.New("the node no longer has the run")
+	// errOtherAttempt says that a run is not at the attempt that its reader wants.
+	errOtherAttempt = errors.New("the run is at another attempt")
+)
+
+// A follower attaches a reader wherever a run is: in the queue, and on the node of each attempt.
+type follower struct {
+	Client
+	run       journal.Run // As it was last told.
+	attempt   int         // The one whose output the reader gets next.
+	view      View        // The output that the reader still wants.
+	reader    Reader      // It keeps view up to date.
+	mayRepeat bool        // The reader has neither failed, nor seen the attempt at work.
+}
+
+func (c Client) newFollower(run journal.Run, v View, r Reader) *follower {
+	f := &follower{Client: c, run: run, attempt: v.firstAttempt(&run), view: v, reader: r, mayRepeat: true}
+	f.reader.Frame = func(frame Frame) error {
+		f.view.After, f.view.Tail = frame.Seq, nil
+		if r.Frame == nil {
+			return nil
+		}
+		return r.Frame(frame)
+	}
+	return f
+}
+
+// follow returns the end that the node of the run tells. It calls Attached again whenever the run has begun or waits
+// again.
+func (f *follower) follow(ctx context.Context) (End, error) {
+	for {
+		var end *End
+		var err error
+		switch {
+		case f.view.Attempt != 0 && f.view.Attempt != attemptOf(&f.run):
+			err = errOtherAttempt
+		case f.attempt < attemptOf(&f.run):
+			err = f.catchUp(ctx)
+		case f.run.IsOver() && !f.run.Kept:
+			err = errGone
+		case IsStored(&f.run):
+			end, err = f.inQueue(ctx)
+		default:
+			end, err = f.onNode(ctx)
+		}
+		if err != nil {
+			return End{}, err
+		}
+		if end != nil {
+			return *end, nil
+		}
+	}
+}
+
+// attached tells the reader the state of the run.
+func (f *follower) attached(now journal.Run) error {
+	f.run = now
+	if f.attempt < attemptOf(&now) {
+		return errOtherAttempt
+	}
+	err := f.reader.Attached(now)
+	f.mayRepeat = err == nil && now.State == journal.RunQueued
+	return err
+}
+
+// inQueue returns when the run no longer waits. Only a reader that does not follow gets an end.
+func (f *follower) inQueue(ctx context.Context) (_ *End, err error) {
+	if err := f.attached(f.run); err != nil || f.view.NoFollow {
+		return &End{Run: f.run}, err
+	}
+	if err := f.reader.flush(); err != nil {
+		return nil, err
+	}
+	f.run, err = withIdle(ctx, &f.reader, func(ctx context.Context) (journal.Run, error) {
+		return f.awaitStored(ctx, f.run, !f.view.OnlyEnd)
+	})
+	if err != nil && f.Gateway != "" && !f.view.OnlyEnd {
+		f.leaveStored(ctx, f.run.ID)
+	}
+	return nil, err
+}
+
+// onNode reads from the node of the run. It returns no end if the run has moved.
+func (f *follower) onNode(ctx context.Context) (end *End, _ error) {
+	r := f.reader
+	r.Attached = f.attached
+	switch last, err := f.attachAt(ctx, f.run.Node, f.run, f.view, r); {
+	case err == nil && last.Moved:
+		f.moveTo(ctx, last.End.Run)
+	case err == nil:
+		end = last.End
+	case errors.Is(err, errOtherAttempt), f.mayRepeat && f.relocate(ctx, &f.run, err):
+	case f.run.MayRetry() && !f.view.NoFollow && ctx.Err() == nil && isNodeAway(err):
+		return nil, f.awaitNode(ctx)
+	default:
+		return nil, err
+	}
+	return end, nil
+}
+
+// moveTo takes the state in which a node has left the run. After an attempt, only the dispatcher knows the details.
+func (f *follower) moveTo(ctx context.Context, now journal.Run) {
+	f.run = now
+	if attemptOf(&now) <= f.attempt {
+		return
+	}
+	if stored, err := f.askStored(ctx, now.ID); err == nil {
+		f.run = stored
+	}
+}
+
+// askStored returns a run as the dispatcher has it now.
+func (c Client) askStored(ctx context.Context, id identity.UUID) (journal.Run, error) {
+	// With Left, the answer does not wait for the run to begin.
+	a, err := c.queueClient().Ask(ctx, queue.Request{Await: &queue.Await{Run: id, Left: queue.Disconnected}})
+	if err != nil || a.Run == nil {
+		return journal.Run{}, cmp.Or[error](err, &UnknownError{ID: id.String()})
+	}
+	return *a.Run, nil
+}
+
+// isNodeAway reports whether a reader has failed with err because the node of its run is silent or stops.
+func isNodeAway(err error) bool {
+	return errors.As(err, new(*cluster.LinkLost)) || errors.As(err, new(*cluster.Canceled)) || errors.Is(err, cluster.ErrUnreachable)
+}
+
+// awaitNode returns when the node of the run answers again, or the registrars have ended its attempt.
+func (f *follower) awaitNode(ctx context.Context) (err error) {
+	if err := f.reader.Attached(f.run); err != nil {
+		return err
+	}
+	f.mayRepeat = true
+	f.run, err = withIdle(ctx, &f.reader, func(ctx context.Context) (journal.Run, error) {
+		for sleep.For(ctx, silentPause) == nil {
+			now, err := f.Find(ctx, f.run.ID.String())
+			if err == nil && !now.IsSilent() || errors.As(err, new(*UnknownError)) {
+				return now, err
+			}
+		}
+		return f.run, context.Cause(ctx)
+	})
+	return err
+}
+
+// catchUp tells the reader of the attempts that have ended, and gives it the output that it has missed.
+func (f *follower) catchUp(ctx context.Context) error {
+	if err := f.reader.Attached(f.run); err != nil {
+		return err
+	}
+	f.run.InUTC()
+	for i, a := range f.run.Earlier() {
+		if a.Number < f.attempt {
+			continue
+		}
+		if !f.view.OnlyEnd && a.Frames > f.view.After {
+			if _, err := f.replayAttempt(ctx, f.run, a.Number, f.view, f.reader); err != nil {
+				return err
+			}
+		}
+		f.view.Tail = nil
+		if err := f.tellRetry(f.run.Earlier()[:i+1]); err != nil {
+			return err
+		}
+	}
+	f.attempt = attemptOf(&f.run)
+	f.mayRepeat = true
+	return f.reader.flush()
+}
+
+// tellRetry tells the reader that the run goes on after these attempts.
+func (f *follower) tellRetry(failed []journal.Attempt) error {
+	if f.reader.Retried == nil {
+		return nil
+	}
+	run := f.run
+	run.Attempt, run.Attempts = failed[len(failed)-1].Number+1, &failed
+	return f.reader.Retried(run)
+}

@@ -1,0 +1,157 @@
+package manager
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"time"
+
+	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/job"
+	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+// A manager has one attempt of a run at a time. If the run has a retry left, only the dispatcher gets the end of that
+// attempt. All others see the run as open until the dispatcher has decided whether the end is final (R15).
+
+const (
+	// decisionTimeout is how long a cancel waits for that decision, after the work has ended.
+	decisionTimeout = 10 * time.Second
+	// retryLevel is the first [queue.Level] that has retries.
+	retryLevel = 3
+)
+
+// policyOf returns what the function of an endpoint declares. by may be nil.
+func policyOf(by enforcer, endpoint string) queue.Policy {
+	if by == nil {
+		return queue.Policy{}
+	}
+	t := by.Terms(endpoint)
+	return queue.Policy{Retries: t.Retries, RetryOn: t.RetryOn, RetryDelay: t.RetryDelay, Timeout: t.Timeout}
+}
+
+// defaults returns [queue.Want].Defaults for these endpoints of an actor.
+func (m *Manager) defaults(actor identity.UUID, endpoints []string) map[string]queue.Policy {
+	by := m.enforcer(actor)
+	all := make(map[string]queue.Policy)
+	for _, endpoint := range endpoints {
+		if p := policyOf(by, endpoint); p != (queue.Policy{}) {
+			all[endpoint] = p
+		}
+	}
+	return all
+}
+
+// checkRetries returns an error if the function of a declares retries, which the dispatcher of req has ignored. The run
+// must then be returned.
+func (m *Manager) checkRetries(req *request, a *queue.Assignment) error {
+	if req.level >= retryLevel || req.Wants[a.Want].Defaults[a.Waiting.Endpoint].Retries == 0 {
+		return nil
+	}
+	m.warnOfRetries.Do(func() {
+		// Log: The function `endpoint` declares retries, and the registrar that serves the queue is of release 0.4. Its runs
+		// wait, and so do those behind them, until you upgrade all registrars.
+		m.log.Warn("queued runs wait for registrars that know retries", slog.String("endpoint", a.Waiting.Endpoint))
+	})
+	return cluster.ErrUnreachable
+}
+
+// prepareAttempt completes the new run r and its spec with what the queue and its function have decided. m.mu is held.
+func (m *Manager) prepareAttempt(r *run, spec *job.Spec) {
+	policy := policyOf(r.pool, spec.Wanted())
+	if t := r.assignment; t != nil {
+		r.state = assigned
+		r.client = t.client
+		r.Run.State, r.Run.Stored = journal.RunQueued, true
+		r.Run.Since = t.run.Since
+		r.Run.Moves = t.moves + queue.NodeMoves
+		r.Run.Inherit(&t.run)
+		r.Run.InUTC()
+		policy.Timeout = cmp.Or(t.timeout, policy.Timeout)
+	}
+	spec.Timeout = cmp.Or(spec.Timeout, policy.Timeout)
+	r.refusesInput = r.Run.Retries > 0 && policy.Under(spec.Plan()).RetryOn&queue.OnLost != 0 && !spec.NoInput
+	if r.refusesInput && r.Run.Attempt > 1 { // A lost attempt may have taken the end of the input.
+		spec.NoInput = true
+	}
+	r.written = runs.FramesBefore(&r.Run)
+	r.output.last = r.written
+	if r.logID = runs.LogID(&r.Run); r.logID != r.id {
+		m.attempts[r.logID] = r
+	}
+	if r.Run.MayRetry() {
+		r.decided = make(chan struct{})
+		r.hadInput.Store(spec.Program != nil && spec.Program.Files)
+	}
+}
+
+// errInputWithRetry refuses input. After a loss, nobody would know that an attempt has taken some.
+var errInputWithRetry = fmt.Errorf("%w: a run that is retried after a loss takes no input; pass the data as an argument, or leave lost out of retry-on", cluster.ErrMisuse)
+
+// mayRetry reports whether only the dispatcher can tell if the end of r is final.
+func (r *run) mayRetry() bool { return r.decided != nil }
+
+// forbidsRetry reports whether no attempt may follow that of r, which has ended with err. The manager's lock is held.
+func (r *run) forbidsRetry(err error) bool {
+	return r.noRetry || r.isCanceled || r.mayRetry() && r.hadInput.Load() || errors.Is(err, errAbandoned)
+}
+
+// cancelForGood cancels r for a person or a program, so no attempt follows (R16). m.mu is held.
+func (m *Manager) cancelForGood(r *run, why error) {
+	r.isCanceled = true
+	r.stop(why)
+	if r.undecided == nil {
+		return
+	}
+	for i := range m.taker.ended {
+		if end := &m.taker.ended[i].record; end.Run.ID == r.id && !end.NoRetry {
+			end.NoRetry = true
+			m.rememberEnd(*end)
+		}
+	}
+}
+
+// decide applies the dispatcher's decision about the end of the attempt of a run. m.mu is held.
+func (m *Manager) decide(id identity.UUID, isRetried bool) {
+	r := m.all[id]
+	if r == nil || r.undecided == nil {
+		return
+	}
+	end := *r.undecided
+	r.undecided = nil
+	close(r.decided)
+	if !isRetried {
+		end.Run.Attached = r.Run.Attached
+		r.End = end
+		m.publishEnd(r)
+		return
+	}
+	r.isRetried = true
+	r.Run.Attempt = max(r.Run.Attempt, 1) + 1
+	r.Run.State, r.Run.Begun = journal.RunQueued, time.Time{}
+	r.Run.Progress = nil
+	r.leaveNode()
+	delete(m.all, id)
+	m.keepIn(&m.retried, r)
+}
+
+// awaitDecision returns nil when r, whose work has ended, is over or waits again.
+func (r *run) awaitDecision(ctx context.Context) error {
+	if !r.mayRetry() {
+		return nil
+	}
+	select {
+	case <-r.decided:
+		return nil
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	case <-time.After(decisionTimeout):
+		const text = "%w: the work of run %s has ended, but the registrars have not confirmed that no attempt follows; cancel again later"
+		return fmt.Errorf(text, cluster.ErrUnreachable, journal.Short(r.id))
+	}
+}

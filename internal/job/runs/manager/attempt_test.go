@@ -1,0 +1,166 @@
+package manager
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/job"
+	"github.com/tandem-actors/tandem/internal/job/pool"
+	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+// offerAttempt gives the manager a run with a retry, and lets it begin.
+func (w *world) offerAttempt(spec job.Spec) *dispatcher {
+	d := w.offerSpec(spec, func(d *dispatcher) { d.run.Retries = 1 })
+	time.Sleep(2 * time.Second)
+	return d
+}
+
+func TestAttempt_R15EndsOnlyWhenTheDispatcherSaysSo(t *testing.T) {
+	t.Parallel()
+	inWorld(t, Limits{}, func(w *world) {
+		d := w.offerAttempt(job.Spec{Endpoint: "count", Arg: []byte("1000"), Timeout: 5 * time.Second})
+		d.change(func() { d.isAway = true })
+		d.heard()
+		w.is(d.run, "running")
+		w.manager.mu.Lock()
+		isReported := w.manager.taker.ended[0].isReported
+		w.manager.mu.Unlock()
+		if listed := w.manager.Runs()[0]; listed.IsOver() || isReported {
+			w.Errorf("the run is listed as %s, and the journal has its end: %t", listed.State, isReported)
+		}
+		if run, err := w.Cancel(w.as("bob"), d.run, ""); !errors.Is(err, cluster.ErrUnreachable) {
+			w.Errorf("its cancel returns %q, %v; want ErrUnreachable", run.State, err)
+		}
+		d.change(func() { d.isAway = false })
+		if _, ended := d.heard(); len(ended) != 1 || !ended[0].NoRetry {
+			w.Errorf("after that cancel, the ends are %+v", ended)
+		}
+		w.is(d.run, "deadline: not done within 5s")
+	})
+}
+
+func TestAttempt_R15EndsOnlyWhenItsWorkIsGone(t *testing.T) {
+	t.Parallel()
+	s := new(shim)
+	for want, options := range map[string][]Option{journal.RunCanceled: {s.install}, journal.RunLost: nil} {
+		inWorld(t, Limits{}, func(w *world) {
+			w.actor, _ = w.far.Spawn(w.Context(), "slow", task("tidy", func(ctx context.Context, _ *counter, _ int) (int, error) {
+				s.isBusy.Store(true)
+				defer s.isBusy.Store(false)
+				<-ctx.Done()
+				time.Sleep(30 * time.Second)
+				return 0, context.Cause(ctx)
+			}))
+			d := w.offerAttempt(job.Spec{Endpoint: "tidy", Arg: []byte("0")})
+			w.manager.Stop(errors.New("maintenance"))
+			goesOn := s.isBusy.Load()
+			if _, ended := d.heard(); len(ended) != 1 || ended[0].Run.State != want || ended[0].NoRetry != goesOn {
+				w.Errorf("the ends are %+v, want one that is %s, with NoRetry %t", ended, want, goesOn)
+			}
+			time.Sleep(30 * time.Second)
+		}, options...)
+	}
+}
+
+func TestAttempt_R16SaysWhetherARetryMayFollow(t *testing.T) {
+	t.Parallel()
+	nothing := func(*world, journal.Run) {}
+	send := func(in job.Input) func(*world, journal.Run) {
+		return func(w *world, run journal.Run) { _ = w.Send(w.Context(), run, in) }
+	}
+	cancel := func(w *world, run journal.Run) { w.notify(queue.Notice{Cancels: []journal.KeptCancel{{Run: run.ID}}}) }
+	data := job.Input{Value: []byte("1")}
+	for name, tt := range map[string]struct {
+		arg                string
+		on                 job.RetryOn
+		act                func(*world, journal.Run)
+		noRetry, isDrained bool
+	}{
+		"a drain":          {"1000", 0, nothing, false, true},
+		"a cancel":         {"1000", 0, cancel, true, false},
+		"a bad request":    {`"many"`, 0, nothing, true, false},
+		"input":            {"1000", 0, send(data), true, true},
+		"refused input":    {"1000", queue.OnAny, send(data), false, true},
+		"the end of input": {"1000", 0, send(job.Input{End: true}), true, true},
+		"the end of none":  {"1000", queue.OnAny, send(job.Input{End: true}), false, true},
+	} {
+		inWorld(t, Limits{}, func(w *world) {
+			d := w.offerAttempt(job.Spec{Endpoint: "count", Arg: []byte(tt.arg), RetryOn: tt.on})
+			tt.act(w, d.run)
+			w.manager.Stop(errors.New("maintenance"))
+			if _, ended := d.heard(); len(ended) != 1 || ended[0].NoRetry != tt.noRetry || ended[0].Run.Drained != tt.isDrained {
+				w.Errorf("after %s, the ends are %+v", name, ended)
+			}
+		})
+	}
+}
+
+func TestTake_beginsNoAttemptBesideALostOne(t *testing.T) {
+	t.Parallel()
+	inWorld(t, Limits{}, func(w *world) {
+		d := w.offerAttempt(job.Spec{Endpoint: "count", Arg: []byte("15")})
+		d.change(func() {
+			d.isAssigned = false
+			d.run.Attempt = 2
+			d.run.Moves += queue.ReturnMoves + 1
+		})
+		line := queue.Line{Actor: "math", Owner: "alice"}
+		w.notify(queue.Notice{Offers: []queue.Offer{{Line: line, Runs: 1, Endpoints: []string{"count"}, Actor: w.actor.ID()}}})
+		if _, ended := d.heard(); !d.isAssigned || len(ended) > 0 {
+			w.Errorf("the second attempt is assigned: %t; the ends are %+v", d.isAssigned, ended)
+		}
+		d.heard()
+		w.notify(queue.Notice{Unbegun: d.unbegun()})
+		if returned, ended := d.heard(); !slices.Equal(returned, d.unbegun()) || len(ended) != 1 || ended[0].Run.Attempt == 2 {
+			w.Errorf("the node returns %v, and the ends are %+v", returned, ended)
+		}
+	})
+}
+
+// A retryingPool declares retries for all functions.
+type retryingPool struct{ shim }
+
+func (*retryingPool) Terms(string) pool.Terms { return pool.Terms{Retries: 3} }
+
+func TestTake_returnsARunWhoseRetriesTheDispatcherIgnores(t *testing.T) {
+	t.Parallel()
+	inWorld(t, Limits{}, func(w *world) {
+		if returned, _ := w.offer("count", 0).heard(); len(returned) != 1 {
+			w.Errorf("the node returns %v, and has %+v", returned, w.manager.Runs())
+		}
+	}, func(m *Manager) { m.enforcer = func(identity.UUID) enforcer { return new(retryingPool) } })
+}
+
+func TestProgress_reachesReadersListsAndTheEnd(t *testing.T) {
+	t.Parallel()
+	inWorld(t, Limits{}, func(w *world) {
+		d := w.offerAttempt(job.Spec{Endpoint: "count", Arg: []byte("5")})
+		r, _ := w.manager.find(d.run.ID)
+		time.AfterFunc(time.Second, func() {
+			for n := range int64(50) {
+				w.manager.setProgress(r, journal.Progress{Done: n + 1, Text: "secret"})
+				time.Sleep(time.Millisecond)
+			}
+		})
+		var got []journal.Progress
+		reader := runs.Reader{Progress: func(p journal.Progress) error { got = append(got, p); return nil }}
+		_, err := w.Attach(w.Context(), d.run, runs.View{OnlyEnd: true}, reader)
+		if err != nil || len(got) != 1 || got[0] != (journal.Progress{Done: 50, Text: "secret"}) {
+			w.Errorf("the reader gets %v, %v; want only the latest", got, err)
+		}
+		_, ended := d.heard()
+		for _, run := range append(w.manager.Runs(), ended[0].Run) {
+			if p := run.Progress; p == nil || *p != (journal.Progress{Done: 50}) {
+				w.Errorf("of a private run, the registrars get %v", p)
+			}
+		}
+	})
+}

@@ -1,0 +1,135 @@
+package manager
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"log/slog"
+	"slices"
+	"time"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/job"
+	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+// finish records that the work of r has ended. The other parameters are the results of work.
+func (m *Manager) finish(r *run, end runs.End, isRefused bool, err error) {
+	m.mu.Lock()
+	m.args -= r.argSize
+	e := workEnded
+	if isRefused && r.ctx.Err() == nil && mayPass(err) {
+		e = workRefused
+	} else if r.state == starting && !isRefused && r.record.Key != (journal.Hash{}) {
+		e = keyUsed
+		r.err, r.Run.Since = err, time.Now().UTC()
+	}
+	switch {
+	case !r.step(e): // Stop has concluded it.
+	case r.state == dropped:
+		r.err = err
+		m.notes.Withdraw(r.id)
+		delete(m.leases, r.id)
+		m.forget(r)
+	case r.state == returned:
+		m.giveBack(r.id, r.assignment)
+		m.forget(r)
+		r.leaveNode()
+		if r.mayRetry() {
+			close(r.decided)
+		}
+	default:
+		r.noRetry = r.noRetry || isBadRequest(err, r.Run.Actor)
+		m.conclude(r, end, err)
+	}
+	isOver := r.state == over
+	result := end.Result
+	end = *cmp.Or(r.undecided, &r.End)
+	info := end.Run
+	m.mu.Unlock()
+	if !isOver {
+		return
+	}
+	m.closeLog(r, end, result)
+	// Log: A [run](queue.md) is over, or one of its attempts. `outcome` says how it ended.
+	m.log.Info("run ended", slog.String("run", info.ID.String()), slog.String("actor", info.Actor.Name),
+		slog.String("endpoint", info.Endpoint), slog.String("by", info.By), slog.String("outcome", info.Verdict()))
+}
+
+// isBadRequest reports whether the work of actor has ended with err because of its request.
+func isBadRequest(err error, actor identity.ActorID) bool {
+	if err == nil {
+		return false
+	}
+	code := job.CodeOf(err, actor)
+	return code == job.CodeBadRequest || code == job.CodeArgument || code == job.CodeNotAllowed
+}
+
+// leaveNode tells the readers of r that it waits in the queue again. The manager's lock is held.
+func (r *run) leaveNode() {
+	r.Run.Node = identity.NodeID{}
+	r.Run.Actor = identity.ActorID{Name: r.Run.Actor.Name}
+	r.wakeReaders()
+}
+
+// conclude records the outcome of work that is now over, and tells the registrars. Unless a retry may follow, it tells
+// all others, too. m.mu is held.
+func (m *Manager) conclude(r *run, end runs.End, err error) {
+	open := r.Run
+	end.Run = r.Run
+	end.Run.Ended = time.Now().UTC()
+	r.wave = setOutcome(&end, err)
+	end.Run.Replaced = r.isReplaced && end.Run.State == journal.RunCanceled
+	isStopped := m.stopCause != nil && errors.Is(context.Cause(r.ctx), m.stopCause)
+	end.Run.Drained = isStopped && !r.isCanceled && end.Run.Canceller.Equal(m.node.ID())
+	r.noRetry = r.forbidsRetry(err)
+	r.End = end
+	m.report(r)
+	m.store.finish(r.output, end.Result)
+	r.hadResult, r.Result = !job.IsEmpty(end.Result), nil // Only the store holds the result, so that it can free it.
+	m.resetUnattended(r)
+	if r.mayRetry() {
+		r.undecided = new(r.End)
+		r.End = runs.End{Run: open}
+		return
+	}
+	m.publishEnd(r)
+}
+
+// publishEnd tells the journal and the readers of r that it is over. m.mu is held.
+func (m *Manager) publishEnd(r *run) {
+	e := r.Run.Event()
+	e.Wave, e.Reason = r.wave, r.publicReason()
+	m.node.Journal().Add(&e)
+	r.wakeReaders()
+	m.keepIn(&m.ended, r)
+}
+
+// keepIn adds r to m.ended or m.retried, and schedules its removal. m.mu is held.
+func (m *Manager) keepIn(list *[]*run, r *run) {
+	r.timer = time.AfterFunc(keepEnded, func() {
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		m.forget(r)
+	})
+	if *list = append(*list, r); len(*list) > m.limits.Runs {
+		m.forget((*list)[0])
+	}
+}
+
+// forget drops a run that does not run. m.mu is held.
+func (m *Manager) forget(r *run) {
+	if r.timer != nil {
+		r.timer.Stop()
+	}
+	if m.all[r.Run.ID] == r { // A run whose start was refused may have been started again.
+		delete(m.all, r.Run.ID)
+	}
+	if m.attempts[r.logID] == r {
+		delete(m.attempts, r.logID)
+	}
+	m.retried = slices.DeleteFunc(m.retried, func(other *run) bool { return other == r })
+	m.ended = slices.DeleteFunc(m.ended, func(other *run) bool { return other == r })
+	m.store.remove(r.output)
+}

@@ -1,0 +1,168 @@
+package manager
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/process"
+	"github.com/tandem-actors/tandem/internal/job"
+	"github.com/tandem-actors/tandem/internal/job/pool"
+	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+// The store ends a silent run by its lease or its timeout only if the run says that these are enforced. A manager says so
+// only for work that a shim kills. Other work could go on beside a frozen node, so it has no lease, and a run that
+// asks for one is refused.
+
+// An enforcer ends the work of an actor at its deadlines.
+type enforcer interface {
+	Terms(endpoint string) pool.Terms
+	HasWorker(run identity.UUID) bool
+	guard(run identity.UUID, d pool.Deadlines) guard
+}
+
+// A guard holds the deadlines of one run; see [pool.Guard].
+type guard interface {
+	Extend(process.Instant)
+	Expire()
+	Err() error
+	Close()
+}
+
+type poolEnforcer struct{ *pool.Pool }
+
+func (p poolEnforcer) guard(run identity.UUID, d pool.Deadlines) guard { return p.Guard(run, d) }
+
+// findEnforcer returns nil unless actor is a pool of this node.
+func (m *Manager) findEnforcer(actor identity.UUID) enforcer {
+	if p := m.pool(actor); p != nil {
+		return poolEnforcer{p}
+	}
+	return nil
+}
+
+// WithLostAfter sets the lease of the machine, for runs that have no other. Zero is unset, and negative is never.
+func WithLostAfter(d time.Duration) Option { return func(m *Manager) { m.lostAfter = d } }
+
+// enforcement returns what the node enforces for these endpoints of an actor.
+func (m *Manager) enforcement(actor identity.UUID, endpoints []string) *queue.Enforcement {
+	by := m.enforcer(actor)
+	if by == nil {
+		return new(queue.Enforcement)
+	}
+	e := &queue.Enforcement{Leases: true, Timeouts: true, LostAfter: m.lostAfter, InGroup: job.DefaultLostAfter, ByEndpoint: make(map[string]time.Duration)}
+	for _, endpoint := range endpoints {
+		terms := by.Terms(endpoint)
+		if !terms.IsEnforced {
+			return new(queue.Enforcement)
+		}
+		e.Ladder = max(e.Ladder, terms.Grace)
+		if terms.LostAfter != 0 {
+			e.ByEndpoint[endpoint] = terms.LostAfter
+		}
+	}
+	return e
+}
+
+// enforce gives the new run r its limits, and has its pool enforce them. Those that the store has got with an assignment
+// hold, even if the pool has changed since. m.mu is held.
+func (m *Manager) enforce(r *run, spec *job.Spec) {
+	var terms pool.Terms
+	if r.pool != nil {
+		terms = r.pool.Terms(spec.Wanted())
+	}
+	if !terms.IsEnforced {
+		return
+	}
+	timeout := timeoutOf(spec)
+	r.Run.LostAfter = spec.Lease(terms.LostAfter, m.lostAfter)
+	r.Run.KilledAfter = max(0, timeout+terms.Grace) // A sum that overflows is no limit.
+	start := m.now()
+	confirmed := start
+	if t := r.assignment; t != nil {
+		r.Run.LostAfter = cmp.Or(t.lostAfter, r.Run.LostAfter)
+		r.Run.KilledAfter = cmp.Or(t.killedAfter, r.Run.KilledAfter)
+		confirmed = t.confirmed
+		start = min(start, confirmed.Add(queue.BeginWithin))
+	}
+	r.timeout = start.Add(timeout)
+	d := pool.Deadlines{Timeout: r.timeout, Grace: terms.Grace, LostAfter: r.Run.LostAfter}
+	d.Cancel = func(passed error) { r.stop(causeOf(passed, new(m.snapshot(r)), spec)) }
+	if r.Run.KilledAfter > 0 {
+		d.Grace = max(0, r.Run.KilledAfter-timeout)
+	}
+	l := m.addLease(&r.Run, confirmed)
+	if l != nil {
+		d.Lease = l.end()
+	}
+	r.guard = r.pool.guard(r.id, d)
+	if l != nil {
+		l.guard = r.guard
+	}
+}
+
+// checkLimits refuses a run whose client or store would rely on limits that nothing enforces. by and t may be nil.
+func checkLimits(by enforcer, s *runs.StartRequest, t *assignment) error {
+	switch {
+	case by != nil && by.Terms(s.Spec.Wanted()).IsEnforced:
+	case t != nil && (t.lostAfter > 0 || t.killedAfter > 0): // A reload has removed the pool that has asked for the run.
+		return cluster.ErrDraining
+	case s.Spec.LostAfter > 0:
+		return &runs.NoLeaseError{Actor: s.Actor}
+	}
+	return nil
+}
+
+// unguard drops the deadlines of r, whose work has ended with err. It returns err, or the deadline that has caused it.
+func (m *Manager) unguard(r *run, spec *job.Spec, err error) error {
+	if r.guard == nil {
+		return err
+	}
+	defer r.guard.Close()
+	passed := r.guard.Err()
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	l := m.leases[r.id]
+	if l != nil {
+		l.guard = nil
+	}
+	if passed == nil && errors.Is(err, context.DeadlineExceeded) && m.now() >= r.timeout { // The worker has noticed it first.
+		passed = pool.ErrTimedOut
+	}
+	if err == nil || passed == nil {
+		return err
+	}
+	// After an earlier cancel, the deadline has ended only the clean-up.
+	first := cmp.Or(context.Cause(r.ctx), causeOf(passed, &r.Run, spec))
+	if late, ok := errors.AsType[timeoutError](first); ok {
+		return late
+	}
+	return first
+}
+
+// causeOf returns the cause of a cancel for a deadline of run that has passed.
+func causeOf(passed error, run *journal.Run, spec *job.Spec) error {
+	if errors.Is(passed, pool.ErrLeaseEnded) {
+		return &leaseError{node: run.Node, length: run.LostAfter}
+	}
+	return timeoutCause(spec)
+}
+
+// A leaseError ends a run whose lease has run out.
+type leaseError struct {
+	node   identity.NodeID
+	length time.Duration
+}
+
+func (e *leaseError) Error() string {
+	return fmt.Sprintf("its node %v has stopped it, because the registrars have not renewed its lease of %v; "+
+		"check what the job has done before you run it again, and raise --lost-after if it should outlast such an outage",
+		e.node, job.LostAfter(e.length))
+}

@@ -1,0 +1,67 @@
+package manager
+
+import (
+	"time"
+
+	"github.com/tandem-actors/tandem/internal/job/pool"
+	"github.com/tandem-actors/tandem/journal"
+	"github.com/tandem-actors/tandem/worker"
+)
+
+// Limit (runs): Time between two reports of progress to a reader: {}. The reader gets only the latest.
+const progressPause = 100 * time.Millisecond
+
+// track tells the pool of the new run r what its job may know, and asks for its progress. It returns nil if the actor is
+// no pool of this node. m.mu is held.
+func (m *Manager) track(r *run) *pool.Tracker {
+	p := m.pool(r.Run.Actor.UUID)
+	if p == nil {
+		return nil
+	}
+	a := pool.Attempt{Number: max(r.Run.Attempt, 1), Retries: r.Run.Retries}
+	a.OnProgress = func(latest journal.Progress) { m.setProgress(r, latest) }
+	if t := r.assignment; t != nil && t.after != nil {
+		a.After = worker.After{ID: r.Run.After.String(), State: t.after.State, Reason: t.after.Reason}
+		if by := t.after.Canceller; !by.IsZero() {
+			a.After.Canceller = by.String()
+		}
+	}
+	return p.Track(r.id, a)
+}
+
+// untrack closes t, and keeps what the job of r has said about a retry.
+func (m *Manager) untrack(r *run, t *pool.Tracker) {
+	noRetry, delay := t.Hint()
+	t.Close()
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	r.noRetry, r.retryIn = noRetry, delay
+}
+
+// setProgress records the progress of r. Lists have it at once, and readers after a pause.
+func (m *Manager) setProgress(r *run, latest journal.Progress) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if r.state.isFinal() {
+		return
+	}
+	isScheduled := r.progress != r.Run.Progress
+	r.Run.Progress = &latest
+	if isScheduled {
+		return
+	}
+	time.AfterFunc(progressPause, func() {
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		r.progress = r.Run.Progress
+		r.wakeReaders()
+	})
+}
+
+// publicProgress returns the progress of r for the history. Its text may quote arguments. The manager's lock is held.
+func (r *run) publicProgress() *journal.Progress {
+	if p := r.Run.Progress; p != nil && r.private {
+		return &journal.Progress{Done: p.Done, Total: p.Total}
+	}
+	return r.Run.Progress
+}

@@ -1,0 +1,135 @@
+//go:build linux || darwin
+
+package manager
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/job"
+	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/internal/job/runs/notes"
+	"github.com/tandem-actors/tandem/internal/job/runs/succession"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+// withNotes is inWorld for a node with a state directory. onDisk returns what a crash would leave now.
+func withNotes(t *testing.T, limits Limits, f func(w *world, onDisk func() *notes.Left)) {
+	dir, log := t.TempDir(), slog.New(slog.DiscardHandler)
+	inWorld(t, limits, func(w *world) {
+		f(w, func() *notes.Left {
+			copied := w.TempDir()
+			if err := os.CopyFS(copied, os.DirFS(dir)); err != nil {
+				w.Error(err)
+			}
+			return notes.In(notes.Config{Path: copied}, log).Scan()[0]
+		})
+	}, WithNotes(succession.Begin(t.Context(), notes.Config{Path: dir}, log)))
+}
+
+func TestNotes_R10_comeBeforeTheWork(t *testing.T) {
+	t.Parallel()
+	withNotes(t, Limits{}, func(w *world, onDisk func() *notes.Left) {
+		noted := make(chan int, 1)
+		p, _ := w.far.Spawn(w.Context(), "look", cluster.Func[int, int]("look").Serve(func(context.Context, int) (int, error) {
+			noted <- len(onDisk().Begun)
+			return 0, nil
+		}))
+		w.actor = w.Node.Portal(p.ID())
+		w.start("look", 0, runs.Forever)
+		if n := <-noted; n != 1 {
+			w.Errorf("the work finds %d notes, want its own", n)
+		}
+	})
+}
+
+func TestNotes_R10_noWorkBeginsWhileTheDiskHangs(t *testing.T) {
+	t.Parallel()
+	withNotes(t, Limits{}, func(w *world, _ func() *notes.Left) {
+		w.manager.notes.Close(notes.Unfinished) // Nothing is written from now on.
+		d := w.offer("count", 0)
+		if returned, _ := d.heard(); len(returned) != 1 || w.manager.notes.Size() > 0 {
+			w.Errorf("the node returns %v, and has %+v", returned, w.manager.Runs())
+		}
+	})
+}
+
+func TestNotes_R11_keepAnEndUntilItIsStored(t *testing.T) {
+	t.Parallel()
+	withNotes(t, Limits{}, func(w *world, onDisk func() *notes.Left) {
+		d := w.offerSpec(job.Spec{Endpoint: "sleep", Arg: []byte("20")}, func(d *dispatcher) { d.waiting.Private = false })
+		d.heard()
+		d.change(func() { d.isAway = true })
+		time.Sleep(time.Minute)
+		if ends := onDisk().Ends; len(ends) != 1 || string(ends[0].Result) != "20" {
+			w.Errorf("during the outage, the notes have %+v", ends)
+		}
+		d.change(func() { d.isAway = false })
+		d.heard()
+		if left := onDisk(); len(left.Ends)+len(left.Begun) > 0 {
+			w.Errorf("after the outage, the notes have %+v", left)
+		}
+	})
+}
+
+func TestNotes_R11_keepEndsThatTheJournalHasDropped(t *testing.T) {
+	t.Parallel()
+	withNotes(t, Limits{Memory: 1 << 20}, func(w *world, _ func() *notes.Left) {
+		d := w.offerSpec(job.Spec{Endpoint: "count"}, func(d *dispatcher) { d.isAway, d.isAssigned = true, true })
+		const ends = minNotes/journal.MaxRecordResult + 1
+		result := make([]byte, journal.MaxRecordResult)
+		w.manager.mu.Lock()
+		for range ends {
+			w.manager.rememberEnd(journal.RunRecord{Run: journal.Run{ID: identity.New(), State: journal.RunOK}, Result: result})
+		}
+		w.manager.mu.Unlock()
+		d.heard()
+		_, err := w.try(job.Spec{Endpoint: "sleep", Arg: []byte("1")})
+		if !errors.Is(err, cluster.ErrBusy) || !strings.Contains(err.Error(), "too many ends") {
+			w.Errorf("with full notes, a start gets %v", err)
+		}
+		d.change(func() { d.isAway = false })
+		if _, ended := d.heard(); len(ended) != ends || w.manager.notes.Size() > 0 {
+			w.Errorf("the store has %d of %d ends, and the notes have %d bytes", len(ended), ends, w.manager.notes.Size())
+		}
+	})
+}
+
+func TestNotes_doNotGrowInAClusterWithoutAStore(t *testing.T) {
+	t.Parallel()
+	withNotes(t, Limits{}, func(w *world, onDisk func() *notes.Left) {
+		w.start("sleep", 1, runs.Forever)
+		time.Sleep(5 * time.Minute)
+		if len(onDisk().Ends) != 1 {
+			w.Error("the end is gone, although the registrar may still be opening its store")
+		}
+		time.Sleep(10 * time.Minute)
+		if ends := onDisk().Ends; len(ends) > 0 {
+			w.Errorf("the notes have %+v", ends)
+		}
+	})
+}
+
+func TestNotes_lackPrivateData(t *testing.T) {
+	t.Parallel()
+	withNotes(t, Limits{}, func(w *world, onDisk func() *notes.Left) {
+		d := w.offerSpec(job.Spec{Endpoint: "count", Arg: []byte("20")})
+		d.heard()
+		d.change(func() { d.isAway = true })
+		time.Sleep(time.Minute)
+		ends := onDisk().Ends
+		if len(ends) != 1 || ends[0].Run.State != journal.RunOK {
+			w.Fatalf("the notes have %+v, want one success", ends)
+		}
+		if e := ends[0]; len(e.Args)+len(e.Run.Summary)+len(e.Result)+len(e.Output) > 0 {
+			w.Errorf("the notes have %+v of a private run", e)
+		}
+	})
+}

@@ -1,0 +1,57 @@
+package notes
+
+import (
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/tandem-actors/tandem/internal/base/statedir"
+)
+
+// DefaultPath returns the directory below root for the nodes that have this key. It creates only root, and removes the
+// notes below it that have been abandoned for 30 days.
+func DefaultPath(root string, key ...string) (string, error) {
+	if err := statedir.MakePrivate(root); err != nil {
+		return "", err
+	}
+	sum := sha256.Sum256([]byte(strings.Join(key, "\x00")))
+	own := hex.EncodeToString(sum[:12])
+	entries, err := os.ReadDir(root)
+	for _, e := range entries {
+		if e.IsDir() && e.Name() != own && isOld(e) {
+			prune(filepath.Join(root, e.Name()))
+		}
+	}
+	return filepath.Join(root, own), err
+}
+
+// prune removes the abandoned notes in dir, and dir if it is then empty. What it cannot remove does no harm.
+func prune(dir string) {
+	entries, _ := os.ReadDir(dir)
+	for _, e := range entries {
+		path := filepath.Join(dir, e.Name())
+		if e.Type().IsRegular() && strings.Contains(e.Name(), suffix) && isOld(e) && isFree(path) {
+			_ = os.Remove(path)
+		}
+	}
+	_ = os.Remove(dir)
+}
+
+func isOld(e os.DirEntry) bool {
+	info, err := e.Info()
+	return err == nil && time.Since(info.ModTime()) > keepForeign
+}
+
+// isFree reports whether no process holds the file at path.
+func isFree(path string) bool {
+	disk, err := os.Open(path)
+	if err != nil {
+		return false
+	}
+	defer disk.Close()
+	return !errors.Is(statedir.ShareFile(disk), statedir.ErrInUse)
+}

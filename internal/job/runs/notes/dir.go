@@ -1,0 +1,188 @@
+package notes
+
+import (
+	"errors"
+	"io"
+	"io/fs"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/statedir"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+const (
+	suffix      = ".notes"
+	draftSuffix = ".new" // It follows suffix until the file is whole.
+
+	// keepForeign is how long a file is left to the machine that has written it.
+	//
+	// Limit (failures): Time for which a state directory keeps the notes of another machine or cluster: {} after their
+	// last change. The next node that starts there removes them.
+	keepForeign = 30 * 24 * time.Hour
+)
+
+// A Config says where a node keeps its notes, and for which cluster.
+type Config struct {
+	Path  string
+	Realm string
+	// Cluster is what the node knows of its cluster, such as the address. It may change while the cluster stays the same.
+	Cluster string
+	// IsDefault says that Path is from [DefaultPath]. No room is reserved there, and the last node removes the directory.
+	IsDefault bool
+}
+
+// A Dir is a directory with the notes of nodes. It is not safe for concurrent use.
+type Dir struct {
+	cfg     Config
+	log     *slog.Logger
+	machine machine
+	seen    map[string]bool // The names of the files that Scan is done with.
+
+	// Tests let these fail.
+	write func(*os.File, []byte) (int, error)
+	sync  func(*os.File) error
+}
+
+// In returns the directory of cfg. It need not exist yet.
+func In(cfg Config, log *slog.Logger) *Dir {
+	return &Dir{
+		cfg: cfg, log: log, machine: thisMachine(), seen: make(map[string]bool),
+		write: (*os.File).Write, sync: (*os.File).Sync,
+	}
+}
+
+// Left is what another instance has left. Its ends are true, whatever its Fate is.
+type Left struct {
+	Author
+	Fate Fate
+	// MayBeOfOtherCluster says that the instance had another Realm or Cluster in its [Config].
+	MayBeOfOtherCluster bool
+	// IsComplete says that the instance has begun no run whose end the store lacks, except those of Ends and Begun (N4).
+	IsComplete bool
+	Ends       []journal.RunRecord
+	Begun      map[identity.UUID]*journal.RunRecord // The runs without an end, as [File.Begin] has got them.
+
+	path    string
+	changed time.Time
+}
+
+// Scan returns what the files say that no process holds. It returns each file once, and logs those that it cannot read.
+// Other nodes may get the same files.
+func (d *Dir) Scan() (found []*Left) {
+	entries, _ := os.ReadDir(d.cfg.Path) // A File logs that the directory cannot be used.
+	for _, e := range entries {
+		if !strings.HasSuffix(e.Name(), suffix) || !e.Type().IsRegular() || d.seen[e.Name()] {
+			continue
+		}
+		path := filepath.Join(d.cfg.Path, e.Name())
+		left, err := d.read(path)
+		if errors.Is(err, statedir.ErrInUse) || errors.Is(err, fs.ErrNotExist) {
+			continue
+		}
+		d.seen[e.Name()] = true
+		if err != nil {
+			// Log: The node leaves this file alone, so the runs in it end only by their timeout or lease. If their node is
+			// dead, use `tandem registrar declare-dead`.
+			d.log.Warn("notes of an earlier node cannot be used", slog.String("file", path), slog.Any("error", err))
+			continue
+		}
+		found = append(found, left)
+	}
+	return found
+}
+
+// read reads one file. The error is [statedir.ErrInUse] while its author lives.
+func (d *Dir) read(path string) (*Left, error) {
+	disk, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer disk.Close()
+	unlocked := statedir.ShareFile(disk)
+	if errors.Is(unlocked, statedir.ErrInUse) {
+		return nil, unlocked
+	}
+	info, err := statCurrent(disk)
+	if err != nil {
+		return nil, err
+	}
+	data, err := io.ReadAll(disk)
+	if err != nil {
+		return nil, err
+	}
+	c, err := decode(data)
+	if err != nil {
+		return nil, err
+	}
+	left := c.leftAt(d.placeOf(disk, unlocked == nil))
+	left.path, left.changed = path, info.ModTime()
+	left.MayBeOfOtherCluster = c.Realm != d.cfg.Realm || c.Cluster != d.cfg.Cluster
+	d.warn(left, c.isDamaged)
+	return left, nil
+}
+
+// statCurrent describes disk, unless its author has replaced it since it was opened. That frees its lock, too.
+func statCurrent(disk *os.File) (fs.FileInfo, error) {
+	opened, err := disk.Stat()
+	if err != nil {
+		return nil, err
+	}
+	named, err := os.Stat(disk.Name())
+	if err == nil && !os.SameFile(opened, named) {
+		err = statedir.ErrInUse
+	}
+	return opened, err
+}
+
+// leftAt returns what c means to a reader who has found it here.
+func (c *content) leftAt(here place) *Left {
+	left := &Left{Author: c.Author, Fate: fateOf(c.Place, here), Begun: make(map[identity.UUID]*journal.RunRecord)}
+	if c.hasStopped {
+		left.Fate = Exited
+	}
+	left.IsComplete = !c.isDamaged && (left.Fate == Crashed || left.Fate == Exited)
+	for id, n := range c.runs {
+		if n.Kind == ended {
+			left.Ends = append(left.Ends, *n.Record)
+		} else {
+			left.Begun[id] = n.Record
+		}
+	}
+	return left
+}
+
+// warn logs why left settles less than it could.
+func (d *Dir) warn(left *Left, isDamaged bool) {
+	if isDamaged {
+		// Log: A power cut, a full disk or damage has cost some notes. Runs whose ends were among them become `lost`.
+		d.log.Warn("notes of an earlier node are incomplete", slog.String("file", left.path))
+	}
+	if left.Fate == Unknown {
+		// Log: The state directory is a copy, or is shared with another machine. The node delivers the ends in the file, but
+		// does not say that `node` has ended.
+		d.log.Warn("notes are from another machine or directory", slog.String("file", left.path), slog.String("node", left.Node.String()))
+	}
+}
+
+// Discard removes the file, once the store has all that it proves. That of another machine or cluster stays for 30 days.
+func (l *Left) Discard() error {
+	if (l.Fate == Unknown || l.MayBeOfOtherCluster) && time.Since(l.changed) < keepForeign {
+		return nil
+	}
+	return remove(l.path)
+}
+
+// remove removes the file at path and its draft, if they exist.
+func remove(path string) error {
+	for _, name := range []string{path + draftSuffix, path} {
+		if err := os.Remove(name); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+	}
+	return nil
+}

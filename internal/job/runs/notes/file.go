@@ -1,0 +1,212 @@
+package notes
+
+import (
+	"context"
+	"os"
+	"path/filepath"
+	"sync"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+// A File has the notes of this instance of a node. It also holds them in memory, so its user must bound [File.Size]. It
+// is safe for concurrent use. A nil File notes nothing.
+type File struct {
+	dir    *Dir
+	author Author
+	path   string
+
+	mustWrite chan struct{}
+	mustSync  chan struct{}
+	stop      context.CancelFunc
+	wg        sync.WaitGroup
+	length    int64 // Of the file on disk. It belongs to the goroutine that writes.
+
+	mu      sync.Mutex               // Guards what follows. It is not held during I/O.
+	disk    *os.File                 // Nil until a file could be made. Only the goroutine that writes changes it.
+	frames  map[identity.UUID][]byte // The last note of each run that is not forgotten.
+	size    int                      // Of frames.
+	pending []byte                   // The notes that wait for the next write.
+	taken   uint64                   // How many notes there have been.
+	wanted  uint64                   // How many of them must be synced.
+	awaited uint64                   // For the sync of how many a caller has waited.
+	due     map[identity.UUID]uint64 // By run, the number of a recent note that must be synced.
+	written uint64                   // How many are written, or are known to be missing from a file that says so.
+	synced  uint64                   // How many are synced.
+	failure error                    // Why the file must be written anew, or nil.
+	changed chan struct{}            // Closed when written, synced or failure changes. Nil while nobody waits.
+}
+
+// Create starts the file of an instance. If the disk is full or fails, the File logs that, and tries again by itself. The
+// caller must close it.
+func (d *Dir) Create(author Author) *File {
+	f := &File{
+		dir: d, author: author, path: filepath.Join(d.cfg.Path, author.Node.UUID.String()+suffix),
+		mustWrite: make(chan struct{}, 1), mustSync: make(chan struct{}, 1), frames: make(map[identity.UUID][]byte),
+		due: make(map[identity.UUID]uint64),
+	}
+	d.seen[filepath.Base(f.path)] = true
+	f.rewrite()
+	ctx, stop := context.WithCancel(context.Background())
+	f.stop = stop
+	f.wg.Go(func() { f.writeAll(ctx) })
+	f.wg.Go(func() { f.syncAll(ctx) })
+	return f
+}
+
+// Begin notes that the work of a run is about to begin. It does not wait: the work may begin after [File.AwaitWrite].
+// record is nil if the store has the run already. Otherwise the note is synced, too.
+func (f *File) Begin(run identity.UUID, record *journal.RunRecord) {
+	f.add(note{Kind: begun, Run: run, Record: record})
+}
+
+// End notes the last record of a run, and has it synced. It does not wait.
+func (f *File) End(record *journal.RunRecord) {
+	f.add(note{Kind: ended, Run: record.Run.ID, Record: record})
+}
+
+// Forget drops a run whose end the store has, or whose work has not begun after all. It does not wait.
+func (f *File) Forget(run identity.UUID) { f.add(note{Kind: forgotten, Run: run}) }
+
+// Withdraw is Forget for a run that Begin has got with a record, and whose work has not begun. It has the note synced, so
+// that a power cut does not turn a refused run into a lost one.
+func (f *File) Withdraw(run identity.UUID) { f.add(note{Kind: forgotten, Run: run, needsSync: true}) }
+
+func (f *File) add(n note) {
+	if f == nil {
+		return
+	}
+	frame := frameOf(&n)
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.size -= len(f.frames[n.Run])
+	if n.Kind == forgotten {
+		delete(f.frames, n.Run)
+	} else {
+		f.frames[n.Run] = frame
+		f.size += len(frame)
+	}
+	f.pending = append(f.pending, frame...)
+	f.taken++
+	if n.Record != nil || n.needsSync {
+		f.wanted = f.taken
+		f.due[n.Run] = f.taken
+	} else {
+		delete(f.due, n.Run)
+	}
+	signal(f.mustWrite)
+}
+
+// Size returns the bytes of the notes of all runs that are not forgotten.
+func (f *File) Size() int {
+	if f == nil {
+		return 0
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.size
+}
+
+// AwaitWrite returns nil when the notes so far would outlast this process, or the file says that it is incomplete. Only
+// the end of ctx is an error.
+func (f *File) AwaitWrite(ctx context.Context) error {
+	if f == nil {
+		return nil
+	}
+	f.mu.Lock()
+	taken := f.taken
+	f.mu.Unlock()
+	return f.await(ctx, func() bool { return f.written >= taken })
+}
+
+// AwaitSync returns nil when the records so far would outlast a power cut, or the disk has failed. Only the end of ctx is
+// an error.
+func (f *File) AwaitSync(ctx context.Context) error {
+	if f == nil {
+		return nil
+	}
+	f.mu.Lock()
+	wanted := f.wanted
+	f.awaited = wanted
+	f.mu.Unlock()
+	return f.await(ctx, func() bool { return f.synced >= wanted || f.failure != nil })
+}
+
+// await waits for isDone, which is called with f.mu held.
+func (f *File) await(ctx context.Context, isDone func() bool) error {
+	for {
+		f.mu.Lock()
+		if isDone() {
+			f.mu.Unlock()
+			return nil
+		}
+		if f.changed == nil {
+			f.changed = make(chan struct{})
+		}
+		changed := f.changed
+		f.mu.Unlock()
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+	}
+}
+
+// change calls apply with f.mu held, and wakes all who wait.
+func (f *File) change(apply func()) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	apply()
+	if f.changed != nil {
+		close(f.changed)
+		f.changed = nil
+	}
+}
+
+// A Parting says what an instance leaves to its successor.
+type Parting uint8
+
+// The partings.
+const (
+	Unfinished Parting = iota // Some of its work may go on.
+	Stopped                   // All of its work has ended, but the store may not know that.
+	Settled                   // It leaves nothing, so its file is removed.
+)
+
+// Close syncs or removes the file, and unlocks it. It is called once. An error says that notes may be lost.
+func (f *File) Close(p Parting) error {
+	if f == nil {
+		return nil
+	}
+	f.stop()
+	f.wg.Wait()
+	defer func() { _ = f.disk.Close() }() // It is synced, removed or nil.
+	if f.dir.cfg.IsDefault {
+		defer func() { _ = os.Remove(f.dir.cfg.Path) }() // It stays if it has notes.
+	}
+	if p == Settled && f.disk == nil {
+		return nil
+	}
+	if p == Settled {
+		return remove(f.path)
+	}
+	if p == Stopped {
+		f.add(note{Kind: stopped})
+	}
+	f.write()
+	f.sync()
+	if f.failed() != nil {
+		f.rewrite()
+	}
+	return f.failed()
+}
+
+// signal wakes the receiver of c without waiting.
+func signal(c chan<- struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
+}

@@ -1,0 +1,119 @@
+package notes
+
+import (
+	"bytes"
+	"encoding/binary"
+	"errors"
+	"hash/crc32"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+// A file has the line magic, and then frames. A frame has the length and the checksum of its body, in four bytes each,
+// and the body in CBOR. The first body is a header, and each further one is a note.
+const (
+	magic     = "tandem notes 1\n"
+	frameHead = 8
+)
+
+var errUnreadable = errors.New("its beginning is damaged, or a later release has written it")
+
+// An Author is the instance of a node that writes a file.
+type Author struct {
+	Node identity.NodeID `cbor:"1,keyasint"`
+	// Processes says how to find what the instance has started.
+	Processes string `cbor:"2,keyasint,omitempty"`
+}
+
+// A header says who has written a file, and where.
+type header struct {
+	Author  Author `cbor:"1,keyasint"`
+	Realm   string `cbor:"2,keyasint,omitempty"`
+	Place   place  `cbor:"3,keyasint"`
+	Cluster string `cbor:"4,keyasint,omitempty"`
+}
+
+// A note replaces all earlier ones about its run.
+type note struct {
+	Kind   kind               `cbor:"1,keyasint"`
+	Run    identity.UUID      `cbor:"2,keyasint,omitzero"`
+	Record *journal.RunRecord `cbor:"3,keyasint,omitempty"`
+
+	needsSync bool // Even without a record.
+}
+
+type kind uint8
+
+const (
+	begun     kind = iota + 1 // The work may begin from now on.
+	ended                     // The note has the last record of the run.
+	forgotten                 // The store has the end, or the work has not begun after all.
+	stopped                   // The instance has ended in order. The note has no run.
+)
+
+// frameOf returns the frame for a header or a note.
+func frameOf(v any) []byte {
+	body := queue.Marshal(v)
+	frame := make([]byte, frameHead, frameHead+len(body))
+	binary.BigEndian.PutUint32(frame, uint32(len(body)))
+	binary.BigEndian.PutUint32(frame[4:], crc32.ChecksumIEEE(body))
+	return append(frame, body...)
+}
+
+// cutFrame decodes the first frame of data into v. rest follows that frame even if its body is damaged.
+func cutFrame(data []byte, v any) (rest []byte, ok bool) {
+	if len(data) < frameHead {
+		return nil, false
+	}
+	size, sum := binary.BigEndian.Uint32(data), binary.BigEndian.Uint32(data[4:])
+	data = data[frameHead:]
+	if size == 0 || uint64(size) > uint64(len(data)) {
+		return nil, false
+	}
+	return data[size:], crc32.ChecksumIEEE(data[:size]) == sum && queue.Unmarshal(data[:size], v) == nil
+}
+
+// A content is what a file says.
+type content struct {
+	header
+	runs       map[identity.UUID]note // Those that are not forgotten.
+	hasStopped bool
+	isDamaged  bool
+}
+
+// decode reads a whole file.
+func decode(data []byte) (*content, error) {
+	c := &content{runs: make(map[identity.UUID]note)}
+	data, ok := bytes.CutPrefix(data, []byte(magic))
+	if ok {
+		data, ok = cutFrame(data, &c.header)
+	}
+	if !ok {
+		return nil, errUnreadable
+	}
+	for len(data) > 0 {
+		var n note
+		data, ok = cutFrame(data, &n)
+		if !ok || !c.apply(n) {
+			c.isDamaged = true
+		}
+	}
+	return c, nil
+}
+
+// apply adds n to c, and reports whether n is valid.
+func (c *content) apply(n note) bool {
+	switch {
+	case n.Kind == begun, n.Kind == ended && n.Record != nil:
+		c.runs[n.Run] = n
+	case n.Kind == forgotten:
+		delete(c.runs, n.Run)
+	case n.Kind == stopped:
+		c.hasStopped = true
+	default:
+		return false
+	}
+	return true
+}

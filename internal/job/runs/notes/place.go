@@ -1,0 +1,82 @@
+package notes
+
+import (
+	"os"
+	"slices"
+)
+
+// A Fate is what a file proves about the instance that has written it.
+type Fate uint8
+
+// The fates.
+const (
+	Unknown  Fate = iota // It may be alive: the file is a copy, or is from another machine.
+	Crashed              // Its process has ended. Those that it has started may be left.
+	Rebooted             // Its machine has restarted, unless this is a clone of which nothing differs.
+	Exited               // It has stopped in order, with all of its work.
+)
+
+// A machine has what tells one machine, and one boot of it, from others. A field is empty if the system does not say.
+type machine struct {
+	Boot  string   `cbor:"1,keyasint,omitempty"`
+	ID    string   `cbor:"2,keyasint,omitempty"` // Of the installed system. A clone of the disk has it, too.
+	Name  string   `cbor:"3,keyasint,omitempty"` // Empty in a container, whose name says nothing about its machine.
+	Board string   `cbor:"4,keyasint,omitempty"` // The id from the firmware or the hypervisor.
+	Cards []string `cbor:"5,keyasint,omitempty"` // The built-in addresses of network cards.
+	Disks []string `cbor:"6,keyasint,omitempty"` // The serial numbers of disks.
+}
+
+// A place says where a file was written or found.
+type place struct {
+	Machine  machine `cbor:"1,keyasint"`
+	File     string  `cbor:"2,keyasint,omitempty"` // It tells the file from copies on the same file system.
+	Device   uint64  `cbor:"3,keyasint,omitempty"` // Of the file system. It may change with each boot.
+	IsLocal  bool    `cbor:"4,keyasint,omitempty"` // No two machines can use that file system at once.
+	HasLocks bool    `cbor:"5,keyasint,omitempty"`
+}
+
+// placeOf returns the place of an open file of d.
+func (d *Dir) placeOf(disk *os.File, hasLocks bool) place {
+	p := locate(disk, d.cfg.Path)
+	p.Machine, p.HasLocks = d.machine, hasLocks
+	return p
+}
+
+// fateOf judges a file that no process has locked, by where it was written and where it is now (N3).
+func fateOf(was, now place) Fate {
+	isSameBoot := equal(was.Machine.Boot, now.Machine.Boot)
+	switch {
+	case !equal(was.File, now.File):
+		return Unknown
+	case isSameBoot && was.Device == now.Device && was.HasLocks && now.HasLocks:
+		return Crashed
+	case differ(was.Machine.Boot, now.Machine.Boot) && isSameMachine(was.Machine, now.Machine, was.IsLocal && now.IsLocal):
+		return Rebooted
+	}
+	return Unknown
+}
+
+// isSameMachine reports whether something speaks for one machine, and nothing against it.
+func isSameMachine(a, b machine, shareLocalDisk bool) bool {
+	if differ(a.ID, b.ID) || differ(a.Board, b.Board) || areDisjoint(a.Cards, b.Cards) || areDisjoint(a.Disks, b.Disks) {
+		return false
+	}
+	if equal(a.Board, b.Board) || overlap(a.Cards, b.Cards) {
+		return shareLocalDisk || !differ(a.Name, b.Name)
+	}
+	if shareLocalDisk {
+		return !differ(a.Name, b.Name)
+	}
+	return equal(a.Name, b.Name) && equal(a.ID, b.ID)
+}
+
+// These four report false if either side is not known.
+
+func equal(a, b string) bool  { return a != "" && a == b }
+func differ(a, b string) bool { return a != "" && b != "" && a != b }
+
+func areDisjoint(a, b []string) bool { return len(a) > 0 && len(b) > 0 && !overlap(a, b) }
+
+func overlap(a, b []string) bool {
+	return slices.ContainsFunc(a, func(s string) bool { return slices.Contains(b, s) })
+}

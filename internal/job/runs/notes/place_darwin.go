@@ -1,0 +1,32 @@
+package notes
+
+import (
+	"fmt"
+	"os"
+
+	"golang.org/x/sys/unix"
+)
+
+func thisMachine() (m machine) {
+	m.Boot, _ = unix.Sysctl("kern.bootsessionuuid") // After an error, these stay empty.
+	m.Name, _ = os.Hostname()
+	return m
+}
+
+// locate returns what the file system says about an open file in dir.
+func locate(disk *os.File, dir string) place {
+	fd := int(disk.Fd())
+	var file, parent unix.Stat_t
+	var system unix.Statfs_t
+	if unix.Fstat(fd, &file) != nil || unix.Stat(dir, &parent) != nil || unix.Fstatfs(fd, &system) != nil {
+		return place{}
+	}
+	return place{
+		File:    fmt.Sprint(parent.Ino, file.Ino, file.Btim.Sec, file.Btim.Nsec),
+		Device:  uint64(file.Dev),
+		IsLocal: system.Flags&unix.MNT_LOCAL != 0,
+	}
+}
+
+// reserve does nothing on this system.
+func reserve(*os.File, int64) {}

@@ -1,0 +1,92 @@
+package notes
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"golang.org/x/sys/unix"
+)
+
+// hostPIDs names the PID namespace outside of all containers. The kernel has a constant for its number.
+const hostPIDs = "pid:[4026531836]"
+
+// localSystems are the types of file systems that one machine mounts at a time.
+var localSystems = []uint32{
+	unix.EXT4_SUPER_MAGIC, unix.XFS_SUPER_MAGIC, unix.BTRFS_SUPER_MAGIC, unix.F2FS_SUPER_MAGIC, unix.BCACHEFS_SUPER_MAGIC,
+	unix.OVERLAYFS_SUPER_MAGIC, unix.TMPFS_MAGIC, zfsMagic,
+}
+
+const zfsMagic = 0x2fc12fc1
+
+func thisMachine() machine {
+	m := machine{
+		Boot:  textOf("/proc/sys/kernel/random/boot_id"),
+		ID:    textOf("/etc/machine-id"),
+		Board: textOf("/sys/class/dmi/id/product_uuid"),
+	}
+	if pids, _ := os.Readlink("/proc/self/ns/pid"); pids == hostPIDs {
+		m.Name, _ = os.Hostname() // It stays empty.
+	}
+	for _, device := range glob("/sys/class/net/*/device") {
+		const builtIn = "0"
+		if card := filepath.Dir(device); textOf(card+"/addr_assign_type") == builtIn {
+			m.Cards = appendText(m.Cards, card+"/address")
+		}
+	}
+	for _, disk := range glob("/sys/block/*") {
+		for _, name := range []string{"/serial", "/wwid", "/device/wwid"} {
+			m.Disks = appendText(m.Disks, disk+name)
+		}
+	}
+	return m
+}
+
+func glob(pattern string) []string {
+	paths, _ := filepath.Glob(pattern) // The patterns are valid.
+	return paths
+}
+
+// textOf returns the content of a file, or "" if it cannot be read.
+func textOf(path string) string {
+	data, _ := os.ReadFile(path)
+	return strings.TrimSpace(string(data))
+}
+
+func appendText(texts []string, path string) []string {
+	if text := textOf(path); text != "" {
+		return append(texts, text)
+	}
+	return texts
+}
+
+// locate returns what the file system says about an open file in dir. The directory tells a hard link from its original,
+// and the time of birth tells two files apart that have had the same inode.
+func locate(disk *os.File, dir string) place {
+	fd := int(disk.Fd())
+	var file, parent unix.Stat_t
+	var system unix.Statfs_t
+	if unix.Fstat(fd, &file) != nil || unix.Stat(dir, &parent) != nil || unix.Fstatfs(fd, &system) != nil {
+		return place{}
+	}
+	if os.Geteuid() == 0 && file.Uid != 0 { // Root must not kill processes on the word of another user.
+		return place{}
+	}
+	var more unix.Statx_t
+	_ = unix.Statx(fd, "", unix.AT_EMPTY_PATH, unix.STATX_BTIME, &more) // The time stays zero.
+	p := place{
+		File:    fmt.Sprint(parent.Ino, file.Ino, more.Btime.Sec, more.Btime.Nsec),
+		IsLocal: slices.Contains(localSystems, uint32(system.Type)),
+	}
+	if uint32(system.Type) != unix.OVERLAYFS_SUPER_MAGIC { // A container gets another number with each start.
+		p.Device = uint64(file.Dev)
+	}
+	return p
+}
+
+// reserve sets aside room for a file to grow to size, if its disk has that.
+func reserve(disk *os.File, size int64) {
+	_ = unix.Fallocate(int(disk.Fd()), unix.FALLOC_FL_KEEP_SIZE, 0, size)
+}

@@ -1,0 +1,201 @@
+package notes
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"io/fs"
+	"log/slog"
+	"maps"
+	"os"
+	"slices"
+	"time"
+
+	"github.com/tandem-actors/tandem/internal/base/sleep"
+	"github.com/tandem-actors/tandem/internal/base/statedir"
+)
+
+const (
+	// slack is how many bytes of outdated notes a file may always have. It reserves twice that on its disk, so that the
+	// runs at work can still be noted when that is full.
+	slack = 2 << 20
+	// syncPause is how long a note may wait for its sync, so that short runs share one, or need none.
+	//
+	// Limit (failures): Time before a node begins to sync the end of a run: none, or up to {} on a busy node. A
+	// power cut before either the disk or the store has the end makes the run `lost`.
+	syncPause   = 20 * time.Millisecond
+	repairPause = time.Second // Between attempts to write a file anew.
+)
+
+// writeAll writes notes as they come, until ctx is done. It does not wait for their sync.
+func (f *File) writeAll(ctx context.Context) {
+	var pause <-chan time.Time // Not nil after a rewrite has failed.
+	for {
+		if pause == nil && f.needsRewrite() && !f.rewrite() {
+			pause = time.After(repairPause)
+		}
+		select {
+		case <-f.mustWrite:
+			f.write()
+		case <-pause:
+			pause = nil
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+func (f *File) needsRewrite() bool { return f.failed() != nil || f.length > 2*int64(f.Size())+slack }
+
+// write appends the pending notes, or marks the file as incomplete (N1).
+func (f *File) write() {
+	f.mu.Lock()
+	data, taken := f.pending, f.taken
+	f.pending = nil
+	err := f.failure
+	f.mu.Unlock()
+	if err == nil {
+		_, err = f.dir.write(f.disk, data)
+	}
+	if err == nil {
+		f.length += int64(len(data))
+	} else {
+		f.fail(err)
+		// One byte after the last whole write reads as a torn note, and needs no room on the disk.
+		if f.disk != nil && f.disk.Truncate(f.length+1) != nil {
+			return
+		}
+	}
+	f.change(func() {
+		f.written = taken
+		if f.wanted > f.synced {
+			signal(f.mustSync)
+		}
+	})
+}
+
+// syncAll syncs records as they are written, until ctx is done.
+func (f *File) syncAll(ctx context.Context) {
+	for {
+		select {
+		case <-f.mustSync:
+			f.sync()
+			for f.canPutOffSync(ctx) {
+			}
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// canPutOffSync pauses. It reports whether further notes have come, and the store has got all earlier ends meanwhile.
+func (f *File) canPutOffSync(ctx context.Context) bool {
+	f.mu.Lock()
+	earlier := f.taken
+	f.mu.Unlock()
+	if sleep.For(ctx, syncPause/2) != nil { // A note may come at the start of one pause, and wait for the next, too.
+		return false
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	isNeeded := f.awaited > f.synced
+	for run, number := range f.due {
+		if number <= f.synced || f.failure != nil {
+			delete(f.due, run)
+		} else if number <= earlier {
+			isNeeded = true
+		}
+	}
+	return !isNeeded && f.taken > earlier
+}
+
+func (f *File) sync() {
+	f.mu.Lock()
+	disk, written := f.disk, f.written
+	f.mu.Unlock()
+	if disk == nil {
+		return
+	}
+	switch err := f.dir.sync(disk); {
+	case err == nil:
+		f.change(func() { f.synced = max(f.synced, written) })
+	case !errors.Is(err, fs.ErrClosed): // Otherwise a synced file has replaced it.
+		f.fail(err)
+		signal(f.mustWrite)
+	}
+}
+
+// rewrite replaces the file by one without outdated notes, and reports whether that has worked.
+func (f *File) rewrite() bool {
+	f.mu.Lock()
+	frames := slices.Collect(maps.Values(f.frames))
+	taken, covered := f.taken, len(f.pending)
+	f.mu.Unlock()
+	disk, length, err := f.install(frames)
+	if err != nil {
+		if f.disk == nil { // Otherwise the old file stays in use.
+			f.fail(err)
+		}
+		return false
+	}
+	err = statedir.Sync(f.dir.cfg.Path)
+	if err != nil {
+		f.fail(err)
+	} else if f.failed() != nil {
+		// Log: The state directory can be written again, and has all notes of the node's runs.
+		f.dir.log.Info("runs are noted again", slog.String("file", f.path))
+	}
+	old := f.disk
+	f.length = length
+	f.change(func() {
+		f.disk, f.failure = disk, err
+		f.written, f.synced = taken, taken
+		f.pending = f.pending[covered:]
+	})
+	_ = old.Close() // It is replaced, or nil.
+	return err == nil
+}
+
+// install puts a locked and synced file with these frames at f.path.
+func (f *File) install(frames [][]byte) (disk *os.File, length int64, err error) {
+	if err := os.MkdirAll(f.dir.cfg.Path, 0o700); err != nil {
+		return nil, 0, err
+	}
+	disk, err = os.OpenFile(f.path+draftSuffix, os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o600)
+	if err != nil {
+		return nil, 0, err
+	}
+	here := f.dir.placeOf(disk, statedir.LockFile(disk) == nil)
+	first := [][]byte{[]byte(magic), frameOf(header{Author: f.author, Realm: f.dir.cfg.Realm, Cluster: f.dir.cfg.Cluster, Place: here})}
+	w := bufio.NewWriter(disk)
+	for _, frame := range slices.Concat(first, frames) {
+		_, _ = w.Write(frame) // Flush returns the error.
+		length += int64(len(frame))
+	}
+	if !f.dir.cfg.IsDefault {
+		reserve(disk, length+2*slack)
+	}
+	if err = errors.Join(w.Flush(), f.dir.sync(disk)); err == nil {
+		err = os.Rename(disk.Name(), f.path)
+	}
+	if err != nil {
+		return nil, 0, errors.Join(err, disk.Close(), os.Remove(disk.Name()))
+	}
+	return disk, length, nil
+}
+
+// fail records that the file lacks notes from now on.
+func (f *File) fail(err error) {
+	if f.failed() == nil {
+		// Log: The disk of the state directory is full or fails, so a crash would lose the ends that the store lacks. Make
+		// room; the node tries again each second.
+		f.dir.log.Warn("runs cannot be noted", slog.String("file", f.path), slog.Any("error", err))
+	}
+	f.change(func() { f.failure = err })
+}
+
+func (f *File) failed() error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.failure
+}

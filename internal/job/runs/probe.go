@@ -1,0 +1,39 @@
+package runs
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/base/attempts"
+)
+
+// probe is an endpoint that no actor has. Lookups do not say which endpoints an actor has, but the refusal of a missing
+// one does, in a text that all releases share.
+const probe = cluster.Func[cluster.None, cluster.None]("runs:probe")
+
+// Endpoints has the names of the endpoints of an actor, each in quotes.
+type Endpoints string
+
+// Probe asks the actor of p for its endpoints, and reports whether it has named them.
+func Probe(ctx context.Context, p *cluster.Portal) (Endpoints, bool) {
+	probing, end := attempts.Probing(ctx)
+	_, err := probe.Call(probing, p, cluster.None{})
+	end()
+	if !p.Refused(err, cluster.ErrNoEndpoint) {
+		return "", false
+	}
+	_, names, _ := strings.Cut(err.Error(), fmt.Sprintf("actor %q declares ", p.ID().Name))
+	names, _, _ = strings.Cut(names, fmt.Sprintf(", not %q", probe))
+	return Endpoints(names), true
+}
+
+// Check returns an error that matches [cluster.ErrNoEndpoint] if e lacks the endpoint.
+func (e Endpoints) Check(actor, endpoint string) error {
+	if strings.Contains(string(e), `"`+endpoint+`"`) {
+		return nil
+	}
+	// This text differs from the actor's own refusal, which would say that a manager lacks its endpoint.
+	return fmt.Errorf("%w: actor %q declares %s, but not %q", cluster.ErrNoEndpoint, actor, e, endpoint)
+}

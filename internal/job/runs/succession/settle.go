@@ -1,0 +1,146 @@
+package succession
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/process"
+	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/job/runs/notes"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+// settle tells the store what the notes of p prove. It must be repeated after an error.
+func (s *Successor) settle(ctx context.Context, q *queue.Client, self identity.NodeID, p *predecessor) error {
+	if err := p.recognize(ctx, q); err != nil {
+		return fmt.Errorf("look for its runs: %w", err)
+	}
+	if p.MayBeOfOtherCluster && len(p.Ends)+len(p.Begun) > 0 {
+		// Log: The predecessor `node` had another address, keys or realm, and this cluster knows none of its runs. Its notes
+		// wait for 30 days for a start with the earlier settings.
+		s.log.Warn("notes are from another cluster", slog.String("node", p.Node.String()))
+		s.discard(p)
+		return nil
+	}
+	stored, err := q.StoreEnds(ctx, p.Node, p.Ends[p.delivered:])
+	p.delivered += stored
+	if err != nil {
+		return fmt.Errorf("deliver its ends: %w", err)
+	}
+	if p.Fate == notes.Unknown {
+		s.discard(p)
+		return nil
+	}
+	if err := p.returnUnbegun(ctx, q); err != nil {
+		return fmt.Errorf("return the runs that it has not begun: %w", err)
+	}
+	switch {
+	case errors.Is(p.alive, process.ErrCannotTell): // The notes stay, because a reboot ends the doubt.
+		// Log: The predecessor `node` has crashed on a system without shims, or in another container that may still run. Its
+		// runs stay `unknown` until their limits or a reboot; if their processes are gone, use `tandem registrar declare-dead`.
+		s.log.Warn("processes of an earlier node may be left", slog.String("node", p.Node.String()), slog.Any("error", p.alive))
+		return nil
+	case p.alive != nil:
+		return fmt.Errorf("kill its processes: %w", p.alive)
+	}
+	return s.reportGone(ctx, q, self, p)
+}
+
+// recognize ends the doubt about the cluster of p, if the store has one of its runs (S5).
+func (p *predecessor) recognize(ctx context.Context, q *queue.Client) error {
+	if !p.MayBeOfOtherCluster {
+		return nil
+	}
+	ids := slices.Collect(maps.Keys(p.Begun))
+	for i := range p.Ends {
+		ids = append(ids, p.Ends[i].Run.ID)
+	}
+	for _, id := range ids {
+		// With Left, the answer does not wait for the run to begin.
+		a, err := q.Ask(ctx, queue.Request{Await: &queue.Await{Run: id, Left: queue.Disconnected}})
+		if err != nil && !queue.IsRefused(err, queue.Unknown) {
+			return err
+		}
+		if a.Run != nil && a.Run.Node.UUID == p.Node.UUID {
+			p.MayBeOfOtherCluster = false
+			break
+		}
+	}
+	return nil
+}
+
+// returnUnbegun returns the runs to the queue that p has been given, and has provably not begun (S3).
+func (p *predecessor) returnUnbegun(ctx context.Context, q *queue.Client) error {
+	if !p.IsComplete {
+		return nil
+	}
+	a, err := q.Ask(ctx, queue.Request{Exchange: &queue.Exchange{Node: p.Node, IsUnsure: true}})
+	if err != nil {
+		return err
+	}
+	unbegun := slices.DeleteFunc(a.Unbegun, func(r queue.Return) bool {
+		_, isBegun := p.Begun[r.Run]
+		return isBegun || slices.ContainsFunc(p.Ends, func(end journal.RunRecord) bool { return end.Run.ID == r.Run })
+	})
+	if len(unbegun) > 0 {
+		if _, err := q.Ask(ctx, queue.Request{Exchange: &queue.Exchange{Node: p.Node, Returned: unbegun}}); err != nil {
+			return err
+		}
+	}
+	p.returned = len(unbegun)
+	p.IsComplete = false // A later attempt need not ask again.
+	return nil
+}
+
+// reportGone makes the open runs of p lost, and removes its notes.
+func (s *Successor) reportGone(ctx context.Context, q *queue.Client, self identity.NodeID, p *predecessor) error {
+	lost, err := q.ReportGone(ctx, queue.Gone{Node: p.Node, By: self})
+	if queue.IsRefused(err, queue.StillAnswers) && p.Fate == notes.Rebooted {
+		// Log: The `node` in this machine's notes still answers, so the disk is a clone. The node drops these notes.
+		s.log.Warn("this machine is a clone of another", slog.String("node", p.Node.String()))
+		s.discard(p)
+		return nil
+	}
+	if err == nil {
+		_, err = q.StoreEnds(ctx, p.Node, p.unqueued())
+	}
+	if err != nil {
+		return fmt.Errorf("report its end: %w", err)
+	}
+	// Log: The store has the `ends` that the predecessor `node` has noted. Its other runs are `returned` to the queue, or
+	// `lost`.
+	s.log.Info("settled the runs of an earlier node", slog.String("node", p.Node.String()),
+		slog.Int("ends", p.delivered), slog.Int("returned", p.returned), slog.Int("lost", lost))
+	s.discard(p)
+	return nil
+}
+
+// unqueued returns an end for each open run of p that was not queued, because the store may never have heard of it. These
+// records are partial, so they replace no end that p has reported.
+func (p *predecessor) unqueued() (ends []journal.RunRecord) {
+	for _, record := range p.Begun {
+		if record == nil {
+			continue
+		}
+		end := *record
+		end.Partial = true
+		end.Run.State = journal.RunLost
+		end.Run.Reason = fmt.Sprintf("its node %v has died", p.Node)
+		end.Run.Ended = time.Now().UTC()
+		ends = append(ends, end)
+	}
+	return ends
+}
+
+func (s *Successor) discard(p *predecessor) {
+	if err := p.Discard(); err != nil {
+		// Log: The store has all that is in them, so they only take room. Check the permissions of the state directory.
+		s.log.Warn("notes of an earlier node cannot be removed", slog.Any("error", err))
+	}
+}

@@ -1,0 +1,130 @@
+// Package succession settles what earlier instances of a node have left in its notes.
+//
+// For each of them, a [Successor] takes these steps. Each step can be repeated, so a crash between two costs nothing.
+//
+//  1. It kills the processes of the instance. That needs no server, and comes before the node takes work.
+//  2. It delivers the ends that the store may lack.
+//  3. It returns the queued runs that the instance has provably not begun.
+//  4. It reports that the instance has ended, which makes its other runs lost.
+//  5. It removes the notes.
+//
+// # Rules
+//
+// The name of each rule's test has its number.
+//
+//	S1  An instance is reported as ended only when its ends are stored, and none of
+//	    its processes is left.
+//	S2  Of an instance that may be alive, only the ends are delivered.
+//	S3  A run is returned only if complete notes lack it.
+//	S4  Notes stay until the store has all that they prove.
+//	S5  If a node has changed its address, keys or realm, ends are delivered only to a
+//	    store that has one of their runs on that instance.
+package succession
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"log/slog"
+	"slices"
+	"time"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/process"
+	"github.com/tandem-actors/tandem/internal/base/sleep"
+	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/job/runs/notes"
+)
+
+const (
+	// killTimeout is how long one attempt waits for killed processes to end.
+	//
+	// Limit (failures): Wait of a starting node for the processes that its predecessor has left: {}. The node takes work,
+	// but the runs of the predecessor stay `unknown` while the kernel keeps such a process.
+	killTimeout = 5 * time.Second
+	// roundPause is the pause between attempts, and between looks for nodes that have died beside this one.
+	roundPause = 2 * time.Second
+)
+
+// A Successor settles the notes of one directory. It is not safe for concurrent use.
+type Successor struct {
+	dir  *notes.Dir
+	log  *slog.Logger
+	kill func(ctx context.Context, processes string) (killed int, err error)
+	open []*predecessor
+}
+
+// A predecessor is an instance whose notes are not settled yet.
+type predecessor struct {
+	*notes.Left
+	alive     error // Why some of its processes may be left, or nil.
+	isKilled  bool  // No further attempt to kill them is needed, or could help.
+	delivered int   // How many of Ends the store has.
+	returned  int
+	isLogged  bool // A failure to settle it has been logged.
+}
+
+// Begin reads the notes in the directory of cfg, and kills what their authors have left.
+func Begin(ctx context.Context, cfg notes.Config, log *slog.Logger) *Successor {
+	s := &Successor{dir: notes.In(cfg, log), log: log, kill: killLineage}
+	s.look(ctx)
+	return s
+}
+
+// CreateNotes starts the notes of node, which runs in this process. The caller must close them.
+func (s *Successor) CreateNotes(node identity.NodeID) *notes.File {
+	lineage, _ := json.Marshal(process.OwnLineage()) // All of its types can be encoded.
+	return s.dir.Create(notes.Author{Node: node, Processes: string(lineage)})
+}
+
+func killLineage(ctx context.Context, processes string) (killed int, err error) {
+	var l process.Lineage
+	if err := json.Unmarshal([]byte(processes), &l); err != nil {
+		return 0, errors.Join(process.ErrCannotTell, err)
+	}
+	return l.End(ctx)
+}
+
+// Run settles notes in the name of self until ctx is done, also those of nodes that share the directory and end later. It
+// sends nothing while there are none.
+func (s *Successor) Run(ctx context.Context, q *queue.Client, self identity.NodeID) {
+	for {
+		s.open = slices.DeleteFunc(s.open, func(p *predecessor) bool {
+			err := s.settle(ctx, q, self, p)
+			if err != nil && !p.isLogged && ctx.Err() == nil {
+				p.isLogged = true
+				// Log: The node keeps the notes of its predecessor `node`, and tries again until the registrars have them.
+				s.log.Warn("runs of an earlier node are not settled yet", slog.String("node", p.Node.String()), slog.Any("error", err))
+			}
+			return err == nil
+		})
+		if sleep.For(ctx, roundPause) != nil {
+			return
+		}
+		s.look(ctx)
+	}
+}
+
+// look finds new predecessors, and kills the processes that any have left.
+func (s *Successor) look(ctx context.Context) {
+	for _, left := range s.dir.Scan() {
+		s.open = append(s.open, &predecessor{Left: left})
+	}
+	for _, p := range s.open {
+		if p.Fate == notes.Crashed && !p.isKilled {
+			s.killProcesses(ctx, p)
+		}
+	}
+}
+
+func (s *Successor) killProcesses(ctx context.Context, p *predecessor) {
+	ctx, stop := context.WithTimeout(ctx, killTimeout)
+	defer stop()
+	killed, err := s.kill(ctx, p.Processes)
+	p.alive = err
+	p.isKilled = err == nil || errors.Is(err, process.ErrCannotTell)
+	if err == nil && killed > 0 {
+		// Log: The predecessor `node` was killed together with its shims, and these `processes` of its jobs had gone on.
+		s.log.Warn("killed what an earlier node has left", slog.String("node", p.Node.String()), slog.Int("processes", killed))
+	}
+}

@@ -1,0 +1,185 @@
+//go:build linux || darwin
+
+package succession
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/process"
+	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/job/runs/notes"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+var quiet = slog.New(slog.DiscardHandler)
+
+// A scene has the notes of a crashed node, and is the bus of its successors. Run 1 has ended, 2 has begun, 3 was only
+// assigned, and 4 has begun without the queue.
+type scene struct {
+	journal.Bus
+	t       *testing.T
+	path    string
+	steps   []string
+	answers int // How many more requests are answered, apart from pings.
+	level   int
+	refusal queue.Refusal // Of a Gone.
+	alive   error
+
+	realm, cluster string       // Of the successor.
+	stored         *journal.Run // What the store says about run 1.
+}
+
+var crashed = identity.NodeID{Name: "a", UUID: identity.UUID{9}}
+
+const allSteps = "kill, ok 1, return 3, gone, lost 4"
+
+func inScene(t *testing.T, test func(s *scene)) {
+	synctest.Test(t, func(t *testing.T) {
+		s := &scene{t: t, path: t.TempDir(), answers: 1000, level: queue.Level}
+		f := Begin(t.Context(), notes.Config{Path: s.path}, quiet).CreateNotes(crashed)
+		f.End(&journal.RunRecord{Run: journal.Run{ID: identity.UUID{1}, State: journal.RunOK}})
+		f.Begin(identity.UUID{2}, nil)
+		f.Begin(identity.UUID{4}, &journal.RunRecord{Run: journal.Run{ID: identity.UUID{4}}})
+		f.Close(notes.Unfinished)
+		test(s)
+	})
+}
+
+func (*scene) MaxPayload() int { return 1 << 20 }
+
+func (s *scene) Request(_ context.Context, _ string, data []byte) ([]byte, error) {
+	var r queue.Request
+	err := queue.Unmarshal(data, &r)
+	a := queue.Answer{Level: s.level}
+	switch {
+	case s.answers == 0:
+		return nil, errors.New("no server")
+	case r.Await != nil && r.Await.Run[0] == 1 && s.stored != nil:
+		a.Run = s.stored
+	case r.Await != nil:
+		a.Refusal = queue.Unknown
+	case r.Gone != nil:
+		s.answers--
+		s.steps, a.Refusal = append(s.steps, "gone"), s.refusal
+	case r.Exchange != nil:
+		s.answers--
+		for _, end := range r.Exchange.Ended {
+			s.steps = append(s.steps, fmt.Sprint(end.Run.State, " ", end.Run.ID[0]))
+		}
+		for _, back := range r.Exchange.Returned {
+			s.steps = append(s.steps, fmt.Sprint("return ", back.Run[0]))
+		}
+		a.Unbegun = []queue.Return{{Run: identity.UUID{1}}, {Run: identity.UUID{2}}, {Run: identity.UUID{3}}}
+	}
+	return queue.Marshal(a), err
+}
+
+// succeed runs a new successor for a minute, and returns its steps without repeats. change may alter what it has found.
+func (s *scene) succeed(change ...func(*predecessor)) string {
+	s.steps = nil
+	ctx, stop := context.WithTimeout(s.t.Context(), time.Minute)
+	defer stop()
+	next := &Successor{dir: notes.In(notes.Config{Path: s.path, Realm: s.realm, Cluster: s.cluster}, quiet), log: quiet}
+	next.kill = func(context.Context, string) (int, error) {
+		s.steps = append(s.steps, "kill")
+		return 0, s.alive
+	}
+	next.look(ctx)
+	for _, f := range change {
+		f(next.open[0])
+	}
+	next.Run(ctx, &queue.Client{Bus: s}, identity.NodeID{Name: "a", UUID: identity.New()})
+	return strings.Join(slices.Compact(s.steps), ", ")
+}
+
+func (s *scene) takes(want string, change ...func(*predecessor)) {
+	s.t.Helper()
+	if got := s.succeed(change...); got != want {
+		s.t.Errorf("the steps are %q, want %q", got, want)
+	}
+}
+
+func TestSuccessor_S4_mayEndAtAnyStep(t *testing.T) {
+	t.Parallel()
+	for answers := range 5 {
+		inScene(t, func(s *scene) {
+			s.answers = answers
+			s.succeed()
+			s.answers = 1000
+			s.takes(allSteps)
+			s.takes("")
+		})
+	}
+}
+
+func TestSuccessor_S4_waitsForARegistrarThatUnderstands(t *testing.T) {
+	t.Parallel()
+	inScene(t, func(s *scene) {
+		s.level = 0
+		s.takes("kill, ok 1, return 3")
+		s.level = queue.Level
+		s.takes(allSteps)
+	})
+}
+
+func TestSuccessor_S1_reportsNoEndWhileProcessesMayBeLeft(t *testing.T) {
+	t.Parallel()
+	inScene(t, func(s *scene) {
+		s.alive = process.ErrCannotTell
+		s.takes("kill, ok 1, return 3")
+		s.alive = errors.New("a process hangs")
+		s.takes("kill, ok 1, return 3, kill")
+		s.takes("kill, ok 1, return 3, kill, gone, lost 4", func(*predecessor) { s.alive = nil })
+	})
+}
+
+func TestSuccessor_S2_deliversOnlyTheEndsOfACopy(t *testing.T) {
+	t.Parallel()
+	inScene(t, func(s *scene) {
+		original := os.DirFS(s.path)
+		s.path = s.t.TempDir()
+		os.CopyFS(s.path, original)
+		s.takes("ok 1")
+	})
+}
+
+func rebooted(p *predecessor) { p.Fate, p.IsComplete = notes.Rebooted, false }
+
+func TestSuccessor_S2_aCloneNeverAsksAgain(t *testing.T) {
+	t.Parallel()
+	inScene(t, func(s *scene) {
+		s.refusal = queue.StillAnswers
+		s.takes("kill, ok 1, gone", rebooted)
+		s.takes("")
+	})
+}
+
+func TestSuccessor_S3_returnsNothingByIncompleteNotes(t *testing.T) {
+	t.Parallel()
+	inScene(t, func(s *scene) { s.takes("kill, ok 1, gone, lost 4", rebooted) })
+}
+
+func TestSuccessor_S5_tellsAnotherClusterFromAnotherAddress(t *testing.T) {
+	t.Parallel()
+	inScene(t, func(s *scene) {
+		s.realm = "other"
+		s.takes("kill")
+		s.realm, s.cluster = "", "other"
+		s.takes("kill")
+		s.stored = new(journal.Run) // A client has used the id in both clusters.
+		s.takes("kill")
+		s.stored.Node = crashed
+		s.takes(allSteps)
+		s.takes("")
+	})
+}

@@ -1,0 +1,229 @@
+package runs
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/lag"
+	"github.com/tandem-actors/tandem/internal/base/sleep"
+	"github.com/tandem-actors/tandem/internal/job"
+	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+// This file asks the dispatcher about trees: a run or a job, with all runs that descend from it.
+
+const (
+	joinTimeout  = time.Second            // How long a start without the queue waits for the dispatcher.
+	countTimeout = 500 * time.Millisecond // How long a plain cancel waits for the number of descendants.
+	treePause    = 10 * time.Millisecond  // The first pause of a wait for a tree. It doubles up to silentPause.
+
+	// Limit (runs): Failed runs that `wait --tree` counts: {}. `runs --tree` lists all.
+	maxFailed = 1000
+)
+
+// A Tree is the state of a run and its descendants.
+type Tree struct {
+	Open   int  `json:"open" doc:"How many of its runs have not ended, including the root."`
+	Failed int  `json:"failed" doc:"How many have ended without a success. At most 1000 are counted."`
+	Over   bool `json:"over" doc:"Whether all have ended."`
+}
+
+// AwaitTree returns the state of the tree of root when all of its runs have ended, or after timeout. With a timeout of
+// zero, it does not wait.
+func (c Client) AwaitTree(ctx context.Context, root journal.Run, timeout time.Duration) (Tree, error) {
+	begun := time.Now()
+	for pause := treePause; ; pause = min(2*pause, silentPause) {
+		open, err := c.countOpen(ctx, &root)
+		left := timeout - time.Since(begun)
+		tree := Tree{Open: open, Over: open == 0}
+		if err == nil && (tree.Over || left <= 0) {
+			if tree.Failed, err = c.countFailed(ctx, &root); err == nil || !tree.Over {
+				return tree, nil
+			}
+		}
+		if err != nil && (left <= 0 || !errors.Is(err, cluster.ErrUnreachable)) {
+			return Tree{}, err
+		}
+		if sleep.For(ctx, min(pause, left)) != nil {
+			return Tree{}, context.Cause(ctx)
+		}
+	}
+}
+
+// countOpen returns how many runs of the tree of root have not ended. It updates *root.
+func (c Client) countOpen(ctx context.Context, root *journal.Run) (int, error) {
+	if !root.IsOver() { // First, because it can add descendants until it has ended.
+		now, err := c.Find(ctx, root.ID.String())
+		if err != nil {
+			return 0, err
+		}
+		*root = now
+	}
+	state, _, err := c.askTree(ctx, queue.Tree{Root: root.ID, By: root.By})
+	if state.IsRootOpen || !root.IsOver() {
+		return state.Descendants + 1, err
+	}
+	return state.Descendants, err
+}
+
+// countFailed returns how many runs of the tree of root have ended without a success.
+func (c Client) countFailed(ctx context.Context, root *journal.Run) (int, error) {
+	list, err := c.List(ctx, journal.RunQuery{Tree: root.ID, By: job.Owner(root.By), States: strings.Join(failedStates, ","), Limit: maxFailed})
+	if err == nil && list.Doubt != "" && list.Silent == (identity.NodeID{}) { // The runs of a silent node count as open.
+		err = &refusalError{"runs may be missing: " + list.Doubt, cluster.ErrUnreachable}
+	}
+	return len(list.Runs), err
+}
+
+// askTree is [queue.Client.Tree], and explains the refusal of an earlier release.
+func (c Client) askTree(ctx context.Context, t queue.Tree) (_ queue.TreeState, canceled int, _ error) {
+	state, canceled, err := c.queueClient().Tree(ctx, t)
+	if errors.Is(err, queue.ErrUnsupported) && !errors.Is(err, queue.ErrUnanswered) {
+		err = errNoTrees
+	}
+	return state, canceled, err
+}
+
+// countGoOn returns how many descendants outlast the plain cancel s. It is zero unless the dispatcher answers at once.
+func (c Client) countGoOn(ctx context.Context, s *Stopped) int {
+	if s.Kind != KindRun && s.Kind != KindJob {
+		return 0
+	}
+	ctx, stop := context.WithTimeout(context.WithoutCancel(ctx), countTimeout)
+	defer stop()
+	tree := &queue.Tree{Root: s.ID, By: cmp.Or(s.Run.By, s.Opener.Name)}
+	a, _ := c.queueClient().Try(ctx, queue.Request{Tree: tree}) // The cancel has succeeded in any case.
+	return a.Tree.Descendants
+}
+
+// stopTree is [Client.Stop] for an order with Tree. The dispatcher gets the cancel first, so that no job of the tree can
+// queue a successor as it ends.
+func (c Client) stopTree(ctx context.Context, o *Order) (Stopped, error) {
+	root, err := c.findRoot(ctx, o)
+	if err != nil {
+		return Stopped{}, err
+	}
+	failed := Stopped{Work: Work{Kind: root.Kind}}
+	tree := queue.Tree{Root: root.ID, By: cmp.Or(root.Run.By, root.Opener.Name)}
+	if err := o.may(tree.By); err != nil {
+		return failed, err
+	}
+	o.Wave = cmp.Or(o.Wave, identity.New())
+	tree.Cancel = &queue.Cancel{ID: identity.New(), By: c.self(ctx), Reason: o.Reason, Kill: c.Kill, Wave: o.Wave}
+	_, canceled, err := c.askTree(ctx, tree)
+	if err != nil {
+		return failed, mayGoOn(root.ID, err)
+	}
+	s, err := c.stopRoot(ctx, o, root)
+	if err != nil {
+		return failed, err
+	}
+	tree.Cancel = nil
+	if err := c.awaitDescendants(ctx, tree); err != nil {
+		return failed, mayGoOn(root.ID, err)
+	}
+	s.Descendants = canceled
+	s.HadEnded = s.HadEnded && canceled == 0
+	return s, nil
+}
+
+// mayGoOn returns the error of the cancel of a tree.
+func mayGoOn(root identity.UUID, err error) error {
+	err = fmt.Errorf("runs of tree %s may go on: %w", journal.Short(root), err)
+	if errors.Is(err, context.DeadlineExceeded) {
+		return unconfirmed(err)
+	}
+	return err
+}
+
+// errNoRoot refuses the cancel of a tree.
+var errNoRoot = job.Refuse(job.CodeArgument, errors.New("only a run or a job has a tree; give the id of one, or cancel without tree"))
+
+// findRoot describes the run or job that o names, before its cancel.
+func (c Client) findRoot(ctx context.Context, o *Order) (none Stopped, _ error) {
+	if j := o.localJob(); j != nil {
+		return Stopped{Work: j.Work}, nil
+	}
+	m, err := c.resolve(ctx, o)
+	switch {
+	case errors.Is(err, cluster.ErrNotFound), errors.Is(err, cluster.ErrUnreachable):
+		return c.findEndedJob(ctx, o, err)
+	case err != nil:
+		return none, err
+	case m.run != nil:
+		return Stopped{Work: Work{Kind: KindRun, ID: m.run.ID}, Run: *m.run}, nil
+	case m.batch != nil:
+		return none, errNoRoot
+	}
+	w := workOf(m.targets[0], o.ID)
+	if w.Kind == KindActor || w.ID != job.ID(w.Opener, m.targets[0].Context) {
+		return none, errNoRoot
+	}
+	return Stopped{Work: w}, c.mayStop(ctx, o, m.targets)
+}
+
+// findEndedJob describes a job that no node has found, by one of its descendants. Without any, it returns missing.
+func (c Client) findEndedJob(ctx context.Context, o *Order, missing error) (none Stopped, _ error) {
+	id, isWhole := wholeID(o.ID)
+	if !isWhole {
+		return none, missing
+	}
+	list, err := c.List(ctx, journal.RunQuery{Tree: id, By: o.Owner, Limit: 1})
+	if err != nil || len(list.Runs) == 0 {
+		return none, cmp.Or(err, missing)
+	}
+	opener := identity.ActorID{Name: list.Runs[0].By, UUID: id}
+	return Stopped{Work: Work{Kind: KindJob, ID: id, Opener: opener}, HadEnded: true}, nil
+}
+
+// stopRoot cancels the result of findRoot.
+func (c Client) stopRoot(ctx context.Context, o *Order, root Stopped) (Stopped, error) {
+	if root.Kind == KindRun {
+		return c.stopRun(ctx, o, root.Run)
+	}
+	s, err := c.stopOne(ctx, o)
+	if errors.Is(err, cluster.ErrNotFound) { // The job has ended by now.
+		return root, nil
+	}
+	return s, err
+}
+
+// awaitDescendants returns nil when the descendants in a canceled tree have ended.
+func (c Client) awaitDescendants(ctx context.Context, tree queue.Tree) error {
+	for pause := treePause; ; pause = min(2*pause, silentPause) {
+		switch state, _, err := c.askTree(ctx, tree); {
+		case err != nil, state.Descendants == 0:
+			return err
+		case state.Unknown >= state.Descendants:
+			const text = "the nodes of %d of them do not answer; the cancel is kept, and takes effect when these nodes are back"
+			return &refusalError{fmt.Sprintf(text, state.Descendants), cluster.ErrUnreachable}
+		case sleep.For(ctx, pause) != nil:
+			return context.Cause(ctx)
+		}
+	}
+}
+
+// join adds the run of spec to the tree of its parent, before it starts without the queue. It fails only if that tree is
+// canceled, because such a run needs no dispatcher.
+func (c Client) join(ctx context.Context, spec *job.Spec) error {
+	if spec.Parent == (identity.UUID{}) {
+		return nil
+	}
+	me := c.self(ctx)
+	run := journal.Run{ID: me.UUID, By: me.Name}
+	spec.Relate(&run)
+	ctx, stop := lag.WithTimeout(ctx, joinTimeout)
+	defer stop()
+	if err := c.queueClient().Join(ctx, &run); queue.IsRefused(err, queue.Stopped) {
+		return job.Refuse("", err)
+	}
+	spec.Parent, spec.Ancestors = run.Parent, run.Ancestors
+	return nil
+}

@@ -1,0 +1,145 @@
+// Package schedules is the client for the schedules that the queue keeps. Package dispatch has their rules.
+package schedules
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/value"
+	"github.com/tandem-actors/tandem/internal/job"
+	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/job/runs"
+)
+
+// A Client uses schedules through a node. It checks no rights. Its errors include those of [queue.Client.Ask], where the
+// refusal [queue.Unknown] is about the schedule.
+type Client struct {
+	Node *cluster.Node
+	By   string // The name of the caller.
+}
+
+// Key returns the key of a schedule. If owner is empty, it is the pool for a name like POOL/FUNCTION, and else the caller.
+func (c Client) Key(name, owner string) queue.ScheduleKey {
+	if pool, _, isDeclared := strings.Cut(name, "/"); isDeclared {
+		owner = cmp.Or(owner, queue.AppOwner(pool))
+	}
+	return queue.ScheduleKey{Owner: job.Owner(cmp.Or(owner, c.By)), Name: name}
+}
+
+// List returns the schedules of owner, or all if that is empty, by owner and name.
+func (c Client) List(ctx context.Context, owner string) ([]queue.ScheduleState, error) {
+	all := []queue.ScheduleState{}
+	r := queue.ScheduleRequest{Action: queue.ListSchedules, Key: queue.ScheduleKey{Owner: job.Owner(owner)}}
+	for {
+		a, err := c.ask(ctx, r)
+		all = append(all, a.Schedules...)
+		if err != nil || !a.More {
+			return all, err
+		}
+		r.After = all[len(all)-1].ScheduleKey
+	}
+}
+
+// Change pauses, resumes, runs or removes a schedule. See [Client.Key] for name and owner.
+func (c Client) Change(ctx context.Context, name, owner string, action queue.ScheduleAction) (queue.ScheduleState, error) {
+	return c.askOne(ctx, queue.ScheduleRequest{Action: action, Key: c.Key(name, owner)})
+}
+
+// Put adds a schedule of the caller, or replaces the one with that name.
+func (c Client) Put(ctx context.Context, name string, d *Definition) (state queue.ScheduleState, _ error) {
+	w, err := d.work(name)
+	if err != nil {
+		return state, &queue.RefusedError{Refusal: queue.Invalid, Why: err.Error()}
+	}
+	put := func(spec job.Spec) error {
+		s, err := c.scheduleOf(name, d.Timing, d.Actor, spec)
+		if err == nil {
+			state, err = c.put(ctx, s)
+		}
+		return err
+	}
+	err = w.Try(ctx, put, func(err error) bool { return errors.Is(err, cluster.ErrNoEndpoint) })
+	return state, err
+}
+
+// put stores s. If the queue cannot tell whether an actor has its endpoint, put asks the actors.
+func (c Client) put(ctx context.Context, s *queue.Schedule) (queue.ScheduleState, error) {
+	r := queue.ScheduleRequest{Action: queue.PutSchedule, Put: s}
+	state, err := c.askOne(ctx, r)
+	if !queue.IsRefused(err, queue.AskNode) && !queue.IsRefused(err, queue.Unknown) {
+		return state, err
+	}
+	name := s.Template.Record.Run.Actor.Name
+	actors, err := c.Node.QueryAll(ctx, name)
+	for _, p := range actors {
+		endpoints, ok := runs.Probe(ctx, p)
+		if !ok {
+			continue
+		}
+		if err = endpoints.Check(name, s.Template.Waiting.Endpoint); err == nil {
+			s.Template.Checked = true
+			return c.askOne(ctx, r)
+		}
+	}
+	return state, cmp.Or(err, fmt.Errorf("%w: no actor %q answers", cluster.ErrUnreachable, name))
+}
+
+// Declared returns what the node must tell the dispatcher about the schedules of its pools.
+func (c Client) Declared(pools []queue.Pool) *queue.Declared {
+	d := &queue.Declared{Node: c.Node.ID().Node, Pools: make(map[string][]queue.Schedule)}
+	for _, p := range pools {
+		if p.Endpoints == nil { // It loads.
+			continue
+		}
+		d.Pools[p.Name] = nil
+		c.By = queue.AppOwner(p.Name)
+		for endpoint, timing := range p.Schedules {
+			spec := job.Spec{Endpoint: endpoint, Arg: []byte(value.Null)}
+			if s, err := c.scheduleOf(p.Name+"/"+endpoint, timing, p.Name, spec); err == nil { // It is neither large nor internal.
+				d.Pools[p.Name] = append(d.Pools[p.Name], *s)
+			}
+		}
+	}
+	return d
+}
+
+// scheduleOf returns the schedule whose runs do spec. Their group keeps them from overlapping, and gives them a lease.
+func (c Client) scheduleOf(name string, timing queue.Timing, actor string, spec job.Spec) (*queue.Schedule, error) {
+	if err := job.CheckPublic(actor, spec.Wanted()); err != nil {
+		return nil, err
+	}
+	spec.Unattended, spec.NoInput = runs.Forever, true
+	spec.Group = "schedule " + name
+	// So small a request needs no upload. Its runs must not join the trace of the caller.
+	add, err := runs.Client{Node: c.Node}.PrepareAdd(context.Background(), &runs.Addition{By: c.By, Actor: actor, Spec: spec})
+	if err != nil {
+		return nil, err
+	}
+	return &queue.Schedule{ScheduleKey: c.Key(name, c.By), Timing: timing, Template: *add}, nil
+}
+
+func (c Client) askOne(ctx context.Context, r queue.ScheduleRequest) (state queue.ScheduleState, _ error) {
+	a, err := c.ask(ctx, r)
+	if len(a.Schedules) > 0 {
+		state = a.Schedules[0]
+	}
+	return state, err
+}
+
+func (c Client) ask(ctx context.Context, r queue.ScheduleRequest) (queue.Answer, error) {
+	r.ID, r.By = identity.New(), c.By
+	a, err := queue.ClientOf(c.Node.Journal()).Ask(ctx, queue.Request{Schedule: &r})
+	if errors.Is(err, queue.ErrUnsupported) && !errors.Is(err, queue.ErrUnanswered) {
+		return a, job.Refuse(job.CodeOldRegistrars, fmt.Errorf("this cluster keeps no schedules: %w", err))
+	}
+	for i := range a.Schedules {
+		s := &a.Schedules[i]
+		s.Next, s.LastAt = s.Next.UTC(), s.LastAt.UTC()
+	}
+	return a, err
+}

@@ -1,0 +1,123 @@
+package schedules
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+	"unicode"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/cron"
+	"github.com/tandem-actors/tandem/internal/base/duration"
+	"github.com/tandem-actors/tandem/internal/base/lease"
+	"github.com/tandem-actors/tandem/internal/base/value"
+	"github.com/tandem-actors/tandem/internal/job"
+	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/job/runs"
+)
+
+const (
+	// Limit (runs): Arguments and options of a schedule: {bytes}. Status 400.
+	maxRequest = 4 << 10
+	maxName    = 100 // Bytes.
+)
+
+// A Definition is a schedule as a user gives it.
+type Definition struct {
+	queue.Timing
+	Actor      string            `json:"actor" doc:"The name of the actors that do the work."`
+	Endpoint   string            `json:"endpoint,omitempty" doc:"By default run, or else the name of the actor."`
+	Arg        json.RawMessage   `json:"arg,omitempty" doc:"The argument of the endpoint. The default is null."`
+	Args       []string          `json:"args,omitempty" doc:"In place of arg, the arguments of a program."`
+	Env        map[string]string `json:"env,omitempty" doc:"More variables for the program. Its pool must allow them."`
+	Timeout    string            `json:"timeout,omitempty" doc:"How long each run may work, like 10m."`
+	Retries    *int              `json:"retries,omitempty" doc:"As the header X-Tandem-Retries."`
+	RetryOn    string            `json:"retry_on,omitempty" doc:"As the header X-Tandem-Retry-On."`
+	RetryDelay string            `json:"retry_delay,omitempty" doc:"As the header X-Tandem-Retry-Delay."`
+	LostAfter  string            `json:"lost_after,omitempty" doc:"The lease of each run. The default is that of its function or machine, or else 15m."`
+	Priority   int               `json:"priority,omitempty" doc:"As the header X-Tandem-Priority."`
+	Label      string            `json:"label,omitempty" doc:"A text by which to find the runs."`
+}
+
+// Check returns an error if no cluster would take d under that name.
+func (d *Definition) Check(name string) error {
+	_, err := d.work(name)
+	return err
+}
+
+// work checks d, and returns what its runs do. Without any argument, a program comes before a function.
+func (d *Definition) work(name string) (*job.Work, error) {
+	w := &job.Work{Actor: d.Actor, Spec: job.Spec{Endpoint: d.Endpoint, Arg: d.Arg, Retries: d.Retries, Priority: d.Priority, Label: d.Label}}
+	isProgram := len(d.Args)+len(d.Env) > 0
+	switch {
+	case lease.IsEntity(d.Actor):
+		return nil, errors.New("an entity takes no queued runs; schedule a function that calls it")
+	case isProgram && d.Arg != nil:
+		return nil, errors.New("give either JSON for an endpoint, or arguments and variables for a program")
+	case d.Arg == nil:
+		w.Program = &job.ExecArgs{Env: d.Env}
+	}
+	for _, arg := range d.Args {
+		w.Program.Args = append(w.Program.Args, []byte(arg))
+	}
+	if !isProgram {
+		w.Instead = func(context.Context) (value.JSON, error) { return value.JSON(value.Null), nil }
+	}
+	if size := len(queue.Marshal(w.Spec)); size > maxRequest {
+		return nil, fmt.Errorf("the arguments and options of a schedule may have %d bytes, and these have %d; let the job load its data", maxRequest, size)
+	}
+	return w, cmp.Or(
+		checkName(name),
+		identity.CheckName(d.Actor),
+		cron.Check(d.Cron, d.Timezone, d.Overlap),
+		parse(&w.Timeout, "timeout", withUnit(d.Timeout), parsePositive),
+		parse(&w.RetryOn, "retry on", d.RetryOn, job.ParseRetryOn),
+		parse(&w.RetryDelay, "retry delay", withUnit(d.RetryDelay), job.ParseRetryDelay),
+		parse(&w.LostAfter, "lost after", withUnit(d.LostAfter), job.ParseLostAfter),
+		runs.CheckSpec(&w.Spec),
+	)
+}
+
+// checkName checks the name of a schedule that a user adds. Only declared ones have a slash.
+func checkName(name string) error {
+	const marks = "._-:"
+	isOther := func(r rune) bool {
+		return !unicode.IsLetter(r) && !unicode.IsDigit(r) && !strings.ContainsRune(marks, r)
+	}
+	if name == "" || len(name) > maxName || strings.ContainsFunc(name, isOther) || strings.ContainsAny(name[:1], marks) {
+		return fmt.Errorf("schedule %.40q: a name has up to %d bytes of letters, digits and %q, and begins with a letter or digit", name, maxName, marks)
+	}
+	return nil
+}
+
+// parse sets an option, unless its text is empty.
+func parse[T any](option *T, name, text string, read func(string) (T, error)) (err error) {
+	if text == "" {
+		return nil
+	}
+	if *option, err = read(text); err != nil {
+		return fmt.Errorf("%s %.40q: %w", name, text, err)
+	}
+	return nil
+}
+
+// withUnit lets a plain number count seconds, as in all durations of requests.
+func withUnit(text string) string {
+	if _, err := strconv.ParseFloat(text, 64); err == nil {
+		return text + "s"
+	}
+	return text
+}
+
+func parsePositive(text string) (time.Duration, error) {
+	d, err := duration.Parse(text)
+	if err != nil || d <= 0 {
+		return 0, errors.New("give a positive duration, like 30s or 10m")
+	}
+	return d, nil
+}

@@ -1,0 +1,114 @@
+// Package tied ends a queued run with the job that follows it as a call.
+//
+// The follower is a process of that job, and is killed with it. So another node watches the job: the follower's gateway,
+// or the job's own node if the follower has joined the cluster. If that fails, the run ends later, because nobody reads it.
+package tied
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/spread"
+	"github.com/tandem-actors/tandem/internal/job"
+	"github.com/tandem-actors/tandem/internal/job/parent"
+	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+const (
+	// service is the name under which a node watches its jobs for their followers.
+	service = "tied"
+	// watch runs [Call.Watch] until the follower closes its stream.
+	watch = cluster.Task[Call, cluster.None, cluster.None, cluster.None, cluster.None](spread.WatchEndpoint)
+	// cancelTimeout is how long a watch waits for the end of a run. The cancel stays in force after it.
+	cancelTimeout = 5 * time.Second
+)
+
+// A Call is a run, and the job that follows it. It is also a message between nodes.
+type Call struct {
+	Run       journal.Run
+	Job       parent.Job
+	Kill      bool // The run never gets time to clean up.
+	IsTrusted bool // The run may name the canceller of another owner's job.
+}
+
+// Watch cancels the run if the job is canceled or fails. The caller must call end when the follower has left.
+func (c *Call) Watch(ctx context.Context, n *cluster.Node, w *parent.Watcher) (end func(hasVanished bool)) {
+	ctx = context.WithoutCancel(ctx)
+	wanted, cancel := context.WithCancelCause(ctx)
+	tie := w.Tie(wanted, n, c.Job, cancel)
+	var wg sync.WaitGroup
+	wg.Go(func() {
+		<-wanted.Done()
+		caller, _ := tie.Close()
+		cause := context.Cause(wanted)
+		if !errors.As(cause, new(*cluster.Canceled)) {
+			return
+		}
+		isForeign := !c.IsTrusted && job.Owner(caller) != job.Owner(c.Run.By)
+		request := Cancellation(c.Run.ID, cause, isForeign)
+		request.Kill = request.Kill || c.Kill
+		limited, stop := context.WithTimeout(ctx, cancelTimeout)
+		defer stop()
+		_, _ = runs.Client{Node: n}.CancelAs(limited, c.Run, request) // See the comment of the package.
+	})
+	return func(hasVanished bool) {
+		if hasVanished {
+			tie.AwaitDeath()
+		}
+		cancel(tie.Cause(nil))
+		wg.Wait()
+	}
+}
+
+// WatchAt is [Call.Watch] on the node of the job. A node of release 0.4 watches nothing.
+func (c *Call) WatchAt(n *cluster.Node, node identity.NodeID) (end func()) {
+	ctx, stop := context.WithCancel(context.Background())
+	left := make(chan struct{})
+	var wg sync.WaitGroup
+	wg.Go(func() {
+		hold := func(ctx context.Context, s *cluster.Parent[cluster.None, cluster.None, cluster.None], _ cluster.None) error {
+			<-left
+			return s.CloseSend(ctx)
+		}
+		_, _ = watch.Open(ctx, n.Service(node, service).WithCancelGrace(time.Second), *c, hold) // See the comment of the package.
+	})
+	return func() {
+		defer stop()
+		defer time.AfterFunc(cancelTimeout, stop).Stop()
+		close(left)
+		wg.Wait()
+	}
+}
+
+// Offer serves [Call.WatchAt] until n closes.
+func Offer(n *cluster.Node) error {
+	w := new(parent.Watcher)
+	return n.Offer(service, watch.Serve(func(ctx context.Context, s *cluster.Child[cluster.None, cluster.None, cluster.None], c Call) (none cluster.None, err error) {
+		end := c.Watch(n.As(context.Background(), c.Run.By, identity.New()), n, w)
+		err = s.Started(ctx, none)
+		for _, broken := range s.All(ctx) { // The follower sends nothing.
+			err = broken
+		}
+		end(err != nil)
+		return none, nil
+	}))
+}
+
+// Cancellation returns the request that cancels a run because of cause. It names the original canceller, unless cause is
+// that of a foreign job, which has another owner than the run.
+func Cancellation(run identity.UUID, cause error, isForeign bool) runs.Cancellation {
+	request := runs.Cancellation{ID: run, Reason: cause.Error()}
+	if c, ok := errors.AsType[*cluster.Canceled](cause); ok {
+		first := c.Origin()
+		request = runs.Cancellation{ID: run, Reason: first.Reason(), Kill: c.Kill, By: first.Canceller, Wave: c.Wave}
+	}
+	if isForeign {
+		request.By, request.Reason = identity.ActorID{}, "its parent was canceled or has failed"
+	}
+	return request
+}

@@ -1,0 +1,57 @@
+package integration_test
+
+import (
+	"net/http"
+	"testing"
+	"time"
+
+	"github.com/tandem-actors/tandem/identity"
+	jobs "github.com/tandem-actors/tandem/internal/job"
+	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/internal/registrar/daemon"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+func TestPage_showsAttemptsAndProgressAsText(t *testing.T) {
+	t.Parallel()
+	run := journal.Run{
+		ID: identity.New(), By: "alice", Since: time.Now(), State: journal.RunRunning, Attempt: 2, Retries: 3, Unique: "doc-42",
+		Attempts: &[]journal.Attempt{{Number: 1, Node: identity.NodeID{Name: "gpu-1"}, State: journal.RunFailed, Reason: "<i>no disk</i>"}},
+		Progress: &journal.Progress{Done: 3, Total: 10, Text: "<b>pages</b>"},
+	}
+	path := "/runs/" + run.ID.String()
+	p := open(t, withAnswer(t, "/dashboard"+path, func(*http.Request) any { return map[string]any{"run": run, "unreadable": "no"} })+path)
+	p.Shows("#run-facts", "3 of 10: <b>pages</b>", "2 of 4", "doc-42")
+	p.Shows("#attempts", "gpu-1", "failed <i>no disk</i>")
+}
+
+func TestPage_cancelsTheTreeOfARunThatHasEnded(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, daemon.Config{Actions: true, QueueFor: []string{"ocr"}})
+	n := w.node("one")
+	client := runs.Client{Node: n}
+	queue := func(parent identity.UUID) journal.Run {
+		spec := jobs.Spec{Endpoint: "run", Unattended: runs.Forever, Delay: time.Hour, Parent: parent}
+		run, err := client.Queue(n.As(t.Context(), "alice", identity.New()), "ocr", spec)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return run
+	}
+	root := queue(identity.UUID{})
+	queue(root.ID)
+	queue(identity.UUID{})
+	p := open(t, w.HTTPURL+"/runs/"+root.ID.String())
+	p.Click(".heading button", "Cancel this run")
+	p.Run(`document.getElementById("cancel-reason").value = "only the root"`)
+	p.Click("#cancel-submit")
+	p.Shows("#outcome", "1 descendant goes on")
+	p.Click("#run-facts a", "Runs that it has started")
+	p.Counts("#run-list tbody tr", 2)
+	p.Shows("#run-list", "due in")
+	p.Click(".heading button", "Cancel this tree")
+	p.Run(`document.getElementById("cancel-reason").value = "all of it"`)
+	p.Click("#cancel-submit")
+	p.Shows("#outcome", "It is canceled")
+	p.Shows("#run-list", "all of it")
+}

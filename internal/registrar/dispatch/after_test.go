@@ -1,0 +1,67 @@
+package dispatch
+
+import (
+	"testing"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+// Package history tests the ends of batches and trees, which need a real store.
+
+func after(id identity.UUID, p queue.Plan) option {
+	return func(a *queue.Add) { a.Record.Run.After, a.Waiting.Plan = id, &p }
+}
+
+func TestAfter_Q19FollowsASuccessOrAnyEnd(t *testing.T) {
+	inWorld(t, func(w *world) {
+		a := w.join("a", "job")
+		first := w.add(retries(1, 0))
+		second := w.add(after(first, queue.Plan{}))
+		third := w.add(after(second, queue.Plan{}))
+		w.add(after(third, queue.Plan{AfterAny: true}))
+		for _, state := range []string{journal.RunFailed, journal.RunOK} {
+			w.ask(w.ends(w.begins(a, first), state))
+			w.newTerm()
+			w.pass(2 * choresEvery)
+		}
+		w.ask(w.ends(w.begins(a, second), journal.RunFailed))
+		w.live(2 * choresEvery)
+		w.is(journal.RunCanceled, third)
+		if got := w.ask(wants(a, 2)).Assigned; len(got) != 1 || got[0].Waiting.AfterEnd.State != journal.RunCanceled || w.session.memory() != 0 {
+			w.Errorf("the node gets %+v, want the last run; %d bytes are left", got, w.session.memory())
+		}
+	})
+}
+
+func TestAfter_Q19RefusesCycles(t *testing.T) {
+	inWorld(t, func(w *world) {
+		batch, whole := identity.New(), queue.Plan{AfterTree: true}
+		root := w.add(inBatch(batch))
+		ofBatch := w.add(after(batch, queue.Plan{}))
+		w.add(after(root, whole), inGroup)
+		behind := w.add(inGroup)
+		w.expect(queue.Invalid, start(inBatch(batch), after(batch, queue.Plan{})))
+		w.expect(queue.Invalid, start(inBatch(batch), after(ofBatch, queue.Plan{})))
+		w.expect(queue.Invalid, start(under(root), after(root, whole)))
+		w.expect(queue.Invalid, start(under(root), inGroup))
+		w.expect(queue.Invalid, start(under(root), after(behind, queue.Plan{})))
+		w.add(under(root), after(root, queue.Plan{}))
+		w.add(under(root), after(ofBatch, queue.Plan{}))
+	})
+}
+
+func TestAfter_Q7WaitsForItsRelease(t *testing.T) {
+	inWorld(t, func(w *world) {
+		a, first := w.join("a", "job"), w.add()
+		second := w.add(after(first, queue.Plan{AfterAny: true, Delay: choresEvery}))
+		w.backup()()
+		w.ask(cancels(first))
+		w.live(2 * choresEvery)
+		w.takes(a)
+		w.ask(queue.Request{Release: &queue.Selection{Run: second}})
+		w.pass(0)
+		w.takes(a, second)
+	})
+}

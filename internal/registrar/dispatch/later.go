@@ -1,0 +1,194 @@
+package dispatch
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/registrar/dispatch/order"
+	"github.com/tandem-actors/tandem/internal/registrar/history/store"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+// planned follows the stored endpoint of a run with a plan (Q20). A dispatcher of release 0.4 would ignore the plan, but
+// finds no actor with such an endpoint.
+const planned = " (needs newer registrars)"
+
+const (
+	// Limit (runs): Time for which a retry waits for another machine: {}. Then the same machine may take it.
+	avoidFor = 10 * time.Second
+	// oldID is the age from which an id does not tell when its run was queued.
+	oldID = time.Minute
+	// clockStep is how far the clock must go back before the delays are checked.
+	clockStep = 2 * time.Second
+)
+
+var (
+	expired  = ending{state: journal.RunDeadline, reason: "it has expired before it could begin"}
+	planLost = ending{state: journal.RunFailed, reason: "a registrar of release 0.4 has dropped its options; update all registrars, and start it again"}
+)
+
+// later has the times for which runs wait.
+type later struct {
+	alarms order.Alarms
+	// latest has the monotonic ends of the pauses that the clock would prolong, because it has gone back.
+	latest map[identity.UUID]time.Time
+	read   time.Time // The last reading of the clock.
+}
+
+// endpointOf returns the endpoint that the actor must declare.
+func endpointOf(w *queue.Waiting) string { return strings.TrimSuffix(w.Endpoint, planned) }
+
+// isLater reports whether the waiting run e is not due.
+func isLater(e *store.Entry) bool {
+	return e.Waiting.IsDelayed || waitsAfter(e) || hasLostPlan(e.Waiting)
+}
+
+func hasLostPlan(w *queue.Waiting) bool {
+	return w.Plan == nil && strings.HasSuffix(w.Endpoint, planned)
+}
+
+// expiryOf returns when r expires, or zero. A run that has had an attempt does not.
+func expiryOf(r *journal.Run) time.Time {
+	if r.Attempts != nil {
+		return time.Time{}
+	}
+	return r.Expires
+}
+
+// hasCome reports whether t is set, and not in the future.
+func (s *session) hasCome(t time.Time) bool { return !t.IsZero() && !s.now.Before(t) }
+
+// in returns the time after d, as the store keeps it.
+func (s *session) in(d time.Duration) time.Time {
+	return s.now.Add(d + time.Millisecond - 1).UTC().Truncate(time.Millisecond)
+}
+
+// setTimes sets the times of a new run. It returns its refusal, or the zero Answer.
+func (s *session) setTimes(r *journal.Run, w *queue.Waiting) (refused queue.Answer) {
+	p := w.Plan
+	if p == nil {
+		return refused
+	}
+	r.NotBefore, r.Expires = p.At.UTC(), p.ExpiresAt.UTC()
+	if p.Delay > 0 {
+		r.NotBefore, w.Pause = s.in(p.Delay), p.Delay
+	}
+	if p.ExpiresIn > 0 {
+		r.Expires = s.in(p.ExpiresIn)
+	}
+	w.IsDelayed = r.NotBefore.After(s.now)
+	switch {
+	case r.NotBefore.After(s.in(queue.MaxDelay)):
+		return refusal(queue.Invalid, "the run would be due in more than ten years; give an earlier time")
+	case w.IsDelayed && !r.Expires.IsZero() && !r.Expires.After(r.NotBefore):
+		return refusal(queue.Invalid, "the run would expire before it is due; let it expire later, counted from now")
+	}
+	return refused
+}
+
+// setAlarm sets the alarm of the waiting run e, if it needs one.
+func (s *session) setAlarm(e *store.Entry) {
+	r, w := &e.Record.Run, e.Waiting
+	at := expiryOf(r)
+	switch {
+	case hasLostPlan(w):
+		at = s.now
+	case w.IsDelayed:
+		at = s.endOfDelay(e)
+	case w.Avoid != "":
+		at = s.now.Add(avoidFor)
+	}
+	if !at.IsZero() {
+		s.later.alarms.Add(r.ID, at)
+	}
+}
+
+// endOfDelay returns when the delayed run e is due. It waits no longer than its pause, whatever the clock does.
+func (s *session) endOfDelay(e *store.Entry) time.Time {
+	r, pause := &e.Record.Run, e.Waiting.Pause
+	left := r.NotBefore.Sub(s.now)
+	if pause > 0 && left > pause+clockStep && s.later.latest[r.ID].IsZero() {
+		s.later.latest[r.ID] = s.now.Add(pause)
+	}
+	if latest, ok := s.later.latest[r.ID]; ok {
+		left = min(left, latest.Sub(s.now))
+	}
+	return s.now.Add(left)
+}
+
+// dropAlarm undoes setAlarm.
+func (s *session) dropAlarm(e *store.Entry) {
+	if e.Waiting.Plan != nil {
+		s.later.alarms.Remove(e.ID())
+		delete(s.later.latest, e.ID())
+	}
+}
+
+// checkClock has the runs that wait for a time looked at again, if the clock has gone back.
+func (s *session) checkClock() {
+	last := s.later.read
+	s.later.read = s.now
+	if s.now.Sub(last)-s.now.Round(0).Sub(last) >= clockStep {
+		s.later.alarms.MoveAll(s.now)
+	}
+}
+
+// wakeDue changes some runs whose alarms are due (Q16).
+func (s *session) wakeDue(ctx context.Context) error {
+	s.checkClock()
+	due := s.later.alarms.TakeDue(s.now, roundRuns)
+	if err := s.read(ctx, slices.Clone(due)); err != nil {
+		return err
+	}
+	for _, id := range due {
+		if s.written >= roundWritten {
+			s.later.alarms.Add(id, s.now)
+		} else if e := s.runAt(id); s.stillWaits(e) {
+			s.wake(e)
+		}
+	}
+	return nil
+}
+
+// stillWaits reports whether e is a run that waits, and that no sweep is about to end. e may be nil.
+func (s *session) stillWaits(e *store.Entry) bool {
+	return e != nil && isQueued(e) && s.order.Has(orderOf(e))
+}
+
+// wake does what is due for the waiting run e.
+func (s *session) wake(e *store.Entry) {
+	switch r, w := &e.Record.Run, e.Waiting; {
+	case hasLostPlan(w):
+		s.end(e, planLost)
+	case s.hasCome(expiryOf(r)) && e.Restored: // It may have begun since the backup. Its release sets a new alarm.
+	case s.hasCome(expiryOf(r)):
+		s.end(e, expired)
+	case w.IsDelayed && s.hasCome(s.endOfDelay(e)):
+		hasOther := slices.ContainsFunc(s.actorsOf(r.Actor.Name), func(a identity.ActorID) bool { return a.Node.Name != w.Avoid })
+		s.advance(e, func(w *queue.Waiting) {
+			w.IsDelayed = false
+			if !hasOther {
+				w.Avoid = ""
+			}
+		})
+	case !w.IsDelayed && w.Avoid != "":
+		s.advance(e, func(w *queue.Waiting) { w.Avoid = "" })
+	default:
+		s.setAlarm(e)
+	}
+}
+
+// advance removes one thing for which the run e waits.
+func (s *session) advance(e *store.Entry, change func(*queue.Waiting)) {
+	s.unwait(e)
+	e = revise(e, 1)
+	change(e.Waiting)
+	// A clock that is behind must not shorten the wait.
+	e.Waiting.Due = slices.MaxFunc([]time.Time{s.now, e.Record.Run.NotBefore, e.Record.Run.Since}, time.Time.Compare).Truncate(time.Second)
+	s.write(e)
+	s.wait(e)
+}

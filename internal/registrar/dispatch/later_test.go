@@ -1,0 +1,98 @@
+package dispatch
+
+import (
+	"testing"
+	"time"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/registrar/history/store"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+func TestDelay_Q16CostsNothingUntilItIsDue(t *testing.T) {
+	inWorld(t, func(w *world) {
+		a, old := w.join("a", "job"), store.FirstID(time.Now())
+		id := w.add(withPlan(queue.Plan{Delay: 2 * queue.MaxWait}))
+		w.newTerm()
+		w.reads = 0
+		w.pass(2*queue.MaxWait - time.Hour)
+		w.takes(a)
+		w.pass(time.Hour - time.Second)
+		if q := w.status().Queues[0]; w.reads > 0 || q.Later != 1 || q.Ready != 0 || !q.Oldest.IsZero() {
+			w.Errorf("after %d reads, the queue is %+v", w.reads, q)
+		}
+		w.pass(time.Second)
+		w.add(withID(old))
+		for _, want := range []string{journal.RunQueued, journal.RunDeadline} {
+			w.pass(queue.MaxWait - time.Hour)
+			w.status()
+			w.pass(expireEvery)
+			w.is(want, id, old)
+		}
+	})
+}
+
+func TestDelay_Q16OutlastsAClockThatWasAhead(t *testing.T) {
+	inWorld(t, func(w *world) {
+		a := w.join("a", "job")
+		id := w.add(withPlan(queue.Plan{Delay: time.Minute}))
+		w.run(id).NotBefore = time.Now().AddDate(1, 0, 0)
+		w.newTerm()
+		w.pass(time.Minute - time.Second)
+		w.takes(a)
+		w.pass(time.Second)
+		w.takes(a, id)
+	})
+}
+
+func TestExpires_Q16EndsOnlyRunsThatHaveNotBegun(t *testing.T) {
+	inWorld(t, func(w *world) {
+		a, plan := w.join("a", "job"), withPlan(queue.Plan{ExpiresIn: time.Minute, Retries: new(1)})
+		w.expect(queue.Invalid, start(withPlan(queue.Plan{ExpiresIn: time.Minute, Delay: time.Hour})))
+		begun := w.begins(a, w.add(plan))
+		w.ask(w.ends(begun, journal.RunFailed))
+		var ids []identity.UUID
+		for range roundRuns + 2 {
+			ids = append(ids, w.add(plan))
+		}
+		time.Sleep(time.Minute)
+		w.takes(a, begun.ID)
+		w.pass(0)
+		w.is(journal.RunDeadline, ids...)
+	})
+}
+
+func TestUnique_Q17HoldsForOneOwnerWhileTheRunIsOpen(t *testing.T) {
+	inWorld(t, func(w *world) {
+		unique := func(a *queue.Add) { a.Record.Run.Unique, a.Waiting.Plan = "u", new(queue.Plan) }
+		both := w.round(start(unique), start(unique))
+		run := w.begins(w.join("a", "job"), both[0].Run.ID)
+		w.newTerm()
+		if both[1].Run.ID != run.ID || w.add(unique) != run.ID || w.add(unique, by("bob")) == run.ID {
+			w.Fatal("not exactly the starts of its owner get the open run")
+		}
+		w.put(w.report(run, journal.RunOK))
+		next := w.add(unique)
+		w.pass(choresEvery)
+		if next == run.ID || w.add(unique) != next {
+			w.Error("the text has not passed to the next run")
+		}
+	})
+}
+
+func TestPlan_Q20IsNeverIgnored(t *testing.T) {
+	inWorld(t, func(w *world) {
+		a := w.join("a", "job")
+		id := w.add(retries(1, 0))
+		old := wants(a, 1)
+		old.Exchange.Wants[0].Plans = false
+		if got := w.ask(old).Assigned; got != nil || w.entries[id].Waiting.Endpoint == "job" {
+			w.Errorf("an old node gets %+v, and an old dispatcher offers %q", got, w.entries[id].Waiting.Endpoint)
+		}
+		w.entries[id].Waiting.Plan = nil
+		w.newTerm()
+		w.takes(a)
+		w.is(journal.RunFailed, id)
+	})
+}

@@ -1,0 +1,51 @@
+package order
+
+import "github.com/tandem-actors/tandem/identity"
+
+// Exempt says whether a run that works is exempt from the limit of its batch. It occupies its group either way.
+func (m *Machine) Exempt(id identity.UUID, isExempt bool) {
+	w := m.working[id]
+	if w.batch == nil || w.isExempt == isExempt {
+		return
+	}
+	w.isExempt = isExempt
+	m.working[id] = w
+	if isExempt {
+		w.batch.exempt++
+	} else {
+		w.batch.exempt--
+	}
+	m.reviewBatch(w.batch)
+}
+
+// Behind returns for each name how many runs cannot begin, because those working runs occupy their group, or a part of
+// the limit of their batch. It leaves out runs that are on hold, paused or not due.
+func (m *Machine) Behind(working []identity.UUID) map[string]int {
+	behind := make(map[string]int)
+	count := func(l *lane, runs int) {
+		if !l.Held && !l.Later && (l.batch == nil || !l.batch.setting.Paused) {
+			behind[l.Actor] += runs
+		}
+	}
+	groups, batches := make(map[*group]bool), make(map[*batch]bool)
+	for _, id := range working {
+		w := m.working[id]
+		if w.group != nil {
+			groups[w.group] = true
+		}
+		if w.batch != nil && !w.isExempt {
+			batches[w.batch] = true
+		}
+	}
+	for g := range groups {
+		for _, waiting := range g.members {
+			count(waiting.lane, 1)
+		}
+	}
+	for b := range batches {
+		for l := range b.lanes {
+			count(l, len(l.ready)-l.room())
+		}
+	}
+	return behind
+}

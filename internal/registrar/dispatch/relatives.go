@@ -1,0 +1,93 @@
+package dispatch
+
+import (
+	"context"
+	"time"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/spread"
+	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+// This file has what unique runs, trees and runs that wait for others have in common.
+
+// A Past answers questions about runs that may have ended. It sees all that has been committed. Its errors do not end
+// the term.
+type Past interface {
+	// Roots returns root, and the further roots that its tree needs; see package tree.
+	Roots(ctx context.Context, root identity.UUID) ([]identity.UUID, error)
+	// HasBatch reports whether owner has a run in that batch.
+	HasBatch(ctx context.Context, batch identity.UUID, owner string) (bool, error)
+	// BatchEnd and TreeEnd return how the runs have ended, or nil if some have not. root is over.
+	BatchEnd(ctx context.Context, batch identity.UUID, owner string) (*queue.Outcome, error)
+	TreeEnd(ctx context.Context, root *journal.Run) (*queue.Outcome, error)
+}
+
+// pastTimeout is how long one step of a round may wait for the [Past].
+const pastTimeout = 2 * time.Second
+
+// readRelatives adds to the round what calls need to know about other runs.
+func (s *session) readRelatives(ctx context.Context, calls []*call) error {
+	var ids []identity.UUID
+	mayNeedPast := false
+	for _, c := range calls {
+		mayNeedPast = mayNeedPast || c.Tree != nil
+		if c.Add != nil {
+			r := &c.Add.Record.Run
+			ids = append(ids, r.After, s.uniques.runs[uniqueKeyOf(r)])
+			mayNeedPast = mayNeedPast || r.After != identity.UUID{}
+		}
+	}
+	if err := s.read(ctx, ids); err != nil || !mayNeedPast {
+		return err
+	}
+	ctx, stop := context.WithTimeout(ctx, pastTimeout)
+	defer stop()
+	for _, c := range calls {
+		if err := s.askPast(ctx, c); err != nil {
+			c.answer = refusal(queue.Full, "read the history: %v", err)
+		}
+	}
+	return nil
+}
+
+// askPast adds to c what only the past knows.
+func (s *session) askPast(ctx context.Context, c *call) (err error) {
+	switch {
+	case c.Tree != nil && s.forest.IsDeep():
+		c.roots, err = s.cfg.Past.Roots(ctx, c.Tree.Root)
+	case c.Tree != nil:
+		c.roots = []identity.UUID{c.Tree.Root}
+	case c.Add != nil && c.Add.Record.Run.After != identity.UUID{}:
+		c.Add.Waiting.IsAfterBatch, err = s.isAfterBatch(ctx, &c.Add.Record.Run)
+	}
+	return err
+}
+
+// ownRun returns the run with that id if the round has read it, and it has the owner of the caller by. Otherwise it
+// returns nil.
+func (s *session) ownRun(id identity.UUID, by string) *journal.Run {
+	if e := s.runAt(id); e != nil && spread.OwnerOf(e.Record.Run.By) == spread.OwnerOf(by) {
+		return &e.Record.Run
+	}
+	return nil
+}
+
+// opened records that r is open. It may be repeated.
+func (s *session) opened(r *journal.Run) {
+	s.uniques.add(r)
+	s.forest.Add(r.ID, spread.OwnerOf(r.By), r.Ancestors)
+}
+
+// closed records that r is over. It needs only its id, owner and batch.
+func (s *session) closed(r *journal.Run) {
+	s.uniques.remove(r.ID)
+	for _, root := range s.forest.Remove(r.ID) {
+		s.afters.review(target{ofTree, root.ID, root.Owner})
+	}
+	owner := spread.OwnerOf(r.By)
+	s.afters.review(target{ofRun, r.ID, owner})
+	s.afters.review(target{ofTree, r.ID, owner})
+	s.afters.review(target{ofBatch, r.Batch, owner})
+}

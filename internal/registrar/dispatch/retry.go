@@ -1,0 +1,226 @@
+package dispatch
+
+import (
+	"cmp"
+	"math/rand/v2"
+	"slices"
+	"strings"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/registrar/history/store"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+const (
+	// Limit (runs): Earlier attempts that a run lists: the last {}, each with {maxAttemptReason bytes} of its error. The
+	// log of an attempt has its whole error.
+	maxAttempts      = 20
+	maxAttemptReason = 256
+
+	attemptCost = 128 + maxAttemptReason // Roughly the most bytes that one of them adds to its run.
+)
+
+// An original is a run as it was assigned. It is stored as a note, because the reports of the node replace the entry of
+// the run. A run needs one if it may be retried, or if its node is of release 0.4 and would drop its parent.
+type original struct {
+	Run     journal.Run         `cbor:"1,keyasint"`
+	Waiting *queue.Waiting      `cbor:"2,keyasint,omitempty"` // Nil unless it may be retried.
+	Policy  queue.Policy        `cbor:"3,keyasint"`
+	Cancel  *journal.KeptCancel `cbor:"4,keyasint,omitempty"`
+
+	note *store.Note
+}
+
+// mayRetry reports whether the run has a retry left. o may be nil.
+func (o *original) mayRetry() bool { return o != nil && o.Waiting != nil }
+
+// cost returns the room that the queue keeps for the next attempt. o may be nil.
+func (o *original) cost() int64 {
+	if !o.mayRetry() {
+		return 0
+	}
+	return costOf(&o.Run, o.Waiting)
+}
+
+func (s *session) adoptOriginal(n *store.Note) {
+	o := &original{note: n}
+	if queue.Unmarshal(n.Data, o) != nil {
+		return
+	}
+	if old := s.originals[o.Run.ID]; old == nil || old.Run.Moves <= o.Run.Moves {
+		s.originals[o.Run.ID] = o
+		s.reserved += o.cost() - old.cost()
+	}
+}
+
+// dropOriginal removes the original of a run, and returns the parts of its request.
+func (s *session) dropOriginal(run identity.UUID) (parts []identity.UUID) {
+	o := s.originals[run]
+	if o == nil {
+		return nil
+	}
+	s.releaseNote(o.note)
+	delete(s.originals, run)
+	s.reserved -= o.cost()
+	if o.mayRetry() {
+		return o.Waiting.Parts
+	}
+	return nil
+}
+
+// resumeOriginals gives the assigned runs of a new term what only their originals have.
+func (s *session) resumeOriginals() {
+	for id, o := range s.originals {
+		if a := s.assigned[id]; a != nil {
+			a.cancel = cmp.Or(a.cancel, o.Cancel)
+			s.opened(&o.Run)
+		}
+	}
+}
+
+// expireOriginals removes the originals of runs that have ended between two terms.
+func (s *session) expireOriginals() {
+	for id := range s.originals {
+		if s.assigned[id] == nil && len(s.dropOriginal(id)) > 0 {
+			s.chores.mustRecount = true // That finds the parts which no run names.
+		}
+	}
+}
+
+// setTerms sets the retries and limits of the run e, which goes to the node of want. given is what that node gets.
+func (s *session) setTerms(e *store.Entry, want *queue.Want, given *queue.Waiting) {
+	r, policy := &e.Record.Run, want.Defaults[given.Endpoint].Under(given.Plan)
+	setRetries(r, policy.Retries)
+	if l := given.Limits; l != nil && l.IsDefault && policy.Timeout > 0 {
+		given.Limits = &queue.Limits{LostAfter: l.LostAfter, Timeout: policy.Timeout}
+	}
+	enforces := want.Enforces
+	if enforces != nil && r.Retries > 0 && policy.RetryOn&queue.OnLost != 0 {
+		enforces = new(*enforces)
+		enforces.LostAfter = cmp.Or(enforces.LostAfter, enforces.InGroup)
+	}
+	enforces.Apply(r, given)
+	s.dropOriginal(r.ID)
+	if r.MayRetry() {
+		s.writeNote(nil, store.NoteOriginal, queue.Marshal(original{Run: *r, Waiting: e.Waiting, Policy: policy}))
+	} else if r.Ancestors != "" && !want.Plans {
+		s.writeNote(nil, store.NoteOriginal, queue.Marshal(original{Run: *r}))
+	}
+}
+
+func setRetries(r *journal.Run, retries int) {
+	r.Retries = retries
+	if retries > 0 {
+		r.Attempt = max(r.Attempt, 1)
+	}
+}
+
+// forbidRetry stores the cancel of an assigned run that may be retried (Q15).
+func (s *session) forbidRetry(run identity.UUID, c *journal.KeptCancel) {
+	o, a := s.originals[run], s.assigned[run]
+	if a == nil || !o.mayRetry() || o.Cancel != nil {
+		return
+	}
+	o.Cancel = cancelFor(run, c)
+	s.writeNote(o.note, store.NoteOriginal, queue.Marshal(o))
+	if a.cancel == nil {
+		a.cancel, a.sendAt = o.Cancel, s.now.Add(queue.AnswerTimeout)
+	}
+}
+
+// conclude takes the end of an attempt, and reports whether the run goes on (Q14). The round has read the run if that
+// has retries.
+func (s *session) conclude(end *store.Entry) (isRetried bool) {
+	r := &end.Record.Run
+	stored, a := s.runAt(r.ID), s.assigned[r.ID]
+	if stored != nil && stored.Record.Run.Attempts != nil && stored.Record.Run.Moves > r.Moves {
+		return true
+	}
+	if a == nil || a.run.Node != r.Node { // The store decides.
+		s.write(store.Merge(s.entries[r.ID], end))
+		return false
+	}
+	o := s.originals[r.ID]
+	if o != nil && r.Attempt <= o.Run.Attempt { // After a restore, it may be of an earlier attempt.
+		r.Inherit(&o.Run)
+	}
+	isCanceled := a.cancel != nil || s.cancelOf(r) != nil
+	r.Drained = r.Drained && !isCanceled
+	merged := store.Merge(stored, end) // The answers of this round must agree with the store.
+	if isCanceled || stored == nil || !stored.IsOpen() || !o.wantsRetry(end.Record) {
+		s.write(merged)
+		s.finish(end.Record)
+		return false
+	}
+	s.noteHealth(a, end.Record)
+	s.keepAttempt(merged.Record)
+	next := s.nextAttempt(o, merged.Record)
+	next.Restored = stored.Restored // That attempt, or a cancel, may have come since the backup (Q7).
+	s.requeue(next)
+	return true
+}
+
+// wantsRetry reports whether an attempt follows end, unless the run is canceled. o may be nil.
+func (o *original) wantsRetry(end *journal.RunRecord) bool {
+	r := &end.Run
+	if !o.mayRetry() || end.NoRetry || r.Moves != o.Run.Moves+queue.NodeMoves {
+		return false
+	}
+	if r.State == journal.RunLost && r.Ended.IsZero() { // It is known only from a backup.
+		return false
+	}
+	return o.Policy.Covers(r) || r.State == journal.RunFailed && end.RetryIn > 0
+}
+
+// keepAttempt stores the record of an attempt that was not the last.
+func (s *session) keepAttempt(end *journal.RunRecord) {
+	record, r := *end, &end.Run
+	record.Args, record.NoArgs = nil, true
+	record.Run.Attempts = nil
+	s.write(&store.Entry{Note: &store.Note{ID: queue.AttemptID(r.ID, r.Attempt), Kind: store.NoteAttempt, Owner: r.By, Data: queue.Marshal(record)}})
+}
+
+// nextAttempt returns the entry with which the run of o waits again after end.
+func (s *session) nextAttempt(o *original, end *journal.RunRecord) *store.Entry {
+	r, w := o.Run, *o.Waiting
+	w.Plan, w.Endpoint = cmp.Or(w.Plan, new(queue.Plan)), endpointOf(&w)+planned
+	w.Pause, w.Avoid = o.Policy.Pause(r.Attempt, rand.Float64()), r.Actor.Node.Name
+	switch {
+	case end.Run.State == journal.RunLost:
+		w.Pause = max(w.Pause, lostPause)
+	case end.RetryIn > 0:
+		w.Pause, w.Avoid = min(end.RetryIn, queue.MaxDelay), ""
+	}
+	w.IsDelayed, r.NotBefore = true, s.in(w.Pause)
+	earlier := append(slices.Clip(r.Earlier()), attemptOf(end))
+	r.Attempts = new(earlier[max(0, len(earlier)-maxAttempts):])
+	r.Attempt++
+	r.Moves += queue.ReturnMoves
+	r.Summary = end.Run.Summary
+	record := &journal.RunRecord{Run: r, Args: end.Args, NoArgs: end.NoArgs, Key: end.Key, Request: end.Request, Options: end.Options}
+	return &store.Entry{Record: record, Source: store.FromReport, Waiting: &w}
+}
+
+func attemptOf(end *journal.RunRecord) journal.Attempt {
+	r := &end.Run
+	reason := r.Reason
+	if len(reason) > maxAttemptReason {
+		reason = strings.ToValidUTF8(reason[:maxAttemptReason], "") + "…"
+	}
+	return journal.Attempt{
+		Number: r.Attempt, Node: r.Node, Begun: r.Begun, Ended: r.Ended, State: r.State, Reason: reason,
+		Exit: r.Exit, Drained: r.Drained, Frames: end.Frames,
+	}
+}
+
+// lose ends the attempts of a node that has ended, as many as fit into the round.
+func (s *session) lose(l *queue.Loss) (a queue.Answer) {
+	for _, id := range l.Runs {
+		if e := s.runAt(id); e != nil && e.IsOpen() && e.Record.Run.Node.UUID == l.Node && s.written < roundWritten {
+			s.conclude(e.Lose(s.now, l.How))
+			a.Count++
+		}
+	}
+	return a
+}

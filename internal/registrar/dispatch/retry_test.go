@@ -1,0 +1,221 @@
+package dispatch
+
+import (
+	"maps"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/registrar/dispatch/silence"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+func withPlan(p queue.Plan) option { return func(a *queue.Add) { a.Waiting.Plan = &p } }
+
+func retries(n int, on queue.RetryOn) option { return withPlan(queue.Plan{Retries: &n, RetryOn: on}) }
+
+// begins gives a the run id, and stores its begin.
+func (w *world) begins(a identity.ActorID, id identity.UUID) journal.Run {
+	w.Helper()
+	run := w.takes(a, id)[0]
+	w.put(w.report(run, journal.RunRunning))
+	w.pass(choresEvery)
+	return run
+}
+
+func (w *world) run(id identity.UUID) *journal.Run { return &w.entries[id].Record.Run }
+
+func TestRetry_Q14KeepsTheRequestAndTheGroupAcrossTerms(t *testing.T) {
+	inWorld(t, func(w *world) {
+		a := w.join("a", "job")
+		id, next := w.add(retries(2, 0), w.withPart, inGroup), w.add(inGroup)
+		for attempt := 1; attempt <= 2; attempt++ {
+			run := w.begins(a, id)
+			w.newTerm()
+			w.pass(2 * keepLoose)
+			failure := w.ends(run, journal.RunFailed)
+			for range 2 {
+				if got := w.ask(failure).Retried; len(got) != 1 || len(w.run(id).Earlier()) != attempt {
+					w.Fatalf("after attempt %d, %v are retried, and the run is %+v", attempt, got, w.run(id))
+				}
+			}
+			if string(w.entries[id].Waiting.Request) != "secret" || w.entries[queue.AttemptID(id, attempt)] == nil {
+				w.Fatal("the request or the record of the attempt is missing")
+			}
+			w.hasParts(1)
+			w.pass(time.Duration(attempt)*time.Second - time.Millisecond)
+			w.takes(a)
+			w.pass(time.Second)
+		}
+		w.ask(w.ends(w.begins(a, id), journal.RunFailed))
+		w.is(journal.RunFailed, id)
+		w.hasParts(0)
+		w.takes(a, next)
+	})
+}
+
+func TestRetry_Q14FollowsOnlyTheEndsThatItCovers(t *testing.T) {
+	inWorld(t, func(w *world) {
+		a := w.join("a", "job")
+		for _, c := range []struct {
+			on                     queue.RetryOn
+			state                  string
+			drained, noRetry, want bool
+		}{
+			{state: journal.RunFailed, want: true},
+			{state: journal.RunFailed, noRetry: true},
+			{state: journal.RunFailed, on: queue.OnTimeout},
+			{state: journal.RunCanceled, drained: true, want: true},
+			{state: journal.RunCanceled, on: queue.OnAny},
+			{state: journal.RunOK, on: queue.OnAny},
+			{state: journal.RunDeadline},
+			{state: journal.RunDeadline, on: queue.OnTimeout, want: true},
+			{state: journal.RunLost},
+			{state: journal.RunLost, on: queue.OnLost, want: true},
+		} {
+			run := w.takes(a, w.add(retries(1, c.on)))[0]
+			run.Drained, run.Ended = c.drained, time.Now()
+			end := w.ends(run, c.state)
+			end.Exchange.Ended[0].NoRetry = c.noRetry
+			w.ask(end)
+			if got := w.entries[run.ID].IsWaiting(); got != c.want {
+				w.Errorf("%+v: it waits again: %v", c, got)
+			}
+		}
+	})
+}
+
+func TestRetry_Q14PrefersAnotherNodeForAWhile(t *testing.T) {
+	inWorld(t, func(w *world) {
+		a, b := w.join("a", "job"), w.join("b", "job")
+		id := w.add(retries(2, 0))
+		w.ask(w.ends(w.begins(a, id), journal.RunFailed))
+		w.pass(3 * time.Second)
+		w.takes(a)
+		w.ask(w.ends(w.begins(b, id), journal.RunFailed))
+		w.pass(3 * time.Second)
+		w.takes(b)
+		w.pass(avoidFor)
+		w.takes(b, id)
+	})
+}
+
+func TestRetry_Q14AfterLossWaitsForALease(t *testing.T) {
+	inWorld(t, func(w *world) {
+		a, b := w.join("a", "job"), w.join("b", "job")
+		id := w.add(retries(2, queue.OnLost), limited(queue.Limits{}))
+		first := w.takesWith(a, &queue.Enforcement{Leases: true, InGroup: time.Minute})
+		w.live(time.Minute + silence.Margin)
+		w.takes(b)
+		w.live(time.Second + lostPause)
+		w.begins(b, id)
+		got := w.round(renews(first), w.ends(first, journal.RunOK))
+		if !slices.Contains(got[0].Over, id) || !slices.Contains(got[1].Retried, id) {
+			w.Errorf("the node of the lost attempt is told %+v and %+v", got[0], got[1])
+		}
+		w.is(journal.RunRunning, id)
+		w.session.silence.Resume(silence.Progress{Silent: map[identity.UUID]time.Duration{b.Node.UUID: silence.MaxSilence}})
+		w.silence(b)
+		w.live(time.Second)
+		w.is(journal.RunLost, id) // Without a lease, its work may go on.
+	})
+}
+
+func TestRetry_takesTheDefaultsOfItsFunction(t *testing.T) {
+	inWorld(t, func(w *world) {
+		r := wants(w.join("a", "job"), 2)
+		r.Exchange.Wants[0].Defaults = map[string]queue.Policy{"job": {Retries: 3, Timeout: time.Minute}}
+		w.add(limited(queue.Limits{Timeout: time.Hour, IsDefault: true}))
+		w.add(limited(queue.Limits{Timeout: time.Hour}), retries(0, 0))
+		got := w.ask(r).Assigned
+		for i, want := range []queue.Policy{{Retries: 3, Timeout: time.Minute}, {Timeout: time.Hour}} {
+			if got[i].Run.Retries != want.Retries || got[i].Waiting.Limits.Timeout != want.Timeout {
+				w.Errorf("run %d has %d retries and %+v, want %+v", i, got[i].Run.Retries, got[i].Waiting.Limits, want)
+			}
+		}
+	})
+}
+
+func TestRetry_Q15NeverFollowsACancel(t *testing.T) {
+	inWorld(t, func(w *world) {
+		a, batch := w.join("a", "job"), identity.New()
+		for _, cancel := range []func(identity.UUID) queue.Request{
+			cancels,
+			cancelsTree,
+			func(identity.UUID) queue.Request { return cancelsAll(batch, "") },
+			func(identity.UUID) queue.Request { return cancelsAll(identity.UUID{}, "alice") },
+		} {
+			run := w.begins(a, w.add(retries(1, 0), inBatch(batch)))
+			w.ask(cancel(run.ID))
+			w.newTerm()
+			w.ask(w.ends(run, journal.RunFailed))
+			w.is(journal.RunFailed, run.ID)
+
+			run = w.begins(a, w.add(retries(1, 0), inBatch(batch)))
+			w.round(w.ends(run, journal.RunFailed), cancel(run.ID))
+			w.is(journal.RunCanceled, run.ID)
+		}
+		w.pass(2 * keepMark)
+		if s := w.session; len(s.originals)+len(s.marks.byKey)+s.memory() > 0 {
+			w.Errorf("it keeps %v, %v and %d bytes", s.originals, s.marks, s.memory())
+		}
+	})
+}
+
+// backup returns a function that restores the store as it is now.
+func (w *world) backup() (restore func()) {
+	saved := maps.Clone(w.entries)
+	return func() {
+		clear(w.entries)
+		for _, e := range saved {
+			if e.IsOpen() {
+				e = e.Held()
+			}
+			w.put(e)
+		}
+		w.newTerm()
+	}
+}
+
+func TestRetry_Q7AfterARestoreNeitherRepeatsNorStopsALaterAttempt(t *testing.T) {
+	inWorld(t, func(w *world) {
+		a := w.join("a", "job")
+		id := w.add(retries(2, 0))
+		failure := w.ends(w.begins(a, id), journal.RunFailed)
+		restoreFirst := w.backup()
+		w.ask(failure)
+		restorePause := w.backup()
+		w.pass(time.Minute)
+		second := w.begins(a, id)
+
+		restorePause()
+		if over := w.ask(renews(second)).Over; over != nil {
+			w.Error("the second attempt loses its lease")
+		}
+		restoreFirst()
+		w.ask(w.ends(second, journal.RunOK))
+		if got := w.run(id).Attempt; got != 2 {
+			w.Errorf("the run has ended in attempt %d, want 2", got)
+		}
+		restoreFirst()
+		w.ask(failure)
+		w.pass(time.Minute)
+		w.takes(a)
+		w.ask(queue.Request{Release: &queue.Selection{Run: id}})
+		w.takes(a, id)
+	})
+}
+
+func TestRetry_keepsItsRoomInTheQueue(t *testing.T) {
+	inWorld(t, func(w *world) {
+		run := w.begins(w.join("a", "job"), w.add(retries(maxAttempts, 0)))
+		w.newTerm()
+		w.room = maxAttempts * maxAttemptReason
+		w.expect(queue.Full, start())
+		w.ask(cancels(run.ID))
+		w.ask(w.ends(run, journal.RunCanceled))
+		w.add()
+	})
+}

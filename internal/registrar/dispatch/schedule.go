@@ -1,0 +1,212 @@
+package dispatch
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/cron"
+	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/registrar/history/store"
+)
+
+// trustClockAfter is how long the clock must be before the start of a schedule until that follows it. So a clock that is
+// briefly far behind queues no runs.
+const trustClockAfter = time.Minute
+
+// schedules has the schedules of the store, and what nodes have declared in this term.
+type schedules struct {
+	all      map[queue.ScheduleKey]*schedule
+	declared map[identity.NodeID]*declaration
+	hasNews  bool            // A node has declared schedules since the last chores.
+	removals []identity.UUID // The ids of the latest requests that have removed one.
+	replaced []*store.Note   // Older notes of the same schedules. There are some only after stores were merged.
+}
+
+func newSchedules() schedules {
+	return schedules{all: make(map[queue.ScheduleKey]*schedule), declared: make(map[identity.NodeID]*declaration)}
+}
+
+// A schedule is a stored schedule, with what follows from it.
+type schedule struct {
+	scheduleData
+	note       *store.Note
+	expr       *cron.Expr // Nil if this registrar cannot read it.
+	next, asOf time.Time  // The last result of nextTick, and its argument.
+	problem    string     // Why it cannot queue a run.
+	undeclared time.Time  // Since when its pool is up, and no node is known to declare it.
+	early      time.Time  // Since when the clock is before the time at which it was added.
+}
+
+// A scheduleData is the data of the note of a schedule.
+type scheduleData struct {
+	queue.Schedule
+	Past     cron.Past     `cbor:"32,keyasint"`
+	Declared bool          `cbor:"33,keyasint,omitempty"`
+	Paused   string        `cbor:"34,keyasint,omitempty"` // The reason. It is empty unless the schedule is paused.
+	LastRun  identity.UUID `cbor:"35,keyasint,omitzero"`
+	LastAt   time.Time     `cbor:"36,keyasint,omitzero"`
+	Skipped  int           `cbor:"37,keyasint,omitempty"`
+}
+
+// adoptSchedule adds the note of a schedule, or takes its new revision.
+func (s *session) adoptSchedule(n *store.Note) {
+	var d scheduleData
+	if queue.Unmarshal(n.Data, &d) != nil || len(d.Past) == 0 {
+		return
+	}
+	c := s.schedules.all[d.ScheduleKey]
+	switch {
+	case c == nil:
+		c = new(schedule)
+		s.schedules.all[d.ScheduleKey] = c
+	case c.note.ID == n.ID:
+	case c.note.Changed.After(n.Changed):
+		s.schedules.replaced = append(s.schedules.replaced, n)
+		return
+	default:
+		s.schedules.replaced = append(s.schedules.replaced, c.note)
+	}
+	c.problem = ""
+	if c.expr == nil || c.Timing != d.Timing {
+		var err error
+		if c.expr, err = cron.Parse(d.Cron, d.Timezone); err != nil {
+			c.problem = err.Error()
+		}
+	}
+	c.scheduleData, c.note = d, n
+	c.next = time.Time{}
+}
+
+// saveSchedule writes c, which the caller has changed.
+func (s *session) saveSchedule(c *schedule) {
+	s.writeNote(c.note, store.NoteSchedule, queue.Marshal(c.scheduleData))
+}
+
+// nextTick returns the next tick of c, which may be due, or zero if it has none.
+func (c *schedule) nextTick(now time.Time) time.Time {
+	if c.expr == nil || c.Paused != "" {
+		return time.Time{}
+	}
+	if !now.Before(c.next) || now.Before(c.asOf) {
+		c.next = c.Past.Next(c.expr, now)
+		c.asOf = now.Round(0) // The monotonic clock would hide a step back.
+	}
+	return c.next
+}
+
+func (c *schedule) isDue(now time.Time) bool {
+	tick := c.nextTick(now)
+	return !tick.IsZero() && !tick.After(now)
+}
+
+// serveSchedules does all that a round does about schedules.
+func (s *session) serveSchedules(ctx context.Context, calls []*call, isDue bool) (err error) {
+	for _, n := range s.schedules.replaced {
+		s.releaseNote(n)
+	}
+	s.schedules.replaced = nil
+	for _, c := range calls {
+		switch {
+		case c.Declared != nil:
+			s.noteDeclared(c.Declared)
+		case c.Cancel != nil:
+			s.pauseCanceled(c.Cancel)
+		case c.Schedule != nil:
+			if c.answer, err = s.answerSchedule(ctx, c.Schedule); err != nil {
+				return err
+			}
+		}
+	}
+	if !isDue {
+		return nil
+	}
+	s.followDeclarations()
+	return s.tickAll(ctx)
+}
+
+// tickAll handles the ticks that are due, the oldest first. Those that do not fit into the round stay due.
+func (s *session) tickAll(ctx context.Context) error {
+	var due []*schedule
+	for _, c := range s.schedules.all {
+		s.followClock(c)
+		if c.isDue(s.now) {
+			due = append(due, c)
+		}
+	}
+	slices.SortFunc(due, func(a, b *schedule) int { return a.next.Compare(b.next) })
+	for some := range slices.Chunk(due, schedulePage) {
+		last, err := s.lastRuns(ctx, some...)
+		if err != nil {
+			return err
+		}
+		for i, c := range some {
+			if s.written >= roundBytes {
+				return nil
+			}
+			s.tick(c, last[i])
+		}
+	}
+	return nil
+}
+
+// followClock starts c again if it was added under a clock that was far ahead.
+func (s *session) followClock(c *schedule) {
+	switch {
+	case !c.Past.IsAfter(s.now):
+		c.early = time.Time{}
+	case c.early.IsZero():
+		c.early = s.now
+	case s.now.Sub(c.early) >= trustClockAfter && s.written < roundBytes:
+		c.Past = c.Past.Start(c.early)
+		c.early = time.Time{}
+		s.saveSchedule(c)
+	}
+}
+
+// lastRuns returns the entry of the last run of each schedule, or an empty one.
+func (s *session) lastRuns(ctx context.Context, of ...*schedule) ([]*store.Entry, error) {
+	if len(of) == 0 {
+		return nil, nil
+	}
+	ids := make([]identity.UUID, len(of))
+	for i, c := range of {
+		ids[i] = c.LastRun
+	}
+	entries, err := s.term.Get(ctx, ids, false)
+	for i, e := range entries {
+		entries[i] = cmp.Or(s.runAt(ids[i]), e, new(store.Entry))
+	}
+	return entries, err
+}
+
+// tick queues the run for the tick of c that is due, or skips it. last is the previous run.
+func (s *session) tick(c *schedule, last *store.Entry) {
+	if c.Overlap == cron.Skip && last.IsOpen() || c.Overlap == cron.Wait && last.IsWaiting() {
+		c.Skipped++
+	} else if refused := s.addScheduled(c, identity.New(), c.next); refused.Refusal != 0 {
+		c.problem = refused.Why
+		return
+	}
+	c.Past = c.Past.Tick(c.next, s.now)
+	s.saveSchedule(c)
+}
+
+// addScheduled adds a run of c. Unless that is refused, the caller must save c.
+func (s *session) addScheduled(c *schedule, id identity.UUID, tick time.Time) queue.Answer {
+	var a queue.Add
+	_ = queue.Unmarshal(queue.Marshal(c.Template), &a) // A deep copy, which cannot fail.
+	a.Checked = true
+	a.Waiting.Replace = c.Overlap == cron.Replace
+	r := &a.Record.Run
+	r.ID, r.Since = id, s.now.UTC()
+	r.Schedule, r.Tick = c.Name, tick
+	answer := s.add(&a)
+	if answer.Refusal == 0 {
+		c.LastRun, c.LastAt = id, s.now
+		c.Skipped = 0
+	}
+	return answer
+}

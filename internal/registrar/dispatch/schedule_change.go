@@ -1,0 +1,207 @@
+package dispatch
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/cron"
+	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+const (
+	// Limit (runs): Schedules: {}, and {maxOwnSchedules} of one owner or app. Status 429; the last eighth is kept for apps.
+	maxSchedules    = 4096
+	maxOwnSchedules = 256
+	schedulePage    = 64 // How many schedules an answer has.
+)
+
+// answerSchedule carries out r.
+func (s *session) answerSchedule(ctx context.Context, r *queue.ScheduleRequest) (queue.Answer, error) {
+	if s.schedules.hasNews { // The client may just have started that pool.
+		s.offers.refreshed = time.Time{}
+		s.followDeclarations()
+	}
+	var refused queue.Answer
+	c := s.schedules.all[r.Key]
+	switch {
+	case r.Action == queue.ListSchedules:
+		return s.listSchedules(ctx, r)
+	case r.Action == queue.PutSchedule && r.Put != nil:
+		if refused = s.checkTemplate(&r.Put.Template); refused.Refusal == 0 {
+			refused = s.putSchedule(r.Put, false)
+		}
+		c = s.schedules.all[r.Put.ScheduleKey]
+	case slices.Contains(s.schedules.removals, r.ID):
+		return queue.Answer{Schedules: []queue.ScheduleState{{ScheduleKey: r.Key}}}, nil
+	case c == nil:
+		refused = refusal(queue.Unknown, "%.255q has no schedule %.255q", r.Key.Owner, r.Key.Name)
+	case r.Action == queue.RunSchedule:
+		if err := s.read(ctx, []identity.UUID{r.ID, c.LastRun}); err != nil {
+			return refused, err
+		}
+		refused = s.runSchedule(c, r.ID)
+	default:
+		refused = s.changeSchedule(c, r)
+	}
+	if refused.Refusal != 0 {
+		return refused, nil
+	}
+	return s.describeSchedules(ctx, c)
+}
+
+// checkTemplate refuses a schedule whose runs no actor would take. A client that sets Checked has seen only the endpoint.
+func (s *session) checkTemplate(a *queue.Add) (refused queue.Answer) {
+	line := lineOf(&a.Record.Run)
+	switch pool, isDeclared := s.notes.names[line.Actor].poolFor(line.Owner, a.Waiting.Endpoint); {
+	case isDeclared:
+	case !pool.Allows(line.Owner):
+		return refusal(queue.NotAllowed, "%q may not use this pool; the pool's operator can add that name to its setting allow", line.Owner)
+	case !a.Checked:
+		return s.checkName(line, a.Waiting.Endpoint)
+	}
+	return refused
+}
+
+// putSchedule adds a schedule, or replaces its settings. Its pause and its last run stay.
+func (s *session) putSchedule(next *queue.Schedule, isDeclared bool) (refused queue.Answer) {
+	c := s.schedules.all[next.ScheduleKey]
+	if c == nil {
+		c = new(schedule)
+		refused = s.checkScheduleRoom(next.Owner, isDeclared)
+	}
+	if refused.Refusal != 0 {
+		return refused
+	}
+	if err := cron.Check(next.Cron, next.Timezone, next.Overlap); err != nil {
+		return refusal(queue.Invalid, "%v", err)
+	}
+	if !c.isDue(s.now) || c.Timing != withDefaults(next.Timing) {
+		c.Past = c.Past.Start(s.now)
+	}
+	c.Schedule, c.Declared = *next, isDeclared
+	c.Timing, c.expr = withDefaults(next.Timing), nil
+	s.saveSchedule(c)
+	return refused
+}
+
+func withDefaults(t queue.Timing) queue.Timing {
+	return queue.Timing{Cron: t.Cron, Timezone: cmp.Or(t.Timezone, "UTC"), Overlap: cmp.Or(t.Overlap, cron.Skip)}
+}
+
+// checkScheduleRoom returns a refusal if owner may have no further schedule.
+func (s *session) checkScheduleRoom(owner string, isDeclared bool) (refused queue.Answer) {
+	if n := len(s.schedules.all); n >= maxSchedules || !isDeclared && n >= maxSchedules-maxSchedules/8 {
+		return refusal(queue.Full, "the cluster has %d schedules, which is the limit; remove some", n)
+	}
+	own := 0
+	for key := range s.schedules.all {
+		if key.Owner == owner {
+			own++
+		}
+	}
+	if own >= maxOwnSchedules {
+		return refusal(queue.Full, "%q has %d schedules, which is the limit; remove some", owner, own)
+	}
+	return refused
+}
+
+// runSchedule queues a run of c, unless one waits already. The round has read the entries of id and of the last run.
+func (s *session) runSchedule(c *schedule, id identity.UUID) queue.Answer {
+	if last := s.runAt(c.LastRun); s.runAt(id) != nil || last != nil && last.IsWaiting() && c.Overlap != cron.Replace {
+		return queue.Answer{}
+	}
+	answer := s.addScheduled(c, id, time.Time{})
+	if answer.Refusal == 0 {
+		s.saveSchedule(c)
+	}
+	return answer
+}
+
+// changeSchedule pauses, resumes or removes c.
+func (s *session) changeSchedule(c *schedule, r *queue.ScheduleRequest) (refused queue.Answer) {
+	switch r.Action {
+	case queue.PauseSchedule:
+		s.pauseSchedule(c, "paused by "+r.By)
+	case queue.ResumeSchedule:
+		if !c.isDue(s.now) {
+			c.Paused, c.Past = "", c.Past.Start(s.now)
+			s.saveSchedule(c)
+		}
+	case queue.RemoveSchedule:
+		if c.Declared && s.pollNodes(c).mayDeclare() {
+			return refusal(queue.Invalid, "a pool that is up declares the schedule %q; pause it, or take it out of the code", c.Name)
+		}
+		s.removeSchedule(c)
+		ids := s.schedules.removals
+		s.schedules.removals = append(ids[max(0, len(ids)-roundCalls):], r.ID)
+	default:
+		return refusal(queue.Invalid, "%.40q is no action for a schedule", r.Action)
+	}
+	return refused
+}
+
+func (s *session) pauseSchedule(c *schedule, reason string) {
+	if c.Paused == "" {
+		c.Paused = reason
+		s.saveSchedule(c)
+	}
+}
+
+func (s *session) removeSchedule(c *schedule) {
+	s.releaseNote(c.note)
+	delete(s.schedules.all, c.ScheduleKey)
+	c.expr = nil // The answer names no next tick.
+}
+
+// pauseCanceled pauses the schedules of an owner, if cancel is for all of that owner's work.
+func (s *session) pauseCanceled(cancel *queue.Cancel) {
+	if cancel.Owner == "" || cancel.Run != (identity.UUID{}) || cancel.Batch != (identity.UUID{}) {
+		return
+	}
+	for _, c := range s.schedules.all {
+		if journal.IsOwnedBy(c.Template.Record.Run.By, cancel.Owner) {
+			s.pauseSchedule(c, "paused when "+cancel.By.Name+" canceled all work of "+cancel.Owner)
+		}
+	}
+}
+
+// listSchedules returns one page of a list.
+func (s *session) listSchedules(ctx context.Context, r *queue.ScheduleRequest) (queue.Answer, error) {
+	compare := func(a, b queue.ScheduleKey) int {
+		return cmp.Or(cmp.Compare(a.Owner, b.Owner), cmp.Compare(a.Name, b.Name))
+	}
+	var found []*schedule
+	for key, c := range s.schedules.all {
+		if (r.Key.Owner == "" || r.Key.Owner == key.Owner) && compare(key, r.After) > 0 {
+			found = append(found, c)
+		}
+	}
+	slices.SortFunc(found, func(a, b *schedule) int { return compare(a.ScheduleKey, b.ScheduleKey) })
+	a, err := s.describeSchedules(ctx, found[:min(len(found), schedulePage)]...)
+	a.More = len(found) > schedulePage
+	return a, err
+}
+
+func (s *session) describeSchedules(ctx context.Context, some ...*schedule) (a queue.Answer, _ error) {
+	last, err := s.lastRuns(ctx, some...)
+	if err != nil {
+		return a, err
+	}
+	for i, c := range some {
+		run := &c.Template.Record.Run
+		state := queue.ScheduleState{
+			ScheduleKey: c.ScheduleKey, Timing: c.Timing, Actor: run.Actor.Name, Endpoint: run.Endpoint, Declared: c.Declared,
+			Paused: c.Paused != "", Reason: cmp.Or(c.Paused, c.problem), Next: c.nextTick(s.now),
+			LastRun: c.LastRun, LastAt: c.LastAt, Skipped: c.Skipped,
+		}
+		if last[i].Record != nil {
+			state.LastState = last[i].State()
+		}
+		a.Schedules = append(a.Schedules, state)
+	}
+	return a, nil
+}

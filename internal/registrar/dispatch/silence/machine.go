@@ -1,0 +1,206 @@
+// Package silence decides when a run is lost whose node says nothing. It is pure: it has no goroutine, clock, lock or I/O.
+//
+// A [Machine] belongs to one term of a dispatcher. It only measures durations, and compares no clocks. Its driver calls
+// [Machine.Advance] after it has learned a fact, and before it passes that on. It confirms a renewal and gives a verdict
+// only by a commit of that term.
+//
+// # Rules
+//
+// The name of each rule's test has its number.
+//
+//	V1  A run with a lease is lost when that and a margin have passed without a
+//	    renewal. A new term counts anew.
+//	V2  A run with an enforced timeout is lost when that and a margin have passed
+//	    since its latest possible begin, and its node has been silent for Margin.
+//	V3  So the work is dead before such a verdict, if the speeds of all clocks
+//	    differ by at most 0.1 %.
+//	V4  Any other run is lost when its node has been silent for MaxSilence.
+//	V5  Time in which the dispatcher has stood still does not count.
+//	V6  A new term goes on with the timeouts and silences of an earlier one.
+package silence
+
+import (
+	"iter"
+	"maps"
+	"time"
+
+	"github.com/tandem-actors/tandem/identity"
+)
+
+const (
+	// Margin is the time that a node has to kill its work, and to report the end.
+	// Limit (failures): Wait after the lease or timeout of a run on a silent node: {} and a thousandth of that time.
+	// The run becomes `lost`.
+	Margin = 10 * time.Second
+	// MaxSilence is the last bound. No queued run waits longer than that.
+	// Limit (failures): Time for which other runs of a silent node stay `unknown`: {}. They become `lost`.
+	MaxSilence = 7 * 24 * time.Hour
+
+	maxStep  = 5 * time.Second   // The most that one call of Advance counts.
+	maxLimit = 5000 * MaxSilence // Longer limits count as this one, so that no sum overflows.
+)
+
+// A Run is what the store says about a run that a node has.
+type Run struct {
+	ID, Node    identity.UUID
+	LostAfter   time.Duration // Zero means no lease.
+	KilledAfter time.Duration // From its begin. Zero means never.
+	// BeginsWithin is how long after a renewal, or after it was stored, the run may begin. It is zero if it has begun.
+	BeginsWithin time.Duration
+}
+
+// A Cause says why a run is lost.
+type Cause uint8
+
+// The causes.
+const (
+	Silence Cause = iota + 1
+	Lease
+	Timeout
+)
+
+// A Machine holds the runs that nodes have. Use [New] to make one.
+type Machine struct {
+	read    time.Time     // The last reading of the clock.
+	now     time.Duration // The time that has counted so far. All moments are on this scale.
+	runs    map[identity.UUID]*watched
+	silent  map[identity.UUID]time.Duration // Since when each node is.
+	earlier map[identity.UUID]time.Duration // How long nodes were silent before this term. Nil after SetSilent.
+}
+
+// A watched is a run with the latest moments from which its node may count.
+type watched struct {
+	Run
+	renewed, begun time.Duration
+}
+
+// New returns a machine without runs.
+func New(now time.Time) *Machine {
+	return &Machine{read: now, runs: make(map[identity.UUID]*watched)}
+}
+
+// Advance takes a reading of a monotonic clock. It must be called about once a second.
+func (m *Machine) Advance(now time.Time) {
+	m.now += min(now.Sub(m.read), maxStep)
+	m.read = now
+}
+
+// Watch adds r. If the machine has other facts about that run, it counts anew.
+func (m *Machine) Watch(r Run) {
+	if w := m.runs[r.ID]; w == nil || w.Run != r {
+		m.runs[r.ID] = &watched{Run: r, renewed: m.now, begun: m.now + r.BeginsWithin}
+	}
+}
+
+// Forget removes a run that has ended or waits again.
+func (m *Machine) Forget(run identity.UUID) { delete(m.runs, run) }
+
+// Renew records a renewal by node. A run that the machine lacks needs none, because it counts from [Machine.Watch].
+func (m *Machine) Renew(node, run identity.UUID) {
+	w := m.runs[run]
+	if w == nil || w.Node != node {
+		return
+	}
+	w.renewed = m.now
+	if w.BeginsWithin > 0 {
+		w.begun = m.now + w.BeginsWithin
+	}
+	if _, isSilent := m.silent[node]; isSilent {
+		m.silent[node] = m.now
+	}
+}
+
+// SetSilent says which nodes are silent now.
+func (m *Machine) SetSilent(nodes []identity.UUID) {
+	next := make(map[identity.UUID]time.Duration, len(nodes))
+	for _, node := range nodes {
+		since, wasSilent := m.silent[node]
+		if !wasSilent {
+			since = m.now - m.earlier[node]
+		}
+		next[node] = since
+	}
+	m.silent, m.earlier = next, nil
+}
+
+// SilentFor returns how long a node has been silent, and whether it is.
+func (m *Machine) SilentFor(node identity.UUID) (_ time.Duration, isSilent bool) {
+	since, isSilent := m.silent[node]
+	if !isSilent {
+		return 0, false
+	}
+	return m.now - since, true
+}
+
+// Left returns in how long a run is lost if its node is silent from now on, and why. The cause is zero if the machine
+// lacks the run.
+func (m *Machine) Left(run identity.UUID) (time.Duration, Cause) {
+	w := m.runs[run]
+	if w == nil {
+		return 0, 0
+	}
+	silentFor, _ := m.SilentFor(w.Node)
+	since := m.now - silentFor
+	due, cause := since+MaxSilence, Silence
+	if at := w.renewed + withMargin(w.LostAfter); w.LostAfter > 0 && at < due {
+		due, cause = at, Lease
+	}
+	if at := max(w.begun+withMargin(w.KilledAfter), since+Margin); w.KilledAfter > 0 && at < due {
+		due, cause = at, Timeout
+	}
+	return max(due, Margin, m.now) - m.now, cause // Nodes get the margin to find a new dispatcher, too.
+}
+
+func withMargin(limit time.Duration) time.Duration {
+	limit = min(limit, maxLimit)
+	return limit + limit/1000 + Margin
+}
+
+// Due yields the runs that are lost now.
+func (m *Machine) Due() iter.Seq2[identity.UUID, Cause] {
+	return func(yield func(identity.UUID, Cause) bool) {
+		for id := range m.runs {
+			if left, cause := m.Left(id); left == 0 && !yield(id, cause) {
+				return
+			}
+		}
+	}
+}
+
+// Progress is the time that has surely passed. It has no leases, because their renewals are not stored.
+type Progress struct {
+	Worked map[identity.UUID]time.Duration `cbor:"1,keyasint,omitempty"` // Since the begin of each run with a timeout.
+	Silent map[identity.UUID]time.Duration `cbor:"2,keyasint,omitempty"` // For each node.
+}
+
+// Progress returns the times that have reached least. It names at most limit runs, and as many nodes. The runs of
+// silent nodes come first.
+func (m *Machine) Progress(least time.Duration, limit int) Progress {
+	p := Progress{make(map[identity.UUID]time.Duration), make(map[identity.UUID]time.Duration)}
+	for _, wantsSilent := range [...]bool{true, false} {
+		for id, w := range m.runs {
+			_, isSilent := m.silent[w.Node]
+			isSilent = isSilent || m.earlier[w.Node] > 0
+			if isSilent == wantsSilent && w.KilledAfter > 0 && w.BeginsWithin == 0 && m.now-w.begun >= least && len(p.Worked) < limit {
+				p.Worked[id] = m.now - w.begun
+			}
+		}
+	}
+	maps.Copy(p.Silent, m.earlier)
+	for node, since := range m.silent {
+		if m.now-since >= least && len(p.Silent) < limit {
+			p.Silent[node] = m.now - since
+		}
+	}
+	return p
+}
+
+// Resume takes the progress of an earlier term. It comes after Watch for the stored runs, and before SetSilent.
+func (m *Machine) Resume(p Progress) {
+	for id, worked := range p.Worked {
+		if w := m.runs[id]; w != nil && w.BeginsWithin == 0 {
+			w.begun = m.now - worked
+		}
+	}
+	m.earlier = p.Silent
+}

@@ -1,0 +1,161 @@
+package dispatch
+
+import (
+	"slices"
+	"time"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/spread"
+	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/registrar/dispatch/tree"
+	"github.com/tandem-actors/tandem/internal/registrar/history/store"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+const (
+	// Limit (runs): Open runs that have parents: {bytes} of a registrar's memory, besides the room of the queue. The start
+	// gets status 429; the last eighth is kept for trees with fewer than {smallTree} open runs.
+	maxForest = 256 << 20
+	smallTree = 1024
+	// joinWithin is how long a run that starts without the queue counts for its tree before the store has it.
+	joinWithin = 10 * time.Second
+)
+
+// setAncestors sets the ancestors of the new run r. It returns its refusal, or the zero Answer.
+func (s *session) setAncestors(r *journal.Run) (refused queue.Answer) {
+	known := namedAncestors(r)
+	r.Ancestors = ""
+	isForeign := func(id identity.UUID) bool { return id == r.ID || s.runAt(id) != nil && s.ownRun(id, r.By) == nil }
+	if len(known) == 0 || slices.ContainsFunc(known, isForeign) {
+		r.Parent = identity.UUID{}
+		return refused
+	}
+	var above []identity.UUID
+	for i, id := range slices.Backward(known) {
+		if above = s.ancestorsOf(id, r.By); above != nil {
+			known = known[i:]
+			break
+		}
+	}
+	r.Ancestors = tree.Extend(above, known)
+	if m := s.markAbove(r, above, known); m != nil {
+		return m.refuse()
+	}
+	root, open := s.sizeOfTree(r)
+	if size := s.forest.Size(); size > maxForest || size > maxForest-maxForest/8 && open >= smallTree {
+		return refusal(queue.Full, "the queue is full: trees have too many open runs, and that of %v has %d; wait, or cancel a tree", root, open)
+	}
+	return refused
+}
+
+// namedAncestors returns the ancestors that the client of the new run r knows. The round reads them.
+func namedAncestors(r *journal.Run) []identity.UUID { return r.Ancestors.With(r.Parent).IDs() }
+
+// ancestorsOf returns the ancestors of id, if that is a run with the owner of the caller by.
+func (s *session) ancestorsOf(id identity.UUID, by string) []identity.UUID {
+	if r := s.ownRun(id, by); r != nil && r.Ancestors != "" {
+		return r.Ancestors.IDs()
+	}
+	return s.forest.Ancestors(id, spread.OwnerOf(by))
+}
+
+// sizeOfTree returns the first ancestor of r, if it has any, and how many open descendants that has.
+func (s *session) sizeOfTree(r *journal.Run) (root identity.UUID, open int) {
+	if ids := r.Ancestors.IDs(); len(ids) > 0 {
+		root = ids[0]
+	}
+	return root, s.forest.Open(tree.Root{ID: root, Owner: spread.OwnerOf(r.By)})
+}
+
+// join answers [queue.Request].Join.
+func (s *session) join(r *journal.Run) queue.Answer {
+	if refused := s.setAncestors(r); refused.Refusal != 0 {
+		return refused
+	}
+	if r.Ancestors != "" && s.entries[r.ID] == nil && s.assigned[r.ID] == nil {
+		run := journal.Run{ID: r.ID, By: r.By, Batch: r.Batch, Node: r.Node, State: journal.RunRunning, Ancestors: r.Ancestors}
+		s.assigned[r.ID] = &assignment{run: run, since: s.now}
+		s.opened(&run)
+	}
+	return queue.Answer{Run: r}
+}
+
+// ownerOfTree returns the owner of the runs of t, or "".
+func (s *session) ownerOfTree(t *queue.Tree) string {
+	if e := s.runAt(t.Root); e != nil && t.By == "" {
+		return spread.OwnerOf(e.Record.Run.By)
+	}
+	return spread.OwnerOf(t.By)
+}
+
+// below returns the open runs of owner that descend from any of roots.
+func (s *session) below(roots []identity.UUID, owner string) []identity.UUID {
+	isRoot := make(map[tree.Root]bool)
+	for _, id := range roots {
+		isRoot[tree.Root{ID: id, Owner: owner}] = true
+	}
+	return s.forest.Below(func(r tree.Root) bool { return isRoot[r] })
+}
+
+// cancelTree begins the cancel of t, if it asks for one (Q18).
+func (s *session) cancelTree(t *queue.Tree, roots []identity.UUID) (a queue.Answer) {
+	owner := s.ownerOfTree(t)
+	switch {
+	case t.Root == identity.UUID{} || owner == "":
+		return refusal(queue.Unknown, "the queue has no run %v", t.Root)
+	case t.Cancel == nil || s.sweepOf(t.Cancel.ID) != nil:
+		return a
+	}
+	c := cancelFor(identity.UUID{}, t.Cancel)
+	marked := *c
+	marked.Owner = owner
+	s.mark(&marked, true, roots)
+	if s.ownRun(t.Root, owner) != nil {
+		s.stopRun(s.runAt(t.Root), c)
+	}
+	w := &sweep{key: c.ID, cancel: c, apply: func(e *store.Entry) bool { return s.cancelOne(e, c) }}
+	for _, id := range s.below(roots, owner) {
+		if given := s.assigned[id]; given == nil {
+			w.ids = append(w.ids, id)
+		} else if s.stopAssigned(given, c) {
+			w.count++
+		}
+	}
+	s.startSweep(w)
+	return a
+}
+
+// startSweep takes the runs of w out of the order, and adds w.
+func (s *session) startSweep(w *sweep) {
+	slices.SortFunc(w.ids, compareIDs) // The store has neighbors on one page.
+	s.order.RemoveAll(w.ids)
+	s.sweeps = append(s.sweeps, w)
+}
+
+// resumeTrees goes on with the cancels of trees that an earlier term has begun. The chores reach the runs on nodes.
+func (s *session) resumeTrees() {
+	ids := s.forest.Below(func(r tree.Root) bool { return s.marks.findTree(r.Owner, r.ID) != nil })
+	ids = slices.DeleteFunc(ids, func(id identity.UUID) bool { return s.assigned[id] != nil })
+	s.startSweep(&sweep{ids: ids, apply: func(e *store.Entry) bool {
+		c := s.cancelOf(&e.Record.Run)
+		return c != nil && s.cancelOne(e, c)
+	}})
+}
+
+// describeTree counts the open runs of t.
+func (s *session) describeTree(t *queue.Tree, roots []identity.UUID) (state queue.TreeState) {
+	owner := s.ownerOfTree(t)
+	state.IsRootOpen = s.ownRun(t.Root, owner) != nil && s.runAt(t.Root).IsOpen()
+	state.Descendants = s.forest.Open(tree.Root{ID: t.Root, Owner: owner})
+	if len(roots) > 1 {
+		state.Descendants = len(s.below(roots, owner))
+	}
+	isRoot := func(id identity.UUID) bool { return slices.Contains(roots, id) }
+	for id, a := range s.assigned {
+		_, isSilent := s.silence.SilentFor(a.run.Node.UUID)
+		if isSilent && (id == t.Root && state.IsRootOpen || slices.ContainsFunc(s.forest.Ancestors(id, owner), isRoot)) {
+			state.Unknown++
+		}
+	}
+	return state
+}

@@ -1,0 +1,160 @@
+// Package tree knows which open runs descend from which runs and jobs. It is pure: it has no goroutine, clock, lock or
+// I/O.
+//
+// Each run carries its [journal.Lineage], so nothing is kept of an ancestor that has ended. A long lineage lacks its
+// middle. A tree that begins there needs further roots, which are some generations below the first.
+package tree
+
+import (
+	"slices"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+// A Root is a run or a job, as the ancestor of the runs of one owner. Clients name it, so it gives no power over others.
+type Root struct {
+	ID    identity.UUID
+	Owner string
+}
+
+// A Forest holds the open runs that have parents. Use [New] to make one.
+type Forest struct {
+	runs     map[identity.UUID]*family
+	families map[familyKey]*family
+	open     map[Root]int // How many descendants each has.
+	deep     int          // How many runs have a lineage that may lack its middle.
+	size     int
+}
+
+type familyKey struct {
+	owner     string
+	ancestors journal.Lineage
+}
+
+// A family is what the children of one parent share.
+type family struct {
+	familyKey
+	ids  []identity.UUID // Of the ancestors.
+	runs int
+}
+
+// Roughly how many bytes of memory the parts of a forest take.
+const (
+	runCost      = 40
+	familyCost   = 192
+	ancestorCost = 64
+)
+
+// New returns an empty forest.
+func New() *Forest {
+	return &Forest{runs: make(map[identity.UUID]*family), families: make(map[familyKey]*family), open: make(map[Root]int)}
+}
+
+// Size returns roughly how many bytes of memory f takes.
+func (f *Forest) Size() int { return f.size }
+
+// Add adds a run, unless f has it or it has no ancestors.
+func (f *Forest) Add(run identity.UUID, owner string, ancestors journal.Lineage) {
+	if ancestors == "" || f.runs[run] != nil {
+		return
+	}
+	key := familyKey{owner, ancestors}
+	fam := f.families[key]
+	if fam == nil {
+		fam = &family{familyKey: key, ids: ancestors.IDs()}
+		f.families[key] = fam
+		f.size += familyCost + ancestorCost*len(fam.ids)
+	}
+	f.runs[run] = fam
+	f.count(fam, +1)
+}
+
+// Remove removes a run, and returns the roots whose last open descendant it was.
+func (f *Forest) Remove(run identity.UUID) (emptied []Root) {
+	fam := f.runs[run]
+	if fam == nil {
+		return nil
+	}
+	delete(f.runs, run)
+	emptied = f.count(fam, -1)
+	if fam.runs == 0 {
+		delete(f.families, fam.familyKey)
+		f.size -= familyCost + ancestorCost*len(fam.ids)
+	}
+	return emptied
+}
+
+func (f *Forest) count(fam *family, sign int) (emptied []Root) {
+	fam.runs += sign
+	f.size += sign * runCost
+	if len(fam.ids) == 2*journal.LineageEnd {
+		f.deep += sign
+	}
+	for _, id := range fam.ids {
+		root := Root{id, fam.owner}
+		f.open[root] += sign
+		if f.open[root] == 0 {
+			delete(f.open, root)
+			emptied = append(emptied, root)
+		}
+	}
+	return emptied
+}
+
+// Ancestors returns the ancestors of a run of that owner, or nil. The caller must not modify them.
+func (f *Forest) Ancestors(run identity.UUID, owner string) []identity.UUID {
+	if fam := f.runs[run]; fam != nil && fam.owner == owner {
+		return fam.ids
+	}
+	return nil
+}
+
+// Open returns how many runs have root in their lineage.
+func (f *Forest) Open(root Root) int { return f.open[root] }
+
+// IsDeep reports whether a tree may need more than one root.
+func (f *Forest) IsDeep() bool { return f.deep > 0 }
+
+// Below returns the runs that have an ancestor for which isRoot returns true. It looks at every run.
+func (f *Forest) Below(isRoot func(Root) bool) (runs []identity.UUID) {
+	selected := make(map[*family]bool)
+	for _, fam := range f.families {
+		if slices.ContainsFunc(fam.ids, func(id identity.UUID) bool { return isRoot(Root{id, fam.owner}) }) {
+			selected[fam] = true
+		}
+	}
+	if len(selected) == 0 {
+		return nil
+	}
+	for id, fam := range f.runs {
+		if selected[fam] {
+			runs = append(runs, id)
+		}
+	}
+	return runs
+}
+
+// Extend returns the lineage of a new run. callers has the nearest run and the calls below it, and above the ancestors of
+// that run. If not all fit, it leaves out as many calls as [NextRoot] needs to get from each run to the next.
+func Extend(above, callers []identity.UUID) journal.Lineage {
+	last := len(callers) - 1
+	room := max(journal.LineageEnd/2, 2*journal.LineageEnd-len(above))
+	return journal.Lineage("").With(slices.Concat(above, callers[:min(last, room-1)], callers[last:])...)
+}
+
+// IsKept reports whether all further descendants will have root in their lineage, given one lineage that has it.
+func IsKept(root identity.UUID, ancestors journal.Lineage) bool {
+	return slices.Index(ancestors.IDs(), root) < journal.LineageEnd
+}
+
+// NextRoot returns the ancestor that is a further root for the tree of root, if there is one. It is only halfway to
+// where lineages lose root, because calls have no records that could show them.
+func NextRoot(root identity.UUID, ancestors journal.Lineage) (next identity.UUID, ok bool) {
+	ids := ancestors.IDs()
+	i := slices.Index(ids, root)
+	if i < journal.LineageEnd || i+journal.LineageEnd/2 >= len(ids) {
+		return next, false
+	}
+	return ids[i+journal.LineageEnd/2], true
+}

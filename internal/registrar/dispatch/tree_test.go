@@ -1,0 +1,123 @@
+package dispatch
+
+import (
+	"testing"
+	"time"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/registrar/history/store"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+// under names the callers of a run, the oldest first.
+func under(ids ...identity.UUID) option {
+	return func(a *queue.Add) {
+		a.Record.Run.Parent, a.Record.Run.Ancestors = ids[len(ids)-1], journal.Lineage("").With(ids...)
+	}
+}
+
+func cancelsTree(root identity.UUID) queue.Request {
+	return queue.Request{Tree: &queue.Tree{Root: root, Cancel: &queue.Cancel{ID: identity.New()}}}
+}
+
+func cancelsAll(batch identity.UUID, owner string) queue.Request {
+	return queue.Request{Cancel: &queue.Cancel{ID: identity.New(), Batch: batch, Owner: owner}}
+}
+
+func TestTree_Q18IsCanceledThroughEndedParentsCallsAndTerms(t *testing.T) {
+	inWorld(t, func(w *world) {
+		a := w.join("a", "job")
+		top := w.begins(a, w.add())
+		root := w.begins(a, w.add(under(top.ID)))
+		middle := w.begins(a, w.add(under(root.ID)))
+		working := w.begins(a, w.add(under(middle.ID, identity.New())))
+		returned := w.takes(a, w.add(under(middle.ID)))[0]
+		w.round(w.ends(root, journal.RunOK), w.ends(middle, journal.RunOK))
+		ids := []identity.UUID{returned.ID, w.add(under(working.ID), inGroup)}
+		for range 2 * roundRuns {
+			ids = append(ids, w.add(under(working.ID)))
+		}
+		sibling, foreign := w.add(under(top.ID)), w.add(under(working.ID), by("bob"))
+		w.newTerm()
+		if got := w.round(cancelsTree(root.ID), wants(a, 2)); !got[0].More || len(got[1].Assigned) != 1 {
+			w.Fatalf("the answers are %+v and %+v, want an unfinished cancel and only the sibling", got[0], got[1])
+		}
+		w.newTerm()
+		w.takes(a)
+		w.ask(returns(returned))
+		w.is(journal.RunCanceled, ids...)
+		w.is(journal.RunQueued, sibling, foreign)
+		w.pass(2 * keepMark)
+		if got := w.notice(a).Cancels; len(got) != 1 || got[0].Run != working.ID {
+			w.Errorf("the node gets the cancels %+v, want that of %v", got, working.ID)
+		}
+		w.expect(queue.Stopped, start(under(working.ID)))
+		w.expect(queue.Stopped, queue.Request{Join: &start(under(working.ID)).Add.Record.Run})
+		w.add(under(top.ID))
+	})
+}
+
+func TestTree_Q18HasRunsOfOldNodesAndRunsWithoutTheQueue(t *testing.T) {
+	inWorld(t, func(w *world) {
+		call, old := identity.New(), wants(w.join("a", "job"), 1)
+		old.Exchange.Wants[0].Plans = false
+		w.add(under(call))
+		run := w.ask(old).Assigned[0].Run
+		run.Inherit(new(journal.Run))
+		w.put(w.report(run, journal.RunRunning))
+		w.newTerm()
+		w.add(under(w.ask(queue.Request{Join: &start(under(run.ID)).Add.Record.Run}).Run.ID))
+		for _, want := range []int{3, 2} { // The second run never starts.
+			w.pass(joinWithin - time.Second)
+			if got := w.ask(queue.Request{Tree: &queue.Tree{Root: call, By: "alice"}}).Tree.Descendants; got != want {
+				w.Errorf("the tree has %d open runs, want %d", got, want)
+			}
+		}
+	})
+}
+
+func TestCancel_Q18RefusesSuccessorsButNotFreshWork(t *testing.T) {
+	inWorld(t, func(w *world) {
+		a, batch := w.join("a", "job"), identity.New()
+		first, other := w.begins(a, w.add(inBatch(batch))), w.begins(a, w.add())
+		oldCall := store.FirstID(time.Now().Add(-time.Second))
+		w.ask(cancelsAll(batch, "bob"))
+		w.ask(cancels(w.add(under(first.ID))))
+		w.ask(cancelsAll(batch, ""))
+		w.expect(queue.Stopped, start(under(first.ID, identity.New())))
+		w.add(under(other.ID))
+		w.ask(cancelsAll(identity.UUID{}, "alice"))
+		w.newTerm()
+		w.expect(queue.Stopped, start(under(other.ID)))
+		w.expect(queue.Stopped, start(under(oldCall)))
+		w.add(under(w.begins(a, w.add(inBatch(batch))).ID))
+		w.add(under(identity.New()))
+	})
+}
+
+func TestTree_Q18RefusesARunWhoseLineageWouldLackTheRoot(t *testing.T) {
+	inWorld(t, func(w *world) {
+		chain := []identity.UUID{w.add()}
+		for len(chain) < 2*journal.LineageEnd {
+			chain = append(chain, w.add(under(chain[len(chain)-1])))
+		}
+		w.ask(cancelsTree(chain[journal.LineageEnd]))
+		w.expect(queue.Stopped, start(under(chain[len(chain)-1], identity.New())))
+	})
+}
+
+func TestTree_Q18StaysCanceledAmongTooManyCancels(t *testing.T) {
+	inWorld(t, func(w *world) {
+		root := w.begins(w.join("a", "job"), w.add())
+		w.ask(cancelsTree(root.ID))
+		w.pass(time.Second)
+		for range maxMarks {
+			w.session.mark(&queue.Cancel{ID: identity.New(), Batch: identity.New(), Owner: "bob"}, false, nil)
+		}
+		w.expect(queue.Stopped, start(under(root.ID)))
+		if got := len(w.session.marks.byCancel); got != maxMarks {
+			w.Errorf("it keeps %d marks, want %d", got, maxMarks)
+		}
+	})
+}

@@ -1,0 +1,54 @@
+package dispatch
+
+import (
+	"testing"
+	"time"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/job/unattended"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+func TestUnattended_leavesOutTheTimeWithoutAServer(t *testing.T) {
+	t.Parallel()
+	const limit = 5 * time.Second
+	const longest = unattended.MaxGatewayAway + unattended.Reconnect
+	for name, c := range map[string]struct {
+		left           queue.Leaving
+		gateway, other bool // Whether each is alive.
+		fault          func(*world)
+		want           time.Duration
+	}{
+		"the client has left":         {queue.Disconnected, true, false, nil, limit},
+		"the client has vanished":     {queue.Vanished, true, true, nil, limit},
+		"the server is cut off":       {queue.Vanished, true, false, nil, longest},
+		"the server was frozen":       {queue.Disconnected, true, true, func(w *world) { w.pass(time.Hour) }, unattended.Reconnect},
+		"the server has restarted":    {0, true, true, (*world).newTerm, unattended.Notice},
+		"another server has the term": {0, false, true, (*world).newTerm, unattended.MaxGatewayAway + unattended.Notice},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inWorld(t, func(w *world) {
+				w.cfg.Nodes = func() (map[identity.NodeID]bool, string) {
+					return map[identity.NodeID]bool{{Name: "gate"}: c.gateway, {Name: "other"}: c.other}, ""
+				}
+				run := journal.Run{ID: identity.New(), By: "alice", Actor: identity.ActorID{Name: "farm"}}
+				waiting := queue.Waiting{Request: []byte{0}, Size: 1, Unattended: limit, Gateway: "gate"}
+				if a := w.ask(queue.Request{Add: &queue.Add{Record: journal.RunRecord{Run: run}, Waiting: waiting, Checked: true}}); a.Refusal != 0 {
+					w.Fatal(a.Why)
+				}
+				w.ask(queue.Request{Await: &queue.Await{Run: run.ID, Attached: true, Gateway: "gate", Left: c.left}})
+				if c.fault != nil {
+					c.fault(w)
+				}
+				begun := time.Now()
+				for w.entries[run.ID].IsWaiting() && time.Since(begun) < time.Hour {
+					w.pass(time.Second)
+				}
+				if got := time.Since(begun); got < c.want || got > c.want+3*time.Second {
+					w.Errorf("the run was canceled after %v, want %v", got, c.want)
+				}
+			})
+		})
+	}
+}

@@ -1,0 +1,46 @@
+package dispatch
+
+import (
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/spread"
+	"github.com/tandem-actors/tandem/internal/registrar/history/store"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+const uniqueCost = 256 // Roughly the bytes of memory that a unique run adds.
+
+type uniqueKey struct{ owner, text string }
+
+// uniques has the open runs that are unique (Q17).
+type uniques struct {
+	runs map[uniqueKey]identity.UUID
+	keys map[identity.UUID]uniqueKey
+}
+
+func newUniques() uniques {
+	return uniques{make(map[uniqueKey]identity.UUID), make(map[identity.UUID]uniqueKey)}
+}
+
+func uniqueKeyOf(r *journal.Run) uniqueKey { return uniqueKey{spread.OwnerOf(r.By), r.Unique} }
+
+func (u *uniques) add(r *journal.Run) {
+	if key := uniqueKeyOf(r); key.text != "" && u.runs[key] == (identity.UUID{}) {
+		u.runs[key], u.keys[r.ID] = r.ID, key
+	}
+}
+
+func (u *uniques) remove(run identity.UUID) {
+	delete(u.runs, u.keys[run])
+	delete(u.keys, run)
+}
+
+// holderOf returns the open run that has the unique text of the new run r, or nil. The round has read it, because its
+// node may have told only the store of its end.
+func (s *session) holderOf(r *journal.Run) *store.Entry {
+	id := s.uniques.runs[uniqueKeyOf(r)]
+	if e := s.runAt(id); e != nil && e.IsOpen() {
+		return e
+	}
+	s.uniques.remove(id)
+	return nil
+}

@@ -1,0 +1,116 @@
+package dispatch
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/registrar/history/store"
+)
+
+// A Survey is what the registrar has found out about the nodes that have runs.
+type Survey struct {
+	Silent []identity.UUID // All of them that do not answer.
+	// Open has some of their runs. By these, the dispatcher learns of runs that it has not assigned.
+	Open []*store.Entry
+}
+
+// HasTerm reports whether this registrar serves the queue now.
+func (d *Dispatcher) HasTerm() bool { return d.inbox.Load() != nil }
+
+// Tell passes v on without waiting. It reports false if there is no term, or the last survey still waits.
+func (d *Dispatcher) Tell(v Survey) bool {
+	in := d.inbox.Load()
+	if in == nil {
+		return false
+	}
+	select {
+	case in.surveys <- v:
+		return true
+	default:
+		return false
+	}
+}
+
+// takeSurvey applies v. Its runs may be out of date, which the next chores correct before any verdict.
+func (s *session) takeSurvey(v Survey) {
+	s.silence.Advance(time.Now())
+	s.silence.SetSilent(v.Silent)
+	for _, e := range v.Open {
+		if !e.Record.Run.MayRetry() { // Otherwise it may wait again by now.
+			s.discover(e)
+		}
+	}
+}
+
+// discover follows the run e if it is new to the session. It was never queued, or the store has lost its assignment in a
+// restore or a failover. e may be nil.
+func (s *session) discover(e *store.Entry) {
+	if e != nil && e.IsOpen() && !e.IsUnbegun() && s.assigned[e.ID()] == nil {
+		s.track(e)
+	}
+}
+
+// forecast answers [queue.Request].Forecast. The round has read the runs that no survey has brought yet.
+func (s *session) forecast(runs []identity.UUID) (a queue.Answer) {
+	for _, id := range runs {
+		s.discover(s.runAt(id))
+		left, cause := s.silence.Left(id)
+		if cause == 0 {
+			left = -1
+		}
+		a.SettlesIn = append(a.SettlesIn, left)
+	}
+	return a
+}
+
+// untracked returns those of the runs that the session does not follow.
+func (s *session) untracked(runs []identity.UUID) []identity.UUID {
+	return slices.DeleteFunc(slices.Clone(runs), func(id identity.UUID) bool { return s.assigned[id] != nil })
+}
+
+// addUnknown adds the runs of silent nodes to status.
+func (s *session) addUnknown(status *queue.Status) {
+	var all []identity.UUID
+	byNode, byActor := make(map[identity.NodeID][]identity.UUID), make(map[string]int)
+	for id, a := range s.assigned {
+		if _, isSilent := s.silence.SilentFor(a.run.Node.UUID); !isSilent || !a.freeAt.IsZero() {
+			continue
+		}
+		all = append(all, id)
+		byNode[a.run.Node] = append(byNode[a.run.Node], id)
+		if a.run.Stored {
+			byActor[a.run.Actor.Name]++
+		}
+	}
+	status.Unknown = len(all)
+	behind := s.order.Behind(all)
+	for i := range status.Queues {
+		q := &status.Queues[i]
+		q.Unknown, q.Behind = byActor[q.Actor], behind[q.Actor]
+	}
+	for node, runs := range byNode {
+		status.Silent = append(status.Silent, s.describeSilent(node, runs))
+	}
+	slices.SortFunc(status.Silent, func(a, b queue.SilentNode) int {
+		return cmp.Or(a.Since.Compare(b.Since), slices.Compare(a.Node.UUID[:], b.Node.UUID[:]))
+	})
+	status.Silent = status.Silent[:min(len(status.Silent), queue.MaxSilent)]
+}
+
+// describeSilent describes a silent node that has those runs.
+func (s *session) describeSilent(node identity.NodeID, runs []identity.UUID) queue.SilentNode {
+	silentFor, _ := s.silence.SilentFor(node.UUID)
+	var last time.Duration
+	for _, id := range runs {
+		left, _ := s.silence.Left(id)
+		last = max(last, left)
+	}
+	n := queue.SilentNode{Node: node, Runs: len(runs), Since: s.now.Add(-silentFor).Round(time.Second), SettlesAt: s.now.Add(last).Round(time.Second)}
+	for _, waiting := range s.order.Behind(runs) {
+		n.Behind += waiting
+	}
+	return n
+}

@@ -1,0 +1,167 @@
+package dispatch
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/registrar/dispatch/silence"
+	"github.com/tandem-actors/tandem/internal/registrar/history/store"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+const (
+	// Limit (failures): Time for which an `unknown` run counts for the limit of its batch: {}. Another run begins, and
+	// the batch may exceed its limit if the node is still working.
+	countsFor = 15 * time.Minute
+	// maxProgress is of how many runs and nodes the next term learns the progress. It counts anew for the others.
+	maxProgress = 4096
+	// Limit (failures): Runs of silent nodes that become `lost` in one second: {}. The others follow.
+	maxVerdicts = 2048
+)
+
+// watch tells the silence what the store has just said about the open run r, which a node has.
+func (s *session) watch(r *journal.Run) {
+	run := silence.Run{ID: r.ID, Node: r.Node.UUID, LostAfter: r.LostAfter, KilledAfter: r.KilledAfter}
+	if r.Begun.IsZero() {
+		run.BeginsWithin = queue.BeginWithin
+	}
+	s.silence.Advance(time.Now()) // The time of the round may be from before the store had r.
+	s.silence.Watch(run)
+}
+
+// track follows the run e, which a node has, until it is over or waits again.
+func (s *session) track(e *store.Entry) {
+	s.assigned[e.ID()] = s.assignmentOf(e)
+	s.watch(&e.Record.Run)
+	s.opened(&e.Record.Run)
+}
+
+// untrack undoes track.
+func (s *session) untrack(run identity.UUID) {
+	delete(s.assigned, run)
+	s.silence.Forget(run)
+}
+
+// renew renews the leases that calls name, except for those of runs that are over (Q11).
+func (s *session) renew(ctx context.Context, calls []*call) error {
+	calls = slices.DeleteFunc(slices.Clone(calls), func(c *call) bool { return c.Exchange == nil })
+	var named []identity.UUID
+	for _, c := range calls {
+		named = append(named, c.Exchange.Renew...)
+	}
+	entries := make(map[identity.UUID]*store.Entry)
+	for ids := range slices.Chunk(named, queue.MaxRenewed) { // A read for each node would take too long in a database.
+		stored, err := s.term.Get(ctx, ids, false)
+		if err != nil {
+			return err
+		}
+		for i, id := range ids {
+			entries[id] = store.Merge(stored[i], s.writes[id])
+		}
+	}
+	for _, c := range calls {
+		for _, id := range c.Exchange.Renew {
+			if isOverAt(c.Exchange.Node, entries[id]) {
+				c.answer.Over = append(c.answer.Over, id)
+			} else {
+				s.silence.Renew(c.Exchange.Node.UUID, id)
+			}
+		}
+	}
+	return nil
+}
+
+// isOverAt reports whether the run e is over, or the attempt that node has of it. A backup cannot tell which node
+// has the latest attempt. e may be nil.
+func isOverAt(node identity.NodeID, e *store.Entry) bool {
+	return e != nil && (!e.IsOpen() || !e.Restored && e.Record.Run.Attempts != nil && e.Record.Run.Node != node)
+}
+
+// judge gives the verdicts that are due. The silence has just been told what the store has.
+func (s *session) judge(ctx context.Context) error {
+	for id, a := range s.assigned {
+		silentFor, _ := s.silence.SilentFor(a.run.Node.UUID)
+		s.order.Exempt(id, silentFor >= countsFor)
+	}
+	due := slices.Collect(maps.Keys(maps.Collect(s.silence.Due())))
+	lost := make(map[identity.NodeID]int)
+	for ids := range slices.Chunk(due[:min(len(due), maxVerdicts)], roundRuns) {
+		if s.written >= roundWritten {
+			break
+		}
+		if err := s.read(ctx, slices.Clone(ids)); err != nil {
+			return err
+		}
+		for _, id := range ids {
+			if e := s.runAt(id); s.written < roundWritten && s.loseIfDue(e) {
+				lost[e.Record.Run.Node]++
+			}
+		}
+	}
+	for node, runs := range lost {
+		// Log: The node has been silent beyond the lease or timeout of these runs, or for 7 days. If it comes back with
+		// their ends, those replace the state `lost`.
+		s.cfg.Logger.Warn("runs of a silent node are lost", slog.String("node", node.String()), slog.Int("runs", runs))
+	}
+	return nil
+}
+
+// loseIfDue gives the run e its verdict if that is still due, and reports whether it has. e may be nil.
+func (s *session) loseIfDue(e *store.Entry) bool {
+	if e == nil || !e.IsOpen() || e.IsWaiting() {
+		return false
+	}
+	r := &e.Record.Run
+	s.watch(r)
+	left, cause := s.silence.Left(r.ID)
+	if left > 0 {
+		return false
+	}
+	verdict := e.LoseByTime(s.now, explain(r, cause))
+	verdict.Record.NoRetry = cause == silence.Silence // Nothing has killed its work.
+	s.conclude(verdict)
+	return true
+}
+
+// explain returns what follows the name of the node in the reason of the lost run r.
+func explain(r *journal.Run, cause silence.Cause) string {
+	switch cause {
+	case silence.Lease:
+		return fmt.Sprintf("has not renewed the run's lease for %v (lost-after)", r.LostAfter)
+	case silence.Timeout:
+		return "does not answer, and the run's timeout has passed"
+	default:
+		return "has been silent for 7 days"
+	}
+}
+
+// resumeProgress gives the silence the newest progress that was stored.
+func (s *session) resumeProgress() {
+	slices.SortFunc(s.notes.progress, func(a, b *store.Note) int { return b.Changed.Compare(a.Changed) })
+	var p silence.Progress
+	if len(s.notes.progress) > 0 && queue.Unmarshal(s.notes.progress[0].Data, &p) == nil {
+		s.silence.Resume(p)
+	}
+}
+
+// saveProgress stores the progress of the silence, so that a new term does not put off long timeouts and silences.
+func (s *session) saveProgress() {
+	spent := s.notes.progress
+	s.notes.progress = nil
+	if p := s.silence.Progress(expireEvery, maxProgress); len(p.Worked)+len(p.Silent) > 0 {
+		var old *store.Note
+		if len(spent) > 0 {
+			old, spent = spent[0], spent[1:]
+		}
+		s.writeNote(old, store.NoteProgress, queue.Marshal(p))
+	}
+	for _, n := range spent {
+		s.releaseNote(n)
+	}
+}

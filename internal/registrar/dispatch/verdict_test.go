@@ -1,0 +1,260 @@
+package dispatch
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/registrar/dispatch/silence"
+	"github.com/tandem-actors/tandem/internal/registrar/history/store"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+func limited(l queue.Limits) option { return func(a *queue.Add) { a.Waiting.Limits = &l } }
+
+var (
+	withLease = limited(queue.Limits{LostAfter: time.Minute})
+	withShim  = &queue.Enforcement{Leases: true, Timeouts: true, Ladder: 5 * time.Second}
+)
+
+// takesWith gives a the next run.
+func (w *world) takesWith(a identity.ActorID, e *queue.Enforcement) journal.Run {
+	w.Helper()
+	r := wants(a, 1)
+	r.Exchange.Wants[0].Enforces = e
+	given := w.ask(r).Assigned
+	if len(given) != 1 {
+		w.Fatalf("%v has got %+v, want one run", a, given)
+	}
+	return given[0].Run
+}
+
+// live lets time pass with all of its chores.
+func (w *world) live(d time.Duration) {
+	for range d / choresEvery {
+		w.pass(choresEvery)
+	}
+}
+
+func (w *world) silence(a identity.ActorID, open ...*store.Entry) {
+	w.session.takeSurvey(Survey{Silent: []identity.UUID{a.Node.UUID}, Open: open})
+}
+
+// losesAfter checks that a run outlasts d and the margin, and is lost a second later.
+func (w *world) losesAfter(d time.Duration, id identity.UUID) {
+	w.Helper()
+	w.live(d + silence.Margin)
+	if !w.entries[id].IsOpen() {
+		w.Fatalf("the run is %q too early", w.entries[id].Record.Run.Verdict())
+	}
+	w.live(time.Second)
+	if r := &w.entries[id].Record.Run; !queue.IsLostByTime(r) || r.Ended.IsZero() {
+		w.Fatalf("the run is %q since %v, want it lost by time", r.Verdict(), r.Ended)
+	}
+}
+
+func renews(r journal.Run) queue.Request {
+	return queue.Request{Exchange: &queue.Exchange{Node: r.Node, Renew: []identity.UUID{r.ID}}}
+}
+
+func TestLease_Q11FreesTheGroupOfARunWhoseBeginWasNeverReported(t *testing.T) {
+	inWorld(t, func(w *world) {
+		a, b := w.join("a", "job"), w.join("b", "job")
+		w.add(inGroup, withLease, w.withPart)
+		second, third := w.add(inGroup), w.add(inGroup)
+		run := w.takesWith(a, withShim)
+		w.live(time.Minute)
+		w.newTerm()
+		w.live(time.Minute)
+		if over := w.ask(renews(run)).Over; over != nil {
+			w.Fatalf("these are not renewed: %v", over)
+		}
+		w.losesAfter(time.Minute, run.ID)
+		w.hasParts(0)
+		if over := w.ask(renews(run)).Over; !slices.Contains(over, run.ID) {
+			w.Error("a lost run is renewed")
+		}
+		w.live(lostPause)
+		next := w.takes(b, second)[0]
+		w.ask(w.ends(run, journal.RunOK))
+		w.is(journal.RunOK, run.ID)
+		w.takes(b)
+		w.ask(w.ends(next, journal.RunOK))
+		w.takes(b, third)
+	})
+}
+
+func TestRenew_Q11NeedsTheTermAndNoVerdictInItsRound(t *testing.T) {
+	inWorld(t, func(w *world) {
+		a := w.join("a", "job")
+		w.add(withLease)
+		run := w.takesWith(a, withShim)
+		w.fails = beforeWrite
+		if got := w.ask(renews(run)); got != nil {
+			w.Errorf("a dispatcher without its term answers %+v", got)
+		}
+		w.live(time.Minute + silence.Margin)
+		time.Sleep(choresEvery)
+		late := &call{Request: renews(run)}
+		w.step([]*call{late}, true)
+		w.is(journal.RunLost, run.ID)
+		if len(late.answer.Over) != 1 {
+			w.Error("the round of the verdict renews the run")
+		}
+	})
+}
+
+func TestLease_Q11OfManyNodesShareTheirRounds(t *testing.T) {
+	inWorld(t, func(w *world) {
+		var ids []identity.UUID
+		var renewals []queue.Request
+		for range 2 * roundRuns {
+			run := journal.Run{ID: identity.New(), Node: identity.NodeID{UUID: identity.New()}, State: journal.RunRunning, LostAfter: time.Second}
+			w.put(&store.Entry{Record: &journal.RunRecord{Run: run}})
+			ids, renewals = append(ids, run.ID), append(renewals, renews(run))
+		}
+		w.newTerm()
+		w.round(renewals...)
+		if w.reads != 1 {
+			w.Errorf("the renewals take %d reads, want 1", w.reads)
+		}
+		w.losesAfter(time.Second, ids[0])
+		w.is(journal.RunLost, ids...)
+	})
+}
+
+func TestLease_Q11EndsWithItsAssignment(t *testing.T) {
+	inWorld(t, func(w *world) {
+		a, id := w.join("a", "job"), w.add(withLease)
+		run := w.takesWith(a, withShim)
+		w.live(time.Minute)
+		w.ask(returns(run))
+		w.takesWith(a, withShim)
+		w.losesAfter(time.Minute, id)
+	})
+}
+
+func TestTimeout_Q11AllowsForALateBegin(t *testing.T) {
+	inWorld(t, func(w *world) {
+		a, id := w.join("a", "job"), w.add(limited(queue.Limits{Timeout: time.Minute}))
+		w.takesWith(a, withShim)
+		w.silence(a)
+		w.losesAfter(queue.BeginWithin+time.Minute+withShim.Ladder, id)
+	})
+}
+
+func TestTimeout_Q11OfARunThatWasNotQueuedOutlastsTheTerm(t *testing.T) {
+	inWorld(t, func(w *world) {
+		a := w.join("a", "job")
+		run := journal.Run{ID: identity.New(), Node: a.Node, State: journal.RunRunning, KilledAfter: 10 * time.Minute}
+		run.Begun = time.Now().AddDate(-1, 0, 0) // The clock of its node is wrong.
+		e := &store.Entry{Record: &journal.RunRecord{Run: run}, Source: store.FromReport}
+		w.put(e)
+		w.silence(a, e)
+		w.live(8 * time.Minute)
+		w.newTerm()
+		w.silence(a)
+		w.losesAfter(2*time.Minute, run.ID)
+	})
+}
+
+func TestLease_Q11EndsARunThatWasQueuedAfterTheBackup(t *testing.T) {
+	inWorld(t, func(w *world) {
+		a, id := w.join("a", "job"), w.add(withLease)
+		running := w.report(w.takesWith(a, withShim), journal.RunRunning)
+		delete(w.entries, id)
+		w.newTerm()
+		w.put(running)
+		w.silence(a, running)
+		w.losesAfter(time.Minute, id)
+	})
+}
+
+func TestTimeout_Q11AwaitsALongLadderUnlessTheLeaseEnds(t *testing.T) {
+	inWorld(t, func(w *world) {
+		a, slow := w.join("a", "job"), &queue.Enforcement{Leases: true, Timeouts: true, Ladder: 10 * time.Minute}
+		w.silence(a)
+		w.add(limited(queue.Limits{Timeout: time.Second}))
+		w.losesAfter(queue.BeginWithin+time.Second+slow.Ladder, w.takesWith(a, slow).ID)
+		w.add(limited(queue.Limits{Timeout: time.Second, LostAfter: time.Minute}))
+		w.losesAfter(time.Minute, w.takesWith(a, slow).ID)
+	})
+}
+
+func TestBatch_Q12GoesOnBesideAnUnknownRun(t *testing.T) {
+	inWorld(t, func(w *world) {
+		a, b := w.join("a", "job"), w.join("b", "job")
+		batch, one := inBatch(identity.New()), func(a *queue.Add) { a.Waiting.AtOnce = 1 }
+		first := w.takes(a, w.add(batch, one, inGroup))[0]
+		grouped, second := w.add(batch, inGroup), w.add(batch)
+		w.add(batch)
+		w.silence(a)
+		settles := time.Now().Add(silence.MaxSilence).Round(time.Second)
+		w.live(countsFor - time.Second)
+		w.takes(b)
+		got := w.status()
+		if q, n := got.Queues[0], got.Silent[0]; !got.CountsUnknown || got.Unknown != 1 || q.Unknown != 1 || q.Behind != 3 || n.Node != a.Node || n.Behind != 3 || !n.SettlesAt.Equal(settles) {
+			w.Errorf("the status is %+v", got)
+		}
+		w.live(time.Second)
+		w.ask(w.ends(w.takes(b, second)[0], journal.RunOK))
+		w.session.takeSurvey(Survey{})
+		w.live(time.Second)
+		w.takes(b) // With its node back, the first run counts again.
+		w.silence(a)
+		w.live(countsFor)
+		w.ask(w.ends(first, journal.RunOK))
+		w.takes(b, grouped)
+	})
+}
+
+func TestAssign_Q13StoresWhatTheNodeEnforces(t *testing.T) {
+	inWorld(t, func(w *world) {
+		a, function := w.join("a", "job"), map[string]time.Duration{"job": 2}
+		for name, c := range map[string]struct {
+			asked         *queue.Limits
+			enforced      *queue.Enforcement
+			lease, killed time.Duration
+		}{
+			"an old node":   {&queue.Limits{Timeout: 1}, nil, 0, 0},
+			"an old client": {nil, &queue.Enforcement{Leases: true, InGroup: 4}, 0, 0},
+			"no shim":       {&queue.Limits{Timeout: 1}, &queue.Enforcement{InGroup: 4}, 0, 0},
+			"never":         {&queue.Limits{LostAfter: -1}, &queue.Enforcement{Leases: true, InGroup: 4}, 0, 0},
+			"the run":       {&queue.Limits{LostAfter: 1}, &queue.Enforcement{Leases: true, ByEndpoint: function}, 1, 0},
+			"the function":  {&queue.Limits{}, &queue.Enforcement{Leases: true, ByEndpoint: function, LostAfter: 3}, 2, 0},
+			"the machine":   {&queue.Limits{}, &queue.Enforcement{Leases: true, LostAfter: 3, InGroup: 4}, 3, 0},
+			"the group":     {&queue.Limits{}, &queue.Enforcement{Leases: true, InGroup: 4, Timeouts: true, Ladder: 1}, 4, 0},
+			"a timeout":     {&queue.Limits{Timeout: 5}, &queue.Enforcement{Timeouts: true, Ladder: 1}, 0, 6},
+		} {
+			w.add(inGroup, func(a *queue.Add) { a.Waiting.Limits = c.asked })
+			run := w.takesWith(a, c.enforced)
+			if run.LostAfter != c.lease || run.KilledAfter != c.killed {
+				w.Errorf("%s: the limits are %d and %d, want %d and %d", name, run.LostAfter, run.KilledAfter, c.lease, c.killed)
+			}
+			w.ask(w.ends(run, journal.RunOK))
+		}
+	})
+}
+
+func TestAssign_Q13KeepsALeaseFromAnOldNode(t *testing.T) {
+	inWorld(t, func(w *world) {
+		old := w.join("old", "job")
+		w.add(withLease)
+		if got := w.notice(old).Offers; len(got) != 1 || !slices.Equal(got[0].Endpoints, []string{"job"}) {
+			w.Errorf("the offers are %+v", got)
+		}
+		w.takes(old, w.add())
+		w.live(lackTimeout + time.Second)
+		if got := w.status().Queues[0]; len(got.Unserved) != 1 {
+			w.Errorf("the queue is %+v, want a reason why the run waits", got)
+		}
+		noShim := wants(w.join("mac", "job"), 1)
+		noShim.Exchange.Wants[0].Enforces = new(queue.Enforcement)
+		if got := w.ask(noShim).Assigned; len(got) > 0 {
+			w.Fatalf("an actor without a shim gets %+v", got)
+		}
+		w.takesWith(w.join("new", "job"), withShim)
+	})
+}

@@ -1,0 +1,96 @@
+//go:build unix
+
+package history
+
+import (
+	"context"
+	"runtime"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/registrar/history/store"
+	"github.com/tandem-actors/tandem/internal/testkit"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+// These trials print what the queue costs. Each TIMES adds a thousand runs.
+
+// fill stores thousands of waiting runs like r.
+func (s subject) fill(thousands int, r journal.Run, p *queue.Plan) {
+	r.State, r.Stored = journal.RunQueued, true
+	for range thousands {
+		some := make([]*store.Entry, 1000)
+		for i := range some {
+			a := startOf(r, p).Add
+			a.Waiting.IsDelayed = !r.NotBefore.IsZero()
+			some[i] = &store.Entry{Record: &a.Record, Source: store.FromReport, Waiting: &a.Waiting}
+		}
+		s.write(some...)
+	}
+}
+
+// awaitWaiting waits until the dispatcher has read that many runs.
+func (s served) awaitWaiting(runs int) {
+	ctx, stop := context.WithTimeout(s.Context(), testkit.Timeout+time.Duration(runs)*time.Millisecond)
+	defer stop()
+	s.measure("start", func() { _ = s.client.Find(ctx) }) // The status fails, too.
+	if status, err := s.client.Status(ctx); err != nil || status.Total().Waiting != runs {
+		s.Fatalf("%d runs wait, want %d; error %v", status.Total().Waiting, runs, err)
+	}
+}
+
+// measure prints the time and the processor time that f takes.
+func (s subject) measure(what string, f func()) {
+	used := func() time.Duration {
+		var u syscall.Rusage
+		_ = syscall.Getrusage(syscall.RUSAGE_SELF, &u) // It cannot fail with these arguments.
+		return time.Duration(u.Utime.Nano() + u.Stime.Nano())
+	}
+	runtime.GC()
+	before := used()
+	d := took(f)
+	s.Logf("%s: %v, and %v of processor time", what, d, used()-before)
+}
+
+func TestLongCost_ofCancelingATreeAndABatch(t *testing.T) {
+	times := testkit.Long(t)
+	eachStore(t, func(sub subject) {
+		root, batch := identity.New(), identity.New()
+		sub.fill(times, journal.Run{Batch: batch}, nil)
+		sub.fill(times, journal.Run{Parent: root, Ancestors: journal.Lineage("").With(root)}, nil)
+		s := sub.serve()
+		defer s.close()
+		s.awaitWaiting(2000 * times)
+		s.measure("tree", func() {
+			_, n, err := s.client.Tree(s.Context(), queue.Tree{Root: root, By: "alice", Cancel: &queue.Cancel{ID: identity.New()}})
+			if err != nil || n != 1000*times {
+				s.Errorf("%d runs are canceled, want %d; error %v", n, 1000*times, err)
+			}
+		})
+		s.measure("batch", func() {
+			sure[queue.Answer](s.T)(s.client.Cancel(s.Context(), queue.Cancel{ID: identity.New(), Batch: batch}))
+		})
+	})
+}
+
+func TestLongCost_ofDelayedRuns(t *testing.T) {
+	times := testkit.Long(t)
+	if times == 1 {
+		t.Skip("it only measures; run it for one store, with TIMES=1000")
+	}
+	eachStore(t, func(sub subject) {
+		thousands := 0
+		for _, more := range []int{1, times - 1} {
+			sub.fill(more, journal.Run{NotBefore: time.Now().AddDate(0, 1, 0)}, new(queue.Plan))
+			thousands += more
+			s := sub.serve()
+			s.awaitWaiting(1000 * thousands)
+			s.Logf("%d,000 delayed runs", thousands)
+			s.measure("idle", func() { <-time.After(time.Minute) })
+			s.close()
+		}
+	})
+}

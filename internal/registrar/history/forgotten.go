@@ -1,0 +1,105 @@
+package history
+
+import (
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/sleep"
+	"github.com/tandem-actors/tandem/internal/registrar/history/store"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+// A node may answer, and yet lack a run that is open in the store. The report of its end was dropped, or is missing from a
+// backup.
+
+const (
+	forgottenAfter = time.Minute // How long such a run stays unknown.
+	maxForgotten   = 4096        // How many are looked into. Further ones are noted again later.
+	// auditEvery is how often nodes that have open runs and report nothing are asked about them. That also shows which
+	// are silent: the registry evicts none while very many are.
+	auditEvery    = 15 * time.Second
+	auditAllEvery = time.Minute // The same for nodes that report other runs.
+	auditWait     = 10 * time.Second
+)
+
+// A forgottenTable has the runs that their nodes lack.
+type forgottenTable struct {
+	mu  sync.Mutex // Guards due.
+	due map[identity.UUID]time.Time
+}
+
+// note adds a run, and returns when it will be lost. That is zero if the table is full.
+func (t *forgottenTable) note(run identity.UUID) time.Time {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.due[run].IsZero() && len(t.due) < maxForgotten {
+		t.due[run] = time.Now().Add(forgottenAfter)
+	}
+	return t.due[run]
+}
+
+// takeDue removes a page of the runs that are due, and returns them.
+func (t *forgottenTable) takeDue() (runs []identity.UUID) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for id, due := range t.due {
+		if !time.Now().Before(due) && len(runs) < journal.MaxPage {
+			runs = append(runs, id)
+			delete(t.due, id)
+		}
+	}
+	return runs
+}
+
+// watchForgotten finds and settles forgotten runs, until the history closes.
+func (h *History) watchForgotten() {
+	audited, auditedAll := time.Now(), time.Now()
+	for sleep.For(h.done, watchEvery) == nil {
+		h.settleForgotten()
+		if time.Since(audited) < auditEvery || !h.hasTerm() {
+			continue
+		}
+		audited = time.Now()
+		asksAll := time.Since(auditedAll) >= auditAllEvery
+		if asksAll {
+			auditedAll = audited
+		}
+		busy, _ := h.entries.BusyNodes(h.done) // After an error, the next audit tries again.
+		due := h.census().where(func(n node) bool { return !n.isSilent && (asksAll || time.Since(n.reported) >= auditEvery) })
+		each(slices.DeleteFunc(due, func(id identity.NodeID) bool { return !busy[id.UUID] }), h.audit)
+	}
+}
+
+// audit asks a node about its open runs, and notes those that it lacks.
+func (h *History) audit(id identity.NodeID) {
+	open, err := h.entries.OpenOn(h.done, id.UUID, journal.MaxPage)
+	if err != nil || len(open) == 0 {
+		return
+	}
+	ids := idsOf(open)
+	page, ok := h.ask(h.done, id, journal.RunQuery{Limit: journal.MaxPage}, ids, auditWait)
+	for _, run := range ids {
+		if ok && !page.More && !slices.ContainsFunc(page.Runs, func(r journal.Run) bool { return r.ID == run }) {
+			h.forgotten.note(run)
+		}
+	}
+}
+
+// settleForgotten calls the due runs lost that their nodes still lack. After an error, they are noted again.
+func (h *History) settleForgotten() {
+	ids := h.forgotten.takeDue()
+	if len(ids) == 0 {
+		return
+	}
+	due, err := h.entries.Get(h.done, ids, false)
+	if err != nil {
+		return
+	}
+	s := h.newSearch(journal.RunQuery{}, h.census())
+	s.Entries = slices.DeleteFunc(due, func(e *store.Entry) bool { return e == nil || !e.IsOpen() || e.IsUnbegun() })
+	s.refresh()
+	denied := slices.DeleteFunc(s.Entries, func(e *store.Entry) bool { return !s.isDenied(e) })
+	_, _ = h.lose(denied, time.Time{}, "no longer has it, and has not said how it ended")
+}

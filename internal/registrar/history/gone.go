@@ -1,0 +1,159 @@
+package history
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/registrar/history/store"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+// This file settles the runs of a node on the word that it has ended.
+
+const (
+	maxWords = 256 // How many such words wait. Their nodes repeat further ones.
+	// maxGone is how many words are remembered. They also apply to runs that the store gets late: from a registrar that
+	// was cut off, or by the repeat of a start whose key the node had claimed.
+	maxGone = 4096
+)
+
+// A goneTable has the nodes that have lately been reported as gone.
+type goneTable struct {
+	mu    sync.Mutex               // Guards what follows.
+	all   map[identity.UUID]string // How each has ended. It follows the name of the node in a sentence.
+	order []identity.UUID          // The oldest first, which a new one displaces.
+}
+
+func (t *goneTable) add(node identity.UUID, how string) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if len(t.order) == maxGone {
+		delete(t.all, t.order[0])
+		t.order = t.order[1:]
+	}
+	t.all[node] = how
+	t.order = append(t.order, node)
+}
+
+// remove takes back the word about a node that has answered since.
+func (t *goneTable) remove(node identity.UUID) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	delete(t.all, node)
+}
+
+// how returns how a node has ended, or "".
+func (t *goneTable) how(node identity.UUID) string {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.all[node]
+}
+
+// takeGone is [dispatch.Config].Gone (H3).
+func (h *History) takeGone(g queue.Gone, answer func(queue.Answer)) {
+	offer(h.words, func() {
+		how := "has died"
+		switch {
+		case g.Node.UUID == identity.UUID{} || g.By.UUID == identity.UUID{}:
+			answer(queue.Answer{Refusal: queue.Invalid, Why: "the word that a node has ended needs that node and its sender"})
+			return
+		case g.By == g.Node:
+			how = "has stopped"
+		case h.gone.how(g.Node.UUID) != "": // The answer to an earlier try has come too late.
+		case h.census().doubt != "": // The node may be alive, and not connected yet.
+			return
+		case h.answers(g.Node):
+			answer(queue.Answer{Refusal: queue.StillAnswers, Why: fmt.Sprintf("node %v still answers, so %v cannot speak for it; give each node its own state directory", g.Node, g.By)})
+			return
+		}
+		h.gone.add(g.Node.UUID, how)
+		if lost, err := h.loseRunsOf(g.Node.UUID, how); err == nil { // Otherwise the sender repeats it.
+			answer(queue.Answer{Count: lost})
+		}
+	})
+}
+
+// answers reports whether a node answers a question now.
+func (h *History) answers(node identity.NodeID) bool {
+	ctx, stop := context.WithTimeout(h.done, longWait)
+	defer stop()
+	_, err := h.collector.RunsOf(ctx, node.UUID, journal.RunQuery{}, []identity.UUID{{}})
+	return err == nil
+}
+
+// loseRunsOf calls the open runs of a node lost that has ended, and returns their number.
+func (h *History) loseRunsOf(node identity.UUID, how string) (lost int, err error) {
+	for {
+		open, err := h.entries.OpenOn(h.done, node, journal.MaxPage)
+		if err != nil {
+			return lost, err
+		}
+		if len(open) == 0 {
+			h.dropCancels(node)
+			return lost, nil
+		}
+		n, err := h.loseAttempts(open, how)
+		if errors.Is(err, errNoRetries) || errors.Is(err, queue.ErrUnsupported) {
+			n, err = h.lose(open, time.Now(), how)
+		}
+		lost += n
+		if err != nil {
+			return lost, err
+		}
+	}
+}
+
+var errNoRetries = errors.New("no run may be retried")
+
+// loseAttempts leaves those runs of one node to the dispatcher that may be retried, and returns how many it has settled.
+func (h *History) loseAttempts(runs []*store.Entry, how string) (lost int, err error) {
+	node := runs[0].Record.Run.Node
+	loss := queue.Loss{Node: node.UUID, How: how}
+	for _, e := range runs {
+		if e.Record.Run.MayRetry() {
+			loss.Runs = append(loss.Runs, e.ID())
+		}
+	}
+	if len(loss.Runs) == 0 {
+		return 0, errNoRetries
+	}
+	a, err := (&queue.Client{Bus: h.cfg.Bus, Realm: h.cfg.Realm}).Ask(h.done, queue.Request{Loss: &loss})
+	h.recheck(node)
+	return a.Count, err
+}
+
+// lose stores [store.Entry.Lose] for runs, and returns how many have not got a true end meanwhile.
+func (h *History) lose(runs []*store.Entry, ended time.Time, how string) (lost int, err error) {
+	if err := h.uncompared(); err != nil {
+		return 0, err
+	}
+	verdicts := make([]*store.Entry, len(runs))
+	for i, e := range runs {
+		verdicts[i] = e.Lose(ended, how)
+	}
+	if err := h.entries.Write(h.done, verdicts); err != nil {
+		return 0, err
+	}
+	stored, err := h.heads(runs)
+	for i, e := range stored {
+		switch {
+		case e == nil:
+		case e.IsVerdict():
+			lost++
+			h.recheck(e.Record.Run.Node)
+		case e.Version() == runs[i].Version():
+			return lost, fmt.Errorf("the store has not taken the end of run %v; try again", e.ID())
+		}
+	}
+	return lost, err
+}
+
+// recheck is called after a verdict about a run of that node. If the node answers again, copyRuns cancels the run.
+func (h *History) recheck(id identity.NodeID) {
+	h.nodes.change(id, func(n *node) { n.isCopied = false })
+}

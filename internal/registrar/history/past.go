@@ -1,0 +1,171 @@
+package history
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/spread"
+	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/registrar/dispatch/tree"
+	"github.com/tandem-actors/tandem/internal/registrar/history/store"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+const (
+	// Limit (runs): Reach of a tree whose root has sixteen or more ancestors: {} parents in each eighth generation below
+	// it, taken together. The request fails; name the first run of the whole tree, which has no such limit.
+	maxRoots = 512
+	// addPause is how long a batch that lacks runs counts as still being added to.
+	addPause = 15 * time.Second
+
+	failedStates = journal.RunFailed + "," + journal.RunCanceled + "," + journal.RunDeadline + "," + journal.RunLost
+)
+
+var errTooDeep = errors.New("this part of a very deep tree is too large to follow; name the first run of the whole tree")
+
+// past implements [dispatch.Past].
+type past struct{ entries Store }
+
+// newest returns the newest run that q selects, other than those in except, or nil.
+func (p past) newest(ctx context.Context, q journal.RunQuery, except map[identity.UUID]bool) (*store.Entry, error) {
+	q.Limit = 1
+	found, _, err := p.entries.Runs(ctx, q, func(e *store.Entry) bool { return !except[e.ID()] && q.Selects(&e.Record.Run) })
+	if len(found) == 0 {
+		return nil, err
+	}
+	return found[0], err
+}
+
+func (p past) Roots(ctx context.Context, root identity.UUID) ([]identity.UUID, error) {
+	roots := []identity.UUID{root}
+	e, err := p.newest(ctx, journal.RunQuery{Tree: root}, map[identity.UUID]bool{root: true})
+	if err != nil || e == nil || tree.IsKept(root, e.Record.Run.Ancestors) {
+		return roots, err
+	}
+	for i := 0; i < len(roots); i++ {
+		_, _, err := p.entries.Runs(ctx, journal.RunQuery{Tree: roots[i]}, func(e *store.Entry) bool {
+			if next, ok := tree.NextRoot(roots[i], e.Record.Run.Ancestors); ok && !slices.Contains(roots, next) {
+				roots = append(roots, next)
+			}
+			return len(roots) > maxRoots // That ends the search.
+		})
+		if err != nil {
+			return nil, err
+		}
+		if len(roots) > maxRoots {
+			return nil, errTooDeep
+		}
+	}
+	return roots, nil
+}
+
+// runs is [Store.Runs] that also finds the distant descendants of a tree.
+func (p past) runs(ctx context.Context, q journal.RunQuery, c census) (all []*store.Entry, more bool, err error) {
+	if q.Tree == (identity.UUID{}) {
+		return p.entries.Runs(ctx, q, c.selector(&q))
+	}
+	roots, err := p.Roots(ctx, q.Tree)
+	if err != nil {
+		return nil, false, err
+	}
+	for _, root := range roots {
+		q.Tree = root
+		found, hasMore, err := p.entries.Runs(ctx, q, c.selector(&q))
+		if err != nil {
+			return nil, false, err
+		}
+		all = append(all, found...)
+		slices.SortFunc(all, func(a, b *store.Entry) int { return slices.Compare(b.Record.Run.ID[:], a.Record.Run.ID[:]) })
+		all = slices.CompactFunc(all, func(a, b *store.Entry) bool { return a.ID() == b.ID() })
+		more = more || hasMore || len(all) > q.Limit
+		all = all[:min(len(all), q.Limit)]
+	}
+	return all, more, nil
+}
+
+func (p past) TreeEnd(ctx context.Context, root *journal.Run) (*queue.Outcome, error) {
+	owner := spread.OwnerOf(root.By)
+	open, _, err := p.runs(ctx, journal.RunQuery{Tree: root.ID, By: owner, Active: true, Limit: 1}, census{})
+	switch {
+	case errors.Is(err, errTooDeep):
+		return &queue.Outcome{State: journal.RunLost, Reason: err.Error()}, nil
+	case err != nil || len(open) > 0:
+		return nil, err
+	case root.State != journal.RunOK:
+		return &queue.Outcome{State: root.State, Canceller: root.Canceller, Reason: root.Reason}, nil
+	}
+	failed, _, err := p.runs(ctx, journal.RunQuery{Tree: root.ID, By: owner, States: failedStates, Limit: 1}, census{})
+	if err != nil {
+		return nil, err
+	}
+	if len(failed) > 0 {
+		return failed[0].Outcome(), nil
+	}
+	if root.Attempts != nil || root.Begun.IsZero() {
+		return p.success(ctx, owner, root.Since)
+	}
+	return p.success(ctx, owner, root.Begun)
+}
+
+// success returns the outcome of runs among which the store has no failure. None of them has ended before since.
+func (p past) success(ctx context.Context, owner string, since time.Time) (*queue.Outcome, error) {
+	oldest, isTrimmed, err := p.entries.Covers(ctx, owner)
+	if isTrimmed && since.Before(oldest) {
+		return &queue.Outcome{State: journal.RunLost, Reason: "the history no longer has all of its runs"}, err
+	}
+	return &queue.Outcome{State: journal.RunOK}, err
+}
+
+func (p past) HasBatch(ctx context.Context, batch identity.UUID, owner string) (bool, error) {
+	e, err := p.newest(ctx, journal.RunQuery{Batch: batch, By: owner}, nil)
+	return e != nil, err
+}
+
+func (p past) BatchEnd(ctx context.Context, batch identity.UUID, owner string) (*queue.Outcome, error) {
+	var jobs queue.Tally // The runs that repeat none.
+	open, repeated := 0, make(map[identity.UUID]bool)
+	err := p.entries.Tallies(ctx, queue.TallyQuery{Batch: batch}, func(t *queue.Tally) {
+		if !journal.IsOwnedBy(t.By, owner) {
+			return
+		}
+		if !(&journal.Run{State: t.State}).IsOver() {
+			open += t.Runs
+		}
+		repeated[t.Repeats] = true
+		if t.Repeats == (identity.UUID{}) {
+			jobs.Add(t)
+		}
+	})
+	if err != nil || open > 0 {
+		return nil, err
+	}
+	size, age, err := p.size(ctx, batch, owner)
+	missing := size.Jobs - jobs.Runs
+	if err != nil || missing > 0 && !size.Stopped && min(age, time.Since(identity.Born(jobs.Newest)).Abs()) < addPause {
+		return nil, err
+	}
+	switch failed, err := p.newest(ctx, journal.RunQuery{Batch: batch, By: owner, States: failedStates}, repeated); {
+	case err != nil:
+		return nil, err
+	case failed != nil:
+		return failed.Outcome(), nil
+	case missing > 0:
+		return &queue.Outcome{State: journal.RunLost, Reason: fmt.Sprintf("%d of its %d jobs have no run in the history", missing, size.Jobs)}, nil
+	case size.Jobs > 0:
+		return &queue.Outcome{State: journal.RunOK}, nil
+	}
+	return p.success(ctx, owner, jobs.Since)
+}
+
+// size returns the size that owner has given a batch, if any, and how long ago that was.
+func (p past) size(ctx context.Context, batch identity.UUID, owner string) (size queue.Size, age time.Duration, err error) {
+	found, err := p.entries.Get(ctx, []identity.UUID{queue.SizeID(batch, owner)}, false)
+	if err == nil && found[0] != nil && found[0].Note != nil {
+		age, err = found[0].Age, queue.Unmarshal(found[0].Note.Data, &size)
+	}
+	return size, age, err
+}

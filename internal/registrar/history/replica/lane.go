@@ -1,0 +1,142 @@
+package replica
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/tandem-actors/tandem/internal/base/lag"
+	"github.com/tandem-actors/tandem/internal/registrar/history/store"
+)
+
+const (
+	// pieceTimeout is how long a lane waits for a confirmation on a fast link. Then it drops its messages.
+	pieceTimeout = 3 * time.Second
+	// maxLanes is how many addresses a link remembers. Beyond that, it starts anew.
+	maxLanes = 256
+	// maxBehind is the most that the transfers of a link add to a timeout.
+	maxBehind = 5 * time.Minute
+)
+
+// A lane sends entries to one address, no faster than they arrive. So they wait here, and not in front of heartbeats.
+// The lock of its link guards it.
+type lane struct {
+	window  lag.Window
+	ahead   int      // Bytes that were sent since the last confirmation.
+	waiting []parcel // A goroutine sends them. If they have more than maxMessage bytes, further ones are dropped.
+}
+
+// A parcel is an encoded message.
+type parcel struct {
+	id    uint64
+	data  []byte
+	place logPlace
+}
+
+// A logPlace says where the entries of a message go in the log. It is zero for other messages.
+type logPlace struct{ term, index uint64 }
+
+func sizeOf(parcels []parcel) (size int) {
+	for _, p := range parcels {
+		size += len(p.data)
+	}
+	return size
+}
+
+// addLane records that the registrar at an address confirms pieces.
+func (l *link) addLane(address string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if address == "" || l.lanes[address] != nil {
+		return
+	}
+	if len(l.lanes) == maxLanes {
+		clear(l.lanes)
+	}
+	l.lanes[address] = new(lane)
+}
+
+// enqueue gives p to the lane for address. It reports false if the caller should send p at once.
+func (l *link) enqueue(address string, p parcel) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	to, isAppend := l.lanes[address], p.place != logPlace{}
+	switch {
+	case to == nil, l.life.Err() != nil, !isAppend && len(p.data) <= lag.Small:
+		return false
+	case len(to.waiting) == 0 && to.ahead+len(p.data) <= to.window.Whole():
+		to.ahead += len(p.data)
+		return false
+	case len(to.waiting) == 0:
+		l.sending.Go(func() { l.drain(address, to) })
+	// Raft repeats an unanswered message with each heartbeat.
+	case isAppend && slices.ContainsFunc(to.waiting, p.repeats), sizeOf(to.waiting) > maxMessage:
+		return true
+	}
+	to.waiting = append(to.waiting, p)
+	return true
+}
+
+// repeats reports whether p adds nothing that is worth its size to an earlier parcel.
+func (p parcel) repeats(earlier parcel) bool {
+	return p.place == earlier.place && len(earlier.data) > lag.Small/4
+}
+
+// drain sends the messages of a lane until none waits.
+func (l *link) drain(address string, to *lane) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for len(to.waiting) > 0 {
+		parcels := to.waiting
+		l.mu.Unlock()
+		err := to.window.Carry(l.life, sizeOf(parcels), l.pieceSize(), func(from, end int) error {
+			return l.sendPieces(address, piecesOf(parcels, from, end), pieceTimeout+to.window.Slack())
+		})
+		l.mu.Lock()
+		to.waiting, to.ahead = slices.Delete(to.waiting, 0, len(parcels)), 0
+		if err != nil { // Its next message adds the lane again.
+			to.waiting = nil
+			delete(l.lanes, address)
+		}
+	}
+}
+
+// piecesOf returns a range of the bytes of all parcels.
+func piecesOf(parcels []parcel, from, end int) (pieces []piece) {
+	for _, p := range parcels {
+		size := len(p.data)
+		if first, last := max(from, 0), min(end, size); first < last {
+			pieces = append(pieces, piece{Message: p.id, Offset: first, Size: size, Data: p.data[first:last]})
+		}
+		from, end = from-size, end-size
+	}
+	return pieces
+}
+
+// sendPieces returns when the last of pieces has arrived.
+func (l *link) sendPieces(address string, pieces []piece, timeout time.Duration) error {
+	ctx, stop := context.WithTimeout(l.life, timeout)
+	defer stop()
+	began, last := time.Now(), len(pieces)-1
+	for _, p := range pieces[:last] {
+		_ = l.bus.Publish(l.prefix+address, "", store.Marshal(p)) // An error is a loss like any other.
+	}
+	_, err := l.bus.Request(ctx, l.prefix+address, store.Marshal(pieces[last]))
+	if err == nil {
+		l.meter.Moved(time.Since(began))
+	}
+	return err
+}
+
+// withTimeout returns a context whose timeout does not count the time in which l carries large messages.
+func (l *link) withTimeout(ctx context.Context, d time.Duration) (context.Context, context.CancelFunc) {
+	return l.meter.WithTimeout(ctx, d, maxBehind)
+}
+
+// wait returns when the lanes have stopped, after the life of l has ended.
+func (l *link) wait() {
+	l.mu.Lock()
+	clear(l.lanes)
+	l.mu.Unlock()
+	l.sending.Wait()
+}

@@ -1,0 +1,40 @@
+package history
+
+import (
+	"context"
+	"time"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/lag"
+)
+
+// Heartbeats have a connection of their own. While they arrive, a late answer waits behind the node's data.
+const (
+	nextBeat = 750 * time.Millisecond // By when the next heartbeat has arrived on a fast link.
+	slowBeat = 2 * time.Second        // The same on a full link.
+	maxWait  = 6 * time.Second        // For an answer. The client of the question gives up after 8 seconds.
+)
+
+// withAnswerTimeout returns the context for a question to a node. It ends after wait, unless the node is only slow.
+func (h *History) withAnswerTimeout(ctx context.Context, id identity.NodeID, wait time.Duration) (context.Context, context.CancelFunc) {
+	began := time.Now()
+	return lag.WithSlack(ctx, wait, func() time.Duration {
+		if h.cfg.HeardAt == nil {
+			return 0
+		}
+		heard := h.cfg.HeardAt(id)
+		until := heard.Add(nextBeat)
+		if heard.After(began) {
+			until = heard.Add(slowBeat)
+		}
+		h.nodes.change(id, func(n *node) { until = until.Add(n.gauge.Slack(began)) })
+		return max(min(until.Sub(began), maxWait), wait) - wait
+	})
+}
+
+// isOnlySlow reports whether a node still sends heartbeats, and has recently given a slow answer.
+func (h *History) isOnlySlow(id identity.NodeID) bool {
+	var slack time.Duration
+	h.nodes.change(id, func(n *node) { slack = n.gauge.Slack(time.Now()) })
+	return slack > 0 && h.cfg.HeardAt != nil && time.Since(h.cfg.HeardAt(id)) < min(slack, 2*slowBeat)
+}

@@ -1,0 +1,71 @@
+package store
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+// AfterBackup ends the reason of a lost run that was restored.
+const AfterBackup = "; it is known only from a backup, and may have begun or ended since"
+
+// Lose returns the verdict that the open run e is lost. In its reason, how follows the name of the node. If ended is zero,
+// commands do not run the job again by themselves.
+//
+// A verdict is the end with the lowest version that the node could report. So it replaces each open state, and the
+// node's own end replaces it, in whatever order they arrive (S24). Registrars of release 0.4 merge them the same way.
+func (e *Entry) Lose(ended time.Time, how string) *Entry {
+	r := e.Record.Run
+	r.Reason = fmt.Sprintf("its node %v %s", r.Node, how)
+	r.Ended = ended.UTC().Truncate(time.Millisecond)
+	switch {
+	case e.Restored:
+		r.Reason += AfterBackup
+		r.Ended = time.Time{}
+	case r.State != journal.RunQueued:
+	case r.Stored || r.To != identity.NodeID{} || r.LostAfter > 0 || r.KilledAfter > 0 || ended.IsZero():
+		r.Reason += "; the run may have begun"
+	default:
+		r.Reason = "never begun: " + r.Reason
+		r.NeverBegun = true
+	}
+	if e.IsUnbegun() && e.Waiting != nil {
+		r.Moves += queue.NodeMoves
+		if e.Waiting.Cancel != nil {
+			r.Moves -= queue.CancelMoves
+		}
+	}
+	r.State, r.To = journal.RunLost, identity.NodeID{}
+	return &Entry{Record: &journal.RunRecord{Run: r, Partial: true, NoArgs: true}, Source: FromEvent, Verdict: Given}
+}
+
+// LoseByTime is [Entry.Lose] for a run whose node has said nothing, so that it may have begun and succeeded.
+func (e *Entry) LoseByTime(now time.Time, how string) *Entry {
+	verdict := e.Lose(time.Time{}, how)
+	if !e.Restored {
+		r := &verdict.Record.Run
+		r.Ended = now.UTC().Truncate(time.Millisecond)
+		r.Reason += queue.MayHaveSucceeded
+	}
+	return verdict
+}
+
+// IsVerdict reports whether e is a run that the registrars have called lost, and not its node.
+func (e *Entry) IsVerdict() bool { return e.Verdict == Given || e.Source == Declared }
+
+// VerdictCancel is the reason of the cancel that a node gets for a run with a verdict. The run stays lost if it ends by that.
+const VerdictCancel = "the registrars have declared it lost"
+
+// under returns the run e, with its output, in the state of a verdict.
+func (e *Entry) under(verdict *Entry) *Entry {
+	lost := *e
+	lost.Record, lost.Verdict = new(*e.Record), Given
+	r := &lost.Record.Run
+	r.State, r.Reason = journal.RunLost, strings.TrimSuffix(verdict.Record.Run.Reason, queue.MayHaveSucceeded)
+	r.Canceller = identity.ActorID{}
+	return &lost
+}

@@ -1,0 +1,146 @@
+package history
+
+import (
+	"context"
+	"maps"
+	"time"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/sleep"
+	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/registrar/dispatch"
+	"github.com/tandem-actors/tandem/internal/registrar/dispatch/silence"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+// The dispatcher decides when the runs of a silent node are lost. This file tells it which nodes are silent, and asks it
+// for those times.
+
+const (
+	// rereadAfter is when the runs of a silent node are read again. A late report may have reached another registrar.
+	rereadAfter = 15 * time.Second
+	maxReread   = 128      // Of how many nodes one survey reads the runs. The others follow.
+	maxSurveyed = 16 << 10 // How many runs of a node it reads. Older ones follow when these have ended.
+)
+
+// A surveyor is the state of watchSilence.
+type surveyor struct {
+	*History
+	read          map[identity.UUID]time.Time // When the runs of each node were last read for the dispatcher.
+	wasSilent     map[identity.UUID]bool      // Whether the node was silent then.
+	undeliverable map[identity.UUID]time.Time // Since when each node with kept cancels is silent.
+}
+
+// watchSilence surveys the nodes once a second, until the history closes.
+func (h *History) watchSilence() {
+	s := surveyor{h, make(map[identity.UUID]time.Time), make(map[identity.UUID]bool), make(map[identity.UUID]time.Time)}
+	for sleep.For(h.done, watchEvery) == nil {
+		if s.survey() != nil { // The next round tries again. This registrar may be the one that is cut off.
+			h.outage.prolong(backWait)
+		}
+	}
+}
+
+// survey is one round of watchSilence.
+func (s *surveyor) survey() error {
+	busy, err := s.entries.BusyNodes(s.done)
+	if err != nil {
+		return err
+	}
+	c := s.census()
+	if c.doubt != "" { // A registrar that has just started, or is cut off itself, does not know who is silent.
+		return nil
+	}
+	answering := make(map[identity.UUID]node)
+	for id, n := range c.nodes {
+		if !n.isSilent {
+			answering[id.UUID] = n
+		}
+	}
+	for id := range busy {
+		how := s.gone.how(id)
+		if _, answers := answering[id]; how != "" && !answers {
+			_, _ = s.loseRunsOf(id, how) // After an error, the next round tries again.
+		}
+	}
+	if err := s.tell(busy, answering); err != nil {
+		return err
+	}
+	return s.expireCancels(answering)
+}
+
+// tell gives the dispatcher its survey, if this registrar has the term.
+func (s *surveyor) tell(busy map[identity.UUID]bool, answering map[identity.UUID]node) error {
+	if !s.hasTerm() {
+		return nil
+	}
+	maps.DeleteFunc(s.read, func(id identity.UUID, _ time.Time) bool { return !busy[id] })
+	maps.DeleteFunc(s.wasSilent, func(id identity.UUID, _ bool) bool { return !busy[id] })
+	var v dispatch.Survey
+	now, isSilent := time.Now(), make(map[identity.UUID]bool) // For the nodes that are read.
+	for id := range busy {
+		n, answers := answering[id]
+		isDue := !n.limited.IsZero() && !n.limited.Before(s.read[id])
+		if !answers {
+			v.Silent = append(v.Silent, id)
+			isDue = !s.wasSilent[id] || now.Sub(s.read[id]) >= rereadAfter
+		}
+		if !isDue || len(isSilent) == maxReread {
+			continue
+		}
+		open, err := s.entries.OpenOn(s.done, id, maxSurveyed)
+		if err != nil {
+			return err
+		}
+		v.Open = append(v.Open, open...)
+		isSilent[id] = !answers
+	}
+	if s.dispatcher.Load().Tell(v) {
+		for id := range isSilent {
+			s.read[id], s.wasSilent[id] = now, isSilent[id]
+		}
+	}
+	return nil
+}
+
+// expireCancels stops keeping the cancels for nodes that have been silent for as long as any run stays unknown.
+func (s *surveyor) expireCancels(answering map[identity.UUID]node) error {
+	silent, err := s.entries.NodesWithCancels(s.done)
+	if err != nil {
+		return err
+	}
+	for id := range answering {
+		delete(silent, id)
+	}
+	maps.DeleteFunc(s.undeliverable, func(id identity.UUID, _ time.Time) bool { return !silent[id] })
+	for id := range silent {
+		if since := s.undeliverable[id]; since.IsZero() {
+			s.undeliverable[id] = time.Now()
+		} else if time.Since(since) >= silence.MaxSilence {
+			s.dropCancels(id)
+		}
+	}
+	return nil
+}
+
+// forecast sets SettlesAt for the runs of silent nodes. It stays zero if no dispatcher answers, which then settles nothing.
+func (h *History) forecast(runs []journal.Run) {
+	var silent []*journal.Run
+	var ids []identity.UUID
+	for i := range runs {
+		if r := &runs[i]; r.IsSilent() && r.SettlesAt.IsZero() {
+			silent, ids = append(silent, r), append(ids, r.ID)
+		}
+	}
+	if len(ids) == 0 || h.dispatcher.Load() == nil {
+		return
+	}
+	ctx, stop := context.WithTimeout(h.done, shortWait)
+	defer stop()
+	a, _ := (&queue.Client{Bus: h.cfg.Bus, Realm: h.cfg.Realm}).Try(ctx, queue.Request{Forecast: ids, IsSample: true})
+	for i, left := range a.SettlesIn[:min(len(a.SettlesIn), len(silent))] {
+		if left >= 0 {
+			silent[i].SettlesAt = time.Now().Add(left).UTC().Round(time.Second)
+		}
+	}
+}

@@ -1,0 +1,96 @@
+package worker
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"time"
+)
+
+// Defaults are options of the queued runs of an endpoint. A run can override each. Empty
+// fields are not set, and texts are as for the flags with these names.
+type Defaults struct {
+	Retries    int    `json:"retries,omitempty"`     // how often a failed run is repeated
+	RetryOn    string `json:"retry_on,omitempty"`    // like "error,timeout,drained,lost"
+	RetryDelay string `json:"retry_delay,omitempty"` // the first pause, like "5s"
+	Timeout    string `json:"timeout,omitempty"`     // of each attempt, like "10m"
+}
+
+// WithDefaults returns e with defaults for its runs. Under nodes of earlier releases,
+// [Serve] then fails.
+func (e Endpoint) WithDefaults(d Defaults) Endpoint {
+	e.defaults = d
+	return e
+}
+
+// A Schedule has the cluster queue a run of an endpoint at certain times, once for all
+// workers that declare it. The argument of the run is null.
+type Schedule struct {
+	Endpoint string `json:"endpoint"`
+	Cron     string `json:"cron"`               // like "0 3 * * *"
+	Timezone string `json:"timezone,omitempty"` // like "Europe/Berlin"; UTC if empty
+	Overlap  string `json:"overlap,omitempty"`  // if the last run is still open: "skip" (the default), "wait" or "replace"
+}
+
+// WithSchedule returns e with the schedule s, whose Endpoint is ignored. Under nodes of
+// earlier releases, [Serve] then fails.
+func (e Endpoint) WithSchedule(s Schedule) Endpoint {
+	e.schedule = &s
+	return e
+}
+
+var errOldNode = errors.New("worker: the node is of an earlier release, which would ignore the defaults and schedules of endpoints: upgrade the node")
+
+// After says how the run, batch or tree has ended for which a run has waited.
+type After struct {
+	ID        string `json:"id"`
+	State     string `json:"state"` // like "ok", "error" or "canceled"
+	Canceller string `json:"canceller,omitempty"`
+	Reason    string `json:"reason,omitempty"`
+}
+
+// Progress says how far a job is. It is the value of a progress frame.
+type Progress struct {
+	Done  int64  `json:"done"`
+	Total int64  `json:"total,omitempty"` // 0 if it is unknown
+	Text  string `json:"text,omitempty"`
+}
+
+// Report makes p the progress that the run of a job shows. ctx must be that of the job, or
+// derived from it. Report has no effect on a plain call, and under nodes of earlier releases.
+func Report(ctx context.Context, p Progress) {
+	j := JobOf(ctx)
+	if j == nil || !j.canReport {
+		return
+	}
+	p.Text = fmt.Sprintf("%.256s", p.Text)
+	value, _ := json.Marshal(p)                                          // It can always be encoded.
+	_ = j.conn.Write(&Frame{Kind: KindProgress, ID: j.id, Value: value}) // If this fails, the node is gone.
+}
+
+// NoRetry wraps err to say that the run must not be retried. If err is nil, it returns nil.
+func NoRetry(err error) error {
+	if err == nil {
+		return nil
+	}
+	return &retryHint{error: err, isFinal: true}
+}
+
+// Retry wraps err to say that the next attempt should begin after delay, if the run has
+// a retry left. If err is nil, it returns nil.
+func Retry(err error, delay time.Duration) error {
+	if err == nil {
+		return nil
+	}
+	return &retryHint{error: err, delayMS: max(1, delay.Milliseconds())}
+}
+
+type retryHint struct {
+	error
+	isFinal bool
+	delayMS int64
+}
+
+// Unwrap returns the error that was given to [NoRetry] or [Retry].
+func (e *retryHint) Unwrap() error { return e.error }
