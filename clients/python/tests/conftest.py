@@ -122,10 +122,11 @@ def command():
 
 @pytest.fixture(scope="session")
 def shop_cluster(command):
-    """Runs the apps of shop.py."""
+    """Runs the apps of shop.py and background.py."""
+    import background
     import shop
 
-    with tandem.local(shop.app, shop.narrow) as cluster:
+    with tandem.local(shop.app, shop.narrow, background.app) as cluster:
         yield cluster
 
 

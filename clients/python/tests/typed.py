@@ -13,7 +13,7 @@ def plain(text: str, times: int = 1) -> bytes:
     return text.encode() * times
 
 
-@app.function(tool=True)
+@app.function(tool=True, retries=3, timeout="10m")
 async def awaited(number: int) -> float:
     return number / 2
 
@@ -40,9 +40,16 @@ async def use() -> None:
     assert_type(list(lines.stream(1)), list[str])
     assert_type([token async for token in tokens.stream("a")], list[int])
     assert_type(await tokens.stream("a"), AsyncIterator[int])
+    run = plain.options(delay="5s", unique="a", id=tandem.new_id(), after=plain.queue("a")).queue("a")
+    assert_type(run.wait(tree=True).progress, tandem.Progress | None)
+    assert_type(tandem.Client().start("a/b", retries=1, after_tree=run), tandem.Run)
+    with tandem.Executor() as executor:
+        assert_type(executor.submit(plain, "a").result(), bytes)
+        assert_type(executor.submit(awaited, 1).result(), float)
     # An ignore that is not needed is an error, too.
     plain.remote(1)  # type: ignore[arg-type]
     plain.start("a", time=2)  # type: ignore[call-arg]
+    plain.options(retries="3")  # type: ignore[arg-type]
     tokens.stream()  # type: ignore[call-arg]
 
 

@@ -1,7 +1,7 @@
 // Batches: runs that are counted, paused, limited and repeated together.
 
 import type { Gateway } from "./gateway.js";
-import { patiently, type RunState } from "./runs.js";
+import { patiently, type Run, type RunState } from "./runs.js";
 
 /** The runs that the id of a batch, or a label, stands for. */
 interface Selection {
@@ -104,8 +104,16 @@ export async function setSize(gateway: Gateway, batch: string, size: number, sig
 }
 
 export function retry(gateway: Gateway, batch: string, options: RetryOptions): Promise<Retried> {
+  return sendRetry(gateway, pathOf(batch), options);
+}
+
+export function retryRun(gateway: Gateway, id: string, options: RetryOptions): Promise<Run> {
+  return sendRetry(gateway, ["runs", id], options);
+}
+
+function sendRetry<T>(gateway: Gateway, of: string[], options: RetryOptions): Promise<T> {
   const { by, signal, also, env, noInput, dryRun } = options;
   const body = JSON.stringify({ also, env, no_input: noInput, dry_run: dryRun });
-  const [path, headers] = [[...pathOf(batch), "retry"], { "Content-Type": "application/json" }];
+  const [path, headers] = [[...of, "retry"], { "Content-Type": "application/json" }];
   return patiently(gateway, { method: "POST", path, query: { by }, headers, body, signal, silence: Infinity });
 }

@@ -9,14 +9,20 @@ import {
   complete, type Completed, type ExecOptions, inputWith, type Pool, type ProgramOptions, programRequest,
   type SpawnOptions,
 } from "./programs.js";
+import { idOf, type QueueOptions, withQueueOptions } from "./queue.js";
 import { type Attempts, renewalOf, repeating } from "./repeat.js";
 import { type ClientOptions, Route } from "./route.js";
 import * as runs from "./runs.js";
+import * as schedules from "./schedules.js";
 import type { Source } from "./streams.js";
 import { activeTrace } from "./trace.js";
 import { actorRequest, type InstanceOptions, openWork, type Target, type WorkOptions } from "./work.js";
 
-export interface CallOptions extends WorkOptions, InstanceOptions {
+/**
+ * With an option of the queue, the argument must be JSON, and bytes are returned as base64 text, as for any run. The
+ * call still ends with its caller.
+ */
+export interface CallOptions extends WorkOptions, InstanceOptions, QueueOptions {
   /** A repeated call with this key gets the first answer, if it reaches the same gateway. */
   key?: string;
 }
@@ -31,6 +37,7 @@ export interface StreamOptions extends WorkOptions, InstanceOptions {
 
 type Inputs<T> = Iterable<T> | AsyncIterable<T>;
 type Mapper<Input, Result> = Target | ((input: Input, signal: AbortSignal) => Promise<Result>);
+type CancelRunOptions = CancelOptions & Omit<WorkOptions, "timeout">;
 type MapCallOptions = MapOptions & Pick<WorkOptions, "timeout" | "onBehalfOf">;
 
 /**
@@ -196,12 +203,12 @@ export class Client {
 
   /** Returns a run as it is now. */
   async getRun<Result = unknown>(run: runs.RunID, options: { signal?: AbortSignal } = {}): Promise<runs.Run<Result>> {
-    return this.#gateway().json({ method: "GET", path: ["runs", runs.idOf(run)], signal: options.signal });
+    return this.#gateway().json({ method: "GET", path: ["runs", idOf(run)], signal: options.signal });
   }
 
   /** Returns a run when it is over, however it has ended. */
   async wait<Result = unknown>(run: runs.RunID, options: runs.WaitOptions = {}): Promise<runs.Run<Result>> {
-    return runs.wait(this.#gateway(), runs.idOf(run), options);
+    return runs.wait(this.#gateway(), idOf(run), options);
   }
 
   /** Reads the output of a run. The job survives lost connections, and leaving it does not cancel the run. */
@@ -209,12 +216,21 @@ export class Client {
     run: runs.RunID,
     options: runs.AttachOptions = {},
   ): Promise<Job<Value, Result>> {
-    return runs.attach(this.#gateway(options), runs.idOf(run), options);
+    return runs.attach(this.#gateway(options), idOf(run), options);
   }
 
+  /** With `tree`, true or false, a cancel says how many descendants it has canceled, and how many go on. */
+  cancel(run: runs.RunID, options: CancelRunOptions & { tree: boolean }): Promise<runs.Descendants>;
   /** Cancels the run, batch or job with that id, and waits for its end. */
-  async cancel(run: runs.RunID, options: CancelOptions & Omit<WorkOptions, "timeout"> = {}): Promise<void> {
-    return runs.cancel(this.#gateway(options), runs.idOf(run), options, options.signal);
+  cancel(run: runs.RunID, options?: CancelRunOptions): Promise<void>;
+  async cancel(run: runs.RunID, options: CancelRunOptions = {}): Promise<unknown> {
+    const answer = await runs.cancel(this.#gateway(options), idOf(run), options, options.signal);
+    return options.tree === undefined ? undefined : { canceled: answer.descendants ?? 0, goOn: answer.go_on ?? 0 };
+  }
+
+  /** Queues the job of an ended run again, and returns the new run. A second call returns the same one. */
+  async retry(run: runs.RunID, options: Omit<batches.RetryOptions, "by" | "dryRun"> = {}): Promise<runs.Run> {
+    return batches.retryRun(this.#gateway(), idOf(run), options);
   }
 
   /** Counts the runs of the batch that has this id or label. */
@@ -249,6 +265,36 @@ export class Client {
   async retryBatch(batch: string, options: batches.RetryOptions = {}): Promise<batches.Retried> {
     return batches.retry(this.#gateway(), batch, options);
   }
+
+  /** Lists schedules, with their next and last runs. */
+  async schedules(options: schedules.ScheduleOptions = {}): Promise<schedules.Schedule[]> {
+    return schedules.list(this.#gateway(), options);
+  }
+
+  /** Has the cluster queue runs of an endpoint at certain times. It replaces a schedule of yours with that name. */
+  async addSchedule(name: string, target: Target, options: schedules.AddScheduleOptions): Promise<schedules.Schedule> {
+    return schedules.add(this.#gateway(), name, target, options);
+  }
+
+  /** Keeps a schedule from queuing runs. */
+  async pauseSchedule(name: string, options: schedules.ScheduleOptions = {}): Promise<schedules.Schedule> {
+    return schedules.change(this.#gateway(), name, "pause", options);
+  }
+
+  /** Lets a paused schedule go on. */
+  async resumeSchedule(name: string, options: schedules.ScheduleOptions = {}): Promise<schedules.Schedule> {
+    return schedules.change(this.#gateway(), name, "resume", options);
+  }
+
+  /** Queues a run of a schedule now. `last_run` of the result is its id. */
+  async runSchedule(name: string, options: schedules.ScheduleOptions = {}): Promise<schedules.Schedule> {
+    return schedules.change(this.#gateway(), name, "run", options);
+  }
+
+  /** Removes a schedule. */
+  async removeSchedule(name: string, options: schedules.ScheduleOptions = {}): Promise<schedules.Schedule> {
+    return schedules.remove(this.#gateway(), name, options);
+  }
 }
 
 async function call<Result>(
@@ -256,12 +302,17 @@ async function call<Result>(
   parent: Parent,
   target: Target,
   arg: unknown,
-  { key, signal, timeout, instance, onInstance }: CallOptions,
+  options: CallOptions,
 ): Promise<Result> {
-  const request = actorRequest(target, arg);
-  request.headers = { ...request.headers, "Idempotency-Key": key };
+  const { key, signal, timeout, instance, onInstance } = options;
+  const { unique } = options as runs.StartOptions;
+  if (unique !== undefined) throw new TypeError("unique is for a run, which others may share; use start and wait");
+  const request = withQueueOptions(actorRequest(target, arg), { ...options, id: undefined, atOnce: undefined });
+  const isQueued = request.query?.ordered ?? request.query?.background;
+  request.query = { ...request.query, call: isQueued };
+  request.headers = { ...request.headers, "Idempotency-Key": key, "X-Tandem-No-Input": isQueued ? "true" : undefined };
   const job = await openWork<unknown, Result>(gateway, request, parent, { signal, timeout, instance, onInstance });
-  if (!job.isStream) return job.result();
+  if (!job.isStream || isQueued) return job.result();
   await job.close("the client has called an endpoint that streams");
   throw new BadRequest({ code: "streams", detail: `${String(target)} returns a stream; use stream or exec` });
 }

@@ -184,6 +184,8 @@ export class OutputLost extends TandemError {
 /** These codes mean that the work has not begun, also from older gateways, which do not say so. */
 const refusals = new Set(["busy", "starting", "draining", "not-ready"]);
 
+const isBackground = ({ location = "" }): boolean => /^query\.(background|call|tree|attempt)$/.test(location);
+
 /** Returns the error of the class that fits a problem. */
 export function errorOf(problem: Problem): TandemError {
   const { code = "", status = 0 } = problem;
@@ -193,6 +195,14 @@ export function errorOf(problem: Problem): TandemError {
   if (code === "failed") return new RemoteError(problem);
   if (code === "no-storage" && isRefusal) { // Its hint is about headers.
     return new Unavailable({ ...problem, hint: "send less, or add a node with more room" });
+  }
+  if (problem.errors?.some((each) => isBackground(each) && /unknown/.test(each.message ?? "unknown"))) {
+    const detail = "the gateway is of an earlier release, which knows no retries, delays, unique runs, trees and queued calls";
+    return new BadRequest({ status, code: "old-gateway", detail, hint: "upgrade the gateway", begun: false });
+  }
+  if (problem.errors?.some((each) => each.location === "query.lost_after")) {
+    const detail = "the gateway is of an earlier release, which does not know lostAfter";
+    return new BadRequest({ status, code: "old-gateway", detail, hint: "upgrade the gateway", begun: false });
   }
   if (problem.errors?.some((each) => each.location === "query.ordered")) {
     const detail = "the gateway is of an earlier release, which knows no priorities, groups and limits of batches";

@@ -1,5 +1,6 @@
 import type { Exit, Problem } from "./errors.js";
 import { parse } from "./json.js";
+import type { Progress } from "./runs.js";
 import { concat, decode } from "./streams.js";
 
 /** One message of an answer. docs/gateway.md describes the types. */
@@ -20,6 +21,7 @@ export interface Frame {
   link?: string;
   /** The last frame of a run has this, unless only the connection has ended. */
   run?: object;
+  progress?: Progress;
   /** How many bytes the frame took in the answer. The parser sets it. */
   length?: number;
   /** Whether the request may have reached the gateway long after its timeout began. The client sets it. */

@@ -2,6 +2,7 @@ import { ConnectionLost, errorOf, type Problem, TandemError, Unavailable } from 
 import { type Frame, FrameParser } from "./frames.js";
 import { latin1, parse } from "./json.js";
 import { type Limits, Line, maxLag, maxSilence, notBegun } from "./line.js";
+import { Outage, type Pause } from "./outage.js";
 import { isBrowser } from "./platform.js";
 import { type Route, systemError } from "./route.js";
 import { encode } from "./streams.js";
@@ -10,7 +11,7 @@ import { type User, userName } from "./user.js";
 import { abortable, duration, onAbort, sleep, within } from "./waiting.js";
 
 export interface Request extends Limits {
-  method: "GET" | "POST" | "DELETE";
+  method: "GET" | "POST" | "PUT" | "DELETE";
   /** The elements of the path after /v1. */
   path: readonly string[];
   query?: Record<string, string | number | boolean | undefined>;
@@ -22,10 +23,15 @@ export interface Request extends Limits {
   countsFrom?: number;
   /** Gets the id of the entity's actor, from each header and frame that has it. */
   onInstance?: (id: string) => void;
+  /** Whether the caller itself repeats the request. */
+  isSentOnce?: boolean;
 }
 
 /** How long to retry if the gateway has never answered. The address is then most likely wrong. */
 const firstContact = 2000;
+
+/** In bytes a second. fetch does not report the progress of an upload, so that gets time for its size. */
+const slowestUpload = 16_000;
 
 const framesType = "application/vnd.tandem.frames";
 const linesType = "application/x-ndjson";
@@ -57,16 +63,17 @@ export class Gateway {
     return within(limits, expired, (signal) => this.#route.connections.take(count, signal));
   }
 
-  /** Sends a request and returns its answer. It repeats what has not begun, every GET and DELETE, and what is safe. */
+  /** Sends a request and returns its answer. It repeats what has not begun, all but a POST, and what is safe. */
   async json<T>(request: Request, isSafe?: (error: unknown, isSilent: boolean) => boolean): Promise<T> {
     const pause = this.retries(request.signal, request.deadline);
     for (;;) {
       const line = new Line(request, this.#route);
       try {
         const response = await this.#send(request, line);
-        return this.#parse(await line.wait(response.text()), response) as T;
+        return this.#parse(await (await line.read(response)).text(), response) as T;
       } catch (error) {
         line.close();
+        if (request.isSentOnce) throw error;
         await pause(error, request.method !== "POST" || isSafe?.(error, line.isSilent));
       } finally {
         line.close();
@@ -86,7 +93,7 @@ export class Gateway {
       const response = await this.#send({ ...request, headers }, line);
       const type = response.headers.get("Content-Type") ?? "";
       if (type === "application/octet-stream" && response.headers.has("X-Tandem-Context")) { // An older gateway.
-        yield { type: "end", result: new Uint8Array(await line.wait(response.arrayBuffer())) };
+        yield { type: "end", result: new Uint8Array(await (await line.read(response)).arrayBuffer()) };
         return;
       }
       if (!response.body || !(type.startsWith(framesType) || type.startsWith(linesType))) throw this.#foreign(response);
@@ -117,7 +124,7 @@ export class Gateway {
    * Returns a function to call after each failed attempt. That waits for the next attempt, or throws the error if there
    * is to be none. A request that is safe to repeat is also repeated after a lost connection.
    */
-  retries(signal?: AbortSignal, deadline = Infinity): (error: unknown, isSafe?: boolean) => Promise<void> {
+  retries(signal?: AbortSignal, deadline = Infinity): Pause {
     let since: number | undefined;
     let step = 50;
     return async (error, isSafe = false) => {
@@ -132,6 +139,11 @@ export class Gateway {
       await sleep(Math.min(pause, deadline - now), signal);
       if (now + pause >= deadline) throw notBegun(error.message, error);
     };
+  }
+
+  /** Is like retries, for a caller that waits for a run or follows it. */
+  outage(signal?: AbortSignal, deadline?: number): Outage {
+    return new Outage(this.#route, () => this.retries(signal), signal, deadline);
   }
 
   /** Returns the response if it is a success, and throws otherwise. */
@@ -163,7 +175,10 @@ export class Gateway {
     [line.countsFrom, line.sentAt] = [request.countsFrom ?? now, now];
     const onSent = (isSent: boolean): void => void (line.sentAt = isSent ? performance.now() : undefined);
     const answer = this.#route.fetch(url, { method, headers: sent, body, signal: line.signal }, onSent);
+    const { silence } = line;
+    line.silence += Math.floor((body instanceof Blob ? body.size : (body?.length ?? 0)) / slowestUpload) * 1000;
     const response = await line.wait(answer, (cause) => this.#unreached(cause));
+    line.silence = silence;
     this.#route.hasAnswered = true;
     const instance = response.headers.get("X-Tandem-Instance");
     if (instance) request.onInstance?.(instance);

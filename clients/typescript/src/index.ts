@@ -10,10 +10,13 @@ export { InputClosed } from "./input.js";
 export type { CancelOptions, Job, Output } from "./job.js";
 export type { MapOptions } from "./map.js";
 export type { Completed, ExecOptions, Files, Pool, ProgramOptions, SpawnOptions } from "./programs.js";
+export type { AttemptOptions, QueuedRunOptions, QueueOptions } from "./queue.js";
 export type { ClientOptions } from "./route.js";
 export type {
-  ActorID, AttachOptions, Run, RunError, RunFilter, RunID, RunList, RunState, StartOptions, WaitOptions,
+  ActorID, AttachOptions, Attempt, Descendants, Progress, Run, RunError, RunFilter, RunID, RunList, RunState, StartOptions,
+  WaitOptions,
 } from "./runs.js";
+export type { AddScheduleOptions, Schedule, ScheduleOptions } from "./schedules.js";
 export { newRunId } from "./start.js";
 export type { Sink, Source } from "./streams.js";
 export type { Entry } from "./tar.js";

@@ -22,6 +22,8 @@ export interface CancelOptions {
   reason?: string;
   /** Kills the processes of the work at once, without time to clean up. */
   kill?: boolean;
+  /** Also cancels all runs that the work has started, and theirs, even if the work itself has ended. */
+  tree?: boolean;
 }
 
 /** How a job gets its frames, and what ends it. */
@@ -191,7 +193,7 @@ export class Job<Value = unknown, Result = unknown> implements AsyncIterable<Val
 
   /** Cancels the work, and waits for its end. A loop over the job, and result, then throw Canceled. */
   async cancel(options: CancelOptions = {}): Promise<void> {
-    if (this.#outcome && !this.#spec.isRun) return;
+    if (this.#outcome && !this.#spec.isRun && !options.tree) return;
     await this.#cancel(options);
   }
 
@@ -294,7 +296,7 @@ export class Job<Value = unknown, Result = unknown> implements AsyncIterable<Val
     const stopTimer = after(hangUpTimeout, hangUp);
     try {
       await this.#changes.until(() => this.id || this.#outcome);
-      if (this.#outcome && !this.#spec.isRun) return;
+      if (this.#outcome && !this.#spec.isRun && !options.tree) return;
       const { canceller } = await this.#spec.cancel(this.id, options, signal);
       const error: unknown = this.#stopped.signal.reason;
       if (error instanceof Canceled && canceller) Object.assign(error, { canceller });

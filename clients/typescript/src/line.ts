@@ -107,6 +107,17 @@ export class Line {
     }
   }
 
+  /** Returns the body of response. Each piece of it ends a silence, so a slow link may take any time. */
+  async read({ body }: Response): Promise<Blob> {
+    const pieces = [];
+    for (const reader = body?.getReader(); reader; ) {
+      const { done, value } = await this.wait(reader.read());
+      if (done) break;
+      pieces.push(value);
+    }
+    return new Blob(pieces);
+  }
+
   /** Closes the line after its time of silence, and returns the function that prevents it. */
   #watchConnection(): () => void {
     // After a pause of this process, timers run before waiting data is read. So a second timer follows the first.

@@ -34,9 +34,14 @@ export interface ClientOptions {
   onBehalfOf?: string | number | bigint;
   /**
    * For how many milliseconds to repeat a request whose work has not begun. By default 30,000, but only 2,000 while the
-   * gateway has never answered.
+   * gateway has never answered. If it is given, it also limits how long `wait` and `attach` bear an outage.
    */
   retry?: number;
+  /**
+   * Is called when `wait` or `attach` has not reached its run for 3 seconds, and then every 5 minutes. By default, the
+   * client writes a warning to the console.
+   */
+  onOutage?: (error: Error) => void;
   /**
    * Whether work that a job starts gets the job's deadline, trace and cancel; by default true. A call with the token of
    * a job ends with that job in any case.

@@ -5,10 +5,11 @@ import type { Frame } from "./frames.js";
 import type { Gateway, Request } from "./gateway.js";
 import { type CancelOptions, Job } from "./job.js";
 import { pageLeft, pageShown } from "./page.js";
-import type { Parent } from "./parent.js";
+import { type Parent, parentHeader } from "./parent.js";
+import { type QueuedRunOptions, withQueueOptions } from "./queue.js";
 import { sendStart } from "./start.js";
 import { duration, onAbort, sleep, within } from "./waiting.js";
-import { sendCancel } from "./work.js";
+import { type CancelAnswer, sendCancel } from "./work.js";
 
 export type RunState = "queued" | "running" | "ok" | "error" | "canceled" | "deadline" | "lost" | "unknown";
 
@@ -29,15 +30,39 @@ export interface Run<Result = unknown> {
   by: string;
   label?: string;
   batch?: string;
-  /** The earlier run of its batch whose job it does again. */
+  /** The earlier run whose job it does again. */
   repeats?: string;
   priority?: number;
   group?: string;
+  /** The number of its current attempt, from 1. It may be missing in the first. */
+  attempt?: number;
+  retries?: number;
+  /** Its last 20 earlier attempts, the oldest first. */
+  attempts?: Attempt[];
+  /** When a delayed run, or its next attempt, may begin. */
+  not_before?: string;
+  expires?: string;
+  unique?: string;
+  /** The run or call whose job has started it. */
+  parent?: string;
+  /** The run, batch or tree for which it waits or has waited. */
+  after?: string;
+  /** The name of the schedule that has queued it. */
+  schedule?: string;
+  /** The time of that schedule for which it runs. */
+  tick?: string;
+  /** Whether the drain of its node has canceled it. */
+  drained?: boolean;
+  progress?: Progress;
+  /** Only `wait` with `tree` returns this. */
+  tree?: { open: number; failed: number; over: boolean };
   /** The node that has the run. Its name is empty while the run waits at the registrars, and if it has ended there. */
   node?: ActorID["node"];
   since: string;
   begun?: string;
   ended?: string;
+  /** When an unknown run becomes lost, unless its node comes back. An outage of the servers delays that. */
+  settles_at?: string;
   canceller?: ActorID;
   /** Why it was canceled, what went wrong, or why a queued run is on hold. */
   reason?: string;
@@ -53,6 +78,24 @@ export interface Run<Result = unknown> {
   result_gone?: boolean;
   /** Of a run in the state `error`. Lists do not have it. */
   error?: RunError;
+}
+
+/** An earlier attempt of a run. */
+export interface Attempt extends Pick<Run, "node" | "begun" | "ended" | "state" | "reason" | "exit_status" | "drained"> {
+  attempt: number;
+}
+
+/** What a job has reported last. */
+export interface Progress {
+  done: number;
+  total?: number;
+  text?: string;
+}
+
+/** What a cancel has done to the descendants of a run. */
+export interface Descendants {
+  canceled: number;
+  goOn: number;
 }
 
 /** Why a run has failed. */
@@ -81,6 +124,8 @@ export interface RunFilter {
   label?: string;
   batch?: string;
   by?: string;
+  /** Only the tree of the run with this id. */
+  tree?: string;
   /** A time, or how long ago, like "2h". */
   since?: Date | string;
   until?: Date | string;
@@ -90,17 +135,9 @@ export interface RunFilter {
   signal?: AbortSignal;
 }
 
-export interface StartOptions {
+export interface StartOptions extends QueuedRunOptions {
   /** Returns at once, and lets the run wait for a worker. */
   queue?: boolean;
-  /** A whole number. Of your queued runs, those with a higher one begin first. It implies `queue`. */
-  priority?: number;
-  /** Of your runs with this text, one works at a time. It implies `queue`. */
-  group?: string;
-  /** Cancels the older runs of the group. This run begins when their processes are gone. */
-  replace?: boolean;
-  /** How many runs of the batch may work at once. It implies `queue`. */
-  atOnce?: number;
   /** One line of text by which to find the run again. */
   label?: string;
   /** A UUID of your choice. Canceling it cancels all runs that have it. */
@@ -111,6 +148,11 @@ export interface StartOptions {
   runId?: string;
   /** For how many milliseconds the run goes on while nobody is attached. By default until it is done. */
   unattended?: number;
+  /**
+   * The run is killed and counts as lost when its machine has been cut off for so many milliseconds. The default is that
+   * of its function or machine, or else 15 minutes in a group.
+   */
+  lostAfter?: number | "never";
   /** After how many milliseconds the run is canceled. By default 24 hours. Without queue, it also limits the start. */
   timeout?: number;
   /** For whom the client asks, in place of the client's own option. */
@@ -126,6 +168,12 @@ export interface AttachOptions {
   tail?: number;
   /** With false, the job ends after the values that exist already. */
   follow?: boolean;
+  /** Only the values of this attempt, from 1. */
+  attempt?: number;
+  /** Gets the latest progress when that has changed. */
+  onProgress?: (progress: Progress) => void;
+  /** Is called when an attempt has failed and the run goes on. The next attempt yields its values from the start. */
+  onRetry?: () => void;
   /** For whom the job sends and cancels, in place of the client's own option. */
   onBehalfOf?: string | number | bigint;
   /** Leaves the run, which goes on. */
@@ -133,6 +181,8 @@ export interface AttachOptions {
 }
 
 export interface WaitOptions {
+  /** Also waits for all descendants of the run. `tree.failed` of the result counts those that have not succeeded. */
+  tree?: boolean;
   /** After how many milliseconds to throw Timeout. The run goes on. */
   timeout?: number;
   signal?: AbortSignal;
@@ -140,12 +190,6 @@ export interface WaitOptions {
 
 /** A run, or its id. */
 export type RunID = string | { id: string };
-
-export function idOf(run: RunID): string {
-  const id: unknown = typeof run === "string" ? run : run?.id;
-  if (typeof id !== "string" || id === "") throw new TypeError("pass a run or its id");
-  return id;
-}
 
 const isOver = (state: string): boolean => !["queued", "running", "unknown"].includes(state);
 
@@ -155,25 +199,14 @@ export async function patiently<T>(gateway: Gateway, request: Request): Promise<
   return gateway.json<T>(request).finally(free);
 }
 
-/** Returns the headers that say when a queued run may begin. Defaults need none. */
-function orderHeaders({ priority = 0, group, replace, atOnce = 0 }: StartOptions): Record<string, string> {
-  if (!Number.isInteger(priority) || !Number.isInteger(atOnce)) throw new TypeError("priority and atOnce are whole numbers");
-  if (group !== undefined && (typeof group !== "string" || group === "")) throw new TypeError("group is empty, or no text");
-  if (replace && group === undefined) throw new TypeError("replace needs a group");
-  return {
-    ...(priority !== 0 && { "X-Tandem-Priority": String(priority) }),
-    ...(group !== undefined && { "X-Tandem-Group": encodeURIComponent(group) }),
-    ...(replace && { "X-Tandem-Replace": "true" }),
-    ...(atOnce !== 0 && { "X-Tandem-At-Once": String(atOnce) }),
-  };
+export function leaseOf({ lostAfter }: StartOptions): string | undefined {
+  return lostAfter === "never" || lostAfter === Infinity ? "never" : duration(lostAfter, "lostAfter");
 }
 
 /** Sends a request that queues a run, and makes sure that the run has the order that options ask for. */
 async function enqueue(gateway: Gateway, request: Request, options: StartOptions): Promise<Run> {
-  const order = orderHeaders(options);
-  if (Object.keys(order).length === 0) return sendStart(gateway, request, options.runId);
-  const query = { ...request.query, ordered: true }; // A gateway of an earlier release refuses it, unlike the headers.
-  const run = await sendStart<Run>(gateway, { ...request, query, headers: { ...request.headers, ...order } }, options.runId);
+  const run = await sendStart<Run>(gateway, request, options.runId);
+  if (!request.query?.ordered || request.query.background) return run; // A unique run may be older, with another order.
   if ((run.priority ?? 0) === (options.priority ?? 0) && run.group === options.group) return run;
   const detail = "the gateway has ignored the priority or the group";
   await cancel(gateway, run.id, { reason: detail });
@@ -181,9 +214,10 @@ async function enqueue(gateway: Gateway, request: Request, options: StartOptions
   throw new TandemError({ code: "old-gateway", detail: `run ${run.id} was canceled, because ${detail}`, hint });
 }
 
-export async function start(gateway: Gateway, request: Request, parent: Parent, options: StartOptions): Promise<Run> {
+export async function start(gateway: Gateway, plain: Request, parent: Parent, options: StartOptions): Promise<Run> {
   const { label, batch, key, unattended, timeout, signal, priority, group, atOnce } = options;
-  const queue = options.queue || options.replace || [priority, group, atOnce].some((given) => given !== undefined);
+  const request = withQueueOptions(plain, options);
+  const queue = options.queue || [priority, group, atOnce, request.query?.background].some((given) => given !== undefined);
   const headers = {
     ...request.headers,
     "Prefer": "respond-async",
@@ -193,15 +227,17 @@ export async function start(gateway: Gateway, request: Request, parent: Parent, 
     "X-Tandem-Label": label && encodeURIComponent(label),
     "X-Tandem-Batch": batch,
     "Idempotency-Key": key,
+    "X-Tandem-Parent": parentHeader(parent),
     "traceparent": parent.traceparent,
     "tracestate": parent.tracestate,
     "baggage": parent.baggage,
   };
-  if (queue) return enqueue(gateway, { ...request, headers, signal }, options);
+  const query = { ...request.query, lost_after: leaseOf(options) };
+  if (queue) return enqueue(gateway, { ...request, query, headers, signal }, options);
   const countsFrom = performance.now(); // Each attempt has the whole timeout, because the run needs that.
   const limits = { signal, silence: Infinity, countsFrom, deadline: countsFrom + (timeout ?? Infinity) };
   const free = await gateway.reserve(1, limits);
-  return sendStart<Run>(gateway, { ...request, headers, ...limits }, options.runId).finally(free);
+  return sendStart<Run>(gateway, { ...request, query, headers, ...limits }, options.runId).finally(free);
 }
 
 export function list(gateway: Gateway, { state, since, until, signal, ...rest }: RunFilter): Promise<RunList> {
@@ -218,29 +254,39 @@ const waitSlack = 5000;
 
 export async function wait<Result>(gateway: Gateway, id: string, options: WaitOptions): Promise<Run<Result>> {
   const { timeout = Infinity } = options;
+  const tree = options.tree || undefined;
   duration(timeout, "timeout");
   const deadline = performance.now() + timeout;
-  const expired = (): Error =>
-    new Timeout({ code: "deadline", detail: `the gateway at ${gateway.name} has not told of run ${id} in ${timeout} ms` });
+  const detail = `the gateway at ${gateway.name} has not told of run ${id} in ${timeout} ms`;
+  const expired = (cause?: unknown): Error => new Timeout({ code: "deadline", detail }, { cause });
   return within({ signal: options.signal, deadline: deadline + waitSlack }, expired, async (signal) => {
+    const outage = gateway.outage(signal, deadline);
     for (; ; await sleep(100, signal)) {
-      const query = { wait: duration(Math.max(0, Math.min(maxPoll, deadline - performance.now())), "timeout") };
-      const run = await patiently<Run<Result>>(gateway, { method: "GET", path: ["runs", id], query, signal });
-      if (isOver(run.state)) return run;
+      const query = { wait: duration(Math.max(0, Math.min(maxPoll, deadline - performance.now())), "timeout"), tree };
+      let run: Run<Result>;
+      try {
+        run = await patiently(gateway, { method: "GET", path: ["runs", id], query, signal, isSentOnce: true });
+      } catch (error) {
+        if (await outage.endure(error)) continue;
+        throw expired(error);
+      }
+      outage.end();
+      if (isOver(run.state) && (!tree || run.tree?.over)) return run;
       if (performance.now() >= deadline) {
-        throw new Timeout({ code: "deadline", detail: `run ${run.id} is still ${run.state} after ${timeout} ms` });
+        const how = isOver(run.state) ? "still has open descendants" : `is still ${run.state}`;
+        throw new Timeout({ code: "deadline", detail: `run ${run.id} ${how} after ${timeout} ms` });
       }
     }
   });
 }
 
 /** Cancels a run, a batch or a request. It resolves when the work has ended, however long that takes. */
-export async function cancel(gateway: Gateway, id: string, why: CancelOptions, signal?: AbortSignal): Promise<void> {
+export async function cancel(gateway: Gateway, id: string, why: CancelOptions, signal?: AbortSignal): Promise<CancelAnswer> {
   try {
-    await sendCancel(gateway, { signal, path: ["runs", id] }, why);
+    return await sendCancel(gateway, { signal, path: ["runs", id] }, why);
   } catch (error) {
     if (!(error instanceof NotFound)) throw error;
-    await sendCancel(gateway, { signal, path: ["contexts", id] }, why);
+    return sendCancel(gateway, { signal, path: ["contexts", id] }, why);
   }
 }
 
@@ -249,24 +295,31 @@ export function attach<Value, Result>(gateway: Gateway, id: string, opts: Attach
   async function* frames(_: AbortSignal, signal: AbortSignal): AsyncGenerator<Frame, void> {
     const free = await gateway.reserve(1, { signal });
     try {
+      const outage = opts.follow === false ? undefined : gateway.outage(signal);
       for (let { after, tail } = opts, pause = gateway.retries(signal); ; ) {
         await pageShown(signal);
         const [attempt, left] = [new AbortController(), pageLeft()]; // A page that was left must not count as attached.
         const undo = [signal, left].map((each) => onAbort(each, (reason) => attempt.abort(reason)));
         try {
-          const [path, query] = [["runs", id, "events"], { after, tail, follow: opts.follow }];
+          const [path, query] = [["runs", id, "events"], { after, tail, follow: opts.follow, attempt: opts.attempt }];
           for await (const frame of gateway.frames({ method: "GET", path, query, signal: attempt.signal })) {
             if (frame.type === "end" && !frame.run) { // Only the connection has ended.
               const problem = { status: 502, detail: "the gateway has ended the stream", ...frame.problem };
               throw errorOf(problem.status === 429 ? { ...problem, begun: false } : problem);
             }
             if (frame.seq) [after, tail] = [frame.seq, undefined];
-            if (frame.type === "started") pause = gateway.retries(signal);
+            if (frame.type === "started") {
+              tail = undefined; // Another tail would leave out what the run writes during an outage.
+              pause = gateway.retries(signal);
+              outage?.end();
+            }
+            if (frame.progress) opts.onProgress?.(frame.progress);
+            if (frame.type === "retry") opts.onRetry?.();
             yield frame;
           }
           return;
         } catch (error) {
-          if (!left?.aborted) await pause(error, true);
+          if (!left?.aborted) await (outage ? outage.endure(error) : pause(error, true));
         } finally {
           for (const each of undo) each();
         }

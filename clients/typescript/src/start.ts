@@ -5,7 +5,7 @@ import type { Gateway, Request } from "./gateway.js";
 
 let lastTicks = 0n;
 
-/** Returns a value for the option `runId`: a UUID of version 7. Gateways accept it for an hour. */
+/** Returns a value for the option `id` or `runId`: a UUID of version 7. As `runId`, it is good for an hour. */
 export function newRunId(): string {
   const now = BigInt(Date.now()) << 12n;
   lastTicks = now > lastTicks ? now : lastTicks + 1n; // The queue orders runs by id.
@@ -20,11 +20,14 @@ export function newRunId(): string {
  */
 export async function sendStart<T>(gateway: Gateway, request: Request, chosen: string | undefined): Promise<T> {
   if (chosen === "") throw new TypeError("runId is empty; leave it out, or pass the result of newRunId()");
+  const id = request.headers?.["X-Tandem-Run"];
+  if (id && chosen) throw new TypeError("pass id or runId, not both");
   const hasKey = !!request.headers?.["Idempotency-Key"];
   if (!chosen && !hasKey && !request.headers?.["X-Tandem-Queue"]) return gateway.json(request);
-  const run = chosen ?? newRunId();
+  const run = id ?? chosen ?? newRunId();
   // The gateway refuses a fresh id if our clock would put the run in the wrong place.
-  const query = { ...request.query, run, fresh: chosen || gateway.clock.isRight ? undefined : true };
+  const fresh = id || chosen || gateway.clock.isRight ? undefined : true;
+  const query = { ...request.query, run: id ? undefined : run, fresh };
   const doubts: ConnectionLost[] = [];
   const isSafe = (error: unknown, isSilent: boolean): boolean => {
     if (!(error instanceof ConnectionLost) || error.code === "key-in-doubt") return false;
@@ -39,9 +42,9 @@ export async function sendStart<T>(gateway: Gateway, request: Request, chosen: s
   } catch (error) {
     if (!(error instanceof TandemError)) throw error;
     const doubt = doubts.at(-1);
-    if (!doubt && !chosen && error.code === "run-id") return gateway.json(request); // An earlier gateway, or a wrong clock.
+    if (!doubt && !chosen && !id && error.code === "run-id") return gateway.json(request); // An earlier gateway, or a wrong clock.
     if (!doubt || (error.begun && error !== doubt)) throw error;
-    const how = hasKey ? "the same key" : `runId: "${run}"`;
+    const how = hasKey ? "the same key" : `${id ? "id" : "runId"}: "${run}"`;
     const hint = doubt.status === 0 && doubt.hint ? doubt.hint : `a start with ${how} returns the run, or starts it`;
     const lost = new ConnectionLost({ code: doubt.code, status: doubt.status, detail: doubt.message, hint }, { cause: error });
     lost.runId = run;

@@ -1,6 +1,6 @@
 // Requests that own their work: calls, streams and programs.
 
-import { errorOf, NotFound } from "./errors.js";
+import { BadRequest, errorOf, NotFound } from "./errors.js";
 import type { Frame } from "./frames.js";
 import type { Gateway, Request } from "./gateway.js";
 import { type CancelOptions, Job, type JobSpec } from "./job.js";
@@ -39,11 +39,15 @@ export interface InstanceOptions {
   onInstance?: (id: string) => void;
 }
 
-/** Returns the request that runs an endpoint. Bytes are sent as they are, and everything else as JSON. */
-export function actorRequest(target: Target, arg: unknown): Request {
+export function namesOf(target: Target): [actor: string, endpoint: string] {
   const names = typeof target === "string" ? /^(.+)\/([^/]+)$/.exec(target)?.slice(1) : target;
   if (!names?.[0] || !names[1]) throw new TypeError(`${stringify(target, "target")} is not like "actor/endpoint"`);
-  const path = ["actors", names[0], names[1]];
+  return [names[0], names[1]];
+}
+
+/** Returns the request that runs an endpoint. Bytes are sent as they are, and everything else as JSON. */
+export function actorRequest(target: Target, arg: unknown): Request {
+  const path = ["actors", ...namesOf(target)];
   const bytes = arg instanceof Blob ? arg : bytesOf(arg);
   if (bytes) { // Nothing is heard while a large body is on its way.
     const headers = { "Content-Type": "application/octet-stream" };
@@ -64,15 +68,22 @@ export function jsonRequest(path: string[], value: unknown): Request {
   return { method: "POST", path, body, headers: { "Content-Type": "application/json" }, silence };
 }
 
+export interface CancelAnswer {
+  canceller?: string;
+  ending?: boolean;
+  descendants?: number;
+  go_on?: number;
+}
+
 /** Sends a cancel, and resolves when the work has ended. A gateway may answer before that, and is then asked again. */
 export async function sendCancel(
   gateway: Gateway,
   request: Pick<Request, "path" | "signal">,
-  { reason, kill }: CancelOptions,
-): Promise<{ canceller?: string }> {
-  const query = { reason: reason?.slice(0, 1024), kill: kill || undefined }; // The gateway refuses a longer reason.
-  const ask = (): Promise<{ canceller?: string; ending?: boolean }> =>
-    gateway.json({ ...request, method: "DELETE", query, silence: Infinity });
+  { reason, kill, tree }: CancelOptions,
+): Promise<CancelAnswer> {
+  // The gateway refuses a longer reason.
+  const query = { reason: reason?.slice(0, 1024), kill: kill || undefined, tree: tree || undefined };
+  const ask = (): Promise<CancelAnswer> => gateway.json({ ...request, method: "DELETE", query, silence: Infinity });
   const first = await ask();
   try {
     for (let answer = first; answer.ending; ) answer = await ask();
@@ -108,6 +119,9 @@ export function openWork<Value, Result>(
           for await (const frame of gateway.frames({ ...whole, signal: hangUp, withdrawn: stopped })) {
             isStarted ||= frame.type === "started";
             if (frame.problem && !isStarted) throw errorOf(frame.problem);
+            if (frame.type === "value" && request.query?.call) { // Only this shows that a queued call streams.
+              throw new BadRequest({ code: "streams", detail: "the endpoint returns a stream; use start and attach" });
+            }
             yield frame;
           }
           return;

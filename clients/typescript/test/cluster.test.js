@@ -8,7 +8,7 @@ import { connect, createServer } from "node:net";
 import { describe, test } from "node:test";
 import { pathToFileURL } from "node:url";
 
-import { Client } from "tandem-actors";
+import { Client, newRunId } from "tandem-actors";
 import { fromDisk, toDisk } from "tandem-actors/disk";
 
 import { examplesOf, run } from "./examples.js";
@@ -345,5 +345,34 @@ describe("runs", () => {
     const first = await client.runs({ label: options.label, since: "1h", limit: 1 });
     const second = await client.runs({ label: options.label, after: first.next });
     assert.deepEqual([...first.runs, ...second.runs].map((each) => each.id), [sleeping.id, failing.id]);
+  });
+});
+
+describe("background work", { concurrency: true }, () => {
+  test("a run and a call are retried as their function says", async () => {
+    const id = newRunId();
+    await client.start("probe/flaky", null, { id });
+    const { result, attempts, progress } = await client.wait(id);
+    assert.deepEqual([result, attempts[0].state, progress], [2, "error", { done: 2, total: 2, text: "é" }]);
+    assert.equal(await client.call("probe/flaky", null, { priority: 1 }), 2);
+    const failed = await client.wait(await client.start("probe/flaky", null, { retries: 0 }));
+    assert.equal((await client.retry(failed)).repeats, failed.id);
+  });
+
+  test("the cancel of a tree reaches what an ended run has queued", async () => {
+    const root = await client.wait(await client.start("probe/fork", null, { queue: true }));
+    const last = await client.start("probe/flaky", null, { after: root.result, afterAny: true });
+    assert.deepEqual(await client.cancel(root, { tree: false }), { canceled: 0, goOn: 1 });
+    assert.deepEqual(await client.cancel(root, { tree: true }), { canceled: 1, goOn: 0 });
+    assert.equal((await client.wait(root, { tree: true })).tree.failed, 1);
+    assert.equal((await client.wait(last)).result, "canceled");
+  });
+
+  test("a schedule is added, paused, run and removed", async () => {
+    await client.addSchedule("yearly", "probe/same", { cron: "@yearly", arg: 7 });
+    assert.equal((await client.pauseSchedule("yearly")).paused, true);
+    assert.equal((await client.wait((await client.runSchedule("yearly")).last_run)).result, 7);
+    await client.removeSchedule("yearly");
+    assert.deepEqual(await client.schedules(), []);
   });
 });

@@ -1,7 +1,7 @@
 // A worker through which the tests see what reaches a job.
 import { once } from "node:events";
 import { Client } from "tandem-actors";
-import { BadRequest, serve } from "tandem-actors/worker";
+import { BadRequest, defaults, Retry, serve } from "tandem-actors/worker";
 
 const client = new Client();
 const reasons = new Map();
@@ -28,6 +28,12 @@ serve({
   async *silent(name, job) {
     yield await wait(name, job);
   },
+  flaky: defaults({ retries: 1, retryDelay: "1h" }, (_, job) => {
+    job.progress(job.attempt, 2, "é");
+    if (job.attempt === 1) throw new Retry(1);
+    return job.after?.state ?? job.attempt;
+  }),
+  fork: async () => (await client.start("probe/same", null, { delay: 3_600_000 })).id,
   isHeld: (name) => held.has(name),
   reason: (name) => reasons.get(name) ?? null,
   relay: ([endpoint, arg]) => client.call(["probe", endpoint], arg),

@@ -19,9 +19,15 @@ from typing import TYPE_CHECKING
 if TYPE_CHECKING:
     from ._app import App as App
     from ._asgi import Middleware as Middleware
+    from ._background import RunOptions as RunOptions
     from ._blocking import Call, Client, Job, Results
     from ._client import AsyncClient
+    from ._data import Attempt as Attempt
     from ._data import Batch, Completed, Output, Retried, Run, RunError, entity
+    from ._data import Progress as Progress
+    from ._data import Schedule as Schedule
+    from ._data import Stopped as Stopped
+    from ._data import Tree as Tree
     from ._entity import Entity as Entity
     from ._entity import EntityInfo as EntityInfo
     from ._entity import current_entity as current_entity
@@ -42,6 +48,7 @@ if TYPE_CHECKING:
         Timeout,
         Unavailable,
     )
+    from ._executor import Executor as Executor
     from ._function import (
         Function as Function,
     )
@@ -60,14 +67,20 @@ if TYPE_CHECKING:
     from ._local import Cluster as Cluster
     from ._local import local as local
     from ._map import AsyncResults
+    from ._retry import NoRetry as NoRetry
+    from ._retry import Retry as Retry
+    from ._start import new_id as new_id
     from ._start import new_run_id
     from ._submit import AsyncCall
 else:
     # Only the modules of apps need pydantic. Any other name is in the first module of the client that has it.
-    _OF_APPS = {"App": "._app", "Middleware": "._asgi", "Cluster": "._local", "local": "._local"}
-    _OF_APPS.update(current_job="._handler", cancel_entity="._handle")
-    _OF_APPS.update(dict.fromkeys(("Entity", "EntityInfo", "current_entity", "method"), "._entity"))
-    _OF_APPS.update(dict.fromkeys(("Function", "FunctionRun", "StreamFunction", "Values"), "._function"))
+    _MODULES = {"App": "._app", "Middleware": "._asgi", "Cluster": "._local", "local": "._local"}
+    _MODULES.update(current_job="._handler", cancel_entity="._handle")
+    _MODULES.update(dict.fromkeys(("Entity", "EntityInfo", "current_entity", "method"), "._entity"))
+    _MODULES.update(dict.fromkeys(("Function", "FunctionRun", "StreamFunction", "Values"), "._function"))
+    _MODULES.update(dict.fromkeys(("Attempt", "Progress", "Schedule", "Stopped", "Tree"), "._data"))
+    _MODULES.update(Executor="._executor", NoRetry="._retry", Retry="._retry")
+    _MODULES.update(RunOptions="._background", new_id="._start")
     _OF_CLIENT = "._errors", "._data", "._job", "._map", "._submit", "._start", "._client", "._blocking"
 
     if not _os.path.exists(_os.path.join(__path__[0], "worker.py")):  # In a checkout, it is beside Go's package worker.
@@ -77,18 +90,18 @@ else:
         """Imports a name when it is first used, so that a worker starts without the client."""
         if name == "worker":
             return _import(".worker", __name__)
-        if name in _OF_APPS or name in __all__:
-            for module in [_OF_APPS[name]] if name in _OF_APPS else _OF_CLIENT:
+        if name in _MODULES or name in __all__:
+            for module in [_MODULES[name]] if name in _MODULES else _OF_CLIENT:
                 if value := getattr(_import(module, __name__), name, None):
                     globals()[name] = value
                     return value
         raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
 
     def __dir__():
-        return [*__all__, *_OF_APPS, "worker"]
+        return [*__all__, *_MODULES, "worker"]
 
 
-# The names of apps are left out. `from tandem import *` would load pydantic, and hide names such as local.
+# The names in _MODULES are left out. `from tandem import *` would load pydantic, and hide names such as local or Retry.
 __all__ = [
     "Client",
     "Call",

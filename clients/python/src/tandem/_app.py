@@ -9,14 +9,16 @@ import re
 import sys
 import traceback
 import weakref
-from collections.abc import AsyncIterator, Callable, Coroutine, Iterable, Iterator, Mapping, Sequence
-from typing import TYPE_CHECKING, Any, Protocol, TypeVar, overload
+from collections.abc import AsyncIterator, Callable, Collection, Coroutine, Iterable, Iterator, Mapping, Sequence
+from typing import TYPE_CHECKING, Any, Literal, Protocol, TypeVar, overload
 
-from . import _entity, _signature
+from . import _around, _entity, _signature
+from ._background import list_text, time_text
 from ._classes import Declared
 from ._connection import Connection
 from ._endpoint import Endpoint
 from ._function import Function, P, R, StreamFunction, add_members
+from ._handler import helper
 from ._wire import Seconds
 
 Hook = TypeVar("Hook", bound=Callable[[], Any])
@@ -72,7 +74,8 @@ class App:
             raise TypeError(f"an app sets {min(own)} of its pool itself")
         self.name = name
         self._calls = [self, *_listed(calls)]
-        given = {"workers": workers, "concurrency": concurrency, "slots": slots}
+        given: dict[str, Any] = {"workers": workers, "concurrency": concurrency, "slots": slots}
+        given["lost_after"] = time_text(pool.pop("lost_after", None))
         self._pool = {**pool, **{key: value for key, value in given.items() if value is not None}}
         self._module = _running_module()
         self._modules = {self._module: None}  # All that have added something, in order.
@@ -82,6 +85,7 @@ class App:
         self._types: dict[builtins.type, Declared] = {}
         self._setups: list[Callable[[], Any]] = []
         self._teardowns: list[Callable[[], Any]] = []
+        self._arounds: list[_around.Factory] = []
         self._connection = Connection()
         APPS.add(self)
 
@@ -97,16 +101,65 @@ class App:
     @overload
     def function(self, f: Callable[P, R], /) -> Function[P, R, R]: ...
     @overload
-    def function(self, /, *, tool: bool | Mapping[str, Any] = False) -> _Decorator: ...
+    def function(
+        self,
+        /,
+        *,
+        tool: bool | Mapping[str, Any] = False,
+        lost_after: Seconds | None = None,
+        retries: int | None = None,
+        retry_on: str | Collection[str] | None = None,
+        retry_delay: Seconds | None = None,
+        timeout: Seconds | None = None,
+        cron: str | None = None,
+        timezone: str | None = None,
+        overlap: Literal["skip", "wait", "replace"] | None = None,
+    ) -> _Decorator: ...
 
-    def function(self, f: Any = None, /, *, tool: bool | Mapping[str, Any] = False) -> Any:
+    def function(
+        self,
+        f: Any = None,
+        /,
+        *,
+        tool: bool | Mapping[str, Any] = False,
+        lost_after: Seconds | None = None,
+        retries: int | None = None,
+        retry_on: str | Collection[str] | None = None,
+        retry_delay: Seconds | None = None,
+        timeout: Seconds | None = None,
+        cron: str | None = None,
+        timezone: str | None = None,
+        overlap: Literal["skip", "wait", "replace"] | None = None,
+    ) -> Any:
         """Adds a function to the app. It returns the same function, with members such as remote and map.
 
         With tool, agents can call it through MCP. A dict gives settings of the tool, like {"timeout": "1m"}.
         It may also have the tool's name. Put this decorator above any others.
+
+        lost_after gives its runs a lease, like "5m" or 300: a run is killed and lost when no server has confirmed its
+        machine for that long. It is from 10 seconds to 6 days, or "never". It overrides the lost_after of the app.
+
+        retries, retry_on, retry_delay and timeout are defaults, which `options` overrides and explains.
+        So with retries, remote, stream, map and start use the queue. They also hold for runs that others queue.
+
+        cron has the cluster queue a run without arguments at these times, like "0 3 * * *" or "@every 5m".
+        timezone is like "Europe/Berlin"; the default is UTC.
+        overlap applies if the last run is still open: "skip" the new one (default), let it "wait", or "replace" that.
         """
-        if f is None:
-            return functools.partial(self.function, tool=tool)
+        marks = []  # The node checks their values when the pool starts.
+        if lease := time_text(lost_after):
+            marks.append(helper().lost_after(lease))
+        if (retries, retry_on, retry_delay, timeout) != (None, None, None, None):
+            times = {"retry_delay": time_text(retry_delay), "timeout": time_text(timeout)}
+            marks.append(helper().defaults(retries=retries, retry_on=list_text(retry_on), **times))
+        if cron is not None:
+            marks.append(helper().schedule(cron, getattr(timezone, "key", timezone), overlap))
+        elif timezone is not None or overlap is not None:
+            raise TypeError("timezone and overlap are options of a schedule: give cron, too")
+        add = functools.partial(self._add_function, tool, marks)
+        return add if f is None else add(f)
+
+    def _add_function(self, tool: bool | Mapping[str, Any], marks: Iterable[Callable[[Any], object]], f: Any) -> Any:
         if inspect.isclass(f) or not inspect.isfunction(inspect.unwrap(f)) or not f.__name__.isidentifier():
             raise TypeError(f"an app takes functions that are defined with def, unlike {f!r}")
         if (other := self._endpoints.get(f.__name__)) and not _is_redefinition(other.function, f):
@@ -116,7 +169,13 @@ class App:
             )
         if hasattr(f, "remote"):
             raise ValueError(f"{f.__name__} belongs to an app already")
-        endpoint = self._endpoints[f.__name__] = Endpoint(self, f, tool)
+        endpoint = Endpoint(self, f, tool)
+        for mark in marks:
+            mark(endpoint.handler)
+        endpoint.defaults = vars(endpoint.handler)["_tandem_defaults"] or {}
+        if vars(endpoint.handler)["_tandem_schedule"]:
+            _check_needs_no_argument(f)
+        self._endpoints[f.__name__] = endpoint
         add_members(endpoint)
         self._modules[_running_module()] = None
         return f
@@ -166,6 +225,7 @@ class App:
         RuntimeError. If keys wait for each other, also through functions, one call gets BadRequest with the code
         "cycle".
         """
+        pool["lost_after"] = time_text(pool.get("lost_after"))
         given = _entity.settings_of(idle, {**pool, "workers": workers, "shared_keys": shared_keys})
 
         def add(cls: Any) -> Any:
@@ -230,6 +290,17 @@ class App:
         self._modules[_running_module()] = None
         return hook
 
+    def around(self, hook: Hook) -> Hook:
+        """Runs each job inside a context manager. hook is a function that yields once, or that returns a manager.
+
+        It runs in the thread or task of the job, for each attempt, for the whole of a stream, and for the methods of
+        entities. The hook that was added first is the outermost. An async hook needs all functions to be async.
+        The hook sees the exception or the cancel of the job. It may raise another exception, but cannot swallow one.
+        """
+        self._arounds.append(_around.factory_of(hook))
+        self._modules[_running_module()] = None
+        return hook
+
     def connect(self, url: str | None = None, token: str | None = None, *, max_calls: int = 256, **client: Any) -> None:
         """Says where the functions run, with the arguments of Client. Without it, they find the cluster as Client does.
 
@@ -239,6 +310,13 @@ class App:
         connection = Connection(max_calls, **given)
         if not self._is_loaded:  # A worker calls its own app as the owner of its job.
             self._connection = connection
+
+
+def _check_needs_no_argument(f: Callable[..., Any]) -> None:
+    try:
+        inspect.signature(f).bind()
+    except TypeError as error:
+        raise TypeError(f"{f.__name__}(): {error}: a schedule passes no arguments, so give each a default") from None
 
 
 def _listed(calls: Iterable[App | str]) -> list[App | str]:

@@ -13,6 +13,7 @@ from ._io import IO, Work
 from ._io_blocking import BlockingIO, complete
 from ._job import AsyncJob
 from ._map import AsyncResults
+from ._outage import DEFAULT_RETRY
 from ._route import Verify
 from ._submit import AsyncCall
 from ._wire import Seconds
@@ -160,6 +161,8 @@ class Client:
     `tandem local` again after a restart. Make a new client if a saved cluster has a new address or authority.
 
     If the gateway has never answered, retries end after one second. The logger "tandem" reports each retry as INFO.
+    wait and attach outlast any outage, and log a WARNING. If the gateway has never answered, that needs a saved
+    cluster or a timeout.
     A silent gateway raises ConnectionLost after about a minute, or after two for requests that read or cancel.
     Behind a load balancer, let the balancer close the connections of a gateway that fails its checks.
 
@@ -181,7 +184,7 @@ class Client:
         use: str | None = None,
         on_behalf_of: str | None = None,
         verify: Verify = True,
-        retry: Seconds = 30,
+        retry: Seconds = DEFAULT_RETRY,
         parent: bool = True,
         headers: Mapping[str, str] | None = None,
         max_submitted: int = 64,
@@ -229,9 +232,16 @@ class Client:
     wait = _blocking(AsyncClient.wait)
     attach = _converting(AsyncClient.attach, Job[Any])
     cancel = _blocking(AsyncClient.cancel)
+    retry = _blocking(AsyncClient.retry)
     get_batch = _blocking(AsyncClient.get_batch)
     pause_batch = _blocking(AsyncClient.pause_batch)
     resume_batch = _blocking(AsyncClient.resume_batch)
     limit_batch = _blocking(AsyncClient.limit_batch)
     set_batch_size = _blocking(AsyncClient.set_batch_size)
     retry_batch = _blocking(AsyncClient.retry_batch)
+    add_schedule = _blocking(AsyncClient.add_schedule)
+    schedules = _blocking(AsyncClient.schedules)
+    pause_schedule = _blocking(AsyncClient.pause_schedule)
+    resume_schedule = _blocking(AsyncClient.resume_schedule)
+    run_schedule = _blocking(AsyncClient.run_schedule)
+    remove_schedule = _blocking(AsyncClient.remove_schedule)

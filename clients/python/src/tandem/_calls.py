@@ -22,8 +22,8 @@ from ._io import T, Work
 from ._job import AsyncJob
 from ._map import AsyncResults
 from ._options import Options
+from ._queued import QueuedCall
 from ._tagged import as_argument, receive
-from ._tied import UNATTENDED, TiedRun
 
 if TYPE_CHECKING:
     from ._client import AsyncClient
@@ -36,6 +36,7 @@ PAUSE = 0.1  # Seconds between two attempts, on average.
 # Limit (python): Wait of a function for its own busy app, on a node of an earlier release: {seconds}. The call is
 # refused with the code `cycle`. Setting: `timeout`.
 OLD_NODE_WAIT = 30.0
+_NO_OPTIONS = Options()
 _NO_ROOM = ("busy", "starting")
 
 
@@ -45,7 +46,7 @@ class Caller:
     def __init__(self, endpoint: Endpoint, options: Options, is_blocking: bool) -> None:
         app = endpoint.app
         self.endpoint, self.options, self._is_blocking = endpoint, options, is_blocking
-        self._is_queued = options.priority is not None or options.group is not None or bool(options.replace)
+        self._is_queued = options != _NO_OPTIONS and options.order.is_given
         self._loop = None if is_blocking else app._connection.on_loop()
         self.client = self._loop.client if self._loop else app._connection.blocking()
         if options.on_behalf_of is not None:
@@ -71,13 +72,16 @@ class Caller:
         """write returns the message for an input."""
         io = self.client._gateway.io
 
-        async def call(item: Any) -> Any:
-            return await self.restoring(self._send(_result_as_task, write(item), self._deadline()))
+        def call(item: Any) -> Work[Any]:
+            return self.as_task(write(item))
 
-        def call_here(item: Any) -> Work[Any]:  # Another thread may repeat the request, for the same job and span.
-            return _within(contextvars.copy_context(), call(item)) if self._is_blocking else call(item)
+        return AsyncResults(io, io.light_tasks, call, inputs, concurrency, ordered, return_exceptions, self.finish)
 
-        return AsyncResults(io, io.light_tasks, call_here, inputs, concurrency, ordered, return_exceptions, self.finish)
+    def as_task(self, message: Any) -> Work[Any]:
+        """Is like call without finish, for one of IO.light_tasks."""
+        call = self.restoring(self._send(_result_as_task, message, self._deadline()))
+        # Another thread may repeat the request, for the same job and span.
+        return _within(contextvars.copy_context(), call) if self._is_blocking else call
 
     async def start(self, message: Any, queue: bool) -> str:
         """Starts a run, and returns its id."""
@@ -95,6 +99,7 @@ class Caller:
 
     async def _start_run(self, client: AsyncClient, message: Any, queue: bool) -> Run:
         arguments = self.options._replace(on_behalf_of=None, replace=bool(self.options.replace))._asdict()
+        arguments.update(arguments.pop("background"))
         return await client.start(self.endpoint.target, as_argument(message), queue=queue, **arguments)
 
     async def _in_room(self, deadline: float, work: Callable[..., Awaitable[T]], *args: Any) -> T:
@@ -131,18 +136,15 @@ class Caller:
         options = self.options
         if (options.label, options.batch, options.unattended, options.at_once) != (None, None, None, None):
             raise TypeError("label, batch, unattended and at_once are options of runs: use start or queue")
+        if "unique" in options.background or "id" in options.background:  # A call must not end another's run.
+            raise TypeError("unique and id are options of runs: use start or queue")
+        if options.lost_after is not None and not self._is_queued:
+            raise TypeError("lost_after is an option of runs: use start or queue, or give a priority or a group")
         return math.inf if self._is_queued else time.monotonic() + _wire.seconds(options.timeout)
 
     def _job(self, gateway: Gateway, message: Any, timeout: float | None) -> AsyncJob[Any]:
         target, program_job = self.endpoint.target, self.client._program_job
         return AsyncJob(gateway, target, message, timeout=timeout, key=self.options.key, program_job=program_job)
-
-    def _tied_run(self, gateway: Gateway, message: Any) -> TiedRun:
-        """Returns the job for a call that waits in the queue. Its timeout begins with its work."""
-        options, request = self.options, _wire.run_request(self.endpoint.target, message)
-        request.headers.update(_wire.run_headers(True, None, None, options.key, UNATTENDED, options.timeout))
-        options.order.add_to(request)
-        return TiedRun(gateway, request, options.order, self.client._program_job)
 
     async def _send(self, use: Callable[[AsyncJob[Any]], Awaitable[T]], message: Any, deadline: float) -> T:
         """Returns what use does for the first job that is not refused."""
@@ -156,7 +158,7 @@ class Caller:
             timeout = None if deadline == math.inf else max(deadline - time.monotonic(), 0)
             job: AsyncJob[Any]
             if self._is_queued:
-                job = self._tied_run(gateway, message)
+                job = QueuedCall(gateway, self.endpoint.target, message, self.options, self.client._program_job)
             else:
                 job = self._job(gateway, message, timeout)
                 job._receive = receive

@@ -15,13 +15,15 @@ if TYPE_CHECKING:
     from ._gateway import Gateway
 
 
-async def cancel(gateway: Gateway, kind: str, id: str, reason: str, kill: bool) -> None:
-    """Cancels a context or a run, and waits for its end."""
-    request = Request("DELETE", _wire.path(kind, id, reason=reason[: _wire.MAX_REASON] or None, kill=kill))
+async def cancel(gateway: Gateway, kind: str, id: str, reason: str, kill: bool, tree: bool = False) -> tuple[int, int]:
+    """Cancels a context or a run, and waits for its end. It returns how many descendants are canceled, and go on."""
+    request = Request("DELETE", _wire.path(kind, id, reason=reason[: _wire.MAX_REASON] or None, kill=kill, tree=tree))
     answer = await gateway.ask(request, probes=True)
+    canceled = answer.get("descendants", 0)
     with contextlib.suppress(NotFound):  # It has ended between two requests.
         while answer.get("ending"):
             answer = await gateway.ask(request, probes=True)
+    return max(canceled, answer.get("descendants", 0)), answer.get("go_on", 0)
 
 
 def reason_of(error: BaseException | None) -> str:

@@ -10,10 +10,11 @@ from collections.abc import AsyncIterable, Callable, Iterable, Mapping
 from datetime import datetime, timedelta
 from typing import TYPE_CHECKING, Any
 
-from . import _job, _parent, _saved, _trace, _wire
+from . import _job, _outage, _parent, _saved, _trace, _wire
 from ._attach import Attachment
+from ._background import HasId, RunOptions, id_of
 from ._cancel import cancel, reason_of
-from ._data import Batch, Completed, Output, Retried, Run, parse_batch, parse_retried, parse_run
+from ._data import Batch, Completed, Output, Retried, Run, Stopped, parse_batch, parse_retried, parse_run
 from ._errors import NotFound, Timeout
 from ._files import Destination, Files, Input, LocalPath, Paths, read_argument
 from ._gateway import Gateway
@@ -22,21 +23,23 @@ from ._job import AsyncJob
 from ._job_gateway import JobGateway, job_gateway_url
 from ._map import AsyncResults
 from ._order import Order
+from ._outage import DEFAULT_RETRY
 from ._program import Program, ProgramJob
 from ._route import Verify
+from ._schedules import _Schedules
 from ._start import StartRetry
 from ._submit import AsyncCall, Submitter
-from ._wire import Argument, Request, Seconds, Target
+from ._wire import Argument, LostAfter, Request, Seconds, Target
 
 if TYPE_CHECKING:
-    from typing_extensions import Self  # Type checkers bring it along.
+    from typing_extensions import Self, Unpack  # Type checkers bring it along.
 
 PAGE = 1000  # Runs in one answer.
 MAX_LAG = 1.0  # A start that is sent within so many seconds waits for the gateway to report its timeout.
 POLL = 10.0  # Seconds that one request waits for the end of a run.
 
 
-class AsyncClient:
+class AsyncClient(_Schedules):
     """A client of a Tandem gateway, for asyncio. Any number of tasks may share it.
 
     url and token default to $TANDEM_GATEWAY or $GATEWAY, and to $TANDEM_TOKEN or the file $TANDEM_TOKEN_FILE.
@@ -47,7 +50,8 @@ class AsyncClient:
     on_behalf_of names the user for whom the client asks; others see it after the name in the token.
     A single call can have its own. The name may be any text, and gives no rights. A very long one is shortened.
     verify is the file of a private certificate authority, or an ssl.SSLContext.
-    retry is for how many seconds a request is tried again while its work has certainly not begun.
+    retry is for how many seconds a request is tried again while its work has certainly not begun; by default 30.
+    If it is given, it also limits how long wait and attach bear an outage.
     With parent=False, work that a job starts does not inherit that job's cancel, deadline and trace.
     headers are added to each request.
     max_submitted is how many calls that a thread has submitted may be unfinished. Each needs a connection.
@@ -71,7 +75,7 @@ class AsyncClient:
         use: str | None = None,
         on_behalf_of: str | None = None,
         verify: Verify = True,
-        retry: Seconds = 30,
+        retry: Seconds = DEFAULT_RETRY,
         parent: bool = True,
         headers: Mapping[str, str] | None = None,
         max_submitted: int = 64,
@@ -312,8 +316,10 @@ class AsyncClient:
         key: str | None = None,
         run_id: str | uuid.UUID | None = None,
         unattended: Seconds | None = None,
+        lost_after: LostAfter | None = None,
         timeout: Seconds | None = None,
         on_behalf_of: str | None = None,
+        **background: Unpack[RunOptions],
     ) -> Run:
         """Starts a run of an endpoint, and returns when a worker has taken it or, with queue, at once.
 
@@ -324,10 +330,14 @@ class AsyncClient:
         A repeated start with the same key, or the same run_id from new_run_id, returns the first one's run.
         With either, or with queue, the client itself repeats a start whose answer is lost.
         The run is canceled when nobody has been attached for unattended seconds, or after timeout seconds.
+        With lost_after, it is killed and counts as lost when its machine has been cut off for so many seconds.
+        "never" turns that off. The default is that of its function or machine, or else 15 minutes in a group.
         Without queue, timeout also limits the start itself, with its wait for a worker.
+        RunOptions has the options for retries, for later and unique runs, and for runs that wait for others.
         """
         request = _wire.run_request(target, await read_argument(self._gateway.io, arg))
-        order = Order(priority, group, replace, at_once)
+        _wire.add_lost_after(request, lost_after)
+        order = Order(priority, group, replace, at_once, background)
         return await self._start(request, queue, order, label, batch, key, run_id, unattended, timeout, on_behalf_of)
 
     async def start_exec(
@@ -348,12 +358,15 @@ class AsyncClient:
         key: str | None = None,
         run_id: str | uuid.UUID | None = None,
         unattended: Seconds | None = None,
+        lost_after: LostAfter | None = None,
         timeout: Seconds | None = None,
         on_behalf_of: str | None = None,
+        **background: Unpack[RunOptions],
     ) -> Run:
         """Is like start, for the program of a pool. Its standard input is empty."""
         request = _wire.program_request(pool, args, env, dir=dir, merge=merge)
-        order = Order(priority, group, replace, at_once)
+        _wire.add_lost_after(request, lost_after)
+        order = Order(priority, group, replace, at_once, background)
         return await self._start(request, queue, order, label, batch, key, run_id, unattended, timeout, on_behalf_of)
 
     async def _start(
@@ -374,7 +387,7 @@ class AsyncClient:
         request.headers.update(_wire.run_headers(queue, label, batch, key, unattended, timeout))
         gateway = self._gateway_for(on_behalf_of)
         parent = _trace.join(_parent.find_parent(self._program_job), gateway.headers)
-        request.headers.update(parent.headers(is_run=True))
+        request.headers.update(parent.headers())
         seconds = _wire.seconds(timeout)
         deadline = math.inf if queue else time.monotonic() + seconds
         retry = StartRetry(gateway, request, run_id, deadline)
@@ -396,11 +409,21 @@ class AsyncClient:
         by: str | None = None,
         since: datetime | timedelta | None = None,
         until: datetime | timedelta | None = None,
+        tree: HasId | str | uuid.UUID | None = None,
         limit: int | None = 100,
     ) -> list[Run]:
-        """Returns the newest runs that match, up to limit; None means all. A timedelta is the time so long ago."""
+        """Returns the newest runs that match, up to limit; None means all. A timedelta is the time so long ago.
+
+        tree selects a run and its descendants.
+        """
         states = state if state is None or isinstance(state, str) else ",".join(state)
-        query = {"state": states, "label": label, "batch": batch, "by": by}
+        query = {
+            "state": states,
+            "label": label,
+            "batch": batch,
+            "by": by,
+            "tree": None if tree is None else id_of(tree),
+        }
         query.update(since=_wire.moment(since), until=_wire.moment(until))
         found: list[Run] = []
         after = None
@@ -412,45 +435,82 @@ class AsyncClient:
                 break
         return found
 
-    async def get_run(self, run: Run | str) -> Run:
+    async def get_run(self, run: HasId | str) -> Run:
         """Returns what is known about a run now, with its result."""
-        return parse_run(await self._gateway.for_caller().ask(Request("GET", _wire.path("runs", _id_of(run)))))
+        return parse_run(await self._gateway.for_caller().ask(Request("GET", _wire.path("runs", id_of(run)))))
 
-    async def wait(self, run: Run | str, *, timeout: Seconds | None = None) -> Run:
-        """Waits until a run is over, however it ends. After timeout seconds it raises Timeout, and the run goes on."""
+    async def _find_run(self, id: str) -> Run:
+        """Is like get_run, but outlasts an outage."""
+        gateway = self._gateway.for_caller()
+        return parse_run(await gateway.ask(Request("GET", _wire.path("runs", id)), retry=_outage.OutageRetry(gateway)))
+
+    async def wait(self, run: HasId | str, *, timeout: Seconds | None = None, tree: bool = False) -> Run:
+        """Waits until a run is over, however it ends. After timeout seconds it raises Timeout, and the run goes on.
+
+        It keeps waiting while the cluster cannot be reached, and while the run is unknown.
+        With tree, it also waits for all descendants. Run.tree then says how many runs have failed.
+        """
         gateway, deadline = self._gateway.for_caller(), time.monotonic() + _wire.seconds(timeout)
+        retry = _outage.OutageRetry(gateway, deadline)
         while True:
             wait = min(POLL, deadline - time.monotonic())
-            path = _wire.path("runs", _id_of(run), wait=_wire.duration(wait))
+            path = _wire.path("runs", id_of(run), wait=_wire.duration(wait), tree=tree)
             try:
-                run = parse_run(await gateway.ask(Request("GET", path), deadline=deadline + _job.LATE))
+                answer = await _outage.ask_once(gateway, path, deadline + _job.LATE, retry)
             except Timeout as error:
                 if time.monotonic() < deadline:
                     raise
-                id = _id_of(run)
+                id = id_of(run)
                 raise Timeout(f"the state of run {id} is unknown: {error}", code="wait", id=id) from None
-            if run.is_over:
+            if answer is None:
+                continue
+            run = parse_run(answer)
+            if run.tree.is_over if run.tree else run.is_over:
                 return run
             if time.monotonic() >= deadline:
-                raise Timeout(f"run {run.id} is still {run.state}", code="wait", id=run.id)
+                why = "has descendants that go on" if run.is_over else f"is still {run.state}"
+                raise Timeout(f"run {run.id} {why}", code="wait", id=run.id)
             await self._gateway.io.sleep(0.1)  # The answer comes at once if the run's node is silent.
 
-    def attach(self, run: Run | str, *, after: int = 0, tail: int | None = None, follow: bool = True) -> AsyncJob[Any]:
+    def attach(
+        self,
+        run: HasId | str,
+        *,
+        after: int = 0,
+        tail: int | None = None,
+        follow: bool = True,
+        attempt: int | None = None,
+    ) -> AsyncJob[Any]:
         """Returns a job that yields the output of a run: values, or Output of a program. Leaving it cancels nothing.
 
         If the connection is lost, it attaches again, and nothing is lost or repeated.
         after is the seq of an earlier job. tail skips all but so many values or lines of what exists already.
         Without follow, the job ends after the output that exists already.
+        attempt selects the output of one attempt, from 1. By default, the job follows all from the current one on.
         If a part of the output is no longer kept, the job yields the rest and then raises OutputLost.
         """
-        return Attachment(self._gateway.for_caller(), _id_of(run), after, tail, follow)
+        return Attachment(self._gateway.for_caller(), id_of(run), after, tail, follow, attempt)
 
-    async def cancel(self, work: Run | str | uuid.UUID, reason: str = "", *, kill: bool = False) -> None:
-        """Cancels a run, a batch or a job by its id, and waits for its end. kill leaves it no time to clean up."""
+    async def cancel(
+        self, work: HasId | str | uuid.UUID, reason: str = "", *, kill: bool = False, tree: bool = False
+    ) -> Stopped:
+        """Cancels a run, a batch or a job by its id, and waits for its end. kill leaves it no time to clean up.
+
+        With tree, it also cancels the runs that the work has queued, and theirs, even if the work itself has ended.
+        """
         try:
-            await cancel(self._gateway.for_caller(), "runs", _id_of(work), reason, kill)
+            return Stopped(*await cancel(self._gateway.for_caller(), "runs", id_of(work), reason, kill, tree))
         except NotFound:
-            await cancel(self._gateway.for_caller(), "contexts", _id_of(work), reason, kill)
+            return Stopped(*await cancel(self._gateway.for_caller(), "contexts", id_of(work), reason, kill, tree))
+
+    async def retry(self, run: HasId | str, *, env: Mapping[str, str] | None = None, no_input: bool = False) -> Run:
+        """Queues the job of an ended run again, as a new run. A second call returns the same one.
+
+        env and no_input are as for retry_batch.
+        """
+        data = _wire.to_json({"no_input": no_input} | _wire.env_members(env))
+        request = Request("POST", _wire.path("runs", id_of(run), "retry"), {"Content-Type": _wire.JSON}, data)
+        return parse_run(await self._gateway.for_caller().ask(request, probes=True))
 
     # Batches. Each method takes the id of a batch, or a label. by selects the runs of one owner.
 
@@ -501,7 +561,3 @@ class AsyncClient:
         path, data = _wire.path("batches", str(batch), "retry", by=by), _wire.to_json(body | _wire.env_members(env))
         request = Request("POST", path, {"Content-Type": _wire.JSON}, data)
         return parse_retried(await self._gateway.for_caller().ask(request, probes=True))
-
-
-def _id_of(work: Run | str | uuid.UUID) -> str:
-    return work.id if isinstance(work, Run) else str(work)

@@ -53,6 +53,48 @@ class RunError:
 
 
 @dataclass(frozen=True)
+class Attempt:
+    """An earlier attempt of a run, which has failed."""
+
+    number: int
+    node: str
+    begun: datetime | None
+    ended: datetime | None
+    state: str
+    reason: str
+    status: int | None
+    """The exit status of a program."""
+    drained: bool
+
+
+class Progress(NamedTuple):
+    """The latest report of a job."""
+
+    done: int
+    total: int
+    """It is 0 if the job has given none."""
+    text: str
+
+
+class Tree(NamedTuple):
+    """Counts a run and its descendants."""
+
+    open: int
+    failed: int
+    """It is above 0 if any has ended in another state than ok."""
+    is_over: bool
+
+
+class Stopped(NamedTuple):
+    """What a cancel has done about the descendants of its work."""
+
+    descendants: int
+    """With tree: how many it has canceled."""
+    go_on: int
+    """Without tree: how many are still open."""
+
+
+@dataclass(frozen=True)
 class Run:
     """What was known about a run when the client asked."""
 
@@ -94,6 +136,30 @@ class Run:
     """Of a run in the state error. Only `get_run` and `wait` return it, and only to its owner and admins."""
     link: str = field(default="", compare=False)
     """Its page in the dashboard, if the gateway knows that address. Runs in a list have none."""
+    settles_at: datetime | None = field(default=None, compare=False)
+    """When an unknown run becomes lost, unless its node comes back. An outage of the servers delays that."""
+    attempt: int = 1
+    """The number of the current or last attempt."""
+    retries: int = 0
+    attempts: tuple[Attempt, ...] = ()
+    """The last 20 attempts before that one."""
+    not_before: datetime | None = None
+    """When it may begin, after a delay or the pause before a retry."""
+    expires: datetime | None = None
+    unique: str = ""
+    parent: str = ""
+    """The id of the run or the call that has started it."""
+    after: str = ""
+    """The id of the run, batch or tree that must end first."""
+    schedule: str = ""
+    """The name of the schedule that has queued it."""
+    tick: datetime | None = None
+    """The time of that schedule for which it was queued."""
+    drained: bool = False
+    """Whether it was canceled because its node has stopped."""
+    progress: Progress | None = None
+    tree: Tree | None = field(default=None, compare=False)
+    """Only `wait` with tree returns it."""
 
     @property
     def is_over(self) -> bool:
@@ -103,6 +169,7 @@ class Run:
 def parse_run(run: dict[str, Any]) -> Run:
     get = run.get
     actor, canceller, error = get("actor", {}), get("canceller"), get("error")
+    progress, tree = get("progress"), get("tree")
     return Run(
         id=run["id"],
         state=run["state"],
@@ -126,8 +193,36 @@ def parse_run(run: dict[str, Any]) -> Run:
         group=get("group", ""),
         repeats=get("repeats", ""),
         link=get("link", ""),
+        settles_at=_time(get("settles_at")),
         instance=actor.get("uuid", "") if actor.get("name", "").startswith("entity:") else "",
         error=RunError(*(error.get(name, "") for name in ("type", "message", "source", "stack"))) if error else None,
+        attempt=get("attempt") or 1,
+        retries=get("retries") or 0,
+        attempts=tuple(map(_parse_attempt, get("attempts") or ())),
+        not_before=_time(get("not_before")),
+        expires=_time(get("expires")),
+        unique=get("unique", ""),
+        parent=get("parent", ""),
+        after=get("after", ""),
+        schedule=get("schedule", ""),
+        tick=_time(get("tick")),
+        drained=get("drained", False),
+        progress=progress and Progress(progress.get("done", 0), progress.get("total", 0), progress.get("text", "")),
+        tree=tree and Tree(tree["open"], tree["failed"], tree["over"]),
+    )
+
+
+def _parse_attempt(attempt: dict[str, Any]) -> Attempt:
+    get = attempt.get
+    return Attempt(
+        number=attempt["attempt"],
+        node=get("node", {}).get("name", ""),
+        begun=_time(get("begun")),
+        ended=_time(get("ended")),
+        state=attempt["state"],
+        reason=get("reason", ""),
+        status=get("exit_status"),
+        drained=get("drained", False),
     )
 
 
@@ -221,6 +316,45 @@ def parse_retried(answer: dict[str, Any]) -> Retried:
         skipped=answer["skipped"],
         reasons={each["run"]: each["why"] for each in answer.get("reasons", ())},
         unused=answer.get("unused", []),
+    )
+
+
+@dataclass(frozen=True)
+class Schedule:
+    """What was known about a schedule when the client asked."""
+
+    name: str
+    """That of a function is APP/FUNCTION."""
+    owner: str
+    cron: str
+    timezone: str
+    overlap: str
+    actor: str
+    endpoint: str
+    declared: bool
+    """Whether it comes from the code of a function."""
+    paused: bool
+    next: datetime | None
+    last_run: str
+    """The id of the latest run that it has queued."""
+    last_at: datetime | None
+    last_state: str
+    skipped: int
+    """How many of its times have had no run."""
+    reason: str
+    """Why it has queued no run, or is paused."""
+
+
+def parse_schedule(schedule: dict[str, Any]) -> Schedule:
+    get = schedule.get
+    texts = "name", "owner", "cron", "timezone", "overlap", "actor", "endpoint", "last_run", "last_state", "reason"
+    return Schedule(
+        **{name: get(name, "") for name in texts},
+        declared=get("declared", False),
+        paused=get("paused", False),
+        next=_time(get("next")),
+        last_at=_time(get("last_at")),
+        skipped=get("skipped", 0),
     )
 
 

@@ -20,11 +20,15 @@ if TYPE_CHECKING:
 class Endpoint:
     """A function of an app."""
 
+    defaults: Mapping[str, Any] = {}  # The options that it declares.
+
     def __init__(self, app: App, function: Callable[..., Any], tool: bool | Mapping[str, Any]) -> None:
         self.app, self.function, self.name, self.tool = app, function, function.__name__, tool
         self.target = app.name, self.name
         self.streams, self.is_async = _signature.streams(function), _signature.is_async(function)
         self.handler = handler_of(self)
+        for mark in "_tandem_lost_after", "_tandem_defaults", "_tandem_schedule":  # Of the decorators of tandem.worker.
+            vars(self.handler)[mark] = getattr(function, mark, None)
 
     @functools.cached_property
     def signature(self) -> _signature.Signature:

@@ -187,6 +187,12 @@ def from_problem(problem: dict[str, Any], id: str = "", instance: str = "") -> E
         more.update(source=get("source", ""), type=get("error_type", ""))
     elif code == "no-operation":
         kind, more = NotFound, {"hint": "the URL is not that of a gateway, or the gateway is of an earlier release"}
+    elif any(_is_new_parameter(e) for e in get("errors") or ()):
+        message = "the gateway is of an earlier release, which knows no retries, delays, unique runs, trees and after"
+        kind, code, begun, more = BadRequest, "old-gateway", False, {"hint": "upgrade the gateway"}
+    elif any(e.get("location") == "query.lost_after" for e in get("errors") or ()):
+        message = "the gateway is of an earlier release, which does not know lost_after"
+        kind, code, begun, more = BadRequest, "old-gateway", False, {"hint": "upgrade the gateway"}
     elif any(e.get("location") == "query.ordered" for e in get("errors") or ()):
         message = "the gateway is of an earlier release, which knows no priorities, groups and limits of batches"
         kind, code, begun, more = BadRequest, "old-gateway", False, {"hint": "upgrade the gateway"}
@@ -204,6 +210,11 @@ def from_problem(problem: dict[str, Any], id: str = "", instance: str = "") -> E
     known = {"hint": get("hint", ""), "traceback": get("stack", ""), "retry_after": get("retry_after", 0), **more}
     known["link"] = get("link", "")
     return kind(message, code=code, http_status=status, id=id, instance=instance, begun=begun, **known)
+
+
+def _is_new_parameter(error: dict[str, Any]) -> bool:
+    is_new = error.get("location") in ("query.background", "query.call", "query.tree", "query.attempt")
+    return is_new and error.get("message") == "unknown query parameter"
 
 
 def _invalid(error: dict[str, Any]) -> str:

@@ -2,29 +2,33 @@
 
 from __future__ import annotations
 
+import math
 import uuid
 import warnings
 from collections.abc import AsyncIterable, AsyncIterator, Callable, Generator, Iterable, Iterator
 from typing import TYPE_CHECKING, Any, Generic, Literal, TypeVar, overload
 
-from typing_extensions import ParamSpec, Self
+from typing_extensions import ParamSpec, Self, Unpack
 
+from ._background import RunOptions, headers_of
 from ._errors import BadValue, Error, OutputLost
 from ._io import Work
 from ._io_blocking import complete
 from ._options import Options
 from ._signature import EXACT
 from ._tagged import is_packed
-from ._wire import Seconds
+from ._wire import LostAfter, Seconds
 
 if TYPE_CHECKING:
     from ._calls import Caller
-    from ._data import Run
+    from ._data import Run, Stopped
     from ._endpoint import Endpoint
 
 P = ParamSpec("P")
 R = TypeVar("R")  # What the caller of a remote call gets.
 L = TypeVar("L")  # What a plain call returns.
+
+_NO_TIMEOUT = "3650d"
 
 
 class Method(Generic[P, R]):
@@ -203,8 +207,26 @@ class FunctionRun(Generic[R]):
         return Method(lambda is_blocking: self._caller(is_blocking).client.get_run(self.id))
 
     @property
-    def cancel(self) -> Method[..., None]:
-        """cancel(reason="", kill=False) cancels the run, and waits for its end."""
+    def wait(self) -> Method[..., Run]:
+        """wait(timeout=None, tree=False) waits for the end of the run, or of its whole tree, however that ends."""
+
+        def wait(is_blocking: bool, timeout: Seconds | None = None, *, tree: bool = False) -> Work[Run]:
+            return self._caller(is_blocking).client.wait(self.id, timeout=timeout, tree=tree)
+
+        return Method(wait)
+
+    @property
+    def retry(self) -> Method[[], FunctionRun[R]]:
+        """retry() queues the job of an ended run again, and returns the new run."""
+
+        async def retry(is_blocking: bool) -> FunctionRun[R]:
+            return FunctionRun(self._endpoint, (await self._caller(is_blocking).client.retry(self.id)).id)
+
+        return Method(retry)
+
+    @property
+    def cancel(self) -> Method[..., Stopped]:
+        """cancel(reason="", kill=False, tree=False) cancels the run, or its whole tree, and waits for the end."""
         return Method(lambda is_blocking, *a, **k: self._caller(is_blocking).client.cancel(self.id, *a, **k))
 
     def stream(self) -> Values[R]:
@@ -214,7 +236,7 @@ class FunctionRun(Generic[R]):
             caller = self._caller(is_blocking)
 
             async def attach() -> tuple[Any, bool | None]:
-                is_exact = self._is_exact(await caller.client.get_run(self.id))
+                is_exact = self._is_exact(await caller.client._find_run(self.id))
                 return await caller.client.attach(self.id).__aenter__(), is_exact
 
             return _Stream(caller, attach)
@@ -226,7 +248,7 @@ class FunctionRun(Generic[R]):
         run = await caller.client.wait(self.id, timeout=timeout)
         is_exact, message = self._is_exact(run), run.result
         if run.state != "ok" or run.result_gone:  # Only the end of its output has the whole error.
-            message = await caller.restoring(_end_of(caller.client.attach(self.id, tail=0)))
+            message = await caller.restoring(_end_of(caller.client.attach(self.id, tail=0, follow=timeout is None)))
             if run.state != "ok":
                 raise OutputLost(f"run {run.id} has ended as {run.state}: {run.reason}", code="result-gone", id=run.id)
         signature = self._endpoint.signature
@@ -263,15 +285,23 @@ class _Remote(Generic[P, R]):
         group: str | None = None,
         replace: bool | None = None,
         at_once: int | None = None,
+        lost_after: LostAfter | None = None,
+        **background: Unpack[RunOptions],
     ) -> Self:
-        """Returns the function with options for its calls. Client.call and Client.start explain them.
+        """Returns the function with options for its calls. Client.call, Client.start and RunOptions explain them.
 
-        With a priority or a group, each call is a queued run. It still ends with its caller.
-        Its timeout then starts with the work, and start is like queue. If the caller dies, it ends a minute later.
+        With a priority, a group or one of RunOptions, each call is a queued run. It still ends with its caller.
+        Its timeout then starts with the work, and start is like queue.
         Inside a function of an app, batch and group raise Denied.
-        The methods of an entity take no priority, group, replace or at_once.
+        The methods of an entity take no option that implies the queue.
         """
-        options = Options(timeout, on_behalf_of, key, label, batch, unattended, priority, group, replace, at_once)
+        headers_of(background)  # A wrong option fails now.
+        if timeout == math.inf and "timeout" in self._endpoint.defaults:
+            timeout = _NO_TIMEOUT  # A run that has none would get that of its function.
+        more = {**self._options.background, **{k: v for k, v in background.items() if v is not None}}
+        options = Options(
+            timeout, on_behalf_of, key, label, batch, unattended, priority, group, replace, at_once, lost_after, more
+        )
         given = options._asdict().items()
         return type(self)(self._endpoint, self._options._replace(**{k: v for k, v in given if v is not None}))
 
@@ -403,7 +433,10 @@ class StreamFunction(_Remote[P, R], Generic[P, R, L]):
 
 def add_members(endpoint: Endpoint) -> None:
     """Makes the endpoint's function look like a Function or a StreamFunction."""
-    remote: Any = (StreamFunction if endpoint.streams else Function)(endpoint, Options())
+    declared = dict(endpoint.defaults)
+    timeout = declared.pop("timeout", None)
+    defaults = Options(timeout, background=declared if declared.get("retries") else {})  # Only retries need the queue.
+    remote: Any = (StreamFunction if endpoint.streams else Function)(endpoint, defaults)
     for name in dir(remote):
         if not name.startswith("_"):
             setattr(endpoint.function, name, getattr(remote, name))

@@ -315,7 +315,8 @@ class Exchange:
         if request.sends_time_left and self._deadline < math.inf:
             headers += (("X-Request-Timeout", _wire.duration(self._deadline - time.monotonic())),)
         head = gateway.route.head(request.method, request.path, token, gateway.headers, headers)
-        return head + (b"Content-Length: %d\r\n\r\n" % len(request.body) if request.method == "POST" else b"\r\n")
+        has_body = request.method in ("POST", "PUT")
+        return head + (b"Content-Length: %d\r\n\r\n" % len(request.body) if has_body else b"\r\n")
 
     async def _write(self, connection: _Connection, head: bytes, body: bytes | _wire.Pieces) -> None:
         """Sets _is_sent, unless the connection fails. It raises TimeoutError if the deadline passes."""

@@ -138,7 +138,7 @@ class _KeyCaller(Caller):
     def __init__(self, endpoint: _KeyEndpoint, options: Options, is_blocking: bool) -> None:
         super().__init__(endpoint, options, is_blocking)
         if options.order.is_given:
-            raise TypeError("an entity takes calls in their order, so they have no priority, group, replace or at_once")
+            raise TypeError("an entity takes calls in their order: no priority, group, or other option of the queue")
         self.key, self._owner = endpoint.key, endpoint.key.owner_at(self.client._gateway)
         self._expected = self.key.instances.get(self._owner, "")
         info, self._is_nested = self.key.kind.info, False  # The call needs no worker of the functions.

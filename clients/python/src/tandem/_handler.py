@@ -9,8 +9,10 @@ from collections.abc import AsyncGenerator, AsyncIterable, Callable, Generator, 
 from typing import TYPE_CHECKING, Any
 
 from . import _raised
+from ._around import Around
 from ._errors import BadRequest, BadValue
-from ._tagged import copied
+from ._signature import EXACT
+from ._tagged import copied, is_packed
 
 if TYPE_CHECKING:
     from ._endpoint import Endpoint
@@ -29,12 +31,13 @@ def current_job() -> Any:
 class Invocation:
     """One run of a function. As a context manager, it describes the function's exception for the caller."""
 
+    _refusal: Exception | None = None  # Why the arguments are wrong.
+
     def __init__(self, endpoint: Endpoint, job: Any, message: Any) -> None:
         self._endpoint, self._signature = endpoint, endpoint.signature
-        try:
-            self._args, self._kwargs, self._is_exact = self._signature.read_arguments(message, job._is_plain)
-        except BadValue as error:
-            raise helper().BadRequest(str(error)) from None
+        self._message, self._is_plain = message, job._is_plain
+        # Until the arguments are read, this is for the exception of a hook.
+        self._is_exact = EXACT in message if type(message) is dict else not self._is_plain and is_packed(message)
 
     def __enter__(self) -> Invocation:
         return self
@@ -42,11 +45,17 @@ class Invocation:
     def __exit__(self, kind: object, error: BaseException | None, traceback: object) -> None:
         if isinstance(error, BadRequest) and not error.code:  # With a code, it is from a call of the function.
             raise helper().BadRequest(str(error)) from error
-        if isinstance(error, Exception):
+        if isinstance(error, Exception) and error is not self._refusal:
             vars(error)["_tandem_members"] = _raised.describe(error, self._endpoint.app._errors, self._is_exact)
 
     def call(self) -> Any:
-        return self._endpoint.function(*self._args, **self._kwargs)
+        """Also reads the arguments, because their validators may need what the hooks provide."""
+        try:
+            args, kwargs, self._is_exact = self._signature.read_arguments(self._message, self._is_plain)
+        except BadValue as error:
+            refusal = self._refusal = helper().BadRequest(str(error))
+            raise refusal from None
+        return self._endpoint.function(*args, **kwargs)
 
     def message(self, value: Any) -> Any:
         message = self._signature.write_result(value, self._is_exact)
@@ -58,18 +67,21 @@ class Invocation:
 
 def handler_of(endpoint: Endpoint) -> Callable[[Any, Any], Any]:
     """Returns a handler of the function's own kind, since that decides how the worker runs and cancels it."""
+    hooks = endpoint.app._arounds
 
     def call(job: Any, message: Any) -> Any:
-        with Invocation(endpoint, job, message) as run:
+        with Invocation(endpoint, job, message) as run, Around(hooks):
             return run.message(run.call())
 
     async def call_async(job: Any, message: Any) -> Any:
         with Invocation(endpoint, job, message) as run:
-            result = run.call()
-            return run.message(await result if inspect.isawaitable(result) else result)
+            async with Around(hooks):
+                result = run.call()
+                return run.message(await result if inspect.isawaitable(result) else result)
 
     def stream(job: Any, message: Any) -> Generator[Any, None, Any]:
-        with Invocation(endpoint, job, message) as run, contextlib.closing(_generator(run.call())) as values:
+        run = Invocation(endpoint, job, message)
+        with run, Around(hooks), contextlib.closing(_generator(run.call())) as values:
             try:
                 value = next(values)
                 while True:
@@ -84,30 +96,36 @@ def handler_of(endpoint: Endpoint) -> Callable[[Any, Any], Any]:
             return run.returned(result)
 
     async def stream_async(job: Any, message: Any) -> Any:
-        returned: list[Any] = []
         with Invocation(endpoint, job, message) as run:
-            values = run.call()
-            values = await values if inspect.isawaitable(values) else values
-            values = values if inspect.isasyncgen(values) else _async_generator(values, returned)
-            try:
-                value = await values.__anext__()
-                while True:
-                    try:
-                        await job.send(run.message(value))
-                    except BaseException as error:
-                        value = await values.athrow(error)
-                    else:
-                        value = await values.__anext__()
-            except StopAsyncIteration:
-                pass
-            finally:
-                await values.aclose()
-            return run.returned(returned[0]) if returned else None
+            async with Around(hooks):
+                return await _send_all(job, run)
 
     vars(stream_async)["streams"] = True  # As worker.stream does. An async generator could have no result.
     handler: Any = ((call, call_async), (stream, stream_async))[endpoint.streams][endpoint.is_async]
     handler.__name__ = endpoint.name
     return handler  # type: ignore[no-any-return]
+
+
+async def _send_all(job: Any, run: Invocation) -> Any:
+    """Sends the values of an async stream, and returns its result."""
+    returned: list[Any] = []
+    values = run.call()
+    values = await values if inspect.isawaitable(values) else values
+    values = values if inspect.isasyncgen(values) else _async_generator(values, returned)
+    try:
+        value = await values.__anext__()
+        while True:
+            try:
+                await job.send(run.message(value))
+            except BaseException as error:
+                value = await values.athrow(error)
+            else:
+                value = await values.__anext__()
+    except StopAsyncIteration:
+        pass
+    finally:
+        await values.aclose()
+    return run.returned(returned[0]) if returned else None
 
 
 def _generator(values: Any) -> Generator[Any, None, Any]:

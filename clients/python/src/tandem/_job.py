@@ -56,6 +56,7 @@ class AsyncJob(Generic[V]):
     _kind = "contexts"  # Its routes are below /v1/contexts.
     _is_program = False
     _checks_exit = True
+    _max_silence = math.inf
     _receive: _wire.Receive | None = None  # See FrameReader.
 
     # The state of a new job. Setting all of it for each call would take time.
@@ -176,7 +177,7 @@ class AsyncJob(Generic[V]):
     async def _start(self, request: Request) -> None:
         """Returns when the work has started or ended. It tries again while the work has certainly not begun."""
         if self._parent is not NO_PARENT:
-            request.headers.update(self._parent.headers(is_run=False))
+            request.headers.update(self._parent.headers())
         if self._key is not None:
             request.headers["Idempotency-Key"] = self._key
         retry = None
@@ -264,7 +265,7 @@ class AsyncJob(Generic[V]):
         request.headers |= _wire.STREAM_HEADERS
         request.sends_time_left = True
         self._frames = _wire.FrameReader(self._receive)
-        exchange = self._exchange = Exchange(self._gateway, SILENCE, self._deadline, LATE)
+        exchange = self._exchange = Exchange(self._gateway, min(SILENCE, self._max_silence), self._deadline, LATE)
         try:
             await exchange.send(request)
         except ConnectionLost as error:

@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import Any, NamedTuple
 
 from ._order import Order
-from ._wire import Seconds
+from ._wire import LostAfter, Seconds
 
 
 class Options(NamedTuple):
@@ -19,7 +20,9 @@ class Options(NamedTuple):
     group: str | None = None
     replace: bool | None = None
     at_once: int | None = None
+    lost_after: LostAfter | None = None
+    background: Mapping[str, Any] = {}  # RunOptions.
 
     @property
     def order(self) -> Order:
-        return Order(self.priority, self.group, bool(self.replace), self.at_once)
+        return Order(self.priority, self.group, bool(self.replace), self.at_once, self.background)

@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import operator
-from typing import TYPE_CHECKING, NamedTuple
+from collections.abc import Mapping
+from typing import TYPE_CHECKING, Any, NamedTuple
 from urllib.parse import quote
 
+from ._background import headers_of
 from ._errors import Error
 from ._wire import Request
 
@@ -18,11 +20,12 @@ class Order(NamedTuple):
     group: str | None = None
     replace: bool = False
     at_once: int | None = None
+    background: Mapping[str, Any] = {}  # RunOptions.
 
     @property
     def is_given(self) -> bool:
         """Whether the work must be a queued run."""
-        return self != Order()
+        return self[:-1] != Order()[:-1] or bool(headers_of(self.background))
 
     def add_to(self, request: Request) -> None:
         if self.group == "":
@@ -38,10 +41,15 @@ class Order(NamedTuple):
         if given := {name: value for name, value in headers.items() if value}:
             request.headers.update(given)
             # A gateway of an earlier release would ignore the headers, but refuses the parameter.
-            request.path += ("&" if "?" in request.path else "?") + "ordered=true"
+            request.add_query("ordered=true")
+        if given := headers_of(self.background):
+            request.headers.update(given)
+            request.add_query("background=true")  # Likewise.
 
     def error_for(self, run: Run) -> Error | None:
         """Returns the error for a run that lacks its priority or its group. The caller must then cancel it."""
+        if run.unique or run.id == str(self.background.get("id")):  # It may be the run of an earlier start.
+            return None
         if not self.is_given or (run.priority, run.group) == (self.priority or 0, self.group or ""):
             return None
         hint = "upgrade the gateway, and let proxies pass on all headers that begin with X-Tandem"

@@ -25,10 +25,10 @@ class Parent(NamedTuple):
     def is_canceled(self) -> bool:
         return bool(self.job and self.job.canceled)
 
-    def headers(self, is_run: bool) -> dict[str, str]:
-        """Returns the headers of a request. A run outlives its parent, so it inherits only the trace."""
+    def headers(self) -> dict[str, str]:
+        """Returns the headers of a request. A run outlives its parent, but belongs to its tree."""
         headers = {"Traceparent": self.traceparent, "Tracestate": self.tracestate, "Baggage": self.baggage}
-        if self.id and self.node and not is_run:
+        if self.id and self.node:
             headers["X-Tandem-Parent"] = f"{self.id}@{quote(self.node, safe='')}"
         return {name: value for name, value in headers.items() if value}
 

@@ -33,7 +33,8 @@ def describe(error: Exception, declared: Declared, is_exact: bool) -> dict[str, 
     if kind and is_exact:
         data, unsent = _write(error, kind)
         trace += "".join(f"Not sent: {why}\n" for why in unsent) + _DETAILS + data
-    members = {"type": (kind or type(error)).__name__, "message": _text(error)[:_MAX_TEXT], "trace": trace}
+    name = vars(error).get("_tandem_type") or (kind or type(error)).__name__  # Django wants the whole path.
+    members = {"type": name, "message": _text(error)[:_MAX_TEXT], "trace": trace}
     return {**members, "code": "expected"} if kind else members
 
 

@@ -13,6 +13,7 @@ from pathlib import Path
 from types import ModuleType
 from typing import Any
 
+from . import _around
 from ._app import APPS, App
 from ._connection import Connection
 from ._endpoint import Endpoint
@@ -55,7 +56,7 @@ def _pools(app: App) -> dict[str, Any]:
     if not app._endpoints and not app._kinds:
         raise NoApp(f"the app {app.name} has no function: add one with @app.function, or a class with @app.entity")
     for endpoint in app._endpoints.values():
-        endpoint.signature  # noqa: B018 # A wrong annotation fails now.
+        _check_endpoint(endpoint)
         _check_outermost(endpoint.function)
     pools = {app.name: _pool(app, app.name, app._pool)} if app._endpoints else {}
     for name, kind in app._kinds.items():
@@ -82,10 +83,16 @@ def _names_of(callee: App | str) -> list[str]:
     return [callee.name, *(entity(kind.name, "").rstrip(":") for kind in callee._kinds.values())]
 
 
+def _check_endpoint(endpoint: Endpoint) -> None:
+    endpoint.signature  # noqa: B018 # A wrong annotation fails now.
+    if not endpoint.is_async:
+        _around.check(endpoint.app._arounds, endpoint.name)
+
+
 def _check_kind(kind: Kind) -> None:
     kind.check()
     for endpoint in kind.endpoints.values():
-        endpoint.signature  # noqa: B018
+        _check_endpoint(endpoint)
     cls = kind.cls
     named = getattr(sys.modules.get(cls.__module__), cls.__name__, cls)
     if named is not cls and getattr(named, "_tandem_kind", None) is kind:

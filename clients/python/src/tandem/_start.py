@@ -8,6 +8,7 @@ import time
 import uuid
 from urllib.parse import quote
 
+from ._background import ID_HEADER
 from ._errors import ConnectionLost, Error
 from ._gateway import Gateway, Retry
 from ._wire import Request
@@ -25,6 +26,14 @@ def new_run_id() -> str:
     return str(uuid.UUID(int=high << 64 | 1 << 63 | int.from_bytes(os.urandom(8), "big") >> 2))
 
 
+def new_id() -> str:
+    """Returns a value for the option id. You can store it at any time before you queue the run."""
+    return new_run_id()
+
+
+new_id.__module__ = "tandem"  # A migration of Django stores the path of a default.
+
+
 class StartRetry(Retry):
     """Adds an id to the request that starts a run, and then also repeats it while it is in doubt.
 
@@ -39,9 +48,14 @@ class StartRetry(Retry):
         self.id = ""
         if chosen == "":
             raise ValueError("run_id is empty; pass None, or the result of tandem.new_run_id()")
-        if self._is_chosen or "X-Tandem-Queue" in request.headers or "Idempotency-Key" in request.headers:
+        self._option = "id" if ID_HEADER in request.headers else "run_id"
+        if ID_HEADER in request.headers:
+            if self._is_chosen:
+                raise TypeError("pass id or run_id, not both")
+            self.id, self._is_chosen = request.headers[ID_HEADER], True
+        elif self._is_chosen or "X-Tandem-Queue" in request.headers or "Idempotency-Key" in request.headers:
             self.id = str(chosen) if self._is_chosen else new_run_id()
-            request.path += ("&" if "?" in request.path else "?") + "run=" + quote(self.id, safe="")
+            request.add_query("run=" + quote(self.id, safe=""))
             if not self._is_chosen and not gateway.shared.has_right_clock:
                 request.path += _FRESH
 
@@ -62,6 +76,6 @@ class StartRetry(Retry):
         except Error:
             if not self.is_in_doubt or (error.begun and not is_lost):
                 raise
-        how = "the same key" if "Idempotency-Key" in self._request.headers else f"run_id={self.id!r}"
+        how = "the same key" if "Idempotency-Key" in self._request.headers else f"{self._option}={self.id!r}"
         hint = f"the run may exist; a start with {how} returns it, or starts it"
         raise ConnectionLost(error.args[0], code=error.code, http_status=error.http_status, hint=hint, id=self.id)

@@ -14,7 +14,7 @@ import re
 import zlib
 from collections.abc import Callable, Generator, Iterable, Mapping
 from datetime import datetime, timedelta, timezone
-from typing import Any, Union
+from typing import Any, Literal, Union
 from urllib.parse import quote, urlencode
 
 JSON = "application/json"
@@ -31,7 +31,8 @@ _LIKE_PACKED = MAGIC, f'"{MAGIC_TEXT}'.encode()
 Frame = dict[str, Any]
 Target = Union[str, tuple[str, str]]
 Argument = Union[str, bytes, int, float, "os.PathLike[str]"]
-Seconds = Union[float, timedelta]
+Seconds = Union[float, timedelta, str]
+LostAfter = Union[Seconds, Literal["never"]]
 # Reads a value of the given size: it yields views that its caller fills with the next bytes, and returns the value.
 Receive = Callable[[int], Generator[memoryview, None, Any]]
 
@@ -66,6 +67,9 @@ class Request:
         self, method: str, path: str, headers: dict[str, str] | None = None, body: bytes | Pieces = b""
     ) -> None:
         self.method, self.path, self.headers, self.body = method, path, headers or {}, body
+
+    def add_query(self, parameter: str) -> None:
+        self.path += ("&" if "?" in self.path else "?") + parameter
 
 
 def path(*segments: str, **query: object) -> str:
@@ -182,6 +186,17 @@ def run_headers(
     return {name: value for name, value in headers.items() if value}
 
 
+def add_lost_after(request: Request, lost_after: LostAfter | None) -> None:
+    """Gives the run of a request a lease. The gateway checks its range."""
+    if lost_after is None:
+        return
+    try:
+        limit = math.inf if lost_after == "never" else seconds(lost_after)
+    except ValueError:
+        raise ValueError(f'lost_after must be a time like 300 or "5m", or "never", not {lost_after!r}') from None
+    request.add_query("lost_after=" + ("never" if limit == math.inf else duration(limit)))
+
+
 def _encode_argument(argument: str | bytes | os.PathLike[str]) -> bytes:
     text = os.fspath(argument)
     return text if isinstance(text, bytes) else text.encode(errors="surrogateescape")
@@ -202,10 +217,18 @@ def to_json(value: Any) -> bytes:
     return _encode(value).encode()
 
 
+_UNITS = {"ms": 0.001, "s": 1, "m": 60, "h": 3600, "d": 86400}
+_SPAN = r"(\d+(?:\.\d+)?)(ms|[smhd])"
+
+
 def seconds(time: Seconds | None) -> float:
     """Returns a timeout in seconds. None becomes infinity."""
     if time is None:
         return math.inf
+    if isinstance(time, str):
+        if not re.fullmatch(f"(?:{_SPAN})+", time):
+            raise ValueError(f'want seconds, a timedelta, or a text like "1m30s", not {time!r}')
+        return sum(float(count) * _UNITS[unit] for count, unit in re.findall(_SPAN, time))
     number = time.total_seconds() if isinstance(time, timedelta) else time
     if not number >= 0:
         raise ValueError(f"want a time that is not negative, not {time!r}")

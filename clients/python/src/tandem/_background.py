@@ -1,0 +1,117 @@
+"""The options for retries, for later and unique runs, and for runs that wait for others. The cluster checks them."""
+
+from __future__ import annotations
+
+import operator
+import uuid
+from collections.abc import Callable, Collection, Mapping
+from datetime import datetime
+from typing import Any, Protocol, TypedDict
+from urllib.parse import quote
+
+from . import _wire
+from ._wire import Seconds
+
+
+class HasId(Protocol):
+    @property
+    def id(self) -> str: ...
+
+
+class RunOptions(TypedDict, total=False):
+    """Further arguments of `options`, `start` and `start_exec`. Each implies the queue."""
+
+    retries: int | None
+    """How often a failed run is tried again. It keeps its id. A stream then begins again with its first value."""
+    retry_on: str | Collection[str] | None
+    """Which ends are tried again: "error", "timeout", "drained" or "lost". The default is "error,drained"."""
+    retry_delay: Seconds | None
+    """The pause before the first retry; by default a second. It doubles with each retry."""
+    delay: Seconds | None
+    """How long the run waits before it may begin."""
+    at: datetime | str | None
+    """When it may begin. The time needs a zone."""
+    expires: Seconds | datetime | None
+    """When it ends in the state deadline, unless it has begun."""
+    unique: str | None
+    """While a run of yours with this text is open, a start returns that run."""
+    id: str | uuid.UUID | None
+    """The id of the run, from `new_id`. A second start with it returns the first one's run."""
+    after: HasId | str | uuid.UUID | None
+    """A run or a batch that must end first. If that does not succeed, the new run is canceled."""
+    after_tree: HasId | str | uuid.UUID | None
+    """Is like after, but also waits for all descendants of that run."""
+    after_any: bool | None
+    """Whether the run begins after any end. Its job learns which from `current_job().after`."""
+
+
+def time_text(time: Seconds | None) -> str | None:
+    """Returns a span of time as the cluster takes it."""
+    return time if time is None or isinstance(time, str) else _wire.duration(_wire.seconds(time))
+
+
+def list_text(words: str | Collection[str] | None) -> str | None:
+    return words if words is None or isinstance(words, str) else ",".join(words)
+
+
+def id_of(work: HasId | str | uuid.UUID) -> str:
+    return str(getattr(work, "id", work))
+
+
+def _at(time: datetime | str) -> str | None:
+    if isinstance(time, str):
+        return time
+    if not isinstance(time, datetime):
+        raise TypeError(f"want a datetime, not {time!r}")
+    if time.utcoffset() is None:
+        raise ValueError(f"{time} has no time zone: give it a tzinfo, or call astimezone() if it is local time")
+    return _wire.moment(time)
+
+
+def _id(work: Any) -> str:
+    if not isinstance(getattr(work, "id", work), (str, uuid.UUID)):
+        raise TypeError(f"want one run or id, not {work!r:.80}")
+    return id_of(work)
+
+
+def _unique(text: str) -> str:
+    if not isinstance(text, str):
+        raise TypeError(f"want a text, not {text!r:.80}")
+    return quote(text, safe="")
+
+
+ID_HEADER = "X-Tandem-Run"
+
+_HEADERS: dict[str, tuple[str, Callable[[Any], object]]] = {
+    "retries": ("X-Tandem-Retries", operator.index),
+    "retry_on": ("X-Tandem-Retry-On", list_text),
+    "retry_delay": ("X-Tandem-Retry-Delay", time_text),
+    "delay": ("X-Tandem-Delay", time_text),
+    "at": ("X-Tandem-At", _at),
+    "expires": ("X-Tandem-Expires", lambda time: _at(time) if isinstance(time, datetime) else time_text(time)),
+    "unique": ("X-Tandem-Unique", _unique),
+    "id": (ID_HEADER, _id),
+    "after": ("X-Tandem-After", _id),
+    "after_tree": ("X-Tandem-After-Tree", _id),
+    "after_any": ("X-Tandem-After-Any", lambda is_set: "true" if is_set else None),
+}
+
+
+def headers_of(options: Mapping[str, Any]) -> dict[str, str]:
+    """Returns the headers for RunOptions. It raises TypeError or ValueError for one that cannot be sent."""
+    headers = {}
+    for name, value in options.items():
+        if name not in _HEADERS:
+            raise TypeError(f"unexpected keyword argument {name!r}")
+        header, write = _HEADERS[name]
+        try:
+            text = None if value is None else write(value)
+        except TypeError as error:
+            raise TypeError(f"{name}: {error}") from None
+        except ValueError as error:
+            raise ValueError(f"{name}: {error}") from None
+        if text == "":
+            raise ValueError(f"{name} is empty; pass None for a run without it")
+        if text is not None:
+            headers[header] = str(text)
+    return headers

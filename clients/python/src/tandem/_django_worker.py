@@ -1,0 +1,128 @@
+"""Runs the tasks of Django in the workers of an app."""
+
+from __future__ import annotations
+
+import contextlib
+import dataclasses
+import sys
+import traceback
+from collections.abc import Iterator
+from typing import Any
+
+from asgiref.sync import sync_to_async
+from django import db
+from django.apps import apps
+from django.conf import settings
+from django.tasks import Task, TaskContext, TaskResult, TaskResultStatus
+from django.tasks.base import TaskError
+from django.tasks.exceptions import InvalidTask
+from django.tasks.signals import task_finished, task_started
+from django.utils import timezone
+from django.utils.json import normalize_json
+from django.utils.module_loading import import_string
+
+from ._app import App
+from ._handler import current_job
+
+PLAIN, ASYNC = "django_task", "django_async_task"
+
+
+def add_to(app: App) -> None:
+    """Adds a function for each kind of task, since the kind decides how a worker cancels it."""
+    app.around(_Connections)
+
+    @app.function
+    def django_task(task: str, args: Any = (), kwargs: Any = None, using: Any = None) -> Any:
+        attempt = _Attempt(task, args, kwargs or {}, using or {})
+        attempt.send(task_started)
+        try:
+            with attempt.noting_failure():
+                return attempt.succeed(attempt.call())
+        finally:
+            attempt.send(task_finished)
+
+    @app.function
+    async def django_async_task(task: str, args: Any = (), kwargs: Any = None, using: Any = None) -> Any:
+        attempt = _Attempt(task, args, kwargs or {}, using or {})
+        await sync_to_async(attempt.send)(task_started)
+        try:
+            with attempt.noting_failure():
+                return attempt.succeed(await attempt.call())
+        finally:
+            await sync_to_async(attempt.send)(task_finished)
+
+
+class _Connections:
+    """Async code has its connections in the thread of sync_to_async."""
+
+    def __enter__(self) -> None:
+        db.reset_queries()
+        db.close_old_connections()
+
+    def __exit__(self, *error: object) -> None:
+        if current_job().canceled:  # The cancel may have interrupted a query.
+            db.connections.close_all()
+        else:
+            db.close_old_connections()
+
+    async def __aenter__(self) -> None:
+        await sync_to_async(self.__enter__)()
+
+    async def __aexit__(self, *error: object) -> None:
+        await sync_to_async(db.close_old_connections)()
+
+
+class _Attempt:
+    """One attempt of a task, with the TaskResult that its context and the signals get."""
+
+    def __init__(self, path: str, args: Any, kwargs: Any, using: Any) -> None:
+        job, task = current_job(), find_task(path).using(**using)
+        times = dict.fromkeys(("started_at", "last_attempted_at"), timezone.now())
+        workers = [""] * (job.attempt - 1) + [job.node]  # Django counts the attempts by this list.
+        status = TaskResultStatus.RUNNING
+        self._result = new_result(task, job.caller_id, status, args, kwargs, worker_ids=workers, **times)
+
+    def send(self, signal: Any) -> None:
+        signal.send(type(self._result.task.get_backend()), task_result=self._result)
+
+    def call(self) -> Any:
+        result = self._result
+        context = [TaskContext(task_result=result)] if result.task.takes_context else []
+        return result.task.func(*context, *result.args, **result.kwargs)
+
+    def succeed(self, value: Any) -> Any:
+        value = normalize_json(value)
+        self._end(TaskResultStatus.SUCCESSFUL)
+        object.__setattr__(self._result, "_return_value", value)
+        return value
+
+    @contextlib.contextmanager
+    def noting_failure(self) -> Iterator[None]:
+        try:
+            yield
+        except BaseException as error:
+            path = vars(error)["_tandem_type"] = f"{type(error).__module__}.{type(error).__qualname__}"
+            self._end(TaskResultStatus.FAILED, TaskError(exception_class_path=path, traceback=traceback.format_exc()))
+            raise
+
+    def _end(self, status: TaskResultStatus, *errors: TaskError) -> None:
+        self._result = dataclasses.replace(self._result, status=status, finished_at=timezone.now(), errors=[*errors])
+
+
+def find_task(path: str) -> Task:
+    """Returns the task with that path. A caller chooses the path, so only modules of the project are imported."""
+    module = path.rpartition(".")[0]
+    packages = [config.name for config in apps.get_app_configs()]
+    packages += (settings.SETTINGS_MODULE or "").split(".")[:1]
+    is_own = any(name and f"{module}.".startswith(f"{name}.") for name in packages)
+    if module.endswith("__main__") or not (is_own or module in sys.modules):
+        raise InvalidTask(f"cannot find {path!r}: define it in an installed app, or import it beside the tandem.App")
+    if not isinstance(task := import_string(path), Task):
+        raise InvalidTask(f"{path} is no task: put @task above its function")
+    return task
+
+
+def new_result(task: Task, id: str, status: TaskResultStatus, args: Any, kwargs: Any, **known: Any) -> TaskResult:
+    fields: dict[str, Any] = dict.fromkeys(("enqueued_at", "started_at", "last_attempted_at", "finished_at"))
+    fields.update({"errors": [], "worker_ids": [], **known})
+    return TaskResult(task=task, id=id, status=status, args=args, kwargs=kwargs, backend=task.backend, **fields)

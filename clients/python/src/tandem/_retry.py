@@ -1,0 +1,22 @@
+"""The exceptions by which a job decides about its retry. Type checkers do not see tandem.worker, which has them."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from ._wire import Seconds
+
+    class NoRetry(Exception):
+        """Raise it in a job to fail its run for good, even if the run has retries left."""
+
+    class Retry(Exception):
+        """Raise it in a job to fail this attempt, and to choose the pause before the next. It uses up one retry."""
+
+        delay: float | None
+        """In seconds. None stands for the usual pause."""
+
+        def __init__(self, delay: Seconds | None = None, message: str = "") -> None: ...
+
+else:
+    from .worker import NoRetry, Retry  # noqa: F401

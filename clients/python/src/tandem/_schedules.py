@@ -1,0 +1,74 @@
+"""The methods of a client for schedules."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping, Sequence
+from typing import Any
+
+from . import _wire
+from ._background import list_text, time_text
+from ._data import Schedule, parse_schedule
+from ._gateway import Gateway
+from ._wire import LostAfter, Request, Seconds, Target
+
+
+class _Schedules:
+    _gateway: Gateway
+
+    async def add_schedule(
+        self,
+        name: str,
+        target: Target,
+        arg: Any = None,
+        *,
+        cron: str,
+        timezone: str | None = None,
+        overlap: str | None = None,
+        args: Sequence[str] | None = None,
+        env: Mapping[str, str] | None = None,
+        retries: int | None = None,
+        retry_on: str | Collection[str] | None = None,
+        retry_delay: Seconds | None = None,
+        timeout: Seconds | None = None,
+        lost_after: LostAfter | None = None,
+        priority: int | None = None,
+        label: str | None = None,
+    ) -> Schedule:
+        """Has the cluster queue a run of "ACTOR/ENDPOINT" at the times of cron. It replaces a schedule of that name.
+
+        For the program of a pool, target is the pool, and args and env take the place of arg.
+        App.function explains cron, timezone and overlap. The other options are those of start.
+        """
+        actor, endpoint = (target, None) if isinstance(target, str) and "/" not in target else _wire.split(target)
+        body: dict[str, Any] = {"cron": cron, "timezone": timezone, "overlap": overlap}
+        body.update(actor=actor, endpoint=endpoint, arg=arg, args=args, env=dict(env) if env else None)
+        body.update(retries=retries, retry_on=list_text(retry_on), retry_delay=time_text(retry_delay))
+        body.update(timeout=time_text(timeout), lost_after=time_text(lost_after), priority=priority, label=label)
+        data = _wire.to_json({key: value for key, value in body.items() if value is not None})
+        request = Request("PUT", _wire.path("schedules", name), {"Content-Type": _wire.JSON}, data)
+        return parse_schedule(await self._gateway.for_caller().ask(request))
+
+    async def schedules(self, *, by: str | None = None) -> list[Schedule]:
+        """Returns the schedules that you may see. Here and in the next methods, by selects those of one owner."""
+        answer = await self._gateway.for_caller().ask(Request("GET", _wire.path("schedules", by=by)))
+        return [parse_schedule(each) for each in answer.get("schedules") or ()]
+
+    async def pause_schedule(self, name: str, *, by: str | None = None) -> Schedule:
+        """Keeps a schedule from queueing runs. Those that it has queued go on."""
+        return await self._ask_schedule("POST", by, name, "pause")
+
+    async def resume_schedule(self, name: str, *, by: str | None = None) -> Schedule:
+        """Lets a paused schedule queue runs again."""
+        return await self._ask_schedule("POST", by, name, "resume")
+
+    async def run_schedule(self, name: str, *, by: str | None = None) -> Schedule:
+        """Queues a run of a schedule now. Its id is last_run of the result."""
+        return await self._ask_schedule("POST", by, name, "run")
+
+    async def remove_schedule(self, name: str, *, by: str | None = None) -> None:
+        """Removes a schedule. The runs that it has queued go on."""
+        await self._ask_schedule("DELETE", by, name)
+
+    async def _ask_schedule(self, method: str, by: str | None, *segments: str) -> Schedule:
+        request = Request(method, _wire.path("schedules", *segments, by=by))
+        return parse_schedule(await self._gateway.for_caller().ask(request))

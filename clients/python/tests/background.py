@@ -1,0 +1,72 @@
+"""The app of test_background.py."""
+
+import contextvars
+import time
+from pathlib import Path
+
+import shop
+
+import tandem
+
+app = tandem.App("background", workers=1, calls=[shop.app], ladder={"ask": "2m"})
+hooked = contextvars.ContextVar("hooked", default=0)
+
+
+@app.around
+def note_attempt():
+    hooked.set(tandem.current_job().attempt)
+    yield
+
+
+@app.error
+class Declared(Exception):
+    pass
+
+
+@app.function(retries=2, retry_delay="1ms", timeout="10m")
+def flaky(failures: int, how: str = "") -> int:
+    job = tandem.current_job()
+    job.progress(job.attempt, job.retries + 1, "é")
+    errors = {"final": tandem.NoRetry("no"), "later": tandem.Retry("1h"), "declared": Declared()}
+    if job.attempt <= failures:
+        raise errors.get(how, KeyError(f"attempt {job.attempt}"))
+    return hooked.get()
+
+
+@app.function(timeout="50ms")
+def slow(seconds: float) -> float:
+    time.sleep(seconds)
+    return seconds
+
+
+@app.function(cron="0 3 29 2 *", timezone="Europe/Berlin")
+def rarely(word: str = "tick") -> str:
+    return word
+
+
+@app.function
+def learn() -> tuple[str, str]:
+    after = tandem.current_job().after
+    return after.state, after.reason
+
+
+@app.function
+def split(file: Path) -> list[str]:
+    return [shop.wait.queue(file).id, flaky.options(delay="1h").queue(0).id]
+
+
+@app.function
+def delegate(file: Path) -> None:
+    poll.options(priority=5).remote(file)
+
+
+@app.function
+def poll(file: Path) -> None:
+    try:
+        file.with_suffix(".begun").write_text("begun\n")
+        time.sleep(600)
+    finally:
+        try:
+            file.write_text(flaky.options(delay="1h").queue(0).id + "\n")
+        except tandem.Error as error:
+            file.write_text(f"refused: {error}\n")

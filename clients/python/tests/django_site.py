@@ -1,0 +1,48 @@
+"""The project of test_django.py."""
+
+import asyncio
+import os
+from pathlib import Path
+
+from django.conf import settings
+from django.db import connection
+from django.tasks import task
+
+import tandem.django
+
+settings.configure(
+    TIME_ZONE="UTC",
+    DATABASES={"default": {"ENGINE": "django.db.backends.sqlite3", "NAME": os.environ["TANDEM_TEST_DATABASE"]}},
+    TASKS={"default": {"BACKEND": "tandem.django.Backend", "OPTIONS": {"app": "django_site.app"}}},
+)
+app = tandem.App("site", workers=1, ladder={"ask": "2m"})
+tandem.django.setup(app)
+
+
+class Broken(Exception):
+    pass
+
+
+@task
+def echo(*args, **kwargs):
+    return args, kwargs
+
+
+@tandem.django.options(retries=1, retry_delay="1ms")
+@task(takes_context=True)
+def flaky(context, failures):
+    if context.attempt <= failures:
+        raise Broken(f"attempt {context.attempt}")
+    return context.task_result.id
+
+
+@task
+def lose_connection():
+    connection.cursor().execute("select 1")
+    connection.connection.close()
+
+
+@task
+async def wait(file):
+    Path(file).write_text("begun\n")
+    await asyncio.sleep(600)

@@ -1,0 +1,79 @@
+"""Code around each job."""
+
+import asyncio
+import contextlib
+import inspect
+from types import SimpleNamespace
+
+import pytest
+
+import tandem
+from tandem import _serve
+
+
+def run(app, message=None):
+    """Runs the only function of app as a worker does."""
+    (endpoint,) = app._endpoints.values()
+    result = endpoint.handler(SimpleNamespace(_is_plain=False, send=lambda _: asyncio.sleep(0)), message)
+    return asyncio.run(result) if inspect.iscoroutine(result) else list(result or ())
+
+
+@pytest.mark.parametrize("kind", range(4))
+@pytest.mark.parametrize("error", [KeyError, tandem.worker.Canceled])
+def test_each_hook_sees_the_exception_and_none_swallows_it(kind, error):
+    app, seen = tandem.App("hooked"), []
+
+    @app.around
+    def outer():
+        seen.append("outer")
+        try:
+            yield
+        except error:
+            seen.append("failed")
+
+    app.around(lambda: seen.append("inner") or contextlib.suppress(error))
+
+    def plain():
+        seen.append("job")
+        raise error
+
+    async def coroutine():
+        plain()
+
+    def stream():
+        yield 1
+        plain()
+
+    async def async_stream():
+        yield 1
+        plain()
+
+    app.function([plain, coroutine, stream, async_stream][kind])
+    with pytest.raises(error):
+        run(app)
+    assert seen == ["outer", "inner", "job", "failed"]
+
+
+def test_an_async_hook_covers_the_arguments_and_needs_async_functions():
+    app = tandem.App("hooked")
+
+    @app.around
+    async def translate():
+        try:
+            yield
+        except tandem.worker.BadRequest as error:
+            raise tandem.Retry(1) from error
+
+    @app.function
+    async def coroutine(n: int): ...
+
+    with pytest.raises(tandem.worker.Retry):
+        run(app, {"n": "one"})
+
+    @app.function
+    def plain(): ...
+
+    with pytest.raises(TypeError, match="translate is async"):
+        _serve.settings([app])
+    with pytest.raises(TypeError, match="yields once"):
+        app.around(contextlib.nullcontext())

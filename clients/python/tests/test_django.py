@@ -1,0 +1,66 @@
+"""The back end for django.tasks."""
+
+from datetime import datetime, timedelta, timezone
+
+import pytest
+from support import eventually, written
+
+import tandem
+
+exceptions = pytest.importorskip("django.tasks.exceptions")
+
+
+@pytest.fixture(scope="module")
+def site(command, tmp_path_factory):
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setenv("TANDEM_TEST_DATABASE", str(tmp_path_factory.mktemp("site") / "db"))
+        import django_site
+
+        with tandem.local(django_site.app) as cluster, cluster.client() as django_site.client:
+            yield django_site
+
+
+def finished(result):
+    eventually(lambda: result.refresh() or result.is_finished)
+    return result
+
+
+def test_a_result_has_the_task_its_arguments_and_its_value(site):
+    task, kwargs = site.echo.using(priority=7), {"task": {"$tuple": [1]}}
+    result = site.echo.get_result(finished(task.enqueue((1, "é"), **kwargs)).id)
+    assert (result.task, result.args, result.kwargs) == (task, [[1, "é"]], kwargs)
+    assert (result.return_value, result.attempts, result.errors) == ([[[1, "é"]], kwargs], 1, [])
+    assert site.client.get_run(result).priority == 7
+    for id in tandem.new_id(), result.id[-8:], "":
+        with pytest.raises(exceptions.TaskResultDoesNotExist):
+            site.echo.get_result(id)
+
+
+def test_a_task_has_the_options_of_runs(site):
+    id = tandem.new_id()
+    result = finished(tandem.django.options(site.flaky, id=id).using(priority=1).enqueue(1))
+    assert (result.return_value, result.attempts) == (id, 2)
+    first, last = finished(site.flaky.enqueue(2)).errors
+    assert "attempt 1" in first.traceback
+    assert last.exception_class is site.Broken
+
+
+def test_a_task_can_be_stopped_before_and_after_it_begins(site, tmp_path):
+    later = site.echo.using(run_after=datetime.now(timezone.utc) + timedelta(hours=1)).enqueue()
+    running = site.wait.enqueue(str(tmp_path / "begun"))
+    written(tmp_path / "begun")
+    for result in later, running:
+        site.client.cancel(result, "Stop")
+        result.refresh()
+        assert (result.status, result.errors[0].exception_class) == ("FAILED", tandem.Canceled)
+    assert (later.attempts, running.attempts) == (0, 1)
+
+
+def test_a_lost_connection_fails_no_later_job(site):
+    assert [finished(site.lose_connection.enqueue()).errors for _ in range(2)] == [[], []]
+
+
+@pytest.mark.parametrize(("path", "why"), [("os.getpid", "is no task"), ("this.s", "cannot find")])
+def test_a_caller_can_run_only_tasks(site, path, why):
+    with pytest.raises(tandem.RemoteError, match=why):
+        site.client.call("site/django_task", {"task": path})

@@ -1,0 +1,112 @@
+// The options that only the queue carries out. The client passes them on, and the cluster checks them.
+
+import type { Request } from "./gateway.js";
+import type { RunID } from "./runs.js";
+import { duration } from "./waiting.js";
+
+export interface AttemptOptions {
+  /** How often a failed run is repeated. The default is that of the function, or else 0. */
+  retries?: number;
+  /** Which ends are retried. By default `error` and `drained`. */
+  retryOn?: readonly ("error" | "timeout" | "drained" | "lost")[];
+  /** The first pause before a retry in milliseconds, by default 1000. It doubles each time. */
+  retryDelay?: number;
+}
+
+/** Each of these options has the work wait in the queue. */
+export interface QueueOptions extends AttemptOptions {
+  /** A whole number. Of your queued runs, those with a higher one begin first. */
+  priority?: number;
+  /** Of your runs with this text, one works at a time. */
+  group?: string;
+  /** Cancels the older runs of the group. This run begins when their processes are gone. */
+  replace?: boolean;
+  /** The run begins no sooner than after so many milliseconds. */
+  delay?: number;
+  /** The run begins no sooner than at this time. */
+  at?: Date;
+  /** The run ends as `deadline` if it has not begun after so many milliseconds, or at this time. */
+  expires?: number | Date;
+  /** The run waits for the end of this run or batch. It is canceled unless that has succeeded. */
+  after?: RunID;
+  /** Is like `after`, for a run with all its descendants. */
+  afterTree?: RunID;
+  /** Lets the run begin after any end of `after` or `afterTree`. Its job learns which. */
+  afterAny?: boolean;
+}
+
+/** These options are only for runs, and imply `queue`. */
+export interface QueuedRunOptions extends QueueOptions {
+  /** How many runs of the batch may work at once. */
+  atOnce?: number;
+  /** While a run of yours with this text is open, a start returns that run. */
+  unique?: string;
+  /** The id of the run, from `newRunId`. You may store it long before the start. A repeated start returns the run. */
+  id?: string;
+}
+
+export function idOf(run: RunID): string {
+  const id: unknown = typeof run === "string" ? run : run?.id;
+  if (typeof id !== "string" || id === "") throw new TypeError("pass a run or its id");
+  return id;
+}
+
+/** Returns the headers that say in which order queued runs begin. Defaults need none. */
+function orderHeaders({ priority = 0, group, replace, atOnce = 0 }: QueuedRunOptions): Record<string, string> {
+  if (!Number.isInteger(priority) || !Number.isInteger(atOnce)) throw new TypeError("priority and atOnce are whole numbers");
+  if (replace && group === undefined) throw new TypeError("replace needs a group");
+  return {
+    ...(priority !== 0 && { "X-Tandem-Priority": String(priority) }),
+    ...(group !== undefined && { "X-Tandem-Group": encoded(group, "group") }),
+    ...(replace && { "X-Tandem-Replace": "true" }),
+    ...(atOnce !== 0 && { "X-Tandem-At-Once": String(atOnce) }),
+  };
+}
+
+function backgroundHeaders(options: QueuedRunOptions): Record<string, string> {
+  const { retries, retryOn, retryDelay, delay, at, expires = Infinity, unique, id, after, afterTree, afterAny } = options;
+  if (retries !== undefined && !Number.isInteger(retries)) throw new TypeError("retries is a whole number");
+  const expiry = (): string => (typeof expires === "number" ? finite(expires, "expires") : moment(expires, "expires"));
+  return {
+    ...(retries !== undefined && { "X-Tandem-Retries": String(retries) }),
+    ...(retryOn !== undefined && { "X-Tandem-Retry-On": retryOnText(retryOn) }),
+    ...(retryDelay !== undefined && { "X-Tandem-Retry-Delay": finite(retryDelay, "retryDelay") }),
+    ...(delay !== undefined && { "X-Tandem-Delay": finite(delay, "delay") }),
+    ...(at !== undefined && { "X-Tandem-At": moment(at, "at") }),
+    ...(expires !== Infinity && { "X-Tandem-Expires": expiry() }),
+    ...(unique !== undefined && { "X-Tandem-Unique": encoded(unique, "unique") }),
+    ...(id !== undefined && { "X-Tandem-Run": encoded(id, "id") }),
+    ...(after !== undefined && { "X-Tandem-After": idOf(after) }),
+    ...(afterTree !== undefined && { "X-Tandem-After-Tree": idOf(afterTree) }),
+    ...(afterAny && { "X-Tandem-After-Any": "true" }),
+  };
+}
+
+/** Returns request with these options. An earlier gateway would ignore the headers, but refuses the query. */
+export function withQueueOptions(request: Request, options: QueuedRunOptions): Request {
+  const [order, background] = [orderHeaders(options), backgroundHeaders(options)];
+  const hasAny = (headers: object): true | undefined => Object.keys(headers).length > 0 || undefined;
+  const query = { ...request.query, ordered: hasAny(order), background: hasAny(background) };
+  return { ...request, query, headers: { ...request.headers, ...order, ...background } };
+}
+
+export function retryOnText(retryOn: readonly string[]): string {
+  if (String(retryOn) === "") throw new TypeError("retryOn is empty; for no retries, pass retries: 0");
+  return String(retryOn);
+}
+
+function encoded(text: string, name: string): string {
+  if (typeof text !== "string" || text === "") throw new TypeError(`${name} is empty, or no text`);
+  return encodeURIComponent(text);
+}
+
+function finite(ms: number, name: string): string {
+  const text = duration(ms, name);
+  if (!text) throw new RangeError(`${name} is ${ms}, but must be finite`);
+  return text;
+}
+
+function moment(time: Date, name: string): string {
+  if (!Number.isFinite(time?.getTime?.())) throw new TypeError(`${name} is not a valid Date`);
+  return time.toISOString();
+}

@@ -1,0 +1,95 @@
+// Schedules: runs that the cluster queues at certain times.
+
+import { BadRequest, NotFound } from "./errors.js";
+import type { Gateway, Request } from "./gateway.js";
+import { stringify } from "./json.js";
+import { type AttemptOptions, retryOnText } from "./queue.js";
+import { leaseOf, type RunState, type StartOptions } from "./runs.js";
+import { duration } from "./waiting.js";
+import { namesOf, type Target } from "./work.js";
+
+/** A schedule as the gateway describes it. Times are in the format of RFC 3339. */
+export interface Schedule {
+  owner: string;
+  name: string;
+  cron: string;
+  timezone: string;
+  overlap: "skip" | "wait" | "replace";
+  actor: string;
+  endpoint: string;
+  /** Whether it comes from the code of a worker. */
+  declared: boolean;
+  paused: boolean;
+  next?: string;
+  /** The id of its latest run. */
+  last_run?: string;
+  last_at?: string;
+  last_state?: RunState;
+  /** How many ticks have got no run. */
+  skipped?: number;
+  reason?: string;
+}
+
+export interface AddScheduleOptions
+  extends AttemptOptions, Pick<StartOptions, "timeout" | "lostAfter" | "priority" | "label" | "signal"> {
+  /** Five fields like "0 3 * * *", or a text like "@daily" or "@every 10m". */
+  cron: string;
+  /** Like "Europe/Berlin". By default UTC. */
+  timezone?: string;
+  /** What a tick does while the last run is still open. By default `skip`. */
+  overlap?: Schedule["overlap"];
+  /** The argument of a function. */
+  arg?: unknown;
+  /** The arguments of a program, whose target is like "pool/run". */
+  args?: readonly string[];
+  env?: Record<string, string>;
+}
+
+export interface ScheduleOptions {
+  /** The owner, if it is not you. That of a declared schedule is `app:POOL`. */
+  by?: string;
+  signal?: AbortSignal;
+}
+
+function pathOf(name: string): string[] {
+  if (typeof name !== "string" || /^\.{0,2}$/.test(name)) throw new TypeError("pass the name of a schedule");
+  return ["schedules", name];
+}
+
+async function send<T>(gateway: Gateway, request: Request): Promise<T> {
+  return gateway.json<T>(request).catch((error: unknown) => {
+    if (!(error instanceof NotFound) || error.code !== "no-operation") throw error;
+    const detail = "the gateway is of an earlier release, which knows no schedules";
+    throw new BadRequest({ status: error.status, code: "old-gateway", detail, hint: "upgrade the gateway", begun: false });
+  });
+}
+
+export async function list(gateway: Gateway, { by, signal }: ScheduleOptions): Promise<Schedule[]> {
+  return (await send<{ schedules: Schedule[] }>(gateway, { method: "GET", path: ["schedules"], query: { by }, signal })).schedules;
+}
+
+export function add(gateway: Gateway, name: string, target: Target, options: AddScheduleOptions): Promise<Schedule> {
+  const { cron, timezone, overlap, arg, args, env, retries, retryOn, priority, label, signal } = options;
+  const [actor, endpoint] = namesOf(target);
+  const body = stringify({
+    cron, timezone, overlap, actor, endpoint, arg, args, env, retries, priority, label,
+    retry_on: retryOn && retryOnText(retryOn),
+    retry_delay: duration(options.retryDelay, "retryDelay"),
+    timeout: duration(options.timeout, "timeout"),
+    lost_after: leaseOf(options),
+  }, "options");
+  return send(gateway, { method: "PUT", path: pathOf(name), headers: { "Content-Type": "application/json" }, body, signal });
+}
+
+export function change(
+  gateway: Gateway,
+  name: string,
+  action: "pause" | "resume" | "run",
+  { by, signal }: ScheduleOptions,
+): Promise<Schedule> {
+  return send(gateway, { method: "POST", path: [...pathOf(name), action], query: { by }, signal });
+}
+
+export function remove(gateway: Gateway, name: string, { by, signal }: ScheduleOptions): Promise<Schedule> {
+  return send(gateway, { method: "DELETE", path: pathOf(name), query: { by }, signal });
+}

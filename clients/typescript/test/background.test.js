@@ -1,0 +1,83 @@
+// Retries, delays, trees and schedules: what the client sends, and what it makes of the answers.
+import assert from "node:assert/strict";
+import { json } from "node:stream/consumers";
+import { test } from "node:test";
+
+import { lines, problem, serving } from "./mock.js";
+
+const answer = (body) => (response) => response.writeHead(200).end(JSON.stringify({ id: "abcdef", ...body }));
+const unknown = (...names) => problem({ status: 422, errors: names.map((name) => ({ location: `query.${name}` })) });
+
+test("each option implies the queue, and is not dropped for an earlier gateway", async (t) => {
+  const date = new Date(0);
+  for (const [options, header, want] of [
+    [{ retries: 0 }, "retries", "0"], [{ retryOn: ["error", "lost"] }, "retry-on", "error,lost"],
+    [{ retryDelay: 5 }, "retry-delay", "5ms"], [{ delay: 5 }, "delay", "5ms"], [{ at: date }, "at", date.toISOString()],
+    [{ expires: 5 }, "expires", "5ms"], [{ expires: date }, "expires", date.toISOString()], [{ unique: "é" }, "unique", "%C3%A9"],
+    [{ id: "x" }, "run", "x"], [{ after: { id: "x" } }, "after", "x"], [{ afterTree: "x" }, "after-tree", "x"],
+    [{ afterAny: true }, "after-any", "true"],
+  ]) {
+    const { client, requests } = await serving(t, [unknown("run", "background")]);
+    await assert.rejects(client.start("a/b", null, options), { code: "old-gateway" });
+    const [{ headers, url }] = requests;
+    assert.deepEqual([headers[`x-tandem-${header}`], headers["x-tandem-queue"]], [want, "true"]);
+    assert.match(url, /background=true/);
+  }
+});
+
+test("an option that would get lost is refused", async (t) => {
+  const { client } = await serving(t, []);
+  for (const options of [{ delay: Infinity }, { at: 5 }, { unique: "" }, { id: "" }, { retryOn: [] }, { id: "a", runId: "b" }]) {
+    await assert.rejects(client.start("a/b", null, options), new RegExp(Object.keys(options)[0]));
+  }
+  await assert.rejects(client.call("a/b", null, { unique: "x" }), TypeError);
+});
+
+test("a start with an id is repeated, and a unique one leaves the open run alone", async (t) => {
+  const { client, requests } = await serving(t, [(response) => response.destroy(), answer({ priority: 1 })]);
+  await client.start("a/b", null, { id: "x", unique: "y", priority: 2 });
+  assert.deepEqual(requests.map(({ url }) => /run=|fresh=/.test(url)), [false, false]);
+});
+
+test("a run names the job that has started it", async (t) => {
+  const { client, requests } = await serving(t, [answer()]);
+  globalThis[Symbol.for("tandem.currentJob")] = () => ({ jobId: "j", node: "n" });
+  t.after(() => delete globalThis[Symbol.for("tandem.currentJob")]);
+  await client.start("a/b");
+  assert.equal(requests[0].headers["x-tandem-parent"], "j@n");
+});
+
+test("wait and cancel cover a tree", async (t) => {
+  const tree = (over) => answer({ state: "ok", tree: { over } });
+  const { client, requests } = await serving(t, [tree(false), tree(true), answer({ descendants: 3 }), unknown("tree")]);
+  assert.equal((await client.wait("abcdef", { tree: true })).tree.over, true);
+  assert.deepEqual(await client.cancel("abcdef", { tree: true }), { canceled: 3, goOn: 0 });
+  await assert.rejects(client.cancel("abcdef", { tree: true }), { code: "old-gateway" });
+  assert.ok(requests.every(({ url }) => url.includes("tree=true")));
+});
+
+test("a call and a reader outlast an attempt", async (t) => {
+  const progress = { done: 1 };
+  const frames = lines({ type: "started" }, { type: "retry" }, { type: "heartbeat", progress }, { type: "end", run: {}, result: 7 });
+  const { client, requests } = await serving(t, [frames, frames]);
+  assert.equal(await client.call("a/b", null, { retries: 1 }), 7);
+  assert.match(requests[0].url, /call=true/);
+  const seen = [];
+  await (await client.attach("abcdef", { onProgress: (p) => seen.push(p), onRetry: () => seen.push("retry") })).result();
+  assert.deepEqual(seen, ["retry", progress]);
+});
+
+test("a queued call does not drop the values of a stream", async (t) => {
+  const { client } = await serving(t, [lines({ type: "started" }, { type: "value", value: 1 }, { type: "end", run: {} })]);
+  await assert.rejects(client.call("a/b", null, { retries: 1, unique: undefined }), { code: "streams" });
+});
+
+test("schedules", async (t) => {
+  const echo = async (response) => answer(await json(response.req))(response);
+  const { client, requests } = await serving(t, [echo, answer(), problem({ status: 404, code: "no-operation" })]);
+  const sent = await client.addSchedule("n", "a/b", { cron: "@daily", arg: 1, retryDelay: 5 });
+  assert.deepEqual(sent, { id: "abcdef", cron: "@daily", actor: "a", endpoint: "b", arg: 1, retry_delay: "5ms" });
+  await client.pauseSchedule("a/b", { by: "ann" });
+  assert.equal(requests[1].url, "/base/v1/schedules/a%2Fb/pause?by=ann");
+  await assert.rejects(client.schedules(), { code: "old-gateway" });
+});

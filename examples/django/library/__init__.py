@@ -1,0 +1,1 @@
+"""A Django application that counts the words of documents in the background."""
