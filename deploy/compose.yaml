@@ -50,6 +50,8 @@ services:
       - --http=:8080
       - --ring=:7947
       - --actor=echo
+      - --state-dir=/state
+    volumes: ["keys:/keys", /state] # Each replica gets its own volume, in which it notes its runs.
     # cap_add: [SETUID, SETGID, KILL] # For pools with a user. The jobs of other pools can read the keys.
     deploy: {replicas: 3}
     ports: ["127.0.0.1:8080-8082:8080"]

@@ -117,13 +117,17 @@ func TestRecipe_copiesOnlyTandem(t *testing.T) {
 // Each directory that a node writes to has one volume, since the root is read-only.
 func TestDirectories_haveOneVolumeEach(t *testing.T) {
 	t.Parallel()
+	const state = "[tandem-node-state=/var/lib/tandem-node "
 	const mine = `"extraVolumes":[{"name":"mine","emptyDir":{}}],"extraVolumeMounts":[{"name":"mine","mountPath":`
 	eachGroup(t, map[string]string{
-		`{` + mine + `"/tmp/"}]}`:       "[mine=/tmp/] [tmp mine]",
-		`{` + mine + `"/tmp/models"}]}`: "[tmp=/tmp mine=/tmp/models] [tmp mine]",
-		`{"extraVolumes":[{"name":"tmp","emptyDir":{}}],"extraVolumeMounts":[{"name":"tmp","mountPath":"/tmp"}]}`: "[tmp=/tmp] [tmp]",
+		`{` + mine + `"/tmp/"}]}`:       state + "mine=/tmp/] [tandem-node-state tmp mine]",
+		`{` + mine + `"/tmp/models"}]}`: state + "tmp=/tmp mine=/tmp/models] [tandem-node-state tmp mine]",
+		`{"extraVolumes":[{"name":"tmp","emptyDir":{}}],"extraVolumeMounts":[{"name":"tmp","mountPath":"/tmp"}]}`: state + "tmp=/tmp] [tandem-node-state tmp]",
 
 		`{"kind":"StatefulSet","volumeClaimTemplates":[{"metadata":{"name":"tmp"}}]}`: "[tmp=/tmp] []",
+
+		`{` + mine + `"/var/lib"}]}`:             state + "tmp=/tmp mine=/var/lib] [tandem-node-state tmp mine]",
+		`{` + mine + `"/var/lib/tandem-node"}]}`: "[tmp=/tmp mine=/var/lib/tandem-node] [tmp mine]",
 
 		`{"config":{"run_log_dir":"/logs","state_dir":"/tmp/state"}}`:                 "[tandem-run-logs=/logs tmp=/tmp] [tandem-run-logs tmp]",
 		`{"config":{"run_log_dir":"/d/logs","state_dir":"/data"},` + mine + `"/d"}]}`: "[tandem-state=/data tmp=/tmp mine=/d] [tandem-state tmp mine]",
@@ -141,6 +145,60 @@ func TestDirectories_haveOneVolumeEach(t *testing.T) {
 		}
 		return fmt.Sprint(mounts, volumes)
 	})
+}
+
+func TestNodes_haveALeaseAndAVolumeForNotes(t *testing.T) {
+	t.Parallel()
+	const dir = "/var/lib/tandem-node"
+	eachGroup(t, map[string]string{
+		`{}`:                    "15m " + dir,
+		`{"lostAfter":null}`:    "15m " + dir,
+		`{"lostAfter":"10s"}`:   "10s " + dir,
+		`{"lostAfter":"never"}`: "never " + dir,
+		`{"lostAfter":""}`:      dir,
+
+		`{"image":{"repository":"worker","tag":"1"}}`: "15m " + dir,
+		`{"image":{"tag":"0.3.0"}}`:                   "",
+
+		`{"config":{"state_dir":"/data"}}`:                 "15m",
+		`{"extraVolumes":[{"name":"tmp","ephemeral":{}}]}`: "15m",
+	}, func(workload object) any {
+		var got []string
+		for _, v := range mainContainer(workload)["env"].([]any) {
+			if v := v.(object); v["name"] == "TANDEM_LOST_AFTER" || v["name"] == "TANDEM_NOTES_VOLUME" {
+				got = append(got, v["value"].(string))
+			}
+		}
+		for _, arg := range mainContainer(workload)["args"].([]any) {
+			if strings.HasPrefix(arg.(string), "--state-dir") {
+				got = append(got, arg.(string))
+			}
+		}
+		return strings.Join(got, " ")
+	})
+}
+
+func TestNotes_keepNoMachineFromTheAutoscaler(t *testing.T) {
+	t.Parallel()
+	const key = "cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes"
+	const own = `{"podAnnotations":{"` + key + `":"tmp,shm"}`
+	eachGroup(t, map[string]string{
+		`{}`:                              "tandem-node-state,tmp",
+		own + `}`:                         "tmp,shm,tandem-node-state",
+		own + `,"image":{"tag":"0.3.0"}}`: "tmp,shm",
+	}, func(workload object) any {
+		return workload["spec"].(object)["template"].(object)["metadata"].(object)["annotations"].(object)[key]
+	})
+}
+
+func TestLostAfter_refusesWhatNodesWouldRefuse(t *testing.T) {
+	t.Parallel()
+	for _, text := range []string{"9s", "144h1s", "soon"} {
+		_, stderr, err := helm(t, "template", "tandem", "tandem", "--set=node.lostAfter="+text)
+		if err == nil || !strings.Contains(stderr, "lostAfter") {
+			t.Errorf("%s: got %v, %s; want a refusal", text, err, stderr)
+		}
+	}
 }
 
 func TestServiceAccount_mayBeAGroupsOwn(t *testing.T) {

@@ -196,3 +196,15 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Queued runs end with the last registrar. Give registrars --state-dir or --database.
+
+      - alert: TandemRunsUnknown
+        # When: A node with runs does not answer. Their groups and batches wait until the runs are settled.
+        # Do: Start that node, or wait. If its machine is off, run the command in the alert.
+        expr: max without (instance, pod) (tandem_silent_node_settle_time_seconds)
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            The runs of node {{ $labels.tandem_node }} are unknown, and will be settled by {{ $value | humanizeTimestamp }}.
+            If that machine is off, settle them now with
+            "tandem registrar declare-dead --node {{ $labels.tandem_node_uuid }} --reason gone".

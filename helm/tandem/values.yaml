@@ -196,6 +196,10 @@ node:
   # How long another node may be silent before the work that it shares with this one ends, like 10s. Raise it if
   # machines stall, in all groups. If empty, 3s.
   linkTimeout: ""
+  # [The lease](#pods-that-vanish) of runs that set none themselves, from 10s to 144h. If no registrar confirms a pod for so
+  # long, its runs are killed, and then count as lost. If empty, only runs in a group have a lease; with `never`, these
+  # have none either.
+  lostAfter: 15m
   # [Another image](#your-own-workers), if the programs of a pool need one. Empty fields are taken from `image`.
   image: {repository: "", tag: ""}
   # The command in that image, like `[/bin/tandem]`. If empty, that in the Tandem image of this version, and

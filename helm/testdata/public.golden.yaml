@@ -416,7 +416,7 @@ spec:
         tandem-gateway: "true"
         tandem-group: default
       annotations:
-        cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes: tmp
+        cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes: tandem-node-state,tmp
     spec:
       serviceAccountName: "tandem"
       automountServiceAccountToken: false
@@ -481,6 +481,8 @@ spec:
             - {name: TANDEM_CLUSTER, value: "nats://tandem-registrar:4222"}
             - {name: TANDEM_KEYS, value: /etc/tandem/keys}
             - {name: TANDEM_DIRECT, value: "[$(POD_IP)]:7949"}
+            - {name: TANDEM_LOST_AFTER, value: "15m"}
+            - {name: TANDEM_NOTES_VOLUME, value: "/var/lib/tandem-node"}
           startupProbe:
             httpGet: {path: /livez, port: http}
             periodSeconds: 1
@@ -510,9 +512,11 @@ spec:
               - ALL
             readOnlyRootFilesystem: true
           volumeMounts:
+            - {name: tandem-node-state, mountPath: "/var/lib/tandem-node"}
             - {name: tmp, mountPath: "/tmp"}
             - {name: keys, mountPath: /etc/tandem/keys, readOnly: true}
       volumes:
+        - {name: tandem-node-state, emptyDir: {}}
         - {name: tmp, emptyDir: {}}
         - name: keys
           projected:

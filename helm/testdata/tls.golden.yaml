@@ -414,7 +414,7 @@ spec:
         tandem-gateway: "true"
         tandem-group: default
       annotations:
-        cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes: tmp
+        cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes: tandem-node-state,tmp
     spec:
       serviceAccountName: "tandem"
       automountServiceAccountToken: false
@@ -478,6 +478,8 @@ spec:
             - {name: TANDEM_KEYS, value: /etc/tandem/keys}
             - {name: REGISTRAR_ADDR, value: "https://localhost:8400,https://tandem-registrar:8400"}
             - {name: TANDEM_DIRECT, value: "[$(POD_IP)]:7949"}
+            - {name: TANDEM_LOST_AFTER, value: "15m"}
+            - {name: TANDEM_NOTES_VOLUME, value: "/var/lib/tandem-node"}
           startupProbe:
             httpGet: {path: /livez, port: http, scheme: HTTPS}
             periodSeconds: 1
@@ -507,9 +509,11 @@ spec:
               - ALL
             readOnlyRootFilesystem: true
           volumeMounts:
+            - {name: tandem-node-state, mountPath: "/var/lib/tandem-node"}
             - {name: tmp, mountPath: "/tmp"}
             - {name: keys, mountPath: /etc/tandem/keys, readOnly: true}
       volumes:
+        - {name: tandem-node-state, emptyDir: {}}
         - {name: tmp, emptyDir: {}}
         - name: keys
           projected:

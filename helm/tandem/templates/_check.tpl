@@ -48,6 +48,12 @@
 {{- if .exists }}
 {{- include "tandem.checkResources" (list (printf "nodes.%s" $name) .resources) }}
 {{- end }}
+{{- if and .lostAfter (ne .lostAfter "never") }}
+{{- $seconds := include "tandem.seconds" .lostAfter | int }}
+{{- if or (lt $seconds 10) (gt $seconds 518400) }}
+{{- fail (printf "nodes.%s.lostAfter=%s: give a duration from 10s to 144h, or never" $name .lostAfter) }}
+{{- end }}
+{{- end }}
 {{- if and .volumeClaimTemplates (ne .kind "StatefulSet") }}
 {{- fail (printf "nodes.%s: only the pods of a StatefulSet have claims of their own; set kind=StatefulSet, or use extraVolumes" $name) }}
 {{- end }}

@@ -78,6 +78,12 @@ labels:
 {{- end }}
 {{- end }}
 
+{{/* Not empty if the image is known to be that of release 0.4.0 or earlier: (list $ own), as for tandem.image. */}}
+{{- define "tandem.isOldImage" -}}
+{{- $tag := include "tandem.image" . | regexFind "(^|/)tandem:0[.]([0-3][.][0-9]+|4[.]0)$" | splitList ":" | last -}}
+{{- if and $tag (ne $tag (first .).Chart.AppVersion) }}true{{ end }}
+{{- end }}
+
 {{/* The command of a group's nodes as JSON: (list $ group). Only the Tandem image of this version certainly has tandem. Those of
 earlier versions, and images that were made from them, have /bin/node. */}}
 {{- define "tandem.command" -}}
@@ -98,8 +104,7 @@ earlier versions, and images that were made from them, have /bin/node. */}}
 {{- $registrar := .Values.registrar -}}
 {{- $stored := or (default dict $registrar.persistence).enabled (default dict $registrar.database).secret -}}
 {{- /* An image of release 0.4.0 or earlier has no handover, and a change of its pod would drop the queue. */}}
-{{- $tag := include "tandem.image" (list . nil) | regexFind "(^|/)tandem:0[.]([0-3][.][0-9]+|4[.]0)$" | splitList ":" | last -}}
-{{- $isOld := and $tag (ne $tag .Chart.AppVersion) -}}
+{{- $isOld := include "tandem.isOldImage" (list . nil) -}}
 {{- if and (eq (int $registrar.replicas) 1) (not $stored) (not $isOld) (ne (toString $registrar.handover) "false") }}
 {{- include "tandem.fullname" . }}-handover
 {{- end }}
@@ -153,6 +158,9 @@ because Helm renders them in any order. */}}
 {{- if $fromZero }}{{/* merge replaces a zero. */}}
 {{- $_ := set .Values.node.autoscaling "minReplicas" 0 }}
 {{- end }}
+{{- if not (kindIs "string" .Values.node.lostAfter) }}{{/* merge replaces an empty text. */}}
+{{- $_ := set .Values.node "lostAfter" "15m" }}
+{{- end }}
 {{- range list "gateway" "direct" }}
 {{- if not (hasKey $.Values.node .) }}
 {{- $_ := set $.Values.node . true }}
@@ -174,6 +182,12 @@ a workload, even with 0 replicas. One that "stays" always has a pod. */}}
 {{- end }}
 {{- include "tandem.remove" (list $group nil) }}
 {{- include "tandem.removeEmpty" $group }}
+{{- $_ := set $group "lostAfter" (dig "lostAfter" $.Values.node.lostAfter $group) }}
+{{- if include "tandem.isOldImage" (list $ $group.image) }}{{/* It has neither leases nor notes, so its pods need not change. */}}
+{{- $_ := unset $group "lostAfter" }}
+{{- else if and (not (default dict $group.config).state_dir) (include "tandem.hasEmptyDir" $group) }}
+{{- $_ := set $group "stateVolume" "/var/lib/tandem-node" }}
+{{- end }}
 {{- $full := printf "%s-node" (include "tandem.fullname" $) -}}
 {{- if ne $name "default" }}
 {{- $full = printf "%s-%s" $full $name }}
@@ -189,6 +203,12 @@ a workload, even with 0 replicas. One that "stays" always has a pod. */}}
 {{- $_ := set $groups $name (merge (dict "group" $name "name" $full "on" $on "account" $account) $group) }}
 {{- end }}
 {{- toJson $groups }}
+{{- end }}
+
+{{/* Not empty if the pods of a group have an emptyDir. Others must get none, because kubectl drain would refuse them. */}}
+{{- define "tandem.hasEmptyDir" -}}
+{{- include "tandem.emptyDirs" . }}
+{{- range .extraVolumes }}{{ if hasKey . "emptyDir" }}true{{ end }}{{ end }}
 {{- end }}
 
 {{/* Not empty if any group has a pool. */}}
@@ -269,6 +289,10 @@ of registrars or of a group of nodes. A directory is left out if another volume 
 {{- $_ := set $directories (first .) $path }}
 {{- $mounted = append $mounted $path }}
 {{- end }}
+{{- end }}
+{{- /* A volume above it does not count, because pods may share that one. */}}
+{{- if and .stateVolume (not (has .stateVolume $mounted)) }}
+{{- $_ := set $directories "tandem-node-state" .stateVolume }}
 {{- end }}
 {{- toJson $directories }}
 {{- end }}

@@ -8,8 +8,12 @@ autoscaler need not keep a machine for. */}}
 {{- $tag := regexFind "(^|/)tandem:[0-9]+[.][0-9]+[.][0-9]+$" (include "tandem.image" (list $root $values.image)) | splitList ":" | last -}}
 {{- $_ := set $labels "app.kubernetes.io/version" (default $root.Chart.AppVersion $tag) -}}
 labels: {{- merge (dict) (index . 2) (default dict $values.podLabels) $labels $root.Values.commonLabels | toYaml | nindent 2 }}
-{{- $local := dict "cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes" (index . 4) }}
-annotations: {{- merge (dict) (default dict $values.podAnnotations) (index . 3) $root.Values.commonAnnotations $local | toYaml | nindent 2 }}
+{{- $local := "cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes" }}
+{{- $annotations := merge (dict) (default dict $values.podAnnotations) (index . 3) $root.Values.commonAnnotations (dict $local (index . 4)) }}
+{{- if has "tandem-node-state" (splitList "," (index . 4)) }}{{/* A list in the values may be older than this volume. */}}
+{{- $_ := set $annotations $local (append (get $annotations $local | splitList ",") "tandem-node-state" | uniq | join ",") }}
+{{- end }}
+annotations: {{- toYaml $annotations | nindent 2 }}
 {{- end }}
 
 {{/* What the pods of both kinds share: (list $ values labels grace), where labels select them. */}}
@@ -86,6 +90,13 @@ env:
   {{- with $values.voters }}
   {{- /* Not a flag either. */}}
   - {name: TANDEM_VOTERS, value: {{ quote . }}}
+  {{- end }}
+  {{- with $values.lostAfter }}
+  - {name: TANDEM_LOST_AFTER, value: {{ quote . }}}
+  {{- end }}
+  {{- with $values.stateVolume }}
+  {{- /* Not --state-dir, which would override a directory from envFrom or from the image. */}}
+  - {name: TANDEM_NOTES_VOLUME, value: {{ quote . }}}
   {{- end }}
   {{- if $values.isTemporary }}
   - {name: TANDEM_STATE_TEMPORARY, value: "true"}
