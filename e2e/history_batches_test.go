@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	delay "github.com/tandem-actors/tandem/internal/base/sleep"
 )
 
 // Batches have pools of their own, with few workers, so that their runs wait.
@@ -19,6 +20,7 @@ const (
 	queuedJobPath  = "/v1/actors/queued-job/run"
 	queuedFuncPath = "/v1/actors/queued-func/call"
 	bulkPath       = "/v1/actors/bulk/run"
+	longPath       = "/v1/actors/long/run"
 )
 
 // batchWait is how long a client waits for the end of its batch before it begins the next one.
@@ -29,7 +31,7 @@ func (h *history) runBatch(ctx context.Context, prefix string, random *rand.Rand
 	batch := identity.New().String()
 	var all, accepted []*historyJob
 	for i := range 1 + random.IntN(6) {
-		j := &historyJob{id: fmt.Sprintf("%s%d.", prefix, i), kind: "batch", mode: "plain", lines: oneOf(random, 0, 0, 3, 10, 20, 50), hasSharedKey: true}
+		j := &historyJob{id: fmt.Sprintf("%s%d.", prefix, i), kind: "batch", mode: "loud", lines: oneOf(random, 0, 0, 3, 10, 20, 50), hasSharedKey: true}
 		path, tries := oneOf(random, queuedJobPath, queuedFuncPath), oneOf(random, 2, 2, 3)
 		all = append(all, j)
 		if ctx.Err() == nil && h.queue(j, path, tries, "X-Tandem-Batch", batch) {
@@ -65,7 +67,7 @@ func (h *history) queue(j *historyJob, path string, tries int, headers ...string
 }
 
 // queueAt sends one start of j, and reports whether it was accepted.
-func (h *history) queueAt(j *historyJob, gateway *historyMachine, path string, headers ...string) bool {
+func (h *history) queueAt(j *historyJob, gateway historyAPI, path string, headers ...string) bool {
 	reply := h.attempt(j, gateway, func() historyReply {
 		return h.ask(requestTimeout, gateway, http.MethodPost, path, j.body(), append(headers, "X-Tandem-Queue", "true", "X-Tandem-Label", j.id)...)
 	})
@@ -83,6 +85,16 @@ func (h *history) runInGroup(_ context.Context, id string, random *rand.Rand) {
 	<-time.After(retryPause/2 + pause)
 }
 
+// runLong queues a run for each worker that outlasts every fault and lease. So each fault of a worker hits a run.
+func (h *history) runLong(ctx context.Context, prefix string, _ *rand.Rand) {
+	for i := range h.withRoles("w") {
+		if ctx.Err() == nil {
+			h.queue(&historyJob{id: fmt.Sprintf("%s%d.", prefix, i), kind: "long", mode: "long", lines: 400, hasSharedKey: true}, longPath, 1)
+		}
+	}
+	_ = delay.For(ctx, 8*time.Second) // The caller checks ctx.
+}
+
 // maxBulk is the size of the largest batch of runBulk.
 const maxBulk = 40
 
@@ -94,11 +106,11 @@ func (h *history) runBulk(ctx context.Context, prefix string, random *rand.Rand)
 	if h.bulkLeft.Load() <= notDue {
 		return
 	}
-	batch, gateway := identity.New().String(), oneOf(random, h.withRoles("g")...)
+	batch, gateway := identity.New().String(), oneOf(random, h.gateways()...)
 	atOnce, target := oneOf(random, "0", "0", "3"), random.IntN(8)
 	var all []*historyJob
 	for i := range 1 + random.IntN(min(maxBulk, 1+*historyRuns/10)) {
-		j := &historyJob{id: fmt.Sprintf("%s%d.", prefix, i), kind: "bulk", mode: "plain", lines: oneOf(random, 0, 0, 0, 1)}
+		j := &historyJob{id: fmt.Sprintf("%s%d.", prefix, i), kind: "bulk", mode: "loud", lines: oneOf(random, 0, 0, 0, 1)}
 		priority := oneOf(random, "-1", "0", "0", "1")
 		h.add(j)
 		all = append(all, j)
@@ -153,7 +165,7 @@ func (h *history) cancelAccepted(id string, jobs ...*historyJob) {
 
 // isBatchOver lists a batch, as node wait does, and reports whether its runs have ended.
 func (h *history) isBatchOver(batch string, accepted []*historyJob) bool {
-	via := h.withRoles("r,g")[rand.IntN(6)]
+	via := anyOf(h.listers())
 	list, err := h.list(via, "batch="+batch)
 	if err != nil || list.Doubt != "" {
 		return false
@@ -167,7 +179,7 @@ func (h *history) isBatchOver(batch string, accepted []*historyJob) bool {
 }
 
 // seeCancel records the run in the answer to a cancel that has succeeded.
-func (h *history) seeCancel(via *historyMachine, asked time.Time, reply historyReply) {
+func (h *history) seeCancel(via historyAPI, asked time.Time, reply historyReply) {
 	var r historyRun
 	if err := json.Unmarshal(reply.body, &r); err != nil {
 		h.Errorf("the answer to a cancel is %v: %v", reply, err)

@@ -32,10 +32,10 @@ const (
 // A historyJob is what one client has asked for, and all that it was told.
 type historyJob struct {
 	id    string
-	kind  string // stream, call, run, queued, batch, group or bulk
+	kind  string // stream, call, run, queued, batch, group, bulk or long
 	stop  string // how the client stops it: cancel, leave or nothing
 	after time.Duration
-	mode  string // plain, stubborn (ignores signals), daemon (starts one) or fails
+	mode  string // plain, stubborn (ignores signals), daemon (starts one), loud (fills a slow link), long (ends with the faults) or fails
 	lines int
 
 	group    string
@@ -52,6 +52,7 @@ type historyJob struct {
 	cancels    []cancelAnswer
 	wasOmitted bool        // see runEvidence
 	denials    []time.Time // when a gateway answered 404 for it while it had processes
+	leftovers  []time.Time // when a cancel was acknowledged while it had processes
 	anomalies  []string
 	failures   []string // requests that got no answer, or not the one that a healthy cluster gives
 }
@@ -85,6 +86,29 @@ type historyRun struct {
 	Kept                     bool
 	Node                     identity.NodeID // Zero if it has never left the queue.
 	Actor                    struct{ Name string }
+
+	Attempt  int
+	Attempts []historyRun // The earlier ones.
+	Parent   string
+	Tick     time.Time
+}
+
+// verdictReason is part of the reason of a run that the store has ended by its lease.
+const verdictReason = "has not renewed the run's lease"
+
+// isSilent reports whether r is not over, and its node does not answer. After a fault of the store, it keeps its state.
+func (r *historyRun) isSilent() bool {
+	return !isFinalState(r.State) && strings.Contains(r.Reason, "does not answer")
+}
+
+// isVerdict reports whether the store has ended r because its node was silent. The node may know better.
+func (r *historyRun) isVerdict() bool {
+	return r.State == "lost" && strings.Contains(r.Reason, verdictReason)
+}
+
+// isLeaseLoss reports whether the store or the node has ended r because of its lease.
+func (r *historyRun) isLeaseLoss() bool {
+	return r.State == "lost" && strings.Contains(r.Reason, "lease")
 }
 
 // A historyFrame is a line of a stream.
@@ -95,8 +119,8 @@ type historyFrame struct {
 }
 
 // send sends a request. If it has succeeded, the caller must close the body; otherwise there is none.
-func (h *history) send(ctx context.Context, to *historyMachine, method, path, body string, headers ...string) (io.ReadCloser, historyReply) {
-	req, err := http.NewRequestWithContext(ctx, method, "http://"+to.ip+":8400"+path, strings.NewReader(body))
+func (h *history) send(ctx context.Context, to historyAPI, method, path, body string, headers ...string) (io.ReadCloser, historyReply) {
+	req, err := http.NewRequestWithContext(ctx, method, to.url+path, strings.NewReader(body))
 	if err != nil {
 		return nil, historyReply{err: err}
 	}
@@ -122,7 +146,7 @@ func (h *history) send(ctx context.Context, to *historyMachine, method, path, bo
 }
 
 // ask sends a request and reads the whole answer.
-func (h *history) ask(timeout time.Duration, to *historyMachine, method, path, body string, headers ...string) historyReply {
+func (h *history) ask(timeout time.Duration, to historyAPI, method, path, body string, headers ...string) historyReply {
 	ctx, stop := context.WithTimeout(h.Context(), timeout)
 	defer stop()
 	answer, reply := h.send(ctx, to, method, path, body, headers...)
@@ -149,7 +173,9 @@ func (h *history) anomaly(j *historyJob, what string) {
 	h.update(j, "ANOMALY: "+what, func() { j.anomalies = append(j.anomalies, what) })
 }
 
-func (h *history) anyGateway() *historyMachine { return h.withRoles("g")[rand.IntN(3)] }
+func (h *history) anyGateway() historyAPI { return anyOf(h.gateways()) }
+
+func anyOf(apis []historyAPI) historyAPI { return apis[rand.IntN(len(apis))] }
 
 // runJob plans a job and does what its client would do.
 func (h *history) runJob(_ context.Context, id string, random *rand.Rand) {
@@ -158,7 +184,7 @@ func (h *history) runJob(_ context.Context, id string, random *rand.Rand) {
 		after: time.Duration(random.Int64N(int64(1500 * time.Millisecond))),
 		mode:  oneOf(random, "plain", "plain", "stubborn", "daemon", "fails"), lines: oneOf(random, 2, 5, 10, 20, 40, 60),
 	}
-	gateway := oneOf(random, h.withRoles("g")...)
+	gateway := oneOf(random, h.gateways()...)
 	switch {
 	case j.kind == "call":
 		j.stop, j.mode = "", "plain"
@@ -196,7 +222,7 @@ func (j *historyJob) body() string {
 func (j *historyJob) isRun() bool { return j.kind == "run" || j.isQueued() }
 
 func (j *historyJob) isQueued() bool {
-	return slices.Contains([]string{"queued", "batch", "group", "bulk"}, j.kind)
+	return slices.Contains([]string{"queued", "batch", "group", "bulk", "long"}, j.kind)
 }
 
 // startsOnce reports whether the requests so far cannot have started the job twice.
@@ -214,11 +240,11 @@ func (j *historyJob) noteFailure(request string, reply historyReply, expected ..
 }
 
 // attempt sends one request to start a job, and records it.
-func (h *history) attempt(j *historyJob, gateway *historyMachine, send func() historyReply) historyReply {
-	before := gateway.starts.Load()
+func (h *history) attempt(j *historyJob, gateway historyAPI, send func() historyReply) historyReply {
+	before := gateway.machine.starts.Load()
 	reply := send()
 	name := fmt.Sprint(gateway.name, "-", before)
-	if after := gateway.starts.Load(); after != before { // Either process may have got the request.
+	if after := gateway.machine.starts.Load(); after != before { // Either process may have got the request.
 		name += fmt.Sprint(" or ", after)
 	}
 	h.update(j, fmt.Sprintf("start at %s: %v", name, reply), func() {
@@ -235,7 +261,7 @@ func (h *history) attempt(j *historyJob, gateway *historyMachine, send func() hi
 
 // startWithKey repeats a request with an Idempotency-Key until it has a result. If isBalanced is set, each
 // attempt may go to another gateway, as behind a load balancer.
-func (h *history) startWithKey(j *historyJob, gateway *historyMachine, isBalanced bool, path string, headers ...string) (reply historyReply) {
+func (h *history) startWithKey(j *historyJob, gateway historyAPI, isBalanced bool, path string, headers ...string) (reply historyReply) {
 	headers = append(headers, "Idempotency-Key", j.id)
 	for range requestTries {
 		reply = h.attempt(j, gateway, func() historyReply {
@@ -253,7 +279,7 @@ func (h *history) startWithKey(j *historyJob, gateway *historyMachine, isBalance
 }
 
 // stream runs a job that ends with its client: at once, or as a run that may be unattended for a second.
-func (h *history) stream(j *historyJob, gateway *historyMachine) {
+func (h *history) stream(j *historyJob, gateway historyAPI) {
 	var stopper sync.WaitGroup
 	defer stopper.Wait()
 	ctx, leave := context.WithTimeout(h.Context(), 2*testTimeout)
@@ -286,7 +312,7 @@ func (h *history) stream(j *historyJob, gateway *historyMachine) {
 
 // detach starts a run with a key, repeats that at another gateway as if the answer were lost, and reads the run through
 // any gateways until it has ended.
-func (h *history) detach(j *historyJob, gateway *historyMachine) {
+func (h *history) detach(j *historyJob, gateway historyAPI) {
 	j.hasSharedKey = true
 	headers := []string{"Prefer", "respond-async", "X-Tandem-Queue", fmt.Sprint(j.kind == "queued"), "X-Tandem-Label", j.id}
 	reply := h.startWithKey(j, gateway, true, jobPath, headers...)
@@ -344,7 +370,7 @@ func (h *history) cancel(j *historyJob, path string) bool {
 		return false
 	}
 	if left > 0 && j.startsOnce() { // Otherwise, they may belong to another start.
-		h.anomaly(j, "an acknowledged cancel left a process")
+		h.update(j, "the cancel has left processes", func() { j.leftovers = append(j.leftovers, answered) })
 	}
 	if j.hasSharedKey {
 		h.seeCancel(via, asked, reply)

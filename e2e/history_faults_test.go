@@ -18,11 +18,13 @@ const settleTime = 4 * time.Second
 
 // A historyFault is a fault of one machine or, for all-full, of all registrars.
 type historyFault struct {
-	kind    string
+	faultSpan
 	machine *historyMachine
 	others  []*historyMachine // for a split: those that it cannot reach
 	lasts   time.Duration
 	ahead   time.Duration // for a wrong clock
+	isSure  bool          // It is one of those that every history has.
+	frozen  []int         // the processes that it has stopped
 
 	healAt  time.Time // zero: it is healed
 	readyAt time.Time // since when the machine is ready again, or zero
@@ -41,20 +43,29 @@ func (h *history) injectFaults(random *rand.Rand) {
 	var active []*historyFault
 	kinds := h.faultKinds()
 	plan, due := h.faultPlanner(random, kinds), len(kinds)
+	sure := h.planSureFaults(random, kinds)
+	isSure := func(f *historyFault) bool { return f.isSure }
 	isOver := false
 	tick := time.NewTicker(100 * time.Millisecond)
 	defer tick.Stop()
 	for next, at := plan(), pause(); ; <-tick.C {
-		if !isOver && time.Now().After(end) && (!*historyWhole || due <= 0 && h.bulkLeft.Load() <= 0) {
+		hasHadSure := len(sure.left) == 0 && !slices.ContainsFunc(active, isSure)
+		if !isOver && hasHadSure && time.Now().After(end) && (!*historyWhole || due <= 0 && h.bulkLeft.Load() <= 0) {
 			isOver, end = true, time.Now()
 		}
 		active = slices.DeleteFunc(active, func(f *historyFault) bool { return h.advance(f, isOver) })
-		for _, m := range h.withRoles("g,w") {
-			if !slices.ContainsFunc(active, func(f *historyFault) bool { return f.machine == m }) {
+		for _, m := range h.withRoles("r,g,w") {
+			if !m.hasFault(active) {
 				h.supervise(m)
 			}
 		}
-		isBusy := slices.ContainsFunc(active, next.excludes)
+		if f := h.nextSure(sure, active); f != nil {
+			h.inject(f)
+			active = append(active, f)
+		}
+		h.divert(next, active)
+		others := slices.DeleteFunc(slices.Clone(active), isSure)
+		isBusy := slices.ContainsFunc(active, next.excludes) || sure.goesFirst()
 		switch {
 		case isOver && len(active) == 0:
 			return
@@ -63,7 +74,7 @@ func (h *history) injectFaults(random *rand.Rand) {
 		case time.Since(end) > maxOvertime:
 			h.Errorf("the machine or the cluster is too slow: %d runs and %d kinds of faults are left", h.bulkLeft.Load(), max(due, 0))
 			isOver, end = true, time.Now()
-		case !isOver && !isBusy && len(active) < *historyAtOnce && time.Now().After(at):
+		case !isOver && !isBusy && len(others) < *historyAtOnce && time.Now().After(at):
 			h.inject(next)
 			active = append(active, next)
 			if due--; due == 0 && *historyWhole && time.Until(end) < next.lasts { // The last one needs its time, too.
@@ -99,6 +110,12 @@ func (f *historyFault) excludes(other *historyFault) bool {
 // registrarFaults are the kinds of faults that only registrars get.
 var registrarFaults = []string{"stall", "clock", "clock-at-start", "full", "all-full"}
 
+// machineFaults are the kinds of faults that need tandem server and tandem join.
+var machineFaults = []string{"sleep", "vanish", "power", "kill-shims", "slow"}
+
+// workerFaults are the kinds of faults that only workers get.
+var workerFaults = []string{"vanish", "kill-shims"}
+
 func isDatabaseFault(kind string) bool { return strings.HasPrefix(kind, "db-") }
 
 // faultKinds returns the kinds of faults that this history has.
@@ -107,6 +124,9 @@ func (h *history) faultKinds() []string {
 	kinds := slices.DeleteFunc(strings.Split(*historyFaults, ","), func(kind string) bool {
 		if strings.HasPrefix(kind, "clock") && !canSetClocks {
 			h.Logf("the fault %s is left out: it needs amd64", kind)
+			return true
+		}
+		if slices.Contains(machineFaults, kind) && !h.hasServers || slices.Contains(workerFaults, kind) && !strings.Contains(*historyRoles, "w") {
 			return true
 		}
 		if isDatabaseFault(kind) {
@@ -146,19 +166,26 @@ func (h *history) planFault(random *rand.Rand, kind string) *historyFault {
 		machines = h.withRoles("d")
 	case slices.Contains(registrarFaults, kind):
 		machines = h.withRoles("r")
+	case slices.Contains(workerFaults, kind):
+		machines = h.workersFor(kind)
+	case h.hasServers && strings.Contains(*historyRoles, "r") && random.IntN(4) == 0: // However few they are.
+		machines = h.withRoles("r")
 	case strings.Contains(*historyRoles, "w"): // Workers hold the runs, so they get most of the other faults.
 		machines = slices.Concat(machines, h.withRoles("w"), h.withRoles("w"))
 	}
 	f := &historyFault{
-		kind: kind, machine: oneOf(random, machines...),
+		faultSpan: faultSpan{kind: kind}, machine: oneOf(random, machines...),
 		lasts: oneOf[time.Duration](random, 1, 2, 4, 6, 9, 14) * time.Second,
 		ahead: oneOf(random, -400*day, -time.Hour, time.Hour, 3*day, 400*day),
 	}
 	if f.machine.name[0] == 'w' && kind != "kill" && random.IntN(6) == 0 {
 		f.lasts = 35 * time.Second // Longer than a node waits to learn who has a run.
 	}
-	for _, m := range h.machines {
-		if m != f.machine && (f.kind != "split" || random.IntN(2) == 0) {
+	if slices.Contains(workerFaults, kind) { // Until its machine starts again, nothing can end a job that has lost its shim.
+		f.lasts = min(f.lasts, 4*time.Second)
+	}
+	for _, m := range h.withRoles("r,g,w,d") {
+		if f.kind != "split" || random.IntN(2) == 0 {
 			f.others = append(f.others, m)
 		}
 	}
@@ -171,25 +198,41 @@ func oneOf[T any](random *rand.Rand, choices ...T) T { return choices[random.Int
 func (h *history) inject(f *historyFault) {
 	h.Helper()
 	m := f.machine
+	f.others = slices.DeleteFunc(f.others, func(other *historyMachine) bool { return other == m })
 	var from, to []string
 	for _, other := range f.others {
 		from, to = append(from, "ip saddr "+other.ip), append(to, "ip daddr "+other.ip)
 	}
 	h.noteFault(f.String())
+	f.host, f.from = m.name, time.Now()
 	switch f.kind {
+	case "power", "vanish": // advance cuts the power.
+		m.darken()
+		f.lasts += darkTime
+	case "sleep":
+		m.darken()
+		h.halt(f, "")
+	case "kill-shims":
+		h.halt(f, bin)
+		killFrozen(f.frozen)
+	case "slow":
+		h.slowDown(m)
 	case "kill":
+		f.halted = f.from
 		h.signal(m, syscall.SIGKILL)
 	case "drain":
 		h.signal(m, syscall.SIGTERM)
 		f.lasts = 0
 	case "freeze", "stall":
+		f.halted = f.from
 		h.signal(m, syscall.SIGSTOP)
 	case "clock":
 		h.awaitExec(m)
 		h.stepClock(m, f.ahead)
 	case "clock-at-start":
 		binary := h.registrarWithClock(f.ahead)
-		m.process.stop(syscall.SIGKILL)
+		h.signal(m, syscall.SIGKILL)
+		m.process.wait()
 		h.bootWith(m, binary)
 	case "full":
 		h.fillDisk(m)
@@ -216,15 +259,16 @@ func (h *history) inject(f *historyFault) {
 // openConnections returns rules that match the packets of a machine's TCP connections, except those with clients.
 func (h *history) openConnections(m *historyMachine) (in, out []string) {
 	h.Helper()
-	list, err := exec.Command("ip", "netns", "exec", m.ns(), "ss", "-4Htn", "state", "established").Output()
+	list, err := exec.Command("ip", "netns", "exec", m.ns(), "ss", "-Htn", "state", "established").Output()
 	if err != nil {
 		h.Fatalf("ss: %v", err)
 	}
+	mapped := strings.NewReplacer("[::ffff:", "", "]", "") // A server listens on both versions of IP.
 	for line := range strings.Lines(string(list)) {
-		fields := strings.Fields(line) // Two sizes of queues, and two addresses.
+		fields := strings.Fields(mapped.Replace(line)) // Two sizes of queues, and two addresses.
 		_, port, _ := strings.Cut(fields[2], ":")
 		peer, peerPort, _ := strings.Cut(fields[3], ":")
-		if peer != m.lab.hosts[0].ip {
+		if peer != m.lab.hosts[0].ip && peer != "[" {
 			in = append(in, fmt.Sprintf("ip saddr %s tcp sport %s tcp dport %s", peer, peerPort, port))
 			out = append(out, fmt.Sprintf("ip daddr %s tcp dport %s tcp sport %s", peer, peerPort, port))
 		}
@@ -235,8 +279,12 @@ func (h *history) openConnections(m *historyMachine) (in, out []string) {
 // advance heals a fault when it is due, or now if the history is over. It reports whether the fault is over.
 func (h *history) advance(f *historyFault, isOver bool) bool {
 	h.Helper()
+	if (f.kind == "power" || f.kind == "vanish") && f.halted.IsZero() && (isOver || time.Since(f.from) > darkTime || time.Now().After(f.healAt)) {
+		h.cutPower(f)
+	}
 	if !f.healAt.IsZero() && (isOver || time.Now().After(f.healAt)) && h.heal(f) {
 		f.healAt = time.Time{}
+		h.spans = append(h.spans, f.faultSpan)
 		h.noteFault("heal " + f.machine.name)
 	}
 	switch {
@@ -256,8 +304,22 @@ func (h *history) advance(f *historyFault, isOver bool) bool {
 func (h *history) heal(f *historyFault) bool {
 	h.Helper()
 	m := f.machine
+	f.to = time.Now()
 	switch f.kind {
-	case "kill", "drain":
+	case "power", "vanish":
+		m.process.wait()
+		if f.kind == "vanish" {
+			h.replace(m)
+		}
+		m.heal()
+		h.boot(m)
+	case "sleep":
+		wake(f.frozen)
+		f.waking = time.Since(f.to)
+		m.heal()
+	case "slow":
+		h.speedUp(m)
+	case "kill", "kill-shims", "drain":
 		select {
 		case <-m.process.done:
 			h.boot(m)
@@ -274,7 +336,8 @@ func (h *history) heal(f *historyFault) bool {
 		h.freeDisk(m)
 	case "all-full": // What the registrars had only in memory is gone.
 		for _, r := range h.withRoles("r") {
-			r.process.stop(syscall.SIGKILL)
+			h.signal(r, syscall.SIGKILL)
+			r.process.wait()
 		}
 		for _, r := range h.withRoles("r") {
 			h.freeDisk(r)

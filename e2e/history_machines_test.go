@@ -73,8 +73,13 @@ const secondsFrom1885To1970 = 2682288000
 // A clockSite is where that constant is.
 type clockSite struct{ inFile, inMemory int64 }
 
-var findClock = sync.OnceValues(func() (site clockSite, err error) {
-	f, err := elf.Open(filepath.Join(bin, "registrar"))
+var clockSites = map[string]func() (clockSite, error){
+	"registrar": sync.OnceValues(func() (clockSite, error) { return findClock("registrar") }),
+	"tandem":    sync.OnceValues(func() (clockSite, error) { return findClock("tandem") }),
+}
+
+func findClock(name string) (site clockSite, err error) {
+	f, err := elf.Open(filepath.Join(bin, name))
 	if err != nil {
 		return site, err
 	}
@@ -94,7 +99,7 @@ var findClock = sync.OnceValues(func() (site clockSite, err error) {
 	}
 	start += int64(bytes.Index(code, clockConstant(0)))
 	return clockSite{int64(text.Offset) + start, int64(text.Addr) + start}, nil
-})
+}
 
 // canSetClocks says whether the machine code has the constant in one piece.
 const canSetClocks = runtime.GOARCH == "amd64"
@@ -106,7 +111,7 @@ func clockConstant(ahead time.Duration) []byte {
 // stepClock sets the clock of the running registrar of m.
 func (h *history) stepClock(m *historyMachine, ahead time.Duration) {
 	h.Helper()
-	site, err := findClock()
+	site, err := clockSites[h.registrarBinary()]()
 	if err == nil {
 		err = writeAt(fmt.Sprintf("/proc/%d/mem", m.process.cmd.Process.Pid), clockConstant(ahead), site.inMemory)
 	}
@@ -118,11 +123,11 @@ func (h *history) stepClock(m *historyMachine, ahead time.Duration) {
 // registrarWithClock returns the name of a binary in bin whose clock is wrong from its start.
 func (h *history) registrarWithClock(ahead time.Duration) string {
 	h.Helper()
-	site, err := findClock()
+	site, err := clockSites[h.registrarBinary()]()
 	if err != nil {
 		h.Fatal(err)
 	}
-	original, err := os.Open(filepath.Join(bin, "registrar"))
+	original, err := os.Open(filepath.Join(bin, h.registrarBinary()))
 	if err != nil {
 		h.Fatal(err)
 	}
@@ -130,7 +135,7 @@ func (h *history) registrarWithClock(ahead time.Duration) string {
 	// A process that is forked meanwhile would inherit the open file, and the copy could not be executed.
 	syscall.ForkLock.RLock()
 	defer syscall.ForkLock.RUnlock()
-	patched, err := os.CreateTemp(bin, "registrar-")
+	patched, err := os.CreateTemp(bin, h.registrarBinary()+"-")
 	if err != nil {
 		h.Fatal(err)
 	}
@@ -151,10 +156,11 @@ func writeAt(path string, data []byte, offset int64) error {
 	return errors.Join(err, f.Close())
 }
 
-// awaitExec waits until the process of m is a registrar, and no longer the command that starts it.
+// awaitExec waits until the process of m is a server or a node, and no longer the command that starts it.
 func (h *history) awaitExec(m *historyMachine) {
 	h.Helper()
 	testkit.Eventually(h.T, "the start of "+m.name, func() bool {
+		h.supervise(m)
 		// The command line appears when the program is loaded.
 		command, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", m.process.cmd.Process.Pid)) // It may have ended.
 		return bytes.HasPrefix(command, []byte(bin))
@@ -164,7 +170,7 @@ func (h *history) awaitExec(m *historyMachine) {
 // checkClock fails the test if the registrar of m answers, and its clock is not that far ahead.
 func (h *history) checkClock(m *historyMachine, ahead time.Duration) {
 	h.Helper()
-	date := h.ask(time.Second, m, http.MethodGet, "/livez", "").date
+	date := h.ask(time.Second, h.api(m), http.MethodGet, "/livez", "").date
 	if got := time.Until(date); !date.IsZero() && (got-ahead).Abs() > 10*time.Minute {
 		h.Errorf("the clock of %s is ahead by %v, want %v", m.name, got, ahead)
 	}

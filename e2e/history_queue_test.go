@@ -18,17 +18,15 @@ type queuedRun struct {
 	historyRun
 	job    *historyJob
 	ledger ledgerEntry
+
+	hasLostItsLease bool // A fault has kept its machine from the store.
 }
 
-// queuedRuns returns those of runs that were queued.
-func queuedRuns(jobs []*historyJob, ledger map[string]ledgerEntry, runs []historyRun) (queued []queuedRun) {
-	byID := make(map[string]*historyJob)
-	for _, j := range jobs {
-		byID[j.id] = j
-	}
-	for _, r := range runs {
-		if j := byID[r.Label]; j != nil && j.isQueued() {
-			queued = append(queued, queuedRun{r, j, ledger[j.id]})
+// queuedRuns returns the runs that were queued.
+func (h *history) queuedRuns(cases []*healingCase) (queued []queuedRun) {
+	for _, c := range cases {
+		if c.ID != "" && c.job.isQueued() {
+			queued = append(queued, queuedRun{c.historyRun, c.job, c.ledger, c.hasLostItsLease() && h.machine(c.host()).hasLease})
 		}
 	}
 	return queued
@@ -66,10 +64,11 @@ func (r *queuedRun) beginsDuring(other queuedRun) bool {
 		return false
 	}
 	begin := r.ledger["start"][0]
-	return !begin.Before(other.ledger["start"][0]) && other.ledger.hasAfter(begin, "signal", "end")
+	return !begin.Before(other.ledger["start"][0]) && other.ledger.hasAfter(begin, "work", "signal", "end")
 }
 
-// verifyLosses checks that only a node that has ended has lost runs, and at most one for each worker of a pool.
+// verifyLosses checks that only a node that has ended has lost runs, and at most one for each worker of a pool. A run
+// that has lost its lease to a fault does not count.
 func verifyLosses(runs []queuedRun, workers, deaths map[string]int) map[string][]string {
 	type pool struct {
 		node identity.NodeID
@@ -77,7 +76,7 @@ func verifyLosses(runs []queuedRun, workers, deaths map[string]int) map[string][
 	}
 	losses, losers := make(map[pool][]string), make(map[string]map[identity.UUID]bool)
 	for _, r := range runs {
-		if r.isLoss(runs) {
+		if r.isLoss(runs) && !r.hasLostItsLease {
 			p := pool{r.Node, r.Actor.Name}
 			losses[p] = append(losses[p], r.job.id)
 			if losers[r.Node.Name] == nil {
@@ -116,7 +115,7 @@ func describeQueue(runs []queuedRun) string {
 			losses++
 		}
 	}
-	return fmt.Sprintf("%d queued runs: %v; %d have ended with their nodes; %d have worked in groups, and %d of these were replaced",
+	return fmt.Sprintf("%d queued runs: %v; %d have ended with their nodes or leases; %d have worked in groups, and %d of these were replaced",
 		len(runs), states, losses, grouped, replaced)
 }
 
@@ -138,6 +137,8 @@ func TestQueueEvidence_showsEachViolation(t *testing.T) {
 		{nil, func(runs) {}},
 		{nil, func(r runs) { r["e"].State = "canceled" }}, // At the end of a drain.
 		{nil, func(r runs) { r["c"].job.group, r["c"].ledger = "other", ledgerEntry{"start": at(2), "end": at(5)} }},
+		{nil, func(r runs) { r["c"].State, r["c"].hasLostItsLease = "lost", true }},
+		{[]string{overlaps}, func(r runs) { r["a"].ledger["work"] = at(5) }},
 		{[]string{overlaps}, func(r runs) { r["b"].ledger["overlap"] = at(4) }},
 		{[]string{overlaps}, func(r runs) { r["a"].ledger["end"] = at(5) }},
 		{[]string{"a" + noDeath}, func(r runs) { r["b"].job.replaces = false }},
@@ -150,11 +151,11 @@ func TestQueueEvidence_showsEachViolation(t *testing.T) {
 	} {
 		r, live := make(runs), identity.NodeID{Name: "w2"}
 		for _, run := range []queuedRun{
-			{historyRun{ID: "a", State: "canceled", Reason: "replaced by run b", Node: live}, &historyJob{group: "g"}, ledgerEntry{"start": at(1), "signal": at(3)}},
-			{historyRun{ID: "b", State: "ok", Node: live}, &historyJob{group: "g", replaces: true}, ledgerEntry{"start": at(4), "end": at(6)}},
-			{historyRun{ID: "c", State: "canceled"}, &historyJob{stop: "cancel"}, nil},
-			{historyRun{ID: "d", State: "lost", Node: dead}, new(historyJob), ledgerEntry{"start": at(1)}},
-			{historyRun{ID: "e", State: "lost", Node: dead}, new(historyJob), nil},
+			{historyRun{ID: "a", State: "canceled", Reason: "replaced by run b", Node: live}, &historyJob{group: "g"}, ledgerEntry{"start": at(1), "signal": at(3)}, false},
+			{historyRun{ID: "b", State: "ok", Node: live}, &historyJob{group: "g", replaces: true}, ledgerEntry{"start": at(4), "end": at(6)}, false},
+			{historyRun{ID: "c", State: "canceled"}, &historyJob{stop: "cancel"}, nil, false},
+			{historyRun{ID: "d", State: "lost", Node: dead}, new(historyJob), ledgerEntry{"start": at(1)}, false},
+			{historyRun{ID: "e", State: "lost", Node: dead}, new(historyJob), nil, false},
 		} {
 			run.job.id = run.ID
 			run.Actor.Name = "pool"

@@ -76,13 +76,13 @@ func (e *runEvidence) verify() (found []string) {
 	}
 	slices.Sort(ids)
 	broken := map[string]bool{
-		"it ran twice":                    len(e.ledger["start"]) > 1,
+		"it ran twice":                    e.ledger.count("start") > 1,
 		"one key has two runs":            len(slices.Compact(ids)) > 1,
 		"it was accepted, but is missing": len(e.accepted) > 0 && len(e.last) == 0,
 		"a list without doubt omitted it": e.wasOmitted,
 		"its cancel got 404":              slices.ContainsFunc(e.cancels, func(c cancelAnswer) bool { return c.status == http.StatusNotFound }),
 		"it ran after its cancel was acknowledged": slices.ContainsFunc(e.cancels, func(c cancelAnswer) bool {
-			return c.status == http.StatusOK && e.ledger.hasAfter(c.at, "start", "signal", "end")
+			return c.status == http.StatusOK && e.ledger.hasAfter(c.at, "start", "work", "signal", "end")
 		}),
 	}
 	return slices.Compact(slices.Sorted(slices.Values(append(found, trueKeys(broken)...))))
@@ -92,11 +92,11 @@ func (e *runEvidence) verify() (found []string) {
 func (e *runEvidence) verifySighting(s sighting) []string {
 	isFinal, isUnbegun := isFinalState(s.State), strings.HasPrefix(s.Reason, "never begun") || s.Node.Name == ""
 	return trueKeys(map[string]bool{
-		"it is ok, but has not succeeded":                s.State == "ok" && (len(e.ledger["end"]) == 0 || e.fails),
+		"it is ok, but has not succeeded":                s.State == "ok" && (e.ledger.count("end") == 0 || e.fails),
 		"it has failed without a cause":                  s.State == "error" && !e.fails,
-		"it is said to have never begun, but began":      isFinal && isUnbegun && len(e.ledger["start"]) > 0,
+		"it is said to have never begun, but began":      isFinal && isUnbegun && e.ledger.count("start") > 0,
 		"it began after its end":                         isFinal && e.ledger.hasAfter(s.firstAnswered, "start"),
-		"it ran on after it was lost":                    s.State == "lost" && e.ledger.hasAfter(s.firstAnswered.Add(signalDelay), "end"),
+		"it ran on after it was lost":                    s.State == "lost" && e.ledger.hasAfter(s.firstAnswered, "work", "signal", "end"),
 		"its state and its end time disagree":            isFinal == s.Ended.IsZero(),
 		"a cancel was acknowledged before the run ended": !isFinal && strings.HasPrefix(s.source, sourceCancel),
 	})
@@ -104,12 +104,13 @@ func (e *runEvidence) verifySighting(s sighting) []string {
 
 // verifyFinality checks that nobody contradicts a final state. A list with a doubt may be behind others. But it may
 // not call the run unknown or have another end, and a registrar may not take back what it has listed since its
-// start.
+// start. Only the true end may replace a verdict.
 func (e *runEvidence) verifyFinality(end sighting) (found []string) {
 	for _, s := range e.sightings {
 		switch {
 		case !isFinalState(end.State) || s.ID != end.ID || s.State == end.State:
-		case isFinalState(s.State):
+		case isFinalState(s.State) && end.isVerdict():
+		case isFinalState(s.State) && !s.isVerdict():
 			found = append(found, "it has two final states")
 		case !s.lastAsked.After(end.firstAnswered):
 		case s.State == "unknown":
@@ -119,6 +120,16 @@ func (e *runEvidence) verifyFinality(end sighting) (found []string) {
 		}
 	}
 	return found
+}
+
+// firstSeen returns when a run was first said to be in a state that matches, or zero.
+func (e *runEvidence) firstSeen(matches func(state string) bool) (first time.Time) {
+	for _, s := range e.sightings {
+		if matches(s.State) && (first.IsZero() || s.firstAnswered.Before(first)) {
+			first = s.firstAnswered
+		}
+	}
+	return first
 }
 
 // verifyLastStates checks the states of one run in the last lists of so many machines.
@@ -161,6 +172,7 @@ func TestRunEvidence_showsEachViolation(t *testing.T) {
 		return func(e *runEvidence) { e.cancels = []cancelAnswer{{at(second), status}} }
 	}
 	doubted := func(s *sighting) { s.hasDoubt = true }
+	verdict := func(s *sighting) { s.Reason = verdictReason }
 	for i, c := range []struct {
 		want  string
 		spoil func(*runEvidence)
@@ -186,10 +198,13 @@ func TestRunEvidence_showsEachViolation(t *testing.T) {
 		{"it is said to have never begun, but began", only(seen(6, "lost", func(s *sighting) { s.Reason = "never begun: its node died" }))},
 		{"it is said to have never begun, but began", only(seen(6, "canceled", func(s *sighting) { s.Node = identity.NodeID{} }))},
 		{"it began after its end", only(seen(0, "canceled"))},
-		{"it ran on after it was lost", only(seen(2, "lost"))},
+		{"it ran on after it was lost", only(seen(4, "lost"))},
 		{"its state and its end time disagree", seen(7, "ok", func(s *sighting) { s.Ended = time.Time{} })},
 		{"its state and its end time disagree", seen(3, "unknown", func(s *sighting) { s.Ended = at(3) })},
 		{"a cancel was acknowledged before the run ended", seen(3, "unknown", func(s *sighting) { s.source = sourceCancel + "g1" })},
+		{"", seen(5, "lost", verdict)},
+		{"it left a final state", seen(7, "lost", verdict)},
+		{"it has two final states", seen(5, "lost")},
 		{"it has two final states", seen(7, "lost", doubted)},
 		{"it left a final state", seen(7, "running")},
 		{"it left a final state", func(e *runEvidence) { // A repeated sighting counts with its last time.

@@ -27,14 +27,15 @@ import (
 )
 
 var (
-	historySeed     = flag.Uint64("history.seed", 7, "the first seed of TestLongHistory; the default has many kinds of faults in its first seconds")
+	historySeed     = flag.Uint64("history.seed", 7, "the first seed of TestLongHistory")
 	historyDuration = flag.Duration("history.duration", 20*time.Second, "how long faults go on in each seed, at least")
 	historyRuns     = flag.Int("history.runs", 100, "how many short runs are queued beside the other work")
 	historyWhole    = flag.Bool("history.whole", false, "let the faults go on until each kind has come, and all of -history.runs are accepted")
 	historyStores   = flag.String("history.stores", embeddedStore, "the stores with which each seed runs: embedded, postgres or both, with a comma")
-	historyFaults   = flag.String("history.faults", "kill,drain,freeze,isolate,split,deaf,drop,stall,clock,clock-at-start,full,all-full,db-stop,db-crash,db-cut", "the kinds of faults")
-	historyRoles    = flag.String("history.roles", "r,g,w,d", "which hosts get faults: r for registrars, g for gateways, w for workers, d for the database")
-	historyAtOnce   = flag.Int("history.at-once", 2, "how many faults there are at a time; with 1 and -history.roles r, no request may fail and no running job die")
+	historyServers  = flag.String("history.servers", "3", "the numbers of servers with which each seed runs, with commas; 0 runs three registrars and three gateways on hosts of their own")
+	historyFaults   = flag.String("history.faults", "kill,drain,freeze,isolate,split,deaf,drop,stall,clock,clock-at-start,full,all-full,db-stop,db-crash,db-cut,power,sleep,vanish,kill-shims,slow", "the kinds of faults")
+	historyRoles    = flag.String("history.roles", "r,g,w,d", "which hosts get faults: r for servers or registrars, g for gateways, w for workers, d for the database")
+	historyAtOnce   = flag.Int("history.at-once", 2, "how many faults there are at a time; with 1, -history.roles r and -history.servers 0, no request may fail and no running job die")
 	historyDirect   = flag.Bool("history.direct", true, "let nodes connect directly")
 )
 
@@ -46,27 +47,32 @@ const (
 	bulkClients  = 6
 )
 
-// Clients start, read and cancel jobs, runs and batches while three registrars, three gateways and three workers
-// fail at random, and so does their database if they have one. Jobs record in a ledger when they start, get a
-// signal and end. Afterwards, all that clients were told must agree with the ledger, and so must the lists of runs that
-// each gateway and registrar gave meanwhile.
+// Clients start, read and cancel jobs, runs and batches while the servers and four machines that have joined them fail at
+// random, and so does the database if there is one. Jobs record in a ledger when they start, work, get a signal and end.
+// Afterwards, every run must end without an operator. All that clients were told must agree with the ledger, and so must
+// the lists of runs that each gateway and registrar gave meanwhile.
+//
+// Other clients queue tasks: runs with retries, which may be unique, form trees, wait for others, or come from a schedule.
 //
 // The seed fixes the order of the faults and what each client tries. It does not fix the timing.
 func TestLongHistory(t *testing.T) {
 	seeds := testkit.Long(t)
 	t.Parallel()
-	stores := strings.Split(*historyStores, ",")
-	for i := range seeds * len(stores) {
-		seed, store := *historySeed+uint64(i/len(stores)), stores[i%len(stores)]
-		t.Run(fmt.Sprint(store, " seed ", seed), func(t *testing.T) {
-			if seeds*len(stores) > 1 { // A single one would wait for all other trials to begin.
+	stores, sizes := strings.Split(*historyStores, ","), strings.Split(*historyServers, ",")
+	perSeed := len(stores) * len(sizes)
+	for i := range seeds * perSeed {
+		seed := *historySeed + uint64(i/perSeed)
+		store, servers := stores[i%len(stores)], number(t, sizes[i%perSeed/len(stores)])
+		t.Run(fmt.Sprint(store, " servers ", servers, " seed ", seed), func(t *testing.T) {
+			if seeds*perSeed > 1 { // A single one would wait for all other trials to begin.
 				t.Parallel()
 			}
-			h := newHistory(t, store)
+			h := newHistory(t, store, servers)
+			defer h.shutDown()
 			h.awaitService()
 			lists := h.record(seed)
-			testkit.Eventually(t, "the end of all processes of jobs", func() bool { return h.processes(h.mark) == 0 })
 			h.verify(lists)
+			testkit.Eventually(t, "the end of all processes of jobs", func() bool { return h.processes(h.mark) == 0 })
 		})
 	}
 }
@@ -81,6 +87,11 @@ type history struct {
 	machines []*historyMachine
 	began    time.Time
 
+	hasServers             bool // It runs tandem server and tandem join, and not "registrar serve" and "node run".
+	joinToken, serverToken string
+
+	spans       faultLog       // The faults that are healed. Only the goroutine of the test uses it.
+	workers     []*program     // All that have run. Only the goroutine of the test uses it.
 	database    *pgtest.Server // Nil with the embedded store.
 	databaseURL string
 	deaths      map[string]int // How many nodes of each name have ended. Only the goroutine of the test uses it.
@@ -91,36 +102,52 @@ type history struct {
 
 	mu        sync.Mutex // guards all below
 	jobs      []*historyJob
+	tasks     []*historyTask
 	faults    []string              // in words, with their times
 	sightings map[string][]sighting // by the id of their run
 }
 
-// A historyMachine is a host that runs one registrar or node.
+// A historyMachine is a host that runs one server, registrar or node.
 type historyMachine struct {
 	*host
 	process *program     // Only the goroutine of the test uses it.
 	starts  atomic.Int32 // A gateway forgets its idempotency keys with each start.
-	disk    string       // The state directory of a registrar.
-	node    string       // The name of its last node.
+	disk    string       // Its state directory.
+	node    string       // The name of its last "node run".
+
+	home     string // It has the ids of the computer and of its boot.
+	router   *host  // Not nil if it is behind NAT. Its ip is then that of the router.
+	hasLease bool
+	bootedAt time.Time
 }
 
 // historyScript is a job. Its arguments are its id, how many lines it prints, ten a second, its mode and its group.
 //
-// A job of a group has two more processes, and all three hold the lock of the group. So the next job finds the lock taken
-// if any of them is left.
+// A job of a group has two more processes, and all three hold the lock of the group on their machine. So the next job finds
+// a lock taken if any of them is left.
 const historyScript = `id=$1 lines=$2 mode=$3 group=$4
 note() { echo "$1 $id ${EPOCHREALTIME/[.,]/}" >>ledger; }
 trap 'note signal; [ "$mode" = stubborn ] || exit 130' INT TERM
 note start
 [ "$mode" = daemon ] && { setsid bash -c 'exec -a "$0" sleep 600' "$id" >/dev/null 2>&1 </dev/null & }
 if [ -n "$group" ]; then
-  exec 8>>"$group.lock"
-  flock -n -E 99 8; [ $? = 99 ] && note overlap
+  own=$group.lock@$HOSTNAME
+  exec 8>>"$own"
+  for lock in "$group".lock@*; do
+    if [ "$lock" = "$own" ]; then flock -n -E 99 8; else flock -n -s -E 99 7 7<"$lock"; fi
+    [ $? = 99 ] && note "overlap@${lock#*@}"
+  done
   (exec -a "$id" sleep 600) >/dev/null 2>&1 </dev/null &
   setsid bash -c 'exec -a "$0" sleep 600' "$id" >/dev/null 2>&1 </dev/null &
 fi
 [ "$lines" = 0 ] || exec 9<> <(:)
-for ((i = 1; i <= lines; i++)); do [ -n "$QUIET" ] || echo "$id $i"; read -r -t 0.1 -u 9; done
+[[ $mode = loud && -z $QUIET && -e slow.$HOSTNAME ]] && printf '%1000s\n' {1..64}
+for ((i = 1; i <= lines; i++)); do
+  [[ $mode = long && -e over ]] && break
+  note work
+  [ -n "$QUIET" ] || echo "$id $i"
+  read -r -t 0.1 -u 9
+done
 note end
 [ "$mode" != fails ]
 `
@@ -134,24 +161,27 @@ worker.serve(call)
 
 const historyPools = `pools:
   job: {command: [bash, job.sh], dir: ., protocol: lines, workers: 3}
-  func: {command: [python3, -S, -B, caller.py], dir: ., workers: 2, env: {QUIET: y}}
+  func: {command: [python3, -S, caller.py], dir: ., workers: 2, env: {QUIET: y}}
   queued-job: {command: [bash, job.sh], dir: ., protocol: lines, workers: 1}
-  queued-func: {command: [python3, -S, -B, caller.py], dir: ., workers: 1, env: {QUIET: y}}
+  queued-func: {command: [python3, -S, caller.py], dir: ., workers: 1, env: {QUIET: y}}
   bulk: {command: [bash, job.sh], dir: ., protocol: lines, workers: 2}
+  long: {command: [bash, job.sh], dir: ., protocol: lines, workers: 1, env: {QUIET: y}}
+  task: {command: [bash, task.sh], dir: ., protocol: lines, workers: 4, calls: [task]}
+  long-task: {command: [bash, task.sh], dir: ., protocol: lines, workers: 1, env: {QUIET: y}}
 `
 
-// historyWorkers has the workers of each pool of historyPools.
-var historyWorkers = map[string]int{"job": 3, "func": 2, "queued-job": 1, "queued-func": 1, "bulk": 2}
+// historyWorkers has the workers of each pool of historyPools whose runs are not retried.
+var historyWorkers = map[string]int{"job": 3, "func": 2, "queued-job": 1, "queued-func": 1, "bulk": 2, "long": 1}
 
-// newHistory starts the cluster. Its clients have a host of their own, which reaches all others at all times.
-func newHistory(t *testing.T, store string) *history {
+// newHistory starts the cluster. Its clients have a host of their own, which reaches every server that has power and is awake.
+func newHistory(t *testing.T, store string, servers int) *history {
 	t.Helper()
-	for _, tool := range []string{"bash", "setsid", "flock", "python3", "ss"} {
+	for _, tool := range []string{"bash", "setsid", "flock", "python3", "ss", "tc", "unshare", "mount"} {
 		if _, err := exec.LookPath(tool); err != nil {
 			t.Skipf("the history needs %s: %v", tool, err)
 		}
 	}
-	names := []string{"r1", "r2", "r3", "g1", "g2", "g3", "w1", "w2", "w3"}
+	names := hostsFor(servers)
 	if store == postgresStore {
 		names = append(names, "d1")
 	} else if store != embeddedStore {
@@ -164,8 +194,22 @@ func newHistory(t *testing.T, store string) *history {
 			h.databaseURL = h.database.URL(t)
 		})
 	}
-	h.bootAll()
+	h.hasServers = servers > 0
+	if h.hasServers {
+		h.foundCluster()
+	} else {
+		h.bootAll()
+	}
 	return h
+}
+
+// shutDown prints the faults, and ends the processes of all workers. A frozen shim would keep the output of its node open.
+func (h *history) shutDown() {
+	h.Helper()
+	h.Logf("clients began at %s; faults:\n%s", h.began.Format("15:04:05.000"), strings.Join(h.faults, "\n"))
+	for _, m := range h.withRoles("w") {
+		h.killAll(m)
+	}
 }
 
 // newHosts makes the machines of a history and their files, and starts nothing.
@@ -182,7 +226,9 @@ func newHosts(t *testing.T, names ...string) *history {
 	if err == nil {
 		h.token, err = keys.AddToken(h.path("keys"), "client", keys.Admin)
 	}
-	for name, text := range map[string]string{"job.sh": historyScript, "caller.py": historyCaller, "worker.py": workerlib.Python, "pools.yaml": historyPools} {
+	for name, text := range map[string]string{
+		"job.sh": historyScript, "task.sh": taskScript, "caller.py": historyCaller, "worker.py": workerlib.Python, "pools.yaml": historyPools,
+	} {
 		if err == nil {
 			err = os.WriteFile(h.path(name), []byte(text), 0o600)
 		}
@@ -195,6 +241,9 @@ func newHosts(t *testing.T, names ...string) *history {
 	}
 	for _, m := range h.withRoles("r") {
 		h.mountDisk(m)
+	}
+	for _, m := range h.withRoles("g,w") {
+		m.disk = h.newDir()
 	}
 	return h
 }
@@ -217,28 +266,58 @@ func (h *history) withRoles(roles string) []*historyMachine {
 	return slices.DeleteFunc(slices.Clone(h.machines), func(m *historyMachine) bool { return !strings.Contains(roles, m.name[:1]) })
 }
 
+func (h *history) machine(name string) *historyMachine {
+	return h.machines[slices.IndexFunc(h.machines, func(m *historyMachine) bool { return m.name == name })]
+}
+
+// registrarBinary returns the name of the binary that runs the registrars.
+func (h *history) registrarBinary() string {
+	if h.hasServers {
+		return "tandem"
+	}
+	return "registrar"
+}
+
 // boot starts the process of a machine.
 func (h *history) boot(m *historyMachine) {
 	h.Helper()
-	h.bootWith(m, "registrar")
+	h.bootWith(m, h.registrarBinary())
 }
 
 // bootWith is boot with the name of the binary for a registrar.
 func (h *history) bootWith(m *historyMachine, registrar string) {
 	h.Helper()
+	m.starts.Add(1)
+	m.bootedAt = time.Now()
+	switch {
+	case !h.hasServers:
+		h.bootPart(m, registrar)
+	case m.name[0] == 'r':
+		m.process = h.startServer(m, registrar)
+	default:
+		m.process = h.startJoin(m)
+	}
+	if m.name[0] == 'w' {
+		h.workers = append(h.workers, m.process)
+	}
+}
+
+// bootPart starts a registrar or a node in a cluster without tandem server.
+func (h *history) bootPart(m *historyMachine, registrar string) {
+	h.Helper()
 	var gossip, brokers []string
 	for _, r := range h.withRoles("r") {
 		gossip, brokers = append(gossip, r.ip+":7946"), append(brokers, "nats://"+r.ip+":4222")
 	}
-	starts := m.starts.Add(1)
-	args := []string{"--keys", h.path("keys"), "--http", m.ip + ":8400", "--ring", m.ip + ":7947"}
+	starts := m.starts.Load()
+	args := []string{"--keys", h.path("keys"), "--http", m.ip + ":8400", "--ring", m.ip + ":7947", "--state-dir", m.disk}
 	if m.name[0] == 'r' {
 		if h.database != nil {
 			args = append(args, "--database", h.databaseURL)
 		}
 		m.process = m.start(registrar, slices.Concat([]string{
 			"serve", "--name", m.name, "--nats-listen", m.ip + ":4222", "--nats-cluster-port", "6222", "--voters", "3",
-			"--gossip", m.ip + ":7946", "--join", strings.Join(gossip, ","), "--state-dir", m.disk,
+			"--gossip", m.ip + ":7946", "--join", strings.Join(gossip, ","),
 		}, args)...)
 		return
 	}
@@ -266,10 +345,18 @@ func (h *history) bootWith(m *historyMachine, registrar string) {
 }
 
 func (h *history) isReady(m *historyMachine) bool {
-	if h.startNode != nil && m.name[0] != 'r' {
-		return slices.Contains(m.process.printed(), "ready")
+	answers := func(api historyAPI) bool {
+		return h.ask(time.Second, api, http.MethodGet, "/readyz", "").status == http.StatusOK
 	}
-	return h.ask(time.Second, m, http.MethodGet, "/readyz", "").status == http.StatusOK
+	switch {
+	case h.startNode != nil && m.name[0] != 'r':
+		return slices.Contains(m.process.printed(), "ready")
+	case !h.hasServers:
+		return answers(h.api(m))
+	case m.name[0] == 'r':
+		return answers(h.api(m)) && answers(m.serverGateway())
+	}
+	return m.hasJoined()
 }
 
 func (h *history) awaitReady(roles string) {
@@ -282,22 +369,35 @@ func (h *history) awaitReady(roles string) {
 	}
 }
 
-// supervise starts a node again whose start has failed, as a supervisor would.
+// supervise starts a process again that has ended by itself, as a supervisor would.
 func (h *history) supervise(m *historyMachine) {
 	h.Helper()
-	if hasFailedToRegister(m.process) {
-		h.boot(m)
+	select {
+	case <-m.process.eof:
+		if time.Since(m.bootedAt) > time.Second {
+			h.checkExit(m)
+			h.boot(m)
+		}
+	default:
+	}
+}
+
+// checkExit fails the test unless the process of m had a reason to end by itself. A server or a machine that belongs to
+// a cluster never has one.
+func (h *history) checkExit(m *historyMachine) {
+	h.Helper()
+	code := m.process.wait()
+	if h.hasServers && m.isEnrolled() || !h.hasServers && !hasFailedToRegister(m.process) {
+		lines := m.process.printed()
+		h.Errorf("at %s, %s has exited by itself with %d: %q", h.clock(time.Now()), m.name, code, lines[max(0, len(lines)-2):])
 	}
 }
 
 // signal sends a signal to the process of m, unless the start of that has just failed.
 func (h *history) signal(m *historyMachine, sig syscall.Signal) {
 	h.Helper()
-	if err := m.process.cmd.Process.Signal(sig); err != nil {
-		m.process.wait()
-		if !hasFailedToRegister(m.process) {
-			h.Fatalf("send %v to %s: %v", sig, m.name, err)
-		}
+	if m.process.cmd.Process.Signal(sig) != nil {
+		h.checkExit(m)
 	}
 }
 
@@ -318,7 +418,7 @@ func hasFailedToRegister(p *program) bool {
 func (h *history) awaitService() {
 	h.Helper()
 	h.awaitReady("r,g,w")
-	for _, g := range h.withRoles("g") {
+	for _, g := range h.gateways() {
 		for _, path := range []string{jobPath, funcPath, queuedJobPath, queuedFuncPath, bulkPath} {
 			testkit.Eventually(h.T, "a job through "+g.name, func() bool {
 				return h.ask(testTimeout, g, http.MethodPost, path, `{"args": ["check", "0", "plain"]}`).status == http.StatusOK
@@ -336,8 +436,8 @@ func (h *history) record(seed uint64) map[string]historyList {
 	defer clients.Wait()
 	watching, stopWatching := context.WithCancel(h.Context())
 	defer stopWatching()
-	for _, m := range h.withRoles("r,g") {
-		watchers.Go(func() { h.watch(watching, m) })
+	for _, api := range h.listers() {
+		watchers.Go(func() { h.watch(watching, api) })
 	}
 	ctx, stop := context.WithCancel(watching)
 	defer stop()
@@ -345,7 +445,8 @@ func (h *history) record(seed uint64) map[string]historyList {
 	type step = func(ctx context.Context, id string, random *rand.Rand)
 	for i, next := range slices.Concat(
 		slices.Repeat([]step{h.runJob}, jobClients), slices.Repeat([]step{h.runBatch}, batchClients),
-		slices.Repeat([]step{h.runInGroup}, groupClients), slices.Repeat([]step{h.runBulk}, bulkClients),
+		slices.Repeat([]step{h.runInGroup}, groupClients), slices.Repeat([]step{h.runBulk}, bulkClients), []step{h.runLong},
+		[]step{h.runRetried, h.runRetried, h.runTree, h.runLongTasks, h.runUnique},
 	) {
 		random := rand.New(rand.NewPCG(seed, uint64(i+1)))
 		clients.Go(func() {
@@ -354,10 +455,15 @@ func (h *history) record(seed uint64) map[string]historyList {
 			}
 		})
 	}
-	h.injectFaults(rand.New(rand.NewPCG(seed, 0)))
+	schedule := h.addSchedule([]string{"wait", "skip", "replace"}[seed%3])
+	h.awaitLongJobs()
+	h.injectFaults(rand.New(rand.NewPCG(seed, uint64(len(h.machines))<<32))) // Each kind of cluster gets other faults.
+	healed := time.Now()
 	stop()
+	writeSettings(h.T, h.path("over"), "")
 	clients.Wait()
 	h.awaitService()
+	h.removeSchedule(schedule, healed)
 	return h.awaitCalm()
 }
 
@@ -365,8 +471,11 @@ func (h *history) record(seed uint64) map[string]historyList {
 func (h *history) clock(at time.Time) string { return fmt.Sprintf("%6.2f", at.Sub(h.began).Seconds()) }
 
 // processes counts the processes of the jobs whose ids begin with prefix.
-func (h *history) processes(prefix string) int {
-	return countProcesses("cmdline", func(args string) bool {
-		return strings.HasPrefix(args, prefix) || strings.Contains(args, "\x00"+prefix) && !strings.Contains(args, "shim")
-	})
+func (h *history) processes(prefix string) (n int) {
+	for _, args := range h.commands(h.withRoles("w")...) {
+		if strings.HasPrefix(args, prefix) || strings.Contains(args, "\x00"+prefix) && !strings.Contains(args, "shim") {
+			n++
+		}
+	}
+	return n
 }

@@ -4,6 +4,7 @@ package e2e_test
 
 import (
 	"cmp"
+	"encoding/json"
 	"fmt"
 	"net/http"
 	"os"
@@ -19,13 +20,16 @@ const signalDelay = 2 * time.Second
 // maxExamples is how many jobs are shown for each kind of violation.
 const maxExamples = 5
 
-// A ledgerEntry has the times of what a job has recorded: start, overlap, signal and end.
+// A ledgerEntry has the times of what a job has recorded: start, overlap, work, signal and end.
 type ledgerEntry map[string][]time.Time
 
 // hasAfter reports whether the job has recorded one of these events after that time.
 func (e ledgerEntry) hasAfter(at time.Time, events ...string) bool {
 	return slices.ContainsFunc(events, func(what string) bool { return slices.ContainsFunc(e[what], at.Before) })
 }
+
+// count returns how often the job has recorded an event, also in the instant after a sleep.
+func (e ledgerEntry) count(what string) int { return len(e[what]) + len(e["waking "+what]) }
 
 // ledger returns the entries by the id of their job.
 func (h *history) ledger() map[string]ledgerEntry {
@@ -52,20 +56,26 @@ func (h *history) ledger() map[string]ledgerEntry {
 // verify reports every job about which something was said that is not true. lists are the last lists of runs.
 func (h *history) verify(lists map[string]historyList) {
 	h.Helper()
-	ledger, evidence := h.ledger(), h.evidence(lists)
+	evidence := h.evidence(lists)
+	allowed := make(map[allowance]int)
+	cases := h.healingCases(lists, evidence, func(j *historyJob, a allowance, gap time.Duration) {
+		allowed[a]++
+		h.Logf("allowed: %s (%s, %s) %s, %v apart", j.id, j.kind, j.mode, a, gap.Round(time.Millisecond))
+	})
 	outcomes := make(map[string]int)
 	violations := make(map[string]int)
 	cancels := make(map[int]int)
-	queued := queuedRuns(h.jobs, ledger, lists["g1"].Runs)
+	queued := h.queuedRuns(cases)
 	ofQueue := verifyQueue(queued, historyWorkers, h.deaths)
-	for _, j := range h.jobs {
-		e, runs := ledger[j.id], evidence[j.id]
-		found := slices.Concat(j.anomalies, j.verifyStarts(e), j.verifyOutcome(e), ofQueue[j.id])
+	for _, c := range cases {
+		j := c.job
+		e, runs := c.ledger, evidence[j.id]
+		found := slices.Concat(j.anomalies, j.verifyStarts(e), j.verifyOutcome(e), ofQueue[j.id], c.verifyLeftovers(), c.verifySuccess())
 		runs.ledger = e
 		if j.isRun() {
 			found = append(found, runs.verify()...)
 		}
-		if *historyRoles == "r" && *historyAtOnce == 1 {
+		if *historyRoles == "r" && *historyAtOnce == 1 && !h.hasServers { // The gateway of a server fails with it.
 			found = slices.Concat(found, j.verifySurvival(e), j.failures)
 		}
 		if slices.ContainsFunc(found, func(what string) bool { return violations[what] < maxExamples }) {
@@ -90,8 +100,73 @@ func (h *history) verify(lists map[string]historyList) {
 		h.Error("no job or no cancel has succeeded, so the history proves nothing")
 	}
 	h.Logf("%s; these nodes have ended: %v", describeQueue(queued), h.deaths)
-	h.Logf("%d jobs: %v; cancels of runs by status: %v; violations: %v; %s; clients began at %s; faults:\n%s",
-		len(h.jobs), outcomes, cancels, violations, loadavg(), h.began.Format("15:04:05.000"), strings.Join(h.faults, "\n"))
+	h.Logf("outcomes: %v; cancels of runs by status: %v", outcomes, cancels)
+	h.verifyTasks(lists, allowed, violations)
+	h.summarize(cases, evidence, fmt.Sprintf("allowances: %v; violations: %v", allowed, violations))
+}
+
+// summarize prints how soon restarted machines have settled their runs, and one line about the whole history.
+func (h *history) summarize(cases []*healingCase, evidence map[string]*runEvidence, findings string) {
+	h.Helper()
+	overAt := make(map[string]time.Time)
+	var verdicts, replaced int
+	for _, c := range cases {
+		e := evidence[c.job.id]
+		if c.State == "lost" || slices.ContainsFunc(e.sightings, func(s sighting) bool { return s.isSilent() }) { // Only these are watched closely.
+			overAt[c.job.id] = e.firstSeen(isFinalState)
+		}
+		if slices.ContainsFunc(e.sightings, func(s sighting) bool { return s.isVerdict() }) {
+			verdicts++
+			if c.State != "lost" {
+				replaced++
+			}
+		}
+	}
+	for _, text := range describeSettling(cases, h.spans, overAt) {
+		h.Log("settled after " + text)
+	}
+	kinds := make(map[string]int)
+	for _, f := range h.spans {
+		kinds[f.kind]++
+	}
+	h.Logf("summary of %s: %d jobs in %.0f s; %d faults: %v; %d verdicts, %d replaced by another end; %s; %s",
+		h.Name(), len(cases), time.Since(h.began).Seconds(), len(h.spans), kinds, verdicts, replaced, findings, loadavg())
+}
+
+// healingCases returns a case for each job. That of a job without a run has a zero run.
+func (h *history) healingCases(lists map[string]historyList, evidence map[string]*runEvidence, allow func(*historyJob, allowance, time.Duration)) (all []*healingCase) {
+	h.Helper()
+	ledger, byLabel := h.ledger(), make(map[string]historyRun)
+	for _, r := range lists["g1"].Runs {
+		byLabel[r.Label] = r
+	}
+	stops := h.stops()
+	for _, j := range h.jobs {
+		c := &healingCase{historyRun: byLabel[j.id], job: j, ledger: ledger[j.id], faults: h.spans}
+		c.lostAt = evidence[j.id].firstSeen(func(state string) bool { return state == "lost" })
+		c.stoppedAt = stops[c.ID]
+		c.allow = func(a allowance, gap time.Duration) { allow(j, a, gap) }
+		c.ledger = c.excuseSleep()
+		all = append(all, c)
+	}
+	return all
+}
+
+// stops returns when a cancel has reached the job of each run, by the logs of the workers.
+func (h *history) stops() map[string]time.Time {
+	found := make(map[string]time.Time)
+	for _, p := range h.workers {
+		for _, line := range p.printed() {
+			var event struct {
+				Time time.Time
+				Run  string `json:"caller_id"`
+			}
+			if strings.Contains(line, `"context canceled"`) && json.Unmarshal([]byte(line), &event) == nil {
+				found[event.Run] = cmp.Or(found[event.Run], event.Time)
+			}
+		}
+	}
+	return found
 }
 
 // evidence returns what is known about the runs of each job, by its id and without its ledger.
@@ -105,6 +180,9 @@ func (h *history) evidence(lists map[string]historyList) map[string]*runEvidence
 		}
 	}
 	for id, seen := range h.sightings {
+		if seen[0].isTask() {
+			continue
+		}
 		i := slices.IndexFunc(seen, func(s sighting) bool { return all[s.Label] != nil })
 		if i < 0 {
 			h.Errorf("no client has started this run: %+v", seen)
@@ -123,13 +201,16 @@ func (h *history) evidence(lists map[string]historyList) map[string]*runEvidence
 func (h *history) timeline(j *historyJob, e *runEvidence) string {
 	events := slices.Clone(j.events)
 	for what, times := range e.ledger {
+		if what == "work" {
+			times = times[len(times)-1:]
+		}
 		for _, at := range times {
 			events = append(events, h.clock(at)+" ledger: "+what)
 		}
 	}
 	reports := make(map[string]map[string]sighting) // by what was said, and by whom
 	for _, s := range e.sightings {
-		what := fmt.Sprintf("run %s is %s %q, doubt: %v", s.ID, s.State, s.Reason, s.hasDoubt)
+		what := fmt.Sprintf("run %s on %s is %s %q, doubt: %v", s.ID, s.Node.Name, s.State, s.Reason, s.hasDoubt)
 		if reports[what] == nil {
 			reports[what] = make(map[string]sighting)
 		}
@@ -172,7 +253,7 @@ func (j *historyJob) verifyStarts(e ledgerEntry) []string {
 
 // verifyOutcome checks what the client was told about the end of a job.
 func (j *historyJob) verifyOutcome(e ledgerEntry) (found []string) {
-	if j.outcome == "ok" && (len(e["end"]) == 0 || j.mode == "fails") {
+	if j.outcome == "ok" && (e.count("end") == 0 || j.mode == "fails") {
 		found = append(found, "the outcome is ok, but the job has not succeeded")
 	}
 	stops := slices.Concat(e["signal"], e["end"])

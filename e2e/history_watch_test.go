@@ -20,8 +20,8 @@ type historyList struct {
 }
 
 // list asks m for runs, and records their states.
-func (h *history) list(m *historyMachine, query string) (list historyList, err error) {
-	asked, source := time.Now(), fmt.Sprint(sourceList, m.name, "-", m.starts.Load())
+func (h *history) list(m historyAPI, query string) (list historyList, err error) {
+	asked, source := time.Now(), fmt.Sprint(sourceList, m.name, "-", m.machine.starts.Load())
 	reply := h.ask(requestTimeout, m, http.MethodGet, "/v1/runs?"+query, "")
 	if reply.status != http.StatusOK {
 		return list, fmt.Errorf("list at %s: %v", m.name, reply)
@@ -45,21 +45,43 @@ func (h *history) see(source string, asked time.Time, hasDoubt bool, runs ...his
 
 // watch lists runs at m until ctx is done. Of the older runs, it asks only for those that are lost or not over, which
 // is cheap and shows each run that comes back.
-func (h *history) watch(ctx context.Context, m *historyMachine) {
+func (h *history) watch(ctx context.Context, m historyAPI) {
 	for i := 0; ctx.Err() == nil; i++ {
-		_, _ = h.list(m, []string{"limit=100", "limit=1000&state=queued,running,unknown,lost"}[i%2]) // m may have a fault.
-		<-time.After(retryPause)
+		asked := time.Now()
+		list, err := h.list(m, []string{"limit=100", "limit=1000&state=queued,running,unknown,lost"}[i%2])
+		if err == nil && i%2 == 1 && !list.More && m.name[0] == 'r' { // m may have a fault.
+			h.followUp(m, list)
+		}
+		<-time.After(retryPause + min(4*time.Since(asked), time.Second)) // Lists must not take a busy machine from the work.
+	}
+}
+
+// followUp asks for the end of each run that was last seen on a silent node, and that is no longer among the open ones.
+func (h *history) followUp(m historyAPI, open historyList) {
+	var labels []string
+	h.mu.Lock()
+	for id, seen := range h.sightings {
+		last := seen[len(seen)-1]
+		if last.isSilent() && !slices.ContainsFunc(open.Runs, func(r historyRun) bool { return r.ID == id }) {
+			labels = append(labels, last.Label)
+		}
+	}
+	h.mu.Unlock()
+	for _, label := range labels {
+		if _, err := h.list(m, "label="+label); err != nil {
+			return
+		}
 	}
 }
 
 // calmTimeout is how long the healed cluster may take to end all runs and to agree on them.
 const calmTimeout = 2 * time.Minute
 
-// awaitCalm waits until all registrars and gateways list the same runs without doubt, and all of them are over. It returns
-// the last list of each, also if that does not happen.
+// awaitCalm waits until all registrars and gateways list the same runs without doubt, all of them are over, and no machine
+// owes the end of one. It returns the last list of each, also if that does not happen.
 func (h *history) awaitCalm() map[string]historyList {
 	h.Helper()
-	machines := h.withRoles("r,g")
+	machines := h.listers()
 	for end := time.Now().Add(calmTimeout); ; <-time.After(retryPause) {
 		isLate := time.Now().After(end)
 		if list, err := h.list(machines[0], "active=true"); !isLate && (err != nil || len(list.Runs) > 0) {
@@ -81,6 +103,7 @@ func (h *history) awaitCalm() map[string]historyList {
 		for _, states := range statesByRun(lists) {
 			isCalm = isCalm && len(verifyLastStates(states, len(lists))) == 0
 		}
+		isCalm = isCalm && !h.lacksAnEnd(lists)
 		if isLate && (failure != nil || hasDoubt) {
 			for name, list := range lists {
 				h.Errorf("%v after the last fault, %s lists %d runs, with the doubt %q; %v", calmTimeout, name, len(list.Runs), list.Doubt, failure)
@@ -90,6 +113,15 @@ func (h *history) awaitCalm() map[string]historyList {
 			return lists
 		}
 	}
+}
+
+// lacksAnEnd reports whether a verdict stands for a job that has worked to its end, on a machine that is back.
+func (h *history) lacksAnEnd(lists map[string]historyList) bool {
+	h.Helper()
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	cases := h.healingCases(lists, h.evidence(lists), func(*historyJob, allowance, time.Duration) {})
+	return slices.ContainsFunc(cases, func(c *healingCase) bool { return c.isVerdict() && len(c.verifySuccess()) > 0 })
 }
 
 // statesByRun returns, by the id of each run, its state in each list that has it.

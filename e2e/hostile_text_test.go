@@ -85,6 +85,7 @@ func TestLongHostileText_staysText(t *testing.T) {
 		check("node ps -o "+format, out+errOut)
 	}
 	checkQueued(t, join, check)
+	checkBackground(t, join, check)
 
 	registrar := []string{"--registrar", l.http}
 	var last string
@@ -149,7 +150,7 @@ func TestLongHostileText_staysText(t *testing.T) {
 // New routes are read by themselves, and a test of internal/command/registrar tries each of its commands.
 func TestHostileText_commandsOfNodeAreKnown(t *testing.T) {
 	t.Parallel()
-	const known = "attach batch cancel completion config exec explain help local logs ps queue run runs top version wait worker"
+	const known = "attach batch cancel completion config exec explain help local logs ps queue retry run runs schedule top version wait worker"
 	help, _, _ := run(t, nil, "node", "--help")
 	_, list, _ := strings.Cut(help, "Available Commands:\n")
 	list, _, _ = strings.Cut(list, "\n\n")
@@ -191,6 +192,33 @@ func checkQueued(t *testing.T, join []string, check func(where, output string)) 
 			out, errOut, _ := run(t, join, "node", command, batch)
 			check("node "+command+" of a batch", out+errOut)
 		}
+	}
+}
+
+// checkBackground adds schedules and unique runs with hostile texts, and reads the commands that show them.
+func checkBackground(t *testing.T, join []string, check func(where, output string)) {
+	t.Helper()
+	hasWorked := make(map[string]bool)
+	node := func(args ...string) string {
+		t.Helper()
+		out, errOut, code := run(t, join, "node", args...)
+		check("node "+args[0], out+errOut)
+		hasWorked[args[0]] = hasWorked[args[0]] || code == 0
+		return strings.TrimSpace(out)
+	}
+	for _, name := range names {
+		as, label := "--as="+name.Text, "--label="+name.Text
+		node("schedule", "add", "s"+name.Text, "talker", "--cron=0 0 29 2 *", as, label)
+		id := node("exec", "-d", "--delay=1h", "--unique="+name.Text, as, label, "talker")
+		node("cancel", "--tree", id, "--reason="+name.Text)
+		node("cancel", node("retry", id))
+	}
+	if !hasWorked["schedule"] || !hasWorked["retry"] {
+		t.Errorf("these commands have worked with a hostile text: %v", hasWorked)
+	}
+	for _, format := range cli.Formats() {
+		node("schedule", "list", "-o", format)
+		node("runs", "-o", format)
 	}
 }
 

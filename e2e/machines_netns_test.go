@@ -70,12 +70,12 @@ func (c *computer) commandIn(line string) string {
 	return strings.TrimPrefix(c.exits(0, `^tandem \S+ .*--token \S+$`, line), "tandem ")
 }
 
-// putBehind moves c into a private network, from which router lets it dial out.
-func (c *computer) putBehind(router *computer) {
-	l := c.lab
-	l.ip("", "-n "+c.ns(), "link del eth0", "link add eth0 type veth peer name lan netns "+router.ns(), "addr add 192.168.9.2/24 dev eth0", "link set eth0 up")
+// putBehind moves h into a private network, from which router lets it dial out.
+func (h *host) putBehind(router *host) {
+	l := h.lab
+	l.ip("", "-n "+h.ns(), "link del eth0", "link add eth0 type veth peer name lan netns "+router.ns(), "addr add 192.168.9.2/24 dev eth0", "link set eth0 up")
 	l.ip("", "-n "+router.ns(), "addr add 192.168.9.1/24 dev lan", "link set lan up")
-	l.ip("", "-n "+c.ns(), "route add default via 192.168.9.1")
+	l.ip("", "-n "+h.ns(), "route add default via 192.168.9.1")
 	l.ip("1", "", "netns exec "+router.ns()+" tee /proc/sys/net/ipv4/ip_forward")
 	l.ip("table ip nat { chain out { type nat hook postrouting priority 100; oifname eth0 masquerade; }; }\n", "", "netns exec "+router.ns()+" nft -f -")
 }
@@ -143,7 +143,7 @@ func TestLongMachines_threeCommandsMakeACluster(t *testing.T) {
 	b := all[1]
 	c := all[2]
 	router := all[3]
-	b.putBehind(router)
+	b.putBehind(router.host)
 	stopCapture := a.capture()
 
 	server := a.tandem("server")

@@ -79,7 +79,8 @@ func (c *pastCluster) start() {
 	}
 	pools := filepath.Join(c.dir, "pools.yaml")
 	c.check(os.WriteFile(pools, []byte("pools: {sh: {command: [sh, -c], protocol: lines, workers: 2}}"), 0o600))
-	c.node = start(c.T, nil, "node", "run", "--name", "work", "--join", c.registrars[0].NATS, "--http", anyPort, "--actor", "echo", "--config", pools)
+	c.node = start(c.T, nil, "node", "run", "--name", "work", "--join", c.registrars[0].NATS, "--http", anyPort, "--actor", "echo", "--config", pools,
+		"--state-dir", filepath.Join(c.dir, "work"))
 	c.url = c.node.prints(1, `"url":"(http://[^"]+)"`)[1]
 	testkit.Eventually(c.T, "a ready gateway", func() bool { return isReady(c.url) })
 }

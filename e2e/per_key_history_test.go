@@ -164,8 +164,7 @@ func (k *keyTrial) use(ctx context.Context, key int) {
 
 // call reports whether the key answers in time.
 func (k *keyTrial) call(key int, timeout time.Duration) bool {
-	gateways := k.withRoles("g")
-	reply := k.ask(timeout, gateways[rand.IntN(len(gateways))], http.MethodPost, fmt.Sprintf("/v1/actors/entity:trial.Key:%d/where", key), "{}")
+	reply := k.ask(timeout, k.anyGateway(), http.MethodPost, fmt.Sprintf("/v1/actors/entity:trial.Key:%d/where", key), "{}")
 	var network string
 	if reply.status != http.StatusOK || json.Unmarshal(reply.body, &network) != nil {
 		k.unanswered.Add(1)
@@ -210,7 +209,7 @@ func (k *keyTrial) failAllButOne() {
 	var faults []*historyFault
 	for i, kind := range []string{"isolate", "freeze", "kill"} {
 		others := slices.DeleteFunc(slices.Clone(k.machines), func(m *historyMachine) bool { return m == workers[i] })
-		faults = append(faults, &historyFault{kind: kind, machine: workers[i], others: others})
+		faults = append(faults, &historyFault{faultSpan: faultSpan{kind: kind}, machine: workers[i], others: others})
 		k.inject(faults[i])
 	}
 	k.awaitAnswers(workers[len(faults):])

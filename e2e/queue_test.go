@@ -22,12 +22,13 @@ import (
 func TestQueue_outlastsTheNodesOfItsPool(t *testing.T) {
 	t.Parallel()
 	c, jobs := newQueueCluster(t, bin, 1), numbered("job", 6)
-	node := c.worker(bin, "crashed", gatePool)
+	node := c.worker(bin, "crashed", gatePool, "--state-dir", c.path("machine"))
 	batch := c.queue(bin, jobs, "gate")
 	c.awaitBegun(1)
 	node.stop(syscall.SIGKILL)
 
-	c.worker(bin, "stopped", gatePool, "--drain-grace", "1h")
+	node = c.worker(bin, "stopped", gatePool, "--drain-grace", "1h", "--state-dir", c.path("machine"))
+	node.prints(1, "settled the runs of an earlier node") // Otherwise that is left to the next node with this directory.
 	c.awaitBegun(2)
 	if out, errOut, code := run(t, nil, "registrar", "drain", "--node", "stopped", "--grace", "0", "--registrar", c.registrars[0].HTTP); code != 0 {
 		t.Fatalf("registrar drain exits with %d: %s%s", code, out, errOut)
@@ -215,11 +216,11 @@ func TestLongQueue_losesOneRunForEachWorkerAtMost(t *testing.T) {
 		c := newQueueCluster(t, bin, 1, append(flags, "--queue-for", "note")...)
 		jobs := slices.Concat(numbered("before", 150*times), []string{"crash"}, numbered("after", 100))
 		batch, settings := c.queueNotes(jobs), c.notingPool(workers)
-		node := c.launchNode(bin, "first", settings)
+		node := c.launchNode(bin, "first", settings, "--state-dir", c.path("machine"))
 		c.write("crash", strconv.Itoa(node.cmd.Process.Pid))
 		c.write("loaded", "y")
 		testkit.Receive(t, "the crash", node.done)
-		c.worker(bin, "second", settings)
+		c.worker(bin, "second", settings, "--state-dir", c.path("machine"))
 		c.awaitEmpty("note")
 		got, begun := c.count(batch), c.ledger()
 		t.Logf("the runs are %v, and %d have begun", got, len(begun))

@@ -93,6 +93,15 @@ func (o *runCluster) worker(name string) *program {
 	return p
 }
 
+// declareDead settles the runs of a killed node that does not start again.
+func (o *runCluster) declareDead(node string) {
+	o.Helper()
+	out, errOut, code := run(o.T, o.env, "registrar", "declare-dead", "--node", node, "--reason", "it is off", "--token-file", o.path("bob"))
+	if code != 0 {
+		o.Fatalf("registrar declare-dead exits with %d: %s%s", code, out, errOut)
+	}
+}
+
 // node runs a command, and returns all that it has printed, except for a link to the dashboard.
 func (o *runCluster) node(args ...string) (output string, code int) {
 	o.Helper()

@@ -249,6 +249,7 @@ pools:
 	})
 
 	node.stop(syscall.SIGKILL)
+	o.declareDead("one")
 	testkit.Eventually(t, "the loss of the running run", func() bool { return state(busy).State == journal.RunLost })
 	if _, err := os.Stat(o.path("begun")); err == nil || state(later).State != journal.RunQueued {
 		t.Errorf("the queued run has not waited: %+v", state(later))

@@ -87,7 +87,8 @@ func outliveOutage(t *testing.T, outage time.Duration) {
 	}
 	attach.prints(1, `trying to attach again$`)
 	t.Logf("all were told of the node's death after %v", time.Since(begun).Round(time.Millisecond))
-	const lost = "lost: its node work has died"
+	o.declareDead("work")
+	const lost = "lost: its node work was declared dead"
 	attach.prints(1, lost)
 	if out, _ := o.node("runs"); !strings.Contains(out, lost) || !strings.Contains(out, "canceled by alice@other: enough") {
 		t.Errorf("node runs prints\n%s", out)

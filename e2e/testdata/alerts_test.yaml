@@ -119,3 +119,21 @@ tests:
         eval_time: 30m
         exp_samples:
           - {labels: '{alertname="TandemQueueNotServed"}', value: 1}
+
+  - name: a silent node, and one that is back within a minute
+    interval: 1m
+    input_series:
+      - {series: 'tandem_silent_node_settle_time_seconds{job="t", instance="a", tandem_node="n", tandem_node_uuid="u"}', values: 900x5 stale}
+      - {series: 'tandem_silent_node_settle_time_seconds{job="t", instance="b", tandem_node="n", tandem_node_uuid="u"}', values: 900x5 stale}
+      - {series: 'tandem_silent_node_settle_time_seconds{job="t", instance="a", tandem_node="o", tandem_node_uuid="v"}', values: _x3 900 stale}
+    alert_rule_test:
+      - alertname: TandemRunsUnknown
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: t, tandem_node: "n", tandem_node_uuid: u}
+            exp_annotations:
+              summary: >-
+                The runs of node n are unknown, and will be settled by 1970-01-01 00:15:00 +0000 UTC.
+                If that machine is off, settle them now with "tandem registrar declare-dead --node u --reason gone".
+      - alertname: TandemRunsUnknown
+        eval_time: 7m
