@@ -39,6 +39,7 @@ nav:
       - models.md
       - batches.md
       - queue.md
+      - background.md
       - sessions.md
       - agents.md
       - who-stopped-it.md
