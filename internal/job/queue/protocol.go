@@ -248,6 +248,8 @@ type Exchange struct {
 	IsUnsure bool `cbor:"5,keyasint,omitempty"`
 	// Renew has the runs of [Client.Renew]. An exchange with nothing else may be sent at any time.
 	Renew []identity.UUID `cbor:"6,keyasint,omitempty"`
+	// IsLate says that the runs of Renew have yet to begin; see [Client.MayBegin].
+	IsLate bool `cbor:"7,keyasint,omitempty"`
 }
 
 // A Want asks for runs of a line, for which an actor has reserved workers.

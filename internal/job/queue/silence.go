@@ -83,6 +83,12 @@ func (c *Client) Renew(ctx context.Context, node identity.NodeID, runs []identit
 	return a.Over, err
 }
 
+// MayBegin is [Client.Renew] for a run whose work has not begun. It reports false if the run is over or canceled.
+func (c *Client) MayBegin(ctx context.Context, node identity.NodeID, run identity.UUID) (bool, error) {
+	a, err := c.Try(ctx, Request{Exchange: &Exchange{Node: node, Renew: []identity.UUID{run}, IsLate: true}})
+	return err == nil && len(a.Over) == 0, err
+}
+
 // Gone says that an instance of a node has ended, and that no process of its runs is left. Its open runs are lost, so
 // its ends and returns must be delivered first. An [Exchange] in its name does that.
 type Gone struct {

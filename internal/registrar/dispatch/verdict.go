@@ -27,7 +27,7 @@ const (
 
 // watch tells the silence what the store has just said about the open run r, which a node has.
 func (s *session) watch(r *journal.Run) {
-	run := silence.Run{ID: r.ID, Node: r.Node.UUID, LostAfter: r.LostAfter, KilledAfter: r.KilledAfter}
+	run := silence.Run{ID: r.ID, Node: r.Node.UUID, Retry: max(r.Attempt-1, 0), LostAfter: r.LostAfter, KilledAfter: r.KilledAfter}
 	if r.Begun.IsZero() {
 		run.BeginsWithin = queue.BeginWithin
 	}
@@ -67,7 +67,7 @@ func (s *session) renew(ctx context.Context, calls []*call) error {
 	}
 	for _, c := range calls {
 		for _, id := range c.Exchange.Renew {
-			if isOverAt(c.Exchange.Node, entries[id]) {
+			if isOverAt(c.Exchange.Node, entries[id]) || c.Exchange.IsLate && s.hasCancel(id) {
 				c.answer.Over = append(c.answer.Over, id)
 			} else {
 				s.silence.Renew(c.Exchange.Node.UUID, id)
@@ -75,6 +75,12 @@ func (s *session) renew(ctx context.Context, calls []*call) error {
 		}
 	}
 	return nil
+}
+
+// hasCancel reports whether a node has that run, and must cancel it.
+func (s *session) hasCancel(run identity.UUID) bool {
+	a := s.assigned[run]
+	return a != nil && a.cancel != nil
 }
 
 // isOverAt reports whether the run e is over, or the attempt that node has of it. A backup cannot tell which node

@@ -258,3 +258,48 @@ func TestAssign_Q13KeepsALeaseFromAnOldNode(t *testing.T) {
 		w.takesWith(w.join("new", "job"), withShim)
 	})
 }
+
+func TestTimeout_Q11CountsOnlyTheCurrentAttemptInANewTerm(t *testing.T) {
+	inWorld(t, func(w *world) {
+		a, b := w.join("a", "job"), w.join("b", "job")
+		id := w.add(retries(1, queue.OnAny), limited(queue.Limits{Timeout: 10 * time.Minute}))
+		begin := func(actor identity.ActorID) journal.Run {
+			r := w.takesWith(actor, withShim)
+			r.Begun = time.Now()
+			w.put(w.report(r, journal.RunRunning))
+			return r
+		}
+		first := begin(a)
+		w.newTerm()
+		w.live(9*time.Minute + 30*time.Second)
+		w.ask(w.ends(first, journal.RunFailed))
+		w.live(3 * time.Second)
+		second := begin(b)
+		w.newTerm()
+		w.live(5 * time.Minute)
+		w.newTerm()
+		w.silence(b)
+		w.live(second.KilledAfter - 5*time.Minute)
+		w.is(journal.RunRunning, id)
+		w.live(expireEvery + 2*silence.Margin)
+		w.is(journal.RunLost, id)
+	})
+}
+
+func TestConfirm_Q15RefusesTheLateBeginOfACanceledRun(t *testing.T) {
+	inWorld(t, func(w *world) {
+		run := w.takes(w.join("a", "job"), w.add())[0]
+		confirms := renews(run)
+		confirms.Exchange.IsLate = true
+		if over := w.ask(confirms).Over; over != nil {
+			w.Errorf("without a cancel, these may not begin: %v", over)
+		}
+		w.ask(cancels(run.ID))
+		if !slices.Contains(w.ask(confirms).Over, run.ID) {
+			w.Error("a canceled run may begin")
+		}
+		if over := w.ask(renews(run)).Over; over != nil {
+			w.Errorf("these lose their lease while they clean up: %v", over)
+		}
+	})
+}

@@ -122,8 +122,8 @@ const (
 	gonePause   = 200 * time.Millisecond // How often awaitGone asks a pool of this node.
 )
 
-// awaitGone returns when nothing is left of the work of r, which has ended with err. Its end lets its next attempt or
-// the next run of its group begin, so it must not come while that work may go on.
+// awaitGone returns when nothing is left of the work of r, which has ended with err. Its end may let another run or
+// attempt begin, so it must not come while that work may go on.
 //
 // It returns the error of the run. That is its cancel if a pool has ended the work after all.
 func (m *Manager) awaitGone(r *run, err error) error {

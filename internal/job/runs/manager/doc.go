@@ -15,8 +15,8 @@
 //	R12 A lease counts from when its last confirmed request was sent. It ends at
 //	    once if the store has an end for the run, and nothing revives it.
 //	R13 A run whose assignment is no longer new begins only if the dispatcher
-//	    confirms it again.
-//	R14 A node that stops gives each run an end. That of a group or a batch comes
+//	    confirms it again. That refuses a canceled run.
+//	R14 A node that stops gives each run an end. That of a queued run comes
 //	    when its pool has ended the work, however long that takes.
 //	R15 While a run has a retry left, only the dispatcher gets the end of its attempt,
 //	    when nothing is left of the work. Others see that end only if it is final.

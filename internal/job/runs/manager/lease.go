@@ -74,7 +74,7 @@ func (m *Manager) addLease(run *journal.Run, since process.Instant) *lease {
 func (m *Manager) renewAll(ctx context.Context) {
 	for awaitSignal(ctx, m.leasesChanged) && sleep.For(ctx, retryPause) == nil {
 		for ids := range slices.Chunk(m.dueLeases(), queue.MaxRenewed) {
-			_, _ = m.renew(ctx, ids) // They stay due.
+			m.renew(ctx, ids)
 		}
 	}
 }
@@ -95,11 +95,12 @@ func (m *Manager) dueLeases() []identity.UUID {
 	return nil
 }
 
-// renew asks once to renew runs, and returns those for which the store has an end.
-func (m *Manager) renew(ctx context.Context, ids []identity.UUID) (over []identity.UUID, err error) {
+// renew asks once to renew runs. If that fails, they stay due.
+func (m *Manager) renew(ctx context.Context, ids []identity.UUID) {
 	sent := m.now()
-	if over, err = m.dispatcher.Renew(ctx, m.node.ID().Node, ids); err != nil {
-		return nil, err
+	over, err := m.dispatcher.Renew(ctx, m.node.ID().Node, ids)
+	if err != nil {
+		return
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -114,7 +115,6 @@ func (m *Manager) renew(ctx context.Context, ids []identity.UUID) (over []identi
 			l.confirm(sent, now)
 		}
 	}
-	return over, nil
 }
 
 // confirmLate asks whether the run of t may still begin, if its assignment is no longer new (R13). That is so after a slow
@@ -124,8 +124,7 @@ func (m *Manager) confirmLate(ctx context.Context, id identity.UUID, t *assignme
 	if sent.Sub(t.confirmed) <= queue.AnswerTimeout {
 		return nil
 	}
-	over, err := m.renew(ctx, []identity.UUID{id})
-	if err != nil || len(over) > 0 {
+	if ok, err := m.dispatcher.MayBegin(ctx, m.node.ID().Node, id); err != nil || !ok {
 		return fmt.Errorf("%w: the registrars have not confirmed the run", cluster.ErrUnreachable)
 	}
 	t.confirmed = sent

@@ -307,6 +307,7 @@ func (m *Manager) admit(ctx context.Context, by string, s *runs.StartRequest, t 
 	release := r.limit(&s.Spec)
 	m.rememberBegin(r)
 	tracker := m.track(r)
+	awaitsWork := r.mustBeAlone() || t != nil && r.pool != nil
 	m.working.Go(func() {
 		defer close(r.done)
 		defer release()
@@ -314,7 +315,7 @@ func (m *Manager) admit(ctx context.Context, by string, s *runs.StartRequest, t 
 			defer useWorker(r, by)()
 		}
 		end, isRefused, err := m.work(r.ctx, r, m.node.Portal(s.Actor), &s.Spec)
-		if s.Spec.Group != "" || r.mayRetry() {
+		if awaitsWork {
 			err = m.awaitGone(r, err)
 		}
 		m.untrack(r, tracker)

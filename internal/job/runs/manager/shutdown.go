@@ -68,7 +68,7 @@ func (m *Manager) await(ctx context.Context, isDone func() bool) {
 	}
 }
 
-// errAbandoned ends a run with a group or a retry, if its work has outlasted its node.
+// errAbandoned ends a run that must be alone, if its work has outlasted its node.
 var errAbandoned = errors.New("its node has stopped, and has not seen the canceled work end")
 
 // Stop is [Manager.CancelAll] and then [Manager.Leave].
@@ -97,10 +97,14 @@ func (m *Manager) CancelAll(why error) {
 	m.await(leaving, func() bool { return m.readers == 0 })
 }
 
-// holdsUpOthers reports whether the end of r may let another run or attempt begin. The manager's lock is held.
+// holdsUpOthers reports whether the end of r may let another run or attempt begin. Only the dispatcher knows which runs
+// wait for it, so that is assumed for all work of a pool. The manager's lock is held.
 func (r *run) holdsUpOthers() bool {
-	return !r.state.isFinal() && r.assignment != nil && (r.mayRetry() || r.Run.Group != "" || r.Run.Batch != identity.UUID{})
+	return !r.state.isFinal() && r.assignment != nil && (r.pool != nil || r.mustBeAlone() || r.Run.Batch != identity.UUID{})
 }
+
+// mustBeAlone reports whether other work takes the place of r after its end, and must not overlap with it.
+func (r *run) mustBeAlone() bool { return r.Run.Group != "" || r.Run.Unique != "" || r.mayRetry() }
 
 // hasNone reports whether no run is selected. m.mu is held.
 func (m *Manager) hasNone(selects func(*run) bool) bool {
@@ -112,7 +116,7 @@ func (m *Manager) hasNone(selects func(*run) bool) bool {
 	return true
 }
 
-// Leave follows [Manager.CancelAll], and gives every run an end (R14). It waits for the work of groups and queued batches,
+// Leave follows [Manager.CancelAll], and gives every run an end (R14). It waits for the work of runs that may hold up others,
 // in pools of this node for as long as their ladders take. ctx is done when these pools have stopped. Finally Leave waits
 // briefly for the registrars to store the records.
 func (m *Manager) Leave(ctx context.Context) {
@@ -125,7 +129,7 @@ func (m *Manager) Leave(ctx context.Context) {
 	m.mu.Lock()
 	for _, r := range m.all {
 		why := context.Cause(r.ctx)
-		if r.Run.Group != "" || r.mayRetry() {
+		if r.mustBeAlone() {
 			why = errAbandoned
 		}
 		if r.step(nodeStopped) {

@@ -10,12 +10,23 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-func TestStop_R14_givesAGroupItsEnd(t *testing.T) {
+func TestStop_R14_givesAQueuedRunItsEndAfterItsWork(t *testing.T) {
 	t.Parallel()
 	const cleanup = 30 * time.Second
 	s := new(shim)
+	inPool := []Option{s.install}
 	// Only a pool has a ladder, so only its work is awaited to its end.
-	for want, options := range map[string][]Option{journal.RunCanceled: {s.install}, journal.RunLost: nil} {
+	for _, c := range []struct {
+		job.Spec
+		options []Option
+		want    string
+	}{
+		{job.Spec{}, inPool, journal.RunCanceled},
+		{job.Spec{Group: "deploy"}, inPool, journal.RunCanceled},
+		{job.Spec{Unique: "deploy"}, inPool, journal.RunCanceled},
+		{job.Spec{Group: "deploy"}, nil, journal.RunLost},
+		{job.Spec{Unique: "deploy"}, nil, journal.RunLost},
+	} {
 		inWorld(t, Limits{}, func(w *world) {
 			p, _ := w.far.Spawn(w.Context(), "slow", task("tidy", func(ctx context.Context, _ *counter, _ int) (int, error) {
 				s.isBusy.Store(true)
@@ -25,15 +36,16 @@ func TestStop_R14_givesAGroupItsEnd(t *testing.T) {
 				return 0, context.Cause(ctx)
 			}))
 			w.actor = p
-			d := w.offerSpec(job.Spec{Endpoint: "tidy", Arg: []byte("0"), Group: "deploy"})
+			c.Endpoint, c.Arg = "tidy", []byte("0")
+			d := w.offerSpec(c.Spec)
 			d.heard()
 			stopped := time.Now()
 			w.manager.Stop(errors.New("maintenance"))
 			took := time.Since(stopped)
-			if _, ended := d.heard(); len(ended) != 1 || ended[0].Run.State != want || took < cleanup && want == journal.RunCanceled {
-				w.Errorf("after %v, the ends are %+v, want one that is %s", took, ended, want)
+			if _, ended := d.heard(); len(ended) != 1 || ended[0].Run.State != c.want || took < cleanup && c.want == journal.RunCanceled {
+				w.Errorf("after %v, the ends are %+v, want one that is %s", took, ended, c.want)
 			}
 			time.Sleep(cleanup)
-		}, options...)
+		}, c.options...)
 	}
 }

@@ -105,7 +105,7 @@ func (w *world) offerSpec(spec job.Spec, prepare ...func(*dispatcher)) *dispatch
 	spec.Unattended = runs.Forever
 	q := queue.ClientOf(w.far.Journal())
 	d := &dispatcher{Bus: q.Bus}
-	d.run = journal.Run{ID: identity.New(), By: "alice", Node: w.far.ID().Node, State: journal.RunQueued, Since: time.Now(), Moves: 1, Group: spec.Group}
+	d.run = journal.Run{ID: identity.New(), By: "alice", Node: w.far.ID().Node, State: journal.RunQueued, Since: time.Now(), Moves: 1, Group: spec.Group, Unique: spec.Unique}
 	d.waiting.Request = queue.Marshal(runs.StoredRequest{Spec: spec})
 	d.waiting.Private = true
 	d.waiting.Endpoint = spec.Endpoint

@@ -16,7 +16,8 @@
 //	    differ by at most 0.1 %.
 //	V4  Any other run is lost when its node has been silent for MaxSilence.
 //	V5  Time in which the dispatcher has stood still does not count.
-//	V6  A new term goes on with the timeouts and silences of an earlier one.
+//	V6  A new term goes on with the timeouts and silences of an earlier one. The time
+//	    of one attempt never counts for another.
 package silence
 
 import (
@@ -43,6 +44,7 @@ const (
 // A Run is what the store says about a run that a node has.
 type Run struct {
 	ID, Node    identity.UUID
+	Retry       int           // How many attempts it had before this one.
 	LostAfter   time.Duration // Zero means no lease.
 	KilledAfter time.Duration // From its begin. Zero means never.
 	// BeginsWithin is how long after a renewal, or after it was stored, the run may begin. It is zero if it has begun.
@@ -171,21 +173,25 @@ func (m *Machine) Due() iter.Seq2[identity.UUID, Cause] {
 type Progress struct {
 	Worked map[identity.UUID]time.Duration `cbor:"1,keyasint,omitempty"` // Since the begin of each run with a timeout.
 	Silent map[identity.UUID]time.Duration `cbor:"2,keyasint,omitempty"` // For each node.
+	// Retries says to which attempt a time of Worked belongs. It leaves out first attempts.
+	Retries map[identity.UUID]int `cbor:"3,keyasint,omitempty"`
 }
 
 // Progress returns the times that have reached least. It names at most limit runs, and as many nodes. The runs of
 // silent nodes come first.
 func (m *Machine) Progress(least time.Duration, limit int) Progress {
-	p := Progress{make(map[identity.UUID]time.Duration), make(map[identity.UUID]time.Duration)}
+	p := Progress{make(map[identity.UUID]time.Duration), make(map[identity.UUID]time.Duration), make(map[identity.UUID]int)}
 	for _, wantsSilent := range [...]bool{true, false} {
 		for id, w := range m.runs {
 			_, isSilent := m.silent[w.Node]
 			isSilent = isSilent || m.earlier[w.Node] > 0
 			if isSilent == wantsSilent && w.KilledAfter > 0 && w.BeginsWithin == 0 && m.now-w.begun >= least && len(p.Worked) < limit {
 				p.Worked[id] = m.now - w.begun
+				p.Retries[id] = w.Retry
 			}
 		}
 	}
+	maps.DeleteFunc(p.Retries, func(_ identity.UUID, retry int) bool { return retry == 0 })
 	maps.Copy(p.Silent, m.earlier)
 	for node, since := range m.silent {
 		if m.now-since >= least && len(p.Silent) < limit {
@@ -198,7 +204,7 @@ func (m *Machine) Progress(least time.Duration, limit int) Progress {
 // Resume takes the progress of an earlier term. It comes after Watch for the stored runs, and before SetSilent.
 func (m *Machine) Resume(p Progress) {
 	for id, worked := range p.Worked {
-		if w := m.runs[id]; w != nil && w.BeginsWithin == 0 {
+		if w := m.runs[id]; w != nil && w.BeginsWithin == 0 && w.Retry == p.Retries[id] {
 			w.begun = m.now - worked
 		}
 	}
