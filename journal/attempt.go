@@ -47,6 +47,7 @@ func (r *Run) Inherit(from *Run) {
 	r.Unique, r.Schedule = from.Unique, from.Schedule
 	r.Parent, r.Ancestors = from.Parent, from.Ancestors
 	r.After, r.Tick = from.After, from.Tick
+	r.CallerBatch = from.CallerBatch
 }
 
 // InUTC converts all times of r to UTC. It does not modify what r points to.

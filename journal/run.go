@@ -72,6 +72,8 @@ type Run struct {
 	Drained   bool          `json:"drained,omitempty" cbor:"40,keyasint,omitempty" doc:"Whether only the stop of its node has canceled it."`
 	Progress  *Progress     `json:"progress,omitempty" cbor:"41,keyasint,omitempty" doc:"What its job has last reported."`
 	Tick      time.Time     `json:"tick,omitzero" cbor:"42,keyasint,omitzero" doc:"The time of its schedule for which it was queued."`
+	// CallerBatch is the batch of the job that has queued the run and follows it. The run ends with that job.
+	CallerBatch identity.UUID `json:"-" cbor:"43,keyasint,omitzero"`
 }
 
 // The states of a [Run].

@@ -21,6 +21,8 @@ const (
 	// Setting: `--history-size`, `--max-queued`.
 	maxMemory = 64 << 20 // Bytes of the dispatcher's own memory: 2.7 million runs, or 120,000 with groups.
 	timerCost = 160      // What a run adds to that if it needs a reader.
+	// An owner whose runs take at most fewRuns bytes in the store may use an eighth more than maxMemory.
+	fewRuns = 1024 * entryCost
 )
 
 // A usage says how many bytes waiting runs take in the store.
@@ -87,6 +89,7 @@ func (s *session) add(a *queue.Add) queue.Answer {
 	if refused := s.setAncestors(r); refused.Refusal != 0 {
 		return refused
 	}
+	r.CallerBatch = s.callerBatch(a)
 	if e := s.holderOf(r); e != nil {
 		return queue.Answer{Run: publicRun(e)}
 	}
@@ -207,8 +210,8 @@ func (s *session) checkRoom(a *queue.Add, pool *queue.Pool) (refused queue.Answe
 	switch all, own := s.bytes()+cost, s.usage.byOwner[line.Owner]+cost; {
 	case all > room || all > room-room/8 && own > room/64:
 		return refusal(queue.Full, "the queue is full: its runs take %d of %d bytes; wait, cancel some, or raise --history-size of the registrars", s.bytes(), room)
-	case s.memory() > maxMemory:
-		return refusal(queue.Full, "the queue is full: it has too many runs, or too many different batches, groups and priorities; wait, or cancel some")
+	case s.memory() > maxMemory+maxMemory/8 || s.memory() > maxMemory && own > fewRuns:
+		return refusal(queue.Full, "the queue is full: it has too many runs, or too many different batches, groups and priorities, or too many with unique or after; wait, or cancel some")
 	case pool.MaxQueued > 0 && s.order.Waiting(line.Actor) >= pool.MaxQueued:
 		return refusal(queue.Full, "%d runs wait for %q, which is the limit of its node (limits.max_queued)", s.order.Waiting(line.Actor), line.Actor)
 	case pool.OwnerBytes > 0 && s.usage.byLine[line]+cost > int64(pool.OwnerBytes):

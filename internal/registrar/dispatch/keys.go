@@ -120,8 +120,10 @@ func (s *session) refuseKey() queue.Answer {
 	return refusal(queue.NoRoomForKey, "registrar %s: %v", s.cfg.Name, store.ErrNoRoomForKey)
 }
 
-// isTaken reports whether a new run cannot have id. It would hide a batch with that id.
-func (s *session) isTaken(id identity.UUID) bool { return s.entries[id] != nil || s.order.HasBatch(id) }
+// isTaken reports whether a new run cannot have id. It would hide a batch with that id, or the tree of a job.
+func (s *session) isTaken(id identity.UUID) bool {
+	return s.entries[id] != nil || s.order.HasBatch(id) || s.forest.IsAncestor(id)
+}
 
 func refuseID(id identity.UUID) queue.Answer {
 	return refusal(queue.IDReused, "the id %v was used for another request or a batch; choose a new one", id)

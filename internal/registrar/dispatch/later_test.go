@@ -96,3 +96,18 @@ func TestPlan_Q20IsNeverIgnored(t *testing.T) {
 		w.is(journal.RunFailed, id)
 	})
 }
+
+func TestMemory_Q1IsKeptForOwnersWithFewRuns(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.join("a", "job")
+		w.room = 1 << 30
+		for range fewRuns / entryCost {
+			w.add()
+		}
+		w.session.afters.count = maxMemory / afterCost
+		w.expect(queue.Full, start())
+		w.add(by("bob"))
+		w.session.afters.count += maxMemory / 8 / afterCost
+		w.expect(queue.Full, start(by("bob")))
+	})
+}

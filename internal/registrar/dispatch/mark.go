@@ -177,16 +177,36 @@ func (s *session) markAbove(r *journal.Run, above, callers []identity.UUID) *mar
 	for _, id := range callers {
 		parent = cmp.Or(s.ownRun(id, r.By), parent)
 	}
-	if m := s.marks.find(markKey{ofRun, parent.ID}, parent.By); m != nil || parent.Stored {
+	if m := s.marks.find(markKey{ofRun, parent.ID}, parent.By); m != nil {
 		return m
 	}
-	// The queue has not given out the parent, so only its time tells whether the cancel has met it.
-	for _, batch := range [...]identity.UUID{parent.Batch, {}} {
+	// A mark names only the stored runs that it has selected. For others, their time tells whether the cancel has met them.
+	var batches []identity.UUID
+	if !parent.Stored {
+		batches = []identity.UUID{parent.Batch, {}}
+	} else if parent.CallerBatch != (identity.UUID{}) {
+		batches = []identity.UUID{parent.CallerBatch}
+	}
+	for _, batch := range batches {
 		if m := s.marks.find(markKey{ofBatch, batch}, parent.By); m != nil && parent.Since.Before(m.At) {
 			return m
 		}
 	}
 	return nil
+}
+
+// callerBatch returns CallerBatch for the new run of a, whose ancestors are set.
+func (s *session) callerBatch(a *queue.Add) (none identity.UUID) {
+	if a.Waiting.Unattended == 0 { // It outlasts the job that has queued it.
+		return none
+	}
+	r := &a.Record.Run
+	for _, id := range slices.Backward(r.Ancestors.IDs()) {
+		if caller := s.ownRun(id, r.By); caller != nil {
+			return cmp.Or(caller.Batch, caller.CallerBatch)
+		}
+	}
+	return none
 }
 
 // refuse returns the answer to a start that m forbids.

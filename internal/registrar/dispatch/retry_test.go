@@ -102,6 +102,23 @@ func TestRetry_Q14PrefersAnotherNodeForAWhile(t *testing.T) {
 	})
 }
 
+func TestRetry_Q14PrefersAnotherNodeBesideDelayedRuns(t *testing.T) {
+	inWorld(t, func(w *world) {
+		a, b := w.join("a", "job"), w.join("b", "job")
+		for range 5 { // Their alarms keep the removed ones of the retry in the heap.
+			w.add(withPlan(queue.Plan{Delay: time.Hour}))
+		}
+		id := w.add(withPlan(queue.Plan{Retries: new(2), RetryDelay: avoidFor}))
+		for _, actor := range []identity.ActorID{a, b} {
+			w.ask(w.ends(w.begins(actor, id), journal.RunFailed))
+			for w.entries[id].Waiting.IsDelayed {
+				w.pass(time.Second)
+			}
+			w.takes(actor)
+		}
+	})
+}
+
 func TestRetry_Q14AfterLossWaitsForALease(t *testing.T) {
 	inWorld(t, func(w *world) {
 		a, b := w.join("a", "job"), w.join("b", "job")

@@ -96,6 +96,39 @@ func TestCancel_Q18RefusesSuccessorsButNotFreshWork(t *testing.T) {
 	})
 }
 
+func TestCancel_Q18RefusesTheSuccessorsOfTheQueuedCallsOfABatch(t *testing.T) {
+	inWorld(t, func(w *world) {
+		a, batch := w.join("a", "job"), identity.New()
+		asCall := func(a *queue.Add) { a.Waiting.Unattended = time.Minute }
+		first := w.begins(a, w.add(inBatch(batch)))
+		call := w.begins(a, w.add(under(first.ID), asCall))
+		inner := w.begins(a, w.add(under(call.ID, identity.New()), asCall))
+		detached := w.begins(a, w.add(under(first.ID)))
+		ofDetached := w.begins(a, w.add(under(detached.ID), asCall))
+		w.pass(time.Second)
+		w.ask(cancelsAll(batch, ""))
+		w.newTerm()
+		w.expect(queue.Stopped, start(under(call.ID)))
+		w.expect(queue.Stopped, start(under(inner.ID)))
+		w.add(under(detached.ID))
+		w.add(under(ofDetached.ID))
+	})
+}
+
+func TestTree_Q18IsNotHiddenByARunWithTheIDOfItsJob(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.join("a", "job")
+		call := identity.New()
+		child := w.add(under(call))
+		withID, claim := func(a *queue.Add) { a.Record.Run.ID = call }, claims(1, call)
+		claim.Claim.Keeps = true
+		w.expect(queue.IDReused, start(by("bob"), withID))
+		w.expect(queue.IDReused, claim)
+		w.ask(cancels(child))
+		w.add(by("bob"), withID)
+	})
+}
+
 func TestTree_Q18RefusesARunWhoseLineageWouldLackTheRoot(t *testing.T) {
 	inWorld(t, func(w *world) {
 		chain := []identity.UUID{w.add()}

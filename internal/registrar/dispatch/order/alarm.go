@@ -61,10 +61,12 @@ func (a *Alarms) Next() (_ time.Time, ok bool) {
 	return time.UnixMicro(a.heap[0].at), true
 }
 
-// TakeDue removes at most limit alarms that are due, and returns their runs.
+// TakeDue removes at most limit alarms that are due, and returns each of their runs once.
 func (a *Alarms) TakeDue(now time.Time, limit int) (runs []identity.UUID) {
+	isTaken := make(map[identity.UUID]bool)
 	for len(runs) < limit && len(a.heap) > 0 && a.heap[0].at <= now.UnixMicro() {
-		if run := a.heap[0].run; !a.removed[run] {
+		if run := a.heap[0].run; !a.removed[run] && !isTaken[run] {
+			isTaken[run] = true
 			runs = append(runs, run)
 		}
 		heap.Pop(&a.heap)

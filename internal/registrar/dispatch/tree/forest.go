@@ -22,8 +22,9 @@ type Root struct {
 type Forest struct {
 	runs     map[identity.UUID]*family
 	families map[familyKey]*family
-	open     map[Root]int // How many descendants each has.
-	deep     int          // How many runs have a lineage that may lack its middle.
+	open     map[Root]int          // How many descendants each has.
+	named    map[identity.UUID]int // How many families have each ancestor.
+	deep     int                   // How many runs have a lineage that may lack its middle.
 	size     int
 }
 
@@ -43,12 +44,15 @@ type family struct {
 const (
 	runCost      = 40
 	familyCost   = 192
-	ancestorCost = 64
+	ancestorCost = 96
 )
 
 // New returns an empty forest.
 func New() *Forest {
-	return &Forest{runs: make(map[identity.UUID]*family), families: make(map[familyKey]*family), open: make(map[Root]int)}
+	return &Forest{
+		runs: make(map[identity.UUID]*family), families: make(map[familyKey]*family),
+		open: make(map[Root]int), named: make(map[identity.UUID]int),
+	}
 }
 
 // Size returns roughly how many bytes of memory f takes.
@@ -64,7 +68,7 @@ func (f *Forest) Add(run identity.UUID, owner string, ancestors journal.Lineage)
 	if fam == nil {
 		fam = &family{familyKey: key, ids: ancestors.IDs()}
 		f.families[key] = fam
-		f.size += familyCost + ancestorCost*len(fam.ids)
+		f.countFamily(fam, +1)
 	}
 	f.runs[run] = fam
 	f.count(fam, +1)
@@ -80,9 +84,19 @@ func (f *Forest) Remove(run identity.UUID) (emptied []Root) {
 	emptied = f.count(fam, -1)
 	if fam.runs == 0 {
 		delete(f.families, fam.familyKey)
-		f.size -= familyCost + ancestorCost*len(fam.ids)
+		f.countFamily(fam, -1)
 	}
 	return emptied
+}
+
+func (f *Forest) countFamily(fam *family, sign int) {
+	f.size += sign * (familyCost + ancestorCost*len(fam.ids))
+	for _, id := range fam.ids {
+		f.named[id] += sign
+		if f.named[id] == 0 {
+			delete(f.named, id)
+		}
+	}
 }
 
 func (f *Forest) count(fam *family, sign int) (emptied []Root) {
@@ -112,6 +126,9 @@ func (f *Forest) Ancestors(run identity.UUID, owner string) []identity.UUID {
 
 // Open returns how many runs have root in their lineage.
 func (f *Forest) Open(root Root) int { return f.open[root] }
+
+// IsAncestor reports whether a run of any owner has id in its lineage.
+func (f *Forest) IsAncestor(id identity.UUID) bool { return f.named[id] > 0 }
 
 // IsDeep reports whether a tree may need more than one root.
 func (f *Forest) IsDeep() bool { return f.deep > 0 }
