@@ -87,9 +87,8 @@ func (n *Node) deliver(ctx context.Context) {
 			}
 			continue
 		}
-		// An empty report finds out whether a large one is worth sending, and whether it can travel in pieces.
 		if !isAnswered && len(data) > lag.Small {
-			data, letters = n.encodeReport(nil, Report{})
+			data, letters = n.encodeProbe(letters)
 		}
 		limited, stop := lag.WithTimeout(ctx, reportTimeout)
 		_, err := n.bus.Request(limited, subject, data)
@@ -103,6 +102,15 @@ func (n *Node) deliver(ctx context.Context) {
 		}
 		_ = sleep.For(ctx, pause) // The next round ends if ctx is done.
 	}
+}
+
+// encodeProbe encodes a small report, which finds out whether one with all letters is worth sending, and whether that can
+// travel in pieces. It has the first letter if that fits, because an empty report says that this node keeps runs.
+func (n *Node) encodeProbe(letters []*letter) ([]byte, []*letter) {
+	if data, first := n.encodeReport(letters[:1], Report{}); len(data) <= lag.Small {
+		return data, first
+	}
+	return n.encodeReport(nil, Report{})
 }
 
 // encodeReport encodes as many of the first letters as fit into a message, and returns these, too. flags has the

@@ -1,7 +1,6 @@
 package history
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"sync"
@@ -80,7 +79,7 @@ func (h *History) takeGone(g queue.Gone, answer func(queue.Answer)) {
 
 // answers reports whether a node answers a question now.
 func (h *History) answers(node identity.NodeID) bool {
-	ctx, stop := context.WithTimeout(h.done, longWait)
+	ctx, stop := h.withAnswerTimeout(h.done, node, longWait)
 	defer stop()
 	_, err := h.collector.RunsOf(ctx, node.UUID, journal.RunQuery{}, []identity.UUID{{}})
 	return err == nil

@@ -1,6 +1,9 @@
 package history
 
 import (
+	"context"
+	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -58,6 +61,37 @@ func TestOutage_H2_awaitsTheEndsBehindASilentRegistrar(t *testing.T) {
 		w.pass(awayWait)
 		if got := stateAt(r, run); got != journal.RunUnknown {
 			w.Errorf("in the end, the run is %q", got)
+		}
+	})
+}
+
+func TestOutage_makesNoKeeperOfAGatewayWithManyEnds(t *testing.T) {
+	t.Parallel()
+	inWorld(t, func(w *world) {
+		k, id := w.node("worker"), identity.NodeID{Name: "gateway", UUID: identity.New()}
+		gateway, bus := journal.NewNode(id), w.memory.Attach()
+		defer bus.Close()
+		w.check(gateway.Serve(bus, "", func(int) ([]journal.Event, int) { return nil, 0 }))
+		ends := make([]journal.Run, 200)
+		for i := range ends {
+			ends[i] = journal.Run{ID: k.run(journal.RunRunning), Node: k.id, State: journal.RunOK, Ended: time.Now(), Reason: strings.Repeat("x", 200)}
+		}
+		var wg sync.WaitGroup
+		defer wg.Wait()
+		ctx, stop := context.WithCancel(w.Context())
+		defer stop()
+		bus.Disconnect()
+		gateway.PassEnds(ctx, ends...)
+		bus.Reconnect()
+		wg.Go(func() { gateway.Publish(ctx) })
+		w.pass(100 * time.Millisecond)
+		w.named("r0").nodes.change(id, func(n *node) {
+			if n.keeps {
+				w.Error("the gateway counts as a node that keeps runs")
+			}
+		})
+		if got := stateAt(w.named("r0"), ends[len(ends)-1].ID); got != journal.RunOK {
+			w.Errorf("the last run is %q", got)
 		}
 	})
 }

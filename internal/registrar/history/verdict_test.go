@@ -2,9 +2,11 @@ package history
 
 import (
 	"context"
+	"errors"
 	"maps"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
@@ -12,6 +14,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/registrar/dispatch/silence"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 	"github.com/tandem-actors/tandem/journal"
+	"github.com/tandem-actors/tandem/transport"
 )
 
 // client returns a client of the queue with a connection of its own.
@@ -123,6 +126,21 @@ func TestGone_H3_isRefusedWhileTheNodeAnswers(t *testing.T) {
 		}
 		if lost, err := w.client().ReportGone(w.Context(), queue.Gone{Node: k.id, By: k.id}); lost != 1 || err != nil {
 			w.Errorf("by the node's own word, %d runs are lost, %v", lost, err)
+		}
+	})
+}
+
+func TestGone_H3_waitsForTheAnswerOfASlowNode(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, 1)
+		w.configure = func(cfg *Config) { cfg.HeardAt = func(identity.NodeID) time.Time { return time.Now() } }
+		r, k := w.registrar("r0", ""), w.node("work")
+		k.run(journal.RunRunning)
+		w.pass(time.Second)
+		w.memory.SetFault(k.bus, r.bus, transport.Fault{Delay: longWait + time.Second})
+		if _, _, err := r.DeclareDead("work", "alice", "it seems dead"); !errors.Is(err, ErrAlive) {
+			t.Errorf("declaring it dead ends with %v, want %v", err, ErrAlive)
 		}
 	})
 }
