@@ -46,6 +46,7 @@ func (r *runner) notesConfig() (cfg notes.Config, err error) {
 	case r.child:
 		cfg.Path = r.sharedDir
 		cfg.IsDefault = filepath.Base(r.sharedDir) != notesDir
+		cfg.IsTemporary = cfg.IsDefault
 	case volume != "" && !r.hosting.isSupervised:
 		protectVolume(volume)
 		cfg.Path = filepath.Join(volume, notesDir)

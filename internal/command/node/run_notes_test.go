@@ -67,3 +67,17 @@ func TestProtectVolume_closesOnlyWhatLacksTheStickyBit(t *testing.T) {
 		}
 	}
 }
+
+func TestNotes_ofALocalClusterAreTemporaryWithoutAStateDirectory(t *testing.T) {
+	t.Setenv("XDG_STATE_HOME", t.TempDir())
+	for state, want := range map[string]bool{"": true, t.TempDir(): false} {
+		l := &local{state: state}
+		release := l.shareNotes()
+		r := &runner{member: new(member), child: true}
+		r.sharedDir = l.notes
+		if cfg, err := r.notesConfig(); err != nil || cfg.IsTemporary != want {
+			t.Errorf("with the state directory %q: got %+v, %v", state, cfg, err)
+		}
+		release()
+	}
+}

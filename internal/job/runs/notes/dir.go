@@ -34,6 +34,8 @@ type Config struct {
 	Cluster string
 	// IsDefault says that Path is from [DefaultPath]. No room is reserved there, and the last node removes the directory.
 	IsDefault bool
+	// IsTemporary says that the cluster ends with this machine's power. Then nothing waits for a sync.
+	IsTemporary bool
 }
 
 // A Dir is a directory with the notes of nodes. It is not safe for concurrent use.
@@ -44,16 +46,22 @@ type Dir struct {
 	seen    map[string]bool // The names of the files that Scan is done with.
 
 	// Tests let these fail.
-	write func(*os.File, []byte) (int, error)
-	sync  func(*os.File) error
+	write   func(*os.File, []byte) (int, error)
+	sync    func(*os.File) error
+	syncDir func(path string) error
 }
 
 // In returns the directory of cfg. It need not exist yet.
 func In(cfg Config, log *slog.Logger) *Dir {
-	return &Dir{
+	d := &Dir{
 		cfg: cfg, log: log, machine: thisMachine(), seen: make(map[string]bool),
-		write: (*os.File).Write, sync: (*os.File).Sync,
+		write: (*os.File).Write, sync: (*os.File).Sync, syncDir: statedir.Sync,
 	}
+	if cfg.IsTemporary {
+		d.sync = func(*os.File) error { return nil }
+		d.syncDir = func(string) error { return nil }
+	}
+	return d
 }
 
 // Left is what another instance has left. Its ends are true, whatever its Fate is.

@@ -138,7 +138,7 @@ func (f *File) rewrite() bool {
 		}
 		return false
 	}
-	err = statedir.Sync(f.dir.cfg.Path)
+	err = f.dir.syncDir(f.dir.cfg.Path)
 	if err != nil {
 		f.fail(err)
 	} else if f.failed() != nil {
