@@ -268,7 +268,7 @@ func (x *retrier) repeat(ctx context.Context, f failure, id identity.UUID) error
 	}
 	run, spec, err := x.queue(ctx, f.run, id)
 	switch {
-	case errors.As(err, new(*runs.NotKeptError)), errors.Is(err, errEntity),
+	case errors.As(err, new(*runs.NotKeptError)), errors.Is(err, errEntity), errors.Is(err, errUnique),
 		errors.Is(err, cluster.ErrNotFound), errors.Is(err, cluster.ErrNoEndpoint), job.IsNotAllowed(err), queue.IsRefused(err, queue.NotAllowed):
 		x.skip(f, err.Error())
 		return nil
@@ -302,8 +302,11 @@ func (x *retrier) skip(f failure, why string) {
 	}
 }
 
-// errEntity refuses to repeat a run.
-var errEntity = errorf(ErrInvalid, "the name of its entity does not tell the key for certain; start the run again yourself")
+// These refuse to repeat a run.
+var (
+	errEntity = errorf(ErrInvalid, "the name of its entity does not tell the key for certain; start the run again yourself")
+	errUnique = errorf(ErrInvalid, "another open run has its unique text; wait for that run, or cancel it")
+)
 
 // queue queues the job of the run ended as the run id, in the name of its owner. If another request has done that, the
 // result has another id.
@@ -325,6 +328,14 @@ func (x *retrier) queue(ctx context.Context, ended, id identity.UUID) (run journ
 	}
 	// No header can have a zero byte, so no client's key is this one.
 	spec.SetKey(job.Owner(old.By), "\x00repeat "+old.ID.String(), sha256.Sum256(old.ID[:]))
-	run, err = x.client.Queue(x.client.Node.As(ctx, old.By, id), old.Actor.Name, spec)
+	ctx = x.client.Node.As(ctx, old.By, id)
+	run, err = x.client.Queue(ctx, old.Actor.Name, spec)
+	if queue.IsRefused(err, queue.Stopped) { // That cancel was for the jobs of the tree, and not for this request.
+		spec.Parent, spec.Ancestors = identity.UUID{}, ""
+		run, err = x.client.Queue(ctx, old.Actor.Name, spec)
+	}
+	if err == nil && spec.Unique != "" && run.Repeats != old.ID {
+		return journal.Run{}, spec, errUnique
+	}
 	return run, spec, err
 }

@@ -208,3 +208,61 @@ func TestRetry_repeatsDrainedRunsAndNamedOnes(t *testing.T) {
 		}
 	})
 }
+
+// canceled queues a long job, and returns its run after a cancel.
+func (f *storedFarm) canceled(change func(*job.Spec)) journal.Run {
+	run, err := f.Cancel(f.as("bob"), f.submitWith(longJob, change), "")
+	f.cluster.check(err)
+	return run
+}
+
+func (f *storedFarm) retry(run journal.Run) (journal.Run, error) {
+	again, _, err := batches.ClientOf(f.Node).RetryRun(f.Context(), run, batches.Retry{})
+	return again, err
+}
+
+func TestRetry_staysInItsTreeUnlessThatIsCanceled(t *testing.T) {
+	inStoredFarm(t, func(f *storedFarm) {
+		f.add("a")
+		root := f.submit(jobSpec(0))
+		first, second := f.canceled(childOf(root.ID)), f.canceled(childOf(root.ID))
+		_, err := f.retry(first)
+		f.cluster.check(err)
+		if s, err := f.Stop(f.as("bob"), runs.Order{ID: root.ID.String(), Tree: true}); err != nil || s.Descendants != 1 {
+			f.Errorf("the cancel of the tree: %v, %v; want it to end the repeat", s, err)
+		}
+		if again, err := f.retry(second); err != nil || again.Parent != (identity.UUID{}) {
+			f.Errorf("a repeat after the cancel has the parent %v, %v", again.Parent, err)
+		}
+	})
+}
+
+func TestRetry_keepsAfterOnlyIfAnyEndWillDo(t *testing.T) {
+	inStoredFarm(t, func(f *storedFarm) {
+		f.add("a")
+		target := f.submit(jobSpec(longJob))
+		for afterAny, want := range map[bool]identity.UUID{true: target.ID, false: {}} {
+			again, err := f.retry(f.canceled(func(s *job.Spec) { s.After, s.AfterAny = target.ID, afterAny }))
+			if err != nil || again.After != want {
+				f.Errorf("with AfterAny %t, the repeat is after %v, %v", afterAny, again.After, err)
+			}
+		}
+	})
+}
+
+func TestRetry_takesNoOtherUniqueRunForTheRepeat(t *testing.T) {
+	inStoredFarm(t, func(f *storedFarm) {
+		f.add("a")
+		unique := func(s *job.Spec) { s.Unique = "doc" }
+		ended := f.canceled(unique)
+		other := f.submitWith(longJob, unique)
+		if again, err := f.retry(ended); !errors.Is(err, batches.ErrInvalid) {
+			f.Errorf("beside an open run, the repeat is %v, %v", again.ID, err)
+		}
+		_, err := f.Cancel(f.as("bob"), other, "")
+		f.cluster.check(err)
+		if again, err := f.retry(ended); err != nil || again.Repeats != ended.ID {
+			f.Errorf("afterwards, the new run repeats %v, %v", again.Repeats, err)
+		}
+	})
+}

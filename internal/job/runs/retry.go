@@ -32,6 +32,8 @@ type options struct {
 	Retries    *int          `json:"retries,omitempty"`
 	RetryOn    job.RetryOn   `json:"retry_on,omitempty"`
 	RetryDelay time.Duration `json:"retry_delay,omitempty"`
+	AfterTree  bool          `json:"after_tree,omitempty"`
+	AfterAny   bool          `json:"after_any,omitempty"`
 
 	IsProgram bool     `json:"program,omitempty"`
 	Merge     bool     `json:"merge,omitempty"`
@@ -47,7 +49,7 @@ const maxOptions = 4 << 10
 func optionsOf(s *job.Spec) []byte {
 	o := options{
 		Unattended: s.Unattended, Timeout: s.Timeout, Kill: s.Kill, AtOnce: s.AtOnce, LostAfter: s.LostAfter, NoInput: s.NoInput,
-		Retries: s.Retries, RetryOn: s.RetryOn, RetryDelay: s.RetryDelay,
+		Retries: s.Retries, RetryOn: s.RetryOn, RetryDelay: s.RetryDelay, AfterTree: s.AfterTree, AfterAny: s.AfterAny,
 	}
 	if p := s.Program; p != nil {
 		o.IsProgram = true
@@ -83,8 +85,8 @@ func (e *NotKeptError) Error() string { return e.why }
 // SpecOf returns the spec for a run that repeats the one of record. env has the values of its variables. If noInput is
 // set, input that the run had is replaced with none. The error is a [*NotKeptError].
 //
-// The new run does not replace others of its group, because these may be newer than the job. It has no parent, and
-// waits neither for a time nor for another run.
+// The new run does not replace others of its group, because these may be newer than the job. It stays in its tree, and
+// waits for no time. It keeps its After only with AfterAny, because such a job expects to learn of that end.
 func SpecOf(record *journal.RunRecord, env map[string]string, noInput bool) (job.Spec, error) {
 	var o options
 	switch {
@@ -102,7 +104,11 @@ func SpecOf(record *journal.RunRecord, env map[string]string, noInput bool) (job
 	spec := job.Spec{
 		Endpoint: run.Endpoint, NoInput: o.NoInput || noInput, Unattended: o.Unattended, Timeout: o.Timeout, Kill: o.Kill, LostAfter: o.LostAfter,
 		Label: run.Label, Batch: run.Batch, Repeats: run.ID, Priority: run.Priority, Group: run.Group, AtOnce: o.AtOnce,
-		Retries: o.Retries, RetryOn: o.RetryOn, RetryDelay: o.RetryDelay, Unique: run.Unique,
+		Retries: o.Retries, RetryOn: o.RetryOn, RetryDelay: o.RetryDelay, Unique: run.Unique, Parent: run.Parent, Ancestors: run.Ancestors,
+	}
+	if o.AfterAny {
+		spec.After = run.After
+		spec.AfterTree, spec.AfterAny = o.AfterTree, true
 	}
 	if !o.IsProgram {
 		spec.Arg = record.Args
