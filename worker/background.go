@@ -53,7 +53,7 @@ type After struct {
 // Progress says how far a job is. It is the value of a progress frame.
 type Progress struct {
 	Done  int64  `json:"done"`
-	Total int64  `json:"total,omitempty"` // 0 if it is unknown
+	Total int64  `json:"total,omitempty"` // 0 or less if it is unknown
 	Text  string `json:"text,omitempty"`
 }
 
@@ -64,6 +64,7 @@ func Report(ctx context.Context, p Progress) {
 	if j == nil || !j.canReport {
 		return
 	}
+	p.Total = max(p.Total, 0)
 	p.Text = fmt.Sprintf("%.256s", p.Text)
 	value, _ := json.Marshal(p)                                          // It can always be encoded.
 	_ = j.conn.Write(&Frame{Kind: KindProgress, ID: j.id, Value: value}) // If this fails, the node is gone.
