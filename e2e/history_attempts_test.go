@@ -111,10 +111,17 @@ func (h *history) taskCases(lists map[string]historyList, allowed map[allowance]
 // taskRuns returns the runs of all tasks by their ids.
 func (h *history) taskRuns(lists map[string]historyList, ledger map[string]ledgerEntry, allowed map[allowance]int) map[string]*taskRun {
 	h.Helper()
+	allowFor := func(id string) func(allowance, time.Duration) {
+		return func(what allowance, gap time.Duration) {
+			allowed[what]++
+			h.Logf("allowed: %s %s, %v apart", id, what, gap.Round(time.Millisecond))
+		}
+	}
 	runs, last := make(map[string]*taskRun), statesByRun(lists)
 	for _, r := range lists["g1"].Runs {
 		if r.isTask() {
 			seen := runEvidence{sightings: h.sightings[r.ID], last: map[string]map[string]string{r.ID: last[r.ID]}, lists: len(lists)}
+			seen.faults, seen.allow = h.spans, allowFor(r.Label)
 			runs[r.ID] = &taskRun{historyRun: r, notes: ledger[r.Label], seen: seen}
 		}
 	}
@@ -131,10 +138,7 @@ func (h *history) taskRuns(lists map[string]historyList, ledger map[string]ledge
 		a := taskAttempt{number: number(h.T, parts[2]), host: parts[3]}
 		c := &healingCase{job: &historyJob{id: parts[0]}, ledger: entry, faults: h.spans, lostAt: r.givenUpAt(a.number)}
 		c.Node.Name = a.host
-		c.allow = func(what allowance, gap time.Duration) {
-			allowed[what]++
-			h.Logf("allowed: %s %s, %v apart", id, what, gap.Round(time.Millisecond))
-		}
+		c.allow = allowFor(id)
 		a.ledger = c.excuseSleep()
 		r.recorded = append(r.recorded, a)
 	}

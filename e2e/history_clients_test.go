@@ -88,6 +88,7 @@ type historyRun struct {
 	Actor                    struct{ Name string }
 
 	Attempt  int
+	Retries  int
 	Attempts []historyRun // The earlier ones.
 	Parent   string
 	Tick     time.Time

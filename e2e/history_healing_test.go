@@ -25,12 +25,13 @@ const (
 type allowance string
 
 const (
-	endedAfterNode  allowance = "ended after its node"
-	hadNotExited    allowance = "had not exited when its machine stopped"
-	endedJustBefore allowance = "ended an instant before its node"
-	endedAsStopped  allowance = "ended as it was stopped"
-	workedOnWaking  allowance = "worked for an instant after waking"
-	existedAsleep   allowance = "had processes on a sleeping machine"
+	endedAfterNode   allowance = "ended after its node"
+	hadNotExited     allowance = "had not exited when its machine stopped"
+	endedJustBefore  allowance = "ended an instant before its node"
+	endedAsStopped   allowance = "ended as it was stopped"
+	workedOnWaking   allowance = "worked for an instant after waking"
+	existedAsleep    allowance = "had processes on a sleeping machine"
+	toldWithoutStore allowance = "was silent after an end that was told without the store"
 )
 
 // A faultSpan is a fault as it has happened.
@@ -86,12 +87,21 @@ func (l faultLog) awake(host string, from, to time.Time) time.Duration {
 	return left
 }
 
-// mayCutOff reports whether a fault between two times can have kept host from the store. A slow link must not do that.
+// mayCutOff reports whether a fault between two times can have kept host from the store.
 func (l faultLog) mayCutOff(host string, from, to time.Time) bool {
+	return l.has(func(other string) bool { return other == host || isOfStore(other) }, from, to)
+}
+
+// has reports whether a selected host had a fault between two times. A slow link does not count, because it must cut
+// nobody off.
+func (l faultLog) has(selects func(host string) bool, from, to time.Time) bool {
 	return slices.ContainsFunc(l, func(f faultSpan) bool {
-		return (f.host == host || f.host[0] != 'w') && f.kind != "slow" && f.from.Before(to) && f.to.After(from)
+		return selects(f.host) && f.kind != "slow" && f.from.Before(to) && f.to.After(from)
 	})
 }
+
+// isOfStore reports whether host has the store, or is on the way to it.
+func isOfStore(host string) bool { return host[0] != 'w' }
 
 // A healingCase is a run as it is listed in the end, with what has happened to it and to its machine.
 type healingCase struct {

@@ -62,6 +62,8 @@ type runEvidence struct {
 	sightings  []sighting                   // Of all runs with the job's label.
 	last       map[string]map[string]string // Their states in the end, by id and by the machine that lists them.
 	lists      int                          // How many machines were asked in the end.
+	faults     faultLog
+	allow      func(a allowance, gap time.Duration)
 }
 
 // verify returns the rules that the runs of a job have broken.
@@ -113,6 +115,8 @@ func (e *runEvidence) verifyFinality(end sighting) (found []string) {
 		case isFinalState(s.State) && !s.isVerdict():
 			found = append(found, "it has two final states")
 		case !s.lastAsked.After(end.firstAnswered):
+		case (s.State == "unknown" || s.isVerdict()) && !end.isVerdict() && e.mayBeUnstored(end, s):
+			e.allow(toldWithoutStore, s.lastAsked.Sub(end.firstAnswered))
 		case s.State == "unknown":
 			found = append(found, "it is unknown after its end")
 		case !s.hasDoubt, s.source == end.source && strings.HasPrefix(s.source, sourceList+"r"):
@@ -120,6 +124,14 @@ func (e *runEvidence) verifyFinality(end sighting) (found []string) {
 		}
 	}
 	return found
+}
+
+// mayBeUnstored reports whether the store may have lacked end at the time of the later sighting. That takes two faults:
+// the end was told while a server or the database was away, and its machine was away, too, before it could deliver it.
+// While a run has a retry left, only the store can tell its end.
+func (e *runEvidence) mayBeUnstored(end, later sighting) bool {
+	return end.Retries < max(end.Attempt, 1) && e.faults.has(isOfStore, end.firstAnswered.Add(-instant), end.firstAnswered) &&
+		e.faults.has(func(host string) bool { return host == end.host() }, end.firstAnswered, later.lastAsked)
 }
 
 // firstSeen returns when a run was first said to be in a state that matches, or zero.
@@ -171,6 +183,12 @@ func TestRunEvidence_showsEachViolation(t *testing.T) {
 	canceled := func(second int64, status int) func(*runEvidence) {
 		return func(e *runEvidence) { e.cancels = []cancelAnswer{{at(second), status}} }
 	}
+	beside := func(see func(*runEvidence), faults ...faultSpan) func(*runEvidence) {
+		return func(e *runEvidence) { e.faults = faults; see(e) }
+	}
+	off := func(host string, from, to int64) faultSpan {
+		return faultSpan{kind: "power", host: host, from: at(from), to: at(to)}
+	}
 	doubted := func(s *sighting) { s.hasDoubt = true }
 	verdict := func(s *sighting) { s.Reason = verdictReason }
 	for i, c := range []struct {
@@ -183,6 +201,10 @@ func TestRunEvidence_showsEachViolation(t *testing.T) {
 		{"", seen(7, "running", doubted)},
 		{"it is unknown after its end", seen(7, "unknown")},
 		{"it is unknown after its end", seen(7, "unknown", doubted)},
+		{string(toldWithoutStore), beside(seen(9, "unknown"), off("r1", 5, 7), off("w1", 7, 20))},
+		{"it is unknown after its end", beside(seen(9, "unknown"), off("r1", 2, 4), off("w1", 7, 20))},
+		{"it is unknown after its end", beside(seen(9, "unknown"), off("r1", 5, 7), off("w2", 7, 20))},
+		{"it left a final state", beside(seen(9, "running"), off("r1", 5, 7), off("w1", 7, 20))},
 		{"", seen(7, "running", func(s *sighting) { s.lastAsked = at(4) })}, // The answer was slow.
 		{"it ran twice", func(e *runEvidence) { e.ledger["start"] = append(e.ledger["start"], at(2)) }},
 		{"one key has two runs", func(e *runEvidence) { e.accepted = append(e.accepted, "b") }},
@@ -219,14 +241,17 @@ func TestRunEvidence_showsEachViolation(t *testing.T) {
 		{"the last lists differ", func(e *runEvidence) { e.last["a"]["r1"] = "lost" }},
 		{"the last lists differ", func(e *runEvidence) { delete(e.last["a"], "r1") }},
 	} {
+		var allowed []string
 		e := &runEvidence{
 			ledger: ledgerEntry{"start": {at(1)}, "end": {at(5)}}, accepted: []string{"a", "a"},
 			last: map[string]map[string]string{"a": {"g1": "ok", "r1": "ok"}}, lists: 2,
+			allow: func(a allowance, _ time.Duration) { allowed = append(allowed, string(a)) },
 		}
 		seen(2, "running")(e)
 		seen(6, "ok")(e)
 		c.spoil(e)
-		if got := strings.Join(e.verify(), "; "); got != c.want {
+		found := e.verify()
+		if got := strings.Join(append(found, allowed...), "; "); got != c.want {
 			t.Errorf("case %d: got %q, want %q", i, got, c.want)
 		}
 	}

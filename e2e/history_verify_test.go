@@ -72,6 +72,7 @@ func (h *history) verify(lists map[string]historyList) {
 		e, runs := c.ledger, evidence[j.id]
 		found := slices.Concat(j.anomalies, j.verifyStarts(e), j.verifyOutcome(e), ofQueue[j.id], c.verifyLeftovers(), c.verifySuccess())
 		runs.ledger = e
+		runs.faults, runs.allow = c.faults, c.allow
 		if j.isRun() {
 			found = append(found, runs.verify()...)
 		}
