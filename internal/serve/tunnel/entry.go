@@ -1,0 +1,113 @@
+package tunnel
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"net"
+	"net/http"
+	"sync"
+	"time"
+
+	"github.com/coder/websocket"
+
+	"github.com/tandem-actors/tandem/internal/base/sleep"
+	"github.com/tandem-actors/tandem/internal/serve/web"
+)
+
+const (
+	// maxConns is how many connections an Entry carries at once. It closes further ones.
+	maxConns = 256
+	// acceptPause is the pause after a failure to accept, as when the process has too many files.
+	acceptPause = 100 * time.Millisecond
+)
+
+// A Route leads to the handler of [To].
+type Route struct {
+	URL       string
+	Transport http.RoundTripper
+}
+
+// dial opens a WebSocket. If the server refuses that and says why, the error is a [*web.Problem].
+func (r Route) dial(ctx context.Context) (*websocket.Conn, error) {
+	ctx, stop := context.WithTimeout(ctx, dialTimeout)
+	defer stop()
+	client := &http.Client{Transport: r.Transport, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
+	socket, resp, err := websocket.Dial(ctx, r.URL, &websocket.DialOptions{HTTPClient: client}) //nolint:bodyclose // Dial closes it.
+	if err == nil {
+		return socket, nil
+	}
+	if p := new(web.Problem); resp != nil && resp.Body != nil && json.NewDecoder(resp.Body).Decode(p) == nil && p.Code != "" {
+		err = p
+	}
+	return nil, fmt.Errorf("open a WebSocket to %s: %w", r.URL, err)
+}
+
+// Check returns an error unless r leads to a tunnel now.
+func (r Route) Check(ctx context.Context) error {
+	socket, err := r.dial(ctx)
+	if err == nil {
+		_ = socket.CloseNow() // Nothing was sent.
+	}
+	return err
+}
+
+// An Entry is the near end of tunnels: a port on the loopback interface. Each connection to it gets a tunnel of its own,
+// and is closed if that cannot be opened.
+type Entry struct {
+	route    Route
+	listener net.Listener
+	stop     context.CancelFunc
+	wg       sync.WaitGroup
+}
+
+// Listen returns an entry to route. The caller must close it.
+func Listen(ctx context.Context, route Route) (*Entry, error) {
+	l, err := new(net.ListenConfig).Listen(ctx, "tcp", "127.0.0.1:0")
+	if err != nil {
+		return nil, fmt.Errorf("listen for the tunnel to %s: %w", route.URL, err)
+	}
+	ctx, stop := context.WithCancel(context.WithoutCancel(ctx))
+	e := &Entry{route: route, listener: l, stop: stop}
+	e.wg.Go(func() { e.acceptAll(ctx) })
+	return e, nil
+}
+
+// Addr returns the host:port of e.
+func (e *Entry) Addr() string { return e.listener.Addr().String() }
+
+// Close ends all connections, and waits for their goroutines.
+func (e *Entry) Close() {
+	e.stop()
+	_ = e.listener.Close() // It fails only the second time.
+	e.wg.Wait()
+}
+
+func (e *Entry) acceptAll(ctx context.Context) {
+	slots := make(chan struct{}, maxConns)
+	for ctx.Err() == nil {
+		plain, err := e.listener.Accept()
+		if err != nil {
+			_ = sleep.For(ctx, acceptPause) // The loop notices the stop.
+			continue
+		}
+		select {
+		case slots <- struct{}{}:
+			e.wg.Go(func() {
+				defer func() { <-slots }()
+				e.carry(ctx, plain)
+			})
+		default:
+			_ = plain.Close() // Nothing was written.
+		}
+	}
+}
+
+func (e *Entry) carry(ctx context.Context, plain net.Conn) {
+	socket, err := e.route.dial(ctx)
+	if err != nil {
+		_ = plain.Close() // Its client sees that, and tries again.
+		return
+	}
+	relay(ctx, socket, plain)
+}

@@ -1,0 +1,36 @@
+package tunnel
+
+import (
+	"context"
+	"net"
+	"net/http"
+	"strings"
+
+	"github.com/coder/websocket"
+
+	"github.com/tandem-actors/tandem/internal/serve/web"
+)
+
+// hintUpgrade is for a request that a proxy has stripped of its headers.
+const hintUpgrade = "a proxy must pass WebSockets on; in nginx, set the headers Upgrade and Connection as docs/security.md shows"
+
+// To returns the far end of tunnels to addr. Its handlers return when either side closes its connection.
+func To(addr string) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if !strings.EqualFold(r.Header.Get("Upgrade"), "websocket") {
+			web.Problemf(http.StatusBadRequest, "invalid", "the request asks for no WebSocket").WithHint(hintUpgrade).Write(w)
+			return
+		}
+		plain, err := (&net.Dialer{Timeout: dialTimeout}).DialContext(r.Context(), "tcp", addr)
+		if err != nil {
+			web.Problemf(http.StatusServiceUnavailable, "not-ready", "the server is starting or stopping").WithRetry(1).Write(w)
+			return
+		}
+		socket, err := websocket.Accept(w, r, nil) // It refuses the pages of other sites.
+		if err != nil {
+			_ = plain.Close() // Accept has answered.
+			return
+		}
+		relay(context.WithoutCancel(r.Context()), socket, plain)
+	})
+}

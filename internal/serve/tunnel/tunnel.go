@@ -1,0 +1,51 @@
+// Package tunnel carries TCP connections in WebSockets, which pass through proxies for HTTPS.
+//
+// A tunnel adds no rights and no secrecy. It leads to one port, whose own protocol must encrypt and authenticate. So a
+// proxy that ends the outer TLS learns nothing.
+package tunnel
+
+import (
+	"context"
+	"io"
+	"net"
+	"sync"
+	"time"
+
+	"github.com/coder/websocket"
+)
+
+const (
+	// dialTimeout is how long the other end may take to accept a connection.
+	dialTimeout = 10 * time.Second
+	// writeTimeout is how long either side may take no data. The protocol inside notices a dead peer sooner.
+	writeTimeout = time.Minute
+)
+
+// relay copies in both directions until one of them ends, or ctx is done. It closes both connections.
+func relay(ctx context.Context, socket *websocket.Conn, plain net.Conn) {
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
+	framed := websocket.NetConn(context.Background(), socket, websocket.MessageBinary)
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	for _, ends := range [...][2]net.Conn{{framed, plain}, {plain, framed}} {
+		wg.Go(func() {
+			defer stop()
+			_, _ = io.Copy(limitedWriter{ends[0]}, ends[1]) // Each side sees the end of its connection.
+		})
+	}
+	<-ctx.Done()
+	_ = socket.CloseNow() // A handshake would wait for a peer that may be gone.
+	_ = plain.Close()
+}
+
+// A limitedWriter gives each write a deadline.
+type limitedWriter struct{ conn net.Conn }
+
+// Write implements [io.Writer].
+func (w limitedWriter) Write(p []byte) (int, error) {
+	if err := w.conn.SetWriteDeadline(time.Now().Add(writeTimeout)); err != nil {
+		return 0, err
+	}
+	return w.conn.Write(p)
+}
