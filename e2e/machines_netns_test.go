@@ -177,7 +177,9 @@ func TestLongMachines_threeCommandsMakeACluster(t *testing.T) {
 	<-expiry
 	c.exits(7, `expired at .*\n  hint: .*tandem token join`, expiring)
 	a.drop([]string{"tcp dport 4222 ip saddr " + c.ip}, nil)
-	c.exits(5, `NATS at 10\.77\.0\.1:4222.*\n  hint: .*firewall`, a.commandIn("token join"))
+	tunneled := c.tandem(a.commandIn("token join"))
+	tunneled.prints(1, `"joined the cluster".*wss://10\.77\.0\.1:8400`)
+	tunneled.stop(syscall.SIGINT)
 
 	// After a power failure, the machine is up first, and its token is no longer valid.
 	server.stop(syscall.SIGKILL)

@@ -13,7 +13,6 @@ import (
 	"net"
 	"net/http"
 	"net/url"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -65,20 +64,28 @@ type Client struct {
 	Addr  string // host:port
 	Pin   Pin
 	Proxy func(*http.Request) (*url.URL, error) // It may be nil.
+	// MayBeFronted also accepts a proxy in front of the server, if the system's authorities vouch for the host of Addr.
+	MayBeFronted bool
+
+	roots *x509.CertPool // Tests replace the system's authorities.
 }
 
 // Info asks the server about its cluster. The server's own entry has the host of c.Addr.
 func (c Client) Info(ctx context.Context) (info Info, err error) {
-	if _, err := c.do(ctx, http.MethodGet, Path, "", nil, &info); err != nil {
+	chain, err := c.do(ctx, http.MethodGet, Path, "", nil, &info)
+	if err != nil {
 		return info, err
 	}
-	return info, c.localize(&info)
+	return info, c.complete(&info, chain)
 }
 
-// localize gives the server that has answered the host at which this machine reaches it.
-func (c Client) localize(info *Info) error {
+// complete checks the authority of info, and gives the server that has answered the host at which this machine reaches it.
+func (c Client) complete(info *Info, chain []*x509.Certificate) (err error) {
 	if len(info.Servers) == 0 {
 		return c.failure(ErrNoEnrolling)
+	}
+	if info.Authority, info.IsFronted, err = c.authorityOf(chain, info); err != nil {
+		return c.failure(err)
 	}
 	info.Servers[0].Host, _, _ = net.SplitHostPort(c.Addr) // The request has used it.
 	return nil
@@ -94,15 +101,14 @@ func (c Client) Enroll(ctx context.Context, kind Kind, token string) (*Grant, er
 		return nil, c.failure(err)
 	}
 	g := new(Grant)
-	authority, err := c.do(ctx, http.MethodPost, pathEnroll, token, request{kind, info.Servers[0].Host}, g)
+	chain, err := c.do(ctx, http.MethodPost, pathEnroll, token, request{kind, info.Servers[0].Host}, g)
 	if err != nil {
 		return nil, err
 	}
 	if (kind == Join || kind == JoinServer) && g.NodeKey == "" || kind == JoinServer && g.Ledger == nil {
 		return nil, c.failure(errors.New("its answer lacks the keys"))
 	}
-	g.Authority = string(encodeCertificate(authority.Raw))
-	return g, c.localize(&g.Info)
+	return g, c.complete(&g.Info, chain)
 }
 
 // awaitInfo is Info, but waits for a server that is starting.
@@ -127,23 +133,8 @@ func checkSkew(here, there time.Time) error {
 
 func (c Client) failure(err error) error { return fmt.Errorf("server %s: %w", c.Addr, err) }
 
-// verify returns the authority with c.Pin if it has issued the first of chain (E1). That authority signs only the
-// servers of one cluster, so their names do not matter. Nor does this machine's clock, which has its own check.
-func (c Client) verify(chain []*x509.Certificate) (*x509.Certificate, error) {
-	i := slices.IndexFunc(chain, func(cert *x509.Certificate) bool { return pinOf(cert) == c.Pin })
-	if i < 1 {
-		return nil, ErrFalseServer
-	}
-	roots := x509.NewCertPool()
-	roots.AddCert(chain[i])
-	if _, err := chain[0].Verify(x509.VerifyOptions{Roots: roots, CurrentTime: chain[0].NotAfter}); err != nil {
-		return nil, ErrFalseServer
-	}
-	return chain[i], nil
-}
-
-// do sends a request with body, which may be nil, and decodes the answer. It returns the authority of the server.
-func (c Client) do(ctx context.Context, method, path, token string, body, answer any) (*x509.Certificate, error) {
+// do sends a request with body, which may be nil, and decodes the answer. It returns the certificates of the server.
+func (c Client) do(ctx context.Context, method, path, token string, body, answer any) ([]*x509.Certificate, error) {
 	limited, stop := context.WithTimeout(ctx, requestTimeout)
 	defer stop()
 	var content io.Reader
@@ -172,20 +163,13 @@ func (c Client) do(ctx context.Context, method, path, token string, body, answer
 	if err := readAnswer(resp, token != "", answer); err != nil {
 		return nil, c.failure(err)
 	}
-	return c.verify(resp.TLS.PeerCertificates)
+	return resp.TLS.PeerCertificates, nil
 }
 
 func (c Client) transport() *http.Transport {
 	return &http.Transport{
 		Proxy: c.Proxy, DialContext: (&net.Dialer{Timeout: connectTimeout}).DialContext, TLSHandshakeTimeout: connectTimeout, DisableKeepAlives: true,
-		TLSClientConfig: &tls.Config{
-			MinVersion:         tls.VersionTLS13,
-			InsecureSkipVerify: true, // VerifyConnection checks the server.
-			VerifyConnection: func(s tls.ConnectionState) error {
-				_, err := c.verify(s.PeerCertificates)
-				return err
-			},
-		},
+		TLSClientConfig: c.tlsConfig(),
 	}
 }
 
@@ -206,6 +190,9 @@ func readAnswer(resp *http.Response, hasToken bool, answer any) error {
 	}
 	p := new(web.Problem)
 	_ = body.Decode(p) // Without a problem, the status must do.
+	if p.Code == "" && (resp.StatusCode == http.StatusBadGateway || resp.StatusCode == http.StatusGatewayTimeout) {
+		return fmt.Errorf("%w: its proxy says %s", ErrUnreachable, resp.Status)
+	}
 	p.Status = resp.StatusCode
 	p.Detail = cmp.Or(p.Detail, resp.Status)
 	return p

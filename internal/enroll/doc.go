@@ -8,7 +8,8 @@
 // The name of each rule's test has its number.
 //
 //	E1  A client sends a token only to a server whose certificate is from the
-//	    authority that the token names.
+//	    authority that the token names. People and machines also accept a proxy for
+//	    whose name the system's authorities vouch, if its server names that authority.
 //	E2  A join token yields the node key, and a server token all keys. A login
 //	    token yields nothing. No kind works in the place of another.
 //	E3  A token that has expired or was revoked is refused.
@@ -16,8 +17,11 @@
 //	    revocation is never undone.
 //	E5  A login token that was deleted from the file of tokens counts as revoked.
 //	    Other lines of that file stay as they are.
-//	E6  A server has a valid certificate for each name by which a holder of a
-//	    token has reached it.
+//	E6  A server has a valid certificate for each name by which a machine or an admin
+//	    has reached it. Nobody else adds a name.
+//	E7  A machine that cannot reach the cluster's NATS at its own port uses a tunnel
+//	    through the address that it was given.
+//	E8  A request without a valid token reads no file that has not changed.
 //
 // # Files
 //
@@ -34,6 +38,6 @@
 // # Inside
 //
 // ledger.go and certificate.go decide, without I/O. state.go and names.go are the directory of a server, and member.go
-// that of a machine that has joined. handler.go and client.go are the two ends of the HTTP routes. upkeep.go renews a
-// server's certificate, and sends its ledger to the others.
+// that of a machine that has joined. handler.go and client.go are the two ends of the HTTP routes. trust.go verifies a
+// server, and route.go finds the way to it. upkeep.go renews a server's certificate, and sends its ledger to the others.
 package enroll

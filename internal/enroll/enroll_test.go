@@ -53,7 +53,7 @@ func newServer(t *testing.T, name string, grant *Grant) *fixture {
 	f := &fixture{T: t}
 	f.Service = &Service{State: must(Create(t.TempDir(), grant)), Log: f.log.Logger()}
 	must(f.State.Renew("127.0.0.1", time.Now()))
-	f.client = Client{Addr: serve(t, f.State.dir, f.Service), Pin: f.State.Pin()}
+	f.client = Client{Addr: serve(t, f.State.dir, f.At(PortAPI).Handler), Pin: f.State.Pin()}
 	at := must(net.ResolveTCPAddr("tcp", f.client.Addr))
 	if err := f.Announce(Server{Name: name, Host: "127.0.0.1", API: at.Port, NATS: 4222}); err != nil {
 		t.Fatal(err)
@@ -179,7 +179,7 @@ func TestKeep_E4_bringsChangesToAllServers(t *testing.T) {
 	a := newServer(t, "a", nil)
 	before := a.mint(Login)
 	grant := must(a.client.Enroll(t.Context(), JoinServer, a.mint(JoinServer)))
-	member := must(SaveMember(t.TempDir(), a.mint(Join), grant))
+	member := must(SaveMember(t.TempDir(), a.mint(Join), grant, nil))
 	b := newServer(t, "b", grant)
 	if !b.accepts(before) {
 		t.Error("a new server lacks a token")
@@ -286,7 +286,7 @@ func TestMember_hasOnlyTheNodeKey(t *testing.T) {
 		t.Errorf("before it has joined: %v", err)
 	}
 	token := f.mint(Join)
-	must(SaveMember(dir, token, must(f.client.Enroll(t.Context(), Join, token))))
+	must(SaveMember(dir, token, must(f.client.Enroll(t.Context(), Join, token)), nil))
 	var names []string
 	for _, entry := range must(os.ReadDir(KeysIn(dir))) {
 		names = append(names, entry.Name())

@@ -29,7 +29,22 @@ const (
 type Info struct {
 	Time    time.Time `json:"time"`    // The server's clock.
 	Servers []Server  `json:"servers"` // The one that answers comes first.
+	Port    Port      `json:"port,omitempty"`
+	// Authority is in PEM. A [Client] has matched it with the pin.
+	Authority string `json:"authority,omitempty"`
+	// IsFronted says that a [Client] has reached the server through a proxy with a certificate of its own.
+	IsFronted bool `json:"-"`
 }
+
+// A Port says what else the port has that has sent an [Info]. Servers of release 0.4 do not say.
+type Port string
+
+// The ports of a server.
+const (
+	PortAll     Port = "all"     // The API, with [PathGateway] and [PathNATS].
+	PortAPI     Port = "api"     // Only the API.
+	PortGateway Port = "gateway" // Only the gateway.
+)
 
 // A request asks for a [Grant].
 type request struct {
@@ -44,8 +59,6 @@ type Grant struct {
 	RegistrarKey string  `json:"registrar_key,omitempty"`
 	AuthorityKey string  `json:"authority_key,omitempty"`
 	Ledger       *Ledger `json:"ledger,omitempty"`
-
-	Authority string `json:"-"` // In PEM. The client takes it from the connection, where it has matched the pin.
 }
 
 // A Service answers the routes for a server. Until [Service.Announce], it asks clients to try again.
@@ -55,6 +68,7 @@ type Service struct {
 
 	self    atomic.Pointer[Server]
 	ledger  atomic.Pointer[Ledger] // As it was a moment ago, so that a request without a token reads no file.
+	stored  ledgerCache            // As it is now.
 	refused atomic.Int64           // The second in which a refusal was last logged.
 }
 
@@ -82,17 +96,21 @@ func (s *Service) Servers() int {
 	return 0
 }
 
-// ServeHTTP answers requests for [Path] and the routes below it.
-func (s *Service) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+// At returns [Path] and the routes below it, for one port of the server.
+func (s *Service) At(port Port) web.Mount {
+	return web.Mount{Path: Path, Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { s.serve(w, r, port) })}
+}
+
+func (s *Service) serve(w http.ResponseWriter, r *http.Request, port Port) {
 	var answer any
 	var err error
 	switch route := r.Method + " " + r.URL.Path; {
 	case s.self.Load() == nil:
 		err = web.Problemf(http.StatusServiceUnavailable, "not-ready", "the server is starting").WithRetry(1)
 	case route == "GET "+Path:
-		answer = s.info()
+		answer = s.info(port)
 	case route == "POST "+pathEnroll:
-		answer, err = s.enroll(r)
+		answer, err = s.enroll(r, port)
 	case route == "POST "+pathLedger:
 		answer, err = s.share(r)
 	default:
@@ -112,13 +130,13 @@ func (s *Service) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	_ = json.NewEncoder(w).Encode(answer) // It fails only if the client has left.
 }
 
-func (s *Service) info() Info {
+func (s *Service) info(port Port) Info {
 	self := *s.self.Load()
-	return Info{Time: time.Now(), Servers: append([]Server{self}, s.ledger.Load().Others(self.Name)...)}
+	return Info{Time: time.Now(), Servers: append([]Server{self}, s.ledger.Load().Others(self.Name)...), Port: port, Authority: s.State.Authority()}
 }
 
 // enroll checks the token of r, and returns what it yields.
-func (s *Service) enroll(r *http.Request) (*Grant, error) {
+func (s *Service) enroll(r *http.Request, port Port) (*Grant, error) {
 	var asked request
 	if err := decode(r, maxRequest, &asked); err != nil {
 		return nil, err
@@ -127,10 +145,9 @@ func (s *Service) enroll(r *http.Request) (*Grant, error) {
 		if !isPassword(bearer(r), s.State.nodeKeys) {
 			return nil, s.refuse(r, CodeUnknown, "the machine's key is not that of the cluster")
 		}
-		return &Grant{Info: s.info()}, s.certify(r, asked.Host)
+		return &Grant{Info: s.info(port)}, s.certify(r, asked.Host)
 	}
-	// The file is read without its lock, so that strangers cannot hold up a revocation.
-	l, err := readFile(s.State.dir, ledgerFile, parseLedger)
+	l, err := s.stored.read(s.State.dir)
 	if err != nil {
 		return nil, err
 	}
@@ -138,10 +155,12 @@ func (s *Service) enroll(r *http.Request) (*Grant, error) {
 	if code, why := l.refusal(token, asked.Kind, time.Now()); code != "" {
 		return nil, s.refuse(r, code, why)
 	}
-	if err := s.certify(r, asked.Host); err != nil {
+	if !l.find(token).mayName() {
+		s.State.AwaitReload(r.Context()) // A command may just have made the token.
+	} else if err := s.certify(r, asked.Host); err != nil {
 		return nil, err
 	}
-	g := &Grant{Info: s.info()}
+	g := &Grant{Info: s.info(port)}
 	files := map[Kind]map[string]*string{
 		Join:       {keys.Node: &g.NodeKey},
 		JoinServer: {keys.Node: &g.NodeKey, keys.Registrar: &g.RegistrarKey, caKeyFile: &g.AuthorityKey},
@@ -152,7 +171,7 @@ func (s *Service) enroll(r *http.Request) (*Grant, error) {
 		}
 	}
 	if asked.Kind == JoinServer {
-		g.Ledger = &l
+		g.Ledger = l
 	}
 	// Log: The machine at `peer` has joined or logged in. `id` is that of `tandem token list`.
 	s.Log.Info("token accepted", slog.String("peer", r.RemoteAddr), slog.String("kind", string(asked.Kind)), slog.String("id", hashOf(token)[:8]))

@@ -124,14 +124,22 @@ const (
 	CodeWrongKind = "token-kind"
 )
 
+// find returns the token with that text, or nil.
+func (l *Ledger) find(text string) *Token {
+	hash := hashOf(text) // Only hashes are compared, so the time reveals no token.
+	for i := range l.Tokens {
+		if l.Tokens[i].Hash == hash {
+			return &l.Tokens[i]
+		}
+	}
+	return nil
+}
+
 // refusal returns why the token with that text may not be used as that kind (E2, E3). code is "" if it may.
 func (l *Ledger) refusal(text string, kind Kind, now time.Time) (code, why string) {
-	hash := hashOf(text) // Only hashes are compared, so the time reveals no token.
-	i := slices.IndexFunc(l.Tokens, func(t Token) bool { return t.Hash == hash })
-	if i < 0 {
+	switch t := l.find(text); {
+	case t == nil:
 		return CodeUnknown, "the server does not know this token"
-	}
-	switch t := l.Tokens[i]; {
 	case t.IsRevoked:
 		return CodeRevoked, "token " + t.ID() + " was revoked"
 	case t.HasExpired(now):

@@ -1,6 +1,7 @@
 package enroll
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -9,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/tandem-actors/tandem/internal/base/keys"
+	"github.com/tandem-actors/tandem/internal/serve/tunnel"
 )
 
 // A Member is what a machine that has joined remembers of its cluster.
@@ -18,6 +20,8 @@ type Member struct {
 	Token   string `json:"token_hash"` // The hash of the token with which it has joined.
 	// Servers begins with the one that the user has named. That entry has the user's address for it.
 	Servers []Server `json:"servers"`
+	// Tunnel is nil if the machine reaches NATS at its own port. Release 0.4 ignores it.
+	Tunnel *Tunnel `json:"tunnel,omitempty"`
 
 	dir string
 }
@@ -43,8 +47,9 @@ func OpenMember(stateDir string) (*Member, error) {
 }
 
 // SaveMember stores what a join token has yielded. It replaces what an earlier token of the same cluster has.
-func SaveMember(stateDir, token string, g *Grant) (*Member, error) {
-	m := &Member{Version: formatVersion, Token: hashOf(token), Servers: g.Servers, dir: KeysIn(stateDir)}
+// t is from [Client.FindNATS].
+func SaveMember(stateDir, token string, g *Grant, t *Tunnel) (*Member, error) {
+	m := &Member{Version: formatVersion, Token: hashOf(token), Servers: g.Servers, Tunnel: t, dir: KeysIn(stateDir)}
 	m.Pin, _ = PinIn(token) // It has verified the server.
 	fill := func(dir string) error {
 		if err := writeFiles(dir, map[string]string{keys.Node: g.NodeKey, caFile: g.Authority}); err != nil {
@@ -61,19 +66,52 @@ func SaveMember(stateDir, token string, g *Grant) (*Member, error) {
 // HasUsed reports whether the machine has joined with that token.
 func (m *Member) HasUsed(token string) bool { return m.Token == hashOf(token) }
 
-// URLs returns the addresses of the cluster's NATS servers, with commas between them.
+// Address returns the host:port of the server that the user has named.
+func (m *Member) Address() string {
+	if m.Tunnel != nil {
+		return m.Tunnel.Addr
+	}
+	return m.Servers[0].At(m.Servers[0].API)
+}
+
+// URLs returns the addresses of the cluster's NATS servers, or of the tunnels to them, with commas between them.
 func (m *Member) URLs() string {
-	urls := make([]string, len(m.Servers))
-	for i, s := range m.Servers {
-		urls[i] = "tls://" + s.At(s.NATS)
+	var urls []string
+	for _, route := range m.Tunnels() {
+		urls = append(urls, route.URL)
+	}
+	if urls == nil {
+		for _, s := range m.Servers {
+			urls = append(urls, "tls://"+s.At(s.NATS))
+		}
 	}
 	return strings.Join(urls, ",")
 }
 
-// Move makes the server at addr the one that the user has named, if it belongs to the cluster. For a new name, that
-// server needs a certificate.
-func (m *Member) Move(ctx context.Context, addr string) error {
-	c := Client{Addr: addr, Pin: m.Pin}
+// Tunnels returns the tunnels to the cluster's NATS servers, or nil if the machine needs none. If the user's address
+// has another port than its server, something in between chooses among the servers.
+func (m *Member) Tunnels() (all []tunnel.Route) {
+	if m.Tunnel == nil {
+		return nil
+	}
+	c := m.Tunnel.client(m.Pin)
+	all = append(all, c.tunnel())
+	if c.Addr == m.Servers[0].At(m.Servers[0].API) {
+		for _, s := range m.Servers[1:] {
+			c.Addr = s.At(s.API)
+			all = append(all, c.tunnel())
+		}
+	}
+	return all
+}
+
+// Move makes the server at the first of addrs that answers the one that the user has named, if it belongs to the cluster.
+// For a new name, that server needs a certificate.
+func (m *Member) Move(ctx context.Context, addrs []string) error {
+	c, err := Choose(ctx, Routes(addrs, m.Pin))
+	if err != nil {
+		return err
+	}
 	info, err := c.awaitInfo(ctx)
 	if err != nil {
 		return err
@@ -87,15 +125,27 @@ func (m *Member) Move(ctx context.Context, addr string) error {
 			return err
 		}
 	}
-	return m.save(info.Servers)
+	t, err := c.FindNATS(ctx, &info)
+	if err != nil && c.Addr == m.Address() { // The server may just have failed, so the machine keeps its way.
+		t = m.Tunnel
+	}
+	return m.save(info.Servers, t)
 }
 
 // Refresh learns of new servers from the first one that answers. Otherwise it returns the error of the first.
 func (m *Member) Refresh(ctx context.Context) (first error) {
-	for _, s := range m.Servers {
-		info, err := Client{Addr: s.At(s.API), Pin: m.Pin}.Info(ctx)
+	for i, s := range m.Servers {
+		c := Client{Addr: s.At(s.API), Pin: m.Pin}
+		if m.Tunnel != nil {
+			t := Tunnel{Addr: c.Addr, IsProxied: m.Tunnel.IsProxied}
+			if i == 0 {
+				t = *m.Tunnel
+			}
+			c = t.client(m.Pin)
+		}
+		info, err := c.Info(ctx)
 		if err == nil {
-			return m.save(mergeServers(m.Servers[0], s, info.Servers))
+			return m.save(mergeServers(m.Servers[0], s, info.Servers), m.Tunnel)
 		}
 		if first == nil {
 			first = err
@@ -113,10 +163,10 @@ func mergeServers(named, asked Server, sent []Server) []Server {
 	return append([]Server{named}, others...)
 }
 
-func (m *Member) save(servers []Server) error {
-	if slices.Equal(servers, m.Servers) {
+func (m *Member) save(servers []Server, t *Tunnel) error {
+	if slices.Equal(servers, m.Servers) && *cmp.Or(t, new(Tunnel)) == *cmp.Or(m.Tunnel, new(Tunnel)) {
 		return nil
 	}
-	m.Servers = servers
+	m.Servers, m.Tunnel = servers, t
 	return writeFile(m.dir, clusterFile, encodeJSON(m))
 }

@@ -57,6 +57,10 @@ func (t *Token) ID() string { return t.Hash[:8] }
 // HasExpired reports whether t has expired at now.
 func (t *Token) HasExpired(now time.Time) bool { return !t.Expires.IsZero() && !now.Before(t.Expires) }
 
+// mayName reports whether the holder of t may add a name to the certificate of a server (E6). Machines need that, and
+// have full trust.
+func (t *Token) mayName() bool { return t.Kind != Login || slices.Contains(t.Scopes, keys.Admin) }
+
 // listed returns a login token in the form of the file of tokens.
 func (t *Token) listed() keys.Listed {
 	l := keys.Listed{NewToken: keys.NewToken{Owner: t.Owner, Scopes: t.Scopes, Expires: t.Expires}}

@@ -48,6 +48,8 @@ type Config struct {
 	Origins []string
 	// Open has further routes, which check credentials of their own.
 	Open web.Mount
+	// Share gets all routes with their guard, so that another [web.Server] can have them, too. It may be nil.
+	Share func(http.Handler)
 	// MaxContexts is how many requests may run something at once, how many more may read runs,
 	// and how many may send messages. Further ones get status 429. If zero, 1024.
 	MaxContexts int
@@ -176,7 +178,11 @@ func New(cfg Config) *Gateway {
 	guard.LocalOwners = g.cfg.LocalOwners
 	guard.Count = countResponses(g.cfg.Meters, mux)
 	routes := web.WithLinks(traced(withParent(mux)), func() weblink.Address { return g.links.Load().Address() })
-	g.web = web.NewServer(guard.Protect(g.closeWhenStopping(routes), g.cfg.Logger), g.cfg.Logger)
+	guarded := guard.Protect(g.closeWhenStopping(routes), g.cfg.Logger)
+	if g.cfg.Share != nil {
+		g.cfg.Share(guarded)
+	}
+	g.web = web.NewServer(guarded, g.cfg.Logger)
 	return g
 }
 

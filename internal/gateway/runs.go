@@ -269,7 +269,7 @@ func (c *call) answerRun(r *http.Request, run journal.Run, isOwn bool) {
 
 // writeAccepted answers r with status 202 and the state of run.
 func writeAccepted(w http.ResponseWriter, r *http.Request, run journal.Run) {
-	w.Header().Set("Location", fmt.Sprintf("%s/%v", pathRuns, run.ID))
+	w.Header().Set("Location", web.PathFor(r, fmt.Sprintf("%s/%v", pathRuns, run.ID)))
 	w.Header().Set("Content-Type", web.JSON)
 	w.WriteHeader(http.StatusAccepted)
 	_ = huma.DefaultJSONFormat.Marshal(w, api.StateOf(run).Linked(r.Context())) // The client is gone if it fails.

@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"net/http"
 	"net/http/httptrace"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -19,6 +20,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/command/node"
 	"github.com/tandem-actors/tandem/internal/enroll"
+	"github.com/tandem-actors/tandem/internal/serve/tunnel"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 )
 
@@ -43,20 +45,22 @@ type joiner struct {
 	state *stateFlag
 	flags *tokenFlags
 
-	dir, addr, token string         // addr and token may be empty.
-	member           *enroll.Member // nil until the machine has joined
-	log              *slog.Logger
-	usageHint        string // how to give the command a server
+	dir, token string   // token may be empty.
+	addrs      []string // What SERVER may mean, or nil.
+	tunnels    []*tunnel.Entry
+	member     *enroll.Member // nil until the machine has joined
+	log        *slog.Logger
+	usageHint  string // how to give the command a server
 }
 
 func joinCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "join [SERVER]",
 		Short: "Add this machine to a cluster, and run work on it until Ctrl-C",
-		Long: `Run a node in the cluster of SERVER, which is HOST or HOST:PORT. The first time, this
-needs a token from "node token join". The machine then remembers its cluster, and
-needs neither SERVER nor the token again. It only dials out, to the ports 8400 and
-4222 of the servers, so it may be behind NAT.
+		Long: `Run a node in the cluster of SERVER, which is HOST, HOST:PORT or https://HOST. The first
+time, this needs a token from "node token join". The machine then remembers its cluster,
+and needs neither SERVER nor the token again. It only dials out, so it may be behind NAT
+or $HTTPS_PROXY. If the port 4222 of SERVER is closed, it uses only the port of SERVER.
 
 --pool, --app and the file of --config say what the machine runs. Signals and further
 settings are those of "node run".`,
@@ -73,7 +77,7 @@ settings are those of "node run".`,
 
 func (j *joiner) run(cmd *cobra.Command, args []string) (err error) {
 	if len(args) > 0 {
-		if j.addr, err = parseServer(args[0]); err != nil {
+		if j.addrs, err = parseServer(args[0]); err != nil {
 			return err
 		}
 	}
@@ -83,14 +87,24 @@ func (j *joiner) run(cmd *cobra.Command, args []string) (err error) {
 	if j.dir, err = j.state.path(); err != nil {
 		return err
 	}
-	lock, err := claim(j.dir)
+	own := j.dir
+	if j.state.value == "" {
+		if own, err = ownDir(j.dir, hostName()); err != nil {
+			return err
+		}
+	}
+	lock, err := claim(own)
 	if err != nil {
 		return err
 	}
 	defer lock.Close() //nolint:errcheck // Nothing was written.
 	return j.runMember(cmd.Context(), node.Hosting{
-		StateDir: j.dir, Flags: map[string]string{"http": ""},
+		StateDir: own, SharedDir: j.dir, Flags: map[string]string{"http": ""},
 		Ready: func(string) error {
+			if j.node.OffersNothing() {
+				// Log: A machine remembers its cluster, but not its pools. Start it again with `--pool`, `--app` or `--config`.
+				j.log.Warn("this machine offers no pools", slog.String("reason", "it was started without --pool, --app, or a --config that has pools"))
+			}
 			// Log: The machine takes work.
 			j.log.Info("joined the cluster", slog.String("url", j.member.URLs()))
 			return nil
@@ -100,6 +114,7 @@ func (j *joiner) run(cmd *cobra.Command, args []string) (err error) {
 
 // runMember completes h, and runs the node in the cluster of the state directory or the token.
 func (j *joiner) runMember(ctx context.Context, h node.Hosting) error {
+	defer j.closeTunnels()
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	ctx, stop := context.WithCancel(ctx)
@@ -163,21 +178,44 @@ func (j *joiner) connect(ctx context.Context, log *slog.Logger) (urls string, er
 	if err != nil {
 		return "", explain(err, enroll.Join)
 	}
+	if j.member.Tunnel != nil {
+		return j.openTunnels(ctx)
+	}
 	return j.member.URLs(), nil
+}
+
+// openTunnels returns the URLs at which the node finds NATS on this machine. Each server's certificate has that address.
+func (j *joiner) openTunnels(ctx context.Context) (string, error) {
+	var urls []string
+	for _, route := range j.member.Tunnels() {
+		entry, err := tunnel.Listen(ctx, route)
+		if err != nil {
+			return "", err
+		}
+		j.tunnels = append(j.tunnels, entry)
+		urls = append(urls, "tls://"+entry.Addr())
+	}
+	return strings.Join(urls, ","), nil
+}
+
+func (j *joiner) closeTunnels() {
+	for _, entry := range j.tunnels {
+		entry.Close()
+	}
 }
 
 // findServers updates the addresses that the machine remembers. If no server answers, the node waits for one of them.
 func (j *joiner) findServers(ctx context.Context) (err error) {
-	if j.addr == "" {
+	if j.addrs == nil {
 		err = j.member.Refresh(ctx)
 	} else {
-		err = j.member.Move(ctx, j.addr)
+		err = j.member.Move(ctx, j.addrs)
 	}
 	switch {
 	case errors.Is(err, enroll.ErrFalseServer):
 		const hint = "check the address; if the server was set up anew, remove this machine's state directory, and join with a new token"
 		return cli.Errorf(cli.Permission, hint, "the server is not of the cluster that this machine remembers in %s", j.dir)
-	case errors.As(err, new(*web.Problem)) && !isAway(err) && j.addr != "", errors.Is(err, enroll.ErrSkew):
+	case errors.As(err, new(*web.Problem)) && !isAway(err) && j.addrs != nil, errors.Is(err, enroll.ErrSkew):
 		return err
 	case err != nil:
 		j.warnOfWait(j.member.URLs(), err)
@@ -194,44 +232,55 @@ func (j *joiner) enroll(ctx context.Context) error {
 	case j.member != nil && j.member.Pin != pin:
 		const hint = "to leave that cluster, remove the directory; to be in both, give another --state-dir"
 		return cli.Errorf(cli.Permission, hint, "the token is not from the cluster that this machine remembers in %s", j.dir)
-	case j.addr == "" && j.member == nil:
+	case j.addrs == nil && j.member == nil:
 		return cli.Errorf(cli.Usage, j.usageHint, "missing SERVER")
-	case j.addr == "":
-		j.addr = j.member.Servers[0].At(j.member.Servers[0].API)
+	case j.addrs == nil:
+		j.addrs = []string{j.member.Address()}
 	}
-	server := enroll.Client{Addr: j.addr, Pin: pin}
-	grant, err := j.awaitGrant(ctx, server)
-	if err != nil {
-		return err
-	}
-	// The node would wait for minutes at a port that a firewall closes. It must wait if the whole server has just failed.
-	if closed := enroll.CheckPort(ctx, grant.Servers[0].At(grant.Servers[0].NATS), "the server's NATS"); closed != nil {
-		if _, err := server.Info(ctx); !isAway(err) {
-			return closed
+	routes := enroll.Routes(j.addrs, pin)
+	return j.awaitServer(ctx, func(ctx context.Context) (isFinal bool, err error) {
+		server, err := enroll.Choose(ctx, routes)
+		if err != nil {
+			return false, err
 		}
-	}
-	j.member, err = enroll.SaveMember(j.dir, j.token, grant)
-	return err
+		return j.enrollAt(ctx, server)
+	})
 }
 
-// awaitGrant sends the token. A new machine repeats that while the server is away, for the time of --join-timeout. If
-// that flag is not given and nothing takes a connection, the address is probably wrong, so it fails at once.
-func (j *joiner) awaitGrant(ctx context.Context, server enroll.Client) (*enroll.Grant, error) {
+// enrollAt is one try of enroll. isFinal says that the server runs, so another try would end in the same way.
+func (j *joiner) enrollAt(ctx context.Context, server enroll.Client) (isFinal bool, err error) {
+	grant, err := server.Enroll(ctx, enroll.Join, j.token)
+	if err != nil {
+		return false, err
+	}
+	way, err := server.FindNATS(ctx, &grant.Info)
+	if err != nil { // The node would wait for minutes at a port that a firewall closes.
+		_, failure := server.Info(ctx)
+		return !isAway(failure), err
+	}
+	j.member, err = enroll.SaveMember(j.dir, j.token, grant, way)
+	return true, err
+}
+
+// awaitServer calls try, which sends the token. A new machine repeats that while the server is away, for the time of
+// --join-timeout. If that flag is not given and nothing takes a connection, the address is probably wrong, so it fails
+// at once.
+func (j *joiner) awaitServer(ctx context.Context, try func(context.Context) (isFinal bool, err error)) error {
 	timeout, isGiven := j.node.JoinTimeout()
 	var isReached atomic.Bool
 	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{TLSHandshakeStart: func() { isReached.Store(true) }})
 	begun := time.Now()
 	for isFirst := true; ; isFirst = false {
-		grant, err := server.Enroll(ctx, enroll.Join, j.token)
+		isFinal, err := try(ctx)
 		mayWait := j.member == nil && (isGiven || isReached.Load()) && time.Since(begun) < timeout
-		if !isAway(err) || !mayWait {
-			return grant, err
+		if isFinal || !isAway(err) || !mayWait {
+			return err
 		}
 		if isFirst {
-			j.warnOfWait(j.addr, err)
+			j.warnOfWait(j.addrs[0], err)
 		}
 		if err := sleep.For(ctx, serverPause); err != nil {
-			return nil, err
+			return err
 		}
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net/http"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -38,8 +39,9 @@ func loginCommand() *cobra.Command {
 		Long: `Check a token with a cluster, save both in a file that only you can read, and make that
 cluster the current one.
 
-SERVER is HOST or HOST:PORT of "node server", and the token is from "node token login".
-Such a token also proves that the server is the right one.
+SERVER is HOST, HOST:PORT or https://HOST of "node server", and the token is from "node
+token login". Such a token also proves that the server is the right one. A proxy in front
+of the server needs a certificate that this machine trusts.
 
 For any other cluster, SERVER is the URL of a gateway, and the token one of its keys.`,
 		Example: `  node login a.example --token admin~…
@@ -65,8 +67,9 @@ func (l *login) run(cmd *cobra.Command, args []string) error {
 		return err
 	}
 	find := l.atGateway
-	// Without --ca, only the token can verify a server.
-	if _, hasPin := enroll.PinIn(token); !strings.Contains(args[0], "://") || hasPin && l.ca == "" {
+	// Without --ca, only the token can verify a server. That has no path.
+	_, rest, isURL := strings.Cut(strings.TrimRight(args[0], "/"), "://")
+	if _, hasPin := enroll.PinIn(token); !isURL || hasPin && l.ca == "" && !strings.Contains(rest, "/") {
 		find = l.atServer
 	}
 	name, c, err := find(cmd.Context(), args[0], token)
@@ -93,7 +96,7 @@ func (l *login) run(cmd *cobra.Command, args []string) error {
 // atServer returns a name for the cluster of a server, and how to reach it.
 func (l *login) atServer(ctx context.Context, text, token string) (name string, c saved.Cluster, err error) {
 	const hintGateway = "a gateway needs its whole URL, like https://tandem.example.com"
-	addr, err := parseServer(text)
+	addrs, err := parseServer(text)
 	switch {
 	case err != nil:
 		return "", c, err
@@ -106,11 +109,37 @@ func (l *login) atServer(ctx context.Context, text, token string) (name string, 
 	if err != nil {
 		return "", c, cli.WithHint(err, hintGateway)
 	}
-	grant, err := enroll.Client{Addr: addr, Pin: pin, Proxy: http.ProxyFromEnvironment}.Enroll(ctx, enroll.Login, token)
+	var routes []enroll.Client
+	for _, addr := range addrs { // Clients take the proxy if there is one, so the login must work in that way.
+		routes = append(routes, enroll.Client{Addr: addr, Pin: pin, Proxy: http.ProxyFromEnvironment, MayBeFronted: true})
+	}
+	server, err := enroll.Choose(ctx, routes)
 	if err != nil {
 		return "", c, explain(err, enroll.Login)
 	}
-	return addressOf(grant.Servers[0]), savedCluster(grant.Servers, token, grant.Authority), nil
+	grant, err := server.Enroll(ctx, enroll.Login, token)
+	if err != nil {
+		return "", c, explain(err, enroll.Login)
+	}
+	return addressOf(grant.Servers[0]), reachedAt(server.Addr, &grant.Info, token), nil
+}
+
+// reachedAt returns the cluster of the server that has sent info. It keeps addr, which may be the only way to it.
+func reachedAt(addr string, info *enroll.Info, token string) saved.Cluster {
+	c, url := savedCluster(info.Servers, token, info.Authority), "https://"+addr
+	if info.IsFronted { // The system's authorities do not vouch for the servers themselves.
+		c = saved.Cluster{Gateway: c.Gateway, Registrars: []string{url}, Token: token}
+	}
+	switch info.Port {
+	case enroll.PortAll:
+		c.Gateway, c.Registrars[0] = url+enroll.PathGateway, url
+	case enroll.PortAPI:
+		c.Registrars[0] = url
+	case enroll.PortGateway:
+		c.Gateway = url
+		c.Registrars = slices.DeleteFunc(c.Registrars, func(other string) bool { return other == url })
+	}
+	return c
 }
 
 // savedCluster returns the cluster with the gateway of the first of servers, and the registrars of all.
@@ -163,7 +192,7 @@ func checkGateway(ctx context.Context, c saved.Cluster) error {
 	case isProblem && p.Status == http.StatusUnauthorized:
 		return cli.Errorf(cli.Permission, "give --token or --token-file a token of that cluster", "gateway %s: %w", c.Gateway, err)
 	case errors.Is(err, client.ErrNoGateway):
-		return cli.Errorf(cli.Failed, "give the URL of a node with --http, by default at port 8080", "%s: %w", c.Gateway, err)
+		return cli.Errorf(cli.Failed, "give the URL of a node with --http, by default at port 8080; or that of a server with /gateway at its end", "%s: %w", c.Gateway, err)
 	case cli.AboutKeys(err) != nil:
 		return cli.Errorf(cli.Unreachable, "give --ca the certificate of its authority, and a URL with a name that its own certificate has", "%w", err)
 	case errors.As(err, new(*client.ConnectionError)):

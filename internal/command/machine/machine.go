@@ -79,13 +79,13 @@ func pinIn(token string, kind enroll.Kind) (enroll.Pin, error) {
 	return pin, nil
 }
 
-// parseServer returns host:port for the address of a server, or a usage error.
-func parseServer(text string) (string, error) {
-	addr, err := enroll.ParseAddress(text)
+// parseServer returns each host:port that the address of a server may mean, or a usage error.
+func parseServer(text string) ([]string, error) {
+	addrs, err := enroll.ParseAddresses(text)
 	if err != nil {
-		return "", cli.Errorf(cli.Usage, "give its name or address, like a.example or 10.0.0.1:8400", "%w", err)
+		return nil, cli.Errorf(cli.Usage, "give its name or address, like a.example or 10.0.0.1:8400", "%w", err)
 	}
-	return addr, nil
+	return addrs, nil
 }
 
 // explain gives an exit code and a hint to err, which may be nil, from the use of a token of that kind.
@@ -101,7 +101,7 @@ func explain(err error, kind enroll.Kind) error {
 	case isProblem:
 		return cli.Errorf(cli.Failed, p.Hint, "%w", err)
 	case errors.Is(err, enroll.ErrFalseServer):
-		return cli.Errorf(cli.Permission, "the token was not sent; check the address, and that the token is from this server; "+hintOld, "%w", err)
+		return cli.Errorf(cli.Permission, "the token was not sent; check the address, that the token is from this server, and that this machine trusts a proxy in front of it; "+hintOld, "%w", err)
 	case errors.Is(err, enroll.ErrNoEnrolling):
 		return cli.Errorf(cli.Failed, hintOld, "%w", err)
 	case errors.Is(err, enroll.ErrSkew):

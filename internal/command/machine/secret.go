@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"strings"
+	"unsafe"
 
 	"github.com/spf13/cobra"
 
@@ -24,12 +25,13 @@ type tokenFlags struct{ text, file, variable string }
 // addToken gives cmd the flags for a token. variable may have the token, and variable_FILE the path of its file.
 func addToken(cmd *cobra.Command, variable string) *tokenFlags {
 	f := &tokenFlags{variable: variable}
-	cmd.Flags().StringVar(&f.text, "token", "", "the `token` that the server has printed; other users of this machine can see flags, but not $"+variable)
+	cmd.Flags().StringVar(&f.text, "token", "", "the `token` that the server has printed; other users of this machine can see flags for a moment, but not $"+variable)
 	cmd.Flags().StringVar(&f.file, "token-file", "", "`file` with the token, or - for standard input; also $"+variable+"_FILE")
 	return f
 }
 
-// read returns the token, or "" if there is none. It removes the variable, so that no job inherits it.
+// read returns the token, or "" if there is none. It removes the token from the environment and from the arguments of
+// this process, so that no job finds it.
 func (f *tokenFlags) read(cmd *cobra.Command) (string, error) {
 	inVariable := strings.TrimSpace(os.Getenv(f.variable))
 	if err := os.Unsetenv(f.variable); err != nil {
@@ -39,7 +41,9 @@ func (f *tokenFlags) read(cmd *cobra.Command) (string, error) {
 	case f.text != "" && f.file != "":
 		return "", cli.Errorf(cli.Usage, "leave out one of them", "both --token and --token-file")
 	case f.text != "":
-		return strings.TrimSpace(f.text), nil
+		token := strings.Clone(strings.TrimSpace(f.text))
+		hideArgument(os.Args, token)
+		return token, nil
 	case f.file == "-":
 		lines := bufio.NewScanner(cmd.InOrStdin())
 		lines.Scan()
@@ -52,6 +56,17 @@ func (f *tokenFlags) read(cmd *cobra.Command) (string, error) {
 		return readTokenFile(os.Getenv(f.variable + "_FILE"))
 	}
 	return "", nil
+}
+
+// hideArgument overwrites token in args, and so in all strings that share their memory. On Unix, that is the memory which
+// the list of processes shows.
+func hideArgument(args []string, token string) {
+	for _, arg := range args {
+		if before, ok := strings.CutSuffix(strings.TrimSpace(arg), token); ok && (before == "" || before == "--token=") {
+			shown := unsafe.Slice(unsafe.StringData(arg), len(arg))[strings.LastIndex(arg, token):]
+			copy(shown, strings.Repeat("x", len(token)))
+		}
+	}
 }
 
 func readTokenFile(path string) (string, error) {

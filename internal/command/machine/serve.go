@@ -174,7 +174,7 @@ func (s *appServer) runJoining(cmd *cobra.Command) (err error) {
 		return cli.Errorf(cli.Usage, hint, "--keys, --realm, --nats-creds and --insecure do not apply to the cluster of a server")
 	}
 	if s.join != "" {
-		if s.addr, err = parseServer(s.join); err != nil {
+		if s.addrs, err = parseServer(s.join); err != nil {
 			return err
 		}
 	}

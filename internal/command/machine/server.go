@@ -23,6 +23,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/command/registrar"
 	"github.com/tandem-actors/tandem/internal/enroll"
 	"github.com/tandem-actors/tandem/internal/registrar/daemon"
+	"github.com/tandem-actors/tandem/internal/serve/tunnel"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 )
 
@@ -36,11 +37,14 @@ type server struct {
 	gateway, join string
 	forget        []string
 	printsTokens  bool
+	hasOnePort    bool
 
 	dir, token string
 	service    enroll.Service
 	ready      daemon.Ready
-	wg         sync.WaitGroup
+	// The port of the API has these, too.
+	sharedGateway, sharedNATS web.Pending
+	wg                        sync.WaitGroup
 }
 
 func serverCommand() *cobra.Command {
@@ -51,7 +55,7 @@ func serverCommand() *cobra.Command {
 keys and certificates of a new cluster, and prints the commands with which machines
 join it and people log in. All connections are authenticated and encrypted.
 
-Machines that run work need the ports 8400 and 4222, and people need 8400 and 8080.
+The port 8400 is enough for people and for machines, also behind a proxy.
 With --join, this becomes a second or third server of a cluster. Run one, or three.
 
 Signals and further settings are those of "node run".`,
@@ -68,6 +72,7 @@ Signals and further settings are those of "node run".`,
 	flags.StringVar(&s.HTTP, "http", ":"+strconv.Itoa(enroll.DefaultPort), "host:port of the API and the dashboard")
 	flags.StringVar(&s.gateway, "gateway", ":8080", "host:port of the gateway")
 	flags.StringVar(&s.NATSListen, "nats-listen", ":4222", "host:port of the NATS server")
+	flags.BoolVar(&s.hasOnePort, "one-port", true, "also serve the gateway and NATS at the port of --http")
 	flags.IntVar(&s.NATSClusterPort, "nats-cluster-port", 6222, "port for the NATS of other servers")
 	flags.StringVar(&s.Gossip, "gossip", ":7946", "host:port for gossip with other servers, TCP and UDP")
 	flags.StringVar(&s.Ring, "ring", ":7947", "host:port for the gossip that detects dead servers, TCP and UDP")
@@ -82,7 +87,7 @@ Signals and further settings are those of "node run".`,
 	s.node = node.Embed(cmd, map[string]string{"direct": ":7949"})
 	cli.GroupFlags(cmd,
 		cli.FlagGroup{Title: "Flags", Flags: []string{"advertise", "name", "state-dir", "join", "token", "token-file", "print-tokens", "voters", "forget", "pool", "config"}},
-		cli.FlagGroup{Title: "Ports", Flags: []string{"http", "gateway", "nats-listen", "direct", "nats-cluster-port", "gossip", "ring"}})
+		cli.FlagGroup{Title: "Ports", Flags: []string{"http", "one-port", "gateway", "nats-listen", "direct", "nats-cluster-port", "gossip", "ring"}})
 	cmd.RunE = s.run
 	return cmd
 }
@@ -123,6 +128,8 @@ func (s *server) run(cmd *cobra.Command, _ []string) (err error) {
 			})
 			select {
 			case <-isReady:
+				_, addr, _ := strings.Cut(s.ready.NATSURL, "://")
+				s.sharedNATS.Set(tunnel.To(addr))
 				return s.ready.NATSURL, nil
 			case <-starting.Done():
 				return "", context.Cause(starting)
@@ -130,7 +137,8 @@ func (s *server) run(cmd *cobra.Command, _ []string) (err error) {
 		},
 		Ready:    func(gateway string) error { return s.announce(serving, cmd, gateway) },
 		HTTPFlag: "gateway",
-		Open:     s.Enrolling, // People log in with the URL of the gateway, too.
+		Shared:   &s.sharedGateway,
+		Open:     s.service.At(enroll.PortGateway), // People log in with the URL of the gateway, too.
 	})
 	stopServing()
 	s.wg.Wait()
@@ -166,7 +174,7 @@ func (s *server) check(cmd *cobra.Command) (err error) {
 	}
 	s.Keys = enroll.KeysIn(s.dir)
 	s.StateDir = s.dir
-	s.Enrolling = web.Mount{Path: enroll.Path, Handler: &s.service}
+	s.mount()
 	s.Abort = cli.Abort(cmd.Context())
 	for flag, addr := range map[string]string{"http": s.HTTP, "gateway": s.gateway, "nats-listen": s.NATSListen, "gossip": s.Gossip, "ring": s.Ring} {
 		if err := cli.CheckBind(flag, addr, s.Keys, false); err != nil {
@@ -195,12 +203,28 @@ func (s *server) check(cmd *cobra.Command) (err error) {
 		return cli.Errorf(cli.Usage, "give the number of servers in the cluster, like --voters 3", "--voters is %d: want 1 to %d", s.Voters, lease.MaxVoters)
 	}
 	if s.join != "" {
-		if s.join, err = parseServer(s.join); err != nil {
+		addrs, err := parseServer(s.join)
+		if err != nil {
 			return err
 		}
+		s.join = addrs[0] // Servers reach each other without a proxy.
 	}
 	s.token, err = s.flags.read(cmd)
 	return err
+}
+
+// mount gives the port of the API the routes for machines and, with --one-port, those of the other parts.
+func (s *server) mount() {
+	if !s.hasOnePort {
+		s.Enrolling = s.service.At(enroll.PortAPI)
+		return
+	}
+	s.Enrolling = s.service.At(enroll.PortAll)
+	s.Beside = []web.Mount{
+		web.Below(enroll.PathGateway, &s.sharedGateway),
+		{Path: "/mcp", Handler: &s.sharedGateway},
+		{Path: enroll.PathNATS, Handler: &s.sharedNATS},
+	}
 }
 
 // announce makes the server known to machines, other servers and the user, when all of its parts run.

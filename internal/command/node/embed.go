@@ -25,7 +25,7 @@ type Embedded struct {
 // Hosting is what that command brings.
 type Hosting struct {
 	Keys, StateDir string
-	// SharedDir gets the notes of runs if there is no StateDir. Other nodes may use it, too.
+	// SharedDir gets the notes of runs, in place of StateDir. Other nodes may use it, too.
 	SharedDir string
 	// Flags has values for flags of node run. They stand before variables and the settings file.
 	Flags map[string]string
@@ -33,6 +33,8 @@ type Hosting struct {
 	HTTPFlag string
 	// Open has further routes for the gateway.
 	Open web.Mount
+	// Shared gets the routes of the gateway. It may be nil.
+	Shared *web.Pending
 	// Connect is called when the settings are known to be valid. It makes the keys, and returns the URLs for --join.
 	Connect func(ctx context.Context, log *slog.Logger) (urls string, err error)
 	// Explain may replace the error of a node that cannot join. It may be nil.
@@ -115,6 +117,9 @@ func (e *Embedded) JoinTimeout() (timeout time.Duration, isGiven bool) {
 	f := e.inner.Flags().Lookup("join-timeout")
 	return e.runner.joinTimeout, f.Changed || f.Value.String() != f.DefValue
 }
+
+// OffersNothing reports whether the node has neither a pool nor an actor, once it has read its settings.
+func (e *Embedded) OffersNothing() bool { return len(e.runner.pools)+len(e.runner.actors) == 0 }
 
 // setAll gives a flag that may be repeated these values, as if the user had typed them.
 func (e *Embedded) setAll(flag string, values []string) error {

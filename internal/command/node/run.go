@@ -210,6 +210,9 @@ func (r *runner) runLoaded(cmd *cobra.Command, reloads *reloader) (err error) {
 	memlimit.Apply()
 	memlimit.AllowHeadroom()
 	cfg.Logger = log
+	if r.hosting.Shared != nil {
+		cfg.Share = r.hosting.Shared.Set
+	}
 	f, err := r.listen(cfg)
 	if err != nil {
 		return err

@@ -40,7 +40,7 @@ func (r *runner) succeed(ctx context.Context, log *slog.Logger) {
 func (r *runner) notesConfig() (cfg notes.Config, err error) {
 	cfg = notes.Config{Realm: r.realm, Cluster: r.describeCluster()}
 	volume := os.Getenv(notesVar)
-	switch state := cmp.Or(r.state, r.hosting.SharedDir); {
+	switch state := cmp.Or(r.hosting.SharedDir, r.state); {
 	case state != "":
 		cfg.Path = filepath.Join(state, notesDir)
 	case r.child:

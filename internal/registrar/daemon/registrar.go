@@ -81,6 +81,8 @@ type Config struct {
 	MoreVoters func() int
 	// Enrolling answers the requests of machines that join. If its Handler is nil, there are no such routes.
 	Enrolling web.Mount
+	// Beside has further routes for the port of the API. They guard themselves.
+	Beside []web.Mount
 	// MaxLease is the longest lease on such a name. If zero, 10 seconds.
 	MaxLease time.Duration
 	// Fresh says that the cluster is new, so the registrar need not wait for earlier leases to expire.
@@ -289,7 +291,7 @@ func (r *registrar) start(ctx context.Context) (err error) {
 		Tokens: r.keys.clients(), Sessions: r.keys.browsers(), Public: !address.IsLoopback(r.listener.Addr().String()),
 		Ring: r.ring.Members, Ready: r.isServing, Probe: r.probe, Certificate: r.certificate, Version: r.cfg.Version, Logger: r.cfg.Logger,
 		Links:  links,
-		Clocks: r.clocks.Report, AskCheckup: r.askCheckup, Backups: r.history, Locate: r.locate, Enrolling: r.cfg.Enrolling,
+		Clocks: r.clocks.Report, AskCheckup: r.askCheckup, Backups: r.history, Locate: r.locate, Enrolling: r.cfg.Enrolling, Beside: r.cfg.Beside,
 		Queue: (&queue.Client{Bus: r.data, Realm: r.cfg.Realm}).Status,
 		Pools: r.journal.Pools, GlanceAtQueue: (&queue.Client{Bus: r.data, Realm: r.cfg.Realm}).Glance,
 		Work: r.work(),

@@ -93,6 +93,8 @@ type Config struct {
 	Sessions *keys.Sessions
 	// Enrolling answers the requests of machines that join. If its Handler is nil, there are no such routes.
 	Enrolling web.Mount
+	// Beside has the routes of other parts of this process, which guard themselves.
+	Beside []web.Mount
 	// Public says that other hosts can connect. See [web.Guard].
 	Public bool
 	// Heartbeat is how often a stream without events sends a heartbeat. If zero, every 15
@@ -178,7 +180,7 @@ func NewServer(cfg Config) *Server {
 	s.backups = make(chan struct{}, maxBackups)
 	s.wg.Go(func() { s.feed.follow(s.draining) })
 	s.pages = s.dashboard()
-	s.web = web.NewServer(s.handler(), s.cfg.Logger)
+	s.web = web.NewServer(web.Beside(s.handler(), s.cfg.Beside...), s.cfg.Logger)
 	return s
 }
 

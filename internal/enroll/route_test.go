@@ -1,0 +1,158 @@
+package enroll
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"io"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"path/filepath"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"testing"
+
+	"github.com/tandem-actors/tandem/internal/base/keys"
+	"github.com/tandem-actors/tandem/internal/serve/tunnel"
+	"github.com/tandem-actors/tandem/internal/serve/web"
+	"github.com/tandem-actors/tandem/internal/testkit"
+)
+
+// front returns a client of a proxy for f, whose certificate the client's system trusts. tokens counts those that arrive.
+func (f *fixture) front(pin Pin) (c Client, tokens *atomic.Int32) {
+	tokens = new(atomic.Int32)
+	proxy := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if bearer(r) != "" {
+			tokens.Add(1)
+		}
+		f.At(PortAll).Handler.ServeHTTP(w, r)
+	}))
+	f.Cleanup(proxy.Close)
+	c = Client{Addr: proxy.Listener.Addr().String(), Pin: pin, MayBeFronted: true, roots: x509.NewCertPool()}
+	c.roots.AddCert(proxy.Certificate())
+	return c, tokens
+}
+
+func TestEnroll_E1_acceptsOnlyATrustedProxyOfTheCluster(t *testing.T) {
+	t.Parallel()
+	f, other := newServer(t, "a", nil), newServer(t, "b", nil)
+	token := f.mint(Join)
+	f.age()
+	c, _ := f.front(f.State.Pin())
+	if g, err := c.Enroll(t.Context(), Join, token); err != nil || g.Authority != f.State.Authority() || !g.IsFronted {
+		t.Errorf("through a trusted proxy: got %v", err)
+	}
+	for name, spoil := range map[string]func(*Client){
+		"of another cluster": func(c *Client) { c.Pin = other.State.Pin() },
+		"that is untrusted":  func(c *Client) { c.roots = x509.NewCertPool() },
+		"with another name":  func(c *Client) { c.Addr = "localhost" + c.Addr[len("127.0.0.1"):] },
+		"between servers":    func(c *Client) { c.MayBeFronted = false },
+	} {
+		c, tokens := f.front(f.State.Pin())
+		spoil(&c)
+		if _, err := c.Enroll(t.Context(), Join, token); !errors.Is(err, ErrFalseServer) || tokens.Load() > 0 {
+			t.Errorf("a proxy %s: got %v after %d tokens", name, err, tokens.Load())
+		}
+	}
+}
+
+func TestEnroll_E6_addsTheNameOfNoLoginButAnAdmin(t *testing.T) {
+	t.Parallel()
+	f := newServer(t, "a", nil)
+	for _, scope := range []keys.Scope{keys.Tools, keys.Call, keys.Admin} {
+		token, _, err := f.State.Mint(Token{Kind: Login, Owner: "alice", Scopes: []keys.Scope{scope}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		f.age()
+		must(f.client.do(t.Context(), http.MethodPost, pathEnroll, token, request{Login, "bank.example"}, new(Grant)))
+		cert := must(readFile(f.State.dir, certFile, parseCertificate))
+		if hasName := cert.VerifyHostname("bank.example") == nil; hasName != (scope == keys.Admin) {
+			t.Errorf("after a login with the scope %s, the certificate is for %v", scope, cert.DNSNames)
+		}
+	}
+}
+
+func TestLedgerCache_E8_readsOnlyChanges(t *testing.T) {
+	t.Parallel()
+	f := newServer(t, "a", nil)
+	token := f.mint(Join)
+	first := must(f.stored.read(f.State.dir))
+	if must(f.stored.read(f.State.dir)) != first {
+		t.Error("an unchanged ledger was read again")
+	}
+	must(f.State.Revoke(token))
+	if !must(f.stored.read(f.State.dir)).find(token).IsRevoked {
+		t.Error("a revocation is missing")
+	}
+}
+
+// greet listens like the NATS of f, and returns its port.
+func (f *fixture) greet() int {
+	l, config := must(net.Listen("tcp", "127.0.0.1:0")), must(keys.OpenTLS(f.State.dir)).Server()
+	var wg sync.WaitGroup
+	f.Cleanup(func() { l.Close(); wg.Wait() })
+	wg.Go(func() {
+		for conn, err := l.Accept(); err == nil; conn, err = l.Accept() {
+			io.WriteString(conn, "INFO {}\r\n")
+			tls.Server(conn, config).Handshake()
+			conn.Close()
+		}
+	})
+	return must(net.ResolveTCPAddr("tcp", l.Addr().String())).Port
+}
+
+func TestFindNATS_E7_takesATunnelUnlessThePortIsThatOfTheCluster(t *testing.T) {
+	t.Parallel()
+	f := newServer(t, "a", nil)
+	own, foreign := f.greet(), newServer(t, "b", nil).greet()
+	closed := must(net.ResolveTCPAddr("tcp", testkit.FreeAddr(t))).Port
+	self := Server{Host: "127.0.0.1"}
+	routes := web.Beside(http.NotFoundHandler(), web.Mount{Path: PathNATS, Handler: tunnel.To(self.At(own))})
+	c := Client{Addr: serve(t, f.State.dir, routes), Pin: f.State.Pin()}
+	for port, wantsTunnel := range map[int]bool{own: false, foreign: true, closed: true} {
+		self.NATS = port
+		got, err := c.FindNATS(t.Context(), &Info{Servers: []Server{self}, Port: PortAll})
+		if err != nil || (got != nil) != wantsTunnel {
+			t.Errorf("got %+v, %v; want a tunnel: %t", got, err, wantsTunnel)
+		}
+	}
+	self.NATS = closed
+	for _, port := range []Port{PortAll, PortAPI, ""} { // This server has no tunnel.
+		if _, err := f.client.FindNATS(t.Context(), &Info{Servers: []Server{self}, Port: port}); !errors.Is(err, ErrUnreachable) {
+			t.Errorf("without any way: got %v", err)
+		}
+	}
+}
+
+func TestMember_E7_keepsTheAddressOfItsTunnel(t *testing.T) {
+	t.Parallel()
+	f := newServer(t, "a", nil)
+	forwarded, token := serve(t, f.State.dir, f.At(PortAll).Handler), f.mint(Join)
+	f.age()
+	grant := must(f.client.Enroll(t.Context(), Join, token))
+	grant.Servers[0].API = 1 // Only the forwarded port answers.
+	m := must(SaveMember(t.TempDir(), token, grant, &Tunnel{Addr: forwarded}))
+	if err := m.Refresh(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	if got, want := must(OpenMember(filepath.Dir(m.dir))).URLs(), "wss://"+forwarded+PathNATS; got != want {
+		t.Errorf("it reaches NATS at %s, want %s", got, want)
+	}
+}
+
+func TestParseAddresses_addsThePortOfHTTPSOnlyToAURLWithoutOne(t *testing.T) {
+	t.Parallel()
+	for text, want := range map[string][]string{
+		"a.example":              {"a.example:8400"},
+		"https://a.example/":     {"a.example:8400", "a.example:443"},
+		"https://[::1]":          {"[::1]:8400", "[::1]:443"},
+		"https://a.example:9443": {"a.example:9443"},
+	} {
+		if got, err := ParseAddresses(text); err != nil || !slices.Equal(got, want) {
+			t.Errorf("%s: got %v, %v", text, got, err)
+		}
+	}
+}

@@ -1,0 +1,64 @@
+package enroll
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"net"
+	"slices"
+)
+
+// This file decides whether a client may talk to a server (E1).
+
+// pinnedAuthority returns the authority with pin if it has issued the first of chain, and otherwise nil. That authority
+// signs only the servers of one cluster, so their names do not matter. Nor does this machine's clock, which has its own
+// check.
+func pinnedAuthority(chain []*x509.Certificate, pin Pin) *x509.Certificate {
+	i := slices.IndexFunc(chain, func(cert *x509.Certificate) bool { return pinOf(cert) == pin })
+	if i < 1 {
+		return nil
+	}
+	roots := x509.NewCertPool()
+	roots.AddCert(chain[i])
+	if _, err := chain[0].Verify(x509.VerifyOptions{Roots: roots, CurrentTime: chain[0].NotAfter}); err != nil {
+		return nil
+	}
+	return chain[i]
+}
+
+// isPublic reports whether the system's authorities vouch that chain is that of the host of c.
+func (c Client) isPublic(chain []*x509.Certificate) bool {
+	host, _, _ := net.SplitHostPort(c.Addr) // It has been dialed.
+	options := x509.VerifyOptions{DNSName: host, Roots: c.roots, Intermediates: x509.NewCertPool()}
+	for _, cert := range chain[1:] {
+		options.Intermediates.AddCert(cert)
+	}
+	_, err := chain[0].Verify(options)
+	return err == nil
+}
+
+// tlsConfig returns the configuration for connections to the server of c.
+func (c Client) tlsConfig() *tls.Config {
+	return &tls.Config{
+		MinVersion:         tls.VersionTLS12, // Our servers choose 1.3, but not every proxy has it.
+		InsecureSkipVerify: true,             // VerifyConnection checks the server.
+		VerifyConnection: func(s tls.ConnectionState) error {
+			if pinnedAuthority(s.PeerCertificates, c.Pin) != nil || c.MayBeFronted && c.isPublic(s.PeerCertificates) {
+				return nil
+			}
+			return ErrFalseServer
+		},
+	}
+}
+
+// authorityOf returns the certificate of the cluster's authority in PEM. It takes that from the connection, or else from
+// what a server behind a proxy has said.
+func (c Client) authorityOf(chain []*x509.Certificate, info *Info) (authority string, isFronted bool, err error) {
+	if cert := pinnedAuthority(chain, c.Pin); cert != nil {
+		return string(encodeCertificate(cert.Raw)), false, nil
+	}
+	cert, err := parseCertificate([]byte(info.Authority))
+	if err != nil || pinOf(cert) != c.Pin {
+		return "", true, ErrFalseServer
+	}
+	return string(encodeCertificate(cert.Raw)), true, nil
+}
