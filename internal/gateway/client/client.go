@@ -16,6 +16,7 @@ import (
 	"net/http/httptrace"
 	"net/url"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -49,6 +50,10 @@ type Client struct {
 	hasRightClock      atomic.Bool // The gateway has accepted a fresh id.
 	isExpected         atomic.Bool // The address is known to be right.
 	hasAnswered        atomic.Bool
+
+	further []string     // See [Client.FailOverTo].
+	first   atomic.Int32 // The gateway that a request tries first: 0 for base, and from 1 those of further.
+	holders sync.Map     // By the id of work whose stream is open, the URL of its gateway.
 }
 
 // New returns a client of the gateway at addr, a URL or host:port. claim names the person for whom the client acts, and
@@ -128,7 +133,7 @@ func (c *Client) CancelActor(ctx context.Context, name string, all bool, why gat
 
 // CancelID cancels the request, context or actor with that id.
 func (c *Client) CancelID(ctx context.Context, id string, why gateway.Why) (answer gateway.Canceled, err error) {
-	err = c.delete(ctx, "/v1/contexts/"+url.PathEscape(id), queryOf(why), &answer)
+	err = c.cancel(ctx, "/v1/contexts/", id, why, &answer)
 	return answer, err
 }
 
@@ -167,7 +172,7 @@ func (r *CanceledRuns) work() runs.Stopped {
 
 // CancelRun cancels what has that id, and returns when its work has ended.
 func (c *Client) CancelRun(ctx context.Context, id string, why gateway.Why) (run CanceledRuns, err error) {
-	err = c.delete(ctx, "/v1/runs/"+url.PathEscape(id), queryOf(why), &run)
+	err = c.cancel(ctx, "/v1/runs/", id, why, &run)
 	return run, err
 }
 
@@ -189,6 +194,12 @@ func queryOf(why gateway.Why) url.Values {
 // delete sends a DELETE request. Status 202 also counts as success: the work is canceled, and still cleans up.
 func (c *Client) delete(ctx context.Context, path string, query url.Values, into any) error {
 	return c.call(ctx, request{method: http.MethodDelete, path: path, query: query, header: c.callHeader(ctx)}, into)
+}
+
+// cancel is delete for the work with that id, below the path kind.
+func (c *Client) cancel(ctx context.Context, kind, id string, why gateway.Why, into any) error {
+	r := request{method: http.MethodDelete, path: kind + url.PathEscape(id), query: queryOf(why), header: c.callHeader(ctx), work: id}
+	return c.call(ctx, r, into)
 }
 
 // headerContext has the id of a request's work. A problem gets it as its Instance.
@@ -226,6 +237,8 @@ func (c *Client) strangerError(resp *http.Response) error {
 func (c *Client) unanswered(host string, err error, isConnected bool) error {
 	if isConnected {
 		c.Expect()
+	} else {
+		err = unconnectedError{err}
 	}
 	isUntrusted := errors.As(err, new(*tls.CertificateVerificationError)) || errors.As(err, new(tls.RecordHeaderError))
 	return &ConnectionError{
@@ -239,11 +252,12 @@ type request struct {
 	query        url.Values
 	header       http.Header
 	body         []byte
+	work         string // The id of the work that the request follows up on, if any.
 }
 
 // call sends r, and decodes the answer into into.
 func (c *Client) call(ctx context.Context, r request, into any) error {
-	resp, err := c.send(ctx, r)
+	resp, _, err := c.send(ctx, r)
 	if err != nil {
 		return err
 	}
@@ -263,14 +277,14 @@ func (c *Client) decode(ctx context.Context, resp *http.Response, into any) erro
 	return nil
 }
 
-// send sends r, and returns the answer if its status is 200 or 202.
-func (c *Client) send(ctx context.Context, r request) (*http.Response, error) {
+// sendTo sends r to the gateway at base, and returns the answer if its status is 200 or 202.
+func (c *Client) sendTo(ctx context.Context, base string, r request) (*http.Response, error) {
 	var isConnected atomic.Bool
 	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
 		GetConn: func(string) { isConnected.Store(false) }, // The transport tries again only if that is safe.
 		GotConn: func(httptrace.GotConnInfo) { isConnected.Store(true) },
 	})
-	req, err := http.NewRequestWithContext(ctx, r.method, c.base+r.path, bytes.NewReader(r.body))
+	req, err := http.NewRequestWithContext(ctx, r.method, base+r.path, bytes.NewReader(r.body))
 	if err != nil {
 		return nil, err
 	}

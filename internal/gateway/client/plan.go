@@ -60,7 +60,7 @@ func (c *Client) Tree(ctx context.Context, root identity.UUID) (runs.Tree, error
 func (c *Client) RetryRun(ctx context.Context, id identity.UUID, retry batches.Retry) (repeat journal.Run, isNew bool, err error) {
 	r := request{method: http.MethodPost, path: "/v1/runs/" + id.String() + "/retry", header: http.Header{"Content-Type": {web.JSON}}}
 	r.body, _ = json.Marshal(retry) // All of its types can be encoded.
-	resp, err := c.send(ctx, r)
+	resp, _, err := c.send(ctx, r)
 	if err != nil {
 		return repeat, false, err
 	}

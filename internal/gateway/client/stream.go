@@ -58,6 +58,7 @@ type Stream struct {
 	body    io.ReadCloser
 	in      *bufio.Reader
 	cancel  context.CancelCauseFunc
+	release func() // If not nil, it lets requests about the work go to any gateway again.
 	hasEnd  bool
 	silence atomic.Int32 // The checks since the current wait for the gateway began, or -1 while nothing waits.
 	timer   *time.Timer
@@ -80,7 +81,7 @@ func (c *Client) stream(ctx context.Context, r request) (*Stream, error) {
 	s.timer.Reset(silenceStep) // Only now may the function use s.timer.
 	r.header.Set("Accept", accept)
 	r.header.Set("X-Tandem-Max-Pause", "1h") // The output may go to a pager.
-	resp, err := c.send(lag.Watch(ctx, s.uploaded), r)
+	resp, base, err := c.send(lag.Watch(ctx, s.uploaded), r)
 	if err == nil && !strings.Contains(accept, mediaType(resp)) {
 		_ = resp.Body.Close() // Nothing was written.
 		err = c.strangerError(resp)
@@ -92,6 +93,9 @@ func (c *Client) stream(ctx context.Context, r request) (*Stream, error) {
 	}
 	s.silence.Store(-1)
 	s.ID = resp.Header.Get(headerContext)
+	if r.method == http.MethodPost && s.ID != "" { // Any gateway can read the events of a run.
+		s.release = c.hold(s.ID, base)
+	}
 	s.host = resp.Request.URL.Host
 	s.body = resp.Body
 	s.in = readers.Get().(*bufio.Reader)
@@ -180,6 +184,9 @@ func (s *Stream) Close() {
 		_, _ = s.in.Peek(1)
 	}
 	_ = s.body.Close() // Nothing was written.
+	if s.release != nil {
+		s.release()
+	}
 	s.cancel(nil)
 	s.timer.Stop()
 	s.in.Reset(nil)

@@ -176,7 +176,7 @@ type Messages struct {
 
 // Send passes input to the work with that id, and returns when the work has taken it.
 func (c *Client) Send(ctx context.Context, id string, isRun bool, m Messages) error {
-	r := request{method: http.MethodPost, path: "/v1/contexts/", header: http.Header{"Content-Type": {web.Lines}}, body: m.Data}
+	r := request{method: http.MethodPost, path: "/v1/contexts/", header: http.Header{"Content-Type": {web.Lines}}, body: m.Data, work: id}
 	if isRun {
 		r.path = "/v1/runs/"
 	}

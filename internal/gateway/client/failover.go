@@ -1,0 +1,96 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"net"
+	"net/http"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/tandem-actors/tandem/internal/serve/web"
+)
+
+// belowAPI is the path of a server's gateway on its API port.
+const belowAPI = "/gateway"
+
+// FailOverTo names further gateways of the same cluster. A request goes to the next one if it gets no connection, so it
+// never arrives twice. URLs without https are left out, because nothing proves that they are of that cluster.
+// FailOverTo must be called before the first request.
+func (c *Client) FailOverTo(gateways []string) {
+	c.further = nil
+	for _, text := range gateways {
+		if base, err := web.ParseBaseURL(text); err == nil && base.Scheme == "https" {
+			c.further = append(c.further, strings.TrimRight(base.String(), "/"))
+		}
+	}
+}
+
+// Gateways asks a server for the gateways of its cluster, and returns their URLs without the client's own. They are on
+// the API ports if the client's own is.
+func (c *Client) Gateways(ctx context.Context) ([]string, error) {
+	var info struct {
+		Servers []struct {
+			Host         string
+			API, Gateway int
+		}
+	}
+	if err := c.call(ctx, request{method: http.MethodGet, path: "/v1/cluster"}, &info); err != nil {
+		return nil, err
+	}
+	if len(info.Servers) == 0 {
+		return nil, errors.New("the answer names no server")
+	}
+	var urls []string
+	// The server that answers names itself first. It goes last, because it is mostly the client's own by another name.
+	for _, s := range slices.Concat(info.Servers[1:], info.Servers[:1]) {
+		url := "https://" + net.JoinHostPort(s.Host, strconv.Itoa(s.Gateway))
+		if s.Gateway == 0 || strings.HasSuffix(c.base, belowAPI) {
+			url = "https://" + net.JoinHostPort(s.Host, strconv.Itoa(s.API)) + belowAPI
+		}
+		if url != c.base {
+			urls = append(urls, url)
+		}
+	}
+	return urls, nil
+}
+
+// hold sends all requests about the work with that id to the gateway at base, until release is called.
+func (c *Client) hold(id, base string) (release func()) {
+	c.holders.Store(id, base)
+	return func() { c.holders.Delete(id) }
+}
+
+// send is sendTo for the first gateway that takes a connection, whose URL it returns. If none does, the error is that of
+// the gateway that the user has named.
+func (c *Client) send(ctx context.Context, r request) (resp *http.Response, base string, failure error) {
+	if holder, ok := c.holders.Load(r.work); ok {
+		base = holder.(string)
+		resp, failure = c.sendTo(ctx, base, r)
+		return resp, base, failure
+	}
+	all := append([]string{c.base}, c.further...)
+	first := int(c.first.Load())
+	for n := range all {
+		i := (first + n) % len(all)
+		resp, err := c.sendTo(ctx, all[i], r)
+		if !errors.As(err, new(unconnectedError)) || errors.Is(ctx.Err(), context.Canceled) {
+			return resp, all[i], err
+		}
+		c.first.CompareAndSwap(int32(i), int32((i+1)%len(all)))
+		if ctx.Err() != nil {
+			return nil, "", err
+		}
+		if i == 0 {
+			failure = err
+		}
+	}
+	return nil, "", failure
+}
+
+// An unconnectedError says that a request has got no connection, so that no byte of it was sent.
+type unconnectedError struct{ error }
+
+// Unwrap returns why there was no connection.
+func (e unconnectedError) Unwrap() error { return e.error }
