@@ -93,9 +93,10 @@ func (c Config) accepts(arg *jobs.ExecArgs) error {
 	return nil
 }
 
-// setsVariable reports whether the pool gives a variable a value that depends on the job or on its slot.
+// setsVariable reports whether the pool gives a variable a value that depends on the job or on its slot, or that
+// chooses a login.
 func (c Config) setsVariable(name string) bool {
-	return strings.HasPrefix(name, "TANDEM_JOB_") || name == worker.EnvSlot || name == "TMPDIR" && c.hasTmp() ||
+	return strings.HasPrefix(name, "TANDEM_JOB_") || name == worker.EnvSlot || name == envUse || name == "TMPDIR" && c.hasTmp() ||
 		slices.ContainsFunc(c.Slots, func(slot map[string]string) bool { _, ok := slot[name]; return ok })
 }
 

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/job/grant"
 	"github.com/tandem-actors/tandem/internal/job/parent"
 )
 
@@ -28,10 +29,11 @@ func (c Config) checkCalls(wrong func(format string, args ...any)) {
 // withheld returns the variables of the node that the pool's processes do not inherit. Clients prefer them to the token of
 // their job, and would act with the rights of the node's operator.
 func (c Config) withheld() []string {
+	logins := []string{envUse, grant.EnvNoLogin, grant.EnvNoUse}
 	if len(c.Calls) == 0 {
-		return nil
+		return logins
 	}
-	return []string{"TANDEM_GATEWAY", "GATEWAY", "TANDEM_TOKEN", "TANDEM_TOKEN_FILE", "TANDEM_USE"}
+	return append(logins, "TANDEM_GATEWAY", "GATEWAY", "TANDEM_TOKEN", "TANDEM_TOKEN_FILE")
 }
 
 // holdGateway keeps the gateway for jobs at url until release is called. Without Calls, url is empty.

@@ -87,9 +87,9 @@ func TestCalls_withholdTheGatewayAndTokenOfTheNode(t *testing.T) {
 	}
 	grants := grant.NewTable(func() (string, func(), error) { return "unused", func() {}, nil })
 	for want, cfg := range map[string]Config{
-		"n,n,n,n,n": {},
-		",,,,":      {Calls: []string{"a"}},
-		"own,,,,":   {Calls: []string{"a"}, Inherit: []string{"*"}, Env: map[string]string{"TANDEM_GATEWAY": "own"}},
+		"n,n,n,n,local": {},
+		",,,,":          {Calls: []string{"a"}},
+		"own,,,,":       {Calls: []string{"a"}, Inherit: []string{"*"}, Env: map[string]string{"TANDEM_GATEWAY": "own"}},
 	} {
 		t.Run(want, func(t *testing.T) {
 			cfg.Grants = grants

@@ -1,0 +1,40 @@
+package pool
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/tandem-actors/tandem/internal/job/grant"
+)
+
+// This file keeps jobs from acting with the logins that the node's user has saved.
+
+// envUse names the saved cluster that commands and clients use.
+const envUse = "TANDEM_USE"
+
+// loginEnv returns the variables that tell the clients in a process which saved clusters they may use. The process runs
+// in slot, and gets args from a caller.
+func (c Config) loginEnv(slot int, args []string) (env []string) {
+	if slices.ContainsFunc(args, func(arg string) bool { return arg == "--use" || strings.HasPrefix(arg, "--use=") }) {
+		env = append(env, grant.EnvNoUse+"=1")
+	}
+	if c.variable(slot, envUse) != "" {
+		return env
+	}
+	// Clients of earlier releases know only this way to leave the current cluster alone. A token replaces its login.
+	if len(c.Calls) == 0 && cmp.Or(c.variable(slot, "TANDEM_TOKEN"), c.variable(slot, "TANDEM_TOKEN_FILE")) == "" {
+		env = append(env, envUse+"=local")
+	}
+	return append(env, grant.EnvNoLogin+"=1")
+}
+
+// variable returns the value that the settings give a variable in slot, or "".
+func (c Config) variable(slot int, name string) string {
+	if len(c.Slots) > 0 {
+		if value, ok := c.Slots[slot][name]; ok {
+			return value
+		}
+	}
+	return c.Env[name]
+}
