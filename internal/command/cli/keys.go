@@ -95,7 +95,9 @@ type Bearer struct {
 	file  string
 	flags *pflag.FlagSet // nil if there are none
 
-	savedToken, savedCA string // See FallBack.
+	savedToken, savedCA string   // See FallBack.
+	gateways            []string // See FailOverTo.
+	acceptsAnyName      bool     // See AcceptAnyName.
 }
 
 // A tokenFile is the value of --token-file. It lets [BearerOf] find its Bearer.
@@ -133,6 +135,14 @@ func (b *Bearer) FallBack(token, authority string) {
 	}
 }
 
+// FailOverTo sets further gateways for a client that can fail over. They apply only with the authority of
+// [Bearer.FallBack], so that its token goes to no server that another authority has signed.
+func (b *Bearer) FailOverTo(gateways []string) { b.gateways = gateways }
+
+// AcceptAnyName sets whether the authority of [Bearer.FallBack] signs only the servers of one cluster, so that their host
+// names are not verified. It never applies to another authority.
+func (b *Bearer) AcceptAnyName(accepts bool) { b.acceptsAnyName = accepts }
+
 // A Client is an HTTP client that can send a token and verify server certificates.
 type Client interface {
 	Authorize(token string)
@@ -154,9 +164,11 @@ func (b *Bearer) Equip(c Client) error {
 	}
 	trust := encrypted.Client()
 	if trust == nil && b.savedCA != "" {
-		trust = &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: x509.NewCertPool()}
-		if !trust.RootCAs.AppendCertsFromPEM([]byte(b.savedCA)) {
-			return Errorf(Permission, "log in with the PEM text of its certificate", "the authority of the cluster has no certificate")
+		if trust, err = trustOnly(b.savedCA, b.acceptsAnyName); err != nil {
+			return err
+		}
+		if gateway, ok := c.(interface{ FailOverTo(gateways []string) }); ok {
+			gateway.FailOverTo(b.gateways)
 		}
 	}
 	c.Authorize(cmp.Or(token, b.savedToken))

@@ -142,12 +142,15 @@ func reachedAt(addr string, info *enroll.Info, token string) saved.Cluster {
 	return c
 }
 
-// savedCluster returns the cluster with the gateway of the first of servers, and the registrars of all.
+// savedCluster returns the cluster with the gateways and the registrars of servers. Clients try the first one first.
 func savedCluster(servers []enroll.Server, token, authority string) saved.Cluster {
-	c := saved.Cluster{Gateway: "https://" + servers[0].At(servers[0].Gateway), Token: token, CA: authority}
+	c := saved.Cluster{Token: token, CA: authority, AnyName: authority != ""}
+	var gateways []string
 	for _, s := range servers {
+		gateways = append(gateways, "https://"+s.At(s.Gateway))
 		c.Registrars = append(c.Registrars, "https://"+s.At(s.API))
 	}
+	c.Gateway, c.Gateways = gateways[0], gateways[1:]
 	return c
 }
 
@@ -182,6 +185,7 @@ func checkGateway(ctx context.Context, c saved.Cluster) error {
 	defer gw.Close()
 	var bearer cli.Bearer
 	bearer.FallBack(c.Token, c.CA)
+	bearer.AcceptAnyName(c.AnyName)
 	if err := bearer.Equip(gw); err != nil {
 		return err
 	}

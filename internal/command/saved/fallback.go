@@ -29,6 +29,8 @@ var (
 type choice struct {
 	name  string
 	isJob bool // It is the gateway for the job that runs the command.
+	// needsGateway says that the command has a token, but may not use the keys of the local cluster.
+	needsGateway bool
 	Local
 }
 
@@ -75,7 +77,11 @@ func wrap(cmd *cobra.Command, choose func(*cobra.Command) (choice, error)) {
 		if err != nil {
 			return err
 		}
-		return c.mention(cmd, run(cmd, args))
+		if err := run(cmd, args); err != nil {
+			return c.mention(cmd, err)
+		}
+		c.learnGateways(cmd.Context())
+		return nil
 	}
 	if complete == nil {
 		return
@@ -102,6 +108,8 @@ func chooseFor(cmd *cobra.Command) (c choice, err error) {
 		return c, cli.Errorf(cli.Usage, "leave out one of them", "both --%s and --%s", useFlag, clusterFlags[i])
 	case flags.Changed(useFlag) && name == "":
 		return c, cli.Errorf(cli.Usage, "see the names with: node clusters", "--%s: empty", useFlag)
+	case flags.Changed(useFlag) && name != jobName && os.Getenv(grant.EnvNoUse) != "":
+		return c, cli.Errorf(cli.Permission, hintCalls, "--%s: the caller of a job cannot choose a login of this machine", useFlag)
 	case flags.Changed(useFlag):
 		if err := dropVariables(cmd); err != nil {
 			return c, err
@@ -112,13 +120,21 @@ func chooseFor(cmd *cobra.Command) (c choice, err error) {
 	case isNamed(cmd):
 		return c, nil
 	}
-	c, err = choose(os.Getenv(useVar))
-	// Keys are for a cluster on this machine, unless the user names another.
-	if hasKeys := flags.Changed("keys") || os.Getenv(keysVar) != ""; hasKeys && c.name != localName && os.Getenv(useVar) == "" {
+	name = usedName()
+	c, err = choose(name)
+	switch {
+	case name != "":
+		return c, err
+	case hasKeys(cmd) && c.name != localName: // Keys are for a cluster on this machine, unless the user names another.
 		return choice{}, nil
+	case err == nil && hasNoLogin():
+		return c.withoutLogin(cmd)
 	}
 	return c, err
 }
+
+// hasKeys reports whether a flag of cmd or a variable names a directory of keys.
+func hasKeys(cmd *cobra.Command) bool { return cmd.Flags().Changed("keys") || os.Getenv(keysVar) != "" }
 
 // dropVariables removes the variables that name a cluster, because --use stands before them. If one was set, a token in a
 // variable belongs to that cluster, and goes, too.
@@ -174,7 +190,7 @@ func (c *choice) apply(cmd *cobra.Command) error {
 	if c.name == localName {
 		defaults["join"] = []string{c.NATS}
 		defaults["realm"] = []string{c.Realm}
-		if !flags.Changed("token-file") {
+		if !flags.Changed("token-file") && !c.needsGateway {
 			defaults["gateway"] = []string{""}
 		}
 		defaults["keys"] = []string{cmp.Or(c.Keys, os.Getenv(keysVar))}
@@ -185,19 +201,22 @@ func (c *choice) apply(cmd *cobra.Command) error {
 		}
 	}
 	if bearer := cli.BearerOf(cmd); bearer != nil {
-		bearer.FallBack(c.Token, c.CA)
+		c.lendTo(bearer)
 	}
 	return nil
 }
 
-// mention adds to err, which may be nil, which cluster cmd has used.
+// mention adds to err which cluster cmd has used.
 func (c *choice) mention(cmd *cobra.Command, err error) error {
 	switch join := cmd.Flags().Lookup("join"); {
-	case err == nil, cli.CodeOf(err) == cli.Usage:
+	case cli.CodeOf(err) == cli.Usage:
 		return err
 	case c.isJob:
 		return err
 	case c.name == "" && cli.CodeOf(err) == cli.Unreachable && cli.BearerOf(cmd) != nil && !isNamed(cmd):
+		if hasNoLogin() {
+			return cli.Errorf(cli.Unreachable, hintCalls, "%w", err)
+		}
 		return cli.Errorf(cli.Unreachable, "no cluster is named or saved; start one with: node local; or save one with: node login", "%w", err)
 	case c.name == "":
 		return err

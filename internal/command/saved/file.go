@@ -31,6 +31,20 @@ type Cluster struct {
 	Registrars []string `json:"registrars,omitempty"`
 	Token      string   `json:"token,omitempty"`
 	CA         string   `json:"ca,omitempty"` // The authority, in PEM. If empty, those of the system.
+
+	// Gateways are further URLs of the cluster, for when Gateway takes no connection. They need https and CA.
+	Gateways []string `json:"gateways,omitempty"`
+	// AskedAt is when a command has last asked the cluster for Gateways.
+	AskedAt time.Time `json:"asked_at,omitzero"`
+	// AnyName says that CA signs only the servers of this cluster, so that their host names are not verified.
+	AnyName bool `json:"any_name,omitempty"`
+}
+
+// lendTo makes the token, the authority and the gateways of c the defaults of b.
+func (c *Cluster) lendTo(b *cli.Bearer) {
+	b.FallBack(c.Token, c.CA)
+	b.AcceptAnyName(c.AnyName)
+	b.FailOverTo(c.Gateways)
 }
 
 // clusters is the content of clustersFile.

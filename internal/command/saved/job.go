@@ -14,6 +14,37 @@ import (
 // jobName names the gateway for jobs, in the processes of a pool with the setting calls.
 const jobName = "job"
 
+// hintCalls tells the author of a job how it can reach a cluster.
+const hintCalls = "name the actors that the job calls in the setting calls of its pool, or give the pool a TANDEM_TOKEN in env"
+
+// hasNoLogin reports whether this process belongs to a pool whose settings name no saved cluster.
+func hasNoLogin() bool { return os.Getenv(grant.EnvNoLogin) != "" }
+
+// usedName returns the cluster that $TANDEM_USE names, unless a pool has set it only for clients of earlier releases.
+func usedName() string {
+	name := os.Getenv(useVar)
+	if name == localName && hasNoLogin() {
+		return ""
+	}
+	return name
+}
+
+// withoutLogin returns c for a job, which may use the address and the authority of a login, but not its rights. A local
+// cluster without keys has no logins.
+func (c *choice) withoutLogin(cmd *cobra.Command) (choice, error) {
+	if c.name == "" || c.name == localName && c.Keys == "" {
+		return *c, nil
+	}
+	hasToken := cmd.Flags().Changed("token-file") || os.Getenv("TANDEM_TOKEN") != "" || os.Getenv("TANDEM_TOKEN_FILE") != ""
+	if !hasToken && !hasKeys(cmd) {
+		return choice{}, cli.Errorf(cli.Permission, hintCalls, "a job does not act with a login that is saved on its machine")
+	}
+	bare := *c
+	bare.Token, bare.Keys = "", ""
+	bare.needsGateway = !hasKeys(cmd)
+	return bare, nil
+}
+
 // prefersJob reports whether cmd runs in a pool with the setting calls, and has not been given another gateway or token.
 // Variables that name a cluster to join or a registrar do not count, because a job inherits those of its node.
 func prefersJob(cmd *cobra.Command) bool {

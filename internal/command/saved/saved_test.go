@@ -60,6 +60,10 @@ func run(t *testing.T, args string) string {
 
 func TestFallback_comesAfterFlagsAndVariables(t *testing.T) {
 	const inJob = "TANDEM_JOB_GATEWAY=http://job TANDEM_JOB_TOKEN=of-job"
+	const (
+		inPool  = "TANDEM_JOB_NO_LOGIN=1 TANDEM_USE=local"
+		noLogin = "a job does not act with a login that is saved on its machine hint: " + hintCalls
+	)
 	for _, tt := range []struct {
 		variable, args string
 		isLocal        bool
@@ -92,6 +96,16 @@ func TestFallback_comesAfterFlagsAndVariables(t *testing.T) {
 		{inJob + " TANDEM_USE=job", "--gateway https://c", false, "[https://c,]"},
 		{"TANDEM_JOB_GATEWAY=http://job TANDEM_CLUSTER=nats://c", "", true, "this process has no token of a job hint: in a worker, set $TANDEM_JOB_TOKEN to the token of the job"},
 		{"TANDEM_JOB_GATEWAY=http://job", "--use job", false, "this process has no token of a job hint: in a worker, set $TANDEM_JOB_TOKEN to the token of the job"},
+		// A job has a login only if its pool or its own code names one.
+		{inPool, "", false, noLogin},
+		{inPool + " TANDEM_USE=", "", false, noLogin},
+		{inPool, "", true, "[nats://local,] hint: this was the local cluster"},
+		{inPool + " TANDEM_TOKEN=mine", "", false, "[https://a,mine] hint: this was the saved cluster a"},
+		{inPool + " TANDEM_GATEWAY=https://c", "", false, "[https://c,]"},
+		{inPool + " TANDEM_KEYS=.", "", false, "[,]"},
+		{inPool + " TANDEM_USE=b", "", false, "[https://b,secret-b] hint: this was the saved cluster b"},
+		{inPool, "--use b", false, "[https://b,secret-b] hint: this was the saved cluster b"},
+		{inPool + " TANDEM_JOB_NO_USE=1", "--use b", false, "--use: the caller of a job cannot choose a login of this machine hint: " + hintCalls},
 		{"", "--use b --gateway https://c", false, "both --use and --gateway hint: leave out one of them"},
 		{"", "--use c", false, `no saved cluster is called "c" hint: there are: a, b`},
 		{"", "--use local", false, "no local cluster runs hint: start one with: node local"},
@@ -113,6 +127,26 @@ func TestFallback_comesAfterFlagsAndVariables(t *testing.T) {
 				t.Errorf("got %q, want %q", got, tt.want)
 			}
 		})
+	}
+}
+
+func TestFallback_givesAJobNoTokenOrKeysOfItsMachine(t *testing.T) {
+	newHome(t)
+	t.Setenv("TANDEM_JOB_NO_LOGIN", "1")
+	t.Setenv("TANDEM_TOKEN", " ")
+	if got := run(t, "ask"); !strings.Contains(got, "[https://a,]") {
+		t.Errorf("with a blank token: got %q", got)
+	}
+	withdraw, err := Announce(Local{Cluster: Cluster{Gateway: "https://local", Token: "secret"}, Keys: "/missing"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer withdraw()
+	for token, want := range map[string]string{"": "the setting calls", "mine": "[https://local,mine]"} {
+		t.Setenv("TANDEM_TOKEN", token)
+		if got := run(t, "ask"); !strings.Contains(got, want) {
+			t.Errorf("with the token %q: got %q, want %q", token, got, want)
+		}
 	}
 }
 

@@ -1,0 +1,76 @@
+package saved
+
+import (
+	"context"
+	"os"
+	"strings"
+	"time"
+
+	"github.com/tandem-actors/tandem/internal/command/cli"
+	"github.com/tandem-actors/tandem/internal/gateway/client"
+)
+
+const (
+	// askEvery is how often commands ask a saved cluster for its gateways.
+	askEvery = time.Minute
+	// askTimeout is how long the answer may delay the end of a command.
+	askTimeout = 2 * time.Second
+)
+
+// learnGateways saves the gateways that the cluster of c has now. It reports no failure, because the command has done its
+// work, and a gateway that is no server has no such list.
+func (c *choice) learnGateways(ctx context.Context) {
+	isDue := time.Since(c.AskedAt).Abs() >= askEvery
+	if !isDue || c.name == localName || c.CA == "" || !strings.HasPrefix(c.Gateway, "https://") || ctx.Err() != nil || !isReplaceable() {
+		return
+	}
+	// The time comes first, so that commands that cannot write the file never wait for an answer.
+	if c.amend(func(now *Cluster) { now.AskedAt = time.Now().UTC().Truncate(time.Second) }) != nil {
+		return
+	}
+	if gateways, err := c.askForGateways(ctx); err == nil {
+		_ = c.amend(func(now *Cluster) { now.Gateways = gateways }) // A later command asks again.
+	}
+}
+
+// isReplaceable reports whether a command may rewrite the saved clusters unasked. That would cut a link, and under sudo
+// it would take the file from its user.
+func isReplaceable() bool {
+	path, err := pathOf(clustersFile)
+	if err != nil {
+		return false
+	}
+	info, err := os.Lstat(path)
+	return err == nil && info.Mode().IsRegular() && info.Mode().Perm()&0o200 != 0 && isOwn(info)
+}
+
+// amend applies change to what is saved under the name of c, unless that is another cluster by now.
+func (c *choice) amend(change func(*Cluster)) error {
+	return update(func(all *clusters) error {
+		now, err := all.find(c.name)
+		if err == nil && now.Gateway == c.Gateway && now.CA == c.CA {
+			change(&now)
+			all.Clusters[c.name] = now
+		}
+		return err
+	})
+}
+
+// askForGateways returns the further gateways that a server of the cluster names. It sends no token.
+func (c *choice) askForGateways(ctx context.Context) ([]string, error) {
+	ctx, stop := context.WithTimeout(ctx, askTimeout)
+	defer stop()
+	gw, err := client.New(c.Gateway, "")
+	if err != nil {
+		return nil, err
+	}
+	defer gw.Close()
+	var bearer cli.Bearer
+	anonymous := c.Cluster
+	anonymous.Token = ""
+	anonymous.lendTo(&bearer)
+	if err := bearer.Equip(gw); err != nil {
+		return nil, err
+	}
+	return gw.Gateways(ctx)
+}

@@ -1,0 +1,8 @@
+//go:build !unix
+
+package saved
+
+import "io/fs"
+
+// isOwn reports true, because a new file gets the rights of its directory here.
+func isOwn(fs.FileInfo) bool { return true }
