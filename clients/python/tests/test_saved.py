@@ -12,6 +12,7 @@ import ssl
 import subprocess
 import threading
 import traceback
+from collections.abc import Callable
 from pathlib import Path
 
 import certifi
@@ -22,6 +23,9 @@ import tandem
 from tandem._connection import Connection
 
 SECRET = "admin~secret"
+
+Connect = Callable[..., tandem.Client]
+Authority = tuple[Path, ssl.SSLContext]
 
 
 def write(name, content):
@@ -247,6 +251,35 @@ def test_only_the_saved_authority_is_trusted(connect, mock, authority, monkeypat
         with pytest.raises(tandem.Unavailable, match=r'saved cluster "other".*`tandem login` again') as caught:
             connect(use="other").call("a/b")
         assert caught.value.code == "certificate"
+
+
+def test_any_name_applies_only_to_the_saved_authority(
+    connect: Connect, mock: str, authority: Authority, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    file, context = authority
+    other = re.findall(r"-----BEGIN.*?-----END CERTIFICATE-----", Path(certifi.where()).read_text("utf-8"), re.S)[0]
+    monkeypatch.setenv("SSL_CERT_FILE", str(file))
+    with contextlib.closing(Relay(mock, tls=context)) as front:
+        public = {"gateway": f"https://localhost:{front.port}", "any_name": True}
+        save(a={**public, "ca": file.read_text()}, other={**public, "ca": other}, public=public)
+        assert connect().call("a/b") is None
+        for arguments in {"use": "other"}, {"use": "public"}, {"verify": file}:
+            with pytest.raises(tandem.Unavailable, match="CERTIFICATE_VERIFY_FAILED"):
+                connect(**arguments).call("a/b")
+
+
+def test_a_job_has_a_login_only_if_it_names_one(connect: Connect, mock: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    save(a={"gateway": mock, "token": SECRET})
+    monkeypatch.setenv("TANDEM_JOB_NO_LOGIN", "1")
+    monkeypatch.setenv("TANDEM_USE", "local")
+    for _ in "saved", "local with keys":
+        with pytest.raises(ValueError, match="the setting calls"):
+            connect()
+        assert connect(token="own").call("a/b") == "Bearer own"
+        assert connect(use="a").call("a/b") == "Bearer " + SECRET
+        local(gateway=mock, token=SECRET, keys="/keys")
+    local()
+    assert chosen() == 3
 
 
 def test_an_authority_may_lack_the_extensions_that_new_pythons_want(connect, mock, authority):

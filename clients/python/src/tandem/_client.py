@@ -44,7 +44,8 @@ class AsyncClient(_Schedules):
 
     url and token default to $TANDEM_GATEWAY or $GATEWAY, and to $TANDEM_TOKEN or the file $TANDEM_TOKEN_FILE.
     Without a URL, the client takes the cluster that $TANDEM_USE names, or that of a running `tandem local`, or the
-    current one of `tandem login`, with its token and its authority.
+    current one of `tandem login`, with its token and its authority. If its gateway takes no connection, the client
+    tries those of the other servers. In a job, it takes no saved token unless use or the pool names the cluster.
     use names a saved cluster, or "local". It overrides the variables that name a cluster.
     In a pool with the setting calls, the default is use="job": each request has the token of the job that makes it.
     on_behalf_of names the user for whom the client asks; others see it after the name in the token.
@@ -85,7 +86,7 @@ class AsyncClient(_Schedules):
         if for_jobs := job_gateway_url(url, token, use):
             self._gateway: Gateway = JobGateway(io, for_jobs, seconds, headers)
         else:
-            self._gateway = Gateway(io, _saved.choose(url, use), token, verify, seconds, headers)
+            self._gateway = Gateway(io, _saved.choose(url, use, token is not None), token, verify, seconds, headers)
         self._program_job = _parent.of_program() if parent else None
         self._submitter = Submitter(self._gateway.io, max_submitted)
 

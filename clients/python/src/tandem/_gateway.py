@@ -45,8 +45,8 @@ class _Connection:
 
     idle_since = 0.0
 
-    def __init__(self, stream: Stream, peer: str, owner: object) -> None:
-        self.stream, self.peer, self.owner = stream, peer, owner
+    def __init__(self, stream: Stream, peer: str, owner: object, route: Route) -> None:
+        self.stream, self.peer, self.owner, self.route = stream, peer, owner, route
 
     def __del__(self) -> None:
         self.stream.close()
@@ -62,7 +62,20 @@ class _Target:
         self.token = find_token(address, token, saved)
         trust = saved if saved and saved.ca and verify is True else verify
         self.has_saved_authority = trust is saved
-        self.route = Route(address, trust)
+        self.route = Route(address, trust)  # The one that a request tries first.
+        # The token may go only to servers that the saved authority has signed.
+        further = saved.further if saved and self.has_saved_authority else []
+        self.routes = [self.route, *(Route(other, trust) for other in further)]
+
+    def in_turn(self) -> list[Route]:
+        """Returns the routes in the order in which a request tries them."""
+        first = self.routes.index(self.route)
+        return self.routes[first:] + self.routes[:first]
+
+    def pass_over(self, route: Route) -> None:
+        """Notes that route has given no connection, so that later requests begin with the next one."""
+        if route is self.route:
+            self.route = self.routes[(self.routes.index(route) + 1) % len(self.routes)]
 
     def current(self) -> _Target:
         """Returns this target, or the new one after a restart of `tandem local`."""
@@ -86,6 +99,8 @@ class _Shared:
 class Gateway:
     """A view from with_headers is a shallow copy, so all that changes must be in objects that the copies share."""
 
+    _held: Route | None = None  # In a view from `at`, the only route.
+
     def __init__(
         self, io: IO, where: str | Saved, token: str | None, verify: Verify, retry: float, headers: Mapping[str, str]
     ) -> None:
@@ -96,7 +111,10 @@ class Gateway:
 
     @property
     def name(self) -> str:
-        return self.shared.target.name
+        target = self.shared.target
+        if target.saved and self._held and self._held is not target.routes[0]:
+            return f"{self._held.url} ({target.saved.title})"
+        return target.name
 
     @name.setter
     def name(self, name: str) -> None:
@@ -104,7 +122,7 @@ class Gateway:
 
     @property
     def route(self) -> Route:
-        return self.shared.target.route
+        return self._held or self.shared.target.route
 
     @property
     def token(self) -> Token:
@@ -118,6 +136,14 @@ class Gateway:
         """Returns a view whose requests also have these headers."""
         view = copy.copy(self)
         view.headers = _added(self.headers, headers)
+        return view
+
+    def at(self, route: Route) -> Gateway:
+        """Returns a view that does not fail over, for requests that belong to the gateway behind route."""
+        if len(self.shared.target.routes) == 1:
+            return self
+        view = copy.copy(self)
+        view._held = route
         return view
 
     @property
@@ -137,18 +163,26 @@ class Gateway:
             except IndexError:  # Another thread was faster.
                 break
             is_recent = time.monotonic() - connection.idle_since < IDLE_TIMEOUT
-            if is_recent and connection.owner == self.io.owner() and connection.stream.is_quiet():
+            is_usable = is_recent and connection.route is self.route and connection.owner == self.io.owner()
+            if is_usable and connection.stream.is_quiet():
                 return connection
             connection.stream.close()
         return None
 
     async def connect(self, deadline: float, peer: str = "") -> _Connection:
+        """Connects to the first gateway that answers. If none does, the error is about the one that was named."""
         if not peer:
             self.shared.target = self.shared.target.current()
-        try:
-            return _Connection(*await self.route.connect(self.io, deadline, peer), self.io.owner())
-        except OSError as error:
-            failure = self._unreachable(error)
+        target, failures = self.shared.target, {}
+        for route in [self._held] if self._held else target.in_turn():
+            try:
+                return _Connection(*await route.connect(self.io, deadline, peer), self.io.owner(), route)
+            except OSError as error:
+                failures[route] = self.at(route)._unreachable(error)
+            target.pass_over(route)
+            if time.monotonic() >= deadline:
+                break
+        failure = failures.get(target.routes[0], failures[route])
         raise _too_late(failure) if failure.code == "connect" and time.monotonic() >= deadline else failure
 
     def _unreachable(self, error: OSError) -> Unavailable:
@@ -268,17 +302,23 @@ class Exchange:
         self._gateway, self.response = gateway, Response()
         self._silence, self._deadline, self._late, self._probes = silence, deadline, late, probes
 
+    @property
+    def gateway(self) -> Gateway:
+        """The gateway that has got the request, once that is sent. This view does not fail over."""
+        return self._gateway
+
     async def send(self, request: _wire.Request, connection: _Connection | None = None) -> None:
         """Returns when the headers of a successful answer have arrived. It takes a connection unless it gets one."""
         gateway, may_renew = self._gateway, not connection
         while True:
-            token, response = gateway.token.header(), self.response
-            head = self._head(request, token)
+            token, response, route = gateway.token.header(), self.response, gateway.route
+            head = self._head(request, token, route)
             self._connection = connection = connection or gateway.take_idle()
-            if not connection:
-                self._connection = connection = await gateway.connect(self._deadline)
+            if not connection or connection.route is not route:
+                self._connection = connection = connection or await gateway.connect(self._deadline)
                 token = gateway.token.header()  # It may be another cluster now.
-                head = self._head(request, token)  # Connecting has taken a part of the time.
+                head = self._head(request, token, connection.route)  # Connecting has taken a part of the time.
+            self._gateway = gateway.at(connection.route)
             try:
                 timeout, extend = self._silence, None
                 if self._deadline == math.inf and not self._probes and len(request.body) <= SHORT_BODY:  # Most calls.
@@ -310,11 +350,11 @@ class Exchange:
         if response.status >= 300:
             raise await self.stranger()
 
-    def _head(self, request: _wire.Request, token: Headers) -> bytes:
+    def _head(self, request: _wire.Request, token: Headers, route: Route) -> bytes:
         gateway, headers = self._gateway, tuple(request.headers.items())
         if request.sends_time_left and self._deadline < math.inf:
             headers += (("X-Request-Timeout", _wire.duration(self._deadline - time.monotonic())),)
-        head = gateway.route.head(request.method, request.path, token, gateway.headers, headers)
+        head = route.head(request.method, request.path, token, gateway.headers, headers)
         has_body = request.method in ("POST", "PUT")
         return head + (b"Content-Length: %d\r\n\r\n" % len(request.body) if has_body else b"\r\n")
 

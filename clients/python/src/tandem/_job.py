@@ -206,7 +206,11 @@ class AsyncJob(Generic[V]):
             self._feeder = Feeder(self._io, self._poster(), sources, end, self._interrupt)
 
     def _poster(self) -> Callable[[Piece, bool], Work[bool]]:
-        return functools.partial(post, self._gateway, (self._kind, self.id), deadline=self._deadline, late=LATE)
+        return functools.partial(post, self._holder(), (self._kind, self.id), deadline=self._deadline, late=LATE)
+
+    def _holder(self) -> Gateway:
+        """Returns the gateway for input and cancels. Unless the work is a run, that is the one that has begun it."""
+        return self._exchange.gateway if self._exchange and self._kind == "contexts" else self._gateway
 
     async def _leave(self, error: BaseException | None) -> None:
         if self._values:
@@ -242,7 +246,7 @@ class AsyncJob(Generic[V]):
         try:
             request = Request("DELETE", _wire.path(self._kind, self.id, reason=reason or None, kill=kill))
             deadline, never = time.monotonic() + END_TIMEOUT, Retry(self._gateway, deadline=0)
-            answer = await self._gateway.ask(request, silence=END_TIMEOUT, deadline=deadline, retry=never)
+            answer = await self._holder().ask(request, silence=END_TIMEOUT, deadline=deadline, retry=never)
         except NotFound:
             return True
         except Error as error:
@@ -457,4 +461,4 @@ class AsyncJob(Generic[V]):
 
     async def _cancel_by_id(self, id: str, reason: str, kill: bool) -> None:
         with contextlib.suppress(NotFound):
-            await cancel(self._gateway, self._kind, id, reason, kill)
+            await cancel(self._holder(), self._kind, id, reason, kill)

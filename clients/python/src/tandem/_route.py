@@ -122,7 +122,7 @@ class Route:
     """Makes connections to a gateway, and the heads of the requests that they carry."""
 
     def __init__(self, address: Address, verify: Verify | Saved) -> None:
-        self._address = address
+        self._address, self.url = address, address.url
         self.proxy = proxy = _find_proxy(address)
         self._tls = self._proxy_tls = None
         if address.scheme == "https" or (proxy and proxy.scheme == "https"):

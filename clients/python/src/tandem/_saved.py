@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import json
 import os
 import socket
@@ -9,12 +10,16 @@ import sys
 from pathlib import Path
 from typing import Any
 
-from ._route import parse_gateway
+from ._route import Address, parse_gateway
 
 VERSION = 1
 LOCAL = "local"  # The name of the cluster of `tandem local`.
 
 _NO_GATEWAY = "no gateway is known"
+_NO_LOGIN = (
+    "a job does not act with a login that is saved on its machine: "
+    "name the actors that the job calls in the setting calls of its pool, or give the pool a TANDEM_TOKEN in env"
+)
 
 
 class Saved:
@@ -34,6 +39,9 @@ class Saved:
             self.address = parse_gateway(gateway)
         except ValueError:
             raise _damaged(file, f"the gateway of {self.title} is no URL") from None
+        self.has_keys = bool(entry.get("keys"))
+        self.any_name = entry.get("any_name") is True  # Whether ca signs only the servers of this cluster.
+        self.further = _further(file, entry)
 
     def read_token(self) -> str:
         """Returns the token that is saved now. It raises ValueError unless that is for the same gateway."""
@@ -59,7 +67,7 @@ class Saved:
         return "start `tandem local` again, and then this program" if self.is_local else "run `tandem login` again"
 
 
-def choose(url: str | None, use: str | Saved | None) -> str | Saved:
+def choose(url: str | None, use: str | Saved | None, has_token: bool = False) -> str | Saved:
     """Returns the URL of the gateway that the arguments or the variables name, or else a cluster from the files."""
     if url and use:
         raise ValueError("pass the URL of a gateway or use=, not both")
@@ -73,8 +81,11 @@ def choose(url: str | None, use: str | Saved | None) -> str | Saved:
                 f"{_NO_GATEWAY}: pass its URL, or set TANDEM_GATEWAY; "
                 f"no local or saved cluster is used, because ${variable} is set and may mean another one"
             )
-    if use := os.environ.get("TANDEM_USE"):
+    use, has_no_login = os.environ.get("TANDEM_USE"), bool(os.environ.get("TANDEM_JOB_NO_LOGIN"))
+    if use and not (has_no_login and use == LOCAL):  # A pool sets that for clients of earlier releases.
         return _named(use, "$TANDEM_USE")
+    if has_no_login:
+        return _without_login(has_token)
     if found := _local() or _current():
         return found
     raise ValueError(f"{_NO_GATEWAY}: run `tandem local` or `tandem login`, pass a URL, or set TANDEM_GATEWAY")
@@ -83,6 +94,29 @@ def choose(url: str | None, use: str | Saved | None) -> str | Saved:
 def names_cluster() -> bool:
     """Reports whether a variable names a cluster."""
     return any(os.environ.get(name) for name in ("TANDEM_GATEWAY", "GATEWAY", "TANDEM_CLUSTER", "REGISTRAR_ADDR"))
+
+
+def _without_login(has_token: bool) -> Saved:
+    """Returns the cluster for a job. A token of its own replaces that of a login."""
+    local = _local()
+    if local and not local.has_keys:
+        return local
+    has_token = has_token or any(os.environ.get(name) for name in ("TANDEM_TOKEN", "TANDEM_TOKEN_FILE"))
+    if has_token and (found := local or _current()):
+        return found
+    raise ValueError(f"{_NO_GATEWAY}: set TANDEM_GATEWAY in the pool's env" if has_token else _NO_LOGIN)
+
+
+def _further(file: Path, entry: dict[str, Any]) -> list[Address]:
+    """Returns the further gateways of a cluster. Without https, nothing would prove that one belongs to it."""
+    urls = entry.get("gateways") or []
+    if not isinstance(urls, list) or not all(isinstance(url, str) for url in urls):
+        raise _damaged(file, '"gateways" is no list of strings')
+    addresses = []
+    for url in urls:
+        with contextlib.suppress(ValueError):
+            addresses.append(parse_gateway(url))
+    return [address for address in addresses if address.scheme == "https"]
 
 
 def _named(name: str, source: str) -> Saved:

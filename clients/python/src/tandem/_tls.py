@@ -27,6 +27,8 @@ class Context:
                 raise verify.invalid_authority() from None
             # As for `tandem login`, and on every Python, the authority may be no root, or lack extensions.
             self._context.verify_flags = (self._context.verify_flags | _PARTIAL_CHAIN) & ~ssl.VERIFY_X509_STRICT
+            # Without an authority in cadata, the context would have those of the system.
+            self._context.check_hostname = not (verify.any_name and verify.ca)
         elif not isinstance(verify, bool):
             with _naming(os.fspath(verify)):
                 self._context = ssl.create_default_context(cafile=os.fspath(verify))

@@ -1,0 +1,119 @@
+"""How a client goes on with the further gateways of a saved cluster. These tests need no cluster."""
+
+import contextlib
+import http.server
+import socket
+import threading
+from collections.abc import Iterator
+
+import pytest
+from support import Relay
+from test_saved import SECRET, Authority, Connect, save
+
+import tandem
+
+
+class Handler(http.server.BaseHTTPRequestHandler):
+    """Notes each path. The endpoint "drop" gives no answer, and "stream" stays open until it is canceled."""
+
+    server: "Gateways"
+
+    def do_POST(self) -> None:
+        self.rfile.read(int(self.headers.get("Content-Length", 0)))
+        self.server.paths.append(path := self.path.partition("?")[0])
+        if path.endswith("/drop"):
+            return
+        self.send_response(200)
+        self.send_header("Content-Type", "application/" + ("json" if "/contexts/" in path else "x-ndjson"))
+        self.end_headers()
+        if path.endswith("/stream"):
+            self.wfile.write(b'{"type": "started", "context": "id"}\n')
+            self.rfile.read()
+        else:
+            self.wfile.write(b'{"type": "end", "result": 7}\n')
+
+    do_DELETE = do_POST
+
+    def log_message(self, *args: object) -> None:
+        pass
+
+
+class Gateways(http.server.ThreadingHTTPServer):
+    """Stands for the two gateways of the current cluster, below /a/gateway and /b."""
+
+    def __init__(self, authority: Authority) -> None:
+        super().__init__(("127.0.0.1", 0), Handler)
+        self.paths: list[str] = []
+        self.url = f"http://127.0.0.1:{self.server_port}"
+        self.a, self.b = (Relay(self.url, tls=authority[1]) for _ in range(2))
+        self.login = {"gateway": self.a.url + "/a/gateway/", "token": SECRET, "ca": authority[0].read_text()}
+        save(a={**self.login, "gateways": [self.url + "/plain", self.b.url + "/b"]})
+
+
+@pytest.fixture
+def gateways(authority: Authority) -> Iterator[Gateways]:
+    with Gateways(authority) as server, contextlib.closing(server.a), contextlib.closing(server.b):
+        threading.Thread(target=server.serve_forever, args=[0.005]).start()
+        yield server
+        server.shutdown()
+
+
+@contextlib.contextmanager
+def refusing(relay: Relay) -> Iterator[None]:
+    """Refuses new connections to relay. Those that it has stay open."""
+    real = socket.getaddrinfo
+
+    def look_up(host: str, port: int, **options: int) -> object:
+        if port == relay.port:
+            raise ConnectionRefusedError("refused")
+        return real(host, port, **options)
+
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr("socket.getaddrinfo", lambda host, port, *_, **options: look_up(host, port, **options))
+        patch.setattr("tandem._dial._Lookup.is_current", lambda _: False)
+        yield
+
+
+def test_a_client_stays_with_the_gateway_that_answers(connect: Connect, gateways: Gateways) -> None:
+    client = connect(retry=0)
+    client.call("x/1")
+    with refusing(gateways.a):
+        client.call("x/2")
+    client.call("x/3")
+    with refusing(gateways.b):
+        client.call("x/4")
+        with refusing(gateways.a), pytest.raises(tandem.Unavailable, match="/a/gateway"):
+            client.call("x/5")
+    assert gateways.paths == [
+        f"{at}/v1/actors/x/{n}" for n, at in enumerate(("/a/gateway", "/b", "/b", "/a/gateway"), 1)
+    ]
+
+
+def test_a_request_that_was_sent_never_fails_over(connect: Connect, gateways: Gateways) -> None:
+    with pytest.raises(tandem.ConnectionLost):
+        connect().call("x/drop")
+    assert gateways.paths == ["/a/gateway/v1/actors/x/drop"]
+
+
+def test_input_and_cancels_go_to_the_gateway_of_the_work(connect: Connect, gateways: Gateways) -> None:
+    client = connect()
+    with client.stream("x/stream") as job:
+        with refusing(gateways.a):
+            client.call("x/y")
+        job.send(1)
+        job.cancel()
+    first = "/a/gateway/v1/"
+    follow_ups = [first + "contexts/id/messages", first + "contexts/id", first + "contexts/id"]
+    assert gateways.paths == [first + "actors/x/stream", "/b/v1/actors/x/y", *follow_ups]
+
+
+def test_only_the_saved_authority_vouches_for_further_gateways(
+    connect: Connect, gateways: Gateways, authority: Authority, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("SSL_CERT_FILE", str(authority[0]))
+    given = connect(verify=authority[0], retry=0)
+    save(a={**gateways.login, "ca": "", "gateways": [gateways.b.url]})
+    for client in given, connect(retry=0):
+        with refusing(gateways.a), pytest.raises(tandem.Unavailable):
+            client.call("x/y")
+    assert not gateways.paths
