@@ -46,7 +46,8 @@ type MapCallOptions = MapOptions & Pick<WorkOptions, "timeout" | "onBehalfOf">;
  * The constructor chooses the cluster, and throws a TypeError if it finds none or a saved file is damaged. It uses no
  * local or saved cluster if `$TANDEM_CLUSTER` or `$REGISTRAR_ADDR` is set, because these may mean another one. A new
  * saved token applies within a second. A client that has found `tandem local` finds it again after a restart. If the
- * gateway or the certificate authority of a saved cluster changes, create a new client.
+ * gateway or the certificate authority of a saved cluster changes, create a new client. If that gateway takes no
+ * connection, the client tries those of the cluster's other servers.
  *
  * The client uses a saved token and authority only for their own cluster, and then trusts no other authority. Those
  * requests go through `node:https`. To use your own dispatcher of `fetch`, pass `url` and `token`.

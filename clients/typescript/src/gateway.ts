@@ -1,10 +1,10 @@
-import { ConnectionLost, errorOf, type Problem, TandemError, Unavailable } from "./errors.js";
+import { ConnectionLost, errorOf, type Problem, TandemError, Timeout, Unavailable } from "./errors.js";
 import { type Frame, FrameParser } from "./frames.js";
 import { latin1, parse } from "./json.js";
 import { type Limits, Line, maxLag, maxSilence, notBegun } from "./line.js";
 import { Outage, type Pause } from "./outage.js";
 import { isBrowser } from "./platform.js";
-import { type Route, systemError } from "./route.js";
+import { type Route, type Server, systemError } from "./route.js";
 import { encode } from "./streams.js";
 import { jobToken, tooLate } from "./token.js";
 import { type User, userName } from "./user.js";
@@ -41,16 +41,20 @@ export class Gateway {
   readonly #route: Route;
   readonly #user: string;
   readonly #jobToken: string | undefined;
+  /** The gateway of the latest request. */
+  #latest: Server;
+  /** The gateway that has got the work. Input and cancels for work that is no run go only there. */
+  #holder: Server | undefined;
 
   constructor(route: Route, onBehalfOf: User | undefined) {
-    this.#route = route;
+    this.#route = this.#latest = route;
     this.#user = onBehalfOf === undefined || onBehalfOf === null ? route.user : userName(onBehalfOf);
     this.#jobToken = route.isForJobs ? jobToken() : undefined;
   }
 
   /** What errors call the gateway. */
   get name(): string {
-    return this.#route.name;
+    return this.#latest.name;
   }
 
   get clock(): Route["clock"] {
@@ -146,13 +150,39 @@ export class Gateway {
     return new Outage(this.#route, () => this.retries(signal), signal, deadline);
   }
 
-  /** Returns the response if it is a success, and throws otherwise. */
+  /**
+   * Is #sendTo for the first gateway that takes a connection, so no request arrives twice. If none does, the error is
+   * about the one that was named.
+   */
   async #send(request: Request, line: Line): Promise<Response> {
+    const isFollowUp = request.path[0] === "contexts";
+    const { silence } = line;
+    let failure: unknown;
+    for (const server of isFollowUp && this.#holder ? [this.#holder] : this.#route.servers) {
+      line.peer = this.#latest = server;
+      line.silence = silence;
+      try {
+        const response = await this.#sendTo(server, request, line);
+        if (!isFollowUp && request.method === "POST") this.#holder = server;
+        return response;
+      } catch (error) {
+        const isUnsent = line.sentAt === undefined && error instanceof TandemError;
+        const isUnreached = isUnsent && (error.code === "connect" || error.code === "tls");
+        if (isUnreached || (isUnsent && error instanceof Timeout)) this.#route.passOver(server);
+        if (!isUnreached) throw error;
+        if (!failure || server === this.#route) failure = error;
+      }
+    }
+    throw failure;
+  }
+
+  /** Returns the response if it is a success, and throws otherwise. */
+  async #sendTo(server: Server, request: Request, line: Line): Promise<Response> {
     const { method, path, query = {}, headers = {}, body, deadline = Infinity } = request;
     const found = this.#jobToken ?? this.#route.tokens.given();
     const given = typeof found === "object" ? await abortable(found, line.signal) : found;
     this.#route.followRestart();
-    const url = new URL("v1/" + path.map(encodeURIComponent).join("/"), this.#route.url);
+    const url = new URL("v1/" + path.map(encodeURIComponent).join("/"), server.url);
     for (const [name, value] of Object.entries(query)) {
       if (value !== undefined) url.searchParams.set(name, String(value));
     }

@@ -4,6 +4,7 @@ import type { ClientRequest, IncomingMessage } from "node:http";
 import type { TLSSocket } from "node:tls";
 
 import { builtin } from "./platform.js";
+import type { Saved } from "./saved.js";
 import { encode, itemsOf } from "./streams.js";
 import { after, onAbort } from "./waiting.js";
 
@@ -19,11 +20,11 @@ export interface Init {
 }
 
 /**
- * Is like fetch, but trusts only the authority ca, and follows no redirect. An error from before the request was sent
- * has the syscall "connect". onSent is as for nodeOptions.
+ * Is like fetch, but trusts only the authority ca, and follows no redirect. With anyName, it verifies no host name. An
+ * error from before the request was sent has the syscall "connect". onSent is as for nodeOptions.
  */
 export async function fetchTrusting(
-  ca: string,
+  { ca, anyName }: Pick<Saved, "ca" | "anyName">,
   url: URL,
   { method, headers, body, signal }: Init,
   onSent: (isSent: boolean) => void,
@@ -35,7 +36,9 @@ export async function fetchTrusting(
   headers.forEach((value, name) => (fields[name] = value));
   if (data) fields["content-length"] = String(data instanceof Blob ? data.size : data.length);
   const trust = { ca, allowPartialTrustChain: true }; // As for `tandem login`, the authority need not be a root.
-  // The global agent keeps connections with different authorities apart.
+  // The global agent keeps connections with different authorities apart, but does not look at checkServerIdentity. So
+  // the text of the authority differs, and no other request gets a connection or a session whose name is not verified.
+  if (anyName) Object.assign(trust, { ca: ca + "\nany name\n", checkServerIdentity: () => undefined });
   const request = builtin("node:https").request(url, { method, headers: fields, ...trust });
   const forget = onAbort(signal, () => request.destroy());
   const stopTimer = after(connectTimeout, () => {

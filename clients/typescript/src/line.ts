@@ -50,13 +50,14 @@ export class Line {
   sentAt: number | undefined;
   /** The request's header of that name, for probes. */
   authorization: string | null = null;
+  /** The gateway to which the request goes. It changes if that takes no connection. */
+  peer: Peer;
   readonly #control = new AbortController();
   readonly #undo: (() => void)[];
-  readonly #peer: Peer;
   #stopDeadline: () => void;
 
   constructor({ signal, withdrawn, silence = maxSilence, deadline = Infinity }: Limits, peer: Peer) {
-    this.#peer = peer;
+    this.peer = peer;
     this.silence = silence;
     this.#undo = [
       onAbort(signal, (reason) => this.#control.abort(reason)),
@@ -75,10 +76,10 @@ export class Line {
   }
 
   #expire(): void {
-    const detail = `no answer in time from the gateway at ${this.#peer.name}`;
+    const detail = `no answer in time from the gateway at ${this.peer.name}`;
     const giveUp = (): void => this.#control.abort(new Timeout({ code: "deadline", detail }));
     if (this.sentAt === undefined) {
-      this.#control.abort(notBegun(`no token or no connection for the gateway at ${this.#peer.name}`));
+      this.#control.abort(notBegun(`no token or no connection for the gateway at ${this.peer.name}`));
     } else if (this.sentAt - this.countsFrom > maxLag) {
       giveUp();
     } else { // The gateway is about to answer, and knows whether the work has begun.
@@ -87,7 +88,7 @@ export class Line {
   }
 
   lost(why: string, cause?: unknown): ConnectionLost {
-    const detail = `lost the connection to the gateway at ${this.#peer.name}: ${why}`;
+    const detail = `lost the connection to the gateway at ${this.peer.name}: ${why}`;
     return new ConnectionLost({ code: "connection", detail }, { cause });
   }
 
@@ -97,7 +98,7 @@ export class Line {
     try {
       const value = await step;
       this.signal.throwIfAborted();
-      if (!(value instanceof Response) || value.ok) this.#peer.signs++; // A proxy's error page is no sign.
+      if (!(value instanceof Response) || value.ok) this.peer.signs++; // A proxy's error page is no sign.
       return value;
     } catch (cause) {
       this.signal.throwIfAborted();
@@ -129,12 +130,12 @@ export class Line {
 
   /** Closes the line if the gateway gives no sign of life, and returns the function that prevents it. */
   #watchPeer(): () => void {
-    let [signs, silent] = [this.#peer.signs, 0];
+    let [signs, silent] = [this.peer.signs, 0];
     const check = (): void => {
-      silent = signs === this.#peer.signs ? silent + probeInterval : 0;
-      signs = this.#peer.signs;
+      silent = signs === this.peer.signs ? silent + probeInterval : 0;
+      signs = this.peer.signs;
       if (silent >= maxSilence) return this.#closeAsSilent(silent);
-      if (silent > 0) this.#peer.probe(this.signal, this.authorization);
+      if (silent > 0) this.peer.probe(this.signal, this.authorization);
       stopTimer = after(probeInterval, check);
     };
     let stopTimer = after(probeInterval, check);

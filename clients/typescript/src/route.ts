@@ -18,6 +18,7 @@ export interface ClientOptions {
    * The gateway. By default `$TANDEM_GATEWAY`, then `$GATEWAY`, the cluster that `$TANDEM_USE` names, that of a running
    * `tandem local`, and the current one of `tandem login`. In a browser, it is the origin of the page. In a pool with
    * the setting `calls`, it is the node's gateway for jobs, unless an option or a variable names a cluster or a token.
+   * A job takes no saved token unless `use` or its pool names the cluster.
    */
   url?: string | URL;
   /** In Node.js, a saved cluster, `"local"` or `"job"`, instead of `url`. It overrides the variables that name one. */
@@ -56,7 +57,13 @@ export interface ClientOptions {
   headers?: Record<string, string>;
 }
 
-export class Route implements Peer {
+/** One gateway of a cluster. */
+export interface Server extends Peer {
+  readonly url: URL;
+}
+
+/** A Route is also the Server that the options or the saved cluster name first. */
+export class Route implements Server {
   /** Whether it leads to the gateway for jobs, where each request has the token of the job that makes it. */
   readonly isForJobs: boolean;
   tokens: Tokens;
@@ -71,13 +78,17 @@ export class Route implements Peer {
   readonly clock = { isRight: false };
   signs = 0;
   #choice: Choice;
-  #isProbing = false;
+  /** All gateways of the cluster, in the order in which a request tries them. */
+  #servers: readonly Server[];
+  /** Those with an unfinished probe. */
+  readonly #probed = new Set<Server>();
 
   constructor(readonly options: ClientOptions) {
     const { connections = isBrowser ? 5 : Infinity, headers = {} } = options;
     if (!(connections >= 1)) throw new RangeError(`connections is ${connections}, but must be at least 1`);
     this.#choice = choose(options.url ?? undefined, options.use, options.token !== undefined);
     this.isForJobs = this.#choice.isForJobs ?? false;
+    this.#servers = [this, ...(this.saved?.further ?? []).map((url) => this.#serverAt(url))];
     this.tokens = new Tokens(options.token, this.saved);
     this.user = clientUserName(options.onBehalfOf);
     this.connections = new Slots(connections);
@@ -98,6 +109,25 @@ export class Route implements Peer {
     return title ? `${this.url.href} (${title})` : this.url.href;
   }
 
+  get servers(): readonly Server[] {
+    return this.#servers;
+  }
+
+  /** Notes that server has given no connection, so that later requests begin with the next one. */
+  passOver(server: Server): void {
+    if (this.#servers[0] === server) this.#servers = [...this.#servers.slice(1), server];
+  }
+
+  #serverAt(url: URL): Server {
+    const server: Server = {
+      url,
+      name: `${url.href} (${this.saved?.title})`,
+      signs: 0,
+      probe: (signal, authorization) => this.#probe(server, signal, authorization),
+    };
+    return server;
+  }
+
   /** Takes the new address, token and authority of `tandem local`, if that was restarted. */
   followRestart({ isUnreachable = false } = {}): void {
     const next = successor(this.#choice, isUnreachable);
@@ -108,7 +138,7 @@ export class Route implements Peer {
 
   /** Sends a request. onSent is as for nodeOptions. */
   fetch(url: URL, init: Init, onSent: (isSent: boolean) => void): Promise<Response> {
-    if (this.saved?.ca) return fetchTrusting(this.saved.ca, url, init, onSent);
+    if (this.saved?.ca) return fetchTrusting(this.saved, url, init, onSent);
     return fetch(url, {
       ...init,
       body: init.body as BodyInit | undefined,
@@ -120,21 +150,26 @@ export class Route implements Peer {
   }
 
   probe(signal: AbortSignal, authorization: string | null): void {
-    if (this.#isProbing) return;
-    this.#isProbing = true;
-    const ask = async (): Promise<void> => { // A proxy may pass on only the API, where a gateway answers with a problem.
-      if (await this.#answers("livez", signal, null) || await this.#answers("v1/", signal, authorization)) this.signs++;
-    };
-    void ask().finally(() => (this.#isProbing = false));
+    this.#probe(this, signal, authorization);
   }
 
-  /** Reports whether a gateway answers a request for path. It does so while it drains or stops, too. */
-  #answers(path: string, signal: AbortSignal, authorization: string | null): Promise<boolean> {
+  #probe(server: Server, signal: AbortSignal, authorization: string | null): void {
+    if (this.#probed.has(server)) return;
+    this.#probed.add(server);
+    const [livez, api] = [new URL("livez", server.url), new URL("v1/", server.url)];
+    const ask = async (): Promise<void> => { // A proxy may pass on only the API, where a gateway answers with a problem.
+      if (await this.#answers(livez, signal, null) || await this.#answers(api, signal, authorization)) server.signs++;
+    };
+    void ask().finally(() => this.#probed.delete(server));
+  }
+
+  /** Reports whether a gateway answers a request for url. It does so while it drains or stops, too. */
+  #answers(url: URL, signal: AbortSignal, authorization: string | null): Promise<boolean> {
     const limits = { signal, deadline: performance.now() + probeTimeout };
     return within(limits, () => new Error("no answer"), async (limited = signal) => {
       const headers = new Headers(this.options.headers);
       if (authorization) headers.set("Authorization", authorization);
-      const response = await this.fetch(new URL(path, this.url), { method: "GET", headers, signal: limited }, () => {});
+      const response = await this.fetch(url, { method: "GET", headers, signal: limited }, () => {});
       await response.arrayBuffer();
       const [status, type] = [response.status, response.headers.get("Content-Type")?.split(";")[0]];
       return type === "application/problem+json" ? status < 500 : type === "application/json" && status === 200;

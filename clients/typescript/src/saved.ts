@@ -23,6 +23,12 @@ export interface Saved {
   readToken(): string | undefined;
   /** The only authority to trust, in PEM, or "" for the usual ones. */
   ca: string;
+  /** Whether ca signs only the servers of this cluster, so that their host names are not verified. */
+  anyName: boolean;
+  /** Further gateways of the cluster. They need ca and https, so that the token goes to no stranger. */
+  further: URL[];
+  /** Whether it is a local cluster with keys. */
+  hasKeys: boolean;
 }
 
 type Fields = Record<string, unknown>;
@@ -53,9 +59,24 @@ export function choose(url: string | URL | undefined, use: string | undefined, h
     throw new TypeError(`${noGateway}; ${why}`);
   }
   const name = variable("TANDEM_USE");
+  // A pool sets "local" for clients of earlier releases.
+  if (variable("TANDEM_JOB_NO_LOGIN") && (!name || name === localName)) return withoutLogin(hasToken);
   const found = name ? named(name, "$TANDEM_USE") : (local() ?? current());
   if (found) return found;
   throw new TypeError("no gateway: run `tandem local` or `tandem login`, pass a url, or set $TANDEM_GATEWAY");
+}
+
+/** Returns the cluster for a job. With a token of its own, that may use the address and the authority of a login. */
+function withoutLogin(hasToken: boolean): Choice {
+  const running = local();
+  if (running && !running.saved?.hasKeys) return running;
+  if (!hasToken && !["TANDEM_TOKEN", "TANDEM_TOKEN_FILE"].some(variable)) {
+    throw new TypeError("a job does not act with a login that is saved on its machine: name the actors that the job " +
+      "calls in the setting calls of its pool, or give the pool a TANDEM_TOKEN in env");
+  }
+  const { url, saved } = running ?? current() ?? {};
+  if (!url || !saved) throw new TypeError(noGateway);
+  return { url, saved: { ...saved, token: "", readToken: () => undefined } };
 }
 
 /** Reports whether a variable takes the place of the gateway for jobs. */
@@ -143,7 +164,9 @@ function choiceOf(name: string, file: string, entry: unknown): Choice {
     throw damaged(file, `the authority of ${title} is no certificate`);
   }
   const remedy = isLocal ? "start `tandem local` again" : "run `tandem login` again";
-  const saved = { title, remedy, token, ca: needsCA ? ca : "", readToken };
+  const further = furtherOf(file, entry);
+  const trust = needsCA ? { ca, anyName: entry.any_name === true, further } : { ca: "", anyName: false, further: [] };
+  const saved = { title, remedy, token, ...trust, hasKeys: !!entry.keys, readToken };
 
   function readToken(): string | undefined {
     const now = attempt(() => named(name, "the client"));
@@ -151,6 +174,15 @@ function choiceOf(name: string, file: string, entry: unknown): Choice {
   }
 
   return { url, saved };
+}
+
+/** Returns the further gateways of a cluster that have https. */
+function furtherOf(file: string, entry: Fields): URL[] {
+  const urls = entry.gateways ?? [];
+  if (!Array.isArray(urls) || !urls.every((url) => typeof url === "string")) {
+    throw damaged(file, '"gateways" is no list of strings');
+  }
+  return urls.flatMap((url) => attempt(() => baseURL(url)) ?? []).filter((url) => url.protocol === "https:");
 }
 
 /** Returns the path of a file, and its content if it exists. */

@@ -221,6 +221,20 @@ test("a client that cannot reach the local cluster takes the next one, but no sa
   assert.equal(await patient.call("a/b"), "Bearer next");
 });
 
+test("a job has a login only if it names one", async (t) => {
+  const gateway = await listening(t, http.createServer(mock));
+  Object.assign(process.env, { TANDEM_JOB_NO_LOGIN: "1", TANDEM_USE: "local" });
+  for (const announce of [() => save({ a: { gateway, token: secret } }), () => local({ gateway, token: secret, keys: "/k" })]) {
+    announce();
+    assert.throws(() => new Client(), /the setting calls/);
+    assert.equal(await new Client({ token: "own" }).call("a/b"), "Bearer own");
+    assert.equal(await new Client({ token: () => undefined }).call("a/b"), "none");
+    assert.equal(await new Client({ use: "a" }).call("a/b"), `Bearer ${secret}`);
+  }
+  local();
+  assert.equal(chosen(), 3);
+});
+
 test("errors name the local cluster", async (t) => {
   local({ gateway: await listening(t, http.createServer(mock)) });
   await assert.rejects(new Client().call("a/refuse"), { name: "Denied", message: /`tandem local`/ });
@@ -273,6 +287,73 @@ describe("with a saved authority", { skip: !authority && "needs openssl" }, () =
       save({ a });
       await assert.rejects(new Client().call("a/b"), { code: "tls", begun: false, message: /saved cluster "a"/ });
     }
+  });
+
+  test("any_name applies only to that authority, and only to the clients of that cluster", async (t) => {
+    const gateway = (await serving(t, mock)).gateway.replace("127.0.0.1", "localhost");
+    save({ a: { gateway, ca, any_name: true } });
+    assert.equal(await new Client().call("a/b"), "none"); // Its connection stays open.
+    for (const a of [{ gateway, ca }, { gateway, ca: rootCertificates[0], any_name: true }, { gateway, any_name: true }]) {
+      save({ a });
+      await assert.rejects(new Client().call("a/b"), { code: "tls" });
+    }
+  });
+
+  /** Saves a cluster with gateways below /a/gateway and /b. Those in the set down close each new connection. */
+  async function servingTwo(t) {
+    const [paths, down] = [[], new Set()];
+    function answer(request, response) {
+      paths.push(request.url.split("?")[0]);
+      response.setHeader("Connection", "close");
+      if (request.url.includes("/contexts/")) return response.end("{}");
+      if (!request.url.endsWith("/stream")) return mock(request, response);
+      response.writeHead(200, ndjson).write('{"type":"started","context":"id"}\n');
+    }
+    const start = async (path) => {
+      const server = https.createServer({ cert, key }, answer);
+      server.on("connection", (socket) => down.has(path) && socket.destroy());
+      return `https://${await listening(t, server)}${path}`;
+    };
+    const plain = `http://${await listening(t, http.createServer(answer))}`;
+    const a = { gateway: await start("/a/gateway"), gateways: [plain, await start("/b")], ca, token: secret };
+    save({ a });
+    return { paths, down, a };
+  }
+
+  test("a client fails over, and stays with the gateway that answers", async (t) => {
+    const { paths, down } = await servingTwo(t);
+    const client = new Client({ retry: 0 });
+    for (const away of ["", "/a/gateway", "", "/b"]) {
+      down.clear();
+      down.add(away);
+      assert.equal(await client.call("x/y"), `Bearer ${secret}`);
+    }
+    down.add("/a/gateway");
+    await assert.rejects(client.call("x/y"), { code: "connect", message: /a\/gateway/ });
+    assert.deepEqual(paths, ["/a/gateway", "/b", "/b", "/a/gateway"].map((base) => base + "/v1/actors/x/y"));
+  });
+
+  test("a request that was sent never fails over", async (t) => {
+    const { paths } = await servingTwo(t);
+    await assert.rejects(new Client().call("x/drop"), { name: "ConnectionLost" });
+    assert.deepEqual(paths, ["/a/gateway/v1/actors/x/drop"]);
+  });
+
+  test("input and cancels go to the gateway of the work", async (t) => {
+    const { paths, down } = await servingTwo(t);
+    const client = new Client();
+    const job = await client.stream("x/stream");
+    down.add("/a/gateway");
+    await client.call("x/y");
+    down.clear();
+    await job.send(1);
+    await job.close();
+    assert.deepEqual(paths.slice(1), ["/b/v1/actors/x/y", "/a/gateway/v1/contexts/id/messages", "/a/gateway/v1/contexts/id"]);
+  });
+
+  test("without it, there are no further gateways", () => {
+    save({ a: { gateway: "https://127.0.0.1:1", gateways: ["https://127.0.0.1:2"] } });
+    assert.deepEqual(choose().saved.further, []);
   });
 
   const isOld = /^v(20\.1[67]|21|22\.[0-8])\./.test(process.version);
