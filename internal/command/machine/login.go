@@ -133,6 +133,9 @@ func reachedAt(addr string, info *enroll.Info, token string) saved.Cluster {
 	switch info.Port {
 	case enroll.PortAll:
 		c.Gateway, c.Registrars[0] = url+enroll.PathGateway, url
+		for i := range c.Gateways {
+			c.Gateways[i] = c.Registrars[i+1] + enroll.PathGateway
+		}
 	case enroll.PortAPI:
 		c.Registrars[0] = url
 	case enroll.PortGateway:

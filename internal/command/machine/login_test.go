@@ -28,5 +28,12 @@ func TestLogin_keepsTheAddressThatItWasGiven(t *testing.T) {
 		if got.Gateway != c.gateway || !slices.Equal(got.Registrars, c.registrars) || (got.CA == "") != c.isFronted {
 			t.Errorf("%+v: got %+v", c, got)
 		}
+		further := []string{"https://b:8080"}
+		if c.port == enroll.PortAll {
+			further = []string{second + "/gateway"}
+		}
+		if c.isFronted && (got.Gateways != nil || got.AnyName) || !c.isFronted && !slices.Equal(got.Gateways, further) {
+			t.Errorf("%+v: it fails over to %v, and accepts any name: %t", c, got.Gateways, got.AnyName)
+		}
 	}
 }

@@ -2,6 +2,8 @@ package pool
 
 import (
 	"cmp"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -14,19 +16,31 @@ import (
 const envUse = "TANDEM_USE"
 
 // loginEnv returns the variables that tell the clients in a process which saved clusters they may use. The process runs
-// in slot, and gets args from a caller.
-func (c Config) loginEnv(slot int, args []string) (env []string) {
+// in slot, and gets args from a caller. isSaved says that there are such clusters.
+func (c Config) loginEnv(slot int, args []string, isSaved bool) (env []string) {
 	if slices.ContainsFunc(args, func(arg string) bool { return arg == "--use" || strings.HasPrefix(arg, "--use=") }) {
 		env = append(env, grant.EnvNoUse+"=1")
 	}
 	if c.variable(slot, envUse) != "" {
 		return env
 	}
-	// Clients of earlier releases know only this way to leave the current cluster alone. A token replaces its login.
-	if len(c.Calls) == 0 && cmp.Or(c.variable(slot, "TANDEM_TOKEN"), c.variable(slot, "TANDEM_TOKEN_FILE")) == "" {
+	// Clients of earlier releases know only this way to leave the current cluster alone. It also keeps them from the default
+	// ports, so it is used only where it is needed. A token replaces the login.
+	if isSaved && len(c.Calls) == 0 && cmp.Or(c.variable(slot, "TANDEM_TOKEN"), c.variable(slot, "TANDEM_TOKEN_FILE")) == "" {
 		env = append(env, envUse+"=local")
 	}
 	return append(env, grant.EnvNoLogin+"=1")
+}
+
+// hasSavedClusters reports whether this user has the file of package saved.
+func hasSavedClusters() bool {
+	dir := os.Getenv("XDG_CONFIG_HOME")
+	if !filepath.IsAbs(dir) {
+		home, _ := os.UserHomeDir() // Without one, the file is not found.
+		dir = filepath.Join(home, ".config")
+	}
+	_, err := os.Stat(filepath.Join(dir, "tandem", "clusters.json"))
+	return err == nil
 }
 
 // variable returns the value that the settings give a variable in slot, or "".

@@ -70,7 +70,7 @@ func (s *settings) workerCommand(slot int, more ...string) process.Command {
 	if s.gateway != "" {
 		c.Env = append(c.Env, grant.EnvGateway+"="+s.gateway, envLends+"=1")
 	}
-	c.Env = append(c.Env, s.loginEnv(slot, more)...)
+	c.Env = append(c.Env, s.loginEnv(slot, more, hasSavedClusters())...)
 	c.Restrictions = s.rights
 	return c
 }

@@ -85,11 +85,12 @@ func TestCalls_withholdTheGatewayAndTokenOfTheNode(t *testing.T) {
 	for _, name := range []string{"TANDEM_GATEWAY", "GATEWAY", "TANDEM_TOKEN", "TANDEM_TOKEN_FILE", "TANDEM_USE"} {
 		t.Setenv(name, "n")
 	}
+	t.Setenv("XDG_CONFIG_HOME", t.TempDir()) // It has no saved clusters.
 	grants := grant.NewTable(func() (string, func(), error) { return "unused", func() {}, nil })
 	for want, cfg := range map[string]Config{
-		"n,n,n,n,local": {},
-		",,,,":          {Calls: []string{"a"}},
-		"own,,,,":       {Calls: []string{"a"}, Inherit: []string{"*"}, Env: map[string]string{"TANDEM_GATEWAY": "own"}},
+		"n,n,n,n,": {},
+		",,,,":     {Calls: []string{"a"}},
+		"own,,,,":  {Calls: []string{"a"}, Inherit: []string{"*"}, Env: map[string]string{"TANDEM_GATEWAY": "own"}},
 	} {
 		t.Run(want, func(t *testing.T) {
 			cfg.Grants = grants
