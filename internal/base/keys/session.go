@@ -22,6 +22,9 @@ const SessionTime = 12 * time.Hour
 // of the time, the token's hash and the name, by the key of registrars. Registrars store nothing, so
 // each of them accepts the sessions of the others, and those from before a restart. A session also
 // ends when its token is removed or expires. The name ends with ~ if the token needs its [label].
+//
+// The first bytes of the token's hash follow the seal, so that a check costs the same with any number of tokens. Sessions
+// of earlier releases lack them, and are valid only if few tokens may have their name.
 type Sessions struct {
 	ring   *Keyring
 	tokens *TokenSet
@@ -53,7 +56,7 @@ func (s *Sessions) Open(token string) string {
 		end = strconv.FormatInt(at, 10)
 		mark = seal(s.ring.Derive(session)[0], sessionText(end, hash[:], name))
 	}
-	text := end + "." + base64.RawURLEncoding.EncodeToString(mark)
+	text := end + "." + base64.RawURLEncoding.EncodeToString(append(mark, hash[:hintSize]...))
 	if name != "" {
 		text += "." + name
 	}
@@ -62,19 +65,17 @@ func (s *Sessions) Open(token string) string {
 
 // Close ends a session at this registrar, until that restarts. It ignores a text that is no valid session.
 func (s *Sessions) Close(text string) {
-	if owner, _ := s.Check(text, Observe); owner == "" {
+	found, ok := s.find(text)
+	if !ok {
 		return
 	}
-	_, rest, _ := strings.Cut(text, ".")
-	encoded, _, _ := strings.Cut(rest, ".")
-	mark, _ := base64.RawURLEncoding.DecodeString(encoded) // Check has decoded it.
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	maps.DeleteFunc(s.closed, func(_ string, end time.Time) bool { return time.Now().After(end) })
 	if len(s.closed) >= maxClosed {
 		delete(s.closed, slices.MinFunc(slices.Collect(maps.Keys(s.closed)), func(a, b string) int { return s.closed[a].Compare(s.closed[b]) }))
 	}
-	s.closed[string(mark)] = time.Now().Add(SessionTime)
+	s.closed[string(found.mark)] = time.Now().Add(SessionTime)
 }
 
 func (s *Sessions) isClosed(mark []byte) bool {
@@ -87,29 +88,58 @@ func (s *Sessions) isClosed(mark []byte) bool {
 // Check is like [TokenSet.Check] for the token that a session was opened with. An expired or closed session is
 // treated as unknown.
 func (s *Sessions) Check(text string, need Scope) (owner string, allowed bool) {
-	end, rest, _ := strings.Cut(text, ".")
-	encoded, name, _ := strings.Cut(rest, ".")
-	seconds, err := strconv.ParseInt(end, 10, 64)
-	if err != nil || !time.Now().Before(time.Unix(seconds, 0)) {
-		return "", false
-	}
-	mark, err := base64.RawURLEncoding.DecodeString(encoded)
-	if err != nil || s.isClosed(mark) {
+	found, ok := s.find(text)
+	if !ok {
 		return "", false
 	}
 	table, _ := s.tokens.read()
-	plain, isLabeled := strings.CutSuffix(name, nameMark)
+	return table.check(found.credential, need)
+}
+
+// An openSession is a session whose seal is right.
+type openSession struct {
+	credential
+	mark []byte // The seal.
+	end  time.Time
+}
+
+// maxSession is more bytes than a session has. A longer text is not sealed, which takes time.
+const maxSession = 256
+
+// find returns the session of text, unless that has ended or its token is not in the file.
+func (s *Sessions) find(text string) (_ openSession, ok bool) {
+	end, rest, _ := strings.Cut(text, ".")
+	encoded, name, _ := strings.Cut(rest, ".")
+	seconds, err := strconv.ParseInt(end, 10, 64)
+	if err != nil || len(text) > maxSession || !time.Now().Before(time.Unix(seconds, 0)) {
+		return openSession{}, false
+	}
+	data, err := base64.RawURLEncoding.DecodeString(encoded)
+	if err != nil || len(data) < sha256.Size || s.isClosed(data[:sha256.Size]) {
+		return openSession{}, false
+	}
+	found := openSession{mark: data[:sha256.Size], end: time.Unix(seconds, 0)}
+	found.name, found.needsLabel = strings.CutSuffix(name, nameMark)
 	keys := s.ring.Derive(session)
-	for hash := range table.grants {
-		// Any client can send a cookie, so compute an HMAC only for tokens that may have this name.
-		if names := table.names[hash]; names != nil && !slices.Contains(names, plain) {
-			continue
-		}
-		if slices.ContainsFunc(keys, func(key []byte) bool { return hmac.Equal(seal(key, sessionText(end, hash[:], name)), mark) }) {
-			return table.check(hash, plain, isLabeled, need)
+	for _, found.hash = range s.candidates(found.credential, data[sha256.Size:]) {
+		sealed := sessionText(end, found.hash[:], name)
+		if slices.ContainsFunc(keys, func(key []byte) bool { return hmac.Equal(seal(key, sealed), found.mark) }) {
+			return found, true
 		}
 	}
-	return "", false
+	return openSession{}, false
+}
+
+// candidates returns the few hashes that a session with that hint and the name in c may be of.
+func (s *Sessions) candidates(c credential, hint []byte) []digest {
+	switch table, _ := s.tokens.read(); {
+	case table.index == nil:
+	case len(hint) == hintSize:
+		return table.index().withHint(hint)
+	case len(hint) == 0:
+		return table.index().withName(c.name, c.needsLabel)
+	}
+	return nil
 }
 
 // sessionText returns the text that a session's HMAC covers.

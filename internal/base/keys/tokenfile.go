@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 )
 
@@ -85,6 +86,7 @@ func parseHash(word string) (sum []byte, isHash bool, err error) {
 type tokenTable struct {
 	grants map[digest][]grant
 	names  map[digest][]string // The names that each token may have. A hash without a label has none.
+	index  func() *tokenIndex  // It makes the index on first use. It is nil if the file could not be read.
 }
 
 // parseTokens returns the tokens of all valid lines, and an error for the first other line.
@@ -95,7 +97,8 @@ func parseTokens(text string) (tokenTable, error) {
 			labels[l.prefix] = append(labels[l.prefix], l.name)
 		}
 	}
-	t := tokenTable{make(map[digest][]grant), make(map[digest][]string)}
+	t := tokenTable{grants: make(map[digest][]grant), names: make(map[digest][]string)}
+	t.index = sync.OnceValue(t.newIndex)
 	err := lines(text, func(line string) error {
 		token, g, err := parseTokenLine(line)
 		if err != nil {

@@ -231,12 +231,12 @@ func FuzzParseTokens(f *testing.F) {
 		}
 		sum := sha256.Sum256([]byte(added))
 		table, _ := parseTokens(text)
-		if _, allowed := table.check(sum, "added", true, Call); allowed && !strings.Contains(text, added) {
+		if _, allowed := table.check(credential{sum, "added", true}, Call); allowed && !strings.Contains(text, added) {
 			t.Fatal("a token is allowed that is not there")
 		}
 		more, _ := NewToken{Owner: "added", Scopes: []Scope{Call}}.lines(sum)
 		table, _ = parseTokens(text + "\n" + more)
-		if owner, allowed := table.check(sum, "added", true, Call); owner != "added" || !allowed {
+		if owner, allowed := table.check(credential{sum, "added", true}, Call); owner != "added" || !allowed {
 			t.Fatalf("the added token is that of %q, allowed %t", owner, allowed)
 		}
 	})

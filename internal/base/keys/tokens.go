@@ -132,7 +132,7 @@ func (f tokenFile) is(other tokenFile) bool {
 // reveals no token.
 func (t *TokenSet) Check(token string, need Scope) (owner string, allowed bool) {
 	table, _ := t.read()
-	return table.check(sha256.Sum256([]byte(token)), nameOf(token), needsLabel(token), need)
+	return table.check(credentialOf(token), need)
 }
 
 // Expired returns when that token has expired, or the zero time if it is unknown or has not expired.
@@ -149,18 +149,34 @@ func (t *TokenSet) Expired(token string) (last time.Time) {
 	return last
 }
 
-// check is Check for the token with that hash and name. name is empty if the token has none.
-func (t tokenTable) check(hash digest, name string, needsLabel bool, need Scope) (owner string, allowed bool) {
-	if needsLabel && !slices.Contains(t.names[hash], name) {
-		return "", false
+// A credential stands for a token, and does not reveal it.
+type credential struct {
+	hash       digest
+	name       string // Empty if the token has none.
+	needsLabel bool
+}
+
+func credentialOf(token string) credential {
+	return credential{sha256.Sum256([]byte(token)), nameOf(token), needsLabel(token)}
+}
+
+// grantsOf returns the lines for c, also those that have expired.
+func (t tokenTable) grantsOf(c credential) []grant {
+	if c.needsLabel && !slices.Contains(t.names[c.hash], c.name) {
+		return nil
 	}
-	for _, g := range t.grants[hash] {
+	return t.grants[c.hash]
+}
+
+// check is Check for the token of c.
+func (t tokenTable) check(c credential, need Scope) (owner string, allowed bool) {
+	for _, g := range t.grantsOf(c) {
 		if g.hasExpired(time.Now()) {
 			continue
 		}
-		owner, allowed = name, allowed || g.allows(need)
-		if name == "" {
-			owner = fmt.Sprintf("token-%x", hash[:4])
+		owner, allowed = c.name, allowed || g.allows(need)
+		if c.name == "" {
+			owner = fmt.Sprintf("token-%x", c.hash[:4])
 		}
 	}
 	return owner, allowed
