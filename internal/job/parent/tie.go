@@ -87,6 +87,9 @@ func (w *Watcher) Tie(ctx context.Context, n *cluster.Node, job Job, cancel func
 		defer close(t.done)
 		defer t.begun()
 		w.watch(watching, n, job, t)
+		if t.cancel != nil && isForeign(ctx, t.owner) {
+			t.cancel = withoutOrigin(t.cancel, n.ID())
+		}
 		if t.cancel != nil && ctx.Err() == nil {
 			record(ctx, n, t.cancel)
 			cancel(t.cancel)
