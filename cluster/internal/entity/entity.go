@@ -226,11 +226,7 @@ func (e *entity) Admit(a *engine.Actor, caller identity.ActorID) error {
 	if a != e.actor || caller.UUID == a.ID.UUID {
 		return nil
 	}
-	owner := ""
-	if e.whole != nil {
-		owner = e.whole.Owner
-	}
-	return e.kind.admit(caller, owner, e.key)
+	return e.kind.admit(caller, e.owner(), e.key)
 }
 
 // HasStopped implements [engine.Owner].

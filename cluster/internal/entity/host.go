@@ -203,9 +203,7 @@ func (h *Host) remove(e *entity) {
 	h.mu.Lock()
 	delete(h.entities, e.actor.ID.Name)
 	e.kind.count--
-	if e.hasSlot {
-		e.kind.slots--
-	}
+	e.kind.freeSlot(e)
 	h.mu.Unlock()
 	e.actor.EndCleanup()
 	h.alive.Done()

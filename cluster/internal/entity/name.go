@@ -8,7 +8,8 @@
 // actor's node has refused it.
 //
 // follow.go and line.go keep calls in order, and router.go and owners.go find their actor. host.go and start.go answer
-// routers, and entity.go runs an entity. room.go keeps a kind within its limit, and move.go evens out the hosts.
+// routers, and entity.go runs an entity. room.go keeps a kind within its limit, share.go divides that limit
+// among owners, and move.go evens out the hosts.
 //
 // An entity that runs has no goroutine, and callers do not subscribe to its name.
 package entity

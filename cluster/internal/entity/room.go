@@ -13,63 +13,78 @@ import (
 // A candidate is an entity that was idle when the list was made.
 type candidate struct {
 	*entity
-	used time.Duration
+	used  time.Duration
+	owned int // The slots of its owner.
 }
 
-// makeRoom gives e a slot. If there is none, it ends the entity that has been idle for the longest time, and waits for
-// that. It fails if all are in use.
+// makeRoom gives e a slot. If there is none, it ends an entity that must give way, and waits for that. It fails if there
+// is no such entity.
 func (k *hosted) makeRoom(e *entity) error {
 	if k.Max == 0 {
 		return nil
 	}
 	h := k.host
-	var victim *entity
-	h.mu.Lock()
-	if k.slots < k.Max {
-		k.slots, e.hasSlot = k.slots+1, true
-	} else if victim = k.shutLongestIdle(); victim != nil {
-		victim.hasSlot, e.hasSlot = false, true
-	}
-	hasSlot := e.hasSlot
-	h.mu.Unlock()
-	if !hasSlot {
+	switch idle, busy, ok := k.takeSlot(e); {
+	case !ok && k.PerOwner:
+		return fmt.Errorf("node %v has %d entities of kind %q, which is its limit, and none is idle that this owner may replace", h.node.ID, k.Max, k.Name)
+	case !ok:
 		return fmt.Errorf("node %v has %d entities of kind %q, which is its limit, and none is idle", h.node.ID, k.Max, k.Name)
-	}
-	if victim != nil {
-		victim.cancelFor(fmt.Errorf("it was idle, and its node has room for %d of its kind", k.Max))
-		_ = h.node.Wait(h.node.Closing, victim.actor.ID) // It says why the victim has ended.
+	case idle != nil:
+		idle.cancelFor(fmt.Errorf("it was idle, and its node has room for %d of its kind", k.Max))
+		_ = h.node.Wait(h.node.Closing, idle.actor.ID) // It says why the entity has ended.
+	case busy != nil:
+		busy.yield()
 	}
 	return nil
 }
 
-// shutLongestIdle shuts the entity that has been idle for the longest time and returns it, or nil. The mutex of the host
-// is held.
-func (k *hosted) shutLongestIdle() *entity {
+// takeSlot gives e a free slot, or that of an idle or a busy entity, which the caller must end.
+func (k *hosted) takeSlot(e *entity) (idle, busy *entity, ok bool) {
+	k.host.mu.Lock()
+	defer k.host.mu.Unlock()
+	if k.slots >= k.Max {
+		if idle = k.shutLongestIdle(e.owner()); idle == nil {
+			busy = k.overShare(e)
+		}
+		if idle == nil && busy == nil {
+			return nil, nil, false
+		}
+		k.freeSlot(cmp.Or(idle, busy))
+	}
+	k.giveSlot(e)
+	delete(k.demands, e.owner())
+	return idle, busy, true
+}
+
+// shutLongestIdle shuts an idle entity that owner may replace and returns it, or nil. Of the owners who have most, it is
+// the entity that has been idle for the longest time. The mutex of the host is held.
+func (k *hosted) shutLongestIdle(owner string) *entity {
 	for isFresh := false; ; {
 		if len(k.longest) == 0 {
 			if isFresh {
 				return nil
 			}
-			k.longest, isFresh = k.listLongestIdle(), true
+			k.longest, isFresh = k.listLongestIdle(owner), true
 			continue
 		}
 		last := len(k.longest) - 1
 		c := k.longest[last]
 		k.longest[last], k.longest = candidate{}, k.longest[:last]
-		if c.lastUsed() == c.used && c.term.ShutIfIdle() { // Otherwise it is no longer among the longest idle.
+		// An entity that has been used is no longer among the longest idle.
+		if c.lastUsed() == c.used && k.mayReplace(owner, c.entity) && c.term.ShutIfIdle() {
 			return c.entity
 		}
 	}
 }
 
-// listLongestIdle returns the value for k.longest. The mutex of the host is held.
-func (k *hosted) listLongestIdle() (idle []candidate) {
+// listLongestIdle returns the value for k.longest at a start of owner. The mutex of the host is held.
+func (k *hosted) listLongestIdle(owner string) (idle []candidate) {
 	now := k.host.now()
 	for _, e := range k.host.entities {
-		if used := e.lastUsed(); e.kind == k && e.isUp() && used <= now && e.term.IsIdle() {
-			idle = append(idle, candidate{e, used})
+		if used := e.lastUsed(); e.kind == k && e.isUp() && used <= now && k.mayReplace(owner, e) && e.term.IsIdle() {
+			idle = append(idle, candidate{e, used, k.owned[e.owner()]})
 		}
 	}
-	slices.SortFunc(idle, func(a, b candidate) int { return cmp.Compare(b.used, a.used) })
+	slices.SortFunc(idle, func(a, b candidate) int { return cmp.Or(cmp.Compare(a.owned, b.owned), cmp.Compare(b.used, a.used)) })
 	return slices.Clone(idle[len(idle)*7/8:])
 }

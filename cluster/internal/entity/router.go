@@ -17,6 +17,7 @@ import (
 	"github.com/tandem-actors/tandem/discovery"
 	"github.com/tandem-actors/tandem/fault"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/base/value"
 )
 
@@ -200,13 +201,14 @@ func byRank(name string) func(a, b identity.ActorID) int {
 func (s *search) askHosts(ctx context.Context, hosts []identity.ActorID) (id identity.ActorID, err error) {
 	var obstacle error
 	var denial string
+	var passed []identity.NodeID // Hosts that are unable.
 	s.lacking = 0
 	slices.SortFunc(hosts, byRank(s.route.Name))
 	for _, host := range hosts {
 		if slices.Contains(s.refusers, host.Node) {
 			continue
 		}
-		a, err := s.ask(ctx, host)
+		a, err := s.askAfter(ctx, host, passed)
 		if err == nil && a.Verdict == held && a.Holder != host.Node {
 			if at := slices.IndexFunc(hosts, func(h identity.ActorID) bool { return h.Node == a.Holder }); at >= 0 && !slices.Contains(s.refusers, a.Holder) {
 				obstacle = errors.New(a.Why) // If the holder refuses the key, this host may take it in the next round.
@@ -220,6 +222,7 @@ func (s *search) askHosts(ctx context.Context, hosts []identity.ActorID) (id ide
 			denial = cmp.Or(denial, a.Why)
 		case a.Verdict == unable:
 			obstacle = errors.New(a.Why)
+			passed = append(passed, host.Node)
 		default:
 			if id, err = s.use(ctx, a); err != errRefused { //nolint:errorlint // It is never wrapped.
 				return id, err
@@ -233,6 +236,17 @@ func (s *search) askHosts(ctx context.Context, hosts []identity.ActorID) (id ide
 		return id, finalError{s.refusal}
 	}
 	return id, finalError{fmt.Errorf("%w: no node starts entities of kind %q for %v: %s", fault.ErrNotFound, s.route.Kind, s.node.Self(ctx), denial)}
+}
+
+// askAfter is ask for a host that comes after the unable hosts passed. A full host claims the name before it refuses, so
+// askAfter waits a moment for the name to be free. Asking that host again would only renew its claim.
+func (s *search) askAfter(ctx context.Context, host identity.ActorID, passed []identity.NodeID) (answer, error) {
+	for pause := firstPause; ; pause *= 2 {
+		a, err := s.ask(ctx, host)
+		if err != nil || a.Verdict != held || !slices.Contains(passed, a.Holder) || pause > maxPause || sleep.For(ctx, pause) != nil {
+			return a, err
+		}
+	}
 }
 
 var errRefused = errors.New("a node has refused to start it")

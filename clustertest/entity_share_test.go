@@ -1,0 +1,117 @@
+package clustertest_test
+
+import (
+	"context"
+	"strconv"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/identity"
+)
+
+// This file tests how owners share the Max of a kind.
+
+// shared starts a host with room for limit entities, and returns a function with which an owner visits a key.
+func (r *rooms) shared(limit int) func(owner, key string, d time.Duration) (visited, error) {
+	r.kind.Max = limit
+	r.kind.PerOwner = true
+	r.kind.Idle = -1
+	n := r.host("host")
+	return func(owner, key string, d time.Duration) (visited, error) {
+		ctx, stop := context.WithTimeout(r.Context(), 5*time.Minute)
+		defer stop()
+		return visit.Call(n.As(ctx, owner, identity.New()), n.Entity("room", key), d)
+	}
+}
+
+func TestKind_anOwnerWithMoreReplacesItsOwnEntities(t *testing.T) {
+	t.Parallel()
+	inRooms(t, func(r *rooms) {
+		visitAs := r.shared(4)
+		want := func(owner, key string, visits int64) {
+			r.Helper()
+			if v, err := visitAs(owner, key, 0); err != nil || v.Visits != visits {
+				r.Errorf("%s at %s: %d visits, %v; want %d", owner, key, v.Visits, err, visits)
+			}
+			pass(time.Second)
+		}
+		for visits := range int64(2) { // An owner who is alone has the whole limit.
+			for i := range 4 {
+				want("red", strconv.Itoa(i), visits+1)
+			}
+		}
+		want("blue", "a", 1)
+		for i := range 10 {
+			want("red", "new"+strconv.Itoa(i), 1)
+		}
+		want("green", "g", 1) // It replaces one of red, although that of blue is older.
+		want("blue", "a", 2)
+	})
+}
+
+func TestKind_aBusyOwnerGivesWay(t *testing.T) {
+	t.Parallel()
+	for name, tt := range map[string]struct {
+		limit        int
+		busy, waits  time.Duration // How long the calls of red take, and how long blue waits at most.
+		wantCanceled int
+	}{
+		"its calls may finish":     {3, 25 * time.Second, 30 * time.Second, 0},
+		"but not for ever":         {3, 4 * time.Minute, 40 * time.Second, 1},
+		"it keeps its last entity": {1, 4 * time.Minute, 5 * time.Minute, 0},
+	} {
+		inRooms(t, func(r *rooms) {
+			visitAs := r.shared(tt.limit)
+			failures := make(chan error, tt.limit)
+			var wg sync.WaitGroup
+			for i := range tt.limit {
+				wg.Go(func() {
+					if _, err := visitAs("red", strconv.Itoa(i), tt.busy); err != nil {
+						failures <- err
+					}
+				})
+			}
+			pass(time.Second)
+			began := time.Now()
+			if _, err := visitAs("blue", "a", 0); err != nil || time.Since(began) > tt.waits {
+				r.Errorf("%s: blue has waited for %v: %v", name, time.Since(began), err)
+			}
+			wg.Wait()
+			if len(failures) != tt.wantCanceled {
+				r.Errorf("%s: %d calls of red have failed, want %d", name, len(failures), tt.wantCanceled)
+			} else if len(failures) > 0 {
+				if err := <-failures; !strings.Contains(err.Error(), "has room for") {
+					r.Errorf("%s: red is told %v", name, err)
+				}
+			}
+		})
+	}
+}
+
+func TestKind_noBusyEntityEndsWhileAnotherNodeHasRoom(t *testing.T) {
+	t.Parallel()
+	inRooms(t, func(r *rooms) {
+		visitAs := r.shared(4)
+		var wg sync.WaitGroup
+		defer wg.Wait()
+		for i := range 4 {
+			wg.Go(func() {
+				if _, err := visitAs("red", strconv.Itoa(i), 4*time.Minute); err != nil {
+					r.Errorf("a call of red: %v", err)
+				}
+			})
+		}
+		pass(time.Second)
+		r.Start(cluster.Config{Name: "second", Kinds: []cluster.Kind{r.kind}})
+		pass(5 * time.Second)
+		for i := range 30 {
+			if v, err := visitAs("blue", "b"+strconv.Itoa(i), 0); err != nil || v.Node != "second" {
+				r.Errorf("blue is at %q: %v", v.Node, err)
+			}
+			pass(time.Second)
+		}
+	})
+}
