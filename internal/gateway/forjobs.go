@@ -227,5 +227,5 @@ func leftBecause(ctx context.Context) error {
 	if granted := grant.Of(ctx); granted != nil && granted.Life().Err() != nil {
 		return context.Cause(granted.Life())
 	}
-	return job.ErrDisconnected
+	return api.Disconnected(ctx)
 }

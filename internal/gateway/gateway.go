@@ -178,7 +178,7 @@ func New(cfg Config) *Gateway {
 	guard.LocalOwners = g.cfg.LocalOwners
 	guard.Count = countResponses(g.cfg.Meters, mux)
 	routes := web.WithLinks(traced(withParent(mux)), func() weblink.Address { return g.links.Load().Address() })
-	guarded := guard.Protect(g.closeWhenStopping(routes), g.cfg.Logger)
+	guarded := guard.Protect(web.WhileValid(g.closeWhenStopping(routes)), g.cfg.Logger)
 	if g.cfg.Share != nil {
 		g.cfg.Share(guarded)
 	}

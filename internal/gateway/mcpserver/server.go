@@ -28,6 +28,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	tokens "github.com/tandem-actors/tandem/internal/base/keys"
+	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/gateway/apptools"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/runs"
@@ -220,7 +221,7 @@ func (x *exchange) watch(j *job.Job, kill bool) (stop func() bool) {
 			case <-j.Context().Done():
 			}
 		}
-		cause := job.ErrDisconnected
+		cause := api.Disconnected(x.request.Context())
 		if kill {
 			cause = cluster.Kill(cause)
 		}

@@ -218,5 +218,5 @@ func (s *Server) handler() http.Handler {
 		Where: "registrar", Tokens: s.cfg.Tokens, Needs: scopeOf, Sessions: s.cfg.Sessions, Public: s.cfg.Public, Count: s.metrics.count, Open: s.cfg.Enrolling,
 	}
 	guard.Exempts, guard.Defers = dashboard.Rules(mux)
-	return guard.Protect(web.WithLinks(mux, func() weblink.Address { return s.cfg.Links }), s.cfg.Logger)
+	return guard.Protect(web.WhileValid(web.WithLinks(mux, func() weblink.Address { return s.cfg.Links })), s.cfg.Logger)
 }
