@@ -115,3 +115,24 @@ func TestKind_noBusyEntityEndsWhileAnotherNodeHasRoom(t *testing.T) {
 		}
 	})
 }
+
+func TestKind_aBusyOwnerDoesNotReplaceTheIdleEntityOfAnother(t *testing.T) {
+	t.Parallel()
+	inRooms(t, func(r *rooms) {
+		visitAs := r.shared(3)
+		visitAs("blue", "a", 0)
+		pass(time.Second)
+		var wg sync.WaitGroup
+		for i := range 3 {
+			wg.Go(func() {
+				if _, err := visitAs("red", strconv.Itoa(i), time.Minute); err != nil {
+					r.Errorf("a call of red: %v", err)
+				}
+			})
+		}
+		wg.Wait()
+		if v, err := visitAs("blue", "a", 0); err != nil || v.Visits != 2 {
+			r.Errorf("blue has %d visits, %v; want 2", v.Visits, err)
+		}
+	})
+}
