@@ -55,6 +55,9 @@ type Config struct {
 	// Doorman decides who may connect and what they may do. If nil, all clients are admitted without
 	// restrictions.
 	Doorman Doorman
+	// OwnUserOnly admits only clients that belong to the user of this process, or to root. It needs Linux and a loopback
+	// address as Host, and excludes a Doorman and links to other brokers.
+	OwnUserOnly bool
 	// Port is for clients. If zero, a free one is taken.
 	Port int
 	// Name is shown by NATS's own tools. A suffix makes it unique.
@@ -78,7 +81,7 @@ type Config struct {
 	Logger *slog.Logger
 }
 
-// options translates c into the server's options. It returns an error if a route is invalid.
+// options translates c into the server's options. It returns an error if a route is invalid, or if fields conflict.
 func (c Config) options() (*server.Options, error) {
 	o := &server.Options{
 		// Linked servers need different names. The suffix is the last group of a new uuid, which is random.
@@ -91,6 +94,9 @@ func (c Config) options() (*server.Options, error) {
 		WriteDeadline: writeDeadline,
 
 		MaxClosedClients: closedClients,
+	}
+	if err := c.checkOwnUserOnly(o.Host); err != nil {
+		return nil, err
 	}
 	if c.TLS != nil {
 		o.TLS = true
@@ -149,12 +155,18 @@ func Start(ctx context.Context, cfg Config) (*Broker, error) {
 		b.auth = &clientAuth{doorman: cfg.Doorman, log: log.log}
 		b.auth.configure(effective, b.passwords)
 	}
+	users := &userAuth{log: log.log}
+	if cfg.OwnUserOnly {
+		effective.CustomClientAuthentication = users
+		effective.AuthTimeout = startTimeout.Seconds() // On a busy machine, a client may need more than the default.
+	}
 	sortRoutes(effective.Routes)
 	s, err := server.NewServer(effective)
 	if err != nil {
 		return nil, fmt.Errorf("start broker: %w", err)
 	}
 	b.server = s
+	users.server = s
 	if b.auth != nil {
 		b.auth.server = s
 	}
