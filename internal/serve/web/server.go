@@ -36,7 +36,7 @@ func NewServer(h http.Handler, log *slog.Logger) *Server {
 		unused:        make(map[net.Conn]bool),
 	}
 	s.http = &http.Server{
-		Handler:           s.monitored(h),
+		Handler:           refuseOthers(s.monitored(h)),
 		ReadHeaderTimeout: readHeaderTimeout,
 		IdleTimeout:       idleTimeout,
 		MaxHeaderBytes:    maxHeaderBytes,
@@ -134,6 +134,9 @@ type monitorKey struct{}
 
 // accept starts to monitor a new connection, and returns the context of its requests.
 func (s *Server) accept(ctx context.Context, c net.Conn) context.Context {
+	if why := refusalOf(c); why != nil {
+		return context.WithValue(ctx, refusalKey{}, why)
+	}
 	ctx, cancel := context.WithCancel(ctx) // Its parent is never done, so nothing leaks without cancel.
 	m := newMonitor(c, s.clientTimeout, cancel)
 	if m == nil {
