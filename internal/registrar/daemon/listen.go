@@ -24,6 +24,10 @@ func (r *registrar) startBroker(ctx context.Context) (*broker.Broker, error) {
 		ClusterName: "tandem-" + r.cfg.Realm, ClusterPort: r.cfg.NATSClusterPort, Routes: r.cfg.NATSRoutes, Logger: r.cfg.Logger,
 		Doorman: r.keys.doorman(), TLS: r.keys.encrypted().Server(), LinkTLS: r.keys.encrypted().Peer(),
 	}
+	if r.cfg.OwnUserOnly {
+		cfg.OwnUserOnly = true
+		cfg.ClusterName = "" // It then has no port for other NATS servers.
+	}
 	if ip, err := netip.ParseAddr(host); err != nil || !ip.IsLoopback() {
 		cfg.Advertise = r.cfg.Advertise
 	}
@@ -36,9 +40,9 @@ func (r *registrar) startBroker(ctx context.Context) (*broker.Broker, error) {
 	return broker.Start(ctx, cfg)
 }
 
-// route returns the route to the built-in NATS that this registrar gossips, or "" without one.
+// route returns the route to the built-in NATS that this registrar gossips, or "" if there is none.
 func (r *registrar) route() string {
-	if r.broker == nil {
+	if r.broker == nil || r.cfg.OwnUserOnly {
 		return ""
 	}
 	return routeOf(r.advertised(r.broker.ClusterAddr()), r.broker.ID())

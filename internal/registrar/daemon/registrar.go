@@ -53,6 +53,9 @@ type Config struct {
 	// Keys is the directory with the cluster's keys. If empty, everyone who can connect may do
 	// everything. If it cannot be used, the error is a [*keys.Error].
 	Keys string
+	// OwnUserOnly refuses the other users of this machine, except root, and all other registrars. It is for a registrar
+	// without Keys on the loopback interface.
+	OwnUserOnly bool
 	// NATSListen is the host:port where the NATS that is started here listens.
 	// If empty, 127.0.0.1:4222.
 	NATSListen string
@@ -306,7 +309,7 @@ func (r *registrar) start(ctx context.Context) (err error) {
 		return err
 	}
 	r.served = make(chan error, 1)
-	listener := r.listener
+	listener := r.admitting(r.listener)
 	if c := r.keys.encrypted().Server(); c != nil {
 		listener = tls.NewListener(listener, c)
 	}
@@ -387,7 +390,7 @@ func (r *registrar) startDiscovery(ctx context.Context) (err error) {
 	r.discovery, err = discovery.NewRegistrar(ctx, discovery.RegistrarConfig{
 		Name: r.cfg.Name, Realm: r.cfg.Realm, Bus: r.bus, Ring: r.ring, State: r.state, Logger: r.cfg.Logger,
 		Gossip: &discovery.GossipConfig{
-			Bind: r.cfg.Gossip, Advertise: advertise, Seeds: r.cfg.Join, Route: r.route(), Keys: r.keys.gossip(keys.Registrar, r.cfg.Logger),
+			Bind: r.cfg.Gossip, Advertise: advertise, Seeds: r.cfg.Join, Route: r.route(), Keys: r.gossipKeys(),
 		},
 		Oracle: r.bus, Disconnects: r.bus.Disconnects, Split: r.mesh.why,
 	})

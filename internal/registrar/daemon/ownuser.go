@@ -1,0 +1,28 @@
+package daemon
+
+import (
+	"crypto/rand"
+	"net"
+
+	"github.com/tandem-actors/tandem/internal/base/keys"
+	"github.com/tandem-actors/tandem/internal/serve/web"
+)
+
+// admitting returns l, limited to the users who may use the HTTP API.
+func (r *registrar) admitting(l net.Listener) net.Listener {
+	if r.cfg.OwnUserOnly {
+		return web.OwnUserOnly(l)
+	}
+	return l
+}
+
+// gossipKeys returns the keys of the gossip between registrars, or nil if it has none. The kernel does not tell who has sent
+// a datagram, so with Config.OwnUserOnly the gossip has a key that nobody else knows.
+func (r *registrar) gossipKeys() func() [][]byte {
+	if !r.cfg.OwnUserOnly {
+		return r.keys.gossip(keys.Registrar, r.cfg.Logger)
+	}
+	key := make([]byte, 32)
+	_, _ = rand.Read(key) // It never fails.
+	return func() [][]byte { return [][]byte{key} }
+}
