@@ -158,6 +158,7 @@ func registrarCommand(name string) *cobra.Command {
 	cmd.Flags().StringVar(&cfg.NATSListen, "nats-listen", "", "")
 	cmd.Flags().StringVar(&cfg.Realm, "realm", "", "")
 	cmd.Flags().StringVar(&cfg.Keys, "keys", "", "")
+	cmd.Flags().BoolVar(&cfg.OwnUserOnly, ownUserFlag, false, "")
 	cmd.Flags().BoolVar(&cfg.Actions, "dashboard-actions", false, "")
 	return cmd
 }

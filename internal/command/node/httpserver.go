@@ -43,7 +43,7 @@ func normalizeOrigins(origins []string) (err error) {
 
 // startHTTP serves HTTP on addr until close; if addr is empty, it serves nothing. If keys
 // names a directory of keys, clients need one of its tokens.
-func startHTTP(addr, keys string, cfg gateway.Config) (*httpServer, error) {
+func startHTTP(addr, keys string, isOwnUserOnly bool, cfg gateway.Config) (*httpServer, error) {
 	f, log := new(httpServer), cfg.Logger
 	if addr == "" {
 		return f, nil
@@ -56,6 +56,9 @@ func startHTTP(addr, keys string, cfg gateway.Config) (*httpServer, error) {
 	l, err := web.Listen(addr)
 	if err != nil {
 		return nil, cli.Errorf(cli.Failed, "choose another address, like 127.0.0.1:0; port 0 picks a free port", "listen for http: %w", err)
+	}
+	if isOwnUserOnly {
+		l = web.OwnUserOnly(l)
 	}
 	f.url = "http://" + l.Addr().String()
 	if encrypted != nil {

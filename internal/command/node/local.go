@@ -57,6 +57,8 @@ type local struct {
 	tools             []string
 	actions           bool // whether the dashboard may change anything
 	isSupervised      bool // whether a program owns the cluster
+	allowsOthers      bool // the value of --allow-other-users
+	isOwnUserOnly     bool // see chooseUsers
 
 	registrar string // the hidden command that runs the registrar
 	// If demo is set, it runs before anything is printed. The cluster then ends, unless keep is set.
@@ -88,6 +90,7 @@ func localCommand(registrar string) *cobra.Command {
 		Long: `Run a registrar and several nodes on this machine, each in its own process. They
 listen on the loopback interface only, and each event prints one line. All processes
 end with this command, and so does the history of runs, unless --state-dir is given.
+On Linux, only you and root can use a cluster without keys.
 
 ` + exportHelp + `
 
@@ -120,6 +123,7 @@ SIGUSR1 and SIGUSR2 make all nodes reload their pools and tools, see "node run -
 	cmd.Flags().StringSliceVar(&l.origins, "allow-origin", nil, usageOrigin)
 	cmd.Flags().StringVar(&l.realm, "realm", identity.DefaultRealm, "name of the cluster on its NATS server")
 	cli.AddKeys(cmd, &l.keys)
+	l.addOthersFlag(cmd)
 	cmd.Flags().BoolVar(&l.actions, "dashboard-actions", true, "let users of the dashboard cancel and kill work, pause batches and run failures again; without keys, only from this machine")
 	cmd.Flags().StringVar(&l.file, "config", os.Getenv("TANDEM_CONFIG"), "settings file whose pools, tools, limits and allowed origins apply to every node; also $TANDEM_CONFIG (default: none)")
 	cmd.Flags().StringVar(&l.state, "state-dir", "", "directory in which the history of runs and cancels lasts until the next start (default: none)")
@@ -147,6 +151,9 @@ func (l *local) check() error {
 
 func (l *local) run(cmd *cobra.Command, _ []string) (err error) {
 	if err := l.check(); err != nil {
+		return err
+	}
+	if err := l.chooseUsers(cmd); err != nil {
 		return err
 	}
 	reloads := notifyReloads()
@@ -255,7 +262,7 @@ func nodeName(i int) string { return "node-" + strconv.Itoa(i+1) }
 func (l *local) startRegistrar(ctx context.Context) (*process.Reexec, daemon.Ready, error) {
 	var ready daemon.Ready
 	c, err := l.start(ctx, "registrar", &ready, registrarGrace, l.registrar, "--http", l.http, "--nats-listen", l.nats, "--realm", l.realm, "--keys", l.keys,
-		"--state-dir="+l.state, "--dashboard-actions="+strconv.FormatBool(l.actions))
+		"--state-dir="+l.state, "--dashboard-actions="+strconv.FormatBool(l.actions), l.ownUserArg())
 	return c, ready, err
 }
 
@@ -283,7 +290,7 @@ func (l *local) startNodes(ctx context.Context, registrar daemon.Ready) (nodes [
 				args = append(args, "--app="+app, "--python="+l.python)
 			}
 			if i == 0 {
-				args = append(args, "--http", l.gateway)
+				args = append(args, "--http", l.gateway, l.ownUserArg())
 				for _, origin := range l.origins {
 					args = append(args, "--allow-origin", origin)
 				}

@@ -72,6 +72,8 @@ type runner struct {
 	watchesCode bool                        // whether a change of the workers' code causes a reload
 	hold        func(context.Context) error // waits for such a reload; nil without watchesCode
 
+	isOwnUserOnly bool // whether the gateway refuses the other users of this machine
+
 	runSettings
 
 	ownerRequests, ownerRuns int // zero means no limit
@@ -110,6 +112,8 @@ process at once. "registrar drain --node NAME" drains a node from another machin
 		RunE: func(cmd *cobra.Command, _ []string) error { return r.run(cmd) },
 	}
 	r = addRunner(cmd)
+	cmd.Flags().BoolVar(&r.isOwnUserOnly, ownUserFlag, false, "given by node local")
+	_ = cmd.Flags().MarkHidden(ownUserFlag) // It fails only if there is no such flag.
 	return cmd
 }
 
@@ -244,7 +248,7 @@ func (r *runner) gatewayConfig() gateway.Config {
 
 // listen starts the HTTP server, if the node has one.
 func (r *runner) listen(cfg gateway.Config) (*httpServer, error) {
-	f, err := startHTTP(r.http, r.keys, cfg)
+	f, err := startHTTP(r.http, r.keys, r.isOwnUserOnly, cfg)
 	if errors.As(err, new(*net.OpError)) && r.hosting.HTTPFlag != "" {
 		return nil, cli.Errorf(cli.Failed, "choose another port with --"+r.hosting.HTTPFlag+", like :8081", "%w", err)
 	}

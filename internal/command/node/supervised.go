@@ -107,12 +107,16 @@ func (l *local) isolate(cmd *cobra.Command) error {
 			return err
 		}
 	}
-	return l.check()
+	if err := l.check(); err != nil {
+		return err
+	}
+	return l.chooseUsers(cmd)
 }
 
 // run runs the registrar and the nodes until ctx is done. The registrar stops last, so that the nodes can leave.
 func (s *supervised) run(ctx context.Context) error {
 	cfg := localRegistrar(daemon.Config{HTTP: s.http, NATSListen: s.nats, Realm: s.realm, Keys: s.keys, StateDir: s.state, Actions: s.actions})
+	cfg.OwnUserOnly = s.isOwnUserOnly
 	cfg.Logger = s.log
 	isReady := make(chan struct{})
 	cfg.Ready = func(r daemon.Ready) error {
@@ -177,6 +181,7 @@ func (s *supervised) runNodes(ctx context.Context) error {
 func (s *supervised) runNode(ctx context.Context, i int, h Hosting) error {
 	node := Embed(new(cobra.Command), nil)
 	node.runner.given = s.settings
+	node.runner.isOwnUserOnly = s.isOwnUserOnly
 	for flag, values := range map[string][]string{"pool": s.poolFlags, "allow-origin": s.origins} {
 		if err := node.setAll(flag, values); err != nil {
 			return err

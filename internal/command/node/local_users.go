@@ -1,0 +1,40 @@
+package node
+
+import (
+	"os"
+	"strconv"
+
+	"github.com/spf13/cobra"
+
+	"github.com/tandem-actors/tandem/internal/base/peeruser"
+	"github.com/tandem-actors/tandem/internal/command/cli"
+)
+
+const (
+	othersFlag = "allow-other-users"
+	othersVar  = "TANDEM_ALLOW_OTHER_USERS"
+
+	// ownUserFlag is the hidden flag with which node local tells its children to refuse other users.
+	ownUserFlag = "own-user-only"
+)
+
+// addOthersFlag gives cmd the flag that lets other users in.
+func (l *local) addOthersFlag(cmd *cobra.Command) {
+	cmd.Flags().BoolVar(&l.allowsOthers, othersFlag, false, "without keys, let every user of this machine run and cancel work, with your rights; also $"+othersVar)
+}
+
+// chooseUsers decides whether the cluster refuses the other users of this machine. With keys, tokens decide who may use it.
+func (l *local) chooseUsers(cmd *cobra.Command) (err error) {
+	if text := os.Getenv(othersVar); text != "" && !cmd.Flags().Changed(othersFlag) {
+		if l.allowsOthers, err = strconv.ParseBool(text); err != nil {
+			return cli.Errorf(cli.Usage, "set it to true or false", "$%s is %q", othersVar, text)
+		}
+	}
+	l.isOwnUserOnly = l.keys == "" && !l.allowsOthers && peeruser.IsSupported()
+	return nil
+}
+
+// ownUserArg returns the argument that passes the decision of chooseUsers to a child.
+func (l *local) ownUserArg() string {
+	return "--" + ownUserFlag + "=" + strconv.FormatBool(l.isOwnUserOnly)
+}
