@@ -53,7 +53,7 @@ func AboutKeys(err error) *Error {
 		return &Error{Code: Unreachable, Err: err, Hint: aboutCertificate(err)}
 	}
 	if errors.Is(err, transport.ErrRefused) {
-		return &Error{Code: Permission, Err: err, Hint: "give --keys or $" + envKeys + " the directory of keys that the registrars have, or a copy; for a NATS that others run, --nats-creds or a URL with user and password"}
+		return &Error{Code: Permission, Err: err, Hint: "give --keys or $" + envKeys + " the directory of keys that the registrars have, or a copy; for a NATS that others run, --nats-creds or a URL with user and password; the local cluster of another user needs --allow-other-users"}
 	}
 	if errors.Is(err, transport.ErrCredentials) {
 		return &Error{Code: Permission, Err: err, Hint: "give --nats-creds or $" + envCredentials + " a credentials file that the user of this process may read; a cluster's own NATS needs none"}

@@ -77,6 +77,9 @@ func codeAndHint(e *httpapi.StatusError) (code cli.Code, what string) {
 		if e.Type == "urn:tandem:token" || e.Type == "urn:tandem:scope" {
 			return cli.Permission, "give --keys or $TANDEM_KEYS the cluster's directory of keys, or --token-file a token for that"
 		}
+		if e.Type == "urn:tandem:other-user" {
+			return cli.Permission, "start a local cluster of your own, or have its user start it with --allow-other-users"
+		}
 		if strings.HasPrefix(e.Type, "urn:tandem:") {
 			return cli.Permission, "run this on the host of the registrar, with --registrar " + defaultAddr
 		}
