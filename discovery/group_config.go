@@ -20,7 +20,8 @@ type GossipConfig struct {
 	// interfaces. With port 0, it is any free port. If Bind is empty, it is a free port of the
 	// loopback interface.
 	Bind string
-	// Advertise is the host and port at which others reach Bind, if that is different.
+	// Advertise is the host and port at which others reach Bind, if that is different. If its host is a name that this
+	// machine maps to a loopback address, others are told an address of its network instead.
 	Advertise string
 	// Seeds are hosts and ports of other processes. Some may be down, and this process may be among
 	// them. They are tried again as long as they are not members.
@@ -77,7 +78,7 @@ func (c GossipConfig) memberlist(label string, self identity.UUID, logger *slog.
 		m.BindAddr = "0.0.0.0"
 	}
 	if c.Advertise != "" {
-		m.AdvertiseAddr, m.AdvertisePort = to.IP.String(), cmp.Or(to.Port, bind.Port)
+		m.AdvertiseAddr, m.AdvertisePort = c.advertisedIP(to.IP, bind.IP, logger), cmp.Or(to.Port, bind.Port)
 	}
 	if c.transport != nil {
 		m.Transport = c.transport

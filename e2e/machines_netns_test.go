@@ -21,7 +21,8 @@ import (
 	"github.com/tandem-actors/tandem/internal/testkit"
 )
 
-// A computer is a host with a home and a host name of its own. It knows the first host of its lab as a.example.
+// A computer is a host with a home and a host name of its own. It knows the first host of its lab as a.example. As on
+// Debian, its own names stand for 127.0.1.1.
 type computer struct {
 	*host
 	home string
@@ -29,9 +30,13 @@ type computer struct {
 
 func newComputers(t *testing.T, names ...string) (all []*computer) {
 	t.Helper()
-	for _, h := range newLab(t, names...).hosts {
+	for i, h := range newLab(t, names...).hosts {
 		c := &computer{h, t.TempDir()}
-		succeed(t, os.WriteFile(filepath.Join(c.home, "hosts"), []byte("127.0.0.1 localhost\n10.77.0.1 a.example alias.example\n"), 0o600))
+		hosts := "127.0.1.1 " + h.name + "\n10.77.0.1 a.example alias.example\n"
+		if i == 0 {
+			hosts = "127.0.1.1 a.example " + h.name + "\n10.77.0.1 alias.example\n"
+		}
+		succeed(t, os.WriteFile(filepath.Join(c.home, "hosts"), []byte("127.0.0.1 localhost\n"+hosts), 0o600))
 		all = append(all, c)
 	}
 	return all
@@ -211,7 +216,7 @@ func TestLongMachines_outlastTheFirstOfThreeServers(t *testing.T) {
 	b := all[1]
 	c := all[2]
 	worker := all[3]
-	first := a.tandem("server")
+	first := a.tandem("server --advertise a.example")
 	login := first.prints(1, `^  tandem (login .*)$`)[1]
 	join := a.commandIn("token join")
 	b.exits(7, `is a join token, not a server token`, "server --"+join)
@@ -237,7 +242,7 @@ func TestLongMachines_outlastTheFirstOfThreeServers(t *testing.T) {
 	first.stop(syscall.SIGKILL)
 	machine.stop(syscall.SIGKILL)
 	worker.tandem("join", shellFlag).prints(1, `"joined the cluster"`)
-	worker.exits(0, `current cluster`, strings.Replace(login, a.ip, b.ip, 1))
+	worker.exits(0, `current cluster`, strings.Replace(login, "a.example", b.ip, 1))
 	worker.exits(0, `^worker$`, "exec sh -- hostname")
 	b.exits(5, `revoked on this server, but a has not heard`, "token revoke admin")
 	second.stop(syscall.SIGTERM)
