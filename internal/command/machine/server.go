@@ -58,7 +58,7 @@ join it and people log in. All connections are authenticated and encrypted.
 The port 8400 is enough for people and for machines, also behind a proxy.
 With --join, this becomes a second or third server of a cluster. Run one, or three.
 
-Signals and further settings are those of "node run".`,
+Signals and further settings are those of "node run", but --drain-grace is an hour.`,
 		Example: `  node server
   node server --advertise a.example
   node server --join a.example --token server~…`,
@@ -84,7 +84,8 @@ Signals and further settings are those of "node run".`,
 	registrar.AddHistoryFlags(cmd, &s.Config)
 	s.database = registrar.AddDatabaseFlags(cmd)
 	registrar.AddQueueFlag(cmd, &s.Config)
-	s.node = node.Embed(cmd, map[string]string{"direct": ":7949"})
+	// The calls through its gateway end with a server, on whichever machine they run.
+	s.node = node.Embed(cmd, map[string]string{"direct": ":7949", "drain-grace": "1h"})
 	cli.GroupFlags(cmd,
 		cli.FlagGroup{Title: "Flags", Flags: []string{"advertise", "name", "state-dir", "join", "token", "token-file", "print-tokens", "voters", "forget", "pool", "config"}},
 		cli.FlagGroup{Title: "Ports", Flags: []string{"http", "one-port", "gateway", "nats-listen", "direct", "nats-cluster-port", "gossip", "ring"}})
