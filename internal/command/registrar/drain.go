@@ -41,7 +41,8 @@ again to shorten a drain. A service manager such as systemd starts the node agai
 
 Without --node, the registrar itself prepares to stop. It is no longer ready, and leaves
 queries and evictions to the other registrars, but still answers lists. Then stop its
-process with a signal.
+process with a signal. The only server of a cluster refuses this without --force,
+because no job would start until its restart.
 
 If the cluster has keys, this needs a token with the scope admin. Without keys,
 it works only on the host of the registrar.`,
@@ -53,22 +54,26 @@ it works only on the host of the registrar.`,
 	cmd.Flags().DurationVar(&d.grace, "grace", 0, "how long the node's work may go on, like 8h (default: its --drain-grace)")
 	cmd.Flags().StringVar(&d.reason, "reason", "", "the reason, which the callers of canceled work see")
 	cmd.Flags().BoolVar(&d.noWait, "no-wait", false, "return as soon as the node drains")
+	force := cmd.Flags().Bool("force", false, "without --node, drain the registrar even if it is that of the only server")
 	completeFlag(cmd, "node", completeNodes(d.asker))
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		// An empty --node, as from an unset variable, must not drain the registrar.
 		if slices.ContainsFunc([]string{"node", "grace", "reason", "no-wait"}, cmd.Flags().Changed) {
 			return d.run(cmd)
 		}
-		return drainRegistrar(cmd, d.asker)
+		return drainRegistrar(cmd, d.asker, *force)
 	}
 	return cmd
 }
 
-func drainRegistrar(cmd *cobra.Command, a *asker) error {
+func drainRegistrar(cmd *cobra.Command, a *asker, force bool) error {
 	if len(a.addrs) != 1 {
 		return cli.Errorf(cli.Usage, "give the address of the one to drain", "--registrar names %d registrars", len(a.addrs))
 	}
-	result, err := ask(cmd.Context(), a, func(ctx context.Context, c *httpapi.Client) (httpapi.Drained, error) { return c.Drain(ctx) })
+	result, err := ask(cmd.Context(), a, func(ctx context.Context, c *httpapi.Client) (httpapi.Drained, error) { return c.Drain(ctx, force) })
+	if e, ok := errors.AsType[*httpapi.StatusError](err); ok && e.Type == "urn:tandem:only-server" {
+		return cli.Errorf(cli.Usage, "name the node to drain with --node, or drain this server all the same with --force", "%v", e)
+	}
 	if err != nil {
 		return err
 	}

@@ -93,7 +93,16 @@ func (s *Server) evict(ctx context.Context, in *evictInput) (*answer[Evicted], e
 	return &answer[Evicted]{Evicted{apiVersion, result, in.Body.Reason, in.Body.Force}}, nil
 }
 
-func (s *Server) drainRegistrar(ctx context.Context, _ *struct{}) (*answer[Drained], error) {
+type drainInput struct {
+	Force bool `query:"force" doc:"Drain the registrar even if it is that of the only server."`
+}
+
+func (s *Server) drainRegistrar(ctx context.Context, in *drainInput) (*answer[Drained], error) {
+	isServer := s.cfg.Enrolling.Handler != nil
+	if status := s.cfg.Registrar.Status(); isServer && len(status.Members) < 2 && !status.Draining && !in.Force {
+		return nil, web.Problemf(http.StatusConflict, "only-server", "%s is the only server that runs; once it is drained, no job starts until it is restarted on its machine", status.Name).
+			WithHint("to drain it all the same, add force=true to the query")
+	}
 	ctx, stop := context.WithTimeout(ctx, changeTimeout)
 	defer stop()
 	if err := s.cfg.Registrar.Drain(ctx); err != nil {

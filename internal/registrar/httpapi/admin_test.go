@@ -85,7 +85,7 @@ func TestServer_evictsWhoIsDead(t *testing.T) {
 func TestServer_drains(t *testing.T) {
 	w := newWorld(t, Config{})
 	for range 2 {
-		if d, err := w.client.Drain(t.Context()); err != nil || !d.Draining || d.Registrar != "r1" {
+		if d, err := w.client.Drain(t.Context(), false); err != nil || !d.Draining || d.Registrar != "r1" {
 			t.Errorf("%+v, %v", d, err)
 		}
 	}
@@ -199,6 +199,30 @@ func TestServer_refusesHostileRequests(t *testing.T) {
 			if strings.ContainsAny(header+strings.Join(values, ""), "\r\n\x00") {
 				t.Errorf("%s: header %s is %q", name, header, values)
 			}
+		}
+	}
+}
+
+func TestServer_drainsTheOnlyServerOnlyByForce(t *testing.T) {
+	t.Parallel()
+	server := web.Mount{Path: "/enroll", Handler: http.NotFoundHandler()}
+	for name, tt := range map[string]struct {
+		enrolling web.Mount
+		members   int
+		query     string
+		want      int
+	}{
+		"the only server":    {server, 1, "", 409},
+		"by force":           {server, 1, "?force=true", 200},
+		"one of two servers": {server, 2, "", 200},
+		"a plain registrar":  {web.Mount{}, 1, "", 200},
+	} {
+		s, f := newFake(t)
+		s.cfg.Enrolling = tt.enrolling
+		f.status.Members = make([]discovery.Member, tt.members)
+		got := answerTo(s, post("/v1/drain"+tt.query, ""))
+		if got.Code != tt.want || f.drained != (tt.want == 200) {
+			t.Errorf("%s: %d, %s, drained: %t; want %d", name, got.Code, got.Body, f.drained, tt.want)
 		}
 	}
 }

@@ -120,7 +120,8 @@ func (s *Server) register(api huma.API) {
 	huma.Register(api, drainNodeOperation(), s.drainNode)
 	huma.Register(api, declareDeadOperation(), s.declareDead)
 	huma.Register(api, change("drain", "/v1/drain", "Prepare to stop the registrar",
-		"The registrar is no longer ready, and leaves queries and evictions to the other registrars, but still answers lists."), s.drainRegistrar)
+		"The registrar is no longer ready, and leaves queries and evictions to the other registrars, but still answers lists. "+
+			"Status 409 means that it belongs to the only server of its cluster.", http.StatusConflict), s.drainRegistrar)
 	huma.Register(api, operation("livez", "/livez", "Whether the process works, whatever the state of the cluster"), s.livez)
 	huma.Register(api, operation("readyz", "/readyz", "Whether answers are up to date", http.StatusServiceUnavailable), s.readyz)
 	huma.Register(api, operation("healthz", "/healthz", "Whether there is no present fault", http.StatusServiceUnavailable), s.healthz)

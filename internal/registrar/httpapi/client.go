@@ -154,9 +154,14 @@ func (c *Client) Evict(ctx context.Context, node identity.UUID, how Eviction) (E
 	return ask[Evicted](ctx, c, request{method: http.MethodPost, path: "v1/nodes/" + node.String() + "/evict", body: body})
 }
 
-// Drain prepares to stop the registrar.
-func (c *Client) Drain(ctx context.Context) (Drained, error) {
-	return ask[Drained](ctx, c, request{method: http.MethodPost, path: "v1/drain"})
+// Drain prepares to stop the registrar. Without force, the only server of a cluster answers with a [*StatusError] of
+// status 409.
+func (c *Client) Drain(ctx context.Context, force bool) (Drained, error) {
+	r := request{method: http.MethodPost, path: "v1/drain"}
+	if force {
+		r.query = url.Values{"force": {"true"}}
+	}
+	return ask[Drained](ctx, c, r)
 }
 
 // Watch calls handle with every event until ctx is done or handle returns an error. If the

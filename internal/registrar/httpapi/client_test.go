@@ -155,14 +155,14 @@ func TestClient_changesNothingTwice(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer c.Close()
-	if _, err := c.Drain(t.Context()); err == nil || w.registrar.Status().Draining || len(asked) != 1 {
+	if _, err := c.Drain(t.Context(), false); err == nil || w.registrar.Status().Draining || len(asked) != 1 {
 		t.Errorf("drain: %v, asked %d times", err, len(asked))
 	}
 	if c, err = NewClient("127.0.0.1:1", w.url); err != nil {
 		t.Fatal(err)
 	}
 	defer c.Close()
-	if _, err := c.Drain(t.Context()); err != nil || !w.registrar.Status().Draining {
+	if _, err := c.Drain(t.Context(), false); err != nil || !w.registrar.Status().Draining {
 		t.Errorf("nobody got the first request: %v", err)
 	}
 }
