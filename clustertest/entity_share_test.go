@@ -3,7 +3,6 @@ package clustertest_test
 import (
 	"context"
 	"strconv"
-	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -52,46 +51,30 @@ func TestKind_anOwnerWithMoreReplacesItsOwnEntities(t *testing.T) {
 	})
 }
 
-func TestKind_aBusyOwnerGivesWay(t *testing.T) {
+func TestKind_anOwnerWithFewReplacesAnyIdleEntity(t *testing.T) {
 	t.Parallel()
-	for name, tt := range map[string]struct {
-		limit        int
-		busy, waits  time.Duration // How long the calls of red take, and how long blue waits at most.
-		wantCanceled int
-	}{
-		"its calls may finish":     {3, 25 * time.Second, 30 * time.Second, 0},
-		"but not for ever":         {3, 4 * time.Minute, 40 * time.Second, 1},
-		"it keeps its last entity": {1, 4 * time.Minute, 5 * time.Minute, 0},
-	} {
-		inRooms(t, func(r *rooms) {
-			visitAs := r.shared(tt.limit)
-			failures := make(chan error, tt.limit)
-			var wg sync.WaitGroup
-			for i := range tt.limit {
-				wg.Go(func() {
-					if _, err := visitAs("red", strconv.Itoa(i), tt.busy); err != nil {
-						failures <- err
-					}
-				})
+	inRooms(t, func(r *rooms) {
+		visitAs := r.shared(20)
+		for i := range 20 {
+			if _, err := visitAs("user"+strconv.Itoa(i), "a", 0); err != nil {
+				r.Fatal(err)
 			}
+		}
+		var wg sync.WaitGroup
+		defer wg.Wait()
+		for key, wantsRoom := range []bool{true, true, false} {
 			pass(time.Second)
-			began := time.Now()
-			if _, err := visitAs("blue", "a", 0); err != nil || time.Since(began) > tt.waits {
-				r.Errorf("%s: blue has waited for %v: %v", name, time.Since(began), err)
-			}
-			wg.Wait()
-			if len(failures) != tt.wantCanceled {
-				r.Errorf("%s: %d calls of red have failed, want %d", name, len(failures), tt.wantCanceled)
-			} else if len(failures) > 0 {
-				if err := <-failures; !strings.Contains(err.Error(), "has room for") {
-					r.Errorf("%s: red is told %v", name, err)
+			wg.Go(func() {
+				began := time.Now()
+				if _, err := visitAs("red", strconv.Itoa(key), time.Minute); err != nil || (time.Since(began) < 90*time.Second) != wantsRoom {
+					r.Errorf("the call of key %d has taken %v: %v", key, time.Since(began), err)
 				}
-			}
-		})
-	}
+			})
+		}
+	})
 }
 
-func TestKind_noBusyEntityEndsWhileAnotherNodeHasRoom(t *testing.T) {
+func TestKind_aFullHostLeavesAKeyToAnotherNode(t *testing.T) {
 	t.Parallel()
 	inRooms(t, func(r *rooms) {
 		visitAs := r.shared(4)

@@ -17,14 +17,14 @@ type candidate struct {
 	owned int // The slots of its owner.
 }
 
-// makeRoom gives e a slot. If there is none, it ends an entity that must give way, and waits for that. It fails if there
+// makeRoom gives e a slot. If there is none, it ends an idle entity that must give way, and waits for that. It fails if there
 // is no such entity.
 func (k *hosted) makeRoom(e *entity) error {
 	if k.Max == 0 {
 		return nil
 	}
 	h := k.host
-	switch idle, busy, ok := k.takeSlot(e); {
+	switch idle, ok := k.takeSlot(e); {
 	case !ok && k.PerOwner:
 		return fmt.Errorf("node %v has %d entities of kind %q, which is its limit, and none is idle that this owner may replace", h.node.ID, k.Max, k.Name)
 	case !ok:
@@ -32,28 +32,22 @@ func (k *hosted) makeRoom(e *entity) error {
 	case idle != nil:
 		idle.cancelFor(fmt.Errorf("it was idle, and its node has room for %d of its kind", k.Max))
 		_ = h.node.Wait(h.node.Closing, idle.actor.ID) // It says why the entity has ended.
-	case busy != nil:
-		busy.yield()
 	}
 	return nil
 }
 
-// takeSlot gives e a free slot, or that of an idle or a busy entity, which the caller must end.
-func (k *hosted) takeSlot(e *entity) (idle, busy *entity, ok bool) {
+// takeSlot gives e a free slot, or that of an idle entity, which the caller must end.
+func (k *hosted) takeSlot(e *entity) (idle *entity, ok bool) {
 	k.host.mu.Lock()
 	defer k.host.mu.Unlock()
 	if k.slots >= k.Max {
 		if idle = k.shutLongestIdle(e.owner()); idle == nil {
-			busy = k.overShare(e)
+			return nil, false
 		}
-		if idle == nil && busy == nil {
-			return nil, nil, false
-		}
-		k.freeSlot(cmp.Or(idle, busy))
+		k.freeSlot(idle)
 	}
 	k.giveSlot(e)
-	delete(k.demands, e.owner())
-	return idle, busy, true
+	return idle, true
 }
 
 // shutLongestIdle shuts an idle entity that owner may replace and returns it, or nil. Of the owners who have most, it is
