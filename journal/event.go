@@ -104,6 +104,8 @@ type Event struct {
 
 	Origin       identity.ActorID `json:"origin,omitzero" cbor:"19,keyasint,omitzero" doc:"Who asked first, if Canceller only passed it on."`
 	OriginReason string           `json:"origin_reason,omitempty" cbor:"20,keyasint,omitempty" doc:"Why, in the words of who asked first."`
+	// Foreign says that the cancel has reached the request Actor from a job of another owner, which it named as its parent.
+	Foreign bool `json:"-" cbor:"21,keyasint,omitempty"`
 
 	Outcome string  `json:"outcome,omitempty" cbor:"14,keyasint,omitempty" doc:"How a context ended, or a peer took a cancel."`
 	TookMS  float64 `json:"took_ms,omitempty" cbor:"15,keyasint,omitempty" doc:"How long it took."`

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
-	tokens "github.com/tandem-actors/tandem/internal/base/keys"
 	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/job/grant"
 	"github.com/tandem-actors/tandem/internal/job/parent"
@@ -26,18 +25,10 @@ func withParent(h http.Handler) http.Handler {
 				api.NotBegun(web.Problemf(http.StatusBadRequest, "parent", "%s: %.80q: %v", headerParent, text, err)).Write(w)
 				return
 			}
-			r = r.WithContext(parent.With(hideOthers(r.Context()), sender))
+			r = r.WithContext(parent.With(r.Context(), sender))
 		}
 		h.ServeHTTP(w, r)
 	})
-}
-
-// hideOthers returns a ctx whose work learns why a parent has ended only if the client may know that.
-func hideOthers(ctx context.Context) context.Context {
-	if web.Require(ctx, tokens.Observe) == nil {
-		return ctx
-	}
-	return parent.OnlyOf(ctx, web.Owner(ctx))
 }
 
 // lineageTimeout is how long work that is not queued waits for the lineage of its job, before it begins without one.

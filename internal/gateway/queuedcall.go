@@ -96,6 +96,6 @@ func (g *Gateway) watchCaller(ctx context.Context, n *cluster.Node, c Caller, ru
 		return func() {}
 	}
 	followed := tied.Call{Run: run, Job: sender, Kill: kill}
-	leave := followed.Watch(asClient(hideOthers(ctx), n), n, &g.parents)
+	leave := followed.Watch(asClient(ctx, n), n, &g.parents)
 	return func() { leave(ctx.Err() != nil) }
 }

@@ -9,8 +9,7 @@
 // A run outlasts the job that starts it. It only records its ancestors, which [Watcher.Lineage] finds.
 //
 // A [Tie] only reads: it cannot cancel or delay the job. The whole id of a job counts as proof that the client belongs
-// to it, because otherwise only nodes and those who may observe the cluster know that id. It does not prove
-// that the client may know who has ended the job, and why; see [OnlyOf].
+// to it, because otherwise only nodes and those who may observe the cluster know that id.
 package parent
 
 import (

@@ -11,6 +11,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/fault"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/spread"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -87,11 +88,8 @@ func (w *Watcher) Tie(ctx context.Context, n *cluster.Node, job Job, cancel func
 		defer close(t.done)
 		defer t.begun()
 		w.watch(watching, n, job, t)
-		if t.cancel != nil && isForeign(ctx, t.owner) {
-			t.cancel = withoutOrigin(t.cancel, n.ID())
-		}
 		if t.cancel != nil && ctx.Err() == nil {
-			record(ctx, n, t.cancel)
+			record(ctx, n, t.cancel, t.owner)
 			cancel(t.cancel)
 		}
 	})
@@ -175,10 +173,12 @@ func await(ctx context.Context, t *Tie, c *cluster.Parent[cluster.None, cluster.
 	return err
 }
 
-// record adds the step from the parent to the request that runs in ctx to the journal, for node explain.
-func record(ctx context.Context, n *cluster.Node, c *cluster.Canceled) {
+// record adds the step from the parent to the request that runs in ctx to the journal, for node explain. caller has
+// started the parent.
+func record(ctx context.Context, n *cluster.Node, c *cluster.Canceled, caller string) {
 	me, _ := cluster.Self(ctx)
 	e := journal.Event{Kind: journal.CancelReached, Actor: me, Peer: c.Canceller, Canceller: c.Canceller, Reason: c.Reason(), Wave: c.Wave, Hop: c.Hop}
+	e.Foreign = spread.OwnerOf(caller) != spread.OwnerOf(me.Name)
 	if first := c.Origin(); first != c {
 		e.Cause = first.Error()
 		e.Origin = first.Canceller

@@ -108,7 +108,7 @@ func Cancellation(run identity.UUID, cause error, isForeign bool) runs.Cancellat
 		request = runs.Cancellation{ID: run, Reason: first.Reason(), Kill: c.Kill, By: first.Canceller, Wave: c.Wave}
 	}
 	if isForeign {
-		request.By, request.Reason = identity.ActorID{}, parent.ErrForeign.Error()
+		request.By, request.Reason = identity.ActorID{}, "its parent was canceled or has failed"
 	}
 	return request
 }

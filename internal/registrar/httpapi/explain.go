@@ -113,7 +113,8 @@ func (s *Server) eventsFor(id string) (events []journal.Event, doubt string) {
 		add(stored...)
 	}
 	if s.explainsFor != "" {
-		events = ownEvents(events, s.explainsFor)
+		events = withoutEarly(ownEvents(events, s.explainsFor), s.explainsFor, time.Now())
+		hideForeignCancels(events, s.explainsFor)
 	}
 	return events, doubt
 }
