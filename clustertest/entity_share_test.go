@@ -54,9 +54,9 @@ func TestKind_anOwnerWithMoreReplacesItsOwnEntities(t *testing.T) {
 func TestKind_anOwnerWithFewReplacesAnyIdleEntity(t *testing.T) {
 	t.Parallel()
 	inRooms(t, func(r *rooms) {
-		visitAs := r.shared(20)
-		for i := range 20 {
-			if _, err := visitAs("user"+strconv.Itoa(i), "a", 0); err != nil {
+		visitAs := r.shared(8)
+		for i := range 8 {
+			if _, err := visitAs("user"+strconv.Itoa(i), "key"+strconv.Itoa(i), 0); err != nil {
 				r.Fatal(err)
 			}
 		}

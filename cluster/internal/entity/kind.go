@@ -41,10 +41,10 @@ type hosted struct {
 	moves moves // It belongs to the goroutine that moves entities.
 
 	// The mutex of the host guards these fields.
-	count   int            // Its entities, from the claim to the end.
-	slots   int            // Those of them that count for Max.
-	owned   map[string]int // The slots of each owner.
-	longest []candidate    // Some that are the next to give way, the first last.
+	count   int                    // Its entities, from the claim to the end.
+	slots   int                    // Those of them that count for Max.
+	owned   map[string]int         // The slots of each owner.
+	longest map[string][]candidate // Some that are the next to give way, the first last; see listOf.
 }
 
 // Add lets the node run entities of a kind. If other nodes may start them, it spawns a host, which also gets the

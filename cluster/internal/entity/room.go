@@ -53,17 +53,20 @@ func (k *hosted) takeSlot(e *entity) (idle *entity, ok bool) {
 // shutLongestIdle shuts an idle entity that owner may replace and returns it, or nil. Of the owners who have most, it is
 // the entity that has been idle for the longest time. The mutex of the host is held.
 func (k *hosted) shutLongestIdle(owner string) *entity {
+	key := k.listOf(owner)
+	list := k.longest[key]
+	defer func() { k.longest[key] = list }()
 	for isFresh := false; ; {
-		if len(k.longest) == 0 {
+		if len(list) == 0 {
 			if isFresh {
 				return nil
 			}
-			k.longest, isFresh = k.listLongestIdle(owner), true
+			list, isFresh = k.listLongestIdle(owner), true
 			continue
 		}
-		last := len(k.longest) - 1
-		c := k.longest[last]
-		k.longest[last], k.longest = candidate{}, k.longest[:last]
+		last := len(list) - 1
+		c := list[last]
+		list[last], list = candidate{}, list[:last]
 		// An entity that has been used is no longer among the longest idle.
 		if c.lastUsed() == c.used && k.mayReplace(owner, c.entity) && c.term.ShutIfIdle() {
 			return c.entity
@@ -71,7 +74,7 @@ func (k *hosted) shutLongestIdle(owner string) *entity {
 	}
 }
 
-// listLongestIdle returns the value for k.longest at a start of owner. The mutex of the host is held.
+// listLongestIdle returns a list of k.longest at a start of owner. The mutex of the host is held.
 func (k *hosted) listLongestIdle(owner string) (idle []candidate) {
 	now := k.host.now()
 	for _, e := range k.host.entities {

@@ -3,9 +3,18 @@ package entity
 // This file shares the Max of a kind among owners. One owner may fill it, but its idle entities give way first. No busy
 // entity ends for another. All entities of a kind without PerOwner count as those of one owner.
 
-// fewSlots says which part of Max an owner may take from any other: a tenth. Without that, an entity that calls a second
-// one would wait beside the idle entities of owners who have one each.
-const fewSlots = 10
+// hasFew reports whether owner may replace an idle entity of any other. Without that, an entity that calls a second one
+// would wait beside the idle entities of owners who have one each. The mutex of the host is held.
+func (k *hosted) hasFew(owner string) bool { return k.owned[owner] < max(k.Max/10, 2) }
+
+// listOf returns the key in k.longest for the starts of owner. Owners who have few share a list, so there are at most 20.
+// The mutex of the host is held.
+func (k *hosted) listOf(owner string) string {
+	if k.hasFew(owner) {
+		return ""
+	}
+	return owner
+}
 
 // owner returns whose entity e is, or "" if its kind has shared keys.
 func (e *entity) owner() string {
@@ -18,7 +27,7 @@ func (e *entity) owner() string {
 // giveSlot lets e count for Max. The mutex of the host is held.
 func (k *hosted) giveSlot(e *entity) {
 	if k.owned == nil {
-		k.owned = make(map[string]int)
+		k.owned, k.longest = make(map[string]int), make(map[string][]candidate)
 	}
 	e.hasSlot = true
 	k.slots++
@@ -33,6 +42,9 @@ func (k *hosted) freeSlot(e *entity) {
 	e.hasSlot = false
 	k.slots--
 	k.owned[e.owner()]--
+	if k.listOf(e.owner()) != e.owner() {
+		delete(k.longest, e.owner())
+	}
 	if k.owned[e.owner()] == 0 {
 		delete(k.owned, e.owner())
 	}
@@ -40,5 +52,5 @@ func (k *hosted) freeSlot(e *entity) {
 
 // mayReplace reports whether a start of owner may end e while that is idle. The mutex of the host is held.
 func (k *hosted) mayReplace(owner string, e *entity) bool {
-	return e.hasSlot && (e.owner() == owner || k.owned[e.owner()] > k.owned[owner] || k.owned[owner] < k.Max/fewSlots)
+	return e.hasSlot && (e.owner() == owner || k.owned[e.owner()] > k.owned[owner] || k.hasFew(owner))
 }
