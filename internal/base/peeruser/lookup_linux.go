@@ -11,18 +11,29 @@ import (
 	"os"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"syscall"
 )
 
 const hasLookup = true
+
+var (
+	errNoSocket = errors.New("sock_diag has found no socket")
+	// hasDiag says that sock_diag has found a socket before, so that errNoSocket needs no slow search.
+	hasDiag atomic.Bool
+)
 
 // lookup returns the user who holds the socket at from that is connected to to.
 //
 // The kernel keeps a socket for a while after its process has closed it, and may then report root as its user. Such a socket
 // has no inode, and does not count.
 func lookup(from, to netip.AddrPort) (uid uint32, err error) {
-	if uid, err := askKernel(from, to); err == nil || errors.Is(err, errUnknown) {
-		return uid, err
+	switch uid, err := askKernel(from, to); {
+	case err == nil:
+		hasDiag.Store(true)
+		return uid, nil
+	case errors.Is(err, errUnknown), errors.Is(err, errNoSocket) && hasDiag.Load():
+		return 0, errUnknown
 	}
 	// A kernel without the module tcp_diag gives the same error as for a missing socket, and a sandbox may forbid netlink.
 	for range 3 { // A read may skip a row while other sockets close.
@@ -81,7 +92,7 @@ func askKernel(from, to netip.AddrPort) (uid uint32, err error) {
 		return 0, err
 	}
 	if answer.Header.Type != sockDiagByFamily {
-		return 0, errors.New("sock_diag has found no socket")
+		return 0, errNoSocket
 	}
 	// If there is no such connection, the kernel answers with a socket that listens at from. That has no port to which it
 	// is connected.

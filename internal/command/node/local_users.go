@@ -1,7 +1,9 @@
 package node
 
 import (
+	"fmt"
 	"os"
+	"runtime"
 	"strconv"
 
 	"github.com/spf13/cobra"
@@ -30,7 +32,11 @@ func (l *local) chooseUsers(cmd *cobra.Command) (err error) {
 			return cli.Errorf(cli.Usage, "set it to true or false", "$%s is %q", othersVar, text)
 		}
 	}
-	l.isOwnUserOnly = l.keys == "" && !l.allowsOthers && peeruser.IsSupported()
+	isWanted := l.keys == "" && !l.allowsOthers
+	l.isOwnUserOnly = isWanted && peeruser.IsSupported()
+	if isWanted && !l.isOwnUserOnly && runtime.GOOS == "linux" { // The manual says so for other systems.
+		fmt.Fprintln(cmd.ErrOrStderr(), "note: this kernel does not say who connects, so every user of this machine can use the cluster; --keys prevents that")
+	}
 	return nil
 }
 
