@@ -268,7 +268,7 @@ func (x *retrier) repeat(ctx context.Context, f failure, id identity.UUID) error
 	}
 	run, spec, err := x.queue(ctx, f.run, id)
 	switch {
-	case errors.As(err, new(*runs.NotKeptError)), errors.Is(err, errEntity), errors.Is(err, errUnique),
+	case errors.As(err, new(*runs.NotKeptError)), errors.Is(err, errEntity), errors.Is(err, errUnique), errors.Is(err, errAfter),
 		errors.Is(err, cluster.ErrNotFound), errors.Is(err, cluster.ErrNoEndpoint), job.IsNotAllowed(err), queue.IsRefused(err, queue.NotAllowed):
 		x.skip(f, err.Error())
 		return nil
@@ -306,6 +306,7 @@ func (x *retrier) skip(f failure, why string) {
 var (
 	errEntity = errorf(ErrInvalid, "the name of its entity does not tell the key for certain; start the run again yourself")
 	errUnique = errorf(ErrInvalid, "another open run has its unique text; wait for that run, or cancel it")
+	errAfter  = errorf(ErrInvalid, "the history no longer has the work for whose end it has waited; start the run again yourself")
 )
 
 // queue queues the job of the run ended as the run id, in the name of its owner. If another request has done that, the
@@ -333,6 +334,9 @@ func (x *retrier) queue(ctx context.Context, ended, id identity.UUID) (run journ
 	if queue.IsRefused(err, queue.Stopped) { // That cancel was for the jobs of the tree, and not for this request.
 		spec.Parent, spec.Ancestors = identity.UUID{}, ""
 		run, err = x.client.Queue(ctx, old.Actor.Name, spec)
+	}
+	if spec.AfterAny && queue.IsRefused(err, queue.Invalid) {
+		return journal.Run{}, spec, errAfter
 	}
 	if err == nil && spec.Unique != "" && run.Repeats != old.ID {
 		return journal.Run{}, spec, errUnique
