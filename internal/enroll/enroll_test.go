@@ -179,7 +179,7 @@ func TestKeep_E4_bringsChangesToAllServers(t *testing.T) {
 	a := newServer(t, "a", nil)
 	before := a.mint(Login)
 	grant := must(a.client.Enroll(t.Context(), JoinServer, a.mint(JoinServer)))
-	member := must(SaveMember(t.TempDir(), a.mint(Join), grant, nil))
+	member := must(SaveMember(t.TempDir(), a.mint(Join), grant, Route{}))
 	b := newServer(t, "b", grant)
 	if !b.accepts(before) {
 		t.Error("a new server lacks a token")
@@ -286,7 +286,7 @@ func TestMember_hasOnlyTheNodeKey(t *testing.T) {
 		t.Errorf("before it has joined: %v", err)
 	}
 	token := f.mint(Join)
-	must(SaveMember(dir, token, must(f.client.Enroll(t.Context(), Join, token)), nil))
+	must(SaveMember(dir, token, must(f.client.Enroll(t.Context(), Join, token)), Route{}))
 	var names []string
 	for _, entry := range must(os.ReadDir(KeysIn(dir))) {
 		names = append(names, entry.Name())

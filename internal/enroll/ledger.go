@@ -43,6 +43,8 @@ type Server struct {
 	Gossip  int    `json:"gossip"`
 	IsGone  bool   `json:"gone,omitempty"` // It was removed from the cluster. If it starts again, it is back.
 	Serial  int64  `json:"serial"`         // It grows with each change.
+	// HasOnePort says that its API is [PortAll]. Servers of release 0.4 drop that, and the entry that has it wins the tie.
+	HasOnePort bool `json:"one_port,omitempty"`
 }
 
 // At returns host:port for one of the ports of s.

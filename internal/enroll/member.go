@@ -20,8 +20,8 @@ type Member struct {
 	Token   string `json:"token_hash"` // The hash of the token with which it has joined.
 	// Servers begins with the one that the user has named. That entry has the user's address for it.
 	Servers []Server `json:"servers"`
-	// Tunnel is nil if the machine reaches NATS at its own port. Release 0.4 ignores it.
-	Tunnel *Tunnel `json:"tunnel,omitempty"`
+	// Route leads to the first of them. Release 0.4 ignores it, and saves none.
+	Route Route `json:"route,omitzero"`
 
 	dir string
 }
@@ -47,9 +47,8 @@ func OpenMember(stateDir string) (*Member, error) {
 }
 
 // SaveMember stores what a join token has yielded. It replaces what an earlier token of the same cluster has.
-// t is from [Client.FindNATS].
-func SaveMember(stateDir, token string, g *Grant, t *Tunnel) (*Member, error) {
-	m := &Member{Version: formatVersion, Token: hashOf(token), Servers: g.Servers, Tunnel: t, dir: KeysIn(stateDir)}
+func SaveMember(stateDir, token string, g *Grant, r Route) (*Member, error) {
+	m := &Member{Version: formatVersion, Token: hashOf(token), Servers: g.Servers, Route: r, dir: KeysIn(stateDir)}
 	m.Pin, _ = PinIn(token) // It has verified the server.
 	fill := func(dir string) error {
 		if err := writeFiles(dir, map[string]string{keys.Node: g.NodeKey, caFile: g.Authority}); err != nil {
@@ -67,12 +66,7 @@ func SaveMember(stateDir, token string, g *Grant, t *Tunnel) (*Member, error) {
 func (m *Member) HasUsed(token string) bool { return m.Token == hashOf(token) }
 
 // Address returns the host:port of the server that the user has named.
-func (m *Member) Address() string {
-	if m.Tunnel != nil {
-		return m.Tunnel.Addr
-	}
-	return m.Servers[0].At(m.Servers[0].API)
-}
+func (m *Member) Address() string { return cmp.Or(m.Route.Addr, m.Servers[0].At(m.Servers[0].API)) }
 
 // URLs returns the addresses of the cluster's NATS servers, or of the tunnels to them, with commas between them.
 func (m *Member) URLs() string {
@@ -91,13 +85,16 @@ func (m *Member) URLs() string {
 // Tunnels returns the tunnels to the cluster's NATS servers, or nil if the machine needs none. If the user's address
 // has another port than its server, something in between chooses among the servers.
 func (m *Member) Tunnels() (all []tunnel.Route) {
-	if m.Tunnel == nil {
+	if !m.Route.IsTunneled {
 		return nil
 	}
-	c := m.Tunnel.client(m.Pin)
+	c := m.Route.client(m.Pin)
 	all = append(all, c.tunnel())
-	if c.Addr == m.Servers[0].At(m.Servers[0].API) {
-		for _, s := range m.Servers[1:] {
+	if c.Addr != m.Servers[0].At(m.Servers[0].API) {
+		return all
+	}
+	for _, s := range m.Servers[1:] {
+		if s.HasOnePort {
 			c.Addr = s.At(s.API)
 			all = append(all, c.tunnel())
 		}
@@ -106,12 +103,24 @@ func (m *Member) Tunnels() (all []tunnel.Route) {
 }
 
 // Move makes the server at the first of addrs that answers the one that the user has named, if it belongs to the cluster.
-// For a new name, that server needs a certificate.
 func (m *Member) Move(ctx context.Context, addrs []string) error {
-	c, err := Choose(ctx, Routes(addrs, m.Pin))
+	c, err := Choose(ctx, Clients(addrs, m.Pin))
 	if err != nil {
 		return err
 	}
+	return m.moveTo(ctx, c)
+}
+
+// Resume is [Member.Refresh] for a start. It also finds out whether a tunnel is still the way to NATS.
+func (m *Member) Resume(ctx context.Context) error {
+	if m.Route.IsTunneled && m.moveTo(ctx, m.Route.client(m.Pin)) == nil {
+		return nil
+	}
+	return m.Refresh(ctx)
+}
+
+// moveTo is Move for the server of c. For a new name, that server needs a certificate.
+func (m *Member) moveTo(ctx context.Context, c Client) error {
 	info, err := c.awaitInfo(ctx)
 	if err != nil {
 		return err
@@ -125,27 +134,23 @@ func (m *Member) Move(ctx context.Context, addrs []string) error {
 			return err
 		}
 	}
-	t, err := c.FindNATS(ctx, &info)
-	if err != nil && c.Addr == m.Address() { // The server may just have failed, so the machine keeps its way.
-		t = m.Tunnel
+	route, err := c.FindNATS(ctx, &info)
+	if err != nil && info.Port == PortAll { // The machine keeps the way that has worked.
+		return err
 	}
-	return m.save(info.Servers, t)
+	return m.save(info.Servers, route)
 }
 
 // Refresh learns of new servers from the first one that answers. Otherwise it returns the error of the first.
 func (m *Member) Refresh(ctx context.Context) (first error) {
 	for i, s := range m.Servers {
-		c := Client{Addr: s.At(s.API), Pin: m.Pin}
-		if m.Tunnel != nil {
-			t := Tunnel{Addr: c.Addr, IsProxied: m.Tunnel.IsProxied}
-			if i == 0 {
-				t = *m.Tunnel
-			}
-			c = t.client(m.Pin)
+		r := Route{Addr: s.At(s.API), IsProxied: m.Route.IsProxied}
+		if i == 0 {
+			r.Addr = m.Address()
 		}
-		info, err := c.Info(ctx)
+		info, err := r.client(m.Pin).Info(ctx)
 		if err == nil {
-			return m.save(mergeServers(m.Servers[0], s, info.Servers), m.Tunnel)
+			return m.save(mergeServers(m.Servers[0], s, info.Servers), m.Route)
 		}
 		if first == nil {
 			first = err
@@ -163,10 +168,10 @@ func mergeServers(named, asked Server, sent []Server) []Server {
 	return append([]Server{named}, others...)
 }
 
-func (m *Member) save(servers []Server, t *Tunnel) error {
-	if slices.Equal(servers, m.Servers) && *cmp.Or(t, new(Tunnel)) == *cmp.Or(m.Tunnel, new(Tunnel)) {
+func (m *Member) save(servers []Server, r Route) error {
+	if slices.Equal(servers, m.Servers) && r == m.Route {
 		return nil
 	}
-	m.Servers, m.Tunnel = servers, t
+	m.Servers, m.Route = servers, r
 	return writeFile(m.dir, clusterFile, encodeJSON(m))
 }

@@ -2,6 +2,7 @@ package enroll
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -43,8 +44,8 @@ func ParseAddresses(text string) ([]string, error) {
 	return []string{addr}, nil
 }
 
-// Routes returns a client for each of addrs, and then those that the proxy of $HTTPS_PROXY would carry.
-func Routes(addrs []string, pin Pin) (all []Client) {
+// Clients returns a client for each of addrs, and then those that the proxy of $HTTPS_PROXY would carry.
+func Clients(addrs []string, pin Pin) (all []Client) {
 	for _, addr := range addrs {
 		all = append(all, Client{Addr: addr, Pin: pin, MayBeFronted: true})
 	}
@@ -57,34 +58,38 @@ func Routes(addrs []string, pin Pin) (all []Client) {
 	return all
 }
 
-// Choose returns the first of routes at which something answers. If there is none, it returns the errors of all.
-func Choose(ctx context.Context, routes []Client) (Client, error) {
-	if len(routes) == 1 { // Its first request says the same.
-		return routes[0], nil
+// Choose returns the first of clients that reaches a server of the cluster. Otherwise it returns the error of the first at
+// which something else answers, or else the errors of all.
+func Choose(ctx context.Context, clients []Client) (Client, error) {
+	if len(clients) == 1 { // Its first request says the same.
+		return clients[0], nil
 	}
-	var failures error
-	for _, c := range routes {
-		_, err := c.Info(ctx)
-		if !errors.Is(err, ErrUnreachable) {
+	var stranger, failures error
+	for _, c := range clients {
+		switch _, err := c.Info(ctx); {
+		case errors.Is(err, ErrFalseServer), errors.Is(err, ErrNoEnrolling):
+			stranger = cmp.Or(stranger, err)
+		case !errors.Is(err, ErrUnreachable):
 			return c, nil
+		case failures == nil:
+			failures = err
+		default:
+			failures = fmt.Errorf("%w; %w", failures, err)
 		}
-		if failures != nil {
-			err = fmt.Errorf("%w; %w", failures, err)
-		}
-		failures = err
 	}
-	return Client{}, failures
+	return Client{}, cmp.Or(stranger, failures)
 }
 
-// A Tunnel says how a machine reaches NATS through the API port of a server.
-type Tunnel struct {
-	Addr      string `json:"address"`           // host:port, as the user has given it.
-	IsProxied bool   `json:"proxied,omitempty"` // It is reached through the proxy of $HTTPS_PROXY.
+// A Route says how a machine reaches the server that its user has named.
+type Route struct {
+	Addr       string `json:"address"`            // host:port
+	IsProxied  bool   `json:"proxied,omitempty"`  // It leads through the proxy of $HTTPS_PROXY.
+	IsTunneled bool   `json:"tunneled,omitempty"` // NATS takes it, too, because its own port cannot be used.
 }
 
-func (t Tunnel) client(pin Pin) Client {
-	c := Client{Addr: t.Addr, Pin: pin, MayBeFronted: true}
-	if t.IsProxied {
+func (r Route) client(pin Pin) Client {
+	c := Client{Addr: r.Addr, Pin: pin, MayBeFronted: true}
+	if r.IsProxied {
 		c.Proxy = http.ProxyFromEnvironment
 	}
 	return c
@@ -94,21 +99,22 @@ func (c Client) tunnel() tunnel.Route {
 	return tunnel.Route{URL: "wss://" + c.Addr + PathNATS, Transport: c.transport()}
 }
 
-// FindNATS returns the tunnel to the NATS of the server that has sent info, or nil if its own port can be used. If neither
-// works, the error matches [ErrUnreachable].
-func (c Client) FindNATS(ctx context.Context, info *Info) (*Tunnel, error) {
-	addr := info.Servers[0].At(info.Servers[0].NATS)
+// FindNATS returns the route of c to the server that has sent info. If neither the port of its NATS nor a tunnel works,
+// that comes with an error which matches [ErrUnreachable].
+func (c Client) FindNATS(ctx context.Context, info *Info) (Route, error) {
+	r, addr := Route{Addr: c.Addr, IsProxied: c.Proxy != nil}, info.Servers[0].At(info.Servers[0].NATS)
 	if info.Port != PortAll {
-		return nil, CheckPort(ctx, addr, "the server's NATS")
+		return r, CheckPort(ctx, addr, "the server's NATS")
 	}
 	closed := c.probeNATS(ctx, addr)
 	if closed == nil {
-		return nil, nil
+		return r, nil
 	}
 	if err := c.tunnel().Check(ctx); err != nil {
-		return nil, fmt.Errorf("the server's NATS at %s: %w: %w; %w", addr, ErrUnreachable, closed, err)
+		return r, fmt.Errorf("the server's NATS at %s: %w: %w; %w", addr, ErrUnreachable, closed, err)
 	}
-	return &Tunnel{Addr: c.Addr, IsProxied: c.Proxy != nil}, nil
+	r.IsTunneled = true
+	return r, nil
 }
 
 // probeNATS returns an error unless the NATS at addr is one of the cluster. Behind a forwarded port, addr may lead to

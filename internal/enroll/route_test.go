@@ -115,7 +115,7 @@ func TestFindNATS_E7_takesATunnelUnlessThePortIsThatOfTheCluster(t *testing.T) {
 	for port, wantsTunnel := range map[int]bool{own: false, foreign: true, closed: true} {
 		self.NATS = port
 		got, err := c.FindNATS(t.Context(), &Info{Servers: []Server{self}, Port: PortAll})
-		if err != nil || (got != nil) != wantsTunnel {
+		if err != nil || got.IsTunneled != wantsTunnel {
 			t.Errorf("got %+v, %v; want a tunnel: %t", got, err, wantsTunnel)
 		}
 	}
@@ -134,12 +134,46 @@ func TestMember_E7_keepsTheAddressOfItsTunnel(t *testing.T) {
 	f.age()
 	grant := must(f.client.Enroll(t.Context(), Join, token))
 	grant.Servers[0].API = 1 // Only the forwarded port answers.
-	m := must(SaveMember(t.TempDir(), token, grant, &Tunnel{Addr: forwarded}))
+	m := must(SaveMember(t.TempDir(), token, grant, Route{Addr: forwarded, IsTunneled: true}))
 	if err := m.Refresh(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	if got, want := must(OpenMember(filepath.Dir(m.dir))).URLs(), "wss://"+forwarded+PathNATS; got != want {
 		t.Errorf("it reaches NATS at %s, want %s", got, want)
+	}
+}
+
+func TestMember_E7_changesItsRouteOnlyForOneThatWorks(t *testing.T) {
+	t.Parallel()
+	f := newServer(t, "a", nil)
+	token := f.mint(Join)
+	f.age()
+	tunneled := Route{Addr: f.client.Addr, IsTunneled: true}
+	m := must(SaveMember(t.TempDir(), token, must(f.client.Enroll(t.Context(), Join, token)), tunneled))
+	self := *f.self.Load()
+	self.NATS = must(net.ResolveTCPAddr("tcp", testkit.FreeAddr(t))).Port
+	f.self.Store(&self)
+	withoutTunnel := serve(t, f.State.dir, f.At(PortAll).Handler)
+	if err := m.Move(t.Context(), []string{withoutTunnel}); !errors.Is(err, ErrUnreachable) || m.Route != tunneled {
+		t.Errorf("after a move to nowhere, the route is %+v, %v", m.Route, err)
+	}
+	open := self
+	open.NATS = f.greet()
+	f.self.Store(&open)
+	if err := m.Resume(t.Context()); err != nil || m.Route != (Route{Addr: f.client.Addr}) {
+		t.Errorf("at a server that has only the port of NATS, the route is %+v, %v", m.Route, err)
+	}
+}
+
+func TestChoose_passesOverAnotherCluster(t *testing.T) {
+	t.Parallel()
+	f, other := newServer(t, "a", nil), newServer(t, "b", nil)
+	addrs := []string{testkit.FreeAddr(t), other.client.Addr, f.client.Addr}
+	if c, err := Choose(t.Context(), Clients(addrs, f.State.Pin())); err != nil || c.Addr != f.client.Addr {
+		t.Errorf("got %s, %v", c.Addr, err)
+	}
+	if _, err := Choose(t.Context(), Clients(addrs[:2], f.State.Pin())); !errors.Is(err, ErrFalseServer) {
+		t.Errorf("without its own server: got %v", err)
 	}
 }
 

@@ -8,7 +8,6 @@ import (
 	"log/slog"
 	"net/http"
 	"net/http/httptrace"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -20,7 +19,6 @@ import (
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/command/node"
 	"github.com/tandem-actors/tandem/internal/enroll"
-	"github.com/tandem-actors/tandem/internal/serve/tunnel"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 )
 
@@ -47,7 +45,7 @@ type joiner struct {
 
 	dir, token string   // token may be empty.
 	addrs      []string // What SERVER may mean, or nil.
-	tunnels    []*tunnel.Entry
+	tunnels    tunnels
 	member     *enroll.Member // nil until the machine has joined
 	log        *slog.Logger
 	usageHint  string // how to give the command a server
@@ -114,7 +112,7 @@ func (j *joiner) run(cmd *cobra.Command, args []string) (err error) {
 
 // runMember completes h, and runs the node in the cluster of the state directory or the token.
 func (j *joiner) runMember(ctx context.Context, h node.Hosting) error {
-	defer j.closeTunnels()
+	defer j.tunnels.close()
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	ctx, stop := context.WithCancel(ctx)
@@ -178,36 +176,17 @@ func (j *joiner) connect(ctx context.Context, log *slog.Logger) (urls string, er
 	if err != nil {
 		return "", explain(err, enroll.Join)
 	}
-	if j.member.Tunnel != nil {
-		return j.openTunnels(ctx)
+	if j.member.Route.IsTunneled {
+		j.tunnels.set(j.member.Tunnels())
+		return j.tunnels.open(ctx, log)
 	}
 	return j.member.URLs(), nil
-}
-
-// openTunnels returns the URLs at which the node finds NATS on this machine. Each server's certificate has that address.
-func (j *joiner) openTunnels(ctx context.Context) (string, error) {
-	var urls []string
-	for _, route := range j.member.Tunnels() {
-		entry, err := tunnel.Listen(ctx, route)
-		if err != nil {
-			return "", err
-		}
-		j.tunnels = append(j.tunnels, entry)
-		urls = append(urls, "tls://"+entry.Addr())
-	}
-	return strings.Join(urls, ","), nil
-}
-
-func (j *joiner) closeTunnels() {
-	for _, entry := range j.tunnels {
-		entry.Close()
-	}
 }
 
 // findServers updates the addresses that the machine remembers. If no server answers, the node waits for one of them.
 func (j *joiner) findServers(ctx context.Context) (err error) {
 	if j.addrs == nil {
-		err = j.member.Refresh(ctx)
+		err = j.member.Resume(ctx)
 	} else {
 		err = j.member.Move(ctx, j.addrs)
 	}
@@ -237,9 +216,9 @@ func (j *joiner) enroll(ctx context.Context) error {
 	case j.addrs == nil:
 		j.addrs = []string{j.member.Address()}
 	}
-	routes := enroll.Routes(j.addrs, pin)
+	clients := enroll.Clients(j.addrs, pin)
 	return j.awaitServer(ctx, func(ctx context.Context) (isFinal bool, err error) {
-		server, err := enroll.Choose(ctx, routes)
+		server, err := enroll.Choose(ctx, clients)
 		if err != nil {
 			return false, err
 		}
@@ -253,12 +232,12 @@ func (j *joiner) enrollAt(ctx context.Context, server enroll.Client) (isFinal bo
 	if err != nil {
 		return false, err
 	}
-	way, err := server.FindNATS(ctx, &grant.Info)
+	route, err := server.FindNATS(ctx, &grant.Info)
 	if err != nil { // The node would wait for minutes at a port that a firewall closes.
 		_, failure := server.Info(ctx)
 		return !isAway(failure), err
 	}
-	j.member, err = enroll.SaveMember(j.dir, j.token, grant, way)
+	j.member, err = enroll.SaveMember(j.dir, j.token, grant, route)
 	return true, err
 }
 
@@ -296,12 +275,13 @@ func (j *joiner) warnOfWait(url string, err error) {
 	j.log.Warn("waiting for a server", slog.String("url", url), slog.String("error", err.Error()))
 }
 
-// refresh keeps the addresses of the servers up to date for the next start, until ctx is done.
+// refresh keeps the addresses of the servers up to date for the tunnels and the next start, until ctx is done.
 func (j *joiner) refresh(ctx context.Context) {
 	for sleep.For(ctx, refreshInterval) == nil {
 		if err := j.member.Refresh(ctx); err != nil {
 			j.log.Debug("addresses of the servers not refreshed", slog.String("error", err.Error()))
 		}
+		j.tunnels.set(j.member.Tunnels())
 	}
 }
 

@@ -109,11 +109,11 @@ func (l *login) atServer(ctx context.Context, text, token string) (name string, 
 	if err != nil {
 		return "", c, cli.WithHint(err, hintGateway)
 	}
-	var routes []enroll.Client
+	var clients []enroll.Client
 	for _, addr := range addrs { // Clients take the proxy if there is one, so the login must work in that way.
-		routes = append(routes, enroll.Client{Addr: addr, Pin: pin, Proxy: http.ProxyFromEnvironment, MayBeFronted: true})
+		clients = append(clients, enroll.Client{Addr: addr, Pin: pin, Proxy: http.ProxyFromEnvironment, MayBeFronted: true})
 	}
-	server, err := enroll.Choose(ctx, routes)
+	server, err := enroll.Choose(ctx, clients)
 	if err != nil {
 		return "", c, explain(err, enroll.Login)
 	}
@@ -134,7 +134,9 @@ func reachedAt(addr string, info *enroll.Info, token string) saved.Cluster {
 	case enroll.PortAll:
 		c.Gateway, c.Registrars[0] = url+enroll.PathGateway, url
 		for i := range c.Gateways {
-			c.Gateways[i] = c.Registrars[i+1] + enroll.PathGateway
+			if info.Servers[i+1].HasOnePort {
+				c.Gateways[i] = c.Registrars[i+1] + enroll.PathGateway
+			}
 		}
 	case enroll.PortAPI:
 		c.Registrars[0] = url

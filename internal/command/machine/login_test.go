@@ -9,8 +9,9 @@ import (
 
 func TestLogin_keepsTheAddressThatItWasGiven(t *testing.T) {
 	t.Parallel()
-	const given, first, second = "https://a:9443", "https://a:8400", "https://b:8400"
-	servers := []enroll.Server{{Host: "a", API: 8400, Gateway: 8080}, {Host: "b", API: 8400, Gateway: 8080}}
+	const given = "https://a:9443"
+	const first, second = "https://a:8400", "https://b:8400"
+	servers := []enroll.Server{{Host: "a", API: 8400, Gateway: 8080}, {Host: "b", API: 8400, Gateway: 8080, HasOnePort: true}}
 	for _, c := range []struct {
 		port       enroll.Port
 		isFronted  bool
@@ -35,5 +36,14 @@ func TestLogin_keepsTheAddressThatItWasGiven(t *testing.T) {
 		if c.isFronted && (got.Gateways != nil || got.AnyName) || !c.isFronted && !slices.Equal(got.Gateways, further) {
 			t.Errorf("%+v: it fails over to %v, and accepts any name: %t", c, got.Gateways, got.AnyName)
 		}
+	}
+}
+
+func TestLogin_takesTheGatewayPortOfAServerThatHasNoOther(t *testing.T) {
+	t.Parallel()
+	servers := []enroll.Server{{Host: "a", API: 8400, HasOnePort: true}, {Host: "b", API: 8400, Gateway: 8080}}
+	got := reachedAt("a:8400", &enroll.Info{Servers: servers, Port: enroll.PortAll, Authority: "ours"}, "token")
+	if !slices.Equal(got.Gateways, []string{"https://b:8080"}) {
+		t.Errorf("it fails over to %v", got.Gateways)
 	}
 }

@@ -232,7 +232,7 @@ func (s *server) mount() {
 func (s *server) announce(ctx context.Context, cmd *cobra.Command, gateway string) error {
 	self := enroll.Server{
 		Name: s.Name, Host: s.Advertise, API: portOf(s.ready.HTTPURL), Gateway: portOf(gateway),
-		NATS: portOf(s.ready.NATSURL), Route: portOf(s.ready.NATSRoute), Gossip: portOf(s.ready.GossipAddr),
+		NATS: portOf(s.ready.NATSURL), Route: portOf(s.ready.NATSRoute), Gossip: portOf(s.ready.GossipAddr), HasOnePort: s.hasOnePort,
 	}
 	if err := s.service.Announce(self); err != nil {
 		return fmt.Errorf("announce the server: %w", err)

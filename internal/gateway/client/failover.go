@@ -28,12 +28,13 @@ func (c *Client) FailOverTo(gateways []string) {
 }
 
 // Gateways asks a server for the gateways of its cluster, and returns their URLs without the client's own. They are on
-// the API ports if the client's own is.
+// the API ports that have one, if the client's own is.
 func (c *Client) Gateways(ctx context.Context) ([]string, error) {
 	var info struct {
 		Servers []struct {
 			Host         string
 			API, Gateway int
+			HasOnePort   bool `json:"one_port"`
 		}
 	}
 	if err := c.call(ctx, request{method: http.MethodGet, path: "/v1/cluster"}, &info); err != nil {
@@ -46,7 +47,7 @@ func (c *Client) Gateways(ctx context.Context) ([]string, error) {
 	// The server that answers names itself first. It goes last, because it is mostly the client's own by another name.
 	for _, s := range slices.Concat(info.Servers[1:], info.Servers[:1]) {
 		url := "https://" + net.JoinHostPort(s.Host, strconv.Itoa(s.Gateway))
-		if s.Gateway == 0 || strings.HasSuffix(c.base, belowAPI) {
+		if s.HasOnePort && strings.HasSuffix(c.base, belowAPI) {
 			url = "https://" + net.JoinHostPort(s.Host, strconv.Itoa(s.API)) + belowAPI
 		}
 		if url != c.base {

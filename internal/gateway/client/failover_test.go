@@ -68,7 +68,7 @@ func (f *fleet) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	w.Header().Set("Content-Type", web.Lines)
 	w.Header().Set(headerContext, "id")
-	fmt.Fprintln(w, `{"servers": [{"host": "a", "api": 1, "gateway": 2}, {"host": "::1", "api": 3, "gateway": 4}]}`)
+	fmt.Fprintln(w, `{"servers": [{"host": "a", "api": 1, "gateway": 2}, {"host": "::1", "api": 3, "gateway": 4, "one_port": true}]}`)
 }
 
 // expect checks the requests since the last call, and then sets which gateways are down.
@@ -136,7 +136,7 @@ func TestGateways_haveTheFormOfTheClientsOwn(t *testing.T) {
 	f := newFleet(t)
 	for base, want := range map[string][]string{
 		"https://a:2":         {"https://[::1]:4"},
-		"https://a:9/gateway": {"https://[::1]:3/gateway", "https://a:1/gateway"},
+		"https://a:9/gateway": {"https://[::1]:3/gateway", "https://a:2"},
 	} {
 		f.base = base
 		if got, err := f.Gateways(t.Context()); err != nil || !slices.Equal(got, want) {

@@ -4,9 +4,11 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"log/slog"
 	"net"
 	"net/http"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/coder/websocket"
@@ -53,22 +55,25 @@ func (r Route) Check(ctx context.Context) error {
 }
 
 // An Entry is the near end of tunnels: a port on the loopback interface. Each connection to it gets a tunnel of its own,
-// and is closed if that cannot be opened.
+// and is closed if that cannot be opened. After such a failure, the next connection takes the next route.
 type Entry struct {
-	route    Route
-	listener net.Listener
-	stop     context.CancelFunc
-	wg       sync.WaitGroup
+	routes    func() []Route
+	log       *slog.Logger
+	failures  atomic.Uint32
+	isFailing atomic.Bool
+	listener  net.Listener
+	stop      context.CancelFunc
+	wg        sync.WaitGroup
 }
 
-// Listen returns an entry to route. The caller must close it.
-func Listen(ctx context.Context, route Route) (*Entry, error) {
+// Listen returns an entry, which the caller must close. routes is called for each connection, and returns at least one.
+func Listen(ctx context.Context, routes func() []Route, log *slog.Logger) (*Entry, error) {
 	l, err := new(net.ListenConfig).Listen(ctx, "tcp", "127.0.0.1:0")
 	if err != nil {
-		return nil, fmt.Errorf("listen for the tunnel to %s: %w", route.URL, err)
+		return nil, fmt.Errorf("listen for a tunnel: %w", err)
 	}
 	ctx, stop := context.WithCancel(context.WithoutCancel(ctx))
-	e := &Entry{route: route, listener: l, stop: stop}
+	e := &Entry{routes: routes, log: log, listener: l, stop: stop}
 	e.wg.Go(func() { e.acceptAll(ctx) })
 	return e, nil
 }
@@ -104,8 +109,15 @@ func (e *Entry) acceptAll(ctx context.Context) {
 }
 
 func (e *Entry) carry(ctx context.Context, plain net.Conn) {
-	socket, err := e.route.dial(ctx)
+	routes, failures := e.routes(), e.failures.Load()
+	socket, err := routes[failures%uint32(len(routes))].dial(ctx)
+	if wasFailing := e.isFailing.Swap(err != nil); err != nil && !wasFailing && ctx.Err() == nil {
+		// Log: The machine reaches NATS through the port of a server's API, and that server or a proxy in between does not
+		// answer. It keeps trying.
+		e.log.Warn("tunnel not opened", slog.String("error", err.Error()))
+	}
 	if err != nil {
+		e.failures.CompareAndSwap(failures, failures+1)
 		_ = plain.Close() // Its client sees that, and tries again.
 		return
 	}

@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"io"
+	"log/slog"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -32,13 +33,19 @@ func routeTo(t *testing.T, h http.Handler) Route {
 	return Route{URL: s.URL, Transport: s.Client().Transport}
 }
 
+func listen(t *testing.T, routes ...Route) *Entry {
+	t.Helper()
+	e := must(Listen(t.Context(), func() []Route { return routes }, slog.New(slog.DiscardHandler)))
+	t.Cleanup(e.Close)
+	return e
+}
+
 // connect returns an entry, and the two ends of a connection through it.
 func connect(t *testing.T) (e *Entry, near, far net.Conn) {
 	t.Helper()
 	target := must(net.Listen("tcp", "127.0.0.1:0"))
 	defer target.Close()
-	e = must(Listen(t.Context(), routeTo(t, To(target.Addr().String()))))
-	t.Cleanup(e.Close)
+	e = listen(t, routeTo(t, To(target.Addr().String())))
 	near = must(net.Dial("tcp", e.Addr()))
 	far = must(target.Accept())
 	for _, c := range []net.Conn{near, far} {
@@ -81,15 +88,20 @@ func TestTunnel_passesOnEachEnd(t *testing.T) {
 	}
 }
 
-func TestEntry_closesAConnectionThatLeadsNowhere(t *testing.T) {
+func TestEntry_takesTheNextRouteAfterOneThatLeadsNowhere(t *testing.T) {
 	t.Parallel()
-	e := must(Listen(t.Context(), routeTo(t, http.NotFoundHandler())))
-	defer e.Close()
-	near := must(net.Dial("tcp", e.Addr()))
-	defer near.Close()
-	near.SetDeadline(time.Now().Add(testkit.Timeout))
-	if _, err := near.Read(make([]byte, 1)); !errors.Is(err, io.EOF) {
-		t.Errorf("it reads %v", err)
+	target := httptest.NewServer(http.NotFoundHandler())
+	defer target.Close()
+	e := listen(t, routeTo(t, http.NotFoundHandler()), routeTo(t, To(target.Listener.Addr().String())))
+	client := &http.Client{Transport: &http.Transport{DisableKeepAlives: true}, Timeout: testkit.Timeout}
+	for i, want := range []bool{false, true, true} {
+		resp, err := client.Get("http://" + e.Addr())
+		if err == nil {
+			resp.Body.Close()
+		}
+		if (err == nil) != want {
+			t.Errorf("connection %d: got %v", i, err)
+		}
 	}
 }
 

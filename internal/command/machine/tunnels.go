@@ -1,0 +1,47 @@
+package machine
+
+import (
+	"context"
+	"log/slog"
+	"strings"
+	"sync/atomic"
+
+	"github.com/tandem-actors/tandem/internal/serve/tunnel"
+)
+
+// tunnels gives the node of a machine two ports that lead to NATS: one to the server that the user has named, and one to
+// the others. These may change while the node runs, and the node cannot learn further ports.
+type tunnels struct {
+	routes  atomic.Pointer[[]tunnel.Route]
+	entries []*tunnel.Entry
+}
+
+// set replaces the routes. The first one leads to the named server.
+func (t *tunnels) set(routes []tunnel.Route) { t.routes.Store(&routes) }
+
+func (t *tunnels) named() []tunnel.Route { return (*t.routes.Load())[:1] }
+
+func (t *tunnels) others() []tunnel.Route {
+	all := *t.routes.Load()
+	return all[min(1, len(all)-1):]
+}
+
+// open returns the URLs of the ports. The certificate of each server has their host. The caller must call close.
+func (t *tunnels) open(ctx context.Context, log *slog.Logger) (string, error) {
+	var urls []string
+	for _, routes := range []func() []tunnel.Route{t.named, t.others} {
+		entry, err := tunnel.Listen(ctx, routes, log)
+		if err != nil {
+			return "", err
+		}
+		t.entries = append(t.entries, entry)
+		urls = append(urls, "tls://"+entry.Addr())
+	}
+	return strings.Join(urls, ","), nil
+}
+
+func (t *tunnels) close() {
+	for _, entry := range t.entries {
+		entry.Close()
+	}
+}
