@@ -6,8 +6,10 @@ import (
 	"io"
 	"math/rand/v2"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -60,9 +62,32 @@ func (a *reservation) removeGroups() {
 	}
 }
 
+// reportTimeout is how long the last records of a shim may take to be read.
+const reportTimeout = 5 * time.Second
+
 // Exceeded returns the resource whose limit the tree has exceeded, or 0. Such a tree is about to be
 // killed, if it still runs.
 func (t *Tree) Exceeded() Resource {
+	if r := t.knownExceeded(); r != 0 || !t.hasLostGroups() {
+		return r
+	}
+	select { // Only the shim's report says now why it has ended the tree.
+	case <-t.done:
+	case <-time.After(reportTimeout):
+	}
+	return t.knownExceeded()
+}
+
+// hasLostGroups reports whether the shim has begun to remove the control groups, with their counts.
+func (t *Tree) hasLostGroups() bool {
+	return slices.ContainsFunc(t.reservation.Limits, func(l shim.Limit) bool {
+		_, err := os.Stat(l.Group)
+		return err != nil
+	})
+}
+
+// knownExceeded is Exceeded by the control groups, and by the records that have been read.
+func (t *Tree) knownExceeded() Resource {
 	if r := t.reservation.Limits.Exceeded(); r != 0 {
 		return r
 	}

@@ -164,7 +164,7 @@ func (t *Tree) watch() {
 	t.detach()
 	if !gone { // The shim was killed, or is stuck.
 		_ = t.cmd.Process.Kill()
-		t.exceed(t.Exceeded())
+		t.exceed(t.knownExceeded())
 		survivors = t.sweep()
 	}
 	if t.lasting == nil {
