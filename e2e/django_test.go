@@ -75,8 +75,10 @@ func startDjango(t *testing.T, l *loneTandem) (*program, *djangoSite) {
 	}
 	local := command(filepath.Join(bin, "tandem"), "local", "--nodes=1", "--python", python, "--app", "library.work:app")
 	t.Cleanup(func() { local.stop(syscall.SIGTERM) })
-	web := command(python, "-u", "manage.py", "runserver", "--noreload", "127.0.0.1:0")
+	local.prints(1, `starting a registrar`) // The command, its node and the workers each import Django, in turn.
+	local.prints(1, `workers are loading|actor registered  library$`)
 	local.prints(1, `actor registered  library$`)
+	web := command(python, "-u", "manage.py", "runserver", "--noreload", "127.0.0.1:0")
 	jar, err := cookiejar.New(nil)
 	succeed(t, err)
 	return local, &djangoSite{t, &http.Client{Jar: jar, Timeout: testTimeout}, web.prints(1, `server at (http://\S+)/$`)[1]}
