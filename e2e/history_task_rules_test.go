@@ -68,10 +68,18 @@ func (r *taskRun) verifySightings() []string {
 	return found
 }
 
+// abandonedReason is that of a start whose job has ended before the answer. A gateway cancels the run of such a start.
+const abandonedReason = "the job that has sent the request has ended"
+
+// isAbandoned reports whether r was canceled in that way, and its job was never told that it is accepted.
+func (r *taskRun) isAbandoned() bool {
+	return r.Reason == abandonedReason && r.notes.count("answer202") == 0
+}
+
 // verifyEnd checks that a run has succeeded, whatever has happened to its machines, unless it had a reason not to.
 func (c *taskCase) verifyEnd(r *taskRun) []string {
 	hasSucceeded := slices.ContainsFunc(r.recorded, func(a taskAttempt) bool { return a.number > c.failures && a.ledger.count("end") > 0 })
-	mayFail := c.isStopped || c.retries < taskRetries && r.Attempt > c.retries || c.isUnwanted() && r.State == "canceled"
+	mayFail := c.isStopped || c.retries < taskRetries && r.Attempt > c.retries || (c.isUnwanted() || r.isAbandoned()) && r.State == "canceled"
 	return trueKeys(map[string]bool{
 		"it is ok, but has not succeeded":  r.State == "ok" && !hasSucceeded,
 		"it was not retried until success": r.State != "ok" && isFinalState(r.State) && !mayFail,
@@ -188,6 +196,11 @@ func TestTaskEvidence_showsEachViolation(t *testing.T) {
 		{"", "it is ok, but has not succeeded", func(c *taskCase, _ *taskRun) { c.failures = 2 }},
 		{"", "it was not retried until success", func(_ *taskCase, r *taskRun) { r.State = "lost" }},
 		{"", "it was not retried until success", func(_ *taskCase, r *taskRun) { r.State = "canceled" }},
+		{"", "", func(_ *taskCase, r *taskRun) { r.State, r.Reason = "canceled", abandonedReason }},
+		{"", "it was not retried until success", func(c *taskCase, r *taskRun) {
+			r.State, r.Reason = "canceled", abandonedReason
+			r.notes, c.target = ledgerEntry{"answer202": {at(10)}}, nil
+		}},
 		{"", "", func(c *taskCase, r *taskRun) { r.State, c.retries = "lost", 1 }},
 		{"", "it has too many attempts", func(c *taskCase, _ *taskRun) { c.retries = 0 }},
 		{"", "", func(c *taskCase, _ *taskRun) { c.canceledAt = at(15) }},
