@@ -266,3 +266,22 @@ func TestRetry_takesNoOtherUniqueRunForTheRepeat(t *testing.T) {
 		}
 	})
 }
+
+func TestRetry_skipsARunWhoseAfterIsNoLongerKept(t *testing.T) {
+	inStoredFarm(t, func(f *storedFarm) {
+		m, batch := f.add("a"), identity.New()
+		other := f.canceled(func(s *job.Spec) { s.Batch = batch })
+		spec := jobSpec(1)
+		spec.Batch = batch
+		spec.After, spec.AfterAny = identity.New(), true
+		record := runs.RecordOf(identity.New(), other.Actor, "alice", &spec, false)
+		record.Run.State, record.Run.Ended = journal.RunFailed, time.Now()
+		m.node.Journal().Report(*record)
+		time.Sleep(time.Second)
+		again := batches.Retry{Also: []string{batches.AlsoCanceled}}
+		got, err := batches.ClientOf(f.Node).Retry(f.Context(), batches.Selection{ID: batch}, "alice", again)
+		if err != nil || got.Queued != 1 || got.Skipped != 1 {
+			f.Errorf("the retry of the batch is %+v, %v", got, err)
+		}
+	})
+}
