@@ -255,7 +255,9 @@ func TestStore_S8_removesOutputBeforeRecords(t *testing.T) {
 			t.Error("a recent result is gone")
 		}
 		s.file.Load().view(func(tx *txn) {
-			if tx.Size() > small*3/2 { // Gaps between large values make the file a little longer than what it uses.
+			// Three times the limit was written. Gaps between large values make the file longer than what it uses, and
+			// bbolt picks among free pages at random.
+			if tx.Size() > 2*small {
 				t.Errorf("the file has %d bytes", tx.Size())
 			}
 		})
