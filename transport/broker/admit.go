@@ -1,11 +1,11 @@
 package broker
 
 import (
+	"cmp"
 	"crypto/subtle"
 	"encoding/base64"
 	"log/slog"
 	"net/url"
-	"sync"
 
 	"github.com/nats-io/nats-server/v2/server"
 )
@@ -20,17 +20,19 @@ type Doorman interface {
 }
 
 // An Access says on which subjects a client may publish, and to which it may subscribe. Both lists may
-// contain patterns. A nil Access allows everything.
+// contain patterns. A nil Access allows everything, and so does one without lists.
 //
 // A client may not answer requests on other subjects. The server could allow that, but the requester chooses
 // where the answer goes. A client that asked itself could then publish anywhere.
 type Access struct {
 	Publish, Subscribe []string
+	// Label names the client in [Broker.Labels] and [Broker.Disconnect]. It may be empty.
+	Label string
 }
 
 // permissions returns a in the server's form, in which nil also allows everything.
 func (a *Access) permissions() *server.Permissions {
-	if a == nil {
+	if a == nil || a.Publish == nil && a.Subscribe == nil {
 		return nil
 	}
 	return &server.Permissions{
@@ -51,35 +53,12 @@ type clientAuth struct {
 	server  *server.Server
 	log     *slog.Logger
 
-	mu       sync.Mutex      // guards admitted
-	admitted map[uint64]bool // by connection ID; at most maxAdmitted
-}
-
-// maxAdmitted is how many connections are remembered, including those that have ended. Beyond that,
-// all are forgotten and must prove themselves again when a link changes.
-const maxAdmitted = 64 << 10
-
-// isAdmitted reports whether a connection was admitted before. The server asks again for all
-// connections whenever a link changes, and their keys may have been replaced since.
-func (a *clientAuth) isAdmitted(id uint64) bool {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	return a.admitted[id]
-}
-
-// admit remembers that a connection has been authenticated.
-func (a *clientAuth) admit(id uint64) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if a.admitted == nil || len(a.admitted) >= maxAdmitted {
-		a.admitted = make(map[uint64]bool)
-	}
-	a.admitted[id] = true
+	admitted admissions
 }
 
 // Check implements [server.Authentication].
 func (a *clientAuth) Check(c server.ClientAuthentication) bool {
-	if a.isAdmitted(c.GetID()) {
+	if a.admitted.has(c.GetID()) {
 		return true
 	}
 	opts := c.GetOpts()
@@ -96,7 +75,7 @@ func (a *clientAuth) Check(c server.ClientAuthentication) bool {
 	}
 	// The user has no name, because the server disconnects all named users whenever a link changes.
 	c.RegisterUser(&server.User{Permissions: access.permissions(), Account: a.server.GlobalAccount()})
-	a.admit(c.GetID())
+	a.admitted.addClient(a.server, c.GetID(), cmp.Or(access, new(Access)).Label)
 	return true
 }
 
@@ -105,7 +84,7 @@ type routeAuth struct{ *clientAuth }
 
 // Check implements [server.Authentication].
 func (a routeAuth) Check(c server.ClientAuthentication) bool {
-	if a.isAdmitted(c.GetID()) {
+	if a.admitted.has(c.GetID()) {
 		return true
 	}
 	// Compare with every password, in constant time, so that the time taken reveals nothing about them.
@@ -118,7 +97,7 @@ func (a routeAuth) Check(c server.ClientAuthentication) bool {
 		a.log.Warn("broker refused: it does not have the keys of this one", slog.String("from", remoteAddr(c)))
 		return false
 	}
-	a.admit(c.GetID())
+	a.admitted.addLink(c.GetID())
 	return true
 }
 
