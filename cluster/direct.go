@@ -23,7 +23,11 @@ func (n *Node) openDirect(ring *keys.Keyring, nodeKey *keys.NodeKey) error {
 	timeout := min(n.cfg.LinkTimeout, n.cfg.ResumeGrace, 3*time.Second) / 4
 	cfg := transport.DirectConfig{Listen: cmp.Or(n.cfg.Direct, "127.0.0.1:0"), Patience: timeout, Logger: n.log}
 	if ring != nil {
-		cfg.Prover = ring.Login(keys.Node, n.cfg.Realm, nodeKey)
+		login := ring.Login(keys.Node, n.cfg.Realm, nodeKey)
+		cfg.Prover = login
+		if n.fabric.LogsInWithKeys() {
+			cfg.Prover = keys.Peer{Login: login}
+		}
 	}
 	if n.ring != nil {
 		// If an address is needed and missing, OpenDirect reports it.

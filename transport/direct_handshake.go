@@ -24,7 +24,8 @@ import (
 // An empty signalMsg only tests whether the peer has a subscription.
 type signalMsg struct {
 	Offer  *offer `json:"offer,omitempty"`
-	Closed uint64 `json:"closed"` // the id of a connection that the sender no longer uses
+	Closed uint64 `json:"closed"`          // the id of a connection that the sender no longer uses
+	Reset  bool   `json:"reset,omitempty"` // see [ResetDirect]
 }
 
 // An offer invites a peer to connect.
@@ -61,7 +62,12 @@ func (p *Port) receiveSignal(sender identity.UUID, data []byte) bool {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if from := p.table.peers[sender]; from != nil && p.direct != nil && !p.closed {
+	switch from := p.table.peers[sender]; {
+	case p.direct == nil || p.closed:
+	case n.Reset && sender == identity.UUID{}:
+		p.direct.reset()
+		p.wakeWriter()
+	case from != nil:
 		p.direct.handleSignal(from, n)
 		p.wakeWriter()
 	}

@@ -154,6 +154,11 @@ func TestDirect_takesOverFromTheBus(t *testing.T) {
 				cfg.Prover = ring.Login(keys.Node, "default", c.nodeKeys[i])
 			})
 		},
+		"with a key for each machine": func(c *portPair) {
+			c.open(func(i int, cfg *transport.DirectConfig) {
+				cfg.Prover = keys.Peer{Login: newKeys(c.T).Login(keys.Node, "default", c.nodeKeys[i])}
+			})
+		},
 		"only the first can connect": func(c *portPair) {
 			closed := testkit.FreeAddr(c.T)
 			c.buses[0].change = field("addr", func(string) string { return closed })
@@ -292,6 +297,11 @@ func TestDirect_needsEveryProof(t *testing.T) {
 				cfg.Prover = newKeys(c.T).Login(keys.Node, "default", c.nodeKeys[i])
 			})
 		},
+		"not its own": func(c *portPair) {
+			c.open(func(_ int, cfg *transport.DirectConfig) {
+				cfg.Prover = keys.Peer{Login: newKeys(c.T).Login(keys.Node, "default", keys.NewNodeKey())}
+			})
+		},
 		"is not its own": func(c *portPair) {
 			ring := newKeys(c.T)
 			c.open(func(_ int, cfg *transport.DirectConfig) {
@@ -312,6 +322,16 @@ func TestDirect_needsEveryProof(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestResetDirect_movesLinksBackToTheBus(t *testing.T) {
+	t.Parallel()
+	c := newPortPair(t)
+	c.behindProxy(time.Hour)
+	if err := transport.ResetDirect(c.buses[1].Bus, "default", c.ends[0].id); err != nil {
+		t.Fatal(err)
+	}
+	c.talk("the end of the direct connection", func() bool { return len(c.ends[0].Direct())+len(c.ends[1].Direct()) == 0 })
 }
 
 func TestDirect_uninvitedClientsGetNoAnswer(t *testing.T) {

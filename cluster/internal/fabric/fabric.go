@@ -5,6 +5,7 @@ package fabric
 import (
 	"context"
 	"log/slog"
+	"strings"
 	"sync"
 
 	"github.com/tandem-actors/tandem/cluster/internal/shutdown"
@@ -106,6 +107,11 @@ func (f *Fabric) Keyring() (*keys.Keyring, error) {
 		return nil, nil
 	}
 	return keys.OpenKeyring(f.Keys, keys.Node)
+}
+
+// LogsInWithKeys reports whether a broker checks the keys of each node. One that others run has its own logins.
+func (f *Fabric) LogsInWithKeys() bool {
+	return f.Bus == nil && f.Join != "" && f.Keys != "" && f.Credentials == "" && !strings.Contains(f.Join, "@")
 }
 
 // Attach opens a node's connections for data and for the registry. Over NATS they are separate, so that heartbeats and

@@ -105,6 +105,21 @@ func (l *Login) Verify(node identity.UUID, nonce, proof []byte) error {
 	return err
 }
 
+// A Peer is a [Login] for direct connections between nodes that our own brokers have admitted. Each machine may have
+// another key, so it checks only that a node owns its uuid. The ticket of a connection has passed through a broker, which has
+// checked the keys of both.
+type Peer struct{ *Login }
+
+// Verify returns an error unless proof is what Prove has returned on the node with that uuid, whatever its keyring.
+func (Peer) Verify(node identity.UUID, nonce, proof []byte) error {
+	statement, signature, _ := strings.Cut(string(proof), "\n")
+	p, err := ReadProof(statement, []byte(signature), ofNode(nonce))
+	if err == nil && p.UUID != node {
+		err = fmt.Errorf("uuid %v is not its own", node)
+	}
+	return err
+}
+
 // ofNode marks a challenge as coming from a node. A broker cannot send such a challenge, because its nonce is
 // UTF-8, which never contains 0xff.
 func ofNode(nonce []byte) []byte { return append([]byte{0xff}, nonce...) }
@@ -115,38 +130,59 @@ var ErrOpen = errors.New("the NATS there asks for no keys, but this process has 
 // Verify returns the claim that a client has proved. signature is the client's answer to nonce, and rings has the
 // keyring of each role. The errors are for the broker's log and are not sent to the client.
 func Verify(rings map[string]*Keyring, statement string, signature, nonce []byte) (Claim, error) {
+	p, err := ReadProof(statement, signature, nonce)
+	if err == nil {
+		err = p.Check(rings)
+	}
+	if err != nil {
+		return Claim{}, err
+	}
+	return p.Claim, nil
+}
+
+// A Proof is a claim of a client that owns its UUID. Which key it has is still to be checked.
+type Proof struct {
+	Claim
+	text, mark []byte
+}
+
+// ReadProof is the first half of [Verify].
+func ReadProof(statement string, signature, nonce []byte) (*Proof, error) {
 	if statement == "" {
-		return Claim{}, errors.New("it shows no key: it was started without --keys")
+		return nil, errors.New("it shows no key: it was started without --keys")
 	}
 	words := strings.Split(statement, " ")
 	if len(words) != 5 || words[0] != claimVersion {
-		return Claim{}, errors.New("its login has an unknown format")
+		return nil, errors.New("its login has an unknown format")
 	}
 	id, err := uuid.Parse(words[3])
 	if err != nil {
-		return Claim{}, errors.New("it names no uuid")
+		return nil, errors.New("it names no uuid")
 	}
-	c := Claim{words[1], words[2], id}
+	c, text := Claim{words[1], words[2], id}, challenge(statement, nonce)
 	key, err := base64.RawURLEncoding.DecodeString(words[4])
-	ring := rings[c.Role]
 	switch {
-	case ring == nil:
-		return Claim{}, fmt.Errorf("the role %.20q is not accepted here", c.Role)
 	case identity.CheckRealm(c.Realm) != nil: // It becomes part of subjects.
-		return Claim{}, errors.New("its realm is not a valid name")
+		return nil, errors.New("its realm is not a valid name")
 	case err != nil || len(key) != ed25519.PublicKeySize || fingerprint(id, key) != id:
-		return Claim{}, fmt.Errorf("uuid %v is not its own", id)
+		return nil, fmt.Errorf("uuid %v is not its own", id)
 	case len(nonce) == 0 || len(signature) != sha256.Size+ed25519.SignatureSize:
-		return Claim{}, errors.New("it does not answer the challenge")
+		return nil, errors.New("it does not answer the challenge")
+	case !ed25519.Verify(key, text, signature[sha256.Size:]):
+		return nil, fmt.Errorf("uuid %v is not its own", id)
 	}
-	text := challenge(statement, nonce)
-	if !ring.isSealed(login, text, signature[:sha256.Size]) {
-		return Claim{}, fmt.Errorf("its key is not in the file %q of this registrar", c.Role)
+	return &Proof{c, text, signature[:sha256.Size]}, nil
+}
+
+// Check is the second half of [Verify].
+func (p *Proof) Check(rings map[string]*Keyring) error {
+	switch ring := rings[p.Role]; {
+	case ring == nil:
+		return fmt.Errorf("the role %.20q is not accepted here", p.Role)
+	case !ring.isSealed(login, p.text, p.mark):
+		return fmt.Errorf("its key is not in the file %q of this registrar", p.Role)
 	}
-	if !ed25519.Verify(key, text, signature[sha256.Size:]) {
-		return Claim{}, fmt.Errorf("uuid %v is not its own", id)
-	}
-	return c, nil
+	return nil
 }
 
 // challenge returns the text that both the keyring and the NodeKey sign.

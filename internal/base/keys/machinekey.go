@@ -1,0 +1,33 @@
+package keys
+
+import (
+	"crypto/hmac"
+	"errors"
+)
+
+// A MachineKey is the key that one machine has in its file node, in place of the one that all nodes share. Its nodes log
+// in as all others do, so programs of every release can use it.
+type MachineKey struct{ key, login []byte }
+
+// NewMachineKey generates a key.
+func NewMachineKey() MachineKey { return machineKeyOf(random()) }
+
+func machineKeyOf(key []byte) MachineKey { return MachineKey{key, derive(key, login)} }
+
+// ParseMachineKey reads the first key in the text of a keyring.
+func ParseMachineKey(text string) (MachineKey, error) {
+	all, err := parseKeyring(text)
+	if err != nil {
+		return MachineKey{}, errors.Join(errors.New("not a key"), err)
+	}
+	return machineKeyOf(all[0]), nil
+}
+
+// Text returns a keyring that has only k. It is a secret.
+func (k MachineKey) Text() string { return string(formatKeyring([][]byte{k.key})) }
+
+// Derive is [Keyring.Derive] for k.
+func (k MachineKey) Derive(p Purpose) []byte { return derive(k.key, p) }
+
+// HasMade reports whether the client of p has k.
+func (k MachineKey) HasMade(p *Proof) bool { return hmac.Equal(seal(k.login, p.text), p.mark) }
