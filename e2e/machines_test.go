@@ -69,3 +69,48 @@ func TestServer_letsInAMachineAndAPerson(t *testing.T) {
 	c.expect(7, `this was the saved cluster work`, "ps")
 	b.expect(1, `running already`, "join")
 }
+
+func TestMachines_areListedDrainedAndRemovedFromALaptop(t *testing.T) {
+	t.Parallel()
+	a := newLoneTandem(t, "").withHome()
+	laptop, gpu := a.withHome(), a.withHome()
+	server := a.start(append([]string{"server", "--name=a"}, freePorts...)...)
+	laptop.expect(3, `log in as an admin`, "token", "list", "--state-dir", t.TempDir())
+	laptop.expect(0, `current cluster`, strings.Fields(server.prints(1, `^  td (login \S+ --token \S+)$`)[1])...)
+	join := append(strings.Fields(laptop.expect(0, `^td join `, "token", "join"))[1:], "--name=gpu", "--pool=sh=sh -c")
+	machine := gpu.start(join...)
+	machine.prints(1, `"joined the cluster"`)
+	laptop.await(`(?m)^a-server +up +server .*\ngpu +up +own +\S+ +\d\S+ +now +sh$`, "machines")
+	laptop.expect(2, `only server that is up`, "machines", "drain", "a")
+	laptop.expect(2, `a-server is a server`, "machines", "remove", "a")
+	laptop.expect(3, `no machine is called "cpu"`, "machines", "remove", "gpu", "cpu")
+
+	laptop.expect(0, `\ngpu `, "machines", "drain", "gpu")
+	if code := machine.wait(); code != 0 {
+		t.Errorf("the drained machine exits with %d", code)
+	}
+	laptop.await(`(?m)^gpu +absent +own .* ago +sh$`, "machines")
+	laptop.expect(0, `^REMOVED +ID\n$`, "machines", "remove", "--absent-for=1d")
+
+	machine = gpu.start(join...)
+	machine.prints(1, `"joined the cluster"`)
+	id := laptop.expect(0, ``, "exec", "sh", "-d", "--", "echo pid $$; exec sleep 600")
+	pid := number(t, laptop.await(`pid (\d+)`, "logs", id)[1])
+	laptop.expect(0, `(?s)\ngpu .*td token revoke [0-9a-f]{8}`, "machines", "remove", "gpu", "--reason=it was stolen")
+	laptop.expect(0, `lost.*was removed by admin.*: it was stolen`, "runs", "-o", "jsonl")
+	machine.prints(1, `this machine was removed by admin.*: it was stolen`)
+	if code := machine.wait(); code != 7 || alive(pid) {
+		t.Errorf("the removed machine exits with %d; its job is alive: %t", code, alive(pid))
+	}
+	gpu.expect(7, `this machine was removed`, join...)
+	a.withHome().expect(7, `gpu was removed .* needs a new token`, join...)
+	laptop.expect(0, `^a-server\n$`, "machines", "-o", "name")
+	gpu.start(strings.Fields(laptop.expect(0, ``, "token", "join"))[1:]...).prints(1, `"joined the cluster"`)
+
+	login := strings.Fields(laptop.expect(0, `^td login `, "token", "login", "bob"))[1:]
+	gpu.expect(0, `current cluster`, login...)
+	gpu.expect(7, `scope admin`, "token", "join")
+	laptop.expect(0, `bob +call,observe +valid`, "token", "list")
+	laptop.expect(0, `revoked the login token`, "token", "revoke", "bob")
+	gpu.expect(7, `token`, "machines")
+}

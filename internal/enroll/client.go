@@ -66,6 +66,8 @@ type Client struct {
 	Proxy func(*http.Request) (*url.URL, error) // It may be nil.
 	// MayBeFronted also accepts a proxy in front of the server, if the system's authorities vouch for the host of Addr.
 	MayBeFronted bool
+	// Applicant goes with a request of Enroll.
+	Applicant Applicant
 
 	roots *x509.CertPool // Tests replace the system's authorities.
 }
@@ -93,7 +95,7 @@ func (c Client) complete(info *Info, chain []*x509.Certificate) (err error) {
 
 // Enroll sends a token of that kind, and returns what it yields.
 func (c Client) Enroll(ctx context.Context, kind Kind, token string) (*Grant, error) {
-	info, err := c.awaitInfo(ctx)
+	info, err := c.AwaitInfo(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -101,7 +103,7 @@ func (c Client) Enroll(ctx context.Context, kind Kind, token string) (*Grant, er
 		return nil, c.failure(err)
 	}
 	g := new(Grant)
-	chain, err := c.do(ctx, http.MethodPost, pathEnroll, token, request{kind, info.Servers[0].Host}, g)
+	chain, err := c.do(ctx, http.MethodPost, pathEnroll, token, request{kind, info.Servers[0].Host, c.Applicant}, g)
 	if err != nil {
 		return nil, err
 	}
@@ -111,8 +113,8 @@ func (c Client) Enroll(ctx context.Context, kind Kind, token string) (*Grant, er
 	return g, c.complete(&g.Info, chain)
 }
 
-// awaitInfo is Info, but waits for a server that is starting.
-func (c Client) awaitInfo(ctx context.Context) (Info, error) {
+// AwaitInfo is Info, but waits for a server that is starting.
+func (c Client) AwaitInfo(ctx context.Context) (Info, error) {
 	for deadline := time.Now().Add(startTimeout); ; {
 		info, err := c.Info(ctx)
 		p, ok := errors.AsType[*web.Problem](err)

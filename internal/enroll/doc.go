@@ -10,8 +10,8 @@
 //	E1  A client sends a token only to a server whose certificate is from the
 //	    authority that the token names. People and machines also accept a proxy for
 //	    whose name the system's authorities vouch, if its server names that authority.
-//	E2  A join token yields the node key, and a server token all keys. A login
-//	    token yields nothing. No kind works in the place of another.
+//	E2  A join token yields a key for one machine, and a server token all keys. A
+//	    login token yields nothing. No kind works in the place of another.
 //	E3  A token that has expired or was revoked is refused.
 //	E4  Servers agree on the tokens, in whatever order they hear of them, and a
 //	    revocation is never undone.
@@ -22,22 +22,32 @@
 //	E7  A machine that cannot reach the cluster's NATS at its own port uses a tunnel
 //	    through the address that it was given.
 //	E8  A request without a valid token reads no file that has not changed.
+//	E10 Each machine has a key of its own. A repeated request adds no second one.
+//	E11 The key of a removed machine is refused, and a removal is never undone.
+//	E12 While a server of release 0.4 remains, machines get the shared key. Afterwards
+//	    they exchange it for their own.
+//	E13 A machine that ran when it was removed cannot use its token again.
+//
+// The ledger is not in the store, because servers must let machines in, and keep others out, while that is away. And the
+// restore of a backup must bring back no token and no machine.
 //
 // # Files
 //
 // A server's directory of keys has these files besides those of package keys:
 //
-//	ca.key       the private key of the authority
-//	ledger.json  the hashes of all tokens, and the addresses of all servers
-//	self.json    the address of this server
-//	names        further names for this server's certificate, one on each line
+//	ca.key         the private key of the authority
+//	ledger.json    the hashes of all tokens, and the addresses of all servers
+//	machines.json  the keys of all machines
+//	self.json      the address of this server
+//	names          further names for this server's certificate, one on each line
 //
-// A machine that has joined has node, ca.crt, and cluster.json with the addresses of the servers. That file and the
-// ledger have the version 1.
+// A machine that has joined has node, ca.crt, and cluster.json with the addresses of the servers. All these JSON files
+// have the version 1.
 //
 // # Inside
 //
-// ledger.go and certificate.go decide, without I/O. state.go and names.go are the directory of a server, and member.go
-// that of a machine that has joined. handler.go and client.go are the two ends of the HTTP routes. trust.go verifies a
+// ledger.go, machine.go and certificate.go decide, without I/O. state.go and names.go are the directory of a server, and member.go
+// that of a machine that has joined. handler.go and client.go are the two ends of the HTTP routes, and admit.go and
+// ownkey.go those of a machine's key. trust.go verifies a
 // server, and route.go finds the way to it. upkeep.go renews a server's certificate, and sends its ledger to the others.
 package enroll

@@ -261,7 +261,7 @@ func TestEnroll_E6_addsTheNameThatAClientUses(t *testing.T) {
 	t.Parallel()
 	f := newServer(t, "a", nil)
 	ask := func(token, host string) error {
-		_, err := f.client.do(t.Context(), http.MethodPost, pathEnroll, token, request{Join, host}, new(Grant))
+		_, err := f.client.do(t.Context(), http.MethodPost, pathEnroll, token, request{Kind: Join, Host: host}, new(Grant))
 		return err
 	}
 	if ask("wrong", "stranger.example") == nil || ask(f.mint(Join), "*.example") == nil || ask(f.mint(Join), "a.example") != nil {

@@ -20,8 +20,10 @@ const (
 	certFile    = "tls.crt"
 	keyFile     = "tls.key"
 	ledgerFile  = "ledger.json"
+	rosterFile  = "machines.json"
 	selfFile    = "self.json"
 	namesFile   = "names"
+	nextKeyFile = "node.next"
 	clusterFile = "cluster.json"
 )
 

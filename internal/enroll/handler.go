@@ -15,14 +15,14 @@ import (
 
 // The routes. Each of them checks its own credentials.
 const (
-	Path       = "/v1/cluster"    // GET returns an Info to anyone. The other routes are below it.
+	Path       = "/v1/cluster"    // GET returns an Info to anyone, and its Standing to a machine. The other routes are below it.
 	pathEnroll = Path + "/enroll" // POST takes a request with a token, and returns a Grant.
 	pathLedger = Path + "/ledger" // POST takes the Ledger of another server, and returns the merged one.
 )
 
 const (
 	maxRequest = 4 << 10
-	maxLedger  = 32 << 20 // Enough for maxTokens.
+	maxLedger  = 64 << 20 // Enough for maxTokens, and for 100,000 machines that were removed.
 )
 
 // An Info describes a cluster.
@@ -32,6 +32,8 @@ type Info struct {
 	Port    Port      `json:"port,omitempty"`
 	// Authority is in PEM. A [Client] has matched it with the pin.
 	Authority string `json:"authority,omitempty"`
+	// Standing is what the server thinks of the password of the request. Servers of release 0.4 do not say.
+	Standing Standing `json:"standing,omitzero"`
 	// IsFronted says that a [Client] has reached the server through a proxy with a certificate of its own.
 	IsFronted bool `json:"-"`
 }
@@ -50,6 +52,7 @@ const (
 type request struct {
 	Kind Kind   `json:"kind"`
 	Host string `json:"host"` // The name by which the client has reached the server.
+	Applicant
 }
 
 // A Grant is what a token yields (E2).
@@ -68,12 +71,13 @@ type Service struct {
 
 	self    atomic.Pointer[Server]
 	ledger  atomic.Pointer[Ledger] // As it was a moment ago, so that a request without a token reads no file.
-	stored  ledgerCache            // As it is now.
 	refused atomic.Int64           // The second in which a refusal was last logged.
+	expel   atomic.Pointer[func()] // See [Service.OnRemoval].
 }
 
 // Announce adds the server to the ledger, once all of its parts listen.
 func (s *Service) Announce(self Server) error {
+	self.KnowsMachines = true
 	if err := writeFile(s.State.dir, selfFile, encodeJSON(self)); err != nil {
 		return err
 	}
@@ -89,11 +93,14 @@ func (s *Service) Announce(self Server) error {
 }
 
 // Servers returns how many servers the cluster has, or 0 before [Service.Announce].
-func (s *Service) Servers() int {
+func (s *Service) Servers() int { return len(s.Recent().Others("")) }
+
+// Recent returns the ledger as it was a moment ago, which the caller must not modify.
+func (s *Service) Recent() *Ledger {
 	if l := s.ledger.Load(); l != nil {
-		return len(l.Others(""))
+		return l
 	}
-	return 0
+	return new(Ledger)
 }
 
 // At returns [Path] and the routes below it, for one port of the server.
@@ -108,7 +115,9 @@ func (s *Service) serve(w http.ResponseWriter, r *http.Request, port Port) {
 	case s.self.Load() == nil:
 		err = web.Problemf(http.StatusServiceUnavailable, "not-ready", "the server is starting").WithRetry(1)
 	case route == "GET "+Path:
-		answer = s.info(port)
+		info := s.info(port)
+		info.Standing = s.standingOf(bearer(r))
+		answer = info
 	case route == "POST "+pathEnroll:
 		answer, err = s.enroll(r, port)
 	case route == "POST "+pathLedger:
@@ -142,12 +151,9 @@ func (s *Service) enroll(r *http.Request, port Port) (*Grant, error) {
 		return nil, err
 	}
 	if asked.Kind == member {
-		if !isPassword(bearer(r), s.State.nodeKeys) {
-			return nil, s.refuse(r, CodeUnknown, "the machine's key is not that of the cluster")
-		}
-		return &Grant{Info: s.info(port)}, s.certify(r, asked.Host)
+		return s.enrollMember(r, port, &asked)
 	}
-	l, err := s.stored.read(s.State.dir)
+	l, err := s.State.storedLedger()
 	if err != nil {
 		return nil, err
 	}
@@ -161,21 +167,31 @@ func (s *Service) enroll(r *http.Request, port Port) (*Grant, error) {
 		return nil, err
 	}
 	g := &Grant{Info: s.info(port)}
-	files := map[Kind]map[string]*string{
-		Join:       {keys.Node: &g.NodeKey},
-		JoinServer: {keys.Node: &g.NodeKey, keys.Registrar: &g.RegistrarKey, caKeyFile: &g.AuthorityKey},
+	switch asked.Kind {
+	case Join:
+		g.NodeKey, err = s.keyFor(r, asked.Applicant, l.find(token))
+	case JoinServer:
+		err = s.State.addAllKeys(g)
+	case Login:
 	}
-	for name, field := range files[asked.Kind] {
-		if *field, err = readFile(s.State.dir, name, asText); err != nil {
-			return nil, err
-		}
-	}
-	if asked.Kind == JoinServer {
-		g.Ledger = l
+	if err != nil {
+		return nil, err
 	}
 	// Log: The machine at `peer` has joined or logged in. `id` is that of `tandem token list`.
 	s.Log.Info("token accepted", slog.String("peer", r.RemoteAddr), slog.String("kind", string(asked.Kind)), slog.String("id", hashOf(token)[:8]))
 	return g, nil
+}
+
+// addAllKeys gives g what a further server needs.
+func (s *State) addAllKeys(g *Grant) (err error) {
+	for name, field := range map[string]*string{keys.Node: &g.NodeKey, keys.Registrar: &g.RegistrarKey, caKeyFile: &g.AuthorityKey} {
+		if *field, err = readFile(s.dir, name, asText); err != nil {
+			return err
+		}
+	}
+	l, err := s.Ledger()
+	g.Ledger = &l
+	return err
 }
 
 // certify returns when all ports of the server show a certificate for host (E6).
@@ -213,6 +229,7 @@ func (s *Service) share(r *http.Request) (*Ledger, error) {
 	l, err := s.State.merge(&other)
 	if err == nil {
 		s.ledger.Store(&l)
+		s.expelRemoved() // Before the answer, on which the sender says that a machine is out.
 	}
 	return &l, err
 }

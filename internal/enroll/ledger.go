@@ -14,7 +14,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/lazy"
 )
 
-// formatVersion is the version of ledger.json and cluster.json.
+// formatVersion is the version of ledger.json, machines.json and cluster.json.
 const formatVersion = 1
 
 const (
@@ -30,6 +30,8 @@ type Ledger struct {
 	Version int      `json:"version"`
 	Tokens  []Token  `json:"tokens"`  // Sorted by their hashes.
 	Servers []Server `json:"servers"` // Sorted by their names.
+	// Machines is sorted by their hashes. Servers of release 0.4 ignore it. On disk, it is the [Roster].
+	Machines []Machine `json:"machines,omitempty"`
 }
 
 // A Server says where a server listens.
@@ -45,7 +47,12 @@ type Server struct {
 	Serial  int64  `json:"serial"`         // It grows with each change.
 	// HasOnePort says that its API is [PortAll]. Servers of release 0.4 drop that, and the entry that has it wins the tie.
 	HasOnePort bool `json:"one_port,omitempty"`
+	// KnowsMachines says that it accepts the keys of machines. The same holds for it.
+	KnowsMachines bool `json:"knows_machines,omitempty"`
 }
+
+// Node returns the name of the node that has the gateway and the pools of s.
+func (s Server) Node() string { return s.Name + "-server" }
 
 // At returns host:port for one of the ports of s.
 func (s Server) At(port int) string { return net.JoinHostPort(s.Host, strconv.Itoa(port)) }
@@ -60,7 +67,7 @@ func (l *Ledger) check() error {
 	if slices.ContainsFunc(l.Tokens, func(t Token) bool { return !hexHash().MatchString(t.Hash) }) {
 		return errors.New("a token has no hash")
 	}
-	return nil
+	return checkMachines(l.Machines)
 }
 
 // merge returns all that l or other has (E4), except for tokens that expired long before now.
@@ -82,6 +89,8 @@ func (l *Ledger) merge(other *Ledger, now time.Time) Ledger {
 		Version: formatVersion,
 		Tokens:  slices.SortedFunc(maps.Values(tokens), func(a, b Token) int { return strings.Compare(a.Hash, b.Hash) }),
 		Servers: slices.SortedFunc(maps.Values(servers), func(a, b Server) int { return strings.Compare(a.Name, b.Name) }),
+
+		Machines: mergeMachines(slices.Concat(l.Machines, other.Machines)),
 	}
 }
 

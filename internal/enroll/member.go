@@ -23,7 +23,8 @@ type Member struct {
 	// Route leads to the first of them. Release 0.4 ignores it, and saves none.
 	Route Route `json:"route,omitzero"`
 
-	dir string
+	dir      string
+	standing Standing // As the last server has said.
 }
 
 // OpenMember returns what the machine with that state directory remembers. The error matches [ErrNoState] if it has
@@ -108,29 +109,32 @@ func (m *Member) Move(ctx context.Context, addrs []string) error {
 	if err != nil {
 		return err
 	}
-	return m.moveTo(ctx, c)
+	if err := m.moveTo(ctx, c); err != nil {
+		return err
+	}
+	return m.Refresh(ctx)
 }
 
 // Resume is [Member.Refresh] for a start. It also finds out whether a tunnel is still the way to NATS.
 func (m *Member) Resume(ctx context.Context) error {
-	if m.Route.IsTunneled && m.moveTo(ctx, m.Route.client(m.Pin)) == nil {
-		return nil
+	if m.Route.IsTunneled {
+		_ = m.moveTo(ctx, m.Route.client(m.Pin)) // Refresh says if the server is away.
 	}
 	return m.Refresh(ctx)
 }
 
 // moveTo is Move for the server of c. For a new name, that server needs a certificate.
 func (m *Member) moveTo(ctx context.Context, c Client) error {
-	info, err := c.awaitInfo(ctx)
+	info, err := c.AwaitInfo(ctx)
 	if err != nil {
 		return err
 	}
 	if info.Servers[0].Host != m.Servers[0].Host {
-		ring, err := keys.OpenKeyring(m.dir, keys.Node)
+		password, err := m.password()
 		if err != nil {
 			return err
 		}
-		if _, err := c.Enroll(ctx, member, passwordsOf(ring)[0]); err != nil {
+		if _, err := c.Enroll(ctx, member, password); err != nil {
 			return err
 		}
 	}
@@ -141,22 +145,31 @@ func (m *Member) moveTo(ctx context.Context, c Client) error {
 	return m.save(info.Servers, route)
 }
 
-// Refresh learns of new servers from the first one that answers. Otherwise it returns the error of the first.
+// Refresh learns of new servers, and of the standing of the machine's key, from the first server that answers. Otherwise it
+// returns the error of the first.
 func (m *Member) Refresh(ctx context.Context) (first error) {
+	password, err := m.password()
+	if err != nil {
+		return err
+	}
 	for i, s := range m.Servers {
-		r := Route{Addr: s.At(s.API), IsProxied: m.Route.IsProxied}
-		if i == 0 {
-			r.Addr = m.Address()
-		}
-		info, err := r.client(m.Pin).Info(ctx)
+		info, err := m.clientOf(i).standing(ctx, password)
 		if err == nil {
+			m.standing = info.Standing
 			return m.save(mergeServers(m.Servers[0], s, info.Servers), m.Route)
 		}
-		if first == nil {
-			first = err
-		}
+		first = cmp.Or(first, err)
 	}
 	return first
+}
+
+// clientOf returns the client for the server with that index.
+func (m *Member) clientOf(i int) Client {
+	r := Route{Addr: m.Servers[i].At(m.Servers[i].API), IsProxied: m.Route.IsProxied}
+	if i == 0 {
+		r.Addr = m.Address()
+	}
+	return r.client(m.Pin)
 }
 
 // mergeServers returns the list that asked has sent, but with named first, and at the address that the user has given.

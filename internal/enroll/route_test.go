@@ -67,7 +67,7 @@ func TestEnroll_E6_addsTheNameOfNoLoginButAnAdmin(t *testing.T) {
 			t.Fatal(err)
 		}
 		f.age()
-		must(f.client.do(t.Context(), http.MethodPost, pathEnroll, token, request{Login, "bank.example"}, new(Grant)))
+		must(f.client.do(t.Context(), http.MethodPost, pathEnroll, token, request{Kind: Login, Host: "bank.example"}, new(Grant)))
 		cert := must(readFile(f.State.dir, certFile, parseCertificate))
 		if hasName := cert.VerifyHostname("bank.example") == nil; hasName != (scope == keys.Admin) {
 			t.Errorf("after a login with the scope %s, the certificate is for %v", scope, cert.DNSNames)
@@ -79,12 +79,12 @@ func TestLedgerCache_E8_readsOnlyChanges(t *testing.T) {
 	t.Parallel()
 	f := newServer(t, "a", nil)
 	token := f.mint(Join)
-	first := must(f.stored.read(f.State.dir))
-	if must(f.stored.read(f.State.dir)) != first {
+	first := must(f.State.storedLedger())
+	if must(f.State.storedLedger()) != first {
 		t.Error("an unchanged ledger was read again")
 	}
 	must(f.State.Revoke(token))
-	if !must(f.stored.read(f.State.dir)).find(token).IsRevoked {
+	if !must(f.State.storedLedger()).find(token).IsRevoked {
 		t.Error("a revocation is missing")
 	}
 }

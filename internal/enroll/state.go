@@ -26,6 +26,9 @@ type State struct {
 	authority authority
 
 	registrarKeys, nodeKeys *keys.Keyring
+
+	stored fileCache[Ledger] // Without its machines.
+	roster fileCache[Roster]
 }
 
 // IsServer reports whether stateDir is that of a server, even if it is damaged.
@@ -49,6 +52,9 @@ func Open(stateDir string) (s *State, err error) {
 		return nil, err
 	}
 	if s.nodeKeys, err = keys.OpenKeyring(s.dir, keys.Node); err != nil {
+		return nil, err
+	}
+	if _, err := s.roster.get(s.dir, rosterFile, readRoster); err != nil {
 		return nil, err
 	}
 	return s, nil
@@ -96,6 +102,9 @@ func (s *State) Pin() Pin { return pinOf(s.authority.cert) }
 // Authority returns the certificate of the cluster's authority, in PEM.
 func (s *State) Authority() string { return string(encodeCertificate(s.authority.cert.Raw)) }
 
+// ErrNeverReady says that a server has no address yet.
+var ErrNeverReady = errors.New("the server has never been ready")
+
 // Self returns the address with which the server has last started.
 func (s *State) Self() (Server, error) {
 	self, err := readFile(s.dir, selfFile, func(text []byte) (self Server, err error) {
@@ -103,12 +112,22 @@ func (s *State) Self() (Server, error) {
 		return self, err
 	})
 	if errors.Is(err, fs.ErrNotExist) {
-		err = errors.New("the server has never been ready")
+		err = ErrNeverReady
 	}
 	return self, err
 }
 
-// Ledger returns the tokens and servers that this server knows.
+// Roster returns the machines as they are now. If their file has been damaged, those of before count, and the upkeep
+// reports that.
+func (s *State) Roster() *Roster {
+	r, _ := s.roster.get(s.dir, rosterFile, readRoster) // Open has read one.
+	return r
+}
+
+// storedLedger returns the tokens and servers as they are now, which the caller must not modify.
+func (s *State) storedLedger() (*Ledger, error) { return s.stored.get(s.dir, ledgerFile, readLedger) }
+
+// Ledger returns the tokens, servers and machines that this server knows.
 func (s *State) Ledger() (Ledger, error) { return s.update(func(*Ledger) error { return nil }) }
 
 // Mint makes a token like t, and returns its text, of which the server keeps only a hash.
@@ -171,6 +190,17 @@ func (s *State) merge(other *Ledger) (Ledger, error) {
 	})
 }
 
+func readLedger(dir string) (*Ledger, error) {
+	l, err := readFile(dir, ledgerFile, parseLedger)
+	return &l, err
+}
+
+// encodeStored returns the content of ledger.json.
+func encodeStored(l Ledger) []byte {
+	l.Machines = nil
+	return encodeJSON(l)
+}
+
 func parseLedger(text []byte) (l Ledger, err error) {
 	if err := json.Unmarshal(text, &l); err != nil {
 		return l, err
@@ -189,7 +219,12 @@ func (s *State) update(change func(*Ledger) error) (Ledger, error) {
 	if err != nil {
 		return l, err
 	}
-	before := encodeJSON(l)
+	roster, err := s.roster.get(s.dir, rosterFile, readRoster)
+	if err != nil {
+		return l, err
+	}
+	l.Machines = slices.Clone(roster.Machines)
+	before := encodeStored(l)
 	isListed, err := keys.ListedTokens(s.dir)
 	if err != nil {
 		return l, err
@@ -202,7 +237,12 @@ func (s *State) update(change func(*Ledger) error) (Ledger, error) {
 		return l, err
 	}
 	l = l.merge(new(Ledger), time.Now())
-	after := encodeJSON(l)
+	if !slices.Equal(l.Machines, roster.Machines) {
+		if err := writeFile(s.dir, rosterFile, encodeJSON(Roster{Version: formatVersion, Machines: l.Machines})); err != nil {
+			return l, err
+		}
+	}
+	after := encodeStored(l)
 	if bytes.Equal(before, after) {
 		return l, nil
 	}

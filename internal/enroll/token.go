@@ -24,7 +24,8 @@ const (
 	Login      Kind = "login"  // It lets a person or a program use gateways and registrars by HTTP.
 )
 
-// member is the kind of a request that has the password of the node key in place of a token. It yields nothing.
+// member is the kind of a request that has the password of a machine's key in place of a token. It yields nothing, except
+// that a machine with the shared key can ask for one of its own.
 const member Kind = "member"
 
 // passwordsOf returns what proves that a request comes from a holder of these keys. The first one is sent.

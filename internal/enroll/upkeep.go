@@ -5,11 +5,13 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
+	"io/fs"
 	"log/slog"
 	"net/http"
 	"net/url"
 	"os"
 	"path/filepath"
+	"strings"
 	"sync"
 	"time"
 
@@ -38,6 +40,29 @@ func (s *State) Share(ctx context.Context, l *Ledger, servers []Server) []error 
 	}
 	wg.Wait()
 	return errs
+}
+
+// Tell sends the ledger to the other servers now. The error names those that have not got it.
+func (s *State) Tell(ctx context.Context) error {
+	ledger, err := s.Ledger()
+	if err != nil {
+		return err
+	}
+	self, err := s.Self()
+	if err != nil {
+		return err
+	}
+	others := ledger.Others(self.Name)
+	var failures []string
+	for i, err := range s.Share(ctx, &ledger, others) {
+		if err != nil {
+			failures = append(failures, fmt.Sprintf("%s has not heard of this yet: %v", others[i].Name, err))
+		}
+	}
+	if len(failures) > 0 {
+		return errors.New(strings.Join(failures, "; "))
+	}
+	return nil
 }
 
 // KeepCertificate renews the certificate for host until ctx is done. It must run while the server starts: if the clock
@@ -73,11 +98,14 @@ func everyByWallClock(interval time.Duration, chore func() error) func() error {
 	}
 }
 
-// stamp returns a text that changes with the ledger and the file of tokens. Files have coarse times, so it keeps changing
+// stamp returns a text that changes with the ledger, the roster and the file of tokens. Files have coarse times, so it keeps changing
 // for a moment.
 func (s *State) stamp() (text string) {
-	for _, name := range []string{ledgerFile, keys.Tokens} {
+	for _, name := range []string{ledgerFile, rosterFile, keys.Tokens} {
 		info, err := os.Stat(filepath.Join(s.dir, name))
+		if name == rosterFile && errors.Is(err, fs.ErrNotExist) {
+			continue
+		}
 		if err != nil || time.Since(info.ModTime()).Abs() < 2*time.Second {
 			return time.Now().String()
 		}
@@ -95,7 +123,7 @@ func (s *Service) repeat(ctx context.Context, pause time.Duration, what string, 
 			return
 		case err != nil && !wasFailing:
 			// Log: The server cannot renew its certificate, or another server does not answer and misses changes of
-			// tokens. It keeps trying.
+			// tokens and machines. It keeps trying.
 			s.Log.Warn("server cannot do its upkeep", slog.String("reason", what), slog.String("error", err.Error()))
 		case err == nil && wasFailing:
 			// Log: The problem of `server cannot do its upkeep` is over.

@@ -33,7 +33,7 @@ var uses = map[string][]string{
 	"internal/job":       library,
 	"internal/enroll":    libraryAnd("internal/serve"),
 	"internal/gateway":   libraryAnd("internal/serve", "internal/job"),
-	"internal/registrar": libraryAnd("internal/serve", "internal/job"),
+	"internal/registrar": libraryAnd("internal/serve", "internal/job", "internal/enroll"),
 	"internal/command":   libraryAnd("internal/serve", "internal/job", "internal/gateway", "internal/registrar", "internal/enroll", "builtin"),
 	"cmd":                {"internal/base", "internal/command"},
 

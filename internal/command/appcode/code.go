@@ -6,6 +6,7 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"maps"
+	"path/filepath"
 	"slices"
 )
 
@@ -37,6 +38,23 @@ func (c *Code) Version() string {
 		}
 	}
 	return fmt.Sprintf("%.16x", hash.Sum(nil))
+}
+
+// Hash returns a short hash of the sources of c, or "" if c is nil. Unlike the version, it is the same on all machines
+// that have these files, in whatever folder.
+func (c *Code) Hash() string {
+	if c == nil {
+		return ""
+	}
+	var files []string
+	for path, text := range c.Sources {
+		if text != nil {
+			files = append(files, fmt.Sprintf("%q %x", filepath.Base(path), sha256.Sum256(text)))
+		}
+	}
+	slices.Sort(files)
+	sum := sha256.Sum256(fmt.Append(nil, files))
+	return fmt.Sprintf("%x", sum[:4])
 }
 
 // IsComplete reports whether an equal version means that the program is unchanged. c may be nil.

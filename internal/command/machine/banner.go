@@ -73,8 +73,16 @@ func (s *server) printFirstTokens(w io.Writer, self enroll.Server) error {
 
 // commandFor returns the command that uses a token of that kind with a server.
 func commandFor(kind enroll.Kind, with enroll.Server, token string) string {
+	return commandAt(kind, with.At(with.API), token)
+}
+
+// commandAt is commandFor for the server at host:port.
+func commandAt(kind enroll.Kind, addr, token string) string {
+	if host, port, _ := net.SplitHostPort(addr); port == fmt.Sprint(enroll.DefaultPort) {
+		addr = host
+	}
 	command := map[enroll.Kind]string{enroll.Join: cli.Named("node join"), enroll.JoinServer: cli.Named("node server --join"), enroll.Login: cli.Named("node login")}
-	return command[kind] + " " + cli.Quote(addressOf(with)) + " --token " + token
+	return command[kind] + " " + cli.Quote(addr) + " --token " + token
 }
 
 // addressOf returns the address of a server as people type it.

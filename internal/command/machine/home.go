@@ -1,33 +1,66 @@
 package machine
 
 import (
-	"errors"
-	"io/fs"
+	"context"
 	"net/url"
 	"os"
 	"path/filepath"
 
 	"github.com/tandem-actors/tandem/internal/base/statedir"
 	"github.com/tandem-actors/tandem/internal/command/cli"
+	"github.com/tandem-actors/tandem/internal/enroll"
 )
 
 // hostFile names the machine that was the first to use a default state directory.
 const hostFile = "host"
 
-// ownDir returns the part of the default state directory dir that is for this host alone. Machines may share a home, and
-// with it their keys. The first one has dir itself.
+// ownDir returns the part of the default state directory dir that is for this host alone. Machines may share a home. The
+// first one has dir itself.
 func ownDir(dir, host string) (string, error) {
 	if _, err := statedir.Open(dir); err != nil {
 		return "", cli.Errorf(cli.Permission, "give --state-dir a directory that you can write to", "%w", err)
 	}
 	// A link is made at once with its content, and only if there is none, also over NFS.
-	path, name := filepath.Join(dir, hostFile), "host-"+url.PathEscape(host)
-	if err := os.Symlink(name, path); err != nil && !errors.Is(err, fs.ErrExist) {
-		return dir, nil // The file system has no links, or is full. The lock still keeps machines apart.
+	// If the file system has no links, or is full, the lock still keeps machines apart.
+	_ = os.Symlink(partName(host), filepath.Join(dir, hostFile))
+	return hostPart(dir, host), nil
+}
+
+// preferOwnKeys makes j use the keys in own, which is from [ownDir], if there are any. Otherwise the host shares the key
+// of the first one, until it has a token.
+func (j *joiner) preferOwnKeys(own string) {
+	if _, err := os.Stat(enroll.KeysIn(own)); err == nil {
+		j.dir = own
 	}
-	first, err := os.Readlink(path)
-	if err != nil || first == name {
-		return dir, nil //nolint:nilerr // As above.
+	if j.dir != own {
+		j.hostDir = own
 	}
-	return filepath.Join(dir, name), nil
+}
+
+// enrollHost gets a key for a host that shares its home, and reports whether it has. If not, that of the first host
+// may still do, as when the token has expired since.
+func (j *joiner) enrollHost(ctx context.Context) bool {
+	if j.hostDir == "" || j.token == "" {
+		return false
+	}
+	shared, addrs := j.dir, j.addrs
+	j.dir = j.hostDir
+	err := j.becomeMember(ctx)
+	if err == nil {
+		j.node.UseKeys(enroll.KeysIn(j.dir))
+		return true
+	}
+	j.dir, j.addrs = shared, addrs
+	return false
+}
+
+func partName(host string) string { return "host-" + url.PathEscape(host) }
+
+// hostPart is [ownDir] that changes nothing.
+func hostPart(dir, host string) string {
+	name := partName(host)
+	if first, err := os.Readlink(filepath.Join(dir, hostFile)); err != nil || first == name {
+		return dir
+	}
+	return filepath.Join(dir, name)
 }

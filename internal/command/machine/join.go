@@ -1,6 +1,7 @@
 package machine
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -14,6 +15,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/tandem-actors/tandem/internal/base/keys"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/base/statedir"
 	"github.com/tandem-actors/tandem/internal/command/cli"
@@ -21,9 +23,6 @@ import (
 	"github.com/tandem-actors/tandem/internal/enroll"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 )
-
-// refreshInterval is how often a machine asks for the addresses of the servers.
-const refreshInterval = 30 * time.Second
 
 // serverTimeout is the default of --join-timeout. After a power failure, the servers may start later than this machine.
 const serverTimeout = "10m"
@@ -43,9 +42,12 @@ type joiner struct {
 	state *stateFlag
 	flags *tokenFlags
 
-	dir, token string   // token may be empty.
+	dir, token string   // dir has the keys. token may be empty.
+	hostDir    string   // With a shared home, where this host may have keys of its own; otherwise empty.
+	name       string   // That of the machine. If empty, that of its node.
 	addrs      []string // What SERVER may mean, or nil.
 	tunnels    tunnels
+	isTunneled atomic.Bool
 	member     *enroll.Member // nil until the machine has joined
 	log        *slog.Logger
 	usageHint  string // how to give the command a server
@@ -85,19 +87,20 @@ func (j *joiner) run(cmd *cobra.Command, args []string) (err error) {
 	if j.dir, err = j.state.path(); err != nil {
 		return err
 	}
-	own := j.dir
+	own, shared := j.dir, j.dir
 	if j.state.value == "" {
 		if own, err = ownDir(j.dir, hostName()); err != nil {
 			return err
 		}
 	}
+	j.preferOwnKeys(own)
 	lock, err := claim(own)
 	if err != nil {
 		return err
 	}
 	defer lock.Close() //nolint:errcheck // Nothing was written.
 	return j.runMember(cmd.Context(), node.Hosting{
-		StateDir: own, SharedDir: j.dir, Flags: map[string]string{"http": ""},
+		StateDir: own, SharedDir: shared, Flags: map[string]string{"http": ""},
 		Ready: func(string) error {
 			if j.node.OffersNothing() {
 				// Log: A machine remembers its cluster, but not its pools. Start it again with `--pool`, `--app` or `--config`.
@@ -114,19 +117,23 @@ func (j *joiner) run(cmd *cobra.Command, args []string) (err error) {
 func (j *joiner) runMember(ctx context.Context, h node.Hosting) error {
 	defer j.tunnels.close()
 	var wg sync.WaitGroup
-	defer wg.Wait()
-	ctx, stop := context.WithCancel(ctx)
-	defer stop()
-	ready := h.Ready
+	ctx, stop := context.WithCancelCause(ctx)
+	defer stop(nil)
+	var removal error // It is read after the wait.
 	h.Keys = enroll.KeysIn(j.dir)
 	h.Connect = j.connect
 	h.Explain = explainNATS
-	h.Ready = func(gateway string) error {
-		err := ready(gateway)
-		wg.Go(func() { j.refresh(ctx) })
-		return err
+	h.IsTunneled = j.isTunneled.Load
+	h.Joined = func(isConnected func() bool) {
+		wg.Go(func() {
+			removal = j.stayMember(ctx, isConnected)
+			stop(removal)
+		})
 	}
-	return j.node.Run(ctx, h)
+	err := j.node.Run(ctx, h)
+	stop(nil)
+	wg.Wait()
+	return cmp.Or(removal, err)
 }
 
 // lockKeys keeps other commands of this machine from using a token, until the result is closed.
@@ -151,15 +158,34 @@ func (j *joiner) lockKeys(ctx context.Context) (io.Closer, error) {
 // connect makes the machine a member if it is none, and returns the URLs of the cluster's NATS servers.
 func (j *joiner) connect(ctx context.Context, log *slog.Logger) (urls string, err error) {
 	j.log = log
+	j.name = cmp.Or(j.name, j.node.Name())
+	if !j.enrollHost(ctx) {
+		if err := j.becomeMember(ctx); err != nil {
+			return "", err
+		}
+	}
+	if err := j.followStanding(ctx); err != nil {
+		return "", err
+	}
+	if j.member.Route.IsTunneled {
+		j.isTunneled.Store(true)
+		j.tunnels.set(j.member.Tunnels())
+		return j.tunnels.open(ctx, log)
+	}
+	return j.member.URLs(), nil
+}
+
+// becomeMember sets j.member from the keys in j.dir, or from the token.
+func (j *joiner) becomeMember(ctx context.Context) (err error) {
 	if j.token != "" {
 		lock, err := j.lockKeys(ctx)
 		if err != nil {
-			return "", err
+			return err
 		}
 		defer lock.Close() //nolint:errcheck // Nothing was written.
 	}
 	if j.member, err = enroll.OpenMember(j.dir); err != nil && !errors.Is(err, enroll.ErrNoState) {
-		return "", cli.ExplainKeys(err)
+		return cli.ExplainKeys(err)
 	}
 	switch {
 	case j.token != "" && (j.member == nil || !j.member.HasUsed(j.token)):
@@ -169,18 +195,11 @@ func (j *joiner) connect(ctx context.Context, log *slog.Logger) (urls string, er
 		}
 	case j.member == nil:
 		const hint = "on a server, this prints the command for this machine: node token join"
-		return "", cli.Errorf(cli.Usage, hint, "this machine has not joined a cluster yet, so it needs a server and a token")
+		return cli.Errorf(cli.Usage, hint, "this machine has not joined a cluster yet, so it needs a server and a token")
 	default:
 		err = j.findServers(ctx)
 	}
-	if err != nil {
-		return "", explain(err, enroll.Join)
-	}
-	if j.member.Route.IsTunneled {
-		j.tunnels.set(j.member.Tunnels())
-		return j.tunnels.open(ctx, log)
-	}
-	return j.member.URLs(), nil
+	return explain(err, enroll.Join)
 }
 
 // findServers updates the addresses that the machine remembers. If no server answers, the node waits for one of them.
@@ -202,7 +221,7 @@ func (j *joiner) findServers(ctx context.Context) (err error) {
 	return nil
 }
 
-// enroll exchanges the token for the node key.
+// enroll exchanges the token for a key.
 func (j *joiner) enroll(ctx context.Context) error {
 	pin, err := pinIn(j.token, enroll.Join)
 	switch {
@@ -217,25 +236,34 @@ func (j *joiner) enroll(ctx context.Context) error {
 		j.addrs = []string{j.member.Address()}
 	}
 	clients := enroll.Clients(j.addrs, pin)
+	applicant := enroll.Applicant{Name: j.name, Key: keys.NewMachineKey().Text()}
+	if j.member != nil {
+		applicant.Key = j.member.Key()
+	}
 	return j.awaitServer(ctx, func(ctx context.Context) (isFinal bool, err error) {
 		server, err := enroll.Choose(ctx, clients)
 		if err != nil {
 			return false, err
 		}
+		server.Applicant = applicant
 		return j.enrollAt(ctx, server)
 	})
 }
 
 // enrollAt is one try of enroll. isFinal says that the server runs, so another try would end in the same way.
 func (j *joiner) enrollAt(ctx context.Context, server enroll.Client) (isFinal bool, err error) {
-	grant, err := server.Enroll(ctx, enroll.Join, j.token)
+	info, err := server.AwaitInfo(ctx)
 	if err != nil {
 		return false, err
 	}
-	route, err := server.FindNATS(ctx, &grant.Info)
-	if err != nil { // The node would wait for minutes at a port that a firewall closes.
+	route, err := server.FindNATS(ctx, &info) // First, so that the cluster gets no machine that cannot reach it.
+	if err != nil {                           // The node would wait for minutes at a port that a firewall closes.
 		_, failure := server.Info(ctx)
 		return !isAway(failure), err
+	}
+	grant, err := server.Enroll(ctx, enroll.Join, j.token)
+	if err != nil {
+		return false, err
 	}
 	j.member, err = enroll.SaveMember(j.dir, j.token, grant, route)
 	return true, err
@@ -275,21 +303,11 @@ func (j *joiner) warnOfWait(url string, err error) {
 	j.log.Warn("waiting for a server", slog.String("url", url), slog.String("error", err.Error()))
 }
 
-// refresh keeps the addresses of the servers up to date for the tunnels and the next start, until ctx is done.
-func (j *joiner) refresh(ctx context.Context) {
-	for sleep.For(ctx, refreshInterval) == nil {
-		if err := j.member.Refresh(ctx); err != nil {
-			j.log.Debug("addresses of the servers not refreshed", slog.String("error", err.Error()))
-		}
-		j.tunnels.set(j.member.Tunnels())
-	}
-}
-
 // explainNATS replaces the hint of an error with which the node has not reached NATS, because that names other flags.
 func explainNATS(err error) error {
 	switch code := cli.CodeOf(err); code {
 	case cli.Permission:
-		return cli.Errorf(code, "if the cluster's keys were replaced, join again; "+hintsForTokens[enroll.Join], "%w", err)
+		return cli.Errorf(code, "if this machine was removed, or the cluster's keys were replaced, join again; "+hintsForTokens[enroll.Join], "%w", err)
 	case cli.Unreachable:
 		return cli.Errorf(code, "check that a server runs, that its firewall opens this port, and that the clocks of both machines are right", "%w", err)
 	default:

@@ -77,6 +77,7 @@ SIGUSR1 and --watch-config do not import the apps, and keep their pools and tool
 
 func (s *appServer) run(cmd *cobra.Command, args []string) (err error) {
 	s.apps = args
+	s.name = hostName()
 	if s.token, err = s.flags.read(cmd); err != nil {
 		return err
 	}
@@ -140,7 +141,7 @@ func (s *appServer) stateDirs() ([]string, error) {
 		return []string{joined}, err
 	}
 	server, err := (&stateFlag{role: "server"}).path()
-	dirs := []string{joined, server}
+	dirs := []string{hostPart(joined, hostName()), joined, server}
 	for _, dir := range []string{systemJoinState, systemState} {
 		if _, err := os.Stat(enroll.KeysIn(dir)); err == nil { // Other users cannot look into it.
 			dirs = append(dirs, dir)
@@ -180,6 +181,13 @@ func (s *appServer) runJoining(cmd *cobra.Command) (err error) {
 	}
 	if s.dir, err = s.state.path(); err != nil {
 		return err
+	}
+	if s.state.value == "" {
+		own, err := ownDir(s.dir, hostName())
+		if err != nil {
+			return err
+		}
+		s.preferOwnKeys(own)
 	}
 	return s.runMember(cmd.Context(), s.hosting(cmd))
 }

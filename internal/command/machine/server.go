@@ -111,7 +111,7 @@ func (s *server) run(cmd *cobra.Command, _ []string) (err error) {
 	err = s.node.Run(ctx, node.Hosting{
 		Keys: s.Keys, StateDir: filepath.Join(s.dir, "node"),
 		// Its own name lets the machine join the cluster, too.
-		Flags: map[string]string{"name": s.Name + "-server", "http": s.gateway, "ring": ""},
+		Flags: map[string]string{"name": enroll.Server{Name: s.Name}.Node(), "http": s.gateway, "ring": ""},
 		Connect: func(starting context.Context, log *slog.Logger) (string, error) {
 			if err := s.prepare(starting, log); err != nil {
 				return "", explain(err, enroll.JoinServer)

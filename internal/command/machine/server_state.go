@@ -76,6 +76,7 @@ func (s *server) prepare(ctx context.Context, log *slog.Logger) error {
 	}
 	s.service.State = state
 	s.service.Log = log
+	s.Server = &s.service
 	s.Logger = log
 	s.Version = cli.ReadVersion().Version
 	return nil

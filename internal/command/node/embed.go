@@ -39,6 +39,10 @@ type Hosting struct {
 	Connect func(ctx context.Context, log *slog.Logger) (urls string, err error)
 	// Explain may replace the error of a node that cannot join. It may be nil.
 	Explain func(error) error
+	// Joined is called when the node has joined. isConnected reports whether it has a connection to NATS. It may be nil.
+	Joined func(isConnected func() bool)
+	// IsTunneled reports whether that connection leads through a tunnel. It may be nil.
+	IsTunneled func() bool
 	// Ready is called when the node runs its actors. gateway is the URL of its HTTP API, if it has one.
 	Ready func(gateway string) error
 
@@ -108,6 +112,12 @@ func (e *Embedded) NamesCluster() bool {
 	file, err := new(runner).read(e.runner.file)
 	return err != nil || file.Has("cluster")
 }
+
+// Name returns the value of --name, once the node has read its settings.
+func (e *Embedded) Name() string { return e.runner.name }
+
+// UseKeys replaces [Hosting].Keys. Only Connect may call it.
+func (e *Embedded) UseKeys(dir string) { e.runner.keys = dir }
 
 // Cluster returns the value of --join, once the node has read its settings.
 func (e *Embedded) Cluster() string { return e.runner.join }

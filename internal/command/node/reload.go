@@ -19,6 +19,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/command/poolset"
 	"github.com/tandem-actors/tandem/internal/command/settings"
+	"github.com/tandem-actors/tandem/internal/enroll"
 )
 
 const (
@@ -104,7 +105,7 @@ func isSameVersion(a, b os.FileInfo) bool {
 	return os.SameFile(a, b) && a.Size() == b.Size() && a.Mode() == b.Mode() && a.ModTime().Equal(b.ModTime())
 }
 
-// run carries out reloads, one after the other, until ctx is done.
+// run carries out reloads, one after the other, and describes the node, until ctx is done.
 func (l *reloader) run(ctx context.Context, n *cluster.Node, pools *poolset.Set, f *httpServer, log *slog.Logger) {
 	l.apps = l.runner.apps.imported
 	defer l.watcher.End(nil, false)
@@ -115,11 +116,16 @@ func (l *reloader) run(ctx context.Context, n *cluster.Node, pools *poolset.Set,
 	if l.runner.watch {
 		ticks = time.Tick(watchInterval)
 	}
+	l.describe(n)
+	descriptionTicks := time.Tick(enroll.DescribeInterval)
 	for seen := l.tried; ctx.Err() == nil; {
 		replaceAll := false
 		select {
 		case <-ctx.Done():
 			return
+		case <-descriptionTicks:
+			l.describe(n)
+			continue
 		case sig := <-l.signals:
 			replaceAll = sig == replaceSignal
 		case <-codeTicks:
@@ -182,6 +188,7 @@ func (l *reloader) reload(ctx context.Context, n *cluster.Node, pools *poolset.S
 	if err == nil { // Otherwise a pool may still run its old code.
 		l.code = found
 	}
+	l.describe(n)
 	l.apps = next.apps.imported
 	f.setTools(next.offeredTools())
 	err = errors.Join(err, l.runner.announcer.Set(ctx, n, next.apps.announcements))

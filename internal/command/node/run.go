@@ -27,8 +27,10 @@ import (
 	"github.com/tandem-actors/tandem/internal/gateway/apptools"
 	"github.com/tandem-actors/tandem/internal/gateway/mcptool"
 	"github.com/tandem-actors/tandem/internal/job/pool"
+	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs/runlog"
 	"github.com/tandem-actors/tandem/internal/serve/drain"
+	"github.com/tandem-actors/tandem/transport"
 )
 
 // actors holds the actors that are built into this binary. A node runs the ones that --actor names.
@@ -228,6 +230,9 @@ func (r *runner) runLoaded(cmd *cobra.Command, reloads *reloader) (err error) {
 	}
 	if err != nil {
 		return err
+	}
+	if bus, ok := queue.ClientOf(n.Journal()).Bus.(transport.Bus); ok && r.hosting.Joined != nil {
+		r.hosting.Joined(func() bool { return bus.Err() == nil })
 	}
 	err = r.serve(ctx, n, f, reloads, log, cli.Abort(cmd.Context()))
 	if len(r.apps.names) > 0 && !r.child { // The parent of a child has printed the output of its workers.

@@ -22,12 +22,16 @@ const (
 	leftMargin = 5 * time.Minute        // how long drain waits after the node has begun to cancel its work
 )
 
+// typeOnlyServer is the problem of a drain that would leave no server.
+const typeOnlyServer = "urn:tandem:only-server"
+
 // A nodeDrain holds the flags for the drain of a node.
 type nodeDrain struct {
 	*asker
 	node, reason string
 	grace        time.Duration
 	noWait       bool
+	force        bool
 }
 
 func drainCommand() *cobra.Command {
@@ -41,7 +45,7 @@ again to shorten a drain. A service manager such as systemd starts the node agai
 
 Without --node, the registrar itself prepares to stop. It is no longer ready, and leaves
 queries and evictions to the other registrars, but still answers lists. Then stop its
-process with a signal. The only server of a cluster refuses this without --force,
+process with a signal. The only server of a cluster refuses both without --force,
 because no job would start until its restart.
 
 If the cluster has keys, this needs a token with the scope admin. Without keys,
@@ -51,19 +55,23 @@ it works only on the host of the registrar.`,
 	}
 	d := &nodeDrain{asker: addAsker(cmd, changeTimeout)}
 	cmd.Flags().StringVar(&d.node, "node", "", "name or uuid of the node to drain")
-	cmd.Flags().DurationVar(&d.grace, "grace", 0, "how long the node's work may go on, like 8h (default: its --drain-grace)")
-	cmd.Flags().StringVar(&d.reason, "reason", "", "the reason, which the callers of canceled work see")
-	cmd.Flags().BoolVar(&d.noWait, "no-wait", false, "return as soon as the node drains")
-	force := cmd.Flags().Bool("force", false, "without --node, drain the registrar even if it is that of the only server")
+	d.addFlags(cmd)
 	completeFlag(cmd, "node", completeNodes(d.asker))
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		// An empty --node, as from an unset variable, must not drain the registrar.
 		if slices.ContainsFunc([]string{"node", "grace", "reason", "no-wait"}, cmd.Flags().Changed) {
 			return d.run(cmd)
 		}
-		return drainRegistrar(cmd, d.asker, *force)
+		return drainRegistrar(cmd, d.asker, d.force)
 	}
 	return cmd
+}
+
+func (d *nodeDrain) addFlags(cmd *cobra.Command) {
+	cmd.Flags().DurationVar(&d.grace, "grace", 0, "how long the node's work may go on, like 8h (default: its --drain-grace)")
+	cmd.Flags().StringVar(&d.reason, "reason", "", "the reason, which the callers of canceled work see")
+	cmd.Flags().BoolVar(&d.noWait, "no-wait", false, "return as soon as the node drains")
+	cmd.Flags().BoolVar(&d.force, "force", false, "drain even the only server")
 }
 
 func drainRegistrar(cmd *cobra.Command, a *asker, force bool) error {
@@ -71,7 +79,7 @@ func drainRegistrar(cmd *cobra.Command, a *asker, force bool) error {
 		return cli.Errorf(cli.Usage, "give the address of the one to drain", "--registrar names %d registrars", len(a.addrs))
 	}
 	result, err := ask(cmd.Context(), a, func(ctx context.Context, c *httpapi.Client) (httpapi.Drained, error) { return c.Drain(ctx, force) })
-	if e, ok := errors.AsType[*httpapi.StatusError](err); ok && e.Type == "urn:tandem:only-server" {
+	if e, ok := errors.AsType[*httpapi.StatusError](err); ok && e.Type == typeOnlyServer {
 		return cli.Errorf(cli.Usage, "name the node to drain with --node, or drain this server all the same with --force", "%v", e)
 	}
 	if err != nil {
@@ -88,25 +96,45 @@ func drainRegistrar(cmd *cobra.Command, a *asker, force bool) error {
 	return nil
 }
 
-// run drains the node.
-func (d *nodeDrain) run(cmd *cobra.Command) error {
+// request returns what the flags ask for, or a usage error.
+func (d *nodeDrain) request(cmd *cobra.Command) (httpapi.NodeDrain, error) {
 	how := httpapi.NodeDrain{Reason: d.reason, By: cli.Me()}
 	switch {
-	case d.node == "":
-		return cli.Errorf(cli.Usage, "list the nodes with: registrar nodes", "--node: missing name")
 	case len(d.reason) > identity.MaxName:
-		return cli.Errorf(cli.Usage, "shorten it", "--reason: more than %d bytes", identity.MaxName)
+		return how, cli.Errorf(cli.Usage, "shorten it", "--reason: more than %d bytes", identity.MaxName)
 	case d.grace < 0:
-		return cli.Errorf(cli.Usage, "give a duration, like 8h, or 0", "--grace %v: negative", d.grace)
+		return how, cli.Errorf(cli.Usage, "give a duration, like 8h, or 0", "--grace %v: negative", d.grace)
 	case cmd.Flags().Changed("grace"):
 		how.Grace = d.grace.String()
+	}
+	return how, nil
+}
+
+// begin makes a node drain. Only a server that has refused gets --force, because those of release 0.4 do not know it.
+func (d *nodeDrain) begin(ctx context.Context, c *httpapi.Client, node identity.UUID, how httpapi.NodeDrain) (httpapi.DrainingNode, error) {
+	result, err := c.DrainNode(ctx, node, how)
+	if e, ok := errors.AsType[*httpapi.StatusError](err); ok && e.Type == typeOnlyServer && d.force {
+		how.Force = true
+		return c.DrainNode(ctx, node, how)
+	}
+	return result, err
+}
+
+// run drains the node.
+func (d *nodeDrain) run(cmd *cobra.Command) error {
+	if d.node == "" {
+		return cli.Errorf(cli.Usage, "list the nodes with: registrar nodes", "--node: missing name")
+	}
+	how, err := d.request(cmd)
+	if err != nil {
+		return err
 	}
 	result, err := ask(cmd.Context(), d.asker, func(ctx context.Context, c *httpapi.Client) (httpapi.DrainingNode, error) {
 		id, err := nodeOf(ctx, c, d.node)
 		if err != nil {
 			return httpapi.DrainingNode{}, err
 		}
-		return c.DrainNode(ctx, id, how)
+		return d.begin(ctx, c, id, how)
 	})
 	if err != nil {
 		return explainDrain(err)
@@ -121,6 +149,8 @@ func (d *nodeDrain) run(cmd *cobra.Command) error {
 // explainDrain replaces the general hints for the statuses that have a meaning of their own here.
 func explainDrain(err error) error {
 	switch e, ok := errors.AsType[*httpapi.StatusError](err); {
+	case ok && e.Type == typeOnlyServer:
+		return cli.Errorf(cli.Usage, "to drain it all the same, add --force", "%v", e)
 	case ok && e.Status == http.StatusConflict:
 		return cli.Errorf(cli.Failed, "stop it on its machine; node run drains after SIGTERM", "%v", e)
 	case ok && e.Status == http.StatusBadGateway:

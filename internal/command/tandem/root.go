@@ -29,6 +29,7 @@ func topCommands() cli.Commands {
 	all := node.Commands()
 	maps.Copy(all, machine.Commands())
 	maps.Copy(all, saved.Commands())
+	all["machines"] = registrar.MachinesCommand
 	return all
 }
 
@@ -62,7 +63,7 @@ var groups = []struct {
 	{"Runs, which go on without their client:", []string{"runs", "attach", "wait", "retry", "batch", "queue", "schedule"}},
 	{"Starting a cluster:", []string{"demo", "local", "server", "join", "serve", "token"}},
 	{"Choosing a cluster:", []string{"login", "logout", "clusters", "use"}},
-	{"Operating a cluster:", []string{"run", "config", "top", "worker", "registrar"}},
+	{"Operating a cluster:", []string{"machines", "run", "config", "top", "worker", "registrar"}},
 }
 
 // root returns the tree of commands. Its texts say node and registrar, as all others do; see [cli.Named]. Unless only
@@ -83,7 +84,7 @@ func root(name, only string) *cobra.Command {
   registrar list                                 # list all actors`,
 	}
 	cmd.AddCommand(node.Commands().Make(only)...)
-	cmd.AddCommand(cli.Commands{"registrar": registrar.Command}.Make(only)...)
+	cmd.AddCommand(cli.Commands{"registrar": registrar.Command, "machines": registrar.MachinesCommand}.Make(only)...)
 	saved.AddFallback(cmd)
 	for _, sub := range cmd.Commands() {
 		if sub.Name() == "run" || sub.Name() == "config" {

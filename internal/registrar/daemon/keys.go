@@ -8,6 +8,8 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/keys"
 	"github.com/tandem-actors/tandem/internal/base/namespace"
+	"github.com/tandem-actors/tandem/internal/enroll"
+	"github.com/tandem-actors/tandem/internal/registrar/machines"
 	"github.com/tandem-actors/tandem/transport"
 	"github.com/tandem-actors/tandem/transport/broker"
 )
@@ -19,6 +21,7 @@ type credentials struct {
 	login  *keys.Login
 	tokens *keys.TokenSet
 	tls    *keys.TLS
+	server *enroll.Service // nil unless the registrar is that of a server
 }
 
 // openKeys reads the keys of a registrar. It returns nil if dir is empty.
@@ -99,11 +102,19 @@ func (c *credentials) dial() transport.Login {
 
 // Admit implements [broker.Doorman].
 func (c *credentials) Admit(statement string, signature, nonce []byte) (*broker.Access, error) {
-	claim, err := keys.Verify(c.rings, statement, signature, nonce)
-	if err != nil || claim.Role == keys.Registrar {
+	p, err := keys.ReadProof(statement, signature, nonce)
+	if err != nil {
 		return nil, err
 	}
-	return nodeAccess(claim.Realm, claim.UUID), nil
+	if err := p.Check(c.rings); err != nil {
+		return c.admitMachine(p, err)
+	}
+	access := new(broker.Access)
+	if p.Role != keys.Registrar {
+		access = nodeAccess(p.Realm, p.UUID)
+	}
+	access.Label = machines.Login{Node: p.UUID}.Label()
+	return access, nil
 }
 
 // LinkPasswords implements [broker.Doorman].

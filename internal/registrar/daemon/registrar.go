@@ -22,12 +22,14 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/keys"
 	"github.com/tandem-actors/tandem/internal/base/lease"
 	"github.com/tandem-actors/tandem/internal/base/weblink"
+	"github.com/tandem-actors/tandem/internal/enroll"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/registrar/clocks"
 	"github.com/tandem-actors/tandem/internal/registrar/handover"
 	"github.com/tandem-actors/tandem/internal/registrar/history"
 	"github.com/tandem-actors/tandem/internal/registrar/history/postgres"
 	"github.com/tandem-actors/tandem/internal/registrar/httpapi"
+	"github.com/tandem-actors/tandem/internal/registrar/machines"
 	"github.com/tandem-actors/tandem/internal/registrar/natsapi"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 	"github.com/tandem-actors/tandem/journal"
@@ -82,6 +84,9 @@ type Config struct {
 	Voters int
 	// MoreVoters raises Voters while the registrar runs, if it returns more. It may be nil, and must not block.
 	MoreVoters func() int
+	// Server has the tokens and machines of the server to which the registrar belongs. It may be nil. It needs Keys, and
+	// the NATS that is started here.
+	Server *enroll.Service
 	// Enrolling answers the requests of machines that join. If its Handler is nil, there are no such routes.
 	Enrolling web.Mount
 	// Beside has further routes for the port of the API. They guard themselves.
@@ -229,9 +234,10 @@ type registrar struct {
 	stopMesh    func() // stops mesh.run
 	node        *sharedNode
 	http        *httpapi.Server
-	data        *transport.NATS // For events and requests, so that the registry never waits for them.
+	data        *guardedBus // For events and requests, so that the registry never waits for them.
 	journal     *journal.Collector
 	history     *history.History
+	machines    *machines.Keeper // nil without Config.Server
 	clocks      *clocks.Monitor
 	oldNodes    oldNodes
 	hasMet      atomic.Bool // whether another registrar has been alive since the start
@@ -253,6 +259,9 @@ type registrar struct {
 func (r *registrar) start(ctx context.Context) (err error) {
 	if r.keys, err = openKeys(r.cfg.Keys, r.cfg.Realm); err != nil {
 		return err
+	}
+	if r.cfg.Server != nil {
+		r.keys.server = r.cfg.Server
 	}
 	if _, err := r.certificate(); err != nil {
 		return err
@@ -297,7 +306,7 @@ func (r *registrar) start(ctx context.Context) (err error) {
 		Clocks: r.clocks.Report, AskCheckup: r.askCheckup, Backups: r.history, Locate: r.locate, Enrolling: r.cfg.Enrolling, Beside: r.cfg.Beside,
 		Queue: (&queue.Client{Bus: r.data, Realm: r.cfg.Realm}).Status,
 		Pools: r.journal.Pools, GlanceAtQueue: (&queue.Client{Bus: r.data, Realm: r.cfg.Realm}).Glance,
-		Work: r.work(),
+		Work: r.work(), Server: r.cfg.Server, Machines: r.machines, IsServer: r.isServer,
 	})
 	if err := errors.Join(r.serveCheckups(ctx), r.serveBatches(), weblink.Serve(r.data, r.cfg.Realm, links)); err != nil {
 		return err
@@ -350,10 +359,13 @@ func (r *registrar) dialConfig(url, name string, queued int) transport.DialConfi
 
 // startService starts the API over NATS, and collects the events of nodes.
 func (r *registrar) startService(ctx context.Context, url string) (err error) {
-	if r.data, err = r.dial(ctx, url, natsapi.Name+" "+r.cfg.Name, 0); err != nil {
+	if err := r.dialData(ctx, url, natsapi.Name+" "+r.cfg.Name); err != nil {
 		return err
 	}
 	if err := r.startHistory(); err != nil {
+		return err
+	}
+	if err := r.startKeeper(); err != nil {
 		return err
 	}
 	locator := &journal.Locator{Bus: r.data, Realm: r.cfg.Realm, Match: r.discovery.Match, Doubt: r.doubt, Collector: r.journal}

@@ -57,6 +57,13 @@ func (r *registrar) parts() (parts []part) {
 
 // closeService ends the API over NATS, the collection of events, and the history.
 func (r *registrar) closeService() error {
+	if r.data.guard != nil {
+		defer r.data.guard.Close()
+	}
+	if r.machines != nil {
+		r.machines.Stop()
+		defer r.machines.Wait() // The end of the history ends what it waits for.
+	}
 	if r.stopLocator != nil { // First, because clients take a locator without a queue for an earlier release.
 		r.stopLocator()
 	}

@@ -33,6 +33,8 @@ type Config struct {
 	// Actors and QueueFor are those of [dispatch.Config]. If Actors is nil, the history keeps no queue and no keys.
 	Actors   func(is func(identity.ActorID) bool) []identity.ActorID
 	QueueFor []string
+	// IsServer reports whether a node is that of a server, and so may read all runs. It may be nil.
+	IsServer func(identity.NodeID) bool
 	// IsTemporary says that the directory of Store does not outlast the machine.
 	IsTemporary bool
 	// Fail gets an error that matches [ErrOtherStore], and the registrar must then stop. If nil, stores are not compared.

@@ -35,6 +35,9 @@ var routeScopes = map[string]keys.Scope{
 	"GET /v1/runs/{id}/output":    keys.Admin, // Or two scopes of its owner, see TestRuns_outputIsForItsOwnerAndAdmins.
 	"POST /v1/nodes/{uuid}/evict": keys.Admin, "POST /v1/nodes/{uuid}/drain": keys.Admin, "POST /v1/drain": keys.Admin,
 	"GET /v1/backup": keys.Admin, "POST /v1/dead-nodes": keys.Admin,
+
+	"GET /v1/machines": keys.Observe, "POST /v1/machines/{id}/remove": keys.Admin,
+	"GET /v1/tokens": keys.Admin, "POST /v1/tokens": keys.Admin, "POST /v1/tokens/revoke": keys.Admin,
 }
 
 // pageScopes has the scopes that open each route of the dashboard, beside admin. With call, the route applies only to the

@@ -119,6 +119,8 @@ func (s *Server) register(api huma.API) {
 		http.StatusNotFound, http.StatusConflict), s.evict)
 	huma.Register(api, drainNodeOperation(), s.drainNode)
 	huma.Register(api, declareDeadOperation(), s.declareDead)
+	s.registerMachines(api)
+	s.registerTokens(api)
 	huma.Register(api, change("drain", "/v1/drain", "Prepare to stop the registrar",
 		"The registrar is no longer ready, and leaves queries and evictions to the other registrars, but still answers lists. "+
 			"Status 409 means that it belongs to the only server of its cluster.", http.StatusConflict), s.drainRegistrar)

@@ -147,11 +147,7 @@ func (c *Client) Reach(ctx context.Context) (Reach, error) {
 // Evict evicts a node. If the node is alive, the error is a [*StatusError] of status 409; if it
 // is unknown, of 404.
 func (c *Client) Evict(ctx context.Context, node identity.UUID, how Eviction) (Evicted, error) {
-	body, err := json.Marshal(how)
-	if err != nil {
-		return Evicted{}, fmt.Errorf("encode request: %w", err)
-	}
-	return ask[Evicted](ctx, c, request{method: http.MethodPost, path: "v1/nodes/" + node.String() + "/evict", body: body})
+	return submit[Evicted](ctx, c, "v1/nodes/"+node.String()+"/evict", how)
 }
 
 // Drain prepares to stop the registrar. Without force, the only server of a cluster answers with a [*StatusError] of

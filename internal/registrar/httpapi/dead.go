@@ -2,9 +2,7 @@ package httpapi
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
-	"fmt"
 	"net/http"
 
 	"github.com/danielgtaylor/huma/v2"
@@ -59,9 +57,5 @@ func (s *Server) declareDead(ctx context.Context, in *declareDeadInput) (*answer
 
 // DeclareDead declares a silent node dead, and its runs lost.
 func (c *Client) DeclareDead(ctx context.Context, d Declaration) (DeclaredDead, error) {
-	body, err := json.Marshal(d)
-	if err != nil {
-		return DeclaredDead{}, fmt.Errorf("encode request: %w", err)
-	}
-	return ask[DeclaredDead](ctx, c, request{method: http.MethodPost, path: "v1/dead-nodes", body: body})
+	return submit[DeclaredDead](ctx, c, "v1/dead-nodes", d)
 }

@@ -2,9 +2,7 @@ package httpapi
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
-	"fmt"
 	"net/http"
 	"slices"
 	"time"
@@ -24,6 +22,7 @@ type NodeDrain struct {
 	Grace  string `json:"grace,omitempty" maxLength:"32" doc:"How long running work may go on, like 8h. The default is the node's --drain-grace."`
 	Reason string `json:"reason,omitempty" maxLength:"255" doc:"Shown to the callers of work that is canceled."`
 	By     string `json:"by,omitempty" maxLength:"255" doc:"For whom the client asks, as others see it: after the name in its token and a slash. It is not checked."`
+	Force  bool   `json:"force,omitempty" doc:"Drain the node even if it is that of the only server that is up."`
 }
 
 // DrainingNode says which node drains.
@@ -36,7 +35,7 @@ type DrainingNode struct {
 func drainNodeOperation() huma.Operation {
 	return change("drain-node", "/v1/nodes/{uuid}/drain", "Drain a node",
 		"The node takes no new work, lets running work finish, and exits. The answer comes at once. Another request can shorten the drain, but not lengthen it. "+
-			"Status 409 means that the node cannot be drained this way.",
+			"Status 409 means that the node cannot be drained this way, or belongs to the only server.",
 		http.StatusNotFound, http.StatusConflict, http.StatusBadGateway)
 }
 
@@ -64,6 +63,10 @@ func (s *Server) drainNode(ctx context.Context, in *drainNodeInput) (*answer[Dra
 		return nil, web.Problemf(http.StatusNotFound, "not-found", "no node has uuid %v", id)
 	}
 	node := nodes[i].Node
+	if !in.Body.Force && s.isLastServer(&nodes[i], nodes) {
+		return nil, web.Problemf(http.StatusConflict, "only-server", "%s is the only server that is up; once it has left, no job starts until it is restarted on its machine", node.Name).
+			WithHint("to drain it all the same, set force")
+	}
 	ctx, stop := context.WithTimeout(ctx, changeTimeout)
 	defer stop()
 	switch left, err := s.cfg.DrainNode(ctx, node, request); {
@@ -77,11 +80,15 @@ func (s *Server) drainNode(ctx context.Context, in *drainNodeInput) (*answer[Dra
 	}
 }
 
+// isLastServer reports whether the drain of n would leave no server among all nodes.
+func (s *Server) isLastServer(n *discovery.NodeRecord, all []discovery.NodeRecord) bool {
+	isServing := func(n *discovery.NodeRecord) bool {
+		return s.cfg.IsServer != nil && s.cfg.IsServer(n.Node) && n.State == discovery.StateUp && !n.Draining
+	}
+	return isServing(n) && !slices.ContainsFunc(all, func(other discovery.NodeRecord) bool { return other.Node != n.Node && isServing(&other) })
+}
+
 // DrainNode makes a node drain and then exit. It does not wait for that.
 func (c *Client) DrainNode(ctx context.Context, node identity.UUID, how NodeDrain) (DrainingNode, error) {
-	body, err := json.Marshal(how)
-	if err != nil {
-		return DrainingNode{}, fmt.Errorf("encode request: %w", err)
-	}
-	return ask[DrainingNode](ctx, c, request{method: http.MethodPost, path: "v1/nodes/" + node.String() + "/drain", body: body})
+	return submit[DrainingNode](ctx, c, "v1/nodes/"+node.String()+"/drain", how)
 }

@@ -41,6 +41,15 @@ func get[T any](ctx context.Context, c *Client, path string, query url.Values) (
 	return ask[T](ctx, c, request{method: http.MethodGet, path: path, query: query})
 }
 
+// submit returns the answer to a POST request with that body.
+func submit[T any](ctx context.Context, c *Client, path string, body any) (v T, err error) {
+	text, err := json.Marshal(body)
+	if err != nil {
+		return v, fmt.Errorf("encode request: %w", err)
+	}
+	return ask[T](ctx, c, request{method: http.MethodPost, path: path, body: text})
+}
+
 // ask returns the answer to r.
 func ask[T any](ctx context.Context, c *Client, r request) (v T, err error) {
 	body, base, err := c.open(ctx, r)

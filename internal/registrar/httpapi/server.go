@@ -15,9 +15,11 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/keys"
 	"github.com/tandem-actors/tandem/internal/base/lease"
 	"github.com/tandem-actors/tandem/internal/base/weblink"
+	"github.com/tandem-actors/tandem/internal/enroll"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/registrar/clocks"
 	"github.com/tandem-actors/tandem/internal/registrar/dashboard"
+	"github.com/tandem-actors/tandem/internal/registrar/machines"
 	"github.com/tandem-actors/tandem/internal/serve/drain"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 	"github.com/tandem-actors/tandem/journal"
@@ -91,6 +93,11 @@ type Config struct {
 	// Sessions let in browsers whose users have entered one of the Tokens. If nil, there is
 	// no page for that.
 	Sessions *keys.Sessions
+	// Server has the tokens, and Machines the machines, of the server to which the registrar belongs. IsServer reports
+	// whether a node is that of any server. All three may be nil.
+	Server   *enroll.Service
+	Machines *machines.Keeper
+	IsServer func(identity.NodeID) bool
 	// Enrolling answers the requests of machines that join. If its Handler is nil, there are no such routes.
 	Enrolling web.Mount
 	// Beside has the routes of other parts of this process, which guard themselves.

@@ -68,6 +68,22 @@ func Explain(err error) error {
 	return err
 }
 
+// ExplainServer is [Explain] for a request that only the registrar of a server answers.
+func ExplainServer(err error) error {
+	switch e, ok := errors.AsType[*httpapi.StatusError](err); {
+	case !ok:
+	case e.Type == "urn:tandem:no-server":
+		return cli.Errorf(cli.Failed, "list the nodes with: registrar nodes; make a token with: registrar keys token", "%w", e)
+	case e.Type == "urn:tandem:scope":
+		return cli.Errorf(cli.Permission, "log in with a token from: node token login NAME --scope admin", "%w", e)
+	case e.Status == http.StatusNotFound && e.Type != "urn:tandem:not-found":
+		return cli.Errorf(cli.Failed, "a server of release 0.4 cannot do this; update it", "%w", e)
+	case e.Status == http.StatusUnprocessableEntity:
+		return cli.Errorf(cli.Usage, "", "%w", e)
+	}
+	return Explain(err)
+}
+
 // codeAndHint returns the exit code and the hint for an HTTP error status.
 func codeAndHint(e *httpapi.StatusError) (code cli.Code, what string) {
 	const version = "is it of this version? registrar version says which one this is"

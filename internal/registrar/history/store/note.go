@@ -16,7 +16,7 @@ type Note struct {
 	Owner    string        `cbor:"6,keyasint,omitempty"` // Whom it counts against.
 }
 
-// A NoteKind says what the data of a note is. Only the queue reads it.
+// A NoteKind says what the data of a note is.
 type NoteKind uint8
 
 // The kinds of notes.
@@ -30,6 +30,7 @@ const (
 	NoteAttempt                      // The record of an attempt that was not the last. It ages as a size does.
 	NoteMark                         // The cancel of a tree, a batch or an owner.
 	NoteSchedule                     // A schedule.
+	NoteMachine                      // The record of a machine. Registrars write it, and the dispatcher ignores it.
 )
 
 // ages reports whether notes of this kind are removed by the limits of the history, and never released.

@@ -1,0 +1,128 @@
+package machine
+
+import (
+	"context"
+	"errors"
+	"net"
+	"net/url"
+	"os"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/tandem-actors/tandem/internal/base/address"
+	"github.com/tandem-actors/tandem/internal/command/cli"
+	"github.com/tandem-actors/tandem/internal/command/cli/asking"
+	"github.com/tandem-actors/tandem/internal/command/saved"
+	"github.com/tandem-actors/tandem/internal/enroll"
+	"github.com/tandem-actors/tandem/internal/registrar/httpapi"
+)
+
+// tokenTimeout is the default of --timeout. A server waits for the others.
+const tokenTimeout = 15 * time.Second
+
+const hintNoServer = "run this on the machine of a server, with its user and its --state-dir; or log in as an admin with: node login"
+
+// A tokenKeeper is the state directory of a server, or a client of one.
+type tokenKeeper interface {
+	Tokens(ctx context.Context) (httpapi.Tokens, error)
+	MakeToken(ctx context.Context, r httpapi.TokenRequest) (httpapi.NewToken, error)
+	RevokeTokens(ctx context.Context, r httpapi.Revocation) (httpapi.Tokens, error)
+}
+
+// A tokenSource holds the flags that say whose tokens a command manages.
+type tokenSource struct {
+	state   *stateFlag
+	addrs   []string
+	timeout time.Duration
+	bearer  *cli.Bearer
+
+	local *enroll.State // nil if the command asks a server
+}
+
+func addTokenSource(cmd *cobra.Command) *tokenSource {
+	s := &tokenSource{state: addState(cmd, "server")}
+	s.bearer = asking.AddFlags(cmd, &s.addrs, &s.timeout, tokenTimeout)
+	return s
+}
+
+// fallBack makes cmd use the server of this machine, or else the cluster that other commands would use. It is called when
+// cmd has its RunE.
+func (s *tokenSource) fallBack(cmd *cobra.Command) {
+	run, parent := cmd.RunE, new(cobra.Command)
+	parent.AddCommand(cmd)
+	saved.AddFallback(parent)
+	parent.RemoveCommand(cmd)
+	ask := cmd.RunE
+	cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {
+		if slices.ContainsFunc([]string{"use", "registrar"}, cmd.Flags().Changed) {
+			if cmd.Flags().Changed("state-dir") {
+				return cli.Errorf(cli.Usage, "leave out one of them", "both --state-dir and a cluster")
+			}
+			return ask(cmd, args)
+		}
+		s.local, err = openServer(s.state)
+		switch isMissing := errors.Is(err, enroll.ErrNoState); {
+		case err == nil:
+			return run(cmd, args)
+		case isMissing && s.state.value != "":
+			return cli.Errorf(cli.NotFound, hintNoServer, "%w", err)
+		case s.state.value != "", !isMissing && !errors.Is(err, os.ErrPermission):
+			return cli.ExplainKeys(err)
+		}
+		failure := ask(cmd, args)
+		if cli.CodeOf(failure) == cli.Unreachable && !s.bearer.IsSaved() && os.Getenv(asking.AddrVar) == "" { // No cluster is named.
+			if errors.Is(err, enroll.ErrNoState) {
+				return cli.Errorf(cli.NotFound, hintNoServer, "%w", err)
+			}
+			return cli.ExplainKeys(err)
+		}
+		return failure
+	}
+}
+
+// openServer returns the state of the server on this machine.
+func openServer(flag *stateFlag) (*enroll.State, error) {
+	dir, err := flag.path()
+	if err != nil {
+		return nil, err
+	}
+	state, err := enroll.Open(dir)
+	if _, missing := os.Stat(systemState); errors.Is(err, enroll.ErrNoState) && flag.value == "" && missing == nil {
+		return enroll.Open(systemState)
+	}
+	return state, err
+}
+
+// useTokens returns what use does with the tokens of s.
+func useTokens[T any](cmd *cobra.Command, s *tokenSource, use func(context.Context, tokenKeeper) (T, error)) (v T, err error) {
+	if s.local != nil {
+		if v, err = use(cmd.Context(), httpapi.Ledger{State: s.local}); errors.Is(err, enroll.ErrNeverReady) {
+			return v, cli.Errorf(cli.Failed, "start it with: node server", "%w", err)
+		}
+		return v, cli.ExplainKeys(err)
+	}
+	c, err := asking.Client(s.addrs, s.timeout, s.bearer)
+	if err != nil {
+		return v, err
+	}
+	defer c.Close()
+	ctx, stop := context.WithTimeout(cmd.Context(), s.timeout)
+	defer stop()
+	v, err = use(ctx, c)
+	return v, asking.ExplainServer(err)
+}
+
+// address returns the host:port at which others probably reach the cluster: that which this command has been given, unless
+// it works only on this machine.
+func (s *tokenSource) address(advertised string) string {
+	u, err := url.Parse(s.addrs[0])
+	switch {
+	case s.local != nil || err != nil || u.Scheme != "https" || address.IsLoopback(u.Hostname()):
+		return advertised
+	case u.Port() == "":
+		return net.JoinHostPort(u.Hostname(), "443")
+	}
+	return u.Host
+}

@@ -1,0 +1,222 @@
+package registrar
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"iter"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/command/cli"
+	"github.com/tandem-actors/tandem/internal/command/cli/asking"
+	"github.com/tandem-actors/tandem/internal/registrar/httpapi"
+	"github.com/tandem-actors/tandem/internal/registrar/machines"
+)
+
+const hintMachines = "see their names with: node machines"
+
+// MachinesCommand returns the command machines, which stands at the top of tandem.
+func MachinesCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "machines",
+		Short: "List, drain and remove the machines of a server's cluster",
+		Long: `List the machines of a server's cluster, also absent ones. A pool of a Python app has
+a hash of its source files, so a machine with other code stands out.
+
+KEY is "own" for a machine that can be removed. Nodes of release 0.4 and those of
+"node run" have the "shared" key, and are listed only while they run.`,
+		Args: cli.Args(),
+	}
+	a := addAsker(cmd, defaultTimeout)
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		list, err := listMachines(cmd.Context(), a)
+		if err != nil {
+			return err
+		}
+		return a.show(list.Head, machineList(list))
+	}
+	cmd.AddCommand(drainMachineCommand(), removeMachinesCommand())
+	return cmd
+}
+
+func listMachines(ctx context.Context, a *asker) (httpapi.Machines, error) {
+	list, err := askFresh(ctx, a, func(ctx context.Context, c *httpapi.Client) (httpapi.Machines, error) { return c.Machines(ctx) })
+	return list, explainServer(err)
+}
+
+// explainServer replaces the general hint of an error from ask.
+func explainServer(err error) error {
+	if e, ok := errors.AsType[*httpapi.StatusError](err); ok && e.Status != http.StatusServiceUnavailable {
+		return asking.ExplainServer(e)
+	}
+	return err
+}
+
+// findMachine returns the machine that has that id or name, or else a node of that name.
+func findMachine(all []machines.Machine, name string) (machines.Machine, error) {
+	for _, matches := range []func(m *machines.Machine) bool{
+		func(m *machines.Machine) bool { return m.ID == name && name != "" },
+		func(m *machines.Machine) bool { return m.Name == name },
+		func(m *machines.Machine) bool { return m.Key == machines.ServerKey && m.Name == name+"-server" },
+		func(m *machines.Machine) bool {
+			return name != "" && slices.ContainsFunc(m.Nodes, func(n identity.NodeID) bool { return n.Name == name })
+		},
+	} {
+		switch found := slices.DeleteFunc(slices.Clone(all), func(m machines.Machine) bool { return !matches(&m) }); len(found) {
+		case 0:
+		case 1:
+			return found[0], nil
+		default:
+			var ids []string
+			for _, m := range found {
+				ids = append(ids, cmp.Or(m.ID, "one with the shared key")+" ("+m.State+")")
+			}
+			return found[0], cli.Errorf(cli.Usage, "give the id of one", "%d machines are called %.64q: %s", len(found), name, strings.Join(ids, ", "))
+		}
+	}
+	return machines.Machine{}, cli.Errorf(cli.NotFound, hintMachines, "no machine is called %.64q", name)
+}
+
+// completeMachines completes the names of machines.
+func completeMachines(a *asker) cobra.CompletionFunc {
+	return func(cmd *cobra.Command, _ []string, _ string) ([]cobra.Completion, cobra.ShellCompDirective) {
+		list, _ := listMachines(cmd.Context(), a) // Without an answer, nothing is offered.
+		return slices.Collect(machineList(list).Names()), cobra.ShellCompDirectiveNoFileComp
+	}
+}
+
+func drainMachineCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "drain NAME",
+		Short: "Let the work of a machine finish, and stop its nodes",
+		Long: `The nodes of the machine take no new work, let their running work finish, and exit. The
+command waits until they have left; Ctrl-C ends only the wait. Work that outlasts --grace
+is canceled, with your name and --reason. The machine stays a member, and a service
+manager such as systemd starts it again. This needs a token with the scope admin.`,
+		Example: `  node machines drain gpu-3 --grace 8h --reason "new driver"`,
+		Args:    cli.Args("NAME"),
+	}
+	d := &nodeDrain{asker: addAsker(cmd, changeTimeout)}
+	d.addFlags(cmd)
+	cmd.ValidArgsFunction = completeMachines(d.asker)
+	cmd.RunE = func(cmd *cobra.Command, args []string) error { return d.runMachine(cmd, args[0]) }
+	return cmd
+}
+
+// runMachine drains all nodes of a machine, also if one of them refuses.
+func (d *nodeDrain) runMachine(cmd *cobra.Command, name string) error {
+	how, err := d.request(cmd)
+	if err != nil {
+		return err
+	}
+	list, err := listMachines(cmd.Context(), d.asker)
+	if err != nil {
+		return err
+	}
+	m, err := findMachine(list.Machines, name)
+	switch {
+	case err != nil:
+		return err
+	case m.State == machines.Unknown:
+		return cli.Errorf(cli.Degraded, "try again, or name a node with: registrar drain --node NAME", "%s", list.Doubt())
+	case m.State == machines.Absent:
+		return cli.Errorf(cli.NotFound, "to settle its runs for good, use: node machines remove", "%s is absent, so there is nothing to drain", m.Name)
+	}
+	var begun drainingNodes
+	var failure error
+	for _, n := range m.Nodes {
+		result, err := ask(cmd.Context(), d.asker, func(ctx context.Context, c *httpapi.Client) (httpapi.DrainingNode, error) {
+			return d.begin(ctx, c, n.UUID, how)
+		})
+		if err != nil {
+			failure = cmp.Or(failure, explainServer(explainDrain(err)))
+			continue
+		}
+		begun.Nodes = append(begun.Nodes, result)
+	}
+	if len(begun.Nodes) == 0 {
+		return failure
+	}
+	begun.API = cli.API
+	if err := d.out.Print(cmd.OutOrStdout(), begun); err != nil || d.noWait {
+		return cmp.Or(err, failure)
+	}
+	d.remark("waiting until %s has left; Ctrl-C ends only the wait", m.Name)
+	for _, n := range begun.Nodes {
+		failure = cmp.Or(d.awaitLeft(cmd.Context(), n), failure)
+	}
+	return failure
+}
+
+// drainingNodes prints the answers to the drain of a machine.
+type drainingNodes struct {
+	API   string                 `json:"api"`
+	Nodes []httpapi.DrainingNode `json:"nodes"`
+}
+
+// Table has a line for each node.
+func (d drainingNodes) Table() (table cli.Table) {
+	for _, n := range d.Nodes {
+		one := drainingNode(n).Table()
+		table.Header, table.Rows = one.Header, append(table.Rows, one.Rows...)
+	}
+	return table
+}
+
+// Names returns the names of the nodes.
+func (d drainingNodes) Names() iter.Seq[string] {
+	return namesOf(d.Nodes, func(n httpapi.DrainingNode) string { return n.Node.Name })
+}
+
+func namesOf[T any](all []T, name func(T) string) iter.Seq[string] {
+	return func(yield func(string) bool) {
+		for _, one := range all {
+			if !yield(name(one)) {
+				return
+			}
+		}
+	}
+}
+
+// A machineList prints the machines.
+type machineList httpapi.Machines
+
+// Table has a line for each machine.
+func (l machineList) Table() cli.Table {
+	table := cli.Table{Header: []string{"NAME", "STATE", "KEY", "ADDRESS", "VERSION", "LAST SEEN", "POOLS", "ID", "NODES"}, Wide: 2}
+	for _, m := range l.Machines {
+		var pools, nodes []string
+		for _, p := range m.Pools {
+			pools = append(pools, strings.TrimSuffix(p.Name+"@"+p.Code, "@"))
+		}
+		for _, n := range m.Nodes {
+			nodes = append(nodes, n.Name)
+		}
+		address := cmp.Or(m.Address, "-")
+		if m.Tunneled {
+			address += " (one port)"
+		}
+		table.Rows = append(table.Rows, []string{m.Name, m.State, m.Key, address, cell(m.Versions), lastSeen(&m), cell(pools), cmp.Or(m.ID, "-"), cell(nodes)})
+	}
+	return table
+}
+
+func cell(words []string) string { return cmp.Or(strings.Join(words, ","), "-") }
+
+func lastSeen(m *machines.Machine) string {
+	if m.State == machines.Up || m.State == machines.Draining {
+		return "now"
+	}
+	return cmp.Or(cli.Ago(time.Now(), m.LastSeen), "-")
+}
+
+// Names returns the names of the machines.
+func (l machineList) Names() iter.Seq[string] {
+	return namesOf(l.Machines, func(m machines.Machine) string { return m.Name })
+}

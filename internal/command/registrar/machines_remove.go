@@ -1,0 +1,150 @@
+package registrar
+
+import (
+	"cmp"
+	"context"
+	"iter"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/duration"
+	"github.com/tandem-actors/tandem/internal/command/cli"
+	"github.com/tandem-actors/tandem/internal/registrar/httpapi"
+	"github.com/tandem-actors/tandem/internal/registrar/machines"
+)
+
+const hintSharedKey = "replace the shared key on the servers, as docs/security.md says; machines with their own keys are not affected"
+
+// A machineRemoval holds the flags of machines remove.
+type machineRemoval struct {
+	*asker
+	reason, absentFor string
+}
+
+func removeMachinesCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "remove NAME|ID...",
+		Short: "Shut machines out at once, and settle their runs",
+		Long: `Take the key of each machine back. It loses its connections at once, and needs a new token
+to join again. Its runs become lost, and are retried if they allow that. A machine that
+hears of its removal ends its jobs and exits. One that is cut off goes on with them, so
+they may overlap their retries. To lose no work, drain the machine first.
+
+This needs a token with the scope admin. It exits with 5 if a server has not heard of the
+removal yet, or the runs are not settled yet. Both follow without a further command.`,
+		Example: `  node machines remove laptop-7 --reason stolen
+  node machines remove --absent-for 30d`,
+	}
+	r := &machineRemoval{asker: addAsker(cmd, changeTimeout)}
+	cmd.Flags().StringVar(&r.reason, "reason", "", "the reason, which the machine and the owners of its runs see")
+	cmd.Flags().StringVar(&r.absentFor, "absent-for", "", "in place of names, remove all machines that have been absent for this `duration`, like 30d")
+	cmd.Args = cobra.ArbitraryArgs
+	cmd.ValidArgsFunction = completeMachines(r.asker)
+	cmd.RunE = r.run
+	return cmd
+}
+
+func (r *machineRemoval) run(cmd *cobra.Command, names []string) error {
+	switch {
+	case len(r.reason) > identity.MaxName:
+		return cli.Errorf(cli.Usage, "shorten it", "--reason: more than %d bytes", identity.MaxName)
+	case cmd.Flags().Changed("absent-for") == (len(names) > 0):
+		return cli.Errorf(cli.Usage, hintMachines, "give either the names of machines, or --absent-for")
+	}
+	chosen, err := r.choose(cmd.Context(), names)
+	if err != nil {
+		return err
+	}
+	done := removedMachines{API: cli.API, Machines: []machines.Removed{}}
+	why := httpapi.MachineRemoval{Reason: r.reason, By: cli.Me()}
+	for i := 0; i < len(chosen) && err == nil; i++ {
+		var one httpapi.RemovedMachine
+		one, err = ask(cmd.Context(), r.asker, func(ctx context.Context, c *httpapi.Client) (httpapi.RemovedMachine, error) {
+			return c.RemoveMachine(ctx, chosen[i].ID, why)
+		})
+		if err == nil {
+			done.Machines = append(done.Machines, one.Removed)
+		}
+	}
+	if err != nil && len(done.Machines) == 0 {
+		return explainServer(err)
+	}
+	return cmp.Or(r.out.Print(cmd.OutOrStdout(), done), explainServer(err), r.report(done.Machines))
+}
+
+// choose returns the machines with these names, or without any, those of --absent-for.
+func (r *machineRemoval) choose(ctx context.Context, names []string) (chosen []machines.Machine, _ error) {
+	age, err := duration.Parse(r.absentFor)
+	if len(names) == 0 && (err != nil || age < 0) {
+		return nil, cli.Errorf(cli.Usage, "give a duration, like 12h or 30d", "--absent-for %.40q: not a duration", r.absentFor)
+	}
+	list, err := listMachines(ctx, r.asker)
+	if err != nil {
+		return nil, err
+	}
+	if len(names) == 0 {
+		if list.Doubt() != "" {
+			return nil, cli.Errorf(cli.Degraded, "try again, or give their names", "nothing was removed, because machines may only seem absent: %s", list.Doubt())
+		}
+		return slices.DeleteFunc(list.Machines, func(m machines.Machine) bool {
+			return m.Key != machines.OwnKey || m.State != machines.Absent || time.Since(cmp.Or(m.LastSeen, m.Joined)) < age
+		}), nil
+	}
+	for _, name := range names {
+		switch m, err := findMachine(list.Machines, name); {
+		case err != nil:
+			return nil, err
+		case m.Key == machines.ServerKey:
+			return nil, cli.Errorf(cli.Usage, "stop it, and restart another server with --forget", "nothing was removed: %s is a server", m.Name)
+		case m.Key == machines.SharedKey:
+			return nil, cli.Errorf(cli.Failed, "if it has joined with release 0.4, update it first; or "+hintSharedKey, "nothing was removed: %s has the key that nodes share", m.Name)
+		default:
+			chosen = append(chosen, m)
+		}
+	}
+	return chosen, nil
+}
+
+// report prints how the machines could come back, and returns an error if a removal is not complete.
+func (r *machineRemoval) report(all []machines.Removed) (failure error) {
+	var tokens []string
+	for _, m := range all {
+		if m.ValidToken != "" && !slices.Contains(tokens, m.ValidToken) {
+			tokens = append(tokens, m.ValidToken)
+			r.warn("the token with which %s has joined still adds machines; if it may be stolen, run: %s %s", m.Name, cli.Named("node token revoke"), m.ValidToken)
+		}
+		if m.HadSharedKey {
+			r.warn("%s once had the key that nodes share; if a copy from that time may be stolen, %s", m.Name, hintSharedKey)
+		}
+		if m.Unsettled != "" {
+			failure = cli.Errorf(cli.Unreachable, "the servers settle them when the store is back", "%s is removed, but its runs are not settled: %s", m.Name, m.Unsettled)
+		}
+		if m.Untold != "" {
+			failure = cli.Errorf(cli.Unreachable, "that server admits the machine until it can talk to another", "%s is removed, but %s", m.Name, m.Untold)
+		}
+	}
+	return failure
+}
+
+// removedMachines prints the answers to removals.
+type removedMachines struct {
+	API      string             `json:"api"`
+	Machines []machines.Removed `json:"machines"`
+}
+
+// Table has a line for each machine.
+func (r removedMachines) Table() cli.Table {
+	table := cli.Table{Header: []string{"REMOVED", "ID"}}
+	for _, m := range r.Machines {
+		table.Rows = append(table.Rows, []string{m.Name, m.ID})
+	}
+	return table
+}
+
+// Names returns the names of the machines.
+func (r removedMachines) Names() iter.Seq[string] {
+	return namesOf(r.Machines, func(m machines.Removed) string { return m.Name })
+}

@@ -1,0 +1,137 @@
+package enroll
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"net"
+	"net/http"
+	"time"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/keys"
+	"github.com/tandem-actors/tandem/internal/serve/web"
+)
+
+// This file is the server's side of giving machines their keys, and of taking them back.
+
+// TellTimeout is how long a request waits for the other servers. Those that miss a change get it from the upkeep.
+const TellTimeout = 3 * time.Second
+
+// An Applicant is a machine that asks for a key. Commands of release 0.4 send neither field.
+type Applicant struct {
+	Name string `json:"name,omitempty"`
+	// Key is the one that it has, or a new one. So a request can be repeated.
+	Key string `json:"key,omitempty"`
+}
+
+// A Standing says what a server thinks of the key of a machine. It is zero for a key that needs nothing.
+type Standing struct {
+	IsShared bool    `json:"shared,omitempty"` // The machine can get one of its own.
+	Removal  Removal `json:"removal,omitzero"`
+}
+
+func (s *Service) standingOf(password string) Standing {
+	if password == "" {
+		return Standing{}
+	}
+	if m := s.State.Roster().Find(hashOf(password)); m != nil {
+		return Standing{Removal: m.Removal}
+	}
+	return Standing{IsShared: isPassword(password, s.State.nodeKeys) && s.Recent().Outdated() == nil}
+}
+
+// enrollMember answers a machine that has joined before.
+func (s *Service) enrollMember(r *http.Request, port Port, asked *request) (g *Grant, err error) {
+	password := bearer(r)
+	m, isShared := s.State.Roster().Find(hashOf(password)), isPassword(password, s.State.nodeKeys)
+	switch {
+	case m != nil && m.IsRemoved():
+		return nil, s.refuse(r, CodeRemoved, "this machine "+m.Removal.String())
+	case m == nil && !isShared:
+		return nil, s.refuse(r, CodeUnknown, "the machine's key is not that of the cluster")
+	}
+	g = &Grant{Info: s.info(port)}
+	if isShared && asked.Key != "" {
+		if g.NodeKey, err = s.keyFor(r, asked.Applicant, nil); err != nil {
+			return nil, err
+		}
+	}
+	return g, s.certify(r, asked.Host)
+}
+
+// keyFor returns the content of the file node for a machine (E10, E12). token is nil if it has the shared key.
+func (s *Service) keyFor(r *http.Request, a Applicant, token *Token) (string, error) {
+	if s.Recent().Outdated() != nil {
+		return readFile(s.State.dir, keys.Node, asText)
+	}
+	from, _, _ := net.SplitHostPort(r.RemoteAddr) // Without one, the machine has no address.
+	m, err := s.State.Admit(a, from, token)
+	if p, ok := errors.AsType[*web.Problem](err); ok && p.Code == CodeRemoved {
+		return "", s.refuse(r, p.Code, p.Detail)
+	}
+	if err != nil {
+		return "", err
+	}
+	// Log: The machine has got a key of its own. `id` is that of `tandem machines`.
+	s.Log.Info("machine has a key", slog.String("name", m.Name), slog.String("id", m.ID()))
+	ctx, stop := context.WithTimeout(r.Context(), TellTimeout)
+	defer stop()
+	_ = s.State.Tell(ctx) // The machine may connect to any server. One that is away hears of it later.
+	return m.Key, nil
+}
+
+// Admit adds a machine at the address from to the ledger, unless it is there. A refusal is a [*web.Problem].
+func (s *State) Admit(a Applicant, from string, token *Token) (m Machine, err error) {
+	if err := identity.CheckName(a.Name); err != nil && a.Name != "" {
+		return m, web.Problemf(http.StatusBadRequest, "name", "the name of the machine: %v", err)
+	}
+	spare := keys.NewMachineKey()
+	key, err := keys.ParseMachineKey(a.Key)
+	if err != nil || isPassword(passwordOf(key), s.nodeKeys) {
+		key = spare
+	}
+	m = Machine{Name: a.Name, Joined: time.Now().UTC().Truncate(time.Second), From: from}
+	_, err = s.update(func(l *Ledger) error {
+		var code, why string
+		switch m, code, why = l.admit(m, key, spare, token); code {
+		case "":
+			return nil
+		case codeFull:
+			return web.Problemf(http.StatusConflict, code, "%s", why).WithHint("remove absent ones with: node machines remove --absent-for 30d")
+		default:
+			return web.Problemf(http.StatusUnauthorized, code, "%s", why)
+		}
+	})
+	return m, err
+}
+
+// ErrNoMachine says that the roster has no machine with a hash.
+var ErrNoMachine = errors.New("the cluster has no such machine")
+
+// Remove takes the key of the machine with that hash back on this server (E11). [State.Tell] does it on the others.
+func (s *Service) Remove(hash string, r Removal) (removed Machine, err error) {
+	r.At = time.Now().UTC().Truncate(time.Second)
+	_, err = s.State.update(func(l *Ledger) error {
+		m := l.remove(hash, r)
+		if m == nil {
+			return ErrNoMachine
+		}
+		removed = *m
+		return nil
+	})
+	if err == nil {
+		s.expelRemoved()
+	}
+	return removed, err
+}
+
+// OnRemoval sets the function that disconnects the machines that were removed. It is called after each change that may
+// have removed one.
+func (s *Service) OnRemoval(expel func()) { s.expel.Store(&expel) }
+
+func (s *Service) expelRemoved() {
+	if expel := s.expel.Load(); expel != nil {
+		(*expel)()
+	}
+}

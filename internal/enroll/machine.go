@@ -1,0 +1,160 @@
+package enroll
+
+import (
+	"cmp"
+	"encoding/base64"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/tandem-actors/tandem/internal/base/keys"
+)
+
+// This file decides which machines have a key (E10 to E13).
+
+// maxMachines is low enough that a broker can try all keys for a login.
+//
+// Limit (cluster): Machines with a key of their own: {}, with absent ones. No further machine can join, until you remove
+// some.
+const maxMachines = 10_000
+
+// The codes with which a server refuses a machine.
+const (
+	CodeRemoved = "machine-removed"
+	codeFull    = "too-many-machines"
+)
+
+// A Machine is what the ledger knows of a machine that has a key of its own.
+type Machine struct {
+	Hash    string    `json:"hash"`           // The SHA-256 of its password, in hex. It is no secret.
+	Name    string    `json:"name,omitempty"` // A command of release 0.4 tells none.
+	Key     string    `json:"key,omitempty"`  // It is dropped with the removal.
+	Joined  time.Time `json:"joined"`
+	From    string    `json:"from,omitempty"`  // The address from which it has joined.
+	Token   string    `json:"token,omitempty"` // The id of its join token. Without one, it has had the shared key.
+	Removal Removal   `json:"removal,omitzero"`
+}
+
+// A Removal says who has removed a machine.
+type Removal struct {
+	At     time.Time `json:"at"`
+	By     string    `json:"by"`
+	Reason string    `json:"reason,omitempty"`
+	// WasUp says that the machine ran then, so it may try its token again (E13).
+	WasUp bool `json:"was_up,omitempty"`
+}
+
+// String completes a sentence that begins with the machine.
+func (r Removal) String() string {
+	return strings.TrimSuffix("was removed by "+r.By+": "+r.Reason, ": ")
+}
+
+// ID returns the name by which people tell m from others. It is no secret.
+func (m *Machine) ID() string { return m.Hash[:8] }
+
+// IsRemoved reports whether the key of m is no longer valid.
+func (m *Machine) IsRemoved() bool { return !m.Removal.At.IsZero() }
+
+// hashOfKey returns the value of [Machine.Hash] for a key.
+func hashOfKey(key keys.MachineKey) string { return hashOf(passwordOf(key)) }
+
+// passwordOf is [passwordsOf] for one key.
+func passwordOf(key keys.MachineKey) string {
+	return base64.RawURLEncoding.EncodeToString(key.Derive(keys.Enroll))
+}
+
+// checkMachines returns an error if machines from a file or another server cannot be used.
+func checkMachines(all []Machine) error {
+	for _, m := range all {
+		if !hexHash().MatchString(m.Hash) {
+			return errors.New("a machine has no hash")
+		}
+		if key, err := keys.ParseMachineKey(m.Key); !m.IsRemoved() && (err != nil || hashOfKey(key) != m.Hash) {
+			return fmt.Errorf("the machine %s has a damaged key", m.ID())
+		}
+	}
+	return nil
+}
+
+// mergeMachines returns all machines, each once, and sorted by their hashes. A removal is never undone (E11).
+func mergeMachines(all []Machine) []Machine {
+	byHash := make(map[string]Machine, len(all))
+	for _, m := range all {
+		if known, ok := byHash[m.Hash]; !ok || replaces(&m, &known) {
+			byHash[m.Hash] = m
+		}
+	}
+	return slices.SortedFunc(maps.Values(byHash), func(a, b Machine) int { return strings.Compare(a.Hash, b.Hash) })
+}
+
+// replaces reports whether a wins over b, which has the same hash. All servers break a tie in the same way.
+func replaces(a, b *Machine) bool {
+	if *a == *b || a.IsRemoved() != b.IsRemoved() {
+		return a.IsRemoved()
+	}
+	first, _ := json.Marshal(a) // It cannot fail.
+	second, _ := json.Marshal(b)
+	return string(first) > string(second)
+}
+
+// findMachine returns the machine with that hash among sorted ones, or nil.
+func findMachine(all []Machine, hash string) *Machine {
+	i, ok := slices.BinarySearchFunc(all, hash, func(m Machine, hash string) int { return strings.Compare(m.Hash, hash) })
+	if !ok {
+		return nil
+	}
+	return &all[i]
+}
+
+// Outdated returns the names of the servers that are of release 0.4. While there are any, machines get the shared key,
+// because those servers accept no other (E12).
+func (l *Ledger) Outdated() (names []string) {
+	for _, s := range l.Others("") {
+		if !s.KnowsMachines {
+			names = append(names, s.Name)
+		}
+	}
+	return names
+}
+
+// admit adds m with that key, unless it is there already (E10). If the key cannot be used, spare takes its place. token is
+// nil for a machine that has the shared key.
+func (l *Ledger) admit(m Machine, key, spare keys.MachineKey, token *Token) (_ Machine, code, why string) {
+	switch known := findMachine(l.Machines, hashOfKey(key)); {
+	case known != nil && !known.IsRemoved():
+		return *known, "", ""
+	case known != nil:
+		key = spare
+	}
+	valid := 0
+	for _, other := range l.Machines {
+		if !other.IsRemoved() {
+			valid++
+		}
+		if token != nil && m.Name != "" && other.Name == m.Name && other.Removal.WasUp && other.Token == token.ID() {
+			return m, CodeRemoved, fmt.Sprintf("the machine %s %v, so it needs a new token", m.Name, other.Removal)
+		}
+	}
+	if valid >= maxMachines {
+		return m, codeFull, fmt.Sprintf("the cluster has %d machines already", maxMachines)
+	}
+	m.Hash, m.Key = hashOfKey(key), key.Text()
+	if token != nil {
+		m.Token = token.ID()
+	}
+	l.Machines = mergeMachines(append(l.Machines, m))
+	return m, "", ""
+}
+
+// remove removes the machine with that hash, and returns it, or nil. An earlier removal stays as it is.
+func (l *Ledger) remove(hash string, r Removal) *Machine {
+	m := findMachine(l.Machines, hash)
+	if m != nil {
+		m.Key, m.Removal = "", cmp.Or(m.Removal, r)
+	}
+	return m
+}

@@ -1,0 +1,90 @@
+package enroll
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"io/fs"
+	"net/http"
+	"os"
+	"path/filepath"
+
+	"github.com/tandem-actors/tandem/internal/base/keys"
+)
+
+// This file is the machine's side of its key.
+
+// standing is [Client.Info] for a machine with that password.
+func (c Client) standing(ctx context.Context, password string) (info Info, err error) {
+	chain, err := c.do(ctx, http.MethodGet, Path, password, nil, &info)
+	if err != nil {
+		return info, err
+	}
+	return info, c.complete(&info, chain)
+}
+
+// password returns what proves to a server that a request comes from this machine.
+func (m *Member) password() (string, error) {
+	ring, err := keys.OpenKeyring(m.dir, keys.Node)
+	if err != nil {
+		return "", err
+	}
+	return passwordsOf(ring)[0], nil
+}
+
+// HashIn returns the hash of the key for nodes in dir, or "" if that cannot be read. It is the [Machine.Hash] if the key
+// is that of a machine.
+func HashIn(dir string) string {
+	password, err := (&Member{dir: dir}).password()
+	if err != nil {
+		return ""
+	}
+	return hashOf(password)
+}
+
+// Standing returns what a server has said in the last [Member.Refresh].
+func (m *Member) Standing() Standing { return m.standing }
+
+// Key returns the content of the machine's file node, or "" if that cannot be read.
+func (m *Member) Key() string {
+	text, _ := readFile(m.dir, keys.Node, asText) // A new token replaces it.
+	return text
+}
+
+// GetOwnKey replaces the shared key by one for this machine alone (E12). The new key is on disk before a server gets it,
+// so a repeat after any failure adds no second machine. No other process may change the keys meanwhile.
+func (m *Member) GetOwnKey(ctx context.Context, name string) (first error) {
+	password, err := m.password()
+	if err != nil {
+		return err
+	}
+	key, err := readFile(m.dir, nextKeyFile, asText)
+	if errors.Is(err, fs.ErrNotExist) {
+		key = keys.NewMachineKey().Text()
+		err = writeFile(m.dir, nextKeyFile, []byte(key))
+	}
+	if err != nil {
+		return err
+	}
+	for i := range m.Servers {
+		c := m.clientOf(i)
+		c.Applicant = Applicant{name, key}
+		g, err := c.Enroll(ctx, member, password)
+		if err == nil {
+			return m.useKey(g.NodeKey)
+		}
+		first = cmp.Or(first, err)
+	}
+	return first
+}
+
+// useKey ends GetOwnKey. key is empty if another process of this machine has been faster.
+func (m *Member) useKey(key string) error {
+	if key != "" {
+		if err := writeFile(m.dir, keys.Node, []byte(key)); err != nil {
+			return err
+		}
+	}
+	m.standing = Standing{}
+	return os.Remove(filepath.Join(m.dir, nextKeyFile))
+}

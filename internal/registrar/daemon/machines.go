@@ -1,0 +1,80 @@
+package daemon
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/keys"
+	"github.com/tandem-actors/tandem/internal/base/namespace"
+	"github.com/tandem-actors/tandem/internal/enroll"
+	"github.com/tandem-actors/tandem/internal/registrar/machines"
+	"github.com/tandem-actors/tandem/transport"
+	"github.com/tandem-actors/tandem/transport/broker"
+)
+
+// This file has what only the registrar of a server does: it knows machines.
+
+// admitMachine is [credentials.Admit] for a client that lacks the shared key. refusal is the error if it has no other.
+func (c *credentials) admitMachine(p *keys.Proof, refusal error) (*broker.Access, error) {
+	if c.server == nil || p.Role != keys.Node {
+		return nil, refusal
+	}
+	m := c.server.State.Roster().Identify(p)
+	if m == nil {
+		return nil, fmt.Errorf("%w, nor that of a machine; that may have been removed", refusal)
+	}
+	access := nodeAccess(p.Realm, p.UUID)
+	access.Label = machines.Login{Node: p.UUID, Machine: m.Hash}.Label()
+	api := namespace.Of(p.Realm) + "api."
+	access.Publish = slices.DeleteFunc(access.Publish, func(subject string) bool { return subject == api+"*" })
+	for _, topic := range machines.Topics() {
+		access.Publish = append(access.Publish, api+topic)
+	}
+	return access, nil
+}
+
+// A guardedBus is the connection on which a registrar answers the questions of nodes.
+type guardedBus struct {
+	*transport.NATS
+	guard *machines.Guard // It is nil unless the registrar is that of a server.
+}
+
+// Subscribe implements [transport.Bus].
+func (b *guardedBus) Subscribe(subject, queue string, handle machines.Handler) (unsubscribe func(), err error) {
+	if b.guard != nil {
+		handle = b.guard.Protect(subject, handle)
+	}
+	return b.NATS.Subscribe(subject, queue, handle)
+}
+
+// dialData opens r.data.
+func (r *registrar) dialData(ctx context.Context, url, name string) error {
+	bus, err := r.dial(ctx, url, name, 0)
+	if err != nil {
+		return err
+	}
+	r.data = &guardedBus{NATS: bus}
+	if s := r.cfg.Server; s != nil {
+		// A server of release 0.4 does not say who its clients are, and answers machines anyway.
+		isNeeded := func() bool { return len(s.State.Roster().Machines) > 0 && s.Recent().Outdated() == nil }
+		r.data.guard, err = machines.StartGuard(bus, r.cfg.Realm, r.broker, isNeeded)
+	}
+	return err
+}
+
+// startKeeper starts to record machines.
+func (r *registrar) startKeeper() (err error) {
+	if r.cfg.Server != nil {
+		r.machines, err = machines.Start(machines.Config{
+			Service: r.cfg.Server, Broker: r.broker, Registry: r.discovery, Store: r.history, Bus: r.data, Realm: r.cfg.Realm, Logger: r.cfg.Logger,
+		})
+	}
+	return err
+}
+
+// isServer reports whether a node has the name of that of a server.
+func (r *registrar) isServer(node identity.NodeID) bool {
+	return r.cfg.Server != nil && slices.ContainsFunc(r.cfg.Server.Recent().Others(""), func(s enroll.Server) bool { return s.Node() == node.Name })
+}

@@ -1,0 +1,141 @@
+package daemon
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/keys"
+	"github.com/tandem-actors/tandem/internal/enroll"
+	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/internal/testkit"
+	"github.com/tandem-actors/tandem/journal"
+	"github.com/tandem-actors/tandem/transport"
+)
+
+// A serverPair is the registrars of two servers with one directory of keys and no certificate, and the keys of a machine.
+type serverPair struct {
+	services    [2]*enroll.Service
+	urls        [2]string
+	shared, own string // Directories of keys.
+	machine     enroll.Machine
+}
+
+func startServerPair(t *testing.T) *serverPair {
+	t.Helper()
+	dir := t.TempDir()
+	state, err := enroll.Create(dir, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	p := &serverPair{shared: enroll.KeysIn(dir), own: t.TempDir()}
+	p.machine, err = state.Admit(enroll.Applicant{Name: "m"}, "", nil)
+	if err := errors.Join(err, os.Remove(filepath.Join(p.shared, "tls.key")), os.Remove(filepath.Join(p.shared, "ca.crt")),
+		os.WriteFile(filepath.Join(p.own, keys.Node), []byte(p.machine.Key), 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	var seeds []string
+	for i := range p.services {
+		p.services[i] = &enroll.Service{State: state}
+		r, _ := start(t, Config{Name: fmt.Sprint("r", i), Keys: p.shared, Server: p.services[i], Join: seeds, Voters: 2, Fresh: true})
+		p.urls[i], seeds = r.NATSURL, []string{r.GossipAddr}
+	}
+	return p
+}
+
+func TestMachine_M1_asksAboutWorkOnlyByItsWholeID(t *testing.T) {
+	t.Parallel()
+	p := startServerPair(t)
+	trusted := node(t, cluster.Config{Name: "trusted", Join: p.urls[0], Keys: p.shared})
+	machine := node(t, cluster.Config{Name: "machine", Join: p.urls[1], Keys: p.own})
+	run := journal.Run{ID: identity.New(), Node: trusted.ID().Node, Actor: trusted.ID(), By: "alice", State: journal.RunOK, Ended: time.Now()}
+	trusted.Journal().Report(journal.RunRecord{Run: run})
+	lists := func(n *cluster.Node, q journal.RunQuery) error {
+		q.Limit = 10
+		list, err := n.Journal().FindRuns(testkit.Soon(t), q)
+		if err == nil && len(list.Runs) == 0 {
+			return errors.New("no run: " + list.Doubt)
+		}
+		return err
+	}
+	asks := func(n *cluster.Node, r queue.Request) error {
+		_, err := queue.ClientOf(n.Journal()).Ask(testkit.Soon(t), r)
+		if queue.IsRefused(err, queue.Unknown) {
+			return nil
+		}
+		return err
+	}
+	digits := run.ID.String()[28:]
+	for what, try := range map[string]func(*cluster.Node) error{
+		"all runs":       func(n *cluster.Node) error { return lists(n, journal.RunQuery{}) },
+		"an owner's":     func(n *cluster.Node) error { return lists(n, journal.RunQuery{By: "alice"}) },
+		"by last digits": func(n *cluster.Node) error { return lists(n, journal.RunQuery{ID: digits}) },
+		"the queue":      func(n *cluster.Node) error { return asks(n, queue.Request{Status: true}) },
+		"schedules": func(n *cluster.Node) error {
+			return asks(n, queue.Request{Schedule: &queue.ScheduleRequest{Action: queue.ListSchedules}})
+		},
+		"a release": func(n *cluster.Node) error { return asks(n, queue.Request{Release: &queue.Selection{Owner: "alice"}}) },
+		"a cancel of an owner": func(n *cluster.Node) error {
+			return asks(n, queue.Request{Cancel: &queue.Cancel{ID: identity.New(), Owner: "bob"}})
+		},
+		"a cancel by last digits": func(n *cluster.Node) error {
+			_, err := runs.Client{Node: n}.Stop(testkit.Soon(t), runs.Order{ID: digits})
+			return err
+		},
+	} {
+		testkit.Retry(t, func() error { return try(trusted) })
+		testkit.Retry(t, func() error {
+			if err := try(machine); err == nil || !strings.Contains(err.Error(), "the key of a machine does not allow") {
+				return fmt.Errorf("a machine asks for %s: %w", what, err)
+			}
+			return nil
+		})
+	}
+	testkit.Retry(t, func() error { return errors.Join(lists(machine, journal.RunQuery{ID: run.ID.String()}), machine.Err()) })
+
+	ring, err := keys.OpenKeyring(p.own, keys.Node)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, topic := range []string{"explain", "explain-for", "work", "batches", "history.x", "*"} {
+		bus, err := transport.Dial(testkit.Soon(t), transport.DialConfig{URL: p.urls[0], Login: ring.Login(keys.Node, "default", keys.NewNodeKey())})
+		if err != nil {
+			t.Fatal(err)
+		}
+		_ = bus.Publish("tandem.default.api."+topic, "", nil) // The broker says later what it denies.
+		testkit.Eventually(t, "a denial of "+topic, func() bool { return bus.Denied() != nil })
+		_ = bus.Close()
+	}
+}
+
+func TestMachine_M3_losesItsDirectConnectionsWithItsKey(t *testing.T) {
+	t.Parallel()
+	p := startServerPair(t)
+	const ping = cluster.Func[int, int]("ping")
+	// Neither gives up on the other by itself.
+	callee := node(t, cluster.Config{Name: "callee", Join: p.urls[0], Keys: p.shared, ResumeGrace: time.Hour})
+	thief := node(t, cluster.Config{Name: "thief", Join: p.urls[1], Keys: p.own, ResumeGrace: time.Hour})
+	actor, err := callee.Spawn(testkit.Soon(t), "target", ping.Serve(func(_ context.Context, n int) (int, error) { return n, nil }))
+	if err != nil {
+		t.Fatal(err)
+	}
+	testkit.Eventually(t, "a direct connection", func() bool {
+		_, err := ping.Call(testkit.Soon(t), thief.Portal(actor.ID()), 1)
+		return err == nil && len(callee.Journal().Direct()) == 1
+	})
+	if _, err := p.services[0].Remove(p.machine.Hash, enroll.Removal{By: "alice"}); err != nil {
+		t.Fatal(err)
+	}
+	testkit.Eventually(t, "the end of all its connections", func() bool { return len(callee.Journal().Direct()) == 0 && thief.Err() != nil })
+	if _, err := cluster.Start(testkit.Soon(t), cluster.Config{Join: p.urls[0], Keys: p.own}); !errors.Is(err, transport.ErrRefused) {
+		t.Errorf("a new node with the key: %v", err)
+	}
+}

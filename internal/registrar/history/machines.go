@@ -1,0 +1,58 @@
+package history
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/registrar/history/store"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+// A MachineNote is the record of a machine in the store. Package machines reads its data.
+type MachineNote struct {
+	ID       identity.UUID
+	Revision uint32 // It is zero if the store has none. Of two writes with one revision, only one counts.
+	Data     []byte // It is nil if the store has none. A write without data removes the note.
+}
+
+// MachineNotes returns the note for each id.
+func (h *History) MachineNotes(ctx context.Context, ids []identity.UUID) (notes []MachineNote, err error) {
+	for page := range slices.Chunk(ids, journal.MaxPage) {
+		entries, err := h.entries.Get(ctx, page, true)
+		if err != nil {
+			return nil, err
+		}
+		for i, e := range entries {
+			n := MachineNote{ID: page[i]}
+			if e != nil && e.Note != nil && e.Note.Kind == store.NoteMachine {
+				n.Revision, n.Data = e.Note.Revision, e.Note.Data
+			}
+			notes = append(notes, n)
+		}
+	}
+	return notes, nil
+}
+
+// WriteMachineNotes stores the next revision of each note.
+func (h *History) WriteMachineNotes(ctx context.Context, notes []MachineNote) error {
+	for page := range slices.Chunk(notes, journal.MaxPage) {
+		var entries []*store.Entry
+		for _, n := range page {
+			note := &store.Note{ID: n.ID, Kind: store.NoteMachine, Revision: n.Revision + 1, Data: n.Data, Changed: time.Now()}
+			entries = append(entries, &store.Entry{Note: note, Released: n.Data == nil})
+		}
+		if err := h.entries.Write(ctx, entries); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// LoseRunsOf settles the runs of a node that can no longer reach the cluster. how follows its name in a sentence.
+func (h *History) LoseRunsOf(node identity.UUID, how string) error {
+	h.gone.add(node, how)
+	_, err := h.loseRunsOf(node, how)
+	return err
+}

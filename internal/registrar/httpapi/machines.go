@@ -1,0 +1,94 @@
+package httpapi
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"net/http"
+
+	"github.com/danielgtaylor/huma/v2"
+
+	"github.com/tandem-actors/tandem/internal/enroll"
+	"github.com/tandem-actors/tandem/internal/registrar/machines"
+	"github.com/tandem-actors/tandem/internal/serve/web"
+)
+
+// Machines is a list of machines, sorted by name.
+type Machines struct {
+	Head
+	Machines []machines.Machine `json:"machines"`
+}
+
+// A MachineRemoval says why a machine is removed, and for whom.
+type MachineRemoval struct {
+	Reason string `json:"reason,omitempty" maxLength:"255" doc:"The reason, which everyone can see."`
+	By     string `json:"by,omitempty" maxLength:"255" doc:"For whom the client acts, as others see it: after the name in its token and a slash. It is not checked."`
+}
+
+// RemovedMachine says which machine was removed.
+type RemovedMachine struct {
+	API string `json:"api" enum:"v1"`
+	machines.Removed
+}
+
+func (s *Server) registerMachines(api huma.API) {
+	huma.Register(api, operation("list-machines", "/v1/machines", "List the machines of a server's cluster, also absent ones", http.StatusNotFound), s.listMachines)
+	huma.Register(api, change("remove-machine", "/v1/machines/{id}/remove", "Remove a machine",
+		"Its key is no longer valid, its connections are closed, and its runs become lost. The request may be repeated.", http.StatusNotFound), s.removeMachine)
+}
+
+// noServer is the answer of a registrar that belongs to no server.
+func noServer() *web.Problem {
+	return web.Problemf(http.StatusNotFound, "no-server", "only the cluster of a server has machines, and makes tokens").
+		WithHint("list the nodes with: registrar nodes; make a token with: registrar keys token")
+}
+
+func (s *Server) listMachines(ctx context.Context, _ *struct{}) (*headed[Machines], error) {
+	if s.cfg.Machines == nil {
+		return nil, noServer()
+	}
+	ctx, stop := context.WithTimeout(ctx, changeTimeout/2)
+	defer stop()
+	v := s.view()
+	all, doubt := s.cfg.Machines.List(ctx)
+	v.degraded = cmp.Or(v.degraded, doubt)
+	head := v.head(0)
+	return answerWith(v, head, Machines{head, append([]machines.Machine{}, all...)}), nil
+}
+
+type removeMachineInput struct {
+	ID   string         `path:"id" maxLength:"64" doc:"As the list of machines has it."`
+	Body MachineRemoval `required:"false"`
+}
+
+func (s *Server) removeMachine(ctx context.Context, in *removeMachineInput) (*answer[RemovedMachine], error) {
+	if s.cfg.Machines == nil {
+		return nil, noServer()
+	}
+	why := enroll.Removal{By: web.Caller(web.For(ctx, in.Body.By)), Reason: in.Body.Reason}
+	ctx, stop := context.WithTimeout(ctx, changeTimeout)
+	defer stop()
+	switch removed, err := s.cfg.Machines.Remove(ctx, in.ID, why); {
+	case errors.Is(err, enroll.ErrNoMachine):
+		return nil, web.Problemf(http.StatusNotFound, "not-found", "no machine has the id %q", in.ID).WithHint("see the ids with: node machines")
+	case err != nil:
+		return nil, unsaved(err)
+	default:
+		return &answer[RemovedMachine]{RemovedMachine{apiVersion, removed}}, nil
+	}
+}
+
+// unsaved is the answer of a server that cannot change its ledger.
+func unsaved(err error) *web.Problem {
+	return web.Problemf(http.StatusServiceUnavailable, "state", "the server has changed nothing: %v", err).WithHint("repair that, or ask another server")
+}
+
+// Machines returns the machines of a server's cluster.
+func (c *Client) Machines(ctx context.Context) (Machines, error) {
+	return get[Machines](ctx, c, "v1/machines", nil)
+}
+
+// RemoveMachine removes the machine with that id.
+func (c *Client) RemoveMachine(ctx context.Context, id string, why MachineRemoval) (RemovedMachine, error) {
+	return submit[RemovedMachine](ctx, c, "v1/machines/"+id+"/remove", why)
+}

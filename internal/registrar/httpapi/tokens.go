@@ -1,0 +1,187 @@
+package httpapi
+
+import (
+	"context"
+	"log/slog"
+	"net/http"
+	"slices"
+	"time"
+
+	"github.com/danielgtaylor/huma/v2"
+
+	"github.com/tandem-actors/tandem/internal/base/keys"
+	"github.com/tandem-actors/tandem/internal/enroll"
+	"github.com/tandem-actors/tandem/internal/serve/web"
+)
+
+// A TokenRequest describes a token to make.
+type TokenRequest struct {
+	Kind    enroll.Kind  `json:"kind" enum:"join,server,login"`
+	Name    string       `json:"name,omitempty" maxLength:"64" doc:"The owner of a login token."`
+	Scopes  []keys.Scope `json:"scopes,omitempty" maxItems:"5" enum:"observe,tools,call,cancel,admin" doc:"Those of a login token."`
+	Expires time.Time    `json:"expires,omitzero" required:"false" doc:"If it is absent, the token never expires."`
+}
+
+// A Token describes a token without its secret.
+type Token struct {
+	ID      string       `json:"id"`
+	Kind    enroll.Kind  `json:"kind" enum:"join,server,login"`
+	Name    string       `json:"name,omitempty"`
+	Scopes  []keys.Scope `json:"scopes,omitempty"`
+	State   string       `json:"state" enum:"valid,revoked,expired"`
+	Created time.Time    `json:"created"`
+	Expires time.Time    `json:"expires,omitzero"`
+}
+
+// Tokens is a list of tokens, the oldest first.
+type Tokens struct {
+	API    string  `json:"api" enum:"v1"`
+	Tokens []Token `json:"tokens"`
+	Untold string  `json:"untold,omitempty" doc:"Which servers have not heard of the change yet."`
+}
+
+// A NewToken is a token with its secret, which no server keeps.
+type NewToken struct {
+	API string `json:"api" enum:"v1"`
+	Token
+	Text   string `json:"token"`
+	Server string `json:"server" doc:"The host and port that this server advertises."`
+	Untold string `json:"untold,omitempty" doc:"Which servers have not heard of the token yet."`
+}
+
+// A Revocation selects tokens.
+type Revocation struct {
+	Token string `json:"token" minLength:"1" maxLength:"255" doc:"The id or the text of a token, or the name in login tokens."`
+}
+
+// A Ledger manages the tokens of a server, in its state directory. A [Client] does the same from anywhere.
+type Ledger struct{ *enroll.State }
+
+// describeTokens returns the document for these tokens.
+func describeTokens(all ...enroll.Token) Tokens {
+	list := Tokens{API: apiVersion, Tokens: []Token{}}
+	for _, t := range all {
+		one := Token{t.ID(), t.Kind, t.Owner, t.Scopes, "valid", t.Created, t.Expires}
+		switch {
+		case t.IsRevoked:
+			one.State = "revoked"
+		case t.HasExpired(time.Now()):
+			one.State = "expired"
+		}
+		list.Tokens = append(list.Tokens, one)
+	}
+	slices.SortStableFunc(list.Tokens, func(a, b Token) int { return a.Created.Compare(b.Created) })
+	return list
+}
+
+// Tokens returns all tokens.
+func (l Ledger) Tokens(context.Context) (Tokens, error) {
+	ledger, err := l.State.Ledger()
+	return describeTokens(ledger.Tokens...), err
+}
+
+// MakeToken makes a token, and returns when this server accepts it.
+func (l Ledger) MakeToken(ctx context.Context, r TokenRequest) (NewToken, error) {
+	self, err := l.Self()
+	if err != nil {
+		return NewToken{}, err
+	}
+	text, t, err := l.Mint(enroll.Token{Kind: r.Kind, Owner: r.Name, Scopes: r.Scopes, Expires: r.Expires.UTC()})
+	if err != nil {
+		return NewToken{}, err
+	}
+	return NewToken{apiVersion, describeTokens(t).Tokens[0], text, self.At(self.API), l.tell(ctx)}, nil
+}
+
+// RevokeTokens revokes the tokens that r selects, and returns them when this server refuses them.
+func (l Ledger) RevokeTokens(ctx context.Context, r Revocation) (Tokens, error) {
+	revoked, err := l.Revoke(r.Token)
+	list := describeTokens(revoked...)
+	if err == nil && len(revoked) > 0 {
+		list.Untold = l.tell(ctx)
+	}
+	return list, err
+}
+
+// tell brings a change to all parts of all servers, and says which have missed it.
+func (l Ledger) tell(ctx context.Context) string {
+	defer l.AwaitReload(ctx)
+	telling, stop := context.WithTimeout(ctx, 2*enroll.TellTimeout)
+	defer stop()
+	if err := l.Tell(telling); err != nil {
+		return err.Error()
+	}
+	return ""
+}
+
+func (s *Server) registerTokens(api huma.API) {
+	list := operation("list-tokens", "/v1/tokens", "List the tokens of a server's cluster", http.StatusUnauthorized, http.StatusForbidden, http.StatusNotFound, http.StatusServiceUnavailable)
+	list.Description = "This needs a token with the scope admin."
+	huma.Register(api, list, func(ctx context.Context, _ *struct{}) (*answer[Tokens], error) {
+		return withLedger(ctx, s, func(l Ledger) (Tokens, error) { return l.Tokens(ctx) })
+	})
+	huma.Register(api, change("make-token", "/v1/tokens", "Make a token", "Only this answer has its secret.", http.StatusNotFound), s.makeToken)
+	huma.Register(api, change("revoke-tokens", "/v1/tokens/revoke", "Revoke tokens", "The answer lists them, and is empty if none was selected.", http.StatusNotFound), s.revokeTokens)
+}
+
+// withLedger answers with the result of use, if the client is an admin of a server.
+func withLedger[T any](ctx context.Context, s *Server, use func(Ledger) (T, error)) (*answer[T], error) {
+	if refusal := web.Require(ctx, keys.Admin); refusal != nil {
+		return nil, refusal
+	}
+	if s.cfg.Server == nil {
+		return nil, noServer()
+	}
+	v, err := use(Ledger{s.cfg.Server.State})
+	if err != nil {
+		return nil, unsaved(err)
+	}
+	return &answer[T]{v}, nil
+}
+
+func (s *Server) makeToken(ctx context.Context, in *answer[TokenRequest]) (*answer[NewToken], error) {
+	r := in.Body
+	_, badName := keys.NewSecret(r.Name)
+	switch isLogin := r.Kind == enroll.Login; {
+	case isLogin && badName != nil:
+		return nil, web.Problemf(http.StatusUnprocessableEntity, "invalid", "%v", badName)
+	case isLogin && len(r.Scopes) == 0, !isLogin && (r.Name != "" || len(r.Scopes) > 0):
+		return nil, web.Problemf(http.StatusUnprocessableEntity, "invalid", "a login token needs a name and scopes, and the other kinds have neither")
+	case !r.Expires.IsZero() && (r.Expires.Before(time.Now()) || r.Expires.UTC().Year() > 9999):
+		return nil, web.Problemf(http.StatusUnprocessableEntity, "invalid", "expires: want a time after that of the server, which is %s", time.Now().UTC().Format(time.RFC3339))
+	}
+	return withLedger(ctx, s, func(l Ledger) (NewToken, error) {
+		t, err := l.MakeToken(ctx, r)
+		if err == nil {
+			// Log: The admin in `by` has made a token through the API.
+			s.cfg.Logger.Info("token made", slog.String("id", t.ID), slog.String("kind", string(t.Kind)), slog.String("by", web.Caller(ctx)))
+		}
+		return t, err
+	})
+}
+
+func (s *Server) revokeTokens(ctx context.Context, in *answer[Revocation]) (*answer[Tokens], error) {
+	return withLedger(ctx, s, func(l Ledger) (Tokens, error) {
+		list, err := l.RevokeTokens(context.WithoutCancel(ctx), in.Body) // The client's own token may be among them.
+		for _, t := range list.Tokens {
+			// Log: The admin in `by` has revoked a token through the API.
+			s.cfg.Logger.Info("token revoked", slog.String("id", t.ID), slog.String("by", web.Caller(ctx)))
+		}
+		return list, err
+	})
+}
+
+// Tokens is [Ledger.Tokens] at a server.
+func (c *Client) Tokens(ctx context.Context) (Tokens, error) {
+	return get[Tokens](ctx, c, "v1/tokens", nil)
+}
+
+// MakeToken is [Ledger.MakeToken] at a server.
+func (c *Client) MakeToken(ctx context.Context, r TokenRequest) (NewToken, error) {
+	return submit[NewToken](ctx, c, "v1/tokens", r)
+}
+
+// RevokeTokens is [Ledger.RevokeTokens] at a server.
+func (c *Client) RevokeTokens(ctx context.Context, r Revocation) (Tokens, error) {
+	return submit[Tokens](ctx, c, "v1/tokens/revoke", r)
+}

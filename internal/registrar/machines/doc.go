@@ -1,0 +1,21 @@
+// Package machines is what the registrar of a server does about the machines that have joined. Package enroll has their
+// keys.
+//
+// # Rules
+//
+// The name of each rule's test has its number.
+//
+//	M1  A machine asks about work only by a whole id, and manages neither the queue
+//	    nor schedules. A question whose sender is unknown gets no answer.
+//	M2  A machine has a record in the store, which outlasts its absence and restarts of
+//	    servers. Servers may write it at the same time.
+//	M3  A removed machine loses its connections, also direct ones, before its removal is
+//	    confirmed. Its runs are settled, also if the store or this server fails meanwhile.
+//	M4  A node whose machine has got a key of its own does not stay connected with the
+//	    shared one.
+//
+// # Inside
+//
+// login.go labels the clients of the broker. rights.go says what a machine may ask, and guard.go enforces that. record.go
+// merges what is known about a machine, without I/O, and keeper.go stores it. list.go and remove.go answer operators.
+package machines

@@ -1,0 +1,170 @@
+package machines
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/hedge"
+	"github.com/tandem-actors/tandem/internal/base/namespace"
+	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/journal"
+	"github.com/tandem-actors/tandem/transport"
+)
+
+const (
+	// maxLookups is how many questions may wait until their sender is known. Senders repeat further ones.
+	maxLookups    = 256
+	lookupTimeout = 2 * time.Second
+	// maxSenders is how many senders are remembered. Beyond that, all are forgotten.
+	maxSenders = 64 << 10
+)
+
+// The answers of the server whose broker has admitted a node.
+const (
+	isTrusted = "trusted"
+	isMachine = "machine"
+)
+
+// A Handler gets the messages of a subscription.
+type Handler = func(subject, reply string, data []byte)
+
+// A Guard keeps machines from asking what they may not (M1).
+//
+// NATS does not say who has sent a message. But an answer goes to an inbox, and the broker lets only the node whose uuid
+// is in that inbox read it. So the guard asks whose inbox that is. A machine that names the inbox of another node learns
+// nothing, but its request is carried out.
+type Guard struct {
+	bus      journal.Bus
+	broker   Broker
+	prefix   string
+	isNeeded func() bool
+	slots    chan struct{}
+	life     context.Context
+	stop     func()
+	lookups  sync.WaitGroup
+
+	mu      sync.Mutex               // Guards senders, and the start of lookups.
+	senders map[identity.UUID]string // What each one is. That never changes.
+}
+
+// StartGuard returns a guard, which the caller must close. It lets all through while isNeeded returns false.
+func StartGuard(bus journal.Bus, realm string, broker Broker, isNeeded func() bool) (*Guard, error) {
+	g := &Guard{bus: bus, broker: broker, prefix: namespace.Of(realm), isNeeded: isNeeded, slots: make(chan struct{}, maxLookups)}
+	g.senders = make(map[identity.UUID]string)
+	unsubscribe, err := bus.Subscribe(g.lookupSubject(), "", g.answerLookup)
+	if err != nil {
+		return nil, err
+	}
+	life, cancel := context.WithCancel(context.Background())
+	g.life, g.stop = life, func() { cancel(); unsubscribe() }
+	return g, nil
+}
+
+// Close drops the questions that wait.
+func (g *Guard) Close() {
+	g.mu.Lock()
+	g.stop()
+	g.mu.Unlock()
+	g.lookups.Wait()
+}
+
+// lookupSubject is where registrars ask each other about a uuid. Nodes can neither publish nor subscribe there.
+func (g *Guard) lookupSubject() string { return g.prefix + "reg.login" }
+
+func (g *Guard) answerLookup(_, reply string, node []byte) {
+	labels := g.broker.Labels()
+	i, _ := slices.BinarySearch(labels, string(node))
+	if i == len(labels) || !strings.HasPrefix(labels[i], string(node)+" ") {
+		return
+	}
+	answer := isMachine
+	if labels[i] == string(node)+" " {
+		answer = isTrusted
+	}
+	_ = g.bus.Publish(reply, "", []byte(answer)) // The question is repeated.
+}
+
+// Protect returns the handler for a subscription to subject. It may call handle from several goroutines.
+func (g *Guard) Protect(subject string, handle Handler) Handler {
+	topic, isAPI := strings.CutPrefix(strings.TrimSuffix(subject, hedge.ToAll), g.prefix+"api.")
+	rule := rules[topic]
+	if !isAPI || rule.allows == nil {
+		return handle
+	}
+	refusal := queue.Marshal(rule.refusal)
+	return func(subject, reply string, data []byte) {
+		node := ownerOf(reply)
+		sender := g.known(node)
+		if sender == isTrusted || rule.allows(data) || !g.isNeeded() {
+			handle(subject, reply, data)
+			return
+		}
+		g.withSender(node, func(sender string) {
+			if sender == isTrusted {
+				handle(subject, reply, data)
+			} else {
+				_ = g.bus.Publish(reply, "", refusal) // The sender has a deadline.
+			}
+		})
+	}
+}
+
+// ownerOf returns the node that alone can read the inbox reply, or zero.
+func ownerOf(reply string) (node identity.UUID) {
+	rest, isInbox := strings.CutPrefix(reply, transport.InboxPrefix)
+	text, _, _ := strings.Cut(rest, ".")
+	if !isInbox || node.UnmarshalText([]byte(text)) != nil {
+		return identity.UUID{}
+	}
+	return node
+}
+
+func (g *Guard) known(node identity.UUID) string {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.senders[node]
+}
+
+// withSender calls f in the background with what node is, if some server knows that.
+func (g *Guard) withSender(node identity.UUID, f func(sender string)) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if node == (identity.UUID{}) || g.life.Err() != nil {
+		return
+	}
+	select {
+	case g.slots <- struct{}{}:
+		g.lookups.Go(func() {
+			defer func() { <-g.slots }()
+			if sender := g.lookUp(node); sender != "" {
+				f(sender)
+			}
+		})
+	default:
+	}
+}
+
+// lookUp returns what node is, or "".
+func (g *Guard) lookUp(node identity.UUID) string {
+	if sender := g.known(node); sender != "" {
+		return sender
+	}
+	ctx, stop := context.WithTimeout(g.life, lookupTimeout)
+	defer stop()
+	answer, err := g.bus.Request(ctx, g.lookupSubject(), []byte(node.String()))
+	sender := string(answer)
+	if err != nil || sender != isTrusted && sender != isMachine {
+		return ""
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if len(g.senders) >= maxSenders {
+		clear(g.senders)
+	}
+	g.senders[node] = sender
+	return sender
+}

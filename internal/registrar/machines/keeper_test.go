@@ -1,0 +1,215 @@
+package machines
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/tandem-actors/tandem/discovery"
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/enroll"
+	"github.com/tandem-actors/tandem/internal/registrar/history"
+	"github.com/tandem-actors/tandem/transport"
+)
+
+// A world is the store and the registry that servers share. Only the test's goroutine uses it.
+type world struct {
+	*testing.T
+	service *enroll.Service
+	bus     transport.Bus
+	nodes   []discovery.NodeRecord
+	notes   map[identity.UUID]history.MachineNote
+	lost    map[identity.UUID]string
+	failure error
+	onWrite func() // It is called once, before the next write.
+}
+
+func newWorld(t *testing.T) *world {
+	t.Helper()
+	state, err := enroll.Create(t.TempDir(), nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	w := &world{T: t, service: &enroll.Service{State: state}, bus: transport.NewMemory().Attach()}
+	t.Cleanup(func() { _ = w.bus.Close() })
+	w.notes, w.lost = make(map[identity.UUID]history.MachineNote), make(map[identity.UUID]string)
+	return w
+}
+
+// add lets a machine join.
+func (w *world) add(name string) enroll.Machine {
+	w.Helper()
+	m, err := w.service.State.Admit(enroll.Applicant{Name: name}, "10.0.0.1", nil)
+	if err != nil {
+		w.Fatal(err)
+	}
+	return m
+}
+
+func (w *world) Nodes() []discovery.NodeRecord         { return w.nodes }
+func (*world) List(discovery.Query) []discovery.Record { return nil }
+
+func (w *world) Evict(_ context.Context, target discovery.EvictTarget) (discovery.EvictResult, error) {
+	w.nodes = slices.DeleteFunc(w.nodes, func(n discovery.NodeRecord) bool { return n.Node.UUID == target.Node })
+	return discovery.EvictResult{}, nil
+}
+
+func (w *world) MachineNotes(_ context.Context, ids []identity.UUID) (notes []history.MachineNote, _ error) {
+	for _, id := range ids {
+		notes = append(notes, history.MachineNote{ID: id, Revision: w.notes[id].Revision, Data: w.notes[id].Data})
+	}
+	return notes, w.failure
+}
+
+func (w *world) WriteMachineNotes(_ context.Context, notes []history.MachineNote) error {
+	if first := w.onWrite; first != nil {
+		w.onWrite = nil
+		first()
+	}
+	for _, n := range notes {
+		if n.Revision++; n.Revision > w.notes[n.ID].Revision {
+			w.notes[n.ID] = n
+		}
+	}
+	return nil
+}
+
+func (w *world) LoseRunsOf(node identity.UUID, how string) error {
+	w.lost[node] = how
+	return nil
+}
+
+// A server is a keeper and its broker.
+type server struct {
+	*Keeper
+	w      *world
+	labels []string
+}
+
+func (w *world) server() *server {
+	s := &server{w: w}
+	s.Keeper = newKeeper(Config{Service: w.service, Broker: s, Registry: w, Store: w, Bus: w.bus, Realm: "default", Logger: slog.New(slog.DiscardHandler)})
+	w.service.OnRemoval(s.expel)
+	return s
+}
+
+func (s *server) Labels() []string { return s.labels }
+
+func (s *server) Disconnect(labels ...string) {
+	s.labels = slices.DeleteFunc(s.labels, func(label string) bool { return slices.Contains(labels, label) })
+}
+
+// connect adds a node that has the key with that hash, and says d of itself.
+func (s *server) connect(name, hash string, d enroll.Description) identity.UUID {
+	id := identity.New()
+	s.labels = append(s.labels, Login{id, hash}.Label())
+	s.w.nodes = append(s.w.nodes, discovery.NodeRecord{Node: identity.NodeID{Name: name, UUID: id}, State: discovery.StateUp, Version: "9.0.0"})
+	s.receive(enroll.DescriptionSubject("default", id.String()), "", d.Encode())
+	return id
+}
+
+func (s *server) round() {
+	s.look(time.Now())
+	s.expel()
+	s.store(s.w.Context())
+}
+
+// lists returns the list of machines in one line.
+func (s *server) lists() string {
+	all, doubt := s.List(s.w.Context())
+	var words []string
+	for _, m := range all {
+		words = append(words, m.Name, m.State, m.Key, strings.Join(m.Versions, ","))
+		for _, p := range m.Pools {
+			words = append(words, p.Name+"@"+p.Code)
+		}
+	}
+	return strings.Join(strings.Fields(strings.Join(append(words, doubt), " ")), " ")
+}
+
+func (s *server) wantList(want string) {
+	s.w.Helper()
+	if got := s.lists(); got != want {
+		s.w.Errorf("the list is %q, want %q", got, want)
+	}
+}
+
+func serving(hash, pool string) enroll.Description {
+	return enroll.Description{KeyHash: hash, Pools: []enroll.MachinePool{{Name: pool, Code: "1"}}}
+}
+
+func TestKeeper_M2_remembersAnAbsentMachine(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	gpu := w.add("gpu").Hash
+	a, b := w.server(), w.server()
+	a.connect("gpu", gpu, serving(gpu, "one"))
+	b.connect("gpu-2", gpu, serving(gpu, "two"))
+	w.onWrite = b.round // Both write the same revision.
+	a.round()
+	a.round()
+	w.server().wantList("gpu up own 9.0.0 one@1 two@1")
+	a.labels, b.labels = nil, nil
+	w.nodes = nil
+	a.round()
+	b.round()
+	w.server().wantList("gpu absent own 9.0.0 one@1 two@1")
+	w.failure = errors.New("no store")
+	w.server().wantList("gpu unknown own the records of machines cannot be read: no store")
+}
+
+func TestKeeper_M3_settlesARemovalWhenTheStoreIsBack(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	stolen, kept := w.add("stolen"), w.add("kept")
+	s := w.server()
+	earlier := s.connect("stolen", stolen.Hash, serving(stolen.Hash, "p"))
+	s.round()
+	s.labels, w.nodes = nil, nil
+	present := s.connect("stolen", stolen.Hash, serving(stolen.Hash, "p"))
+	other := s.connect("kept", kept.Hash, serving(kept.Hash, "p"))
+	s.round()
+	w.failure = errors.New("no store")
+	removed, err := s.Remove(t.Context(), stolen.ID(), enroll.Removal{By: "alice"})
+	if want := []string{Login{other, kept.Hash}.Label()}; err != nil || removed.Unsettled != "no store" || !slices.Equal(s.labels, want) {
+		t.Fatalf("the removal says %+v, %v, and leaves the clients %q", removed, err, s.labels)
+	}
+	w.failure = nil
+	restarted := w.server()
+	restarted.round()
+	if want := "was removed by alice"; len(w.lost) != 2 || w.lost[earlier] != want || w.lost[present] != want || w.notes[noteID(&stolen)].Data != nil {
+		t.Errorf("the runs of these nodes are lost: %v; the record is %s", w.lost, w.notes[noteID(&stolen)].Data)
+	}
+	restarted.wantList("kept up own 9.0.0 p@1")
+	s.connect("stolen", stolen.Hash, enroll.Description{}) // Its login was checked just before the removal.
+	if s.round(); len(s.labels) != 1 {
+		t.Errorf("the server has the clients %q", s.labels)
+	}
+}
+
+func TestKeeper_M4_disconnectsANodeThatHasGotItsOwnKey(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	updated := w.add("updated").Hash
+	s := w.server()
+	s.connect("updated", "", serving(updated, "p"))
+	pod := s.connect("pod", "", serving(strings.Repeat("0", 64), "q"))
+	if s.round(); !slices.Equal(s.labels, []string{Login{Node: pod}.Label()}) {
+		t.Errorf("the server has the clients %q", s.labels)
+	}
+	s.wantList("pod up shared 9.0.0 q@1 updated up own 9.0.0 p@1")
+}
+
+func FuzzRecord(f *testing.F) {
+	f.Add(record{[]sighting{{Node: identity.NodeID{UUID: identity.New()}, Seen: time.Now(), Description: serving("a", "p")}}}.encode())
+	f.Fuzz(func(t *testing.T, data []byte) {
+		r := parseRecord(data).with(nil)
+		if again := r.with(r.Nodes); len(r.last()) > len(r.Nodes) || len(again.Nodes) != len(r.Nodes) {
+			t.Errorf("%d nodes become %d", len(r.Nodes), len(again.Nodes))
+		}
+	})
+}

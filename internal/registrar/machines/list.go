@@ -1,0 +1,170 @@
+package machines
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/tandem-actors/tandem/discovery"
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/enroll"
+)
+
+// The states of a machine.
+const (
+	Up       = "up"
+	Draining = "draining"
+	Absent   = "absent"
+	Unknown  = "unknown" // The store cannot say which nodes are its own.
+)
+
+// The keys that a machine may have.
+const (
+	OwnKey    = "own"
+	SharedKey = "shared"
+	ServerKey = "server"
+)
+
+// A Machine is a machine that has a key of its own, a server, or a node that has the shared key.
+type Machine struct {
+	Name     string               `json:"name"`
+	ID       string               `json:"id,omitempty" doc:"Only a machine with a key of its own has one, and can be removed."`
+	Key      string               `json:"key" enum:"own,shared,server"`
+	State    string               `json:"state" enum:"up,draining,absent,unknown"`
+	Address  string               `json:"address,omitempty" doc:"Its first address, or else the one from which it has joined."`
+	Tunneled bool                 `json:"tunneled" doc:"Whether it reaches NATS through the port of the API."`
+	Versions []string             `json:"versions" doc:"Those of Tandem that its nodes run."`
+	Joined   time.Time            `json:"joined,omitzero"`
+	LastSeen time.Time            `json:"last_seen,omitzero" doc:"It is absent if the machine has never been seen."`
+	Nodes    []identity.NodeID    `json:"nodes" doc:"Those that run now, or else those that ran last."`
+	Pools    []enroll.MachinePool `json:"pools" doc:"Those of these nodes."`
+}
+
+// List returns all machines that were not removed, sorted by name, and why that may be wrong, or "".
+func (k *Keeper) List(ctx context.Context) (all []Machine, doubt string) {
+	k.look(time.Now())
+	roster, live := k.cfg.Service.State.Roster(), k.liveNodes()
+	var valid []*enroll.Machine
+	for i := range roster.Machines {
+		if !roster.Machines[i].IsRemoved() {
+			valid = append(valid, &roster.Machines[i])
+		}
+	}
+	all, err := k.describe(ctx, valid, live)
+	if err != nil {
+		doubt = "the records of machines cannot be read: " + err.Error()
+	}
+	if old := k.cfg.Service.Recent().Outdated(); old != nil {
+		doubt = "machines get keys of their own when these servers are updated, or forgotten: " + strings.Join(old, ", ")
+	}
+	for _, m := range all {
+		for _, n := range m.Nodes {
+			delete(live, n.UUID)
+		}
+	}
+	all = append(all, k.describeOthers(live, roster)...)
+	slices.SortFunc(all, func(a, b Machine) int { return cmp.Or(strings.Compare(a.Name, b.Name), a.Joined.Compare(b.Joined)) })
+	return all, doubt
+}
+
+// describe describes each of machines, also after an error.
+func (k *Keeper) describe(ctx context.Context, machines []*enroll.Machine, live map[identity.UUID]discovery.NodeRecord) (all []Machine, err error) {
+	notes, err := k.read(ctx, machines)
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	recent := k.recent()
+	for i, m := range machines {
+		var stored record
+		if err == nil {
+			stored = parseRecord(notes[i].Data)
+		}
+		one := k.summarize(stored.with(recent[m.Hash]), live)
+		one.ID, one.Key = m.ID(), OwnKey
+		one.Name = cmp.Or(m.Name, one.Name, m.ID())
+		one.Address = cmp.Or(one.Address, m.From)
+		one.Joined = m.Joined
+		if err != nil && one.State == Absent {
+			one.State = Unknown
+		}
+		all = append(all, one)
+	}
+	return all, err
+}
+
+// recent returns the nodes that the record of each machine may lack. Some have just connected to another server, and are
+// known only by their own word. The caller holds k.mu.
+func (k *Keeper) recent() map[string][]sighting {
+	all := make(map[string][]sighting)
+	for hash, r := range k.unsaved {
+		all[hash] = slices.Clone(r.Nodes)
+	}
+	for id, d := range k.descriptions {
+		all[d.KeyHash] = append(all[d.KeyHash], sighting{Node: identity.NodeID{UUID: id}, Seen: d.at.UTC(), Description: d.Description})
+	}
+	return all
+}
+
+// describeOthers describes those of the nodes that run work, but belong to no machine with a key of its own.
+func (k *Keeper) describeOthers(nodes map[identity.UUID]discovery.NodeRecord, roster *enroll.Roster) (all []Machine) {
+	servers := k.cfg.Service.Recent().Others("")
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	for id, n := range nodes {
+		one := k.summarize(record{[]sighting{{Node: n.Node}}}, nodes)
+		d, isDescribed := k.descriptions[id]
+		switch i := slices.IndexFunc(servers, func(s enroll.Server) bool { return s.Node() == n.Node.Name }); {
+		case i >= 0:
+			one.Key, one.Address = ServerKey, servers[i].Host
+		case isDescribed && roster.Find(d.KeyHash) == nil, !isDescribed && len(one.Pools) > 0: // Commands have neither.
+			one.Key = SharedKey
+		default:
+			continue
+		}
+		all = append(all, one)
+	}
+	for _, s := range servers {
+		if !slices.ContainsFunc(all, func(m Machine) bool { return m.Name == s.Node() }) {
+			one := k.summarize(record{}, nil)
+			one.Name, one.Address = s.Node(), s.Host
+			one.Key = ServerKey
+			all = append(all, one)
+		}
+	}
+	return all
+}
+
+// summarize describes the nodes of r that are alive, or else those that ran last. The caller holds k.mu.
+func (k *Keeper) summarize(r record, live map[identity.UUID]discovery.NodeRecord) Machine {
+	m := Machine{State: Absent, Versions: []string{}, Nodes: []identity.NodeID{}, Pools: []enroll.MachinePool{}}
+	var nodes []sighting
+	for _, s := range r.Nodes {
+		n, isLive := live[s.Node.UUID]
+		if !isLive || n.State != discovery.StateUp {
+			continue
+		}
+		nodes = append(nodes, k.sight(s.Node.UUID, &n, time.Now()).or(s))
+		if !n.Draining {
+			m.State = Up
+		} else if m.State == Absent {
+			m.State = Draining
+		}
+	}
+	if nodes == nil {
+		nodes = r.last()
+	}
+	for _, s := range nodes {
+		m.Name, m.Address = cmp.Or(m.Name, s.Node.Name), cmp.Or(m.Address, s.Address)
+		m.LastSeen = cmp.Or(m.LastSeen, s.Seen.Truncate(time.Second))
+		m.Tunneled = m.Tunneled || s.IsTunneled
+		m.Nodes = append(m.Nodes, s.Node)
+		m.Pools = append(m.Pools, s.Pools...)
+		if s.Version != "" && !slices.Contains(m.Versions, s.Version) {
+			m.Versions = append(m.Versions, s.Version)
+		}
+	}
+	m.Pools = sortedPools(m.Pools)
+	slices.Sort(m.Versions)
+	return m
+}

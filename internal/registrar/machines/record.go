@@ -1,0 +1,102 @@
+package machines
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/hex"
+	"encoding/json"
+	"slices"
+	"time"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/enroll"
+	"github.com/tandem-actors/tandem/internal/registrar/history/store"
+)
+
+const (
+	// maxNodes is how many nodes of a machine its record has. The runs of earlier ones are not settled by its removal.
+	maxNodes = 256
+	// together is how long before a machine was last seen its nodes count as having run until then.
+	together = time.Minute
+	// seenInterval is how often the record of a connected node is renewed. A server notes its departure at once, unless
+	// that server fails, too.
+	seenInterval = 10 * time.Minute
+)
+
+// A record is what the store keeps about a machine: its nodes, the one that was seen last first.
+type record struct {
+	Nodes []sighting `json:"nodes"`
+}
+
+// A sighting is what a server has seen of a node.
+type sighting struct {
+	Node    identity.NodeID `json:"node"`
+	Seen    time.Time       `json:"seen"`
+	Version string          `json:"version,omitempty"`
+	enroll.Description
+}
+
+// noteID returns the id of the record of m. Like all ids in the store, it begins with a time.
+func noteID(m *enroll.Machine) identity.UUID {
+	id := store.FirstID(m.Joined)
+	_, _ = hex.Decode(id[6:], []byte(m.Hash[:2*len(id[6:])])) // The roster has checked it.
+	return id
+}
+
+// parseRecord returns an empty record if data is missing or damaged.
+func parseRecord(data []byte) (r record) {
+	if json.Unmarshal(data, &r) != nil {
+		return record{}
+	}
+	return r
+}
+
+func (r record) encode() []byte {
+	data, _ := json.Marshal(r) // It cannot fail.
+	return data
+}
+
+// with returns r and what news add to it, in whatever order servers bring theirs (M2).
+func (r record) with(news []sighting) record {
+	all := slices.Concat(r.Nodes, news)
+	slices.SortStableFunc(all, func(a, b sighting) int {
+		return cmp.Or(b.Seen.Compare(a.Seen), bytes.Compare(b.Node.UUID[:], a.Node.UUID[:]))
+	})
+	var merged []sighting
+	places := make(map[identity.UUID]int)
+	for _, s := range all {
+		if i, ok := places[s.Node.UUID]; ok {
+			merged[i] = merged[i].or(s)
+		} else if len(merged) < maxNodes {
+			places[s.Node.UUID] = len(merged)
+			merged = append(merged, s)
+		}
+	}
+	for i, s := range merged {
+		if merged[0].Seen.Sub(s.Seen) > together+seenInterval { // Only its runs still matter.
+			merged[i] = sighting{Node: s.Node, Seen: s.Seen}
+		}
+	}
+	return record{merged}
+}
+
+// or returns s, and what only the earlier sighting of the same node has.
+func (s sighting) or(earlier sighting) sighting {
+	s.Node.Name = cmp.Or(s.Node.Name, earlier.Node.Name)
+	s.Version = cmp.Or(s.Version, earlier.Version)
+	if s.KeyHash == "" && (earlier.KeyHash != "" || s.Pools == nil) { // The node has not described itself to this server.
+		s.Description = earlier.Description
+	}
+	return s
+}
+
+// isLike reports whether s says the same as other, except for the time.
+func (s sighting) isLike(other sighting) bool {
+	return s.Node == other.Node && s.Version == other.Version && s.Address == other.Address && s.KeyHash == other.KeyHash &&
+		s.IsTunneled == other.IsTunneled && slices.Equal(s.Pools, other.Pools)
+}
+
+// last returns the nodes that ran when the machine was last seen.
+func (r record) last() []sighting {
+	return slices.DeleteFunc(slices.Clone(r.Nodes), func(s sighting) bool { return r.Nodes[0].Seen.Sub(s.Seen) > together })
+}

@@ -1,0 +1,128 @@
+package machines
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"slices"
+	"time"
+
+	"github.com/tandem-actors/tandem/discovery"
+	"github.com/tandem-actors/tandem/internal/enroll"
+	"github.com/tandem-actors/tandem/internal/registrar/history"
+	"github.com/tandem-actors/tandem/transport"
+)
+
+// Removed says how far the removal of a machine has come. What is left ends by itself.
+type Removed struct {
+	Name   string `json:"name"`
+	ID     string `json:"id"`
+	Untold string `json:"untold,omitempty" doc:"Which servers have not heard of it. They admit the machine until they do."`
+	// Unsettled is empty if its runs are lost, or wait for their next attempt.
+	Unsettled    string `json:"unsettled,omitempty" doc:"Why its runs are not settled yet."`
+	ValidToken   string `json:"valid_token,omitempty" doc:"The id of the token with which it has joined, if that is still valid."`
+	HadSharedKey bool   `json:"had_shared_key,omitempty" doc:"Whether it has had the shared key, of which there may be a copy."`
+}
+
+// Remove shuts out the machine with that id, and settles its runs (M3). It may be repeated. The error matches
+// [enroll.ErrNoMachine] if there is none.
+func (k *Keeper) Remove(ctx context.Context, id string, why enroll.Removal) (Removed, error) {
+	state := k.cfg.Service.State
+	all := state.Roster().Machines
+	i := slices.IndexFunc(all, func(m enroll.Machine) bool { return m.ID() == id })
+	if i < 0 {
+		return Removed{}, enroll.ErrNoMachine
+	}
+	reading, stopReading := context.WithTimeout(ctx, time.Second) // The removal does not depend on the store.
+	defer stopReading()
+	before, _ := k.describe(reading, []*enroll.Machine{&all[i]}, k.liveNodes())
+	why.WasUp = before[0].State != Absent
+	m, err := k.cfg.Service.Remove(all[i].Hash, why)
+	if err != nil {
+		return Removed{}, err
+	}
+	result := Removed{Name: before[0].Name, ID: id, HadSharedKey: m.Token == ""}
+	if slices.ContainsFunc(k.cfg.Service.Recent().Tokens, func(t enroll.Token) bool { return t.ID() == m.Token && !t.IsRevoked && !t.HasExpired(time.Now()) }) {
+		result.ValidToken = m.Token
+	}
+	telling, stopTelling := context.WithTimeout(ctx, enroll.TellTimeout)
+	defer stopTelling()
+	if err := state.Tell(telling); err != nil {
+		result.Untold = err.Error()
+	}
+	if err := k.settle(ctx, []*enroll.Machine{&m}); err != nil {
+		result.Unsettled = err.Error()
+	}
+	return result, nil
+}
+
+// expel disconnects the nodes of removed machines from this server, and from all nodes.
+func (k *Keeper) expel() {
+	roster := k.cfg.Service.State.Roster()
+	if !slices.ContainsFunc(roster.Machines, func(m enroll.Machine) bool { return m.IsRemoved() }) {
+		return
+	}
+	logins, isNews := loginsAt(k.cfg.Broker), false
+	var labels []string
+	k.mu.Lock()
+	for _, m := range roster.Machines {
+		if _, isKnown := k.isSettled[m.Hash]; m.IsRemoved() && !isKnown {
+			// Log: The machine can no longer connect to this server. Its runs become lost.
+			k.cfg.Logger.Info("machine removed", slog.String("name", m.Name), slog.String("id", m.ID()), slog.String("by", m.Removal.By), slog.String("reason", m.Removal.Reason))
+			k.isSettled[m.Hash] = false
+			isNews = true
+		}
+	}
+	for _, l := range logins {
+		if m := roster.Find(l.Machine); m != nil && m.IsRemoved() {
+			labels = append(labels, l.Label())
+			k.note(l.Machine, k.sight(l.Node, new(discovery.NodeRecord), time.Now()))
+		}
+	}
+	k.mu.Unlock()
+	k.cfg.Broker.Disconnect(labels...)
+	if !isNews && labels == nil {
+		return
+	}
+	for id := range k.liveNodes() { // The machine may have connections under uuids that no record has any more.
+		_ = transport.ResetDirect(k.cfg.Bus, k.cfg.Realm, id) // It fails only while this server has no connection.
+	}
+}
+
+// settle evicts the nodes of removed machines, calls their runs lost, and then deletes their records.
+func (k *Keeper) settle(ctx context.Context, removed []*enroll.Machine) error {
+	notes, err := k.read(ctx, removed)
+	if err != nil {
+		return err
+	}
+	for i, m := range removed {
+		k.mu.Lock()
+		unsaved := k.unsaved[m.Hash]
+		k.mu.Unlock()
+		if err := k.settleOne(ctx, m, notes[i], unsaved); err != nil {
+			return err
+		}
+		k.mu.Lock()
+		k.isSettled[m.Hash] = true
+		if slices.EqualFunc(unsaved.Nodes, k.unsaved[m.Hash].Nodes, sighting.isLike) {
+			delete(k.unsaved, m.Hash)
+		}
+		k.mu.Unlock()
+	}
+	return nil
+}
+
+func (k *Keeper) settleOne(ctx context.Context, m *enroll.Machine, note history.MachineNote, unsaved record) error {
+	for _, s := range parseRecord(note.Data).with(unsaved.Nodes).Nodes {
+		// A node that is not evicted here has no connection, and so is within seconds.
+		_, _ = k.cfg.Registry.Evict(ctx, discovery.EvictTarget{Node: s.Node.UUID, Force: true, By: m.Removal.By, Reason: "its machine was removed"})
+		if err := k.cfg.Store.LoseRunsOf(s.Node.UUID, m.Removal.String()); err != nil {
+			return fmt.Errorf("settle the runs of node %v: %w", s.Node, err)
+		}
+	}
+	if note.Data == nil {
+		return nil
+	}
+	note.Data = nil
+	return k.cfg.Store.WriteMachineNotes(ctx, []history.MachineNote{note})
+}

@@ -1,0 +1,76 @@
+package machines
+
+import (
+	"strings"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/hedge"
+	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+// This file says what a machine may ask registrars (M1). It gets the ids of its own work with that work, and cannot guess
+// others.
+
+// whyRefused is what a program hears that uses the key of its machine for more.
+const whyRefused = "the key of a machine does not allow this, but only questions about work by its whole id; use a token from: tandem token login"
+
+// A rule decides on the questions about one topic.
+type rule struct {
+	allows  func(question []byte) bool // If nil, it allows all.
+	refusal any                        // The answer to the others.
+}
+
+// rules has the topics below api on which a machine may publish. The broker denies all others.
+var rules = map[string]rule{
+	"find": {}, "list": {}, "diff": {}, "lease": {}, "holder": {}, // Where actors are.
+	"dashboard": {}, "token": {},
+
+	"locate":  {func(id []byte) bool { return isWhole(string(id)) }, journal.Located{Doubt: whyRefused}},
+	"owned":   {func([]byte) bool { return false }, journal.Located{Doubt: whyRefused}}, // Nodes test registrars with it.
+	"runs":    {decoded(selectsByID), journal.RunList{Doubt: whyRefused}},
+	"history": {decoded(allowsHistory), map[int]any{1: journal.RunList{Doubt: whyRefused}}},
+	"ids":     {decoded(func(q *idQuestion) bool { return isWhole(q.ID) }), map[int]any{3: 1, 4: whyRefused}}, // A doubt.
+	"queue":   {decoded(allowsQueue), queue.Answer{Refusal: queue.NotAllowed, Why: whyRefused, Level: queue.Level}},
+}
+
+// Topics returns the last tokens of the subjects below api on which a machine may publish.
+func Topics() (all []string) {
+	for topic := range rules {
+		all = append(all, topic, topic+hedge.ToAll)
+	}
+	return all
+}
+
+// decoded returns a function that applies allows to an encoded question.
+func decoded[Q any](allows func(*Q) bool) func([]byte) bool {
+	return func(data []byte) bool {
+		var q Q
+		return queue.Unmarshal(data, &q) == nil && allows(&q)
+	}
+}
+
+// These are the parts of the questions of packages journal and runs that select runs.
+type (
+	historyQuestion struct {
+		Runs *journal.RunQuery `cbor:"1,keyasint"`
+	}
+	idQuestion struct {
+		ID string `cbor:"1,keyasint"`
+	}
+)
+
+// allowsHistory also allows the questions for a record and for a key, which have a whole id or a hash.
+func allowsHistory(q *historyQuestion) bool { return q.Runs == nil || selectsByID(q.Runs) }
+
+func selectsByID(q *journal.RunQuery) bool {
+	return isWhole(q.ID) || q.Tree != identity.UUID{} || q.Batch != identity.UUID{}
+}
+
+func isWhole(id string) bool { return journal.IsID(id) && len(strings.ReplaceAll(id, "-", "")) == 32 }
+
+// allowsQueue allows what a node needs to do runs, and what its jobs need to start and cancel others.
+func allowsQueue(r *queue.Request) bool {
+	isManaging := r.Batch != nil || r.Release != nil || r.Status || r.Size != nil || r.Loss != nil || r.Schedule != nil
+	return !isManaging && (r.Cancel == nil || r.Cancel.Run != identity.UUID{} || r.Cancel.Batch != identity.UUID{})
+}
