@@ -4,7 +4,6 @@ import (
 	"crypto/x509"
 	"fmt"
 	"slices"
-	"time"
 )
 
 // Check returns an [*Error] if the files for TLS cannot be read any more, or if the certificate is not
@@ -22,13 +21,8 @@ func (t *TLS) Check(isPeer bool) error {
 	if err != nil {
 		return err
 	}
-	switch now := time.Now(); {
-	case now.After(own.Leaf.NotAfter):
-		return &Error{t.cert.path, fmt.Errorf("the certificate expired at %s", own.Leaf.NotAfter.Format(time.RFC3339)), "renew it"}
-	case now.Before(own.Leaf.NotBefore):
-		return &Error{t.cert.path, fmt.Errorf("the certificate is not valid before %s", own.Leaf.NotBefore.Format(time.RFC3339)), "check the clock of this machine"}
-	case !isPeer:
-		return nil
+	if err := checkDates(t.cert.path, own.Leaf); err != nil || !isPeer {
+		return err
 	}
 	if _, err := verify(t.chain(), t.pool(0)); err != nil {
 		hint := certFile + " must hold a certificate for servers, followed by those of intermediate authorities, and " + caFile + " that of the root authority; none may have expired"

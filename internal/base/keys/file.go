@@ -48,6 +48,7 @@ func (e *Error) Unwrap() error { return e.Err }
 type file[T any] struct {
 	path  string
 	parse func(text string) (T, error)
+	read  func(path string, limit int64) (string, error) // If nil, readText.
 
 	mu     sync.Mutex // guards all below
 	readAt time.Time
@@ -75,7 +76,10 @@ func (f *file[T]) get() (T, error) {
 
 // refresh reads the file and parses it if its contents have changed. f.mu is held.
 func (f *file[T]) refresh() error {
-	text, err := readText(f.path, maxFile)
+	if f.read == nil {
+		f.read = readText
+	}
+	text, err := f.read(f.path, maxFile)
 	if err != nil {
 		return err
 	}
