@@ -4,14 +4,12 @@ import (
 	"crypto/hmac"
 	"crypto/sha256"
 	"crypto/x509"
-	"encoding/base32"
 	"encoding/base64"
 	"encoding/hex"
 	"slices"
 	"time"
 
 	"github.com/tandem-actors/tandem/internal/base/keys"
-	"github.com/tandem-actors/tandem/internal/base/lazy"
 )
 
 // A Kind says what a token is for.
@@ -76,25 +74,10 @@ func hashOf(text string) string {
 }
 
 // A Pin identifies the authority of a cluster.
-type Pin string
-
-// pinSize is how many bytes of the hash a pin has. A false server would need a second preimage.
-const pinSize = 16
+type Pin = keys.Pin
 
 // pinOf returns the pin of the authority that has cert.
-func pinOf(cert *x509.Certificate) Pin {
-	sum := sha256.Sum256(cert.RawSubjectPublicKeyInfo)
-	return Pin(base32.StdEncoding.WithPadding(base32.NoPadding).EncodeToString(sum[:pinSize]))
-}
-
-// pinned matches a token with its pin. To gateways and registrars of all releases, the pin is a part of the secret.
-var pinned = lazy.Regexp(`^[\w.-]+~tdm_[A-Z2-7]{26,}\.([A-Z2-7]{26})$`)
+func pinOf(cert *x509.Certificate) Pin { return keys.PinOf(cert) }
 
 // PinIn returns the pin at the end of a token. ok is false if it has none.
-func PinIn(token string) (pin Pin, ok bool) {
-	parts := pinned().FindStringSubmatch(token)
-	if parts == nil {
-		return "", false
-	}
-	return Pin(parts[1]), true
-}
+func PinIn(token string) (pin Pin, ok bool) { return keys.PinIn(token) }
