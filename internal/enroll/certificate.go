@@ -67,6 +67,24 @@ func parseCertificate(text []byte) (*x509.Certificate, error) {
 	return x509.ParseCertificate(block.Bytes)
 }
 
+// firstCertificate is parseCertificate for a file of others, which may begin with a key, or be in DER. It returns nil if
+// there is none.
+func firstCertificate(data []byte) *x509.Certificate {
+	for block, rest := pem.Decode(data); block != nil; block, rest = pem.Decode(rest) {
+		if cert, err := x509.ParseCertificate(block.Bytes); err == nil {
+			return cert
+		}
+	}
+	cert, _ := x509.ParseCertificate(data) // It is nil after an error.
+	return cert
+}
+
+// isKeyOf reports whether cert is for key.
+func isKeyOf(cert *x509.Certificate, key crypto.Signer) bool {
+	public, ok := key.Public().(interface{ Equal(crypto.PublicKey) bool })
+	return ok && public.Equal(cert.PublicKey)
+}
+
 // newAuthority returns the certificate and the key of a new authority, in PEM.
 func newAuthority() (cert, key []byte, err error) {
 	if key, err = newKey(); err != nil {

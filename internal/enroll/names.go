@@ -1,15 +1,20 @@
 package enroll
 
 import (
+	"crypto"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"io/fs"
 	"net"
 	"net/netip"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/tandem-actors/tandem/internal/base/keys"
 )
 
 // maxNames is how many names clients may add to the certificate of a server. With the longest names, it still fits
@@ -18,6 +23,7 @@ const maxNames = 64
 
 // Renew gives the server a new certificate, unless its present one is valid for long enough, and for all of this
 // machine's names and addresses, all names that were added, and host (E6). It reports whether it has done so.
+// It never replaces a certificate that the cluster's authority has not issued.
 func (s *State) Renew(host string, now time.Time) (isRenewed bool, err error) {
 	lock, err := s.lock()
 	if err != nil {
@@ -36,12 +42,12 @@ func (s *State) Renew(host string, now time.Time) (isRenewed bool, err error) {
 		hosts = append(hosts, ip.String())
 	}
 	hosts = slices.DeleteFunc(hosts, func(host string) bool { return !IsHost(host) })
-	present, _ := readFile(s.dir, certFile, parseCertificate) // One that is missing or damaged is replaced.
-	if isCurrent(present, hosts, now) {
-		return false, nil
-	}
-	key, err := readFile(s.dir, keyFile, parseKey) // The key stays, so that one file changes, and all at once.
+	present, err := s.ownCertificate()
 	if err != nil {
+		return false, err
+	}
+	key, err := s.ownKey()
+	if err != nil || isCurrent(present, hosts, now) && isKeyOf(present, key) {
 		return false, err
 	}
 	cert, err := s.authority.issue(key.Public(), hosts, now)
@@ -49,6 +55,41 @@ func (s *State) Renew(host string, now time.Time) (isRenewed bool, err error) {
 		return false, err
 	}
 	return true, writeFile(s.dir, certFile, cert)
+}
+
+// ownCertificate returns the certificate of the server, or nil if that is missing or damaged. One from another authority
+// is an error.
+func (s *State) ownCertificate() (*x509.Certificate, error) {
+	text, err := readFile(s.dir, certFile, asText)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	cert := firstCertificate([]byte(text))
+	if cert == nil || cert.CheckSignatureFrom(s.authority.cert) == nil {
+		return cert, err
+	}
+	return nil, &keys.Error{
+		Path: filepath.Join(s.dir, certFile),
+		Err:  fmt.Errorf("it is from %q, but machines and logins trust only the cluster's authority", cert.Issuer),
+		Hint: "move it and " + keyFile + " out of this directory, and name them with --tls-cert and --tls-key; the server makes its own again",
+	}
+}
+
+// ownKey returns the key of the server's certificate, and makes one if that is missing. The key stays, so that a
+// renewal changes one file, and all at once.
+func (s *State) ownKey() (crypto.Signer, error) {
+	key, err := readFile(s.dir, keyFile, parseKey)
+	if !errors.Is(err, fs.ErrNotExist) {
+		return key, err
+	}
+	text, err := newKey()
+	if err != nil {
+		return nil, err
+	}
+	if err := writeFile(s.dir, keyFile, text); err != nil {
+		return nil, err
+	}
+	return parseKey(text)
 }
 
 // names returns the names that were added.

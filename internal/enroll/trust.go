@@ -4,26 +4,10 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"net"
-	"slices"
+	"net/http"
 )
 
 // This file decides whether a client may talk to a server (E1).
-
-// pinnedAuthority returns the authority with pin if it has issued the first of chain, and otherwise nil. That authority
-// signs only the servers of one cluster, so their names do not matter. Nor does this machine's clock, which has its own
-// check.
-func pinnedAuthority(chain []*x509.Certificate, pin Pin) *x509.Certificate {
-	i := slices.IndexFunc(chain, func(cert *x509.Certificate) bool { return pinOf(cert) == pin })
-	if i < 1 {
-		return nil
-	}
-	roots := x509.NewCertPool()
-	roots.AddCert(chain[i])
-	if _, err := chain[0].Verify(x509.VerifyOptions{Roots: roots, CurrentTime: chain[0].NotAfter}); err != nil {
-		return nil
-	}
-	return chain[i]
-}
 
 // isPublic reports whether the system's authorities vouch that chain is that of the host of c.
 func (c Client) isPublic(chain []*x509.Certificate) bool {
@@ -41,8 +25,9 @@ func (c Client) tlsConfig() *tls.Config {
 	return &tls.Config{
 		MinVersion:         tls.VersionTLS12, // Our servers choose 1.3, but not every proxy has it.
 		InsecureSkipVerify: true,             // VerifyConnection checks the server.
+		NextProtos:         c.Pin.Protocols(),
 		VerifyConnection: func(s tls.ConnectionState) error {
-			if pinnedAuthority(s.PeerCertificates, c.Pin) != nil || c.MayBeFronted && c.isPublic(s.PeerCertificates) {
+			if c.Pin.IssuerOf(s.PeerCertificates) != nil || c.MayBeFronted && c.isPublic(s.PeerCertificates) {
 				return nil
 			}
 			return ErrFalseServer
@@ -50,10 +35,27 @@ func (c Client) tlsConfig() *tls.Config {
 	}
 }
 
+// An upgrader opens WebSockets. For those, [http.Transport.RoundTrip] leaves out the protocols of TLS, so a server would
+// show its operator's certificate.
+type upgrader struct{ transport *http.Transport }
+
+// RoundTrip implements [http.RoundTripper].
+func (u upgrader) RoundTrip(req *http.Request) (*http.Response, error) {
+	conn, err := u.transport.NewClientConn(req.Context(), req.URL.Scheme, req.URL.Host)
+	if err != nil {
+		return nil, err
+	}
+	resp, err := conn.RoundTrip(req) // Without keep-alives, the connection ends with the answer.
+	if err != nil {
+		_ = conn.Close() // The first error says more.
+	}
+	return resp, err
+}
+
 // authorityOf returns the certificate of the cluster's authority in PEM. It takes that from the connection, or else from
 // what a server behind a proxy has said.
 func (c Client) authorityOf(chain []*x509.Certificate, info *Info) (authority string, isFronted bool, err error) {
-	if cert := pinnedAuthority(chain, c.Pin); cert != nil {
+	if cert := c.Pin.IssuerOf(chain); cert != nil {
 		return string(encodeCertificate(cert.Raw)), false, nil
 	}
 	cert, err := parseCertificate([]byte(info.Authority))
