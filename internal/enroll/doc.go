@@ -22,6 +22,8 @@
 //	E7  A machine that cannot reach the cluster's NATS at its own port uses a tunnel
 //	    through the address that it was given.
 //	E8  A request without a valid token reads no file that has not changed.
+//	E9  A server never replaces a certificate that another authority has issued. Who
+//	    trusts the cluster's authority never gets the certificate of the operator.
 //	E10 Each machine has a key of its own. A repeated request adds no second one.
 //	E11 The key of a removed machine is refused, and a removal is never undone.
 //	E12 While a server of release 0.4 remains, machines get the shared key. Afterwards

@@ -96,7 +96,7 @@ func (r Route) client(pin Pin) Client {
 }
 
 func (c Client) tunnel() tunnel.Route {
-	return tunnel.Route{URL: "wss://" + c.Addr + PathNATS, Transport: c.transport()}
+	return tunnel.Route{URL: "wss://" + c.Addr + PathNATS, Transport: upgrader{c.transport()}}
 }
 
 // FindNATS returns the route of c to the server that has sent info. If neither the port of its NATS nor a tunnel works,

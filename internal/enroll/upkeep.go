@@ -71,6 +71,11 @@ func (s *Service) KeepCertificate(ctx context.Context, host string) {
 	s.repeat(ctx, shareInterval, "renew the certificate", everyByWallClock(renewInterval, func() error { return s.renew(host) }))
 }
 
+// Watch calls check until ctx is done. It logs when that begins to fail, and when it passes again.
+func (s *Service) Watch(ctx context.Context, what string, check func() error) {
+	s.repeat(ctx, shareInterval, what, check)
+}
+
 // Keep shares the server's ledger until ctx is done. It is called after [Service.Announce].
 func (s *Service) Keep(ctx context.Context) {
 	shared := make(map[Server][sha256.Size]byte)
@@ -122,8 +127,8 @@ func (s *Service) repeat(ctx context.Context, pause time.Duration, what string, 
 		case ctx.Err() != nil:
 			return
 		case err != nil && !wasFailing:
-			// Log: The server cannot renew its certificate, or another server does not answer and misses changes of
-			// tokens and machines. It keeps trying.
+			// Log: The server cannot renew its certificate, that of `--tls-cert` needs renewal, or another server does
+			// not answer and misses changes of tokens and machines. It keeps trying.
 			s.Log.Warn("server cannot do its upkeep", slog.String("reason", what), slog.String("error", err.Error()))
 		case err == nil && wasFailing:
 			// Log: The problem of `server cannot do its upkeep` is over.
