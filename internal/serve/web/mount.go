@@ -6,6 +6,13 @@ import (
 	"sync/atomic"
 )
 
+// With HeaderPart set to PartGateway, a client says that it wants a gateway. So its URL may be the bare address of a port
+// that has the gateway below /gateway.
+const (
+	HeaderPart  = "X-Tandem-Part"
+	PartGateway = "gateway"
+)
+
 // Beside returns h, except for the paths of mounts. Their handlers must guard themselves.
 func Beside(h http.Handler, mounts ...Mount) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -14,8 +21,25 @@ func Beside(h http.Handler, mounts ...Mount) http.Handler {
 				return
 			}
 		}
+		if r.Header.Get(HeaderPart) == PartGateway {
+			moved := withPrefix(r, "/"+PartGateway)
+			for _, m := range mounts {
+				if m.serve(w, moved) {
+					return
+				}
+			}
+		}
 		h.ServeHTTP(w, r)
 	})
+}
+
+// withPrefix returns a copy of r whose path begins with prefix.
+func withPrefix(r *http.Request, prefix string) *http.Request {
+	u := *r.URL
+	u.Path, u.RawPath = prefix+u.Path, prefix+u.EscapedPath()
+	moved := r.WithContext(r.Context())
+	moved.URL = &u
+	return moved
 }
 
 // prefixKey is the context key for the path of [Below].

@@ -23,6 +23,12 @@ func TestBelow_hidesItsPrefixOnlyFromTheHandler(t *testing.T) {
 	if got := get("/gateway/v1/runs").Body.String(); got != "/v1/runs /gateway/x" {
 		t.Errorf("the handler sees %q", got)
 	}
+	bare, w := httptest.NewRequest(http.MethodGet, "/v1/a%2Fb", nil), httptest.NewRecorder()
+	bare.Header.Set(HeaderPart, PartGateway)
+	h.ServeHTTP(w, bare)
+	if got := w.Body.String(); got != "/v1/a/b /gateway/x" {
+		t.Errorf("for a client of the gateway at the bare address, the handler sees %q", got)
+	}
 	if got := get("/gateways").Code; got != http.StatusNotFound {
 		t.Errorf("another path gets the status %d", got)
 	}
