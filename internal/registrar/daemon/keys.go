@@ -3,6 +3,7 @@ package daemon
 import (
 	"crypto/x509"
 	"encoding/base64"
+	"errors"
 	"log/slog"
 
 	"github.com/tandem-actors/tandem/identity"
@@ -90,6 +91,16 @@ func (c *credentials) encrypted() *keys.TLS {
 // with its files for TLS. With a NATS that others run, ca.crt may be for that server alone.
 func (r *registrar) certificate() (*x509.Certificate, error) {
 	return r.keys.encrypted().Expiring(), r.keys.encrypted().Check(r.cfg.NATS == "")
+}
+
+// certificates is [registrar.certificate], but includes the certificate of the operator.
+func (r *registrar) certificates() (*x509.Certificate, error) {
+	first, err := r.certificate()
+	brought, fault := r.cfg.Brought.Check()
+	if brought != nil && first != nil && brought.NotAfter.Before(first.NotAfter) {
+		first = brought
+	}
+	return first, errors.Join(err, fault)
 }
 
 // dial returns the login with which the registrar authenticates to NATS, or nil without keys.

@@ -91,6 +91,8 @@ type Config struct {
 	Enrolling web.Mount
 	// Beside has further routes for the port of the API. They guard themselves.
 	Beside []web.Mount
+	// Brought is a further certificate for the port of the API. It may be nil.
+	Brought *keys.Brought
 	// MaxLease is the longest lease on such a name. If zero, 10 seconds.
 	MaxLease time.Duration
 	// Fresh says that the cluster is new, so the registrar need not wait for earlier leases to expire.
@@ -301,7 +303,7 @@ func (r *registrar) start(ctx context.Context) (err error) {
 	r.http = httpapi.NewServer(httpapi.Config{
 		Registrar: r.discovery, Journal: r.journal, Runs: r.history, History: r.history, DeclareDead: r.history.DeclareDead, Voter: r.voter, TraceURL: r.cfg.TraceURL, Cancel: r.canceller(), DrainNode: r.drainer(), ReadOnly: !r.cfg.Actions,
 		Tokens: r.keys.clients(), Sessions: r.keys.browsers(), Public: !address.IsLoopback(r.listener.Addr().String()),
-		Ring: r.ring.Members, Ready: r.isServing, Probe: r.probe, Certificate: r.certificate, Version: r.cfg.Version, Logger: r.cfg.Logger,
+		Ring: r.ring.Members, Ready: r.isServing, Probe: r.probe, Certificate: r.certificates, Version: r.cfg.Version, Logger: r.cfg.Logger,
 		Links:  links,
 		Clocks: r.clocks.Report, AskCheckup: r.askCheckup, Backups: r.history, Locate: r.locate, Enrolling: r.cfg.Enrolling, Beside: r.cfg.Beside,
 		Queue: (&queue.Client{Bus: r.data, Realm: r.cfg.Realm}).Status,
@@ -319,7 +321,7 @@ func (r *registrar) start(ctx context.Context) (err error) {
 	}
 	r.served = make(chan error, 1)
 	listener := r.admitting(r.listener)
-	if c := r.keys.encrypted().Server(); c != nil {
+	if c := r.keys.encrypted().Web(r.cfg.Brought); c != nil {
 		listener = tls.NewListener(listener, c)
 	}
 	r.wg.Go(func() { r.served <- r.http.Serve(listener) })

@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"context"
+	"crypto/x509"
 	"fmt"
 	"net/http"
 	"time"
@@ -31,15 +32,19 @@ func (s *Server) getReach(ctx context.Context, _ *struct{}) (*answer[Reach], err
 	return &answer[Reach]{Reach{apiVersion, append([]string{}, s.cfg.Probe(ctx)...)}}, nil
 }
 
-// certificate returns when the certificate expires, and what is wrong with it. A short-lived certificate is always
-// within ExpiryNotice, so it is reported only in the last quarter of its life. Tools renew it when a third is
-// left.
+// IsDue reports whether it is time to renew cert. A short-lived certificate is always within ExpiryNotice, so it is due
+// only in the last quarter of its life. Tools renew it when a third is left.
+func IsDue(cert *x509.Certificate) bool {
+	return time.Until(cert.NotAfter) < min(ExpiryNotice, cert.NotAfter.Sub(cert.NotBefore)/4)
+}
+
+// certificate returns when the certificate expires, and what is wrong with it.
 func (s *Server) certificate() (expires time.Time, err error) {
 	cert, err := s.cfg.Certificate()
 	if cert == nil {
 		return expires, err
 	}
-	if err == nil && time.Until(cert.NotAfter) < min(ExpiryNotice, cert.NotAfter.Sub(cert.NotBefore)/4) {
+	if err == nil && IsDue(cert) {
 		whose := "its certificate"
 		if cert.IsCA {
 			whose = fmt.Sprintf("the certificate of authority %q", cert.Subject)
