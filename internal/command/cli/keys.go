@@ -63,6 +63,9 @@ func AboutKeys(err error) *Error {
 
 // aboutCertificate returns the hint for err, a failure to verify a server's certificate.
 func aboutCertificate(err error) string {
+	if errors.Is(err, errNotPinned) {
+		return "the token was not sent; check the address, and that the token is from this cluster; the system must trust a proxy in front of it, and on Linux $SSL_CERT_FILE can name its authority"
+	}
 	if e, ok := errors.AsType[x509.CertificateInvalidError](err); ok && e.Reason == x509.Expired {
 		return "renew the certificate of the server, or that of its authority; if the dates are right, check the clock of this machine"
 	}
@@ -73,8 +76,8 @@ func aboutCertificate(err error) string {
 }
 
 // Serving loads the accepted tokens and the TLS configuration of an HTTP server from the keys in dir. Either may be
-// nil.
-func Serving(dir string) (tokens *keys.TokenSet, server *tls.Config, err error) {
+// nil, and so may brought.
+func Serving(dir string, brought *keys.Brought) (tokens *keys.TokenSet, server *tls.Config, err error) {
 	if dir == "" {
 		return nil, nil, nil
 	}
@@ -85,7 +88,7 @@ func Serving(dir string) (tokens *keys.TokenSet, server *tls.Config, err error) 
 	if err != nil {
 		return nil, nil, ExplainKeys(err)
 	}
-	return tokens, encrypted.Server(), nil
+	return tokens, encrypted.Web(brought), nil
 }
 
 // A Bearer holds the flags that say which token a client sends to HTTP servers, and which
@@ -147,12 +150,14 @@ func (b *Bearer) AcceptAnyName(accepts bool) { b.acceptsAnyName = accepts }
 type Client interface {
 	Authorize(token string)
 	Trust(cfg *tls.Config)
+	Hosts() []string // The names or addresses of its servers.
 }
 
 // Equip configures c with the token and the certificate authorities in dir.
 func Equip(c Client, dir string) error { return (&Bearer{keys: &dir}).Equip(c) }
 
-// Equip configures c with the token and the certificate authorities that the flags select.
+// Equip configures c with the token and the certificate authorities that the flags select. Without any, it trusts
+// the one whose pin the token has, and those of the system.
 func (b *Bearer) Equip(c Client) error {
 	token, err := b.token()
 	if err != nil {
@@ -162,16 +167,22 @@ func (b *Bearer) Equip(c Client) error {
 	if err != nil {
 		return ExplainKeys(err)
 	}
+	token = cmp.Or(token, b.savedToken)
 	trust := encrypted.Client()
-	if trust == nil && b.savedCA != "" {
+	switch pin, hasPin := keys.PinIn(token); {
+	case trust != nil:
+		trust.NextProtos = encrypted.Protocols()
+	case b.savedCA != "":
 		if trust, err = trustOnly(b.savedCA, b.acceptsAnyName); err != nil {
 			return err
 		}
 		if gateway, ok := c.(interface{ FailOverTo(gateways []string) }); ok {
 			gateway.FailOverTo(b.gateways)
 		}
+	case hasPin:
+		trust = trustPinned(pin, c.Hosts(), nil)
 	}
-	c.Authorize(cmp.Or(token, b.savedToken))
+	c.Authorize(token)
 	c.Trust(trust)
 	return nil
 }

@@ -3,6 +3,11 @@ package cli
 import (
 	"crypto/tls"
 	"crypto/x509"
+	"errors"
+	"fmt"
+	"net"
+
+	"github.com/tandem-actors/tandem/internal/base/keys"
 )
 
 // trustOnly returns the configuration of a client that trusts only one authority, which is in PEM. With anyName, a
@@ -12,17 +17,57 @@ func trustOnly(authority string, anyName bool) (*tls.Config, error) {
 	if !roots.AppendCertsFromPEM([]byte(authority)) {
 		return nil, Errorf(Permission, "log in with the PEM text of its certificate", "the authority of the cluster has no certificate")
 	}
-	trust := &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: roots}
+	trust := &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: roots, NextProtos: keys.ProtocolsFor(authority)}
 	if anyName {
 		trust.InsecureSkipVerify = true // VerifyConnection checks the server.
-		trust.VerifyConnection = func(s tls.ConnectionState) error { return verifyChain(s.PeerCertificates, roots) }
+		trust.VerifyConnection = func(s tls.ConnectionState) error { return verifyChain(s.PeerCertificates, roots, "") }
 	}
 	return trust, nil
 }
 
-// verifyChain returns an error unless one of roots has issued chain to a server. TLS allows a server no empty chain.
-func verifyChain(chain []*x509.Certificate, roots *x509.CertPool) error {
-	options := x509.VerifyOptions{Roots: roots, Intermediates: x509.NewCertPool()}
+var errNotPinned = errors.New("the certificate is neither of the token's cluster, nor one that the system trusts")
+
+// trustPinned returns the configuration of a client of hosts that trusts the authority with pin under any name, and
+// those of the system as usual. Tests replace these with system.
+func trustPinned(pin keys.Pin, hosts []string, system *x509.CertPool) *tls.Config {
+	verify := func(s tls.ConnectionState) error {
+		if pin.IssuerOf(s.PeerCertificates) != nil {
+			return nil
+		}
+		why := errNotPinned
+		for _, host := range dialed(s.ServerName, hosts) {
+			err := verifyChain(s.PeerCertificates, system, host)
+			if err == nil {
+				return nil
+			}
+			why = fmt.Errorf("%w: %w", errNotPinned, errors.Unwrap(err))
+		}
+		return &tls.CertificateVerificationError{UnverifiedCertificates: s.PeerCertificates, Err: why}
+	}
+	return &tls.Config{
+		MinVersion: tls.VersionTLS12, NextProtos: pin.Protocols(),
+		InsecureSkipVerify: true, // VerifyConnection checks the server.
+		VerifyConnection:   verify,
+	}
+}
+
+// dialed returns the hosts to which a connection with that server name may lead. One to an IP address has no name.
+func dialed(name string, hosts []string) (all []string) {
+	if name != "" {
+		return []string{name}
+	}
+	for _, host := range hosts {
+		if net.ParseIP(host) != nil {
+			all = append(all, host)
+		}
+	}
+	return all
+}
+
+// verifyChain returns an error unless one of roots has issued chain to a server, and for host unless that is empty. TLS
+// allows a server no empty chain.
+func verifyChain(chain []*x509.Certificate, roots *x509.CertPool, host string) error {
+	options := x509.VerifyOptions{DNSName: host, Roots: roots, Intermediates: x509.NewCertPool()}
 	for _, cert := range chain[1:] {
 		options.Intermediates.AddCert(cert)
 	}

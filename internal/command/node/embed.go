@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/tandem-actors/tandem/identity"
+	keydir "github.com/tandem-actors/tandem/internal/base/keys"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 )
@@ -35,6 +36,8 @@ type Hosting struct {
 	Open web.Mount
 	// Shared gets the routes of the gateway. It may be nil.
 	Shared *web.Pending
+	// Brought is a further certificate for the gateway. It may be nil.
+	Brought *keydir.Brought
 	// Connect is called when the settings are known to be valid. It makes the keys, and returns the URLs for --join.
 	Connect func(ctx context.Context, log *slog.Logger) (urls string, err error)
 	// Explain may replace the error of a node that cannot join. It may be nil.

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
+	keydir "github.com/tandem-actors/tandem/internal/base/keys"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/command/poolset"
 	"github.com/tandem-actors/tandem/internal/gateway"
@@ -41,14 +42,14 @@ func normalizeOrigins(origins []string) (err error) {
 	return nil
 }
 
-// startHTTP serves HTTP on addr until close; if addr is empty, it serves nothing. If keys
+// startHTTP serves HTTP on addr until close; if addr is empty, it serves nothing. If dir
 // names a directory of keys, clients need one of its tokens.
-func startHTTP(addr, keys string, isOwnUserOnly bool, cfg gateway.Config) (*httpServer, error) {
+func startHTTP(addr, dir string, brought *keydir.Brought, isOwnUserOnly bool, cfg gateway.Config) (*httpServer, error) {
 	f, log := new(httpServer), cfg.Logger
 	if addr == "" {
 		return f, nil
 	}
-	tokens, encrypted, err := cli.Serving(keys)
+	tokens, encrypted, err := cli.Serving(dir, brought)
 	if err != nil {
 		return nil, err
 	}

@@ -253,7 +253,7 @@ func (r *runner) gatewayConfig() gateway.Config {
 
 // listen starts the HTTP server, if the node has one.
 func (r *runner) listen(cfg gateway.Config) (*httpServer, error) {
-	f, err := startHTTP(r.http, r.keys, r.isOwnUserOnly, cfg)
+	f, err := startHTTP(r.http, r.keys, r.hosting.Brought, r.isOwnUserOnly, cfg)
 	if errors.As(err, new(*net.OpError)) && r.hosting.HTTPFlag != "" {
 		return nil, cli.Errorf(cli.Failed, "choose another port with --"+r.hosting.HTTPFlag+", like :8081", "%w", err)
 	}

@@ -34,6 +34,7 @@ type spy struct{ token string }
 
 func (s *spy) Authorize(token string) { s.token = token }
 func (*spy) Trust(*tls.Config)        {}
+func (*spy) Hosts() []string          { return nil }
 
 // run runs a program whose command ask fails, and says which addresses and token it has used.
 func run(t *testing.T, args string) string {

@@ -88,6 +88,12 @@ func (c *Client) Authorize(token string) {
 // Trust sets how the client verifies certificates. If cfg is nil, it uses the system's roots.
 func (c *Client) Trust(cfg *tls.Config) { c.transport.TLSClientConfig = cfg }
 
+// Hosts returns the name or the address of the gateway.
+func (c *Client) Hosts() []string {
+	base, _ := url.Parse(c.base) // New has parsed it.
+	return []string{base.Hostname()}
+}
+
 // Expect says that the address is right. Otherwise a failure to connect counts as lasting until a server has answered.
 func (c *Client) Expect() { c.isExpected.Store(true) }
 
@@ -292,6 +298,7 @@ func (c *Client) sendTo(ctx context.Context, base string, r request) (*http.Resp
 	req.URL.RawQuery = r.query.Encode()
 	maps.Copy(req.Header, r.header)
 	req.Header.Set(web.HeaderFor, c.claim)
+	req.Header.Set(web.HeaderPart, web.PartGateway)
 	if c.token != "" {
 		req.Header.Set("Authorization", "Bearer "+c.token)
 	}

@@ -98,6 +98,14 @@ func (c *Client) Authorize(token string) { c.token = token }
 // before the first request.
 func (c *Client) Trust(cfg *tls.Config) { c.http.Transport.(*http.Transport).TLSClientConfig = cfg }
 
+// Hosts returns the names or the addresses of the registrars.
+func (c *Client) Hosts() (all []string) {
+	for _, base := range c.bases {
+		all = append(all, base.Hostname())
+	}
+	return all
+}
+
 // Links returns the dashboard that the answers so far have named. It is empty if none has.
 func (c *Client) Links() weblink.Base { return c.links.Base() }
 
