@@ -34,6 +34,7 @@ type server struct {
 	state         *stateFlag
 	flags         *tokenFlags
 	database      *registrar.DatabaseFlags
+	certificate   certificateFlags
 	gateway, join string
 	forget        []string
 	printsTokens  bool
@@ -80,6 +81,7 @@ Signals and further settings are those of "node run", but --drain-grace is an ho
 	flags.StringSliceVar(&s.forget, "forget", nil, "`names` of servers that have stopped for good, to remove them from the cluster")
 	flags.BoolVar(&s.printsTokens, "print-tokens", true, "print tokens at the first start, unless the output goes to the journal")
 	flags.BoolVar(&s.Actions, "dashboard-actions", false, "let users of the dashboard cancel and kill work, pause batches and run failures again, if their token allows it")
+	s.certificate.add(cmd)
 	registrar.AddDashboardFlag(cmd, &s.Config)
 	registrar.AddHistoryFlags(cmd, &s.Config)
 	s.database = registrar.AddDatabaseFlags(cmd)
@@ -88,7 +90,7 @@ Signals and further settings are those of "node run", but --drain-grace is an ho
 	s.node = node.Embed(cmd, map[string]string{"direct": ":7949", "drain-grace": "1h"})
 	cli.GroupFlags(cmd,
 		cli.FlagGroup{Title: "Flags", Flags: []string{"advertise", "name", "state-dir", "join", "token", "token-file", "print-tokens", "voters", "forget", "pool", "config"}},
-		cli.FlagGroup{Title: "Ports", Flags: []string{"http", "one-port", "gateway", "nats-listen", "direct", "nats-cluster-port", "gossip", "ring"}})
+		cli.FlagGroup{Title: "Ports", Flags: []string{"http", "one-port", "tls-cert", "tls-key", "gateway", "nats-listen", "direct", "nats-cluster-port", "gossip", "ring"}})
 	cmd.RunE = s.run
 	return cmd
 }
@@ -117,6 +119,7 @@ func (s *server) run(cmd *cobra.Command, _ []string) (err error) {
 				return "", explain(err, enroll.JoinServer)
 			}
 			s.wg.Go(func() { s.service.KeepCertificate(serving, s.Advertise) })
+			s.wg.Go(func() { s.watchBrought(serving) })
 			isReady := make(chan struct{})
 			s.Ready = func(r daemon.Ready) error {
 				s.ready = r
@@ -139,6 +142,7 @@ func (s *server) run(cmd *cobra.Command, _ []string) (err error) {
 		Ready:    func(gateway string) error { return s.announce(serving, cmd, gateway) },
 		HTTPFlag: "gateway",
 		Shared:   &s.sharedGateway,
+		Brought:  s.Brought,
 		Open:     s.service.At(enroll.PortGateway), // People log in with the URL of the gateway, too.
 	})
 	stopServing()
@@ -171,6 +175,9 @@ func (s *server) check(cmd *cobra.Command) (err error) {
 		return err
 	}
 	if err := registrar.CheckDashboardFlag(&s.Config); err != nil {
+		return err
+	}
+	if s.Brought, err = s.certificate.open(); err != nil {
 		return err
 	}
 	s.Keys = enroll.KeysIn(s.dir)
