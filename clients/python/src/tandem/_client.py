@@ -50,7 +50,8 @@ class AsyncClient(_Schedules):
     In a pool with the setting calls, the default is use="job": each request has the token of the job that makes it.
     on_behalf_of names the user for whom the client asks; others see it after the name in the token.
     A single call can have its own. The name may be any text, and gives no rights. A very long one is shortened.
-    verify is the file of a private certificate authority, or an ssl.SSLContext.
+    verify is the file of a private certificate authority, or an ssl.SSLContext. Without it, the client trusts the
+    authorities of the system, and that of the cluster which has made its token.
     retry is for how many seconds a request is tried again while its work has certainly not begun; by default 30.
     If it is given, it also limits how long wait and attach bear an outage.
     With parent=False, work that a job starts does not inherit that job's cancel, deadline and trace.

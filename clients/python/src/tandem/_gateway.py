@@ -19,7 +19,7 @@ from ._http import Response, header_lines
 from ._io import BLOCK, IO, Extend, Stream
 from ._route import Headers, Route, Verify, parse_gateway
 from ._saved import Saved
-from ._token import Token, find_token
+from ._token import Token, find_token, pin_of_header
 
 # Limit (python): Silence of a gateway during a stream: {seconds}. The client raises `ConnectionLost`.
 SILENCE = 60.0  # A gateway that says nothing for so long is gone. Streams have a heartbeat every 3 seconds.
@@ -45,8 +45,9 @@ class _Connection:
 
     idle_since = 0.0
 
-    def __init__(self, stream: Stream, peer: str, owner: object, route: Route) -> None:
+    def __init__(self, stream: Stream, peer: str, pin: str, owner: object, route: Route) -> None:
         self.stream, self.peer, self.owner, self.route = stream, peer, owner, route
+        self.pin = pin  # If it has one, only tokens with that pin may take it.
 
     def __del__(self) -> None:
         self.stream.close()
@@ -174,9 +175,10 @@ class Gateway:
         if not peer:
             self.shared.target = self.shared.target.current()
         target, failures = self.shared.target, {}
+        pin = pin_of_header(target.token.header())
         for route in [self._held] if self._held else target.in_turn():
             try:
-                return _Connection(*await route.connect(self.io, deadline, peer), self.io.owner(), route)
+                return _Connection(*await route.connect(self.io, deadline, peer, pin), self.io.owner(), route)
             except OSError as error:
                 failures[route] = self.at(route)._unreachable(error)
             target.pass_over(route)
@@ -194,6 +196,11 @@ class Gateway:
         hint = "pass the file of your authority as verify="
         if self.saved and self.shared.target.has_saved_authority:
             hint = f"only the saved authority is trusted; if the cluster has a new one, {self.saved.remedy}"
+        elif self.route.takes_pins and pin_of_header(self.token.header()):
+            hint = (
+                "the token was not sent; check the address, and that the token is from this cluster; "
+                "for a proxy in front of it, pass the file of the proxy's authority as verify="
+            )
         if proxy and proxy.scheme == "https":
             hint += "; pass the file of the proxy's authority as $SSL_CERT_FILE"
         return Unavailable(message, code="certificate", hint=hint)
@@ -318,6 +325,10 @@ class Exchange:
                 self._connection = connection = connection or await gateway.connect(self._deadline)
                 token = gateway.token.header()  # It may be another cluster now.
                 head = self._head(request, token, connection.route)  # Connecting has taken a part of the time.
+            if connection.pin and connection.pin != pin_of_header(token):  # Its file has that of another cluster now.
+                self.close()
+                connection = None
+                continue
             self._gateway = gateway.at(connection.route)
             try:
                 timeout, extend = self._silence, None

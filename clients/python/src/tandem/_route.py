@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import base64
+import contextlib
 import functools
 import ipaddress
 import os
@@ -19,6 +20,7 @@ if TYPE_CHECKING:
     import ssl
 
     from ._saved import Saved
+    from ._tls import Context
 
 Verify = Union[bool, str, "os.PathLike[str]", "ssl.SSLContext"]
 
@@ -130,38 +132,62 @@ class Route:
 
             self._tls = Context(verify) if address.scheme == "https" else None
             self._proxy_tls = Context(True) if proxy and proxy.scheme == "https" else None
-        prefix, common = address.path, {"Host": address.authority, "User-Agent": "tandem-python"}
+        self.takes_pins = verify is True and address.scheme == "https"  # A given or saved authority overrides them.
+        self._known: tuple[str, Context | None] = "", None  # A pin, and its authority if the server has that.
+        # With X-Tandem-Part, the bare address of a server leads to its gateway.
+        prefix = address.path
+        common = {"Host": address.authority, "User-Agent": "tandem-python", "X-Tandem-Part": "gateway"}
         if proxy and proxy.scheme.startswith("http") and not self._tls:  # The proxy reads each request.
             prefix, common = address.url, {**proxy.credentials("Proxy-Authorization"), **common}
         # Most requests of a program differ only in their bodies.
         self.head = functools.lru_cache(maxsize=256)(functools.partial(_head, prefix, tuple(common.items())))
 
-    async def connect(self, io: IO, deadline: float, peer: str = "") -> tuple[Stream, str]:
+    async def connect(self, io: IO, deadline: float, peer: str = "", pin: str = "") -> tuple[Stream, str, str]:
         """Returns a connection that is ready for a request, and the IP address of its peer. It raises OSError.
 
-        If peer is such an address, the connection goes there.
+        If peer is such an address, the connection goes there. pin is that of the token. It is also the third result, if
+        only its authority vouches for the server.
         """
+        if not (pin and self.takes_pins):
+            return *await self._open(io, deadline, peer, self._tls), ""
+        known, authority = self._known
+        if known != pin:
+            from ._tls import find_authority
+
+            stream, _ = await self._open(io, deadline, peer, None)
+            with contextlib.closing(stream):
+                authority = await find_authority(stream, self._address.host, pin, _due(deadline))
+        try:
+            opened = await self._open(io, deadline, peer, authority or self._tls)
+        except OSError:
+            self._known = "", None  # A proxy may have taken the place of the server, or the other way round.
+            raise
+        self._known = pin, authority
+        return *opened, pin if authority else ""
+
+    async def _open(self, io: IO, deadline: float, peer: str, tls: Context | None) -> tuple[Stream, str]:
         address, proxy = self._address, self.proxy
         first = proxy or address
         connected = await io.connect(peer or first.host, first.port, CONNECT_TIMEOUT, deadline)
         stream: Stream = connected
-
-        def due() -> float:
-            return min(deadline, time.monotonic() + CONNECT_TIMEOUT)
-
         try:
             if self._proxy_tls:
-                stream = await self._proxy_tls.wrap(stream, first.host, due())
+                stream = await self._proxy_tls.wrap(stream, first.host, _due(deadline))
             if proxy and proxy.scheme.startswith("socks"):
-                await _pass_socks(stream, proxy, address, due())
+                await _pass_socks(stream, proxy, address, _due(deadline))
             elif proxy and self._tls:
-                await _open_tunnel(stream, proxy, address, due())
-            if self._tls:
-                stream = await self._tls.wrap(stream, address.host, due())
+                await _open_tunnel(stream, proxy, address, _due(deadline))
+            if tls:
+                stream = await tls.wrap(stream, address.host, _due(deadline))
             return stream, connected.peer
         except BaseException:
             stream.close()
             raise
+
+
+def _due(deadline: float) -> float:
+    """Returns when a handshake that begins now must end."""
+    return min(deadline, time.monotonic() + CONNECT_TIMEOUT)
 
 
 Headers = tuple[tuple[str, str], ...]

@@ -10,10 +10,13 @@ from collections.abc import Iterator
 
 from ._http import ProtocolError
 from ._io import BLOCK, Extend, Stream
+from ._pin import certificates_in, pin_of, protocols
 from ._route import Verify
 from ._saved import Saved
 
 _PARTIAL_CHAIN = 0x80000  # ssl.VERIFY_X509_PARTIAL_CHAIN, which Python 3.9 lacks.
+_MAX_NAMED = 8  # How many of its authorities a client names to a server.
+_MAX_HANDSHAKE = 1 << 18  # Bytes from a server that are searched for its certificates.
 
 
 class Context:
@@ -22,19 +25,15 @@ class Context:
             self._context = verify
         elif isinstance(verify, Saved):
             try:
-                self._context = ssl.create_default_context(cadata=verify.ca)  # It has no other authority.
+                self._context = _trusting(verify.ca, verify.any_name)
             except (ssl.SSLError, TypeError, ValueError):
                 raise verify.invalid_authority() from None
-            # As for `tandem login`, and on every Python, the authority may be no root, or lack extensions.
-            self._context.verify_flags = (self._context.verify_flags | _PARTIAL_CHAIN) & ~ssl.VERIFY_X509_STRICT
-            # Without an authority in cadata, the context would have those of the system.
-            self._context.check_hostname = not (verify.any_name and verify.ca)
         elif not isinstance(verify, bool):
             with _naming(os.fspath(verify)):
                 self._context = ssl.create_default_context(cafile=os.fspath(verify))
+            _name_authorities(self._context)
         elif not verify:
-            self._context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-            self._context.check_hostname, self._context.verify_mode = False, ssl.CERT_NONE
+            self._context = _unverified()
         else:
             self._context = ssl.create_default_context()  # It has the system's authorities, or those of the variables.
             if file := os.environ.get("SSL_CERT_FILE"):
@@ -49,6 +48,42 @@ class Context:
         stream = _Encrypted(below, self._context, host)
         await stream.shake_hands(deadline)
         return stream
+
+
+async def find_authority(below: Stream, host: str, pin: str, deadline: float) -> Context | None:
+    """Returns a context that trusts only the authority with that pin, if the server shows it. It sends no request.
+
+    Before Python 3.13, ssl does not tell the chain of a server. So this takes TLS 1.2, which sends that in plain text.
+    """
+    context = _unverified()
+    context.minimum_version = context.maximum_version = ssl.TLSVersion.TLSv1_2
+    context.set_alpn_protocols(protocols([pin]))
+    try:
+        chain = certificates_in(await _Encrypted(below, context, host).shake_hands(deadline))
+        authority = next((certificate for certificate in chain if pin_of(certificate) == pin), None)
+        return Context(_trusting(authority, any_name=True)) if authority else None
+    except (ssl.SSLError, ProtocolError, ConnectionError):  # A proxy may have only TLS 1.3.
+        return None
+
+
+def _trusting(authority: str | bytes, any_name: bool) -> ssl.SSLContext:
+    context = ssl.create_default_context(cadata=authority)  # It has no other authority.
+    # As for `tandem login`, and on every Python, the authority may be no root, or lack extensions.
+    context.verify_flags = (context.verify_flags | _PARTIAL_CHAIN) & ~ssl.VERIFY_X509_STRICT
+    # Without an authority in cadata, the context would have those of the system.
+    context.check_hostname = not (any_name and authority)
+    _name_authorities(context)
+    return context
+
+
+def _name_authorities(context: ssl.SSLContext) -> None:
+    context.set_alpn_protocols(protocols(map(pin_of, context.get_ca_certs(binary_form=True)[:_MAX_NAMED])))
+
+
+def _unverified() -> ssl.SSLContext:
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
+    return context
 
 
 @contextlib.contextmanager
@@ -67,14 +102,18 @@ class _Encrypted:
         self._tls = context.wrap_bio(self._incoming, self._outgoing, server_hostname=host.rstrip("."))
         self._has_ended = False
 
-    async def shake_hands(self, deadline: float) -> None:
+    async def shake_hands(self, deadline: float) -> bytes:
+        """Returns what the server has sent."""
+        received = b""
         while True:
             with contextlib.suppress(ssl.SSLWantReadError):
-                return self._tls.do_handshake()  # Its last message goes out with the first request.
+                self._tls.do_handshake()  # Its last message goes out with the first request.
+                return received
             await self._flush(deadline - time.monotonic(), None)
             if not (data := await self._below.receive(deadline - time.monotonic())):
                 raise ProtocolError("it was closed during the TLS handshake")
             self._incoming.write(data)
+            received += data[: _MAX_HANDSHAKE - len(received)]
 
     async def _flush(self, timeout: float, extend: Extend | None) -> None:
         if self._outgoing.pending:

@@ -12,6 +12,7 @@ from pathlib import Path
 
 from ._http import header_lines
 from ._io import IO
+from ._pin import pin_in
 from ._route import Address, Headers
 from ._saved import Saved, names_cluster
 
@@ -97,6 +98,11 @@ class _SavedToken(_FileToken):
 
     def _read(self) -> str:
         return self._saved.read_token()
+
+
+def pin_of_header(header: Headers) -> str:
+    """Returns the pin of the token in a result of Token.header, or ""."""
+    return pin_in(header[0][1].removeprefix("Bearer ")) if header else ""
 
 
 def find_token(address: Address, given: str | None, saved: Saved | None) -> Token:
