@@ -4,9 +4,10 @@ import { latin1, parse } from "./json.js";
 import { type Limits, Line, maxLag, maxSilence, notBegun } from "./line.js";
 import { Outage, type Pause } from "./outage.js";
 import { isBrowser } from "./platform.js";
-import { type Route, type Server, systemError } from "./route.js";
+import type { Route, Server } from "./route.js";
 import { encode } from "./streams.js";
 import { jobToken, tooLate } from "./token.js";
+import { systemError } from "./trust.js";
 import { type User, userName } from "./user.js";
 import { abortable, duration, onAbort, sleep, within } from "./waiting.js";
 
@@ -252,7 +253,7 @@ export class Gateway {
     if (/CERT|_SSL_|_VERIFY_|^EPROTO$/.test(code) && (!this.#route.saved?.ca || syscall === "connect")) {
       const hint = this.#route.saved?.ca
         ? `only the saved authority is trusted; if the cluster has a new one, ${this.#route.saved.remedy}`
-        : "check that the gateway has TLS; $NODE_EXTRA_CA_CERTS names an authority to trust";
+        : "check that the gateway has TLS, and that the token is from its cluster; $NODE_EXTRA_CA_CERTS names an authority to trust";
       return new TandemError({ code: "tls", detail, hint, begun: false }, { cause });
     }
     if (syscall === "connect" || /^(ECONNREFUSED|ENOTFOUND|EAI_AGAIN|UND_ERR_CONNECT_TIMEOUT)$/.test(code)) {

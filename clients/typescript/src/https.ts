@@ -3,6 +3,7 @@
 import type { ClientRequest, IncomingMessage } from "node:http";
 import type { TLSSocket } from "node:tls";
 
+import { protocolsFor } from "./pin.js";
 import { builtin } from "./platform.js";
 import type { Saved } from "./saved.js";
 import { encode, itemsOf } from "./streams.js";
@@ -35,7 +36,8 @@ export async function fetchTrusting(
   const fields: Record<string, string> = { "accept": "*/*", "user-agent": "node" };
   headers.forEach((value, name) => (fields[name] = value));
   if (data) fields["content-length"] = String(data instanceof Blob ? data.size : data.length);
-  const trust = { ca, allowPartialTrustChain: true }; // As for `tandem login`, the authority need not be a root.
+  // As for `tandem login`, the authority need not be a root.
+  const trust = { ca, allowPartialTrustChain: true, ALPNProtocols: protocolsFor(ca) };
   // The global agent keeps connections with different authorities apart, but does not look at checkServerIdentity. So
   // the text of the authority differs, and no other request gets a connection or a session whose name is not verified.
   if (anyName) Object.assign(trust, { ca: ca + "\nany name\n", checkServerIdentity: () => undefined });

@@ -3,9 +3,10 @@
 import { fetchTrusting, type Init } from "./https.js";
 import type { Peer } from "./line.js";
 import { pageLeft } from "./page.js";
-import { isBrowser } from "./platform.js";
+import { hasBuiltins, isBrowser } from "./platform.js";
 import { type Choice, choose, type Saved, successor } from "./saved.js";
 import { Tokens } from "./token.js";
+import { PinnedTrust } from "./trust.js";
 import { nodeOptions } from "./undici.js";
 import { clientUserName } from "./user.js";
 import { Slots, within } from "./waiting.js";
@@ -25,7 +26,8 @@ export interface ClientOptions {
   use?: string;
   /**
    * A token, or a function that returns the current one. By default `$TANDEM_TOKEN`, then the file
-   * `$TANDEM_TOKEN_FILE`, which is read again for each request, then the token of the local or saved cluster.
+   * `$TANDEM_TOKEN_FILE`, which is read again for each request, then the token of the local or saved cluster. In Node.js,
+   * a token from `tandem server` also proves which server is the right one.
    */
   token?: string | (() => string | Promise<string>);
   /**
@@ -82,6 +84,7 @@ export class Route implements Server {
   #servers: readonly Server[];
   /** Those with an unfinished probe. */
   readonly #probed = new Set<Server>();
+  readonly #trust = new PinnedTrust();
 
   constructor(readonly options: ClientOptions) {
     const { connections = isBrowser ? 5 : Infinity, headers = {} } = options;
@@ -138,8 +141,10 @@ export class Route implements Server {
 
   /** Sends a request. onSent is as for nodeOptions. */
   fetch(url: URL, init: Init, onSent: (isSent: boolean) => void): Promise<Response> {
+    // With it, the bare address of a server leads to its gateway. A browser would have to ask before it sends that.
+    if (!isBrowser) init.headers.set("X-Tandem-Part", "gateway");
     if (this.saved?.ca) return fetchTrusting(this.saved, url, init, onSent);
-    return fetch(url, {
+    const usual = (): Promise<Response> => fetch(url, {
       ...init,
       body: init.body as BodyInit | undefined,
       redirect: "manual",
@@ -147,6 +152,7 @@ export class Route implements Server {
       keepalive: isBrowser && init.method === "DELETE", // Users press Stop and close the page.
       ...nodeOptions(onSent),
     });
+    return hasBuiltins && url.protocol === "https:" ? this.#trust.fetch(url, init, onSent, usual) : usual();
   }
 
   probe(signal: AbortSignal, authorization: string | null): void {
@@ -176,6 +182,3 @@ export class Route implements Server {
     }).catch(() => false);
   }
 }
-
-/** Returns the error of the system behind one of fetch. */
-export const systemError = (error: unknown): NodeJS.ErrnoException => ((error as Error).cause ?? error) as Error;

@@ -19,6 +19,7 @@ import { all, eventually } from "./helpers.js";
 import { stopClock } from "./mock.js";
 
 const { choose } = await import(new URL("saved.js", import.meta.resolve("tandem-actors")));
+const { protocolsFor } = await import(new URL("pin.js", import.meta.resolve("tandem-actors")));
 
 const secret = "admin~secret";
 const root = fs.mkdtempSync(join(tmpdir(), "tandem-"));
@@ -271,6 +272,19 @@ describe("with a saved authority", { skip: !authority && "needs openssl" }, () =
     save({ a: { gateway, ca, token: secret } });
     return { server, gateway };
   }
+
+  test("without a login, only a token with its pin reaches a server", async (t) => {
+    const tokenFor = (pem) => `alice~tdm_${"A".repeat(26)}.${protocolsFor(pem)[1].slice(-26)}`;
+    const serve = async (pair) => `https://${await listening(t, https.createServer({ ...pair, cert: pair.cert + ca }, mock))}`;
+    let token = tokenFor(ca);
+    const client = new Client({ url: await serve({ cert, key }), token: () => token });
+    assert.equal(await client.call("a/b"), `Bearer ${token}`);
+    const other = newAuthority(); // Its authority has the same name, and anybody can show the true one.
+    const stranger = new Client({ url: await serve({ cert: other.cert, key: other.key }), token });
+    await assert.rejects(stranger.call("a/b"), { code: "tls", begun: false });
+    token = tokenFor(other.ca);
+    await assert.rejects(client.call("a/b"), { code: "tls", begun: false, hint: /token is from its cluster/ });
+  });
 
   test("only that is trusted, and only by the clients of that cluster", async (t) => {
     const { gateway } = await serving(t, mock);
