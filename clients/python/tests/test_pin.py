@@ -1,19 +1,48 @@
 """How the pin in a token decides which server gets it. e2e has the test with a real server."""
 
 import contextlib
+import http.server
+import json
 import ssl
 import subprocess
+import threading
 from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 from support import Relay, openssl
-from test_saved import Authority, Connect, mock  # noqa: F401
+from test_saved import Authority, Connect
 
 import tandem
 from tandem._pin import pin_of
 
 OTHER = "alice~tdm_" + "A" * 26 + "." + "B" * 26
+
+
+class Handler(http.server.BaseHTTPRequestHandler):
+    """Answers a call with its Authorization, and keeps the connection."""
+
+    protocol_version = "HTTP/1.1"
+
+    def do_POST(self) -> None:
+        self.rfile.read(int(self.headers["Content-Length"]))
+        body = json.dumps({"type": "end", "result": self.headers["Authorization"]}).encode() + b"\n"
+        self.send_response(200)
+        self.send_header("Content-Type", "application/x-ndjson")
+        self.send_header("Content-Length", str(len(body)))
+        self.end_headers()
+        self.wfile.write(body)
+
+    def log_message(self, *args: object) -> None:
+        pass
+
+
+@pytest.fixture
+def mock() -> Iterator[str]:
+    with http.server.ThreadingHTTPServer(("127.0.0.1", 0), Handler) as server:
+        threading.Thread(target=server.serve_forever, args=[0.005]).start()
+        yield f"http://127.0.0.1:{server.server_port}"
+        server.shutdown()
 
 
 @pytest.fixture
@@ -32,11 +61,7 @@ def showing(target: str, directory: Path, authority: Path) -> Iterator[Relay]:
 
 
 def test_only_the_token_of_its_cluster_reaches_a_server(
-    connect: Connect,
-    mock: str,  # noqa: F811
-    authority: Authority,
-    token: str,
-    monkeypatch: pytest.MonkeyPatch,
+    connect: Connect, mock: str, authority: Authority, token: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("TANDEM_TOKEN_FILE", "token")
     Path("token").write_text(token)
@@ -49,11 +74,7 @@ def test_only_the_token_of_its_cluster_reaches_a_server(
 
 
 def test_a_copy_of_the_authority_proves_nothing(
-    connect: Connect,
-    mock: str,  # noqa: F811
-    authority: Authority,
-    token: str,
-    monkeypatch: pytest.MonkeyPatch,
+    connect: Connect, mock: str, authority: Authority, token: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     new = "req -x509 -nodes -newkey ec -pkeyopt ec_paramgen_curve:P-256 -subj /CN=proxy -keyout key.pem -out cert.pem"
     subprocess.run([openssl(), *new.split(), "-addext", "subjectAltName=IP:127.0.0.1"], check=True, capture_output=True)
