@@ -7,8 +7,11 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
+
+	"github.com/tandem-actors/tandem/internal/testkit"
 )
 
 // Each of these programs passes 1.5 MB through the pool where, and prints the line that the pool
@@ -56,7 +59,9 @@ func testFinders(t *testing.T, dir string, commands ...[]string) {
 	l := newLoneTandem(t, "")
 	machine, user := l.withHome(), l.withHome()
 	local := user.start("local", "--nodes=1", "--pool", "where=sh -c 'echo local; cat'")
-	server := l.withHome().start(append([]string{"server"}, freePorts...)...)
+	brought := t.TempDir() // No client trusts this certificate, so each must ask for that of the cluster.
+	testkit.NewAuthority(t).Equip(brought, testkit.Year, "127.0.0.1")
+	server := l.withHome().start(slices.Concat([]string{"server"}, freePorts, broughtIn(brought))...)
 	join := strings.Fields(server.prints(1, `^  td (join \S+ --token \S+)$`)[1])
 	node := machine.start(append(join, "--pool", "where=sh -c 'echo saved; cat'")...)
 	login := strings.Fields(server.prints(1, `^  td (login \S+ --token \S+)$`)[1])
@@ -68,5 +73,15 @@ func testFinders(t *testing.T, dir string, commands ...[]string) {
 		if got, want := runIn(t, dir, user.env, command[0], command[1:]...), "local\nsaved\n"; got != want {
 			t.Errorf("%s prints %q, want %q", command[0], got, want)
 		}
+		// The first client now has only the bare address and the token.
+		bare := append([]string{"TANDEM_GATEWAY=https://" + login[1], "TANDEM_TOKEN=" + login[3]}, user.env...)
+		if got, want := runIn(t, dir, bare, command[0], command[1:]...), "saved\nsaved\n"; got != want {
+			t.Errorf("without a login, %s prints %q, want %q", command[0], got, want)
+		}
 	}
+}
+
+// broughtIn returns the flags that give a server the certificate in dir.
+func broughtIn(dir string) []string {
+	return []string{"--tls-cert", filepath.Join(dir, "tls.crt"), "--tls-key", filepath.Join(dir, "tls.key")}
 }

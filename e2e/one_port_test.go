@@ -19,7 +19,9 @@ import (
 	"sync"
 	"syscall"
 	"testing"
+	"time"
 
+	"github.com/tandem-actors/tandem/internal/base/keys"
 	"github.com/tandem-actors/tandem/internal/testkit"
 )
 
@@ -40,6 +42,34 @@ func TestServer_hasItsGatewayAtThePortOfTheAPI(t *testing.T) {
 	if err != nil || strings.Contains(string(args), "tdm_") {
 		t.Errorf("the list of processes shows %q, %v", args, err)
 	}
+}
+
+func TestServer_takesACertificateOfItsOperator_andATokenProvesItsOwn(t *testing.T) {
+	t.Parallel()
+	a := newLoneTandem(t, "").withHome()
+	b := a.withHome()
+	dir := t.TempDir()
+	testkit.NewAuthority(t).Equip(dir, 24*time.Hour, "127.0.0.1")
+	server := a.start(slices.Concat([]string{"server", "--pool=true=true"}, freePorts, broughtIn(dir))...)
+	login := server.prints(1, `^  td login (\S+) --token (\S+)$`)
+	api, gateway := "https://"+login[1], server.prints(1, `^  gateway +(\S+)$`)[1]
+	public, err := keys.OpenTLS(dir)
+	succeed(t, err)
+	browser := &http.Client{Transport: &http.Transport{TLSClientConfig: public.Client(), DisableKeepAlives: true}}
+	for _, url := range []string{api, gateway} {
+		resp, err := browser.Get(url + "/livez")
+		succeed(t, err)
+		resp.Body.Close()
+	}
+	server.prints(1, `tls\.crt expires at`)
+
+	b.env = append(b.env, "TANDEM_TOKEN="+login[2])
+	b.expect(0, `^$`, "exec", "true", "--gateway", api)
+	if out, errOut, code := b.run("registrar", "check", "--registrar", api); code == 0 || !strings.Contains(out, "certificate expires at") {
+		t.Errorf("the check exits with %d, and prints %q and %q", code, out, errOut)
+	}
+	b.env = append(b.env, "TANDEM_TOKEN="+login[2][:len(login[2])-26]+strings.Repeat("A", 26)) // It has the pin of another cluster.
+	b.expect(5, `the token was not sent`, "exec", "true", "--gateway", gateway)
 }
 
 // nginxSettings are those of docs/security.md, for three servers.
@@ -116,7 +146,8 @@ func TestLongMachines_outlastEachServerBehindOnePort(t *testing.T) {
 	}
 	awaitThree()
 
-	trust := []string{"SSL_CERT_FILE=" + proxy.startNginx()}
+	authority := proxy.startNginx()
+	trust := []string{"SSL_CERT_FILE=" + authority}
 	tandem := func(c *computer, line string, more ...string) *program {
 		return c.command(trust, filepath.Join(bin, "tandem"), append(strings.Fields(line), more...)...)
 	}
@@ -137,13 +168,17 @@ func TestLongMachines_outlastEachServerBehindOnePort(t *testing.T) {
 	tandem(worker, "join https://example.com --token "+join, shellFlag).prints(1, `"joined the cluster".*wss://example\.com:443`)
 	succeeds("login https://example.com --token " + admin)
 	succeeds("registrar nodes")
+	// These clients use no login, and know only the bare address.
+	clients := laptop.startRuns(worker.home, trust[0], "NODE_EXTRA_CA_CERTS="+authority, "TANDEM_GATEWAY=https://example.com", "TANDEM_TOKEN="+admin)
 
 	for i, s := range servers {
 		note, gate := filepath.Join(worker.home, "begun-"+s.name), filepath.Join(worker.home, "gate-"+s.name)
 		id := queue(fmt.Sprintf("echo once >>%s; echo begun; until [ -e %s ]; do sleep 0.1; done; uname -n", note, gate))
 		job := tandem(laptop, "logs -f "+id)
 		job.prints(1, `^begun$`)
+		clients.goOn()
 		running[i].stop(syscall.SIGKILL)
+		clients.goOn()
 		succeeds("wait " + queue("true"))
 		writeSettings(t, gate, "")
 		job.prints(1, `^worker$`)
@@ -154,6 +189,7 @@ func TestLongMachines_outlastEachServerBehindOnePort(t *testing.T) {
 		s.tandem("server").prints(1, `^Tandem server `)
 		awaitThree()
 	}
+	clients.finish(t)
 }
 
 // serveProxy makes h a proxy for HTTPS, and returns its URL.
