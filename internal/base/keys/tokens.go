@@ -21,6 +21,8 @@ type TokenSet struct {
 	log    *slog.Logger
 	readAt time.Time
 	now    tokenFile
+	// changed has the tokens that have left the file in the last damagedGrace, by the prefixes of their hashes.
+	changed map[[8]byte]time.Time
 }
 
 // A tokenFile is the result of one read of the file.
@@ -42,6 +44,7 @@ const (
 // tells what is wrong with the file.
 func OpenTokens(dir string) (*TokenSet, error) {
 	t := &TokenSet{path: filepath.Join(dir, Tokens), log: slog.New(slog.DiscardHandler), readAt: time.Now()}
+	t.changed = make(map[[8]byte]time.Time)
 	if t.now = t.load(tokenFile{}); t.now.err != nil {
 		return nil, t.now.err
 	}
@@ -79,6 +82,7 @@ func (t *TokenSet) read() (tokenTable, error) {
 		last, now = now, t.load(now)
 	}
 	t.now, t.readAt = now, time.Now()
+	t.noteChanges(before, now)
 	switch {
 	case now.err != nil && !now.is(before):
 		// Log: Repair the [file](security.md#tokens). No restart is needed.

@@ -1,0 +1,105 @@
+package keys
+
+import (
+	"maps"
+	"slices"
+	"time"
+)
+
+// A Ref names a token, so that work can outlast its request and still end with that token. It is no secret, and gives no
+// rights.
+type Ref struct {
+	Prefix     [8]byte // Of the token's hash.
+	NeedsLabel bool
+	Expires    int64 // In seconds since 1970. Zero means never.
+}
+
+// HasExpired reports whether the token has expired at now, unless its file has changed since r was made.
+func (r Ref) HasExpired(now time.Time) bool { return r.Expires != 0 && now.Unix() >= r.Expires }
+
+// Ref returns the token that w watches. It is safe for concurrent use.
+func (w *Watch) Ref() Ref {
+	r := Ref{NeedsLabel: w.session.needsLabel}
+	copy(r.Prefix[:], w.session.hash[:])
+	for _, g := range w.first {
+		switch {
+		case !g.allows(Tools):
+		case g.expires.IsZero():
+			r.Expires = 0
+			return r
+		default:
+			r.Expires = max(r.Expires, g.expires.Unix())
+		}
+	}
+	return r
+}
+
+// A Standing is what a file says about a token. Processes send it to each other, so the values must stay.
+type Standing byte
+
+// The standings.
+const (
+	Unsure  Standing = iota // The token has just left the file, or the file is damaged.
+	Valid                   // It may start work.
+	Expired                 // It could start work until its expiry.
+	Missing                 // The file does not let it start work, and perhaps never has.
+)
+
+// StandingOf returns what the file says about the token of r. Like a [Watch], it gives a token time to return.
+func (t *TokenSet) StandingOf(r Ref) Standing {
+	table, damage := t.read()
+	if s := table.standingOf(r); s != Missing {
+		return s
+	}
+	grace := missingGrace
+	if damage != nil {
+		grace = damagedGrace
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if at, ok := t.changed[r.Prefix]; ok && time.Since(at) < grace {
+		return Unsure
+	}
+	return Missing
+}
+
+func (t tokenTable) standingOf(r Ref) Standing {
+	if t.index == nil {
+		return Missing
+	}
+	s := Missing
+	for _, hash := range t.index().withHint(r.Prefix[:hintSize]) {
+		if [8]byte(hash[:]) != r.Prefix || r.NeedsLabel && len(t.names[hash]) == 0 {
+			continue
+		}
+		for _, g := range t.grants[hash] {
+			switch {
+			case !g.allows(Tools):
+			case g.hasExpired(time.Now()):
+				s = Expired
+			default:
+				return Valid
+			}
+		}
+	}
+	return s
+}
+
+// noteChanges records the tokens that have lost a line, a label or the right to start work. t.mu is held.
+func (t *TokenSet) noteChanges(before, now tokenFile) {
+	maps.DeleteFunc(t.changed, func(_ [8]byte, at time.Time) bool { return time.Since(at) >= damagedGrace })
+	if now.sum == before.sum {
+		return
+	}
+	at := time.Now()
+	if now.err == nil && now.info.ModTime().Before(at) { // The file is read only on demand, so the change may be old.
+		at = now.info.ModTime()
+	}
+	startsWork := func(g grant) bool { return g.allows(Tools) }
+	for hash, lines := range before.grants {
+		isKept := slices.ContainsFunc(now.grants[hash], startsWork) && len(now.names[hash]) >= len(before.names[hash])
+		if !isKept && slices.ContainsFunc(lines, startsWork) {
+			t.changed[[8]byte(hash[:])] = at
+		}
+	}
+}
