@@ -11,6 +11,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster/internal/stacks"
 	actorcontext "github.com/tandem-actors/tandem/context"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/work"
 )
 
 // A LocalCall is the fast path for a call within a node. It has no sides, because most such calls return a
@@ -27,6 +28,7 @@ type LocalCall struct {
 	owner    owner // The actor that runs the endpoint.
 	endpoint *Endpoint
 	caller   *identity.ActorID
+	origin   string        // See package work. The endpoint finds it once the call has expanded.
 	turn     *mailbox.Turn // nil if the endpoint needs none.
 	deadline time.Time     // The caller's deadline, or zero.
 	mark     atomic.Uint64 // See Side.mark.
@@ -64,8 +66,8 @@ func (l *localCalls) remove(c *LocalCall) {
 // NewLocalCall begins a call of e, an endpoint of the actor o. It returns nil if the call might be refused, which
 // only the ordinary path can report. Otherwise the caller must have [LocalCall.Run] called. Only the deadline of ctx
 // is used here; Leave watches for its cancel. t is as for Run.
-func NewLocalCall(ctx context.Context, h *Host, o owner, e *Endpoint, t *mailbox.Turn, caller *identity.ActorID) *LocalCall {
-	c := &LocalCall{host: h, owner: o, endpoint: e, caller: caller, turn: t}
+func NewLocalCall(ctx context.Context, h *Host, o owner, e *Endpoint, t *mailbox.Turn, caller *identity.ActorID, origin string) *LocalCall {
+	c := &LocalCall{host: h, owner: o, endpoint: e, caller: caller, origin: origin, turn: t}
 	t.SetLazy(true) // Only a call that has expanded can be canceled.
 	if deadline, ok := ctx.Deadline(); ok {
 		c.deadline = deadline
@@ -200,7 +202,7 @@ func (c *LocalCall) makeSides() {
 	parent := New(h, h.Here, actorcontext.Call, actorcontext.About{
 		Side: actorcontext.Parent, Me: *c.caller, Peer: *c.owner.Self(), Context: identity.New(), Endpoint: c.endpoint.Name,
 	}, h.Cfg.Buffer)
-	msg := parent.Opening(c, actorcontext.Call, nil, "")
+	msg := parent.Opening(c, actorcontext.Call, nil, work.AppendDescent("", "", c.origin))
 	child, _ := NewChild(h, h.Here, c.owner, nil, c.endpoint, &msg, parent) // A new machine accepts any Call.
 	if c.returned.Load() {
 		// The endpoint has kept its ctx and uses it after returning. The sides only provide a ctx that is done, so

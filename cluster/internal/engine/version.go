@@ -35,10 +35,11 @@ func (n *Node) SupportsV3(ctx context.Context, id identity.NodeID) (isV3, known 
 	}
 }
 
-// baggageFor returns the baggage and the lineage of ctx, encoded, if the node id can read them. It may block as SupportsV3
-// does. Baggage must never make a call fail, so it is left out if it would take more than half a frame.
+// baggageFor returns the baggage, the lineage and the origin of ctx, encoded, if the node id can read them. It may block as
+// SupportsV3 does. Baggage must never make a call fail, so it is left out if it would take more than half a frame.
 func (n *Node) baggageFor(ctx context.Context, id identity.NodeID) string {
-	baggage := work.AppendLineage(ctx, telemetry.InjectBaggage(ctx))
+	lineage, origin := work.Sends(ctx)
+	baggage := work.AppendDescent(telemetry.InjectBaggage(ctx), lineage, origin)
 	if baggage == "" || len(baggage) > n.Port.MaxFrame()/2 {
 		return ""
 	}
