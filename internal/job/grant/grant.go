@@ -3,6 +3,8 @@
 // A pool with the setting calls gives each job a random token, and tells its processes the address of the node's gateway
 // for jobs. That gateway finds the [Grant] of a token in the node's [Table]. A token never leaves its node, and means
 // nothing to any other gateway.
+//
+// It also ends with its [Origin], the token of the client that has started the job. A [Checker] finds that out.
 package grant
 
 import (
@@ -49,6 +51,7 @@ type Grant struct {
 	Lineage journal.Lineage  // The ancestors of the runs that it starts.
 	Pool    identity.ActorID // The actor that runs the job.
 	Caller  string           // The name under which the job acts.
+	Origin  string           // The text of its [Origin], or "".
 	Calls   []string         // The actors that it may call.
 	Waiter  lend.Waiter      // It records what the job waits for.
 

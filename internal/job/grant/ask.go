@@ -1,0 +1,104 @@
+package grant
+
+import (
+	"cmp"
+	"context"
+	"time"
+
+	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/hedge"
+	"github.com/tandem-actors/tandem/internal/base/keys"
+	"github.com/tandem-actors/tandem/internal/base/namespace"
+	"github.com/tandem-actors/tandem/internal/base/spread"
+	"github.com/tandem-actors/tandem/internal/job/queue"
+)
+
+// This file has both ends of the question whether a token is still valid. An answer has nothing but a [keys.Standing].
+
+const (
+	askTimeout = time.Second            // How long a node waits for the registrars, and for a gateway.
+	askSlow    = 250 * time.Millisecond // After this time, it asks all registrars.
+	// objectionTime is how long registrars have to say that a token is valid which another one lacks.
+	objectionTime = 500 * time.Millisecond
+	// maxAnswers is how many questions a registrar answers at once.
+	maxAnswers = 8
+
+	// service is the name under which a gateway answers for its own file of tokens.
+	service     = "tokens"
+	askStanding = cluster.Func[[]byte, []byte](spread.WatchEndpoint)
+)
+
+// A question asks for the standing of a token.
+type question struct {
+	Prefix     [8]byte `cbor:"1,keyasint"`
+	NeedsLabel bool    `cbor:"2,keyasint,omitempty"`
+	OnlyValid  bool    `cbor:"3,keyasint,omitempty"` // For any other standing, there is no answer.
+}
+
+func subject(realm string) string {
+	return namespace.Of(cmp.Or(realm, identity.DefaultRealm)) + "api.token"
+}
+
+// answer returns what tokens say to an encoded question, or nil.
+func answer(tokens *keys.TokenSet, request []byte) []byte {
+	var q question
+	if tokens == nil || queue.Unmarshal(request, &q) != nil {
+		return []byte{byte(keys.Unsure)}
+	}
+	s := tokens.StandingOf(keys.Ref{Prefix: q.Prefix, NeedsLabel: q.NeedsLabel})
+	if q.OnlyValid && s != keys.Valid {
+		return nil
+	}
+	return []byte{byte(s)}
+}
+
+// standingIn returns the standing in the result of a request.
+func standingIn(data []byte, err error) keys.Standing {
+	if err != nil || len(data) != 1 || keys.Standing(data[0]) > keys.Missing {
+		return keys.Unsure
+	}
+	return keys.Standing(data[0])
+}
+
+// Serve makes a registrar answer for its tokens, which may be nil, until bus closes.
+func Serve(bus hedge.Bus, realm string, tokens *keys.TokenSet) error {
+	_, err := hedge.Serve(bus, subject(realm), maxAnswers, func(request []byte) []byte { return answer(tokens, request) })
+	return err
+}
+
+// Offer makes the gateway of n answer for its tokens, until n closes.
+func Offer(n *cluster.Node, tokens *keys.TokenSet) error {
+	return n.Offer(service, askStanding.Serve(func(_ context.Context, request []byte) ([]byte, error) { return answer(tokens, request), nil }))
+}
+
+// A source answers questions. Its answer is [keys.Unsure] if it is away, or of release 0.4.
+type source interface {
+	askRegistrar(ctx context.Context, q question) keys.Standing
+	askAllRegistrars(ctx context.Context, q question) keys.Standing
+	askGateway(ctx context.Context, node identity.UUID, q question) keys.Standing
+}
+
+// A nodeSource asks through a node.
+type nodeSource struct{ node *cluster.Node }
+
+func (s nodeSource) askRegistrar(ctx context.Context, q question) keys.Standing {
+	ctx, stop := context.WithTimeout(ctx, askTimeout)
+	defer stop()
+	registrars := queue.ClientOf(s.node.Journal())
+	return standingIn(hedge.Ask(ctx, registrars.Bus, subject(registrars.Realm), queue.Marshal(q), askSlow))
+}
+
+func (s nodeSource) askAllRegistrars(ctx context.Context, q question) keys.Standing {
+	ctx, stop := context.WithTimeout(ctx, objectionTime)
+	defer stop()
+	registrars := queue.ClientOf(s.node.Journal())
+	return standingIn(registrars.Bus.Request(ctx, subject(registrars.Realm)+hedge.ToAll, queue.Marshal(q)))
+}
+
+func (s nodeSource) askGateway(ctx context.Context, node identity.UUID, q question) keys.Standing {
+	ctx, stop := context.WithTimeout(ctx, askTimeout)
+	defer stop()
+	gateway := s.node.Service(identity.NodeID{Name: "gateway", UUID: node}, service).WithCancelGrace(askSlow)
+	return standingIn(askStanding.Call(ctx, gateway, queue.Marshal(q)))
+}

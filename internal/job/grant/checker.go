@@ -1,0 +1,204 @@
+package grant
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/keys"
+)
+
+const (
+	// freshTime is how long an answer about a token stands before its next use asks again.
+	freshTime = time.Second
+	// staleTime is the age of an answer from which a request waits for the next one.
+	staleTime = 2 * time.Second
+	// maxVerdicts is how many origins a checker remembers. Beyond that, it forgets any one of them.
+	maxVerdicts = 10_000
+)
+
+// The reasons for which the token of a job ends before that job.
+var (
+	errRevoked = errors.New("the token that has started this job was revoked")
+	errExpired = errors.New("the token that has started this job has expired")
+)
+
+// A Checker knows which origins are still valid. It asks only about those that are in use, with one question at a time for
+// each. While nobody answers, the last answer stands until the token's expiry. It is safe for concurrent use.
+type Checker struct {
+	life   context.Context
+	stop   context.CancelFunc
+	asking sync.WaitGroup
+
+	mu       sync.Mutex // Guards verdicts, their fields, and the end of life.
+	verdicts map[Origin]*verdict
+}
+
+// A verdict is what a checker knows about one origin.
+type verdict struct {
+	finding
+	at   time.Time // When the last question ended, or zero.
+	open *inquiry  // nil unless a question is open.
+}
+
+// An inquiry is an open question.
+type inquiry struct {
+	done   chan struct{}
+	result finding // It is set before done is closed.
+}
+
+// A finding is the result of all questions about one origin.
+type finding struct {
+	origin     Origin        // It is listed as soon as the registrars have shown its token.
+	standing   keys.Standing // The last one that was certain.
+	isAnswered bool          // The last question has had a certain answer.
+	isExtended bool          // The token was valid after the expiry that origin has.
+}
+
+// NewChecker returns a checker that knows nothing. The caller must close it.
+func NewChecker() *Checker {
+	c := &Checker{verdicts: make(map[Origin]*verdict)}
+	c.life, c.stop = context.WithCancel(context.Background())
+	return c
+}
+
+// Close ends the open questions. It may be called twice.
+func (c *Checker) Close() {
+	c.mu.Lock()
+	c.stop()
+	c.mu.Unlock()
+	c.asking.Wait()
+}
+
+// IsListed reports whether the registrars have had token. Once they have said so, it does not ask again.
+func (c *Checker) IsListed(ctx context.Context, n *cluster.Node, token keys.Ref) bool {
+	return c.isListed(ctx, nodeSource{n}, Origin{Ref: token})
+}
+
+func (c *Checker) isListed(ctx context.Context, from source, o Origin) bool {
+	c.mu.Lock()
+	isKnown := c.verdictOn(o).origin.IsListed
+	c.mu.Unlock()
+	return isKnown || c.look(from, o).await(ctx).origin.IsListed
+}
+
+// Admit returns the ctx for a request of the job of g, whose work has the origin of that job. The error says that this
+// origin has ended.
+func (c *Checker) Admit(ctx context.Context, n *cluster.Node, g *Grant) (context.Context, error) {
+	o, ok := parseOrigin(g.Origin)
+	if !ok {
+		return ctx, nil
+	}
+	f := c.check(ctx, nodeSource{n}, o)
+	return f.origin.Attach(ctx), f.err()
+}
+
+// Watch returns a function that tells why the origin of g has ended, or nil if g has none. That function does not block.
+func (c *Checker) Watch(n *cluster.Node, g *Grant) func() error {
+	o, ok := parseOrigin(g.Origin)
+	if !ok {
+		return nil
+	}
+	return func() error { return c.look(nodeSource{n}, o).err() }
+}
+
+// check returns what a new request must go by. It waits unless the last answer is recent. After a question without an
+// answer, it does not wait either, so that an outage does not slow jobs down.
+func (c *Checker) check(ctx context.Context, from source, o Origin) finding {
+	v := c.look(from, o)
+	if v.at.IsZero() || v.isAnswered && time.Since(v.at) >= staleTime {
+		return v.await(ctx)
+	}
+	return v.finding
+}
+
+// await returns the result of the open question of v. If there is none, or when ctx is done, it returns what v has.
+func (v verdict) await(ctx context.Context) finding {
+	if v.open == nil {
+		return v.finding
+	}
+	select {
+	case <-v.open.done:
+		return v.open.result
+	case <-ctx.Done():
+		return v.finding
+	}
+}
+
+// look returns what is known about o, and asks again if that is not fresh.
+func (c *Checker) look(from source, o Origin) verdict {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	v := c.verdictOn(o)
+	if time.Since(v.at) >= freshTime && v.open == nil && c.life.Err() == nil {
+		v.open = &inquiry{done: make(chan struct{})}
+		last := v.finding
+		c.asking.Go(func() { c.record(v, last.renew(c.life, from)) })
+	}
+	return *v
+}
+
+// verdictOn returns the verdict on o, which may be new. c.mu is held.
+func (c *Checker) verdictOn(o Origin) *verdict {
+	if v := c.verdicts[o]; v != nil {
+		return v
+	}
+	for other := range c.verdicts {
+		if len(c.verdicts) < maxVerdicts {
+			break
+		}
+		delete(c.verdicts, other)
+	}
+	v := &verdict{finding: finding{origin: o}}
+	c.verdicts[o] = v
+	return v
+}
+
+// record ends the open question of v.
+func (c *Checker) record(v *verdict, f finding) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	v.finding, v.at = f, time.Now()
+	v.open.result = f
+	close(v.open.done)
+	v.open = nil
+}
+
+// renew asks once, and returns f with the answer.
+func (f finding) renew(ctx context.Context, from source) finding {
+	q := question{Prefix: f.origin.Prefix, NeedsLabel: f.origin.NeedsLabel}
+	s := from.askRegistrar(ctx, q)
+	switch {
+	case s == keys.Valid, s == keys.Expired:
+		f.origin.IsListed = true
+	case !f.origin.IsListed && f.origin.Gateway == identity.UUID{}:
+		s = keys.Unsure
+	case !f.origin.IsListed:
+		s = from.askGateway(ctx, f.origin.Gateway, q)
+	case s == keys.Missing && f.standing != keys.Missing: // A new token does not reach all registrars at once.
+		q.OnlyValid = true
+		if from.askAllRegistrars(ctx, q) == keys.Valid {
+			s = keys.Valid
+		}
+	}
+	f.isAnswered = s != keys.Unsure
+	if f.isAnswered {
+		f.standing = s
+		f.isExtended = s == keys.Valid && f.origin.HasExpired(time.Now())
+	}
+	return f
+}
+
+// err returns why the origin has ended, or nil.
+func (f finding) err() error {
+	switch {
+	case f.standing == keys.Missing:
+		return errRevoked
+	case f.standing == keys.Expired, !f.isAnswered && !f.isExtended && f.origin.HasExpired(time.Now()):
+		return errExpired
+	}
+	return nil
+}

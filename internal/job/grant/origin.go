@@ -1,0 +1,67 @@
+package grant
+
+import (
+	"context"
+	"encoding/base64"
+	"encoding/binary"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/keys"
+	"github.com/tandem-actors/tandem/internal/base/work"
+)
+
+// An Origin is the token of the client that has started a job, directly or through other jobs. The token of that job is
+// valid only while its origin is.
+//
+// No process remembers revoked tokens, and a gateway may have tokens that the registrars never had. So an origin says
+// whose file has had the token. If that file lacks it later, it was revoked.
+type Origin struct {
+	keys.Ref
+	IsListed bool          // The registrars have had the token.
+	Gateway  identity.UUID // Otherwise, the node that has admitted it.
+}
+
+// The flags in the text of an origin.
+const (
+	flagLabel = 1 << iota
+	flagListed
+)
+
+// originSize is how many bytes an origin has without its gateway: the prefix, the expiry and the flags.
+const originSize = 8 + 8 + 1
+
+// Attach returns a ctx whose calls and runs have the origin o.
+func (o Origin) Attach(ctx context.Context) context.Context { return work.WithOrigin(ctx, o.text()) }
+
+// text returns o as calls carry it. Stores keep it, so the format must stay.
+func (o Origin) text() string {
+	var flags byte
+	if o.NeedsLabel {
+		flags |= flagLabel
+	}
+	if o.IsListed {
+		flags |= flagListed
+	}
+	data := append(make([]byte, 0, originSize+len(o.Gateway)), o.Prefix[:]...)
+	data = binary.BigEndian.AppendUint64(data, uint64(o.Expires))
+	data = append(data, flags)
+	if !o.IsListed {
+		data = append(data, o.Gateway[:]...)
+	}
+	return base64.RawURLEncoding.EncodeToString(data)
+}
+
+// parseOrigin is the reverse of text. ok is false if text is empty or has another format.
+func parseOrigin(text string) (o Origin, ok bool) {
+	data, err := base64.RawURLEncoding.DecodeString(text)
+	if err != nil || len(data) < originSize {
+		return o, false
+	}
+	flags := data[originSize-1]
+	o.Prefix = [8]byte(data)
+	o.Expires = int64(binary.BigEndian.Uint64(data[len(o.Prefix):]))
+	o.NeedsLabel = flags&flagLabel != 0
+	o.IsListed = flags&flagListed != 0
+	copy(o.Gateway[:], data[originSize:])
+	return o, true
+}
