@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/work"
 	"github.com/tandem-actors/tandem/internal/job/grant"
 	"github.com/tandem-actors/tandem/internal/job/parent"
 )
@@ -59,6 +60,7 @@ func (s *settings) issueToken(j *job) string {
 	}
 	j.grant.Calls = s.Calls
 	j.grant.Lineage = parent.LineageOf(j.ctx)
+	j.grant.Origin = work.OriginOf(j.ctx)
 	return s.Grants.Issue(&j.grant)
 }
 
