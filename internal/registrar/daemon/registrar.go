@@ -23,6 +23,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/lease"
 	"github.com/tandem-actors/tandem/internal/base/weblink"
 	"github.com/tandem-actors/tandem/internal/enroll"
+	"github.com/tandem-actors/tandem/internal/job/grant"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/registrar/clocks"
 	"github.com/tandem-actors/tandem/internal/registrar/handover"
@@ -311,6 +312,9 @@ func (r *registrar) start(ctx context.Context) (err error) {
 		Work: r.work(), Server: r.cfg.Server, Machines: r.machines, IsServer: r.isServer,
 	})
 	if err := errors.Join(r.serveCheckups(ctx), r.serveBatches(), weblink.Serve(r.data, r.cfg.Realm, links)); err != nil {
+		return err
+	}
+	if err := grant.Serve(r.data, r.cfg.Realm, r.keys.clients()); err != nil {
 		return err
 	}
 	if _, err := r.journal.ServeExplanationsFor(r.http.ExplainFor); err != nil { // It serves until its bus closes.
