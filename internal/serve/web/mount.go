@@ -1,8 +1,12 @@
 package web
 
 import (
+	"cmp"
 	"context"
 	"net/http"
+	"net/url"
+	"path"
+	"strings"
 	"sync/atomic"
 )
 
@@ -45,12 +49,29 @@ func withPrefix(r *http.Request, prefix string) *http.Request {
 // prefixKey is the context key for the path of [Below].
 type prefixKey struct{}
 
-// Below returns a mount whose handler sees its paths without prefix.
+// Below returns a mount whose handler sees its paths without prefix. It redirects paths that are not clean itself, because
+// a mux would leave out the prefix.
 func Below(prefix string, h http.Handler) Mount {
 	h = http.StripPrefix(prefix, h)
 	return Mount{prefix, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		route, hasPrefix := strings.CutPrefix(r.URL.EscapedPath(), prefix)
+		if clean := cleanPath(route); hasPrefix && clean != route {
+			query := url.URL{RawQuery: r.URL.RawQuery}
+			w.Header().Set("Connection", "close") // No deadline covers a body that the client has yet to send.
+			http.Redirect(w, r, prefix+clean+query.String(), http.StatusTemporaryRedirect)
+			return
+		}
 		h.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), prefixKey{}, prefix)))
 	})}
+}
+
+// cleanPath returns route in the form that [http.ServeMux] accepts.
+func cleanPath(route string) string {
+	clean := path.Clean(cmp.Or(route, "/"))
+	if clean != "/" && strings.HasSuffix(route, "/") {
+		return clean + "/"
+	}
+	return clean
 }
 
 // PathFor returns the path at which the client of r finds a route.

@@ -4,6 +4,7 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"strings"
 	"testing"
 )
 
@@ -31,5 +32,33 @@ func TestBelow_hidesItsPrefixOnlyFromTheHandler(t *testing.T) {
 	}
 	if got := get("/gateways").Code; got != http.StatusNotFound {
 		t.Errorf("another path gets the status %d", got)
+	}
+}
+
+func TestBelow_keepsItsPrefixInRedirectsAndDocuments(t *testing.T) {
+	t.Parallel()
+	mux := http.NewServeMux()
+	NewAPI(mux, "Test", "1", "")
+	h := Beside(mux, Below("/gateway", mux))
+	get := func(path string) *httptest.ResponseRecorder {
+		w := httptest.NewRecorder()
+		h.ServeHTTP(w, httptest.NewRequest(http.MethodGet, path, nil))
+		return w
+	}
+	for path, want := range map[string]string{
+		"/gateway":               "/gateway/",
+		"/gateway//v1/a%2Fb?c=d": "/gateway/v1/a%2Fb?c=d",
+		"/gateway/../v1/":        "/gateway/v1/",
+		"/gateway/v1/":           "",
+	} {
+		if got := get(path).Header().Get("Location"); got != want {
+			t.Errorf("%s leads to %q, want %q", path, got, want)
+		}
+	}
+	for _, path := range []string{"/openapi.json", "/openapi.yaml", "/openapi-3.0.json", "/openapi-3.0.yaml"} {
+		plain, below := get(path).Body.String(), get("/gateway"+path).Body.String()
+		if !strings.Contains(plain, "Test") || strings.Contains(plain, "servers") || !strings.Contains(below, "/gateway") {
+			t.Errorf("%s is %s, and below the prefix %s", path, plain, below)
+		}
 	}
 }

@@ -1,10 +1,13 @@
 package web
 
 import (
+	"encoding/json"
 	"net/http"
+	"path"
 	"reflect"
 	"strconv"
 	"strings"
+	"sync"
 
 	"github.com/danielgtaylor/huma/v2"
 	"github.com/danielgtaylor/huma/v2/adapters/humago"
@@ -17,6 +20,7 @@ func NewAPI(mux *http.ServeMux, title, version, description string) huma.API {
 	// The docs page would load files from other sites, and the default hooks would add a field to response bodies.
 	config.DocsPath = ""
 	config.SchemasPath = ""
+	config.OpenAPIPath = "" // See serveDocuments.
 	config.CreateHooks = nil
 	config.RejectUnknownQueryParameters = true
 	config.Components.SecuritySchemes = map[string]*huma.SecurityScheme{"token": {
@@ -27,7 +31,34 @@ func NewAPI(mux *http.ServeMux, title, version, description string) huma.API {
 		Description: "The URL of the dashboard, if one is known that the client can use.", Schema: &huma.Schema{Type: huma.TypeString},
 	}}
 	config.OnAddOperation = append(config.OnAddOperation, describeLinks, describeProblems)
-	return humago.New(mux, config)
+	api := humago.New(mux, config)
+	serveDocuments(mux, api.OpenAPI())
+	return api
+}
+
+// serveDocuments serves the forms of doc. Below a prefix, they name that as their server, so that generated clients use it.
+func serveDocuments(mux *http.ServeMux, doc *huma.OpenAPI) {
+	for route, encode := range map[string]func(*huma.OpenAPI) ([]byte, error){
+		"/openapi.json":     func(doc *huma.OpenAPI) ([]byte, error) { return json.Marshal(doc) },
+		"/openapi.yaml":     (*huma.OpenAPI).YAML,
+		"/openapi-3.0.json": (*huma.OpenAPI).Downgrade,
+		"/openapi-3.0.yaml": (*huma.OpenAPI).DowngradeYAML,
+	} {
+		var texts sync.Map // For each prefix, a function that encodes doc once. No client chooses a prefix.
+		mux.HandleFunc("GET "+route, func(w http.ResponseWriter, r *http.Request) {
+			prefix := PathFor(r, "")
+			text, _ := texts.LoadOrStore(prefix, sync.OnceValue(func() []byte {
+				placed := *doc
+				if prefix != "" {
+					placed.Servers = []*huma.Server{{URL: prefix}}
+				}
+				data, _ := encode(&placed) // All of its types can be encoded.
+				return data
+			}))
+			w.Header().Set("Content-Type", "application/openapi+"+path.Ext(route)[1:])
+			_, _ = w.Write(text.(func() []byte)()) // The client is gone if it fails.
+		})
+	}
 }
 
 // describeLinks adds the header of [WithLinks] to the answers with which op succeeds.
