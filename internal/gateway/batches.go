@@ -276,7 +276,7 @@ func (g *Gateway) retryBatch(w http.ResponseWriter, r *http.Request, in *BatchRe
 	if err != nil {
 		return err
 	}
-	result, err := batches.ClientOf(n).Retry(ctx, s, job.Owner(web.Caller(ctx)), retry)
+	result, err := batches.ClientOf(n).Retry(g.withOrigin(ctx, n, true), s, job.Owner(web.Caller(ctx)), retry)
 	if err != nil {
 		return explainBatch(api.ExplainStart(err))
 	}

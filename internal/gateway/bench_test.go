@@ -22,6 +22,7 @@ import (
 func serveWorker() error {
 	return worker.Serve(
 		worker.Stream("lend", lendToken),
+		worker.Func("leave", leaveToken),
 		worker.Func("echo", func(_ context.Context, n int) (int, error) { return n, nil }),
 		worker.Func("flaky", failSlowly),
 		worker.Func("bytes", func(_ context.Context, data []byte) ([]byte, error) { return data, nil }),

@@ -49,7 +49,7 @@ func (c *call) runJob() (a *answer, mayHaveRun bool) {
 	}
 	var fromRequest limit
 	fromRequest, c.fromWorker = c.g.limitsOf(in, c.work.Timeout)
-	ctx := work.WithLineage(j.Context(), string(c.lineage))
+	ctx := work.WithLineage(c.g.withOrigin(j.Context(), c.node, in.mode.Unattended > 0), string(c.lineage))
 	ctx, streaming, stop := fromRequest.since(j.Since).apply(ctx, ctx)
 	defer stop()
 	c.streaming = streaming

@@ -60,6 +60,7 @@ func (f *ForJobs) listen() (url string, stop func(), err error) {
 // the node must have stopped, which has canceled the requests of their jobs.
 func (f *ForJobs) Close(ctx context.Context) error {
 	defer f.wg.Wait()
+	defer f.g.origins.Close()
 	err := f.g.web.Close(ctx)
 	if errors.Is(err, net.ErrClosed) && ctx.Err() == nil { // The last hold has just closed the listener.
 		return nil
@@ -93,8 +94,8 @@ func (f *ForJobs) handler() http.Handler {
 			serveAsChild(all, w, r)
 		})
 	}
-	guard := &web.Guard{Where: "node", Delegates: f.admit, Count: countResponses(f.g.cfg.Meters, mux)}
-	return guard.Protect(traced(mux), f.g.cfg.Logger)
+	guard := &web.Guard{Where: "node", Delegates: f.admit, WatchDelegate: f.watch, Count: countResponses(f.g.cfg.Meters, mux)}
+	return guard.Protect(web.WhileValid(traced(mux)), f.g.cfg.Logger)
 }
 
 // admit implements [web.Guard].Delegates.
@@ -104,7 +105,17 @@ func (f *ForJobs) admit(ctx context.Context, token string) (_ context.Context, c
 		return nil, "", web.Problemf(http.StatusUnauthorized, "token", "missing or unknown token of a job; that job may have ended").
 			WithHint("send the token of the job that makes the request, and only while that job runs; for work that outlasts it, start a run")
 	}
+	ctx, err := f.g.origins.Admit(ctx, f.g.node.Load(), granted)
+	if err != nil {
+		return nil, "", web.Problemf(http.StatusUnauthorized, "token", "%v, so the job can no longer call others", err).
+			WithHint("start the work again with a valid token; if a schedule has started it, add that schedule again")
+	}
 	return grant.With(ctx, granted), granted.Caller, nil
+}
+
+// watch implements [web.Guard].WatchDelegate.
+func (f *ForJobs) watch(ctx context.Context) func() error {
+	return f.g.origins.Watch(f.g.node.Load(), grant.Of(ctx))
 }
 
 // serveAsChild has h answer r as a child of its job. The context of r ends with that job.

@@ -23,6 +23,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/gateway/mcptool"
 	"github.com/tandem-actors/tandem/internal/gateway/upload"
 	"github.com/tandem-actors/tandem/internal/job"
+	"github.com/tandem-actors/tandem/internal/job/grant"
 	"github.com/tandem-actors/tandem/internal/job/parent"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/serve/web"
@@ -149,6 +150,7 @@ type Gateway struct {
 	jobs    job.Table
 	readers job.Table // requests that read or await runs
 	parents parent.Watcher
+	origins *grant.Checker
 	keys    keyTable[answer]
 	memory  budget.Memory // bytes for bodies
 	outputs budget.Quota  // bytes for large results and frames of runs
@@ -188,7 +190,7 @@ func New(cfg Config) *Gateway {
 
 // newGateway returns a gateway that has its limits, but no routes and no server.
 func newGateway(cfg Config) *Gateway {
-	g := &Gateway{cfg: cfg.withDefaults(), startDelay: startDelay}
+	g := &Gateway{cfg: cfg.withDefaults(), origins: grant.NewChecker(), startDelay: startDelay}
 	var jobs, readers budget.Quota
 	for _, q := range []*budget.Quota{&jobs, &readers, &g.sends, &g.listens} {
 		q.Max, q.PerOwner = int64(g.cfg.MaxContexts), int64(g.cfg.OwnerRequests)
@@ -261,6 +263,9 @@ func (g *Gateway) Use(n *cluster.Node) {
 		// Log: This gateway takes no input for its requests from other gateways. Restart the node.
 		g.cfg.Logger.Warn("input not relayed", slog.Any("error", err))
 	}
+	if g.cfg.Tokens != nil {
+		_ = grant.Offer(n, g.cfg.Tokens) // It fails only where serveInput has.
+	}
 	registrars := queue.ClientOf(n.Journal())
 	g.links.Swap(weblink.Watch(registrars.Bus, registrars.Realm)).Close()
 	g.node.Store(n)
@@ -287,6 +292,7 @@ func (g *Gateway) Drain(why error) {
 // done, it closes the connections of the others. It may be called twice.
 func (g *Gateway) Close(ctx context.Context) error {
 	g.Drain(errClosed)
+	defer g.origins.Close()
 	defer g.mcp.Close()
 	defer g.links.Load().Close()
 	return g.web.Close(ctx)

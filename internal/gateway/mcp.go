@@ -26,7 +26,8 @@ const (
 // newMCP returns the server for MCP clients, with the tools of the settings.
 func (g *Gateway) newMCP() *mcpserver.Server {
 	s := mcpserver.New(mcpserver.Config{
-		Jobs: &g.jobs, Listeners: &g.listens, StopRun: g.stopRunForMCP, Lineage: g.lineageOf, Logger: g.cfg.Logger,
+		Jobs: &g.jobs, Listeners: &g.listens, StopRun: g.stopRunForMCP, Lineage: g.lineageOf,
+		Origin: g.withOrigin, Logger: g.cfg.Logger,
 		Room:    func(request context.Context) runs.Room { return answerRoom{g.newOutput(request), costMCP} },
 		Version: g.cfg.Version, Heartbeat: g.cfg.Heartbeat, MaxWait: g.cfg.MaxWait, MaxWatch: g.cfg.MaxContexts,
 	})

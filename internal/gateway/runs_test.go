@@ -23,8 +23,15 @@ import (
 // a program in Go, so the gateway's node does.
 func newRegistered(t *testing.T, cfg Config, options ...manager.Option) *world {
 	t.Helper()
-	w := &world{T: t, join: registrartest.Start(t)}
-	w.far, w.near = w.node(cluster.Config{Name: "far", Join: w.join}), w.node(cluster.Config{Name: "near", Join: w.join})
+	return newWithKeys(t, "", cfg, options...)
+}
+
+// newWithKeys is newRegistered for a cluster with that directory of keys.
+func newWithKeys(t *testing.T, dir string, cfg Config, options ...manager.Option) *world {
+	t.Helper()
+	w := &world{T: t, join: registrartest.StartWithKeys(t, dir)}
+	w.far = w.node(cluster.Config{Name: "far", Join: w.join, Keys: dir})
+	w.near = w.node(cluster.Config{Name: "near", Join: w.join, Keys: dir})
 	m, err := manager.New(w.near, manager.Limits{}, slog.New(slog.DiscardHandler), options...)
 	if err != nil {
 		t.Fatal(err)

@@ -40,7 +40,7 @@ func (g *Gateway) registerSchedules(routes huma.API) {
 	huma.Register(routes, list, g.listSchedules)
 
 	put := operation("put-schedule", http.MethodPut, pathSchedules+"/{name}", "Add or replace a schedule", 400, 403, 404, 413, 429, 501, 502, 503)
-	put.Description = "This needs the scope call. The schedule and its runs belong to the owner of the token, and outlast that token. A paused schedule stays paused."
+	put.Description = "This needs the scope call. The schedule and its runs belong to the owner of the token, and outlast that token, but their jobs can then no longer call others. A paused schedule stays paused."
 	put.MaxBodyBytes = maxScheduleBody
 	huma.Register(routes, put, g.putSchedule)
 
@@ -94,7 +94,7 @@ func (g *Gateway) putSchedule(ctx context.Context, in *putScheduleInput) (*outpu
 	if err != nil {
 		return nil, err
 	}
-	ctx, stop := context.WithTimeout(ctx, endTimeout)
+	ctx, stop := context.WithTimeout(g.withOrigin(ctx, n, true), endTimeout)
 	defer stop()
 	state, err := schedulesOf(ctx, n).Put(ctx, in.Name, &in.Body)
 	return &output[Schedule]{Schedule{apiVersion, state}}, ExplainSchedule(err)

@@ -75,7 +75,8 @@ func (c *call) startRun(ctx context.Context) (a *answer, isFinal bool) {
 // The run does not get the id of the job, because that is in use on this node, which may be the one that gets the run.
 func (c *call) queueRun() (a *answer, isFinal bool) {
 	id, j := cmp.Or(c.in.mode.Run, identity.New()), c.to.j
-	ctx, stop := context.WithTimeout(c.node.As(context.WithoutCancel(j.Context()), j.By, id), endTimeout)
+	ctx := c.g.withOrigin(context.WithoutCancel(j.Context()), c.node, true)
+	ctx, stop := context.WithTimeout(c.node.As(ctx, j.By, id), endTimeout)
 	defer stop()
 	run, end := runs.Client{Node: c.node, Gateway: c.node.ID().Node.Name}.QueueJob(ctx, c.work)
 	return c.answerStart(ctx, id, &run, &end)

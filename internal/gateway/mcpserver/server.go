@@ -57,6 +57,8 @@ type Config struct {
 	StopRun func(ctx context.Context, n *cluster.Node, id, reason string, kill, tree bool) (runs.Stopped, error)
 	// Lineage returns that of the job which has sent the request of ctx, if there is one.
 	Lineage func(ctx context.Context, n *cluster.Node, isQueued bool) (journal.Lineage, error)
+	// Origin returns ctx for work whose jobs may call others only while the token of the request is valid.
+	Origin func(ctx context.Context, n *cluster.Node, isRun bool) context.Context
 
 	Logger    *slog.Logger
 	Version   string        // the version that clients are told

@@ -23,6 +23,7 @@ func useTool(ctx context.Context, c *toolCall) (*mcp.CallToolResult, error) {
 	if err != nil {
 		return nil, err
 	}
+	ctx = c.cfg.Origin(ctx, c.node, c.tool.Detach)
 	if c.tool.Detach {
 		c.order.Parent, c.order.Ancestors = parent.Last(lineage), lineage
 		return c.startRun(ctx)

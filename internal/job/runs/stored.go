@@ -15,6 +15,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
+	"github.com/tandem-actors/tandem/internal/base/work"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/journal"
@@ -26,8 +27,9 @@ import (
 // A StoredRequest is what a node needs to begin a queued run. Stores keep it, so its fields and those of [job.Spec] must
 // stay.
 type StoredRequest struct {
-	Spec  job.Spec
-	Trace traceContext `cbor:",omitzero"`
+	Spec   job.Spec
+	Trace  traceContext `cbor:",omitzero"`
+	Origin string       `cbor:",omitempty"` // See package grant.
 }
 
 // queueClient returns the client by which c reaches the dispatcher.
@@ -56,7 +58,7 @@ func (c Client) PrepareAdd(ctx context.Context, r *Addition) (*queue.Add, error)
 	if size, most := r.Spec.Size(), c.Node.MaxMessage(); size > most {
 		return nil, &cluster.TooLarge{Size: size, Limit: most}
 	}
-	q, data := c.queueClient(), queue.Marshal(StoredRequest{r.Spec, traceOf(ctx)})
+	q, data := c.queueClient(), queue.Marshal(StoredRequest{r.Spec, traceOf(ctx), work.OriginOf(ctx)})
 	add := &queue.Add{
 		Record:  *RecordOf(r.ID, identity.ActorID{Name: r.Actor}, r.By, &r.Spec, r.IsPrivate),
 		Checked: r.IsChecked,
@@ -252,9 +254,10 @@ func traceOf(ctx context.Context) traceContext {
 	return traceContext{span.TraceID(), span.SpanID(), byte(span.TraceFlags()), telemetry.InjectBaggage(ctx)}
 }
 
-// Context returns a ctx with the trace and the baggage of the client of r.
+// Context returns a ctx with the trace, the baggage and the origin of the client of r.
 func (r *StoredRequest) Context() context.Context {
 	t := &r.Trace
 	span := trace.NewSpanContext(trace.SpanContextConfig{TraceID: t.Trace, SpanID: t.Span, TraceFlags: trace.TraceFlags(t.Flags), Remote: true})
-	return telemetry.ExtractBaggage(trace.ContextWithSpanContext(context.Background(), span), t.Baggage)
+	ctx := work.WithOrigin(context.Background(), r.Origin)
+	return telemetry.ExtractBaggage(trace.ContextWithSpanContext(ctx, span), t.Baggage)
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/value"
+	"github.com/tandem-actors/tandem/internal/base/work"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
@@ -57,7 +58,7 @@ func (c Client) Put(ctx context.Context, name string, d *Definition) (state queu
 		return state, &queue.RefusedError{Refusal: queue.Invalid, Why: err.Error()}
 	}
 	put := func(spec job.Spec) error {
-		s, err := c.scheduleOf(name, d.Timing, d.Actor, spec)
+		s, err := c.scheduleOf(name, d.Timing, d.Actor, spec, work.OriginOf(ctx))
 		if err == nil {
 			state, err = c.put(ctx, s)
 		}
@@ -100,7 +101,7 @@ func (c Client) Declared(pools []queue.Pool) *queue.Declared {
 		c.By = queue.AppOwner(p.Name)
 		for endpoint, timing := range p.Schedules {
 			spec := job.Spec{Endpoint: endpoint, Arg: []byte(value.Null)}
-			if s, err := c.scheduleOf(p.Name+"/"+endpoint, timing, p.Name, spec); err == nil { // It is neither large nor internal.
+			if s, err := c.scheduleOf(p.Name+"/"+endpoint, timing, p.Name, spec, ""); err == nil { // It is neither large nor internal.
 				d.Pools[p.Name] = append(d.Pools[p.Name], *s)
 			}
 		}
@@ -109,14 +110,15 @@ func (c Client) Declared(pools []queue.Pool) *queue.Declared {
 }
 
 // scheduleOf returns the schedule whose runs do spec. Their group keeps them from overlapping, and gives them a lease.
-func (c Client) scheduleOf(name string, timing queue.Timing, actor string, spec job.Spec) (*queue.Schedule, error) {
+func (c Client) scheduleOf(name string, timing queue.Timing, actor string, spec job.Spec, origin string) (*queue.Schedule, error) {
 	if err := job.CheckPublic(actor, spec.Wanted()); err != nil {
 		return nil, err
 	}
 	spec.Unattended, spec.NoInput = runs.Forever, true
 	spec.Group = "schedule " + name
 	// So small a request needs no upload. Its runs must not join the trace of the caller.
-	add, err := runs.Client{Node: c.Node}.PrepareAdd(context.Background(), &runs.Addition{By: c.By, Actor: actor, Spec: spec})
+	ctx := work.WithOrigin(context.Background(), origin)
+	add, err := runs.Client{Node: c.Node}.PrepareAdd(ctx, &runs.Addition{By: c.By, Actor: actor, Spec: spec})
 	if err != nil {
 		return nil, err
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/batches"
+	"github.com/tandem-actors/tandem/internal/job/grant"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 	"github.com/tandem-actors/tandem/journal"
@@ -216,6 +217,9 @@ func (d *Dashboard) retryBatch(r *http.Request, u user) (result batches.Retried,
 		return result, err
 	}
 	d.logChange(r, selected)
+	if token, ok := web.TokenOf(r.Context()); ok {
+		ctx = grant.Origin{Ref: token, IsListed: true}.Attach(ctx)
+	}
 	err = d.cfg.WithNode(ctx, func(n *cluster.Node) (err error) {
 		result, err = batches.ClientOf(n).Retry(ctx, selected, job.Owner(web.Caller(r.Context())), batches.Retry{Also: in.Also, NoInput: in.NoInput})
 		return err

@@ -14,9 +14,15 @@ import (
 // Start starts a registrar on free local ports until the test ends, and returns the URL at which nodes join it.
 func Start(t testing.TB) (url string) {
 	t.Helper()
+	return StartWithKeys(t, "")
+}
+
+// StartWithKeys is Start for a cluster with that directory of keys.
+func StartWithKeys(t testing.TB, dir string) (url string) {
+	t.Helper()
 	const free = "127.0.0.1:0"
 	urls := make(chan string, 1)
-	cfg := daemon.Config{HTTP: free, NATSListen: free, Gossip: free, Fresh: true, StopGrace: time.Minute}
+	cfg := daemon.Config{HTTP: free, NATSListen: free, Gossip: free, Keys: dir, Fresh: true, StopGrace: time.Minute}
 	cfg.Ready = func(r daemon.Ready) error {
 		urls <- r.NATSURL
 		return nil

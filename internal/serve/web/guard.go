@@ -33,6 +33,9 @@ type Guard struct {
 	// Delegates, unless it is nil, takes the place of Tokens. It returns the context for a request with token, and the
 	// name under which that request acts, or the reason to refuse it. Such a request has the scope call and no other.
 	Delegates func(ctx context.Context, token string) (_ context.Context, caller string, refusal *Problem)
+	// WatchDelegate returns a function that tells why the request of ctx, which Delegates has admitted, must end; see
+	// [WhileValid]. Both the field and its result may be nil.
+	WatchDelegate func(ctx context.Context) func() error
 	// Sessions let in browsers whose users have entered one of the Tokens on /login. If nil,
 	// there is no such page.
 	Sessions *keys.Sessions

@@ -57,9 +57,34 @@ func WhileValid(h http.Handler) http.Handler {
 	})
 }
 
+// TokenOf returns the token of the request of ctx, or the one that has opened its session. ok is false for a delegate, and
+// without tokens. The request must be behind [WhileValid].
+func TokenOf(ctx context.Context) (_ keys.Ref, ok bool) {
+	if v, isWatched := ctx.Value(revocationKey{}).(*revocation); isWatched {
+		if w, isToken := v.watch.(*keys.Watch); isToken {
+			return w.Ref(), true
+		}
+	}
+	return keys.Ref{}, false
+}
+
+// A watcher tells why a request must end, or nil.
+type watcher interface{ Err() error }
+
+// A watchFunc is a function as a [watcher].
+type watchFunc func() error
+
+// Err calls f.
+func (f watchFunc) Err() error { return f() }
+
 // watch returns a watch of the request's token or session, or nil if it has needed neither.
-func (a *admission) watch() *keys.Watch {
+func (a *admission) watch() watcher {
 	g := a.guard
+	if g.WatchDelegate != nil {
+		if f := g.WatchDelegate(a); f != nil {
+			return watchFunc(f)
+		}
+	}
 	if g.Tokens == nil || g.Delegates != nil || a.name == "" {
 		return nil
 	}
@@ -80,8 +105,8 @@ type revocation struct {
 	cancel   context.CancelCauseFunc
 	hasBegun bool // A part of the final response was written.
 
-	mu    sync.Mutex // Guards what follows.
-	watch *keys.Watch
+	mu    sync.Mutex // Guards timer, and the calls of watch.Err.
+	watch watcher
 	timer *time.Timer // nil after stop.
 }
 

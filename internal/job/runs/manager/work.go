@@ -14,6 +14,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/base/attempts"
 	"github.com/tandem-actors/tandem/internal/base/value"
+	"github.com/tandem-actors/tandem/internal/base/work"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/pool"
 	"github.com/tandem-actors/tandem/internal/job/runs"
@@ -23,11 +24,11 @@ import (
 // does not say when it has begun. A later refusal ends a run that has started.
 const refusalTimeout = 100 * time.Millisecond
 
-// detached returns a ctx that has nothing of ctx but its trace and its baggage. A run uses it to outlive the request
-// that has started it.
+// detached returns a ctx that has nothing of ctx but its trace, its baggage and its origin. A run uses it to outlive the
+// request that has started it.
 func detached(ctx context.Context) context.Context {
 	traced := trace.ContextWithSpanContext(context.Background(), trace.SpanContextFromContext(ctx))
-	return baggage.ContextWithBaggage(traced, baggage.FromContext(ctx))
+	return work.WithOrigin(baggage.ContextWithBaggage(traced, baggage.FromContext(ctx)), work.OriginOf(ctx))
 }
 
 // A timeoutError cancels a run that has exceeded its timeout, which is the error's value.

@@ -10,12 +10,14 @@ import (
 	"net/http"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/keys"
+	basework "github.com/tandem-actors/tandem/internal/base/work"
 	tandemjob "github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/job/runs/manager"
@@ -45,6 +47,9 @@ func (o *office) play(ctx context.Context, c *cluster.Child[cluster.None, cluste
 	if err := c.Started(ctx, cluster.None{}); err != nil {
 		return "", err
 	}
+	if basework.OriginOf(ctx) != "" {
+		o.hasOrigin.Store(true)
+	}
 	for i := range s.Times {
 		if err := c.Send(ctx, fmt.Sprint(s.Say, " ", i)); err != nil {
 			return "", err
@@ -68,6 +73,8 @@ type office struct {
 	*world
 	keys string
 	node *cluster.Node
+
+	hasOrigin atomic.Bool // A job of player has named the token that has started it.
 }
 
 // newOffice starts an office. It makes the tokens first, which are named after their users.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/keys"
+	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -177,6 +178,7 @@ func TestRoutes_actOnBatchesAndSelections(t *testing.T) {
 	alice.expect(path+"/pause", "{}", 200, `"paused":true`)
 	alice.expect(path, "", 200, `"paused":true`, `"repeated":5`)
 	alice.expect(path+"/resume", "{}", 200, `"paused":false`)
+	testkit.Eventually(t, "a repeated job knows the token of her session", o.hasOrigin.Load)
 }
 
 func TestLongRoutes_doNotCallASlowEndAnEnd(t *testing.T) {
