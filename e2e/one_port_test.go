@@ -165,7 +165,8 @@ func TestLongMachines_outlastEachServerBehindOnePort(t *testing.T) {
 		return words[len(words)-1]
 	}
 	worker.exits(7, `its certificate is not that of the cluster`, "join https://example.com --token "+join)
-	tandem(worker, "join https://example.com --token "+join, shellFlag).prints(1, `"joined the cluster".*wss://example\.com:443`)
+	machine := tandem(worker, "join https://example.com --token "+join, shellFlag)
+	machine.prints(1, `"joined the cluster".*wss://example\.com:443`)
 	succeeds("login https://example.com --token " + admin)
 	succeeds("registrar nodes")
 	// These clients use no login, and know only the bare address.
@@ -190,6 +191,24 @@ func TestLongMachines_outlastEachServerBehindOnePort(t *testing.T) {
 		awaitThree()
 	}
 	clients.finish(t)
+
+	begun := queue("echo begun; sleep 600")
+	tandem(laptop, "logs -f "+begun).prints(1, `^begun$`)
+	machine.signal(syscall.SIGSTOP) // So it takes no part in its removal.
+	succeeds("machines remove worker --reason stolen")
+	late := filepath.Join(worker.home, "late")
+	waiting := queue("touch " + late)
+	machine.signal(syscall.SIGCONT)
+	machine.prints(1, `this machine was removed`)
+	again := tandem(worker, "join https://example.com --token "+join, shellFlag)
+	if first, second := machine.wait(), again.wait(); first != 7 || second != 7 {
+		t.Errorf("the removed machine exits with %d, and after a restart with %d", first, second)
+	}
+	_, missing := os.Stat(late)
+	lost, queued := succeeds("runs --state lost -o name"), succeeds("runs --state queued -o name")
+	if missing == nil || !strings.Contains(lost, begun) || !strings.Contains(queued, waiting) {
+		t.Errorf("after the removal, %q are lost and %q queued; the machine has done the last: %t", lost, queued, missing == nil)
+	}
 }
 
 // serveProxy makes h a proxy for HTTPS, and returns its URL.
