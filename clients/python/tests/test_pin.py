@@ -85,3 +85,13 @@ def test_a_copy_of_the_authority_proves_nothing(
         assert connect(proxy.url, token=OTHER).call("a/b") == "Bearer " + OTHER  # The system vouches for it.
         with pytest.raises(tandem.Unavailable, match="CERTIFICATE"):
             connect(proxy.url, token=token, verify="cert.pem").call("a/b")
+
+
+def test_a_certificate_that_is_not_der_has_no_pin():
+    def certificate(first):
+        fields = first + bytes([4, 1, 7]) * 5
+        return bytes([0x30, len(fields) + 2, 0x30, len(fields)]) + fields
+
+    assert pin_of(certificate(b"\x30\x00"))
+    assert pin_of(certificate(b"\x30\x80")) == ""
+    assert pin_of(certificate(b"\xbf\x00")) == ""
