@@ -49,6 +49,8 @@ type Config struct {
 	Origins []string
 	// Open has further routes, which check credentials of their own.
 	Open web.Mount
+	// IsOfServer says that the gateway has the file of tokens of a registrar.
+	IsOfServer bool
 	// Share gets all routes with their guard, so that another [web.Server] can have them, too. It may be nil.
 	Share func(http.Handler)
 	// MaxContexts is how many requests may run something at once, how many more may read runs,

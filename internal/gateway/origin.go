@@ -16,7 +16,7 @@ func (g *Gateway) withOrigin(ctx context.Context, n *cluster.Node, isRun bool) c
 		return ctx
 	}
 	origin := grant.Origin{Ref: token, Gateway: n.ID().Node.UUID}
-	// A run may outlast this gateway, so the registrars should answer for its token. A call never waits for them.
-	origin.IsListed = isRun && g.origins.IsListed(ctx, n, token)
+	// A run may outlast this gateway, so the registrars should answer for its token. A plain call never waits for them.
+	origin.IsListed = g.cfg.IsOfServer || isRun && g.origins.IsListed(ctx, n, token)
 	return origin.Attach(ctx)
 }

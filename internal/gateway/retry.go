@@ -59,7 +59,7 @@ func (g *Gateway) retryRun(w http.ResponseWriter, r *http.Request, id string) er
 	if err != nil {
 		return err
 	}
-	repeat, isNew, err := batches.ClientOf(n).RetryRun(r.Context(), run, retry)
+	repeat, isNew, err := batches.ClientOf(n).RetryRun(g.withOrigin(r.Context(), n, true), run, retry)
 	if errors.As(err, new(*runs.NotKeptError)) {
 		return web.Problemf(http.StatusConflict, CodeNotKept, "%v", err)
 	} else if err != nil {

@@ -51,13 +51,9 @@ func (t *TokenSet) StandingOf(r Ref) Standing {
 	if s := table.standingOf(r); s != Missing {
 		return s
 	}
-	grace := missingGrace
-	if damage != nil {
-		grace = damagedGrace
-	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if at, ok := t.changed[r.Prefix]; ok && time.Since(at) < grace {
+	if at, ok := t.changed[r.Prefix]; damage != nil || ok && time.Since(at) < missingGrace {
 		return Unsure
 	}
 	return Missing
@@ -87,7 +83,7 @@ func (t tokenTable) standingOf(r Ref) Standing {
 
 // noteChanges records the tokens that have lost a line, a label or the right to start work. t.mu is held.
 func (t *TokenSet) noteChanges(before, now tokenFile) {
-	maps.DeleteFunc(t.changed, func(_ [8]byte, at time.Time) bool { return time.Since(at) >= damagedGrace })
+	maps.DeleteFunc(t.changed, func(_ [8]byte, at time.Time) bool { return time.Since(at) >= missingGrace })
 	if now.sum == before.sum {
 		return
 	}

@@ -41,8 +41,8 @@ func TestStandingOf_followsTheFile(t *testing.T) {
 			{name + "observe" + line, missingGrace, Missing},
 			{whole + "\nnonsense", ReloadInterval, Valid},
 			{other + "nonsense", missingGrace, Unsure},
-			{other + "nonsense", damagedGrace / 2, Unsure},
-			{other + "nonsense", damagedGrace, Missing},
+			{other + "nonsense", time.Hour, Unsure},
+			{other, missingGrace, Missing},
 		} {
 			setTokens(t, dir, step.file)
 			if err := os.Chtimes(filepath.Join(dir, Tokens), time.Now(), time.Now()); err != nil {

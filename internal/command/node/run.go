@@ -218,6 +218,7 @@ func (r *runner) runLoaded(cmd *cobra.Command, reloads *reloader) (err error) {
 	cfg.Logger = log
 	if r.hosting.Shared != nil {
 		cfg.Share = r.hosting.Shared.Set
+		cfg.IsOfServer = true
 	}
 	f, err := r.listen(cfg)
 	if err != nil {

@@ -19,8 +19,6 @@ import (
 const (
 	askTimeout = time.Second            // How long a node waits for the registrars, and for a gateway.
 	askSlow    = 250 * time.Millisecond // After this time, it asks all registrars.
-	// objectionTime is how long registrars have to say that a token is valid which another one lacks.
-	objectionTime = 500 * time.Millisecond
 	// maxAnswers is how many questions a registrar answers at once.
 	maxAnswers = 8
 
@@ -90,7 +88,7 @@ func (s nodeSource) askRegistrar(ctx context.Context, q question) keys.Standing 
 }
 
 func (s nodeSource) askAllRegistrars(ctx context.Context, q question) keys.Standing {
-	ctx, stop := context.WithTimeout(ctx, objectionTime)
+	ctx, stop := context.WithTimeout(ctx, askTimeout)
 	defer stop()
 	registrars := queue.ClientOf(s.node.Journal())
 	return standingIn(registrars.Bus.Request(ctx, subject(registrars.Realm)+hedge.ToAll, queue.Marshal(q)))

@@ -16,6 +16,8 @@ const (
 	freshTime = time.Second
 	// staleTime is the age of an answer from which a request waits for the next one.
 	staleTime = 2 * time.Second
+	// outageTime is that age after a question without an answer. So an outage hardly slows jobs down.
+	outageTime = 10 * time.Second
 	// maxVerdicts is how many origins a checker remembers. Beyond that, it forgets any one of them.
 	maxVerdicts = 10_000
 )
@@ -82,7 +84,7 @@ func (c *Checker) isListed(ctx context.Context, from source, o Origin) bool {
 	c.mu.Lock()
 	isKnown := c.verdictOn(o).origin.IsListed
 	c.mu.Unlock()
-	return isKnown || c.look(from, o).await(ctx).origin.IsListed
+	return isKnown || c.check(ctx, from, o).origin.IsListed
 }
 
 // Admit returns the ctx for a request of the job of g, whose work has the origin of that job. The error says that this
@@ -105,11 +107,10 @@ func (c *Checker) Watch(n *cluster.Node, g *Grant) func() error {
 	return func() error { return c.look(nodeSource{n}, o).err() }
 }
 
-// check returns what a new request must go by. It waits unless the last answer is recent. After a question without an
-// answer, it does not wait either, so that an outage does not slow jobs down.
+// check returns what a new request must go by. It waits unless the last question is recent.
 func (c *Checker) check(ctx context.Context, from source, o Origin) finding {
 	v := c.look(from, o)
-	if v.at.IsZero() || v.isAnswered && time.Since(v.at) >= staleTime {
+	if age := time.Since(v.at); age >= outageTime || v.isAnswered && age >= staleTime {
 		return v.await(ctx)
 	}
 	return v.finding
@@ -178,7 +179,8 @@ func (f finding) renew(ctx context.Context, from source) finding {
 		s = keys.Unsure
 	case !f.origin.IsListed:
 		s = from.askGateway(ctx, f.origin.Gateway, q)
-	case s == keys.Missing && f.standing != keys.Missing: // A new token does not reach all registrars at once.
+	}
+	if f.origin.IsListed && (s == keys.Missing || s == keys.Expired) { // Its file or its clock may differ from the others.
 		q.OnlyValid = true
 		if from.askAllRegistrars(ctx, q) == keys.Valid {
 			s = keys.Valid

@@ -41,6 +41,9 @@ func TestChecker_endsAnOriginOnlyWithItsToken(t *testing.T) {
 		"revoked, and then no answer":  {listed, []files{{one: missing}, {}}, errRevoked},
 		"restored":                     {listed, []files{{one: missing}, {one: valid}}, nil},
 		"one registrar is behind":      {listed, []files{{one: missing, others: valid}}, nil},
+		"the other one is back":        {listed, []files{{one: missing}, {one: missing, others: valid}}, nil},
+		"one clock is ahead":           {listed, []files{{one: keys.Expired, others: valid}}, nil},
+		"revoked long after an outage": {listed, []files{{}, {one: missing}}, errRevoked},
 		"never an answer":              {listed, []files{{}, {}}, nil},
 		"expired":                      {listed, []files{{one: keys.Expired}}, errExpired},
 		"expired without an answer":    {expiring, []files{{one: valid}, {}}, errExpired},
@@ -74,7 +77,7 @@ func TestChecker_seldomMakesARequestWait(t *testing.T) {
 		c, origin := NewChecker(), Origin{IsListed: true}
 		defer c.Close()
 		c.check(t.Context(), files{one: keys.Valid}, origin)
-		for _, pause := range []time.Duration{freshTime, time.Minute} { // The answer is recent, and then the outage is known.
+		for _, pause := range []time.Duration{freshTime, 2 * staleTime} { // The answer is recent, and then the outage is known.
 			time.Sleep(pause)
 			began := time.Now()
 			if err := c.check(t.Context(), files{}, origin).err(); err != nil || time.Since(began) > 0 {
