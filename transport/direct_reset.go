@@ -8,7 +8,7 @@ import (
 )
 
 // ResetDirect asks a node to close all its direct connections. Its links go on over the bus, and get new connections from
-// there. So a peer that the brokers no longer admit loses its last way to that node. Brokers with keys let only registrars
+// there after some seconds. So a peer that the brokers no longer admit loses its last way to that node. Brokers with keys let only registrars
 // ask this. The request may be lost, and nodes of release 0.4 ignore it.
 func ResetDirect(bus Bus, realm string, node identity.UUID) error {
 	var nobody identity.UUID
@@ -18,6 +18,7 @@ func ResetDirect(bus Bus, realm string, node identity.UUID) error {
 // reset closes all connections, and takes back all offers. The port's mu must be held.
 func (d *direct) reset() {
 	t := d.port.table
+	t.directFrom = time.Now().Add(directDialTimeout + handshakeTimeout + time.Second) // That ends the handshakes under way.
 	for _, p := range t.peers {
 		p.direct.ticket = nil
 		if c := t.detach(time.Now(), p); c != nil {

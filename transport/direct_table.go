@@ -83,11 +83,11 @@ func (t *table) shouldOffer(now time.Time, p *peer) bool {
 	return true
 }
 
-// attach makes c the direct connection to p. It returns false if the port has too many connections or has
-// forgotten p. Batches on c may overtake those still on the bus. The peer then reports a gap, as after any
+// attach makes c the direct connection to p. It returns false if the port has too many connections, has
+// forgotten p, or has just been reset. Batches on c may overtake those still on the bus. The peer then reports a gap, as after any
 // loss.
 func (t *table) attach(now time.Time, p *peer, c *directConn) bool {
-	if len(t.directPeers) >= maxDirectConns || p.isForgotten {
+	if len(t.directPeers) >= maxDirectConns || p.isForgotten || now.Before(t.directFrom) {
 		return false
 	}
 	t.directPeers[p.id] = p

@@ -50,6 +50,7 @@ type table struct {
 	sessions uint64    // the highest session number used for any peer
 
 	directPeers   map[identity.UUID]*peer // peers that have a direct connection
+	directFrom    time.Time               // no direct connection is attached earlier; see [ResetDirect]
 	directTimeout time.Duration           // see DirectConfig.Patience
 	blocked       []*directConn           // detached after directTimeout; the writer shuts them down
 	restoredAt    time.Time               // when the bus last reconnected

@@ -18,17 +18,20 @@ import (
 // TellTimeout is how long a request waits for the other servers. Those that miss a change get it from the upkeep.
 const TellTimeout = 3 * time.Second
 
-// An Applicant is a machine that asks for a key. Commands of release 0.4 send neither field.
+// An Applicant is a machine that asks for a key. Commands of release 0.4 send no field.
 type Applicant struct {
 	Name string `json:"name,omitempty"`
-	// Key is the one that it has, or a new one. So a request can be repeated.
+	// Key is a new one that it proposes, so that a request can be repeated.
 	Key string `json:"key,omitempty"`
+	// Password is that of the key which it has, if any. It keeps that key if it is its own, and valid.
+	Password string `json:"password,omitempty"`
 }
 
 // A Standing says what a server thinks of the key of a machine. It is zero for a key that needs nothing.
 type Standing struct {
-	IsShared bool    `json:"shared,omitempty"` // The machine can get one of its own.
-	Removal  Removal `json:"removal,omitzero"`
+	IsShared  bool    `json:"shared,omitempty"`  // The machine can get one of its own.
+	IsUnknown bool    `json:"unknown,omitempty"` // As after a restore of the server's keys.
+	Removal   Removal `json:"removal,omitzero"`
 }
 
 func (s *Service) standingOf(password string) Standing {
@@ -38,7 +41,8 @@ func (s *Service) standingOf(password string) Standing {
 	if m := s.State.Roster().Find(hashOf(password)); m != nil {
 		return Standing{Removal: m.Removal}
 	}
-	return Standing{IsShared: isPassword(password, s.State.nodeKeys) && s.Recent().Outdated() == nil}
+	isShared := isPassword(password, s.State.nodeKeys)
+	return Standing{IsShared: isShared && s.Recent().Outdated() == nil, IsUnknown: !isShared}
 }
 
 // enrollMember answers a machine that has joined before.
@@ -86,12 +90,15 @@ func (s *State) Admit(a Applicant, from string, token *Token) (m Machine, err er
 	if err := identity.CheckName(a.Name); err != nil && a.Name != "" {
 		return m, web.Problemf(http.StatusBadRequest, "name", "the name of the machine: %v", err)
 	}
+	if known := s.Roster().Find(hashOf(a.Password)); known != nil && !known.IsRemoved() {
+		return *known, nil
+	}
 	spare := keys.NewMachineKey()
 	key, err := keys.ParseMachineKey(a.Key)
 	if err != nil || isPassword(passwordOf(key), s.nodeKeys) {
 		key = spare
 	}
-	m = Machine{Name: a.Name, Joined: time.Now().UTC().Truncate(time.Second), From: from}
+	m = Machine{Name: a.Name, Joined: time.Now().UTC().Truncate(time.Second), From: from, HadSharedKey: token == nil || isPassword(a.Password, s.nodeKeys)}
 	_, err = s.update(func(l *Ledger) error {
 		var code, why string
 		switch m, code, why = l.admit(m, key, spare, token); code {

@@ -22,6 +22,9 @@ import (
 // some.
 const maxMachines = 10_000
 
+// idDigits is how many digits of its hash the id of a machine has.
+const idDigits = 8
+
 // The codes with which a server refuses a machine.
 const (
 	CodeRemoved = "machine-removed"
@@ -30,13 +33,14 @@ const (
 
 // A Machine is what the ledger knows of a machine that has a key of its own.
 type Machine struct {
-	Hash    string    `json:"hash"`           // The SHA-256 of its password, in hex. It is no secret.
-	Name    string    `json:"name,omitempty"` // A command of release 0.4 tells none.
-	Key     string    `json:"key,omitempty"`  // It is dropped with the removal.
-	Joined  time.Time `json:"joined"`
-	From    string    `json:"from,omitempty"`  // The address from which it has joined.
-	Token   string    `json:"token,omitempty"` // The id of its join token. Without one, it has had the shared key.
-	Removal Removal   `json:"removal,omitzero"`
+	Hash         string    `json:"hash"`           // The SHA-256 of its password, in hex. It is no secret.
+	Name         string    `json:"name,omitempty"` // A command of release 0.4 tells none.
+	Key          string    `json:"key,omitempty"`  // It is dropped with the removal.
+	Joined       time.Time `json:"joined"`
+	From         string    `json:"from,omitempty"`  // The address from which it has joined.
+	Token        string    `json:"token,omitempty"` // The id of its join token, if it has used one.
+	HadSharedKey bool      `json:"had_shared_key,omitempty"`
+	Removal      Removal   `json:"removal,omitzero"`
 }
 
 // A Removal says who has removed a machine.
@@ -54,7 +58,7 @@ func (r Removal) String() string {
 }
 
 // ID returns the name by which people tell m from others. It is no secret.
-func (m *Machine) ID() string { return m.Hash[:8] }
+func (m *Machine) ID() string { return m.Hash[:idDigits] }
 
 // IsRemoved reports whether the key of m is no longer valid.
 func (m *Machine) IsRemoved() bool { return !m.Removal.At.IsZero() }
@@ -124,10 +128,11 @@ func (l *Ledger) Outdated() (names []string) {
 // admit adds m with that key, unless it is there already (E10). If the key cannot be used, spare takes its place. token is
 // nil for a machine that has the shared key.
 func (l *Ledger) admit(m Machine, key, spare keys.MachineKey, token *Token) (_ Machine, code, why string) {
-	switch known := findMachine(l.Machines, hashOfKey(key)); {
+	hash := hashOfKey(key)
+	switch known := findMachine(l.Machines, hash); {
 	case known != nil && !known.IsRemoved():
 		return *known, "", ""
-	case known != nil:
+	case slices.ContainsFunc(l.Machines, func(other Machine) bool { return other.ID() == hash[:idDigits] }):
 		key = spare
 	}
 	valid := 0

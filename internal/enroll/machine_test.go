@@ -33,6 +33,8 @@ func (f *fixture) identifies(m *Member) string {
 	return ""
 }
 
+func (m *Member) key() string { return must(readFile(m.dir, keys.Node, asText)) }
+
 func (f *fixture) sharedKey() string { return must(readFile(f.State.dir, keys.Node, asText)) }
 
 func (f *fixture) addServer(name string) *fixture {
@@ -54,11 +56,17 @@ func TestEnroll_E10_givesEachMachineItsOwnKey(t *testing.T) {
 	t.Parallel()
 	f := newServer(t, "a", nil)
 	other, token := f.addServer("b"), f.mint(Join)
-	first := must(f.join(token, Applicant{"first", keys.NewMachineKey().Text()}))
-	repeated := must(f.join(token, Applicant{"first", first.Key()}))
+	first := must(f.join(token, Applicant{Name: "first", Key: keys.NewMachineKey().Text()}))
+	repeated := must(f.join(token, Applicant{Name: "first", Key: first.key()}))
 	old := must(f.join(token, Applicant{})) // As release 0.4 asks.
-	rejoined := must(f.join(token, Applicant{"rejoined", f.sharedKey()}))
-	all := []string{first.Key(), repeated.Key(), old.Key(), rejoined.Key(), f.sharedKey()}
+	rejoined := must(f.join(token, Applicant{Name: "rejoined", Key: f.sharedKey(), Password: passwordsOf(f.State.nodeKeys)[0]}))
+	if again := must(f.join(f.mint(Join), NewApplicant("first", first))); again.key() != first.key() {
+		t.Error("with a new token, a machine becomes another")
+	}
+	if roster := f.State.Roster(); roster.Find(HashIn(first.dir)).HadSharedKey || !roster.Find(HashIn(rejoined.dir)).HadSharedKey {
+		t.Error("the roster does not say which machine has had the shared key")
+	}
+	all := []string{first.key(), repeated.key(), old.key(), rejoined.key(), f.sharedKey()}
 	if n := len(slices.Compact(slices.Sorted(slices.Values(all)))); n != 4 || len(f.State.Roster().Machines) != 3 {
 		t.Errorf("three machines and the server have %d keys, and the roster %d", n, len(f.State.Roster().Machines))
 	}
@@ -97,7 +105,7 @@ func TestRemove_E11_holdsOnAllServersForGood(t *testing.T) {
 	if err := stolen.GetOwnKey(t.Context(), "again"); !hasCode(err, CodeRemoved) {
 		t.Errorf("with its key, it asks for another: %v", err)
 	}
-	if again := must(f.join(token, Applicant{"again", stolen.Key()})); again.Key() == stolen.Key() || f.identifies(stolen) != "" {
+	if again := must(f.join(token, Applicant{Name: "again", Key: stolen.key()})); again.key() == stolen.key() || f.identifies(stolen) != "" {
 		t.Error("a token makes the key valid again")
 	}
 }
@@ -110,7 +118,7 @@ func TestMember_E12_exchangesTheSharedKeyWhenAllServersAreUpdated(t *testing.T) 
 	}
 	change(func(l *Ledger) { l.setServer(Server{Name: "old", Host: "127.0.0.1", API: 1}) })
 	m := must(f.join(f.mint(Join), Applicant{Name: "early"}))
-	if err := m.Refresh(t.Context()); err != nil || m.Key() != f.sharedKey() || m.Standing().IsShared {
+	if err := m.Refresh(t.Context()); err != nil || m.key() != f.sharedKey() || m.Standing().IsShared {
 		t.Fatalf("beside an old server, the machine has another key, or is told to get one: %v", err)
 	}
 	change(func(l *Ledger) { l.forget("old") })
@@ -119,7 +127,7 @@ func TestMember_E12_exchangesTheSharedKeyWhenAllServersAreUpdated(t *testing.T) 
 	}
 	// The answer to an earlier try was lost.
 	lost := f.client
-	lost.Applicant = Applicant{"early", keys.NewMachineKey().Text()}
+	lost.Applicant = Applicant{Name: "early", Key: keys.NewMachineKey().Text()}
 	must(lost.Enroll(t.Context(), member, must(m.password())))
 	for _, err := range []error{writeFile(m.dir, nextKeyFile, []byte(lost.Applicant.Key)), m.GetOwnKey(t.Context(), "early"), m.Refresh(t.Context())} {
 		if err != nil {

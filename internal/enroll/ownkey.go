@@ -45,10 +45,13 @@ func HashIn(dir string) string {
 // Standing returns what a server has said in the last [Member.Refresh].
 func (m *Member) Standing() Standing { return m.standing }
 
-// Key returns the content of the machine's file node, or "" if that cannot be read.
-func (m *Member) Key() string {
-	text, _ := readFile(m.dir, keys.Node, asText) // A new token replaces it.
-	return text
+// NewApplicant returns how a machine with that name asks for a key. m is nil if it has not joined yet.
+func NewApplicant(name string, m *Member) Applicant {
+	a := Applicant{Name: name, Key: keys.NewMachineKey().Text()}
+	if m != nil {
+		a.Password, _ = m.password() // A token replaces a damaged key.
+	}
+	return a
 }
 
 // GetOwnKey replaces the shared key by one for this machine alone (E12). The new key is on disk before a server gets it,
@@ -68,7 +71,7 @@ func (m *Member) GetOwnKey(ctx context.Context, name string) (first error) {
 	}
 	for i := range m.Servers {
 		c := m.clientOf(i)
-		c.Applicant = Applicant{name, key}
+		c.Applicant = Applicant{Name: name, Key: key}
 		g, err := c.Enroll(ctx, member, password)
 		if err == nil {
 			return m.useKey(g.NodeKey)

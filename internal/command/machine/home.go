@@ -2,6 +2,7 @@ package machine
 
 import (
 	"context"
+	"log/slog"
 	"net/url"
 	"os"
 	"path/filepath"
@@ -50,6 +51,8 @@ func (j *joiner) enrollHost(ctx context.Context) bool {
 		j.node.UseKeys(enroll.KeysIn(j.dir))
 		return true
 	}
+	// Log: The host shares its home, and has not got a key of its own. If the first host has one, it counts as a part of that machine.
+	j.log.Warn("this host has no key of its own", slog.String("error", err.Error()))
 	j.dir, j.addrs = shared, addrs
 	return false
 }

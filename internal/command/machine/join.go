@@ -15,7 +15,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/tandem-actors/tandem/internal/base/keys"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/base/statedir"
 	"github.com/tandem-actors/tandem/internal/command/cli"
@@ -119,19 +118,24 @@ func (j *joiner) runMember(ctx context.Context, h node.Hosting) error {
 	var wg sync.WaitGroup
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
+	staying, leave := context.WithCancel(context.WithoutCancel(ctx)) // A machine may be removed while it drains.
+	defer leave()
+	removed := make(chan struct{})
 	var removal error // It is read after the wait.
+	h.EndsDrain = removed
 	h.Keys = enroll.KeysIn(j.dir)
 	h.Connect = j.connect
 	h.Explain = explainNATS
 	h.IsTunneled = j.isTunneled.Load
 	h.Joined = func(isConnected func() bool) {
 		wg.Go(func() {
-			removal = j.stayMember(ctx, isConnected)
+			removal = j.stayMember(staying, isConnected)
 			stop(removal)
+			close(removed)
 		})
 	}
 	err := j.node.Run(ctx, h)
-	stop(nil)
+	leave()
 	wg.Wait()
 	return cmp.Or(removal, err)
 }
@@ -197,7 +201,9 @@ func (j *joiner) becomeMember(ctx context.Context) (err error) {
 		const hint = "on a server, this prints the command for this machine: node token join"
 		return cli.Errorf(cli.Usage, hint, "this machine has not joined a cluster yet, so it needs a server and a token")
 	default:
-		err = j.findServers(ctx)
+		if err = j.findServers(ctx); err == nil && j.token != "" && j.member.Standing().IsUnknown {
+			err = j.enroll(ctx)
+		}
 	}
 	return explain(err, enroll.Join)
 }
@@ -236,10 +242,7 @@ func (j *joiner) enroll(ctx context.Context) error {
 		j.addrs = []string{j.member.Address()}
 	}
 	clients := enroll.Clients(j.addrs, pin)
-	applicant := enroll.Applicant{Name: j.name, Key: keys.NewMachineKey().Text()}
-	if j.member != nil {
-		applicant.Key = j.member.Key()
-	}
+	applicant := enroll.NewApplicant(j.name, j.member)
 	return j.awaitServer(ctx, func(ctx context.Context) (isFinal bool, err error) {
 		server, err := enroll.Choose(ctx, clients)
 		if err != nil {

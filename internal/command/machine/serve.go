@@ -222,7 +222,11 @@ func (s *appServer) runAtServer(cmd *cobra.Command) error {
 func (s *appServer) hosting(cmd *cobra.Command) node.Hosting {
 	_ = cli.SetDefault(cmd, "ring", "") // The values are valid.
 	_ = cli.SetDefault(cmd, "join-timeout", serverTimeout)
-	return node.Hosting{SharedDir: filepath.Join(s.dir, "serve"), Ready: func(string) error { return s.logServing(s.member.URLs()) }}
+	dir := s.dir
+	if first := filepath.Dir(dir); dir == hostPart(first, hostName()) { // Its notes stay where they were without a key.
+		dir = first
+	}
+	return node.Hosting{SharedDir: filepath.Join(dir, "serve"), Ready: func(string) error { return s.logServing(s.member.URLs()) }}
 }
 
 func (s *appServer) logServing(url string) error {

@@ -3,6 +3,7 @@ package machine
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net"
 	"net/url"
 	"os"
@@ -65,6 +66,9 @@ func (s *tokenSource) fallBack(cmd *cobra.Command) {
 		s.local, err = openServer(s.state)
 		switch isMissing := errors.Is(err, enroll.ErrNoState); {
 		case err == nil:
+			if s.state.value == "" && saved.NamesOther(s.local.Authority()) {
+				fmt.Fprintln(cmd.ErrOrStderr(), "note: these are the tokens of this machine's server; for another cluster, give --use or --registrar")
+			}
 			return run(cmd, args)
 		case isMissing && s.state.value != "":
 			return cli.Errorf(cli.NotFound, hintNoServer, "%w", err)

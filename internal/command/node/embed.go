@@ -44,6 +44,8 @@ type Hosting struct {
 	Explain func(error) error
 	// Joined is called when the node has joined. isConnected reports whether it has a connection to NATS. It may be nil.
 	Joined func(isConnected func() bool)
+	// EndsDrain, once closed, makes a draining node cancel its work. It may be nil.
+	EndsDrain <-chan struct{}
 	// IsTunneled reports whether that connection leads through a tunnel. It may be nil.
 	IsTunneled func() bool
 	// Ready is called when the node runs its actors. gateway is the URL of its HTTP API, if it has one.

@@ -45,7 +45,7 @@ func (r *runner) drainNode(ctx context.Context, d *drain.Drainer, log *slog.Logg
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	wg.Go(func() { drained <- d.Wait(draining) })
-	for signaled := ctx.Done(); ; {
+	for signaled, ended := ctx.Done(), r.hosting.EndsDrain; ; {
 		select {
 		case <-signaled: // If an operator has begun the drain, the first signal may come only now.
 			signaled = nil
@@ -54,6 +54,9 @@ func (r *runner) drainNode(ctx context.Context, d *drain.Drainer, log *slog.Logg
 			} else {
 				stop(context.Cause(ctx))
 			}
+		case <-ended:
+			ended = nil
+			stop(errStopping)
 		case <-abort:
 			abort = nil
 			stop(context.Cause(ctx))

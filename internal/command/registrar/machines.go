@@ -58,15 +58,12 @@ func explainServer(err error) error {
 	return err
 }
 
-// findMachine returns the machine that has that id or name, or else a node of that name.
+// findMachine returns the machine that has that id or name.
 func findMachine(all []machines.Machine, name string) (machines.Machine, error) {
 	for _, matches := range []func(m *machines.Machine) bool{
 		func(m *machines.Machine) bool { return m.ID == name && name != "" },
 		func(m *machines.Machine) bool { return m.Name == name },
 		func(m *machines.Machine) bool { return m.Key == machines.ServerKey && m.Name == name+"-server" },
-		func(m *machines.Machine) bool {
-			return name != "" && slices.ContainsFunc(m.Nodes, func(n identity.NodeID) bool { return n.Name == name })
-		},
 	} {
 		switch found := slices.DeleteFunc(slices.Clone(all), func(m machines.Machine) bool { return !matches(&m) }); len(found) {
 		case 0:
@@ -78,6 +75,12 @@ func findMachine(all []machines.Machine, name string) (machines.Machine, error) 
 				ids = append(ids, cmp.Or(m.ID, "one with the shared key")+" ("+m.State+")")
 			}
 			return found[0], cli.Errorf(cli.Usage, "give the id of one", "%d machines are called %.64q: %s", len(found), name, strings.Join(ids, ", "))
+		}
+	}
+	for _, m := range all {
+		if slices.ContainsFunc(m.Nodes, func(n identity.NodeID) bool { return n.Name == name }) {
+			const hint = "name that machine to reach all its nodes; drain one node with: registrar drain --node NAME"
+			return m, cli.Errorf(cli.NotFound, hint, "%.64q is no machine, but a node of the machine %s", name, m.Name)
 		}
 	}
 	return machines.Machine{}, cli.Errorf(cli.NotFound, hintMachines, "no machine is called %.64q", name)

@@ -90,7 +90,10 @@ func (r *machineRemoval) choose(ctx context.Context, names []string) (chosen []m
 			return nil, cli.Errorf(cli.Degraded, "try again, or give their names", "nothing was removed, because machines may only seem absent: %s", list.Doubt())
 		}
 		return slices.DeleteFunc(list.Machines, func(m machines.Machine) bool {
-			return m.Key != machines.OwnKey || m.State != machines.Absent || time.Since(cmp.Or(m.LastSeen, m.Joined)) < age
+			if m.Key == machines.OwnKey && m.LastSeen.IsZero() {
+				r.warn("%s stays, because the store does not say when it was last seen", m.Name)
+			}
+			return m.Key != machines.OwnKey || m.State != machines.Absent || m.LastSeen.IsZero() || time.Since(m.LastSeen) < age
 		}), nil
 	}
 	for _, name := range names {

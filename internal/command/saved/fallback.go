@@ -94,6 +94,16 @@ func wrap(cmd *cobra.Command, choose func(*cobra.Command) (choice, error)) {
 	}
 }
 
+// NamesOther reports whether a variable or the current login may name another cluster than that with the authority in PEM.
+func NamesOther(authority string) bool {
+	all, err := load()
+	if err != nil || slices.ContainsFunc(clusterVars, func(name string) bool { return os.Getenv(name) != "" }) {
+		return err == nil
+	}
+	c, err := all.find(cmp.Or(usedName(), all.Current))
+	return err == nil && c.CA != authority
+}
+
 // isNamed reports whether a flag of cmd or a variable names a cluster.
 func isNamed(cmd *cobra.Command) bool {
 	return slices.ContainsFunc(clusterFlags, cmd.Flags().Changed) || slices.ContainsFunc(clusterVars, func(name string) bool { return os.Getenv(name) != "" })

@@ -41,7 +41,7 @@ func (r *registrar) startHistory() (err error) {
 		Database: database, Fail: func(err error) { r.failed <- err },
 		Store: store.Config{Dir: r.cfg.StateDir, Age: r.cfg.HistoryAge, Size: r.cfg.HistorySize, Logger: r.cfg.Logger},
 		Bus:   r.data, Realm: r.cfg.Realm, Self: history.Registrar{Name: r.cfg.Name, ID: r.discovery.Status().ID},
-		Nodes: r.nodes, IsServer: r.isServer, HeardAt: r.heardAt, Group: r.group, Actors: r.actors, QueueFor: r.cfg.QueueFor, IsTemporary: r.cfg.IsStateTemporary && database == nil,
+		Nodes: r.nodes, IsServer: r.serverTest(), HeardAt: r.heardAt, Group: r.group, Actors: r.actors, QueueFor: r.cfg.QueueFor, IsTemporary: r.cfg.IsStateTemporary && database == nil,
 	})
 	r.beganIdle.Store(r.hasDefaultDir && !r.history.HasUnbegun())
 	r.journal, err = journal.Collect(journal.CollectorConfig{Bus: r.data, Realm: r.cfg.Realm, Logger: r.cfg.Logger, History: r.history})

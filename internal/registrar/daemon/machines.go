@@ -74,7 +74,12 @@ func (r *registrar) startKeeper() (err error) {
 	return err
 }
 
-// isServer reports whether a node has the name of that of a server.
-func (r *registrar) isServer(node identity.NodeID) bool {
-	return r.cfg.Server != nil && slices.ContainsFunc(r.cfg.Server.Recent().Others(""), func(s enroll.Server) bool { return s.Node() == node.Name })
+// serverTest returns a function that reports whether a node has the name of that of a server, or nil without servers.
+func (r *registrar) serverTest() func(identity.NodeID) bool {
+	if r.cfg.Server == nil {
+		return nil
+	}
+	return func(node identity.NodeID) bool {
+		return slices.ContainsFunc(r.cfg.Server.Recent().Others(""), func(s enroll.Server) bool { return s.Node() == node.Name })
+	}
 }

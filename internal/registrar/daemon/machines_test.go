@@ -86,6 +86,10 @@ func TestMachine_M1_asksAboutWorkOnlyByItsWholeID(t *testing.T) {
 		"a cancel of an owner": func(n *cluster.Node) error {
 			return asks(n, queue.Request{Cancel: &queue.Cancel{ID: identity.New(), Owner: "bob"}})
 		},
+		"an explanation": func(n *cluster.Node) error {
+			_, err := n.Journal().Explain(testkit.Soon(t), run.ID.String())
+			return err
+		},
 		"a cancel by last digits": func(n *cluster.Node) error {
 			_, err := runs.Client{Node: n}.Stop(testkit.Soon(t), runs.Order{ID: digits})
 			return err
@@ -100,12 +104,15 @@ func TestMachine_M1_asksAboutWorkOnlyByItsWholeID(t *testing.T) {
 		})
 	}
 	testkit.Retry(t, func() error { return errors.Join(lists(machine, journal.RunQuery{ID: run.ID.String()}), machine.Err()) })
+	if list, err := machine.Journal().FindRuns(testkit.Soon(t), journal.RunQuery{Limit: 1}); err != nil || len(list.Runs) > 0 || list.Oldest.IsZero() {
+		t.Errorf("the question for nodes that keep runs gets %+v, %v", list, err)
+	}
 
 	ring, err := keys.OpenKeyring(p.own, keys.Node)
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, topic := range []string{"explain", "explain-for", "work", "batches", "history.x", "*"} {
+	for _, topic := range []string{"future", "history.x", "*"} {
 		bus, err := transport.Dial(testkit.Soon(t), transport.DialConfig{URL: p.urls[0], Login: ring.Login(keys.Node, "default", keys.NewNodeKey())})
 		if err != nil {
 			t.Fatal(err)

@@ -309,7 +309,7 @@ func (r *registrar) start(ctx context.Context) (err error) {
 		Clocks: r.clocks.Report, AskCheckup: r.askCheckup, Backups: r.history, Locate: r.locate, Enrolling: r.cfg.Enrolling, Beside: r.cfg.Beside,
 		Queue: (&queue.Client{Bus: r.data, Realm: r.cfg.Realm}).Status,
 		Pools: r.journal.Pools, GlanceAtQueue: (&queue.Client{Bus: r.data, Realm: r.cfg.Realm}).Glance,
-		Work: r.work(), Server: r.cfg.Server, Machines: r.machines, IsServer: r.isServer,
+		Work: r.work(), Server: r.cfg.Server, Machines: r.machines, IsServer: r.serverTest(),
 	})
 	if err := errors.Join(r.serveCheckups(ctx), r.serveBatches(), weblink.Serve(r.data, r.cfg.Realm, links)); err != nil {
 		return err

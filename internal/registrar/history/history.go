@@ -33,7 +33,7 @@ type Config struct {
 	// Actors and QueueFor are those of [dispatch.Config]. If Actors is nil, the history keeps no queue and no keys.
 	Actors   func(is func(identity.ActorID) bool) []identity.ActorID
 	QueueFor []string
-	// IsServer reports whether a node is that of a server, and so may read all runs. It may be nil.
+	// IsServer reports whether a node is that of a server, and so may read all runs. It is nil if all nodes may.
 	IsServer func(identity.NodeID) bool
 	// IsTemporary says that the directory of Store does not outlast the machine.
 	IsTemporary bool

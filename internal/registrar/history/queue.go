@@ -75,10 +75,10 @@ func (c census) keepers() []identity.NodeID {
 	return all[:min(len(all), maxKeepers)]
 }
 
-// serversIn returns the nodes of servers that take runs, in the same order at all registrars.
+// serversIn returns the nodes of servers, also draining ones, in the same order at all registrars.
 func (h *History) serversIn(c census) []identity.NodeID {
-	all := c.where(func(n node) bool { return n.takes && !n.isSilent })
-	all = slices.DeleteFunc(all, func(id identity.NodeID) bool { return h.cfg.IsServer == nil || !h.cfg.IsServer(id) })
+	all := c.where(func(n node) bool { return n.keeps && !n.isSilent })
+	all = slices.DeleteFunc(all, func(id identity.NodeID) bool { return !h.cfg.IsServer(id) })
 	slices.SortFunc(all, func(a, b identity.NodeID) int { return bytes.Compare(a.UUID[:], b.UUID[:]) })
 	return all
 }
@@ -104,8 +104,8 @@ func (h *History) StandIn(id, owner string) error {
 		of = queue.Selection{Run: found[0].ID(), Owner: found[0].Record.Run.By}
 	}
 	keepers := slices.DeleteFunc(c.keepers(), func(n identity.NodeID) bool { return !c.nodes[n].takes })
-	if id == "" { // A machine may not list the runs of an owner.
-		keepers = append(h.serversIn(c), keepers...)
+	if id == "" && h.cfg.IsServer != nil { // A machine may not cancel the runs of an owner.
+		keepers = h.serversIn(c)
 	}
 	if len(keepers) == 0 {
 		return fmt.Errorf("run %s waits in the queue, and no node is up to stand for it; cancel it as a run", journal.Short(found[0].ID()))

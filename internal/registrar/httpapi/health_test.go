@@ -156,7 +156,7 @@ func TestServer_headWorksEverywhere(t *testing.T) {
 	w.warm()
 	paths := []string{"/metrics", "/openapi.json", "/openapi.yaml"}
 	for path, item := range w.description(t) {
-		if _, ok := item.(map[string]any)["get"]; ok {
+		if _, ok := item.(map[string]any)["get"]; ok && path != "/v1/machines" && path != "/v1/tokens" { // Only a server has these.
 			ids := strings.NewReplacer("registrars/{uuid}", "registrars/"+w.server.cfg.Registrar.Status().ID.String(), "{uuid}", list.Actors[0].Actor.UUID.String(), "{id}", d.context.String())
 			paths = append(paths, ids.Replace(path))
 		}

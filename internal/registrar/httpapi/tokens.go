@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"net/http"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/danielgtaylor/huma/v2"
@@ -139,7 +140,16 @@ func withLedger[T any](ctx context.Context, s *Server, use func(Ledger) (T, erro
 	return &answer[T]{v}, nil
 }
 
-func (s *Server) makeToken(ctx context.Context, in *answer[TokenRequest]) (*answer[NewToken], error) {
+type makeTokenInput struct {
+	Authorization string `header:"Authorization" hidden:"true"`
+	Body          TokenRequest
+}
+
+func (s *Server) makeToken(ctx context.Context, in *makeTokenInput) (*answer[NewToken], error) {
+	// A stolen cookie must not yield rights that outlast its token.
+	if scheme, _, _ := strings.Cut(in.Authorization, " "); s.cfg.Server != nil && !strings.EqualFold(scheme, "Bearer") {
+		return nil, web.Problemf(http.StatusForbidden, "scope", "the login of a browser cannot make tokens").WithHint("send the token of an admin")
+	}
 	r := in.Body
 	_, badName := keys.NewSecret(r.Name)
 	switch isLogin := r.Kind == enroll.Login; {

@@ -104,9 +104,12 @@ func (g *Guard) Protect(subject string, handle Handler) Handler {
 			return
 		}
 		g.withSender(node, func(sender string) {
-			if sender == isTrusted {
+			switch instead := narrowed(topic, data); {
+			case sender == isTrusted:
 				handle(subject, reply, data)
-			} else {
+			case instead != nil:
+				handle(subject, reply, instead)
+			default:
 				_ = g.bus.Publish(reply, "", refusal) // The sender has a deadline.
 			}
 		})

@@ -65,6 +65,7 @@ type Keeper struct {
 	present      map[Login]sighting // The nodes of machines at this broker, as they were last noted.
 	unsaved      map[string]record  // What the store may lack, by the hash of the machine.
 	isSettled    map[string]bool    // It has each removed machine that the keeper has heard of.
+	resets       resets
 }
 
 type described struct {
@@ -172,11 +173,7 @@ func (k *Keeper) look(now time.Time) {
 	for _, l := range logins {
 		delete(gone, l)
 		if l.Machine != "" {
-			before := k.present[l]
-			if s := k.sight(l.Node, new(live[l.Node]), now).or(before); !s.isLike(before) || now.Sub(before.Seen) > seenInterval {
-				k.present[l] = s
-				k.note(l.Machine, s)
-			}
+			k.lookAt(l, live[l.Node], now)
 		} else if roster.Find(k.descriptions[l.Node].KeyHash) != nil { // M4
 			outdated = append(outdated, l.Label())
 		}
@@ -186,6 +183,22 @@ func (k *Keeper) look(now time.Time) {
 		s.Seen = now.UTC()
 		k.note(l.Machine, s)
 	}
+}
+
+// lookAt notes the node of l if it is new, has changed, or is due. The caller holds k.mu.
+func (k *Keeper) lookAt(l Login, n discovery.NodeRecord, now time.Time) {
+	before, actors := k.present[l], n.Actors
+	if actors == before.actors { // A list of them takes time.
+		n.Actors = 0
+	}
+	s := k.sight(l.Node, &n, now).or(before)
+	s.actors = actors
+	if s.isLike(before) && now.Sub(before.Seen) <= seenInterval {
+		s.Seen = before.Seen
+	} else {
+		k.note(l.Machine, s)
+	}
+	k.present[l] = s
 }
 
 // note remembers s until the store has it. The caller holds k.mu.

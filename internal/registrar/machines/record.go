@@ -34,6 +34,8 @@ type sighting struct {
 	Seen    time.Time       `json:"seen"`
 	Version string          `json:"version,omitempty"`
 	enroll.Description
+
+	actors int // How many it had.
 }
 
 // noteID returns the id of the record of m. Like all ids in the store, it begins with a time.

@@ -29,7 +29,10 @@ type Removed struct {
 func (k *Keeper) Remove(ctx context.Context, id string, why enroll.Removal) (Removed, error) {
 	state := k.cfg.Service.State
 	all := state.Roster().Machines
-	i := slices.IndexFunc(all, func(m enroll.Machine) bool { return m.ID() == id })
+	i := slices.IndexFunc(all, func(m enroll.Machine) bool { return m.ID() == id && !m.IsRemoved() }) // Ids may coincide.
+	if i < 0 {
+		i = slices.IndexFunc(all, func(m enroll.Machine) bool { return m.ID() == id })
+	}
 	if i < 0 {
 		return Removed{}, enroll.ErrNoMachine
 	}
@@ -41,7 +44,7 @@ func (k *Keeper) Remove(ctx context.Context, id string, why enroll.Removal) (Rem
 	if err != nil {
 		return Removed{}, err
 	}
-	result := Removed{Name: before[0].Name, ID: id, HadSharedKey: m.Token == ""}
+	result := Removed{Name: before[0].Name, ID: id, HadSharedKey: m.HadSharedKey}
 	if slices.ContainsFunc(k.cfg.Service.Recent().Tokens, func(t enroll.Token) bool { return t.ID() == m.Token && !t.IsRevoked && !t.HasExpired(time.Now()) }) {
 		result.ValidToken = m.Token
 	}
@@ -56,13 +59,41 @@ func (k *Keeper) Remove(ctx context.Context, id string, why enroll.Removal) (Rem
 	return result, nil
 }
 
+// A removal resets direct connections resetCount times, because a node may be changing its broker just then.
+const (
+	resetCount    = 3
+	resetInterval = 4 * time.Second
+)
+
+// resets says when nodes are told to close their direct connections. Many removals share them.
+type resets struct {
+	left int
+	next time.Time
+}
+
+func (r *resets) plan(isUrgent bool) {
+	r.left = resetCount
+	if isUrgent {
+		r.next = time.Time{}
+	}
+}
+
+// take reports whether a reset is due, and counts it as done.
+func (r *resets) take(now time.Time) bool {
+	if r.left == 0 || now.Before(r.next) {
+		return false
+	}
+	r.left, r.next = r.left-1, now.Add(resetInterval)
+	return true
+}
+
 // expel disconnects the nodes of removed machines from this server, and from all nodes.
 func (k *Keeper) expel() {
 	roster := k.cfg.Service.State.Roster()
 	if !slices.ContainsFunc(roster.Machines, func(m enroll.Machine) bool { return m.IsRemoved() }) {
 		return
 	}
-	logins, isNews := loginsAt(k.cfg.Broker), false
+	logins, now := loginsAt(k.cfg.Broker), time.Now()
 	var labels []string
 	k.mu.Lock()
 	for _, m := range roster.Machines {
@@ -70,18 +101,20 @@ func (k *Keeper) expel() {
 			// Log: The machine can no longer connect to this server. Its runs become lost.
 			k.cfg.Logger.Info("machine removed", slog.String("name", m.Name), slog.String("id", m.ID()), slog.String("by", m.Removal.By), slog.String("reason", m.Removal.Reason))
 			k.isSettled[m.Hash] = false
-			isNews = true
+			k.resets.plan(m.Removal.WasUp)
 		}
 	}
 	for _, l := range logins {
 		if m := roster.Find(l.Machine); m != nil && m.IsRemoved() {
 			labels = append(labels, l.Label())
-			k.note(l.Machine, k.sight(l.Node, new(discovery.NodeRecord), time.Now()))
+			k.note(l.Machine, k.sight(l.Node, new(discovery.NodeRecord), now))
+			k.resets.plan(true)
 		}
 	}
+	isDue := k.resets.take(now)
 	k.mu.Unlock()
 	k.cfg.Broker.Disconnect(labels...)
-	if !isNews && labels == nil {
+	if !isDue {
 		return
 	}
 	for id := range k.liveNodes() { // The machine may have connections under uuids that no record has any more.

@@ -5,6 +5,7 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/hedge"
+	"github.com/tandem-actors/tandem/internal/base/work"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -26,8 +27,14 @@ var rules = map[string]rule{
 	"find": {}, "list": {}, "diff": {}, "lease": {}, "holder": {}, // Where actors are.
 	"dashboard": {}, "token": {},
 
+	// These are here so that a program learns why it gets nothing.
+	"owned":       {never, journal.Located{Doubt: whyRefused}},
+	"work":        {never, work.List{Doubt: whyRefused}},
+	"batches":     {never, map[int]any{3: whyRefused}},
+	"explain":     {never, map[int]any{2: whyRefused, 5: true}},
+	"explain-for": {never, map[int]any{2: whyRefused, 5: true}},
+
 	"locate":  {func(id []byte) bool { return isWhole(string(id)) }, journal.Located{Doubt: whyRefused}},
-	"owned":   {func([]byte) bool { return false }, journal.Located{Doubt: whyRefused}}, // Nodes test registrars with it.
 	"runs":    {decoded(selectsByID), journal.RunList{Doubt: whyRefused}},
 	"history": {decoded(allowsHistory), map[int]any{1: journal.RunList{Doubt: whyRefused}}},
 	"ids":     {decoded(func(q *idQuestion) bool { return isWhole(q.ID) }), map[int]any{3: 1, 4: whyRefused}}, // A doubt.
@@ -40,6 +47,19 @@ func Topics() (all []string) {
 		all = append(all, topic, topic+hedge.ToAll)
 	}
 	return all
+}
+
+func never([]byte) bool { return false }
+
+// narrowed returns a question that a machine may ask in place of one about topic that it may not, or nil. Nodes ask for
+// one run to learn which nodes keep runs. They get that list without the run.
+func narrowed(topic string, data []byte) []byte {
+	var q historyQuestion
+	if topic != "history" || queue.Unmarshal(data, &q) != nil || q.Runs == nil || *q.Runs != (journal.RunQuery{Limit: 1}) {
+		return nil
+	}
+	q.Runs.Batch = identity.New()
+	return queue.Marshal(q)
 }
 
 // decoded returns a function that applies allows to an encoded question.
