@@ -56,6 +56,13 @@
 // both versions of control groups. A [Scratch] holds all of these before and after the tree, so that this process can
 // put files into the directory, and take results out.
 //
+// # Hidden files
+//
+// [Hide] keeps directories and files from all programs of this process, even if they run as root. The thread with which
+// a [Group] starts its shims gets a mount namespace in which these paths are covered, and passes on no capability that
+// would undo that. Shims and programs inherit both, so it costs nothing for each program. If the thread cannot get
+// that view, no program starts.
+//
 // # Re-executing this program
 //
 // [Group.StartReexec] runs another process of this program, gives it a task and waits

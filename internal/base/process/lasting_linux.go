@@ -26,6 +26,7 @@ type lastingShim struct {
 	leaf    shim.Leaf     // The control group of its trees, unless their limits have one; may be empty.
 	leafTag uint64        // It gives leaf its name.
 	rights  *Restrictions // Those of all its trees; may be nil.
+	view    int           // The viewVersion at its start.
 	expiry  *time.Timer   // Runs while it is idle.
 	isGone  bool          // Whether close has been called.
 }
@@ -85,7 +86,7 @@ func (g *Group) newLastingShim(ctx context.Context, rights *Restrictions) (*last
 	if err != nil {
 		return nil, err
 	}
-	s := &lastingShim{rights: rights}
+	s := &lastingShim{rights: rights, view: viewVersion()}
 	if s.cmd, s.conn, err = newShim(m.shim, []string{shim.Name, shim.Lasting}, shim.LastingEnv); err != nil {
 		return nil, err
 	}
@@ -190,10 +191,11 @@ func (g *Group) addIdleShim(s *lastingShim) bool {
 // takeIdleShim returns an idle shim for trees with these rights, or nil. It takes the latest, so that the shims
 // that only a burst has needed expire.
 func (g *Group) takeIdleShim(rights *Restrictions) *lastingShim {
+	version := viewVersion()
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for i, s := range slices.Backward(g.idle) {
-		if s.rights == rights {
+		if s.rights == rights && s.view == version {
 			g.idle = slices.Delete(g.idle, i, i+1)
 			return s
 		}

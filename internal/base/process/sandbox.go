@@ -19,11 +19,17 @@ func Sees(command []string, dir, file string) bool {
 		if !filepath.IsAbs(source) {
 			source = filepath.Join(dir, source)
 		}
-		if below, err := filepath.Rel(realPath(source), realPath(file)); err == nil && filepath.IsLocal(below) {
+		if isWithin(file, source) {
 			return true
 		}
 	}
 	return false
+}
+
+// isWithin reports whether file is dir, or is below it.
+func isWithin(file, dir string) bool {
+	below, err := filepath.Rel(realPath(dir), realPath(file))
+	return err == nil && filepath.IsLocal(below)
 }
 
 // realPath returns the absolute path of a file, without symbolic links if the file exists.
