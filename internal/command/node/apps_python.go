@@ -82,6 +82,7 @@ func (p python) askSettings(ctx context.Context, app string, stderr io.Writer) (
 	group := process.NewGroup()
 	defer func() { err = errors.Join(err, group.Close(limited)) }()
 	command := process.Command{Path: p.path, Args: []string{"-m", "tandem", "settings", app}, Env: []string{"TANDEM_CODE_REPORT=1"}, Stdout: out, Stderr: errOut}
+	command.Restrictions = new(process.Restrictions) // Like a worker, it must not inherit the right to change its user.
 	tree, err := group.StartTree(limited, command)
 	if err != nil {
 		return nil, nil, fmt.Errorf("app %s: start Python %v: %w", app, p, err)
