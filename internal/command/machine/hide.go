@@ -1,0 +1,113 @@
+package machine
+
+import (
+	"cmp"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+
+	"github.com/spf13/cobra"
+
+	"github.com/tandem-actors/tandem/internal/base/process"
+	"github.com/tandem-actors/tandem/internal/base/statedir"
+	"github.com/tandem-actors/tandem/internal/command/cli"
+)
+
+const (
+	hideFlagName = "hide-keys"
+	hideVar      = "TANDEM_HIDE_KEYS"
+
+	// hideMark is the empty file of a state directory whose machine hides it by default. Earlier releases made none.
+	hideMark = "hide-keys"
+)
+
+// systemTokenFiles are the files from which the units of systemd take their tokens.
+var systemTokenFiles = []string{"/etc/tandem/join.env", "/etc/tandem/server.env"}
+
+// A hideFlag is the flag --hide-keys, which keeps the secrets of a machine from its jobs.
+type hideFlag struct {
+	tokens         *tokenFlags
+	value, isGiven bool
+}
+
+// addHide gives cmd the flag. tokens may name a file, which is a secret, too.
+func addHide(cmd *cobra.Command, tokens *tokenFlags) *hideFlag {
+	f := &hideFlag{tokens: tokens}
+	cmd.Flags().BoolVar(&f.value, hideFlagName, false, "hide the state directory and the token from jobs, which needs Linux and CAP_SYS_ADMIN; also $"+hideVar+" (default: true for a new machine under root or systemd)")
+	cmd.PreRunE = f.read
+	return f
+}
+
+// read completes the flag from its variable.
+func (f *hideFlag) read(cmd *cobra.Command, _ []string) (err error) {
+	process.WithholdAdmin() // The unit grants it to every machine, and no job may get it.
+	text := os.Getenv(hideVar)
+	if f.isGiven = cmd.Flags().Changed(hideFlagName); f.isGiven || text == "" {
+		return nil
+	}
+	f.isGiven = true
+	if f.value, err = strconv.ParseBool(text); err != nil {
+		return cli.Errorf(cli.Usage, "set it to true or false", "$%s is %q", hideVar, text)
+	}
+	return nil
+}
+
+// apply hides the state directory dir from jobs, if the user or the directory asks for that. It must be the first to
+// write there.
+func (f *hideFlag) apply(dir string) error {
+	isDefault := (process.MayHide() || dir == systemJoinState) && markIfNew(dir)
+	switch {
+	case f.isGiven && f.value:
+		return f.insist(dir)
+	case !f.isGiven && isDefault:
+		_ = process.Hide(dir, f.otherSecrets()...) // The node warns of the failure if a pool can read its keys.
+	}
+	return nil
+}
+
+// insist hides dir, or returns an error.
+func (f *hideFlag) insist(dir string) error {
+	if _, err := statedir.Open(dir); err != nil {
+		return cli.Errorf(cli.Permission, "give --state-dir a directory that you can write to", "%w", err)
+	}
+	if err := process.Hide(dir, f.otherSecrets()...); err != nil {
+		return cli.Errorf(cli.Failed, "see \"Keys and jobs\" in docs/security.md; or leave it out, and give each pool a user", "--%s: %w", hideFlagName, err)
+	}
+	return nil
+}
+
+// refuse returns an error if the user has asked for the flag. The node has no state directory with keys.
+func (f *hideFlag) refuse() error {
+	if f.value {
+		return cli.Errorf(cli.Usage, "leave it out, and give each pool a user", "--%s applies only to the cluster of a server", hideFlagName)
+	}
+	return nil
+}
+
+// otherSecrets returns where this machine may have a token, or the keys of another command. Some paths may be empty.
+func (f *hideFlag) otherSecrets() []string {
+	paths := append([]string{systemJoinState, systemState}, systemTokenFiles...)
+	for _, role := range []string{"join", "server"} {
+		dir, _ := (&stateFlag{role: role}).path() // Without a home, there is none.
+		paths = append(paths, dir)
+	}
+	given := cmp.Or(f.tokens.file, os.Getenv(f.tokens.variable+"_FILE"))
+	if file, err := filepath.EvalSymlinks(given); err == nil && given != "" { // A name like /dev/stdin may lead to no path.
+		paths = append(paths, file)
+	}
+	return paths
+}
+
+// markIfNew gives a state directory that is missing or empty the mark, and reports whether dir has it. Any other is of an
+// earlier release, or has files that jobs may need.
+func markIfNew(dir string) bool {
+	mark := filepath.Join(dir, hideMark)
+	entries, _ := os.ReadDir(dir) // The command reports a directory that it cannot use.
+	if slices.ContainsFunc(entries, func(e os.DirEntry) bool { return e.Name() != "lost+found" }) {
+		_, err := os.Stat(mark)
+		return err == nil
+	}
+	// The mark is the first entry, so a command that starts at the same time comes to the same result.
+	return os.MkdirAll(dir, 0o700) == nil && os.WriteFile(mark, nil, 0o600) == nil
+}
