@@ -40,6 +40,7 @@ type joiner struct {
 	node  *node.Embedded
 	state *stateFlag
 	flags *tokenFlags
+	hide  *hideFlag
 
 	dir, token string   // dir has the keys. token may be empty.
 	hostDir    string   // With a shared home, where this host may have keys of its own; otherwise empty.
@@ -68,6 +69,7 @@ settings are those of "node run".`,
 		Args: cli.OptionalArg("SERVER"),
 	}
 	j := &joiner{state: addState(cmd, "join"), flags: addToken(cmd, joinTokenVar), usageHint: "usage: node join SERVER --token TOKEN"}
+	j.hide = addHide(cmd, j.flags)
 	j.node = node.Embed(cmd, map[string]string{"name": hostName(), "ring": "", "join-timeout": serverTimeout}, "http", "allow-origin", "http-memory", "owner-requests")
 	cli.GroupFlags(cmd, cli.FlagGroup{Title: "Flags", Flags: []string{"token", "token-file", "pool", "app", "config", "name", "state-dir"}})
 	cmd.RunE = j.run
@@ -84,6 +86,9 @@ func (j *joiner) run(cmd *cobra.Command, args []string) (err error) {
 		return err
 	}
 	if j.dir, err = j.state.path(); err != nil {
+		return err
+	}
+	if err := j.hide.apply(j.dir); err != nil {
 		return err
 	}
 	own, shared := j.dir, j.dir

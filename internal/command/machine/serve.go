@@ -67,6 +67,7 @@ SIGUSR1 and --watch-config do not import the apps, and keep their pools and tool
 	s := new(appServer)
 	s.state = addState(cmd, "join")
 	s.flags = addToken(cmd, joinTokenVar)
+	s.hide = addHide(cmd, s.flags)
 	cmd.Flags().StringVar(&s.join, "join", "", "`SERVER` of the cluster, with a token the first time; or the URL of its NATS server, as in $TANDEM_CLUSTER")
 	s.usageHint = "usage: node serve MODULE:APP --join SERVER --token TOKEN"
 	s.node = node.EmbedApps(cmd)
@@ -124,6 +125,9 @@ func (s *appServer) runFound(cmd *cobra.Command) error {
 		switch _, err := enroll.OpenMember(s.dir); {
 		case errors.Is(err, enroll.ErrNoState):
 		case err == nil:
+			if err := s.hide.apply(s.dir); err != nil {
+				return err
+			}
 			return s.runMember(cmd.Context(), s.hosting(cmd))
 		case enroll.IsServer(s.dir):
 			return s.runAtServer(cmd)
@@ -152,6 +156,9 @@ func (s *appServer) stateDirs() ([]string, error) {
 
 // runPlain runs the node as node run does, with these defaults for its flags.
 func (s *appServer) runPlain(cmd *cobra.Command, defaults map[string]string) error {
+	if err := s.hide.refuse(); err != nil {
+		return err
+	}
 	flags := map[string]string{}
 	for _, flag := range []string{"join", "state-dir"} {
 		if cmd.Flags().Changed(flag) {
@@ -182,6 +189,9 @@ func (s *appServer) runJoining(cmd *cobra.Command) (err error) {
 	if s.dir, err = s.state.path(); err != nil {
 		return err
 	}
+	if err := s.hide.apply(s.dir); err != nil {
+		return err
+	}
 	if s.state.value == "" {
 		own, err := ownDir(s.dir, hostName())
 		if err != nil {
@@ -201,6 +211,9 @@ func (s *appServer) runAtServer(cmd *cobra.Command) error {
 	self, err := state.Self()
 	if err != nil {
 		return cli.Errorf(cli.Unreachable, "start it with: node server", "the server of this machine has not started yet: %w", err)
+	}
+	if err := s.hide.apply(s.dir); err != nil {
+		return err
 	}
 	url := "tls://" + self.At(self.NATS)
 	h := s.hosting(cmd)
