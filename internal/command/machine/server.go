@@ -33,6 +33,7 @@ type server struct {
 	node          *node.Embedded
 	state         *stateFlag
 	flags         *tokenFlags
+	hide          *hideFlag
 	database      *registrar.DatabaseFlags
 	certificate   certificateFlags
 	gateway, join string
@@ -66,6 +67,7 @@ Signals and further settings are those of "node run", but --drain-grace is an ho
 		Args: cli.Args(),
 	}
 	s := &server{state: addState(cmd, "server"), flags: addToken(cmd, joinTokenVar)}
+	s.hide = addHide(cmd, s.flags)
 	flags := cmd.Flags()
 	flags.StringVar(&s.join, "join", "", "`SERVER` of the cluster to join at the first start; it needs a token from \"node token server\"")
 	flags.StringVar(&s.Name, "name", "", "name of this server (default: the one that it had, else the host's name)")
@@ -98,6 +100,9 @@ Signals and further settings are those of "node run", but --drain-grace is an ho
 // run runs the gateway's node, which starts the registrar. The registrar stops last, so that the node can leave.
 func (s *server) run(cmd *cobra.Command, _ []string) (err error) {
 	if err := s.check(cmd); err != nil {
+		return err
+	}
+	if err := s.hide.apply(s.dir); err != nil {
 		return err
 	}
 	lock, err := claim(s.dir)
