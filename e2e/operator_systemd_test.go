@@ -3,6 +3,8 @@
 package e2e_test
 
 import (
+	"cmp"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -35,15 +37,37 @@ node exec where
 node exec who
 `
 
-func TestOperator_bootsTheUnits(t *testing.T) {
-	operate(t, "systemd-nspawn", "ip")
+// newRoot returns the files of a container with the commands, the units, and copies of more directories by their paths there.
+func newRoot(t *testing.T, more map[string]string) string {
+	t.Helper()
 	root := t.TempDir()
-	for to, from := range map[string]string{"opt/tandem/bin": bin, "deploy": "../deploy/systemd"} {
+	dirs := map[string]string{"opt/tandem/bin": bin, "deploy": "../deploy/systemd"}
+	maps.Copy(dirs, more)
+	for to, from := range dirs {
 		if err := os.CopyFS(filepath.Join(root, to), os.DirFS(from)); err != nil {
 			t.Fatal(err)
 		}
 	}
-	out := boot(t, root, lateAddress, "--bind-ro=/usr")
+	return root
+}
+
+func TestOperator_servesAnAppThatCannotReadTheKeys(t *testing.T) {
+	operate(t, "systemd-nspawn", "ip")
+	python := filepath.SplitList(cmp.Or(os.Getenv("TANDEM_TEST_PYTHON"), "python3"))[0]
+	// The container has no network, so it borrows this Python and its packages.
+	const where = `import os, sys, pydantic; print(sys.base_prefix, os.path.dirname(pydantic.__path__[0]), sep="\n", end="")`
+	out, err := exec.CommandContext(t.Context(), python, "-c", where).Output()
+	if err != nil {
+		t.Skip("it needs a Python with pydantic in $TANDEM_TEST_PYTHON; .ci/python installs some:", err)
+	}
+	prefix, packages, _ := strings.Cut(string(out), "\n")
+	root := newRoot(t, map[string]string{"test": "testdata/units", "test/tandem": "../clients/python/src/tandem", "test/worker": "../worker"})
+	boot(t, root, ". /test/app.sh", "--bind-ro=/usr", "--bind-ro="+prefix+":/opt/python", "--bind-ro="+packages+":/opt/packages")
+}
+
+func TestOperator_bootsTheUnits(t *testing.T) {
+	operate(t, "systemd-nspawn", "ip")
+	out := boot(t, newRoot(t, nil), lateAddress, "--bind-ro=/usr")
 	if !strings.Contains(out, "/tandem-node.service/tandem-") {
 		t.Errorf("want a job in a control group of its own:\n%s", out)
 	}
@@ -53,8 +77,8 @@ func TestOperator_bootsTheUnits(t *testing.T) {
 }
 
 // boot starts systemd in a container with a network of its own, and returns the output of script, which must succeed
-// there. usr is the flag of systemd-nspawn that gives the container the /usr of this machine.
-func boot(t *testing.T, root, script, usr string) string {
+// there. binds are flags of systemd-nspawn, one of which gives the container the /usr of this machine.
+func boot(t *testing.T, root, script string, binds ...string) string {
 	t.Helper()
 	for path, text := range map[string]string{
 		"etc/machine-id": strings.Repeat("1", 32), "etc/os-release": "ID=test", "usr/.keep": "", "test.sh": script,
@@ -67,8 +91,9 @@ func boot(t *testing.T, root, script, usr string) string {
 			t.Fatal(err)
 		}
 	}
-	machine := launch(t, []string{"SYSTEMD_NSPAWN_UNIFIED_HIERARCHY=1"}, inOwnGroup(t, "systemd-nspawn", "--directory="+root, usr, "--machine=tandem",
-		"--private-network", "--register=no", "--keep-unit", "--link-journal=no", "--boot", "systemd.unit=test.service"))
+	args := append([]string{"systemd-nspawn", "--directory=" + root, "--machine=tandem"}, binds...)
+	args = append(args, "--private-network", "--register=no", "--keep-unit", "--link-journal=no", "--boot", "systemd.unit=test.service")
+	machine := launch(t, []string{"SYSTEMD_NSPAWN_UNIFIED_HIERARCHY=1"}, inOwnGroup(t, args...))
 	machine.prints(1, "Started.*test.service")
 	defer machine.stop(syscall.SIGTERM)
 	out := inMinutes(t, "the script ends", func() (string, bool) {
