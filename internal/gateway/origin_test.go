@@ -96,7 +96,7 @@ func TestRevocation_endsTheTokensOfTheJobsOfRuns(t *testing.T) {
 	w.awaitCounts("b", "1 canceled", as("alice"))
 	ending["repeated"] = start(w, 200, "POST /v1/batches/b/retry", `{"also":["canceled"]}`, as("alice"))
 	single := identity.New()
-	start(w, 202, leave, arg, async, queued, as("alice"), "X-Tandem-Run-Id: "+single.String())
+	start(w, 202, leave, arg, async, queued, as("alice"), "X-Tandem-Run: "+single.String())
 	w.expect(200, "", "DELETE /v1/runs/"+single.String(), "", as("alice"))
 	ending["retried"] = start(w, 202, "POST /v1/runs/"+single.String()+"/retry", "", as("alice"))
 	ending["of a run"] = start(ending["queued"].world, 202, leave, arg, async, queued, ending["queued"].auth)

@@ -67,3 +67,11 @@ func hostPart(dir, host string) string {
 	}
 	return filepath.Join(dir, name)
 }
+
+// wholeOf is the reverse of [hostPart] for this host.
+func wholeOf(dir string) string {
+	if whole := filepath.Dir(dir); dir == hostPart(whole, hostName()) {
+		return whole
+	}
+	return dir
+}

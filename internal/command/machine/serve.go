@@ -125,7 +125,7 @@ func (s *appServer) runFound(cmd *cobra.Command) error {
 		switch _, err := enroll.OpenMember(s.dir); {
 		case errors.Is(err, enroll.ErrNoState):
 		case err == nil:
-			if err := s.hide.apply(s.dir); err != nil {
+			if err := s.hide.apply(wholeOf(s.dir)); err != nil {
 				return err
 			}
 			return s.runMember(cmd.Context(), s.hosting(cmd))
@@ -235,11 +235,7 @@ func (s *appServer) runAtServer(cmd *cobra.Command) error {
 func (s *appServer) hosting(cmd *cobra.Command) node.Hosting {
 	_ = cli.SetDefault(cmd, "ring", "") // The values are valid.
 	_ = cli.SetDefault(cmd, "join-timeout", serverTimeout)
-	dir := s.dir
-	if first := filepath.Dir(dir); dir == hostPart(first, hostName()) { // Its notes stay where they were without a key.
-		dir = first
-	}
-	return node.Hosting{SharedDir: filepath.Join(dir, "serve"), Ready: func(string) error { return s.logServing(s.member.URLs()) }}
+	return node.Hosting{SharedDir: filepath.Join(wholeOf(s.dir), "serve"), Ready: func(string) error { return s.logServing(s.member.URLs()) }}
 }
 
 func (s *appServer) logServing(url string) error {
