@@ -4,7 +4,7 @@ limits:
   # How long running jobs may go on when the node is stopped or restarted. Other nodes take new work meanwhile.
   drain_grace: 1h
 
-# Give every pool a user. Otherwise its jobs run as tandem, and can disturb the node and each other.
+# Give every pool a user. Otherwise its jobs run as tandem, and can read the keys.
 # pools:
 #   resize:
 #     command: [/opt/resize/worker]

@@ -18,8 +18,10 @@ import (
 // The mounts of a machine with systemd are shared, and those of others are private.
 func TestHide_keepsOnlyItsPathsFromRoot(t *testing.T) {
 	t.Parallel()
-	if os.Geteuid() != 0 || !hasCapability(unix.CAP_SYS_ADMIN) {
-		t.Skip("it needs root with CAP_SYS_ADMIN")
+	probe := exec.CommandContext(t.Context(), "true")
+	probe.SysProcAttr = &syscall.SysProcAttr{Unshareflags: unix.CLONE_NEWNS}
+	if err := probe.Run(); os.Geteuid() != 0 || err != nil {
+		t.Skipf("it needs root, who may mount: %v", err)
 	}
 	for _, mounts := range []string{"shared", "private"} {
 		host := exec.CommandContext(t.Context(), os.Args[0])

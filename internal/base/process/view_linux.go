@@ -82,7 +82,7 @@ func (v *view) cover(p plan) error {
 // coverPath puts an empty directory or file over path, if programs could reach it.
 func coverPath(path string) error {
 	switch info, err := os.Stat(path); {
-	case errors.Is(err, fs.ErrNotExist), errors.Is(err, fs.ErrPermission), errors.Is(err, unix.ENOTDIR):
+	case errors.Is(err, fs.ErrNotExist), errors.Is(err, fs.ErrPermission), errors.Is(err, unix.ENOTDIR), errors.Is(err, unix.ELOOP):
 		return nil
 	case err != nil:
 		return errors.Unwrap(err)

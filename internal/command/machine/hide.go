@@ -56,12 +56,12 @@ func (f *hideFlag) read(cmd *cobra.Command, _ []string) (err error) {
 // apply hides the state directory dir from jobs, if the user or the directory asks for that. It must be the first to
 // write there.
 func (f *hideFlag) apply(dir string) error {
-	isDefault := (process.MayHide() || dir == systemJoinState) && markIfNew(dir)
+	isDefault := (process.MayHide() || isOfUnit(dir)) && markIfNew(dir)
 	switch {
 	case f.isGiven && f.value:
 		return f.insist(dir)
 	case !f.isGiven && isDefault:
-		_ = process.Hide(dir, f.otherSecrets()...) // The node warns of the failure if a pool can read its keys.
+		_ = process.Hide(dir, f.otherSecrets(dir)...) // The node warns of the failure if a pool can read its keys.
 	}
 	return nil
 }
@@ -71,7 +71,7 @@ func (f *hideFlag) insist(dir string) error {
 	if _, err := statedir.Open(dir); err != nil {
 		return cli.Errorf(cli.Permission, "give --state-dir a directory that you can write to", "%w", err)
 	}
-	if err := process.Hide(dir, f.otherSecrets()...); err != nil {
+	if err := process.Hide(dir, f.otherSecrets(dir)...); err != nil {
 		return cli.Errorf(cli.Failed, "see \"Keys and jobs\" in docs/security.md; or leave it out, and give each pool a user", "--%s: %w", hideFlagName, err)
 	}
 	return nil
@@ -85,12 +85,15 @@ func (f *hideFlag) refuse() error {
 	return nil
 }
 
-// otherSecrets returns where this machine may have a token, or the keys of another command. Some paths may be empty.
-func (f *hideFlag) otherSecrets() []string {
+// otherSecrets returns where this machine may have a token, or the keys of another command than that with the state
+// directory own. Some paths may be empty.
+func (f *hideFlag) otherSecrets(own string) []string {
 	paths := append([]string{systemJoinState, systemState}, systemTokenFiles...)
 	for _, role := range []string{"join", "server"} {
-		dir, _ := (&stateFlag{role: role}).path() // Without a home, there is none.
-		paths = append(paths, dir)
+		// The home of a unit belongs to its jobs, which could put any link there.
+		if dir, err := (&stateFlag{role: role}).path(); err == nil && (os.Geteuid() == 0 || !isOfUnit(own)) {
+			paths = append(paths, dir)
+		}
 	}
 	given := cmp.Or(f.tokens.file, os.Getenv(f.tokens.variable+"_FILE"))
 	if file, err := filepath.EvalSymlinks(given); err == nil && given != "" { // A name like /dev/stdin may lead to no path.
@@ -98,6 +101,9 @@ func (f *hideFlag) otherSecrets() []string {
 	}
 	return paths
 }
+
+// isOfUnit reports whether dir is the state directory of a unit of systemd.
+func isOfUnit(dir string) bool { return dir == systemJoinState || dir == systemState }
 
 // markIfNew gives a state directory that is missing or empty the mark, and reports whether dir has it. Any other is of an
 // earlier release, or has files that jobs may need.

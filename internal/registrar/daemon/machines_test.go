@@ -91,7 +91,9 @@ func TestMachine_M1_asksAboutWorkOnlyByItsWholeID(t *testing.T) {
 			return err
 		},
 		"a cancel by last digits": func(n *cluster.Node) error {
-			_, err := runs.Client{Node: n}.Stop(testkit.Soon(t), runs.Order{ID: digits})
+			ctx, stop := context.WithTimeout(t.Context(), 2*time.Second) // It waits for a doubt to pass.
+			defer stop()
+			_, err := runs.Client{Node: n}.Stop(ctx, runs.Order{ID: digits})
 			return err
 		},
 	} {
