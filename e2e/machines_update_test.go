@@ -64,5 +64,5 @@ func TestLongUpdate_needsNoNewTokenOrLogin(t *testing.T) {
 	works(oldTandem, "late")
 	laptop.exits(0, `once had the key that nodes share`, "machines remove early late")
 	first.prints(1, `this machine was removed`)
-	laptop.exits(3, `late`, "exec late")
+	laptop.exits(3, `late`, "registrar find late")
 }

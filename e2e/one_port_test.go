@@ -200,8 +200,8 @@ func TestLongMachines_outlastEachServerBehindOnePort(t *testing.T) {
 	waiting := queue("touch " + late)
 	machine.signal(syscall.SIGCONT)
 	machine.prints(1, `this machine was removed`)
-	again := tandem(worker, "join https://example.com --token "+join, shellFlag)
-	if first, second := machine.wait(), again.wait(); first != 7 || second != 7 {
+	first := machine.wait()
+	if second := tandem(worker, "join https://example.com --token "+join, shellFlag).wait(); first != 7 || second != 7 {
 		t.Errorf("the removed machine exits with %d, and after a restart with %d", first, second)
 	}
 	_, missing := os.Stat(late)
