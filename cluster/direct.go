@@ -2,12 +2,14 @@ package cluster
 
 import (
 	"cmp"
+	"context"
 	"net"
 	"net/netip"
 	"time"
 
 	"github.com/tandem-actors/tandem/internal/base/address"
 	"github.com/tandem-actors/tandem/internal/base/keys"
+	"github.com/tandem-actors/tandem/internal/base/tunneling"
 	"github.com/tandem-actors/tandem/transport"
 )
 
@@ -15,7 +17,7 @@ import (
 const DirectOff = "off"
 
 // openDirect lets the node connect directly to others, as [Config.Direct] says. ring may be nil.
-func (n *Node) openDirect(ring *keys.Keyring, nodeKey *keys.NodeKey) error {
+func (n *Node) openDirect(ctx context.Context, ring *keys.Keyring, nodeKey *keys.NodeKey) error {
 	if n.cfg.Direct == DirectOff || n.cfg.Direct == "" && n.fabric.Join == "" {
 		return nil
 	}
@@ -37,5 +39,9 @@ func (n *Node) openDirect(ring *keys.Keyring, nodeKey *keys.NodeKey) error {
 			cfg.Listen = net.JoinHostPort(host, "0")
 		}
 	}
-	return n.engine.Port.OpenDirect(cfg)
+	if err := n.engine.Port.OpenDirect(cfg); err != nil {
+		return err
+	}
+	tunneling.Attach(n.engine.Port, tunneling.In(ctx))
+	return nil
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/tandem-actors/tandem/fault"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/address"
+	"github.com/tandem-actors/tandem/internal/base/tunneling"
 )
 
 // A DirectConfig says how a port connects directly to the nodes that it talks to.
@@ -67,8 +68,9 @@ type direct struct {
 	serverTLS  func() (*tls.Config, error) // creates the listener's certificate once
 	closing    context.Context             // canceled when the port closes
 	close      context.CancelFunc
-	dialing    chan struct{} // a semaphore for offers and outgoing handshakes
-	accepting  chan struct{} // a semaphore for incoming handshakes
+	dialing    chan struct{}  // a semaphore for offers and outgoing handshakes
+	accepting  chan struct{}  // a semaphore for incoming handshakes
+	tunnels    tunneling.Ends // guarded by the port's mu
 	wg         sync.WaitGroup
 }
 
@@ -163,8 +165,7 @@ func (d *direct) logFailure(peer identity.UUID, err error) {
 	}
 }
 
-// accept accepts connections on l until d stops, and runs the handshake of each on a new goroutine, with TLS if
-// encrypted is set.
+// accept accepts connections on l until d stops, and admits each.
 func (d *direct) accept(l *net.TCPListener, encrypted bool) {
 	for d.closing.Err() == nil {
 		tcp, err := l.AcceptTCP()
@@ -172,17 +173,23 @@ func (d *direct) accept(l *net.TCPListener, encrypted bool) {
 			d.sleep(100 * time.Millisecond)
 			continue
 		}
-		accepted := d.tryGo(d.accepting, func() {
-			c := newDirectConn(tcp)
-			if err := d.runHandshake(c, encrypted, nil); err != nil {
-				c.reject(d, err)
-				return
-			}
-			d.start(c)
-		})
-		if !accepted {
-			_ = tcp.Close() // There are too many handshakes. The peer keeps using the bus.
+		d.admit(tcp, d.accepting, encrypted)
+	}
+}
+
+// admit runs the handshake of a connection that the peer has dialed on a new goroutine, with TLS if encrypted is set. That
+// takes a place in the semaphore slots.
+func (d *direct) admit(conn net.Conn, slots chan struct{}, encrypted bool) {
+	accepted := d.tryGo(slots, func() {
+		c := newDirectConn(conn)
+		if err := d.runHandshake(c, encrypted, nil); err != nil {
+			c.reject(d, err)
+			return
 		}
+		d.start(c)
+	})
+	if !accepted {
+		_ = conn.Close() // There are too many handshakes. The peer keeps using the bus.
 	}
 }
 
@@ -216,6 +223,7 @@ func (d *direct) sendOffer(to *peer) {
 	o := offer{Ticket: newTicket(), At: d.ownLocation()}
 	d.port.mu.Lock()
 	to.direct.ticket = o.Ticket
+	o.HasTunnel = d.tunnels.Listen != nil
 	d.port.mu.Unlock()
 	d.sendSignal(to, signalMsg{Offer: &o}, "")
 }
@@ -238,21 +246,40 @@ func (d *direct) handleSignal(from *peer, n signalMsg) {
 // acceptOffer connects to a peer that has made an offer. If that fails and it was the first offer, this node
 // makes one in return, because a firewall may allow connections in only one direction.
 func (d *direct) acceptOffer(to *peer, o *offer) {
-	tcp, host, err := d.dial(o.At)
+	err := d.connectByTCP(to, o)
+	if err != nil && o.HasTunnel {
+		d.logFailure(to.id, err)
+		err = d.connectByTunnel(to, o)
+	}
 	if err == nil {
-		c := newDirectConn(tcp)
-		c.peer, c.peerAddr = to, o.At
-		if err = d.runHandshake(c, d.isEncrypted(host), o.Ticket); err == nil {
-			c.isReachable.Store(true)
-			d.start(c)
-			return
-		}
-		_ = tcp.Close() // No batch was sent.
+		return
 	}
 	d.logFailure(to.id, err)
 	if !d.port.table.offersFirst(to) { // If this node offers first, o was already the offer in return.
 		d.sendOffer(to)
 	}
+}
+
+// connectByTCP connects to the listener in the offer of a peer, and starts to use that connection.
+func (d *direct) connectByTCP(to *peer, o *offer) error {
+	tcp, host, err := d.dial(o.At)
+	if err != nil {
+		return err
+	}
+	c := newDirectConn(tcp)
+	c.peer, c.peerAddr = to, o.At
+	c.isReachable.Store(true)
+	return d.introduce(c, d.isEncrypted(host), o.Ticket)
+}
+
+// introduce runs the handshake of a connection that this node has dialed, and then starts c or closes it.
+func (d *direct) introduce(c *directConn, encrypted bool, ticket []byte) error {
+	if err := d.runHandshake(c, encrypted, ticket); err != nil {
+		_ = c.tcp.Close() // No batch was sent.
+		return err
+	}
+	d.start(c)
+	return nil
 }
 
 // dial opens a TCP connection to a peer's listener, and also returns the listener's host.

@@ -59,8 +59,12 @@ type directConn struct {
 	message []byte     // a buffer that send reuses
 }
 
-func newDirectConn(tcp *net.TCPConn) *directConn {
-	s := &socket{TCPConn: tcp, writeNow: writeNow(tcp), needsFlush: make(chan struct{}, 1)}
+// newDirectConn takes a TCP connection or a tunnel. A tunnel cannot write without waiting, so writeLoop does all its writes.
+func newDirectConn(conn net.Conn) *directConn {
+	s := &socket{Conn: conn, writeNow: func([]byte) int { return 0 }, needsFlush: make(chan struct{}, 1)}
+	if tcp, ok := conn.(*net.TCPConn); ok {
+		s.writeNow = writeNow(tcp)
+	}
 	return &directConn{tcp: s, stream: s, closed: make(chan struct{})}
 }
 

@@ -32,6 +32,8 @@ type signalMsg struct {
 type offer struct {
 	Ticket []byte   `json:"ticket"` // a secret that is valid for one connection
 	At     location `json:"at"`
+	// HasTunnel says that the node also accepts tunnels. Nodes of release 0.4 ignore it.
+	HasTunnel bool `json:"tunnel,omitempty"`
 }
 
 // A location says where a node accepts direct connections.

@@ -14,10 +14,10 @@ const maxHeld = 256 << 10
 // heldBuffers has the buffers in which sockets hold data back. An idle socket keeps none.
 var heldBuffers = sync.Pool{New: func() any { return new([]byte) }}
 
-// A socket is a TCP connection whose Write never blocks: data that the kernel does not take at once goes to a
+// A socket is a TCP connection or a tunnel whose Write never blocks: data that the kernel does not take at once goes to a
 // backlog. A port has one writer for all peers, so a peer that does not read must not hold it up.
 type socket struct {
-	*net.TCPConn
+	net.Conn
 	writeNow   func([]byte) int // writes as much as the kernel takes without blocking
 	isBuffered bool             // false during the handshake, when Write blocks as usual
 	needsFlush chan struct{}    // signals writeLoop that there is a backlog
@@ -39,7 +39,7 @@ var startTime = time.Now()
 
 // Read implements [io.Reader].
 func (s *socket) Read(p []byte) (int, error) {
-	n, err := s.TCPConn.Read(p)
+	n, err := s.Conn.Read(p)
 	if n >= fullPacket {
 		s.fullReadAt.Store(int64(time.Since(startTime)))
 	}
@@ -76,7 +76,7 @@ func (s *socket) release(atLeast int) error {
 // Write implements [io.Writer]. Errors of the connection are returned by flush instead.
 func (s *socket) Write(data []byte) (int, error) {
 	if !s.isBuffered {
-		return s.TCPConn.Write(data)
+		return s.Conn.Write(data)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -113,9 +113,16 @@ func (s *socket) flush() error {
 	data := s.backlog
 	s.backlog = nil
 	s.mu.Unlock()
-	n, err := s.TCPConn.Write(data)
+	n, err := s.Conn.Write(data)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.waiting -= n
 	return err
+}
+
+// discardUnsent makes Close drop the data that the kernel has not sent yet.
+func (s *socket) discardUnsent() {
+	if c, ok := s.Conn.(interface{ SetLinger(seconds int) error }); ok {
+		_ = c.SetLinger(0) // It fails if the connection is closed.
+	}
 }

@@ -35,6 +35,7 @@
 // the lower uuid offers its address and a secret ticket over the bus. If the other node cannot connect,
 // it makes an offer in return. Both then prove that they have the ticket and, if the cluster uses keys,
 // their own key and the cluster's. The connection uses TLS, except on loopback in a cluster without keys.
+// A machine that reaches a server only at the port of its API connects to that server's node through a tunnel.
 //
 // The bus takes over when the connection breaks, or when the peer acknowledges nothing for
 // [DirectConfig.Patience]. The link survives, unless the peer also refuses connections and has left the bus.

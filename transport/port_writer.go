@@ -113,7 +113,7 @@ func (p *Port) isMoving(down error) bool {
 // link. p.mu must be held, and is released during those calls.
 func (p *Port) reportLosses() {
 	for _, c := range p.table.blocked {
-		_ = c.tcp.SetLinger(0) // Discard unsent data, which the bus now resends.
+		c.tcp.discardUnsent() // The bus now resends it.
 		c.shutdown()
 	}
 	p.table.blocked = nil
