@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"net/http/httptrace"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -24,20 +25,22 @@ const (
 	acceptPause = 100 * time.Millisecond
 )
 
-// A Route leads to the handler of [To].
+// A Route leads to the handler of [To] or [ToNode].
 type Route struct {
 	URL       string
-	Transport http.RoundTripper
+	Transport *http.Transport
 }
 
-// dial opens a WebSocket. If the server refuses that and says why, the error is a [*web.Problem].
-func (r Route) dial(ctx context.Context) (*websocket.Conn, error) {
-	ctx, stop := context.WithTimeout(ctx, dialTimeout)
+// dial opens a tunnel. If the server refuses that and says why, the error is a [*web.Problem].
+func (r Route) dial(ctx context.Context, timeout time.Duration) (net.Conn, error) {
+	ctx, stop := context.WithTimeout(ctx, timeout)
 	defer stop()
+	var carrier net.Conn
+	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(got httptrace.GotConnInfo) { carrier = got.Conn }})
 	client := &http.Client{Transport: r.Transport, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
 	socket, resp, err := websocket.Dial(ctx, r.URL, &websocket.DialOptions{HTTPClient: client}) //nolint:bodyclose // Dial closes it.
 	if err == nil {
-		return socket, nil
+		return newConn(socket, carrier), nil
 	}
 	if p := new(web.Problem); resp != nil && resp.Body != nil && json.NewDecoder(resp.Body).Decode(p) == nil && p.Code != "" {
 		err = p
@@ -47,9 +50,9 @@ func (r Route) dial(ctx context.Context) (*websocket.Conn, error) {
 
 // Check returns an error unless r leads to a tunnel now.
 func (r Route) Check(ctx context.Context) error {
-	socket, err := r.dial(ctx)
+	framed, err := r.dial(ctx, dialTimeout)
 	if err == nil {
-		_ = socket.CloseNow() // Nothing was sent.
+		_ = framed.Close() // Nothing was sent.
 	}
 	return err
 }
@@ -110,7 +113,7 @@ func (e *Entry) acceptAll(ctx context.Context) {
 
 func (e *Entry) carry(ctx context.Context, plain net.Conn) {
 	routes, failures := e.routes(), e.failures.Load()
-	socket, err := routes[failures%uint32(len(routes))].dial(ctx)
+	framed, err := routes[failures%uint32(len(routes))].dial(ctx, dialTimeout)
 	if wasFailing := e.isFailing.Swap(err != nil); err != nil && !wasFailing && ctx.Err() == nil {
 		// Log: The machine reaches NATS through the port of a server's API, and that server or a proxy in between does not
 		// answer. It keeps trying.
@@ -121,5 +124,5 @@ func (e *Entry) carry(ctx context.Context, plain net.Conn) {
 		_ = plain.Close() // Its client sees that, and tries again.
 		return
 	}
-	relay(ctx, socket, plain)
+	relay(ctx, framed, plain)
 }

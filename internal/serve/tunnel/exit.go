@@ -1,6 +1,7 @@
 package tunnel
 
 import (
+	"bufio"
 	"context"
 	"net"
 	"net/http"
@@ -26,11 +27,34 @@ func To(addr string) http.Handler {
 			web.Problemf(http.StatusServiceUnavailable, "not-ready", "the server is starting or stopping").WithRetry(1).Write(w)
 			return
 		}
-		socket, err := websocket.Accept(w, r, nil) // It refuses the pages of other sites.
+		framed, err := accept(w, r)
 		if err != nil {
-			_ = plain.Close() // Accept has answered.
+			_ = plain.Close() // Nothing was sent.
 			return
 		}
-		relay(context.WithoutCancel(r.Context()), socket, plain)
+		relay(context.WithoutCancel(r.Context()), framed, plain)
 	})
+}
+
+// accept makes a tunnel of the request. If that fails, it has answered.
+func accept(w http.ResponseWriter, r *http.Request) (net.Conn, error) {
+	h := &hijacker{ResponseWriter: w}
+	socket, err := websocket.Accept(h, r, nil) // It refuses the pages of other sites.
+	if err != nil {
+		return nil, err
+	}
+	return newConn(socket, h.carrier), nil
+}
+
+// A hijacker notes the connection that a WebSocket takes over.
+type hijacker struct {
+	http.ResponseWriter
+	carrier net.Conn
+}
+
+// Hijack implements [http.Hijacker].
+func (h *hijacker) Hijack() (net.Conn, *bufio.ReadWriter, error) {
+	carrier, buffers, err := http.NewResponseController(h.ResponseWriter).Hijack()
+	h.carrier = carrier
+	return carrier, buffers, err
 }

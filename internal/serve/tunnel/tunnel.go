@@ -1,7 +1,7 @@
 // Package tunnel carries TCP connections in WebSockets, which pass through proxies for HTTPS.
 //
-// A tunnel adds no rights and no secrecy. It leads to one port, whose own protocol must encrypt and authenticate. So a
-// proxy that ends the outer TLS learns nothing.
+// A tunnel adds no rights and no secrecy. It leads to one port or one node, whose own protocol must encrypt and
+// authenticate. So a proxy that ends the outer TLS learns nothing.
 package tunnel
 
 import (
@@ -10,8 +10,6 @@ import (
 	"net"
 	"sync"
 	"time"
-
-	"github.com/coder/websocket"
 )
 
 const (
@@ -22,20 +20,19 @@ const (
 )
 
 // relay copies in both directions until one of them ends, or ctx is done. It closes both connections.
-func relay(ctx context.Context, socket *websocket.Conn, plain net.Conn) {
+func relay(ctx context.Context, framed, plain net.Conn) {
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
-	framed := websocket.NetConn(context.Background(), socket, websocket.MessageBinary)
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	for _, ends := range [...][2]net.Conn{{framed, plain}, {plain, framed}} {
 		wg.Go(func() {
 			defer stop()
-			_, _ = io.Copy(limitedWriter{ends[0]}, ends[1]) // Each side sees the end of its connection.
+			_, _ = io.Copy(limitedWriter{ends[0]}, ends[1]) // Any end ends both.
 		})
 	}
 	<-ctx.Done()
-	_ = socket.CloseNow() // A handshake would wait for a peer that may be gone.
+	_ = framed.Close() // Each side sees the end of its connection.
 	_ = plain.Close()
 }
 

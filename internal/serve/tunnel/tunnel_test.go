@@ -30,7 +30,7 @@ func routeTo(t *testing.T, h http.Handler) Route {
 	t.Helper()
 	s := httptest.NewServer(h)
 	t.Cleanup(s.Close)
-	return Route{URL: s.URL, Transport: s.Client().Transport}
+	return Route{URL: s.URL, Transport: s.Client().Transport.(*http.Transport)}
 }
 
 func listen(t *testing.T, routes ...Route) *Entry {
