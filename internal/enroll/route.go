@@ -23,6 +23,7 @@ import (
 const (
 	PathGateway = "/gateway"
 	PathNATS    = Path + "/nats" // A tunnel.
+	PathNode    = Path + "/node" // A tunnel for a direct connection to the server's own node.
 )
 
 const (
@@ -97,6 +98,15 @@ func (r Route) client(pin Pin) Client {
 
 func (c Client) tunnel() tunnel.Route {
 	return tunnel.Route{URL: "wss://" + c.Addr + PathNATS, Transport: upgrader{c.transport()}}
+}
+
+// ToNodes returns the routes to [PathNode] for those of [Member.Tunnels].
+func ToNodes(toNATS []tunnel.Route) (all []tunnel.Route) {
+	for _, r := range toNATS {
+		r.URL = strings.TrimSuffix(r.URL, PathNATS) + PathNode
+		all = append(all, r)
+	}
+	return all
 }
 
 // FindNATS returns the route of c to the server that has sent info. If neither the port of its NATS nor a tunnel works,

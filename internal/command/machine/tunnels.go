@@ -2,10 +2,15 @@ package machine
 
 import (
 	"context"
+	"errors"
 	"log/slog"
+	"net"
 	"strings"
 	"sync/atomic"
 
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/tunneling"
+	"github.com/tandem-actors/tandem/internal/enroll"
 	"github.com/tandem-actors/tandem/internal/serve/tunnel"
 )
 
@@ -44,4 +49,17 @@ func (t *tunnels) close() {
 	for _, entry := range t.entries {
 		entry.Close()
 	}
+}
+
+// offerTo returns a ctx whose node may use the routes for its direct connections to servers.
+func (t *tunnels) offerTo(ctx context.Context) context.Context {
+	return tunneling.With(ctx, tunneling.Ends{Dial: t.dialNode})
+}
+
+func (t *tunnels) dialNode(ctx context.Context, node identity.UUID) (net.Conn, error) {
+	routes := t.routes.Load()
+	if routes == nil || len(*routes) == 0 {
+		return nil, errors.New("this machine reaches the port of NATS, and so opens no tunnels")
+	}
+	return tunnel.DialNode(ctx, enroll.ToNodes(*routes), node)
 }
