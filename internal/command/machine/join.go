@@ -139,7 +139,7 @@ func (j *joiner) runMember(ctx context.Context, h node.Hosting) error {
 			close(removed)
 		})
 	}
-	err := j.node.Run(ctx, h)
+	err := j.node.Run(j.tunnels.offerTo(ctx), h)
 	leave()
 	wg.Wait()
 	return cmp.Or(removal, err)

@@ -46,6 +46,7 @@ type server struct {
 	ready      daemon.Ready
 	// The port of the API has these, too.
 	sharedGateway, sharedNATS web.Pending
+	sharedNode                web.Pending
 	wg                        sync.WaitGroup
 }
 
@@ -115,7 +116,7 @@ func (s *server) run(cmd *cobra.Command, _ []string) (err error) {
 	serving, stopServing := context.WithCancel(context.WithoutCancel(ctx))
 	defer stopServing()
 	var failure error // That of the registrar. It is read after the wait.
-	err = s.node.Run(ctx, node.Hosting{
+	err = s.node.Run(s.acceptTunnels(ctx), node.Hosting{
 		Keys: s.Keys, StateDir: filepath.Join(s.dir, "node"),
 		// Its own name lets the machine join the cluster, too.
 		Flags: map[string]string{"name": enroll.Server{Name: s.Name}.Node(), "http": s.gateway, "ring": ""},
@@ -237,6 +238,7 @@ func (s *server) mount() {
 		web.Below(enroll.PathGateway, &s.sharedGateway),
 		{Path: "/mcp", Handler: &s.sharedGateway},
 		{Path: enroll.PathNATS, Handler: &s.sharedNATS},
+		{Path: enroll.PathNode, Handler: &s.sharedNode},
 	}
 }
 

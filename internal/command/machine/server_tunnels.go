@@ -1,0 +1,19 @@
+package machine
+
+import (
+	"context"
+	"net"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/tunneling"
+	"github.com/tandem-actors/tandem/internal/serve/tunnel"
+)
+
+// acceptTunnels returns a ctx whose node accepts direct connections at the port of the API, unless --one-port is off.
+func (s *server) acceptTunnels(ctx context.Context) context.Context {
+	if !s.hasOnePort {
+		return ctx
+	}
+	listen := func(self identity.UUID, admit func(net.Conn)) { s.sharedNode.Set(tunnel.ToNode(self, admit)) }
+	return tunneling.With(ctx, tunneling.Ends{Listen: listen})
+}
