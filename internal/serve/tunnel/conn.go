@@ -1,6 +1,7 @@
 package tunnel
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"net"
@@ -10,22 +11,38 @@ import (
 )
 
 // A conn is one end of a tunnel. It takes its deadlines and addresses from the TCP connection below it. After a timeout,
-// it can only be closed.
+// it can only be closed. One goroutine at a time may write.
 type conn struct {
 	net.Conn // The messages of socket.
 	socket   *websocket.Conn
 	tcp      net.Conn
+	gatherer *gatherer // nil at the far end
 }
 
 // newConn returns the end of the tunnel in socket, which runs on carrier.
 func newConn(socket *websocket.Conn, carrier net.Conn) *conn {
-	for {
-		encrypted, ok := carrier.(*tls.Conn)
-		if !ok {
-			return &conn{websocket.NetConn(context.Background(), socket, websocket.MessageBinary), socket, carrier}
+	c := &conn{Conn: websocket.NetConn(context.Background(), socket, websocket.MessageBinary), socket: socket}
+	for c.tcp == nil {
+		switch layer := carrier.(type) {
+		case *tls.Conn:
+			carrier = layer.NetConn()
+		case *gatherer:
+			c.gatherer, carrier = layer, layer.Conn
+		default:
+			c.tcp = carrier
 		}
-		carrier = encrypted.NetConn()
 	}
+	return c
+}
+
+// Write implements [net.Conn].
+func (c *conn) Write(p []byte) (int, error) {
+	if c.gatherer == nil {
+		return c.Conn.Write(p)
+	}
+	c.gatherer.begin()
+	n, err := c.Conn.Write(p)
+	return n, cmp.Or(err, c.gatherer.end())
 }
 
 // Close implements [net.Conn]. It sends no farewell, because that would wait for a peer that may be gone.

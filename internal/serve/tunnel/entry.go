@@ -37,7 +37,7 @@ func (r Route) dial(ctx context.Context, timeout time.Duration) (net.Conn, error
 	defer stop()
 	var carrier net.Conn
 	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(got httptrace.GotConnInfo) { carrier = got.Conn }})
-	client := &http.Client{Transport: r.Transport, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
+	client := &http.Client{Transport: gathering(r.Transport), CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
 	socket, resp, err := websocket.Dial(ctx, r.URL, &websocket.DialOptions{HTTPClient: client}) //nolint:bodyclose // Dial closes it.
 	if err == nil {
 		return newConn(socket, carrier), nil
