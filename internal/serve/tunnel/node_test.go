@@ -53,10 +53,11 @@ func TestDialNode_findsItsNodeBehindALoadBalancer(t *testing.T) {
 
 func TestTunnel_deadlinesEndTheWaitsOfBothEnds(t *testing.T) {
 	t.Parallel()
-	node, admitted := identity.New(), make(chan net.Conn, 100)
+	node, admitted := identity.New(), make(chan net.Conn, 1)
 	s := httptest.NewTLSServer(ToNode(node, func(far net.Conn) { admitted <- far }))
 	defer s.Close()
-	near := must(dialPatiently(t, Route{URL: s.URL, Transport: s.Client().Transport.(*http.Transport)}, node))
+	r := Route{URL: s.URL + "?node=" + node.String(), Transport: s.Client().Transport.(*http.Transport)}
+	near := must(r.dial(t.Context(), testkit.Timeout))
 	defer near.Close()
 	far := testkit.Receive(t, "the far end", admitted)
 	defer far.Close()
