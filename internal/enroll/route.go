@@ -97,7 +97,7 @@ func (r Route) client(pin Pin) Client {
 }
 
 func (c Client) tunnel() tunnel.Route {
-	return tunnel.Route{URL: "wss://" + c.Addr + PathNATS, Transport: upgrader{c.transport()}}
+	return tunnel.Route{URL: "wss://" + c.Addr + PathNATS, Transport: c.transport()}
 }
 
 // ToNodes returns the routes to [PathNode] for those of [Member.Tunnels].

@@ -4,7 +4,6 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"net"
-	"net/http"
 )
 
 // This file decides whether a client may talk to a server (E1).
@@ -33,23 +32,6 @@ func (c Client) tlsConfig() *tls.Config {
 			return ErrFalseServer
 		},
 	}
-}
-
-// An upgrader opens WebSockets. For those, [http.Transport.RoundTrip] leaves out the protocols of TLS, so a server would
-// show its operator's certificate.
-type upgrader struct{ transport *http.Transport }
-
-// RoundTrip implements [http.RoundTripper].
-func (u upgrader) RoundTrip(req *http.Request) (*http.Response, error) {
-	conn, err := u.transport.NewClientConn(req.Context(), req.URL.Scheme, req.URL.Host)
-	if err != nil {
-		return nil, err
-	}
-	resp, err := conn.RoundTrip(req) // Without keep-alives, the connection ends with the answer.
-	if err != nil {
-		_ = conn.Close() // The first error says more.
-	}
-	return resp, err
 }
 
 // authorityOf returns the certificate of the cluster's authority in PEM. It takes that from the connection, or else from

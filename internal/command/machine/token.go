@@ -64,11 +64,12 @@ func minting(cmd *cobra.Command, kind enroll.Kind, life string) *cobra.Command {
 		cmd.Flags().StringSliceVar(&scopes, "scope", []string{string(keys.Call), string(keys.Observe)}, "what the token allows: observe, tools, call, cancel, admin")
 	}
 	out := cli.AddOutput(cmd)
-	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		t, err := describeToken(kind, args, scopes, *expires)
-		if err != nil {
-			return err
-		}
+	var t httpapi.TokenRequest
+	cmd.PreRunE = func(_ *cobra.Command, args []string) (err error) {
+		t, err = describeToken(kind, args, scopes, *expires)
+		return err
+	}
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		made, err := useTokens(cmd, source, func(ctx context.Context, at tokenKeeper) (httpapi.NewToken, error) { return at.MakeToken(ctx, t) })
 		if err != nil {
 			return err

@@ -186,7 +186,8 @@ func TestKeeper_M3_settlesARemovalWhenTheStoreIsBack(t *testing.T) {
 	}
 	restarted.wantList("kept up own 9.0.0 p@1")
 	s.connect("stolen", stolen.Hash, enroll.Description{}) // Its login was checked just before the removal.
-	if s.round(); len(s.labels) != 1 {
+	s.round()
+	if len(s.labels) != 1 {
 		t.Errorf("the server has the clients %q", s.labels)
 	}
 }
@@ -198,7 +199,8 @@ func TestKeeper_M4_disconnectsANodeThatHasGotItsOwnKey(t *testing.T) {
 	s := w.server()
 	s.connect("updated", "", serving(updated, "p"))
 	pod := s.connect("pod", "", serving(strings.Repeat("0", 64), "q"))
-	if s.round(); !slices.Equal(s.labels, []string{Login{Node: pod}.Label()}) {
+	s.round()
+	if !slices.Equal(s.labels, []string{Login{Node: pod}.Label()}) {
 		t.Errorf("the server has the clients %q", s.labels)
 	}
 	s.wantList("pod up shared 9.0.0 q@1 updated up own 9.0.0 p@1")

@@ -7,7 +7,6 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
-	"net/http/httptrace"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -35,9 +34,9 @@ type Route struct {
 func (r Route) dial(ctx context.Context, timeout time.Duration) (net.Conn, error) {
 	ctx, stop := context.WithTimeout(ctx, timeout)
 	defer stop()
-	var carrier net.Conn
-	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(got httptrace.GotConnInfo) { carrier = got.Conn }})
-	client := &http.Client{Transport: gathering(r.Transport), CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
+	var carrier net.Conn // The upgrader dials once, on this goroutine.
+	transport := upgrader{gathering(r.Transport, func(dialed net.Conn) { carrier = dialed })}
+	client := &http.Client{Transport: transport, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
 	socket, resp, err := websocket.Dial(ctx, r.URL, &websocket.DialOptions{HTTPClient: client}) //nolint:bodyclose // Dial closes it.
 	if err == nil {
 		return newConn(socket, carrier), nil
@@ -46,6 +45,23 @@ func (r Route) dial(ctx context.Context, timeout time.Duration) (net.Conn, error
 		err = p
 	}
 	return nil, fmt.Errorf("open a WebSocket to %s: %w", r.URL, err)
+}
+
+// An upgrader opens WebSockets. For those, [http.Transport.RoundTrip] leaves out the protocols of TLS, so a server would
+// show its operator's certificate.
+type upgrader struct{ transport *http.Transport }
+
+// RoundTrip implements [http.RoundTripper].
+func (u upgrader) RoundTrip(req *http.Request) (*http.Response, error) {
+	conn, err := u.transport.NewClientConn(req.Context(), req.URL.Scheme, req.URL.Host)
+	if err != nil {
+		return nil, err
+	}
+	resp, err := conn.RoundTrip(req) // Without keep-alives, the connection ends with the answer.
+	if err != nil {
+		_ = conn.Close() // The first error says more.
+	}
+	return resp, err
 }
 
 // Check returns an error unless r leads to a tunnel now.

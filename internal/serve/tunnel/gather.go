@@ -22,8 +22,8 @@ type gatherer struct {
 	held *[]byte    // What was written since begin, or nil.
 }
 
-// gathering returns a copy of t whose connections are gatherers.
-func gathering(t *http.Transport) *http.Transport {
+// gathering returns a copy of t whose connections are gatherers. It calls dialed with each.
+func gathering(t *http.Transport, dialed func(net.Conn)) *http.Transport {
 	dial := t.DialContext
 	if dial == nil {
 		dial = new(net.Dialer).DialContext
@@ -35,7 +35,9 @@ func gathering(t *http.Transport) *http.Transport {
 		if err != nil {
 			return nil, err
 		}
-		return &gatherer{Conn: tcp}, nil
+		g := &gatherer{Conn: tcp}
+		dialed(g)
+		return g, nil
 	}
 	return t
 }
