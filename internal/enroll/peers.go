@@ -1,0 +1,78 @@
+package enroll
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+	"time"
+)
+
+// peersInterval is how often a server looks up the name of its peers.
+const peersInterval = 2 * time.Second
+
+// Peers are the servers of a cluster whose addresses change, as those of pods do. All have the same ports.
+type Peers struct {
+	Name  string // It resolves to the address of each server.
+	Count int    // How many servers the cluster has.
+
+	lookup func(ctx context.Context, name string) ([]string, error) // Tests replace the resolver.
+	met    []string                                                 // The present addresses that have answered.
+}
+
+// KeepPeers exchanges the ledger with each address that the name of p gets, until ctx is done. So servers find each
+// other, even if all addresses in their ledgers are stale. It is called after [Service.Announce].
+func (s *Service) KeepPeers(ctx context.Context, p Peers) {
+	p.lookup = net.DefaultResolver.LookupHost
+	s.repeat(ctx, peersInterval, "meet the servers at "+p.Name, func() error { return s.meet(ctx, &p) })
+}
+
+// meet is one round of KeepPeers.
+func (s *Service) meet(ctx context.Context, p *Peers) error {
+	limited, stop := context.WithTimeout(ctx, connectTimeout)
+	defer stop()
+	hosts, err := p.lookup(limited, p.Name)
+	if err != nil {
+		return err
+	}
+	p.met = slices.DeleteFunc(p.met, func(host string) bool { return !slices.Contains(hosts, host) })
+	var strangers []Server
+	for _, host := range hosts {
+		if !slices.Contains(p.met, host) {
+			strangers = append(strangers, Server{Host: host, API: s.self.Load().API})
+		}
+	}
+	if len(strangers) == 0 {
+		return s.forgetSurplus(p)
+	}
+	l, err := s.State.Ledger()
+	if err != nil {
+		return err
+	}
+	var failures error
+	for i, err := range s.State.Share(ctx, &l, strangers) {
+		if err == nil {
+			p.met = append(p.met, strangers[i].Host)
+		}
+		failures = errors.Join(failures, err)
+	}
+	return failures
+}
+
+// forgetSurplus removes the servers that are left over after their number was lowered. All of p must have answered. A
+// server that is only away must stay, so that a revocation reports that it has not heard.
+func (s *Service) forgetSurplus(p *Peers) error {
+	all := s.ledger.Load().Others("")
+	isPresent := func(other Server) bool { return slices.Contains(p.met, other.Host) }
+	surplus := slices.DeleteFunc(slices.Clone(all), isPresent)
+	if len(all)-len(surplus) < p.Count {
+		return nil
+	}
+	for _, other := range surplus {
+		if err := s.State.Forget(other.Name); err != nil {
+			return fmt.Errorf("forget a server: %w", err)
+		}
+	}
+	return nil
+}
