@@ -68,6 +68,7 @@ type Grant struct {
 type Service struct {
 	State *State
 	Log   *slog.Logger
+	Front string // The host:port of a load balancer before all servers, or "".
 
 	self    atomic.Pointer[Server]
 	ledger  atomic.Pointer[Ledger] // As it was a moment ago, so that a request without a token reads no file.
@@ -140,8 +141,7 @@ func (s *Service) serve(w http.ResponseWriter, r *http.Request, port Port) {
 }
 
 func (s *Service) info(port Port) Info {
-	self := *s.self.Load()
-	return Info{Time: time.Now(), Servers: append([]Server{self}, s.ledger.Load().Others(self.Name)...), Port: port, Authority: s.State.Authority()}
+	return Info{Time: time.Now(), Servers: s.shown(*s.self.Load()), Port: port, Authority: s.State.Authority()}
 }
 
 // enroll checks the token of r, and returns what it yields.
