@@ -15,8 +15,8 @@ import (
 	"github.com/tandem-actors/tandem/internal/enroll"
 )
 
-// printBanner says where the server listens, and how others get in. Only the first start of a cluster prints tokens, and
-// not into the journal.
+// printBanner says where the server listens, and how others get in. Only the server that has made the keys prints
+// tokens, at its first start, and not into the journal.
 func (s *server) printBanner(ctx context.Context, w io.Writer, self enroll.Server) error {
 	ledger, err := s.service.State.Ledger()
 	if err != nil {
@@ -24,11 +24,15 @@ func (s *server) printBanner(ctx context.Context, w io.Writer, self enroll.Serve
 	}
 	var b strings.Builder
 	fmt.Fprintf(&b, "Tandem server %s, with its keys and history in %s. Ctrl-C stops it.\n\n", self.Name, cli.Quote(s.dir))
-	fmt.Fprintf(&b, "  dashboard  https://%s\n  gateway    https://%s\n\n", self.At(self.API), self.At(self.Gateway))
-	if len(ledger.Others(self.Name)) == 1 {
+	gateway := self.At(self.Gateway)
+	if self = self.Behind(s.fleet.front); s.fleet.front != "" {
+		gateway = s.fleet.front + enroll.PathGateway
+	}
+	fmt.Fprintf(&b, "  dashboard  https://%s\n  gateway    https://%s\n\n", self.At(self.API), gateway)
+	if len(ledger.Others(self.Name)) == 1 && s.fleet.peers == "" {
 		b.WriteString("The cluster has two servers, and needs both until a third has joined.\n\n")
 	}
-	if len(ledger.Tokens) > 0 || !s.printsTokens || isJournal(w) {
+	if len(ledger.Tokens) > 0 || !s.printsTokens || s.fleet.seed != "" || isJournal(w) {
 		b.WriteString("These print the commands that add a machine, and that log in:\n\n")
 		fmt.Fprintf(&b, "  %s%s\n  %s%[2]s\n\n", cli.Named("node token join"), s.stateArgument(), cli.Named("node token login NAME"))
 	} else if err := s.printFirstTokens(&b, self); err != nil {
@@ -62,6 +66,9 @@ func (s *server) printFirstTokens(w io.Writer, self enroll.Server) error {
 	fmt.Fprintf(w, "On each machine that shall run work, within a day, and with a --pool NAME=COMMAND for each program:\n\n  %s\n\n", commandFor(enroll.Join, self, join))
 	fmt.Fprintf(w, "On your own machine:\n\n  %s\n\n", commandFor(enroll.Login, self, admin))
 	own := savedCluster([]enroll.Server{self}, admin, state.Authority())
+	if s.fleet.front != "" {
+		own.Gateway = own.Registrars[0] + enroll.PathGateway
+	}
 	switch isCurrent, err := saved.SaveAside(addressOf(self), own); {
 	case err != nil:
 		fmt.Fprintf(w, "Commands on this machine must log in, too: %v\n\n", err)

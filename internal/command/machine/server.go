@@ -40,6 +40,7 @@ type server struct {
 	forget        []string
 	printsTokens  bool
 	hasOnePort    bool
+	fleet         fleet
 
 	dir, token string
 	service    enroll.Service
@@ -93,7 +94,8 @@ Signals and further settings are those of "node run", but --drain-grace is an ho
 	s.node = node.Embed(cmd, map[string]string{"direct": ":7949", "drain-grace": "1h"})
 	cli.GroupFlags(cmd,
 		cli.FlagGroup{Title: "Flags", Flags: []string{"advertise", "name", "state-dir", "join", "token", "token-file", "print-tokens", "voters", "forget", "pool", "config"}},
-		cli.FlagGroup{Title: "Ports", Flags: []string{"http", "one-port", "tls-cert", "tls-key", "gateway", "nats-listen", "direct", "nats-cluster-port", "gossip", "ring"}})
+		cli.FlagGroup{Title: "Ports", Flags: []string{"http", "one-port", "tls-cert", "tls-key", "gateway", "nats-listen", "direct", "nats-cluster-port", "gossip", "ring"}},
+		s.fleet.addFlags(cmd))
 	cmd.RunE = s.run
 	return cmd
 }
@@ -223,8 +225,10 @@ func (s *server) check(cmd *cobra.Command) (err error) {
 		}
 		s.join = addrs[0] // Servers reach each other without a proxy.
 	}
-	s.token, err = s.flags.read(cmd)
-	return err
+	if s.token, err = s.flags.read(cmd); err != nil {
+		return err
+	}
+	return s.checkFleet()
 }
 
 // mount gives the port of the API the routes for machines and, with --one-port, those of the other parts.
@@ -252,6 +256,7 @@ func (s *server) announce(ctx context.Context, cmd *cobra.Command, gateway strin
 		return fmt.Errorf("announce the server: %w", err)
 	}
 	s.wg.Go(func() { s.service.Keep(ctx) })
+	s.keepFleet(ctx)
 	return s.printBanner(ctx, cmd.OutOrStdout(), self)
 }
 

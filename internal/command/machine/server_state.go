@@ -60,6 +60,9 @@ func (s *server) prepare(ctx context.Context, log *slog.Logger) error {
 	if err != nil {
 		return err
 	}
+	if err := errors.Join(state.AddNames(s.fleet.names), state.SaveFront(s.fleet.front)); err != nil {
+		return err
+	}
 	if _, err := state.Renew(s.Advertise, time.Now()); err != nil {
 		return err
 	}
@@ -67,9 +70,7 @@ func (s *server) prepare(ctx context.Context, log *slog.Logger) error {
 	if err != nil {
 		return err
 	}
-	for _, other := range ledger.Others(s.Name) {
-		s.Join = append(s.Join, other.At(other.Gossip))
-	}
+	s.Join = s.gossipSeeds(ledger)
 	if s.Voters == 0 {
 		s.Voters = votersFor(len(s.Join) + 1)
 		s.MoreVoters = func() int { return votersFor(s.service.Servers()) }
@@ -92,6 +93,9 @@ func votersFor(servers int) int {
 
 // openState returns the keys of the server. At the first start, it makes them, or gets them from another server.
 func (s *server) openState(ctx context.Context) (*enroll.State, error) {
+	if s.fleet.seed != "" {
+		return s.openSeeded()
+	}
 	state, err := enroll.Open(s.dir)
 	pin, hasPin := enroll.PinIn(s.token)
 	switch {
