@@ -83,7 +83,7 @@ func (l Ledger) Tokens(context.Context) (Tokens, error) {
 
 // MakeToken makes a token, and returns when this server accepts it.
 func (l Ledger) MakeToken(ctx context.Context, r TokenRequest) (NewToken, error) {
-	self, err := l.Self()
+	self, err := l.AddressFor(r.Kind)
 	if err != nil {
 		return NewToken{}, err
 	}
