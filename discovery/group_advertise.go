@@ -22,7 +22,7 @@ const advertiseTimeout = 5 * time.Second
 func (c GossipConfig) advertisedIP(resolved, bound net.IP, log *slog.Logger) string {
 	name, _, _ := net.SplitHostPort(c.Advertise) // It was resolved.
 	switch {
-	case !resolved.IsLoopback() || bound.IsLoopback() || address.IsLoopback(name) || strings.HasSuffix(name, ".localhost"):
+	case !resolved.IsLoopback() || bound.IsLoopback() || meansLoopback(name):
 		return resolved.String()
 	case bound != nil && !bound.IsUnspecified():
 		return bound.String()
@@ -38,6 +38,18 @@ func (c GossipConfig) advertisedIP(resolved, bound net.IP, log *slog.Logger) str
 		log.Info("the advertised name is a loopback address here", slog.String("name", name), slog.String("address", own))
 	}
 	return own
+}
+
+// bindsOwnName reports whether c.Bind, which resolves to resolved, has the name of this machine in that way. The process
+// then listens on all interfaces, because others use the name, too. Without keys, that would let strangers in.
+func (c GossipConfig) bindsOwnName(resolved net.IP) bool {
+	name, _, _ := net.SplitHostPort(c.Bind) // It is empty for the default.
+	return c.Keys != nil && resolved.IsLoopback() && name != "" && !meansLoopback(name)
+}
+
+// meansLoopback reports whether host asks for the loopback interface on every machine.
+func meansLoopback(host string) bool {
+	return address.IsLoopback(host) || strings.HasSuffix(host, ".localhost")
 }
 
 // otherAddress returns an address of name that other machines can use, or "".

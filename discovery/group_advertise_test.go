@@ -31,3 +31,17 @@ func TestGossipConfig_announcesNoLoopbackAddressForAName(t *testing.T) {
 		}
 	}
 }
+
+func TestGossipConfig_listensBeyondLoopbackOnlyForANameAndWithKeys(t *testing.T) {
+	t.Parallel()
+	keys := func() [][]byte { return nil }
+	for bind, want := range map[string]bool{"a.example:7946": true, "localhost:7946": false, "127.0.1.1:7946": false, "": false} {
+		loopback := net.ParseIP("127.0.1.1")
+		if got := (GossipConfig{Bind: bind, Keys: keys}).bindsOwnName(loopback); got != want {
+			t.Errorf("%q: got %t, want %t", bind, got, want)
+		}
+		if (GossipConfig{Bind: bind}).bindsOwnName(loopback) {
+			t.Errorf("%q: it holds without keys", bind)
+		}
+	}
+}

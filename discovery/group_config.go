@@ -58,6 +58,11 @@ func (c GossipConfig) memberlist(label string, self identity.UUID, logger *slog.
 			errs = append(errs, fmt.Errorf("seed: %w", err))
 		}
 	}
+	if err == nil && c.bindsOwnName(bind.IP) {
+		host, _, _ := net.SplitHostPort(c.Bind) // It was resolved.
+		bind.IP = nil
+		c.Advertise = cmp.Or(c.Advertise, net.JoinHostPort(host, "0"))
+	}
 	to := bind
 	if c.Advertise != "" {
 		to, err = net.ResolveTCPAddr("tcp", c.Advertise)
