@@ -141,7 +141,7 @@ func TestChart_lints(t *testing.T) {
 }
 
 // random matches what is another each time: the data of the Secret of keys.
-var random = regexp.MustCompile(`(?m)^(  (?:admin-token|metrics-token|node|registrar|tokens):) [A-Za-z0-9+/=]+$`)
+var random = regexp.MustCompile(`(?m)^(  (?:admin-token|ca.crt|ca.key|metrics-token|node|node-tokens|registrar|tokens):) [A-Za-z0-9+/=]+$`)
 
 func TestChart_rendersAsBefore(t *testing.T) {
 	t.Parallel()

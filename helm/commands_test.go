@@ -102,8 +102,11 @@ func commands(objects []manifest) (all []command) {
 				for i := range args {
 					args[i] = known.Replace(args[i])
 				}
-				if args[0] = filepath.Base(args[0]); args[0] == "tandem" {
-					args[0] = "node" // The chart uses only those commands of tandem that node has.
+				switch args[0] = filepath.Base(args[0]); {
+				case args[0] == "tandem" && args[1] == "server":
+					args = args[1:]
+				case args[0] == "tandem":
+					args[0] = "node" // It has the other commands of tandem that the chart uses.
 				}
 				env := make(map[string]string)
 				for _, v := range c.Env {

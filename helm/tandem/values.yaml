@@ -25,15 +25,28 @@ image:
   # Secrets for a private registry: `[{name: my-secret}]`.
   pullSecrets: []
 
+# Servers in place of plain registrars. The values under `registrar` apply to them.
+server:
+  # Run `tandem server`: with TLS, volumes, tokens that you can revoke, and one port for people and for machines that join.
+  # It cannot change in an installed release.
+  enabled: false
+  # HOST or HOST:PORT at which people and machines reach the service FULLNAME-server. The default port is 8400. If empty,
+  # the first host of the Ingress or HTTPRoute with the port 443, or else the name of that service.
+  address: ""
+  # The port of that service on each machine, if registrar.service.type is NodePort. If 0, Kubernetes chooses one.
+  nodePort: 0
+  # How long a stopping server waits for the calls through its gateway. The rest is canceled. Runs go on.
+  drainGrace: 1h
+
 # Name of the cluster. Clusters with different realms can share a NATS server without seeing each other. Lower-case
 # letters, digits and dashes.
 realm: default
 
 keys:
-  # A Secret with the files that `tandem registrar keys new` makes: node, registrar and tokens. If empty, the chart creates
-  # the Secret FULLNAME-keys once; upgrades and rollbacks do not change it. Set this if Helm only renders templates,
-  # as with Argo CD, because the chart would otherwise create new keys each time. Also set it if Helm runs no hooks, as
-  # with `--no-hooks`, because a hook creates the Secret.
+  # A Secret with the files that `tandem registrar keys new` makes: node, registrar and tokens. Servers need
+  # [three more](#your-own-keys). If empty, the chart creates the Secret FULLNAME-keys once; upgrades and rollbacks do not
+  # change it. Set this if Helm only renders templates, as with Argo CD, because the chart would otherwise create new keys
+  # each time. Also set it if Helm runs no hooks, as with `--no-hooks`, because a hook creates the Secret.
   existingSecret: ""
 
 # Encryption of NATS and HTTP. Without TLS, anyone who can listen on the pods' network can read messages and tokens.
@@ -84,16 +97,17 @@ registrar:
   # A volume for each registrar. Without volumes or a database, the history and the queued runs outlast updates and
   # restarts of containers, but not the loss of all registrars' machines.
   persistence:
-    # Create the volumes. In an installed release that takes three steps, which `helm upgrade` prints.
+    # Create the volumes. In an installed release that takes three steps, which `helm upgrade` prints. Servers always
+    # have them.
     enabled: false
     # Size of each. Make it a little larger than history.size.
     size: 3Gi
     # Their storage class. If empty, the cluster's default.
     storageClass: ""
   # URL at which users reach the dashboard, like `https://tandem.example.com`. It may have a path. Commands and gateways
-  # begin their links to runs and batches with it. If empty, they have no links.
+  # begin their links to runs and batches with it. If empty, they have no links, unless the registrars are servers.
   dashboardURL: ""
-  # Extra arguments for `tandem registrar serve`.
+  # Extra arguments for `tandem registrar serve`, or for `tandem server`.
   extraArgs: []
   service:
     # Type of the service for programs outside of this release: ClusterIP, NodePort or LoadBalancer. To let programs
@@ -174,6 +188,8 @@ node:
   replicas: 3
   # Actors that each node starts, as in `tandem run --actor`.
   actors: [echo]
+  # [Python apps](#a-python-app) that each node serves, as MODULE:APP. They need an image of your own.
+  apps: []
   # More settings, as in the file of `tandem run --config`: pools, tools, limits, log_level, state_dir and run_log_dir.
   # Settings that the chart itself makes are rejected. The two directories last as long as the pod, unless you mount a
   # volume there.
@@ -181,7 +197,7 @@ node:
   # Whether running pods reload changed pools and tools, as with `tandem run --watch-config`. If false, any change of
   # `config` replaces the pods. If true, `helm upgrade` does not wait for the reload: see the log of the pods.
   watchConfig: false
-  # Whether these nodes serve the gateway, which runs actors by HTTP.
+  # Whether these nodes serve the gateway, which runs actors by HTTP. With server.enabled, only the servers do.
   gateway: true
   # Whether these nodes connect to others directly, on port 7949. If false, everything goes through NATS.
   direct: true
@@ -202,8 +218,8 @@ node:
   lostAfter: 15m
   # [Another image](#your-own-workers), if the programs of a pool need one. Empty fields are taken from `image`.
   image: {repository: "", tag: ""}
-  # The command in that image, like `[/bin/tandem]`. If empty, that in the Tandem image of this version, and
-  # `[/bin/node]` in any other image.
+  # The command in that image, like `[/bin/tandem]`. If empty, that for apps and in the Tandem image of this version,
+  # and otherwise `[/bin/node]`.
   command: []
   # Extra arguments for `tandem run`.
   extraArgs: []

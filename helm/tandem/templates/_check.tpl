@@ -1,5 +1,8 @@
 {{/* Refuses values that each may be, but not together, and says what would be right. */}}
 {{- define "tandem.check" -}}
+{{- if .Values.server.enabled }}
+{{- include "tandem.checkServer" . }}
+{{- end }}
 {{- if eq (int .Values.registrar.replicas) 2 }}
 {{- fail "registrar.replicas=2: of two, neither can tell whether the other died or itself was cut off; take 1 or 3" }}
 {{- end }}

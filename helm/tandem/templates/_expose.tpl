@@ -49,6 +49,9 @@ spec:
   {{- end }}
   rules:
     - backendRefs: [{name: {{ $name }}, port: {{ $port }}}]
+      {{- with .timeouts }}
+      timeouts: {{ toJson . }}
+      {{- end }}
 {{- end }}
 {{- end }}
 {{- end }}

@@ -85,13 +85,13 @@ labels:
 {{- end }}
 
 {{/* The command of a group's nodes as JSON: (list $ group). Only the Tandem image of this version certainly has tandem. Those of
-earlier versions, and images that were made from them, have /bin/node. */}}
+earlier versions, and images that were made from them, have /bin/node. An image with apps is newer than those. */}}
 {{- define "tandem.command" -}}
 {{- $root := first . -}}
 {{- $group := last . -}}
 {{- $image := printf "/%s" (include "tandem.image" (list $root $group.image)) -}}
 {{- $current := and (not (default dict $group.image).repository) (hasSuffix (printf "/tandem:%s" $root.Chart.AppVersion) $image) -}}
-{{- default (list (ternary "/bin/tandem" "/bin/node" $current)) $group.command | toJson }}
+{{- default (list (ternary "/bin/tandem" "/bin/node" (or $current (not (empty $group.apps))))) $group.command | toJson }}
 {{- end }}
 
 {{/* Where NATS is: given, or in the registrars. */}}
@@ -154,6 +154,7 @@ because Helm renders them in any order. */}}
 {{- $nats := dict "credentials" (dict "key" "nats.creds") -}}
 {{- $rest := dict "commonLabels" dict "commonAnnotations" dict "networkPolicy" (dict "egress" dict) "serviceMonitor" (dict "labels" dict) -}}
 {{- $fromZero := eq (default dict .Values.node | dig "autoscaling" "minReplicas" "" | toString) "0" -}}
+{{- $_ := set $rest "server" (dict "drainGrace" "1h") -}}
 {{- $_ := merge .Values $rest (dict "nats" $nats "registrar" $registrar "gateway" $service "node" $node) }}
 {{- if $fromZero }}{{/* merge replaces a zero. */}}
 {{- $_ := set .Values.node.autoscaling "minReplicas" 0 }}
@@ -165,6 +166,9 @@ because Helm renders them in any order. */}}
 {{- if not (hasKey $.Values.node .) }}
 {{- $_ := set $.Values.node . true }}
 {{- end }}
+{{- end }}
+{{- if .Values.server.enabled }}{{/* The tokens are on the volumes, also with a database. */}}
+{{- $_ := set .Values.registrar "persistence" (set (default dict .Values.registrar.persistence) "enabled" true) }}
 {{- end }}
 {{- include "tandem.removeEmpty" .Values }}
 {{- include "tandem.removeEmpty" .Values.registrar }}
@@ -182,6 +186,10 @@ a workload, even with 0 replicas. One that "stays" always has a pod. */}}
 {{- end }}
 {{- include "tandem.remove" (list $group nil) }}
 {{- include "tandem.removeEmpty" $group }}
+{{- if $.Values.server.enabled }}{{/* A node's gateway would not know the tokens that servers make and revoke. */}}
+{{- $_ := set $group "gateway" false }}
+{{- end }}
+{{- $_ := set $group "hasPools" (not (empty (or (default dict $group.config).pools $group.apps))) }}
 {{- $_ := set $group "lostAfter" (dig "lostAfter" $.Values.node.lostAfter $group) }}
 {{- if include "tandem.isOldImage" (list $ $group.image) }}{{/* It has neither leases nor notes, so its pods need not change. */}}
 {{- $_ := unset $group "lostAfter" }}
@@ -196,7 +204,7 @@ a workload, even with 0 replicas. One that "stays" always has a pod. */}}
 {{- fail (printf "nodes.%s: the pods of %q would have names that are too long: choose a shorter name, or set fullnameOverride" $name $full) }}
 {{- end }}
 {{- $on := or $group.autoscaling.enabled (not (hasKey $group "replicas")) (gt (int $group.replicas) 0) -}}
-{{- $_ := set $group "exists" (or $on (not (empty (default dict $group.config).pools))) -}}
+{{- $_ := set $group "exists" (or $on $group.hasPools) -}}
 {{- $_ := set $group "stays" (gt (int (ternary $group.autoscaling.minReplicas $group.replicas (not (empty $group.autoscaling.enabled)))) 0) -}}
 {{- $_ := set $group "serviceAccount" (default dict $group.serviceAccount) -}}
 {{- $account := default (ternary "" $full (not $group.serviceAccount.create)) $group.serviceAccount.name -}}
@@ -213,7 +221,7 @@ a workload, even with 0 replicas. One that "stays" always has a pod. */}}
 
 {{/* Not empty if any group has a pool. */}}
 {{- define "tandem.hasPools" -}}
-{{- range include "tandem.groups" . | fromJson }}{{ if (default dict .config).pools }}true{{ end }}{{ end }}
+{{- range include "tandem.groups" . | fromJson }}{{ if .hasPools }}true{{ end }}{{ end }}
 {{- end }}
 
 {{/* The names of the pools of the groups that may have no pod, as one line of CSV. A change replaces the registrars, so
@@ -233,7 +241,7 @@ other pools are left out. Kubernetes turns $$ into $. */}}
 on, until canceled work and pools' processes have ended, and five seconds to leave. */}}
 {{- define "tandem.nodeGrace" -}}
 {{- $end := mul 2 (include "tandem.seconds" .cancelGrace) -}}
-{{- range (default dict .config).pools }}
+{{- range concat (values (default dict (default dict .config).pools)) (ternary list (list dict) (empty .apps)) }}{{/* Apps count with the default ladder. */}}
 {{- $ladder := merge (dict) (default dict .ladder) (dict "ask" "1s" "interrupt" "600ms" "terminate" "1s" "kill" "2s") -}}
 {{- $rungs := 0 -}}
 {{- range $ladder }}
@@ -256,13 +264,18 @@ on, until canceled work and pools' processes have ended, and five seconds to lea
 {{- end }}
 {{- end }}
 
+{{/* Not empty if the registrars serve HTTPS. */}}
+{{- define "tandem.hasHTTPS" -}}
+{{- if or .Values.server.enabled (include "tandem.tls" .) }}true{{ end }}
+{{- end }}
+
 {{/* Where our commands find the cluster and its keys, also those that are run in a container later. */}}
 {{- define "tandem.environment" -}}
 - {name: TANDEM_CLUSTER, value: {{ include "tandem.natsURL" . | quote }}}
 {{- if not .Values.insecure }}
 - {name: TANDEM_KEYS, value: /etc/tandem/keys}
 {{- end }}
-{{- if include "tandem.tls" . }}
+{{- if include "tandem.hasHTTPS" . }}
 - {name: REGISTRAR_ADDR, value: "https://localhost:8400,https://{{ include "tandem.fullname" . }}-registrar:8400"}
 {{- end }}
 {{- if .Values.nats.credentials.secret }}
@@ -323,7 +336,8 @@ of registrars or of a group of nodes. A directory is left out if another volume 
 {{- end }}
 {{- end }}
 
-{{/* The volumes of those: (list $ values file…), where the files are keys. Who is no registrar gets no registrar's key. */}}
+{{/* The volumes of those: (list $ values file…), where the files are keys. Who is no registrar gets no registrar's key.
+Nor does it get the authority's key or the admin's token of servers, with which it could make itself one. */}}
 {{- define "tandem.volumes" -}}
 {{- $root := first . -}}
 {{- range include "tandem.emptyDirs" (index . 1) | splitList "," | compact }}
@@ -337,8 +351,16 @@ of registrars or of a group of nodes. A directory is left out if another volume 
       - secret:
           name: {{ include "tandem.keys" $root | quote }}
           items:
-            {{- range slice . 2 }}
-            - {key: {{ . }}, path: {{ . }}}
+            {{- $files := slice . 2 }}
+            {{- $tokens := "tokens" }}
+            {{- if and $root.Values.server.enabled (has "registrar" $files) }}
+            {{- $files = concat $files (list "ca.crt" "ca.key") }}
+            {{- else if $root.Values.server.enabled }}
+            {{- $files = append $files "ca.crt" }}
+            {{- $tokens = "node-tokens" }}
+            {{- end }}
+            {{- range $files }}
+            - {key: {{ eq . "tokens" | ternary $tokens . }}, path: {{ . }}}
             {{- end }}
       {{- with include "tandem.tls" $root }}
       - secret:

@@ -76,7 +76,7 @@ initContainers: {{- toYaml . | nindent 2 }}
 {{- define "tandem.container" -}}
 {{- $root := index . 0 -}}
 {{- $values := index . 1 -}}
-{{- $tls := ternary "" ", scheme: HTTPS" (empty (include "tandem.tls" $root)) -}}
+{{- $tls := ternary "" ", scheme: HTTPS" (empty (or $values.isServer (include "tandem.tls" $root))) -}}
 env:
   - name: POD_NAME
     valueFrom: {fieldRef: {fieldPath: metadata.name}}
@@ -90,6 +90,10 @@ env:
   {{- with $values.voters }}
   {{- /* Not a flag either. */}}
   - {name: TANDEM_VOTERS, value: {{ quote . }}}
+  {{- end }}
+  {{- if $values.isServer }}
+  {{- /* Not a flag, because tandem token needs it, too. */}}
+  - {name: TANDEM_STATE_DIR, value: /var/lib/tandem}
   {{- end }}
   {{- with $values.lostAfter }}
   - {name: TANDEM_LOST_AFTER, value: {{ quote . }}}
@@ -118,9 +122,10 @@ env:
 envFrom: {{- toYaml . | nindent 2 }}
 {{- end }}
 startupProbe:
-  httpGet: {path: /livez, port: http{{ $tls }}}
+  {{- /* A server has this route once all of its parts run. A node imports its apps before it listens. */}}
+  httpGet: {path: {{ ternary "/livez" "/v1/cluster" (empty $values.isServer) }}, port: http{{ $tls }}}
   periodSeconds: 1
-  failureThreshold: {{ ternary 60 240 (empty $values.handoverService) }}
+  failureThreshold: {{ if $values.apps }}900{{ else if or $values.handoverService $values.isServer }}240{{ else }}60{{ end }}
 livenessProbe:
   httpGet: {path: /livez, port: http{{ $tls }}}
   periodSeconds: 10

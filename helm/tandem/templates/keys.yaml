@@ -5,6 +5,10 @@
 {{- $admin := randAlphaNum 32 }}
 {{- $metrics := randAlphaNum 32 }}
 {{- $fresh := dict "node" (randBytes 32) "registrar" (randBytes 32) "tokens" (printf "admin %s\nobserve %s\n" $admin $metrics) "admin-token" $admin "metrics-token" $metrics }}
+{{- if and .Values.server.enabled (not $old) }}
+{{- $authority := genCAWithKey (printf "Tandem cluster %s" (randAlpha 8 | upper)) 36500 (genPrivateKey "ecdsa") }}
+{{- $_ := merge $fresh (dict "ca.crt" $authority.Cert "ca.key" $authority.Key "node-tokens" (printf "observe %s\n" $metrics)) }}
+{{- end }}
 {{- $data := default dict $old.data }}
 {{- range $file, $text := $fresh }}
 {{- if not $old }}
@@ -12,7 +16,10 @@
 {{- end }}
 {{- end }}
 {{- /* The Secret is a hook, so that neither an upgrade nor a rollback touches keys that have been replaced since. */}}
-{{- $hooks := dict "post-delete" "before-hook-creation,hook-succeeded" }}
+{{- $hooks := dict }}
+{{- if not .Values.server.enabled }}{{/* The volumes of servers outlast the release, and work only with their keys. */}}
+{{- $_ := set $hooks "post-delete" "before-hook-creation,hook-succeeded" }}
+{{- end }}
 {{- if not $old }}
 {{- $_ := set $hooks "pre-install,pre-upgrade" "before-hook-creation" }}
 {{- end }}
@@ -20,6 +27,8 @@
 ---
 {{- if eq $hook "post-delete" }}
 # The same once more: `helm uninstall` makes this in place of it, and removes it.
+{{- else if $.Values.server.enabled }}
+# Fresh keys of the cluster. They outlast the release, as the volumes do.
 {{- else }}
 # Fresh keys of the cluster. They stay until the release is uninstalled.
 {{- end }}

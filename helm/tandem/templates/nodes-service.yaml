@@ -21,7 +21,7 @@ spec:
     {{- include "tandem.selectorLabels" . | nindent 4 }}
     app.kubernetes.io/component: node
   ports:
-    - {name: http, port: 8080, targetPort: http}
+    - {name: {{ ternary "http" "http-plain" (not .Values.server.enabled) }}, port: 8080, targetPort: http}
 {{- end }}
 {{- if $gateway }}
 ---

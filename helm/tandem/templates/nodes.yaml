@@ -69,6 +69,9 @@ spec:
             {{- range .actors }}
             - {{ printf "--actor=%s" . | quote }}
             {{- end }}
+            {{- range .apps }}
+            - {{ printf "--app=%s" . | quote }}
+            {{- end }}
             {{- if .config }}
             - --config=/etc/tandem/settings/node.yaml
             {{- if .watchConfig }}

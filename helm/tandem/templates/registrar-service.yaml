@@ -1,13 +1,15 @@
 {{- include "tandem.complete" . }}
 {{- $name := printf "%s-registrar" (include "tandem.fullname" .) }}
-{{- $embedded := not .Values.nats.url -}}
+{{- $embedded := not .Values.nats.url }}
+{{- /* Servers have a further service, which takes these values. */}}
+{{- $service := ternary .Values.registrar.service (dict "type" "ClusterIP") (not .Values.server.enabled) -}}
 # For nodes, programs and browsers.
 apiVersion: v1
 kind: Service
 metadata:
-  {{- include "tandem.metadata" (list . $name "registrar" .Values.registrar.service.annotations) | nindent 2 }}
+  {{- include "tandem.metadata" (list . $name "registrar" $service.annotations) | nindent 2 }}
 spec:
-  type: {{ .Values.registrar.service.type }}
+  type: {{ $service.type }}
   {{- if eq (int .Values.registrar.replicas) 1 }}
   publishNotReadyAddresses: true # There is no other to go to, and after a restart nodes must be back within seconds.
   {{- end }}
@@ -39,4 +41,6 @@ spec:
     {{- if $embedded }}
     - {name: nats, port: 4222, targetPort: nats}
     {{- end }}
+{{- if not .Values.server.enabled }}
 {{ include "tandem.expose" (list . .Values.registrar $name 8400 "registrar") }}
+{{- end }}

@@ -1,4 +1,8 @@
 {{- include "tandem.complete" . }}
+{{- $isServer := not (empty .Values.server.enabled) }}
+{{- with lookup "apps/v1" "StatefulSet" .Release.Namespace (printf "%s-registrar" (include "tandem.fullname" .)) }}
+{{- include "tandem.checkMode" (list $ .) }}
+{{- end }}
 {{- include "tandem.check" . }}
 {{- $name := printf "%s-registrar" (include "tandem.fullname" .) }}
 {{- $component := dict "app.kubernetes.io/component" "registrar" }}
@@ -35,21 +39,26 @@ spec:
     metadata:
       {{- include "tandem.podMetadata" (list . .Values.registrar $component dict (printf "state,%s" (include "tandem.emptyDirs" .Values.registrar) | trimSuffix ",")) | nindent 6 }}
     spec:
-      {{- include "tandem.podSpec" (list . .Values.registrar $component (add (ternary 10 180 (empty $handover)) (include "tandem.seconds" .Values.registrar.preStopGrace))) | nindent 6 }}
+      {{- $stop := ternary (add (include "tandem.seconds" .Values.server.drainGrace) 20) (ternary 10 180 (empty $handover)) $isServer }}
+      {{- include "tandem.podSpec" (list . .Values.registrar $component (add $stop (include "tandem.seconds" .Values.registrar.preStopGrace))) | nindent 6 }}
       containers:
         - name: registrar
           image: {{ include "tandem.image" (list . nil) | quote }}
           imagePullPolicy: {{ .Values.image.pullPolicy }}
-          command: [/bin/registrar]
+          command: [{{ ternary "/bin/tandem" "/bin/registrar" $isServer }}]
           args:
-            - serve
+            - {{ ternary "server" "serve" $isServer }}
             - --name=$(POD_NAME)
+            {{- if $isServer }}
+            {{- include "tandem.serverArgs" . | nindent 12 }}
+            {{- else }}
             - --realm={{ .Values.realm }}
+            {{- end }}
             - --http=:8400
             - --gossip=:7946
             - --ring=:7947
             - --advertise=$(POD_IP)
-            {{- if $several }}
+            {{- if and $several (not $isServer) }}
             - --join={{ $name }}-headless:7946 # All of them, as DNS knows them.
             {{- end }}
             {{- if not $embedded }}
@@ -60,7 +69,9 @@ spec:
             - --nats-cluster-port=6222
             {{- end }}
             {{- end }}
+            {{- if not $isServer }}
             - --state-dir=/var/lib/tandem
+            {{- end }}
             {{- if $database.secret }}
             - --database-file=/etc/tandem/database/{{ default "uri" $database.key }}
             {{- end }}
@@ -88,7 +99,14 @@ spec:
             - {name: nats-cluster, containerPort: 6222}
             {{- end }}
             {{- end }}
-          {{- include "tandem.container" (list . (merge (dict "handoverService" $handover "voters" .Values.registrar.replicas "isTemporary" (not (default dict .Values.registrar.persistence).enabled) "links" (default "off" .Values.registrar.dashboardURL) "queueFor" (include "tandem.poolNames" .)) .Values.registrar)) | nindent 10 }}
+          {{- $own := dict "handoverService" $handover "isTemporary" (not $volume.enabled) "queueFor" (include "tandem.poolNames" .) }}
+          {{- if $isServer }}
+            - {name: direct, containerPort: 7949}
+          {{- $_ := merge $own (dict "isServer" true "links" .Values.registrar.dashboardURL) }}
+          {{- else }}
+          {{- $_ := merge $own (dict "voters" .Values.registrar.replicas "links" (default "off" .Values.registrar.dashboardURL)) }}
+          {{- end }}
+          {{- include "tandem.container" (list . (merge $own .Values.registrar)) | nindent 10 }}
           volumeMounts:
             - {name: state, mountPath: /var/lib/tandem}
             {{- if $database.secret }}

@@ -15,17 +15,20 @@ spec:
       {{- include "tandem.selectorLabels" $ | nindent 6 }}
       tandem-metrics: "true"
   endpoints:
-    - port: http
+    {{- /* Beside servers, nodes have no certificate. */}}
+    {{- range $port := ternary (list "http") (list "http" "http-plain") (not $.Values.server.enabled) }}
+    - port: {{ $port }}
       path: /metrics
       {{- if not $.Values.insecure }}
       authorization: {credentials: {name: {{ include "tandem.keys" $ }}, key: metrics-token}}
       {{- end }}
-      {{- with include "tandem.tls" $ }}
+      {{- with and $.Values.server.enabled (eq $port "http") (include "tandem.keys" $) | default (include "tandem.tls" $) }}
       scheme: https
       tlsConfig: {ca: {secret: {name: {{ . }}, key: ca.crt}}, serverName: {{ include "tandem.fullname" $ }}-registrar}
       {{- end }}
-      {{- with .interval }}
+      {{- with $.Values.serviceMonitor.interval }}
       interval: {{ . }}
       {{- end }}
+    {{- end }}
 {{- end }}
 {{- end }}

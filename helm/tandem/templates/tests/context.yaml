@@ -68,7 +68,7 @@ securityContext: {{- toYaml .Values.securityContext | nindent 2 }}
 {{- /* The URL of each registrar, with commas. */}}
 {{- define "tandem.registrars" -}}
 {{- $name := printf "%s-registrar" (include "tandem.fullname" .) -}}
-{{- $scheme := ternary "http" "https" (empty (include "tandem.tls" .)) -}}
+{{- $scheme := ternary "http" "https" (empty (include "tandem.hasHTTPS" .)) -}}
 {{- $all := list -}}
 {{- range $i := until (int .Values.registrar.replicas) }}
 {{- $all = append $all (printf "%s://%s-%d.%s-headless:8400" $scheme $name $i $name) -}}

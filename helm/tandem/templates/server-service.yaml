@@ -1,0 +1,28 @@
+{{- include "tandem.complete" . }}
+{{- if .Values.server.enabled }}
+{{- $name := printf "%s-server" (include "tandem.fullname" .) }}
+{{- /* Machines take the port 4222 if it answers, so this service must not have it. */}}
+{{- $nginx := dict }}
+{{- range $key, $value := dict "backend-protocol" "HTTPS" "proxy-read-timeout" "3600" "proxy-send-timeout" "3600" "proxy-body-size" "0" "proxy-request-buffering" "off" }}
+{{- $_ := set $nginx (printf "nginx.ingress.kubernetes.io/%s" $key) $value }}
+{{- end }}
+{{- $exposed := deepCopy (pick .Values.registrar "ingress" "httpRoute") }}
+{{- $_ := set $exposed.ingress "annotations" (merge (default dict $exposed.ingress.annotations) $nginx) }}
+{{- $_ := set $exposed.httpRoute "timeouts" (dict "request" "0s") -}}
+# The one port, for people, programs and the machines that join.
+apiVersion: v1
+kind: Service
+metadata:
+  {{- include "tandem.metadata" (list . $name "registrar" .Values.registrar.service.annotations) | nindent 2 }}
+spec:
+  type: {{ .Values.registrar.service.type }}
+  {{- if eq (int .Values.registrar.replicas) 1 }}
+  publishNotReadyAddresses: true # There is no other to go to while it drains.
+  {{- end }}
+  selector:
+    {{- include "tandem.selectorLabels" . | nindent 4 }}
+    app.kubernetes.io/component: registrar
+  ports:
+    - {name: https, port: 8400, targetPort: http, appProtocol: https{{ with .Values.server.nodePort }}, nodePort: {{ . }}{{ end }}}
+{{ include "tandem.expose" (list . $exposed $name 8400 "registrar") }}
+{{- end }}
