@@ -25,7 +25,13 @@ func quote(t *testing.T, file, pattern string) string {
 // manual returns the first block of code in that language under the heading "Your own workers" of the chart's README.
 func manual(t *testing.T, language string) string {
 	t.Helper()
-	return quote(t, chart+"/README.md", "(?s)## Your own workers.*?```"+language+"\n(.*?)```")
+	return block(t, "Your own workers", language)
+}
+
+// block is manual for any heading.
+func block(t *testing.T, heading, language string) string {
+	t.Helper()
+	return quote(t, chart+"/README.md", "(?s)## "+heading+".*?```"+language+"\n(.*?)```")
 }
 
 // file writes text to a temporary file, and returns its path.
@@ -56,8 +62,8 @@ func newBuilder(t *testing.T) *builder {
 	b.run(t, "pull", "--quiet", "oci-archive:"+rig+"/images/tandem.tar")
 	b.run(t, "tag", "ghcr.io/tandem-actors/tandem:"+version(t, chart), "tandem:"+version(t, chart))
 	empty := b.run(t, "from", "scratch")
-	b.run(t, "add", "--quiet", empty, rig+"/python.tar", "/")
-	b.run(t, "config", "--env=PATH=/usr/local/bin:/usr/bin:/bin", empty)
+	b.run(t, "add", "--quiet", empty, rig+"/python-trixie.tar", "/")
+	b.run(t, "config", "--env=PATH=/usr/local/bin:/usr/bin:/bin", "--env=PIP_BREAK_SYSTEM_PACKAGES=1", "--env=PIP_NO_INDEX=1", empty)
 	b.run(t, "commit", "--quiet", "--rm", empty, b.base)
 	return b
 }
@@ -71,6 +77,18 @@ func version(t *testing.T, chartDir string) string {
 func (b *builder) run(t *testing.T, args ...string) string {
 	t.Helper()
 	return strings.TrimSpace(run(t, "buildah", slices.Concat(b.flags, args)...))
+}
+
+// wheel writes the Python package into dir.
+func (b *builder) wheel(t *testing.T, dir string) {
+	t.Helper()
+	source, err := filepath.Abs("../..")
+	if err != nil {
+		t.Fatal(err)
+	}
+	container := b.run(t, "from", "--pull-never", b.base)
+	b.run(t, "run", "--isolation=chroot", "--volume="+source+":/source:ro", "--volume="+dir+":/out", container,
+		"pip", "wheel", "--no-deps", "--no-build-isolation", "--wheel-dir=/out", "/source/clients/python")
 }
 
 // build carries out a Dockerfile with the files in dir, and gives the image to every machine.

@@ -50,7 +50,7 @@ func (r *release) followNotes(t *testing.T) {
 	for text := range strings.Lines(run(t, "helm", "get", "notes", "tandem", "--namespace="+r.namespace)) {
 		text = strings.TrimSpace(text)
 		name, _, _ := strings.Cut(text, " ")
-		if !slices.Contains([]string{"kubectl", "helm", "registrar", "node"}, name) {
+		if !slices.Contains([]string{"kubectl", "helm", "tandem"}, name) {
 			continue
 		}
 		commands++

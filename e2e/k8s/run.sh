@@ -37,10 +37,11 @@ image -o "$RIG/images/tandem.tar" -name "ghcr.io/tandem-actors/tandem:$tag" "${p
 image -o "$RIG/images/e2e.tar" -name localhost/tandem-e2e:v1 "${product[@]}" ./e2e/k8s/load ./e2e/k8s/tree
 image -o "$RIG/images/pause.tar" -name $PAUSE -run tree ./e2e/k8s/tree
 
-# The rig has no registry, so Debian with Python stands in for the base image of the chart's recipe.
-if [ ! -e "$RIG/python.tar" ]; then
-	mmdebstrap --quiet --variant=essential --include=python3 bookworm "$RIG/python.new.tar"
-	mv "$RIG/python.new.tar" "$RIG/python.tar"
+# The rig has no registry, so Debian with Python stands in for the base image of the chart's recipes. It has what
+# pip would download.
+if [ ! -e "$RIG/python-trixie.tar" ]; then
+	mmdebstrap --quiet --variant=essential --include=python3-pip,python3-hatchling,python3-pydantic,python3-certifi trixie "$RIG/python.new.tar"
+	mv "$RIG/python.new.tar" "$RIG/python-trixie.tar"
 fi
 
 # The chart and the commands of the last release, from which a test upgrades.
