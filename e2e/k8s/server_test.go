@@ -43,6 +43,12 @@ func TestServers_letAnOutsideMachineJoin(t *testing.T) {
 		run  func(*testing.T)
 	}{
 		{"helm test and the commands of the notes work", r.followNotes},
+		{"no log has a token, and no outsider the address of a pod", func(t *testing.T) {
+			if logs := r.kubectl(t, "logs", "--selector=app.kubernetes.io/instance=tandem", "--tail=-1"); strings.Contains(logs, "~tdm_") {
+				t.Errorf("the logs have a token:\n%s", logs)
+			}
+			m.knowsOnlyTheFront(t)
+		}},
 		{"a server is deleted", func(t *testing.T) {
 			r.kubectl(t, "delete", "pod", "tandem-registrar-0", "--wait=false")
 			r.replaced(t, func() { m.runJobs(t) })
@@ -58,12 +64,6 @@ func TestServers_letAnOutsideMachineJoin(t *testing.T) {
 			run(t, "helm", "upgrade", "tandem", chart, "--namespace="+r.namespace, "--wait", "--reuse-values", "--set=registrar.replicas=1")
 			r.revokes(t)
 			m.awaitJobs(t)
-		}},
-		{"no log has a token, and no outsider the address of a pod", func(t *testing.T) {
-			if logs := r.kubectl(t, "logs", "--selector=app.kubernetes.io/instance=tandem", "--tail=-1"); strings.Contains(logs, "~tdm_") {
-				t.Errorf("the logs have a token:\n%s", logs)
-			}
-			m.knowsOnlyTheFront(t)
 		}},
 	} {
 		if !t.Run(step.name, step.run) {

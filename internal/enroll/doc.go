@@ -42,6 +42,8 @@
 //	machines.json  the keys of all machines
 //	self.json      the address of this server
 //	names          further names for this server's certificate, one on each line
+//	front          the address of a load balancer before all servers, if there is one
+//	tokens.seeded  the tokens that the server has taken from its seed, if it has one
 //
 // A machine that has joined has node, ca.crt, and cluster.json with the addresses of the servers. All these JSON files
 // have the version 1.
@@ -52,4 +54,5 @@
 // that of a machine that has joined. handler.go and client.go are the two ends of the HTTP routes, and admit.go and
 // ownkey.go those of a machine's key. trust.go verifies a
 // server, and route.go finds the way to it. upkeep.go renews a server's certificate, and sends its ledger to the others.
+// seed.go, peers.go and front.go are for servers that start all alike, change their addresses, and have a load balancer.
 package enroll
