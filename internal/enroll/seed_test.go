@@ -35,7 +35,8 @@ func newSeed(t *testing.T, token string) string {
 func TestOpenSeeded_followsItsSeedAndNoOther(t *testing.T) {
 	t.Parallel()
 	const first, second = "the-first-token-of-the-seed", "the-second-token-of-the-seed"
-	dir, seed, other := t.TempDir(), newSeed(t, first), newSeed(t, second)
+	dir := t.TempDir()
+	seed, other := newSeed(t, first), newSeed(t, second)
 	f := &fixture{T: t, Service: &Service{State: must(OpenSeeded(dir, seed))}}
 	minted := f.mint(Login)
 	if !f.accepts(first) {

@@ -25,7 +25,8 @@ func (s *server) printBanner(ctx context.Context, w io.Writer, self enroll.Serve
 	var b strings.Builder
 	fmt.Fprintf(&b, "Tandem server %s, with its keys and history in %s. Ctrl-C stops it.\n\n", self.Name, cli.Quote(s.dir))
 	gateway := self.At(self.Gateway)
-	if self = self.Behind(s.fleet.front); s.fleet.front != "" {
+	if s.fleet.front != "" {
+		self = self.Behind(s.fleet.front)
 		gateway = s.fleet.front + enroll.PathGateway
 	}
 	fmt.Fprintf(&b, "  dashboard  https://%s\n  gateway    https://%s\n\n", self.At(self.API), gateway)
