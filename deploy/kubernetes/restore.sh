@@ -7,7 +7,8 @@ backup=${1:?$usage} image=${2:?$usage} registrars=${3:?$usage}
 
 tandem registrar restore "$backup" --check
 kubectl scale statefulset tandem-registrar --replicas=0
-kubectl wait --for=delete pod -l app.kubernetes.io/instance=tandem,app.kubernetes.io/component=registrar --timeout=2m
+echo "waiting until they have stopped; a server first lets the calls through its gateway end"
+kubectl wait --for=delete pod -l app.kubernetes.io/instance=tandem,app.kubernetes.io/component=registrar --timeout=24h
 for i in $(seq 0 $((registrars - 1))); do
   kubectl run "restore-$i" -i --rm --restart=Never --image="$image" --override-type=strategic --overrides='{"spec": {
     "securityContext": {"runAsUser": 65532, "fsGroup": 65532},

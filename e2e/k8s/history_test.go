@@ -81,7 +81,7 @@ func (r *release) provideVolumes(t *testing.T, n int) {
 	})
 }
 
-// addVolumes follows the steps of docs/kubernetes.md. values turn the volumes on.
+// addVolumes follows the steps of the chart's README. values turn the volumes on.
 func (r *release) addVolumes(t *testing.T, values []string) {
 	t.Helper()
 	r.provideVolumes(t, 3)

@@ -30,8 +30,8 @@ server:
   # Run `tandem server`: with TLS, volumes, tokens that you can revoke, and one port for people and for machines that join.
   # It cannot change in an installed release.
   enabled: false
-  # HOST or HOST:PORT at which people and machines reach the service FULLNAME-server. The default port is 8400. If empty,
-  # the first host of the Ingress or HTTPRoute with the port 443, or else the name of that service.
+  # HOST or HOST:PORT at which people and machines reach the service FULLNAME-server. The default port is that of
+  # `nodePort`, 443 behind an Ingress or HTTPRoute, or else 8400. If empty, the first host of the Ingress or HTTPRoute with the port 443, or else the name of that service.
   address: ""
   # The port of that service on each machine, if registrar.service.type is NodePort. If 0, Kubernetes chooses one.
   nodePort: 0

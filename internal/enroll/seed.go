@@ -43,9 +43,6 @@ func OpenSeeded(stateDir, seed string) (*State, error) {
 	if err != nil {
 		return nil, err
 	}
-	if s.Pin() != pinOf(cert) {
-		return nil, ErrOtherSeed
-	}
 	if err := s.follow(seed); err != nil {
 		return nil, err
 	}
@@ -83,7 +80,7 @@ func readSeedKeys(seed string) (map[string]string, error) {
 			return nil, err
 		}
 	}
-	if _, err := keys.ListedTokens(seed); err != nil {
+	if _, err := keys.ListedTokens(seed); err != nil && !errors.Is(err, keys.ErrNoToken) { // The ledger has tokens, too.
 		return nil, err
 	}
 	files := make(map[string]string)
@@ -102,6 +99,13 @@ func (s *State) follow(seed string) error {
 	files, err := readSeedKeys(seed)
 	if err != nil {
 		return err
+	}
+	cert, err := readFile(seed, caFile, parseCertificate) // After the keys, in case all files are just being replaced.
+	if err != nil {
+		return err
+	}
+	if pinOf(cert) != s.Pin() { // The server may have the last copy of its own keys.
+		return ErrOtherSeed
 	}
 	lock, err := s.lock()
 	if err != nil {

@@ -45,6 +45,9 @@ func TestOpenSeeded_followsItsSeedAndNoOther(t *testing.T) {
 	if _, err := OpenSeeded(dir, other); !errors.Is(err, ErrOtherSeed) || f.accepts(second) {
 		t.Fatalf("with another seed, the error is %v", err)
 	}
+	if err := f.State.follow(other); !errors.Is(err, ErrOtherSeed) || f.accepts(second) {
+		t.Fatalf("when the seed of a running server is replaced, the error is %v", err)
+	}
 
 	for _, name := range []string{keys.Node, keys.Tokens} {
 		if err := os.Rename(filepath.Join(other, name), filepath.Join(seed, name)); err != nil {
@@ -57,6 +60,9 @@ func TestOpenSeeded_followsItsSeedAndNoOther(t *testing.T) {
 	}
 	if must(readFile(f.State.dir, keys.Node, asText)) != must(readFile(seed, keys.Node, asText)) {
 		t.Error("the server has kept the old node key")
+	}
+	if err := errors.Join(writeFile(seed, keys.Tokens, nil), f.State.follow(seed)); err != nil || f.accepts(second) || !f.accepts(minted) {
+		t.Errorf("the last token of the seed cannot be removed: %v", err)
 	}
 }
 

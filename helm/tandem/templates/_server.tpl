@@ -10,8 +10,15 @@
 {{- range $hosts }}
 {{- if not (or $address (contains "*" .)) }}{{ $address = printf "%s:443" . }}{{ end }}
 {{- end }}
+{{- $port := 8400 }}
+{{- with .Values.registrar }}
+{{- if not $address }}
+{{- else if $.Values.server.nodePort }}{{ if eq .service.type "NodePort" }}{{ $port = int $.Values.server.nodePort }}{{ end }}
+{{- else if and (eq .service.type "ClusterIP") (or .ingress.enabled .httpRoute.enabled) }}{{ $port = 443 }}
+{{- end }}
+{{- end }}
 {{- $address = default (printf "%s-server.%s.svc" (include "tandem.fullname" .) .Release.Namespace) $address }}
-{{- $address }}{{ if not (contains ":" $address) }}:8400{{ end }}
+{{- $address }}{{ if not (contains ":" $address) }}:{{ $port }}{{ end }}
 {{- end }}
 
 {{/* The arguments of a server that a registrar does not have. */}}

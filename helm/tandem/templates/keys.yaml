@@ -2,6 +2,9 @@
 {{- if and (not .Values.insecure) (not .Values.keys.existingSecret) }}
 {{- $name := include "tandem.keys" . }}
 {{- $old := lookup "v1" "Secret" .Release.Namespace $name }}
+{{- if and .Values.server.enabled (not $old) (lookup "apps/v1" "StatefulSet" .Release.Namespace (printf "%s-registrar" (include "tandem.fullname" .))) }}
+{{- fail (printf "server.enabled: the Secret %s is gone, and the volumes work only with its keys. Nothing has changed. Restore it from your backup, or as the chart's README says under \"Access\"." $name) }}
+{{- end }}
 {{- $admin := randAlphaNum 32 }}
 {{- $metrics := randAlphaNum 32 }}
 {{- $fresh := dict "node" (randBytes 32) "registrar" (randBytes 32) "tokens" (printf "admin %s\nobserve %s\n" $admin $metrics) "admin-token" $admin "metrics-token" $metrics }}

@@ -89,6 +89,9 @@ type tokenTable struct {
 	index  func() *tokenIndex  // It makes the index on first use. It is nil if the file could not be read.
 }
 
+// ErrNoToken says that a file of tokens has no error, but no token either.
+var ErrNoToken = errors.New("it holds no token")
+
 // parseTokens returns the tokens of all valid lines, and an error for the first other line.
 func parseTokens(text string) (tokenTable, error) {
 	labels := make(map[[4]byte][]string)
@@ -123,7 +126,7 @@ func parseTokens(text string) (tokenTable, error) {
 		return nil
 	})
 	if err == nil && len(t.grants) == 0 {
-		err = errors.New("it holds no token")
+		err = ErrNoToken
 	}
 	return t, err
 }
@@ -189,7 +192,7 @@ func ReadToken(path string) (token string, err error) {
 		return nil
 	})
 	if token == "" {
-		return "", &Error{path, errors.New("it holds no token"), "commands cannot use a hash or an expired token; save your token in a file of its own, and give --token-file or $TANDEM_TOKEN_FILE that file"}
+		return "", &Error{path, ErrNoToken, "commands cannot use a hash or an expired token; save your token in a file of its own, and give --token-file or $TANDEM_TOKEN_FILE that file"}
 	}
 	return token, nil
 }

@@ -21,7 +21,7 @@ type TokenSet struct {
 	log    *slog.Logger
 	readAt time.Time
 	now    tokenFile
-	// changed has the tokens that have left the file in the last damagedGrace, by the prefixes of their hashes.
+	// changed has the tokens that have left the file in the last missingGrace, by the prefixes of their hashes.
 	changed map[[8]byte]time.Time
 }
 
