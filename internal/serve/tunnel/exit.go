@@ -18,6 +18,7 @@ const hintUpgrade = "a proxy must pass WebSockets on; in nginx, set the headers 
 // To returns the far end of tunnels to addr. Its handlers return when either side closes its connection.
 func To(addr string) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		web.LimitUnguarded(w, r)
 		if !strings.EqualFold(r.Header.Get("Upgrade"), "websocket") {
 			web.Problemf(http.StatusBadRequest, "invalid", "the request asks for no WebSocket").WithHint(hintUpgrade).Write(w)
 			return

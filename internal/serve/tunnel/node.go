@@ -20,6 +20,7 @@ const (
 // ToNode returns the far end of tunnels to the node self, and refuses those to any other. admit must close each tunnel.
 func ToNode(self identity.UUID, admit func(net.Conn)) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		web.LimitUnguarded(w, r)
 		if r.URL.Query().Get("node") != self.String() {
 			web.Problemf(http.StatusNotFound, "not-found", "that is not the node of this server").Write(w)
 			return

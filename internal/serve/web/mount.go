@@ -8,6 +8,7 @@ import (
 	"path"
 	"strings"
 	"sync/atomic"
+	"time"
 )
 
 // With HeaderPart set to PartGateway, a client says that it wants a gateway. So its URL may be the bare address of a port
@@ -57,7 +58,7 @@ func Below(prefix string, h http.Handler) Mount {
 		route, hasPrefix := strings.CutPrefix(r.URL.EscapedPath(), prefix)
 		if clean := cleanPath(route); hasPrefix && clean != route {
 			query := url.URL{RawQuery: r.URL.RawQuery}
-			w.Header().Set("Connection", "close") // No deadline covers a body that the client has yet to send.
+			LimitUnguarded(w, r)
 			http.Redirect(w, r, prefix+clean+query.String(), http.StatusTemporaryRedirect)
 			return
 		}
@@ -92,6 +93,17 @@ func (p *Pending) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		(*h).ServeHTTP(w, r)
 		return
 	}
-	w.Header().Set("Connection", "close") // No deadline covers a body that the client has yet to send.
+	LimitUnguarded(w, r)
 	Problemf(http.StatusServiceUnavailable, "not-ready", "the server is starting").WithRetry(1).Write(w)
+}
+
+// LimitUnguarded gives deadlines to a request that no [Guard] protects, and whose body nobody reads. The server would
+// wait for that body without end. A hijack clears them.
+func LimitUnguarded(w http.ResponseWriter, r *http.Request) {
+	control := http.NewResponseController(w)
+	_ = control.SetWriteDeadline(time.Now().Add(BodyTimeout + WriteTimeout)) // It fails if the client has left.
+	if r.ContentLength != 0 {
+		w.Header().Set("Connection", "close")
+		_ = control.SetReadDeadline(time.Now().Add(BodyTimeout))
+	}
 }
