@@ -13,7 +13,7 @@ const (
 	offerAfter = 8
 
 	// offerAfterBeats is the number of heartbeats and answers to heartbeats that also cause an offer. They show that a
-	// call lasts, and only a direct connection tells at once when the peer dies. In one interval, a node sends two: its
+	// call lasts, and only a direct connection without a tunnel tells at once when the peer dies. In one interval, a node sends two: its
 	// own heartbeat, and its answer to the peer's. A limit of one would often be reached during a brief call.
 	offerAfterBeats = 2
 
@@ -70,7 +70,7 @@ func (s *directState) countBeat() {
 // room for a connection.
 func (t *table) shouldOffer(now time.Time, p *peer) bool {
 	s := &p.direct
-	if s.sent++; s.sent < offerAfter && s.beats < offerAfterBeats || now.Before(s.offerAt) {
+	if s.sent++; s.sent < offerAfter && s.beats < offerAfterBeats || now.Before(s.offerAt) || now.Before(t.directFrom) {
 		return false
 	}
 	if !t.offersFirst(p) || !p.isVersionKnown || t.version(p) < directVersion || p.versionErr != nil || len(t.directPeers) >= maxDirectConns {
