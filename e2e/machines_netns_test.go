@@ -249,3 +249,28 @@ func TestLongMachines_outlastTheFirstOfThreeServers(t *testing.T) {
 	b.tandem("server --forget a").prints(1, `needs both until a third`)
 	b.exits(0, `revoked`, "token revoke admin")
 }
+
+func TestLongMachines_thatShareAHomeAreRemovedOneByOne(t *testing.T) {
+	testkit.Long(t)
+	t.Parallel()
+	all := newComputers(t, "a", "first", "second", "third")
+	a := all[0]
+	join := a.tandem("server").prints(1, `^  tandem (join .*)$`)[1]
+	var running []*program
+	for i, line := range []string{join, join, "join"} { // The third has no token.
+		c := all[i+1]
+		c.home = all[1].home
+		running = append(running, c.tandem(line, "--pool="+c.name+"=true"))
+		running[i].prints(1, `"joined the cluster"`)
+	}
+	askUntil(t, "two machines with three pools", func() bool {
+		return regexp.MustCompile(`first +up +own .* first,third\nsecond +up +own .* second$`).MatchString(a.exits(0, ``, "machines"))
+	})
+	a.exits(3, `"third" is no machine, but a node of the machine first`, "machines remove third")
+	a.exits(0, `REMOVED`, "machines remove second")
+	running[1].prints(1, `this machine was removed`)
+	running[1].wait()
+	all[2].exits(7, `this machine was removed`, join)
+	a.exits(0, ``, "exec first")
+	a.exits(0, ``, "exec third")
+}

@@ -77,7 +77,7 @@ func TestMachines_areListedDrainedAndRemovedFromALaptop(t *testing.T) {
 	server := a.start(append([]string{"server", "--name=a"}, freePorts...)...)
 	laptop.expect(3, `log in as an admin`, "token", "list", "--state-dir", t.TempDir())
 	laptop.expect(0, `current cluster`, strings.Fields(server.prints(1, `^  td (login \S+ --token \S+)$`)[1])...)
-	join := append(strings.Fields(laptop.expect(0, `^td join `, "token", "join"))[1:], "--name=gpu", "--pool=sh=sh -c")
+	join := append(strings.Fields(laptop.expect(0, `^td join `, "token", "join"))[1:], "--name=gpu", "--pool=sh=sh -c", "--drain-grace=1h")
 	machine := gpu.start(join...)
 	machine.prints(1, `"joined the cluster"`)
 	laptop.await(`(?m)^a-server +up +server .*\ngpu +up +own +\S+ +\d\S+ +now +sh$`, "machines")
@@ -96,6 +96,8 @@ func TestMachines_areListedDrainedAndRemovedFromALaptop(t *testing.T) {
 	machine.prints(1, `"joined the cluster"`)
 	id := laptop.expect(0, ``, "exec", "sh", "-d", "--", "echo pid $$; exec sleep 600")
 	pid := number(t, laptop.await(`pid (\d+)`, "logs", id)[1])
+	machine.signal(syscall.SIGTERM) // It hears of its removal also while it drains.
+	machine.prints(1, `"node draining"`)
 	laptop.expect(0, `(?s)\ngpu .*td token revoke [0-9a-f]{8}`, "machines", "remove", "gpu", "--reason=it was stolen")
 	laptop.expect(0, `lost.*was removed by admin.*: it was stolen`, "runs", "-o", "jsonl")
 	machine.prints(1, `this machine was removed by admin.*: it was stolen`)

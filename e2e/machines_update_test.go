@@ -20,7 +20,9 @@ func TestLongUpdate_needsNoNewTokenOrLogin(t *testing.T) {
 	}
 	works := func(tandem func(*computer, string, ...string) *program, pool string) {
 		t.Helper()
-		askUntil(t, "a job on "+pool, func() bool { return tandem(laptop, "exec --queue "+pool).wait() == 0 && tandem(laptop, "exec "+pool).wait() == 0 })
+		askUntil(t, "a job on "+pool, func() bool {
+			return tandem(laptop, "exec --queue "+pool).wait() == 0 && tandem(laptop, "exec "+pool).wait() == 0
+		})
 	}
 	lists := func(rows ...string) {
 		t.Helper()

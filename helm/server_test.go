@@ -80,3 +80,17 @@ func TestServers_neitherReplaceRegistrarsNorAreReplaced(t *testing.T) {
 		}
 	}
 }
+
+func TestServers_addThePortOfTheirWayInToTheAddress(t *testing.T) {
+	t.Parallel()
+	for set, want := range map[string]string{
+		"registrar.service.type=LoadBalancer":                   "8400",
+		"registrar.service.type=NodePort,server.nodePort=30840": "30840",
+		"registrar.ingress.enabled=true":                        "443",
+	} {
+		out, problem, err := helm(t, "template", "tandem", "tandem", "--set=server.enabled=true,server.address=a.example,"+set)
+		if err != nil || !strings.Contains(out, "--front=a.example:"+want+"\n") {
+			t.Errorf("with %s, the front lacks the port %s: %v %s", set, want, err, problem)
+		}
+	}
+}

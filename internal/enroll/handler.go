@@ -172,7 +172,7 @@ func (s *Service) enroll(r *http.Request, port Port) (*Grant, error) {
 		g.NodeKey, err = s.keyFor(r, asked.Applicant, l.find(token))
 	case JoinServer:
 		err = s.State.addAllKeys(g)
-	case Login:
+	case Login, member:
 	}
 	if err != nil {
 		return nil, err

@@ -111,7 +111,7 @@ func (p plan) try() (err error) {
 // neededIn returns a path in dir that programs need, or "". A working directory there would also lead past the cover.
 func neededIn(dir string) string {
 	program, _ := os.Executable() // The shim is beside it.
-	home, _ := os.UserHomeDir() // Without one, programs need none.
+	home, _ := os.UserHomeDir()   // Without one, programs need none.
 	for _, path := range []string{".", os.TempDir(), home, program} {
 		if path != "" && isWithin(path, dir) {
 			return realPath(path)

@@ -52,7 +52,7 @@ func hider() (err error) {
 		return err
 	}
 	g := NewGroup()
-	defer g.Close(context.Background()) //nolint:errcheck // All programs have ended.
+	defer g.Close(context.Background())
 	const isHidden = `
 		umount state token 2>/dev/null
 		test -z "$(cat state/key token /proc/$HOST/root$DIR/state/key /proc/$HOST/environ 2>/dev/null)"`

@@ -77,7 +77,7 @@ func describeTokens(all ...enroll.Token) Tokens {
 
 // Tokens returns all tokens.
 func (l Ledger) Tokens(context.Context) (Tokens, error) {
-	ledger, err := l.State.Ledger()
+	ledger, err := l.Ledger()
 	return describeTokens(ledger.Tokens...), err
 }
 

@@ -6,6 +6,7 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
+	"time"
 )
 
 func TestBelow_hidesItsPrefixOnlyFromTheHandler(t *testing.T) {
@@ -60,5 +61,25 @@ func TestBelow_keepsItsPrefixInRedirectsAndDocuments(t *testing.T) {
 		if !strings.Contains(plain, "Test") || strings.Contains(plain, "servers") || !strings.Contains(below, "/gateway") {
 			t.Errorf("%s is %s, and below the prefix %s", path, plain, below)
 		}
+	}
+}
+
+// A timedRecorder notes the deadline for reading.
+type timedRecorder struct {
+	*httptest.ResponseRecorder
+	deadline time.Time
+}
+
+func (r *timedRecorder) SetReadDeadline(t time.Time) error {
+	r.deadline = t
+	return nil
+}
+
+func TestPending_awaitsNoBodyForEver(t *testing.T) {
+	t.Parallel()
+	w := &timedRecorder{ResponseRecorder: httptest.NewRecorder()}
+	new(Pending).ServeHTTP(w, httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/", strings.NewReader("unread")))
+	if w.deadline.IsZero() || w.Header().Get("Connection") != "close" {
+		t.Errorf("the body has the deadline %v, and the answer the headers %v", w.deadline, w.Header())
 	}
 }
