@@ -106,7 +106,7 @@ func TestMachines_areListedDrainedAndRemovedFromALaptop(t *testing.T) {
 	}
 	gpu.expect(7, `this machine was removed`, join...)
 	a.withHome().expect(7, `gpu was removed .* needs a new token`, join...)
-	laptop.expect(0, `^a-server\n$`, "machines", "-o", "name")
+	laptop.expect(0, `^a-server\n$`, "machines", "list", "-o", "name")
 	gpu.start(strings.Fields(laptop.expect(0, ``, "token", "join"))[1:]...).prints(1, `"joined the cluster"`)
 
 	login := strings.Fields(laptop.expect(0, `^td login `, "token", "login", "bob"))[1:]

@@ -16,7 +16,7 @@ import (
 
 // This file decides which machines have a key (E10 to E13).
 
-// maxMachines is low enough that a broker can try all keys for a login.
+// maxMachines is low enough that a broker can try all keys for a login, which then takes up to 8 ms.
 //
 // Limit (cluster): Machines with a key of their own: {}, with absent ones. No further machine can join, until you remove
 // some.

@@ -23,8 +23,15 @@ const hintMachines = "see their names with: node machines"
 
 // MachinesCommand returns the command machines, which stands at the top of tandem.
 func MachinesCommand() *cobra.Command {
+	cmd, list := listMachinesCommand("machines"), listMachinesCommand("list")
+	list.Hidden = true // People type it, because tokens and schedules have it.
+	cmd.AddCommand(list, drainMachineCommand(), removeMachinesCommand())
+	return cmd
+}
+
+func listMachinesCommand(name string) *cobra.Command {
 	cmd := &cobra.Command{
-		Use:   "machines",
+		Use:   name,
 		Short: "List, drain and remove the machines of a server's cluster",
 		Long: `List the machines of a server's cluster, also absent ones. A pool of a Python app has
 a hash of its source files, so a machine with other code stands out.
@@ -41,7 +48,6 @@ KEY is "own" for a machine that can be removed. Nodes of release 0.4 and those o
 		}
 		return a.show(list.Head, machineList(list))
 	}
-	cmd.AddCommand(drainMachineCommand(), removeMachinesCommand())
 	return cmd
 }
 
