@@ -48,7 +48,8 @@ type joiner struct {
 	addrs      []string // What SERVER may mean, or nil.
 	tunnels    tunnels
 	isTunneled atomic.Bool
-	member     *enroll.Member // nil until the machine has joined
+	member     *enroll.Member // nil until the machine has joined; once the node has, only stayMember uses it
+	urls       string         // Those of the member at the start.
 	log        *slog.Logger
 	usageHint  string // how to give the command a server
 }
@@ -111,7 +112,7 @@ func (j *joiner) run(cmd *cobra.Command, args []string) (err error) {
 				j.log.Warn("this machine offers no pools", slog.String("reason", "it was started without --pool, --app, or a --config that has pools"))
 			}
 			// Log: The machine takes work.
-			j.log.Info("joined the cluster", slog.String("url", j.member.URLs()))
+			j.log.Info("joined the cluster", slog.String("url", j.urls))
 			return nil
 		},
 	})
@@ -176,12 +177,13 @@ func (j *joiner) connect(ctx context.Context, log *slog.Logger) (urls string, er
 	if err := j.followStanding(ctx); err != nil {
 		return "", err
 	}
+	j.urls = j.member.URLs()
 	if j.member.Route.IsTunneled {
 		j.isTunneled.Store(true)
 		j.tunnels.set(j.member.Tunnels())
 		return j.tunnels.open(ctx, log)
 	}
-	return j.member.URLs(), nil
+	return j.urls, nil
 }
 
 // becomeMember sets j.member from the keys in j.dir, or from the token.

@@ -235,7 +235,7 @@ func (s *appServer) runAtServer(cmd *cobra.Command) error {
 func (s *appServer) hosting(cmd *cobra.Command) node.Hosting {
 	_ = cli.SetDefault(cmd, "ring", "") // The values are valid.
 	_ = cli.SetDefault(cmd, "join-timeout", serverTimeout)
-	return node.Hosting{SharedDir: filepath.Join(wholeOf(s.dir), "serve"), Ready: func(string) error { return s.logServing(s.member.URLs()) }}
+	return node.Hosting{SharedDir: filepath.Join(wholeOf(s.dir), "serve"), Ready: func(string) error { return s.logServing(s.urls) }}
 }
 
 func (s *appServer) logServing(url string) error {
