@@ -61,7 +61,8 @@ def _elements(sequence: bytes) -> list[bytes]:
 def _content(data: bytes, at: int) -> tuple[int, int]:
     """Returns where the content of the element at that place begins and ends."""
     size, start = data[at + 1], at + 2
-    if size == 0x80 or data[at] & 0x1F == 0x1F:  # OpenSSL takes these forms of BER, and could find another key than we do.
+    # OpenSSL takes these forms of BER, and could find another key than we do.
+    if size == 0x80 or data[at] & 0x1F == 0x1F:
         raise IndexError("not DER")
     if size < 0x80:
         return start, start + size
