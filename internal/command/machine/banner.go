@@ -24,12 +24,11 @@ func (s *server) printBanner(ctx context.Context, w io.Writer, self enroll.Serve
 	}
 	var b strings.Builder
 	fmt.Fprintf(&b, "Tandem server %s, with its keys and history in %s. Ctrl-C stops it.\n\n", self.Name, cli.Quote(s.dir))
-	gateway := self.At(self.Gateway)
+	shown, gateway := self.Behind(s.fleet.front), self.At(self.Gateway)
 	if s.fleet.front != "" {
-		self = self.Behind(s.fleet.front)
 		gateway = s.fleet.front + enroll.PathGateway
 	}
-	fmt.Fprintf(&b, "  dashboard  https://%s\n  gateway    https://%s\n\n", self.At(self.API), gateway)
+	fmt.Fprintf(&b, "  dashboard  https://%s\n  gateway    https://%s\n\n", shown.At(shown.API), gateway)
 	if len(ledger.Others(self.Name)) == 1 && s.fleet.peers == "" {
 		b.WriteString("The cluster has two servers, and needs both until a third has joined.\n\n")
 	}
@@ -64,12 +63,10 @@ func (s *server) printFirstTokens(w io.Writer, self enroll.Server) error {
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(w, "On each machine that shall run work, within a day, and with a --pool NAME=COMMAND for each program:\n\n  %s\n\n", commandFor(enroll.Join, self, join))
-	fmt.Fprintf(w, "On your own machine:\n\n  %s\n\n", commandFor(enroll.Login, self, admin))
-	own := savedCluster([]enroll.Server{self}, admin, state.Authority())
-	if s.fleet.front != "" {
-		own.Gateway = own.Registrars[0] + enroll.PathGateway
-	}
+	shown := self.Behind(s.fleet.front)
+	fmt.Fprintf(w, "On each machine that shall run work, within a day, and with a --pool NAME=COMMAND for each program:\n\n  %s\n\n", commandFor(enroll.Join, shown, join))
+	fmt.Fprintf(w, "On your own machine:\n\n  %s\n\n", commandFor(enroll.Login, shown, admin))
+	own := savedCluster([]enroll.Server{self}, admin, state.Authority()) // This machine may not reach the front.
 	switch isCurrent, err := saved.SaveAside(addressOf(self), own); {
 	case err != nil:
 		fmt.Fprintf(w, "Commands on this machine must log in, too: %v\n\n", err)

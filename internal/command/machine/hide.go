@@ -28,7 +28,7 @@ var systemTokenFiles = []string{"/etc/tandem/join.env", "/etc/tandem/server.env"
 // A hideFlag is the flag --hide-keys, which keeps the secrets of a machine from its jobs.
 type hideFlag struct {
 	tokens         *tokenFlags
-	seed           string // The directory of --keys-from, or empty.
+	given          []string // The paths of --keys-from and --tls-key. They may be empty.
 	value, isGiven bool
 }
 
@@ -89,7 +89,7 @@ func (f *hideFlag) refuse() error {
 // otherSecrets returns where this machine may have a token, or the keys of another command than that with the state
 // directory own. Some paths may be empty.
 func (f *hideFlag) otherSecrets(own string) []string {
-	paths := append([]string{systemJoinState, systemState, f.seed}, systemTokenFiles...)
+	paths := slices.Concat([]string{systemJoinState, systemState}, f.given, systemTokenFiles)
 	for _, role := range []string{"join", "server"} {
 		// The home of a unit belongs to its jobs, which could put any link there.
 		if dir, err := (&stateFlag{role: role}).path(); err == nil && (os.Geteuid() == 0 || !isOfUnit(own)) {

@@ -105,7 +105,7 @@ func (s *server) run(cmd *cobra.Command, _ []string) (err error) {
 	if err := s.check(cmd); err != nil {
 		return err
 	}
-	s.hide.seed = s.fleet.seed
+	s.hide.given = []string{s.fleet.seed, s.certificate.key}
 	if err := s.hide.apply(s.dir); err != nil {
 		return err
 	}

@@ -77,7 +77,11 @@ func minting(cmd *cobra.Command, kind enroll.Kind, life string) *cobra.Command {
 		if made.Untold != "" {
 			fmt.Fprintf(cmd.ErrOrStderr(), "note: %s\n", made.Untold)
 		}
-		return out.Print(cmd.OutOrStdout(), newToken{cli.API, made.Token, made.Text, commandAt(kind, source.address(made.Server), made.Text)})
+		addr := made.Server
+		if kind != enroll.JoinServer { // Servers reach each other without a proxy.
+			addr = source.address(addr)
+		}
+		return out.Print(cmd.OutOrStdout(), newToken{cli.API, made.Token, made.Text, commandAt(kind, addr, made.Text)})
 	}
 	source.fallBack(cmd)
 	return cmd
