@@ -195,7 +195,11 @@ func TestLongMachines_outlastEachServerBehindOnePort(t *testing.T) {
 	begun := queue("echo begun; sleep 600")
 	tandem(laptop, "logs -f "+begun).prints(1, `^begun$`)
 	machine.signal(syscall.SIGSTOP) // So it takes no part in its removal.
-	succeeds("machines remove worker --reason stolen")
+	// The servers may still be finding each other. Then the command says what is left, which ends by itself.
+	if code := tandem(laptop, "machines remove worker --reason stolen").wait(); code != 0 && code != 5 {
+		t.Fatalf("the removal exits with %d", code)
+	}
+	askUntil(t, "the machine's run is lost", func() bool { return strings.Contains(succeeds("runs --state lost -o name"), begun) })
 	late := filepath.Join(worker.home, "late")
 	waiting := queue("touch " + late)
 	machine.signal(syscall.SIGCONT)
@@ -205,9 +209,8 @@ func TestLongMachines_outlastEachServerBehindOnePort(t *testing.T) {
 		t.Errorf("the removed machine exits with %d, and after a restart with %d", first, second)
 	}
 	_, missing := os.Stat(late)
-	lost, queued := succeeds("runs --state lost -o name"), succeeds("runs --state queued -o name")
-	if missing == nil || !strings.Contains(lost, begun) || !strings.Contains(queued, waiting) {
-		t.Errorf("after the removal, %q are lost and %q queued; the machine has done the last: %t", lost, queued, missing == nil)
+	if queued := succeeds("runs --state queued -o name"); missing == nil || !strings.Contains(queued, waiting) {
+		t.Errorf("after the removal, %q are queued; the machine has done the last: %t", queued, missing == nil)
 	}
 }
 

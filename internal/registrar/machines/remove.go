@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/discovery"
+	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/enroll"
 	"github.com/tandem-actors/tandem/internal/registrar/history"
 	"github.com/tandem-actors/tandem/transport"
@@ -38,8 +39,13 @@ func (k *Keeper) Remove(ctx context.Context, id string, why enroll.Removal) (Rem
 	}
 	reading, stopReading := context.WithTimeout(ctx, time.Second) // The removal does not depend on the store.
 	defer stopReading()
-	before, _ := k.describe(reading, []*enroll.Machine{&all[i]}, k.liveNodes())
-	why.WasUp = before[0].State != Absent
+	live := k.liveNodes()
+	before, _ := k.describe(reading, []*enroll.Machine{&all[i]}, live)
+	// A suspect node counts as absent, but may only be frozen.
+	why.WasUp = before[0].State != Absent || slices.ContainsFunc(before[0].Nodes, func(n identity.NodeID) bool {
+		_, isLive := live[n.UUID]
+		return isLive
+	})
 	m, err := k.cfg.Service.Remove(all[i].Hash, why)
 	if err != nil {
 		return Removed{}, err
