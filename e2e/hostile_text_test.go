@@ -284,7 +284,7 @@ func (l *local) checkNames(check func(where, output string)) {
 }
 
 // routes returns the paths that a server lets one read, so that new ones are tested, too. It leaves
-// out those with parameters, the watch, which never ends, and the backup, which is no text.
+// out those with parameters, the watch, which never ends, the backup, which is no text, and what only tandem server has.
 func routes(t *testing.T, server string) (paths []string) {
 	t.Helper()
 	var api struct {
@@ -293,8 +293,9 @@ func routes(t *testing.T, server string) (paths []string) {
 	if err := json.Unmarshal([]byte(get(t, server+"/openapi.json")), &api); err != nil {
 		t.Fatal(err)
 	}
+	leftOut := []string{"/v1/watch", "/v1/backup", "/v1/machines", "/v1/tokens"}
 	for path, can := range api.Paths {
-		if can.Get != nil && !strings.Contains(path, "{") && path != "/v1/watch" && path != "/v1/backup" {
+		if can.Get != nil && !strings.Contains(path, "{") && !slices.Contains(leftOut, path) {
 			paths = append(paths, path)
 		}
 	}
