@@ -74,6 +74,10 @@ type Run struct {
 	Tick      time.Time     `json:"tick,omitzero" cbor:"42,keyasint,omitzero" doc:"The time of its schedule for which it was queued."`
 	// CallerBatch is the batch of the job that has queued the run and follows it. The run ends with that job.
 	CallerBatch identity.UUID `json:"-" cbor:"43,keyasint,omitzero"`
+
+	Call bool `json:"call,omitempty" cbor:"44,keyasint,omitempty" doc:"It is no run, but a call that has failed. Its client has waited for it."`
+	// Waits is not stored. Registrars set it in their answers.
+	Waits *Wait `json:"waits,omitempty" cbor:"45,keyasint,omitempty" doc:"Why a queued run has not begun."`
 }
 
 // The states of a [Run].

@@ -31,6 +31,8 @@ type RunQuery struct {
 	Private bool `cbor:"11,keyasint,omitempty"`
 	// Tree selects the run with this id, and the descendants of that run or job.
 	Tree identity.UUID `cbor:"12,keyasint,omitzero"`
+	// Calls adds the failed calls that pass the other filters; see [Run].Call.
+	Calls bool `cbor:"13,keyasint,omitempty"`
 }
 
 // RunStates lists all states of a [Run].

@@ -20,6 +20,7 @@ type End struct {
 	CBOR   value.CBOR      // In place of Result, for OnlyCBOR.
 	Exit   *Exit           // In place of Result, for a program. A status other than 0 is no error.
 	Stack  string          // The stack trace that the work has reported with its failure, or when it was canceled.
+	Output []byte          // The last 8 KiB that a function has printed, if it has failed.
 
 	Spec    Spec             // That of the last attempt.
 	Actor   identity.ActorID // The actor that has taken the work; zero unless MayHaveBegun.

@@ -1,0 +1,30 @@
+package journal
+
+import (
+	"time"
+
+	"github.com/tandem-actors/tandem/identity"
+)
+
+// A Wait says why a queued [Run] has not begun.
+type Wait struct {
+	Cause string `json:"cause" cbor:"1,keyasint" enum:"busy,no_pool,group,paused,limit,delay,after,hold"`
+	Text  string `json:"text" cbor:"2,keyasint" doc:"The cause, for people."`
+
+	Pool  string        `json:"pool,omitempty" cbor:"3,keyasint,omitempty" doc:"The pool that is busy or missing."`
+	Run   identity.UUID `json:"run,omitzero" cbor:"4,keyasint,omitzero" doc:"The run that must end first."`
+	Batch identity.UUID `json:"batch,omitzero" cbor:"5,keyasint,omitzero" doc:"The batch that is paused, is at its limit, or must end first."`
+	Until time.Time     `json:"until,omitzero" cbor:"6,keyasint,omitzero" doc:"When the delay ends."`
+}
+
+// The causes of a [Wait].
+const (
+	WaitBusy   = "busy"    // All workers of its pool are busy.
+	WaitNoPool = "no_pool" // No machine has its pool.
+	WaitGroup  = "group"   // An earlier run of its group has not ended.
+	WaitPaused = "paused"  // Its batch is paused.
+	WaitLimit  = "limit"   // As many runs work as a limit allows.
+	WaitDelay  = "delay"   // It is not due yet.
+	WaitAfter  = "after"   // It begins after other work.
+	WaitHold   = "hold"    // It may have run already, so an operator must decide.
+)
