@@ -19,6 +19,8 @@
  * and clean up in `finally`. The worker stays if the job leaves no thread, timer, request, connection or process
  * behind. To know that, serve installs an async hook and wraps methods of Worker and Socket; see Tracker. The driver pg
  * takes no signal, so the worker cancels its queries; see Postgres.
+ *
+ * If the program has registered OpenTelemetry, the job's span and baggage are active in its endpoint; see inTrace.
  */
 const { AsyncResource, asyncWrapProviders, createHook, executionAsyncId, executionAsyncResource } = require("node:async_hooks");
 const Module = require("node:module");
@@ -535,6 +537,8 @@ class Run {
     this.waiters = [];
     this.inputEnded = false;
     this.canceled = false;
+    /** @type {Record<string, string> | undefined} The canceller and the reason, as attributes of a span. */
+    this.cancelAttributes = undefined;
     this.isSafe = true; // Whether the job got errors only where it had to expect a cancel.
     this.over = false;
     this.tracked = true; // Whether the Tracker records what the job starts. The node may still ask after the job's end.
@@ -600,6 +604,7 @@ class Run {
     if (frame.frame === "credit") {
       this.credit += frame.credit ?? 0;
     } else if (frame.frame === "cancel") {
+      this.cancelAttributes ??= { "tandem.cancel.canceller": frame.canceller, "tandem.cancel.reason": frame.reason };
       this.cancel(`canceled by ${frame.canceller}: ${frame.reason}`, frame.grace_ms ?? 0);
     } else if (frame.frame === "message" && frame.end) {
       this.inputEnded = true;
@@ -702,6 +707,65 @@ function currentJob() {
   if (!run || run.over) return undefined;
   const { jobId, node, token, traceparent, baggage, signal } = run.job;
   return { jobId, node, token, traceparent, baggage, signal, deadline: run.deadline };
+}
+
+// The API of OpenTelemetry keeps what a program registers in a global, so this file needs no copy of it.
+const telemetryKey = Symbol.for("opentelemetry.js.api.1");
+const spanKey = Symbol.for("OpenTelemetry Context Key SPAN");
+const headerGetter = { keys: Object.keys, get: (/** @type {any} */ headers, /** @type {string} */ name) => headers[name] };
+
+/**
+ * Calls action with the span and the baggage of a call as the active ones, if the program uses OpenTelemetry.
+ * @param {{traceparent?: string, baggage?: string}} call
+ * @param {() => void} action
+ */
+function inTrace({ traceparent, baggage }, action) {
+  const api = Reflect.get(globalThis, telemetryKey);
+  if (!api?.context) return action();
+  let context = api.context.active();
+  try {
+    watchSpans(api.trace);
+    if (traceparent) context = context.setValue(spanKey, remoteSpan(traceparent)); // The propagator may have another format.
+    context = api.propagation?.extract(context, { traceparent, baggage }, headerGetter) ?? context;
+  } catch {
+    // Tracing must not fail a job.
+  }
+  api.context.with(context, action);
+}
+
+/** Returns a span that records nothing, and only is the parent of others. @param {string} traceparent */
+function remoteSpan(traceparent) {
+  const [, traceId, spanId, flags] = traceparent.split("-");
+  const ids = { traceId, spanId, traceFlags: Number(`0x${flags}`), isRemote: true };
+  /** @type {Record<string, () => unknown>} */
+  const span = { spanContext: () => ids, isRecording: () => false };
+  for (const name of ["setAttribute", "setAttributes", "addEvent", "addLink", "addLinks", "setStatus", "updateName", "recordException", "end"]) {
+    span[name] = () => span;
+  }
+  return span;
+}
+
+/** @type {unknown} */
+let watchedProvider;
+
+/** Names the canceller on the spans that are open when their job is canceled. Later spans are cleanup. @param {any} provider */
+function watchSpans(provider) {
+  if (provider === watchedProvider) return;
+  watchedProvider = provider;
+  const tracers = Object.getPrototypeOf(provider.getTracer("tandem")); // An SDK takes no span processor after its start.
+  const { startSpan } = tracers;
+  if (!startSpan) return;
+  tracers.startSpan = function (/** @type {unknown[]} */ ...args) {
+    const span = startSpan.apply(this, args);
+    const run = currentRun();
+    if (!run || run.canceled || run.over || !span.isRecording()) return span;
+    const { end } = span;
+    span.end = (/** @type {unknown[]} */ ...time) => {
+      if (run.cancelAttributes && span.isRecording()) span.setAttributes(run.cancelAttributes);
+      return end.apply(span, time);
+    };
+    return span;
+  };
 }
 
 const streamMark = Symbol.for("tandem.stream");
@@ -819,9 +883,11 @@ function serve(endpoints, { binary = false } = {}) {
     if (frame.frame === "ping") {
       connection.write('{"frame":"pong"}');
     } else if (frame.frame === "call") {
-      const run = new Run(connection, frame, binary);
-      runs.set(run.id, run);
-      run.scope.runInAsyncScope(execute, null, run, frame);
+      inTrace(frame, () => { // The scope of the run keeps the trace, also for the listeners of its signal.
+        const run = new Run(connection, frame, binary);
+        runs.set(run.id, run);
+        run.scope.runInAsyncScope(execute, null, run, frame);
+      });
     } else {
       runs.get(frame.id)?.receive(frame, size);
       const canceled = frame.frame === "cancel" ? runs.get(frame.id) ?? unclean.get(frame.id) : undefined;

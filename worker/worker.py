@@ -19,7 +19,8 @@ A cancel raises asyncio.CancelledError where an async handler awaits, and worker
 line that is not known to be unsafe; see _Stop. Clean up in `finally`. The worker stays if the job leaves no thread,
 task or process behind. To know that, serve wraps Thread.start and a few similar methods; see _track_work.
 
-Each job has its own copy of the context variables, as they are after setup.
+Each job has its own copy of the context variables, as they are after setup. If the program has imported
+OpenTelemetry, the job's span and baggage are current, also in the threads that it starts; see _join_trace.
 
 All async handlers share one event loop. With `concurrency` above 1, plain handlers run in threads. There, a cancel
 ends a wait for a query, an HTTP/1 answer, a child process, a queue.Queue, an event or a future. It cannot end other
@@ -133,6 +134,7 @@ class Job:
     _task: asyncio.Task[None] | None = None  # Runs an async handler, until a cancel has reached it.
     _exposed: int | None = None  # The thread of a plain handler, while a cancel may interrupt it.
     _stop: _Stop | None = None  # Set by a cancel.
+    _cancel: tuple[int, str, str] | None = None  # Its time.time_ns, canceller and reason, if the node has sent it.
     _tracer: Any = None  # What sys.gettrace returned before the job.
     _is_tracked = True  # Whether the worker records what the job starts. The node may still ask after the job's end.
     _wait_until = 0.0  # How long a canceled job waits for its threads and tasks, by time.monotonic.
@@ -287,6 +289,8 @@ class Job:
             elif frame["frame"] == "cancel" and not self.canceled:
                 self._wait_until = time.monotonic() + frame.get("grace_ms", 0) / 2000  # Half of the grace period.
                 self._stop = _Stop(self, frame.get("grace_ms", 0) / 1000 or 1)
+                if "canceller" in frame:
+                    self._cancel = time.time_ns(), frame["canceller"], frame.get("reason", "")
                 self.canceled = frame.get("why") or f"canceled by {frame.get('canceller')}: {frame.get('reason')}"
                 _worker.interrupt(self)
             elif frame["frame"] == "message" and frame.get("end"):
@@ -677,7 +681,14 @@ def _track_work() -> None:
         # Executors share their threads among jobs. Their futures tell whose work they do.
         if not module.startswith("concurrent.futures.") and not (thread.daemon and module.startswith(_HELPER_MODULES)):
             thread._tandem_job = job
+            if trace := _current_trace():
+                thread.run = functools.partial(run_thread, thread, thread.run, trace)
         job._shielded(start, thread)  # Until it runs, the thread has its starter's id and could get its exception.
+
+    def run_thread(thread: Any, run: Any, trace: Any) -> None:
+        vars(thread).pop("run", None)  # It is a cycle, which would keep the thread's data alive.
+        sys.modules["opentelemetry.context"].attach(trace)
+        run()
 
     def new_future(job: Job, init: Any, future: Any, /) -> None:
         init(future)
@@ -686,13 +697,15 @@ def _track_work() -> None:
     def submit(job: Job, submit: Any, executor: Any, fn: Any, /, *args: Any, **kwargs: Any) -> Any:
         def as_job() -> Any:
             _current.set(job)
+            if trace:
+                sys.modules["opentelemetry.context"].attach(trace)
             if not is_cleanup:
                 job._borrowed.add(threading.get_ident())
             try:
                 return fn(*args, **kwargs)
             finally:
                 job._borrowed.discard(threading.get_ident())
-        is_cleanup = bool(job.canceled)
+        is_cleanup, trace = bool(job.canceled), _current_trace()
         if type(executor).__name__ == "InterpreterPoolExecutor":  # It cannot take a closure.
             return submit(executor, fn, *args, **kwargs)
         future = job._shielded(submit, executor, lambda: contextvars.copy_context().run(as_job))
@@ -713,6 +726,40 @@ def _track_pools(module: Any) -> None:
         job._adopt(result, lambda r: r._job in pool._cache and pool._state != module.TERMINATE)
     for cls in module.ApplyResult, module.IMapIterator:
         _wrap(cls, "__init__", new_result)
+
+
+def _join_trace(job: Job) -> None:
+    """Makes the span and the baggage of the job current. The program has imported OpenTelemetry."""
+    with contextlib.suppress(Exception):  # Tracing must not fail a job.
+        from opentelemetry import baggage, context, trace
+        from urllib.parse import unquote
+        if sdk_span := getattr(sys.modules.get("opentelemetry.sdk.trace"), "Span", None):
+            _track_spans(sdk_span)
+        joined = context.get_current()
+        if job.traceparent:
+            trace_id, span_id, flags = (int(part, 16) for part in job.traceparent.split("-")[1:4])
+            parent = trace.SpanContext(trace_id, span_id, True, trace.TraceFlags(flags))
+            joined = trace.set_span_in_context(trace.NonRecordingSpan(parent), joined)
+        for member in job.baggage.split(",") if job.baggage else ():  # Their own parser takes a plus for a space.
+            key, _, value = member.partition(";")[0].partition("=")
+            joined = baggage.set_baggage(unquote(key.strip()), unquote(value.strip()), joined)
+        context.attach(joined)  # It ends with the job's context variables.
+
+
+def _current_trace() -> Any:
+    """Returns the current context of OpenTelemetry, or None."""
+    get_current = getattr(sys.modules.get("opentelemetry.context"), "get_current", None)
+    return get_current and get_current()
+
+
+@functools.lru_cache(maxsize=None)
+def _track_spans(cls: type) -> None:
+    """Names the canceller on the spans that are open when their job is canceled. Later spans are cleanup."""
+    def end(job: Job, end: Any, span: Any, /, *args: Any, **kwargs: Any) -> Any:
+        if (cancel := job._cancel) and span.is_recording() and (span.start_time or 0) <= cancel[0]:
+            span.set_attributes({"tandem.cancel.canceller": cancel[1], "tandem.cancel.reason": cancel[2]})
+        return end(span, *args, **kwargs)
+    _wrap(cls, "end", end)
 
 
 def _track_children(children: dict[int, int]) -> None:
@@ -1580,6 +1627,8 @@ class _Worker:
     def run(self, job: Job, call: dict[str, Any]) -> None:
         """Runs a plain handler, and ends its job."""
         _current.set(job)
+        if "opentelemetry.context" in sys.modules:
+            _join_trace(job)
         job._tracer = sys.gettrace()
         self.handle_signal(True)
         try:
@@ -1613,6 +1662,8 @@ class _Worker:
         """Runs an async handler, and ends its job. If the handler was called already, value is what it returned."""
         import asyncio
         _current.set(job)
+        if "opentelemetry.context" in sys.modules:
+            _join_trace(job)
         job._task = asyncio.current_task()
         try:
             if job.canceled:

@@ -32,7 +32,7 @@ export async function start(file, args, env, t = { after }) {
   let lastId = 0;
 
   /** Returns the last frame of a job, with its items. With a grace, it cancels the job at its first item. */
-  function run(endpoint, arg, grace) {
+  function run(endpoint, arg, grace, members) {
     const [id, items] = [++lastId, []];
     const end = new Promise((resolve) => frames.on(id, (frame) => {
       if (frame.frame !== "message") return resolve({ ...frame, items });
@@ -40,10 +40,10 @@ export async function start(file, args, env, t = { after }) {
       if (grace) void cancel(grace);
     }));
     function cancel(grace = 60_000) {
-      send({ frame: "cancel", id, grace_ms: grace });
+      send({ frame: "cancel", id, grace_ms: grace, canceller: "ann", reason: "wrong input" });
       return end;
     }
-    send({ frame: "call", id, endpoint, arg });
+    send({ frame: "call", id, endpoint, arg, ...members });
     return Object.assign(end, { cancel });
   }
 
