@@ -178,6 +178,10 @@ func (c *Collector) receive(subject, reply string, data []byte) {
 		c.receiveReport(b.Node, b.Report, reply)
 		return
 	}
+	if b.Calls != nil {
+		c.receiveCalls(b.Calls, reply)
+		return
+	}
 	last := c.advance(&b)
 	if b.After > last {
 		select {

@@ -246,6 +246,9 @@ func (n *Node) FindRuns(ctx context.Context, q RunQuery) (RunList, error) {
 		a.Runs.Oldest = a.Runs.Oldest.UTC()
 		return a.Runs, nil
 	})
+	if q.Calls && !list.HasCalls && list.Doubt == "" {
+		list.Doubt = "the registrar is of an earlier release, which lists no failed calls"
+	}
 	if isOld && q.isNew() {
 		list.Runs = slices.DeleteFunc(list.Runs, func(r Run) bool { return !q.Selects(&r) })
 		list.Doubt = "the registrars are of an earlier release, which cannot select runs by state, label, batch or time"

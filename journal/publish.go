@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/fairbox"
 	"github.com/tandem-actors/tandem/internal/base/lag"
 	"github.com/tandem-actors/tandem/internal/base/work"
 	"github.com/tandem-actors/tandem/journal/internal/outbox"
@@ -65,6 +66,9 @@ type Node struct {
 	transfers lag.Meter
 	listing   listing
 
+	calls     *fairbox.Box[*RunRecord]                    // The failed calls that no registrar has yet.
+	isPrivate atomic.Pointer[func(identity.ActorID) bool] // See [work.SetPrivate].
+
 	mu    sync.Mutex // Guards what follows.
 	pools map[identity.UUID]poolSource
 	runs  RunKeeper // Nil if the node keeps no runs.
@@ -75,7 +79,10 @@ type Node struct {
 
 // NewNode returns the empty journal of a node.
 func NewNode(id identity.NodeID) *Node {
-	return &Node{id: id, ring: NewRing[Event](nodeSize, nodeRoutine), polled: make(chan struct{}, 1), outbox: outbox.New[any](maxOutbox)}
+	return &Node{
+		id: id, ring: NewRing[Event](nodeSize, nodeRoutine), polled: make(chan struct{}, 1),
+		outbox: outbox.New[any](maxOutbox), calls: fairbox.New[*RunRecord](maxCallBytes),
+	}
 }
 
 // Add records a copy of e. If e has no time, it happened now. Add does not wait, and allocates only
@@ -126,11 +133,12 @@ func (n *Node) Serve(bus Bus, realm string, running func(limit int) (oldest []Ev
 }
 
 // Publish publishes new events in batches until ctx is done, and then flushes the remaining ones. While the
-// node has no connection, it keeps the events and retries. It also delivers the reports of runs.
+// node has no connection, it keeps the events and retries. It also delivers the reports of runs and failed calls.
 func (n *Node) Publish(ctx context.Context) {
 	var reporting sync.WaitGroup
 	defer reporting.Wait()
 	reporting.Go(func() { n.deliver(lag.Watch(ctx, n.transfers.Moved)) })
+	reporting.Go(func() { n.deliverCalls(ctx) })
 	pause := time.NewTimer(0)
 	defer pause.Stop()
 	for {
@@ -195,6 +203,8 @@ func (n *Node) answer(_, reply string, data []byte) {
 	switch {
 	case q.Cancels != nil:
 		b.TakesCancels = n.takeCancels(q.Cancels)
+	case q.Public != nil:
+		b.Public = n.publicAmong(q.Public)
 	case q.Running:
 		n.answerRunning(&q, b)
 	case q.Runs != nil || q.Output != identity.UUID{}:

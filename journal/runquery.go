@@ -112,6 +112,8 @@ type RunList struct {
 	Trimmed bool `json:"trimmed,omitempty" cbor:"6,keyasint,omitempty" doc:"Whether a limit on the history's age or size has set oldest. Otherwise the history began then."`
 	// Silent is the node that does not answer, if Doubt is about that. Registrars of release 0.4 do not set it.
 	Silent identity.NodeID `json:"-" cbor:"7,keyasint,omitzero"`
+	// HasCalls answers [RunQuery].Calls. Registrars of earlier releases ignore that.
+	HasCalls bool `json:"has_calls,omitempty" cbor:"8,keyasint,omitempty" doc:"Whether failed calls were looked for, too."`
 }
 
 // hideQueued shows queued runs as running, for programs of earlier releases. They take a state that they do not know

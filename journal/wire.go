@@ -110,6 +110,10 @@ type batch struct {
 	// PoolWork answers question.Pools, unless the node is of an earlier release. It has an element for each of Pools,
 	// which may be nil.
 	PoolWork []*work.Pool `cbor:"18,keyasint,omitempty"`
+	// A batch with Calls has nothing else. Registrars of earlier releases take it for an empty one.
+	Calls *callReport `cbor:"19,keyasint,omitempty"`
+	// Public answers question.Public.
+	Public []identity.UUID `cbor:"20,keyasint,omitempty"`
 }
 
 // A question is a registrar's request to a node. By default it asks for the events with numbers above After
@@ -144,6 +148,9 @@ type question struct {
 	// Older nodes ignore both.
 	Pools  bool   `cbor:"12,keyasint,omitempty"`
 	JobsOf string `cbor:"13,keyasint,omitempty"`
+
+	// Public asks which of these actors let the history keep the details of their jobs. Older nodes send no events instead.
+	Public []identity.ActorID `cbor:"20,keyasint,omitempty"`
 }
 
 // maxBatch is the most events, runs or targets in one message.
@@ -191,7 +198,7 @@ func (b *batch) check(node string) error {
 			return err
 		}
 	}
-	if err := b.Report.check(b.Node); err != nil {
+	if err := cmp.Or(b.Report.check(b.Node), b.Calls.check()); err != nil {
 		return err
 	}
 	for _, w := range b.PoolWork {

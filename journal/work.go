@@ -39,6 +39,15 @@ func init() {
 		n, _ := node.(*Node)
 		n.waiting = waiting
 	}
+	work.ReportCall = func(node, record any) {
+		n, _ := node.(*Node)
+		r, _ := record.(*RunRecord)
+		n.reportCall(r)
+	}
+	work.SetPrivate = func(node any, isPrivate func(identity.ActorID) bool) {
+		n, _ := node.(*Node)
+		n.isPrivate.Store(&isPrivate)
+	}
 }
 
 // maxWork is how many items a registrar's answer has at most. The decoder takes no longer array.

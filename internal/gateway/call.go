@@ -12,6 +12,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/work"
 	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/job"
+	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -70,6 +71,7 @@ func (c *call) runJob() (a *answer, mayHaveRun bool) {
 		return c.startRun(ctx)
 	}
 	end := j.Run(ctx, &c.work)
+	runs.Client{Node: c.node}.KeepIfFailed(runs.Call{ID: j.ID, Job: j, Work: &c.work, Ancestors: c.lineage}, &end)
 	if end.Err != nil {
 		return c.failed(&end), end.MayHaveBegun
 	}

@@ -21,6 +21,7 @@ type Stream struct {
 
 	task    *taskStream
 	program *programStream
+	tail    tail
 }
 
 // A Message is a value of a task, or output of a program.
@@ -48,7 +49,10 @@ func (s *Stream) Receive(ctx context.Context, write func(Message) error) error {
 	if s.task != nil {
 		return receive(ctx, s.task, func(v value.Undecoded) error { return write(Message{Value: v}) })
 	}
-	return receive(ctx, s.program, func(o Output) error { return write(Message{Output: o}) })
+	return receive(ctx, s.program, func(o Output) error {
+		s.tail.add(o)
+		return write(Message{Output: o})
+	})
 }
 
 func receive[Down, Up, Ret any](ctx context.Context, s *cluster.Parent[Down, Up, Ret], write func(Up) error) error {

@@ -50,6 +50,10 @@ var (
 	Queue func(node any, create func(bus any, realm string) any) any
 	// Transfers returns the meter of the records that node sends to registrars.
 	Transfers func(node any) *lag.Meter
+	// ReportCall gives the registrars the *journal.RunRecord of a failed call, and takes it over. It does not wait.
+	ReportCall func(node, record any)
+	// SetPrivate gives node the function that reports whether an actor of it keeps its jobs out of the history.
+	SetPrivate func(node any, isPrivate func(identity.ActorID) bool)
 	// Trim applies the limits of the history to a *journal.RunRecord.
 	Trim func(record any)
 )

@@ -145,6 +145,7 @@ const (
 // long, and adds a hint to an error.
 func (s *Set) launch(name string, cfg pool.Config, start func(pool.Config, *slog.Logger) error) error {
 	log := s.log.With(slog.String("pool", name))
+	s.notePrivate(name, cfg)
 	cfg.Name = name
 	cfg.NodeMemory = memlimit.Get()
 	cfg.MaxMessage = s.node.MaxMessage()

@@ -15,8 +15,10 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/lease"
 	"github.com/tandem-actors/tandem/internal/base/process"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
+	"github.com/tandem-actors/tandem/internal/base/work"
 	"github.com/tandem-actors/tandem/internal/job/grant"
 	"github.com/tandem-actors/tandem/internal/job/lend"
 	"github.com/tandem-actors/tandem/internal/job/parent"
@@ -52,16 +54,41 @@ type Set struct {
 	leaving  []*poolActor // pools that finish their jobs, or whose workers are ending
 	byActor  sync.Map     // from the uuid of each running actor to its *pool.Pool
 	spawning sync.Map     // has the names whose newest actor byActor may lack
+	private  sync.Map     // has the name of each pool that has ever kept its jobs out of the history
 }
 
 // New returns a Set without pools.
-func New(n *cluster.Node, log *slog.Logger) *Set { return &Set{node: n, log: log} }
+func New(n *cluster.Node, log *slog.Logger) *Set {
+	s := &Set{node: n, log: log}
+	work.SetPrivate(n.Journal(), s.isPrivate)
+	return s
+}
 
 // Find returns the pool that an actor serves, or nil. Unlike the other methods, it is safe for concurrent use.
 func (s *Set) Find(actor identity.UUID) *pool.Pool {
 	found, _ := s.byActor.Load(actor)
 	p, _ := found.(*pool.Pool)
 	return p
+}
+
+// notePrivate remembers a pool that keeps its jobs out of the history, for questions that come after its actor has ended.
+func (s *Set) notePrivate(name string, cfg pool.Config) {
+	if !cfg.KeepsHistory() {
+		s.private.Store(name, nil)
+	}
+}
+
+// isPrivate reports whether the history must not have the details of the jobs of an actor. It is safe for concurrent use.
+func (s *Set) isPrivate(actor identity.ActorID) bool {
+	if p := s.Find(actor.UUID); p != nil {
+		return !p.KeepsHistory()
+	}
+	name := actor.Name
+	if lease.IsEntity(name) {
+		name = lease.KindOf(name)
+	}
+	_, is := s.private.Load(name)
+	return is
 }
 
 // IsSpawning reports whether a registrar may know an actor with that name that Find does not know yet. It is safe for

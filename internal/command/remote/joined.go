@@ -128,7 +128,9 @@ func (c *joined) runJob(ctx context.Context, e *execution) (end job.End) {
 		}
 		return end
 	}
-	return j.Run(j.Context(), &w)
+	end = j.Run(j.Context(), &w)
+	c.KeepIfFailed(runs.Call{ID: cmp.Or(end.Context, id), Job: j, Work: &w, Ancestors: c.lineage}, &end)
+	return end
 }
 
 // finish takes the result of a job that has succeeded.

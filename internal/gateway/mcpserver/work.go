@@ -1,6 +1,7 @@
 package mcpserver
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -9,11 +10,13 @@ import (
 	"github.com/modelcontextprotocol/go-sdk/mcp"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/value"
 	basework "github.com/tandem-actors/tandem/internal/base/work"
 	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/parent"
+	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 )
 
@@ -30,6 +33,9 @@ func useTool(ctx context.Context, c *toolCall) (*mcp.CallToolResult, error) {
 	}
 	w := c.work()
 	end := c.job.Run(basework.WithLineage(ctx, string(lineage)), &w)
+	// The client may use the id of the call again, so the history has that of the context.
+	call := runs.Call{ID: cmp.Or(end.Context, identity.New()), Job: c.job, Work: &w, Ancestors: lineage}
+	runs.Client{Node: c.node}.KeepIfFailed(call, &end)
 	if end.Err != nil {
 		return nil, c.explain(&end)
 	}

@@ -57,7 +57,7 @@ func (c Client) replay(ctx context.Context, id identity.UUID, run journal.Run, v
 	at := v.Cursor(record.Frames, slices.Values([]Block{frames}))
 	// The reader misses the start of a frame that was cut, unless its first line begins later.
 	isCut := record.Cut && at.At < frames.First && (at.partial != frames.First || at.skip == 0)
-	if !hasEnd || record.NoResult || isCut || at.At+1 < frames.First {
+	if !run.Call && (!hasEnd || record.NoResult || isCut || at.At+1 < frames.First) { // No node has the log of a call.
 		if node, ok := c.findLog(ctx, run, record.Partial); ok {
 			return c.readLog(ctx, node, run, v, r)
 		}

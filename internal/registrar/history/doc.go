@@ -17,6 +17,9 @@
 //	    open, the run is canceled.
 //	H6  A receipt has all cancels that the store keeps for the node. A cancel
 //	    is kept until its node has it, or is dead.
+//	C1  A failed call is no run: only a query with Calls, and Record, find it.
+//	C2  Failed calls are stored at a bounded rate, and those that are dropped are counted.
+//	C3  A failed call has its details only if the node of its actor allows that.
 //	K6  A key is held for store.KeyAge after its claim, while its run is open, and
 //	    for store.KeyAge after that. A copy keeps its age.
 //	K7  A released claim holds no key.
@@ -30,8 +33,9 @@
 // find.go answers questions from the store's indexes. A node is asked only about its own runs in the answer, or if an id
 // is in no index (nodes.go). survey.go tells the dispatcher of silent nodes. gone.go, declare.go and forgotten.go call
 // runs lost on somebody's word. cancels.go gives receipts and delivers cancels, and keys.go passes claims of keys to the
-// dispatcher. entries.go has the interface of both stores, and database.go compares those of the registrars.
+// dispatcher. calls.go has failed calls. entries.go has the interface of both stores, and database.go compares those of
+// the registrars.
 //
-// [History.Serve] starts goroutines for nodes, registrars, surveys, verdicts, receipts, claims and that comparison.
+// [History.Serve] starts goroutines for nodes, registrars, surveys, verdicts, receipts, claims, calls and that comparison.
 // [History.Close] waits for them.
 package history

@@ -28,6 +28,7 @@ type Store interface {
 	// Get returns the entry for each id, or nil. The record of a run has its body only if whole is set.
 	Get(ctx context.Context, ids []identity.UUID, whole bool) ([]*store.Entry, error)
 	Runs(ctx context.Context, q journal.RunQuery, selects func(*store.Entry) bool) (found []*store.Entry, more bool, err error)
+	Calls(ctx context.Context, q journal.RunQuery) (calls []journal.Run, more bool, err error)
 	Events(ctx context.Context, id string, limit int) ([]*store.Entry, error)
 	Tallies(ctx context.Context, q queue.TallyQuery, yield func(*queue.Tally)) error
 	// Holder returns a claim of key, or nil. It prefers one whose run has started.

@@ -27,6 +27,9 @@ func (h *History) Page(q journal.RunQuery) journal.RunList {
 	if q.Limit = min(q.Limit, journal.MaxPage); q.Limit <= 0 {
 		return journal.RunList{}
 	}
+	if q.Calls {
+		return h.withCalls(q, h.Page)
+	}
 	s := h.newSearch(q, h.census())
 	if q.ID != "" {
 		s.lookUp()
@@ -261,7 +264,7 @@ func (s *search) silent(runs []journal.Run) (_ identity.NodeID, ok bool) {
 	return identity.NodeID{}, false
 }
 
-// Record implements [journal.Finder].
+// Record implements [journal.Finder]. It also returns the record of a failed call.
 func (h *History) Record(id identity.UUID) (_ *journal.RunRecord, doubt string) {
 	e, err := h.get(id, true)
 	if err != nil && (e == nil || e.IsOpen()) { // An end is final.
@@ -275,6 +278,9 @@ func (h *History) Record(id identity.UUID) (_ *journal.RunRecord, doubt string) 
 		e = &store.Entry{Record: &attempt}
 	}
 	if e == nil || e.Record == nil {
+		if call, err := h.callRecord(id); call != nil || err != nil {
+			return call, h.doubtOf(err)
+		}
 		f, _ := h.stored(journal.RunQuery{ID: id.String(), Limit: 1}, census{}) // The doubt has the error.
 		return nil, f.Doubt
 	}

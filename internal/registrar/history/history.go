@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/fairbox"
 	"github.com/tandem-actors/tandem/internal/registrar/dispatch"
 	"github.com/tandem-actors/tandem/internal/registrar/history/replica"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
@@ -61,6 +62,9 @@ type History struct {
 	words     chan func()
 	log       *slog.Logger
 
+	calls          *fairbox.Box[*journal.RunRecord] // The failed calls that are not stored yet.
+	droppedByNodes atomic.Uint64
+
 	serveStore func() error
 	storeReady func() error
 	isCompared atomic.Bool // See [History.uncompared].
@@ -86,6 +90,7 @@ func Open(cfg Config) *History {
 	}
 	h.isCompared.Store(cfg.Database == nil || cfg.Fail == nil) // A file decides nothing without a majority of files.
 	h.receipts = make(chan func(), maxReceipts)
+	h.calls = fairbox.New[*journal.RunRecord](maxCallBytes)
 	h.words = make(chan func(), maxWords)
 	h.gone.all = make(map[identity.UUID]string)
 	h.forgotten.due = make(map[identity.UUID]time.Time)
@@ -117,6 +122,7 @@ func (h *History) Serve(c *journal.Collector) error {
 	h.running.Go(h.watchNodes)
 	h.running.Go(h.watchSilence)
 	h.running.Go(h.watchForgotten)
+	h.running.Go(h.writeCalls)
 	if h.cfg.Fail != nil {
 		h.running.Go(h.compareStores)
 	}
@@ -150,6 +156,7 @@ func offer[T any](c chan<- T, v T) {
 
 // Close stops the history, and writes what has arrived.
 func (h *History) Close() error {
+	h.awaitCalls()
 	h.stop()
 	for _, stop := range h.serving {
 		stop()
@@ -165,6 +172,7 @@ func (h *History) Close() error {
 func (h *History) Status() store.Status {
 	status := h.entries.Status()
 	status.AddFault(h.unmoved())
+	status.DroppedCalls = h.droppedCalls()
 	return status
 }
 

@@ -5,6 +5,9 @@ import "github.com/tandem-actors/tandem/journal"
 // Scan returns the first runs that q selects. Unlike [History.Page], it takes any limit, and asks no nodes.
 // So it is quick, and may lag behind.
 func (h *History) Scan(q journal.RunQuery) journal.RunList {
+	if q.Calls {
+		return h.withCalls(q, h.Scan)
+	}
 	c := h.census()
 	f, _ := h.stored(q, c) // The doubt has the error.
 	list := journal.RunList{Runs: make([]journal.Run, len(f.Entries)), More: f.More, Doubt: f.Doubt, Oldest: f.Oldest.UTC(), Trimmed: f.Trimmed}

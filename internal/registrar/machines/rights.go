@@ -84,7 +84,7 @@ type (
 func allowsHistory(q *historyQuestion) bool { return q.Runs == nil || selectsByID(q.Runs) }
 
 func selectsByID(q *journal.RunQuery) bool {
-	return isWhole(q.ID) || q.Tree != identity.UUID{} || q.Batch != identity.UUID{}
+	return isWhole(q.ID) || !q.Calls && (q.Tree != identity.UUID{} || q.Batch != identity.UUID{})
 }
 
 func isWhole(id string) bool { return journal.IsID(id) && len(strings.ReplaceAll(id, "-", "")) == 32 }

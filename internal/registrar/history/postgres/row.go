@@ -61,13 +61,14 @@ var columns = [...]struct{ name, typ string }{
 	{"exit_status", "bigint"},
 	{"reason", "text"},
 	{"ancestors", "text"},
+	{"call_words", "text"},
 	{"head", "bytea"},
 	{"body", "bytea"},
 }
 
 // values returns the values of the columns.
 func (r row) values() [len(columns)]any {
-	var kind, state, subjects string
+	var kind, state, subjects, words string
 	var run journal.Run
 	var key []byte
 	var claimed identity.UUID
@@ -104,6 +105,9 @@ func (r row) values() [len(columns)]any {
 		if r.IsPinned() {
 			state = keptState
 		}
+		if r.IsCall() {
+			words = strings.Join(r.CallWords(), " ")
+		}
 	}
 	head, body := encode(r.Entry)
 	return [...]any{
@@ -112,7 +116,7 @@ func (r row) values() [len(columns)]any {
 		optional(run.Batch), optional(run.Node.UUID), key, optional(claimed), text(subjects, maxText),
 		text(run.By, maxText), text(run.Actor.Name, maxText), text(run.Endpoint, maxText), text(run.Node.Name, maxText), text(run.Group, maxText),
 		priority, requested, moment(run.Begun), moment(run.Ended), exit, text(run.Reason, maxText),
-		text(string(run.Ancestors), maxText), head, body,
+		text(string(run.Ancestors), maxText), text(words, maxText), head, body,
 	}
 }
 
@@ -162,6 +166,9 @@ func account(owner string) string {
 func accountOf(e *store.Entry) string {
 	if e.Event != nil && e.Event.IsRoutineEnd() {
 		return routineAccount
+	}
+	if e.IsCall() {
+		return callAccount + account(e.Owner())
 	}
 	return account(e.Owner())
 }

@@ -86,7 +86,7 @@ func (s *Store) tidy(ctx context.Context) (counting time.Duration, err error) {
 	if err := s.expire(ctx, usages); err != nil {
 		return counting, err
 	}
-	if err := s.evict(ctx, usages); err != nil {
+	if err := cmp.Or(s.evictCalls(ctx, usages), s.evict(ctx, usages)); err != nil {
 		return counting, err
 	}
 	var total int64
@@ -154,7 +154,7 @@ var (
 	evictEntries = `
 		WITH first AS (` + firstBytes(entrySize, mayGo) + `),
 		gone AS (DELETE FROM tandem_entries WHERE id = ANY (ARRAY (SELECT id FROM first)) RETURNING changed),
-		loss AS (SELECT max(changed) AS newest, count(*) AS n FROM gone HAVING count(*) > 0 AND $1 <> '` + routineAccount + `'),
+		loss AS (SELECT max(changed) AS newest, count(*) AS n FROM gone HAVING count(*) > 0 AND $1 NOT LIKE '/%'), -- Not routine ends or calls.
 		meta AS (UPDATE tandem_meta SET evicted = greatest(evicted, newest), evictions = evictions + n FROM loss),
 		account AS (
 			INSERT INTO tandem_accounts AS a (account, evicted) SELECT $1, newest FROM loss
@@ -165,6 +165,7 @@ var (
 // evict removes what exceeds the limit on the size, in the order that package store has: routine ends, and then the
 // bodies and the entries of the account that uses most.
 func (s *Store) evict(ctx context.Context, usages []*usage) error {
+	usages = slices.DeleteFunc(slices.Clone(usages), (*usage).isOfCalls)
 	var total, removable, routine int64
 	for _, u := range usages {
 		total, removable = total+u.Total, removable+u.Bodies+u.Plain
@@ -172,7 +173,12 @@ func (s *Store) evict(ctx context.Context, usages []*usage) error {
 			routine = u.Plain
 		}
 	}
-	for excess := store.Excess(s.cfg.Size, total, removable, routine); excess > 0; {
+	return s.remove(ctx, usages, store.Excess(s.cfg.Size, total, removable, routine), s.cfg.Size/128)
+}
+
+// remove removes excess bytes of these accounts, step bytes at a time.
+func (s *Store) remove(ctx context.Context, usages []*usage, excess, step int64) error {
+	for excess > 0 {
 		u := slices.MaxFunc(usages, byWeight)
 		sql, class := evictEntries, &u.Plain
 		if u.Bodies > 0 {
@@ -182,7 +188,7 @@ func (s *Store) evict(ctx context.Context, usages []*usage) error {
 			return nil
 		}
 		var size int64
-		if err := s.own.Query(ctx, sql, u.Account, min(excess, s.cfg.Size/128)).Scan(&size); err != nil {
+		if err := s.own.Query(ctx, sql, u.Account, min(excess, step)).Scan(&size); err != nil {
 			return err
 		}
 		excess -= size

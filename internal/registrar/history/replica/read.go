@@ -103,6 +103,15 @@ func (s *Store) Runs(ctx context.Context, q journal.RunQuery, selects func(*stor
 	return found, more, err
 }
 
+// Calls is [store.Store.Calls].
+func (s *Store) Calls(ctx context.Context, q journal.RunQuery) (calls []journal.Run, more bool, err error) {
+	calls, err = read(ctx, s, func() (calls []journal.Run) {
+		calls, more = s.file.Calls(q)
+		return calls
+	})
+	return calls, more, err
+}
+
 // Covers returns how far back the store has all runs of an owner, or of all owners, and whether a limit has set that.
 func (s *Store) Covers(_ context.Context, owner string) (oldest time.Time, isTrimmed bool, err error) {
 	status := s.file.Status()

@@ -31,7 +31,8 @@ func isReadable(err error) bool {
 	return err == nil || errors.Is(err, errFollowing) || errors.Is(err, store.ErrNotSaved)
 }
 
-// A sender has entries on their way to the log. Events have one of their own, so that they hold up nothing else.
+// A sender has entries on their way to the log. Events and failed calls have one of their own, so that they hold up
+// nothing else.
 type sender struct {
 	*outbox.Box
 
@@ -158,7 +159,7 @@ func (s *Store) submit(ctx context.Context, n *node, c store.Command) error {
 
 // senderFor returns the sender for entries that belong together.
 func (s *Store) senderFor(entries []*store.Entry) *sender {
-	if len(entries) > 0 && entries[0].Event != nil {
+	if len(entries) > 0 && (entries[0].Event != nil || entries[0].IsCall()) {
 		return s.events
 	}
 	return s.records

@@ -113,10 +113,18 @@ func (s *Store) maintain(f *file) error {
 // evict removes entries if the file is too large, and reports whether it has done so.
 func (s *Store) evict(f *file) (hasEvicted bool, err error) {
 	st := f.snapshot()
-	size := Excess(s.limit(f), f.space().used, sum(st.Bytes, keyed), st.Bytes[routine])
+	var calls int64
+	if st.Bytes[routine] > 0 {
+		calls = f.callBytes()
+	}
+	share := CallShare(s.limit(f))
+	size, isOfCalls := calls-share+share/16, calls > share
+	if !isOfCalls { // The pages of calls may be half empty.
+		size = Excess(s.limit(f), f.space().used-2*calls, sum(st.Bytes, keyed)-calls, st.Bytes[routine]-calls)
+	}
 	if size <= 0 || st.IsUncounted {
 		return false, nil
 	}
-	_, err = f.shrink(func(t *txn, b *budget) error { return t.evict(size, b) })
+	_, err = f.shrink(func(t *txn, b *budget) error { return t.evict(size, isOfCalls, b) })
 	return err == nil, err
 }

@@ -45,4 +45,6 @@
 //	    without it.
 //	S23 A file that may have lost a transaction or a part of its log is no member.
 //	S24 A verdict replaces each open state of its run, and only a true end replaces it.
+//	S25 Failed calls have a share of their own (call.go). They remove no other entry, and
+//	    no other entry removes them.
 package store

@@ -115,12 +115,12 @@ func byWeight(a, b usage) int {
 	return cmp.Or(cmp.Compare(a.bytes[routine], b.bytes[routine]), cmp.Compare(sum(a.bytes, classes), sum(b.bytes, classes)))
 }
 
-// evict removes about size bytes.
-func (t *txn) evict(size int64, b *budget) error {
+// evict removes about size bytes of failed calls, or else of the other entries.
+func (t *txn) evict(size int64, isOfCalls bool, b *budget) error {
 	hasNothing := func(u usage) bool { return sum(u.bytes, keyed) == 0 }
-	owners := slices.DeleteFunc(t.usages(), hasNothing)
+	owners := slices.DeleteFunc(t.usages(), func(u usage) bool { return hasNothing(u) || u.isOfCalls() != isOfCalls })
 	if len(owners) == 0 { // The sums of the state were wrong.
-		clear(t.state.Bytes[:keyed])
+		t.recount()
 	}
 	slices.SortFunc(owners, byWeight)
 	for goal := sum(t.state.Bytes, classes) - size; len(owners) > 0 && sum(t.state.Bytes, classes) > goal && !b.isSpent(); {
@@ -135,6 +135,16 @@ func (t *txn) evict(size int64, b *budget) error {
 		}
 	}
 	return nil
+}
+
+// recount sets the sums of the state that a limit may remove, from the usage of the owners.
+func (t *txn) recount() {
+	clear(t.state.Bytes[:keyed])
+	for _, u := range t.usages() {
+		for c, n := range u.bytes[:keyed] {
+			t.state.Bytes[c] += n
+		}
+	}
 }
 
 // evictOne removes the oldest thing in the lowest class that an owner has (S8), and returns the owner's new usage.

@@ -21,6 +21,8 @@ type Status struct {
 	Lost    uint64        // How many were dropped, damaged or set aside, and have not been copied back.
 	Short   bool          // The limit on the size has removed records that are younger than Config.Age.
 	Evicted uint64        // How many records it has removed.
+	// DroppedCalls is how many failed calls have not got to the store. Package history sets it.
+	DroppedCalls uint64
 	// IsTrimmed says that a limit has set Oldest. Otherwise the history began then.
 	IsTrimmed bool
 	// IsSalvaging says that the store is still reading the entries of a damaged file.

@@ -30,6 +30,7 @@ const (
 	byCancel = "c" // The uuid of the node of a pending cancel.
 	byRun    = "r" // The id of the run of a claim.
 	byTree   = "a" // The hash of an ancestor of a run.
+	byCall   = "f" // The hash of a word of a failed call, or of nothing.
 	byNote   = "t" // Nothing. Its entries are the notes that are not released.
 )
 
@@ -110,6 +111,8 @@ func (e *Entry) terms() (all []term) {
 		for _, id := range Subjects(e.Event) {
 			all = append(all, endTerm(id))
 		}
+	case e.IsCall():
+		all = e.callTerms()
 	case e.Note != nil:
 		if e.IsPinned() {
 			all = []term{byNote}

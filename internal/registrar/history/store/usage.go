@@ -16,7 +16,7 @@ import (
 type class byte
 
 const (
-	routine  class = iota // An event of a routine end.
+	routine  class = iota // An event of a routine end. Or a failed call, whose owner has nothing else.
 	openArgs              // The body of an open run. Its node reports it again with the next state.
 	output                // The body of a run that is over.
 	plain                 // Any other entry.
@@ -74,7 +74,7 @@ func (s *state) classOf(e *Entry, stamp moment) class {
 		return keyed
 	case stamp == never:
 		return pinned
-	case e.owner() == owner{}:
+	case e.owner() == owner{}, e.IsCall():
 		return routine
 	}
 	return plain

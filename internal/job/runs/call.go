@@ -1,0 +1,148 @@
+package runs
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/work"
+	"github.com/tandem-actors/tandem/internal/job"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+// This file makes the records of failed calls: of jobs that are no runs. Every entrance reports its own here.
+
+// Limits of the record of a failed call.
+const (
+	// Limit (history): Arguments, message and stack trace of a failed call: {bytes}, {maxCallText bytes} and
+	// {maxCallStack bytes}. Larger arguments are left out, and so is the middle of the others.
+	maxCallArgs  = 8 << 10
+	maxCallText  = 8 << 10
+	maxCallStack = 32 << 10
+)
+
+// PrivateReason takes the place of the text of a failure whose pool keeps no history.
+const PrivateReason = "its pool keeps the details out of the history"
+
+// A Call is a job that its client has waited for.
+type Call struct {
+	ID        identity.UUID // That which its client is told.
+	Job       *job.Job
+	Work      *job.Work
+	Ancestors journal.Lineage // It ends with the job that has made the call, if there is one.
+}
+
+// KeepIfFailed gives the history the record of call, if that has failed with end. It does not wait.
+func (c Client) KeepIfFailed(call Call, end *job.End) {
+	if state := stateOfCall(call.Job, end); state != "" {
+		work.ReportCall(c.Node.Journal(), call.record(state, end))
+	}
+}
+
+// stateOfCall returns the state of a call that has failed, or "" if it has succeeded, or was refused or canceled.
+func stateOfCall(j *job.Job, end *job.End) string {
+	switch {
+	case end.Err == nil && end.Exit != nil && end.Exit.Status != 0:
+		return journal.RunFailed
+	case end.Err == nil, end.IsParentCanceled:
+		return ""
+	case end.Code == job.CodeDeadline:
+		return journal.RunDeadline
+	case !end.MayHaveBegun, j.Context().Err() != nil, end.Code == job.CodeCanceled, end.Code == job.CodeGone, end.Code == job.CodeStopping:
+		return ""
+	case end.Code == job.CodeLinkLost:
+		return journal.RunLost
+	case errors.As(end.Err, new(*cluster.RemoteError)):
+		return journal.RunFailed
+	}
+	return "" // The client could not take the output, or has broken off its input.
+}
+
+// record returns the record of c, which has ended in that state. It shares no memory with the request.
+func (c Call) record(state string, end *job.End) *journal.RunRecord {
+	spec := job.Spec{Endpoint: end.Spec.Endpoint, Arg: end.Spec.Arg, Program: end.Spec.Program, Ancestors: c.Ancestors}
+	if spec.Endpoint == "" { // It has got to no actor.
+		spec.Endpoint = c.Job.Endpoint
+	}
+	if ids := c.Ancestors.IDs(); len(ids) > 0 {
+		spec.Parent = ids[len(ids)-1]
+	}
+	actor := end.Actor
+	actor.Name = c.Work.Actor
+	if !end.Actor.IsZero() {
+		actor = end.Actor
+	}
+	r := RecordOf(c.ID, actor, c.Job.By, &spec, true)
+	if end.MayHaveBegun && c.Work.Bytes == nil && c.Work.Expect != job.OnlyCBOR {
+		r.Run.Summary = summaryOf(&spec)
+		if spec.Size() <= maxCallArgs {
+			r.Args, r.NoArgs = bytes.Clone(argumentsOf(&spec)), false
+		}
+	}
+	r.Run.Call, r.Run.State = true, state
+	r.Run.Since, r.Run.Ended = c.Job.Since.UTC(), time.Now().UTC()
+	c.describe(r, end)
+	c.addOutput(r, end)
+	return r
+}
+
+// describe adds to r why c has failed.
+func (c Call) describe(r *journal.RunRecord, end *job.End) {
+	e := End{Run: r.Run, Exit: end.Exit, Stack: job.CutMiddle(end.Stack, maxCallStack)}
+	switch remote, isRemote := errors.AsType[*cluster.RemoteError](end.Err); {
+	case end.Err == nil:
+		r.Run.Exit = new(int(end.Exit.Status))
+		e.Run.Reason = fmt.Sprintf("exit status %d", end.Exit.Status)
+	case r.Run.State == journal.RunDeadline && !end.MayHaveBegun:
+		e.Run.Reason = "its time was up before a worker took it"
+	case r.Run.State == journal.RunDeadline:
+		e.Run.Reason = fmt.Sprintf("not done within %v", r.Run.Ended.Sub(r.Run.Since).Round(100*time.Millisecond))
+	case isRemote:
+		e.Source, e.ErrorType = remote.Source.String(), remote.Type
+		e.Stack = job.CutMiddle(remote.Stack, maxCallStack)
+		fallthrough
+	default:
+		e.Run.Reason = job.CutMiddle(end.Err.Error(), maxCallText)
+	}
+	r.Run.Reason = e.Run.Reason
+	if d := DetailsOf(&e); d != (Details{}) {
+		r.Details = d.Encode()
+	}
+}
+
+// addOutput adds to r what c has printed last.
+func (c Call) addOutput(r *journal.RunRecord, end *job.End) {
+	pieces, isCut := c.Job.LastOutput()
+	if len(pieces) == 0 && len(end.Output) > 0 {
+		pieces, isCut = []job.Output{{Stderr: end.Output}}, len(end.Output) >= job.MaxTail
+	}
+	for _, o := range pieces {
+		frame := journal.RunFrame{Kind: byte(Stdout), Data: o.Stdout}
+		if len(o.Stdout) == 0 {
+			frame = journal.RunFrame{Kind: byte(Stderr), Data: o.Stderr}
+		}
+		r.Output = append(r.Output, frame)
+	}
+	r.Cut = isCut
+}
+
+// HideDetails removes from the record of a failed call what a pool may keep out of the history, as managers do for runs.
+// reason takes the place of the text of its error.
+func HideDetails(r *journal.RunRecord, reason string) {
+	r.Args, r.NoArgs = nil, true
+	r.Output, r.Cut = nil, false
+	r.Run.Summary = ""
+	if r.Run.State == journal.RunFailed && r.Run.Exit == nil {
+		r.Run.Reason = reason
+	}
+	var d Details
+	_ = json.Unmarshal(r.Details, &d) // A call may have none.
+	d.Stack, d.Message = "", ""
+	if r.Details = nil; d != (Details{}) {
+		r.Details = d.Encode()
+	}
+}

@@ -1,0 +1,194 @@
+package history
+
+import (
+	"cmp"
+	"context"
+	"log/slog"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/sleep"
+	"github.com/tandem-actors/tandem/internal/base/spread"
+	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/internal/registrar/dispatch/tree"
+	"github.com/tandem-actors/tandem/internal/registrar/history/store"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+// Failed calls wait in a box of their own, and one goroutine writes them at a steady pace. So a flood of them takes only a
+// small part of what the store can write (C2).
+
+// Limits and intervals of failed calls.
+const (
+	// Limit (history): Failed calls that a registrar stores: about {} a second, while up to {maxCallBytes bytes} wait. Further
+	// ones are dropped, and counted in `tandem_history_calls_dropped_total`.
+	callsPerSecond = 200
+	maxCallBytes   = 8 << 20
+	callsPerRound  = 64
+	roundBytes     = 256 << 10
+	// publicWait is how long the node of a call may take to say what its pool keeps.
+	publicWait = 3 * time.Second
+	// callWait is how long a read waits for calls that have just arrived.
+	callWait = 300 * time.Millisecond
+)
+
+// AddCall implements [journal.CallKeeper].
+func (h *History) AddCall(source string, r *journal.RunRecord) { h.calls.Add(source, r, r.Size()) }
+
+// CountDroppedCalls implements [journal.CallKeeper].
+func (h *History) CountDroppedCalls(n uint64) { h.droppedByNodes.Add(n) }
+
+// droppedCalls returns how many failed calls this registrar or the nodes have dropped since it has started.
+func (h *History) droppedCalls() uint64 { return h.calls.Dropped() + h.droppedByNodes.Load() }
+
+// writeCalls stores the failed calls that arrive, until the history closes.
+func (h *History) writeCalls() {
+	var logged uint64 // How many dropped calls the log has.
+	var mayLog <-chan time.Time
+	for h.done.Err() == nil {
+		if dropped := h.droppedCalls(); dropped > logged && mayLog == nil {
+			// Log: Calls fail faster than the history takes them, or it was down. It lacks `count` more of them. Their
+			// callers have got their errors.
+			h.log.Warn("failed calls are not kept", slog.Uint64("count", dropped-logged))
+			logged, mayLog = dropped, time.After(time.Minute)
+		}
+		records := h.calls.Take(callsPerRound, roundBytes)
+		var next <-chan time.Time
+		woken := h.calls.Woken()
+		if len(records) > 0 {
+			h.storeCalls(records)
+			h.calls.Done(0)
+			next, woken = time.After(time.Duration(len(records))*time.Second/callsPerSecond), nil
+		}
+		select {
+		case <-next:
+		case <-woken:
+		case <-mayLog:
+			mayLog = nil
+		case <-h.done.Done():
+		}
+	}
+}
+
+// storeCalls completes the records of calls, and writes them. It tries until the history closes.
+func (h *History) storeCalls(records []*journal.RunRecord) {
+	h.hidePrivate(records)
+	for {
+		err := h.addAncestors(records)
+		if err == nil {
+			var entries []*store.Entry
+			for _, r := range records {
+				entries = append(entries, store.CallEntry(r))
+			}
+			err = h.entries.Write(h.done, entries)
+		}
+		if err == nil || sleep.For(h.done, watchEvery) != nil {
+			return
+		}
+	}
+}
+
+// hidePrivate removes the details from records, unless the node of the actor says that the history may have them (C3).
+func (h *History) hidePrivate(records []*journal.RunRecord) {
+	c := h.census()
+	actors := make(map[identity.NodeID][]identity.ActorID)
+	for _, r := range records {
+		a := r.Run.Actor
+		if n, isAlive := c.nodes[a.Node]; (isAlive || c.doubt != "") && a.Node != (identity.NodeID{}) && (!n.isSilent || r.Run.State == journal.RunFailed) {
+			actors[a.Node] = append(actors[a.Node], a)
+		}
+	}
+	var isPublic sync.Map
+	each(slices.Collect(maps.Keys(actors)), func(node identity.NodeID) {
+		ctx, stop := context.WithTimeout(h.done, publicWait)
+		defer stop()
+		public, err := h.collector.PublicActors(ctx, node.UUID, actors[node])
+		for _, a := range actors[node] {
+			if err == nil {
+				isPublic.Store(a, slices.Contains(public, a.UUID))
+			}
+		}
+	})
+	for _, r := range records {
+		switch is, hasAnswered := isPublic.Load(r.Run.Actor); {
+		case !hasAnswered:
+			runs.HideDetails(r, "its node has not said whether the history may keep the details")
+		case is == false:
+			runs.HideDetails(r, runs.PrivateReason)
+		}
+	}
+}
+
+// addAncestors gives each call the ancestors of the nearest run above it. Its node knows only those up to that run.
+func (h *History) addAncestors(records []*journal.RunRecord) error {
+	var ids []identity.UUID
+	for _, r := range records {
+		ids = append(ids, r.Run.Ancestors.IDs()...)
+	}
+	if len(ids) == 0 {
+		return nil
+	}
+	found, err := h.entries.Get(h.done, ids, false)
+	if err != nil {
+		return err
+	}
+	for _, r := range records {
+		known := r.Run.Ancestors.IDs()
+		for i, e := range slices.Backward(found[:len(known)]) {
+			if e != nil && e.Record != nil && spread.OwnerOf(e.Record.Run.By) == spread.OwnerOf(r.Run.By) {
+				r.Run.Ancestors = tree.Extend(e.Record.Run.Ancestors.IDs(), known[i:])
+				break
+			}
+		}
+		found = found[len(known):]
+	}
+	return nil
+}
+
+// awaitCalls waits briefly for the store to get the calls that have arrived, unless they are many.
+func (h *History) awaitCalls() {
+	ctx, stop := context.WithTimeout(h.done, callWait)
+	defer stop()
+	h.calls.Await(ctx, roundBytes)
+}
+
+// withCalls returns the failed calls that q selects, merged with the runs from find.
+func (h *History) withCalls(q journal.RunQuery, find func(journal.RunQuery) journal.RunList) journal.RunList {
+	if _, maySelect := store.SearchCalls(&q); maySelect {
+		h.awaitCalls()
+	}
+	calls, more, err := h.entries.Calls(h.done, q)
+	if q.Calls = false; q.ID != "" && len(calls) > 0 { // No node need be asked for a run that the store lacks.
+		find = h.Scan
+	}
+	list := find(q)
+	for _, call := range calls {
+		call.InUTC()
+		if !q.Private {
+			call.Summary = ""
+		}
+		list.Runs = append(list.Runs, call)
+	}
+	slices.SortStableFunc(list.Runs, func(a, b journal.Run) int { return slices.Compare(b.ID[:], a.ID[:]) })
+	list.More = list.More || more || len(list.Runs) > q.Limit
+	list.Runs = list.Runs[:min(len(list.Runs), q.Limit)]
+	list.Doubt, list.HasCalls = cmp.Or(list.Doubt, h.doubtOf(err)), true
+	return list
+}
+
+// callRecord returns the record of a failed call, or nil.
+func (h *History) callRecord(id identity.UUID) (*journal.RunRecord, error) {
+	e, err := h.get(store.CallID(id), true)
+	if !e.IsCall() {
+		return nil, err
+	}
+	record := new(journal.RunRecord)
+	if err := store.Unmarshal(e.Note.Data, record); err != nil {
+		return nil, err
+	}
+	record.Run.InUTC()
+	return record, nil
+}

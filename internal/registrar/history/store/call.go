@@ -1,0 +1,164 @@
+package store
+
+import (
+	"encoding/hex"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+// A failed call is a note whose data is its record. Earlier releases keep, copy and expire notes of the kind NoteSize, and
+// read only those whose ids they have derived from a batch. So calls have that kind, and their owners tell them apart.
+
+// callOwner precedes the owner in the note of a call. No name has this character.
+const callOwner = "\x01"
+
+// CallShare returns how many bytes failed calls may use, of a limit. They are not part of its capacity (S25).
+//
+// Limit (history): Size of failed calls: a thirty-second of `--history-size`. The oldest calls of the owner who uses most
+// are removed. Runs keep their room.
+func CallShare(limit int64) int64 { return limit / 32 }
+
+// CallID returns the id of the entry for the call with that id. It differs, because a client may give a run the id of a
+// call. It keeps the time and the end of the id.
+func CallID(id identity.UUID) identity.UUID {
+	id[6] ^= 0xf0 // The version of the UUID.
+	return id
+}
+
+// CallEntry returns the entry for the record of a failed call.
+func CallEntry(r *journal.RunRecord) *Entry {
+	return &Entry{Note: &Note{ID: CallID(r.Run.ID), Kind: NoteSize, Owner: callOwner + r.Run.By, Data: Marshal(r)}}
+}
+
+// IsCall reports whether e is a failed call. e may be nil.
+func (e *Entry) IsCall() bool {
+	return e != nil && e.Note != nil && strings.HasPrefix(e.Note.Owner, callOwner)
+}
+
+// Call returns the failed call e without the rest of its record. It is zero if e is something else.
+func (e *Entry) Call() journal.Run {
+	var head struct {
+		Run journal.Run `cbor:"1,keyasint"`
+	}
+	if !e.IsCall() || Unmarshal(e.Note.Data, &head) != nil {
+		return journal.Run{}
+	}
+	return head.Run
+}
+
+// callTail is how many digits of its id a word of a call has. No shorter text counts as an id.
+const callTail = 6
+
+func tailWord(id string) string {
+	d := digits(id)
+	return "e" + d[max(0, len(d)-callTail):]
+}
+
+func ownerWord(name string) string {
+	of := ownerOf(name)
+	return "o" + hex.EncodeToString(of[:])
+}
+
+func treeWord(id identity.UUID) string { return "a" + hex.EncodeToString(id[:]) }
+
+// CallWords returns the words by which the failed call e is found. They have no spaces.
+func (e *Entry) CallWords() []string {
+	r := e.Call()
+	words := []string{"s" + r.State, ownerWord(r.By), tailWord(r.ID.String()), treeWord(r.ID)}
+	for _, id := range r.Ancestors.IDs() {
+		words = append(words, treeWord(id))
+	}
+	return words
+}
+
+// A CallSearch has the candidates for the failed calls of a query.
+type CallSearch struct {
+	Words    [][]string    // A candidate has a word of each list.
+	From, To identity.UUID // The range of the ids of their entries, without To.
+}
+
+// SearchCalls returns the search for q. It reports false if q selects no calls.
+func SearchCalls(q *journal.RunQuery) (s CallSearch, ok bool) {
+	if q.Active || q.Label != "" || q.Batch != (identity.UUID{}) || q.ID != "" && !journal.IsID(q.ID) {
+		return s, false
+	}
+	var states []string
+	for _, state := range []string{journal.RunFailed, journal.RunDeadline, journal.RunLost} {
+		if q.States == "" || slices.Contains(strings.Split(q.States, ","), state) {
+			states = append(states, "s"+state)
+		}
+	}
+	if q.ID != "" {
+		s.Words = append(s.Words, []string{tailWord(q.ID)})
+	}
+	if q.Tree != (identity.UUID{}) {
+		s.Words = append(s.Words, []string{treeWord(q.Tree)})
+	}
+	if q.By != "" {
+		s.Words = append(s.Words, []string{ownerWord(q.By)})
+	}
+	if q.States != "" {
+		s.Words = append(s.Words, states)
+	}
+	s.From, s.To = FirstID(q.Since), newest
+	for _, end := range []time.Time{q.Until, bornOrZero(q.Before)} {
+		if to := FirstID(end.Add(time.Millisecond)); !end.IsZero() && isOlder(to, s.To) {
+			s.To = to
+		}
+	}
+	return s, len(states) > 0
+}
+
+func bornOrZero(id identity.UUID) time.Time {
+	if id == (identity.UUID{}) {
+		return time.Time{}
+	}
+	return identity.Born(id)
+}
+
+// callTerms returns the terms of the failed call e.
+func (e *Entry) callTerms() []term {
+	all := []term{hashed(byCall, "")}
+	for _, word := range e.CallWords() {
+		all = append(all, hashed(byCall, word))
+	}
+	return all
+}
+
+// Calls returns the newest failed calls that q selects, at most q.Limit, and whether there are more.
+func (s *Store) Calls(q journal.RunQuery) (calls []journal.Run, more bool) {
+	within, ok := SearchCalls(&q)
+	if !ok {
+		return nil, false
+	}
+	in := func(t *txn) seeker {
+		var sets []seeker
+		for _, words := range within.Words {
+			var some []seeker
+			for _, word := range words {
+				some = append(some, t.seeker(hashed(byCall, word)))
+			}
+			sets = append(sets, anyOf(some...))
+		}
+		return allOf(append(sets, t.seeker(hashed(byCall, "")))...)
+	}
+	is := func(e *Entry) bool { return e.IsCall() && q.Selects(new(e.Call())) }
+	found, more := s.find(search{in: in, from: within.From, to: within.To, mayBe: (*Entry).IsCall, is: is, limit: q.Limit})
+	for _, e := range found {
+		calls = append(calls, e.Call())
+	}
+	return calls, more
+}
+
+// isOfCalls reports whether u counts the failed calls of an owner.
+func (u *usage) isOfCalls() bool { return u.owner != owner{} && u.bytes[routine] > 0 }
+
+// callBytes returns how many bytes the failed calls in f have.
+func (f *file) callBytes() (n int64) {
+	f.view(func(t *txn) { n = max(0, t.state.Bytes[routine]-t.usage(owner{}).bytes[routine]) })
+	return n
+}

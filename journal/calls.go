@@ -1,0 +1,152 @@
+package journal
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/lag"
+	"github.com/tandem-actors/tandem/internal/base/sleep"
+	"github.com/tandem-actors/tandem/internal/base/spread"
+)
+
+// The records of failed calls travel apart from the reports of runs, so that they neither delay nor displace those.
+
+// Limits and intervals of the reports of failed calls.
+const (
+	// Limit (history): Failed calls that wait on a node for the history: {bytes}. The oldest calls of the owner and
+	// function that use most are dropped, and counted in `tandem_history_calls_dropped_total`.
+	maxCallBytes   = 4 << 20
+	maxCallReport  = 128 << 10            // Bytes of one report, without its last call.
+	callsPerReport = 32                   // The most calls in one.
+	pausePerCall   = 2 * time.Millisecond // After a report, for each of its calls.
+	callTries      = 12                   // How often a report is sent before its calls count as dropped.
+)
+
+// A callReport has failed calls of a node's clients.
+type callReport struct {
+	Records []*RunRecord `cbor:"1,keyasint,omitempty"`
+	Dropped uint64       `cbor:"2,keyasint,omitempty"` // How many the node has dropped since its last report.
+}
+
+// A CallKeeper is a [History] that keeps failed calls.
+type CallKeeper interface {
+	// AddCall gets the record of a failed call, possibly twice. source is the same for the calls of one owner and
+	// function. The record may have what its pool keeps out of the history; see [Collector.PublicActors].
+	AddCall(source string, r *RunRecord)
+	// CountDroppedCalls learns that a node has dropped n more records.
+	CountDroppedCalls(n uint64)
+}
+
+// sourceOf returns the owner and the function of a call.
+func sourceOf(r *Run) string { return spread.OwnerOf(r.By) + "\n" + r.Actor.Name + "\n" + r.Endpoint }
+
+// reportCall implements [work.ReportCall].
+func (n *Node) reportCall(r *RunRecord) {
+	r.trim()
+	r.Fit(n.bus.MaxPayload() / 2)
+	n.calls.Add(sourceOf(&r.Run), r, r.Size())
+}
+
+// deliverCalls sends the failed calls until ctx is done. Then it sends the rest without waiting for answers.
+func (n *Node) deliverCalls(ctx context.Context) {
+	var told uint64 // How many of the dropped calls the registrars have counted.
+	for {
+		isLast := ctx.Err() != nil
+		records := n.calls.Take(callsPerReport, min(maxCallReport, n.bus.MaxPayload()/4))
+		if len(records) == 0 && isLast {
+			return
+		}
+		if len(records) == 0 {
+			select {
+			case <-n.calls.Woken():
+			case <-ctx.Done():
+			}
+			continue
+		}
+		dropped := n.calls.Dropped()
+		if n.sendCalls(ctx, &callReport{records, dropped - told}) != nil {
+			n.calls.Done(len(records))
+			continue
+		}
+		n.calls.Done(0)
+		told = dropped
+		_ = sleep.For(ctx, time.Duration(len(records))*pausePerCall) // The next rounds do not pause if ctx is done.
+	}
+}
+
+// sendCalls repeats r until a registrar has it. Those of earlier releases never answer.
+func (n *Node) sendCalls(ctx context.Context, r *callReport) (err error) {
+	subject, data := n.subjects.batches(n.id.UUID.String()), n.encode(&batch{Calls: r})
+	for range callTries {
+		if ctx.Err() != nil {
+			return n.bus.Publish(subject, "", data)
+		}
+		limited, stop := lag.WithTimeout(ctx, reportTimeout)
+		_, err = n.bus.Request(limited, subject, data)
+		stop()
+		if err == nil {
+			return nil
+		}
+		_ = sleep.For(ctx, reportTimeout) // The next try is the last if ctx is done.
+	}
+	return err
+}
+
+// check validates r, which may be nil, and applies the limits to it.
+func (r *callReport) check() error {
+	if r == nil {
+		return nil
+	}
+	for _, record := range r.Records {
+		if record == nil || !slices.Contains([]string{RunFailed, RunDeadline, RunLost}, record.Run.State) {
+			return errors.New("a call that has not failed")
+		}
+		if err := record.Run.check(record.Run.Actor.Node); err != nil {
+			return err
+		}
+		record.Run.Call = true
+		record.Run.Node = record.Run.Actor.Node // check has shortened its name.
+		record.trim()
+	}
+	return nil
+}
+
+// receiveCalls passes failed calls to the history.
+func (c *Collector) receiveCalls(r *callReport, reply string) {
+	keeper, ok := c.cfg.History.(CallKeeper)
+	if !ok {
+		return
+	}
+	for _, record := range r.Records {
+		keeper.AddCall(sourceOf(&record.Run), record)
+	}
+	keeper.CountDroppedCalls(r.Dropped)
+	if reply != "" {
+		_ = c.cfg.Bus.Publish(reply, "", []byte{wireVersion}) // If it is lost, the node repeats the report.
+	}
+}
+
+// PublicActors asks a node which of its actors let the history keep the arguments, errors and output of their jobs. Nodes of
+// earlier releases name none.
+func (c *Collector) PublicActors(ctx context.Context, node identity.UUID, actors []identity.ActorID) ([]identity.UUID, error) {
+	b, err := c.ask(ctx, node, must(encoder.Marshal(question{Public: actors})))
+	if err != nil {
+		return nil, fmt.Errorf("ask node %v what its pools keep: %w", node, err)
+	}
+	return b.Public, nil
+}
+
+// publicAmong answers [Collector.PublicActors].
+func (n *Node) publicAmong(actors []identity.ActorID) (public []identity.UUID) {
+	isPrivate := n.isPrivate.Load()
+	for _, a := range actors {
+		if isPrivate == nil || !(*isPrivate)(a) {
+			public = append(public, a.UUID)
+		}
+	}
+	return public
+}
