@@ -11,6 +11,8 @@ import (
 	"runtime/debug"
 	"sync"
 	"time"
+
+	"github.com/tandem-actors/tandem/worker/internal/tracing"
 )
 
 // maxUnread is how many messages a job without flow control may leave unread. With one
@@ -21,7 +23,7 @@ const maxUnread = 1024
 // A Job is one run of an endpoint.
 type Job struct {
 	// Traceparent is the trace of the job in the format of W3C Trace Context.
-	// It may be empty.
+	// It may be empty. Package otelworker puts it into the ctx of the endpoint.
 	Traceparent string
 	// Baggage is the caller's baggage in the format of W3C Baggage. It may be empty.
 	Baggage string
@@ -45,6 +47,8 @@ type Job struct {
 
 	ctx    context.Context // done when the job is canceled or over
 	cancel context.CancelCauseFunc
+
+	tellSpans func(canceller, reason string) // nil without package otelworker
 
 	sending sync.Mutex // held during Send, so that only one message can overdraw the credit
 
@@ -70,6 +74,9 @@ func newJob(ctx context.Context, conn *Conn, call *Frame, streams bool) *Job {
 		window: call.Window, credit: call.Window,
 	}
 	j.changed.L = &j.mu
+	if tracing.Join != nil {
+		ctx, j.tellSpans = tracing.Join(ctx, call.Traceparent, call.Baggage)
+	}
 	j.ctx, j.cancel = context.WithCancelCause(context.WithValue(ctx, jobKey{}, j))
 	return j
 }
@@ -156,7 +163,11 @@ func (j *Job) receive(f *Frame, size int) {
 	defer j.mu.Unlock()
 	switch {
 	case f.Kind == KindCancel:
-		j.cancel(&Canceled{cmp.Or(f.Canceller, "somebody"), cmp.Or(f.Reason, "requested")})
+		cause := &Canceled{cmp.Or(f.Canceller, "somebody"), cmp.Or(f.Reason, "requested")}
+		if j.tellSpans != nil {
+			j.tellSpans(cause.Canceller, cause.Reason)
+		}
+		j.cancel(cause)
 	case f.Kind == KindCredit:
 		j.credit += f.Credit
 	case f.Kind != KindMessage || !j.streams || j.ended: // The frame is ignored.

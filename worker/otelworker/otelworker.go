@@ -1,0 +1,84 @@
+// Package otelworker puts the jobs of package worker into the traces of their callers. Import it for that effect:
+//
+//	import _ "github.com/tandem-actors/tandem/worker/otelworker"
+//
+// The ctx of each endpoint then has the job's span and baggage. If the global tracer provider is that of OpenTelemetry's
+// SDK, the spans that are open when their job is canceled get the canceller and the reason as attributes.
+package otelworker
+
+import (
+	"context"
+	"encoding/hex"
+	"slices"
+	"strings"
+	"sync"
+
+	"go.opentelemetry.io/otel"
+	"go.opentelemetry.io/otel/baggage"
+	sdktrace "go.opentelemetry.io/otel/sdk/trace"
+	"go.opentelemetry.io/otel/trace"
+
+	"github.com/tandem-actors/tandem/telemetry"
+	"github.com/tandem-actors/tandem/worker/internal/tracing"
+)
+
+func init() { tracing.Join = join }
+
+// watched has a [*sync.Once] for each provider, which registers a watcher with it.
+var watched sync.Map
+
+func join(ctx context.Context, traceparent, members string) (context.Context, func(canceller, reason string)) {
+	if provider, ok := otel.GetTracerProvider().(*sdktrace.TracerProvider); ok {
+		once, _ := watched.LoadOrStore(provider, new(sync.Once))
+		once.(*sync.Once).Do(func() { provider.RegisterSpanProcessor(watcher{}) })
+	}
+	var parent telemetry.Carrier // A traceparent has the same bytes after its version.
+	if ids, err := hex.DecodeString(strings.ReplaceAll(traceparent, "-", "")); err == nil && len(ids) == 1+len(parent) {
+		ctx = telemetry.Extract(ctx, telemetry.Carrier(ids[1:]))
+	}
+	if bag, _ := baggage.Parse(members); bag.Len() > 0 { // Bad baggage is no reason to refuse work.
+		ctx = baggage.ContextWithBaggage(ctx, bag)
+	}
+	spans := new(jobSpans)
+	return context.WithValue(ctx, spansKey{}, spans), spans.canceled
+}
+
+type spansKey struct{}
+
+// jobSpans holds the open spans of a job, and some that have ended.
+type jobSpans struct {
+	mu  sync.Mutex // Guards all.
+	all []trace.Span
+}
+
+func (j *jobSpans) add(span trace.Span) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	if len(j.all) == cap(j.all) {
+		j.all = slices.DeleteFunc(j.all, func(s trace.Span) bool { return !s.IsRecording() })
+		j.all = slices.Grow(j.all, len(j.all))
+	}
+	j.all = append(j.all, span)
+}
+
+// canceled names the canceller on the open spans. Later spans are cleanup.
+func (j *jobSpans) canceled(canceller, reason string) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	for _, span := range j.all {
+		span.SetAttributes(telemetry.KeyCancelOrigin.String(canceller), telemetry.KeyCanceller.String(canceller), telemetry.KeyCancelReason.String(reason))
+	}
+}
+
+// A watcher is a [sdktrace.SpanProcessor] that adds each span to those of its job.
+type watcher struct{}
+
+func (watcher) OnStart(parent context.Context, span sdktrace.ReadWriteSpan) {
+	if spans, ok := parent.Value(spansKey{}).(*jobSpans); ok {
+		spans.add(span)
+	}
+}
+
+func (watcher) OnEnd(sdktrace.ReadOnlySpan)      {}
+func (watcher) Shutdown(context.Context) error   { return nil }
+func (watcher) ForceFlush(context.Context) error { return nil }

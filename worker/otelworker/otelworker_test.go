@@ -1,0 +1,76 @@
+package otelworker
+
+import (
+	"context"
+	"io"
+	"slices"
+	"testing"
+
+	"go.opentelemetry.io/otel"
+	"go.opentelemetry.io/otel/baggage"
+	sdktrace "go.opentelemetry.io/otel/sdk/trace"
+	"go.opentelemetry.io/otel/sdk/trace/tracetest"
+
+	"github.com/tandem-actors/tandem/telemetry"
+	"github.com/tandem-actors/tandem/worker"
+)
+
+func TestJoin_spansAreChildrenOfTheJobAndNameItsCanceller(t *testing.T) {
+	t.Parallel()
+	recorder := tracetest.NewSpanRecorder()
+	otel.SetTracerProvider(sdktrace.NewTracerProvider(sdktrace.WithSpanProcessor(recorder)))
+	mark := func(ctx context.Context, name string) {
+		_, span := otel.Tracer("test").Start(ctx, name)
+		span.End()
+	}
+	endpoint := worker.Stream("wait", func(ctx context.Context, job *worker.Job, _ any) (any, error) {
+		defer mark(ctx, "cleanup")
+		_, span := otel.Tracer("test").Start(ctx, "open")
+		defer span.End()
+		for range 5 {
+			mark(ctx, "before")
+		}
+		err := job.Send(baggage.FromContext(ctx).Member("user").Value())
+		<-ctx.Done()
+		return nil, err
+	})
+	jobs, jobsW := io.Pipe()
+	results, resultsW := io.Pipe()
+	defer jobsW.Close()
+	go func() { _ = worker.ServeConn(worker.NewConn(jobs, resultsW), 1, endpoint) }()
+	node := worker.NewConn(results, jobsW)
+	exchange := func(f *worker.Frame) *worker.Frame {
+		if err := node.Write(f); err != nil {
+			t.Fatal(err)
+		}
+		answer, err := node.Read()
+		if err != nil {
+			t.Fatal(err)
+		}
+		return answer
+	}
+	if _, err := node.Read(); err != nil {
+		t.Fatal(err)
+	}
+
+	const ids = "0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331"
+	first := exchange(&worker.Frame{
+		Kind: worker.KindCall, ID: 1, Endpoint: "wait", Arg: []byte("null"), Traceparent: "00-" + ids + "-01", Baggage: "user=ann",
+	})
+	if string(first.Value) != `"ann"` {
+		t.Fatalf("the job sends %+v, want the user of its baggage", first)
+	}
+	exchange(&worker.Frame{Kind: worker.KindCancel, ID: 1, Canceller: "bob", Reason: "wrong input"})
+	var named []string
+	for _, span := range recorder.Ended() {
+		if got := span.Parent().TraceID().String() + "-" + span.Parent().SpanID().String(); got != ids {
+			t.Errorf("the parent of %s is %s, want %s", span.Name(), got, ids)
+		}
+		if slices.Contains(span.Attributes(), telemetry.KeyCancelOrigin.String("bob")) {
+			named = append(named, span.Name())
+		}
+	}
+	if !slices.Equal(named, []string{"open"}) {
+		t.Errorf("the spans %v name the canceller, want only open", named)
+	}
+}
