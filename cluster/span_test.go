@@ -2,6 +2,7 @@ package cluster_test
 
 import (
 	"context"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -57,6 +58,41 @@ func TestTrace_longRunsAreCutIntoLinkedSpans(t *testing.T) {
 		}
 		time.Sleep(time.Hour)
 		checkSegments(t, runs())
+	})
+}
+
+// The caller gets the cause of its own ctx, which is no Canceled.
+func TestTrace_aCallThatItsCallerCancelsNamesTheCanceller(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		exporter := tracetest.NewInMemoryExporter()
+		n, err := cluster.Start(t.Context(), cluster.Config{TracerProvider: sdktrace.NewTracerProvider(sdktrace.WithSyncer(exporter))})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer n.Close()
+		const wait = cluster.Func[int, int]("wait")
+		ctx, cancel := context.WithCancelCause(t.Context())
+		defer cancel(nil)
+		clerk, err := n.Spawn(t.Context(), "clerk", wait.Serve(func(ctx context.Context, _ int) (int, error) {
+			cancel(errOwn)
+			<-ctx.Done()
+			return 0, context.Cause(ctx)
+		}))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, err := wait.Call(ctx, clerk, 0); err == nil {
+			t.Fatal("the call succeeds")
+		}
+		synctest.Wait()
+		for _, name := range []string{telemetry.OpenSpan("clerk", "wait"), telemetry.RunSpan("clerk", "wait")} {
+			if !slices.ContainsFunc(exporter.GetSpans(), func(s tracetest.SpanStub) bool {
+				return s.Name == name && slices.Contains(s.Attributes, telemetry.KeyCancelOrigin.String(n.ID().String()))
+			}) {
+				t.Errorf("no span %q has the canceller %v", name, n.ID())
+			}
+		}
 	})
 }
 
