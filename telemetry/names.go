@@ -8,6 +8,7 @@ const Instrumentation = "github.com/tandem-actors/tandem"
 // Names of spans, each with its span kind. Ids go into attributes, so that there are few distinct names.
 const (
 	SpanRun             = "run"              // + actor/endpoint, see [RunSpan]; SERVER
+	SpanAttempt         = "attempt"          // + actor/endpoint; CONSUMER, the start of an attempt of a queued run, and the parent of its work
 	SpanCancelRequest   = "cancel request"   // INTERNAL, the root of a wave
 	SpanCancelPropagate = "cancel propagate" // PRODUCER, one per linked peer, ends at the ack
 	SpanCancelApply     = "cancel apply"     // CONSUMER, links to the run that it ends
@@ -85,6 +86,13 @@ const (
 	KeyLinkRole      = attribute.Key("tandem.link.role")
 )
 
+// Keys of attributes of a [SpanAttempt].
+const (
+	KeyRunID   = attribute.Key("tandem.run.id")
+	KeyAttempt = attribute.Key("tandem.run.attempt") // From 1.
+	KeyRepeats = attribute.Key("tandem.run.repeats") // The id of the earlier run whose job this one does again.
+)
+
 // Keys of attributes of a cancel wave, which is everything that one cancel reaches. All spans of
 // the wave have the first two, so a query for the id finds the whole wave.
 const (
@@ -129,7 +137,7 @@ const (
 const (
 	RoleVictim    = "victim"
 	RoleCanceller = "canceller"
-	RolePrevious  = "previous" // Links a span to the one that it continues.
+	RolePrevious  = "previous" // Links a span to the one that it continues, and an attempt to the one before.
 )
 
 // Values of [KeyCancelScope]: what the cancel should end.

@@ -133,7 +133,9 @@ func traces(ctx context.Context, res *resource.Resource, env *environment) *sdkt
 	if os.Getenv("OTEL_BSP_SCHEDULE_DELAY") == "" {
 		batch = append(batch, sdktrace.WithBatchTimeout(batchTime))
 	}
-	options := []sdktrace.TracerProviderOption{sdktrace.WithResource(res), sdktrace.WithSampler(cancelSampler{samplerFromEnv(env)})}
+	options := []sdktrace.TracerProviderOption{
+		sdktrace.WithResource(res), sdktrace.WithSampler(cancelSampler{samplerFromEnv(env)}), sdktrace.WithIDGenerator(idGenerator{}),
+	}
 	for _, exporter := range each(ctx, "TRACES", env, []string{"otlp", "console"}, spanExporter) {
 		options = append(options, sdktrace.WithBatcher(exporter, batch...))
 	}

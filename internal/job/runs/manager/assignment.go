@@ -56,7 +56,10 @@ func (m *Manager) startAssigned(ctx context.Context, req *request, a *queue.Assi
 		err = m.confirmLate(ctx, s.ID, t)
 	}
 	if err == nil {
-		_, err = m.admit(stored.Context(), a.Run.By, &s, t)
+		traced, span := startAttempt(stored.Context(), &a.Run)
+		if _, err = m.admit(traced, a.Run.By, &s, t); err == nil { // A run that is given back gets these ids again.
+			span.End()
+		}
 	}
 	if err == nil {
 		return

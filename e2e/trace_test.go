@@ -1,0 +1,94 @@
+//go:build unix
+
+package e2e_test
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/tandem-actors/tandem/internal/testkit/otlpsink"
+)
+
+// A tracedCluster is a shellCluster that exports its spans.
+type tracedCluster struct {
+	shellCluster
+	sink *otlpsink.Sink
+}
+
+func TestTraces_holdAttemptsChildrenAndCancels(t *testing.T) {
+	t.Parallel()
+	sink, err := otlpsink.Start()
+	succeed(t, err)
+	t.Cleanup(func() { _ = sink.Close() })
+	l := newLoneTandem(t, `pools: {sh: {command: [sh, -c], protocol: lines, workers: 4, calls: [sh]}}`).withHome()
+	l.env = slices.Concat(l.env, sink.Env(), []string{"PATH=" + l.dir + ":" + os.Getenv("PATH")})
+	local := l.start("local", "--nodes=1", "--config", filepath.Join(l.dir, "node.yaml"))
+	local.prints(1, `actor registered  sh$`)
+	gateway := local.prints(1, `export (TANDEM_GATEWAY=\S+)`)[1]
+	l.env = append(l.env, gateway)
+	c := tracedCluster{shellCluster{l}, sink}
+	c.testAttempts()
+	c.testCancel()
+}
+
+// span waits for a span that matches.
+func (c tracedCluster) span(what string, matches func(otlpsink.Span) bool) otlpsink.Span {
+	c.Helper()
+	spans, err := c.sink.WaitFor(soon(c.T), func(all []otlpsink.Span) bool { return slices.ContainsFunc(all, matches) })
+	if err != nil {
+		c.Fatalf("no span of %s: %v", what, err)
+	}
+	return spans[slices.IndexFunc(spans, matches)]
+}
+
+func (c tracedCluster) attempt(run string, number int64) otlpsink.Span {
+	c.Helper()
+	return c.span("an attempt", func(s otlpsink.Span) bool {
+		return s.Attributes["tandem.run.id"] == run && s.Attributes["tandem.run.attempt"] == number
+	})
+}
+
+// child waits for a child of parent whose name has that prefix.
+func (c tracedCluster) child(parent otlpsink.Span, prefix string) otlpsink.Span {
+	c.Helper()
+	return c.span(prefix+" below "+parent.Name, func(s otlpsink.Span) bool {
+		return s.TraceID == parent.TraceID && s.ParentID == parent.SpanID && strings.HasPrefix(s.Name, prefix)
+	})
+}
+
+// job waits for the span of the job that runs below parent.
+func (c tracedCluster) job(parent otlpsink.Span) otlpsink.Span {
+	c.Helper()
+	return c.child(c.child(parent, "sh/"), "run sh/")
+}
+
+// testAttempts queues a run whose second attempt queues another.
+func (c tracedCluster) testAttempts() {
+	id := c.queue(`[ "$TANDEM_ATTEMPT" = 2 ] && td exec -d --queue sh -- true 2>/dev/null`, "--retries=1", "--retry-delay=10ms")
+	c.expect(0, ``, "wait", id)
+	first, second := c.attempt(id, 1), c.attempt(id, 2)
+	if second.TraceID != first.TraceID {
+		c.Errorf("the attempts are in the traces %s and %s, want one", first.TraceID, second.TraceID)
+	}
+	if len(first.Links) > 0 || len(second.Links) != 1 || second.Links[0].SpanID != first.SpanID {
+		c.Errorf("the attempts have the links %v and %v, want only one to %s", first.Links, second.Links, first.SpanID)
+	}
+	c.job(first)
+	c.job(c.child(c.job(second), "attempt sh/"))
+}
+
+// testCancel cancels a run that waits for a call.
+func (c tracedCluster) testCancel() {
+	id := c.queue(`td exec sh -- 'echo begun; sleep 1000'`)
+	c.await(`begun`, "logs", id)
+	c.expect(0, ``, "cancel", id, "--as", "bob", "--reason", "wrong input")
+	outer := c.job(c.attempt(id, 1))
+	for _, s := range []otlpsink.Span{outer, c.job(outer)} {
+		if origin, _ := s.Attributes["tandem.cancel.origin"].(string); !strings.Contains(origin, "bob") {
+			c.Errorf("a canceled job has the attributes %v, want bob as the origin", s.Attributes)
+		}
+	}
+}
