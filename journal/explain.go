@@ -20,6 +20,7 @@ type Explanation struct {
 	Opener   identity.ActorID `json:"opener,omitzero" doc:"Who opened the context."`
 	Outcome  string           `json:"outcome" doc:"running, ok, canceled, or what went wrong; unknown if the events do not tell. An actor that had a part in a cancel and was not canceled itself asked for it, or was told."`
 	Time     time.Time        `json:"time,omitzero" doc:"When it ended, or was canceled."`
+	Waits    *Wait            `json:"waits,omitempty" doc:"Why a queued run has not begun, or one run of a queued batch. Missing if that is not known."`
 
 	Canceller identity.ActorID `json:"canceller,omitzero" doc:"Who canceled it, as it was told itself."`
 	Reason    string           `json:"reason,omitempty" doc:"Why, as it was told itself."`

@@ -231,8 +231,9 @@ func (n *Node) FindRuns(ctx context.Context, q RunQuery) (RunList, error) {
 		}
 		for i := 0; i < len(a.Runs.Runs) && err == nil; i++ {
 			r := &a.Runs.Runs[i]
-			settlesAt := r.SettlesAt.UTC() // check drops it, because only a registrar may set it.
+			settlesAt, waits := r.SettlesAt.UTC(), r.Waits // check drops these, because only a registrar may set them.
 			err = r.check(r.Node)
+			r.Waits = waits.checked()
 			if isJSONTime(settlesAt) {
 				r.SettlesAt = settlesAt
 			}

@@ -76,8 +76,8 @@ type Run struct {
 	CallerBatch identity.UUID `json:"-" cbor:"43,keyasint,omitzero"`
 
 	Call bool `json:"call,omitempty" cbor:"44,keyasint,omitempty" doc:"It is no run, but a call that has failed. Its client has waited for it."`
-	// Waits is not stored. Registrars set it in their answers.
-	Waits *Wait `json:"waits,omitempty" cbor:"45,keyasint,omitempty" doc:"Why a queued run has not begun."`
+	// Waits is not stored. Registrars set it in their answers to a [RunQuery] with Waits.
+	Waits *Wait `json:"waits,omitempty" cbor:"45,keyasint,omitempty" doc:"Why a queued run has not begun. Missing if that is not known."`
 }
 
 // The states of a [Run].
@@ -134,7 +134,7 @@ func (r *Run) Event() Event {
 func (r *Run) Explain() *Explanation {
 	return &Explanation{
 		ID: r.ID.String(), Of: "run", Actor: r.Actor, Endpoint: r.Endpoint, Opener: r.Event().Actor,
-		Outcome: r.State, Time: r.Ended, Canceller: r.Canceller, Reason: r.Reason,
+		Outcome: r.State, Time: r.Ended, Canceller: r.Canceller, Reason: r.Reason, Waits: r.Waits,
 	}
 }
 
@@ -161,7 +161,7 @@ func (e *Event) run() Run {
 func (r *Run) check(node identity.NodeID) error {
 	r.Node = node
 	r.InUTC()
-	r.SettlesAt = time.Time{}
+	r.SettlesAt, r.Waits = time.Time{}, nil
 	isJSON := true
 	r.eachTime(func(t *time.Time) { isJSON = isJSON && isJSONTime(*t) })
 	if !isJSON {

@@ -33,6 +33,8 @@ type RunQuery struct {
 	Tree identity.UUID `cbor:"12,keyasint,omitzero"`
 	// Calls adds the failed calls that pass the other filters; see [Run].Call.
 	Calls bool `cbor:"13,keyasint,omitempty"`
+	// Waits asks why each queued run waits; see [Run].Waits. That costs a question to the dispatcher for each page.
+	Waits bool `cbor:"20,keyasint,omitempty"`
 }
 
 // RunStates lists all states of a [Run].

@@ -119,6 +119,9 @@ func (x *Explanation) summary() string {
 	if x.isPassedOn() {
 		who, why = x.Origin, x.Cause
 	}
+	if why == "" && x.Waits != nil {
+		why = x.Waits.Text
+	}
 	if !who.IsZero() {
 		text += " by " + who.String()
 	}

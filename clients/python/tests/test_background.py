@@ -84,6 +84,7 @@ def test_a_later_run_is_unique_and_has_the_chosen_id(local):
     assert run.id == once.options(priority=3).queue(0).id == id
     status = run.status()
     assert (status.state, status.not_before, status.unique) == ("queued", at, f"é %{id}")
+    assert (status.waits.cause, status.waits.until) == ("delay", at)
     assert status.expires == at + timedelta(hours=1)
     assert flaky.options(after=run, expires=0.01).queue(0).wait().state == "deadline"
     run.cancel()

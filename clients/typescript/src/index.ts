@@ -14,6 +14,7 @@ export type { AttemptOptions, QueuedRunOptions, QueueOptions } from "./queue.js"
 export type { ClientOptions } from "./route.js";
 export type {
   ActorID, AttachOptions, Attempt, Descendants, Progress, Run, RunError, RunFilter, RunID, RunList, RunState, StartOptions,
+  Wait,
   WaitOptions,
 } from "./runs.js";
 export type { AddScheduleOptions, Schedule, ScheduleOptions } from "./schedules.js";

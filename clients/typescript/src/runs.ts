@@ -54,6 +54,8 @@ export interface Run<Result = unknown> {
   /** Whether the drain of its node has canceled it. */
   drained?: boolean;
   progress?: Progress;
+  /** Why a queued run has not begun, if the servers can tell. */
+  waits?: Wait;
   /** Only `wait` with `tree` returns this. */
   tree?: { open: number; failed: number; over: boolean };
   /** The node that has the run. Its name is empty while the run waits at the registrars, and if it has ended there. */
@@ -90,6 +92,21 @@ export interface Progress {
   done: number;
   total?: number;
   text?: string;
+}
+
+/** Why a queued run has not begun. */
+export interface Wait {
+  cause: "busy" | "no_pool" | "group" | "paused" | "limit" | "delay" | "after" | "hold";
+  /** The cause, for people. */
+  text: string;
+  /** The pool that is busy or missing, or whose machines are at their limit. */
+  pool?: string;
+  /** The run that must end first. */
+  run?: string;
+  /** The batch that is paused, is at its limit, or must end first. */
+  batch?: string;
+  /** When the delay ends. */
+  until?: string;
 }
 
 /** What a cancel has done to the descendants of a run. */

@@ -57,7 +57,7 @@ func explainCommand() *cobra.Command {
 		Short: "Show who stopped a job or an actor, when and why",
 		Long: `Show who stopped a job or an actor, when and why. If it was canceled, also show
 what else the same cancel stopped, by what path and how fast. For a run that was retried,
-also show its earlier attempts.
+also show its earlier attempts. For a queued run, show why it waits.
 
 ID is the id of a job, a run, a batch, a context, an actor, a cancel or a trace. Logs, traces
 and errors have them, as do answers of a gateway, in the header X-Tandem-Context. The last

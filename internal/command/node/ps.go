@@ -28,7 +28,7 @@ are left out or may be missing, standard error says so, with every format.
 A job that waits for a worker is "waiting", and such a run is "queued". Canceled work that
 still cleans up is "canceling". A run whose node does not answer is "unknown". Only runs
 show a label and arguments. Work that a Go program starts has no id while it waits.
-The state of a run also shows its attempt, when it is due, and its progress.
+The state of a run also shows its attempt, why it waits, and its progress.
 
 "node cancel" and "node explain" take the ids, and "node logs" takes those of runs.
 "node runs" also lists runs that have ended.`,
@@ -107,7 +107,7 @@ func (l jobList) Table() cli.Table {
 		if j.Reason != "" {
 			state = fmt.Sprintf("%s: %.200s", state, squeeze(j.Reason))
 		}
-		run := journal.Run{State: j.State, Attempt: j.Attempt, Retries: j.Retries, NotBefore: j.NotBefore, After: j.After, Progress: j.Progress}
+		run := journal.Run{State: j.State, Attempt: j.Attempt, Retries: j.Retries, NotBefore: j.NotBefore, After: j.After, Progress: j.Progress, Waits: j.Waits}
 		state += remote.Details(&run, time.Now())
 		t.Rows = append(t.Rows, []string{
 			id, j.Kind, squeeze(j.Actor), squeeze(j.By), squeeze(j.Node), cli.Ago(time.Now(), j.Since), state,

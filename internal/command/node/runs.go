@@ -23,7 +23,7 @@ import (
 )
 
 func runsCommand() *cobra.Command {
-	q := journal.RunQuery{Private: true}
+	q := journal.RunQuery{Private: true, Waits: true}
 	var states []string
 	var tree, batch, since, until string
 	cmd := &cobra.Command{

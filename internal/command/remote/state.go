@@ -23,7 +23,11 @@ func Details(run *journal.Run, now time.Time) string {
 	if run.State == journal.RunQueued && run.NotBefore.After(now) {
 		parts = append(parts, "due in "+max(time.Second, run.NotBefore.Sub(now).Round(time.Second)).String())
 	}
-	if run.State == journal.RunQueued && run.After != (identity.UUID{}) && run.Attempt <= 1 {
+	switch w := run.Waits; {
+	case run.State != journal.RunQueued:
+	case w != nil && w.Cause != journal.WaitDelay && w.Cause != journal.WaitAfter && w.Cause != journal.WaitHold:
+		parts = append(parts, oneLine(w.Text))
+	case run.After != identity.UUID{} && run.Attempt <= 1:
 		parts = append(parts, "after "+journal.Short(run.After))
 	}
 	if run.Progress != nil && run.State != journal.RunOK {

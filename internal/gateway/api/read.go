@@ -56,6 +56,7 @@ func StateOf(run journal.Run) RunState { return RunState{API: apiVersion, Run: r
 // Describe returns the document for a run that is in the state end, with all that the client of ctx may read.
 func Describe(ctx context.Context, n *cluster.Node, end runs.End) RunState {
 	state := StateOf(end.Run)
+	state.Waits = runs.Client{Node: n}.WhyQueued(ctx, end.Run)
 	if !MayRead(ctx, end.Run) {
 		return state
 	}
@@ -103,7 +104,7 @@ type Filter struct {
 
 // query returns the query that f stands for.
 func (f *Filter) query() (journal.RunQuery, error) {
-	q := journal.RunQuery{By: f.By, Active: f.Active, Label: f.Label, Limit: f.Limit, Private: true}
+	q := journal.RunQuery{By: f.By, Active: f.Active, Label: f.Label, Limit: f.Limit, Private: true, Waits: true}
 	var err error
 	if q.States, err = runs.ParseStates(f.State); err != nil {
 		return q, web.Problemf(http.StatusBadRequest, "invalid", "state: %v", err)

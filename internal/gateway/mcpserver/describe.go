@@ -18,6 +18,9 @@ func describeRun(run journal.Run) string {
 	if run.State == journal.RunQueued && run.NotBefore.After(time.Now()) {
 		line += "; due at " + run.NotBefore.UTC().Format(time.RFC3339)
 	}
+	if w := run.Waits; w != nil && w.Cause != journal.WaitDelay && w.Cause != journal.WaitHold {
+		line += "; " + w.Text
+	}
 	if p := run.Progress; p != nil {
 		line += fmt.Sprintf("; progress %d", p.Done)
 		if p.Total > 0 {

@@ -150,6 +150,7 @@ func (s *Server) runStatus(ctx context.Context, c *toolCall) (*mcp.CallToolResul
 	if e, ok := s.catalog.find(run.Label); ok && e.Detach && e.Actor == run.Actor.Name {
 		r.tool = e.Offer
 	}
+	end.Run.Waits = client.WhyQueued(ctx, end.Run)
 	// The state comes first. So if it says that the run is over, the output is complete.
 	run, state := end.Run, describeRun(end.Run)
 	if e := end.Exit; e != nil && e.Signal == "" && r.tool.IsSuccess(int(e.Status)) != (e.Status == 0) {

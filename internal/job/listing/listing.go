@@ -55,6 +55,7 @@ type ActiveJob struct {
 	Parent    identity.UUID     `json:"parent,omitzero" doc:"The run or job that has started a run."`
 	After     identity.UUID     `json:"after,omitzero" doc:"The run, batch or tree whose end a run waits for."`
 	Progress  *journal.Progress `json:"progress,omitempty" doc:"What the job of a run has last reported."`
+	Waits     *journal.Wait     `json:"waits,omitempty" doc:"Why a queued run has not begun. Missing if that is not known."`
 }
 
 func (j *ActiveJob) waits() bool { return j.State == Waiting || j.State == journal.RunQueued }
@@ -163,7 +164,7 @@ func successor(id identity.UUID) identity.UUID {
 
 // ActiveRuns asks list for the runs of q that have not ended.
 func ActiveRuns(ctx context.Context, list func(context.Context, journal.RunQuery) (journal.RunList, error), q Query) (journal.RunList, error) {
-	query := journal.RunQuery{By: q.By, Active: true, Limit: q.Limit, Private: true}
+	query := journal.RunQuery{By: q.By, Active: true, Limit: q.Limit, Private: true, Waits: !q.NoRuns}
 	active, err := list(ctx, query)
 	if err != nil || !active.More {
 		return active, err
@@ -189,7 +190,7 @@ func Merge(active *journal.RunList, found work.List, limit int) List {
 		case j.State == Canceling, list.Jobs[i].waits() && j.State == Running: // Nodes know that before registrars do.
 			list.Jobs[i].State = j.State
 			list.Jobs[i].Node = j.Node
-			list.Jobs[i].Reason = ""
+			list.Jobs[i].Reason, list.Jobs[i].Waits = "", nil
 		}
 	}
 	for i := range active.Runs {
@@ -221,7 +222,7 @@ func ofRun(r *journal.Run) ActiveJob {
 		Attempt: r.Attempt, Retries: r.Retries, NotBefore: r.NotBefore.UTC(), Parent: r.Parent, After: r.After, Progress: r.Progress,
 	}
 	if j.waits() {
-		j.Reason = r.Reason
+		j.Reason, j.Waits = r.Reason, r.Waits
 	} else {
 		j.Node = r.Actor.Node.Name
 	}

@@ -66,6 +66,8 @@ type Request struct {
 	Tree *Tree        `cbor:"23,keyasint,omitempty"`
 	Join *journal.Run `cbor:"24,keyasint,omitempty"` // See [Client.Join].
 	Loss *Loss        `cbor:"25,keyasint,omitempty"`
+	// Waiters asks why these runs wait. A dispatcher that does not know it takes it for a ping.
+	Waiters []Waiter `cbor:"26,keyasint,omitempty"`
 
 	Schedule *ScheduleRequest `cbor:"40,keyasint,omitempty"`
 	Declared *Declared        `cbor:"41,keyasint,omitempty"` // It comes with Declare, and a dispatcher of release 0.4 ignores it.
@@ -89,7 +91,8 @@ func (r *Request) level() int {
 // IsPing reports whether r only asks whether there is a dispatcher.
 func (r *Request) IsPing() bool {
 	return r.Add == nil && r.Upload == nil && r.Fetch == identity.UUID{} && r.Exchange == nil && r.Cancel == nil &&
-		r.Await == nil && r.Declare == nil && r.Declared == nil && r.Batch == nil && r.Release == nil && !r.Status && r.level() == 0
+		r.Await == nil && r.Declare == nil && r.Declared == nil && r.Batch == nil && r.Release == nil && !r.Status &&
+		r.Waiters == nil && r.level() == 0
 }
 
 // An Answer answers a [Request]. Release 0.4 has used key 13.
@@ -117,6 +120,7 @@ type Answer struct {
 
 	Retried []identity.UUID `cbor:"23,keyasint,omitempty"` // The runs of Exchange.Ended for which that was not the last attempt.
 	Tree    TreeState       `cbor:"24,keyasint,omitzero"`
+	Waits   []*journal.Wait `cbor:"25,keyasint,omitempty"` // For each of the Waiters. Nil if it is not known.
 
 	Schedules []ScheduleState `cbor:"40,keyasint,omitempty"`
 
@@ -269,6 +273,16 @@ type Want struct {
 	// Plans says that the node can do runs with a [Plan]. Defaults has what the functions among Endpoints declare.
 	Plans    bool              `cbor:"9,keyasint,omitempty"`
 	Defaults map[string]Policy `cbor:"10,keyasint,omitempty"`
+	// IsFull says that a limit of the node allows no further run of the line. The node repeats it while that holds.
+	IsFull bool `cbor:"11,keyasint,omitempty"`
+}
+
+// A Waiter describes a run that is due and waits, so that the dispatcher need not read its entry.
+type Waiter struct {
+	Run    identity.UUID `cbor:"1,keyasint"`
+	Line   Line          `cbor:"2,keyasint"`
+	Batch  identity.UUID `cbor:"3,keyasint,omitzero"`
+	Wanted string        `cbor:"4,keyasint"` // Its endpoint, and what else it needs of a node.
 }
 
 // A Return says that a node has not begun a run, and never will with this assignment.

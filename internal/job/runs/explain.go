@@ -3,6 +3,7 @@ package runs
 import (
 	"context"
 	"slices"
+	"time"
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/journal"
@@ -39,6 +40,23 @@ func hidePath(x *journal.Explanation) {
 	x.Others = nil
 	x.Actors = 0
 	x.Contexts = 0
+}
+
+// whyTimeout is how long an answer that has everything else waits for the cause of a wait.
+const whyTimeout = 2 * time.Second
+
+// WhyQueued returns why run waits. It returns nil if run is not queued, or the registrars cannot tell.
+func (c Client) WhyQueued(ctx context.Context, run journal.Run) *journal.Wait {
+	if run.State != journal.RunQueued {
+		return nil
+	}
+	ctx, stop := context.WithTimeout(ctx, whyTimeout)
+	defer stop()
+	list, err := c.List(ctx, journal.RunQuery{ID: run.ID.String(), Limit: 1, Waits: true})
+	if err != nil || len(list.Runs) == 0 {
+		return nil
+	}
+	return list.Runs[0].Waits
 }
 
 // Explain is [journal.Node.Explain]. If c has an Owner, it searches only the work of that owner, and returns what

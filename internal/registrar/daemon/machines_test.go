@@ -79,6 +79,7 @@ func TestMachine_M1_asksAboutWorkOnlyByItsWholeID(t *testing.T) {
 		"an owner's":     func(n *cluster.Node) error { return lists(n, journal.RunQuery{By: "alice"}) },
 		"by last digits": func(n *cluster.Node) error { return lists(n, journal.RunQuery{ID: digits}) },
 		"the queue":      func(n *cluster.Node) error { return asks(n, queue.Request{Status: true}) },
+		"why runs wait": func(n *cluster.Node) error { return asks(n, queue.Request{Waiters: []queue.Waiter{{Run: run.ID}}}) },
 		"schedules": func(n *cluster.Node) error {
 			return asks(n, queue.Request{Schedule: &queue.ScheduleRequest{Action: queue.ListSchedules}})
 		},
@@ -108,6 +109,19 @@ func TestMachine_M1_asksAboutWorkOnlyByItsWholeID(t *testing.T) {
 	testkit.Retry(t, func() error { return errors.Join(lists(machine, journal.RunQuery{ID: run.ID.String()}), machine.Err()) })
 	if list, err := machine.Journal().FindRuns(testkit.Soon(t), journal.RunQuery{Limit: 1}); err != nil || len(list.Runs) > 0 || list.Oldest.IsZero() {
 		t.Errorf("the question for nodes that keep runs gets %+v, %v", list, err)
+	}
+
+	waiting := &queue.Add{Waiting: queue.Waiting{Endpoint: "job", Plan: &queue.Plan{Delay: time.Hour}}, Checked: true}
+	waiting.Record.Run = journal.Run{ID: identity.New(), Actor: identity.ActorID{Name: "pool"}, By: "alice"}
+	testkit.Retry(t, func() error { return asks(trusted, queue.Request{Add: waiting}) })
+	for n, isTold := range map[*cluster.Node]bool{trusted: true, machine: false} {
+		testkit.Retry(t, func() error {
+			list, err := n.Journal().FindRuns(testkit.Soon(t), journal.RunQuery{ID: waiting.Record.Run.ID.String(), Limit: 1, Waits: true})
+			if err == nil && (len(list.Runs) != 1 || (list.Runs[0].Waits != nil) != isTold) {
+				err = fmt.Errorf("%v asks why a run waits, and gets %+v", n.ID(), list)
+			}
+			return err
+		})
 	}
 
 	ring, err := keys.OpenKeyring(p.own, keys.Node)

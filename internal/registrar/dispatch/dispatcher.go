@@ -134,7 +134,7 @@ func (d *Dispatcher) receive(_, reply string, data []byte) {
 		d.cfg.answer(reply, queue.Answer{})
 	case c.Gone != nil:
 		d.cfg.Gone(*c.Gone, func(a queue.Answer) { d.cfg.answer(reply, a) })
-	case len(c.Forecast) > journal.MaxPage || c.Exchange != nil && len(c.Exchange.Renew) > queue.MaxRenewed:
+	case max(len(c.Forecast), len(c.Waiters)) > journal.MaxPage || c.Exchange != nil && len(c.Exchange.Renew) > queue.MaxRenewed:
 		d.cfg.answer(reply, refusal(queue.Invalid, "a forecast may name %d runs, and a renewal %d", journal.MaxPage, queue.MaxRenewed))
 	case in.bytes.Load() < maxCallBytes:
 		select {

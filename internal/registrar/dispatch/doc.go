@@ -55,6 +55,8 @@
 //	Q19 A run that waits for a run, a batch or a tree begins after its success, and is
 //	    otherwise canceled, unless any end will do. A cycle is refused.
 //	Q20 Neither a node nor a dispatcher of release 0.4 begins a run with a plan.
+//	Q21 The cause of a wait is known, or left out. It names no work of another owner, and
+//	    takes no read of the store and no commit.
 //
 // Schedules have these rules:
 //
@@ -71,7 +73,7 @@
 //
 // dispatcher.go receives requests and seeks terms, and round.go runs a term. add.go accepts runs, exchange.go gives them
 // to nodes, and end.go cancels and releases them. offer.go tells nodes of waiting runs, and await.go tells readers.
-// unattended.go cancels the runs whose readers have left.
+// unattended.go cancels the runs whose readers have left, and why.go says why a run waits.
 // keys.go decides idempotency keys and repeats. names.go remembers pools, and notes.go the settings of batches and the
 // parts of large requests. chores.go has what is due by time. verdict.go renews leases and ends the runs of silent
 // nodes, and unknown.go describes these runs.

@@ -22,6 +22,7 @@ const (
 	// lackTimeout is how long an actor is not offered the runs that it has refused. If all actors of the name refuse
 	// for that long an endpoint that none has ever had, its runs fail.
 	lackTimeout = 3 * time.Second
+	fullTimeout = 3 * time.Second // How long a node counts as full after it has said so.
 )
 
 // offers has what is known about actors, and what they have been told.
@@ -33,6 +34,14 @@ type offers struct {
 
 	told  map[order.Line]map[identity.UUID]bool // The actors that know of the runs of a line.
 	lacks map[need]*lack
+	since map[order.Line]time.Time // Since when actors have left offered runs of a line waiting.
+	full  map[place]time.Time      // When each node has last said that it is at its limit.
+}
+
+// A place is an actor, for the runs of one line.
+type place struct {
+	order.Line
+	actor identity.UUID
 }
 
 // A need is what runs ask of an actor.
@@ -49,7 +58,10 @@ type lack struct {
 }
 
 func newOffers() offers {
-	return offers{told: make(map[order.Line]map[identity.UUID]bool), lacks: make(map[need]*lack)}
+	return offers{
+		told: make(map[order.Line]map[identity.UUID]bool), lacks: make(map[need]*lack),
+		since: make(map[order.Line]time.Time), full: make(map[place]time.Time),
+	}
 }
 
 // refreshActors brings what is known about actors and nodes up to date, unless it is recent.
@@ -80,6 +92,10 @@ func (s *session) actorsOf(name string) []identity.ActorID {
 
 // offer tells actors of the runs that they do not know of. If chores are due, it goes through all lines.
 func (s *session) offer(isDue bool) {
+	if isDue {
+		maps.DeleteFunc(s.offers.since, func(line order.Line, _ time.Time) bool { return !s.order.HasReady(line) })
+		maps.DeleteFunc(s.offers.full, func(_ place, said time.Time) bool { return s.now.Sub(said) > fullTimeout })
+	}
 	for _, line := range s.order.Lines(!isDue) {
 		told, actors := s.offers.told[line], s.actorsOf(line.Actor)
 		actors = slices.DeleteFunc(slices.Clone(actors), func(a identity.ActorID) bool { return told[a.UUID] })
@@ -138,6 +154,9 @@ func (s *session) sendOffer(o queue.Offer) bool {
 		return false
 	}
 	n.Offers = append(n.Offers, o)
+	if line := order.Line(o.Line); s.offers.since[line].IsZero() {
+		s.offers.since[line] = s.now
+	}
 	return true
 }
 
@@ -146,6 +165,14 @@ func (s *session) noteWant(w *queue.Want, isDone bool) {
 	line := order.Line(w.Line)
 	if isDone {
 		delete(s.offers.told[line], w.Actor.UUID)
+	}
+	if !s.order.HasReady(line) {
+		delete(s.offers.since, line)
+	}
+	if w.IsFull {
+		s.offers.full[place{line, w.Actor.UUID}] = s.now
+	} else if w.Workers > 0 {
+		delete(s.offers.full, place{line, w.Actor.UUID})
 	}
 	for _, endpoint := range w.Lacks {
 		n := need{line, endpoint}

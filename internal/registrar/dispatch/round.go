@@ -319,6 +319,8 @@ func (s *session) handle(c *call) {
 		s.setSize(c.Size)
 	case c.Forecast != nil:
 		c.answer = s.forecast(c.Forecast)
+	case c.Waiters != nil:
+		c.answer.Waits = s.explainWaits(c.Waiters)
 	case c.Status:
 		c.answer.Status = s.status(c.IsSample)
 	}

@@ -118,6 +118,7 @@ type world struct {
 	sent    map[string][]byte
 	actors  []identity.ActorID
 	room    int64
+	doubt   string // Why some nodes may be missing.
 }
 
 func inWorld(t *testing.T, test func(*world)) {
@@ -129,6 +130,7 @@ func inWorld(t *testing.T, test func(*world)) {
 			Store: &w.memoryStore, Bus: recorder{sent: w.sent}, Name: "r", Logger: slog.New(slog.DiscardHandler), QueueFor: []string{"farm"},
 			Actors: func(func(identity.ActorID) bool) []identity.ActorID { return w.actors },
 			Takers: func() map[identity.NodeID]bool { return nil },
+			Nodes:  func() (map[identity.NodeID]bool, string) { return nil, w.doubt },
 			Room:   func() (int64, bool) { return w.room, true },
 		}
 		w.newTerm()

@@ -243,6 +243,9 @@ func (s *search) result() journal.RunList {
 	if s.failure == nil {
 		s.forecast(list.Runs)
 	}
+	if s.failure == nil && s.q.Waits {
+		s.explainWaits(list.Runs, s.Entries)
+	}
 	list.Doubt = cmp.Or(s.census.doubt, s.Doubt)
 	if id, ok := s.silent(list.Runs); ok && list.Doubt == "" {
 		list.Doubt, list.Silent = fmt.Sprintf("node %v does not answer", id), id

@@ -74,6 +74,7 @@ type History struct {
 	running    sync.WaitGroup
 	serving    []func()                            // Each ends a subscription.
 	dispatcher atomic.Pointer[dispatch.Dispatcher] // Nil without a queue.
+	unanswered atomic.Pointer[time.Time]           // When the dispatcher has last failed to say why runs wait.
 }
 
 // Open opens the history, which then takes events and reports. The caller must close it.

@@ -157,7 +157,7 @@ func (s *Server) explainWith(events []journal.Event, id string) (*journal.Explan
 	isOpen := err == nil && (x.Outcome == journal.OutcomeRunning || x.Outcome == journal.RunQueued)
 	// A run whose own events are gone may still be named by others, and then looks like an actor or a request.
 	if hasNoEvent && journal.IsID(id) || isOpen && (x.Of == "run" || isJob || x.Of == "actor" && x.Actor.IsZero()) {
-		switch found := s.findRuns(journal.RunQuery{ID: id, By: s.explainsFor, Limit: 2}); {
+		switch found := s.findRuns(journal.RunQuery{ID: id, By: s.explainsFor, Limit: 2, Waits: true}); {
 		case len(found.Runs) == 1:
 			return found.Runs[0].Explain(), nil
 		case hasNoEvent && len(found.Runs) > 1:

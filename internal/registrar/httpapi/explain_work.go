@@ -69,9 +69,25 @@ func (s *Server) explainBatch(all []journal.Run, doubt string) *journal.Explanat
 			x = run
 		}
 	}
+	if x.Outcome == journal.RunQueued {
+		x.Waits = s.waitOfBatch(x.ID)
+	}
 	x.ID, x.Of = all[0].Batch.String(), runs.KindBatch
 	s.listCancels(x, all)
 	return x
+}
+
+// waitOfBatch returns why the run with that id waits, as a cause for its batch, or nil.
+func (s *Server) waitOfBatch(run string) *journal.Wait {
+	found := s.findRuns(journal.RunQuery{ID: run, By: s.explainsFor, Limit: 1, Waits: true}).Runs
+	if len(found) == 0 || found[0].Waits == nil {
+		return nil
+	}
+	w := *found[0].Waits
+	if w.Cause != journal.WaitPaused { // Its other runs may wait for something else.
+		w.Text = "run " + journal.Short(found[0].ID) + ": " + w.Text
+	}
+	return &w
 }
 
 // maxCanceledRuns is how many canceled runs of a batch are read to find their cancels.

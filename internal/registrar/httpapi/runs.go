@@ -87,7 +87,7 @@ type runsInput struct {
 
 // query returns the query that in stands for.
 func (in *runsInput) query() (q journal.RunQuery, err error) {
-	q = journal.RunQuery{By: in.By, Active: in.Active, Label: in.Label, Limit: in.Limit, Private: true}
+	q = journal.RunQuery{By: in.By, Active: in.Active, Label: in.Label, Limit: in.Limit, Private: true, Waits: true}
 	if q.States, err = runs.ParseStates(in.State); err != nil {
 		return q, err
 	}
@@ -136,7 +136,7 @@ type runInput struct {
 
 // findRun returns the run with a whole id.
 func (s *Server) findRun(id string) (none journal.Run, err error) {
-	switch found := s.findRuns(journal.RunQuery{ID: id, Limit: 1, Private: true}); {
+	switch found := s.findRuns(journal.RunQuery{ID: id, Limit: 1, Private: true, Waits: true}); {
 	case len(found.Runs) > 0:
 		return found.Runs[0], nil
 	case found.Doubt != "":

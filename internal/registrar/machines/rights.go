@@ -52,13 +52,20 @@ func Topics() (all []string) {
 func never([]byte) bool { return false }
 
 // narrowed returns a question that a machine may ask in place of one about topic that it may not, or nil. Nodes ask for
-// one run to learn which nodes keep runs. They get that list without the run.
+// one run to learn which nodes keep runs. They get that list without the run. Nor do they learn why a run waits, which
+// would give them the ids of other runs.
 func narrowed(topic string, data []byte) []byte {
 	var q historyQuestion
-	if topic != "history" || queue.Unmarshal(data, &q) != nil || q.Runs == nil || *q.Runs != (journal.RunQuery{Limit: 1}) {
+	if topic != "history" || queue.Unmarshal(data, &q) != nil || q.Runs == nil {
 		return nil
 	}
-	q.Runs.Batch = identity.New()
+	q.Runs.Waits = false
+	if *q.Runs == (journal.RunQuery{Limit: 1}) {
+		q.Runs.Batch = identity.New()
+	}
+	if !selectsByID(q.Runs) {
+		return nil
+	}
 	return queue.Marshal(q)
 }
 
@@ -84,7 +91,7 @@ type (
 func allowsHistory(q *historyQuestion) bool { return q.Runs == nil || selectsByID(q.Runs) }
 
 func selectsByID(q *journal.RunQuery) bool {
-	return isWhole(q.ID) || !q.Calls && (q.Tree != identity.UUID{} || q.Batch != identity.UUID{})
+	return !q.Waits && (isWhole(q.ID) || !q.Calls && (q.Tree != identity.UUID{} || q.Batch != identity.UUID{}))
 }
 
 func isWhole(id string) bool { return journal.IsID(id) && len(strings.ReplaceAll(id, "-", "")) == 32 }
@@ -92,5 +99,5 @@ func isWhole(id string) bool { return journal.IsID(id) && len(strings.ReplaceAll
 // allowsQueue allows what a node needs to do runs, and what its jobs need to start and cancel others.
 func allowsQueue(r *queue.Request) bool {
 	isManaging := r.Batch != nil || r.Release != nil || r.Status || r.Size != nil || r.Loss != nil || r.Schedule != nil
-	return !isManaging && (r.Cancel == nil || r.Cancel.Run != identity.UUID{} || r.Cancel.Batch != identity.UUID{})
+	return !isManaging && r.Waiters == nil && (r.Cancel == nil || r.Cancel.Run != identity.UUID{} || r.Cancel.Batch != identity.UUID{})
 }

@@ -28,6 +28,7 @@ if TYPE_CHECKING:
     from ._data import Schedule as Schedule
     from ._data import Stopped as Stopped
     from ._data import Tree as Tree
+    from ._data import Wait as Wait
     from ._entity import Entity as Entity
     from ._entity import EntityInfo as EntityInfo
     from ._entity import current_entity as current_entity
@@ -78,7 +79,7 @@ else:
     _MODULES.update(current_job="._handler", cancel_entity="._handle")
     _MODULES.update(dict.fromkeys(("Entity", "EntityInfo", "current_entity", "method"), "._entity"))
     _MODULES.update(dict.fromkeys(("Function", "FunctionRun", "StreamFunction", "Values"), "._function"))
-    _MODULES.update(dict.fromkeys(("Attempt", "Progress", "Schedule", "Stopped", "Tree"), "._data"))
+    _MODULES.update(dict.fromkeys(("Attempt", "Progress", "Schedule", "Stopped", "Tree", "Wait"), "._data"))
     _MODULES.update(Executor="._executor", NoRetry="._retry", Retry="._retry")
     _MODULES.update(RunOptions="._background", new_id="._start")
     _OF_CLIENT = "._errors", "._data", "._job", "._map", "._submit", "._start", "._client", "._blocking"

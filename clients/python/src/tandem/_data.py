@@ -76,6 +76,24 @@ class Progress(NamedTuple):
     text: str
 
 
+@dataclass(frozen=True)
+class Wait:
+    """Why a queued run has not begun."""
+
+    cause: str
+    """busy, no_pool, group, paused, limit, delay, after or hold."""
+    text: str
+    """The cause, for people."""
+    pool: str = ""
+    """The pool that is busy or missing, or whose machines are at their limit."""
+    run: str = ""
+    """The id of the run that must end first."""
+    batch: str = ""
+    """The id of the batch that is paused, is at its limit, or must end first."""
+    until: datetime | None = None
+    """When the delay ends."""
+
+
 class Tree(NamedTuple):
     """Counts a run and its descendants."""
 
@@ -160,6 +178,8 @@ class Run:
     progress: Progress | None = None
     tree: Tree | None = field(default=None, compare=False)
     """Only `wait` with tree returns it."""
+    waits: Wait | None = field(default=None, compare=False)
+    """Why a queued run has not begun, if the servers can tell."""
 
     @property
     def is_over(self) -> bool:
@@ -209,7 +229,13 @@ def parse_run(run: dict[str, Any]) -> Run:
         drained=get("drained", False),
         progress=progress and Progress(progress.get("done", 0), progress.get("total", 0), progress.get("text", "")),
         tree=tree and Tree(tree["open"], tree["failed"], tree["over"]),
+        waits=_parse_wait(run["waits"]) if get("waits") else None,
     )
+
+
+def _parse_wait(wait: dict[str, Any]) -> Wait:
+    get = wait.get
+    return Wait(wait["cause"], wait["text"], get("pool", ""), get("run", ""), get("batch", ""), _time(get("until")))
 
 
 def _parse_attempt(attempt: dict[str, Any]) -> Attempt:

@@ -24,6 +24,7 @@ const (
 	offerLasts = 3 * time.Second        // How long an offer holds unless it is repeated.
 	maxSeekers = 4096                   // Further offers wait for their repeat.
 	retryPause = 250 * time.Millisecond // After an actor or the dispatcher has failed a request.
+	fullEvery  = time.Second            // How often the dispatcher is told that this node is at its limit.
 	// maxStarting is how many runs may be on their way to an actor that always has room.
 	maxStarting = 32
 )
@@ -49,6 +50,7 @@ type seeker struct {
 	starting     int      // Runs that it has got, and that have not begun.
 	isPlain      bool     // The actor has no queue, because it always has room.
 	pause        bool     // The actor has refused a run.
+	saidFull     time.Time
 
 	changed chan struct{} // Signals that the fields above have changed.
 	ctx     context.Context
@@ -143,7 +145,10 @@ func (m *Manager) awaitDemand(s *seeker) bool {
 		if isDone {
 			delete(m.taker.seekers, s.key)
 		}
-		mustPause = mustPause || isWanted && m.roomFor(s.key.Owner) <= 0
+		if isWanted && m.roomFor(s.key.Owner) <= 0 {
+			mustPause = true
+			m.sayFull(s)
+		}
 		m.mu.Unlock()
 		switch {
 		case isDone:
@@ -159,6 +164,15 @@ func (m *Manager) awaitDemand(s *seeker) bool {
 		case <-time.After(offerLasts):
 		case <-s.ctx.Done():
 		}
+	}
+}
+
+// sayFull tells the dispatcher now and then that the limits of this node keep s from its runs. m.mu is held.
+func (m *Manager) sayFull(s *seeker) {
+	if _, hasLacks := m.taker.lacks[s.key]; !hasLacks && time.Since(s.saidFull) >= fullEvery {
+		s.saidFull = time.Now()
+		m.taker.lacks[s.key] = queue.Want{Line: s.key.Line, Actor: s.actor.ID(), IsFull: true}
+		signal(m.taker.wake)
 	}
 }
 

@@ -206,6 +206,16 @@ func (h *Health) Allow(now time.Time, line Line, node identity.NodeID, wanted in
 	return 1, false
 }
 
+// IsSuspect reports whether a node gets only trials of the runs of a line.
+func (h *Health) IsSuspect(line Line, node identity.NodeID) bool {
+	r := h.findRecord(line, node)
+	if r == nil {
+		return false
+	}
+	isWorse, _ := h.judge(line, r)
+	return isWorse
+}
+
 // Trials returns how many trials Allow has given a node since its runs last went well.
 func (h *Health) Trials(line Line, node identity.NodeID) int {
 	if r := h.findRecord(line, node); r != nil {

@@ -316,6 +316,9 @@ func (m *Machine) ExtractOlder(limit identity.UUID) (all []identity.UUID) {
 // IsReady reports whether any run could begin now.
 func (m *Machine) IsReady() bool { return len(m.lines) > 0 }
 
+// HasReady is like IsReady for the runs of a line.
+func (m *Machine) HasReady(line Line) bool { return m.lines[line] != nil }
+
 // Ready returns roughly how many runs of a line could begin now, for each endpoint that has some.
 func (m *Machine) Ready(line Line) map[string]int {
 	const lanes = 64 // More are not needed to keep the workers of a node busy.
@@ -402,13 +405,13 @@ func (m *Machine) review(l *lane) {
 		heap.Fix(l.heap, l.index)
 		m.changed[line] = true
 	case isReady:
-		l.heap = m.heapOf(line, l.wanted())
+		l.heap = m.heapOf(line, l.Wanted())
 		heap.Push(l.heap, l)
 		m.changed[line] = true
 	case l.heap != nil:
 		heap.Remove(l.heap, l.index)
 		if l.heap.Len() == 0 {
-			delete(m.lines[line], l.wanted())
+			delete(m.lines[line], l.Wanted())
 		}
 		l.heap = nil
 		if len(m.lines[line]) == 0 {

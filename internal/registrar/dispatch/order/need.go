@@ -16,8 +16,8 @@ const (
 	avoidPart = "\x00avoid "
 )
 
-// wanted returns the name by which Take and Ready know the runs of k. Without Needs, that is their endpoint.
-func (k *Kind) wanted() string {
+// Wanted returns the name by which Take and Ready know the runs of k. Without Needs, that is their endpoint.
+func (k *Kind) Wanted() string {
 	name := k.Endpoint
 	if k.Needs.Lease {
 		name += leasePart

@@ -1,0 +1,149 @@
+package dispatch
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/registrar/dispatch/order"
+	"github.com/tandem-actors/tandem/internal/registrar/history/store"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+// This file says why a run waits (Q21). Its entry shows some causes, so any registrar knows these. The dispatcher has the
+// others in its memory.
+
+// busyAfter is how long actors must have left offered runs waiting before they count as busy. A free one asks sooner.
+const busyAfter = offerEvery
+
+// WhyWaits returns why the run e waits, if its entry shows that. Otherwise it returns the question for the dispatcher.
+// Both are nil if e does not wait in the queue, or is just changing.
+func WhyWaits(e *store.Entry, now time.Time) (*journal.Wait, *queue.Waiter) {
+	if !isQueued(e) {
+		return nil, nil
+	}
+	r, o := &e.Record.Run, orderOf(e)
+	switch {
+	case o.Held:
+		return &journal.Wait{Cause: journal.WaitHold, Text: "it is on hold until an operator releases it, because it may have run already"}, nil
+	case e.Waiting.IsDelayed && r.NotBefore.After(now):
+		return delayOf(r), nil
+	case waitsAfter(e):
+		return targetOf(r, e.Waiting).wait(), nil
+	case o.Later:
+		return nil, nil
+	}
+	return nil, &queue.Waiter{Run: r.ID, Line: lineOf(r), Batch: r.Batch, Wanted: o.Wanted()}
+}
+
+// delayOf returns the wait of a run that is not due.
+func delayOf(r *journal.Run) *journal.Wait {
+	w := &journal.Wait{Cause: journal.WaitDelay, Until: r.NotBefore.UTC()}
+	w.Text = "it is delayed until " + w.Until.Format(time.RFC3339)
+	if r.Attempt > 1 {
+		w.Text = "its retry is delayed until " + w.Until.Format(time.RFC3339)
+	}
+	return w
+}
+
+// wait returns the wait of a run for t.
+func (t target) wait() *journal.Wait {
+	w := &journal.Wait{Cause: journal.WaitAfter, Run: t.id, Text: fmt.Sprintf("it begins after %s %s", t.kind, journal.Short(t.id))}
+	switch t.kind {
+	case ofBatch:
+		w.Run, w.Batch = identity.UUID{}, t.id
+	case ofTree:
+		w.Text = "it begins after the tree of run " + journal.Short(t.id)
+	}
+	return w
+}
+
+// A supply says what the actors of a name do about the runs of a need. Each actor counts once.
+type supply struct {
+	refusing int    // They lack the endpoint, or do not allow the owner.
+	refusal  string // Why.
+	shunned  int    // These runs have failed there.
+	full     int    // Their nodes are at a limit.
+	willing  int    // They would take the runs if they had a worker.
+
+	isDoubted bool // The registrar may not know all actors.
+	isLeft    bool // They have left offered runs waiting for busyAfter.
+}
+
+// decideWait returns why a run waits that is due, or nil if that is not known.
+func decideWait(run *queue.Waiter, o order.Obstacles, s supply) *journal.Wait {
+	switch {
+	case o.IsPaused:
+		return &journal.Wait{Cause: journal.WaitPaused, Batch: run.Batch, Text: "batch " + journal.Short(run.Batch) + " is paused"}
+	case o.Ahead != identity.UUID{}:
+		text := fmt.Sprintf("run %s is ahead of it in the group %.80q", journal.Short(o.Ahead), o.Group)
+		return &journal.Wait{Cause: journal.WaitGroup, Run: o.Ahead, Text: text}
+	case o.Limit > 0:
+		text := fmt.Sprintf("batch %s is at its limit of %d at once", journal.Short(run.Batch), o.Limit)
+		return &journal.Wait{Cause: journal.WaitLimit, Batch: run.Batch, Text: text}
+	case o.Group != "":
+		return nil
+	}
+	return s.wait(run.Line.Actor)
+}
+
+// wait returns why a run waits that needs only a worker of pool, or nil.
+func (s supply) wait(pool string) *journal.Wait {
+	because := func(cause, format string, args ...any) *journal.Wait {
+		return &journal.Wait{Cause: cause, Pool: pool, Text: fmt.Sprintf(format, args...)}
+	}
+	switch isMissing := s.willing+s.full+s.shunned == 0; {
+	case isMissing && s.isDoubted:
+		return nil
+	case isMissing && s.refusing > 0:
+		return because(journal.WaitNoPool, "no machine with the pool %s takes it: %.200s", pool, s.refusal)
+	case isMissing:
+		return because(journal.WaitNoPool, "no machine has the pool %s", pool)
+	case !s.isLeft, s.willing+s.full == 0:
+		return nil
+	case s.willing == 0:
+		return because(journal.WaitLimit, "the machines with the pool %s are at their limit of runs", pool)
+	case s.full+s.shunned+s.refusing > 0:
+		return because(journal.WaitBusy, "all workers of the pool %s that may take it are busy or starting", pool)
+	}
+	return because(journal.WaitBusy, "all workers of the pool %s are busy or starting", pool)
+}
+
+// explainWaits answers [queue.Request].Waiters.
+func (s *session) explainWaits(runs []queue.Waiter) []*journal.Wait {
+	_, doubt := s.cfg.Nodes()
+	waits, supplies := make([]*journal.Wait, len(runs)), make(map[need]supply)
+	for i, run := range runs {
+		if s.assigned[run.Run] != nil || s.order.Waiting(run.Line.Actor) == 0 { // The asker is behind.
+			continue
+		}
+		n := need{order.Line(run.Line), run.Wanted}
+		if _, isKnown := supplies[n]; !isKnown {
+			supplies[n] = s.supplyOf(n, doubt != "")
+		}
+		waits[i] = decideWait(&run, s.order.Obstacles(run.Run, order.BatchKey{ID: run.Batch, Owner: n.Owner}), supplies[n])
+	}
+	return waits
+}
+
+// supplyOf returns the supply for n.
+func (s *session) supplyOf(n need, isDoubted bool) supply {
+	since, refused := s.offers.since[n.Line], s.offers.lacks[n]
+	result := supply{isDoubted: isDoubted, isLeft: !since.IsZero() && s.now.Sub(since) >= busyAfter}
+	_, needs := order.Split(n.endpoint)
+	for _, a := range s.actorsOf(n.Actor) {
+		switch {
+		case refused != nil && !refused.actors[a.UUID].IsZero():
+			result.refusing++
+			result.refusal = refused.why
+		case needs.Avoid != "" && needs.Avoid == a.Node.Name, s.health.IsSuspect(n.Line, a.Node):
+			result.shunned++
+		case !s.offers.full[place{n.Line, a.UUID}].IsZero():
+			result.full++
+		default:
+			result.willing++
+		}
+	}
+	return result
+}

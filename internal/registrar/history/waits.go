@@ -1,0 +1,44 @@
+package history
+
+import (
+	"context"
+	"time"
+
+	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/registrar/dispatch"
+	"github.com/tandem-actors/tandem/internal/registrar/history/store"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+// waitsPause is how long the dispatcher is not asked why runs wait, after it has not answered. So a long list does not
+// wait for it with each page.
+const waitsPause = 2 * time.Second
+
+// explainWaits sets Waits for the queued runs, as far as the cause is known. entries has the entry of each run.
+func (h *History) explainWaits(runs []journal.Run, entries []*store.Entry) {
+	var asked []*journal.Run
+	var waiters []queue.Waiter
+	now := time.Now()
+	for i, e := range entries {
+		r := &runs[i]
+		if r.State != journal.RunQueued {
+			continue
+		}
+		var waiter *queue.Waiter
+		if r.Waits, waiter = dispatch.WhyWaits(e, now); waiter != nil {
+			asked, waiters = append(asked, r), append(waiters, *waiter)
+		}
+	}
+	if failed := h.unanswered.Load(); len(waiters) == 0 || h.dispatcher.Load() == nil || failed != nil && now.Sub(*failed) < waitsPause {
+		return
+	}
+	ctx, stop := context.WithTimeout(h.done, shortWait)
+	defer stop()
+	a, err := (&queue.Client{Bus: h.cfg.Bus, Realm: h.cfg.Realm}).Try(ctx, queue.Request{Waiters: waiters, IsSample: true})
+	if err != nil {
+		h.unanswered.Store(new(time.Now()))
+	}
+	for i, w := range a.Waits[:min(len(a.Waits), len(asked))] {
+		asked[i].Waits = w
+	}
+}
