@@ -66,7 +66,7 @@ var idKinds = []idKind{
 		c.post("wide")
 		id, hasEnded := c.process()
 		return idWork{id, hasEnded}
-	}, `canceled context ID, run of wide@work for alice@gate`},
+	}, `canceled job ID, run of wide@work for alice@gate`},
 	{"run", func(c *idCell) idWork {
 		id := c.post("wide", "Prefer: respond-async").Header.Get("X-Tandem-Run")
 		_, hasEnded := c.process()

@@ -392,7 +392,7 @@ func resolve(events []Event, id string) (subject, error) {
 		return subject{found[matches[0]], matches[0]}, nil
 	}
 	for i, full := range matches {
-		matches[i] = found[full] + " " + full
+		matches[i] = noun(found[full]) + " " + full
 	}
 	return subject{}, &AmbiguousError{ID: id, Matches: matches}
 }

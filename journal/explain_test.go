@@ -109,7 +109,7 @@ func TestExplain_saysHowFarBackItKnows(t *testing.T) {
 		identity.New().String(): "events reach back to 2026-12-01T12:00:00Z",
 		"12345":                 "nothing is known",
 		"nothex":                "nothing is known",
-		a.String()[:8]:          "may be context " + a.String() + ", context " + b.String(),
+		a.String()[:8]:          "may be job " + a.String() + ", job " + b.String(),
 	} {
 		if _, err := Explain(events, id); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v, want %s", id, err, want)

@@ -31,7 +31,7 @@ func (t Target) String() string {
 	case t.Context == (identity.UUID{}):
 		return t.Actor.String()
 	}
-	return fmt.Sprintf("context %s, %s of %v for %v", Short(t.Context), t.Endpoint, t.Actor, t.Opener)
+	return fmt.Sprintf("job %s, %s of %v for %v", Short(t.Context), t.Endpoint, t.Actor, t.Opener)
 }
 
 // IsRequest reports whether t is a request, at the node that has accepted it. If t has an Endpoint, the
@@ -255,7 +255,7 @@ func choose(targets []Target, id string) ([]Target, error) {
 	}
 	if len(subjects) > 1 {
 		e := &AmbiguousError{ID: id}
-		name := func(t thing) string { return t.kind + " " + t.id.String() }
+		name := func(t thing) string { return noun(t.kind) + " " + t.id.String() }
 		for _, t := range slices.SortedFunc(maps.Keys(subjects), func(a, b thing) int { return cmp.Compare(name(a), name(b)) }) {
 			e.Matches = append(e.Matches, name(t))
 			e.IDs = append(e.IDs, t.id)

@@ -8,6 +8,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/actorname"
 )
 
 // maxSteps is how many steps of a path Lines shows, and maxOthers how many other cancels.
@@ -16,6 +17,15 @@ const maxSteps, maxOthers = 100, 10
 // Lines returns the explanation as text. Names and reasons may contain control characters for
 // terminals.
 func (x *Explanation) Lines() []string {
+	lines := x.lines()
+	for i, line := range lines {
+		lines[i] = actorname.InText(line)
+	}
+	return lines
+}
+
+// lines is Lines with the names of the registry.
+func (x *Explanation) lines() []string {
 	lines := []string{x.title()}
 	if x.Outcome == OutcomeRunning {
 		return slices.Concat(lines, []string{"nothing is known to have ended it"}, x.cancelLines())
@@ -35,7 +45,7 @@ func (x *Explanation) Lines() []string {
 		lines = append(lines, "", "time    "+x.Time.UTC().Format(timeLayout))
 	}
 	if x.Job != (identity.UUID{}) && x.Of == "context" {
-		lines = append(lines, "context "+x.ID)
+		lines = append(lines, "attempt "+x.ID)
 	}
 	if x.Wave != (identity.UUID{}) {
 		lines = append(lines, "cancel  "+x.Wave.String())
@@ -45,7 +55,7 @@ func (x *Explanation) Lines() []string {
 	}
 	if len(x.Path) > 0 {
 		lines = append(append(lines, ""), x.tree()...)
-		lines = append(lines, "", "reached "+count(x.Actors, "actor")+" and "+count(x.Contexts, "context"))
+		lines = append(lines, "", "reached "+count(x.Actors, "actor")+" and "+count(x.Contexts, "job"))
 	}
 	others := x.Others[:min(len(x.Others), maxOthers)]
 	for _, other := range others {
@@ -79,7 +89,7 @@ func (x *Explanation) cancelLines() (lines []string) {
 
 // title says what is explained.
 func (x *Explanation) title() string {
-	title := x.Of + " " + x.ID
+	title := noun(x.Of) + " " + x.ID
 	switch {
 	case x.Job == identity.UUID{}:
 	case x.Of == "context":
@@ -98,6 +108,14 @@ func (x *Explanation) title() string {
 		title += ", opened by " + x.Opener.String()
 	}
 	return title
+}
+
+// noun returns the word of people for a kind of id. Lists of work call each context a job.
+func noun(of string) string {
+	if of == "context" {
+		return "job"
+	}
+	return of
 }
 
 // isPassedOn reports whether the canceller only passed on that it was canceled by Origin. Its reason is
@@ -148,7 +166,7 @@ func (x *Explanation) tree() (lines []string) {
 	names, below := branches(path)
 	width := 0
 	for i := range path {
-		names[i] += path[i].Actor.String()
+		names[i] += actorname.InText(path[i].Actor.String())
 		width = max(width, utf8.RuneCountInString(names[i]))
 	}
 	for i, s := range path {
@@ -233,7 +251,7 @@ func (s *Step) describe() string {
 		parts = append(parts, "ended "+strings.TrimPrefix(words(s.Outcome)+" ", "canceled ")+"+"+milliseconds(s.EndedMS))
 	}
 	if s.Absorbed {
-		parts = append(parts, "absorbed by "+s.By.String())
+		parts = append(parts, "no error for "+s.By.String()+", who asked")
 	}
 	return strings.Join(parts, "; ")
 }

@@ -84,7 +84,7 @@ func (g *Gateway) serveInput(n *cluster.Node) error {
 	return upload.Serve(n, func(id identity.UUID, by string) (upload.Work, error) {
 		j, err := g.findJob(id.String())
 		if err != nil || j.By != by {
-			return nil, web.Problemf(http.StatusNotFound, "context-not-found", "the context %v has ended", id)
+			return nil, web.Problemf(http.StatusNotFound, "context-not-found", "the job %v has ended", id)
 		}
 		return j.Feed, nil
 	}, api.Problem)

@@ -27,7 +27,7 @@ type input struct {
 }
 
 // errStreamEnded ends the sending to a stream that has ended.
-var errStreamEnded = errors.New("the context has ended")
+var errStreamEnded = errors.New("the job has ended")
 
 // AcceptInput lets [Job.Feed] send to s. Work.Serve calls it with its ctx, and calls stop before it returns. stop ends
 // the calls of Feed, and waits for them.

@@ -21,6 +21,7 @@ import (
 	"strings"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/actorname"
 )
 
 const prefix = "entity:"
@@ -75,10 +76,15 @@ func OtherName(address string, err error) (name string, ok bool) {
 	if err == nil {
 		return "", false
 	}
-	if r := Parse(address); r != nil && r.Name != address {
-		return r.Name, true
+	if r := Parse(address); r != nil {
+		name = r.Name
+	} else if actorname.IsEntity(address) && strings.Contains(address, "%%") { // A name that was cut, as people see it.
+		name = actorname.Meant(address)
 	}
-	return "", false
+	if name == "" || name == address {
+		return "", false
+	}
+	return name, true
 }
 
 // nameOf returns the name of an entity: its address or, if that is too long, its beginning and a hash. No address

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/actorname"
 )
 
 // A Lease is what one voter knows of a name.
@@ -29,12 +30,13 @@ type EndedTerm struct {
 // Lines returns who holds the name, and why the last holder lost it. The text may contain control characters.
 func (l Lease) Lines() []string {
 	const layout = "2006-01-02 15:04:05 MST"
-	lines := []string{fmt.Sprintf("no node holds the name %q", l.Name)}
+	name := actorname.Shown(l.Name)
+	lines := []string{fmt.Sprintf("no node holds the name %q", name)}
 	if l.Fence != 0 {
-		lines[0] = fmt.Sprintf("%s holds the name %q since %s, with fencing number %d", l.Holder.Name, l.Name, l.Since.UTC().Format(layout), l.Fence)
+		lines[0] = fmt.Sprintf("%s holds the name %q since %s, with fencing number %d", l.Holder.Name, name, l.Since.UTC().Format(layout), l.Fence)
 	}
 	if l.Last.Why != "" {
-		lines = append(lines, fmt.Sprintf("%s lost it at %s: %s", l.Last.Holder.Name, l.Last.At.UTC().Format(layout), l.Last.Why))
+		lines = append(lines, fmt.Sprintf("%s lost it at %s: %s", l.Last.Holder.Name, l.Last.At.UTC().Format(layout), actorname.InText(l.Last.Why)))
 	}
 	return lines
 }

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/tandem-actors/tandem/fault"
+	"github.com/tandem-actors/tandem/internal/base/actorname"
 )
 
 // A Code is the exit code of a command. Scripts depend on the numbers: a code,
@@ -161,7 +162,7 @@ func (e *Error) print(w io.Writer, asJSON bool) {
 	message := e.line()
 	hint, link := oneLine(Named(e.Hint)), linkOf(e.Err)
 	if !asJSON {
-		fmt.Fprintln(w, "error:", message)
+		fmt.Fprintln(w, "error:", actorname.InText(message))
 		if hint != "" {
 			fmt.Fprintln(w, "  hint:", hint)
 		}

@@ -260,7 +260,7 @@ func (l batchList) Table() cli.Table {
 	t := cli.Table{Header: []string{"ID", "ACTOR", "BY", "SINCE", "DONE", "RUNNING", "FAILED", "STATE", "LABEL", "ENDED", "BATCH"}, Wide: 2}
 	for _, b := range l.Batches {
 		t.Rows = append(t.Rows, []string{
-			journal.Short(b.ID), squeeze(b.Actor), squeeze(b.By), cli.Ago(time.Now(), b.Since), fmt.Sprintf("%d/%d", b.Done, b.Total+b.Missing),
+			journal.Short(b.ID), shownName(b.Actor), squeeze(b.By), cli.Ago(time.Now(), b.Since), fmt.Sprintf("%d/%d", b.Done, b.Total+b.Missing),
 			strconv.Itoa(b.Counts.Running), strconv.Itoa(b.Counts.Failed()), stateOf(&b), squeeze(b.Label), cli.Moment(b.Ended), b.ID.String(),
 		})
 	}

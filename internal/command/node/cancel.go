@@ -11,6 +11,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/actorname"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/command/remote"
 	"github.com/tandem-actors/tandem/internal/gateway"
@@ -38,7 +39,7 @@ canceled it and why.
 
 An ID is that of a job, as "node ps", "node explain" and errors show it; its last eight
 digits are enough. Only that job ends, on whatever node it runs or waits. The id of a run, a
-batch, a context or an actor works, too. Several ids are canceled at once. The command waits
+batch, an attempt or an actor works, too. Several ids are canceled at once. The command waits
 until the work has ended, with all of its processes, for up to a minute. If a node that may
 have the id does not answer, the exit code is 5. The cancel of a run or a batch is then kept,
 and takes effect when that node is back.
@@ -121,7 +122,8 @@ func (c *cancellation) run(cmd *cobra.Command, targets []string) error {
 			return c.cancelOwner(ctx, cmd, n)
 		}
 		err := cancelEach(cmd, targets, func(out console, target string) error { return c.cancelTarget(ctx, out, n, target) })
-		return c.orLabel(ctx, cmd, remote.Joined(n), targets, err)
+		err = c.orLabel(ctx, cmd, remote.Joined(n), targets, err)
+		return c.orHost(ctx, remote.Joined(n), targets, err, func(host string) error { return c.cancelTarget(ctx, cmd, n, host) })
 	})
 }
 
@@ -143,7 +145,7 @@ func (c *cancellation) cancelTarget(ctx context.Context, cmd console, n *cluster
 	if err != nil {
 		return err
 	}
-	if _, err := fmt.Fprintf(cmd.OutOrStdout(), "canceled %v\n", p); err != nil {
+	if _, err := fmt.Fprintf(cmd.OutOrStdout(), "canceled %s\n", actorname.InText(p.String())); err != nil {
 		return err
 	}
 	ctx, stop := context.WithTimeout(ctx, countTimeout)
@@ -169,7 +171,7 @@ func cancelAll(ctx context.Context, cmd console, n *cluster.Node, name string, c
 	}
 	canceled, err := n.CancelAll(ctx, name, cause)
 	for _, p := range canceled {
-		if _, failure := fmt.Fprintf(cmd.OutOrStdout(), "canceled %v\n", p); failure != nil {
+		if _, failure := fmt.Fprintf(cmd.OutOrStdout(), "canceled %s\n", actorname.InText(p.String())); failure != nil {
 			return errors.Join(err, failure)
 		}
 	}

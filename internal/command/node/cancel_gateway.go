@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/tandem-actors/tandem/internal/base/actorname"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/command/remote"
 	"github.com/tandem-actors/tandem/internal/gateway"
@@ -37,7 +38,12 @@ func (c *cancellation) throughGateway(cmd *cobra.Command, targets []string) erro
 		}
 		return c.cancelThrough(ctx, out, gw, target)
 	})
-	return c.orLabel(cmd.Context(), cmd, remote.Through(gw), targets, err)
+	err = c.orLabel(cmd.Context(), cmd, remote.Through(gw), targets, err)
+	return c.orHost(cmd.Context(), remote.Through(gw), targets, err, func(host string) error {
+		ctx, stop := context.WithTimeout(cmd.Context(), cancelTimeout)
+		defer stop()
+		return c.cancelThrough(ctx, cmd, gw, host)
+	})
 }
 
 // cancelThrough cancels the actor of that name, or what has that id.
@@ -87,6 +93,6 @@ func (c *cancellation) cancelIDThrough(ctx context.Context, cmd console, gw *cli
 // printCanceled prints what a gateway has canceled, and in whose name.
 func printCanceled(cmd console, answer *gateway.Canceled) error {
 	text := fmt.Sprintf("canceled %s as %s", cmp.Or(strings.Join(answer.All, ", "), answer.Canceled), answer.Canceller)
-	_, err := fmt.Fprintln(cmd.OutOrStdout(), strings.Map(cli.Printable, text))
+	_, err := fmt.Fprintln(cmd.OutOrStdout(), strings.Map(cli.Printable, actorname.InText(text)))
 	return err
 }

@@ -8,9 +8,12 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/actorname"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/command/remote"
 	"github.com/tandem-actors/tandem/internal/job/batches"
+	"github.com/tandem-actors/tandem/journal"
 )
 
 // An unmatchedError says that a target of cancel is not the name of an actor that the user may cancel, nor an id.
@@ -45,6 +48,26 @@ func (c *cancellation) orLabel(ctx context.Context, cmd console, to remote.Clust
 		return cli.WithHint(result, "your runs for that actor have this label, too; cancel them with: "+cli.Line("node cancel --label", ref.Text))
 	}
 	return c.cancelLabel(ctx, cmd, to, ref)
+}
+
+// orHost is called with the result of orLabel. If the only target is no label either, it may be a pool with per_key.
+func (c *cancellation) orHost(ctx context.Context, to remote.Cluster, targets []string, result error, cancel func(host string) error) error {
+	if len(targets) != 1 || c.why.Tree || !errors.As(result, new(unmatchedError)) {
+		return result
+	}
+	host := actorname.Meant(targets[0])
+	if journal.IsID(targets[0]) || actorname.IsEntity(host) || identity.CheckName(host) != nil {
+		return result
+	}
+	if !c.all {
+		if _, err := to.Batches().Describe(ctx, batches.Ref{Text: targets[0], Kind: batches.KindLabel}); !errors.Is(err, batches.ErrUnknown) {
+			return result
+		}
+	}
+	if err := cancel(host); !errors.As(err, new(unmatchedError)) {
+		return err
+	}
+	return result
 }
 
 // cancelLabel cancels the runs that ref stands for, and waits for their end.

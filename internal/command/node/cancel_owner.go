@@ -20,7 +20,7 @@ func (c *cancellation) cancelOwner(ctx context.Context, cmd console, n *cluster.
 	defer stop()
 	stopped, err := runs.Client{Node: n, Kill: c.why.Kill}.StopOwner(ctx, c.by, c.why.Reason)
 	for _, target := range stopped {
-		if _, failure := fmt.Fprintf(cmd.OutOrStdout(), "canceled %s\n", strings.Map(cli.Printable, target.String())); failure != nil {
+		if _, failure := fmt.Fprintf(cmd.OutOrStdout(), "canceled %s\n", strings.Map(cli.Printable, shownText(target.String()))); failure != nil {
 			return errors.Join(err, failure)
 		}
 	}

@@ -46,7 +46,7 @@ func TestCancel_endsOneJobByItsID(t *testing.T) {
 	id := <-running
 	args := []string{"cancel", id, "--join", url, "--as", "ann", "--reason", "too expensive", "--all"}
 	var out, errOut bytes.Buffer
-	if code := cli.Run(ctx, root(), args, &out, &errOut); code != cli.OK || out.String() != "canceled context "+id+", hang of worker@far for far\n" {
+	if code := cli.Run(ctx, root(), args, &out, &errOut); code != cli.OK || out.String() != "canceled job "+id+", hang of worker@far for far\n" {
 		t.Errorf("exits %d, prints %s%s", code, &out, &errOut)
 	}
 	if err := <-ended; err == nil || err.Error() != "canceled by ann: too expensive" {

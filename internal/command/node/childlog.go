@@ -48,8 +48,9 @@ func (c *childLog) Write(line []byte) (int, error) {
 		return len(line), nil
 	}
 	for _, field := range []*string{&r.Actor, &r.Endpoint, &r.Canceller, &r.Reason, &r.Peer, &r.Why, &r.Error, &r.Pool, &r.Of, &r.Text} {
-		*field = squeeze(*field)
+		*field = shownText(*field)
 	}
+	r.Actor, r.Pool = shownName(r.Actor), shownName(r.Pool)
 	switch {
 	case err != nil && !c.isUp.Load() && c.takeFailure(strings.TrimSpace(string(line))):
 	case err != nil:

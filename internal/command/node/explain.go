@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/tandem-actors/tandem/internal/base/actorname"
 	"github.com/tandem-actors/tandem/internal/base/lease"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/command/cli/asking"
@@ -59,7 +60,7 @@ func explainCommand() *cobra.Command {
 what else the same cancel stopped, by what path and how fast. For a run that was retried,
 also show its earlier attempts. For a queued run, show why it waits.
 
-ID is the id of a job, a run, a batch, a context, an actor, a cancel or a trace. Logs, traces
+ID is the id of a job, a run, a batch, an attempt, an actor, a cancel or a trace. Logs, traces
 and errors have them, as do answers of a gateway, in the header X-Tandem-Context. The last
 eight digits are enough.
 
@@ -199,6 +200,9 @@ func (a *asker) lease(ctx context.Context, name string) (l explainedLease, ok bo
 	defer c.Close()
 	ctx, stop := context.WithTimeout(ctx, a.timeout)
 	defer stop()
+	if actorname.IsEntity(name) {
+		name = actorname.Meant(name)
+	}
 	list, err := c.Leases(ctx, httpapi.LeaseQuery{Name: name})
 	if err != nil || len(list.Leases) == 0 {
 		return l, false

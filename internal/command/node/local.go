@@ -402,13 +402,13 @@ func describe(e httpapi.Event) string {
 		text = "node " + string(e.State)
 	}
 	if e.Actor != nil {
-		text += "  " + squeeze(e.Actor.Name)
+		text += "  " + shownName(e.Actor.Name)
 	}
 	if e.Canceller != "" {
-		text += "  by " + squeeze(e.Canceller)
+		text += "  by " + shownText(e.Canceller)
 	}
 	if e.Reason != "" && e.Type != string(discovery.EventNodeLeft) { // The reason is only that it left.
-		text += ": " + squeeze(e.Reason)
+		text += ": " + shownText(e.Reason)
 	}
 	return text
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/mattn/go-runewidth"
 
+	"github.com/tandem-actors/tandem/internal/base/actorname"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 )
 
@@ -50,9 +51,14 @@ func (o *printer) event(who, what string) {
 // squeeze replaces each run of spaces in text with one space. Otherwise a name with many spaces could wrap to the next
 // line of the terminal, and look like a line that this program has printed.
 func squeeze(text string) string {
-	const blanks = "\u115f\u1160\u2800\u3164\uffa0" // Letters and symbols that look like spaces.
-	return strings.Join(strings.FieldsFunc(text, func(r rune) bool { return unicode.IsSpace(r) || strings.ContainsRune(blanks, r) }), " ")
+	return strings.Join(strings.FieldsFunc(text, func(r rune) bool { return unicode.IsSpace(r) || strings.ContainsRune(actorname.Blanks, r) }), " ")
 }
+
+// shownName is squeeze for the name of an actor.
+func shownName(name string) string { return squeeze(actorname.Shown(name)) }
+
+// shownText is squeeze for a message that may name actors.
+func shownText(text string) string { return squeeze(actorname.InText(text)) }
 
 // write prints text as it is.
 func (o *printer) write(text string) {

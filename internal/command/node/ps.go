@@ -110,7 +110,7 @@ func (l jobList) Table() cli.Table {
 		run := journal.Run{State: j.State, Attempt: j.Attempt, Retries: j.Retries, NotBefore: j.NotBefore, After: j.After, Progress: j.Progress, Waits: j.Waits}
 		state += remote.Details(&run, time.Now())
 		t.Rows = append(t.Rows, []string{
-			id, j.Kind, squeeze(j.Actor), squeeze(j.By), squeeze(j.Node), cli.Ago(time.Now(), j.Since), state,
+			id, j.Kind, shownName(j.Actor), shownText(j.By), squeeze(j.Node), cli.Ago(time.Now(), j.Since), state,
 			squeeze(j.Label), squeeze(j.Summary), squeeze(j.Endpoint), batch, priority, squeeze(j.Group),
 		})
 	}

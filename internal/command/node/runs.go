@@ -141,9 +141,9 @@ func (l runList) Table() cli.Table {
 		if r.Batch != (identity.UUID{}) {
 			batch = r.Batch.String()
 		}
-		state := fmt.Sprintf("%.200s%s", squeeze(r.Verdict()), remote.Details(&r, time.Now()))
+		state := fmt.Sprintf("%.200s%s", shownText(r.Verdict()), remote.Details(&r, time.Now()))
 		t.Rows = append(t.Rows, []string{
-			journal.Short(r.ID), squeeze(r.Actor.Name), squeeze(r.By), squeeze(r.Node.Name), cli.Ago(time.Now(), r.Since), state,
+			journal.Short(r.ID), shownName(r.Actor.Name), shownText(r.By), squeeze(r.Node.Name), cli.Ago(time.Now(), r.Since), state,
 			squeeze(r.Label), squeeze(r.Summary), squeeze(r.Endpoint), strconv.Itoa(r.Attached), cli.Moment(r.Ended), batch,
 			strconv.Itoa(r.Priority), squeeze(r.Group), parent, squeeze(r.Unique), squeeze(r.Schedule),
 		})

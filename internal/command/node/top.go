@@ -232,7 +232,7 @@ func (s *snapshot) lines(now time.Time) []string {
 		}
 		lines = append(lines, "", describeNode(n, remark))
 		for _, a := range actors[n.Node.UUID] {
-			line := "  " + squeeze(a.Name)
+			line := "  " + shownName(a.Name)
 			if p, ok := pools[a.UUID]; ok {
 				line += "  " + describePool(p)
 			}
@@ -267,7 +267,7 @@ func (s *snapshot) poolLines() (lines []string) {
 		if p.Waiting == 1 {
 			wait = "job waits"
 		}
-		line := fmt.Sprintf("%s  %d of %d workers busy on %d nodes, %d %s", squeeze(p.Name), p.Busy, p.Workers, p.Nodes, p.Waiting, wait)
+		line := fmt.Sprintf("%s  %d of %d workers busy on %d nodes, %d %s", shownName(p.Name), p.Busy, p.Workers, p.Nodes, p.Waiting, wait)
 		if n := p.Down - noStorage[p.Name]; n > 0 {
 			line += fmt.Sprintf(", NO WORKING WORKER on %d of them", n)
 		}
@@ -342,9 +342,9 @@ func (s *snapshot) countNodes() string {
 
 // describeContext returns the line for one context.
 func describeContext(c httpapi.Running, now time.Time) string {
-	text := fmt.Sprintf("%s %s  for %s  %v", squeeze(c.Endpoint), journal.Short(c.ID()), squeeze(c.Opener.String()), max(0, now.Sub(c.Since)).Round(100*time.Millisecond))
+	text := fmt.Sprintf("%s %s  for %s  %v", squeeze(c.Endpoint), journal.Short(c.ID()), shownText(c.Opener.String()), max(0, now.Sub(c.Since)).Round(100*time.Millisecond))
 	if !c.Canceller.IsZero() {
-		text += fmt.Sprintf("  canceled by %s: %s", squeeze(c.Canceller.String()), squeeze(c.Reason))
+		text += fmt.Sprintf("  canceled by %s: %s", shownText(c.Canceller.String()), shownText(c.Reason))
 	}
 	return text
 }

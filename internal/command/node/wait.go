@@ -121,7 +121,7 @@ func wait(ctx context.Context, watcher remote.Watcher, refs []batches.Ref, w io.
 				}
 			}
 			what := strings.TrimSpace(run.Actor.Name + " " + run.Summary)
-			fmt.Fprint(w, cli.Text(fmt.Sprintf("run %s (%s): %.200s", journal.Short(run.ID), squeeze(what), squeeze(run.Verdict()))))
+			fmt.Fprint(w, cli.Text(fmt.Sprintf("run %s (%s): %.200s", journal.Short(run.ID), shownText(what), shownText(run.Verdict()))))
 		}
 	}
 	if total > 1 {

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/tandem-actors/tandem/internal/base/actorname"
 	"github.com/tandem-actors/tandem/internal/base/lease"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/registrar/httpapi"
@@ -15,6 +16,9 @@ import (
 
 // leasesOf returns a function for ask that lists the leases that q selects.
 func leasesOf(q httpapi.LeaseQuery) func(context.Context, *httpapi.Client) (httpapi.Leases, error) {
+	if actorname.IsEntity(q.Name) {
+		q.Name = actorname.Meant(q.Name)
+	}
 	return func(ctx context.Context, c *httpapi.Client) (httpapi.Leases, error) { return c.Leases(ctx, q) }
 }
 
@@ -71,7 +75,9 @@ func (l leases) Table() cli.Table {
 		if r.Last.Why != "" {
 			lost = cli.Ago(now, r.Last.At)
 		}
-		t.Rows = append(t.Rows, []string{r.Name, r.Holder.Name, since, r.Last.Holder.Name, lost, r.Last.Why, fence, uuid})
+		t.Rows = append(t.Rows, []string{
+			actorname.Shown(r.Name), r.Holder.Name, since, r.Last.Holder.Name, lost, actorname.InText(r.Last.Why), fence, uuid,
+		})
 	}
 	return t
 }

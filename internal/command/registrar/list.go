@@ -11,6 +11,7 @@ import (
 
 	"github.com/tandem-actors/tandem/discovery"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/actorname"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/registrar/httpapi"
 )
@@ -176,14 +177,32 @@ func (a *asker) names(ctx context.Context) (names []string) {
 		return nil // The names are only for suggestions.
 	}
 	for _, record := range list.Actors {
-		names = append(names, record.Actor.Name)
+		names = append(names, actorname.Shown(record.Actor.Name))
 	}
 	return slices.Compact(names)
 }
 
 // actorsOf returns a function for ask that lists the actors that q selects.
 func actorsOf(q httpapi.Query) func(context.Context, *httpapi.Client) (httpapi.Actors, error) {
-	return func(ctx context.Context, c *httpapi.Client) (httpapi.Actors, error) { return c.Actors(ctx, q) }
+	return func(ctx context.Context, c *httpapi.Client) (httpapi.Actors, error) {
+		return actorsMeant(ctx, c, new(q))
+	}
+}
+
+// actorsMeant lists the actors that q selects. If there are none, q.Name may be as a table shows it. Then it becomes the
+// name in the registry.
+func actorsMeant(ctx context.Context, c *httpapi.Client, q *httpapi.Query) (httpapi.Actors, error) {
+	list, err := c.Actors(ctx, *q)
+	other := *q
+	other.Name = actorname.Meant(q.Name)
+	if err != nil || list.Total > 0 || q.Name == "" || other.Name == q.Name {
+		return list, err
+	}
+	meant, err := c.Actors(ctx, other)
+	if err == nil && (meant.Total > 0 || actorname.IsEntity(q.Name)) {
+		list, *q = meant, other
+	}
+	return list, nil
 }
 
 func getCommand() *cobra.Command {

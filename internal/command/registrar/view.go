@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/discovery"
+	"github.com/tandem-actors/tandem/internal/base/actorname"
 	"github.com/tandem-actors/tandem/internal/base/release"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/registrar/httpapi"
@@ -36,7 +37,7 @@ func (l actors) Table() cli.Table {
 	now := time.Now()
 	for _, r := range l.Actors {
 		t.Rows = append(t.Rows, []string{
-			r.Actor.Name, r.Actor.Node.Name, string(r.State), endpoints(r.Endpoints), cli.Ago(now, r.Registered), r.Actor.UUID.String(),
+			actorname.Shown(r.Actor.Name), r.Actor.Node.Name, string(r.State), endpoints(r.Endpoints), cli.Ago(now, r.Registered), r.Actor.UUID.String(),
 			r.Actor.Node.UUID.String(), seen(now, r.NodeLastSeen), cli.Moment(r.Registered), strings.Join(r.Endpoints, ","),
 		})
 	}
@@ -222,7 +223,7 @@ func (e event) Table() cli.Table {
 		row[2], row[6] = e.Node.Name, e.Node.UUID.String()
 	}
 	if e.Actor != nil {
-		row[3], row[7] = e.Actor.Name, e.Actor.UUID.String()
+		row[3], row[7] = actorname.Shown(e.Actor.Name), e.Actor.UUID.String()
 	}
 	if e.Type == httpapi.TypeSnapshot {
 		row[4] = string(e.State)
@@ -230,6 +231,7 @@ func (e event) Table() cli.Table {
 	if e.Canceller != "" {
 		row[4] = "by " + e.Canceller + ": " + e.Reason
 	}
+	row[4] = actorname.InText(row[4])
 	return cli.Table{Header: []string{"TIME", "EVENT", "NODE", "ACTOR", "WHY", "INDEX", "NODE UUID", "ACTOR UUID"}, Rows: [][]string{row}, Wide: 3}
 }
 

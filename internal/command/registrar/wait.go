@@ -93,7 +93,7 @@ func (w *waiter) wait(ctx context.Context) (httpapi.Actors, error) {
 	ctx, stop := context.WithTimeout(ctx, w.timeout)
 	defer stop()
 	q := httpapi.Query{Name: w.name, State: "all", Sort: "registered"}
-	list, err := c.Actors(ctx, q)
+	list, err := actorsMeant(ctx, c, &q)
 	if err != nil {
 		return list, asking.Explain(err)
 	}

@@ -83,6 +83,11 @@ func (w *watcher) run(ctx context.Context) error {
 		return err
 	}
 	defer c.Close()
+	if w.query.Name != "" {
+		limited, stop := context.WithTimeout(ctx, completionTime)
+		_, _ = actorsMeant(limited, c, &w.query) // The watch reports a registrar that does not answer.
+		stop()
+	}
 	var lastEvent time.Time // when the last stream that delivered events ended
 	for {
 		w.lastType = ""

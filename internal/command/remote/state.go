@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/actorname"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -55,7 +56,7 @@ func DescribeAttempt(a *journal.Attempt) string {
 		end = "drained"
 	}
 	if a.Reason != "" {
-		end += ": " + a.Reason
+		end += ": " + actorname.InText(a.Reason)
 	}
 	return oneLine(fmt.Sprintf("attempt %d on %s: %s", a.Number, a.Node.Name, end))
 }

@@ -3,12 +3,13 @@ package api
 import (
 	"context"
 	"errors"
-	"fmt"
 	"net/http"
+	"strings"
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/fault"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/actorname"
 	"github.com/tandem-actors/tandem/internal/base/keys"
 	"github.com/tandem-actors/tandem/internal/base/release"
 	"github.com/tandem-actors/tandem/internal/job"
@@ -71,6 +72,7 @@ func problemFor(code job.Code, err error) *web.Problem {
 	switch code {
 	case job.CodeFailed:
 		if isRemote {
+			p.Detail = detailOfFailure(err.Error(), remote.Source.String())
 			p.Source = remote.Source.String()
 			p.ErrorType = remote.Type
 			p.Stack = remote.Stack
@@ -87,15 +89,15 @@ func problemFor(code job.Code, err error) *web.Problem {
 		full, _ := errors.AsType[*job.NotStoredError](err)
 		p.Source, p.ErrorType = full.Source, full.Label
 	case job.CodeDeadline:
-		p.Detail = fmt.Sprintf("not done in time: %v", err)
+		p.Detail = "not done in time: " + p.Detail
 	case job.CodeLinkLost:
 		if lost, ok := errors.AsType[*cluster.LinkLost](err); ok {
-			p.Detail = lost.Error()
+			p.Detail = actorname.InText(lost.Error())
 		}
 	case job.CodeCanceled:
 		c, _ := fault.Cancellation(err)
 		first := c.Origin() // Name who began the cancel, not who passed it on.
-		p.Detail = c.Error()
+		p.Detail = actorname.InText(c.Error())
 		p.Canceller = first.Canceller.String()
 		p.Reason = first.Reason()
 		if !c.Source.IsZero() {
@@ -104,6 +106,15 @@ func problemFor(code job.Code, err error) *web.Problem {
 	default:
 	}
 	return p
+}
+
+// detailOfFailure returns the text of a failure of source for people. It leaves the message of the work as it is.
+func detailOfFailure(text, source string) string {
+	// Released Python clients know a lost state by this text, if its names have no spaces.
+	if strings.Contains(text, " is gone, and its next call starts a new worker: ") {
+		return actorname.ReplaceAll(text, func(name string) string { return strings.ReplaceAll(actorname.Shown(name), " ", "%20") })
+	}
+	return strings.Replace(text, source, actorname.InText(source), 1)
 }
 
 // ProblemOfJob returns the problem with a job that has failed, as the client of the request of ctx may see it.

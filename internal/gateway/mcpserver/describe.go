@@ -5,13 +5,14 @@ import (
 	"strings"
 	"time"
 
+	"github.com/tandem-actors/tandem/internal/base/actorname"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/journal"
 )
 
 // describeRun returns the line that tells a model the state of run.
 func describeRun(run journal.Run) string {
-	line := fmt.Sprintf("Run %v: %s", run.ID, run.Verdict())
+	line := fmt.Sprintf("Run %v: %s", run.ID, actorname.InText(run.Verdict()))
 	if run.Attempt > 1 {
 		line += fmt.Sprintf("; attempt %d of %d", run.Attempt, run.Retries+1)
 	}
@@ -37,7 +38,7 @@ func describeRun(run journal.Run) string {
 func describeAttempts(run *journal.Run) string {
 	var lines strings.Builder
 	for _, a := range run.Earlier() {
-		fmt.Fprintf(&lines, "\nAttempt %d on %s: %s: %.200q", a.Number, a.Node.Name, a.State, a.Reason)
+		fmt.Fprintf(&lines, "\nAttempt %d on %s: %s: %.200q", a.Number, a.Node.Name, a.State, actorname.InText(a.Reason))
 	}
 	return lines.String()
 }

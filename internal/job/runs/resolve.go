@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
@@ -129,7 +130,7 @@ func (c Client) resolveRun(ctx context.Context, id string, run *journal.Run) (me
 	}
 	for _, t := range targets {
 		if w := workOf(t, id); w.ID != run.ID {
-			return m, &journal.AmbiguousError{ID: id, Matches: []string{w.Kind + " " + w.ID.String(), "run " + run.ID.String()}}
+			return m, &journal.AmbiguousError{ID: id, Matches: []string{strings.Replace(w.Kind, KindContext, KindJob, 1) + " " + w.ID.String(), "run " + run.ID.String()}}
 		}
 	}
 	if hasOthers(targets, run) {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/actorname"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/journal"
@@ -341,7 +342,7 @@ type Stopped struct {
 
 // String says in one line what was stopped, for people. Names and reasons in it may contain control characters.
 func (s Stopped) String() string {
-	text := s.describe()
+	text := actorname.InText(s.describe())
 	switch {
 	case s.Descendants == 1:
 		return text + "; canceled 1 descendant"

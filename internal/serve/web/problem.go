@@ -11,6 +11,7 @@ import (
 
 	"github.com/danielgtaylor/huma/v2"
 
+	"github.com/tandem-actors/tandem/internal/base/actorname"
 	"github.com/tandem-actors/tandem/internal/base/escape"
 )
 
@@ -36,7 +37,8 @@ type Problem struct { //nolint:errname // The word of the RFC.
 // Problemf returns an error that clients can tell by its code. A new code needs its line in codes.txt.
 func Problemf(status int, code, format string, args ...any) *Problem {
 	return &Problem{Code: code, ErrorModel: huma.ErrorModel{
-		Type: "urn:tandem:" + code, Title: http.StatusText(status), Status: status, Detail: fmt.Sprintf(format, args...),
+		Type: "urn:tandem:" + code, Title: http.StatusText(status), Status: status,
+		Detail: actorname.InText(fmt.Sprintf(format, args...)),
 	}}
 }
 
