@@ -66,6 +66,8 @@ type Canceled struct {
 	// Stack shows where the canceled work was. It is the result of the method Trace() string of the error
 	// that its endpoint returned. It may be truncated or empty.
 	Stack string
+	// Output is the end of what the canceled job has printed, if the error comes directly from a pool. Relays drop it.
+	Output string
 }
 
 // Error names the actor that asked first and its reason, if there is one. The actors that forwarded the

@@ -63,6 +63,7 @@ func (b *box) trim(c *sizeLimits, depth int) {
 		}
 	}
 	b.Stack, b.Message = clip(b.Stack, stack), clip(b.Message, text)
+	b.Output = clip(b.Output, stack)
 	b.Marks = slices.Clone(b.Marks)
 	for i := range b.Marks {
 		if m := &b.Marks[i]; len(m.Detail) > detail {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/value"
+	"github.com/tandem-actors/tandem/internal/base/work"
 )
 
 // Marshal encodes err for self, which returns it, in at most 64 KiB. If self relays an error, the
@@ -27,10 +28,16 @@ func (t *Types) Marshal(err error, self identity.ActorID) (data []byte) {
 			data = fit(p.pack(&Panic{Value: fmt.Sprintf("a method of the error of type %T", err)}, p.self, 0, false))
 		}
 	}()
+	printed, ok := err.(work.WithOutput) //nolint:errorlint // Only the sender of the error wraps it so.
+	if ok {
+		err = printed.Err
+	}
 	if err = Sane(err); err == nil {
 		err = fmt.Errorf("%w: a failure without an error", ErrMisuse)
 	}
-	return fit(p.pack(err, p.self, 0, false))
+	b := p.pack(err, p.self, 0, false)
+	b.Output = printed.Output
+	return fit(b)
 }
 
 // A packer converts one error to a box, its form on the wire.

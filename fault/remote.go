@@ -25,6 +25,8 @@ type RemoteError struct {
 	// Stack is the stack of a panic, or the result of the error's method Trace() string. It may be
 	// cut or empty.
 	Stack string
+	// Output is the end of what the job has printed, if the error comes directly from a pool. Relays drop it.
+	Output string
 	// Notes are the texts that relays added to the error, the first relay first. If there are very
 	// many, some after the first are missing.
 	Notes []Note

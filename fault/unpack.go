@@ -57,7 +57,7 @@ func (u *unpacker) unpack(b *box, depth int) (error, error) {
 	r := &RemoteError{
 		Type: clip(b.Type, maxType), Message: clip(b.Message, maxText), Stack: clip(b.Stack, maxStack),
 		Source: b.Source, Path: b.Path, Elided: max(0, b.Elided), Notes: b.Notes, Dropped: max(0, b.Dropped),
-		Flaw: clip(b.Flaw, maxFlaw),
+		Flaw: clip(b.Flaw, maxFlaw), Output: clip(b.Output, maxStack),
 	}
 	for i := range b.Members {
 		member, err := u.unpack(&b.Members[i], depth+1)
@@ -99,7 +99,7 @@ func (u *unpacker) rebuild(r *RemoteError, marks []mark) {
 func (u *unpacker) canceled(b *box, depth int) (error, error) {
 	c := &Canceled{
 		Source: b.Source, Path: b.Path, Elided: max(0, b.Elided), Wave: b.Wave, Hop: b.Hop, Flaw: clip(b.Flaw, maxFlaw),
-		Kill: b.Kill, Stack: clip(b.Stack, maxStack),
+		Kill: b.Kill, Stack: clip(b.Stack, maxStack), Output: clip(b.Output, maxStack),
 	}
 	copy(c.Span[:], b.Span)
 	switch {

@@ -43,6 +43,7 @@ type box struct {
 	Dropped   int                `cbor:"15,keyasint,omitempty"`
 	Flaw      string             `cbor:"16,keyasint,omitempty"`
 	Kill      bool               `cbor:"17,keyasint,omitempty"`
+	Output    string             `cbor:"18,keyasint,omitempty"`
 }
 
 // A mark says that an error is of the kind that Label stands for. Detail has the error's fields.

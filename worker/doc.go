@@ -24,7 +24,8 @@
 // # Protocol
 //
 // The worker reads frames from descriptor 3 and writes frames to descriptor 4.
-// Standard output and standard error are free: the node logs what the worker prints.
+// Standard output and standard error are free: the node logs what the worker prints, and
+// gives it to the job. A worker should flush both before it ends a job.
 //
 // A frame is a length of 4 bytes, big-endian, followed by one JSON object of that
 // length, at most 16 MiB. The member "frame" is the kind of the frame:
@@ -146,6 +147,21 @@
 //
 // A call may have the member plain. Only the apps of the Python package need it: the
 // argument begins like their own format, but its caller has not declared it as that.
+//
+// # Output of several jobs
+//
+// If a worker runs several jobs at once, the node cannot tell whose output it reads. It marks
+// such output as the worker's. To say whose it is, a worker writes a tag before the text:
+//
+//	SECRET>ID LENGTH\n
+//
+// SECRET is the value of the environment variable TANDEM_WORKER_OUTPUT, ID is the member id
+// of the call, and LENGTH bytes of text follow. The tag and its text must be one write of at
+// most PIPE_BUF bytes, so that no other process writes between them. The node removes tags.
+//
+// A worker must write no tags without that variable, and must not pass it on. Nor should it
+// write them to a descriptor that a launcher has redirected. The node's pipes have the
+// inodes that TANDEM_WORKER_PIPES lists, with commas between them.
 //
 // # Background work
 //

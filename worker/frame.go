@@ -20,6 +20,11 @@ const (
 	// EnvFeatures is the environment variable that lists the optional parts of the protocol
 	// that the node supports, with commas between them.
 	EnvFeatures = "TANDEM_WORKER_FEATURES"
+	// EnvOutput is the environment variable that lets a worker with several jobs say whose output it writes;
+	// see the package comment.
+	EnvOutput = "TANDEM_WORKER_OUTPUT"
+	// EnvPipes is the environment variable that lists the inodes of the pipes to which that applies.
+	EnvPipes = "TANDEM_WORKER_PIPES"
 	// EnvKey is the environment variable that holds the key of a worker in a pool with
 	// per_key, percent-encoded as in the name of its actor.
 	EnvKey = "TANDEM_KEY"

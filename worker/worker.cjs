@@ -15,6 +15,8 @@
  * E0 after its digits, and stays a number. An endpoint may also return or yield a Buffer. A value that JSON would
  * lose, such as a Map, a Set or NaN, fails the job with an error that names the field.
  *
+ * What an endpoint writes to the console, or to process.stdout or process.stderr, belongs to its job.
+ *
  * When a job is canceled, job.signal aborts, and a generator ends at its next yield. Pass the signal to what you await,
  * and clean up in `finally`. The worker stays if the job leaves no thread, timer, request, connection or process
  * behind. To know that, serve installs an async hook and wraps methods of Worker and Socket; see Tracker. The driver pg
@@ -23,6 +25,7 @@
  * If the program has registered OpenTelemetry, the job's span and baggage are active in its endpoint; see inTrace.
  */
 const { AsyncResource, asyncWrapProviders, createHook, executionAsyncId, executionAsyncResource } = require("node:async_hooks");
+const { fstatSync, writeSync } = require("node:fs");
 const Module = require("node:module");
 const { Socket } = require("node:net");
 const { performance } = require("node:perf_hooks");
@@ -289,6 +292,59 @@ const currentRun = () => /** @type {any} */ (executionAsyncResource())[owner];
 
 /** Calls action, and makes run the owner of what it starts. @param {Run | undefined} run @param {() => any} action */
 const runAs = (run, action) => Object.assign(new AsyncResource("Tandem"), { [owner]: run }).runInAsyncScope(action);
+
+/**
+ * Writes all of data, and waits while the pipe is full.
+ * @param {number} fd
+ * @param {Uint8Array} data
+ */
+function writeAll(fd, data) {
+  for (let at = 0; at < data.length; ) {
+    try {
+      at += writeSync(fd, data, at);
+    } catch (e) { // A child process may have made the pipe nonblocking.
+      if (/** @type {any} */ (e).code !== "EAGAIN") throw e;
+      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1);
+    }
+  }
+}
+
+/** Writes the mark of a job, which must not get a tag. @param {string} mark */
+function writeMark(mark) {
+  try {
+    writeAll(2, Buffer.from(mark + "\n"));
+  } catch {
+    // The program has closed its standard error.
+  }
+}
+
+/**
+ * Makes standard output and error synchronous. Node.js would otherwise keep what a full pipe does not take, without a
+ * limit, and lose it in a crash. With several jobs, it says whose text it is; see "Output of several jobs" in the protocol.
+ */
+function prepareOutput() {
+  const { TANDEM_WORKER_OUTPUT: secret, TANDEM_WORKER_PIPES: pipes = "" } = process.env;
+  delete process.env.TANDEM_WORKER_OUTPUT;
+  delete process.env.TANDEM_WORKER_PIPES;
+  const room = (process.platform === "linux" ? 4096 : 512) - (secret?.length ?? 0) - 32; // Bytes of text after one tag.
+  for (const out of /** @type {any[]} */ ([process.stdout, process.stderr])) {
+    out._handle?.setBlocking?.(true);
+    if (!secret || !pipes.split(",").includes(String(fstatSync(out.fd, { bigint: true }).ino))) continue;
+    out._writev = null;
+    out._write = (/** @type {any} */ chunk, /** @type {BufferEncoding} */ encoding, /** @type {any} */ done) => {
+      const [run, data] = [currentRun(), typeof chunk === "string" ? Buffer.from(chunk, encoding) : chunk];
+      try {
+        for (let at = 0; at < data.length; at += room) {
+          const piece = data.subarray(at, at + room);
+          writeAll(out.fd, run && !run.over ? Buffer.concat([Buffer.from(`${secret}>${run.id} ${piece.length}\n`), piece]) : piece);
+        }
+      } catch (e) {
+        return done(e);
+      }
+      return done();
+    };
+  }
+}
 
 /** Knows what jobs have started and what of it still runs. */
 class Tracker {
@@ -877,6 +933,7 @@ function serve(endpoints, { binary = false } = {}) {
   /** @type {Map<number, Run>} The latest jobs that have left something. A cancel may be on its way. */
   const unclean = new Map();
   const concurrency = Number(process.env.TANDEM_WORKER_CONCURRENCY ?? 1);
+  prepareOutput();
   const tracker = new Tracker();
   const postgres = new Postgres(tracker);
   const connection = new Connection((frame, size) => {
@@ -906,7 +963,7 @@ function serve(endpoints, { binary = false } = {}) {
 
   /** Calls the endpoint of a job, and sends the job's last frame. @param {Run} run @param {any} call */
   async function execute(run, { endpoint, arg, mark }) {
-    if (mark) process.stderr.write(mark + "\n"); // If the worker dies, the caller reads only what follows.
+    if (mark) writeMark(mark); // If the worker dies, the caller reads only what follows.
     let kind = "result", members, raw;
     try {
       if (!Object.hasOwn(endpoints, endpoint)) throw new Error(`the worker has no endpoint ${endpoint}`);

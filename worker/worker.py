@@ -19,6 +19,8 @@ A cancel raises asyncio.CancelledError where an async handler awaits, and worker
 line that is not known to be unsafe; see _Stop. Clean up in `finally`. The worker stays if the job leaves no thread,
 task or process behind. To know that, serve wraps Thread.start and a few similar methods; see _track_work.
 
+What a handler prints or logs belongs to its job, and so does the output of its tasks and threads; see _Tagger.
+
 Each job has its own copy of the context variables, as they are after setup. If the program has imported
 OpenTelemetry, the job's span and baggage are current, also in the threads that it starts; see _join_trace.
 
@@ -607,6 +609,96 @@ def _write_mark(job: Job) -> None:
             os.write(2, f"{job.mark}\n".encode())
     except OSError:
         pass  # The program has closed its standard error.
+
+
+class _Tagger:
+    """Says whose output it is in a worker with several jobs; see "Output of several jobs" in the protocol.
+
+    It replaces two methods of the buffer of a standard stream. So it also gets the output of those who hold the stream
+    already, such as the handlers of logging.
+    """
+
+    def __init__(self, buffer: Any, secret: str, pipes: list[str]) -> None:
+        self.fd, self.secret, self.pipes = buffer.fileno(), secret, pipes
+        self.write_plain, self.flush_plain = buffer.write, buffer.flush
+        self.room = getattr(select, "PIPE_BUF", 512) - len(secret) - 32  # Bytes of text after one tag.
+        self.unsent: dict[tuple[Job, int], bytes] = {}  # The unfinished line of each job and thread.
+        buffer.write, buffer.flush = self.write, self.flush
+
+    def job(self) -> Job | None:
+        """Returns the job that is printing. A forked child may belong to a pool of processes that all jobs use."""
+        job = current()
+        return job if job and not job._over and not _worker.forked else None
+
+    def write(self, data: Any) -> Any:
+        if not (job := self.job()):
+            return self.write_plain(data)
+        key, data = (job, threading.get_ident()), bytes(memoryview(data))
+        if len(text := self.unsent.pop(key, b"") + data) < self.room:
+            self.unsent[key] = text
+        else:
+            self.send(job, text)
+        return len(data)
+
+    def flush(self) -> None:
+        if job := self.job():
+            self.send(job, self.unsent.pop((job, threading.get_ident()), b""))
+        self.flush_plain()
+
+    def finish(self, job: Job) -> None:
+        """Sends the unfinished lines of a job that ends."""
+        for key in list(self.unsent):
+            if key[0] is job or key[0]._over:
+                with contextlib.suppress(OSError):
+                    self.send(key[0], self.unsent.pop(key, b""))
+
+    def send(self, job: Job, text: bytes) -> None:
+        if text and str(os.fstat(self.fd).st_ino) not in self.pipes:  # The program has redirected the descriptor.
+            self.write_plain(text)
+            self.flush_plain()
+            return
+        for start in range(0, len(text), self.room):
+            piece = text[start:start + self.room]
+            while not self.try_write(f"{self.secret}>{job.id} {len(piece)}\n".encode() + piece):
+                time.sleep(0.001)
+
+    def try_write(self, data: bytes) -> bool:
+        with contextlib.suppress(BlockingIOError):  # A child process may have made the pipe nonblocking.
+            return bool(os.write(self.fd, data))
+        return False
+
+
+def _prepare_output() -> None:
+    """Lets each line reach the node at once, so that it goes to the right job, and a crash does not lose it."""
+    secret, pipes = os.environ.pop("TANDEM_WORKER_OUTPUT", ""), os.environ.pop("TANDEM_WORKER_PIPES", "").split(",")
+    out: Any
+    for out in sys.__stdout__, sys.__stderr__, sys.stdout, sys.stderr:
+        with contextlib.suppress(Exception):  # A library may have replaced it.
+            out.reconfigure(line_buffering=True)
+            if out not in _worker.streams:
+                _worker.streams.append(out)
+            if secret and str(os.fstat(out.fileno()).st_ino) in pipes:
+                out.reconfigure(write_through=True)  # The thread that prints must be the one that calls the buffer.
+                if "write" not in vars(out.buffer):
+                    _worker.taggers.append(_Tagger(out.buffer, secret, pipes))
+    with contextlib.suppress(Exception):  # Not every Python has ctypes.
+        import ctypes
+        libc = ctypes.CDLL(None)
+        stdout = ctypes.c_void_p.in_dll(libc, "__stdoutp" if sys.platform == "darwin" else "stdout")
+        libc.fflush(stdout)
+        libc.setvbuf(stdout, None, 1, ctypes.c_size_t(0))  # 1 is _IOLBF.
+
+
+def _flush_output(job: Job) -> None:
+    """Sends what a job that ends has printed without a newline."""
+    for tagger in _worker.taggers:
+        if tagger.unsent:
+            tagger.finish(job)
+    for out in _worker.streams if not _worker.taggers else ():
+        try:
+            out.flush()
+        except Exception:
+            pass  # The program has closed it.
 
 
 def _failure(job: Job, error: BaseException) -> str:
@@ -1508,6 +1600,8 @@ class _Worker:
         self.monitors_errors = False  # See _monitor_errors.
         self.signal_wait = 0.5  # How many seconds on_signal waits for the cancel frame.
         self.writing = threading.Lock()
+        self.streams: list[Any] = []  # Standard output and error.
+        self.taggers: list[_Tagger] = []  # Only if concurrency is above 1.
         self.forked = False  # Whether this is a child process of the worker.
 
     def after_fork(self) -> None:
@@ -1700,6 +1794,7 @@ class _Worker:
     def end(self, job: Job, left: str | None, kind: str, members: str, raw: _Raw) -> None:
         if self.forked:
             _exit_forked(None)
+        _flush_output(job)
         with job._lock:
             if job._progress:
                 job._send_progress()
@@ -2016,9 +2111,7 @@ def serve(*handlers: Callable[..., Any], setup: Callable[[], Any] | None = None,
                 os.set_inheritable(fd, False)  # Programs that handlers start must not inherit it.
                 continue
         sys.exit(f"descriptor {fd} is closed: the launcher of this program must pass on descriptors 3 and 4")
-    for out in sys.stdout, sys.__stdout__:
-        with contextlib.suppress(Exception):  # A library may have replaced it.
-            getattr(out, "reconfigure")(line_buffering=True)
+    _prepare_output()
     _worker.handlers = {h.__name__: h for h in handlers}
     _worker.stream, _worker.are_async, _worker.take_bytes = (
         {h.__name__ for h in handlers if test(h)} for test in (_streams, _is_async, _takes_bytes))

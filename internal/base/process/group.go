@@ -37,6 +37,10 @@ type Command struct {
 	// overlap. A line longer than [MaxLine] is split. If a writer is nil, the output is discarded. Write must not
 	// block, because the tree is not done until its output is written.
 	Stdout, Stderr io.Writer
+	// Tap, if not nil, gets the output before these do.
+	Tap Tap
+	// TapEnv, if not empty, names a variable for the program. It lists the inodes of the pipes that lead to Tap.
+	TapEnv string
 	// Restrictions apply to the program. If nil, it has the rights of this process.
 	Restrictions *Restrictions
 	// Scratch, if not nil, has the user, the limits and the temporary directory of the tree, in place of Restrictions.

@@ -3,6 +3,7 @@ package process
 import (
 	"context"
 	"fmt"
+	"io"
 	"os"
 	"os/exec"
 	"slices"
@@ -105,6 +106,9 @@ type Tree struct {
 	ladder Ladder
 	linger time.Duration // LingerTime, or zero.
 	lines  []*lineWriter
+	taps   []*tapped
+
+	stdout, stderr io.Writer // For the program; see openOutput.
 
 	reservation *reservation // Released when the tree is done, unless hasScratch is set.
 	hasScratch  bool
@@ -141,7 +145,13 @@ func (g *Group) StartTree(ctx context.Context, c Command) (*Tree, error) {
 	if c.Linger {
 		t.linger = LingerTime
 	}
-	err := g.launch(ctx, t, c)
+	theirs, err := t.openOutput(&c)
+	if err == nil {
+		err = g.launch(ctx, t, c)
+	}
+	for _, f := range theirs {
+		_ = f.Close() // If no process has started, that ends its reader.
+	}
 	if err == nil {
 		select {
 		case err = <-t.started:
@@ -360,6 +370,7 @@ func (t *Tree) ended(code int, sig syscall.Signal) {
 
 // finish completes t.exit, releases the resources of the tree, and closes done.
 func (t *Tree) finish(leftovers, survivors int) {
+	t.awaitTaps()
 	for _, l := range t.lines {
 		l.flush()
 	}

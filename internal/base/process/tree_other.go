@@ -49,7 +49,7 @@ func (g *Group) startProgram(t *Tree, c Command) error {
 	t.cmd.WaitDelay = waitDelay
 	t.cmd.SysProcAttr = newSession()
 	t.cmd.ExtraFiles = c.Files
-	t.cmd.Stdout, t.cmd.Stderr, t.lines = relay(c)
+	t.cmd.Stdout, t.cmd.Stderr = t.stdout, t.stderr
 	attach(t.cmd, c)
 	g.mu.Lock() // Held, so that Close sees every tree.
 	defer g.mu.Unlock()

@@ -29,6 +29,7 @@ func (p *Pool) prepare(ctx context.Context, w *proc) error {
 		err = p.awaitHello(ctx, w)
 	}
 	if err == nil {
+		w.tree.Sync() // The output of its start belongs to no job.
 		err = w.tree.KeepTmp()
 	}
 	if errors.Is(err, context.DeadlineExceeded) {
@@ -41,6 +42,7 @@ func (p *Pool) prepare(ctx context.Context, w *proc) error {
 func (p *Pool) launch(ctx context.Context, w *proc) (err error) {
 	c := w.cfg.workerCommand(w.slot)
 	c.Stdout, c.Stderr = p.echo(w, "stdout"), p.echo(w, "stderr")
+	c.Tap = w.router.Tap
 	if w.cfg.Protocol == HTTP {
 		return p.launchServer(ctx, w, c)
 	}
@@ -48,6 +50,9 @@ func (p *Pool) launch(ctx context.Context, w *proc) (err error) {
 		return p.launchMCP(ctx, w, c)
 	}
 	c.IsWorker = true
+	if w.router.IsShared {
+		c.Env, c.TapEnv = append(c.Env, worker.EnvOutput+"="+w.router.Secret), worker.EnvPipes
+	}
 	w.tree, w.in, w.out, err = Dial(ctx, p.group, c)
 	w.conn = worker.NewConn(w.out, w.in)
 	return err

@@ -36,6 +36,7 @@ type proc struct {
 	link                   // Zero until it is started.
 	adapter sync.WaitGroup // With the protocol HTTP or MCP, the goroutine at the other end of link.
 	stderr  output.Tail
+	router  output.Router
 	exit    process.Exit // Set when it is gone.
 
 	// These fields are set before the worker is ready.
@@ -80,7 +81,8 @@ func (p *Pool) start(o scheduler.Order, j *job) {
 	w.killCtx, w.kill = context.WithCancel(p.killCtx)
 	p.workers[w.id] = w
 	if j == nil {
-		w.stderr.Secret = rand.Text()
+		w.router.Secret, w.router.IsShared = rand.Text(), w.cfg.Concurrency > 1
+		w.stderr.Secret = w.router.MarkPrefix()
 	} else {
 		w.jobs[j.id] = j
 		j.worker = w

@@ -1,0 +1,125 @@
+package output
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/tandem-actors/tandem/internal/job"
+)
+
+const (
+	// Limit (pools): Output of a call that waits for a caller who wants to see it: {bytes}. The oldest is dropped, and a
+	// line says how much.
+	maxBacklog = 1 << 20
+	// maxPiece is the size up to which a Backlog joins pieces.
+	maxPiece = 16 << 10
+	// patience is how long a full Backlog holds up the worker before it drops output. A reader that keeps up with a burst
+	// then loses nothing, and one that has stopped does not stop the other jobs of the worker.
+	patience = 300 * time.Millisecond
+)
+
+// A Backlog holds the output of a job for one reader. One goroutine may add while another takes.
+type Backlog struct {
+	added, taken chan struct{} // Each has a token after such a call.
+
+	mu       sync.Mutex // Guards what follows.
+	pieces   []job.Output
+	size     int
+	dropped  int         // How many bytes are missing before the first piece.
+	told     *job.Output // The piece after the latest note of a gap. It is not dropped, or a flood would leave only notes.
+	isBehind bool        // Add has waited in vain, and the reader has not caught up since.
+}
+
+// NewBacklog returns an empty Backlog.
+func NewBacklog() *Backlog {
+	return &Backlog{added: make(chan struct{}, 1), taken: make(chan struct{}, 1)}
+}
+
+// Add adds a copy of o, which has one stream. It is for [Job].To.
+func (b *Backlog) Add(o job.Output) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.awaitRoom()
+	for b.size >= maxBacklog {
+		b.dropped += sizeOf(b.pop())
+	}
+	if n := len(b.pieces); n == 0 || !joins(b.pieces[n-1], o) {
+		b.pieces = append(b.pieces, job.Output{})
+	}
+	last := &b.pieces[len(b.pieces)-1]
+	last.Stdout, last.Stderr = append(last.Stdout, o.Stdout...), append(last.Stderr, o.Stderr...)
+	b.size += sizeOf(o)
+	signal(b.added)
+}
+
+// awaitRoom waits while b is full, unless the reader is behind. b.mu is held, except while it waits.
+func (b *Backlog) awaitRoom() {
+	for b.size >= maxBacklog && !b.isBehind {
+		b.mu.Unlock()
+		select {
+		case <-b.taken:
+			b.mu.Lock()
+		case <-time.After(patience):
+			b.mu.Lock()
+			b.isBehind = len(b.pieces) > 0
+		}
+	}
+}
+
+// Take returns the next piece. It waits for one until ctx is done, and ok is then false.
+func (b *Backlog) Take(ctx context.Context) (o job.Output, ok bool) {
+	for {
+		isLast := ctx.Err() != nil
+		if o, ok = b.next(); ok || isLast {
+			return o, ok
+		}
+		select {
+		case <-b.added:
+		case <-ctx.Done():
+		}
+	}
+}
+
+func (b *Backlog) next() (o job.Output, ok bool) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	switch {
+	case b.told != nil:
+		o, b.told = *b.told, nil
+	case b.dropped > 0:
+		o.Stderr = fmt.Appendf(nil, "\n(%d bytes of output are left out, because they were not read in time)\n", b.dropped)
+		b.dropped, b.told = 0, new(b.pop())
+	case len(b.pieces) > 0:
+		o = b.pop()
+	default:
+		b.isBehind = false
+		return o, false
+	}
+	signal(b.taken)
+	return o, true
+}
+
+// pop removes the oldest piece. b.mu is held.
+func (b *Backlog) pop() job.Output {
+	o := b.pieces[0]
+	b.pieces[0] = job.Output{} // Let the garbage collector free the text.
+	b.pieces = b.pieces[1:]
+	b.size -= sizeOf(o)
+	return o
+}
+
+// joins reports whether next can be added to the piece last.
+func joins(last, next job.Output) bool {
+	return (len(last.Stderr) > 0) == (len(next.Stderr) > 0) && sizeOf(last)+sizeOf(next) <= maxPiece
+}
+
+func sizeOf(o job.Output) int { return len(o.Stdout) + len(o.Stderr) }
+
+func signal(c chan<- struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
+}

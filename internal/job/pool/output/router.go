@@ -1,0 +1,157 @@
+package output
+
+import (
+	"bytes"
+	"io"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/tandem-actors/tandem/internal/job"
+)
+
+// MaxLast is how many bytes of its output a [Job] keeps.
+//
+// Limit (pools): Output that is kept with a failed call: the last {bytes}.
+const MaxLast = 8 << 10
+
+const (
+	// ofWorker begins each line that a job gets, although it may be that of another job.
+	ofWorker = "[worker] "
+	// withheld stands for such lines if they may be another owner's.
+	withheld = ofWorker + "(some output is only in the node's log, because it may be that of another owner's job)\n"
+)
+
+// A Router gives the output of one worker to its jobs. It is safe for concurrent use.
+//
+// If the worker runs one job at a time, that job gets everything. Otherwise a job gets the text that has its tag. Other
+// text is the worker's, and all jobs get it with a prefix. That ends when the worker has had jobs of two owners, because
+// even a job that is over may have left a process that prints.
+type Router struct {
+	Secret   string // The random prefix of all marks and tags.
+	IsShared bool   // The worker may run several jobs at once.
+
+	mu      sync.Mutex // Guards what follows, and the jobs.
+	jobs    []*Job
+	owner   string // That of the latest job.
+	isUsed  bool
+	isMixed bool // Its jobs have had several owners.
+}
+
+// A Job gets output from a [Router].
+type Job struct {
+	ID    uint64
+	Owner string
+	// To gets each piece in order, and may be nil. It must not keep the bytes. The worker waits meanwhile.
+	To func(job.Output)
+
+	last    []byte
+	streams *[2]stream // Standard output and error. It is nil while the job has got nothing.
+	isTold  bool       // It has got the line withheld.
+}
+
+// A stream says where the standard output or error of a job stands.
+type stream struct {
+	runes     job.RuneBuffer
+	isInLine  bool
+	isWorkers bool // The latest text was the worker's.
+}
+
+// MarkPrefix returns the Secret for the worker's [Tail].
+func (r *Router) MarkPrefix() string { return r.Secret + string(beginsMark) }
+
+// Tap implements [process.Tap].
+func (r *Router) Tap(log io.Writer, isStderr bool) io.Writer {
+	return &splitter{router: r, secret: []byte(r.Secret), log: log, isStderr: isStderr}
+}
+
+// Begin gives j output from now on.
+func (r *Router) Begin(j *Job) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.isMixed = r.isMixed || r.isUsed && r.owner != j.Owner
+	r.owner, r.isUsed = j.Owner, true
+	r.jobs = append(r.jobs, j)
+}
+
+// End undoes Begin. Afterwards, j.To is not called any more.
+func (r *Router) End(j *Job) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.jobs = slices.DeleteFunc(r.jobs, func(other *Job) bool { return other == j })
+	if j.streams != nil {
+		j.send(false, j.streams[0].runes)
+		j.send(true, j.streams[1].runes)
+		j.streams = nil
+	}
+}
+
+// route hands on text that has the tag of the job with that id, or no tag if that is 0.
+func (r *Router) route(id uint64, isStderr bool, text []byte) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if i := slices.IndexFunc(r.jobs, func(j *Job) bool { return j.ID == id }); i >= 0 {
+		r.jobs[i].write(isStderr, false, text)
+		return
+	}
+	for _, j := range r.jobs {
+		switch {
+		case !r.IsShared || !r.isMixed:
+			j.write(isStderr, r.IsShared, text)
+		case !j.isTold:
+			j.isTold = true
+			j.write(true, true, []byte(withheld[len(ofWorker):]))
+		}
+	}
+}
+
+// write adds text to a stream of j. The worker's text gets lines of its own.
+func (j *Job) write(isStderr, isWorkers bool, text []byte) {
+	if j.streams == nil {
+		j.streams = new([2]stream)
+	}
+	s := &j.streams[0]
+	if isStderr {
+		s = &j.streams[1]
+	}
+	if s.isInLine && s.isWorkers != isWorkers {
+		j.send(isStderr, s.runes.Next([]byte("\n")))
+		s.isInLine = false
+	}
+	if isWorkers {
+		text = withPrefix(text, s.isInLine)
+	}
+	s.isInLine, s.isWorkers = text[len(text)-1] != '\n', isWorkers
+	j.send(isStderr, s.runes.Next(text))
+}
+
+// withPrefix returns text with ofWorker before each line that begins in it.
+func withPrefix(text []byte, isInLine bool) (marked []byte) {
+	for line := range bytes.Lines(text) {
+		if !isInLine {
+			marked = append(marked, ofWorker...)
+		}
+		marked, isInLine = append(marked, line...), false
+	}
+	return marked
+}
+
+func (j *Job) send(isStderr bool, text []byte) {
+	if len(j.last) > 2*MaxLast {
+		j.last = append(j.last[:0], j.last[len(j.last)-MaxLast:]...)
+	}
+	j.last = append(j.last, text[max(0, len(text)-MaxLast):]...)
+	switch {
+	case j.To == nil || len(text) == 0:
+	case isStderr:
+		j.To(job.Output{Stderr: text})
+	default:
+		j.To(job.Output{Stdout: text})
+	}
+}
+
+// Last returns the end of both streams as UTF-8, in at most MaxLast bytes. j must have ended.
+func (j *Job) Last() string {
+	text := strings.ToValidUTF8(string(j.last), "\uFFFD")
+	return strings.ToValidUTF8(text[max(0, len(text)-MaxLast):], "")
+}

@@ -1,0 +1,119 @@
+package output
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"unicode/utf8"
+
+	"github.com/tandem-actors/tandem/internal/job"
+)
+
+// begin returns a job of r, and the text that it gets.
+func begin(r *Router, id uint64, owner string) (*Job, *strings.Builder) {
+	got := new(strings.Builder)
+	j := &Job{ID: id, Owner: owner, To: func(o job.Output) { fmt.Fprintf(got, "%s%s", o.Stdout, o.Stderr) }}
+	r.Begin(j)
+	return j, got
+}
+
+func TestRouter_findsTagsWhereverAReadEnds(t *testing.T) {
+	t.Parallel()
+	const written = "KEY-a/b\nKEY>1 4\nonéKEY>2 4\ntwo\nK, KEY=x\nKEY>1 1\n\nKEY>9 4\nold\nKE"
+	for size := 1; size <= len(written); size++ {
+		r := &Router{Secret: "KEY", IsShared: true}
+		_, first := begin(r, 1, "ann")
+		_, second := begin(r, 2, "ann")
+		var log bytes.Buffer
+		w := r.Tap(&log, false)
+		for rest := written; rest != ""; rest = rest[min(size, len(rest)):] {
+			_, _ = w.Write([]byte(rest[:min(size, len(rest))]))
+		}
+		_, _ = w.Write(nil)
+		got := [...]string{first.String(), second.String(), log.String()}
+		want := [...]string{
+			"oné\n[worker] K, KEY=x\n\n[worker] old\n[worker] KE",
+			"two\n[worker] K, KEY=x\n[worker] old\n[worker] KE",
+			"KEY-a/b\nonétwo\nK, KEY=x\n\nold\nKE",
+		}
+		if got != want {
+			t.Fatalf("in reads of %d bytes: got %q, want %q", size, got, want)
+		}
+	}
+}
+
+func TestRouter_keepsTheWorkersOutputFromOtherOwners(t *testing.T) {
+	t.Parallel()
+	r := &Router{Secret: "KEY", IsShared: true}
+	ann, _ := begin(r, 1, "ann")
+	r.End(ann)
+	_, got := begin(r, 2, "bob")
+	_, _ = r.Tap(new(bytes.Buffer), false).Write([]byte("ann's pin\nKEY>1 4\npin\nKEY>2 4\nown\n"))
+	if want := withheld + "own\n"; got.String() != want {
+		t.Errorf("bob gets %q, want %q", got, want)
+	}
+}
+
+func TestJob_keepsItsLastOutput(t *testing.T) {
+	t.Parallel()
+	r := &Router{Secret: "KEY"}
+	j := &Job{ID: 1}
+	r.Begin(j)
+	w := r.Tap(new(bytes.Buffer), true)
+	for range 10_000 {
+		_, _ = w.Write([]byte("€€€€€€€€€€\xff"))
+	}
+	_, _ = w.Write([]byte("the end"))
+	r.End(j)
+	if last := j.Last(); len(last) > MaxLast || len(last) < MaxLast-3 || !strings.HasSuffix(last, "the end") || !utf8.ValidString(last) || cap(j.last) > 5*MaxLast {
+		t.Errorf("it keeps %d bytes in %d", len(last), cap(j.last))
+	}
+}
+
+func TestBacklog_waitsForAReaderThatKeepsUp(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		b := NewBacklog()
+		running, end := context.WithCancel(t.Context())
+		go func() {
+			defer end()
+			for range 3 * maxBacklog / 1024 {
+				b.Add(job.Output{Stdout: make([]byte, 1024)})
+			}
+		}()
+		synctest.Wait()
+		got := 0
+		for o, ok := b.Take(running); ok; o, ok = b.Take(running) {
+			got += len(o.Stdout)
+		}
+		if got != 3*maxBacklog {
+			t.Errorf("got %d bytes of %d", got, 3*maxBacklog)
+		}
+	})
+}
+
+func TestBacklog_dropsTheOldestOutputAndSaysSo(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		b := NewBacklog()
+		for range 3 * maxBacklog / 1024 {
+			b.Add(job.Output{Stdout: make([]byte, 1024)})
+		}
+		b.Add(job.Output{Stdout: []byte("the end")})
+		over, end := context.WithCancel(t.Context())
+		end()
+		note, _ := b.Take(over)
+		var dropped int
+		_, _ = fmt.Sscanf(string(note.Stderr), "\n(%d bytes", &dropped)
+		var got []byte
+		for o, ok := b.Take(over); ok; o, ok = b.Take(over) {
+			got = append(got, o.Stdout...)
+		}
+		if len(got) > maxBacklog || dropped+len(got) != 3*maxBacklog+7 || !bytes.HasSuffix(got, []byte("the end")) {
+			t.Errorf("got %d bytes after the note %q", len(got), note.Stderr)
+		}
+	})
+}

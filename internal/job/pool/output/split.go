@@ -1,0 +1,103 @@
+package output
+
+import (
+	"bytes"
+	"io"
+	"strconv"
+)
+
+// What follows the secret of a [Router] in the output of a worker.
+const (
+	beginsMark = '-' // The label of a job, and a newline; see [Tail].
+	beginsTag  = '>' // The id of a job, a space, a length and a newline. So many bytes of that job follow.
+)
+
+// maxHeader is the length of the longest mark or tag.
+const maxHeader = 256
+
+// A splitter finds the marks and tags in one output of a worker. Jobs get neither, and the log gets no tags.
+type splitter struct {
+	router   *Router
+	secret   []byte
+	log      io.Writer
+	isStderr bool
+
+	held []byte // The possible start of a mark or tag.
+	job  uint64 // The job of the latest tag.
+	left int    // How many of its bytes have yet to come.
+}
+
+// Write implements the writer of a [process.Tap].
+func (s *splitter) Write(p []byte) (int, error) {
+	data := p
+	if len(s.held) > 0 {
+		data = append(s.held, p...)
+		s.held = nil
+	}
+	if len(p) == 0 {
+		s.pass(0, data)
+		return 0, nil
+	}
+	for len(data) > 0 {
+		data = data[s.next(data):]
+	}
+	return len(p), nil
+}
+
+// next handles the first part of data, and returns its length.
+func (s *splitter) next(data []byte) int {
+	if s.left > 0 {
+		n := min(s.left, len(data))
+		s.left -= n
+		return s.pass(s.job, data[:n])
+	}
+	if n := s.plainLength(data); n > 0 {
+		return s.pass(0, data[:n])
+	}
+	end := bytes.IndexByte(data[:min(len(data), maxHeader)], '\n')
+	switch {
+	case end < 0 && len(data) < maxHeader:
+		s.held = bytes.Clone(data)
+		return len(data)
+	case end < 0:
+	case data[len(s.secret)] == beginsMark:
+		_, _ = s.log.Write(data[:end+1])
+		return end + 1
+	case data[len(s.secret)] == beginsTag && s.readTag(data[len(s.secret)+1:end]):
+		return end + 1
+	}
+	return s.pass(0, data[:len(s.secret)]) // The worker has printed its environment.
+}
+
+// plainLength returns how many bytes of data come before the secret, or before a start of it with which data ends.
+func (s *splitter) plainLength(data []byte) int {
+	if i := bytes.Index(data, s.secret); i >= 0 {
+		return i
+	}
+	i := max(0, len(data)-len(s.secret))
+	for !bytes.HasPrefix(s.secret, data[i:]) {
+		i++
+	}
+	return i
+}
+
+// readTag reports whether text is the id of a job and a length, and then records them.
+func (s *splitter) readTag(text []byte) bool {
+	id, length, _ := bytes.Cut(text, []byte(" "))
+	job, err := strconv.ParseUint(string(id), 10, 64)
+	left, failure := strconv.ParseUint(string(length), 10, 16)
+	if err != nil || failure != nil {
+		return false
+	}
+	s.job, s.left = job, int(left)
+	return true
+}
+
+// pass hands on text of the job with that id, or of the worker if that is 0. It returns the length of text.
+func (s *splitter) pass(job uint64, text []byte) int {
+	if len(text) > 0 {
+		s.router.route(job, s.isStderr, text)
+		_, _ = s.log.Write(text)
+	}
+	return len(text)
+}
