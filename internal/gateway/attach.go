@@ -23,6 +23,7 @@ type attachInput struct {
 	Tail    int64  `query:"tail" minimum:"-1" default:"-1" doc:"Only the last so many of the values, or of the lines of a program, that exist already. -1 means all."`
 	Follow  bool   `query:"follow" default:"true" doc:"With false, the stream ends after the frames that exist already."`
 	Attempt int    `query:"attempt" minimum:"0" doc:"Only the output and the end of this attempt, from 1. By default, the stream has the current attempt and all that follow."`
+	Logs    bool   `query:"logs" doc:"Also what a function has printed, in frames of the types stdout and stderr. Its values then have other numbers, so keep this parameter when you attach again."`
 	LastID  string `header:"Last-Event-ID" doc:"Replaces after and tail. Browsers send it when they reconnect."`
 	Accept  string `header:"Accept" hidden:"true"`
 	Pause
@@ -35,7 +36,7 @@ func (g *Gateway) attach(w http.ResponseWriter, r *http.Request, in *attachInput
 	if err != nil {
 		return err
 	}
-	view := runs.View{After: in.After, NoFollow: !in.Follow, Attempt: in.Attempt}
+	view := runs.View{After: in.After, NoFollow: !in.Follow, Attempt: in.Attempt, Logs: in.Logs}
 	switch {
 	case in.LastID == frameEnd: // The client has seen the end. Status 204 stops a browser from reconnecting.
 		w.WriteHeader(http.StatusNoContent)

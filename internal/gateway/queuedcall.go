@@ -56,7 +56,7 @@ func (q *queuedCall) answer(r *http.Request, run journal.Run) {
 		case <-over:
 		}
 	})
-	err := q.g.follow(q.to, r, q.node, run, runs.View{})
+	err := q.g.follow(q.to, r, q.node, run, q.view())
 	if err == nil {
 		close(over)
 		return

@@ -6,6 +6,7 @@ import (
 	"io"
 	"net/http"
 	"strconv"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -36,6 +37,9 @@ type reply struct {
 	isRaw  bool // the client gets the bytes of a stream without frames
 	hasRaw bool // some of them were written
 	isCut  bool // the work has failed after that, so the response must break off
+
+	mu         sync.Mutex // held for each write while writeLog may be called, and for logFailure
+	logFailure error      // why writeLog has failed
 
 	stream *web.Stream             // nil until the first frame
 	pulse  *web.Pulse              // sends heartbeats; nil if there are none
@@ -107,6 +111,8 @@ func (r *reply) startHeartbeats() {
 		first = min(first, cmp.Or(r.idDelay, firstHeartbeat))
 	}
 	r.pulse = web.NewPulse(first, r.interval, func() bool {
+		r.mu.Lock()
+		defer r.mu.Unlock()
 		r.tellInstance()
 		var err error
 		if w := r.place.Swap(nil); w != nil {
@@ -131,6 +137,8 @@ func (r *reply) stopHeartbeats() { r.pulse.Stop() }
 // holds an empty first value back for a moment. A handler that rejects its argument then causes status 422.
 func (r *reply) begin(started Frame) error {
 	r.stopHeartbeats()
+	r.mu.Lock()
+	defer r.mu.Unlock()
 	started.Instance = r.tellInstance()
 	if r.isRaw {
 		return r.writeRaw(started.Raw)

@@ -42,6 +42,7 @@ func (g *Gateway) serveJob(w http.ResponseWriter, r *http.Request, in *runInput)
 	if err != nil {
 		return refusal(err).problem
 	}
+	in.acceptLogs()
 	to := g.newReply(w, in.Accept)
 	to.j = j
 	if in.EarlyID {
@@ -155,6 +156,9 @@ func (g *Gateway) decodeAndRun(c *call, r *http.Request, body *body) *answer {
 	c.work = in.work(body.Data, timeout)
 	keepPlain(&c.work, r.Header)
 	defer func() { c.work = job.Work{} }() // It has the argument.
+	if err := c.watchLogs(); err != nil {
+		return refusal(err)
+	}
 	if err := c.relate(); err != nil {
 		return refusal(err)
 	}

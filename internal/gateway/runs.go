@@ -263,7 +263,7 @@ func (c *call) answerRun(r *http.Request, run journal.Run, isOwn bool) {
 		to.isCall = true
 		c.queued.answer(r, run)
 	default:
-		_ = c.g.follow(to, r, c.node, run, runs.View{}) // The client has been told.
+		_ = c.g.follow(to, r, c.node, run, c.view()) // The client has been told.
 	}
 }
 

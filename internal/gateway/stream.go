@@ -22,7 +22,7 @@ const (
 	frameHeartbeat = "heartbeat"
 	frameEnd       = "end"
 
-	// Only programs have these.
+	// Only programs have these, and functions whose client asks for their logs.
 	frameStdout = "stdout"
 	frameStderr = "stderr"
 	frameFiles  = "files"
@@ -148,6 +148,8 @@ func relay(ctx context.Context, to *reply, s *job.Stream, started Frame, write f
 		return to.flush()
 	}
 	writeAndFlush := func(m job.Message) error {
+		to.mu.Lock()
+		defer to.mu.Unlock()
 		if err := write(m); err != nil {
 			return err
 		}
@@ -158,7 +160,7 @@ func relay(ctx context.Context, to *reply, s *job.Stream, started Frame, write f
 	if to.mayBeShort {
 		silence, breakSilence = shortProgram, to.flush
 	} else if err == nil {
-		err = flush()
+		err = to.exclusively(flush)
 	}
 	// Each round lasts until the next heartbeat is due.
 	for ; err == nil; silence, breakSilence = to.silence(), to.heartbeat {
@@ -173,7 +175,7 @@ func relay(ctx context.Context, to *reply, s *job.Stream, started Frame, write f
 		}
 		stop()
 		if errors.Is(err, errHeartbeat) {
-			err = breakSilence()
+			err = to.exclusively(breakSilence)
 		}
 	}
 	return err

@@ -40,6 +40,7 @@ func (r *runner) tryEndpoints(p *cluster.Portal) error {
 func (r *runner) recordContext(s cluster.State) {
 	r.end.Context = s.Context
 	r.end.Stack = stackOf(s)
+	r.end.Output = outputOf(s.Failure)
 }
 
 // An atActor is a runner whose job has got to an actor.
@@ -100,6 +101,9 @@ func (r atActor) attempt(spec Spec, kind Kind) (err error) {
 			return err
 		}
 		defer done()
+	}
+	if r.work.Logs != nil && (kind == Function || kind == Task) {
+		defer r.watchOutput(ctx, r.portal)()
 	}
 	switch kind {
 	case Function:

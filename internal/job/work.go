@@ -41,6 +41,9 @@ type Work struct {
 	// Serve connects the client with a task or a program that has started. It sends with ctx and reads with reading,
 	// which outlasts a cancel, so that the last output arrives. An error cancels the work.
 	Serve func(ctx, reading context.Context, s *Stream) error
+	// Logs gets what a function or a task of a pool prints, if it is not nil. Unlike the others, it runs on a goroutine of
+	// its own, which ends before Job.Run returns.
+	Logs func(Output)
 	// Start, unless it is nil, takes the place of Serve. It has a manager do the work on the actor of p, as a run.
 	Start func(ctx context.Context, p *cluster.Portal, spec Spec) error
 }

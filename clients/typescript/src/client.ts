@@ -16,18 +16,18 @@ import * as runs from "./runs.js";
 import * as schedules from "./schedules.js";
 import type { Source } from "./streams.js";
 import { activeTrace } from "./trace.js";
-import { actorRequest, type InstanceOptions, openWork, type Target, type WorkOptions } from "./work.js";
+import { actorRequest, type InstanceOptions, type LogOptions, openWork, type Target, type WorkOptions } from "./work.js";
 
 /**
  * With an option of the queue, the argument must be JSON, and bytes are returned as base64 text, as for any run. The
  * call still ends with its caller.
  */
-export interface CallOptions extends WorkOptions, InstanceOptions, QueueOptions {
+export interface CallOptions extends WorkOptions, InstanceOptions, LogOptions, QueueOptions {
   /** A repeated call with this key gets the first answer, if it reaches the same gateway. */
   key?: string;
 }
 
-export interface StreamOptions extends WorkOptions, InstanceOptions {
+export interface StreamOptions extends WorkOptions, InstanceOptions, LogOptions {
   /**
    * Values or bytes to send, after which the input ends; bytes count as one stream, and may be cut anywhere. Without
    * it, use `send` and `endInput` of the job.
@@ -305,14 +305,14 @@ async function call<Result>(
   arg: unknown,
   options: CallOptions,
 ): Promise<Result> {
-  const { key, signal, timeout, instance, onInstance } = options;
+  const { key, signal, timeout, instance, onInstance, onLog } = options;
   const { unique } = options as runs.StartOptions;
   if (unique !== undefined) throw new TypeError("unique is for a run, which others may share; use start and wait");
   const request = withQueueOptions(actorRequest(target, arg), { ...options, id: undefined, atOnce: undefined });
   const isQueued = request.query?.ordered ?? request.query?.background;
   request.query = { ...request.query, call: isQueued };
   request.headers = { ...request.headers, "Idempotency-Key": key, "X-Tandem-No-Input": isQueued ? "true" : undefined };
-  const job = await openWork<unknown, Result>(gateway, request, parent, { signal, timeout, instance, onInstance });
+  const job = await openWork<unknown, Result>(gateway, request, parent, { signal, timeout, instance, onInstance, onLog });
   if (!job.isStream || isQueued) return job.result();
   await job.close("the client has called an endpoint that streams");
   throw new BadRequest({ code: "streams", detail: `${String(target)} returns a stream; use stream or exec` });

@@ -11,7 +11,7 @@ import { isBrowser } from "./platform.js";
 import { type Source, toBytes } from "./streams.js";
 import { after, Changes, onAbort } from "./waiting.js";
 
-/** What a program has written. */
+/** What a program or a function has written. */
 export interface Output {
   stream: "stdout" | "stderr";
   data: Uint8Array;
@@ -44,6 +44,7 @@ export interface JobSpec {
   /** When the time is up, by performance.now. Until the work has an id, frames must enforce that. */
   deadline?: number;
   after?: number;
+  onLog?: (output: Output) => void;
 }
 
 /** How many bytes of unread values a job holds before it stops reading its connection. */
@@ -230,6 +231,8 @@ export class Job<Value = unknown, Result = unknown> implements AsyncIterable<Val
         } else if (frame.type === "started") {
           if (!this.#isStarted) this.first = frame.value;
           this.#isStarted = true;
+        } else if (this.#spec.onLog && (frame.type === "stdout" || frame.type === "stderr")) {
+          this.#log(frame);
         } else if (carriesValue.has(frame.type) && !stopped.aborted) {
           this.#unread.push(frame);
           this.#unreadBytes += frame.length ?? 0;
@@ -247,6 +250,14 @@ export class Job<Value = unknown, Result = unknown> implements AsyncIterable<Val
     this.#input.close();
     this.#hangUp.abort();
     this.#changes.notify();
+  }
+
+  #log(frame: Frame): void {
+    try {
+      this.#spec.onLog?.(valueOf(frame) as Output);
+    } catch (error) {
+      void this.#leave(error, `the client's onLog has failed: ${textOf(error)}`);
+    }
   }
 
   #dropUnread(): void {

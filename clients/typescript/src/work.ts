@@ -3,7 +3,7 @@
 import { BadRequest, errorOf, NotFound } from "./errors.js";
 import type { Frame } from "./frames.js";
 import type { Gateway, Request } from "./gateway.js";
-import { type CancelOptions, Job, type JobSpec } from "./job.js";
+import { type CancelOptions, Job, type JobSpec, type Output } from "./job.js";
 import { bytesOf, stringify } from "./json.js";
 import { maxSilence } from "./line.js";
 import { pageShown } from "./page.js";
@@ -29,6 +29,11 @@ export interface WorkOptions {
   timeout?: number;
   /** For whom the client asks, in place of the client's own option. */
   onBehalfOf?: string | number | bigint;
+}
+
+export interface LogOptions {
+  /** Gets what the function prints, piece by piece. If it throws, the job is left. */
+  onLog?: (output: Output) => void;
 }
 
 /** For a call or a stream of an entity, which loses its state when it starts again. */
@@ -98,13 +103,13 @@ export function openWork<Value, Result>(
   gateway: Gateway,
   request: Request,
   parent: Parent,
-  options: WorkOptions & InstanceOptions & Pick<JobSpec, "input" | "keepsInput" | "isProgram">,
+  options: WorkOptions & InstanceOptions & LogOptions & Pick<JobSpec, "input" | "keepsInput" | "isProgram">,
 ): Promise<Job<Value, Result>> {
-  const { signal, timeout, input, keepsInput, isProgram, instance, onInstance } = options;
+  const { signal, timeout, input, keepsInput, isProgram, instance, onInstance, onLog } = options;
   duration(timeout, "timeout");
   const deadline = Math.min(performance.now() + (timeout ?? Infinity), parent.deadline ?? Infinity);
   const { traceparent, tracestate, baggage } = parent;
-  const own = { "X-Tandem-Parent": parentHeader(parent), "X-Tandem-Instance": instance };
+  const own = { "X-Tandem-Parent": parentHeader(parent), "X-Tandem-Instance": instance, "X-Tandem-Logs": onLog && "true" };
   const headers = { ...request.headers, traceparent, tracestate, baggage, ...own };
   const whole = { ...request, headers, deadline, sendsDeadline: true, onInstance };
 
@@ -137,5 +142,5 @@ export function openWork<Value, Result>(
   }
 
   const cancel: JobSpec["cancel"] = (id, why, signal) => sendCancel(gateway, { path: ["contexts", id], signal }, why);
-  return Job.open(gateway, { frames, cancel, signal, deadline, input, keepsInput, isProgram, parent: parent.signal });
+  return Job.open(gateway, { frames, cancel, signal, deadline, input, keepsInput, isProgram, onLog, parent: parent.signal });
 }

@@ -45,7 +45,7 @@ type execution struct {
 
 // execGroups are the sections of the flags in the help of exec.
 var execGroups = []cli.FlagGroup{
-	{Title: "The job", Flags: []string{"json", "stdin", "timeout", "kill", "error-code"}},
+	{Title: "The job", Flags: []string{"json", "stdin", "logs", "timeout", "kill", "error-code"}},
 	{Title: "Runs, which go on without this command", Flags: []string{"detach", "queue", "unattended", "lost-after", "label"}},
 	{Title: "The order of queued runs", Flags: []string{"priority", "group", "replace"}},
 	{Title: "Retries, which queue the work as a run", Flags: retryFlagNames},
@@ -97,6 +97,7 @@ https://github.com/tandem-actors/tandem/blob/main/docs/first-job.md`,
 	cmd.Flags().StringVar(&e.json, "json", "", "argument of the endpoint, as JSON (default: null)")
 	cmd.Flags().StringVarP(&e.stdin, "stdin", "i", "", "also send standard input: to a program as it is, else each line as text; with --stdin=json each line is a JSON value")
 	cmd.Flags().Lookup("stdin").NoOptDefVal = stdinText
+	cmd.Flags().BoolVar(&e.job.Logs, "logs", false, "also show what a function prints, on standard error")
 	cmd.Flags().DurationVar(&e.job.Timeout, "timeout", 0, "cancel the work after this time, like 10s (default: never; for a run, 24h)")
 	cmd.Flags().BoolVar(&e.job.Kill, "kill", false, "at Ctrl-C or --timeout, kill the processes of the work at once, without time to clean up")
 	cmd.Flags().BoolVarP(&e.job.Detach, "detach", "d", false, "start a run, print its id and return")
@@ -139,6 +140,9 @@ func (e *execution) parse(cmd *cobra.Command, args []string) error {
 	}
 	if err := e.parseRun(cmd); err != nil {
 		return err
+	}
+	if e.job.Logs && (e.job.Detach || cmd.Flags().Changed("each")) {
+		return cli.Errorf(cli.Usage, "start the work with -d and without --logs; node logs then prints what it has printed", "--logs is for one job that this command waits for")
 	}
 	if err := e.parseFiles(); err != nil {
 		return err

@@ -19,7 +19,8 @@ func logsCommand() *cobra.Command {
 		Short: "Print the output of a run, or of the runs of a batch",
 		Long: `Print the output that a run has so far, and exit. The run may have ended. With -f, also
 print new output until the run ends; Ctrl-C only leaves. The last eight digits of ID are
-enough. Only runs keep their output; "node exec -d" starts one.
+enough. Only runs keep their output; "node exec -d" starts one. The output of a function is
+what it prints or logs, its messages and its result.
 
 For a batch, the command prints the output of each run that has begun, the oldest first.
 Each line begins with the id of its run and a tab. With -f, it goes on until all have ended.
@@ -35,7 +36,7 @@ The exit code is 0 however the run has ended, unless output is missing. "node wa
 	}
 	c, flags := addConnection(cmd), addLabelFlags(cmd)
 	follow := cmd.Flags().BoolP("follow", "f", false, "also print new output, until the run ends")
-	tail := cmd.Flags().StringP("tail", "n", "all", "begin with the last `N` lines of a program, or messages of an endpoint")
+	tail := cmd.Flags().StringP("tail", "n", "all", "begin with the last `N` lines or messages")
 	attempt := cmd.Flags().Int("attempt", 0, "print only the output of attempt `N` of a run that was retried, from 1 (default: the latest)")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		refs, err := flags.refs(cmd, args)
@@ -45,7 +46,7 @@ The exit code is 0 however the run has ended, unless output is missing. "node wa
 		if cmd.Flags().Changed("attempt") && *attempt < 1 {
 			return cli.Errorf(cli.Usage, "the first attempt is 1; node explain lists them", "--attempt %d: out of range", *attempt)
 		}
-		view := runs.View{NoFollow: !*follow, Attempt: *attempt}
+		view := runs.View{NoFollow: !*follow, Attempt: *attempt, Logs: true}
 		if *tail != "all" && *tail != "-1" { // So docker and kubectl say it.
 			n, err := strconv.ParseUint(*tail, 10, 63)
 			if err != nil {

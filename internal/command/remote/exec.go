@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
@@ -124,6 +125,9 @@ func (e *execution) work() job.Work {
 		Retries: p.Retries, RetryOn: p.RetryOn, RetryDelay: p.RetryDelay, Unique: p.Unique,
 		Delay: p.Delay, At: p.At, ExpiresIn: p.ExpiresIn, ExpiresAt: p.ExpiresAt, After: p.After, AfterTree: p.AfterTree, AfterAny: p.AfterAny,
 	}}
+	if e.Logs {
+		w.Logs = e.writeLog
+	}
 	if !e.Program && (e.JSON != nil || e.Stdin != nil) {
 		w.Arg = tagged.Escape(e.JSON)
 		w.NoInput = e.Stdin == nil
@@ -162,6 +166,11 @@ func (e *execution) write(o job.Output) (err error) {
 		return fmt.Errorf("print: %w", err)
 	}
 	return nil
+}
+
+// writeLog prints what a function has printed. Standard output stays free for its values.
+func (e *execution) writeLog(o job.Output) {
+	_, _ = e.Stderr.Write(slices.Concat(o.Stdout, o.Stderr)) // A failure is no reason to lose the result.
 }
 
 // print prints a string as it is and other values as JSON. Empty values print nothing. Unless more values wait to be

@@ -214,7 +214,8 @@ func (f *follower) skip(to uint64) error {
 
 func (f *follower) print(frame runs.Frame) (err error) {
 	f.view.After = frame.Seq
-	if frame.Kind != runs.Stderr {
+	isLog := f.isOfExec && f.view.Logs && frame.Kind == runs.Stdout // See [Job].Logs.
+	if frame.Kind != runs.Stderr && !isLog {
 		_, err = f.out.Write(frame.Text())
 	} else if err = f.out.Flush(); err == nil {
 		_, err = f.errOut.Write(frame.Data)

@@ -195,7 +195,11 @@ func (c viaGateway) ask(ctx context.Context, e *execution) error {
 			<-canceled
 		}
 	}()
-	s, err := c.gw.Open(request, e.Actor, spec, e.InBatch && spec.Timeout > 0)
+	opening := request
+	if e.Logs && e.Unattended == 0 { // The follower of a run asks for them.
+		opening = client.WithLogs(request)
+	}
+	s, err := c.gw.Open(opening, e.Actor, spec, e.InBatch && spec.Timeout > 0)
 	if err == nil {
 		defer s.Close()
 		ids <- s.ID
@@ -293,6 +297,10 @@ func (c viaGateway) read(ctx context.Context, e *execution, s *client.Stream, st
 
 // printFrame prints the output that f has, if any.
 func (e *execution) printFrame(f client.Frame, more bool) error {
+	if e.spec.Program == nil && (f.Type == "stdout" || f.Type == "stderr") {
+		e.writeLog(job.Output{Stderr: f.Bytes})
+		return nil
+	}
 	switch f.Type {
 	case "stdout":
 		return e.write(job.Output{Stdout: f.Bytes})

@@ -89,6 +89,7 @@ type Job struct {
 	Stdin          io.Reader // If nil, the work finds its input ended.
 	StdinIsJSON    bool      // Each line for an endpoint is a JSON value, not text.
 	Stdout, Stderr io.Writer
+	Logs           bool // Stderr also gets what a function prints.
 
 	Timeout    time.Duration
 	InBatch    bool          // One of many jobs. Its wait for a worker does not count for the timeout.

@@ -80,7 +80,9 @@ func (e *execution) shareRun(ctx context.Context) error {
 }
 
 func (e *execution) follower() *follower {
-	return &follower{cluster: e.cluster, run: e.run, out: e.out, errOut: e.Stderr, note: e.OnOutage, onRetry: e.OnRetry, isOfExec: true}
+	f := &follower{cluster: e.cluster, run: e.run, out: e.out, errOut: e.Stderr, note: e.OnOutage, onRetry: e.OnRetry, isOfExec: true}
+	f.view.Logs = e.Logs && e.spec.Program == nil
+	return f
 }
 
 // followRun prints the output of the run until that has ended.

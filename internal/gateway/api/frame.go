@@ -11,7 +11,7 @@ import (
 
 // A Frame is one message of a stream.
 type Frame struct {
-	Type     string            `json:"type" enum:"started,value,heartbeat,end,stdout,stderr,gap,files,retry" doc:"started: the endpoint runs, and value is its first one. value: one more. heartbeat: nothing happened for a while; SSE has a comment instead, unless the frame has the member waiting or progress. end: the last frame. A stream without it was cut. stdout, stderr: value is text from a program. gap: frames of a run, up to seq, are no longer kept. files: bytes is a part of the tar archive with what a program was asked to fetch. retry: an attempt has failed, and the run goes on. Skip frames of other types."`
+	Type     string            `json:"type" enum:"started,value,heartbeat,end,stdout,stderr,gap,files,retry" doc:"started: the endpoint runs, and value is its first one. value: one more. heartbeat: nothing happened for a while; SSE has a comment instead, unless the frame has the member waiting or progress. end: the last frame. A stream without it was cut. stdout, stderr: value is text from a program, or from a function if the client has asked for its logs. gap: frames of a run, up to seq, are no longer kept. files: bytes is a part of the tar archive with what a program was asked to fetch. retry: an attempt has failed, and the run goes on. Skip frames of other types."`
 	Seq      uint64            `json:"seq,omitempty" doc:"Number of the frame in the output of a run, from 1."`
 	Context  string            `json:"context,omitempty" doc:"Id of the context, in the first and the last frame."`
 	Instance string            `json:"instance,omitempty" doc:"The value of the header X-Tandem-Instance, in the frames started and end. A run has it in its state."`

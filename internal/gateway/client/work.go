@@ -43,12 +43,21 @@ func (c *Client) callHeader(ctx context.Context) http.Header {
 	return http.Header{"X-Tandem-Calling-Job": {c.parent.Job}}
 }
 
+// logsKey is the context key of [WithLogs].
+type logsKey struct{}
+
+// WithLogs returns a ctx in which [Client.Open] also asks for what a function prints. Gateways of release 0.4 ignore it.
+func WithLogs(ctx context.Context) context.Context { return context.WithValue(ctx, logsKey{}, true) }
+
 // Open has an actor of that name do what spec says. The work is a run if spec.Unattended is not zero. With fromWorker,
 // the wait for a worker does not count for spec.Timeout. Without a timeout, only gateways of earlier releases set one.
 func (c *Client) Open(ctx context.Context, actor string, spec job.Spec, fromWorker bool) (*Stream, error) {
 	r := c.work(actor, spec)
 	if spec.Timeout == 0 {
 		r.header.Set("X-Tandem-No-Timeout", "true")
+	}
+	if ctx.Value(logsKey{}) != nil {
+		r.header.Set("X-Tandem-Logs", "true")
 	}
 	if fromWorker {
 		r.header.Set("X-Tandem-Timeout-From", "worker")
@@ -247,6 +256,9 @@ func (c *Client) Explain(ctx context.Context, id string) (*journal.Explanation, 
 // Events returns the output of a run.
 func (c *Client) Events(ctx context.Context, run identity.UUID, v runs.View) (*Stream, error) {
 	query := url.Values{"after": {strconv.FormatUint(v.After, 10)}, "follow": {strconv.FormatBool(!v.NoFollow)}}
+	if v.Logs {
+		query.Set("logs", "true")
+	}
 	if v.Attempt != 0 {
 		query.Set("attempt", strconv.Itoa(v.Attempt))
 	}

@@ -168,7 +168,7 @@ func (f *follower) catchUp(ctx context.Context) error {
 		if a.Number < f.attempt {
 			continue
 		}
-		if !f.view.OnlyEnd && a.Frames > f.view.After {
+		if !f.view.OnlyEnd && (a.Frames > f.view.After || f.view.Logs) { // Frames does not count what a function has printed.
 			if _, err := f.replayAttempt(ctx, f.run, a.Number, f.view, f.reader); err != nil {
 				return err
 			}

@@ -2,6 +2,7 @@ package runs
 
 import (
 	"context"
+	"errors"
 	"math"
 
 	"github.com/tandem-actors/tandem/cluster"
@@ -11,6 +12,9 @@ import (
 // PeekRun returns output that exists already.
 const PeekRun = cluster.Func[Attachment, Excerpt]("peek")
 
+// PeekLog is PeekRun with [View].Logs. Release 0.4 lacks it.
+const PeekLog = cluster.Func[Attachment, Excerpt]("peek-log")
+
 // An Excerpt is the first frames of a view. It is empty if the manager does not have the run, or the next frame is too large.
 type Excerpt struct {
 	Updates []Update    `cbor:",omitempty"`
@@ -19,14 +23,18 @@ type Excerpt struct {
 	Run     journal.Run `cbor:",omitzero"`  // Its state before the frames were read.
 }
 
-// Peek is [Client.Attach] with [View.NoFollow], for readers that ask again and again. Its result has only the Run, and it
-// calls only r.Frame and r.Gap. It leaves no events and does not keep an unattended run going, unless it has to attach: for
-// a large frame, or if the manager lacks the run.
+// Peek is [Client.Attach] with [View.NoFollow] and [View.Logs], for readers that ask again and again. Its result has only the
+// Run, and it calls only r.Frame and r.Gap. It leaves no events and does not keep an unattended run going, unless it has to
+// attach: for a large frame, or if the manager lacks the run.
 func (c Client) Peek(ctx context.Context, run journal.Run, v View, r Reader) (End, error) {
-	v.NoFollow = true
+	v.NoFollow, v.Logs = true, true
 	isCurrent := v.Attempt == 0 && v.firstAttempt(&run) == attemptOf(&run)
 	for to := uint64(math.MaxUint64); isCurrent && run.Kept && !IsStored(&run); {
-		g, err := PeekRun.Call(ctx, c.Node.Service(run.Node, Service), Attachment{ID: run.ID, View: v})
+		manager, a := c.Node.Service(run.Node, Service), Attachment{ID: run.ID, View: v}
+		g, err := PeekLog.Call(ctx, manager, a)
+		if errors.Is(err, cluster.ErrNoEndpoint) {
+			g, err = PeekRun.Call(ctx, manager, a)
+		}
 		if err != nil || g.Run.State == "" || checkSame(&run, &g.Run) != nil || attemptOf(&g.Run) != attemptOf(&run) {
 			break
 		}
@@ -38,7 +46,7 @@ func (c Client) Peek(ctx context.Context, run journal.Run, v View, r Reader) (En
 		if to = min(to, g.Last); g.At >= g.Last || g.At >= to && !g.Run.IsOver() {
 			return End{Run: c.passOn(ctx, g.Run)}, nil
 		}
-		v = View{After: g.At, NoFollow: true}
+		v = View{After: g.At, NoFollow: true, Logs: true}
 	}
 	end, err := c.Attach(ctx, run, v, Reader{Frame: r.Frame, Gap: r.Gap})
 	return End{Run: end.Run}, err

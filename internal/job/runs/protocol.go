@@ -21,7 +21,7 @@ import (
 )
 
 // Service is the name under which a node offers its manager.
-const Service = "runs"
+const Service = job.Service
 
 // Window is how many messages may be on their way from the work to its manager, or from there to a reader.
 const Window = 8
@@ -36,6 +36,8 @@ const (
 	HasLog    = cluster.Func[identity.UUID, bool]("has-log")
 	HasRun    = cluster.Func[identity.UUID, bool]("has-run")      // Also one that its actor may still refuse.
 	StartOnce = cluster.Func[StartRequest, Started]("start-once") // It claims the key first. Release 0.4 lacks these two.
+	// AttachLog is AttachRun with [View].Logs. Release 0.4 lacks it.
+	AttachLog = cluster.Task[Attachment, journal.Run, cluster.None, Update, cluster.None]("attach-log")
 	// CancelBatch reaches only the runs that the node has.
 	CancelBatch = cluster.Func[BatchCancellation, BatchCanceled]("cancel-kept")
 )
@@ -143,6 +145,9 @@ type View struct {
 	// Attempt asks only for the output and the end of that attempt. Zero follows the run, from the last attempt that has
 	// begun, or from that of After. Managers do not get it.
 	Attempt int `cbor:"-"`
+	// Logs adds what a function has printed, as frames of the kinds Stdout and Stderr. Its messages then have other
+	// numbers. Managers learn of it by the endpoint.
+	Logs bool `cbor:"-"`
 }
 
 // An Attachment asks for the output of a run.

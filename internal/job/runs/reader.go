@@ -93,7 +93,7 @@ func (c Client) attachAt(ctx context.Context, node identity.NodeID, run journal.
 	manager := c.Node.Service(node, Service).WithBuffer(cluster.Buffer{Size: Window, Overrun: cluster.OverrunBlocks})
 	a := Attachment{ID: run.ID, View: v, Paced: true}
 	began := false
-	_, failure := AttachRun.Open(opening, manager, a, func(_ context.Context, s *attached, now journal.Run) error {
+	read := func(_ context.Context, s *attached, now journal.Run) error {
 		opened() // From now on, a done ctx ends the stream instead of canceling the context.
 		began = true
 		if err = cmp.Or(context.Cause(ctx), checkSame(&run, &now)); err == nil {
@@ -107,7 +107,14 @@ func (c Client) attachAt(ctx context.Context, node identity.NodeID, run journal.
 			err = c.accept(ctx, s.Send, end.Offer)
 		}
 		return nil
-	})
+	}
+	var failure error
+	if v.Logs {
+		_, failure = AttachLog.Open(opening, manager, a, read)
+	}
+	if !v.Logs || !began && errors.Is(failure, cluster.ErrNoEndpoint) {
+		_, failure = AttachRun.Open(opening, manager, a, read)
+	}
 	if !began { // Otherwise err says how reading has ended, and the close of the stream adds nothing.
 		return end, failure
 	}

@@ -26,11 +26,12 @@ const MaxReason = 1 << 10
 
 // Details has what an [End] says beyond the run and its result, as records and logs store it.
 type Details struct {
-	Exit      *storedExit `json:"exit,omitempty"`
-	Source    string      `json:"source,omitempty"`
-	ErrorType string      `json:"error_type,omitempty"`
-	Stack     string      `json:"stack,omitempty"`
-	Message   string      `json:"message,omitempty"` // The reason of a failure, if the run in a record lacks its end.
+	Exit      *storedExit  `json:"exit,omitempty"`
+	Source    string       `json:"source,omitempty"`
+	ErrorType string       `json:"error_type,omitempty"`
+	Stack     string       `json:"stack,omitempty"`
+	Message   string       `json:"message,omitempty"` // The reason of a failure, if the run in a record lacks its end.
+	Log       *RecordedLog `json:"log,omitempty"`     // Only records have it.
 }
 
 // A storedExit is a [job.Exit] in details.

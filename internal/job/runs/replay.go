@@ -49,6 +49,9 @@ func (c Client) replay(ctx context.Context, id identity.UUID, run journal.Run, v
 	if err != nil {
 		return End{}, err
 	}
+	if v.Logs {
+		useLog(&record)
+	}
 	run, hasEnd := recordedRun(run, record)
 	frames := Block{First: record.Frames - uint64(len(record.Output)) + 1}
 	for _, f := range record.Output {

@@ -60,7 +60,7 @@ class Attachment(RunReader):
     def _request(self) -> Request:
         tail, follow = None if self.seq else self._tail, None if self._follow else "false"
         query = {"after": self.seq or None, "tail": tail, "follow": follow, "attempt": self._attempt}
-        return Request("GET", _wire.path("runs", self.id, "events", **query))
+        return Request("GET", _wire.path("runs", self.id, "events", logs=bool(self._logs), **query))
 
     async def _prepare(self) -> tuple[Request, list[Source]]:
         return self._request(), []

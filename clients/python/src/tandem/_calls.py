@@ -100,6 +100,7 @@ class Caller:
     async def _start_run(self, client: AsyncClient, message: Any, queue: bool) -> Run:
         arguments = self.options._replace(on_behalf_of=None, replace=bool(self.options.replace))._asdict()
         arguments.update(arguments.pop("background"))
+        del arguments["logs"]  # A run keeps them.
         return await client.start(self.endpoint.target, as_argument(message), queue=queue, **arguments)
 
     async def _in_room(self, deadline: float, work: Callable[..., Awaitable[T]], *args: Any) -> T:
@@ -163,7 +164,7 @@ class Caller:
                 job = self._job(gateway, message, timeout)
                 job._receive = receive
             try:
-                answer = await use(job)
+                answer = await use(job._showing(self.options.logs or False))
                 self._last_answer = time.monotonic()
                 return answer
             except Unavailable as error:

@@ -21,6 +21,7 @@ from ._gateway import Gateway
 from ._io import IO
 from ._job import AsyncJob
 from ._job_gateway import JobGateway, job_gateway_url
+from ._logs import Logs
 from ._map import AsyncResults
 from ._order import Order
 from ._outage import DEFAULT_RETRY
@@ -136,17 +137,19 @@ class AsyncClient(_Schedules):
         timeout: Seconds | None = None,
         key: str | None = None,
         on_behalf_of: str | None = None,
+        logs: Logs = False,
     ) -> Any:
         """Calls "ACTOR/ENDPOINT", and returns its result.
 
         arg is a JSON value, or bytes. A Path, a file object or an iterator stands for its bytes.
         After timeout seconds, the work is canceled. A repeated call with the same key gets the first one's answer.
         The target is split at its last slash. It may also be a pair, like (tandem.entity("room", key), "say").
+        logs=True writes what the function prints to sys.stderr. A function in its place gets each piece as an Output.
         """
         job: AsyncJob[Any] = AsyncJob(
             self._gateway_for(on_behalf_of), target, arg, timeout=timeout, key=key, program_job=self._program_job
         )
-        async with job:
+        async with job._showing(logs):
             return await job._outcome()
 
     async def submit(
@@ -157,12 +160,13 @@ class AsyncClient(_Schedules):
         timeout: Seconds | None = None,
         key: str | None = None,
         on_behalf_of: str | None = None,
+        logs: Logs = False,
     ) -> AsyncCall[Any]:
         """Is like call, but does not wait for the result. It waits only while max_submitted calls are unfinished."""
         job: AsyncJob[Any] = AsyncJob(
             self._gateway_for(on_behalf_of), target, arg, timeout=timeout, key=key, program_job=self._program_job
         )
-        return await self._submitter.submit(job)
+        return await self._submitter.submit(job._showing(logs))
 
     def stream(
         self,
@@ -172,6 +176,7 @@ class AsyncClient(_Schedules):
         input: Input | None = None,
         timeout: Seconds | None = None,
         on_behalf_of: str | None = None,
+        logs: Logs = False,
     ) -> AsyncJob[Any]:
         """Returns the job for an endpoint that streams. It starts when its block is entered.
 
@@ -179,7 +184,8 @@ class AsyncClient(_Schedules):
         file object in pieces. Without it, the job's methods send and end_input do that.
         """
         gateway = self._gateway_for(on_behalf_of)
-        return AsyncJob(gateway, target, arg, input=input, timeout=timeout, program_job=self._program_job)
+        job: AsyncJob[Any] = AsyncJob(gateway, target, arg, input=input, timeout=timeout, program_job=self._program_job)
+        return job._showing(logs)
 
     async def exec(
         self,
@@ -482,6 +488,7 @@ class AsyncClient(_Schedules):
         tail: int | None = None,
         follow: bool = True,
         attempt: int | None = None,
+        logs: Logs = False,
     ) -> AsyncJob[Any]:
         """Returns a job that yields the output of a run: values, or Output of a program. Leaving it cancels nothing.
 
@@ -490,8 +497,9 @@ class AsyncClient(_Schedules):
         Without follow, the job ends after the output that exists already.
         attempt selects the output of one attempt, from 1. By default, the job follows all from the current one on.
         If a part of the output is no longer kept, the job yields the rest and then raises OutputLost.
+        logs is as for call. It changes the numbers of a function's values, so keep it when you pass after.
         """
-        return Attachment(self._gateway.for_caller(), id_of(run), after, tail, follow, attempt)
+        return Attachment(self._gateway.for_caller(), id_of(run), after, tail, follow, attempt)._showing(logs)
 
     async def cancel(
         self, work: HasId | str | uuid.UUID, reason: str = "", *, kill: bool = False, tree: bool = False

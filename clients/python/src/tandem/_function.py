@@ -14,6 +14,7 @@ from ._background import RunOptions, headers_of
 from ._errors import BadValue, Error, OutputLost
 from ._io import Work
 from ._io_blocking import complete
+from ._logs import Logs
 from ._options import Options
 from ._signature import EXACT
 from ._tagged import is_packed
@@ -286,6 +287,7 @@ class _Remote(Generic[P, R]):
         replace: bool | None = None,
         at_once: int | None = None,
         lost_after: LostAfter | None = None,
+        logs: Logs | None = None,
         **background: Unpack[RunOptions],
     ) -> Self:
         """Returns the function with options for its calls. Client.call, Client.start and RunOptions explain them.
@@ -302,7 +304,7 @@ class _Remote(Generic[P, R]):
         options = Options(
             timeout, on_behalf_of, key, label, batch, unattended, priority, group, replace, at_once, lost_after, more
         )
-        given = options._asdict().items()
+        given = options._replace(logs=logs)._asdict().items()
         return type(self)(self._endpoint, self._options._replace(**{k: v for k, v in given if v is not None}))
 
     @property

@@ -20,6 +20,7 @@ from ._feeder import Feeder, post
 from ._files import Destination, Input, Piece, Sink, Source, piece_of, read_argument
 from ._gateway import SILENCE, Exchange, Gateway, Retry
 from ._io import Interrupted, Work
+from ._logs import Logs, show
 from ._parent import NO_PARENT, Parent, find_parent
 from ._wire import Frame, Request
 
@@ -58,6 +59,7 @@ class AsyncJob(Generic[V]):
     _checks_exit = True
     _max_silence = math.inf
     _receive: _wire.Receive | None = None  # See FrameReader.
+    _logs: Logs = False
 
     # The state of a new job. Setting all of it for each call would take time.
     _parent = NO_PARENT
@@ -96,6 +98,10 @@ class AsyncJob(Generic[V]):
 
     def __repr__(self) -> str:
         return f"<tandem job {self.id or 'not started'}>"
+
+    def _showing(self, logs: Logs) -> AsyncJob[V]:
+        self._logs = logs
+        return self
 
     # The scope
 
@@ -268,6 +274,8 @@ class AsyncJob(Generic[V]):
     async def _connect(self, request: Request) -> None:
         request.headers |= _wire.STREAM_HEADERS
         request.sends_time_left = True
+        if self._logs:
+            request.headers["X-Tandem-Logs"] = "true"
         self._frames = _wire.FrameReader(self._receive)
         exchange = self._exchange = Exchange(self._gateway, min(SILENCE, self._max_silence), self._deadline, LATE)
         try:
@@ -329,7 +337,9 @@ class AsyncJob(Generic[V]):
         kind = frame["type"]
         if kind == "value":
             return (frame.get("value"),)
-        if kind in ("stdout", "stderr"):
+        if kind in ("stdout", "stderr") and self._logs:
+            show(self._logs, Output(kind, frame["value"]))
+        elif kind in ("stdout", "stderr"):
             if kind == "stderr":
                 self._last_words = (self._last_words + frame["value"])[-LAST_WORDS:]
             return (Output(kind, frame["value"]),)

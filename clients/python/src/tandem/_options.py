@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any, NamedTuple
 
+from ._logs import Logs
 from ._order import Order
 from ._wire import LostAfter, Seconds
 
@@ -22,6 +23,7 @@ class Options(NamedTuple):
     at_once: int | None = None
     lost_after: LostAfter | None = None
     background: Mapping[str, Any] = {}  # RunOptions.
+    logs: Logs | None = None
 
     @property
     def order(self) -> Order:

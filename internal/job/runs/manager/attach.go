@@ -124,7 +124,7 @@ func (s *sender) step(ctx context.Context) (wait <-chan struct{}, err error) {
 	}
 	s.m.mu.Lock()
 	defer s.m.mu.Unlock()
-	s.r.isRead = s.r.isRead || !next.Moved && next.End.Run.IsOver() && (s.r.hadResult || s.at.At == s.r.output.last)
+	s.r.isRead = s.r.isRead || !next.Moved && next.End.Run.IsOver() && (s.r.hadResult || s.at.At >= s.r.output.last)
 	return ctx.Done(), nil
 }
 
@@ -146,6 +146,8 @@ func (m *Manager) countReader(ctx context.Context, r *run, v runs.View, n int, e
 // A cursor is what the manager knows of a reader.
 type cursor struct {
 	runs.Cursor
+	wantsLogs bool              // See [runs.View].Logs.
+	log       identity.UUID     // The log that has the frames of the latest message.
 	wasQueued bool              // The reader was told that the run has not begun.
 	pieces    []piece           // The unread parts of the segment of the log that was loaded last.
 	progress  *journal.Progress // The last that the reader has got.
@@ -154,10 +156,11 @@ type cursor struct {
 // newCursor returns the cursor of a new reader of r.
 func (m *Manager) newCursor(r *run, v runs.View) cursor {
 	m.mu.Lock()
-	id, last := r.logID, r.output.last
+	o, id := r.source(v.Logs)
+	last := o.last
 	var blocks []runs.Block
 	if v.Tail != nil {
-		blocks = slices.Clone(r.output.blocks)
+		blocks = slices.Clone(o.blocks)
 	}
 	m.mu.Unlock()
 	c := v.Cursor(last, func(yield func(runs.Block) bool) {
@@ -175,7 +178,7 @@ func (m *Manager) newCursor(r *run, v runs.View) cursor {
 			}
 		}
 	})
-	return cursor{Cursor: c}
+	return cursor{Cursor: c, wantsLogs: v.Logs}
 }
 
 // next returns the next message for a reader, and advances its cursor. If there is no message yet, it returns a channel
@@ -183,6 +186,8 @@ func (m *Manager) newCursor(r *run, v runs.View) cursor {
 func (m *Manager) next(r *run, c *cursor) (next runs.Update, changed <-chan struct{}) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	o, log := r.source(c.wantsLogs)
+	c.log = log
 	switch {
 	case r.state == returned, c.wasQueued && r.Run.State != journal.RunQueued: // The reader attaches again, and so learns that the run has begun.
 		next.End, next.Moved = &runs.End{Run: r.Run}, true
@@ -190,9 +195,9 @@ func (m *Manager) next(r *run, c *cursor) (next runs.Update, changed <-chan stru
 		c.progress = r.progress
 		next.Progress = r.progress
 	// Once the run is over, frames beyond c.To are sent as well, so that its End never comes with output missing.
-	case c.At < r.output.last && (c.At < c.To || r.state == over):
+	case c.At < o.last && (c.At < c.To || r.state == over):
 		before := c.At
-		next.Frames, c.At = r.output.read(before)
+		next.Frames, c.At = o.read(before)
 		next.Dropped = next.Frames.First - before - 1
 	case r.isRetried:
 		next.End, next.Moved = &runs.End{Run: r.Run}, true

@@ -31,7 +31,7 @@
 // [Manager.Wait] waits.
 //
 // attach.go serves readers. output.go decides which output stays in memory, log.go writes it to package runlog, and
-// pace.go bounds what is on its way to a slow reader.
+// pace.go bounds what is on its way to a slow reader. printed.go keeps what functions print.
 //
 // seek.go reserves workers for the runs that the queue offers, take.go asks for these runs, and assignment.go starts or
 // returns them. declare.go tells the queue of the node's pools. standin.go lets package cluster cancel queued runs.

@@ -86,6 +86,9 @@ func (m *Manager) conclude(r *run, end runs.End, err error) {
 	r.noRetry = r.forbidsRetry(err)
 	r.End = end
 	m.report(r)
+	if r.printed != nil {
+		m.store.finish(r.printed.output, nil)
+	}
 	m.store.finish(r.output, end.Result)
 	r.hadResult, r.Result = !job.IsEmpty(end.Result), nil // Only the store holds the result, so that it can free it.
 	m.resetUnattended(r)
@@ -132,4 +135,7 @@ func (m *Manager) forget(r *run) {
 	m.retried = slices.DeleteFunc(m.retried, func(other *run) bool { return other == r })
 	m.ended = slices.DeleteFunc(m.ended, func(other *run) bool { return other == r })
 	m.store.remove(r.output)
+	if r.printed != nil {
+		m.store.remove(r.printed.output)
+	}
 }

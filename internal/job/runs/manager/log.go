@@ -15,13 +15,14 @@ import (
 
 // A loggedEnd is an [runs.End] in a log.
 type loggedEnd struct {
-	Run    journal.Run `json:"run"`
-	Frames uint64      `json:"frames"` // How many there were, including those that the log has lost.
-	Result []byte      `json:"result,omitempty"`
+	Run     journal.Run `json:"run"`
+	Frames  uint64      `json:"frames"` // How many there were, including those that the log has lost.
+	Result  []byte      `json:"result,omitempty"`
+	Printed uint64      `json:"printed,omitempty"` // Like Frames, for the log of its [printed].
 	runs.Details
 }
 
-// writeLog adds a frame to the log of r. Only the goroutine of the work calls it. A slow disk slows the work down, as
+// writeLog adds a frame to the log of r. r.writing is held. A slow disk slows the work down, as
 // it would if the program wrote the file itself.
 func (m *Manager) writeLog(r *run, kind runs.Kind, data []byte) {
 	r.written++
@@ -43,13 +44,20 @@ func (m *Manager) closeLog(r *run, end runs.End, result []byte) {
 		r.log = m.logs.Create(r.logID)
 	}
 	end.Run.Attached = 0
-	data, _ := json.Marshal(loggedEnd{end.Run, r.written, result, runs.DetailsOf(&end)}) // All of its types can be encoded.
+	logged := loggedEnd{Run: end.Run, Frames: r.written, Result: result, Details: runs.DetailsOf(&end)}
+	if r.printed != nil {
+		logged.Printed = r.printed.written
+	}
+	data, _ := json.Marshal(logged) // All of its types can be encoded.
 	r.log.Close(data)
 }
 
 // hasLog reports whether this node has the log of a run.
 func (m *Manager) hasLog(_ context.Context, id identity.UUID) (bool, error) {
 	_, ok := m.logs.Segments(id)
+	if !ok { // A function may have only printed until its node was killed.
+		_, ok = m.logs.Segments(printedID(id))
+	}
 	return ok, nil
 }
 
@@ -67,32 +75,47 @@ func (m *Manager) readEnd(id identity.UUID) (end loggedEnd, ok bool) {
 // killed or its disk was full. The run then counts as lost, and has no owner; the reader takes the registrars' word
 // instead.
 func (m *Manager) fromLog(id identity.UUID) *run {
-	segments, ok := m.logs.Segments(id)
-	if !ok {
+	if ok, _ := m.hasLog(context.Background(), id); !ok {
 		return nil
 	}
 	r := &run{id: id, logID: id, state: over, output: new(output), End: runs.End{Run: journal.Run{ID: id, State: journal.RunLost}}}
+	var lastPrinted uint64
 	if end, ok := m.readEnd(id); ok {
+		lastPrinted = end.Printed
 		r.End = end.End(end.Run)
 		r.output.last, r.hadResult = end.Frames, len(end.Result) > 0
 		if len(end.Result) <= blockSize {
 			r.output.result = end.Result // A larger one is read again when the reader is ready for it.
 		}
-	} else if len(segments) > 0 {
-		m.loading.Lock()
-		defer m.loading.Unlock()
-		first := segments[len(segments)-1]
-		r.output.last = first - 1
-		for f := range (runs.Block{First: first, Data: m.logs.Read(id, first)}).Frames() {
-			r.output.last = f.Seq
-		}
+	} else {
+		r.output.last, lastPrinted = m.lastLogged(id), m.lastLogged(printedID(id))
+	}
+	if lastPrinted > 0 {
+		r.printed = &printed{output: &output{last: lastPrinted}}
 	}
 	return r
 }
 
+// lastLogged returns the number of the last frame in a log, or 0.
+func (m *Manager) lastLogged(id identity.UUID) (last uint64) {
+	segments, _ := m.logs.Segments(id)
+	if len(segments) == 0 {
+		return 0
+	}
+	m.loading.Lock()
+	defer m.loading.Unlock()
+	first := segments[len(segments)-1]
+	last = first - 1
+	for f := range (runs.Block{First: first, Data: m.logs.Read(id, first)}).Frames() {
+		last = f.Seq
+	}
+	return last
+}
+
 // A piece is a part of a file of a log that makes one message.
 type piece struct {
-	file         uint64 // The number of the segment, or zero for the end.
+	log          identity.UUID // Of a segment.
+	file         uint64        // The number of the segment, or zero for the end.
 	offset, size int
 	first, last  uint64 // The numbers of its frames.
 }
@@ -111,7 +134,7 @@ func (m *Manager) findLogged(id identity.UUID, next *runs.Update, c *cursor) pie
 		c.pieces = c.pieces[1:]
 	}
 	if len(c.pieces) == 0 || c.pieces[0].first != after+1 {
-		c.pieces = m.splitSegment(id, after)
+		c.pieces = m.splitSegment(c.log, after)
 	}
 	if len(c.pieces) == 0 || c.pieces[0].first >= next.Frames.First {
 		return piece{}
@@ -134,7 +157,7 @@ func (m *Manager) complete(id identity.UUID, next *runs.Update, p piece) {
 			next.End.Run.Kept = true
 		}
 	default:
-		if next.Frames.Data = m.logs.ReadPart(id, p.file, p.offset, p.size); next.Frames.Data == nil {
+		if next.Frames.Data = m.logs.ReadPart(p.log, p.file, p.offset, p.size); next.Frames.Data == nil {
 			next.Frames.First, next.Dropped = p.last+1, next.Dropped+p.last+1-p.first
 		}
 	}
@@ -155,7 +178,7 @@ func (m *Manager) splitSegment(id identity.UUID, after uint64) (pieces []piece) 
 			}
 			size := len(b.Data) - len(rest.Data)
 			if len(pieces) == 0 || pieces[len(pieces)-1].size+size > blockSize {
-				pieces = append(pieces, piece{file: file, offset: len(data) - len(b.Data), first: f.Seq})
+				pieces = append(pieces, piece{log: id, file: file, offset: len(data) - len(b.Data), first: f.Seq})
 			}
 			p := &pieces[len(pieces)-1]
 			p.size += size

@@ -114,8 +114,12 @@ type run struct {
 	private bool               // Arguments, result and output stay out of the history.
 	record  *journal.RunRecord // What all of its records have in common; nil after the last one.
 	first   *journal.RunRecord // Gets its first record, if announce will need that.
-	log     *runlog.Writer     // Only the goroutine of the work uses it, and written.
-	written uint64             // The number of the last frame.
+
+	writing     sync.Mutex // Keeps the frames in order, and guards what follows. It is locked before the manager's lock.
+	log         *runlog.Writer
+	written     uint64   // The number of the last frame.
+	printed     *printed // Nil until a function prints. It is set with both locks.
+	hasReturned bool     // The work has returned, so what it prints is dropped.
 
 	argSize    int           // What the run adds to Manager.args.
 	unattended time.Duration // See Spec.Unattended.
@@ -183,7 +187,8 @@ func (m *Manager) serve() error {
 	m.left, m.stopExchanges = exchanging, stop
 	err := n.Offer(runs.Service, runs.StartRun.Serve(m.start), runs.AttachRun.Serve(m.attach), runs.SendToRun.Serve(m.send), runs.CancelRun.Serve(m.cancel),
 		runs.QueueRun.Serve(m.submit), runs.HasLog.Serve(m.hasLog), runs.CancelBatch.Serve(m.cancelBatch), runs.PeekRun.Serve(m.peek),
-		runs.StartOnce.Serve(m.startOnce), runs.HasRun.Serve(m.hasRun))
+		runs.StartOnce.Serve(m.startOnce), runs.HasRun.Serve(m.hasRun),
+		runs.AttachLog.Serve(m.attachLog), runs.PeekLog.Serve(m.peekLog), job.WatchOutput.Serve(m.watchOutput))
 	if err != nil {
 		return err
 	}
@@ -319,6 +324,7 @@ func (m *Manager) admit(ctx context.Context, by string, s *runs.StartRequest, t 
 			err = m.awaitGone(r, err)
 		}
 		m.untrack(r, tracker)
+		r.closePrinted()
 		m.finish(r, end, isRefused, m.unguard(r, &s.Spec, err))
 	})
 	return r, nil

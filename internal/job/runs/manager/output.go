@@ -51,6 +51,17 @@ func (s *store) open() *output {
 	return s.all[len(s.all)-1]
 }
 
+// copy is like open, for an output that begins with the frames of from.
+func (s *store) copy(from *output) *output {
+	o := s.open()
+	o.last, o.length = from.last, from.length
+	for _, b := range from.blocks {
+		o.blocks = append(o.blocks, runs.Block{First: b.First, Data: slices.Clip(b.Data)})
+	}
+	s.count(o, o.length)
+	return o
+}
+
 // remove drops all of o.
 func (s *store) remove(o *output) {
 	s.all = slices.DeleteFunc(s.all, func(other *output) bool { return other == o })

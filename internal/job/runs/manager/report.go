@@ -46,6 +46,7 @@ func (m *Manager) report(r *run) {
 		return
 	}
 	d := runs.DetailsOf(&r.End)
+	d.Log = r.recordedLog()
 	record.NoRetry, record.RetryIn = r.noRetry, r.retryIn
 	frames := r.output.last - runs.FramesBefore(&r.Run)
 	if frames > 0 {

@@ -156,11 +156,21 @@ func (m *Manager) write(r *run, kind runs.Kind, data []byte) {
 	if len(data) == 0 {
 		return
 	}
+	r.writing.Lock()
+	defer r.writing.Unlock()
 	m.writeLog(r, kind, data) // First, so that a reader finds there what the store drops at once.
+	m.addFrame(r, r.output, kind, data)
+	if r.printed != nil {
+		m.writePrinted(r, kind, data)
+	}
+}
+
+// addFrame adds a frame to an output of r, and wakes the readers.
+func (m *Manager) addFrame(r *run, o *output, kind runs.Kind, data []byte) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if r.state != over { // Stop ends a run before its work has ended. No frame may follow the end.
-		m.store.add(r.output, kind, data)
+		m.store.add(o, kind, data)
 		r.wakeReaders()
 	}
 }

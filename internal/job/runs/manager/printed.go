@@ -1,0 +1,123 @@
+package manager
+
+import (
+	"context"
+	"crypto/sha256"
+	"slices"
+
+	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/work"
+	"github.com/tandem-actors/tandem/internal/job"
+	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/internal/job/runs/runlog"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+// A printed is the output of a function for readers with [runs.View].Logs: its messages, and what it has printed.
+//
+// Other readers must not notice that text, by the numbers of frames or by messages that it has pushed out. So a run gets
+// this second output when it first prints. It begins as a copy of the first, and the cursors of readers stay valid.
+type printed struct {
+	output  *output
+	log     *runlog.Writer // The run's lock writing guards it, and written.
+	written uint64
+}
+
+// printedID returns the id of the log of a printed, given that of its run.
+func printedID(logID identity.UUID) (id identity.UUID) {
+	sum := sha256.Sum256(logID[:])
+	copy(id[:], sum[:])
+	copy(id[:6], logID[:]) // The time, by which old logs are removed.
+	id[6] |= 0x80          // No run has this version.
+	return id
+}
+
+// source returns the output that a reader gets, and the id of its log. The manager's lock is held.
+func (r *run) source(wantsLogs bool) (*output, identity.UUID) {
+	if wantsLogs && r.printed != nil {
+		return r.printed.output, printedID(r.logID)
+	}
+	return r.output, r.logID
+}
+
+// print stores what the function of r has printed.
+func (m *Manager) print(r *run, o job.Output) {
+	r.writing.Lock()
+	defer r.writing.Unlock()
+	if r.hasReturned || r.printed == nil && !m.openPrinted(r) {
+		return
+	}
+	if len(o.Stderr) > 0 {
+		m.writePrinted(r, runs.Stderr, o.Stderr)
+	} else {
+		m.writePrinted(r, runs.Stdout, o.Stdout)
+	}
+}
+
+// openPrinted sets r.printed, unless r is over. r.writing is held.
+func (m *Manager) openPrinted(r *run) (ok bool) {
+	m.mu.Lock()
+	if r.state == over {
+		m.mu.Unlock()
+		return false
+	}
+	r.printed = &printed{output: m.store.copy(r.output), written: r.written}
+	blocks := slices.Clone(r.output.blocks)
+	m.mu.Unlock()
+	r.printed.log = m.logs.Create(printedID(r.logID))
+	for _, b := range blocks {
+		r.printed.log.Write(b.First, b.Data)
+	}
+	return true
+}
+
+// writePrinted adds a frame to r.printed. r.writing is held.
+func (m *Manager) writePrinted(r *run, kind runs.Kind, data []byte) {
+	p := r.printed
+	p.written++
+	if p.log != nil {
+		p.log.Write(p.written, runs.AppendFrame(nil, kind, data))
+	}
+	m.addFrame(r, p.output, kind, data)
+}
+
+// closePrinted ends r.printed, when the work has returned. The end of r is in its first log.
+func (r *run) closePrinted() {
+	r.writing.Lock()
+	defer r.writing.Unlock()
+	r.hasReturned = true
+	if r.printed != nil {
+		r.printed.log.Close(nil)
+	}
+}
+
+// recordedLog returns the end of r.printed for the history, or nil. The manager's lock is held.
+func (r *run) recordedLog() *runs.RecordedLog {
+	if r.printed == nil {
+		return nil
+	}
+	record := journal.RunRecord{Frames: r.printed.output.last}
+	if !r.private {
+		record.Output = r.printed.output.lastFrames()
+		work.Trim(&record)
+	}
+	return runs.LogOf(&record)
+}
+
+// attachLog serves [runs.AttachLog].
+func (m *Manager) attachLog(ctx context.Context, c *cluster.Child[journal.Run, cluster.None, runs.Update], a runs.Attachment) (cluster.None, error) {
+	a.View.Logs = true
+	return m.attach(ctx, c, a)
+}
+
+// peekLog serves [runs.PeekLog].
+func (m *Manager) peekLog(ctx context.Context, a runs.Attachment) (runs.Excerpt, error) {
+	a.View.Logs = true
+	return m.peek(ctx, a)
+}
+
+// watchOutput serves [job.WatchOutput].
+func (*Manager) watchOutput(context.Context, *job.Watcher, identity.UUID) (none cluster.None, _ error) {
+	return none, cluster.ErrNotFound
+}

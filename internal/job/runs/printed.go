@@ -1,0 +1,37 @@
+package runs
+
+import (
+	"encoding/json"
+
+	"github.com/tandem-actors/tandem/journal"
+)
+
+// A RecordedLog is the end of what readers with [View].Logs get of a function that has printed. It is a part of
+// [Details], where earlier releases do not look, so that they never take the text for messages.
+type RecordedLog struct {
+	Frames uint64 `json:"frames"`         // The number of the last frame.
+	Data   []byte `json:"data,omitempty"` // The last frames, as in a [Block].
+	Cut    bool   `json:"cut,omitempty"`  // The first of them lacks its beginning.
+}
+
+// LogOf returns the output of record as a log.
+func LogOf(record *journal.RunRecord) *RecordedLog {
+	log := &RecordedLog{Frames: record.Frames, Cut: record.Cut}
+	for _, f := range record.Output {
+		log.Data = AppendFrame(log.Data, Kind(f.Kind), f.Data)
+	}
+	return log
+}
+
+// useLog makes the log in the details of record its output, if there is one.
+func useLog(record *journal.RunRecord) {
+	var d Details
+	if json.Unmarshal(record.Details, &d) != nil || d.Log == nil {
+		return
+	}
+	record.Frames, record.Cut = d.Log.Frames, d.Log.Cut
+	record.Output = nil
+	for f := range (Block{Data: d.Log.Data}).Frames() {
+		record.Output = append(record.Output, journal.RunFrame{Kind: byte(f.Kind), Data: f.Data})
+	}
+}

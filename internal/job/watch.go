@@ -1,0 +1,84 @@
+package job
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+
+	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/identity"
+)
+
+// This file gets what a function prints for a client that wants to see it. A call has no stream, so the text comes in a
+// context of its own, from the node of the pool.
+
+// Service is the name under which a node offers [WatchOutput], and the endpoints for runs.
+const Service = "runs"
+
+// WatchOutput sends the output of the job that its opener sends next to the pool with that id. When the opener ends its
+// direction of the stream, it sends the rest and returns. For other actors, it fails with [cluster.ErrNotFound].
+const WatchOutput = cluster.Task[identity.UUID, cluster.None, cluster.None, Output, cluster.None]("watch-output")
+
+// A Watcher is the pool's end of [WatchOutput].
+type Watcher = cluster.Child[cluster.None, cluster.None, Output]
+
+// watchWindow is how many pieces may be on their way to Work.Logs.
+const watchWindow = 4
+
+// watchOutput passes the output of the next attempt at the actor of p to Work.Logs. The caller calls finish after the
+// attempt, which waits for the rest.
+func (r *runner) watchOutput(ctx context.Context, p *cluster.Portal) (finish func()) {
+	// A cancel of the job must not end the watch, because the job may print while it cleans up.
+	watching, abort := context.WithCancel(context.WithoutCancel(ctx))
+	keep := context.AfterFunc(ctx, abort)
+	defer keep()
+	node := r.job.node.Service(p.ID().Node, Service).WithBuffer(cluster.Buffer{Size: watchWindow, Overrun: cluster.OverrunBlocks})
+	opened := make(chan *cluster.Parent[cluster.None, Output, cluster.None], 1)
+	var failure error
+	var wg sync.WaitGroup
+	wg.Go(func() { // Ends after finish, or with the link.
+		defer close(opened)
+		_, failure = WatchOutput.Open(watching, node, p.ID().UUID, func(ctx context.Context, s *cluster.Parent[cluster.None, Output, cluster.None], _ cluster.None) error {
+			opened <- s
+			return receive(ctx, s, func(o Output) error { r.work.Logs(o); return nil })
+		})
+	})
+	s := <-opened
+	return func() {
+		if s != nil {
+			_ = s.CloseSend(watching) // It fails only if the watch has ended.
+		}
+		wg.Wait()
+		abort()
+		if why := whyUnwatched(failure); why != "" && r.end.MayHaveBegun && ctx.Err() == nil {
+			r.work.Logs(Output{Stderr: fmt.Appendf(nil, "(output of the job may be missing: %s)\n", why)})
+		}
+	}
+}
+
+// whyUnwatched explains the error of [WatchOutput]. It returns "" if there is none, or if the actor is no pool.
+func whyUnwatched(err error) string {
+	switch {
+	case err == nil, errors.Is(err, cluster.ErrNotFound):
+		return ""
+	case errors.Is(err, cluster.ErrNoEndpoint):
+		return "its node is of an earlier release"
+	}
+	return err.Error()
+}
+
+// outputOf returns the last output of the job that has failed with err, as its pool has reported it.
+func outputOf(err error) []byte {
+	var text string
+	switch e := err.(type) { //nolint:errorlint // A wrapped one belongs to other work.
+	case *cluster.RemoteError:
+		text = e.Output
+	case *cluster.Canceled:
+		text = e.Output
+	}
+	if text == "" {
+		return nil
+	}
+	return []byte(text)
+}
