@@ -93,13 +93,15 @@ func (n *Node) describeJobs(jobs []work.Job, end time.Time) {
 	}
 }
 
-// halvePoolWork drops half of the jobs and waits of each pool, and reports whether there were any.
+// halvePoolWork drops half of the jobs and waits of each pool, or else its counts. It reports whether there were any.
 func (b *batch) halvePoolWork() (hasShrunk bool) {
 	for _, w := range b.PoolWork {
 		if w != nil && len(w.Jobs)+len(w.Waits) > 0 {
 			w.Jobs = w.Jobs[:len(w.Jobs)/2]
 			w.Waits = w.Waits[:len(w.Waits)/2]
 			hasShrunk = true
+		} else if w != nil && len(w.Ends) > 0 {
+			w.Ends, hasShrunk = nil, true
 		}
 	}
 	return hasShrunk
@@ -113,6 +115,10 @@ func checkPoolWork(w *work.Pool) error {
 	}
 	if math.IsNaN(w.Waiting) || w.Waiting < 0 || w.Waiting > math.MaxInt32 {
 		return fmt.Errorf("a pool at which %v jobs wait", w.Waiting)
+	}
+	w.Ends = w.Ends[:min(len(w.Ends), work.MaxEnds)]
+	for i := range w.Ends {
+		w.Ends[i].Endpoint = clip(w.Ends[i].Endpoint)
 	}
 	for i := range w.Jobs {
 		j := &w.Jobs[i]

@@ -12,6 +12,50 @@ type Pool struct {
 	Waiting float64 `cbor:"1,keyasint,omitempty"`
 	Waits   []Wait  `cbor:"2,keyasint,omitempty"` // The longest first.
 	Jobs    []Job   `cbor:"3,keyasint,omitempty"` // The oldest first. Only on request.
+	Ends    []Ends  `cbor:"4,keyasint,omitempty"` // Since the pool's start.
+}
+
+// MaxEnds is for how many endpoints a pool counts jobs.
+//
+// Limit (history): Functions of a pool that the dashboard plots: {}. Further ones count only for their pool.
+const MaxEnds = 256
+
+// Ends counts the jobs of one endpoint.
+type Ends struct {
+	Endpoint string `cbor:"1,keyasint,omitempty"`
+	Counts
+}
+
+// Counts counts jobs that have ended in workers.
+type Counts struct {
+	Ended    int64 `cbor:"2,keyasint,omitempty"`
+	Failed   int64 `cbor:"3,keyasint,omitempty"`
+	Runs     int64 `cbor:"4,keyasint,omitempty"` // The jobs of runs among Ended.
+	WaitedMS int64 `cbor:"5,keyasint,omitempty"` // How long those had waited, all together.
+}
+
+// Add adds other to c.
+func (c *Counts) Add(other Counts) {
+	c.Ended += other.Ended
+	c.Failed += other.Failed
+	c.Runs += other.Runs
+	c.WaitedMS += other.WaitedMS
+}
+
+// Since returns what c has more than earlier.
+func (c Counts) Since(earlier Counts) Counts {
+	return Counts{max(0, c.Ended-earlier.Ended), max(0, c.Failed-earlier.Failed), max(0, c.Runs-earlier.Runs), max(0, c.WaitedMS-earlier.WaitedMS)}
+}
+
+// AddEnds adds e to the item of all with its endpoint, or appends it.
+func AddEnds(all []Ends, e Ends) []Ends {
+	for i := range all {
+		if all[i].Endpoint == e.Endpoint {
+			all[i].Add(e.Counts)
+			return all
+		}
+	}
+	return append(all, e)
 }
 
 // A Wait says how long the oldest job of a backlog has waited at most. A pool does not learn that another one has taken

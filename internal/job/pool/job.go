@@ -189,6 +189,7 @@ func (p *Pool) schedule(j *job) error {
 		j.tracker.setHint(true, 0)
 	}
 	failure = j.failure(err)
+	p.meter.tally.add(j, failure)
 	if p.key != nil {
 		return p.key.explain(j, err)
 	}

@@ -19,6 +19,7 @@ type reporter struct {
 // ReportAs adds the state of the pool, and how its workers end, to the journal of n until
 // Close. actor is the pool's actor on n.
 func (p *Pool) ReportAs(actor identity.ActorID, n *cluster.Node) {
+	p.meter.tally.reset() // Registrars take the counts of a new actor for new jobs.
 	forget := n.Journal().AddPoolWork(actor.UUID, func() journal.Pool { return p.Stats().report(actor, p.config().Concurrency) }, p.describeWork)
 	p.mu.Lock()
 	previous := p.reporter.forget

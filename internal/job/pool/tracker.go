@@ -21,6 +21,7 @@ import (
 type Attempt struct {
 	Number  int          // From 1.
 	Retries int          // How often the run may be repeated.
+	Due     time.Time    // Since when the attempt has waited.
 	After   worker.After // Zero unless the run has waited for other work.
 	// OnProgress gets each report of the job. It must not block, and may be nil.
 	OnProgress func(journal.Progress)

@@ -80,6 +80,9 @@ func (p *Pool) describeWork(withJobs bool) (w work.Pool) {
 	if longest > 0 {
 		w.Waits = append(w.Waits, work.Wait{Age: longest})
 	}
+	if p.key == nil && p.entrance != nil {
+		w.Ends = p.meter.tally.read(p.entrance.serves)
+	}
 	if withJobs {
 		for _, worker := range p.workers {
 			for _, j := range worker.jobs {
@@ -129,5 +132,6 @@ func (k *Keyed) describeWork(withJobs bool) (sum work.Pool) {
 		}
 	}
 	sum.Waits = []work.Wait{{Age: work.LongestWait(sum.Waits)}}
+	sum.Ends = k.meter.tally.read(nil)
 	return sum
 }

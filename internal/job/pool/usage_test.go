@@ -4,6 +4,7 @@ package pool
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"testing"
 	"time"
@@ -47,4 +48,25 @@ func TestDescribeWork_marksSharedWorkersAndLeavesOutReservations(t *testing.T) {
 	if got := work.LongestWait(w.Waits); got > time.Since(begun) {
 		t.Errorf("it has waited for %v, which is longer than it exists", got)
 	}
+}
+
+func TestDescribeWork_countsEndedJobsByEndpoint(t *testing.T) {
+	t.Parallel()
+	s := open(t, Config{Workers: 1}.as("worker"))
+	_, _ = cluster.Func[int, int]("double").Call(s.ctx(), s.to, 1)
+	_, _ = cluster.Func[string, int]("fail").Call(s.ctx(), s.to, "no")
+	ctx, stop := context.WithCancel(s.ctx())
+	var wg sync.WaitGroup
+	wg.Go(func() { _, _ = cluster.Func[any, any]("linger").Call(ctx, s.to, nil) })
+	s.await("a running job", func() bool { return s.pool.Stats().Running == 1 })
+	stop()
+	wg.Wait()
+	want := map[string]work.Counts{"double": {Ended: 1}, "fail": {Ended: 1, Failed: 1}, "linger": {Ended: 1}, "pid": {}}
+	s.await("the counts", func() bool {
+		ends := slices.DeleteFunc(s.pool.describeWork(false).Ends, func(e work.Ends) bool {
+			counts, ok := want[e.Endpoint]
+			return !ok || counts != e.Counts
+		})
+		return len(ends) == len(want)
+	})
 }

@@ -45,7 +45,11 @@ type NamedPool struct {
 	Queue       *queue.Queue   `json:"queue,omitempty" doc:"The queued runs, if runs are accepted for the name."`
 	Nodes       []journal.Pool `json:"nodes" doc:"The pools. Their waiting and share leave out queued runs."`
 	History     []PoolSample   `json:"history,omitempty" doc:"With history=true: a sample for every 10 seconds of the last hour, the oldest first. Times of which this registrar knows nothing have none."`
+	Functions   []PoolFunction `json:"functions,omitempty" doc:"With name and history=true: its endpoints, sorted by name."`
 	Jobs        []PoolJob      `json:"jobs,omitempty" doc:"With name: the oldest running jobs, at most 256 of a node and 1000 in all."`
+
+	// ends is what has ended since the previous sample. In an answer, it only names the endpoints.
+	ends []work.Ends
 }
 
 // A PoolJob is a job or a run that has a worker.
@@ -72,8 +76,9 @@ func poolsOperation() huma.Operation {
 }
 
 type poolsInput struct {
-	Name    string `query:"name" maxLength:"255" doc:"Only the pool of this name, with its running jobs. The list is empty if there is none."`
-	History bool   `query:"history" doc:"Add the samples of the last hour."`
+	Name     string `query:"name" maxLength:"255" doc:"Only the pool of this name, with its running jobs. The list is empty if there is none."`
+	History  bool   `query:"history" doc:"Add the samples of the last hour."`
+	Function string `query:"function" maxLength:"255" doc:"With history=true: the samples count only the ended jobs of this endpoint."`
 }
 
 func (s *Server) listPools(_ context.Context, in *poolsInput) (*headed[Pools], error) {
@@ -81,7 +86,7 @@ func (s *Server) listPools(_ context.Context, in *poolsInput) (*headed[Pools], e
 	list := s.pools.shared(in.Name, func() Pools { return s.describePools(in.Name) })
 	list.Head = v.head(0)
 	if in.History {
-		list.Pools = s.pools.withHistory(list.Pools, in.Name)
+		list.Pools = s.pools.withHistory(list.Pools, in.Name, in.Function)
 	}
 	return answerWith(v, list.Head, list), nil
 }
@@ -102,6 +107,7 @@ func (s *Server) describePools(name string) Pools {
 		list.Pools = slices.DeleteFunc(list.Pools, func(p NamedPool) bool { return p.Name != name })
 		for i := range list.Pools {
 			list.Pools[i].Jobs = s.poolJobs(found.pools)
+			list.Pools[i].ends = endpointsOf(found.pools, name)
 		}
 	}
 	return list

@@ -1,9 +1,12 @@
 package httpapi
 
 import (
+	"cmp"
 	"math"
 	"slices"
 	"time"
+
+	"github.com/tandem-actors/tandem/internal/base/work"
 )
 
 // Limits of the history of pools.
@@ -12,6 +15,7 @@ const (
 	sampleAge   = time.Hour
 	maxSamples  = int(sampleAge / sampleEvery) // Of one name.
 	maxSeries   = 512                          // How many names have samples.
+	maxCounts   = 200_000                      // Of endpoints, in all samples. Further samples count only for their pools.
 )
 
 // A PoolSample has the numbers of a name at one moment.
@@ -21,6 +25,7 @@ type PoolSample struct {
 	Running     int       `json:"running"`
 	WaitSeconds *float64  `json:"wait_seconds,omitempty" doc:"Absent if only nodes of earlier releases knew it."`
 	Partial     bool      `json:"partial,omitempty" doc:"A node with such a pool was silent, so the numbers may be too low."`
+	JobCounts             // Since the previous sample.
 }
 
 // A poolSeries keeps the samples of the last hour for each name. It has no clock and no lock. The zero value is ready.
@@ -34,12 +39,13 @@ type nameSeries struct {
 	usedAt int64   // The time of the last point with any job, or 0.
 }
 
-// A point is a PoolSample in 24 bytes.
+// A point is a PoolSample in less room.
 type point struct {
 	at               int64 // Unix time in seconds.
 	waiting, running int32
 	waitMS           int32 // Negative if it is unknown.
 	isPartial        bool
+	ends             []work.Ends // Only endpoints of which a job has ended.
 }
 
 // add adds a sample of each of pools, and drops what is older than sampleAge. If there are too many names, one that has
@@ -48,6 +54,7 @@ func (s *poolSeries) add(now time.Time, pools []NamedPool) {
 	if s.names == nil {
 		s.names = make(map[string]*nameSeries)
 	}
+	room := maxCounts
 	for name, n := range s.names {
 		// Points from the future are left after the clock was set back.
 		n.points = slices.DeleteFunc(n.points, func(p point) bool { return p.isExpired(now) || p.at >= now.Unix() })
@@ -55,9 +62,15 @@ func (s *poolSeries) add(now time.Time, pools []NamedPool) {
 		if len(n.points) == 0 {
 			delete(s.names, name)
 		}
+		for i := range n.points {
+			room -= len(n.points[i].ends)
+		}
 	}
 	var newcomers []*NamedPool
 	for i := range pools {
+		if room -= len(pools[i].ends); room < 0 && len(pools[i].ends) > 0 {
+			pools[i].ends, pools[i].Partial = []work.Ends{{Counts: sumOf(pools[i].ends, "")}}, true
+		}
 		if n := s.names[pools[i].Name]; n != nil {
 			n.add(now, &pools[i])
 		} else {
@@ -87,8 +100,9 @@ func (s *poolSeries) dropUnused(now time.Time) bool {
 	return true
 }
 
-// of returns the samples of name that are younger than sampleAge, the oldest first.
-func (s *poolSeries) of(name string, now time.Time) (samples []PoolSample) {
+// of returns the samples of name that are younger than sampleAge, the oldest first. Unless function is empty, they count
+// only its ended jobs.
+func (s *poolSeries) of(name, function string, now time.Time) (samples []PoolSample) {
 	n := s.names[name]
 	if n == nil {
 		return nil
@@ -98,6 +112,7 @@ func (s *poolSeries) of(name string, now time.Time) (samples []PoolSample) {
 			continue
 		}
 		sample := PoolSample{Time: time.Unix(p.at, 0).UTC(), Waiting: int(p.waiting), Running: int(p.running), Partial: p.isPartial}
+		sample.JobCounts = jobCountsOf(sumOf(p.ends, function))
 		if p.waitMS >= 0 {
 			sample.WaitSeconds = new(float64(p.waitMS) / 1000)
 		}
@@ -106,8 +121,37 @@ func (s *poolSeries) of(name string, now time.Time) (samples []PoolSample) {
 	return samples
 }
 
+// functionsOf sums up the samples of a pool for each of its endpoints.
+func (s *poolSeries) functionsOf(pool *NamedPool, now time.Time) (all []PoolFunction) {
+	sums := slices.Clone(pool.ends)
+	if n := s.names[pool.Name]; n != nil {
+		for _, p := range n.points {
+			for i := 0; i < len(p.ends) && !p.isExpired(now); i++ {
+				sums = work.AddEnds(sums, p.ends[i])
+			}
+		}
+	}
+	for _, e := range sums {
+		if e.Endpoint != "" {
+			all = append(all, PoolFunction{e.Endpoint, jobCountsOf(e.Counts)})
+		}
+	}
+	slices.SortFunc(all, func(a, b PoolFunction) int { return cmp.Compare(a.Name, b.Name) })
+	return all
+}
+
+// sumOf sums up the counts of an endpoint, or those of all if that is empty.
+func sumOf(ends []work.Ends, endpoint string) (sum work.Counts) {
+	for _, e := range ends {
+		if endpoint == "" || e.Endpoint == endpoint {
+			sum.Add(e.Counts)
+		}
+	}
+	return sum
+}
+
 func (n *nameSeries) add(now time.Time, pool *NamedPool) {
-	p := point{at: now.Unix(), waiting: toInt32(float64(pool.Waiting)), running: toInt32(float64(pool.Running)), waitMS: -1, isPartial: pool.Partial}
+	p := point{at: now.Unix(), waiting: toInt32(float64(pool.Waiting)), running: toInt32(float64(pool.Running)), waitMS: -1, isPartial: pool.Partial, ends: pool.ends}
 	if pool.WaitSeconds != nil {
 		p.waitMS = toInt32(*pool.WaitSeconds * 1000) // That holds 24 days, and nothing waits for more than 7.
 	}
@@ -119,6 +163,6 @@ func (n *nameSeries) add(now time.Time, pool *NamedPool) {
 
 func (p point) isExpired(now time.Time) bool { return p.at <= now.Add(-sampleAge).Unix() }
 
-func (p *NamedPool) hasJobs() bool { return p.Waiting > 0 || p.Running > 0 }
+func (p *NamedPool) hasJobs() bool { return p.Waiting > 0 || p.Running > 0 || len(p.ends) > 0 }
 
 func toInt32(n float64) int32 { return int32(min(math.Round(n), math.MaxInt32)) }

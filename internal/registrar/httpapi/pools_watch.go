@@ -67,6 +67,7 @@ func newPoolWatch(cfg *Config, snapshots *snapshotter) *poolWatch {
 func (w *poolWatch) sample() {
 	tick := time.NewTicker(sampleEvery)
 	defer tick.Stop()
+	counter := endCounter{began: time.Now()}
 	for {
 		select {
 		case <-tick.C:
@@ -79,6 +80,12 @@ func (w *poolWatch) sample() {
 		now := time.Now()
 		found := w.survey("", w.cfg.GlanceAtQueue)
 		samples := found.samples(time.Now())
+		if len(samples) > 0 { // Otherwise the next sample gets these jobs.
+			ended := counter.since(now, found.pools)
+			for i := range samples {
+				samples[i].ends = ended[samples[i].Name]
+			}
+		}
 		w.mu.Lock()
 		w.series.add(now, samples)
 		w.mu.Unlock()
@@ -112,16 +119,19 @@ func (w *poolWatch) dropOldAnswers() {
 }
 
 // withHistory returns a copy of pools with their samples. It adds name if only samples of that are left.
-func (w *poolWatch) withHistory(pools []NamedPool, name string) []NamedPool {
+func (w *poolWatch) withHistory(pools []NamedPool, name, function string) []NamedPool {
 	now := time.Now()
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if pools = slices.Clone(pools); len(pools) == 0 && len(w.series.of(name, now)) > 0 {
+	if pools = slices.Clone(pools); len(pools) == 0 && len(w.series.of(name, "", now)) > 0 {
 		pools = append(pools, sumPools(nil, nil, now))
 		pools[0].Name = name
 	}
 	for i := range pools {
-		pools[i].History = w.series.of(pools[i].Name, now)
+		pools[i].History = w.series.of(pools[i].Name, function, now)
+		if name != "" {
+			pools[i].Functions = w.series.functionsOf(&pools[i], now)
+		}
 	}
 	return pools
 }

@@ -18,7 +18,10 @@ func (m *Manager) track(r *run) *pool.Tracker {
 	if p == nil {
 		return nil
 	}
-	a := pool.Attempt{Number: max(r.Run.Attempt, 1), Retries: r.Run.Retries}
+	a := pool.Attempt{Number: max(r.Run.Attempt, 1), Retries: r.Run.Retries, Due: r.Run.Since}
+	if r.Run.NotBefore.After(a.Due) {
+		a.Due = r.Run.NotBefore
+	}
 	a.OnProgress = func(latest journal.Progress) { m.setProgress(r, latest) }
 	if t := r.assignment; t != nil && t.after != nil {
 		a.After = worker.After{ID: r.Run.After.String(), State: t.after.State, Reason: t.after.Reason}

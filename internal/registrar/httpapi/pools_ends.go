@@ -1,0 +1,83 @@
+package httpapi
+
+import (
+	"maps"
+	"time"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/work"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+// JobCounts counts the jobs and attempts that have ended in workers during some time.
+type JobCounts struct {
+	Ended          int64    `json:"ended" doc:"Jobs that have ended in a worker. Each attempt of a run counts. Nodes of release 0.4 count none."`
+	Failed         int64    `json:"failed" doc:"Those that have failed or timed out. Canceled ones have not failed."`
+	RunWaitSeconds *float64 `json:"run_wait_seconds,omitempty" doc:"How long the runs among them had waited on average, since they were due."`
+}
+
+func jobCountsOf(c work.Counts) JobCounts {
+	counts := JobCounts{Ended: c.Ended, Failed: c.Failed}
+	if c.Runs > 0 {
+		counts.RunWaitSeconds = new(float64(c.WaitedMS/c.Runs) / 1000)
+	}
+	return counts
+}
+
+// A PoolFunction is an endpoint of a pool, with its jobs of the last hour.
+type PoolFunction struct {
+	Name string `json:"name"`
+	JobCounts
+}
+
+// An endCounter turns the totals that pools report into the jobs between two samples. It has no clock and no lock.
+type endCounter struct {
+	began time.Time // When it has begun to count.
+	pools map[identity.UUID]poolTotals
+}
+
+// poolTotals is the latest report of one pool.
+type poolTotals struct {
+	at   time.Time
+	ends map[string]work.Counts
+}
+
+// since returns for each name what has ended since the previous call. If a pool is older than the counter, its first
+// report counts as nothing, because those jobs may be of any time.
+func (c *endCounter) since(now time.Time, pools []journal.PoolLoad) map[string][]work.Ends {
+	maps.DeleteFunc(c.pools, func(_ identity.UUID, p poolTotals) bool { return now.Sub(p.at) > sampleAge })
+	if c.pools == nil {
+		c.pools = make(map[identity.UUID]poolTotals)
+	}
+	ended := make(map[string][]work.Ends)
+	for i := range pools {
+		p := &pools[i]
+		if len(p.Work.Ends) == 0 { // Its answer had no room for them.
+			continue
+		}
+		before, isKnown := c.pools[p.Actor.UUID]
+		born := identity.Born(p.Actor.UUID)
+		isNew := born.After(c.began) && now.Sub(born) < sampleAge
+		totals := poolTotals{now, make(map[string]work.Counts, len(p.Work.Ends))}
+		for _, e := range p.Work.Ends {
+			totals.ends[e.Endpoint] = e.Counts
+			if e.Counts = e.Since(before.ends[e.Endpoint]); e.Ended > 0 && (isKnown || isNew) {
+				ended[p.Actor.Name] = work.AddEnds(ended[p.Actor.Name], e)
+			}
+		}
+		c.pools[p.Actor.UUID] = totals
+	}
+	return ended
+}
+
+// endpointsOf returns the endpoints of the pools with that name, without counts.
+func endpointsOf(pools []journal.PoolLoad, name string) (all []work.Ends) {
+	for i := range pools {
+		for _, e := range pools[i].Work.Ends {
+			if pools[i].Actor.Name == name {
+				all = work.AddEnds(all, work.Ends{Endpoint: e.Endpoint})
+			}
+		}
+	}
+	return all
+}
