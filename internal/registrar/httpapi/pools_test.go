@@ -158,7 +158,7 @@ func TestPoolWatch_leavesGapsWhereItKnowsNothing(t *testing.T) {
 			time.Sleep(sampleEvery)
 		}
 		var got []string
-		for _, s := range f.watch.withHistory(nil, "pool")[0].History {
+		for _, s := range f.watch.withHistory(nil, "pool", "")[0].History {
 			got = append(got, fmt.Sprint(int(s.Time.Sub(begun)/sampleEvery), ":", s.Waiting, " ", s.Partial))
 		}
 		if want := []string{"0:2 false", "1:1 true", "3:1 false", "5:1 false"}; !slices.Equal(got, want) {
