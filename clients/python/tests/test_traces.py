@@ -50,6 +50,15 @@ def test_the_spans_of_a_stream_are_children_of_its_job(local, name):
     check(second, trace)
 
 
+def test_a_call_passes_the_baggage_on_unchanged_unless_it_has_no_parent(local):
+    trace, client = in_new_trace(local)
+    with client:
+        tied, detached = (client.call("traced/calling_with", {"parent": parent}) for parent in (True, False))
+    assert trace in tied[0]
+    assert tied[1].endswith(";private")
+    assert detached == [None, None]
+
+
 def test_each_call_of_a_key_has_its_own_trace(local):
     for _ in range(2):
         with traced.tracer.start_as_current_span("request") as span:

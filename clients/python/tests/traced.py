@@ -85,6 +85,17 @@ def calling() -> dict:
 
 
 @app.function
+def headers() -> list:
+    return [tandem.current_job().traceparent, tandem.current_job().baggage]
+
+
+@app.function
+def calling_with(parent: bool) -> list:
+    with tandem.Client(parent=parent) as client:
+        return client.call("traced/headers", {})
+
+
+@app.function
 def queuing() -> dict:
     return plain.queue().result()
 

@@ -1,6 +1,7 @@
 // Finds the active span of OpenTelemetry. Its API keeps what a program registers in a global, so that several copies of it
 // work together. The client reads that, and needs no copy.
 
+import { findParent } from "./parent.js";
 import { decode, encode } from "./streams.js";
 
 /** The W3C headers of these names. */
@@ -28,7 +29,8 @@ const maxMembers = 64;
 
 /**
  * Returns what replaces the inherited headers: the active span, and the active baggage added to the inherited one.
- * headers are those of the client. A traceparent among them is more specific than the span.
+ * headers are those of the client. A traceparent among them is more specific than the span. The span and the baggage
+ * that the worker has made active do not count: inherited has them, unless the work is not to inherit them.
  */
 export function activeTrace(inherited: Trace, headers: Record<string, string> | undefined): Trace {
   const api = Reflect.get(globalThis, Symbol.for("opentelemetry.js.api.1")) as API | undefined;
@@ -37,12 +39,26 @@ export function activeTrace(inherited: Trace, headers: Record<string, string> | 
   const span = context.getValue(Symbol.for("OpenTelemetry Context Key SPAN")) as Span | undefined;
   const active = context.getValue(Symbol.for("OpenTelemetry Baggage Key")) as Baggage | undefined;
   const given = new Headers(headers);
-  const added = active?.getAllEntries().map(([key, { value }]) => `${escape(key)}=${escape(value)}`) ?? [];
+  const job = findParent();
+  const ofJob = new Set(job.baggage?.split(",").map(plainMember));
+  const added = (active?.getAllEntries() ?? [])
+    .filter(([key, { value }]) => !ofJob.has(`${key}=${value}`))
+    .map(([key, { value }]) => `${escape(key)}=${escape(value)}`);
   const baggage = added.length > 0 ? merge([inherited.baggage, ...added, given.get("baggage")]) : inherited.baggage;
   const { traceId = "", spanId = "", traceFlags = 0, traceState } = span?.spanContext() ?? {};
   if (/^0*$/.test(traceId) || /^0*$/.test(spanId) || given.has("traceparent")) return { baggage };
   const flags = (traceFlags & 0xff).toString(16).padStart(2, "0");
-  return { traceparent: `00-${traceId}-${spanId}-${flags}`, tracestate: traceState?.serialize(), baggage };
+  const traceparent = `00-${traceId}-${spanId}-${flags}`;
+  return traceparent === job.traceparent ? { baggage } : { traceparent, tracestate: traceState?.serialize(), baggage };
+}
+
+/** Returns a member of the header baggage as key=value, without escapes and properties. */
+function plainMember(member: string): string {
+  try {
+    return decodeURIComponent(member.split(";")[0] ?? "");
+  } catch {
+    return member;
+  }
 }
 
 /** Returns one header for several. A later member replaces one with its key, and the longest may be left out. */

@@ -27,7 +27,7 @@ serve({
     yield seen();
     return seen();
   },
-  calling: (url) => new Client({ url }).call("a/b"),
+  calling: (options) => new Client(options).call("a/b"),
   async *waiting(_, { signal }) {
     tracer.startSpan("before").end();
     const inactive = tracer.startSpan("inactive");

@@ -8,7 +8,7 @@ import { start } from "./frames.js";
 import { serving, success } from "./mock.js";
 
 const skip = !fs.existsSync(`${process.env.NODE_PATH}/@opentelemetry`) && "needs OpenTelemetry from .ci/typescript in $NODE_PATH";
-const newTrace = () => ({ traceparent: `00-${randomBytes(16).toString("hex")}-b7ad6b7169203331-01`, baggage: "user=Zo%C3%AB" });
+const newTrace = () => ({ traceparent: `00-${randomBytes(16).toString("hex")}-b7ad6b7169203331-01`, baggage: "user=Zo%C3%AB;private" });
 
 test("a span is a child of its job, also among other jobs", { skip }, async (t) => {
   const { run } = await start("traced.mjs", [], { TANDEM_WORKER_CONCURRENCY: "8" }, t);
@@ -26,13 +26,13 @@ test("a span is a child of its job without a propagator", { skip }, async (t) =>
   assert.deepEqual((await run("plain", null, 0, trace)).value, { parent: trace.traceparent });
 });
 
-test("the calls of a job are in its trace", { skip }, async (t) => {
+test("the calls of a job are in its trace, unless they have no parent", { skip }, async (t) => {
   const { run } = await start("traced.mjs", [], {}, t);
-  const { url, requests } = await serving(t, [success]);
+  const { url, requests } = await serving(t, [success, success]);
   const trace = newTrace();
-  await run("calling", url, 0, trace);
-  const { traceparent, baggage } = requests[0].headers;
-  assert.deepEqual({ traceparent, baggage }, trace);
+  for (const parent of [true, false]) await run("calling", { url, parent }, 0, trace);
+  const sent = requests.map(({ headers }) => [headers.traceparent, headers.baggage]);
+  assert.deepEqual(sent, [[trace.traceparent, trace.baggage], [undefined, undefined]]);
 });
 
 test("the spans that a cancel ends name the canceller", { skip }, async (t) => {
