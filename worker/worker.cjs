@@ -660,7 +660,8 @@ class Run {
     if (frame.frame === "credit") {
       this.credit += frame.credit ?? 0;
     } else if (frame.frame === "cancel") {
-      this.cancelAttributes ??= { "tandem.cancel.canceller": frame.canceller, "tandem.cancel.reason": frame.reason };
+      const { canceller, reason } = frame;
+      this.cancelAttributes ??= { "tandem.cancel.origin": canceller, "tandem.cancel.canceller": canceller, "tandem.cancel.reason": reason };
       this.cancel(`canceled by ${frame.canceller}: ${frame.reason}`, frame.grace_ms ?? 0);
     } else if (frame.frame === "message" && frame.end) {
       this.inputEnded = true;

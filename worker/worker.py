@@ -849,7 +849,9 @@ def _track_spans(cls: type) -> None:
     """Names the canceller on the spans that are open when their job is canceled. Later spans are cleanup."""
     def end(job: Job, end: Any, span: Any, /, *args: Any, **kwargs: Any) -> Any:
         if (cancel := job._cancel) and span.is_recording() and (span.start_time or 0) <= cancel[0]:
-            span.set_attributes({"tandem.cancel.canceller": cancel[1], "tandem.cancel.reason": cancel[2]})
+            _, who, why = cancel
+            span.set_attributes(
+                {"tandem.cancel.origin": who, "tandem.cancel.canceller": who, "tandem.cancel.reason": why})
         return end(span, *args, **kwargs)
     _wrap(cls, "end", end)
 

@@ -74,6 +74,6 @@ def test_the_spans_that_a_cancel_ends_name_the_canceller(local, tmp_path):
         job.cancel("wrong input")
     spans = {name: json.loads(written(tmp_path / name)) for name in ("before", "outer", "inner", "cleanup")}
     assert [name for name, span in spans.items() if "tandem.cancel.canceller" in span] == ["outer", "inner"]
-    assert spans["inner"]["tandem.cancel.canceller"] == spans["outer"]["tandem.cancel.canceller"]
+    assert spans["inner"]["tandem.cancel.origin"] == spans["outer"]["tandem.cancel.canceller"]
     assert "wrong input" in spans["outer"]["tandem.cancel.reason"]
     assert "wrong input" in spans["inner"]["tandem.cancel.reason"]

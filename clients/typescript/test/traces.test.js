@@ -40,6 +40,6 @@ test("the spans that a cancel ends name the canceller", { skip }, async (t) => {
   const trace = newTrace();
   assert.equal((await run("waiting", null, 60_000, trace)).clean, true);
   const id = trace.traceparent.split("-")[1];
-  const canceled = [id, { "tandem.cancel.canceller": "ann", "tandem.cancel.reason": "wrong input" }];
+  const canceled = [id, { "tandem.cancel.origin": "ann", "tandem.cancel.canceller": "ann", "tandem.cancel.reason": "wrong input" }];
   assert.deepEqual((await run("ended")).value, { before: [id, {}], active: canceled, inactive: canceled, cleanup: [id, {}] });
 });
