@@ -41,6 +41,8 @@ export interface JobSpec {
   signal?: AbortSignal;
   /** The signal of the job in which the client runs. */
   parent?: AbortSignal;
+  /** Cancels the work with its reason, which is a text. */
+  visit?: AbortSignal;
   /** When the time is up, by performance.now. Until the work has an id, frames must enforce that. */
   deadline?: number;
   after?: number;
@@ -216,6 +218,7 @@ export class Job<Value = unknown, Result = unknown> implements AsyncIterable<Val
     const undo = [
       onAbort(signal, leave),
       onAbort(parent, leave),
+      onAbort(this.#spec.visit, (reason) => void this.close(String(reason))),
       onAbort(isRun ? undefined : pageLeft(), () => this.#leavePage()),
       after(timeout + timeoutSlack, expire),
     ];

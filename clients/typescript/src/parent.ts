@@ -1,3 +1,4 @@
+import { currentVisit } from "./middleware.js";
 import { variable } from "./platform.js";
 import type { Trace } from "./trace.js";
 
@@ -11,12 +12,14 @@ export interface Parent extends Trace {
   deadline?: number;
   /** Aborts when the job is canceled. */
   signal?: AbortSignal;
+  /** Aborts when the web request that is being handled no longer wants its work. Its reason is a text. */
+  visit?: AbortSignal;
 }
 
 /** The worker helper sets this global to a function that returns the job of its caller. */
 const currentJob = Symbol.for("tandem.currentJob");
 
-/** Returns the job of the calling handler or of this program, or an empty object. */
+/** Returns the job of the calling handler or of this program, and the request of the middleware. */
 export function findParent(): Parent {
   const find = Reflect.get(globalThis, currentJob) as (() => Parent | undefined) | undefined;
   const parent = find?.() ?? {
@@ -27,7 +30,8 @@ export function findParent(): Parent {
     baggage: variable("BAGGAGE"),
   };
   // What a job starts after its cancel is cleanup, which neither that cancel nor the deadline may end.
-  return parent.signal?.aborted ? { ...parent, signal: undefined, deadline: undefined } : parent;
+  const cleanup = parent.signal?.aborted ? { signal: undefined, deadline: undefined } : {};
+  return { ...parent, ...cleanup, visit: currentVisit() };
 }
 
 /** Returns the header that ties a request to the job. */

@@ -47,7 +47,7 @@ export interface ClientOptions {
   onOutage?: (error: Error) => void;
   /**
    * Whether work that a job starts gets the job's deadline, trace and cancel; by default true. A call with the token of
-   * a job ends with that job in any case.
+   * a job ends with that job in any case. With false, work also outlives a request of `middleware`.
    */
   parent?: boolean;
   /**

@@ -142,5 +142,6 @@ export function openWork<Value, Result>(
   }
 
   const cancel: JobSpec["cancel"] = (id, why, signal) => sendCancel(gateway, { path: ["contexts", id], signal }, why);
-  return Job.open(gateway, { frames, cancel, signal, deadline, input, keepsInput, isProgram, onLog, parent: parent.signal });
+  const inherited = { parent: parent.signal, visit: parent.visit };
+  return Job.open(gateway, { frames, cancel, signal, deadline, input, keepsInput, isProgram, onLog, ...inherited });
 }
