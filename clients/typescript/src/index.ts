@@ -21,4 +21,4 @@ export type { AddScheduleOptions, Schedule, ScheduleOptions } from "./schedules.
 export { newRunId } from "./start.js";
 export type { Sink, Source } from "./streams.js";
 export type { Entry } from "./tar.js";
-export type { InstanceOptions, Target, WorkOptions } from "./work.js";
+export type { InstanceOptions, LogOptions, Target, WorkOptions } from "./work.js";

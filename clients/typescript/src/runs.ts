@@ -9,7 +9,7 @@ import { type Parent, parentHeader } from "./parent.js";
 import { type QueuedRunOptions, withQueueOptions } from "./queue.js";
 import { sendStart } from "./start.js";
 import { duration, onAbort, sleep, within } from "./waiting.js";
-import { type CancelAnswer, sendCancel } from "./work.js";
+import { type CancelAnswer, type LogOptions, sendCancel } from "./work.js";
 
 export type RunState = "queued" | "running" | "ok" | "error" | "canceled" | "deadline" | "lost" | "unknown";
 
@@ -187,6 +187,8 @@ export interface AttachOptions {
   follow?: boolean;
   /** Only the values of this attempt, from 1. */
   attempt?: number;
+  /** Gets what a function has printed. Its values then have other numbers, so keep this option when you pass `after`. */
+  onLog?: LogOptions["onLog"];
   /** Gets the latest progress when that has changed. */
   onProgress?: (progress: Progress) => void;
   /** Is called when an attempt has failed and the run goes on. The next attempt yields its values from the start. */
@@ -318,7 +320,8 @@ export function attach<Value, Result>(gateway: Gateway, id: string, opts: Attach
         const [attempt, left] = [new AbortController(), pageLeft()]; // A page that was left must not count as attached.
         const undo = [signal, left].map((each) => onAbort(each, (reason) => attempt.abort(reason)));
         try {
-          const [path, query] = [["runs", id, "events"], { after, tail, follow: opts.follow, attempt: opts.attempt }];
+          const path = ["runs", id, "events"];
+          const query = { after, tail, follow: opts.follow, attempt: opts.attempt, logs: opts.onLog && true };
           for await (const frame of gateway.frames({ method: "GET", path, query, signal: attempt.signal })) {
             if (frame.type === "end" && !frame.run) { // Only the connection has ended.
               const problem = { status: 502, detail: "the gateway has ended the stream", ...frame.problem };
@@ -352,5 +355,6 @@ export function attach<Value, Result>(gateway: Gateway, id: string, opts: Attach
     isRun: true,
     signal: opts.signal,
     after: opts.after,
+    onLog: opts.onLog,
   });
 }

@@ -376,3 +376,14 @@ describe("background work", { concurrency: true }, () => {
     assert.deepEqual(await client.schedules(), []);
   });
 });
+
+test("a caller can see what a function prints", async () => {
+  let printed = "";
+  const onLog = ({ stream, data }) => (printed += `${stream} ${decode(data)}`);
+  assert.equal(await client.call("probe/say", "é", { onLog }), "é");
+  assert.equal(await client.call("probe/say", "queued", { onLog, priority: 1 }), "queued");
+  const run = await client.start("probe/say", "run");
+  assert.deepEqual(await all(await client.attach(run)), []);
+  assert.deepEqual(await all(await client.attach(run, { onLog })), []);
+  assert.equal(printed, "stdout é\nstdout queued\nstdout run\n");
+});

@@ -11,6 +11,10 @@ serve({
   same: (arg) => arg,
   types: (values) => values.map((value) => typeof value),
   pid: () => process.pid,
+  say(text) {
+    console.log(text);
+    return text;
+  },
   info: (_, { deadlineMs, caller }) => ({ deadlineMs, caller }),
   reject() {
     throw new BadRequest("not this");

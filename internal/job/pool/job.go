@@ -18,6 +18,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/value"
 	"github.com/tandem-actors/tandem/internal/job/grant"
 	"github.com/tandem-actors/tandem/internal/job/lend"
+	"github.com/tandem-actors/tandem/internal/job/pool/output"
 	"github.com/tandem-actors/tandem/internal/job/pool/scheduler"
 	"github.com/tandem-actors/tandem/telemetry"
 	"github.com/tandem-actors/tandem/worker"
@@ -37,7 +38,7 @@ type job struct {
 	grant    grant.Grant // What it may call. It is issued when a process gets the job.
 	arg      payload
 	guard    *Guard   // nil unless the job is that of a run.
-	tracker  *Tracker // Likewise.
+	tracker  *Tracker // nil unless it is that of a run, or its caller watches its output.
 	opener   *child   // nil if the endpoint does not stream.
 	stream   *duplex  // Its messages from and to a worker; nil if it has none.
 	program  *program // What the job runs, if the program has no protocol.
@@ -78,10 +79,12 @@ type job struct {
 	stderrMark string
 
 	// These fields belong to the goroutine that runs the job.
-	mark   process.Mark // The moment before the worker got the job.
-	result payload
-	err    error   // The failure of the job itself.
-	stderr *string // The end of its standard error, if its worker has stayed for other jobs. Otherwise nil.
+	printed    output.Job // The router of its worker has it while getsOutput is set.
+	getsOutput bool
+	mark       process.Mark // The moment before the worker got the job.
+	result     payload
+	err        error   // The failure of the job itself.
+	stderr     *string // The end of its standard error, if its worker has stayed for other jobs. Otherwise nil.
 }
 
 // outputWait is how long the opener of a canceled job may take to read the rest of its output, after the job's
@@ -184,6 +187,7 @@ func (p *Pool) schedule(j *job) error {
 	err := p.outcome(j)
 	if err != nil {
 		p.logFailure(j, err)
+		p.reportOutput(j)
 	}
 	if IsBadRequest(err) {
 		j.tracker.setHint(true, 0)
@@ -244,6 +248,7 @@ func (p *Pool) callWorker(w *proc, j *job) {
 	}
 	call.Token = w.cfg.issueToken(j)
 	w.begin(j)
+	w.beginOutput(j)
 	w.widenFor(len(call.Arg) + len(call.Bytes))
 	err = w.conn.Write(call)
 	close(j.callSent)
@@ -263,6 +268,7 @@ func (p *Pool) callWorker(w *proc, j *job) {
 	case <-j.ended:
 		j.revokeToken()
 	}
+	w.endOutput(j)
 	if j.stream != nil {
 		j.finishStream()
 	}
@@ -353,6 +359,7 @@ func (w *proc) begin(j *job) {
 // release undoes begin for a job that has left nothing running. After the last job, it clears the temporary
 // directory: before that, it cannot tell whose files are there.
 func (w *proc) release(j *job) error {
+	w.endOutput(j)
 	w.jobsMu.Lock()
 	defer w.jobsMu.Unlock()
 	j.stderr = new(w.stderr.String())

@@ -13,6 +13,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	jobs "github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/journal"
 	"github.com/tandem-actors/tandem/worker"
 )
@@ -25,6 +26,8 @@ type Attempt struct {
 	After   worker.After // Zero unless the run has waited for other work.
 	// OnProgress gets each report of the job. It must not block, and may be nil.
 	OnProgress func(journal.Progress)
+	// OnOutput gets what a function prints, like To of a job of package output. It may be nil.
+	OnOutput func(jobs.Output)
 }
 
 // A Tracker collects what the job of one run reports. It is safe for concurrent use. A nil Tracker collects nothing.

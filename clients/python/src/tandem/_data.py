@@ -16,7 +16,7 @@ def entity(kind: str, key: str | bytes) -> str:
 
 
 class Output(NamedTuple):
-    """A piece of a program's output. It may begin or end anywhere in a line."""
+    """A piece of what a program or a function has printed. It may begin or end anywhere in a line."""
 
     stream: Literal["stdout", "stderr"]
     data: bytes

@@ -118,6 +118,9 @@ func (m *Manager) peekLog(ctx context.Context, a runs.Attachment) (runs.Excerpt,
 }
 
 // watchOutput serves [job.WatchOutput].
-func (*Manager) watchOutput(context.Context, *job.Watcher, identity.UUID) (none cluster.None, _ error) {
+func (m *Manager) watchOutput(ctx context.Context, c *job.Watcher, actor identity.UUID) (none cluster.None, _ error) {
+	if p := m.pool(actor); p != nil {
+		return none, p.ServeOutput(ctx, c)
+	}
 	return none, cluster.ErrNotFound
 }

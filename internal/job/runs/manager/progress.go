@@ -3,6 +3,7 @@ package manager
 import (
 	"time"
 
+	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/pool"
 	"github.com/tandem-actors/tandem/journal"
 	"github.com/tandem-actors/tandem/worker"
@@ -22,6 +23,7 @@ func (m *Manager) track(r *run) *pool.Tracker {
 	if r.Run.NotBefore.After(a.Due) {
 		a.Due = r.Run.NotBefore
 	}
+	a.OnOutput = func(o job.Output) { m.print(r, o) }
 	a.OnProgress = func(latest journal.Progress) { m.setProgress(r, latest) }
 	if t := r.assignment; t != nil && t.after != nil {
 		a.After = worker.After{ID: r.Run.After.String(), State: t.after.State, Reason: t.after.Reason}

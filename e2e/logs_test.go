@@ -1,0 +1,155 @@
+//go:build unix
+
+package e2e_test
+
+import (
+	"encoding/json"
+	"fmt"
+	"io"
+	"os/exec"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/tandem-actors/tandem/internal/gateway"
+)
+
+const printingWorker = `
+import logging, time, worker
+
+def train(job, _):
+    print("attempt", job.attempt)
+    logging.warning("careful")
+    if job.attempt <= job.retries:
+        raise KeyError
+    return 7
+
+def count(job, _):
+    yield "one"
+    for i in range(3000):
+        print("noise" * 200, i)
+    yield "two"
+
+def wait(job, _):
+    print("\r50%", end="", flush=True)
+    print("\r60%\n", end="")
+    time.sleep(600)
+
+worker.serve(train, count, wait)
+`
+
+const printingPools = `limits: {run_output: 64KiB}
+pools:
+  fit: {command: [python3, fit.py], dir: ., workers: 1, concurrency: 4, quiet: true}
+  secret: {command: [python3, fit.py], dir: ., workers: 1, history: false}
+`
+
+// newPrintingCluster returns a cluster for printingPools, without their node.
+func newPrintingCluster(t *testing.T) *runCluster {
+	t.Helper()
+	if _, err := exec.LookPath("python3"); err != nil {
+		t.Skip("needs python3")
+	}
+	o := newRunCluster(t)
+	helper, _ := o.node("worker", "helper", "python")
+	o.write("worker.py", helper)
+	o.write("fit.py", printingWorker)
+	o.write("pools.yaml", printingPools)
+	return o
+}
+
+// ended starts a run, and returns its id when it has ended.
+func (o *runCluster) ended(args ...string) (id string) {
+	o.Helper()
+	out, errOut, code := run(o.T, o.env, "node", append([]string{"exec", "-d"}, args...)...)
+	if code != 0 {
+		o.Fatalf("node exec %v: %s", args, errOut)
+	}
+	id = strings.TrimSpace(out)
+	o.node("wait", id)
+	return id
+}
+
+// wantPrinted runs a command that must succeed. Its standard output must be stdout, and its standard error have stderr.
+func (o *runCluster) wantPrinted(command, stdout, stderr string) {
+	o.Helper()
+	out, errOut, code := run(o.T, o.env, "node", strings.Fields(command)...)
+	if code != 0 || out != stdout || !strings.Contains(errOut, stderr) || stderr == "" && strings.Contains(errOut, "careful") {
+		o.Errorf("node %s: exit %d, %.200q, %.200q; want %q, %q", command, code, out, errOut, stdout, stderr)
+	}
+}
+
+// framesOf returns the frames of an answer that carry output, as text.
+func (o *runCluster) framesOf(method, path string, headers ...string) (text string) {
+	o.Helper()
+	for frames := json.NewDecoder(o.ask("bob", method, path, headers...).Body); ; {
+		var f gateway.Frame
+		o.check(frames.Decode(&f))
+		switch f.Type {
+		case "end":
+			return text + string(f.Result)
+		case "value", "stdout", "gap":
+			text += fmt.Sprintf("%s %s; ", f.Type, f.Value)
+		}
+	}
+}
+
+func TestLogs_reachOnlyThoseWhoAsk(t *testing.T) {
+	t.Parallel()
+	o := newPrintingCluster(t)
+	o.worker("work")
+	retried, noisy := o.ended("fit/train", "--retries", "1", "--retry-delay", "1ms"), o.ended("fit/count")
+	for _, way := range []string{"", " --gateway " + o.url + " --token-file " + o.path("bob")} {
+		o.wantPrinted("logs "+retried+way, "attempt 2\n7\n", "careful")
+		o.wantPrinted("logs --attempt 1 "+retried+way, "attempt 1\n", "careful")
+		o.wantPrinted("attach "+retried+way, "7\n", "")
+		o.wantPrinted("attach "+noisy+way, "one\ntwo\n", "") // Its log has exceeded run_output.
+		o.wantPrinted("attach --after 1 "+noisy+way, "two\n", "")
+		o.wantPrinted("exec fit/train"+way, "7\n", "")
+		o.wantPrinted("exec fit/train --logs"+way, "7\n", "attempt 1\n")
+		o.wantPrinted("exec fit/train --logs --priority 1"+way, "7\n", "attempt 1\n")
+		o.wantPrinted("exec fit/count --logs"+way, "one\ntwo\n", "noise 2999\n")
+	}
+	if got := o.framesOf("GET", "/v1/runs/"+retried+"/events"); got != "7" {
+		t.Errorf("without logs, the run has the frames %s", got)
+	}
+	for _, got := range []string{
+		o.framesOf("POST", "/v1/actors/fit/train", "X-Tandem-Logs: true"),
+		o.framesOf("GET", "/v1/runs/"+o.ended("fit/train")+"/events?logs=true"),
+	} {
+		if got != `stdout "attempt 1\n"; 7` {
+			t.Errorf("with logs, the frames are %s", got)
+		}
+	}
+	if text, _ := io.ReadAll(o.ask("bob", "POST", "/v1/actors/fit/train").Body); string(text) != "7\n" {
+		t.Errorf("a plain call returns %q", text)
+	}
+}
+
+func TestLogs_outlastTheirNode(t *testing.T) {
+	t.Parallel()
+	o := newPrintingCluster(t)
+	startNode := func(name string) *program {
+		p := start(t, o.env, "node", "run", "--name", name, "--config", o.path("pools.yaml"), "--run-log-dir", o.path("logs"), "--drain-grace", "100ms")
+		p.prints(2, `"actor registered"`)
+		return p
+	}
+	work := startNode("work")
+	public, private := o.ended("fit/train"), o.ended("secret/train")
+	out, _, _ := run(t, o.env, "node", "exec", "-d", "fit/wait")
+	running := strings.TrimSpace(out)
+	start(t, o.env, "node", "logs", "-f", running).prints(1, `60%$`)
+	o.node("cancel", running)
+	work.stop(syscall.SIGTERM)
+
+	askUntil(t, "the end of the node", func() bool {
+		out, _ := o.node("logs", private)
+		return strings.Contains(out, "no longer kept") && !strings.Contains(out, "attempt 1")
+	})
+	o.wantPrinted("logs "+public, "attempt 1\n7\n", "careful")
+	o.wantPrinted("attach "+public, "7\n", "")
+	o.wantPrinted("logs "+running, "\r50%\r60%\n", "canceled")
+	startNode("next")
+	o.wantPrinted("logs "+private, "attempt 1\n7\n", "careful")
+	o.wantPrinted("attach "+private, "7\n", "")
+}

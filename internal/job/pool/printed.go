@@ -1,0 +1,69 @@
+package pool
+
+import (
+	"context"
+	"sync"
+
+	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/base/work"
+	jobs "github.com/tandem-actors/tandem/internal/job"
+	"github.com/tandem-actors/tandem/internal/job/pool/output"
+)
+
+// This file gives each job what its worker prints for it; see [output.Router].
+
+// beginOutput lets j get the output of w, just before w gets its call frame.
+func (w *proc) beginOutput(j *job) {
+	j.printed = output.Job{ID: j.id, Owner: j.owner}
+	if j.tracker != nil {
+		j.printed.To = j.tracker.attempt.OnOutput
+	}
+	j.getsOutput = true
+	w.router.Begin(&j.printed)
+}
+
+// endOutput undoes beginOutput, when j has got all that w has printed so far. It may be called twice.
+//
+// The output travels through other pipes than the answer. If it were left there, the next job would get it.
+func (w *proc) endOutput(j *job) {
+	if j.getsOutput {
+		j.getsOutput = false
+		w.tree.Sync()
+		w.router.End(&j.printed)
+	}
+}
+
+// ServeOutput serves [jobs.WatchOutput] for p. ctx is that of the endpoint.
+func (p *Pool) ServeOutput(ctx context.Context, c *jobs.Watcher) error {
+	state, _ := cluster.Current(ctx)
+	backlog := output.NewBacklog()
+	defer p.Track(state.Peer.UUID, Attempt{OnOutput: backlog.Add}).Close()
+	if err := c.Started(ctx, cluster.None{}); err != nil {
+		return err
+	}
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	running, ended := context.WithCancel(ctx)
+	defer ended()
+	wg.Go(func() {
+		defer ended()
+		for range c.All(running) { //nolint:revive // The opener only ends its stream.
+		}
+	})
+	for {
+		o, ok := backlog.Take(running)
+		if !ok {
+			return nil
+		}
+		if err := c.Send(ctx, o); err != nil {
+			return err
+		}
+	}
+}
+
+// reportOutput adds the last output of the failed job j to the error that its caller gets. Callers store it in the history.
+func (p *Pool) reportOutput(j *job) {
+	if text := j.printed.Last(); text != "" && p.KeepsHistory() {
+		work.ReportOutput(j.ctx, text)
+	}
+}
