@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -57,6 +58,9 @@ func (n *Node) Spread(ctx context.Context, name string, do func(p *Portal) error
 	if !isFound && errors.Is(err, ErrNotFound) {
 		if holding, _ := n.engine.Leases.Ask(ctx, name); holding.IsTaken { // Without an answer, err is all that is known.
 			return startingError{name, err}
+		}
+		if _, none := n.engine.Registry.Query(ctx, entity.HostName(name)); none == nil { // Tables show a host by this name.
+			return fmt.Errorf("%w; it has an actor for each key, so call %sKEY", err, entity.Address(name, ""))
 		}
 	}
 	return err

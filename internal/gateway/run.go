@@ -106,7 +106,7 @@ func (g *Gateway) findJob(id string) (*job.Job, error) {
 	if j := g.jobs.Find(id); j != nil {
 		return j, nil
 	}
-	return nil, web.Problemf(http.StatusNotFound, "context-not-found", "no context %.40q runs through this gateway", id).
+	return nil, web.Problemf(http.StatusNotFound, "context-not-found", "no job %.40q runs through this gateway", id).
 		WithHint("it has ended, or runs through another node; GET /v1/contexts lists those of this one")
 }
 

@@ -67,6 +67,11 @@ def test_any_text_is_a_key(local, key):
     eventually(lambda: are_gone(str(pid)))
 
 
+def test_a_key_with_a_space_learns_that_its_process_has_died(local):
+    with pytest.raises(tandem.StateGone, match="exit status 3"):
+        Session.of("a b/c").die.remote()
+
+
 def test_a_handle_learns_once_that_the_state_is_gone(local):
     handles = calls, streams, runs = [Session.of("lost") for _ in range(3)]
     fence = calls.who.remote()[2]
