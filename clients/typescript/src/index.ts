@@ -9,6 +9,7 @@ export {
 export { InputClosed } from "./input.js";
 export type { CancelOptions, Job, Output } from "./job.js";
 export type { MapOptions } from "./map.js";
+export { middleware } from "./middleware.js";
 export type { Completed, ExecOptions, Files, Pool, ProgramOptions, SpawnOptions } from "./programs.js";
 export type { AttemptOptions, QueuedRunOptions, QueueOptions } from "./queue.js";
 export type { ClientOptions } from "./route.js";
