@@ -44,7 +44,7 @@ func (x *Explanation) lines() []string {
 	if !x.Time.IsZero() {
 		lines = append(lines, "", "time    "+x.Time.UTC().Format(timeLayout))
 	}
-	if x.Job != (identity.UUID{}) && x.Of == "context" {
+	if x.Job != (identity.UUID{}) && x.Of == "context" && x.ID != x.Job.String() {
 		lines = append(lines, "attempt "+x.ID)
 	}
 	if x.Wave != (identity.UUID{}) {

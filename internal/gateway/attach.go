@@ -48,9 +48,9 @@ func (g *Gateway) attach(w http.ResponseWriter, r *http.Request, in *attachInput
 	case in.Tail >= 0:
 		view.Tail = new(uint64(in.Tail))
 	}
-	run, err := findRun(r.Context(), n, in.ID, tokens.Admin)
+	run, err := api.FindWithCalls(r.Context(), n, in.ID, tokens.Admin)
 	if err != nil {
-		return err
+		return api.Explain(err)
 	}
 	if latest := max(run.Attempt, 1); in.Attempt > latest {
 		return web.Problemf(http.StatusNotFound, "attempt-not-found", "run %v has no attempt %d; its latest is %d", run.ID, in.Attempt, latest)

@@ -48,7 +48,7 @@ func (g *Gateway) registerRuns(routes huma.API) {
 			"If the node of a run does not answer, the status is 502, and the registrars keep the cancel for that node. "+
 			"The id of a batch cancels its runs as one cancel. The id of a job, a context or an actor works, too."), g.cancelRun)
 
-	attach := describe(operation("attach", http.MethodGet, pathRuns+"/{id}/events", "Read the output of a run", 400, 403, 404, 409, 429, 502, 503),
+	attach := describe(operation("attach", http.MethodGet, pathRuns+"/{id}/events", "Read the output of a run, or of a failed call", 400, 403, 404, 409, 429, 502, 503),
 		"The answer is a stream of frames: first the output that is kept, then new output. A disconnect does not cancel the run. "+
 			"The run is over if the last frame has the member run, with a state other than queued, running and unknown. Otherwise attach again, after the last seq.")
 	attach.Responses = map[string]*huma.Response{
@@ -89,8 +89,9 @@ func (g *Gateway) listRuns(ctx context.Context, in *api.Filter) (*output[Runs], 
 
 type getRunInput struct {
 	RunID
-	Wait string `query:"wait" doc:"Answer when the run is over, or after this time, like 30s. Waiting does not count as being attached."`
-	Tree bool   `query:"tree" doc:"Add the member tree. With wait, answer when the run and all of its descendants are over."`
+	Wait  string `query:"wait" doc:"Answer when the run is over, or after this time, like 30s. Waiting does not count as being attached."`
+	Tree  bool   `query:"tree" doc:"Add the member tree. With wait, answer when the run and all of its descendants are over."`
+	Calls bool   `query:"calls" doc:"The id may also be that of a failed call. The answer then has the member call."`
 }
 
 // getRun returns the state of a run, after waiting for its end if the client asks for that.
@@ -105,9 +106,16 @@ func (g *Gateway) getRun(ctx context.Context, in *getRunInput) (*output[RunState
 			return nil, web.Problemf(http.StatusBadRequest, "timeout", "wait=%.40q: %v", in.Wait, err)
 		}
 	}
-	run, err := findRun(ctx, n, in.ID, tokens.Observe)
+	find := api.Find
+	if in.Calls {
+		find = api.FindWithCalls
+	}
+	run, err := find(ctx, n, in.ID, tokens.Observe)
 	if err != nil {
-		return nil, err
+		return nil, api.Explain(err)
+	}
+	if run.Call { // It is over, and only the history has it.
+		return &output[RunState]{api.Describe(ctx, n, runs.End{Run: run}).Linked(ctx)}, nil
 	}
 	if wait == 0 {
 		lendToPolled(ctx, n, run)

@@ -70,8 +70,9 @@ name has priority over a label.
 
 ` + labelHelp + `
 
-Registrars keep runs and cancels in their history, and the latest few thousand other
-events. If nothing of that is about ID, the exit code is 3.
+For a failed call, also show the type of its error and its stack trace.
+Registrars keep runs, failed calls and cancels in their history, and the latest few
+thousand other events. If nothing of that is about ID, the exit code is 3.
 
 If the registrar has $TANDEM_TRACE_URL, like http://jaeger:16686/trace/{trace_id}, the
 output has a link to the trace.`,
@@ -160,6 +161,7 @@ func explain(cmd *cobra.Command, c *connection, a *asker, t topic) (x explained,
 			x.Explanation = *found
 			x.Link = c.links().Of(found.Of, found.ID)
 			x.addAttempts(ctx, to.Find)
+			x.addCall(c.links(), func(id string) (*journal.Run, *runs.Failure) { return remote.FailureOfCall(ctx, to, id) })
 		}
 		return err
 	})
@@ -188,6 +190,7 @@ func (a *asker) explain(ctx context.Context, t topic) (x explained, err error) {
 	x.Explained, err = c.Explain(ctx, id)
 	x.Link = c.Links().Of(x.Of, x.ID)
 	x.addAttempts(ctx, c.Run)
+	x.addCall(c.Links(), func(id string) (*journal.Run, *runs.Failure) { return c.Call(ctx, id) })
 	return x, failure(err)
 }
 
@@ -232,6 +235,8 @@ type explained struct {
 	httpapi.Explained
 	Link     string            `json:"link,omitempty"`
 	Attempts []journal.Attempt `json:"attempts,omitempty"`
+	Call     *journal.Run      `json:"call,omitempty"`
+	Error    *runs.Failure     `json:"error,omitempty"` // Of Call.
 }
 
 // addAttempts adds the earlier attempts if x explains a run.
@@ -244,7 +249,7 @@ func (x *explained) addAttempts(ctx context.Context, find func(ctx context.Conte
 
 // Table is the explanation in words.
 func (x explained) Table() cli.Table {
-	lines := x.Lines()
+	lines := append(x.Lines(), x.callLines()...)
 	if len(x.Attempts) > 0 {
 		lines = append(lines, "", "earlier attempts; "+cli.Named("node logs --attempt N")+" prints their output:")
 	}

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"iter"
@@ -38,6 +39,7 @@ If runs are left out or may be missing, standard error says so, with every forma
 "node attach", "node wait", "node cancel" and "node explain" take the ids.`,
 		Example: `  node runs --active
   node runs --state error,deadline,lost --since 12h
+  node runs --calls --state failed
   node runs --by alice --label nightly -o json`,
 		Args: cli.Args(),
 	}
@@ -50,6 +52,7 @@ If runs are left out or may be missing, standard error says so, with every forma
 	cmd.Flags().StringVar(&tree, "tree", "", "only the run or job with this `ID` and its descendants (default: all)")
 	cmd.Flags().StringVar(&since, "since", "", "only runs that were started at this `TIME` or later: 2h or 3d ago, 2030-01-31, or '2030-01-31 18:00' (default: all)")
 	cmd.Flags().StringVar(&until, "until", "", "only runs that were started before this `TIME` (default: all)")
+	cmd.Flags().BoolVar(&q.Calls, "calls", false, "also list failed calls: work whose client has waited for it")
 	cmd.Flags().IntVar(&q.Limit, "limit", 100, "how many runs to list at most; --batch alone lists all")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if err := parseFilters(&q, states, batch, since, until); err != nil {
@@ -70,6 +73,9 @@ If runs are left out or may be missing, standard error says so, with every forma
 			list, err := to.List(ctx, q)
 			if err != nil {
 				return err
+			}
+			if q.Calls && !list.HasCalls {
+				list.Doubt = cmp.Or(list.Doubt, "the gateway is of an earlier release, which lists no failed calls")
 			}
 			if err := out.Print(cmd.OutOrStdout(), runList{API: "v1", RunList: list}); err != nil {
 				return err

@@ -18,14 +18,19 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// Logs prints the output of the run with that id, or of the batch with that whole id. Unlike [Attach], it fails only
-// if it cannot print all that view selects, however the run has ended.
+// Logs prints the output of the run or failed call with that id, or of the batch with that whole id. Unlike [Attach], it
+// fails only if it cannot print all that view selects, however the run has ended.
 func Logs(ctx context.Context, c Cluster, id string, view runs.View, stdout, stderr io.Writer) error {
 	run, err := FindFor(ctx, c, id, view, stderr)
 	if errors.As(err, new(*runs.UnknownError)) {
 		if batch, ok, _ := FindBatch(ctx, c, id); ok { // Unlike other searches, this works with earlier releases.
 			return LogsOfBatch(ctx, c, batches.Selection{ID: batch}, view, stdout, stderr)
 		}
+	}
+	if call, ok := runs.CallInstead(ctx, c.List, id, "", err); ok {
+		return logsOfCall(ctx, c, call, view, stdout, stderr)
+	}
+	if errors.As(err, new(*runs.UnknownError)) {
 		return explainNoRun(ctx, c, id, err)
 	}
 	if err != nil {

@@ -18,6 +18,9 @@ import (
 // a space. A plain run has none.
 func Details(run *journal.Run, now time.Time) string {
 	var parts []string
+	if run.Call {
+		parts = append(parts, "call")
+	}
 	if run.Attempt > 1 {
 		parts = append(parts, fmt.Sprintf("attempt %d of %d", run.Attempt, max(run.Attempt, run.Retries+1)))
 	}

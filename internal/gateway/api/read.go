@@ -99,15 +99,20 @@ type Filter struct {
 	Since  string `query:"since" doc:"Only runs that were requested at this time or later: RFC 3339, or how long ago, like 2h."`
 	Until  string `query:"until" doc:"Only runs that were requested before this time."`
 	After  string `query:"after" doc:"Only runs that follow this one in the list: next of the page before."`
+	Calls  bool   `query:"calls" doc:"Add the failed calls that pass the other filters. They have the member call."`
+	ID     string `query:"id" maxLength:"36" doc:"Only runs with this id, or with at least these last six digits."`
 	Limit  int    `query:"limit" minimum:"1" maximum:"10000" default:"100" doc:"Maximum number of runs, the newest."`
 }
 
 // query returns the query that f stands for.
 func (f *Filter) query() (journal.RunQuery, error) {
-	q := journal.RunQuery{By: f.By, Active: f.Active, Label: f.Label, Limit: f.Limit, Private: true, Waits: true}
+	q := journal.RunQuery{ID: f.ID, Calls: f.Calls, By: f.By, Active: f.Active, Label: f.Label, Limit: f.Limit, Private: true, Waits: true}
 	var err error
 	if q.States, err = runs.ParseStates(f.State); err != nil {
 		return q, web.Problemf(http.StatusBadRequest, "invalid", "state: %v", err)
+	}
+	if f.ID != "" && !journal.IsID(f.ID) {
+		return q, web.Problemf(http.StatusBadRequest, "invalid", "id: %q is not an id, or its last six digits", f.ID)
 	}
 	var wrong [5]error
 	q.Batch, wrong[0] = parseID("batch", f.Batch)
@@ -166,11 +171,20 @@ func ClientFor(ctx context.Context, n *cluster.Node) runs.Client {
 
 // Find returns the run with that id, if the client owns it or has the scope others.
 func Find(ctx context.Context, n *cluster.Node, id string, others keys.Scope) (journal.Run, error) {
+	return find(ctx, ClientFor(ctx, n).Find, id, others)
+}
+
+// FindWithCalls is [Find] that also finds a failed call.
+func FindWithCalls(ctx context.Context, n *cluster.Node, id string, others keys.Scope) (journal.Run, error) {
+	return find(ctx, ClientFor(ctx, n).FindWithCalls, id, others)
+}
+
+func find(ctx context.Context, lookUp func(context.Context, string) (journal.Run, error), id string, others keys.Scope) (journal.Run, error) {
 	// Refuse a client that may not even use its own runs before the lookup, which would reveal whether the run exists.
 	if refusal := web.Require(ctx, others); refusal != nil && web.RequireOwner(ctx, web.Owner(ctx), others) != nil {
 		return journal.Run{}, refusal
 	}
-	run, err := ClientFor(ctx, n).Find(ctx, id)
+	run, err := lookUp(ctx, id)
 	if err != nil {
 		return run, err
 	}

@@ -235,6 +235,8 @@ func queryOfRuns(q *journal.RunQuery) url.Values {
 			query.Set(name, text)
 		}
 	}
+	set("id", q.ID, q.ID != "")
+	set("calls", "true", q.Calls)
 	set("by", q.By, q.By != "")
 	set("active", "true", q.Active)
 	set("state", q.States, q.States != "")

@@ -2,9 +2,11 @@ package runs
 
 import (
 	"bytes"
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
@@ -14,7 +16,7 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// This file makes the records of failed calls: of jobs that are no runs. Every entrance reports its own here.
+// This file makes and finds the records of failed calls: of jobs that are no runs. Every entrance reports its own here.
 
 // Limits of the record of a failed call.
 const (
@@ -118,7 +120,7 @@ func (c Call) describe(r *journal.RunRecord, end *job.End) {
 func (c Call) addOutput(r *journal.RunRecord, end *job.End) {
 	pieces, isCut := c.Job.LastOutput()
 	if len(pieces) == 0 && len(end.Output) > 0 {
-		pieces, isCut = []job.Output{{Stderr: end.Output}}, len(end.Output) >= job.MaxTail
+		pieces, isCut = []job.Output{{Stdout: end.Output}}, len(end.Output) >= job.MaxTail
 	}
 	for _, o := range pieces {
 		frame := journal.RunFrame{Kind: byte(Stdout), Data: o.Stdout}
@@ -128,6 +130,52 @@ func (c Call) addOutput(r *journal.RunRecord, end *job.End) {
 		r.Output = append(r.Output, frame)
 	}
 	r.Cut = isCut
+}
+
+// CallStates are the states that a failed call may have, for a [journal.RunQuery].
+const CallStates = journal.RunFailed + "," + journal.RunDeadline + "," + journal.RunLost
+
+// FindCall returns the failed call whose id ends with id, among those of owner unless that is empty. The error is an
+// [*UnknownError] if list has none, and a [*journal.AmbiguousError] if it has several.
+func FindCall(ctx context.Context, list Lister, id, owner string) (none journal.Run, _ error) {
+	if !journal.IsID(id) {
+		return none, &UnknownError{ID: id}
+	}
+	q := journal.RunQuery{ID: id, By: owner, States: CallStates, Calls: true, Private: true, Limit: 3}
+	found, err := list(ctx, q)
+	switch calls := slices.DeleteFunc(found.Runs, func(r journal.Run) bool { return !r.Call }); {
+	case err != nil:
+		return none, err
+	case len(calls) == 0:
+		return none, &UnknownError{ID: id}
+	case len(calls) > 1:
+		return none, severalRuns(id, calls)
+	default:
+		return calls[0], nil
+	}
+}
+
+// FindWithCalls is [Client.Find] that also finds a failed call, unless a run has the id.
+func (c Client) FindWithCalls(ctx context.Context, id string) (journal.Run, error) {
+	run, err := c.Find(ctx, id)
+	if call, ok := CallInstead(ctx, c.List, id, c.queryFor(id).By, err); ok {
+		return call, nil
+	}
+	return run, err
+}
+
+// CallInstead is [FindCall] after the search for a run has ended with missing. It finds nothing if that is nil.
+func CallInstead(ctx context.Context, list Lister, id, owner string, missing error) (call journal.Run, ok bool) {
+	if missing == nil || errors.As(missing, new(*journal.AmbiguousError)) {
+		return call, false
+	}
+	if !errors.As(missing, new(*UnknownError)) { // A silent node leaves no doubt about calls, but the cluster may be down.
+		var stop context.CancelFunc
+		ctx, stop = context.WithTimeout(ctx, briefSearch)
+		defer stop()
+	}
+	call, err := FindCall(ctx, list, id, owner)
+	return call, err == nil
 }
 
 // HideDetails removes from the record of a failed call what a pool may keep out of the history, as managers do for runs.
@@ -142,7 +190,8 @@ func HideDetails(r *journal.RunRecord, reason string) {
 	var d Details
 	_ = json.Unmarshal(r.Details, &d) // A call may have none.
 	d.Stack, d.Message = "", ""
-	if r.Details = nil; d != (Details{}) {
+	r.Details = nil
+	if d != (Details{}) {
 		r.Details = d.Encode()
 	}
 }

@@ -161,9 +161,11 @@ func (h *History) withCalls(q journal.RunQuery, find func(journal.RunQuery) jour
 		h.awaitCalls()
 	}
 	calls, more, err := h.entries.Calls(h.done, q)
-	if q.Calls = false; q.ID != "" && len(calls) > 0 { // No node need be asked for a run that the store lacks.
+	// The id is meant for a call, so no node need be asked for a run that the store lacks.
+	if q.ID != "" && (len(calls) > 0 || q.States == runs.CallStates) {
 		find = h.Scan
 	}
+	q.Calls = false
 	list := find(q)
 	for _, call := range calls {
 		call.InUTC()

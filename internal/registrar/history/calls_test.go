@@ -85,7 +85,8 @@ func TestCalls_C2_aFloodIsBoundedAndCounted(t *testing.T) {
 		const flood = 10_000
 		var rare identity.UUID
 		for i := range flood {
-			if gate.failCall(gate, "flood"); i == flood/2 {
+			gate.failCall(gate, "flood")
+			if i == flood/2 {
 				rare = gate.failCall(gate, "rare")
 			}
 		}

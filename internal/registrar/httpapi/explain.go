@@ -65,6 +65,9 @@ func (s *Server) findExplanation(ctx context.Context, id string) (*journal.Expla
 	if isUnknown(err) {
 		x, err = s.explainRunning(ctx, id, err)
 	}
+	if isUnknown(err) {
+		x, err = s.explainCall(ctx, id, err)
+	}
 	if err != nil {
 		return nil, err
 	}

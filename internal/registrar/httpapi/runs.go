@@ -82,12 +82,13 @@ type runsInput struct {
 	Since  string `query:"since" maxLength:"64" doc:"Only runs that were requested at this time or later: RFC 3339, or how long ago, like 2h."`
 	Until  string `query:"until" maxLength:"64" doc:"Only runs that were requested before this time."`
 	After  string `query:"after" format:"uuid" doc:"Only runs that follow this one in the list: next of the page before."`
+	Calls  bool   `query:"calls" doc:"Add the failed calls that pass the other filters. They have the member call."`
 	Limit  int    `query:"limit" minimum:"1" maximum:"10000" default:"100" doc:"Maximum number of runs, the newest."`
 }
 
 // query returns the query that in stands for.
 func (in *runsInput) query() (q journal.RunQuery, err error) {
-	q = journal.RunQuery{By: in.By, Active: in.Active, Label: in.Label, Limit: in.Limit, Private: true, Waits: true}
+	q = journal.RunQuery{Calls: in.Calls, By: in.By, Active: in.Active, Label: in.Label, Limit: in.Limit, Private: true, Waits: true}
 	if q.States, err = runs.ParseStates(in.State); err != nil {
 		return q, err
 	}
@@ -131,12 +132,14 @@ func (s *Server) listRuns(ctx context.Context, in *runsInput) (*headed[Runs], er
 }
 
 type runInput struct {
-	ID string `path:"id" format:"uuid" doc:"The whole id."`
+	ID    string `path:"id" format:"uuid" doc:"The whole id."`
+	Calls bool   `query:"calls" doc:"It may also be that of a failed call."`
 }
 
 // findRun returns the run with a whole id.
-func (s *Server) findRun(id string) (none journal.Run, err error) {
-	switch found := s.findRuns(journal.RunQuery{ID: id, Limit: 1, Private: true, Waits: true}); {
+func (s *Server) findRun(in *runInput) (none journal.Run, err error) {
+	id := in.ID
+	switch found := s.findRuns(journal.RunQuery{ID: id, Calls: in.Calls, Limit: 1, Private: true, Waits: true}); {
 	case len(found.Runs) > 0:
 		return found.Runs[0], nil
 	case found.Doubt != "":
@@ -148,7 +151,7 @@ func (s *Server) findRun(id string) (none journal.Run, err error) {
 
 func (s *Server) getRun(ctx context.Context, in *runInput) (*headed[RunDetails], error) {
 	v := s.view()
-	run, err := s.findRun(in.ID)
+	run, err := s.findRun(in)
 	if err != nil {
 		return nil, err
 	}
@@ -163,7 +166,7 @@ func (s *Server) getRun(ctx context.Context, in *runInput) (*headed[RunDetails],
 
 func (s *Server) runOutput(ctx context.Context, in *runInput) (*headed[RunOutput], error) {
 	v := s.view()
-	run, err := s.findRun(in.ID)
+	run, err := s.findRun(in)
 	if err != nil {
 		return nil, err
 	}
