@@ -12,7 +12,7 @@ import (
 
 // MaxLast is how many bytes of its output a [Job] keeps.
 //
-// Limit (pools): Output that is kept with a failed call: the last {bytes}.
+// Limit (pools): Output that is kept with a failed call: the last {bytes}. Earlier output is only in the node's log.
 const MaxLast = 8 << 10
 
 const (
