@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"strings"
 
 	"github.com/tandem-actors/tandem/internal/base/lag"
 	"github.com/tandem-actors/tandem/internal/command/cli"
@@ -40,9 +39,6 @@ func logsOfCall(ctx context.Context, c Cluster, call journal.Run, view runs.View
 	end, err := f.follow(ctx)
 	if err != nil {
 		return err
-	}
-	for line := range strings.Lines(end.Trace()) {
-		fmt.Fprint(stderr, cli.Text(strings.TrimSuffix(line, "\n")))
 	}
 	fmt.Fprint(stderr, cli.Text("call "+id+": "+oneLine(end.Run.Verdict())))
 	if f.dropped > 0 {

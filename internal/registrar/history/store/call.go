@@ -10,8 +10,8 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// A failed call is a note whose data is its record. Earlier releases keep, copy and expire notes of the kind NoteSize, and
-// read only those whose ids they have derived from a batch. So calls have that kind, and their owners tell them apart.
+// A failed call is a note whose data is its record. So release 0.4 never takes it for a run. It has the kind NoteSize,
+// which ages and is read only by an id that is derived from a batch. Its owner tells it apart.
 
 // callOwner precedes the owner in the note of a call. No name has this character.
 const callOwner = "\x01"

@@ -33,7 +33,7 @@ func TestStore_S25_callsAndRunsDoNotDisplaceEachOther(t *testing.T) {
 	})
 }
 
-// Release f15b9df9 has no calls. It keeps a note of this kind as it keeps a run that has ended, and shows it to nobody.
+// Release 0.4 ignores a note of this kind.
 func TestCallEntry_isNoRunForEarlierReleases(t *testing.T) {
 	t.Parallel()
 	e := failedCall("alice")

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/subtle"
+	"slices"
 	"time"
 
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
@@ -73,6 +74,8 @@ func (p *Peers) addChanges(a *answer, from cursor) (err error) {
 	limit := min(maxChanges, p.cfg.Bus.MaxPayload()/64)
 	a.Changes, a.Next.Change, err = p.cfg.File.Changes(from.Change, limit)
 	a.More = len(a.Changes) == limit
+	// Release 0.4 would keep failed calls forever, as it does all notes.
+	a.Changes = slices.DeleteFunc(a.Changes, func(c store.Change) bool { return p.cfg.File.Head(c.ID).IsCall() })
 	return err
 }
 
