@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/actorname"
 	"github.com/tandem-actors/tandem/internal/base/lag"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/job/batches"
@@ -56,7 +57,7 @@ func logsOf(ctx context.Context, c Cluster, run journal.Run, view runs.View, std
 	case !end.Run.Kept && end.Exit == nil && end.Run.Node != identity.NodeID{}:
 		return outcome(end)
 	case end.Run.IsOver() && end.Run.State != journal.RunOK && end.Exit == nil: // The output may not say why it stops.
-		fmt.Fprint(stderr, cli.Text("run "+journal.Short(run.ID)+": "+strings.Join(strings.Fields(end.Run.Verdict()), " ")))
+		fmt.Fprint(stderr, cli.Text("run "+journal.Short(run.ID)+": "+strings.Join(strings.Fields(actorname.InText(end.Run.Verdict())), " ")))
 	}
 	return nil
 }

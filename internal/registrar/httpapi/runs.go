@@ -88,7 +88,7 @@ type runsInput struct {
 
 // query returns the query that in stands for.
 func (in *runsInput) query() (q journal.RunQuery, err error) {
-	q = journal.RunQuery{Calls: in.Calls, By: in.By, Active: in.Active, Label: in.Label, Limit: in.Limit, Private: true, Waits: true}
+	q = journal.RunQuery{Calls: in.Calls, By: in.By, Active: in.Active, Label: in.Label, Limit: in.Limit, Private: true}
 	if q.States, err = runs.ParseStates(in.State); err != nil {
 		return q, err
 	}
@@ -118,6 +118,7 @@ func (s *Server) listRuns(ctx context.Context, in *runsInput) (*headed[Runs], er
 	if err != nil {
 		return nil, web.Problemf(http.StatusBadRequest, "bad-filter", "%v", err)
 	}
+	q.Waits = q.States == "" || strings.Contains(q.States, journal.RunQueued)
 	v := s.view()
 	list := Runs{Head: v.head(0), RunList: s.findRuns(q)}
 	for i, r := range list.Runs {
