@@ -17,10 +17,11 @@ import (
 const callOwner = "\x01"
 
 // CallShare returns how many bytes failed calls may use, of a limit. They are not part of its capacity (S25).
-//
-// Limit (history): Size of failed calls: a thirty-second of `--history-size`. The oldest calls of the owner who uses most
-// are removed. Runs keep their room.
-func CallShare(limit int64) int64 { return limit / 32 }
+func CallShare(limit int64) int64 { return limit / callParts }
+
+// Limit (history): Size of failed calls: one part in {} of `--history-size`. The oldest calls of the owner who uses most
+// are removed, and runs keep their room.
+const callParts = 32
 
 // CallID returns the id of the entry for the call with that id. It differs, because a client may give a run the id of a
 // call. It keeps the time and the end of the id.
