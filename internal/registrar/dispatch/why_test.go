@@ -89,7 +89,8 @@ func TestWhy_Q21PassesOnWhatNodesSay(t *testing.T) {
 func TestWhy_Q21NamesTheRunWhoseTurnItIsInTheGroupOfItsOwner(t *testing.T) {
 	inWorld(t, func(w *world) {
 		a := w.join("a", "job")
-		others, first, second, third := w.add(inGroup, by("bob")), w.add(inGroup), w.add(inGroup), w.add(inGroup)
+		others, first := w.add(inGroup, by("bob")), w.add(inGroup)
+		second, third := w.add(inGroup), w.add(inGroup)
 		behind := journal.Wait{Cause: journal.WaitGroup, Run: first, Text: journal.Short(first) + ` is ahead of it in the group "g"`}
 		w.waits(third, behind)
 		run := w.begins(a, first)
@@ -107,7 +108,8 @@ func TestWhy_Q21NamesTheRunWhoseTurnItIsInTheGroupOfItsOwner(t *testing.T) {
 func TestWhy_Q21NamesTheBatchOfItsOwner(t *testing.T) {
 	inWorld(t, func(w *world) {
 		a, batch := w.join("a", "job"), identity.New()
-		first, second, others := w.add(inBatch(batch)), w.add(inBatch(batch)), w.add(inBatch(batch), by("bob"))
+		first, second := w.add(inBatch(batch)), w.add(inBatch(batch))
+		others := w.add(inBatch(batch), by("bob"))
 		w.expect(0, queue.Request{Batch: &queue.BatchChange{ID: batch, Owner: "alice", Limit: new(1)}})
 		w.begins(a, first)
 		w.waits(second, journal.Wait{Cause: journal.WaitLimit, Batch: batch, Text: journal.Short(batch) + " is at its limit of 1"})
