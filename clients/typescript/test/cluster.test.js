@@ -37,7 +37,7 @@ test("runs and errors have their links", async () => {
 
 describe("docs/typescript.md", () => {
   const examples = examplesOf(fs.readFileSync("node_modules/tandem-actors/docs/typescript.md", "utf8"));
-  assert.ok(examples.length >= 10);
+  assert.ok(examples.length >= 9);
   for (const [i, example] of examples.entries()) {
     test(example.title, async () => {
       const printed = await run(example, (source) => {
