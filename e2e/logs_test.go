@@ -35,7 +35,11 @@ def wait(job, _):
     print("\r60%\n", end="")
     time.sleep(600)
 
-worker.serve(train, count, wait)
+def fail(job, _):
+    print("last words")
+    raise KeyError
+
+worker.serve(train, count, wait, fail)
 `
 
 const printingPools = `limits: {run_output: 64KiB}
@@ -123,6 +127,26 @@ func TestLogs_reachOnlyThoseWhoAsk(t *testing.T) {
 	}
 	if text, _ := io.ReadAll(o.ask("bob", "POST", "/v1/actors/fit/train").Body); string(text) != "7\n" {
 		t.Errorf("a plain call returns %q", text)
+	}
+}
+
+func TestLogs_areKeptWithAFailedCall(t *testing.T) {
+	t.Parallel()
+	o := newPrintingCluster(t)
+	o.worker("work")
+	for pool, isKept := range map[string]bool{"fit": true, "secret": false} {
+		resp := o.ask("alice", "POST", "/v1/actors/"+pool+"/fail", "X-Tandem-Logs: true")
+		if text, _ := io.ReadAll(resp.Body); !strings.Contains(string(text), "last words") {
+			t.Errorf("the caller of %s gets %s", pool, text)
+		}
+		var out string
+		askUntil(t, "the failed call of "+pool, func() bool {
+			out, _ = o.node("logs", resp.Header.Get("X-Tandem-Context"))
+			return !strings.Contains(out, "is not a run") && !strings.Contains(out, "no run")
+		})
+		if strings.Contains(out, "last words") != isKept {
+			t.Errorf("for %s, node logs prints %q", pool, out)
+		}
 	}
 }
 
