@@ -58,6 +58,10 @@ func AttachTo(ctx context.Context, c Cluster, run journal.Run, view runs.View, s
 
 // whyQueued returns the line that says what a queued run waits for.
 func whyQueued(run *journal.Run) string {
+	if w := run.Waits; w != nil && (w.Cause == journal.WaitBusy || w.Cause == journal.WaitGroup) {
+		run = new(*run)
+		run.Waits = nil // The line stays true while these two causes follow each other.
+	}
 	switch details := Details(run, time.Now()); {
 	case run.Reason != "":
 		return cli.Text("the run is queued: " + run.Reason + details)
