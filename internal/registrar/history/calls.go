@@ -50,8 +50,8 @@ func (h *History) writeCalls() {
 	var mayLog <-chan time.Time
 	for h.done.Err() == nil {
 		if dropped := h.droppedCalls(); dropped > logged && mayLog == nil {
-			// Log: Calls fail faster than the history takes them, or it was down. It lacks `count` more of them. Their
-			// callers have got their errors.
+			// Log: Calls fail faster than the history takes them, or it was down. It lacks `count` more of them, whose
+			// callers have still got their errors.
 			h.log.Warn("failed calls are not kept", slog.Uint64("count", dropped-logged))
 			logged, mayLog = dropped, time.After(time.Minute)
 		}
