@@ -35,6 +35,9 @@ func TestLongDashboard_everyPageIsAccessible(t *testing.T) {
 	failed := s.queue("alice", "actors/model/embed", map[string]any{"page": 12, "model": "large"})
 	good := s.queue("alice", "actors/model/embed", map[string]any{"page": 13, "model": "small"})
 	stopped := s.queue("agents", "exec/countdown", struct{}{})
+	call, root := s.failCall("alice", map[string]any{"page": 14, "model": "large"}), s.family()
+	s.exits(0, "", "schedule", "add", "nightly", "sh", "--cron", "0 3 * * *", "--timezone", "Europe/Berlin", "--as", "alice", "--", "true")
+	s.exits(0, "", "schedule", "run", "nightly", "--as", "alice")
 	p := s.logIn("bob", "runs/"+stopped)
 	p.Shows("#run-output", "10\n")
 	job := s.count()
@@ -47,6 +50,7 @@ func TestLongDashboard_everyPageIsAccessible(t *testing.T) {
 	p.Go(s.site + "batches")
 	p.Shows("#batches tr", "tonight", "6 failed", "running")
 	batch := browser.Eval[string](p, `document.querySelector("#batches td a").href`)
+	waiting := s.queue("alice", "actors/model/embed", map[string]any{"page": 15, "model": "small"})
 	inspect := func(name string) {
 		t.Helper()
 		for _, look := range []struct {
@@ -63,12 +67,19 @@ func TestLongDashboard_everyPageIsAccessible(t *testing.T) {
 	for _, v := range []dashboardPage{
 		{"overview", "", "#pools table"},
 		{"runs", "runs?q=label:tonight", "#run-list table"},
-		{"failed", "runs/" + failed, "#log-notes p"},
-		{"succeeded", "runs/" + good, "#log-notes p"},
+		{"failed", "runs/" + failed, "#run-output"},
+		{"call", call, "#run-output"},
+		{"tree", "runs/" + root, "#tree"},
+		{"waiting", "runs/" + waiting, "#waits"},
+		{"succeeded", "runs/" + good, "#run-output"},
 		{"canceled", "runs/" + stopped, "#run-output"},
 		{"batches", "batches", "#batches table"},
 		{"pools", "pools", "#pools table"},
 		{"pool", "pools?name=model", "#jobs table"},
+		{"function", "pools?name=model&function=embed", "#runs table"},
+		{"schedules", "schedules", "#schedules table"},
+		{"schedule", "schedules?name=nightly&by=alice", "#runs table"},
+		{"search", "runs?q=model", "#names"},
 		{"nodes", "nodes", "#rows"},
 		{"job", "explain/" + job.id, ".path"},
 		{"unknown", "runs/" + identity.New().String(), ".problem"},

@@ -12,6 +12,7 @@ import (
 	"net/http/httputil"
 	"net/url"
 	"os/exec"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -34,6 +35,7 @@ def look_up(model):
     return {"small": 128}[model]
 
 def embed(job, arg):
+    print("reading page", arg["page"])
     if arg["model"] == "slow":
         time.sleep(1000)
     if arg["model"] == "broken" and not os.path.exists("mended"):
@@ -62,8 +64,9 @@ func newStudio(t *testing.T) *studio {
 	helper, _, _ := run(t, nil, "node", "worker", "helper", "python")
 	s.write("worker.py", helper)
 	s.write("model.py", studioWorker)
-	s.write("pools.yaml", fmt.Sprintf(officePools, s.mark)+"  model: {command: [python3, -B, model.py], dir: ., workers: 2}\n")
-	s.worker("gpu-1").prints(3, `"actor registered"`)
+	s.write("pools.yaml", fmt.Sprintf(officePools, s.mark)+"  model: {command: [python3, -B, model.py], dir: ., workers: 2}\n"+
+		fmt.Sprintf("  steps: {command: [sh, -c], protocol: lines, workers: 2, env: {NODE: %q}}\n", filepath.Join(bin, "node")))
+	s.worker("gpu-1").prints(4, `"actor registered"`)
 	registrar, err := url.Parse(s.registrar.HTTP)
 	s.check(err)
 	mux := http.NewServeMux()
@@ -254,7 +257,7 @@ func TestDashboard_showsAnOwnerOnlyTheirWork(t *testing.T) {
 	own, other := s.shell("alice", "echo mine"), s.shell("agents", "echo theirs")
 	p := s.logIn("alice", "runs/"+own)
 	p.Shows("#run-output", "mine")
-	p.Counts("#menu a", 3)
+	p.Counts("#menu a", 4)
 	p.Go(s.site + "runs/" + other)
 	p.Shows(".problem")
 	p.Go(s.site + "nodes")

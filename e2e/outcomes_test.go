@@ -3,10 +3,8 @@
 package e2e_test
 
 import (
-	"cmp"
 	"encoding/json"
 	"net/http"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
@@ -17,6 +15,7 @@ import (
 
 	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/internal/testkit/otlpsink"
+	"github.com/tandem-actors/tandem/journal"
 )
 
 const outcomesWorker = `import os, time, worker
@@ -41,22 +40,11 @@ const outcomesPools = `pools:
   bad: {command: ["false"], protocol: lines}
 `
 
-// outcomesStory prints the tasks that the timeline draws for an answer of the registrar, except those that ended well.
-const outcomesStory = `import { readFileSync } from 'node:fs';
-import { manner, Story } from '../internal/registrar/dashboard/static/story.js';
-const story = new Story();
-for (const m of JSON.parse(readFileSync(0)).messages) for (const e of m.data.events ?? []) story.add(e);
-console.log(story.since(0, 500).tasks.filter((t) => manner(t) !== 'ok').map((t) => t.endpoint + ' ' + manner(t)).sort().join(', '));
-`
-
-// Spans and the timeline show each failure as one, and nothing else.
+// Spans and the dashboard show each failure as one, and nothing else.
 func TestOutcomes_onlyFailuresLookLikeFailures(t *testing.T) {
 	t.Parallel()
-	nodejs := cmp.Or(os.Getenv("NODEJS"), "nodejs")
-	for _, name := range []string{"python3", nodejs} {
-		if _, err := exec.LookPath(name); err != nil {
-			t.Skipf("needs %s", name)
-		}
+	if _, err := exec.LookPath("python3"); err != nil {
+		t.Skip("needs python3")
 	}
 	sink, err := otlpsink.Start()
 	if err != nil {
@@ -75,14 +63,18 @@ func TestOutcomes_onlyFailuresLookLikeFailures(t *testing.T) {
 	g.succeed(filepath.Join(dir, "open"), r.HTTP)
 	g.fail()
 
-	const want = "detached failed, die failed, hang failed, queued failed, quick failed, run failed, slow failed"
-	var drawn []byte
-	defer func() { t.Logf("the timeline draws %s", drawn) }()
+	const want = "detached die hang queued quick run slow"
+	var listed []string
+	defer func() { t.Logf("the dashboard lists %s", listed) }()
 	askUntil(t, want, func() bool {
-		cmd := exec.CommandContext(t.Context(), nodejs, "--input-type=module", "-e", outcomesStory)
-		cmd.Stdin = strings.NewReader(get(t, r.HTTP+"/dashboard/stream?after=start"))
-		drawn, err = cmd.CombinedOutput()
-		return err == nil && strings.TrimSpace(string(drawn)) == want
+		var list struct{ Runs []journal.Run }
+		succeed(t, json.Unmarshal([]byte(get(t, r.HTTP+"/dashboard/runs?state=error,deadline,lost,canceled")), &list))
+		listed = nil
+		for _, run := range list.Runs {
+			listed = append(listed, run.Endpoint)
+		}
+		slices.Sort(listed)
+		return strings.Join(listed, " ") == want
 	})
 
 	node.stop(syscall.SIGTERM) // It exports all of its spans first.

@@ -6,48 +6,21 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/chromedp/chromedp"
-
-	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/internal/testkit/browser"
 )
 
 // A page is the dashboard in a real browser.
-type page struct{ *browser.Page }
-
-// open shows the cluster, and waits until three contexts run for so long that one can
-// click on them.
-func (s *scene) open() page {
-	s.t.Helper()
-	p := &browser.Page{TB: s.t, Tab: browser.Open(s.t, s.HTTP)}
-	testkit.Eventually(s.t, "bars of the work", func() bool {
-		return browser.Eval[bool](p, `(() => {
-			const now = document.querySelector('#lanes')?.getBoundingClientRect().right - 56;
-			const bars = [...document.querySelectorAll('.bars .running')];
-			return bars.length >= 3 && bars.every((b) => b.getBoundingClientRect().left < now - 30);
-		})()`)
-	})
-	return page{p}
+type page struct {
+	*browser.Page
+	site string
 }
 
-// click clicks where the timeline shows id, an arrow or a bar, until its explanation is
-// there: the picture moves.
-func (p page) click(id string) {
-	p.Helper()
-	where := fmt.Sprintf(`(() => {
-		const e = document.querySelector('#lanes [data-explain="%s"]');
-		if (!e) return null;
-		const line = e.querySelector('.reach');
-		const at = line?.getPointAtLength(line.getTotalLength() / 2).matrixTransform(line.getScreenCTM());
-		const bar = e.getBoundingClientRect();
-		return at ? [at.x, at.y] : [bar.left + 5, bar.top + bar.height / 2];
-	})()`, id)
-	testkit.Eventually(p.TB, "an explanation of "+id+" after a click", func() bool {
-		if at := browser.Eval[[]float64](p.Page, where); len(at) == 2 {
-			p.Do(chromedp.MouseClickXY(at[0], at[1]))
-		}
-		return browser.Eval[bool](p.Page, `!!document.querySelector('#explanation[open] .verdict')`)
-	})
+// open shows the cluster, and waits until its work runs.
+func (s *scene) open() page {
+	s.t.Helper()
+	p := &browser.Page{TB: s.t, Tab: browser.Open(s.t, s.HTTP+"/nodes")}
+	p.Until(`document.querySelectorAll("#links path").length >= 3`)
+	return page{p, s.HTTP}
 }
 
 // A shown is what the page shows of an explanation.
@@ -63,7 +36,7 @@ type shown struct {
 }
 
 const read = `(() => {
-	const all = (what) => [...document.querySelectorAll('#explanation ' + what)];
+	const all = (what) => [...document.querySelectorAll('#explained ' + what)];
 	const texts = (what) => all(what).map((e) => e.textContent);
 	return {
 		Verdict: texts('.verdict bdi'), Reason: texts('blockquote').join(), IDs: texts('.facts code'), Reached: texts('h3').join(),
@@ -71,13 +44,12 @@ const read = `(() => {
 	};
 })()`
 
-// answer clicks on id and returns the answer of the page.
+// answer looks for id, and returns the answer of the page.
 func (p page) answer(id string) answer {
 	p.Helper()
-	p.click(id)
+	p.Go(p.site + "/explain/" + id)
+	p.Shows("#explained .path")
 	s := browser.Eval[shown](p.Page, read)
-	p.Run(`document.querySelector('#explanation').close()`)
-	p.Counts("#explanation", 0)
 	if len(s.Verdict) < 2 || len(s.IDs) != 2 {
 		p.Fatalf("the page explains %s so: %+v", id, s)
 	}
@@ -85,7 +57,7 @@ func (p page) answer(id string) answer {
 	if len(s.Verdict) > 2 {
 		a.Canceller = s.Verdict[2]
 	}
-	if _, err := fmt.Sscanf(strings.TrimPrefix(s.Reached, "Reached "), "%d actors and %d contexts", &a.Actors, &a.Contexts); err != nil {
+	if _, err := fmt.Sscanf(strings.TrimPrefix(s.Reached, "Reached "), "%d actors and %d jobs", &a.Actors, &a.Contexts); err != nil {
 		p.Errorf("%q: %v", s.Reached, err)
 	}
 	above := make(map[int]string)

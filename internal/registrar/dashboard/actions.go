@@ -217,14 +217,40 @@ func (d *Dashboard) retryBatch(r *http.Request, u user) (result batches.Retried,
 		return result, err
 	}
 	d.logChange(r, selected)
-	if token, ok := web.TokenOf(r.Context()); ok {
-		ctx = grant.Origin{Ref: token, IsListed: true}.Attach(ctx)
-	}
+	ctx = withOrigin(ctx, r)
 	err = d.cfg.WithNode(ctx, func(n *cluster.Node) (err error) {
 		result, err = batches.ClientOf(n).Retry(ctx, selected, job.Owner(web.Caller(r.Context())), batches.Retry{Also: in.Also, NoInput: in.NoInput})
 		return err
 	})
 	return result, err
+}
+
+// retryRun queues the job of an ended run again, and returns the new run.
+func (d *Dashboard) retryRun(r *http.Request, u user) (again journal.Run, err error) {
+	run, err := d.findRun(r.PathValue("id"), u)
+	if err != nil {
+		return again, err
+	}
+	if run.Call {
+		return again, invalid("%s is a call, which only its caller can repeat", journal.Short(run.ID))
+	}
+	ctx, done := d.act(maxAction)
+	defer done()
+	// Log: The user in `by` queues the job of the run `id` again.
+	d.cfg.Logger.Info("dashboard repeats a run", slog.String("id", run.ID.String()), slog.String("by", web.Caller(r.Context())))
+	err = d.cfg.WithNode(ctx, func(n *cluster.Node) (err error) {
+		again, _, err = batches.ClientOf(n).RetryRun(withOrigin(ctx, r), run, batches.Retry{})
+		return err
+	})
+	return again, err
+}
+
+// withOrigin returns ctx with the token of r, with which the jobs of new runs call others.
+func withOrigin(ctx context.Context, r *http.Request) context.Context {
+	if token, ok := web.TokenOf(r.Context()); ok {
+		return grant.Origin{Ref: token, IsListed: true}.Attach(ctx)
+	}
+	return ctx
 }
 
 func (d *Dashboard) logChange(r *http.Request, s batches.Selection) {

@@ -1,5 +1,5 @@
-// Package dashboard is the web pages of a registrar. They show runs, batches, pools, nodes and actors, and who canceled
-// what. They are part of the binary and load nothing from other sites.
+// Package dashboard is the web pages of a registrar. They show runs, failed calls, batches, schedules, pools, machines,
+// nodes and actors, and who canceled what. They are part of the binary and load nothing from other sites.
 //
 // routes.go lists the routes and who may use them, and user.go says whose work a user may see and change. Pages ask
 // again each second, so memo.go lets them share answers. Each answer has a bound, so that browsers can show a cluster of
@@ -31,8 +31,8 @@ type Config struct {
 	// Cancels returns the events of recent cancels, even if many other events have followed. If nil, the page
 	// starts with only the cancels among the latest events.
 	Cancels func() []journal.Event
-	// Missed returns how many events of nodes have never got into Journal. It may be nil.
-	Missed func() uint64
+	// HasMachines says that the registrar is part of a server, and so lists machines.
+	HasMachines bool
 	// Registry has the changes of the registry.
 	Registry *journal.Ring[discovery.Event]
 	// Admit reserves a stream slot until release is called. ok is false if all slots are taken.

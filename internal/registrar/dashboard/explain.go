@@ -17,12 +17,29 @@ func (d *Dashboard) explain(r *http.Request, u user) (*journal.Explanation, erro
 		return nil, notFound("%.40q is not an id", q.id)
 	}
 	return recall(r.Context(), d.lists, q, func(ctx context.Context) (*journal.Explanation, error) {
+		if call, ok := d.explainCall(q.id, u); ok {
+			return call, nil
+		}
 		x, err := d.cfg.Explain(ctx, q.id, u.sees)
 		if errors.As(err, new(*journal.UnknownError)) {
 			return nil, notFound("%v", err)
 		}
+		if err == nil && x.Of == "context" && !x.Opener.IsZero() { // A job has the id of the opener of its contexts.
+			if call, ok := d.explainCall(x.Opener.UUID.String(), u); ok {
+				return call, nil
+			}
+		}
 		return x, err
 	})
+}
+
+// explainCall returns the explanation that leads to the page of a failed call, which is that of a run.
+func (d *Dashboard) explainCall(id string, u user) (_ *journal.Explanation, ok bool) {
+	found := d.cfg.History.Scan(journal.RunQuery{ID: id, By: u.sees, Limit: 2, Calls: true}).Runs
+	if len(found) != 1 || !found[0].Call {
+		return nil, false
+	}
+	return &journal.Explanation{ID: found[0].ID.String(), Of: runs.KindRun, Outcome: found[0].State}, true
 }
 
 // explainRun explains run as far as u may see that. Without events, the run itself says who has canceled it.

@@ -23,6 +23,8 @@ type failureGroup struct {
 	Error string        `json:"error"`
 	Count int           `json:"count"`
 	Runs  []journal.Run `json:"runs"`
+
+	message string // That of the first run.
 }
 
 // A failureKey is what the runs of a group have in common.
@@ -35,8 +37,8 @@ type failures struct {
 	total  int
 }
 
-// add counts a run that has not succeeded. typeOf gets its generalized message, and returns the type of its error, or "".
-func (f *failures) add(run *journal.Run, typeOf func(pattern string) string) {
+// add counts a run that has not succeeded. causeOf gets its generalized message.
+func (f *failures) add(run *journal.Run, causeOf func(pattern string) cause) {
 	f.total++
 	message := messageOf(run)
 	key := failureKey{state: run.State, pattern: generalize(message)}
@@ -44,7 +46,10 @@ func (f *failures) add(run *journal.Run, typeOf func(pattern string) string) {
 	case journal.RunCanceled:
 		key.kind = "canceled by " + run.Canceller.Name
 	case journal.RunFailed:
-		key.kind = typeOf(key.pattern)
+		c := causeOf(key.pattern)
+		if key.kind = c.Type; c.Line != "" {
+			key.kind, key.pattern, message = message, generalize(c.pattern), c.Line
+		}
 	}
 	g := f.byKey[key]
 	switch {
@@ -54,9 +59,9 @@ func (f *failures) add(run *journal.Run, typeOf func(pattern string) string) {
 		if f.byKey == nil {
 			f.byKey = make(map[failureKey]*failureGroup)
 		}
-		g = &failureGroup{State: run.State, Error: title(key.kind, message)}
+		g = &failureGroup{State: run.State, Error: title(key.kind, message), message: message}
 		f.byKey[key], f.groups = g, append(f.groups, g)
-	case message != messageOf(&g.Runs[0]): // Otherwise the group shows its numbers.
+	case message != g.message: // Otherwise the group shows its numbers.
 		g.Error = title(key.kind, key.pattern)
 	}
 	g.Count++
@@ -90,6 +95,11 @@ func messageOf(run *journal.Run) string {
 	if source, rest, ok := strings.Cut(message, ": "); ok && run.State == journal.RunFailed && strings.HasPrefix(source, run.Actor.Name+"@") {
 		message = rest
 	}
+	return clipMessage(message)
+}
+
+// clipMessage returns the start of message.
+func clipMessage(message string) string {
 	if len(message) > maxMessage {
 		message = strings.ToValidUTF8(message[:maxMessage], "") + "…"
 	}

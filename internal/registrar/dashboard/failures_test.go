@@ -35,7 +35,7 @@ func TestFailures_groupWhatPeopleCallTheSameError(t *testing.T) {
 		for _, text := range []string{tt.a, tt.b} {
 			kind, reason, _ := strings.Cut(text, "|")
 			run := journal.Run{State: tt.state, Reason: reason, Actor: identity.ActorID{Name: "w"}, Canceller: identity.ActorID{Name: kind}}
-			f.add(&run, func(string) string { return kind })
+			f.add(&run, func(string) cause { return cause{Type: kind} })
 		}
 		if groups, _ := f.largest(); (len(groups) == 2) != (tt.want == "") || len(groups) == 1 && groups[0].Error != tt.want {
 			t.Errorf("%q and %q make %d groups, the first %q, want %q", tt.a, tt.b, len(groups), groups[0].Error, tt.want)

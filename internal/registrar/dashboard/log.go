@@ -78,7 +78,7 @@ func (d *Dashboard) saveLog(w http.ResponseWriter, r *http.Request, u user) erro
 		return err
 	}
 	defer release()
-	v := runs.View{NoFollow: true}
+	v := runs.View{NoFollow: true, Logs: true}
 	if text := r.URL.Query().Get("attempt"); text != "" {
 		if v.Attempt, err = strconv.Atoi(text); err != nil || v.Attempt < 1 || v.Attempt > max(1, run.Attempt) {
 			return notFound("run %s has no attempt %.40q", journal.Short(run.ID), text)

@@ -9,6 +9,7 @@ import (
 	"github.com/tandem-actors/tandem/fault"
 	"github.com/tandem-actors/tandem/internal/base/keys"
 	"github.com/tandem-actors/tandem/internal/job/batches"
+	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -45,6 +46,8 @@ var routes = map[string]route{
 	"GET /runs/{id}":    {anyone, plain((*Dashboard).page)},
 	"GET /batches":      {anyone, plain((*Dashboard).page)},
 	"GET /batches/{id}": {anyone, plain((*Dashboard).page)},
+	"GET /schedules":    {anyone, plain((*Dashboard).page)},
+	"GET /machines":     {anyone, plain((*Dashboard).page)},
 	"GET /pools":        {anyone, plain((*Dashboard).page)},
 	"GET /nodes":        {anyone, plain((*Dashboard).page)},
 	"GET /explain/{id}": {anyone, plain((*Dashboard).page)},
@@ -58,6 +61,9 @@ var routes = map[string]route{
 	"GET /dashboard/me":           {viewers, asJSON((*Dashboard).me)},
 	"GET /dashboard/runs":         {viewers, asJSON((*Dashboard).listRuns)},
 	"GET /dashboard/runs/{id}":    {viewers, asJSON((*Dashboard).showRun)},
+	"GET /dashboard/trees/{id}":   {viewers, asJSON((*Dashboard).showTree)},
+	"GET /dashboard/totals":       {viewers, asJSON((*Dashboard).showTotals)},
+	"GET /dashboard/schedules":    {viewers, asJSON((*Dashboard).listSchedules)},
 	"GET /dashboard/batches":      {viewers, asJSON((*Dashboard).listBatches)},
 	"GET /dashboard/batches/{id}": {viewers, asJSON((*Dashboard).showBatch)},
 	"GET /dashboard/work":         {viewers, asJSON((*Dashboard).listJobs)},
@@ -74,6 +80,10 @@ var routes = map[string]route{
 	"POST /dashboard/batches/{id}/pause":  {stoppers, asJSON((*Dashboard).pauseBatch)},
 	"POST /dashboard/batches/{id}/resume": {stoppers, asJSON((*Dashboard).resumeBatch)},
 	"POST /dashboard/batches/{id}/retry":  {repeaters, asJSON((*Dashboard).retryBatch)},
+	"POST /dashboard/runs/{id}/retry":     {repeaters, asJSON((*Dashboard).retryRun)},
+	"POST /dashboard/schedules/pause":     {stoppers, asJSON((*Dashboard).changeSchedule)},
+	"POST /dashboard/schedules/resume":    {repeaters, asJSON((*Dashboard).changeSchedule)},
+	"POST /dashboard/schedules/run":       {repeaters, asJSON((*Dashboard).changeSchedule)},
 }
 
 // Patterns returns the patterns of all routes, for tests.
@@ -154,6 +164,8 @@ func problemOf(err error) *web.Problem {
 		return notFound("%v", err)
 	case errors.Is(err, batches.ErrNotQueued):
 		return web.Problemf(http.StatusConflict, "not-queued", "%v", err)
+	case errors.As(err, new(*runs.NotKeptError)):
+		return web.Problemf(http.StatusConflict, "not-kept", "%v", err).WithHint("tandem retry takes variables, and can leave out the input")
 	case errors.Is(err, batches.ErrInvalid):
 		return invalid("%v", err)
 	}

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/actorname"
+	"github.com/tandem-actors/tandem/internal/base/spread"
 	"github.com/tandem-actors/tandem/internal/job/batches"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/serve/web"
@@ -28,14 +30,30 @@ const (
 // A runFilter selects runs for a user.
 type runFilter struct {
 	user
-	query       journal.RunQuery
-	actor, text string
+	query  journal.RunQuery
+	within time.Duration // If not zero, it replaces query.Since at each search.
+	text   string
+
+	// The history has no index of these. Each must match exactly, unless it is empty.
+	pool, function, node, schedule, group string
 }
 
-// A listedRun is a run with the type of its error, without which many messages mean nothing.
+// hasNames reports whether run has all names that f asks for.
+func (f *runFilter) hasNames(run *journal.Run) bool {
+	is := func(want, got string) bool { return want == "" || want == got }
+	return (is(f.pool, run.Actor.Name) || f.pool == poolOf(run.Actor.Name)) && is(f.function, strings.TrimSuffix(run.Endpoint, spread.ProgramSuffix)) &&
+		is(f.node, run.Actor.Node.Name) && is(f.schedule, run.Schedule) && is(f.group, run.Group)
+}
+
+// A listedRun is a run with the cause of its failure, without which many messages mean nothing.
 type listedRun struct {
 	journal.Run
-	ErrorType string `json:"error_type,omitempty"`
+	cause
+}
+
+// listed returns run as u sees it in lists.
+func (d *Dashboard) listed(run *journal.Run, u user) listedRun {
+	return listedRun{u.view(*run), causeOf(d.cfg.History, run, u)}
 }
 
 type runList struct {
@@ -67,9 +85,25 @@ func (d *Dashboard) listRuns(r *http.Request, u user) (runList, error) {
 // filterOf reads the parameters of r, except for the batch.
 func filterOf(r *http.Request, u user) (f runFilter, err error) {
 	p := r.URL.Query()
-	f = runFilter{u, journal.RunQuery{By: p.Get("by"), Label: p.Get("label"), Private: true}, p.Get("actor"), strings.ToLower(p.Get("text"))}
-	if max(len(f.query.By), len(f.query.Label), len(f.actor), len(f.text)) > maxFilter {
-		return f, badFilter("a filter may have %d bytes", maxFilter)
+	f = runFilter{
+		user: u, query: journal.RunQuery{By: p.Get("by"), Label: p.Get("label"), Private: true, Calls: true, Waits: true}, text: strings.ToLower(p.Get("text")),
+		pool: cmp.Or(p.Get("pool"), p.Get("actor")), function: p.Get("function"), node: p.Get("node"), schedule: p.Get("schedule"), group: p.Get("group"),
+	}
+	for key := range p {
+		if len(p.Get(key)) > maxFilter {
+			return f, badFilter("a filter may have %d bytes", maxFilter)
+		}
+	}
+	if text := p.Get("within"); text != "" {
+		if f.within, err = time.ParseDuration(text); err != nil || f.within <= 0 {
+			return f, badFilter("within: want a duration like 24h, not %.40q", text)
+		}
+	}
+	for key, to := range map[string]*time.Time{"since": &f.query.Since, "until": &f.query.Until} {
+		if text := p.Get(key); text != "" && to.UnmarshalText([]byte(text)) != nil {
+			return f, badFilter("%s: want a date like 2027-01-31 or a time like 2027-01-31T14:30, not %.40q", key, text)
+		}
+		*to = to.UTC() // So filters can be compared.
 	}
 	if f.query.States, err = runs.ParseStates(p.Get("state")); err != nil {
 		return f, badFilter("%v", err)
@@ -88,18 +122,20 @@ func filterOf(r *http.Request, u user) (f runFilter, err error) {
 func (d *Dashboard) searchRuns(f *runFilter) runList {
 	list := runList{Runs: []listedRun{}}
 	words := strings.Fields(f.text)
-	isSearch := len(words) > 0 || f.actor != ""
+	isSearch := len(words) > 0 || cmp.Or(f.pool, f.function, f.node, f.schedule, f.group) != ""
 	q, read := f.query, d.cfg.History.Page
+	if since := time.Now().Add(-f.within); f.within > 0 && since.After(q.Since) {
+		q.Since = since
+	}
 	for searched, typed := 0, 0; ; {
 		page := read(q)
 		list.Doubt, list.Oldest = cmp.Or(list.Doubt, page.Doubt), page.Oldest
 		for i, run := range page.Runs {
-			if f.actor == "" || run.Actor.Name == f.actor {
-				listed := listedRun{f.view(run), errorType(d.cfg.History, &run, f.user)}
-				if listed.ErrorType != "" {
+			if f.hasNames(&run) {
+				if hasCause(&run, f.user) {
 					typed++
 				}
-				if listed.hasWords(words) {
+				if listed := d.listed(&run, f.user); listed.hasWords(words) {
 					list.Runs = append(list.Runs, listed)
 				}
 			}
@@ -123,33 +159,38 @@ func (d *Dashboard) searchRuns(f *runFilter) runList {
 	}
 }
 
-// errorType returns the type of the error of run, if u may read that. Only its record has it.
-func errorType(h History, run *journal.Run, u user) string {
-	if run.State != journal.RunFailed || run.Exit != nil || !u.reads(run) {
-		return ""
-	}
-	record, _ := h.Record(run.ID)
-	if record == nil {
-		return ""
-	}
-	return runs.RecordedEnd(*run, record).ErrorType
-}
-
 // hasWords reports whether the texts of r have all words, which are in lower case.
 func (r *listedRun) hasWords(words []string) bool {
 	if len(words) == 0 {
 		return true
 	}
-	text := strings.ToLower(strings.Join([]string{r.ID.String(), r.By, r.Actor.String(), r.Endpoint, r.Label, r.Unique, r.Schedule, r.ErrorType, r.Reason, r.Summary}, " "))
+	texts := []string{
+		r.ID.String(), r.By, r.Actor.String(), actorname.Shown(r.Actor.Name) + "/" + r.Endpoint, r.Label, r.Unique, r.Schedule, r.Group, r.Type + ":", r.Line, r.Reason, r.Summary,
+	}
+	for _, id := range []identity.UUID{r.Batch, r.Parent, r.After, r.Repeats} {
+		if id != (identity.UUID{}) {
+			texts = append(texts, id.String())
+		}
+	}
+	if !r.Canceller.IsZero() {
+		texts = append(texts, r.Canceller.String())
+	}
+	if r.Progress != nil {
+		texts = append(texts, r.Progress.Text)
+	}
+	for _, a := range r.Earlier() {
+		texts = append(texts, a.Node.Name, a.Reason)
+	}
+	text := strings.ToLower(strings.Join(texts, " "))
 	return !slices.ContainsFunc(words, func(word string) bool { return !strings.Contains(text, word) })
 }
 
-// findRun returns the run whose id ends with id, if the route applies to it. Runs that u may not see do not count.
+// findRun returns the run or failed call whose id ends with id, if the route applies to it. Runs that u may not see do not count.
 func (d *Dashboard) findRun(id string, u user) (none journal.Run, err error) {
 	if !journal.IsID(id) {
 		return none, notFound("%.40q is not an id", id)
 	}
-	switch found := d.cfg.History.Page(journal.RunQuery{ID: id, By: u.sees, Limit: 2, Private: true}); {
+	switch found := d.cfg.History.Page(journal.RunQuery{ID: id, By: u.sees, Limit: 2, Private: true, Calls: true, Waits: true}); {
 	case len(found.Runs) > 1:
 		return none, ambiguous(id)
 	case len(found.Runs) == 1 && !u.may(found.Runs[0].By):
@@ -161,4 +202,12 @@ func (d *Dashboard) findRun(id string, u user) (none journal.Run, err error) {
 	default:
 		return none, notFound("%v", &runs.UnknownError{ID: id, Oldest: found.Oldest})
 	}
+}
+
+// poolOf returns the name of the pool of an actor, as its settings have it.
+func poolOf(actor string) string {
+	if !actorname.IsEntity(actor) {
+		return actor
+	}
+	return strings.Split(actorname.Shown(actor), ":")[1]
 }

@@ -48,19 +48,18 @@ type message struct {
 type cursor struct {
 	source            uint64 // Identifies the dashboard. The other fields mean nothing to any other.
 	journal, registry uint64 // The numbers of the last events.
-	missed            uint64 // The last result of Config.Missed.
 	health, actors    uint64 // The hashes of the last messages of these types.
 }
 
-const cursorFormat = "%x-%x-%x-%x-%x-%x"
+const cursorFormat = "%x-%x-%x-%x-%x"
 
 func (c cursor) String() string {
-	return fmt.Sprintf(cursorFormat, c.source, c.journal, c.registry, c.missed, c.health, c.actors)
+	return fmt.Sprintf(cursorFormat, c.source, c.journal, c.registry, c.health, c.actors)
 }
 
 // parseCursor returns the zero cursor if text is not a cursor.
 func parseCursor(text string) (c cursor) {
-	if _, err := fmt.Sscanf(text, cursorFormat, &c.source, &c.journal, &c.registry, &c.missed, &c.health, &c.actors); err != nil {
+	if _, err := fmt.Sscanf(text, cursorFormat, &c.source, &c.journal, &c.registry, &c.health, &c.actors); err != nil {
 		return cursor{}
 	}
 	return c
@@ -151,21 +150,14 @@ func (d *Dashboard) advance(at *cursor) []message {
 	messages := []message{}
 	events, changed := d.cfg.Journal.Since(at.journal, maxBatch), d.cfg.Registry.Since(at.registry, maxBatch)
 	now := d.encoder.encode(d.cfg.Look())
-	var missed uint64
-	if d.cfg.Missed != nil {
-		missed = d.cfg.Missed()
-	}
 	var msg happened
 	if at.source != now.source || events.Missed || changed.Missed {
 		*at = cursor{source: now.source}
 		messages = d.begin(at)
 	} else {
-		msg = choose(events.Entries, nextQuota)
+		msg = choose(events.Entries)
 		msg.Changes = changes(changed.Entries)
-		newest := last(events.Entries, at.journal)
-		// Busy nodes do not send all events, and the ring drops routine ones.
-		msg.Left += int(missed-min(missed, at.missed)+newest-at.journal) - len(events.Entries) //nolint:gosec // They are counts of events.
-		at.journal, at.registry = newest, last(changed.Entries, at.registry)
+		at.journal, at.registry = last(events.Entries, at.journal), last(changed.Entries, at.registry)
 	}
 	if at.health != now.healthHash {
 		messages = append(messages, message{eventHealth, now.health})
@@ -173,7 +165,6 @@ func (d *Dashboard) advance(at *cursor) []message {
 	if at.actors != now.actorsHash {
 		messages = append(messages, message{eventActors, now.actors})
 	}
-	at.missed = missed
 	at.health = now.healthHash
 	at.actors = now.actorsHash
 	if len(msg.Events)+len(msg.Changes)+msg.Left > 0 {
@@ -192,7 +183,7 @@ func (d *Dashboard) begin(at *cursor) []message {
 	if d.cfg.Cancels != nil {
 		cancels = d.cfg.Cancels()
 	}
-	msg := choose(past, firstQuota)
+	msg := choose(past)
 	msg.Changes = changes(changed)
 	return []message{
 		{eventHello, greeting{d.cfg.Cancel != nil}},

@@ -41,8 +41,7 @@ func TestStream_headIsNoStream(t *testing.T) {
 // A polled is a dashboard that has no stream slots, so that it can answer only polls.
 type polled struct {
 	*Dashboard
-	view   View
-	missed uint64
+	view View
 }
 
 func newPolled() *polled {
@@ -50,7 +49,7 @@ func newPolled() *polled {
 	p.Dashboard = New(Config{
 		Look:    func() View { return p.view },
 		Journal: journal.NewRing[journal.Event](4, 4), Registry: journal.NewRing[discovery.Event](4, 0),
-		Admit: func() (func(), bool) { return nil, false }, Missed: func() uint64 { return p.missed },
+		Admit: func() (func(), bool) { return nil, false },
 	})
 	return p
 }
@@ -94,10 +93,10 @@ const fromTheStart = "hello happened happened health actors"
 func TestPoll_sendsOnlyWhatHasChanged(t *testing.T) {
 	t.Parallel()
 	p := newPolled()
-	p.add(1, journal.Overrun)
+	p.add(1, journal.LinkLost)
 	first, past := p.expect(t, "start", fromTheStart)
 	p.expect(t, first, "")
-	p.add(2, journal.Overrun)
+	p.add(2, journal.LinkLost)
 	at, news := p.expect(t, first, "happened")
 	if _, again := p.expect(t, first, "happened"); len(past.Events) != 1 || len(news.Events) != 2 || len(again.Events) != 2 {
 		t.Errorf("got %d, %d and %d events, want 1, then 2, and 2 again for the same cursor", len(past.Events), len(news.Events), len(again.Events))
@@ -107,13 +106,6 @@ func TestPoll_sendsOnlyWhatHasChanged(t *testing.T) {
 	p.view.Taken, p.view.Actors = p.view.Taken.Add(time.Second), actors(p.view.Nodes[0].Node, "a")
 	at, _ = p.expect(t, at, "health actors")
 	p.add(10, journal.ContextOpened)
-	if at, news = p.expect(t, at, "happened"); len(news.Events) != 4 || news.Left != 6 {
-		t.Errorf("got %d events and %d left out, want the 4 that are kept, and 6", len(news.Events), news.Left)
-	}
-	p.missed += 3
-	if at, news = p.expect(t, at, "happened"); news.Left != 3 {
-		t.Errorf("got %d events left out, want the 3 that nodes have not sent", news.Left)
-	}
 	p.expect(t, at, "")
 }
 
@@ -124,10 +116,10 @@ func TestPoll_startsOverIfItCannotContinue(t *testing.T) {
 	newPolled().expect(t, at, fromTheStart) // Another registrar, or this one after a restart.
 	beyond := parseCursor(at)
 	beyond.journal = 99
-	for _, bad := range []string{"0-0-0-0-0-0", at[:17], "-1", strings.Repeat("f", 99), beyond.String()} {
+	for _, bad := range []string{"0-0-0-0-0", at[:17], "-1", strings.Repeat("f", 99), beyond.String()} {
 		p.expect(t, bad, fromTheStart)
 	}
-	p.add(5, journal.Overrun)
+	p.add(5, journal.LinkLost)
 	p.expect(t, at, fromTheStart)
 }
 

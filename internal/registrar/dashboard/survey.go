@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	// maxTyped is how many records are read for the types of the errors of a batch. An older run is taken to have the type
-	// of the last one with the same message.
+	// maxTyped is how many records are read for the causes of the failures of a batch. An older run is taken to have the
+	// type of the last one with the same message. Older programs are grouped by their exit status alone.
 	maxTyped = 1000
 	// The time that is left follows from this many of the latest ends, and needs at least minEnds.
 	recentEnds = 200
@@ -53,23 +53,23 @@ func (s *survey) add(run *journal.Run) {
 		s.spans = append(s.spans, span{run.Begun.UnixMilli(), run.Ended.UnixMilli()})
 	}
 	if run.State != journal.RunOK {
-		s.failures.add(new(s.user.view(*run)), func(pattern string) string { return s.typeOf(run, pattern) })
+		s.failures.add(new(s.user.view(*run)), func(pattern string) cause { return s.causeOf(run, pattern) })
 	}
 }
 
-// typeOf returns the type of the error of run, if the user may read that.
-func (s *survey) typeOf(run *journal.Run, pattern string) string {
-	if run.Exit != nil || !s.user.reads(run) {
-		return ""
+// causeOf returns the cause of run, if the user may read that.
+func (s *survey) causeOf(run *journal.Run, pattern string) cause {
+	if !hasCause(run, s.user) {
+		return cause{}
 	}
 	kind, isKnown := s.types[pattern]
 	if s.typed >= maxTyped && (isKnown || len(s.types) >= maxTracked) {
-		return kind
+		return cause{Type: kind}
 	}
 	s.typed++
-	kind = errorType(s.history, run, s.user)
-	s.types[pattern] = kind
-	return kind
+	c := causeOf(s.history, run, s.user)
+	s.types[pattern] = c.Type
+	return c
 }
 
 // A span is when a run has begun and ended, in milliseconds.

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/tandem-actors/tandem/discovery"
+	"github.com/tandem-actors/tandem/internal/base/actorname"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 )
 
@@ -70,7 +71,7 @@ func matches(r *discovery.Record, words []string) bool {
 	if len(words) == 0 {
 		return true
 	}
-	text := strings.ToLower(strings.Join(append([]string{r.Actor.Name, r.Actor.Node.Name, string(r.State)}, r.Endpoints...), "\n"))
+	text := strings.ToLower(strings.Join(append([]string{r.Actor.Name, actorname.Shown(r.Actor.Name), r.Actor.Node.Name, string(r.State)}, r.Endpoints...), "\n"))
 	for _, word := range words {
 		isID := len(word) >= minID && strings.Contains(r.Actor.UUID.String(), word)
 		if !isID && !strings.Contains(text, word) && !strings.Contains(stem(text), word) {

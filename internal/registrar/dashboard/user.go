@@ -70,6 +70,7 @@ type profile struct {
 	Owner     string    `json:"owner"`
 	Login     bool      `json:"login"`
 	Cluster   bool      `json:"cluster"`
+	Machines  bool      `json:"machines"`
 	Actions   bool      `json:"actions"`
 	MayStop   string    `json:"may_stop"`
 	MayRepeat string    `json:"may_repeat"`
@@ -89,7 +90,7 @@ func (d *Dashboard) me(r *http.Request, u user) (profile, error) {
 	v, owner := d.cfg.Look(), web.Owner(r.Context())
 	return profile{
 		Registrar: v.Registrar, Now: time.Now().UTC(), Degraded: v.Degraded, Owner: owner, Login: owner != "", Cluster: u.only == "",
-		Actions: d.cfg.Cancel != nil, MayStop: whose(stoppers), MayRepeat: whose(repeaters), Warnings: d.warningsFor(u),
+		Machines: u.only == "" && d.cfg.HasMachines, Actions: d.cfg.Cancel != nil, MayStop: whose(stoppers), MayRepeat: whose(repeaters), Warnings: d.warningsFor(u),
 	}, nil
 }
 

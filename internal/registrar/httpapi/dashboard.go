@@ -21,7 +21,7 @@ func (s *Server) dashboard() *dashboard.Dashboard {
 			return dashboard.View{Registrar: v.Name, Degraded: v.degraded, Taken: now.at, Nodes: now.nodes, Actors: now.actors, Ring: s.cfg.Ring}
 		},
 		Warnings: func() []string { return warningsOf(s.gradedChecks(new(Status))) },
-		Journal:  s.cfg.Journal.Ring(), Cancels: s.cfg.Journal.Cancels, Missed: s.cfg.Journal.Missed, Registry: s.feed.Ring,
+		Journal:  s.cfg.Journal.Ring(), Cancels: s.cfg.Journal.Cancels, Registry: s.feed.Ring,
 		Admit: s.admit, Stop: s.draining, Cancel: cancel,
 		Explain: func(ctx context.Context, id, owner string) (*journal.Explanation, error) {
 			if owner != "" {
@@ -29,6 +29,6 @@ func (s *Server) dashboard() *dashboard.Dashboard {
 			}
 			return s.findExplanation(ctx, id)
 		},
-		Logger: s.cfg.Logger, Work: s.cfg.Work,
+		Logger: s.cfg.Logger, Work: s.cfg.Work, HasMachines: s.cfg.Machines != nil,
 	})
 }

@@ -46,7 +46,7 @@ func TestPage_cancelsTheTreeOfARunThatHasEnded(t *testing.T) {
 	p.Run(`document.getElementById("cancel-reason").value = "only the root"`)
 	p.Click("#cancel-submit")
 	p.Shows("#outcome", "1 descendant goes on")
-	p.Click("#run-facts a", "Runs that it has started")
+	p.Click("#tree a", "List its runs")
 	p.Counts("#run-list tbody tr", 2)
 	p.Shows("#run-list", "due in")
 	p.Click(".heading button", "Cancel this tree")

@@ -92,6 +92,7 @@ func TestOwners_getNothingOfEachOther(t *testing.T) {
 		}
 	}
 	check("at first")
+	alice.await("dashboard/totals", `{"running":{"n":3},"waiting":{"n":0},"failed":{"n":1}}`)
 
 	// His work looks exactly like work that does not exist.
 	for _, method := range []string{"GET", "POST"} {
@@ -144,7 +145,7 @@ func TestOwners_whoObserveSeeAllAndReadAndStopTheirOwn(t *testing.T) {
 	alice, batch := users["alice"], identity.New()
 	failed := o.run("robert", identity.New(), batch, script{Say: "private", Times: 1, Fail: "public"})
 	open := o.run("robert", identity.New(), batch, script{Say: "private", Wait: true})
-	alice.expect("dashboard/me", "", 200, `"owner":"alice","login":true,"cluster":true,"actions":true,"may_stop":"own","may_repeat":"own"`)
+	alice.expect("dashboard/me", "", 200, `"owner":"alice","login":true,"cluster":true,"machines":false,"actions":true,"may_stop":"own","may_repeat":"own"`)
 	for _, path := range []string{"dashboard/runs", "dashboard/runs/" + failed, "dashboard/batches/" + batch.String(), "v1/runs/" + failed} {
 		if got := alice.expect(path, "", 200, failed, "public"); strings.Contains(got, "private") || strings.Contains(got, "KeyError") {
 			t.Errorf("%s has %s", path, got)
@@ -157,6 +158,10 @@ func TestOwners_whoObserveSeeAllAndReadAndStopTheirOwn(t *testing.T) {
 	}
 	for _, action := range []string{"cancel", "pause", "resume", "retry"} {
 		alice.expect("dashboard/batches/"+batch.String()+"/"+action, because, 403)
+	}
+	alice.expect("dashboard/runs/"+failed+"/retry", "{}", 403)
+	for _, action := range []string{"pause", "resume", "run"} {
+		alice.expect("dashboard/schedules/"+action, `{"owner":"robert","name":"nightly"}`, 403)
 	}
 	alice.expect("dashboard/cancel/"+open, because, 403)
 	alice.expect("dashboard/runs/cancel", fmt.Sprintf(`{"reason":"enough","ids":[%q]}`, open), 200, `"canceled":0`, "only with the work of alice")

@@ -51,8 +51,7 @@ func TestPage_cancelIsAskedForSeenAndExplained(t *testing.T) {
 	p.Shows("#outcome", "It is canceled")
 
 	p.Type(kb.Enter, "#menu a", "Overview")
-	p.Until(`document.querySelectorAll(".hops .told").length >= 3`)
-	p.Shows(".reasons text", "alice@dashboard: too expensive")
+	p.Shows("#stops", "too expensive", "reached 3 actors")
 	p.Type(kb.Enter, "#stops button", "alice@dashboard stopped render@three")
 	p.Shows("#explanation .verdict", "alice@dashboard canceled render@three.")
 	p.Shows("#explanation blockquote", "too expensive")
@@ -61,9 +60,9 @@ func TestPage_cancelIsAskedForSeenAndExplained(t *testing.T) {
 	}
 	p.Do(chromedp.KeyEvent(kb.Escape))
 	p.Counts("#explanation", 0)
-	p.Click(".hops .told path", "")
+	p.Click("#stops button")
 	p.Shows("#explanation .verdict", "alice@dashboard canceled render@three.")
-	p.Counts(".bars .running", 0)
+	p.Counts("#jobs", 0)
 	p.Type(kb.Enter, "#ask a", "Open its page")
 	p.Shows("#explained .verdict", "alice@dashboard canceled render@three.")
 }
@@ -76,16 +75,16 @@ func TestPage_cancelsOneJob(t *testing.T) {
 	w.node("two", "render")
 	p := open(t, w.HTTPURL)
 	defer p.Keep()
-	p.Shows(".lane", "two")
 	w.begin(one, "customer", job{Then: []string{"render"}})
 	w.begin(one, "other", job{Then: []string{"render"}})
-	p.Counts(".bars .running", 2)
-	p.Click(".bars .running", "customer")
-	p.Click("#ask button", "Cancel this job")
+	p.Counts("#jobs tbody tr", 2)
+	p.Shows("#total-running", "2")
+	p.Run(`[...document.querySelectorAll("#jobs tr")].find((row) => row.textContent.includes("customer")).querySelector("button").click()`)
 	p.Type("too expensive"+kb.Tab+"ann"+kb.Enter, "#cancel-reason")
 	p.Shows("#stops .stopped", "ann@dashboard stopped render@two")
 	p.Shows("#stops .stopped", "too expensive")
-	p.Until(`document.querySelectorAll(".bars .running").length === 1 && document.querySelectorAll(".bars .canceled").length === 1`)
+	p.Counts("#jobs tbody tr", 1)
+	p.Shows("#jobs", "other")
 	if _, err := one.Find(w.Context(), "render"); err != nil {
 		t.Error(err)
 	}
@@ -123,12 +122,12 @@ func TestPage_nodeThatIsKilledIsDead(t *testing.T) {
 	p.Counts("#ask button", 0) // This dashboard only shows.
 	p.Click("#explanation .close")
 	w.begin(one, "customer", job{Then: []string{"render"}})
-	overview.Counts(".bars .running", 1)
+	overview.Counts("#jobs tbody tr", 1)
 	kill()
 	p.Shows("#nodes .evicted .state", "dead")
 	p.Shows("#losses", "two was evicted")
 	p.Shows("#rows tr", "render", "dead")
-	overview.Counts(".bars .failed", 1)
+	overview.Counts("#jobs tbody tr", 0)
 	p.Click("#nodes button", "render")
 	p.Shows("#explanation", "render@two", "It ended with its node.")
 }
@@ -186,24 +185,6 @@ func TestLongPage_manyActorsAreGroups(t *testing.T) {
 	t.Logf("longest time between two of 60 frames: %.0f ms", longest)
 }
 
-// A page that stays open for days remembers no more than one that was opened just now,
-// however many contexts each count finds.
-func TestPage_forgetsWhatIsLongOver(t *testing.T) {
-	t.Parallel()
-	p := open(t, newWorld(t, daemon.Config{}).HTTPURL)
-	if n := browser.Eval[int](p, `import("/dashboard/story.js").then(({ Story }) => {
-		const story = new Story();
-		const node = { name: "one", uuid: "1" };
-		for (let at = 0; at < 100; at++) {
-			const contexts = Array.from({ length: 300 }, (_, i) => ({ context: at + "-" + i, actor: { name: "a", uuid: "2", node }, since: new Date(at * 10_000) }));
-			story.count({ total: 300, contexts }, at * 10_000);
-		}
-		return story.tasks.size;
-	})`); n < 300 || n > 2000 {
-		t.Errorf("it remembers %d contexts", n)
-	}
-}
-
 // Names and reasons are text, whatever is in them.
 func TestPage_hostileNamesAreText(t *testing.T) {
 	t.Parallel()
@@ -218,7 +199,7 @@ func TestPage_hostileNamesAreText(t *testing.T) {
 	p.Until(`document.documentElement.scrollWidth <= innerWidth`)
 	p.Go(w.HTTPURL)
 	w.begin(one, "<b>customer</b>", job{Then: []string{markup}})
-	p.Counts(".bars .running", 1)
+	p.Counts("#jobs tbody tr", 1)
 	const reason = "<svg onload=document.title='owned'>\x00\x1b[31m\u202eevil\u2066\nline"
 	w.cancel(one, "<i>mallory</i>", markup, reason)
 	p.Shows("#stops", "<i>mallory</i>")

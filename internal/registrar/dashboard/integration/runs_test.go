@@ -57,7 +57,8 @@ func TestPage_listsAndFiltersRunsAndShowsClientsApart(t *testing.T) {
 	}
 
 	p := open(t, w.HTTPURL)
-	p.Until(`["total-nodes", "total-clients"].map((id) => document.getElementById(id)?.textContent).join() === "2,1"`)
+	p.Shows("#size", "2 nodes")
+	p.Shows(".figures", "1 running", "1 waiting", "1 failed")
 	p.Shows("#failures tr", "last night", "ffmpeg -i <b>café</b>.mov", "alice", "failed exit status 1")
 	p.Click("#menu a", "Nodes")
 	p.Shows("#client-list", "alice")

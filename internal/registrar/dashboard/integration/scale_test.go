@@ -60,6 +60,8 @@ func TestLongPage_largeCluster(t *testing.T) {
 			{"/batches/" + batch.String(), "#failures", "400 runs"},
 			{"/pools", "#pools", "0 of 1,600"},
 			{"/pools?name=model", "#pool-list", "gpu-199"},
+			{"/pools?name=model&function=embed", "main:has(#rate) #runs", "page-199"},
+			{"/schedules", "#schedules", "no schedule"},
 			{"/nodes", "main:has(#rows) #nodes", "gpu-199"},
 		} {
 			p.Go(w.HTTPURL + page[0])

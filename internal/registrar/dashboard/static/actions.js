@@ -1,7 +1,7 @@
 // What users can do to work. Each function returns a button, or nothing if the user may not do that. It calls done when
 // something may have changed.
 
-import { get, post, Refusal } from './api.js';
+import { address, get, post, Refusal } from './api.js';
 import { checkbox, confirm, describe } from './dialog.js';
 import { el } from './dom.js';
 import { me } from './live.js';
@@ -46,7 +46,7 @@ export function cancelJob(what, id, by, done) {
 // cancelTree cancels a run or job with all of its descendants.
 export function cancelTree(id, done) {
   const ask = () => askToCancel({
-    title: `Cancel the tree of ${short(id)}?`, text: 'All of its runs end, also those that this list leaves out, and it takes no new run.', submit: 'Cancel the tree',
+    title: `Cancel the tree of ${short(id)}?`, text: 'All of its runs end, also those that this page leaves out, and it takes no new run.', submit: 'Cancel the tree',
     path: `dashboard/cancel/${encodeURIComponent(id)}`, body: { tree: true }, outcome: ended, done,
   });
   return mayStop() && button('Cancel this tree…', ask, 'button danger');
@@ -116,6 +116,29 @@ export function repeatFailures(batch, done) {
     },
   });
   return failed + canceled + lost > 0 && allows(me.may_repeat, batch.by) && button(failed + lost ? 'Run failures again…' : 'Run the rest again…', ask);
+}
+
+// retryRun queues the job of an ended run again, and goes to the new run.
+export function retryRun(run) {
+  const ask = () => confirm({
+    id: 'retry', title: `Retry run ${short(run.id)}?`, submit: 'Queue it again',
+    text: `A new run gets the same arguments.${run.state === 'lost' ? ' This one may have done some or all of its work.' : ''}`,
+    async send() {
+      const again = await post(`dashboard/runs/${run.id}/retry`);
+      location.assign(address(`runs/${again.id}`));
+      return 'It is queued again.';
+    },
+  });
+  return !run.call && allows(me.may_repeat, run.by) && button('Retry…', ask);
+}
+
+const scheduleActions = { pause: ['Pause', 'The schedule is paused. Its runs go on.'], resume: ['Resume', 'The schedule goes on.'], run: ['Run now', 'A run is queued.'] };
+
+// changeSchedule pauses, resumes or runs a schedule, as action says.
+export function changeSchedule({ owner, name }, action, done) {
+  const [text, outcome] = scheduleActions[action];
+  const send = () => post(`dashboard/schedules/${action}`, { owner, name }).then(() => outcome, describe).then(announce).finally(done);
+  return allows(action === 'pause' ? me.may_stop : me.may_repeat, owner) && button(text, send);
 }
 
 // withoutActions says how to stop work in a terminal, if the operator does not allow it here.

@@ -3,7 +3,7 @@
 import { el, name } from './dom.js';
 import { ago, link, table } from './parts.js';
 import { badge, stateName } from './runs.js';
-import { count, number, short } from './text.js';
+import { actorName, count, number, short } from './text.js';
 
 // The states of runs, in the order of a progress bar.
 const states = ['ok', 'error', 'deadline', 'lost', 'canceled', 'running', 'unknown', 'queued'];
@@ -31,7 +31,7 @@ export function batchTable(batches) {
     return [
       `${batch.id} ${batch.only_by} ${batch.only_label}`,
       link(`batches/${batch.id}`, {}, el('code', {}, short(batch.id))),
-      [batch.label && name(batch.label, { className: 'label' }), ' ', name(batch.actor ?? 'several actors', { className: 'actor' })],
+      [batch.label && name(batch.label, { className: 'label' }), ' ', name(batch.actor ? actorName(batch.actor) : 'several actors', { className: 'actor' })],
       name(batch.by ?? 'several'),
       [progress(batch), el('span', { className: 'note', title: batch.doubt }, `${number(batch.done)} of ${number(expected(batch))}${batch.doubt && !batch.missing ? '+' : ''}`)],
       [batchBadge(batch), ' ', failed > 0 && el('span', { className: 'error' }, batch.state === 'error' ? count(failed, 'run') : `${number(failed)} failed`)],

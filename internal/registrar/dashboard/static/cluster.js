@@ -2,29 +2,32 @@
 
 import { byId, el, name, patch, set, svg, sync } from './dom.js';
 import { explain } from './explain.js';
-import { since } from './live.js';
+import { Live, since } from './live.js';
 import { button, card, note } from './parts.js';
-import { clean, count, lasting, number, stem } from './text.js';
+import { actorName, clean, count, lasting, number, stem } from './text.js';
 
 const maxLinked = 24; // Maximum number of nodes with lines between them.
+const maxContexts = 300;
 const maxGroups = 8; // How many lines a node has, until the user asks for all.
 const silent = 5000; // Milliseconds of silence after which a node that is up is marked as quiet.
 
 export class Cluster {
   opened = new Set(); // Nodes whose actors are all shown.
+  contexts = []; // Those that are open.
 
   // filter shows the actors that match a text.
   constructor(watch, filter) {
-    Object.assign(this, { watch, filter, story: watch.story, cards: el('div') });
+    Object.assign(this, { watch, filter, cards: el('div') });
     const map = el('div', { id: 'map' }, svg('svg', { id: 'links', 'aria-hidden': true }), this.cards);
     this.element = card('cluster', 'Nodes and their actors', el('p', { id: 'cluster-note', className: 'note' }), map);
     new ResizeObserver(() => this.drawLinks()).observe(map);
+    new Live(el('div'), 'v1/contexts', { limit: maxContexts }, ({ contexts }) => void (this.contexts = contexts));
   }
 
   draw() {
     const { nodes, clients, more } = this.watch.health;
     this.linked = nodes.length + clients > 1 && nodes.length <= maxLinked;
-    patch(byId('cluster-note'), this.linked ? 'Dashed lines are open contexts between nodes.' : more && `${count(more, 'more node')} not shown.`);
+    patch(byId('cluster-note'), this.linked ? 'Dashed lines are jobs between nodes.' : more && `${count(more, 'more node')} not shown.`);
     this.load = this.count();
     patch(this.cards,
       nodes.length > 0 ? el('ul', { id: 'nodes' }, nodes.map((node) => this.node(node))) : noNodes(),
@@ -37,7 +40,7 @@ export class Cluster {
   // count returns the number of open contexts by the uuid of the actor, by its group, and by the node that opened them.
   count() {
     const load = new Map();
-    for (const { actor, opener } of this.story.open()) {
+    for (const { actor, opener } of this.contexts) {
       for (const key of [actor.uuid, actor.node.uuid + stem(actor.name), `by ${opener?.node.uuid}`]) load.set(key, (load.get(key) ?? 0) + 1);
     }
     return load;
@@ -70,7 +73,7 @@ export class Cluster {
 
   entry(node, g) {
     const key = g.uuid ?? node.uuid + g.name;
-    const text = g.all || g.more ? `${number(g.count)} more` : [name(g.name), g.count > 1 && el('span', { className: 'note' }, ` × ${number(g.count)}`)];
+    const text = g.all || g.more ? `${number(g.count)} more` : [name(actorName(g.name)), g.count > 1 && el('span', { className: 'note' }, ` × ${number(g.count)}`)];
     const choose = () => {
       if (g.uuid) return explain(g.uuid, { name: g.name, uuid: g.uuid, node }, node);
       if (!g.all) return this.filter(g.more ? node.name : `${g.name} ${node.name}`);
@@ -86,7 +89,7 @@ export class Cluster {
   drawLinks() {
     const map = byId('map').getBoundingClientRect();
     const links = new Map();
-    for (const task of this.linked ? this.story.open() : []) {
+    for (const task of this.linked ? this.contexts : []) {
       if (!task.opener || task.opener.node.uuid === task.actor.node.uuid) continue;
       const from = this.find(task.opener);
       const to = this.find(task.actor);

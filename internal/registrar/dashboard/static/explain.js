@@ -1,4 +1,4 @@
-// The dialog that explains a bar, an arrow or an actor.
+// The dialog that explains a cancel or an actor.
 
 import { cancelActor, cancelJob } from './actions.js';
 import { address, get, Refusal } from './api.js';

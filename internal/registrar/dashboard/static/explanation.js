@@ -12,7 +12,7 @@ export function explanation(x, what) {
   return [
     el('p', { className: 'verdict' }, verdict(x, what ?? (x.actor ? who(x.actor) : 'It'))),
     reason && el('blockquote', { dir: 'auto', className: x.canceller ? 'canceled' : '' }, clean(reason)),
-    x.path?.length > 0 && [el('h3', {}, x.actors ? `Reached ${count(x.actors, 'actor')} and ${count(x.contexts ?? 0, 'context')}` : 'Path of the cancel'), path(steps(x))],
+    x.path?.length > 0 && [el('h3', {}, x.actors ? `Reached ${count(x.actors, 'actor')} and ${count(x.contexts ?? 0, 'job')}` : 'Path of the cancel'), path(steps(x))],
     details(x, !what),
   ];
 }
@@ -35,7 +35,7 @@ function details(x, aboutWork) {
   const isLinked = /^https?:\/\//.test(x.trace_url ?? '');
   return facts({
     When: time(x.time),
-    ...(aboutWork && { Job: code(x.job), Endpoint: x.endpoint && name(x.endpoint), 'Opened by': x.opener && name(who(x.opener)) }),
+    ...(aboutWork && { Job: code(x.job), Endpoint: x.endpoint && name(x.endpoint), 'Started by': x.opener && name(who(x.opener)) }),
     Cancel: code(x.wave),
     Trace: isLinked ? el('a', { href: x.trace_url, target: '_blank', rel: 'noreferrer' }, code(x.trace)) : code(x.trace),
     'All cancels': x.cancels?.map((c) => el('p', {}, name(who(c.canceller)), c.reason && [': ', name(c.reason)])),

@@ -135,6 +135,6 @@ export class Log {
     }
     if (this.dropped) return [gone, note('The log is too long for this page, which shows its end. Search and Save cover all of it.')];
     if (this.skipped) return [gone, note('This is the end of the log. ', button('Show all of it', () => this.restart('', 0), 'link'))];
-    return gone || (this.box.hidden && !more && note(over ? 'The run has printed nothing.' : 'The run has printed nothing yet.'));
+    return gone || (this.box.hidden && !more && note(over ? 'It has printed nothing.' : 'It has printed nothing yet.'));
   }
 }

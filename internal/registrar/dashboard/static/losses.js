@@ -41,7 +41,7 @@ export class Losses {
   event(e) {
     const key = `${e.node.uuid}${e.seq}`;
     if (e.kind === 'link_lost') {
-      this.#add({ key, at: e.at, kind: e.kind, who: e.node.name, what: `lost ${who(e.peer)}, with ${count(e.count ?? 0, 'context')}`, why: e.reason });
+      this.#add({ key, at: e.at, kind: e.kind, who: e.node.name, what: `lost ${who(e.peer)}, with ${count(e.count ?? 0, 'job')}`, why: e.reason });
     } else if (e.kind === 'process_step' && e.reason) { // The last step.
       if (e.context && e.outcome === 'asked') return; // Every canceled job of a pool ends like this.
       const left = e.count ? `; ${count(e.count, 'process')} could not be killed` : '';

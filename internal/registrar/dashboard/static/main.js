@@ -5,6 +5,7 @@ import { address, get, post, root } from './api.js';
 import { byId, el, name, patch, write } from './dom.js';
 import { me, start } from './live.js';
 import { link } from './parts.js';
+import { keepScroll } from './scroll.js';
 import { clean } from './text.js';
 
 const [section, id] = location.pathname.slice(root.pathname.length).split('/');
@@ -18,7 +19,10 @@ function pageName() {
 
 function showHeader() {
   write(byId('registrar'), clean(me.registrar));
-  const pages = { '': 'Overview', runs: 'Runs', batches: 'Batches', ...(me.cluster && { pools: 'Pools', nodes: 'Nodes' }) };
+  const pages = {
+    '': 'Overview', runs: 'Runs', batches: 'Batches', schedules: 'Schedules',
+    ...(me.cluster && { pools: 'Pools' }), ...(me.machines && { machines: 'Machines' }), ...(me.cluster && { nodes: 'Nodes' }),
+  };
   patch(byId('menu'), Object.entries(pages).map(([path, title]) => el('a', { href: address(path), ariaCurrent: path === section ? 'page' : undefined }, title)));
   const logOut = () => post('logout').catch(() => {}).then(() => location.assign(address('login')));
   if (me.login) patch(byId('user'), name(me.owner), el('button', { type: 'button', className: 'link', onclick: logOut }, 'Log out'));
@@ -31,9 +35,10 @@ byId('find').addEventListener('submit', async (event) => {
   location.assign(isKnownId ? address(`explain/${text}`) : address('runs', { q: text }));
 });
 
+keepScroll();
 const [page] = await Promise.all([import(`./pages/${pageName()}.js`), start()]);
 showHeader();
-if (me.cluster || !['pools', 'nodes'].includes(section)) {
+if (me.cluster || !['pools', 'machines', 'nodes'].includes(section)) {
   page.show(byId('page'), query, id);
 } else {
   byId('page').append(el('h1', {}, 'Not allowed'), el('p', {}, 'This page needs a token with the scope observe. Yours shows ', link('runs', {}, 'your own runs'), '.'));

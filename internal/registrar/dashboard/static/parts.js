@@ -23,6 +23,15 @@ export function card(id, title, tools, ...children) {
     el('div', { className: 'head' }, el('h2', { id: `${id}-title` }, title), tools), children);
 }
 
+// choices returns links to variants of a page. options maps each value of the parameter key to its text.
+export function choices(id, label, path, query, key, options) {
+  return el('nav', { id, className: 'choices', ariaLabel: label, data: { key: id } }, Object.entries(options).map(([value, text]) =>
+    el('a', { href: address(path, { ...query, after: '', [key]: value }), ariaCurrent: value === (query[key] ?? '') ? 'true' : undefined }, text)));
+}
+
+// spans are the times by which lists filter.
+export const spans = { '': 'Any time', '1h': 'Hour', '24h': 'Day', '168h': 'Week' };
+
 export const note = (...children) => el('p', { className: 'note' }, children);
 
 // warning returns a message that something may be wrong or missing, or nothing if why is empty.
@@ -41,11 +50,11 @@ export function facts(values) {
     Object.entries(values).map(([what, value]) => value && el('div', { data: { key: what } }, el('dt', {}, what), el('dd', {}, value))));
 }
 
-// figures returns large numbers with their names. Each is [id, number, name, path of a page or nothing].
+// figures returns large numbers with their names. Each is [id, number, name], and may have the path and the query of a page.
 export function figures(...all) {
-  return el('ul', { className: 'figures', data: { key: 'figures' } }, all.filter(Boolean).map(([id, value, what, path]) => {
+  return el('ul', { className: 'figures', data: { key: 'figures' } }, all.filter(Boolean).map(([id, value, what, path, query]) => {
     const parts = [el('strong', { id }, value), ' ', what];
-    return el('li', {}, path ? link(path, {}, parts) : parts);
+    return el('li', {}, path ? link(path, query, parts) : parts);
   }));
 }
 

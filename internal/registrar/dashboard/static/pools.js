@@ -2,7 +2,7 @@
 
 import { el, name } from './dom.js';
 import { link, silence, table, warning } from './parts.js';
-import { clean, count, duration, number } from './text.js';
+import { clean, count, duration, number, poolName } from './text.js';
 
 const maxSilent = 5; // So many nodes with unknown runs get a warning each.
 
@@ -39,8 +39,8 @@ export function warnings(answer) {
 // longestWait says for how long the oldest job of a pool has waited.
 export const longestWait = (pool) => (pool.wait_seconds ? duration(1000 * pool.wait_seconds) : '');
 
-// poolName returns the name of a pool as its settings have it. A pool with per_key is a kind of entities.
-export const poolName = (text) => text.replace(/^kind:/, '');
+// poolLink returns the link to the page of a pool, or to that of one of its functions.
+export const poolLink = (pool, f) => link('pools', { name: pool, function: f }, name([poolName(pool), f].filter(Boolean).join('/')));
 
 // poolTable lists pools. plot returns the content of a further column, if it is given.
 export function poolTable(pools, plot) {
@@ -48,7 +48,7 @@ export function poolTable(pools, plot) {
   const figure = (n, what) => [number(n), el('span', { className: 'narrow' }, ` ${what}`)];
   return table(columns, pools, (pool) => [
     pool.name,
-    [link('pools', { name: pool.name }, name(poolName(pool.name))), ' ', name(troubles(pool), { className: 'error' })],
+    [poolLink(pool.name), ' ', name(troubles(pool), { className: 'error' })],
     pool.workers > 0 && [
       el('span', { className: 'progress' }, el('i', { data: { state: 'running' }, style: { width: `${(100 * (pool.busy ?? 0)) / pool.workers}%` } })),
       el('span', { className: 'note' }, `${number(pool.busy)} of ${number(pool.workers)}`),

@@ -4,7 +4,7 @@ import { el, name } from './dom.js';
 import { explain } from './explain.js';
 import { Live, since } from './live.js';
 import { button, card, note, table } from './parts.js';
-import { clean, count, lasting, number } from './text.js';
+import { actorName, clean, count, lasting, number } from './text.js';
 
 const stale = 15_000; // Milliseconds of silence that fill the bar.
 
@@ -30,7 +30,7 @@ export class Registry {
 
   ask(change) {
     Object.assign(this.live.query, change);
-    history.replaceState(null, '', `?${new URLSearchParams(this.live.query)}`);
+    history.replaceState(history.state, '', `?${new URLSearchParams(this.live.query)}`);
     this.live.refresh();
   }
 
@@ -54,7 +54,7 @@ export class Registry {
     const meter = el('meter', { max: stale, low: stale / 3, high: (stale * 2) / 3, optimum: 0, value: Math.min(silence, stale), ariaLabel: 'Silence of its node' });
     return [
       r.actor.uuid,
-      button(name(r.actor.name), () => explain(r.actor.uuid, r.actor, this.watch.nodes.get(r.actor.node.uuid)), 'link'),
+      button(name(actorName(r.actor.name)), () => explain(r.actor.uuid, r.actor, this.watch.nodes.get(r.actor.node.uuid)), 'link'),
       name(r.actor.node.name),
       name((r.endpoints ?? []).map(clean).join(', '), { className: 'note' }),
       el('span', { className: state }, state === 'evicted' ? 'dead' : state),

@@ -1,9 +1,9 @@
 // Runs, as lists show them.
 
 import { el, name } from './dom.js';
-import { since } from './live.js';
-import { ago, link, table } from './parts.js';
-import { clean, duration, lasting, number, short, who } from './text.js';
+import { Live, since } from './live.js';
+import { ago, card, link, note, table, warning } from './parts.js';
+import { actorName, clean, duration, lasting, number, short, who, withPlainNames } from './text.js';
 
 const stateNames = { ok: 'succeeded', error: 'failed', deadline: 'timed out' };
 
@@ -12,21 +12,16 @@ export const stateName = (state) => stateNames[state] ?? clean(state);
 // badge shows the state of a run or a batch.
 export const badge = (state) => el('span', { className: 'badge', data: { state } }, stateName(state));
 
+export const failedStates = 'error,deadline,lost';
+
 export const isActive = (run) => ['queued', 'running', 'unknown'].includes(run.state);
 
-// decoded returns the name of an entity with its key as people write it, and any other name as it is.
-function decoded(actor) {
-  try {
-    return actor.startsWith('entity:') ? decodeURIComponent(actor) : actor;
-  } catch {
-    return actor;
-  }
-}
+export const functionOf = (run) => run.endpoint.replace(/:exec$/, '');
 
 // target names what a run runs. A program's usual endpoint is left out.
 export function target(run) {
-  const endpoint = run.endpoint.replace(/:exec$/, '');
-  return clean(decoded(run.actor.name)) + (['run', '', run.actor.name].includes(endpoint) ? '' : `/${clean(endpoint)}`);
+  const endpoint = functionOf(run);
+  return clean(actorName(run.actor.name)) + (['run', '', run.actor.name].includes(endpoint) ? '' : `/${clean(endpoint)}`);
 }
 
 // took says for how long a worker has had the run, if that is known.
@@ -45,19 +40,23 @@ export const attempt = ({ attempt: n = 1, retries = 0 }) => (retries > 0 || n > 
 // remark returns the text after the state of a run.
 function remark(run) {
   const left = run.state === 'queued' && run.not_before ? -since(run.not_before) : 0;
-  return [cause(run), run.attempt > 1 && `attempt ${attempt(run)}`, left > 0 && `due in ${lasting(left)}`, isActive(run) && progress(run)].filter(Boolean).join(', ');
+  const waits = left > 0 ? `due in ${lasting(left)}` : !run.reason && run.waits?.text;
+  return [cause(run), run.attempt > 1 && `attempt ${attempt(run)}`, waits, isActive(run) && progress(run)].filter(Boolean).join(', ');
 }
+
+// stateOf returns the state of a run, with its cause.
+export const stateOf = (run) => [badge(run.state), ' ', name(remark(run), { className: 'note' })];
 
 // cause says why a run has not succeeded.
 function cause(run) {
-  const parts = run.state === 'canceled' ? [`by ${who(run.canceller)}`, run.reason] : [run.error_type, withoutSource(run, run.reason ?? '')];
+  const parts = run.state === 'canceled' ? [`by ${who(run.canceller)}`, run.reason] : [run.error_type, withoutSource(run, run.reason ?? ''), run.error_line];
   return parts.filter(Boolean).join(': ');
 }
 
 // withoutSource returns the message of an error without the name of the run's own actor in front.
 export function withoutSource(run, message) {
   const source = `${run.actor.name}@${run.actor.node?.name}: `;
-  return message.startsWith(source) ? message.slice(source.length) : message;
+  return withPlainNames(message.startsWith(source) ? message.slice(source.length) : message);
 }
 
 // runTable lists runs. If select is given, it returns the first cell of each run, and that of the header for undefined.
@@ -67,10 +66,18 @@ export function runTable(runs, select) {
     run.id,
     ...(select ? [select(run)] : []),
     link(`runs/${run.id}`, {}, el('code', {}, short(run.id))),
-    [run.label && name(run.label, { className: 'label' }), ' ', name(target(run), { className: 'actor' }), ' ', name(run.summary, { className: 'arguments' })],
+    [run.call && el('span', { className: 'label' }, 'call'), run.label && name(run.label, { className: 'label' }), ' ', name(target(run), { className: 'actor' }), ' ', name(run.summary, { className: 'arguments' })],
     name(run.by),
-    [badge(run.state), ' ', name(remark(run), { className: 'note' })],
+    stateOf(run),
     took(run),
     ago(run.since),
   ]);
+}
+
+// showRuns adds the latest runs that a filter selects to parent.
+export function showRuns(parent, filter) {
+  const q = Object.entries(filter).filter(([, value]) => value).map(([key, value]) => `${key}:"${value}"`).join(' ');
+  const all = () => el('div', { className: 'tools' }, link('runs', { q, state: failedStates }, 'Show failures'), link('runs', { q }, 'Show all'));
+  return new Live(parent.appendChild(el('div')), 'dashboard/runs', { ...filter, limit: 10 }, ({ runs, next, doubt }) => card('runs', 'Latest runs and failed calls', all(),
+    warning(doubt, 'Some may be missing. '), runs.length > 0 ? runTable(runs) : note(next ? 'There is none among the latest of the cluster.' : 'There is none.')), () => 3000);
 }

@@ -9,10 +9,38 @@ export const clean = (text) => String(text ?? '').replace(tricks, (c) => (c === 
 // cleanLines is like clean, but keeps lines and tabs.
 export const cleanLines = (text) => text.replaceAll('\r\n', '\n').replace(tricks, (c) => (c === '\n' || c === '\t' ? c : '\ufffd'));
 
+// poolName returns the name of a pool as its settings have it. The registry calls a pool with per_key kind:NAME.
+export const poolName = (text) => text.replace(/^kind:/, '');
+
+// poolOf returns the name by which the registry knows the pool of an actor.
+export const poolOf = (actor) => (actor.startsWith('entity:') ? `kind:${decoded(actor.split(':')[1])}` : actor);
+
+// actorName returns the name of an actor as commands show it. That of an entity has no escapes.
+export function actorName(text) {
+  if (!text.startsWith('entity:')) return poolName(text);
+  const [start, hash] = text.split('%%'); // A long name is cut, and ends in a hash.
+  return decoded(start) + (hash ? '…' : '');
+}
+
+// withPlainNames applies actorName to the actors that a message names with their nodes.
+export const withPlainNames = (text) => text.replace(/\b(entity:[\w.~%-]+:[\w.~%-]*|kind:[^\s@]+)(?=@)/g, (actor) => actorName(actor));
+
+// decoded removes the escapes of text. It leaves out a last character that is cut.
+function decoded(text) {
+  for (let end = text.length; end >= Math.max(0, text.length - 12); end--) {
+    try {
+      return decodeURIComponent(text.slice(0, end));
+    } catch {
+      continue;
+    }
+  }
+  return text;
+}
+
 // who returns name@node.
 export function who(actor) {
   if (!actor) return 'nobody';
-  return actor.uuid === actor.node.uuid || !actor.node.name ? clean(actor.name) : `${clean(actor.name)}@${clean(actor.node.name)}`;
+  return actor.uuid === actor.node.uuid || !actor.node.name ? clean(actorName(actor.name)) : `${clean(actorName(actor.name))}@${clean(actor.node.name)}`;
 }
 
 // short returns the digits of an id that commands print.

@@ -1,12 +1,10 @@
-// What the registrar reports about nodes, actors and contexts.
+// What the registrar reports about nodes, actors and cancels.
 
-import { get, Refusal } from './api.js';
 import { follow } from './feed.js';
-import { now, poll, report } from './live.js';
+import { report } from './live.js';
 import { Losses } from './losses.js';
 import { Story } from './story.js';
 
-const census = 3000; // Milliseconds between two requests for the running contexts.
 const visit = 3000; // Milliseconds after which a node without actors is shown.
 
 // A Watch follows the cluster. It calls draw after each change, and at least once a second.
@@ -17,7 +15,6 @@ export class Watch {
   nodes = new Map(); // With the clients.
   clients = [];
   actors = {}; // The groups of actors on each node.
-  unlisted = 0; // Running contexts that story lacks.
   #arrivals = new Map(); // When each node was first seen. Commands join as nodes for a moment, to call or to cancel.
   #isDue = false;
 
@@ -32,7 +29,6 @@ export class Watch {
       hello: heard(this.#hello), health: heard(this.#health), actors: heard((news) => (this.actors = news)), happened: heard(this.#happened),
       lost: () => report(this, false),
     });
-    poll((signal) => this.#count(signal));
     setInterval(() => this.#changed(), 1000);
   }
 
@@ -60,7 +56,6 @@ export class Watch {
     this.clients = nodes.filter((n) => n.client && n.state !== 'evicted');
     this.health = { ...news, nodes: nodes.filter((n) => !n.client) };
     this.nodes = new Map(nodes.map((n) => [n.uuid, n]));
-    this.story.bury(new Set(nodes.filter((n) => n.state === 'evicted').map((n) => n.uuid)), now());
   }
 
   #happened(news) {
@@ -69,20 +64,6 @@ export class Watch {
       this.losses.event(e);
     }
     for (const e of news.changes ?? []) this.losses.change(e);
-    this.story.omit(news, now());
-  }
-
-  // count requests the running contexts, since events do not include all of them.
-  async #count(signal) {
-    const asked = now();
-    try {
-      const running = await get('v1/contexts', { limit: 300 }, signal);
-      this.story.count(running, asked);
-      this.unlisted = Math.max(0, running.total - running.contexts.length);
-      this.#changed();
-    } catch (error) {
-      if (!(error instanceof Refusal)) throw error; // After a refusal, the events alone count.
-    }
-    return census;
+    this.story.isPartial ||= news.left > 0;
   }
 }

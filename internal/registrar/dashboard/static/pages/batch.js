@@ -6,8 +6,8 @@ import { batchBadge, counts, expected, progress } from '../batches.js';
 import { el, name } from '../dom.js';
 import { Live, since } from '../live.js';
 import { card, copyLink, facts, heading, link, note, time, warning } from '../parts.js';
-import { badge, runTable, stateName } from '../runs.js';
-import { clean, count, duration, lasting, number, short } from '../text.js';
+import { badge, failedStates, runTable, stateName } from '../runs.js';
+import { actorName, clean, count, duration, lasting, number, short } from '../text.js';
 
 const maxRunning = 20;
 
@@ -16,12 +16,12 @@ export function show(main, query, id) {
   main.append(top, below);
   let running;
   const live = new Live(top, `dashboard/batches/${id}`, {}, (batch) => {
-    if (id !== batch.id) history.replaceState(null, '', address(`batches/${batch.id}`)); // Its last digits may fit others later.
+    if (id !== batch.id) history.replaceState(history.state, '', address(`batches/${batch.id}`)); // Its last digits may fit others later.
     running ??= new Live(below, 'dashboard/runs', { batch: batch.id, state: 'running,unknown', limit: maxRunning },
       ({ runs }) => runs.length > 0 && card('running', 'Running now', undefined, runsIn(batch, runs)));
     const actions = [pauseBatch, repeatFailures, cancelBatch].map((action) => action(batch, live.refresh));
     return [
-      heading(batch.label ?? `Batch ${short(batch.id)}`, batchBadge(batch), actions, copyLink()),
+      heading(batch.label ?? (batch.actor ? `Batch of ${actorName(batch.actor)}` : `Batch ${short(batch.id)}`), batchBadge(batch), actions, copyLink()),
       batch.missing > 0 && batch.over ? warning(batch.doubt, 'Repeat the command that has made this batch. ') : warning(batch.doubt, 'The figures may be wrong. '),
       summary(batch),
       failures(batch),
@@ -40,7 +40,7 @@ function summary(batch) {
     progress(batch),
     el('ul', { className: 'counts' }, counts(batch).map(([state, n]) => el('li', { data: { state, key: state } }, runsOf(batch, state, `${number(n)} ${stateName(state)}`)))),
     facts({
-      Command: batch.actor && name(batch.actor),
+      Command: batch.actor && name(actorName(batch.actor)),
       Owner: batch.by && name(batch.by),
       Requested: time(batch.since),
       Duration: duration(batch.ended ? Date.parse(batch.ended) - Date.parse(batch.since) : since(batch.since)),
@@ -63,7 +63,7 @@ function failures(batch) {
     el('summary', {}, el('strong', {}, count(n, 'run')), badge(state), el('bdi', {}, clean(error))),
     runsIn(batch, runs),
     n > runs.length && note(`These are the newest ${runs.length}. `, runsOf(batch, state, `Show all that ${state === 'canceled' || state === 'lost' ? 'were ' : ''}${stateName(state)}`)));
-  return batch.failures?.length > 0 && card('failures', 'Failures by error', undefined, batch.failures.map(group),
+  return batch.failures?.length > 0 && card('failures', 'Failures by cause', undefined, batch.failures.map(group),
     batch.ungrouped > 0 && note(`These groups leave out ${count(batch.ungrouped, 'older run')}.`),
-    batch.more_failures > 0 && note(`${count(batch.more_failures, 'more run')} had other errors. `, runsOf(batch, 'error,deadline,lost', 'Show all failures')));
+    batch.more_failures > 0 && note(`${count(batch.more_failures, 'more run')} had other errors. `, runsOf(batch, failedStates, 'Show all failures')));
 }

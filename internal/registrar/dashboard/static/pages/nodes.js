@@ -5,7 +5,7 @@ import { el, name, patch } from '../dom.js';
 import { Live, since } from '../live.js';
 import { card, heading, note, table } from '../parts.js';
 import { Registry } from '../registry.js';
-import { count, lasting } from '../text.js';
+import { actorName, count, lasting } from '../text.js';
 import { Watch } from '../watch.js';
 
 const maxLeases = 20;
@@ -25,7 +25,7 @@ export function show(main, query) {
 function leases({ total, leases }) {
   const columns = { name: 'Name', by: 'Holder', age: 'For', last: 'Last holder' };
   const row = ({ name: text, holder, since: from, last }) => [
-    text, name(text), name(holder?.name ?? 'nobody'), from && lasting(since(from)),
+    text, name(actorName(text)), name(holder?.name ?? 'nobody'), from && lasting(since(from)),
     last && [name(last.holder.name), ' ', name(`lost it ${lasting(since(last.at))} ago: ${last.why}`, { className: 'note' })],
   ];
   return total > 0 && card('leases', 'Singletons and entities', note(total > leases.length && `${leases.length} of `, count(total, 'name')),

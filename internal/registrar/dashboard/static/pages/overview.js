@@ -1,14 +1,15 @@
-// The overview: the state of the cluster, who stopped what, and the latest work. A user who may not observe the cluster
-// sees only their own work.
+// The overview: what runs, waits and has failed, what needs attention, and who stopped what. A user who may not observe
+// the cluster sees only their own work.
 
 import { cancelJob } from '../actions.js';
 import { batchTable } from '../batches.js';
 import { el, name, patch } from '../dom.js';
 import { Live, me } from '../live.js';
 import { ago, card, figures, heading, link, note, table, warning } from '../parts.js';
-import { poolTable, warnings } from '../pools.js';
-import { badge, runTable } from '../runs.js';
-import { Stops } from '../stops.js';
+import { poolLink, poolTable, troubles, warnings } from '../pools.js';
+import { badge, failedStates, runTable, target } from '../runs.js';
+import { scheduleLink } from '../schedules.js';
+import { stops } from '../stops.js';
 import { clean, count, number, short } from '../text.js';
 import { Watch } from '../watch.js';
 
@@ -16,50 +17,94 @@ const few = 5; // Rows of each table.
 const maxJobs = 100;
 
 export function show(main) {
-  const slot = () => main.appendChild(el('div'));
-  main.append(heading(me.cluster ? 'Overview' : `Work of ${me.owner}`));
-  if (me.cluster) showCluster(main, slot());
-  else showJobs(slot());
-  new Live(slot(), 'dashboard/batches', { limit: few }, ({ batches }) => batches?.some((b) => b.id) && card('batches', 'Batches', all('batches', {}), batchTable(batches)));
-  const failures = { state: 'error,deadline,lost' };
+  const slot = (props) => main.appendChild(el('div', props));
+  const size = el('ul', { id: 'size' });
+  main.append(heading(me.cluster ? 'Overview' : `Work of ${me.owner}`, undefined, size));
+  new Live(slot({ className: 'totals' }), 'dashboard/totals', {}, totals);
+  const attention = new Attention(slot());
+  const failures = { state: failedStates };
   new Live(slot(), 'dashboard/runs', { ...failures, limit: few }, ({ runs }) => runs.length > 0 && card('failures', 'Latest failures', all('runs', failures), runTable(runs)));
+  if (me.cluster) showCluster(slot(), size, attention);
+  showJobs(slot());
   new Live(slot(), 'dashboard/runs', { limit: 2 * few }, ({ runs, doubt }) => card('runs', 'Latest runs', all('runs', {}),
     warning(doubt, 'Some may be missing. '),
     runs.length > 0 ? runTable(runs) : note('There is no run yet. ', el('code', {}, 'tandem exec -d POOL'), ' starts one.')));
-  if (me.cluster) new Live(slot(), 'v1/pools', {}, pools);
+  new Live(slot(), 'dashboard/batches', { limit: few }, ({ batches }) => batches?.some((b) => b.id) && card('batches', 'Batches', all('batches', {}), batchTable(batches)));
+  attention.follow('dashboard/schedules', ({ schedules }) => schedules.filter((s) => !s.paused && s.reason).map((s) => item('Schedule ', scheduleLink(s), s.reason)));
+  if (!me.cluster) return;
+  new Live(slot(), 'v1/pools', {}, (answer) => pools(answer, attention));
+  if (!me.machines) return;
+  attention.follow('v1/machines', ({ machines }) => machines.filter((m) => m.state === 'absent')
+    .map((m) => item('Machine ', link('machines', { name: m.name }, name(m.name)), 'it is absent')));
 }
 
 const all = (path, query) => el('div', { className: 'tools' }, link(path, query, 'Show all'));
 
-function showCluster(main, totals) {
-  const figure = (n, what, path) => [`total-${what.split(' ').at(-1)}s`, number(n), n === 1 ? what : `${what}s`, path];
+function totals({ running, waiting, failed, doubt }) {
+  const text = ({ n, more }) => number(n) + (more ? '+' : '');
+  return [
+    figures(
+      ['total-running', text(running), 'running', 'runs', { state: 'running,unknown' }],
+      ['total-waiting', text(waiting), 'waiting', 'runs', { state: 'queued' }],
+      ['total-failed', text(failed), 'failed in the last day', 'runs', { state: failedStates, within: '24h' }]),
+    warning(doubt, 'These figures may be too low. '),
+  ];
+}
+
+// An Attention is the section with what an operator should look at. Several sources fill it.
+class Attention {
+  #items = new Map();
+
+  constructor(slot) {
+    this.slot = slot;
+  }
+
+  // set replaces the items of a source, of which it shows no more than most.
+  set(source, items, most = few) {
+    const all = items.filter(Boolean);
+    this.#items.set(source, all.length > most ? [...all.slice(0, most), note(`And ${number(all.length - most)} more.`)] : all);
+    const shown = [...this.#items.values()].flat().map((e) => e.cloneNode(true));
+    patch(this.slot, shown.length > 0 && card('attention', 'Needs attention', undefined, shown));
+  }
+
+  // follow keeps the items of a route up to date. The other sections report an outage.
+  follow(path, items) {
+    new Live(el('div'), path, {}, (answer) => this.set(path, items(answer)), () => 10_000);
+  }
+}
+
+const item = (kind, subject, why) => el('p', { className: 'warning' }, kind, subject, `: ${clean(why)}.`);
+
+// showCluster shows who stopped what, and the size of the cluster.
+function showCluster(slot, size, attention) {
+  const figure = (n, what) => el('li', {}, link('nodes', {}, el('strong', { id: `total-${what}s` }, number(n)), ` ${what}${n === 1 ? '' : 's'}`));
   const watch = new Watch(() => {
-    const { health, story, unlisted } = watch;
-    patch(totals, figures(
-      figure(health.up, 'node', 'nodes'), health.suspect > 0 && figure(health.suspect, 'suspect', 'nodes'), figure(health.clients, 'client'),
-      figure(health.actors, 'actor', 'nodes'), figure(story.open().length + unlisted, 'open context'), figure(story.stops().length, 'cancel')));
-    stops.draw();
+    const { health, story } = watch;
+    attention.set('nodes', health.nodes.filter((n) => n.state === 'suspect').map((n) => item('Node ', link('nodes', { filter: n.name }, name(n.name)), 'it does not answer')));
+    patch(slot, stops(story));
+    patch(size, figure(health.up, 'node'), figure(health.actors, 'actor'));
   });
-  totals.className = 'totals';
-  const stops = new Stops(main, watch);
 }
 
 // pools lists the pools at which the most jobs wait.
-function pools(answer) {
+function pools(answer, attention) {
+  attention.set('queue', warnings(answer), Infinity);
+  attention.set('pools', answer.pools.filter(troubles).map((pool) => item('Pool ', poolLink(pool.name), troubles(pool))));
   const busiest = answer.pools.toSorted((a, b) => b.waiting - a.waiting || b.running - a.running).slice(0, few);
-  return (busiest.length > 0 || answer.queue_error || answer.unknown) && card('pools', 'Pools', all('pools', {}), warnings(answer), busiest.length > 0 && poolTable(busiest));
+  return busiest.length > 0 && card('pools', 'Pools', all('pools', {}), poolTable(busiest));
 }
 
-// showJobs lists the user's work that is not a run.
+// showJobs lists the work that is not a run.
 function showJobs(slot) {
   const row = (job) => [
     job.id ?? `${job.by} ${job.since}`, // Work in Go has no id while it waits.
     job.id && link(`explain/${job.id}`, {}, el('code', {}, short(job.id))),
-    name([job.actor, job.endpoint].filter(Boolean).map(clean).join('/'), { className: 'actor' }), name(job.by),
+    name(target({ actor: { name: job.actor }, endpoint: job.endpoint }), { className: 'actor' }), name(job.by),
     badge(job.waiting ? 'queued' : 'running'), ago(job.since), job.id && cancelJob('job', job.id, job.by, live.refresh),
   ];
-  const columns = { id: 'Job', command: 'Command', by: 'Owner', state: 'State', age: 'Requested', action: 'Action' };
+  const columns = { id: 'Job', command: 'Command', by: 'Owner', running: 'State', age: 'Requested', action: 'Action' };
   const live = new Live(slot, 'dashboard/work', {}, ({ jobs, more, doubt }) => (jobs?.length > 0 || doubt) && card('jobs', 'Jobs whose clients wait', undefined,
-    warning(doubt, 'Some may be missing. '), table(columns, (jobs ?? []).slice(0, maxJobs), row),
+    warning(doubt, 'Some may be missing. '),
+    el('div', { className: 'scroll', tabIndex: 0, role: 'group', ariaLabel: 'Jobs', data: { key: 'rows' } }, table(columns, (jobs ?? []).slice(0, maxJobs), row)),
     (more || jobs?.length > maxJobs) && note(`These are the first ${count(Math.min(jobs.length, maxJobs), 'job')}.`)));
 }

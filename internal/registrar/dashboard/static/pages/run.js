@@ -1,32 +1,52 @@
-// One run: who stopped it or why it failed, then its arguments, result and log.
+// One run or failed call: why it waits, who stopped it or why it failed, its attempts and its tree, and then its arguments,
+// result and log.
 
-import { cancelJob, withoutActions } from '../actions.js';
+import { cancelJob, retryRun, withoutActions } from '../actions.js';
 import { address } from '../api.js';
-import { el, name } from '../dom.js';
+import { el, name, patch } from '../dom.js';
 import { explanation } from '../explanation.js';
 import { Live, me } from '../live.js';
 import { Log } from '../log.js';
 import { block, card, copyLink, facts, heading, link, note, silence, table, time, warning } from '../parts.js';
-import { attempt, badge, isActive, progress, target, took, withoutSource } from '../runs.js';
-import { clean, duration, indented, sentence, short } from '../text.js';
+import { poolLink } from '../pools.js';
+import { attempt, badge, functionOf, isActive, progress, target, took, withoutSource } from '../runs.js';
+import { scheduleLink } from '../schedules.js';
+import { clean, duration, indented, poolOf, sentence, short } from '../text.js';
+import { showTree } from '../tree.js';
 
 export function show(main, query, id) {
-  const top = main.appendChild(el('div', { id: 'run' }, heading('Run')));
-  let log;
+  const [top, relatives, rest] = [el('div', {}, heading('Run')), el('div'), el('div')];
+  main.append(el('div', { id: 'run' }, top, relatives, rest));
+  let log, tree;
   let askedSinceEnd = 0; // The path of a cancel may arrive after the end.
   const pause = ({ run, doubt }) => (isActive(run) ? 1000 : doubt || ++askedSinceEnd < 3 ? 2000 : Infinity);
   const live = new Live(top, `dashboard/runs/${id}`, {}, (answer) => {
     const { run } = answer;
-    if (id !== run.id) history.replaceState(null, '', address(`runs/${run.id}`)); // Its last digits may fit others later.
+    if (id !== run.id) history.replaceState(history.state, '', address(`runs/${run.id}`)); // Its last digits may fit others later.
     if (!answer.unreadable) log ??= main.appendChild(new Log(run.id).element);
+    tree ??= showTree(relatives, run.id);
+    patch(rest, el('div', { className: 'halves' }, details(run), el('div', {}, values(answer))));
     return [
-      heading(`Run ${short(run.id)}`, badge(run.state), isActive(run) && cancelJob('run', run.id, run.by, live.refresh), copyLink()),
+      heading(title(run), [badge(run.state), el('span', { className: 'note' }, run.call ? 'call ' : 'run ', el('code', {}, short(run.id)))],
+        isActive(run) ? cancelJob('run', run.id, run.by, live.refresh) : retryRun(run), copyLink()),
       warning(answer.doubt, 'A part of this run cannot be shown now. '),
-      outcome(answer),
+      run.waits ? waiting(run.waits) : outcome(answer),
       attempts(answer),
-      el('div', { className: 'halves', data: { key: 'halves' } }, details(run), el('div', {}, values(answer))),
     ];
   }, pause);
+}
+
+// title returns the function of a run, or its command with the start of the arguments.
+const title = (run) => [target(run), functionOf(run) === 'run' && run.summary?.slice(0, 80)].filter(Boolean).join(' ');
+
+// waiting says why a queued run has not begun, and links to the cause.
+function waiting({ text, run, batch, pool, until }) {
+  return card('waits', 'Why it waits', undefined, el('p', { className: 'verdict' }, el('bdi', {}, sentence(text))), facts({
+    'Waits for': run && link(`explain/${run}`, {}, el('code', {}, short(run))),
+    Batch: batch && link(`batches/${batch}`, {}, el('code', {}, short(batch))),
+    Pool: pool && me.cluster && poolLink(poolOf(pool)),
+    Due: time(until),
+  }));
 }
 
 // outcome says why a run has not succeeded.
@@ -47,37 +67,39 @@ function outcome({ run, error = {}, explanation: x }) {
     error.stack && block(error.stack, 'Traceback'));
 }
 
-// attempts lists the earlier attempts of a run.
+// attempts lists the attempts of a run that has had several.
 function attempts({ run, unreadable }) {
-  const columns = { id: 'Attempt', by: 'Node', command: 'End', took: 'Duration', age: 'Log' };
-  return run.attempts && card('attempts', 'Earlier attempts', undefined, table(columns, run.attempts, (a) => [
+  const columns = { id: 'Attempt', by: 'Node', command: 'State', took: 'Duration', age: 'Log' };
+  const isPast = run.attempts?.some((a) => a.attempt === run.attempt);
+  return run.attempts && card('attempts', 'Attempts', undefined, table(columns, isPast ? run.attempts : [...run.attempts, run], (a) => [
     String(a.attempt),
     String(a.attempt),
-    name(a.node?.name),
-    [badge(a.state), ' ', name(a.reason, { className: 'note' })],
+    a.node?.name && nodeLink(a.node.name),
+    [badge(a.state), ' ', name(withoutSource({ actor: { ...run.actor, node: a.node } }, a.reason ?? ''), { className: 'note' })],
     took(a),
-    !unreadable && el('a', { href: address(`dashboard/runs/${run.id}/log.txt`, { attempt: a.attempt }), download: '' }, 'Save'),
+    !unreadable && a.begun && el('a', { href: address(`dashboard/runs/${run.id}/log.txt`, { attempt: a.attempt }), download: '' }, 'Save'),
   ]));
 }
 
+const nodeLink = (node) => (me.cluster ? link('nodes', { filter: node }, name(node)) : name(node));
+
 function details(run) {
-  const filter = (key, text) => link('runs', { q: `${key}:"${text}"` }, name(text));
+  const filter = (key, text) => (text.includes('"') ? name(text) : link('runs', { q: `${key}:"${text}"` }, name(text)));
   const page = (section, id) => id && link(`${section}/${id}`, {}, el('code', {}, short(id)));
   return card('run-facts', 'Details', undefined, facts({
-    Command: me.cluster ? link('pools', { name: run.actor.name.replace(/^entity:([^:]*):.*/, 'kind:$1') }, name(target(run))) : name(target(run)),
-    Node: run.actor.node?.name && name(run.actor.node.name),
+    Command: me.cluster ? link('pools', { name: poolOf(run.actor.name), function: functionOf(run) }, name(target(run))) : name(target(run)),
+    Node: run.actor.node?.name && nodeLink(run.actor.node.name),
     Progress: run.progress && name(progress(run)),
     Attempt: attempt(run),
-    Owner: filter('by', run.by),
-    Label: run.label && (run.label.includes('"') ? name(run.label) : filter('label', run.label)),
+    [run.call ? 'Caller' : 'Owner']: filter('by', run.by),
+    Label: run.label && filter('label', run.label),
     Batch: page('batches', run.batch),
     Repeats: page('runs', run.repeats),
-    'Started by': run.parent && link('runs', { q: `tree:${run.parent}` }, el('code', {}, short(run.parent))),
-    Tree: link('runs', { q: `tree:${run.id}` }, 'Runs that it has started'),
-    After: run.after && el('code', {}, short(run.after)),
-    Schedule: run.schedule && name(run.schedule),
+    'Started by': page('explain', run.parent),
+    After: page('explain', run.after),
+    Schedule: run.schedule && scheduleLink({ name: run.schedule, owner: run.by.split('/')[0] }),
     Unique: run.unique && name(run.unique),
-    Group: run.group && name(run.group),
+    Group: run.group && filter('group', run.group),
     Priority: run.priority && String(run.priority),
     Requested: time(run.since),
     Due: time(run.not_before),

@@ -1,54 +1,67 @@
-// The list of runs. Its address has the filter and the page.
+// The list of runs and failed calls. Its address has the filter and the page.
 
 import { cancelRuns, cancelTree, mayStop } from '../actions.js';
 import { address } from '../api.js';
 import { el, patch } from '../dom.js';
 import { Live } from '../live.js';
-import { copyLink, heading, link, note, warning } from '../parts.js';
-import { isActive, runTable } from '../runs.js';
+import { findNames } from '../names.js';
+import { choices, copyLink, heading, link, note, spans, warning } from '../parts.js';
+import { failedStates, isActive, runTable } from '../runs.js';
 import { count, date, short } from '../text.js';
 
 const pageSize = 100;
 const typing = 200; // Milliseconds between a keystroke in the filter and its request.
 
-const states = { '': 'All', queued: 'Queued', 'running,unknown': 'Running', 'error,deadline,lost': 'Failed', canceled: 'Canceled', ok: 'Succeeded' };
+const states = { '': 'All', queued: 'Queued', 'running,unknown': 'Running', [failedStates]: 'Failed', canceled: 'Canceled', ok: 'Succeeded' };
 
 // request returns the query of the route for that of the page.
-function request({ q = '', state, after }) {
-  const [query, words] = [{ state, after, limit: pageSize }, []];
-  for (const [, key, quoted, word] of q.matchAll(/(?:(label|by|batch|tree|actor):)?(?:"([^"]*)"?|(\S+))/g)) {
+function request({ q = '', state, within, after }) {
+  const [query, words] = [{ state, within, after, limit: pageSize }, []];
+  for (const [, key, quoted, word] of q.matchAll(/(?:(label|by|batch|tree|actor|pool|function|node|schedule|group|since|until):)?(?:"([^"]*)"?|(\S+))/g)) {
     if (key) query[key] = quoted ?? word;
     else words.push(quoted ?? word);
   }
-  return { ...query, text: words.join(' ') };
+  return { ...query, since: instant(query.since), until: instant(query.until), text: words.join(' ') };
+}
+
+// instant returns a date or a time of the reader's zone in UTC. It leaves other text to the registrar, which refuses it.
+function instant(text = '') {
+  const time = /^\d{4}-\d\d-\d\d/.test(text) && new Date(text.length === 10 ? `${text}T00:00` : text);
+  return time && !Number.isNaN(time.getTime()) ? time.toISOString() : text;
 }
 
 export function show(main, query) {
   const selected = new Set();
-  const [top, choices, list] = [el('div'), el('nav', { id: 'run-states', className: 'choices', ariaLabel: 'State' }), el('div', { id: 'run-list' })];
+  const [top, names, variants, list] = [el('div'), el('div'), el('div', { className: 'variants' }), el('div', { id: 'run-list' })];
   const filter = el('input', {
-    id: 'run-filter', type: 'search', value: query.q ?? '', placeholder: 'Any text, label:, by:, actor:, batch:', spellcheck: false, maxLength: 400,
-    ariaLabel: 'Filter runs by any text, or by label:, by:, actor:, batch: and tree:',
+    id: 'run-filter', type: 'search', value: query.q ?? '', placeholder: 'Any text, by:, pool:, label:, since:2027-01-31', spellcheck: false, maxLength: 400,
+    ariaLabel: 'Filter runs by any text, or by label:, by:, pool:, function:, node:, batch:, tree:, schedule:, group:, since: and until:',
   });
-  main.append(top, el('section', { ariaLabel: 'Runs' }, el('div', { className: 'head' }, choices, el('div', { className: 'tools' }, filter)), list));
+  main.append(top, names, el('section', { ariaLabel: 'Runs' }, el('div', { className: 'head' }, variants, el('div', { className: 'tools' }, filter)), list));
 
   let timer;
   filter.addEventListener('input', () => {
     clearTimeout(timer);
     timer = setTimeout(() => {
-      query = { state: query.state, q: filter.value };
+      query = { state: query.state, within: query.within, q: filter.value };
       history.replaceState(null, '', address('runs', query));
       live.query = request(query);
       live.refresh();
       drawTop();
+      drawNames();
     }, typing);
   });
 
   function drawTop() {
     const { tree } = request(query);
     patch(top, heading('Runs', undefined, tree && cancelTree(tree, live.refresh), cancelRuns([...selected], live.refresh), copyLink()));
-    patch(choices, Object.entries(states).map(([state, text]) =>
-      el('a', { href: address('runs', { state, q: query.q }), ariaCurrent: state === (query.state ?? '') ? 'true' : undefined }, text)));
+    patch(variants, choices('run-states', 'State', 'runs', query, 'state', states), choices('run-times', 'Time of the request', 'runs', query, 'within', spans));
+  }
+
+  async function drawNames() {
+    const { text } = request(query);
+    const found = await findNames(text);
+    if (text === request(query).text) patch(names, found);
   }
 
   // box returns the checkbox for run, or that for all of ids.
@@ -82,12 +95,13 @@ export function show(main, query) {
   }
 
   drawTop();
+  drawNames();
 }
 
 // footer says what was found, and leads to other pages. after is where the answer begins.
 function footer({ runs, next, searched, oldest }, query, after) {
   if (runs.length === 0 && next) return note('Searching older runs…');
-  const found = runs.length > 0 ? count(runs.length, 'run') : query.q || query.state ? 'No run matches' : 'There is no run';
+  const found = runs.length > 0 ? count(runs.length, 'run') : query.q || query.state || query.within ? 'No run matches' : 'There is no run';
   return el('div', { className: 'foot', data: { key: 'foot' } },
     note(found, searched && runs.length < pageSize && ` among ${count(searched, 'run')} searched`, '.', !next && oldest && ` The history reaches back to ${date(oldest)}.`),
     el('div', { className: 'tools' },

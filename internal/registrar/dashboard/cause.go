@@ -1,0 +1,98 @@
+package dashboard
+
+import (
+	"encoding/json"
+	"path"
+	"regexp"
+	"strings"
+
+	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+// A cause has what the reason of a failed run lacks. Only its record has that, and only those who may read the run get it.
+type cause struct {
+	Type string `json:"error_type,omitempty"` // Of the error of a function.
+	Line string `json:"error_line,omitempty"` // What a program has printed about its failure.
+
+	pattern string // Line without the files that the program was given.
+}
+
+// hasCause reports whether causeOf must read the record of run.
+func hasCause(run *journal.Run, u user) bool { return run.State == journal.RunFailed && u.reads(run) }
+
+// causeOf returns the cause of run, if u may read that.
+func causeOf(h History, run *journal.Run, u user) cause {
+	if !hasCause(run, u) {
+		return cause{}
+	}
+	switch record, _ := h.Record(run.ID); {
+	case record == nil:
+		return cause{}
+	case run.Exit == nil:
+		return cause{Type: runs.RecordedEnd(*run, record).ErrorType}
+	default:
+		line := errorLine(record.Output)
+		return cause{Line: line, pattern: withoutFiles(line, record.Args)}
+	}
+}
+
+// maxErrorLines is how many of the last lines of a program are searched for its error.
+const maxErrorLines = 50
+
+var (
+	errorWords = regexp.MustCompile(`(?i)error|exception|fatal|panic|fail|cannot|denied|invalid|not found|no such`)
+	colors     = regexp.MustCompile("\x1b\\[[0-?]*[ -/]*[@-~]")
+	// summaries are last lines that say no more than the exit status.
+	summaries = regexp.MustCompile(`(?i)^(conversion failed!|execution halted|exit status \d+|make(\[\d+\])?: \*\*\*.*error \d+)$`)
+)
+
+// errorLine returns the line that most likely says why a program has failed: the last one that speaks of an error, and is
+// not indented like a line of a stack trace. Without one, it returns the last line of the standard error.
+func errorLine(output []journal.RunFrame) string {
+	var stdout, stderr strings.Builder
+	for _, f := range output {
+		switch runs.Kind(f.Kind) {
+		case runs.Stdout:
+			stdout.Write(f.Data)
+		case runs.Stderr:
+			stderr.Write(f.Data)
+		default:
+		}
+	}
+	line, last := searchLines(stderr.String())
+	if last == "" { // The two may have been merged.
+		line, _ = searchLines(stdout.String())
+	} else if line == "" {
+		line = last
+	}
+	return clipMessage(line)
+}
+
+// searchLines returns the last line of text that speaks of an error, and the last that is not empty.
+func searchLines(text string) (found, last string) {
+	lines := strings.FieldsFunc(colors.ReplaceAllString(text, ""), func(c rune) bool { return c == '\n' || c == '\r' })
+	for _, line := range lines[max(0, len(lines)-maxErrorLines):] {
+		trimmed := strings.TrimSpace(line)
+		if trimmed == "" || summaries.MatchString(trimmed) && last != "" {
+			continue
+		}
+		last = trimmed
+		if strings.HasPrefix(line, trimmed) && errorWords.MatchString(line) {
+			found = trimmed
+		}
+	}
+	return found, last
+}
+
+// withoutFiles replaces those arguments of a program in line that look like names of files.
+func withoutFiles(line string, arguments []byte) string {
+	var program struct{ Args []string }
+	_ = json.Unmarshal(arguments, &program) // They may not be kept.
+	for _, arg := range program.Args {
+		if len(path.Ext(arg)) > 1 {
+			line = strings.ReplaceAll(line, arg, "<path>")
+		}
+	}
+	return line
+}

@@ -1,0 +1,36 @@
+// Finds pools, functions, schedules, machines, nodes and actors by their names.
+
+import { get } from './api.js';
+import { el, name } from './dom.js';
+import { me } from './live.js';
+import { link } from './parts.js';
+import { poolLink } from './pools.js';
+import { scheduleLink } from './schedules.js';
+import { actorName, poolName } from './text.js';
+
+const maxEach = 8;
+
+// findNames returns links to the things whose names have all words of text.
+export async function findNames(text) {
+  const words = text.toLowerCase().split(/\s+/).filter(Boolean);
+  if (words.length === 0) return undefined;
+  const has = (own) => words.every((word) => own.toLowerCase().includes(word));
+  const ask = (mayAsk, path, query) => (mayAsk ? get(path, query).catch(() => ({})) : {}); // The list of runs reports an outage.
+  const [{ pools = [] }, { rows = [] }, { nodes = [] }, { machines = [] }, { schedules = [] }] = await Promise.all([
+    ask(me.cluster, 'v1/pools'), ask(me.cluster, 'dashboard/actors', { filter: text.replaceAll('/', ' ') }), ask(me.cluster, 'v1/nodes'),
+    ask(me.machines, 'v1/machines'), ask(true, 'dashboard/schedules'),
+  ]);
+  const isPool = (actor) => pools.some((pool) => pool.name === actor);
+  const distinct = (all) => [...new Map(all.map((item) => [String(item), item])).values()];
+  const functions = rows.filter((r) => isPool(r.actor.name)).flatMap((r) => (r.endpoints ?? []).filter((e) => !e.includes(':')).map((e) => [r.actor.name, e]));
+  const found = {
+    Pool: pools.filter((pool) => has(poolName(pool.name))).map((pool) => poolLink(pool.name)),
+    Function: distinct(functions).filter(([pool, f]) => has(`${poolName(pool)}/${f}`)).map(([pool, f]) => poolLink(pool, f)),
+    Schedule: schedules.filter((s) => has(s.name)).map(scheduleLink),
+    Machine: machines.filter((m) => has(m.name)).map((m) => link('machines', { name: m.name }, name(m.name))),
+    Node: distinct(nodes.map((n) => n.node.name)).filter(has).map((node) => link('nodes', { filter: node }, name(node))),
+    Actor: distinct(rows.map((r) => r.actor.name)).filter((a) => !isPool(a) && has(actorName(a))).map((a) => link('nodes', { filter: actorName(a) }, name(actorName(a)))),
+  };
+  const items = Object.entries(found).flatMap(([kind, links]) => links.slice(0, maxEach).map((a) => el('li', {}, el('span', { className: 'note' }, kind), ' ', a)));
+  return items.length > 0 && el('ul', { id: 'names', ariaLabel: 'Other things with that name' }, items);
+}

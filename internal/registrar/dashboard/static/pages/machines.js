@@ -1,0 +1,64 @@
+// The machines of a server's cluster, or one with its runs.
+
+import { el, name } from '../dom.js';
+import { Live, me } from '../live.js';
+import { ago, card, copyLink, facts, heading, link, note, table, time, warning } from '../parts.js';
+import { poolLink } from '../pools.js';
+import { badge, showRuns } from '../runs.js';
+import { clean } from '../text.js';
+
+const keys = { own: 'its own', shared: 'the shared one', server: 'those of a server' };
+
+export function show(main, query) {
+  if (!me.machines) {
+    return main.append(heading('Machines'), note('Only the cluster of ', el('code', {}, 'tandem server'), ' knows machines. This one has ', link('nodes', {}, 'nodes'), '.'));
+  }
+  if (query.name) return showOne(main, query.name);
+  const list = el('section', { id: 'machines', ariaLabel: 'Machines' });
+  main.append(heading('Machines'), list);
+  const columns = { name: 'Machine', running: 'State', command: 'Pools', by: 'Address', took: 'Version', heard: 'Last seen' };
+  return new Live(list, 'v1/machines', {}, ({ machines, degraded }) => [
+    warning(degraded),
+    table(columns, machines, (m) => [
+      `${m.name} ${m.id ?? m.nodes?.[0]?.uuid}`,
+      [link('machines', { name: m.name }, name(m.name)), m.key === 'server' && el('span', { className: 'note' }, ' server')],
+      badge(m.state), pools(m), name(m.address), name(m.versions?.join(', ')), lastSeen(m),
+    ]),
+  ], () => 3000);
+}
+
+const lastSeen = (m) => (m.last_seen ? ago(m.last_seen) : 'never');
+
+// pools lists the pools of a machine, each with the hash of its app.
+function pools(m) {
+  return m.pools?.length > 0 ? m.pools.map((p, i) => [i > 0 && ', ', poolLink(p.name), p.code && [' ', el('code', { className: 'note' }, clean(p.code))]]) : el('span', { className: 'note' }, 'none');
+}
+
+function showOne(main, wanted) {
+  const [top, below] = [el('div', {}, heading(wanted)), el('div')];
+  main.append(top, below);
+  let runs;
+  new Live(top, 'v1/machines', {}, ({ machines, degraded }) => {
+    const all = machines.filter((m) => m.name === wanted);
+    runs ??= all.length > 0 && showRuns(below, { node: all[0].nodes?.[0]?.name ?? wanted }) || undefined;
+    return [
+      heading(wanted, all.length === 1 && badge(all[0].state), copyLink()),
+      warning(degraded),
+      all.length > 0 ? all.map(details) : card('none', 'No machine', undefined, note('No machine has this name now.')),
+    ];
+  }, () => 3000);
+}
+
+function details(m, i) {
+  const command = (verb) => el('code', {}, `tandem machines ${verb} ${m.id}`);
+  return card(`machine-${i}`, 'Machine', undefined, facts({
+    State: name(m.state),
+    'Last seen': lastSeen(m),
+    Address: m.address && [name(m.address), m.tunneled && ', through the port of the API'],
+    Version: m.versions?.length > 0 && name(m.versions.join(', ')),
+    Pools: pools(m),
+    Nodes: m.nodes?.map((n, k) => [k > 0 && ', ', link('nodes', { filter: n.name }, name(n.name))]),
+    Key: keys[m.key],
+    Joined: time(m.joined),
+  }), m.id && note(command('drain'), ' lets its work end, and ', command('remove'), ' shuts it out.'));
+}

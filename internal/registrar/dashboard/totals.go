@@ -1,0 +1,74 @@
+package dashboard
+
+import (
+	"cmp"
+	"context"
+	"net/http"
+	"time"
+
+	"github.com/tandem-actors/tandem/internal/job/listing"
+	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+const (
+	maxCounted = 1000           // Runs that are read for one figure.
+	failedSpan = 24 * time.Hour // The failures of work that was requested within this time are counted.
+)
+
+// totals are the figures with which the overview begins. They count runs and calls.
+type totals struct {
+	Running figure `json:"running"`
+	Waiting figure `json:"waiting"`
+	Failed  figure `json:"failed"`
+	Doubt   string `json:"doubt,omitempty"`
+}
+
+// A figure is a count, or its lower bound.
+type figure struct {
+	N    int  `json:"n"`
+	More bool `json:"more,omitempty"`
+}
+
+func (d *Dashboard) showTotals(r *http.Request, u user) (totals, error) {
+	return recall(r.Context(), d.lists, questionOf(r, user{only: u.only}, ""), func(ctx context.Context) (totals, error) {
+		return d.count(ctx, u.only), nil
+	})
+}
+
+// count counts the work of owner, or all if that is empty.
+func (d *Dashboard) count(ctx context.Context, owner string) (t totals) {
+	stored := func(q journal.RunQuery) figure {
+		q.By, q.Limit = owner, maxCounted
+		list := d.cfg.History.Scan(q)
+		t.Doubt = cmp.Or(t.Doubt, list.Doubt)
+		return figure{len(list.Runs), list.More}
+	}
+	t.Running = stored(journal.RunQuery{States: journal.RunRunning + "," + journal.RunUnknown})
+	t.Waiting = stored(journal.RunQuery{States: journal.RunQueued})
+	t.Failed = stored(journal.RunQuery{States: runs.CallStates, Since: time.Now().Add(-failedSpan), Calls: true})
+	if t.Waiting.More && owner == "" && d.cfg.Queue != nil {
+		if status, err := d.cfg.Queue.Glance(ctx); err == nil {
+			t.Waiting = figure{}
+			for i := range status.Queues {
+				t.Waiting.N += status.Queues[i].Waiting
+			}
+		}
+	}
+	calls, err := d.findJobs(ctx, owner, maxCounted)
+	if t.Doubt = cmp.Or(t.Doubt, calls.Doubt); err != nil {
+		t.Doubt = cmp.Or(t.Doubt, "calls are not counted: "+err.Error())
+	}
+	for i := range calls.Jobs {
+		if calls.Jobs[i].State == listing.Waiting {
+			t.Waiting.N++
+		} else {
+			t.Running.N++
+		}
+	}
+	if calls.More { // Those that run come first.
+		t.Waiting.More = true
+		t.Running.More = t.Running.More || len(calls.Jobs) == 0 || calls.Jobs[len(calls.Jobs)-1].State != listing.Waiting
+	}
+	return t
+}
