@@ -79,7 +79,7 @@ func TestMachine_M1_asksAboutWorkOnlyByItsWholeID(t *testing.T) {
 		"an owner's":     func(n *cluster.Node) error { return lists(n, journal.RunQuery{By: "alice"}) },
 		"by last digits": func(n *cluster.Node) error { return lists(n, journal.RunQuery{ID: digits}) },
 		"the queue":      func(n *cluster.Node) error { return asks(n, queue.Request{Status: true}) },
-		"why runs wait": func(n *cluster.Node) error { return asks(n, queue.Request{Waiters: []queue.Waiter{{Run: run.ID}}}) },
+		"why runs wait":  func(n *cluster.Node) error { return asks(n, queue.Request{Waiters: []queue.Waiter{{Run: run.ID}}}) },
 		"schedules": func(n *cluster.Node) error {
 			return asks(n, queue.Request{Schedule: &queue.ScheduleRequest{Action: queue.ListSchedules}})
 		},

@@ -61,7 +61,8 @@ func (c *endCounter) since(now time.Time, pools []journal.PoolLoad) map[string][
 		totals := poolTotals{now, make(map[string]work.Counts, len(p.Work.Ends))}
 		for _, e := range p.Work.Ends {
 			totals.ends[e.Endpoint] = e.Counts
-			if e.Counts = e.Since(before.ends[e.Endpoint]); e.Ended > 0 && (isKnown || isNew) {
+			e.Counts = e.Since(before.ends[e.Endpoint])
+			if e.Ended > 0 && (isKnown || isNew) {
 				ended[p.Actor.Name] = work.AddEnds(ended[p.Actor.Name], e)
 			}
 		}
