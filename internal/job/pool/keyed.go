@@ -101,6 +101,7 @@ func (k *Keyed) Close(ctx context.Context, why error) error {
 // ReportAs adds the state of the pool to the journal of n until Close. actor is the host of the kind on n.
 func (k *Keyed) ReportAs(actor identity.ActorID, n *cluster.Node) {
 	k.host.Store(&actor)
+	k.meter.tally.reset()
 	forget := n.Journal().AddPoolWork(actor.UUID, func() journal.Pool { return k.Stats().report(actor, 1) }, k.describeWork)
 	k.mu.Lock()
 	defer k.mu.Unlock()

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"unicode"
 
+	"github.com/tandem-actors/tandem/internal/base/actorname"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -95,7 +96,7 @@ func messageOf(run *journal.Run) string {
 	if source, rest, ok := strings.Cut(message, ": "); ok && run.State == journal.RunFailed && strings.HasPrefix(source, run.Actor.Name+"@") {
 		message = rest
 	}
-	return clipMessage(message)
+	return clipMessage(actorname.InText(message))
 }
 
 // clipMessage returns the start of message.

@@ -86,9 +86,10 @@ func (d *Dashboard) listRuns(r *http.Request, u user) (runList, error) {
 func filterOf(r *http.Request, u user) (f runFilter, err error) {
 	p := r.URL.Query()
 	f = runFilter{
-		user: u, query: journal.RunQuery{By: p.Get("by"), Label: p.Get("label"), Private: true, Calls: true, Waits: true}, text: strings.ToLower(p.Get("text")),
+		user: u, query: journal.RunQuery{By: p.Get("by"), Label: p.Get("label"), Private: true, Waits: true}, text: strings.ToLower(p.Get("text")),
 		pool: cmp.Or(p.Get("pool"), p.Get("actor")), function: p.Get("function"), node: p.Get("node"), schedule: p.Get("schedule"), group: p.Get("group"),
 	}
+	f.query.Calls = f.schedule == "" && f.group == "" // Calls have neither.
 	for key := range p {
 		if len(p.Get(key)) > maxFilter {
 			return f, badFilter("a filter may have %d bytes", maxFilter)
@@ -165,7 +166,8 @@ func (r *listedRun) hasWords(words []string) bool {
 		return true
 	}
 	texts := []string{
-		r.ID.String(), r.By, r.Actor.String(), actorname.Shown(r.Actor.Name) + "/" + r.Endpoint, r.Label, r.Unique, r.Schedule, r.Group, r.Type + ":", r.Line, r.Reason, r.Summary,
+		r.ID.String(), r.By, r.Actor.String(), actorname.Shown(r.Actor.Name) + "/" + r.Endpoint, r.Label, r.Unique, r.Schedule, r.Group, r.Type + ":", r.Line,
+		actorname.InText(r.Reason), r.Summary,
 	}
 	for _, id := range []identity.UUID{r.Batch, r.Parent, r.After, r.Repeats} {
 		if id != (identity.UUID{}) {

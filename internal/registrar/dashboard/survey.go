@@ -12,7 +12,7 @@ import (
 
 const (
 	// maxTyped is how many records are read for the causes of the failures of a batch. An older run is taken to have the
-	// type of the last one with the same message. Older programs are grouped by their exit status alone.
+	// type of the last one with the same message. Older programs get a group for each exit status.
 	maxTyped = 1000
 	// The time that is left follows from this many of the latest ends, and needs at least minEnds.
 	recentEnds = 200
@@ -61,6 +61,9 @@ func (s *survey) add(run *journal.Run) {
 func (s *survey) causeOf(run *journal.Run, pattern string) cause {
 	if !hasCause(run, s.user) {
 		return cause{}
+	}
+	if s.typed >= maxTyped && run.Exit != nil {
+		return cause{Line: "older runs, whose output was not read"}
 	}
 	kind, isKnown := s.types[pattern]
 	if s.typed >= maxTyped && (isKnown || len(s.types) >= maxTracked) {

@@ -123,18 +123,24 @@ func (s *poolSeries) of(name, function string, now time.Time) (samples []PoolSam
 
 // functionsOf sums up the samples of a pool for each of its endpoints.
 func (s *poolSeries) functionsOf(pool *NamedPool, now time.Time) (all []PoolFunction) {
-	sums := slices.Clone(pool.ends)
+	sums := make(map[string]work.Counts)
+	add := func(ends []work.Ends) {
+		for _, e := range ends {
+			e.Add(sums[e.Endpoint])
+			sums[e.Endpoint] = e.Counts
+		}
+	}
+	add(pool.ends)
 	if n := s.names[pool.Name]; n != nil {
 		for _, p := range n.points {
-			for i := 0; i < len(p.ends) && !p.isExpired(now); i++ {
-				sums = work.AddEnds(sums, p.ends[i])
+			if !p.isExpired(now) {
+				add(p.ends)
 			}
 		}
 	}
-	for _, e := range sums {
-		if e.Endpoint != "" {
-			all = append(all, PoolFunction{e.Endpoint, jobCountsOf(e.Counts)})
-		}
+	delete(sums, "")
+	for name, sum := range sums {
+		all = append(all, PoolFunction{name, jobCountsOf(sum)})
 	}
 	slices.SortFunc(all, func(a, b PoolFunction) int { return cmp.Compare(a.Name, b.Name) })
 	return all

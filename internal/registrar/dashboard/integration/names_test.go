@@ -46,6 +46,6 @@ func TestPage_plotsTheJobsOfAFunction(t *testing.T) {
 	p := open(t, site+"/pools?name=docs")
 	p.Until(`document.querySelector("#rate .plot")?.ariaLabel.endsWith("at most 3,600")`)
 	p.Click("#functions a", "docs/<b>ocr")
-	p.Shows(".figures", "30 ended in the last hour", "3 of them failed")
+	p.Shows(".figures", "30 ended in a worker in the last hour", "3 of them failed")
 	p.Until(`["rate", "failure-rate", "run-wait"].map((id) => document.querySelector("#" + id + " .plot")?.ariaLabel.split("at most ")[1]).join() === "180,18,25 s"`)
 }

@@ -61,6 +61,8 @@ func TestLongPage_largeCluster(t *testing.T) {
 			{"/pools", "#pools", "0 of 1,600"},
 			{"/pools?name=model", "#pool-list", "gpu-199"},
 			{"/pools?name=model&function=embed", "main:has(#rate) #runs", "page-199"},
+			{"/pools?name=model&function=quiet", "main:has(#rate) #runs", "There is none"},
+			{"/runs?within=1h&state=error", "#run-list", "100 runs"},
 			{"/schedules", "#schedules", "no schedule"},
 			{"/nodes", "main:has(#rows) #nodes", "gpu-199"},
 		} {

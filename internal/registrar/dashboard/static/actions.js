@@ -44,12 +44,12 @@ export function cancelJob(what, id, by, done) {
 }
 
 // cancelTree cancels a run or job with all of its descendants.
-export function cancelTree(id, done) {
+export function cancelTree(id, done, by) {
   const ask = () => askToCancel({
     title: `Cancel the tree of ${short(id)}?`, text: 'All of its runs end, also those that this page leaves out, and it takes no new run.', submit: 'Cancel the tree',
     path: `dashboard/cancel/${encodeURIComponent(id)}`, body: { tree: true }, outcome: ended, done,
   });
-  return mayStop() && button('Cancel this tree…', ask, 'button danger');
+  return mayStop(by) && button('Cancel this tree…', ask, 'button danger');
 }
 
 // cancelActor cancels an actor. If others have its name, it offers to cancel them, too.

@@ -94,7 +94,7 @@ function update(old, wanted) {
 const kept = new WeakMap(); // The children of an element, by key.
 
 // sync gives parent one child for each item, in order. Unlike patch, it makes only the children that are new, which
-// suits pictures that change several times a second.
+// suits pictures that change often.
 export function sync(parent, items, key, make, update = () => {}) {
   const old = kept.get(parent) ?? new Map();
   const all = new Map();

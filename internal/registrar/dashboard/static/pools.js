@@ -2,7 +2,7 @@
 
 import { el, name } from './dom.js';
 import { link, silence, table, warning } from './parts.js';
-import { clean, count, duration, number, poolName } from './text.js';
+import { clean, count, duration, number, poolName, withPlainNames } from './text.js';
 
 const maxSilent = 5; // So many nodes with unknown runs get a warning each.
 
@@ -17,7 +17,7 @@ export function troubles(pool) {
     full > 0 && `cannot store files on ${count(full, 'node')}`,
     queue.unknown && count(queue.unknown, 'unknown run'),
     queue.held && `${number(queue.held)} on hold`,
-    queue.unserved && `runs wait for another pool: ${clean(queue.unserved.join('; '))}`,
+    queue.unserved && `runs wait for another pool: ${clean(withPlainNames(queue.unserved.join('; ')))}`,
     queue.failing && `failing on ${clean(queue.failing.join(', '))}`,
   ].filter(Boolean).join(', ');
 }

@@ -40,7 +40,7 @@ export const attempt = ({ attempt: n = 1, retries = 0 }) => (retries > 0 || n > 
 // remark returns the text after the state of a run.
 function remark(run) {
   const left = run.state === 'queued' && run.not_before ? -since(run.not_before) : 0;
-  const waits = left > 0 ? `due in ${lasting(left)}` : !run.reason && run.waits?.text;
+  const waits = left > 0 ? `due in ${lasting(left)}` : !run.reason && withPlainNames(run.waits?.text ?? '');
   return [cause(run), run.attempt > 1 && `attempt ${attempt(run)}`, waits, isActive(run) && progress(run)].filter(Boolean).join(', ');
 }
 
@@ -76,8 +76,10 @@ export function runTable(runs, select) {
 
 // showRuns adds the latest runs that a filter selects to parent.
 export function showRuns(parent, filter) {
+  const limit = 10;
   const q = Object.entries(filter).filter(([, value]) => value).map(([key, value]) => `${key}:"${value}"`).join(' ');
   const all = () => el('div', { className: 'tools' }, link('runs', { q, state: failedStates }, 'Show failures'), link('runs', { q }, 'Show all'));
-  return new Live(parent.appendChild(el('div')), 'dashboard/runs', { ...filter, limit: 10 }, ({ runs, next, doubt }) => card('runs', 'Latest runs and failed calls', all(),
-    warning(doubt, 'Some may be missing. '), runs.length > 0 ? runTable(runs) : note(next ? 'There is none among the latest of the cluster.' : 'There is none.')), () => 3000);
+  return new Live(parent.appendChild(el('div')), 'dashboard/runs', { ...filter, limit }, ({ runs, next, doubt }) => card('runs', 'Latest runs and failed calls', all(),
+    warning(doubt, 'Some may be missing. '), runs.length > 0 ? runTable(runs) : note(next ? 'There is none among the latest of the cluster.' : 'There is none.')),
+  ({ runs, next }) => (next && runs.length < limit ? 15_000 : 3000)); // A search that finds few reads many.
 }

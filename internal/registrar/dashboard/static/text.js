@@ -22,8 +22,8 @@ export function actorName(text) {
   return decoded(start) + (hash ? '…' : '');
 }
 
-// withPlainNames applies actorName to the actors that a message names with their nodes.
-export const withPlainNames = (text) => text.replace(/\b(entity:[\w.~%-]+:[\w.~%-]*|kind:[^\s@]+)(?=@)/g, (actor) => actorName(actor));
+// withPlainNames applies actorName to the actors that a message names.
+export const withPlainNames = (text) => text.replace(/\bentity:[\w.~%-]+:[\w.~%-]*|\bkind:[^\s@]+(?=@)/g, (actor) => actorName(actor));
 
 // decoded removes the escapes of text. It leaves out a last character that is cut.
 function decoded(text) {
@@ -90,7 +90,7 @@ export const date = (time) => dates.format(new Date(time));
 export const words = (text) => clean(text).replaceAll('_', ' ');
 
 // sentence returns a message of the registrar with a capital letter and a period.
-export const sentence = (text) => clean(text).replace(/^[a-z]/, (c) => c.toUpperCase()).replace(/[^.]$/u, '$&.');
+export const sentence = (text) => clean(withPlainNames(text ?? '')).replace(/^[a-z]/, (c) => c.toUpperCase()).replace(/[^.]$/u, '$&.');
 
 // stem replaces the numbers in a name, so that similar names are equal. The registrar does the same.
 export const stem = (text) => text.replace(/[0-9]+/g, '#');

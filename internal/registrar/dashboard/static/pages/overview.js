@@ -1,20 +1,20 @@
 // The overview: what runs, waits and has failed, what needs attention, and who stopped what. A user who may not observe
 // the cluster sees only their own work.
 
-import { cancelJob } from '../actions.js';
+import { get, Refusal } from '../api.js';
 import { batchTable } from '../batches.js';
 import { el, name, patch } from '../dom.js';
-import { Live, me } from '../live.js';
-import { ago, card, figures, heading, link, note, table, warning } from '../parts.js';
+import { showJobs } from '../jobs.js';
+import { Live, me, poll } from '../live.js';
+import { card, figures, heading, link, note, warning } from '../parts.js';
 import { poolLink, poolTable, troubles, warnings } from '../pools.js';
-import { badge, failedStates, runTable, target } from '../runs.js';
+import { failedStates, runTable } from '../runs.js';
 import { scheduleLink } from '../schedules.js';
 import { stops } from '../stops.js';
-import { clean, count, number, short } from '../text.js';
+import { clean, number } from '../text.js';
 import { Watch } from '../watch.js';
 
 const few = 5; // Rows of each table.
-const maxJobs = 100;
 
 export function show(main) {
   const slot = (props) => main.appendChild(el('div', props));
@@ -30,11 +30,11 @@ export function show(main) {
     warning(doubt, 'Some may be missing. '),
     runs.length > 0 ? runTable(runs) : note('There is no run yet. ', el('code', {}, 'tandem exec -d POOL'), ' starts one.')));
   new Live(slot(), 'dashboard/batches', { limit: few }, ({ batches }) => batches?.some((b) => b.id) && card('batches', 'Batches', all('batches', {}), batchTable(batches)));
-  attention.follow('dashboard/schedules', ({ schedules }) => schedules.filter((s) => !s.paused && s.reason).map((s) => item('Schedule ', scheduleLink(s), s.reason)));
+  attention.follow('dashboard/schedules', 'schedules', ({ schedules }) => schedules.filter((s) => !s.paused && s.reason).map((s) => item('Schedule ', scheduleLink(s), s.reason)));
   if (!me.cluster) return;
   new Live(slot(), 'v1/pools', {}, (answer) => pools(answer, attention));
   if (!me.machines) return;
-  attention.follow('v1/machines', ({ machines }) => machines.filter((m) => m.state === 'absent')
+  attention.follow('v1/machines', 'machines', ({ machines }) => machines.filter((m) => m.state === 'absent')
     .map((m) => item('Machine ', link('machines', { name: m.name }, name(m.name)), 'it is absent')));
 }
 
@@ -67,9 +67,17 @@ class Attention {
     patch(this.slot, shown.length > 0 && card('attention', 'Needs attention', undefined, shown));
   }
 
-  // follow keeps the items of a route up to date. The other sections report an outage.
-  follow(path, items) {
-    new Live(el('div'), path, {}, (answer) => this.set(path, items(answer)), () => 10_000);
+  // follow keeps the items of a route up to date. what names them.
+  follow(path, what, items) {
+    poll(async (signal) => {
+      try {
+        this.set(path, items(await get(path, {}, signal)));
+      } catch (error) {
+        if (!(error instanceof Refusal)) throw error;
+        this.set(path, [warning(error.message, `The state of ${what} is unknown. `)]);
+      }
+      return 10_000;
+    });
   }
 }
 
@@ -92,19 +100,4 @@ function pools(answer, attention) {
   attention.set('pools', answer.pools.filter(troubles).map((pool) => item('Pool ', poolLink(pool.name), troubles(pool))));
   const busiest = answer.pools.toSorted((a, b) => b.waiting - a.waiting || b.running - a.running).slice(0, few);
   return busiest.length > 0 && card('pools', 'Pools', all('pools', {}), poolTable(busiest));
-}
-
-// showJobs lists the work that is not a run.
-function showJobs(slot) {
-  const row = (job) => [
-    job.id ?? `${job.by} ${job.since}`, // Work in Go has no id while it waits.
-    job.id && link(`explain/${job.id}`, {}, el('code', {}, short(job.id))),
-    name(target({ actor: { name: job.actor }, endpoint: job.endpoint }), { className: 'actor' }), name(job.by),
-    badge(job.waiting ? 'queued' : 'running'), ago(job.since), job.id && cancelJob('job', job.id, job.by, live.refresh),
-  ];
-  const columns = { id: 'Job', command: 'Command', by: 'Owner', running: 'State', age: 'Requested', action: 'Action' };
-  const live = new Live(slot, 'dashboard/work', {}, ({ jobs, more, doubt }) => (jobs?.length > 0 || doubt) && card('jobs', 'Jobs whose clients wait', undefined,
-    warning(doubt, 'Some may be missing. '),
-    el('div', { className: 'scroll', tabIndex: 0, role: 'group', ariaLabel: 'Jobs', data: { key: 'rows' } }, table(columns, (jobs ?? []).slice(0, maxJobs), row)),
-    (more || jobs?.length > maxJobs) && note(`These are the first ${count(Math.min(jobs.length, maxJobs), 'job')}.`)));
 }

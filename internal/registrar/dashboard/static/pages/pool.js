@@ -51,9 +51,9 @@ function aboutFunction(pool, f) {
   const running = (pool.jobs ?? []).filter((job) => functionOf(job) === f);
   return [
     warning(!hour && running.length === 0 && 'This pool reports no function of that name'),
-    figures(['running', number(running.length), 'running'], ['ended', number(hour?.ended), 'ended in the last hour'], ['failed', number(hour?.failed), 'of them failed']),
+    figures(['running', number(running.length), 'running'], ['ended', number(hour?.ended), 'ended in a worker in the last hour'], ['failed', number(hour?.failed), 'of them failed']),
     el('div', { className: 'halves', data: { key: 'plots' } }, rates(history),
-      card('run-wait', 'Mean wait of its runs', undefined, plot(history, 'run_wait_seconds', waits, seconds)),
+      hour?.run_wait_seconds !== undefined && card('run-wait', 'Mean wait of its runs', undefined, plot(history, 'run_wait_seconds', waits, seconds)),
       card('wait', 'Longest wait in its pool', undefined, plot(history, 'wait_seconds', waits, seconds))),
     jobs(running),
   ];

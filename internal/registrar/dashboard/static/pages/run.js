@@ -14,6 +14,8 @@ import { scheduleLink } from '../schedules.js';
 import { clean, duration, indented, poolOf, sentence, short } from '../text.js';
 import { showTree } from '../tree.js';
 
+const maxTitle = 48; // Characters of the arguments in the title.
+
 export function show(main, query, id) {
   const [top, relatives, rest] = [el('div', {}, heading('Run')), el('div'), el('div')];
   main.append(el('div', { id: 'run' }, top, relatives, rest));
@@ -24,7 +26,7 @@ export function show(main, query, id) {
     const { run } = answer;
     if (id !== run.id) history.replaceState(history.state, '', address(`runs/${run.id}`)); // Its last digits may fit others later.
     if (!answer.unreadable) log ??= main.appendChild(new Log(run.id).element);
-    tree ??= showTree(relatives, run.id);
+    tree ??= showTree(relatives, run.id, run.by);
     patch(rest, el('div', { className: 'halves' }, details(run), el('div', {}, values(answer))));
     return [
       heading(title(run), [badge(run.state), el('span', { className: 'note' }, run.call ? 'call ' : 'run ', el('code', {}, short(run.id)))],
@@ -37,7 +39,10 @@ export function show(main, query, id) {
 }
 
 // title returns the function of a run, or its command with the start of the arguments.
-const title = (run) => [target(run), functionOf(run) === 'run' && run.summary?.slice(0, 80)].filter(Boolean).join(' ');
+function title(run) {
+  const args = (functionOf(run) === 'run' && run.summary) || '';
+  return `${target(run)} ${args.length > maxTitle ? `${args.slice(0, maxTitle).toWellFormed()}…` : args}`.trim();
+}
 
 // waiting says why a queued run has not begun, and links to the cause.
 function waiting({ text, run, batch, pool, until }) {
@@ -70,7 +75,7 @@ function outcome({ run, error = {}, explanation: x }) {
 // attempts lists the attempts of a run that has had several.
 function attempts({ run, unreadable }) {
   const columns = { id: 'Attempt', by: 'Node', command: 'State', took: 'Duration', age: 'Log' };
-  const isPast = run.attempts?.some((a) => a.attempt === run.attempt);
+  const isPast = run.attempts?.some((a) => a.attempt === (run.attempt ?? 1));
   return run.attempts && card('attempts', 'Attempts', undefined, table(columns, isPast ? run.attempts : [...run.attempts, run], (a) => [
     String(a.attempt),
     String(a.attempt),

@@ -3,6 +3,7 @@
 import { cancelRuns, cancelTree, mayStop } from '../actions.js';
 import { address } from '../api.js';
 import { el, patch } from '../dom.js';
+import { showJobs } from '../jobs.js';
 import { Live } from '../live.js';
 import { findNames } from '../names.js';
 import { choices, copyLink, heading, link, note, spans, warning } from '../parts.js';
@@ -21,12 +22,13 @@ function request({ q = '', state, within, after }) {
     if (key) query[key] = quoted ?? word;
     else words.push(quoted ?? word);
   }
-  return { ...query, since: instant(query.since), until: instant(query.until), text: words.join(' ') };
+  return { ...query, since: instant(query.since), until: instant(query.until, '24:00'), text: words.join(' ') };
 }
 
-// instant returns a date or a time of the reader's zone in UTC. It leaves other text to the registrar, which refuses it.
-function instant(text = '') {
-  const time = /^\d{4}-\d\d-\d\d/.test(text) && new Date(text.length === 10 ? `${text}T00:00` : text);
+// instant returns a date or a time of the reader's zone in UTC. A date gets that hour. It leaves other text to the
+// registrar, which refuses it.
+function instant(text = '', hour = '00:00') {
+  const time = /^\d{4}-\d\d-\d\d/.test(text) && new Date(text.length === 10 ? `${text}T${hour}` : text);
   return time && !Number.isNaN(time.getTime()) ? time.toISOString() : text;
 }
 
@@ -38,6 +40,7 @@ export function show(main, query) {
     ariaLabel: 'Filter runs by any text, or by label:, by:, pool:, function:, node:, batch:, tree:, schedule:, group:, since: and until:',
   });
   main.append(top, names, el('section', { ariaLabel: 'Runs' }, el('div', { className: 'head' }, variants, el('div', { className: 'tools' }, filter)), list));
+  if (!query.q && ['queued', 'running,unknown'].includes(query.state)) showJobs(main.appendChild(el('div')));
 
   let timer;
   filter.addEventListener('input', () => {
