@@ -11,6 +11,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/job"
+	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -49,7 +50,7 @@ func (c Client) Attach(ctx context.Context, run journal.Run, v View, r Reader) (
 	case errors.Is(err, errOtherAttempt):
 		return c.replayAttempt(ctx, f.run, v.Attempt, f.view, r)
 	case errors.Is(err, errGone):
-		return c.replay(ctx, run.ID, f.run, f.view, r)
+		return c.replay(ctx, queue.RecordID(&run), f.run, f.view, r)
 	case err != nil:
 		return end, err
 	}

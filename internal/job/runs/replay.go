@@ -11,6 +11,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/lag"
+	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -20,7 +21,7 @@ const logTimeout = time.Second
 // Record returns what the history has of run. If it has nothing, the record is Partial. The caller decides who may read
 // it. The error matches [cluster.ErrUnreachable] if no registrar answers.
 func (c Client) Record(ctx context.Context, run journal.Run) (journal.RunRecord, error) {
-	return c.recordAt(ctx, run.ID, run)
+	return c.recordAt(ctx, queue.RecordID(&run), run)
 }
 
 // recordAt is Record for the id of run, or for that of an earlier attempt.

@@ -6,6 +6,7 @@ import (
 	"regexp"
 	"strings"
 
+	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -26,7 +27,7 @@ func causeOf(h History, run *journal.Run, u user) cause {
 	if !hasCause(run, u) {
 		return cause{}
 	}
-	switch record, _ := h.Record(run.ID); {
+	switch record, _ := h.Record(queue.RecordID(run)); {
 	case record == nil:
 		return cause{}
 	case run.Exit == nil:

@@ -10,6 +10,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/base/keys"
 	"github.com/tandem-actors/tandem/internal/base/tagged"
+	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 	"github.com/tandem-actors/tandem/journal"
@@ -81,7 +82,7 @@ func (d *Dashboard) describeRun(ctx context.Context, id string, u user) (runDeta
 // valuesOf returns the view for the result and the messages of run.
 func (d *Dashboard) valuesOf(run journal.Run) tagged.View {
 	return tagged.NewView(func() bool {
-		record, _ := d.cfg.History.Record(run.ID)
+		record, _ := d.cfg.History.Record(queue.RecordID(&run))
 		return runs.MayBeTagged(record)
 	})
 }
@@ -123,7 +124,7 @@ type contents struct {
 
 // contentsOf reads the record of run, and asks its node for what the record lacks.
 func (d *Dashboard) contentsOf(ctx context.Context, run journal.Run, wantsResult bool) contents {
-	record, doubt := d.cfg.History.Record(run.ID)
+	record, doubt := d.cfg.History.Record(queue.RecordID(&run))
 	if record == nil {
 		record = &journal.RunRecord{Partial: true}
 	}

@@ -35,8 +35,15 @@ const (
 	callWait = 300 * time.Millisecond
 )
 
-// AddCall implements [journal.CallKeeper].
-func (h *History) AddCall(source string, r *journal.RunRecord) { h.calls.Add(source, r, r.Size()) }
+// AddCall implements [journal.CallKeeper]. It drops a call whose entry could take the place of a run, or of a note whose
+// id is derived: the first has version 7, and the second has no time (C4).
+func (h *History) AddCall(source string, r *journal.RunRecord) {
+	if id := r.Run.ID; id[6]>>4 != 7 || [6]byte(id[:]) == [6]byte{} {
+		h.CountDroppedCalls(1)
+		return
+	}
+	h.calls.Add(source, r, r.Size())
+}
 
 // CountDroppedCalls implements [journal.CallKeeper].
 func (h *History) CountDroppedCalls(n uint64) { h.droppedByNodes.Add(n) }
@@ -181,12 +188,8 @@ func (h *History) withCalls(q journal.RunQuery, find func(journal.RunQuery) jour
 	return list
 }
 
-// callRecord returns the record of a failed call, or nil.
-func (h *History) callRecord(id identity.UUID) (*journal.RunRecord, error) {
-	e, err := h.get(store.CallID(id), true)
-	if !e.IsCall() {
-		return nil, err
-	}
+// recordOfCall returns the record of the failed call e.
+func recordOfCall(e *store.Entry) (*journal.RunRecord, error) {
 	record := new(journal.RunRecord)
 	if err := store.Unmarshal(e.Note.Data, record); err != nil {
 		return nil, err

@@ -11,6 +11,7 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/work"
+	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 	"github.com/tandem-actors/tandem/journal"
@@ -67,10 +68,45 @@ func TestCalls_C1_areFoundOnlyOnRequest(t *testing.T) {
 				}
 			}
 		}
-		record, err := gate.FindRecord(w.Context(), call)
+		record, err := gate.FindRecord(w.Context(), queue.CallID(call))
 		end := runs.RecordedEnd(record.Run, &record)
 		if err != nil || !end.Run.Call || end.Run.Node != pool.id || end.ErrorType != "KeyError" || end.Stack == "" || string(record.Text()) != "secret" {
 			w.Errorf("its record is %+v, %v", record, err)
+		}
+	})
+}
+
+// A client may give a run the id of the call of another owner, and may read the record of its run.
+func TestCalls_C1_shareNoRecordWithARunOfTheSameID(t *testing.T) {
+	t.Parallel()
+	inWorld(t, func(w *world) {
+		gate, r := w.node("gate"), w.named("r0")
+		call := journal.Run{ID: gate.failCall(gate, "shop"), Call: true}
+		run := gate.keep(journal.Run{ID: call.ID, By: "mallory", State: journal.RunOK})
+		w.pass(time.Second)
+		if record, _ := r.Record(run.ID); record != nil && record.Run.By != run.By {
+			w.Errorf("before its report, the run has the record %+v", record.Run)
+		}
+		gate.Report(journal.RunRecord{Run: run, Output: []journal.RunFrame{{Kind: byte(runs.Stdout), Data: []byte("forged")}}})
+		w.pass(time.Second)
+		if text, err := r.Output(w.Context(), call); string(text) != "secret" || err != nil {
+			w.Errorf("the call has the output %q, %v", text, err)
+		}
+	})
+}
+
+func TestCalls_C4_takeThePlaceOfNoOtherEntry(t *testing.T) {
+	t.Parallel()
+	inWorld(t, func(w *world) {
+		gate, r := w.node("gate"), w.named("r0")
+		derived := identity.UUID{6: 0x80, 15: 1}
+		places := []identity.UUID{identity.New(), derived}
+		for _, id := range places {
+			work.ReportCall(gate.Node, &journal.RunRecord{Run: journal.Run{ID: queue.CallID(id), State: journal.RunFailed}})
+		}
+		w.pass(time.Second)
+		if r.has(places[0]) || r.has(derived) || r.Status().DroppedCalls != 2 {
+			w.Errorf("it has stored a call, or has counted %d as dropped", r.Status().DroppedCalls)
 		}
 	})
 }
@@ -93,7 +129,7 @@ func TestCalls_C2_aFloodIsBoundedAndCounted(t *testing.T) {
 		run := gate.run(journal.RunOK)
 		w.pass(time.Second)
 		all := journal.RunQuery{Calls: true, States: journal.RunFailed, Limit: flood}
-		if record, _ := r.Record(rare); record == nil || !gate.IsReported(run) {
+		if record, _ := r.Record(queue.CallID(rare)); record == nil || !gate.IsReported(run) {
 			w.Error("the flood delays a run, or the call of another function")
 		}
 		if n := len(r.Scan(all).Runs); n > callsPerSecond+callsPerRound {
@@ -119,7 +155,7 @@ func TestCalls_C3_haveDetailsOnlyIfTheirNodeAllowsThat(t *testing.T) {
 		}
 		w.pass(10 * time.Second)
 		for id, isPublic := range calls {
-			record, _ := w.named("r1").Record(id)
+			record, _ := w.named("r1").Record(queue.CallID(id))
 			if text := string(store.Marshal(record)); strings.Contains(text, "secret") != isPublic || !strings.Contains(text, "KeyError") {
 				w.Errorf("public %v, and the record is %.600q", isPublic, text)
 			}
@@ -139,7 +175,7 @@ func TestCalls_outlastAnOutageOfTheRegistrars(t *testing.T) {
 		r := w.registrar("r0", "")
 		w.registrar("r1", "")
 		w.pass(time.Minute)
-		if record, doubt := r.Record(id); record == nil {
+		if record, doubt := r.Record(queue.CallID(id)); record == nil {
 			w.Errorf("it has no record, and the doubt %q", doubt)
 		}
 	})

@@ -17,9 +17,10 @@
 //	    open, the run is canceled.
 //	H6  A receipt has all cancels that the store keeps for the node. A cancel
 //	    is kept until its node has it, or is dead.
-//	C1  A failed call is no run: only a query with Calls, and Record, find it.
+//	C1  A failed call is no run: only a query with Calls finds it, and its record has an id of its own.
 //	C2  Failed calls are stored at a bounded rate, and those that are dropped are counted.
 //	C3  A failed call has its details only if the node of its actor allows that.
+//	C4  A node cannot give a failed call the place of a run or of another note.
 //	K6  A key is held for store.KeyAge after its claim, while its run is open, and
 //	    for store.KeyAge after that. A copy keeps its age.
 //	K7  A released claim holds no key.

@@ -12,6 +12,7 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/tagged"
+	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -267,11 +268,15 @@ func (s *search) silent(runs []journal.Run) (_ identity.NodeID, ok bool) {
 	return identity.NodeID{}, false
 }
 
-// Record implements [journal.Finder]. It also returns the record of a failed call.
+// Record implements [journal.Finder]. For a [queue.CallID], it returns the record of that failed call.
 func (h *History) Record(id identity.UUID) (_ *journal.RunRecord, doubt string) {
 	e, err := h.get(id, true)
 	if err != nil && (e == nil || e.IsOpen()) { // An end is final.
 		return nil, h.doubtOf(err)
+	}
+	if e.IsCall() {
+		call, err := recordOfCall(e)
+		return call, h.doubtOf(err)
 	}
 	if e != nil && e.Note != nil && e.Note.Kind == store.NoteAttempt {
 		var attempt journal.RunRecord
@@ -281,9 +286,6 @@ func (h *History) Record(id identity.UUID) (_ *journal.RunRecord, doubt string) 
 		e = &store.Entry{Record: &attempt}
 	}
 	if e == nil || e.Record == nil {
-		if call, err := h.callRecord(id); call != nil || err != nil {
-			return call, h.doubtOf(err)
-		}
 		f, _ := h.stored(journal.RunQuery{ID: id.String(), Limit: 1}, census{}) // The doubt has the error.
 		return nil, f.Doubt
 	}
@@ -304,7 +306,7 @@ func (h *History) Output(ctx context.Context, r journal.Run) ([]byte, error) {
 	if r.Kept {
 		return (&journal.RunIndex{Collector: h.collector}).Output(ctx, r)
 	}
-	record, doubt := h.Record(r.ID)
+	record, doubt := h.Record(queue.RecordID(&r))
 	switch {
 	case record != nil:
 		return record.Text(), nil

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -23,16 +24,9 @@ func CallShare(limit int64) int64 { return limit / callParts }
 // are removed, and runs keep their room.
 const callParts = 32
 
-// CallID returns the id of the entry for the call with that id. It differs, because a client may give a run the id of a
-// call. It keeps the time and the end of the id.
-func CallID(id identity.UUID) identity.UUID {
-	id[6] ^= 0xf0 // The version of the UUID.
-	return id
-}
-
 // CallEntry returns the entry for the record of a failed call.
 func CallEntry(r *journal.RunRecord) *Entry {
-	return &Entry{Note: &Note{ID: CallID(r.Run.ID), Kind: NoteSize, Owner: callOwner + r.Run.By, Data: Marshal(r)}}
+	return &Entry{Note: &Note{ID: queue.CallID(r.Run.ID), Kind: NoteSize, Owner: callOwner + r.Run.By, Data: Marshal(r)}}
 }
 
 // IsCall reports whether e is a failed call. e may be nil.
