@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/actorname"
 	"github.com/tandem-actors/tandem/internal/base/lag"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/base/spread"
@@ -41,8 +42,10 @@ type CallKeeper interface {
 	CountDroppedCalls(n uint64)
 }
 
-// sourceOf returns the owner and the function of a call.
-func sourceOf(r *Run) string { return spread.OwnerOf(r.By) + "\n" + r.Actor.Name + "\n" + r.Endpoint }
+// sourceOf returns the owner and the function of a call. All keys of a pool count as one.
+func sourceOf(r *Run) string {
+	return spread.OwnerOf(r.By) + "\n" + actorname.WithoutKey(r.Actor.Name) + "\n" + r.Endpoint
+}
 
 // reportCall implements [work.ReportCall].
 func (n *Node) reportCall(r *RunRecord) {

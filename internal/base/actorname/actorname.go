@@ -51,6 +51,14 @@ func IsEntity(text string) bool {
 	return isEntity
 }
 
+// WithoutKey returns what name has in common with the other entities of its kind. It leaves other names as they are.
+func WithoutKey(name string) string {
+	if _, key, isEntity := split(name); isEntity {
+		return strings.TrimSuffix(name, key)
+	}
+	return name
+}
+
 // inText matches the name of an entity, and that of a host before its node.
 var inText = lazy.Regexp(`\bentity:[\w.~%-]+:[\w.~%-]*|\bkind:[^\s@]+@`)
 

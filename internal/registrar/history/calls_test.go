@@ -121,7 +121,7 @@ func TestCalls_C2_aFloodIsBoundedAndCounted(t *testing.T) {
 		const flood = 10_000
 		var rare identity.UUID
 		for i := range flood {
-			gate.failCall(gate, "flood")
+			gate.failCall(gate, fmt.Sprint("entity:flood:", i))
 			if i == flood/2 {
 				rare = gate.failCall(gate, "rare")
 			}
