@@ -1,6 +1,7 @@
 package postgres
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -37,6 +38,10 @@ func TestTidy_S25_callsAndRunsDoNotDisplaceEachOther(t *testing.T) {
 	}
 	if read(t, s, rare[0]) == nil || read(t, s, flood[480]) != nil || read(t, s, flood[499]) == nil {
 		t.Error("the calls that are gone are not the oldest of the owner who has most")
+	}
+	gone := slices.DeleteFunc(flood, func(e *store.Entry) bool { return read(t, s, e) != nil })
+	if got := int(s.Status().EvictedCalls); got != len(gone) {
+		t.Errorf("%d calls count as removed, want %d", got, len(gone))
 	}
 	// Earlier releases take each row for a run or an event that they find by one of these columns.
 	pgtest.Exec(t, url, `ALTER TABLE tandem_entries ADD CHECK (call_words IS NULL OR kind = 'note' AND NOT pinned

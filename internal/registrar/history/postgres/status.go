@@ -256,6 +256,7 @@ func (s *Store) Status() store.Status {
 	status := store.Status{
 		Lasts: true, Oldest: cmp.Or(sum.oldest, time.Now()).UTC(), IsTrimmed: sum.isTrimmed, Short: sum.isShort,
 		Bytes: sum.bytes, Evicted: sum.evictions, Dropped: dropped, Failure: cmp.Or(h.failure, h.unsaved),
+		EvictedCalls: s.evictedCalls.Load(),
 	}
 	switch {
 	case status.Failure != nil:

@@ -5,6 +5,7 @@ import (
 	"context"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -53,6 +54,8 @@ type Store struct {
 	outbox  *outbox.Box // P3
 	health  health
 	seen    memory
+
+	evictedCalls atomic.Uint64
 
 	// These belong to the writer, and describe its last round.
 	isDurable bool  // It has ended with all on the standbys.

@@ -145,12 +145,12 @@ func firstBytes(size, condition string) string {
 	) summed WHERE before < $2`
 }
 
-// These remove about $2 bytes of the account $1, and return how many.
+// These remove about $2 bytes of the account $1, and return how many, and of how many rows.
 var (
 	evictBodies = `
 		WITH first AS (` + firstBytes(bodySize, `account = $1 AND NOT pinned AND body IS NOT NULL`) + `),
 		gone AS (UPDATE tandem_entries SET body = NULL WHERE id = ANY (ARRAY (SELECT id FROM first)))
-		SELECT coalesce(sum(size), 0) FROM first`
+		SELECT coalesce(sum(size), 0), count(*) FROM first`
 	evictEntries = `
 		WITH first AS (` + firstBytes(entrySize, mayGo) + `),
 		gone AS (DELETE FROM tandem_entries WHERE id = ANY (ARRAY (SELECT id FROM first)) RETURNING changed),
@@ -159,7 +159,7 @@ var (
 		account AS (
 			INSERT INTO tandem_accounts AS a (account, evicted) SELECT $1, newest FROM loss
 			ON CONFLICT (account) DO UPDATE SET evicted = greatest(a.evicted, excluded.evicted)
-		) SELECT coalesce(sum(size), 0) FROM first`
+		) SELECT coalesce(sum(size), 0), count(*) FROM first`
 )
 
 // evict removes what exceeds the limit on the size, in the order that package store has: routine ends, and then the
@@ -187,9 +187,12 @@ func (s *Store) remove(ctx context.Context, usages []*usage, excess, step int64)
 		if *class <= 0 {
 			return nil
 		}
-		var size int64
-		if err := s.own.Query(ctx, sql, u.Account, min(excess, step)).Scan(&size); err != nil {
+		var size, rows int64
+		if err := s.own.Query(ctx, sql, u.Account, min(excess, step)).Scan(&size, &rows); err != nil {
 			return err
+		}
+		if u.isOfCalls() {
+			s.evictedCalls.Add(uint64(rows))
 		}
 		excess -= size
 		u.Total -= size

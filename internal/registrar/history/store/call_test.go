@@ -30,6 +30,9 @@ func TestStore_S25_callsAndRunsDoNotDisplaceEachOther(t *testing.T) {
 		if got := countKept(s, flood); got < 10 || int64(got)*2000 > CallShare(2*small) || s.Head(flood[len(flood)-1].ID()) == nil {
 			t.Errorf("%d calls are left, want the newest that fit into their share", got)
 		}
+		if got, want := int(s.Status().EvictedCalls), len(flood)-countKept(s, flood); got != want {
+			t.Errorf("%d calls count as removed, want %d", got, want)
+		}
 	})
 }
 

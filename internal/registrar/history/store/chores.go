@@ -125,6 +125,15 @@ func (s *Store) evict(f *file) (hasEvicted bool, err error) {
 	if size <= 0 || st.IsUncounted {
 		return false, nil
 	}
-	_, err = f.shrink(func(t *txn, b *budget) error { return t.evict(size, isOfCalls, b) })
+	var removed int
+	_, err = f.shrink(func(t *txn, b *budget) error {
+		before := b.entries
+		err := t.evict(size, isOfCalls, b)
+		removed = before - b.entries
+		return err
+	})
+	if err == nil && isOfCalls {
+		s.evictedCalls.Add(uint64(removed))
+	}
 	return err == nil, err
 }

@@ -23,6 +23,8 @@ type Status struct {
 	Evicted uint64        // How many records it has removed.
 	// DroppedCalls is how many failed calls have not got to the store. Package history sets it.
 	DroppedCalls uint64
+	// EvictedCalls is how many this store has removed since it was opened, because they exceeded their share.
+	EvictedCalls uint64
 	// IsTrimmed says that a limit has set Oldest. Otherwise the history began then.
 	IsTrimmed bool
 	// IsSalvaging says that the store is still reading the entries of a damaged file.
@@ -64,6 +66,7 @@ func (s *Store) Status() Status {
 	status.AddFault(s.refusal)
 	status.IsFailing = s.failure != nil || s.refusal != nil
 	s.mu.Unlock()
+	status.EvictedCalls = s.evictedCalls.Load()
 	s.reportMissing(&status)
 	f := s.file.Load()
 	_ = f.read(func(t *txn) { // After a failure, ID is zero.

@@ -55,6 +55,8 @@ type Store struct {
 	missing missingSet
 	hadFile atomic.Bool // It has had a file since it was opened.
 
+	evictedCalls atomic.Uint64
+
 	mu      sync.Mutex // Guards what follows.
 	queue   []write    // What the writer has yet to do, the oldest first.
 	size    int        // Bytes of the entries in queue.
