@@ -64,6 +64,7 @@ type supply struct {
 	refusing int    // They lack the endpoint, or do not allow the owner.
 	refusal  string // Why.
 	shunned  int    // These runs have failed there.
+	silent   int    // Their nodes do not answer, or have not yet.
 	full     int    // Their nodes are at a limit.
 	willing  int    // They would take the runs if they had a worker.
 
@@ -93,18 +94,18 @@ func (s supply) wait(pool string) *journal.Wait {
 	because := func(cause, format string, args ...any) *journal.Wait {
 		return &journal.Wait{Cause: cause, Pool: pool, Text: fmt.Sprintf(format, args...)}
 	}
-	switch isMissing := s.willing+s.full+s.shunned == 0; {
+	switch isMissing := s.willing+s.full+s.shunned+s.silent == 0; {
 	case isMissing && s.isDoubted:
 		return nil
 	case isMissing && s.refusing > 0:
 		return because(journal.WaitNoPool, "no machine with the pool %s takes it: %.200s", pool, s.refusal)
 	case isMissing:
 		return because(journal.WaitNoPool, "no machine has the pool %s", pool)
-	case !s.isLeft, s.willing+s.full == 0:
+	case !s.isLeft, s.willing+s.full == 0, s.willing == 0 && s.silent > 0:
 		return nil
 	case s.willing == 0:
 		return because(journal.WaitLimit, "the machines with the pool %s are at their limit of runs", pool)
-	case s.full+s.shunned+s.refusing > 0:
+	case s.full+s.shunned+s.silent+s.refusing > 0:
 		return because(journal.WaitBusy, "all workers of the pool %s that may take it are busy or starting", pool)
 	}
 	return because(journal.WaitBusy, "all workers of the pool %s are busy or starting", pool)
@@ -133,7 +134,9 @@ func (s *session) supplyOf(n need, isDoubted bool) supply {
 	result := supply{isDoubted: isDoubted, isLeft: !since.IsZero() && s.now.Sub(since) >= busyAfter}
 	_, needs := order.Split(n.endpoint)
 	for _, a := range s.actorsOf(n.Actor) {
-		switch {
+		switch _, answers := s.offers.takers[a.Node]; {
+		case !answers:
+			result.silent++
 		case refused != nil && !refused.actors[a.UUID].IsZero():
 			result.refusing++
 			result.refusal = refused.why

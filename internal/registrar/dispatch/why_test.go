@@ -54,6 +54,18 @@ func TestWhy_Q21CallsAPoolBusyOnlyAfterItHasLeftAnOffer(t *testing.T) {
 	})
 }
 
+func TestWhy_Q21CallsNoPoolBusyWhoseNodeIsSilent(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.frozen = w.join("a", "job").Node.Name
+		id := w.add()
+		w.pass(2 * busyAfter)
+		w.waits(id, journal.Wait{})
+		w.join("b", "job")
+		w.pass(busyAfter)
+		w.waits(id, journal.Wait{Cause: journal.WaitBusy, Pool: "farm", Text: "that may take it"})
+	})
+}
+
 func TestWhy_Q21MissesAPoolOnlyWithoutDoubt(t *testing.T) {
 	inWorld(t, func(w *world) {
 		id := w.add()
@@ -142,7 +154,7 @@ func BenchmarkWhy(b *testing.B) {
 	pool := []identity.ActorID{{Name: "farm", UUID: identity.New()}}
 	s := newSession(&Config{
 		Actors: func(func(identity.ActorID) bool) []identity.ActorID { return pool },
-		Takers: func() map[identity.NodeID]bool { return nil },
+		Takers: func() map[identity.NodeID]bool { return map[identity.NodeID]bool{{}: true} },
 		Nodes:  func() (map[identity.NodeID]bool, string) { return nil, "" },
 	}, nil)
 	var page []queue.Waiter

@@ -119,6 +119,17 @@ type world struct {
 	actors  []identity.ActorID
 	room    int64
 	doubt   string // Why some nodes may be missing.
+	frozen  string // The name of a node that does not answer.
+}
+
+func (w *world) takers() map[identity.NodeID]bool {
+	all := make(map[identity.NodeID]bool)
+	for _, a := range w.actors {
+		if a.Node.Name != w.frozen {
+			all[a.Node] = true
+		}
+	}
+	return all
 }
 
 func inWorld(t *testing.T, test func(*world)) {
@@ -129,7 +140,7 @@ func inWorld(t *testing.T, test func(*world)) {
 		w.cfg = Config{
 			Store: &w.memoryStore, Bus: recorder{sent: w.sent}, Name: "r", Logger: slog.New(slog.DiscardHandler), QueueFor: []string{"farm"},
 			Actors: func(func(identity.ActorID) bool) []identity.ActorID { return w.actors },
-			Takers: func() map[identity.NodeID]bool { return nil },
+			Takers: w.takers,
 			Nodes:  func() (map[identity.NodeID]bool, string) { return nil, w.doubt },
 			Room:   func() (int64, bool) { return w.room, true },
 		}
