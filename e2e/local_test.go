@@ -277,7 +277,7 @@ func TestLocal_cancelFromTheShell(t *testing.T) {
 	if code != 0 || !strings.Contains(out, "\ncanceled by alice: too expensive\n") || !strings.Contains(out, "\nalice\n└─ searcher@node-") {
 		t.Errorf("node explain: exit %d, %s%s", code, out, errOut)
 	}
-	if out, errOut, code = run(t, nil, "node", "top", "--registrar", l.http); code != 0 || !strings.HasPrefix(out, "3 of 3 nodes up, 5 actors, 0 contexts") {
+	if out, errOut, code = run(t, nil, "node", "top", "--registrar", l.http); code != 0 || !strings.HasPrefix(out, "3 of 3 nodes up, 5 actors, 0 jobs") {
 		t.Errorf("node top: exit %d, %s%s", code, out, errOut)
 	}
 }

@@ -23,7 +23,7 @@ func TestPerKey_showsKeysAsTheyWereGivenAndTakesThemBack(t *testing.T) {
 		t.Helper()
 		testkit.Retry(t, func() error {
 			out, errOut, _ := run(t, nil, command, args...)
-			text := strings.Replace(out+errOut, " contexts  ", "", 1) // The first line of top counts all contexts.
+			text := out + errOut
 			if !strings.Contains(text, want) || ours.MatchString(text) {
 				return fmt.Errorf("%s %q prints, in place of %q:\n%s", command, args, want, text)
 			}

@@ -201,7 +201,7 @@ func screen(lines []string, width int) string {
 
 // lines formats the snapshot as a tree of nodes, their actors and the actors' contexts.
 func (s *snapshot) lines(now time.Time) []string {
-	lines := []string{fmt.Sprintf("%s, %d actors, %d contexts  %s", s.countNodes(), s.actors.Total, s.contexts.Total, now.Format(time.TimeOnly))}
+	lines := []string{fmt.Sprintf("%s, %d actors, %d jobs  %s", s.countNodes(), s.actors.Total, s.contexts.Total, now.Format(time.TimeOnly))}
 	if s.err != nil {
 		lines = append(lines, "out of date: "+failure(s.err).Error())
 	}

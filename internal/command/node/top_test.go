@@ -30,7 +30,7 @@ func TestTop_drawsWhatRunsWhere(t *testing.T) {
 			{Name: "transcode", Nodes: 3, Workers: 12, Busy: 12, Waiting: 52}, {Name: "x\x1b[2J", Nodes: 2, Workers: 2, Busy: 1, Idle: 1, Waiting: 1},
 		}},
 	}
-	want := `1 of 2 nodes up, 3 actors, 2 contexts  12:00:00
+	want := `1 of 2 nodes up, 3 actors, 2 jobs  12:00:00
 
 transcode  12 of 12 workers busy on 3 nodes, 52 jobs wait
 x�[2J  1 of 2 workers busy on 2 nodes, 1 job waits
@@ -134,7 +134,7 @@ func TestTop_showsDrainingNodes(t *testing.T) {
 		{Node: identity.NodeID{Name: "b"}, State: discovery.StateUp, Draining: true},
 		{Node: identity.NodeID{Name: "c"}, State: discovery.StateEvicted, Draining: true},
 	}}}
-	want := "2 of 3 nodes up (1 draining), 0 actors, 0 contexts  00:00:00\n\na  up  version unknown\n\nb  draining  version unknown\n\nc  evicted  version unknown"
+	want := "2 of 3 nodes up (1 draining), 0 actors, 0 jobs  00:00:00\n\na  up  version unknown\n\nb  draining  version unknown\n\nc  evicted  version unknown"
 	if diff := cmp.Diff(want, strings.Join(s.lines(time.Time{}), "\n")); diff != "" {
 		t.Errorf("(-want +got):\n%s", diff)
 	}
