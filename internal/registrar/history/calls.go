@@ -29,7 +29,7 @@ const (
 	maxCallBytes   = 8 << 20
 	callsPerRound  = 64
 	roundBytes     = 256 << 10
-	// publicWait is how long the node of a call may take to say what its pool keeps.
+	// publicWait is how long the node of a call may take to say what its pool keeps, unless it is only slow.
 	publicWait = 3 * time.Second
 	// callWait is how long a read waits for calls that have just arrived.
 	callWait = 300 * time.Millisecond
@@ -110,7 +110,7 @@ func (h *History) hidePrivate(records []*journal.RunRecord) {
 	}
 	var isPublic sync.Map
 	each(slices.Collect(maps.Keys(actors)), func(node identity.NodeID) {
-		ctx, stop := context.WithTimeout(h.done, publicWait)
+		ctx, stop := h.withAnswerTimeout(h.done, node, publicWait)
 		defer stop()
 		public, err := h.collector.PublicActors(ctx, node.UUID, actors[node])
 		for _, a := range actors[node] {

@@ -163,6 +163,25 @@ func TestCalls_C3_haveDetailsOnlyIfTheirNodeAllowsThat(t *testing.T) {
 	})
 }
 
+func TestCalls_C3_keepTheirDetailsIfTheirNodeIsOnlySlow(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, 1)
+		w.configure = func(cfg *Config) { cfg.HeardAt = func(identity.NodeID) time.Time { return time.Now() } }
+		r := w.registrar("r0", t.TempDir())
+		gate, slow := w.node("gate"), w.node("slow")
+		w.pass(5 * time.Second)
+		slow.bus.Stall()
+		id := gate.failCall(slow, "shop")
+		w.pass(publicWait + time.Second)
+		slow.bus.Release()
+		w.pass(time.Second)
+		if record, _ := r.Record(queue.CallID(id)); record == nil || record.Args == nil {
+			w.Errorf("its record is %+v", record)
+		}
+	})
+}
+
 func TestCalls_outlastAnOutageOfTheRegistrars(t *testing.T) {
 	t.Parallel()
 	inWorld(t, func(w *world) {
