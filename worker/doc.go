@@ -158,6 +158,7 @@
 // SECRET is the value of the environment variable TANDEM_WORKER_OUTPUT, ID is the member id
 // of the call, and LENGTH bytes of text follow. The tag and its text must be one write of at
 // most PIPE_BUF bytes, so that no other process writes between them. The node removes tags.
+// A worker with one job at a time needs them only for what a job prints after its end.
 //
 // A worker must write no tags without that variable, and must not pass it on. Nor should it
 // write them to a descriptor that a launcher has redirected. The node's pipes have the

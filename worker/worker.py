@@ -612,7 +612,7 @@ def _write_mark(job: Job) -> None:
 
 
 class _Tagger:
-    """Says whose output it is in a worker with several jobs; see "Output of several jobs" in the protocol.
+    """Says whose output it is, if the node cannot know that; see "Output of several jobs" in the protocol.
 
     It replaces two methods of the buffer of a standard stream. So it also gets the output of those who hold the stream
     already, such as the handlers of logging.
@@ -626,15 +626,15 @@ class _Tagger:
         buffer.write, buffer.flush = self.write, self.flush
 
     def job(self) -> Job | None:
-        """Returns the job that is printing. A forked child may belong to a pool of processes that all jobs use."""
+        """Returns the job for a tag. A forked child may belong to a pool of processes that all jobs use."""
         job = current()
-        return job if job and not job._over and not _worker.forked else None
+        return job if job and (job._over or _worker.concurrency > 1) and not _worker.forked else None
 
     def write(self, data: Any) -> Any:
         if not (job := self.job()):
             return self.write_plain(data)
         key, data = (job, threading.get_ident()), bytes(memoryview(data))
-        if len(text := self.unsent.pop(key, b"") + data) < self.room:
+        if len(text := self.unsent.pop(key, b"") + data) < self.room and not job._over:
             self.unsent[key] = text
         else:
             self.send(job, text)
@@ -649,7 +649,7 @@ class _Tagger:
         """Sends the unfinished lines of a job that ends."""
         for key in list(self.unsent):
             if key[0] is job or key[0]._over:
-                with contextlib.suppress(OSError):
+                with contextlib.suppress(OSError, ValueError):  # The program has closed the stream.
                     self.send(key[0], self.unsent.pop(key, b""))
 
     def send(self, job: Job, text: bytes) -> None:
@@ -670,17 +670,16 @@ class _Tagger:
 
 def _prepare_output() -> None:
     """Lets each line reach the node at once, so that it goes to the right job, and a crash does not lose it."""
-    secret, pipes = os.environ.pop("TANDEM_WORKER_OUTPUT", ""), os.environ.pop("TANDEM_WORKER_PIPES", "").split(",")
+    _worker.secret = os.environ.pop("TANDEM_WORKER_OUTPUT", "")
+    _worker.pipes = os.environ.pop("TANDEM_WORKER_PIPES", "").split(",")
     out: Any
     for out in sys.__stdout__, sys.__stderr__, sys.stdout, sys.stderr:
         with contextlib.suppress(Exception):  # A library may have replaced it.
             out.reconfigure(line_buffering=True)
             if out not in _worker.streams:
                 _worker.streams.append(out)
-            if secret and str(os.fstat(out.fileno()).st_ino) in pipes:
-                out.reconfigure(write_through=True)  # The thread that prints must be the one that calls the buffer.
-                if "write" not in vars(out.buffer):
-                    _worker.taggers.append(_Tagger(out.buffer, secret, pipes))
+    if _worker.concurrency > 1:
+        _tag_output()
     with contextlib.suppress(Exception):  # Not every Python has ctypes.
         import ctypes
         libc = ctypes.CDLL(None)
@@ -689,12 +688,34 @@ def _prepare_output() -> None:
         libc.setvbuf(stdout, None, 1, ctypes.c_size_t(0))  # 1 is _IOLBF.
 
 
+def _tag_output() -> None:
+    """Gives the standard streams a _Tagger. With one job at a time, that waits until a job leaves something running."""
+    secret, _worker.secret = _worker.secret, ""
+    for out in _worker.streams if secret else ():
+        with contextlib.suppress(Exception):  # The program may have closed it.
+            if str(os.fstat(out.fileno()).st_ino) in _worker.pipes:
+                out.reconfigure(write_through=True)  # The thread that prints must be the one that calls the buffer.
+                if "write" not in vars(out.buffer):
+                    _worker.taggers.append(_Tagger(out.buffer, secret, _worker.pipes))
+
+
+def _unbuffer_new_streams() -> None:
+    """Prepares streams that the program has put in place of the standard ones. Else a later job would get their text."""
+    out: Any
+    for out in sys.stdout, sys.stderr:
+        if out not in _worker.streams:
+            with contextlib.suppress(Exception):  # It need not be a file.
+                if out.fileno() in (1, 2):
+                    out.reconfigure(line_buffering=True, write_through=True)  # That also flushes it.
+
+
 def _flush_output(job: Job) -> None:
     """Sends what a job that ends has printed without a newline."""
+    _unbuffer_new_streams()
     for tagger in _worker.taggers:
         if tagger.unsent:
             tagger.finish(job)
-    for out in _worker.streams if not _worker.taggers else ():
+    for out in _worker.streams if _worker.concurrency == 1 or not _worker.taggers else ():
         try:
             out.flush()
         except Exception:
@@ -1603,7 +1624,9 @@ class _Worker:
         self.signal_wait = 0.5  # How many seconds on_signal waits for the cancel frame.
         self.writing = threading.Lock()
         self.streams: list[Any] = []  # Standard output and error.
-        self.taggers: list[_Tagger] = []  # Only if concurrency is above 1.
+        self.taggers: list[_Tagger] = []
+        self.secret = ""  # For tags. It is empty once there are taggers.
+        self.pipes: list[str] = []  # The inodes of the pipes that may get tags.
         self.forked = False  # Whether this is a child process of the worker.
 
     def after_fork(self) -> None:
@@ -1796,6 +1819,8 @@ class _Worker:
     def end(self, job: Job, left: str | None, kind: str, members: str, raw: _Raw) -> None:
         if self.forked:
             _exit_forked(None)
+        if left:
+            _tag_output()
         _flush_output(job)
         with job._lock:
             if job._progress:
@@ -2127,6 +2152,7 @@ def serve(*handlers: Callable[..., Any], setup: Callable[[], Any] | None = None,
     if _worker.are_async:
         _worker.get_loop()
     _worker.context = _worker.call_hook(setup) if setup else contextvars.copy_context()
+    _unbuffer_new_streams()
     _worker.handle_signal(True)
     endpoints = [{"name": h.__name__, "streams": _streams(h)} for h in handlers]
     features = ["clean", "concurrent", "flow", "binary", "ping"]

@@ -50,9 +50,7 @@ func (p *Pool) launch(ctx context.Context, w *proc) (err error) {
 		return p.launchMCP(ctx, w, c)
 	}
 	c.IsWorker = true
-	if w.router.IsShared {
-		c.Env, c.TapEnv = append(c.Env, worker.EnvOutput+"="+w.router.Secret), worker.EnvPipes
-	}
+	c.Env, c.TapEnv = append(c.Env, worker.EnvOutput+"="+w.router.Secret), worker.EnvPipes
 	w.tree, w.in, w.out, err = Dial(ctx, p.group, c)
 	w.conn = worker.NewConn(w.out, w.in)
 	return err

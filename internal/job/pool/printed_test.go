@@ -21,7 +21,7 @@ import (
 
 // In these workers, say prints its argument in five ways. meet does so when two jobs have arrived.
 const printingPython = `
-import asyncio, logging, os, subprocess, sys, threading, worker
+import asyncio, io, logging, os, subprocess, sys, threading, worker
 
 logging.basicConfig(format="%(message)s")
 both = threading.Barrier(2)
@@ -55,7 +55,24 @@ def flood(job, _):
     finally:
         print("\nlast words")
 
-worker.serve(say, meet, child, fail, flood)
+wake = threading.Event()
+
+def leave(job, name):
+    global left
+    wake.clear()
+    left = threading.Thread(target=lambda: wake.wait() and print(name, "is late"), daemon=True)
+    left.start()
+
+def stay(job, name):
+    wake.set()
+    left.join()
+    print(name, "stays")
+
+def wrap(job, name):
+    sys.stdout = io.TextIOWrapper(sys.stdout.buffer)
+    print(name, "wraps")
+
+worker.serve(say, meet, child, fail, flood, leave, stay, wrap)
 `
 
 const printingNodeJS = `
@@ -70,8 +87,17 @@ async function say(name) {
   process.stdout.write(Buffer.from(name.repeat(3000) + "\n"));
   process.stdout.write(name + " ends");
 }
-let arrived;
+let arrived, wake, left;
 serve({
+  leave(name) {
+    left = new Promise((done) => (wake = done)).then(() => console.log(name, "is late"));
+  },
+  async stay(name) {
+    wake();
+    await left;
+    console.log(name, "stays");
+  },
+  wrap: (name) => console.log(name, "wraps"),
   say,
   async meet(name) {
     await (arrived ? arrived() : new Promise((done) => (arrived = done)));
@@ -158,6 +184,24 @@ func TestPool_showsOtherOutputAsTheWorkers(t *testing.T) {
 				got, err := s.printedBy(s.ctx(), name, "child", name, func() {})
 				if err != nil || got[0] != want[i] || strings.Contains(got[1], "node's log") != (want[i] == "") {
 					t.Errorf("%s gets %q, want %q: %v", name, got, want[i], err)
+				}
+			}
+		})
+	}
+}
+
+func TestPool_keepsLateOutputFromOtherOwners(t *testing.T) {
+	t.Parallel()
+	for _, concurrency := range []int{1, 2} {
+		eachPrintingWorker(t, concurrency, func(t *testing.T, cfg Config) {
+			s := open(t, cfg)
+			for _, step := range [][3]string{
+				{"ann", "leave", ""}, {"ann", "stay", "[worker] ann is late\nann stays\n"},
+				{"ann", "leave", ""}, {"bob", "stay", "bob stays\n"},
+				{"ann", "wrap", "ann wraps\n"}, {"bob", "stay", "bob stays\n"},
+			} {
+				if got, err := s.printedBy(s.ctx(), step[0], step[1], step[0], func() {}); err != nil || got[0] != step[2] {
+					t.Errorf("%s of %s prints %q, want %q: %v", step[1], step[0], got, step[2], err)
 				}
 			}
 		})

@@ -81,7 +81,8 @@ func (p *Pool) start(o scheduler.Order, j *job) {
 	w.killCtx, w.kill = context.WithCancel(p.killCtx)
 	p.workers[w.id] = w
 	if j == nil {
-		w.router.Secret, w.router.IsShared = rand.Text(), w.cfg.Concurrency > 1
+		w.router.Secret = rand.Text()
+		w.router.IsShared = w.cfg.Concurrency > 1 || w.cfg.Protocol == HTTP || w.cfg.Protocol == MCP // Servers also log after they have answered.
 		w.stderr.Secret = w.router.MarkPrefix()
 	} else {
 		w.jobs[j.id] = j

@@ -56,12 +56,16 @@ func (b *Backlog) Add(o job.Output) {
 
 // awaitRoom waits while b is full, unless the reader is behind. b.mu is held, except while it waits.
 func (b *Backlog) awaitRoom() {
+	var late <-chan time.Time // It is for all rounds, or a reader that takes a byte now and then would stop the worker.
 	for b.size >= maxBacklog && !b.isBehind {
+		if late == nil {
+			late = time.After(patience)
+		}
 		b.mu.Unlock()
 		select {
 		case <-b.taken:
 			b.mu.Lock()
-		case <-time.After(patience):
+		case <-late:
 			b.mu.Lock()
 			b.isBehind = len(b.pieces) > 0
 		}

@@ -24,12 +24,11 @@ const (
 
 // A Router gives the output of one worker to its jobs. It is safe for concurrent use.
 //
-// If the worker runs one job at a time, that job gets everything. Otherwise a job gets the text that has its tag. Other
-// text is the worker's, and all jobs get it with a prefix. That ends when the worker has had jobs of two owners, because
-// even a job that is over may have left a process that prints.
+// A job gets the text that has its tag, and text without a tag unless the worker is shared. Other text is the worker's,
+// also that of a job that is over, and all jobs get it with a prefix. That ends when the worker has had jobs of two owners.
 type Router struct {
 	Secret   string // The random prefix of all marks and tags.
-	IsShared bool   // The worker may run several jobs at once.
+	IsShared bool   // Text without a tag need not be that of the job that runs.
 
 	mu      sync.Mutex // Guards what follows, and the jobs.
 	jobs    []*Job
@@ -94,10 +93,11 @@ func (r *Router) route(id uint64, isStderr bool, text []byte) {
 		r.jobs[i].write(isStderr, false, text)
 		return
 	}
+	isWorkers := r.IsShared || id != 0
 	for _, j := range r.jobs {
 		switch {
-		case !r.IsShared || !r.isMixed:
-			j.write(isStderr, r.IsShared, text)
+		case !isWorkers || !r.isMixed:
+			j.write(isStderr, isWorkers, text)
 		case !j.isTold:
 			j.isTold = true
 			j.write(true, true, []byte(withheld[len(ofWorker):]))

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 	"unicode/utf8"
 
 	"github.com/tandem-actors/tandem/internal/job"
@@ -91,6 +92,31 @@ func TestBacklog_waitsForAReaderThatKeepsUp(t *testing.T) {
 		}
 		if got != 3*maxBacklog {
 			t.Errorf("got %d bytes of %d", got, 3*maxBacklog)
+		}
+	})
+}
+
+func TestBacklog_doesNotWaitForAReaderThatCrawls(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		b := NewBacklog()
+		for range 50 {
+			b.Add(job.Output{Stdout: []byte("a")})
+			b.Add(job.Output{Stderr: []byte("b")})
+		}
+		b.Add(job.Output{Stdout: make([]byte, maxBacklog)})
+		running, end := context.WithCancel(t.Context())
+		begun := time.Now()
+		go func() {
+			defer end()
+			b.Add(job.Output{Stdout: []byte("more")})
+			if waited := time.Since(begun); waited > patience {
+				t.Errorf("the worker has waited for %v", waited)
+			}
+		}()
+		for running.Err() == nil {
+			b.Take(running)
+			time.Sleep(patience / 4)
 		}
 	})
 }
