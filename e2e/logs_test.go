@@ -46,6 +46,7 @@ const printingPools = `limits: {run_output: 64KiB}
 pools:
   fit: {command: [python3, fit.py], dir: ., workers: 1, concurrency: 4, quiet: true}
   secret: {command: [python3, fit.py], dir: ., workers: 1, history: false}
+  echo: {command: [echo], protocol: lines}
 `
 
 // newPrintingCluster returns a cluster for printingPools, without their node.
@@ -102,10 +103,16 @@ func TestLogs_reachOnlyThoseWhoAsk(t *testing.T) {
 	t.Parallel()
 	o := newPrintingCluster(t)
 	o.worker("work")
-	retried, noisy := o.ended("fit/train", "--retries", "1", "--retry-delay", "1ms"), o.ended("fit/count")
+	retried, noisy := o.ended("fit/train", "--retries", "1", "--retry-delay", "1ms", "--label", "fits"), o.ended("fit/count")
+	program := o.ended("echo", "--", "hello")
 	for _, way := range []string{"", " --gateway " + o.url + " --token-file " + o.path("bob")} {
-		o.wantPrinted("logs "+retried+way, "attempt 2\n7\n", "careful")
-		o.wantPrinted("logs --attempt 1 "+retried+way, "attempt 1\n", "careful")
+		o.wantPrinted("logs "+retried+way, "7\n", "attempt 2\n")
+		o.wantPrinted("logs --label fits"+way, retried[len(retried)-8:]+"\t7\n", "\tattempt 2\n")
+		o.wantPrinted("logs "+noisy+way, "one\ntwo\n", "no longer kept")
+		o.wantPrinted("logs --tail 2 "+noisy+way, "one\ntwo\n", "noise 2999\n")
+		o.wantPrinted("logs "+program+way, "hello\n", "")
+		o.wantPrinted("attach --logs "+retried+way, "7\n", "attempt 2\n")
+		o.wantPrinted("logs --attempt 1 "+retried+way, "", "attempt 1\n")
 		o.wantPrinted("attach "+retried+way, "7\n", "")
 		o.wantPrinted("attach "+noisy+way, "one\ntwo\n", "") // Its log has exceeded run_output.
 		o.wantPrinted("attach --after 1 "+noisy+way, "two\n", "")
@@ -159,7 +166,7 @@ func TestLogs_outlastTheirNode(t *testing.T) {
 		return p
 	}
 	work := startNode("work")
-	public, private := o.ended("fit/train"), o.ended("secret/train")
+	public, private, noisy := o.ended("fit/train"), o.ended("secret/train"), o.ended("fit/count")
 	out, _, _ := run(t, o.env, "node", "exec", "-d", "fit/wait")
 	running := strings.TrimSpace(out)
 	start(t, o.env, "node", "logs", "-f", running).prints(1, `60%$`)
@@ -170,10 +177,11 @@ func TestLogs_outlastTheirNode(t *testing.T) {
 		out, _ := o.node("logs", private)
 		return strings.Contains(out, "no longer kept") && !strings.Contains(out, "attempt 1")
 	})
-	o.wantPrinted("logs "+public, "attempt 1\n7\n", "careful")
+	o.wantPrinted("logs "+public, "7\n", "attempt 1\n")
+	o.wantPrinted("logs "+noisy, "one\ntwo\n", "noise 2999\n")
 	o.wantPrinted("attach "+public, "7\n", "")
-	o.wantPrinted("logs "+running, "\r50%\r60%\n", "canceled")
+	o.wantPrinted("logs "+running, "", "\r50%\r60%\n")
 	startNode("next")
-	o.wantPrinted("logs "+private, "attempt 1\n7\n", "careful")
+	o.wantPrinted("logs "+private, "7\n", "attempt 1\n")
 	o.wantPrinted("attach "+private, "7\n", "")
 }

@@ -170,6 +170,6 @@ func (r *reply) frameOf(f runs.Frame) (out Frame) {
 	default:
 		out = r.outputFrame(frameStdout, f.Data)
 	}
-	out.Seq = f.Seq
+	out.Seq, out.Log = f.Seq, f.InLog
 	return out
 }

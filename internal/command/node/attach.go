@@ -35,7 +35,7 @@ written at one time. For a program, --tail counts lines instead.`,
 	cmd.Flags().Uint64Var(&view.After, "after", 0, "begin after frame number `N` (default: with the first)")
 	cmd.Flags().Uint64Var(&tail, "tail", 0, "begin with the last `N` lines of a program, or messages of an endpoint (default: all)")
 	cmd.Flags().BoolVar(&view.NoFollow, "no-follow", false, "print only the output so far")
-	cmd.Flags().BoolVar(&view.Logs, "logs", false, "also print what a function has printed; its frames then count, too")
+	cmd.Flags().BoolVar(&view.Logs, "logs", false, "also print what a function has printed, on standard error; its frames then count, too")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if !journal.IsID(args[0]) {
 			return notARun(args[0])

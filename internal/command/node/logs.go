@@ -19,8 +19,9 @@ func logsCommand() *cobra.Command {
 		Short: "Print the output of a run, or of the runs of a batch",
 		Long: `Print the output that a run has so far, and exit. The run may have ended. With -f, also
 print new output until the run ends; Ctrl-C only leaves. The last eight digits of ID are
-enough. Only runs keep their output; "node exec -d" starts one. The output of a function is
-what it prints or logs, its messages and its result.
+enough. Only runs keep their output; "node exec -d" starts one. The messages and the result
+of a function go to standard output. What it prints or logs goes to standard error; if the
+start of that is no longer kept, a line says so, and the command does not fail.
 
 For a batch, the command prints the output of each run that has begun, the oldest first.
 Each line begins with the id of its run and a tab. With -f, it goes on until all have ended.

@@ -85,10 +85,12 @@ type follower struct {
 	note    func(line string) // Gets the lines about an outage. If it is nil, errOut does.
 	dropped uint64            // number of frames that were no longer kept
 	told    toldAttempts
-	onRetry func() // See [Job.OnRetry].
+	onRetry func()       // See [Job.OnRetry].
+	values  *valueReader // It may be nil.
 
-	isLeaving bool // The command has canceled the run, and does not wait for the end of an outage.
-	isOfExec  bool // The command has started the run, and reports a failure as it does for other work.
+	isLeaving   bool // The command has canceled the run, and does not wait for the end of an outage.
+	isOfExec    bool // The command has started the run, and reports a failure as it does for other work.
+	skipsResult bool // Another follower prints it.
 }
 
 // follow prints the output and the result, and returns how the run has ended.
@@ -98,10 +100,18 @@ func (f *follower) follow(ctx context.Context) (runs.End, error) {
 	}
 	f.away = outage{note: f.note, action: "trying to attach again", isFound: true}
 	shown := viewOf(ctx, f.cluster, f.run)
-	printShown := func(frame runs.Frame) error { return f.print(frame.Shown(shown)) }
+	printShown := func(frame runs.Frame) error {
+		if f.values.takes(ctx, f, frame) {
+			return f.skip(frame.Seq)
+		}
+		return f.print(frame.Shown(shown))
+	}
 	for {
 		end, err := f.cluster.Attach(ctx, f.run, f.view, runs.Reader{Attached: f.attached, Retried: f.retried, Frame: printShown, Gap: f.gap, Skipped: f.skip, Flush: f.out.Flush})
-		if err == nil {
+		if err == nil && !f.skipsResult {
+			if err := f.values.wait(ctx, f); err != nil {
+				return end, err
+			}
 			_, _ = f.out.Write(runs.Frame{Kind: runs.Value, Data: shown(end.Result)}.Text()) // Flush returns the error.
 		}
 		if failure := f.out.Flush(); failure != nil {
@@ -218,8 +228,7 @@ func (f *follower) skip(to uint64) error {
 
 func (f *follower) print(frame runs.Frame) (err error) {
 	f.view.After = frame.Seq
-	isLog := f.isOfExec && f.view.Logs && frame.Kind == runs.Stdout // See [Job].Logs.
-	if frame.Kind != runs.Stderr && !isLog {
+	if frame.Kind == runs.Value || frame.Kind == runs.Stdout && !frame.InLog { // Scripts read the values of a function.
 		_, err = f.out.Write(frame.Text())
 	} else if err = f.out.Flush(); err == nil {
 		_, err = f.errOut.Write(frame.Data)

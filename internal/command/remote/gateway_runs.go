@@ -79,11 +79,11 @@ func pass(f client.Frame, r runs.Reader) error {
 			return r.Retried(*f.Run)
 		}
 	case "value":
-		return r.Frame(runs.Frame{Seq: f.Seq, Kind: runs.Value, Data: f.Value})
+		return r.Frame(runs.Frame{Seq: f.Seq, Kind: runs.Value, Data: f.Value, InLog: f.Log})
 	case "stdout":
-		return r.Frame(runs.Frame{Seq: f.Seq, Kind: runs.Stdout, Data: f.Bytes})
+		return r.Frame(runs.Frame{Seq: f.Seq, Kind: runs.Stdout, Data: f.Bytes, InLog: f.Log})
 	case "stderr":
-		return r.Frame(runs.Frame{Seq: f.Seq, Kind: runs.Stderr, Data: f.Bytes})
+		return r.Frame(runs.Frame{Seq: f.Seq, Kind: runs.Stderr, Data: f.Bytes, InLog: f.Log})
 	case "heartbeat":
 		if f.Seq > 0 && r.Skipped != nil {
 			return r.Skipped(f.Seq)

@@ -48,6 +48,8 @@ func logsOf(ctx context.Context, c Cluster, run journal.Run, view runs.View, std
 		fmt.Fprint(stderr, whyQueued(&run))
 	}
 	f := follower{cluster: c, run: run, view: view, out: bufio.NewWriter(stdout), errOut: stderr}
+	f.values = &valueReader{view: view, out: stdout}
+	defer f.values.close()
 	end, err := f.follow(ctx)
 	switch {
 	case err != nil:

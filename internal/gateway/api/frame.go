@@ -21,6 +21,7 @@ type Frame struct {
 	Problem  *web.Problem      `json:"problem,omitempty" doc:"What went wrong, if the outcome is not ok."`
 	Bytes    []byte            `json:"bytes,omitempty" doc:"The exact output of a program, if it is not UTF-8."`
 	Dropped  uint64            `json:"dropped,omitempty" doc:"How many frames a gap stands for."`
+	Log      bool              `json:"log,omitempty" doc:"The frame is from the log of a run whose function has printed. So a frame stdout is that text, and no output of a program. Only with the parameter logs."`
 	Run      *journal.Run      `json:"run,omitempty" doc:"The state of a run, in the first and the last frame, and in retry."`
 	Progress *journal.Progress `json:"progress,omitempty" doc:"In a heartbeat that comes when the job of a run has reported its progress."`
 	Waiting  *Waiting          `json:"waiting,omitempty" doc:"In a heartbeat that comes when the work has waited 50 ms for a worker, or earlier."`
@@ -61,7 +62,7 @@ func (f Frame) Send(out *web.Stream, id string) error {
 // isPlain reports whether appendPlain can encode f. That holds for most values, and for the end of a successful call.
 func (f *Frame) isPlain() bool {
 	return f.Problem == nil && len(f.Bytes) == 0 && f.Dropped == 0 && f.Run == nil && f.Waiting == nil && f.Exit == nil && f.Link == "" &&
-		f.Progress == nil && isPlainJSON(f.Value) && isPlainJSON(f.Result)
+		f.Progress == nil && !f.Log && isPlainJSON(f.Value) && isPlainJSON(f.Result)
 }
 
 // isPlainJSON reports whether package json would write text as it is, or omit it.

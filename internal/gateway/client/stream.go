@@ -39,6 +39,7 @@ type Frame struct {
 	Context  string
 	Seq      uint64
 	Dropped  uint64
+	Log      bool
 	Value    json.RawMessage
 	Result   json.RawMessage
 	Problem  *web.Problem

@@ -22,6 +22,8 @@ type Frame struct {
 	Seq  uint64 // The first one is 1.
 	Kind Kind
 	Data []byte
+	// InLog says that the run is of a function that has printed, and that the reader has [View].Logs. Only a [Reader] gets it.
+	InLog bool
 }
 
 // Text returns the frame for people. A value becomes a line: a string as it is, other values as JSON.
@@ -49,7 +51,7 @@ func (b Block) Cut() (f Frame, rest Block, ok bool) {
 		return f, b, false
 	}
 	data := b.Data[1+n:]
-	return Frame{b.First, Kind(b.Data[0]), data[:size:size]}, Block{b.First + 1, data[size:]}, true
+	return Frame{Seq: b.First, Kind: Kind(b.Data[0]), Data: data[:size:size]}, Block{b.First + 1, data[size:]}, true
 }
 
 // AppendFrame appends a frame to the data of a block.

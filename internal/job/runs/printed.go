@@ -23,15 +23,16 @@ func LogOf(record *journal.RunRecord) *RecordedLog {
 	return log
 }
 
-// useLog makes the log in the details of record its output, if there is one.
-func useLog(record *journal.RunRecord) {
+// useLog makes the log in the details of record its output, and reports whether there is one.
+func useLog(record *journal.RunRecord) bool {
 	var d Details
 	if json.Unmarshal(record.Details, &d) != nil || d.Log == nil {
-		return
+		return false
 	}
 	record.Frames, record.Cut = d.Log.Frames, d.Log.Cut
 	record.Output = nil
 	for f := range (Block{Data: d.Log.Data}).Frames() {
 		record.Output = append(record.Output, journal.RunFrame{Kind: byte(f.Kind), Data: f.Data})
 	}
+	return true
 }

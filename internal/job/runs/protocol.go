@@ -166,6 +166,7 @@ type Update struct {
 	End     *End   `cbor:",omitempty"`
 	Moved   bool   `cbor:",omitempty"` // The queued run has begun or waits again. End.Run says where to attach next.
 	Offer   int    `cbor:",omitempty"` // The size of the next message, which waits for the reader's answer.
+	InLog   bool   `cbor:",omitempty"` // See [Frame].InLog.
 
 	Progress *journal.Progress `cbor:",omitempty"`
 }

@@ -210,6 +210,7 @@ func (r *Reader) take(next Update) error {
 		return nil
 	}
 	for f := range next.Frames.Frames() {
+		f.InLog = next.InLog
 		if err := r.Frame(f); err != nil {
 			return err
 		}

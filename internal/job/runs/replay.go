@@ -50,9 +50,7 @@ func (c Client) replay(ctx context.Context, id identity.UUID, run journal.Run, v
 	if err != nil {
 		return End{}, err
 	}
-	if v.Logs {
-		useLog(&record)
-	}
+	inLog := v.Logs && useLog(&record)
 	run, hasEnd := recordedRun(run, record)
 	frames := Block{First: record.Frames - uint64(len(record.Output)) + 1}
 	for _, f := range record.Output {
@@ -69,7 +67,7 @@ func (c Client) replay(ctx context.Context, id identity.UUID, run journal.Run, v
 	if err := r.Attached(run); err != nil {
 		return End{}, err
 	}
-	if err := r.takeRecorded(frames, at, isCut); err != nil {
+	if err := r.takeRecorded(frames, at, isCut, inLog); err != nil {
 		return End{}, err
 	}
 	end := RecordedEnd(run, &record)
@@ -90,8 +88,8 @@ func recordedRun(run journal.Run, record journal.RunRecord) (_ journal.Run, hasE
 }
 
 // takeRecorded passes on the frames of a record that follow the cursor. If isCut is set, the first one is incomplete.
-func (r *Reader) takeRecorded(frames Block, at Cursor, isCut bool) error {
-	next := Update{Frames: frames.After(at.At)}
+func (r *Reader) takeRecorded(frames Block, at Cursor, isCut, inLog bool) error {
+	next := Update{Frames: frames.After(at.At), InLog: inLog}
 	if at.At+1 < frames.First {
 		next.Dropped = frames.First - at.At - 1
 	}

@@ -198,7 +198,7 @@ func (m *Manager) next(r *run, c *cursor) (next runs.Update, changed <-chan stru
 	case c.At < o.last && (c.At < c.To || r.state == over):
 		before := c.At
 		next.Frames, c.At = o.read(before)
-		next.Dropped = next.Frames.First - before - 1
+		next.Dropped, next.InLog = next.Frames.First-before-1, o != r.output
 	case r.isRetried:
 		next.End, next.Moved = &runs.End{Run: r.Run}, true
 	case c.At >= c.To && !r.Run.IsOver():
