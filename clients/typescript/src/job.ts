@@ -6,6 +6,7 @@ import type { Gateway } from "./gateway.js";
 import { Input, InputClosed } from "./input.js";
 import { leavable } from "./iterators.js";
 import { fromBase64 } from "./json.js";
+import { ignoreUncaughtCancels } from "./middleware.js";
 import { pageLeft } from "./page.js";
 import { isBrowser } from "./platform.js";
 import { type Source, toBytes } from "./streams.js";
@@ -218,7 +219,7 @@ export class Job<Value = unknown, Result = unknown> implements AsyncIterable<Val
     const undo = [
       onAbort(signal, leave),
       onAbort(parent, leave),
-      onAbort(this.#spec.visit, (reason) => void this.close(String(reason))),
+      onAbort(this.#spec.visit, (reason) => void this.close(String(reason)).finally(ignoreUncaughtCancels)),
       onAbort(isRun ? undefined : pageLeft(), () => this.#leavePage()),
       after(timeout + timeoutSlack, expire),
     ];

@@ -75,12 +75,23 @@ type Inside = <T>(action: () => T) => T;
 
 function setUp(): AsyncLocalStorage<Visit> {
   if (!hasBuiltins) throw new TypeError("middleware needs Node.js 20.16 or later");
-  // A visitor must not be able to end the server by leaving. But Express 4 does not catch the errors of async handlers,
-  // nor pipe those of its source. A listener would not do: with one, Node.js no longer exits for other errors.
-  const emit = process.emit.bind(process) as (...args: unknown[]) => boolean;
-  const filter = (...args: unknown[]): boolean => (unhandled.includes(args[0]) && isOurs(args[1])) || emit(...args);
-  process.emit = filter as typeof process.emit;
   return new (builtin("node:async_hooks").AsyncLocalStorage)();
+}
+
+let filter: ((...args: unknown[]) => boolean) | undefined;
+
+/**
+ * Keeps the cancels of the middleware from ending the process. A visitor must not be able to end the server by leaving.
+ * But Express 4 does not catch the errors of async handlers, nor pipe those of its source.
+ *
+ * A listener would not do: with one, Node.js no longer exits for other errors, and the program's own listeners would
+ * still exit for these. Call it for each cancel, because libraries such as signal-exit put back an earlier process.emit.
+ */
+export function ignoreUncaughtCancels(): void {
+  if (process.emit === filter) return;
+  const emit = process.emit.bind(process) as (...args: unknown[]) => boolean;
+  filter = (...args) => (unhandled.includes(args[0]) && isOurs(args[1])) || emit(...args);
+  process.emit = filter as typeof process.emit;
 }
 
 /** Reports whether the middleware has caused error. */

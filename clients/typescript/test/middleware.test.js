@@ -1,7 +1,7 @@
 // The middleware in the real Express, Fastify and Hono. A mock stands for the gateway.
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
-import { once } from "node:events";
+import { EventEmitter, once } from "node:events";
 import fs from "node:fs";
 import { Agent, createServer, request } from "node:http";
 import { createRequire } from "node:module";
@@ -163,6 +163,18 @@ test("a handler that reads the body by events stays in its request, and need not
   assert.equal(jobs.a.reason, gone);
 });
 
+test("the cancel need not be caught after a library has replaced process.emit, as signal-exit does", async (t) => {
+  const { client, begun } = await startGateway(t);
+  let hasEnded;
+  const { leave } = visit(await listen(t, createServer((req, res) => middleware(req, res, () => {
+    client.call("p/a").finally(() => (hasEnded = true));
+  }))));
+  await begun("a");
+  process.emit = EventEmitter.prototype.emit;
+  leave();
+  await eventually(() => hasEnded);
+});
+
 test("the cancel of a pipeline need not be caught", async (t) => {
   const { client } = await startGateway(t);
   let isPiping, hasEnded;
@@ -186,9 +198,13 @@ test("a visitor may have left before the middleware", async (t) => {
   assert.equal(await eventually(() => reason), gone);
 });
 
-test("other unhandled rejections still end the process", () => {
-  const script = `require("tandem-actors").middleware({ req: { raw: new Request("http://app") }, res: new Response() }, async () => {});
-    Promise.reject(new Error("a bug"));`;
+test("other unhandled rejections still end the process", async (t) => {
+  const { url } = await startGateway(t);
+  const script = `const { Client, middleware } = require("tandem-actors");
+    const raw = new Request("http://app", { signal: AbortSignal.abort() });
+    middleware({ req: { raw }, res: new Response() }, () => new Client({ url: "${url}" }).call("p/a").finally(() => {
+      setImmediate(() => Promise.reject(new Error("a bug")));
+    }));`;
   const { status, stderr } = spawnSync(process.execPath, ["-e", script], { cwd: fileURLToPath(new URL(".", import.meta.url)) });
-  assert.deepEqual([status, /Error: a bug/.test(stderr)], [1, true]);
+  assert.deepEqual([status, /^Error: a bug/m.test(stderr)], [1, true]);
 });
