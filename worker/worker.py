@@ -144,7 +144,7 @@ class Job:
     _consumed = 0  # Bytes of messages that were read, but not yet returned as credit.
     _progress: tuple[int, int, str] | None = None  # The latest report, until it is sent.
     _reports, _burst_end = 0, 0.0  # See _BURST.
-    _input_ended = _over = _has_answered = False
+    _input_ended = _over = _has_answered = _has_traced_threads = False
 
     def __init__(self, call: dict[str, Any] | None = None) -> None:
         get = (call or {}).get
@@ -795,12 +795,13 @@ def _track_work() -> None:
         if not module.startswith("concurrent.futures.") and not (thread.daemon and module.startswith(_HELPER_MODULES)):
             thread._tandem_job = job
             if trace := _current_trace():
-                thread.run = functools.partial(run_thread, thread, thread.run, trace)
+                thread._tandem_trace, job._has_traced_threads = type(trace)(trace), True  # A copy, for _leave_trace.
+                thread.run = functools.partial(run_thread, thread, thread.run)
         job._shielded(start, thread)  # Until it runs, the thread has its starter's id and could get its exception.
 
-    def run_thread(thread: Any, run: Any, trace: Any) -> None:
+    def run_thread(thread: Any, run: Any) -> None:
         vars(thread).pop("run", None)  # It is a cycle, which would keep the thread's data alive.
-        sys.modules["opentelemetry.context"].attach(trace)
+        sys.modules["opentelemetry.context"].attach(thread._tandem_trace)
         run()
 
     def new_future(job: Job, init: Any, future: Any, /) -> None:
@@ -857,6 +858,13 @@ def _join_trace(job: Job) -> None:
             key, _, value = member.partition(";")[0].partition("=")
             joined = baggage.set_baggage(unquote(key.strip()), unquote(value.strip()), joined)
         context.attach(joined)  # It ends with the job's context variables.
+
+
+def _leave_trace(job: Job) -> None:
+    """Takes the span and the baggage of a job that ends from its threads, which may work for other owners next."""
+    for thread in threading.enumerate():
+        if getattr(thread, "_tandem_job", None) is job:
+            dict.clear(getattr(thread, "_tandem_trace", {}))  # Only the thread itself could detach it.
 
 
 def _current_trace() -> Any:
@@ -1821,6 +1829,8 @@ class _Worker:
             _exit_forked(None)
         if left:
             _tag_output()
+        if job._has_traced_threads:
+            _leave_trace(job)
         _flush_output(job)
         with job._lock:
             if job._progress:

@@ -50,6 +50,15 @@ def test_the_spans_of_a_stream_are_children_of_its_job(local, name):
     check(second, trace)
 
 
+def test_a_thread_that_outlives_its_job_leaves_the_trace(local):
+    trace, client = in_new_trace(local)
+    with client:
+        check(client.call("traced/in_shared_thread", {}), trace)
+    with local.client() as client:
+        seen = client.call("traced/in_shared_thread", {})
+    assert (seen["parent"], seen["baggage"]) == (None, {})
+
+
 def test_a_call_passes_the_baggage_on_unchanged_unless_it_has_no_parent(local):
     trace, client = in_new_trace(local)
     with client:

@@ -2,11 +2,13 @@
 
 import asyncio
 import contextlib
+import functools
 import json
 import threading
 import time
 from collections.abc import AsyncIterator, Iterator
 from concurrent.futures import ThreadPoolExecutor
+from multiprocessing.pool import ThreadPool
 from pathlib import Path
 
 from opentelemetry import baggage
@@ -76,6 +78,16 @@ executor = ThreadPoolExecutor(1)
 @app.function
 def in_executor() -> dict:
     return executor.submit(seen).result()
+
+
+@functools.cache
+def shared_pool() -> ThreadPool:
+    return ThreadPool(1)
+
+
+@app.function
+def in_shared_thread() -> dict:
+    return shared_pool().apply(seen)
 
 
 @app.function
