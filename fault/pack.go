@@ -28,7 +28,7 @@ func (t *Types) Marshal(err error, self identity.ActorID) (data []byte) {
 			data = fit(p.pack(&Panic{Value: fmt.Sprintf("a method of the error of type %T", err)}, p.self, 0, false))
 		}
 	}()
-	printed, ok := err.(work.WithOutput) //nolint:errorlint // Only the sender of the error wraps it so.
+	printed, ok := err.(work.OutputError) //nolint:errorlint // Only the sender of the error wraps it so.
 	if ok {
 		err = printed.Err
 	}

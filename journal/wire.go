@@ -198,7 +198,10 @@ func (b *batch) check(node string) error {
 			return err
 		}
 	}
-	if err := cmp.Or(b.Report.check(b.Node), b.Calls.check()); err != nil {
+	if err := b.Report.check(b.Node); err != nil {
+		return err
+	}
+	if err := b.Calls.check(); err != nil {
 		return err
 	}
 	for _, w := range b.PoolWork {

@@ -6,11 +6,11 @@ import "context"
 // finds text in the field Output of the error. The library sets this function.
 var ReportOutput func(ctx context.Context, text string)
 
-// WithOutput is an error on its way to be encoded, with the text from [ReportOutput].
-type WithOutput struct {
+// An OutputError is an error on its way to be encoded, with the text from [ReportOutput].
+type OutputError struct {
 	Err    error
 	Output string
 }
 
 // Error returns the text of Err.
-func (e WithOutput) Error() string { return e.Err.Error() }
+func (e OutputError) Error() string { return e.Err.Error() }

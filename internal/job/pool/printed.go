@@ -47,7 +47,7 @@ func (p *Pool) ServeOutput(ctx context.Context, c *jobs.Watcher) error {
 	defer ended()
 	wg.Go(func() {
 		defer ended()
-		for range c.All(running) { //nolint:revive // The opener only ends its stream.
+		for range c.All(running) { // The opener only ends its stream.
 		}
 	})
 	for {

@@ -3,9 +3,9 @@ package dashboard
 import (
 	"encoding/json"
 	"path"
-	"regexp"
 	"strings"
 
+	"github.com/tandem-actors/tandem/internal/base/lazy"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/journal"
@@ -42,10 +42,10 @@ func causeOf(h History, run *journal.Run, u user) cause {
 const maxErrorLines = 50
 
 var (
-	errorWords = regexp.MustCompile(`(?i)error|exception|fatal|panic|fail|cannot|denied|invalid|not found|no such`)
-	colors     = regexp.MustCompile("\x1b\\[[0-?]*[ -/]*[@-~]")
+	errorWords = lazy.Regexp(`(?i)error|exception|fatal|panic|fail|cannot|denied|invalid|not found|no such`)
+	colors     = lazy.Regexp("\x1b\\[[0-?]*[ -/]*[@-~]")
 	// summaries are last lines that say no more than the exit status.
-	summaries = regexp.MustCompile(`(?i)^(conversion failed!|execution halted|exit status \d+|make(\[\d+\])?: \*\*\*.*error \d+)$`)
+	summaries = lazy.Regexp(`(?i)^(conversion failed!|execution halted|exit status \d+|make(\[\d+\])?: \*\*\*.*error \d+)$`)
 )
 
 // errorLine returns the line that most likely says why a program has failed: the last one that speaks of an error, and is
@@ -72,14 +72,14 @@ func errorLine(output []journal.RunFrame) string {
 
 // searchLines returns the last line of text that speaks of an error, and the last that is not empty.
 func searchLines(text string) (found, last string) {
-	lines := strings.FieldsFunc(colors.ReplaceAllString(text, ""), func(c rune) bool { return c == '\n' || c == '\r' })
+	lines := strings.FieldsFunc(colors().ReplaceAllString(text, ""), func(c rune) bool { return c == '\n' || c == '\r' })
 	for _, line := range lines[max(0, len(lines)-maxErrorLines):] {
 		trimmed := strings.TrimSpace(line)
-		if trimmed == "" || summaries.MatchString(trimmed) && last != "" {
+		if trimmed == "" || summaries().MatchString(trimmed) && last != "" {
 			continue
 		}
 		last = trimmed
-		if strings.HasPrefix(line, trimmed) && errorWords.MatchString(line) {
+		if strings.HasPrefix(line, trimmed) && errorWords().MatchString(line) {
 			found = trimmed
 		}
 	}

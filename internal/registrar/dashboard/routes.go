@@ -165,7 +165,7 @@ func problemOf(err error) *web.Problem {
 	case errors.Is(err, batches.ErrNotQueued):
 		return web.Problemf(http.StatusConflict, "not-queued", "%v", err)
 	case errors.As(err, new(*runs.NotKeptError)):
-		return web.Problemf(http.StatusConflict, "not-kept", "%v", err).WithHint("tandem retry takes variables, and can leave out the input")
+		return web.Problemf(http.StatusConflict, "not-kept", "%v", err).WithHint("on the command line, retry takes variables and can leave out the input")
 	case errors.Is(err, batches.ErrInvalid):
 		return invalid("%v", err)
 	}

@@ -44,7 +44,7 @@ var routeScopes = map[string]keys.Scope{
 // owner's work, which TestOwners_getNothingOfEachOther in package dashboard checks.
 var pageScopes = map[string][]keys.Scope{
 	"GET /{$}": {open}, "GET /runs": {open}, "GET /runs/{id}": {open}, "GET /batches": {open}, "GET /batches/{id}": {open},
-	"GET /pools": {open}, "GET /nodes": {open}, "GET /explain/{id}": {open},
+	"GET /pools": {open}, "GET /nodes": {open}, "GET /schedules": {open}, "GET /machines": {open}, "GET /explain/{id}": {open},
 	"GET /dashboard/{file}": {open}, "GET /dashboard/pages/{file}": {open},
 
 	"GET /dashboard/stream": {keys.Observe}, "GET /dashboard/actors": {keys.Observe},
@@ -52,7 +52,8 @@ var pageScopes = map[string][]keys.Scope{
 	"GET /dashboard/me": {keys.Observe, keys.Call}, "GET /dashboard/work": {keys.Observe, keys.Call},
 	"GET /dashboard/runs": {keys.Observe, keys.Call}, "GET /dashboard/runs/{id}": {keys.Observe, keys.Call},
 	"GET /dashboard/batches": {keys.Observe, keys.Call}, "GET /dashboard/batches/{id}": {keys.Observe, keys.Call},
-	"GET /dashboard/explain/{id}": {keys.Observe, keys.Call},
+	"GET /dashboard/explain/{id}": {keys.Observe, keys.Call}, "GET /dashboard/trees/{id}": {keys.Observe, keys.Call},
+	"GET /dashboard/totals": {keys.Observe, keys.Call}, "GET /dashboard/schedules": {keys.Observe, keys.Call},
 
 	"GET /dashboard/runs/{id}/log": {keys.Call}, "GET /dashboard/runs/{id}/log.txt": {keys.Call},
 	"GET /dashboard/runs/{id}/arguments.json": {keys.Call}, "GET /dashboard/runs/{id}/result.json": {keys.Call},
@@ -60,6 +61,8 @@ var pageScopes = map[string][]keys.Scope{
 	"POST /dashboard/cancel/{id}": {keys.Cancel, keys.Call}, "POST /dashboard/runs/cancel": {keys.Cancel, keys.Call},
 	"POST /dashboard/batches/{id}/cancel": {keys.Cancel, keys.Call}, "POST /dashboard/batches/{id}/pause": {keys.Cancel, keys.Call},
 	"POST /dashboard/batches/{id}/resume": {keys.Cancel, keys.Call}, "POST /dashboard/batches/{id}/retry": {keys.Call},
+	"POST /dashboard/runs/{id}/retry": {keys.Call}, "POST /dashboard/schedules/pause": {keys.Cancel, keys.Call},
+	"POST /dashboard/schedules/resume": {keys.Call}, "POST /dashboard/schedules/run": {keys.Call},
 }
 
 // tokenOfEachScope returns tokens of alice and bob, and the one scope of each. One token is unknown.

@@ -3,6 +3,7 @@ package postgres
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 	"time"
 
@@ -86,7 +87,7 @@ func (s *Store) tidy(ctx context.Context) (counting time.Duration, err error) {
 	if err := s.expire(ctx, usages); err != nil {
 		return counting, err
 	}
-	if err := cmp.Or(s.evictCalls(ctx, usages), s.evict(ctx, usages)); err != nil {
+	if err := errors.Join(s.evictCalls(ctx, usages), s.evict(ctx, usages)); err != nil {
 		return counting, err
 	}
 	var total int64
