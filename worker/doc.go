@@ -104,6 +104,8 @@
 // E0 after 16 or more digits, JavaScript marks a number that is no BigInt. Other workers
 // get the digits alone.
 //
+// "tags": The worker tags all text that it prints itself; see "Output of jobs".
+//
 // "ping": The node may ping the worker while it is idle, and replaces it if it does not
 // answer. So the answer should come from the part of the program that takes jobs.
 //
@@ -148,7 +150,7 @@
 // A call may have the member plain. Only the apps of the Python package need it: the
 // argument begins like their own format, but its caller has not declared it as that.
 //
-// # Output of several jobs
+// # Output of jobs
 //
 // If a worker runs several jobs at once, the node cannot tell whose output it reads. It marks
 // such output as the worker's. To say whose it is, a worker writes a tag before the text:
@@ -158,7 +160,10 @@
 // SECRET is the value of the environment variable TANDEM_WORKER_OUTPUT, ID is the member id
 // of the call, and LENGTH bytes of text follow. The tag and its text must be one write of at
 // most PIPE_BUF bytes, so that no other process writes between them. The node removes tags.
-// A worker with one job at a time needs them only for what a job prints after its end.
+// Text with the ID 0, or with that of a job that is over, is the worker's.
+//
+// If a worker runs one job at a time, that job gets the text without a tag. But once the worker
+// has had jobs of two owners, that needs the feature "tags".
 //
 // A worker must write no tags without that variable, and must not pass it on. Nor should it
 // write them to a descriptor that a launcher has redirected. The node's pipes have the

@@ -73,6 +73,7 @@ const (
 	FeatureSignal     Feature = "signal"
 	FeatureSettle     Feature = "settle"
 	FeatureNumbers    Feature = "numbers"
+	FeatureTags       Feature = "tags"
 
 	// FeatureBackground is a feature of the node; see [EnvFeatures].
 	FeatureBackground Feature = "background"

@@ -99,7 +99,7 @@ func startProgram(t *testing.T, python bool, concurrency int, name string, args 
 	h := &helper{host: host{T: t, Conn: NewConn(out, in), input: in}, python: python, concurrent: concurrency > 1, out: out}
 	h.pid = cmd.Process.Pid
 	h.SetMaxBytes(maxBytes)
-	features := []Feature{FeatureClean, FeatureConcurrent, FeatureFlow, FeatureBinary, FeaturePing}
+	features := []Feature{FeatureClean, FeatureConcurrent, FeatureFlow, FeatureBinary, FeaturePing, FeatureTags}
 	if python && concurrency == 1 {
 		features = append(features, FeatureSignal)
 	}

@@ -320,7 +320,7 @@ function writeMark(mark) {
 
 /**
  * Makes standard output and error synchronous. Node.js would otherwise keep what a full pipe does not take, without a
- * limit, and lose it in a crash. It says whose text it is, also after a job's end; see "Output of several jobs" in the protocol.
+ * limit, and lose it in a crash. It says whose text it is, also after a job's end; see "Output of jobs" in the protocol.
  */
 function prepareOutput() {
   const { TANDEM_WORKER_OUTPUT: secret, TANDEM_WORKER_PIPES: pipes = "" } = process.env;
@@ -336,7 +336,7 @@ function prepareOutput() {
       try {
         for (let at = 0; at < data.length; at += room) {
           const piece = data.subarray(at, at + room);
-          writeAll(out.fd, run ? Buffer.concat([Buffer.from(`${secret}>${run.id} ${piece.length}\n`), piece]) : piece);
+          writeAll(out.fd, Buffer.concat([Buffer.from(`${secret}>${run?.id ?? 0} ${piece.length}\n`), piece]));
         }
       } catch (e) {
         return done(e);
@@ -1015,7 +1015,7 @@ function serve(endpoints, { binary = false } = {}) {
   });
   connection.write(JSON.stringify({
     frame: "hello", version: 1,
-    features: ["clean", "concurrent", "flow", "binary", "ping", "numbers", ...(concurrency > 1 ? ["settle"] : [])],
+    features: ["clean", "concurrent", "flow", "binary", "ping", "tags", "numbers", ...(concurrency > 1 ? ["settle"] : [])],
     endpoints: Object.entries(endpoints).map(([name, endpoint]) => ({ name, streams: streams(endpoint) })),
     ...declared,
   }));

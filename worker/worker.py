@@ -612,7 +612,7 @@ def _write_mark(job: Job) -> None:
 
 
 class _Tagger:
-    """Says whose output it is, if the node cannot know that; see "Output of several jobs" in the protocol.
+    """Says whose output it is; see "Output of jobs" in the protocol.
 
     It replaces two methods of the buffer of a standard stream. So it also gets the output of those who hold the stream
     already, such as the handlers of logging.
@@ -622,44 +622,40 @@ class _Tagger:
         self.fd, self.secret, self.pipes = buffer.fileno(), secret, pipes
         self.write_plain, self.flush_plain = buffer.write, buffer.flush
         self.room = getattr(select, "PIPE_BUF", 512) - len(secret) - 32  # Bytes of text after one tag.
-        self.unsent: dict[tuple[Job, int], bytes] = {}  # The unfinished line of each job and thread.
+        self.unsent: dict[tuple[Job | None, int], bytes] = {}  # The unfinished line of each job and thread.
         buffer.write, buffer.flush = self.write, self.flush
 
-    def job(self) -> Job | None:
-        """Returns the job for a tag. A forked child may belong to a pool of processes that all jobs use."""
-        job = current()
-        return job if job and (job._over or _worker.concurrency > 1) and not _worker.forked else None
-
     def write(self, data: Any) -> Any:
-        if not (job := self.job()):
+        if _worker.forked:  # It may belong to a pool of processes that all jobs use.
             return self.write_plain(data)
-        key, data = (job, threading.get_ident()), bytes(memoryview(data))
-        if len(text := self.unsent.pop(key, b"") + data) < self.room and not job._over:
+        job, data = current(), bytes(memoryview(data))
+        key = job, threading.get_ident()
+        if len(text := self.unsent.pop(key, b"") + data) < self.room and job and not job._over:
             self.unsent[key] = text
         else:
             self.send(job, text)
         return len(data)
 
     def flush(self) -> None:
-        if job := self.job():
-            self.send(job, self.unsent.pop((job, threading.get_ident()), b""))
+        if self.unsent and not _worker.forked:
+            self.send(job := current(), self.unsent.pop((job, threading.get_ident()), b""))
         self.flush_plain()
 
     def finish(self, job: Job) -> None:
         """Sends the unfinished lines of a job that ends."""
-        for key in list(self.unsent):
-            if key[0] is job or key[0]._over:
+        for owner, thread in list(self.unsent):
+            if owner and (owner is job or owner._over):
                 with contextlib.suppress(OSError, ValueError):  # The program has closed the stream.
-                    self.send(key[0], self.unsent.pop(key, b""))
+                    self.send(owner, self.unsent.pop((owner, thread), b""))
 
-    def send(self, job: Job, text: bytes) -> None:
+    def send(self, job: Job | None, text: bytes) -> None:
         if text and str(os.fstat(self.fd).st_ino) not in self.pipes:  # The program has redirected the descriptor.
             self.write_plain(text)
             self.flush_plain()
             return
         for start in range(0, len(text), self.room):
             piece = text[start:start + self.room]
-            while not self.try_write(f"{self.secret}>{job.id} {len(piece)}\n".encode() + piece):
+            while not self.try_write(f"{self.secret}>{job.id if job else 0} {len(piece)}\n".encode() + piece):
                 time.sleep(0.001)
 
     def try_write(self, data: bytes) -> bool:
@@ -670,33 +666,23 @@ class _Tagger:
 
 def _prepare_output() -> None:
     """Lets each line reach the node at once, so that it goes to the right job, and a crash does not lose it."""
-    _worker.secret = os.environ.pop("TANDEM_WORKER_OUTPUT", "")
-    _worker.pipes = os.environ.pop("TANDEM_WORKER_PIPES", "").split(",")
+    secret, pipes = os.environ.pop("TANDEM_WORKER_OUTPUT", ""), os.environ.pop("TANDEM_WORKER_PIPES", "").split(",")
     out: Any
     for out in sys.__stdout__, sys.__stderr__, sys.stdout, sys.stderr:
         with contextlib.suppress(Exception):  # A library may have replaced it.
             out.reconfigure(line_buffering=True)
             if out not in _worker.streams:
                 _worker.streams.append(out)
-    if _worker.concurrency > 1:
-        _tag_output()
+            if secret and str(os.fstat(out.fileno()).st_ino) in pipes:
+                out.reconfigure(write_through=True)  # The thread that prints must be the one that calls the buffer.
+                if "write" not in vars(out.buffer):
+                    _worker.taggers.append(_Tagger(out.buffer, secret, pipes))
     with contextlib.suppress(Exception):  # Not every Python has ctypes.
         import ctypes
         libc = ctypes.CDLL(None)
         stdout = ctypes.c_void_p.in_dll(libc, "__stdoutp" if sys.platform == "darwin" else "stdout")
         libc.fflush(stdout)
         libc.setvbuf(stdout, None, 1, ctypes.c_size_t(0))  # 1 is _IOLBF.
-
-
-def _tag_output() -> None:
-    """Gives the standard streams a _Tagger. With one job at a time, that waits until a job leaves something running."""
-    secret, _worker.secret = _worker.secret, ""
-    for out in _worker.streams if secret else ():
-        with contextlib.suppress(Exception):  # The program may have closed it.
-            if str(os.fstat(out.fileno()).st_ino) in _worker.pipes:
-                out.reconfigure(write_through=True)  # The thread that prints must be the one that calls the buffer.
-                if "write" not in vars(out.buffer):
-                    _worker.taggers.append(_Tagger(out.buffer, secret, _worker.pipes))
 
 
 def _unbuffer_new_streams() -> None:
@@ -715,7 +701,7 @@ def _flush_output(job: Job) -> None:
     for tagger in _worker.taggers:
         if tagger.unsent:
             tagger.finish(job)
-    for out in _worker.streams if _worker.concurrency == 1 or not _worker.taggers else ():
+    for out in _worker.streams if not _worker.taggers else ():
         try:
             out.flush()
         except Exception:
@@ -1633,8 +1619,6 @@ class _Worker:
         self.writing = threading.Lock()
         self.streams: list[Any] = []  # Standard output and error.
         self.taggers: list[_Tagger] = []
-        self.secret = ""  # For tags. It is empty once there are taggers.
-        self.pipes: list[str] = []  # The inodes of the pipes that may get tags.
         self.forked = False  # Whether this is a child process of the worker.
 
     def after_fork(self) -> None:
@@ -1827,8 +1811,6 @@ class _Worker:
     def end(self, job: Job, left: str | None, kind: str, members: str, raw: _Raw) -> None:
         if self.forked:
             _exit_forked(None)
-        if left:
-            _tag_output()
         if job._has_traced_threads:
             _leave_trace(job)
         _flush_output(job)
@@ -2165,7 +2147,7 @@ def serve(*handlers: Callable[..., Any], setup: Callable[[], Any] | None = None,
     _unbuffer_new_streams()
     _worker.handle_signal(True)
     endpoints = [{"name": h.__name__, "streams": _streams(h)} for h in handlers]
-    features = ["clean", "concurrent", "flow", "binary", "ping"]
+    features = ["clean", "concurrent", "flow", "binary", "ping", "tags"]
     if _worker.concurrency > 1:
         features.append("settle")
     if _worker.concurrency == 1 and _worker.handlers.keys() - _worker.are_async:  # The main thread runs plain handlers.

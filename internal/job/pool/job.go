@@ -157,8 +157,8 @@ func (p *Pool) schedule(j *job) error {
 		defer j.endOutput()
 	}
 	state, _ := cluster.Current(ctx)
-	p.findRun(j, state.Peer.UUID)
 	j.owner = ownerOf(state.Peer)
+	p.findRun(j, state.Peer.UUID)
 	j.info = worker.Info{ID: state.Context.String(), Node: state.Me.Node.Name, Caller: state.Peer.Name, CallerID: state.Peer.UUID.String()}
 	j.grant = grant.Grant{Job: state.Context, Pool: state.Me, Caller: state.Peer.Name}
 	j.grant.Waiter = lend.Waiter{Table: p.config().Waits, Pool: p, Job: lend.Job{
@@ -205,7 +205,7 @@ func (p *Pool) findRun(j *job, caller identity.UUID) {
 	if g, ok := p.guards.Load(caller); ok {
 		j.guard = g.(*Guard)
 	}
-	if t, ok := p.trackers.Load(caller); ok {
+	if t, ok := p.trackers.Load(sender{j.owner, caller}); ok {
 		j.tracker = t.(*Tracker)
 		j.tracker.watch(j.ctx)
 	}

@@ -123,6 +123,9 @@ func (p *Pool) accept(w *proc, f *worker.Frame) error {
 	}
 	w.endpoints, w.features = f.Endpoints, f.Features
 	w.conn.SetMaxBytes(w.maxBytes())
+	if w.has(worker.FeatureTags) {
+		w.router.ExpectTags()
+	}
 	if n := w.cfg.Concurrency; n > 1 && !w.has(worker.FeatureConcurrent) {
 		return fmt.Errorf("it runs one job at a time, but the pool has concurrency: %d; update its library (node worker helper prints the current one), or leave that setting out", n)
 	}

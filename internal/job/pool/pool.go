@@ -28,7 +28,7 @@ type Pool struct {
 	wg       sync.WaitGroup     // For the goroutines of all workers.
 	storage  storage
 	guards   sync.Map   // Maps the UUID of a caller to its [*Guard].
-	trackers sync.Map   // Maps it to its [*Tracker].
+	trackers sync.Map   // Maps a [sender] to its [*Tracker].
 	key      *keyWorker // nil unless the pool runs one key of a [Keyed], which then owns group and meter.
 
 	mu       sync.Mutex // Guards what follows.

@@ -37,7 +37,7 @@ func (w *proc) endOutput(j *job) {
 func (p *Pool) ServeOutput(ctx context.Context, c *jobs.Watcher) error {
 	state, _ := cluster.Current(ctx)
 	backlog := output.NewBacklog()
-	defer p.Track(state.Peer.UUID, Attempt{OnOutput: backlog.Add}).Close()
+	defer p.Track(state.Peer.Name, state.Peer.UUID, Attempt{OnOutput: backlog.Add}).Close()
 	if err := c.Started(ctx, cluster.None{}); err != nil {
 		return err
 	}

@@ -21,7 +21,7 @@ import (
 
 // In these workers, say prints its argument in five ways. meet does so when two jobs have arrived.
 const printingPython = `
-import asyncio, io, logging, os, subprocess, sys, threading, worker
+import asyncio, io, logging, os, queue, subprocess, sys, threading, worker
 
 logging.basicConfig(format="%(message)s")
 both = threading.Barrier(2)
@@ -68,11 +68,23 @@ def stay(job, name):
     left.join()
     print(name, "stays")
 
+def hand(job, name):
+    asked.put(name)
+    asked.join()
+
+def listen():
+    while True:
+        print(asked.get(), "is heard")
+        asked.task_done()
+
+asked = queue.Queue()
+threading.Thread(target=listen, daemon=True).start()
+
 def wrap(job, name):
     sys.stdout = io.TextIOWrapper(sys.stdout.buffer)
     print(name, "wraps")
 
-worker.serve(say, meet, child, fail, flood, leave, stay, wrap)
+worker.serve(say, meet, child, fail, flood, leave, stay, hand, wrap)
 `
 
 const printingNodeJS = `
@@ -87,8 +99,15 @@ async function say(name) {
   process.stdout.write(Buffer.from(name.repeat(3000) + "\n"));
   process.stdout.write(name + " ends");
 }
-let arrived, wake, left;
+let arrived, wake, left, ask;
+(async () => {
+  for (;;) {
+    const [name, done] = await new Promise((asked) => (ask = asked));
+    done(console.log(name, "is heard"));
+  }
+})();
 serve({
+  hand: (name) => new Promise((done) => ask([name, done])),
   leave(name) {
     left = new Promise((done) => (wake = done)).then(() => console.log(name, "is late"));
   },
@@ -138,7 +157,7 @@ func eachPrintingWorker(t *testing.T, concurrency int, test func(*testing.T, Con
 func (s *fixture) printedBy(ctx context.Context, owner, endpoint, arg string, seen func()) (streams [2]string, err error) {
 	id := identity.New()
 	var stdout, stderr strings.Builder
-	defer s.pool.Track(id, Attempt{OnOutput: func(o jobs.Output) {
+	defer s.pool.Track(owner, id, Attempt{OnOutput: func(o jobs.Output) {
 		stdout.Write(o.Stdout)
 		stderr.Write(o.Stderr)
 		seen()
@@ -196,9 +215,14 @@ func TestPool_keepsLateOutputFromOtherOwners(t *testing.T) {
 		eachPrintingWorker(t, concurrency, func(t *testing.T, cfg Config) {
 			s := open(t, cfg)
 			for _, step := range [][3]string{
-				{"ann", "leave", ""}, {"ann", "stay", "[worker] ann is late\nann stays\n"},
-				{"ann", "leave", ""}, {"bob", "stay", "bob stays\n"},
-				{"ann", "wrap", "ann wraps\n"}, {"bob", "stay", "bob stays\n"},
+				{"ann", "leave", ""},
+				{"ann", "stay", "[worker] ann is late\nann stays\n"},
+				{"ann", "hand", "[worker] ann is heard\n"},
+				{"ann", "leave", ""},
+				{"bob", "stay", "bob stays\n"},
+				{"bob", "hand", ""},
+				{"ann", "wrap", "ann wraps\n"},
+				{"bob", "stay", "bob stays\n"},
 			} {
 				if got, err := s.printedBy(s.ctx(), step[0], step[1], step[0], func() {}); err != nil || got[0] != step[2] {
 					t.Errorf("%s of %s prints %q, want %q: %v", step[1], step[0], got, step[2], err)
@@ -238,4 +262,15 @@ func TestPool_keepsTheLastWordsOfAJob(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestPool_givesNoOutputToAnotherOwnerWithTheSameID(t *testing.T) {
+	t.Parallel()
+	eachPrintingWorker(t, 1, func(t *testing.T, cfg Config) {
+		s, id := open(t, cfg), identity.New()
+		defer s.pool.Track("bob", id, Attempt{OnOutput: func(o jobs.Output) { t.Errorf("bob gets %.100q", o.Stdout) }}).Close()
+		if _, err := cluster.Func[string, any]("say").Call(s.far.As(s.ctx(), "ann", id), s.to, "ann"); err != nil {
+			t.Error(err)
+		}
+	})
 }

@@ -33,7 +33,7 @@ type Attempt struct {
 // A Tracker collects what the job of one run reports. It is safe for concurrent use. A nil Tracker collects nothing.
 type Tracker struct {
 	pool    *Pool
-	caller  identity.UUID
+	caller  sender
 	attempt Attempt
 
 	mu       sync.Mutex      // Guards what follows.
@@ -43,10 +43,16 @@ type Tracker struct {
 	delay    time.Duration
 }
 
-// Track applies a to the job that the caller with that id sends next. The tracker must be closed.
-func (p *Pool) Track(caller identity.UUID, a Attempt) *Tracker {
-	t := &Tracker{pool: p, caller: caller, attempt: a}
-	p.trackers.Store(caller, t)
+// A sender is the caller of a job. Its id is not enough, because another owner may choose that for a run.
+type sender struct {
+	owner string
+	id    identity.UUID
+}
+
+// Track applies a to the job that the caller with that name and id sends next. The tracker must be closed.
+func (p *Pool) Track(name string, id identity.UUID, a Attempt) *Tracker {
+	t := &Tracker{pool: p, caller: sender{jobs.Owner(name), id}, attempt: a}
+	p.trackers.Store(t.caller, t)
 	return t
 }
 
@@ -86,7 +92,7 @@ func (t *Tracker) isCanceledByID() bool {
 	}
 	state, _ := cluster.Current(t.ctx)
 	c, ok := errors.AsType[*cluster.Canceled](context.Cause(t.ctx))
-	return ok && !slices.Contains([]identity.UUID{t.caller, state.Me.UUID, state.Me.Node.UUID}, c.Canceller.UUID)
+	return ok && !slices.Contains([]identity.UUID{t.caller.id, state.Me.UUID, state.Me.Node.UUID}, c.Canceller.UUID)
 }
 
 // Close releases t. Progress and Hint still work.

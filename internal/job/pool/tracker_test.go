@@ -96,7 +96,7 @@ func eachBackgroundWorker(t *testing.T, test func(*testing.T, Config)) {
 // track returns the ctx for the second attempt of a run that has waited for a canceled one.
 func (s *fixture) track(reason string) (context.Context, *Tracker) {
 	id := identity.New()
-	tracker := s.pool.Track(id, Attempt{Number: 2, Retries: 3, After: worker.After{ID: "x", State: "canceled", Reason: reason}})
+	tracker := s.pool.Track("ann", id, Attempt{Number: 2, Retries: 3, After: worker.After{ID: "x", State: "canceled", Reason: reason}})
 	s.Cleanup(tracker.Close)
 	return s.near.As(s.ctx(), "ann", id), tracker
 }
@@ -158,7 +158,7 @@ func TestTracker_wantsNoRetryAfterACancelByID(t *testing.T) {
 			wg.Go(func() {
 				if !isByID {
 					cancel()
-				} else if _, err := s.near.CancelID(s.near.As(s.ctx(), "bob", identity.New()), tracker.caller.String(), nil); err != nil {
+				} else if _, err := s.near.CancelID(s.near.As(s.ctx(), "bob", identity.New()), tracker.caller.id.String(), nil); err != nil {
 					t.Error(err)
 				}
 			})

@@ -25,7 +25,8 @@ const (
 // A Router gives the output of one worker to its jobs. It is safe for concurrent use.
 //
 // A job gets the text that has its tag, and text without a tag unless the worker is shared. Other text is the worker's,
-// also that of a job that is over, and all jobs get it with a prefix. That ends when the worker has had jobs of two owners.
+// also that of a job that is over, and all jobs get it with a prefix. When the worker has had jobs of two owners, a job
+// gets only what is known to be its own.
 type Router struct {
 	Secret   string // The random prefix of all marks and tags.
 	IsShared bool   // Text without a tag need not be that of the job that runs.
@@ -35,6 +36,7 @@ type Router struct {
 	owner   string // That of the latest job.
 	isUsed  bool
 	isMixed bool // Its jobs have had several owners.
+	hasTags bool // See [Router.ExpectTags].
 }
 
 // A Job gets output from a [Router].
@@ -64,6 +66,14 @@ func (r *Router) Tap(log io.Writer, isStderr bool) io.Writer {
 	return &splitter{router: r, secret: []byte(r.Secret), log: log, isStderr: isStderr}
 }
 
+// ExpectTags says that the worker tags all that it prints itself. Other workers may print for a job after its end, if
+// only because they buffer their output.
+func (r *Router) ExpectTags() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.hasTags = true
+}
+
 // Begin gives j output from now on.
 func (r *Router) Begin(j *Job) {
 	r.mu.Lock()
@@ -85,7 +95,7 @@ func (r *Router) End(j *Job) {
 	}
 }
 
-// route hands on text that has the tag of the job with that id, or no tag if that is 0.
+// route hands on text that has the tag of the job with that id, which may be [untagged].
 func (r *Router) route(id uint64, isStderr bool, text []byte) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -93,10 +103,10 @@ func (r *Router) route(id uint64, isStderr bool, text []byte) {
 		r.jobs[i].write(isStderr, false, text)
 		return
 	}
-	isWorkers := r.IsShared || id != 0
+	isWorkers := r.IsShared || id != untagged
 	for _, j := range r.jobs {
 		switch {
-		case !isWorkers || !r.isMixed:
+		case !r.isMixed || r.hasTags && !isWorkers:
 			j.write(isStderr, isWorkers, text)
 		case !j.isTold:
 			j.isTold = true

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"io"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -142,4 +143,24 @@ func TestBacklog_dropsTheOldestOutputAndSaysSo(t *testing.T) {
 			t.Errorf("got %d bytes after the note %q", len(got), note.Stderr)
 		}
 	})
+}
+
+func TestRouter_withholdsUntaggedTextFromASecondOwner(t *testing.T) {
+	t.Parallel()
+	for hasTags, want := range map[bool]string{true: "text\n", false: withheld} {
+		r := &Router{Secret: "KEY"}
+		if hasTags {
+			r.ExpectTags()
+		}
+		out := r.Tap(io.Discard, false)
+		ann, bob := &Job{ID: 1, Owner: "ann"}, &Job{ID: 2, Owner: "bob"}
+		for _, j := range []*Job{ann, bob} {
+			r.Begin(j)
+			_, _ = out.Write([]byte("text\n"))
+			r.End(j)
+		}
+		if ann.Last() != "text\n" || bob.Last() != want {
+			t.Errorf("with tags %t, ann gets %q and bob %q", hasTags, ann.Last(), bob.Last())
+		}
+	}
 }

@@ -3,6 +3,7 @@ package output
 import (
 	"bytes"
 	"io"
+	"math"
 	"strconv"
 )
 
@@ -11,6 +12,9 @@ const (
 	beginsMark = '-' // The label of a job, and a newline; see [Tail].
 	beginsTag  = '>' // The id of a job, a space, a length and a newline. So many bytes of that job follow.
 )
+
+// untagged stands for the id of a job if text has no tag.
+const untagged = math.MaxUint64
 
 // maxHeader is the length of the longest mark or tag.
 const maxHeader = 256
@@ -35,7 +39,7 @@ func (s *splitter) Write(p []byte) (int, error) {
 		s.held = nil
 	}
 	if len(p) == 0 {
-		s.pass(0, data)
+		s.pass(untagged, data)
 		return 0, nil
 	}
 	for len(data) > 0 {
@@ -52,7 +56,7 @@ func (s *splitter) next(data []byte) int {
 		return s.pass(s.job, data[:n])
 	}
 	if n := s.plainLength(data); n > 0 {
-		return s.pass(0, data[:n])
+		return s.pass(untagged, data[:n])
 	}
 	end := bytes.IndexByte(data[:min(len(data), maxHeader)], '\n')
 	switch {
@@ -66,7 +70,7 @@ func (s *splitter) next(data []byte) int {
 	case data[len(s.secret)] == beginsTag && s.readTag(data[len(s.secret)+1:end]):
 		return end + 1
 	}
-	return s.pass(0, data[:len(s.secret)]) // The worker has printed its environment.
+	return s.pass(untagged, data[:len(s.secret)]) // The worker has printed its environment.
 }
 
 // plainLength returns how many bytes of data come before the secret, or before a start of it with which data ends.
@@ -93,7 +97,7 @@ func (s *splitter) readTag(text []byte) bool {
 	return true
 }
 
-// pass hands on text of the job with that id, or of the worker if that is 0. It returns the length of text.
+// pass hands on text of the job with that id, which may be [untagged]. It returns the length of text.
 func (s *splitter) pass(job uint64, text []byte) int {
 	if len(text) > 0 {
 		s.router.route(job, s.isStderr, text)

@@ -31,7 +31,7 @@ func (m *Manager) track(r *run) *pool.Tracker {
 			a.After.Canceller = by.String()
 		}
 	}
-	return p.Track(r.id, a)
+	return p.Track(r.Run.By, r.id, a)
 }
 
 // untrack closes t, and keeps what the job of r has said about a retry.
