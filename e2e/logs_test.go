@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"io"
 	"os/exec"
+	"regexp"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -15,7 +17,7 @@ import (
 )
 
 const printingWorker = `
-import logging, time, worker
+import logging, os, time, worker
 
 def train(job, _):
     print("attempt", job.attempt)
@@ -30,6 +32,14 @@ def count(job, _):
         print("noise" * 200, i)
     yield "two"
 
+def late(job, _):
+    yield "zero"
+    print("begun")
+    while not os.path.exists("go"):
+        time.sleep(0.01)
+    for _ in range(3):
+        yield from count(job, _)
+
 def wait(job, _):
     print("\r50%", end="", flush=True)
     print("\r60%\n", end="")
@@ -39,7 +49,7 @@ def fail(job, _):
     print("last words")
     raise KeyError
 
-worker.serve(train, count, wait, fail)
+worker.serve(train, count, late, wait, fail)
 `
 
 const printingPools = `limits: {run_output: 64KiB}
@@ -102,12 +112,12 @@ func (o *runCluster) framesOf(method, path string, headers ...string) (text stri
 func TestLogs_reachOnlyThoseWhoAsk(t *testing.T) {
 	t.Parallel()
 	o := newPrintingCluster(t)
-	o.worker("work")
+	o.worker("work").prints(3, `"actor registered"`)
 	retried, noisy := o.ended("fit/train", "--retries", "1", "--retry-delay", "1ms", "--label", "fits"), o.ended("fit/count")
 	program := o.ended("echo", "--", "hello")
 	for _, way := range []string{"", " --gateway " + o.url + " --token-file " + o.path("bob")} {
 		o.wantPrinted("logs "+retried+way, "7\n", "attempt 2\n")
-		o.wantPrinted("logs --label fits"+way, retried[len(retried)-8:]+"\t7\n", "\tattempt 2\n")
+		o.wantPrinted("logs --by carol --label fits"+way, retried[len(retried)-8:]+"\t7\n", "\tattempt 2\n")
 		o.wantPrinted("logs "+noisy+way, "one\ntwo\n", "no longer kept")
 		o.wantPrinted("logs --tail 2 "+noisy+way, "one\ntwo\n", "noise 2999\n")
 		o.wantPrinted("logs "+program+way, "hello\n", "")
@@ -137,10 +147,29 @@ func TestLogs_reachOnlyThoseWhoAsk(t *testing.T) {
 	}
 }
 
+func TestLogs_loseNoValueBehindPrintedText(t *testing.T) {
+	t.Parallel()
+	o := newPrintingCluster(t)
+	o.worker("work").prints(3, `"actor registered"`)
+	out, _, _ := run(t, o.env, "node", "exec", "-d", "fit/late")
+	id := strings.TrimSpace(out)
+	follower := start(t, o.env, "node", "logs", "-f", id)
+	follower.prints(1, "^begun$")
+	follower.signal(syscall.SIGSTOP)
+	o.write("go", "")
+	o.node("wait", id)
+	follower.signal(syscall.SIGCONT)
+	code := follower.wait()
+	values := regexp.MustCompile("(?m)(zero|one|two)$").FindAllString(strings.Join(follower.printed(), "\n"), -1)
+	if code != 0 || !slices.Equal(values, strings.Fields("zero one two one two one two")) {
+		t.Errorf("node logs -f prints %q, and exits with %d", values, code)
+	}
+}
+
 func TestLogs_areKeptWithAFailedCall(t *testing.T) {
 	t.Parallel()
 	o := newPrintingCluster(t)
-	o.worker("work")
+	o.worker("work").prints(3, `"actor registered"`)
 	for pool, isKept := range map[string]bool{"fit": true, "secret": false} {
 		resp := o.ask("alice", "POST", "/v1/actors/"+pool+"/fail", "X-Tandem-Logs: true")
 		if text, _ := io.ReadAll(resp.Body); !strings.Contains(string(text), "last words") {
@@ -162,11 +191,12 @@ func TestLogs_outlastTheirNode(t *testing.T) {
 	o := newPrintingCluster(t)
 	startNode := func(name string) *program {
 		p := start(t, o.env, "node", "run", "--name", name, "--config", o.path("pools.yaml"), "--run-log-dir", o.path("logs"), "--drain-grace", "100ms")
-		p.prints(2, `"actor registered"`)
+		p.prints(3, `"actor registered"`)
 		return p
 	}
 	work := startNode("work")
-	public, private, noisy := o.ended("fit/train"), o.ended("secret/train"), o.ended("fit/count")
+	public, private := o.ended("fit/train"), o.ended("secret/train")
+	noisy := o.ended("fit/count")
 	out, _, _ := run(t, o.env, "node", "exec", "-d", "fit/wait")
 	running := strings.TrimSpace(out)
 	start(t, o.env, "node", "logs", "-f", running).prints(1, `60%$`)

@@ -21,7 +21,8 @@ func logsCommand() *cobra.Command {
 print new output until the run ends; Ctrl-C only leaves. The last eight digits of ID are
 enough. Only runs keep their output; "node exec -d" starts one. The messages and the result
 of a function go to standard output. What it prints or logs goes to standard error; if the
-start of that is no longer kept, a line says so, and the command does not fail.
+start of that is no longer kept, a line says so, and the command does not fail. For a failed call,
+the command prints the last 8 KiB of its output, and fails if there was more.
 
 For a batch, the command prints the output of each run that has begun, the oldest first.
 Each line begins with the id of its run and a tab. With -f, it goes on until all have ended.

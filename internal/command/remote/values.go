@@ -9,14 +9,15 @@ import (
 	"github.com/tandem-actors/tandem/internal/job/runs"
 )
 
-// A valueReader prints the values of a function for a follower that does not get its log from the start.
+// A valueReader prints the values of a function for a follower that may not get its whole log.
 //
-// What the function has printed may have pushed values out of the log, or out of its tail. The plain output of the run
-// still has them. A nil valueReader does nothing.
+// What the function prints can push values out of the log, or out of its tail. The plain output of the run still has
+// them. A nil valueReader does nothing.
 type valueReader struct {
-	view runs.View // That of the follower at its start.
+	view runs.View // That of the follower before its first frame of the log.
 	out  io.Writer
 
+	dropped   uint64 // How many values the follower has missed until then.
 	isDecided bool
 	plain     *follower // nil unless it has taken over.
 	stop      context.CancelFunc
@@ -24,20 +25,35 @@ type valueReader struct {
 	err       error
 }
 
-// takes reports whether f must leave frame to v. The first frame decides whether v takes over.
+// takes reports whether f must leave frame to v. The first frame of the log decides whether v takes over.
 func (v *valueReader) takes(ctx context.Context, f *follower, frame runs.Frame) bool {
-	if v == nil {
+	switch {
+	case v == nil:
 		return false
+	case v.isDecided:
+	case !frame.InLog:
+		v.view.After, v.view.Tail = frame.Seq, nil
+		v.dropped = f.dropped
+	default:
+		v.isDecided = true
+		if v.isNeededBy(f) {
+			v.takeOver(ctx, f)
+		}
 	}
-	if tail := v.view.Tail; !v.isDecided && frame.InLog && (tail == nil && f.dropped > 0 || tail != nil && *tail > 0) {
-		v.takeOver(ctx, f)
-	}
-	v.isDecided = true
 	return v.plain != nil && frame.Kind == runs.Value
 }
 
+// isNeededBy reports whether f has missed a part of the log, or may fall behind a function that goes on printing.
+func (v *valueReader) isNeededBy(f *follower) bool {
+	if v.view.Tail != nil {
+		return *v.view.Tail > 0
+	}
+	return f.dropped > v.dropped || !v.view.NoFollow && !f.run.IsOver()
+}
+
 func (v *valueReader) takeOver(ctx context.Context, f *follower) {
-	v.plain = &follower{cluster: f.cluster, run: f.run, view: v.view, out: bufio.NewWriter(v.out), errOut: io.Discard, skipsResult: true}
+	_ = f.out.Flush() // Earlier values come first. The next Flush returns the error, too.
+	v.plain = &follower{cluster: f.cluster, run: f.run, view: v.view, out: bufio.NewWriter(v.out), errOut: io.Discard, dropped: v.dropped, skipsResult: true}
 	v.plain.view.Logs = false
 	ctx, v.stop = context.WithCancel(ctx)
 	v.reading.Go(func() { _, v.err = v.plain.follow(ctx) })
@@ -45,7 +61,7 @@ func (v *valueReader) takeOver(ctx context.Context, f *follower) {
 
 // wait returns when v has printed all values. Only these then count as missing for f.
 func (v *valueReader) wait(ctx context.Context, f *follower) error {
-	if v != nil && !v.isDecided && f.dropped > 0 { // The whole log is gone.
+	if v != nil && !v.isDecided && f.dropped > v.dropped { // The whole log is gone.
 		v.takeOver(ctx, f)
 	}
 	if v == nil || v.plain == nil {

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"slices"
 	"time"
+	"unicode/utf8"
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
@@ -120,7 +121,7 @@ func (c Call) describe(r *journal.RunRecord, end *job.End) {
 func (c Call) addOutput(r *journal.RunRecord, end *job.End) {
 	pieces, isCut := c.Job.LastOutput()
 	if len(pieces) == 0 && len(end.Output) > 0 {
-		pieces, isCut = []job.Output{{Stdout: end.Output}}, len(end.Output) >= job.MaxTail
+		pieces, isCut = []job.Output{{Stdout: end.Output}}, len(end.Output) > job.MaxTail-utf8.UTFMax
 	}
 	for _, o := range pieces {
 		frame := journal.RunFrame{Kind: byte(Stdout), Data: o.Stdout}
