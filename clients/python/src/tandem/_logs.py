@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Callable
-from typing import Union
+from typing import TYPE_CHECKING, Union
 
-from ._data import Output
+if TYPE_CHECKING:  # Workers import this module, and need no client.
+    from ._data import Output
 
-Logs = Union[bool, Callable[[Output], object]]
+Logs = Union[bool, Callable[["Output"], object]]
 """True writes what a function prints to sys.stderr. A function gets each piece instead, and should not block."""
 
 
