@@ -24,6 +24,8 @@ func TestSend_writesWhatPackageJSONWould(t *testing.T) {
 			v.SetBytes([]byte("1"))
 		case reflect.Pointer:
 			v.Set(reflect.New(v.Type().Elem()))
+		case reflect.Bool:
+			v.SetBool(true)
 		default:
 			v.SetUint(1)
 		}

@@ -48,8 +48,11 @@ func (f *failures) add(run *journal.Run, causeOf func(pattern string) cause) {
 		key.kind = "canceled by " + run.Canceller.Name
 	case journal.RunFailed:
 		c := causeOf(key.pattern)
-		if key.kind = c.Type; c.Line != "" {
-			key.kind, key.pattern, message = message, generalize(c.pattern), c.Line
+		key.kind = c.Type
+		if c.Line != "" {
+			key.kind = message
+			key.pattern = generalize(c.pattern)
+			message = c.Line
 		}
 	}
 	g := f.byKey[key]

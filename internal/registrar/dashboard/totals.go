@@ -56,7 +56,8 @@ func (d *Dashboard) count(ctx context.Context, owner string) (t totals) {
 		}
 	}
 	calls, err := d.findJobs(ctx, owner, maxCounted)
-	if t.Doubt = cmp.Or(t.Doubt, calls.Doubt); err != nil {
+	t.Doubt = cmp.Or(t.Doubt, calls.Doubt)
+	if err != nil {
 		t.Doubt = cmp.Or(t.Doubt, "calls are not counted: "+err.Error())
 	}
 	for i := range calls.Jobs {
