@@ -52,8 +52,8 @@ var routes = map[string]route{
 	"GET /nodes":        {anyone, plain((*Dashboard).page)},
 	"GET /explain/{id}": {anyone, plain((*Dashboard).page)},
 
-	"GET /dashboard/{file}":       {anyone, plain((*Dashboard).file)},
-	"GET /dashboard/pages/{file}": {anyone, plain((*Dashboard).file)},
+	"GET /dashboard/{file}":                     {anyone, plain((*Dashboard).file)}, // For the login page.
+	"GET /dashboard/static/{version}/{file...}": {anyone, plain((*Dashboard).file)},
 
 	"GET /dashboard/stream": {observers, plain((*Dashboard).stream)},
 	"GET /dashboard/actors": {observers, plain((*Dashboard).actors)},

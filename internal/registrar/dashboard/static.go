@@ -6,8 +6,10 @@ import (
 	"crypto/sha256"
 	"embed"
 	"fmt"
+	"io/fs"
 	"net/http"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/tandem-actors/tandem/internal/serve/web"
@@ -20,6 +22,17 @@ const policy = "default-src 'self'; base-uri 'none'; form-action 'none'; frame-a
 //go:embed static
 var static embed.FS
 
+// version is a hash of all files. It is in their paths, so browsers may keep them although a registrar is upgraded.
+var version = sync.OnceValue(func() string {
+	sum := sha256.New()
+	_ = fs.WalkDir(static, ".", func(name string, _ fs.DirEntry, _ error) error { // Embedded files cannot fail.
+		text, _ := static.ReadFile(name)
+		fmt.Fprintln(sum, name, sha256.Sum256(text))
+		return nil
+	})
+	return fmt.Sprintf("%.8x", sum.Sum(nil))
+})
+
 // page answers a browser with the frame of all pages. Its URLs are relative, because a proxy may serve it below a path.
 func (*Dashboard) page(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Vary", "Accept")
@@ -29,12 +42,13 @@ func (*Dashboard) page(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	root := cmp.Or(strings.Repeat("../", strings.Count(r.URL.EscapedPath(), "/")-1), "./")
-	serveFile(w, r, "page.html", bytes.ReplaceAll(text, []byte("ROOT/"), []byte(root)))
+	paths := strings.NewReplacer("ROOT/", root, "STATIC/", root+"dashboard/static/"+version()+"/")
+	serveFile(w, r, "page.html", []byte(paths.Replace(string(text))))
 }
 
 // file answers with a script, a style sheet or an image.
 func (*Dashboard) file(w http.ResponseWriter, r *http.Request) {
-	name := strings.TrimPrefix(r.URL.Path, "/dashboard/")
+	name := r.PathValue("file")
 	text, err := static.ReadFile("static/" + name)
 	if err != nil {
 		web.NotFound(http.NewServeMux())(w, r)
@@ -47,7 +61,10 @@ func (*Dashboard) file(w http.ResponseWriter, r *http.Request) {
 func serveFile(w http.ResponseWriter, r *http.Request, name string, text []byte) {
 	w.Header().Set("Content-Security-Policy", policy)
 	w.Header().Set("Referrer-Policy", "no-referrer")
-	w.Header().Set("Cache-Control", "no-cache") // The registrar may be upgraded at the same address.
+	w.Header().Set("Cache-Control", "no-cache")
+	if r.PathValue("version") == version() { // Another one is from a page of another registrar.
+		w.Header().Set("Cache-Control", "max-age=31536000, immutable")
+	}
 	w.Header().Set("ETag", fmt.Sprintf(`"%.12x"`, sha256.Sum256(text)))
 	http.ServeContent(w, r, name, time.Time{}, bytes.NewReader(text))
 }

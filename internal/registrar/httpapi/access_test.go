@@ -45,7 +45,7 @@ var routeScopes = map[string]keys.Scope{
 var pageScopes = map[string][]keys.Scope{
 	"GET /{$}": {open}, "GET /runs": {open}, "GET /runs/{id}": {open}, "GET /batches": {open}, "GET /batches/{id}": {open},
 	"GET /pools": {open}, "GET /nodes": {open}, "GET /schedules": {open}, "GET /machines": {open}, "GET /explain/{id}": {open},
-	"GET /dashboard/{file}": {open}, "GET /dashboard/pages/{file}": {open},
+	"GET /dashboard/{file}": {open}, "GET /dashboard/static/{version}/{file...}": {open},
 
 	"GET /dashboard/stream": {keys.Observe}, "GET /dashboard/actors": {keys.Observe},
 
@@ -97,7 +97,7 @@ func TestAccess_everyRouteOfTheDashboardWithEveryScope(t *testing.T) {
 	tokens, scopes := tokenOfEachScope(t)
 	ended, end := context.WithCancel(t.Context()) // So streams do not go on.
 	end()
-	fill := strings.NewReplacer("{id}", identity.New().String(), "{file}", "style.css", "{$}", "")
+	fill := strings.NewReplacer("{id}", identity.New().String(), "{file}", "style.css", "{version}/{file...}", "1/main.js", "{$}", "")
 	for _, isReadOnly := range []bool{false, true} {
 		w := newWorld(t, Config{Tokens: tokens, ReadOnly: isReadOnly, Cancel: func(context.Context, dashboard.Cancel) (int, error) { return 0, nil }})
 		for route, opens := range pageScopes {

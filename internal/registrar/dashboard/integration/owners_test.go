@@ -55,7 +55,7 @@ func (v visitor) sweep(method string, ids ...string) (answers []string) {
 	v.Helper()
 	for _, pattern := range slices.Sorted(slices.Values(dashboard.Patterns())) {
 		path, ok := strings.CutPrefix(pattern, method+" /")
-		if !ok || !strings.HasPrefix(path, "dashboard/") || strings.Contains(path, "{file}") {
+		if !ok || !strings.HasPrefix(path, "dashboard/") || strings.Contains(path, "{file") {
 			continue
 		}
 		for _, id := range ids {

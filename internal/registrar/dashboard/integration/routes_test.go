@@ -5,6 +5,7 @@ import (
 	"io"
 	"net/http"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -17,10 +18,12 @@ import (
 
 var justAlice = map[string][]keys.Scope{"alice": {keys.Call, keys.Observe}}
 
+var versionedPath = regexp.MustCompile(`dashboard/static/[0-9a-f]+/`)
+
 func TestRoutes_pagesAndFilesNeedNoTokenAndAreCached(t *testing.T) {
 	t.Parallel()
 	o, _ := newOffice(t, nil)
-	get := func(path, tag string) (status int, etag, body string) {
+	get := func(path, tag string) (status int, header http.Header, body string) {
 		t.Helper()
 		r, err := http.NewRequestWithContext(t.Context(), http.MethodGet, o.HTTPURL+path, nil)
 		if err != nil {
@@ -34,22 +37,30 @@ func TestRoutes_pagesAndFilesNeedNoTokenAndAreCached(t *testing.T) {
 		}
 		defer resp.Body.Close()
 		text, _ := io.ReadAll(resp.Body)
-		return resp.StatusCode, resp.Header.Get("ETag"), string(text)
+		return resp.StatusCode, resp.Header, string(text)
 	}
 	frame, err := os.ReadFile("../static/page.html")
 	if err != nil {
 		t.Fatal(err)
 	}
 	for path, root := range map[string]string{"/": "./", "/pools?name=a/b": "./", "/runs/6a4da5a2": "../", "/explain/a%2Fb": "../", "/dashboard/style.css": ""} {
-		status, tag, body := get(path, "")
-		if status != 200 || root != "" && body != strings.ReplaceAll(string(frame), "ROOT/", root) {
+		status, header, body := get(path, "")
+		body = versionedPath.ReplaceAllString(body, "dashboard/")
+		if status != 200 || root != "" && body != strings.NewReplacer("ROOT/", root, "STATIC/", root+"dashboard/").Replace(string(frame)) {
 			t.Errorf("%s: %d, %.300s, want the root %s", path, status, body, root)
 		}
-		if status, _, _ := get(path, tag); status != http.StatusNotModified {
+		if status, _, _ := get(path, header.Get("ETag")); status != http.StatusNotModified {
 			t.Errorf("%s with its tag: %d", path, status)
 		}
 	}
-	for _, path := range []string{"/dashboard/none.js", "/dashboard/pages", "/dashboard/pages/..%2F..%2Froutes.go"} {
+	_, _, page := get("/", "")
+	for dir, isKept := range map[string]bool{versionedPath.FindString(page): true, "dashboard/static/other/": false} {
+		status, header, _ := get("/"+dir+"pages/run.js", "")
+		if status != 200 || (header.Get("Cache-Control") != "no-cache") != isKept {
+			t.Errorf("%s: %d, %v", dir, status, header)
+		}
+	}
+	for _, path := range []string{"/dashboard/none.js", "/dashboard/pages", "/dashboard/static/1/..%2Froutes.go"} {
 		if status, _, _ := get(path, ""); status != 404 {
 			t.Errorf("%s: %d", path, status)
 		}

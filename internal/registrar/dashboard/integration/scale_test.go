@@ -77,7 +77,9 @@ func TestLongPage_largeCluster(t *testing.T) {
 	visit(1)
 	var others []*browser.Page
 	for range 9 {
-		others = append(others, p.NewTab(w.HTTPURL))
+		other := p.NewTab(w.HTTPURL)
+		other.Shows("main:not(:has([aria-busy])) #total-nodes", "200")
+		others = append(others, other)
 	}
 	visit(10)
 	w.node("one more", "render")

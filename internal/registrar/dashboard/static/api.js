@@ -4,7 +4,7 @@ const readTimeout = 15_000; // Milliseconds.
 const changeTimeout = 90_000;
 
 // root is the address of the overview.
-export const root = new URL('..', import.meta.url);
+export const root = new URL('../../..', import.meta.url);
 
 // address returns the URL of a path below root. Empty values of query are left out.
 export function address(path, query = {}) {
