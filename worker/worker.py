@@ -664,6 +664,10 @@ class _Tagger:
         return False
 
 
+# A handler that prints in a loop gets nearly all of its signals in these functions, because they release the GIL.
+_PRINTING = {method.__code__ for method in (_Tagger.write, _Tagger.flush, _Tagger.send, _Tagger.try_write)}
+
+
 def _prepare_output() -> None:
     """Lets each line reach the node at once, so that it goes to the right job, and a crash does not lose it."""
     secret, pipes = os.environ.pop("TANDEM_WORKER_OUTPUT", ""), os.environ.pop("TANDEM_WORKER_PIPES", "").split(",")
@@ -1901,7 +1905,7 @@ class _Worker:
         job = next(iter(self.jobs.copy().values()), None)
         if not job or job._exposed != self.main:
             return
-        if frame.f_globals is globals():
+        if frame.f_globals is globals() and frame.f_code not in _PRINTING:
             return  # This may be a second signal, or a step. Otherwise the handler is about to send, read or end.
         # The signal may have cut a call in C short, so the handler must not go on before the frame has arrived.
         deadline = time.monotonic() + self.signal_wait
