@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgtype"
@@ -107,7 +108,7 @@ func (s saver) merge(ctx context.Context, entries []*store.Entry) (changed []row
 // version above the eighth are the moves of a run, and those of a restored run may still rise below the fourth.
 //
 // All statements lock rows in the order of their ids, so they do not wait for each other in a circle.
-var upsert = func() string {
+var upsert = sync.OnceValue(func() string {
 	var names, arrays, updates []string
 	for i, c := range columns {
 		names = append(names, c.name)
@@ -134,7 +135,7 @@ var upsert = func() string {
 		)
 		SELECT ARRAY (SELECT id FROM n EXCEPT SELECT id FROM written)`,
 		strings.Join(names, ", "), strings.Join(arrays, ", "), strings.Join(updates[1:], ", "), tailDigits)
-}()
+})
 
 // write writes rows in one message, and returns those of entries that have met another version.
 func (s saver) write(ctx context.Context, rows []row, entries []*store.Entry) (left []*store.Entry, err error) {
@@ -163,7 +164,7 @@ func (s saver) write(ctx context.Context, rows []row, entries []*store.Entry) (l
 			s.term.addStamp(b)
 			args[0] = uuid(s.term.id)
 		}
-		b.Queue(upsert, args...).QueryRow(func(r pgx.Row) error { return r.Scan(&ids) })
+		b.Queue(upsert(), args...).QueryRow(func(r pgx.Row) error { return r.Scan(&ids) })
 	}
 	if err := despiteLocks(ctx, s.db, func() error { return s.db.send(ctx, statements) }); err != nil {
 		return nil, err
