@@ -170,8 +170,9 @@ func (r *group) leave(ctx context.Context) error {
 		defer r.cancelDials()
 		if ctx.Err() == nil {
 			// Pending sends get a moment to connect. After that, a dial to a dead member must not delay the shutdown.
-			defer time.AfterFunc(leaveDialWindow, r.cancelDials).Stop()
-			_ = r.list.Leave(leaveTimeout) // Members that miss the message notice by their probes.
+			wait := timeToLeave(ctx)
+			defer time.AfterFunc(min(leaveDialWindow, wait), r.cancelDials).Stop()
+			_ = r.list.Leave(wait) // Members that miss the message notice by their probes.
 		} else {
 			r.cancelDials()
 		}
@@ -188,6 +189,16 @@ func (r *group) leave(ctx context.Context) error {
 	case <-ctx.Done():
 		return fmt.Errorf("leave gossip: connections to other members are still open: %w", context.Cause(ctx))
 	}
+}
+
+// timeToLeave returns how long a member may try to tell the others that it leaves. If they leave at the same time, that
+// takes all of it, so half of the time of ctx remains for the shutdown.
+func timeToLeave(ctx context.Context) time.Duration {
+	deadline, ok := ctx.Deadline()
+	if !ok {
+		return leaveTimeout
+	}
+	return min(leaveTimeout, max(time.Until(deadline)/2, time.Millisecond)) // Memberlist takes zero for no limit.
 }
 
 // recordPeer stores a copy of n, because memberlist may change n later, and calls the watchers. It also remembers the
