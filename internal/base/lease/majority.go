@@ -25,16 +25,19 @@ func (h *holder) extend(t *term) time.Duration {
 			continue
 		}
 		times = times[:0]
+		allAgree := true // Then no other voter's group gives a later time.
 		for _, b := range t.ballots {
-			if b.granted != nil && first.peer.votesWith(b.peer) {
+			counts := b.granted != nil && first.peer.votesWith(b.peer)
+			if counts {
 				times = append(times, b.granted.until)
 			}
+			allAgree = allAgree && counts && b.peer.size == first.peer.size
 		}
 		if majority := max(voters, first.peer.size)/2 + 1; len(times) >= majority {
 			slices.Sort(times)
 			t.until = max(t.until, times[len(times)-majority])
 		}
-		if len(times) == len(t.ballots) { // All agree on the group.
+		if allAgree {
 			break
 		}
 	}
