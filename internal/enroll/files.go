@@ -60,7 +60,7 @@ func writeFile(dir, name string, data []byte) error {
 	if old, err := os.ReadFile(path); err == nil && bytes.Equal(old, data) {
 		return nil
 	}
-	return statedir.ReplacePrivate(path, data)
+	return keys.Replace(path, data)
 }
 
 func encodeJSON(v any) []byte {

@@ -161,10 +161,13 @@ func (s *Service) enroll(r *http.Request, port Port) (*Grant, error) {
 	if code, why := l.refusal(token, asked.Kind, time.Now()); code != "" {
 		return nil, s.refuse(r, code, why)
 	}
-	if !l.find(token).mayName() {
+	if l.find(token).mayName() {
+		if err := s.certify(r, asked.Host); err != nil {
+			return nil, err
+		}
+	}
+	if asked.Kind == Login {
 		s.State.AwaitReload(r.Context()) // A command may just have made the token.
-	} else if err := s.certify(r, asked.Host); err != nil {
-		return nil, err
 	}
 	g := &Grant{Info: s.info(port)}
 	switch asked.Kind {
@@ -209,7 +212,6 @@ func (s *Service) certify(r *http.Request, host string) error {
 	if isRenewed {
 		s.Log.Info("certificate renewed", slog.String("reason", "a client knows this server as "+host))
 	}
-	s.State.AwaitReload(r.Context()) // Another request may just have made the certificate, and a command the token.
 	return nil
 }
 

@@ -168,14 +168,11 @@ func (s *State) Forget(name string) error {
 	return err
 }
 
-// AwaitReload returns when all parts of the server use its latest certificate and tokens, or ctx is done.
+// AwaitReload returns when all parts of the server use its latest login tokens, or ctx is done.
 func (s *State) AwaitReload(ctx context.Context) {
 	const recent = 5 * keys.ReloadInterval // A file gets its time before it is synced and renamed.
-	for _, name := range []string{certFile, keys.Tokens} {
-		if info, err := os.Stat(filepath.Join(s.dir, name)); err != nil || time.Since(info.ModTime()) < recent {
-			_ = sleep.For(ctx, keys.ReloadInterval) // The caller has ctx.
-			return
-		}
+	if info, err := os.Stat(filepath.Join(s.dir, keys.Tokens)); err != nil || time.Since(info.ModTime()) < recent {
+		_ = sleep.For(ctx, keys.ReloadInterval) // The caller has ctx.
 	}
 }
 

@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"path/filepath"
 	"strings"
-
-	"github.com/tandem-actors/tandem/internal/base/statedir"
 )
 
 // A Hash is the SHA-256 of a token.
@@ -72,7 +70,7 @@ func EditTokens(dir string, add []Listed, remove []Hash) error {
 	if _, err := parseTokens(text.String()); err != nil {
 		return &Error{path, fmt.Errorf("after this change, %w", err), "nothing was changed; " + hintLines}
 	}
-	return statedir.ReplacePrivate(path, []byte(text.String()))
+	return Replace(path, []byte(text.String()))
 }
 
 // hashIn returns the hash in a line of the file, or the part of it that a label has, or nil.

@@ -27,7 +27,7 @@ const (
 	maxTokenFile = 64 << 20 // size limit of the tokens file
 )
 
-// ReloadInterval is the least time between two reads of a file. After that long, all users see a change.
+// ReloadInterval is the time between two reads of a file, except after [Replace]. After that long, all users see a change.
 const ReloadInterval = time.Second
 
 // An Error says what is wrong with a file of keys, and what to do.
@@ -52,6 +52,7 @@ type file[T any] struct {
 
 	mu     sync.Mutex // guards all below
 	readAt time.Time
+	own    *digest           // what lastReplaced said before that read
 	sum    [sha256.Size]byte // hash of the text that value was parsed from
 	value  T
 	err    error // why the latest read failed, or nil
@@ -68,8 +69,10 @@ func open[T any](dir, name string, parse func(text string) (T, error)) (*file[T]
 func (f *file[T]) get() (T, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if now := time.Now(); f.readAt.IsZero() || now.Sub(f.readAt) >= ReloadInterval {
-		f.readAt, f.err = now, f.refresh()
+	now, own := time.Now(), lastReplaced(f.path)
+	if f.readAt.IsZero() || now.Sub(f.readAt) >= ReloadInterval || own != f.own {
+		f.err = f.refresh() // It may use the time of the previous read.
+		f.readAt, f.own = now, own
 	}
 	return f.value, f.err
 }

@@ -20,6 +20,7 @@ type TokenSet struct {
 	mu     sync.Mutex // guards all below
 	log    *slog.Logger
 	readAt time.Time
+	own    *digest // what lastReplaced said before that read
 	now    tokenFile
 	// changed has the tokens that have left the file in the last missingGrace, by the prefixes of their hashes.
 	changed map[[8]byte]time.Time
@@ -34,7 +35,8 @@ type tokenFile struct {
 	readAt time.Time
 }
 
-// A changed file is read until two reads in a row agree, because another process may be writing or replacing it.
+// A changed file is read until two reads in a row agree, because another process may be writing or replacing it. What
+// this process has written is known to be whole.
 const (
 	rereadDelay = 100 * time.Millisecond
 	maxReads    = 5
@@ -72,12 +74,14 @@ func (t *TokenSet) LogTo(log *slog.Logger) {
 func (t *TokenSet) read() (tokenTable, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if time.Since(t.readAt) < ReloadInterval {
+	own := lastReplaced(t.path)
+	if time.Since(t.readAt) < ReloadInterval && own == t.own {
 		return t.now.tokenTable, t.now.err
 	}
+	t.own = own
 	before := t.now
 	now := t.load(before)
-	for last, reads := before, 1; !now.is(last) && reads < maxReads; reads++ {
+	for last, reads := before, 1; !now.is(last) && !now.has(own) && reads < maxReads; reads++ {
 		time.Sleep(rereadDelay)
 		last, now = now, t.load(now)
 	}
@@ -130,6 +134,9 @@ func (f tokenFile) isUnchanged(now fs.FileInfo) bool {
 func (f tokenFile) is(other tokenFile) bool {
 	return f.sum == other.sum && fmt.Sprint(f.err) == fmt.Sprint(other.err)
 }
+
+// has reports whether the contents have that hash, which may be nil.
+func (f tokenFile) has(sum *digest) bool { return sum != nil && f.sum == *sum }
 
 // Check returns the owner of that token, see [AddToken], and whether it has the scope need. owner is
 // empty if the token is unknown or has expired. Only hashes are compared, so the time that Check takes

@@ -1,7 +1,6 @@
 package machine
 
 import (
-	"context"
 	"fmt"
 	"io"
 	"net"
@@ -17,7 +16,7 @@ import (
 
 // printBanner says where the server listens, and how others get in. Only the server that has made the keys prints
 // tokens, at its first start, and not into the journal.
-func (s *server) printBanner(ctx context.Context, w io.Writer, self enroll.Server) error {
+func (s *server) printBanner(w io.Writer, self enroll.Server) error {
 	ledger, err := s.service.State.Ledger()
 	if err != nil {
 		return err
@@ -38,7 +37,6 @@ func (s *server) printBanner(ctx context.Context, w io.Writer, self enroll.Serve
 	} else if err := s.printFirstTokens(&b, self); err != nil {
 		return err
 	}
-	s.service.State.AwaitReload(ctx) // The tokens work once they are printed.
 	_, err = io.WriteString(w, b.String())
 	return err
 }

@@ -258,7 +258,7 @@ func (s *server) announce(ctx context.Context, cmd *cobra.Command, gateway strin
 	}
 	s.wg.Go(func() { s.service.Keep(ctx) })
 	s.keepFleet(ctx)
-	return s.printBanner(ctx, cmd.OutOrStdout(), self)
+	return s.printBanner(cmd.OutOrStdout(), self)
 }
 
 // portOf returns the port at the end of an address that a listener has reported.

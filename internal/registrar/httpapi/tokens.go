@@ -91,6 +91,9 @@ func (l Ledger) MakeToken(ctx context.Context, r TokenRequest) (NewToken, error)
 	if err != nil {
 		return NewToken{}, err
 	}
+	if r.Kind == enroll.Login { // Servers look up other tokens in the ledger, which they read whenever it has changed.
+		defer l.AwaitReload(ctx)
+	}
 	return NewToken{apiVersion, describeTokens(t).Tokens[0], text, self.At(self.API), l.tell(ctx)}, nil
 }
 
@@ -100,13 +103,13 @@ func (l Ledger) RevokeTokens(ctx context.Context, r Revocation) (Tokens, error) 
 	list := describeTokens(revoked...)
 	if err == nil && len(revoked) > 0 {
 		list.Untold = l.tell(ctx)
+		l.AwaitReload(ctx)
 	}
 	return list, err
 }
 
-// tell brings a change to all parts of all servers, and says which have missed it.
+// tell brings a change to all servers, and says which have missed it.
 func (l Ledger) tell(ctx context.Context) string {
-	defer l.AwaitReload(ctx)
 	telling, stop := context.WithTimeout(ctx, 2*enroll.TellTimeout)
 	defer stop()
 	if err := l.Tell(telling); err != nil {
