@@ -28,8 +28,13 @@ func hostName(kind string) string { return "kind:" + kind }
 // the pool closes.
 func (p *poolActor) addKind(ctx context.Context, n *cluster.Node) (err error) {
 	k := p.keys
-	k.isWithdrawn.Store(false)                      // An earlier try may have failed.
-	earlier, _ := n.QueryAll(ctx, hostName(p.name)) // The registry may still list the host from before a reload.
+	k.isWithdrawn.Store(false) // An earlier try may have failed.
+	// The registry may still list the host from before a reload. Otherwise the query would only delay the start, because
+	// a new registrar takes a second to say that there is no such actor.
+	var earlier []*cluster.Portal
+	if _, isAgain := p.set.offered.LoadOrStore(p.name, nil); isAgain {
+		earlier, _ = n.QueryAll(ctx, hostName(p.name))
+	}
 	if k.remove, err = n.AddKind(ctx, k.Kind()); err != nil {
 		return err
 	}

@@ -54,6 +54,7 @@ type Set struct {
 	leaving  []*poolActor // pools that finish their jobs, or whose workers are ending
 	byActor  sync.Map     // from the uuid of each running actor to its *pool.Pool
 	spawning sync.Map     // has the names whose newest actor byActor may lack
+	offered  sync.Map     // has the name of each pool that has ever been offered as a kind
 	private  sync.Map     // has the name of each pool that has ever kept its jobs out of the history
 }
 
