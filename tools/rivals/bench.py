@@ -13,46 +13,50 @@ from collections import defaultdict
 from pathlib import Path
 
 HERE = Path(__file__).resolve().parent
-CLIENT = HERE.parents[1] / "clients/python/src"
+TREE = HERE.parents[1]
+BEFORE = "before:"  # In front of a system's name, it selects the checkout that -before names.
 
-SPEED = ["start", "noop", "program", "shell", "stream", "bytes", "array", "entity"]
+SPEED = ["start", "noop", "program", "shell", "stream", "typed", "bytes", "array", "entity"]
+PEAK = ["peak"]  # It has a start of its own, because processes keep memory from other rows.
 STOP = ["cancel", "kill", "next"]  # These mostly wait, so they have one round.
 DURABLE = ["queued"]  # Systems that write each job to disk before they accept it.
-ROWS = SPEED + DURABLE + STOP
+ROWS = SPEED + PEAK + DURABLE + STOP
 
 
 def without(*lacking: str) -> list[str]:
-    return [row for row in SPEED + STOP if row not in lacking]
+    return [row for row in SPEED + PEAK + STOP if row not in lacking]
 
 
 SYSTEMS = {
-    "tandem": SPEED + STOP,
-    "tandem-hop": SPEED,
-    "tandem-plain": SPEED,
+    "tandem": SPEED + PEAK + STOP,
+    "tandem-hop": SPEED + PEAK,
+    "tandem-plain": SPEED + PEAK,
     "tandem-plain-hop": ["bytes", "array"],
     "tandem-kill": ["cancel", "next"],
+    "tandem-fork": ["start", "next"],
     "tandem-disk": DURABLE,
     "tandem-postgres": DURABLE,
     "floor": without("entity", *STOP),
-    "ray": SPEED + STOP,
+    "ray": SPEED + PEAK + STOP,
     "ray-force": ["cancel", "next"],
-    "dask": SPEED + STOP,
+    "dask": SPEED + PEAK + STOP,
     "celery": without("stream", "entity"),
     "celery-kill": ["cancel", "next"],
     "celery-fsync": DURABLE,
-    "temporal": without("stream", "array", "entity"),
+    "temporal": without("stream", "typed", "array", "peak", "entity"),
     "parallel": ["program", "shell"],
 }
 
 Figures = dict[str, dict[str, list[float]]]  # By figure and system, the value of each round.
 
 
-def measure(name: str, rows: list[str], runs: int) -> tuple[dict[str, float], bool]:
+def measure(name: str, rows: list[str], runs: int, before: Path) -> tuple[dict[str, float], bool]:
     """Starts a system once. Returns its figures, and whether all rows ran.
 
     Some systems listen on all addresses or ask servers elsewhere, so each gets a network with nothing but loopback.
     The namespace for processes lets it be measured as a whole, and ends all of it afterwards.
     """
+    tree, commands = (before, before / "bin") if name.startswith(BEFORE) else (TREE, Path(os.environ["BIN"]))
     isolated = ["timeout", "-s", "KILL", "900", "unshare", "--net", "--uts", "--pid", "--mount-proc", "--kill-child"]
     if os.getuid() != 0:
         isolated.append("--map-root-user")
@@ -65,10 +69,10 @@ def measure(name: str, rows: list[str], runs: int) -> tuple[dict[str, float], bo
             "LANG": "C.UTF-8",
             "USER": "bench",
             "RUNS": str(runs),
-            "BIN": os.path.abspath(os.environ["BIN"]),
-            "PYTHONPATH": f"{HERE}:{CLIENT}:{home}",
+            "BIN": str(commands.absolute()),
+            "PYTHONPATH": f"{HERE}:{tree.absolute()}/clients/python/src:{home}",
         }
-        command = [*isolated, *reaper, sys.executable, str(HERE / "measure.py"), name, *rows]
+        command = [*isolated, *reaper, sys.executable, str(HERE / "measure.py"), name.removeprefix(BEFORE), *rows]
         subprocess.run(command, env=env, cwd=home, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
         values, written = defaultdict(list), Path(home, "figures")
         for line in written.read_text().splitlines() if written.exists() else []:
@@ -105,7 +109,7 @@ def compare(figure: str, of: dict[str, list[float]]) -> list[str]:
     """
     if stores := [of[name] for name in ("tandem-disk", "tandem-postgres") if name in of]:
         of = {**of, "tandem": max(stores, key=lambda values: cost(figure, statistics.median(values)))}
-    others = [name for name in of if not name.startswith(("tandem", "floor"))]
+    others = [name for name in of if not name.startswith(("tandem", "floor", BEFORE))]
     cells = ["-", "-", "-"]
     if "tandem" in of and others:
         best = min(others, key=lambda name: cost(figure, statistics.median(of[name])))
@@ -118,10 +122,29 @@ def compare(figure: str, of: dict[str, list[float]]) -> list[str]:
 
 def print_table(figures: Figures, names: list[str]) -> None:
     table = [["", *names, "best other", "tandem/best", "tandem/floor"]]
-    for figure in sorted(figures, key=lambda figure: ROWS.index(figure.split(":")[0])):
+    for figure in in_order(figures):
         of = figures[figure]
         medians = [show(statistics.median(of[name])) if name in of else "-" for name in names]
         table.append([figure, *medians, *compare(figure, of)])
+    print_aligned(table)
+
+
+def print_changes(figures: Figures, names: list[str]) -> None:
+    """Prints the cost of each figure now, relative to the other checkout."""
+    table = [["now/before", *names]]
+    for figure in in_order(figures):
+        of = figures[figure]
+        pairs = [(of.get(name), of.get(BEFORE + name)) for name in names]
+        table.append([figure, *(f"{ratio(figure, now, was):.2f}" if now and was else "-" for now, was in pairs)])
+    print()
+    print_aligned(table)
+
+
+def in_order(figures: Figures) -> list[str]:
+    return sorted(figures, key=lambda figure: ROWS.index(figure.split(":")[0]))
+
+
+def print_aligned(table: list[list[str]]) -> None:
     widths = [max(map(len, column)) for column in zip(*table, strict=True)]
     for first, *cells in table:
         print(first.ljust(widths[0]), *map(str.rjust, cells, widths[1:]), sep="  ")
@@ -133,6 +156,7 @@ def main() -> int:
     flags.add_argument("-systems", default=",".join(SYSTEMS), help="default: %(default)s")
     flags.add_argument("-rounds", type=int, default=5, help="default: %(default)s")
     flags.add_argument("-runs", type=int, default=10_000, help="for the row queued; default: %(default)s")
+    flags.add_argument("-before", type=Path, help="another checkout, with its commands in bin/, to measure beside this")
     args = flags.parse_args()
     rows, names = args.rows.split(","), args.systems.split(",")
     if unknown := (set(rows) - set(ROWS)) | (set(names) - set(SYSTEMS)):
@@ -141,20 +165,26 @@ def main() -> int:
         flags.error("-runs must be 1 or more")
     if not Path(os.environ.get("BIN", "/nonexistent"), "tandem").is_file():
         flags.error("set $BIN to the directory that has tandem: go build -o bin/ ./cmd/...")
+    if args.before:
+        if not (args.before / "bin/tandem").is_file():
+            flags.error(f"-before: there is no {args.before}/bin/tandem; in that checkout: go build -o bin/ ./cmd/...")
+        names = [each for name in names for each in ([BEFORE + name, name] if name.startswith("tandem") else [name])]
 
     figures: Figures = defaultdict(lambda: defaultdict(list))
     failed, begun = set(), time.monotonic()
-    for number, part in enumerate([STOP] + [SPEED + DURABLE] * args.rounds):
+    for number, part in enumerate([STOP, PEAK] + [SPEED + DURABLE] * args.rounds):
         for name in names[::-1] if number % 2 else names:
-            if mine := [row for row in part if row in rows and row in SYSTEMS[name]]:
+            if mine := [row for row in part if row in rows and row in SYSTEMS[name.removeprefix(BEFORE)]]:
                 print(f"{time.monotonic() - begun:4.0f} s  round {number}  {name}", file=sys.stderr, flush=True)
-                values, is_done = measure(name, mine, args.runs)
+                values, is_done = measure(name, mine, args.runs, args.before)
                 if not is_done:
                     failed.add(name)
                 for figure, value in values.items():
                     figures[figure][name].append(value)
 
     print_table(figures, names)
+    if args.before:
+        print_changes(figures, [name for name in names if BEFORE + name in names])
     print(
         f"{time.monotonic() - begun:.0f} s, load {os.getloadavg()[1]:.1f}. A ratio above 1 means that Tandem is behind."
     )

@@ -7,12 +7,21 @@ import subprocess
 import sys
 import time
 from collections.abc import Iterator
+from dataclasses import dataclass
 
 PATIENCE = 10  # Seconds that work gets to end after a cancel.
 LIFE = PATIENCE + 0.6  # Then it ends by itself, so that its worker is free again.
 
 if os.path.exists(os.environ["HOME"] + "/slow"):  # From now on, a new worker has a model to load.
     time.sleep(3)
+
+
+@dataclass
+class Point:
+    id: int
+    name: str
+    x: float
+    y: float
 
 
 def echo[T](arg: T) -> T:

@@ -169,6 +169,22 @@ def there_and_back(s: Base, figure: str, value: Any, count: int, is_equal: Calla
     note(f"{figure}, cpu ms", used * 1e3)
 
 
+def row_typed(s: Base) -> None:
+    """The floor's figure for the caller is that of pickle."""
+    points = [jobs.Point(i, f"point {i}", i / 3, i / 7) for i in range(100_000)]
+    assert s.call("echo", points) == points
+    own: list[float] = []
+
+    def send() -> None:
+        begun = time.process_time()
+        s.call("echo", points)
+        own.append(time.process_time() - begun)
+
+    _, used = repeat(send, 2)
+    note("typed: 100,000 dataclasses in and out, caller's cpu ms", statistics.median(own) * 1e3)
+    note("typed: 100,000 dataclasses in and out, cpu ms", used * 1e3)
+
+
 def row_bytes(s: Base) -> None:
     there_and_back(s, "bytes: 30 x 1 MB in and out", os.urandom(1_000_000), 30, operator.eq)
     there_and_back(s, "bytes: 30 MB in and out", os.urandom(30_000_000), 1, operator.eq)
@@ -179,6 +195,25 @@ def row_array(s: Base) -> None:
 
     array = numpy.random.default_rng(1).random((1000, 3750))
     there_and_back(s, "array: 30 MB in and out", array, 1, numpy.array_equal)
+
+
+def memory(field: str) -> dict[int, int]:
+    """Returns a size in /proc/*/status, in bytes, by process."""
+    key = f"\n{field}:"
+    return {pid: int(text.split(key)[1].split()[0]) << 10 for pid, text in of_all("status") if key in text}
+
+
+def row_peak(s: Base) -> None:
+    """Counts how many copies of a value each process holds at most, beyond the caller's argument."""
+    value = os.urandom(60 << 20)
+    for path in Path("/proc").glob("[0-9]*/clear_refs"):
+        with contextlib.suppress(OSError):  # It has ended.
+            path.write_text("5")  # This resets the peak.
+    before = memory("VmRSS")
+    assert s.call("echo", value) == value
+    copies = {pid: (peak - before[pid]) / len(value) for pid, peak in memory("VmHWM").items() if pid in before}
+    note("peak: 60 MiB in and out, copies in the caller", copies.pop(os.getpid()))
+    note("peak: 60 MiB in and out, copies in all others", sum(copies.values()))
 
 
 def row_entity(s: Base) -> None:

@@ -5,6 +5,7 @@ Unlike the other systems, a server checks a token, encrypts its connections, and
 tandem-hop: the workers are on a node that has joined the server, as for most jobs in a cluster of many machines.
 tandem-plain, tandem-plain-hop: a registrar and one or two nodes without any of that, like the other systems.
 tandem-kill: a cancel is a kill.
+tandem-fork: a cancel is a kill, and workers are forked from a parent that has imported the app.
 tandem-disk, tandem-postgres: tandem-plain with a state directory, or with a database in its default settings.
 """
 
@@ -27,6 +28,8 @@ TANDEM = os.environ["BIN"] + "/tandem"
 
 class System(system.Base):
     def start(self) -> None:
+        if self.variant == "fork":
+            os.environ["FORK"] = "1"
         pools = {"program": {"command": ["/bin/true"], "protocol": "lines", "workers": 2}}
         Path("pools.yaml").write_text(json.dumps({"pools": pools}))
         workers = ["--config", "pools.yaml", "--app", "on_tandem_app:app"]
@@ -68,7 +71,7 @@ class System(system.Base):
 
     def call(self, function: str, arg: Any) -> Any:
         if function == "echo":
-            function = {int: "echo", bytes: "echo_bytes"}.get(type(arg), "echo_array")
+            function = {int: "echo", bytes: "echo_bytes", list: "echo_points"}.get(type(arg), "echo_array")
         return getattr(app, function).remote(arg)
 
     def flood(self, function: str, seconds: float) -> int:
@@ -90,7 +93,7 @@ class System(system.Base):
         return result.status if isinstance(result, tandem.Completed) else result
 
     def cancel(self, job: Any) -> None:
-        job.cancel("benchmark", kill=self.variant == "kill")
+        job.cancel("benchmark", kill=self.variant in ("kill", "fork"))
 
     def enqueue(self) -> None:
         app.echo.queue(0)

@@ -1,12 +1,13 @@
 """The app of on_tandem.py."""
 
+import os
 from collections.abc import Iterator
 from typing import Any
 
 import jobs
 import tandem
 
-app = tandem.App("py", workers=2)
+app = tandem.App("py", workers=2, fork=True) if os.environ.get("FORK") else tandem.App("py", workers=2)
 
 
 @app.function
@@ -16,6 +17,11 @@ def echo(arg: int) -> int:
 
 @app.function
 def echo_bytes(arg: bytes) -> bytes:
+    return jobs.echo(arg)
+
+
+@app.function
+def echo_points(arg: list[jobs.Point]) -> list[jobs.Point]:
     return jobs.echo(arg)
 
 
