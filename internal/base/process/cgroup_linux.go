@@ -101,8 +101,8 @@ func enable(dir, controller string) (err error) {
 	return err
 }
 
-// vacate moves this process and its children from dir to hostGroup. It moves nothing if dir has other
-// processes, which are not ours to move.
+// vacate moves this process, its children, and each [Parent] and forked shim from dir to hostGroup. It moves nothing if
+// dir has other processes, which are not ours to move.
 func vacate(dir string) error {
 	text, err := os.ReadFile(filepath.Join(dir, "cgroup.procs"))
 	if err != nil {
@@ -112,7 +112,7 @@ func vacate(dir string) error {
 	others := slices.DeleteFunc(strings.Fields(string(text)), func(pid string) bool { return pid == own })
 	for _, text := range others {
 		pid, _ := strconv.Atoi(text)
-		if state, parent := shim.Stat(pid); pid == 0 || state != 0 && parent != os.Getpid() {
+		if state, parent := shim.Stat(pid); pid == 0 || state != 0 && parent != os.Getpid() && baseOf(tagOf(pid)) != baseTag {
 			return fmt.Errorf("this process shares its control group, %s, with others, such as process %d; %s", dir, pid, delegateHint)
 		}
 	}

@@ -43,6 +43,13 @@
 // one. A program gets its deadline by [Command].Deadline, and each job of a worker by [Tree.AddDeadline]. If the shim is
 // stopped too, the kernel kills it 3 seconds after the deadline, and with it the program's process group.
 //
+// # Forked programs
+//
+// On Linux, a [Parent] can fork the program of a tree, so that the program need not load again. The new tree has its own
+// shim, and does not depend on the parent:
+//
+//	this process ── shim ── parent ── shim ── program ── whatever it starts
+//
 // # Leftovers
 //
 // [Tree.Mark] and [Tree.StartedSince] tell which processes a running program has started

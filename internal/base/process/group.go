@@ -62,8 +62,13 @@ type Command struct {
 	// output and standard error, in place of Stdout and Stderr. A program that has these three and no Files starts
 	// much faster on Linux, because it needs no new shim.
 	Input, Output, Errors *os.File
+	// Parent, if not nil, forks the program in place of a start of Path, and has ForkTimeout for that. The program needs a
+	// Tap and two Files. It has the user of the parent, and also its directory unless the tree has a temporary one.
+	Parent      *Parent
+	ForkTimeout time.Duration
 
 	lifeline *os.File // A pipe whose EOF ends the child. Closed when the tree is done; may be nil.
+	becomes  *Parent  // Set by StartParent.
 }
 
 // A Stdio has our ends of the standard streams of a program.

@@ -33,6 +33,8 @@ type sysTree struct {
 	leaf    shim.Leaf    // The control group of the tree, or empty.
 	dir     string       // The working directory of the program, or empty.
 
+	isForked bool // Whether a [Parent] has started the shim.
+
 	earlierCPU atomic.Int64 // See noteEarlierCPU.
 
 	ordering sync.Mutex // Held while an order is written, and while isDetached is set. It is locked before mu.
@@ -69,6 +71,12 @@ func (g *Group) startTree(ctx context.Context, t *Tree, c Command) error {
 	}
 	r.Deadline, r.IsWorker = int64(c.Deadline), c.IsWorker
 	t.added = make(chan bool, 1)
+	if c.Parent != nil {
+		return g.startForked(ctx, t, c, r)
+	}
+	if c.becomes != nil {
+		c.becomes.env, m.shim = c.Env, forkShim()
+	}
 	if c.Input != nil && c.Output != nil && c.Errors != nil && len(c.Files) == 0 {
 		return g.startLasting(ctx, t, c, r)
 	}
@@ -96,18 +104,27 @@ func (g *Group) startShim(t *Tree, c Command, path string, r shim.Request) (err 
 
 // newShim returns the command of a shim, and our end of its socket. The other end is the first of its ExtraFiles.
 func newShim(path string, args, env []string) (*exec.Cmd, *os.File, error) {
+	ours, theirs, err := socketPair()
+	if err != nil {
+		return nil, nil, err
+	}
+	return &exec.Cmd{
+		Path: path, Args: args, Env: env,
+		ExtraFiles: []*os.File{theirs},
+		WaitDelay:  waitDelay,
+		// In a new session, the shim and its program have no terminal.
+		SysProcAttr: &syscall.SysProcAttr{Setsid: true, Pdeathsig: syscall.SIGTERM},
+	}, ours, nil
+}
+
+// socketPair returns a connection with a process that is yet to start.
+func socketPair() (ours, theirs *os.File, err error) {
 	pair, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
 		return nil, nil, os.NewSyscallError("socketpair", err)
 	}
 	_ = unix.SetNonblock(pair[0], true) // So that reads can have deadlines.
-	return &exec.Cmd{
-		Path: path, Args: args, Env: env,
-		ExtraFiles: []*os.File{os.NewFile(uintptr(pair[1]), "shim")},
-		WaitDelay:  waitDelay,
-		// In a new session, the shim and its program have no terminal.
-		SysProcAttr: &syscall.SysProcAttr{Setsid: true, Pdeathsig: syscall.SIGTERM},
-	}, os.NewFile(uintptr(pair[0]), "shim"), nil
+	return os.NewFile(uintptr(pair[0]), "shim"), os.NewFile(uintptr(pair[1]), "shim"), nil
 }
 
 // add calls start, and makes t a tree of g unless that fails.
@@ -171,6 +188,9 @@ func (t *Tree) watch() {
 		_, _ = t.cmd.Wait(), t.conn.Close()
 	} else if !gone {
 		t.lasting.close()
+	}
+	if t.isForked {
+		t.forgetFork()
 	}
 	select {
 	case <-t.exited:

@@ -56,11 +56,15 @@ type Job struct {
 	// IsWorker says that the program's descriptor 4 is a pipe for the frames of package worker. A deadline does not
 	// apply if the answer of its job waits there. A lasting shim ignores this field.
 	IsWorker bool
+	// IsForked says that the program is the only child of the shim already: the process forked it before it became the
+	// shim. The host creates Leaf, and moves the program into its control groups.
+	IsForked bool
 }
 
 const (
 	deadlineOption = "--deadline="
 	workerOption   = "--worker"
+	forkedOption   = "--forked"
 )
 
 // Argv returns the command line of a shim that runs j.
@@ -72,12 +76,15 @@ func (j Job) Argv() []string {
 	if j.IsWorker {
 		argv = append(argv, workerOption)
 	}
+	if j.IsForked {
+		argv = append(argv, forkedOption)
+	}
 	argv = append(argv, j.Restrictions.options()...)
 	argv = append(argv, strconv.FormatUint(j.Tag, 10), strconv.Itoa(j.Files), j.Leaf, j.Dir, j.Path)
 	return append(argv, j.Args...)
 }
 
-var errUsage = errors.New(Enforces)
+var errUsage = errors.New(Adopts)
 
 // maxFiles is the largest Job.Files.
 const maxFiles = 1024
@@ -99,6 +106,10 @@ func parse(argv []string) (Job, error) {
 	if isWorker {
 		argv = argv[1:]
 	}
+	isForked := len(argv) > 1 && argv[1] == forkedOption
+	if isForked {
+		argv = argv[1:]
+	}
 	r, argv, ok := parseRestrictions(argv[1:])
 	if !ok || len(argv) < 6 {
 		return Job{}, errUsage
@@ -110,7 +121,7 @@ func parse(argv []string) (Job, error) {
 	}
 	return Job{
 		Tag: tag, Files: files, Leaf: argv[2], Dir: argv[3], Path: argv[4], Args: argv[5:],
-		Restrictions: r, Deadline: deadline, IsWorker: isWorker,
+		Restrictions: r, Deadline: deadline, IsWorker: isWorker, IsForked: isForked,
 	}, nil
 }
 

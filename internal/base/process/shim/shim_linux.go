@@ -116,7 +116,9 @@ func (s *shim) start(r Request, files []uintptr) (t *tree, err error) {
 		sys.PidFD = &t.pidfd
 	}
 	fork := s.fork
-	if r.Restrictions != nil {
+	if r.IsForked {
+		fork = s.adopt
+	} else if r.Restrictions != nil {
 		fork = s.forkRestricted
 	}
 	t.program, err = fork(t, r.Job, syscall.ProcAttr{Dir: r.Dir, Env: r.Env, Files: files, Sys: sys})

@@ -107,6 +107,8 @@ func (t *tree) takeOrder() {
 		t.ending, t.hostIsGone = true, true
 	case order[0] == End:
 		t.ending = true
+	case order[0] == Disown:
+		t.disown()
 	case isDeadlineOrder(order[0]):
 		t.changeDeadline(order[0])
 		t.mayBeShort = true // A worker with short runs may get two such orders for each.

@@ -1,0 +1,44 @@
+package shim
+
+import (
+	"os"
+	"syscall"
+	"unsafe"
+)
+
+const pidfdOpen = 434 // The number of that system call.
+
+// adopt is fork for a Job with IsForked. The program has run nothing of its own yet.
+func (s *shim) adopt(t *tree, job Job, _ syscall.ProcAttr) (int, error) {
+	children := Children()
+	if len(children) != 1 {
+		return 0, syscall.ECHILD
+	}
+	pid := children[0]
+	if err := syscall.Setpgid(pid, pid); err != nil {
+		return 0, err
+	}
+	var tag syscall.Rlimit
+	if syscall.Getrlimit(rlimitLocks, &tag) == nil { // The host checks the result.
+		_, _, _ = syscall.RawSyscall6(syscall.SYS_PRLIMIT64, uintptr(pid), rlimitLocks, uintptr(unsafe.Pointer(&tag)), 0, 0, 0)
+	}
+	if fd, _, errno := syscall.RawSyscall(pidfdOpen, uintptr(pid), 0, 0); errno == 0 {
+		t.pidfd = int(fd)
+	}
+	if job.Restrictions != nil {
+		t.limits = job.Restrictions.Limits
+	}
+	t.leaf = Leaf(job.Leaf)
+	s.leaf, s.leafFD = t.leaf, -1
+	report(appendRecord(nil, Forked, uint32(os.Getpid())), Forked, uint32(pid))
+	return pid, nil
+}
+
+// disown carries out [Disown].
+func (t *tree) disown() {
+	var answer uint32
+	if !t.reap() && len(Children()) == 1 && prctl(setSubreaper, 0, 0) == nil {
+		answer = 1
+	}
+	t.pending = appendRecord(t.pending, Added, answer)
+}
