@@ -169,6 +169,24 @@
 // write them to a descriptor that a launcher has redirected. The node's pipes have the
 // inodes that TANDEM_WORKER_PIPES lists, with commas between them.
 //
+// # Forked workers
+//
+// In a pool with the setting fork, the node starts the program with TANDEM_WORKER_FORK=1, and
+// descriptor 3 is a Unix socket. The program loads, and is then the parent of the workers:
+//
+//	hello    version, features: ["fork"]               from the parent, if it can fork
+//	error    message                                   from the parent, if it cannot
+//	fork     env, dir, shim                            to the parent
+//
+// Seven descriptors come with the length of a fork frame. The parent forks a child, which it
+// must reap. The child starts a session, takes the first two as its standard output and error,
+// and forks the worker. It then executes the sixth, with the command line shim, and with the
+// fifth, third and fourth as descriptors 3 to 5. So each worker gets its own shim.
+//
+// The worker takes the third and fourth as descriptors 3 and 4, and waits for a byte on the
+// seventh. Without one, it exits. It closes all seven, sets the variables in env, removes those
+// that are null, and enters dir unless that is empty. Then it says hello like any other worker.
+//
 // # Background work
 //
 // A node that supports this section has "background" in the environment variable

@@ -44,7 +44,10 @@ _Raw = Union[bytes, str]  # What follows the JSON of a frame. A str is ASCII.
 _Frame = Tuple[bytes, _Raw]  # The length and the JSON, and the raw bytes.
 
 slot = int(os.environ.get("TANDEM_WORKER_SLOT", 0))
-"""The number of this worker in its pool, from 0. In a pool with `slots`, no two live workers have the same slot."""
+"""The number of this worker in its pool, from 0. In a pool with `slots`, no two live workers have the same slot.
+
+In a pool with `fork` and without `slots`, it exists only from setup on.
+"""
 
 _MAX_FRAME = 16 << 20  # Bytes of JSON in a frame, unless the node allows more.
 _MAX_UNREAD = 16 << 20  # Bytes of messages that wait for a handler, if the node has no flow control.
@@ -2039,6 +2042,164 @@ class _Worker:
 
 _worker = _Worker()
 
+if "TANDEM_WORKER_FORK" in os.environ and "TANDEM_WORKER_SLOT" not in os.environ:
+    del slot  # All workers would have the same value.
+
+_GPUS = "/dev/nvidia", "/dev/kfd", "/dev/dri/", "/dev/dxg", "/dev/accel"
+
+
+def _fork_workers() -> None:
+    """Forks a worker whenever the node asks; see "Forked workers" in the protocol. It returns only in a new worker."""
+    import ctypes, socket, warnings
+    libc, node = ctypes.CDLL(None), socket.socket(fileno=3)
+    node.setblocking(True)
+
+    def fork() -> int:
+        for out in sys.__stdout__, sys.__stderr__, sys.stdout, sys.stderr:  # Each child would print their rest again.
+            with contextlib.suppress(Exception):
+                out.flush()  # type: ignore[union-attr]
+        libc.fflush(None)
+        with warnings.catch_warnings():
+            warnings.simplefilter("ignore", DeprecationWarning)  # It is about threads, which _other_threads judges.
+            return os.fork()
+
+    _check_parent(fork)
+    on_child = signal.signal(signal.SIGCHLD, signal.SIG_IGN)  # The kernel then reaps the shims.
+    gc.freeze()  # A collection would copy the pages that the workers share.
+    _worker.write(_frame('"hello"' + _members(version=1, features=["fork"])))
+    while True:
+        length, rights, _, _ = node.recvmsg(4, socket.CMSG_SPACE(7 * 4), socket.MSG_WAITALL | socket.MSG_CMSG_CLOEXEC)
+        if not length:
+            os._exit(0)
+        files = memoryview(rights[0][2]).cast("i").tolist()
+        request = json.loads(_Input().read(int.from_bytes(length, "big")))
+        if not fork():
+            break
+        for fd in files:
+            os.close(fd)
+    node.detach()
+    _split_off_shim(fork, request["shim"], files)
+    libc.prctl(1, ctypes.c_ulong(signal.SIGKILL))  # 1 is PR_SET_PDEATHSIG.
+    signal.signal(signal.SIGCHLD, on_child or signal.SIG_DFL)
+    _leave_parent(request["env"], request["dir"])
+
+
+def _check_parent(fork: Callable[[], int]) -> None:
+    """Tells the node and exits if forks of this process would not work."""
+    def refuse(what: str) -> NoReturn:
+        message = f"the import of the program has {what}; do that in setup, or leave fork out"
+        _worker.write(_frame('"error"' + _members(message=message)))
+        os._exit(1)
+
+    files = _open_files()
+    with open("/proc/self/maps", errors="replace") as maps:
+        paths = [*files.values(), *(line.split()[-1] for line in maps)]
+    if device := next((path for path in paths if path.startswith(_GPUS)), None):
+        refuse(f"opened a GPU ({device}), which a forked worker cannot use")
+    if not (trial := fork()):  # Some libraries end their threads before a fork, or drop their connections after it.
+        try:
+            for fd, path in files.items() & _open_files().items():
+                if what := _unshareable(fd, path):
+                    refuse(f"opened {what}, which all workers would share")
+        finally:
+            os._exit(0)
+    with contextlib.suppress(ChildProcessError):  # The program ignores SIGCHLD.
+        if os.waitpid(trial, 0)[1]:
+            os._exit(1)
+    deadline = time.monotonic() + 1  # The kernel lists a thread for a moment after its end.
+    while threads := _other_threads():
+        if time.monotonic() > deadline:
+            refuse(f"started threads ({', '.join(threads[:8])}), which a forked worker would lack")
+        time.sleep(0.005)
+    with contextlib.suppress(ChildProcessError):
+        while os.waitpid(-1, os.WNOHANG)[0]:
+            pass
+        refuse("started a process that still runs, which all workers would share")
+
+
+def _open_files() -> dict[int, str]:
+    """Returns what the program's own descriptors lead to."""
+    files = {}
+    for fd in map(int, os.listdir("/proc/self/fd")):
+        with contextlib.suppress(OSError):  # The descriptor of the listing is closed by now.
+            files[fd] = os.readlink(f"/proc/self/fd/{fd}")
+    return {fd: path for fd, path in files.items() if fd > 4}
+
+
+def _unshareable(fd: int, path: str) -> str | None:
+    """Describes a descriptor if processes that share it would disturb each other."""
+    import fcntl, socket
+    if path == "anon_inode:[eventpoll]":
+        return "an event loop"
+    if path.startswith("socket:"):
+        with contextlib.suppress(OSError), socket.socket(fileno=os.dup(fd)) as copy:  # It may have no peer.
+            if copy.type == socket.SOCK_STREAM:
+                return f"a connection to {peer}" if (peer := copy.getpeername()) else "an event loop or a socket pair"
+    elif stat.S_ISREG(os.fstat(fd).st_mode) and fcntl.fcntl(fd, fcntl.F_GETFL) & (os.O_RDWR | os.O_APPEND) == os.O_RDWR:
+        return f"{path} for reading and writing"
+    return None
+
+
+def _other_threads() -> list[str]:
+    """Returns the names of the other threads. It leaves out those of jemalloc, which does without them after a fork."""
+    names = {thread.native_id: thread.name for thread in threading.enumerate()}
+    found = []
+    for thread in set(map(int, os.listdir("/proc/self/task"))) - {os.getpid()}:
+        with contextlib.suppress(OSError), open(f"/proc/self/task/{thread}/comm", errors="replace") as comm:
+            found.append(names.get(thread) or comm.read().strip())
+    return sorted(name for name in found if name != "jemalloc_bg_thd")
+
+
+def _split_off_shim(fork: Callable[[], int], command: list[str], files: list[int]) -> None:
+    """Forks, and turns this process into the shim of its child. It returns in the child, when the node lets it begin."""
+    stdout, stderr, calls, answers, host, shim, gate = files
+    try:
+        os.setsid()
+        signal.signal(signal.SIGCHLD, signal.SIG_DFL)
+        os.dup2(stdout, 1)
+        os.dup2(stderr, 2)
+        if fork():
+            for fd, given in enumerate((host, calls, answers), 3):
+                os.dup2(given, fd)
+            os.execve(shim, command, {})
+        os.dup2(calls, 3, inheritable=False)
+        os.dup2(answers, 4, inheritable=False)
+        for fd in files[:-1]:
+            os.close(fd)
+        if os.read(gate, 1):
+            return os.close(gate)
+    except BaseException:
+        os.write(2, traceback.format_exc().encode())
+    os._exit(1)
+
+
+def _leave_parent(env: dict[str, str | None], folder: str) -> None:
+    """Gives a forked worker what a new process would not share with others."""
+    import fcntl
+    global slot
+    for name, value in env.items():
+        if value is None:
+            os.environ.pop(name, None)
+        else:
+            os.environ[name] = value
+    slot = Job.slot = int(os.environ["TANDEM_WORKER_SLOT"])
+    if folder:
+        os.chdir(folder)
+    if "TMPDIR" in env and "tempfile" in sys.modules:
+        setattr(sys.modules["tempfile"], "tempdir", None)
+    for fd in _open_files():  # A file has one position for all processes that have inherited it.
+        flags = fcntl.fcntl(fd, fcntl.F_GETFL)
+        if stat.S_ISREG(os.fstat(fd).st_mode) and not flags & (os.O_WRONLY | os.O_RDWR | os.O_PATH):
+            own = os.open(f"/proc/self/fd/{fd}", flags & ~os.O_NOFOLLOW)
+            os.lseek(own, os.lseek(fd, 0, os.SEEK_CUR), os.SEEK_SET)
+            os.dup2(own, fd, os.get_inheritable(fd))
+            os.close(own)
+    setattr(threading.main_thread(), "_native_id", threading.get_native_id())  # Older Pythons keep that of the parent.
+    if "numpy.random" in sys.modules:  # The module random does that by itself.
+        sys.modules["numpy.random"].seed()
+    if generator := getattr(sys.modules.get("torch"), "default_generator", None):
+        generator.seed()
+
 
 def stream(handler: Handler) -> Handler:
     """Marks a handler that sends or receives messages. Generators do not need it."""
@@ -2120,6 +2281,7 @@ def serve(*handlers: Callable[..., Any], setup: Callable[[], Any] | None = None,
     With binary, all handlers get bytes when a caller sends bytes. Otherwise they get base64 text, unless their argument
     is annotated as `bytes`.
 
+    In a pool with `fork`, the program runs once up to this call, and each worker goes on from here.
     If no node has started the process, serve does nothing in a module that is being imported, for example by a test.
     """
     if sys.modules.get("__mp_main__", sys.modules["__main__"]) is not sys.modules["__main__"]:
@@ -2134,6 +2296,10 @@ def serve(*handlers: Callable[..., Any], setup: Callable[[], Any] | None = None,
                 os.set_inheritable(fd, False)  # Programs that handlers start must not inherit it.
                 continue
         sys.exit(f"descriptor {fd} is closed: the launcher of this program must pass on descriptors 3 and 4")
+    if os.environ.pop("TANDEM_WORKER_FORK", None):
+        if any(map(_is_async, handlers)):
+            import asyncio  # Each worker would import it.
+        _fork_workers()
     _prepare_output()
     _worker.handlers = {h.__name__: h for h in handlers}
     _worker.stream, _worker.are_async, _worker.take_bytes = (

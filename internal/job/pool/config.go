@@ -87,6 +87,9 @@ type Config struct {
 	Ping Ping `yaml:"ping"`
 	// Recycle says when a worker is replaced after a job. Default: never.
 	Recycle Recycle `yaml:"recycle"`
+	// Fork loads a Python program once, and forks the workers from that process, so that a new worker or key needs no
+	// import. It needs Linux, and an import that leaves no thread, process, connection or open GPU.
+	Fork bool `yaml:"fork"`
 	// StartTimeout is how long a worker may take to be ready for jobs; with [Config.PerKey], at most 5m. Default: 1m.
 	StartTimeout time.Duration `yaml:"start_timeout"`
 	// LostAfter gives the runs of the pool a lease, of at least 10s: a run is killed and lost when no registrar has
@@ -294,6 +297,7 @@ func (c Config) Check() error {
 	c.checkAccept(wrong)
 	c.checkLifetime(wrong)
 	c.checkPerKey(wrong)
+	c.checkFork(wrong)
 	return errors.Join(mistakes...)
 }
 

@@ -77,7 +77,7 @@ func (k *Keyed) newKey(ctx context.Context, n *cluster.Node) (*keyWorker, error)
 		}
 	}
 	fence, _ := cluster.Fence(ctx)
-	s := &settings{Config: k.cfg.Config, rights: k.cfg.rights, decided: make(chan error, 1), dropped: make(chan struct{}), release: func() {}}
+	s := &settings{Config: k.cfg.Config, rights: k.cfg.rights, forker: k.cfg.forker, decided: make(chan error, 1), dropped: make(chan struct{}), release: func() {}}
 	s.Workers = 1
 	s.Queue = min(s.Queue, 1)
 	s.IdleTimeout = 0

@@ -41,6 +41,7 @@ type Keyed struct {
 	killCtx context.Context // Done when all processes must be killed at once.
 	abort   context.CancelFunc
 	wg      sync.WaitGroup // Counts the keys.
+	parents sync.WaitGroup // Counts the processes from which workers are forked.
 
 	host atomic.Pointer[identity.ActorID] // nil before ReportAs.
 
@@ -62,7 +63,14 @@ func NewKeyed(cfg Config, log *slog.Logger, byActor *sync.Map) (*Keyed, error) {
 	if k.meter, err = newMeter(s.MeterProvider, s.Name, k.Stats); err != nil {
 		return nil, fmt.Errorf("pool: %w", err)
 	}
+	if s.Fork { // The parent needs the gateway before any key does.
+		if s.gateway, s.release, err = s.holdGateway(); err != nil {
+			k.meter.close()
+			return nil, err
+		}
+	}
 	k.group = process.NewGroup()
+	s.startForker(k.group, k.log, &k.parents)
 	k.life, k.end = context.WithCancelCause(context.Background())
 	k.killCtx, k.abort = context.WithCancel(context.Background())
 	return k, nil
@@ -92,6 +100,8 @@ func (k *Keyed) Close(ctx context.Context, why error) error {
 	forget := k.forget
 	k.mu.Unlock()
 	k.wg.Wait()
+	k.cfg.release()
+	k.parents.Wait()
 	forget()
 	k.meter.close()
 	defer k.abort()

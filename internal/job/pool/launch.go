@@ -51,7 +51,11 @@ func (p *Pool) launch(ctx context.Context, w *proc) (err error) {
 	}
 	c.IsWorker = true
 	c.Env, c.TapEnv = append(c.Env, worker.EnvOutput+"="+w.router.Secret), worker.EnvPipes
-	w.tree, w.in, w.out, err = Dial(ctx, p.group, c)
+	if w.cfg.Fork {
+		w.tree, w.in, w.out, err = w.cfg.forker.dial(ctx, w.slot, c)
+	} else {
+		w.tree, w.in, w.out, err = Dial(ctx, p.group, c)
+	}
 	w.conn = worker.NewConn(w.out, w.in)
 	return err
 }
@@ -83,15 +87,24 @@ func Dial(ctx context.Context, group *process.Group, c process.Command) (tree *p
 
 // awaitHello waits for the worker's first frame, until ctx is done.
 func (p *Pool) awaitHello(ctx context.Context, w *proc) error {
-	interrupted := context.AfterFunc(ctx, func() { _ = w.out.SetReadDeadline(time.Unix(1, 0)) })
-	f, err := w.conn.Read()
-	if !interrupted() {
-		return context.Cause(ctx)
-	}
+	f, err := w.firstFrame(ctx)
 	if err != nil {
-		return fmt.Errorf("it sent no hello: %w", err)
+		return err
 	}
 	return p.accept(w, f)
+}
+
+// firstFrame reads the frame that should be a hello, until ctx is done.
+func (l link) firstFrame(ctx context.Context) (*worker.Frame, error) {
+	interrupted := context.AfterFunc(ctx, func() { _ = l.out.SetReadDeadline(time.Unix(1, 0)) })
+	f, err := l.conn.Read()
+	if !interrupted() {
+		return nil, context.Cause(ctx)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("it sent no hello: %w", err)
+	}
+	return f, nil
 }
 
 // CheckHello checks a worker's first frame.

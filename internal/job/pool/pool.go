@@ -26,6 +26,7 @@ type Pool struct {
 	killCtx  context.Context    // Done after abort. It belongs to the pool, not to a call.
 	closing  chan struct{}      // Closed when Close is called.
 	wg       sync.WaitGroup     // For the goroutines of all workers.
+	parents  sync.WaitGroup     // For those of the processes from which workers are forked.
 	storage  storage
 	guards   sync.Map   // Maps the UUID of a caller to its [*Guard].
 	trackers sync.Map   // Maps a [sender] to its [*Tracker].
@@ -114,6 +115,7 @@ func (p *Pool) endWorkers() {
 		forget()
 	}
 	p.config().release()
+	p.parents.Wait()
 	p.timer.Stop()
 }
 

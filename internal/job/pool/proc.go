@@ -284,8 +284,10 @@ func (w *proc) explain() error {
 }
 
 // echo returns the writer for a worker's output stream of that name.
-func (p *Pool) echo(w *proc, name string) io.Writer {
-	base := p.log
+func (p *Pool) echo(w *proc, name string) io.Writer { return w.echo(p.log, name) }
+
+// echo is [Pool.echo] with any log.
+func (w *proc) echo(base *slog.Logger, name string) io.Writer {
 	log := sync.OnceValue(func() *slog.Logger {
 		if w.cfg.Quiet {
 			return slog.New(slog.DiscardHandler)

@@ -28,7 +28,8 @@ type settings struct {
 	dropped chan struct{}         // Closed if they are dropped.
 	barrier *Barrier              // If not nil, their workers wait for it before they count as ready.
 	gateway string                // The URL of the gateway for jobs, or "". apply sets it.
-	release func()                // Ends their hold of that gateway. It may be called twice.
+	release func()                // Ends their hold of that gateway, and their parents. It may be called twice.
+	forker  *forker               // nil without Fork.
 
 	// The pool's mu guards what follows.
 	serves    []worker.Declared // The endpoints that the first worker, or the Config, has declared.
@@ -137,6 +138,7 @@ func (p *Pool) apply(ctx context.Context, s *settings) (replaced *Entrance, err 
 		return nil, err
 	}
 	s.gateway, s.release = url, release
+	s.startForker(p.group, p.log, &p.parents)
 	p.mu.Lock()
 	if p.trial != nil {
 		p.mu.Unlock()

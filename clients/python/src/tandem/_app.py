@@ -51,6 +51,8 @@ class App:
     slots has the environment variables of each worker, like [{"CUDA_VISIBLE_DEVICES": "0"}].
     calls names the other apps and actors that the functions may call. They may always call each other,
     and the entities of the app.
+    With fork, on Linux, the app is imported once, and workers and entities are forked from that process.
+    The import must then leave no thread, process, connection or open GPU; start those in setup.
     Further arguments are settings of the pool, like start_timeout="5m".
     The default of queue is 1024.
     """
@@ -66,6 +68,7 @@ class App:
         concurrency: int | None = None,
         slots: Sequence[Mapping[str, str | int]] | None = None,
         calls: Iterable[App | str] = (),
+        fork: bool = False,
         **pool: Any,
     ) -> None:
         if not isinstance(name, str) or not re.fullmatch(r"[\w.-]+", name):
@@ -75,6 +78,7 @@ class App:
         self.name = name
         self._calls = [self, *_listed(calls)]
         given: dict[str, Any] = {"workers": workers, "concurrency": concurrency, "slots": slots}
+        given["fork"] = fork or None  # Nodes of earlier releases do not know the setting.
         given["lost_after"] = time_text(pool.pop("lost_after", None))
         self._pool = {**pool, **{key: value for key, value in given.items() if value is not None}}
         self._module = _running_module()

@@ -1,0 +1,209 @@
+package pool
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+
+	"github.com/tandem-actors/tandem/internal/base/process"
+	"github.com/tandem-actors/tandem/worker"
+)
+
+// This file forks workers from a parent process, which has loaded the program; see [Config].Fork.
+
+const (
+	envFork     = "TANDEM_WORKER_FORK" // It tells a program to be a parent.
+	featureFork = worker.Feature("fork")
+)
+
+var errCannotFork = errors.New("fork: the program cannot fork workers; that takes Python, with the package tandem or the worker.py of this release " +
+	"(node worker helper python prints it); update it, or leave fork out")
+
+// checkFork reports the settings that contradict Fork.
+func (c Config) checkFork(wrong func(format string, args ...any)) {
+	if !c.Fork {
+		return
+	}
+	if err := process.CanFork(); err != nil {
+		wrong("fork: %w; leave it out", err)
+	}
+	if c.Protocol != "" && c.Protocol != Worker {
+		wrong("fork: only a worker in Python can fork, and no program with protocol: %s; leave it out", c.Protocol)
+	}
+	if user, _ := c.user(); user.IsRange() { // checkRights reports the error.
+		wrong("fork: forked workers have the user of their parent, so they cannot get ids from the range %s; give one user, or leave fork out", c.User)
+	}
+}
+
+// A forker has the parents for the workers with the same settings. A parent starts when a worker needs it, and stays until
+// life is done. A forker is safe for concurrent use.
+type forker struct {
+	cfg   *settings
+	group *process.Group
+	log   *slog.Logger
+	wg    *sync.WaitGroup // Gets a goroutine for each parent.
+	life  context.Context // It belongs to the settings, not to a call.
+
+	mu     sync.Mutex          // Guards bySlot.
+	bySlot map[int]*parentProc // Each slot has a parent, which loads the program with its variables. Without slots, there is one.
+}
+
+// A parentProc is a parent and its process.
+type parentProc struct {
+	ready   chan struct{} // Closed when process or err is set.
+	process *process.Parent
+	err     error
+	life    context.Context // Done when the parent is of no more use.
+	end     context.CancelCauseFunc
+}
+
+// startForker gives s a forker if it needs one. Its parents end with s.release.
+func (s *settings) startForker(group *process.Group, log *slog.Logger, wg *sync.WaitGroup) {
+	if !s.Fork || s.forker != nil {
+		return
+	}
+	life, end := context.WithCancel(context.Background())
+	s.forker = &forker{cfg: s, group: group, log: log, wg: wg, life: life, bySlot: map[int]*parentProc{}}
+	release := s.release
+	s.release = func() {
+		end()
+		release()
+	}
+}
+
+// dial is [Dial] for a forked worker. If the parent fails, dial tries once more with a new one.
+func (f *forker) dial(ctx context.Context, slot int, c process.Command) (tree *process.Tree, in, out *os.File, err error) {
+	for range 2 {
+		var p *parentProc
+		if p, err = f.parent(ctx, slot); err != nil {
+			break
+		}
+		c.Parent, c.ForkTimeout = p.process, f.cfg.Ping.Timeout
+		tree, in, out, err = Dial(ctx, f.group, c)
+		if !errors.Is(err, process.ErrNotForked) || errors.Is(ctx.Err(), context.Canceled) {
+			break
+		}
+		p.end(err)
+		if ctx.Err() != nil {
+			break
+		}
+	}
+	return tree, in, out, err
+}
+
+// parent returns the parent for a slot when it is ready.
+func (f *forker) parent(ctx context.Context, slot int) (*parentProc, error) {
+	if len(f.cfg.Slots) == 0 {
+		slot = 0
+	}
+	f.mu.Lock()
+	p := f.bySlot[slot]
+	if p == nil || !p.isUsable() {
+		p = &parentProc{ready: make(chan struct{})}
+		p.life, p.end = context.WithCancelCause(f.life)
+		f.bySlot[slot] = p
+		f.wg.Go(func() { f.run(p, slot) }) // Ends with p.life.
+	}
+	f.mu.Unlock()
+	select {
+	case <-p.ready:
+		return p, p.err
+	case <-ctx.Done():
+		return nil, context.Cause(ctx)
+	}
+}
+
+// isUsable reports whether p can fork, or may yet become ready. It ends a parent that is outdated.
+func (p *parentProc) isUsable() bool {
+	select {
+	case <-p.ready:
+		if p.err == nil && p.process.IsOutdated() {
+			p.end(nil)
+		}
+	default:
+	}
+	return p.life.Err() == nil
+}
+
+// run starts the process of p, and returns when it has ended.
+func (f *forker) run(p *parentProc, slot int) {
+	_, release, _ := f.cfg.holdGateway() // It cannot fail, because a worker or the settings hold it already.
+	defer release()
+	w := &proc{slot: slot, cfg: f.cfg}
+	w.failure = f.start(p, w)
+	isReady := w.failure == nil
+	if isReady {
+		close(p.ready)
+		select {
+		case <-p.life.Done():
+			w.failure = context.Cause(p.life)
+		case <-w.tree.Exited():
+			w.failure = os.ErrClosed // explain puts the exit status in its place.
+		}
+	}
+	p.end(nil)
+	if p.process != nil {
+		w.exit = p.process.Close()
+	}
+	if !isReady {
+		p.err = w.explain()
+		close(p.ready)
+	} else if !errors.Is(w.failure, context.Canceled) {
+		// Log: The process from which a pool forks its workers has died or hangs. They go on, and the next worker waits for a
+		// new parent.
+		f.log.Warn("parent of workers failed", slog.String("program", f.cfg.name()), slog.Int("slot", slot), slog.String("error", w.explain().Error()))
+	}
+}
+
+// start starts the process of p, and waits until it can fork. w gets its output.
+func (f *forker) start(p *parentProc, w *proc) error {
+	ctx, cancel := context.WithTimeoutCause(p.life, f.cfg.StartTimeout, fmt.Errorf("%w within %v", errNotReady, f.cfg.StartTimeout))
+	defer cancel()
+	c := f.cfg.workerCommand(w.slot)
+	if len(f.cfg.Slots) == 0 { // The parent is that of all slots.
+		c.Env = slices.DeleteFunc(c.Env, func(variable string) bool { return strings.HasPrefix(variable, worker.EnvSlot+"=") })
+	}
+	c.Env = append(c.Env, worker.Env+"="+strconv.Itoa(worker.Version), worker.EnvFeatures+"="+string(worker.FeatureBackground), envFork+"=1")
+	c.Stdout, c.Stderr = w.echo(f.log, "stdout"), w.echo(f.log, "stderr")
+	out, answers, err := os.Pipe()
+	if err != nil {
+		return err
+	}
+	defer out.Close()
+	if p.process, err = f.group.StartParent(ctx, c, answers); err != nil {
+		return err
+	}
+	w.link = link{tree: p.process.Tree, out: out, conn: worker.NewConn(out, nil)}
+	hello, err := w.firstFrame(ctx)
+	switch {
+	case err != nil:
+		return err
+	case hello.Kind == worker.KindError:
+		return fmt.Errorf("fork: %.2000s", hello.Message)
+	case hello.Kind != worker.KindHello || !slices.Contains(hello.Features, featureFork):
+		return errCannotFork
+	case p.process.HasFiles():
+		return errors.New("fork: the program has left files in its temporary directory, which its workers would not have; create them in setup, or leave fork out")
+	}
+	if err = p.process.Release(ctx); errors.Is(err, process.ErrNotAlone) {
+		return fmt.Errorf("fork: %w, which its workers would share; start that in setup, or leave fork out", err)
+	}
+	return err
+}
+
+// Preload returns when the parent of a pool with [Config].Fork is ready, so that no key waits for it.
+func (k *Keyed) Preload(ctx context.Context) error {
+	if k.cfg.forker == nil {
+		return nil
+	}
+	if _, err := k.cfg.forker.parent(ctx, 0); err != nil {
+		return fmt.Errorf("pool: start %s: %w", k.cfg.name(), err)
+	}
+	return nil
+}
