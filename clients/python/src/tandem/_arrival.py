@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from . import _compare
-from ._classes import Classes, is_record, origin
+from ._classes import Classes, config_of, is_record, origin
 from ._marks import SEQUENCES, SETS, is_empty, is_flat, member, members
 from ._tagged import SIMPLE, Reader, Refused, at, is_built_in, step
 
@@ -164,5 +164,4 @@ def _form(items: Any) -> type:
 
 def ignores_extra(kind: Any) -> bool:
     """Reports whether the author of a class has asked to drop unknown fields."""
-    config = getattr(kind, "model_config", None) or getattr(kind, "__pydantic_config__", None) or {}
-    return config.get("extra") == "ignore"
+    return config_of(kind).get("extra") == "ignore"

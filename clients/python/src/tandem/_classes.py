@@ -150,6 +150,10 @@ def hints(kind: type) -> dict[str, Any]:
     return {}
 
 
+def config_of(kind: type) -> Mapping[str, Any]:
+    return getattr(kind, "model_config", None) or getattr(kind, "__pydantic_config__", None) or {}
+
+
 def _cached(function: Callable[[type], T]) -> Callable[[type], T]:
     """It takes long to look for an attribute that a class lacks."""
     return functools.lru_cache(maxsize=1024)(function)

@@ -99,7 +99,7 @@ def _note_of(record: Any, sent: dict[str, Any], names: dict[str, str]) -> dict[s
     note = {}
     if (given := getattr(record, "__pydantic_fields_set__", None)) is None:
         fields = record.__dataclass_fields__
-        unset = [key for key, item in sent.items() if is_empty(item) and _is_default(fields.get(key), item)]
+        unset = [key for key, item in sent.items() if is_empty(item) and type(item) is empty_default(fields.get(key))]
     else:
         unset = [key for key in sent if names.get(key, key) not in given]
         if len(sent) - len(unset) < len(given):
@@ -107,10 +107,13 @@ def _note_of(record: Any, sent: dict[str, Any], names: dict[str, str]) -> dict[s
     return {**note, "unset": unset} if unset else note
 
 
-def _is_default(field: Any, item: Any) -> bool:
+def empty_default(field: Any) -> type | None:
+    """Returns the type of the default of a dataclass's field, if that default is empty."""
     if field is None:
-        return False
-    return field.default_factory is type(item) or (type(field.default) is type(item) and field.default == item)
+        return None
+    if type(field.default_factory) is type and field.default_factory in _MAY_BE_EMPTY:
+        return field.default_factory
+    return type(field.default) if is_empty(field.default) else None
 
 
 def is_flat(record: Any) -> bool:

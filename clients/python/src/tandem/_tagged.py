@@ -41,7 +41,7 @@ MAX_DIGITS = 10000
 MAX_FREE_ITEMS = 1 << 20
 
 _NAMED = "$is:"
-_NOTE = "$fields.note"
+NOTE = "$fields.note"
 
 SIMPLE = frozenset((type(None), bool, int, float, str, bytes))
 _EXACT = frozenset((type(None), bool, int))
@@ -132,7 +132,7 @@ def is_scalar(value: object) -> bool:
 
 def is_built_in(value: object) -> bool:
     """Reports whether value is a single one that travels with its own type."""
-    return type(value) in SIMPLE or type(value) in _WRITERS
+    return type(value) in SIMPLE or type(value) in WRITERS
 
 
 def write(value: Any, parts: list[Any]) -> Any:
@@ -148,8 +148,8 @@ def write(value: Any, parts: list[Any]) -> Any:
         return _write_items(value, parts)
     if isinstance(value, dict):
         return _write_dict(value, parts)
-    if kind in _WRITERS:
-        tag, convert = _WRITERS[kind]
+    if kind in WRITERS:
+        tag, convert = WRITERS[kind]
         return {tag: convert(value)}
     if kind is Noted:
         return _write_noted(value, parts)
@@ -178,7 +178,7 @@ def _write_noted(record: Noted, parts: list[Any]) -> Any:
     data = _write_dict(record.fields, parts)
     has_pairs = len(data) == 1 and "$dict" in data
     if not record.is_hidden and not has_pairs:
-        return {**data, _NOTE: record.note}
+        return {**data, NOTE: record.note}
     pairs = data["$dict"] if has_pairs else [list(pair) for pair in data.items()]
     return {"$dict": [[pairs[0][0], record.note], *pairs]}
 
@@ -234,7 +234,7 @@ def _write_dict(value: dict[Any, Any], parts: list[Any]) -> Any:
     else:  # Most are such.
         return dict(value)
     keys, items = _write_items(value, parts), [at(key, write, item, parts) for key, item in value.items()]
-    if all(type(key) is str for key in keys) and _NOTE not in keys and not (len(keys) == 1 and keys[0].startswith("$")):
+    if all(type(key) is str for key in keys) and NOTE not in keys and not (len(keys) == 1 and keys[0].startswith("$")):
         return dict(zip(keys, items))
     return {"$dict": [[key, item] for key, item in zip(keys, items)]}
 
@@ -275,7 +275,7 @@ def read_decimal(text: str) -> Decimal:
     return number
 
 
-_WRITERS: dict[type, tuple[str, Callable[[Any], Any]]] = {
+WRITERS: dict[type, tuple[str, Callable[[Any], Any]]] = {
     datetime: ("$datetime", _write_time),
     time: ("$time", _write_time),
     date: ("$date", date.isoformat),
@@ -285,7 +285,7 @@ _WRITERS: dict[type, tuple[str, Callable[[Any], Any]]] = {
     complex: ("$complex", repr),
 }
 
-_READERS: dict[str, Callable[[Any], Any]] = {
+READERS: dict[str, Callable[[Any], Any]] = {
     "$datetime": lambda members: _read_time(datetime, *members),
     "$time": lambda members: _read_time(time, *members),
     "$date": date.fromisoformat,
@@ -305,7 +305,7 @@ def has_tags(data: Any) -> bool:
     """Reports whether JSON has a tag that needs no part."""
     if type(data) is dict:
         tag = next(iter(data)) if len(data) == 1 else ""
-        return tag in _READERS or tag.startswith(_NAMED) or _NOTE in data or any(map(has_tags, data.values()))
+        return tag in READERS or tag.startswith(_NAMED) or NOTE in data or any(map(has_tags, data.values()))
     return type(data) is list and any(map(has_tags, data))
 
 
@@ -335,8 +335,8 @@ class Reader:
         if len(data) == 1 and (tag := next(iter(data))).startswith("$"):
             return self._read_tag(tag, data[tag])
         fields = dict(data)
-        if _NOTE in fields:
-            self.notes[id(fields)] = fields, fields.pop(_NOTE)
+        if NOTE in fields:
+            self.notes[id(fields)] = fields, fields.pop(NOTE)
         if not _NESTING.isdisjoint(map(type, fields.values())):
             for key, item in fields.items():
                 if type(item) in _NESTING:
@@ -361,11 +361,11 @@ class Reader:
             return self.secrets[-1]
         if tag == "$array":
             return self._array(*content)
-        if tag not in _READERS:
+        if tag not in READERS:
             raise ValueError(f"the tag {tag!r:.40} is unknown: update the package tandem")
         if type(content) not in (str, list):
             raise ValueError(f"the tag {tag} wants text or a list")
-        return self._dict(content) if tag == "$dict" else _READERS[tag](self.read(content))
+        return self._dict(content) if tag == "$dict" else READERS[tag](self.read(content))
 
     def _dict(self, pairs: list[Any]) -> dict[Any, Any]:
         fields: dict[Any, Any] = {}

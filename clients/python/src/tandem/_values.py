@@ -3,6 +3,8 @@
 pydantic turns models and dataclasses into built-in values and back, and _tagged writes those. The sender reads its own
 message as the receiver will, and compares. So the rule also holds for types and validators that this file has not met.
 The receiver may have another version of the annotation, so it compares, too: see _arrival.
+
+That is the general way. Most values take a shorter one with the same outcome: see _plan.
 """
 
 from __future__ import annotations
@@ -24,6 +26,7 @@ from ._classes import SECRETS, Classes, Declared, hints, is_record, origin
 from ._compare import Comparison, is_same
 from ._errors import BadValue
 from ._marks import Marker
+from ._plan import UNUSUAL, Plan, plan_for
 from ._tagged import Reader, Refused, at, attempt, is_plain, step
 
 CONFIG = pydantic.ConfigDict(arbitrary_types_allowed=True)  # For arrays.
@@ -71,6 +74,10 @@ class Codec:
     def _classes(self) -> Classes:
         return Classes(self.annotation, self._adapter.core_schema)
 
+    @functools.cached_property
+    def _plan(self) -> Plan | None:
+        return plan_for(self._adapter.core_schema, self._classes, self._declared)
+
     def core_schema(self) -> Any:
         """Returns pydantic's schema for a tuple with one such value."""
         return self._adapter.core_schema
@@ -111,38 +118,46 @@ class Codec:
     def _write(self, value: Any, parts: list[Any], for_plain: bool = False) -> _Written:
         """Returns the first form in which value arrives."""
         refusals = {}
-        comparison = Comparison(self._declared, self._classes.is_strict, for_plain)
         for form in _FORMS:
             try:
-                return self._write_as(value, parts, form, comparison)
+                return self._write_as(value, parts, form, for_plain)
             except Refused as refused:
                 if refused.is_final:
                     raise
                 refusals[form] = refused
         raise refusals[_EXPLICIT]  # That form takes the most values, so it blames no field that could travel.
 
-    def _write_as(self, value: Any, parts: list[Any], form: _Form, compare: Comparison) -> _Written:
-        mode, is_explicit, only_set = form
-        count = len(parts)
+    def _write_as(self, value: Any, parts: list[Any], form: _Form, for_plain: bool) -> _Written:
+        count, plan = len(parts), self._plan if form is _FORMS[0] else None
         try:
-            dumped = self._dump_or_keep(value, mode) if is_explicit else self._dump(value, mode, True, only_set)
-            marked = dumped
-            if is_explicit or self._classes.fields or self._declared:
-                marked = Marker(self._classes, self._declared, is_explicit).mark(value, dumped)
-            data = _tagged.write(marked, parts)
+            data = plan.write(value, parts) if plan else UNUSUAL
+            if data is UNUSUAL:
+                data, plan = _tagged.write(self._marked(value, form), parts), None
+            elif plan and plan.is_sure and not for_plain:
+                return _Written(data, parts[count:], value, False, form.mode)
             reader = Reader(parts, self._make, is_own=True)
             arrived = self._read(reader, data)
-            compare.check(value, arrived)
-            return _Written(data, parts[count:], arrived, bool(reader.secrets), mode)
+            if not (plan and plan.writes_alike(arrived, data, parts, count)):
+                Comparison(self._declared, self._classes.is_strict, for_plain).check(value, arrived)
+            return _Written(data, parts[count:], arrived, bool(reader.secrets), form.mode)
         except RecursionError:
             raise Refused("is nested too deeply", is_final=True) from None
         finally:
             del parts[count:]
 
+    def _marked(self, value: Any, form: _Form) -> Any:
+        mode, is_explicit, only_set = form
+        dumped = self._dump_or_keep(value, mode) if is_explicit else self._dump(value, mode, True, only_set)
+        if is_explicit or self._classes.fields or self._declared:
+            return Marker(self._classes, self._declared, is_explicit).mark(value, dumped)
+        return dumped
+
     def read(self, data: Any, parts: Sequence[Any], dropped: set[str] | None = None) -> Any:
         """Undoes write. With dropped, it adds the names of unknown fields to that, and does not refuse them."""
         if type(data) in self._simple and is_plain(data):
             return data
+        if self._plan and (value := self._plan.read(data, parts)) is not UNUSUAL:
+            return value
         reader = Reader(parts, self._make)
         reader.dropped = dropped
         try:
@@ -298,7 +313,7 @@ class Codec:
             return dump(
                 (value,), mode=mode, by_alias=True, round_trip=round_trip, exclude_unset=only_set, warnings=False
             )[0]
-        except (TypeError, ValueError, AttributeError) as error:
+        except (TypeError, ValueError, AttributeError, OverflowError) as error:
             raise Refused(f"cannot be sent: {error}") from None
 
     def _dump_or_keep(self, value: Any, mode: Mode, round_trip: bool = True) -> Any:
