@@ -1,0 +1,60 @@
+"""Apps with fork=True."""
+
+import importlib
+import socket
+import sys
+
+import forked
+import pytest
+
+import tandem
+
+pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="needs Linux")
+
+
+@pytest.fixture(scope="module")
+def local(command):
+    with tandem.local(forked.app) as cluster:
+        yield cluster
+
+
+@pytest.mark.parametrize("call", [lambda _: forked.about.remote(), lambda key: forked.Key.of(key).about.remote()])
+def test_workers_share_only_their_import(local, call):
+    (importer, *own), (same, *other) = call("a"), call("b")
+    assert importer == same != own[0]
+    assert all(a != b for a, b in zip(own, other))
+
+
+def test_a_forked_worker_calls_others(local):
+    assert forked.ask_key.remote("a/b") == "a/b"
+
+
+@pytest.fixture
+def app_with(tmp_path, monkeypatch):
+    """Returns a function that imports an app with a further statement."""
+
+    def load(statement, definition="@app.function\ndef one() -> int: return 1"):
+        text = f"import socket, tandem\napp = tandem.App('odd', workers=1, fork=True)\n{statement}\n{definition}\n"
+        (tmp_path / "odd_fork.py").write_text(text)
+        monkeypatch.syspath_prepend(tmp_path)
+        return importlib.import_module("odd_fork")
+
+    yield load
+    sys.modules.pop("odd_fork", None)
+
+
+@pytest.mark.parametrize("definition", ["@app.function\ndef one(): pass"])
+def test_an_open_connection_is_refused_at_the_start(command, app_with, definition):
+    with socket.create_server(("127.0.0.1", 0)) as server:
+        module = app_with(f"DATABASE = socket.create_connection({server.getsockname()})", definition)
+        refused = pytest.raises(tandem.Error, match=r"a connection to .*127.0.0.1.*do that in setup")
+        with module.DATABASE, refused, tandem.local(module.app):
+            pass
+
+
+def test_the_client_drops_its_own_connections(command, cluster, app_with):
+    client = f"tandem.Client({cluster.url!r}, {cluster.token!r})"
+    echo = "@app.function\ndef echo() -> int: return CLIENT.call('test/echo', 2)"
+    module = app_with(f"CLIENT = {client}; CLIENT.call('test/echo', 1)", echo)
+    with module.CLIENT, tandem.local(module.app):
+        assert module.echo.remote() == 2
