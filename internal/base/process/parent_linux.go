@@ -256,7 +256,7 @@ func (t *Tree) confine(shimID, program int) error {
 	}
 	if _, parent := shim.Stat(program); parent != shimID || !hasTag(shimID, t.tag) || !hasTag(program, t.tag) {
 		_ = found.Release()
-		return errors.New("its process has died, or has another id here; a launcher must not give it a PID namespace")
+		return errors.New("the forked process has died, or has another id here; with fork, a launcher must not create a PID namespace")
 	}
 	t.cmd = &exec.Cmd{Path: forkShim(), Process: found}
 	if score, err := os.ReadFile("/proc/self/oom_score_adj"); err == nil { // The shim has inherited that of a program.

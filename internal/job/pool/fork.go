@@ -4,12 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"os"
 	"slices"
 	"strconv"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/tandem-actors/tandem/internal/base/process"
 	"github.com/tandem-actors/tandem/worker"
@@ -182,6 +184,12 @@ func (f *forker) start(p *parentProc, w *proc) error {
 	w.link = link{tree: p.process.Tree, out: out, conn: worker.NewConn(out, nil)}
 	hello, err := w.firstFrame(ctx)
 	switch {
+	case errors.Is(err, io.EOF): // It is about to exit, and a kill would hide why.
+		select {
+		case <-w.tree.Exited():
+		case <-time.After(f.cfg.Ladder.Ask):
+		}
+		return err
 	case err != nil:
 		return err
 	case hello.Kind == worker.KindError:

@@ -336,8 +336,15 @@ func TestFork_runsAsTheUser(t *testing.T) {
 		t.Errorf("the worker has %s", got)
 	}
 	f := s.family()
+	groups, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cgroup", f.worker))
 	f.end(t)
 	s.awaitEnd(f)
+	_, leaf, _ := strings.Cut(string(groups), "0::")
+	s.await("the removal of a control group, which its shim may not do", func() bool {
+		_, v2 := os.Stat("/sys/fs/cgroup" + strings.TrimSpace(leaf))
+		_, hybrid := os.Stat("/sys/fs/cgroup/unified" + strings.TrimSpace(leaf))
+		return !strings.Contains(leaf, "/tandem-") || v2 != nil && hybrid != nil
+	})
 }
 
 func TestFork_refusesWithTheReason(t *testing.T) {
@@ -354,6 +361,7 @@ func TestFork_refusesWithTheReason(t *testing.T) {
 		"it has started a process":         forked(t, "os.system('sleep 1000 &')"),
 		"opened an event loop":             forked(t, "import asyncio; LOOP = asyncio.new_event_loop()"),
 		"data for reading and writing":     forked(t, "DATA = open('data', 'w+')"),
+		"status 1: boo (it ended without":  with(func(c *Config) { c.Ladder.Ask, c.Env["AT_IMPORT"] = patience, "sys.exit('boo')" }),
 		"no attribute 'slot'":              forked(t, "worker.slot"),
 		"files in its temporary directory": with(func(c *Config) { c.Tmp, c.Env["AT_IMPORT"] = true, "tempfile.mkdtemp()" }),
 		"the program cannot fork":          Config{Fork: true, Workers: 1}.as("worker"),
