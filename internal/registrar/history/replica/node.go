@@ -221,6 +221,7 @@ func (n *node) apply(e *raftpb.Entry) {
 		n.s.changed.send()
 	}
 	n.Applied, n.AppliedTerm = e.GetIndex(), e.GetTerm()
+	n.applied += len(e.GetData())
 	n.stalled = 0
 	n.idle.Reset(saveAfter)
 	n.progress.send()
@@ -229,6 +230,7 @@ func (n *node) apply(e *raftpb.Entry) {
 		mustFit(proto.Unmarshal(e.GetData(), change))
 		n.raft.ApplyConfChange(change)
 		n.Roster = changed(n.Roster, change)
+		n.putOff = time.Time{} // The file tells the members, also while no node runs.
 		n.ticker.Reset(tickEvery)
 		n.s.changed.send()
 		return
@@ -241,6 +243,9 @@ func (n *node) apply(e *raftpb.Entry) {
 	entries := store.Valid(c.Entries)
 	if c.IsImport && slices.ContainsFunc(entries, n.s.changesQueue) {
 		n.endTerm(errImported)
+	}
+	if slices.ContainsFunc(entries, (*store.Entry).HasKey) {
+		n.putOff = time.Time{} // Only the keys in the file count toward their share.
 	}
 	n.s.file.Stage(entries)
 	offer(n.results[c.ID], e.GetIndex())

@@ -12,12 +12,13 @@ import (
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 )
 
-// Limits of the log. The file has only the entries that are not applied. Memory has more, for members that are behind.
+// Limits of the log. The file has only those entries whose changes it may lack. Memory has more, for members that are behind.
 const (
 	minLog      = 1 << 20                // Bytes in memory.
 	maxLog      = 16 << 20               // The same, while a member needs them. Beyond that, it copies the file.
 	maxLag      = 256                    // By how many entries a member may be behind and still count as current.
-	saveAfter   = 100 * time.Millisecond // How long applied entries wait for a transaction that the log needs anyway.
+	saveAfter   = 100 * time.Millisecond // How long applied entries wait for others, with which they share pages.
+	maxUnsaved  = 128 << 10              // Beyond that many bytes, they wait no longer.
 	saveTimeout = time.Minute            // A disk that takes longer counts as failed.
 )
 
@@ -49,6 +50,8 @@ type saver struct {
 	mustSave  bool
 	isSaving  bool
 	saved     store.LogState
+	putOff    time.Time         // Until then, a write of the log leaves out the applied entries.
+	applied   int               // The bytes of those that no write has taken.
 	unsaved   uint64            // The first index that the file lacks.
 	responses []*raftpb.Message // They are sent when all before them is on disk (L1).
 }
@@ -81,6 +84,7 @@ func (n *node) appendLog(m *raftpb.Message, mustSave bool) {
 		mustFit(n.log.ApplySnapshot(snapshot))
 		n.Applied, n.AppliedTerm = snapshot.GetMetadata().GetIndex(), snapshot.GetMetadata().GetTerm()
 		n.Last, n.unsaved = n.Applied, n.Applied+1
+		n.putOff = time.Time{} // The log in the file does not lead to this state.
 		n.progress.send()
 		mustSave = true
 	}
@@ -127,14 +131,18 @@ func (n *node) save(isIdle bool) error {
 		l.Entries = append(l.Entries, store.LogEntry{Index: e.GetIndex(), Term: e.GetTerm(), Type: int32(e.GetType()), Data: e.GetData()})
 	}
 	isNeeded := n.mustSave || isIdle && n.Applied != n.saved.Applied
+	onlyLog := !isIdle && n.applied < maxUnsaved && time.Now().Before(n.putOff)
+	if onlyLog {
+		l.Applied, l.AppliedTerm = n.saved.Applied, n.saved.AppliedTerm
+	} else if isNeeded {
+		n.applied, n.putOff = 0, time.Now().Add(saveAfter)
+	}
 	responses := n.responses
 	n.responses, n.unsaved = nil, n.Last+1
 	n.mustSave, n.isSaving = false, isNeeded
 	n.mu.Unlock()
 	if isNeeded {
-		ctx, stop := context.WithTimeout(context.Background(), saveTimeout)
-		defer stop()
-		if err := n.s.file.SaveLog(ctx, l); err != nil {
+		if err := n.write(l, onlyLog); err != nil {
 			n.stop(err)
 			return err
 		}
@@ -146,6 +154,16 @@ func (n *node) save(isIdle bool) error {
 		n.send(responses...)
 	})
 	return nil
+}
+
+// write saves l. Unless onlyLog is set, it also saves the applied entries.
+func (n *node) write(l store.Log, onlyLog bool) error {
+	ctx, stop := context.WithTimeout(context.Background(), saveTimeout)
+	defer stop()
+	if onlyLog {
+		return n.s.file.ExtendLog(ctx, l)
+	}
+	return n.s.file.SaveLog(ctx, l)
 }
 
 // compact drops old entries from memory. n.mu is held.

@@ -166,3 +166,40 @@ func TestStand_isOnlyForMembersThatHaveHadNoLeader(t *testing.T) {
 		}
 	})
 }
+
+func TestCommit_L1_outlastsACrashWhileOnlyTheLogHasIt(t *testing.T) {
+	inGroup(t, 1, func(w *world, r []*registrar) {
+		term, _ := w.lead()
+		var runs []*store.Entry
+		longest := 0
+		for range 25 {
+			run := waitingRun()
+			w.check(term.Commit(w.Context(), entries(run)))
+			w.check(term.Commit(w.Context(), entries(moved(run, "a"))))
+			runs, longest = append(runs, run), max(longest, len(r[0].file.Log().Entries))
+			w.pass(saveAfter / 10)
+		}
+		if longest < 10 || longest > 25 {
+			t.Errorf("the log has had up to %d entries, want about the 20 that come in %v", longest, saveAfter)
+		}
+		w.crash(r[0])
+		w.restart(r[0])
+		for _, run := range runs {
+			w.want(run, "a")
+		}
+	})
+}
+
+func TestCommit_keepsTheLogShortWithLargeRuns(t *testing.T) {
+	inGroup(t, 1, func(w *world, r []*registrar) {
+		term, _ := w.lead()
+		for range 10 {
+			run := waitingRun()
+			run.Record.Args = make([]byte, maxUnsaved/2)
+			w.check(term.Commit(w.Context(), entries(run)))
+			if n := len(r[0].file.Log().Entries); n > 4 {
+				t.Fatalf("the log has %d large entries", n)
+			}
+		}
+	})
+}

@@ -41,8 +41,8 @@
 //	    registrar's clock says. Its entries are as old as the clocks of their nodes
 //	    said.
 //	S21 A run that has begun or ended has no request, and a released note no data.
-//	S22 Nothing displaces a staged entry, and no later state of the log is saved
-//	    without it.
+//	S22 Nothing displaces a staged entry, and the log keeps it until the file
+//	    has it.
 //	S23 A file that may have lost a transaction or a part of its log is no member.
 //	S24 A verdict replaces each open state of its run, and only a true end replaces it.
 //	S25 Failed calls have a share of their own (call.go). They remove no other entry, and

@@ -125,7 +125,8 @@ func (l Log) unapplied() (entries []*Entry) {
 	return entries
 }
 
-// Stage shows committed entries to readers. They reach the file with the next write, and nothing displaces them (S22).
+// Stage shows committed entries to readers. They reach the file with the next write other than [Store.ExtendLog], and
+// nothing displaces them (S22).
 func (s *Store) Stage(entries []*Entry) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -137,8 +138,16 @@ func (s *Store) Stage(entries []*Entry) {
 // SaveLog writes l and further entries in one transaction, after the staged ones. The entries of l replace the end of the log.
 // From then on, the file has the present [Format].
 func (s *Store) SaveLog(ctx context.Context, l Log, further ...*Entry) error {
+	return s.writeLog(ctx, l, further, false)
+}
+
+// ExtendLog is a [Store.SaveLog] that lets the staged entries wait, and so writes only a few pages. They must all be in the
+// log, so l has the Applied and the Roster of the last SaveLog.
+func (s *Store) ExtendLog(ctx context.Context, l Log) error { return s.writeLog(ctx, l, nil, true) }
+
+func (s *Store) writeLog(ctx context.Context, l Log, further []*Entry, overtakes bool) error {
 	var refusal error
-	err := s.await(ctx, nil, func(t *txn) error {
+	apply := func(t *txn) error {
 		if s.File() != l.File {
 			refusal = ErrOtherFile
 			return nil
@@ -150,8 +159,8 @@ func (s *Store) SaveLog(ctx context.Context, l Log, further ...*Entry) error {
 		}
 		t.state.MayLackLast = false
 		return cmp.Or(t.migrate(), t.saveLog(l))
-	})
-	if err != nil {
+	}
+	if err := s.awaitWrite(ctx, nil, write{apply: apply, overtakes: overtakes}); err != nil {
 		return err
 	}
 	return refusal
@@ -162,10 +171,11 @@ func (t *txn) saveLog(l Log) (err error) {
 	first, end := number(l.Applied+1), number(l.Last+1-uint64(len(l.Entries)))
 	var spent [][]byte
 	c := b.Cursor()
-	for k, _ := c.First(); k != nil; k, _ = c.Next() {
-		if bytes.Compare(k, first) < 0 || bytes.Compare(k, end) >= 0 {
-			spent = append(spent, bytes.Clone(k))
-		}
+	for k, _ := c.First(); k != nil && bytes.Compare(k, first) < 0; k, _ = c.Next() {
+		spent = append(spent, bytes.Clone(k))
+	}
+	for k, _ := c.Seek(end); k != nil; k, _ = c.Next() {
+		spent = append(spent, bytes.Clone(k))
 	}
 	for _, k := range spent {
 		err = cmp.Or(err, b.Delete(k))

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/journal"
@@ -123,5 +124,38 @@ func TestCopies_spreadNoDamage(t *testing.T) {
 	got, damaged, _ := s.Copies([]identity.UUID{run.ID(), over.ID()}, maxBytes)
 	if len(got) != 1 || got[0].Waiting == nil || got[0].Version() >= run.Version() || len(damaged) != 2 {
 		t.Errorf("it gives %v, and calls %v damaged; want only the state of the queued run", got, damaged)
+	}
+}
+
+func TestSalvage_S15_hasWhatIsOnlyInTheLog(t *testing.T) {
+	for commit := range uint64(2) {
+		t.Run(fmt.Sprint(commit, " committed"), func(t *testing.T) {
+			inBubble(t, func(t *testing.T) {
+				s, run := open(t, Config{Dir: t.TempDir()}), waiting(2*logPiece)
+				l, path := logWith(s, run), filepath.Join(s.cfg.Dir, FileName)
+				l.Commit = commit
+				check(t, errors.Join(s.SaveLog(t.Context(), l), s.Close()))
+				check(t, os.Rename(path, filepath.Join(s.cfg.Dir, damagedName)))
+				s = open(t, s.cfg)
+				pass(time.Second)
+				if e := s.Get(run.ID()); e == nil || e.Restored != (commit == 0) {
+					t.Errorf("the new file has the run: %t; want it, and on hold only if it may not be committed", e != nil)
+				}
+			})
+		})
+	}
+}
+
+func TestExtendLog_letsStagedEntriesWait(t *testing.T) {
+	t.Parallel()
+	s, run := open(t, Config{}), waiting(1)
+	s.Stage([]*Entry{run})
+	check(t, s.ExtendLog(t.Context(), logWith(s, run)))
+	if isOnDisk(s, run) || s.Get(run.ID()) == nil || len(s.Log().Entries) != 1 {
+		t.Error("the run must be in the log and in memory, and nowhere else")
+	}
+	check(t, s.SaveLog(t.Context(), logWith(s)))
+	if !isOnDisk(s, run) {
+		t.Error("the run has not reached the file")
 	}
 }

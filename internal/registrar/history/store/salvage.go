@@ -151,6 +151,7 @@ func (s *Store) salvage(ctx context.Context, f *file) {
 	var old state
 	var lost uint64
 	read := func(w *wreck) {
+		s.salvageLog(ctx, w) // First, so that no run is seen to wait that a node has.
 		old = s.salvageEntries(ctx, w)
 		s.salvageKeys(ctx, w)
 		lost += w.lost
@@ -185,6 +186,42 @@ func (s *Store) salvage(ctx context.Context, f *file) {
 func (s *Store) insist(ctx context.Context, apply func(*txn) error) {
 	for ctx.Err() == nil && s.await(ctx, nil, apply) != nil {
 		_ = sleep.For(ctx, retryPause)
+	}
+}
+
+// salvageLog copies the entries that w may have only in its log.
+func (s *Store) salvageLog(ctx context.Context, w *wreck) {
+	if w.buckets[string(bucketLog)] == nil { // An earlier release has written it.
+		return
+	}
+	var l Log
+	if sealed, _ := w.get(bucketMeta, metaLog); !unseal(sealed, &l.LogState) {
+		l = Log{} // So nothing counts as committed.
+	}
+	if l.IsAlone() {
+		l.Commit = l.Last
+	}
+	var pieces [][]byte // Of each entry, joined.
+	var index []byte
+	w.lost += w.each(ctx, bucketLog, func(k, v []byte) {
+		if index == nil || !bytes.HasPrefix(k, index) {
+			index = bytes.Clone(k[:min(len(k), len(number(0)))])
+			pieces = append(pieces, nil)
+		}
+		pieces[len(pieces)-1] = append(pieces[len(pieces)-1], v...)
+	})
+	for _, sealed := range pieces {
+		var e LogEntry
+		if unseal(sealed, &e) {
+			l.Entries = append(l.Entries, e)
+		} else {
+			w.lost++
+		}
+	}
+	for _, e := range l.unapplied() {
+		if s.feed(ctx, e) != nil {
+			s.insist(ctx, nil)
+		}
 	}
 }
 

@@ -29,12 +29,13 @@ var (
 	ErrOtherFile = errors.New("the history has begun anew") // The file was damaged.
 )
 
-// A write is an element of the queue: an entry, or else the last two fields, of which either may be nil.
+// A write is an element of the queue: an entry, or else the last three fields, of which each may be zero.
 type write struct {
-	entry    *Entry
-	isStaged bool
-	apply    func(*txn) error
-	done     chan<- error // Gets one result: when all up to here is on disk, or when writing has failed.
+	entry     *Entry
+	isStaged  bool
+	apply     func(*txn) error
+	done      chan<- error // Gets one result: when all up to here is on disk, or when writing has failed.
+	overtakes bool         // It need not wait for staged entries.
 }
 
 // Put adds entries without waiting. While the file cannot be written, the latest ones stay in memory.
@@ -60,8 +61,14 @@ func (s *Store) Write(ctx context.Context, entries []*Entry) error { return s.aw
 
 // await queues entries and then apply, which may be nil, and waits until both are on disk.
 func (s *Store) await(ctx context.Context, entries []*Entry, apply func(*txn) error) error {
+	return s.awaitWrite(ctx, entries, write{apply: apply})
+}
+
+// awaitWrite is await for any write that has no entry.
+func (s *Store) awaitWrite(ctx context.Context, entries []*Entry, last write) error {
 	done := make(chan error, 1)
-	s.enqueue(entries, write{apply: apply, done: done})
+	last.done = done
+	s.enqueue(entries, last)
 	select {
 	case err := <-done:
 		return err
@@ -174,20 +181,32 @@ func (s *Store) run(ctx context.Context) {
 	}
 }
 
-// commit writes the start of the queue in one transaction, and reports whether it had anything to write.
-func (s *Store) commit(f *file) (wrote bool, err error) {
-	s.mu.Lock()
-	n := 0
+// due returns the part of the queue that the next transaction writes. It is empty while staged entries can wait. s.mu is held.
+func (s *Store) due(f *file) (from, to int) {
+	first := slices.IndexFunc(s.queue, func(w write) bool { return !w.isStaged })
+	switch {
+	case s.failure != nil:
+	case first < 0:
+		return 0, 0
+	case s.queue[first].overtakes:
+		return first, first + 1
+	}
 	// A transaction must fit into the part of the limit that entries leave free.
-	for size, most := 0, int(min(s.limit(f)/32, maxBytes)); n < len(s.queue) && size < most; n++ {
-		if e := s.queue[n].entry; e != nil {
+	for size, most := 0, int(min(s.limit(f)/32, maxBytes)); to < len(s.queue) && size < most; to++ {
+		if e := s.queue[to].entry; e != nil {
 			size += e.Size()
 		}
 	}
-	writes := s.queue[:n] // Only the writer removes any.
-	isDue := s.failure != nil || slices.ContainsFunc(s.queue, func(w write) bool { return !w.isStaged })
+	return 0, to
+}
+
+// commit writes what is due in one transaction, and reports whether it had anything to write.
+func (s *Store) commit(f *file) (wrote bool, err error) {
+	s.mu.Lock()
+	from, to := s.due(f)
+	writes := s.queue[from:to] // Only the writer removes any.
 	s.mu.Unlock()
-	if n == 0 || !isDue {
+	if len(writes) == 0 {
 		return false, nil
 	}
 	if err := f.update(func(t *txn) error { return t.apply(writes) }); err != nil {
@@ -198,7 +217,7 @@ func (s *Store) commit(f *file) (wrote bool, err error) {
 	for _, w := range writes {
 		s.finish(w, nil)
 	}
-	s.queue = slices.Delete(s.queue, 0, n)
+	s.queue = slices.Delete(s.queue, from, to)
 	return true, nil
 }
 
