@@ -72,7 +72,8 @@
 // # Inside
 //
 // dispatcher.go receives requests and seeks terms, and round.go runs a term. add.go accepts runs, exchange.go gives them
-// to nodes, and end.go cancels and releases them. offer.go tells nodes of waiting runs, and await.go tells readers.
+// to nodes, ahead.go reads them before that, and end.go cancels and releases them. offer.go tells nodes of waiting runs,
+// and await.go tells readers.
 // unattended.go cancels the runs whose readers have left, and why.go says why a run waits.
 // keys.go decides idempotency keys and repeats. names.go remembers pools, and notes.go the settings of batches and the
 // parts of large requests. chores.go has what is due by time. verdict.go renews leases and ends the runs of silent

@@ -44,6 +44,7 @@ type session struct {
 	notes    notes
 	readers  readers
 	offers   offers
+	ahead    ahead
 	chores   chores
 	warned   bool // It has said that the queue does not last.
 
@@ -190,6 +191,7 @@ func (s *session) step(ctx context.Context, calls []*call, isDue bool) error {
 		notices: make(map[identity.UUID]*queue.Notice), holders: make(map[journal.Hash]*journal.Claim), admitsKey: make(map[string]bool),
 	}
 	s.silence.Advance(s.now)
+	s.ahead.expire(s.now)
 	var named []identity.UUID
 	needsProof := false
 	for _, c := range calls {
@@ -215,7 +217,7 @@ func (s *session) step(ctx context.Context, calls []*call, isDue bool) error {
 	}
 	s.replace()
 	taken := s.take(calls)
-	if err := s.read(ctx, slices.Concat(slices.Collect(maps.Keys(taken)), s.sweepNext())); err != nil {
+	if err := s.readTaken(ctx, taken, s.sweepNext()); err != nil {
 		return err
 	}
 	s.assign(taken)
@@ -358,6 +360,7 @@ func (s *session) write(e *store.Entry) {
 	s.entries[e.ID()] = e
 	s.writes[e.ID()] = e
 	s.written += e.Size()
+	delete(s.ahead.entries, e.ID())
 }
 
 // commit commits the round. Even without changes, an answer needs the proof that the term is not over.

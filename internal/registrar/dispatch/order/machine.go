@@ -207,12 +207,7 @@ func (m *Machine) shrink(l *lane, n int) {
 
 // Take returns the next run of a line that wants one of the endpoints. That run then works.
 func (m *Machine) Take(line Line, endpoints []string) (id identity.UUID, ok bool) {
-	var first *lane
-	for _, endpoint := range endpoints {
-		if s := m.lines[line][endpoint]; s != nil && (first == nil || s.lanes[0].before(first)) {
-			first = s.lanes[0]
-		}
-	}
+	first := m.firstLane(line, endpoints)
 	if first == nil {
 		return id, false
 	}
@@ -220,6 +215,25 @@ func (m *Machine) Take(line Line, endpoints []string) (id identity.UUID, ok bool
 	m.work(id, worker{kind: first.Kind, batch: first.batch, group: m.grouped[id]})
 	m.remove(first, id)
 	return id, true
+}
+
+// Next returns up to n runs that Take will probably return soon.
+func (m *Machine) Next(line Line, endpoints []string, n int) []identity.UUID {
+	first := m.firstLane(line, endpoints)
+	if first == nil {
+		return nil
+	}
+	return slices.Clone(first.ready[:min(n, len(first.ready))])
+}
+
+// firstLane returns the lane of the run that Take would return, or nil.
+func (m *Machine) firstLane(line Line, endpoints []string) (first *lane) {
+	for _, endpoint := range endpoints {
+		if s := m.lines[line][endpoint]; s != nil && (first == nil || s.lanes[0].before(first)) {
+			first = s.lanes[0]
+		}
+	}
+	return first
 }
 
 // TakeRun is like Take for the run id, which need not be the first. It reports whether that could begin now.

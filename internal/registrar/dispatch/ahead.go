@@ -1,0 +1,65 @@
+package dispatch
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/registrar/dispatch/order"
+	"github.com/tandem-actors/tandem/internal/registrar/history/store"
+)
+
+// Workers are idle while their node waits for a round. So one read also gets the next runs of the lines that move fast.
+
+// Limits of reading ahead.
+const (
+	aheadRuns  = 32                     // In one read.
+	aheadBytes = 2 << 20                // Of all that was read within aheadLasts. Beyond that, runs are read in their turn.
+	aheadLasts = 250 * time.Millisecond // After this, the next round drops the entries.
+)
+
+// ahead has the entries of waiting runs that were read before their turn. No node has ever had these runs, so only this
+// term changes them.
+type ahead struct {
+	since   time.Time
+	entries map[identity.UUID]*store.Entry
+	bytes   int
+	taken   map[order.Line]int // How many runs each line has given to nodes. No more than that are read ahead.
+}
+
+// expire drops all that a has, if that is old.
+func (a *ahead) expire(now time.Time) {
+	if now.Sub(a.since) >= aheadLasts {
+		*a = ahead{since: now, entries: make(map[identity.UUID]*store.Entry), taken: make(map[order.Line]int)}
+	}
+}
+
+// readTaken adds the runs that take has chosen to the round, and the entries with the other ids.
+func (s *session) readTaken(ctx context.Context, taken map[identity.UUID]taking, others []identity.UUID) error {
+	a := &s.ahead
+	var next []identity.UUID
+	for id, t := range taken {
+		w := &t.call.Exchange.Wants[t.want]
+		line := order.Line(w.Line)
+		if e := a.entries[id]; e != nil {
+			s.entries[id] = e
+		} else if len(next) == 0 && a.bytes < aheadBytes {
+			next = s.order.Next(line, w.Endpoints, min(a.taken[line], aheadRuns))
+		}
+	}
+	for _, t := range taken {
+		a.taken[order.Line(t.call.Exchange.Wants[t.want].Line)]++
+	}
+	if err := s.read(ctx, slices.Concat(slices.Collect(maps.Keys(taken)), others, next)); err != nil {
+		return err
+	}
+	for _, id := range next {
+		if e := s.runAt(id); e != nil && e.IsWaiting() && e.Record.Run.Moves == 0 && !e.Restored && s.writes[id] == nil {
+			a.entries[id] = e
+			a.bytes += e.Size()
+		}
+	}
+	return nil
+}

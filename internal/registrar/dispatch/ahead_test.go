@@ -1,0 +1,84 @@
+package dispatch
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+// finishes gives a the next run, which must be id, and ends it.
+func (w *world) finishes(a identity.ActorID, id identity.UUID) {
+	w.Helper()
+	given := w.ask(wants(a, 1)).Assigned
+	if len(given) != 1 || given[0].Run.ID != id {
+		w.Fatalf("%v has got %+v, want the run %v", a, given, id)
+	}
+	w.ask(w.ends(given[0].Run, journal.RunOK))
+}
+
+// addMany adds n runs, and returns them in the order in which they begin.
+func (w *world) addMany(n int) (ids []identity.UUID) {
+	for range n {
+		ids = append(ids, w.add())
+	}
+	slices.SortFunc(ids, func(a, b identity.UUID) int { return slices.Compare(a[:], b[:]) })
+	return ids
+}
+
+func TestAhead_shortRunsShareReads(t *testing.T) {
+	inWorld(t, func(w *world) {
+		a, ids := w.join("a", "job"), w.addMany(100)
+		before := w.reads
+		for _, id := range ids {
+			w.finishes(a, id)
+		}
+		if reads := w.reads - before; reads > 10 {
+			t.Errorf("%d runs have taken %d reads", len(ids), reads)
+		}
+		w.is(journal.RunOK, ids...)
+	})
+}
+
+func TestAhead_hasNothingForSlowRuns(t *testing.T) {
+	inWorld(t, func(w *world) {
+		a := w.join("a", "job")
+		for _, id := range w.addMany(5) {
+			w.finishes(a, id)
+			if n := len(w.session.ahead.entries); n > 0 {
+				t.Fatalf("%d runs were read ahead", n)
+			}
+			w.pass(aheadLasts)
+		}
+	})
+}
+
+func TestAhead_Q3_hasNoRunThatHasChanged(t *testing.T) {
+	inWorld(t, func(w *world) {
+		a, ids := w.join("a", "job"), w.addMany(6)
+		for _, id := range ids[:4] {
+			w.finishes(a, id)
+		}
+		first := w.ask(wants(a, 1)).Assigned[0].Run
+		w.ask(returns(first))
+		w.ask(cancels(ids[5]))
+		if again := w.takes(a, ids[4])[0]; again.Moves <= first.Moves {
+			t.Errorf("the second assignment has %d moves, and the first had %d", again.Moves, first.Moves)
+		}
+	})
+}
+
+func TestAhead_Q2_hasNoRunThatANodeMayReport(t *testing.T) {
+	inWorld(t, func(w *world) {
+		a, ids := w.join("a", "job"), w.addMany(6)
+		last := w.takes(a, ids...)
+		for _, r := range last {
+			w.ask(returns(r))
+		}
+		w.finishes(a, ids[0])
+		if n := len(w.session.ahead.entries); n > 0 {
+			t.Errorf("it keeps %d runs that a node has had", n)
+		}
+	})
+}
