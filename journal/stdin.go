@@ -37,10 +37,15 @@ func (r *Run) HideStdin() {
 	}
 }
 
+// mayNameStdin reports whether a name in the JSON text could match stdin. Unicode has a third form of its first letter.
+func mayNameStdin(text []byte) bool {
+	return bytes.Contains(text, []byte(`\u`)) || bytes.Contains(bytes.ToLower(text), []byte("tdin"))
+}
+
 // withoutStdin returns the JSON object in text with [HiddenStdin] for its member stdin, unless that is empty. The end of
 // text may be missing. Any other text is returned as it is.
 func withoutStdin(text []byte) (_ []byte, hadStdin bool) {
-	if !bytes.HasPrefix(bytes.TrimSpace(text), []byte("{")) {
+	if !bytes.HasPrefix(bytes.TrimSpace(text), []byte("{")) || !mayNameStdin(text) {
 		return text, false
 	}
 	d := json.NewDecoder(bytes.NewReader(text))

@@ -13,6 +13,8 @@ func TestWithoutStdin_keepsTheRest(t *testing.T) {
 		`{"STDIN":"secret","\u0073tdin":["secret"]}`:  `{"stdin":"(not kept)","stdin":"(not kept)"}`,
 		`{"args":["a"],"stdin":"a secret that is cu…`: `{"args":["a"],"stdin":"(not kept)"}`,
 		`{"stdin":"secret","args":["that is cu…`:      `{"stdin":"(not kept)","args":["that is cu…`,
+		`{"st\u0064in":"secret"}`:                     `{"stdin":"(not kept)"}`,
+		`{"ſTDIN":"secret"}`:                          `{"stdin":"(not kept)"}`,
 		`{"stdin":"secret","ar`:                       `{"stdin":"(not kept)","ar`,
 		// These stay as they are.
 		`{"args":["stdin"], "stdin": ""}`: "", `{"a":{"stdin":1}}`: "", `"stdin"`: "", `{not JSON`: "", ``: "",
