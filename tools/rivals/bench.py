@@ -36,6 +36,8 @@ SYSTEMS = {
     "tandem-fork": ["start", "next"],
     "tandem-disk": DURABLE,
     "tandem-postgres": DURABLE,
+    "tandem_go": DURABLE,
+    "tandem_go-wide": DURABLE,
     "floor": without("entity", *STOP),
     "ray": SPEED + PEAK + STOP,
     "ray-force": ["cancel", "next"],
@@ -43,6 +45,8 @@ SYSTEMS = {
     "celery": without("stream", "entity"),
     "celery-kill": ["cancel", "next"],
     "celery-fsync": DURABLE,
+    "river": DURABLE,
+    "river-wide": DURABLE,
     "temporal": without("stream", "typed", "array", "peak", "entity"),
     "parallel": ["program", "shell"],
 }

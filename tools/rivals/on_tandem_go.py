@@ -1,0 +1,32 @@
+"""Tandem beside River: tandem-postgres with two workers and a client in Go (tandemgo/main.go).
+
+tandem_go-wide: each worker runs 50 jobs at once.
+"""
+
+import json
+import os
+from pathlib import Path
+
+import go_client
+import on_tandem
+import system
+
+GATEWAY = "127.0.0.1:8080"
+
+
+class System(go_client.System):
+    def start(self) -> None:
+        os.environ["TANDEM_GATEWAY"] = GATEWAY
+        self.tandem = on_tandem.System("tandem-postgres", "postgres")
+        pool = {"command": ["tandem-rival", "work"], "workers": 2, "concurrency": 50 if self.variant == "wide" else 1}
+        Path("pools.yaml").write_text(json.dumps({"pools": {"py": pool}}))  # The name that has_pools calls.
+        self.spawn([on_tandem.TANDEM, "registrar", "serve", "--database", self.start_database()], 4222)
+        self.spawn([on_tandem.TANDEM, "run", "--config", "pools.yaml", "--http", GATEWAY])
+        system.until(self.tandem.has_pools)
+        self.spawn(["tandem-rival", "queue", f"http://{GATEWAY}/v1/actors/py/echo"], go_client.PORT)
+
+    def have_ended(self, n: int) -> bool:
+        return self.tandem.have_ended(n)
+
+    def count_all_successes(self) -> int:
+        return self.tandem.count_successes()
