@@ -1,9 +1,10 @@
 """River: a worker and a client in Go (river/main.go), each a process, on the PostgreSQL of tandem-postgres.
 
-The worker runs two jobs at once, like those of the other systems, and stores each result. The rest follows River's own
-benchmark, whose jobs a second depend on these settings: it polls each 20 ms, and has the least cooldown between fetches.
-Each process has 16 connections, so that no thread waits for one. River stores ends in batches, and frees a worker before
-that; a crash repeats those jobs.
+The worker runs two jobs at once, like those of the other systems, and stores each result. It polls each 20 ms, as in
+River's own benchmark. The cooldown between fetches limits its rate, so that is the least that River allows, 1 ms. Each
+process has up to 16 connections, so that no thread waits for one.
+
+River frees a worker before it has stored the end of its job, and Tandem does not.
 
 river-wide: 2,000 jobs at once, as in that benchmark.
 """
