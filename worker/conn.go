@@ -77,7 +77,12 @@ func (c *Conn) ReadSized() (f *Frame, size int, err error) {
 
 // ReadInto is like ReadSized, but overwrites f, which saves an allocation. The values of
 // an earlier frame stay valid.
-func (c *Conn) ReadInto(f *Frame) (size int, err error) {
+func (c *Conn) ReadInto(f *Frame) (size int, err error) { return c.ReadDiverting(f, nil) }
+
+// ReadDiverting is like ReadInto, but first offers the raw bytes of a frame to divert, unless that
+// is nil or they are few. f then has its other members. If divert reports true, f gets no Bytes,
+// and those that divert has not read are discarded. Otherwise divert must read none.
+func (c *Conn) ReadDiverting(f *Frame, divert func(raw io.Reader, size int) bool) (size int, err error) {
 	if _, err := io.ReadFull(c.r, c.head[:]); err != nil {
 		if errors.Is(err, io.ErrUnexpectedEOF) {
 			err = &BadFrame{"it ends within its length"}
@@ -101,6 +106,12 @@ func (c *Conn) ReadInto(f *Frame) (size int, err error) {
 	case maxBytes == 0: // Without the feature, bytes and text are unknown members.
 	case h.Size != nil:
 		size = *h.Size
+		if divert != nil && size > large && int64(size) <= maxBytes {
+			if raw := (&io.LimitedReader{R: c.r, N: int64(size)}); divert(raw, size) {
+				err = c.skip(int(raw.N), size)
+				break
+			}
+		}
 		h.Bytes, err = c.readRaw(size, maxBytes, 0)
 	case h.Text != nil:
 		size = *h.Text
@@ -137,6 +148,17 @@ func (c *Conn) readJSON(size int) ([]byte, error) {
 // fill reads len(data) bytes. They belong to a part of a frame that has size bytes.
 func (c *Conn) fill(data []byte, size int) error {
 	_, err := io.ReadFull(c.r, data)
+	return endsEarly(err, size)
+}
+
+// skip is like fill, but discards n bytes.
+func (c *Conn) skip(n, size int) error {
+	_, err := c.r.Discard(n)
+	return endsEarly(err, size)
+}
+
+// endsEarly returns the error of a read within a part of a frame that has size bytes.
+func endsEarly(err error, size int) error {
 	if errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, io.EOF) {
 		return &BadFrame{fmt.Sprintf("it ends within its %d bytes", size)}
 	}

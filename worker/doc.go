@@ -147,6 +147,14 @@
 // of escaping a long string, a worker may send a message or result with the member text:
 // that many bytes of UTF-8 follow the JSON, and are the value.
 //
+// "parts": A worker with "binary" may get a large argument in binary frames before its call.
+// Frames of other jobs may come between them:
+//
+//	part     id, endpoint, total, plain, bytes; or id, end: true
+//
+// After total bytes, the call comes with the member total, and without arg or bytes. If a part
+// with end comes instead, the argument has broken off. The worker drops it, and sends nothing.
+//
 // A call may have the member plain. Only the apps of the Python package need it: the
 // argument begins like their own format, but its caller has not declared it as that.
 //

@@ -58,6 +58,7 @@ const (
 	KindRetire   Kind = "retire"
 	KindClean    Kind = "clean"
 	KindProgress Kind = "progress"
+	KindPart     Kind = "part"
 )
 
 // A Feature is an optional part of the protocol. A worker lists its features in hello.
@@ -74,6 +75,7 @@ const (
 	FeatureSettle     Feature = "settle"
 	FeatureNumbers    Feature = "numbers"
 	FeatureTags       Feature = "tags"
+	FeatureParts      Feature = "parts"
 
 	// FeatureBackground is a feature of the node; see [EnvFeatures].
 	FeatureBackground Feature = "background"
@@ -107,6 +109,7 @@ type Frame struct {
 	Window      int             `json:"window,omitempty"`    // each side's initial credit; 0 means no flow control
 	MaxBytes    int             `json:"max_bytes,omitempty"` // the limit of binary values; 0 means no binary frames
 	Plain       bool            `json:"plain,omitempty"`     // the argument only begins like the packed ones of a Python function
+	Total       int             `json:"total,omitempty"`     // the size of an argument that is sent in parts
 
 	Attempt int    `json:"attempt,omitempty"` // from 1; 0 stands for 1
 	Retries int    `json:"retries,omitempty"`

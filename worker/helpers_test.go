@@ -100,6 +100,9 @@ func startProgram(t *testing.T, python bool, concurrency int, name string, args 
 	h.pid = cmd.Process.Pid
 	h.SetMaxBytes(maxBytes)
 	features := []Feature{FeatureClean, FeatureConcurrent, FeatureFlow, FeatureBinary, FeaturePing, FeatureTags}
+	if python {
+		features = slices.Insert(features, slices.Index(features, FeaturePing), FeatureParts)
+	}
 	if python && concurrency == 1 {
 		features = append(features, FeatureSignal)
 	}
@@ -214,6 +217,28 @@ func (h *helper) testLargeBytes() {
 	h.say(Frame{Kind: KindCall, ID: 99, Endpoint: "reverse", Arg: json.RawMessage(`"YWJj"`), MaxBytes: 2})
 	if f := h.want(KindError); !strings.Contains(f.Message, "3 bytes long, more than 2") {
 		h.Errorf("error = %+v, want the limit", f)
+	}
+}
+
+func TestPython_joinsTheArgumentsThatComeInParts(t *testing.T) {
+	t.Parallel()
+	h := startHelper(t, true, 4)
+	part := func(id uint64, endpoint, data string) {
+		h.say(Frame{Kind: KindPart, ID: id, Endpoint: endpoint, Total: 4, Bytes: []byte(data)})
+	}
+	part(1, "reverse", "ab")
+	part(2, "echo", "w")
+	part(3, "reverse", "lo")
+	h.say(Frame{Kind: KindPart, ID: 3, Total: 4, End: true})
+	part(2, "echo", "xyz")
+	part(1, "reverse", "cd")
+	h.say(Frame{Kind: KindCall, ID: 1, Endpoint: "reverse", Total: 4, MaxBytes: maxBytes})
+	if f := h.want(KindResult); f.ID != 1 || string(f.Bytes) != "dcba" {
+		t.Errorf("reverse = %+v, want dcba", f)
+	}
+	h.say(Frame{Kind: KindCall, ID: 2, Endpoint: "echo", Total: 4, MaxBytes: maxBytes})
+	if f := h.want(KindResult); f.ID != 2 || string(f.Value) != `"d3h5eg=="` {
+		t.Errorf("echo = %+v, want wxyz in base64", f)
 	}
 }
 

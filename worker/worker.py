@@ -539,17 +539,7 @@ class _Input:
         if self.at + size <= len(self.data):
             self.at += size
             return self.data[self.at - size:self.at]
-        if receive:
-            views = receive(size)
-            try:
-                while True:
-                    self.read_into(next(views))
-            except StopIteration as end:
-                return end.value
-        whole = io.BytesIO(bytes(size))  # Unlike a bytearray, it becomes bytes without a copy.
-        with whole.getbuffer() as view:
-            self.read_into(view)
-        return whole.getvalue()
+        return _Arrival((receive or _receive_bytes)(size)).add(self, size)
 
     def read_into(self, view: memoryview) -> None:
         start = self.data[self.at:self.at + len(view)]
@@ -560,11 +550,49 @@ class _Input:
                 raise EOFError
             done += count
 
-    def read_base64(self, size: int) -> str:
-        text = ""
-        for start in range(0, size, _PIECE):  # Python extends the string in place.
-            text += binascii.b2a_base64(self.read(min(_PIECE, size - start)), newline=False).decode()
-        return text
+
+class _Arrival:
+    """The raw bytes of a value, which may come in parts. They fill the views of a generator, which returns the value."""
+
+    def __init__(self, views: Generator[memoryview, None, Any]) -> None:
+        self.views = views
+        self.value: Any = None
+        self.next_view()
+
+    def next_view(self) -> None:
+        self.at = 0
+        try:
+            self.view: memoryview | None = next(self.views)
+        except StopIteration as end:
+            self.view, self.value = None, end.value
+
+    def add(self, pipe: _Input, size: int) -> Any:
+        """Reads the next size bytes. After the last ones, it returns the value."""
+        while self.view is not None:
+            count = min(size, len(self.view) - self.at)
+            with self.view[self.at:self.at + count] as room:
+                pipe.read_into(room)
+            self.at += count
+            size -= count
+            if self.at < len(self.view):
+                break
+            self.next_view()
+        return self.value
+
+
+def _receive_bytes(size: int) -> Generator[memoryview, None, bytes]:
+    whole = io.BytesIO(bytes(size))  # Unlike a bytearray, it becomes bytes without a copy.
+    with whole.getbuffer() as view:
+        yield view
+    return whole.getvalue()
+
+
+def _receive_base64(size: int) -> Generator[memoryview, None, str]:
+    text, piece = "", memoryview(bytearray(min(_PIECE, size)))
+    for start in range(0, size, _PIECE):
+        yield (view := piece[:size - start])
+        text += binascii.b2a_base64(view, newline=False).decode()  # Python extends the string in place.
+    return text
 
 
 def _as_json_type(value: Any) -> Any:
@@ -1600,6 +1628,7 @@ class _Worker:
         self.take_bytes: set[str] = set()
         self.binary = False
         self.receive_bytes: Any = None  # The package tandem sets it, to get large values without a copy; see _Input.
+        self.arrivals: dict[int, _Arrival] = {}  # The arguments that come in parts, until their calls.
         self.jobs: dict[int, Job] = {}
         self.children: dict[int, int] = {}  # The job of each child process, if concurrency is above 1.
         self.reap_since: float | None = None  # When the latest canceled job began, until its children are reaped.
@@ -1694,6 +1723,9 @@ class _Worker:
         if self.reap_since is not None and kind in ("call", "ping"):  # The node has seen the job's processes end.
             _reap_children(self.reap_since)
             self.reap_since = None
+        if kind == "part":
+            self.receive_part(frame, pipe)
+            return
         job = Job(frame) if kind == "call" else self.jobs.get(frame.get("id", 0))
         if job and kind == "call":
             job._binary = self.binary or frame.get("endpoint") in self.take_bytes
@@ -1701,7 +1733,10 @@ class _Worker:
         if "bytes" in frame:
             member = "arg" if kind == "call" else "value"
             receive = None if "plain" in frame else self.receive_bytes
-            frame[member] = pipe.read(size, receive) if job and job._binary else pipe.read_base64(size)
+            is_binary = job and job._binary
+            frame[member] = pipe.read(size, receive) if is_binary else _Arrival(_receive_base64(size)).add(pipe, size)
+        elif "total" in frame:
+            frame["arg"] = self.arrivals.pop(frame["id"]).value
         if kind == "ping" and self.jobs and self.concurrency == 1:
             self.write(_frame('"pong"'))  # The job may have the main thread.
         elif kind == "ping":  # The answer proves that the main thread could start a job.
@@ -1712,6 +1747,17 @@ class _Worker:
             job._receive(frame, len(body) + size)
         if kind == "cancel" and (job := self.unclean.pop(frame.get("id", 0), None)):
             self.to_follow.put(job)
+
+    def receive_part(self, part: dict[str, Any], pipe: _Input) -> None:
+        if "end" in part:  # The argument has broken off.
+            self.arrivals.pop(part["id"], None)
+            return
+        if part["id"] not in self.arrivals:
+            receive: Any = _receive_base64
+            if self.binary or part["endpoint"] in self.take_bytes:
+                receive = _receive_bytes if "plain" in part else self.receive_bytes or _receive_bytes
+            self.arrivals[part["id"]] = _Arrival(receive(part["total"]))
+        self.arrivals[part["id"]].add(pipe, part["bytes"])
 
     def begin(self, job: Job, call: dict[str, Any]) -> None:
         self.jobs[job.id] = job
@@ -2317,7 +2363,7 @@ def serve(*handlers: Callable[..., Any], setup: Callable[[], Any] | None = None,
     _unbuffer_new_streams()
     _worker.handle_signal(True)
     endpoints = [{"name": h.__name__, "streams": _streams(h)} for h in handlers]
-    features = ["clean", "concurrent", "flow", "binary", "ping", "tags"]
+    features = ["clean", "concurrent", "flow", "binary", "parts", "ping", "tags"]
     if _worker.concurrency > 1:
         features.append("settle")
     if _worker.concurrency == 1 and _worker.handlers.keys() - _worker.are_async:  # The main thread runs plain handlers.
