@@ -334,9 +334,9 @@ def test_classes_with_checks_are_compared_as_they_are_written(monkeypatch):
 
 
 def test_a_class_may_have_aliases_in_only_one_place():
-    loud = pydantic.create_model("Loud", __config__={"alias_generator": str.upper}, point=(Point, ...))
-    assert_agree(both(tuple[loud, Point]), (loud.model_construct(point=Point(0.5)), Point(0.5)))
-    assert_agree(both(tuple[Point, loud]), (Point(0.5), loud.model_construct(point=Point(0.5))))
+    loud = pydantic.create_model("Loud", __config__={"alias_generator": str.upper}, tree=(Tree, ...))
+    quiet = pydantic.create_model("Quiet", tree=(Tree, ...))
+    assert_agree(both(tuple[loud, quiet]), (loud.model_construct(tree=Tree(1)), quiet(tree=Tree(1))))
 
 
 def test_deep_values_and_cycles_fail_as_before():

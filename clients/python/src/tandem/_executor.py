@@ -44,7 +44,7 @@ class Executor(concurrent.futures.Executor):
         if not isinstance(function, Function) or fn not in (function, function._endpoint.function):
             raise TypeError(f"Tandem sends no code: submit a function with @app.function and no yield, unlike {fn!r}")
         endpoint = function._endpoint
-        message = endpoint.signature.write_arguments(args, kwargs)
+        message = endpoint.signature.write_for_later(args, kwargs)
 
         async def call() -> Any:
             caller = endpoint.caller(function._options, True)

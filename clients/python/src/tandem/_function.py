@@ -398,7 +398,7 @@ class Function(_Remote[P, R], Generic[P, R, L]):
         items = inputs[0] if len(inputs) == 1 else zip(*inputs)
 
         def write(item: Any) -> Any:
-            return self._endpoint.signature.write_arguments((item,) if len(inputs) == 1 else item, kwargs or {})
+            return self._endpoint.signature.write_for_later((item,) if len(inputs) == 1 else item, kwargs or {})
 
         def open(is_blocking: bool) -> Any:
             caller = self._endpoint.caller(self._options, is_blocking)
@@ -418,7 +418,7 @@ class StreamFunction(_Remote[P, R], Generic[P, R, L]):
         """Runs the generator on a worker, and returns what it yields."""
         if self._options.key is not None:
             raise TypeError("a stream takes no key: start a run with it, and read that")
-        message = self._endpoint.signature.write_arguments(args, kwargs)
+        message = self._endpoint.signature.write_for_later(args, kwargs)
 
         def open(is_blocking: bool) -> _Stream:
             caller = self._endpoint.caller(self._options, is_blocking)

@@ -371,14 +371,15 @@ class Exchange:
 
     async def _write(self, connection: _Connection, head: bytes, body: bytes | _wire.Pieces) -> None:
         """Sets _is_sent, unless the connection fails. It raises TimeoutError if the deadline passes."""
-        pieces: Iterable[bytes]
+        pieces: Iterable[Any]
         parts = body._tandem_pieces if isinstance(body, _wire.Pieces) else [body]
         if len(body) <= SHORT_BODY:
             pieces = (head + bytes(body),)
         elif self._deadline == math.inf:
             pieces = head, *parts
         else:  # The deadline may pass during an upload that never stalls.
-            pieces = itertools.chain([head], (p[at : at + BLOCK] for p in parts for at in range(0, len(p), BLOCK)))
+            blocks = (memoryview(part)[at : at + BLOCK] for part in parts for at in range(0, len(part), BLOCK))
+            pieces = itertools.chain([head], blocks)
         unsent = len(head) + len(body)
         for piece in pieces:
             if (left := self._deadline - time.monotonic()) <= 0:
@@ -432,17 +433,34 @@ class Exchange:
         """Returns the next bytes of the body, or none at its end."""
         data, self._first = self._first, b""
         while not data and not self.response.is_complete:
-            if not (connection := self._connection):  # Another thread has left the job's block.
-                raise self.lost("the request was closed")
-            if self._is_reading and not self._gateway.io.resumes_reads:
-                raise self.lost("an earlier read was interrupted")
-            self._is_reading = True
+            connection = self._begin_read()
             try:
                 data = self.response.feed(await connection.stream.receive(*self._patience(connection)))
             except OSError as error:
                 raise self.lost(error) from None
             self._is_reading = False
         return data
+
+    async def read_into(self, room: memoryview) -> int:
+        """Puts the next bytes of the body straight into room, and returns their number. If that is 0, use read."""
+        if self._first or (due := self.response.due()) < BLOCK:  # Short chunks are quicker to read together.
+            return 0
+        connection = self._begin_read()
+        try:
+            count = await connection.stream.receive_into(room[:due], *self._patience(connection))
+            self.response.skip(count)
+        except OSError as error:
+            raise self.lost(error) from None
+        self._is_reading = False
+        return count
+
+    def _begin_read(self) -> _Connection:
+        if not (connection := self._connection):  # Another thread has left the job's block.
+            raise self.lost("the request was closed")
+        if self._is_reading and not self._gateway.io.resumes_reads:
+            raise self.lost("an earlier read was interrupted")
+        self._is_reading = True
+        return connection
 
     async def body(self) -> bytes:
         chunks = []

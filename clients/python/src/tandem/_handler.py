@@ -12,7 +12,7 @@ from . import _raised
 from ._around import Around
 from ._errors import BadRequest, BadValue
 from ._signature import EXACT
-from ._tagged import copied, is_packed
+from ._tagged import frozen, is_packed
 
 if TYPE_CHECKING:
     from ._endpoint import Endpoint
@@ -59,10 +59,10 @@ class Invocation:
 
     def message(self, value: Any) -> Any:
         message = self._signature.write_result(value, self._is_exact)
-        return copied(message) if self._endpoint.streams else message
+        return frozen(message) if self._endpoint.streams else message
 
     def returned(self, value: Any) -> Any:
-        return copied(self._signature.write_returned(value, self._is_exact))
+        return frozen(self._signature.write_returned(value, self._is_exact))
 
 
 def handler_of(endpoint: Endpoint) -> Callable[[Any, Any], Any]:

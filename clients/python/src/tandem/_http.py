@@ -75,6 +75,20 @@ class Response:
             return body
         return data if self._state in (_HEAD, _CLOSE) else self._read_chunks(data)
 
+    def due(self) -> int:
+        """Returns how many of the next bytes are certain to be of the body. They may go to skip instead of feed."""
+        return self._missing if self._state in (_LENGTH, _CHUNK) else 0
+
+    def skip(self, count: int) -> None:
+        """Notes that count bytes of the body have come, or none at the end of the connection."""
+        if not count:
+            self.feed(b"")
+        self._missing -= count
+        if not self._missing and self._state == _CHUNK:
+            self._state = _CHUNK_END
+        elif not self._missing:
+            self._end(has_more=False)
+
     def _end(self, has_more: bool) -> None:
         self._state, self.is_complete = _NOTHING, True
         if has_more:  # The next request must not take those bytes for its answer.

@@ -57,6 +57,9 @@ class Stream(Protocol):
     async def receive(self, timeout: float, extend: Extend | None = None) -> bytes:
         """Returns the next bytes, or none at the end. It raises TimeoutError after that many seconds of silence."""
 
+    async def receive_into(self, room: memoryview, timeout: float, extend: Extend | None = None) -> int:
+        """Is like receive, but puts the bytes at the start of room, which is not empty. It returns their number."""
+
     def is_quiet(self) -> bool:
         """Reports whether the other side has neither sent anything more nor closed the connection."""
 

@@ -165,6 +165,15 @@ class _Stream(asyncio.Protocol):
             self._transport.resume_reading()
         return data
 
+    async def receive_into(self, room: memoryview, timeout: float, extend: Extend | None = None) -> int:
+        data = await self.receive(timeout, extend)
+        if len(data) > len(room):
+            data, rest = data[: len(room)], data[len(room) :]
+            self._received.appendleft(rest)
+            self._size += len(rest)
+        room[: len(data)] = data
+        return len(data)
+
     def is_quiet(self) -> bool:
         if self._received or self._transport.is_closing() or self._transport.get_write_buffer_size():
             return False

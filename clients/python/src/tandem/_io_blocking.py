@@ -117,6 +117,14 @@ class _Socket:
             self._block = BLOCK if len(data) >= _SMALL_BLOCK else _SMALL_BLOCK
             return data
 
+    async def receive_into(self, room: memoryview, timeout: float, extend: Extend | None = None) -> int:
+        deadline = time.monotonic() + timeout
+        while True:
+            if not await wait_for(self._readable, deadline):
+                await _wait_longer(self._readable, extend)
+            with contextlib.suppress(BlockingIOError):
+                return self._socket.recv_into(room)
+
     def is_quiet(self) -> bool:
         return not self._stirring.is_ready(0)
 

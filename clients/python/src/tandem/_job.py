@@ -313,9 +313,12 @@ class AsyncJob(Generic[V]):
             if exchange.response.type not in (_wire.FRAMES, _wire.LINES):
                 return await self._read_plain_answer(exchange)
             while (frame := self._frames.next()) is None:
-                if not (data := await exchange.read()):
+                if self._frames.has_room() and (count := await exchange.read_into(self._frames.room())):
+                    self._frames.note_filled(count)
+                elif data := await exchange.read():
+                    self._frames.feed(data)
+                else:
                     raise exchange.lost("the stream was cut off")
-                self._frames.feed(data)
             if frame["type"] == "end":
                 self._owns_work, self._is_answered = False, True
         except ValueError as error:

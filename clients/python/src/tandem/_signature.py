@@ -80,6 +80,10 @@ class Signature:
         message = _tagged.pack(data, parts)
         return message if shares else _tagged.copied(message)
 
+    def write_for_later(self, args: Sequence[Any], kwargs: dict[str, Any]) -> Any:
+        """Is like write_arguments, but the message may be in pieces, so that large bytes are not copied."""
+        return _tagged.frozen(self.write_arguments(args, kwargs, shares=True))
+
     def _bind(self, args: Sequence[Any], kwargs: dict[str, Any]) -> dict[str, Any]:
         if self._is_ordinary:  # inspect takes long for it.
             given = dict(zip(self._codecs, args), **kwargs)

@@ -415,7 +415,7 @@ def _read_array(part: Any, shape: list[int], description: Any) -> Any:
 
 
 def pack(data: Any, parts: Sequence[Any]) -> Any:
-    """Returns the message for what write has returned. It may share the memory of arrays; see copied."""
+    """Returns the message for what write has returned. It may share the memory of arrays; see frozen."""
     if not parts and not (type(data) is str and data.startswith(MAGIC_TEXT)):
         return data
     buffers = [_bytes_of(part) if is_array(part) else part for part in parts]
@@ -435,8 +435,15 @@ def pack(data: Any, parts: Sequence[Any]) -> Any:
 
 
 def copied(message: Any) -> Any:
-    """Returns a message that stays as it is when the program changes the arrays that it has sent."""
+    """Returns a message in one piece, which shares no memory with the value."""
     return bytes(message) if isinstance(message, Pieces) else message
+
+
+def frozen(message: Any) -> Any:
+    """Returns a message that stays as it is when the program changes its arrays. Bytes need no copy for that."""
+    if not isinstance(message, Pieces):
+        return message
+    return Pieces([bytes(piece) if type(piece) is memoryview else piece for piece in message._tandem_pieces])
 
 
 def as_argument(message: Any) -> Any:

@@ -7,6 +7,7 @@ import os
 import ssl
 import time
 from collections.abc import Iterator
+from typing import Any
 
 from ._http import ProtocolError
 from ._io import BLOCK, Extend, Stream
@@ -17,6 +18,7 @@ from ._saved import Saved
 _PARTIAL_CHAIN = 0x80000  # ssl.VERIFY_X509_PARTIAL_CHAIN, which Python 3.9 lacks.
 _MAX_NAMED = 8  # How many of its authorities a client names to a server.
 _MAX_HANDSHAKE = 1 << 18  # Bytes from a server that are searched for its certificates.
+_RECORD = 1 << 14  # The most that one read decrypts.
 
 
 class Context:
@@ -101,6 +103,7 @@ class _Encrypted:
         self._incoming, self._outgoing = ssl.MemoryBIO(), ssl.MemoryBIO()
         self._tls = context.wrap_bio(self._incoming, self._outgoing, server_hostname=host.rstrip("."))
         self._has_ended = False
+        self._has_more = False  # Whether receive_into may have left bytes that have come.
 
     async def shake_hands(self, deadline: float) -> bytes:
         """Returns what the server has sent."""
@@ -126,20 +129,46 @@ class _Encrypted:
             await self._flush(timeout, extend)
 
     async def receive(self, timeout: float, extend: Extend | None = None) -> bytes:
-        while not self._has_ended:
-            await self._flush(timeout, extend)  # The server may have asked for new keys.
-            if not (data := await self._below.receive(timeout, extend)):
-                break  # Many servers end without a word. HTTP and the frames show whether anything is missing.
-            self._incoming.write(data)
+        while self._has_more or await self._fill(timeout, extend):
+            self._has_more = False
             if plain := self._decrypt():
                 return plain
         return b""
+
+    async def receive_into(self, room: memoryview, timeout: float, extend: Extend | None = None) -> int:
+        while self._has_more or await self._fill(timeout, extend):
+            count = self._decrypt_into(room)
+            self._has_more = count == len(room)
+            if count:
+                return count
+        return 0
+
+    async def _fill(self, timeout: float, extend: Extend | None) -> bool:
+        """Waits for more to decrypt, and reports whether it has come."""
+        if self._has_ended:
+            return False
+        await self._flush(timeout, extend)  # The server may have asked for new keys.
+        # Many servers end without a word. HTTP and the frames show whether anything is missing.
+        return bool(self._incoming.write(await self._below.receive(timeout, extend)))
+
+    def _decrypt_into(self, room: memoryview) -> int:
+        count = 0
+        read: Any = self._tls.read  # With a buffer, it returns a number.
+        try:
+            while count < len(room) and not self._has_ended:
+                count += (more := read(_RECORD, room[count : count + _RECORD]))
+                self._has_ended = not more
+        except ssl.SSLWantReadError:
+            pass
+        except ssl.SSLZeroReturnError:
+            self._has_ended = True
+        return count
 
     def _decrypt(self) -> bytes:
         parts = []
         try:
             while not self._has_ended:
-                parts.append(part := self._tls.read(1 << 14))
+                parts.append(part := self._tls.read(_RECORD))
                 self._has_ended = not part
         except ssl.SSLWantReadError:
             pass
@@ -148,7 +177,8 @@ class _Encrypted:
         return b"".join(parts)
 
     def is_quiet(self) -> bool:
-        return not self._has_ended and self._below.is_quiet()
+        has_more = self._has_more and (self._incoming.pending or self._tls.pending())
+        return not self._has_ended and not has_more and self._below.is_quiet()
 
     def close(self) -> None:
         self._below.close()

@@ -11,6 +11,7 @@ import json
 import math
 import os
 import re
+import weakref
 import zlib
 from collections.abc import Callable, Generator, Iterable, Mapping
 from datetime import datetime, timedelta, timezone
@@ -249,6 +250,7 @@ def moment(time: datetime | timedelta | None) -> str | None:
 
 _RESERVED = 1 << 26  # Memory that the size in a frame may reserve before its bytes have come.
 _LARGEST = 1 << 30  # The same for a reader with a Receive. No cluster allows a larger message.
+_LONG = 1 << 16  # Fewer bytes are read together with what follows them, and then copied.
 
 # JavaScript writes E0 after the digits of a large number, so that it does not come back as a BigInt.
 _MARKED = re.compile(r"(-?\d{16,})E0")
@@ -293,6 +295,17 @@ class FrameReader:
     def feed(self, data: bytes) -> None:
         self._data, self._at = self._data[self._at :] + data, 0
 
+    def has_room(self) -> bool:
+        """Reports whether the next bytes can go to room instead of feed. next must have returned None."""
+        return self._receiver is not None and len(self._room) - self._filled >= _LONG
+
+    def room(self) -> memoryview:
+        """Returns where the next bytes belong. The view must be gone before next, or the value would be copied."""
+        return self._room[self._filled :]
+
+    def note_filled(self, count: int) -> None:
+        self._filled += count
+
     def next(self) -> Frame | None:
         """Returns the next frame, or None if it is not complete yet. It raises ValueError for anything else."""
         data, frame = self._data, self._frame
@@ -327,8 +340,11 @@ class FrameReader:
                 self._at += size
                 return self._data[start : self._at]
             self._frame = frame
-            if self._receive and size <= _LARGEST:
-                self._receiver = self._receive(size)
+            receive = self._receive or (_receive_bytes if _LONG < size <= _RESERVED else None)
+            if receive and size <= _LARGEST:
+                self._receiver = receive(size)
+                # If the bytes break off, the collector must not meet a BytesIO before its views. It would complain.
+                self._abandon = weakref.finalize(self, self._receiver.close)
                 self._room, self._filled = next(self._receiver), 0
             else:
                 self._bytes = io.BytesIO(bytes(min(size, _RESERVED)))
@@ -353,6 +369,7 @@ class FrameReader:
                 self._room, self._filled = next(receiver), 0
             except StopIteration as end:
                 self._frame = self._receiver = None
+                self._abandon.detach()
                 return end.value
 
     def values(self) -> collections.deque[Any] | None:
@@ -371,6 +388,13 @@ class FrameReader:
                 return values
         self._reads_many = False
         return None
+
+
+def _receive_bytes(size: int) -> Generator[memoryview, None, bytes]:
+    whole = io.BytesIO(bytes(size))
+    with whole.getbuffer() as view:
+        yield view
+    return whole.getvalue()
 
 
 def _parse_frame(line: bytes) -> Frame:
