@@ -234,18 +234,19 @@ class Connection {
     this.output.on("error", () => {}); // The node is gone, which also ends the input.
     const parser = Connection.parser(receive);
     let need = parser.next().value;
-    /** @type {Buffer[]} */
-    let chunks = [];
-    let size = 0;
+    /** @type {Buffer | undefined} What the parser needs next, if that spans chunks. None of them is kept. */
+    let whole;
+    let filled = 0;
     this.input.on("data", (/** @type {Buffer} */ chunk) => {
-      chunks.push(chunk);
-      size += chunk.length;
-      if (size < need) return;
-      const all = chunks.length > 1 ? Buffer.concat(chunks) : chunk;
       let at = 0;
-      while (size - at >= need) need = parser.next(all.subarray(at, (at += need))).value;
-      size -= at;
-      chunks = size > 0 ? [all.subarray(at)] : [];
+      if (whole) {
+        at = chunk.copy(whole, filled);
+        if ((filled += at) < need) return;
+        need = parser.next(whole).value;
+      }
+      while (chunk.length - at >= need) need = parser.next(chunk.subarray(at, (at += need))).value;
+      whole = at < chunk.length ? Buffer.allocUnsafe(need) : undefined;
+      filled = whole ? chunk.copy(whole, 0, at) : 0;
     });
   }
 
