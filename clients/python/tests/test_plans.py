@@ -376,6 +376,19 @@ def test_a_class_may_be_declared_after_its_plan_is_made():
     assert assert_agree(codecs, [Point(0.5)])[0] == [{"$is:Point": 0.5}]
 
 
+def test_a_plan_makes_no_record_that_notices_its_end():
+    ended = []
+    kind = dataclasses.make_dataclass("File", [("a", int)], namespace={"__del__": lambda _: ended.append(1)})
+    value = Codec("x", tuple[kind, float]).read({"$tuple": [{"a": 1}, True]}, ())  # True is unusual.
+    assert (value[0].a, ended) == (1, [])
+
+
+def test_a_missing_package_is_a_bad_value(monkeypatch):
+    monkeypatch.setitem(sys.modules, "numpy", None)
+    with pytest.raises(tandem.BadValue, match="numpy"):
+        Codec("x", list[Any]).read([{"$array": [0, [1], "|u1"]}], [b"a"])
+
+
 def test_a_value_shares_nothing_with_its_message():
     codec, value = Codec("x", list[dict[str, list[int]]]), [{"a": [1]}, {"a": [2]}]
     data = codec.write(value, [])

@@ -21,11 +21,11 @@ from uuid import UUID
 from . import _columns, _records
 from ._classes import Classes, Declared, config_of, is_record, origin
 from ._columns import JSON_SCALARS, NONE, Node, Unusual, Walk, require
-from ._tagged import Refused
+from ._tagged import DAMAGE, Refused
 
 UNUSUAL = object()  # What a plan returns for a value or a message that it does not expect.
 
-_FAILURES = Unusual, Refused, ValueError, TypeError, LookupError, ArithmeticError, AttributeError, RecursionError
+_FAILURES = Unusual, Refused, *DAMAGE
 
 _SCALARS: dict[str, type] = {"none": NONE, "bool": bool, "int": int, "str": str}
 _TAGGED: dict[str, type] = {kind.__name__.lower(): kind for kind in (datetime, date, time, timedelta, Decimal, UUID)}

@@ -83,11 +83,12 @@ class _Record(Node):
         self._writing, self._reading = _Conversion(fields, is_writing=True), _Conversion(fields, is_writing=False)
 
     def _check_class(self) -> None:
-        """Requires that no code runs when a record is made or a field is used. A class can change at any time."""
+        """Requires that no code runs when a record is made, read or dropped. A class can change at any time."""
         kind = self._kind
         require(kind.__new__ is _new and kind.__getattribute__ is object.__getattribute__)
         for base in kind.__mro__[:-1]:
             members = base.__dict__
+            require("__del__" not in members)
             for name in self._names:
                 if name in members:
                     found = type(members[name])

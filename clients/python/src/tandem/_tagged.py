@@ -43,6 +43,9 @@ MAX_FREE_ITEMS = 1 << 20
 _NAMED = "$is:"
 NOTE = "$fields.note"
 
+# What Python and pydantic raise for a message that cannot be read.
+DAMAGE = ValueError, TypeError, LookupError, ArithmeticError, AttributeError, ImportError, RuntimeError
+
 SIMPLE = frozenset((type(None), bool, int, float, str, bytes))
 _EXACT = frozenset((type(None), bool, int))
 _NESTING = frozenset((list, dict))

@@ -27,7 +27,7 @@ from ._compare import Comparison, is_same
 from ._errors import BadValue
 from ._marks import Marker
 from ._plan import UNUSUAL, Plan, plan_for
-from ._tagged import Reader, Refused, at, attempt, is_plain, step
+from ._tagged import DAMAGE, Reader, Refused, at, attempt, is_plain, step
 
 CONFIG = pydantic.ConfigDict(arbitrary_types_allowed=True)  # For arrays.
 
@@ -36,7 +36,6 @@ _AS_THEY_ARE = (type(None), bool, int, float, str)  # They need no validation if
 _HAS_BY_NAME = "by_name" in inspect.signature(pydantic.TypeAdapter.validate_python).parameters
 _BY_NAME: dict[str, Any] = {"by_name": True} if _HAS_BY_NAME else {}
 _LAX: dict[str, Any] = {"strict": False, **_BY_NAME}
-_DAMAGE = ValueError, TypeError, LookupError, ArithmeticError, AttributeError, ImportError, RuntimeError
 
 Mode = Literal["python", "json"]
 
@@ -76,7 +75,10 @@ class Codec:
 
     @functools.cached_property
     def _plan(self) -> Plan | None:
-        return plan_for(self._adapter.core_schema, self._classes, self._declared)
+        try:
+            return plan_for(self._adapter.core_schema, self._classes, self._declared)
+        except DAMAGE:  # The general way says what is wrong with the annotation.
+            return None
 
     def core_schema(self) -> Any:
         """Returns pydantic's schema for a tuple with one such value."""
@@ -173,7 +175,7 @@ class Codec:
             return value
         except Refused as error:
             refused = error
-        except _DAMAGE as error:
+        except DAMAGE as error:
             refused = Refused(f"cannot be read: {error}")
         raise _without_secrets(refused, reader.secrets)
 
@@ -304,7 +306,7 @@ class Codec:
         except pydantic.ValidationError as error:
             if wrong := [e for e in error.errors() if e["type"].endswith("_type") and type(e["input"]) in _AS_THEY_ARE]:
                 raise _invalid(wrong) from None
-        except _DAMAGE:
+        except DAMAGE:
             return
 
     def _dump(self, value: Any, mode: Mode, round_trip: bool = False, only_set: bool = False) -> Any:
