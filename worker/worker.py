@@ -2197,7 +2197,7 @@ def _other_threads() -> list[str]:
 
 
 def _split_off_shim(fork: Callable[[], int], command: list[str], files: list[int]) -> None:
-    """Forks, and turns this process into the shim of its child. It returns in the child, when the node lets it begin."""
+    """Forks, and turns this process into the shim of its child. It returns in the child, when that may begin."""
     stdout, stderr, calls, answers, host, shim, gate = files
     try:
         os.setsid()
@@ -2343,8 +2343,11 @@ def serve(*handlers: Callable[..., Any], setup: Callable[[], Any] | None = None,
                 continue
         sys.exit(f"descriptor {fd} is closed: the launcher of this program must pass on descriptors 3 and 4")
     if os.environ.pop("TANDEM_WORKER_FORK", None):
+        import concurrent.futures.thread  # Each worker would import these.
         if any(map(_is_async, handlers)):
-            import asyncio  # Each worker would import it.
+            import asyncio
+        if _worker.concurrency > 1:
+            import multiprocessing.process, subprocess
         _fork_workers()
     _prepare_output()
     _worker.handlers = {h.__name__: h for h in handlers}
