@@ -138,7 +138,7 @@ func (c *directConn) readLoop(p *Port) (isBroken bool) {
 		if err != nil || Class(kind) > Data { // Any other kind, such as kindBye, ends the connection in order.
 			return err != nil && !c.isEnded.Load()
 		}
-		isReusable := cap(data) == batchSize && p.isCopied(data)
+		isReusable := cap(data) == batchSize && p.isCopied(c.peer.id, data)
 		p.receiveFrom(c.peer.id, Class(kind), data)
 		if isReusable {
 			fullBatches.Put((*[batchSize]byte)(data[:batchSize]))

@@ -46,6 +46,7 @@ type Receiver interface {
 	//
 	// A receiver may also have a method Copies(frame []byte) bool, which the port may call before Receive, from
 	// several goroutines at once. If it returns true, the frame is valid only until Receive returns.
+	// The same holds for a further method CopiesFrom(from identity.UUID, frame []byte) bool.
 	Receive(from identity.UUID, class Class, frame []byte)
 	// Unreachable reports that the broker found no subscriber for a control frame sent to node. The node has
 	// ended, is cut off, or is so new that this node's broker does not know it yet. The frame is sent again

@@ -73,13 +73,16 @@ func (p *Port) receiveFrom(peer identity.UUID, class Class, data []byte) {
 }
 
 // isCopied reports whether the Receiver will keep no frame of a batch.
-func (p *Port) isCopied(batch []byte) bool {
+func (p *Port) isCopied(from identity.UUID, batch []byte) bool {
 	copier, ok := p.receiver.(interface{ Copies(frame []byte) bool })
-	_, frames, err := parseBatch(batch)
-	ok = ok && err == nil
+	further, hasFurther := p.receiver.(interface {
+		CopiesFrom(from identity.UUID, frame []byte) bool
+	})
+	h, frames, err := parseBatch(batch)
+	ok = ok && err == nil && h.sender == from
 	for frame := []byte(nil); ok && len(frames) > 0; {
 		frame, frames = nextFrame(frames)
-		ok = copier.Copies(frame)
+		ok = copier.Copies(frame) || hasFurther && further.CopiesFrom(from, frame)
 	}
 	return ok
 }

@@ -1,0 +1,27 @@
+package driver
+
+import (
+	"context"
+
+	"github.com/tandem-actors/tandem/internal/base/work"
+)
+
+func init() {
+	work.Divert = func(ctx context.Context, sink func([]byte)) func() {
+		s := ctx.Value(CurrentKey{}).(*Side)
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		for _, payload := range s.box.waiting {
+			sink(payload)
+		}
+		s.box.waiting, s.box.sink = nil, sink
+		return s.took
+	}
+}
+
+// IsDiverted reports whether s keeps no payload of a Yield, now or later. See [work.Divert].
+func (s *Side) IsDiverted() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.stream != nil && s.box.sink != nil
+}
