@@ -33,6 +33,7 @@ type call struct {
 	fromWorker limit
 	kind       job.Kind      // that of the last attempt
 	output     programOutput // of a program
+	download   *download     // nil unless the result is passed on while it arrives
 }
 
 // runJob runs the job in the way that the request asks for. If mayHaveRun is false, a repeat cannot run it twice.
@@ -70,10 +71,21 @@ func (c *call) runJob() (a *answer, mayHaveRun bool) {
 	if in.mode.Unattended > 0 {
 		return c.startRun(ctx)
 	}
+	if c.mayDownload() {
+		c.work.Download = c.beginDownload
+	}
 	end := j.Run(ctx, &c.work)
+	notArrived := to.upload.finish()
+	notSent := c.download.finish(end.Err == nil && notArrived == nil)
+	if notArrived != nil { // No function has got the argument.
+		return refusal(notArrived), false
+	}
 	runs.Client{Node: c.node}.KeepIfFailed(runs.Call{ID: j.ID, Job: j, Work: &c.work, Ancestors: c.lineage}, &end)
 	if end.Err != nil {
 		return c.failed(&end), end.MayHaveBegun
+	}
+	if notSent != nil {
+		return failure(notSent), true
 	}
 	a, err := c.encodeResult(&end)
 	if err != nil {
@@ -107,6 +119,8 @@ func (c *call) prepare(ctx context.Context, a job.Attempt) (_ context.Context, d
 func (c *call) encodeResult(end *job.End) (*answer, error) {
 	in, to := c.in, c.to
 	switch {
+	case c.download != nil: // The client has the result.
+		return new(answer), nil
 	case end.Exit != nil:
 		return c.output.answer(in, *end.Exit), nil
 	case c.work.Expect == job.OnlyCBOR:

@@ -20,6 +20,12 @@ func keepPlain(w *job.Work, h http.Header) {
 	}
 }
 
+// needsBody reports whether keepPlain may need more than the start of a body of bytes.
+func needsBody(h http.Header, start []byte) bool {
+	_, parameters, _ := mime.ParseMediaType(h.Get("Content-Type")) // An invalid type declares nothing.
+	return tagged.HasMagic(start) && parameters["format"] == ""
+}
+
 // isPacked reports whether the headers of a request declare its body as packed.
 func isPacked(h http.Header, body []byte) bool {
 	kind, parameters, _ := mime.ParseMediaType(h.Get("Content-Type")) // An invalid type declares nothing.

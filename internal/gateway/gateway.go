@@ -24,6 +24,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/gateway/upload"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/grant"
+	"github.com/tandem-actors/tandem/internal/job/large"
 	"github.com/tandem-actors/tandem/internal/job/parent"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/serve/web"
@@ -45,6 +46,8 @@ type Config struct {
 	LocalOwners bool
 	// Hold returns when a call need not wait for a reload, which may add its endpoint. It may be nil.
 	Hold func(context.Context) error
+	// Values lets pools reach large arguments and results while they arrive. If nil, these are held whole.
+	Values *large.Carrier
 	// Origins are the sites whose pages may use the gateway; see [web.Guard].
 	Origins []string
 	// Open has further routes, which check credentials of their own.
@@ -162,6 +165,7 @@ type Gateway struct {
 	hasWarnedOfOwners atomic.Bool
 
 	startDelay    time.Duration   // Tests lengthen it.
+	startTime     time.Duration   // Likewise.
 	draining      context.Context // done once work may no longer wait for a worker
 	startDraining context.CancelFunc
 }
@@ -192,7 +196,10 @@ func New(cfg Config) *Gateway {
 
 // newGateway returns a gateway that has its limits, but no routes and no server.
 func newGateway(cfg Config) *Gateway {
-	g := &Gateway{cfg: cfg.withDefaults(), origins: grant.NewChecker(), startDelay: startDelay}
+	g := &Gateway{cfg: cfg.withDefaults(), origins: grant.NewChecker(), startDelay: startDelay, startTime: startTime}
+	if cfg.Values != nil {
+		cfg.Values.Add(&g.jobs)
+	}
 	var jobs, readers budget.Quota
 	for _, q := range []*budget.Quota{&jobs, &readers, &g.sends, &g.listens} {
 		q.Max, q.PerOwner = int64(g.cfg.MaxContexts), int64(g.cfg.OwnerRequests)

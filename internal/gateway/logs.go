@@ -44,6 +44,7 @@ func (r *reply) writeLog(o job.Output) {
 	if len(o.Stderr) > 0 {
 		f = r.outputFrame(frameStderr, o.Stderr)
 	}
+	r.upload.wait()
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.stream == nil { // Clients read the id from the first frame.

@@ -21,6 +21,7 @@ const (
 type answer struct {
 	body     []byte // empty if there is a problem
 	kind     string // content type; JSON if empty
+	unsent   int    // how many bytes of the result the caller writes after body
 	problem  *web.Problem
 	run      *journal.Run // the run that was started, in place of a result
 	exit     *Exit        // of a program, in place of a result

@@ -26,6 +26,7 @@ type reply struct {
 	pause    time.Duration // how long the client may pause in a stream; see setPause
 	idDelay  time.Duration // replaces firstHeartbeat, unless it is zero
 	input    *bodyInput    // nil unless the body of the request is the input of the work
+	upload   *arrival      // nil unless the argument is passed on while it arrives; nothing is written before its end
 
 	// started is the first frame while it is held back; see begin. startDelay is how long that may last.
 	started    *Frame
@@ -111,6 +112,7 @@ func (r *reply) startHeartbeats() {
 		first = min(first, cmp.Or(r.idDelay, firstHeartbeat))
 	}
 	r.pulse = web.NewPulse(first, r.interval, func() bool {
+		r.upload.wait()
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		r.tellInstance()
@@ -267,11 +269,12 @@ func (r *reply) end(a *answer) {
 		f := Frame{Type: frameEnd, Context: r.j.ID.String(), Instance: instance, Outcome: outcomeOf(a.problem), Problem: a.problem, Exit: a.exit, Link: a.link}
 		if a.kind == web.Bytes {
 			f = f.WithBytes(a.body)
+			*f.Size += a.unsent
 		} else {
 			f.Result = a.body
 		}
 		if f.Size != nil && r.stream == nil && r.input == nil {
-			_ = r.open().SendOnly(f, f.Raw) // The client is gone if it fails.
+			_ = r.open().SendOnly(f, *f.Size, f.Raw) // The client is gone if it fails.
 			return
 		}
 		// The client is gone if these fail. The end of the handler flushes, but finish may wait for the input before.
@@ -288,8 +291,8 @@ func (r *reply) end(a *answer) {
 		_, _ = io.WriteString(r.w, "\n")
 	default: // The result is bytes or CBOR.
 		r.w.Header().Set("Content-Type", a.kind)
-		r.w.Header().Set("Content-Length", strconv.Itoa(len(a.body))) // Clients can then read it into one buffer.
-		_, _ = r.w.Write(a.body)                                      // A write fails only if the client is gone.
+		r.w.Header().Set("Content-Length", strconv.Itoa(len(a.body)+a.unsent)) // Clients can then read it into one buffer.
+		_, _ = r.w.Write(a.body)                                               // A write fails only if the client is gone.
 	}
 }
 

@@ -31,6 +31,9 @@ const (
 	headerApplied  = "Preference-Applied"
 )
 
+// runHint begins the hint for a run whose argument is too large, although a call may take it.
+const runHint = "a run keeps its argument as JSON, with bytes in base64, so it takes less than a call; pass a path or a URL, "
+
 // serveJob answers a request that runs a job. If the job has started a run, which may outlive the request, the answer
 // describes or follows that run.
 func (g *Gateway) serveJob(w http.ResponseWriter, r *http.Request, in *runInput) error {
@@ -146,6 +149,7 @@ func (g *Gateway) decodeAndRun(c *call, r *http.Request, body *body) *answer {
 		return refusal(err)
 	}
 	request, err := g.readRequest(to, r, in, body, c.node.MaxMessage())
+	defer to.upload.finish() //nolint:errcheck // runJob has reported its error, or another one came first.
 	if err != nil {
 		return refusal(err)
 	}
@@ -155,6 +159,9 @@ func (g *Gateway) decodeAndRun(c *call, r *http.Request, body *body) *answer {
 	g.warnOfClaimedOwner(r, in.Name)
 	c.work = in.work(body.Data, timeout)
 	keepPlain(&c.work, r.Header)
+	if to.upload != nil { // The body has only the start of the argument.
+		c.work.Bytes, c.work.Upload = nil, to.upload.value
+	}
 	defer func() { c.work = job.Work{} }() // It has the argument.
 	if err := c.watchLogs(); err != nil {
 		return refusal(err)
@@ -185,6 +192,8 @@ func (g *Gateway) readRequest(to *reply, r *http.Request, in *runInput, b *body,
 	switch {
 	case in.Input == "" && in.Arg != "":
 		err = web.Problemf(http.StatusUnprocessableEntity, "invalid", "arg is only for input=body").WithHint("send the argument as the body")
+	case in.Input == "" && g.mayStream(r, in, maxMessage):
+		err = b.beginUpload(to, r)
 	case in.Input == "":
 		request, err = b.readArgument(to.w, r, in, maxMessage)
 	case in.mode.Unattended > 0:
@@ -221,6 +230,9 @@ func (b *body) readArgument(w http.ResponseWriter, r *http.Request, in *runInput
 		cost = costRun
 	}
 	if err := b.Load(w, r, limit, cost); err != nil {
+		if p, ok := errors.AsType[*web.Problem](err); ok && cost == costRun && p.Code == string(job.CodeTooLarge) {
+			p.Hint = runHint + strings.TrimPrefix(p.Hint, "send less at once, ")
+		}
 		return request, err
 	}
 	if in.Key != "" || in.mode.Run != (identity.UUID{}) {

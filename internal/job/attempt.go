@@ -6,6 +6,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/base/value"
+	"github.com/tandem-actors/tandem/internal/job/large"
 )
 
 // An Attempt is one request to an actor. Each attempt is a context of its own.
@@ -137,9 +138,19 @@ func (r atActor) crossesRefusal(ctx context.Context, spec *Spec, err error) bool
 	return !r.hasStarted && ctx.Err() != nil && errors.Is(cause, context.Cause(ctx)) && IsRefusal(r.portal, spec, answer)
 }
 
-// argument returns the argument for a function or a task.
-func (r atActor) argument(spec *Spec) value.Data {
-	return value.Data{Bytes: r.work.Bytes, JSON: spec.Arg, IsPlain: r.work.IsPlain}
+// argument returns the argument for a function or a task. It waits for all of an upload, unless the actor fetches that.
+func (r atActor) argument(ctx context.Context, spec *Spec, kind Kind) (arg value.Data, err error) {
+	arg = value.Data{Bytes: r.work.Bytes, JSON: spec.Arg, IsPlain: r.work.IsPlain}
+	switch upload := r.work.Upload; {
+	case upload == nil:
+	case kind == Function && upload.Size() <= large.Limit(ctx, r.job.node, r.portal.ID()):
+		arg.IsKept = true
+	default:
+		if arg.Bytes, err = upload.Whole(ctx); err != nil {
+			err = Refuse("", err)
+		}
+	}
+	return arg, err
 }
 
 func (r atActor) callFunction(ctx context.Context, spec *Spec) (err error) {
@@ -147,13 +158,25 @@ func (r atActor) callFunction(ctx context.Context, spec *Spec) (err error) {
 		r.end.CBOR, err = cluster.Func[value.CBOR, value.CBOR](spec.Endpoint).Call(ctx, r.portal, spec.Arg)
 		return err
 	}
-	r.end.Result, err = cluster.Func[value.Data, value.Undecoded](spec.Endpoint).Call(ctx, r.portal, r.argument(spec))
+	arg, err := r.argument(ctx, spec, Function)
+	if err != nil {
+		return err
+	}
+	if arg.IsKept || r.work.Download != nil {
+		r.beginCall(r.portal.ID().UUID)
+		defer r.endCall()
+	}
+	r.end.Result, err = cluster.Func[value.Data, value.Undecoded](spec.Endpoint).Call(ctx, r.portal, arg)
 	return err
 }
 
-func (r atActor) openTask(ctx context.Context, spec *Spec) (err error) {
+func (r atActor) openTask(ctx context.Context, spec *Spec) error {
+	arg, err := r.argument(ctx, spec, Task)
+	if err != nil {
+		return err
+	}
 	task := cluster.Task[value.Data, value.Undecoded, value.Data, value.Undecoded, value.Undecoded](spec.Endpoint)
-	r.end.Result, err = Open(ctx, r.blocking(), task, r.argument(spec), r.serveTask)
+	r.end.Result, err = Open(ctx, r.blocking(), task, arg, r.serveTask)
 	return err
 }
 

@@ -24,7 +24,8 @@
 //
 // table.go admits jobs, and job.go cancels them. run.go waits for a worker, work.go lists the endpoints that may do
 // the job, and attempt.go asks an actor for each. stream.go and input.go connect a task or program with its client.
-// watch.go gets what a function prints. end.go says whether a job has begun, and code.go why it has failed.
+// watch.go gets what a function prints, and large.go lets a pool reach its large values. end.go says whether a job has
+// begun, and code.go why it has failed.
 //
 // Package pool is the other end of a job, and package runs keeps jobs whose client may leave.
 package job

@@ -39,6 +39,7 @@ type Job struct {
 	mu      sync.Mutex      // Guards what follows.
 	limited context.Context // That of Run, which may have a timeout.
 	started *Stream         // The task or program that has started. It may have ended.
+	calling calling         // The call that is under way, if its pool may ask for large values.
 }
 
 // String names the endpoint of j as its client does.

@@ -144,9 +144,13 @@ func (t *Table) Find(id string) *Job {
 	if uuid.UnmarshalText([]byte(id)) != nil {
 		return nil
 	}
+	return t.find(uuid)
+}
+
+func (t *Table) find(id identity.UUID) *Job {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return t.all[uuid]
+	return t.all[id]
 }
 
 // List returns all jobs, the oldest first.

@@ -8,6 +8,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/lease"
 	"github.com/tandem-actors/tandem/internal/base/value"
+	"github.com/tandem-actors/tandem/internal/job/large"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -24,7 +25,9 @@ type Work struct {
 	Expect Expect
 	Window int // How many messages may be on their way to Serve. If zero, the node decides.
 
-	// IsPlain is that of [value.Data], for Bytes.
+	// If not nil, Upload is the argument, in place of Bytes. It may still be arriving. Only [Job.Run] takes it.
+	Upload *large.Value
+	// IsPlain is that of [value.Data], for Bytes or Upload.
 	IsPlain bool
 
 	// NoWait refuses the work with [cluster.ErrBusy] if no worker is free.
@@ -44,6 +47,10 @@ type Work struct {
 	// Logs gets what a function or a task of a pool prints, if it is not nil. Unlike the others, it runs on a goroutine of
 	// its own, which ends before Job.Run returns.
 	Logs func(Output)
+	// Download gets the result of a function while it arrives, if that is many bytes and comes from a pool. The End then
+	// has no Result, and says whether these bytes count. Download may be nil. It runs on another goroutine, once at most
+	// and before Job.Run returns, and must not block.
+	Download func(*large.Value)
 	// Start, unless it is nil, takes the place of Serve. It has a manager do the work on the actor of p, as a run.
 	Start func(ctx context.Context, p *cluster.Portal, spec Spec) error
 }

@@ -18,12 +18,24 @@ type Data struct {
 	AsBase64 bool
 	// IsPlain says that an argument only begins like the packed ones of a Python function. See [AsPlain].
 	IsPlain bool
+	// IsKept says that the argument is bytes which the caller keeps until the pool fetches them. Bytes and JSON are nil.
+	IsKept bool
 }
+
+// These are the payloads of an argument with [Data].IsKept. They are no valid CBOR, so any other reader refuses them.
+const (
+	kept      = mark + "\xfe"
+	keptPlain = mark + "\xfd"
+)
 
 // Encode returns the payload of d. isOld is as in [Decode]. readsTagged reports whether the reader knows
 // [taggedPrefix].
 func (d Data) Encode(isOld, readsTagged func() bool) ([]byte, error) {
 	switch {
+	case d.IsKept && d.IsPlain:
+		return []byte(keptPlain), nil
+	case d.IsKept:
+		return []byte(kept), nil
 	case d.Bytes == nil:
 		return d.JSON.Encode(isOld())
 	case d.IsPlain:
@@ -67,6 +79,13 @@ type Undecoded struct {
 // Defer returns the payload data without decoding it. isOld is as in [Decode].
 func Defer(data []byte, isOld func() bool) Undecoded {
 	return Undecoded{data, !bytes.HasPrefix(data, []byte(mark)) && isOld()}
+}
+
+// Kept returns the value if it has [Data].IsKept.
+func (u Undecoded) Kept() (d Data, ok bool) {
+	d.IsPlain = string(u.payload) == keptPlain
+	d.IsKept = d.IsPlain || string(u.payload) == kept
+	return d, d.IsKept
 }
 
 // IsBytes reports whether it is certain that the sender has sent a []byte.

@@ -6,8 +6,6 @@ import (
 	"io"
 	"net/http"
 	"runtime/debug"
-	"sync"
-	"time"
 
 	"github.com/tandem-actors/tandem/internal/serve/web"
 )
@@ -91,12 +89,19 @@ func (b *Body) Free() {
 // Load reads the body of r, up to limit bytes, and reserves cost bytes of memory for each. If Content-Length exceeds
 // the limit, it reads nothing. The caller frees b, also after an error.
 func (b *Body) Load(w http.ResponseWriter, r *http.Request, limit, cost int64) (err error) {
+	if r.ContentLength >= minBuffer && r.ContentLength <= limit {
+		from, err := b.Open(w, r, cost)
+		if err != nil {
+			return err
+		}
+		return from.Close(from.ReadRest(nil))
+	}
 	client := web.NewBody(w, r, wholePace)
 	switch {
 	case r.ContentLength > limit:
 		return tooLargeError(limit)
 	case r.ContentLength >= 0:
-		b.Data, err = b.readKnown(client, r.ContentLength, cost)
+		b.Data, err = b.readShort(client, r.ContentLength, cost)
 	default:
 		b.Data, err = b.readUnknown(client, limit, cost)
 	}
@@ -121,59 +126,12 @@ func (b *Body) meter(size, cost int64) error {
 	return b.Reserve(size * cost)
 }
 
-// A client is fast as long as it sends fastBytes within each fastTime.
-const (
-	fastBytes = 1 << 20
-	fastTime  = time.Second
-	minBuffer = 4 << 10
-)
-
-// readKnown reads a body of that length. It reserves the whole cost in advance, so that a refusal comes before the
-// upload. But only a fast client keeps that reservation. A slow one holds just its buffer, which grows with the body.
-func (b *Body) readKnown(client io.Reader, length, cost int64) (data []byte, err error) {
+// readShort reads a body of that length, which is below minBuffer.
+func (b *Body) readShort(client io.Reader, length, cost int64) ([]byte, error) {
 	if err := b.meter(length, cost); err != nil {
 		return nil, err
 	}
-	if length < minBuffer {
-		data, err = readChunk(client, make([]byte, length+1)) // The extra byte lets it see io.EOF.
-		return data, ignoreEOF(err)
-	}
-	var mu sync.Mutex // guards buffer and the reservation against slow
-	var buffer int64  // negative when the reading has ended
-	slow := time.AfterFunc(fastTime, func() {
-		mu.Lock()
-		defer mu.Unlock()
-		if buffer >= 0 && b.held > buffer {
-			b.Memory.Release(b.Owner, b.held-buffer)
-			b.held = buffer
-		}
-	})
-	resize := func(size int64) error {
-		mu.Lock()
-		defer mu.Unlock()
-		buffer = size
-		return b.meter(size, 1)
-	}
-	defer resize(-1) //nolint:errcheck // It reserves nothing.
-	defer slow.Stop()
-	for err == nil {
-		if len(data) == cap(data) {
-			size := length + 1
-			for size/8 > max(int64(len(data)), minBuffer) { // Few and small copies lead to the whole length.
-				size /= 8
-			}
-			if err := resize(min(size, length)); err != nil {
-				return nil, err
-			}
-			data = append(make([]byte, 0, size), data...)
-		}
-		var part []byte
-		part, err = readChunk(client, data[len(data):min(cap(data), len(data)+fastBytes)])
-		data = data[:len(data)+len(part)]
-		if len(part) == fastBytes {
-			slow.Reset(fastTime)
-		}
-	}
+	data, err := readChunk(client, make([]byte, length+1)) // The extra byte lets it see io.EOF.
 	return data, ignoreEOF(err)
 }
 

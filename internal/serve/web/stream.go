@@ -137,13 +137,14 @@ func (s *Stream) SendBytes(event any, data []byte) error {
 }
 
 // SendOnly is SendBytes for the only event of a response. The response then has a length, so large bytes need no
-// chunks and no copy, and the client can read them into one buffer.
-func (s *Stream) SendOnly(event any, data []byte) error {
+// chunks and no copy, and the client can read them into one buffer. The event has size bytes. They begin with data, and
+// the caller writes the others to the response.
+func (s *Stream) SendOnly(event any, size int, data []byte) error {
 	line, err := json.Marshal(event)
 	if err != nil {
 		return fmt.Errorf("encode event: %w", err)
 	}
-	s.w.Header().Set("Content-Length", strconv.Itoa(len(line)+1+len(data)))
+	s.w.Header().Set("Content-Length", strconv.Itoa(len(line)+1+size))
 	if _, err = s.w.Write(append(line, '\n')); err == nil {
 		_, err = s.w.Write(data)
 	}

@@ -55,7 +55,7 @@ func TestStream_rawFramesKeepTheirOrder(t *testing.T) {
 
 func TestStream_theOnlyEventGivesTheResponseALength(t *testing.T) {
 	w := httptest.NewRecorder()
-	err := NewFrames(w).SendOnly(1, []byte("\xff\n"))
+	err := NewFrames(w).SendOnly(1, 2, []byte("\xff\n"))
 	if length := w.Result().ContentLength; err != nil || w.Body.String() != "1\n\xff\n" || length != 4 {
 		t.Errorf("got %q with the length %d, %v", w.Body, length, err)
 	}

@@ -1,0 +1,62 @@
+package job
+
+import (
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/job/large"
+)
+
+// This file lets the pool that a job calls fetch its Work.Upload, and deliver to its Work.Download.
+
+// A calling is the call of a function that is under way. It is zero between calls.
+type calling struct {
+	actor     identity.UUID
+	work      *Work
+	hasResult bool // Work.Download has been called.
+}
+
+// beginCall lets that actor reach the large values of the job, until endCall.
+func (r *runner) beginCall(actor identity.UUID) {
+	j := r.job
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	j.calling = calling{actor: actor, work: r.work}
+}
+
+// endCall undoes beginCall. If the actor has used a value, the job cannot go to another one.
+func (r *runner) endCall() {
+	j := r.job
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	r.hasStarted = j.calling.hasResult || r.work.Upload != nil && r.work.Upload.IsTaken()
+	j.calling = calling{}
+}
+
+// withCall calls f if the job with that id is calling that actor. The call does not end meanwhile.
+func (t *Table) withCall(id, actor identity.UUID, f func(*calling)) {
+	j := t.find(id)
+	if j == nil {
+		return
+	}
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	if j.calling.work != nil && j.calling.actor == actor {
+		f(&j.calling)
+	}
+}
+
+// Argument implements [large.Callers].
+func (t *Table) Argument(job, actor identity.UUID) (v *large.Value) {
+	t.withCall(job, actor, func(c *calling) { v = c.work.Upload })
+	return v
+}
+
+// TakeResult implements [large.Callers].
+func (t *Table) TakeResult(job, actor identity.UUID, v *large.Value) (takes bool) {
+	t.withCall(job, actor, func(c *calling) {
+		if takes = c.work.Download != nil && !c.hasResult; takes {
+			c.hasResult = true
+			c.work.Download(v)
+		}
+	})
+	return takes
+}

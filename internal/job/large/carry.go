@@ -1,0 +1,185 @@
+package large
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+
+	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/identity"
+)
+
+// service is the name under which a node offers these endpoints.
+const service = "large-values"
+
+const (
+	// askLimit returns the size of the largest argument that the actor with that id fetches, or 0.
+	askLimit = cluster.Func[identity.UUID, int]("limit")
+	// fetch sends the argument of the caller with that id to its opener. The first value is its size.
+	fetch = cluster.Task[identity.UUID, int, cluster.None, []byte, cluster.None]("fetch")
+	// deliver takes a result from its opener, if the first value is true.
+	deliver = cluster.Task[offer, bool, []byte, cluster.None, cluster.None]("deliver")
+)
+
+// An offer announces the result for a caller.
+type offer struct {
+	Caller identity.UUID
+	Size   int
+}
+
+// pieceSize is how many bytes a message has. With its headers, it just fits into one buffer of the transport.
+const pieceSize = 32<<10 - 256
+
+// inFlight limits the pieces on their way, because other messages to the same node may wait behind them.
+var inFlight = cluster.Buffer{Size: 16, Overrun: cluster.OverrunBlocks}
+
+// Callers are the jobs of a gateway. Each method takes the id of a job, and that of the actor which asks. It fails unless
+// that job waits for that actor.
+type Callers interface {
+	// Argument returns the argument of the job, or nil.
+	Argument(job, actor identity.UUID) *Value
+	// TakeResult reports whether the job will receive v as its result. It does not wait.
+	TakeResult(job, actor identity.UUID, v *Value) bool
+}
+
+// A Carrier connects the callers and the pools of a node with each other, and with those of other nodes. The zero Carrier
+// is ready for Add. It is safe for concurrent use.
+type Carrier struct {
+	node *cluster.Node // nil before Offer.
+
+	mu      sync.Mutex // Guards callers, to which Add only appends.
+	callers []Callers
+}
+
+// Add lets pools reach callers.
+func (c *Carrier) Add(callers Callers) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.callers = append(c.callers, callers)
+}
+
+// Offer makes c work through n, until that closes. It must be called before the node has a job. limit answers [Limit].
+func (c *Carrier) Offer(n *cluster.Node, limit func(actor identity.UUID) int) error {
+	c.node = n
+	tellLimit := func(_ context.Context, actor identity.UUID) (int, error) { return limit(actor), nil }
+	return n.Offer(service, askLimit.Serve(tellLimit), fetch.Serve(c.serveFetch), deliver.Serve(c.serveDeliver).WithBuffer(inFlight))
+}
+
+// Limit returns the size of the largest argument that an actor fetches. It is 0 if the actor fetches none, or its node
+// does not say.
+func Limit(ctx context.Context, n *cluster.Node, actor identity.ActorID) int {
+	limit, _ := askLimit.Call(ctx, n.Service(actor.Node, service), actor.UUID) // The call that follows reports a lost node.
+	return limit
+}
+
+func (c *Carrier) all() []Callers {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.callers
+}
+
+// argument is that of [Callers], for all of them.
+func (c *Carrier) argument(job, actor identity.UUID) (*Value, error) {
+	for _, callers := range c.all() {
+		if v := callers.Argument(job, actor); v != nil {
+			return v, nil
+		}
+	}
+	return nil, errors.New("the caller has no such argument")
+}
+
+// takeResult is that of [Callers], for all of them.
+func (c *Carrier) takeResult(job, actor identity.UUID, v *Value) bool {
+	return slices.ContainsFunc(c.all(), func(callers Callers) bool { return callers.TakeResult(job, actor, v) })
+}
+
+func (c *Carrier) serveFetch(ctx context.Context, s *cluster.Child[int, cluster.None, []byte], job identity.UUID) (none cluster.None, err error) {
+	v, err := c.argument(job, s.Peer().UUID)
+	if err != nil {
+		return none, err
+	}
+	if err := s.Started(ctx, v.size); err != nil {
+		return none, err
+	}
+	return none, v.sendPieces(ctx, s.Send)
+}
+
+func (c *Carrier) serveDeliver(ctx context.Context, s *cluster.Child[bool, []byte, cluster.None], o offer) (none cluster.None, err error) {
+	if o.Size <= 0 || o.Size > c.node.MaxMessage() {
+		return none, s.Started(ctx, false)
+	}
+	v := New(o.Size)
+	if !c.takeResult(o.Caller, s.Peer().UUID, v) {
+		return none, s.Started(ctx, false)
+	}
+	if err := s.Started(ctx, true); err != nil {
+		return none, v.fail(err)
+	}
+	return none, v.collect(ctx, Sender{Wait: MaxWait})
+}
+
+// Fetch calls receive with the argument that the caller of the endpoint of ctx has kept. It fails if that has more than
+// limit bytes.
+func (c *Carrier) Fetch(ctx context.Context, limit int, receive func(context.Context, *Value) error) error {
+	state, _ := cluster.Current(ctx)
+	if state.Peer.Node.UUID == state.Me.Node.UUID {
+		v, err := c.argument(state.Peer.UUID, state.Me.UUID)
+		if err != nil {
+			return err
+		}
+		return receive(ctx, v)
+	}
+	caller := c.node.Service(state.Peer.Node, service).WithBuffer(inFlight)
+	_, err := fetch.Open(ctx, caller, state.Peer.UUID, func(ctx context.Context, _ *cluster.Parent[cluster.None, []byte, cluster.None], size int) error {
+		if size <= 0 || size > limit {
+			return fmt.Errorf("it has %d bytes, and the limit is %d", size, limit)
+		}
+		v := New(size)
+		var wg sync.WaitGroup
+		defer wg.Wait()
+		ctx, stop := context.WithCancel(ctx)
+		defer stop()
+		defer v.Close()
+		wg.Go(func() { _ = v.collect(ctx, Sender{}) }) // receive gets its error.
+		return receive(ctx, v)
+	})
+	return err
+}
+
+// Deliver gives v as its result to the caller of the endpoint of ctx, and returns when the caller's node has got all of v.
+// If the caller does not take it, Deliver returns all of v, for the answer to the call.
+func (c *Carrier) Deliver(ctx context.Context, v *Value) (whole []byte, err error) {
+	state, _ := cluster.Current(ctx)
+	if state.Peer.Node.UUID == state.Me.Node.UUID {
+		if c.takeResult(state.Peer.UUID, state.Me.UUID, v) {
+			return nil, v.wait(context.WithoutCancel(ctx))
+		}
+		return v.Whole(ctx)
+	}
+	isTaken := false
+	caller := c.node.Service(state.Peer.Node, service)
+	_, err = deliver.Open(ctx, caller, offer{state.Peer.UUID, v.size}, func(ctx context.Context, s *cluster.Parent[[]byte, cluster.None, cluster.None], takes bool) error {
+		if isTaken = takes; !takes {
+			return nil
+		}
+		return v.sendPieces(ctx, s.Send)
+	})
+	if !isTaken {
+		return v.Whole(ctx)
+	}
+	return nil, err
+}
+
+// sendPieces is Copy for a receiver on another node.
+func (v *Value) sendPieces(ctx context.Context, send func(context.Context, []byte) error) error {
+	return v.Copy(ctx, func(part []byte) error {
+		for piece := range slices.Chunk(part, pieceSize) {
+			if err := send(ctx, piece); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}

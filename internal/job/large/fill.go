@@ -1,0 +1,192 @@
+package large
+
+import (
+	"context"
+	"errors"
+	"io"
+	"sync/atomic"
+	"time"
+
+	"github.com/tandem-actors/tandem/internal/base/value"
+	"github.com/tandem-actors/tandem/internal/base/work"
+)
+
+// This file is the sender's side of a [Value].
+
+// A sender waits for its receiver for firstWait, and one more second for each minRate bytes that the receiver has got.
+const (
+	firstWait = time.Second
+	minRate   = 16 << 20
+	// Limit (calls): Wait of a worker or a client for the receiver of its [large value](#large-bodies): {firstWait}, and up
+	// to {} while the value moves fast. The node holds the rest in memory.
+	MaxWait = 5 * time.Second
+)
+
+// A Sender says how a [Value] treats a slow receiver.
+type Sender struct {
+	// Wait limits how long the sender waits for the receiver in all. If zero, it waits as long as that takes.
+	Wait time.Duration
+	// Reserve is called before the rest of the value gets memory of its own, and may refuse that. It may be nil.
+	Reserve func(size int) error
+
+	waited time.Duration
+}
+
+// begin returns what s must call when it is done with v. If ctx is done before that, v breaks off.
+func (s *Sender) begin(ctx context.Context, v *Value) (end func()) {
+	if deadline, ok := ctx.Deadline(); ok && s.Wait > 0 { // A slow receiver must not make the work time out.
+		s.Wait = max(1, min(s.Wait, time.Until(deadline)/2))
+	}
+	unwatch := context.AfterFunc(ctx, func() { v.breakOff(context.Cause(ctx)) })
+	return func() {
+		unwatch()
+		v.leave()
+		close(v.filled)
+	}
+}
+
+// breakOff ends v because of err, unless all of it has arrived.
+func (v *Value) breakOff(err error) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if v.err == nil && v.written < v.size {
+		v.err = err
+		v.update()
+	}
+}
+
+// Fill reads v from from, and returns when all of it has arrived. If ctx is done, v is closed or a read fails before that,
+// v breaks off, and Fill returns why. It does not interrupt a read.
+func (v *Value) Fill(ctx context.Context, from io.Reader, s Sender) error {
+	defer s.begin(ctx, v)()
+	for written := 0; written < v.size; {
+		if err := v.awaitRoom(&s, 1); err != nil {
+			return v.fail(err)
+		}
+		v.mu.Lock()
+		room := v.span(written, min(partSize, v.size-written, v.room()))
+		v.mu.Unlock()
+		n, err := from.Read(room)
+		written += n
+		if errors.Is(err, io.EOF) {
+			err = io.ErrUnexpectedEOF
+		}
+		if err != nil && written < v.size {
+			return v.fail(err)
+		}
+		v.mu.Lock()
+		v.written = written
+		v.update()
+		v.mu.Unlock()
+	}
+	return nil
+}
+
+var errOverrun = errors.New("the other node has sent more than it may")
+
+// collect is Fill for the messages of the stream in which ctx runs, whose buffer is inFlight. The reader of the link copies
+// them into v. They count as read only when v has room for all that the peer may then send.
+func (v *Value) collect(ctx context.Context, s Sender) error {
+	defer s.begin(ctx, v)()
+	var unread atomic.Int64
+	isDue := make(chan struct{}, 1)
+	took := work.Divert(ctx, func(payload []byte) {
+		if isLast := v.add(payload); unread.Add(1) >= int64(inFlight.Size/2) || isLast {
+			wake(isDue)
+		}
+	})
+	for {
+		select {
+		case <-isDue:
+		case <-ctx.Done():
+			v.breakOff(context.Cause(ctx))
+		}
+		n := unread.Swap(0)
+		if err := v.awaitRoom(&s, inFlight.Size*pieceSize); err != nil {
+			return v.fail(err)
+		}
+		if v.hasArrived() {
+			return nil
+		}
+		for range n {
+			took()
+		}
+	}
+}
+
+// add appends the bytes of a message to v, and reports whether v takes no more. It does not block.
+func (v *Value) add(payload []byte) (isLast bool) {
+	piece, err := value.DecodeRaw(payload)
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	switch {
+	case v.err != nil || v.written == v.size:
+		return true
+	case err != nil:
+		v.err = err
+	case len(piece) > min(v.room(), v.size-v.written):
+		v.err = errOverrun
+	default:
+		for len(piece) > 0 {
+			n := copy(v.span(v.written, len(piece)), piece)
+			piece = piece[n:]
+			v.written += n
+		}
+	}
+	v.update()
+	return v.err != nil || v.written == v.size
+}
+
+// hasArrived reports whether all of v has arrived.
+func (v *Value) hasArrived() bool {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	return v.written == v.size
+}
+
+// awaitRoom returns when v has room for n more bytes, or for all that are missing.
+func (v *Value) awaitRoom(s *Sender, n int) error {
+	for {
+		v.mu.Lock()
+		v.needed = min(n, v.size-v.written)
+		if v.err != nil || v.room() >= v.needed {
+			defer v.mu.Unlock()
+			v.needed = 0
+			return v.err
+		}
+		left := min(s.Wait, firstWait+time.Duration(v.read/minRate)*time.Second) - s.waited
+		mustGrow := v.wantsAll || s.Wait > 0 && left <= 0
+		size := v.size - v.read
+		v.mu.Unlock()
+		if mustGrow {
+			return v.grow(s, size)
+		}
+		var timeout <-chan time.Time
+		if s.Wait > 0 {
+			timeout = time.After(left)
+		}
+		began := time.Now()
+		select {
+		case <-v.hasRoom:
+		case <-timeout:
+		}
+		s.waited += time.Since(began)
+	}
+}
+
+// grow replaces the ring with size bytes of memory, which are enough for all that the receiver has not got.
+func (v *Value) grow(s *Sender, size int) error {
+	if s.Reserve != nil {
+		if err := s.Reserve(size); err != nil {
+			return err
+		}
+	}
+	rest := make([]byte, size, size+spare)
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	for n := 0; v.read+n < v.written; {
+		n += copy(rest[n:], v.span(v.read+n, v.written-v.read-n))
+	}
+	v.buf, v.base = rest, v.read
+	return nil
+}

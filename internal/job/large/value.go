@@ -1,0 +1,212 @@
+package large
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+)
+
+const (
+	// Min is the size above which a value is worth passing on while it arrives.
+	Min = 2 << 20
+	// Window is how many bytes of a value are in memory while its receiver keeps up.
+	Window = 4 * partSize
+	// partSize is how many bytes a receiver gets at once: about 256 KiB. They fit into the processor's cache.
+	partSize = 8 * pieceSize
+	// partDelay is how long a receiver waits for a full part. It then gets less, so that it sees progress on a slow link.
+	partDelay = time.Second
+	// spare is the unused capacity of a whole value. A pool puts a header before it, and then needs no copy.
+	spare = 16
+)
+
+var windows = sync.Pool{New: func() any { return new([Window]byte) }}
+
+var (
+	errTaken  = errors.New("a part of the value has been passed on already")
+	errClosed = errors.New("the receiver of the value has left")
+)
+
+// A Value is a number of bytes on their way from one sender, who calls Fill or collect, to one receiver, who calls Copy or Whole.
+// It is safe for concurrent use.
+type Value struct {
+	size    int
+	hasData chan struct{} // A token wakes the receiver.
+	hasRoom chan struct{} // A token wakes the sender.
+	filled  chan struct{} // Closed when the sender is done.
+
+	mu sync.Mutex // Guards what follows.
+	// buf is a ring with the bytes from read to written. The byte number base is at its start. It grows once at most, and
+	// then has room for the rest.
+	buf                 []byte
+	base, read, written int
+	window              *[Window]byte // The first buf, until it is reused.
+	users               int           // How many calls may use window without mu.
+	needed              int           // How much room the sender waits for, or 0.
+	isTaken             bool          // Copy has been called.
+	wantsAll            bool          // Whole has been called.
+	err                 error         // Why the value has broken off, or nil.
+}
+
+// New returns an empty value that will have size bytes, which must be more than 0. The caller must fill it.
+func New(size int) *Value {
+	v := &Value{size: size, hasData: make(chan struct{}, 1), hasRoom: make(chan struct{}, 1), filled: make(chan struct{})}
+	v.window = windows.Get().(*[Window]byte)
+	v.buf = v.window[:]
+	v.users = 1
+	return v
+}
+
+// Size returns how many bytes v has in all.
+func (v *Value) Size() int { return v.size }
+
+// IsTaken reports whether Copy has been called, so that no other receiver can get v.
+func (v *Value) IsTaken() bool {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	return v.isTaken
+}
+
+// Close ends v, and makes the other methods fail. It does not wait, and may be called twice.
+func (v *Value) Close() { v.fail(errClosed) }
+
+// fail ends v because of err, unless it has ended. It returns the first such error.
+func (v *Value) fail(err error) error {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if v.err == nil {
+		v.err = err
+	}
+	v.update()
+	return v.err
+}
+
+// leave ends a use of the window.
+func (v *Value) leave() {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	v.users--
+	v.update()
+}
+
+// update wakes each side that can go on, and frees the memory of a value that has ended. mu is held.
+func (v *Value) update() {
+	if v.err != nil || v.written == v.size || !v.wantsAll && v.written-v.read >= partSize {
+		wake(v.hasData)
+	}
+	if v.err != nil || v.wantsAll || v.needed > 0 && v.room() >= v.needed {
+		wake(v.hasRoom)
+	}
+	if v.users > 0 || v.err == nil && v.read < v.size {
+		return
+	}
+	if v.window != nil {
+		windows.Put(v.window)
+	}
+	v.window, v.buf = nil, nil
+}
+
+func wake(c chan struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
+}
+
+// room returns how many more bytes fit into buf. mu is held.
+func (v *Value) room() int { return len(v.buf) - (v.written - v.read) }
+
+// span returns the part of buf that begins with the byte number from, and has up to n bytes. mu is held.
+func (v *Value) span(from, n int) []byte {
+	start := (from - v.base) % len(v.buf)
+	return v.buf[start:min(start+n, len(v.buf))]
+}
+
+// Copy passes v to write in parts, which write must not keep. It returns nil after the last one. Otherwise it ends v.
+func (v *Value) Copy(ctx context.Context, write func(part []byte) error) error {
+	v.mu.Lock()
+	wasTaken := v.isTaken
+	v.isTaken = true
+	v.users++
+	v.mu.Unlock()
+	defer v.leave()
+	if wasTaken {
+		return errTaken
+	}
+	for read := 0; read < v.size; {
+		part, err := v.awaitPart(ctx)
+		if err == nil {
+			err = write(part)
+		}
+		if err != nil {
+			_ = v.fail(err)
+			return err
+		}
+		read += len(part)
+		v.mu.Lock()
+		v.read = read
+		v.update()
+		v.mu.Unlock()
+	}
+	return nil
+}
+
+// awaitPart returns the next bytes for the receiver.
+func (v *Value) awaitPart(ctx context.Context) ([]byte, error) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	for least := min(partSize, v.size-v.read); v.err == nil && ctx.Err() == nil && v.written-v.read < least; {
+		v.mu.Unlock()
+		select {
+		case <-v.hasData:
+		case <-ctx.Done():
+		case <-time.After(partDelay):
+			least = 1
+		}
+		v.mu.Lock()
+	}
+	switch {
+	case ctx.Err() != nil:
+		return nil, context.Cause(ctx)
+	case v.err != nil:
+		return nil, v.err
+	}
+	return v.span(v.read, min(partSize, v.written-v.read)), nil
+}
+
+// Whole waits for all of v, and returns it. It may be called again, and Copy may follow it.
+func (v *Value) Whole(ctx context.Context) ([]byte, error) {
+	v.mu.Lock()
+	if v.isTaken {
+		v.mu.Unlock()
+		return nil, errTaken
+	}
+	v.wantsAll = true
+	v.window = nil // The caller may keep it.
+	v.update()
+	v.mu.Unlock()
+	if err := v.wait(ctx); err != nil {
+		return nil, err
+	}
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if v.err != nil {
+		return nil, v.err
+	}
+	return v.buf[:v.size], nil
+}
+
+// wait returns nil when all of v has arrived, or else why it will not.
+func (v *Value) wait(ctx context.Context) error {
+	select {
+	case <-v.filled:
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if v.written == v.size {
+		return nil
+	}
+	return v.err
+}
