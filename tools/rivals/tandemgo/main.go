@@ -2,6 +2,8 @@
 //
 //	tandem-rival work         is a worker of a pool
 //	tandem-rival queue URL    queues a run there for each byte that arrives at the port 7000, and then returns that byte
+//
+// It is a module of its own, like the program of a user.
 package main
 
 import (
