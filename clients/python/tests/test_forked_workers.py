@@ -43,7 +43,7 @@ def app_with(tmp_path, monkeypatch):
     sys.modules.pop("odd_fork", None)
 
 
-@pytest.mark.parametrize("definition", ["@app.function\ndef one(): pass"])
+@pytest.mark.parametrize("definition", ["@app.function\ndef one(): pass", "@app.entity\nclass A:\n def one(_): pass"])
 def test_an_open_connection_is_refused_at_the_start(command, app_with, definition):
     with socket.create_server(("127.0.0.1", 0)) as server:
         module = app_with(f"DATABASE = socket.create_connection({server.getsockname()})", definition)

@@ -40,7 +40,12 @@ func (s *Set) open(ctx context.Context, name string, cfg pool.Config) (*poolActo
 		if cfg.PerKey {
 			p.keys = &keyedPool{}
 			full.Hold = p.keys.holdWith(s.Hold)
-			p.keys.Keyed, err = pool.NewKeyed(full, log, &s.byActor)
+			if p.keys.Keyed, err = pool.NewKeyed(full, log, &s.byActor); err != nil {
+				return err
+			}
+			if err = p.keys.Preload(ctx); err != nil {
+				err = errors.Join(err, p.keys.Close(ctx, err))
+			}
 		} else {
 			p.pool, err = pool.Start(ctx, full, log)
 		}
