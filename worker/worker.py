@@ -552,7 +552,7 @@ class _Input:
 
 
 class _Arrival:
-    """The raw bytes of a value, which may come in parts. They fill the views of a generator, which returns the value."""
+    """The raw bytes of a value, which may come in parts. They fill the views of a generator that returns the value."""
 
     def __init__(self, views: Generator[memoryview, None, Any]) -> None:
         self.views = views

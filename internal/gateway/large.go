@@ -62,12 +62,17 @@ func (b *body) beginUpload(to *reply, r *http.Request) error {
 	from.Hurry()
 	u := &arrival{value: large.New(int(r.ContentLength))}
 	to.upload = u
-	u.wg.Go(func() { u.receive(to.j, start, from) }) // Ends with the body, whose pace is limited.
+	wait := large.MaxWait
+	if timeout, _, _ := web.RequestTimeout(r.Header); timeout > 0 { // A client stops sending when its time is up.
+		wait = max(1, min(wait, timeout/4))
+	}
+	u.wg.Go(func() { u.receive(to.j, start, from, wait) }) // Ends with the body, whose pace is limited.
 	return nil
 }
 
-// receive reads the body to its end, even if the job has ended. Clients expect no answer before that.
-func (u *arrival) receive(j *job.Job, start []byte, from *budget.Upload) {
+// receive reads the body to its end, even if the job has ended. Clients expect no answer before that. wait is that of
+// [large.Sender].
+func (u *arrival) receive(j *job.Job, start []byte, from *budget.Upload, wait time.Duration) {
 	broken := func(err error) error {
 		if err != nil && !errors.Is(err, io.EOF) {
 			u.err = err
@@ -80,7 +85,7 @@ func (u *arrival) receive(j *job.Job, start []byte, from *budget.Upload) {
 		return n, broken(err)
 	})
 	reserve := func(size int) error { return broken(from.Resize(int64(size))) }
-	err := u.value.Fill(context.Background(), io.MultiReader(bytes.NewReader(start), rest), large.Sender{Wait: large.MaxWait, Reserve: reserve})
+	err := u.value.Fill(context.Background(), io.MultiReader(bytes.NewReader(start), rest), large.Sender{Wait: wait, Reserve: reserve})
 	if err != nil && u.err == nil {
 		_, _ = io.Copy(io.Discard, rest) // It sets u.err.
 	}
