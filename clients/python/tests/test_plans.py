@@ -56,6 +56,8 @@ def tree(r, depth=3):
 
 
 def untyped(r):
+    if r.random() < 0.2:
+        return r.choice([r.randbytes(1), {"a": r.randbytes(1), "b": [r.randbytes(1)]}])
     return r.choice([None, 1, "é", 0.5, [1, {"a": (True,)}], {1: 2}, {"$set": []}, {"$fields.note": {}, "a": 1}])
 
 
@@ -337,6 +339,11 @@ def test_a_class_may_have_aliases_in_only_one_place():
     loud = pydantic.create_model("Loud", __config__={"alias_generator": str.upper}, tree=(Tree, ...))
     quiet = pydantic.create_model("Quiet", tree=(Tree, ...))
     assert_agree(both(tuple[loud, quiet]), (loud.model_construct(tree=Tree(1)), quiet(tree=Tree(1))))
+
+
+@pytest.mark.parametrize("kind", [bytes, Any])
+def test_parts_keep_their_order(kind):
+    assert_agree(both(list[tuple[kind, kind]]), [(b"a", b"b"), (b"c", b"d")])
 
 
 def test_deep_values_and_cycles_fail_as_before():

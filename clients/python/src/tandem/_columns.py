@@ -189,13 +189,15 @@ class Choice(Node):
 
 
 class Untyped(Node):
-    """Any, with a value that is like JSON."""
+    """Any, with a value that is like JSON, except for tuples and bytes."""
 
     plain = JSON_SCALARS
 
     def write(self, column: Column, walk: Walk) -> Column:
         _require_like_json(column, walk.depth)
-        data: Column = _tagged.write(column, [])
+        count = len(walk.parts)
+        data: Column = _tagged.write(column, walk.parts)
+        require(count in (walk.first_part, len(walk.parts)))  # As for Bytes.
         return data
 
     def read(self, column: Column, walk: Walk) -> Column:
@@ -205,13 +207,13 @@ class Untyped(Node):
 def _require_like_json(items: Collection[Any], depth: int) -> None:
     require(depth < _MAX_DEPTH)
     for item in items:
-        if (kind := type(item)) in JSON_SCALARS:
+        if (kind := type(item)) in _tagged.SIMPLE:
             continue
         if kind is dict and _KEYS.issuperset(map(type, item)):
             item = item.values()
         elif kind is not list and kind is not tuple:
             raise Unusual
-        if not JSON_SCALARS.issuperset(map(type, item)):
+        if not _tagged.SIMPLE.issuperset(map(type, item)):
             _require_like_json(item, depth + 1)
 
 
