@@ -24,7 +24,8 @@ const (
 	firstWait = time.Second
 )
 
-func subject(realm string) string {
+// Subject returns the subject at which registrars tell the address.
+func Subject(realm string) string {
 	return namespace.Of(cmp.Or(realm, identity.DefaultRealm)) + "api.dashboard"
 }
 
@@ -46,7 +47,7 @@ func Serve(bus hedge.Bus, realm string, a Address) error {
 	}
 	text, err := json.Marshal(told)
 	if err == nil {
-		_, err = hedge.Serve(bus, subject(realm), 1, func([]byte) []byte { return text })
+		_, err = hedge.Serve(bus, Subject(realm), 1, func([]byte) []byte { return text })
 	}
 	return err
 }
@@ -81,7 +82,7 @@ func ask(ctx context.Context, bus hedge.Bus, realm string) Address {
 	ctx, stop := context.WithTimeout(ctx, askTimeout)
 	defer stop()
 	var a answer
-	text, err := hedge.Ask(ctx, bus, subject(realm), nil, slow)
+	text, err := hedge.Ask(ctx, bus, Subject(realm), nil, slow)
 	if err != nil || json.Unmarshal(text, &a) != nil || a.Place != "" && a.Place != address.LoopbackID() {
 		return Address{}
 	}

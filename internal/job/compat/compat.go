@@ -14,6 +14,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/namespace"
 	"github.com/tandem-actors/tandem/internal/base/release"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
+	"github.com/tandem-actors/tandem/internal/base/weblink"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 )
 
@@ -40,6 +41,10 @@ func HasOldRegistrars(ctx context.Context, bus release.Bus, realm string) bool {
 	}
 	lists := func() bool {
 		return ask(namespace.Of(cmp.Or(realm, identity.DefaultRealm))+"api.list", []byte(`{"name": "nobody"}`)) == nil
+	}
+	// A registrar that has just started leaves requests about the queue without an answer, but has a dashboard.
+	if ask(weblink.Subject(realm), nil) == nil {
+		return false
 	}
 	// The second round rules out a registrar that starts or stops.
 	return lacksQueue() && lists() && sleep.For(ctx, settleTime) == nil && lacksQueue() && lists()

@@ -30,11 +30,15 @@ func TestHasOldRegistrars_needsProof(t *testing.T) {
 		"no dispatcher":       {"queue": {silence, silence}, "list": {nil, nil}},
 		"in a user's program": {"queue": {nobody, nobody}, "list": {nobody, nobody}},
 		"starting":            {"queue": {nobody, silence}, "list": {nil, nil}},
+		"with a dashboard":    {"dashboard": {nil}},
 		"stopping":            {"queue": {nobody, nobody}, "list": {nil, nobody}},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			bus := busFunc(func(_ context.Context, subject string, _ []byte) ([]byte, error) {
 				_, api, _ := strings.Cut(subject, ".api.")
+				if api == "dashboard" && answers[api] == nil {
+					return nil, nobody
+				}
 				err := answers[api][0]
 				answers[api] = answers[api][1:]
 				return nil, err
