@@ -19,13 +19,14 @@ import (
 	"github.com/tandem-actors/tandem/internal/command/appcode"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/command/settings"
+	"github.com/tandem-actors/tandem/internal/job/pool"
 )
 
 // importTimeout is how long Python may take to import an app. Some modules load a model at their top.
 const importTimeout = 10 * time.Minute
 
-// maxCode bounds the report of an app's code, which has all of its own modules.
-const maxCode = 256 << 20
+// maxSettings bounds the settings of an app together with the report of its code, which has all of its own modules.
+const maxSettings = settings.MaxJSON + 256<<20
 
 const hintInstall = "install the package tandem-actors for that Python, see docs/install.md; or name another with --python"
 
@@ -74,26 +75,52 @@ func findPython(flag, self, active string) python {
 }
 
 // askSettings returns the settings of the named app as JSON. If that fails, Python's explanation goes to stderr. Its other
-// output is dropped, because each worker prints the same when it imports the app. code may be nil, and may come with an error.
-func (p python) askSettings(ctx context.Context, app string, stderr io.Writer) (text []byte, code *appcode.Code, err error) {
+// output is dropped, unless it becomes a worker, because each worker prints the same when it imports the app. code and early
+// may be nil, and may come with an error.
+func (a *apps) askSettings(ctx context.Context, p python, app string, stderr io.Writer) (text []byte, code *appcode.Code, early *pool.Early, err error) {
 	limited, stop := context.WithTimeoutCause(ctx, importTimeout, fmt.Errorf("it was not imported within %v", importTimeout))
 	defer stop()
-	out, errOut := &tailBuffer{max: settings.MaxJSON + maxCode}, &tailBuffer{max: 64 << 10}
+	out, errOut := &tailBuffer{max: maxSettings}, &tailBuffer{max: 64 << 10}
+	command, env := []string{p.path, "-m", "tandem", "settings", app}, []string{"TANDEM_CODE_REPORT=1"}
+	var exit process.Exit
+	if a.early == nil {
+		exit, err = runToEnd(limited, process.Command{Path: command[0], Args: command[1:], Env: env, Stdout: out, Stderr: errOut})
+	} else if early, err = a.early.start(limited, command, env, a.concurrency, out, errOut); err == nil {
+		exit = early.Exit()
+		if len(early.Settings) > 0 { // Older packages print them, and so does Python behind a launcher that closes descriptors.
+			out.data, early.Settings = early.Settings, nil
+		}
+	}
+	switch {
+	case err == nil:
+		text, code, err = p.readSettings(app, exit, out.data, strings.TrimSpace(string(errOut.data)), stderr)
+		return text, code, early, err
+	case limited.Err() != nil:
+		return nil, nil, nil, fmt.Errorf("app %s: %w", app, context.Cause(limited))
+	}
+	return nil, nil, nil, fmt.Errorf("app %s: run Python %v: %w", app, p, err)
+}
+
+// runToEnd runs a program, and kills it when ctx is done.
+func runToEnd(ctx context.Context, command process.Command) (exit process.Exit, err error) {
 	group := process.NewGroup()
-	defer func() { err = errors.Join(err, group.Close(limited)) }()
-	command := process.Command{Path: p.path, Args: []string{"-m", "tandem", "settings", app}, Env: []string{"TANDEM_CODE_REPORT=1"}, Stdout: out, Stderr: errOut}
+	defer func() { err = errors.Join(err, group.Close(ctx)) }()
 	command.Restrictions = new(process.Restrictions) // Like a worker, it must not inherit the right to change its user.
-	tree, err := group.StartTree(limited, command)
+	tree, err := group.StartTree(ctx, command)
 	if err != nil {
-		return nil, nil, fmt.Errorf("app %s: start Python %v: %w", app, p, err)
+		return exit, err
 	}
 	select {
 	case <-tree.Done():
-	case <-limited.Done():
-		return nil, nil, fmt.Errorf("app %s: %w", app, context.Cause(limited))
+		return tree.Exit(), nil
+	case <-ctx.Done():
+		return exit, context.Cause(ctx)
 	}
-	exit, explanation := tree.Exit(), strings.TrimSpace(string(errOut.data))
-	for line := range bytes.SplitSeq(out.data, []byte("\n")) { // Imports may print, too.
+}
+
+// readSettings is the second half of askSettings. out and explanation are the standard output and error of Python.
+func (p python) readSettings(app string, exit process.Exit, out []byte, explanation string, stderr io.Writer) (text []byte, code *appcode.Code, err error) {
+	for line := range bytes.SplitSeq(out, []byte("\n")) { // Imports may print, too.
 		switch {
 		case bytes.HasPrefix(line, []byte(`{"`)):
 			text = line

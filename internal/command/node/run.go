@@ -158,7 +158,14 @@ func addRunner(cmd *cobra.Command) *runner {
 func (r *runner) run(cmd *cobra.Command) error {
 	reloads := newReloader(r, cmd)
 	defer reloads.close()
-	var err error
+	err := r.meetParent()
+	if err != nil {
+		return err
+	}
+	if len(r.apps.names) > 0 && !r.watchesCode { // With --reload, workers import a snapshot.
+		r.apps.early = newEarlyWorkers()
+		defer r.apps.early.close(cmd.Context())
+	}
 	if reloads.initial, err = r.load(cmd); err != nil {
 		return err
 	}
@@ -168,9 +175,8 @@ func (r *runner) run(cmd *cobra.Command) error {
 	return r.runLoaded(cmd, reloads)
 }
 
-// runLoaded is run after the settings have been read. The HTTP server starts first, so that /livez answers while the node joins.
-func (r *runner) runLoaded(cmd *cobra.Command, reloads *reloader) (err error) {
-	ctx := cmd.Context()
+// meetParent takes what systemd or node local has passed to this process. Apps must not inherit that.
+func (r *runner) meetParent() error {
 	r.systemd = drain.TakeSystemd()
 	if r.child {
 		answer, err := joinParent()
@@ -179,6 +185,12 @@ func (r *runner) runLoaded(cmd *cobra.Command, reloads *reloader) (err error) {
 		}
 		r.ready = answerWith[childReady](answer)
 	}
+	return nil
+}
+
+// runLoaded is run after the settings have been read. The HTTP server starts first, so that /livez answers while the node joins.
+func (r *runner) runLoaded(cmd *cobra.Command, reloads *reloader) (err error) {
+	ctx := cmd.Context()
 	log := cmp.Or(r.hosting.log, cli.NewLogger(cmd.ErrOrStderr(), r.level))
 	if r.watchesCode && !r.child {
 		out := newPrinter(cmd.ErrOrStderr())
@@ -343,9 +355,11 @@ func (r *runner) spawn(ctx context.Context, n *cluster.Node, pools *poolset.Set,
 	r.pools.WarnOfKeys(r.keys, r.credentials, log)
 	limited, cancel := context.WithTimeout(ctx, startTimeout+r.pools.StartTimeout())
 	defer cancel()
+	pools.Early = r.apps.early.fitting(ctx, r.pools)
 	if err := pools.Start(limited, r.pools); err != nil {
 		return err
 	}
+	r.apps.early.close(ctx)
 	announce := func(ctx context.Context) error { return r.announcer.Set(ctx, n, r.apps.announcements) }
 	if err := pools.Register(announce); err != nil {
 		return err

@@ -45,6 +45,8 @@ type Set struct {
 	Hold func(context.Context) error
 	// TakeLent fetches the queued runs that jobs wait for; see [lend.Offer]. If it is nil at Start, jobs lend nothing.
 	TakeLent func(lend.Loan, lend.Hold)
+	// Early has the first workers of some of the pools that Start starts, by name. The caller closes them after Start.
+	Early map[string]*pool.Early
 
 	node     *cluster.Node
 	log      *slog.Logger

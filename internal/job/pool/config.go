@@ -165,6 +165,8 @@ type Config struct {
 	Waits *lend.Table `yaml:"-"`
 	// Hold is called before a job for a worker is queued, and may delay or refuse it. It may be nil.
 	Hold func(context.Context) error `yaml:"-"`
+	// Early becomes the first worker. The caller has checked that it fits. It may be nil.
+	Early *Early `yaml:"-"`
 	// MeterProvider gets the pool's metrics. If nil, the global one of OpenTelemetry does.
 	MeterProvider metric.MeterProvider `yaml:"-"`
 }

@@ -34,6 +34,7 @@ type proc struct {
 	slot    int
 	cfg     *settings
 	link                   // Zero until it is started.
+	early   *Early         // It is nil unless the process has started before its pool.
 	adapter sync.WaitGroup // With the protocol HTTP or MCP, the goroutine at the other end of link.
 	stderr  output.Tail
 	router  output.Router
@@ -68,23 +69,37 @@ type proc struct {
 	isCPUDue bool // See countCPUAfter.
 }
 
+// newProc returns a proc that has no process yet. Unless isWorker is set, it is a program for one job.
+func newProc(cfg *settings, isWorker bool) *proc {
+	w := &proc{cfg: cfg, jobs: map[uint64]*job{}}
+	if isWorker {
+		w.router.Secret = rand.Text()
+		w.router.IsShared = cfg.Concurrency > 1 || cfg.Protocol == HTTP || cfg.Protocol == MCP // Servers also log after they have answered.
+		w.stderr.Secret = w.router.MarkPrefix()
+	}
+	return w
+}
+
 // has reports whether w has announced a feature.
 func (w *proc) has(f worker.Feature) bool { return slices.Contains(w.features, f) }
 
 // start starts the worker that o describes. If j is not nil, the worker is a program for that job only. mu is held.
 func (p *Pool) start(o scheduler.Order, j *job) {
 	ctx, stop := context.WithCancel(context.Background())
-	w := &proc{id: o.Worker, slot: o.Slot, cfg: p.config(), stop: stop, stopping: ctx.Done(), jobs: map[uint64]*job{}}
+	cfg := p.config()
 	if o.Trial {
-		w.cfg = p.trial
+		cfg = p.trial
 	}
+	w := cfg.Early.take(o.Slot, cfg)
+	if w == nil {
+		w = newProc(cfg, j == nil)
+	}
+	w.id, w.slot = o.Worker, o.Slot
+	w.cfg = cfg
+	w.stop, w.stopping = stop, ctx.Done()
 	w.killCtx, w.kill = context.WithCancel(p.killCtx)
 	p.workers[w.id] = w
-	if j == nil {
-		w.router.Secret = rand.Text()
-		w.router.IsShared = w.cfg.Concurrency > 1 || w.cfg.Protocol == HTTP || w.cfg.Protocol == MCP // Servers also log after they have answered.
-		w.stderr.Secret = w.router.MarkPrefix()
-	} else {
+	if j != nil {
 		w.jobs[j.id] = j
 		j.worker = w
 		j.began = time.Now()
@@ -124,6 +139,9 @@ func (p *Pool) runWorker(ctx context.Context, w *proc) {
 		w.exit = p.end(w)
 		reader.Wait()
 		_ = w.out.Close()
+	}
+	if w.early != nil {
+		w.early.gone()
 	}
 	p.mu.Lock()
 	if w.failure != nil {

@@ -22,6 +22,7 @@ class Connection:
     """It has one client for blocking code, and one for each event loop."""
 
     is_worker = False  # Whether this process serves an app.
+    may_serve = False  # Whether it may become such a process.
 
     def __init__(self, max_calls: int = 256, **arguments: Any) -> None:
         if max_calls < 1:
@@ -30,7 +31,8 @@ class Connection:
         self._blocking: AsyncClient | None = None
         self._local: Saved | None = None  # The cluster of `tandem local`, if a client has found that.
         self._loops: dict[asyncio.AbstractEventLoop, OnLoop] = {}
-        if not self.is_worker:  # A child that is forked while another thread imports them would wait for that forever.
+        # A child that is forked while another thread imports them would wait for that forever.
+        if not self.is_worker and not self.may_serve:
             from . import _blocking, _calls, _handle  # noqa: F401
 
     def _arguments(self) -> dict[str, Any]:
