@@ -172,6 +172,8 @@ func (s *Set) launch(name string, cfg pool.Config, start func(pool.Config, *slog
 		return nil
 	case isRights:
 		return cli.Errorf(cli.Failed, hintRights, "%w", err)
+	case errors.Is(err, pool.ErrFork):
+		return cli.Errorf(cli.Failed, `see "Forked workers" in docs/pools.md`, "%w", err)
 	case cfg.Protocol == pool.HTTP:
 		return cli.Errorf(cli.Failed, `docs/workers.md says what a server must do, under "HTTP servers"`, "%w", err)
 	case cfg.Protocol == pool.MCP:

@@ -24,8 +24,11 @@ const (
 	featureFork = worker.Feature("fork")
 )
 
-var errCannotFork = errors.New("fork: the program cannot fork workers; that takes Python, with the package tandem or the worker.py of this release " +
-	"(node worker helper python prints it); update it, or leave fork out")
+// ErrFork is matched by the error of a program that works only without [Config].Fork.
+var ErrFork = errors.New("fork")
+
+var errCannotFork = fmt.Errorf("%w: the program cannot fork workers; that takes Python, with the package tandem or the worker.py of this release "+
+	"(node worker helper python prints it); update it, or leave fork out", ErrFork)
 
 // checkFork reports the settings that contradict Fork.
 func (c Config) checkFork(wrong func(format string, args ...any)) {
@@ -193,14 +196,14 @@ func (f *forker) start(p *parentProc, w *proc) error {
 	case err != nil:
 		return err
 	case hello.Kind == worker.KindError:
-		return fmt.Errorf("fork: %.2000s", hello.Message)
+		return fmt.Errorf("%w: %.2000s", ErrFork, hello.Message)
 	case hello.Kind != worker.KindHello || !slices.Contains(hello.Features, featureFork):
 		return errCannotFork
 	case p.process.HasFiles():
-		return errors.New("fork: the program has left files in its temporary directory, which its workers would not have; create them in setup, or leave fork out")
+		return fmt.Errorf("%w: the program has left files in its temporary directory, which its workers would not have; create them in setup, or leave fork out", ErrFork)
 	}
 	if err = p.process.Release(ctx); errors.Is(err, process.ErrNotAlone) {
-		return fmt.Errorf("fork: %w, which its workers would share; start that in setup, or leave fork out", err)
+		return fmt.Errorf("%w: %w, which its workers would share; start that in setup, or leave fork out", ErrFork, err)
 	}
 	return err
 }

@@ -208,6 +208,9 @@ def work(part: str, sources: Sequence[str]) -> None:
         if not (kind := app._kinds.get(cls)):
             raise NoApp(f"importing {sources[0]} gives the app {name} no entity {cls}: define it at the top level")
         endpoints, setup, teardown = kind.endpoints, kind.start, kind.end
+    if "TANDEM_WORKER_FORK" in os.environ:
+        for endpoint in endpoints.values():
+            endpoint.signature  # noqa: B018 # Otherwise each forked worker would make it, and import what that takes.
     helper()._worker.receive_bytes = receive
     helper().serve(*(endpoint.handler for endpoint in endpoints.values()), setup=setup, teardown=teardown, binary=True)
 
