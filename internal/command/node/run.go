@@ -26,6 +26,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/gateway"
 	"github.com/tandem-actors/tandem/internal/gateway/apptools"
 	"github.com/tandem-actors/tandem/internal/gateway/mcptool"
+	"github.com/tandem-actors/tandem/internal/job/large"
 	"github.com/tandem-actors/tandem/internal/job/pool"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs/runlog"
@@ -73,6 +74,8 @@ type runner struct {
 
 	watchesCode bool                        // whether a change of the workers' code causes a reload
 	hold        func(context.Context) error // waits for such a reload; nil without watchesCode
+
+	values large.Carrier // of the gateways and pools
 
 	isOwnUserOnly bool // whether the gateway refuses the other users of this machine
 
@@ -257,6 +260,7 @@ func (r *runner) runLoaded(cmd *cobra.Command, reloads *reloader) (err error) {
 // gatewayConfig returns what the settings say about the gateway.
 func (r *runner) gatewayConfig() gateway.Config {
 	return gateway.Config{
+		Values:  &r.values,
 		MaxBody: int64(r.message), MaxMemory: int64(r.memory), MemoryLimit: memlimit.Get(), OwnerRequests: r.ownerRequests, OwnerMemory: int64(r.ownerMemory),
 		Insecure: r.insecure, Origins: r.origins, Open: r.hosting.Open, Tools: r.offeredTools(), Hold: r.hold,
 		// Where apps are tried out, users must share what they will share on a server.
@@ -295,6 +299,7 @@ func (r *runner) offeredTools() mcptool.Set {
 func (r *runner) serve(ctx context.Context, n *cluster.Node, f *httpServer, reloads *reloader, log *slog.Logger, abort <-chan struct{}) error {
 	pools := poolset.New(n, log)
 	pools.Hold = r.hold
+	pools.Values = &r.values
 	defer r.serveJobs(n, pools, log)()
 	manager, err := r.newManager(n, pools, log)
 	if err != nil {

@@ -156,6 +156,7 @@ func (s *Set) launch(name string, cfg pool.Config, start func(pool.Config, *slog
 	cfg.MaxMessage = s.node.MaxMessage()
 	cfg.Jobs = s.jobs
 	cfg.Waits = s.waits
+	cfg.Values = s.Values
 	cfg.Grants = s.Grants
 	cfg.Hold = s.Hold
 	cfg.Early = s.Early[name]

@@ -20,6 +20,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/base/work"
 	"github.com/tandem-actors/tandem/internal/job/grant"
+	"github.com/tandem-actors/tandem/internal/job/large"
 	"github.com/tandem-actors/tandem/internal/job/lend"
 	"github.com/tandem-actors/tandem/internal/job/parent"
 	"github.com/tandem-actors/tandem/internal/job/pool"
@@ -47,6 +48,8 @@ type Set struct {
 	TakeLent func(lend.Loan, lend.Hold)
 	// Early has the first workers of some of the pools that Start starts, by name. The caller closes them after Start.
 	Early map[string]*pool.Early
+	// Values passes large arguments and results on while they arrive. It may be nil. Start offers it.
+	Values *large.Carrier
 
 	node     *cluster.Node
 	log      *slog.Logger
@@ -121,6 +124,11 @@ func (s *Set) Start(ctx context.Context, configs Configs) (err error) {
 	}
 	if err := tied.Offer(n); err != nil {
 		return err
+	}
+	if s.Values != nil {
+		if err := s.Values.Offer(n, func(actor identity.UUID) int { return s.Find(actor).FetchLimit() }); err != nil {
+			return err
+		}
 	}
 	if s.TakeLent != nil {
 		if s.waits, err = lend.Offer(n, s.TakeLent); err != nil {

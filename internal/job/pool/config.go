@@ -22,6 +22,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/spread"
 	jobs "github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/grant"
+	"github.com/tandem-actors/tandem/internal/job/large"
 	"github.com/tandem-actors/tandem/internal/job/lend"
 	"github.com/tandem-actors/tandem/internal/job/parent"
 	"github.com/tandem-actors/tandem/internal/job/pool/httpworker"
@@ -163,6 +164,8 @@ type Config struct {
 	Grants *grant.Table `yaml:"-"`
 	// Waits lets jobs lend their places. It may be nil.
 	Waits *lend.Table `yaml:"-"`
+	// Values passes large arguments and results on while they arrive. It may be nil.
+	Values *large.Carrier `yaml:"-"`
 	// Hold is called before a job for a worker is queued, and may delay or refuse it. It may be nil.
 	Hold func(context.Context) error `yaml:"-"`
 	// Early becomes the first worker. The caller has checked that it fits. It may be nil.

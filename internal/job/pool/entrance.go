@@ -106,7 +106,7 @@ func (s served) acceptCall(ctx context.Context, arg value.Undecoded) (payload, e
 
 // acceptJob runs a job unless the entrance drains. opener is nil for a call.
 func (s served) acceptJob(ctx context.Context, opener *child, sent value.Undecoded) (payload, error) {
-	arg, err := decode(sent)
+	arg, err := s.decodeArgument(sent, opener)
 	if err != nil {
 		return null, badArgument(s.name, err)
 	}

@@ -68,6 +68,7 @@ type job struct {
 	began    time.Time // When it got the worker.
 	isShared bool      // The worker has had another job at the same time.
 	answer   *answer   // The worker's report of the job's end, or nil.
+	delivery *delivery // Set if its result is large.
 	askedAt  time.Time // When the pool decided to send the worker a cancel, or zero.
 	complete bool      // The answer came before the pool asked the worker to end the job.
 	settled  bool      // The answer is being passed to the machine, so a cancel comes too late.
@@ -150,7 +151,7 @@ func (p *Pool) schedule(j *job) error {
 	j.endActive = func() {}
 	j.output = ctx
 	j.endOutput = func() {}
-	if j.stream != nil || j.program != nil { // A plain call has no messages, and is faster without these contexts.
+	if j.stream != nil || j.program != nil || j.arg.IsKept { // A plain call has no messages, and is faster without these contexts.
 		j.active, j.endActive = context.WithCancel(ctx)
 		defer j.endActive()
 		j.output, j.endOutput = context.WithCancel(context.WithoutCancel(ctx))
@@ -228,6 +229,12 @@ func (j *job) failure(err error) error {
 // callWorker sends j to w, and returns when the machine has ended j and the opener has got its output.
 func (p *Pool) callWorker(w *proc, j *job) {
 	call, err := j.callFrame(w)
+	if err == nil && j.arg.IsKept {
+		if call, err = p.fetchArgument(w, j); err != nil {
+			p.endUnsent(w, j, err)
+			return
+		}
+	}
 	if err == nil {
 		err = j.armWorker(w)
 	}
@@ -277,6 +284,7 @@ func (p *Pool) callWorker(w *proc, j *job) {
 		j.fail(j.answer.err)
 		j.noteTimeout()
 	}
+	j.awaitDelivery(w)
 }
 
 // label returns the ids that the log lines of j have.

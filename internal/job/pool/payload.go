@@ -100,22 +100,16 @@ func (w *proc) messageFrame(job uint64, sent value.Undecoded) (*worker.Frame, er
 
 // valueOf returns the value of a message or result frame about j, in the form in which the caller gets it. An
 // error means that w has violated the protocol.
-//
-// The pool does not know which type a caller expects. Only a []byte or JSON can be decoded from raw bytes, while
-// base64 text also fits a string or an interface. So bytes that a JSON frame could have carried stand for their
-// base64, and their callers need not care which features the worker has. Larger ones are only bytes.
 func (w *proc) valueOf(j *job, f *worker.Frame) (payload, error) {
-	fits := func(size int) bool { return value.PayloadSize(size) <= w.cfg.MaxMessage }
 	if f.Bytes != nil {
-		size := value.Base64Size(len(f.Bytes))
-		return payload{Bytes: f.Bytes, AsBase64: size <= worker.MaxFrame && fits(size)}, nil
+		return w.bytesOf(f.Bytes), nil
 	}
 	if len(f.Value) == 0 && f.Kind == worker.KindResult {
 		return null, nil
 	}
 	// Some handlers return their bytes as base64 text. Decoding it here lets them reach MaxMessage too, and saves
 	// copies of the text for a caller that has sent bytes.
-	if size := len(f.Value); !fits(size) || size > worker.MaxFrame && j.arg.Bytes != nil {
+	if size := len(f.Value); !w.fits(size) || size > worker.MaxFrame && (j.arg.Bytes != nil || j.arg.IsKept) {
 		if data, ok := value.JSON(f.Value).TakeBase64(); ok {
 			return payload{Bytes: data}, nil
 		}
@@ -126,3 +120,16 @@ func (w *proc) valueOf(j *job, f *worker.Frame) (payload, error) {
 	}
 	return payload{JSON: text}, nil
 }
+
+// bytesOf is valueOf for raw bytes.
+//
+// The pool does not know which type a caller expects. Only a []byte or JSON can be decoded from raw bytes, while
+// base64 text also fits a string or an interface. So bytes that a JSON frame could have carried stand for their
+// base64, and their callers need not care which features the worker has. Larger ones are only bytes.
+func (w *proc) bytesOf(raw []byte) payload {
+	size := value.Base64Size(len(raw))
+	return payload{Bytes: raw, AsBase64: size <= worker.MaxFrame && w.fits(size)}
+}
+
+// fits reports whether JSON of that size fits into a message of the node.
+func (w *proc) fits(size int) bool { return value.PayloadSize(size) <= w.cfg.MaxMessage }

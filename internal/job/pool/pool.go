@@ -32,6 +32,8 @@ type Pool struct {
 	trackers sync.Map   // Maps a [sender] to its [*Tracker].
 	key      *keyWorker // nil unless the pool runs one key of a [Keyed], which then owns group and meter.
 
+	fetchLimit atomic.Int64 // See FetchLimit.
+
 	mu       sync.Mutex // Guards what follows.
 	machine  *scheduler.Machine
 	trial    *settings // The settings that wait for their first worker, or nil.

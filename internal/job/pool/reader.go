@@ -3,6 +3,7 @@ package pool
 import (
 	"errors"
 	"fmt"
+	"io"
 	"slices"
 
 	"github.com/tandem-actors/tandem/internal/base/process"
@@ -40,8 +41,11 @@ func (a *answer) outcome() scheduler.Outcome {
 // read passes the frames of w to its jobs and to the machine, until w closes its pipe or violates the protocol.
 // It goes on while w is being stopped, so that openers get the last messages of their jobs.
 func (p *Pool) read(w *proc) {
-	for f := new(worker.Frame); ; {
-		size, err := w.conn.ReadInto(f)
+	p.noteParts(w)
+	f := new(worker.Frame)
+	divert := func(raw io.Reader, size int) bool { return p.divertResult(w, f, raw, size) }
+	for {
+		size, err := w.conn.ReadDiverting(f, divert)
 		if err == nil {
 			w.widenFor(size)
 			err = p.route(w, f, size)

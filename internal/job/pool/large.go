@@ -1,0 +1,153 @@
+package pool
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/tandem-actors/tandem/internal/base/value"
+	"github.com/tandem-actors/tandem/internal/job/large"
+	"github.com/tandem-actors/tandem/internal/job/pool/scheduler"
+	"github.com/tandem-actors/tandem/worker"
+)
+
+// This file passes large values between callers and workers while they arrive. See package large.
+
+// sharedWait replaces [large.MaxWait] for a worker with several jobs, whose other frames wait behind a result.
+const sharedWait = 100 * time.Millisecond
+
+// FetchLimit returns the size of the largest argument that a caller should keep for p to fetch, or 0. p may be nil.
+func (p *Pool) FetchLimit() int {
+	if p == nil {
+		return 0
+	}
+	return int(p.fetchLimit.Load())
+}
+
+// noteParts sets FetchLimit for w, which has become ready. An upload that breaks off cancels its job, so only workers
+// that outlast a cancel get one.
+func (p *Pool) noteParts(w *proc) {
+	limit := 0
+	if w.cfg.Values != nil && w.has(worker.FeatureParts) && w.checksProcesses {
+		limit = w.maxBytes()
+	}
+	p.fetchLimit.Store(int64(limit))
+}
+
+// decodeArgument is decode for an argument, which the caller of a function may keep.
+func (s served) decodeArgument(sent value.Undecoded, opener *child) (payload, error) {
+	if arg, ok := sent.Kept(); ok && opener == nil && s.pool.config().Values != nil {
+		return arg, nil
+	}
+	return decode(sent)
+}
+
+// fetchArgument sends the argument that the caller has kept to w, and returns the frame that starts j. After an error, w
+// has nothing of j.
+func (p *Pool) fetchArgument(w *proc, j *job) (*worker.Frame, error) {
+	defer context.AfterFunc(w.killCtx, j.endActive)()
+	part := worker.Frame{Kind: worker.KindPart, ID: j.id, Endpoint: j.endpoint, Plain: j.arg.IsPlain}
+	write := func(data []byte) error {
+		part.Bytes = data
+		err := w.conn.Write(&part)
+		if err != nil {
+			p.broken(w, err)
+		}
+		return err
+	}
+	err := w.cfg.Values.Fetch(j.active, w.cfg.MaxMessage, func(ctx context.Context, v *large.Value) (err error) {
+		if !w.has(worker.FeatureParts) || v.Size() > w.maxBytes() { // A reload has brought other workers.
+			j.arg.Bytes, err = v.Whole(ctx)
+			return err
+		}
+		part.Total = v.Size()
+		w.widenFor(v.Size())
+		return v.Copy(ctx, write)
+	})
+	if err != nil {
+		if part.Total > 0 {
+			part.End = true
+			_ = write(nil) // If it fails, w is broken.
+		}
+		return nil, fmt.Errorf("the argument of %q has not arrived: %s", j.endpoint, err.Error()) // It is no refusal.
+	}
+	call, err := j.callFrame(w) // Its deadline is nearer now.
+	if err == nil && part.Total > 0 {
+		call.Arg, call.Total = nil, part.Total
+	}
+	return call, err
+}
+
+// endUnsent ends j with err, although w has not got its call.
+func (p *Pool) endUnsent(w *proc, j *job, err error) {
+	if cause := context.Cause(j.ctx); cause != nil {
+		err = cause
+	}
+	j.fail(err)
+	j.stderr = new("")
+	p.mu.Lock()
+	j.answer = &answer{err: err} // So a late cancel sends no signal to the next job.
+	if w.cause == 0 {            // Otherwise j ends with w.
+		p.advance(scheduler.Input{Event: scheduler.Answered, Worker: w.id, Job: j.id, Outcome: scheduler.Neutral})
+	}
+	p.mu.Unlock()
+	close(j.callSent)
+	<-j.ended
+}
+
+// A delivery is the way of a large result to its caller.
+type delivery struct {
+	done  chan struct{} // Closed when the other fields are set.
+	whole []byte        // The result, if the caller has not taken it.
+	err   error
+}
+
+// divertResult passes the size raw bytes of f to the caller while it reads them, and reports true, if f has the large
+// result of a call. It runs on the reader of w.
+func (p *Pool) divertResult(w *proc, f *worker.Frame, raw io.Reader, size int) bool {
+	if f.Kind != worker.KindResult || size <= large.Min || w.cfg.Values == nil {
+		return false
+	}
+	d := &delivery{done: make(chan struct{})}
+	p.mu.Lock()
+	j := w.jobs[f.ID]
+	isAwaited := j != nil && j.answer == nil && j.stream == nil && j.guard == nil && w.cause == 0
+	if isAwaited {
+		j.delivery = d
+	}
+	p.mu.Unlock()
+	if !isAwaited {
+		return false
+	}
+	w.widenFor(size)
+	v := large.New(size)
+	p.wg.Go(func() { // Ends when the caller has v, v breaks off, or the job is canceled.
+		defer close(d.done)
+		d.whole, d.err = w.cfg.Values.Deliver(j.ctx, v)
+	})
+	sender := large.Sender{Wait: large.MaxWait}
+	if w.cfg.Concurrency > 1 {
+		sender.Wait = sharedWait
+	}
+	_ = v.Fill(j.ctx, raw, sender) // Deliver gets its error, and so does the connection if it is the worker's.
+	return true
+}
+
+// awaitDelivery completes the result of j, which has ended on w, if that is large.
+func (j *job) awaitDelivery(w *proc) {
+	d := j.delivery
+	if d == nil {
+		return
+	}
+	<-d.done
+	switch {
+	case j.answer == nil: // The frame has broken off, and the job fails with its worker.
+	case d.err != nil && j.ctx.Err() != nil:
+		j.fail(context.Cause(j.ctx))
+	case d.err != nil:
+		j.fail(fmt.Errorf("the result of %q has not reached its caller: %s", j.endpoint, d.err.Error())) // It is no refusal.
+	case d.whole != nil:
+		j.result = w.bytesOf(d.whole)
+	}
+}
