@@ -294,6 +294,15 @@ func TestLarge_aPauseInAnUploadHoldsUpNoOtherJobOfTheWorker(t *testing.T) {
 	})
 }
 
+func TestLarge_aRunSaysWhyItTakesLessThanACall(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, Config{MaxBody: 1000})
+	resp, body := w.do("POST", "/v1/actors/math/double", strings.Repeat("1", 1001), "Prefer: respond-async")
+	if p := w.problem(resp, body); p.Status != http.StatusRequestEntityTooLarge || !strings.HasPrefix(p.Hint, runHint) {
+		t.Errorf("got %s, want status 413 with the hint for runs", body)
+	}
+}
+
 func TestLarge_L2_aClientThatDoesNotReadHoldsNoWorker(t *testing.T) {
 	inBothPlaces(t, nil, func(w *largeWorld) {
 		const size = 24 << 20 // Sockets hold less.

@@ -24,8 +24,9 @@ type Upload struct {
 	body         *Body
 	client       *web.Body
 	length, cost int64
-	sinceFast    int  // bytes since slow was last reset
-	isHurried    bool // see Hurry
+	total        int64 // bytes read so far
+	sinceFast    int   // bytes since slow was last reset
+	isHurried    bool  // see Hurry
 	slow         *time.Timer
 
 	mu     sync.Mutex // guards buffer and the reservation against slow
@@ -62,12 +63,19 @@ func (u *Upload) step(total int64) int64 {
 	return wholePace.Step(total)
 }
 
-// Read implements [io.Reader]. It returns io.EOF only at the end of a complete body.
+// Read implements [io.Reader]. It returns io.EOF only at the end of a complete body. The last bytes come only if the
+// whole cost is reserved, because that also covers the answer.
 func (u *Upload) Read(buf []byte) (int, error) {
 	n, err := u.client.Read(buf[:min(len(buf), fastBytes)])
 	if u.sinceFast += n; u.sinceFast >= fastBytes {
 		u.sinceFast = 0
 		u.slow.Reset(fastTime)
+	}
+	if u.total += int64(n); n > 0 && u.total == u.length {
+		u.stop()
+		if err := u.body.meter(u.length, u.cost); err != nil {
+			return 0, err
+		}
 	}
 	return n, err
 }
@@ -83,15 +91,10 @@ func (u *Upload) Resize(size int64) error {
 // ReadStart returns the first MiB of a body that has more.
 func (u *Upload) ReadStart() ([]byte, error) { return u.read(nil, fastBytes) }
 
-// ReadRest makes all of the body the Data of the [Body], and reserves its whole cost. start is what was read so far.
-func (u *Upload) ReadRest(start []byte) error {
-	data, err := u.read(start, u.length+1) // The extra byte lets it see io.EOF.
-	if err != nil {
-		return err
-	}
-	u.body.Data = data
-	u.stop()
-	return u.body.meter(u.length, u.cost)
+// ReadRest makes all of the body the Data of the [Body]. start is what was read so far.
+func (u *Upload) ReadRest(start []byte) (err error) {
+	u.body.Data, err = u.read(start, u.length+1) // The extra byte lets it see io.EOF.
+	return err
 }
 
 // read appends to data until that has goal bytes, or the body ends.

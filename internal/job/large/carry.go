@@ -161,7 +161,8 @@ func (c *Carrier) Deliver(ctx context.Context, v *Value) (whole []byte, err erro
 	isTaken := false
 	caller := c.node.Service(state.Peer.Node, service)
 	_, err = deliver.Open(ctx, caller, offer{state.Peer.UUID, v.size}, func(ctx context.Context, s *cluster.Parent[[]byte, cluster.None, cluster.None], takes bool) error {
-		if isTaken = takes; !takes {
+		isTaken = takes
+		if !takes {
 			return nil
 		}
 		return v.sendPieces(ctx, s.Send)
