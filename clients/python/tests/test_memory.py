@@ -1,9 +1,12 @@
 """A large value has one copy in the caller, and one in the worker."""
 
 import asyncio
+import contextlib
 import gc
 import random
 import socket
+import subprocess
+import sys
 import threading
 import tracemalloc
 
@@ -13,7 +16,7 @@ import pytest
 from support import Relay
 
 import tandem
-from tandem import _tagged, _wire
+from tandem import _io_asyncio, _tagged, _wire
 from tandem._signature import Signature
 
 SIZE = 60 << 20
@@ -108,7 +111,7 @@ def test_a_large_result_is_read_in_place_and_leaves_its_connection_open(answerin
     client, relay = answering(ANSWERS[form], ANSWERS[form])
     are_equal = [client.call("a/b", 1) == DATA for _ in range(2)]
     assert (are_equal, relay.connections) == ([True, True], 1)
-    assert direct
+    assert direct or not isinstance(client, tandem.Client)
 
 
 @pytest.mark.parametrize("form", ANSWERS)
@@ -117,3 +120,51 @@ def test_a_large_result_that_breaks_off_is_an_error(answering, form):
     with pytest.raises(tandem.ConnectionLost):
         client.call("a/b", 1)
     gc.collect()  # It must not complain about what has come.
+
+
+@pytest.mark.parametrize("connect", ["asyncio"], indirect=True)
+def test_a_task_that_overtakes_another_damages_no_value(answering, monkeypatch):
+    values, got, others = [bytes([i]) * 100_000 for i in range(40)], [], []
+    body = b"".join(b'{"type":"value","size":%d}\n%b' % (len(value), value) for value in values)
+    body = b'{"type":"started"}\n%b{"type":"end"}\n' % body
+    _, relay = answering(HEAD + b"Content-Length: %d\r\n\r\n%b" % (len(body), body))
+    data_received = _io_asyncio._Stream.data_received
+
+    async def read(job):
+        with contextlib.suppress(RuntimeError):  # Only one task can wait.
+            got.append(await job.__anext__())
+
+    async def main():
+        async with tandem.AsyncClient(relay.url, verify=False, retry=0) as client, client.stream("a/b", 1) as job:
+
+            def overtake(stream, data):
+                if len(got) < 30 and not others:
+                    others.append(asyncio.create_task(read(job)))
+                data_received(stream, data)
+
+            monkeypatch.setattr(_io_asyncio._Stream, "data_received", overtake)
+            while len(got) < 30:
+                await read(job)
+                await asyncio.gather(*others)
+                others.clear()
+            got.extend([value async for value in job])
+
+    asyncio.run(main())
+    is_equal = got == values
+    assert is_equal
+
+
+READS_AT_EXIT = """
+import atexit
+atexit.register(lambda: (frames.feed(bytes(99_999)), print(len(frames.next()["result"]))))
+
+from tandem import _wire
+frames = _wire.FrameReader()
+frames.feed(b'{"type":"end","size":100000}\\n1')
+frames.next()
+"""
+
+
+def test_a_large_result_can_arrive_while_the_program_exits():
+    done = subprocess.run([sys.executable, "-c", READS_AT_EXIT], capture_output=True, text=True, check=True)
+    assert (done.stdout, done.stderr) == ("100000\n", "")

@@ -443,7 +443,9 @@ class Exchange:
 
     async def read_into(self, room: memoryview) -> int:
         """Puts the next bytes of the body straight into room, and returns their number. If that is 0, use read."""
-        if self._first or (due := self.response.due()) < BLOCK:  # Short chunks are quicker to read together.
+        if self._first or not self._gateway.io.reads_in_place:
+            return 0
+        if (due := self.response.due()) < BLOCK:  # Short chunks are quicker to read together.
             return 0
         connection = self._begin_read()
         try:

@@ -58,7 +58,10 @@ class Stream(Protocol):
         """Returns the next bytes, or none at the end. It raises TimeoutError after that many seconds of silence."""
 
     async def receive_into(self, room: memoryview, timeout: float, extend: Extend | None = None) -> int:
-        """Is like receive, but puts the bytes at the start of room, which is not empty. It returns their number."""
+        """Is like receive, but puts the bytes at the start of room, which is not empty. It returns their number.
+
+        It needs IO.reads_in_place.
+        """
 
     def is_quiet(self) -> bool:
         """Reports whether the other side has neither sent anything more nor closed the connection."""
@@ -92,6 +95,8 @@ class IO(Tasks, Protocol):
     """What a canceled Task raises."""
     resumes_reads: bool
     """Whether an interrupted read has certainly lost nothing."""
+    reads_in_place: bool
+    """Whether its Streams have receive_into."""
 
     def owner(self) -> object:
         """Returns what the connections that are made now belong to."""

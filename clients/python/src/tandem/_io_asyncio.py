@@ -166,13 +166,7 @@ class _Stream(asyncio.Protocol):
         return data
 
     async def receive_into(self, room: memoryview, timeout: float, extend: Extend | None = None) -> int:
-        data = await self.receive(timeout, extend)
-        if len(data) > len(room):
-            data, rest = data[: len(room)], data[len(room) :]
-            self._received.appendleft(rest)
-            self._size += len(rest)
-        room[: len(data)] = data
-        return len(data)
+        raise NotImplementedError
 
     def is_quiet(self) -> bool:
         if self._received or self._transport.is_closing() or self._transport.get_write_buffer_size():
@@ -226,6 +220,7 @@ class _Attempt:
 class AsyncIO:
     canceled: type[BaseException] = asyncio.CancelledError
     resumes_reads = True
+    reads_in_place = False  # During a wait, another task could fill the room. The transport saves no copy anyway.
 
     def __init__(self) -> None:
         self._cleanups: set[asyncio.Future[None]] = set()

@@ -345,6 +345,7 @@ class FrameReader:
                 self._receiver = receive(size)
                 # If the bytes break off, the collector must not meet a BytesIO before its views. It would complain.
                 self._abandon = weakref.finalize(self, self._receiver.close)
+                self._abandon.atexit = False  # type: ignore[misc]  # An atexit hook may wait for the value.
                 self._room, self._filled = next(self._receiver), 0
             else:
                 self._bytes = io.BytesIO(bytes(min(size, _RESERVED)))
