@@ -33,7 +33,25 @@ func (in *runInput) isRepeatable() bool {
 // mayStream reports whether the argument of r may be passed on while it arrives.
 func (g *Gateway) mayStream(r *http.Request, in *runInput, maxMessage int) bool {
 	fits := r.ContentLength <= min(g.cfg.MaxBody, int64(maxMessage))
-	return r.ContentLength > large.Min && fits && in.Type == web.Bytes && !in.isRepeatable() && g.cfg.Values != nil
+	if r.ContentLength <= large.Min || !fits || in.Type != web.Bytes || in.isRepeatable() || g.cfg.Values == nil {
+		return false
+	}
+	if in.From == "worker" || in.Kill { // The upload must not use up the time of the work, nor get a worker killed.
+		return false
+	}
+	lost := g.lostUpload.Load()
+	return lost == nil || time.Since(*lost) > wholeFor
+}
+
+// wholeFor is how long a gateway reads arguments whole after it has had to refuse one that it had begun to pass on. So
+// the next try of that client succeeds.
+const wholeFor = time.Minute
+
+// noteRefusal starts wholeFor if the job of u has ended like that. u may be nil.
+func (g *Gateway) noteRefusal(u *arrival, end *job.End) {
+	if u != nil && end.Code == job.CodeBusy && u.value.IsTaken() {
+		g.lostUpload.Store(new(time.Now()))
+	}
 }
 
 // An arrival is an argument that is passed on while it arrives. The methods do nothing for a nil *arrival.
@@ -86,10 +104,10 @@ func (u *arrival) receive(j *job.Job, start []byte, from *budget.Upload, wait ti
 	})
 	reserve := func(size int) error { return broken(from.Resize(int64(size))) }
 	err := u.value.Fill(context.Background(), io.MultiReader(bytes.NewReader(start), rest), large.Sender{Wait: wait, Reserve: reserve})
-	if err != nil && u.err == nil {
-		_, _ = io.Copy(io.Discard, rest) // It sets u.err.
+	if err != nil && u.err == nil { // The job has ended, and its error is the answer.
+		_, err = io.Copy(io.Discard, from)
 	}
-	_ = from.Close(u.err) // It returns the same.
+	_ = from.Close(err) // It returns the same.
 }
 
 type readerFunc func([]byte) (int, error)

@@ -55,6 +55,7 @@ type largeWorld struct {
 	pool    *pool.Pool
 	node    *cluster.Node  // that of the pool
 	carrier *large.Carrier // likewise
+	actor   identity.UUID
 	dir     string
 }
 
@@ -97,8 +98,9 @@ func newLargeWorld(t *testing.T, isFar bool, change func(*pool.Config)) *largeWo
 	w.must(err)
 	t.Cleanup(func() { w.must(w.pool.Close(context.Background())) })
 	ready.Store(w.pool)
-	_, err = w.node.Spawn(testkit.Soon(t), "py", w.pool.Endpoints()...)
+	actor, err := w.node.Spawn(testkit.Soon(t), "py", w.pool.Endpoints()...)
 	w.must(err)
+	w.actor = actor.ID().UUID
 	w.state()
 	return w
 }
@@ -266,6 +268,64 @@ func TestLarge_L3_anArgumentThatBreaksOffReachesNoFunction(t *testing.T) {
 		}
 		w.echoes("/v1/actors/py/echo")
 	})
+}
+
+// finishRefusedUpload sends the second half of data, and checks that the job is refused.
+func (w *largeWorld) finishRefusedUpload(c net.Conn, data string) {
+	w.Helper()
+	_, err := io.WriteString(c, data[len(data)/2:])
+	w.must(err)
+	status, body := w.answerOn(c)
+	if status != http.StatusTooManyRequests || !strings.Contains(body, "send it again") || !strings.Contains(body, `"begun":false`) {
+		w.Errorf("got %d %.500s, want a refusal", status, body)
+	}
+	if w.gateway.lostUpload.Load() == nil {
+		w.Error("the gateway would pass on the next try, too")
+	}
+	w.echoes("/v1/actors/py/echo")
+}
+
+func TestLarge_L4_aSilentUploaderLosesItsWorkerToAWaitingJob(t *testing.T) {
+	inBothPlaces(t, nil, func(w *largeWorld) {
+		before, data := w.state(), largeSample(8<<20)
+		c := w.beginUpload(data)
+		if after := w.state(); after != before {
+			w.Errorf("the worker and its calls are %v, want %v", after, before)
+		}
+		w.finishRefusedUpload(c, data)
+	})
+}
+
+func TestLarge_L4_theDeathOfAWorkerDuringAnUploadRefusesTheJob(t *testing.T) {
+	inBothPlaces(t, nil, func(w *largeWorld) {
+		process, err := os.FindProcess(w.state()[0])
+		w.must(err)
+		data := largeSample(8 << 20)
+		c := w.beginUpload(data)
+		testkit.Eventually(w, "the first part", func() bool {
+			jobs := w.gateway.jobs.List()
+			return len(jobs) == 1 && w.gateway.jobs.Argument(jobs[0].ID, w.actor).IsTaken()
+		})
+		w.must(process.Kill())
+		w.finishRefusedUpload(c, data)
+	})
+}
+
+func TestLarge_theTimeOfTheWorkBeginsAfterTheUpload(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, Config{Values: new(large.Carrier)})
+	r := &http.Request{ContentLength: 2 * large.Min}
+	for _, tt := range []struct {
+		from       string
+		kill, want bool
+	}{{"", false, true}, {"worker", false, false}, {"", true, false}} {
+		in := new(runInput)
+		in.Type = web.Bytes
+		in.From, in.Kill = tt.from, tt.kill
+		if got := w.gateway.mayStream(r, in, 64<<20); got != tt.want {
+			t.Errorf("with %+v, mayStream = %t", tt, got)
+		}
+	}
 }
 
 func TestLarge_aCancelFreesTheWorkerOfASilentUploader(t *testing.T) {

@@ -30,7 +30,7 @@ func (g *Gateway) limitsOf(in *runInput, timeout time.Duration) (fromRequest, fr
 }
 
 // since returns l without the time that has passed since a request has arrived, as during its upload. That time does
-// not count against the default.
+// not count against the default, unless the argument is passed on while it arrives.
 func (l limit) since(arrival time.Time) limit {
 	if l.time > 0 && !l.isDefault {
 		l.time = cmp.Or(l.time-time.Since(arrival), -1) // Zero would never end.

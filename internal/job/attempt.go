@@ -164,7 +164,7 @@ func (r atActor) callFunction(ctx context.Context, spec *Spec) (err error) {
 	}
 	if arg.IsKept || r.work.Download != nil {
 		r.beginCall(r.portal.ID().UUID)
-		defer r.endCall()
+		defer func() { err = r.endCall(err) }()
 	}
 	r.end.Result, err = cluster.Func[value.Data, value.Undecoded](spec.Endpoint).Call(ctx, r.portal, arg)
 	return err

@@ -1,6 +1,9 @@
 package job
 
 import (
+	"errors"
+
+	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job/large"
 )
@@ -22,13 +25,19 @@ func (r *runner) beginCall(actor identity.UUID) {
 	j.calling = calling{actor: actor, work: r.work}
 }
 
-// endCall undoes beginCall. If the actor has used a value, the job cannot go to another one.
-func (r *runner) endCall() {
+// endCall undoes beginCall, and returns the error of the call, which has ended with err. If the actor has used a value,
+// the job cannot go to another one. So its refusal becomes one of this node, and the client may send the job again.
+func (r atActor) endCall(err error) error {
 	j := r.job
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	r.hasStarted = j.calling.hasResult || r.work.Upload != nil && r.work.Upload.IsTaken()
+	hasResult, isTaken := j.calling.hasResult, r.work.Upload != nil && r.work.Upload.IsTaken()
 	j.calling = calling{}
+	if isTaken && !hasResult && r.portal.Refused(err, cluster.ErrBusy) {
+		return Refuse(CodeBusy, errors.New(err.Error()))
+	}
+	r.hasStarted = hasResult || isTaken
+	return err
 }
 
 // withCall calls f if the job with that id is calling that actor. The call does not end meanwhile.

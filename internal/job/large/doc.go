@@ -17,7 +17,8 @@
 //	L1  A pool fetches an argument only after it has taken the job. So a job that is refused still has its argument.
 //	L2  A slow receiver holds up the sender only for a few seconds in all. After that, the rest waits in memory.
 //	L3  A receiver gets the last byte of a value only if all of it has arrived.
+//	L4  A slow sender loses its worker when another job waits. A job whose argument has not reached a worker is refused.
 //
 // value.go and fill.go have the buffer between a sender and a receiver, and carry.go the messages between two nodes.
-// Within one node, both sides share the buffer.
+// Within one node, both sides share the buffer. pace.go says which sender is slow.
 package large

@@ -55,7 +55,7 @@ func (p *Pool) giveUp(j *job) { p.abandon(j, scheduler.Canceled) }
 
 // sendCancel sends the cancel frame to w. It waits for the call frame first, so that the two arrive in order.
 func (p *Pool) sendCancel(w *proc, j *job) error {
-	<-j.callSent // The wait is short: callWorker writes the call frame first.
+	<-j.callSent // The wait is short: callWorker writes the call frame first, or stops fetching its argument.
 	f := &worker.Frame{Kind: worker.KindCancel, ID: j.id, GraceMS: w.cfg.Ladder.Ask.Milliseconds()}
 	f.Canceller, f.Reason = j.canceller()
 	// The signal must interrupt no system call of the job's cleanup, so it comes first. The lock keeps it from the

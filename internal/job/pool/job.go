@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -57,11 +58,12 @@ type job struct {
 	output    context.Context
 	endOutput context.CancelFunc
 
-	notify   chan struct{} // For a waiting caller: see signal. Otherwise nil.
-	assigned chan struct{} // Closed when a worker with the protocol gets the job.
-	callSent chan struct{} // Closed after the call frame was written to the worker, or that failed.
-	answered chan struct{} // Closed when answer is set.
-	ended    chan struct{} // Closed when reason is set.
+	notify    chan struct{} // For a waiting caller: see signal. Otherwise nil.
+	assigned  chan struct{} // Closed when a worker with the protocol gets the job.
+	callSent  chan struct{} // Closed after the call frame was written to the worker, or that failed.
+	answered  chan struct{} // Closed when answer is set.
+	answering sync.Once
+	ended     chan struct{} // Closed when reason is set.
 
 	// The pool's mu guards these fields until the job has ended.
 	worker   *proc
@@ -286,6 +288,9 @@ func (p *Pool) callWorker(w *proc, j *job) {
 	}
 	j.awaitDelivery(w)
 }
+
+// closeAnswered may be called twice, because a faulty worker may answer a call that it has not got.
+func (j *job) closeAnswered() { j.answering.Do(func() { close(j.answered) }) }
 
 // label returns the ids that the log lines of j have.
 func (j *job) label() string { return j.info.ID + "/" + j.info.CallerID }

@@ -2,10 +2,12 @@ package pool
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"time"
 
+	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/base/value"
 	"github.com/tandem-actors/tandem/internal/job/large"
 	"github.com/tandem-actors/tandem/internal/job/pool/scheduler"
@@ -47,8 +49,13 @@ func (s served) decodeArgument(sent value.Undecoded, opener *child) (payload, er
 // has nothing of j.
 func (p *Pool) fetchArgument(w *proc, j *job) (*worker.Frame, error) {
 	defer context.AfterFunc(w.killCtx, j.endActive)()
+	fetching, giveUp := context.WithCancelCause(j.active)
+	defer giveUp(nil)
+	slow := p.watchPace(giveUp)
+	defer slow.stop()
 	part := worker.Frame{Kind: worker.KindPart, ID: j.id, Endpoint: j.endpoint, Plain: j.arg.IsPlain}
 	write := func(data []byte) error {
+		defer slow.receive(len(data))()
 		part.Bytes = data
 		err := w.conn.Write(&part)
 		if err != nil {
@@ -56,7 +63,7 @@ func (p *Pool) fetchArgument(w *proc, j *job) (*worker.Frame, error) {
 		}
 		return err
 	}
-	err := w.cfg.Values.Fetch(j.active, w.cfg.MaxMessage, func(ctx context.Context, v *large.Value) (err error) {
+	err := w.cfg.Values.Fetch(fetching, w.cfg.MaxMessage, func(ctx context.Context, v *large.Value) (err error) {
 		if !w.has(worker.FeatureParts) || v.Size() > w.maxBytes() { // A reload has brought other workers.
 			j.arg.Bytes, err = v.Whole(ctx)
 			return err
@@ -70,7 +77,10 @@ func (p *Pool) fetchArgument(w *proc, j *job) (*worker.Frame, error) {
 			part.End = true
 			_ = write(nil) // If it fails, w is broken.
 		}
-		return nil, fmt.Errorf("the argument of %q has not arrived: %s", j.endpoint, err.Error()) // It is no refusal.
+		if errors.Is(context.Cause(fetching), errSlowSender) {
+			err = errSlowSender
+		}
+		return nil, fmt.Errorf("%w: the argument of %q has not reached a worker, so send it again: %s", cluster.ErrBusy, j.endpoint, err.Error())
 	}
 	call, err := j.callFrame(w) // Its deadline is nearer now.
 	if err == nil && part.Total > 0 {
@@ -88,7 +98,9 @@ func (p *Pool) endUnsent(w *proc, j *job, err error) {
 	j.stderr = new("")
 	p.mu.Lock()
 	j.answer = &answer{err: err} // So a late cancel sends no signal to the next job.
-	if w.cause == 0 {            // Otherwise j ends with w.
+	j.complete = true            // The death of w is not the failure of j.
+	j.closeAnswered()
+	if w.cause == 0 { // Otherwise j ends with w.
 		p.advance(scheduler.Input{Event: scheduler.Answered, Worker: w.id, Job: j.id, Outcome: scheduler.Neutral})
 	}
 	p.mu.Unlock()

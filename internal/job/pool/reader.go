@@ -114,7 +114,7 @@ func (p *Pool) route(w *proc, f *worker.Frame, size int) error {
 		p.count.Late++
 	}
 	p.mu.Unlock()
-	close(j.answered)
+	j.closeAnswered()
 	return nil
 }
 
