@@ -195,6 +195,8 @@
 // seventh. Without one, it exits. It closes all seven, sets the variables in env, removes those
 // that are null, and enters dir unless that is empty. Then it says hello like any other worker.
 //
+// At the end of descriptor 3, the parent waits for its children, cleans up, and exits.
+//
 // # Background work
 //
 // A node that supports this section has "background" in the environment variable

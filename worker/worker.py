@@ -2092,6 +2092,8 @@ if "TANDEM_WORKER_FORK" in os.environ and "TANDEM_WORKER_SLOT" not in os.environ
     del slot  # All workers would have the same value.
 
 _GPUS = "/dev/nvidia", "/dev/kfd", "/dev/dri/", "/dev/dxg", "/dev/accel"
+_SHIM_SPACE = 4 << 30  # So much address space is enough for a shim, which reserves far more than it uses.
+_inherited: list[object] = []  # Keeps the objects of the import alive that have a weakref.finalize.
 
 
 def _fork_workers() -> None:
@@ -2109,25 +2111,79 @@ def _fork_workers() -> None:
             warnings.simplefilter("ignore", DeprecationWarning)  # It is about threads, which _other_threads judges.
             return os.fork()
 
+    _prepare_files()
     _check_parent(fork)
+    outputs, space = _outputs(), socket.CMSG_SPACE(7 * 4)
     on_child = signal.signal(signal.SIGCHLD, signal.SIG_IGN)  # The kernel then reaps the shims.
     gc.freeze()  # A collection would copy the pages that the workers share.
     _worker.write(_frame('"hello"' + _members(version=1, features=["fork"])))
-    while True:
-        length, rights, _, _ = node.recvmsg(4, socket.CMSG_SPACE(7 * 4), socket.MSG_WAITALL | socket.MSG_CMSG_CLOEXEC)
-        if not length:
-            os._exit(0)
-        files = memoryview(rights[0][2]).cast("i").tolist()
-        request = json.loads(_Input().read(int.from_bytes(length, "big")))
-        if not fork():
-            break
-        for fd in files:
-            os.close(fd)
+    try:
+        while True:
+            length, rights, _, _ = node.recvmsg(4, space, socket.MSG_WAITALL | socket.MSG_CMSG_CLOEXEC)
+            if not length:
+                _end_parent()
+            files = memoryview(rights[0][2]).cast("i").tolist()
+            request = json.loads(_Input().read(int.from_bytes(length, "big")))
+            try:
+                if not fork():
+                    break
+            except OSError as error:  # The next one may work.
+                os.write(2, f"cannot fork a worker: {error}\n".encode())
+            for fd in files:
+                os.close(fd)
+    except BaseException:  # The exit hooks must not run, because the workers go on.
+        try:
+            traceback.print_exc()
+        finally:
+            os._exit(1)
     node.detach()
     _split_off_shim(fork, request["shim"], files)
     libc.prctl(1, ctypes.c_ulong(signal.SIGKILL))  # 1 is PR_SET_PDEATHSIG.
     signal.signal(signal.SIGCHLD, on_child or signal.SIG_DFL)
-    _leave_parent(request["env"], request["dir"])
+    _leave_parent(request["env"], request["dir"], outputs)
+
+
+def _end_parent() -> NoReturn:
+    """Runs the exit hooks of the import when no worker is left, and exits."""
+    import atexit
+    with contextlib.suppress(ChildProcessError):
+        while True:
+            os.wait()
+    signal.signal(signal.SIGCHLD, signal.SIG_DFL)  # A hook may wait for a process.
+    atexit._run_exitfuncs()
+    for out in sys.stdout, sys.stderr:
+        with contextlib.suppress(Exception):
+            out.flush()
+    os._exit(0)
+
+
+def _drop_exit_hooks() -> None:
+    """Leaves the exit hooks of the import to the parent. Those of Python itself also serve what a worker adds."""
+    import atexit, weakref
+    atexit._clear()
+    finalize: Any = weakref.finalize
+    for inherited in list(finalize._registry):
+        inherited.atexit = False
+        _inherited.append(inherited.peek())
+    for module, hook in ("logging", "shutdown"), ("multiprocessing.util", "_exit_function"):
+        if module in sys.modules:
+            atexit.register(getattr(sys.modules[module], hook))
+    if finalize._registered_with_atexit:
+        atexit.register(finalize._exitfunc)
+
+
+def _prepare_files() -> None:
+    """Lets all workers append to the files of logging, and writes what each worker would otherwise write again."""
+    import fcntl
+    logging: Any = sys.modules.get("logging")
+    for handler in (reference() for reference in getattr(logging, "_handlerList", ())):
+        with contextlib.suppress(Exception):  # Its file may not be open.
+            if isinstance(handler, logging.FileHandler):
+                fcntl.fcntl(handler.stream, fcntl.F_SETFL, fcntl.fcntl(handler.stream, fcntl.F_GETFL) | os.O_APPEND)
+    for file in gc.get_objects() if _open_files() else ():
+        if type(file) in (io.TextIOWrapper, io.BufferedWriter, io.BufferedRandom):
+            with contextlib.suppress(Exception):  # It may be closed.
+                file.flush()
 
 
 def _check_parent(fork: Callable[[], int]) -> None:
@@ -2137,9 +2193,11 @@ def _check_parent(fork: Callable[[], int]) -> None:
         _worker.write(_frame('"error"' + _members(message=message)))
         os._exit(1)
 
-    files = _open_files()
-    with open("/proc/self/maps", errors="replace") as maps:
-        paths = [*files.values(), *(line.split()[-1] for line in maps)]
+    import resource
+    if 0 <= (space := resource.getrlimit(resource.RLIMIT_AS)[1]) < _SHIM_SPACE:
+        refuse(f"a hard RLIMIT_AS of {space >> 20} MiB, which is too little for the shim of a worker")
+    files, mappings = _open_files(), _mappings()
+    paths = [*files.values(), *(mapping[-1] for mapping in mappings)]
     if device := next((path for path in paths if path.startswith(_GPUS)), None):
         refuse(f"opened a GPU ({device}), which a forked worker cannot use")
     if not (trial := fork()):  # Some libraries end their threads before a fork, or drop their connections after it.
@@ -2147,6 +2205,14 @@ def _check_parent(fork: Callable[[], int]) -> None:
             for fd, path in files.items() & _open_files().items():
                 if what := _unshareable(fd, path):
                     refuse(f"opened {what}, which all workers would share")
+                try:
+                    _reopen(fd)
+                except OSError as error:
+                    refuse(f"opened {path}, which a worker cannot open again ({error.strerror})")
+            for _, mode, *_, path in mappings & _mappings():
+                if mode[1] + mode[3] == "ws":
+                    what = "a lock or queue of multiprocessing" if "/sem." in path else f"shared memory ({path})"
+                    refuse(f"made {what}, which all workers would share")
         finally:
             os._exit(0)
     with contextlib.suppress(ChildProcessError):  # The program ignores SIGCHLD.
@@ -2172,18 +2238,52 @@ def _open_files() -> dict[int, str]:
     return {fd: path for fd, path in files.items() if fd > 4}
 
 
+def _outputs() -> dict[str, int]:
+    """Returns the descriptors 1 and 2 by what they lead to."""
+    links = {fd: f"/proc/self/fd/{fd}" for fd in (1, 2)}
+    return {os.readlink(link): fd for fd, link in links.items() if os.path.exists(link)}
+
+
+def _mappings() -> set[tuple[str, ...]]:
+    """Returns the fields of each mapping of memory. The second is its mode, and the last its path."""
+    with open("/proc/self/maps", errors="replace") as maps:
+        return {tuple(line.rstrip().split(None, 5)) for line in maps}
+
+
 def _unshareable(fd: int, path: str) -> str | None:
     """Describes a descriptor if processes that share it would disturb each other."""
     import fcntl, socket
     if path == "anon_inode:[eventpoll]":
         return "an event loop"
+    if path.startswith("anon_inode:"):
+        return f"a descriptor of the kind {path[11:].strip('[]')}"
+    if path.startswith("pipe:"):
+        return None if path in _outputs() else "a pipe, or a queue of multiprocessing"
     if path.startswith("socket:"):
         with contextlib.suppress(OSError), socket.socket(fileno=os.dup(fd)) as copy:  # It may have no peer.
-            if copy.type == socket.SOCK_STREAM:
-                return f"a connection to {peer}" if (peer := copy.getpeername()) else "an event loop or a socket pair"
-    elif stat.S_ISREG(os.fstat(fd).st_mode) and fcntl.fcntl(fd, fcntl.F_GETFL) & (os.O_RDWR | os.O_APPEND) == os.O_RDWR:
-        return f"{path} for reading and writing"
+            if not (peer := copy.getpeername()):
+                return "an event loop or a socket pair"
+            if copy.type != socket.SOCK_DGRAM:
+                return f"a connection to {peer}"
+    flags = fcntl.fcntl(fd, fcntl.F_GETFL)
+    if stat.S_ISREG(os.fstat(fd).st_mode) and flags & (os.O_WRONLY | os.O_RDWR) and not flags & os.O_APPEND:
+        return f"{path} for writing, and not for appending"
+    with contextlib.suppress(OSError), open(f"/proc/self/fdinfo/{fd}") as info:
+        if any(line.startswith("lock:") and " WRITE " in line for line in info):
+            return f"and locked {path}"
     return None
+
+
+def _reopen(fd: int) -> None:
+    """Gives this process its own position and locks in a file or directory. Inherited ones are the same for all."""
+    import fcntl
+    flags = fcntl.fcntl(fd, fcntl.F_GETFL)
+    if stat.S_IFMT(os.fstat(fd).st_mode) in (stat.S_IFREG, stat.S_IFDIR) and not flags & os.O_PATH:
+        own = os.open(f"/proc/self/fd/{fd}", flags & ~(os.O_NOFOLLOW | os.O_TMPFILE))
+        with contextlib.suppress(OSError):  # Some files of the kernel have no position.
+            os.lseek(own, os.lseek(fd, 0, os.SEEK_CUR), os.SEEK_SET)
+        os.dup2(own, fd, os.get_inheritable(fd))
+        os.close(own)
 
 
 def _other_threads() -> list[str]:
@@ -2198,6 +2298,7 @@ def _other_threads() -> list[str]:
 
 def _split_off_shim(fork: Callable[[], int], command: list[str], files: list[int]) -> None:
     """Forks, and turns this process into the shim of its child. It returns in the child, when that may begin."""
+    import resource
     stdout, stderr, calls, answers, host, shim, gate = files
     try:
         os.setsid()
@@ -2207,6 +2308,9 @@ def _split_off_shim(fork: Callable[[], int], command: list[str], files: list[int
         if fork():
             for fd, given in enumerate((host, calls, answers), 3):
                 os.dup2(given, fd)
+            for limit in resource.RLIMIT_AS, resource.RLIMIT_DATA, resource.RLIMIT_NOFILE:  # They are for the program.
+                hard = resource.getrlimit(limit)[1]
+                resource.setrlimit(limit, (hard, hard))
             os.execve(shim, command, {})
         os.dup2(calls, 3, inheritable=False)
         os.dup2(answers, 4, inheritable=False)
@@ -2219,9 +2323,8 @@ def _split_off_shim(fork: Callable[[], int], command: list[str], files: list[int
     os._exit(1)
 
 
-def _leave_parent(env: dict[str, str | None], folder: str) -> None:
-    """Gives a forked worker what a new process would not share with others."""
-    import fcntl
+def _leave_parent(env: dict[str, str | None], folder: str, outputs: dict[str, int]) -> None:
+    """Gives a forked worker what a new process would not share. outputs has the parent's descriptors 1 and 2 by path."""
     global slot
     for name, value in env.items():
         if value is None:
@@ -2233,13 +2336,12 @@ def _leave_parent(env: dict[str, str | None], folder: str) -> None:
         os.chdir(folder)
     if "TMPDIR" in env and "tempfile" in sys.modules:
         setattr(sys.modules["tempfile"], "tempdir", None)
-    for fd in _open_files():  # A file has one position for all processes that have inherited it.
-        flags = fcntl.fcntl(fd, fcntl.F_GETFL)
-        if stat.S_ISREG(os.fstat(fd).st_mode) and not flags & (os.O_WRONLY | os.O_RDWR | os.O_PATH):
-            own = os.open(f"/proc/self/fd/{fd}", flags & ~os.O_NOFOLLOW)
-            os.lseek(own, os.lseek(fd, 0, os.SEEK_CUR), os.SEEK_SET)
-            os.dup2(own, fd, os.get_inheritable(fd))
-            os.close(own)
+    for fd, path in _open_files().items():
+        if path in outputs:
+            os.dup2(outputs[path], fd, os.get_inheritable(fd))
+        else:
+            _reopen(fd)
+    _drop_exit_hooks()
     setattr(threading.main_thread(), "_native_id", threading.get_native_id())  # Older Pythons keep that of the parent.
     if "numpy.random" in sys.modules:  # The module random does that by itself.
         sys.modules["numpy.random"].seed()

@@ -52,6 +52,17 @@ def test_an_open_connection_is_refused_at_the_start(command, app_with, definitio
             pass
 
 
+@pytest.mark.parametrize("library", ["pandas", "pyarrow"])
+def test_libraries_and_a_log_file_pass_the_checks(command, app_with, tmp_path, library):
+    pytest.importorskip(library)
+    statement = f"import logging, numpy, {library}; LOG = logging.FileHandler({str(tmp_path / 'log')!r})"
+    module = app_with(statement, "@app.function\ndef one() -> None: LOG.emit(logging.makeLogRecord({'msg': 'hi'}))")
+    with tandem.local(module.app):
+        module.one.remote()
+    module.LOG.close()
+    assert (tmp_path / "log").read_text() == "hi\n"
+
+
 def test_the_client_drops_its_own_connections(command, cluster, app_with):
     client = f"tandem.Client({cluster.url!r}, {cluster.token!r})"
     echo = "@app.function\ndef echo() -> int: return CLIENT.call('test/echo', 2)"

@@ -154,6 +154,23 @@ def test_serve_holds_the_calls_of_another_node():
     assert local.log.read_text().count("on_behalf_of") == 1
 
 
+@pytest.mark.skipif(sys.platform != "linux", reason="needs Linux")
+def test_an_entity_that_cannot_be_forked_is_refused_at_the_start_and_at_a_reload():
+    good = "import tandem\napp = tandem.App('edited', fork=True)\n@app.entity\nclass Counter:\n def next(_): return 1\n"
+    bad = good + "import threading; threading.Thread(target=threading.Event().wait, name='odd', daemon=True).start()"
+    save("edited.py", bad)
+    with Terminal("local", "--nodes=1", "--app", "edited:app") as local:
+        local.shows(r"started threads \(odd\)")
+        assert local.process.wait() != 0
+    save("edited.py", good)
+    with Terminal("local", "--nodes=1", "--app", "edited:app") as local, local.connect() as client:
+        assert count(client) == 1
+        save("edited.py", bad)
+        local.process.send_signal(signal.SIGUSR2)
+        local.shows(r"reload failed.*started threads \(odd\)")
+        assert count(client, "new") == 1
+
+
 def test_a_signal_ends_entities_only_if_their_code_has_changed():
     save("words.py", "import sys; sys.path.append('env/site-packages'); from library import WORD")
     save("env/site-packages/library.py", "WORD = 'a'")

@@ -3,6 +3,9 @@ package process
 import (
 	"errors"
 	"os"
+	"slices"
+	"sync"
+	"time"
 )
 
 // ErrNotAlone is returned by [Parent.Release] if the program has left a process behind.
@@ -10,6 +13,9 @@ var ErrNotAlone = errors.New("it has started a process that still runs")
 
 // ErrNotForked is matched by the error of a start that has failed because of its [Parent].
 var ErrNotForked = errors.New("its parent has not forked it")
+
+// errNoShim is the error of a start that has failed although its [Parent] works.
+var errNoShim = errors.New("the fork or its shim has failed, and the log has their output; the import may have changed a limit or a right of its process")
 
 // A Parent is a program that forks the programs of other trees, see [Command].Parent. These trees are like any other, and
 // outlast their parent. It is safe for concurrent use.
@@ -22,6 +28,50 @@ type Parent struct {
 	env      []string      // Its whole environment.
 	view     int           // The viewVersion with which it has started.
 	turn     chan struct{} // Full while a request has no answer.
+
+	forksMu sync.Mutex // Guards forks.
+	forks   []*Tree    // Its forks. Some may be done.
+}
+
+// remember adds t to the forks of p.
+func (p *Parent) remember(t *Tree) {
+	p.forksMu.Lock()
+	defer p.forksMu.Unlock()
+	p.forks = slices.DeleteFunc(p.forks, func(t *Tree) bool {
+		select {
+		case <-t.done:
+			return true
+		default:
+			return false
+		}
+	})
+	p.forks = append(p.forks, t)
+}
+
+// Retire waits until the forks of p are done, and then gives p Ladder.Ask to clean up and exit. Their owners must end the
+// forks. The caller still calls [Parent.Close].
+func (p *Parent) Retire() {
+	p.forksMu.Lock()
+	forks := slices.Clone(p.forks)
+	p.forksMu.Unlock()
+	for _, t := range forks {
+		select {
+		case <-t.done:
+		case <-p.exited:
+		}
+	}
+	closeAll(p.requests)
+	p.exitsWithin(p.ladder.Ask)
+}
+
+// exitsWithin reports whether the program of p has ended after at most that time.
+func (p *Parent) exitsWithin(limit time.Duration) bool {
+	select {
+	case <-p.exited:
+		return true
+	case <-time.After(limit):
+		return false
+	}
 }
 
 // closeAll closes files, which may be nil.

@@ -21,6 +21,9 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/process/shim"
 )
 
+// exitNotice is how long the report of a parent's death may take, after its descriptors were closed.
+const exitNotice = 2 * time.Second
+
 // forkShim returns the path of a shim that supports parents and their forks.
 var forkShim = sync.OnceValue(func() string {
 	if m, _ := findFeatures(); m.shim != self && contains(m.shim, shim.Adopts) { // StartTree returns the error.
@@ -121,6 +124,7 @@ func (g *Group) startForked(ctx context.Context, t *Tree, c Command, r shim.Requ
 		t.abandon()
 		return err
 	}
+	c.Parent.remember(t)
 	_, _ = opener.Write([]byte{1}) // If the program has died, the shim reports that.
 	return nil
 }
@@ -147,16 +151,20 @@ func (p *Parent) fork(ctx context.Context, t *Tree, c Command, r shim.Request, h
 	err := p.request(t, c, r, host, gate)
 	closeAll(host) // If the parent dies, that ends the wait.
 	var shimID, program int
-	if err == nil {
+	isSent := err == nil
+	if isSent {
 		shimID, program, err = t.awaitFork(ctx)
 	}
 	<-p.turn
-	if errors.Is(err, os.ErrDeadlineExceeded) {
+	switch {
+	case err == nil:
+		return t.confine(shimID, program)
+	case errors.Is(err, os.ErrDeadlineExceeded):
 		return fmt.Errorf("%w within %v", ErrNotForked, c.ForkTimeout)
-	} else if err != nil {
-		return fmt.Errorf("%w: %w", ErrNotForked, err)
+	case isSent && ctx.Err() == nil && !p.exitsWithin(exitNotice):
+		return errNoShim
 	}
-	return t.confine(shimID, program)
+	return fmt.Errorf("%w: %w", ErrNotForked, err)
 }
 
 // request sends p the frame that asks for a fork.

@@ -47,7 +47,7 @@ func (c Config) checkFork(wrong func(format string, args ...any)) {
 }
 
 // A forker has the parents for the workers with the same settings. A parent starts when a worker needs it, and stays until
-// life is done. A forker is safe for concurrent use.
+// life is done and its workers are gone. A forker is safe for concurrent use.
 type forker struct {
 	cfg   *settings
 	group *process.Group
@@ -87,7 +87,7 @@ func (f *forker) dial(ctx context.Context, slot int, c process.Command) (tree *p
 	for range 2 {
 		var p *parentProc
 		if p, err = f.parent(ctx, slot); err != nil {
-			break
+			return nil, nil, nil, err
 		}
 		c.Parent, c.ForkTimeout = p.process, f.cfg.Ping.Timeout
 		tree, in, out, err = Dial(ctx, f.group, c)
@@ -98,6 +98,9 @@ func (f *forker) dial(ctx context.Context, slot int, c process.Command) (tree *p
 		if ctx.Err() != nil {
 			break
 		}
+	}
+	if err != nil && ctx.Err() == nil {
+		err = fmt.Errorf("%w: %w", ErrFork, err)
 	}
 	return tree, in, out, err
 }
@@ -140,10 +143,11 @@ func (p *parentProc) isUsable() bool {
 func (f *forker) run(p *parentProc, slot int) {
 	_, release, _ := f.cfg.holdGateway() // It cannot fail, because a worker or the settings hold it already.
 	defer release()
-	w := &proc{slot: slot, cfg: f.cfg}
+	w := &proc{slot: slot, cfg: f.cfg, isImporting: true}
 	w.failure = f.start(p, w)
 	isReady := w.failure == nil
 	if isReady {
+		w.isImporting = false
 		close(p.ready)
 		select {
 		case <-p.life.Done():
@@ -153,6 +157,9 @@ func (f *forker) run(p *parentProc, slot int) {
 		}
 	}
 	p.end(nil)
+	if isReady && errors.Is(w.failure, context.Canceled) {
+		p.process.Retire()
+	}
 	if p.process != nil {
 		w.exit = p.process.Close()
 	}

@@ -17,6 +17,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/base/process"
+	"github.com/tandem-actors/tandem/internal/base/process/shim"
 	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/worker"
 )
@@ -49,7 +50,16 @@ def family(job, arg):
     for _ in job:
         pass
 
-worker.serve(pid, sh, value, helper, family)
+def unruly(job, name):
+    daemon = int(subprocess.check_output("setsid sleep 1000 >/dev/null 2>&1 & echo $!", shell=True))
+    pids = os.getpid(), daemon, os.getppid()
+    signal.pthread_sigmask(signal.SIG_BLOCK, signal.valid_signals())
+    with open("pids", "a") as file:
+        print(*pids, file=file)
+    os.kill(os.getppid(), getattr(signal, name))
+    time.sleep(1000)
+
+worker.serve(pid, sh, value, helper, family, unruly)
 `
 
 // forked returns the Config of a pool that forks the script above. atImport is a further statement of its import.
@@ -216,6 +226,37 @@ func TestFork_workersShareNoState(t *testing.T) {
 	}
 }
 
+func TestFork_workersHaveTheirOwnFiles(t *testing.T) {
+	t.Parallel()
+	cfg := forked(t, `
+import fcntl, logging, resource
+LOCK, FOLDER, OUT, NOTES = open("lock", "a"), os.open(".", os.O_RDONLY), os.dup(1), open("notes", "a")
+NOTES.write("import;")
+logging.basicConfig(filename="log", filemode="w", format="%(message)s")
+resource.setrlimit(resource.RLIMIT_AS, (500 << 20, resource.getrlimit(resource.RLIMIT_AS)[1]))`)
+	cfg.Workers = 2
+	s := openReady(t, cfg)
+	const use = `logging.error("a"), NOTES.write("job;"), NOTES.flush(), os.path.sameopenfile(OUT, 1), resource.getrlimit(resource.RLIMIT_AS)[0] >> 20`
+	const lock = `fcntl.flock(%s, fcntl.LOCK_EX | fcntl.LOCK_NB)`
+	other := s.family()
+	s.eval(use)
+	s.eval(fmt.Sprintf(lock+","+lock, "LOCK", "FOLDER"))
+	holder := s.family()
+	other.finish(t)
+	if got := s.eval(use); !strings.HasSuffix(got, "True, 500)") {
+		t.Errorf("%s = %s", use, got)
+	}
+	for _, file := range []string{"LOCK", "FOLDER"} {
+		if _, err := pythonValue.Call(s.ctx(), s.to, fmt.Sprintf(lock, file)); err == nil || !strings.Contains(err.Error(), "Errno 11") {
+			t.Errorf("a second lock of %s: %v", file, err)
+		}
+	}
+	if got := s.eval(`open("log").read() + open("notes").read()`); got != "a\na\nimport;job;job;" {
+		t.Errorf("the files have %q", got)
+	}
+	holder.finish(t)
+}
+
 func TestFork_importsWithTheVariablesOfEachSlot(t *testing.T) {
 	t.Parallel()
 	cfg := forked(t, "SLOT = worker.slot")
@@ -277,8 +318,68 @@ func TestFork_reloadImportsAgain(t *testing.T) {
 	if _, err := s.pool.Reload(s.ctx(), forked(t, "VERSION = 2")); err != nil || s.eval("VERSION") != "2" {
 		t.Errorf("reload: %v", err)
 	}
-	s.await("the end of the old parent", func() bool { return dead(f.parent) })
 	f.finish(t)
+	s.await("the end of the old parent", func() bool { return dead(f.parent) })
+}
+
+func TestFork_cleansUpTheImportAfterItsLastWorker(t *testing.T) {
+	t.Parallel()
+	cfg := forked(t, `import atexit; D = tempfile.TemporaryDirectory(dir="."); atexit.register(os.mkdir, "hook")`)
+	cfg.Ladder.Ask, cfg.Workers = patience, 2
+	s := openReady(t, cfg)
+	exists := func(name string) bool {
+		_, err := os.Stat(filepath.Join(cfg.Dir, name))
+		return err == nil
+	}
+	dir := s.eval("os.path.basename(D.name)")
+	s.eval(`atexit.register(os.mkdir, "own")`)
+	first, last := s.family(), s.family()
+	if _, err := s.pool.Reload(s.ctx(), forked(t, "")); err != nil {
+		t.Fatal(err)
+	}
+	first.finish(t)
+	s.awaitEnd(first)
+	if !exists(dir) || exists("hook") {
+		t.Error("the import was cleaned up while a worker runs")
+	}
+	last.finish(t)
+	s.await("the parent's exit hooks", func() bool { return !exists(dir) && exists("hook") && exists("own") })
+}
+
+func TestFork_aFailedForkSparesTheParent(t *testing.T) {
+	t.Parallel()
+	for _, failing := range []string{
+		`os.execve = lambda *a, run=os.execve: os._exit(2) if os.path.exists("fail") else run(*a)`,
+		`os.fork = lambda run=os.fork: os.close(-1) if os.path.exists("fail") else run()`,
+	} {
+		s := openKeys(t)
+		n := s.Node("a")
+		cfg := forked(t, failing)
+		cfg.Workers = 8
+		s.host(n, cfg)
+		parent := func(key string) (string, error) { return pythonValue.Call(s.ctx, n.Entity("s", key), "PARENT") }
+		before, _ := parent("a")
+		os.WriteFile(filepath.Join(cfg.Dir, "fail"), nil, 0o600)
+		if _, err := parent("b"); err == nil || !strings.Contains(err.Error(), "its shim has failed") || strings.Contains(err.Error(), "hello") {
+			t.Errorf("%s: %v", failing, err)
+		}
+		os.Remove(filepath.Join(cfg.Dir, "fail"))
+		if after, err := parent("c"); err != nil || after != before {
+			t.Errorf("%s: the parent is %s, want %s: %v", failing, after, before, err)
+		}
+	}
+}
+
+func TestFork_givesNoHintsAboutOtherPrograms(t *testing.T) {
+	t.Parallel()
+	_, err := Start(t.Context(), forked(t, "worker._leave_parent = lambda *_: os._exit(3)"), nil)
+	if err == nil || strings.Contains(err.Error(), "launcher") {
+		t.Errorf("a worker that dies after its fork: %v", err)
+	}
+	_, err = Start(t.Context(), forked(t, "os.execve = lambda *_: os._exit(2)"), nil)
+	if !errors.Is(err, ErrFork) {
+		t.Errorf("a shim that dies: %v, want %v", err, ErrFork)
+	}
 }
 
 func TestFork_keepsDeadlinesAndCountsUsage(t *testing.T) {
@@ -324,14 +425,69 @@ func TestFork_limitsEachWorker(t *testing.T) {
 	}
 }
 
-func TestFork_runsAsTheUser(t *testing.T) {
-	t.Parallel()
-	cfg := forked(t, "AT_IMPORT = os.getuid()")
+// forkedAsUser is forked for a pool with a user.
+func forkedAsUser(t *testing.T, atImport string) Config {
+	t.Helper()
+	cfg := forked(t, atImport)
 	cfg.Command[0], cfg.User = "/usr/bin/python3", "60820:60821"
 	for _, path := range []string{filepath.Dir(cfg.Dir), cfg.Dir, filepath.Join(cfg.Dir, "worker.py"), filepath.Join(cfg.Dir, "images.py")} {
 		os.Chmod(path, 0o755)
 	}
-	s := open(t, needs(t, cfg))
+	return needs(t, cfg)
+}
+
+func TestFork_endsAJobThatHasSignaledItsShim(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		signal string
+		end    error
+	}{
+		"killed":                {"SIGKILL", nil},
+		"stopped and canceled":  {"SIGSTOP", errEnough},
+		"stopped and timed out": {"SIGSTOP", ErrTimedOut},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			cfg := forkedAsUser(t, "")
+			cfg.Ladder.Kill = time.Second
+			file := filepath.Join(cfg.Dir, "pids")
+			os.WriteFile(file, nil, 0o600)
+			os.Chmod(file, 0o666)
+			s := open(t, cfg)
+			ctx, g := s.guard(Deadlines{Timeout: process.Now().Add(time.Hour), Grace: time.Hour})
+			ctx, cancel := context.WithCancelCause(ctx)
+			defer cancel(nil)
+			ended := make(chan error, 1)
+			go func() {
+				_, err := cluster.Func[string, any]("unruly").Call(ctx, s.near.Portal(s.to.ID()), c.signal)
+				ended <- err
+			}()
+			var f family
+			s.await("the signal", func() bool {
+				text, _ := os.ReadFile(file)
+				_, err := fmt.Sscanf(string(text), "%d %d %d\n", &f.worker, &f.daemon, &f.shim)
+				state, _ := shim.Stat(f.shim)
+				return err == nil && (state == 'T' || state == 0)
+			})
+			if errors.Is(c.end, ErrTimedOut) {
+				g.mu.Lock()
+				g.expiry.Timeout = process.Now()
+				g.timer.Reset(0)
+				g.mu.Unlock()
+			} else if c.end != nil {
+				cancel(c.end)
+			}
+			if err := testkit.Receive(t, "the end of the job", ended); err == nil || !errors.Is(context.Cause(ctx), c.end) {
+				t.Errorf("the job ends with %v, because of %v; want %v", err, context.Cause(ctx), c.end)
+			}
+			s.awaitEnd(f)
+		})
+	}
+}
+
+func TestFork_runsAsTheUser(t *testing.T) {
+	t.Parallel()
+	s := open(t, forkedAsUser(t, "AT_IMPORT = os.getuid()"))
 	if got := s.eval(`AT_IMPORT, os.getresuid(), os.getgid(), open("/dev/stderr", "w").close()`); got != "(60820, (60820, 60820, 60820), 60821, None)" {
 		t.Errorf("the worker has %s", got)
 	}
@@ -360,7 +516,15 @@ func TestFork_refusesWithTheReason(t *testing.T) {
 		"program has started a process":    forked(t, "CHILD = subprocess.Popen(['sleep', '1000'])"),
 		"it has started a process":         forked(t, "os.system('sleep 1000 &')"),
 		"opened an event loop":             forked(t, "import asyncio; LOOP = asyncio.new_event_loop()"),
-		"data for reading and writing":     forked(t, "DATA = open('data', 'w+')"),
+		"data for writing":                 forked(t, "DATA = open('data', 'w+')"),
+		"and locked":                       forked(t, "import fcntl; fcntl.flock(SOURCE, fcntl.LOCK_EX)"),
+		"made shared memory":               forked(t, "import mmap; M = mmap.mmap(-1, 10)"),
+		"a lock or queue of multi":         forked(t, "import multiprocessing as m; L = m.get_context('fork').Lock()"),
+		"opened a pipe":                    forked(t, "os.pipe()"),
+		"a socket pair":                    forked(t, "import socket; S = socket.socketpair(type=socket.SOCK_DGRAM)"),
+		"of the kind eventfd":              forked(t, "import ctypes; ctypes.CDLL(None).eventfd(0, 0)"),
+		"x.lock for writing":               forked(t, "L = open('x.lock', 'w')"),
+		"hard RLIMIT_AS of 500 MiB":        forked(t, "import resource as r; r.setrlimit(r.RLIMIT_AS, (500 << 20, 500 << 20))"),
 		"status 1: boo (it ended without":  with(func(c *Config) { c.Ladder.Ask, c.Env["AT_IMPORT"] = patience, "sys.exit('boo')" }),
 		"no attribute 'slot'":              forked(t, "worker.slot"),
 		"files in its temporary directory": with(func(c *Config) { c.Tmp, c.Env["AT_IMPORT"] = true, "tempfile.mkdtemp()" }),

@@ -186,8 +186,13 @@ func (w *proc) startHint(stderr string) string {
 		launcher = "a launcher must pass descriptors 3 and 4 on to the worker; sudo, ssh, docker run and Python's subprocess close them by default"
 	)
 	isEOF, text := errors.Is(w.failure, io.EOF), strings.ToLower(stderr)
+	isForked := w.cfg.Fork && !w.isImporting // Its parent shows whether the program is a worker.
 	switch {
 	case w.cfg.Protocol != Worker || w.endpoints != nil:
+		return ""
+	case isForked && errors.Is(w.failure, errNotReady):
+		return "if it loads slowly, raise start_timeout"
+	case isForked:
 		return ""
 	case errors.Is(w.failure, errNotReady):
 		return "it has not said hello; " + ordinary + "; if it loads slowly, raise start_timeout"

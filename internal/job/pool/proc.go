@@ -44,6 +44,7 @@ type proc struct {
 	endpoints       []worker.Declared
 	features        []worker.Feature
 	checksProcesses bool // The pool looks for processes that a canceled job has left.
+	isImporting     bool // It is the parent of forked workers, and is not ready yet.
 
 	stop     context.CancelFunc // Begins to end the process by the ladder.
 	stopping <-chan struct{}    // Closed by stop.
