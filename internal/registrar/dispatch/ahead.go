@@ -36,6 +36,8 @@ func (a *ahead) expire(now time.Time) {
 	}
 }
 
+func (a *ahead) has(id identity.UUID) bool { return a.entries[id] != nil }
+
 // readTaken adds the runs that take has chosen to the round, and the entries with the other ids.
 func (s *session) readTaken(ctx context.Context, taken map[identity.UUID]taking, others []identity.UUID) error {
 	a := &s.ahead
@@ -43,10 +45,12 @@ func (s *session) readTaken(ctx context.Context, taken map[identity.UUID]taking,
 	for id, t := range taken {
 		w := &t.call.Exchange.Wants[t.want]
 		line := order.Line(w.Line)
-		if e := a.entries[id]; e != nil {
-			s.entries[id] = e
-		} else if len(next) == 0 && a.bytes < aheadBytes {
-			next = s.order.Next(line, w.Endpoints, min(a.taken[line], aheadRuns))
+		switch _, isRead := s.entries[id]; {
+		case isRead:
+		case a.has(id):
+			s.entries[id] = a.entries[id]
+		case len(next) == 0 && a.bytes < aheadBytes:
+			next = slices.DeleteFunc(s.order.Next(line, w.Endpoints, min(a.taken[line], aheadRuns)), a.has)
 		}
 	}
 	for _, t := range taken {

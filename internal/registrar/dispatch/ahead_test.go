@@ -3,6 +3,7 @@ package dispatch
 import (
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/journal"
@@ -79,6 +80,24 @@ func TestAhead_Q2_hasNoRunThatANodeMayReport(t *testing.T) {
 		w.finishes(a, ids[0])
 		if n := len(w.session.ahead.entries); n > 0 {
 			t.Errorf("it keeps %d runs that a node has had", n)
+		}
+	})
+}
+
+func TestAhead_readsEachRunOnceWhenBatchesAlternate(t *testing.T) {
+	inWorld(t, func(w *world) {
+		const n = 100
+		a, batches := w.join("a", "job"), []identity.UUID{identity.New(), identity.New()}
+		for i := range n {
+			w.add(inBatch(batches[i%2]))
+			w.pass(time.Millisecond)
+		}
+		before := w.readIDs
+		for range n {
+			w.ask(w.ends(w.ask(wants(a, 1)).Assigned[0].Run, journal.RunOK))
+		}
+		if read := w.readIDs - before; read > 2*n {
+			t.Errorf("%d runs have taken reads of %d entries", n, read)
 		}
 	})
 }

@@ -30,6 +30,7 @@ type memoryStore struct {
 	entries    map[identity.UUID]*store.Entry
 	commits    int
 	reads      int
+	readIDs    int
 	fails      failure // Of the next commit.
 	noMoreKeys bool
 }
@@ -49,6 +50,7 @@ func (m *memoryStore) Open(_ context.Context, yield func(*store.Entry)) error {
 
 func (m *memoryStore) Get(_ context.Context, ids []identity.UUID, _ bool) (found []*store.Entry, _ error) {
 	m.reads++
+	m.readIDs += len(ids)
 	for _, id := range ids {
 		found = append(found, m.entries[id])
 	}
