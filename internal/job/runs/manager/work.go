@@ -86,7 +86,7 @@ func (m *Manager) work(ctx context.Context, r *run, p *cluster.Portal, spec *job
 	if ended.MayHaveBegun && r.isFunction {
 		m.begin(r)
 	}
-	if ended.Err == nil && r.isFunction {
+	if ended.Err == nil && r.isFunction && k.pool != nil { // Only for a pool can prepare tell a late refusal from a start.
 		m.declared.addFunction(function{f.actor, ended.Spec.Endpoint})
 	}
 	end = runs.End{Exit: ended.Exit, Stack: ended.Stack}
