@@ -77,7 +77,7 @@ def flood(s: Base, function: str, seconds: float = 1) -> tuple[float, float]:
 
 
 def row_start(s: Base) -> None:
-    time.sleep(1)
+    time.sleep(5)  # Some systems go on starting after their first result.
     texts = [text for pid, text in of_all("smaps_rollup") if pid not in (1, os.getpid())]
     note("start: idle memory, PSS MB", sum(int(text.split("Pss:")[1].split()[0]) for text in texts) / 1000)
 

@@ -6,7 +6,7 @@ process has up to 16 connections, so that no thread waits for one.
 
 River frees a worker before it has stored the end of its job, and Tandem does not.
 
-river-wide: 2,000 jobs at once, as in that benchmark.
+river-wide: 100 jobs at once, like tandem_go-wide. The 16 threads that queue the jobs may then limit the rate.
 """
 
 import subprocess
@@ -21,7 +21,7 @@ class System(go_client.System):
         command = ["psql", "--no-psqlrc", "--quiet", "--tuples-only", "--no-align", url]
         self.psql = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
         url += "&pool_max_conns=16"
-        self.spawn(["river-rival", "work", url, "2000" if self.variant == "wide" else "2"])
+        self.spawn(["river-rival", "work", url, "100" if self.variant == "wide" else "2"])
         system.until(lambda: self.ask("to_regclass('river_queue') IS NOT NULL") == "t")
         system.until(lambda: self.ask("count(*) FROM river_queue") == "1")  # The worker has started.
         self.spawn(["river-rival", "queue", url], go_client.PORT)
