@@ -10,8 +10,8 @@ import (
 
 // A client is fast as long as it sends fastBytes within each fastTime.
 const (
-	// Limit (gateway): Slowest upload of a [large argument](#large-bodies) that has begun fast: {bytes} in
-	// 20 s. Status 400, and the work does not begin.
+	// Limit (gateway): Slowest upload of a [large argument](#large-bodies) that has begun fast: {bytes} within the limit
+	// on silence. Status 400, and the work does not begin.
 	fastBytes = 1 << 20
 	fastTime  = time.Second
 	minBuffer = 4 << 10
