@@ -92,12 +92,13 @@ func (s *Store) Replace(ctx context.Context, ids []identity.UUID, entries []*Ent
 }
 
 // Copied records that s has all of another store, which reaches so far back. With isWhole, that one lacks nothing, so
-// the loss of a damaged file is over.
+// the loss of a damaged file or log is over.
 func (s *Store) Copied(ctx context.Context, reach time.Duration, isWhole bool) error {
 	return s.await(ctx, nil, func(t *txn) error {
 		t.state.Since = min(t.state.Since, t.state.Clock.ago(reach)) // reach includes the times in which the file was closed.
 		if isWhole {
 			t.state.SetAside = 0
+			t.state.LostCommits = 0
 		}
 		return nil
 	})

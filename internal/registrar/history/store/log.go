@@ -10,7 +10,8 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 )
 
-// This file keeps the part of the Raft log that is not applied yet. Package replica has the rules.
+// This file keeps the end of the Raft log: the entries whose changes the rest of the file may lack, even if they are
+// committed and applied in memory. Package replica has the rules.
 
 // A Member is one file in a group.
 type Member struct {
@@ -72,6 +73,8 @@ type Log struct {
 	LogState
 	File    identity.UUID
 	Entries []LogEntry // Consecutive ones, which end at Last.
+
+	unreadable uint64 // How many entries are damaged. They count as lost once this Log is saved.
 }
 
 // logPiece is how many bytes of a log entry one value has. bbolt needs adjacent free pages for a value.
@@ -86,7 +89,11 @@ func (s *Store) Log() (l Log) {
 			return
 		}
 		l.File = f.id
-		if !unseal(t.Bucket(bucketMeta).Get(metaLog), &l.LogState) || t.state.MayLackLast {
+		if !unseal(t.Bucket(bucketMeta).Get(metaLog), &l.LogState) {
+			l.Member = 0
+			l.unreadable = t.countLogged()
+		}
+		if t.state.MayLackLast {
 			l.Member = 0
 		}
 		for index := l.Applied + 1; index <= l.Last; index++ {
@@ -98,6 +105,7 @@ func (s *Store) Log() (l Log) {
 			var e LogEntry
 			if !unseal(sealed, &e) || e.Index != index {
 				l.Member = 0
+				l.unreadable++
 			}
 			l.Entries = append(l.Entries, e)
 		}
@@ -106,6 +114,17 @@ func (s *Store) Log() (l Log) {
 		l.Commit = l.Last
 	}
 	return l
+}
+
+// countLogged returns how many entries the bucket of the log has.
+func (t *txn) countLogged() (n uint64) {
+	c := t.Bucket(bucketLog).Cursor()
+	for k, _ := c.First(); k != nil; k, _ = c.Next() {
+		if bytes.HasSuffix(k, []byte{0, 0, 0, 0}) { // The first piece.
+			n++
+		}
+	}
+	return n
 }
 
 // unapplied returns the entries that are only in l. Runs are on hold if their change may not be committed.
@@ -158,6 +177,10 @@ func (s *Store) writeLog(ctx context.Context, l Log, further []*Entry, overtakes
 			}
 		}
 		t.state.MayLackLast = false
+		if l.unreadable > 0 {
+			t.state.LostCommits = t.state.lostCommits() + l.unreadable
+			t.state.LostCommitsAt = t.state.Clock.Now
+		}
 		return cmp.Or(t.migrate(), t.saveLog(l))
 	}
 	if err := s.awaitWrite(ctx, nil, write{apply: apply, overtakes: overtakes}); err != nil {
@@ -190,10 +213,10 @@ func (t *txn) saveLog(l Log) (err error) {
 	return cmp.Or(err, t.Bucket(bucketMeta).Put(metaLog, seal(l.LogState)))
 }
 
-// Leave takes the file out of its group for good. It keeps the entries of its log.
+// Leave takes the file out of its group for good. It keeps the entries of its log, and counts the unreadable ones as lost.
 func (s *Store) Leave(ctx context.Context) error {
 	l := s.Log()
-	if l.Member == 0 && len(l.Entries) == 0 {
+	if l.Member == 0 && len(l.Entries) == 0 && l.unreadable == 0 {
 		return nil
 	}
 	if len(l.Members) == 2 { // The other member can commit nothing else in their place.

@@ -10,6 +10,8 @@ import (
 	"testing"
 	"time"
 
+	bolt "go.etcd.io/bbolt"
+
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -157,5 +159,109 @@ func TestExtendLog_letsStagedEntriesWait(t *testing.T) {
 	check(t, s.SaveLog(t.Context(), logWith(s)))
 	if !isOnDisk(s, run) {
 		t.Error("the run has not reached the file")
+	}
+}
+
+// harmedLog returns a stopped store of a lone member, whose log had three commits of one run each before harm.
+func harmedLog(t *testing.T, harm func(*bolt.Tx) error) (cfg Config, runs []*Entry) {
+	s := open(t, Config{Dir: t.TempDir()})
+	l := Log{File: s.File(), LogState: LogState{Roster: Roster{Members: []Member{{ID: 1, IsVoter: true}}}, Member: 1, Applied: 4, Last: 7}}
+	for index := l.Applied + 1; index <= l.Last; index++ {
+		run := waiting(logPiece)
+		runs = append(runs, run)
+		l.Entries = append(l.Entries, LogEntry{Index: index, Term: 1, Data: Marshal(Command{Entries: []*Entry{run}})})
+	}
+	check(t, errors.Join(s.SaveLog(t.Context(), l), s.Close()))
+	db := must(bolt.Open(filepath.Join(s.cfg.Dir, FileName), 0o600, nil))
+	check(t, errors.Join(db.Update(harm), db.Close()))
+	return s.cfg, runs
+}
+
+func withoutLog(tx *bolt.Tx) error { return tx.DeleteBucket(bucketLog) }
+
+func withBadLogState(tx *bolt.Tx) error { return tx.Bucket(bucketMeta).Put(metaLog, []byte("damaged")) }
+
+func withBadCommit(tx *bolt.Tx) error {
+	return tx.Bucket(bucketLog).Put(append(number(6), 0, 0, 0, 0), []byte("damaged"))
+}
+
+func TestSalvage_S16_countsWhatTheLogLacks(t *testing.T) {
+	for name, c := range map[string]struct {
+		harm func(*bolt.Tx) error
+		kept int
+		lost uint64
+	}{
+		"no damage":    {func(*bolt.Tx) error { return nil }, 3, 0},
+		"no bucket":    {withoutLog, 0, 3},
+		"a bad commit": {withBadCommit, 2, 1},
+		"a bad state":  {withBadLogState, 3, 0},
+		"both lost":    {func(tx *bolt.Tx) error { return errors.Join(withoutLog(tx), withBadLogState(tx)) }, 0, 1},
+		"an earlier release": {func(tx *bolt.Tx) error {
+			return errors.Join(withoutLog(tx), tx.Bucket(bucketMeta).Delete(metaLog))
+		}, 0, 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, func(t *testing.T) {
+				cfg, runs := harmedLog(t, c.harm)
+				check(t, os.Rename(filepath.Join(cfg.Dir, FileName), filepath.Join(cfg.Dir, damagedName)))
+				s := open(t, cfg)
+				pass(time.Second)
+				if kept, lost := countKept(s, runs), s.Status().Lost; kept != c.kept || lost != c.lost {
+					t.Errorf("%d runs are kept and %d lost, want %d and %d", kept, lost, c.kept, c.lost)
+				}
+			})
+		})
+	}
+}
+
+func TestLeave_S16_countsUnreadableCommits(t *testing.T) {
+	for name, c := range map[string]struct {
+		harm func(*bolt.Tx) error
+		lost int
+	}{"a bad commit": {withBadCommit, 1}, "no bucket": {withoutLog, 3}, "a bad state": {withBadLogState, 3}} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, func(t *testing.T) {
+				cfg, runs := harmedLog(t, c.harm)
+				for range 2 { // The count outlasts a restart, and does not grow.
+					s := open(t, cfg)
+					check(t, s.Leave(t.Context()))
+					if kept, lost := countKept(s, runs), s.Status().Lost; kept != len(runs)-c.lost || lost != uint64(c.lost) {
+						t.Errorf("%d runs are kept and %d lost, want %d lost", kept, lost, c.lost)
+					}
+					wantWarning(t, s, "the log of the history was damaged")
+					check(t, s.Close())
+				}
+			})
+		})
+	}
+}
+
+func TestLeave_S16_aLossEndsWithACopyOrAfterADay(t *testing.T) {
+	for name, end := range map[string]func(*testing.T, *Store){
+		"a copy": func(t *testing.T, s *Store) { check(t, s.Copied(t.Context(), 0, true)) },
+		"a day":  func(*testing.T, *Store) { pass(KeyAge + time.Second) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, func(t *testing.T) {
+				cfg, _ := harmedLog(t, withBadCommit)
+				s := open(t, cfg)
+				check(t, s.Leave(t.Context()))
+				end(t, s)
+				wantProblem(t, s, "")
+			})
+		})
+	}
+}
+
+func TestReadDir_refusesADamagedLogUntilItsLossIsCounted(t *testing.T) {
+	t.Parallel()
+	cfg, _ := harmedLog(t, withBadCommit)
+	ignore := func(*Entry) error { return nil }
+	if _, err := ReadDir(t.Context(), cfg.Dir, ignore); !errors.As(err, new(*BadBackupError)) {
+		t.Errorf("a damaged log gives %v", err)
+	}
+	check(t, HoldDir(t.Context(), cfg.Dir))
+	if b, err := ReadDir(t.Context(), cfg.Dir, ignore); err != nil || b.Entries != 2 {
+		t.Errorf("afterwards it gives %d entries and %v", b.Entries, err)
 	}
 }

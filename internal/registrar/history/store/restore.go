@@ -132,7 +132,7 @@ func readCopy(ctx context.Context, r io.Reader, parent string, yield func(*Entry
 	b, err = s.export(ctx, yield)
 	status := s.Status()
 	switch _, missing := os.Stat(filepath.Join(dir, damagedName)); {
-	case missing == nil || status.Lost > 0 || errors.As(err, new(*brokenError)) || status.IsUnreadable && status.Failure == nil:
+	case missing == nil || s.missing.count() > 0 || errors.As(err, new(*brokenError)) || status.IsUnreadable && status.Failure == nil:
 		return b, badBackup("it is damaged, or is another database than a history")
 	case err != nil:
 		return b, cmp.Or(status.Failure, err)
@@ -146,6 +146,9 @@ func readCopy(ctx context.Context, r io.Reader, parent string, yield func(*Entry
 // may not be committed.
 func (s *Store) export(ctx context.Context, yield func(*Entry) error) (Backup, error) {
 	l, register := s.Log(), s.Register()
+	if l.unreadable > 0 {
+		return Backup{}, &brokenError{"its log is unreadable"}
+	}
 	b := Backup{File: l.File, Voters: cmp.Or(len(l.Voters()), register.Voters, s.peers()+1), Oldest: s.Status().Oldest}
 	if !l.IsVoter() && register.Voters == 0 { // It may lack any decision.
 		b.File = identity.UUID{}

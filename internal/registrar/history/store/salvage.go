@@ -189,13 +189,15 @@ func (s *Store) insist(ctx context.Context, apply func(*txn) error) {
 	}
 }
 
-// salvageLog copies the entries that w may have only in its log.
+// salvageLog copies the entries that w may have only in its log, and counts those that are missing.
 func (s *Store) salvageLog(ctx context.Context, w *wreck) {
-	if w.buckets[string(bucketLog)] == nil { // An earlier release has written it.
+	sealed, ok := w.get(bucketMeta, metaLog)
+	if ok && sealed == nil && w.buckets[string(bucketLog)] == nil { // It has never had a log.
 		return
 	}
 	var l Log
-	if sealed, _ := w.get(bucketMeta, metaLog); !unseal(sealed, &l.LogState) {
+	isKnown := unseal(sealed, &l.LogState)
+	if !isKnown {
 		l = Log{} // So nothing counts as committed.
 	}
 	if l.IsAlone() {
@@ -203,21 +205,29 @@ func (s *Store) salvageLog(ctx context.Context, w *wreck) {
 	}
 	var pieces [][]byte // Of each entry, joined.
 	var index []byte
-	w.lost += w.each(ctx, bucketLog, func(k, v []byte) {
+	lost := w.each(ctx, bucketLog, func(k, v []byte) {
 		if index == nil || !bytes.HasPrefix(k, index) {
 			index = bytes.Clone(k[:min(len(k), len(number(0)))])
 			pieces = append(pieces, nil)
 		}
 		pieces[len(pieces)-1] = append(pieces[len(pieces)-1], v...)
 	})
+	found := make(map[uint64]bool)
 	for _, sealed := range pieces {
 		var e LogEntry
-		if unseal(sealed, &e) {
-			l.Entries = append(l.Entries, e)
-		} else {
-			w.lost++
+		if !unseal(sealed, &e) {
+			lost++
+			continue
+		}
+		l.Entries = append(l.Entries, e)
+		if e.Index > l.Applied && e.Index <= l.Last {
+			found[e.Index] = true
 		}
 	}
+	if isKnown { // This also counts the entries that have left no trace.
+		lost = l.Last - l.Applied - uint64(len(found))
+	}
+	w.lost += lost
 	for _, e := range l.unapplied() {
 		if s.feed(ctx, e) != nil {
 			s.insist(ctx, nil)

@@ -35,6 +35,17 @@ type state struct {
 	// MayLackLast says that one of bbolt's two meta pages was damaged. bbolt may then have gone back by a transaction, so
 	// the file is no longer the member that it was.
 	MayLackLast bool `cbor:"24,keyasint,omitempty"`
+
+	LostCommits   uint64 `cbor:"25,keyasint,omitempty"` // How many entries of the log were unreadable when the file left its group.
+	LostCommitsAt moment `cbor:"26,keyasint,omitempty"`
+}
+
+// lostCommits returns LostCommits, until they are given up like other damaged entries.
+func (s *state) lostCommits() uint64 {
+	if s.Clock.Now.since(s.LostCommitsAt) > KeyAge {
+		return 0
+	}
+	return s.LostCommits
 }
 
 // date sets the moments that entries of an earlier release get, and returns the Unix milliseconds that stand for now.

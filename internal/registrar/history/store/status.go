@@ -83,6 +83,11 @@ func (s *Store) Status() Status {
 			status.AddWarning(fmt.Errorf("the history was damaged and has lost records; check the disk, and then restore a backup, "+
 				"or remove %s to accept the loss", filepath.Join(s.cfg.Dir, damagedName)))
 		}
+		if n := st.lostCommits(); n > 0 {
+			status.Lost += n
+			status.AddWarning(fmt.Errorf("the log of the history was damaged and has lost %d commits, so runs may be missing or run again; "+
+				"check the disk; without a copy, they are given up after a day", n))
+		}
 		s.reportRoom(f, st, &status)
 	})
 	status.IsUnreadable = status.ID == identity.UUID{} && s.hasFile()

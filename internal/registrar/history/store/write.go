@@ -34,8 +34,8 @@ type write struct {
 	entry     *Entry
 	isStaged  bool
 	apply     func(*txn) error
-	done      chan<- error // Gets one result: when all up to here is on disk, or when writing has failed.
-	overtakes bool         // It need not wait for staged entries.
+	done      chan<- error // Gets one result: when this write is on disk, or when writing has failed.
+	overtakes bool         // Staged entries before it may reach the disk later. All other writes keep their order.
 }
 
 // Put adds entries without waiting. While the file cannot be written, the latest ones stay in memory.
@@ -64,7 +64,8 @@ func (s *Store) await(ctx context.Context, entries []*Entry, apply func(*txn) er
 	return s.awaitWrite(ctx, entries, write{apply: apply})
 }
 
-// awaitWrite is await for any write that has no entry.
+// awaitWrite queues entries and then last, which has no entry. It waits until these and all earlier writes are on disk,
+// except for staged entries if last overtakes them.
 func (s *Store) awaitWrite(ctx context.Context, entries []*Entry, last write) error {
 	done := make(chan error, 1)
 	last.done = done
