@@ -1,0 +1,74 @@
+package replica
+
+import (
+	"context"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"go.etcd.io/raft/v3/raftpb"
+
+	"github.com/tandem-actors/tandem/internal/registrar/history/store"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+func TestSave_leavesNoGapInTheLogAfterASnapshot(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		w, file := &world{T: t}, store.Open(store.Config{})
+		defer func() { w.check(file.Close()) }()
+		n := &node{s: &Store{file: file}, file: file.File(), saver: newSaver(store.Log{})}
+		n.life, n.stop = context.WithCancelCause(t.Context())
+		n.stop(nil) // So it needs no Raft, and only this test saves.
+		n.Member = 1
+		n.loadLog(nil)
+		n.appendLog(new(raftpb.Message), true)
+		w.check(n.save(false))
+		n.appendLog(&raftpb.Message{Snapshot: snapshotOf(store.LogState{Applied: 9, AppliedTerm: 1})}, false)
+		w.check(n.save(false))
+		if l := file.Log(); l.Member != 1 || l.Applied != 9 || len(l.Entries) > 0 {
+			t.Errorf("after a snapshot at 9, the file has %+v", l.LogState)
+		}
+	})
+}
+
+// wantFullSave checks that the first write after change has all that is applied, and that the one before it has not.
+func wantFullSave(t *testing.T, change func(w *world, n *node, commit func(*store.Entry))) {
+	inGroup(t, 1, func(w *world, r []*registrar) {
+		term, _ := w.lead()
+		commit := func(e *store.Entry) { w.check(term.Commit(w.Context(), entries(e))) }
+		isSavedByNextWrite := func() bool {
+			w.pass(0)
+			applied := r[0].nodeState().Applied
+			commit(waitingRun())
+			return r[0].file.Log().Applied >= applied
+		}
+		w.pass(time.Second)
+		commit(waitingRun())
+		if isSavedByNextWrite() {
+			t.Fatal("an ordinary commit does not wait in the log")
+		}
+		change(w, r[0].member(), commit)
+		if !isSavedByNextWrite() {
+			t.Error("the change waits in the log")
+		}
+	})
+}
+
+func TestSave_writesAChangeOfMembersAtOnce(t *testing.T) {
+	wantFullSave(t, func(w *world, n *node, _ func(*store.Entry)) {
+		var err error
+		n.do(func() { // It changes nothing, so no survey answers it with a further change.
+			err = n.raft.ProposeConfChange(&raftpb.ConfChange{Type: raftpb.ConfChangeRemoveNode.Enum(), NodeId: new(newMember())})
+		})
+		w.check(err)
+	})
+}
+
+func TestSave_writesAKeyAtOnce(t *testing.T) {
+	wantFullSave(t, func(_ *world, _ *node, commit func(*store.Entry)) {
+		run := waitingRun()
+		run.Record.Key = journal.Hash{1}
+		commit(run)
+	})
+}
