@@ -113,7 +113,7 @@ func TestFinder_prefersNoAddressToAWrongOne(t *testing.T) {
 		"frozen registrar":            nil,
 	} {
 		inBubble(t, func(t *testing.T, attach func() transport.Bus) {
-			if _, err := hedge.Serve(attach(), subject(""), 1, func([]byte) []byte { return answer }); err != nil {
+			if _, err := hedge.Serve(attach(), Subject(""), 1, func([]byte) []byte { return answer }); err != nil {
 				t.Fatal(err)
 			}
 			f := Watch(attach(), "")
