@@ -61,7 +61,7 @@ func (s *Service) enrollMember(r *http.Request, port Port, asked *request) (g *G
 			return nil, err
 		}
 	}
-	return g, s.certify(r, asked.Host)
+	return g, s.certify(asked.Host)
 }
 
 // keyFor returns the content of the file node for a machine (E10, E12). token is nil if it has the shared key.

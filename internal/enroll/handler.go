@@ -162,7 +162,7 @@ func (s *Service) enroll(r *http.Request, port Port) (*Grant, error) {
 		return nil, s.refuse(r, code, why)
 	}
 	if l.find(token).mayName() {
-		if err := s.certify(r, asked.Host); err != nil {
+		if err := s.certify(asked.Host); err != nil {
 			return nil, err
 		}
 	}
@@ -198,7 +198,7 @@ func (s *State) addAllKeys(g *Grant) (err error) {
 }
 
 // certify returns when all ports of the server show a certificate for host (E6).
-func (s *Service) certify(r *http.Request, host string) error {
+func (s *Service) certify(host string) error {
 	if !IsHost(host) {
 		return web.Problemf(http.StatusBadRequest, "host", "%.64q is neither the name nor the address of a machine", host)
 	}

@@ -68,7 +68,7 @@ func (v *Value) IsTaken() bool {
 }
 
 // Close ends v, and makes the other methods fail. It does not wait, and may be called twice.
-func (v *Value) Close() { v.fail(errClosed) }
+func (v *Value) Close() { _ = v.fail(errClosed) }
 
 // fail ends v because of err, unless it has ended. It returns the first such error.
 func (v *Value) fail(err error) error {
