@@ -150,9 +150,9 @@
 // "parts": A worker with "binary" may get a large argument in binary frames before its call.
 // Frames of other jobs may come between them:
 //
-//	part     id, endpoint, total, plain, bytes; or id, end: true
+//	part     id, endpoint, arg_size, plain, bytes; or id, end: true
 //
-// After total bytes, the call comes with the member total, and without arg or bytes. If a part
+// After arg_size bytes, the call comes with that member, and without arg or bytes. If a part
 // with end comes instead, the argument has broken off. The worker drops it, and sends nothing.
 //
 // A call may have the member plain. Only the apps of the Python package need it: the

@@ -109,7 +109,7 @@ type Frame struct {
 	Window      int             `json:"window,omitempty"`    // each side's initial credit; 0 means no flow control
 	MaxBytes    int             `json:"max_bytes,omitempty"` // the limit of binary values; 0 means no binary frames
 	Plain       bool            `json:"plain,omitempty"`     // the argument only begins like the packed ones of a Python function
-	Total       int             `json:"total,omitempty"`     // the size of an argument that is sent in parts
+	ArgSize     int             `json:"arg_size,omitempty"`  // the size of an argument that is sent in parts
 
 	Attempt int    `json:"attempt,omitempty"` // from 1; 0 stands for 1
 	Retries int    `json:"retries,omitempty"`

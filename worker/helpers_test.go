@@ -224,19 +224,19 @@ func TestPython_joinsTheArgumentsThatComeInParts(t *testing.T) {
 	t.Parallel()
 	h := startHelper(t, true, 4)
 	part := func(id uint64, endpoint, data string) {
-		h.say(Frame{Kind: KindPart, ID: id, Endpoint: endpoint, Total: 4, Bytes: []byte(data)})
+		h.say(Frame{Kind: KindPart, ID: id, Endpoint: endpoint, ArgSize: 4, Bytes: []byte(data)})
 	}
 	part(1, "reverse", "ab")
 	part(2, "echo", "w")
 	part(3, "reverse", "lo")
-	h.say(Frame{Kind: KindPart, ID: 3, Total: 4, End: true})
+	h.say(Frame{Kind: KindPart, ID: 3, ArgSize: 4, End: true})
 	part(2, "echo", "xyz")
 	part(1, "reverse", "cd")
-	h.say(Frame{Kind: KindCall, ID: 1, Endpoint: "reverse", Total: 4, MaxBytes: maxBytes})
+	h.say(Frame{Kind: KindCall, ID: 1, Endpoint: "reverse", ArgSize: 4, MaxBytes: maxBytes})
 	if f := h.want(KindResult); f.ID != 1 || string(f.Bytes) != "dcba" {
 		t.Errorf("reverse = %+v, want dcba", f)
 	}
-	h.say(Frame{Kind: KindCall, ID: 2, Endpoint: "echo", Total: 4, MaxBytes: maxBytes})
+	h.say(Frame{Kind: KindCall, ID: 2, Endpoint: "echo", ArgSize: 4, MaxBytes: maxBytes})
 	if f := h.want(KindResult); f.ID != 2 || string(f.Value) != `"d3h5eg=="` {
 		t.Errorf("echo = %+v, want wxyz in base64", f)
 	}

@@ -94,7 +94,7 @@ func appendPlain(b []byte, h header) (_ []byte, ok bool) {
 	o.addInt("window", int64(f.Window))
 	o.addInt("max_bytes", int64(f.MaxBytes))
 	o.addBool("plain", f.Plain)
-	o.addInt("total", int64(f.Total))
+	o.addInt("arg_size", int64(f.ArgSize))
 	o.addInt("attempt", int64(f.Attempt))
 	o.addInt("retries", int64(f.Retries))
 	o.addJSON("value", f.Value)

@@ -1735,7 +1735,7 @@ class _Worker:
             receive = None if "plain" in frame else self.receive_bytes
             is_binary = job and job._binary
             frame[member] = pipe.read(size, receive) if is_binary else _Arrival(_receive_base64(size)).add(pipe, size)
-        elif "total" in frame:
+        elif "arg_size" in frame:
             frame["arg"] = self.arrivals.pop(frame["id"]).value
         if kind == "ping" and self.jobs and self.concurrency == 1:
             self.write(_frame('"pong"'))  # The job may have the main thread.
@@ -1756,7 +1756,7 @@ class _Worker:
             receive: Any = _receive_base64
             if self.binary or part["endpoint"] in self.take_bytes:
                 receive = _receive_bytes if "plain" in part else self.receive_bytes or _receive_bytes
-            self.arrivals[part["id"]] = _Arrival(receive(part["total"]))
+            self.arrivals[part["id"]] = _Arrival(receive(part["arg_size"]))
         self.arrivals[part["id"]].add(pipe, part["bytes"])
 
     def begin(self, job: Job, call: dict[str, Any]) -> None:

@@ -68,12 +68,12 @@ func (p *Pool) fetchArgument(w *proc, j *job) (*worker.Frame, error) {
 			j.arg.Bytes, err = v.Whole(ctx)
 			return err
 		}
-		part.Total = v.Size()
+		part.ArgSize = v.Size()
 		w.widenFor(v.Size())
 		return v.Copy(ctx, write)
 	})
 	if err != nil {
-		if part.Total > 0 {
+		if part.ArgSize > 0 {
 			part.End = true
 			_ = write(nil) // If it fails, w is broken.
 		}
@@ -83,8 +83,8 @@ func (p *Pool) fetchArgument(w *proc, j *job) (*worker.Frame, error) {
 		return nil, fmt.Errorf("%w: the argument of %q has not reached a worker, so send it again: %s", cluster.ErrBusy, j.endpoint, err.Error())
 	}
 	call, err := j.callFrame(w) // Its deadline is nearer now.
-	if err == nil && part.Total > 0 {
-		call.Arg, call.Total = nil, part.Total
+	if err == nil && part.ArgSize > 0 {
+		call.Arg, call.ArgSize = nil, part.ArgSize
 	}
 	return call, err
 }
