@@ -33,12 +33,12 @@ def _describe(target: str) -> None:
     """Prints the settings of an app. If the node asks for that, this process then becomes a worker of the app."""
     from ._early import Early
 
+    Connection.may_serve = True  # In both cases, because the modules that are imported count for the version of the code.
     if not (early := Early.take()):
         with os.fdopen(os.dup(1), "w") as out:
             os.dup2(2, 1)  # The module may print, too.
             _print_settings(target, out)
         return
-    Connection.may_serve = True
     with early.watching(), open(4, "w", closefd=False) as out:
         app, settings = _print_settings(target, out)
     if app.name in settings["pools"] and early.become_worker():
