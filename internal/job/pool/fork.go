@@ -27,8 +27,8 @@ const (
 // ErrFork is matched by the error of a program that works only without [Config].Fork.
 var ErrFork = errors.New("fork")
 
-var errCannotFork = fmt.Errorf("%w: the program cannot fork workers; that takes Python, with the package tandem or the worker.py of this release "+
-	"(node worker helper python prints it); update it, or leave fork out", ErrFork)
+var errCannotFork = fmt.Errorf("%w: the program cannot fork workers; that takes Python, with the package tandem or the worker.py of this release; "+
+	"update it, or leave fork out", ErrFork)
 
 // checkFork reports the settings that contradict Fork.
 func (c Config) checkFork(wrong func(format string, args ...any)) {
