@@ -286,6 +286,7 @@ def row_kill(s: Base) -> None:
 
 
 def row_next(s: Base) -> None:
+    time.sleep(3)  # In its first second, a Tandem server may take 500 ms to confirm a cancel.
     running = [begin("naps", s.submit) for _ in range(2)]
     Path("slow").touch()
     begun = time.time()
