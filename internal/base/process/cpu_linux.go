@@ -18,7 +18,7 @@ func (t *Tree) CPU() (time.Duration, error) {
 	if len(members) == 0 {
 		return 0, fmt.Errorf("processor time of process %d: %w", t.PID(), cmp.Or(err, os.ErrProcessDone))
 	}
-	_, orphans := cpuOf(t.cmd.Process.Pid)
+	_, orphans := cpuOf(t.shimPID())
 	sum := max(0, orphans-time.Duration(t.earlierCPU.Load()))
 	for _, p := range members {
 		own, reaped := cpuOf(p.pid)
@@ -35,7 +35,7 @@ func (t *Tree) CPU() (time.Duration, error) {
 // noteEarlierCPU records the processor time of the trees that a lasting shim has had before t.
 func (t *Tree) noteEarlierCPU() {
 	if t.lasting != nil {
-		_, reaped := cpuOf(t.cmd.Process.Pid)
+		_, reaped := cpuOf(t.shimPID())
 		t.earlierCPU.Store(int64(reaped))
 	}
 }

@@ -97,7 +97,7 @@ func (t *Tree) StartedSince(m Mark, except []int) ([]int, error) {
 // IsOrphan reports whether the parent of the tree's process pid has ended. It is also true if pid itself has.
 func (t *Tree) IsOrphan(pid int) bool {
 	_, parent := shim.Stat(pid)
-	return parent == 0 || parent == t.cmd.Process.Pid
+	return parent == 0 || parent == t.shimPID()
 }
 
 // Memory returns how many bytes the processes of the tree have resident together.
@@ -149,7 +149,7 @@ func (t *Tree) walk(skip func(member) bool) (members []member, err error) {
 	if err := checkProc(); err != nil {
 		return nil, err
 	}
-	for queue := []int{t.cmd.Process.Pid}; len(queue) > 0; queue = queue[1:] {
+	for queue := []int{t.shimPID()}; len(queue) > 0; queue = queue[1:] {
 		children, listErr := childrenOf(queue[0])
 		if listErr != nil {
 			err = listErr

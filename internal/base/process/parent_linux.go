@@ -267,6 +267,7 @@ func (t *Tree) confine(shimID, program int) error {
 		return errors.New("the forked process has died, or has another id here; with fork, a launcher must not create a PID namespace")
 	}
 	t.cmd = &exec.Cmd{Path: forkShim(), Process: found}
+	t.forkedShim = shimID
 	if score, err := os.ReadFile("/proc/self/oom_score_adj"); err == nil { // The shim has inherited that of a program.
 		_ = shim.WriteControl(procPath(shimID, "oom_score_adj"), string(score))
 	}
@@ -301,4 +302,12 @@ func (t *Tree) forgetFork() {
 		_ = t.cmd.Process.Release()
 		collect() // Its parent reaps the shim, unless that has died meanwhile.
 	}
+}
+
+// shimPID returns the process id of the shim, also after its end.
+func (t *Tree) shimPID() int {
+	if t.isForked {
+		return t.forkedShim
+	}
+	return t.cmd.Process.Pid
 }

@@ -33,7 +33,8 @@ type sysTree struct {
 	leaf    shim.Leaf    // The control group of the tree, or empty.
 	dir     string       // The working directory of the program, or empty.
 
-	isForked bool // Whether a [Parent] has started the shim.
+	isForked   bool // Whether a [Parent] has started the shim.
+	forkedShim int  // The id of a forked shim. The release of its os.Process overwrites the one there.
 
 	earlierCPU atomic.Int64 // See noteEarlierCPU.
 
