@@ -33,7 +33,8 @@ def _describe(target: str) -> None:
     """Prints the settings of an app. If the node asks for that, this process then becomes a worker of the app."""
     from ._early import Early
 
-    Connection.may_serve = True  # In both cases, because the modules that are imported count for the version of the code.
+    # Set in both cases, because the modules that are imported count for the version of the code.
+    Connection.may_serve = True
     if not (early := Early.take()):
         with os.fdopen(os.dup(1), "w") as out:
             os.dup2(2, 1)  # The module may print, too.
