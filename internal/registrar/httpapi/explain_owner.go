@@ -100,12 +100,25 @@ func starterOf(e *journal.Event) identity.ActorID {
 
 // locate asks the nodes for the running work with that id.
 func (s *Server) locate(ctx context.Context, id string) (journal.Located, error) {
-	found, err := s.cfg.Locate(ctx, id)
+	found, err := s.search(ctx, id)
 	if s.explainsFor != "" {
 		found.Targets, err = runs.OwnTargets(s.explainsFor, found.Targets, err, func(whole string) ([]journal.Target, error) {
-			one, err := s.cfg.Locate(ctx, whole)
+			one, err := s.search(ctx, whole)
 			return one.Targets, err
 		})
 	}
 	return found, err
+}
+
+// search is [Config].Locate, but asks once more if a silent node may have the work. A busy node can miss one question.
+func (s *Server) search(ctx context.Context, id string) (journal.Located, error) {
+	first, err := s.cfg.Locate(ctx, id)
+	if err != nil || len(first.Targets) > 0 || len(first.Silent) == 0 {
+		return first, err
+	}
+	second, err := s.cfg.Locate(ctx, id)
+	if err == nil || isAmbiguous(err) {
+		return second, err
+	}
+	return first, nil // It names the node.
 }

@@ -168,3 +168,15 @@ func TestExplainRunning_saysItsDoubt(t *testing.T) {
 		t.Errorf("got %v", err)
 	}
 }
+
+func TestExplainRunning_asksASilentNodeAgain(t *testing.T) {
+	t.Parallel()
+	answers := []journal.Located{{Silent: []identity.NodeID{{Name: "busy"}}}, {Targets: []journal.Target{{Context: identity.New()}}}}
+	s := &Server{cfg: Config{Locate: func(context.Context, string) (next journal.Located, _ error) {
+		next, answers = answers[0], answers[1:]
+		return next, nil
+	}}}
+	if x, err := s.explainRunning(t.Context(), "abcdef12", new(journal.UnknownError)); err != nil || x.Outcome != journal.OutcomeRunning {
+		t.Errorf("got %+v and %v, want running work", x, err)
+	}
+}
