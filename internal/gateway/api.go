@@ -44,6 +44,7 @@ type Options struct {
 	Kill      bool   `header:"X-Tandem-Kill" doc:"When the time is up, kill the processes of the work at once, without time to clean up."`
 	Wait      bool   `header:"X-Tandem-Wait" default:"true" doc:"With false, work for which no worker is free does not wait. It is refused with status 429 and the code busy."`
 	EarlyID   bool   `header:"X-Tandem-Early-Id" doc:"With frames, send the id after 5 ms instead of 100 ms, so that the client can cancel the work sooner."`
+	Resend    bool   `header:"X-Tandem-Resend" doc:"Pass an argument of more than 2 MiB of bytes on while it arrives. If it stalls or its worker dies, the answer has the code busy, and the client sends it again without this header."`
 	Logs      bool   `header:"X-Tandem-Logs" doc:"Also send what a function prints, in frames of the types stdout and stderr. The answer is then a stream."`
 	NoInput   bool   `header:"X-Tandem-No-Input" doc:"The work of a run finds its input ended. A request that ends the input of a queued run would have to wait for its begin."`
 	From      string `header:"X-Tandem-Timeout-From" enum:"request,worker" doc:"With worker, the time for the work begins when a pool takes it, so the wait for a worker does not count."`

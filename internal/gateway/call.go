@@ -76,7 +76,6 @@ func (c *call) runJob() (a *answer, mayHaveRun bool) {
 	}
 	end := j.Run(ctx, &c.work)
 	notArrived := to.upload.finish()
-	c.g.noteRefusal(to.upload, &end)
 	notSent := c.download.finish(end.Err == nil && notArrived == nil)
 	if notArrived != nil { // No function has got the argument.
 		return refusal(notArrived), false

@@ -163,7 +163,6 @@ type Gateway struct {
 	listens budget.Quota  // requests that wait for a change of the tools
 
 	hasWarnedOfOwners atomic.Bool
-	lostUpload        atomic.Pointer[time.Time] // see wholeFor
 
 	startDelay    time.Duration   // Tests lengthen it.
 	startTime     time.Duration   // Likewise.

@@ -30,28 +30,16 @@ func (in *runInput) isRepeatable() bool {
 	return in.Key != "" || in.mode.Unattended > 0 || in.mode.Queue || in.mode.Run != identity.UUID{}
 }
 
-// mayStream reports whether the argument of r may be passed on while it arrives.
+// mayStream reports whether the argument of r may be passed on while it arrives. The gateway then has no copy for another
+// worker, so the client must have agreed to send it again.
 func (g *Gateway) mayStream(r *http.Request, in *runInput, maxMessage int) bool {
-	fits := r.ContentLength <= min(g.cfg.MaxBody, int64(maxMessage))
-	if r.ContentLength <= large.Min || !fits || in.Type != web.Bytes || in.isRepeatable() || g.cfg.Values == nil {
+	if !in.Resend || in.Type != web.Bytes || in.isRepeatable() || g.cfg.Values == nil {
 		return false
 	}
 	if in.From == "worker" || in.Kill { // The upload must not use up the time of the work, nor get a worker killed.
 		return false
 	}
-	lost := g.lostUpload.Load()
-	return lost == nil || time.Since(*lost) > wholeFor
-}
-
-// wholeFor is how long a gateway reads arguments whole after it has had to refuse one that it had begun to pass on. So
-// the next try of that client succeeds.
-const wholeFor = time.Minute
-
-// noteRefusal starts wholeFor if the job of u has ended like that. u may be nil.
-func (g *Gateway) noteRefusal(u *arrival, end *job.End) {
-	if u != nil && end.Code == job.CodeBusy && u.value.IsTaken() {
-		g.lostUpload.Store(new(time.Now()))
-	}
+	return r.ContentLength > large.Min && r.ContentLength <= min(g.cfg.MaxBody, int64(maxMessage))
 }
 
 // An arrival is an argument that is passed on while it arrives. The methods do nothing for a nil *arrival.
@@ -77,7 +65,6 @@ func (b *body) beginUpload(to *reply, r *http.Request) error {
 		return from.Close(from.ReadRest(start))
 	}
 	b.Data = start
-	from.Hurry()
 	u := &arrival{value: large.New(int(r.ContentLength))}
 	to.upload = u
 	wait := large.MaxWait

@@ -47,7 +47,10 @@ def half(job, size):
 worker.serve(echo, text, state, make, half)
 `
 
-const asBytes = "Content-Type: " + web.Bytes
+const (
+	asBytes = "Content-Type: " + web.Bytes
+	resends = "X-Tandem-Resend: true"
+)
 
 // A largeWorld has the pool py, which runs largeScript.
 type largeWorld struct {
@@ -62,7 +65,9 @@ type largeWorld struct {
 // inBothPlaces runs test with the pool on the gateway's node, and on another one. change may be nil.
 func inBothPlaces(t *testing.T, change func(*pool.Config), test func(w *largeWorld)) {
 	t.Helper()
-	t.Parallel()
+	if !testkit.HasRaceDetector() { // With it, large copies hold up the nodes of other tests.
+		t.Parallel()
+	}
 	if _, err := exec.LookPath("python3"); err != nil {
 		t.Skip("needs python3")
 	}
@@ -133,7 +138,7 @@ func largeSample(n int) string {
 func (w *largeWorld) echoes(path string, headers ...string) *http.Response {
 	w.Helper()
 	want := largeSample(5<<20 + 1)
-	resp, got := w.do("POST", path, want, append(headers, asBytes)...)
+	resp, got := w.do("POST", path, want, append(headers, asBytes, resends)...)
 	if resp.StatusCode != http.StatusOK || got != want {
 		w.Errorf("%s: got %s with %d bytes, %.200q; want the %d that were sent", path, resp.Status, len(got), got, len(want))
 	}
@@ -143,12 +148,20 @@ func (w *largeWorld) echoes(path string, headers ...string) *http.Response {
 // beginUpload sends the first half of data to echo, and returns when the job has its worker.
 func (w *largeWorld) beginUpload(data string) *net.TCPConn {
 	w.Helper()
+	c := w.sendHalf(data, asBytes, resends)
+	testkit.Eventually(w, "a worker for the incomplete argument", func() bool { return w.pool.Stats().Running == 1 })
+	return c
+}
+
+// sendHalf sends the first half of data to echo.
+func (w *largeWorld) sendHalf(data string, headers ...string) *net.TCPConn {
+	w.Helper()
 	c, err := net.Dial("tcp", w.addr)
 	w.must(err)
 	w.Cleanup(func() { _ = c.Close() })
-	_, err = fmt.Fprintf(c, "POST /v1/actors/py/echo HTTP/1.1\r\nHost: %s\r\n%s\r\nContent-Length: %d\r\n\r\n%s", w.addr, asBytes, len(data), data[:len(data)/2])
+	_, err = fmt.Fprintf(c, "POST /v1/actors/py/echo HTTP/1.1\r\nHost: %s\r\n%s\r\nContent-Length: %d\r\n\r\n%s",
+		w.addr, strings.Join(headers, "\r\n"), len(data), data[:len(data)/2])
 	w.must(err)
-	testkit.Eventually(w, "a worker for the incomplete argument", func() bool { return w.pool.Stats().Running == 1 })
 	return c.(*net.TCPConn)
 }
 
@@ -179,7 +192,7 @@ func TestLarge_valuesArriveEqualInEveryForm(t *testing.T) {
 	inBothPlaces(t, nil, func(w *largeWorld) {
 		w.echoes("/v1/actors/py/echo")
 		want := largeSample(3 << 20)
-		resp, err := w.client.Do(w.request("POST", "/v1/actors/py/echo", want, asBytes, "Accept: "+web.Frames))
+		resp, err := w.client.Do(w.request("POST", "/v1/actors/py/echo", want, asBytes, resends, "Accept: "+web.Frames))
 		w.must(err)
 		defer resp.Body.Close()
 		frames := bufio.NewReader(resp.Body)
@@ -191,7 +204,7 @@ func TestLarge_valuesArriveEqualInEveryForm(t *testing.T) {
 		if got, err := io.ReadAll(frames); err != nil || f.Size == nil || *f.Size != len(want) || string(got) != want {
 			w.Errorf("frames: got %+v, %d bytes and %v", f, len(got), err)
 		}
-		if _, got := w.do("POST", "/v1/actors/py/text", want, asBytes, "Accept: "+web.JSON); got != fmt.Sprint(4<<20) {
+		if _, got := w.do("POST", "/v1/actors/py/text", want, asBytes, resends, "Accept: "+web.JSON); got != fmt.Sprint(4<<20) {
 			w.Errorf("a function that takes base64 got %.200s characters, want %d", got, 4<<20)
 		}
 		if _, got := w.do("POST", "/v1/actors/py/make", fmt.Sprint(3<<20)); got != `"`+strings.Repeat("A", 4<<20)+`"` {
@@ -279,9 +292,6 @@ func (w *largeWorld) finishRefusedUpload(c net.Conn, data string) {
 	if status != http.StatusTooManyRequests || !strings.Contains(body, "send it again") || !strings.Contains(body, `"begun":false`) {
 		w.Errorf("got %d %.500s, want a refusal", status, body)
 	}
-	if w.gateway.lostUpload.Load() == nil {
-		w.Error("the gateway would pass on the next try, too")
-	}
 	w.echoes("/v1/actors/py/echo")
 }
 
@@ -311,6 +321,26 @@ func TestLarge_L4_theDeathOfAWorkerDuringAnUploadRefusesTheJob(t *testing.T) {
 	})
 }
 
+func TestLarge_aClientThatDoesNotResendOutlastsOtherJobsAndTheWorker(t *testing.T) {
+	inBothPlaces(t, nil, func(w *largeWorld) {
+		want := largeSample(24 << 20) // Sockets hold less than half of it.
+		c := w.sendHalf(want, asBytes)
+		first := w.state()[0]
+		process, err := os.FindProcess(first)
+		w.must(err)
+		w.must(process.Kill())
+		testkit.Eventually(w, "another worker", func() bool {
+			resp, _ := w.do("POST", "/v1/actors/py/state", "null")
+			return resp.StatusCode == http.StatusOK && w.state()[0] != first
+		})
+		_, err = io.WriteString(c, want[len(want)/2:])
+		w.must(err)
+		if status, got := w.answerOn(c); status != http.StatusOK || got != want {
+			w.Errorf("got %d with %d bytes, want the %d that were sent", status, len(got), len(want))
+		}
+	})
+}
+
 func TestLarge_theTimeOfTheWorkBeginsAfterTheUpload(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, Config{Values: new(large.Carrier)})
@@ -320,7 +350,7 @@ func TestLarge_theTimeOfTheWorkBeginsAfterTheUpload(t *testing.T) {
 		kill, want bool
 	}{{"", false, true}, {"worker", false, false}, {"", true, false}} {
 		in := new(runInput)
-		in.Type = web.Bytes
+		in.Type, in.Resend = web.Bytes, true
 		in.From, in.Kill = tt.from, tt.kill
 		if got := w.gateway.mayStream(r, in, 64<<20); got != tt.want {
 			t.Errorf("with %+v, mayStream = %t", tt, got)

@@ -33,11 +33,19 @@ func (r atActor) endCall(err error) error {
 	defer j.mu.Unlock()
 	hasResult, isTaken := j.calling.hasResult, r.work.Upload != nil && r.work.Upload.IsTaken()
 	j.calling = calling{}
-	if isTaken && !hasResult && r.portal.Refused(err, cluster.ErrBusy) {
+	if isTaken && !hasResult && r.hasLostUpload(err) {
 		return Refuse(CodeBusy, errors.New(err.Error()))
 	}
 	r.hasStarted = hasResult || isTaken
 	return err
+}
+
+// hasLostUpload reports whether err proves that no function has got the argument, although the actor has begun to fetch it.
+func (r atActor) hasLostUpload(err error) bool {
+	if errors.As(err, new(*cluster.LinkLost)) {
+		return r.work.Upload.Withhold()
+	}
+	return r.portal.Refused(err, cluster.ErrBusy)
 }
 
 // withCall calls f if the job with that id is calling that actor. The call does not end meanwhile.

@@ -3,6 +3,7 @@
 import asyncio
 import contextlib
 import gc
+import http.server
 import random
 import socket
 import subprocess
@@ -120,6 +121,27 @@ def test_a_large_result_that_breaks_off_is_an_error(answering, form):
     with pytest.raises(tandem.ConnectionLost):
         client.call("a/b", 1)
     gc.collect()  # It must not complain about what has come.
+
+
+def test_a_large_argument_that_has_lost_its_worker_is_sent_once_more_even_without_retries(connect):
+    offers = []
+
+    class Busy(http.server.BaseHTTPRequestHandler):
+        def do_POST(self):
+            self.rfile.read(int(self.headers["Content-Length"]))
+            offers.append(self.headers["X-Tandem-Resend"])
+            problem = b'{"code":"busy","status":429,"begun":false}'
+            head = b"HTTP/1.1 429 Busy\r\nContent-Type: application/problem+json\r\nConnection: close\r\n"
+            self.wfile.write(head + b"Content-Length: %d\r\n\r\n%b" % (len(problem), problem))
+
+    with http.server.HTTPServer(("127.0.0.1", 0), Busy) as server:
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        client = connect(f"http://127.0.0.1:{server.server_port}", retry=0)
+        for argument in DATA * 3, DATA:
+            with pytest.raises(tandem.Unavailable):
+                client.call("a/b", argument)
+        server.shutdown()
+    assert offers == ["true", None, None]
 
 
 @pytest.mark.parametrize("connect", ["asyncio"], indirect=True)

@@ -58,6 +58,11 @@ export class Gateway {
     return this.#latest.name;
   }
 
+  /** Whether work may wait for a worker, or be tried again for that. */
+  get waits(): boolean {
+    return this.#route.waits;
+  }
+
   get clock(): Route["clock"] {
     return this.#route.clock;
   }

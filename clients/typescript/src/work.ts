@@ -1,6 +1,6 @@
 // Requests that own their work: calls, streams and programs.
 
-import { BadRequest, errorOf, NotFound } from "./errors.js";
+import { BadRequest, errorOf, NotFound, Unavailable } from "./errors.js";
 import type { Frame } from "./frames.js";
 import type { Gateway, Request } from "./gateway.js";
 import { type CancelOptions, Job, type JobSpec, type Output } from "./job.js";
@@ -64,6 +64,15 @@ export function actorRequest(target: Target, arg: unknown): Request {
   return jsonRequest(path, arg);
 }
 
+/**
+ * Reports whether a gateway can pass the body on while it arrives. X-Tandem-Resend allows that. After the code `busy`, the
+ * client owes one more try without that header, whatever the option `retry` says.
+ */
+function isLarge(body: Request["body"]): boolean {
+  const size = body instanceof Blob ? body.size : (bytesOf(body)?.length ?? 0);
+  return size > 2 << 20;
+}
+
 /** The slowest upload that gets its time, in bytes per millisecond. */
 const minRate = 4;
 
@@ -118,10 +127,12 @@ export function openWork<Value, Result>(
     const free = await gateway.reserve(input === undefined ? 1 : 2, { signal: stopped, deadline });
     try {
       const pause = gateway.retries(stopped, deadline);
+      let resends = gateway.waits && isLarge(request.body);
       for (let isStarted = false; ; ) {
         stopped.throwIfAborted();
         try {
-          for await (const frame of gateway.frames({ ...whole, signal: hangUp, withdrawn: stopped })) {
+          const attempt = resends ? { ...whole, headers: { ...headers, "X-Tandem-Resend": "true" } } : whole;
+          for await (const frame of gateway.frames({ ...attempt, signal: hangUp, withdrawn: stopped })) {
             isStarted ||= frame.type === "started";
             if (frame.problem && !isStarted) throw errorOf(frame.problem);
             if (frame.type === "value" && request.query?.call) { // Only this shows that a queued call streams.
@@ -133,7 +144,8 @@ export function openWork<Value, Result>(
         } catch (error) {
           if (isStarted) throw error;
           yield { type: "heartbeat", context: "" }; // The next attempt has another id.
-          await pause(error);
+          if (resends && error instanceof Unavailable && error.code === "busy") resends = false;
+          else await pause(error);
         }
       }
     } finally {

@@ -114,6 +114,13 @@ describe("retries", () => {
     await assert.rejects(client.call("a/b"), { name: "Unavailable", code: "busy" });
   });
 
+  test("a large argument that has lost its worker is sent once more, even without retries", async (t) => {
+    const busy = problem({ status: 429, code: "busy", begun: false });
+    const { client, requests } = await serving(t, [busy, busy, success], { retry: 0 });
+    await assert.rejects(client.call("a/b", new Uint8Array(3 << 20)), { name: "Unavailable", code: "busy" });
+    assert.deepEqual(requests.map(({ headers }) => headers["x-tandem-resend"]), ["true", undefined]);
+  });
+
   test("input of which a part has arrived is not repeated", async (t) => {
     const busy = problem({ status: 429, code: "busy", begun: true });
     const gone = problem({ status: 404, code: "context-not-found" });

@@ -10,8 +10,6 @@ import (
 
 // A client is fast as long as it sends fastBytes within each fastTime.
 const (
-	// Limit (gateway): Slowest upload of a [large argument](#large-bodies) that has begun fast: {bytes} within the limit
-	// on silence. Status 400, and the work does not begin.
 	fastBytes = 1 << 20
 	fastTime  = time.Second
 	minBuffer = 4 << 10
@@ -26,7 +24,6 @@ type Upload struct {
 	length, cost int64
 	total        int64 // bytes read so far
 	sinceFast    int   // bytes since slow was last reset
-	isHurried    bool  // see Hurry
 	slow         *time.Timer
 
 	mu     sync.Mutex // guards buffer and the reservation against slow
@@ -37,7 +34,7 @@ type Upload struct {
 // caller must close the upload before it frees b.
 func (b *Body) Open(w http.ResponseWriter, r *http.Request, cost int64) (*Upload, error) {
 	u := &Upload{body: b, length: r.ContentLength, cost: cost}
-	u.client = web.NewBody(w, r, web.Pace{Pause: wholePace.Pause, Step: u.step})
+	u.client = web.NewBody(w, r, wholePace)
 	if err := b.meter(u.length, cost); err != nil {
 		u.client.Stop(web.Linger) // net/http reads on, and must not wait for ever.
 		return nil, err
@@ -51,16 +48,6 @@ func (b *Body) Open(w http.ResponseWriter, r *http.Request, cost int64) (*Upload
 		}
 	})
 	return u, nil
-}
-
-// Hurry raises the slowest pace of the client, because a worker may wait for it.
-func (u *Upload) Hurry() { u.isHurried = true }
-
-func (u *Upload) step(total int64) int64 {
-	if u.isHurried {
-		return fastBytes
-	}
-	return wholePace.Step(total)
 }
 
 // Read implements [io.Reader]. It returns io.EOF only at the end of a complete body. The last bytes come only if the

@@ -45,6 +45,7 @@ type Value struct {
 	needed              int           // How much room the sender waits for, or 0.
 	isTaken             bool          // Copy has been called.
 	wantsAll            bool          // Whole has been called.
+	hasGivenAll         bool          // Copy has passed on the last part.
 	err                 error         // Why the value has broken off, or nil.
 }
 
@@ -69,6 +70,14 @@ func (v *Value) IsTaken() bool {
 
 // Close ends v, and makes the other methods fail. It does not wait, and may be called twice.
 func (v *Value) Close() { _ = v.fail(errClosed) }
+
+// Withhold closes v, and reports whether it is certain that no receiver has all of it.
+func (v *Value) Withhold() bool {
+	v.Close()
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	return !v.hasGivenAll && !v.wantsAll
+}
 
 // fail ends v because of err, unless it has ended. It returns the first such error.
 func (v *Value) fail(err error) error {
@@ -171,7 +180,9 @@ func (v *Value) awaitPart(ctx context.Context) ([]byte, error) {
 	case v.err != nil:
 		return nil, v.err
 	}
-	return v.span(v.read, min(partSize, v.written-v.read)), nil
+	part := v.span(v.read, min(partSize, v.written-v.read))
+	v.hasGivenAll = v.read+len(part) == v.size
+	return part, nil
 }
 
 // Whole waits for all of v, and returns it. It may be called again, and Copy may follow it.

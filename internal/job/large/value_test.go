@@ -140,3 +140,24 @@ func TestValue_refusesMoreThanItHasRoomFor(t *testing.T) {
 		}
 	}
 }
+
+func TestValue_L4_isWithheldOnlyBeforeItsLastPart(t *testing.T) {
+	t.Parallel()
+	for part, want := range []bool{true, false} {
+		v := New(2 * partSize)
+		if err := v.Fill(t.Context(), bytes.NewReader(make([]byte, v.Size())), Sender{}); err != nil {
+			t.Fatal(err)
+		}
+		given, got := 0, !want
+		_ = v.Copy(t.Context(), func([]byte) error { // The count of parts shows how it has ended.
+			if given == part {
+				got = v.Withhold()
+			}
+			given++
+			return nil
+		})
+		if got != want || given != part+1 {
+			t.Errorf("during part %d, Withhold = %t, and the receiver got %d parts", part, got, given)
+		}
+	}
+}

@@ -24,7 +24,7 @@ const (
 	featureFork = worker.Feature("fork")
 )
 
-// ErrFork is matched by the error of a program that works only without [Config].Fork.
+// ErrFork is matched by the error of a worker that could not be forked. Its program may work without [Config].Fork.
 var ErrFork = errors.New("fork")
 
 var errCannotFork = fmt.Errorf("%w: the program cannot fork workers; that takes Python, with the package tandem or the worker.py of this release; "+

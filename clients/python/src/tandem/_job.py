@@ -186,6 +186,9 @@ class AsyncJob(Generic[V]):
             request.headers.update(self._parent.headers())
         if self._key is not None:
             request.headers["Idempotency-Key"] = self._key
+        is_large = len(request.body) > _wire.LARGE and request.headers.get("Content-Type", "").startswith(_wire.BYTES)
+        if is_large and self._key is None and self._gateway.waits:
+            request.headers[_wire.RESEND] = "true"
         retry = None
         while True:
             try:
@@ -201,7 +204,9 @@ class AsyncJob(Generic[V]):
             except Error as error:
                 self._owns_work = False
                 retry = retry or Retry(self._gateway, self._deadline)
-                delay = 0 if self._withdrawal and isinstance(error, Unavailable) else retry.delay(error)
+                must_resend = error.code == "busy" and request.headers.pop(_wire.RESEND, "") == "true"
+                is_at_once = isinstance(error, Unavailable) and (self._withdrawal or must_resend)
+                delay = 0 if is_at_once else retry.delay(error)
             self.id, self._has_ended, self._error = "", False, None
             await self._disconnect()
             await self._io.sleep(delay)

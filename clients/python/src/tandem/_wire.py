@@ -21,6 +21,8 @@ from urllib.parse import quote, urlencode
 JSON = "application/json"
 LINES = "application/x-ndjson"
 BYTES = "application/octet-stream"
+LARGE = 2 << 20  # With RESEND, a gateway passes on more bytes than these while they arrive.
+RESEND = "X-Tandem-Resend"  # After the code "busy", the client owes one more try without it, even with retry=0.
 FRAMES = "application/vnd.tandem.frames"
 
 # This begins a packed value of a function; see _tagged. The last byte is the version.
