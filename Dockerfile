@@ -12,7 +12,7 @@ RUN go build -tags grpcnotrace -trimpath -ldflags="-s -w" -o /out/bin/ ./cmd/tan
 RUN mkdir -m 1777 /out/tmp
 
 FROM scratch
-ARG VERSION=0.4.0
+ARG VERSION=0.5.0
 ARG REVISION
 LABEL org.opencontainers.image.title="tandem" \
       org.opencontainers.image.version="$VERSION" \
