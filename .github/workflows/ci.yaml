@@ -27,7 +27,7 @@ jobs:
       - name: Give Node.js the name by which the tests look for it
         run: sudo ln -sf "$(command -v node)" /usr/local/bin/nodejs
       - name: Run all checks and tests, as root, so that they can make networks
-        run: sudo env "PATH=$PATH" CI=true .ci/run
+        run: sudo env "PATH=$PATH" CI=true .ci/run all
 
   dist:
     runs-on: ubuntu-24.04
