@@ -1,4 +1,4 @@
-"""Compares the parser of answers with h11, on generated answers that are valid or damaged, and cut at random places.
+"""Compares the parser of answers with h11, on generated answers that are valid or damaged, and cut at random offsets.
 
 TANDEM_TEST_SEED chooses other answers, and TANDEM_TEST_LONG=N makes N times as many.
 """
@@ -75,8 +75,8 @@ def damaged(rng, answer):
 
 
 def cut(rng, data):
-    places = sorted({0, len(data), *(rng.randint(0, len(data)) for _ in range(rng.choice([0, 1, 3, 30])))})
-    return [data[start:end] for start, end in zip(places, places[1:])]
+    offsets = sorted({0, len(data), *(rng.randint(0, len(data)) for _ in range(rng.choice([0, 1, 3, 30])))})
+    return [data[start:end] for start, end in zip(offsets, offsets[1:])]
 
 
 def by_us(pieces):

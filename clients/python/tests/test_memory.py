@@ -105,7 +105,7 @@ def answering(request, connect):
 
 
 @pytest.mark.parametrize("form", ANSWERS)
-def test_a_large_result_is_read_in_place_and_leaves_its_connection_open(answering, form, monkeypatch):
+def test_a_large_result_is_read_directly_and_leaves_its_connection_open(answering, form, monkeypatch):
     direct, note_filled = [], _wire.FrameReader.note_filled
     monkeypatch.setattr(_wire.FrameReader, "note_filled", lambda self, n: (direct.append(n), note_filled(self, n)))
     monkeypatch.setattr("tandem._gateway.IDLE_TIMEOUT", 120)
@@ -124,12 +124,12 @@ def test_a_large_result_that_breaks_off_is_an_error(answering, form):
 
 
 def test_a_large_argument_that_has_lost_its_worker_is_sent_once_more_even_without_retries(connect):
-    offers = []
+    resends = []
 
     class Busy(http.server.BaseHTTPRequestHandler):
         def do_POST(self):
             self.rfile.read(int(self.headers["Content-Length"]))
-            offers.append(self.headers["X-Tandem-Resend"])
+            resends.append(self.headers["X-Tandem-Resend"])
             problem = b'{"code":"busy","status":429,"begun":false}'
             head = b"HTTP/1.1 429 Busy\r\nContent-Type: application/problem+json\r\nConnection: close\r\n"
             self.wfile.write(head + b"Content-Length: %d\r\n\r\n%b" % (len(problem), problem))
@@ -141,7 +141,7 @@ def test_a_large_argument_that_has_lost_its_worker_is_sent_once_more_even_withou
             with pytest.raises(tandem.Unavailable):
                 client.call("a/b", argument)
         server.shutdown()
-    assert offers == ["true", None, None]
+    assert resends == ["true", None, None]
 
 
 @pytest.mark.parametrize("connect", ["asyncio"], indirect=True)

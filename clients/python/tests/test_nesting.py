@@ -42,7 +42,7 @@ class TestOneMachine:
         assert nesting.runs_elsewhere.remote(way)
 
     @pytest.mark.skipif(not NODEJS, reason="needs nodejs")
-    def test_workers_in_other_languages_lend_their_places(self, local):
+    def test_workers_in_other_languages_lend_their_seats(self, local):
         with local.client() as client:
             assert client.call("js/depth", 2) == 2
 
@@ -121,7 +121,7 @@ def serving(cluster, name):
             process.send_signal(signal.SIGINT)
 
 
-def test_places_are_lent_across_machines_and_during_a_drain(command, tmp_path):
+def test_seats_are_lent_across_machines_and_during_a_drain(command, tmp_path):
     with tandem.local(nesting.device) as cluster, serving(cluster, "app") as machine:
         assert all(nesting.runs_elsewhere.map(["app", "run of an app"]))
         run = nesting.after.start(tmp_path / "begun", tmp_path / "go", ["remote", "queue"])

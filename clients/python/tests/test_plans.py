@@ -335,7 +335,7 @@ def test_classes_with_checks_are_compared_as_they_are_written(monkeypatch):
         send(list[Positive], [Positive(0)])
 
 
-def test_a_class_may_have_aliases_in_only_one_place():
+def test_a_class_may_have_aliases_in_only_one_position():
     loud = pydantic.create_model("Loud", __config__={"alias_generator": str.upper}, tree=(Tree, ...))
     quiet = pydantic.create_model("Quiet", tree=(Tree, ...))
     assert_agree(both(tuple[loud, quiet]), (loud.model_construct(tree=Tree(1)), quiet(tree=Tree(1))))

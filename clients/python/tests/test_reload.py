@@ -1,4 +1,4 @@
-"""Edits the code of apps while tandem local and tandem serve run them."""
+"""Edits the code of apps while tandem local and tandem start run them."""
 
 import json
 import os

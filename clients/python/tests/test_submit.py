@@ -138,7 +138,7 @@ def test_closing_the_client_ends_a_submit_that_waits(logged_in, tmp_path):
 
 def test_many_tasks_may_wait_to_submit(logged_in, monkeypatch):
     async def meet(client):
-        await (await client.submit("test/meet", 4)).result()  # It returns only if all places are used.
+        await (await client.submit("test/meet", 4)).result()  # It returns only if all seats are used.
 
     async def main():
         async with tandem.AsyncClient(max_submitted=4) as client:

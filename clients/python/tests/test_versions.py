@@ -76,14 +76,14 @@ def test_drawn_versions(seed):
         a, x = generate(r, r.randrange(2), {**BUILT_IN, **OF_ANNOTATIONS})
         form = r.choice([model, dataclass, typed_dict] if given and "c" not in theirs else [model, dataclass])
         old, new = (form("Request", {"a": (a, ...), **fields}) for fields in (ours, theirs))
-        place, (carry, name) = r.random(), r.choice([(send, "x"), (answer, "result")])
+        position, (carry, name) = r.random(), r.choice([(send, "x"), (answer, "result")])
         is_dropped = carry is answer and "b" not in theirs
         arrives = {} if is_dropped else as_argument
         want = None if arrives is None else build(new, a=x, **arrives)
         if want is not None and form is model:
             want.model_fields_set.intersection_update({"a", *given})
-        annotation, value, path = nest(place, old, build(old, a=x, **given))
-        other, want, _ = nest(place, new, want)
+        annotation, value, path = nest(position, old, build(old, a=x, **given))
+        other, want, _ = nest(position, new, want)
         if arrives is not None:
             with warns_of_b() if is_dropped else contextlib.nullcontext():  # Any other warning is an error.
                 assert exactly(carry(annotation, value, other)) == exactly(want)

@@ -1,4 +1,4 @@
-"""What `tandem serve` and the pool of an app run. `python -m tandem settings MODULE:APP` prints that pool."""
+"""What `tandem start` and the pool of an app run. `python -m tandem settings MODULE:APP` prints that pool."""
 
 from __future__ import annotations
 

@@ -14,11 +14,12 @@ from typing import TYPE_CHECKING, Any, Literal, Protocol, TypeVar, overload
 
 from . import _around, _entity, _signature
 from ._background import list_text, time_text
-from ._classes import Declared
 from ._connection import Connection
+from ._definition import _AppState
 from ._endpoint import Endpoint
 from ._function import Function, P, R, StreamFunction, add_members
 from ._handler import helper
+from ._kind import Kind, settings_of
 from ._wire import Seconds
 
 Hook = TypeVar("Hook", bound=Callable[[], Any])
@@ -42,7 +43,7 @@ if TYPE_CHECKING:
         def __call__(self, f: Callable[P, R], /) -> Function[P, R, R]: ...
 
 
-class App:
+class App(_AppState):
     """Functions that run on the workers of one pool, which has the name of the app.
 
     workers is how many processes each machine starts; the default is one for each core.
@@ -56,9 +57,6 @@ class App:
     Further arguments are settings of the pool, like start_timeout="5m".
     The default of queue is 1024.
     """
-
-    _is_loaded = False  # Whether this process is a worker of the app, or of one of its entities.
-    _is_served = False  # Whether it runs the functions.
 
     def __init__(
         self,
@@ -75,22 +73,19 @@ class App:
             raise ValueError(f"the name of an app has letters, digits, dots, dashes and underscores, unlike {name!r}")
         if own := pool.keys() & {"command", "protocol", "endpoints"}:
             raise TypeError(f"an app sets {min(own)} of its pool itself")
-        self.name = name
         self._calls = [self, *_listed(calls)]
         given: dict[str, Any] = {"workers": workers, "concurrency": concurrency, "slots": slots}
         given["fork"] = fork or None  # Nodes of earlier releases do not know the setting.
         given["lost_after"] = time_text(pool.pop("lost_after", None))
-        self._pool = {**pool, **{key: value for key, value in given.items() if value is not None}}
+        pool.update((key, value) for key, value in given.items() if value is not None)
+        super().__init__(name, pool, Connection())
+        _import_client()
         self._module = _running_module()
         self._modules = {self._module: None}  # All that have added something, in order.
         self._endpoints: dict[str, Endpoint] = {}
-        self._kinds: dict[str, _entity.Kind] = {}  # By the name of the class.
-        self._errors: dict[str, builtins.type[Exception]] = {}
-        self._types: dict[builtins.type, Declared] = {}
+        self._kinds: dict[str, Kind] = {}  # By the name of the class.
         self._setups: list[Callable[[], Any]] = []
         self._teardowns: list[Callable[[], Any]] = []
-        self._arounds: list[_around.Factory] = []
-        self._connection = Connection()
         APPS.add(self)
 
     def __repr__(self) -> str:
@@ -211,7 +206,7 @@ class App:
     ) -> Any:
         """Adds a class that has one instance for each key, in a process of its own. It returns the same class.
 
-        Session.of(key).run.remote(...) then calls the method run of that instance.
+        Chat.of(key).ask.remote(...) then calls the method ask of that instance.
         idle is how long a key lives without a call; the default is 10 minutes.
         workers is the most keys on one machine; the default is 100.
         With shared_keys, all owners reach the same instance with the same key.
@@ -230,7 +225,7 @@ class App:
         "cycle".
         """
         pool["lost_after"] = time_text(pool.get("lost_after"))
-        given = _entity.settings_of(idle, {**pool, "workers": workers, "shared_keys": shared_keys})
+        given = settings_of(idle, {**pool, "workers": workers, "shared_keys": shared_keys})
 
         def add(cls: Any) -> Any:
             if not inspect.isclass(cls) or not cls.__name__.isidentifier():
@@ -239,7 +234,7 @@ class App:
                 raise ValueError(f"{cls.__name__} belongs to an app already")
             if (other := self._kinds.get(cls.__name__)) and not _is_redefinition(other.cls, cls):
                 raise ValueError(f"the app {self.name} has an entity {cls.__name__} already, in {other.cls.__module__}")
-            kind = _entity.Kind(self, cls, {**given, "calls": _listed(calls)})
+            kind = Kind(self, cls, {**given, "calls": _listed(calls)})
             _entity.attach(kind)
             self._kinds[cls.__name__] = kind
             self._modules[_running_module()] = None
@@ -331,6 +326,12 @@ def _is_redefinition(old: Any, new: Any) -> bool:
     """Reports whether new comes from running the source of old again, as after a reload."""
     files = {getattr(sys.modules.get(each.__module__), "__file__", each.__module__) for each in (old, new)}
     return old.__qualname__ == new.__qualname__ and "<locals>" not in new.__qualname__ and len(files) == 1
+
+
+def _import_client() -> None:
+    """Imports what calls need, except in a worker. A child that is forked during such an import would wait forever."""
+    if not Connection.is_worker and not Connection.may_serve:
+        from . import _blocking, _calls, _handle  # noqa: F401
 
 
 def _running_module() -> str:

@@ -108,7 +108,7 @@ class _Request:
 
     def __init__(self, receive: Receive, send: Send) -> None:
         self._receive, self._send = receive, send
-        self.jobs = _scope.Scope()
+        self.jobs: _scope.Scope[AsyncJob[Any]] = _scope.Scope()
         self._messages: asyncio.Queue[Message | Exception] = asyncio.Queue(READ_AHEAD)
         self._cancels: list[asyncio.Future[None]] = []
 

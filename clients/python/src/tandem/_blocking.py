@@ -7,6 +7,7 @@ import functools
 from collections.abc import Callable, Iterator, Mapping
 from typing import TYPE_CHECKING, Any, Generic, TypeVar, cast
 
+from ._address import Verify
 from ._client import AsyncClient
 from ._data import Output
 from ._io import IO, Work
@@ -14,7 +15,6 @@ from ._io_blocking import BlockingIO, complete
 from ._job import AsyncJob
 from ._map import AsyncResults
 from ._outage import DEFAULT_RETRY
-from ._route import Verify
 from ._submit import AsyncCall
 from ._wire import Seconds
 

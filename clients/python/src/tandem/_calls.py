@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, Any, cast
 from . import _raised, _scope, _wire
 from ._connection import Connection, Room
 from ._data import Run
+from ._definition import Definition
 from ._errors import BadRequest, Error, RemoteError, Timeout, Unavailable
 from ._gateway import Gateway
 from ._handler import current_job
@@ -27,7 +28,6 @@ from ._tagged import as_argument, receive
 
 if TYPE_CHECKING:
     from ._client import AsyncClient
-    from ._endpoint import Endpoint
 
 # Limit (python): Wait of an app's call for a pool that is full or starting: {seconds}. The call raises `Timeout`.
 # Setting: `timeout`.
@@ -43,7 +43,7 @@ _NO_ROOM = ("busy", "starting")
 class Caller:
     """Calls one function, from blocking code or from asyncio. Its coroutines wait only through the client's IO."""
 
-    def __init__(self, endpoint: Endpoint, options: Options, is_blocking: bool) -> None:
+    def __init__(self, endpoint: Definition, options: Options, is_blocking: bool) -> None:
         app = endpoint.app
         self.endpoint, self.options, self._is_blocking = endpoint, options, is_blocking
         self._is_queued = options != _NO_OPTIONS and options.order.is_given
@@ -90,7 +90,7 @@ class Caller:
         async def start() -> str:
             while True:
                 try:
-                    queues = queue or self._is_nested  # The run gets the place of the caller only while that waits.
+                    queues = queue or self._is_nested  # The run gets the seat of the caller only while that waits.
                     return (await self._start_run(self.client, message, queues)).id
                 except Unavailable as error:
                     await self._pause(error, deadline)
@@ -173,7 +173,7 @@ class Caller:
                 await self._pause(error, patience)
 
     def _may_hang(self, deadline: float) -> bool:
-        """Reports whether a plain call could wait forever for its caller's worker, because the node lends no places."""
+        """Reports whether a plain call could wait forever for its caller's worker, because the node lends no seats."""
         is_plain = deadline == math.inf and self.options.key is None and not self._is_queued
         return self._is_nested and is_plain and "TANDEM_JOB_LENDS" not in os.environ
 

@@ -10,12 +10,11 @@ import ipaddress
 import types
 import typing
 from collections.abc import Callable, Iterator, Mapping
-from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple, Protocol, TypeVar
 
 import pydantic
 
-if TYPE_CHECKING:
-    from ._values import Codec
+from ._tagged import Reader
 
 T = TypeVar("T")
 
@@ -28,13 +27,23 @@ _UNNAMED = ipaddress.IPv4Network, ipaddress.IPv6Network, collections.defaultdict
 _FIELDS = "model-fields", "dataclass-args"
 
 
+class InnerCodec(Protocol):
+    """Writes and reads the value that stands for an object of a declared class."""
+
+    def encode(self, value: Any, parts: list[Any], with_secrets: bool = True) -> Any: ...
+    def core_schema(self) -> Any: ...
+    def write_plain(self, value: Any) -> Any: ...
+    def read_plain(self, data: Any, dropped: set[str] | None = None) -> Any: ...
+    def _read(self, reader: Reader, data: Any) -> Any: ...
+
+
 class Declared(NamedTuple):
     """How the values of a class are written and read."""
 
     name: str
     write: Callable[[Any], Any]
     read: Callable[[Any], Any]
-    codec: Callable[[], Codec]  # For what write returns.
+    codec: Callable[[], InnerCodec]  # For what write returns.
 
 
 class Classes:

@@ -11,6 +11,7 @@ from datetime import datetime, timedelta
 from typing import TYPE_CHECKING, Any
 
 from . import _job, _outage, _parent, _saved, _trace, _wire
+from ._address import Verify
 from ._attach import Attachment
 from ._background import HasId, RunOptions, id_of
 from ._cancel import cancel, reason_of
@@ -26,7 +27,6 @@ from ._map import AsyncResults
 from ._order import Order
 from ._outage import DEFAULT_RETRY
 from ._program import Program, ProgramJob
-from ._route import Verify
 from ._schedules import _Schedules
 from ._start import StartRetry
 from ._submit import AsyncCall, Submitter

@@ -1,6 +1,6 @@
 """Writes and reads values that have exactly the types of their annotation. For any other, it raises Unusual.
 
-A node gets a column: all values that are in its place of the annotation, such as the field x of each point in a list.
+A node gets a column: all values at its position in the annotation, such as the field x of each point in a list.
 So the loops run in C. A node changes no column, and shares no list or dict between a value and its message.
 """
 

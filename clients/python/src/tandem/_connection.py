@@ -31,9 +31,6 @@ class Connection:
         self._blocking: AsyncClient | None = None
         self._local: Saved | None = None  # The cluster of `tandem local`, if a client has found that.
         self._loops: dict[asyncio.AbstractEventLoop, OnLoop] = {}
-        # A child that is forked while another thread imports them would wait for that forever.
-        if not self.is_worker and not self.may_serve:
-            from . import _blocking, _calls, _handle  # noqa: F401
 
     def _arguments(self) -> dict[str, Any]:
         from ._saved import names_cluster
@@ -85,22 +82,22 @@ class Room:
     def __init__(self, size: int) -> None:
         import asyncio
 
-        self.size, self._places = size, asyncio.Semaphore(size)
+        self.size, self._free = size, asyncio.Semaphore(size)
 
     async def take(self, deadline: float) -> None:
         import asyncio
 
-        if deadline == math.inf or not self._places.locked():
-            await self._places.acquire()
+        if deadline == math.inf or not self._free.locked():
+            await self._free.acquire()
         else:
             try:
-                await asyncio.wait_for(self._places.acquire(), deadline - time.monotonic())
+                await asyncio.wait_for(self._free.acquire(), deadline - time.monotonic())
             except asyncio.TimeoutError:
                 message = f"not begun in time, because {self.size} other calls were unfinished"
                 raise Timeout(message, code="deadline", begun=False, hint="raise max_calls of app.connect") from None
 
     def leave(self) -> None:
-        self._places.release()
+        self._free.release()
 
 
 async def _close_with_loop(client: AsyncClient) -> AsyncGenerator[None, None]:

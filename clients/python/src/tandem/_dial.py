@@ -24,7 +24,7 @@ GLANCE = 0.02  # How often a lookup, or an attempt besides the newest, is looked
 # They end a connection whose path is broken after a minute of silence, and not after two hours.
 _KEEPALIVE = {"TCP_KEEPIDLE": 30, "TCP_KEEPALIVE": 30, "TCP_KEEPINTVL": 10, "TCP_KEEPCNT": 3}
 
-Place = tuple[int, Any]  # The family of a socket, and its address.
+SocketAddress = tuple[int, Any]  # The family of a socket, and its address.
 
 
 def new_socket(family: int) -> socket.socket:
@@ -42,7 +42,7 @@ def new_socket(family: int) -> socket.socket:
 class _Lookup:
     """Resolves a name. That cannot be interrupted, so it runs in a thread that nobody has to wait for."""
 
-    outcome: Sequence[Place] | Exception | None = None
+    outcome: Sequence[SocketAddress] | Exception | None = None
 
     def __init__(self, host: str, port: int) -> None:
         self._process, self._expiry = os.getpid(), time.monotonic() + LOOKUP_TIMEOUT
@@ -55,7 +55,7 @@ class _Lookup:
         self._run(host, port)
 
     def _run(self, host: str, port: int) -> None:
-        families: dict[int, list[Place]] = {}
+        families: dict[int, list[SocketAddress]] = {}
         try:
             for family, *_, address in socket.getaddrinfo(host, port, type=socket.SOCK_STREAM):
                 families.setdefault(family, []).append((family, address))
@@ -63,7 +63,7 @@ class _Lookup:
             self._expiry, self.outcome = 0, error
         else:  # The families take turns, because a whole one may be broken.
             self._expiry = time.monotonic() + ADDRESS_LIFE
-            self.outcome = [place for turn in itertools.zip_longest(*families.values()) for place in turn if place]
+            self.outcome = [each for turn in itertools.zip_longest(*families.values()) for each in turn if each]
 
     def is_current(self) -> bool:
         return time.monotonic() < self._expiry and self._process == os.getpid()
@@ -74,24 +74,24 @@ class Dialer:
 
     def __init__(self) -> None:
         self._lookups: dict[tuple[str, int], _Lookup] = {}
-        self._silent: Sequence[Place] = ()  # The last ones that a later address has overtaken. They are tried last.
+        self._silent: Sequence[SocketAddress] = ()  # Those that a later address has overtaken are tried last.
 
     async def connect(self, io: IO, host: str, port: int, timeout: float, deadline: float) -> Socket:
         """See IO.connect."""
-        places = sorted(await self._look_up(io, host, port, deadline), key=self._silent.__contains__)
+        untried = sorted(await self._look_up(io, host, port, deadline), key=self._silent.__contains__)
         failure = OSError(f"{host} has no address")
-        attempts: dict[Attempt, Place] = {}
+        attempts: dict[Attempt, SocketAddress] = {}
         began = -math.inf  # When the newest attempt did.
         try:
-            while places or attempts:
+            while untried or attempts:
                 now = time.monotonic()
-                due = min(deadline, began + (HEAD_START if places else timeout))
-                if now >= deadline or (now >= due and not places):
+                due = min(deadline, began + (HEAD_START if untried else timeout))
+                if now >= deadline or (now >= due and not untried):
                     raise TimeoutError
                 try:
                     if now >= due or not attempts:
-                        place = places.pop(0)
-                        attempts[io.attempt(*place)], began = place, now
+                        address = untried.pop(0)
+                        attempts[io.attempt(*address)], began = address, now
                     elif connected := await self._await_any(attempts, due - now):
                         return connected
                 except OSError as error:
@@ -101,7 +101,7 @@ class Dialer:
             for attempt in attempts:
                 attempt.close()
 
-    async def _await_any(self, attempts: dict[Attempt, Place], seconds: float) -> Socket | None:
+    async def _await_any(self, attempts: dict[Attempt, SocketAddress], seconds: float) -> Socket | None:
         """Removes an attempt that ends within that time, and returns its connection or raises its error."""
         for attempt in reversed(list(attempts)):
             try:
@@ -117,7 +117,7 @@ class Dialer:
             seconds = 0
         return None
 
-    async def _look_up(self, io: IO, host: str, port: int, deadline: float) -> Sequence[Place]:
+    async def _look_up(self, io: IO, host: str, port: int, deadline: float) -> Sequence[SocketAddress]:
         lookup, began = self._lookups.get((host, port)), time.monotonic()
         if not lookup or not lookup.is_current():
             lookup = self._lookups[host, port] = _Lookup(host, port)

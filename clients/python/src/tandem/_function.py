@@ -347,7 +347,7 @@ class Function(_Remote[P, R], Generic[P, R, L]):
     def remote(self) -> Method[P, R]:
         """Calls the function on a worker, and returns its result.
 
-        A function that waits for its own app lends its place, and a further worker starts if none is free. If that
+        A function that waits for its own app lends its seat, and a further worker starts if none is free. If that
         cannot be, and the call could never begin, it raises BadRequest with the code "cycle".
         """
         return Method(self._call)

@@ -14,10 +14,11 @@ from collections.abc import Iterable, Mapping
 from typing import Any
 
 from . import _errors, _wire
+from ._address import Verify, parse_gateway
 from ._errors import ConnectionLost, Denied, Error, NotSentInTime, Timeout, Unavailable
 from ._http import Response, header_lines
 from ._io import BLOCK, IO, Extend, Stream
-from ._route import Headers, Route, Verify, parse_gateway
+from ._route import Headers, Route
 from ._saved import Saved
 from ._token import Token, find_token, pin_of_header
 
@@ -443,7 +444,7 @@ class Exchange:
 
     async def read_into(self, room: memoryview) -> int:
         """Puts the next bytes of the body straight into room, and returns their number. If that is 0, use read."""
-        if self._first or not self._gateway.io.reads_in_place:
+        if self._first or not self._gateway.io.reads_directly:
             return 0
         if (due := self.response.due()) < BLOCK:  # Short chunks are quicker to read together.
             return 0

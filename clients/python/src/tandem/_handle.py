@@ -12,7 +12,6 @@ from . import _wire
 from ._calls import Caller
 from ._data import Run, entity
 from ._endpoint import Endpoint
-from ._entity import NOT_STARTED, Kind
 from ._errors import BadRequest, Error, NotFound, RemoteError, StateGone, Unavailable
 from ._function import Function, Method, StreamFunction
 from ._gateway import Gateway
@@ -20,6 +19,7 @@ from ._handler import current_job
 from ._io import T
 from ._job import AsyncJob
 from ._job_gateway import JobGateway
+from ._kind import NOT_STARTED, Kind
 from ._options import Options
 from ._wire import Frame, Request
 
@@ -141,8 +141,8 @@ class _KeyCaller(Caller):
             raise TypeError("an entity takes calls in their order: no priority, group, or other option of the queue")
         self.key, self._owner = endpoint.key, endpoint.key.owner_at(self.client._gateway)
         self._expected = self.key.instances.get(self._owner, "")
-        info, self._is_nested = self.key.kind.info, False  # The call needs no worker of the functions.
-        self._is_own = bool(self.key.kind.is_served and info and info.key == self.key.text and current_job())
+        self._is_nested = False  # The call needs no worker of the functions.
+        self._is_own = bool(self.key.kind.served_key == self.key.text and current_job())
 
     def headers(self) -> dict[str, str]:
         self._expected, self._has_sent = self._expected or self.key.instances.get(self._owner, ""), True

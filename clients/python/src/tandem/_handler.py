@@ -6,16 +6,14 @@ import contextlib
 import inspect
 import sys
 from collections.abc import AsyncGenerator, AsyncIterable, Callable, Generator, Iterator
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from . import _raised
 from ._around import Around
+from ._definition import Definition
 from ._errors import BadRequest, BadValue
 from ._signature import EXACT
 from ._tagged import frozen, is_packed
-
-if TYPE_CHECKING:
-    from ._endpoint import Endpoint
 
 
 def helper() -> Any:
@@ -33,7 +31,7 @@ class Invocation:
 
     _refusal: Exception | None = None  # Why the arguments are wrong.
 
-    def __init__(self, endpoint: Endpoint, job: Any, message: Any) -> None:
+    def __init__(self, endpoint: Definition, job: Any, message: Any) -> None:
         self._endpoint, self._signature = endpoint, endpoint.signature
         self._message, self._is_plain = message, job._is_plain
         # Until the arguments are read, this is for the exception of a hook.
@@ -65,7 +63,7 @@ class Invocation:
         return frozen(self._signature.write_returned(value, self._is_exact))
 
 
-def handler_of(endpoint: Endpoint) -> Callable[[Any, Any], Any]:
+def handler_of(endpoint: Definition) -> Callable[[Any, Any], Any]:
     """Returns a handler of the function's own kind, since that decides how the worker runs and cancels it."""
     hooks = endpoint.app._arounds
 

@@ -60,7 +60,7 @@ class Stream(Protocol):
     async def receive_into(self, room: memoryview, timeout: float, extend: Extend | None = None) -> int:
         """Is like receive, but puts the bytes at the start of room, which is not empty. It returns their number.
 
-        It needs IO.reads_in_place.
+        It needs IO.reads_directly.
         """
 
     def is_quiet(self) -> bool:
@@ -95,7 +95,7 @@ class IO(Tasks, Protocol):
     """What a canceled Task raises."""
     resumes_reads: bool
     """Whether an interrupted read has certainly lost nothing."""
-    reads_in_place: bool
+    reads_directly: bool
     """Whether its Streams have receive_into."""
 
     def owner(self) -> object:

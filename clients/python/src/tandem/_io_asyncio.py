@@ -220,7 +220,7 @@ class _Attempt:
 class AsyncIO:
     canceled: type[BaseException] = asyncio.CancelledError
     resumes_reads = True
-    reads_in_place = False  # During a wait, another task could fill the room. The transport saves no copy anyway.
+    reads_directly = False  # During a wait, another task could fill the room. The transport saves no copy anyway.
 
     def __init__(self) -> None:
         self._cleanups: set[asyncio.Future[None]] = set()

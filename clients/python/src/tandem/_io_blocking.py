@@ -188,7 +188,7 @@ class _ThreadTask:
 class BlockingIO:
     canceled: type[BaseException] = Interrupted
     resumes_reads = False  # A signal may arrive between reading bytes and keeping them.
-    reads_in_place = True
+    reads_directly = True
 
     def __init__(self) -> None:
         self._dialer = Dialer()

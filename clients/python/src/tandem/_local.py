@@ -23,7 +23,7 @@ from ._errors import Error
 STOP_TIMEOUT = 60.0  # After so many seconds, a cluster that has not ended is killed.
 
 _lock = threading.Lock()
-_replaced: dict[App | str, dict[object, object]] = {}  # What each override of a place has replaced, the oldest first.
+_replaced: dict[App | str, dict[object, object]] = {}  # What each override of a target has replaced, oldest first.
 
 
 class Cluster:
@@ -124,43 +124,43 @@ def local(*apps: App, pools: Mapping[str, Any] | None = None, owner: str | None 
     return Cluster(apps, pools or {}, owner)
 
 
-def _override(place: App | str, value: object) -> Callable[[], None]:
+def _override(target: App | str, value: object) -> Callable[[], None]:
     """Sets the connection of an app, or a variable. The result undoes that. Clusters may close in any order."""
     key = object()
     with _lock:
-        before = place._connection if isinstance(place, App) else os.environ.get(place)
-        _replaced.setdefault(place, {})[key] = before
-        _put(place, value)
+        before = target._connection if isinstance(target, App) else os.environ.get(target)
+        _replaced.setdefault(target, {})[key] = before
+        _put(target, value)
 
     def undo() -> None:
         with _lock:
-            values = _replaced[place]
+            values = _replaced[target]
             later = list(values)[list(values).index(key) + 1 :]
             if later:
                 values[later[0]] = values.pop(key)
             else:
-                _put(place, values.pop(key))
+                _put(target, values.pop(key))
             if not values:
-                del _replaced[place]
+                del _replaced[target]
 
     return undo
 
 
-def _put(place: App | str, value: Any) -> None:
-    if isinstance(place, App):
-        place._connection = value
+def _put(target: App | str, value: Any) -> None:
+    if isinstance(target, App):
+        target._connection = value
     elif value is None:
-        os.environ.pop(place, None)
+        os.environ.pop(target, None)
     else:
-        os.environ[place] = value
+        os.environ[target] = value
 
 
 def _find_command() -> str:
     """Returns the command that was installed with this package, or else the one in PATH."""
     schemes = sysconfig.get_default_scheme() if sys.version_info >= (3, 10) else "posix_prefix", f"{os.name}_user"
     beside = os.path.join(os.path.dirname(os.path.dirname(__file__)), "bin")  # As after pip install --target.
-    places = [beside, *(sysconfig.get_path("scripts", scheme) for scheme in schemes), *os.get_exec_path()]
-    if found := shutil.which("tandem", path=os.pathsep.join(places)):
+    directories = [beside, *(sysconfig.get_path("scripts", scheme) for scheme in schemes), *os.get_exec_path()]
+    if found := shutil.which("tandem", path=os.pathsep.join(directories)):
         return found
     hint = "install the wheel for this platform, which contains it, or put it into PATH"
     raise Error("tandem.local cannot find the command tandem", code="no-command", hint=hint, begun=False)

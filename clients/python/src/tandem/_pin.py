@@ -59,7 +59,7 @@ def _elements(sequence: bytes) -> list[bytes]:
 
 
 def _content(data: bytes, at: int) -> tuple[int, int]:
-    """Returns where the content of the element at that place begins and ends."""
+    """Returns where the content of the element at that position begins and ends."""
     size, start = data[at + 1], at + 2
     # OpenSSL takes these forms of BER, and could find another key than we do.
     if size == 0x80 or data[at] & 0x1F == 0x1F:

@@ -10,7 +10,7 @@ import sys
 from pathlib import Path
 from typing import Any
 
-from ._route import Address, parse_gateway
+from ._address import Address, parse_gateway
 
 VERSION = 1
 LOCAL = "local"  # The name of the cluster of `tandem local`.

@@ -5,31 +5,36 @@ from __future__ import annotations
 import contextvars
 import threading
 import weakref
-from typing import TYPE_CHECKING, Any
+from typing import Any, Generic, Protocol, TypeVar
 
 from ._errors import Canceled
 
-if TYPE_CHECKING:
-    from ._job import AsyncJob
+
+class _Job(Protocol):
+    @property
+    def _has_ended(self) -> bool: ...
 
 
-class Scope:
+J = TypeVar("J", bound=_Job)
+
+
+class Scope(Generic[J]):
     """Any task or thread may add jobs to it."""
 
     reason = ""  # Why its jobs were last canceled.
     _is_closed = False
 
     def __init__(self) -> None:
-        self._jobs: weakref.WeakSet[AsyncJob[Any]] = weakref.WeakSet()
+        self._jobs: weakref.WeakSet[J] = weakref.WeakSet()
         self._lock = threading.Lock()
 
-    def add(self, job: AsyncJob[Any]) -> None:
+    def add(self, job: J) -> None:
         with self._lock:
             if self._is_closed:
                 raise self.canceled()
             self._jobs.add(job)
 
-    def take(self, reason: str, closes: bool) -> list[AsyncJob[Any]]:
+    def take(self, reason: str, closes: bool) -> list[J]:
         """Removes the jobs, and returns those that have not ended. With closes, it refuses further ones."""
         with self._lock:
             jobs, self._jobs = self._jobs, weakref.WeakSet()
@@ -42,4 +47,4 @@ class Scope:
         return Canceled(f"canceled: {self.reason}", code="canceled", reason=self.reason, begun=False, hint=hint)
 
 
-current: contextvars.ContextVar[Scope | None] = contextvars.ContextVar("tandem_scope", default=None)
+current: contextvars.ContextVar[Scope[Any] | None] = contextvars.ContextVar("tandem_scope", default=None)

@@ -17,8 +17,9 @@ from . import _around
 from ._app import APPS, App
 from ._connection import Connection
 from ._endpoint import Endpoint
-from ._entity import Kind
+from ._entity import ServedEntity
 from ._handler import helper
+from ._kind import Kind
 from ._tagged import receive
 
 QUEUE = 1024  # So many jobs may wait for the pool of one machine, unless the app says otherwise.
@@ -207,7 +208,8 @@ def work(part: str, sources: Sequence[str]) -> None:
     if cls:
         if not (kind := app._kinds.get(cls)):
             raise NoApp(f"importing {sources[0]} gives the app {name} no entity {cls}: define it at the top level")
-        endpoints, setup, teardown = kind.endpoints, kind.start, kind.end
+        entity = ServedEntity(kind)
+        endpoints, setup, teardown = kind.endpoints, entity.start, entity.end
     if "TANDEM_WORKER_FORK" in os.environ:
         for endpoint in endpoints.values():
             endpoint.signature  # noqa: B018 # Otherwise each forked worker would make it, and import what that takes.

@@ -13,7 +13,7 @@ from ._errors import ConnectionLost, Error
 from ._gateway import Gateway, Retry
 from ._wire import Request
 
-_FRESH = "&fresh=true"  # The gateway refuses the id if our clock would put the run in the wrong place.
+_FRESH = "&fresh=true"  # The gateway refuses the id if our clock would put the run in the wrong position.
 
 _last_ticks = 0
 

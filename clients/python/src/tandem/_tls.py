@@ -9,10 +9,10 @@ import time
 from collections.abc import Iterator
 from typing import Any
 
+from ._address import Verify
 from ._http import ProtocolError
 from ._io import BLOCK, Extend, Stream
 from ._pin import certificates_in, pin_of, protocols
-from ._route import Verify
 from ._saved import Saved
 
 _PARTIAL_CHAIN = 0x80000  # ssl.VERIFY_X509_PARTIAL_CHAIN, which Python 3.9 lacks.

@@ -10,10 +10,11 @@ import re
 import time
 from pathlib import Path
 
+from ._address import Address
 from ._http import header_lines
 from ._io import IO
 from ._pin import pin_in
-from ._route import Address, Headers
+from ._route import Headers
 from ._saved import Saved, names_cluster
 
 RECENT = 2.0  # For so many seconds after a change, a file may change again and keep its time.

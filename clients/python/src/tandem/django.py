@@ -2,7 +2,7 @@
 
     TASKS = {"default": {"BACKEND": "tandem.django.Backend", "OPTIONS": {"app": "mysite.work.app"}}}
 
-In mysite/work.py, which `tandem serve mysite.work:app` runs:
+In mysite/work.py, which `tandem start mysite.work:app` runs:
 
     os.environ.setdefault("DJANGO_SETTINGS_MODULE", "mysite.settings")
     app = tandem.App("mysite")
