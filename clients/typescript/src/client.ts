@@ -1,16 +1,16 @@
 import * as batches from "./batches.js";
-import { BadRequest, type Exit } from "./errors.js";
+import { BadRequest, type Completed, type Exit } from "./errors.js";
 import { Gateway } from "./gateway.js";
 import type { CancelOptions, Job, Output } from "./job.js";
 import { Ledger } from "./ledger.js";
 import { map, type MapOptions } from "./map.js";
 import { findParent, type Parent } from "./parent.js";
 import {
-  complete, type Completed, type ExecOptions, inputWith, type Pool, type ProgramOptions, programRequest,
+  type Attempts, complete, type ExecOptions, inputWith, type Pool, type ProgramOptions, programRequest,
   type SpawnOptions,
 } from "./programs.js";
-import { idOf, type QueueOptions, withQueueOptions } from "./queue.js";
-import { type Attempts, renewalOf, repeating } from "./repeat.js";
+import { idOf, type QueueOptions, type RunID, withQueueOptions } from "./queue.js";
+import { renewalOf, repeating } from "./repeat.js";
 import { type ClientOptions, Route } from "./route.js";
 import * as runs from "./runs.js";
 import * as schedules from "./schedules.js";
@@ -203,34 +203,34 @@ export class Client {
   }
 
   /** Returns a run as it is now. */
-  async getRun<Result = unknown>(run: runs.RunID, options: { signal?: AbortSignal } = {}): Promise<runs.Run<Result>> {
+  async getRun<Result = unknown>(run: RunID, options: { signal?: AbortSignal } = {}): Promise<runs.Run<Result>> {
     return this.#gateway().json({ method: "GET", path: ["runs", idOf(run)], signal: options.signal });
   }
 
   /** Returns a run when it is over, however it has ended. */
-  async wait<Result = unknown>(run: runs.RunID, options: runs.WaitOptions = {}): Promise<runs.Run<Result>> {
+  async wait<Result = unknown>(run: RunID, options: runs.WaitOptions = {}): Promise<runs.Run<Result>> {
     return runs.wait(this.#gateway(), idOf(run), options);
   }
 
   /** Reads the output of a run. The job survives lost connections, and leaving it does not cancel the run. */
   async attach<Value = unknown, Result = unknown>(
-    run: runs.RunID,
+    run: RunID,
     options: runs.AttachOptions = {},
   ): Promise<Job<Value, Result>> {
     return runs.attach(this.#gateway(options), idOf(run), options);
   }
 
   /** With `tree`, true or false, a cancel says how many descendants it has canceled, and how many go on. */
-  cancel(run: runs.RunID, options: CancelRunOptions & { tree: boolean }): Promise<runs.Descendants>;
+  cancel(run: RunID, options: CancelRunOptions & { tree: boolean }): Promise<runs.Descendants>;
   /** Cancels the run, batch or job with that id, and waits for its end. */
-  cancel(run: runs.RunID, options?: CancelRunOptions): Promise<void>;
-  async cancel(run: runs.RunID, options: CancelRunOptions = {}): Promise<unknown> {
+  cancel(run: RunID, options?: CancelRunOptions): Promise<void>;
+  async cancel(run: RunID, options: CancelRunOptions = {}): Promise<unknown> {
     const answer = await runs.cancel(this.#gateway(options), idOf(run), options, options.signal);
     return options.tree === undefined ? undefined : { canceled: answer.descendants ?? 0, goOn: answer.go_on ?? 0 };
   }
 
   /** Queues the job of an ended run again, and returns the new run. A second call returns the same one. */
-  async retry(run: runs.RunID, options: Omit<batches.RetryOptions, "by" | "dryRun"> = {}): Promise<runs.Run> {
+  async retry(run: RunID, options: Omit<batches.RetryOptions, "by" | "dryRun"> = {}): Promise<runs.Run> {
     return batches.retryRun(this.#gateway(), idOf(run), options);
   }
 

@@ -1,5 +1,3 @@
-import type { Completed } from "./programs.js";
-
 /** An error as the gateway sends it (RFC 9457). */
 export interface Problem {
   status?: number;
@@ -126,6 +124,16 @@ export interface Exit {
   signal?: string;
   /** How many processes were killed because they went on after the program. */
   leftovers?: number;
+}
+
+/** A program that has ended, with all that no option has taken. */
+export interface Completed extends Exit {
+  stdout: Uint8Array<ArrayBuffer>;
+  stderr: Uint8Array<ArrayBuffer>;
+  /** Standard output as text. */
+  readonly text: string;
+  /** The fetched files, by their paths. */
+  files: Map<string, Blob>;
 }
 
 /** A program has ended with a status other than 0. */

@@ -1,7 +1,13 @@
 import type { Exit, Problem } from "./errors.js";
 import { parse } from "./json.js";
-import type { Progress } from "./runs.js";
 import { concat, decode } from "./streams.js";
+
+/** What a job has reported last. */
+export interface Progress {
+  done: number;
+  total?: number;
+  text?: string;
+}
 
 /** One message of an answer. docs/gateway.md describes the types. */
 export interface Frame {

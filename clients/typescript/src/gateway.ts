@@ -1,7 +1,7 @@
+import { type Limits, maxLag, maxSilence, notBegun, RequestConnection } from "./connection.js";
 import { ConnectionLost, errorOf, type Problem, TandemError, Timeout, Unavailable } from "./errors.js";
 import { type Frame, FrameParser } from "./frames.js";
 import { latin1, parse } from "./json.js";
-import { type Limits, Line, maxLag, maxSilence, notBegun } from "./line.js";
 import { Outage, type Pause } from "./outage.js";
 import { isBrowser } from "./platform.js";
 import type { Route, Server } from "./route.js";
@@ -77,16 +77,16 @@ export class Gateway {
   async json<T>(request: Request, isSafe?: (error: unknown, isSilent: boolean) => boolean): Promise<T> {
     const pause = this.retries(request.signal, request.deadline);
     for (;;) {
-      const line = new Line(request, this.#route);
+      const connection = new RequestConnection(request, this.#route);
       try {
-        const response = await this.#send(request, line);
-        return this.#parse(await (await line.read(response)).text(), response) as T;
+        const response = await this.#send(request, connection);
+        return this.#parse(await (await connection.read(response)).text(), response) as T;
       } catch (error) {
-        line.close();
+        connection.close();
         if (request.isSentOnce) throw error;
-        await pause(error, request.method !== "POST" || isSafe?.(error, line.isSilent));
+        await pause(error, request.method !== "POST" || isSafe?.(error, connection.isSilent));
       } finally {
-        line.close();
+        connection.close();
       }
     }
   }
@@ -98,35 +98,35 @@ export class Gateway {
       "Accept": `${framesType}, ${linesType};q=0.5, application/json;q=0.1`,
       "X-Tandem-Max-Pause": "1h", // The body of a loop may take long.
     };
-    const line = new Line(request, this.#route);
+    const connection = new RequestConnection(request, this.#route);
     try {
-      const response = await this.#send({ ...request, headers }, line);
+      const response = await this.#send({ ...request, headers }, connection);
       const type = response.headers.get("Content-Type") ?? "";
       if (type === "application/octet-stream" && response.headers.has("X-Tandem-Context")) { // An older gateway.
-        yield { type: "end", result: new Uint8Array(await (await line.read(response)).arrayBuffer()) };
+        yield { type: "end", result: new Uint8Array(await (await connection.read(response)).arrayBuffer()) };
         return;
       }
       if (!response.body || !(type.startsWith(framesType) || type.startsWith(linesType))) throw this.#foreign(response);
-      line.answered();
-      const isLate = performance.now() - line.countsFrom > maxLag;
+      connection.answered();
+      const isLate = performance.now() - connection.countsFrom > maxLag;
       yield { type: "heartbeat", context: response.headers.get("X-Tandem-Context") ?? undefined, isLate };
       const [reader, parser] = [response.body.getReader(), new FrameParser()];
-      onAbort(line.signal, () => void reader.cancel().catch(() => {}));
-      line.silence = maxSilence;
+      onAbort(connection.signal, () => void reader.cancel().catch(() => {}));
+      connection.silence = maxSilence;
       for (;;) {
-        const { done, value } = await line.wait(reader.read());
-        if (done) throw line.lost("the answer ended before the work did");
+        const { done, value } = await connection.wait(reader.read());
+        if (done) throw connection.lost("the answer ended before the work did");
         for (const frame of parser.push(value)) {
           if (frame.instance) request.onInstance?.(frame.instance);
           if (frame.type === "end") { // The connection can only be used again if its answer was read to the end.
-            while (!(await line.wait(reader.read()).catch(() => ({ done: true }))).done);
+            while (!(await connection.wait(reader.read()).catch(() => ({ done: true }))).done);
           }
           yield frame;
           if (frame.type === "end") return;
         }
       }
     } finally {
-      line.close();
+      connection.close();
     }
   }
 
@@ -160,19 +160,19 @@ export class Gateway {
    * Is #sendTo for the first gateway that takes a connection, so no request arrives twice. If none does, the error is
    * about the one that was named.
    */
-  async #send(request: Request, line: Line): Promise<Response> {
+  async #send(request: Request, connection: RequestConnection): Promise<Response> {
     const isFollowUp = request.path[0] === "contexts";
-    const { silence } = line;
+    const { silence } = connection;
     let failure: unknown;
     for (const server of isFollowUp && this.#holder ? [this.#holder] : this.#route.servers) {
-      line.peer = this.#latest = server;
-      line.silence = silence;
+      connection.peer = this.#latest = server;
+      connection.silence = silence;
       try {
-        const response = await this.#sendTo(server, request, line);
+        const response = await this.#sendTo(server, request, connection);
         if (!isFollowUp && request.method === "POST") this.#holder = server;
         return response;
       } catch (error) {
-        const isUnsent = line.sentAt === undefined && error instanceof TandemError;
+        const isUnsent = connection.sentAt === undefined && error instanceof TandemError;
         const isUnreached = isUnsent && (error.code === "connect" || error.code === "tls");
         if (isUnreached || (isUnsent && error instanceof Timeout)) this.#route.passOver(server);
         if (!isUnreached) throw error;
@@ -183,10 +183,10 @@ export class Gateway {
   }
 
   /** Returns the response if it is a success, and throws otherwise. */
-  async #sendTo(server: Server, request: Request, line: Line): Promise<Response> {
+  async #sendTo(server: Server, request: Request, connection: RequestConnection): Promise<Response> {
     const { method, path, query = {}, headers = {}, body, deadline = Infinity } = request;
     const found = this.#jobToken ?? this.#route.tokens.given();
-    const given = typeof found === "object" ? await abortable(found, line.signal) : found;
+    const given = typeof found === "object" ? await abortable(found, connection.signal) : found;
     this.#route.followRestart();
     const url = new URL("v1/" + path.map(encodeURIComponent).join("/"), server.url);
     for (const [name, value] of Object.entries(query)) {
@@ -207,20 +207,20 @@ export class Gateway {
       if (value && /[\0\r\n]/.test(value)) throw new TypeError(`the value for the header ${name} has a line break`);
       if (value) sent.set(name, latin1(encode(value))); // Headers take bytes, and the gateway reads them as UTF-8.
     }
-    line.authorization = sent.get("Authorization");
-    [line.countsFrom, line.sentAt] = [request.countsFrom ?? now, now];
-    const onSent = (isSent: boolean): void => void (line.sentAt = isSent ? performance.now() : undefined);
-    const answer = this.#route.fetch(url, { method, headers: sent, body, signal: line.signal }, onSent);
-    const { silence } = line;
-    line.silence += Math.floor((body instanceof Blob ? body.size : (body?.length ?? 0)) / slowestUpload) * 1000;
-    const response = await line.wait(answer, (cause) => this.#unreached(cause));
-    line.silence = silence;
+    connection.authorization = sent.get("Authorization");
+    [connection.countsFrom, connection.sentAt] = [request.countsFrom ?? now, now];
+    const onSent = (isSent: boolean): void => void (connection.sentAt = isSent ? performance.now() : undefined);
+    const answer = this.#route.fetch(url, { method, headers: sent, body, signal: connection.signal }, onSent);
+    const { silence } = connection;
+    connection.silence += Math.floor((body instanceof Blob ? body.size : (body?.length ?? 0)) / slowestUpload) * 1000;
+    const response = await connection.wait(answer, (cause) => this.#unreached(cause));
+    connection.silence = silence;
     this.#route.hasAnswered = true;
     const instance = response.headers.get("X-Tandem-Instance");
     if (instance) request.onInstance?.(instance);
     if (response.ok) return response;
     if (!response.headers.get("Content-Type")?.startsWith("application/problem+json")) throw this.#foreign(response);
-    throw this.#refused(this.#parse(await line.wait(response.text()), response) as Problem, hasGivenToken);
+    throw this.#refused(this.#parse(await connection.wait(response.text()), response) as Problem, hasGivenToken);
   }
 
   /** Returns the error for a problem. If the token is at fault, it names a cluster that came from a file. */

@@ -3,19 +3,19 @@
 export type { Batch, BatchOptions, Retried, RetryOptions } from "./batches.js";
 export { type CallOptions, Client, type StreamOptions } from "./client.js";
 export {
-  BadRequest, Canceled, ConnectionLost, Denied, type Exit, ExitError, FetchConflict, NotFound, OutputLost, RemoteError,
-  TandemError, Timeout, Unavailable,
+  BadRequest, Canceled, type Completed, ConnectionLost, Denied, type Exit, ExitError, FetchConflict, NotFound,
+  OutputLost, RemoteError, TandemError, Timeout, Unavailable,
 } from "./errors.js";
+export type { Progress } from "./frames.js";
 export { InputClosed } from "./input.js";
 export type { CancelOptions, Job, Output } from "./job.js";
 export type { MapOptions } from "./map.js";
 export { middleware } from "./middleware.js";
-export type { Completed, ExecOptions, Files, Pool, ProgramOptions, SpawnOptions } from "./programs.js";
-export type { AttemptOptions, QueuedRunOptions, QueueOptions } from "./queue.js";
+export type { ExecOptions, Files, Pool, ProgramOptions, SpawnOptions } from "./programs.js";
+export type { AttemptOptions, QueuedRunOptions, QueueOptions, RunID } from "./queue.js";
 export type { ClientOptions } from "./route.js";
 export type {
-  ActorID, AttachOptions, Attempt, Descendants, Progress, Run, RunError, RunFilter, RunID, RunList, RunState, StartOptions,
-  Wait,
+  ActorID, AttachOptions, Attempt, Descendants, Run, RunError, RunFilter, RunList, RunState, StartOptions, Wait,
   WaitOptions,
 } from "./runs.js";
 export type { AddScheduleOptions, Schedule, ScheduleOptions } from "./schedules.js";

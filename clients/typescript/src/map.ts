@@ -44,7 +44,7 @@ async function* resultsOf<Input, Result>(
   }
   const changes = new Changes();
   const running = new Set<AbortController>();
-  const results = new Map<number, Result | Error>(); // By their place in the output.
+  const results = new Map<number, Result | Error>(); // By their position in the output.
   let [started, finished, yielded] = [0, 0, 0];
   let hasAllInputs = false;
   let failure: { error: unknown } | undefined;

@@ -1,6 +1,12 @@
 import { currentVisit } from "./middleware.js";
 import { variable } from "./platform.js";
-import type { Trace } from "./trace.js";
+
+/** The W3C headers of these names. */
+export interface Trace {
+  traceparent?: string;
+  tracestate?: string;
+  baggage?: string;
+}
 
 /** The job in which the client runs. */
 export interface Parent extends Trace {

@@ -1,11 +1,10 @@
 // Programs of pools with `protocol: lines`, and the files that go with them.
 
-import { type Exit, ExitError, FetchConflict, NotFound } from "./errors.js";
+import { type Completed, type Exit, ExitError, FetchConflict, NotFound } from "./errors.js";
 import type { Request } from "./gateway.js";
 import { leavable } from "./iterators.js";
-import { textOf } from "./job.js";
+import { type Job, type Output, textOf } from "./job.js";
 import { type Ledger, ledgerKey, type Marked } from "./ledger.js";
-import type { Attempts } from "./repeat.js";
 import { concat, decode, itemsOf, type Sink, type Source, type Writer, writerOf } from "./streams.js";
 import { type Entry, pack, unpack } from "./tar.js";
 import { onAbort } from "./waiting.js";
@@ -50,16 +49,6 @@ export interface ExecOptions extends SpawnOptions {
   into?: (entries: AsyncIterable<Entry>) => Promise<void>;
   /** With false, neither an exit status other than 0 nor a missing file is an error. A FetchConflict still is. */
   check?: boolean;
-}
-
-/** A program that has ended, with all that no option has taken. */
-export interface Completed extends Exit {
-  stdout: Uint8Array<ArrayBuffer>;
-  stderr: Uint8Array<ArrayBuffer>;
-  /** Standard output as text. */
-  readonly text: string;
-  /** The fetched files, by their paths. */
-  files: Map<string, Blob>;
 }
 
 /** Returns the request that runs a program. */
@@ -121,12 +110,15 @@ function entryOf(path: string, blob: Blob): Entry {
 /** How many bytes of standard error an ExitError quotes. */
 const maxQuoted = 2048;
 
-/** The reason with which a job is canceled if its output has no place to go. */
+/** The reason with which a job is canceled if its output has nowhere to go. */
 class OutputError extends Error {
   constructor(cause: unknown) {
     super(`the client cannot store the output: ${textOf(cause ?? "its stream was canceled")}`, { cause });
   }
 }
+
+/** What exec uses of a job. */
+export type Attempts = Pick<Job<Output, Exit>, typeof Symbol.asyncIterator | "result" | "close" | "link">;
 
 /** Opens a program's job, and passes on or collects all of its output. */
 export async function complete(

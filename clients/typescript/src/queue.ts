@@ -1,8 +1,10 @@
 // The options that only the queue carries out. The client passes them on, and the cluster checks them.
 
 import type { Request } from "./gateway.js";
-import type { RunID } from "./runs.js";
 import { duration } from "./waiting.js";
+
+/** A run, or its id. */
+export type RunID = string | { id: string };
 
 export interface AttemptOptions {
   /** How often a failed run is repeated. The default is that of the function, or else 0. */

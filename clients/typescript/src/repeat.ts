@@ -3,10 +3,7 @@
 import { BadRequest, type Exit, Unavailable } from "./errors.js";
 import type { Job, Output } from "./job.js";
 import { bytesOf } from "./json.js";
-import type { ExecOptions, Files } from "./programs.js";
-
-/** What exec uses of a job. */
-export type Attempts = Pick<Job<Output, Exit>, typeof Symbol.asyncIterator | "result" | "close" | "link">;
+import type { Attempts, ExecOptions, Files } from "./programs.js";
 
 /** For each generator of fromDisk that has not begun, a function that returns an equal one. */
 export const renewals = new WeakMap<object, () => Files>();

@@ -1,7 +1,7 @@
 // The way to a client's gateway, which all of its requests share.
 
+import type { Peer } from "./connection.js";
 import { fetchTrusting, type Init } from "./https.js";
-import type { Peer } from "./line.js";
 import { pageLeft } from "./page.js";
 import { hasBuiltins, isBrowser } from "./platform.js";
 import { type Choice, choose, type Saved, successor } from "./saved.js";

@@ -1,7 +1,7 @@
 // Runs: work that goes on while its client is away.
 
 import { errorOf, type Exit, NotFound, TandemError, Timeout } from "./errors.js";
-import type { Frame } from "./frames.js";
+import type { Frame, Progress } from "./frames.js";
 import type { Gateway, Request } from "./gateway.js";
 import { type CancelOptions, Job } from "./job.js";
 import { pageLeft, pageShown } from "./page.js";
@@ -85,13 +85,6 @@ export interface Run<Result = unknown> {
 /** An earlier attempt of a run. */
 export interface Attempt extends Pick<Run, "node" | "begun" | "ended" | "state" | "reason" | "exit_status" | "drained"> {
   attempt: number;
-}
-
-/** What a job has reported last. */
-export interface Progress {
-  done: number;
-  total?: number;
-  text?: string;
 }
 
 /** Why a queued run has not begun. */
@@ -206,9 +199,6 @@ export interface WaitOptions {
   timeout?: number;
   signal?: AbortSignal;
 }
-
-/** A run, or its id. */
-export type RunID = string | { id: string };
 
 const isOver = (state: string): boolean => !["queued", "running", "unknown"].includes(state);
 

@@ -25,7 +25,7 @@ export async function sendStart<T>(gateway: Gateway, request: Request, chosen: s
   const hasKey = !!request.headers?.["Idempotency-Key"];
   if (!chosen && !hasKey && !request.headers?.["X-Tandem-Queue"]) return gateway.json(request);
   const run = id ?? chosen ?? newRunId();
-  // The gateway refuses a fresh id if our clock would put the run in the wrong place.
+  // The gateway refuses a fresh id if our clock would put the run in the wrong position.
   const fresh = id || chosen || gateway.clock.isRight ? undefined : true;
   const query = { ...request.query, run: id ? undefined : run, fresh };
   const doubts: ConnectionLost[] = [];

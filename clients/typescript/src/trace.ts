@@ -1,15 +1,8 @@
 // Finds the active span of OpenTelemetry. Its API keeps what a program registers in a global, so that several copies of it
 // work together. The client reads that, and needs no copy.
 
-import { findParent } from "./parent.js";
+import { findParent, type Trace } from "./parent.js";
 import { decode, encode } from "./streams.js";
-
-/** The W3C headers of these names. */
-export interface Trace {
-  traceparent?: string;
-  tracestate?: string;
-  baggage?: string;
-}
 
 interface API {
   context?: { active(): { getValue(key: symbol): unknown } };

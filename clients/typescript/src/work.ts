@@ -1,11 +1,11 @@
 // Requests that own their work: calls, streams and programs.
 
+import { maxSilence } from "./connection.js";
 import { BadRequest, errorOf, NotFound, Unavailable } from "./errors.js";
 import type { Frame } from "./frames.js";
 import type { Gateway, Request } from "./gateway.js";
 import { type CancelOptions, Job, type JobSpec, type Output } from "./job.js";
 import { bytesOf, stringify } from "./json.js";
-import { maxSilence } from "./line.js";
 import { pageShown } from "./page.js";
 import { type Parent, parentHeader } from "./parent.js";
 import { duration } from "./waiting.js";

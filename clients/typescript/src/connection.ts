@@ -14,7 +14,7 @@ const probeInterval = 5000;
 /** By how many milliseconds the gateway's count of a timeout may lag behind that of the client. */
 export const maxLag = 250;
 
-/** What a Line knows of its gateway. */
+/** What a RequestConnection knows of its gateway. */
 export interface Peer {
   /** What errors call the gateway. */
   readonly name: string;
@@ -39,10 +39,10 @@ export function notBegun(why: string, cause?: unknown): Timeout {
   return new Timeout({ code: "deadline", detail: `the work has not begun in time: ${why}`, begun: false }, { cause });
 }
 
-/** A Line closes when the request's signal aborts, when the gateway stays silent, or if it is unanswered too long. */
-export class Line {
+/** It closes when the request's signal aborts, when the gateway stays silent, or if it is unanswered too long. */
+export class RequestConnection {
   silence: number;
-  /** Whether the silence of the gateway has closed the line. */
+  /** Whether the silence of the gateway has closed the connection. */
   isSilent = false;
   /** The time from which the timeout in the request's header counts. */
   countsFrom = 0;
@@ -119,7 +119,7 @@ export class Line {
     return new Blob(pieces);
   }
 
-  /** Closes the line after its time of silence, and returns the function that prevents it. */
+  /** Closes the connection after its time of silence, and returns the function that prevents it. */
   #watchConnection(): () => void {
     // After a pause of this process, timers run before waiting data is read. So a second timer follows the first.
     let stopTimer = after(this.silence - 1000, () => {
@@ -128,7 +128,7 @@ export class Line {
     return () => stopTimer();
   }
 
-  /** Closes the line if the gateway gives no sign of life, and returns the function that prevents it. */
+  /** Closes the connection if the gateway gives no sign of life, and returns the function that prevents it. */
   #watchPeer(): () => void {
     let [signs, silent] = [this.peer.signs, 0];
     const check = (): void => {
