@@ -112,7 +112,7 @@ func Slot() int {
 
 // Info says which job runs, where, and for whom. Nodes of earlier releases leave it empty.
 type Info struct {
-	// ID is the id of the job, as "node cancel" and "node explain" take it.
+	// ID is the id of the job, as "tandem cancel" and "tandem explain" take it.
 	ID string
 	// Node is the name of the node that runs the job.
 	Node string

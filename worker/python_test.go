@@ -49,7 +49,7 @@ func TestPython_withoutAnEventLoop(t *testing.T) {
 	}
 }
 
-// testFramesInPieces sends a call and its messages in one write, and in writes that cut them at many places.
+// testFramesInPieces sends a call and its messages in one write, and in writes that cut them at many positions.
 func (h *helper) testFramesInPieces() {
 	var all bytes.Buffer
 	conn := NewConn(nil, &all)

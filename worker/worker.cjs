@@ -52,7 +52,7 @@ const { Worker } = require("node:worker_threads");
  * @property {string} [traceparent] The W3C header of that name.
  * @property {string} [baggage] The W3C header of that name.
  * @property {number} [deadlineMs] How long the caller will wait.
- * @property {string} [jobId] The id that `node cancel` takes.
+ * @property {string} [jobId] The id that `tandem cancel` takes.
  * @property {string} [node] The name of the node that runs the job.
  * @property {string} [caller] The name of the caller.
  * @property {string} [token] Lets the job call others at $TANDEM_JOB_GATEWAY, if its pool has the setting `calls`.

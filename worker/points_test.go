@@ -14,7 +14,7 @@ import (
 	"time"
 )
 
-// withEachPython runs test with a worker of testdata/places.py for each interpreter, with and without threads. Each
+// withEachPython runs test with a worker of testdata/points.py for each interpreter, with and without threads. Each
 // version of Python has its own bytecode, and its own way to stop a thread.
 func withEachPython(t *testing.T, test func(h *helper)) {
 	pythons := append(filepath.SplitList(os.Getenv("TANDEM_TEST_PYTHON")), cmp.Or(os.Getenv("PYTHON"), "python3"))
@@ -23,7 +23,7 @@ func withEachPython(t *testing.T, test func(h *helper)) {
 			t.Run(fmt.Sprintf("interpreter %d, concurrency %d", i, concurrency), func(t *testing.T) {
 				t.Parallel()
 				t.Log(python)
-				test(startProgram(t, true, concurrency, python, "-S", "testdata/places.py"))
+				test(startProgram(t, true, concurrency, python, "-S", "testdata/points.py"))
 			})
 		}
 	}
@@ -34,15 +34,15 @@ func TestPython_aCancelHarmsNoLaterJob(t *testing.T) {
 	withEachPython(t, func(h *helper) {
 		h.testContextVariables()
 		h.wantResult("keeps_collector", "null", "true")
-		h.testSafePlaces()
+		h.testSafePoints()
 		h.testWaits()
 		h.testDamage()
 		h.testHelperThreads()
-		h.call("finds_places", "null")
+		h.call("finds_points", "null")
 		if string(h.want(KindResult).Value) != "true" {
-			h.Skip("Python 3.8 cannot stop a thread at a chosen place")
+			h.Skip("Python 3.8 cannot stop a thread at a chosen point")
 		}
-		h.testRiskyPlaces()
+		h.testRiskyPoints()
 	})
 }
 
@@ -62,14 +62,14 @@ func (h *helper) testContextVariables() {
 	}
 }
 
-func (h *helper) testRiskyPlaces() {
-	for _, place := range []string{
+func (h *helper) testRiskyPoints() {
+	for _, point := range []string{
 		"in_enter", "in_exit", "in_finally", "in_except", "short_except", "before_try", "after_acquire", "in_import", "in_pool",
 		"in_callback", "caught", "translated",
 	} {
-		h.Log(place)
-		if f := h.cancel(h.begin("risky", strconv.Quote(place)), time.Hour); !f.Clean || f.Safe {
-			h.Errorf("a cancel %s ends with %+v, want clean and not safe", place, f)
+		h.Log(point)
+		if f := h.cancel(h.begin("risky", strconv.Quote(point)), time.Hour); !f.Clean || f.Safe {
+			h.Errorf("a cancel %s ends with %+v, want clean and not safe", point, f)
 		}
 		h.wantResult("is_whole", "null", "true")
 	}
@@ -93,7 +93,7 @@ func (h *helper) testWaits() {
 	}
 }
 
-func (h *helper) testSafePlaces() {
+func (h *helper) testSafePoints() {
 	if f := h.cancel(h.begin("awaits", "null"), time.Hour); !f.Safe {
 		h.Errorf("a cancel at an await ends with %+v, want safe", f)
 	}
@@ -132,7 +132,7 @@ func TestHelpers_reportAJobThatBecomesCleanLater(t *testing.T) {
 	t.Parallel()
 	for name, start := range map[string]func(*testing.T) *helper{
 		"python": func(t *testing.T) *helper {
-			return startProgram(t, true, 4, cmp.Or(os.Getenv("PYTHON"), "python3"), "-S", "testdata/places.py")
+			return startProgram(t, true, 4, cmp.Or(os.Getenv("PYTHON"), "python3"), "-S", "testdata/points.py")
 		},
 		"nodejs": func(t *testing.T) *helper { return startHelper(t, false, 4) },
 	} {

@@ -1,4 +1,4 @@
-"""The worker of places_test.go. Its handlers get their cancel at chosen places."""
+"""The worker of points_test.go. Its handlers get their cancel at chosen points."""
 from __future__ import annotations
 
 import asyncio, concurrent.futures, contextlib, contextvars, functools, gc, importlib.util, multiprocessing, subprocess
@@ -8,7 +8,7 @@ from typing import Any, AsyncIterator, Callable, Iterator
 import worker
 from worker import Job
 
-worker._PATIENCE = 1000  # The test may be slow.
+worker._MAX_DELAY = 1000  # The test may be slow.
 lock, other_lock, gate = threading.Lock(), threading.Lock(), threading.Event()
 taken = threading.Lock()
 taken.acquire()
@@ -157,10 +157,10 @@ def spin() -> None:
         pass
 
 @worker.stream
-def risky(job: Job, place: str) -> None:
+def risky(job: Job, point: str) -> None:
     done.clear()
     notice_blocking(False)
-    globals()[place]()
+    globals()[point]()
     spin()
 
 def is_whole(job: Job, arg: None) -> bool:
@@ -263,7 +263,7 @@ def keeps_collector(job: Job, arg: None) -> bool:
     worker.gc = gc
     return gc.isenabled()
 
-def finds_places(job: Job, arg: None) -> bool:
+def finds_points(job: Job, arg: None) -> bool:
     return sys.version_info >= (3, 9) or threading.current_thread() is threading.main_thread()
 
 async def awaits(job: Job, arg: None) -> AsyncIterator[int]:
@@ -328,5 +328,5 @@ async def setup() -> None:
 
 executor = concurrent.futures.ThreadPoolExecutor(1, initializer=user.set, initargs=("setup",))
 worker.serve(risky, is_whole, churn, blocked, in_executor_exit, in_popen_exit, stuck, unprotected, wait_for_lock,
-             wait_for_own_lock, keeps_collector, finds_places, awaits, late, open_gate, progress, user_plain,
+             wait_for_own_lock, keeps_collector, finds_points, awaits, late, open_gate, progress, user_plain,
              user_async, user_hidden, user_generator, user_executor, setup=setup)
