@@ -4,10 +4,10 @@
 #
 # or with one node of a cluster that has a registrar:
 #
-#   tandem run --config examples/node.yaml
+#   tandem start --config examples/node.yaml
 #
 # Flags and environment variables ($TANDEM_HTTP, $TANDEM_LIMITS_BUFFER, …) override this file.
-# "node config --config examples/node.yaml" shows the settings in force, and where each comes from.
+# "tandem config --config examples/node.yaml" shows the settings in force, and where each comes from.
 
 cluster: nats://127.0.0.1:4222 # NATS of the cluster
 realm: default # name of the cluster; several can share a NATS server
@@ -26,7 +26,7 @@ limits:
 # ("node cancel countdown") ends the pool, which then starts again only with its node.
 pools:
   # A plain program runs once for each job, and the caller gets its output line by line:
-  #   node exec countdown -- 5
+  #   tandem exec countdown -- 5
   countdown:
     command: [sh, -c, 'i=$1; while [ "$i" -gt 0 ]; do echo "$i"; sleep 1; i=$((i-1)); done', countdown]
     protocol: lines
@@ -40,14 +40,14 @@ pools:
     # user: 60800-61099 # each job gets its own id from this range
     # limits: {memory: 64MiB, processes: 16}
 
-  #   node exec gzip -i < file > file.gz
+  #   tandem exec gzip -i < file > file.gz
   # The shell drops the caller's arguments, which could name any file of the node.
   gzip:
     command: [sh, -c, exec gzip]
     protocol: lines
     inherit: [PATH]
 
-  #   ls *.log | node exec compress --each - --send {} --fetch {}.gz
+  #   ls *.log | tandem exec compress --each - --send {} --fetch {}.gz
   # It compresses the files that the caller sends, and drops the arguments, too.
   compress:
     command: [sh, -c, exec gzip -r .]
@@ -55,7 +55,7 @@ pools:
     inherit: [PATH]
     accept: {send: true, fetch: true, max_size: 1GiB}
 
-  #   printf 'b\na\n' | node exec sort -i
+  #   printf 'b\na\n' | tandem exec sort -i
   # Callers choose the arguments, and sort would read or write any file that they name. So a script checks them.
   sort:
     command:

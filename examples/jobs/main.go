@@ -1,10 +1,10 @@
 // Jobs hands long jobs to workers on several nodes, and prints how far they are. If a worker dies,
 // another one does its job. Start a cluster, then each of the others in a terminal of its own:
 //
-//	go run ./cmd/node local                                # prints what to export in the others
+//	go run ./cmd/tandem local                              # prints what to export in the others
 //	go run ./examples/jobs $TANDEM_CLUSTER                 # a worker; start as many as you like
 //	go run ./examples/jobs $TANDEM_CLUSTER a.mov b.mov     # the jobs
-//	go run ./cmd/node cancel films --reason "disk full"    # stops all jobs, on all nodes
+//	go run ./cmd/tandem cancel films --reason "disk full"  # stops all jobs, on all nodes
 package main
 
 import (
@@ -61,7 +61,7 @@ func order(ctx context.Context, node *cluster.Node, film string) error {
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
 	if len(os.Args) < 2 {
-		log.Fatal("usage: jobs URL [FILM...]\nURL is the NATS server of a cluster, as printed by: go run ./cmd/node local")
+		log.Fatal("usage: jobs URL [FILM...]\nURL is the NATS server of a cluster, as printed by: go run ./cmd/tandem local")
 	}
 	node, err := cluster.Start(ctx, cluster.Config{Join: os.Args[1]})
 	if err == nil {

@@ -146,7 +146,7 @@ func TestJob_killedSearcherLosesNothing(t *testing.T) {
 	}
 	write(t, root, files)
 
-	c := new(session)
+	c := new(client)
 	t.Cleanup(c.close)
 	ctx, cancel := context.WithTimeout(t.Context(), timeout)
 	defer cancel()

@@ -30,7 +30,7 @@ type job struct {
 	bytes     atomic.Int64
 }
 
-func newJob(c *session, opts options, out *output) *job {
+func newJob(c *client, opts options, out *output) *job {
 	j := &job{
 		opts: opts, node: c.node, searchers: c.searchers, out: out,
 		queue: newQueue(window * len(c.searchers)), prefix: opts.prefix(),

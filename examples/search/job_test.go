@@ -20,10 +20,10 @@ import (
 
 type child = cluster.Child[cluster.None, search.Down, search.Up]
 
-// newSession returns a session with one node per endpoint.
-func newSession(t *testing.T, endpoints ...cluster.Endpoint) *session {
+// newClient returns a client with one node per endpoint.
+func newClient(t *testing.T, endpoints ...cluster.Endpoint) *client {
 	t.Helper()
-	c := new(session)
+	c := new(client)
 	t.Cleanup(c.close)
 	for i, e := range append([]cluster.Endpoint{{}}, endpoints...) {
 		node, err := c.start(t.Context(), cluster.Config{Peer: c.node})
@@ -48,7 +48,7 @@ func newSession(t *testing.T, endpoints ...cluster.Endpoint) *session {
 }
 
 // runJob searches for needles with c.
-func runJob(t *testing.T, c *session, opts options) (result, error) {
+func runJob(t *testing.T, c *client, opts options) (result, error) {
 	t.Helper()
 	var stdout, stderr bytes.Buffer
 	opts.pattern = "needle"
@@ -82,7 +82,7 @@ func dying(lines string, end func(ctx context.Context) error) cluster.Endpoint {
 
 // oneByOne runs the searchers in turn, so that the first one is sure to get work. It checks the matches and returns
 // the notes.
-func oneByOne(t *testing.T, c *session, root string, files map[string]string) string {
+func oneByOne(t *testing.T, c *client, root string, files map[string]string) string {
 	t.Helper()
 	var stdout, stderr bytes.Buffer
 	out := newOutput(&stdout, &stderr, 0)
@@ -121,22 +121,22 @@ func TestJob_lostSearcherLosesNothing(t *testing.T) {
 		files[fmt.Sprintf("b%03d", i)] = "needle\n"
 	}
 	write(t, root, files)
-	for name, end := range map[string]func(ctx context.Context, c *session) error{
-		"failure":   func(context.Context, *session) error { return errors.New("broken") },
-		"early end": func(context.Context, *session) error { return nil },
-		"panic":     func(context.Context, *session) error { panic("broken") },
-		"canceled": func(ctx context.Context, c *session) error {
+	for name, end := range map[string]func(ctx context.Context, c *client) error{
+		"failure":   func(context.Context, *client) error { return errors.New("broken") },
+		"early end": func(context.Context, *client) error { return nil },
+		"panic":     func(context.Context, *client) error { panic("broken") },
+		"canceled": func(ctx context.Context, c *client) error {
 			return errors.Join(c.searchers[0].Cancel(ctx, errors.New("broken")), context.Cause(ctx))
 		},
-		"node closed": func(ctx context.Context, c *session) error {
-			go func() { _ = c.own[1].Close() }() // The session's close waits for it.
+		"node closed": func(ctx context.Context, c *client) error {
+			go func() { _ = c.own[1].Close() }() // The client's close waits for it.
 			<-ctx.Done()
 			return context.Cause(ctx)
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			var c *session
-			c = newSession(t, dying("1:needle\n2:needle\n3:nee", func(ctx context.Context) error { return end(ctx, c) }), search.Endpoint())
+			var c *client
+			c = newClient(t, dying("1:needle\n2:needle\n3:nee", func(ctx context.Context) error { return end(ctx, c) }), search.Endpoint())
 			if got := oneByOne(t, c, root, files); !strings.HasPrefix(got, "search: searcher1@") || !strings.Contains(got, "is lost: ") || strings.Count(got, "\n") != 1 {
 				t.Errorf("stderr = %q, want one warning", got)
 			}
@@ -149,7 +149,7 @@ func TestJob_failsWithTheLastSearcher(t *testing.T) {
 	root := t.TempDir()
 	write(t, root, map[string]string{"a": "needle\n"})
 	broken := dying("", func(context.Context) error { return errors.New("broken") })
-	c := newSession(t, broken, broken)
+	c := newClient(t, broken, broken)
 	r, err := runJob(t, c, options{dir: root})
 	if err == nil || !strings.Contains(err.Error(), "no searcher is left") {
 		t.Errorf("run = %v, want no searcher is left", err)
@@ -178,28 +178,28 @@ func TestJob_endOfOutputIsTheCause(t *testing.T) {
 	} {
 		t.Run(cause, func(t *testing.T) {
 			heard := make(chan error, 1)
-			session := findingAndWaiting(t, heard)
+			finder := findingAndWaiting(t, heard)
 			root := t.TempDir()
 			for i := range 10 * batchFiles { // Enough for both, of which the waiting one never answers.
 				write(t, root, map[string]string{fmt.Sprintf("f%03d", i): ""})
 			}
 			out := newOutput(c.stdout, io.Discard, c.max)
-			err := newJob(session, options{pattern: "needle", dir: root, max: c.max}, out).run(t.Context())
+			err := newJob(finder, options{pattern: "needle", dir: root, max: c.max}, out).run(t.Context())
 			if !errors.Is(err, c.want) || !errors.Is(out.close(), c.want) || out.count() == 0 {
 				t.Errorf("run = %v after %d lines, want %v after some", err, out.count(), c.want)
 			}
 			got := <-heard
 			canceled, ok := errors.AsType[*cluster.Canceled](got)
-			if !ok || !canceled.Canceller.Equal(session.node.ID()) || canceled.Reason() != cause {
-				t.Errorf("the other searcher heard %v, want %s from %v", got, cause, session.node.ID())
+			if !ok || !canceled.Canceller.Equal(finder.node.ID()) || canceled.Reason() != cause {
+				t.Errorf("the other searcher heard %v, want %s from %v", got, cause, finder.node.ID())
 			}
 		})
 	}
 }
 
-// findingAndWaiting returns a session with two searchers. One reports matches in every file, once the other has
+// findingAndWaiting returns a client with two searchers. One reports matches in every file, once the other has
 // begun. The other only waits, and sends the cause of its end to heard.
-func findingAndWaiting(t *testing.T, heard chan<- error) *session {
+func findingAndWaiting(t *testing.T, heard chan<- error) *client {
 	t.Helper()
 	begun := make(chan struct{})
 	waiting := search.Task.Serve(func(ctx context.Context, c *child, _ search.Query) (search.Summary, error) {
@@ -226,14 +226,14 @@ func findingAndWaiting(t *testing.T, heard chan<- error) *session {
 		}
 		return search.Summary{}, nil
 	})
-	return newSession(t, finding, waiting)
+	return newClient(t, finding, waiting)
 }
 
 func TestJob_unreadableFileIsNoEnd(t *testing.T) {
 	t.Parallel()
 	root := t.TempDir()
 	write(t, root, map[string]string{"a": "needle\n"})
-	c := newSession(t, search.Endpoint())
+	c := newClient(t, search.Endpoint())
 	var stdout, stderr bytes.Buffer
 	out := newOutput(&stdout, &stderr, 0)
 	j := newJob(c, options{dir: root, pattern: "needle"}, out)
@@ -266,7 +266,7 @@ func TestJob_endsWithTheOutput(t *testing.T) {
 	t.Parallel()
 	root := t.TempDir()
 	write(t, root, map[string]string{"a": "needle\n"})
-	c := newSession(t, search.Endpoint(), search.Endpoint())
+	c := newClient(t, search.Endpoint(), search.Endpoint())
 	out := newOutput(full{}, io.Discard, 0)
 	err := newJob(c, options{dir: root, pattern: "needle"}, out).run(t.Context())
 	if !errors.Is(err, errFull) {
