@@ -48,5 +48,5 @@ async def tokens(prompt: str) -> StreamingResponse:
 
 
 if __name__ == "__main__":
-    with tandem.local(app):  # In a cluster, `tandem serve main:app` runs the model, and `uvicorn main:api` the site.
+    with tandem.local(app):  # In a cluster, `tandem start main:app` runs the model, and `uvicorn main:api` the site.
         uvicorn.run(api, port=int(os.environ.get("PORT", 8000)))

@@ -45,8 +45,8 @@ func TestManual_isShort(t *testing.T) {
 	t.Parallel()
 	lines := 0
 	eachLine(t, writtenParts, func(string, int, string) { lines++ })
-	if readme := strings.Count(read(t, "README.md"), "\n"); lines >= 5300 || readme >= 130 {
-		t.Errorf("the written pages have %d lines, and must stay under 5300; README.md has %d, and must stay under 130", lines, readme)
+	if readme := strings.Count(read(t, "README.md"), "\n"); lines > 4849 || readme >= 130 {
+		t.Errorf("the written pages have %d lines, and may have 4849; README.md has %d, and must stay under 130", lines, readme)
 	}
 }
 

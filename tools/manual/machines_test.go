@@ -38,15 +38,15 @@ mount --bind hosts /etc/hosts
 echo ready
 cat`
 
-// session runs the command $2 on the machine $1, with the variables and the directory that its last command has left.
+// shell runs the command $2 on the machine $1, with the variables and the directory that its last command has left.
 // $3 says whether the command keeps running, in a terminal of its own.
-const session = `hostname "$1"
+const shell = `hostname "$1"
 cd
-. ~/.session 2>/dev/null
+. ~/.shell 2>/dev/null
 set -a
 eval "$2"
 status=$?
-$3 || { export -p; printf 'cd %q\n' "$PWD"; } >~/.session
+$3 || { export -p; printf 'cd %q\n' "$PWD"; } >~/.shell
 exit $status`
 
 // machines are the three machines of a page.
@@ -96,7 +96,7 @@ func (m *machines) start(t *testing.T, machine, text string, keepsRunning bool) 
 		"nsenter", "--target", strconv.Itoa(m.pid), "--mount", fmt.Sprintf("--pid=/proc/%d/ns/pid_for_children", m.pid),
 		"env", "--default-signal=INT",
 		"nsenter", "--net=/run/netns/" + machine, "unshare", "--uts",
-		"bash", "-c", session, "bash", machine, text, strconv.FormatBool(keepsRunning),
+		"bash", "-c", shell, "bash", machine, text, strconv.FormatBool(keepsRunning),
 	}
 	cmd := exec.CommandContext(context.WithoutCancel(t.Context()), "env", args...)
 	cmd.Env = append([]string{"HOME=" + home, "TMPDIR=" + home + "/.tmp", "USER=ann", "LOGNAME=ann", "LANG=C.UTF-8"}, m.env...)

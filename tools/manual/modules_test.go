@@ -17,7 +17,8 @@ import (
 func goEnv(t *testing.T) []string {
 	t.Helper()
 	// With an empty cache, this would take longer than a command of a page may.
-	if out, err := exec.CommandContext(t.Context(), "go", "build", "../../clustertest").CombinedOutput(); err != nil {
+	build := exec.CommandContext(t.Context(), "go", "build", "../../clustertest", "go.opentelemetry.io/otel/exporters/stdout/stdouttrace")
+	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("build the library: %v\n%s", err, out)
 	}
 	out, err := exec.CommandContext(t.Context(), "go", "env", "GOCACHE", "GOMODCACHE", "GOFLAGS").Output()
@@ -38,9 +39,10 @@ func fetchModules(t *testing.T, root string) error {
 	const module = "github.com/tandem-actors/tandem"
 	dir := t.TempDir()
 	for name, text := range map[string]string{
-		"go.mod":  fmt.Sprintf("module page\ngo 1.26.0\nreplace %s => %q\n", module, root),
-		"go.sum":  read(t, "go.sum"),
-		"page.go": fmt.Sprintf("package page\nimport _ %q\n", module+"/clustertest"),
+		"go.mod":   fmt.Sprintf("module page\ngo 1.26.0\nreplace %s => %q\n", module, root),
+		"go.sum":   read(t, "go.sum"),
+		"page.go":  fmt.Sprintf("package main\nimport _ %q\n", module+"/clustertest"),
+		"trace.go": read(t, "examples/peers/trace.go"),
 	} {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
 			t.Fatal(err)

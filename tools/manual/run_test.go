@@ -79,7 +79,7 @@ func stepsOfREADME(t *testing.T) []step {
 	if err != nil || len(steps) == 0 {
 		t.Fatalf("README.md: got %d commands and the error %v", len(steps), err)
 	}
-	isQuery := regexp.MustCompile(`^tandem (registrar list|ps|explain)\b`).MatchString
+	isQuery := regexp.MustCompile(`^tandem (actors|ps|explain)\b`).MatchString
 	for i := range steps {
 		steps[i].repeats = isQuery(steps[i].text)
 	}
