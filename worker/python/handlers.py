@@ -1,0 +1,98 @@
+"""The decorators of handlers, and what the worker reads from a handler."""
+
+from __future__ import annotations
+
+import inspect
+import sys
+from typing import Any, Callable, TypeVar
+
+from .state import _worker
+
+Handler = TypeVar("Handler", bound=Callable[..., Any])
+
+
+def stream(handler: Handler) -> Handler:
+    """Marks a handler that sends or receives messages. Generators do not need it."""
+    setattr(handler, "streams", True)
+    return handler
+
+
+def lost_after(lease: str) -> Callable[[Handler], Handler]:
+    """Gives the runs of a handler a lease from "10s" to "6d", or none with "never": `@worker.lost_after("5m")`.
+
+    A run is killed and lost when no registrar has confirmed its machine for that long. A run can override it.
+    """
+    if not isinstance(lease, str):
+        raise TypeError(f'lost_after takes a time like "5m", or "never", unlike {lease!r}')
+    return _marker("_tandem_lost_after", lease)
+
+
+def defaults(
+    *,
+    retries: int | None = None,
+    retry_on: str | None = None,
+    retry_delay: str | None = None,
+    timeout: str | None = None,
+) -> Callable[[Handler], Handler]:
+    """Sets options for the queued runs of a handler: `@worker.defaults(retries=3, timeout="10m")`.
+
+    The texts are as for the flags with these names. A run can override each option.
+    """
+    if retries is not None and type(retries) is not int:
+        raise TypeError(f"retries is a whole number, unlike {retries!r}")
+    texts = _given_texts(retry_on=retry_on, retry_delay=retry_delay, timeout=timeout)
+    return _marker("_tandem_defaults", texts if retries is None else {"retries": retries, **texts})
+
+
+def schedule(cron: str, timezone: str | None = None, overlap: str | None = None) -> Callable[[Handler], Handler]:
+    """Has the cluster queue a run of a handler at these times, with the argument None: `@worker.schedule("0 3 * * *")`.
+
+    timezone is UTC by default. overlap applies if the last run is still open: "skip" (default), "wait" or "replace".
+    """
+    return _marker("_tandem_schedule", _given_texts(cron=cron or "", timezone=timezone, overlap=overlap))
+
+
+def _given_texts(**options: object) -> dict[str, object]:
+    for name, value in options.items():
+        if value is not None and not isinstance(value, str):
+            raise TypeError(f"{name} is a text, unlike {value!r}")
+    return {name: value for name, value in options.items() if value is not None}
+
+
+def _marker(name: str, value: object) -> Callable[[Handler], Handler]:
+    def mark(handler: Handler) -> Handler:
+        setattr(handler, name, value)
+        return handler
+
+    return mark
+
+
+def _declarations() -> dict[str, Any]:
+    """Returns the members of hello that come from decorators. It exits if the node would ignore one."""
+
+    def marks(mark: str, kind: type) -> dict[str, Any]:
+        return {name: v for name, h in _worker.handlers.items() if isinstance(v := getattr(h, mark, None), kind)}
+
+    options = {name: given for name, given in marks("_tandem_defaults", dict).items() if any(given.values())}
+    schedules = [{"endpoint": name, **given} for name, given in marks("_tandem_schedule", dict).items() if given]
+    if (options or schedules) and not _worker.can_report:
+        sys.exit(
+            "the node is of an earlier release, which would ignore the retries, timeouts and schedules of "
+            "functions: upgrade the node"
+        )
+    return {"lost_after": marks("_tandem_lost_after", str), "defaults": options, "schedules": schedules}
+
+
+def _streams(handler: Any) -> bool:
+    return hasattr(handler, "streams") or inspect.isgeneratorfunction(handler) or inspect.isasyncgenfunction(handler)
+
+
+def _is_async(handler: Any) -> bool:
+    return inspect.iscoroutinefunction(handler) or inspect.isasyncgenfunction(handler)
+
+
+def _takes_bytes(handler: Any) -> bool:
+    try:
+        return list(inspect.signature(handler).parameters.values())[1].annotation in (bytes, "bytes")
+    except Exception:  # The handler has no signature, or its annotations cannot be evaluated.
+        return False

@@ -1,0 +1,105 @@
+"""Records the threads, futures and processes that each job starts."""
+
+from __future__ import annotations
+
+import concurrent.futures
+import contextvars
+import functools
+import os
+import sys
+import threading
+from typing import Any
+
+from .job import Job, _current, _wrap
+from .tracing import _current_trace
+
+# The daemon threads of these modules serve the whole program, although the first job that needs them starts them.
+_HELPER_MODULES = (
+    "tqdm._monitor.",
+    "logging.handlers.",
+    "multiprocessing.queues.",
+    "multiprocessing.resource_sharer.",
+    "opentelemetry.sdk.",
+    "sentry_sdk.",
+    "ddtrace.",
+    "pymongo.periodic_executor.",
+    "loguru.",
+    "posthog.consumer.",
+    "huggingface_hub.utils._telemetry.",
+)
+
+
+def _track_work() -> None:
+    """Records the threads and futures that each job starts. Python itself does not know who has started them."""
+
+    def start_thread(job: Job, start: Any, thread: Any, /) -> None:
+        origin = getattr(thread, "_target", None) or type(thread)
+        module = f"{getattr(origin, '__module__', '')}."
+        # Executors share their threads among jobs. Their futures tell whose work they do.
+        if not module.startswith("concurrent.futures.") and not (thread.daemon and module.startswith(_HELPER_MODULES)):
+            thread._tandem_job = job
+            if trace := _current_trace():
+                thread._tandem_trace, job._has_traced_threads = type(trace)(trace), True  # A copy, for _leave_trace.
+                thread.run = functools.partial(run_thread, thread, thread.run)
+        job._shielded(start, thread)  # Until it runs, the thread has its starter's id and could get its exception.
+
+    def run_thread(thread: Any, run: Any) -> None:
+        vars(thread).pop("run", None)  # It is a cycle, which would keep the thread's data alive.
+        sys.modules["opentelemetry.context"].attach(thread._tandem_trace)
+        run()
+
+    def new_future(job: Job, init: Any, future: Any, /) -> None:
+        init(future)
+        job._adopt(future, lambda f: not f.done())
+
+    def submit(job: Job, submit: Any, executor: Any, fn: Any, /, *args: Any, **kwargs: Any) -> Any:
+        def as_job() -> Any:
+            _current.set(job)
+            if trace:
+                sys.modules["opentelemetry.context"].attach(trace)
+            if not is_cleanup:
+                job._borrowed.add(threading.get_ident())
+            try:
+                return fn(*args, **kwargs)
+            finally:
+                job._borrowed.discard(threading.get_ident())
+
+        is_cleanup, trace = bool(job.canceled), _current_trace()
+        if type(executor).__name__ == "InterpreterPoolExecutor":  # It cannot take a closure.
+            return submit(executor, fn, *args, **kwargs)
+        future = job._shielded(submit, executor, lambda: contextvars.copy_context().run(as_job))
+        is_to_thread = isinstance(fn, functools.partial) and getattr(fn.func, "__qualname__", "") == "Context.run"
+        future._tandem_name = getattr(fn.args[0] if is_to_thread and fn.args else fn, "__qualname__", None)
+        return future
+
+    _wrap(threading.Thread, "start", start_thread)
+    _wrap(concurrent.futures.Future, "__init__", new_future)
+    _wrap(concurrent.futures.ThreadPoolExecutor, "submit", submit)
+
+
+@functools.lru_cache(maxsize=None)
+def _track_pools(module: Any) -> None:
+    """Records the work that jobs give to a multiprocessing.Pool. module is multiprocessing.pool."""
+
+    def new_result(job: Job, init: Any, result: Any, pool: Any, /, *args: Any, **kwargs: Any) -> None:
+        init(result, pool, *args, **kwargs)
+        job._adopt(result, lambda r: r._job in pool._cache and pool._state != module.TERMINATE)
+
+    for cls in module.ApplyResult, module.IMapIterator:
+        _wrap(cls, "__init__", new_result)
+
+
+def _track_children(children: dict[int, int]) -> None:
+    """Records in children, by process id, which job has started each child process."""
+    import multiprocessing.process
+    import subprocess
+
+    def start(job: Job, start: Any, process: Any, /, *args: Any, **kwargs: Any) -> None:
+        start(process, *args, **kwargs)
+        children[process.pid] = job.id
+        for pid in list(children) if len(children) % 16 == 0 else ():
+            if not os.path.exists(f"/proc/{pid}"):  # Only on Linux does the node look for processes.
+                children.pop(pid, None)
+
+    _wrap(subprocess.Popen, "__init__", start)
+    _wrap(multiprocessing.process.BaseProcess, "start", start)
