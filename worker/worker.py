@@ -939,6 +939,7 @@ class _Stop:
             text = str(self.fire())
             error = type("Canceled", (_Interrupt,), {"__str__": lambda _: text})
             ctypes.pythonapi.PyThreadState_SetAsyncExc(ctypes.c_ulong(thread), ctypes.py_object(error))
+            self.interrupt_child(_job_frames(top))  # The exception arrives only when the wait for it has ended.
 
     def helper_threads(self) -> set[int]:
         """Returns the other threads that run what the job began before its cancel."""
