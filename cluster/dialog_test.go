@@ -92,13 +92,13 @@ func (d dialog) run(w *world) (e ending) {
 // the same way everywhere (harness rule 3), and as check says.
 func eachDialog(t *testing.T, begin func(w *world) dialog, check func(w *world, e ending)) {
 	t.Helper()
-	var places, endings []string
+	var setups, endings []string
 	run := func(w *world, here bool) {
 		d := begin(w)
 		d.here = here
 		e := d.run(w)
 		check(w, e)
-		places, endings = append(places, w.Name()), append(endings, e.String())
+		setups, endings = append(setups, w.Name()), append(endings, e.String())
 	}
 	eachFabric(t, func(w *world) { run(w, false) })
 	t.Run("here", func(t *testing.T) {
@@ -109,7 +109,7 @@ func eachDialog(t *testing.T, begin func(w *world) dialog, check func(w *world, 
 	})
 	for i := range endings {
 		if endings[i] != endings[0] {
-			t.Errorf("endings differ:\n%s: %s\n%s: %s", places[0], endings[0], places[i], endings[i])
+			t.Errorf("endings differ:\n%s: %s\n%s: %s", setups[0], endings[0], setups[i], endings[i])
 		}
 	}
 }

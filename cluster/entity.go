@@ -35,9 +35,9 @@ func (n *Node) Named(name string) *Portal { return n.follower(&entity.Route{Name
 // A panic in an endpoint ends the entity, with or without a [Mailbox]. If Serve calls an entity whose answer needs this
 // one, that call fails after about a second with [ErrMisuse]. A call that a full mailbox refuses is not repeated.
 //
-// A hash of the key chooses the node. When a node with the kind has run for 30 seconds, the others move its share of
-// their idle entities to it, within about two minutes. A node that drains starts entities only for its own work. If it
-// is the last with the kind, calls from other nodes fail after 30 seconds. An entity has no goroutine of its own.
+// A hash of the key chooses the node. With [Kind.Rebalance], a node that has run for 30 seconds gets its share of the
+// idle entities from the others, within about two minutes. A node that drains starts entities only for its own work. If
+// it is the last with the kind, calls from other nodes fail after 30 seconds. An entity has no goroutine of its own.
 //
 // The actor's name is "entity:KIND:KEY". In both parts, each byte other than a letter or digit of ASCII and "-._~" is
 // written as %XX. A name of more than 255 bytes is cut, and ends with a hash; lookups also take the uncut form.

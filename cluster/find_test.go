@@ -72,7 +72,7 @@ func TestFind_A17_A36_takesNoNetwork(t *testing.T) {
 		if _, err := a.Find(t.Context(), "bob"); err != nil {
 			t.Fatal(err)
 		}
-		time.Sleep(2 * time.Second) // The news of its coming are read, which call for another look; that takes place after one.
+		time.Sleep(2 * time.Second) // The news of its arrival causes another lookup, a second later.
 		c.FaultAll(clustertest.Fault{Delay: 10 * time.Millisecond})
 		takes := func(what string, want time.Duration, look func(context.Context, string) (*cluster.Portal, error)) {
 			t.Helper()

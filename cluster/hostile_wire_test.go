@@ -127,7 +127,7 @@ func (s *stranger) batch(class transport.Class, frames ...[]byte) []byte {
 	return batchOf(s.id.UUID, s.number[class], frames...)
 }
 
-// batchOf returns a batch as package transport describes it, of session 1.
+// batchOf returns a batch as package transport describes it, of epoch 1.
 func batchOf(sender identity.UUID, number uint64, frames ...[]byte) []byte {
 	b := append(append([]byte{2}, sender[:]...), 1)
 	b = binary.AppendUvarint(append(b, 1), number)

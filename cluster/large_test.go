@@ -24,7 +24,7 @@ func pattern(size int, seed byte) []byte {
 	return b
 }
 
-// Values that do not fit into one frame arrive as they are, in every place where a value may be.
+// Values that do not fit into one frame arrive as they are, wherever a value may be.
 func TestLarge_arriveAsSent(t *testing.T) {
 	size := 3<<20 + 17
 	blobs := cluster.Task[[]byte, []byte, []byte, []byte, []byte]("blobs")

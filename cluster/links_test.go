@@ -303,7 +303,8 @@ func TestLongMaxTasks_oneAfterTheOtherOnABusyLink(t *testing.T) {
 	})
 }
 
-// A task keeps its place until its answer is on its way, so a peer that reads nothing cannot make the node hold more.
+// A task counts toward the limit until its answer is on its way, so a peer that reads nothing cannot make the node hold
+// more.
 func TestLongMaxTasks_answersThatWaitCount(t *testing.T) {
 	testkit.LongOrRace(t)
 	const most = 100

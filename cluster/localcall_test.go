@@ -203,7 +203,7 @@ func TestLocalCall_inlineEndpointHasItsDeadline(t *testing.T) {
 	})
 }
 
-// A portal with options calls through sides, which copy large values in other places than a LocalCall does.
+// A portal with options calls through sides, which copy large values at other points than a LocalCall does.
 func TestLocalCall_withSidesSharesNoBytes(t *testing.T) {
 	t.Parallel()
 	inBubble(t, func(w *world) {

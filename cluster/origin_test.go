@@ -18,15 +18,15 @@ import (
 	"github.com/tandem-actors/tandem/telemetry"
 )
 
-// An end is how the last task of a line of actors ended.
+// An end is how the last task of a series of actors ended.
 type end struct {
 	context identity.UUID
 	cause   error
 }
 
-// line spawns a line of four actors. Each calls the next, and the last waits for its cancel. cfg is that of
+// spawnSeries spawns a series of four actors. Each calls the next, and the last waits for its cancel. cfg is that of
 // its node.
-func line(w *world, cfg cluster.Config) (first *cluster.Portal, last <-chan end) {
+func spawnSeries(w *world, cfg cluster.Config) (first *cluster.Portal, last <-chan end) {
 	w.Helper()
 	const step = cluster.Func[int, int]("step")
 	ends := make(chan end, 1)
@@ -61,7 +61,7 @@ func TestCancel_endOfAChainReadsWhoAskedFirst(t *testing.T) {
 		w.reporting(func(r *reporter) {
 			var log testkit.Log
 			spans := tracetest.NewInMemoryExporter()
-			first, last := line(w, cluster.Config{Logger: slog.New(slog.NewTextHandler(&log, nil)), TracerProvider: sdktrace.NewTracerProvider(sdktrace.WithSyncer(spans))})
+			first, last := spawnSeries(w, cluster.Config{Logger: slog.New(slog.NewTextHandler(&log, nil)), TracerProvider: sdktrace.NewTracerProvider(sdktrace.WithSyncer(spans))})
 			ctx, stop := context.WithCancelCause(root.As(w.ctx(), "ann", identity.New()))
 			expensive := errors.New("too expensive")
 			begun := make(chan error, 1)

@@ -26,7 +26,7 @@ func ownErrors() []fault.Registration {
 	return []fault.Registration{fault.Type[*diskError]("test.disk"), fault.Value("test.quota", errQuota)}
 }
 
-// A relay is a line of actors, hop-1 to hop-n, each on the node after that of
+// A relay is a series of actors, hop-1 to hop-n, each on the node after that of
 // its opener. The last one fails; all others pass on what they get. The nodes
 // at the ends know ownErrors, those between do not.
 type relay struct {

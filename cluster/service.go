@@ -14,7 +14,7 @@ import (
 //
 // Offer exists for Tandem's own commands. Other programs should not need it.
 func (n *Node) Offer(name string, endpoints ...Endpoint) error {
-	if err := n.engine.Offer(name, plain(endpoints)); err != nil {
+	if err := n.engine.Provide(name, plain(endpoints)); err != nil {
 		return fmt.Errorf("offer %q: %w", name, err)
 	}
 	return nil

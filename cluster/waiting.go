@@ -78,7 +78,7 @@ func (d *dispatch) waiting(jobs int, p spread.Position) Waiting {
 type waitingKey struct{}
 
 // OnWaiting returns a ctx for [Node.Spread], which then calls f once if its job has to wait for a
-// worker. f gets the place of that job. It runs on the goroutine of Spread, and must not take long.
+// worker. f gets the position of that job. It runs on the goroutine of Spread, and must not take long.
 func OnWaiting(ctx context.Context, f func(Waiting)) context.Context {
 	return context.WithValue(ctx, waitingKey{}, f)
 }

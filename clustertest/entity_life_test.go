@@ -261,7 +261,7 @@ func TestCancel_stopsWhatHoldsAName(t *testing.T) {
 			clustertest.Test(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
 				hang := func(ctx context.Context) error { <-ctx.Done(); return context.Cause(ctx) }
 				host := c.Start(cluster.Config{Name: "host", Kinds: []cluster.Kind{{
-					Name: "session", Allow: anyone,
+					Name: "chat", Allow: anyone,
 					Serve: func(ctx context.Context, _ *cluster.Nursery) ([]cluster.Endpoint, error) { return nil, hang(ctx) },
 				}}})
 				operator := c.Node("operator")
@@ -283,8 +283,8 @@ func TestCancel_stopsWhatHoldsAName(t *testing.T) {
 						t.Errorf("cancel %s again: %v", name, err)
 					}
 				}
-				stops("entity:session:ann", operator.Entity("session", "ann"), func(ctx context.Context) error {
-					_, err := work.Call(ctx, operator.Entity("session", "ann"), "")
+				stops("entity:chat:ann", operator.Entity("chat", "ann"), func(ctx context.Context) error {
+					_, err := work.Call(ctx, operator.Entity("chat", "ann"), "")
 					return err
 				})
 				stops("timer", operator.Named("timer"), func(ctx context.Context) error { return host.Singleton(ctx, "timer", hang) })

@@ -25,7 +25,7 @@ type order struct {
 	Asks   string // The key of an entity that it calls, or "".
 }
 
-const place = cluster.Func[order, int]("place")
+const submit = cluster.Func[order, int]("submit")
 
 var errNoState = errors.New("its state cannot be loaded")
 
@@ -51,7 +51,7 @@ func (m *market) serve(_ context.Context, own *cluster.Nursery) ([]cluster.Endpo
 		return nil, errNoState
 	}
 	hasEnded := false
-	return new(cluster.Mailbox).Serve(place.Serve(func(ctx context.Context, o order) (int, error) {
+	return new(cluster.Mailbox).Serve(submit.Serve(func(ctx context.Context, o order) (int, error) {
 		if hasEnded {
 			m.Errorf("%+v has begun after the end of %s", o, cluster.Key(ctx))
 		}
@@ -60,7 +60,7 @@ func (m *market) serve(_ context.Context, own *cluster.Nursery) ([]cluster.Endpo
 		}
 		pass(o.Takes)
 		if o.Asks != "" {
-			if _, err := place.Call(ctx, own.Node().Entity("stall", o.Asks), order{}); err != nil {
+			if _, err := submit.Call(ctx, own.Node().Entity("stall", o.Asks), order{}); err != nil {
 				return 0, err
 			}
 		}
@@ -75,20 +75,20 @@ func (m *market) begin(ctx context.Context, o order) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	key := cluster.Key(ctx)
-	line := fmt.Sprint(key, " from ", o.Caller)
+	sequence := fmt.Sprint(key, " from ", o.Caller)
 	fence, _ := cluster.Fence(ctx)
 	m.turns[o.Number]++
-	if m.last[line] >= o.Number || m.fences[key] > fence {
-		m.Errorf("%s: call %d with the fence %d has begun after call %d and the fence %d", line, o.Number, fence, m.last[line], m.fences[key])
+	if m.last[sequence] >= o.Number || m.fences[key] > fence {
+		m.Errorf("%s: call %d with the fence %d has begun after call %d and the fence %d", sequence, o.Number, fence, m.last[sequence], m.fences[key])
 	}
-	m.last[line], m.fences[key] = o.Number, fence
+	m.last[sequence], m.fences[key] = o.Number, fence
 }
 
 // call makes one call, and checks its result.
 func (m *market) call(from *cluster.Node, key string, o order) {
 	ctx, stop := context.WithTimeout(m.Context(), 2*time.Minute)
 	defer stop()
-	got, err := place.Call(ctx, from.Entity("stall", key), o)
+	got, err := submit.Call(ctx, from.Entity("stall", key), o)
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	c, isCancel := errors.AsType[*cluster.Canceled](err)

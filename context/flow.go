@@ -44,7 +44,7 @@ func (p OverrunPolicy) String() string {
 // defaultSize is the Size of a zero Buffer.
 //
 // Limit (calls): Unread messages of a stream: {}, or up to {maxGrowth} times as many small ones. The sender waits.
-// Setting: `--buffer`.
+// Setting: `limits.buffer`.
 const defaultSize = 64
 
 // WithDefaults returns b with its zero fields filled in.

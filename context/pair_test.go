@@ -180,7 +180,7 @@ func explore(t *testing.T, start *world, depth int, steps []step) int {
 		from *trail
 		step string
 	}
-	type place struct {
+	type visit struct {
 		w   world
 		how *trail
 	}
@@ -191,9 +191,9 @@ func explore(t *testing.T, start *world, depth int, steps []step) int {
 		return s
 	}
 	seen := map[string]struct{}{start.key(): {}}
-	frontier := []place{{w: *start}}
+	frontier := []visit{{w: *start}}
 	for d := range depth {
-		var next []place
+		var next []visit
 		for i := range frontier {
 			w := frontier[i].w
 			for _, step := range steps {
@@ -207,7 +207,7 @@ func explore(t *testing.T, start *world, depth int, steps []step) int {
 				if _, known := seen[key]; !known {
 					seen[key] = struct{}{}
 					if d < depth-1 {
-						next = append(next, place{w, &trail{frontier[i].how, step.name}})
+						next = append(next, visit{w, &trail{frontier[i].how, step.name}})
 					}
 				}
 				w = frontier[i].w

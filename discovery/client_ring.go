@@ -21,7 +21,7 @@ func (c *Client) OpenRingPort(cfg GossipConfig) (*RingPort, error) {
 	return openRingPort(RingConfig{
 		GossipConfig: cfg, Realm: c.cfg.Realm, ID: c.cfg.Node.UUID, Name: c.cfg.Node.Name, Role: RoleNode, Logger: c.cfg.Logger, Find: find,
 	}, func(ctx context.Context, addr string) (members []string, isFull bool) {
-		// An application reserves a place, which a node that no member can reach would never take.
+		// An application reserves room, which a node that no member can reach would never use.
 		if address.IsLoopback(cfg.Bind) && len(find(ctx)) == 0 {
 			return nil, false
 		}

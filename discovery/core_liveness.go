@@ -175,7 +175,7 @@ func (c *core) pauseProbes(now time.Time) {
 }
 
 // probeDue probes the instances that are due, up to maxProbes at a time. If it reaches that limit, the next call
-// resumes at the same place, so that no instance starves.
+// resumes at the same position, so that no instance starves.
 func (c *core) probeDue(now time.Time) {
 	if now.Before(c.pausedUntil) {
 		return

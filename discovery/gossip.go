@@ -86,7 +86,7 @@ func joinGossip(ctx context.Context, cfg GossipConfig, host gossipHost) (*gossip
 		}
 		g.searchFailed.Store(rounds > 0)
 		if rounds == aloneWarnRounds && len(cfg.Seeds) > 0 {
-			// Log: Check `--join`, `--realm` and port 7946.
+			// Log: Check `--peers`, `--realm` and port 7946.
 			host.Logger.Warn("no other registrar of this realm answers at the configured addresses; this one is alone until one does",
 				slog.Any("join", cfg.Seeds), slog.String("realm", host.Realm))
 		}

@@ -89,7 +89,7 @@ func (l *logWriter) Write(line []byte) (int, error) {
 		}
 		l.mu.Unlock()
 		if isNew {
-			// Log: The registrar ignores that process. Compare the keys with `tandem registrar keys show`.
+			// Log: The registrar ignores that process. Compare the keys with `tandem keys show`.
 			l.log.Warn("gossip from a process with other keys, or none", slog.String("text", text))
 		}
 		return len(line), nil

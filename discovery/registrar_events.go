@@ -111,15 +111,15 @@ func (h *history) add(e Event) Event {
 		h.evicted++
 	}
 	for w := range h.watchers {
-		w.offer(e)
+		w.trySend(e)
 	}
 	return e
 }
 
-// offer sends e to the watcher. If the buffer is full, it sends a reset instead, and drops further events until
-// the reader has emptied the channel. offer never blocks: it is the only sender, runs under the history's lock,
-// and keeps one place free for the reset.
-func (w *Watcher) offer(e Event) {
+// trySend sends e to the watcher. If the buffer is full, it sends a reset instead, and drops further events until
+// the reader has emptied the channel. trySend never blocks: it is the only sender, runs under the history's lock,
+// and keeps room for the reset.
+func (w *Watcher) trySend(e Event) {
 	if w.lagging && len(w.ch) > 0 {
 		return
 	}

@@ -12,7 +12,7 @@ const (
 	// leave and suspicion on to 8 or more others. In a large ring, that load delays probes, which causes more
 	// suspicions.
 	maxMembers = 32
-	// joinTime is how long an admitted node has a place in the ring before it has joined.
+	// joinTime is how long the ring keeps room for an admitted node that has not joined yet.
 	joinTime = 10 * time.Second
 )
 
@@ -22,7 +22,7 @@ type admissions struct {
 	joining map[identity.UUID]time.Time // when each node was admitted that is no member yet
 }
 
-// Admit reports whether the node should join the ring, and if so, reserves its place. While a registrar of an earlier
+// Admit reports whether the node should join the ring, and if so, reserves room for it. While a registrar of an earlier
 // release is a member, it admits every node, because that registrar could evict a guest that still answers pings.
 func (a *admissions) Admit(now time.Time, node identity.UUID) bool {
 	maps.DeleteFunc(a.joining, func(id identity.UUID, since time.Time) bool { return id == node || now.Sub(since) >= joinTime })

@@ -26,10 +26,10 @@ func TestAdmissions_eachRegistrarReservesItsShareForAWhile(t *testing.T) {
 			t.Fatalf("one of two registrars has admitted %d nodes, want %d", len(admitted), want)
 		}
 		if !a.Admit(time.Now(), admitted[0]) {
-			t.Error("a node whose answer was lost has lost its place")
+			t.Error("a node whose answer was lost has lost its reservation")
 		}
 		if !a.Admit(time.Now().Add(joinTime), identity.New()) {
-			t.Error("nodes that never join keep their places")
+			t.Error("nodes that never join keep their reservations")
 		}
 		a.Ring.group.NotifyJoin(&memberlist.Node{Name: identity.New().String(), Meta: []byte(`{"n":"earlier","r":"registrar"}`)})
 		for range maxMembers {

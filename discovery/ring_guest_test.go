@@ -137,7 +137,7 @@ func TestRingPort_closesItsSockets(t *testing.T) {
 }
 
 // By default, a node's port is on the loopback interface, where a ring on other hosts cannot reach it.
-func TestRingPort_nodesOutOfReachTakeNoPlaces(t *testing.T) {
+func TestRingPort_nodesOutOfReachTakeNoRoom(t *testing.T) {
 	inBubble(t, func(w *world) {
 		var net sim.Gossip
 		ring := member(w.T, &net, RingConfig{Name: "r", Role: RoleRegistrar})

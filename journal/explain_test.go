@@ -238,7 +238,7 @@ func TestLongExplain_takesTimeInProportion(t *testing.T) {
 	}
 }
 
-// The steps that ended a process appear below its actor, without breaking the lines of the tree.
+// The steps that ended a process appear below its actor, without breaking the edges of the tree.
 func TestExplain_drawsAllLines(t *testing.T) {
 	actor := func(name string) identity.ActorID {
 		id := identity.ActorID{Name: name, UUID: identity.New()}

@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// A program takes its standard input also as the member stdin of an argument. That is the place for secrets, so no
+// A program takes its standard input also as the member stdin of an argument. Secrets belong there, so no
 // record keeps it. Nodes of earlier releases report it, and histories may have it already, so readers hide it, too.
 
 // HiddenStdin is what records have in place of the member stdin, so that readers can tell that there was one.

@@ -193,7 +193,7 @@ func (x *Explanation) tree() (lines []string) {
 	return lines
 }
 
-// branches draws the lines of the tree. For each step, to is the prefix of the step's own line, and below is
+// branches draws the edges of the tree. For each step, to is the prefix of the step's own line, and below is
 // the prefix of the detail lines under it.
 func branches(path []Step) (to, below []string) {
 	to, below = make([]string, len(path)), make([]string, len(path))

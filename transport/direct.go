@@ -68,7 +68,7 @@ type direct struct {
 	serverTLS  func() (*tls.Config, error) // creates the listener's certificate once
 	closing    context.Context             // canceled when the port closes
 	close      context.CancelFunc
-	dialing    chan struct{}  // a semaphore for offers and outgoing handshakes
+	dialing    chan struct{}  // a semaphore for proposals and outgoing handshakes
 	accepting  chan struct{}  // a semaphore for incoming handshakes
 	tunnels    tunneling.Ends // guarded by the port's mu
 	wg         sync.WaitGroup
@@ -178,7 +178,7 @@ func (d *direct) accept(l *net.TCPListener, encrypted bool) {
 }
 
 // admit runs the handshake of a connection that the peer has dialed on a new goroutine, with TLS if encrypted is set. That
-// takes a place in the semaphore slots.
+// acquires the semaphore slots.
 func (d *direct) admit(conn net.Conn, slots chan struct{}, encrypted bool) {
 	accepted := d.tryGo(slots, func() {
 		c := newDirectConn(conn)
@@ -214,27 +214,27 @@ func (d *direct) sleep(t time.Duration) bool {
 	}
 }
 
-// invite sends an offer to a peer in the background. It never blocks, so p.mu may be held. With too many handshakes in
-// progress, it sends nothing, and shouldOffer causes another try later.
-func (d *direct) invite(to *peer) { d.tryGo(d.dialing, func() { d.sendOffer(to) }) }
+// invite sends a proposal to a peer in the background. It never blocks, so p.mu may be held. With too many handshakes in
+// progress, it sends nothing, and shouldPropose causes another try later.
+func (d *direct) invite(to *peer) { d.tryGo(d.dialing, func() { d.sendProposal(to) }) }
 
-// sendOffer asks a peer to connect to this node. The new ticket replaces that of any earlier offer.
-func (d *direct) sendOffer(to *peer) {
-	o := offer{Ticket: newTicket(), At: d.ownLocation()}
+// sendProposal asks a peer to connect to this node. The new ticket replaces that of any earlier proposal.
+func (d *direct) sendProposal(to *peer) {
+	proposed := proposal{Ticket: newTicket(), At: d.ownLocation()}
 	d.port.mu.Lock()
-	to.direct.ticket = o.Ticket
-	o.HasTunnel = d.tunnels.Listen != nil
+	to.direct.ticket = proposed.Ticket
+	proposed.HasTunnel = d.tunnels.Listen != nil
 	d.port.mu.Unlock()
-	d.sendSignal(to, signalMsg{Offer: &o}, "")
+	d.sendSignal(to, signalMsg{Proposal: &proposed}, "")
 }
 
-// handleSignal handles a signaling message: it accepts an offer, or detaches the connection that the peer has
+// handleSignal handles a signaling message: it accepts a proposal, or detaches the connection that the peer has
 // closed. The port's mu must be held.
 func (d *direct) handleSignal(from *peer, n signalMsg) {
 	t := d.port.table
 	switch {
-	case n.Offer != nil && len(t.directPeers) < maxDirectConns:
-		d.tryGo(d.dialing, func() { d.acceptOffer(from, n.Offer) })
+	case n.Proposal != nil && len(t.directPeers) < maxDirectConns:
+		d.tryGo(d.dialing, func() { d.acceptProposal(from, n.Proposal) })
 	case n.Closed != 0:
 		from.direct.closedID = n.Closed
 		if from.direct.conn != nil && from.direct.conn.id == n.Closed {
@@ -243,33 +243,33 @@ func (d *direct) handleSignal(from *peer, n signalMsg) {
 	}
 }
 
-// acceptOffer connects to a peer that has made an offer. If that fails and it was the first offer, this node
+// acceptProposal connects to a peer that has made a proposal. If that fails and it was the first proposal, this node
 // makes one in return, because a firewall may allow connections in only one direction.
-func (d *direct) acceptOffer(to *peer, o *offer) {
-	err := d.connectByTCP(to, o)
-	if err != nil && o.HasTunnel {
+func (d *direct) acceptProposal(to *peer, proposed *proposal) {
+	err := d.connectByTCP(to, proposed)
+	if err != nil && proposed.HasTunnel {
 		d.logFailure(to.id, err)
-		err = d.connectByTunnel(to, o)
+		err = d.connectByTunnel(to, proposed)
 	}
 	if err == nil {
 		return
 	}
 	d.logFailure(to.id, err)
-	if !d.port.table.offersFirst(to) { // If this node offers first, o was already the offer in return.
-		d.sendOffer(to)
+	if !d.port.table.proposesFirst(to) { // If this node proposes first, the peer has made its proposal in return.
+		d.sendProposal(to)
 	}
 }
 
-// connectByTCP connects to the listener in the offer of a peer, and starts to use that connection.
-func (d *direct) connectByTCP(to *peer, o *offer) error {
-	tcp, host, err := d.dial(o.At)
+// connectByTCP connects to the listener in the proposal of a peer, and starts to use that connection.
+func (d *direct) connectByTCP(to *peer, proposed *proposal) error {
+	tcp, host, err := d.dial(proposed.At)
 	if err != nil {
 		return err
 	}
 	c := newDirectConn(tcp)
-	c.peer, c.peerAddr = to, o.At
+	c.peer, c.peerAddr = to, proposed.At
 	c.isReachable.Store(true)
-	return d.introduce(c, d.isEncrypted(host), o.Ticket)
+	return d.introduce(c, d.isEncrypted(host), proposed.Ticket)
 }
 
 // introduce runs the handshake of a connection that this node has dialed, and then starts c or closes it.
@@ -289,7 +289,7 @@ func (d *direct) dial(at location) (*net.TCPConn, netip.Addr, error) {
 	case err != nil || host.IsUnspecified():
 		return nil, host, errors.New("it has no address")
 	// On this host, that port would belong to an unrelated process.
-	case host.IsLoopback() && at.Place != d.loopbackID:
+	case host.IsLoopback() && at.LoopbackID != d.loopbackID:
 		return nil, host, errors.New("it listens only on the loopback interface of another host")
 	}
 	tcp, err := (&net.Dialer{Timeout: directDialTimeout}).DialTCP(d.closing, "tcp", netip.AddrPort{}, addr)

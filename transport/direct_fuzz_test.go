@@ -16,7 +16,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/keys"
 )
 
-// The two nodes of the fuzz tests, and the ticket of their offer.
+// The two nodes of the fuzz tests, and the ticket of their proposal.
 var (
 	fuzzSelf, fuzzPeer = identity.UUID{1}, identity.UUID{2}
 	fuzzTicket         = []byte("ticket")
@@ -33,7 +33,7 @@ func (r fuzzReceiver) Receive(from identity.UUID, class Class, _ []byte) {
 func (fuzzReceiver) Unreachable(identity.UUID) {}
 func (fuzzReceiver) Lost(identity.UUID, error) {}
 
-// fuzzConn returns a port that has made an offer to fuzzPeer, and a direct connection that reads from input. It has no
+// fuzzConn returns a port that has made a proposal to fuzzPeer, and a direct connection that reads from input. It has no
 // socket, and the port has no slot for dialing, so no input can make it connect anywhere.
 func fuzzConn(t *testing.T, input io.Reader, prover Prover) (d *direct, r *directConn, written *bytes.Buffer) {
 	bus := NewMemory().Attach()

@@ -23,13 +23,13 @@ import (
 // broker checks its sender. Like a refusal, it begins with a zero byte and the sender's uuid; JSON follows.
 // An empty signalMsg only tests whether the peer has a subscription.
 type signalMsg struct {
-	Offer  *offer `json:"offer,omitempty"`
-	Closed uint64 `json:"closed"`          // the id of a connection that the sender no longer uses
-	Reset  bool   `json:"reset,omitempty"` // see [ResetDirect]
+	Proposal *proposal `json:"offer,omitempty"`
+	Closed   uint64    `json:"closed"`          // the id of a connection that the sender no longer uses
+	Reset    bool      `json:"reset,omitempty"` // see [ResetDirect]
 }
 
-// An offer invites a peer to connect.
-type offer struct {
+// A proposal asks a peer to connect.
+type proposal struct {
 	Ticket []byte   `json:"ticket"` // a secret that is valid for one connection
 	At     location `json:"at"`
 	// HasTunnel says that the node also accepts tunnels. Nodes of release 0.4 ignore it.
@@ -38,11 +38,11 @@ type offer struct {
 
 // A location says where a node accepts direct connections.
 type location struct {
-	Addr  string `json:"addr"`
-	Place string `json:"place"` // the node's [address.LoopbackID]
+	Addr       string `json:"addr"`
+	LoopbackID string `json:"place"` // the node's [address.LoopbackID]
 }
 
-// newTicket returns the random secret of an offer.
+// newTicket returns the random secret of a proposal.
 func newTicket() []byte { return []byte(rand.Text()) }
 
 // maxSignalSize limits the size in bytes of a signalMsg or a hello.
@@ -81,7 +81,7 @@ type hello struct {
 	Node identity.UUID `json:"node"`
 	At   location      `json:"at"`
 	// Seal is an HMAC of the challenge, keyed with the ticket. It shows that the sender made or received the
-	// offer.
+	// proposal.
 	Seal []byte `json:"seal"`
 	// Proof is the Prover's answer to the challenge. It shows that the sender has its own key and the
 	// cluster's.
@@ -93,7 +93,7 @@ type handshake struct {
 	*direct
 	conn *directConn
 
-	// ticket is the secret of the offer. The accepting side looks it up when it reads the peer's hello.
+	// ticket is the secret of the proposal. The accepting side looks it up when it reads the peer's hello.
 	ticket []byte
 
 	// binding identifies the TLS session, so that a man in the middle cannot relay a hello to another
@@ -102,7 +102,7 @@ type handshake struct {
 }
 
 // runHandshake authenticates the two ends of c to each other, and derives the connection's id. ticket is that
-// of the offer if this node dialed, and nil if the peer did.
+// of the proposal if this node dialed, and nil if the peer did.
 func (d *direct) runHandshake(c *directConn, encrypted bool, ticket []byte) (err error) {
 	ctx, stop := context.WithTimeout(d.closing, handshakeTimeout)
 	defer stop()

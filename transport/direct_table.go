@@ -9,30 +9,30 @@ const (
 	// directVersion is the first protocol version whose nodes understand a signalMsg.
 	directVersion = 3
 
-	// offerAfter is the number of messages to a peer after which a direct connection is worth its handshake.
-	offerAfter = 8
+	// proposeAfter is the number of messages to a peer after which a direct connection is worth its handshake.
+	proposeAfter = 8
 
-	// offerAfterBeats is the number of heartbeats and answers to heartbeats that also cause an offer. They show that a
+	// proposeAfterBeats is the number of heartbeats and answers to heartbeats that also cause a proposal. They show that a
 	// call lasts, and only a direct connection without a tunnel tells at once when the peer dies. In one interval, a node sends two: its
 	// own heartbeat, and its answer to the peer's. A limit of one would often be reached during a brief call.
-	offerAfterBeats = 2
+	proposeAfterBeats = 2
 
-	// The delay between offers to a peer starts at minOfferDelay and doubles up to maxOfferDelay. A
-	// connection that has lasted for maxOfferDelay resets the delay.
-	minOfferDelay = 4 * time.Second
+	// The delay between proposals to a peer starts at minProposalDelay and doubles up to maxProposalDelay. A
+	// connection that has lasted for maxProposalDelay resets the delay.
+	minProposalDelay = 4 * time.Second
 
-	maxOfferDelay = time.Minute
+	maxProposalDelay = time.Minute
 )
 
 // A directState is the table's state for the direct connection to one peer.
 type directState struct {
-	conn    *directConn   // nil while batches go over the bus
-	since   time.Time     // when conn was attached
-	sent    int           // messages sent over the bus since the last offer
-	beats   int           // heartbeats and their answers since the last offer
-	offerAt time.Time     // the earliest time for the next offer
-	delay   time.Duration // the current delay between offers
-	ticket  []byte        // the secret of the last offer, until it is used
+	conn      *directConn   // nil while batches go over the bus
+	since     time.Time     // when conn was attached
+	sent      int           // messages sent over the bus since the last proposal
+	beats     int           // heartbeats and their answers since the last proposal
+	proposeAt time.Time     // the earliest time for the next proposal
+	delay     time.Duration // the current delay between proposals
+	ticket    []byte        // the secret of the last proposal, until it is used
 
 	// closedID is the last connection that the peer reported as closed. The peer outlived that connection, so
 	// its end is no sign of death. recordMiss also sets closedID, to report a death only once.
@@ -54,32 +54,32 @@ func (s *directState) setRefusing(connID uint64, isRefusing bool) {
 	}
 }
 
-// offersFirst reports whether this node makes the first offer to p. Only the node with the lower uuid does,
+// proposesFirst reports whether this node makes the first proposal to p. Only the node with the lower uuid does,
 // so that two nodes open only one connection.
-func (t *table) offersFirst(p *peer) bool { return bytes.Compare(t.self[:], p.id[:]) < 0 }
+func (t *table) proposesFirst(p *peer) bool { return bytes.Compare(t.self[:], p.id[:]) < 0 }
 
-// countBeat counts a heartbeat or its answer toward the next offer, unless there is a connection.
+// countBeat counts a heartbeat or its answer toward the next proposal, unless there is a connection.
 func (s *directState) countBeat() {
 	if s.conn == nil {
 		s.beats++
 	}
 }
 
-// shouldOffer counts a message that goes to p over the bus, and reports whether to offer a direct connection now. If
-// so, it also sets the delay before the next offer. The peer must be known to understand offers, and the port must have
-// room for a connection.
-func (t *table) shouldOffer(now time.Time, p *peer) bool {
+// shouldPropose counts a message that goes to p over the bus, and reports whether to propose a direct connection now. If
+// so, it also sets the delay before the next proposal. The peer must be known to understand proposals, and the port
+// must have room for a connection.
+func (t *table) shouldPropose(now time.Time, p *peer) bool {
 	s := &p.direct
-	if s.sent++; s.sent < offerAfter && s.beats < offerAfterBeats || now.Before(s.offerAt) || now.Before(t.directFrom) {
+	if s.sent++; s.sent < proposeAfter && s.beats < proposeAfterBeats || now.Before(s.proposeAt) || now.Before(t.directFrom) {
 		return false
 	}
-	if !t.offersFirst(p) || !p.isVersionKnown || t.version(p) < directVersion || p.versionErr != nil || len(t.directPeers) >= maxDirectConns {
+	if !t.proposesFirst(p) || !p.isVersionKnown || t.version(p) < directVersion || p.versionErr != nil || len(t.directPeers) >= maxDirectConns {
 		return false
 	}
-	s.delay = min(max(minOfferDelay, 2*s.delay), maxOfferDelay)
+	s.delay = min(max(minProposalDelay, 2*s.delay), maxProposalDelay)
 	s.sent = 0
 	s.beats = 0
-	s.offerAt = now.Add(s.delay)
+	s.proposeAt = now.Add(s.delay)
 	return true
 }
 
@@ -105,7 +105,7 @@ func (t *table) detach(now time.Time, p *peer) *directConn {
 	}
 	delete(t.directPeers, p.id)
 	p.direct.conn = nil
-	if now.Sub(p.direct.since) >= maxOfferDelay { // It has worked for long, so offer again soon.
+	if now.Sub(p.direct.since) >= maxProposalDelay { // It has worked for long, so propose again soon.
 		p.direct.delay = 0
 	}
 	t.resume(now, p)

@@ -8,22 +8,22 @@ import (
 )
 
 // A brief exchange gets no direct connection, even if a heartbeat falls into it. One that lasts does.
-func TestTable_shouldOffer(t *testing.T) {
+func TestTable_shouldPropose(t *testing.T) {
 	now := time.Unix(1e9, 0)
 	for sent, want := range map[string]bool{"mmmmmmm": false, "mmbmm": false, "mmmmmmmm": true, "mbb": true} { // b is a heartbeat.
 		table := newTable("default", identity.UUID{1}, 10*time.Second)
 		table.versions = currentVersions
 		p := table.peerForReceive(now, identity.UUID{2})
 		table.recordVersion(p, directVersion)
-		offers := false
+		proposes := false
 		for _, kind := range sent {
 			if kind == 'b' {
 				p.direct.countBeat()
 			}
-			offers = table.shouldOffer(now, p) || offers
+			proposes = table.shouldPropose(now, p) || proposes
 		}
-		if offers != want {
-			t.Errorf("after %s: an offer is %v, want %v", sent, offers, want)
+		if proposes != want {
+			t.Errorf("after %s: a proposal is %v, want %v", sent, proposes, want)
 		}
 	}
 }

@@ -20,11 +20,11 @@ import (
 	"github.com/tandem-actors/tandem/transport/internal/bustest"
 )
 
-// A tapped bus counts the bytes that are published, and lets a test change the offers of direct connections.
+// A tapped bus counts the bytes that are published, and lets a test change the proposals of direct connections.
 type tapped struct {
 	transport.Bus
 	bytes  atomic.Int64
-	change func(offer []byte) []byte
+	change func(proposal []byte) []byte
 }
 
 func (b *tapped) Publish(subject, reply string, data []byte) error {
@@ -35,15 +35,15 @@ func (b *tapped) Publish(subject, reply string, data []byte) error {
 	return b.Bus.Publish(subject, reply, data)
 }
 
-// field returns a function that rewrites an offer: it replaces the value of the named field by to(value).
+// field returns a function that rewrites a proposal: it replaces the value of the named field by to(value).
 func field(name string, to func(old string) string) func([]byte) []byte {
 	pattern := regexp.MustCompile(`"` + name + `":"([^"]*)"`)
-	return func(offer []byte) []byte {
-		return pattern.ReplaceAllLiteral(offer, []byte(`"`+name+`":"`+to(string(pattern.FindSubmatch(offer)[1]))+`"`))
+	return func(proposal []byte) []byte {
+		return pattern.ReplaceAllLiteral(proposal, []byte(`"`+name+`":"`+to(string(pattern.FindSubmatch(proposal)[1]))+`"`))
 	}
 }
 
-// A portPair is two ports that may build a direct connection. The first makes the first offer.
+// A portPair is two ports that may build a direct connection. The first makes the first proposal.
 type portPair struct {
 	*testing.T
 	ends     [2]*end
@@ -380,6 +380,6 @@ func TestDirect_reusesOnlyTheMemoryOfFramesThatAreCopied(t *testing.T) {
 		}
 	}
 	if len(used) > 2*n*3/4 {
-		t.Errorf("%d frames have %d places in memory, although half of them are copied", 2*n, len(used))
+		t.Errorf("%d frames have %d addresses in memory, although half of them are copied", 2*n, len(used))
 	}
 }

@@ -43,7 +43,7 @@ func (p *Port) attachTunnels(ends tunneling.Ends) {
 }
 
 // connectByTunnel is connectByTCP through a tunnel.
-func (d *direct) connectByTunnel(to *peer, o *offer) error {
+func (d *direct) connectByTunnel(to *peer, proposed *proposal) error {
 	d.port.mu.Lock()
 	dial := d.tunnels.Dial
 	d.port.mu.Unlock()
@@ -58,5 +58,5 @@ func (d *direct) connectByTunnel(to *peer, o *offer) error {
 	}
 	c := newDirectConn(conn)
 	c.peer = to // It gets no peerAddr, because what answers there says nothing about the peer.
-	return d.introduce(c, true, o.Ticket)
+	return d.introduce(c, true, proposed.Ticket)
 }

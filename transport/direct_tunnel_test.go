@@ -39,7 +39,7 @@ func listenForTunnels(e *end) (admit func(net.Conn)) {
 
 func TestDirect_takesATunnelWhereNoPortAnswers(t *testing.T) {
 	t.Parallel()
-	for server := range 2 { // Either may make the first offer.
+	for server := range 2 { // Either may make the first proposal.
 		c := newPortPair(t)
 		for _, bus := range c.buses {
 			bus.change = field("addr", func(string) string { return "" })

@@ -116,7 +116,7 @@ func (m *Memory) deliver(from *MemoryBus, msg message) int {
 	// queues lists the members of each queue group. Slices keep the order fixed, so that faults can be
 	// replayed.
 	var queues [][]*subscription
-	offer := func(s *subscription) {
+	tryDeliver := func(s *subscription) {
 		switch {
 		case msg.noResponders && s.bus != from, s.bus.isDown: // s gets nothing, and does not count as a subscriber.
 		case s.queue == "":
@@ -131,15 +131,15 @@ func (m *Memory) deliver(from *MemoryBus, msg message) int {
 		}
 	}
 	for _, s := range m.exact[msg.subject] {
-		offer(s)
+		tryDeliver(s)
 	}
 	// Patterns whose only wildcard is a final * are stored under the prefix before it.
 	for _, s := range m.exact[msg.subject[:strings.LastIndexByte(msg.subject, '.')+1]] {
-		offer(s)
+		tryDeliver(s)
 	}
 	for _, s := range m.wild {
 		if matches(s.subject, msg.subject) {
-			offer(s)
+			tryDeliver(s)
 		}
 	}
 	for _, members := range queues {

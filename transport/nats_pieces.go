@@ -151,15 +151,15 @@ func (n *NATS) sendPieces(ctx context.Context, p *requestPath, subject, mark str
 	return span{id, size - 1, size, size}.encode(data[size-1:]), err
 }
 
-// fetchPieces returns the answer that offer stands for.
-func (n *NATS) fetchPieces(ctx context.Context, p *requestPath, offer *nats.Msg) (data []byte, err error) {
-	whole, _, ok := parseSpan(offer.Data, maxKept)
+// fetchPieces returns the answer that announcement stands for.
+func (n *NATS) fetchPieces(ctx context.Context, p *requestPath, announcement *nats.Msg) (data []byte, err error) {
+	whole, _, ok := parseSpan(announcement.Data, maxKept)
 	if !ok {
 		return nil, errBrokenOff
 	}
 	lag.Moved(ctx, 0)
 	err = p.in.Carry(ctx, whole.size, n.MaxPayload(), func(from, to int) error {
-		piece, err := n.roundTrip(ctx, offer.Reply, "", span{0, from, to, whole.size}.encode(nil))
+		piece, err := n.roundTrip(ctx, announcement.Reply, "", span{0, from, to, whole.size}.encode(nil))
 		switch {
 		case errors.Is(err, nats.ErrNoResponders), err == nil && len(piece.Data) != to-from:
 			return fmt.Errorf("%w after %d of %d bytes", errBrokenOff, from, whole.size)

@@ -29,17 +29,17 @@ func TestNATS_replySubjectsCannotBeGuessed(t *testing.T) {
 	survey := func(bus *transport.NATS) { bus.Holds(testkit.Soon(t), "echo") }
 	for name, bus := range map[string]*transport.NATS{"with a queue": queued(t, b.URL(), 8), "without": named(t, b.URL(), "without")} {
 		for op, ask := range map[string]func(*transport.NATS){"Request": request, "Holds": survey} {
-			var places []string
-			for len(places) < 3 {
+			var inboxes []string
+			for len(inboxes) < 3 {
 				ask(bus)
 				// A survey adds one of these suffixes to its reply subject.
-				place := strings.TrimSuffix(strings.TrimSuffix(testkit.Receive(t, "an answer", received), ".c"), ".l")
-				if !slices.Contains(places, place) {
-					places = append(places, place)
+				inbox := strings.TrimSuffix(strings.TrimSuffix(testkit.Receive(t, "an answer", received), ".c"), ".l")
+				if !slices.Contains(inboxes, inbox) {
+					inboxes = append(inboxes, inbox)
 				}
 			}
-			if fresh := len(places[2]) - common(places[1], places[2]); fresh < 20 {
-				t.Errorf("%s, %s: only the last %d characters are new in %q", name, op, fresh, places)
+			if fresh := len(inboxes[2]) - common(inboxes[1], inboxes[2]); fresh < 20 {
+				t.Errorf("%s, %s: only the last %d characters are new in %q", name, op, fresh, inboxes)
 			}
 			for quiet := false; !quiet; { // Discard the remaining answers to a survey.
 				bustest.Flush(t, spy)

@@ -127,7 +127,7 @@ type Stats struct {
 	// had no time to send.
 	FramesLost, BatchesLost         uint64
 	FramesReceived, BatchesReceived uint64
-	// Duplicates counts batches that had been received before or belonged to an old session. Gaps
+	// Duplicates counts batches that had been received before or belonged to an old epoch. Gaps
 	// counts batches that arrived before an earlier one. Both are dropped.
 	Duplicates, Gaps uint64
 	// AcksSent counts acknowledgments that were sent alone, because there was no batch to carry

@@ -13,13 +13,13 @@ import (
 //	version  1 byte, never 0; see port_version.go
 //	sender   16 bytes, the uuid of the sending node
 //	flags    1 byte; see below
-//	session  uvarint, at least 1: the sender's session with the receiver
-//	number   uvarint, at least 1: the sequence number in that session and class
-//	acks     for each class that the flags name, control first: the session and
+//	epoch    uvarint, at least 1: the sender's epoch with the receiver
+//	number   uvarint, at least 1: the sequence number in that epoch and class
+//	acks     for each class that the flags name, control first: the epoch and
 //	         number, as uvarints, of the last batch received in order
 //	frames   zero or more, each a uvarint length followed by that many bytes
 //
-// A batch without flagNumbered has no session, number or frames. It carries only acks.
+// A batch without flagNumbered has no epoch, number or frames. It carries only acks.
 const (
 	batchPrefix = 1 + 16 + 1                            // version, sender and flags
 	batchHeader = batchPrefix + 6*binary.MaxVarintLen64 // the maximum size of all fields before the frames
@@ -33,8 +33,8 @@ const (
 // These are the flags of a batch. The two flags for the ack of data are those for control, shifted by
 // flagsPerAck.
 const (
-	flagNumbered = 1 << iota // session, number and frames are present
-	flagDirty                // frames of earlier sessions are missing for good
+	flagNumbered = 1 << iota // epoch, number and frames are present
+	flagDirty                // frames of earlier epochs are missing for good
 	flagAck                  // there is an ack for control
 	flagResend               // a batch after the acknowledged one is missing
 	_                        // flagAck of data
@@ -49,19 +49,19 @@ var errMalformed = errors.New("malformed batch")
 
 // A header is the part of a batch before its frames.
 type header struct {
-	version         uint8 // zero means the newest; parseBatch does not set it
-	sender          identity.UUID
-	session, number uint64 // zero if the batch is not numbered
-	dirty           bool   // see flagDirty
-	acks            [2]ack // by class
-	frames          int    // the number of frames; set by parseBatch, ignored by append
+	version       uint8 // zero means the newest; parseBatch does not set it
+	sender        identity.UUID
+	epoch, number uint64 // zero if the batch is not numbered
+	dirty         bool   // see flagDirty
+	acks          [2]ack // by class
+	frames        int    // the number of frames; set by parseBatch, ignored by append
 }
 
-// An ack acknowledges all batches of one class in a session, up to number. A zero session means that there is
+// An ack acknowledges all batches of one class in an epoch, up to number. A zero epoch means that there is
 // no ack.
 type ack struct {
-	session, number uint64
-	resend          bool // asks the peer to resend the batches after number
+	epoch, number uint64
+	resend        bool // asks the peer to resend the batches after number
 }
 
 // append adds the header to b.
@@ -71,20 +71,20 @@ func (h *header) append(b []byte) []byte {
 	b = append(b, 0)
 	if h.number > 0 {
 		b[flags] |= flagNumbered
-		b = binary.AppendUvarint(binary.AppendUvarint(b, h.session), h.number)
+		b = binary.AppendUvarint(binary.AppendUvarint(b, h.epoch), h.number)
 	}
 	if h.dirty {
 		b[flags] |= flagDirty
 	}
 	for class, a := range h.acks {
-		if a.session == 0 {
+		if a.epoch == 0 {
 			continue
 		}
 		b[flags] |= flagAck << (class * flagsPerAck)
 		if a.resend {
 			b[flags] |= flagResend << (class * flagsPerAck)
 		}
-		b = binary.AppendUvarint(binary.AppendUvarint(b, a.session), a.number)
+		b = binary.AppendUvarint(binary.AppendUvarint(b, a.epoch), a.number)
 	}
 	return b
 }
@@ -123,15 +123,15 @@ func (h *header) parseNumbers(flags byte, rest []byte) ([]byte, bool) {
 		return v
 	}
 	if flags&flagNumbered != 0 {
-		h.session, h.number = next(), next()
-		ok = ok && h.session > 0 && h.number > 0
+		h.epoch, h.number = next(), next()
+		ok = ok && h.epoch > 0 && h.number > 0
 	}
 	h.dirty = flags&flagDirty != 0
 	for class := range h.acks {
 		f := flags >> (class * flagsPerAck)
 		if f&flagAck != 0 {
 			h.acks[class] = ack{next(), next(), f&flagResend != 0}
-			ok = ok && h.acks[class].session > 0
+			ok = ok && h.acks[class].epoch > 0
 		} else if f&flagResend != 0 { // A request to resend needs an ack that says from where.
 			ok = false
 		}

@@ -21,11 +21,11 @@ func framesOf(frames []byte) [][]byte {
 func headers() []header {
 	id := identity.UUID{7}
 	return []header{
-		{sender: id, session: 1, number: 1},
-		{sender: id, session: 300, number: 1 << 40, dirty: true},
-		{sender: id, acks: [2]ack{{session: 3}, {}}},
-		{sender: id, acks: [2]ack{{}, {session: 3, number: 900, resend: true}}},
-		{sender: id, session: 1<<64 - 1, number: 1<<64 - 1, dirty: true, acks: [2]ack{
+		{sender: id, epoch: 1, number: 1},
+		{sender: id, epoch: 300, number: 1 << 40, dirty: true},
+		{sender: id, acks: [2]ack{{epoch: 3}, {}}},
+		{sender: id, acks: [2]ack{{}, {epoch: 3, number: 900, resend: true}}},
+		{sender: id, epoch: 1<<64 - 1, number: 1<<64 - 1, dirty: true, acks: [2]ack{
 			{1<<64 - 1, 1<<64 - 1, true}, {1<<64 - 1, 1<<64 - 1, true},
 		}},
 	}
@@ -64,14 +64,14 @@ func TestBatch_malformed_H14(t *testing.T) {
 		"cut":                   head,
 		"no version":            "\x00" + head[1:] + "\x01\x01\x01",
 		"nothing":               head + "\x00",
-		"session 0":             head + "\x01\x00\x01",
+		"epoch 0":               head + "\x01\x00\x01",
 		"number 0":              head + "\x01\x01\x00",
 		"no number":             head + "\x01\x01",
 		"endless number":        head + "\x01\x01\xff\xff\xff\xff\xff\xff\xff\xff\xff\xff\xff",
 		"dirty ack":             head + "\x06\x01\x01",
 		"gap without ack":       head + "\x08",
 		"gap without ack, data": head + "\x21\x01\x01",
-		"ack of session 0":      head + "\x04\x00\x01",
+		"ack of epoch 0":        head + "\x04\x00\x01",
 		"ack with frames":       head + "\x04\x01\x01\x01x",
 		"unknown flag":          head + "\x41\x01\x01",
 		"frame too long":        head + "\x01\x01\x01\x05abc",

@@ -33,8 +33,8 @@ func (b *slowBus) Publish(subject, reply string, data []byte) error {
 	return b.Bus.Publish(subject, reply, data)
 }
 
-// offer is like send, but leaves publishing to the writer of the port.
-func offer(t testing.TB, from, to *end, class transport.Class, data string) {
+// trySend is like send, but leaves publishing to the writer of the port.
+func trySend(t testing.TB, from, to *end, class transport.Class, data string) {
 	t.Helper()
 	if room, err := from.Offer(to.id, class, nil, []byte(data)); room != nil || err != nil {
 		t.Fatalf("Offer() = %v, %v", room, err)
@@ -74,7 +74,7 @@ func stalled(t *testing.T) (slow *slowBus, a, b *end) {
 	}
 	a, b = listen(t, slow), listen(t, buses[1])
 	t.Cleanup(sync.OnceFunc(func() { close(slow.permits) }))
-	offer(t, a, b, transport.Data, "in flight")
+	trySend(t, a, b, transport.Data, "in flight")
 	synctest.Wait()
 	return slow, a, b
 }

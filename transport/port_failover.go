@@ -131,18 +131,18 @@ func (t *table) dropBackup(now time.Time, via Bus) {
 // acknowledges all that has arrived. If possible it repeats a batch, so that the peer answers.
 func (t *table) probeMessage(p *peer) []byte {
 	h := header{version: t.version(p), sender: t.self}
-	if p.in.session != 0 {
+	if p.in.epoch != 0 {
 		for class, c := range p.in.classes {
-			h.acks[class] = ack{session: p.in.session, number: c.last}
+			h.acks[class] = ack{epoch: p.in.epoch, number: c.last}
 		}
 	}
 	if b := p.lanes[Control].window.first; b != nil && len(b.data) <= smallControl {
-		h.session = p.session
+		h.epoch = p.epoch
 		h.number = b.number
 		h.dirty = p.isDirty
 		return append(h.append(nil), b.data[batchHeader:]...)
 	}
-	if p.in.session == 0 { // There is neither a batch to repeat nor one to acknowledge.
+	if p.in.epoch == 0 { // There is neither a batch to repeat nor one to acknowledge.
 		return nil
 	}
 	return h.append(nil)

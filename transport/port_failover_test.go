@@ -321,7 +321,7 @@ func TestTable_failsOverOnlyIfThatCanHelp(t *testing.T) {
 		w := newWorld(t, 1, time.Hour)
 		e := w.ends[0]
 		e.failovers, w.isCut = make(map[identity.UUID]*peer), true
-		w.offer(e, Control, 1)
+		w.trySend(e, Control, 1)
 		w.step()
 		c.before(w, e)
 		for range stallAfter.Milliseconds() {

@@ -18,21 +18,21 @@ type batchResult uint8
 
 const (
 	batchAccepted  batchResult = iota // the batch is the next in order: deliver its frames
-	batchDuplicate                    // it was received before, or its session is over: drop it
+	batchDuplicate                    // it was received before, or its epoch is over: drop it
 	batchGap                          // an earlier batch is missing: drop it
 )
 
 // An incoming tracks what a peer sends to this node: which batches have been received, and which
 // acknowledgments are due. It does no I/O and has no clock.
 //
-// The frames of a session are received once and in order. A batch is accepted only if it is the
-// next one, and a session only if it is newer than all before.
+// The frames of an epoch are received once and in order. A batch is accepted only if it is the
+// next one, and an epoch only if it is newer than all before.
 type incoming struct {
-	session uint64 // the peer's newest session; zero before the first
+	epoch   uint64 // the peer's newest epoch; zero before the first
 	classes [2]incomingClass
 }
 
-// An incomingClass is the receive state of one class in the current session.
+// An incomingClass is the receive state of one class in the current epoch.
 type incomingClass struct {
 	last           uint64    // the number of the last batch received, in order
 	bytes, batches int       // received since the last ack
@@ -45,13 +45,13 @@ type incomingClass struct {
 }
 
 // receive records a numbered batch of size bytes, and schedules its acknowledgment. If lost is set, the batch
-// begins a dirty session: the missing frames of earlier sessions will never arrive.
+// begins a dirty epoch: the missing frames of earlier epochs will never arrive.
 func (in *incoming) receive(now time.Time, class Class, h *header, size int) (v batchResult, lost bool) {
-	if h.session < in.session {
-		return batchDuplicate, false // The peer has left that session and needs no ack.
+	if h.epoch < in.epoch {
+		return batchDuplicate, false // The peer has left that epoch and needs no ack.
 	}
-	if h.session > in.session {
-		*in = incoming{session: h.session}
+	if h.epoch > in.epoch {
+		*in = incoming{epoch: h.epoch}
 		lost = h.dirty
 	}
 	c := &in.classes[class]
@@ -122,7 +122,7 @@ func (in *incoming) due() time.Time {
 func (in *incoming) takeAcks() (acks [2]ack) {
 	for i := range in.classes {
 		if c := &in.classes[i]; !c.due.IsZero() {
-			acks[i] = ack{in.session, c.last, c.resend}
+			acks[i] = ack{in.epoch, c.last, c.resend}
 			c.due = time.Time{}
 			c.resend = false
 			c.bytes = 0
@@ -135,7 +135,7 @@ func (in *incoming) takeAcks() (acks [2]ack) {
 // returnAcks schedules acknowledgments again that could not be sent.
 func (in *incoming) returnAcks(now time.Time, acks [2]ack) {
 	for i, a := range acks {
-		if a.session == in.session && a.session != 0 { // The ack of a session that has ended meanwhile is useless.
+		if a.epoch == in.epoch && a.epoch != 0 { // The ack of an epoch that has ended meanwhile is useless.
 			in.classes[i].scheduleAck(now)
 			in.classes[i].resend = in.classes[i].resend || a.resend
 		}
@@ -147,7 +147,7 @@ func (in *incoming) returnAcks(now time.Time, acks [2]ack) {
 func (in *incoming) requestResend(now time.Time) {
 	for i := range in.classes {
 		in.classes[i].scheduleAck(now)
-		in.classes[i].resend = in.session != 0 // Without a session, there is nothing to resend.
+		in.classes[i].resend = in.epoch != 0 // Without an epoch, there is nothing to resend.
 	}
 }
 

@@ -42,7 +42,7 @@ type batch struct {
 	frames    int       // how many frames data holds
 	needsAck  bool      // at least one frame is not a heartbeat, so Port.Heard waits for it
 	serial    uint64    // orders all batches of the port
-	number    uint64    // the sequence number in its session and class; zero while queued
+	number    uint64    // the sequence number in its epoch and class; zero while queued
 	takenAt   time.Time // when the batch entered the window
 	isResent  bool      // taken more than once, so its round-trip time is ambiguous
 	isTail    bool      // see probeTail
@@ -192,7 +192,7 @@ func (l *lane) putBack(b *batch) {
 	}
 }
 
-// acknowledge handles an acknowledgment for the current session: everything up to number has
+// acknowledge handles an acknowledgment for the current epoch: everything up to number has
 // arrived. If resend is set, something after it has not. It calls done for each batch that need not
 // be kept. An acknowledgment of something that was never sent is ignored.
 func (l *lane) acknowledge(now time.Time, number uint64, resend bool, done func(*batch)) {
@@ -269,7 +269,7 @@ func (t *table) retryIfDue(now time.Time, l *lane) time.Time {
 	return l.retryAt
 }
 
-// restart resets the numbering for a new session. It also resets the pace, because the network path to the
+// restart resets the numbering for a new epoch. It also resets the pace, because the network path to the
 // peer may have changed.
 func (l *lane) restart() {
 	l.acked = 0
@@ -277,7 +277,7 @@ func (l *lane) restart() {
 	l.pace = pace{}
 }
 
-// clear empties the lane, for a new session. It calls done for each batch.
+// clear empties the lane, for a new epoch. It calls done for each batch.
 func (l *lane) clear(done func(*batch)) {
 	for _, list := range []*list[*batch]{&l.window, &l.waiting} {
 		for b := list.pop(); b != nil; b = list.pop() {

@@ -75,8 +75,8 @@ func loseTheLink(t *testing.T, runs int) {
 		}
 		w.heal()
 		for _, e := range w.ends { // One more frame reveals a loss at the very end.
-			w.offer(e, Control, 1)
-			w.offer(e, Data, 1)
+			w.trySend(e, Control, 1)
+			w.trySend(e, Data, 1)
 			reported, gaveUp = reported+e.reported, gaveUp+e.gaveUp
 		}
 		w.heal()
@@ -107,7 +107,7 @@ func TestLink_perfectBusCostsNothing(t *testing.T) {
 func TestLink_acksTravelWithData(t *testing.T) {
 	w := newWorld(t, 1, time.Hour)
 	for i := range 3000 {
-		w.offer(w.ends[i%2], Data, 100)
+		w.trySend(w.ends[i%2], Data, 100)
 		w.step()
 	}
 	w.heal()
@@ -134,7 +134,7 @@ func TestLink_gapIsReportedAtOnceAndOnce_H19(t *testing.T) {
 	w.step()
 	w.isCut = false
 	for range 30 {
-		w.offer(a, Data, batchSize)
+		w.trySend(a, Data, batchSize)
 		w.step()
 	}
 	if n := b.stats.AcksSent - acks; n > 4 {
@@ -150,7 +150,7 @@ func TestLink_gapIsReportedAtOnceAndOnce_H19(t *testing.T) {
 func TestLink_refusedAckIsSentLater(t *testing.T) {
 	w := newWorld(t, 1, time.Hour)
 	a, b := w.ends[0], w.ends[1]
-	w.offer(a, Data, 1)
+	w.trySend(a, Data, 1)
 	w.step()
 	w.refuse = 1
 	for range 40 { // The ack is due, and refused.
@@ -174,7 +174,7 @@ func TestLink_reconnectTriggersResend_H18(t *testing.T) {
 	for who := range 2 { // The sender, the receiver.
 		w := newWorld(t, 1, time.Hour)
 		a := w.ends[0]
-		w.offer(a, Data, 1)
+		w.trySend(a, Data, 1)
 		w.heal()
 		w.lose(a, 1)
 		w.step()
@@ -190,15 +190,15 @@ func TestLink_lateAndFalseAcksAreIgnored_H14(t *testing.T) {
 	a, b := w.ends[0], w.ends[1]
 	w.run(100)
 	w.heal()
-	session, last := a.link(w).session, a.link(w).lanes[Data].last
+	epoch, last := a.link(w).epoch, a.link(w).lanes[Data].last
 	w.isCut = true
-	w.offer(a, Data, 1)
+	w.trySend(a, Data, 1)
 	w.step()
 	w.isCut = false
 	for _, acked := range []ack{
-		{session, last - 1, true},      // It reports a gap that is closed.
-		{session, last + 2, false},     // This batch was never sent.
-		{session + 1, last + 1, false}, // This session does not exist.
+		{epoch, last - 1, true},      // It reports a gap that is closed.
+		{epoch, last + 2, false},     // This batch was never sent.
+		{epoch + 1, last + 1, false}, // This epoch does not exist.
 	} {
 		h := header{sender: b.self, acks: [2]ack{Data: acked}}
 		w.arrive(a, Control, h.append(nil))
@@ -208,7 +208,7 @@ func TestLink_lateAndFalseAcksAreIgnored_H14(t *testing.T) {
 		t.Errorf("%d bytes kept, %d batches sent again, want 1 and 0", a.unacked, a.stats.BatchesResent)
 	}
 	for range 3 { // The same gap is reported three times.
-		h := header{sender: b.self, acks: [2]ack{Data: {session, last, true}}}
+		h := header{sender: b.self, acks: [2]ack{Data: {epoch, last, true}}}
 		w.isCut = true
 		w.arrive(a, Control, h.append(nil))
 		w.step()
@@ -232,7 +232,7 @@ func TestLink_muchIsAcknowledgedAtOnce(t *testing.T) {
 		a := w.ends[0]
 		w.widen(a)
 		for range c.batches {
-			w.offer(a, Data, c.size)
+			w.trySend(a, Data, c.size)
 			msg, _ := a.take(w.now)
 			w.publish(a, msg)
 			a.published(w.now, msg, nil)
@@ -252,8 +252,8 @@ func TestLink_windowIsBounded(t *testing.T) {
 	e := w.ends[0]
 	flood := func() {
 		for range 3000 {
-			w.offer(e, Data, 10_000)
-			w.offer(e, Control, 100)
+			w.trySend(e, Data, 10_000)
+			w.trySend(e, Control, 100)
 			w.step()
 		}
 	}
@@ -267,7 +267,7 @@ func TestLink_windowIsBounded(t *testing.T) {
 		w.isCut = false
 		for range 1000 {
 			for range 100 {
-				w.offer(e, Data, 10_000)
+				w.trySend(e, Data, 10_000)
 			}
 			w.step()
 		}
@@ -288,7 +288,7 @@ func TestLink_H02_slowLinkHasNoLongQueue(t *testing.T) {
 		const seconds = 20
 		for range seconds * 1000 {
 			for range 20 {
-				w.offer(a, Data, 1000)
+				w.trySend(a, Data, 1000)
 			}
 			w.step()
 			queue = append(queue, a.busyTill.Sub(w.now))
@@ -328,7 +328,7 @@ func testLongerRoute(t *testing.T, moved int) {
 		before := a.peer.received[Data]
 		for range seconds * 1000 {
 			for range 10 {
-				w.offer(a, Data, 10_000)
+				w.trySend(a, Data, 10_000)
 			}
 			w.step()
 		}
@@ -350,7 +350,7 @@ func TestLink_silenceIsProbedWithOneBatch(t *testing.T) {
 	e := w.ends[0]
 	w.isCut = true
 	for range 100 {
-		w.offer(e, Data, 60_000)
+		w.trySend(e, Data, 60_000)
 		w.step()
 	}
 	published := e.stats.BatchesSent

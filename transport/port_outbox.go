@@ -131,7 +131,7 @@ func (t *table) takeBatch(now time.Time, l *lane) outMsg {
 	p := l.peer
 	// A new batch is about to move from the queue to the window.
 	if l.resendNext == nil {
-		t.ensureSession(now, p)
+		t.ensureEpoch(now, p)
 		t.waiting -= len(l.waiting.first.data)
 		t.unacked += l.waiting.first.cost()
 	}
@@ -139,7 +139,7 @@ func (t *table) takeBatch(now time.Time, l *lane) outMsg {
 	b.inFlight = true
 	t.markReady(l)
 	t.schedule(p, earlier(l.retryAt, t.blockedAt(l)))
-	h := header{version: t.version(p), sender: t.self, session: p.session, number: b.number, dirty: p.isDirty, acks: p.in.takeAcks()}
+	h := header{version: t.version(p), sender: t.self, epoch: p.epoch, number: b.number, dirty: p.isDirty, acks: p.in.takeAcks()}
 	var room [batchHeader]byte
 	head := h.append(room[:0])
 	start := batchHeader - len(head) // The header ends where the frames begin, so they need not be moved.
@@ -147,12 +147,12 @@ func (t *table) takeBatch(now time.Time, l *lane) outMsg {
 	return outMsg{l.subject, l.reply, b.data[start:], p, l, b, h.acks}
 }
 
-// ensureSession opens a session for p if it has none, or if the current one has been idle for sessionIdle. It
+// ensureEpoch opens an epoch for p if it has none, or if the current one has been idle for epochIdle. It
 // is called before each new batch gets its number.
-func (t *table) ensureSession(now time.Time, p *peer) {
-	if p.session == 0 || p.isAllAcked() && now.Sub(p.sentAt) >= sessionIdle {
-		t.sessions++
-		p.session = t.sessions
+func (t *table) ensureEpoch(now time.Time, p *peer) {
+	if p.epoch == 0 || p.isAllAcked() && now.Sub(p.sentAt) >= epochIdle {
+		t.epochs++
+		p.epoch = t.epochs
 		p.isDirty = p.needsReset
 		p.needsReset = false
 		for class := range p.lanes {

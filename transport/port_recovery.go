@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// errReset is passed to Receiver.Lost when a dirty session begins. The peer has then called Forget, or has
+// errReset is passed to Receiver.Lost when a dirty epoch begins. The peer has then called Forget, or has
 // timed out waiting for acknowledgments from this node.
 var errReset = errors.New("the peer gave up the link: frames are missing")
 
@@ -157,7 +157,7 @@ func (t *table) restore(now time.Time) {
 func (t *table) resume(now time.Time, p *peer) {
 	p.resetPace()
 	t.resendAll(now, p)
-	if p.in.session != 0 && now.Sub(p.usedAt) < forgetAfter {
+	if p.in.epoch != 0 && now.Sub(p.usedAt) < forgetAfter {
 		p.in.requestResend(now)
 		t.schedule(p, p.in.due())
 		t.queueAck(p)
@@ -181,7 +181,7 @@ func (t *table) resendAll(now time.Time, p *peer) {
 	}
 }
 
-// forget drops all batches for p, and starts a dirty session to tell p so. It does nothing for a peer without
+// forget drops all batches for p, and starts a dirty epoch to tell p so. It does nothing for a peer without
 // a common protocol version.
 func (t *table) forget(p *peer) {
 	if p.versionErr != nil {
@@ -204,7 +204,7 @@ func (t *table) giveUp(p *peer, err error) {
 	}
 }
 
-// drop discards all batches for p and ends the session, so that the next one is dirty. It returns the number
+// drop discards all batches for p and ends the epoch, so that the next one is dirty. It returns the number
 // of discarded frames.
 func (t *table) drop(p *peer) (frames int) {
 	for class := range p.lanes {
@@ -215,7 +215,7 @@ func (t *table) drop(p *peer) (frames int) {
 		})
 	}
 	t.stats.FramesLost += uint64(frames)
-	p.session, p.needsReset = 0, true
+	p.epoch, p.needsReset = 0, true
 	return frames
 }
 

@@ -31,7 +31,7 @@ const fewFrames = 2
 // [fault.ErrMisuse]. If the node speaks no common version, the error is a [*fault.Incompatible].
 func (p *Port) Send(ctx context.Context, node identity.UUID, class Class, frame []byte) error {
 	for {
-		room, err := p.offer(node, class, frame, nil, purposePlain, nil, true)
+		room, err := p.trySend(node, class, frame, nil, purposePlain, nil, true)
 		if room == nil || err != nil {
 			return err
 		}
@@ -50,25 +50,25 @@ func (p *Port) Send(ctx context.Context, node identity.UUID, class Class, frame 
 // trying again. For control frames the error is then [fault.ErrBusy], because their senders may not
 // be able to wait. All other errors are those of Send.
 func (p *Port) Offer(node identity.UUID, class Class, head, body []byte) (room <-chan struct{}, err error) {
-	return p.offer(node, class, head, body, purposePlain, nil, false)
+	return p.trySend(node, class, head, body, purposePlain, nil, false)
 }
 
 // OfferThen is like Offer. If the frame is accepted, it calls accepted before the frame can leave.
 // That function may be nil. It must not block or use the port.
 func (p *Port) OfferThen(node identity.UUID, class Class, head, body []byte, accepted func()) (room <-chan struct{}, err error) {
-	return p.offer(node, class, head, body, purposePlain, accepted, false)
+	return p.trySend(node, class, head, body, purposePlain, accepted, false)
 }
 
 // Ask is Offer for a control frame that requests something. However small, it gets none of the
 // space that is reserved for answers and cancels.
 func (p *Port) Ask(node identity.UUID, head, body []byte) (room <-chan struct{}, err error) {
-	return p.offer(node, Control, head, body, purposeRequest, nil, false)
+	return p.trySend(node, Control, head, body, purposeRequest, nil, false)
 }
 
 // Beat is Offer for a control frame that is only a heartbeat or the answer to one. [Port.Heard]
 // ignores whether it arrives. Two such frames are reason enough for a direct connection.
 func (p *Port) Beat(node identity.UUID, frame []byte) (room <-chan struct{}, err error) {
-	return p.offer(node, Control, frame, nil, purposeHeartbeat, nil, false)
+	return p.trySend(node, Control, frame, nil, purposeHeartbeat, nil, false)
 }
 
 // A framePurpose says which method offered a frame, and so which special rules apply to it.
@@ -80,9 +80,9 @@ const (
 	purposeHeartbeat                     // from Beat: ignored by Heard, and counts toward a direct connection
 )
 
-// offer queues a frame made of head and body, as OfferThen describes. If thenPush is set, it also calls push
+// trySend queues a frame made of head and body, as OfferThen describes. If thenPush is set, it also calls push
 // before it releases p.mu.
-func (p *Port) offer(node identity.UUID, class Class, head, body []byte, purpose framePurpose, accepted func(), thenPush bool) (<-chan struct{}, error) {
+func (p *Port) trySend(node identity.UUID, class Class, head, body []byte, purpose framePurpose, accepted func(), thenPush bool) (<-chan struct{}, error) {
 	maxPayload := p.bus.MaxPayload()
 	size := len(head) + len(body)
 	if limit := maxPayload - batchHeader - frameHeader; size > limit {

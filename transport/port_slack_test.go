@@ -7,7 +7,7 @@ import (
 
 // widen gives l the window of a link that has proved to be fast.
 func widen(now time.Time, t *table, l *lane) {
-	t.ensureSession(now, l.peer)
+	t.ensureEpoch(now, l.peer)
 	l.pace = pace{limit: 2 * ackBytes, usedAt: now}
 }
 
@@ -19,16 +19,16 @@ func TestLink_fullLinkLosesAndRepeatsNothing(t *testing.T) {
 		w := newWorld(t, 1, defaultGrace)
 		w.rate, w.latency = 32, 300 // 256 kbit/s.
 		a, b := w.ends[0], w.ends[1]
-		w.offer(a, Control, 1) // It opens the context.
+		w.trySend(a, Control, 1) // It opens the context.
 		for range 700 {
 			w.step()
 		}
 		for range 15 {
-			w.offer(a, class, 2*batchSize)
+			w.trySend(a, class, 2*batchSize)
 		}
 		for i := range 45_000 {
 			if i%500 == 0 {
-				w.offer(b, Control, 1)
+				w.trySend(b, Control, 1)
 			}
 			w.step()
 			for _, l := range []*lane{&a.link(w).lanes[class], &b.link(w).lanes[Control]} {
@@ -51,10 +51,10 @@ func TestLink_silenceGainsNoSlack(t *testing.T) {
 	w := newWorld(t, 1, defaultGrace)
 	a := w.ends[0]
 	for range 100 {
-		w.offer(a, Data, batchSize)
+		w.trySend(a, Data, batchSize)
 		w.step()
 	}
-	w.offer(a, Data, batchSize)
+	w.trySend(a, Data, batchSize)
 	w.cutFor(3100)
 	if slack := a.link(w).lanes[Data].slack(w.now); slack != 0 {
 		t.Errorf("a fast link has a slack of %v, want none", slack)
@@ -67,7 +67,7 @@ func TestLink_slackDoesNotProlongTheGrace(t *testing.T) {
 	w := newWorld(t, 1, 3*time.Second)
 	a := w.ends[0]
 	a.link(w).gauge.Add(w.now, 2*time.Second, true)
-	w.offer(a, Control, 1)
+	w.trySend(a, Control, 1)
 	w.cutFor(3100)
 	if a.gaveUp != 1 {
 		t.Errorf("a slow link was given up %d times within its grace, want once", a.gaveUp)
@@ -81,7 +81,7 @@ func TestLink_windowGrowsWithoutDelayAfterEachPause(t *testing.T) {
 	for range 3 {
 		began := w.now
 		for range 15 {
-			w.offer(a, Data, 2*batchSize)
+			w.trySend(a, Data, 2*batchSize)
 		}
 		for b.received != a.sent && w.now.Sub(began) < time.Second {
 			w.step()

@@ -25,29 +25,29 @@ const (
 	// batches would scan a full table.
 	sweepDelay = time.Second
 
-	// sessionIdle is how long a session lasts without new batches. It is shorter than forgetAfter, so that
-	// the sender starts a new session before the receiver can forget the old one.
-	sessionIdle = time.Minute
+	// epochIdle is how long an epoch lasts without new batches. It is shorter than forgetAfter, so that
+	// the sender starts a new epoch before the receiver can forget the old one.
+	epochIdle = time.Minute
 )
 
 // A table is the state machine of a port. For each peer it tracks the batches that are queued, unacknowledged
 // and received. It does no I/O and has no clock. It is not safe for concurrent use.
 //
-// The batches from one node to another belong to a session, which both classes share. They are numbered from
-// 1 within each session and class. The receiver accepts only the next batch in order, and switches only to a
-// session with a higher number. If all earlier batches were acknowledged, a new session is invisible to the
-// Receiver. Otherwise the session is dirty: each of its batches says that frames are missing.
+// The batches from one node to another belong to an epoch, which both classes share. They are numbered from
+// 1 within each epoch and class. The receiver accepts only the next batch in order, and switches only to an
+// epoch with a higher number. If all earlier batches were acknowledged, a new epoch is invisible to the
+// Receiver. Otherwise the epoch is dirty: each of its batches says that frames are missing.
 type table struct {
 	realm    string
 	self     identity.UUID
 	grace    time.Duration // see PortConfig.Grace
 	versions Versions      // the protocol versions that this node supports
 
-	peers    map[identity.UUID]*peer
-	recent   *peer     // caches the last result of peerForSend; may be nil
-	sweepAt  int       // the number of peers at which peerForSend sweeps
-	swept    time.Time // when the last sweep ran
-	sessions uint64    // the highest session number used for any peer
+	peers   map[identity.UUID]*peer
+	recent  *peer     // caches the last result of peerForSend; may be nil
+	sweepAt int       // the number of peers at which peerForSend sweeps
+	swept   time.Time // when the last sweep ran
+	epochs  uint64    // the highest epoch number used for any peer
 
 	directPeers   map[identity.UUID]*peer // peers that have a direct connection
 	directFrom    time.Time               // no direct connection is attached earlier; see [ResetDirect]
@@ -108,10 +108,10 @@ type peer struct {
 	direct  directState
 	in      incoming // what the peer sends to this node
 	lanes   [2]lane  // by class: what this node sends to the peer
-	session uint64   // the outgoing session; zero if none is open
-	isDirty bool     // the batches of session tell the peer that earlier frames are missing
+	epoch   uint64   // the outgoing epoch; zero if none is open
+	isDirty bool     // the batches of epoch tell the peer that earlier frames are missing
 
-	// needsReset is set after frames were dropped. The next session will be dirty, which reports the loss to
+	// needsReset is set after frames were dropped. The next epoch will be dirty, which reports the loss to
 	// the peer.
 	needsReset bool
 
@@ -120,7 +120,7 @@ type peer struct {
 	ackedAt time.Time // when the peer last acknowledged a new batch
 	movedAt time.Time // see recordMove
 	bulkAt  time.Time // when a large batch has last arrived
-	gauge   lag.Gauge // outlasts sessions and connections
+	gauge   lag.Gauge // outlasts epochs and connections
 
 	checkAt   time.Time // if isScheduled: when tick looks at the peer; may be early
 	heapIndex int       // if isScheduled: the position in table.timers
@@ -223,7 +223,7 @@ func (t *table) receive(now time.Time, p *peer, class Class, h *header, size int
 	// changed, so the measured pace is discarded.
 	isBack := h.acks[Control].resend && h.acks[Data].resend
 	for c, a := range h.acks {
-		if a.session != 0 && a.session == p.session { // An ack of an earlier session is outdated.
+		if a.epoch != 0 && a.epoch == p.epoch { // An ack of an earlier epoch is outdated.
 			l := &p.lanes[c]
 			l.acknowledge(now, a.number, a.resend, t.release)
 			if isBack {
@@ -237,9 +237,9 @@ func (t *table) receive(now time.Time, p *peer, class Class, h *header, size int
 	}
 	p.usedAt = now
 	v, lost = p.in.receive(now, class, h, size)
-	if lost && p.session == 0 && p.isIdle() {
+	if lost && p.epoch == 0 && p.isIdle() {
 		// Both sides have given up; see giveUp. The peer has already ended all earlier work, and a dirty
-		// session would make it end new work, too.
+		// epoch would make it end new work, too.
 		p.needsReset = false
 	}
 	switch v {

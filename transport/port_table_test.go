@@ -34,11 +34,11 @@ func TestTable_smallBatchesDoNotAllocate(t *testing.T) {
 func TestTable_ackTravelsWithWaitingData(t *testing.T) {
 	w := newWorld(t, 1, time.Hour)
 	a, b := w.ends[0], w.ends[1]
-	w.offer(a, Data, 1)
+	w.trySend(a, Data, 1)
 	msg, _ := a.take(w.now)
 	w.arrive(b, Data, msg.data)
 	a.published(w.now, msg, nil)
-	w.offer(b, Data, 1)
+	w.trySend(b, Data, 1)
 	b.queueAck(b.link(w))
 	if msg, _ := b.take(w.now); msg.lane == nil || msg.acks[Data].number != 1 || b.stats.AcksSent != 0 {
 		t.Errorf("took %+v, want the data with the ack", msg)
@@ -52,7 +52,7 @@ func TestTable_refusesNewPeersWhenFull(t *testing.T) {
 	e := w.ends[0]
 	flood := func(n int) {
 		for i := range n {
-			h := header{sender: identity.UUID{9, byte(i), byte(i >> 8), byte(i >> 16)}, session: 1, number: 1}
+			h := header{sender: identity.UUID{9, byte(i), byte(i >> 8), byte(i >> 16)}, epoch: 1, number: 1}
 			if p := e.peerForReceive(w.now, h.sender); p != nil {
 				e.receive(w.now, p, Data, &h, 20)
 			}
@@ -80,7 +80,7 @@ func TestTable_refusesNewPeersWhenFull(t *testing.T) {
 func TestTable_tooLargeGivesUp_H22(t *testing.T) {
 	w := newWorld(t, 1, time.Hour)
 	a := w.ends[0]
-	w.offer(a, Data, 1)
+	w.trySend(a, Data, 1)
 	msg, _ := a.take(w.now)
 	tooLarge := &fault.TooLarge{Size: 2, Limit: 1}
 	a.published(w.now, msg, fmt.Errorf("publish: %w", tooLarge))
@@ -126,7 +126,7 @@ func TestTable_deadPeersDelayNoOthers_H14(t *testing.T) {
 	sender := tab.peerForReceive(now, identity.UUID{4})
 	for n := range uint64(3) {
 		tab.put(alive, nil, []byte("x"), batchSize)
-		tab.receive(now, sender, Data, &header{sender: sender.id, session: 1, number: n + 1}, 20)
+		tab.receive(now, sender, Data, &header{sender: sender.id, epoch: 1, number: n + 1}, 20)
 		tab.queueAck(sender)
 		for turn, left := 1, 2; left > 0; turn++ {
 			msg, ok := tab.take(now)
@@ -149,7 +149,7 @@ func TestTable_acksThatWaitCostNothing(t *testing.T) {
 	const peers = 100
 	for i := range peers {
 		p := tab.peerForReceive(now, identity.UUID{2, byte(i)})
-		tab.receive(now, p, Data, &header{sender: p.id, session: 1, number: 1}, 20)
+		tab.receive(now, p, Data, &header{sender: p.id, epoch: 1, number: 1}, 20)
 	}
 	now = now.Add(ackDelay)
 	tab.tick(now)

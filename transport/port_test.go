@@ -235,7 +235,7 @@ func TestPort_B23_forgedSenderIsDropped(t *testing.T) {
 	bustest.OnEachBackend(t, func(t *testing.T, be bustest.Backend) {
 		a, b := listen(t, be.Bus()), listen(t, be.Bus())
 		forger := be.Bus()
-		// This forges the first batch of a's first session.
+		// This forges the first batch of a's first epoch.
 		batch := append(append([]byte{2}, a.id[:]...), 1, 1, 1, 4, 'l', 'i', 'e', 's')
 		subject := "tandem.default.n." + b.id.String() + ".ctl."
 		if err := forger.Publish(subject+identity.New().String(), "", batch); err != nil {

@@ -36,7 +36,7 @@ func (v Versions) common(theirs Versions) (version uint8, err error) {
 }
 
 // A refusal is the answer of a node that cannot read a batch. It is the same in all versions, and
-// so is the place of the sender in a batch:
+// so is the position of the sender in a batch:
 //
 //	version  1 byte, 0
 //	sender   16 bytes

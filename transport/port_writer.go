@@ -46,8 +46,8 @@ func (p *Port) publish(now time.Time) bool {
 		return false
 	}
 	via, backup := msg.peer.direct.conn, msg.peer.failover.via
-	// Only messages that go through a broker count toward an offer of a direct connection.
-	if via == nil && p.direct != nil && !p.closed && p.table.shouldOffer(now, msg.peer) {
+	// Only messages that go through a broker count toward a proposal of a direct connection.
+	if via == nil && p.direct != nil && !p.closed && p.table.shouldPropose(now, msg.peer) {
 		p.direct.invite(msg.peer)
 	}
 	isFollowed := len(msg.data) > batchSize/2 && len(msg.data) <= batchSize && msg.lane.isReady

@@ -63,7 +63,7 @@ func (e *worldEnd) link(w *world) *peer {
 // padding is the body of all frames. The table copies it.
 var padding [2 * batchSize]byte
 
-func (w *world) offer(e *worldEnd, class Class, size int) {
+func (w *world) trySend(e *worldEnd, class Class, size int) {
 	l := &e.link(w).lanes[class]
 	if l.isFull(size) {
 		return
@@ -159,7 +159,7 @@ func (w *world) run(steps int) {
 			for class := range Class(2) {
 				if w.random.IntN(4) == 0 {
 					for range w.random.IntN(20) {
-						w.offer(e, class, w.random.IntN(3000))
+						w.trySend(e, class, w.random.IntN(3000))
 					}
 				}
 			}
@@ -226,7 +226,7 @@ func (w *world) checkTables() {
 func (w *world) lose(e *worldEnd, n int) {
 	w.isCut = true
 	for range n {
-		w.offer(e, Data, batchSize)
+		w.trySend(e, Data, batchSize)
 		w.step()
 		w.isCut = false
 	}

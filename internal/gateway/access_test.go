@@ -176,7 +176,7 @@ func (w *world) tryRoute(through *world, route string, v visitor, want bool) {
 	if method != "POST" {
 		path += map[string]string{pathContexts: "?by=alice", pathJobs: "?by=alice", pathRuns: "?by=alice", run + "/events": "?follow=false"}[path]
 	}
-	resp, got := through.do(method, path, body, v.headers(session...)...)
+	resp, got := through.do(method, path, body, v.headers(mcpHeaders...)...)
 	refusal := map[bool]int{false: 403, true: 401}[v.scope == "unknown"]
 	if want && resp.StatusCode != success || !want && resp.StatusCode != refusal {
 		w.Errorf("%s by %v: %s, %s; allowed: %t", route, v, resp.Status, got, want)
@@ -216,7 +216,7 @@ func TestAccess_everyMethodOfMCPWithEveryScope(t *testing.T) {
 		if strings.HasPrefix(method, "notifications/") {
 			id = ""
 		}
-		resp, body := w.do("POST", pathMCP, fmt.Sprintf(`{"jsonrpc":"2.0",%s"method":%q,"params":{%s}}`, id, method, params), v.headers(session[:2]...)...)
+		resp, body := w.do("POST", pathMCP, fmt.Sprintf(`{"jsonrpc":"2.0",%s"method":%q,"params":{%s}}`, id, method, params), v.headers(mcpHeaders[:2]...)...)
 		return resp.StatusCode, body
 	}
 	if _, got := ask(alice, "initialize", `"protocolVersion":"2025-11-25"`); !strings.Contains(got, `"capabilities":{"tools":{}}`) {
@@ -263,14 +263,14 @@ func TestAccess_cancelOfAnMCPCall(t *testing.T) {
 	all, set := visitors(t)
 	w := newRegistered(t, Config{Tokens: set, Tools: testTools})
 	w.spawnTalk()
-	r := w.open(pathMCP, callOf("talk", 1, ""), alice.headers(session...)...)
+	r := w.open(pathMCP, callOf("talk", 1, ""), alice.headers(mcpHeaders...)...)
 	testkit.Eventually(w, "it runs", func() bool { return w.far.Stats().Tasks == 1 })
 	for _, v := range all {
 		if !(access{"tools call", ""}).allows(v) || v.name == "bob" {
-			w.do("POST", pathMCP, cancelOf(1, `,"_meta":{"tandem/kill":true}`), v.headers(session...)...)
+			w.do("POST", pathMCP, cancelOf(1, `,"_meta":{"tandem/kill":true}`), v.headers(mcpHeaders...)...)
 		}
 	}
-	w.expect(202, "", "POST /mcp", strings.Replace(cancelOf(1, ""), "stop", "my own", 1), visitor{"alice", tokens.Tools}.headers(session...)...)
+	w.expect(202, "", "POST /mcp", strings.Replace(cancelOf(1, ""), "stop", "my own", 1), visitor{"alice", tokens.Tools}.headers(mcpHeaders...)...)
 	if got, err := r.rest(), w.end(); !strings.Contains(err.Error(), "my own") || strings.Contains(got, "data:") {
 		t.Errorf("the work has ended with %v, and the call with %s", err, got)
 	}

@@ -14,7 +14,7 @@ import (
 const (
 	// Limit (gateway): Memory that one body counts as: its size times {costBytes} for bytes, {costJSON} for JSON or
 	// CBOR, {costRun} for JSON that starts a run, and {costMCP} for MCP. A [body that is too large](#large-bodies) gets
-	// status 413. Setting: `--http-memory`.
+	// status 413. Setting: `limits.http_memory`.
 	costBytes = 2
 	costJSON  = 4 // also for CBOR, unless it is much longer as JSON
 	costRun   = 6 // The manager of a run holds the argument, too.

@@ -97,7 +97,7 @@ func (c *call) runJob() (a *answer, mayHaveRun bool) {
 // prepare implements [job.Work].Prepare. It refuses an actor that the client does not expect and a stream that it cannot
 // take, and starts the timeout that counts from the worker.
 func (c *call) prepare(ctx context.Context, a job.Attempt) (_ context.Context, done func(), err error) {
-	c.to.place.Store(nil) // The wait is over.
+	c.to.position.Store(nil) // The wait is over.
 	c.kind = a.Kind
 	if err := c.checkInstance(a.Actor.ID()); err != nil {
 		return nil, nil, err
@@ -134,7 +134,7 @@ func (c *call) encodeResult(end *job.End) (*answer, error) {
 	return &answer{body: text}, err
 }
 
-// failed returns the answer for a job that has failed. It tells of refusals in the terms of the request.
+// failed returns the answer for a job that has failed. It tells of refusals in the words of the request.
 func (c *call) failed(end *job.End) *answer {
 	in := c.in
 	c.to.stopHeartbeats()

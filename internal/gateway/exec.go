@@ -171,7 +171,7 @@ func (o *programOutput) answer(in *runInput, exit job.Exit) *answer {
 	case exit.Status == 0:
 		return &answer{kind: web.Bytes}
 	}
-	// Raw output has no place for the status, and must not look like success.
+	// Raw output cannot carry the status, and must not look like success.
 	p := web.Problemf(http.StatusInternalServerError, codeFailed, "%s: exit status %d", in.Name, exit.Status)
 	p.Link = link
 	if text := strings.TrimSpace(strings.ToValidUTF8(string(o.lastErrors), "\uFFFD")); text != "" {

@@ -79,7 +79,7 @@ func (w *world) serveLender(cfg pool.Config) *lender {
 			w.Fatal(err)
 		}
 	}
-	jobs, err := parent.Offer(w.near)
+	jobs, err := parent.Provide(w.near)
 	check(err)
 	g := NewForJobs(Config{}, w.near)
 	w.Cleanup(func() { check(g.Close(context.Background())) })

@@ -94,10 +94,10 @@ type Config struct {
 
 const (
 	// Limit (gateway): Body of a request, or a line of streamed input: {bytes}, if [memory allows](#large-bodies).
-	// Status 413. Setting: `--max-message`.
+	// Status 413. Setting: `limits.max_message`.
 	defaultMaxBody = 64 << 20
 	// Limit (gateway): Memory for the bodies of all requests: {bytes}, or a quarter of the node's memory limit if that
-	// is less. Status 429. Setting: `--http-memory`, `--owner-memory`.
+	// is less. Status 429. Setting: `limits.http_memory`, `limits.owner_memory`.
 	defaultMemory       = 128 << 20 // With this much, a node fits into 256 MiB.
 	maxSpool      int64 = 4 << 30   // for answers that wait in temporary files
 )
@@ -125,7 +125,7 @@ func (c Config) maxCost() int64 {
 
 func (c Config) withDefaults() Config {
 	// Limit (gateway): Open requests: {} that run work, {} that send messages, and {} that read runs. Status 429.
-	// Setting: `--owner-requests` for each owner.
+	// Setting: `limits.owner_requests` for each owner.
 	c.MaxContexts = cmp.Or(c.MaxContexts, 1024)
 	c.MaxBody = cmp.Or(c.MaxBody, defaultMaxBody)
 	c.MaxMemory = cmp.Or(c.MaxMemory, c.memoryShare(4, defaultMemory))
@@ -273,7 +273,7 @@ func (g *Gateway) Use(n *cluster.Node) {
 		g.cfg.Logger.Warn("input not relayed", slog.Any("error", err))
 	}
 	if g.cfg.Tokens != nil {
-		_ = grant.Offer(n, g.cfg.Tokens) // It fails only where serveInput has.
+		_ = grant.Provide(n, g.cfg.Tokens) // It fails only where serveInput has.
 	}
 	registrars := queue.ClientOf(n.Journal())
 	g.links.Swap(weblink.Watch(registrars.Bus, registrars.Realm)).Close()

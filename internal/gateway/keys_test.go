@@ -137,7 +137,7 @@ func TestKeys_areBounded(t *testing.T) {
 				t.Errorf("%s: %q, want %q", key, got, want)
 			}
 		}
-		try("runs", "", func() { // It keeps its place meanwhile.
+		try("runs", "", func() { // It keeps its position meanwhile.
 			try("done", "1", func() { expect("more", "", codeBusy) })
 			expect("more", "large", "ran") // The oldest answer goes.
 			expect("more", "large", "key-done")

@@ -62,8 +62,8 @@ type largeWorld struct {
 	dir     string
 }
 
-// inBothPlaces runs test with the pool on the gateway's node, and on another one. change may be nil.
-func inBothPlaces(t *testing.T, change func(*pool.Config), test func(w *largeWorld)) {
+// nearAndFar runs test with the pool on the gateway's node, and on another one. change may be nil.
+func nearAndFar(t *testing.T, change func(*pool.Config), test func(w *largeWorld)) {
 	t.Helper()
 	if !testkit.HasRaceDetector() { // With it, large copies hold up the nodes of other tests.
 		t.Parallel()
@@ -86,11 +86,11 @@ func newLargeWorld(t *testing.T, isFar bool, change func(*pool.Config)) *largeWo
 	w.gateway.startTime = time.Hour
 	w.node = w.near
 	if isFar {
-		w.must(w.carrier.Offer(w.near, func(identity.UUID) int { return 0 }))
+		w.must(w.carrier.Provide(w.near, func(identity.UUID) int { return 0 }))
 		w.node, w.carrier = w.far, new(large.Carrier)
 	}
 	var ready atomic.Pointer[pool.Pool]
-	w.must(w.carrier.Offer(w.node, func(identity.UUID) int { return ready.Load().FetchLimit() }))
+	w.must(w.carrier.Provide(w.node, func(identity.UUID) int { return ready.Load().FetchLimit() }))
 	w.must(os.WriteFile(filepath.Join(w.dir, "worker.py"), []byte(worker.Python), 0o600))
 	w.must(os.WriteFile(filepath.Join(w.dir, "main.py"), []byte(largeScript), 0o600))
 	cfg := pool.Config{Command: []string{"python3", "-S", "main.py"}, Dir: w.dir, Workers: 1, Values: w.carrier}
@@ -189,7 +189,7 @@ func (w *largeWorld) beginDownload(path string, size int) io.Reader {
 }
 
 func TestLarge_valuesArriveEqualInEveryForm(t *testing.T) {
-	inBothPlaces(t, nil, func(w *largeWorld) {
+	nearAndFar(t, nil, func(w *largeWorld) {
 		w.echoes("/v1/actors/py/echo")
 		want := largeSample(3 << 20)
 		resp, err := w.client.Do(w.request("POST", "/v1/actors/py/echo", want, asBytes, resends, "Accept: "+web.Frames))
@@ -220,7 +220,7 @@ func TestLarge_valuesArriveEqualInEveryForm(t *testing.T) {
 }
 
 func TestLarge_aKeyRunsTheWorkOnce(t *testing.T) {
-	inBothPlaces(t, nil, func(w *largeWorld) {
+	nearAndFar(t, nil, func(w *largeWorld) {
 		w.echoes("/v1/actors/py/echo", "Idempotency-Key: k")
 		resp := w.echoes("/v1/actors/py/echo", "Idempotency-Key: k")
 		if calls := w.state()[1]; calls != 1 || resp.Header.Get(headerReplayed) != "true" {
@@ -233,7 +233,7 @@ func TestLarge_othersGetTheArgumentWhole(t *testing.T) {
 	withoutParts := func(cfg *pool.Config) {
 		_ = os.WriteFile(filepath.Join(cfg.Dir, "worker.py"), []byte(strings.Replace(worker.Python, `"parts", `, "", 1)), 0o600)
 	}
-	inBothPlaces(t, withoutParts, func(w *largeWorld) {
+	nearAndFar(t, withoutParts, func(w *largeWorld) {
 		if limit := w.pool.FetchLimit(); limit != 0 {
 			w.Errorf("the pool fetches %d bytes for a worker that takes no parts", limit)
 		}
@@ -261,7 +261,7 @@ func TestLarge_L1_aRefusedJobKeepsItsArgument(t *testing.T) {
 			return nil
 		}
 	}
-	inBothPlaces(t, refuseOnce, func(w *largeWorld) {
+	nearAndFar(t, refuseOnce, func(w *largeWorld) {
 		_, err := w.node.Spawn(testkit.Soon(w), "py", w.pool.Endpoints()...)
 		w.must(err)
 		w.echoes("/v1/actors/py/echo")
@@ -269,7 +269,7 @@ func TestLarge_L1_aRefusedJobKeepsItsArgument(t *testing.T) {
 }
 
 func TestLarge_L3_anArgumentThatBreaksOffReachesNoFunction(t *testing.T) {
-	inBothPlaces(t, nil, func(w *largeWorld) {
+	nearAndFar(t, nil, func(w *largeWorld) {
 		before := w.state()
 		c := w.beginUpload(largeSample(8 << 20))
 		w.must(c.CloseWrite())
@@ -296,7 +296,7 @@ func (w *largeWorld) finishRefusedUpload(c net.Conn, data string) {
 }
 
 func TestLarge_L4_aSilentUploaderLosesItsWorkerToAWaitingJob(t *testing.T) {
-	inBothPlaces(t, nil, func(w *largeWorld) {
+	nearAndFar(t, nil, func(w *largeWorld) {
 		before, data := w.state(), largeSample(8<<20)
 		c := w.beginUpload(data)
 		if after := w.state(); after != before {
@@ -307,7 +307,7 @@ func TestLarge_L4_aSilentUploaderLosesItsWorkerToAWaitingJob(t *testing.T) {
 }
 
 func TestLarge_L4_theDeathOfAWorkerDuringAnUploadRefusesTheJob(t *testing.T) {
-	inBothPlaces(t, nil, func(w *largeWorld) {
+	nearAndFar(t, nil, func(w *largeWorld) {
 		process, err := os.FindProcess(w.state()[0])
 		w.must(err)
 		data := largeSample(8 << 20)
@@ -322,7 +322,7 @@ func TestLarge_L4_theDeathOfAWorkerDuringAnUploadRefusesTheJob(t *testing.T) {
 }
 
 func TestLarge_aClientThatDoesNotResendOutlastsOtherJobsAndTheWorker(t *testing.T) {
-	inBothPlaces(t, nil, func(w *largeWorld) {
+	nearAndFar(t, nil, func(w *largeWorld) {
 		want := largeSample(24 << 20) // Sockets hold less than half of it.
 		c := w.sendHalf(want, asBytes)
 		first := w.state()[0]
@@ -359,7 +359,7 @@ func TestLarge_theTimeOfTheWorkBeginsAfterTheUpload(t *testing.T) {
 }
 
 func TestLarge_aCancelFreesTheWorkerOfASilentUploader(t *testing.T) {
-	inBothPlaces(t, nil, func(w *largeWorld) {
+	nearAndFar(t, nil, func(w *largeWorld) {
 		before := w.state()
 		w.beginUpload(largeSample(8 << 20))
 		for _, j := range w.gateway.jobs.List() {
@@ -372,7 +372,7 @@ func TestLarge_aCancelFreesTheWorkerOfASilentUploader(t *testing.T) {
 }
 
 func TestLarge_aPauseInAnUploadHoldsUpNoOtherJobOfTheWorker(t *testing.T) {
-	inBothPlaces(t, func(cfg *pool.Config) { cfg.Concurrency = 2 }, func(w *largeWorld) {
+	nearAndFar(t, func(cfg *pool.Config) { cfg.Concurrency = 2 }, func(w *largeWorld) {
 		want := largeSample(8 << 20)
 		c := w.beginUpload(want)
 		w.echoes("/v1/actors/py/echo")
@@ -394,7 +394,7 @@ func TestLarge_aRunSaysWhyItTakesLessThanACall(t *testing.T) {
 }
 
 func TestLarge_L2_aClientThatDoesNotReadHoldsNoWorker(t *testing.T) {
-	inBothPlaces(t, nil, func(w *largeWorld) {
+	nearAndFar(t, nil, func(w *largeWorld) {
 		const size = 24 << 20 // Sockets hold less.
 		body := w.beginDownload("/v1/actors/py/make", size)
 		w.state()
@@ -405,7 +405,7 @@ func TestLarge_L2_aClientThatDoesNotReadHoldsNoWorker(t *testing.T) {
 }
 
 func TestLarge_L3_aResultThatBreaksOffBreaksOffTheAnswer(t *testing.T) {
-	inBothPlaces(t, nil, func(w *largeWorld) {
+	nearAndFar(t, nil, func(w *largeWorld) {
 		body := w.beginDownload("/v1/actors/py/half", 8<<20) // It begins, although the worker has sent only half.
 		w.must(os.WriteFile(filepath.Join(w.dir, "go-on"), nil, 0o600))
 		if n, err := io.Copy(io.Discard, body); err == nil {
@@ -416,7 +416,7 @@ func TestLarge_L3_aResultThatBreaksOffBreaksOffTheAnswer(t *testing.T) {
 }
 
 func TestLarge_workThatFailsAfterItsResultBreaksOffTheAnswer(t *testing.T) {
-	inBothPlaces(t, nil, func(w *largeWorld) {
+	nearAndFar(t, nil, func(w *largeWorld) {
 		begun := make(chan struct{})
 		_, err := w.node.Spawn(testkit.Soon(w), "late", cluster.Func[int, int]("fail").Serve(func(ctx context.Context, size int) (int, error) {
 			v, filled := large.New(size), make(chan error, 1)

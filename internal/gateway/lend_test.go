@@ -23,7 +23,7 @@ func TestLend_theOnlyWorkerServesRetriesPredecessorsAndTrees(t *testing.T) {
 	slow(t)
 	var served atomic.Pointer[pool.Pool]
 	w := newRegistered(t, Config{Insecure: true}, manager.WithPools(func(identity.UUID) *pool.Pool { return served.Load() }))
-	waits, err := lend.Offer(w.near, w.manager.TakeLent)
+	waits, err := lend.Provide(w.near, w.manager.TakeLent)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -141,7 +141,7 @@ func TestMCP_sessionsNeedNoParticularGateway(t *testing.T) {
 	w.expect(403, "scope", "POST /mcp", hello, append(headers, as("observe"))...)
 	w.expect(405, "", "GET /mcp", "", as("alice"))
 	resp, _ := w.do("POST", pathMCP, hello, append(headers, as("alice"))...)
-	headers = append(headers, headerSession+": "+resp.Header.Get(headerSession))
+	headers = append(headers, headerMCPSession+": "+resp.Header.Get(headerMCPSession))
 	for at, through := range map[string]*world{"near": w, "far": other} {
 		r := w.open(pathMCP, `{"jsonrpc":"2.0","id":"`+at+`","method":"tools/call","params":{"name":"talk","arguments":{"lines":0,"then":"wait"}}}`, append(headers, as("alice"))...)
 		for range 6 { // Heartbeats come without a progress token, too.
@@ -180,10 +180,10 @@ func TestMCP_detachedToolsAreRuns(t *testing.T) {
 	}
 }
 
-const headerSession = "Mcp-Session-Id"
+const headerMCPSession = "Mcp-Session-Id"
 
-// session is an MCP client of 2025 that sends whatever a test wants.
-var session = []string{"Content-Type: application/json", "Accept: application/json, text/event-stream", headerSession + ": mine"}
+// mcpHeaders are those of an MCP client of 2025 that sends whatever a test wants.
+var mcpHeaders = []string{"Content-Type: application/json", "Accept: application/json, text/event-stream", headerMCPSession + ": mine"}
 
 func callOf(tool string, id int, more string) string {
 	return fmt.Sprintf(`{"jsonrpc":"2.0","id":%d,"method":"tools/call","params":{"name":%q,"arguments":{"lines":0,"then":"wait"}%s}}`, id, tool, more)
@@ -201,22 +201,22 @@ func TestMCP_aCancelMayOvertakeItsCall(t *testing.T) {
 	other := &world{T: t, near: w.far}
 	other.serve(cfg)
 	for id, tool := range []string{"talk", "later"} {
-		w.expect(202, "", "POST /mcp", cancelOf(id, ""), session...)
+		w.expect(202, "", "POST /mcp", cancelOf(id, ""), mcpHeaders...)
 		w.expectNoResponse(callOf(tool, id, ""))
 	}
-	w.expect(202, "", "POST /mcp", cancelOf(3, ""), session...)
+	w.expect(202, "", "POST /mcp", cancelOf(3, ""), mcpHeaders...)
 	w.expectNoResponse(strings.Replace(callOf("talk", 3, ""), "lines", "unknown", 1))
 	if len(w.ended) > 0 || w.far.Stats().Tasks > 0 {
 		t.Error("a canceled call has run")
 	}
-	other.expect(202, "", "POST /mcp", cancelOf(2, ""), session...)
+	other.expect(202, "", "POST /mcp", cancelOf(2, ""), mcpHeaders...)
 	w.expectNoResponse(callOf("talk", 2, ""))
 }
 
 // expectNoResponse sends a call in the session, and checks that its stream ends without a message.
 func (w *world) expectNoResponse(call string) {
 	w.Helper()
-	resp, text := w.do("POST", pathMCP, call, session...)
+	resp, text := w.do("POST", pathMCP, call, mcpHeaders...)
 	if resp.StatusCode != 200 || resp.Header.Get("Content-Type") != "text/event-stream" || strings.Contains(text, "data:") {
 		w.Errorf("%s got %s, %v: %s", call, resp.Status, resp.Header, text)
 	}
@@ -239,7 +239,7 @@ func TestMCP_aCancelBySomebodyElseIsAnswered(t *testing.T) {
 	other := &world{T: t, near: w.far}
 	other.serve(cfg)
 	for id, through := range []*world{w, other} {
-		r := w.open(pathMCP, callOf("talk", id, ""), session...)
+		r := w.open(pathMCP, callOf("talk", id, ""), mcpHeaders...)
 		testkit.Eventually(w, "it runs", func() bool { return w.far.Stats().Tasks == 1 })
 		through.do("DELETE", "/v1/contexts/"+r.resp.Header.Get("X-Tandem-Context")+"?reason=mine", "")
 		if got := r.rest(); !strings.Contains(got, `"isError":true`) || !strings.Contains(got, ": mine") {
@@ -254,8 +254,8 @@ func TestMCP_aCancelEndsOneCallOfABatch(t *testing.T) {
 	w := newRegistered(t, Config{Tools: testTools})
 	w.spawnTalk()
 	batch := "[" + callOf("brief", 1, "") + "," + callOf("talk", 2, `,"_meta":null`) + "," + callOf("talk", 3, `,"_meta":{"a":1}`) + "]"
-	r := w.open(pathMCP, batch, session...)
-	w.expect(202, "", "POST /mcp", "["+cancelOf(2, "")+","+cancelOf(3, "")+"]", session...)
+	r := w.open(pathMCP, batch, mcpHeaders...)
+	w.expect(202, "", "POST /mcp", "["+cancelOf(2, "")+","+cancelOf(3, "")+"]", mcpHeaders...)
 	if got := r.rest(); strings.Count(got, "data:") != 1 || !strings.Contains(got, `"id":1,"result"`) {
 		t.Errorf("the batch ended with %s", got)
 	}
@@ -275,9 +275,9 @@ func TestMCP_aCanceledCallReportsNoProgress(t *testing.T) {
 	if _, err := w.far.Spawn(testkit.Soon(w), "talk", slow.WithCancelGrace(testkit.Timeout)); err != nil {
 		t.Fatal(err)
 	}
-	r := w.open(pathMCP, callOf("talk", 1, `,"_meta":{"progressToken":"p"}`), session...)
+	r := w.open(pathMCP, callOf("talk", 1, `,"_meta":{"progressToken":"p"}`), mcpHeaders...)
 	testkit.Receive(t, "the work", begun)
-	w.expect(202, "", "POST /mcp", cancelOf(1, ""), session...)
+	w.expect(202, "", "POST /mcp", cancelOf(1, ""), mcpHeaders...)
 	for comments := 0; comments < 5; { // Only the first comment comes while progress keeps the stream alive.
 		if !r.lines.Scan() {
 			t.Fatal("the call has reported progress until its end")
@@ -293,8 +293,8 @@ func TestMCP_aCancelThatCrossesTheAnswerEndsTheRun(t *testing.T) {
 	t.Parallel()
 	w := newRegistered(t, Config{Tools: testTools})
 	w.spawnTalk()
-	w.expect(200, "has started", "POST /mcp", callOf("later", 1, ""), session...)
-	w.expect(202, "", "POST /mcp", cancelOf(1, ""), session...)
+	w.expect(200, "has started", "POST /mcp", callOf("later", 1, ""), mcpHeaders...)
+	w.expect(202, "", "POST /mcp", cancelOf(1, ""), mcpHeaders...)
 	if err := w.end(); !strings.HasPrefix(err.Error(), "canceled by anyone@near: stop") {
 		t.Errorf("the run ended with %v", err)
 	}
@@ -306,7 +306,7 @@ func TestMCP_kills(t *testing.T) {
 	w := newRegistered(t, Config{Tools: testTools})
 	w.spawnTalk()
 	start := func(id int, more string) *clientStream {
-		r := w.open(pathMCP, callOf("talk", id, more), session...)
+		r := w.open(pathMCP, callOf("talk", id, more), mcpHeaders...)
 		testkit.Eventually(w, "it runs", func() bool { return w.far.Stats().Tasks == 1 })
 		return r
 	}
@@ -315,8 +315,8 @@ func TestMCP_kills(t *testing.T) {
 		stop func()
 		want bool
 	}{
-		{"a cancel", func() { start(1, ""); w.do("POST", pathMCP, cancelOf(1, ""), session...) }, false},
-		{"a cancel that kills", func() { start(2, ""); w.do("POST", pathMCP, cancelOf(2, kill), session...) }, true},
+		{"a cancel", func() { start(1, ""); w.do("POST", pathMCP, cancelOf(1, ""), mcpHeaders...) }, false},
+		{"a cancel that kills", func() { start(2, ""); w.do("POST", pathMCP, cancelOf(2, kill), mcpHeaders...) }, true},
 		{"a disconnect that kills", func() { _ = start(3, kill).resp.Body.Close() }, true},
 		{"run_cancel", func() {
 			s := w.agent("2026-07-28", nil)
@@ -337,11 +337,11 @@ func TestMCP_anIDMayBeUsedAgain(t *testing.T) {
 	w := newRegistered(t, Config{Tools: testTools})
 	w.spawnTalk()
 	for range 2 {
-		w.expect(200, "has started", "POST /mcp", callOf("later", 1, ""), session...)
+		w.expect(200, "has started", "POST /mcp", callOf("later", 1, ""), mcpHeaders...)
 	}
 	for range 2 {
-		w.expect(200, "not done in time", "POST /mcp", callOf("brief", 1, ""), session...)
-		w.expect(202, "", "POST /mcp", cancelOf(1, ""), session...) // Too late, and not for the next call.
+		w.expect(200, "not done in time", "POST /mcp", callOf("brief", 1, ""), mcpHeaders...)
+		w.expect(202, "", "POST /mcp", cancelOf(1, ""), mcpHeaders...) // Too late, and not for the next call.
 	}
 }
 

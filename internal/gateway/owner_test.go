@@ -130,8 +130,8 @@ func TestCancel_isNeverRefusedForLoad(t *testing.T) {
 	w := newRegistered(t, Config{Tools: testTools, MaxContexts: 3, MaxMemory: 1 << 20})
 	w.spawnTalk()
 	paths := []string{w.detach("repeat", "0"), w.detach("repeat", "0")}
-	w.hold(pathMCP, callOf("talk", 1, ""), session...)
-	w.hold(pathMCP, callOf("talk", 2, ""), session...)
+	w.hold(pathMCP, callOf("talk", 1, ""), mcpHeaders...)
+	w.hold(pathMCP, callOf("talk", 2, ""), mcpHeaders...)
 	w.hold("/v1/actors/math/wait", `""`)
 	a, b := w.gateway.newBody(t.Context()), w.gateway.newBody(t.Context()) // One body may not take everything.
 	fill := func() {
@@ -143,13 +143,13 @@ func TestCancel_isNeverRefusedForLoad(t *testing.T) {
 		}
 	}
 	fill()
-	w.expect(429, "", "POST /mcp", callOf("talk", 3, ""), session...)
-	w.expect(200, "canceled by", "POST /mcp", `{"jsonrpc":"2.0","id":4,"method":"tools/call","params":{"name":"run_cancel","arguments":{"id":"`+strings.TrimPrefix(paths[0], pathRuns+"/")+`"}}}`, session...)
+	w.expect(429, "", "POST /mcp", callOf("talk", 3, ""), mcpHeaders...)
+	w.expect(200, "canceled by", "POST /mcp", `{"jsonrpc":"2.0","id":4,"method":"tools/call","params":{"name":"run_cancel","arguments":{"id":"`+strings.TrimPrefix(paths[0], pathRuns+"/")+`"}}}`, mcpHeaders...)
 	w.expect(200, `"state":"canceled"`, "DELETE "+paths[1], "")
 	for _, cancel := range []string{cancelOf(1, ""), "[" + cancelOf(7, "") + "," + cancelOf(2, "") + "]"} {
 		fill()
 		before := w.far.Stats().Tasks
-		r := w.request("POST", pathMCP, cancel, session...)
+		r := w.request("POST", pathMCP, cancel, mcpHeaders...)
 		r.ContentLength = -1
 		resp, err := w.client.Do(r)
 		if err != nil {
@@ -180,8 +180,8 @@ func TestSend_checksBeforeItReads(t *testing.T) {
 func TestBody_tooCostlyIsRefusedForGood(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, Config{Tools: testTools, MemoryLimit: 16 << 20})
-	w.expect(413, "limits.http_memory", "POST /mcp", callOf("talk", 1, `,"more":[`+strings.Repeat("0,", 30_000)+"0]"), session...)
-	w.expect(413, "batch", "POST /mcp", "["+strings.Repeat(cancelOf(1, "")+",", mcpserver.MaxBatch)+"{}]", session...)
+	w.expect(413, "limits.http_memory", "POST /mcp", callOf("talk", 1, `,"more":[`+strings.Repeat("0,", 30_000)+"0]"), mcpHeaders...)
+	w.expect(413, "batch", "POST /mcp", "["+strings.Repeat(cancelOf(1, "")+",", mcpserver.MaxBatch)+"{}]", mcpHeaders...)
 	w.expect(413, "limits.http_memory", "POST /v1/actors/math/double", "\x7a\x00\x08\x00\x00"+strings.Repeat("\x01", 1<<19), "Content-Type: application/cbor")
 	if resp := w.announce("/v1/actors/math/double", "application/json", 1<<20+1); resp.StatusCode != 413 {
 		t.Errorf("JSON: %s", resp.Status)

@@ -24,7 +24,7 @@ type middleJob struct {
 // serveMiddle starts the actor middle, and returns a function that starts one of its jobs.
 func (w *world) serveMiddle() func() middleJob {
 	w.Helper()
-	jobs, err := parent.Offer(w.far)
+	jobs, err := parent.Provide(w.far)
 	if err != nil {
 		w.Fatal(err)
 	}

@@ -42,9 +42,9 @@ type reply struct {
 	mu         sync.Mutex // held for each write while writeLog may be called, and for logFailure
 	logFailure error      // why writeLog has failed
 
-	stream *web.Stream             // nil until the first frame
-	pulse  *web.Pulse              // sends heartbeats; nil if there are none
-	place  atomic.Pointer[Waiting] // the place in the queue for the next heartbeat, or nil
+	stream   *web.Stream             // nil until the first frame
+	pulse    *web.Pulse              // sends heartbeats; nil if there are none
+	position atomic.Pointer[Waiting] // the position in the queue for the next heartbeat, or nil
 
 	instance atomic.Pointer[string] // the id of the entity's actor, or nil
 
@@ -94,10 +94,10 @@ const firstHeartbeat, earlyHeartbeat = 100 * time.Millisecond, 5 * time.Millisec
 // and telling each client would slow all of them.
 const shortWait = 50 * time.Millisecond
 
-// waits sends the place of the work in the queue, if heartbeats are being sent and the wait is not short. It does not
+// waits sends the position of the work in the queue, if heartbeats are being sent and the wait is not short. It does not
 // block.
 func (r *reply) waits(w cluster.Waiting) {
-	r.place.Store(&Waiting{Ahead: w.Ahead, Busy: w.Busy, Workers: w.Workers})
+	r.position.Store(&Waiting{Ahead: w.Ahead, Busy: w.Busy, Workers: w.Workers})
 	r.pulse.Within(shortWait)
 }
 
@@ -117,7 +117,7 @@ func (r *reply) startHeartbeats() {
 		defer r.mu.Unlock()
 		r.tellInstance()
 		var err error
-		if w := r.place.Swap(nil); w != nil {
+		if w := r.position.Swap(nil); w != nil {
 			err = r.timed(func() error { return r.send(Frame{Type: frameHeartbeat, Context: r.j.ID.String(), Waiting: w}) })
 		} else {
 			err = r.heartbeat()

@@ -14,8 +14,8 @@ import (
 
 func TestReply_tellsOnlyOfAWaitThatLasts(t *testing.T) {
 	for name, tt := range map[string]struct {
-		idDelay, wait  time.Duration
-		frames, places int
+		idDelay, wait     time.Duration
+		frames, positions int
 	}{
 		"a short wait":          {0, shortWait - 1, 0, 0},
 		"a long wait":           {0, shortWait + 1, 1, 1},
@@ -28,7 +28,7 @@ func TestReply_tellsOnlyOfAWaitThatLasts(t *testing.T) {
 			to.waits(cluster.Waiting{Ahead: 3})
 			time.Sleep(tt.wait)
 			to.stopHeartbeats()
-			if got := w.Body.String(); strings.Count(got, "\n") != tt.frames || strings.Count(got, `"ahead":3`) != tt.places {
+			if got := w.Body.String(); strings.Count(got, "\n") != tt.frames || strings.Count(got, `"ahead":3`) != tt.positions {
 				t.Errorf("%s: the client gets %q", name, got)
 			}
 		})

@@ -25,7 +25,7 @@ func TestLongRuns_largeOutputsWaitForMemory(t *testing.T) {
 	if err := errors.Join(others.Reserve(t.Context(), 7<<20), budget.NewOutput(&w.gateway.outputs, "").Reserve(t.Context(), held)); err != nil {
 		t.Fatal(err)
 	}
-	w.offerFill()
+	w.spawnFill()
 	w.spawnTalk()
 	r := w.open("/v1/actors/text/fill", "1000000", "X-Tandem-Unattended: 1h", "Accept: application/x-ndjson")
 	for r.next().Type != frameStarted {
@@ -65,7 +65,7 @@ func TestLongRuns_largeOutputsWaitForMemory(t *testing.T) {
 func TestRuns_resultFromTheHistoryNeedsMemory(t *testing.T) {
 	slow(t)
 	w := newRegistered(t, Config{})
-	w.offerFill()
+	w.spawnFill()
 	output := w.gateway.newOutput(t.Context())
 	c := runs.Client{Node: w.near, Room: answerRoom{output, 1}}
 	resp, _ := w.do("POST", "/v1/actors/text/fill", "300000", "Prefer: respond-async")
@@ -96,7 +96,7 @@ func TestLongRuns_aPausedReaderLosesMemoryThatOthersNeed(t *testing.T) {
 	slow(t)
 	const size = 15 << 20 // More than the buffers of a connection.
 	w := newRegistered(t, Config{MaxMemory: 40 << 20})
-	w.offerFill()
+	w.spawnFill()
 	// Unlike the client, its transport has no timeout.
 	resp, err := w.client.Transport.RoundTrip(w.request("POST", "/v1/actors/text/fill", "15728640",
 		"X-Tandem-Unattended: 1h", "Accept: application/x-ndjson", headerPause+": 1h"))
@@ -127,8 +127,8 @@ func TestNew_anOwnerHasHalfItsMemoryForOutput(t *testing.T) {
 	}
 }
 
-// offerFill starts the actor text, whose function fill returns so many bytes.
-func (w *world) offerFill() {
+// spawnFill starts the actor text, whose function fill returns so many bytes.
+func (w *world) spawnFill() {
 	w.Helper()
 	fill := cluster.Func[int, string]("fill").Serve(func(_ context.Context, n int) (string, error) { return strings.Repeat("x", n), nil })
 	if _, err := w.far.Spawn(testkit.Soon(w), "text", fill); err != nil {

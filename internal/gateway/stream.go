@@ -35,7 +35,7 @@ const (
 type (
 	// A Frame is one message of a stream.
 	Frame = api.Frame
-	// Waiting is the place of work in the queue for workers.
+	// Waiting is the position of work in the queue for workers.
 	Waiting = api.Waiting
 	// An Exit says how a program has ended by itself.
 	Exit = api.Exit

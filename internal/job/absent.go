@@ -33,9 +33,9 @@ type Search struct {
 // Spread is like [cluster.Node.Spread]. It never calls do again when that may have begun the work.
 func (s *Search) Spread(ctx context.Context, do func(*cluster.Portal) (mayHaveBegun bool, err error)) error {
 	defer s.endWait()
-	ctx = cluster.OnWaiting(ctx, func(place cluster.Waiting) {
+	ctx = cluster.OnWaiting(ctx, func(position cluster.Waiting) {
 		s.endWait()
-		s.notify(place)
+		s.notify(position)
 	})
 	for {
 		mayHaveBegun := false
@@ -76,9 +76,9 @@ func (s *Search) endWait() {
 	}
 }
 
-func (s *Search) notify(place cluster.Waiting) {
+func (s *Search) notify(position cluster.Waiting) {
 	if s.Waits != nil {
-		s.Waits(place)
+		s.Waits(position)
 	}
 }
 

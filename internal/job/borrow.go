@@ -10,9 +10,9 @@ import (
 )
 
 // errLent ends the search for a worker, because a pool holds one for the work.
-var errLent = errors.New("a job has lent its place")
+var errLent = errors.New("a job has lent its seat")
 
-// waitOrBorrow is waitForWorker. If a job has sent the request, the work may also get the place of a job that waits for
+// waitOrBorrow is waitForWorker. If a job has sent the request, the work may also get the seat of a job that waits for
 // it; see package lend.
 func (r *runner) waitOrBorrow() error {
 	granted := grant.Of(r.job.ctx)
@@ -39,7 +39,7 @@ func lacksWorker(err error) bool {
 	return errors.Is(err, errLent) || errors.Is(err, cluster.ErrBusy) || errors.Is(err, cluster.ErrDraining) || errors.Is(err, cluster.ErrNotFound)
 }
 
-// useLoan does the work in the place of its lender. If it has none, useLoan returns refusal.
+// useLoan does the work in the seat of its lender. If it has none, useLoan returns refusal.
 func (r *runner) useLoan(refusal error) error {
 	actor := r.wait.Await(r.ctx, errors.Is(refusal, cluster.ErrBusy))
 	switch {

@@ -71,7 +71,7 @@ func (r *runner) waitForWorker(ctx context.Context) error {
 	// A drain refuses only work that has to wait, so the watch begins when the wait does.
 	unwatch := func() bool { return false }
 	defer func() { unwatch() }()
-	waits := func(place cluster.Waiting) {
+	waits := func(position cluster.Waiting) {
 		if r.work.NoWait {
 			refuse(errNoWorker)
 			return
@@ -84,7 +84,7 @@ func (r *runner) waitForWorker(ctx context.Context) error {
 			}
 		}
 		if r.work.Waits != nil {
-			r.work.Waits(place)
+			r.work.Waits(position)
 		}
 	}
 	s := Search{Node: r.job.node, Name: r.work.Actor, Waits: waits}

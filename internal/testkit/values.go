@@ -10,24 +10,24 @@ import (
 
 // A Sample has a field of every kind that all encodings support: between nodes, to a worker, and as JSON.
 type Sample struct {
-	Bool   bool
-	Small  int8
-	Int    int64
-	Uint   uint64 `json:"uint"`
-	Float  float64
-	Short  float32
-	Text   string `json:"text,omitempty"`
-	Bytes  []byte
-	At     time.Time
-	Past   *time.Time
-	Wait   time.Duration
-	Names  []string
-	Ages   map[int]string
-	Pair   Pair[string, *int]
-	Extra  any
-	Parts  map[string]*Sample
-	Places [2]Place
-	Place
+	Bool      bool
+	Small     int8
+	Int       int64
+	Uint      uint64 `json:"uint"`
+	Float     float64
+	Short     float32
+	Text      string `json:"text,omitempty"`
+	Bytes     []byte
+	At        time.Time
+	Past      *time.Time
+	Wait      time.Duration
+	Names     []string
+	Ages      map[int]string
+	Pair      Pair[string, *int]
+	Extra     any
+	Parts     map[string]*Sample
+	Addresses [2]Address
+	Address
 }
 
 // A Pair is a generic type.
@@ -36,8 +36,8 @@ type Pair[A, B any] struct {
 	Second B
 }
 
-// A Place is embedded in a [Sample].
-type Place struct{ City string }
+// An Address is embedded in a [Sample].
+type Address struct{ City string }
 
 // NewSample returns a Sample with values derived from seed. Its Parts are nested levels deep.
 func NewSample(seed uint64, levels int) *Sample {
@@ -49,9 +49,9 @@ func NewSample(seed uint64, levels int) *Sample {
 		Float: pick[float64](r, 0, 1, 1e300, math.SmallestNonzeroFloat64, r.NormFloat64()), Short: pick[float32](r, 0.1, math.MaxFloat32, float32(r.NormFloat64())),
 		Text: pick(r, "", "größe <&> \u2028", "\x00\n", `"\`), Bytes: pick(r, nil, []byte{}, []byte{0, 0xff}), At: moment(r), Past: pick(r, nil, &at),
 		Wait: time.Duration(r.Int64()), Names: pick(r, nil, []string{}, []string{"a", ""}), Ages: pick(r, nil, map[int]string{}, map[int]string{-1: "x", 7: "y"}),
-		Pair:  Pair[string, *int]{"x", pick(r, nil, &some)},
-		Extra: pick[any](r, nil, true, uint64(3), int64(-3), 0.5, "text", []any{"a", nil}, map[string]any{"b": []any{uint64(1)}}),
-		Place: Place{"Łódź"},
+		Pair:    Pair[string, *int]{"x", pick(r, nil, &some)},
+		Extra:   pick[any](r, nil, true, uint64(3), int64(-3), 0.5, "text", []any{"a", nil}, map[string]any{"b": []any{uint64(1)}}),
+		Address: Address{"Łódź"},
 	}
 	if levels > 0 {
 		s.Parts = map[string]*Sample{"nothing": nil, "": NewSample(seed+1, levels-1)}

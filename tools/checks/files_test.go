@@ -26,7 +26,7 @@ func goFiles(t *testing.T) (paths []string) {
 		t.Fatal(err)
 	}
 	if len(paths) == 0 {
-		t.Error("no files found: the test looks in the wrong place")
+		t.Error("no files found: the test looks in the wrong directory")
 	}
 	return paths
 }

@@ -10,10 +10,11 @@ import (
 // These files cannot read the version from package release, because other tools read them.
 func TestVersion_isTheSameEverywhere(t *testing.T) {
 	t.Parallel()
-	for _, place := range []struct{ file, pattern string }{
+	for _, mention := range []struct{ file, pattern string }{
 		{"helm/tandem/Chart.yaml", `(?m)^version: (\S+)`},
 		{"helm/tandem/Chart.yaml", `(?m)^appVersion: "(.+)"`},
 		{"helm/tandem/README.md", `\btandem:(\d[\w.-]*\w)`},
+		{"docs/kubernetes.md", `\btandem:(\d[\w.-]*\w)`},
 		{"Dockerfile", `(?m)^ARG VERSION=(\S+)`},
 		{"deploy/compose.yaml", `image: tandem:(\S+)`},
 		{"clients/python/pyproject.toml", `(?m)^version = "(.+)"`},
@@ -21,13 +22,13 @@ func TestVersion_isTheSameEverywhere(t *testing.T) {
 		{"package-lock.json", `"name": "tandem-actors",\s+"version": "(.+)"`},
 		{"CHANGELOG.md", `(?s)^.*?\n## (\d\S+)`},
 	} {
-		found := regexp.MustCompile(place.pattern).FindAllStringSubmatch(text(t, place.file), -1)
+		found := regexp.MustCompile(mention.pattern).FindAllStringSubmatch(text(t, mention.file), -1)
 		if found == nil {
-			t.Errorf("%s has nothing like %s", place.file, place.pattern)
+			t.Errorf("%s has nothing like %s", mention.file, mention.pattern)
 		}
 		for _, m := range found {
 			if m[1] != release.Version {
-				t.Errorf("%s has the version %s, want %s", place.file, m[1], release.Version)
+				t.Errorf("%s has the version %s, want %s", mention.file, m[1], release.Version)
 			}
 		}
 	}

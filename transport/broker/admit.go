@@ -68,7 +68,7 @@ func (a *clientAuth) Check(c server.ClientAuthentication) bool {
 		access, err = a.doorman.Admit(opts.Token, signature, c.GetNonce())
 	}
 	if err != nil {
-		// Log: The process at `from` lacks the cluster's keys; compare them with `tandem registrar keys show`. A single
+		// Log: The process at `from` lacks the cluster's keys; compare them with `tandem keys show`. A single
 		// refusal is harmless while registrars start or stop.
 		a.log.Warn("client refused", slog.String("from", remoteAddr(c)), slog.String("name", opts.Name[:min(len(opts.Name), maxName)]), slog.String("reason", err.Error()))
 		return false
@@ -93,7 +93,7 @@ func (a routeAuth) Check(c server.ClientAuthentication) bool {
 		ok |= subtle.ConstantTimeCompare([]byte(password), []byte(c.GetOpts().Password))
 	}
 	if ok == 0 {
-		// Log: The registrar at `from` has other keys. Compare them with `tandem registrar keys show`.
+		// Log: The registrar at `from` has other keys. Compare them with `tandem keys show`.
 		a.log.Warn("broker refused: it does not have the keys of this one", slog.String("from", remoteAddr(c)))
 		return false
 	}

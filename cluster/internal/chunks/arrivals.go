@@ -100,7 +100,7 @@ func (c *class) next() *arrival {
 	l := c.turns[0]
 	v := l.first()
 	c.turns, l.hasATurn = slices.Delete(c.turns, 0, 1), false
-	l.waiting.Remove(v.place)
+	l.waiting.Remove(v.element)
 	l.add(1, v.size)
 	l.update() // Its next value waits behind those of other peers.
 	return v
@@ -108,14 +108,14 @@ func (c *class) next() *arrival {
 
 // An arrival is a value that was announced, and that its message has not claimed yet.
 type arrival struct {
-	from   Source
-	queue  *peerQueue
-	place  *list.Element // Its element in the queue, while it waits.
-	number uint64        // The sender's number for the value; later values have higher ones.
-	size   int           // The announced size in bytes.
-	state  state
-	asked  int    // How many bytes the sender is allowed to send so far.
-	value  []byte // The bytes received, with capacity for the rest.
+	from    Source
+	queue   *peerQueue
+	element *list.Element // Its element in the queue, while it waits.
+	number  uint64        // The sender's number for the value; later values have higher ones.
+	size    int           // The announced size in bytes.
+	state   state
+	asked   int    // How many bytes the sender is allowed to send so far.
+	value   []byte // The bytes received, with capacity for the rest.
 }
 
 // The states of an arrival.
@@ -143,8 +143,8 @@ func NewArrivals(limit int) *Arrivals {
 
 // find returns the value that the side from is sending, or nil.
 func (a *Arrivals) find(from Source) *arrival {
-	if p := a.peers[from.Node]; p != nil {
-		return p.all[from]
+	if r := a.peers[from.Node]; r != nil {
+		return r.all[from]
 	}
 	return nil
 }
@@ -168,58 +168,58 @@ func (a *Arrivals) Announce(from Source, number, size uint64) (refused bool, err
 	if a.waiting >= maxWaiting {
 		return false, fmt.Errorf("more than %d values were announced", maxWaiting)
 	}
-	p := a.peers[from.Node]
-	if p == nil {
-		p = &peer{all: make(map[Source]*arrival), small: peerQueue{class: &a.small}, large: peerQueue{class: &a.large}}
-		a.peers[from.Node] = p
+	r := a.peers[from.Node]
+	if r == nil {
+		r = &peer{all: make(map[Source]*arrival), small: peerQueue{class: &a.small}, large: peerQueue{class: &a.large}}
+		a.peers[from.Node] = r
 	}
-	v := &arrival{from: from, queue: &p.small, number: number, size: int(size)}
+	v := &arrival{from: from, queue: &r.small, number: number, size: int(size)}
 	if size > small {
-		v.queue = &p.large
+		v.queue = &r.large
 	}
-	p.all[from] = v
+	r.all[from] = v
 	a.waiting++
-	v.place = v.queue.waiting.PushBack(v)
+	v.element = v.queue.waiting.PushBack(v)
 	v.queue.update()
 	return false, nil
 }
 
-// A Place is room that is reserved for a value. The caller of Next allocates the memory, which may take a
+// A Reservation is room that is reserved for a value. The caller of Next allocates the memory, which may take a
 // while, and then calls Begin.
-type Place struct{ *arrival }
+type Reservation struct{ *arrival }
 
 // Size returns how many bytes the value has.
-func (p Place) Size() int { return p.size }
+func (r Reservation) Size() int { return r.size }
 
 // Node returns the node from which the value comes.
-func (p Place) Node() identity.UUID { return p.from.Node }
+func (r Reservation) Node() identity.UUID { return r.from.Node }
 
 // Next takes the next waiting value off its queue, small ones first, and reserves room for it within the memory
 // limits. ok is false if no value waits, or if the limits leave no room for the next one.
-func (a *Arrivals) Next() (p Place, ok bool) {
+func (a *Arrivals) Next() (r Reservation, ok bool) {
 	next := a.small.next()
 	if next == nil {
 		next = a.large.next()
 	}
 	if next == nil {
-		return Place{}, false
+		return Reservation{}, false
 	}
 	a.waiting--
 	next.state = begins
-	return Place{next}, true
+	return Reservation{next}, true
 }
 
 // Begin makes memory the buffer of a value, and returns the first Take message for its sender. ok is false if
 // the value was removed since Next. Only now is the room of such a value released, so a peer that keeps
 // replacing its value cannot make the node allocate memory for all of them at once.
-func (a *Arrivals) Begin(p Place, memory []byte) (answer actorcontext.Message, ok bool) {
-	if p.state != begins {
-		p.free()
-		a.tidy(p.from.Node)
+func (a *Arrivals) Begin(r Reservation, memory []byte) (answer actorcontext.Message, ok bool) {
+	if r.state != begins {
+		r.free()
+		a.tidy(r.from.Node)
 		return answer, false
 	}
-	p.state, p.value = taken, memory[:0:p.size]
-	return p.take(a.window()), true
+	r.state, r.value = taken, memory[:0:r.size]
+	return r.take(a.window()), true
 }
 
 // window returns how many bytes of each value may be in flight. It shrinks as more values are in transit.
@@ -270,12 +270,12 @@ func (v *arrival) free() {
 
 // tidy forgets a peer that has no values and no reserved room.
 func (a *Arrivals) tidy(node identity.UUID) {
-	if p := a.peers[node]; p != nil && len(p.all)+p.small.taking.values+p.large.taking.values == 0 {
+	if r := a.peers[node]; r != nil && len(r.all)+r.small.taking.values+r.large.taking.values == 0 {
 		delete(a.peers, node)
 	}
 }
 
-// remove forgets v, which may be nil, and releases its place in the queue or its room.
+// remove forgets v, which may be nil, and releases its element in the queue or its room.
 func (a *Arrivals) remove(v *arrival) {
 	if v == nil {
 		return
@@ -283,11 +283,11 @@ func (a *Arrivals) remove(v *arrival) {
 	switch v.state {
 	case waits:
 		a.waiting--
-		v.queue.waiting.Remove(v.place)
+		v.queue.waiting.Remove(v.element)
 		v.queue.update()
 	case taken:
 		v.free()
-	default: // Begin frees the place, or all of the value is there.
+	default: // Begin frees the reservation, or all of the value is there.
 	}
 	v.state, v.value = isGone, nil
 	delete(a.peers[v.from.Node].all, v.from)
@@ -316,14 +316,14 @@ func (a *Arrivals) Claim(from Source) (value []byte, ok bool) {
 
 // Has reports whether any value of a node is announced, in transit or unclaimed.
 func (a *Arrivals) Has(node identity.UUID) bool {
-	p := a.peers[node]
-	return p != nil && len(p.all) > 0
+	r := a.peers[node]
+	return r != nil && len(r.all) > 0
 }
 
 // Len returns how many values are announced, in transit or unclaimed.
 func (a *Arrivals) Len() (values int) {
-	for _, p := range a.peers {
-		values += len(p.all)
+	for _, r := range a.peers {
+		values += len(r.all)
 	}
 	return values
 }
@@ -331,11 +331,11 @@ func (a *Arrivals) Len() (values int) {
 // Lose forgets all values of a node, and returns the Refuse messages to send in case the node is alive. Their Size is
 // 0, which tells the sender that the value was lost, not too large.
 func (a *Arrivals) Lose(node identity.UUID) (answers []actorcontext.Message) {
-	p := a.peers[node]
-	if p == nil {
+	r := a.peers[node]
+	if r == nil {
 		return nil
 	}
-	for _, v := range p.all {
+	for _, v := range r.all {
 		answers = append(answers, v.answer(actorcontext.Refuse, 0))
 		a.remove(v)
 	}

@@ -35,8 +35,8 @@ func isEmpty(t *testing.T, a *Arrivals) {
 }
 
 // Any of very many waiting values can be withdrawn, and the others keep their order. If a withdrawal
-// searched the line, this would take minutes.
-func TestArrivals_withdrawnFromALongLine(t *testing.T) {
+// searched the queue, this would take minutes.
+func TestArrivals_withdrawnFromALongQueue(t *testing.T) {
 	const values, kept = 200_000, 1000 // Each thousandth is kept.
 	a := NewArrivals(small)
 	source := func(n int) Source { return Source{Context: identity.UUID{byte(n), byte(n >> 8), byte(n >> 16)}} }
@@ -273,19 +273,19 @@ func TestArrivals_olderOnesAreIgnored(t *testing.T) {
 
 // However often a node announces another value, there is memory for few at a time.
 func TestArrivals_memoryIsMadeForFew(t *testing.T) {
-	a, places := NewArrivals(10), []Place(nil)
+	a, reservations := NewArrivals(10), []Reservation(nil)
 	for number := range uint64(100) {
 		if refused, err := a.Announce(from(1), number, 10); refused || err != nil {
 			t.Fatal(refused, err)
 		}
 		if p, ok := a.Next(); ok {
-			places = append(places, p)
+			reservations = append(reservations, p)
 		}
 	}
-	if len(places) != 2 {
-		t.Errorf("memory was made for %d values, want 2", len(places))
+	if len(reservations) != 2 {
+		t.Errorf("memory was made for %d values, want 2", len(reservations))
 	}
-	for _, p := range places {
+	for _, p := range reservations {
 		a.Begin(p, make([]byte, 0, 10))
 	}
 	if len(begin(a)) != 1 {
@@ -372,7 +372,7 @@ func TestArrivals_peersTakeTurns(t *testing.T) {
 		}
 	}
 	var order []byte
-	var taken []Place
+	var taken []Reservation
 	for range 7 {
 		for p, ok := a.Next(); ok; p, ok = a.Next() {
 			order, taken = append(order, p.Node()[0]), append(taken, p)

@@ -83,7 +83,7 @@ func (s *Side) sendChunks(kind actorcontext.Kind, value []byte) (again <-chan st
 	msg := actorcontext.Message{Kind: actorcontext.Part, Seq: s.sending.Number()}
 	size := min(chunks.Size, s.host.maxPayload())
 	for part := s.sending.Next(size); len(part) > 0; part = s.sending.Next(size) {
-		if again, err = s.offerPart(&msg, part); again != nil || err != nil {
+		if again, err = s.trySendPart(&msg, part); again != nil || err != nil {
 			return again, err
 		}
 		s.sending.Sent(part)
@@ -107,7 +107,7 @@ func (s *Side) announceValue(kind actorcontext.Kind, value []byte) (again <-chan
 	if s.isOpening() {
 		msg.Target = s.Peer().UUID
 	}
-	again, err = s.offerPart(&msg, nil)
+	again, err = s.trySendPart(&msg, nil)
 	if again != nil || err != nil {
 		return again, err
 	}
@@ -115,9 +115,9 @@ func (s *Side) announceValue(kind actorcontext.Kind, value []byte) (again <-chan
 	return s.nextChange(), nil
 }
 
-// offerPart offers one message of a chunked transfer to the port. If the port is full, again is closed when it
+// trySendPart gives one message of a chunked transfer to the port. If the port is full, again is closed when it
 // is worth another try.
-func (s *Side) offerPart(msg *actorcontext.Message, part []byte) (again <-chan struct{}, err error) {
+func (s *Side) trySendPart(msg *actorcontext.Message, part []byte) (again <-chan struct{}, err error) {
 	var buf [256]byte
 	msg.Context, msg.From = s.ID(), s.Which()
 	return s.host.Port.Offer(s.Peer().Node.UUID, transport.Data, actorcontext.AppendHead(buf[:0], msg), part)

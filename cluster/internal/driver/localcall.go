@@ -41,7 +41,7 @@ type LocalCall struct {
 	// These fields are written with host.localCalls.mu held.
 	child    atomic.Pointer[Side] // nil until it expands.
 	result   []byte               // Once it has returned, this belongs to the caller.
-	place    int32                // Index in host.localCalls.all.
+	index    int32                // Index in host.localCalls.all.
 	returned atomic.Bool          // It has ended without sides.
 }
 
@@ -55,11 +55,11 @@ type localCalls struct {
 	channels sync.Pool
 }
 
-// remove takes c out in constant time, by moving the last call into its place. l.mu is held.
+// remove takes c out in constant time, by moving the last call to its index. l.mu is held.
 func (l *localCalls) remove(c *LocalCall) {
 	last := len(l.all) - 1
-	l.all[last].place = c.place
-	l.all[c.place], l.all[last] = l.all[last], nil
+	l.all[last].index = c.index
+	l.all[c.index], l.all[last] = l.all[last], nil
 	l.all = l.all[:last]
 }
 
@@ -85,7 +85,7 @@ func NewLocalCall(ctx context.Context, h *Host, o owner, e *Endpoint, t *mailbox
 		h.Count.Tasks.Add(-1)
 		return nil
 	}
-	c.place = int32(len(h.localCalls.all))
+	c.index = int32(len(h.localCalls.all))
 	h.localCalls.all = append(h.localCalls.all, c)
 	return c
 }

@@ -28,7 +28,7 @@ func (s *Side) Send(ctx context.Context, kind actorcontext.Kind, payload []byte)
 			s.withdraw(payload)
 			return context.Cause(ctx)
 		}
-		again, err := s.offer(kind, payload)
+		again, err := s.trySend(kind, payload)
 		if again == nil && err != nil {
 			s.withdraw(payload)
 		}
@@ -54,9 +54,9 @@ func (s *Side) CloseSend(ctx context.Context) error {
 	return err
 }
 
-// offer sends an ordered message if that is possible without waiting. If again is not nil, the caller must wait for
-// it and offer the same payload again. If both results are nil, the message is sent. s.mu must not be held.
-func (s *Side) offer(kind actorcontext.Kind, payload []byte) (again <-chan struct{}, err error) {
+// trySend sends an ordered message if that is possible without waiting. If again is not nil, the caller must wait for
+// it and try the same payload again. If both results are nil, the message is sent. s.mu must not be held.
+func (s *Side) trySend(kind actorcontext.Kind, payload []byte) (again <-chan struct{}, err error) {
 	msg := actorcontext.Message{Kind: kind, From: s.Which(), Context: s.ID()}
 	s.mu.Lock()
 	msg.Seq, err = s.m.MaySend(kind)

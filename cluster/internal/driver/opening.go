@@ -39,13 +39,13 @@ func (s *Side) Opening(ctx context.Context, kind actorcontext.Kind, arg []byte, 
 	return msg
 }
 
-// An Offer gives the message that opens a context to the port. If the port is full, room is closed when
+// A SendFunc gives the message that opens a context to the port. If the port is full, room is closed when
 // it is worth another try.
-type Offer func() (room <-chan struct{}, err error)
+type SendFunc func() (room <-chan struct{}, err error)
 
-// OpenChunked sends the argument in msg in chunks, and then msg itself, which opens the context. offer sends msg. If
+// OpenChunked sends the argument in msg in chunks, and then msg itself, which opens the context, with send. If
 // OpenChunked returns an error, the context was not opened.
-func (s *Side) OpenChunked(ctx context.Context, msg *actorcontext.Message, offer Offer) error {
+func (s *Side) OpenChunked(ctx context.Context, msg *actorcontext.Message, send SendFunc) error {
 	arg := msg.Payload
 	defer s.withdraw(arg) // This does nothing once the transfer is complete.
 	return s.retryOpening(ctx, func() (again <-chan struct{}, err error) {
@@ -53,7 +53,7 @@ func (s *Side) OpenChunked(ctx context.Context, msg *actorcontext.Message, offer
 			return again, err
 		}
 		msg.Ahead, msg.Payload = true, nil
-		if again, err = offerAnew(ctx, msg, offer); again == nil && err == nil {
+		if again, err = trySendAnew(ctx, msg, send); again == nil && err == nil {
 			s.endChunked()
 		}
 		return again, err
@@ -63,7 +63,7 @@ func (s *Side) OpenChunked(ctx context.Context, msg *actorcontext.Message, offer
 // OpenInTurn sends msg, which opens the context, when the port has room for it. turn has room for one
 // token. Only the opener whose token is in it waits for the port, so openers keep their order and a
 // little room does not wake them all.
-func (s *Side) OpenInTurn(ctx context.Context, turn chan struct{}, msg *actorcontext.Message, offer Offer) error {
+func (s *Side) OpenInTurn(ctx context.Context, turn chan struct{}, msg *actorcontext.Message, send SendFunc) error {
 	for {
 		s.mu.Lock()
 		cause, changed := s.m.Cause(), s.nextChange()
@@ -75,7 +75,7 @@ func (s *Side) OpenInTurn(ctx context.Context, turn chan struct{}, msg *actorcon
 		select {
 		case turn <- struct{}{}:
 			defer func() { <-turn }()
-			return s.retryOpening(ctx, func() (<-chan struct{}, error) { return offerAnew(ctx, msg, offer) })
+			return s.retryOpening(ctx, func() (<-chan struct{}, error) { return trySendAnew(ctx, msg, send) })
 		case <-changed:
 		case <-ctx.Done():
 			return context.Cause(ctx)
@@ -83,11 +83,11 @@ func (s *Side) OpenInTurn(ctx context.Context, turn chan struct{}, msg *actorcon
 	}
 }
 
-// offerAnew offers an opening that has waited, after updating its timeout and time of sending. If the port is full,
-// it drops the port's ErrBusy, because this opener can wait for room.
-func offerAnew(ctx context.Context, msg *actorcontext.Message, offer Offer) (room <-chan struct{}, err error) {
+// trySendAnew tries to send an opening that has waited, after updating its timeout and time of sending. If the port is
+// full, it drops the port's ErrBusy, because this opener can wait for room.
+func trySendAnew(ctx context.Context, msg *actorcontext.Message, send SendFunc) (room <-chan struct{}, err error) {
 	msg.Timeout, msg.Seq = remaining(ctx), uint64(time.Now().UnixMilli())
-	if room, err = offer(); room != nil {
+	if room, err = send(); room != nil {
 		return room, nil
 	}
 	return nil, err

@@ -46,7 +46,7 @@ func source(from identity.UUID, msg *actorcontext.Message) chunks.Source {
 }
 
 // handleChunkMessage applies an Announce, Withdraw or Part message. It returns an error if the message breaks the
-// protocol. A withdrawn value is dropped in two places: its side may have postponed it, or it may be among the
+// protocol. A withdrawn value is dropped at two points: its side may have postponed it, or it may be among the
 // arrivals, where it leaves room for others.
 func (n *Node) handleChunkMessage(from identity.UUID, msg *actorcontext.Message) error {
 	switch msg.Kind {
@@ -148,16 +148,16 @@ func (l *Link) expect(from chunks.Source, msg *actorcontext.Message) (refused bo
 func (n *Node) takeValues() {
 	for {
 		n.arrivals.mu.Lock()
-		place, ok := n.arrivals.Next()
+		reserved, ok := n.arrivals.Next()
 		n.arrivals.mu.Unlock()
 		if !ok {
 			return
 		}
-		if place.Size() <= chunks.Window {
-			n.takeValue(place)
+		if reserved.Size() <= chunks.Window {
+			n.takeValue(reserved)
 		} else {
 			n.workers.running.Go(func() {
-				if !n.takeValue(place) { // Its room is free again.
+				if !n.takeValue(reserved) { // Its room is free again.
 					n.takeValues()
 				}
 			})
@@ -166,14 +166,14 @@ func (n *Node) takeValues() {
 }
 
 // takeValue allocates memory for a value and requests its chunks. It reports false if the value was withdrawn, replaced
-// or lost meanwhile. The room that place has reserved is then free.
-func (n *Node) takeValue(place chunks.Place) bool {
-	memory := make([]byte, 0, place.Size())
+// or lost meanwhile. The reserved room is then free.
+func (n *Node) takeValue(reserved chunks.Reservation) bool {
+	memory := make([]byte, 0, reserved.Size())
 	n.arrivals.mu.Lock()
-	answer, ok := n.arrivals.Begin(place, memory)
+	answer, ok := n.arrivals.Begin(reserved, memory)
 	n.arrivals.mu.Unlock()
 	if ok {
-		n.SendControl(place.Node(), &answer)
+		n.SendControl(reserved.Node(), &answer)
 	}
 	return ok
 }
@@ -238,7 +238,7 @@ func (n *Node) beginChunked(ctx context.Context, l *Link, s *driver.Side, msg *a
 	if err != nil {
 		return err
 	}
-	if err = s.OpenChunked(ctx, msg, func() (<-chan struct{}, error) { return n.offerControl(l.id.UUID, msg) }); err != nil {
+	if err = s.OpenChunked(ctx, msg, func() (<-chan struct{}, error) { return n.trySendControl(l.id.UUID, msg) }); err != nil {
 		l.remove(s)
 	}
 	return err

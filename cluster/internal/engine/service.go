@@ -13,9 +13,9 @@ func ServiceID(node identity.NodeID, name string) identity.ActorID {
 	return identity.ActorID{Name: name, UUID: identity.UUID(sum[:]), Node: node}
 }
 
-// Offer starts a service: an actor that is not registered, and that other nodes address by [ServiceID]. See
+// Provide starts a service: an actor that is not registered, and that other nodes address by [ServiceID]. See
 // Node.Offer of package cluster.
-func (n *Node) Offer(name string, endpoints []driver.Endpoint) error {
+func (n *Node) Provide(name string, endpoints []driver.Endpoint) error {
 	a := n.NewActor(name, "")
 	a.ID, a.isService = ServiceID(n.ID.Node, name), true
 	return n.Enter(a, endpoints, nil) // Unlike Spawn, it does not call Announce.

@@ -271,7 +271,7 @@ func (t *Term) adopt(a *Actor) error {
 	if t.ctx.Err() != nil {
 		return context.Cause(t.ctx)
 	}
-	a.place, t.actors = int32(len(t.actors)), append(t.actors, a)
+	a.termIndex, t.actors = int32(len(t.actors)), append(t.actors, a)
 	guardAll(a)
 	return nil
 }
@@ -283,9 +283,9 @@ func (t *Term) forget(a *Actor) {
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if last := len(t.actors) - 1; int(a.place) <= last && t.actors[a.place] == a {
-		t.actors[last].place = a.place
-		t.actors[a.place] = t.actors[last]
+	if last := len(t.actors) - 1; int(a.termIndex) <= last && t.actors[a.termIndex] == a {
+		t.actors[last].termIndex = a.termIndex
+		t.actors[a.termIndex] = t.actors[last]
 		t.actors[last], t.actors = nil, t.actors[:last]
 	}
 }

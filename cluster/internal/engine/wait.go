@@ -105,7 +105,7 @@ func (n *Node) openMonitor() {
 	n.ends.closed = make(chan struct{})
 	n.monitor = n.NewActor(n.ID.Name, "")
 	n.monitor.isService = true
-	n.monitor.grace.Init(&n.Terms, nil)
+	n.monitor.grace.Init(&n.EndLimits, nil)
 	n.monitor.endpoints = []driver.Endpoint{{Name: observe.WaitEndpoint, Func: n.serveWait}, {Name: observe.HolderEndpoint, Func: n.serveHolder}}
 }
 

@@ -18,8 +18,8 @@ const (
 	maxPause   = 250 * time.Millisecond // It also limits the wait for calls that are on their way to an earlier actor.
 )
 
-// A lineKey identifies a line. Each owner has its own, because one name may lead owners to different entities.
-type lineKey struct{ name, owner string }
+// A sequencerKey identifies a sequencer. Each owner has its own, because one name may lead owners to different entities.
+type sequencerKey struct{ name, owner string }
 
 // A Try sends a call to an actor and waits for its end. It reports whether the actor has ended or moves, and has run
 // nothing. Unless sent is nil, later calls wait until it is called or Try returns.
@@ -30,17 +30,17 @@ func (r *Router) Follow(ctx context.Context, route *Route, try Try) error {
 	if route.Err != nil {
 		return route.Err
 	}
-	s := search{Router: r, node: r.Host.node, asked: route, route: route, ticket: ticket{number: r.calls.Add(1)}}
-	s.key = lineKey{route.Name, spread.OwnerOf(s.node.Caller(ctx).Name)}
+	s := search{Router: r, node: r.Host.node, asked: route, route: route, call: orderedCall{number: r.calls.Add(1)}}
+	s.key = sequencerKey{route.Name, spread.OwnerOf(s.node.Caller(ctx).Name)}
 	s.reroute()
-	s.enterLine()
-	defer s.leaveLine()
+	s.enterSequencer()
+	defer s.leaveSequencer()
 	var obstacle error
 	for pause := time.Duration(0); ; pause = min(max(2*pause, firstPause), maxPause) {
 		if pause > 0 {
 			s.isRepeat = true
-			s.step(func(l *line) *ticket { return l.search(&s.ticket) })
-			_ = sleep.For(ctx, pause/2+rand.N(pause/2)) // The next line looks at ctx.
+			s.step(func(q *sequencer) *orderedCall { return q.search(&s.call) })
+			_ = sleep.For(ctx, pause/2+rand.N(pause/2)) // The next statement looks at ctx.
 		}
 		// The obstacle is only text: an endpoint that returns this error must not seem to refuse its own call.
 		switch {
@@ -70,15 +70,15 @@ func (r *Router) Follow(ctx context.Context, route *Route, try Try) error {
 
 // next returns the arguments for the next [Try], when it is the turn of this call.
 func (s *search) next(ctx context.Context) (id identity.ActorID, sent func(), err error) {
-	t := &s.ticket
+	c := &s.call
 	id, isKnown := s.known(ctx)
 	hasPassed := false
-	s.step(func(l *line) *ticket {
-		if hasPassed = isKnown && l.pass(t, id); hasPassed {
+	s.step(func(q *sequencer) *orderedCall {
+		if hasPassed = isKnown && q.pass(c, id); hasPassed {
 			return nil
 		}
-		t.wake = make(chan struct{}, 1)
-		return l.search(t)
+		c.wake = make(chan struct{}, 1)
+		return q.search(c)
 	})
 	if hasPassed {
 		return id, nil, nil
@@ -88,56 +88,56 @@ func (s *search) next(ctx context.Context) (id identity.ActorID, sent func(), er
 			return id, nil, err
 		}
 	}
-	s.step(func(l *line) *ticket { return l.ready(t, id) })
+	s.step(func(q *sequencer) *orderedCall { return q.ready(c, id) })
 	timeout := time.NewTimer(maxPause)
 	defer timeout.Stop()
 	select {
-	case <-t.wake:
+	case <-c.wake:
 	case <-timeout.C:
 	case <-ctx.Done():
 		return id, nil, context.Cause(ctx)
 	}
 	err = errors.New("earlier calls still wait for it")
-	s.step(func(l *line) *ticket {
-		l.insist(t)
-		if t.isCalled {
-			id, err = t.found, nil
+	s.step(func(q *sequencer) *orderedCall {
+		q.insist(c)
+		if c.isReleased {
+			id, err = c.found, nil
 		}
 		return nil
 	})
-	return id, func() { s.step(func(l *line) *ticket { return l.sent(t) }) }, err
+	return id, func() { s.step(func(q *sequencer) *orderedCall { return q.sent(c) }) }, err
 }
 
-// step changes the line, and wakes the ticket that f returns.
-func (s *search) step(f func(*line) *ticket) {
+// step changes the sequencer, and wakes the call that f returns.
+func (s *search) step(f func(*sequencer) *orderedCall) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if called := f(s.line); called != nil {
+	if released := f(s.sequencer); released != nil {
 		select {
-		case called.wake <- struct{}{}:
+		case released.wake <- struct{}{}:
 		default:
 		}
 	}
 }
 
-func (s *search) enterLine() {
+func (s *search) enterSequencer() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.line = s.lines[s.key]; s.line == nil {
-		s.line = new(line)
-		if s.lines == nil {
-			s.lines = make(map[lineKey]*line)
+	if s.sequencer = s.sequencers[s.key]; s.sequencer == nil {
+		s.sequencer = new(sequencer)
+		if s.sequencers == nil {
+			s.sequencers = make(map[sequencerKey]*sequencer)
 		}
-		s.lines[s.key] = s.line
+		s.sequencers[s.key] = s.sequencer
 	}
-	s.line.users++
+	s.sequencer.users++
 }
 
-func (s *search) leaveLine() {
-	s.step(func(l *line) *ticket {
-		if l.users--; l.users == 0 {
-			delete(s.lines, s.key)
+func (s *search) leaveSequencer() {
+	s.step(func(q *sequencer) *orderedCall {
+		if q.users--; q.users == 0 {
+			delete(s.sequencers, s.key)
 		}
-		return l.leave(&s.ticket)
+		return q.leave(&s.call)
 	})
 }

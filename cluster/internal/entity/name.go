@@ -7,7 +7,7 @@
 // Asking a host has no effect but the start, so the router repeats it after any failure. It repeats a call only if the
 // actor's node has refused it.
 //
-// follow.go and line.go keep calls in order, and router.go and owners.go find their actor. host.go and start.go answer
+// follow.go and sequencer.go keep calls in order, and router.go and owners.go find their actor. host.go and start.go answer
 // routers, and entity.go runs an entity. room.go keeps a kind within its limit, share.go divides that limit
 // among owners, and move.go evens out the hosts.
 //

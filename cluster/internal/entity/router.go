@@ -22,8 +22,8 @@ import (
 )
 
 const (
-	maxPlaces   = 1 << 16          // How many entities of other nodes a router remembers.
-	hostTimeout = 30 * time.Second // How long a call waits for a host after the last one has gone.
+	maxLocations = 1 << 16          // How many entities of other nodes a router remembers.
+	hostTimeout  = 30 * time.Second // How long a call waits for a host after the last one has gone.
 )
 
 // A Router finds the actors behind routes, for the callers of one node.
@@ -31,14 +31,14 @@ type Router struct {
 	Host  *Host // That of the same node.
 	calls atomic.Uint64
 
-	mu     sync.Mutex         // Guards what follows, and the lines.
-	places map[string]place   // By the name of the entity.
-	lines  map[lineKey]*line  // While calls use them.
-	kinds  map[string]keyRule // Has the kinds that have had a host.
+	mu         sync.Mutex                  // Guards what follows, and the sequencers.
+	locations  map[string]location         // By the name of the entity.
+	sequencers map[sequencerKey]*sequencer // While calls use them.
+	kinds      map[string]keyRule          // Has the kinds that have had a host.
 }
 
-// A place is where an entity ran when it was last asked for.
-type place struct {
+// A location is where an entity ran when it was last asked for.
+type location struct {
 	actor    identity.ActorID
 	isAtHost bool // A host has named the actor. Otherwise the registry has.
 }
@@ -60,16 +60,16 @@ func (NoHost) Unwrap() error { return fault.ErrNotFound }
 // A search is the state of one call of [Router.Follow].
 type search struct {
 	*Router
-	node     *engine.Node
-	asked    *Route // As the caller has given it.
-	route    *Route // That of the caller's owner, if each has its own keys.
-	key      lineKey
-	line     *line
-	ticket   ticket
-	isRepeat bool      // Caches are not to be trusted.
-	unvoted  int       // How many answers have said that no registrar votes.
-	lacking  int       // How many hosts have lacked the endpoint for the route, in the last round.
-	unhosted time.Time // Since when the kind has no host, or zero.
+	node      *engine.Node
+	asked     *Route // As the caller has given it.
+	route     *Route // That of the caller's owner, if each has its own keys.
+	key       sequencerKey
+	sequencer *sequencer
+	call      orderedCall
+	isRepeat  bool      // Caches are not to be trusted.
+	unvoted   int       // How many answers have said that no registrar votes.
+	lacking   int       // How many hosts have lacked the endpoint for the route, in the last round.
+	unhosted  time.Time // Since when the kind has no host, or zero.
 
 	refusers []identity.NodeID // The nodes whose Serve has refused the key.
 	refusal  error             // The error of the first of them.
@@ -122,7 +122,7 @@ func (s *search) resolve(ctx context.Context) (id identity.ActorID, err error) {
 // not be repeated. A node that drains leaves the registry some time before it stops answering.
 func (s *search) recall(ctx context.Context) (id identity.ActorID, ok bool) {
 	s.mu.Lock()
-	p, ok := s.places[s.route.Name]
+	p, ok := s.locations[s.route.Name]
 	s.mu.Unlock()
 	if !ok || s.isRepeat || !s.node.HasHeard(p.actor.Node) {
 		return id, false
@@ -136,22 +136,22 @@ func (s *search) recall(ctx context.Context) (id identity.ActorID, ok bool) {
 }
 
 // remember notes where the entity runs, and returns its actor. At the limit, it forgets some other entity.
-func (s *search) remember(p place) identity.ActorID {
+func (s *search) remember(p location) identity.ActorID {
 	if p.actor.Node == s.node.ID.Node {
 		return p.actor
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.places == nil {
-		s.places = make(map[string]place)
+	if s.locations == nil {
+		s.locations = make(map[string]location)
 	}
-	for name := range s.places {
-		if len(s.places) < maxPlaces {
+	for name := range s.locations {
+		if len(s.locations) < maxLocations {
 			break
 		}
-		delete(s.places, name)
+		delete(s.locations, name)
 	}
-	s.places[s.route.Name] = p
+	s.locations[s.route.Name] = p
 	return p.actor
 }
 
@@ -255,10 +255,10 @@ var errRefused = errors.New("a node has refused to start it")
 func (s *search) use(ctx context.Context, a answer) (id identity.ActorID, err error) {
 	switch a.Verdict {
 	case running:
-		return s.remember(place{a.Actor, true}), nil
+		return s.remember(location{a.Actor, true}), nil
 	case held: // The holder is no host: it drains, is gone, or has the kind without an Allow.
 		if id, err = s.node.Registry.Find(ctx, s.route.Name); err == nil {
-			return s.remember(place{actor: id}), nil
+			return s.remember(location{actor: id}), nil
 		}
 	case failed:
 		failure, bad := s.node.Unmarshal(a.Failure, a.Actor)
@@ -282,7 +282,7 @@ func (s *search) use(ctx context.Context, a answer) (id identity.ActorID, err er
 func (s *search) withoutHost(ctx context.Context, hosts []identity.ActorID, obstacle error) (identity.ActorID, error) {
 	id, err := s.node.Registry.Find(ctx, s.route.Name)
 	if err == nil {
-		return s.remember(place{actor: id}), nil
+		return s.remember(location{actor: id}), nil
 	}
 	isHost := slices.ContainsFunc(hosts, func(h identity.ActorID) bool { return h.Node == s.node.ID.Node })
 	if !isHost || !s.node.IsDraining() || engine.TermOf(ctx) == nil && !s.node.IsWorking() {

@@ -61,7 +61,7 @@ type User interface {
 
 // A waiter is the state of a turn that did not begin at once. The mutex of its box guards it.
 type waiter struct {
-	place    *list.Element // nil once the turn has left the queue.
+	element  *list.Element // nil once the turn has left the queue.
 	since    time.Time
 	deadline time.Time
 	refusal  error         // Why the turn will not begin.
@@ -132,7 +132,7 @@ func (b *Box) join(t *Turn) {
 	if b.queue == nil {
 		b.queue = &queue{timer: time.AfterFunc(timeout, b.expire)}
 	}
-	*t.waiter = waiter{place: b.queue.turns.PushBack(t), since: now, deadline: now.Add(timeout), wake: make(chan struct{}, 1)}
+	*t.waiter = waiter{element: b.queue.turns.PushBack(t), since: now, deadline: now.Add(timeout), wake: make(chan struct{}, 1)}
 }
 
 // refusal returns why t may not wait, or nil. b.mu is held.
@@ -172,8 +172,8 @@ func (b *Box) oldest() *Turn { return b.queue.turns.Front().Value.(*Turn) }
 // dequeue takes t out of the queue and wakes it. refusal is nil if t begins. b.mu is held.
 func (b *Box) dequeue(t *Turn, refusal error) {
 	w := t.waiter
-	b.queue.turns.Remove(w.place)
-	w.place, w.refusal = nil, refusal
+	b.queue.turns.Remove(w.element)
+	w.element, w.refusal = nil, refusal
 	w.signal()
 	if b.queue.len() == 0 {
 		b.queue.timer.Stop()
@@ -201,7 +201,7 @@ func (b *Box) leave(t *Turn) {
 			b.holder = b.oldest()
 			b.dequeue(b.holder, nil)
 		}
-	case t.waiter != nil && t.waiter.place != nil:
+	case t.waiter != nil && t.waiter.element != nil:
 		b.dequeue(t, nil)
 	}
 }

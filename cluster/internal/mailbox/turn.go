@@ -49,7 +49,7 @@ func New(b *Box, up *Turn, a Actor, caller *identity.ActorID, name string) *Turn
 	return t
 }
 
-// Join takes a place in the queue. It does not block. The caller must have Run called, which also reports a refusal.
+// Join enters the queue. It does not block. The caller must have Run called, which also reports a refusal.
 // t may be nil.
 func (t *Turn) Join() {
 	if t != nil && t.box != nil {
@@ -135,7 +135,7 @@ func (t *Turn) await() error {
 	}
 	for {
 		t.box.mu.Lock()
-		isQueued, refusal := w.place != nil, w.refusal
+		isQueued, refusal := w.element != nil, w.refusal
 		t.box.mu.Unlock()
 		switch {
 		case !isQueued:

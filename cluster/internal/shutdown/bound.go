@@ -12,22 +12,22 @@ import (
 // task gets CancelGrace more than that task. So if a task ignores its cancel, its direct waiter abandons it in
 // time, and is not abandoned in turn.
 type Bound struct {
-	terms *Terms
-	needs atomic.Int64        // The current bound, as a time.Duration. It only grows.
-	above func(time.Duration) // Tells whatever waits for this one that the bound has grown. It may be nil.
+	limits *Limits
+	needs  atomic.Int64        // The current bound, as a time.Duration. It only grows.
+	above  func(time.Duration) // Tells whatever waits for this one that the bound has grown. It may be nil.
 }
 
-// Terms are the limits that all ends on a node have in common.
-type Terms struct {
+// Limits say how long anything on a node may take to end.
+type Limits struct {
 	Hard  <-chan struct{} // Closed when all grace periods are cut short.
 	Grace time.Duration   // For a canceled task: CancelGrace.
 	More  time.Duration   // Extra time for a waiter to report for whom it waited: a Heartbeat.
 }
 
-// Init sets the bound to t.Grace. above, which may be nil, is called whenever the bound grows.
-func (b *Bound) Init(t *Terms, above func(time.Duration)) {
-	b.terms, b.above = t, above
-	b.Raise(t.Grace)
+// Init sets the bound to l.Grace. above, which may be nil, is called whenever the bound grows.
+func (b *Bound) Init(l *Limits, above func(time.Duration)) {
+	b.limits, b.above = l, above
+	b.Raise(l.Grace)
 }
 
 // Get returns the current bound.
@@ -41,23 +41,23 @@ func (b *Bound) Raise(d time.Duration) {
 }
 
 // Hold raises the bound so that it covers waiting for something that may take d to end.
-func (b *Bound) Hold(d time.Duration) { b.Raise(d + b.terms.Grace) }
+func (b *Bound) Hold(d time.Duration) { b.Raise(d + b.limits.Grace) }
 
 // Wait waits until ended is closed. It returns false if the bound, which may grow meanwhile, passes first, or if
-// Terms.Hard is closed. The bound counts from the call, and Wait adds Terms.More to it.
+// Limits.Hard is closed. The bound counts from the call, and Wait adds Limits.More to it.
 func (b *Bound) Wait(ended <-chan struct{}) bool {
 	for since := time.Now(); ; {
-		timer := time.NewTimer(time.Until(since.Add(b.Get() + b.terms.More)))
+		timer := time.NewTimer(time.Until(since.Add(b.Get() + b.limits.More)))
 		select {
 		case <-ended:
 			timer.Stop()
 			return true
 		case now := <-timer.C:
 			// If the bound has grown since the timer was set, wait for the rest.
-			if now.Sub(since) >= b.Get()+b.terms.More {
+			if now.Sub(since) >= b.Get()+b.limits.More {
 				return false
 			}
-		case <-b.terms.Hard:
+		case <-b.limits.Hard:
 			timer.Stop()
 			return false
 		}

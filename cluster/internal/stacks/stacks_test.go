@@ -12,7 +12,7 @@ func wait(up *sync.WaitGroup, release <-chan struct{}) {
 	<-release
 }
 
-// J-22: each of those who wait at the same place is found by its mark, and not
+// J-22: each of those who wait at the same point is found by its mark, and not
 // what it has started.
 func TestFind_J22_findsTheMarked(t *testing.T) {
 	var up, over sync.WaitGroup

@@ -70,8 +70,8 @@ type attempt struct {
 // A ballot is the state of a term at one voter.
 type ballot struct {
 	peer    *peer
-	sent    *grant // The session to which the claim was last sent, or nil.
-	granted *grant // The session that has the name, or nil.
+	sent    *grant // The grant under which the claim was last sent, or nil.
+	granted *grant // The grant that has the name, or nil.
 	refused bool
 }
 
@@ -82,7 +82,7 @@ func newHolder(node identity.NodeID, lease, margin time.Duration) *holder {
 	}
 }
 
-// round returns how often sessions are renewed, and how long an answer may take.
+// round returns how often grants are renewed, and how long an answer may take.
 func (h *holder) round() time.Duration { return min(h.lease, Default) / 10 }
 
 // take begins an attempt to get name. It returns nil if this node already has a term of that name.
@@ -90,7 +90,7 @@ func (h *holder) take(now time.Duration, name string, waits bool) *term {
 	if h.terms[name] != nil {
 		return nil
 	}
-	// Three rounds allow for finding the voters, opening sessions, and the claim.
+	// Three rounds allow for finding the voters, getting their grants, and the claim.
 	t := &term{name: name, waits: waits, ballots: make([]ballot, 0, len(h.peers)), attempt: &attempt{begun: now, deadline: now + 3*h.round()}}
 	h.terms[name] = t
 	h.taking[t] = struct{}{}
@@ -117,7 +117,7 @@ func (h *holder) remove(t *term, why string) {
 	delete(h.terms, t.name)
 	delete(h.taking, t)
 	for _, b := range t.ballots {
-		if b.sent != nil && b.sent == b.peer.session {
+		if b.sent != nil && b.sent == b.peer.grant {
 			b.peer.drops = append(b.peer.drops, drop{t.name, t.fence, why})
 		}
 	}
@@ -157,7 +157,7 @@ func (h *holder) peerOf(now time.Duration, a *answer) *peer {
 func (h *holder) count(now time.Duration, t *term, p *peer, against *vote) {
 	b := t.ballot(p)
 	if b.refused = against != nil; !b.refused {
-		b.granted = p.session
+		b.granted = p.grant
 	} else if t.state == holding {
 		p.later = append(p.later, t)
 	}
@@ -214,7 +214,7 @@ func (t *term) ballot(p *peer) *ballot {
 func (h *holder) tick(now time.Duration) {
 	h.expire(now)
 	h.giveUp(now)
-	// By then, nothing runs that relies on the sessions of a voter.
+	// By then, nothing runs that relies on the grants of a voter.
 	h.peers = slices.DeleteFunc(h.peers, func(p *peer) bool {
 		p.isForgotten = now-p.heard > 2*(h.lease+h.margin)
 		return p.isForgotten

@@ -11,12 +11,12 @@ func TestHolder_aDeadVotersOldGroupEndsNoLease(t *testing.T) {
 	old, current := []string{"r1", "r2", "r3", "r4"}, []string{"r2", "r3", "r4"}
 	h, held := new(holder), &term{state: holding}
 	for _, name := range old {
-		p := &peer{name: name, voters: 3, size: 3, members: current, session: &grant{until: time.Minute}}
+		p := &peer{name: name, voters: 3, size: 3, members: current, grant: &grant{until: time.Minute}}
 		if name == "r1" || name == "r2" {
-			p = &peer{name: name, voters: 4, size: 4, members: old, session: &grant{until: time.Second}, isSilent: true}
+			p = &peer{name: name, voters: 4, size: 4, members: old, grant: &grant{until: time.Second}, isSilent: true}
 		}
 		h.peers = append(h.peers, p)
-		held.ballots = append(held.ballots, ballot{peer: p, granted: p.session})
+		held.ballots = append(held.ballots, ballot{peer: p, granted: p.grant})
 	}
 	if until := h.extend(held); until != time.Minute {
 		t.Errorf("the lease lasts until %v, although two of three voters have renewed it until %v", until, time.Minute)

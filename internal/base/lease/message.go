@@ -33,7 +33,7 @@ type request struct {
 	Node   identity.NodeID `cbor:"1,keyasint"`
 	Voter  string          `cbor:"2,keyasint,omitempty"`
 	Seq    uint64          `cbor:"3,keyasint,omitempty"` // Voters ignore a request that a later one has overtaken.
-	Epoch  uint64          `cbor:"4,keyasint,omitempty"` // The session. If the voter has another, it begins a new one.
+	Epoch  uint64          `cbor:"4,keyasint,omitempty"` // Identifies the grant. If the voter has another, it begins a new one.
 	Lease  time.Duration   `cbor:"5,keyasint,omitempty"`
 	Margin time.Duration   `cbor:"6,keyasint,omitempty"`
 	Drops  []drop          `cbor:"7,keyasint,omitempty"` // The voter applies them before the claims.
@@ -68,7 +68,7 @@ type answer struct {
 	Voters  int           `cbor:"2,keyasint,omitempty"` // How many are configured or alive; zero if it was not told. Earlier releases send no Size.
 	Problem string        `cbor:"3,keyasint,omitempty"` // Why this registrar grants no new names.
 	Seq     uint64        `cbor:"4,keyasint,omitempty"`
-	Epoch   uint64        `cbor:"5,keyasint,omitempty"` // If not the request's, the session is new and empty.
+	Epoch   uint64        `cbor:"5,keyasint,omitempty"` // If not the request's, the grant is new and empty.
 	Lease   time.Duration `cbor:"6,keyasint,omitempty"` // It may be shorter than was asked.
 	High    uint64        `cbor:"7,keyasint,omitempty"` // A new claim needs a higher fencing number.
 	Refused map[int]vote  `cbor:"8,keyasint,omitempty"` // By the index of the claim. The others are granted.

@@ -13,13 +13,13 @@ type peer struct {
 	size    int      // See answer.
 	members []string // See answer.
 	reading
-	session *grant // nil before the first answer.
+	grant *grant // nil before the first answer.
 
 	heard       time.Duration
 	isSilent    bool // The last request has timed out. Until it answers, the voter gets no claims.
 	isForgotten bool // The holder no longer has this peer.
 
-	todo  []*term // Terms that the session lacks.
+	todo  []*term // Terms that the grant lacks.
 	later []*term // Terms that the voter has refused although the node holds them.
 	drops []drop  // Drops that the voter has not confirmed.
 
@@ -30,22 +30,22 @@ type peer struct {
 	dropped int           // How many of drops it has.
 }
 
-// A grant is a voter's session, as the holder sees it. It outlives a restart of the voter, which keeps the session's
+// A grant is the holder's view of its [lessee] at a voter. It outlives a restart of the voter, which keeps the lessee's
 // promises by waiting.
 type grant struct {
 	epoch uint64
 	until time.Duration
 }
 
-// isAnswering reports whether the voter has a session, and has answered the last request in time.
-func (p *peer) isAnswering() bool { return p.session != nil && !p.isSilent }
+// isAnswering reports whether the voter has made a grant, and has answered the last request in time.
+func (p *peer) isAnswering() bool { return p.grant != nil && !p.isSilent }
 
 // next returns when the next request is due.
 func (p *peer) next(h *holder) time.Duration {
 	switch {
 	case len(h.terms) == 0 && len(p.drops) == 0:
 		return never
-	case p.seq == 0 && (p.session == nil || len(p.todo) > 0 || len(p.drops) > 0):
+	case p.seq == 0 && (p.grant == nil || len(p.todo) > 0 || len(p.drops) > 0):
 		return 0
 	}
 	return p.sent + h.round()
@@ -67,10 +67,10 @@ func (p *peer) send(h *holder, now time.Duration) request {
 	p.claims = nil
 	p.dropped = min(len(p.drops), maxBatch)
 	r := request{Node: h.node, Voter: p.name, Seq: p.seq, Lease: h.lease, Margin: h.margin, Drops: slices.Clone(p.drops[:p.dropped])}
-	if p.session == nil {
+	if p.grant == nil {
 		return r
 	}
-	r.Epoch = p.session.epoch
+	r.Epoch = p.grant.epoch
 	// No claim overtakes a drop, which might be for the same name and number.
 	for !p.isSilent && len(p.todo) > 0 && len(p.drops)+len(p.claims) < maxBatch {
 		t := p.todo[0]
@@ -78,7 +78,7 @@ func (p *peer) send(h *holder, now time.Duration) request {
 		if t.state > holding {
 			continue
 		}
-		t.ballot(p).sent = p.session
+		t.ballot(p).sent = p.grant
 		p.claims, r.Claims = append(p.claims, t), append(r.Claims, claim{t.name, t.fence, t.state == holding, t.waits})
 	}
 	return r
@@ -96,8 +96,8 @@ func (p *peer) receive(h *holder, now time.Duration, a *answer) {
 	p.isSilent = false
 	p.reading = read(p.sent, now, a)
 	until := p.sent + min(a.Lease, h.lease)
-	if p.session == nil || p.session.epoch != a.Epoch {
-		p.session = &grant{a.Epoch, until}
+	if p.grant == nil || p.grant.epoch != a.Epoch {
+		p.grant = &grant{a.Epoch, until}
 		p.todo = nil
 		p.later = nil
 		p.drops = nil
@@ -108,7 +108,7 @@ func (p *peer) receive(h *holder, now time.Duration, a *answer) {
 		}
 		return
 	}
-	p.session.until, p.drops = max(p.session.until, until), p.drops[p.dropped:]
+	p.grant.until, p.drops = max(p.grant.until, until), p.drops[p.dropped:]
 	for i, t := range claims {
 		against, refused := a.Refused[i]
 		if !refused && (t.state != taking || p.vouchesFor(t)) {

@@ -125,7 +125,7 @@ func (r *roll) problems(now time.Duration, g *group) (problems []string) {
 		add("%d of %d voters are alive, and names need %d; start %s again, or a replacement with the same --name%s",
 			g.alive, size, size/2+1, names, orElse)
 	case g.alive < size && now >= rollTimeout:
-		add("registrar %s has --voters %d, but has met only %d; start the others, and check --join", g.self, g.voters, g.alive)
+		add("registrar %s has --voters %d, but has met only %d; start the others, and check the addresses of its peers", g.self, g.voters, g.alive)
 	case g.alive > max(g.voters, 1):
 		add("%d registrars run (%s), but %s has --voters %d, so names need %d of them; stop the one that was replaced, or raise --voters",
 			g.alive, strings.Join(g.names, ", "), g.self, g.voters, size/2+1)

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-func TestRule1_aVoterGrantsANameToOneSession(t *testing.T) {
+func TestRule1_aVoterGrantsANameToOneLessee(t *testing.T) {
 	t.Parallel()
 	b := newBench(t, "a")
 	b.hold(b.node(), "x")
@@ -71,7 +71,7 @@ func TestRule4_halfOfAnEvenNumberIsNoMajority(t *testing.T) {
 	}
 }
 
-func TestRule4_aSessionWithoutTheNameDoesNotCount(t *testing.T) {
+func TestRule4_aGrantWithoutTheNameDoesNotCount(t *testing.T) {
 	t.Parallel()
 	b := newBench(t, "a", "b", "c")
 	b.hold(b.node("b", "c"), "x")

@@ -14,7 +14,7 @@ import (
 	"github.com/tandem-actors/tandem/transport"
 )
 
-// tickInterval is how often a voter looks at the other registrars, and for expired sessions.
+// tickInterval is how often a voter looks at the other registrars, and for expired grants.
 const tickInterval = 250 * time.Millisecond
 
 // searchSubject is where nodes look for voters. Brokers of all releases let nodes publish there.

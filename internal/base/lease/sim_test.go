@@ -391,11 +391,11 @@ func TestLongSimulation_noticesAMissingRule(t *testing.T) {
 			a.Size = 3
 			a.Members = nil
 		}}},
-		"any session renews a name": {setting{count: 3}, sabotage{holder: func(h *holder) {
+		"any grant renews a name": {setting{count: 3}, sabotage{holder: func(h *holder) {
 			for _, t := range h.terms {
 				for _, p := range h.peers {
-					if t.state == holding && p.session != nil {
-						t.ballot(p).granted = p.session
+					if t.state == holding && p.grant != nil {
+						t.ballot(p).granted = p.grant
 					}
 				}
 			}

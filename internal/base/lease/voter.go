@@ -31,17 +31,17 @@ type voter struct {
 	maxLease time.Duration
 	ready    time.Duration // It grants no new name before that.
 	born     time.Duration // It knows all grants of its own name since then. It is always if there were none before.
-	epoch    uint64        // Of the latest session.
+	epoch    uint64        // Of the latest lessee.
 
 	initial   uint64 // The floor, by the clock at its start.
 	forgotten uint64 // No fencing number of a name that it has forgotten was higher.
 	high      uint64 // No fencing number in an entry's high was higher.
 	latest    uint64 // The fencing number that it has granted last.
 
-	sessions map[identity.UUID]*session
-	names    map[string]*entry
-	ended    []*entry // Those with the flag listed, the oldest first.
-	out      []letter
+	lessees map[identity.UUID]*lessee
+	names   map[string]*entry
+	ended   []*entry // Those with the flag listed, the oldest first.
+	out     []letter
 }
 
 // A letter is an answer with its addressee.
@@ -50,8 +50,8 @@ type letter struct {
 	answer
 }
 
-// A session holds the names that a voter has granted to one node.
-type session struct {
+// A lessee is a node, with the names that a voter has granted to it. The node itself has a [grant].
+type lessee struct {
 	node       identity.NodeID
 	epoch, seq uint64
 	until      time.Duration
@@ -61,9 +61,9 @@ type session struct {
 // An entry is the state of one name.
 type entry struct {
 	Lease
-	owner   *session // nil if the name is free.
-	high    uint64   // The highest fencing number that may have had a majority, except for the owner's.
-	listed  bool     // It is in voter.ended.
+	owner   *lessee // nil if the name is free.
+	high    uint64  // The highest fencing number that may have had a majority, except for the owner's.
+	listed  bool    // It is in voter.ended.
 	waiters map[identity.UUID]time.Duration
 }
 
@@ -72,7 +72,7 @@ type entry struct {
 func newVoter(g group, maxLease time.Duration, wall time.Time, epoch uint64, fresh bool) *voter {
 	v := &voter{
 		group: g, maxLease: maxLease, born: always, epoch: epoch >> 1, initial: moment{wall: wall}.micros(),
-		sessions: make(map[identity.UUID]*session), names: make(map[string]*entry),
+		lessees: make(map[identity.UUID]*lessee), names: make(map[string]*entry),
 	}
 	if !fresh {
 		v.ready, v.born = v.wait(), 0
@@ -104,7 +104,7 @@ func (v *voter) handle(now moment, r *request) {
 		v.out = append(v.out, letter{r.Node.UUID, a})
 		return
 	}
-	s := v.sessions[r.Node.UUID]
+	s := v.lessees[r.Node.UUID]
 	if s != nil && r.Seq <= s.seq {
 		return
 	}
@@ -115,8 +115,8 @@ func (v *voter) handle(now moment, r *request) {
 			v.close(now, s)
 		}
 		v.epoch++
-		s = &session{node: r.Node, epoch: v.epoch, names: make(map[*entry]struct{})}
-		v.sessions[r.Node.UUID] = s
+		s = &lessee{node: r.Node, epoch: v.epoch, names: make(map[*entry]struct{})}
+		v.lessees[r.Node.UUID] = s
 	}
 	a.Seq = r.Seq
 	a.Epoch = s.epoch
@@ -136,7 +136,7 @@ func (v *voter) handle(now moment, r *request) {
 }
 
 // apply carries out the drops and claims of r, and returns the votes against claims.
-func (v *voter) apply(now moment, s *session, r *request) (refused map[int]vote) {
+func (v *voter) apply(now moment, s *lessee, r *request) (refused map[int]vote) {
 	for _, d := range r.Drops {
 		if e := v.names[d.Name]; e != nil && e.owner == s && e.Fence == d.Fence {
 			v.free(now, e, d.Why)
@@ -154,7 +154,7 @@ func (v *voter) apply(now moment, s *session, r *request) (refused map[int]vote)
 }
 
 // claim grants c to s, or says why not.
-func (v *voter) claim(now moment, s *session, c claim) (against vote, ok bool) {
+func (v *voter) claim(now moment, s *lessee, c claim) (against vote, ok bool) {
 	if e := v.names[c.Name]; e != nil && e.owner != nil && now.since >= e.owner.until {
 		v.close(now, e.owner)
 	}
@@ -250,16 +250,16 @@ func (v *voter) wake(now moment, e *entry) {
 }
 
 // close ends s and frees its names.
-func (v *voter) close(now moment, s *session) {
+func (v *voter) close(now moment, s *lessee) {
 	for e := range s.names {
 		v.free(now, e, "its lease has expired")
 	}
-	delete(v.sessions, s.node.UUID)
+	delete(v.lessees, s.node.UUID)
 }
 
-// expire ends the sessions whose time is over.
+// expire removes the lessees whose time is over.
 func (v *voter) expire(now moment) {
-	for _, s := range v.sessions {
+	for _, s := range v.lessees {
 		if now.since >= s.until {
 			v.close(now, s)
 		}

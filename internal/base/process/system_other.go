@@ -10,7 +10,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/process/shim"
 )
 
-func newSession() *syscall.SysProcAttr { return nil }
+func withoutTerminal() *syscall.SysProcAttr { return nil }
 
 // signalGroup can only kill here, and only the process with that id: there are no groups.
 func signalGroup(id int, sig syscall.Signal) {

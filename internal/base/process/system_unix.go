@@ -7,9 +7,9 @@ import (
 	"syscall"
 )
 
-// newSession puts a program into a session of its own, so it has no terminal. That
+// withoutTerminal puts a program into a Unix session of its own, so it has no terminal. That
 // makes it the leader of a process group, too.
-func newSession() *syscall.SysProcAttr { return &syscall.SysProcAttr{Setsid: true} }
+func withoutTerminal() *syscall.SysProcAttr { return &syscall.SysProcAttr{Setsid: true} }
 
 // endedBy returns the signal that ended a process.
 func endedBy(s *os.ProcessState) syscall.Signal {

@@ -113,7 +113,7 @@ func newShim(path string, args, env []string) (*exec.Cmd, *os.File, error) {
 		Path: path, Args: args, Env: env,
 		ExtraFiles: []*os.File{theirs},
 		WaitDelay:  waitDelay,
-		// In a new session, the shim and its program have no terminal.
+		// In a new Unix session, the shim and its program have no terminal.
 		SysProcAttr: &syscall.SysProcAttr{Setsid: true, Pdeathsig: syscall.SIGTERM},
 	}, ours, nil
 }

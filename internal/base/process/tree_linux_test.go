@@ -18,7 +18,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/testkit"
 )
 
-// withDescendants is a script that starts three descendants: a child, a child in its own session, and an orphan.
+// withDescendants is a script that starts three descendants: a child, a child in its own Unix session, and an orphan.
 // It writes a line when all are running.
 const withDescendants = `sleep 1000 & setsid sleep 1000 & (setsid sleep 1000 &); echo up; wait`
 

@@ -47,7 +47,7 @@ func (g *Group) startProgram(t *Tree, c Command) error {
 	t.cmd.Env = append([]string{}, c.Env...) // If it were nil, the program would inherit everything.
 	t.cmd.Dir = c.Dir
 	t.cmd.WaitDelay = waitDelay
-	t.cmd.SysProcAttr = newSession()
+	t.cmd.SysProcAttr = withoutTerminal()
 	t.cmd.ExtraFiles = c.Files
 	t.cmd.Stdout, t.cmd.Stderr = t.stdout, t.stderr
 	attach(t.cmd, c)

@@ -76,7 +76,7 @@ func eachMechanism(t *testing.T, f func(t *testing.T)) {
 	}
 }
 
-// leaveHopper starts a hopper: a process that repeatedly forks a successor in a new session and exits, so every
+// leaveHopper starts a hopper: a process that repeatedly forks a successor in a new Unix session and exits, so every
 // list of processes is out of date. It uses only system calls, because a forked child has no Go runtime. After
 // some seconds it writes a byte to the witness and ends.
 //

@@ -4,45 +4,45 @@ import "time"
 
 // HasOthers reports whether anything waits whose owner is not the one named.
 func (q *Queue) HasOthers(owner string) bool {
-	places := q.total.places
+	items := q.total.items
 	if o := q.owners.byName[owner]; o != nil {
-		places -= o.total.places
+		items -= o.total.items
 	}
-	return places > 0
+	return items > 0
 }
 
 // NextOfOthers is like [Queue.Next] for free workers that must get no job of one owner. Call it when Next has nothing
-// more to do. If others wait, it looks at every place.
+// more to do. If others wait, it looks at every item.
 func (q *Queue) NextOfOthers(now time.Time, owner string, free int) (id uint64, invite, ok bool) {
 	if free <= 0 || !q.HasOthers(owner) {
 		return 0, false, false
 	}
-	for _, p := range q.pending {
+	for _, it := range q.pending {
 		switch {
-		case p.caller.Owner == owner:
-		case p.due && q.hasRoom(p.owner.running):
-			return q.start(p), false, true
-		case p.isHeld():
+		case it.caller.Owner == owner:
+		case it.due && q.hasRoom(it.owner.running):
+			return q.start(it), false, true
+		case it.isHeld():
 			free--
 		}
 	}
 	if free <= 0 {
 		return 0, false, false
 	}
-	p := q.oldestOfOthers(owner)
-	id, invite, ok = q.serve(now, p)
-	if ok && p.kind == backlogPlace {
-		p.subscriber.nextSince = time.Time{} // It must not decline in favor of that owner.
+	it := q.oldestOfOthers(owner)
+	id, invite, ok = q.serve(now, it)
+	if ok && it.kind == backlogItem {
+		it.subscriber.nextSince = time.Time{} // It must not decline in favor of that owner.
 	}
 	return id, invite, ok
 }
 
-// oldestOfOthers returns the oldest place of another owner that can use a worker, or nil.
-func (q *Queue) oldestOfOthers(owner string) (oldest *place) {
-	for _, p := range q.places {
-		isReady := p.kind == arrivedJob && !p.isPending() || p.wantsInvitation()
-		if isReady && p.caller.Owner != owner && q.hasRoom(p.owner.workers()) {
-			oldest = earlier[place, oldestPlace](oldest, p)
+// oldestOfOthers returns the oldest item of another owner that can use a worker, or nil.
+func (q *Queue) oldestOfOthers(owner string) (oldest *item) {
+	for _, it := range q.items {
+		isReady := it.kind == arrivedJob && !it.isPending() || it.wantsInvitation()
+		if isReady && it.caller.Owner != owner && q.hasRoom(it.owner.workers()) {
+			oldest = earlier[item, oldestItem](oldest, it)
 		}
 	}
 	return oldest

@@ -66,13 +66,13 @@ func (mostJobs) before(a, b *owner) bool {
 type oldestJob struct{}
 
 func (oldestJob) position(o *owner) *int  { return &o.inOldest }
-func (oldestJob) before(a, b *owner) bool { return oldestPlace{}.before(a.first(), b.first()) }
+func (oldestJob) before(a, b *owner) bool { return oldestItem{}.before(a.first(), b.first()) }
 
 type newestJob struct{}
 
 func (newestJob) position(o *owner) *int { return &o.inNewest }
 func (newestJob) before(a, b *owner) bool {
-	return newestPlace{}.before(a.counted.first(), b.counted.first())
+	return newestItem{}.before(a.counted.first(), b.counted.first())
 }
 
 // get returns the owner of that name. A new owner comes last, so leaving and coming back gains nothing.
@@ -91,7 +91,7 @@ func (all *owners) get(name string) *owner {
 
 // release forgets an owner that has no jobs, once another one has none either.
 func (all *owners) release(o *owner) {
-	isIdle := func(o *owner) bool { return o != nil && o.running == 0 && o.total.places == 0 }
+	isIdle := func(o *owner) bool { return o != nil && o.running == 0 && o.total.items == 0 }
 	if o == all.idle || !isIdle(o) {
 		return
 	}
@@ -153,16 +153,16 @@ func (q *Queue) requeue(o *owner, more int) {
 
 // SetPolicy changes the Policy. Jobs that began under a Policy that ignored owners do not count for their owners.
 func (q *Queue) SetPolicy(policy Policy) {
-	var moved []*place
-	for _, p := range q.places {
-		if !p.isPending() { // The others are in no lane.
-			q.unlink(p)
-			moved = append(moved, p)
+	var moved []*item
+	for _, it := range q.items {
+		if !it.isPending() { // The others are in no lane.
+			q.unlink(it)
+			moved = append(moved, it)
 		}
 	}
 	q.Policy = policy
-	for _, p := range moved {
-		q.link(p)
+	for _, it := range moved {
+		q.link(it)
 	}
 }
 
@@ -172,15 +172,15 @@ func (q *Queue) ordersByOwner() bool { return q.Policy.Fair || q.Policy.Workers 
 // hasRoom reports whether an owner that has this number of workers may get another one.
 func (q *Queue) hasRoom(workers int) bool { return q.Policy.Workers == 0 || workers < q.Policy.Workers }
 
-// start removes the place of a job that gets a worker, and returns its id.
-func (q *Queue) start(p *place) (id uint64) {
+// start removes the item of a job that gets a worker, and returns its id.
+func (q *Queue) start(it *item) (id uint64) {
 	if q.ordersByOwner() {
-		q.owners.ofJob[p.id] = p.owner
-		q.requeue(p.owner, 1)
+		q.owners.ofJob[it.id] = it.owner
+		q.requeue(it.owner, 1)
 	}
-	q.remove(p)
+	q.remove(it)
 	q.declines = 0
-	return p.id
+	return it.id
 }
 
 // Ended records that a job has ended. It does nothing unless Next has given the job a worker.
@@ -193,9 +193,9 @@ func (q *Queue) Ended(id uint64) {
 }
 
 // aheadInTurns implements Ahead for owners that alternate.
-func (q *Queue) aheadInTurns(p *place) int64 {
-	own := p.owner
-	ahead, rounds := own.total.size-int64(p.size()), max(0, own.total.size-1)
+func (q *Queue) aheadInTurns(it *item) int64 {
+	own := it.owner
+	ahead, rounds := own.total.size-int64(it.size()), max(0, own.total.size-1)
 	if others := int64(len(q.owners.byName) - 1); others > manyOwners {
 		return ahead + min(q.total.size-own.total.size, (rounds+1)*others)
 	}
@@ -214,6 +214,6 @@ func (q *Queue) aheadInTurns(p *place) int64 {
 
 // RefuseOwner is like [Queue.Refuse], with the limit of the Policy for the waiting jobs of one owner.
 func (q *Queue) RefuseOwner(id uint64) bool {
-	p := q.places[id]
-	return p != nil && q.Policy.Queue != 0 && q.refuseNew(p, p.owner.total.weight-int64(max(0, q.Policy.Queue))*fullWeight)
+	it := q.items[id]
+	return it != nil && q.Policy.Queue != 0 && q.refuseNew(it, it.owner.total.weight-int64(max(0, q.Policy.Queue))*fullWeight)
 }

@@ -9,13 +9,13 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 )
 
-// BacklogEndpoint is the endpoint at which a backlog joins the queue of a pool. It has a place there while its context
+// BacklogEndpoint is the endpoint at which a backlog joins the queue of a pool. It has an item there while its context
 // is open. The argument and each message of the opener is a [Demand], and each value of the pool a [Status]. Jobs are
 // sent by ordinary calls. Events, spans and metrics leave these contexts out.
 const BacklogEndpoint = "pool:backlog"
 
 // Endpoint is like [BacklogEndpoint], but for one job. Programs of release 0.2 know only this one. The caller sends
-// an [Ask], and gets a [Place] at once and another one when it is invited. It then confirms with a message, unless
+// an [Ask], and gets an [AskReply] at once and another one when it is invited. It then confirms with a message, unless
 // Ask.Single is set, and sends its job.
 const Endpoint = "pool:line"
 
@@ -85,7 +85,7 @@ type Reply struct {
 	Caller *identity.UUID `cbor:"caller,omitempty"`
 }
 
-// A Status tells a backlog the present state of its place. A pool sends one at once, with each invitation, and when it
+// A Status tells a backlog the present state of its item. A pool sends one at once, with each invitation, and when it
 // has counted or refused more jobs.
 type Status struct {
 	Invitations int           `cbor:"calls,omitempty"` // How many the pool has sent so far. Each is for one job.
@@ -125,8 +125,8 @@ type Ask struct {
 	Single bool          `cbor:"single"` // The caller has no other job, so it need not confirm.
 }
 
-// A Place tells such a caller its position in the queue.
-type Place struct {
+// An AskReply tells such a caller its position in the queue.
+type AskReply struct {
 	Invited bool `cbor:"called"` // The caller shall send its job.
 	Ahead   int  `cbor:"ahead"`  // How many jobs and callers are before it.
 	Busy    int  `cbor:"busy"`   // How many workers are busy.

@@ -14,7 +14,7 @@ const (
 
 // A subscriber is what a Queue knows of a backlog.
 type subscriber struct {
-	place *place
+	item  *item
 	jobs  int  // See Status.Jobs.
 	added int  // How many of them are new in the latest Demand.
 	full  bool // The queue has refused some of those of the latest Demand.
@@ -26,24 +26,24 @@ type subscriber struct {
 	open        int       // Those of them that have no reply.
 	late        int       // Those of them that have timed out. The backlog's node may be frozen, so it gets no more.
 	isPrefetch  bool      // See Status.Prefetch.
-	nextSince   time.Time // When the next place began to wait, as of the latest invitation, or zero.
+	nextSince   time.Time // When the next item began to wait, as of the latest invitation, or zero.
 }
 
-// JoinBacklog adds the place of a backlog. [Queue.Update] must follow.
+// JoinBacklog adds the item of a backlog. [Queue.Update] must follow.
 func (q *Queue) JoinBacklog(now time.Time, id uint64, owner string) {
-	p := &place{id: id, kind: backlogPlace, since: now, caller: Caller{Owner: owner}, subscriber: new(subscriber)}
-	p.subscriber.place = p
-	q.insert(p)
+	it := &item{id: id, kind: backlogItem, since: now, caller: Caller{Owner: owner}, subscriber: new(subscriber)}
+	it.subscriber.item = it
+	q.insert(it)
 }
 
 // Update applies a Demand of the backlog id. hasLeft reports whether the backlog has thereby left the queue. Otherwise,
 // isAsked reports whether it expects a Status.
 func (q *Queue) Update(now time.Time, id uint64, d *Demand) (hasLeft, isAsked bool) {
-	p := q.places[id]
-	if p == nil || p.kind != backlogPlace {
+	it := q.items[id]
+	if it == nil || it.kind != backlogItem {
 		return false, false
 	}
-	s := p.subscriber
+	s := it.subscriber
 	before := s.jobs // Without those that it is sending.
 	for _, r := range d.Replies {
 		q.reply(s, r)
@@ -57,7 +57,7 @@ func (q *Queue) Update(now time.Time, id uint64, d *Demand) (hasLeft, isAsked bo
 	if !q.Has(id) { // A reply has ended the last invitation of a backlog that was leaving.
 		return true, false
 	}
-	q.change(p, func() {
+	q.change(it, func() {
 		if s.last = s.last || d.Last; s.last {
 			s.jobs, s.added = 0, 0
 			return
@@ -66,17 +66,17 @@ func (q *Queue) Update(now time.Time, id uint64, d *Demand) (hasLeft, isAsked bo
 		s.full = false
 		s.usesCredit = d.UsesCredit
 		s.noWake = d.NoWake
-		s.added, p.since = max(0, s.jobs-before), now.Add(-max(0, d.Waited))
+		s.added, it.since = max(0, s.jobs-before), now.Add(-max(0, d.Waited))
 		if s.added > 0 {
-			p.grew = now
+			it.grew = now
 		}
 	})
-	return q.leaveIfDone(p) != 0, !s.last && (s.added > 0 || s.usesCredit)
+	return q.leaveIfDone(it) != 0, !s.last && (s.added > 0 || s.usesCredit)
 }
 
 // reply applies the reply to an invitation of s.
 func (q *Queue) reply(s *subscriber, r Reply) {
-	invitation := q.findPending(func(p *place) bool { return p.subscriber == s && p.number == r.Invitation })
+	invitation := q.findPending(func(it *item) bool { return it.subscriber == s && it.number == r.Invitation })
 	if invitation == nil { // Its job has arrived.
 		return
 	}
@@ -94,9 +94,9 @@ func (q *Queue) reply(s *subscriber, r Reply) {
 }
 
 // close records that an invitation of a backlog no longer waits for a reply.
-func (q *Queue) close(invitation *place) {
+func (q *Queue) close(invitation *item) {
 	s := invitation.subscriber
-	q.change(s.place, func() {
+	q.change(s.item, func() {
 		s.open--
 		if invitation.late {
 			s.late--
@@ -117,38 +117,38 @@ func (q *Queue) dropInvitations(s *subscriber, all bool) {
 	}
 }
 
-// leaveIfDone removes the backlog p and returns its id, if it is leaving and no job of it is on its way.
-func (q *Queue) leaveIfDone(p *place) (id uint64) {
-	if !p.subscriber.last || p.subscriber.held > 0 {
+// leaveIfDone removes a backlog and returns its id, if it is leaving and no job of it is on its way.
+func (q *Queue) leaveIfDone(it *item) (id uint64) {
+	if !it.subscriber.last || it.subscriber.held > 0 {
 		return 0
 	}
-	q.remove(p)
-	return p.id
+	q.remove(it)
+	return it.id
 }
 
-// invite holds a worker for a job of the backlog p.
-func (q *Queue) invite(now time.Time, p *place) {
-	s := p.subscriber
+// invite holds a worker for a job of a backlog.
+func (q *Queue) invite(now time.Time, it *item) {
+	s := it.subscriber
 	s.nextSince, s.isPrefetch = time.Time{}, q.isShort(now)
-	if next := q.nextAfter(p); next != nil && q.declines < maxDeclines && !s.isPrefetch {
+	if next := q.nextAfter(it); next != nil && q.declines < maxDeclines && !s.isPrefetch {
 		s.nextSince = next.since
 	}
-	q.change(p, func() {
+	q.change(it, func() {
 		s.invitations++
 		s.held++
 		s.open++
 	})
-	q.insert(&place{
-		kind: invitationPlace, since: p.since, caller: p.caller, subscriber: s, number: s.invitations, invited: now,
+	q.insert(&item{
+		kind: invitationItem, since: it.since, caller: it.caller, subscriber: s, number: s.invitations, invited: now,
 	})
 }
 
-// nextAfter returns the place that would be served instead of the caller p if p were newer, or nil.
-func (q *Queue) nextAfter(p *place) *place {
-	l := q.laneOf(p.owner)
-	next := earlier[place, oldestPlace](l.jobs.first(), l.callers.firstBut(p))
-	if other := q.owners.oldest.firstBut(p.owner); other != nil {
-		next = earlier[place, oldestPlace](next, other.first())
+// nextAfter returns the item that would be served instead of this caller if it were newer, or nil.
+func (q *Queue) nextAfter(it *item) *item {
+	l := q.laneOf(it.owner)
+	next := earlier[item, oldestItem](l.jobs.first(), l.callers.firstBut(it))
+	if other := q.owners.oldest.firstBut(it.owner); other != nil {
+		next = earlier[item, oldestItem](next, other.first())
 	}
 	return next
 }
@@ -156,11 +156,11 @@ func (q *Queue) nextAfter(p *place) *place {
 // Status returns what the queue knows of the [Status] of the backlog id. The pool runs capacity jobs at once, and may
 // take prefetch more. ok is false if the backlog is not in the queue.
 func (q *Queue) Status(now time.Time, id uint64, capacity, prefetch int) (status Status, ok bool) {
-	p := q.places[id]
-	if p == nil || p.kind != backlogPlace {
+	it := q.items[id]
+	if it == nil || it.kind != backlogItem {
 		return status, false
 	}
-	s := p.subscriber
+	s := it.subscriber
 	status = Status{Invitations: s.invitations, Jobs: s.jobs, Full: s.full, Ahead: q.Ahead(id)}
 	status.Prefetch = s.open > 0 && s.isPrefetch
 	if s.open > 0 && !s.nextSince.IsZero() {
@@ -169,13 +169,13 @@ func (q *Queue) Status(now time.Time, id uint64, capacity, prefetch int) (status
 	// Jobs on credit overtake those of other callers, and escape the limits of owners. If several nodes send jobs,
 	// credit also makes them guess where a worker is free.
 	isWorthIt := q.took < tinyJob || now.Sub(q.mixedAt) >= mixedFor
-	overtakesFew := jobsOf(q.total.weight-p.weight()) <= 2*prefetch
+	overtakesFew := jobsOf(q.total.weight-it.weight()) <= 2*prefetch
 	if q.isShort(now) && isWorthIt && overtakesFew && prefetch > 0 && q.Policy == (Policy{}) {
 		status.Credit = capacity + prefetch
 	}
 	if q.Policy.Workers == 0 { // Otherwise the others may not be allowed a free worker.
 		status.Callers = q.total.callers
-		if p.wantsInvitation() {
+		if it.wantsInvitation() {
 			status.Callers--
 		}
 	}

@@ -6,7 +6,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 )
 
-// A Subscription is the place of a backlog in the queue of one pool. Its driver keeps a context open for it.
+// A Subscription represents a backlog in the queue of one pool. Its driver keeps a context open for it.
 type Subscription struct {
 	Data any
 

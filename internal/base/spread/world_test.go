@@ -172,7 +172,7 @@ func (w *world) finish() {
 	}
 	for _, p := range w.up {
 		if n := p.machine.Ahead(0); n > 0 || w.subs > 0 {
-			w.Fatalf("%d places are left in a queue, and %d subscriptions are open", n, w.subs)
+			w.Fatalf("%d items are left in a queue, and %d subscriptions are open", n, w.subs)
 		}
 	}
 }

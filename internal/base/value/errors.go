@@ -20,11 +20,11 @@ type partError struct {
 // A step leads from a container to one of its parts.
 type step struct {
 	name string // ".Field", "[3]", or "" for a pointer.
-	from place
+	from referent
 }
 
-// A place identifies the target of a pointer, map or slice. A place that occurs twice in a path is a cycle.
-type place struct {
+// A referent identifies the target of a pointer, map or slice. A referent that occurs twice in a path is a cycle.
+type referent struct {
 	typ     reflect.Type
 	address uintptr
 	length  int
@@ -51,9 +51,9 @@ func within(err error, v reflect.Value, name string) error {
 	s := step{name: name}
 	switch v.Kind() {
 	case reflect.Slice:
-		s.from = place{v.Type(), v.Pointer(), v.Len()}
+		s.from = referent{v.Type(), v.Pointer(), v.Len()}
 	case reflect.Pointer, reflect.Map:
-		s.from = place{v.Type(), v.Pointer(), 0}
+		s.from = referent{v.Type(), v.Pointer(), 0}
 	}
 	r.steps = append(r.steps, s)
 	return r
@@ -75,7 +75,7 @@ func withinEntry(err error, v reflect.Value, key any) error {
 
 func (r *partError) Error() string {
 	var path strings.Builder
-	seen := make(map[place]bool)
+	seen := make(map[referent]bool)
 	for _, s := range slices.Backward(r.steps) {
 		if r.isDeep && s.from.typ != nil && seen[s.from] {
 			return fmt.Sprintf("the value contains itself: %s leads back to it", strings.TrimPrefix(path.String(), "."))

@@ -152,7 +152,7 @@ func (c *fitChecker) entries(p *plan, n uint64) error {
 func (c *fitChecker) fields(p *plan, n uint64) error {
 	return c.parts(n, func(i int) error {
 		if p.isArray {
-			// Extras come first, and have no place in an array.
+			// Extras come first, and do not fit into an array.
 			i += slices.IndexFunc(p.fields, func(f field) bool { return f.extra == noExtra })
 		} else {
 			name, err := c.name()

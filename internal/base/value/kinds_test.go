@@ -304,7 +304,7 @@ func TestEncodeJSON_isWhatEncodingJSONWrites(t *testing.T) {
 		}
 		if data, err := value.EncodeAs(v, reflect.TypeOf(v), value.Argument); err != nil {
 			t.Errorf("a %T cannot be an argument: %v", v, err)
-		} else if converted, _ := value.DecodeJSON(data, isToday); !value.OffersJSON(data) && !bytes.Equal(converted, must(json.Marshal(v))) {
+		} else if converted, _ := value.DecodeJSON(data, isToday); !value.HasJSONForm(data) && !bytes.Equal(converted, must(json.Marshal(v))) {
 			t.Errorf("a worker would get a %T as %s", v, converted)
 		}
 	}

@@ -34,8 +34,8 @@ var AskForJSON = []byte(mark + "\xff")
 // IsAskForJSON reports whether data is [AskForJSON].
 func IsAskForJSON(data []byte) bool { return string(data) == mark+"\xff" }
 
-// OffersJSON reports whether data is an argument whose sender has a better form for a reader of JSON.
-func OffersJSON(data []byte) bool { return bytes.HasPrefix(data, []byte(mark+mark)) }
+// HasJSONForm reports whether data is an argument whose sender has a better form for a reader of JSON.
+func HasJSONForm(data []byte) bool { return bytes.HasPrefix(data, []byte(mark+mark)) }
 
 // IsJSON reports whether data is a payload in JSON.
 func IsJSON(data []byte) bool { return bytes.HasPrefix(data, []byte(mark+tagEmbedded)) }

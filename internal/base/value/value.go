@@ -113,7 +113,7 @@ func marshal(v any, declared reflect.Type, prefix string, role Role) ([]byte, er
 	if _, isRaw := v.(CBOR); IsJSON(e.Bytes()) && !isRaw {
 		e.insert(len(mark), shortMark)
 	}
-	if e.jsonDiffers && role == Argument { // See OffersJSON.
+	if e.jsonDiffers && role == Argument { // See HasJSONForm.
 		e.insert(0, mark)
 	}
 	if e.Cap() > maxSmall {

@@ -31,8 +31,8 @@ func Subject(realm string) string {
 
 // An answer is an Address on its way to another process.
 type answer struct {
-	URL   string `json:"url"`
-	Place string `json:"place,omitempty"` // If it is set, only processes with this [address.LoopbackID] can use URL.
+	URL        string `json:"url"`
+	LoopbackID string `json:"place,omitempty"` // If it is set, only processes with this [address.LoopbackID] can use URL.
 }
 
 // Serve tells a to every [Finder] that asks, until bus closes. It does nothing if a has no Base, so that another
@@ -43,7 +43,7 @@ func Serve(bus hedge.Bus, realm string, a Address) error {
 	}
 	told := answer{URL: string(a.Base)}
 	if a.IsLocal {
-		told.Place = address.LoopbackID()
+		told.LoopbackID = address.LoopbackID()
 	}
 	text, err := json.Marshal(told)
 	if err == nil {
@@ -83,11 +83,11 @@ func ask(ctx context.Context, bus hedge.Bus, realm string) Address {
 	defer stop()
 	var a answer
 	text, err := hedge.Ask(ctx, bus, Subject(realm), nil, slow)
-	if err != nil || json.Unmarshal(text, &a) != nil || a.Place != "" && a.Place != address.LoopbackID() {
+	if err != nil || json.Unmarshal(text, &a) != nil || a.LoopbackID != "" && a.LoopbackID != address.LoopbackID() {
 		return Address{}
 	}
 	base, _ := Parse(a.URL) // After an error it is empty.
-	return Address{Base: base, IsLocal: a.Place != ""}
+	return Address{Base: base, IsLocal: a.LoopbackID != ""}
 }
 
 // Address returns the latest answer, or the zero Address. It waits only for the first answer, and only in the first second

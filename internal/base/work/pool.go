@@ -8,7 +8,7 @@ import (
 
 // A Pool says what waits and runs in one pool.
 type Pool struct {
-	// Waiting is how many jobs wait and count here. It leaves out the places that stand for queued runs.
+	// Waiting is how many jobs wait and count here. It leaves out the items that stand for queued runs.
 	Waiting float64 `cbor:"1,keyasint,omitempty"`
 	Waits   []Wait  `cbor:"2,keyasint,omitempty"` // The longest first.
 	Jobs    []Job   `cbor:"3,keyasint,omitempty"` // The oldest first. Only on request.

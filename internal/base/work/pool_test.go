@@ -19,7 +19,7 @@ func TestLongestWait(t *testing.T) {
 		{"jobs without a backlog", []Wait{{Age: 3}, {Age: 7}}, 7},
 		{"another pool has taken the oldest job", []Wait{{a, 9, true}, {a, 2, false}}, 2},
 		{"two backlogs", []Wait{{a, 9, true}, {b, 2, true}, {Age: 5}}, 9},
-		{"an empty backlog keeps its place", []Wait{{a, 9, false}, {a, 8, false}, {b, 1, true}}, 1},
+		{"an empty backlog keeps its position", []Wait{{a, 9, false}, {a, 8, false}, {b, 1, true}}, 1},
 	} {
 		if got := LongestWait(c.waits); got != c.want {
 			t.Errorf("%s: got %v, want %v", c.name, got, c.want)

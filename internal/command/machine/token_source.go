@@ -102,7 +102,7 @@ func openServer(flag *stateFlag) (*enroll.State, error) {
 // useTokens returns what use does with the tokens of s.
 func useTokens[T any](cmd *cobra.Command, s *tokenSource, use func(context.Context, tokenKeeper) (T, error)) (v T, err error) {
 	if s.local != nil {
-		if v, err = use(cmd.Context(), httpapi.Ledger{State: s.local}); errors.Is(err, enroll.ErrNeverReady) {
+		if v, err = use(cmd.Context(), httpapi.LocalTokens{State: s.local}); errors.Is(err, enroll.ErrNeverReady) {
 			return v, cli.Errorf(cli.Failed, "start it with: node server", "%w", err)
 		}
 		return v, cli.ExplainKeys(err)

@@ -119,19 +119,19 @@ func (e *StartError) Unwrap() error { return e.Err }
 // Start starts the pools in configs concurrently. The caller must stop s, also after an error.
 func (s *Set) Start(ctx context.Context, configs Configs) (err error) {
 	n := s.node
-	if s.jobs, err = parent.Offer(n); err != nil {
+	if s.jobs, err = parent.Provide(n); err != nil {
 		return err
 	}
-	if err := tied.Offer(n); err != nil {
+	if err := tied.Provide(n); err != nil {
 		return err
 	}
 	if s.Values != nil {
-		if err := s.Values.Offer(n, func(actor identity.UUID) int { return s.Find(actor).FetchLimit() }); err != nil {
+		if err := s.Values.Provide(n, func(actor identity.UUID) int { return s.Find(actor).FetchLimit() }); err != nil {
 			return err
 		}
 	}
 	if s.TakeLent != nil {
-		if s.waits, err = lend.Offer(n, s.TakeLent); err != nil {
+		if s.waits, err = lend.Provide(n, s.TakeLent); err != nil {
 			return err
 		}
 	}

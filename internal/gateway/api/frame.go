@@ -98,7 +98,7 @@ func appendMember[T ~string | ~[]byte](b []byte, before string, text T, after st
 	return append(append(append(b, before...), text...), after...)
 }
 
-// Waiting is the place of work in the queue for workers, when it began to wait.
+// Waiting is the position of work in the queue for workers, when it began to wait.
 type Waiting struct {
 	Ahead   int `json:"ahead" doc:"How many jobs come first."`
 	Busy    int `json:"busy" doc:"How many workers are busy."`

@@ -230,7 +230,7 @@ func FuzzDecode(f *testing.F) {
 	f.Fuzz(func(t *testing.T, text []byte) {
 		v, _ := decode(text)
 		for name, tool := range v.tools {
-			o, err := tool.Offer(name)
+			o, err := tool.Prepare(name)
 			if err != nil || o.Actor != v.pool {
 				t.Fatalf("the tool %s of the pool %s is %+v: %v", name, v.pool, tool, err)
 			}

@@ -48,7 +48,7 @@ type Watcher struct {
 	// The goroutine of the rounds owns these fields.
 	sources map[identity.UUID]*source
 	recent  map[string]*recent // by pool
-	offered map[*version]bool
+	active  map[*version]bool
 	absent  map[*version]bool
 	clashes []string
 }
@@ -226,13 +226,13 @@ func (w *Watcher) ask(ctx context.Context, s *source) error {
 
 // publish forgets the versions that no source has, and reports a change of the tools.
 func (w *Watcher) publish() {
-	versions, offered := map[string]*version{}, map[*version]bool{}
+	versions, active := map[string]*version{}, map[*version]bool{}
 	for _, s := range w.sources {
 		if s.version != nil {
 			versions[s.version.text] = s.version
 		}
 		if s.isServed {
-			offered[s.version] = true
+			active[s.version] = true
 		}
 	}
 	absent := map[*version]bool{}
@@ -245,10 +245,10 @@ func (w *Watcher) publish() {
 	w.mu.Lock()
 	w.versions = versions
 	w.mu.Unlock()
-	if maps.Equal(offered, w.offered) && maps.Equal(absent, w.absent) {
+	if maps.Equal(active, w.active) && maps.Equal(absent, w.absent) {
 		return
 	}
-	tools, clashes := merge(slices.Collect(maps.Keys(offered)))
+	tools, clashes := merge(slices.Collect(maps.Keys(active)))
 	for _, clash := range clashes {
 		if _, isKnown := slices.BinarySearch(w.clashes, clash); !isKnown {
 			// Log: A [tool](agents.md) of an MCP server or an app is missing, has an invalid schema, or has the name of
@@ -256,7 +256,7 @@ func (w *Watcher) publish() {
 			w.log.Warn("tool not offered", slog.String("reason", clash))
 		}
 	}
-	w.offered = offered
+	w.active = active
 	w.clashes = clashes
 	w.absent = absent
 	absentTools, _ := merge(slices.Collect(maps.Keys(absent))) // Their clashes were logged while they ran.

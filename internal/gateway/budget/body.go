@@ -56,7 +56,7 @@ func (b *Body) Reserve(cost int64) error {
 			WithHint("try again when one of these requests has ended; the operator sets the limit with limits.owner_memory").WithRetry(1)
 	case overTotal:
 		return web.Problemf(http.StatusTooManyRequests, CodeBusy, "no memory is left for this body: all bodies together may take %s", Size(memory.Max)).
-			WithHint("try again in a moment, or use another node; node run --http-memory sets the limit").WithRetry(1)
+			WithHint("try again in a moment, or use another node; limits.http_memory sets the limit").WithRetry(1)
 	case noExcess:
 	}
 	if b.held += more; b.held == most {

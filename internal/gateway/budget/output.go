@@ -90,7 +90,7 @@ func (o *Output) Reserve(ctx context.Context, cost int64) error {
 		}
 		whose := "all clients"
 		limit := q.Max
-		setting := "node run --http-memory"
+		setting := "limits.http_memory"
 		if over == overOwner {
 			whose = o.owner
 			limit = q.PerOwner

@@ -72,7 +72,7 @@ func (c *Client) Hold(ctx context.Context) (*Stream, error) {
 
 // Queue adds a run that waits for a worker, and returns it at once. If id is not zero, the run gets it, and the call may
 // be repeated. A gateway of release 0.4 then refuses the request for an unknown query parameter. isFresh says that id
-// was made just now. It is then refused if this machine's clock would put the run in the wrong place.
+// was made just now. It is then refused if this machine's clock would sort the run wrongly.
 func (c *Client) Queue(ctx context.Context, actor string, id identity.UUID, isFresh bool, spec job.Spec) (run journal.Run, err error) {
 	r := c.queued(actor, spec)
 	if id != (identity.UUID{}) {

@@ -25,7 +25,7 @@ type work func(ctx context.Context, c *toolCall) (*mcp.CallToolResult, error)
 
 // An entry is a tool that the server offers.
 type entry struct {
-	*mcptool.Offer
+	*mcptool.Prepared
 	work     work
 	forRuns  bool // the server has added the tool, for the runs of other tools
 	isAbsent bool // its pool is expected back: lists leave it out, and calls wait
@@ -118,8 +118,8 @@ func (s *Server) publish() {
 	maps.Copy(entries, c.runTools)
 	for name, t := range c.settings {
 		if t.From == "" {
-			offer, _ := t.Offer(name) // Set.Check has ruled out an error.
-			entries[name] = entry{Offer: offer, work: useTool}
+			prepared, _ := t.Prepare(name) // Set.Check has ruled out an error.
+			entries[name] = entry{Prepared: prepared, work: useTool}
 		}
 	}
 	for _, key := range slices.Sorted(maps.Keys(c.settings)) {
@@ -127,12 +127,12 @@ func (s *Server) publish() {
 		if t.From == "" || c.sources[t.From].listed == nil {
 			continue
 		}
-		offers, errs := t.Served(c.sources[t.From].listed)
-		for _, o := range offers {
-			if name := o.Listed.Name; entries[name].Offer != nil || name == mcptool.RunCancel {
+		served, errs := t.Served(c.sources[t.From].listed)
+		for _, o := range served {
+			if name := o.Listed.Name; entries[name].Prepared != nil || name == mcptool.RunCancel {
 				errs = append(errs, fmt.Errorf("another tool has the name %q; set prefix, or leave one out with only", name))
 			} else {
-				entries[name] = entry{Offer: o, work: useTool}
+				entries[name] = entry{Prepared: o, work: useTool}
 			}
 		}
 		for _, err := range errs {
@@ -142,7 +142,7 @@ func (s *Server) publish() {
 	c.addAnnounced(entries, c.announced, false)
 	c.addAnnounced(entries, c.absent, true)
 	for name := range c.entries {
-		if entries[name].Offer == nil {
+		if entries[name].Prepared == nil {
 			s.sdk.RemoveTools(name)
 		}
 	}
@@ -157,14 +157,14 @@ func (s *Server) publish() {
 // addAnnounced adds those of tools to entries whose names are free. c.mu is held.
 func (c *catalog) addAnnounced(entries map[string]entry, tools mcptool.Set, isAbsent bool) {
 	for name, t := range tools {
-		if entries[name].Offer != nil {
+		if entries[name].Prepared != nil {
 			continue
 		}
-		offer := c.entries[name].Offer
-		if offer == nil || !reflect.DeepEqual(offer.Tool, t) { // Schemas take long to parse.
-			offer, _ = t.Offer(name) // The watcher has ruled out an error.
+		prepared := c.entries[name].Prepared
+		if prepared == nil || !reflect.DeepEqual(prepared.Tool, t) { // Schemas take long to parse.
+			prepared, _ = t.Prepare(name) // The watcher has ruled out an error.
 		}
-		entries[name] = entry{Offer: offer, work: useTool, isAbsent: isAbsent}
+		entries[name] = entry{Prepared: prepared, work: useTool, isAbsent: isAbsent}
 	}
 }
 

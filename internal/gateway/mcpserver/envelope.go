@@ -63,7 +63,7 @@ func ParseBody(data []byte) (Body, error) {
 	return Body{data, all}, nil
 }
 
-// metaIndex is the key in the _meta of a call that has its place in a batch. The SDK does not tell a tool which message
+// metaIndex is the key in the _meta of a call that has its position in a batch. The SDK does not tell a tool which message
 // it answers.
 const metaIndex = "tandem/index"
 

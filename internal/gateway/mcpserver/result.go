@@ -27,7 +27,7 @@ const maxWhole = 16 << 20
 
 // A result collects what the work of a tool produces, and makes the answer from it.
 type result struct {
-	tool *mcptool.Offer
+	tool *mcptool.Prepared
 
 	all    output // messages, and both streams of a program, in the order of their arrival
 	stdout output // all, without the standard error of a program

@@ -11,7 +11,7 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// A cursor is a place in the output of a run: some whole frames, and some bytes of the text of the next one.
+// A cursor is a position in the output of a run: some whole frames, and some bytes of the text of the next one.
 type cursor struct {
 	frames uint64
 	bytes  int

@@ -29,11 +29,11 @@ func (s *Server) runTools() map[string]entry {
 		hints.OpenWorld = new(false)
 		t := mcptool.Tool{Title: title, Description: description, Annotations: hints}
 		failure := json.Unmarshal([]byte(input), &t.Input)
-		offer, err := t.Offer(name)
+		prepared, err := t.Prepare(name)
 		if err = errors.Join(failure, err); err != nil {
 			panic("BUG: " + err.Error())
 		}
-		return entry{Offer: offer, work: work, forRuns: true}
+		return entry{Prepared: prepared, work: work, forRuns: true}
 	}
 	return map[string]entry{
 		mcptool.RunStatus: tool(mcptool.RunStatus, "Show a run", "Shows the state of a run, its output and its result.", `{"required": ["id"], "properties": {
@@ -148,7 +148,7 @@ func (s *Server) runStatus(ctx context.Context, c *toolCall) (*mcp.CallToolResul
 	}
 	r := &result{tool: c.tool}
 	if e, ok := s.catalog.find(run.Label); ok && e.Detach && e.Actor == run.Actor.Name {
-		r.tool = e.Offer
+		r.tool = e.Prepared
 	}
 	end.Run.Waits = client.WhyQueued(ctx, end.Run)
 	// The state comes first. So if it says that the run is over, the output is complete.

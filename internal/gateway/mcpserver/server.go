@@ -37,8 +37,8 @@ import (
 )
 
 const (
-	headerSession = "Mcp-Session-Id"
-	headerContext = "X-Tandem-Context"
+	headerMCPSession = "Mcp-Session-Id"
+	headerContext    = "X-Tandem-Context"
 
 	// reasonGrace is how long the work of a client with a session continues after a disconnect. Such a client may close
 	// its request just before it sends the cancel that has the reason.
@@ -114,13 +114,13 @@ func (s *Server) Close() {
 func (s *Server) Serve(w http.ResponseWriter, r *http.Request, n *cluster.Node, body Body) {
 	messages := body.messages
 	r = r.WithContext(web.WithOwnScope(r.Context(), tokens.Tools))
-	x := &exchange{ResponseWriter: w, request: r, node: n, session: r.Header.Get(headerSession), messages: messages}
+	x := &exchange{ResponseWriter: w, request: r, node: n, mcpSession: r.Header.Get(headerMCPSession), messages: messages}
 	for _, m := range messages {
 		switch m.Method {
 		// The session id carries the client's name, because later requests do not repeat it; see exchange.caller.
 		case methodInitialize:
 			name := m.Params.ClientInfo.Name
-			w.Header().Set(headerSession, rand.Text()+"."+base64.RawURLEncoding.EncodeToString([]byte(name[:min(len(name), maxClientName)])))
+			w.Header().Set(headerMCPSession, rand.Text()+"."+base64.RawURLEncoding.EncodeToString([]byte(name[:min(len(name), maxClientName)])))
 		case methodCancel:
 			s.cancelCall(x, x.idOf(m.Params.RequestID), m.Params.Reason, m.Params.Meta.Kill)
 		}
@@ -173,10 +173,10 @@ var cancelPauses = []time.Duration{0, 100 * time.Millisecond, 300 * time.Millise
 // An exchange is one request of an MCP client, with its answer. Both the SDK and heartbeats write to it.
 type exchange struct {
 	http.ResponseWriter
-	request  *http.Request
-	node     *cluster.Node
-	session  string     // empty in versions without sessions
-	messages []envelope // their handlers run concurrently
+	request    *http.Request
+	node       *cluster.Node
+	mcpSession string     // empty in versions without sessions
+	messages   []envelope // their handlers run concurrently
 
 	mu      sync.Mutex // guards ResponseWriter and omitted
 	omitted []byte     // the text by which Write knows a response to leave out, or nil; see omitResponse
@@ -190,10 +190,10 @@ func exchangeOf(ctx context.Context) *exchange { return ctx.Value(exchangeKey{})
 // idOf returns the job id for a JSON-RPC id, or zero if there is no session. The id depends on the token's owner, so
 // another owner cannot cancel calls with a stolen session id.
 func (x *exchange) idOf(call json.RawMessage) identity.UUID {
-	if x.session == "" || len(call) == 0 {
+	if x.mcpSession == "" || len(call) == 0 {
 		return identity.UUID{}
 	}
-	sum := sha256.Sum256(fmt.Appendf(nil, "%q %q %s", web.Owner(x.request.Context()), x.session, call))
+	sum := sha256.Sum256(fmt.Appendf(nil, "%q %q %s", web.Owner(x.request.Context()), x.mcpSession, call))
 	return identity.UUID(sum[:])
 }
 
@@ -201,7 +201,7 @@ func (x *exchange) idOf(call json.RawMessage) identity.UUID {
 // alice/editor. The header X-Tandem-For takes precedence, and an invalid name is ignored. info may be nil.
 func (x *exchange) caller(info *mcp.Implementation) context.Context {
 	ctx := x.request.Context()
-	_, encoded, _ := strings.Cut(x.session, ".") // Serve has put the name from initialize there.
+	_, encoded, _ := strings.Cut(x.mcpSession, ".") // Serve has put the name from initialize there.
 	name, _ := base64.RawURLEncoding.DecodeString(encoded)
 	if info != nil {
 		name = []byte(info.Name)
@@ -217,7 +217,7 @@ func (x *exchange) caller(info *mcp.Implementation) context.Context {
 // never get the result. With kill, the work then gets no time to clean up.
 func (x *exchange) watch(j *job.Job, kill bool) (stop func() bool) {
 	return context.AfterFunc(x.request.Context(), func() {
-		if x.session != "" { // A cancel with a reason may follow; see reasonGrace.
+		if x.mcpSession != "" { // A cancel with a reason may follow; see reasonGrace.
 			select {
 			case <-time.After(reasonGrace):
 			case <-j.Context().Done():

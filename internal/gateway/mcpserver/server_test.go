@@ -17,7 +17,7 @@ import (
 )
 
 func TestResult_longOutputKeepsBothEnds(t *testing.T) {
-	r := result{tool: &mcptool.Offer{}}
+	r := result{tool: &mcptool.Prepared{}}
 	for i := range 100_000 {
 		r.message(fmt.Appendf(nil, `"%d"`, i))
 	}

@@ -63,7 +63,7 @@ func (s *Server) runCall(ctx context.Context, req *mcp.CallToolRequest, c *toolC
 		return nil, err
 	}
 	caller := withTrace(x.caller(req.ClientInfo()), req.Params.Meta)
-	c.tool, c.by = t.Offer, web.Caller(caller)
+	c.tool, c.by = t.Prepared, web.Caller(caller)
 	if c.arg, c.program, err = t.Argument(req.Params.Arguments); err == nil {
 		c.order, err = t.Order(req.Params.Arguments)
 	}
@@ -83,7 +83,7 @@ func (s *Server) runCall(ctx context.Context, req *mcp.CallToolRequest, c *toolC
 	if len(x.messages) == 1 { // The calls of a batch run concurrently, and share one response.
 		x.Header().Set(headerContext, c.id.String())
 	}
-	if x.session != "" { // Only a call in a session can be canceled by a notification.
+	if x.mcpSession != "" { // Only a call in a session can be canceled by a notification.
 		defer s.watchLateCancel(c)
 	}
 	// The deferred calls run from the bottom up, so the job has ended before this one and watchLateCancel run.
@@ -169,7 +169,7 @@ func canceledBy(ctx context.Context) error {
 	return &cluster.Canceled{Canceller: me, Cause: cause}
 }
 
-// waits reports the place of the call in the queue as progress.
+// waits reports the position of the call in the queue as progress.
 func (c *toolCall) waits(w cluster.Waiting) {
 	c.all.setProgress(job.DescribeWait(w))
 }

@@ -37,12 +37,12 @@ func (t Tool) ForApp() Tool {
 // Keywords whose values are schemas or lists of schemas, and those whose values are schemas by name. The first ones of
 // each kind apply to the same value as their parent, and the others to a part of it, or to none.
 var (
-	inPlace       = []string{"allOf", "anyOf", "oneOf", "not", "if", "then", "else"}
-	inPlaceByName = []string{"dependentSchemas", "dependencies"}
-	nested        = slices.Concat(inPlace, []string{
+	sameValue       = []string{"allOf", "anyOf", "oneOf", "not", "if", "then", "else"}
+	sameValueByName = []string{"dependentSchemas", "dependencies"}
+	nested          = slices.Concat(sameValue, []string{
 		"items", "prefixItems", "additionalItems", "contains", "unevaluatedItems", "additionalProperties", "propertyNames", "unevaluatedProperties", "contentSchema",
 	})
-	nestedByName = slices.Concat(inPlaceByName, []string{"properties", "patternProperties", "$defs", "definitions"})
+	nestedByName = slices.Concat(sameValueByName, []string{"properties", "patternProperties", "$defs", "definitions"})
 )
 
 // children returns the schemas that s has under the given keywords.
@@ -212,7 +212,7 @@ func (c ruleCounter) count(s object, depth int) (int, error) {
 		}
 		total += c.byRef[ref]
 	}
-	for _, child := range children(s, inPlace, inPlaceByName) {
+	for _, child := range children(s, sameValue, sameValueByName) {
 		n, err := c.count(child, depth+1)
 		if err != nil {
 			return 0, err

@@ -16,7 +16,7 @@ func TestForApp_enforcesTheSchemasOfPydantic(t *testing.T) {
 		t.Fatal("cannot read the schemas:", err)
 	}
 	tool = tool.ForApp()
-	o, err := tool.Offer("a")
+	o, err := tool.Prepare("a")
 	if err != nil || tool.CheckReferences() != nil {
 		t.Fatal(err, tool.CheckReferences())
 	}
@@ -55,7 +55,7 @@ func TestForApp_leavesOutWhatAGatewayCannotCheck(t *testing.T) {
 		}
 	}
 	const input = `input: {properties: {pattern: {pattern: "(?!a)"}, b: {patternProperties: {"(?!a)": {}}, additionalProperties: false}}}`
-	o, err := toolOf(t, input).ForApp().Offer("a")
+	o, err := toolOf(t, input).ForApp().Prepare("a")
 	if err == nil {
 		_, _, err = o.Argument([]byte(`{"pattern":"b","b":{"b":1}}`))
 	}

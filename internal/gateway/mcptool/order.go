@@ -37,10 +37,10 @@ func (t Tool) checkOrder() error {
 	return nil
 }
 
-// checkGroup returns an error unless the input of o has the arguments that its group names.
-func (o *Offer) checkGroup() error {
-	for _, name := range (Group{o.Group}).names() {
-		if o.input.properties()[name] == nil {
+// checkGroup returns an error unless the input of p has the arguments that its group names.
+func (p *Prepared) checkGroup() error {
+	for _, name := range (Group{p.Group}).names() {
+		if p.input.properties()[name] == nil {
 			return fmt.Errorf("group: input has no property %q; add it there, or write {{%s}} for the text {%[2]s}", name, name)
 		}
 	}
@@ -48,18 +48,18 @@ func (o *Offer) checkGroup() error {
 }
 
 // Order returns a Spec with the priority, the group and the lease for a call with these arguments, which
-// [Offer.Argument] has accepted.
-func (o *Offer) Order(arguments json.RawMessage) (job.Spec, error) {
-	spec := o.order()
-	if o.Group == "" {
+// [Prepared.Argument] has accepted.
+func (p *Prepared) Order(arguments json.RawMessage) (job.Spec, error) {
+	spec := p.order()
+	if p.Group == "" {
 		return spec, nil
 	}
-	values := o.valuesOf(value.JSON(arguments))
-	for _, name := range (Group{o.Group}).names() {
+	values := p.valuesOf(value.JSON(arguments))
+	for _, name := range (Group{p.Group}).names() {
 		if values[name] == nil || values[name] == "" {
 			return spec, fmt.Errorf("%q is missing or empty, and the group of the run needs it", name)
 		}
 	}
-	spec.Group = o.Group.fill(values)
+	spec.Group = p.Group.fill(values)
 	return spec, runs.CheckOrder(&spec)
 }

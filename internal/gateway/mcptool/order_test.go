@@ -8,7 +8,7 @@ import (
 func TestOrder_fillsTheGroupFromTheArguments(t *testing.T) {
 	t.Parallel()
 	tool := Tool{Description: "d", Detach: true, Args: Args{{"{version}"}}, Priority: new(5), Group: "deploy {site}", Replace: true, LostAfter: -1}
-	o, err := tool.Offer("deploy")
+	o, err := tool.Prepare("deploy")
 	if err != nil {
 		t.Fatal(err)
 	}

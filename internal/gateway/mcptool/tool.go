@@ -162,7 +162,7 @@ func (t Tool) check(name string) error {
 	if err := errors.Join(identity.CheckName(t.ActorOf(name)), identity.CheckName(t.endpoint())); err != nil {
 		return fmt.Errorf("actor, endpoint: %w", err)
 	}
-	_, err := t.Offer(name)
+	_, err := t.Prepare(name)
 	return err
 }
 

@@ -19,22 +19,22 @@ func (all Set) Warnings(pools map[string]pool.Config) (warnings []string) {
 	for _, name := range slices.Sorted(maps.Keys(all)) {
 		t := all[name]
 		warn := func(format string, args ...any) { warnings = append(warnings, name+": "+fmt.Sprintf(format, args...)) }
-		p, isKnown := pools[t.ActorOf(name)]
-		isShared := func(owner string) bool { return slices.Contains(p.Allow, owner) }
-		if len(t.Allow) > 0 && len(p.Allow) > 0 && !slices.ContainsFunc(t.Allow, isShared) {
+		cfg, isKnown := pools[t.ActorOf(name)]
+		isShared := func(owner string) bool { return slices.Contains(cfg.Allow, owner) }
+		if len(t.Allow) > 0 && len(cfg.Allow) > 0 && !slices.ContainsFunc(t.Allow, isShared) {
 			warn("nobody may call it, because its allow and that of the pool %s have no name in common", t.ActorOf(name))
 		}
 		if t.From != "" {
-			if isKnown && p.Protocol != pool.MCP {
+			if isKnown && cfg.Protocol != pool.MCP {
 				warn("from: the pool %s has no tools to offer, because its protocol is not %s", t.From, pool.MCP)
 			}
 			continue
 		}
-		o, _ := t.Offer(name) // Check has ruled out an error.
-		o.input.warn("input", warn)
-		o.output.warn("output", warn)
+		p, _ := t.Prepare(name) // Check has ruled out an error.
+		p.input.warn("input", warn)
+		p.output.warn("output", warn)
 		if isKnown {
-			o.warnOfPool(p, warn)
+			p.warnOfPool(cfg, warn)
 		}
 	}
 	return warnings
@@ -74,37 +74,37 @@ func contradiction(s *jsonschema.Schema) string {
 
 func isAbove[T cmp.Ordered](low, high *T) bool { return low != nil && high != nil && *low > *high }
 
-// warnOfPool reports where o does not fit its pool, whose settings are p.
-func (o *Offer) warnOfPool(p pool.Config, warn func(format string, args ...any)) {
+// warnOfPool reports where p does not fit its pool, whose settings are cfg.
+func (p *Prepared) warnOfPool(cfg pool.Config, warn func(format string, args ...any)) {
 	var endpoints []string // Workers and MCP servers declare theirs when they start.
-	switch p.Protocol {
+	switch cfg.Protocol {
 	case pool.HTTP:
-		endpoints = slices.Concat(slices.Sorted(maps.Keys(p.HTTP.Calls)), slices.Sorted(maps.Keys(p.HTTP.Streams)))
+		endpoints = slices.Concat(slices.Sorted(maps.Keys(cfg.HTTP.Calls)), slices.Sorted(maps.Keys(cfg.HTTP.Streams)))
 	case pool.Lines:
-		if endpoints = p.Endpoints; len(endpoints) == 0 {
+		if endpoints = cfg.Endpoints; len(endpoints) == 0 {
 			endpoints = []string{"run"}
 		}
-		if !o.hasWords() {
-			o.warnOfProgram(warn)
+		if !p.hasWords() {
+			p.warnOfProgram(warn)
 		}
 	case pool.MCP:
-		if o.Returns != Content {
-			warn("the pool %s is an MCP server; offer its tools with from: %[1]s", o.Actor)
+		if p.Returns != Content {
+			warn("the pool %s is an MCP server; offer its tools with from: %[1]s", p.Actor)
 		}
 	}
-	if len(endpoints) > 0 && !slices.Contains(endpoints, o.Endpoint) {
-		warn("endpoint: the pool %s has no endpoint %q; it has %s", o.Actor, o.Endpoint, strings.Join(endpoints, ", "))
+	if len(endpoints) > 0 && !slices.Contains(endpoints, p.Endpoint) {
+		warn("endpoint: the pool %s has no endpoint %q; it has %s", p.Actor, p.Endpoint, strings.Join(endpoints, ", "))
 	}
-	if p.Protocol != pool.Lines && (o.hasWords() || len(o.Success) > 0) {
-		warn("args, stdin, success: these are for programs, but the protocol of the pool %s is not %s", o.Actor, pool.Lines)
+	if cfg.Protocol != pool.Lines && (p.hasWords() || len(p.Success) > 0) {
+		warn("args, stdin, success: these are for programs, but the protocol of the pool %s is not %s", p.Actor, pool.Lines)
 	}
 }
 
 // warnOfProgram reports the arguments that a program cannot take as they are.
-func (o *Offer) warnOfProgram(warn func(format string, args ...any)) {
-	properties := o.input.properties()
+func (p *Prepared) warnOfProgram(warn func(format string, args ...any)) {
+	properties := p.input.properties()
 	excludes := func(s *jsonschema.Schema, name string) bool { return len(typesOf(s)) > 0 && !hasType(s, name) }
-	names := slices.Concat(slices.Collect(maps.Keys(properties)), o.input.resolved.Schema().Required)
+	names := slices.Concat(slices.Collect(maps.Keys(properties)), p.input.resolved.Schema().Required)
 	slices.Sort(names)
 	for _, name := range slices.Compact(names) {
 		switch s := properties[name]; {

@@ -92,25 +92,25 @@ func (t Tool) hasWords() bool { return t.Args != nil || t.Stdin != "" }
 // names returns the names of the arguments that Args, Stdin and Group use.
 func (t Tool) names() []string { return append(slices.Concat(t.Args...), t.Stdin, t.Group).names() }
 
-// checkWords returns an error unless the words of o and its input fit each other.
-func (o *Offer) checkWords() error {
-	properties, used := o.input.properties(), o.names()
+// checkWords returns an error unless the words of p and its input fit each other.
+func (p *Prepared) checkWords() error {
+	properties, used := p.input.properties(), p.names()
 	for _, name := range used {
 		if properties[name] == nil {
 			return fmt.Errorf("args, stdin: input has no property %q; add it there, or write {{%s}} for the text {%[2]s}", name, name)
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(properties)) {
-		if o.hasWords() && !slices.Contains(used, name) {
+		if p.hasWords() && !slices.Contains(used, name) {
 			return fmt.Errorf(`input: the program would never get %q; write "{%s}" in args or stdin`, name, name)
 		}
 	}
-	for _, name := range o.AllowDash {
+	for _, name := range p.AllowDash {
 		if !slices.Contains(used, name) {
 			return fmt.Errorf("allow_dash: args has no {%s}", name)
 		}
 	}
-	for _, g := range o.Args {
+	for _, g := range p.Args {
 		lists := slices.DeleteFunc(g.names(), func(name string) bool { return !hasType(properties[name], "array") })
 		switch name := g[0].only(); {
 		case len(g) == 1 && hasType(properties[name], "boolean"):
@@ -164,10 +164,10 @@ func textOf(v any) string {
 const maxCommand = 8 << 20
 
 // valuesOf returns the arguments in arg, and the defaults of those that are missing.
-func (o *Offer) valuesOf(arg value.JSON) object {
+func (p *Prepared) valuesOf(arg value.JSON) object {
 	values := object{}
 	maps.Copy(values, decodeObject(arg))
-	for name, property := range o.input.properties() {
+	for name, property := range p.input.properties() {
 		if values[name] == nil && property.Default != nil {
 			values[name] = decodeObject(fmt.Appendf(nil, `{"v": %s}`, property.Default))["v"]
 		}
@@ -175,19 +175,19 @@ func (o *Offer) valuesOf(arg value.JSON) object {
 	return values
 }
 
-// expand returns the command line and the standard input for arguments that fit the schema of o.
-func (o *Offer) expand(arg value.JSON) (*pool.Run, error) {
-	values := o.valuesOf(arg)
+// expand returns the command line and the standard input for arguments that fit the schema of p.
+func (p *Prepared) expand(arg value.JSON) (*pool.Run, error) {
+	values := p.valuesOf(arg)
 	var run pool.Run
 	size, takesOptions := 0, true
-	for _, g := range o.Args {
+	for _, g := range p.Args {
 		err := g.repeat(values, func(values object) error {
 			for _, w := range g {
 				if _, isSwitch := values[w.only()].(bool); isSwitch && len(g) > 1 {
 					continue
 				}
 				text := w.fill(values)
-				if err := o.checkElement(w, text, values, takesOptions); err != nil {
+				if err := p.checkElement(w, text, values, takesOptions); err != nil {
 					return err
 				}
 				if size += len(text) + 1; size > maxCommand {
@@ -202,7 +202,7 @@ func (o *Offer) expand(arg value.JSON) (*pool.Run, error) {
 		}
 	}
 	var err error
-	run.Stdin, err = o.Stdin.asInput(values)
+	run.Stdin, err = p.Stdin.asInput(values)
 	return &run, err
 }
 
@@ -262,13 +262,13 @@ var shortOption = lazy.Regexp(`^-\w$`)
 
 // checkElement returns an error if a program cannot get text, which was made from w, or might take a value in it for an
 // option. takesOptions is false after "--".
-func (o *Offer) checkElement(w Word, text string, values object, takesOptions bool) error {
+func (p *Prepared) checkElement(w Word, text string, values object, takesOptions bool) error {
 	for _, name := range (Group{w}).names() {
 		v := textOf(values[name])
 		switch {
 		case strings.ContainsRune(v, 0):
 			return fmt.Errorf("%q has a zero byte, which a command line cannot have", name)
-		case !takesOptions || slices.Contains(o.AllowDash, name) || o.isListed(name):
+		case !takesOptions || slices.Contains(p.AllowDash, name) || p.isListed(name):
 		case w[0] != '-' && strings.HasPrefix(text, "-") && (v == "" || v[0] == '-'):
 			return fmt.Errorf("%q must not make an argument begin with a dash, because the program could take %.64q for an option; "+
 				`write a path like ./-name, or ask the operator to put "--" before it or to list it in allow_dash`, name, text)
@@ -280,8 +280,8 @@ func (o *Offer) checkElement(w Word, text string, values object, takesOptions bo
 }
 
 // isListed reports whether the schema lists all values of the named argument, so that the operator has chosen them.
-func (o *Offer) isListed(name string) bool {
-	s := o.input.resolved.Schema().Properties[name]
+func (p *Prepared) isListed(name string) bool {
+	s := p.input.resolved.Schema().Properties[name]
 	if s != nil && s.Items != nil && s.Type == "array" && len(s.PrefixItems) == 0 {
 		s = s.Items
 	}

@@ -260,7 +260,7 @@ func TestAddMatches_addsOnlyWhatMatches(t *testing.T) {
 	}
 }
 
-func TestAddMatches_sendsContentInPlaceOfALinkWhoseTargetStaysBehind(t *testing.T) {
+func TestAddMatches_sendsContentInsteadOfALinkWhoseTargetStaysBehind(t *testing.T) {
 	t.Parallel()
 	for _, tt := range []struct{ job, fetch, want string }{
 		{"printf A >a; ln -s a l", "l", "l=A"},

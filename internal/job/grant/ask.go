@@ -65,8 +65,8 @@ func Serve(bus hedge.Bus, realm string, tokens *keys.TokenSet) error {
 	return err
 }
 
-// Offer makes the gateway of n answer for its tokens, until n closes.
-func Offer(n *cluster.Node, tokens *keys.TokenSet) error {
+// Provide makes the gateway of n answer for its tokens, until n closes.
+func Provide(n *cluster.Node, tokens *keys.TokenSet) error {
 	return n.Offer(service, askStanding.Serve(func(_ context.Context, request []byte) ([]byte, error) { return answer(tokens, request), nil }))
 }
 

@@ -20,11 +20,11 @@ const (
 	// fetch sends the argument of the caller with that id to its opener. The first value is its size.
 	fetch = cluster.Task[identity.UUID, int, cluster.None, []byte, cluster.None]("fetch")
 	// deliver takes a result from its opener, if the first value is true.
-	deliver = cluster.Task[offer, bool, []byte, cluster.None, cluster.None]("deliver")
+	deliver = cluster.Task[announcement, bool, []byte, cluster.None, cluster.None]("deliver")
 )
 
-// An offer announces the result for a caller.
-type offer struct {
+// An announcement tells a caller the size of its result.
+type announcement struct {
 	Caller identity.UUID
 	Size   int
 }
@@ -47,7 +47,7 @@ type Callers interface {
 // A Carrier connects the callers and the pools of a node with each other, and with those of other nodes. The zero Carrier
 // is ready for Add. It is safe for concurrent use.
 type Carrier struct {
-	node *cluster.Node // nil before Offer.
+	node *cluster.Node // nil before Provide.
 
 	mu      sync.Mutex // Guards callers, to which Add only appends.
 	callers []Callers
@@ -60,8 +60,8 @@ func (c *Carrier) Add(callers Callers) {
 	c.callers = append(c.callers, callers)
 }
 
-// Offer makes c work through n, until that closes. It must be called before the node has a job. limit answers [Limit].
-func (c *Carrier) Offer(n *cluster.Node, limit func(actor identity.UUID) int) error {
+// Provide makes c work through n, until that closes. It must be called before the node has a job. limit answers [Limit].
+func (c *Carrier) Provide(n *cluster.Node, limit func(actor identity.UUID) int) error {
 	c.node = n
 	tellLimit := func(_ context.Context, actor identity.UUID) (int, error) { return limit(actor), nil }
 	return n.Offer(service, askLimit.Serve(tellLimit), fetch.Serve(c.serveFetch), deliver.Serve(c.serveDeliver).WithBuffer(inFlight))
@@ -106,12 +106,12 @@ func (c *Carrier) serveFetch(ctx context.Context, s *cluster.Child[int, cluster.
 	return none, v.sendPieces(ctx, s.Send)
 }
 
-func (c *Carrier) serveDeliver(ctx context.Context, s *cluster.Child[bool, []byte, cluster.None], o offer) (none cluster.None, err error) {
-	if o.Size <= 0 || o.Size > c.node.MaxMessage() {
+func (c *Carrier) serveDeliver(ctx context.Context, s *cluster.Child[bool, []byte, cluster.None], a announcement) (none cluster.None, err error) {
+	if a.Size <= 0 || a.Size > c.node.MaxMessage() {
 		return none, s.Started(ctx, false)
 	}
-	v := New(o.Size)
-	if !c.takeResult(o.Caller, s.Peer().UUID, v) {
+	v := New(a.Size)
+	if !c.takeResult(a.Caller, s.Peer().UUID, v) {
 		return none, s.Started(ctx, false)
 	}
 	if err := s.Started(ctx, true); err != nil {
@@ -160,7 +160,7 @@ func (c *Carrier) Deliver(ctx context.Context, v *Value) (whole []byte, err erro
 	}
 	isTaken := false
 	caller := c.node.Service(state.Peer.Node, service)
-	_, err = deliver.Open(ctx, caller, offer{state.Peer.UUID, v.size}, func(ctx context.Context, s *cluster.Parent[[]byte, cluster.None, cluster.None], takes bool) error {
+	_, err = deliver.Open(ctx, caller, announcement{state.Peer.UUID, v.size}, func(ctx context.Context, s *cluster.Parent[[]byte, cluster.None, cluster.None], takes bool) error {
 		isTaken = takes
 		if !takes {
 			return nil

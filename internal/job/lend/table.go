@@ -1,7 +1,7 @@
 // Package lend keeps the jobs of pools from waiting for each other forever.
 //
 // A job keeps its worker while it waits for a call or a run. If that work needs the job's own pool, directly or through
-// other jobs, the job lends its place: the pool holds a further worker for the work. The work also waits in the ordinary
+// other jobs, the job lends its seat: the pool holds a further worker for the work. The work also waits in the ordinary
 // way, and takes whichever worker it gets first. Package scheduler decides when a pool grants a [Loan].
 //
 // The gateway for jobs enters each [Wait] in the [Table] of its node. A lender on the same node is found there at once.
@@ -51,7 +51,7 @@ type Work struct {
 	IsPolled        bool   // The job only asks for its state, and so may end without it.
 }
 
-// A Loan asks for the place of Lender.
+// A Loan asks for the seat of Lender.
 type Loan struct {
 	Lender   Job
 	Work     Work
@@ -99,9 +99,9 @@ type Table struct {
 	byWork map[identity.UUID][]*Wait
 }
 
-// Offer returns an empty table, which other nodes can ask. The caller must close it. take fetches a queued run for the
+// Provide returns an empty table, which other nodes can ask. The caller must close it. take fetches a queued run for the
 // worker that is held for it, and must not block.
-func Offer(n *cluster.Node, take func(Loan, Hold)) (*Table, error) {
+func Provide(n *cluster.Node, take func(Loan, Hold)) (*Table, error) {
 	t := &Table{node: n, take: take, changed: make(chan struct{}, 1), byWork: map[identity.UUID][]*Wait{}}
 	list := func(context.Context, cluster.None) ([]*poolView, error) { return describe(t.copyWaits()), nil }
 	if err := errors.Join(n.Offer(waitsService, listWaits.Serve(list)), n.Offer(loansService, borrow.Serve(t.serveLoan))); err != nil {
@@ -146,7 +146,7 @@ func (t *Table) serveLoan(ctx context.Context, c *cluster.Child[cluster.None, cl
 	return t.lend(ctx, l, func() { _ = c.Send(ctx, true) }) // It fails only if the borrower has left.
 }
 
-var errNoLender = errors.New("the job that was to lend its place waits no longer")
+var errNoLender = errors.New("the job that was to lend its seat waits no longer")
 
 // lend is [Pool.Lend] for a lender on this node.
 func (t *Table) lend(ctx context.Context, l Loan, held func()) (hasBegun bool, err error) {

@@ -27,7 +27,7 @@ func TestWaiter_pollsAreBoundedAndLeaveNoLoan(t *testing.T) {
 	t.Parallel()
 	clustertest.Test(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
 		n, p := c.Node("near"), new(fullPool)
-		table, err := Offer(n, nil)
+		table, err := Provide(n, nil)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -148,7 +148,7 @@ func (w *Wait) change(edit func()) {
 	}
 }
 
-// needsLoan reports whether w has a lender whose place the work could use. The table's mu is held.
+// needsLoan reports whether w has a lender whose seat the work could use. The table's mu is held.
 func (w *Wait) needsLoan() bool {
 	if w.loan == nil || w.hasBegun || lease.IsEntity(w.work.Actor) { // An entity has only one process.
 		return false

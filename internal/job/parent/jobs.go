@@ -59,8 +59,8 @@ type entry struct {
 	expiry  time.Time
 }
 
-// Offer returns an empty Jobs, which other nodes can watch until n closes.
-func Offer(n *cluster.Node) (*Jobs, error) {
+// Provide returns an empty Jobs, which other nodes can watch until n closes.
+func Provide(n *cluster.Node) (*Jobs, error) {
 	j := &Jobs{byID: make(map[identity.UUID]*entry)}
 	return j, errors.Join(n.Offer(service, watch.Serve(j.watch)), n.Offer(lineageService, askLineage.Serve(j.lineage)))
 }

@@ -32,7 +32,7 @@ func inScene(t *testing.T, test func(s *scene)) {
 		n, s := c.Node("far"), &scene{T: t, gate: c.Node("gate")}
 		s.network, s.far = c, n
 		s.watcher.remember(n.ID().Node)
-		jobs, err := Offer(n)
+		jobs, err := Provide(n)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -44,12 +44,12 @@ func TestBacklog_waitsForEveryPool(t *testing.T) {
 	c.await("all workers are busy", func() bool { return c.files() == pools })
 	done := make(chan error, 1)
 	wg.Go(func() { done <- c.run(t.Context(), "true") })
-	c.await("the job has a place at each pool, and counts at one", func() bool {
-		places, jobs := 0, 0
+	c.await("the job has an item at each pool, and counts at one", func() bool {
+		items, jobs := 0, 0
 		for _, p := range c.pools {
-			places, jobs = places+p.queued(), jobs+p.Stats().Queued
+			items, jobs = items+p.queued(), jobs+p.Stats().Queued
 		}
-		return places == pools && jobs == 1
+		return items == pools && jobs == 1
 	})
 	free()
 	if err := testkit.Receive(t, "the end of the job", done); err != nil {
@@ -57,8 +57,8 @@ func TestBacklog_waitsForEveryPool(t *testing.T) {
 	}
 }
 
-// The waiting jobs of a node share a place. A caller of the release before waits in the same queue.
-func TestBacklog_sharesAPlace(t *testing.T) {
+// The waiting jobs of a node share an item. A caller of the release before waits in the same queue.
+func TestBacklog_sharesAnItem(t *testing.T) {
 	t.Parallel()
 	const waiting = 20
 	c := newCrowd(t, Config{Command: []string{"sh", "-c"}, Protocol: Lines, Workers: 1}, 1)
@@ -78,17 +78,17 @@ func TestBacklog_sharesAPlace(t *testing.T) {
 	for range waiting {
 		run("true")
 	}
-	c.await("all jobs wait in one place", func() bool { return p.Stats().Queued == waiting && p.queued() == 1 })
+	c.await("all jobs share one item", func() bool { return p.Stats().Queued == waiting && p.queued() == 1 })
 	to, err := c.client.Find(t.Context(), "crowd")
 	if err != nil {
 		t.Fatal(err)
 	}
 	old := c.client.As(t.Context(), "old", identity.New())
-	type waiter = cluster.Parent[cluster.None, spread.Place, cluster.None]
-	if _, err := queueTask.Open(old, to, spread.Ask{Queues: 1, Waited: time.Hour}, func(ctx context.Context, l *waiter, first spread.Place) error {
+	type waiter = cluster.Parent[cluster.None, spread.AskReply, cluster.None]
+	if _, err := queueTask.Open(old, to, spread.Ask{Queues: 1, Waited: time.Hour}, func(ctx context.Context, l *waiter, first spread.AskReply) error {
 		c.stop()
 		if first.Invited || first.Busy != 1 {
-			return fmt.Errorf("its place is %+v", first)
+			return fmt.Errorf("its position is %+v", first)
 		}
 		for _, err := range l.All(ctx) {
 			if err == nil {

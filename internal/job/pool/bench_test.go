@@ -53,7 +53,7 @@ func BenchmarkProgram(b *testing.B) {
 		b.Fatal(err)
 	}
 	median(b, func() error {
-		_, err := jobs.ExecOf("run").Open(b.Context(), to, jobs.ExecArgs{}, func(context.Context, *session, cluster.None) error { return nil })
+		_, err := jobs.ExecOf("run").Open(b.Context(), to, jobs.ExecArgs{}, func(context.Context, *programParent, cluster.None) error { return nil })
 		return err
 	})
 }

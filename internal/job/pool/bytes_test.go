@@ -17,12 +17,12 @@ import (
 	jobs "github.com/tandem-actors/tandem/internal/job"
 )
 
-// A session is an opener's end of a program.
-type session = cluster.Parent[[]byte, jobs.Output, jobs.Exit]
+// A programParent is an opener's end of a program.
+type programParent = cluster.Parent[[]byte, jobs.Output, jobs.Exit]
 
 // execute runs the program, gives it stdin, and returns what it writes.
 func execute(s *fixture, stdin []byte, args ...string) (stdout, stderr []byte, exit jobs.Exit, err error) {
-	exit, err = attach(s, func(ctx context.Context, c *session) error {
+	exit, err = attach(s, func(ctx context.Context, c *programParent) error {
 		for part := range slices.Chunk(stdin, 10_000) {
 			if err := c.Send(ctx, part); err != nil {
 				return err
@@ -43,13 +43,13 @@ func execute(s *fixture, stdin []byte, args ...string) (stdout, stderr []byte, e
 }
 
 // attach runs the program with body as its opener.
-func attach(s *fixture, body func(ctx context.Context, c *session) error, args ...string) (jobs.Exit, error) {
+func attach(s *fixture, body func(ctx context.Context, c *programParent) error, args ...string) (jobs.Exit, error) {
 	var arg jobs.ExecArgs
 	for _, a := range args {
 		arg.Args = append(arg.Args, []byte(a))
 	}
 	to := s.to.WithBuffer(cluster.Buffer{Size: 4, Overrun: cluster.OverrunBlocks})
-	return jobs.ExecOf("run").Open(s.ctx(), to, arg, func(ctx context.Context, c *session, _ cluster.None) error { return body(ctx, c) })
+	return jobs.ExecOf("run").Open(s.ctx(), to, arg, func(ctx context.Context, c *programParent, _ cluster.None) error { return body(ctx, c) })
 }
 
 func TestExec_passesEveryByte(t *testing.T) {
@@ -84,7 +84,7 @@ func TestExec_passesEveryByte(t *testing.T) {
 func TestExec_isADialog(t *testing.T) {
 	t.Parallel()
 	s := open(t, Config{Command: []string{"cat"}, Protocol: Lines})
-	exit, err := attach(s, func(ctx context.Context, c *session) error {
+	exit, err := attach(s, func(ctx context.Context, c *programParent) error {
 		for _, text := range []string{"10%\r", "20%\r", "\xc3"} {
 			if err := c.Send(ctx, []byte(text)); err != nil {
 				return err
@@ -108,7 +108,7 @@ func TestExec_endsBeforeItsInput(t *testing.T) {
 	t.Parallel()
 	s := open(t, Config{Command: []string{"sh", "-c"}, Protocol: Lines})
 	for _, script := range []string{"exit 3", "exec <&-; sleep 0.1; exit 3"} {
-		exit, err := attach(s, func(ctx context.Context, c *session) error {
+		exit, err := attach(s, func(ctx context.Context, c *programParent) error {
 			_ = c.Send(ctx, []byte("more")) // The program may have ended before.
 			_, err := c.Result(ctx)
 			return err
@@ -125,7 +125,7 @@ func TestExec_aCancelIsNoEndOfInput(t *testing.T) {
 	brief := Ladder{Interrupt: 100 * time.Millisecond, Terminate: 100 * time.Millisecond}
 	s := open(t, Config{Command: []string{"sh", "-c"}, Protocol: Lines, Ladder: brief})
 	file := filepath.Join(t.TempDir(), "complete")
-	_, err := attach(s, func(ctx context.Context, c *session) error {
+	_, err := attach(s, func(ctx context.Context, c *programParent) error {
 		for range c.All(ctx) {
 			break
 		}
@@ -143,7 +143,7 @@ func TestExec_aCancelIsNoEndOfInput(t *testing.T) {
 func TestExec_cancelEndsABlockedProgram(t *testing.T) {
 	t.Parallel()
 	s := open(t, Config{Command: []string{"yes"}, Protocol: Lines, Ladder: Ladder{Interrupt: patience}})
-	_, err := attach(s, func(ctx context.Context, c *session) error {
+	_, err := attach(s, func(ctx context.Context, c *programParent) error {
 		s.await("the reader is behind", func() bool { return c.State().Unread == 4 })
 		c.Cancel(ctx, errEnough)
 		return nil

@@ -162,7 +162,7 @@ type Config struct {
 	Jobs *parent.Jobs `yaml:"-"`
 	// Grants gets the tokens of jobs. Only Calls needs it.
 	Grants *grant.Table `yaml:"-"`
-	// Waits lets jobs lend their places. It may be nil.
+	// Waits lets jobs lend their seats. It may be nil.
 	Waits *lend.Table `yaml:"-"`
 	// Values passes large arguments and results on while they arrive. It may be nil.
 	Values *large.Carrier `yaml:"-"`

@@ -18,7 +18,7 @@ var (
 
 // Deadlines bound the job of a run. A zero moment does not apply.
 type Deadlines struct {
-	// Timeout is when the job is canceled. Its processes are killed Grace later; see [Terms].
+	// Timeout is when the job is canceled. Its processes are killed Grace later; see [RunPolicy].
 	Timeout process.Instant
 	Grace   time.Duration
 	// Lease is when the processes of the job are killed, unless it is extended. LostAfter is its whole length. The job

@@ -43,7 +43,7 @@ type transfer struct {
 func (s *fixture) transfer(script string, arg jobs.ExecArgs, input []byte) (r transfer) {
 	var files bytes.Buffer
 	arg.Args = [][]byte{[]byte(script)}
-	r.exit, r.err = jobs.Open(s.ctx(), s.to, jobs.ExecOf("run"), arg, func(ctx, reading context.Context, c *session, _ cluster.None) error {
+	r.exit, r.err = jobs.Open(s.ctx(), s.to, jobs.ExecOf("run"), arg, func(ctx, reading context.Context, c *programParent, _ cluster.None) error {
 		for part := range slices.Chunk(input, 700) {
 			_ = c.Send(ctx, part) // The job may have failed.
 		}
@@ -122,7 +122,7 @@ func TestFiles(t *testing.T) {
 		}
 	}
 
-	_, err := jobs.ExecOf("run").Open(s.ctx(), s.to, jobs.ExecArgs{Args: [][]byte{[]byte(started)}, Files: true}, func(ctx context.Context, c *session, _ cluster.None) error {
+	_, err := jobs.ExecOf("run").Open(s.ctx(), s.to, jobs.ExecArgs{Args: [][]byte{[]byte(started)}, Files: true}, func(ctx context.Context, c *programParent, _ cluster.None) error {
 		_ = c.Send(ctx, files[:1024])
 		s.await("the first file", func() bool { found, _ := filepath.Glob(base + "/*/work/sub/a"); return len(found) > 0 })
 		return errEnough

@@ -264,7 +264,7 @@ func TestGuard_renewedJobOutlastsItsFirstLease(t *testing.T) {
 	}
 }
 
-func TestTerms_functionOverridesPool(t *testing.T) {
+func TestRunPolicy_functionOverridesPool(t *testing.T) {
 	t.Parallel()
 	for name, settings := range map[string]func(*testing.T) Config{
 		"Go": func(*testing.T) Config { return Config{Workers: 1}.as("worker") },
@@ -286,8 +286,8 @@ func TestTerms_functionOverridesPool(t *testing.T) {
 			cfg.LostAfter = jobs.LostAfter(time.Minute)
 			s := open(t, cfg)
 			for endpoint, want := range map[string]time.Duration{"pid": time.Hour, "panic": jobs.NeverLost, "double": time.Minute} {
-				if got := s.pool.Terms(endpoint); got.LostAfter != want || !got.IsEnforced {
-					t.Errorf("Terms(%q) = %+v, want %v enforced", endpoint, got, want)
+				if got := s.pool.RunPolicy(endpoint); got.LostAfter != want || !got.IsEnforced {
+					t.Errorf("RunPolicy(%q) = %+v, want %v enforced", endpoint, got, want)
 				}
 			}
 		})

@@ -145,7 +145,7 @@ func CheckHello(f *worker.Frame) error {
 			return fmt.Errorf("it declares the endpoint %q twice", d.Name)
 		}
 	}
-	_, err := declaredTerms(f)
+	_, err := declaredPolicies(f)
 	return cmp.Or(err, checkSchedules(f))
 }
 
@@ -169,7 +169,7 @@ func (p *Pool) accept(w *proc, f *worker.Frame) error {
 	defer p.mu.Unlock()
 	if w.cfg.serves == nil {
 		w.cfg.serves, w.cfg.schedules = f.Endpoints, f.Schedules
-		w.cfg.terms, _ = declaredTerms(f) // CheckHello has accepted them.
+		w.cfg.runPolicies, _ = declaredPolicies(f) // CheckHello has accepted them.
 	}
 	for _, d := range w.cfg.serves {
 		if !slices.Contains(f.Endpoints, d) {

@@ -13,7 +13,7 @@ import (
 	"github.com/tandem-actors/tandem/worker"
 )
 
-// This file lets jobs lend their places; see package lend.
+// This file lets jobs lend their seats; see package lend.
 
 // envLends tells the clients in a worker that a call to their own pool cannot wait forever.
 const envLends = "TANDEM_JOB_LENDS"
@@ -66,7 +66,7 @@ func (p *Pool) addLoan(j *job, l lend.Loan) {
 	p.advance(scheduler.Input{Event: scheduler.Borrowed, Job: j.id, Caller: spread.Caller{ID: l.Work.ID}, Loan: &loan})
 }
 
-// hasLoan reports whether a job lends its place to the caller of the endpoint that runs in ctx.
+// hasLoan reports whether a job lends its seat to the caller of the endpoint that runs in ctx.
 func (p *Pool) hasLoan(ctx context.Context) bool {
 	state, _ := cluster.Current(ctx)
 	p.mu.Lock()

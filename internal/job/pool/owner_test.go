@@ -46,8 +46,8 @@ func TestAllow_refusesOtherOwnersAtEveryEndpoint(t *testing.T) {
 			return err
 		}},
 		"queue": {programs, func(ctx context.Context, p *cluster.Portal) error {
-			const queue = cluster.Task[spread.Ask, spread.Place, cluster.None, spread.Place, cluster.None](spread.Endpoint)
-			_, err := queue.Open(ctx, p, spread.Ask{}, func(context.Context, *cluster.Parent[cluster.None, spread.Place, cluster.None], spread.Place) error {
+			const queue = cluster.Task[spread.Ask, spread.AskReply, cluster.None, spread.AskReply, cluster.None](spread.Endpoint)
+			_, err := queue.Open(ctx, p, spread.Ask{}, func(context.Context, *cluster.Parent[cluster.None, spread.AskReply, cluster.None], spread.AskReply) error {
 				return nil
 			})
 			return err

@@ -14,7 +14,7 @@ import (
 // These are the endpoints at which callers join the queue, see package spread.
 const (
 	backlogTask = cluster.Task[spread.Demand, spread.Status, spread.Demand, spread.Status, cluster.None](spread.BacklogEndpoint)
-	queueTask   = cluster.Task[spread.Ask, spread.Place, cluster.None, spread.Place, cluster.None](spread.Endpoint)
+	queueTask   = cluster.Task[spread.Ask, spread.AskReply, cluster.None, spread.AskReply, cluster.None](spread.Endpoint)
 )
 
 // keepCaller admits the caller of ctx, and has serve keep it in the queue as the job j. serve returns when the caller
@@ -150,24 +150,24 @@ func (e *Entrance) status(j *job) (s spread.Status, ok bool) {
 }
 
 // serveQueue keeps a caller with one job in the queue until it leaves, or its job has arrived. It sends the
-// caller its place at once, and again when the machine invites it.
-func (e *Entrance) serveQueue(ctx context.Context, c *cluster.Child[spread.Place, cluster.None, spread.Place], a spread.Ask) (cluster.None, error) {
+// caller its position at once, and again when the machine invites it.
+func (e *Entrance) serveQueue(ctx context.Context, c *cluster.Child[spread.AskReply, cluster.None, spread.AskReply], a spread.Ask) (cluster.None, error) {
 	p := e.pool
 	return e.keepCaller(ctx, func(j *job, wg *sync.WaitGroup) (err error) {
 		p.mu.Lock()
 		p.join(j, scheduler.Input{Caller: spread.Caller{ID: c.Peer().UUID}, Ask: a})
 		now, hasEnded := p.machine.Stats(), p.jobs[j.id] == nil
-		place := spread.Place{Invited: j.takeSignal(), Ahead: p.machine.Ahead(j.id), Busy: now.Running, Of: now.Capacity}
+		reply := spread.AskReply{Invited: j.takeSignal(), Ahead: p.machine.Ahead(j.id), Busy: now.Running, Of: now.Capacity}
 		p.mu.Unlock()
 		if hasEnded { // The pool is full, or closed.
 			return nil
 		}
-		if err = c.Started(ctx, place); err == nil && !place.Invited {
+		if err = c.Started(ctx, reply); err == nil && !reply.Invited {
 			wg.Go(func() {
 				select {
 				case <-j.notify:
-					place.Invited = true
-					_ = c.Send(j.active, place) // It fails only if the caller has left.
+					reply.Invited = true
+					_ = c.Send(j.active, reply) // It fails only if the caller has left.
 				case <-j.active.Done():
 				}
 			})

@@ -273,7 +273,7 @@ func TestQueue_isFull(t *testing.T) {
 	}
 }
 
-// queued returns how many places there are in the queue of p.
+// queued returns how many items there are in the queue of p.
 func (p *Pool) queued() int {
 	p.mu.Lock()
 	defer p.mu.Unlock()

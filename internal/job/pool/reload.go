@@ -32,12 +32,12 @@ type settings struct {
 	forker  *forker               // nil without Fork.
 
 	// The pool's mu guards what follows.
-	serves    []worker.Declared // The endpoints that the first worker, or the Config, has declared.
-	terms     map[string]Terms  // What the first worker has declared, by endpoint.
-	schedules []worker.Schedule // Those of the first worker. They do not change once the settings apply.
-	tools     value.JSON        // The tools that the first MCP server has listed.
-	failure   error             // Why the latest worker that never had a job has failed.
-	replaced  *Entrance         // The entrance that did not fit these settings, or nil.
+	serves      []worker.Declared    // The endpoints that the first worker, or the Config, has declared.
+	runPolicies map[string]RunPolicy // What the first worker has declared, by endpoint.
+	schedules   []worker.Schedule    // Those of the first worker. They do not change once the settings apply.
+	tools       value.JSON           // The tools that the first MCP server has listed.
+	failure     error                // Why the latest worker that never had a job has failed.
+	replaced    *Entrance            // The entrance that did not fit these settings, or nil.
 }
 
 func newSettings(cfg Config) (*settings, error) {

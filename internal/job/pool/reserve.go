@@ -16,8 +16,8 @@ import (
 
 // A Reservation is a worker that the pool holds for about a second.
 type Reservation struct {
-	pool  *Pool
-	place *job
+	pool   *Pool
+	waiter *job
 }
 
 // Reserve waits in the queue in the name of owner until a worker is free, or is about to be. The caller must release the
@@ -40,11 +40,11 @@ func (p *Pool) Reserve(ctx context.Context, owner string) (*Reservation, error) 
 
 // Use gives the worker to the next job of the caller with that id.
 func (r *Reservation) Use(caller identity.UUID) {
-	r.pool.step(scheduler.Input{Event: scheduler.Confirmed, Job: r.place.id, Caller: spread.Caller{ID: caller}})
+	r.pool.step(scheduler.Input{Event: scheduler.Confirmed, Job: r.waiter.id, Caller: spread.Caller{ID: caller}})
 }
 
 // Release frees the worker, unless a job has taken it.
-func (r *Reservation) Release() { r.pool.giveUp(r.place) }
+func (r *Reservation) Release() { r.pool.giveUp(r.waiter) }
 
 // HasWorker reports whether a worker has a job of the caller with that id.
 func (p *Pool) HasWorker(caller identity.UUID) bool {

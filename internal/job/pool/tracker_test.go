@@ -116,8 +116,8 @@ func TestTracker_connectsAWorkerWithItsRun(t *testing.T) {
 	eachBackgroundWorker(t, func(t *testing.T, cfg Config) {
 		cfg.Name, cfg.Allow = "pool/a", []string{"ann"} // The name of an owner ends at a slash.
 		s := open(t, cfg)
-		if got := s.pool.Terms("work"); got.Retries != 3 || got.RetryOn.String() != "lost" || got.RetryDelay != 5*time.Second || got.Timeout != 10*time.Minute {
-			t.Errorf("the terms are %+v", got)
+		if got := s.pool.RunPolicy("work"); got.Retries != 3 || got.RetryOn.String() != "lost" || got.RetryDelay != 5*time.Second || got.Timeout != 10*time.Minute {
+			t.Errorf("the policy is %+v", got)
 		}
 		if got := s.pool.Schedules(); !slices.Equal(got, []worker.Schedule{{Endpoint: "work", Cron: "0 3 * * *", Timezone: "Europe/Berlin"}}) {
 			t.Errorf("the schedules are %+v", got)

@@ -52,7 +52,7 @@ type Request struct {
 	Status   bool          `cbor:"11,keyasint,omitempty"`
 	// Key 12 is in the pings of release 0.4.
 
-	// IsSample, with Status, asks only for the counts of runs, and for no proof that the term of the dispatcher lasts.
+	// IsSample, with Status, asks only for the counts of runs, and for no proof that the tenure of the dispatcher lasts.
 	IsSample bool `cbor:"13,keyasint,omitempty"`
 
 	Claim *journal.Claim `cbor:"14,keyasint,omitempty"`
@@ -217,8 +217,8 @@ type Pool struct {
 // Allows reports whether owner may use p.
 func (p *Pool) Allows(owner string) bool { return p.Allow == nil || slices.Contains(p.Allow, owner) }
 
-// A Line is the runs of one owner that wait for actors with one name.
-type Line struct {
+// A Subqueue is the runs of one owner that wait for actors with one name.
+type Subqueue struct {
 	Actor string `cbor:"1,keyasint"`
 	Owner string `cbor:"2,keyasint"`
 }
@@ -233,9 +233,9 @@ type Notice struct {
 	StandIn *Selection `cbor:"4,keyasint,omitempty"`
 }
 
-// An Offer says that runs of a line could begin now.
+// An Offer says that runs of a subqueue could begin now.
 type Offer struct {
-	Line      Line             `cbor:"1,keyasint"`
+	Subqueue  Subqueue         `cbor:"1,keyasint"`
 	Runs      int              `cbor:"2,keyasint"` // Roughly how many.
 	Endpoints []string         `cbor:"3,keyasint"` // Those that they want.
 	Actor     identity.ActorID `cbor:"4,keyasint"` // The node takes runs for it. It is its own, or that of a node that takes none.
@@ -256,16 +256,16 @@ type Exchange struct {
 	IsLate bool `cbor:"7,keyasint,omitempty"`
 }
 
-// A Want asks for runs of a line, for which an actor has reserved workers.
+// A Want asks for runs of a subqueue, for which an actor has reserved workers.
 type Want struct {
-	Line      Line             `cbor:"1,keyasint"`
+	Subqueue  Subqueue         `cbor:"1,keyasint"`
 	Actor     identity.ActorID `cbor:"2,keyasint"`
 	Workers   int              `cbor:"3,keyasint,omitempty"`
 	Endpoints []string         `cbor:"4,keyasint,omitempty"` // Those of the Offer that the actor serves for this owner.
 	Lacks     []string         `cbor:"5,keyasint,omitempty"` // The others.
 	Why       string           `cbor:"6,keyasint,omitempty"` // Why it lacks them.
 	// Run, unless it is zero, is the only run that is wanted, because a job waits for it. A dispatcher of release 0.4
-	// may send the next one of the line.
+	// may send the next one of the subqueue.
 	Run identity.UUID `cbor:"7,keyasint,omitzero"`
 	// Enforces decides the limits of each assigned run, which the node must then enforce. It is nil from a node of
 	// release 0.4, which gets no run that needs a lease.
@@ -273,16 +273,16 @@ type Want struct {
 	// Plans says that the node can do runs with a [Plan]. Defaults has what the functions among Endpoints declare.
 	Plans    bool              `cbor:"9,keyasint,omitempty"`
 	Defaults map[string]Policy `cbor:"10,keyasint,omitempty"`
-	// IsFull says that a limit of the node allows no further run of the line. The node repeats it while that holds.
+	// IsFull says that a limit of the node allows no further run of the subqueue. The node repeats it while that holds.
 	IsFull bool `cbor:"11,keyasint,omitempty"`
 }
 
 // A Waiter describes a run that is due and waits, so that the dispatcher need not read its entry.
 type Waiter struct {
-	Run    identity.UUID `cbor:"1,keyasint"`
-	Line   Line          `cbor:"2,keyasint"`
-	Batch  identity.UUID `cbor:"3,keyasint,omitzero"`
-	Wanted string        `cbor:"4,keyasint"` // Its endpoint, and what else it needs of a node.
+	Run      identity.UUID `cbor:"1,keyasint"`
+	Subqueue Subqueue      `cbor:"2,keyasint"`
+	Batch    identity.UUID `cbor:"3,keyasint,omitzero"`
+	Wanted   string        `cbor:"4,keyasint"` // Its endpoint, and what else it needs of a node.
 }
 
 // A Return says that a node has not begun a run, and never will with this assignment.

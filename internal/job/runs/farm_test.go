@@ -62,7 +62,7 @@ func inFarm(t *testing.T, limits manager.Limits, test func(f *farm)) {
 	})
 }
 
-// add starts a node whose actor has a line, as a pool does.
+// add starts a node whose actor has a queue, as a pool does.
 func (f *farm) add(name string) *machine {
 	n := f.cluster.Node(name)
 	held, err := manager.New(n, f.limits, slog.New(slog.DiscardHandler))
@@ -72,14 +72,14 @@ func (f *farm) add(name string) *machine {
 	m := &machine{held, n}
 	f.managers = append(f.managers, m)
 	worker, arrived := make(chan struct{}, 1), make(chan struct{})
-	type caller = cluster.Child[spread.Place, cluster.None, spread.Place]
-	line := cluster.Task[spread.Ask, spread.Place, cluster.None, spread.Place, cluster.None](spread.Endpoint).Serve(
+	type caller = cluster.Child[spread.AskReply, cluster.None, spread.AskReply]
+	joinQueue := cluster.Task[spread.Ask, spread.AskReply, cluster.None, spread.AskReply, cluster.None](spread.Endpoint).Serve(
 		func(ctx context.Context, c *caller, _ spread.Ask) (none cluster.None, err error) {
 			ctx, left := context.WithCancel(ctx)
 			var wg sync.WaitGroup
 			defer wg.Wait()
 			defer left()
-			_ = c.Started(ctx, spread.Place{})
+			_ = c.Started(ctx, spread.AskReply{})
 			wg.Go(func() {
 				for range c.All(ctx) {
 				}
@@ -90,7 +90,7 @@ func (f *farm) add(name string) *machine {
 			case <-ctx.Done():
 				return none, nil
 			}
-			_ = c.Send(ctx, spread.Place{Invited: true})
+			_ = c.Send(ctx, spread.AskReply{Invited: true})
 			select {
 			case arrived <- struct{}{}:
 			case <-ctx.Done():
@@ -123,7 +123,7 @@ func (f *farm) add(name string) *machine {
 		}
 		return n, pause(ctx, time.Second)
 	})
-	if _, err := n.Spawn(f.Context(), "farm", line, jobTask); err != nil {
+	if _, err := n.Spawn(f.Context(), "farm", joinQueue, jobTask); err != nil {
 		f.Fatal(err)
 	}
 	return m
@@ -179,7 +179,7 @@ func (f *farm) hasRun(n int, isOrdered bool) {
 	}
 }
 
-// replace drains and closes the node of m, as node run does.
+// replace drains and closes the node of m, as "tandem start" does.
 func (f *farm) replace(m *machine, grace time.Duration) error {
 	ctx, stop := context.WithTimeout(f.Context(), grace)
 	defer stop()

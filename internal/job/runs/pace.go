@@ -8,7 +8,7 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// Large is how many bytes of output a reader gets without asking for them. A manager offers a message that would
+// Large is how many bytes of output a reader gets without asking for them. A manager announces a message that would
 // exceed this, and sends it when the reader has answered. So a slow reader holds little memory on both nodes, or one
 // larger message for which it has made room.
 const Large = 128 << 10
@@ -31,7 +31,7 @@ func (c Client) reserve(ctx context.Context, size int) error {
 	return c.Room.Reserve(ctx, size)
 }
 
-// accept answers the offer of a message of that size, when there is room for it.
+// accept answers the announcement of a message of that size, when there is room for it.
 func (c Client) accept(ctx context.Context, send func(context.Context, cluster.None) error, size int) error {
 	if err := c.reserve(ctx, size); err != nil {
 		return err

@@ -154,18 +154,18 @@ type View struct {
 type Attachment struct {
 	ID   identity.UUID
 	View View
-	// The reader answers each offer with a message; see [Large]. Only readers before release 0.4 do not.
+	// The reader answers each announcement with a message; see [Large]. Only readers before release 0.4 do not.
 	Paced bool `cbor:",omitempty"`
 }
 
-// An Update is a message to a reader. It has frames, progress, an offer, or the End as the last message.
+// An Update is a message to a reader. It has frames, progress, an announcement, or the End as the last message.
 type Update struct {
 	Frames  Block  `cbor:",omitzero"`
 	Dropped uint64 `cbor:",omitempty"` // How many frames before these are no longer kept.
 	Skipped uint64 `cbor:",omitempty"` // See [Reader.Skipped].
 	End     *End   `cbor:",omitempty"`
 	Moved   bool   `cbor:",omitempty"` // The queued run has begun or waits again. End.Run says where to attach next.
-	Offer   int    `cbor:",omitempty"` // The size of the next message, which waits for the reader's answer.
+	Offer   int    `cbor:",omitempty"` // Announces the size of the next message, which waits for the reader's answer.
 	InLog   bool   `cbor:",omitempty"` // See [Frame].InLog.
 
 	Progress *journal.Progress `cbor:",omitempty"`

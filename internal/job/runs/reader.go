@@ -158,7 +158,7 @@ func withIdle[T any](ctx context.Context, r *Reader, wait func(context.Context) 
 	}
 }
 
-// pass gives the messages of s to the functions of r, up to the last one or an offer. It fails if ctx is done or
+// pass gives the messages of s to the functions of r, up to the last one or an announcement. It fails if ctx is done or
 // a function fails. It flushes only when no more messages wait, so that a burst takes few writes.
 func (r *Reader) pass(ctx context.Context, s *attached, room Room) (Update, error) {
 	for next, err := range s.All(ctx) {

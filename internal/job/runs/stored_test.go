@@ -151,7 +151,7 @@ func TestStored_Q2_Q3_runsEachOnceIfMessagesAreLost(t *testing.T) {
 // assign has the dispatcher give a run to the node of m, which never learns of that.
 func (f *storedFarm) assign(m *machine) journal.Run {
 	node := m.node.ID().Node
-	want := queue.Want{Line: queue.Line{Actor: "farm", Owner: "alice"}, Actor: identity.ActorID{Name: "farm", UUID: identity.New(), Node: node}, Workers: 1, Endpoints: []string{"job"}}
+	want := queue.Want{Subqueue: queue.Subqueue{Actor: "farm", Owner: "alice"}, Actor: identity.ActorID{Name: "farm", UUID: identity.New(), Node: node}, Workers: 1, Endpoints: []string{"job"}}
 	a, err := queue.ClientOf(f.Node.Journal()).Ask(f.Context(), queue.Request{Exchange: &queue.Exchange{Node: node, Wants: []queue.Want{want}}})
 	f.cluster.check(err)
 	return a.Assigned[0].Run

@@ -85,8 +85,8 @@ func (c *Call) WatchAt(n *cluster.Node, node identity.NodeID) (end func()) {
 	}
 }
 
-// Offer serves [Call.WatchAt] until n closes.
-func Offer(n *cluster.Node) error {
+// Provide serves [Call.WatchAt] until n closes.
+func Provide(n *cluster.Node) error {
 	w := new(parent.Watcher)
 	return n.Offer(service, watch.Serve(func(ctx context.Context, s *cluster.Child[cluster.None, cluster.None, cluster.None], c Call) (none cluster.None, err error) {
 		end := c.Watch(n.As(context.Background(), c.Run.By, identity.New()), n, w)

@@ -21,7 +21,7 @@ import (
 
 // Limit is how much two clocks may differ.
 //
-// Limit (cluster): Difference between the clocks of registrars: {}. `tandem registrar check` warns.
+// Limit (cluster): Difference between the clocks of registrars: {}. `tandem check` warns.
 const Limit = time.Second
 
 const (

@@ -14,7 +14,7 @@ import (
 )
 
 // checkupTimeout is how long another registrar may take for its checkup. It is enough for a closed port, and less than
-// the default timeout of "registrar check".
+// the default timeout of "tandem check".
 const checkupTimeout = askTimeout + portTimeout + time.Second
 
 // startClocks begins to compare the clock with those of the other registrars.

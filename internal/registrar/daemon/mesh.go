@@ -150,7 +150,7 @@ func (m *mesh) update(s discovery.Status) {
 		if m.failed != err.Error() {
 			m.failed = err.Error()
 			// Log: The NATS server refused the list of other servers, and the registrar tries again. If `tandem
-			// registrar check` fails, restart the registrar.
+			// check` fails, restart the registrar.
 			m.log.Warn("not linked to the NATS of other registrars", slog.Any("routes", all), slog.Any("error", err))
 		}
 		return // The next update tries again.
@@ -165,7 +165,7 @@ func (m *mesh) renew() {
 	for server, route := range m.routes {
 		if !m.broker.IsLinked(server) {
 			if err := m.broker.Renew(route); err != nil {
-				// Log: The NATS server refused a change after keys were replaced. If `tandem registrar check` fails,
+				// Log: The NATS server refused a change after keys were replaced. If `tandem check` fails,
 				// restart the registrar.
 				m.log.Warn("cannot renew the password for the NATS of another registrar", slog.String("route", route), slog.Any("error", err))
 			}

@@ -246,7 +246,7 @@ func meshed(t *testing.T, buses ...*transport.NATS) {
 	}
 }
 
-// Nothing but --join makes one NATS of three, and nodes that know one registrar
+// Nothing but --peers makes one NATS of three, and nodes that know one registrar
 // outlive it.
 func TestRegistrar_joinedOnesAreOneNATS(t *testing.T) {
 	t.Parallel()

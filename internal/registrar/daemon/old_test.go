@@ -146,7 +146,7 @@ func TestRegistrar_drainsAnOldNodeButNoProgram(t *testing.T) {
 			t.Fatal(err)
 		}
 		t.Cleanup(func() { _ = n.Close() })
-		d, err := drain.Offer(n, 0, func(drain.Request) {})
+		d, err := drain.Provide(n, 0, func(drain.Request) {})
 		if err != nil {
 			t.Fatal(err)
 		}

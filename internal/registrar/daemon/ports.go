@@ -179,7 +179,7 @@ func (r *registrar) probeNodes(ctx context.Context, f *findings) {
 }
 
 // toProbe returns up to maxSilent of the silent nodes. If there are more, it picks those that answer a ping, because
-// dead guests stay in the registry for minutes and would take all places.
+// dead guests stay in the registry for minutes and would leave no room.
 func toProbe(silent []discovery.RingMember, ping func(id identity.UUID, addr string) bool) (picked []discovery.RingMember) {
 	if len(silent) <= maxSilent {
 		return silent

@@ -87,7 +87,7 @@ type View struct {
 	Taken     time.Time
 	Nodes     []discovery.NodeRecord
 	Actors    []discovery.Record // Sorted by name.
-	// Ring returns the processes in the ring. Nodes of node run join it, and commands do not. It may be nil.
+	// Ring returns the processes in the ring. Nodes of "tandem start" join it, and commands do not. It may be nil.
 	Ring func() []discovery.RingMember
 }
 

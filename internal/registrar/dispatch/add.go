@@ -18,7 +18,7 @@ const (
 	entryCost = 768 // Roughly the bytes that a run takes in the store, without its request.
 	// Limit (runs): Room for queued runs: three quarters of the history, with {entryCost bytes} and the request for
 	// each run; {bytes} of a registrar's memory. The start gets 429; the last eighth is kept for owners with few runs.
-	// Setting: `--history-size`, `--max-queued`.
+	// Setting: `--history-size`, `limits.max_queued`.
 	maxMemory = 64 << 20 // Bytes of the dispatcher's own memory: 2.7 million runs, or 120,000 with groups.
 	timerCost = 160      // What a run adds to that if it needs a reader.
 	// An owner whose runs take at most fewRuns bytes in the store may use an eighth more than maxMemory.
@@ -27,13 +27,13 @@ const (
 
 // A usage says how many bytes waiting runs take in the store.
 type usage struct {
-	total   int64
-	byOwner map[string]int64
-	byLine  map[queue.Line]int64
+	total      int64
+	byOwner    map[string]int64
+	bySubqueue map[queue.Subqueue]int64
 }
 
 func newUsage() usage {
-	return usage{byOwner: make(map[string]int64), byLine: make(map[queue.Line]int64)}
+	return usage{byOwner: make(map[string]int64), bySubqueue: make(map[queue.Subqueue]int64)}
 }
 
 // costOf returns the bytes of a waiting run. Its record has a copy of the arguments, and an index has its ancestors
@@ -44,24 +44,24 @@ func costOf(r *journal.Run, w *queue.Waiting) int64 {
 	return int64(entryCost + request + attempts + len(r.Unique) + 2*len(r.Ancestors))
 }
 
-func lineOf(r *journal.Run) queue.Line {
-	return queue.Line{Actor: r.Actor.Name, Owner: spread.OwnerOf(r.By)}
+func subqueueOf(r *journal.Run) queue.Subqueue {
+	return queue.Subqueue{Actor: r.Actor.Name, Owner: spread.OwnerOf(r.By)}
 }
 
 // count adds the waiting run e if sign is 1, and subtracts it if sign is -1.
 func (u *usage) count(e *store.Entry, sign int64) {
-	line, bytes := lineOf(&e.Record.Run), sign*costOf(&e.Record.Run, e.Waiting)
+	subqueue, bytes := subqueueOf(&e.Record.Run), sign*costOf(&e.Record.Run, e.Waiting)
 	u.total = max(0, u.total+bytes)
-	if u.byOwner[line.Owner] += bytes; u.byOwner[line.Owner] <= 0 {
-		delete(u.byOwner, line.Owner)
+	if u.byOwner[subqueue.Owner] += bytes; u.byOwner[subqueue.Owner] <= 0 {
+		delete(u.byOwner, subqueue.Owner)
 	}
-	if u.byLine[line] += bytes; u.byLine[line] <= 0 {
-		delete(u.byLine, line)
+	if u.bySubqueue[subqueue] += bytes; u.bySubqueue[subqueue] <= 0 {
+		delete(u.bySubqueue, subqueue)
 	}
 }
 
 // wait lets the run e wait. The caller has written it, or read it.
-func (s *session) wait(e *store.Entry) {
+func (s *queueState) wait(e *store.Entry) {
 	s.order.Add(orderOf(e))
 	s.usage.count(e, +1)
 	s.expectReader(e)
@@ -71,7 +71,7 @@ func (s *session) wait(e *store.Entry) {
 }
 
 // unwait undoes wait. The order may have given up e already.
-func (s *session) unwait(e *store.Entry) {
+func (s *queueState) unwait(e *store.Entry) {
 	s.order.Remove(orderOf(e))
 	s.usage.count(e, -1)
 	delete(s.readers.due, e.ID())
@@ -80,7 +80,7 @@ func (s *session) unwait(e *store.Entry) {
 }
 
 // add adds a run together with its key, unless the store has one of them.
-func (s *session) add(a *queue.Add) queue.Answer {
+func (s *queueState) add(a *queue.Add) queue.Answer {
 	defer s.releaseLoose(a.Waiting.Parts...)
 	if answer, isRepeat := s.findEarlier(a); isRepeat {
 		return answer
@@ -102,20 +102,20 @@ func (s *session) add(a *queue.Add) queue.Answer {
 	if a.Pool != nil {
 		s.declare(*a.Pool)
 	}
-	line := lineOf(r)
-	known := s.notes.names[line.Actor]
-	pool, isDeclared := known.poolFor(line.Owner, a.Waiting.Endpoint)
+	subqueue := subqueueOf(r)
+	known := s.notes.names[subqueue.Actor]
+	pool, isDeclared := known.poolFor(subqueue.Owner, a.Waiting.Endpoint)
 	if refused := s.check(a, &pool, isDeclared); refused.Refusal != 0 {
 		return refused
 	}
 	// A client also sets Checked if no node answers. So that counts only for actors that declare nothing.
-	s.noteEndpoint(line.Actor, a.Waiting.Endpoint, isDeclared || a.Checked && known.Variants == nil)
+	s.noteEndpoint(subqueue.Actor, a.Waiting.Endpoint, isDeclared || a.Checked && known.Variants == nil)
 	a.Waiting.Private = a.Waiting.Private || pool.Private || known.Private
 	return s.accept(a)
 }
 
 // accept stores a new run, and lets it wait.
-func (s *session) accept(a *queue.Add) queue.Answer {
+func (s *queueState) accept(a *queue.Add) queue.Answer {
 	r := &a.Record.Run
 	r.State = journal.RunQueued
 	r.Stored = true
@@ -168,7 +168,7 @@ func publicRun(e *store.Entry) *journal.Run {
 }
 
 // check returns the refusal of a, or the zero Answer. isDeclared says that pool takes the run.
-func (s *session) check(a *queue.Add, pool *queue.Pool, isDeclared bool) (refused queue.Answer) {
+func (s *queueState) check(a *queue.Add, pool *queue.Pool, isDeclared bool) (refused queue.Answer) {
 	isMissing := func(id identity.UUID) bool { return s.notes.loose[id].IsZero() }
 	switch r := &a.Record.Run; {
 	case r.ID == identity.UUID{} || r.Actor.Name == "":
@@ -180,7 +180,7 @@ func (s *session) check(a *queue.Add, pool *queue.Pool, isDeclared bool) (refuse
 	case a.Record.Key != journal.Hash{} && s.holders[a.Record.Key] == nil && !s.admitsKey[r.By]:
 		return s.refuseKey()
 	case !a.Checked && !isDeclared:
-		refused = s.checkName(lineOf(r), a.Waiting.Endpoint)
+		refused = s.checkName(subqueueOf(r), a.Waiting.Endpoint)
 	}
 	if refused.Refusal != 0 {
 		return refused
@@ -196,32 +196,32 @@ func (s *session) check(a *queue.Add, pool *queue.Pool, isDeclared bool) (refuse
 }
 
 // bytes returns how much of the room of the queue is taken.
-func (s *session) bytes() int64 { return s.usage.total + s.reserved }
+func (s *queueState) bytes() int64 { return s.usage.total + s.reserved }
 
 // memory returns roughly how many bytes of memory the waiting runs take.
-func (s *session) memory() int {
+func (s *queueState) memory() int {
 	return s.order.Size() + s.later.alarms.Size() + timerCost*len(s.readers.due) + uniqueCost*len(s.uniques.keys) + afterCost*s.afters.count
 }
 
 // checkRoom returns a refusal if the queue has no room for the run. Its last eighth is for owners with few runs.
-func (s *session) checkRoom(a *queue.Add, pool *queue.Pool) (refused queue.Answer) {
-	line, cost := lineOf(&a.Record.Run), costOf(&a.Record.Run, &a.Waiting)
+func (s *queueState) checkRoom(a *queue.Add, pool *queue.Pool) (refused queue.Answer) {
+	subqueue, cost := subqueueOf(&a.Record.Run), costOf(&a.Record.Run, &a.Waiting)
 	room, _ := s.cfg.Room()
-	switch all, own := s.bytes()+cost, s.usage.byOwner[line.Owner]+cost; {
+	switch all, own := s.bytes()+cost, s.usage.byOwner[subqueue.Owner]+cost; {
 	case all > room || all > room-room/8 && own > room/64:
 		return refusal(queue.Full, "the queue is full: its runs take %d of %d bytes; wait, cancel some, or raise --history-size of the registrars", s.bytes(), room)
 	case s.memory() > maxMemory+maxMemory/8 || s.memory() > maxMemory && own > fewRuns:
 		return refusal(queue.Full, "the queue is full: it has too many runs, or too many different batches, groups and priorities, or too many with unique or after; wait, or cancel some")
-	case pool.MaxQueued > 0 && s.order.Waiting(line.Actor) >= pool.MaxQueued:
-		return refusal(queue.Full, "%d runs wait for %q, which is the limit of its node (limits.max_queued)", s.order.Waiting(line.Actor), line.Actor)
-	case pool.OwnerBytes > 0 && s.usage.byLine[line]+cost > int64(pool.OwnerBytes):
-		return refusal(queue.Full, "the queued runs of %s for %q would take more than %d bytes (limits.owner_memory)", line.Owner, line.Actor, pool.OwnerBytes)
+	case pool.MaxQueued > 0 && s.order.Waiting(subqueue.Actor) >= pool.MaxQueued:
+		return refusal(queue.Full, "%d runs wait for %q, which is the limit of its node (limits.max_queued)", s.order.Waiting(subqueue.Actor), subqueue.Actor)
+	case pool.OwnerBytes > 0 && s.usage.bySubqueue[subqueue]+cost > int64(pool.OwnerBytes):
+		return refusal(queue.Full, "the queued runs of %s for %q would take more than %d bytes (limits.owner_memory)", subqueue.Owner, subqueue.Actor, pool.OwnerBytes)
 	}
 	return refused
 }
 
 // status describes the queue.
-func (s *session) status(isSample bool) *queue.Status {
+func (s *queueState) status(isSample bool) *queue.Status {
 	status := &queue.Status{Bytes: s.bytes(), Dispatcher: s.cfg.Name, CountsUnknown: true}
 	status.MaxBytes, status.Lasts = s.cfg.Room()
 	counts, unserved := s.order.Counts(), s.unserved()

@@ -110,7 +110,7 @@ func (a *afters) poll() {
 }
 
 // isAfterBatch reports whether the new run r waits for a batch of its owner.
-func (s *session) isAfterBatch(ctx context.Context, r *journal.Run) (bool, error) {
+func (s *queueState) isAfterBatch(ctx context.Context, r *journal.Run) (bool, error) {
 	switch owner := spread.OwnerOf(r.By); {
 	case s.ownRun(r.After, owner) != nil:
 		return false, nil
@@ -122,7 +122,7 @@ func (s *session) isAfterBatch(ctx context.Context, r *journal.Run) (bool, error
 }
 
 // checkAfter returns a refusal if the new run r could never begin, and otherwise the zero Answer.
-func (s *session) checkAfter(r *journal.Run, w *queue.Waiting) (refused queue.Answer) {
+func (s *queueState) checkAfter(r *journal.Run, w *queue.Waiting) (refused queue.Answer) {
 	switch {
 	case r.After == identity.UUID{}:
 	case w.Plan == nil:
@@ -139,7 +139,7 @@ func (s *session) checkAfter(r *journal.Run, w *queue.Waiting) (refused queue.An
 }
 
 // findCycle goes through all that would wait for the new run r, and returns something for which r would wait in turn.
-func (s *session) findCycle(r *journal.Run, w *queue.Waiting) (_ target, isFound bool) {
+func (s *queueState) findCycle(r *journal.Run, w *queue.Waiting) (_ target, isFound bool) {
 	waitsInGroup := r.Group != "" && !w.Replace
 	if r.After == (identity.UUID{}) && (!waitsInGroup || s.afters.count == 0) {
 		return target{}, false
@@ -179,7 +179,7 @@ func (s *session) findCycle(r *journal.Run, w *queue.Waiting) (_ target, isFound
 
 // reviewTargets lets the runs go on whose targets have ended. It comes before the changes of the round, which the past
 // does not have yet.
-func (s *session) reviewTargets(ctx context.Context) error {
+func (s *queueState) reviewTargets(ctx context.Context) error {
 	var targets []target
 	var ids []identity.UUID
 	for t := range s.afters.due {
@@ -195,7 +195,7 @@ func (s *session) reviewTargets(ctx context.Context) error {
 	if len(targets) == 0 {
 		return nil
 	}
-	entries, err := s.term.Get(ctx, ids, false)
+	entries, err := s.tenure.Get(ctx, ids, false)
 	if err != nil {
 		return err
 	}
@@ -214,14 +214,14 @@ func (s *session) reviewTargets(ctx context.Context) error {
 	return nil
 }
 
-// isOpen reports whether the session knows of an open run in the batch or below the root t.
-func (s *session) isOpen(t target) bool {
+// isOpen reports whether s knows of an open run in the batch or below the root t.
+func (s *queueState) isOpen(t target) bool {
 	return t.kind == ofBatch && s.order.IsOpen(order.BatchKey{ID: t.id, Owner: t.owner}) ||
 		t.kind == ofTree && s.forest.Open(tree.Root{ID: t.id, Owner: t.owner}) > 0
 }
 
 // endOf returns how t has ended, or nil. e is the entry with its id, or nil.
-func (s *session) endOf(ctx context.Context, t target, e *store.Entry) (end *queue.Outcome) {
+func (s *queueState) endOf(ctx context.Context, t target, e *store.Entry) (end *queue.Outcome) {
 	var err error
 	switch {
 	case t.kind == ofBatch:
@@ -248,7 +248,7 @@ func (s *session) endOf(ctx context.Context, t target, e *store.Entry) (end *que
 
 // cancelOfTree returns the outcome of a tree that was canceled as a whole, or nil. That goes before the failure of one of
 // its runs, which the cancel may have kept from a retry.
-func (s *session) cancelOfTree(root *journal.Run) *queue.Outcome {
+func (s *queueState) cancelOfTree(root *journal.Run) *queue.Outcome {
 	m := s.marks.findTree(root.By, append(root.Ancestors.IDs(), root.ID)...)
 	if m == nil {
 		return nil
@@ -257,7 +257,7 @@ func (s *session) cancelOfTree(root *journal.Run) *queue.Outcome {
 }
 
 // resolve tells the runs that wait for t of its end.
-func (s *session) resolve(t target, end *queue.Outcome) {
+func (s *queueState) resolve(t target, end *queue.Outcome) {
 	ids := slices.SortedFunc(maps.Keys(s.afters.waiting[t]), compareIDs)
 	s.afters.forget(t)
 	how := ending{state: journal.RunCanceled, canceller: end.Canceller}

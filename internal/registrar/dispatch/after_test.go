@@ -23,14 +23,14 @@ func TestAfter_Q19FollowsASuccessOrAnyEnd(t *testing.T) {
 		w.add(after(third, queue.Plan{AfterAny: true}))
 		for _, state := range []string{journal.RunFailed, journal.RunOK} {
 			w.ask(w.ends(w.begins(a, first), state))
-			w.newTerm()
+			w.newTenure()
 			w.pass(2 * choresEvery)
 		}
 		w.ask(w.ends(w.begins(a, second), journal.RunFailed))
 		w.live(2 * choresEvery)
 		w.is(journal.RunCanceled, third)
-		if got := w.ask(wants(a, 2)).Assigned; len(got) != 1 || got[0].Waiting.AfterEnd.State != journal.RunCanceled || w.session.memory() != 0 {
-			w.Errorf("the node gets %+v, want the last run; %d bytes are left", got, w.session.memory())
+		if got := w.ask(wants(a, 2)).Assigned; len(got) != 1 || got[0].Waiting.AfterEnd.State != journal.RunCanceled || w.queueState.memory() != 0 {
+			w.Errorf("the node gets %+v, want the last run; %d bytes are left", got, w.queueState.memory())
 		}
 	})
 }

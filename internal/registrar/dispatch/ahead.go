@@ -11,7 +11,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 )
 
-// Workers are idle while their node waits for a round. So one read also gets the next runs of the lines that move fast.
+// Workers are idle while their node waits for a round. So one read also gets the next runs of the subqueues that move fast.
 
 // Limits of reading ahead.
 const (
@@ -21,40 +21,40 @@ const (
 )
 
 // ahead has the entries of waiting runs that were read before their turn. No node has ever had these runs, so only this
-// term changes them.
+// tenure changes them.
 type ahead struct {
 	since   time.Time
 	entries map[identity.UUID]*store.Entry
 	bytes   int
-	taken   map[order.Line]int // How many runs each line has given to nodes. No more than that are read ahead.
+	taken   map[order.Subqueue]int // How many runs each subqueue has given to nodes. No more than that are read ahead.
 }
 
 // expire drops all that a has, if that is old.
 func (a *ahead) expire(now time.Time) {
 	if now.Sub(a.since) >= aheadLasts {
-		*a = ahead{since: now, entries: make(map[identity.UUID]*store.Entry), taken: make(map[order.Line]int)}
+		*a = ahead{since: now, entries: make(map[identity.UUID]*store.Entry), taken: make(map[order.Subqueue]int)}
 	}
 }
 
 func (a *ahead) has(id identity.UUID) bool { return a.entries[id] != nil }
 
 // readTaken adds the runs that take has chosen to the round, and the entries with the other ids.
-func (s *session) readTaken(ctx context.Context, taken map[identity.UUID]taking, others []identity.UUID) error {
+func (s *queueState) readTaken(ctx context.Context, taken map[identity.UUID]taking, others []identity.UUID) error {
 	a := &s.ahead
 	var next []identity.UUID
 	for id, t := range taken {
 		w := &t.call.Exchange.Wants[t.want]
-		line := order.Line(w.Line)
+		subqueue := order.Subqueue(w.Subqueue)
 		switch _, isRead := s.entries[id]; {
 		case isRead:
 		case a.has(id):
 			s.entries[id] = a.entries[id]
 		case len(next) == 0 && a.bytes < aheadBytes:
-			next = slices.DeleteFunc(s.order.Next(line, w.Endpoints, min(a.taken[line], aheadRuns)), a.has)
+			next = slices.DeleteFunc(s.order.Next(subqueue, w.Endpoints, min(a.taken[subqueue], aheadRuns)), a.has)
 		}
 	}
 	for _, t := range taken {
-		a.taken[order.Line(t.call.Exchange.Wants[t.want].Line)]++
+		a.taken[order.Subqueue(t.call.Exchange.Wants[t.want].Subqueue)]++
 	}
 	if err := s.read(ctx, slices.Concat(slices.Collect(maps.Keys(taken)), others, next)); err != nil {
 		return err

@@ -30,7 +30,7 @@ func newReaders() readers {
 }
 
 // await keeps c while its run waits.
-func (s *session) await(c *call) {
+func (s *queueState) await(c *call) {
 	id := c.Await.Run
 	e := s.runAt(id)
 	if e == nil {
@@ -56,7 +56,7 @@ func (s *session) await(c *call) {
 
 // wakeReaders answers the readers of the runs that no longer wait. If chores are due, it also answers those that have
 // waited long enough, without a run.
-func (s *session) wakeReaders(isDue bool) {
+func (s *queueState) wakeReaders(isDue bool) {
 	for id, e := range s.writes {
 		if len(s.readers.parked[id]) > 0 && !e.IsWaiting() {
 			s.answerReaders(id, publicRun(e), func(reader) bool { return true })
@@ -71,7 +71,7 @@ func (s *session) wakeReaders(isDue bool) {
 }
 
 // answerReaders answers the readers of a run for which isDue returns true.
-func (s *session) answerReaders(id identity.UUID, run *journal.Run, isDue func(reader) bool) {
+func (s *queueState) answerReaders(id identity.UUID, run *journal.Run, isDue func(reader) bool) {
 	s.readers.parked[id] = slices.DeleteFunc(s.readers.parked[id], func(r reader) bool {
 		if !isDue(r) {
 			return false

@@ -27,12 +27,12 @@ type chores struct {
 	heard         time.Time       // What the clock of the last sender of a request has said.
 	held          []identity.UUID // The runs on hold that checkHeld reads next.
 	mustRecount   bool            // A run has stopped waiting, and what it has taken in the store is not known.
-	resumeGroups  func()          // Ends the pause with which the term has begun.
+	resumeGroups  func()          // Ends the pause with which the tenure has begun.
 	resumeAt      time.Time
 }
 
 // nextChores returns when chores are due, and whether that is sooner than it said before.
-func (s *session) nextChores() (_ time.Duration, isSooner bool) {
+func (s *queueState) nextChores() (_ time.Duration, isSooner bool) {
 	wasQuick := s.chores.isQuick
 	if s.chores.isQuick = s.order.IsReady(); s.chores.isQuick {
 		return offerEvery, !wasQuick && s.now.Sub(s.chores.done) < choresEvery-offerEvery
@@ -41,7 +41,7 @@ func (s *session) nextChores() (_ time.Duration, isSooner bool) {
 }
 
 // doChores does what is due by time.
-func (s *session) doChores(ctx context.Context) error {
+func (s *queueState) doChores(ctx context.Context) error {
 	if s.now.Sub(s.chores.done) < choresEvery {
 		return nil
 	}
@@ -50,7 +50,7 @@ func (s *session) doChores(ctx context.Context) error {
 		s.chores.resumeGroups()
 	}
 	for ids := range slices.Chunk(slices.Collect(maps.Keys(s.assigned)), 4*roundRuns) {
-		entries, err := s.term.Get(ctx, ids, false)
+		entries, err := s.tenure.Get(ctx, ids, false)
 		if err != nil {
 			return err
 		}
@@ -87,7 +87,7 @@ func (s *session) doChores(ctx context.Context) error {
 }
 
 // checkHeld reads some runs that are on hold. A node may have told the history what has become of them since the backup.
-func (s *session) checkHeld(ctx context.Context) error {
+func (s *queueState) checkHeld(ctx context.Context) error {
 	if len(s.chores.held) == 0 {
 		s.chores.held = s.order.List(func(k *order.Kind) bool { return k.Held })
 	}
@@ -96,7 +96,7 @@ func (s *session) checkHeld(ctx context.Context) error {
 	if len(ids) == 0 {
 		return nil
 	}
-	entries, err := s.term.Get(ctx, ids, false)
+	entries, err := s.tenure.Get(ctx, ids, false)
 	for _, e := range entries {
 		s.dropHeld(e)
 	}
@@ -104,7 +104,7 @@ func (s *session) checkHeld(ctx context.Context) error {
 }
 
 // dropHeld ends the hold of e if that no longer waits. e may be nil.
-func (s *session) dropHeld(e *store.Entry) {
+func (s *queueState) dropHeld(e *store.Entry) {
 	if e != nil && !e.IsWaiting() && s.order.RemoveHeld(e.ID()) {
 		s.adopt(e)
 		s.chores.mustRecount = true
@@ -112,7 +112,7 @@ func (s *session) dropHeld(e *store.Entry) {
 }
 
 // recount reads how much room the waiting runs take.
-func (s *session) recount(ctx context.Context) error {
+func (s *queueState) recount(ctx context.Context) error {
 	s.usage, s.chores.mustRecount = newUsage(), false
 	return s.readOpen(ctx, func(e *store.Entry) {
 		if isQueued(e) {
@@ -125,7 +125,7 @@ func (s *session) recount(ctx context.Context) error {
 
 // expireRuns ends the runs that have waited for too long. The clock of another process must agree, so that one wrong
 // clock does not end the whole queue.
-func (s *session) expireRuns() {
+func (s *queueState) expireRuns() {
 	now := slices.MinFunc([]time.Time{s.now, s.chores.heard}, time.Time.Compare)
 	limit := store.FirstID(now.Add(-queue.MaxWait))
 	s.endAll(s.order.ExtractOlder(limit), ending{state: journal.RunDeadline, reason: "it has waited in the queue for 7 days"})

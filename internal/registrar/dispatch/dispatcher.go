@@ -43,19 +43,19 @@ const (
 	maxCallBytes = 16 << 20
 )
 
-// termPause is the shortest time between two terms of one registrar.
-const termPause = 100 * time.Millisecond
+// tenurePause is the shortest time between two tenures of one registrar.
+const tenurePause = 100 * time.Millisecond
 
-// A Dispatcher serves the queue whenever its registrar has a term.
+// A Dispatcher serves the queue whenever its registrar has a tenure.
 type Dispatcher struct {
 	cfg         Config
-	inbox       atomic.Pointer[inbox] // Nil without a term.
+	inbox       atomic.Pointer[inbox] // Nil without a tenure.
 	unsubscribe func()
 	stop        context.CancelFunc
 	running     sync.WaitGroup
 }
 
-// An inbox has the requests that wait for a round of one term.
+// An inbox has the requests that wait for a round of one tenure.
 type inbox struct {
 	calls   chan *call
 	bytes   atomic.Int64
@@ -83,36 +83,36 @@ func Start(cfg Config) (_ *Dispatcher, err error) {
 	return d, nil
 }
 
-// Close ends the term, if there is one.
+// Close ends the tenure, if there is one.
 func (d *Dispatcher) Close() {
 	d.stop()
 	d.running.Wait()
 	d.unsubscribe()
 }
 
-// run serves one term after the other, until ctx is done.
+// run serves one tenure after the other, until ctx is done.
 func (d *Dispatcher) run(ctx context.Context) {
 	for {
-		term, err := d.cfg.Store.Lead(ctx)
+		tenure, err := d.cfg.Store.Lead(ctx)
 		if err != nil {
 			return
 		}
-		err = d.serve(ctx, term)
-		term.Close()
+		err = d.serve(ctx, tenure)
+		tenure.Close()
 		if ctx.Err() == nil {
 			// Log: The registrar has lost the others, or its store. Another one takes over if it can; otherwise queued
 			// runs wait.
 			d.cfg.Logger.Warn("no longer serves the queue", slog.Any("error", err))
 		}
-		if sleep.For(ctx, termPause) != nil {
+		if sleep.For(ctx, tenurePause) != nil {
 			return
 		}
 	}
 }
 
-// serve serves the queue until the term is over, and returns why.
-func (d *Dispatcher) serve(ctx context.Context, term Term) error {
-	s := newSession(&d.cfg, term)
+// serve serves the queue until the tenure is over, and returns why.
+func (d *Dispatcher) serve(ctx context.Context, tenure Tenure) error {
+	s := newQueueState(&d.cfg, tenure)
 	if err := s.load(ctx); err != nil {
 		return err
 	}

@@ -35,7 +35,7 @@ func TestSample_leavesTheStoreAlone(t *testing.T) {
 	})
 }
 
-func TestStart_Q1_outlastsATerm(t *testing.T) {
+func TestStart_Q1_outlastsATenure(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.fails = afterWrite
 		c := w.serve()

@@ -46,7 +46,7 @@ type sweep struct {
 }
 
 // end ends the waiting run e.
-func (s *session) end(e *store.Entry, how ending) {
+func (s *queueState) end(e *store.Entry, how ending) {
 	s.unwait(e)
 	s.releaseParts(e.Waiting.Parts)
 	e = revise(e, 1)
@@ -63,7 +63,7 @@ func (s *session) end(e *store.Entry, how ending) {
 }
 
 // endAll ends runs that the order no longer has. It returns their sweep, or nil if there are none.
-func (s *session) endAll(ids []identity.UUID, how ending) *sweep {
+func (s *queueState) endAll(ids []identity.UUID, how ending) *sweep {
 	if len(ids) == 0 {
 		return nil
 	}
@@ -80,7 +80,7 @@ func (s *session) endAll(ids []identity.UUID, how ending) *sweep {
 func isQueued(e *store.Entry) bool { return e.IsWaiting() && e.Waiting != nil }
 
 // cancel cancels the runs that c selects, as far as they have not begun.
-func (s *session) cancel(c *journal.KeptCancel) queue.Answer {
+func (s *queueState) cancel(c *journal.KeptCancel) queue.Answer {
 	switch e := s.runAt(c.Run); {
 	case c.Run == identity.UUID{} && c.Batch == identity.UUID{} && c.Owner == "":
 		return refusal(queue.Invalid, "a cancel needs a run, a batch or an owner")
@@ -113,7 +113,7 @@ func (s *session) cancel(c *journal.KeptCancel) queue.Answer {
 }
 
 // cancelOne ends the run e if it waits, and reports whether it has. If e is on its way to a node, it notes the cancel.
-func (s *session) cancelOne(e *store.Entry, c *journal.KeptCancel) bool {
+func (s *queueState) cancelOne(e *store.Entry, c *journal.KeptCancel) bool {
 	s.forbidRetry(e.ID(), c)
 	switch {
 	case !e.IsOpen() || e.Waiting == nil:
@@ -137,7 +137,7 @@ func cancelFor(run identity.UUID, c *journal.KeptCancel) *journal.KeptCancel {
 }
 
 // stopRun cancels the run e wherever it is.
-func (s *session) stopRun(e *store.Entry, c *journal.KeptCancel) {
+func (s *queueState) stopRun(e *store.Entry, c *journal.KeptCancel) {
 	s.discover(e)
 	s.cancelOne(e, c)
 	if a := s.assigned[e.ID()]; a != nil && e.IsOpen() {
@@ -145,8 +145,8 @@ func (s *session) stopRun(e *store.Entry, c *journal.KeptCancel) {
 	}
 }
 
-// stopAssigned passes c to the node of a, until the run or the term is over. It reports whether c is its first cancel.
-func (s *session) stopAssigned(a *assignment, c *journal.KeptCancel) (isFirst bool) {
+// stopAssigned passes c to the node of a, until the run or the tenure is over. It reports whether c is its first cancel.
+func (s *queueState) stopAssigned(a *assignment, c *journal.KeptCancel) (isFirst bool) {
 	isFirst = a.cancel == nil
 	if isFirst || c.Kill {
 		a.cancel = cancelFor(a.run.ID, c)
@@ -157,7 +157,7 @@ func (s *session) stopAssigned(a *assignment, c *journal.KeptCancel) (isFirst bo
 }
 
 // joinSweeps hands a run that has begun to wait to a cancel that is under way and selects it, if there is one.
-func (s *session) joinSweeps(e *store.Entry) bool {
+func (s *queueState) joinSweeps(e *store.Entry) bool {
 	for _, w := range s.sweeps {
 		if w.cancel != nil && w.key != nil && w.cancel.Selects(&e.Record.Run) {
 			s.order.Remove(orderOf(e))
@@ -169,7 +169,7 @@ func (s *session) joinSweeps(e *store.Entry) bool {
 }
 
 // replace ends or cancels the runs that newer ones of their groups replace.
-func (s *session) replace() {
+func (s *queueState) replace() {
 	for _, r := range s.order.Replacements() {
 		c := journal.KeptCancel{By: identity.ActorID{Name: r.By, UUID: r.Run}, Reason: "replaced by run " + journal.Short(r.Run), Wave: identity.New(), Replaces: true}
 		if w := s.endAll(r.Waiting, canceledBy(&c)); w != nil {
@@ -186,7 +186,7 @@ func (s *session) replace() {
 }
 
 // release lets the selected runs begin that are on hold.
-func (s *session) release(of queue.Selection) queue.Answer {
+func (s *queueState) release(of queue.Selection) queue.Answer {
 	selects := func(k *order.Kind) bool {
 		return k.Held && (of.Batch == identity.UUID{} || k.Batch == of.Batch) && (of.Actor == "" || k.Actor == of.Actor) &&
 			(of.Owner == "" || journal.IsOwnedBy(k.By, of.Owner))
@@ -207,7 +207,7 @@ func (s *session) release(of queue.Selection) queue.Answer {
 }
 
 // releaseOne lets e begin if it is on hold, and reports whether it was.
-func (s *session) releaseOne(e *store.Entry) bool {
+func (s *queueState) releaseOne(e *store.Entry) bool {
 	s.dropHeld(e)
 	if !isQueued(e) || !e.Restored || !s.order.Has(orderOf(e)) { // Otherwise a cancel has it.
 		return false
@@ -222,7 +222,7 @@ func (s *session) releaseOne(e *store.Entry) bool {
 }
 
 // sweepOf returns the sweep of the request with that key, or nil.
-func (s *session) sweepOf(key any) *sweep {
+func (s *queueState) sweepOf(key any) *sweep {
 	if i := slices.IndexFunc(s.sweeps, func(w *sweep) bool { return w.key == key }); i >= 0 {
 		return s.sweeps[i]
 	}
@@ -237,7 +237,7 @@ var ready = func() chan struct{} {
 }()
 
 // unfinished returns a channel that is ready if a sweep or a target needs another round.
-func (s *session) unfinished() <-chan struct{} {
+func (s *queueState) unfinished() <-chan struct{} {
 	if len(s.afters.due) > 0 || slices.ContainsFunc(s.sweeps, func(w *sweep) bool { return len(w.ids) > 0 }) {
 		return ready
 	}
@@ -245,7 +245,7 @@ func (s *session) unfinished() <-chan struct{} {
 }
 
 // sweepNext returns the runs that the sweeps change in this round. Short sweeps come first.
-func (s *session) sweepNext() (ids []identity.UUID) {
+func (s *queueState) sweepNext() (ids []identity.UUID) {
 	slices.SortStableFunc(s.sweeps, func(a, b *sweep) int { return cmp.Compare(len(a.ids), len(b.ids)) })
 	for _, w := range s.sweeps {
 		ids = append(ids, w.ids[:min(len(w.ids), roundRuns-len(ids))]...)
@@ -254,7 +254,7 @@ func (s *session) sweepNext() (ids []identity.UUID) {
 }
 
 // sweep changes the runs of sweepNext, which the round has read, and tells the calls how far their sweeps are.
-func (s *session) sweep(calls []*call) {
+func (s *queueState) sweep(calls []*call) {
 	room := roundRuns
 	for _, w := range s.sweeps {
 		for ; len(w.ids) > 0 && room > 0 && s.written < roundWritten; w.ids, room = w.ids[1:], room-1 {
@@ -297,8 +297,8 @@ func (s *session) sweep(calls []*call) {
 }
 
 // isEnding reports whether w is a cancel, and another sweep may still have runs that it selects. These would wait again
-// in the next term.
-func (s *session) isEnding(w *sweep) bool {
+// in the next tenure.
+func (s *queueState) isEnding(w *sweep) bool {
 	return w.cancel != nil && slices.ContainsFunc(s.sweeps, func(other *sweep) bool {
 		if len(other.ids) == 0 || other.cancel == nil {
 			return len(other.ids) > 0 && other.key == nil && !other.isInOrder

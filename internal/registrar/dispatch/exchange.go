@@ -27,7 +27,7 @@ type assignment struct {
 	freeAt time.Time           // When the group of a lost run goes on.
 }
 
-func (s *session) assignmentOf(e *store.Entry) *assignment {
+func (s *queueState) assignmentOf(e *store.Entry) *assignment {
 	r := &e.Record.Run
 	a := &assignment{since: s.now, run: journal.Run{ID: r.ID, Actor: r.Actor, By: r.By, Batch: r.Batch, Group: r.Group, Node: r.Node, State: r.State, Stored: r.Stored}}
 	if e.Waiting != nil {
@@ -42,7 +42,7 @@ func (s *session) assignmentOf(e *store.Entry) *assignment {
 }
 
 // settle takes what a node says about the runs that it was given.
-func (s *session) settle(x *queue.Exchange) (a queue.Answer) {
+func (s *queueState) settle(x *queue.Exchange) (a queue.Answer) {
 	for i := range x.Ended {
 		record := &x.Ended[i]
 		if !record.Run.IsOver() {
@@ -73,7 +73,7 @@ func (s *session) settle(x *queue.Exchange) (a queue.Answer) {
 }
 
 // finish frees what an assigned run has occupied, now that it is over.
-func (s *session) finish(end *journal.RunRecord) {
+func (s *queueState) finish(end *journal.RunRecord) {
 	r := &end.Run
 	a := s.assigned[r.ID]
 	if a == nil {
@@ -97,7 +97,7 @@ func (s *session) finish(end *journal.RunRecord) {
 }
 
 // noteHealth records the end of an attempt, if that says something about its node.
-func (s *session) noteHealth(a *assignment, end *journal.RunRecord) {
+func (s *queueState) noteHealth(a *assignment, end *journal.RunRecord) {
 	r := &end.Run
 	hasFailed := isFailure(r.State) && !end.NoRetry && end.RetryIn == 0
 	if !a.run.Stored || !hasFailed && r.State != journal.RunOK {
@@ -107,13 +107,13 @@ func (s *session) noteHealth(a *assignment, end *journal.RunRecord) {
 	if earlier := r.Earlier(); len(earlier) > 0 && isFailure(earlier[len(earlier)-1].State) {
 		outcome.FailedOn = earlier[len(earlier)-1].Node
 	}
-	s.health.Ended(s.now, order.Line(lineOf(&a.run)), a.run.Actor.Node, outcome)
+	s.health.Ended(s.now, order.Subqueue(subqueueOf(&a.run)), a.run.Actor.Node, outcome)
 }
 
 func isFailure(state string) bool { return state == journal.RunFailed || state == journal.RunDeadline }
 
 // takeBack lets a run wait again that node has returned.
-func (s *session) takeBack(node identity.NodeID, r queue.Return) {
+func (s *queueState) takeBack(node identity.NodeID, r queue.Return) {
 	e := s.runAt(r.Run)
 	if e == nil || !e.IsOpen() || e.Waiting == nil || e.Record.Run.Node != node {
 		return
@@ -126,7 +126,7 @@ func (s *session) takeBack(node identity.NodeID, r queue.Return) {
 }
 
 // requeue takes the run e from its node, and lets it wait unless it is canceled. It modifies e.
-func (s *session) requeue(e *store.Entry) {
+func (s *queueState) requeue(e *store.Entry) {
 	run := &e.Record.Run
 	run.Node = identity.NodeID{}
 	run.To = identity.NodeID{}
@@ -154,7 +154,7 @@ type taking struct {
 }
 
 // take chooses the runs for the Wants of calls.
-func (s *session) take(calls []*call) map[identity.UUID]taking {
+func (s *queueState) take(calls []*call) map[identity.UUID]taking {
 	taken := make(map[identity.UUID]taking)
 	for _, c := range calls {
 		if c.Exchange == nil {
@@ -162,9 +162,9 @@ func (s *session) take(calls []*call) map[identity.UUID]taking {
 		}
 		room := max(1, s.cfg.Bus.MaxPayload()/(2*queue.MaxInline)) // So many fit into the answer.
 		for i, w := range c.Exchange.Wants {
-			line := order.Line(w.Line)
+			subqueue := order.Subqueue(w.Subqueue)
 			s.addNeeds(&w)
-			n, isFree := s.health.Allow(s.now, line, w.Actor.Node, w.Workers)
+			n, isFree := s.health.Allow(s.now, subqueue, w.Actor.Node, w.Workers)
 			for ; n > 0 && room > 0 && len(taken) < roundAssigned; n, room = n-1, room-1 {
 				id, ok := s.takeFor(&w, isFree)
 				if !ok {
@@ -173,7 +173,7 @@ func (s *session) take(calls []*call) map[identity.UUID]taking {
 				taken[id] = taking{c, i, len(taken)}
 			}
 			left := 0
-			for endpoint, n := range s.order.Ready(line) {
+			for endpoint, n := range s.order.Ready(subqueue) {
 				if isFree && slices.Contains(w.Endpoints, endpoint) {
 					left += n
 				}
@@ -186,8 +186,8 @@ func (s *session) take(calls []*call) map[identity.UUID]taking {
 }
 
 // addNeeds extends w to the runs that need more than their endpoint: its node takes or lacks them (Q13, Q20).
-func (s *session) addNeeds(w *queue.Want) {
-	for name := range s.order.Ready(order.Line(w.Line)) {
+func (s *queueState) addNeeds(w *queue.Want) {
+	for name := range s.order.Ready(order.Subqueue(w.Subqueue)) {
 		switch endpoint, needs := order.Split(name); {
 		case endpoint == name:
 		case slices.Contains(w.Lacks, endpoint):
@@ -206,20 +206,20 @@ func (s *session) addNeeds(w *queue.Want) {
 }
 
 // takeFor takes the next run for w out of the order. Unless isFree, its node is failing.
-func (s *session) takeFor(w *queue.Want, isFree bool) (id identity.UUID, ok bool) {
-	line := order.Line(w.Line)
+func (s *queueState) takeFor(w *queue.Want, isFree bool) (id identity.UUID, ok bool) {
+	subqueue := order.Subqueue(w.Subqueue)
 	switch {
 	case w.Run != identity.UUID{}:
-		return w.Run, s.order.TakeRun(line, w.Endpoints, w.Run)
+		return w.Run, s.order.TakeRun(subqueue, w.Endpoints, w.Run)
 	case isFree:
-		return s.order.Take(line, w.Endpoints)
+		return s.order.Take(subqueue, w.Endpoints)
 	default:
-		return s.order.TakeTrial(line, w.Endpoints, s.health.Trials(line, w.Actor.Node))
+		return s.order.TakeTrial(subqueue, w.Endpoints, s.health.Trials(subqueue, w.Actor.Node))
 	}
 }
 
 // assign assigns the runs that take has chosen. The round has read them.
-func (s *session) assign(taken map[identity.UUID]taking) {
+func (s *queueState) assign(taken map[identity.UUID]taking) {
 	ids := make([]identity.UUID, len(taken))
 	for id, t := range taken {
 		ids[t.rank] = id
@@ -231,7 +231,7 @@ func (s *session) assign(taken map[identity.UUID]taking) {
 			if e != nil && !e.IsWaiting() {
 				s.adopt(e)
 			} else {
-				s.closed(&journal.Run{ID: id, By: t.call.Exchange.Wants[t.want].Line.Owner})
+				s.closed(&journal.Run{ID: id, By: t.call.Exchange.Wants[t.want].Subqueue.Owner})
 			}
 			continue
 		}
@@ -250,7 +250,7 @@ func (s *session) assign(taken map[identity.UUID]taking) {
 		run.Node = x.Node
 		run.To = x.Node
 		run.Actor = x.Wants[t.want].Actor
-		s.setTerms(e, &x.Wants[t.want], &waiting)
+		s.applyRunPolicy(e, &x.Wants[t.want], &waiting)
 		s.write(e)
 		s.track(e)
 		t.call.answer.Assigned = append(t.call.answer.Assigned, queue.Assignment{Want: t.want, Run: *publicRun(e), Waiting: waiting})
@@ -258,7 +258,7 @@ func (s *session) assign(taken map[identity.UUID]taking) {
 }
 
 // checkAssigned learns from the store what has become of the runs that nodes have. entries has their entries.
-func (s *session) checkAssigned(ids []identity.UUID, entries []*store.Entry) {
+func (s *queueState) checkAssigned(ids []identity.UUID, entries []*store.Entry) {
 	for i, e := range entries {
 		a := s.assigned[ids[i]]
 		switch {
@@ -287,18 +287,18 @@ func (s *session) checkAssigned(ids []identity.UUID, entries []*store.Entry) {
 }
 
 // noteBegun records that the run of a has begun, and still works.
-func (s *session) noteBegun(a *assignment) {
+func (s *queueState) noteBegun(a *assignment) {
 	if !s.originals[a.run.ID].mayRetry() {
 		s.releaseParts(a.parts)
 	}
 	a.parts, a.run.State = nil, journal.RunRunning
 	if a.run.Stored {
-		s.health.Works(s.now, order.Line(lineOf(&a.run)), a.run.Actor.Node, a.since)
+		s.health.Works(s.now, order.Subqueue(subqueueOf(&a.run)), a.run.Actor.Node, a.since)
 	}
 }
 
 // passCancel sends the cancel of a to its node, if it has one.
-func (s *session) passCancel(a *assignment) {
+func (s *queueState) passCancel(a *assignment) {
 	if a.cancel == nil || s.now.Before(a.sendAt) {
 		return
 	}

@@ -22,7 +22,7 @@ func (c *call) key() (_ journal.Hash, owner string) {
 }
 
 // readKeys adds to the round the claims and runs that hold the keys of calls, and whether the owners have room for more.
-func (s *session) readKeys(ctx context.Context, calls []*call) error {
+func (s *queueState) readKeys(ctx context.Context, calls []*call) error {
 	var keys []journal.Hash
 	for _, c := range calls {
 		key, owner := c.key()
@@ -33,7 +33,7 @@ func (s *session) readKeys(ctx context.Context, calls []*call) error {
 		if _, isRead := s.admitsKey[owner]; isRead {
 			continue
 		}
-		err := s.term.AdmitsKey(ctx, owner)
+		err := s.tenure.AdmitsKey(ctx, owner)
 		if err != nil && !errors.Is(err, store.ErrNoRoomForKey) {
 			return err
 		}
@@ -42,7 +42,7 @@ func (s *session) readKeys(ctx context.Context, calls []*call) error {
 	if len(keys) == 0 {
 		return nil
 	}
-	holders, err := s.term.Holders(ctx, keys)
+	holders, err := s.tenure.Holders(ctx, keys)
 	if err != nil {
 		return err
 	}
@@ -57,7 +57,7 @@ func (s *session) readKeys(ctx context.Context, calls []*call) error {
 }
 
 // findEarlier answers a if an earlier start has its key or its id.
-func (s *session) findEarlier(a *queue.Add) (_ queue.Answer, isFound bool) {
+func (s *queueState) findEarlier(a *queue.Add) (_ queue.Answer, isFound bool) {
 	r, holder := &a.Record.Run, s.holders[a.Record.Key]
 	e := s.runAt(r.ID)
 	if holder != nil {
@@ -91,12 +91,12 @@ func (s *session) findEarlier(a *queue.Add) (_ queue.Answer, isFound bool) {
 // isSameStart reports whether two records with one id can be of the same request. Not every record has its hash.
 func isSameStart(a, b *journal.RunRecord) bool {
 	var none journal.Hash
-	return lineOf(&a.Run) == lineOf(&b.Run) && (a.Request == b.Request || a.Request == none || b.Request == none)
+	return subqueueOf(&a.Run) == subqueueOf(&b.Run) && (a.Request == b.Request || a.Request == none || b.Request == none)
 }
 
 // claim stores c, unless its key is held for another run. It stores a further claim for the same run, too, because the
 // release of the first one may be on its way. But only one claim lets a node begin the run.
-func (s *session) claim(c *journal.Claim) queue.Answer {
+func (s *queueState) claim(c *journal.Claim) queue.Answer {
 	holder, old := s.holders[c.Key], s.entries[c.Attempt]
 	switch {
 	case c.Key == journal.Hash{} || c.Run == identity.UUID{} || c.Attempt == identity.UUID{}:
@@ -116,12 +116,12 @@ func (s *session) claim(c *journal.Claim) queue.Answer {
 	return queue.Answer{}
 }
 
-func (s *session) refuseKey() queue.Answer {
+func (s *queueState) refuseKey() queue.Answer {
 	return refusal(queue.NoRoomForKey, "registrar %s: %v", s.cfg.Name, store.ErrNoRoomForKey)
 }
 
 // isTaken reports whether a new run cannot have id. It would hide a batch with that id, or the tree of a job.
-func (s *session) isTaken(id identity.UUID) bool {
+func (s *queueState) isTaken(id identity.UUID) bool {
 	return s.entries[id] != nil || s.order.HasBatch(id) || s.forest.IsAncestor(id)
 }
 

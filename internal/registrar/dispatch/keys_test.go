@@ -54,7 +54,7 @@ func TestKey_Q1_anInterruptedStartIsCompletedWithItsID(t *testing.T) {
 	inWorld(t, func(w *world) {
 		id := identity.New()
 		w.ask(claims(1, id))
-		w.newTerm()
+		w.newTenure()
 		holder := w.expect(queue.KeyClaimed, start(withKey(1, 1))).Holder
 		w.expect(queue.KeyReused, start(withKey(1, 2), withID(holder.Run)))
 		w.add(withKey(1, 1), withID(holder.Run))
@@ -136,7 +136,7 @@ func TestID_ofAnOpenBatchIsRefused(t *testing.T) {
 		claim.Claim.Keeps = true
 		w.expect(queue.IDReused, claim)
 		w.ask(cancels(run))
-		if w.session.order.HasBatch(batch) {
+		if w.queueState.order.HasBatch(batch) {
 			w.Error("a batch without runs takes memory")
 		}
 	})

@@ -60,15 +60,15 @@ func expiryOf(r *journal.Run) time.Time {
 }
 
 // hasCome reports whether t is set, and not in the future.
-func (s *session) hasCome(t time.Time) bool { return !t.IsZero() && !s.now.Before(t) }
+func (s *queueState) hasCome(t time.Time) bool { return !t.IsZero() && !s.now.Before(t) }
 
 // in returns the time after d, as the store keeps it.
-func (s *session) in(d time.Duration) time.Time {
+func (s *queueState) in(d time.Duration) time.Time {
 	return s.now.Add(d + time.Millisecond - 1).UTC().Truncate(time.Millisecond)
 }
 
 // setTimes sets the times of a new run. It returns its refusal, or the zero Answer.
-func (s *session) setTimes(r *journal.Run, w *queue.Waiting) (refused queue.Answer) {
+func (s *queueState) setTimes(r *journal.Run, w *queue.Waiting) (refused queue.Answer) {
 	p := w.Plan
 	if p == nil {
 		return refused
@@ -91,7 +91,7 @@ func (s *session) setTimes(r *journal.Run, w *queue.Waiting) (refused queue.Answ
 }
 
 // setAlarm sets the alarm of the waiting run e, if it needs one.
-func (s *session) setAlarm(e *store.Entry) {
+func (s *queueState) setAlarm(e *store.Entry) {
 	r, w := &e.Record.Run, e.Waiting
 	at := expiryOf(r)
 	switch {
@@ -108,7 +108,7 @@ func (s *session) setAlarm(e *store.Entry) {
 }
 
 // endOfDelay returns when the delayed run e is due. It waits no longer than its pause, whatever the clock does.
-func (s *session) endOfDelay(e *store.Entry) time.Time {
+func (s *queueState) endOfDelay(e *store.Entry) time.Time {
 	r, pause := &e.Record.Run, e.Waiting.Pause
 	left := r.NotBefore.Sub(s.now)
 	if pause > 0 && left > pause+clockStep && s.later.latest[r.ID].IsZero() {
@@ -121,7 +121,7 @@ func (s *session) endOfDelay(e *store.Entry) time.Time {
 }
 
 // dropAlarm undoes setAlarm.
-func (s *session) dropAlarm(e *store.Entry) {
+func (s *queueState) dropAlarm(e *store.Entry) {
 	if e.Waiting.Plan != nil {
 		s.later.alarms.Remove(e.ID())
 		delete(s.later.latest, e.ID())
@@ -129,7 +129,7 @@ func (s *session) dropAlarm(e *store.Entry) {
 }
 
 // checkClock has the runs that wait for a time looked at again, if the clock has gone back.
-func (s *session) checkClock() {
+func (s *queueState) checkClock() {
 	last := s.later.read
 	s.later.read = s.now
 	if s.now.Sub(last)-s.now.Round(0).Sub(last) >= clockStep {
@@ -138,7 +138,7 @@ func (s *session) checkClock() {
 }
 
 // wakeDue changes some runs whose alarms are due (Q16).
-func (s *session) wakeDue(ctx context.Context) error {
+func (s *queueState) wakeDue(ctx context.Context) error {
 	s.checkClock()
 	due := s.later.alarms.TakeDue(s.now, roundRuns)
 	if err := s.read(ctx, slices.Clone(due)); err != nil {
@@ -155,12 +155,12 @@ func (s *session) wakeDue(ctx context.Context) error {
 }
 
 // stillWaits reports whether e is a run that waits, and that no sweep is about to end. e may be nil.
-func (s *session) stillWaits(e *store.Entry) bool {
+func (s *queueState) stillWaits(e *store.Entry) bool {
 	return e != nil && isQueued(e) && s.order.Has(orderOf(e))
 }
 
 // wake does what is due for the waiting run e.
-func (s *session) wake(e *store.Entry) {
+func (s *queueState) wake(e *store.Entry) {
 	switch r, w := &e.Record.Run, e.Waiting; {
 	case hasLostPlan(w):
 		s.end(e, planLost)
@@ -183,7 +183,7 @@ func (s *session) wake(e *store.Entry) {
 }
 
 // advance removes one thing for which the run e waits.
-func (s *session) advance(e *store.Entry, change func(*queue.Waiting)) {
+func (s *queueState) advance(e *store.Entry, change func(*queue.Waiting)) {
 	s.unwait(e)
 	e = revise(e, 1)
 	change(e.Waiting)

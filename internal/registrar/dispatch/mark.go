@@ -80,9 +80,9 @@ func (all *marks) findTree(by string, roots ...identity.UUID) *mark {
 }
 
 // mark stores a cancel.
-func (s *session) mark(c *journal.KeptCancel, isTree bool, ids []identity.UUID) {
+func (s *queueState) mark(c *journal.KeptCancel, isTree bool, ids []identity.UUID) {
 	if old := s.marks.byCancel[c.ID]; old != nil {
-		s.dropMark(old) // A new term may have assigned further runs.
+		s.dropMark(old) // A new tenure may have assigned further runs.
 	}
 	if len(s.marks.byCancel) >= maxMarks {
 		s.dropMark(s.leastNeededMark())
@@ -95,7 +95,7 @@ func (s *session) mark(c *journal.KeptCancel, isTree bool, ids []identity.UUID) 
 	s.writeNote(nil, store.NoteMark, queue.Marshal(m))
 }
 
-func (s *session) adoptMark(n *store.Note) {
+func (s *queueState) adoptMark(n *store.Note) {
 	m := &mark{note: n, used: s.now}
 	if queue.Unmarshal(n.Data, m) != nil || s.marks.byCancel[m.Cancel.ID] != nil {
 		return
@@ -106,7 +106,7 @@ func (s *session) adoptMark(n *store.Note) {
 	}
 }
 
-func (s *session) dropMark(m *mark) {
+func (s *queueState) dropMark(m *mark) {
 	s.releaseNote(m.note)
 	delete(s.marks.byCancel, m.Cancel.ID)
 	for _, key := range m.keys() {
@@ -118,14 +118,14 @@ func (s *session) dropMark(m *mark) {
 }
 
 // hasOpenRun reports whether a run that m has reached is still open.
-func (s *session) hasOpenRun(m *mark) bool {
+func (s *queueState) hasOpenRun(m *mark) bool {
 	return slices.ContainsFunc(m.keys(), func(key markKey) bool {
 		return s.assigned[key.id] != nil || m.IsTree && s.forest.Open(tree.Root{ID: key.id, Owner: m.Cancel.Owner}) > 0
 	})
 }
 
 // leastNeededMark returns the mark that has been without an open run for longest. If all have some, it returns any.
-func (s *session) leastNeededMark() *mark {
+func (s *queueState) leastNeededMark() *mark {
 	var oldest, last *mark
 	for _, m := range s.marks.byCancel {
 		last = m
@@ -137,7 +137,7 @@ func (s *session) leastNeededMark() *mark {
 }
 
 // expireMarks releases the marks whose runs have long ended.
-func (s *session) expireMarks() {
+func (s *queueState) expireMarks() {
 	for _, m := range s.marks.byCancel {
 		if s.hasOpenRun(m) {
 			m.used = s.now
@@ -148,7 +148,7 @@ func (s *session) expireMarks() {
 }
 
 // treeMarkOf returns the mark of a tree that has the open run r, or nil.
-func (s *session) treeMarkOf(r *journal.Run) *mark {
+func (s *queueState) treeMarkOf(r *journal.Run) *mark {
 	if m := s.marks.findTree(r.By, r.ID); m != nil {
 		return m
 	}
@@ -156,7 +156,7 @@ func (s *session) treeMarkOf(r *journal.Run) *mark {
 }
 
 // cancelOf returns the marked cancel that has reached the open run r, or nil.
-func (s *session) cancelOf(r *journal.Run) *journal.KeptCancel {
+func (s *queueState) cancelOf(r *journal.Run) *journal.KeptCancel {
 	m := s.marks.find(markKey{ofRun, r.ID}, r.By)
 	if m == nil {
 		m = s.treeMarkOf(r)
@@ -169,7 +169,7 @@ func (s *session) cancelOf(r *journal.Run) *journal.KeptCancel {
 
 // markAbove returns the mark that forbids the new run r, or nil. callers has its last ancestors, up to a run if any.
 // above has those of that run. The lineage of r may be too short for all of them.
-func (s *session) markAbove(r *journal.Run, above, callers []identity.UUID) *mark {
+func (s *queueState) markAbove(r *journal.Run, above, callers []identity.UUID) *mark {
 	if m := s.marks.findTree(r.By, slices.Concat(above, callers)...); m != nil {
 		return m
 	}
@@ -196,7 +196,7 @@ func (s *session) markAbove(r *journal.Run, above, callers []identity.UUID) *mar
 }
 
 // callerBatch returns CallerBatch for the new run of a, whose ancestors are set.
-func (s *session) callerBatch(a *queue.Add) (none identity.UUID) {
+func (s *queueState) callerBatch(a *queue.Add) (none identity.UUID) {
 	if a.Waiting.Unattended == 0 { // It outlasts the job that has queued it.
 		return none
 	}

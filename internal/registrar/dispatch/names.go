@@ -77,7 +77,7 @@ func (d nameData) poolFor(owner, endpoint string) (queue.Pool, bool) {
 }
 
 // adoptName adds the note of a name.
-func (s *session) adoptName(n *store.Note) {
+func (s *queueState) adoptName(n *store.Note) {
 	var d nameData
 	if queue.Unmarshal(n.Data, &d) != nil {
 		return
@@ -91,7 +91,7 @@ func (s *session) adoptName(n *store.Note) {
 }
 
 // writeName writes d if it has changed, and there is room.
-func (s *session) writeName(d nameData) {
+func (s *queueState) writeName(d nameData) {
 	old, isKnown := s.notes.names[d.Name]
 	if d.Name == "" || !isKnown && len(s.notes.names) >= maxNames || reflect.DeepEqual(d, old.nameData) {
 		return
@@ -103,7 +103,7 @@ func (s *session) writeName(d nameData) {
 }
 
 // declare records which runs a pool takes.
-func (s *session) declare(p queue.Pool) {
+func (s *queueState) declare(p queue.Pool) {
 	s.writeName(s.notes.names[p.Name].with(p))
 	for _, endpoint := range p.Endpoints {
 		if s.mayBeTypo(p.Name, endpoint) {
@@ -113,7 +113,7 @@ func (s *session) declare(p queue.Pool) {
 }
 
 // noteEndpoint records that runs want an endpoint, and whether an actor is known to have it.
-func (s *session) noteEndpoint(name, endpoint string, exists bool) {
+func (s *queueState) noteEndpoint(name, endpoint string, exists bool) {
 	d := s.notes.names[name].nameData
 	existed, isNoted := d.Exists[endpoint]
 	if existed || isNoted && !exists || !isNoted && max(len(d.Exists), len(endpoint)) >= maxExists {
@@ -127,40 +127,40 @@ func (s *session) noteEndpoint(name, endpoint string, exists bool) {
 }
 
 // mayBeTypo reports whether runs for an endpoint were accepted without a check, and no actor has had it since.
-func (s *session) mayBeTypo(name, endpoint string) bool {
+func (s *queueState) mayBeTypo(name, endpoint string) bool {
 	exists, isNoted := s.notes.names[name].Exists[endpoint]
 	return isNoted && !exists
 }
 
-func (s *session) isKnown(name string) bool {
+func (s *queueState) isKnown(name string) bool {
 	return s.notes.names[name].note != nil || slices.Contains(s.cfg.QueueFor, name)
 }
 
 // isLoading reports whether a pool with that name has lately begun to load. It may have endpoints that others lack.
-func (s *session) isLoading(name string) bool {
+func (s *queueState) isLoading(name string) bool {
 	n := s.notes.names[name]
 	return n.NoPrograms && n.Endpoints == nil && s.now.Sub(n.note.Changed) < maxLoad
 }
 
 // checkName decides on a run that no declared pool takes. It returns a refusal, or the zero Answer if nobody can tell.
-func (s *session) checkName(line queue.Line, endpoint string) queue.Answer {
-	switch last := s.notes.names[line.Actor].Pool; {
-	case !s.isKnown(line.Actor):
-		return refusal(queue.Unknown, "the cluster has had no actor %q", line.Actor)
-	case len(s.actorsOf(line.Actor)) > 0: // The declarations may be out of date.
+func (s *queueState) checkName(subqueue queue.Subqueue, endpoint string) queue.Answer {
+	switch last := s.notes.names[subqueue.Actor].Pool; {
+	case !s.isKnown(subqueue.Actor):
+		return refusal(queue.Unknown, "the cluster has had no actor %q", subqueue.Actor)
+	case len(s.actorsOf(subqueue.Actor)) > 0: // The declarations may be out of date.
 		return refusal(queue.AskNode, "a node must check this run")
-	case !last.Allows(line.Owner):
-		return refusal(queue.NotAllowed, "%q may not use this pool; the pool's operator can add that name to its setting allow", line.Owner)
+	case !last.Allows(subqueue.Owner):
+		return refusal(queue.NotAllowed, "%q may not use this pool; the pool's operator can add that name to its setting allow", subqueue.Owner)
 	case last.Endpoints != nil:
-		return refusal(queue.NoEndpoint, "actor %q has last declared %q, but not %q", line.Actor, last.Endpoints, endpoint)
+		return refusal(queue.NoEndpoint, "actor %q has last declared %q, but not %q", subqueue.Actor, last.Endpoints, endpoint)
 	case last.NoPrograms && strings.HasSuffix(endpoint, spread.ProgramSuffix):
-		return refusal(queue.NoEndpoint, "actor %q is no pool of programs", line.Actor)
+		return refusal(queue.NoEndpoint, "actor %q is no pool of programs", subqueue.Actor)
 	}
 	return queue.Answer{}
 }
 
 // expireNames forgets the names and the variants that no node has had for too long.
-func (s *session) expireNames() {
+func (s *queueState) expireNames() {
 	for name, n := range s.notes.names {
 		switch age := s.now.Sub(n.note.Changed); {
 		case age < renewName:
@@ -174,7 +174,7 @@ func (s *session) expireNames() {
 	}
 }
 
-func (s *session) expireVariants(d nameData) {
+func (s *queueState) expireVariants(d nameData) {
 	actors, all := s.actorsOf(d.Name), d.Variants
 	if len(all) < 2 {
 		return

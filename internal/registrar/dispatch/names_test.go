@@ -15,7 +15,7 @@ func (w *world) refuses(a identity.ActorID) {
 	for range 60 {
 		w.pass(time.Second)
 		for _, o := range w.notice(a).Offers {
-			want := queue.Want{Line: o.Line, Actor: a, Lacks: o.Endpoints, Why: "not here"}
+			want := queue.Want{Subqueue: o.Subqueue, Actor: a, Lacks: o.Endpoints, Why: "not here"}
 			w.ask(queue.Request{Exchange: &queue.Exchange{Node: a.Node, Wants: []queue.Want{want}}})
 		}
 	}
@@ -28,7 +28,7 @@ func TestName_Q10ATypoIsRefusedAtTheStart(t *testing.T) {
 		a := w.join("a", "job")
 		w.expect(queue.AskNode, start(at("jbo")))
 		w.leave(a)
-		w.newTerm()
+		w.newTenure()
 		w.expect(queue.NoEndpoint, start(at("jbo")))
 		w.ask(cancels(w.add()))
 		w.pass(keepName + time.Hour)
@@ -44,7 +44,7 @@ func TestName_Q10ATypoThatNobodyCouldCheckFailsLater(t *testing.T) {
 		w.refuses(old)
 		w.is(journal.RunQueued, right, wrong)
 		w.leave(w.join("new", "job"))
-		w.newTerm()
+		w.newTenure()
 		w.refuses(old)
 		w.is(journal.RunQueued, right)
 		w.is(journal.RunFailed, wrong)
@@ -56,7 +56,7 @@ func TestName_Q10RunsWaitForThePoolThatTakesThem(t *testing.T) {
 	for name, meanwhile := range map[string]func(*world){
 		"it is gone":             func(*world) {},
 		"it loads":               func(w *world) { w.declare(queue.Pool{Node: "new"}) },
-		"a term begins":          (*world).newTerm,
+		"a tenure begins":        (*world).newTenure,
 		"it is gone for days":    func(w *world) { w.pass(time.Hour); w.pass(72 * time.Hour) },
 		"the other refuses some": func(w *world) { w.declare(queue.Pool{Node: "old", Endpoints: []string{"job"}, Allow: []string{"bob"}}) },
 	} {
@@ -91,7 +91,7 @@ func TestName_Q10RunsWaitForAnActorThatDeclaresNothing(t *testing.T) {
 		w.ask(wants(a, 1))
 		other := w.add(at("other"), checked)
 		w.leave(a)
-		w.newTerm()
+		w.newTenure()
 		w.refuses(w.join("old"))
 		w.is(journal.RunQueued, unchecked, other)
 	})
@@ -101,11 +101,11 @@ func TestName_Q10RunsOfThePreviousReleaseWait(t *testing.T) {
 	inWorld(t, func(w *world) {
 		id := w.add()
 		old := w.join("old", "other")
-		note := w.entries[w.session.notes.names["farm"].note.ID].Note
+		note := w.entries[w.queueState.notes.names["farm"].note.ID].Note
 		var known queue.Pool // That release reads and writes only this.
 		w.check(queue.Unmarshal(note.Data, &known))
 		note.Data = queue.Marshal(known)
-		w.newTerm()
+		w.newTenure()
 		w.refuses(old)
 		w.is(journal.RunQueued, id)
 		w.declare(queue.Pool{Node: "loading"})

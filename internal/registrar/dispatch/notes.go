@@ -46,7 +46,7 @@ func newNotes() notes {
 }
 
 // adoptNote adds a note of the store.
-func (s *session) adoptNote(e *store.Entry) {
+func (s *queueState) adoptNote(e *store.Entry) {
 	var b batchData
 	switch n := e.Note; {
 	case e.Released:
@@ -70,7 +70,7 @@ func (s *session) adoptNote(e *store.Entry) {
 }
 
 // writeNote writes the next revision of old, or a new note if that is nil.
-func (s *session) writeNote(old *store.Note, kind store.NoteKind, data []byte) {
+func (s *queueState) writeNote(old *store.Note, kind store.NoteKind, data []byte) {
 	n := &store.Note{ID: identity.New(), Kind: kind, Data: data, Changed: s.now}
 	if old != nil {
 		n.ID, n.Revision = old.ID, old.Revision+1
@@ -81,12 +81,12 @@ func (s *session) writeNote(old *store.Note, kind store.NoteKind, data []byte) {
 }
 
 // releaseNote releases a note.
-func (s *session) releaseNote(n *store.Note) {
+func (s *queueState) releaseNote(n *store.Note) {
 	s.write(&store.Entry{Note: &store.Note{ID: n.ID, Kind: n.Kind, Revision: n.Revision}, Released: true})
 }
 
 // changeBatch changes the setting of a batch, and describes the batch.
-func (s *session) changeBatch(c *queue.BatchChange) queue.Answer {
+func (s *queueState) changeBatch(c *queue.BatchChange) queue.Answer {
 	find := func() []order.Batch {
 		return slices.DeleteFunc(s.order.Batches(c.ID), func(b order.Batch) bool { return c.Owner != "" && b.Key.Owner != spread.OwnerOf(c.Owner) })
 	}
@@ -116,7 +116,7 @@ func (s *session) changeBatch(c *queue.BatchChange) queue.Answer {
 }
 
 // setBatch applies c to b.
-func (s *session) setBatch(b *order.Batch, c *queue.BatchChange) {
+func (s *queueState) setBatch(b *order.Batch, c *queue.BatchChange) {
 	data := batchData{b.Key.ID, b.Key.Owner, b.Setting.Limit, b.Setting.Paused}
 	if c.Limit != nil {
 		data.Limit = c.Limit
@@ -132,7 +132,7 @@ func (s *session) setBatch(b *order.Batch, c *queue.BatchChange) {
 }
 
 // setSize stores the size of a batch. Revisions begin with the time, since other stores may keep a note that has expired here.
-func (s *session) setSize(size *queue.Size) {
+func (s *queueState) setSize(size *queue.Size) {
 	id := queue.SizeID(size.Batch, size.Owner)
 	n := &store.Note{ID: id, Kind: store.NoteSize, Owner: size.Owner, Data: queue.Marshal(size), Revision: uint32(s.now.Unix() / 4)}
 	if old := s.entries[id]; old != nil && old.Note != nil {
@@ -142,7 +142,7 @@ func (s *session) setSize(size *queue.Size) {
 }
 
 // upload stores a part of a request.
-func (s *session) upload(p *queue.Part) queue.Answer {
+func (s *queueState) upload(p *queue.Part) queue.Answer {
 	room, _ := s.cfg.Room()
 	switch {
 	case s.entries[p.ID] != nil: // It is a repeat.
@@ -163,7 +163,7 @@ func (s *session) upload(p *queue.Part) queue.Answer {
 }
 
 // fetch returns a part of a request.
-func (s *session) fetch(id identity.UUID) queue.Answer {
+func (s *queueState) fetch(id identity.UUID) queue.Answer {
 	if e := s.entries[id]; e != nil && e.Note != nil && e.Note.Kind == store.NotePart && !e.Released {
 		return queue.Answer{Data: e.Note.Data}
 	}
@@ -171,14 +171,14 @@ func (s *session) fetch(id identity.UUID) queue.Answer {
 }
 
 // releaseParts removes the parts of a request.
-func (s *session) releaseParts(ids []identity.UUID) {
+func (s *queueState) releaseParts(ids []identity.UUID) {
 	for _, id := range ids {
 		s.releaseNote(&store.Note{ID: id, Kind: store.NotePart})
 	}
 }
 
 // releaseLoose removes those of the parts that no run names.
-func (s *session) releaseLoose(ids ...identity.UUID) {
+func (s *queueState) releaseLoose(ids ...identity.UUID) {
 	for _, id := range ids {
 		if _, isLoose := s.notes.loose[id]; isLoose {
 			s.releaseNote(&store.Note{ID: id, Kind: store.NotePart})
@@ -188,7 +188,7 @@ func (s *session) releaseLoose(ids ...identity.UUID) {
 }
 
 // expireNotes releases the notes that nothing needs any more.
-func (s *session) expireNotes() {
+func (s *queueState) expireNotes() {
 	for id, since := range s.notes.loose {
 		if s.now.Sub(since) > keepLoose {
 			s.releaseLoose(id)

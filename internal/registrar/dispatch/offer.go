@@ -32,21 +32,21 @@ type offers struct {
 	proxy     identity.NodeID // It takes the runs for nodes that take none. Zero if no node takes any.
 	refreshed time.Time       // When the fields above were set.
 
-	told  map[order.Line]map[identity.UUID]bool // The actors that know of the runs of a line.
+	told  map[order.Subqueue]map[identity.UUID]bool // The actors that know of the runs of a subqueue.
 	lacks map[need]*lack
-	since map[order.Line]time.Time // Since when actors have left offered runs of a line waiting.
-	full  map[place]time.Time      // When each node has last said that it is at its limit.
+	since map[order.Subqueue]time.Time // Since when actors have left offered runs of a subqueue waiting.
+	full  map[recipient]time.Time      // When each node has last said that it is at its limit.
 }
 
-// A place is an actor, for the runs of one line.
-type place struct {
-	order.Line
+// A recipient is an actor, for the runs of one subqueue.
+type recipient struct {
+	order.Subqueue
 	actor identity.UUID
 }
 
 // A need is what runs ask of an actor.
 type need struct {
-	order.Line
+	order.Subqueue
 	endpoint string
 }
 
@@ -59,13 +59,13 @@ type lack struct {
 
 func newOffers() offers {
 	return offers{
-		told: make(map[order.Line]map[identity.UUID]bool), lacks: make(map[need]*lack),
-		since: make(map[order.Line]time.Time), full: make(map[place]time.Time),
+		told: make(map[order.Subqueue]map[identity.UUID]bool), lacks: make(map[need]*lack),
+		since: make(map[order.Subqueue]time.Time), full: make(map[recipient]time.Time),
 	}
 }
 
 // refreshActors brings what is known about actors and nodes up to date, unless it is recent.
-func (s *session) refreshActors() {
+func (s *queueState) refreshActors() {
 	o := &s.offers
 	if s.now.Sub(o.refreshed) < offerEvery {
 		return
@@ -85,52 +85,52 @@ func (s *session) refreshActors() {
 }
 
 // actorsOf returns the live actors with a name that is known, or for which runs wait.
-func (s *session) actorsOf(name string) []identity.ActorID {
+func (s *queueState) actorsOf(name string) []identity.ActorID {
 	s.refreshActors()
 	return s.offers.actors[name]
 }
 
-// offer tells actors of the runs that they do not know of. If chores are due, it goes through all lines.
-func (s *session) offer(isDue bool) {
+// offer tells actors of the runs that they do not know of. If chores are due, it goes through all subqueues.
+func (s *queueState) offer(isDue bool) {
 	if isDue {
-		maps.DeleteFunc(s.offers.since, func(line order.Line, _ time.Time) bool { return !s.order.HasReady(line) })
-		maps.DeleteFunc(s.offers.full, func(_ place, said time.Time) bool { return s.now.Sub(said) > fullTimeout })
+		maps.DeleteFunc(s.offers.since, func(subqueue order.Subqueue, _ time.Time) bool { return !s.order.HasReady(subqueue) })
+		maps.DeleteFunc(s.offers.full, func(_ recipient, said time.Time) bool { return s.now.Sub(said) > fullTimeout })
 	}
-	for _, line := range s.order.Lines(!isDue) {
-		told, actors := s.offers.told[line], s.actorsOf(line.Actor)
+	for _, subqueue := range s.order.Subqueues(!isDue) {
+		told, actors := s.offers.told[subqueue], s.actorsOf(subqueue.Actor)
 		actors = slices.DeleteFunc(slices.Clone(actors), func(a identity.ActorID) bool { return told[a.UUID] })
 		if len(actors) == 0 {
 			continue
 		}
-		ready, most := s.order.Ready(line), math.MaxInt
+		ready, most := s.order.Ready(subqueue), math.MaxInt
 		if !isDue { // Those that were told before will learn of the new runs when they ask.
-			most = max(firstOffers, s.offerFor(identity.ActorID{}, line, ready).Runs)
+			most = max(firstOffers, s.offerFor(identity.ActorID{}, subqueue, ready).Runs)
 			rand.Shuffle(len(actors), func(i, j int) { actors[i], actors[j] = actors[j], actors[i] })
 		}
 		if told == nil {
 			told = make(map[identity.UUID]bool)
-			s.offers.told[line] = told
+			s.offers.told[subqueue] = told
 		}
 		for _, a := range actors {
 			if len(told) >= most {
 				break
 			}
-			if o := s.offerFor(a, line, ready); o.Runs > 0 {
+			if o := s.offerFor(a, subqueue, ready); o.Runs > 0 {
 				told[a.UUID] = s.sendOffer(o)
 			}
 		}
 	}
 }
 
-// offerFor returns the offer of the ready runs of a line, without those that the actor has just refused.
-func (s *session) offerFor(a identity.ActorID, line order.Line, ready map[string]int) queue.Offer {
-	o := queue.Offer{Line: queue.Line(line), Actor: a}
+// offerFor returns the offer of the ready runs of a subqueue, without those that the actor has just refused.
+func (s *queueState) offerFor(a identity.ActorID, subqueue order.Subqueue, ready map[string]int) queue.Offer {
+	o := queue.Offer{Subqueue: queue.Subqueue(subqueue), Actor: a}
 	for name, n := range ready {
 		endpoint, needs := order.Split(name)
 		if needs.Avoid != "" && needs.Avoid == a.Node.Name {
 			continue
 		}
-		if l := s.offers.lacks[need{line, name}]; l == nil || s.now.Sub(l.actors[a.UUID]) >= lackTimeout {
+		if l := s.offers.lacks[need{subqueue, name}]; l == nil || s.now.Sub(l.actors[a.UUID]) >= lackTimeout {
 			o.Endpoints = append(o.Endpoints, endpoint)
 			o.Runs += n
 		}
@@ -141,7 +141,7 @@ func (s *session) offerFor(a identity.ActorID, line order.Line, ready map[string
 }
 
 // sendOffer adds o to the notice of the node that takes runs for its actor, and reports whether there was room.
-func (s *session) sendOffer(o queue.Offer) bool {
+func (s *queueState) sendOffer(o queue.Offer) bool {
 	node := o.Actor.Node
 	if takes, isKnown := s.offers.takers[node]; isKnown && !takes {
 		node = s.offers.proxy
@@ -154,28 +154,28 @@ func (s *session) sendOffer(o queue.Offer) bool {
 		return false
 	}
 	n.Offers = append(n.Offers, o)
-	if line := order.Line(o.Line); s.offers.since[line].IsZero() {
-		s.offers.since[line] = s.now
+	if subqueue := order.Subqueue(o.Subqueue); s.offers.since[subqueue].IsZero() {
+		s.offers.since[subqueue] = s.now
 	}
 	return true
 }
 
-// noteWant records what an actor has said about a line. isDone says that it knows of no further runs now.
-func (s *session) noteWant(w *queue.Want, isDone bool) {
-	line := order.Line(w.Line)
+// noteWant records what an actor has said about a subqueue. isDone says that it knows of no further runs now.
+func (s *queueState) noteWant(w *queue.Want, isDone bool) {
+	subqueue := order.Subqueue(w.Subqueue)
 	if isDone {
-		delete(s.offers.told[line], w.Actor.UUID)
+		delete(s.offers.told[subqueue], w.Actor.UUID)
 	}
-	if !s.order.HasReady(line) {
-		delete(s.offers.since, line)
+	if !s.order.HasReady(subqueue) {
+		delete(s.offers.since, subqueue)
 	}
 	if w.IsFull {
-		s.offers.full[place{line, w.Actor.UUID}] = s.now
+		s.offers.full[recipient{subqueue, w.Actor.UUID}] = s.now
 	} else if w.Workers > 0 {
-		delete(s.offers.full, place{line, w.Actor.UUID})
+		delete(s.offers.full, recipient{subqueue, w.Actor.UUID})
 	}
 	for _, endpoint := range w.Lacks {
-		n := need{line, endpoint}
+		n := need{subqueue, endpoint}
 		if s.offers.lacks[n] == nil {
 			s.offers.lacks[n] = &lack{actors: make(map[identity.UUID]time.Time)}
 		}
@@ -184,7 +184,7 @@ func (s *session) noteWant(w *queue.Want, isDone bool) {
 }
 
 // checkLacks finds the runs that all actors of their name refuse. It ends those whose endpoint is a typo.
-func (s *session) checkLacks() {
+func (s *queueState) checkLacks() {
 	for n, l := range s.offers.lacks {
 		maps.DeleteFunc(l.actors, func(_ identity.UUID, said time.Time) bool { return s.now.Sub(said) > 2*lackTimeout })
 		actors := s.actorsOf(n.Actor)
@@ -206,10 +206,10 @@ func (s *session) checkLacks() {
 }
 
 // unserved returns for each name why all of its actors refuse some runs that could begin.
-func (s *session) unserved() map[string][]string {
+func (s *queueState) unserved() map[string][]string {
 	reasons := make(map[string][]string)
 	for n, l := range s.offers.lacks {
-		if !l.since.IsZero() && s.order.Ready(n.Line)[n.endpoint] > 0 && !slices.Contains(reasons[n.Actor], l.why) {
+		if !l.since.IsZero() && s.order.Ready(n.Subqueue)[n.endpoint] > 0 && !slices.Contains(reasons[n.Actor], l.why) {
 			all := append(reasons[n.Actor], l.why)
 			slices.Sort(all)
 			reasons[n.Actor] = all[:min(len(all), maxUnserved)]

@@ -13,7 +13,7 @@ import (
 // This file has what unique runs, trees and runs that wait for others have in common.
 
 // A Past answers questions about runs that may have ended. It sees all that has been committed. Its errors do not end
-// the term.
+// the tenure.
 type Past interface {
 	// Roots returns root, and the further roots that its tree needs; see package tree.
 	Roots(ctx context.Context, root identity.UUID) ([]identity.UUID, error)
@@ -28,7 +28,7 @@ type Past interface {
 const pastTimeout = 2 * time.Second
 
 // readRelatives adds to the round what calls need to know about other runs.
-func (s *session) readRelatives(ctx context.Context, calls []*call) error {
+func (s *queueState) readRelatives(ctx context.Context, calls []*call) error {
 	var ids []identity.UUID
 	mayNeedPast := false
 	for _, c := range calls {
@@ -53,7 +53,7 @@ func (s *session) readRelatives(ctx context.Context, calls []*call) error {
 }
 
 // askPast adds to c what only the past knows.
-func (s *session) askPast(ctx context.Context, c *call) (err error) {
+func (s *queueState) askPast(ctx context.Context, c *call) (err error) {
 	switch {
 	case c.Tree != nil && s.forest.IsDeep():
 		c.roots, err = s.cfg.Past.Roots(ctx, c.Tree.Root)
@@ -67,7 +67,7 @@ func (s *session) askPast(ctx context.Context, c *call) (err error) {
 
 // ownRun returns the run with that id if the round has read it, and it has the owner of the caller by. Otherwise it
 // returns nil.
-func (s *session) ownRun(id identity.UUID, by string) *journal.Run {
+func (s *queueState) ownRun(id identity.UUID, by string) *journal.Run {
 	if e := s.runAt(id); e != nil && spread.OwnerOf(e.Record.Run.By) == spread.OwnerOf(by) {
 		return &e.Record.Run
 	}
@@ -75,13 +75,13 @@ func (s *session) ownRun(id identity.UUID, by string) *journal.Run {
 }
 
 // opened records that r is open. It may be repeated.
-func (s *session) opened(r *journal.Run) {
+func (s *queueState) opened(r *journal.Run) {
 	s.uniques.add(r)
 	s.forest.Add(r.ID, spread.OwnerOf(r.By), r.Ancestors)
 }
 
 // closed records that r is over. It needs only its id, owner and batch.
-func (s *session) closed(r *journal.Run) {
+func (s *queueState) closed(r *journal.Run) {
 	s.uniques.remove(r.ID)
 	for _, root := range s.forest.Remove(r.ID) {
 		s.afters.review(target{ofTree, root.ID, root.Owner})

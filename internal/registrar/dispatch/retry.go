@@ -43,7 +43,7 @@ func (o *original) cost() int64 {
 	return costOf(&o.Run, o.Waiting)
 }
 
-func (s *session) adoptOriginal(n *store.Note) {
+func (s *queueState) adoptOriginal(n *store.Note) {
 	o := &original{note: n}
 	if queue.Unmarshal(n.Data, o) != nil {
 		return
@@ -55,7 +55,7 @@ func (s *session) adoptOriginal(n *store.Note) {
 }
 
 // dropOriginal removes the original of a run, and returns the parts of its request.
-func (s *session) dropOriginal(run identity.UUID) (parts []identity.UUID) {
+func (s *queueState) dropOriginal(run identity.UUID) (parts []identity.UUID) {
 	o := s.originals[run]
 	if o == nil {
 		return nil
@@ -69,8 +69,8 @@ func (s *session) dropOriginal(run identity.UUID) (parts []identity.UUID) {
 	return nil
 }
 
-// resumeOriginals gives the assigned runs of a new term what only their originals have.
-func (s *session) resumeOriginals() {
+// resumeOriginals gives the assigned runs of a new tenure what only their originals have.
+func (s *queueState) resumeOriginals() {
 	for id, o := range s.originals {
 		if a := s.assigned[id]; a != nil {
 			a.cancel = cmp.Or(a.cancel, o.Cancel)
@@ -79,8 +79,8 @@ func (s *session) resumeOriginals() {
 	}
 }
 
-// expireOriginals removes the originals of runs that have ended between two terms.
-func (s *session) expireOriginals() {
+// expireOriginals removes the originals of runs that have ended between two tenures.
+func (s *queueState) expireOriginals() {
 	for id := range s.originals {
 		if s.assigned[id] == nil && len(s.dropOriginal(id)) > 0 {
 			s.chores.mustRecount = true // That finds the parts which no run names.
@@ -88,8 +88,8 @@ func (s *session) expireOriginals() {
 	}
 }
 
-// setTerms sets the retries and limits of the run e, which goes to the node of want. given is what that node gets.
-func (s *session) setTerms(e *store.Entry, want *queue.Want, given *queue.Waiting) {
+// applyRunPolicy sets the retries and limits of the run e, which goes to the node of want. given is what that node gets.
+func (s *queueState) applyRunPolicy(e *store.Entry, want *queue.Want, given *queue.Waiting) {
 	r, policy := &e.Record.Run, want.Defaults[given.Endpoint].Under(given.Plan)
 	setRetries(r, policy.Retries)
 	if l := given.Limits; l != nil && l.IsDefault && policy.Timeout > 0 {
@@ -117,7 +117,7 @@ func setRetries(r *journal.Run, retries int) {
 }
 
 // forbidRetry stores the cancel of an assigned run that may be retried (Q15).
-func (s *session) forbidRetry(run identity.UUID, c *journal.KeptCancel) {
+func (s *queueState) forbidRetry(run identity.UUID, c *journal.KeptCancel) {
 	o, a := s.originals[run], s.assigned[run]
 	if a == nil || !o.mayRetry() || o.Cancel != nil {
 		return
@@ -131,7 +131,7 @@ func (s *session) forbidRetry(run identity.UUID, c *journal.KeptCancel) {
 
 // conclude takes the end of an attempt, and reports whether the run goes on (Q14). The round has read the run if that
 // has retries.
-func (s *session) conclude(end *store.Entry) (isRetried bool) {
+func (s *queueState) conclude(end *store.Entry) (isRetried bool) {
 	r := &end.Record.Run
 	stored, a := s.runAt(r.ID), s.assigned[r.ID]
 	if stored != nil && stored.Record.Run.Attempts != nil && stored.Record.Run.Moves > r.Moves {
@@ -174,7 +174,7 @@ func (o *original) wantsRetry(end *journal.RunRecord) bool {
 }
 
 // keepAttempt stores the record of an attempt that was not the last.
-func (s *session) keepAttempt(end *journal.RunRecord) {
+func (s *queueState) keepAttempt(end *journal.RunRecord) {
 	record, r := *end, &end.Run
 	record.Args, record.NoArgs = nil, true
 	record.Run.Attempts = nil
@@ -182,7 +182,7 @@ func (s *session) keepAttempt(end *journal.RunRecord) {
 }
 
 // nextAttempt returns the entry with which the run of o waits again after end.
-func (s *session) nextAttempt(o *original, end *journal.RunRecord) *store.Entry {
+func (s *queueState) nextAttempt(o *original, end *journal.RunRecord) *store.Entry {
 	r, w := o.Run, *o.Waiting
 	w.Plan, w.Endpoint = cmp.Or(w.Plan, new(queue.Plan)), endpointOf(&w)+planned
 	w.Pause, w.Avoid = o.Policy.Pause(r.Attempt, rand.Float64()), r.Actor.Node.Name
@@ -215,7 +215,7 @@ func attemptOf(end *journal.RunRecord) journal.Attempt {
 }
 
 // lose ends the attempts of a node that has ended, as many as fit into the round.
-func (s *session) lose(l *queue.Loss) (a queue.Answer) {
+func (s *queueState) lose(l *queue.Loss) (a queue.Answer) {
 	for _, id := range l.Runs {
 		if e := s.runAt(id); e != nil && e.IsOpen() && e.Record.Run.Node.UUID == l.Node && s.written < roundWritten {
 			s.conclude(e.Lose(s.now, l.How))

@@ -27,13 +27,13 @@ func (w *world) begins(a identity.ActorID, id identity.UUID) journal.Run {
 
 func (w *world) run(id identity.UUID) *journal.Run { return &w.entries[id].Record.Run }
 
-func TestRetry_Q14KeepsTheRequestAndTheGroupAcrossTerms(t *testing.T) {
+func TestRetry_Q14KeepsTheRequestAndTheGroupAcrossTenures(t *testing.T) {
 	inWorld(t, func(w *world) {
 		a := w.join("a", "job")
 		id, next := w.add(retries(2, 0), w.withPart, inGroup), w.add(inGroup)
 		for attempt := 1; attempt <= 2; attempt++ {
 			run := w.begins(a, id)
-			w.newTerm()
+			w.newTenure()
 			w.pass(2 * keepLoose)
 			failure := w.ends(run, journal.RunFailed)
 			for range 2 {
@@ -133,7 +133,7 @@ func TestRetry_Q14AfterLossWaitsForALease(t *testing.T) {
 			w.Errorf("the node of the lost attempt is told %+v and %+v", got[0], got[1])
 		}
 		w.is(journal.RunRunning, id)
-		w.session.silence.Resume(silence.Progress{Silent: map[identity.UUID]time.Duration{b.Node.UUID: silence.MaxSilence}})
+		w.queueState.silence.Resume(silence.Progress{Silent: map[identity.UUID]time.Duration{b.Node.UUID: silence.MaxSilence}})
 		w.silence(b)
 		w.live(time.Second)
 		w.is(journal.RunLost, id) // Without a lease, its work may go on.
@@ -166,7 +166,7 @@ func TestRetry_Q15NeverFollowsACancel(t *testing.T) {
 		} {
 			run := w.begins(a, w.add(retries(1, 0), inBatch(batch)))
 			w.ask(cancel(run.ID))
-			w.newTerm()
+			w.newTenure()
 			w.ask(w.ends(run, journal.RunFailed))
 			w.is(journal.RunFailed, run.ID)
 
@@ -175,7 +175,7 @@ func TestRetry_Q15NeverFollowsACancel(t *testing.T) {
 			w.is(journal.RunCanceled, run.ID)
 		}
 		w.pass(2 * keepMark)
-		if s := w.session; len(s.originals)+len(s.marks.byKey)+s.memory() > 0 {
+		if s := w.queueState; len(s.originals)+len(s.marks.byKey)+s.memory() > 0 {
 			w.Errorf("it keeps %v, %v and %d bytes", s.originals, s.marks, s.memory())
 		}
 	})
@@ -192,7 +192,7 @@ func (w *world) backup() (restore func()) {
 			}
 			w.put(e)
 		}
-		w.newTerm()
+		w.newTenure()
 	}
 }
 
@@ -228,7 +228,7 @@ func TestRetry_Q7AfterARestoreNeitherRepeatsNorStopsALaterAttempt(t *testing.T) 
 func TestRetry_keepsItsRoomInTheQueue(t *testing.T) {
 	inWorld(t, func(w *world) {
 		run := w.begins(w.join("a", "job"), w.add(retries(maxAttempts, 0)))
-		w.newTerm()
+		w.newTenure()
 		w.room = maxAttempts * maxAttemptReason
 		w.expect(queue.Full, start())
 		w.ask(cancels(run.ID))

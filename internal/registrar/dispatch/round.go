@@ -27,12 +27,12 @@ const (
 	roundWritten = 4 << 20
 )
 
-var errTermOver = errors.New("its term is over: it has lost the other registrars or its store")
+var errTenureOver = errors.New("its tenure is over: it has lost the other registrars or its store")
 
-// A session is what the dispatcher knows during one term. It belongs to one goroutine.
-type session struct {
-	cfg  *Config
-	term Term
+// A queueState is what the dispatcher knows during one tenure. It belongs to one goroutine.
+type queueState struct {
+	cfg    *Config
+	tenure Tenure
 	round
 
 	order    *order.Machine
@@ -69,9 +69,9 @@ type round struct {
 	notices   map[identity.UUID]*queue.Notice // By node.
 }
 
-func newSession(cfg *Config, term Term) *session {
-	return &session{
-		cfg: cfg, term: term, order: order.New(), usage: newUsage(), assigned: make(map[identity.UUID]*assignment),
+func newQueueState(cfg *Config, tenure Tenure) *queueState {
+	return &queueState{
+		cfg: cfg, tenure: tenure, order: order.New(), usage: newUsage(), assigned: make(map[identity.UUID]*assignment),
 		notes: newNotes(), readers: newReaders(), offers: newOffers(), round: round{now: time.Now()}, silence: silence.New(time.Now()),
 		later: later{latest: make(map[identity.UUID]time.Time), read: time.Now()}, originals: make(map[identity.UUID]*original),
 		uniques: newUniques(), forest: tree.New(), marks: newMarks(), afters: newAfters(), schedules: newSchedules(),
@@ -79,7 +79,7 @@ func newSession(cfg *Config, term Term) *session {
 }
 
 // load reads all that is open from the store.
-func (s *session) load(ctx context.Context) error {
+func (s *queueState) load(ctx context.Context) error {
 	err := s.readOpen(ctx, s.adopt)
 	s.order.Loaded()
 	s.resumeProgress()
@@ -93,7 +93,7 @@ func (s *session) load(ctx context.Context) error {
 }
 
 // readOpen yields all that is open. The parts that its runs name are not loose afterwards.
-func (s *session) readOpen(ctx context.Context, yield func(*store.Entry)) error {
+func (s *queueState) readOpen(ctx context.Context, yield func(*store.Entry)) error {
 	used := make(map[identity.UUID]bool) // The parts of requests.
 	use := func(w *queue.Waiting) {
 		if w != nil {
@@ -102,7 +102,7 @@ func (s *session) readOpen(ctx context.Context, yield func(*store.Entry)) error 
 			}
 		}
 	}
-	err := s.term.Open(ctx, func(e *store.Entry) {
+	err := s.tenure.Open(ctx, func(e *store.Entry) {
 		yield(e)
 		use(e.Waiting)
 	})
@@ -116,8 +116,8 @@ func (s *session) readOpen(ctx context.Context, yield func(*store.Entry)) error 
 	return err
 }
 
-// adopt adds an entry of the store that the session does not have.
-func (s *session) adopt(e *store.Entry) {
+// adopt adds an entry of the store that s does not have.
+func (s *queueState) adopt(e *store.Entry) {
 	switch {
 	case e.Note != nil:
 		s.adoptNote(e)
@@ -134,8 +134,8 @@ func (s *session) adopt(e *store.Entry) {
 	}
 }
 
-// run does one round after the other, until the term is over.
-func (s *session) run(ctx context.Context, in *inbox) error {
+// run does one round after the other, until the tenure is over.
+func (s *queueState) run(ctx context.Context, in *inbox) error {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	alarm := time.NewTimer(choresEvery)
@@ -156,8 +156,8 @@ func (s *session) run(ctx context.Context, in *inbox) error {
 			if len(in.calls) > 0 {
 				calls = in.gather(<-in.calls)
 			}
-		case <-s.term.Done():
-			return errTermOver
+		case <-s.tenure.Done():
+			return errTenureOver
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}
@@ -185,7 +185,7 @@ func (in *inbox) gather(first *call) []*call {
 }
 
 // step does one round.
-func (s *session) step(ctx context.Context, calls []*call, isDue bool) error {
+func (s *queueState) step(ctx context.Context, calls []*call, isDue bool) error {
 	s.round = round{
 		now: time.Now(), entries: make(map[identity.UUID]*store.Entry), writes: make(map[identity.UUID]*store.Entry),
 		notices: make(map[identity.UUID]*queue.Notice), holders: make(map[journal.Hash]*journal.Claim), admitsKey: make(map[string]bool),
@@ -235,7 +235,7 @@ func (s *session) step(ctx context.Context, calls []*call, isDue bool) error {
 }
 
 // prepare reads what else calls need, and does what is due without them.
-func (s *session) prepare(ctx context.Context, calls []*call, isDue bool) error {
+func (s *queueState) prepare(ctx context.Context, calls []*call, isDue bool) error {
 	if err := s.readKeys(ctx, calls); err != nil {
 		return err
 	}
@@ -290,7 +290,7 @@ func (c *call) appendIDs(ids []identity.UUID) []identity.UUID {
 }
 
 // handle does for c all that needs no further entries.
-func (s *session) handle(c *call) {
+func (s *queueState) handle(c *call) {
 	switch {
 	case c.answer.Refusal != 0:
 	case c.Tree != nil:
@@ -332,7 +332,7 @@ func (s *session) handle(c *call) {
 }
 
 // read adds the entries with those ids to the round.
-func (s *session) read(ctx context.Context, ids []identity.UUID) error {
+func (s *queueState) read(ctx context.Context, ids []identity.UUID) error {
 	ids = slices.DeleteFunc(ids, func(id identity.UUID) bool {
 		_, isRead := s.entries[id]
 		return isRead || id == identity.UUID{}
@@ -340,7 +340,7 @@ func (s *session) read(ctx context.Context, ids []identity.UUID) error {
 	if len(ids) == 0 {
 		return nil
 	}
-	found, err := s.term.Get(ctx, ids, true)
+	found, err := s.tenure.Get(ctx, ids, true)
 	for i, e := range found {
 		s.entries[ids[i]] = e
 	}
@@ -348,7 +348,7 @@ func (s *session) read(ctx context.Context, ids []identity.UUID) error {
 }
 
 // runAt returns the entry of a run that the round has read, or nil.
-func (s *session) runAt(id identity.UUID) *store.Entry {
+func (s *queueState) runAt(id identity.UUID) *store.Entry {
 	if e := s.entries[id]; e != nil && e.Record != nil {
 		return e
 	}
@@ -356,23 +356,23 @@ func (s *session) runAt(id identity.UUID) *store.Entry {
 }
 
 // write adds e to the commit of the round, in place of an earlier entry with its id.
-func (s *session) write(e *store.Entry) {
+func (s *queueState) write(e *store.Entry) {
 	s.entries[e.ID()] = e
 	s.writes[e.ID()] = e
 	s.written += e.Size()
 	delete(s.ahead.entries, e.ID())
 }
 
-// commit commits the round. Even without changes, an answer needs the proof that the term is not over.
-func (s *session) commit(ctx context.Context, hasAnswers bool) error {
+// commit commits the round. Even without changes, an answer needs the proof that the tenure is not over.
+func (s *queueState) commit(ctx context.Context, hasAnswers bool) error {
 	if !hasAnswers && len(s.writes) == 0 {
 		return nil
 	}
-	return s.term.Commit(ctx, slices.Collect(maps.Values(s.writes)))
+	return s.tenure.Commit(ctx, slices.Collect(maps.Values(s.writes)))
 }
 
 // tell sends the answers and the notices of a round that is committed.
-func (s *session) tell(calls []*call, isDue bool) {
+func (s *queueState) tell(calls []*call, isDue bool) {
 	for _, c := range calls {
 		if c.reply != "" {
 			s.cfg.answer(c.reply, c.answer)
@@ -386,7 +386,7 @@ func (s *session) tell(calls []*call, isDue bool) {
 }
 
 // noticeFor returns the notice that a node gets after this round.
-func (s *session) noticeFor(node identity.NodeID) *queue.Notice {
+func (s *queueState) noticeFor(node identity.NodeID) *queue.Notice {
 	if s.notices[node.UUID] == nil {
 		s.notices[node.UUID] = new(queue.Notice)
 	}

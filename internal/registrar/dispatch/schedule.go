@@ -16,7 +16,7 @@ import (
 // briefly far behind queues no runs.
 const trustClockAfter = time.Minute
 
-// schedules has the schedules of the store, and what nodes have declared in this term.
+// schedules has the schedules of the store, and what nodes have declared in this tenure.
 type schedules struct {
 	all      map[queue.ScheduleKey]*schedule
 	declared map[identity.NodeID]*declaration
@@ -52,7 +52,7 @@ type scheduleData struct {
 }
 
 // adoptSchedule adds the note of a schedule, or takes its new revision.
-func (s *session) adoptSchedule(n *store.Note) {
+func (s *queueState) adoptSchedule(n *store.Note) {
 	var d scheduleData
 	if queue.Unmarshal(n.Data, &d) != nil || len(d.Past) == 0 {
 		return
@@ -81,7 +81,7 @@ func (s *session) adoptSchedule(n *store.Note) {
 }
 
 // saveSchedule writes c, which the caller has changed.
-func (s *session) saveSchedule(c *schedule) {
+func (s *queueState) saveSchedule(c *schedule) {
 	s.writeNote(c.note, store.NoteSchedule, queue.Marshal(c.scheduleData))
 }
 
@@ -103,7 +103,7 @@ func (c *schedule) isDue(now time.Time) bool {
 }
 
 // serveSchedules does all that a round does about schedules.
-func (s *session) serveSchedules(ctx context.Context, calls []*call, isDue bool) (err error) {
+func (s *queueState) serveSchedules(ctx context.Context, calls []*call, isDue bool) (err error) {
 	for _, n := range s.schedules.replaced {
 		s.releaseNote(n)
 	}
@@ -128,7 +128,7 @@ func (s *session) serveSchedules(ctx context.Context, calls []*call, isDue bool)
 }
 
 // tickAll handles the ticks that are due, the oldest first. Those that do not fit into the round stay due.
-func (s *session) tickAll(ctx context.Context) error {
+func (s *queueState) tickAll(ctx context.Context) error {
 	var due []*schedule
 	for _, c := range s.schedules.all {
 		s.followClock(c)
@@ -153,7 +153,7 @@ func (s *session) tickAll(ctx context.Context) error {
 }
 
 // followClock starts c again if it was added under a clock that was far ahead.
-func (s *session) followClock(c *schedule) {
+func (s *queueState) followClock(c *schedule) {
 	switch {
 	case !c.Past.IsAfter(s.now):
 		c.early = time.Time{}
@@ -167,7 +167,7 @@ func (s *session) followClock(c *schedule) {
 }
 
 // lastRuns returns the entry of the last run of each schedule, or an empty one.
-func (s *session) lastRuns(ctx context.Context, of ...*schedule) ([]*store.Entry, error) {
+func (s *queueState) lastRuns(ctx context.Context, of ...*schedule) ([]*store.Entry, error) {
 	if len(of) == 0 {
 		return nil, nil
 	}
@@ -175,7 +175,7 @@ func (s *session) lastRuns(ctx context.Context, of ...*schedule) ([]*store.Entry
 	for i, c := range of {
 		ids[i] = c.LastRun
 	}
-	entries, err := s.term.Get(ctx, ids, false)
+	entries, err := s.tenure.Get(ctx, ids, false)
 	for i, e := range entries {
 		entries[i] = cmp.Or(s.runAt(ids[i]), e, new(store.Entry))
 	}
@@ -183,7 +183,7 @@ func (s *session) lastRuns(ctx context.Context, of ...*schedule) ([]*store.Entry
 }
 
 // tick queues the run for the tick of c that is due, or skips it. last is the previous run.
-func (s *session) tick(c *schedule, last *store.Entry) {
+func (s *queueState) tick(c *schedule, last *store.Entry) {
 	if c.Overlap == cron.Skip && last.IsOpen() || c.Overlap == cron.Wait && last.IsWaiting() {
 		c.Skipped++
 	} else if refused := s.addScheduled(c, identity.New(), c.next); refused.Refusal != 0 {
@@ -195,7 +195,7 @@ func (s *session) tick(c *schedule, last *store.Entry) {
 }
 
 // addScheduled adds a run of c. Unless that is refused, the caller must save c.
-func (s *session) addScheduled(c *schedule, id identity.UUID, tick time.Time) queue.Answer {
+func (s *queueState) addScheduled(c *schedule, id identity.UUID, tick time.Time) queue.Answer {
 	var a queue.Add
 	_ = queue.Unmarshal(queue.Marshal(c.Template), &a) // A deep copy, which cannot fail.
 	a.Checked = true

@@ -20,7 +20,7 @@ const (
 )
 
 // answerSchedule carries out r.
-func (s *session) answerSchedule(ctx context.Context, r *queue.ScheduleRequest) (queue.Answer, error) {
+func (s *queueState) answerSchedule(ctx context.Context, r *queue.ScheduleRequest) (queue.Answer, error) {
 	if s.schedules.hasNews { // The client may just have started that pool.
 		s.offers.refreshed = time.Time{}
 		s.followDeclarations()
@@ -54,20 +54,20 @@ func (s *session) answerSchedule(ctx context.Context, r *queue.ScheduleRequest) 
 }
 
 // checkTemplate refuses a schedule whose runs no actor would take. A client that sets Checked has seen only the endpoint.
-func (s *session) checkTemplate(a *queue.Add) (refused queue.Answer) {
-	line := lineOf(&a.Record.Run)
-	switch pool, isDeclared := s.notes.names[line.Actor].poolFor(line.Owner, a.Waiting.Endpoint); {
+func (s *queueState) checkTemplate(a *queue.Add) (refused queue.Answer) {
+	subqueue := subqueueOf(&a.Record.Run)
+	switch pool, isDeclared := s.notes.names[subqueue.Actor].poolFor(subqueue.Owner, a.Waiting.Endpoint); {
 	case isDeclared:
-	case !pool.Allows(line.Owner):
-		return refusal(queue.NotAllowed, "%q may not use this pool; the pool's operator can add that name to its setting allow", line.Owner)
+	case !pool.Allows(subqueue.Owner):
+		return refusal(queue.NotAllowed, "%q may not use this pool; the pool's operator can add that name to its setting allow", subqueue.Owner)
 	case !a.Checked:
-		return s.checkName(line, a.Waiting.Endpoint)
+		return s.checkName(subqueue, a.Waiting.Endpoint)
 	}
 	return refused
 }
 
 // putSchedule adds a schedule, or replaces its settings. Its pause and its last run stay.
-func (s *session) putSchedule(next *queue.Schedule, isDeclared bool) (refused queue.Answer) {
+func (s *queueState) putSchedule(next *queue.Schedule, isDeclared bool) (refused queue.Answer) {
 	c := s.schedules.all[next.ScheduleKey]
 	if c == nil {
 		c = new(schedule)
@@ -93,7 +93,7 @@ func withDefaults(t queue.Timing) queue.Timing {
 }
 
 // checkScheduleRoom returns a refusal if owner may have no further schedule.
-func (s *session) checkScheduleRoom(owner string, isDeclared bool) (refused queue.Answer) {
+func (s *queueState) checkScheduleRoom(owner string, isDeclared bool) (refused queue.Answer) {
 	if n := len(s.schedules.all); n >= maxSchedules || !isDeclared && n >= maxSchedules-maxSchedules/8 {
 		return refusal(queue.Full, "the cluster has %d schedules, which is the limit; remove some", n)
 	}
@@ -110,7 +110,7 @@ func (s *session) checkScheduleRoom(owner string, isDeclared bool) (refused queu
 }
 
 // runSchedule queues a run of c, unless one waits already. The round has read the entries of id and of the last run.
-func (s *session) runSchedule(c *schedule, id identity.UUID) queue.Answer {
+func (s *queueState) runSchedule(c *schedule, id identity.UUID) queue.Answer {
 	if last := s.runAt(c.LastRun); s.runAt(id) != nil || last != nil && last.IsWaiting() && c.Overlap != cron.Replace {
 		return queue.Answer{}
 	}
@@ -122,7 +122,7 @@ func (s *session) runSchedule(c *schedule, id identity.UUID) queue.Answer {
 }
 
 // changeSchedule pauses, resumes or removes c.
-func (s *session) changeSchedule(c *schedule, r *queue.ScheduleRequest) (refused queue.Answer) {
+func (s *queueState) changeSchedule(c *schedule, r *queue.ScheduleRequest) (refused queue.Answer) {
 	switch r.Action {
 	case queue.PauseSchedule:
 		s.pauseSchedule(c, "paused by "+r.By)
@@ -144,21 +144,21 @@ func (s *session) changeSchedule(c *schedule, r *queue.ScheduleRequest) (refused
 	return refused
 }
 
-func (s *session) pauseSchedule(c *schedule, reason string) {
+func (s *queueState) pauseSchedule(c *schedule, reason string) {
 	if c.Paused == "" {
 		c.Paused = reason
 		s.saveSchedule(c)
 	}
 }
 
-func (s *session) removeSchedule(c *schedule) {
+func (s *queueState) removeSchedule(c *schedule) {
 	s.releaseNote(c.note)
 	delete(s.schedules.all, c.ScheduleKey)
 	c.expr = nil // The answer names no next tick.
 }
 
 // pauseCanceled pauses the schedules of an owner, if cancel is for all of that owner's work.
-func (s *session) pauseCanceled(cancel *queue.Cancel) {
+func (s *queueState) pauseCanceled(cancel *queue.Cancel) {
 	if cancel.Owner == "" || cancel.Run != (identity.UUID{}) || cancel.Batch != (identity.UUID{}) {
 		return
 	}
@@ -170,7 +170,7 @@ func (s *session) pauseCanceled(cancel *queue.Cancel) {
 }
 
 // listSchedules returns one page of a list.
-func (s *session) listSchedules(ctx context.Context, r *queue.ScheduleRequest) (queue.Answer, error) {
+func (s *queueState) listSchedules(ctx context.Context, r *queue.ScheduleRequest) (queue.Answer, error) {
 	compare := func(a, b queue.ScheduleKey) int {
 		return cmp.Or(cmp.Compare(a.Owner, b.Owner), cmp.Compare(a.Name, b.Name))
 	}
@@ -186,7 +186,7 @@ func (s *session) listSchedules(ctx context.Context, r *queue.ScheduleRequest) (
 	return a, err
 }
 
-func (s *session) describeSchedules(ctx context.Context, some ...*schedule) (a queue.Answer, _ error) {
+func (s *queueState) describeSchedules(ctx context.Context, some ...*schedule) (a queue.Answer, _ error) {
 	last, err := s.lastRuns(ctx, some...)
 	if err != nil {
 		return a, err

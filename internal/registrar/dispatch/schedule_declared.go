@@ -20,7 +20,7 @@ type declaration struct {
 	heard   time.Time
 }
 
-func (s *session) noteDeclared(d *queue.Declared) {
+func (s *queueState) noteDeclared(d *queue.Declared) {
 	pending := maps.Clone(d.Pools)
 	maps.DeleteFunc(pending, func(_ string, all []queue.Schedule) bool { return len(all) == 0 })
 	s.schedules.declared[d.Node] = &declaration{pools: d.Pools, pending: pending, heard: s.now}
@@ -28,7 +28,7 @@ func (s *session) noteDeclared(d *queue.Declared) {
 }
 
 // followDeclarations adds, changes and removes schedules as the pools declare them that are up.
-func (s *session) followDeclarations() {
+func (s *queueState) followDeclarations() {
 	s.schedules.hasNews = false
 	for node, d := range s.schedules.declared {
 		if s.now.Sub(d.heard) > declareWithin {
@@ -49,7 +49,7 @@ func (s *session) followDeclarations() {
 }
 
 // addDeclared adds those of all that the store lacks.
-func (s *session) addDeclared(all []queue.Schedule) {
+func (s *queueState) addDeclared(all []queue.Schedule) {
 	for i := range all {
 		if s.schedules.all[all[i].ScheduleKey] != nil {
 			continue
@@ -64,7 +64,7 @@ func (s *session) addDeclared(all []queue.Schedule) {
 
 // updateDeclared changes or removes c when its pool is up, and no node declares it as it is. A paused schedule is not
 // removed, because a rollback would bring it back without its pause.
-func (s *session) updateDeclared(c *schedule) {
+func (s *queueState) updateDeclared(c *schedule) {
 	p := s.pollNodes(c)
 	if !p.isUp || p.isConfirmed {
 		c.undeclared = time.Time{}
@@ -92,7 +92,7 @@ type poll struct {
 
 func (p poll) mayDeclare() bool { return p.isConfirmed || p.isUnsure || p.changed != nil }
 
-func (s *session) pollNodes(c *schedule) (p poll) {
+func (s *queueState) pollNodes(c *schedule) (p poll) {
 	pool := c.Template.Record.Run.Actor.Name
 	for _, a := range s.actorsOf(pool) {
 		p.isUp = true

@@ -22,7 +22,7 @@ const (
 )
 
 // setAncestors sets the ancestors of the new run r. It returns its refusal, or the zero Answer.
-func (s *session) setAncestors(r *journal.Run) (refused queue.Answer) {
+func (s *queueState) setAncestors(r *journal.Run) (refused queue.Answer) {
 	known := namedAncestors(r)
 	r.Ancestors = ""
 	isForeign := func(id identity.UUID) bool { return id == r.ID || s.runAt(id) != nil && s.ownRun(id, r.By) == nil }
@@ -52,7 +52,7 @@ func (s *session) setAncestors(r *journal.Run) (refused queue.Answer) {
 func namedAncestors(r *journal.Run) []identity.UUID { return r.Ancestors.With(r.Parent).IDs() }
 
 // ancestorsOf returns the ancestors of id, if that is a run with the owner of the caller by.
-func (s *session) ancestorsOf(id identity.UUID, by string) []identity.UUID {
+func (s *queueState) ancestorsOf(id identity.UUID, by string) []identity.UUID {
 	if r := s.ownRun(id, by); r != nil && r.Ancestors != "" {
 		return r.Ancestors.IDs()
 	}
@@ -60,7 +60,7 @@ func (s *session) ancestorsOf(id identity.UUID, by string) []identity.UUID {
 }
 
 // sizeOfTree returns the first ancestor of r, if it has any, and how many open descendants that has.
-func (s *session) sizeOfTree(r *journal.Run) (root identity.UUID, open int) {
+func (s *queueState) sizeOfTree(r *journal.Run) (root identity.UUID, open int) {
 	if ids := r.Ancestors.IDs(); len(ids) > 0 {
 		root = ids[0]
 	}
@@ -68,7 +68,7 @@ func (s *session) sizeOfTree(r *journal.Run) (root identity.UUID, open int) {
 }
 
 // join answers [queue.Request].Join.
-func (s *session) join(r *journal.Run) queue.Answer {
+func (s *queueState) join(r *journal.Run) queue.Answer {
 	if refused := s.setAncestors(r); refused.Refusal != 0 {
 		return refused
 	}
@@ -81,7 +81,7 @@ func (s *session) join(r *journal.Run) queue.Answer {
 }
 
 // ownerOfTree returns the owner of the runs of t, or "".
-func (s *session) ownerOfTree(t *queue.Tree) string {
+func (s *queueState) ownerOfTree(t *queue.Tree) string {
 	if e := s.runAt(t.Root); e != nil && t.By == "" {
 		return spread.OwnerOf(e.Record.Run.By)
 	}
@@ -89,7 +89,7 @@ func (s *session) ownerOfTree(t *queue.Tree) string {
 }
 
 // below returns the open runs of owner that descend from any of roots.
-func (s *session) below(roots []identity.UUID, owner string) []identity.UUID {
+func (s *queueState) below(roots []identity.UUID, owner string) []identity.UUID {
 	isRoot := make(map[tree.Root]bool)
 	for _, id := range roots {
 		isRoot[tree.Root{ID: id, Owner: owner}] = true
@@ -98,7 +98,7 @@ func (s *session) below(roots []identity.UUID, owner string) []identity.UUID {
 }
 
 // cancelTree begins the cancel of t, if it asks for one (Q18).
-func (s *session) cancelTree(t *queue.Tree, roots []identity.UUID) (a queue.Answer) {
+func (s *queueState) cancelTree(t *queue.Tree, roots []identity.UUID) (a queue.Answer) {
 	owner := s.ownerOfTree(t)
 	switch {
 	case t.Root == identity.UUID{} || owner == "":
@@ -126,14 +126,14 @@ func (s *session) cancelTree(t *queue.Tree, roots []identity.UUID) (a queue.Answ
 }
 
 // startSweep takes the runs of w out of the order, and adds w.
-func (s *session) startSweep(w *sweep) {
+func (s *queueState) startSweep(w *sweep) {
 	slices.SortFunc(w.ids, compareIDs) // The store has neighbors on one page.
 	s.order.RemoveAll(w.ids)
 	s.sweeps = append(s.sweeps, w)
 }
 
-// resumeTrees goes on with the cancels of trees that an earlier term has begun. The chores reach the runs on nodes.
-func (s *session) resumeTrees() {
+// resumeTrees goes on with the cancels of trees that an earlier tenure has begun. The chores reach the runs on nodes.
+func (s *queueState) resumeTrees() {
 	ids := s.forest.Below(func(r tree.Root) bool { return s.marks.findTree(r.Owner, r.ID) != nil })
 	ids = slices.DeleteFunc(ids, func(id identity.UUID) bool { return s.assigned[id] != nil })
 	s.startSweep(&sweep{ids: ids, apply: func(e *store.Entry) bool {
@@ -143,7 +143,7 @@ func (s *session) resumeTrees() {
 }
 
 // describeTree counts the open runs of t.
-func (s *session) describeTree(t *queue.Tree, roots []identity.UUID) (state queue.TreeState) {
+func (s *queueState) describeTree(t *queue.Tree, roots []identity.UUID) (state queue.TreeState) {
 	owner := s.ownerOfTree(t)
 	state.IsRootOpen = s.ownRun(t.Root, owner) != nil && s.runAt(t.Root).IsOpen()
 	state.Descendants = s.forest.Open(tree.Root{ID: t.Root, Owner: owner})

@@ -25,7 +25,7 @@ func cancelsAll(batch identity.UUID, owner string) queue.Request {
 	return queue.Request{Cancel: &queue.Cancel{ID: identity.New(), Batch: batch, Owner: owner}}
 }
 
-func TestTree_Q18IsCanceledThroughEndedParentsCallsAndTerms(t *testing.T) {
+func TestTree_Q18IsCanceledThroughEndedParentsCallsAndTenures(t *testing.T) {
 	inWorld(t, func(w *world) {
 		a := w.join("a", "job")
 		top := w.begins(a, w.add())
@@ -39,11 +39,11 @@ func TestTree_Q18IsCanceledThroughEndedParentsCallsAndTerms(t *testing.T) {
 			ids = append(ids, w.add(under(working.ID)))
 		}
 		sibling, foreign := w.add(under(top.ID)), w.add(under(working.ID), by("bob"))
-		w.newTerm()
+		w.newTenure()
 		if got := w.round(cancelsTree(root.ID), wants(a, 2)); !got[0].More || len(got[1].Assigned) != 1 {
 			w.Fatalf("the answers are %+v and %+v, want an unfinished cancel and only the sibling", got[0], got[1])
 		}
-		w.newTerm()
+		w.newTenure()
 		w.takes(a)
 		w.ask(returns(returned))
 		w.is(journal.RunCanceled, ids...)
@@ -66,7 +66,7 @@ func TestTree_Q18HasRunsOfOldNodesAndRunsWithoutTheQueue(t *testing.T) {
 		run := w.ask(old).Assigned[0].Run
 		run.Inherit(new(journal.Run))
 		w.put(w.report(run, journal.RunRunning))
-		w.newTerm()
+		w.newTenure()
 		w.add(under(w.ask(queue.Request{Join: &start(under(run.ID)).Add.Record.Run}).Run.ID))
 		for _, want := range []int{3, 2} { // The second run never starts.
 			w.pass(joinWithin - time.Second)
@@ -88,7 +88,7 @@ func TestCancel_Q18RefusesSuccessorsButNotFreshWork(t *testing.T) {
 		w.expect(queue.Stopped, start(under(first.ID, identity.New())))
 		w.add(under(other.ID))
 		w.ask(cancelsAll(identity.UUID{}, "alice"))
-		w.newTerm()
+		w.newTenure()
 		w.expect(queue.Stopped, start(under(other.ID)))
 		w.expect(queue.Stopped, start(under(oldCall)))
 		w.add(under(w.begins(a, w.add(inBatch(batch))).ID))
@@ -107,7 +107,7 @@ func TestCancel_Q18RefusesTheSuccessorsOfTheQueuedCallsOfABatch(t *testing.T) {
 		ofDetached := w.begins(a, w.add(under(detached.ID), asCall))
 		w.pass(time.Second)
 		w.ask(cancelsAll(batch, ""))
-		w.newTerm()
+		w.newTenure()
 		w.expect(queue.Stopped, start(under(call.ID)))
 		w.expect(queue.Stopped, start(under(inner.ID)))
 		w.add(under(detached.ID))
@@ -146,10 +146,10 @@ func TestTree_Q18StaysCanceledAmongTooManyCancels(t *testing.T) {
 		w.ask(cancelsTree(root.ID))
 		w.pass(time.Second)
 		for range maxMarks {
-			w.session.mark(&queue.Cancel{ID: identity.New(), Batch: identity.New(), Owner: "bob"}, false, nil)
+			w.queueState.mark(&queue.Cancel{ID: identity.New(), Batch: identity.New(), Owner: "bob"}, false, nil)
 		}
 		w.expect(queue.Stopped, start(under(root.ID)))
-		if got := len(w.session.marks.byCancel); got != maxMarks {
+		if got := len(w.queueState.marks.byCancel); got != maxMarks {
 			w.Errorf("it keeps %d marks, want %d", got, maxMarks)
 		}
 	})

@@ -144,7 +144,7 @@ func (t *trial) finish() {
 	t.hasParts(0)
 }
 
-func TestSession_Q1_Q2_Q3_Q8_Q9_eachRunBeginsOnceOrIsCanceled(t *testing.T) {
+func TestDispatcher_Q1_Q2_Q3_Q8_Q9_eachRunBeginsOnceOrIsCanceled(t *testing.T) {
 	t.Parallel()
 	for seed := range 20 {
 		t.Run(strconv.Itoa(seed), func(t *testing.T) {

@@ -21,14 +21,14 @@ type attendance struct {
 }
 
 // expectReader starts the clock of the waiting run e, if that needs a reader.
-func (s *session) expectReader(e *store.Entry) {
+func (s *queueState) expectReader(e *store.Entry) {
 	if w := e.Waiting; w.Unattended > 0 {
 		s.readers.due[e.ID()] = &attendance{clock: unattended.Start(w.Unattended, false), counted: s.now, gateway: w.Gateway}
 	}
 }
 
-// excuseReaders is called at the begin of a term. The gateway of any reader may have failed with the last dispatcher.
-func (s *session) excuseReaders() {
+// excuseReaders is called at the start of a tenure. The gateway of any reader may have failed with the last dispatcher.
+func (s *queueState) excuseReaders() {
 	for _, a := range s.readers.due {
 		a.clock = unattended.Start(a.clock.Left(), a.gateway != "")
 		a.clock.Pass(0, unattended.NoServer)
@@ -36,7 +36,7 @@ func (s *session) excuseReaders() {
 }
 
 // attend starts the clock of e anew, for the reader that has sent w and is answered at until.
-func (s *session) attend(e *store.Entry, w *queue.Await, until time.Time) {
+func (s *queueState) attend(e *store.Entry, w *queue.Await, until time.Time) {
 	isCut := w.Gateway != "" && w.Left == 0 // That holds if this is the last request.
 	s.readers.due[e.ID()] = &attendance{
 		clock: unattended.Start(e.Waiting.Unattended, isCut), counted: until.Add(choresEvery),
@@ -46,7 +46,7 @@ func (s *session) attend(e *store.Entry, w *queue.Await, until time.Time) {
 
 // withReaderTime returns e.Waiting for the node that gets e. Its Unattended includes what an outage has added, because
 // the run may begin before its client is back.
-func (s *session) withReaderTime(e *store.Entry) queue.Waiting {
+func (s *queueState) withReaderTime(e *store.Entry) queue.Waiting {
 	w := *e.Waiting
 	if a := s.readers.due[e.ID()]; a != nil {
 		w.Unattended = max(w.Unattended, a.clock.Left())
@@ -60,7 +60,7 @@ type liveNames struct {
 	alive   int
 }
 
-func (s *session) liveNames() liveNames {
+func (s *queueState) liveNames() liveNames {
 	names := liveNames{isAlive: make(map[string]bool)}
 	nodes, _ := s.cfg.Nodes() // A gateway that is not known yet counts as away.
 	for node, isAlive := range nodes {
@@ -89,7 +89,7 @@ func (a *attendance) access(names func() liveNames) unattended.Access {
 }
 
 // cancelUnattended cancels the runs that have been without a reader for too long.
-func (s *session) cancelUnattended() {
+func (s *queueState) cancelUnattended() {
 	var ids []identity.UUID
 	names := sync.OnceValue(s.liveNames)
 	for id, a := range s.readers.due {

@@ -36,7 +36,7 @@ func (u *uniques) remove(run identity.UUID) {
 
 // holderOf returns the open run that has the unique text of the new run r, or nil. The round has read it, because its
 // node may have told only the store of its end.
-func (s *session) holderOf(r *journal.Run) *store.Entry {
+func (s *queueState) holderOf(r *journal.Run) *store.Entry {
 	id := s.uniques.runs[uniqueKeyOf(r)]
 	if e := s.runAt(id); e != nil && e.IsOpen() {
 		return e

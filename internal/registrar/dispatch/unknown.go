@@ -17,10 +17,10 @@ type Survey struct {
 	Open []*store.Entry
 }
 
-// HasTerm reports whether this registrar serves the queue now.
-func (d *Dispatcher) HasTerm() bool { return d.inbox.Load() != nil }
+// HasTenure reports whether this registrar serves the queue now.
+func (d *Dispatcher) HasTenure() bool { return d.inbox.Load() != nil }
 
-// Tell passes v on without waiting. It reports false if there is no term, or the last survey still waits.
+// Tell passes v on without waiting. It reports false if there is no tenure, or the last survey still waits.
 func (d *Dispatcher) Tell(v Survey) bool {
 	in := d.inbox.Load()
 	if in == nil {
@@ -35,7 +35,7 @@ func (d *Dispatcher) Tell(v Survey) bool {
 }
 
 // takeSurvey applies v. Its runs may be out of date, which the next chores correct before any verdict.
-func (s *session) takeSurvey(v Survey) {
+func (s *queueState) takeSurvey(v Survey) {
 	s.silence.Advance(time.Now())
 	s.silence.SetSilent(v.Silent)
 	for _, e := range v.Open {
@@ -45,16 +45,16 @@ func (s *session) takeSurvey(v Survey) {
 	}
 }
 
-// discover follows the run e if it is new to the session. It was never queued, or the store has lost its assignment in a
+// discover follows the run e if it is new to s. It was never queued, or the store has lost its assignment in a
 // restore or a failover. e may be nil.
-func (s *session) discover(e *store.Entry) {
+func (s *queueState) discover(e *store.Entry) {
 	if e != nil && e.IsOpen() && !e.IsUnbegun() && s.assigned[e.ID()] == nil {
 		s.track(e)
 	}
 }
 
 // forecast answers [queue.Request].Forecast. The round has read the runs that no survey has brought yet.
-func (s *session) forecast(runs []identity.UUID) (a queue.Answer) {
+func (s *queueState) forecast(runs []identity.UUID) (a queue.Answer) {
 	for _, id := range runs {
 		s.discover(s.runAt(id))
 		left, cause := s.silence.Left(id)
@@ -66,13 +66,13 @@ func (s *session) forecast(runs []identity.UUID) (a queue.Answer) {
 	return a
 }
 
-// untracked returns those of the runs that the session does not follow.
-func (s *session) untracked(runs []identity.UUID) []identity.UUID {
+// untracked returns those of the runs that s does not follow.
+func (s *queueState) untracked(runs []identity.UUID) []identity.UUID {
 	return slices.DeleteFunc(slices.Clone(runs), func(id identity.UUID) bool { return s.assigned[id] != nil })
 }
 
 // addUnknown adds the runs of silent nodes to status.
-func (s *session) addUnknown(status *queue.Status) {
+func (s *queueState) addUnknown(status *queue.Status) {
 	var all []identity.UUID
 	byNode, byActor := make(map[identity.NodeID][]identity.UUID), make(map[string]int)
 	for id, a := range s.assigned {
@@ -101,7 +101,7 @@ func (s *session) addUnknown(status *queue.Status) {
 }
 
 // describeSilent describes a silent node that has those runs.
-func (s *session) describeSilent(node identity.NodeID, runs []identity.UUID) queue.SilentNode {
+func (s *queueState) describeSilent(node identity.NodeID, runs []identity.UUID) queue.SilentNode {
 	silentFor, _ := s.silence.SilentFor(node.UUID)
 	var last time.Duration
 	for _, id := range runs {

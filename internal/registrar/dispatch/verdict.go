@@ -19,14 +19,14 @@ const (
 	// Limit (failures): Time for which an `unknown` run counts for the limit of its batch: {}. Another run begins, and
 	// the batch may exceed its limit if the node is still working.
 	countsFor = 15 * time.Minute
-	// maxProgress is of how many runs and nodes the next term learns the progress. It counts anew for the others.
+	// maxProgress is of how many runs and nodes the next tenure learns the progress. It counts anew for the others.
 	maxProgress = 4096
 	// Limit (failures): Runs of silent nodes that become `lost` in one second: {}. The others follow.
 	maxVerdicts = 2048
 )
 
 // watch tells the silence what the store has just said about the open run r, which a node has.
-func (s *session) watch(r *journal.Run) {
+func (s *queueState) watch(r *journal.Run) {
 	run := silence.Run{ID: r.ID, Node: r.Node.UUID, Retry: max(r.Attempt-1, 0), LostAfter: r.LostAfter, KilledAfter: r.KilledAfter}
 	if r.Begun.IsZero() {
 		run.BeginsWithin = queue.BeginWithin
@@ -36,20 +36,20 @@ func (s *session) watch(r *journal.Run) {
 }
 
 // track follows the run e, which a node has, until it is over or waits again.
-func (s *session) track(e *store.Entry) {
+func (s *queueState) track(e *store.Entry) {
 	s.assigned[e.ID()] = s.assignmentOf(e)
 	s.watch(&e.Record.Run)
 	s.opened(&e.Record.Run)
 }
 
 // untrack undoes track.
-func (s *session) untrack(run identity.UUID) {
+func (s *queueState) untrack(run identity.UUID) {
 	delete(s.assigned, run)
 	s.silence.Forget(run)
 }
 
 // renew renews the leases that calls name, except for those of runs that are over (Q11).
-func (s *session) renew(ctx context.Context, calls []*call) error {
+func (s *queueState) renew(ctx context.Context, calls []*call) error {
 	calls = slices.DeleteFunc(slices.Clone(calls), func(c *call) bool { return c.Exchange == nil })
 	var named []identity.UUID
 	for _, c := range calls {
@@ -57,7 +57,7 @@ func (s *session) renew(ctx context.Context, calls []*call) error {
 	}
 	entries := make(map[identity.UUID]*store.Entry)
 	for ids := range slices.Chunk(named, queue.MaxRenewed) { // A read for each node would take too long in a database.
-		stored, err := s.term.Get(ctx, ids, false)
+		stored, err := s.tenure.Get(ctx, ids, false)
 		if err != nil {
 			return err
 		}
@@ -78,7 +78,7 @@ func (s *session) renew(ctx context.Context, calls []*call) error {
 }
 
 // hasCancel reports whether a node has that run, and must cancel it.
-func (s *session) hasCancel(run identity.UUID) bool {
+func (s *queueState) hasCancel(run identity.UUID) bool {
 	a := s.assigned[run]
 	return a != nil && a.cancel != nil
 }
@@ -90,7 +90,7 @@ func isOverAt(node identity.NodeID, e *store.Entry) bool {
 }
 
 // judge gives the verdicts that are due. The silence has just been told what the store has.
-func (s *session) judge(ctx context.Context) error {
+func (s *queueState) judge(ctx context.Context) error {
 	for id, a := range s.assigned {
 		silentFor, _ := s.silence.SilentFor(a.run.Node.UUID)
 		s.order.Exempt(id, silentFor >= countsFor)
@@ -119,7 +119,7 @@ func (s *session) judge(ctx context.Context) error {
 }
 
 // loseIfDue gives the run e its verdict if that is still due, and reports whether it has. e may be nil.
-func (s *session) loseIfDue(e *store.Entry) bool {
+func (s *queueState) loseIfDue(e *store.Entry) bool {
 	if e == nil || !e.IsOpen() || e.IsWaiting() {
 		return false
 	}
@@ -148,7 +148,7 @@ func explain(r *journal.Run, cause silence.Cause) string {
 }
 
 // resumeProgress gives the silence the newest progress that was stored.
-func (s *session) resumeProgress() {
+func (s *queueState) resumeProgress() {
 	slices.SortFunc(s.notes.progress, func(a, b *store.Note) int { return b.Changed.Compare(a.Changed) })
 	var p silence.Progress
 	if len(s.notes.progress) > 0 && queue.Unmarshal(s.notes.progress[0].Data, &p) == nil {
@@ -156,8 +156,8 @@ func (s *session) resumeProgress() {
 	}
 }
 
-// saveProgress stores the progress of the silence, so that a new term does not put off long timeouts and silences.
-func (s *session) saveProgress() {
+// saveProgress stores the progress of the silence, so that a new tenure does not put off long timeouts and silences.
+func (s *queueState) saveProgress() {
 	spent := s.notes.progress
 	s.notes.progress = nil
 	if p := s.silence.Progress(expireEvery, maxProgress); len(p.Worked)+len(p.Silent) > 0 {

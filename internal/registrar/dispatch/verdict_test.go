@@ -39,7 +39,7 @@ func (w *world) live(d time.Duration) {
 }
 
 func (w *world) silence(a identity.ActorID, open ...*store.Entry) {
-	w.session.takeSurvey(Survey{Silent: []identity.UUID{a.Node.UUID}, Open: open})
+	w.queueState.takeSurvey(Survey{Silent: []identity.UUID{a.Node.UUID}, Open: open})
 }
 
 // losesAfter checks that a run outlasts d and the margin, and is lost a second later.
@@ -66,7 +66,7 @@ func TestLease_Q11FreesTheGroupOfARunWhoseBeginWasNeverReported(t *testing.T) {
 		second, third := w.add(inGroup), w.add(inGroup)
 		run := w.takesWith(a, withShim)
 		w.live(time.Minute)
-		w.newTerm()
+		w.newTenure()
 		w.live(time.Minute)
 		if over := w.ask(renews(run)).Over; over != nil {
 			w.Fatalf("these are not renewed: %v", over)
@@ -86,14 +86,14 @@ func TestLease_Q11FreesTheGroupOfARunWhoseBeginWasNeverReported(t *testing.T) {
 	})
 }
 
-func TestRenew_Q11NeedsTheTermAndNoVerdictInItsRound(t *testing.T) {
+func TestRenew_Q11NeedsTheTenureAndNoVerdictInItsRound(t *testing.T) {
 	inWorld(t, func(w *world) {
 		a := w.join("a", "job")
 		w.add(withLease)
 		run := w.takesWith(a, withShim)
 		w.fails = beforeWrite
 		if got := w.ask(renews(run)); got != nil {
-			w.Errorf("a dispatcher without its term answers %+v", got)
+			w.Errorf("a dispatcher without its tenure answers %+v", got)
 		}
 		w.live(time.Minute + silence.Margin)
 		time.Sleep(choresEvery)
@@ -115,7 +115,7 @@ func TestLease_Q11OfManyNodesShareTheirRounds(t *testing.T) {
 			w.put(&store.Entry{Record: &journal.RunRecord{Run: run}})
 			ids, renewals = append(ids, run.ID), append(renewals, renews(run))
 		}
-		w.newTerm()
+		w.newTenure()
 		w.round(renewals...)
 		if w.reads != 1 {
 			w.Errorf("the renewals take %d reads, want 1", w.reads)
@@ -145,7 +145,7 @@ func TestTimeout_Q11AllowsForALateBegin(t *testing.T) {
 	})
 }
 
-func TestTimeout_Q11OfARunThatWasNotQueuedOutlastsTheTerm(t *testing.T) {
+func TestTimeout_Q11OfARunThatWasNotQueuedOutlastsTheTenure(t *testing.T) {
 	inWorld(t, func(w *world) {
 		a := w.join("a", "job")
 		run := journal.Run{ID: identity.New(), Node: a.Node, State: journal.RunRunning, KilledAfter: 10 * time.Minute}
@@ -154,7 +154,7 @@ func TestTimeout_Q11OfARunThatWasNotQueuedOutlastsTheTerm(t *testing.T) {
 		w.put(e)
 		w.silence(a, e)
 		w.live(8 * time.Minute)
-		w.newTerm()
+		w.newTenure()
 		w.silence(a)
 		w.losesAfter(2*time.Minute, run.ID)
 	})
@@ -165,7 +165,7 @@ func TestLease_Q11EndsARunThatWasQueuedAfterTheBackup(t *testing.T) {
 		a, id := w.join("a", "job"), w.add(withLease)
 		running := w.report(w.takesWith(a, withShim), journal.RunRunning)
 		delete(w.entries, id)
-		w.newTerm()
+		w.newTenure()
 		w.put(running)
 		w.silence(a, running)
 		w.losesAfter(time.Minute, id)
@@ -200,7 +200,7 @@ func TestBatch_Q12GoesOnBesideAnUnknownRun(t *testing.T) {
 		}
 		w.live(time.Second)
 		w.ask(w.ends(w.takes(b, second)[0], journal.RunOK))
-		w.session.takeSurvey(Survey{})
+		w.queueState.takeSurvey(Survey{})
 		w.live(time.Second)
 		w.takes(b) // With its node back, the first run counts again.
 		w.silence(a)
@@ -259,7 +259,7 @@ func TestAssign_Q13KeepsALeaseFromAnOldNode(t *testing.T) {
 	})
 }
 
-func TestTimeout_Q11CountsOnlyTheCurrentAttemptInANewTerm(t *testing.T) {
+func TestTimeout_Q11CountsOnlyTheCurrentAttemptInANewTenure(t *testing.T) {
 	inWorld(t, func(w *world) {
 		a, b := w.join("a", "job"), w.join("b", "job")
 		id := w.add(retries(1, queue.OnAny), limited(queue.Limits{Timeout: 10 * time.Minute}))
@@ -270,14 +270,14 @@ func TestTimeout_Q11CountsOnlyTheCurrentAttemptInANewTerm(t *testing.T) {
 			return r
 		}
 		first := begin(a)
-		w.newTerm()
+		w.newTenure()
 		w.live(9*time.Minute + 30*time.Second)
 		w.ask(w.ends(first, journal.RunFailed))
 		w.live(3 * time.Second)
 		second := begin(b)
-		w.newTerm()
+		w.newTenure()
 		w.live(5 * time.Minute)
-		w.newTerm()
+		w.newTenure()
 		w.silence(b)
 		w.live(second.KilledAfter - 5*time.Minute)
 		w.is(journal.RunRunning, id)

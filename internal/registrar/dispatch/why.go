@@ -34,7 +34,7 @@ func WhyWaits(e *store.Entry, now time.Time) (*journal.Wait, *queue.Waiter) {
 	case o.Later:
 		return nil, nil
 	}
-	return nil, &queue.Waiter{Run: r.ID, Line: lineOf(r), Batch: r.Batch, Wanted: o.Wanted()}
+	return nil, &queue.Waiter{Run: r.ID, Subqueue: subqueueOf(r), Batch: r.Batch, Wanted: o.Wanted()}
 }
 
 // delayOf returns the wait of a run that is not due.
@@ -86,7 +86,7 @@ func decideWait(run *queue.Waiter, o order.Obstacles, s supply) *journal.Wait {
 	case o.Group != "":
 		return nil
 	}
-	return s.wait(run.Line.Actor)
+	return s.wait(run.Subqueue.Actor)
 }
 
 // wait returns why a run waits that needs only a worker of pool, or nil.
@@ -112,14 +112,14 @@ func (s supply) wait(pool string) *journal.Wait {
 }
 
 // explainWaits answers [queue.Request].Waiters.
-func (s *session) explainWaits(runs []queue.Waiter) []*journal.Wait {
+func (s *queueState) explainWaits(runs []queue.Waiter) []*journal.Wait {
 	_, doubt := s.cfg.Nodes()
 	waits, supplies := make([]*journal.Wait, len(runs)), make(map[need]supply)
 	for i, run := range runs {
-		if s.assigned[run.Run] != nil || s.order.Waiting(run.Line.Actor) == 0 { // The asker is behind.
+		if s.assigned[run.Run] != nil || s.order.Waiting(run.Subqueue.Actor) == 0 { // The asker is behind.
 			continue
 		}
-		n := need{order.Line(run.Line), run.Wanted}
+		n := need{order.Subqueue(run.Subqueue), run.Wanted}
 		if _, isKnown := supplies[n]; !isKnown {
 			supplies[n] = s.supplyOf(n, doubt != "")
 		}
@@ -129,8 +129,8 @@ func (s *session) explainWaits(runs []queue.Waiter) []*journal.Wait {
 }
 
 // supplyOf returns the supply for n.
-func (s *session) supplyOf(n need, isDoubted bool) supply {
-	since, refused := s.offers.since[n.Line], s.offers.lacks[n]
+func (s *queueState) supplyOf(n need, isDoubted bool) supply {
+	since, refused := s.offers.since[n.Subqueue], s.offers.lacks[n]
 	result := supply{isDoubted: isDoubted, isLeft: !since.IsZero() && s.now.Sub(since) >= busyAfter}
 	_, needs := order.Split(n.endpoint)
 	for _, a := range s.actorsOf(n.Actor) {
@@ -140,9 +140,9 @@ func (s *session) supplyOf(n need, isDoubted bool) supply {
 		case refused != nil && !refused.actors[a.UUID].IsZero():
 			result.refusing++
 			result.refusal = refused.why
-		case needs.Avoid != "" && needs.Avoid == a.Node.Name, s.health.IsSuspect(n.Line, a.Node):
+		case needs.Avoid != "" && needs.Avoid == a.Node.Name, s.health.IsSuspect(n.Subqueue, a.Node):
 			result.shunned++
-		case !s.offers.full[place{n.Line, a.UUID}].IsZero():
+		case !s.offers.full[recipient{n.Subqueue, a.UUID}].IsZero():
 			result.full++
 		default:
 			result.willing++

@@ -80,7 +80,7 @@ func TestWhy_Q21PassesOnWhatNodesSay(t *testing.T) {
 		a := w.join("a", "job")
 		id, others := w.add(), w.add(by("bob"))
 		says := func(want queue.Want) {
-			want.Line, want.Actor = queue.Line{Actor: "farm", Owner: "alice"}, a
+			want.Subqueue, want.Actor = queue.Subqueue{Actor: "farm", Owner: "alice"}, a
 			w.ask(queue.Request{Exchange: &queue.Exchange{Node: a.Node, Wants: []queue.Want{want}}})
 			w.pass(busyAfter)
 		}
@@ -110,10 +110,10 @@ func TestWhy_Q21NamesTheRunWhoseTurnItIsInTheGroupOfItsOwner(t *testing.T) {
 		w.waits(others, journal.Wait{Cause: journal.WaitBusy, Pool: "farm"})
 		w.ask(w.ends(run, journal.RunOK))
 		w.waits(third, journal.Wait{Cause: journal.WaitGroup, Run: second})
-		w.newTerm()
+		w.newTenure()
 		w.add()
 		w.pass(busyAfter)
-		w.waits(second, journal.Wait{}) // Groups pause at the start of a term.
+		w.waits(second, journal.Wait{}) // Groups pause at the start of a tenure.
 	})
 }
 
@@ -152,7 +152,7 @@ func TestWhy_Q21ReadsTimesTargetsAndHoldsFromTheEntry(t *testing.T) {
 // BenchmarkWhy answers for one page among 100,000 waiting runs, half of which are in one group.
 func BenchmarkWhy(b *testing.B) {
 	pool := []identity.ActorID{{Name: "farm", UUID: identity.New()}}
-	s := newSession(&Config{
+	s := newQueueState(&Config{
 		Actors: func(func(identity.ActorID) bool) []identity.ActorID { return pool },
 		Takers: func() map[identity.NodeID]bool { return map[identity.NodeID]bool{{}: true} },
 		Nodes:  func() (map[identity.NodeID]bool, string) { return nil, "" },
@@ -161,10 +161,10 @@ func BenchmarkWhy(b *testing.B) {
 	for i := range 100_000 {
 		r := order.Run{ID: identity.New(), Kind: order.Kind{Actor: "farm", By: "alice", Endpoint: "job"}, Group: "g"[:i%2]}
 		s.order.Add(&r)
-		page = append(page, queue.Waiter{Run: r.ID, Line: queue.Line{Actor: "farm", Owner: "alice"}, Wanted: "job"})
+		page = append(page, queue.Waiter{Run: r.ID, Subqueue: queue.Subqueue{Actor: "farm", Owner: "alice"}, Wanted: "job"})
 	}
 	s.order.Loaded()
-	s.offers.since[order.Line(page[0].Line)] = s.now.Add(-time.Second)
+	s.offers.since[order.Subqueue(page[0].Subqueue)] = s.now.Add(-time.Second)
 	for b.Loop() {
 		s.explainWaits(page[len(page)-journal.MaxPage:])
 	}

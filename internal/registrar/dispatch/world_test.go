@@ -25,7 +25,7 @@ const (
 
 var errCommit = errors.New("the commit has failed")
 
-// A memoryStore is a store and all of its terms.
+// A memoryStore is a store and all of its tenures.
 type memoryStore struct {
 	entries    map[identity.UUID]*store.Entry
 	commits    int
@@ -35,9 +35,9 @@ type memoryStore struct {
 	noMoreKeys bool
 }
 
-func (m *memoryStore) Lead(ctx context.Context) (Term, error) { return m, ctx.Err() }
-func (*memoryStore) Done() <-chan struct{}                    { return nil }
-func (*memoryStore) Close()                                   {}
+func (m *memoryStore) Lead(ctx context.Context) (Tenure, error) { return m, ctx.Err() }
+func (*memoryStore) Done() <-chan struct{}                      { return nil }
+func (*memoryStore) Close()                                     {}
 
 func (m *memoryStore) Open(_ context.Context, yield func(*store.Entry)) error {
 	for _, e := range m.entries {
@@ -111,17 +111,17 @@ func (r recorder) Publish(subject, _ string, data []byte) error {
 	return nil
 }
 
-// A world drives a session round by round. It accepts runs for the name "farm".
+// A world drives a queueState round by round. It accepts runs for the name "farm".
 type world struct {
 	*testing.T
 	memoryStore
-	cfg     Config
-	session *session
-	sent    map[string][]byte
-	actors  []identity.ActorID
-	room    int64
-	doubt   string // Why some nodes may be missing.
-	frozen  string // The name of a node that does not answer.
+	cfg        Config
+	queueState *queueState
+	sent       map[string][]byte
+	actors     []identity.ActorID
+	room       int64
+	doubt      string // Why some nodes may be missing.
+	frozen     string // The name of a node that does not answer.
 }
 
 func (w *world) takers() map[identity.NodeID]bool {
@@ -146,7 +146,7 @@ func inWorld(t *testing.T, test func(*world)) {
 			Nodes:  func() (map[identity.NodeID]bool, string) { return nil, w.doubt },
 			Room:   func() (int64, bool) { return w.room, true },
 		}
-		w.newTerm()
+		w.newTenure()
 		test(w)
 	})
 }
@@ -158,14 +158,14 @@ func (w *world) check(err error) {
 	}
 }
 
-func (w *world) newTerm() {
-	w.session = newSession(&w.cfg, &w.memoryStore)
-	w.check(w.session.load(w.Context()))
+func (w *world) newTenure() {
+	w.queueState = newQueueState(&w.cfg, &w.memoryStore)
+	w.check(w.queueState.load(w.Context()))
 }
 
 func (w *world) step(calls []*call, isDue bool) {
-	if w.session.step(w.Context(), calls, isDue) != nil {
-		w.newTerm()
+	if w.queueState.step(w.Context(), calls, isDue) != nil {
+		w.newTenure()
 	}
 }
 
@@ -272,7 +272,7 @@ func (w *world) expect(want queue.Refusal, r queue.Request) *queue.Answer {
 }
 
 func wants(a identity.ActorID, workers int) queue.Request {
-	want := queue.Want{Line: queue.Line{Actor: "farm", Owner: "alice"}, Actor: a, Workers: workers, Endpoints: []string{"job"}, Plans: true}
+	want := queue.Want{Subqueue: queue.Subqueue{Actor: "farm", Owner: "alice"}, Actor: a, Workers: workers, Endpoints: []string{"job"}, Plans: true}
 	return queue.Request{Exchange: &queue.Exchange{Node: a.Node, Wants: []queue.Want{want}}}
 }
 

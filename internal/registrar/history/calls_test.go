@@ -95,17 +95,17 @@ func TestCalls_C1_shareNoRecordWithARunOfTheSameID(t *testing.T) {
 	})
 }
 
-func TestCalls_C4_takeThePlaceOfNoOtherEntry(t *testing.T) {
+func TestCalls_C4_replaceNoOtherEntry(t *testing.T) {
 	t.Parallel()
 	inWorld(t, func(w *world) {
 		gate, r := w.node("gate"), w.named("r0")
 		derived := identity.UUID{6: 0x80, 15: 1}
-		places := []identity.UUID{identity.New(), derived}
-		for _, id := range places {
+		ids := []identity.UUID{identity.New(), derived}
+		for _, id := range ids {
 			work.ReportCall(gate.Node, &journal.RunRecord{Run: journal.Run{ID: queue.CallID(id), State: journal.RunFailed}})
 		}
 		w.pass(time.Second)
-		if r.has(places[0]) || r.has(derived) || r.Status().DroppedCalls != 2 {
+		if r.has(ids[0]) || r.has(derived) || r.Status().DroppedCalls != 2 {
 			w.Errorf("it has stored a call, or has counted %d as dropped", r.Status().DroppedCalls)
 		}
 	})

@@ -18,7 +18,7 @@ const maxReceipts = 256
 
 // GiveReceipt implements [journal.ReceiptGiver].
 func (h *History) GiveReceipt(from identity.NodeID, r *journal.Report, send func(journal.Receipt)) {
-	offer(h.receipts, func() { h.giveReceipt(from, r, send) })
+	trySend(h.receipts, func() { h.giveReceipt(from, r, send) })
 }
 
 func (h *History) giveReceipt(from identity.NodeID, r *journal.Report, send func(journal.Receipt)) {

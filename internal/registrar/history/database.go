@@ -123,7 +123,7 @@ func (h *History) compareWithOldest(group Group, alike *Registrar) error {
 }
 
 // Lead implements [dispatch.Store].
-func (h *History) Lead(ctx context.Context) (dispatch.Term, error) {
+func (h *History) Lead(ctx context.Context) (dispatch.Tenure, error) {
 	for h.uncompared() != nil {
 		if err := sleep.For(ctx, comparePause/4); err != nil {
 			return nil, err

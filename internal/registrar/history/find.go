@@ -50,18 +50,18 @@ type search struct {
 
 	mu sync.Mutex // Guards said and census.nodes while several nodes are asked.
 	// said has what nodes have just said about runs. It has nil for a run that its node does not have.
-	said       map[place]*journal.Run
+	said       map[runOnNode]*journal.Run
 	askedNodes bool // Nodes that keep runs were needed for the answer, not only for the state of its runs.
 }
 
 func (h *History) newSearch(q journal.RunQuery, c census) *search {
-	return &search{History: h, q: q, census: c, said: make(map[place]*journal.Run)}
+	return &search{History: h, q: q, census: c, said: make(map[runOnNode]*journal.Run)}
 }
 
-// A place is a run on a node.
-type place struct{ run, node identity.UUID }
+// A runOnNode identifies what one node says about one run.
+type runOnNode struct{ run, node identity.UUID }
 
-func placeOf(r *journal.Run) place { return place{r.ID, r.Node.UUID} }
+func onNode(r *journal.Run) runOnNode { return runOnNode{r.ID, r.Node.UUID} }
 
 // list finds the runs of a query without an id.
 func (s *search) list() {
@@ -128,7 +128,7 @@ func (s *search) isMissing(e *store.Entry) bool {
 
 // isDenied reports whether the node of the run e has said that it does not have it.
 func (s *search) isDenied(e *store.Entry) bool {
-	r, isSaid := s.said[placeOf(&e.Record.Run)]
+	r, isSaid := s.said[onNode(&e.Record.Run)]
 	return isSaid && r == nil
 }
 
@@ -150,11 +150,11 @@ func (s *search) askNode(id identity.NodeID, q journal.RunQuery, runs []identity
 	s.nodes.change(id, func(n *node) { s.census.nodes[id] = *n })
 	if ok && !page.More {
 		for _, run := range runs {
-			s.said[place{run, id.UUID}] = nil
+			s.said[runOnNode{run, id.UUID}] = nil
 		}
 	}
 	for _, r := range page.Runs {
-		s.said[placeOf(&r)] = &r
+		s.said[onNode(&r)] = &r
 	}
 }
 
@@ -167,7 +167,7 @@ func (s *search) refresh() (isChanged bool) {
 		r := &e.Record.Run
 		n, isAlive := s.census.nodes[r.Node]
 		// A list does not wait for a node that is known to be silent.
-		if !isAlive || s.said[placeOf(r)] != nil || n.isSilent && s.q.ID == "" {
+		if !isAlive || s.said[onNode(r)] != nil || n.isSilent && s.q.ID == "" {
 			continue
 		}
 		if s.q.ID != "" && !n.isSilent {
@@ -180,7 +180,7 @@ func (s *search) refresh() (isChanged bool) {
 		s.askNode(id, journal.RunQuery{ID: s.q.ID, Before: s.q.Before, Limit: journal.MaxPage}, ids[id], wait)
 	})
 	return slices.ContainsFunc(s.Entries, func(e *store.Entry) bool {
-		r, isSaid := s.said[placeOf(&e.Record.Run)]
+		r, isSaid := s.said[onNode(&e.Record.Run)]
 		return isSaid && (r == nil && e.IsOpen() || r != nil && r.State != e.Record.Run.State)
 	})
 }
@@ -217,7 +217,7 @@ func (s *search) result() journal.RunList {
 	for _, e := range s.Entries {
 		r := s.census.judge(e)
 		r.InUTC()
-		switch now, isSaid := s.said[placeOf(&r)]; {
+		switch now, isSaid := s.said[onNode(&r)]; {
 		case now != nil && now.Moves < r.Moves && r.Attempts != nil: // The node speaks of an earlier attempt.
 			r.Kept = !r.IsOver()
 		case now != nil && now.IsOver() && !r.IsOver():

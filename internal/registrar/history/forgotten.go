@@ -58,7 +58,7 @@ func (h *History) watchForgotten() {
 	audited, auditedAll := time.Now(), time.Now()
 	for sleep.For(h.done, watchEvery) == nil {
 		h.settleForgotten()
-		if time.Since(audited) < auditEvery || !h.hasTerm() {
+		if time.Since(audited) < auditEvery || !h.hasTenure() {
 			continue
 		}
 		audited = time.Now()

@@ -55,7 +55,7 @@ func (t *goneTable) how(node identity.UUID) string {
 
 // takeGone is [dispatch.Config].Gone (H3).
 func (h *History) takeGone(g queue.Gone, answer func(queue.Answer)) {
-	offer(h.words, func() {
+	trySend(h.words, func() {
 		how := "has died"
 		switch {
 		case g.Node.UUID == identity.UUID{} || g.By.UUID == identity.UUID{}:

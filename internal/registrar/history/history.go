@@ -147,8 +147,8 @@ func (h *History) work(tasks <-chan func()) {
 	}
 }
 
-// offer sends v unless c is full.
-func offer[T any](c chan<- T, v T) {
+// trySend sends v unless c is full.
+func trySend[T any](c chan<- T, v T) {
 	select {
 	case c <- v:
 	default:

@@ -20,7 +20,7 @@ const ballotTimeout = 5 * time.Second
 // Vote implements [journal.History].
 func (h *History) Vote(c journal.Claim, send func(journal.Vote)) {
 	expires := time.Now().Add(ballotTimeout)
-	offer(h.ballots, func() { h.vote(c, expires, send) })
+	trySend(h.ballots, func() { h.vote(c, expires, send) })
 }
 
 // vote answers c with the decision of the dispatcher, as a majority of one. Without a decision, the node repeats it.

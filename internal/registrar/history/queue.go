@@ -30,15 +30,15 @@ func (h *History) serveQueue() error {
 	return err
 }
 
-// hasTerm reports whether this registrar serves the queue now.
-func (h *History) hasTerm() bool {
+// hasTenure reports whether this registrar serves the queue now.
+func (h *History) hasTenure() bool {
 	d := h.dispatcher.Load()
-	return d != nil && d.HasTerm()
+	return d != nil && d.HasTenure()
 }
 
 // queueRoom returns the function for [dispatch.Config].Room. The queue may take three quarters of the history's size.
 func (h *History) queueRoom() func() (int64, bool) {
-	lasts := sync.OnceValue(func() bool { return h.entries.Status().Lasts && !h.cfg.IsTemporary }) // There is a file when a term has begun.
+	lasts := sync.OnceValue(func() bool { return h.entries.Status().Lasts && !h.cfg.IsTemporary }) // There is a file when a tenure has begun.
 	return func() (int64, bool) { return store.QueueShare(h.entries.Limit()), lasts() }
 }
 

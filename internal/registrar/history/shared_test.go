@@ -58,14 +58,14 @@ func withEachStore(t *testing.T, test func(w *world, r []*registrar)) {
 	})
 }
 
-func (w *world) read(term dispatch.Term, e *store.Entry, whole bool) *store.Entry {
+func (w *world) read(tenure dispatch.Tenure, e *store.Entry, whole bool) *store.Entry {
 	w.Helper()
-	found, err := term.Get(w.Context(), []identity.UUID{e.ID()}, whole)
+	found, err := tenure.Get(w.Context(), []identity.UUID{e.ID()}, whole)
 	w.check(err)
 	return found[0]
 }
 
-func TestTerm_hasWhatEarlierTermsHaveCommitted(t *testing.T) {
+func TestTenure_hasWhatEarlierTenuresHaveCommitted(t *testing.T) {
 	withEachStore(t, func(w *world, r []*registrar) {
 		note := func(kind store.NoteKind) *store.Entry {
 			return &store.Entry{Note: &store.Note{ID: identity.New(), Kind: kind, Data: []byte("data")}}
@@ -83,7 +83,7 @@ func TestTerm_hasWhatEarlierTermsHaveCommitted(t *testing.T) {
 		w.check(first.Commit(w.Context(), entries(waiting, assigned, ended, part, pool, released)))
 		w.check(first.Commit(w.Context(), entries(end, &store.Entry{Note: released.Note, Released: true}, moved(assigned, "b"))))
 		if got := nodeOf(w.read(first, assigned, false)); got != "b" {
-			w.Errorf("its own term finds the run at %q, want b", got)
+			w.Errorf("its own tenure finds the run at %q, want b", got)
 		}
 		first.Close()
 		r[0].stop()
@@ -92,7 +92,7 @@ func TestTerm_hasWhatEarlierTermsHaveCommitted(t *testing.T) {
 		defer second.Close()
 		open := w.opened(second)
 		if len(open) != 4 || nodeOf(open[assigned.ID()]) != "b" || !open[waiting.ID()].IsWaiting() || open[waiting.ID()].Record.Args != nil {
-			w.Fatalf("the next term opens %v", open)
+			w.Fatalf("the next tenure opens %v", open)
 		}
 		if open[part.ID()].Note.Data != nil || open[pool.ID()].Note.Data == nil || string(w.read(second, part, false).Note.Data) != "data" {
 			w.Errorf("it has the notes %+v and %+v", open[part.ID()].Note, open[pool.ID()].Note)
@@ -107,54 +107,54 @@ func TestTerm_hasWhatEarlierTermsHaveCommitted(t *testing.T) {
 	})
 }
 
-func TestTerm_undoesNoLaterEntry(t *testing.T) {
+func TestTenure_undoesNoLaterEntry(t *testing.T) {
 	withEachStore(t, func(w *world, r []*registrar) {
-		term := w.lead(r)
-		defer term.Close()
+		tenure := w.lead(r)
+		defer tenure.Close()
 		lost, taken := waitingRun(), moved(waitingRun(), "a")
 		verdict := lost.Record.Run
 		verdict.State = journal.RunLost
-		w.check(term.Commit(w.Context(), entries(partial(verdict, store.Declared), taken)))
+		w.check(tenure.Commit(w.Context(), entries(partial(verdict, store.Declared), taken)))
 		usurper := moved(taken, "b") // Only a further move lets another node speak for a run.
 		usurper.Record.Run.Moves, usurper.Record.Run.State = taken.Record.Run.Moves, journal.RunOK
-		w.check(term.Commit(w.Context(), entries(usurper, moved(lost, "a"))))
-		if state, node := w.read(term, lost, false).Record.Run.State, nodeOf(w.read(term, taken, false)); state != journal.RunLost || node != "a" {
+		w.check(tenure.Commit(w.Context(), entries(usurper, moved(lost, "a"))))
+		if state, node := w.read(tenure, lost, false).Record.Run.State, nodeOf(w.read(tenure, taken, false)); state != journal.RunLost || node != "a" {
 			w.Errorf("one run is %s and the other at %s, want lost and a", state, node)
 		}
 	})
 }
 
-func TestTerm_S24_replacesAVerdictOnlyByAnEnd(t *testing.T) {
+func TestTenure_S24_replacesAVerdictOnlyByAnEnd(t *testing.T) {
 	withEachStore(t, func(w *world, r []*registrar) {
-		term := w.lead(r)
-		defer term.Close()
+		tenure := w.lead(r)
+		defer tenure.Close()
 		given := moved(waitingRun(), "a")
-		w.check(term.Commit(w.Context(), entries(given)))
+		w.check(tenure.Commit(w.Context(), entries(given)))
 		returned, ended := given.Record.Run, given.Record.Run
 		returned.Moves += queue.ReturnMoves
 		ended.State, ended.Moves = journal.RunOK, ended.Moves+queue.NodeMoves
 		want := []string{journal.RunLost, journal.RunLost, journal.RunOK}
 		for i, e := range entries(given.Lose(time.Now(), "is silent"), reportOf(returned), reportOf(ended)) {
-			w.check(term.Commit(w.Context(), entries(e)))
-			if got := w.read(term, given, false).State(); got != want[i] {
+			w.check(tenure.Commit(w.Context(), entries(e)))
+			if got := w.read(tenure, given, false).State(); got != want[i] {
 				w.Errorf("after step %d, the run is %s, want %s", i, got, want[i])
 			}
 		}
 	})
 }
 
-func TestTerm_losesNoDecisionAmongRivals(t *testing.T) {
+func TestTenure_losesNoDecisionAmongRivals(t *testing.T) {
 	withEachStore(t, func(w *world, r []*registrar) {
 		run := waitingRun()
 		for moves := range 3 {
-			term := w.lead(r)
-			w.check(term.Commit(w.Context(), entries(run)))
-			last := w.read(term, run, true)
+			tenure := w.lead(r)
+			w.check(tenure.Commit(w.Context(), entries(run)))
+			last := w.read(tenure, run, true)
 			if got := last.Record.Run.Moves; got != moves {
-				w.Errorf("a term finds move %d, want %d", got, moves)
+				w.Errorf("a tenure finds move %d, want %d", got, moves)
 			}
-			w.check(term.Commit(w.Context(), entries(moved(last, "a"))))
-			term.Close()
+			w.check(tenure.Commit(w.Context(), entries(moved(last, "a"))))
+			tenure.Close()
 			r[0] = w.registrar(r[0].cfg.Self.Name, r[0].cfg.Store.Dir)
 		}
 	})
@@ -176,7 +176,7 @@ func TestQueue_givesOutNoRestoredRunBeforeItsRelease(t *testing.T) {
 				return err == nil && len(status.Queues) == 1 && status.Queues[0].Held == n
 			})
 		}
-		want := queue.Want{Line: queue.Line{Actor: actor.Name, Owner: "alice"}, Actor: actor, Workers: 2, Endpoints: []string{""}}
+		want := queue.Want{Subqueue: queue.Subqueue{Actor: actor.Name, Owner: "alice"}, Actor: actor, Workers: 2, Endpoints: []string{""}}
 		take := func() (a queue.Answer) {
 			testkit.Retry(w, func() (err error) {
 				a, err = client.Try(w.Context(), queue.Request{Exchange: &queue.Exchange{Node: k.id, Wants: []queue.Want{want}}})
@@ -285,10 +285,10 @@ func moved(e *store.Entry, node string) *store.Entry {
 func entries(all ...*store.Entry) []*store.Entry { return all }
 
 // opened returns what Open yields.
-func (w *world) opened(term dispatch.Term) map[identity.UUID]*store.Entry {
+func (w *world) opened(tenure dispatch.Tenure) map[identity.UUID]*store.Entry {
 	w.Helper()
 	all := make(map[identity.UUID]*store.Entry)
-	w.check(term.Open(w.Context(), func(e *store.Entry) {
+	w.check(tenure.Open(w.Context(), func(e *store.Entry) {
 		if all[e.ID()] != nil {
 			w.Errorf("Open yields %v twice", e.ID())
 		}
@@ -308,25 +308,25 @@ func nodeOf(e *store.Entry) string {
 	return e.Record.Run.Node.Name
 }
 
-// lead returns a term, and moves its registrar to the start of r.
-func (w *world) lead(r []*registrar) (term dispatch.Term) {
+// lead returns a tenure, and moves its registrar to the start of r.
+func (w *world) lead(r []*registrar) (tenure dispatch.Tenure) {
 	ctx, stop := context.WithTimeout(w.Context(), testkit.Timeout)
 	defer stop()
 	var standing sync.WaitGroup
 	for i, rival := range slices.Clone(r) {
 		standing.Go(func() {
 			if won, err := rival.entries.Lead(ctx); err == nil {
-				term = won
+				tenure = won
 				r[0], r[i] = r[i], r[0]
 				stop()
 			}
 		})
 	}
 	standing.Wait()
-	if term == nil {
-		w.Fatal("no registrar gets a term")
+	if tenure == nil {
+		w.Fatal("no registrar gets a tenure")
 	}
-	return term
+	return tenure
 }
 
 // serveQueue starts the dispatchers of r, for these actors.

@@ -69,9 +69,9 @@ func (s *surveyor) survey() error {
 	return s.expireCancels(answering)
 }
 
-// tell gives the dispatcher its survey, if this registrar has the term.
+// tell gives the dispatcher its survey, if this registrar has the tenure.
 func (s *surveyor) tell(busy map[identity.UUID]bool, answering map[identity.UUID]node) error {
-	if !s.hasTerm() {
+	if !s.hasTenure() {
 		return nil
 	}
 	maps.DeleteFunc(s.read, func(id identity.UUID, _ time.Time) bool { return !busy[id] })

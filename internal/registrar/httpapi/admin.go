@@ -29,7 +29,7 @@ func (uuidParam) Schema(huma.Registry) *huma.Schema {
 	return &huma.Schema{Type: huma.TypeString, Format: "uuid", MaxLength: new(36)}
 }
 
-// parse returns the uuid, or an error that names the place of the parameter.
+// parse returns the uuid, or an error that names the location of the parameter.
 func (p uuidParam) parse() (id identity.UUID, err error) {
 	if err := id.UnmarshalText([]byte(p)); err != nil {
 		return id, huma.Error422UnprocessableEntity("validation failed", &huma.ErrorDetail{

@@ -37,7 +37,7 @@ func backupOperation() huma.Operation {
 		http.StatusUnauthorized, http.StatusForbidden, http.StatusNotFound, http.StatusServiceUnavailable)
 	op.Description = "This needs a token with the scope admin. Without tokens, only processes on the host of the registrar can do it."
 	op.Responses = map[string]*huma.Response{"200": {
-		Description: "A file for registrar restore. If the backup fails later, the connection breaks.",
+		Description: "A file for tandem restore. If the backup fails later, the connection breaks.",
 		Content:     map[string]*huma.MediaType{backupType: {Schema: &huma.Schema{Type: huma.TypeString, Format: "binary"}}},
 	}}
 	return op

@@ -71,7 +71,7 @@ func TestBackup_thatFailsBreaksItsConnection(t *testing.T) {
 		_, _ = w.Write(make([]byte, 1<<20))
 		return errors.New("the disk is gone")
 	}}})
-	for range maxBackups + 1 { // Each gives its place back.
+	for range maxBackups + 1 { // None counts after its end.
 		if _, err := w.backup(t, false); !errors.Is(err, io.ErrUnexpectedEOF) {
 			t.Errorf("got %v, want %v", err, io.ErrUnexpectedEOF)
 		}

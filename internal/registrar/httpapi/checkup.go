@@ -14,7 +14,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/serve/web"
 )
 
-// A Checkup is all that "registrar check" needs to know of a registrar. Registrars pass it on for each other, so that a
+// A Checkup is all that "tandem check" needs to know of a registrar. Registrars pass it on for each other, so that a
 // client that reaches one of them can check all.
 type Checkup struct {
 	Reach

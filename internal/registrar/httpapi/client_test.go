@@ -106,7 +106,7 @@ func TestClient_triesAddressesInTurn(t *testing.T) {
 	slow := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() }))
 	defer slow.Close()
 	busy := httptest.NewServer(http.HandlerFunc(func(rw http.ResponseWriter, _ *http.Request) {
-		web.Problemf(http.StatusServiceUnavailable, "busy", "no place").Write(rw)
+		web.Problemf(http.StatusServiceUnavailable, "busy", "no room").Write(rw)
 	}))
 	defer busy.Close()
 	const nobody = "127.0.0.1:1"

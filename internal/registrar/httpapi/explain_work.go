@@ -239,8 +239,8 @@ func (s *Server) addSilentNodes(x *journal.Explanation) {
 		return
 	}
 	// Clients show a reason as it is, so it needs the whole command.
-	withProgram := strings.NewReplacer("registrar ", "tandem registrar ").Replace
-	texts := queue.DescribeSilent(queue.SilentNodesOf(s.findRuns(q).Runs), time.Now(), withProgram)
+	forTandem := strings.NewReplacer("registrar declare-dead --node ", "tandem evict --dead ").Replace
+	texts := queue.DescribeSilent(queue.SilentNodesOf(s.findRuns(q).Runs), time.Now(), forTandem)
 	if x.Reason != "" {
 		texts = slices.Insert(texts, 0, x.Reason)
 	}

@@ -88,8 +88,8 @@ func (s *Server) selected(q Query, events uint64) (records []*discovery.Record) 
 	return records
 }
 
-// A place is the content of a cursor: the sort keys of the last actor on a page.
-type place struct {
+// A pageEnd is the content of a cursor: the sort keys of the last actor on a page.
+type pageEnd struct {
 	Name       string        `json:"n"`
 	UUID       identity.UUID `json:"u"`
 	NodeName   string        `json:"m"`
@@ -103,7 +103,7 @@ func cursor(sort string, r *discovery.Record) string {
 	var text bytes.Buffer
 	e := json.NewEncoder(&text)
 	e.SetEscapeHTML(false) // Escaping a name full of angle brackets would exceed the cursor's length limit.
-	if err := e.Encode(place{
+	if err := e.Encode(pageEnd{
 		r.Actor.Name, r.Actor.UUID, r.Actor.Node.Name, r.Actor.Node.UUID, r.Registered.UnixNano(), cmp.Or(sort, "name"),
 	}); err != nil {
 		panic("BUG: " + err.Error())
@@ -118,7 +118,7 @@ var errCursor = errors.New("this is not the value of next from an answer to the 
 func (q Query) page(records []*discovery.Record) (page []*discovery.Record, next string, err error) {
 	sort := cmp.Or(q.Sort, "name")
 	if q.Cursor != "" {
-		var at place
+		var at pageEnd
 		text, err := base64.RawURLEncoding.Strict().DecodeString(q.Cursor)
 		if err == nil {
 			err = json.Unmarshal(text, &at)

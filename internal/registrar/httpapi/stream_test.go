@@ -119,7 +119,7 @@ func TestWatch_heartbeatsToPrograms(t *testing.T) {
 
 func TestWatch_headGetsHeadersOnly(t *testing.T) {
 	w := newWorld(t, Config{MaxWatchers: 1})
-	for range 3 { // It takes no place, and the connection is free again.
+	for range 3 { // It does not count toward the limit, and the connection is free again.
 		resp, body := w.get("HEAD", "/v1/watch")
 		if resp.StatusCode != 200 || resp.Header.Get("Content-Type") != web.SSE || body != "" {
 			t.Errorf("HEAD gets %s, %v, %q", resp.Status, resp.Header, body)

@@ -55,8 +55,8 @@ type Revocation struct {
 	Token string `json:"token" minLength:"1" maxLength:"255" doc:"The id or the text of a token, or the name in login tokens."`
 }
 
-// A Ledger manages the tokens of a server, in its state directory. A [Client] does the same from anywhere.
-type Ledger struct{ *enroll.State }
+// LocalTokens manages the tokens of a server, in its state directory. A [Client] does the same from anywhere.
+type LocalTokens struct{ *enroll.State }
 
 // describeTokens returns the document for these tokens.
 func describeTokens(all ...enroll.Token) Tokens {
@@ -76,13 +76,13 @@ func describeTokens(all ...enroll.Token) Tokens {
 }
 
 // Tokens returns all tokens.
-func (l Ledger) Tokens(context.Context) (Tokens, error) {
+func (l LocalTokens) Tokens(context.Context) (Tokens, error) {
 	ledger, err := l.Ledger()
 	return describeTokens(ledger.Tokens...), err
 }
 
 // MakeToken makes a token, and returns when this server accepts it.
-func (l Ledger) MakeToken(ctx context.Context, r TokenRequest) (NewToken, error) {
+func (l LocalTokens) MakeToken(ctx context.Context, r TokenRequest) (NewToken, error) {
 	self, err := l.AddressFor(r.Kind)
 	if err != nil {
 		return NewToken{}, err
@@ -98,7 +98,7 @@ func (l Ledger) MakeToken(ctx context.Context, r TokenRequest) (NewToken, error)
 }
 
 // RevokeTokens revokes the tokens that r selects, and returns them when this server refuses them.
-func (l Ledger) RevokeTokens(ctx context.Context, r Revocation) (Tokens, error) {
+func (l LocalTokens) RevokeTokens(ctx context.Context, r Revocation) (Tokens, error) {
 	revoked, err := l.Revoke(r.Token)
 	list := describeTokens(revoked...)
 	if err == nil && len(revoked) > 0 {
@@ -109,7 +109,7 @@ func (l Ledger) RevokeTokens(ctx context.Context, r Revocation) (Tokens, error) 
 }
 
 // tell brings a change to all servers, and says which have missed it.
-func (l Ledger) tell(ctx context.Context) string {
+func (l LocalTokens) tell(ctx context.Context) string {
 	telling, stop := context.WithTimeout(ctx, 2*enroll.TellTimeout)
 	defer stop()
 	if err := l.Tell(telling); err != nil {
@@ -122,21 +122,21 @@ func (s *Server) registerTokens(api huma.API) {
 	list := operation("list-tokens", "/v1/tokens", "List the tokens of a server's cluster", http.StatusUnauthorized, http.StatusForbidden, http.StatusNotFound, http.StatusServiceUnavailable)
 	list.Description = "This needs a token with the scope admin."
 	huma.Register(api, list, func(ctx context.Context, _ *struct{}) (*answer[Tokens], error) {
-		return withLedger(ctx, s, func(l Ledger) (Tokens, error) { return l.Tokens(ctx) })
+		return withLocalTokens(ctx, s, func(l LocalTokens) (Tokens, error) { return l.Tokens(ctx) })
 	})
 	huma.Register(api, change("make-token", "/v1/tokens", "Make a token", "Only this answer has its secret.", http.StatusNotFound), s.makeToken)
 	huma.Register(api, change("revoke-tokens", "/v1/tokens/revoke", "Revoke tokens", "The answer lists them, and is empty if none was selected.", http.StatusNotFound), s.revokeTokens)
 }
 
-// withLedger answers with the result of use, if the client is an admin of a server.
-func withLedger[T any](ctx context.Context, s *Server, use func(Ledger) (T, error)) (*answer[T], error) {
+// withLocalTokens answers with the result of use, if the client is an admin of a server.
+func withLocalTokens[T any](ctx context.Context, s *Server, use func(LocalTokens) (T, error)) (*answer[T], error) {
 	if refusal := web.Require(ctx, keys.Admin); refusal != nil {
 		return nil, refusal
 	}
 	if s.cfg.Server == nil {
 		return nil, noServer()
 	}
-	v, err := use(Ledger{s.cfg.Server.State})
+	v, err := use(LocalTokens{s.cfg.Server.State})
 	if err != nil {
 		return nil, unsaved(err)
 	}
@@ -163,7 +163,7 @@ func (s *Server) makeToken(ctx context.Context, in *makeTokenInput) (*answer[New
 	case !r.Expires.IsZero() && (r.Expires.Before(time.Now()) || r.Expires.UTC().Year() > 9999):
 		return nil, web.Problemf(http.StatusUnprocessableEntity, "invalid", "expires: want a time after that of the server, which is %s", time.Now().UTC().Format(time.RFC3339))
 	}
-	return withLedger(ctx, s, func(l Ledger) (NewToken, error) {
+	return withLocalTokens(ctx, s, func(l LocalTokens) (NewToken, error) {
 		t, err := l.MakeToken(ctx, r)
 		if err == nil {
 			// Log: The admin in `by` has made a token through the API.
@@ -174,7 +174,7 @@ func (s *Server) makeToken(ctx context.Context, in *makeTokenInput) (*answer[New
 }
 
 func (s *Server) revokeTokens(ctx context.Context, in *answer[Revocation]) (*answer[Tokens], error) {
-	return withLedger(ctx, s, func(l Ledger) (Tokens, error) {
+	return withLocalTokens(ctx, s, func(l LocalTokens) (Tokens, error) {
 		list, err := l.RevokeTokens(context.WithoutCancel(ctx), in.Body) // The client's own token may be among them.
 		for _, t := range list.Tokens {
 			// Log: The admin in `by` has revoked a token through the API.
@@ -184,17 +184,17 @@ func (s *Server) revokeTokens(ctx context.Context, in *answer[Revocation]) (*ans
 	})
 }
 
-// Tokens is [Ledger.Tokens] at a server.
+// Tokens is [LocalTokens.Tokens] at a server.
 func (c *Client) Tokens(ctx context.Context) (Tokens, error) {
 	return get[Tokens](ctx, c, "v1/tokens", nil)
 }
 
-// MakeToken is [Ledger.MakeToken] at a server.
+// MakeToken is [LocalTokens.MakeToken] at a server.
 func (c *Client) MakeToken(ctx context.Context, r TokenRequest) (NewToken, error) {
 	return submit[NewToken](ctx, c, "v1/tokens", r)
 }
 
-// RevokeTokens is [Ledger.RevokeTokens] at a server.
+// RevokeTokens is [LocalTokens.RevokeTokens] at a server.
 func (c *Client) RevokeTokens(ctx context.Context, r Revocation) (Tokens, error) {
 	return submit[Tokens](ctx, c, "v1/tokens/revoke", r)
 }

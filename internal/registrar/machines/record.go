@@ -65,12 +65,12 @@ func (r record) with(news []sighting) record {
 		return cmp.Or(b.Seen.Compare(a.Seen), bytes.Compare(b.Node.UUID[:], a.Node.UUID[:]))
 	})
 	var merged []sighting
-	places := make(map[identity.UUID]int)
+	indexes := make(map[identity.UUID]int)
 	for _, s := range all {
-		if i, ok := places[s.Node.UUID]; ok {
+		if i, ok := indexes[s.Node.UUID]; ok {
 			merged[i] = merged[i].or(s)
 		} else if len(merged) < maxNodes {
-			places[s.Node.UUID] = len(merged)
+			indexes[s.Node.UUID] = len(merged)
 			merged = append(merged, s)
 		}
 	}

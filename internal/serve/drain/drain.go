@@ -1,4 +1,4 @@
-// Package drain decides when a node of node run begins to drain, and how long its work may go on. SIGTERM begins a
+// Package drain decides when a node of "tandem start" begins to drain, and how long its work may go on. SIGTERM begins a
 // drain, and so does an operator on another machine, through [Ask].
 package drain
 
@@ -53,9 +53,9 @@ type Drainer struct {
 	request  *Request   // The request that has set the deadline, or nil.
 }
 
-// Offer returns the Drainer of n, and lets other nodes reach it. grace is how long work may go on by default. asked is
+// Provide returns the Drainer of n, and lets other nodes reach it. grace is how long work may go on by default. asked is
 // called for each request, and must lead to a call of [Drainer.Wait].
-func Offer(n *cluster.Node, grace time.Duration, asked func(Request)) (*Drainer, error) {
+func Provide(n *cluster.Node, grace time.Duration, asked func(Request)) (*Drainer, error) {
 	d := &Drainer{Work: n.Drain, grace: grace, asked: asked, moved: make(chan struct{}, 1)}
 	return d, n.Offer(service, begin.Serve(d.serve))
 }

@@ -23,7 +23,7 @@ const work = cluster.Func[time.Duration, cluster.None]("work")
 func busy(t *testing.T, c *clustertest.Cluster, d time.Duration) (drainer *drain.Drainer, n, operator *cluster.Node) {
 	t.Helper()
 	n, operator = c.Node("worker"), c.Node("operator")
-	drainer, err := drain.Offer(n, time.Minute, func(drain.Request) {})
+	drainer, err := drain.Provide(n, time.Minute, func(drain.Request) {})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -21,9 +21,9 @@ type told struct {
 	}
 }
 
-// hostilePlaces are the ways in which servers answer with what others said, and how many lines that
+// hostileOutputs are the ways in which servers answer with what others said, and how many lines that
 // takes. A new one must be added.
-var hostilePlaces = map[string]struct {
+var hostileOutputs = map[string]struct {
 	answer func(w http.ResponseWriter, text string)
 	lines  int
 }{
@@ -56,9 +56,9 @@ var hostilePlaces = map[string]struct {
 
 func TestProtect_textOfOthersStaysText(t *testing.T) {
 	for _, tt := range hostile.Texts {
-		for where, place := range hostilePlaces {
+		for where, output := range hostileOutputs {
 			s := httptest.NewServer(new(Guard).Protect(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-				place.answer(w, tt.Text)
+				output.answer(w, tt.Text)
 			}), slog.New(slog.DiscardHandler)))
 			answer, err := http.Get(s.URL)
 			if err != nil {
@@ -73,8 +73,8 @@ func TestProtect_textOfOthersStaysText(t *testing.T) {
 			if err := hostile.Find(string(body)); err != nil {
 				t.Errorf("%s as %s: %v", tt.What, where, err)
 			}
-			if n := strings.Count(string(body), "\n"); n != place.lines {
-				t.Errorf("%s as %s takes %d lines, want %d: %.300q", tt.What, where, n, place.lines, body)
+			if n := strings.Count(string(body), "\n"); n != output.lines {
+				t.Errorf("%s as %s takes %d lines, want %d: %.300q", tt.What, where, n, output.lines, body)
 			}
 		}
 	}

@@ -47,7 +47,7 @@ const loginPage = `<!doctype html>
 <button>Log in</button>
 <p role="alert">MESSAGE</p>
 </form>
-<p class="note">A token with the scope <code>call</code> shows your own work, and one with <code>observe</code> shows the whole cluster. An operator makes one with <code>tandem registrar keys token</code>.</p>
+<p class="note">A token with the scope <code>call</code> shows your own work, and one with <code>observe</code> shows the whole cluster. An operator makes one with <code>tandem keys token</code>.</p>
 </main>
 </body>
 </html>

@@ -15,7 +15,7 @@ type Text struct {
 	Text string
 }
 
-// Texts lists all inputs. Every place that outputs untrusted text has a test that uses all of them.
+// Texts lists all inputs. All code that outputs untrusted text has a test that uses all of them.
 var Texts = []Text{
 	{"markup", `<script>alert(1)</script><img src=x onerror=alert(1)>&lt;`},
 	{"quotes", "a\"b'c`d\\e"},

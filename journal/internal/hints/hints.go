@@ -12,22 +12,22 @@ import (
 
 // An index keeps at least this many of the newest entries, and at most twice as many.
 const (
-	maxPlaces  = 32 << 10 // Ids; a context has up to two.
-	maxOpeners = 64
+	maxLocations = 32 << 10 // Ids; a context has up to two.
+	maxOpeners   = 64
 )
 
 // An Index holds hints. Its zero value is empty. It is safe for concurrent use, and a nil Index has no hints.
 type Index struct {
-	mu      sync.Mutex // Guards what follows.
-	places  recent[[2]identity.UUID]
-	openers recent[struct{}]
+	mu        sync.Mutex // Guards what follows.
+	locations recent[[2]identity.UUID]
+	openers   recent[struct{}]
 }
 
 // Add records that the work with an id runs on one node, for an opener on another or the same.
 func (x *Index) Add(id, node, opener identity.UUID) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	x.places.put(id, [2]identity.UUID{node, opener}, maxPlaces)
+	x.locations.put(id, [2]identity.UUID{node, opener}, maxLocations)
 	if opener != node {
 		x.openers.put(opener, struct{}{}, maxOpeners)
 	}
@@ -37,8 +37,8 @@ func (x *Index) Add(id, node, opener identity.UUID) {
 func (x *Index) Remove(id identity.UUID) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	delete(x.places.young, id)
-	delete(x.places.old, id)
+	delete(x.locations.young, id)
+	delete(x.locations.old, id)
 }
 
 // Nodes returns the two nodes of an id, or none.
@@ -48,7 +48,7 @@ func (x *Index) Nodes(id identity.UUID) []identity.UUID {
 	}
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	for _, m := range []map[identity.UUID][2]identity.UUID{x.places.young, x.places.old} {
+	for _, m := range []map[identity.UUID][2]identity.UUID{x.locations.young, x.locations.old} {
 		if nodes, ok := m[id]; ok {
 			return nodes[:]
 		}

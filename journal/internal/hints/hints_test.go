@@ -13,7 +13,7 @@ func TestIndex_keepsTheNewestAndABusyGateway(t *testing.T) {
 	last := identity.New()
 	gateway := identity.New()
 	x.Add(first, identity.New(), gateway)
-	for i := range 2 * maxPlaces {
+	for i := range 2 * maxLocations {
 		opener := identity.New()
 		if i%maxOpeners == 0 {
 			opener = gateway

@@ -2,7 +2,7 @@
 // reliably end the program and all of its descendants.
 //
 // A shim adopts the orphans of its program. So when the kernel says that the shim has no children, no process of
-// the tree is left, not even a daemon in a session of its own. The shim kills its tree when the program has ended
+// the tree is left, not even a daemon in a Unix session of its own. The shim kills its tree when the program has ended
 // (see [Linger]), when the host orders it, when the host is gone, and at a deadline (see [DeadlineOrder]).
 //
 // A shim runs the one program of its command line, or with [Lasting] many, one after another.

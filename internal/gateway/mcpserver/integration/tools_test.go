@@ -47,7 +47,7 @@ func (w *world) testAnnounced(a *agent) {
 		a.Fatal(err)
 	}
 	testkit.Retry(a, func() error {
-		_, err := a.session.CallTool(a.Context(), &mcp.CallToolParams{Name: "plain"})
+		_, err := a.mcpSession.CallTool(a.Context(), &mcp.CallToolParams{Name: "plain"})
 		return err
 	})
 	if got := a.use("plain", `{}`); !strings.HasPrefix(got, "The call succeeded") {
@@ -67,7 +67,7 @@ func (w *world) testLatePool(a *agent) {
 		"open":   {From: "late", Only: []string{"pid"}},
 		"hidden": {From: "late", Only: []string{"trace"}, Allow: []string{"alice"}},
 	})
-	if list, err := a.session.ListTools(a.Context(), nil); err != nil || len(list.Tools) != 0 {
+	if list, err := a.mcpSession.ListTools(a.Context(), nil); err != nil || len(list.Tools) != 0 {
 		a.Fatalf("before the pool exists: %+v, %v", list, err)
 	}
 	configs := maps.Clone(w.configs)
@@ -76,13 +76,13 @@ func (w *world) testLatePool(a *agent) {
 		a.Fatal(err)
 	}
 	testkit.Retry(a, func() error { // The client has no list with this tool.
-		_, err := a.session.CallTool(a.Context(), &mcp.CallToolParams{Name: "pid"})
+		_, err := a.mcpSession.CallTool(a.Context(), &mcp.CallToolParams{Name: "pid"})
 		return err
 	})
-	if list, err := a.session.ListTools(a.Context(), nil); err != nil || len(list.Tools) != 1 {
+	if list, err := a.mcpSession.ListTools(a.Context(), nil); err != nil || len(list.Tools) != 1 {
 		a.Errorf("after the pool has started: %+v, %v", list, err)
 	}
-	if _, err := a.session.CallTool(a.Context(), &mcp.CallToolParams{Name: "trace"}); !strings.Contains(fmt.Sprint(err), "unknown tool") {
+	if _, err := a.mcpSession.CallTool(a.Context(), &mcp.CallToolParams{Name: "trace"}); !strings.Contains(fmt.Sprint(err), "unknown tool") {
 		a.Errorf("the call of a hidden tool has ended with %v", err)
 	}
 }
@@ -163,7 +163,7 @@ func testFailures(a *agent) {
 
 func testDescriptions(a *agent) {
 	listed := map[string]string{}
-	for tool, err := range a.session.Tools(a.Context(), nil) {
+	for tool, err := range a.mcpSession.Tools(a.Context(), nil) {
 		if err != nil {
 			a.Fatal(err)
 		}
@@ -289,7 +289,7 @@ func testServerProgress(a *agent) {
 func (a *agent) begin(ctx context.Context, tool, arguments string) (wait func() string) {
 	answer := make(chan string, 1)
 	go func() {
-		r, err := a.session.CallTool(ctx, &mcp.CallToolParams{Name: tool, Arguments: json.RawMessage(arguments), Meta: mcp.Meta{"progressToken": tool}})
+		r, err := a.mcpSession.CallTool(ctx, &mcp.CallToolParams{Name: tool, Arguments: json.RawMessage(arguments), Meta: mcp.Meta{"progressToken": tool}})
 		if err != nil {
 			answer <- err.Error()
 			return
@@ -330,7 +330,7 @@ func testSharedServerCancel(a *agent) {
 	wait := a.begin(a.Context(), "shared_hold", fmt.Sprintf(`{"path": %q}`, pipe))
 	a.next("holding")
 	a.cancelHang("shared_", func() {
-		if _, err := a.session.ListTools(a.Context(), nil); err != nil {
+		if _, err := a.mcpSession.ListTools(a.Context(), nil); err != nil {
 			a.Error(err)
 		}
 		if err := os.WriteFile(pipe, []byte("finished"), 0o600); err != nil {

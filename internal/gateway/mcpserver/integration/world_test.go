@@ -174,8 +174,8 @@ func newWorld(t *testing.T) *world {
 // An agent is a client of the official SDK.
 type agent struct {
 	*testing.T
-	session  *mcp.ClientSession
-	progress chan *mcp.ProgressNotificationParams
+	mcpSession *mcp.ClientSession
+	progress   chan *mcp.ProgressNotificationParams
 }
 
 func (w *world) agent(t *testing.T) *agent {
@@ -185,17 +185,17 @@ func (w *world) agent(t *testing.T) *agent {
 		ProgressNotificationHandler: func(_ context.Context, r *mcp.ProgressNotificationClientRequest) { a.progress <- r.Params },
 	})
 	var err error
-	if a.session, err = client.Connect(t.Context(), &mcp.StreamableClientTransport{Endpoint: w.url + "/mcp"}, nil); err != nil {
+	if a.mcpSession, err = client.Connect(t.Context(), &mcp.StreamableClientTransport{Endpoint: w.url + "/mcp"}, nil); err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { _ = a.session.Close() })
+	t.Cleanup(func() { _ = a.mcpSession.Close() })
 	return a
 }
 
 // call calls a tool with arguments in JSON.
 func (a *agent) call(tool, arguments string, meta mcp.Meta) *mcp.CallToolResult {
 	a.Helper()
-	r, err := a.session.CallTool(testkit.Soon(a), &mcp.CallToolParams{Name: tool, Arguments: json.RawMessage(arguments), Meta: meta})
+	r, err := a.mcpSession.CallTool(testkit.Soon(a), &mcp.CallToolParams{Name: tool, Arguments: json.RawMessage(arguments), Meta: meta})
 	if err != nil {
 		a.Fatal(err)
 	}

@@ -125,8 +125,8 @@ func encode(members object) []byte {
 	return append(line, '\n')
 }
 
-// offer queues a message, unless the queue is full.
-func (c *conn) offer(members object) {
+// trySend queues a message, unless the queue is full.
+func (c *conn) trySend(members object) {
 	select {
 	case c.outbox <- encode(members):
 	default:
@@ -134,14 +134,14 @@ func (c *conn) offer(members object) {
 }
 
 func (c *conn) notify(method string, params object) {
-	c.offer(object{"method": method, "params": params})
+	c.trySend(object{"method": method, "params": params})
 }
 
 // probe sends a request, and calls answered if it ever gets a response.
 func (c *conn) probe(method string, params object, answered func()) {
 	id := c.lastID.Add(1)
 	c.waiting.Store(strconv.FormatInt(id, 10), request{answered: func(message) { answered() }})
-	c.offer(object{"id": id, "method": method, "params": params})
+	c.trySend(object{"id": id, "method": method, "params": params})
 }
 
 // call sends a request, and returns its result. If report is not nil, it gets the progress, and params must have _meta.
@@ -214,9 +214,9 @@ func (c *conn) handle(m message) bool {
 		}
 		return ok || m.Error == nil // The late result of a canceled call is its caller's alone.
 	case m.Method == "ping" && m.ID != nil:
-		c.offer(object{"id": m.ID, "result": object{}})
+		c.trySend(object{"id": m.ID, "result": object{}})
 	case m.ID != nil:
-		c.offer(object{"id": m.ID, "error": rpcError{codeNoMethod, "a pool of Tandem does not support " + m.Method}})
+		c.trySend(object{"id": m.ID, "error": rpcError{codeNoMethod, "a pool of Tandem does not support " + m.Method}})
 	case m.Method == "notifications/progress":
 		var p struct {
 			progress

@@ -8,7 +8,7 @@ import (
 )
 
 // Each word of a story is a job: the name of its endpoint, and how it ends. It succeeds (+), fails (-), is a bad
-// request (?), is canceled at a safe place (.) or an unsafe one (!), or times out (t).
+// request (?), is canceled at a safe point (.) or an unsafe one (!), or times out (t).
 func TestMachine_replacesItsOnlyWorkerIfItFailsAfterACancel(t *testing.T) {
 	t.Parallel()
 	ends := map[byte]Input{

@@ -22,8 +22,8 @@ func (m *Machine) submit(in Input) {
 		m.queue.Join(m.now, in.Job, in.Caller, in.Ask)
 	default:
 		m.queue.SentBy(m.now, in.Node)
-		if place := m.queue.Add(m.now, in.Job, in.Caller); place != 0 {
-			m.end(place, Done)
+		if replaced := m.queue.Add(m.now, in.Job, in.Caller); replaced != 0 {
+			m.end(replaced, Done)
 		}
 	}
 }

@@ -8,19 +8,20 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 )
 
-// A job that waits for work of its own pool lends its place to that work; see package lend. The loan gets a worker that
+// A job that waits for work of its own pool lends its seat to that work; see package lend. The loan gets a worker that
 // the queue leaves free, or else a further worker. Further workers serve only loans, so the queue cannot fill them with
 // more jobs that wait.
 //
-// A job has one place to lend. So a tree of calls is done depth first, and no more jobs compute than the rules allow.
-// If all trees grew until the limit, none could end. So the second half of the further workers is only for loans that
-// are deeper than all others, which lets one tree grow, and for urgent loans, which come one at a time.
+// A seat is the right to run one job, so a job has one to lend. Thus a tree of calls is done depth first, and no more
+// jobs compute than the rules allow. If all trees grew until the limit, none could end. So the second half of the
+// further workers is only for loans that are deeper than all others, which lets one tree grow, and for urgent loans,
+// which come one at a time.
 const (
 	// startDelay is how long a loan waits before a further worker starts for it. Another node may have a free one.
 	startDelay = 10 * time.Millisecond
 	// loanHold is how long a worker is held for the job of a loan.
 	loanHold = 2 * time.Second
-	// streamTurn is how long a stream keeps the place of its lender, who may make other calls before it reads on.
+	// streamTurn is how long a stream keeps the seat of its lender, who may make other calls before it reads on.
 	streamTurn = 100 * time.Millisecond
 	// Limit (pools): Idle time of a further worker: {}. It is stopped.
 	furtherIdle = 10 * time.Second
@@ -30,10 +31,10 @@ const (
 
 // A Loan asks for a worker for the job of [Input].Caller.
 type Loan struct {
-	Lender   uint64 // The job whose place it takes.
+	Lender   uint64 // The job whose seat it takes.
 	Job      uint64 // The caller's job if that has arrived, or 0.
 	IsStream bool
-	IsUrgent bool // It is granted even if the lender's place is in use.
+	IsUrgent bool // It is granted even if the lender's seat is in use.
 }
 
 // A loan is a Loan whose job has not begun.
@@ -81,10 +82,10 @@ func (m *Machine) Room() (isFull bool, o Obstacle) {
 	return isFull, o
 }
 
-// freeForQueue is free without the places of jobs that have outlasted their lenders in a further worker.
+// freeForQueue is free without the seats of jobs that have outlasted their lenders in a further worker.
 func (m *Machine) freeForQueue() int { return m.leftForQueue(m.free()) }
 
-// leftForQueue returns how many of n free places those jobs leave.
+// leftForQueue returns how many of n free seats those jobs leave.
 func (m *Machine) leftForQueue(n int) int {
 	for _, w := range m.workers {
 		if n == 0 || !w.gen.isFurther {
@@ -199,11 +200,11 @@ type stock struct {
 	workers  int             // Further workers that live, or are promised.
 	stopping int             // Those of them that end.
 	coming   int             // Room in those that start, or answer a ping.
-	lenders  map[uint64]bool // The jobs whose place is in use.
-	deepest  int             // The greatest depth of the loans that use these places.
+	lenders  map[uint64]bool // The jobs whose seat is in use.
+	deepest  int             // The greatest depth of the loans that use these seats.
 }
 
-// use records that a loan of that depth has the place of lender.
+// use records that a loan of that depth has the seat of lender.
 func (s *stock) use(lender uint64, depth int) {
 	s.lenders[lender] = true
 	s.deepest = max(s.deepest, depth)
@@ -216,7 +217,7 @@ func (m *Machine) takeStock() stock {
 	}
 	for _, w := range m.workers {
 		for _, j := range w.jobs {
-			if j.lender != 0 && m.takesPlace(w) && !m.isPast(j.turnEnd) {
+			if j.lender != 0 && m.takesSeat(w) && !m.isPast(j.turnEnd) {
 				s.use(j.lender, j.depth)
 			}
 		}
@@ -234,16 +235,16 @@ func (m *Machine) takeStock() stock {
 		if l.isGranted() && l.worker == nil {
 			s.workers++
 		}
-		if l.isGranted() && m.takesPlace(l.worker) {
+		if l.isGranted() && m.takesSeat(l.worker) {
 			s.use(l.Lender, l.depth)
 		}
 	}
 	return s
 }
 
-// takesPlace reports whether a loan of w, which may be nil, uses up the place of its lender. That of an ordinary worker
+// takesSeat reports whether a loan of w, which may be nil, uses up the seat of its lender. That of an ordinary worker
 // does only if owners have a limit.
-func (m *Machine) takesPlace(w *worker) bool {
+func (m *Machine) takesSeat(w *worker) bool {
 	return w == nil || w.gen.isFurther || m.current.Policy.Workers > 0
 }
 
@@ -253,7 +254,7 @@ func (m *Machine) provide(l *loan, s *stock) bool {
 	if s.spare > 0 && (g.Policy.Workers == 0 || l.IsUrgent || !s.lenders[l.Lender]) {
 		s.spare--
 		m.grant(l, m.pick())
-		if m.takesPlace(l.worker) {
+		if m.takesSeat(l.worker) {
 			s.use(l.Lender, l.depth)
 		}
 		return true

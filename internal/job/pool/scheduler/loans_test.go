@@ -16,7 +16,7 @@ func arrive(job uint8) Input {
 	return Input{Event: Submitted, Job: uint64(job), Caller: spread.Caller{ID: identity.UUID{job}}}
 }
 
-// lent returns a script in which job 2 gets the place of job 1 in worker 2, followed by rest.
+// lent returns a script in which job 2 gets the seat of job 1 in worker 2, followed by rest.
 func lent(r Rules, l Loan, rest script) script {
 	r.Workers, l.Lender = 1, 1
 	return started(r, append(script{
@@ -37,7 +37,7 @@ func TestMachine_loans(t *testing.T) {
 			{furtherIdle, Input{}, "stop 2 idle"},
 			{0, exited(2), ""},
 		}),
-		"one place for each job, depth first": lent(Rules{Further: 8}, Loan{}, script{
+		"one seat for each job, depth first": lent(Rules{Further: 8}, Loan{}, script{
 			{0, borrow(3, Loan{Lender: 1}), ""},
 			{0, borrow(4, Loan{Lender: 2}), ""},
 			{startDelay, Input{}, "start 3 s2"},
@@ -46,7 +46,7 @@ func TestMachine_loans(t *testing.T) {
 			{0, answer(2, 2), "end j2 done, invite j103"},
 			{loanHold, Input{}, "end j103 returned"},
 		}),
-		"a stream gives the place back": lent(Rules{Further: 8}, Loan{IsStream: true}, script{
+		"a stream gives the seat back": lent(Rules{Further: 8}, Loan{IsStream: true}, script{
 			{0, borrow(3, Loan{Lender: 1}), ""},
 			{streamTurn, Input{}, "start 3 s2"},
 		}),
@@ -99,12 +99,12 @@ func TestMachine_loans(t *testing.T) {
 			{0, borrow(3, Loan{Lender: 1}), "invite j103"},
 			{0, arrive(3), "run 3 j3, end j103 done"},
 		}),
-		"work that outlasts its lender keeps the place": lent(Rules{Further: 8, Queue: 1}, Loan{}, script{
+		"work that outlasts its lender keeps the seat": lent(Rules{Further: 8, Queue: 1}, Loan{}, script{
 			{0, submit(3), ""},
 			{0, answer(1, 1), "end j1 done"},
 			{0, answer(2, 2), "end j2 done, run 1 j3"},
 		}),
-		"an owner at its limit gets only the place that it lends": started(Rules{Workers: 3, Policy: spread.Policy{Workers: 1}}, script{
+		"an owner at its limit gets only the seat that it lends": started(Rules{Workers: 3, Policy: spread.Policy{Workers: 1}}, script{
 			{0, submit(1), "run 1 j1"},
 			{0, borrow(2, Loan{Lender: 1}), "invite j102"},
 			{0, borrow(3, Loan{Lender: 1}), ""},

@@ -84,9 +84,9 @@ type job struct {
 	settling         bool      // See Input.
 	deadline         time.Time // When a canceled job becomes overdue.
 
-	lender  uint64    // The job whose place it has, or 0.
+	lender  uint64    // The job whose seat it has, or 0.
 	depth   int       // That of its loan, or 0.
-	turnEnd time.Time // When a stream gives that place back.
+	turnEnd time.Time // When a stream gives that seat back.
 }
 
 // Step handles an event and returns the orders that follow. They are valid until the next step.

@@ -31,7 +31,7 @@ type simulation struct {
 	invited  map[uint64]bool // Those that are waiting callers, and whether they were invited.
 	ran      map[uint64]bool // The jobs that have had a worker.
 	workers  map[uint64]*process
-	lends    bool // Jobs lend their places.
+	lends    bool // Jobs lend their seats.
 	log      []any
 }
 

@@ -33,7 +33,7 @@ type generation struct {
 	suspects  int    // How many slots are suspect.
 }
 
-// A slot is the place of one worker. Its state outlives the worker, because a fault may lie in the slot's device.
+// A slot holds one worker at a time. Its state outlives the worker, because a fault may lie in the slot's device.
 type slot struct {
 	occupied    bool    // A worker of this generation has it.
 	asleep      bool    // No worker starts until a job needs one.

@@ -18,7 +18,7 @@ import (
 // attach sends the output of a run until its reader leaves. A reader leaves by ending its direction
 // of the stream, so that a reload of a page is not recorded as a cancel.
 func (m *Manager) attach(ctx context.Context, c *cluster.Child[journal.Run, cluster.None, runs.Update], a runs.Attachment) (none cluster.None, err error) {
-	if !a.Paced { // It would never answer the offer of a large message.
+	if !a.Paced { // It would never answer the announcement of a large message.
 		return none, release.TooOld("the command or gateway " + caller(ctx).Node.Name)
 	}
 	r, err := m.findArriving(ctx, a.ID)
@@ -91,10 +91,10 @@ type sender struct {
 	to      *cluster.Child[journal.Run, cluster.None, runs.Update]
 	at      cursor
 	pace    pace
-	answers chan struct{} // Has a token when the reader has answered an offer.
+	answers chan struct{} // Has a token when the reader has answered an announcement.
 }
 
-// step sends the next message or its offer, if there is one. Unless wait is nil, the next step is due when wait is
+// step sends the next message or its announcement, if there is one. Unless wait is nil, the next step is due when wait is
 // ready. The sender holds no output meanwhile, so that the store can free it.
 func (s *sender) step(ctx context.Context) (wait <-chan struct{}, err error) {
 	before := s.at.At

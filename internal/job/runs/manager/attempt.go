@@ -31,8 +31,8 @@ func policyOf(by enforcer, endpoint string) queue.Policy {
 	if by == nil {
 		return queue.Policy{}
 	}
-	t := by.Terms(endpoint)
-	return queue.Policy{Retries: t.Retries, RetryOn: t.RetryOn, RetryDelay: t.RetryDelay, Timeout: t.Timeout}
+	p := by.RunPolicy(endpoint)
+	return queue.Policy{Retries: p.Retries, RetryOn: p.RetryOn, RetryDelay: p.RetryDelay, Timeout: p.Timeout}
 }
 
 // defaults returns [queue.Want].Defaults for these endpoints of an actor.

@@ -112,8 +112,8 @@ func TestTake_beginsNoAttemptBesideALostOne(t *testing.T) {
 			d.run.Attempt = 2
 			d.run.Moves += queue.ReturnMoves + 1
 		})
-		line := queue.Line{Actor: "math", Owner: "alice"}
-		w.notify(queue.Notice{Offers: []queue.Offer{{Line: line, Runs: 1, Endpoints: []string{"count"}, Actor: w.actor.ID()}}})
+		subqueue := queue.Subqueue{Actor: "math", Owner: "alice"}
+		w.notify(queue.Notice{Offers: []queue.Offer{{Subqueue: subqueue, Runs: 1, Endpoints: []string{"count"}, Actor: w.actor.ID()}}})
 		if _, ended := d.heard(); !d.isAssigned || len(ended) > 0 {
 			w.Errorf("the second attempt is assigned: %t; the ends are %+v", d.isAssigned, ended)
 		}
@@ -128,7 +128,7 @@ func TestTake_beginsNoAttemptBesideALostOne(t *testing.T) {
 // A retryingPool declares retries for all functions.
 type retryingPool struct{ shim }
 
-func (*retryingPool) Terms(string) pool.Terms { return pool.Terms{Retries: 3} }
+func (*retryingPool) RunPolicy(string) pool.RunPolicy { return pool.RunPolicy{Retries: 3} }
 
 func TestTake_returnsARunWhoseRetriesTheDispatcherIgnores(t *testing.T) {
 	t.Parallel()

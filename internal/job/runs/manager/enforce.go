@@ -23,7 +23,7 @@ import (
 
 // An enforcer ends the work of an actor at its deadlines.
 type enforcer interface {
-	Terms(endpoint string) pool.Terms
+	RunPolicy(endpoint string) pool.RunPolicy
 	HasWorker(run identity.UUID) bool
 	guard(run identity.UUID, d pool.Deadlines) guard
 }
@@ -59,13 +59,13 @@ func (m *Manager) enforcement(actor identity.UUID, endpoints []string) *queue.En
 	}
 	e := &queue.Enforcement{Leases: true, Timeouts: true, LostAfter: m.lostAfter, InGroup: job.DefaultLostAfter, ByEndpoint: make(map[string]time.Duration)}
 	for _, endpoint := range endpoints {
-		terms := by.Terms(endpoint)
-		if !terms.IsEnforced {
+		policy := by.RunPolicy(endpoint)
+		if !policy.IsEnforced {
 			return new(queue.Enforcement)
 		}
-		e.Ladder = max(e.Ladder, terms.Grace)
-		if terms.LostAfter != 0 {
-			e.ByEndpoint[endpoint] = terms.LostAfter
+		e.Ladder = max(e.Ladder, policy.Grace)
+		if policy.LostAfter != 0 {
+			e.ByEndpoint[endpoint] = policy.LostAfter
 		}
 	}
 	return e
@@ -74,16 +74,16 @@ func (m *Manager) enforcement(actor identity.UUID, endpoints []string) *queue.En
 // enforce gives the new run r its limits, and has its pool enforce them. Those that the store has got with an assignment
 // hold, even if the pool has changed since. m.mu is held.
 func (m *Manager) enforce(r *run, spec *job.Spec) {
-	var terms pool.Terms
+	var policy pool.RunPolicy
 	if r.pool != nil {
-		terms = r.pool.Terms(spec.Wanted())
+		policy = r.pool.RunPolicy(spec.Wanted())
 	}
-	if !terms.IsEnforced {
+	if !policy.IsEnforced {
 		return
 	}
 	timeout := timeoutOf(spec)
-	r.Run.LostAfter = spec.Lease(terms.LostAfter, m.lostAfter)
-	r.Run.KilledAfter = max(0, timeout+terms.Grace) // A sum that overflows is no limit.
+	r.Run.LostAfter = spec.Lease(policy.LostAfter, m.lostAfter)
+	r.Run.KilledAfter = max(0, timeout+policy.Grace) // A sum that overflows is no limit.
 	start := m.now()
 	confirmed := start
 	if t := r.assignment; t != nil {
@@ -93,7 +93,7 @@ func (m *Manager) enforce(r *run, spec *job.Spec) {
 		start = min(start, confirmed.Add(queue.BeginWithin))
 	}
 	r.timeout = start.Add(timeout)
-	d := pool.Deadlines{Timeout: r.timeout, Grace: terms.Grace, LostAfter: r.Run.LostAfter}
+	d := pool.Deadlines{Timeout: r.timeout, Grace: policy.Grace, LostAfter: r.Run.LostAfter}
 	d.Cancel = func(passed error) { r.stop(causeOf(passed, new(m.snapshot(r)), spec)) }
 	if r.Run.KilledAfter > 0 {
 		d.Grace = max(0, r.Run.KilledAfter-timeout)
@@ -111,7 +111,7 @@ func (m *Manager) enforce(r *run, spec *job.Spec) {
 // checkLimits refuses a run whose client or store would rely on limits that nothing enforces. by and t may be nil.
 func checkLimits(by enforcer, s *runs.StartRequest, t *assignment) error {
 	switch {
-	case by != nil && by.Terms(s.Spec.Wanted()).IsEnforced:
+	case by != nil && by.RunPolicy(s.Spec.Wanted()).IsEnforced:
 	case t != nil && (t.lostAfter > 0 || t.killedAfter > 0): // A reload has removed the pool that has asked for the run.
 		return cluster.ErrDraining
 	case s.Spec.LostAfter > 0:

@@ -36,8 +36,8 @@ func (s *shim) install(m *Manager) {
 
 func (s *shim) now() process.Instant { return process.Instant(time.Now().UnixNano() + s.slept.Load()) }
 
-func (s *shim) Terms(string) pool.Terms {
-	return pool.Terms{IsEnforced: true, Grace: ladder, LostAfter: s.lostAfter}
+func (s *shim) RunPolicy(string) pool.RunPolicy {
+	return pool.RunPolicy{IsEnforced: true, Grace: ladder, LostAfter: s.lostAfter}
 }
 
 func (s *shim) HasWorker(identity.UUID) bool { return s.isBusy.Load() }

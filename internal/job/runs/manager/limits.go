@@ -17,15 +17,15 @@ type Limits struct {
 // Defaults are the limits unless others are set. In a process with a memory limit, Memory is at
 // most an eighth of that, so that output does not get the node killed.
 //
-// Limit (runs): Runs on a node: {Runs}. Another node gets the run, or the start gets 429. Setting: `--max-runs`,
-// `--owner-runs`.
+// Limit (runs): Runs on a node: {Runs}. Another node gets the run, or the start gets 429. Setting: `limits.max_runs`,
+// `limits.owner_runs`.
 //
 // Limit (runs): Output of a run in memory: {Output bytes}. The oldest output is dropped, and readers are told. Setting:
-// `--run-output`.
+// `limits.run_output`.
 //
 // Limit (runs): Output and results of all runs on a node: {Memory bytes}, or an eighth of the node's memory limit if
 // that is less. Ended runs lose their output and results first, then the largest run its oldest output. Setting:
-// `--run-memory`.
+// `limits.run_memory`.
 var Defaults = Limits{Runs: 1024, Queued: 200_000, Output: 4 << 20, Memory: 256 << 20}
 
 // withDefaults fills in the zero fields of l. memoryLimit is that of the process, or zero.

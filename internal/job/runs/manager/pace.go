@@ -6,13 +6,13 @@ import (
 	"github.com/tandem-actors/tandem/internal/job/runs"
 )
 
-// A pace decides which messages are offered to a reader before they are sent.
+// A pace decides which messages are announced to a reader before they are sent.
 type pace struct {
 	ahead   int // Bytes that were sent since the reader has last answered.
-	granted int // The size of the offer that it has just answered, or zero.
+	granted int // The size of the announcement that it has just answered, or zero.
 }
 
-// allows reports whether a message of that size may be sent without an offer. If so, it counts as sent.
+// allows reports whether a message of that size may be sent without an announcement. If so, it counts as sent.
 func (p *pace) allows(size int) bool {
 	switch {
 	case size <= blockSize: // The window bounds these.

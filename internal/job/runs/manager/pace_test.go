@@ -12,7 +12,7 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-func TestPace_offersWhatExceedsLarge(t *testing.T) {
+func TestPace_announcesWhatExceedsLarge(t *testing.T) {
 	t.Parallel()
 	var p pace
 	for i, step := range []struct {
@@ -25,7 +25,7 @@ func TestPace_offersWhatExceedsLarge(t *testing.T) {
 		{0, blockSize + 1, false},
 		{blockSize + 1, blockSize + 1, true},
 		{0, runs.Large, false},
-		{2 * runs.Large, 3 * runs.Large, false}, // The offered frame was dropped meanwhile.
+		{2 * runs.Large, 3 * runs.Large, false}, // The announced frame was dropped meanwhile.
 		{3 * runs.Large, 3 * runs.Large, true},
 		{0, 3 * runs.Large, false},
 	} {
@@ -67,13 +67,13 @@ func (w *world) spawnLarge() {
 
 func TestAttach_sendsLargeMessagesOnlyIntoRoom(t *testing.T) {
 	t.Parallel()
-	read := func(w *world, want string, offers int) {
+	read := func(w *world, want string, announcements int) {
 		w.spawnLarge()
 		room := new(slowRoom)
 		w.Room = room
 		got, end := w.transcript(w.Context(), w.start("large", 6, runs.Forever), runs.View{})
-		if got = strings.ReplaceAll(got, strings.Repeat("x", 1<<20)+"\n", "x"); got != want || len(end.Result) != 1<<20+2 || len(room.sizes) != offers {
-			w.Errorf("got %.40q and a result of %d bytes after offers of %v; want %q after %d", got, len(end.Result), room.sizes, want, offers)
+		if got = strings.ReplaceAll(got, strings.Repeat("x", 1<<20)+"\n", "x"); got != want || len(end.Result) != 1<<20+2 || len(room.sizes) != announcements {
+			w.Errorf("got %.40q and a result of %d bytes after announcements of %v; want %q after %d", got, len(end.Result), room.sizes, want, announcements)
 		}
 	}
 	// The first frames are dropped while the reader waits, because neither node holds them for it.
@@ -85,7 +85,7 @@ func TestAttach_sendsLargeMessagesOnlyIntoRoom(t *testing.T) {
 	})
 }
 
-func TestAttach_refusesAReaderThatAnswersNoOffers(t *testing.T) {
+func TestAttach_refusesAReaderThatAnswersNoAnnouncements(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Limits{}, func(w *world) {
 		type reader = cluster.Parent[cluster.None, runs.Update, cluster.None]

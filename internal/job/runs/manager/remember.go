@@ -30,7 +30,7 @@ const (
 	maxLacks = 120
 	// minNotes is how large the notes may always grow.
 	//
-	// Limit (failures): Ends that a node with a state directory keeps for the store: a quarter of `--run-memory`, and at
+	// Limit (failures): Ends that a node with a state directory keeps for the store: a quarter of `limits.run_memory`, and at
 	// least {bytes}. The node refuses further runs as busy.
 	minNotes = 32 << 20
 	// maxReported is how many bytes of ends are trusted to the journal, which drops the oldest of too many reports.

@@ -16,8 +16,8 @@ import (
 	"github.com/tandem-actors/tandem/internal/job/queue"
 )
 
-// A manager asks for a queued run only when it has a worker for it. For each line that the dispatcher offers to an actor,
-// a seeker waits in that actor's queue like any other caller. So owners take turns there, and so do queued runs and
+// A manager asks for a queued run only when it has a worker for it. For each subqueue that the dispatcher offers to an
+// actor, a seeker waits in that actor's queue like any other caller. So owners take turns there, and so do queued runs and
 // other jobs.
 
 const (
@@ -29,9 +29,9 @@ const (
 	maxStarting = 32
 )
 
-// A seekKey names the runs of a line at one actor.
+// A seekKey names the runs of a subqueue at one actor.
 type seekKey struct {
-	queue.Line
+	queue.Subqueue
 	actor identity.UUID
 }
 
@@ -66,7 +66,7 @@ type reservation struct {
 
 // takeOffer starts or updates the seeker for o. m.mu is held.
 func (m *Manager) takeOffer(o queue.Offer) {
-	t, key := m.taker, seekKey{o.Line, o.Actor.UUID}
+	t, key := m.taker, seekKey{o.Subqueue, o.Actor.UUID}
 	s := t.seekers[key]
 	if s == nil {
 		if t.isClosed.Load() || len(t.seekers) >= maxSeekers || m.isSpawning != nil && m.isSpawning(o.Actor.Name) {
@@ -92,7 +92,7 @@ func (m *Manager) TakeLent(l lend.Loan, worker lend.Hold) {
 		return
 	}
 	s := &seeker{
-		key: seekKey{queue.Line{Actor: actor.Name, Owner: l.Work.QueuedBy}, actor.UUID}, actor: m.node.Portal(actor), pool: p,
+		key: seekKey{queue.Subqueue{Actor: actor.Name, Owner: l.Work.QueuedBy}, actor.UUID}, actor: m.node.Portal(actor), pool: p,
 		only: l.Work.ID, offer: queue.Offer{Runs: 1}, serves: p.EndpointNames(), reservations: 1,
 	}
 	m.mu.Lock()
@@ -171,7 +171,7 @@ func (m *Manager) awaitDemand(s *seeker) bool {
 func (m *Manager) sayFull(s *seeker) {
 	if _, hasLacks := m.taker.lacks[s.key]; !hasLacks && time.Since(s.saidFull) >= fullEvery {
 		s.saidFull = time.Now()
-		m.taker.lacks[s.key] = queue.Want{Line: s.key.Line, Actor: s.actor.ID(), IsFull: true}
+		m.taker.lacks[s.key] = queue.Want{Subqueue: s.key.Subqueue, Actor: s.actor.ID(), IsFull: true}
 		signal(m.taker.wake)
 	}
 }
@@ -210,7 +210,7 @@ func (m *Manager) checkOffer(s *seeker, checked *int) (servesAny bool) {
 		return true
 	}
 	*checked = offers
-	lacking := queue.Want{Line: o.Line, Actor: o.Actor}
+	lacking := queue.Want{Subqueue: o.Subqueue, Actor: o.Actor}
 	serves := slices.DeleteFunc(slices.Clone(o.Endpoints), func(endpoint string) bool {
 		err := m.checkServes(s, endpoint)
 		if err != nil {
@@ -231,7 +231,7 @@ func (m *Manager) checkOffer(s *seeker, checked *int) (servesAny bool) {
 	return len(serves) > 0
 }
 
-// checkServes returns why the actor of s would refuse all runs of its line for an endpoint, or nil.
+// checkServes returns why the actor of s would refuse all runs of its subqueue for an endpoint, or nil.
 func (m *Manager) checkServes(s *seeker, endpoint string) error {
 	if s.pool != nil {
 		if err := s.pool.Allows(s.key.Owner); err != nil {
@@ -244,7 +244,7 @@ func (m *Manager) checkServes(s *seeker, endpoint string) error {
 }
 
 // queueTask is the endpoint at which a pool of any release lets one caller wait.
-const queueTask = cluster.Task[spread.Ask, spread.Place, cluster.None, spread.Place, cluster.None](spread.Endpoint)
+const queueTask = cluster.Task[spread.Ask, spread.AskReply, cluster.None, spread.AskReply, cluster.None](spread.Endpoint)
 
 // findWorker waits until the actor of s has room for a run.
 func (m *Manager) findWorker(s *seeker) (_ *reservation, err error) {
@@ -283,10 +283,10 @@ func (m *Manager) waitInQueue(ctx context.Context, s *seeker) error {
 	if s.isPlain { // Only this goroutine sets it.
 		return nil
 	}
-	type waiter = cluster.Parent[cluster.None, spread.Place, cluster.None]
+	type waiter = cluster.Parent[cluster.None, spread.AskReply, cluster.None]
 	isInvited := false
 	ctx = m.node.As(ctx, s.key.Owner, identity.New())
-	_, err := queueTask.Open(ctx, s.actor, spread.Ask{Queues: 1}, func(ctx context.Context, l *waiter, first spread.Place) error {
+	_, err := queueTask.Open(ctx, s.actor, spread.Ask{Queues: 1}, func(ctx context.Context, l *waiter, first spread.AskReply) error {
 		if isInvited = first.Invited; isInvited {
 			return nil
 		}

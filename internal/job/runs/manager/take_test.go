@@ -114,8 +114,8 @@ func (w *world) offerSpec(spec job.Spec, prepare ...func(*dispatcher)) *dispatch
 		f(d)
 	}
 	q.Bus = d
-	line := queue.Line{Actor: "math", Owner: "alice"}
-	w.notify(queue.Notice{Offers: []queue.Offer{{Line: line, Runs: 1, Endpoints: []string{spec.Endpoint}, Actor: w.actor.ID()}}})
+	subqueue := queue.Subqueue{Actor: "math", Owner: "alice"}
+	w.notify(queue.Notice{Offers: []queue.Offer{{Subqueue: subqueue, Runs: 1, Endpoints: []string{spec.Endpoint}, Actor: w.actor.ID()}}})
 	return d
 }
 

@@ -95,7 +95,7 @@ func (d *Dir) Scan() (found []*Left) {
 		d.seen[e.Name()] = true
 		if err != nil {
 			// Log: The node leaves this file alone, so the runs in it end only by their timeout or lease. If their node is
-			// dead, use `tandem registrar declare-dead`.
+			// dead, use `tandem evict --dead`.
 			d.log.Warn("notes of an earlier node cannot be used", slog.String("file", path), slog.Any("error", err))
 			continue
 		}
@@ -127,7 +127,7 @@ func (d *Dir) read(path string) (*Left, error) {
 	if err != nil {
 		return nil, err
 	}
-	left := c.leftAt(d.placeOf(disk, unlocked == nil))
+	left := c.leftAt(d.provenanceOf(disk, unlocked == nil))
 	left.path, left.changed = path, info.ModTime()
 	left.MayBeOfOtherCluster = c.Realm != d.cfg.Realm || c.Cluster != d.cfg.Cluster
 	d.warn(left, c.isDamaged)
@@ -148,8 +148,8 @@ func statCurrent(disk *os.File) (fs.FileInfo, error) {
 }
 
 // leftAt returns what c means to a reader who has found it here.
-func (c *content) leftAt(here place) *Left {
-	left := &Left{Author: c.Author, Fate: fateOf(c.Place, here), Begun: make(map[identity.UUID]*journal.RunRecord)}
+func (c *content) leftAt(here provenance) *Left {
+	left := &Left{Author: c.Author, Fate: fateOf(c.Provenance, here), Begun: make(map[identity.UUID]*journal.RunRecord)}
 	if c.hasStopped {
 		left.Fate = Exited
 	}

@@ -29,10 +29,10 @@ type Author struct {
 
 // A header says who has written a file, and where.
 type header struct {
-	Author  Author `cbor:"1,keyasint"`
-	Realm   string `cbor:"2,keyasint,omitempty"`
-	Place   place  `cbor:"3,keyasint"`
-	Cluster string `cbor:"4,keyasint,omitempty"`
+	Author     Author     `cbor:"1,keyasint"`
+	Realm      string     `cbor:"2,keyasint,omitempty"`
+	Provenance provenance `cbor:"3,keyasint"`
+	Cluster    string     `cbor:"4,keyasint,omitempty"`
 }
 
 // A note replaces all earlier ones about its run.

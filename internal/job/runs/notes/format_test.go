@@ -52,7 +52,7 @@ func TestDecode_readsVersion1(t *testing.T) {
 		header: header{
 			Author: Author{Node: identity.NodeID{Name: "a", UUID: identity.UUID{9}}, Processes: "{}"},
 			Realm:  "realm", Cluster: "cluster",
-			Place: place{Machine: m, File: "file", Device: 7, IsLocal: true, HasLocks: true},
+			Provenance: provenance{Machine: m, File: "file", Device: 7, IsLocal: true, HasLocks: true},
 		},
 		runs: map[identity.UUID]note{ // A third run is begun and forgotten.
 			{1}: {Kind: begun, Run: identity.UUID{1}},
@@ -72,14 +72,14 @@ func FuzzDecode(f *testing.F) {
 	_, last := sample()
 	f.Add(last[frameHead:])
 	f.Fuzz(func(t *testing.T, data []byte) {
-		if c, err := decode(data); err == nil && !c.hasStopped && c.leftAt(place{}).Fate != Unknown {
+		if c, err := decode(data); err == nil && !c.hasStopped && c.leftAt(provenance{}).Fate != Unknown {
 			t.Error("a file proves a death to a reader who knows nothing of its machine")
 		}
 		// Random bytes lack a checksum, so they are also tried as the body of a note.
 		start, _ := sample()
 		start = binary.BigEndian.AppendUint32(start, uint32(len(data)))
 		start = binary.BigEndian.AppendUint32(start, crc32.ChecksumIEEE(data))
-		if c, err := decode(append(start, data...)); err != nil || c.isDamaged && len(c.leftAt(place{}).Begun) != 1 {
+		if c, err := decode(append(start, data...)); err != nil || c.isDamaged && len(c.leftAt(provenance{}).Begun) != 1 {
 			t.Errorf("a bad note has cost an earlier one: %+v, %v", c, err)
 		}
 	})

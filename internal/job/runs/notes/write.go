@@ -165,8 +165,8 @@ func (f *File) install(frames [][]byte) (disk *os.File, length int64, err error)
 	if err != nil {
 		return nil, 0, err
 	}
-	here := f.dir.placeOf(disk, statedir.LockFile(disk) == nil)
-	first := [][]byte{[]byte(magic), frameOf(header{Author: f.author, Realm: f.dir.cfg.Realm, Cluster: f.dir.cfg.Cluster, Place: here})}
+	here := f.dir.provenanceOf(disk, statedir.LockFile(disk) == nil)
+	first := [][]byte{[]byte(magic), frameOf(header{Author: f.author, Realm: f.dir.cfg.Realm, Cluster: f.dir.cfg.Cluster, Provenance: here})}
 	w := bufio.NewWriter(disk)
 	for _, frame := range slices.Concat(first, frames) {
 		_, _ = w.Write(frame) // Flush returns the error.

@@ -35,7 +35,7 @@ const (
 
 	// DefaultSize is how many bytes the logs of a node may take, unless another size is set.
 	// Limit (runs): Logs of runs on a node: {bytes}, in {maxFiles} files. The oldest are removed. Setting:
-	// `--run-log-size`.
+	// `limits.run_log_size`.
 	DefaultSize = 10 << 30
 	// MinSize is the least size that holds a few segments.
 	MinSize = 4 * segmentSize

@@ -43,7 +43,7 @@ func (s *Successor) settle(ctx context.Context, q *queue.Client, self identity.N
 	switch {
 	case errors.Is(p.alive, process.ErrCannotTell): // The notes stay, because a reboot ends the doubt.
 		// Log: The predecessor `node` has crashed on a system without shims, or in another container that may still run. Its
-		// runs stay `unknown` until their limits or a reboot; if their processes are gone, use `tandem registrar declare-dead`.
+		// runs stay `unknown` until their limits or a reboot; if their processes are gone, use `tandem evict --dead`.
 		s.log.Warn("processes of an earlier node may be left", slog.String("node", p.Node.String()), slog.Any("error", p.alive))
 		return nil
 	case p.alive != nil:

@@ -62,7 +62,7 @@ func TestPage_namesSilentNodesAndHowToSettleTheirRuns(t *testing.T) {
 		return answer
 	}))
 	p.Shows(".warning", "Node <b>gpu does not answer", "2 unknown runs, and holds up 18 queued runs",
-		"tandem registrar declare-dead --node "+gpu.Node.UUID.String()+" --reason gone")
+		"tandem evict --dead "+gpu.Node.UUID.String()+" --reason gone")
 	p.Counts(`.warning time[datetime="2030-06-15T12:00:00Z"]`, 5)
 	p.Shows(".warning", "also unknown on 1 more node")
 	hasQueue.Store(true)

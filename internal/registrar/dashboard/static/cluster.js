@@ -1,4 +1,4 @@
-// The nodes and their actors, with a line between actors that have a context open.
+// The nodes and their actors, with a curve between actors that have a context open.
 
 import { byId, el, name, patch, set, svg, sync } from './dom.js';
 import { explain } from './explain.js';
@@ -6,7 +6,7 @@ import { Live, since } from './live.js';
 import { button, card, note } from './parts.js';
 import { actorName, clean, count, lasting, number, stem } from './text.js';
 
-const maxLinked = 24; // Maximum number of nodes with lines between them.
+const maxLinked = 24; // Maximum number of nodes with curves between them.
 const maxContexts = 300;
 const maxGroups = 8; // How many lines a node has, until the user asks for all.
 const silent = 5000; // Milliseconds of silence after which a node that is up is marked as quiet.
@@ -27,7 +27,7 @@ export class Cluster {
   draw() {
     const { nodes, clients, more } = this.watch.health;
     this.linked = nodes.length + clients > 1 && nodes.length <= maxLinked;
-    patch(byId('cluster-note'), this.linked ? 'Dashed lines are jobs between nodes.' : more && `${count(more, 'more node')} not shown.`);
+    patch(byId('cluster-note'), this.linked ? 'Dashed curves are jobs between nodes.' : more && `${count(more, 'more node')} not shown.`);
     this.load = this.count();
     patch(this.cards,
       nodes.length > 0 ? el('ul', { id: 'nodes' }, nodes.map((node) => this.node(node))) : noNodes(),
@@ -84,7 +84,7 @@ export class Cluster {
     return el('li', { data: { actor: key, key } }, button(text, choose, ''), el('span', { className: 'open' }, open && `${number(open)} open`));
   }
 
-  // drawLinks draws the contexts that are open between nodes. Cards hide the lines
+  // drawLinks draws the contexts that are open between nodes. Cards hide the curves
   // that pass behind them.
   drawLinks() {
     const map = byId('map').getBoundingClientRect();
@@ -125,5 +125,5 @@ function curve(a, b, map) {
 
 function noNodes() {
   return el('div', { id: 'no-nodes', className: 'empty' }, el('strong', {}, 'No node has joined yet.'),
-    note('Start one with the address that the registrar has printed: ', el('code', {}, 'tandem run --join nats://… --actor echo')));
+    note('Start one with the address that the registrar has printed: ', el('code', {}, 'tandem start --nats nats://… --actor echo')));
 }

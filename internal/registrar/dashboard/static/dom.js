@@ -49,7 +49,7 @@ export function write(e, text) {
 const keyOf = (node) => node.dataset?.key;
 
 // patch makes the children of parent look like the given ones. It changes only what differs, so that the focus, selected
-// text and scroll positions stay. An element with data-key is matched by that, and any other by its place.
+// text and scroll positions stay. An element with data-key is matched by that, and any other by its position.
 export function patch(parent, ...children) {
   const wanted = present(children).map((child) => (typeof child === 'string' ? new Text(child) : child));
   const keys = new Set(wanted.map(keyOf));

@@ -41,7 +41,7 @@ export const warning = (why, text = '') => why && el('p', { className: 'warning'
 export function silence(node, text, at) {
   return el('p', { className: 'warning' }, 'Node ', el('bdi', {}, clean(node.name)), ` does not answer. ${text}. `,
     at && ['This will be settled by ', time(at), '. '],
-    'If that machine is off, an admin settles it now with ', el('code', {}, `tandem registrar declare-dead --node ${node.uuid} --reason gone`));
+    'If that machine is off, an admin settles it now with ', el('code', {}, `tandem evict --dead ${node.uuid} --reason gone`));
 }
 
 // facts returns a list of the members of an object that have a value.

@@ -10,8 +10,8 @@ import (
 )
 
 // A row of failures may come from the node or from the inputs. A node is suspected if that row would hardly happen at
-// the rate of failures of another node. It then gets only trials of that owner's runs. Trials come from other places in
-// the line, so a healthy node soon gets a good input, which ends the suspicion.
+// the rate of failures of another node. It then gets only trials of that owner's runs. Trials come from other positions in
+// the subqueue, so a healthy node soon gets a good input, which ends the suspicion.
 const (
 	minFailures = 3
 	unlikely    = 0.002
@@ -70,30 +70,30 @@ type streak struct {
 func (s *streak) longEnough() time.Duration { return max(minWork, workFactor*s.took) }
 
 // findRecord returns nil if there is no such record.
-func (h *Health) findRecord(line Line, node identity.NodeID) *record {
-	if n := h.actors[line.Actor][node]; n != nil {
-		return n.owners[line.Owner]
+func (h *Health) findRecord(subqueue Subqueue, node identity.NodeID) *record {
+	if n := h.actors[subqueue.Actor][node]; n != nil {
+		return n.owners[subqueue.Owner]
 	}
 	return nil
 }
 
 // useRecord returns a record, which it adds if necessary.
-func (h *Health) useRecord(now time.Time, line Line, node identity.NodeID) *record {
+func (h *Health) useRecord(now time.Time, subqueue Subqueue, node identity.NodeID) *record {
 	if h.actors == nil {
 		h.actors = make(map[string]map[identity.NodeID]*nodeHealth)
 	}
-	if h.actors[line.Actor] == nil {
-		h.actors[line.Actor] = make(map[identity.NodeID]*nodeHealth)
+	if h.actors[subqueue.Actor] == nil {
+		h.actors[subqueue.Actor] = make(map[identity.NodeID]*nodeHealth)
 	}
-	n := h.actors[line.Actor][node]
+	n := h.actors[subqueue.Actor][node]
 	if n == nil {
 		n = &nodeHealth{owners: make(map[string]*record)}
-		h.actors[line.Actor][node] = n
+		h.actors[subqueue.Actor][node] = n
 	}
-	r := n.owners[line.Owner]
+	r := n.owners[subqueue.Owner]
 	if r == nil {
 		r = &record{node: n, rate: firstRate}
-		n.owners[line.Owner] = r
+		n.owners[subqueue.Owner] = r
 	}
 	h.now, r.used = now, now
 	return r
@@ -107,14 +107,14 @@ type Outcome struct {
 }
 
 // Ended records that an attempt has succeeded or failed on a node.
-func (h *Health) Ended(now time.Time, line Line, node identity.NodeID, o Outcome) {
-	r := h.useRecord(now, line, node)
+func (h *Health) Ended(now time.Time, subqueue Subqueue, node identity.NodeID, o Outcome) {
+	r := h.useRecord(now, subqueue, node)
 	r.rate -= r.rate / rateWindow
 	if !o.HasFailed {
 		r.streak = streak{}
 		r.hasSucceeded, r.node.hasSucceeded = true, true
 		r.node.wentWell = now
-		if earlier := h.findRecord(line, o.FailedOn); earlier != nil && earlier.failures > 0 {
+		if earlier := h.findRecord(subqueue, o.FailedOn); earlier != nil && earlier.failures > 0 {
 			earlier.proofs++
 		}
 		return
@@ -132,8 +132,8 @@ func (h *Health) Ended(now time.Time, line Line, node identity.NodeID, o Outcome
 }
 
 // Works records that a run still works on a node.
-func (h *Health) Works(now time.Time, line Line, node identity.NodeID, began time.Time) {
-	r := h.useRecord(now, line, node)
+func (h *Health) Works(now time.Time, subqueue Subqueue, node identity.NodeID, began time.Time) {
+	r := h.useRecord(now, subqueue, node)
 	if began.Before(r.since) { // The node may have broken since.
 		return
 	}
@@ -157,11 +157,11 @@ func (r *record) isTrusted() bool {
 }
 
 // judge reports whether r does much worse than another node, and whether runs have gone well on such a node.
-func (h *Health) judge(line Line, r *record) (isWorse, isProven bool) {
+func (h *Health) judge(subqueue Subqueue, r *record) (isWorse, isProven bool) {
 	if r.failures < minFailures {
 		return false, false
 	}
-	if r.proofs >= minFailures && len(h.actors[line.Actor]) > 1 {
+	if r.proofs >= minFailures && len(h.actors[subqueue.Actor]) > 1 {
 		return true, true
 	}
 	compareWith := func(other *record) {
@@ -170,8 +170,8 @@ func (h *Health) judge(line Line, r *record) (isWorse, isProven bool) {
 			isProven = isProven || other.hasSucceeded || other.worked >= r.longEnough()
 		}
 	}
-	for _, n := range h.actors[line.Actor] {
-		if same := n.owners[line.Owner]; same != nil {
+	for _, n := range h.actors[subqueue.Actor] {
+		if same := n.owners[subqueue.Owner]; same != nil {
 			compareWith(same)
 		} else if !r.servesOthers() { // The runs of other owners may keep all healthy nodes busy.
 			for _, other := range n.owners {
@@ -184,12 +184,12 @@ func (h *Health) judge(line Line, r *record) (isWorse, isProven bool) {
 
 // Allow returns how many of the runs that a node wants it may have now, and whether it could have more. If it could
 // not, the run is a trial.
-func (h *Health) Allow(now time.Time, line Line, node identity.NodeID, wanted int) (n int, isFree bool) {
+func (h *Health) Allow(now time.Time, subqueue Subqueue, node identity.NodeID, wanted int) (n int, isFree bool) {
 	if wanted == 0 { // It cannot do these runs, so it must not count as a node that would do better.
 		return 0, true
 	}
-	r := h.useRecord(now, line, node)
-	isWorse, isProven := h.judge(line, r)
+	r := h.useRecord(now, subqueue, node)
+	isWorse, isProven := h.judge(subqueue, r)
 	longest := maxDoubtPause
 	switch {
 	case !isWorse:
@@ -206,19 +206,19 @@ func (h *Health) Allow(now time.Time, line Line, node identity.NodeID, wanted in
 	return 1, false
 }
 
-// IsSuspect reports whether a node gets only trials of the runs of a line.
-func (h *Health) IsSuspect(line Line, node identity.NodeID) bool {
-	r := h.findRecord(line, node)
+// IsSuspect reports whether a node gets only trials of the runs of a subqueue.
+func (h *Health) IsSuspect(subqueue Subqueue, node identity.NodeID) bool {
+	r := h.findRecord(subqueue, node)
 	if r == nil {
 		return false
 	}
-	isWorse, _ := h.judge(line, r)
+	isWorse, _ := h.judge(subqueue, r)
 	return isWorse
 }
 
 // Trials returns how many trials Allow has given a node since its runs last went well.
-func (h *Health) Trials(line Line, node identity.NodeID) int {
-	if r := h.findRecord(line, node); r != nil {
+func (h *Health) Trials(subqueue Subqueue, node identity.NodeID) int {
+	if r := h.findRecord(subqueue, node); r != nil {
 		return r.trials
 	}
 	return 0
@@ -228,7 +228,7 @@ func (h *Health) Trials(line Line, node identity.NodeID) int {
 func (h *Health) Failing(actor string) (names []string) {
 	for node, n := range h.actors[actor] {
 		for owner, r := range n.owners {
-			_, isProven := h.judge(Line{actor, owner}, r)
+			_, isProven := h.judge(Subqueue{actor, owner}, r)
 			if isProven && (r.proofs >= minFailures || !r.servesOthers()) {
 				names = append(names, node.Name)
 				break

@@ -10,10 +10,10 @@ import (
 )
 
 var (
-	healthNodes = [...]identity.NodeID{{Name: "a"}, {Name: "b"}, {Name: "c"}}
-	annsLine    = Line{"job", "ann"}
-	bobsLine    = Line{"job", "bob"}
-	healthStart = time.Unix(0, 0)
+	healthNodes  = [...]identity.NodeID{{Name: "a"}, {Name: "b"}, {Name: "c"}}
+	annsSubqueue = Subqueue{"job", "ann"}
+	bobsSubqueue = Subqueue{"job", "bob"}
+	healthStart  = time.Unix(0, 0)
 )
 
 // A fleet is three nodes with one worker each, and a list of runs.
@@ -42,10 +42,10 @@ func (f *fleet) work(limit time.Duration) (took time.Duration) {
 			switch {
 			case began[i].IsZero():
 			case now.Sub(began[i]) < f.takes:
-				f.health.Works(now, annsLine, node, began[i])
+				f.health.Works(now, annsSubqueue, node, began[i])
 				continue
 			default:
-				f.health.Ended(now, annsLine, node, Outcome{Began: began[i]})
+				f.health.Ended(now, annsSubqueue, node, Outcome{Began: began[i]})
 				began[i] = time.Time{}
 			}
 			switch id, ok := f.take(now, m, node); {
@@ -53,7 +53,7 @@ func (f *fleet) work(limit time.Duration) (took time.Duration) {
 				f.idle += step
 			case f.fails(i, int(id[0])<<8|int(id[1])):
 				f.failed[i]++
-				f.health.Ended(now, annsLine, node, Outcome{Began: now, HasFailed: true})
+				f.health.Ended(now, annsSubqueue, node, Outcome{Began: now, HasFailed: true})
 			default:
 				began[i] = now
 			}
@@ -63,13 +63,13 @@ func (f *fleet) work(limit time.Duration) (took time.Duration) {
 }
 
 func (f *fleet) take(now time.Time, m *Machine, node identity.NodeID) (id identity.UUID, ok bool) {
-	switch n, isFree := f.health.Allow(now, annsLine, node, 1); {
+	switch n, isFree := f.health.Allow(now, annsSubqueue, node, 1); {
 	case n == 0:
 		return id, false
 	case isFree:
-		return m.Take(annsLine, []string{"run"})
+		return m.Take(annsSubqueue, []string{"run"})
 	}
-	return m.TakeTrial(annsLine, []string{"run"}, f.health.Trials(annsLine, node))
+	return m.TakeTrial(annsSubqueue, []string{"run"}, f.health.Trials(annsSubqueue, node))
 }
 
 func TestHealth_O5_slowsOnlyANodeThatDoesWorse(t *testing.T) {
@@ -92,7 +92,7 @@ func TestHealth_O5_slowsOnlyANodeThatDoesWorse(t *testing.T) {
 	}
 }
 
-func TestHealth_O5BadLinesLeaveAHealthyNodeBusy(t *testing.T) {
+func TestHealth_O5BadInputsLeaveAHealthyNodeBusy(t *testing.T) {
 	t.Parallel()
 	f := fleet{runs: 100, takes: time.Hour, fails: func(_, run int) bool { return run >= 2 && run < 22 }}
 	f.work(time.Minute)
@@ -101,7 +101,7 @@ func TestHealth_O5BadLinesLeaveAHealthyNodeBusy(t *testing.T) {
 	}
 }
 
-func TestHealth_O5BadLinesAtTheEndOfAListPassQuickly(t *testing.T) {
+func TestHealth_O5BadInputsAtTheEndOfAListPassQuickly(t *testing.T) {
 	t.Parallel()
 	f := fleet{runs: 25, takes: time.Minute, fails: func(_, run int) bool { return run >= 5 }}
 	if took := f.work(time.Hour); took > 90*time.Second || len(f.health.Failing("job")) > 0 {
@@ -109,27 +109,27 @@ func TestHealth_O5BadLinesAtTheEndOfAListPassQuickly(t *testing.T) {
 	}
 }
 
-// endRuns ends n runs of a line on a node, at that second.
-func endRuns(h *Health, second int, line Line, node, n int, o Outcome) {
+// endRuns ends n runs of a subqueue on a node, at that second.
+func endRuns(h *Health, second int, subqueue Subqueue, node, n int, o Outcome) {
 	o.Began = healthStart.Add(time.Duration(second) * time.Second)
 	for range n {
-		h.Ended(o.Began, line, healthNodes[node], o)
+		h.Ended(o.Began, subqueue, healthNodes[node], o)
 	}
 }
 
 func TestHealth_O5BadInputsSlowOnlyTheirOwner(t *testing.T) {
 	t.Parallel()
 	var h Health
-	endRuns(&h, 0, bobsLine, 1, 1, Outcome{})
-	endRuns(&h, 0, annsLine, 0, 50, Outcome{HasFailed: true})
-	if _, isFree := h.Allow(healthStart, annsLine, healthNodes[0], 8); isFree {
+	endRuns(&h, 0, bobsSubqueue, 1, 1, Outcome{})
+	endRuns(&h, 0, annsSubqueue, 0, 50, Outcome{HasFailed: true})
+	if _, isFree := h.Allow(healthStart, annsSubqueue, healthNodes[0], 8); isFree {
 		t.Error("a node that may be broken takes all runs of ann, while the other one works for bob")
 	}
-	if n, _ := h.Allow(healthStart, bobsLine, healthNodes[0], 8); n != 8 {
+	if n, _ := h.Allow(healthStart, bobsSubqueue, healthNodes[0], 8); n != 8 {
 		t.Errorf("bob got %d of 8 workers", n)
 	}
-	endRuns(&h, 1, bobsLine, 0, 1, Outcome{})
-	if _, isFree := h.Allow(healthStart, annsLine, healthNodes[0], 8); !isFree || len(h.Failing("job")) > 0 {
+	endRuns(&h, 1, bobsSubqueue, 0, 1, Outcome{})
+	if _, isFree := h.Allow(healthStart, annsSubqueue, healthNodes[0], 8); !isFree || len(h.Failing("job")) > 0 {
 		t.Error("the node is still suspected after a success")
 	}
 }
@@ -137,14 +137,14 @@ func TestHealth_O5BadInputsSlowOnlyTheirOwner(t *testing.T) {
 func TestHealth_O5NamesANodeWhoseRunsSucceedElsewhere(t *testing.T) {
 	t.Parallel()
 	var h Health
-	endRuns(&h, 0, annsLine, 0, 1, Outcome{})
-	endRuns(&h, 1, annsLine, 0, 3, Outcome{HasFailed: true})
-	endRuns(&h, 2, annsLine, 1, 3, Outcome{FailedOn: healthNodes[0]})
+	endRuns(&h, 0, annsSubqueue, 0, 1, Outcome{})
+	endRuns(&h, 1, annsSubqueue, 0, 3, Outcome{HasFailed: true})
+	endRuns(&h, 2, annsSubqueue, 1, 3, Outcome{FailedOn: healthNodes[0]})
 	if got := h.Failing("job"); !slices.Equal(got, []string{"a"}) {
 		t.Errorf("%q are failing, want a", got)
 	}
 	h.Retain(func(_ string, node identity.NodeID) bool { return node == healthNodes[0] })
-	if _, isFree := h.Allow(healthStart, annsLine, healthNodes[0], 1); !isFree {
+	if _, isFree := h.Allow(healthStart, annsSubqueue, healthNodes[0], 1); !isFree {
 		t.Error("the only node is slowed down")
 	}
 }

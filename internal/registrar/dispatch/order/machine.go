@@ -1,7 +1,7 @@
 // Package order decides which queued run begins next. It is pure: it has no goroutine, clock, lock or I/O.
 //
 // A [Machine] knows all runs that wait or work. Runs that differ only in their ids share a lane, so a waiting run costs
-// little more than its id. Each endpoint of a line has a heap of the lanes whose first run could begin now. So no step
+// little more than its id. Each endpoint of a subqueue has a heap of the lanes whose first run could begin now. So no step
 // depends on how many runs wait.
 //
 // A [Health] decides how many runs a node gets whose runs keep failing. [Alarms] has the times for which runs wait.
@@ -10,14 +10,14 @@
 //
 // The name of each rule's test has its number.
 //
-//	O1  Of the runs of a line that could begin, the one with the highest priority
+//	O1  Of the runs of a subqueue that could begin, the one with the highest priority
 //	    is first, and then the one with the lowest id.
 //	O2  One run of a group works at a time. They begin in the order of their arrival.
 //	O3  A run with Replace replaces all runs of its group that have arrived earlier.
 //	O4  No run begins whose batch is paused or at its limit, that is on hold, or
 //	    that is not due.
 //	O5  A node gets few of an owner's runs while these fail there and go well on
-//	    another node. Those few come from other places in the line.
+//	    another node. Those few come from other positions in the subqueue.
 package order
 
 import (
@@ -44,7 +44,7 @@ type Kind struct {
 	Batch               identity.UUID
 	Priority            int
 	Held                bool
-	Later               bool          // It is not due. It keeps its place in its group.
+	Later               bool          // It is not due. It keeps its position in its group.
 	Needs               Needs         // Take and Ready know its endpoint by a longer name; see [Split].
 	Due                 identity.UUID // Unless it is zero, the run is as old as this id.
 	Lasts               bool          // ExtractOlder leaves it alone, as it does one that is held.
@@ -56,23 +56,23 @@ func (k *Kind) Owner() string {
 	return owner
 }
 
-// A Line is the runs of one owner that wait for actors with one name.
-type Line struct{ Actor, Owner string }
+// A Subqueue is the runs of one owner that wait for actors with one name.
+type Subqueue struct{ Actor, Owner string }
 
 // A Machine holds the runs that wait or work. Use [New] to make one.
 type Machine struct {
-	lanes    map[Kind]*lane
-	lines    map[Line]map[string]*laneHeap // By endpoint. It has only heaps with lanes.
-	batches  map[BatchKey]*batch
-	owners   map[identity.UUID]int // How many batches have each id.
-	settings map[BatchKey]Setting
-	groups   map[groupKey]*group
-	grouped  map[identity.UUID]*group // The groups of waiting runs.
-	working  map[identity.UUID]worker
-	waiting  map[string]int // By actor.
+	lanes     map[Kind]*lane
+	subqueues map[Subqueue]map[string]*laneHeap // By endpoint. It has only heaps with lanes.
+	batches   map[BatchKey]*batch
+	owners    map[identity.UUID]int // How many batches have each id.
+	settings  map[BatchKey]Setting
+	groups    map[groupKey]*group
+	grouped   map[identity.UUID]*group // The groups of waiting runs.
+	working   map[identity.UUID]worker
+	waiting   map[string]int // By actor.
 
-	changed   map[Line]bool   // Lines of which more runs may be able to begin.
-	replacing map[*group]bool // Groups in which a run may have others to replace.
+	changed   map[Subqueue]bool // Subqueues of which more runs may be able to begin.
+	replacing map[*group]bool   // Groups in which a run may have others to replace.
 	size      int
 	isLoading bool
 }
@@ -96,9 +96,9 @@ const (
 // called.
 func New() *Machine {
 	return &Machine{
-		lanes: make(map[Kind]*lane), lines: make(map[Line]map[string]*laneHeap), batches: make(map[BatchKey]*batch),
+		lanes: make(map[Kind]*lane), subqueues: make(map[Subqueue]map[string]*laneHeap), batches: make(map[BatchKey]*batch),
 		settings: make(map[BatchKey]Setting), groups: make(map[groupKey]*group), grouped: make(map[identity.UUID]*group),
-		working: make(map[identity.UUID]worker), waiting: make(map[string]int), changed: make(map[Line]bool),
+		working: make(map[identity.UUID]worker), waiting: make(map[string]int), changed: make(map[Subqueue]bool),
 		replacing: make(map[*group]bool), owners: make(map[identity.UUID]int), isLoading: true,
 	}
 }
@@ -205,9 +205,9 @@ func (m *Machine) shrink(l *lane, n int) {
 	m.review(l)
 }
 
-// Take returns the next run of a line that wants one of the endpoints. That run then works.
-func (m *Machine) Take(line Line, endpoints []string) (id identity.UUID, ok bool) {
-	first := m.firstLane(line, endpoints)
+// Take returns the next run of a subqueue that wants one of the endpoints. That run then works.
+func (m *Machine) Take(subqueue Subqueue, endpoints []string) (id identity.UUID, ok bool) {
+	first := m.firstLane(subqueue, endpoints)
 	if first == nil {
 		return id, false
 	}
@@ -218,8 +218,8 @@ func (m *Machine) Take(line Line, endpoints []string) (id identity.UUID, ok bool
 }
 
 // Next returns up to n runs that Take will probably return soon.
-func (m *Machine) Next(line Line, endpoints []string, n int) []identity.UUID {
-	first := m.firstLane(line, endpoints)
+func (m *Machine) Next(subqueue Subqueue, endpoints []string, n int) []identity.UUID {
+	first := m.firstLane(subqueue, endpoints)
 	if first == nil {
 		return nil
 	}
@@ -227,9 +227,9 @@ func (m *Machine) Next(line Line, endpoints []string, n int) []identity.UUID {
 }
 
 // firstLane returns the lane of the run that Take would return, or nil.
-func (m *Machine) firstLane(line Line, endpoints []string) (first *lane) {
+func (m *Machine) firstLane(subqueue Subqueue, endpoints []string) (first *lane) {
 	for _, endpoint := range endpoints {
-		if s := m.lines[line][endpoint]; s != nil && (first == nil || s.lanes[0].before(first)) {
+		if s := m.subqueues[subqueue][endpoint]; s != nil && (first == nil || s.lanes[0].before(first)) {
 			first = s.lanes[0]
 		}
 	}
@@ -237,9 +237,9 @@ func (m *Machine) firstLane(line Line, endpoints []string) (first *lane) {
 }
 
 // TakeRun is like Take for the run id, which need not be the first. It reports whether that could begin now.
-func (m *Machine) TakeRun(line Line, endpoints []string, id identity.UUID) bool {
+func (m *Machine) TakeRun(subqueue Subqueue, endpoints []string, id identity.UUID) bool {
 	for _, endpoint := range endpoints {
-		s := m.lines[line][endpoint]
+		s := m.subqueues[subqueue][endpoint]
 		if s == nil {
 			continue
 		}
@@ -328,16 +328,16 @@ func (m *Machine) ExtractOlder(limit identity.UUID) (all []identity.UUID) {
 }
 
 // IsReady reports whether any run could begin now.
-func (m *Machine) IsReady() bool { return len(m.lines) > 0 }
+func (m *Machine) IsReady() bool { return len(m.subqueues) > 0 }
 
-// HasReady is like IsReady for the runs of a line.
-func (m *Machine) HasReady(line Line) bool { return m.lines[line] != nil }
+// HasReady is like IsReady for the runs of a subqueue.
+func (m *Machine) HasReady(subqueue Subqueue) bool { return m.subqueues[subqueue] != nil }
 
-// Ready returns roughly how many runs of a line could begin now, for each endpoint that has some.
-func (m *Machine) Ready(line Line) map[string]int {
+// Ready returns roughly how many runs of a subqueue could begin now, for each endpoint that has some.
+func (m *Machine) Ready(subqueue Subqueue) map[string]int {
 	const lanes = 64 // More are not needed to keep the workers of a node busy.
 	ready := make(map[string]int)
-	for endpoint, s := range m.lines[line] {
+	for endpoint, s := range m.subqueues[subqueue] {
 		for _, l := range s.lanes[:min(len(s.lanes), lanes)] {
 			ready[endpoint] += l.room()
 		}
@@ -345,22 +345,22 @@ func (m *Machine) Ready(line Line) map[string]int {
 	return ready
 }
 
-// Lines returns the lines of which a run could begin now. With onlyChanged, it returns those that may have got more such
-// runs since the last call.
-func (m *Machine) Lines(onlyChanged bool) (lines []Line) {
+// Subqueues returns the subqueues of which a run could begin now. With onlyChanged, it returns those that may have got
+// more such runs since the last call.
+func (m *Machine) Subqueues(onlyChanged bool) (subqueues []Subqueue) {
 	if onlyChanged {
-		for line := range m.changed {
-			if m.lines[line] != nil {
-				lines = append(lines, line)
+		for subqueue := range m.changed {
+			if m.subqueues[subqueue] != nil {
+				subqueues = append(subqueues, subqueue)
 			}
 		}
 	} else {
-		for line := range m.lines {
-			lines = append(lines, line)
+		for subqueue := range m.subqueues {
+			subqueues = append(subqueues, subqueue)
 		}
 	}
 	clear(m.changed)
-	return lines
+	return subqueues
 }
 
 // A Count describes the runs of one name.
@@ -413,23 +413,23 @@ func (m *Machine) review(l *lane) {
 	if m.isLoading {
 		return
 	}
-	line := Line{l.Actor, l.Owner()}
+	subqueue := Subqueue{l.Actor, l.Owner()}
 	switch isReady := l.room() > 0; {
 	case isReady && l.heap != nil:
 		heap.Fix(l.heap, l.index)
-		m.changed[line] = true
+		m.changed[subqueue] = true
 	case isReady:
-		l.heap = m.heapOf(line, l.Wanted())
+		l.heap = m.heapOf(subqueue, l.Wanted())
 		heap.Push(l.heap, l)
-		m.changed[line] = true
+		m.changed[subqueue] = true
 	case l.heap != nil:
 		heap.Remove(l.heap, l.index)
 		if l.heap.Len() == 0 {
-			delete(m.lines[line], l.Wanted())
+			delete(m.subqueues[subqueue], l.Wanted())
 		}
 		l.heap = nil
-		if len(m.lines[line]) == 0 {
-			delete(m.lines, line)
+		if len(m.subqueues[subqueue]) == 0 {
+			delete(m.subqueues, subqueue)
 		}
 	}
 	if l.len() == 0 && m.lanes[l.Kind] == l {
@@ -442,13 +442,13 @@ func (m *Machine) review(l *lane) {
 	}
 }
 
-// heapOf returns the heap for an endpoint of a line, which it adds if necessary.
-func (m *Machine) heapOf(line Line, endpoint string) *laneHeap {
-	if m.lines[line] == nil {
-		m.lines[line] = make(map[string]*laneHeap)
+// heapOf returns the heap for an endpoint of a subqueue, which it adds if necessary.
+func (m *Machine) heapOf(subqueue Subqueue, endpoint string) *laneHeap {
+	if m.subqueues[subqueue] == nil {
+		m.subqueues[subqueue] = make(map[string]*laneHeap)
 	}
-	if m.lines[line][endpoint] == nil {
-		m.lines[line][endpoint] = new(laneHeap)
+	if m.subqueues[subqueue][endpoint] == nil {
+		m.subqueues[subqueue][endpoint] = new(laneHeap)
 	}
-	return m.lines[line][endpoint]
+	return m.subqueues[subqueue][endpoint]
 }

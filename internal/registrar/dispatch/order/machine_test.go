@@ -45,9 +45,9 @@ func (m *model) mayBegin(r *Run) bool {
 	return !r.Held && !setting.Paused && (limit == 0 || inBatch < limit)
 }
 
-func (m *model) next(line Line, endpoints []string) (first *Run) {
+func (m *model) next(subqueue Subqueue, endpoints []string) (first *Run) {
 	for _, r := range m.waiting {
-		if (Line{r.Actor, r.Owner()}) != line || !slices.Contains(endpoints, r.Endpoint) || !m.mayBegin(r) {
+		if (Subqueue{r.Actor, r.Owner()}) != subqueue || !slices.Contains(endpoints, r.Endpoint) || !m.mayBegin(r) {
 			continue
 		}
 		if first == nil || r.Priority > first.Priority || r.Priority == first.Priority && compare(r.ID, first.ID) < 0 {
@@ -161,9 +161,9 @@ func TestMachine_O1_O2_O3_O4_agreesWithAModel(t *testing.T) {
 					t.Fatalf("seed %d, step %d: %v is not replaced", seed, step, r.ID)
 				}
 			}
-			line, endpoints := Line{pick(rng, "a", "b"), pick(rng, "alice", "carol")}, pick(rng, []string{"x"}, []string{"x", "y"})
-			want := m.next(line, endpoints)
-			if got, ok := machine.Take(line, endpoints); ok != (want != nil) || ok && got != want.ID {
+			subqueue, endpoints := Subqueue{pick(rng, "a", "b"), pick(rng, "alice", "carol")}, pick(rng, []string{"x"}, []string{"x", "y"})
+			want := m.next(subqueue, endpoints)
+			if got, ok := machine.Take(subqueue, endpoints); ok != (want != nil) || ok && got != want.ID {
 				t.Fatalf("seed %d, step %d: took %v, want %+v", seed, step, got, want)
 			} else if ok {
 				m.working[got] = want
@@ -181,7 +181,7 @@ func TestMachine_O1_O2_O3_O4_agreesWithAModel(t *testing.T) {
 		for id := range m.working {
 			machine.End(id)
 		}
-		if left := machine.Size() + len(machine.lanes) + len(machine.lines) + len(machine.batches) + len(machine.groups) + len(machine.grouped); left != 0 {
+		if left := machine.Size() + len(machine.lanes) + len(machine.subqueues) + len(machine.batches) + len(machine.groups) + len(machine.grouped); left != 0 {
 			t.Fatalf("seed %d: an empty machine keeps %+v", seed, machine)
 		}
 	}

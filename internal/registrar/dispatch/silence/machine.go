@@ -1,22 +1,22 @@
 // Package silence decides when a run is lost whose node says nothing. It is pure: it has no goroutine, clock, lock or I/O.
 //
-// A [Machine] belongs to one term of a dispatcher. It only measures durations, and compares no clocks. Its driver calls
+// A [Machine] belongs to one tenure of a dispatcher. It only measures durations, and compares no clocks. Its driver calls
 // [Machine.Advance] after it has learned a fact, and before it passes that on. It confirms a renewal and gives a verdict
-// only by a commit of that term.
+// only by a commit of that tenure.
 //
 // # Rules
 //
 // The name of each rule's test has its number.
 //
 //	V1  A run with a lease is lost when that and a margin have passed without a
-//	    renewal. A new term counts anew.
+//	    renewal. A new tenure counts anew.
 //	V2  A run with an enforced timeout is lost when that and a margin have passed
 //	    since its latest possible begin, and its node has been silent for Margin.
 //	V3  So the work is dead before such a verdict, if the speeds of all clocks
 //	    differ by at most 0.1 %.
 //	V4  Any other run is lost when its node has been silent for MaxSilence.
 //	V5  Time in which the dispatcher has stood still does not count.
-//	V6  A new term goes on with the timeouts and silences of an earlier one. The time
+//	V6  A new tenure goes on with the timeouts and silences of an earlier one. The time
 //	    of one attempt never counts for another.
 package silence
 
@@ -67,7 +67,7 @@ type Machine struct {
 	now     time.Duration // The time that has counted so far. All moments are on this scale.
 	runs    map[identity.UUID]*watched
 	silent  map[identity.UUID]time.Duration // Since when each node is.
-	earlier map[identity.UUID]time.Duration // How long nodes were silent before this term. Nil after SetSilent.
+	earlier map[identity.UUID]time.Duration // How long nodes were silent before this tenure. Nil after SetSilent.
 }
 
 // A watched is a run with the latest moments from which its node may count.
@@ -201,7 +201,7 @@ func (m *Machine) Progress(least time.Duration, limit int) Progress {
 	return p
 }
 
-// Resume takes the progress of an earlier term. It comes after Watch for the stored runs, and before SetSilent.
+// Resume takes the progress of an earlier tenure. It comes after Watch for the stored runs, and before SetSilent.
 func (m *Machine) Resume(p Progress) {
 	for id, worked := range p.Worked {
 		if w := m.runs[id]; w != nil && w.BeginsWithin == 0 && w.Retry == p.Retries[id] {

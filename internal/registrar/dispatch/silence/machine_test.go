@@ -106,7 +106,7 @@ func TestResume_V6_goesOnWithAllButLeases(t *testing.T) {
 		m := watching(c.Run)
 		m.SetSilent([]identity.UUID{node})
 		m.pass(10 * time.Minute)
-		for range 2 { // The first of these terms ends before it knows who is silent.
+		for range 2 { // The first of these tenures ends before it knows who is silent.
 			p := m.Progress(time.Minute, 1)
 			m = watching(c.Run)
 			m.Resume(p)

@@ -31,7 +31,7 @@ type trial struct {
 	killed    time.Duration // When the shim has found a deadline passed, or zero.
 }
 
-// A leader is the dispatcher of one term.
+// A leader is the dispatcher of one tenure.
 type leader struct {
 	*Machine
 	epoch       time.Time

@@ -38,7 +38,7 @@ var errMalformed = errors.New("want postgres://USER:PASSWORD@HOST:PORT/DATABASE 
 var (
 	// passed go to the server.
 	passed = []string{"options", "search_path", "application_name", "timezone"}
-	// ignored are those of libpq that sessions set themselves, or that change neither the server nor the protection.
+	// ignored are those of libpq that executors set themselves, or that change neither the server nor the protection.
 	ignored = []string{
 		"keepalives", "keepalives_idle", "keepalives_interval", "keepalives_count", "tcp_user_timeout", "client_encoding",
 		"fallback_application_name", "sslcompression", "gsslib", "gssdelegation", "load_balance_hosts",

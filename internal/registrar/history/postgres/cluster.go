@@ -12,7 +12,7 @@ import (
 // NoKeys is the fingerprint of every cluster without keys.
 const NoKeys = "no-keys"
 
-// strangerTime is how long gossip may take to tell of the registrar that has the term.
+// strangerTime is how long gossip may take to tell of the registrar that has the tenure.
 const strangerTime = 15 * time.Second
 
 const ownDatabase = "give each cluster a database or a schema of its own"
@@ -21,7 +21,7 @@ const ownDatabase = "give each cluster a database or a schema of its own"
 type member struct {
 	fingerprints []string  // All since the start, the present ones first. The database may have missed a rotation.
 	isAdmitted   bool      // It has used the tables.
-	strangeSince time.Time // Since when an unknown registrar has had the term.
+	strangeSince time.Time // Since when an unknown registrar has had the tenure.
 	stranger     error     // Names that registrar, after strangerTime.
 }
 
@@ -67,10 +67,10 @@ func checkRealm(has, wanted string) error {
 
 // Assign gives a database that no registrar uses to the cluster with a fingerprint, and does as [Hold] does.
 func Assign(ctx context.Context, a *Address, fingerprint string) (queued int, err error) {
-	if err := a.visit(ctx, commandTimeout, func(db session) error { return needTables(ctx, db) }); err != nil {
+	if err := a.visit(ctx, commandTimeout, func(db executor) error { return needTables(ctx, db) }); err != nil {
 		return 0, err
 	}
-	err = a.transact(ctx, func(tx session) error {
+	err = a.transact(ctx, func(tx executor) error {
 		if _, err := tx.Exec(ctx, `UPDATE tandem_meta SET cluster = ARRAY[$1::text]`, fingerprint); err != nil {
 			return err
 		}

@@ -12,9 +12,9 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 )
 
-// A database that has lost commits shows runs as queued that have run (P8). So each commit of a term leaves a stamp,
-// and each registrar remembers the highest one that it has seen. A term lasts only on the server where it has begun.
-// The next server gets a term once the registrars have compared their stamps with it.
+// A database that has lost commits shows runs as queued that have run (P8). So each commit of a tenure leaves a stamp,
+// and each registrar remembers the highest one that it has seen. A tenure lasts only on the server where it has begun.
+// The next server gets a tenure once the registrars have compared their stamps with it.
 
 // Parts of statements.
 const (
@@ -85,11 +85,11 @@ func (s *Store) saveStamp() {
 	}
 }
 
-// A place says where the tables are.
-type place struct{ origin, server, timeline string }
+// A location says where the tables are.
+type location struct{ origin, server, timeline string }
 
 // witness returns the entry of a registrar in tandem_meta.witnesses.
-func (p place) witness(id identity.UUID) string { return id.String() + "@" + p.server }
+func (l location) witness(id identity.UUID) string { return id.String() + "@" + l.server }
 
 // judge returns why the open runs must go on hold, or "". Otherwise mustWait says that one of awaited has not compared
 // its stamp yet. seen is this registrar's stamp, and known are the registrars that may have a higher one.
@@ -111,7 +111,7 @@ func (sum *summary) judge(seen int64, awaited, known []identity.UUID) (doubt str
 	return "", false
 }
 
-// accept records the place and the cluster of the tables, and puts the open runs on hold if $2 is set. It changes
+// accept records the location and the cluster of the tables, and puts the open runs on hold if $2 is set. It changes
 // nothing if tandem_meta has changed since it was read.
 const accept = `
 WITH meta AS (
@@ -119,14 +119,14 @@ WITH meta AS (
 		origin = $3, server = $4, timeline = $5, realm = $6, cluster = $7,
 		witnesses = '{}', used = true, moved = '{}', voters = 0, has_queue = false
 	WHERE xmin::text = $8 AND ` + thisServer + ` = $4 RETURNING epoch
-), term AS (` + endTerm + ` FROM meta WHERE $2) ` + addStamp + ` FROM meta WHERE $2`
+), term AS (` + endTenure + ` FROM meta WHERE $2) ` + addStamp + ` FROM meta WHERE $2`
 
 // settle reports whether the tables can be used as sum describes them. Otherwise it takes a step toward that, and the
 // caller reads them again. seen is the stamp from before sum was read.
 func (s *Store) settle(ctx context.Context, sum *summary, seen int64, others []identity.UUID) (isSettled bool, err error) {
 	since, isNew := s.seen.enter(sum.server)
 	if isNew {
-		seen = s.seen.last() // No term of an earlier server raises it any more.
+		seen = s.seen.last() // No tenure of an earlier server raises it any more.
 		s.reconnect()
 	}
 	awaited := []identity.UUID{s.cfg.ID}
@@ -142,7 +142,7 @@ func (s *Store) settle(ctx context.Context, sum *summary, seen int64, others []i
 	case mustWait:
 		_, err := db.Exec(ctx, `UPDATE tandem_meta SET witnesses = witnesses || $1::text`, sum.witness(s.cfg.ID))
 		return false, err
-	case doubt == "" && sum.accepted == sum.place && len(cluster) == len(sum.cluster):
+	case doubt == "" && sum.accepted == sum.location && len(cluster) == len(sum.cluster):
 		s.known = others
 		return true, s.seen.add(sum.server, sum.stamp)
 	}
@@ -156,23 +156,23 @@ func (s *Store) settle(ctx context.Context, sum *summary, seen int64, others []i
 	return false, err
 }
 
-// locate completes p, which has its server. The origin tells the tables from a dump: only a copy of the server's files
+// locate completes l, which has its server. The origin tells the tables from a dump: only a copy of the server's files
 // has the same. The timeline changes with a failover or a point-in-time recovery.
-func (p *place) locate(ctx context.Context, db session) error {
+func (l *location) locate(ctx context.Context, db executor) error {
 	const from = ` FROM pg_database WHERE datname = current_database() AND ` + thisServer + ` = $1`
 	read := func(to *string, value, otherwise string) error {
-		err := db.Query(ctx, `SELECT `+value+from, p.server).Scan(to)
+		err := db.Query(ctx, `SELECT `+value+from, l.server).Scan(to)
 		if code := codeOf(err); code == codeNoPrivilege || code == codeUnsupported || code == codeWrongState {
-			return db.Query(ctx, `SELECT `+otherwise+from, p.server).Scan(to)
+			return db.Query(ctx, `SELECT `+otherwise+from, l.server).Scan(to)
 		}
 		return err
 	}
 	const table = `oid || '/' || 'tandem_entries'::regclass::oid`
-	if err := read(&p.origin, `(pg_control_system()).system_identifier || '/' || `+table, table); err != nil {
+	if err := read(&l.origin, `(pg_control_system()).system_identifier || '/' || `+table, table); err != nil {
 		return err
 	}
 	// The control file has a new timeline only after a checkpoint. Without one to read, each start counts as a failover.
-	return read(&p.timeline, `left(pg_walfile_name(pg_current_wal_lsn()), 8)`, thisServer)
+	return read(&l.timeline, `left(pg_walfile_name(pg_current_wal_lsn()), 8)`, thisServer)
 }
 
 // union returns a, followed by those of b that it lacks.

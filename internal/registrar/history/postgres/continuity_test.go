@@ -11,33 +11,33 @@ import (
 	"github.com/tandem-actors/tandem/internal/testkit/pgtest"
 )
 
-func commit(t *testing.T, to *term, entries ...*store.Entry) error {
+func commit(t *testing.T, to *tenure, entries ...*store.Entry) error {
 	return to.Commit(t.Context(), entries)
 }
 
-// commitOnce commits entries in a term of their own.
+// commitOnce commits entries in a tenure of their own.
 func commitOnce(t *testing.T, s *Store, entries ...*store.Entry) {
 	t.Helper()
-	term := lead(t, s)
-	defer term.Close()
-	check(t, commit(t, term, entries...))
+	tenure := lead(t, s)
+	defer tenure.Close()
+	check(t, commit(t, tenure, entries...))
 }
 
 func TestJudge_P8_holdsUnlessNothingIsLost(t *testing.T) {
 	t.Parallel()
 	type ids = []identity.UUID
 	a, b := identity.New(), identity.New()
-	same := place{"o", "first", "1"}
-	restarted := place{"o", "second", "1"}
-	promoted := place{"o", "second", "2"}
+	same := location{"o", "first", "1"}
+	restarted := location{"o", "second", "1"}
+	promoted := location{"o", "second", "2"}
 	for name, c := range map[string]struct {
-		at                        place
+		at                        location
 		seen                      int64
 		witnesses, awaited, known ids
 		holds, waits              bool
 	}{
 		"no change":                      {at: same, seen: 5, awaited: ids{a, b}},
-		"a dump":                         {at: place{"p", "first", "1"}, holds: true},
+		"a dump":                         {at: location{"p", "first", "1"}, holds: true},
 		"a snapshot":                     {at: restarted, seen: 6, holds: true},
 		"a restart":                      {at: restarted, seen: 5, known: ids{b}},
 		"a restart that is not compared": {at: restarted, witnesses: ids{b}, awaited: ids{a, b}, waits: true},
@@ -45,7 +45,7 @@ func TestJudge_P8_holdsUnlessNothingIsLost(t *testing.T) {
 		"without the dispatcher":         {at: promoted, witnesses: ids{b}, holds: true},
 		"without a possible successor":   {at: promoted, witnesses: ids{a}, known: ids{b}, holds: true},
 	} {
-		sum := summary{place: c.at, accepted: same, stamp: 5, holder: a}
+		sum := summary{location: c.at, accepted: same, stamp: 5, holder: a}
 		for _, id := range c.witnesses {
 			sum.witnesses = append(sum.witnesses, sum.witness(id))
 		}
@@ -59,10 +59,10 @@ func TestCommit_P8_confirmsNothingOnceTheDatabaseHasChanged(t *testing.T) {
 	t.Parallel()
 	url := pgtest.URL(t)
 	s := open(t, url, Config{})
-	for name, change := range map[string]func(*term){
-		"a commit is lost":        func(*term) { pgtest.Exec(t, url, `DELETE FROM tandem_commits WHERE stamp = `+lastStamp) },
-		"the registrar has moved": func(*term) { s.seen.enter("later") },
-		"the connection has moved": func(old *term) {
+	for name, change := range map[string]func(*tenure){
+		"a commit is lost":        func(*tenure) { pgtest.Exec(t, url, `DELETE FROM tandem_commits WHERE stamp = `+lastStamp) },
+		"the registrar has moved": func(*tenure) { s.seen.enter("later") },
+		"the connection has moved": func(old *tenure) {
 			old.server = "earlier"
 			s.seen.enter(old.server)
 		},
@@ -107,15 +107,15 @@ func TestLongStore_P8_holdsAfterADatabaseHasGoneBack(t *testing.T) {
 			unwatched, queued := primary.URL(t), waiting()
 			t.Run("before the restart", func(t *testing.T) { commitOnce(t, open(t, unwatched, Config{}), queued) })
 			stores := []*Store{open(t, pooler.URL, Config{}), open(t, direct, Config{})}
-			var terms []*term
+			var tenures []*tenure
 			for _, s := range stores {
-				terms = append(terms, lead(t, s))
-				check(t, commit(t, terms[len(terms)-1], queued))
+				tenures = append(tenures, lead(t, s))
+				check(t, commit(t, tenures[len(tenures)-1], queued))
 			}
 			next := map[string]func(*testing.T) *pgtest.Server{"failover": primary.Replica, "recovery": primary.RecoveryPoint, "snapshot": primary.Snapshot}[kind](t)
 			next.Stop()
-			for _, term := range terms {
-				check(t, commit(t, term, moved(queued, 1)))
+			for _, tenure := range tenures {
+				check(t, commit(t, tenure, moved(queued, 1)))
 			}
 			if kind == "failover" {
 				primary.Stop()
@@ -125,13 +125,13 @@ func TestLongStore_P8_holdsAfterADatabaseHasGoneBack(t *testing.T) {
 				next.Promote(t)
 			}
 			pooler.Switch(t, next)
-			if commit(t, terms[0]) == nil {
-				t.Error("the term goes on behind the pooler")
+			if commit(t, tenures[0]) == nil {
+				t.Error("the tenure goes on behind the pooler")
 			}
 			testkit.Retry(t, func() error { return stores[1].useURL(strings.Replace(direct, primary.Addr, next.Addr, 1)) })
 			for i, s := range stores {
-				testkit.Receive(t, "the end of the term", terms[i].Done())
-				terms[i].Close()
+				testkit.Receive(t, "the end of the tenure", tenures[i].Done())
+				tenures[i].Close()
 				wantOpen(t, s, 1, 1)
 				commitOnce(t, s, waiting())
 				wantOpen(t, s, 2, 1)

@@ -52,7 +52,7 @@ func (s *Store) ask(ctx context.Context, query func(context.Context) error) erro
 }
 
 // collect returns the entries of a query.
-func collect(ctx context.Context, db session, sql string, args ...any) (found []*store.Entry, err error) {
+func collect(ctx context.Context, db executor, sql string, args ...any) (found []*store.Entry, err error) {
 	if err := eachEntry(db.Query(ctx, sql, args...), func(e *store.Entry) { found = append(found, e) }); err != nil {
 		return nil, err
 	}
@@ -77,7 +77,7 @@ func (s *Store) Get(ctx context.Context, ids []identity.UUID, whole bool) (found
 	return found, err
 }
 
-func get(ctx context.Context, db session, ids []identity.UUID, whole bool) ([]*store.Entry, error) {
+func get(ctx context.Context, db executor, ids []identity.UUID, whole bool) ([]*store.Entry, error) {
 	if len(ids) == 0 {
 		return nil, nil
 	}

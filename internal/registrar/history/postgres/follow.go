@@ -33,7 +33,7 @@ func (s *Store) useURL(text string) error {
 	}
 	ctx, stop := context.WithTimeout(s.life, commandTimeout)
 	defer stop()
-	err = next.visit(ctx, s.cfg.Timeout, func(db session) error {
+	err = next.visit(ctx, s.cfg.Timeout, func(db executor) error {
 		if s.seen.last() == 0 { // No URL has worked yet, so there may be no tables.
 			return nil
 		}

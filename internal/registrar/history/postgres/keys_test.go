@@ -17,14 +17,14 @@ func TestCommit_P4_yieldsToAClaimOfTheLastRelease(t *testing.T) {
 	s, keyed := open(t, url, Config{}), waiting()
 	keyed.Record.Key = journal.Hash{0x59, 4}
 	claim := &store.Entry{Claim: &journal.Claim{Key: keyed.Record.Key, Run: identity.New(), Attempt: identity.New()}}
-	ask := func() *term {
-		term := lead(t, s)
-		_, err := term.Holders(t.Context(), []journal.Hash{keyed.Record.Key})
+	ask := func() *tenure {
+		tenure := lead(t, s)
+		_, err := tenure.Holders(t.Context(), []journal.Hash{keyed.Record.Key})
 		check(t, err)
-		return term
+		return tenure
 	}
 	racing, committed := ask(), make(chan error, 1)
-	check(t, s.readers.transact(t.Context(), func(tx session) error {
+	check(t, s.readers.transact(t.Context(), func(tx executor) error {
 		var pid string
 		check(t, tx.Query(t.Context(), `SELECT pg_backend_pid()::text FROM pg_advisory_xact_lock($1)`, int64(0x5904<<47)).Scan(&pid))
 		go func() { committed <- commit(t, racing, keyed) }()
@@ -36,5 +36,5 @@ func TestCommit_P4_yieldsToAClaimOfTheLastRelease(t *testing.T) {
 	if err := testkit.Receive(t, "the commit", committed); !errors.Is(err, errDeposed) || read(t, s, keyed) != nil {
 		t.Errorf("two runs have the key, error %v", err)
 	}
-	check(t, commit(t, ask(), keyed)) // A term may take over a claim that it knows.
+	check(t, commit(t, ask(), keyed)) // A tenure may take over a claim that it knows.
 }

@@ -18,7 +18,7 @@ var migrations embed.FS
 
 // migrate brings the schema up to date. Registrars may do that at the same time. timeout is for finding
 // that nothing is to do.
-func migrate(ctx context.Context, db session, timeout time.Duration) error {
+func migrate(ctx context.Context, db executor, timeout time.Duration) error {
 	names, err := fs.Glob(migrations, "migrations/*.sql")
 	if err != nil {
 		return err
@@ -31,7 +31,7 @@ func migrate(ctx context.Context, db session, timeout time.Duration) error {
 	ctx, stop := context.WithTimeout(ctx, choreTimeout)
 	defer stop()
 	// Other registrars wait behind a migration that waits for a table. So it gives up before they do.
-	return db.with(setting("lock_timeout", "300ms")).transact(ctx, func(tx session) error {
+	return db.with(setting("lock_timeout", "300ms")).transact(ctx, func(tx executor) error {
 		const lock = `SELECT pg_advisory_xact_lock(hashtext('tandem schema'), hashtext(current_schema()))`
 		if _, err := tx.with(setting("lock_timeout", "0")).Exec(ctx, lock); err != nil {
 			return err
@@ -55,7 +55,7 @@ func migrate(ctx context.Context, db session, timeout time.Duration) error {
 }
 
 // versionOf returns the number of the last migration, which is zero without tables. It fails if they cannot be used (P7).
-func versionOf(ctx context.Context, db session, newest int) (version int, err error) {
+func versionOf(ctx context.Context, db executor, newest int) (version int, err error) {
 	var exists bool
 	var encoding string
 	const look = `SELECT EXISTS (SELECT FROM pg_tables WHERE tablename = 'tandem_meta' AND schemaname = ANY (current_schemas(false))),
@@ -82,25 +82,25 @@ func versionOf(ctx context.Context, db session, newest int) (version int, err er
 }
 
 // needTables is migrate that creates no tables.
-func needTables(ctx context.Context, db session) error {
+func needTables(ctx context.Context, db executor) error {
 	if _, err := db.Exec(ctx, `SELECT FROM tandem_meta`); codeOf(err) == codeNoTable {
 		return errors.New("it has no history; check the name of the database and its schema")
 	}
 	return migrate(ctx, db, commandTimeout)
 }
 
-// endTerm is the part of a statement that ends the present term.
-const endTerm = `UPDATE tandem_term SET id = gen_random_uuid(), renewed = '-infinity'`
+// endTenure is the part of a statement that ends the present tenure.
+const endTenure = `UPDATE tandem_term SET id = gen_random_uuid(), renewed = '-infinity'`
 
 // holdAll marks all open runs as restored ones, and counts those that are queued. $1 is that of addStamp.
 const holdAll = `
-WITH meta AS (UPDATE tandem_meta SET epoch = epoch + 1, since = now()), term AS (` + endTerm + `), stamp AS (` + addStamp + `)
+WITH meta AS (UPDATE tandem_meta SET epoch = epoch + 1, since = now()), term AS (` + endTenure + `), stamp AS (` + addStamp + `)
 SELECT count(*) FROM tandem_entries WHERE state = 'queued'`
 
 // Hold marks all open runs of a database as restored ones, so those that are queued wait for an operator. It returns
 // how many of them are queued.
 func Hold(ctx context.Context, a *Address) (queued int, err error) {
-	err = a.visit(ctx, commandTimeout, func(db session) error {
+	err = a.visit(ctx, commandTimeout, func(db executor) error {
 		if err := needTables(ctx, db); err != nil {
 			return err
 		}
@@ -109,13 +109,13 @@ func Hold(ctx context.Context, a *Address) (queued int, err error) {
 	return queued, err
 }
 
-// visit calls use with a session of a command. timeout is for connecting to each host.
-func (a *Address) visit(ctx context.Context, timeout time.Duration, use func(session) error) error {
+// visit calls use with an executor for a command. timeout is for connecting to each host.
+func (a *Address) visit(ctx context.Context, timeout time.Duration, use func(executor) error) error {
 	conn, err := pgx.ConnectConfig(ctx, a.config(ctx, commandName, timeout))
 	if err == nil {
 		defer hangUp(conn)
 		more := planOnce + setting("application_name", commandName) + setting("idle_in_transaction_session_timeout", "10min")
-		err = use(session{conn: conn, more: more})
+		err = use(executor{conn: conn, more: more})
 	}
 	return a.explain(err)
 }

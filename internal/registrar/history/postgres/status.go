@@ -37,9 +37,9 @@ type health struct {
 	failure    error      // Of the last look.
 	unsaved    error      // Of the last write.
 	untidy     error      // Of the last round of tidying.
-	unled      error      // Of the last try to begin a term.
+	unled      error      // Of the last try to begin a tenure.
 	summary    summary    // Of the last look that has worked.
-	stranger   error      // Names a registrar that has the term, and is not in this cluster.
+	stranger   error      // Names a registrar that has the tenure, and is not in this cluster.
 	unfollowed error      // Why a changed URL is not used.
 }
 
@@ -51,9 +51,9 @@ func (h *health) init() {
 
 // A summary is what the database says about itself.
 type summary struct {
-	place
-	accepted   place  // Where the registrars have last used the tables.
-	revision   string // Changes with tandem_meta.
+	location
+	accepted   location // Where the registrars have last used the tables.
+	revision   string   // Changes with tandem_meta.
 	cluster    []string
 	witnesses  []string
 	stamp      int64
@@ -64,8 +64,8 @@ type summary struct {
 	isShort         bool
 	bytes, keyBytes int64
 	evictions       uint64
-	isHeld          bool          // A term lasts.
-	holder          identity.UUID // Of the last term.
+	isHeld          bool          // A tenure lasts.
+	holder          identity.UUID // Of the last tenure.
 	name            string        // Of that registrar.
 }
 
@@ -81,7 +81,7 @@ func (s *Store) watch() {
 		if sleep.For(s.life, retryPause) != nil {
 			return
 		}
-		if err != nil { // The other sessions are probably as dead as this one.
+		if err != nil { // The other connections are probably as dead as this one.
 			s.reconnect()
 			continue
 		}
@@ -169,9 +169,9 @@ func (e *databaseError) Unwrap() error { return e.cause }
 // Parts of statements about tandem_meta and tandem_term.
 const (
 	isTrimmed = `(coalesce(expired > since, false) OR evicted IS NOT NULL)`
-	// The session of a registrar that was killed ends at once. That of a frozen one lasts. Behind a pooler,
-	// pid is null, which stands for any session.
-	termIsHeld = `(renewed > clock_timestamp() - interval '2s' AND EXISTS (SELECT FROM pg_stat_get_activity(tandem_term.pid)))`
+	// The connection of a registrar that was killed ends at once. That of a frozen one lasts. Behind a pooler,
+	// pid is null, which stands for any connection.
+	tenureIsHeld = `(renewed > clock_timestamp() - interval '2s' AND EXISTS (SELECT FROM pg_stat_get_activity(tandem_term.pid)))`
 )
 
 // look makes the database usable if necessary, and describes it.
@@ -196,12 +196,12 @@ func (s *Store) look(ctx context.Context) (sum summary, err error) {
 }
 
 // describe reads the summary of db. It fails if m must not use the tables.
-func (s *Store) describe(ctx context.Context, db session, m *member) (sum summary, err error) {
+func (s *Store) describe(ctx context.Context, db executor, m *member) (sum summary, err error) {
 	const sql = `
 		SELECT ` + thisServer + `, coalesce(origin, ''), server, timeline, m.xmin::text,
 			coalesce(realm, ''), cluster, witnesses, ` + lastStamp + `, has_queue AND voters > 0 AND 2 * cardinality(moved) <= voters,
 			greatest(since, expired, evicted + interval '1ms'), ` + isTrimmed + `, coalesce(evicted > now() - $1::interval, false),
-			bytes, key_bytes, evictions, ` + termIsHeld + `, coalesce(registrar, $2), coalesce(name, '')
+			bytes, key_bytes, evictions, ` + tenureIsHeld + `, coalesce(registrar, $2), coalesce(name, '')
 		FROM tandem_meta m, tandem_term`
 	var realm string
 	err = db.Query(ctx, sql, s.cfg.Age, uuid(identity.UUID{})).Scan(
@@ -234,16 +234,16 @@ func (s *Store) usable(ctx context.Context) error {
 }
 
 // Origin tells databases apart. It is "" while the database cannot be used.
-func (s *Store) Origin() string { return s.place().origin }
+func (s *Store) Origin() string { return s.location().origin }
 
-// place returns where the last look has found the tables. It is zero while they cannot be used.
-func (s *Store) place() place {
+// location returns where the last look has found the tables. It is zero while they cannot be used.
+func (s *Store) location() location {
 	s.health.mu.Lock()
 	defer s.health.mu.Unlock()
 	if s.health.failure != nil {
-		return place{}
+		return location{}
 	}
-	return s.health.summary.place
+	return s.health.summary.location
 }
 
 // Status describes the database as it was a moment ago. Bytes is from the last round of tidying.

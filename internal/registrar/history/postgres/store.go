@@ -40,17 +40,17 @@ type Config struct {
 	Logger *slog.Logger
 }
 
-// How many sessions a registrar has. A term has two more.
+// How many connections a registrar has. A tenure has two more.
 const (
-	readSessions = 6
-	ownSessions  = 3 // One for each goroutine, so that lists do not hold them up.
+	readConnections = 6
+	ownConnections  = 3 // One for each goroutine, so that lists do not hold them up.
 )
 
 // A Store is one registrar's access to the database. It is safe for concurrent use.
 type Store struct {
 	cfg     Config
-	readers session
-	own     session
+	readers executor
+	own     executor
 	outbox  *outbox.Box // P3
 	health  health
 	seen    memory
@@ -66,7 +66,7 @@ type Store struct {
 	known      []identity.UUID // The other registrars since the last look that has worked.
 	savedStamp int64
 
-	life    context.Context // It ends all sessions.
+	life    context.Context // It ends all connections.
 	stop    context.CancelFunc
 	closing chan struct{} // Tells the writer to write for the last time.
 	writing sync.WaitGroup
@@ -88,17 +88,17 @@ func Open(cfg Config) (_ *Store, err error) {
 	if cfg.Cluster == nil {
 		cfg.Cluster = func() []string { return nil }
 	}
-	s := &Store{cfg: cfg, own: session{more: planOnce}, outbox: outbox.New(maxWaiting), closing: make(chan struct{})}
+	s := &Store{cfg: cfg, own: executor{more: planOnce}, outbox: outbox.New(maxWaiting), closing: make(chan struct{})}
 	if err := s.loadStamp(); err != nil {
 		return nil, err
 	}
 	s.health.init()
 	s.life, s.stop = context.WithCancel(context.Background())
-	if s.readers.pool, err = newPool(s.connection, readSessions); err != nil {
+	if s.readers.pool, err = newPool(s.connection, readConnections); err != nil {
 		s.stop()
 		return nil, err
 	}
-	if s.own.pool, err = newPool(s.connection, ownSessions); err != nil {
+	if s.own.pool, err = newPool(s.connection, ownConnections); err != nil {
 		s.stop()
 		s.readers.pool.Close()
 		return nil, err
@@ -124,7 +124,7 @@ func (s *Store) reconnect() {
 // closeTimeout is how long Close writes what waits.
 const closeTimeout = time.Second
 
-// Close writes what waits if the database takes it soon, and ends all sessions. Terms must be closed before.
+// Close writes what waits if the database takes it soon, and ends all connections. Tenures must be closed before.
 func (s *Store) Close() error {
 	close(s.closing)
 	late := time.AfterFunc(closeTimeout, s.stop)

@@ -203,7 +203,7 @@ func TestStore_P7_refusesAnotherRealmAndALaterSchema(t *testing.T) {
 	}
 }
 
-func TestSession_commitsSynchronously(t *testing.T) {
+func TestExecutor_commitsSynchronously(t *testing.T) {
 	t.Parallel()
 	s := open(t, pgtest.URL(t)+"%20-csynchronous_commit%3Doff", Config{})
 	var setting string
@@ -262,10 +262,10 @@ func TestLongStore_P3_confirmsNoRepeatWithoutItsStandby(t *testing.T) {
 	s := open(t, url, Config{})
 	for name, repeat := range map[string]func(context.Context) error{
 		"report": func(ctx context.Context) error { return open(t, url, Config{}).Write(ctx, []*store.Entry{e}) },
-		"term": func(ctx context.Context) error {
-			term, err := s.Lead(ctx)
+		"tenure": func(ctx context.Context) error {
+			tenure, err := s.Lead(ctx)
 			if err == nil {
-				term.Close()
+				tenure.Close()
 			}
 			return err
 		},

@@ -15,7 +15,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 )
 
-// Backup is [store.Store.Backup]. No session is in use while w blocks.
+// Backup is [store.Store.Backup]. No connection is in use while w blocks.
 func (s *Store) Backup(ctx context.Context, w io.Writer, b store.Backup) error {
 	return store.WriteBackup(w, b, func(_ *store.Backup, yield func(*store.Entry) error) error {
 		last, err := s.ids(ctx, `SELECT id FROM tandem_entries ORDER BY id DESC LIMIT 1`)
@@ -60,7 +60,7 @@ type Source func(yield func(*store.Entry) error) (store.Backup, error)
 // Restore puts a backup into a database that no registrar uses, and marks its open runs as restored. If the database has
 // entries, it fails unless replace is set. Then kept is the table that has them now. After an error nothing has changed.
 func Restore(ctx context.Context, a *Address, from Source, replace bool) (b store.Backup, kept string, err error) {
-	err = a.transact(ctx, func(tx session) (err error) {
+	err = a.transact(ctx, func(tx executor) (err error) {
 		var hasEntries bool
 		switch err := tx.Query(ctx, `SELECT EXISTS (TABLE tandem_entries)`).Scan(&hasEntries); {
 		case err != nil:
@@ -89,7 +89,7 @@ func Restore(ctx context.Context, a *Address, from Source, replace bool) (b stor
 // database needs before a registrar starts. Otherwise the queued runs are on hold. Once a registrar has used the
 // database, its queue stays as it is, and only the queued runs that a file adds or changes are on hold.
 func Move(ctx context.Context, a *Address, from Source) (b store.Backup, missing int, err error) {
-	err = a.transact(ctx, func(tx session) (err error) {
+	err = a.transact(ctx, func(tx executor) (err error) {
 		var isUsed, hasQueue bool
 		if err := tx.Query(ctx, `SELECT used FROM tandem_meta`).Scan(&isUsed); err != nil {
 			return err
@@ -108,30 +108,30 @@ func Move(ctx context.Context, a *Address, from Source) (b store.Backup, missing
 }
 
 // transact calls change in a transaction during which no registrar writes (P9).
-func (a *Address) transact(ctx context.Context, change func(session) error) error {
-	return a.visit(ctx, commandTimeout, func(db session) error {
+func (a *Address) transact(ctx context.Context, change func(executor) error) error {
+	return a.visit(ctx, commandTimeout, func(db executor) error {
 		if err := migrate(ctx, db, commandTimeout); err != nil {
 			return err
 		}
-		var p place
+		var p location
 		if err := db.Query(ctx, `SELECT `+thisServer).Scan(&p.server); err != nil {
 			return err
 		}
 		if err := p.locate(ctx, db); err != nil {
 			return err
 		}
-		return db.with(setting("lock_timeout", "30s")).transact(ctx, func(tx session) error {
+		return db.with(setting("lock_timeout", "30s")).transact(ctx, func(tx executor) error {
 			if _, err := tx.Exec(ctx, `LOCK tandem_term, tandem_entries, tandem_meta IN EXCLUSIVE MODE`); err != nil {
 				return err
 			}
 			var isInUse bool
-			if err := tx.Query(ctx, `SELECT `+termIsHeld+` FROM tandem_term`).Scan(&isInUse); err != nil {
+			if err := tx.Query(ctx, `SELECT `+tenureIsHeld+` FROM tandem_term`).Scan(&isInUse); err != nil {
 				return err
 			}
 			if isInUse {
 				return ErrInUse
 			}
-			if _, err := tx.Exec(ctx, `WITH term AS (`+endTerm+`) UPDATE tandem_meta SET origin = coalesce(origin, $1), tidy_at = now()`, p.origin); err != nil {
+			if _, err := tx.Exec(ctx, `WITH term AS (`+endTenure+`) UPDATE tandem_meta SET origin = coalesce(origin, $1), tidy_at = now()`, p.origin); err != nil {
 				return err
 			}
 			if err := change(tx); err != nil {

@@ -241,7 +241,7 @@ func (s *Store) mend(v *view, n *node) (err error) {
 		}
 	}
 	if slices.ContainsFunc(ids, func(id identity.UUID) bool { return s.file.Has(id, 1) }) {
-		n.do(func() { n.endTerm(errImported) })
+		n.do(func() { n.endTenure(errImported) })
 	}
 	return err
 }

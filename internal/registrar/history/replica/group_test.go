@@ -139,9 +139,9 @@ func TestGroup_L4_dropsAMoveThatWasNeverCommitted(t *testing.T) {
 	inGroup(t, 3, func(w *world, _ []*registrar) {
 		run := waitingRun()
 		w.commit(run)
-		term, r := w.lead()
+		tenure, r := w.lead()
 		w.isolate(r[0])
-		if term.Commit(w.Context(), entries(moved(run, "a"))) == nil {
+		if tenure.Commit(w.Context(), entries(moved(run, "a"))) == nil {
 			t.Error("one of three commits")
 		}
 		r[0].stop()
@@ -238,7 +238,7 @@ func TestGroup_L6_holdsOnlyWhatAnImportAdds(t *testing.T) {
 		known, unknown := waitingRun(), waitingRun()
 		over := ended(waitingRun())
 		w.commit(known)
-		term, r := w.lead()
+		tenure, r := w.lead()
 		dir := w.TempDir()
 		other := store.Open(store.Config{Dir: dir})
 		w.check(errors.Join(other.Write(w.Context(), entries(known.Held(), unknown, over)), other.Close()))
@@ -247,8 +247,8 @@ func TestGroup_L6_holdsOnlyWhatAnImportAdds(t *testing.T) {
 		w.want(known, "waiting")
 		w.want(unknown, "held")
 		w.want(over, "ended")
-		if err := term.Commit(w.Context(), nil); !errors.Is(err, errImported) {
-			t.Errorf("the term that lacks the run has the error %v", err)
+		if err := tenure.Commit(w.Context(), nil); !errors.Is(err, errImported) {
+			t.Errorf("the tenure that lacks the run has the error %v", err)
 		}
 	})
 }
@@ -268,7 +268,7 @@ func TestGroup_L6_importsALaterGroupBeforeItServes(t *testing.T) {
 		time.AfterFunc(10*time.Second, w.holdDisk(r[0]))
 		w.restart(r[1])
 		w.restart(r[2])
-		if got := placeOf(w.commit()[0].file.Get(run.ID())); got != "ended" {
+		if got := locationOf(w.commit()[0].file.Get(run.ID())); got != "ended" {
 			t.Errorf("a dispatcher has the run as %q", got)
 		}
 		w.want(run, "ended")

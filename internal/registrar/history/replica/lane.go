@@ -28,13 +28,13 @@ type lane struct {
 
 // A parcel is an encoded message.
 type parcel struct {
-	id    uint64
-	data  []byte
-	place logPlace
+	id       uint64
+	data     []byte
+	position logPosition
 }
 
-// A logPlace says where the entries of a message go in the log. It is zero for other messages.
-type logPlace struct{ term, index uint64 }
+// A logPosition says where the entries of a message go in the log. It is zero for other messages.
+type logPosition struct{ raftTerm, index uint64 }
 
 func sizeOf(parcels []parcel) (size int) {
 	for _, p := range parcels {
@@ -60,7 +60,7 @@ func (l *link) addLane(address string) {
 func (l *link) enqueue(address string, p parcel) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	to, isAppend := l.lanes[address], p.place != logPlace{}
+	to, isAppend := l.lanes[address], p.position != logPosition{}
 	switch {
 	case to == nil, l.life.Err() != nil, !isAppend && len(p.data) <= lag.Small:
 		return false
@@ -79,7 +79,7 @@ func (l *link) enqueue(address string, p parcel) bool {
 
 // repeats reports whether p adds nothing that is worth its size to an earlier parcel.
 func (p parcel) repeats(earlier parcel) bool {
-	return p.place == earlier.place && len(earlier.data) > lag.Small/4
+	return p.position == earlier.position && len(earlier.data) > lag.Small/4
 }
 
 // drain sends the messages of a lane until none waits.

@@ -49,7 +49,7 @@ func TestLane_heartbeatsOvertakeEntriesWhichArriveOnce(t *testing.T) {
 		for i := range 100 {
 			began := time.Now()
 			if i < 10 {
-				a.send("b", message{Raft: entries, place: logPlace{1, 1}})
+				a.send("b", message{Raft: entries, position: logPosition{1, 1}})
 			}
 			a.send("b", message{Raft: []byte("heartbeat")})
 			for bytes.Equal(<-arrived, entries) {

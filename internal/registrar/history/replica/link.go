@@ -32,7 +32,7 @@ type message struct {
 	Answer   *answer       `cbor:"5,keyasint,omitempty"`
 	Home     string        `cbor:"6,keyasint,omitempty"` // An address at which the sender confirms pieces.
 
-	place logPlace
+	position logPosition
 }
 
 // A piece is a part of an encoded message that the broker takes.
@@ -72,7 +72,7 @@ func (l *link) pieceSize() int { return max(l.bus.MaxPayload()-1<<10, 1<<10) }
 func (l *link) send(address string, m message) {
 	data := store.Marshal(m)
 	p := piece{Message: rand.Uint64(), Size: len(data)}
-	if l.enqueue(address, parcel{p.Message, data, m.place}) {
+	if l.enqueue(address, parcel{p.Message, data, m.position}) {
 		return
 	}
 	for p.Data = range slices.Chunk(data, l.pieceSize()) {
@@ -115,11 +115,11 @@ func (l *link) listen(address string, step func([]byte)) (stop func(), err error
 		l.addLane(m.Home)
 		switch {
 		case m.Question != nil:
-			offer(l.questions, m)
+			trySend(l.questions, m)
 		case m.Answer != nil:
 			l.mu.Lock()
 			defer l.mu.Unlock()
-			offer(l.calls[m.Call], m.Answer)
+			trySend(l.calls[m.Call], m.Answer)
 		default:
 			step(m.Raft)
 		}

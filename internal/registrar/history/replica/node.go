@@ -51,7 +51,7 @@ type node struct {
 	raft       *raft.RawNode
 	log        memoryLog
 	endEpoch   context.CancelCauseFunc
-	endTerm    context.CancelCauseFunc // Ends the last term of the queue.
+	endTenure  context.CancelCauseFunc // Ends the last tenure.
 	results    map[uint64]chan uint64  // Each gets the index for a command or a read.
 	heard      map[uint64]time.Time    // When members have last sent something.
 	needed     int                     // How many voters a leader must hear.
@@ -65,7 +65,7 @@ type node struct {
 type nodeState struct {
 	store.LogState
 	leader   uint64
-	epoch    context.Context // Ends when the leader or the term changes.
+	epoch    context.Context // Ends when the leader or the Raft term changes.
 	snapshot *raftpb.Message // The node takes it when the file has a copy of the leader's. It may be nil.
 }
 
@@ -79,7 +79,7 @@ func (s *Store) startNode(l store.Log) *node {
 	n.needed = s.cfg.Group().needed()
 	n.life, n.stop = context.WithCancelCause(s.life)
 	n.epoch, n.endEpoch = context.WithCancelCause(n.life)
-	n.endTerm = func(error) {}
+	n.endTenure = func(error) {}
 	n.ticker = time.NewTicker(tickEvery)
 	n.do(func() {
 		n.loadLog(l.Entries)
@@ -164,7 +164,7 @@ func (n *node) handle(ready raft.Ready) {
 		}
 	}
 	for _, read := range ready.ReadStates {
-		offer(n.results[binary.BigEndian.Uint64(read.RequestCtx)], read.Index)
+		trySend(n.results[binary.BigEndian.Uint64(read.RequestCtx)], read.Index)
 	}
 }
 
@@ -178,7 +178,7 @@ func (n *node) send(messages ...*raftpb.Message) {
 		mustFit(err)
 		out := message{Raft: data, Home: addressOf(n.Member)}
 		if m.GetType() == raftpb.MsgApp {
-			out.place = logPlace{m.GetTerm(), m.GetIndex()}
+			out.position = logPosition{m.GetTerm(), m.GetIndex()}
 		}
 		n.s.link.send(addressOf(m.GetTo()), out)
 		if m.GetType() == raftpb.MsgSnap { // So Raft repeats it, until the member has copied the file.
@@ -242,13 +242,13 @@ func (n *node) apply(e *raftpb.Entry) {
 	mustFit(store.Unmarshal(e.GetData(), &c))
 	entries := store.Valid(c.Entries)
 	if c.IsImport && slices.ContainsFunc(entries, n.s.changesQueue) {
-		n.endTerm(errImported)
+		n.endTenure(errImported)
 	}
 	if slices.ContainsFunc(entries, (*store.Entry).HasKey) {
 		n.putOff = time.Time{} // Only the keys in the file count toward their share.
 	}
 	n.s.file.Stage(entries)
-	offer(n.results[c.ID], e.GetIndex())
+	trySend(n.results[c.ID], e.GetIndex())
 }
 
 // keepTicking gives Raft its messages and its time, until n stops.
@@ -281,7 +281,7 @@ func (n *node) tick() {
 		}
 	}
 	if !n.serves() {
-		n.endTerm(errNoLeader)
+		n.endTenure(errNoLeader)
 	} else if n.IsAlone() {
 		n.ticker.Reset(surveyEvery)
 	}

@@ -144,7 +144,7 @@ func TestNextChange_L3(t *testing.T) {
 		"it copies":                      {3, "ABCd", "ABd", "B", ""},
 		"it dies":                        {3, "ABCd", "AB", "B", "ConfChangeRemoveNode d"},
 		"it has caught up":               {3, "ABCd", "ABd", "Bd", "ConfChangeRemoveNode C"},
-		"the place is free":              {3, "ABd", "ABd", "Bd", "ConfChangeAddNode d"},
+		"there is a vacancy":             {3, "ABd", "ABd", "Bd", "ConfChangeAddNode d"},
 		"only the survey misses a voter": {3, "ABCd", "ABd", "BCd", ""},
 		"the one with its name goes":     {5, "ABCDEe", "ABCe", "BCe", "ConfChangeRemoveNode E"},
 		"and no second one":              {5, "ABCDe", "ABCe", "BCe", "ConfChangeAddNode e"},

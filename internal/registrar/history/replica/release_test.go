@@ -29,21 +29,21 @@ func (w *world) fixture(name string) []byte {
 	return data
 }
 
-// wantFixture checks the places of the four runs at all registrars.
+// wantFixture checks where the four runs are at all registrars.
 func (w *world) wantFixture(want string) {
 	w.Helper()
 	w.settle()
 	for _, r := range w.all() {
-		var places []string
+		var locations []string
 		runs, _ := r.file.Runs(journal.RunQuery{Limit: 10}, func(*store.Entry) bool { return true })
 		for _, e := range slices.Backward(runs) {
-			places = append(places, placeOf(e))
+			locations = append(locations, locationOf(e))
 			holder := r.file.Holder(e.Record.Key)
 			if holder == nil || holder.Run != e.ID() || e.IsUnbegun() && !bytes.Contains(e.Waiting.Request, []byte(e.Record.Run.Label)) {
 				w.Errorf("the run %q lacks its key or its request", e.Record.Run.Label)
 			}
 		}
-		if got := strings.Join(places, " "); got != want || r.file.Status().Problem != nil {
+		if got := strings.Join(locations, " "); got != want || r.file.Status().Problem != nil {
 			w.Errorf("%s has %q, want %q; its problem is %v", r.cfg.Self.Name, got, want, r.file.Status().Problem)
 		}
 	}

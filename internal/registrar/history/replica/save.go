@@ -95,7 +95,7 @@ func (n *node) appendLog(m *raftpb.Message, mustSave bool) {
 	}
 	n.mustSave = n.mustSave || mustSave
 	n.responses = append(n.responses, m.GetResponses()...)
-	offer(n.wake, struct{}{})
+	trySend(n.wake, struct{}{})
 }
 
 // logged returns the entries from first to last. n.mu is held.

@@ -35,8 +35,8 @@ func TestSave_leavesNoGapInTheLogAfterASnapshot(t *testing.T) {
 // wantFullSave checks that the first write after change has all that is applied, and that the one before it has not.
 func wantFullSave(t *testing.T, change func(w *world, n *node, commit func(*store.Entry))) {
 	inGroup(t, 1, func(w *world, r []*registrar) {
-		term, _ := w.lead()
-		commit := func(e *store.Entry) { w.check(term.Commit(w.Context(), entries(e))) }
+		tenure, _ := w.lead()
+		commit := func(e *store.Entry) { w.check(tenure.Commit(w.Context(), entries(e))) }
 		isSavedByNextWrite := func() bool {
 			w.pass(0)
 			applied := r[0].nodeState().Applied

@@ -97,7 +97,7 @@ func (s *Store) Serve() error {
 // closeTimeout is how long Close waits for the other registrars.
 const closeTimeout = time.Second
 
-// Close writes what waits, lets another member lead, and closes the file. Terms must be closed before.
+// Close writes what waits, lets another member lead, and closes the file. Tenures must be closed before.
 func (s *Store) Close() error {
 	ctx, stop := context.WithTimeout(s.life, closeTimeout)
 	defer stop()
@@ -152,8 +152,8 @@ func (p *pulse) send() {
 	}
 }
 
-// offer sends v unless c is full or nil.
-func offer[T any](c chan<- T, v T) {
+// trySend sends v unless c is full or nil.
+func trySend[T any](c chan<- T, v T) {
 	select {
 	case c <- v:
 	default:

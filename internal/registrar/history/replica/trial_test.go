@@ -18,7 +18,7 @@ import (
 	"github.com/tandem-actors/tandem/transport"
 )
 
-// A trial has registrars whose terms move the same few runs again and again, while faults happen.
+// A trial has registrars whose tenures move the same few runs again and again, while faults happen.
 type trial struct {
 	*world
 	random   *rand.Rand
@@ -35,12 +35,12 @@ type trial struct {
 func (c *trial) serve(r *registrar) *registrar {
 	c.standing.Go(func() {
 		for {
-			term, err := r.Lead(r.life)
+			tenure, err := r.Lead(r.life)
 			if err != nil {
 				return
 			}
-			c.dispatch(r.life, term)
-			term.Close()
+			c.dispatch(r.life, tenure)
+			tenure.Close()
 		}
 	})
 	return r
@@ -57,22 +57,22 @@ func (c *trial) verify(want map[identity.UUID]int, get func(identity.UUID) *stor
 	for id, moves := range want {
 		e := get(id)
 		if isLost := e == nil || e.Restored; isLost && !c.mayLose || !isLost && e.Record.Run.Moves < moves {
-			c.Errorf("after move %d, run %v is %s", moves, id, placeOf(e))
+			c.Errorf("after move %d, run %v is %s", moves, id, locationOf(e))
 		}
 	}
 }
 
-func (c *trial) dispatch(ctx context.Context, term dispatch.Term) {
+func (c *trial) dispatch(ctx context.Context, tenure dispatch.Tenure) {
 	want, _ := c.lasting()
 	has := make(map[identity.UUID]*store.Entry)
 	var runs []*store.Entry
-	err := term.Open(ctx, func(e *store.Entry) {
+	err := tenure.Open(ctx, func(e *store.Entry) {
 		has[e.ID()] = e
 		if !e.Restored {
 			runs = append(runs, e)
 		}
 	})
-	if err != nil || term.Commit(ctx, nil) != nil {
+	if err != nil || tenure.Commit(ctx, nil) != nil {
 		return
 	}
 	c.verify(want, func(id identity.UUID) *store.Entry { return has[id] })
@@ -83,14 +83,14 @@ func (c *trial) dispatch(ctx context.Context, term dispatch.Term) {
 		for i, e := range runs {
 			runs[i] = moved(e, "node")
 		}
-		if term.Commit(ctx, runs) != nil {
+		if tenure.Commit(ctx, runs) != nil {
 			return
 		}
 		c.mu.Lock()
 		c.commits++
 		for _, e := range runs {
 			if moves := e.Record.Run.Moves; moves <= c.committed[e.ID()] {
-				c.Errorf("two terms have made move %d of run %v", moves, e.ID())
+				c.Errorf("two tenures have made move %d of run %v", moves, e.ID())
 			}
 			c.committed[e.ID()] = e.Record.Run.Moves
 		}
@@ -182,9 +182,9 @@ func runTrial(t *testing.T, seed uint64, faults int) {
 	})
 }
 
-func TestTerms_decideNothingTwiceAndLoseNothing(t *testing.T) { runTrial(t, 0, 10) }
+func TestTenures_decideNothingTwiceAndLoseNothing(t *testing.T) { runTrial(t, 0, 10) }
 
-func TestLongTerms_decideNothingTwiceAndLoseNothing(t *testing.T) {
+func TestLongTenures_decideNothingTwiceAndLoseNothing(t *testing.T) {
 	for seed := range uint64(6 * testkit.Long(t)) {
 		t.Run(fmt.Sprint(seed+1), func(t *testing.T) { runTrial(t, seed+1, 30) })
 	}

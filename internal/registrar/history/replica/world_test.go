@@ -201,51 +201,51 @@ func (w *world) heal() {
 	}
 }
 
-// lead returns a term, and all registrars with its leader first.
-func (w *world) lead() (term dispatch.Term, all []*registrar) {
+// lead returns a tenure, and all registrars with its leader first.
+func (w *world) lead() (tenure dispatch.Tenure, all []*registrar) {
 	w.Helper()
-	w.await("a term", func() bool {
+	w.await("a tenure", func() bool {
 		all = w.all()
 		for i, r := range all {
-			if r.leads() && term == nil {
-				term = w.tryLead(r, time.Second)
+			if r.leads() && tenure == nil {
+				tenure = w.tryLead(r, time.Second)
 				all[0], all[i] = r, all[0]
 			}
 		}
-		return term != nil
+		return tenure != nil
 	})
-	return term, all
+	return tenure, all
 }
 
-func (w *world) tryLead(r *registrar, wait time.Duration) dispatch.Term {
+func (w *world) tryLead(r *registrar, wait time.Duration) dispatch.Tenure {
 	ctx, stop := context.WithTimeout(w.Context(), wait)
 	defer stop()
-	term, _ := r.Lead(ctx)
-	return term
+	tenure, _ := r.Lead(ctx)
+	return tenure
 }
 
-// commit commits entries in a new term, and returns all registrars with its leader first.
+// commit commits entries in a new tenure, and returns all registrars with its leader first.
 func (w *world) commit(entries ...*store.Entry) []*registrar {
 	w.Helper()
-	term, all := w.lead()
-	defer term.Close()
-	w.check(term.Commit(w.Context(), entries))
+	tenure, all := w.lead()
+	defer tenure.Close()
+	w.check(tenure.Commit(w.Context(), entries))
 	return all
 }
 
-// want waits for a group, and checks the place of a run at all registrars.
-func (w *world) want(run *store.Entry, place string) {
+// want waits for a group, and checks where a run is at all registrars.
+func (w *world) want(run *store.Entry, location string) {
 	w.Helper()
 	w.settle()
 	for _, r := range w.all() {
-		if got := placeOf(r.file.Get(run.ID())); got != place {
-			w.Errorf("%s has the run as %q, want %q", r.cfg.Self.Name, got, place)
+		if got := locationOf(r.file.Get(run.ID())); got != location {
+			w.Errorf("%s has the run as %q, want %q", r.cfg.Self.Name, got, location)
 		}
 	}
 }
 
-// placeOf returns "none", "held", "waiting", or the name of the node of a run.
-func placeOf(e *store.Entry) string {
+// locationOf returns "none", "held", "waiting", or the name of the node of a run.
+func locationOf(e *store.Entry) string {
 	switch {
 	case e == nil:
 		return "none"

@@ -14,7 +14,7 @@ import (
 
 func TestWrite_L1_waitsForTheDisksOfAMajority(t *testing.T) {
 	inGroup(t, 3, func(w *world, _ []*registrar) {
-		term, r := w.lead()
+		tenure, r := w.lead()
 		release := w.holdDisk(r[1])
 		w.holdDisk(r[2])
 		confirmed := make(chan error, 1)
@@ -23,7 +23,7 @@ func TestWrite_L1_waitsForTheDisksOfAMajority(t *testing.T) {
 		if len(confirmed) > 0 {
 			t.Error("a report is confirmed that one disk has")
 		}
-		w.check(term.Commit(w.Context(), nil)) // Slow disks end no term.
+		w.check(tenure.Commit(w.Context(), nil)) // Slow disks end no tenure.
 		release()
 		w.check(<-confirmed)
 	})
@@ -31,17 +31,17 @@ func TestWrite_L1_waitsForTheDisksOfAMajority(t *testing.T) {
 
 func TestGet_L1_seesWhatIsCommittedOrFails(t *testing.T) {
 	inGroup(t, 3, func(w *world, _ []*registrar) {
-		term, r := w.lead()
+		tenure, r := w.lead()
 		run, over := waitingRun(), ended(waitingRun())
 		run.Record.Args = make([]byte, 300<<10) // It needs several messages and values.
 		time.AfterFunc(time.Second, w.holdDisk(r[2]))
-		w.check(term.Commit(w.Context(), entries(run, over)))
+		w.check(tenure.Commit(w.Context(), entries(run, over)))
 		if got, err := r[2].Get(w.Context(), []identity.UUID{run.ID()}, true); err != nil || got[0] == nil {
 			t.Errorf("a slow follower has %v, %v", got, err)
 		}
 		w.isolate(r[0])
-		if term.Commit(w.Context(), entries(moved(run, "a"))) == nil || term.Commit(w.Context(), nil) == nil {
-			t.Error("a term without a majority goes on")
+		if tenure.Commit(w.Context(), entries(moved(run, "a"))) == nil || tenure.Commit(w.Context(), nil) == nil {
+			t.Error("a tenure without a majority goes on")
 		}
 		found, _, err := r[0].Runs(w.Context(), journal.RunQuery{Limit: 5}, func(*store.Entry) bool { return true })
 		if err == nil || len(found) != 1 || found[0].ID() != over.ID() {
@@ -50,7 +50,7 @@ func TestGet_L1_seesWhatIsCommittedOrFails(t *testing.T) {
 		for e, isFinal := range map[*store.Entry]bool{run: false, over: true} {
 			_, _, ofRuns := r[0].Runs(w.Context(), journal.RunQuery{ID: e.ID().String(), Limit: 1}, func(*store.Entry) bool { return true })
 			if _, ofGet := r[0].Get(w.Context(), []identity.UUID{e.ID()}, true); (ofGet == nil) != isFinal || (ofRuns == nil) != isFinal {
-				t.Errorf("the lookups of a run that is %s end with %v and %v", placeOf(e), ofRuns, ofGet)
+				t.Errorf("the lookups of a run that is %s end with %v and %v", locationOf(e), ofRuns, ofGet)
 			}
 		}
 		w.commit(moved(run, "b"))
@@ -122,7 +122,7 @@ func TestLead_aLoneRegistrarGoesOnAtOnceAfterACrash(t *testing.T) {
 		w.crash(r[0])
 		var moved []string // The run is only in the log.
 		b, err := store.ReadDir(w.Context(), r[0].cfg.File.Dir, func(e *store.Entry) error {
-			moved = append(moved, placeOf(e))
+			moved = append(moved, locationOf(e))
 			return nil
 		})
 		if err != nil || b.Voters != 1 || b.File == (identity.UUID{}) || !slices.Equal(moved, []string{"waiting"}) || !store.DirHasUnbegun(r[0].cfg.File.Dir) {
@@ -169,13 +169,13 @@ func TestStand_isOnlyForMembersThatHaveHadNoLeader(t *testing.T) {
 
 func TestCommit_L1_outlastsACrashWhileOnlyTheLogHasIt(t *testing.T) {
 	inGroup(t, 1, func(w *world, r []*registrar) {
-		term, _ := w.lead()
+		tenure, _ := w.lead()
 		var runs []*store.Entry
 		longest := 0
 		for range 25 {
 			run := waitingRun()
-			w.check(term.Commit(w.Context(), entries(run)))
-			w.check(term.Commit(w.Context(), entries(moved(run, "a"))))
+			w.check(tenure.Commit(w.Context(), entries(run)))
+			w.check(tenure.Commit(w.Context(), entries(moved(run, "a"))))
 			runs, longest = append(runs, run), max(longest, len(r[0].file.Log().Entries))
 			w.pass(saveAfter / 10)
 		}
@@ -192,11 +192,11 @@ func TestCommit_L1_outlastsACrashWhileOnlyTheLogHasIt(t *testing.T) {
 
 func TestCommit_keepsTheLogShortWithLargeRuns(t *testing.T) {
 	inGroup(t, 1, func(w *world, r []*registrar) {
-		term, _ := w.lead()
+		tenure, _ := w.lead()
 		for range 10 {
 			run := waitingRun()
 			run.Record.Args = make([]byte, maxUnsaved/2)
-			w.check(term.Commit(w.Context(), entries(run)))
+			w.check(tenure.Commit(w.Context(), entries(run)))
 			if n := len(r[0].file.Log().Entries); n > 4 {
 				t.Fatalf("the log has %d large entries", n)
 			}

@@ -78,7 +78,7 @@ func (b bucket) Cursor() *cursor {
 	return &cursor{in: b, bolt: b.bolt.Cursor()}
 }
 
-// A cursor moves through a [bucket]. The leaves beside its place have always been checked.
+// A cursor moves through a [bucket]. The leaves beside its position have always been checked.
 type cursor struct {
 	in   bucket
 	bolt *bolt.Cursor

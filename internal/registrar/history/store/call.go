@@ -115,9 +115,9 @@ func bornOrZero(id identity.UUID) time.Time {
 	return identity.Born(id)
 }
 
-// callTerms returns the terms of the failed call e.
-func (e *Entry) callTerms() []term {
-	all := []term{hashed(byCall, "")}
+// callKeywords returns the keywords of the failed call e.
+func (e *Entry) callKeywords() []keyword {
+	all := []keyword{hashed(byCall, "")}
 	for _, word := range e.CallWords() {
 		all = append(all, hashed(byCall, word))
 	}

@@ -131,7 +131,7 @@ func FuzzUnmarshal(f *testing.F) {
 		if Unmarshal(data, e) != nil || !e.IsValid() {
 			return
 		}
-		e.terms()
+		e.keywords()
 		e.touched()
 		if Merge(e, e) != e {
 			t.Error("an entry adds something to itself")

@@ -20,8 +20,8 @@ var newest = identity.UUID(bytes.Repeat([]byte{0xff}, len(identity.UUID{})))
 // A seeker returns the newest id of a set that is older than before, and false if there is none.
 type seeker func(before identity.UUID) (identity.UUID, bool)
 
-// seeker returns the seeker for the entries of a term.
-func (t *txn) seeker(of term) seeker {
+// seeker returns the seeker for the entries of a keyword.
+func (t *txn) seeker(of keyword) seeker {
 	if t.Tx == nil {
 		return anyOf()
 	}
@@ -177,15 +177,15 @@ func (t *txn) ending(id string) seeker {
 	switch prefix, ok := endPrefix(id); {
 	case !ok:
 		return anyOf()
-	case len(prefix) == len(endTerm(newest)):
+	case len(prefix) == len(endKeyword(newest)):
 		return t.seeker(prefix)
 	default:
 		return t.startingWith(prefix, maxMatches)
 	}
 }
 
-// startingWith returns the seeker for the entries of all terms that start with prefix, at most limit.
-func (t *txn) startingWith(prefix term, limit int) seeker {
+// startingWith returns the seeker for the entries of all keywords that start with prefix, at most limit.
+func (t *txn) startingWith(prefix keyword, limit int) seeker {
 	var ids []identity.UUID
 	c := t.index(prefix).Cursor()
 	for k, _ := c.Seek([]byte(prefix)); bytes.HasPrefix(k, []byte(prefix)) && len(ids) < limit; k, _ = c.Next() {
@@ -230,7 +230,7 @@ func (t *txn) runs(q *journal.RunQuery) seeker {
 	}
 	var sets []seeker
 	if q.By != "" {
-		owners := ownerTerms(q.By)
+		owners := ownerKeywords(q.By)
 		sets = append(sets, t.seeker(owners[len(owners)-1]))
 	}
 	if q.Label != "" {

@@ -26,8 +26,8 @@ var (
 	bucketEntries = []byte("entries") // From an id to a header, and the sealed stored entry.
 	bucketBodies  = []byte("bodies")  // From the id of a run to its sealed body, which lists do not read.
 	bucketChanges = []byte("changes") // From the number of an entry's last change to its id and version. It shows lost pages.
-	bucketLists   = []byte("lists")   // Rows of terms, without values.
-	bucketIDs     = []byte("ids")     // The same for scattered terms, whose pages need room to grow.
+	bucketLists   = []byte("lists")   // Rows of keywords, without values.
+	bucketIDs     = []byte("ids")     // The same for scattered keywords, whose pages need room to grow.
 	bucketCursors = []byte("cursors") // The files of other registrars, in format 1.
 
 	buckets = [][]byte{bucketMeta, bucketEntries, bucketBodies, bucketChanges, bucketLists, bucketIDs, bucketCursors}
@@ -242,8 +242,8 @@ func (t *txn) packed(name []byte) bucket {
 	return b
 }
 
-// index returns the bucket with the rows of a term.
-func (t *txn) index(of term) bucket {
+// index returns the bucket with the rows of a keyword.
+func (t *txn) index(of keyword) bucket {
 	if of == everything {
 		return t.Bucket(bucketEntries)
 	}
@@ -253,4 +253,4 @@ func (t *txn) index(of term) bucket {
 	return t.packed(bucketLists)
 }
 
-func row(of term, id identity.UUID) []byte { return append([]byte(of), id[:]...) }
+func row(of keyword, id identity.UUID) []byte { return append([]byte(of), id[:]...) }

@@ -14,14 +14,14 @@ var (
 	keyRegister    = []byte("register") // A sealed Register.
 )
 
-// A Ballot names a term of release 0.4.
+// A Ballot names a tenure of release 0.4.
 type Ballot struct {
 	_         struct{} `cbor:",toarray"`
 	Number    uint64
 	Registrar identity.UUID
 }
 
-// A Round names one write of such a term. The zero value is below all others.
+// A Round names one write of such a tenure. The zero value is below all others.
 type Round struct {
 	_      struct{} `cbor:",toarray"`
 	Ballot Ballot
@@ -37,7 +37,7 @@ func (r Round) Compare(other Round) int {
 // A Register is the last round that a registrar of release 0.4 has accepted.
 type Register struct {
 	Round     Round  `cbor:"1,keyasint"`
-	Voters    int    `cbor:"2,keyasint,omitempty"` // How many registrars the term has counted.
+	Voters    int    `cbor:"2,keyasint,omitempty"` // How many registrars the tenure has counted.
 	Decisions []byte `cbor:"4,keyasint,omitempty"` // Encoded entries.
 	MustHold  bool   `cbor:"5,keyasint,omitempty"` // Decisions may be lost, and not all runs are on hold yet.
 }

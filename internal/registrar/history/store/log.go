@@ -33,7 +33,7 @@ func (r Roster) Voters() []Member {
 	return slices.DeleteFunc(slices.Clone(r.Members), func(m Member) bool { return !m.IsVoter })
 }
 
-// A LogState is the place of a file in its group. It is zero until the file first enters one.
+// A LogState is the state of a file in its group. It is zero until the file first enters one.
 type LogState struct {
 	Roster
 	Member      uint64 `cbor:"10,keyasint,omitempty"` // The id of this file. Zero if it has left the group.

@@ -12,23 +12,23 @@ import (
 
 // OpenOn returns the newest open runs of a node, at most limit.
 func (s *Store) OpenOn(node identity.UUID, limit int) []*Entry {
-	found, _ := s.onNode(nodeTerm(node), limit)
+	found, _ := s.onNode(nodeKeyword(node), limit)
 	return found
 }
 
 // CancelsFor returns the newest pending cancels for a node, at most limit, and whether there are more. They are in
 // the order in which they were made, so that the first canceller of a run is the one who is named.
 func (s *Store) CancelsFor(node identity.UUID, limit int) (cancels []journal.KeptCancel, more bool) {
-	found, more := s.onNode(cancelTerm(node), limit)
+	found, more := s.onNode(cancelKeyword(node), limit)
 	for _, e := range slices.Backward(found) {
 		cancels = append(cancels, *e.Cancel)
 	}
 	return cancels, more
 }
 
-// onNode returns the newest entries that have that term of a node.
-func (s *Store) onNode(of term, limit int) (found []*Entry, more bool) {
-	return s.find(search{in: func(t *txn) seeker { return t.seeker(of) }, is: func(e *Entry) bool { return e.nodeTerm() == of }, limit: limit})
+// onNode returns the newest entries that have that keyword of a node.
+func (s *Store) onNode(of keyword, limit int) (found []*Entry, more bool) {
+	return s.find(search{in: func(t *txn) seeker { return t.seeker(of) }, is: func(e *Entry) bool { return e.nodeKeyword() == of }, limit: limit})
 }
 
 // BusyNodes returns the nodes that have open runs.
@@ -37,11 +37,11 @@ func (s *Store) BusyNodes() map[identity.UUID]bool { return s.nodesOf(byNode) }
 // NodesWithCancels returns the nodes for which there are pending cancels.
 func (s *Store) NodesWithCancels() map[identity.UUID]bool { return s.nodesOf(byCancel) }
 
-// nodesOf returns the nodes in the terms of one kind.
+// nodesOf returns the nodes in the keywords of one kind.
 func (s *Store) nodesOf(kind string) map[identity.UUID]bool {
 	nodes := make(map[identity.UUID]bool)
 	for _, e := range s.unwritten() {
-		if node, ok := bytes.CutPrefix([]byte(e.nodeTerm()), []byte(kind)); ok {
+		if node, ok := bytes.CutPrefix([]byte(e.nodeKeyword()), []byte(kind)); ok {
 			nodes[identity.UUID(node)] = true
 		}
 	}
@@ -50,7 +50,7 @@ func (s *Store) nodesOf(kind string) map[identity.UUID]bool {
 		for k, _ := c.Seek([]byte(kind)); bytes.HasPrefix(k, []byte(kind)); {
 			node := identity.UUID(k[len(kind):])
 			nodes[node] = true
-			k, _ = c.Seek(append(row(term(kind+string(node[:])), newest), 0))
+			k, _ = c.Seek(append(row(keyword(kind+string(node[:])), newest), 0))
 		}
 	})
 	return nodes

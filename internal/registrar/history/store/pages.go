@@ -70,7 +70,7 @@ func readPages(r io.ReaderAt, length int64) (p *pages, meta []byte) {
 		}
 		return data
 	}}
-	// The second meta page is the second page, whose place depends on the machine that has made the file.
+	// The second meta page is the second page, whose position depends on the machine that has made the file.
 	for at := int64(0); at+metaLength <= length && at <= 64<<10; at = max(2*at, 1<<10) {
 		m, sum := make([]byte, metaLength), fnv.New64a()
 		_, _ = r.ReadAt(m, at) // The checksum shows a failure.

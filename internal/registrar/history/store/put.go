@@ -55,7 +55,7 @@ func (t *txn) passKey(e *item) error {
 // withKey returns the run e with the key that a claim has for it. Lists and events of nodes have no
 // keys, and the record must hold the key for longer than the claim does (S4).
 func (t *txn) withKey(e *Entry) *Entry {
-	prefix := []byte(claimTerm(e.ID()))
+	prefix := []byte(claimKeyword(e.ID()))
 	c := t.Bucket(bucketIDs).Cursor()
 	for k, _ := c.Seek(prefix); bytes.HasPrefix(k, prefix); k, _ = c.Next() {
 		if claim := t.get(identity.UUID(k[len(prefix):]), false); claim != nil && claim.Claim != nil && claim.Claim.Run == e.ID() {
@@ -116,7 +116,7 @@ func (t *txn) replace(old, e *item) (err error) {
 		}
 		err = cmp.Or(err, t.packed(bucketBodies).Delete(id[:]))
 	}
-	return cmp.Or(err, t.packed(bucketEntries).Put(id[:], append(h.bytes(), seal(head)...)), t.reindex(id, old.entry().terms(), e.terms()), t.count(e))
+	return cmp.Or(err, t.packed(bucketEntries).Put(id[:], append(h.bytes(), seal(head)...)), t.reindex(id, old.entry().keywords(), e.keywords()), t.count(e))
 }
 
 // logChange replaces the change old of an entry, and returns the number of the new one.
@@ -139,7 +139,7 @@ func (t *txn) dropChange(n uint64, id identity.UUID) error {
 }
 
 // reindex replaces the rows of the entry with that id.
-func (t *txn) reindex(id identity.UUID, old, next []term) (err error) {
+func (t *txn) reindex(id identity.UUID, old, next []keyword) (err error) {
 	for _, gone := range old {
 		if !slices.Contains(next, gone) {
 			err = cmp.Or(err, t.index(gone).Delete(row(gone, id)))
@@ -156,7 +156,7 @@ func (t *txn) reindex(id identity.UUID, old, next []term) (err error) {
 // remove deletes the entry with that id. e is that entry, or nil if it is damaged.
 func (t *txn) remove(id identity.UUID, e *item) (err error) {
 	if e != nil {
-		err = errors.Join(t.uncount(e), t.reindex(id, e.terms(), nil))
+		err = errors.Join(t.uncount(e), t.reindex(id, e.keywords(), nil))
 	}
 	err = cmp.Or(err, t.retally(id, e.entry(), nil))
 	return cmp.Or(err, t.dropChange(t.header(id).change, id), t.Bucket(bucketBodies).Delete(id[:]), t.Bucket(bucketEntries).Delete(id[:]))

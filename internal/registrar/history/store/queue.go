@@ -101,7 +101,7 @@ const openPage = 1024
 // Unsettled calls yield for each open run without its body, and for each note that is not released. Parts come without
 // their data. file is as for [Store.Lookup]. No transaction is open while yield runs.
 func (s *Store) Unsettled(ctx context.Context, file identity.UUID, yield func(*Entry)) error {
-	err := s.walk(file, []term{hashed(byState, journal.RunQueued), hashed(byState, journal.RunRunning)}, func(ids []identity.UUID) error {
+	err := s.walk(file, []keyword{hashed(byState, journal.RunQueued), hashed(byState, journal.RunRunning)}, func(ids []identity.UUID) error {
 		entries, err := s.Lookup(file, ids, false)
 		for _, e := range entries {
 			if err == nil && e != nil && e.IsOpen() {
@@ -127,7 +127,7 @@ func (s *Store) Unsettled(ctx context.Context, file identity.UUID, yield func(*E
 
 // Queued calls visit with ids that include those of all queued runs, some at a time, until it fails.
 func (s *Store) Queued(visit func([]identity.UUID) error) error {
-	return s.walk(s.File(), []term{hashed(byState, journal.RunQueued)}, visit)
+	return s.walk(s.File(), []keyword{hashed(byState, journal.RunQueued)}, visit)
 }
 
 // Hold puts those of the runs on hold that have not begun, and returns their number. The file must not be in a group.
@@ -161,8 +161,8 @@ func (s *Store) mayHave(states string, is func(*Entry) bool) bool {
 }
 
 // each is [Store.walk] for whole entries. It reads one at a time, because they may be large.
-func (s *Store) each(ctx context.Context, file identity.UUID, of term, yield func(*Entry) error) error {
-	return s.walk(file, []term{of}, func(ids []identity.UUID) error {
+func (s *Store) each(ctx context.Context, file identity.UUID, of keyword, yield func(*Entry) error) error {
+	return s.walk(file, []keyword{of}, func(ids []identity.UUID) error {
 		for one := range slices.Chunk(ids, 1) {
 			found, err := s.Lookup(file, one, true)
 			if err == nil && found[0] != nil {
@@ -176,16 +176,16 @@ func (s *Store) each(ctx context.Context, file identity.UUID, of term, yield fun
 	})
 }
 
-// walk calls visit with the ids that have one of the terms, in order and some at a time, up to the one that was the newest
-// when it began. Then it visits the other ids that were in memory, whatever their terms.
-func (s *Store) walk(file identity.UUID, terms []term, visit func([]identity.UUID) error) error {
+// walk calls visit with the ids that have one of the keywords, in order and some at a time, up to the one that was the
+// newest when it began. Then it visits the other ids that were in memory, whatever their keywords.
+func (s *Store) walk(file identity.UUID, keywords []keyword, visit func([]identity.UUID) error) error {
 	waiting := s.unwritten()
 	var from, last identity.UUID
 	err := s.read(file, func(t *txn) { last, _ = t.seeker(everything)(newest) })
 	for err == nil {
 		var ids []identity.UUID
 		err = s.read(file, func(t *txn) {
-			for _, of := range terms {
+			for _, of := range keywords {
 				ids = append(ids, t.idsOf(of, from, last)...)
 			}
 		})
@@ -206,8 +206,8 @@ func (s *Store) walk(file identity.UUID, terms []term, visit func([]identity.UUI
 	return err
 }
 
-// idsOf returns a page of the ids of a term, from first to last.
-func (t *txn) idsOf(of term, first, last identity.UUID) (ids []identity.UUID) {
+// idsOf returns a page of the ids of a keyword, from first to last.
+func (t *txn) idsOf(of keyword, first, last identity.UUID) (ids []identity.UUID) {
 	c, end := t.index(of).Cursor(), row(of, last)
 	for k, _ := c.Seek(row(of, first)); k != nil && bytes.Compare(k, end) <= 0 && len(ids) < openPage; k, _ = c.Next() {
 		ids = append(ids, identity.UUID(k[len(of):]))

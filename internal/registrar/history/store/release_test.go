@@ -85,7 +85,7 @@ func asEarlierRelease(t *testing.T, path string, entries []*Entry, gone ...*Entr
 			id := e.ID()
 			change, err := old.logChange(old.header(id).change, id, e.Version())
 			check(t, err)
-			check(t, old.reindex(id, old.get(id, false).terms(), e.terms()))
+			check(t, old.reindex(id, old.get(id, false).keywords(), e.keywords()))
 			check(t, old.Bucket(bucketEntries).Put(id[:], append(header{change, e.Version()}.bytes(), seal(e.withoutBody())...)))
 			check(t, old.Bucket(bucketBodies).Put(id[:], seal(body{Result: e.Record.Result})))
 		}

@@ -127,8 +127,8 @@ func wasSalvaging(path string) bool {
 	return s.IsSalvaging
 }
 
-// placeAside returns where a damaged file goes. The file of a salvage that is not over stays.
-func (s *Store) placeAside(isSalvaging bool) string {
+// asidePath returns where a damaged file goes. The file of a salvage that is not over stays.
+func (s *Store) asidePath(isSalvaging bool) string {
 	first, second := filepath.Join(s.cfg.Dir, damagedName), filepath.Join(s.cfg.Dir, secondName)
 	if isSalvaging && mayHaveData(first) {
 		return second
@@ -286,7 +286,7 @@ func (w *wreck) leastEntries(ctx context.Context) uint64 {
 	return max(changes, bodies)
 }
 
-// salvageKeys leaves a damaged entry in the place of each lost one that had a key. So that key is not given away.
+// salvageKeys leaves a damaged entry for each lost one that had a key. So that key is not given away.
 func (s *Store) salvageKeys(ctx context.Context, w *wreck) {
 	if w.lost == 0 {
 		return

@@ -121,7 +121,7 @@ func (s *Store) usableFile() (f *file, err error) {
 		f = nil
 	}
 	if errors.As(err, new(*brokenError)) && s.cfg.Dir != "" {
-		aside := s.placeAside(isSalvaging || wasSalvaging(path))
+		aside := s.asidePath(isSalvaging || wasSalvaging(path))
 		// Log: The registrar has moved the file to `moved_to`, reads what it can from there, and copies the rest from
 		// other registrars. Check the disk.
 		s.cfg.Logger.Error("history is damaged, and begins anew", slog.String("file", path), slog.String("moved_to", aside), slog.Any("error", err))

@@ -92,7 +92,7 @@ func (t *txn) isIndexed(key []byte) bool {
 	has := func(c class) bool { return t.Bucket(bucketSlots).Get(slot{e.owner(), c, e.stamp, id}.key()) != nil }
 	own := t.state.classOf(e.Entry, e.stamp)
 	return (has(own) || has(keyed)) && (has(bodyClass(e.stamp)) || t.Bucket(bucketBodies).Get(key) == nil) && t.isLogged(e) &&
-		!slices.ContainsFunc(e.terms(), func(of term) bool { return t.index(of).Get(row(of, id)) == nil })
+		!slices.ContainsFunc(e.keywords(), func(of keyword) bool { return t.index(of).Get(row(of, id)) == nil })
 }
 
 // isLogged reports whether the header and the changes have the version of e.
@@ -111,7 +111,7 @@ func (t *txn) addRows(key []byte) error {
 	if !t.isLogged(e) && !t.load(e.ID(), true).isCut {
 		return t.replace(nil, t.load(e.ID(), true))
 	}
-	lacking := slices.DeleteFunc(e.terms(), func(of term) bool { return t.index(of).Get(row(of, e.ID())) != nil })
+	lacking := slices.DeleteFunc(e.keywords(), func(of keyword) bool { return t.index(of).Get(row(of, e.ID())) != nil })
 	return cmp.Or(t.reindex(e.ID(), nil, lacking), t.count(e), t.passKey(e))
 }
 
@@ -158,7 +158,7 @@ func (t *txn) isRowUsed(key []byte) bool {
 		return false
 	}
 	e := t.get(identity.UUID(key[at:]), false)
-	return slices.Contains(e.terms(), term(key[:at])) || e == nil && t.Bucket(bucketEntries).Get(key[at:]) != nil
+	return slices.Contains(e.keywords(), keyword(key[:at])) || e == nil && t.Bucket(bucketEntries).Get(key[at:]) != nil
 }
 
-func (t *txn) dropRow(key []byte) error { return t.index(term(key)).Delete(key) }
+func (t *txn) dropRow(key []byte) error { return t.index(keyword(key)).Delete(key) }

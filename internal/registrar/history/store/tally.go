@@ -21,7 +21,7 @@ func (e *Entry) tally(sign int) (t queue.Tally) {
 	return t
 }
 
-// tallyKey returns the batch of t, the term of its label, and a hash of the rest.
+// tallyKey returns the batch of t, the keyword of its label, and a hash of the rest.
 func tallyKey(t *queue.Tally) []byte {
 	sum := sha256.Sum256(Marshal([]string{t.Label, t.By, t.Actor, t.State, string(t.Repeats[:])}))
 	return slices.Concat(t.Batch[:], []byte(hashed(byLabel, t.Label)), sum[:16])

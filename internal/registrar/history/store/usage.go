@@ -88,7 +88,7 @@ func bodyClass(stamp moment) class {
 	return output
 }
 
-// A slot is the place of an entry, or of its body, in the order of removal.
+// A slot is the position of an entry, or of its body, in the order of removal.
 type slot struct {
 	owner owner
 	class class

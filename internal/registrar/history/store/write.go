@@ -83,7 +83,7 @@ func (s *Store) enqueue(entries []*Entry, last write) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.failure != nil {
-		offer(last.done, s.failure)
+		trySend(last.done, s.failure)
 		return
 	}
 	for _, e := range entries {
@@ -105,8 +105,8 @@ func (s *Store) feed(ctx context.Context, e *Entry) error {
 	return nil
 }
 
-// offer sends v unless c is full or nil.
-func offer[T any](c chan<- T, v T) {
+// trySend sends v unless c is full or nil.
+func trySend[T any](c chan<- T, v T) {
 	select {
 	case c <- v:
 	default:
@@ -114,7 +114,7 @@ func offer[T any](c chan<- T, v T) {
 }
 
 // signal wakes the receiver of c without waiting.
-func signal(c chan<- struct{}) { offer(c, struct{}{}) }
+func signal(c chan<- struct{}) { trySend(c, struct{}{}) }
 
 // push queues the write of an entry, and shows that to readers. s.mu is held.
 func (s *Store) push(w write) {
@@ -128,7 +128,7 @@ func (s *Store) push(w write) {
 // finish ends a write that leaves the queue. s.mu is held.
 func (s *Store) finish(w write, err error) {
 	if w.entry == nil {
-		offer(w.done, err)
+		trySend(w.done, err)
 		return
 	}
 	s.size -= w.entry.Size()

@@ -11,7 +11,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 )
 
-// A Past is what one registrar knows about the terms of release 0.4.
+// A Past is what one registrar knows about the tenures of release 0.4.
 type Past struct {
 	store.Register
 	// IsWhole says that it has all rounds that it has ever accepted: it has kept its file, or has copied from a leader.
@@ -52,13 +52,13 @@ const (
 	unable  = 2 // The registrar has not caught up, or cannot write.
 )
 
-type termRequest struct {
+type tenureRequest struct {
 	Kind   int          `cbor:"1,keyasint"`
 	Ballot store.Ballot `cbor:"2,keyasint"`
 	Offset int          `cbor:"4,keyasint,omitempty"`
 }
 
-type termAnswer struct {
+type tenureAnswer struct {
 	Verdict    int            `cbor:"2,keyasint"`
 	Promised   store.Ballot   `cbor:"3,keyasint"`
 	Register   store.Register `cbor:"4,keyasint"`
@@ -66,9 +66,9 @@ type termAnswer struct {
 	HasLeaders bool           `cbor:"8,keyasint,omitempty"` // It has copied from a leader.
 }
 
-var errInTerm = errors.New("a registrar of release 0.4 has not ended its term yet")
+var errInTenure = errors.New("a registrar of release 0.4 has not ended its tenure yet")
 
-// Fence makes registrars promise to accept no round of an earlier term, and returns what they know.
+// Fence makes registrars promise to accept no round of an earlier tenure, and returns what they know.
 func (p *Peers) Fence(ctx context.Context, ids []identity.UUID) ([]Past, error) {
 	pasts := make([]Past, len(ids))
 	for i, id := range ids {
@@ -81,26 +81,26 @@ func (p *Peers) Fence(ctx context.Context, ids []identity.UUID) ([]Past, error) 
 }
 
 func (p *Peers) fence(ctx context.Context, id identity.UUID) (past Past, err error) {
-	var before, promise termAnswer
-	if err := p.request(ctx, "term", id, termRequest{Kind: kindFetch, Offset: math.MaxInt32}, &before); err != nil {
+	var before, promise tenureAnswer
+	if err := p.request(ctx, "term", id, tenureRequest{Kind: kindFetch, Offset: math.MaxInt32}, &before); err != nil {
 		return past, err
 	}
 	ballot := store.Ballot{Number: before.Promised.Number + 1, Registrar: p.cfg.Self}
-	if err := p.request(ctx, "term", id, termRequest{Kind: kindPrepare, Ballot: ballot}, &promise); err != nil {
+	if err := p.request(ctx, "term", id, tenureRequest{Kind: kindPrepare, Ballot: ballot}, &promise); err != nil {
 		return past, err
 	}
 	if promise.Verdict != granted && promise.Verdict != unable {
-		return past, errInTerm
+		return past, errInTenure
 	}
 	past.Register = promise.Register
 	past.IsWhole = promise.Verdict == granted && (past.Voters > 0 || promise.HasLeaders)
 	for len(past.Decisions) < promise.Size {
-		var piece termAnswer
-		if err := p.request(ctx, "term", id, termRequest{Kind: kindFetch, Offset: len(past.Decisions)}, &piece); err != nil {
+		var piece tenureAnswer
+		if err := p.request(ctx, "term", id, tenureRequest{Kind: kindFetch, Offset: len(past.Decisions)}, &piece); err != nil {
 			return past, err
 		}
 		if piece.Register.Round != past.Round || len(piece.Register.Decisions) == 0 {
-			return past, errInTerm
+			return past, errInTenure
 		}
 		past.Decisions = append(past.Decisions, piece.Register.Decisions...)
 	}

@@ -2,7 +2,7 @@
 // next release does not need it.
 //
 // While they are a majority, they keep the history, and a registrar of this release only copies from them. Then the
-// founder of a group ends their terms, and takes their last decisions.
+// founder of a group ends their tenures, and takes their last decisions.
 package upgrade
 
 import (
@@ -52,7 +52,7 @@ type Peers struct {
 // New returns peers of which none is known yet.
 func New(cfg Config) *Peers { return &Peers{cfg: cfg} }
 
-// A cursor is a place among the changes of a file.
+// A cursor is a position among the changes of a file.
 type cursor struct {
 	File   identity.UUID `cbor:"1,keyasint,omitzero"`
 	Change uint64        `cbor:"2,keyasint,omitempty"`

@@ -50,7 +50,7 @@ function showOne(main, wanted) {
 }
 
 function details(m, i) {
-  const command = (verb) => el('code', {}, `tandem machines ${verb} ${m.id}`);
+  const command = (name) => el('code', {}, `tandem ${name} ${m.id}`);
   return card(`machine-${i}`, 'Machine', undefined, facts({
     State: name(m.state),
     'Last seen': lastSeen(m),
@@ -60,5 +60,5 @@ function details(m, i) {
     Nodes: m.nodes?.map((n, k) => [k > 0 && ', ', link('nodes', { filter: n.name }, name(n.name))]),
     Key: keys[m.key],
     Joined: time(m.joined),
-  }), m.id && note(command('drain'), ' lets its work end, and ', command('remove'), ' shuts it out.'));
+  }), m.id && note(command('drain'), ' lets its work end, and ', command('machines remove'), ' shuts it out.'));
 }

@@ -29,5 +29,5 @@ function leases({ total, leases }) {
     last && [name(last.holder.name), ' ', name(`lost it ${lasting(since(last.at))} ago: ${last.why}`, { className: 'note' })],
   ];
   return total > 0 && card('leases', 'Singletons and entities', note(total > leases.length && `${leases.length} of `, count(total, 'name')),
-    table(columns, leases, row), total > leases.length && note(el('code', {}, 'tandem registrar list --leases'), ' lists all.'));
+    table(columns, leases, row), total > leases.length && note(el('code', {}, 'tandem actors --leases'), ' lists all.'));
 }

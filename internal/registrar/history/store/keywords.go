@@ -10,15 +10,15 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// A term is something by which entries are found. A row of an index is a term and the id of an entry, so the entries of
-// a term are in the order of their age. The first byte of a term says what follows, and so how long it is. Hashes are
-// short, so a reader checks each entry that it finds.
-type term string
+// A keyword is something by which entries are found. A row of an index is a keyword and the id of an entry, so the
+// entries of a keyword are in the order of their age. The first byte of a keyword says what follows, and so how long it
+// is. Hashes are short, so a reader checks each entry that it finds.
+type keyword string
 
-// everything is the term of all entries. Its rows are their own keys.
-const everything term = ""
+// everything is the keyword of all entries. Its rows are their own keys.
+const everything keyword = ""
 
-// The first bytes of terms. Earlier releases have also written "m".
+// The first bytes of keywords. Earlier releases have also written "m".
 const (
 	byState  = "s" // The hash of the state of a run.
 	byOwner  = "o" // The hash of its owner.
@@ -34,13 +34,13 @@ const (
 	byNote   = "t" // Nothing. Its entries are the notes that are not released.
 )
 
-func hashed(kind, text string) term {
+func hashed(kind, text string) keyword {
 	sum := sha256.Sum256([]byte(text))
-	return term(kind + string(sum[:6]))
+	return keyword(kind + string(sum[:6]))
 }
 
-// ownerTerms returns the terms of a name: that of alice, and for alice/bob also its own. Further parts have none.
-func ownerTerms(name string) (all []term) {
+// ownerKeywords returns the keywords of a name: that of alice, and for alice/bob also its own. Further parts have none.
+func ownerKeywords(name string) (all []keyword) {
 	parts := strings.SplitN(name, "/", 3)
 	for n := range min(len(parts), 2) {
 		all = append(all, hashed(byOwner, strings.Join(parts[:n+1], "/")))
@@ -48,50 +48,52 @@ func ownerTerms(name string) (all []term) {
 	return all
 }
 
-func nodeTerm(node identity.UUID) term { return term(byNode + string(node[:])) }
+func nodeKeyword(node identity.UUID) keyword { return keyword(byNode + string(node[:])) }
 
-func cancelTerm(node identity.UUID) term { return term(byCancel + string(node[:])) }
+func cancelKeyword(node identity.UUID) keyword { return keyword(byCancel + string(node[:])) }
 
-func claimTerm(run identity.UUID) term { return term(byRun + string(run[:])) }
+func claimKeyword(run identity.UUID) keyword { return keyword(byRun + string(run[:])) }
 
-func endTerm(id [16]byte) term { return term(append([]byte(byEnd), id[15], id[14], id[13], id[12])) }
+func endKeyword(id [16]byte) keyword {
+	return keyword(append([]byte(byEnd), id[15], id[14], id[13], id[12]))
+}
 
 // digits returns the hex digits of an id, or of the end of one.
 func digits(id string) string { return strings.ToLower(strings.ReplaceAll(id, "-", "")) }
 
-// endPrefix returns the start of the terms of all ids that end with the digits of id. It reports false if id is not
+// endPrefix returns the start of the keywords of all ids that end with the digits of id. It reports false if id is not
 // the end of an id.
-func endPrefix(id string) (term, bool) {
+func endPrefix(id string) (keyword, bool) {
 	if !journal.IsID(id) {
 		return "", false
 	}
 	d := digits(id)
 	end, _ := hex.DecodeString(d[len(d)-min(8, len(d)&^1):]) // IsID has checked the digits.
 	slices.Reverse(end)
-	return term(byEnd + string(end)), true
+	return keyword(byEnd + string(end)), true
 }
 
-// isScattered reports whether new rows of t fall all over the index, rather than at the end of a few terms.
-func (t term) isScattered() bool { return t[:1] == byEnd || t[:1] == byKey || t[:1] == byRun }
+// isScattered reports whether new rows of k fall all over the index, rather than at the end of a few keywords.
+func (k keyword) isScattered() bool { return k[:1] == byEnd || k[:1] == byKey || k[:1] == byRun }
 
-// nodeTerm returns the term of the node that has yet to settle e, or "".
-func (e *Entry) nodeTerm() term {
+// nodeKeyword returns the keyword of the node that has yet to settle e, or "".
+func (e *Entry) nodeKeyword() keyword {
 	switch {
 	case e.IsOpen() && !e.IsWaiting():
-		return nodeTerm(e.Record.Run.Node.UUID)
+		return nodeKeyword(e.Record.Run.Node.UUID)
 	case e.isPending():
-		return cancelTerm(e.Cancel.Node.UUID)
+		return cancelKeyword(e.Cancel.Node.UUID)
 	}
 	return ""
 }
 
-// terms returns the terms of e, which may be nil.
-func (e *Entry) terms() (all []term) {
+// keywords returns the keywords of e, which may be nil.
+func (e *Entry) keywords() (all []keyword) {
 	switch {
 	case e == nil:
 	case e.Record != nil:
 		r := &e.Record.Run
-		all = append(ownerTerms(r.By), hashed(byState, e.State()), endTerm(r.ID))
+		all = append(ownerKeywords(r.By), hashed(byState, e.State()), endKeyword(r.ID))
 		if r.Label != "" {
 			all = append(all, hashed(byLabel, r.Label))
 		}
@@ -101,7 +103,7 @@ func (e *Entry) terms() (all []term) {
 		for _, id := range r.Ancestors.IDs() {
 			all = append(all, hashed(byTree, string(id[:])))
 		}
-		if on := e.nodeTerm(); on != "" {
+		if on := e.nodeKeyword(); on != "" {
 			all = append(all, on)
 		}
 		if key := e.Record.Key; key != (journal.Hash{}) {
@@ -109,18 +111,18 @@ func (e *Entry) terms() (all []term) {
 		}
 	case e.Event != nil:
 		for _, id := range Subjects(e.Event) {
-			all = append(all, endTerm(id))
+			all = append(all, endKeyword(id))
 		}
 	case e.IsCall():
-		all = e.callTerms()
+		all = e.callKeywords()
 	case e.Note != nil:
 		if e.IsPinned() {
-			all = []term{byNote}
+			all = []keyword{byNote}
 		}
 	case e.isPending():
-		all = []term{cancelTerm(e.Cancel.Node.UUID)}
+		all = []keyword{cancelKeyword(e.Cancel.Node.UUID)}
 	case !e.Released:
-		all = []term{hashed(byKey, string(e.Claim.Key[:])), claimTerm(e.Claim.Run)}
+		all = []keyword{hashed(byKey, string(e.Claim.Key[:])), claimKeyword(e.Claim.Run)}
 	}
 	return all
 }

@@ -26,8 +26,8 @@ type machine struct {
 	Disks []string `cbor:"6,keyasint,omitempty"` // The serial numbers of disks.
 }
 
-// A place says where a file was written or found.
-type place struct {
+// A provenance says where a file was written or found.
+type provenance struct {
 	Machine  machine `cbor:"1,keyasint"`
 	File     string  `cbor:"2,keyasint,omitempty"` // It tells the file from copies on the same file system.
 	Device   uint64  `cbor:"3,keyasint,omitempty"` // Of the file system. It may change with each boot.
@@ -35,15 +35,15 @@ type place struct {
 	HasLocks bool    `cbor:"5,keyasint,omitempty"`
 }
 
-// placeOf returns the place of an open file of d.
-func (d *Dir) placeOf(disk *os.File, hasLocks bool) place {
+// provenanceOf returns the provenance of an open file of d.
+func (d *Dir) provenanceOf(disk *os.File, hasLocks bool) provenance {
 	p := locate(disk, d.cfg.Path)
 	p.Machine, p.HasLocks = d.machine, hasLocks
 	return p
 }
 
 // fateOf judges a file that no process has locked, by where it was written and where it is now (N3).
-func fateOf(was, now place) Fate {
+func fateOf(was, now provenance) Fate {
 	isSameBoot := equal(was.Machine.Boot, now.Machine.Boot)
 	switch {
 	case !equal(was.File, now.File):

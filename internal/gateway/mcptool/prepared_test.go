@@ -23,9 +23,9 @@ func toolOf(t *testing.T, settings string) (tool Tool) {
 	return tool
 }
 
-func offerOf(t *testing.T, settings string) *Offer {
+func prepare(t *testing.T, settings string) *Prepared {
 	t.Helper()
-	o, err := toolOf(t, settings).Offer("a")
+	o, err := toolOf(t, settings).Prepare("a")
 	if err != nil {
 		t.Fatalf("%s: %v", settings, err)
 	}
@@ -72,7 +72,7 @@ func TestArgument_becomesACommandLine(t *testing.T) {
 		{`args: ["{x}"], allow_dash: [x]`, `{"x": "-b"}`, `["-b"] ""`},
 		{`args: ["{x}"], input: {properties: {x: {type: array, items: {enum: [-r]}}}}`, `{"x": ["-r"]}`, `["-r"] ""`},
 	} {
-		_, run, err := offerOf(t, tt.settings).Argument([]byte(tt.arguments))
+		_, run, err := prepare(t, tt.settings).Argument([]byte(tt.arguments))
 		got := fmt.Sprint(err)
 		if err == nil {
 			got = fmt.Sprintf("%q %q", run.Args, run.Stdin)
@@ -84,7 +84,7 @@ func TestArgument_becomesACommandLine(t *testing.T) {
 }
 
 func TestArgument_nullCountsAsLeftOut(t *testing.T) {
-	o := offerOf(t, `input: {required: [id], properties: {id: {type: integer}, n: {type: integer}, may: {type: [string, "null"]},
+	o := prepare(t, `input: {required: [id], properties: {id: {type: integer}, n: {type: integer}, may: {type: [string, "null"]},
 		list: {items: {properties: {n: {type: integer}}}}}}`)
 	for arguments, want := range map[string]string{
 		`{"id": 9007199254740993, "n": null, "may": null}`: `{"id":9007199254740993,"may":null}`,
@@ -98,7 +98,7 @@ func TestArgument_nullCountsAsLeftOut(t *testing.T) {
 	}
 }
 
-func TestOffer_listsOnlySchemasThatModelsAccept(t *testing.T) {
+func TestPrepare_listsOnlySchemasThatModelsAccept(t *testing.T) {
 	for input, want := range map[string]string{
 		`{type: object}`: `{"properties":{},"type":"object"}`,
 		`{properties: {a: true, b: {type: array}}}`:                               `{"additionalProperties":false,"properties":{"a":{},"b":{"items":{},"type":"array"}},"type":"object"}`,
@@ -106,11 +106,11 @@ func TestOffer_listsOnlySchemasThatModelsAccept(t *testing.T) {
 		`{anyOf: [{properties: {a: {const: 1}}}, {properties: {a: {const: 2}}}]}`: `{"properties":{"a":{"anyOf":[{"const":1},{"const":2}]}},"type":"object"}`,
 		`{allOf: [{properties: {a: {}}}], not: {required: [b]}}`:                  `{"properties":{"a":{}},"type":"object"}`,
 	} {
-		if got, _ := json.Marshal(offerOf(t, "input: "+input).Listed.InputSchema); string(got) != want {
+		if got, _ := json.Marshal(prepare(t, "input: "+input).Listed.InputSchema); string(got) != want {
 			t.Errorf("%s is listed as %s, want %s", input, got, want)
 		}
 	}
-	o := offerOf(t, `input: {properties: {a: {}, b: {}}, oneOf: [{required: [a]}, {required: [b]}]}`)
+	o := prepare(t, `input: {properties: {a: {}, b: {}}, oneOf: [{required: [a]}, {required: [b]}]}`)
 	if _, _, err := o.Argument([]byte(`{"a": 1, "b": 2}`)); err == nil || !strings.Contains(o.Listed.Description, `{"oneOf":[`) {
 		t.Errorf("the rule must still hold, and the model must learn of it: %v, %q", err, o.Listed.Description)
 	}
@@ -172,11 +172,11 @@ func TestWarnings_nameToolsThatCanNeverWork(t *testing.T) {
 }
 
 func TestServed_reportsWhatItCannotOffer(t *testing.T) {
-	offers, errs := Tool{From: "p", Only: []string{"a/b", "odd", "gone"}, Prefix: "p_"}.Served([]json.RawMessage{
+	served, errs := Tool{From: "p", Only: []string{"a/b", "odd", "gone"}, Prefix: "p_"}.Served([]json.RawMessage{
 		[]byte(`{"name": "a/b"}`), []byte(`{"name": "odd", "inputSchema": {"type": "string"}}`), []byte(`{"name": "other"}`),
 	})
-	if len(offers) != 1 || offers[0].Listed.Name != "p_a_b" || offers[0].Endpoint != "a/b" || offers[0].Actor != "p" {
-		t.Errorf("got the offers %+v", offers)
+	if len(served) != 1 || served[0].Listed.Name != "p_a_b" || served[0].Endpoint != "a/b" || served[0].Actor != "p" {
+		t.Errorf("got the tools %+v", served)
 	}
 	if got := fmt.Sprint(errs); len(errs) != 2 || !strings.Contains(got, `"odd"`) || !strings.Contains(got, `no tool "gone"`) {
 		t.Errorf("got the errors %s", got)

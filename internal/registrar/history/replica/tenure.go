@@ -12,23 +12,23 @@ import (
 
 var errImported = errors.New("queued runs have arrived from another file, so the queue is read again")
 
-// A term implements [dispatch.Term]. It lies within one term of Raft.
-type term struct {
+// A tenure implements [dispatch.Tenure]. It lies within one Raft term.
+type tenure struct {
 	node *node
 	file *store.Store
-	life context.Context // Its cause says why the term is over.
+	life context.Context // Its cause says why the tenure is over.
 	end  context.CancelCauseFunc
 }
 
 // Lead implements [dispatch.Store].
-func (s *Store) Lead(ctx context.Context) (dispatch.Term, error) {
+func (s *Store) Lead(ctx context.Context) (dispatch.Tenure, error) {
 	for ctx.Err() == nil {
 		change := s.changed.next()
 		if n := s.member(); n != nil && n.state().leads() {
-			t := &term{node: n, file: s.file}
+			t := &tenure{node: n, file: s.file}
 			t.life, t.end = context.WithCancelCause(n.state().epoch)
-			n.do(func() { n.endTerm = t.end })
-			if t.failure(n.commit(ctx, t.life, new(store.Command))) == nil { // It follows all that an earlier term has proposed.
+			n.do(func() { n.endTenure = t.end })
+			if t.failure(n.commit(ctx, t.life, new(store.Command))) == nil { // It follows all that an earlier tenure has proposed.
 				return t, nil
 			}
 		}
@@ -43,31 +43,31 @@ func (s *Store) changesQueue(e *store.Entry) bool {
 	return e.Note != nil || e.IsUnbegun() || stored != nil && stored.IsWaiting()
 }
 
-// failure returns why the term is over, or nil. It ends the term unless err is nil.
-func (t *term) failure(err error) error {
+// failure returns why the tenure is over, or nil. It ends the tenure unless err is nil.
+func (t *tenure) failure(err error) error {
 	if err != nil {
 		t.end(err)
 	}
 	return context.Cause(t.life)
 }
 
-func (t *term) Open(ctx context.Context, yield func(*store.Entry)) error {
+func (t *tenure) Open(ctx context.Context, yield func(*store.Entry)) error {
 	return t.failure(t.file.Unsettled(ctx, t.node.file, yield))
 }
 
-func (t *term) Get(_ context.Context, ids []identity.UUID, whole bool) ([]*store.Entry, error) {
+func (t *tenure) Get(_ context.Context, ids []identity.UUID, whole bool) ([]*store.Entry, error) {
 	entries, err := t.file.Lookup(t.node.file, ids, whole)
 	return entries, t.failure(err)
 }
 
-func (t *term) Holders(_ context.Context, keys []journal.Hash) (holders []*journal.Claim, err error) {
+func (t *tenure) Holders(_ context.Context, keys []journal.Hash) (holders []*journal.Claim, err error) {
 	for _, key := range keys {
 		holders = append(holders, t.file.Holder(key)) // If the file fails meanwhile, so does the next commit.
 	}
 	return holders, t.failure(nil)
 }
 
-func (t *term) AdmitsKey(_ context.Context, owner string) error {
+func (t *tenure) AdmitsKey(_ context.Context, owner string) error {
 	err := t.file.AdmitsKey(owner)
 	if errors.Is(err, store.ErrNoRoomForKey) {
 		return err
@@ -75,13 +75,13 @@ func (t *term) AdmitsKey(_ context.Context, owner string) error {
 	return t.failure(err)
 }
 
-func (t *term) Commit(ctx context.Context, entries []*store.Entry) error {
+func (t *tenure) Commit(ctx context.Context, entries []*store.Entry) error {
 	if len(entries) == 0 {
 		return t.failure(t.node.commit(ctx, t.life, nil))
 	}
 	return t.failure(t.node.commit(ctx, t.life, &store.Command{Entries: entries}))
 }
 
-func (t *term) Done() <-chan struct{} { return t.life.Done() }
+func (t *tenure) Done() <-chan struct{} { return t.life.Done() }
 
-func (t *term) Close() { t.end(nil) }
+func (t *tenure) Close() { t.end(nil) }

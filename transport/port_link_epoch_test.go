@@ -6,26 +6,26 @@ import (
 	"time"
 )
 
-func TestLink_idleSessionEndsInSilence(t *testing.T) {
+func TestLink_idleEpochEndsInSilence(t *testing.T) {
 	w := newWorld(t, 1, time.Minute)
 	a, b := w.ends[0], w.ends[1]
 	w.run(100)
 	w.heal()
-	session := a.link(w).session
-	w.now = w.now.Add(sessionIdle)
-	w.offer(a, Data, 1)
+	epoch := a.link(w).epoch
+	w.now = w.now.Add(epochIdle)
+	w.trySend(a, Data, 1)
 	w.heal()
 	w.check()
-	if got := a.link(w).session; got <= session {
-		t.Errorf("session %d after a minute, %d before", got, session)
+	if got := a.link(w).epoch; got <= epoch {
+		t.Errorf("epoch %d after a minute, %d before", got, epoch)
 	}
 	w.now = w.now.Add(forgetAfter) // Now the receiver forgets, too.
 	b.sweep(w.now)
 	if len(b.peers) != 0 {
 		t.Error("a quiet peer was not forgotten")
 	}
-	w.offer(a, Data, 1)
-	w.offer(b, Data, 1)
+	w.trySend(a, Data, 1)
+	w.trySend(b, Data, 1)
 	w.heal()
 	w.check()
 }
@@ -35,7 +35,7 @@ func TestLink_idleSessionEndsInSilence(t *testing.T) {
 func TestLink_sweptPeersRepeatNothing_H19(t *testing.T) {
 	w := newWorld(t, 1, time.Hour)
 	a, b := w.ends[0], w.ends[1]
-	w.offer(a, Data, 1)
+	w.trySend(a, Data, 1)
 	for range 10 { // It arrives; its ack is still to come.
 		w.step()
 	}
@@ -53,20 +53,20 @@ func TestLink_sweptPeersRepeatNothing_H19(t *testing.T) {
 	w.check()
 }
 
-func TestLink_sessionLastsWhileBatchesAreInFlight(t *testing.T) {
+func TestLink_epochLastsWhileBatchesAreInFlight(t *testing.T) {
 	w := newWorld(t, 1, time.Hour)
 	a := w.ends[0]
-	w.offer(a, Data, 1)
+	w.trySend(a, Data, 1)
 	w.heal()
-	session := a.link(w).session
-	w.offer(a, Data, 1)
+	epoch := a.link(w).epoch
+	w.trySend(a, Data, 1)
 	w.cutFor(10)
-	w.now = w.now.Add(2 * sessionIdle)
-	w.offer(a, Data, 1)
+	w.now = w.now.Add(2 * epochIdle)
+	w.trySend(a, Data, 1)
 	w.heal()
 	w.check()
-	if got := a.link(w).session; got != session {
-		t.Errorf("session %d, want still %d", got, session)
+	if got := a.link(w).epoch; got != epoch {
+		t.Errorf("epoch %d, want still %d", got, epoch)
 	}
 }
 
@@ -74,7 +74,7 @@ func TestLink_refusedBatchIsTriedAgainSoon(t *testing.T) {
 	w := newWorld(t, 1, time.Hour)
 	a := w.ends[0]
 	w.refuse = 1
-	w.offer(a, Data, 1)
+	w.trySend(a, Data, 1)
 	w.step()
 	w.refuse = 0
 	w.wantArrived(a, int((downDelay + 5*time.Millisecond).Milliseconds()))
@@ -86,10 +86,10 @@ func TestLink_resendsAllWhenTheBusRecovers_H18(t *testing.T) {
 	w := newWorld(t, 1, time.Hour)
 	a := w.ends[0]
 	w.isCut = true
-	w.offer(a, Control, 1) // The bus accepts this frame, and loses it with its connection.
+	w.trySend(a, Control, 1) // The bus accepts this frame, and loses it with its connection.
 	w.step()
 	w.isCut, w.refuse = false, 1
-	w.offer(a, Data, 1)
+	w.trySend(a, Data, 1)
 	w.step()
 	w.refuse = 0
 	w.wantArrived(a, int((downDelay + 5*time.Millisecond).Milliseconds()))
@@ -100,13 +100,13 @@ func TestLink_resendsAllWhenTheBusRecovers_H18(t *testing.T) {
 func TestLink_ackMayOvertakePublish(t *testing.T) {
 	w := newWorld(t, 1, time.Hour)
 	a, b := w.ends[0], w.ends[1]
-	w.offer(a, Data, 100)
+	w.trySend(a, Data, 100)
 	msg, _ := a.take(w.now)
 	before := bytes.Clone(msg.data)
 	w.arrive(b, Data, msg.data)
-	h := header{sender: b.self, acks: [2]ack{Data: {a.link(w).session, 1, false}}}
+	h := header{sender: b.self, acks: [2]ack{Data: {a.link(w).epoch, 1, false}}}
 	w.arrive(a, Control, h.append(nil))
-	w.offer(a, Data, 200)
+	w.trySend(a, Data, 200)
 	if !bytes.Equal(msg.data, before) {
 		t.Error("a batch was overwritten while it was being published")
 	}
@@ -118,25 +118,25 @@ func TestLink_ackMayOvertakePublish(t *testing.T) {
 	}
 }
 
-func TestLink_lateSessionsAreDropped_H21(t *testing.T) {
+func TestLink_lateEpochsAreDropped_H21(t *testing.T) {
 	w := newWorld(t, 1, time.Hour)
 	a, b := w.ends[0], w.ends[1]
-	var late []byte // The second batch of the first session.
+	var late []byte // The second batch of the first epoch.
 	for range 2 {
-		w.offer(a, Data, 1)
+		w.trySend(a, Data, 1)
 		msg, _ := a.take(w.now)
 		late = bytes.Clone(msg.data)
 		a.published(w.now, msg, nil)
 	}
 	a.forget(a.link(w))
-	w.offer(a, Data, 1) // The first of the second.
+	w.trySend(a, Data, 1) // The first of the second.
 	w.heal()
 	if b.reported != 1 || b.received[Data] != 3 {
 		t.Fatalf("%d losses, %d received", b.reported, b.received[Data])
 	}
 	w.arrive(b, Data, late)
 	if b.stats.Duplicates != 1 || b.reported != 1 || b.received[Data] != 3 {
-		t.Errorf("a batch of a session that is over was not dropped: %+v", b.stats)
+		t.Errorf("a batch of an epoch that is over was not dropped: %+v", b.stats)
 	}
 }
 
@@ -148,15 +148,15 @@ func TestLink_mutualForgetTerminates(t *testing.T) {
 	}
 	w.heal()
 	for _, e := range w.ends {
-		if e.reported != 1 || e.gaveUp != 0 || e.sessions != 2 {
-			t.Errorf("%d losses reported, %d given up, %d sessions; want 1, 0, 2", e.reported, e.gaveUp, e.sessions)
+		if e.reported != 1 || e.gaveUp != 0 || e.epochs != 2 {
+			t.Errorf("%d losses reported, %d given up, %d epochs; want 1, 0, 2", e.reported, e.gaveUp, e.epochs)
 		}
 	}
-	w.now = w.now.Add(sessionIdle)
-	w.offer(w.ends[0], Data, 1)
+	w.now = w.now.Add(epochIdle)
+	w.trySend(w.ends[0], Data, 1)
 	w.heal()
-	if w.ends[1].reported != 1 || w.ends[0].sessions != 3 {
-		t.Error("a loss was reported twice, in a new session")
+	if w.ends[1].reported != 1 || w.ends[0].epochs != 3 {
+		t.Error("a loss was reported twice, in a new epoch")
 	}
 	w.checkTables()
 }
@@ -164,7 +164,7 @@ func TestLink_mutualForgetTerminates(t *testing.T) {
 func TestLink_unreachablePeerLearnsOfTheLossLater(t *testing.T) {
 	w := newWorld(t, 1, time.Second)
 	a, b := w.ends[0], w.ends[1]
-	w.offer(a, Data, 1)
+	w.trySend(a, Data, 1)
 	w.cutFor(5000)
 	if a.gaveUp != 1 || a.stats.FramesLost != 1 {
 		t.Errorf("given up %d times, %d frames lost, want 1 and 1", a.gaveUp, a.stats.FramesLost)
@@ -172,7 +172,7 @@ func TestLink_unreachablePeerLearnsOfTheLossLater(t *testing.T) {
 	if len(a.timers) != 0 || !a.wakeAt.IsZero() {
 		t.Error("still sending to a peer that does not answer")
 	}
-	w.offer(a, Data, 1)
+	w.trySend(a, Data, 1)
 	w.heal()
 	if b.reported != 1 || b.received[Data] != 2 {
 		t.Errorf("%d losses reported, frame %d received, want 1 and 2", b.reported, b.received[Data])
@@ -181,7 +181,7 @@ func TestLink_unreachablePeerLearnsOfTheLossLater(t *testing.T) {
 
 func TestLink_survivesAPauseOfItsOwnProcess(t *testing.T) {
 	w := newWorld(t, 1, time.Second)
-	w.offer(w.ends[0], Data, 1)
+	w.trySend(w.ends[0], Data, 1)
 	w.step()
 	w.now = w.now.Add(time.Hour) // The ack is waiting in the socket.
 	w.step()
@@ -194,7 +194,7 @@ func TestLink_slowIsNotLost(t *testing.T) {
 	a, b := w.ends[0], w.ends[1]
 	w.widen(a)
 	for range 10 {
-		w.offer(a, Data, batchSize)
+		w.trySend(a, Data, batchSize)
 	}
 	var late []outMsg
 	for msg, ok := a.take(w.now); ok; msg, ok = a.take(w.now) {
@@ -215,7 +215,7 @@ func TestLink_slowIsNotLost(t *testing.T) {
 func TestLink_dueAckDoesNotSpin(t *testing.T) {
 	w := newWorld(t, 1, time.Hour)
 	a, b := w.ends[0], w.ends[1]
-	w.offer(a, Data, 1)
+	w.trySend(a, Data, 1)
 	w.step()
 	b.isDown, b.downUntil = true, w.now.Add(time.Second)
 	w.now = w.now.Add(2 * ackDelay)

@@ -18,22 +18,22 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-func lead(t *testing.T, s *Store) *term {
+func lead(t *testing.T, s *Store) *tenure {
 	t.Helper()
 	ctx, stop := context.WithTimeout(t.Context(), testkit.Timeout)
 	defer stop()
 	taken, err := s.Lead(ctx)
 	check(t, err)
 	t.Cleanup(taken.Close)
-	return taken.(*term)
+	return taken.(*tenure)
 }
 
-// opened returns how many entries a new term opens, and how many of them are on hold.
+// opened returns how many entries a new tenure opens, and how many of them are on hold.
 func opened(t *testing.T, s *Store) (all, held int) {
 	t.Helper()
-	term := lead(t, s)
-	defer term.Close()
-	check(t, term.Open(t.Context(), func(e *store.Entry) {
+	tenure := lead(t, s)
+	defer tenure.Close()
+	check(t, tenure.Open(t.Context(), func(e *store.Entry) {
 		all++
 		if e.Restored {
 			held++
@@ -42,14 +42,14 @@ func opened(t *testing.T, s *Store) (all, held int) {
 	return all, held
 }
 
-// freeze stops the renewals of a term without ending it.
-func freeze(t *term) {
+// freeze stops the renewals of a tenure without ending it.
+func freeze(t *tenure) {
 	t.end(nil)
 	t.renewing.Wait()
 	t.life, t.end = context.WithCancelCause(context.Background())
 }
 
-func TestCommit_P5_writesNothingAfterALaterTerm(t *testing.T) {
+func TestCommit_P5_writesNothingAfterALaterTenure(t *testing.T) {
 	t.Parallel()
 	url := pgtest.URL(t)
 	s := open(t, url, Config{})
@@ -62,7 +62,7 @@ func TestCommit_P5_writesNothingAfterALaterTerm(t *testing.T) {
 		if err := old.Commit(t.Context(), entries); !errors.Is(err, errDeposed) {
 			t.Errorf("the commit of %d entries gives %v", len(entries), err)
 		}
-		testkit.Receive(t, "the end of the term", old.Done())
+		testkit.Receive(t, "the end of the tenure", old.Done())
 		next.Close()
 	}
 	if got := pgtest.Exec(t, url, `SELECT count(*) FROM tandem_entries`); got != "0" {
@@ -86,11 +86,11 @@ func TestLead_P5_waitsForACommitThatIsUnderWay(t *testing.T) {
 	})
 	all, _ := opened(t, s)
 	if err := testkit.Receive(t, "the commit", committed); err != nil || all != 1 {
-		t.Errorf("the next term has %d runs, and the commit gives %v", all, err)
+		t.Errorf("the next tenure has %d runs, and the commit gives %v", all, err)
 	}
 }
 
-func TestTake_needsATermThatIsOverOrCutOff(t *testing.T) {
+func TestTake_needsATenureThatIsOverOrCutOff(t *testing.T) {
 	t.Parallel()
 	url, holder := pgtest.URL(t), identity.New()
 	freeze(lead(t, open(t, url, Config{ID: holder})))
@@ -99,12 +99,12 @@ func TestTake_needsATermThatIsOverOrCutOff(t *testing.T) {
 		others []identity.UUID
 		takes  bool
 	}{{nil, false}, {[]identity.UUID{holder, identity.New()}, false}, {[]identity.UUID{identity.New()}, true}} {
-		rival := &term{store: open(t, url, Config{Others: func() []identity.UUID { return c.others }}), id: identity.New()}
+		rival := &tenure{store: open(t, url, Config{Others: func() []identity.UUID { return c.others }}), id: identity.New()}
 		var err error
 		rival.lease.conn, err = pgx.Connect(t.Context(), url)
 		check(t, err)
 		if takes, err := rival.take(t.Context()); err != nil || takes != c.takes {
-			t.Errorf("a registrar that sees %v takes the term: %v, error %v", c.others, takes, err)
+			t.Errorf("a registrar that sees %v takes the tenure: %v, error %v", c.others, takes, err)
 		}
 		rival.hangUp()
 	}
@@ -126,7 +126,7 @@ func TestStatus_namesADispatcherOfAnotherCluster(t *testing.T) {
 	}
 }
 
-func TestLead_saysWhyItGetsNoTerm(t *testing.T) {
+func TestLead_saysWhyItGetsNoTenure(t *testing.T) {
 	t.Parallel()
 	url := pgtest.URL(t)
 	s := open(t, url, Config{})
@@ -141,7 +141,7 @@ func TestLead_saysWhyItGetsNoTerm(t *testing.T) {
 	awaitProblem(t, s, "<nil>")
 }
 
-func TestLongLead_P5_endsASessionThatHoldsTheLock(t *testing.T) {
+func TestLongLead_P5_endsAConnectionThatHoldsTheLock(t *testing.T) {
 	testkit.Long(t)
 	t.Parallel()
 	url := pgtest.URL(t)
@@ -160,7 +160,7 @@ func TestLongLead_takesOverFromARegistrarThatIsCutOff(t *testing.T) {
 	url := pgtest.URL(t)
 	far, proxy := pgtest.Proxy(t, url)
 	cut, run := open(t, far, Config{Timeout: 2 * time.Second}), waiting()
-	var old *term
+	var old *tenure
 	testkit.Retry(t, func() error {
 		old = lead(t, cut)
 		return old.Commit(t.Context(), []*store.Entry{run})
@@ -168,10 +168,10 @@ func TestLongLead_takesOverFromARegistrarThatIsCutOff(t *testing.T) {
 	proxy.Stall()
 	since := time.Now()
 	if all, _ := opened(t, open(t, url, Config{})); all != 1 {
-		t.Errorf("the next term has %d runs, want 1", all)
+		t.Errorf("the next tenure has %d runs, want 1", all)
 	}
-	t.Logf("the next term has begun after %v", time.Since(since))
-	testkit.Receive(t, "the end of the first term", old.Done())
+	t.Logf("the next tenure has begun after %v", time.Since(since))
+	testkit.Receive(t, "the end of the first tenure", old.Done())
 	awaitProblem(t, cut, "does not answer in time")
 	proxy.Cut()
 	awaitProblem(t, cut, "<nil>")
@@ -186,7 +186,7 @@ func TestLongStore_P3_outlastsACrashOfTheDatabase(t *testing.T) {
 	old := lead(t, s)
 	check(t, old.Commit(t.Context(), []*store.Entry{waiting()}))
 	server.Crash()
-	testkit.Receive(t, "the end of the term", old.Done())
+	testkit.Receive(t, "the end of the tenure", old.Done())
 	late, meanwhile := start(t, url, Config{}), run("alice", journal.RunRunning)
 	if late.Write(t.Context(), []*store.Entry{meanwhile}) == nil {
 		t.Error("a write is confirmed without a database")

@@ -4,19 +4,19 @@ import "testing"
 
 func TestFate_N3(t *testing.T) {
 	t.Parallel()
-	local := func(m machine) place { return place{Machine: m, File: "f", IsLocal: true, HasLocks: true} }
-	shared := func(m machine) place { return place{Machine: m, File: "f", HasLocks: true} }
+	local := func(m machine) provenance { return provenance{Machine: m, File: "f", IsLocal: true, HasLocks: true} }
+	shared := func(m machine) provenance { return provenance{Machine: m, File: "f", HasLocks: true} }
 	x, y := []string{"x"}, []string{"y"}
 	was := machine{Boot: "1", ID: "i", Name: "n", Board: "b", Cards: x, Disks: x}
 	for name, tc := range map[string]struct {
-		now  place
+		now  provenance
 		want Fate
 	}{
 		"a restart":                     {local(was), Crashed},
 		"a new container":               {local(machine{Boot: "1", ID: "other"}), Crashed},
-		"a copy":                        {place{Machine: was, File: "g", HasLocks: true}, Unknown},
-		"a mounted snapshot":            {place{Machine: was, File: "f", Device: 2, HasLocks: true}, Unknown},
-		"no locks":                      {place{Machine: was, File: "f"}, Unknown},
+		"a copy":                        {provenance{Machine: was, File: "g", HasLocks: true}, Unknown},
+		"a mounted snapshot":            {provenance{Machine: was, File: "f", Device: 2, HasLocks: true}, Unknown},
+		"no locks":                      {provenance{Machine: was, File: "f"}, Unknown},
 		"no id of the boot":             {local(machine{ID: "i", Name: "n"}), Unknown},
 		"a reboot":                      {local(machine{Boot: "2", ID: "i", Name: "n"}), Rebooted},
 		"a reboot with a new name":      {local(machine{Boot: "2", Name: "other", Cards: x}), Rebooted},

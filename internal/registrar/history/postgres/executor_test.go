@@ -16,7 +16,7 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-func TestLongSession_P10LeavesNothingAtAPooler(t *testing.T) {
+func TestLongExecutor_P10LeavesNothingAtAPooler(t *testing.T) {
 	testkit.Long(t)
 	t.Parallel()
 	server := pgtest.Start(t, "")
@@ -42,17 +42,17 @@ func TestLongSession_P10LeavesNothingAtAPooler(t *testing.T) {
 		}
 	}
 	freeze(lead(t, first))
-	if got := pgtest.Exec(t, url, `UPDATE tandem_term SET renewed = 'infinity' RETURNING pid IS NULL AND `+termIsHeld); got != "t" {
-		t.Error("the term depends on a process of the server")
+	if got := pgtest.Exec(t, url, `UPDATE tandem_term SET renewed = 'infinity' RETURNING pid IS NULL AND `+tenureIsHeld); got != "t" {
+		t.Error("the tenure depends on a process of the server")
 	}
 }
 
-func TestSession_P10SetsOnlyItsTransaction(t *testing.T) {
+func TestExecutor_P10SetsOnlyItsTransaction(t *testing.T) {
 	t.Parallel()
 	a := address(t, pgtest.URL(t)+"%20-cdefault_transaction_isolation%3Dserializable")
 	const sql = `SELECT concat_ws(' ', current_setting('transaction_isolation'), current_setting('enable_seqscan'), EXISTS (TABLE pg_prepared_statements))`
 	var during, after string
-	check(t, a.visit(t.Context(), testkit.Timeout, func(db session) error {
+	check(t, a.visit(t.Context(), testkit.Timeout, func(db executor) error {
 		return errors.Join(db.Query(t.Context(), sql).Scan(&during), db.conn.QueryRow(t.Context(), sql).Scan(&after))
 	}))
 	if during != "read committed off t" || after != "serializable on t" {

@@ -64,19 +64,19 @@ func appendText(texts []string, path string) []string {
 
 // locate returns what the file system says about an open file in dir. The directory tells a hard link from its original,
 // and the time of birth tells two files apart that have had the same inode.
-func locate(disk *os.File, dir string) place {
+func locate(disk *os.File, dir string) provenance {
 	fd := int(disk.Fd())
 	var file, parent unix.Stat_t
 	var system unix.Statfs_t
 	if unix.Fstat(fd, &file) != nil || unix.Stat(dir, &parent) != nil || unix.Fstatfs(fd, &system) != nil {
-		return place{}
+		return provenance{}
 	}
 	if os.Geteuid() == 0 && file.Uid != 0 { // Root must not kill processes on the word of another user.
-		return place{}
+		return provenance{}
 	}
 	var more unix.Statx_t
 	_ = unix.Statx(fd, "", unix.AT_EMPTY_PATH, unix.STATX_BTIME, &more) // The time stays zero.
-	p := place{
+	p := provenance{
 		File:    fmt.Sprint(parent.Ino, file.Ino, more.Btime.Sec, more.Btime.Nsec),
 		IsLocal: slices.Contains(localSystems, uint32(system.Type)),
 	}

@@ -13,8 +13,8 @@ import (
 	"github.com/tandem-actors/tandem/worker"
 )
 
-// Terms say how a pool ends the runs of an endpoint, and what its function declares for them.
-type Terms struct {
+// A RunPolicy says how a pool ends the runs of an endpoint, and what its function declares for them.
+type RunPolicy struct {
 	IsEnforced bool          // A shim enforces [Deadlines], so they also hold while this process is frozen.
 	Grace      time.Duration // How long a canceled job may take to end.
 	LostAfter  time.Duration // That of the function, or else of the pool. Zero is unset, and negative is never.
@@ -25,23 +25,23 @@ type Terms struct {
 	RetryDelay, Timeout time.Duration
 }
 
-// Terms returns the terms of an endpoint under the current settings.
-func (p *Pool) Terms(endpoint string) Terms {
+// RunPolicy returns the policy of an endpoint under the current settings.
+func (p *Pool) RunPolicy(endpoint string) RunPolicy {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	cfg := p.config()
-	t := cfg.terms[endpoint]
-	t.IsEnforced, t.Grace = process.EnforcesDeadlines, cfg.cancelGrace()
-	t.LostAfter = cmp.Or(t.LostAfter, time.Duration(cfg.LostAfter))
-	return t
+	policy := cfg.runPolicies[endpoint]
+	policy.IsEnforced, policy.Grace = process.EnforcesDeadlines, cfg.cancelGrace()
+	policy.LostAfter = cmp.Or(policy.LostAfter, time.Duration(cfg.LostAfter))
+	return policy
 }
 
 // Schedules returns the schedules that the workers declare. The caller must not change them.
 func (p *Pool) Schedules() []worker.Schedule { return p.config().schedules }
 
-// declaredTerms returns the terms in a hello, by endpoint.
-func declaredTerms(hello *worker.Frame) (all map[string]Terms, err error) {
-	all = make(map[string]Terms)
+// declaredPolicies returns the policies in a hello, by endpoint.
+func declaredPolicies(hello *worker.Frame) (all map[string]RunPolicy, err error) {
+	all = make(map[string]RunPolicy)
 	for name, defaults := range hello.Defaults {
 		if err = checkDeclared(hello, "defaults", name); err != nil {
 			return nil, err
@@ -54,11 +54,11 @@ func declaredTerms(hello *worker.Frame) (all map[string]Terms, err error) {
 		if err = checkDeclared(hello, "lost_after", name); err != nil {
 			return nil, err
 		}
-		t := all[name]
-		if t.LostAfter, err = jobs.ParseLostAfter(lease); err != nil {
+		policy := all[name]
+		if policy.LostAfter, err = jobs.ParseLostAfter(lease); err != nil {
 			return nil, fmt.Errorf("its endpoint %q has the lost_after %.100q: %w", name, lease, err)
 		}
-		all[name] = t
+		all[name] = policy
 	}
 	return all, nil
 }
@@ -71,27 +71,27 @@ func checkDeclared(hello *worker.Frame, what, endpoint string) error {
 	return nil
 }
 
-func parseDefaults(d worker.Defaults) (t Terms, err error) {
-	t.Retries = d.Retries
+func parseDefaults(d worker.Defaults) (policy RunPolicy, err error) {
+	policy.Retries = d.Retries
 	if err = jobs.CheckRetries(d.Retries); err != nil {
-		return t, fmt.Errorf("retries %d: %w", d.Retries, err)
+		return policy, fmt.Errorf("retries %d: %w", d.Retries, err)
 	}
 	if d.RetryOn != "" {
-		if t.RetryOn, err = jobs.ParseRetryOn(d.RetryOn); err != nil {
-			return t, fmt.Errorf("retry_on %.100q: %w", d.RetryOn, err)
+		if policy.RetryOn, err = jobs.ParseRetryOn(d.RetryOn); err != nil {
+			return policy, fmt.Errorf("retry_on %.100q: %w", d.RetryOn, err)
 		}
 	}
 	if d.RetryDelay != "" {
-		if t.RetryDelay, err = jobs.ParseRetryDelay(d.RetryDelay); err != nil {
-			return t, fmt.Errorf("retry_delay %.100q: %w", d.RetryDelay, err)
+		if policy.RetryDelay, err = jobs.ParseRetryDelay(d.RetryDelay); err != nil {
+			return policy, fmt.Errorf("retry_delay %.100q: %w", d.RetryDelay, err)
 		}
 	}
 	if d.Timeout != "" {
-		if t.Timeout, err = duration.Parse(d.Timeout); err != nil || t.Timeout <= 0 {
-			return t, fmt.Errorf("timeout %.100q: want a duration above 0s, such as 10m", d.Timeout)
+		if policy.Timeout, err = duration.Parse(d.Timeout); err != nil || policy.Timeout <= 0 {
+			return policy, fmt.Errorf("timeout %.100q: want a duration above 0s, such as 10m", d.Timeout)
 		}
 	}
-	return t, nil
+	return policy, nil
 }
 
 // Limit (pools): Schedules that a worker declares: {}. With more, the pool does not start.

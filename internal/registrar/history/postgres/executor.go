@@ -33,7 +33,7 @@ SELECT set_config('lock_timeout', '1s', true), set_config('statement_timeout', '
 const (
 	// planOnce is for statements that find rows only by their ids.
 	planOnce = `, set_config('plan_cache_mode', 'force_generic_plan', true)`
-	// noDisk is for changes that need not last before the next commit of a term, which also writes them.
+	// noDisk is for changes that need not last before the next commit of a tenure, which also writes them.
 	noDisk = `, set_config('synchronous_commit', 'off', true)`
 )
 
@@ -50,73 +50,73 @@ const (
 	maxPrepared = 256        // Further statements are planned each time.
 )
 
-// The names under which sessions appear in pg_stat_activity.
+// The names under which connections appear in pg_stat_activity.
 const (
 	registrarName = "tandem registrar"
 	commandName   = "tandem command"
 )
 
-// A session runs statements on a connection, or on any of a pool. Behind a pooler, each transaction may reach another
-// process of the server. So each brings its own settings, and leaves nothing there (P10).
-type session struct {
+// An executor runs statements on a connection, or on any connection of a pool. Behind a pooler, each transaction may
+// reach another process of the server. So each brings its own settings, and leaves nothing there (P10).
+type executor struct {
 	conn *pgx.Conn
 	pool *pgxpool.Pool
 	more string // Further settings.
 }
 
-// with returns s with further settings.
-func (s session) with(more string) session {
-	s.more += more
-	return s
+// with returns e with further settings.
+func (e executor) with(more string) executor {
+	e.more += more
+	return e
 }
 
-// use calls f with a session that has one connection.
-func (s session) use(ctx context.Context, f func(session) error) error {
-	if s.conn != nil {
-		return f(s)
+// use calls f with an executor that has one connection.
+func (e executor) use(ctx context.Context, f func(executor) error) error {
+	if e.conn != nil {
+		return f(e)
 	}
-	return s.pool.AcquireFunc(ctx, func(c *pgxpool.Conn) error { return f(session{conn: c.Conn(), more: s.more}) })
+	return e.pool.AcquireFunc(ctx, func(c *pgxpool.Conn) error { return f(executor{conn: c.Conn(), more: e.more}) })
 }
 
-// transact calls f with a session that is one transaction.
-func (s session) transact(ctx context.Context, f func(session) error) error {
-	return s.use(ctx, func(s session) error {
-		return pgx.BeginTxFunc(ctx, s.conn, pgx.TxOptions{IsoLevel: pgx.ReadCommitted}, func(pgx.Tx) error { return f(s) })
+// transact calls f with an executor for one transaction.
+func (e executor) transact(ctx context.Context, f func(executor) error) error {
+	return e.use(ctx, func(e executor) error {
+		return pgx.BeginTxFunc(ctx, e.conn, pgx.TxOptions{IsoLevel: pgx.ReadCommitted}, func(pgx.Tx) error { return f(e) })
 	})
 }
 
 // send runs the statements that add queues, as one message and one transaction.
-func (s session) send(ctx context.Context, add func(*pgx.Batch)) error {
+func (e executor) send(ctx context.Context, add func(*pgx.Batch)) error {
 	var b pgx.Batch
 	b.Queue(`SET transaction_isolation = 'read committed'`) // It ends with the transaction.
-	b.Queue(settings + s.more)
+	b.Queue(settings + e.more)
 	add(&b)
-	return s.use(ctx, func(s session) error {
-		prepared, isDirect := s.conn.PgConn().CustomData()[preparedKey].(map[string]bool)
+	return e.use(ctx, func(e executor) error {
+		prepared, isDirect := e.conn.PgConn().CustomData()[preparedKey].(map[string]bool)
 		for _, q := range b.QueuedQueries {
 			if isDirect && !prepared[q.SQL] && len(prepared) < maxPrepared {
-				if _, err := s.conn.Prepare(ctx, q.SQL, q.SQL); err != nil {
+				if _, err := e.conn.Prepare(ctx, q.SQL, q.SQL); err != nil {
 					return err
 				}
 				prepared[q.SQL] = true
 			}
 		}
-		return s.conn.SendBatch(ctx, &b).Close()
+		return e.conn.SendBatch(ctx, &b).Close()
 	})
 }
 
 // Exec runs a statement.
-func (s session) Exec(ctx context.Context, sql string, args ...any) (tag pgconn.CommandTag, err error) {
-	err = s.send(ctx, func(b *pgx.Batch) {
+func (e executor) Exec(ctx context.Context, sql string, args ...any) (tag pgconn.CommandTag, err error) {
+	err = e.send(ctx, func(b *pgx.Batch) {
 		b.Queue(sql, args...).Exec(func(t pgconn.CommandTag) error { tag = t; return nil })
 	})
 	return tag, err
 }
 
 // Query returns a query, which runs when it is read.
-func (s session) Query(ctx context.Context, sql string, args ...any) pending {
+func (e executor) Query(ctx context.Context, sql string, args ...any) pending {
 	return func(read func(pgx.Rows) error) error {
-		return s.send(ctx, func(b *pgx.Batch) { b.Queue(sql, args...).Query(read) })
+		return e.send(ctx, func(b *pgx.Batch) { b.Queue(sql, args...).Query(read) })
 	}
 }
 
@@ -186,7 +186,7 @@ func (c *boundConn) Close() error {
 	return c.Conn.Close()
 }
 
-// newPool returns a pool of at most size sessions. It connects when they are needed.
+// newPool returns a pool of at most size connections. It connects when they are needed.
 func newPool(config func() *pgx.ConnConfig, size int32) (*pgxpool.Pool, error) {
 	pool, err := pgxpool.ParseConfig("") // Only this makes a usable configuration.
 	if err != nil {
@@ -201,7 +201,7 @@ func newPool(config func() *pgx.ConnConfig, size int32) (*pgxpool.Pool, error) {
 	return pgxpool.NewWithConfig(context.Background(), pool)
 }
 
-// hangUp ends a session.
+// hangUp ends a connection.
 func hangUp(conn *pgx.Conn) {
 	ctx, stop := context.WithTimeout(context.Background(), time.Second)
 	defer stop()
@@ -226,8 +226,8 @@ func codeOf(err error) string {
 	return ""
 }
 
-// endFrozen ends the sessions of registrars that have locked rows of these tables, and then fallen silent. That happens
-// if the network fails in the middle of a message.
+// endFrozen ends the PostgreSQL sessions of registrars that have locked rows of these tables, and then fallen silent.
+// That happens if the network fails in the middle of a message.
 const endFrozen = `
 SELECT pg_terminate_backend(pid) FROM pg_stat_activity
 WHERE application_name = '` + registrarName + `' AND usename = session_user AND datname = current_database()
@@ -235,13 +235,13 @@ WHERE application_name = '` + registrarName + `' AND usename = session_user AND 
 	AND pid IN (SELECT pid FROM pg_locks WHERE relation IN ('tandem_entries'::regclass, 'tandem_term'::regclass, 'tandem_meta'::regclass))`
 
 // despiteLocks repeats a statement while it times out on locks, until ctx is done (P5).
-func despiteLocks(ctx context.Context, db session, statement func() error) error {
+func despiteLocks(ctx context.Context, db executor, statement func() error) error {
 	for {
 		err := statement()
 		if code := codeOf(err); code != codeLockTimedOut && code != codeDeadlock {
 			return err
 		}
-		// Without the privilege for that, the session ends when its connection does.
+		// Without the privilege for that, the PostgreSQL session ends when its connection does.
 		if _, failure := db.Exec(ctx, endFrozen); failure != nil && codeOf(failure) != codeNoPrivilege {
 			return err
 		}
@@ -250,7 +250,7 @@ func despiteLocks(ctx context.Context, db session, statement func() error) error
 
 // awaitStandbys returns once the synchronous standbys have all that is committed. A commit whose wait for them was
 // canceled is visible, though a failover loses it. Only a statement that writes waits for them.
-func awaitStandbys(ctx context.Context, db session) error {
+func awaitStandbys(ctx context.Context, db executor) error {
 	return despiteLocks(ctx, db, func() error {
 		_, err := db.Exec(ctx, `UPDATE tandem_meta SET version = version`)
 		return err

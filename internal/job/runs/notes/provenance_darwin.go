@@ -14,14 +14,14 @@ func thisMachine() (m machine) {
 }
 
 // locate returns what the file system says about an open file in dir.
-func locate(disk *os.File, dir string) place {
+func locate(disk *os.File, dir string) provenance {
 	fd := int(disk.Fd())
 	var file, parent unix.Stat_t
 	var system unix.Statfs_t
 	if unix.Fstat(fd, &file) != nil || unix.Stat(dir, &parent) != nil || unix.Fstatfs(fd, &system) != nil {
-		return place{}
+		return provenance{}
 	}
-	return place{
+	return provenance{
 		File:    fmt.Sprint(parent.Ino, file.Ino, file.Btim.Sec, file.Btim.Nsec),
 		Device:  uint64(file.Dev),
 		IsLocal: system.Flags&unix.MNT_LOCAL != 0,
