@@ -1,0 +1,44 @@
+package postgres
+
+import (
+	"strings"
+	"testing"
+	"unicode/utf8"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/registrar/history/store"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+func FuzzRow_canBeWrittenAgain(f *testing.F) {
+	record := &journal.RunRecord{Run: journal.Run{ID: identity.UUID{1}, By: "alice/a", Label: "\x00\xff"}, Args: []byte("1")}
+	for _, e := range []*store.Entry{
+		{Record: record},
+		{Event: &journal.Event{Seq: 1, Reason: "why"}},
+		{Claim: &journal.Claim{Key: journal.Hash{1}}},
+		{Cancel: &journal.KeptCancel{Owner: "alice"}},
+		{Note: &store.Note{Kind: store.NotePart, Data: []byte("part")}},
+		store.CallEntry(record),
+	} {
+		f.Add(encode(e))
+	}
+	f.Fuzz(func(t *testing.T, first, second []byte) {
+		s := stored{head: first, hasBody: len(second) > 0}
+		if s.hasBody {
+			s.body = second
+		}
+		e, err := s.entry()
+		if err != nil {
+			return
+		}
+		for i, v := range (row{Entry: e}).values() {
+			if got, ok := v.(string); ok && (!utf8.ValidString(got) || strings.Contains(got, "\x00")) {
+				t.Errorf("PostgreSQL refuses %q for the column %s", got, columns[i].name)
+			}
+		}
+		s.head, s.body = encode(e)
+		if _, err := s.entry(); err != nil {
+			t.Error(err)
+		}
+	})
+}
