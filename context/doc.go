@@ -39,7 +39,22 @@
 //
 // An Error is a control message and overtakes data, since a failure must interrupt at once. A
 // Return is data, since a result comes after the values before it. A control message and a data
-// message may therefore arrive in either order, which is why R5 counts.
+// message may therefore arrive in either order, which is why R5 counts. The other control messages
+// of a context are Open, Call, Cancel, Ack and Grant.
+//
+// # Where to look
+//
+// state.go says who may send what, and when. machine.go says what a message does; its method interrupt decides R7.
+// outcome.go says what an end sends, and what the caller gets. link.go decides when a peer is lost. A search for the
+// number of a rule finds its tests.
+//
+// A new kind of message takes these steps:
+//
+//  1. Add it to the end of the list in message.go, to state.go and machine.go, and its fields to wire.go.
+//  2. Run "go test ./context -rewrite", which updates the documents and names what is missing.
+//  3. Send and receive it in cluster/internal/driver/messages.go.
+//  4. Raise currentVersions in transport/port_version.go. Send the message only from the next release on, because
+//     older nodes cannot read it.
 //
 // [STATES.md] draws the tables. The tests of a rule name the scenarios that it serves.
 //

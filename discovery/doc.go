@@ -6,7 +6,7 @@
 // processes keep replicas of what all clients have registered. Each node is the source of truth for
 // its own actors: if all registrars restart, the nodes send them everything again.
 //
-// # Terms
+// # Words
 //
 //   - An instance is one start of a node, from the start of its process to the end.
 //   - The log of an instance lists its registrations and deregistrations. A registrar's copy is a replica.
@@ -93,6 +93,22 @@
 //  20. Absence. When an actor goes with its node, registrars expect its name back for a minute.
 //     They do not if it has ended otherwise. Lookups fail all the same; only [Client.Expects] tells the difference.
 //
+// # How a death is noticed
+//
+// A killed process closes its sockets, but a frozen or cut-off one does not, so no single signal is enough. A dead
+// process is evicted after about a second, and a node that is cut off after up to 10 seconds. Each of these signals
+// only starts a probe:
+//
+//	the broker reports a closed connection    at once           registrar_probe.go
+//	three heartbeats are missing              after 1.5 s       core_liveness.go
+//	a node has lost a link or failed a probe  at once           client_find.go, core_handle.go
+//	the ring loses a member                   within seconds    registrar_ring.go
+//	a newer instance has the node's name      at the next tick  core_registry.go
+//
+// A probe takes up to 600 ms, and fails at once if it finds no subscriber. Brokers and the ring have 300 ms to answer.
+// A node that has reported a peer prefers other actors for 5 s. Nodes end their contexts with a lost peer by
+// themselves, and wait for no eviction; see package transport.
+//
 // # Two gossip groups
 //
 // Registrars gossip heads and tombstones in a small group of their own. A second
@@ -131,5 +147,6 @@
 //
 // To add a kind of message, add a constant to wire_message.go and validate its fields in message.check. Then handle it
 // in core_handle.go for registrars, or in Client.serve for nodes. The linter lists every switch that lacks it. Older
-// releases ignore unknown kinds and fields, so the version does not change.
+// releases ignore unknown kinds and fields, so the version does not change. A node may send a new kind one release
+// after registrars can read it.
 package discovery

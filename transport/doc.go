@@ -16,13 +16,13 @@
 // overtakes any amount of data. There is no order between the two classes. Small frames that wait
 // at the same time share one message, a batch (port_batch.go has the format).
 //
-// The sender numbers its batches within a session and keeps them until the peer has acknowledged
+// The sender numbers its batches within an epoch and keeps them until the peer has acknowledged
 // them. Acknowledgments travel with batches of the other direction when there are any. Batches are
 // resent after a gap, a timeout or a reconnect. The receiver drops duplicates.
 //
 // A link ends when one side gives up on the other: it calls [Port.Forget], or the peer acknowledges
-// nothing for [PortConfig.Grace]. The next session is then marked dirty, and the peer's
-// [Receiver.Lost] is called before it receives anything of that session. Frames that the peer sent
+// nothing for [PortConfig.Grace]. The next epoch is then marked dirty, and the peer's
+// [Receiver.Lost] is called before it receives anything of that epoch. Frames that the peer sent
 // before it learned of the loss are lost as well. So a caller may get an error for work that was
 // done, but never waits for an answer that cannot come.
 //
@@ -32,8 +32,8 @@
 // that exchange heartbeats, because the connection tells each of the other's death.
 //
 // The connection carries the same batches as the bus, so a link can switch between the two at any time. The node with
-// the lower uuid offers its address and a secret ticket over the bus. If the other node cannot connect,
-// it makes an offer in return. Both then prove that they have the ticket and, if the cluster uses keys,
+// the lower uuid sends a proposal over the bus, with its address and a secret ticket. If the other node cannot connect,
+// it makes a proposal in return. Both then prove that they have the ticket and, if the cluster uses keys,
 // their own key and the cluster's. The connection uses TLS, except on loopback in a cluster without keys.
 // A machine that reaches a server only at the port of its API connects to that server's node through a tunnel.
 //
@@ -55,6 +55,8 @@
 // slowly, the timeouts of a link (port_slack.go) and of a connection to a broker (nats_watch.go) are longer.
 // [PortConfig.Grace] stays the same, so it bounds how long a silent peer goes unnoticed.
 //
+// Data beyond the window waits at its sender. In a broker, it would hold up heartbeats and cancels.
+//
 // # Goroutines
 //
 // A port has one writer, which publishes what senders do not publish themselves, resends batches and sends
@@ -73,7 +75,7 @@
 //	the peer acknowledges nothing   the oldest batch times out              PortConfig.Grace, 10 s
 //
 // The port detects only the first and the last case. Package cluster decides the others, by the rules in
-// context/link.go.
+// context/link.go. It reports each lost peer to the registrars.
 //
 // # Connections to the broker
 //

@@ -18,8 +18,8 @@
 //	    dir: . # relative to the settings file
 //
 // For Python there is worker.py, which [Python] holds, and for Node.js worker.cjs, which
-// [NodeJS] holds. Other languages speak the protocol below; "node worker check" tests such
-// a program.
+// [NodeJS] holds. Other languages speak the protocol below; "tandem worker check" tests such
+// a program. "go generate" assembles worker.py from the modules in the directory python.
 //
 // # Protocol
 //
@@ -187,7 +187,7 @@
 //	fork     env, dir, shim                            to the parent
 //
 // Seven descriptors come with the length of a fork frame. The parent forks a child, which it
-// must reap. The child starts a session, takes the first two as its standard output and error,
+// must reap. The child starts a Unix session, takes the first two as its standard output and error,
 // and forks the worker. It then executes the sixth, with the command line shim, and with the
 // fifth, third and fourth as descriptors 3 to 5. So each worker gets its own shim.
 //

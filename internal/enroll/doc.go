@@ -11,7 +11,7 @@
 //	    authority that the token names. People and machines also accept a proxy for
 //	    whose name the system's authorities vouch, if its server names that authority.
 //	E2  A join token yields a key for one machine, and a server token all keys. A
-//	    login token yields nothing. No kind works in the place of another.
+//	    login token yields nothing. No kind works instead of another.
 //	E3  A token that has expired or was revoked is refused.
 //	E4  Servers agree on the tokens, in whatever order they hear of them, and a
 //	    revocation is never undone.

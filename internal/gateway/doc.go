@@ -25,6 +25,9 @@
 //
 // That name also owns the work. With the scope call, a token lists, feeds and cancels only the work of its owner.
 //
+// disconnect.go notices that a client has left. In an MCP session, the cancel waits 100 ms for the client's reason.
+// A client that is silent, reads nothing, or stops sending its input loses its connection; see package web.
+//
 // With X-Tandem-Unattended or Prefer: respond-async, a request starts a run instead, which
 // outlives the request and the gateway; see package runs. With call=true, the request owns a queued run.
 //

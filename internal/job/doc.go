@@ -8,6 +8,20 @@
 //	defer j.Close()
 //	end := j.Run(j.Context(), work)           // It waits for a worker, runs, and has ended.
 //
+// # States
+//
+//	request ──▶ waiting ──── a worker is free ───▶ sent ── the actor takes it ──▶ running
+//	   │         │  ▲                              │ │                               │
+//	   │ no slot │  └─ busy, draining, no endpoint ┘ │ bad argument,                 │ any end
+//	   │         │ cancel, timeout, no actor         │ not allowed                   │
+//	   ▼         ▼                                   ▼                               ▼
+//	ended, and has certainly not begun: it can be sent again              ended, and may have begun
+//
+// Only a refusal leads back or down from "sent". Any other end, such as a lost link, counts as that of running work.
+//
+// The id of a job is that of its request. Each attempt is a context with an id of its own, and both ids serve to cancel
+// and to explain. A joined command opens contexts in its own name, so lists show its running jobs by their contexts.
+//
 // # Rules
 //
 // The name of each rule's test has its number.
@@ -26,6 +40,21 @@
 // the job, and attempt.go asks an actor for each. stream.go and input.go connect a task or program with its client.
 // watch.go gets what a function prints, and large.go lets a pool reach its large values. end.go says whether a job has
 // begun, and code.go why it has failed.
+//
+// A stack trace shows these steps from HTTP to a worker:
+//
+//	gateway.serveJob        Table.Begin gives the job its id, owner and slot
+//	gateway.decodeAndRun    reads the Work, and answers a repeated Idempotency-Key
+//	gateway.runJob, Run     starts the timeout and the heartbeats
+//	waitForWorker           waits on this node until a pool has a free worker
+//	assignTo, tryEndpoints  asks that pool for each endpoint that may do the work
+//	attempt                 opens one context, by callFunction, openTask or openProgram
+//	pool.acceptJob, runJob  on the pool's node: checks the caller and the argument
+//	pool.schedule           waits until the scheduler assigns a worker
+//	pool.callWorker         writes the call to the worker's pipe, and waits for its answer or its death
+//
+// MCP enters at mcpserver.useTool, and a joined command at remote.runJob. The attempt of a run goes to the manager on
+// the worker's node, which calls [RunOn]. The output of a task or a program passes through [Work].Serve.
 //
 // Package pool is the other end of a job, and package runs keeps jobs whose client may leave.
 package job

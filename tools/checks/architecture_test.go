@@ -10,10 +10,10 @@ import (
 
 var (
 	quotedPath = regexp.MustCompile("`([\\w./-]+)`")
-	sourceFile = regexp.MustCompile(`\w+\.(?:go|txt|yaml|py|js|md)\b`)
-	goFile     = regexp.MustCompile(`\w+\.go\b`)
+	sourceFile = regexp.MustCompile(`\w+\.(?:go|txt|yaml|py|c?js|ts|json|tpl|md)\b`)
+	pathWord   = regexp.MustCompile(`[\w./-]*[\w/]`)
 	itemStart  = regexp.MustCompile(`\n\n|\n\||\n- `)
-	treeLine   = regexp.MustCompile(`(?m)^( *)((?:\w+/ )*\w+/)(.*)$`)
+	treeLine   = regexp.MustCompile(`(?m)^( {0,8})((?:[\w/]+/ )*[\w/]+/)((?: .*)?(?:\n {9}.*)*)$`)
 )
 
 // missingPaths returns the files and directories that a page names, and that do not exist. A path starts at the root,
@@ -23,7 +23,7 @@ func missingPaths(page string, exists func(name string) bool) (missing []string)
 		dirs := []string{"."}
 		for _, m := range quotedPath.FindAllStringSubmatch(item, -1) {
 			name := m[1]
-			if !strings.Contains(name, "/") && !sourceFile.MatchString(name) {
+			if !isPath(name) {
 				continue
 			}
 			i := slices.IndexFunc(dirs, func(dir string) bool { return exists(path.Join(dir, name)) })
@@ -44,16 +44,22 @@ func missingPaths(page string, exists func(name string) bool) (missing []string)
 	return append(missing, missingInTree(page, exists)...)
 }
 
+func isPath(word string) bool {
+	return strings.Contains(word, "/") || sourceFile.MatchString(word) && word != "Node.js"
+}
+
 // missingInTree is missingPaths for the lines that begin with directories. Each level is indented by two spaces.
+// The paths in such a line start at its first directory. A deeply indented line continues it.
 func missingInTree(page string, exists func(name string) bool) (missing []string) {
 	var parents []string
 	for _, m := range treeLine.FindAllStringSubmatch(page, -1) {
 		parents = parents[:min(len(m[1])/2, len(parents))]
 		dirs := strings.Fields(m[2])
 		names := slices.Clone(dirs)
-		about, _, _ := strings.Cut(m[3], ";") // The rest is about other directories.
-		for _, name := range goFile.FindAllString(about, -1) {
-			names = append(names, dirs[0]+name)
+		for _, word := range pathWord.FindAllString(m[3], -1) {
+			if isPath(word) {
+				names = append(names, dirs[0]+word)
+			}
 		}
 		for _, name := range names {
 			if name = path.Join(path.Join(parents...), name); !exists(name) {
@@ -76,9 +82,19 @@ func TestMissingPaths(t *testing.T) {
 		"its `doc.go`":                          "doc.go",
 		"| `a/x.go` |\n| `x.go` |":              "x.go",
 		"a/  see doc.go\n  b/  see doc.go\nc/ ": "a/b/doc.go c",
+		"a/b/  y.go; z.ts, c/ for Node.js":      "a/b/z.ts a/b/c",
+		"a/\n          b/y.go (_z.py)":          "a/_z.py",
 	} {
 		if got := strings.Join(missingPaths(page, exists), " "); got != want {
 			t.Errorf("%q: got %q, want %q", page, got, want)
 		}
+	}
+}
+
+func TestArchitecture_isReadInTenMinutes(t *testing.T) {
+	t.Parallel()
+	const maxWords = 2000
+	if got := len(strings.Fields(text(t, "ARCHITECTURE.md"))); got > maxWords {
+		t.Errorf("ARCHITECTURE.md has %d words, want at most %d: move details into the comments of their packages", got, maxWords)
 	}
 }

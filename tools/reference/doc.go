@@ -6,7 +6,7 @@
 //
 // # Log events
 //
-// Every message of level info or above needs this comment at one of the places that log it:
+// Every message of level info or above needs this comment at one of the calls that log it:
 //
 //	// Log: What it means. What to do.
 //
@@ -22,7 +22,7 @@
 //
 // Mark only limits that users meet. The mark names the table, and the setting is optional:
 //
-//	// Limit (calls): Size of a message: {bytes}. What happens at the limit. Setting: `--max-message`.
+//	// Limit (calls): Size of a message: {bytes}. What happens at the limit. Setting: `limits.max_message`.
 //
 // Values are never written out. {} is the constant or default below the comment, and {name} is a field in that line
 // or a constant of the package. {bytes} and {name bytes} print them as sizes.

@@ -9,12 +9,12 @@
 //
 // The name of a test has the number of its rule, as in TestRule4_….
 //
-//  1. A node has a session with each voter. A voter grants a name to one session at a time.
-//  2. Every request renews its session, with all of its names. So 100,000 names cost no more traffic than one.
-//  3. A node trusts a session for the lease, counted from when it sent the last request that was answered. The time
-//     for which its machine was suspended counts, too. The voter keeps the session longer: for a margin in which
+//  1. A node is a lessee of each voter. A voter grants a name to one lessee at a time.
+//  2. Every request renews its grant, with all of its names. So 100,000 names cost no more traffic than one.
+//  3. A node trusts a grant for the lease, counted from when it sent the last request that was answered. The time
+//     for which its machine was suspended counts, too. The voter keeps the lessee longer: for a margin in which
 //     canceled work ends, and for clocks that run at different speeds.
-//  4. A node holds a name while more than half of the voters have that name in its sessions. It tracks this for each
+//  4. A node holds a name while more than half of the voters grant it that name. It tracks this for each
 //     name, because the voters that renew a node need not be those that have granted the name.
 //  5. A term that has run out stays over, whatever arrives later.
 //  6. A voter that starts may have forgotten its promises. It takes the word of nodes for the names that they hold, but

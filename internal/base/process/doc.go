@@ -27,6 +27,9 @@
 // shim and this process are killed at the same moment, processes that have left the group
 // live on until a successor calls [Lineage.End].
 //
+// A shim that is silent for 10 seconds at its start, or for [Ladder].Kill after the order to kill, is killed itself
+// (tree_linux.go). A shim learns of the death of this process from the end of its socket, or from the kernel's SIGTERM.
+//
 // On other systems a Tree is the program's process group. Processes that leave the
 // group are lost.
 //

@@ -2,12 +2,12 @@
 // clock, lock or I/O.
 //
 // Pools pull their jobs. A job waits at its caller's node, where a [Dispatcher] keeps the waiting jobs of one owner in
-// a backlog, the oldest first. The backlog subscribes to pools. Each [Subscription] is one place in the [Queue] of a
-// pool, whatever the number of jobs. A pool with a free worker sends an invitation to the place that has waited
+// a backlog, the oldest first. The backlog subscribes to pools. Each [Subscription] is one item in the [Queue] of a
+// pool, whatever the number of jobs. A pool with a free worker sends an invitation to the item that has waited
 // longest, and the backlog answers with its oldest job:
 //
 //	backlog                          pool
-//	   ── Demand: 3 jobs wait ───────▶     the backlog gets a place in the queue
+//	   ── Demand: 3 jobs wait ───────▶     the backlog gets an item in the queue
 //	   ◀─ Status: all workers busy ───
 //	   ◀─ Status: invitation 1 ───────     a worker has become free, and is held for up to a second
 //	   ── Demand: reply to 1 ────────▶
@@ -77,7 +77,7 @@
 //
 // protocol.go has the messages. On the caller's side, dispatcher.go takes the events, actors.go picks the actor to ask,
 // backlog.go holds the jobs and scans, subscription.go answers invitations, target.go uses credit, and counts.go
-// applies the limits. On the pool's side, queue.go chooses what is next, place.go has its entries, subscriber.go serves
+// applies the limits. On the pool's side, queue.go chooses what is next, item.go has its items, subscriber.go serves
 // backlogs, and owners.go applies the Policy.
 // Package cluster drives the Dispatcher, and the pool's scheduler drives the Queue.
 package spread

@@ -6,7 +6,7 @@
 //	does this actor fetch arguments?   →    up to so many bytes
 //	the call, with a reference         →    may refuse it, or waits for a worker
 //	the argument, in pieces            ←    fetches it when the job has a worker
-//	accepts, or declines               ←    offers the result when the worker begins to send it
+//	accepts, or declines               ←    announces the result when the worker begins to send it
 //	                                   ←    the result, in pieces
 //	                                   ←    the end of the call
 //

@@ -22,10 +22,13 @@
 // when it gets one. If too many jobs wait, it fails with [cluster.ErrBusy]. Jobs that come by [cluster.Node.Spread]
 // wait at their callers, for all pools of the same name; package spread explains how.
 //
-// A job that waits for work of its own pool lends its place, and a further worker starts (loans.go).
+// A job that waits for work of its own pool lends its seat, and a further worker starts (loans.go).
 //
 // When a worker dies, its jobs fail with an [*ExitError]. No job is run twice: the pool cannot know whether that
 // would do harm.
+//
+// A worker is also replaced if its pipe ends or has an invalid frame, or if it supports pings and does not answer one.
+// By default only idle workers get pings: after 5 s of silence, with 10 s to answer.
 //
 // # Canceled jobs
 //
@@ -50,7 +53,7 @@
 //     have killed an idle worker; see [process.Tree.AddLoneDeadline].
 //   - D5. A lease that has ended is never extended.
 //   - D6. An HTTP server does not confirm that it has ended a request. So it is replaced when a lease ends, because
-//     other work may begin in the place of that run. After a timeout it stays, as after any cancel.
+//     other work may begin instead of that run. After a timeout it stays, as after any cancel.
 //
 // # Rights and owners
 //
@@ -70,6 +73,9 @@
 // also pass variables and files (accept.go, files.go), for which the disk may have no room (storage.go). Package output
 // reads what programs print, and printed.go gives that to jobs. Package process ends the processes. meter.go reports metrics, and usage.go what
 // waits and runs. http.go and mcp.go start servers, for which packages httpworker and mcpworker speak the protocol.
+//
+// A worker may be forked from a parent (fork.go), or be the process that has imported an app for its settings
+// (early.go). Tags in its pipes say to which job its output belongs.
 //
 // # Limits
 //

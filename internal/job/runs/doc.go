@@ -16,6 +16,11 @@
 // A queued run waits in the store of the registrars, and a manager takes it from there when it has a worker. Package
 // dispatch has the rules of that queue.
 //
+// A run that is not queued needs the dispatcher to claim its key or its chosen id, to join a tree, and to renew its lease.
+//
+// [Client.Stop] finds out once what an id names. It tries a job of this gateway, a run, other running work and a batch,
+// in this order.
+//
 // # Rules
 //
 // The name of each rule's test has its number. Package manager has the other rules.
@@ -29,4 +34,7 @@
 // output. stop.go, batch.go and kept.go cancel, after resolve.go has asked a registrar (ids.go) what an id means.
 // follow.go takes a reader from one attempt (attempt.go) to the next. tree.go cancels and awaits descendants.
 // protocol.go, frame.go and record.go have what managers send and store. earlier.go has what only release 0.4 needs.
+//
+// With call.go, an entrance reports a failed call. What a function prints is a second output of its run, which readers
+// get only if they ask for it (printed.go).
 package runs

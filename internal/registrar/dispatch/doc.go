@@ -1,8 +1,8 @@
 // Package dispatch serves the queue of runs that registrars keep. Package queue has its protocol.
 //
-// A queued run is an entry of the history that no node has yet. One registrar at a time holds a [Term] of the [Store], and
+// A queued run is an entry of the history that no node has yet. One registrar at a time holds a [Tenure] of the [Store], and
 // is the dispatcher. It works in rounds: it takes the requests that have arrived, changes entries, commits them all at
-// once, and only then answers. If anything fails, it drops all that it knows, and the next term reads the store again.
+// once, and only then answers. If anything fails, it drops all that it knows, and the next tenure reads the store again.
 //
 // Each step of a run raises its Moves, so the later step wins in every store:
 //
@@ -14,6 +14,24 @@
 //	           over
 //
 // A run that is retried waits again, as if its node had returned it.
+//
+// A run passes through these functions:
+//
+//	gateway.queueRun, runs.QueueJob  send the request; the run has its id, so a start in doubt can be repeated
+//	add, commit                      store the run with its key, or answer a repeat with the earlier run
+//	offer                            tells the nodes with actors of that name that runs could begin
+//	manager.seek, manager.exchange   reserve a worker on a node, and then ask for a run
+//	take, assign                     choose the next run of the subqueue, and assign it to that node
+//	manager.startAssigned            notes the run on disk, gives its pool the deadlines, and does the job
+//	manager.noteEnd, settle          commit the end in the node's next exchange, which can bring the next run
+//	manager.tell                     gives a client the end once it is stored
+//
+// Only its node or that node's successor returns an assigned run, and only if the work has not begun. So no attempt
+// begins twice. After a restore, some failovers of a database or the loss of most files, a waiting run may have run
+// already. It then goes on hold.
+//
+// A lease counts on the node from the sending of a renewal, and here from its arrival. So the job is dead before the
+// verdict, and no two clocks are compared.
 //
 // # Rules
 //
@@ -38,14 +56,14 @@
 //	    operator has declared. It waits for an actor that takes it, and fails only
 //	    if none has ever had its endpoint.
 //	Q11 A run is lost when package silence says so, whether it was queued or not. A
-//	    renewal is confirmed only while the term lasts, and never for a run that is over.
+//	    renewal is confirmed only while the tenure lasts, and never for a run that is over.
 //	Q12 A run whose node has been silent for 15 minutes does not count for the limit
 //	    of its batch. It still occupies its group.
 //	Q13 An assignment has the limits that its node enforces, and no others. A run whose
 //	    client has asked for a lease goes only to an actor that enforces it.
 //	Q14 One commit stores the end of an attempt as final, or lets the run wait again. A
 //	    lost attempt is retried only if its work is known to be gone. The run keeps its
-//	    place in its group, and prefers another node.
+//	    position in its group, and prefers another node.
 //	Q15 No attempt follows a cancel.
 //	Q16 No run begins before it is due, and no first attempt after it has expired. The
 //	    time that it may wait counts from when it is due.
@@ -71,7 +89,7 @@
 //
 // # Inside
 //
-// dispatcher.go receives requests and seeks terms, and round.go runs a term. add.go accepts runs, exchange.go gives them
+// dispatcher.go receives requests and seeks tenures, and round.go runs one. add.go accepts runs, exchange.go gives them
 // to nodes, ahead.go reads them before that, and end.go cancels and releases them. offer.go tells nodes of waiting runs,
 // and await.go tells readers.
 // unattended.go cancels the runs whose readers have left, and why.go says why a run waits.

@@ -3,6 +3,9 @@
 // All registrars share one [Store]: their files with a Raft log (package replica), or a database (package postgres). Nodes
 // send their reports and events to all registrars, and each one puts them there. Entries merge in any order.
 //
+// A batch has a stored size, and tallies that count its runs by state. Each store changes a tally together with the run.
+// Tallies are derived, so backups and copies do not carry them.
+//
 // # Rules
 //
 // The name of each rule's test has its number.
@@ -20,7 +23,7 @@
 //	C1  A failed call is no run: only a query with Calls finds it, and its record has an id of its own.
 //	C2  Failed calls are stored at a bounded rate, and those that are dropped are counted.
 //	C3  A failed call has its details only if the node of its actor allows that.
-//	C4  A node cannot give a failed call the place of a run or of another note.
+//	C4  A node cannot give a failed call the id of a run or of another note.
 //	K6  A key is held for store.KeyAge after its claim, while its run is open, and
 //	    for store.KeyAge after that. A copy keeps its age.
 //	K7  A released claim holds no key.

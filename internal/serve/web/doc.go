@@ -1,5 +1,8 @@
 // Package web holds what Tandem's HTTP servers have in common: the format of errors and streams, access control,
 // and timeouts.
+//
+// A server closes a connection if the client's kernel answers neither data nor keep-alive probes (liveness.go), if the
+// client reads nothing (writer.go), or if its input stalls (body.go).
 package web
 
 import "time"

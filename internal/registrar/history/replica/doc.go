@@ -13,7 +13,7 @@
 //	L2  A group serves only while its leader hears a majority of the registrars
 //	    that the cluster should have.
 //	L3  A member is a file. One that is new, damaged, copied or out of its time
-//	    joins as a new member, and takes the place of a silent one.
+//	    joins as a new member, and replaces a silent one.
 //	L4  A member that the log no longer reaches copies from the leader, and drops
 //	    the open entries that the leader lacks.
 //	L5  A majority of the registrars founds a group if no group can elect a leader.
@@ -25,7 +25,7 @@
 // # Inside
 //
 // node.go drives Raft, save.go writes its log, and link.go carries messages. write.go takes entries to the leader,
-// read.go reads, and term.go serves the queue. plan.go decides about groups and members without I/O; group.go and
+// read.go reads, and tenure.go serves the queue. plan.go decides about groups and members without I/O; group.go and
 // found.go carry that out, and status.go describes it. copy.go compares and copies files.
 //
 // [Store.Serve] starts a goroutine for the group, two that write, and some that answer other registrars. A node has
