@@ -94,7 +94,7 @@ fuzz: ## Each fuzz target for FUZZTIME.
 	done
 
 image: ## An OCI archive for amd64 and arm64, without Docker; the Dockerfile is for who has it.
-	go run -C tools/image . -C ../.. -o $${OUT:-tandem.tar} -name docker.io/library/tandem:$(VERSION) ./cmd/tandem ./cmd/node ./cmd/registrar ./cmd/shim
+	go run -C tools/image . -C ../.. -o $${OUT:-tandem.tar} -name docker.io/library/tandem:$(VERSION) ./cmd/tandem ./cmd/shim
 
 version: ## Print the version.
 	@echo $(VERSION)
