@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/keys"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/job/grant"
 )
@@ -180,6 +181,12 @@ func choose(name string) (c choice, err error) {
 	}
 	c.name = name
 	c.Cluster, err = all.find(name)
+	switch {
+	case err == nil:
+		return c, c.check(name)
+	case name == jobName:
+		return c, cli.Errorf(cli.NotFound, hintCalls, "there is no cluster %q, because no pool with the setting calls has started this process", name)
+	}
 	return c, err
 }
 
@@ -234,7 +241,7 @@ func (c *choice) mention(cmd *cobra.Command, err error) error {
 		return err
 	case c.name == localName:
 		return cli.WithHint(err, "this was the local cluster")
-	case cli.CodeOf(err) == cli.Permission:
+	case cli.CodeOf(err) == cli.Permission && !errors.As(err, new(*keys.Error)): // No login mends a file of the user.
 		return cli.Errorf(cli.Permission, "this was the saved cluster "+c.name+"; give it another token with: node login", "%w", err)
 	case cli.CodeOf(err) == cli.Unreachable:
 		return cli.WithHint(err, "this was the saved cluster "+c.name+"; see all with: node clusters")

@@ -13,7 +13,9 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"time"
+	"unicode"
 
 	"github.com/tandem-actors/tandem/internal/base/statedir"
 	"github.com/tandem-actors/tandem/internal/command/cli"
@@ -47,6 +49,18 @@ func (c *Cluster) lendTo(b *cli.Bearer) {
 	b.FailOverTo(c.Gateways)
 }
 
+// check returns an error if no command can use c, which is saved under name.
+func (c *Cluster) check(name string) error {
+	path, _ := pathOf(clustersFile) // The file has been read.
+	switch {
+	case c.Gateway == "" && len(c.Registrars) == 0: // The command would go to the default address instead.
+		return cli.Errorf(cli.Failed, "save it again with: node login", "the saved cluster %s has no gateway in %s", name, path)
+	case strings.ContainsFunc(strings.TrimSpace(c.Gateway)+strings.TrimSpace(c.Token), unicode.IsControl):
+		return errDamaged(path)
+	}
+	return nil
+}
+
 // clusters is the content of clustersFile.
 type clusters struct {
 	Version  int                `json:"version"`
@@ -75,16 +89,24 @@ func read(name string, v any, version *int) (exists bool, err error) {
 	}
 	text, err := os.ReadFile(path)
 	switch {
-	case errors.Is(err, fs.ErrNotExist):
+	case errors.Is(err, fs.ErrNotExist), errors.Is(err, syscall.ENOTDIR):
 		return false, nil
 	case err != nil:
 		return false, cli.Errorf(cli.Permission, "make it readable for you, or name the cluster with a flag", "%w", err)
-	case json.Unmarshal([]byte(strings.TrimPrefix(string(text), "\uFEFF")), v) != nil: // The error might quote a token.
-		return false, cli.Errorf(cli.Failed, "correct or remove it", "%s is damaged", path)
+	}
+	err = json.Unmarshal([]byte(strings.TrimPrefix(string(text), "\uFEFF")), v) // It goes on after a field of another type.
+	switch {
+	case *version == 0, *version == formatVersion && err != nil:
+		return false, errDamaged(path)
 	case *version != formatVersion:
 		return false, cli.Errorf(cli.Failed, "update this program", "%s has version %d, and this release knows only %d", path, *version, formatVersion)
 	}
 	return true, nil
+}
+
+// errDamaged gives no details, because they might quote a token.
+func errDamaged(path string) error {
+	return cli.Errorf(cli.Failed, "correct or remove it", "%s is damaged", path)
 }
 
 // write replaces the file at path. Only the user can read it.

@@ -21,10 +21,10 @@ type Checker struct {
 	// IsChained says that a job must run again because it sends the result of an earlier one that does.
 	IsChained bool
 
-	ledger  *Ledger
-	seen    map[string]surveyed
-	listed  map[string][]string // The sorted names in directories.
-	renewed map[string]bool     // The paths of the results of jobs that run again.
+	fetchLog *FetchLog
+	seen     map[string]surveyed
+	listed   map[string][]string // The sorted names in directories.
+	renewed  map[string]bool     // The paths of the results of jobs that run again.
 }
 
 type surveyed struct {
@@ -34,8 +34,8 @@ type surveyed struct {
 }
 
 // NewChecker returns a Checker for the files as they are now.
-func NewChecker(l *Ledger) *Checker {
-	return &Checker{ledger: l, seen: make(map[string]surveyed), listed: make(map[string][]string), renewed: make(map[string]bool)}
+func NewChecker(l *FetchLog) *Checker {
+	return &Checker{fetchLog: l, seen: make(map[string]surveyed), listed: make(map[string][]string), renewed: make(map[string]bool)}
 }
 
 // Renew says that the job with these results runs again. So do the later jobs that send one of them by name.
@@ -45,13 +45,13 @@ func (c *Checker) Renew(results []Result) {
 	}
 }
 
-// pathOf returns the Path that a result at the place of u has.
-func (c *Checker) pathOf(p *Plan, u upload) string { return c.ledger.survey(p, u).path(u.name) }
+// pathOf returns the Path that a result at the path of u has.
+func (c *Checker) pathOf(p *Plan, u upload) string { return c.fetchLog.survey(p, u).path(u.name) }
 
 // Inspect reports whether a result of the job of p is gone, or else whether somebody has edited it. It is also gone if
 // its path has what it had before, or the result of another job.
 func (c *Checker) Inspect(p *Plan, r Result) (isGone, isEdited bool) {
-	if h := c.ledger.latest(r.Path); h != nil && h.Sum != none {
+	if h := c.fetchLog.latest(r.Path); h != nil && h.Sum != none {
 		// Jobs that send a file by name build on each other's results.
 		if h.Sum != r.Sum && !r.isCopy() && !slices.ContainsFunc(p.uploads, func(u upload) bool { return c.pathOf(p, u) == r.Path }) {
 			return true, false
@@ -77,7 +77,7 @@ func (c *Checker) look(ctx context.Context, p *Plan, u upload, reads bool) (surv
 	if known, ok := c.seen[key]; ok {
 		return known, nil
 	}
-	s, w := c.ledger.survey(p, u), archive.NewWriter(nil)
+	s, w := c.fetchLog.survey(p, u), archive.NewWriter(nil)
 	w.Exclude, w.Added = p.exclude, s.add
 	if reads {
 		w.WantsSum = func(name string) bool { s.opened(name); return true }

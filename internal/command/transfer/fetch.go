@@ -4,14 +4,10 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"io/fs"
-	"os"
 	"path"
 	"path/filepath"
-	"slices"
-	"strings"
 	"time"
 
 	"github.com/tandem-actors/tandem/internal/job/archive"
@@ -35,21 +31,31 @@ type fetch struct {
 	entries map[nameKey]sentEntry
 	summer  archive.Summer
 
-	matched   []bool           // For each pattern.
-	arrived   map[nameKey]bool // Whether it is a link, for each name.
-	links     []*archive.Entry // They come last, when it is known what they lead to.
+	matched   []bool            // For each pattern.
+	arrived   map[nameKey]bool  // The files and directories that are results.
+	targets   map[string]string // Of the stored links that lead to something of the job.
+	withheld  map[string]bool   // The other links, and the results that have got another name.
+	diverted  map[string]string // The other names of directories, see divert.
+	links     []*archive.Entry  // They come last, when it is known what they lead to.
 	conflicts conflicts
 	warnings  []string
 }
 
 // Fetch reads the archive with the results from r, and not a byte more. After an error, only Missing is not valid.
 func (f *Files) Fetch(ctx context.Context, r io.Reader) (Fetched, error) {
+	if err := f.openInto(); err != nil { // The directory may have been moved or replaced meanwhile.
+		return Fetched{}, err
+	}
 	t := &fetch{
 		Files: f, tree: archive.NewTree(f.into), dir: realPath(f.plan.into), entries: f.sent.Load().entries, summer: archive.NewSummer(),
 		matched: make([]bool, len(f.plan.patterns)), arrived: make(map[nameKey]bool),
+		targets: make(map[string]string), withheld: make(map[string]bool), diverted: make(map[string]string),
 	}
 	defer t.tree.Close()
-	t.tree.Found = func(name string, info fs.FileInfo) { t.ledger.meet(t.ledger.path(t.dir, name), info) }
+	t.tree.Found = func(name string, info fs.FileInfo) { t.fetchLog.meet(t.fetchLog.path(t.dir, name), info) }
+	if info, err := f.into.Stat("."); err == nil && filepath.Clean(f.plan.into) != "." {
+		t.tree.Found(".", info)
+	}
 	err := readAhead(ctx, r, t.entry)
 	if err == nil {
 		err = t.storeLinks()
@@ -74,13 +80,15 @@ func (t *fetch) entry(e *archive.Entry) error {
 			isWanted, t.matched[i] = true, true
 		}
 	}
-	t.arrived[keyOf(e.Name)] = e.IsLink()
 	switch sent := t.entries[keyOf(e.Name)]; {
 	case !isWanted:
 		return &archive.BadError{Name: e.Name, Why: "was not asked for"}
 	case e.SameAs != "": // No pool sends one, and the user's own files must not get new names.
 		return &archive.BadError{Name: e.Name, Why: "is a hard link"}
+	case e.IsLink() && t.linkFacts(e).isNoResult():
+		return t.keep(e)
 	case e.IsLink():
+		t.withheld[e.Name] = true
 		t.links = append(t.links, e)
 		return nil
 	case !e.Mode.IsDir():
@@ -88,7 +96,12 @@ func (t *fetch) entry(e *archive.Entry) error {
 	case sent.mode.IsDir() && (sent.isHome || !t.plan.wantsCopyOf(e.Name)): // F1
 		return nil
 	}
-	return t.tree.Mkdir(e)
+	t.arrived[keyOf(e.Name)] = true
+	err := t.tree.Mkdir(e)
+	if other := t.divert(e, err); other != nil {
+		return t.tree.Mkdir(other)
+	}
+	return err
 }
 
 // factsOf returns the facts about e that need neither its content nor the local file.
@@ -115,85 +128,50 @@ func (t *fetch) storeFile(e *archive.Entry) error {
 		e.Content = bytes.NewReader(data)
 	}
 	e.Content = io.TeeReader(e.Content, t.summer)
+	return t.store(e, f)
+}
+
+// store writes a link, or a file whose content passes through the summer.
+func (t *fetch) store(e *archive.Entry, f *facts) error {
 	dir, temporary, err := t.tree.Stage(e)
-	f.fetched = t.summer.Take()
+	other := t.divert(e, err)
+	if other != nil {
+		dir, temporary, err = t.tree.Stage(other)
+	}
 	if err != nil {
 		return err
 	}
-	return t.place(dir, temporary, e, f)
+	if !e.IsLink() {
+		f.fetched = t.summer.Take()
+		t.arrived[keyOf(e.Name)] = !f.isNoResult()
+	}
+	if other != nil {
+		return archive.Named(other.Name, dir.Rename(temporary, path.Base(e.Name)))
+	}
+	return t.install(dir, temporary, e, f)
 }
 
-// storeLinks stores the links whose names are free first, because the others may lead through them.
-func (t *fetch) storeLinks() error {
-	var free, taken []*archive.Entry
-	for _, e := range t.links {
-		if f := t.linkFacts(e); f.isNoResult() {
-			if err := t.keep(e); err != nil {
-				return err
-			}
-		} else if _, err := t.into.Lstat(e.Name); errors.Is(err, fs.ErrNotExist) {
-			free = append(free, e)
-		} else {
-			taken = append(taken, e)
-		}
+// divert handles the error that a local file has the name of a directory that e needs. It notes the conflict, and
+// returns e in a new directory beside that file. For any other err, it returns nil.
+func (t *fetch) divert(e *archive.Entry, err error) *archive.Entry {
+	bad, ok := errors.AsType[*archive.BadError](err)
+	if !ok || bad.Name == e.Name && !e.Mode.IsDir() {
+		return nil
 	}
-	all := slices.Concat(free, taken)
-	for _, e := range all {
-		f := t.linkFacts(e)
-		f.isBroken = t.isBroken(e)
-		dir, temporary, err := t.tree.Stage(e)
-		if err == nil {
-			err = t.place(dir, temporary, e, f)
-		}
+	name := bad.Name
+	if info, err := t.into.Lstat(name); err != nil || info.Mode()&(fs.ModeDir|fs.ModeSymlink) != 0 {
+		return nil
+	}
+	if t.diverted[name] == "" {
+		dir, err := t.tree.Parent(name)
 		if err != nil {
-			return err
+			return nil
 		}
+		t.diverted[name] = freeName(dir, path.Base(name), unread)
+		t.withheld[name] = true
+		t.conflicts.add(isNoDirectory, t.shown(name, path.Base(name)), t.shown(name, t.diverted[name]))
 	}
-	for _, e := range all {
-		if target, _ := t.into.Readlink(e.Name); filepath.ToSlash(target) != e.Target { // It has got another name.
-			continue
-		}
-		if _, err := t.into.Stat(e.Name); err == nil && t.isOfJob(e) {
-			continue
-		}
-		line := fmt.Sprintf("%q is a link to %q, which was not fetched", t.shown(e.Name, path.Base(e.Name)), e.Target)
-		// A directory may have any links, and the user's own link is no result.
-		if f := t.linkFacts(e); t.plan.selectsDirOf(e.Name) || f.fetched == f.sent {
-			t.warn("%s", line)
-		} else {
-			t.conflicts.addLine(leadsNowhere, line)
-		}
-	}
-	return nil
-}
-
-func (t *fetch) linkFacts(e *archive.Entry) *facts {
-	f := t.factsOf(e)
-	f.fetched = archive.SumOfLink(e.Target)
-	return f
-}
-
-// isBroken reports whether the link e would lead to nothing of the job, or to the file that it replaces.
-func (t *fetch) isBroken(e *archive.Entry) bool {
-	target, err := t.into.Stat(path.Join(path.Dir(e.Name), e.Target))
-	local, failure := t.into.Lstat(e.Name)
-	return err != nil || !t.isOfJob(e) || failure == nil && os.SameFile(target, local)
-}
-
-// isOfJob reports whether the target of the link e has been fetched, or was sent from its place here.
-func (t *fetch) isOfJob(e *archive.Entry) bool {
-	target := path.Join(path.Dir(e.Name), e.Target)
-	if target == "." || strings.HasPrefix(e.Name, target+"/") {
-		return true
-	}
-	for name := target; name != "."; name = path.Dir(name) {
-		isLink, hasArrived := t.arrived[keyOf(name)]
-		if sent := t.entries[keyOf(name)]; !hasArrived && sent.isHome {
-			isLink, hasArrived = sent.mode&fs.ModeSymlink != 0, true
-		}
-		if hasArrived && (name == target || isLink) {
-			return true
-		}
-	}
-	return false
+	other := *e
+	other.Name = path.Join(path.Dir(name), t.diverted[name], e.Name[len(name):])
+	return &other
 }

@@ -33,7 +33,7 @@ func total(uploads []Inputs) Inputs {
 
 // A survey computes the Inputs of one upload from what an [archive.Writer] adds.
 type survey struct {
-	ledger *Ledger
+	fetchLog *FetchLog
 	upload
 	dir             string   // The real path of the upload.
 	prefix          string   // The name of the upload, with which those of its entries begin.
@@ -44,8 +44,8 @@ type survey struct {
 	latest          change    // Of the files that the batch has not fetched.
 }
 
-func (l *Ledger) survey(p *Plan, u upload) *survey {
-	s := &survey{ledger: l, upload: u, isFetched: p.selects(u.name), content: archive.NewSummer(), stamps: archive.NewSummer()}
+func (l *FetchLog) survey(p *Plan, u upload) *survey {
+	s := &survey{fetchLog: l, upload: u, isFetched: p.selects(u.name), content: archive.NewSummer(), stamps: archive.NewSummer()}
 	if info, err := os.Stat(u.path); err == nil && !info.IsDir() {
 		dir, base := filepath.Split(u.path)
 		s.dir = filepath.Join(realPath(dir+"."), base)
@@ -59,11 +59,11 @@ func (l *Ledger) survey(p *Plan, u upload) *survey {
 }
 
 func (s *survey) path(name string) string {
-	return s.ledger.path(s.dir, strings.TrimPrefix(name, s.prefix))
+	return s.fetchLog.path(s.dir, strings.TrimPrefix(name, s.prefix))
 }
 
 // opened notes the result at name before its file is read. By the end of a large file, another one may have its name.
-func (s *survey) opened(name string) { s.last = s.ledger.latest(s.path(name)) }
+func (s *survey) opened(name string) { s.last = s.fetchLog.latest(s.path(name)) }
 
 // sideName matches the names under which a fetch keeps a second version of a file.
 var sideName = lazy.Regexp(`\.tandem-[0-9a-f]{8}$`)
@@ -93,7 +93,7 @@ func (s *survey) add(name string, info fs.FileInfo, sum archive.Sum) {
 
 // isOwn reports whether an entry is a file of Tandem's own.
 func (s *survey) isOwn(name string, info fs.FileInfo) bool {
-	l := s.ledger
+	l := s.fetchLog
 	return strings.Contains(name, ".tandem-") && sideName().MatchString(name) ||
 		l.own.Names != nil && l.own.Names.MatchString(info.Name()) && filepath.Dir(s.path(name)) == l.ownDir ||
 		slices.ContainsFunc(l.own.Files, func(own fs.FileInfo) bool { return os.SameFile(own, info) })

@@ -104,15 +104,15 @@ func (p *Plan) parseSend(paths, filled []string) error {
 func (p *Plan) parseFetch(patterns []string) (err error) {
 	hasInto := p.into != ""
 	for i, pattern := range patterns {
-		pattern, place := filepath.ToSlash(pattern), ""
+		pattern, localDir := filepath.ToSlash(pattern), ""
 		if !filepath.IsLocal(pattern) {
-			pattern, place = p.beside(pattern)
+			pattern, localDir = p.beside(pattern)
 		}
 		switch {
 		case hasInto:
 		case i == 0:
-			p.into = place
-		case place != p.into:
+			p.into = localDir
+		case localDir != p.into:
 			return cli.Errorf(cli.Usage, "choose one directory for all results with --into", "--fetch: %q and %q would arrive below different directories", patterns[0], patterns[i])
 		}
 		if name, isWhole := stemOf(pattern); isWhole && path.Clean(name) != "." {
@@ -182,8 +182,6 @@ func (p *Plan) wantsCopyOf(name string) bool {
 
 // selectsDirOf reports whether the job fetches the whole directory that has name.
 func (p *Plan) selectsDirOf(name string) bool {
-	if strings.Contains(name, "/") {
-		return p.selects(path.Dir(name))
-	}
-	return slices.ContainsFunc(p.Fetch, func(pattern string) bool { return path.Clean(pattern) == "." })
+	dir, _ := path.Split(name)
+	return p.selects(strings.TrimSuffix(dir, "/"))
 }

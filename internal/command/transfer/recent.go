@@ -16,12 +16,12 @@ type fileID [2]uint64
 
 // A sighting is what is known of a directory.
 type sighting struct {
-	first   fs.FileInfo // What had its path when the ledger first looked, or nil.
+	first   fs.FileInfo // What had its path when the fetch log first looked, or nil.
 	arrived time.Time   // When it may have got its path, if that is after the command began.
 }
 
 // watch looks at the directories that the patterns of p name, before the job runs.
-func (l *Ledger) watch(p *Plan) {
+func (l *FetchLog) watch(p *Plan) {
 	top := realPath(p.into)
 	for _, pattern := range p.Fetch {
 		stem, _ := stemOf(pattern)
@@ -37,7 +37,7 @@ func (l *Ledger) watch(p *Plan) {
 }
 
 // meet notes the directory at a path. info is nil if there is none.
-func (l *Ledger) meet(at string, info fs.FileInfo) {
+func (l *FetchLog) meet(at string, info fs.FileInfo) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	s, isKnown := l.dirs[at]
@@ -55,7 +55,7 @@ func (l *Ledger) meet(at string, info fs.FileInfo) {
 }
 
 // noteUnlink notes a file that is about to lose a name. info may be nil. mu is held.
-func (l *Ledger) noteUnlink(info fs.FileInfo) {
+func (l *FetchLog) noteUnlink(info fs.FileInfo) {
 	if info == nil {
 		return
 	}
@@ -65,7 +65,7 @@ func (l *Ledger) noteUnlink(info fs.FileInfo) {
 }
 
 // arrival returns when the file name below a real directory has last changed, or got its path. mu is held.
-func (l *Ledger) arrival(top, name string, info fs.FileInfo) time.Time {
+func (l *FetchLog) arrival(top, name string, info fs.FileInfo) time.Time {
 	id, _ := idOf(info)
 	if before := l.shared[id]; before != nil && before.Size() == info.Size() && before.ModTime().Equal(info.ModTime()) {
 		info = before

@@ -32,7 +32,7 @@ func (u upload) spellings() []string {
 
 // beside returns a pattern for local paths as one for the job's directory, and the local directory that stands for the
 // job's. If nothing is sent from there, it returns the pattern as it is.
-func (p *Plan) beside(pattern string) (_, place string) {
+func (p *Plan) beside(pattern string) (_, localDir string) {
 	stem, isWhole := stemOf(pattern)
 	for _, u := range p.uploads {
 		for _, from := range u.spellings() {
@@ -40,21 +40,21 @@ func (p *Plan) beside(pattern string) (_, place string) {
 			if u.name != "." {
 				dir, _ = path.Split(dir[:len(dir)-1])
 			}
-			if strings.HasPrefix(stem, dir) && len(dir) > len(place) {
-				place = dir
+			if strings.HasPrefix(stem, dir) && len(dir) > len(localDir) {
+				localDir = dir
 			}
 		}
 	}
-	if place == "" {
+	if localDir == "" {
 		return pattern, ""
 	}
 	inText := slices.ContainsFunc(p.renames, func(r rename) bool { return r.inText })
-	p.renames = append(p.renames, rename{from: path.Clean(place), to: "."})
-	if stem != place {
-		p.renames = append(p.renames, rename{from: stem, to: stem[len(place):], mayGoBelow: true, isStem: !isWhole, inText: inText})
+	p.renames = append(p.renames, rename{from: path.Clean(localDir), to: "."})
+	if stem != localDir {
+		p.renames = append(p.renames, rename{from: stem, to: stem[len(localDir):], mayGoBelow: true, isStem: !isWhole, inText: inText})
 	}
-	slashes := strings.Count(place, "/")
-	return strings.SplitN(pattern, "/", slashes+1)[slashes], place
+	slashes := strings.Count(localDir, "/")
+	return strings.SplitN(pattern, "/", slashes+1)[slashes], localDir
 }
 
 // stemOf returns the text with which each path begins that a pattern matches, and whether that is the whole path.
@@ -94,7 +94,7 @@ const (
 	afterPath  = " \t\n\"',;)<>|&:"
 )
 
-// rewrite applies the longest rename at each place of text. up leads to the job's directory.
+// rewrite applies the longest rename at each position of text. up leads to the job's directory.
 func rewrite(text string, renames []rename, up string) string {
 	if len(renames) == 0 {
 		return text

@@ -21,11 +21,11 @@ const maxWarnings = 20
 type Files struct {
 	Size int64 // Of the files to send.
 
-	plan   *Plan
-	ledger *Ledger
-	job    JobID
-	into   *os.Root // nil if the job fetches nothing.
-	sent   atomic.Pointer[manifest]
+	plan     *Plan
+	fetchLog *FetchLog
+	job      JobID
+	into     *os.Root // nil if the job fetches nothing.
+	sent     atomic.Pointer[manifest]
 }
 
 // A manifest says what a job was sent.
@@ -50,23 +50,30 @@ type sentEntry struct {
 
 // Open prepares the files of a job, so that a mistake costs no worker's time. batch is nil for a job by itself.
 // Warnings go to w. Errors are for the user. Unless Open fails, the caller closes the result.
-func Open(ctx context.Context, p *Plan, batch *Ledger, job JobID, w io.Writer) (_ *Files, err error) {
-	f := &Files{plan: p, ledger: batch, job: job}
+func Open(ctx context.Context, p *Plan, batch *FetchLog, job JobID, w io.Writer) (*Files, error) {
+	f := &Files{plan: p, fetchLog: batch, job: job}
 	f.sent.Store(&manifest{inputs: total(nil)})
 	if batch == nil {
-		f.ledger = NewLedger()
+		f.fetchLog = NewFetchLog()
 	}
 	if err := f.measure(ctx, w); err != nil || len(p.patterns) == 0 {
 		return f, err
 	}
-	if err = os.MkdirAll(p.into, 0o777); err == nil {
-		f.into, err = os.OpenRoot(p.into)
-	}
-	if err != nil {
+	if err := f.openInto(); err != nil {
 		return nil, errInto(err)
 	}
-	f.ledger.watch(p)
+	f.fetchLog.watch(p)
 	return f, nil
+}
+
+// openInto opens the directory for the results, and creates it if need be.
+func (f *Files) openInto() error {
+	f.Close()
+	err := os.MkdirAll(f.plan.into, 0o777)
+	if err == nil {
+		f.into, err = os.OpenRoot(f.plan.into)
+	}
+	return err
 }
 
 // Close releases the directory for the results.
@@ -107,8 +114,8 @@ func (f *Files) Send(ctx context.Context, out io.Writer) error {
 	var inputs []Inputs
 	for _, u := range f.plan.uploads {
 		var s *survey
-		if f.ledger.Record != nil {
-			s = f.ledger.survey(f.plan, u)
+		if f.fetchLog.Record != nil {
+			s = f.fetchLog.survey(f.plan, u)
 		}
 		isHome := f.isHome(u)
 		w.WantsSum = func(name string) bool {
@@ -121,7 +128,7 @@ func (f *Files) Send(ctx context.Context, out io.Writer) error {
 			if s != nil {
 				s.add(name, info, sum)
 			}
-			if f.into != nil {
+			if len(f.plan.patterns) > 0 {
 				m.entries[keyOf(name)] = sentEntry{sum, info.ModTime().UnixNano(), info.Mode(), isHome, name == u.name}
 			}
 		}

@@ -15,6 +15,7 @@ const (
 	collides
 	leadsNowhere
 	isOccupied
+	isNoDirectory
 )
 
 // none is the Sum of a file that does not exist.
@@ -27,7 +28,7 @@ type facts struct {
 	isRetouched bool // The job has changed the time or the permissions.
 	isBroken    bool // It is a link that leads to nothing of the job.
 	wantsCopy   bool // The user has named this path, or another directory than the current one.
-	isHome      bool // It was sent from the place to which it is fetched.
+	isHome      bool // It was sent from the path to which it is fetched.
 	isNamed     bool // The user has sent it by its own name, not in a directory.
 
 	localIsLink    bool

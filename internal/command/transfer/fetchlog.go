@@ -30,10 +30,10 @@ type Result struct {
 // isCopy reports whether the job has not touched the file.
 func (r *Result) isCopy() bool { return r.Sum == r.Base }
 
-// A Ledger knows what the jobs of a batch have fetched. It is safe for concurrent use.
-type Ledger struct {
+// A FetchLog knows what the jobs of a batch have fetched. It is safe for concurrent use.
+type FetchLog struct {
 	// Record stores a result for later commands. It is called just before the file gets its name. If it is nil, the
-	// Ledger remembers nothing.
+	// FetchLog remembers nothing.
 	Record func(JobID, Result) error
 
 	since time.Time // When the command began.
@@ -41,7 +41,7 @@ type Ledger struct {
 
 	own    Own
 	ownDir string              // As in a Path.
-	ends   map[JobID]time.Time // See [Ledger.EndedAt].
+	ends   map[JobID]time.Time // See [FetchLog.EndedAt].
 
 	mu      sync.Mutex // Also held while a file gets its name.
 	results map[string]*holding
@@ -56,9 +56,9 @@ type holding struct {
 	isHeld bool // The job is done, or belongs to this command.
 }
 
-// NewLedger returns an empty Ledger for a command that begins now.
-func NewLedger() *Ledger {
-	return &Ledger{
+// NewFetchLog returns an empty FetchLog for a command that begins now.
+func NewFetchLog() *FetchLog {
+	return &FetchLog{
 		since: time.Now(), here: realPath(".") + string(filepath.Separator), results: make(map[string]*holding), ends: make(map[JobID]time.Time),
 		dirs: make(map[string]sighting), shared: make(map[fileID]fs.FileInfo),
 	}
@@ -80,7 +80,7 @@ func realPath(dir string) string {
 }
 
 // path returns the Path of a Result with that name below a real directory.
-func (l *Ledger) path(dir, name string) string {
+func (l *FetchLog) path(dir, name string) string {
 	return strings.TrimPrefix(filepath.Join(dir, filepath.FromSlash(name)), l.here)
 }
 
@@ -93,23 +93,23 @@ type Own struct {
 }
 
 // Disregard sets the command's own files. It is called before any job runs.
-func (l *Ledger) Disregard(own Own) {
+func (l *FetchLog) Disregard(own Own) {
 	l.own, l.ownDir = own, filepath.Dir(l.path(realPath(own.Dir), "file"))
 }
 
 // EndedAt says that a job had succeeded by that time with an earlier release, so its results are not known. What has
 // changed later is an edit. It is called before any job runs.
-func (l *Ledger) EndedAt(job JobID, end time.Time) { l.ends[job] = end }
+func (l *FetchLog) EndedAt(job JobID, end time.Time) { l.ends[job] = end }
 
 // Add adds a result that an earlier command has recorded. Call it in their order.
-func (l *Ledger) Add(job JobID, r Result) {
+func (l *FetchLog) Add(job JobID, r Result) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.results[r.Path] = &holding{Result: r, job: job}
 }
 
 // Hold says that r stands, because its job does not run again. No other job may replace it.
-func (l *Ledger) Hold(job JobID, r Result) {
+func (l *FetchLog) Hold(job JobID, r Result) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if h := l.results[r.Path]; h != nil && r.Sum != none {
@@ -118,7 +118,7 @@ func (l *Ledger) Hold(job JobID, r Result) {
 }
 
 // record records a result of this command. mu is held.
-func (l *Ledger) record(job JobID, r Result) error {
+func (l *FetchLog) record(job JobID, r Result) error {
 	if l.Record == nil {
 		return nil
 	}
@@ -127,7 +127,7 @@ func (l *Ledger) record(job JobID, r Result) error {
 }
 
 // latest returns the latest result at path, or nil. The caller must not change it.
-func (l *Ledger) latest(path string) *holding {
+func (l *FetchLog) latest(path string) *holding {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.results[path]

@@ -18,15 +18,15 @@ import (
 // maxLooks is how often a local file is read again because it has changed while it was read.
 const maxLooks = 3
 
-// place gives the temporary file in dir the name of e or another one, or removes it.
-func (t *fetch) place(dir *os.Root, temporary string, e *archive.Entry, f *facts) (err error) {
+// install gives the temporary file in dir the name of e or another one, or removes it.
+func (t *fetch) install(dir *os.Root, temporary string, e *archive.Entry, f *facts) (err error) {
 	defer func() {
 		if err != nil {
 			_ = dir.Remove(temporary) // The error says more.
 			err = archive.Named(e.Name, err)
 		}
 	}()
-	base, l := path.Base(e.Name), t.ledger
+	base, l := path.Base(e.Name), t.fetchLog
 	if l.Record == nil && !f.isHome && !f.isNoResult() && t.tree.Claim(dir, temporary, base) { // The usual case.
 		return nil
 	}
@@ -73,6 +73,7 @@ func (t *fetch) place(dir *os.Root, temporary string, e *archive.Entry, f *facts
 	if err := dir.Rename(temporary, side); err != nil {
 		return err
 	}
+	t.withheld[e.Name] = true
 	t.conflicts.add(v, t.shown(e.Name, base), t.shown(e.Name, side))
 	if v == changedHere {
 		return record(v)
@@ -103,24 +104,24 @@ func replace(dir *os.Root, temporary, base string, before fs.FileInfo) (bool, er
 
 // keep handles an entry that is no result.
 func (t *fetch) keep(e *archive.Entry) error {
-	if t.ledger.Record == nil {
+	if t.fetchLog.Record == nil {
 		return nil
 	}
-	t.ledger.mu.Lock()
-	defer t.ledger.mu.Unlock()
-	return t.renew(t.ledger.path(t.dir, e.Name))
+	t.fetchLog.mu.Lock()
+	defer t.fetchLog.mu.Unlock()
+	return t.renew(t.fetchLog.path(t.dir, e.Name))
 }
 
 // renew records that what the job has fetched to a path in an earlier command is still its result, as when make has
-// found it up to date. The ledger's mu is held.
+// found it up to date. The fetch log's mu is held.
 func (t *fetch) renew(at string) error {
-	if h := t.ledger.results[at]; h != nil && h.job == t.job && h.Sum != none {
-		return t.ledger.record(t.job, h.Result)
+	if h := t.fetchLog.results[at]; h != nil && h.job == t.job && h.Sum != none {
+		return t.fetchLog.record(t.job, h.Result)
 	}
 	return nil
 }
 
-// look adds the facts about the local entry name, which is in dir, to f, and returns that entry or nil. The ledger's mu is held,
+// look adds the facts about the local entry name, which is in dir, to f, and returns that entry or nil. The fetch log's mu is held,
 // but not while a file is read.
 func (t *fetch) look(dir *os.Root, name, temporary string, f *facts) (info fs.FileInfo, err error) {
 	base := path.Base(name)
@@ -133,16 +134,16 @@ func (t *fetch) look(dir *os.Root, name, temporary string, f *facts) (info fs.Fi
 		}
 		f.localIsLink = info.Mode()&fs.ModeSymlink != 0
 		f.localIsSpecial = !f.localIsLink && !info.Mode().IsRegular()
-		changed := t.ledger.arrival(t.dir, name, info)
-		f.local, f.isRecent = unread, changed.After(t.ledger.since.Add(clockOffset(dir, temporary)))
-		end, ok := t.ledger.ends[t.job]
+		changed := t.fetchLog.arrival(t.dir, name, info)
+		f.local, f.isRecent = unread, changed.After(t.fetchLog.since.Add(clockOffset(dir, temporary)))
+		end, ok := t.fetchLog.ends[t.job]
 		f.isAfterEnd = ok && changed.After(end)
-		if !f.isRecent && !f.isHome && !f.localIsLink && t.ledger.Record == nil { // Its content does not matter.
+		if !f.isRecent && !f.isHome && !f.localIsLink && t.fetchLog.Record == nil { // Its content does not matter.
 			return info, nil
 		}
-		t.ledger.mu.Unlock()
+		t.fetchLog.mu.Unlock()
 		f.local = sumOf(dir, base, info)
-		t.ledger.mu.Lock()
+		t.fetchLog.mu.Lock()
 		if isStill(dir, base, info) {
 			return info, nil
 		}
@@ -212,10 +213,11 @@ type conflicts struct {
 
 // excuses has for each verdict what has happened to the name, and what to do.
 var excuses = map[verdict]struct{ what, hint string }{
-	changedHere:  {"has changed here meanwhile", "compare the two, keep what you need, and remove the other"},
-	collides:     {"is the result of another job", "give each job its own path, as with --into 'results/{#}'"},
-	leadsNowhere: {"would become a link to a file that was not fetched", "also fetch the target of the link"},
-	isOccupied:   {"is not a file here", "move it away, or fetch with --into"},
+	changedHere:   {"has changed here meanwhile", "compare the two, keep what you need, and remove the other"},
+	collides:      {"is the result of another job", "give each job its own path, as with --into 'results/{#}'"},
+	leadsNowhere:  {"would become a link to a file that was not fetched", "also fetch the target of the link"},
+	isOccupied:    {"is not a file here", "move it away, or fetch with --into"},
+	isNoDirectory: {"is not a directory here", "move it away, or fetch with --into"},
 }
 
 func (c *conflicts) add(v verdict, name, side string) {
