@@ -106,6 +106,9 @@ func prepare(t *testing.T) *setup {
 	for _, name := range []string{"LICENSE", "worker/worker.py", "docs/python.md", "examples/model/main.py"} { // Go then knows when to test again.
 		copyFile(t, filepath.Join("../..", name), filepath.Join(s.source, name))
 	}
+	if err := os.CopyFS(filepath.Join(s.source, "clients", "testdata"), os.DirFS("../testdata")); err != nil { // For the same reason.
+		t.Fatal(err)
+	}
 	// The wheel is built from the sdist, so it shows that the sdist is complete.
 	dist := t.TempDir()
 	sdist := command(t, s.builder, "-m", "hatchling", "build", "-t", "sdist", "-d", dist)

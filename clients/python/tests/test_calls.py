@@ -14,11 +14,6 @@ from support import written
 import tandem
 
 
-def test_values_arrive_unchanged(client):
-    for value in None, False, "", "cats", "\u2028é\n😀", 2**70, [1, 2], {"a": {"b": 0.1}}, "x" * 300_000:
-        assert client.call("test/echo", value) == value
-
-
 def test_any_key_addresses_an_entity(client):
     assert tandem.entity("a:b", "c/d %é") == "entity:a%3Ab:c%2Fd%20%25%C3%A9"
     for key in "", "..", "a/b ", b"\xff", "x" * 1000:

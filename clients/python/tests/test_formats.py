@@ -8,15 +8,7 @@ from pathlib import Path
 import pytest
 
 import tandem
-from tandem import _archive, _fetch, _wire
-
-
-def test_a_marked_number_of_javascript_is_an_integer():
-    text = b'[-9007199254740992E0,1e16,1E0,0.9007199254740992E0,"9007199254740992E0"]'
-    want = repr([-(2**53), 1e16, 1.0, 0.9007199254740992, "9007199254740992E0"])
-    reader = _wire.FrameReader()
-    reader.feed(b'{"type":"value","value":%b}\n' % text * 2)
-    assert [*map(repr, (reader.next()["value"], *reader.values(), _wire.from_json(text)))] == [want] * 3
+from tandem import _archive, _fetch, _manifest, _wire
 
 
 def test_frames_may_be_cut_anywhere():
@@ -52,7 +44,7 @@ def unpack(wanted, *entries):
             info = tarfile.TarInfo(name)
             info.type, info.linkname, info.mode = kind, link, 0o4777
             tar.addfile(info)
-    return _archive.unpack(archive, _fetch.Folder(Path("into"), _fetch.Ledger()), wanted)
+    return _archive.unpack(archive, _fetch.Folder(Path("into"), _manifest.Manifest()), wanted)
 
 
 def file(name):
@@ -76,40 +68,10 @@ def outside(tmp_path):
     assert (os.listdir(outside), (outside / "file").read_text()) == (["file"], "mine")
 
 
-@pytest.mark.parametrize(
-    "entries",
-    [
-        lambda outside: [file("../outside/new")],
-        lambda outside: [file("a/../../outside/new")],
-        lambda outside: [file(f"{outside}/new")],
-        lambda outside: [file("old/new")],
-        lambda outside: [link("a", str(outside))],
-        lambda outside: [link("a/b", "../../outside")],
-        lambda outside: [link("a/up", ".."), link("a/b", "up/../outside")],
-        lambda outside: [link("a/up", ".."), link("a/up/b", "../outside")],
-        lambda outside: [("a", tarfile.LNKTYPE, "../outside/file")],
-        lambda outside: [("a", tarfile.FIFOTYPE, "")],
-        lambda outside: [link("a", "old/file")],
-        lambda outside: [file(".")],
-    ],
-)
-def test_nothing_leads_out_of_the_directory(outside, entries):
+@pytest.mark.parametrize("entries", [[link("a/up", ".."), link("a/up/b", "../outside")], [file(".")]])
+def test_entries_that_no_directory_can_have_are_refused(outside, entries):
     with pytest.raises(tandem.Error, match="will not unpack"):
-        unpack(["."], *entries(outside))
-
-
-def test_a_file_replaces_a_link_and_gets_no_special_rights(outside):
-    unpack(["old-file"], file("old-file"))
-    assert not Path("into/old-file").is_symlink()
-    assert not Path("into/old-file").stat().st_mode & 0o7000
-
-
-def test_only_what_was_asked_for_is_unpacked(outside):
-    wanted = ["out", "*/[^a].txt", r"a\*", "[b]", "**/*.png", "none"]
-    assert unpack(wanted, file("out/a/b"), file("x/b.txt"), file("a*"), file("[b]"), file("y/z/c.png")) == ["none"]
-    for name in ".bashrc", "output", "x", "x/a.txt", "ab":
-        with pytest.raises(tandem.Error, match="not asked for"):
-            unpack(wanted, file(name))
+        unpack(["."], *entries)
 
 
 def test_names_of_sent_files(outside):
@@ -122,6 +84,7 @@ def test_names_of_sent_files(outside):
     assert names(["./src/", "src/a", outside / "file"]) == ["src", "src/a", "file"]
     assert names({".": "src", "b/c": b""}) == ["a", "b/c"]
     assert names("src", "a") == names("src", "s*/a") == names("src", "/src/a") == ["src"]
+    assert names("src", "src/[!b]") == names("src", "src/[a-]") == names("src", "src/[]a]") == ["src"]
     assert names("src", "/a") == ["src", "src/a"]
     Path("src/.tandem-part-1").touch()
     assert names("src") == ["src", "src/a"]

@@ -15,6 +15,7 @@ import traceback
 from collections.abc import Callable
 from pathlib import Path
 
+import cases
 import certifi
 import pytest
 from support import Relay, openssl
@@ -44,17 +45,19 @@ def local(**fields):
     return write("local.json", {**running, **fields})
 
 
-def chosen(*args, **kwargs):
+def chosen():
     """Returns the port of the gateway that a client takes. Nothing is sent there."""
-    return int(re.search(r"127\.0\.0\.1:(\d+)", repr(tandem.Client(*args, **kwargs)))[1])
+    return int(re.search(r"127\.0\.0\.1:(\d+)", repr(tandem.Client()))[1])
 
 
 class Handler(http.server.BaseHTTPRequestHandler):
-    """Answers a call with its Authorization. The endpoint "refuse" refuses that, and "drop" gives no answer."""
+    """Answers a call with its Authorization. "where" adds the cluster, "refuse" refuses, and "drop" gives no answer."""
 
     def do_POST(self):
         self.rfile.read(int(self.headers["Content-Length"]))
         status, kind, body = 200, "vnd.tandem.frames", {"type": "end", "result": self.headers["Authorization"]}
+        if self.path.endswith("/where"):
+            body["result"] = self.path.split("/")[1] + (body["result"] or "").removeprefix("Bearer")
         if self.path.endswith("/refuse"):
             status, kind, body = 401, "problem+json", {"status": 401, "code": "token", "detail": "unknown token"}
         if not self.path.endswith("/drop"):
@@ -75,115 +78,79 @@ def mock():
         server.shutdown()
 
 
-def test_each_source_overrides_the_earlier_ones(monkeypatch):
-    with pytest.raises(ValueError, match="run `tandem local` or `tandem login`"):
-        chosen()
-    save(a={"gateway": "127.0.0.1:1"}, b={"gateway": "127.0.0.1:2"})
-    assert chosen() == 1
-    local()
-    assert chosen() == 3
-    monkeypatch.setenv("TANDEM_USE", "b")
-    assert chosen() == 2
-    for variable in "REGISTRAR_ADDR", "TANDEM_CLUSTER":
-        monkeypatch.setenv(variable, "127.0.0.1:9")
-        with pytest.raises(ValueError, match=rf"set TANDEM_GATEWAY; no local or saved .* because \${variable} is set"):
-            chosen()
-    for port, variable in enumerate(("GATEWAY", "TANDEM_GATEWAY"), 4):
-        monkeypatch.setenv(variable, f"127.0.0.1:{port}")
-        assert chosen() == port
-    assert (chosen("127.0.0.1:6"), chosen(use="a"), chosen(use="local")) == (6, 1, 3)
-    with pytest.raises(ValueError, match="not both"):
-        chosen("127.0.0.1:6", use="a")
+ERRORS = {
+    "no cluster": "run `tandem local` or `tandem login`",
+    "another cluster": r"set TANDEM_GATEWAY; no local or saved .* because \$(TANDEM_CLUSTER|REGISTRAR_ADDR) is set",
+    "both": "not both",
+    "unknown name": r'(names "\w+", but no saved .*|clusters\.json: choose one with `tandem use`); saved are a, b',
+    "nothing saved": "has saved no cluster",
+    "no local cluster": "`tandem local` does not run; saved are a, b",
+    "version": r"\.json is not of version 1",
+    "unreadable": r"cannot read .*local\.json",
+    "damaged": r"\.json is damaged",
+    "no gateway": r"has no gateway in .*clusters\.json",
+    "token file": "must hold exactly one token",
+    "no job": "runs for no job",
+    "no pool": "no pool with the setting calls",
+    "no login": "does not act with a login .* the setting calls",
+}
 
 
-def test_an_unknown_name_never_means_another_cluster(connect, monkeypatch):
-    with pytest.raises(ValueError, match="has saved no cluster"):
-        connect(use="a")
-    save(b={"gateway": "127.0.0.1:2"}, a={"gateway": "127.0.0.1:1"})
-    with pytest.raises(ValueError, match="`tandem local` does not run; saved are a, b"):
-        connect(use="local")
-    local()
-    monkeypatch.setenv("TANDEM_USE", "c")
-    with pytest.raises(ValueError, match=r'TANDEM_USE names "c", .* saved are a, b'):
-        connect()
+def fails(kind: str, step: Callable[[], object]) -> None:
+    with pytest.raises(tandem.Denied if kind == "no job" else ValueError, match=ERRORS[kind]) as caught:
+        step()
+    shown = "".join(traceback.format_exception(caught.type, caught.value, None))
+    assert "secret" not in shown.replace(os.getcwd(), "")  # That has the name of the case.
 
 
-def test_a_local_cluster_counts_only_while_it_runs_here(monkeypatch):
-    save(a={"gateway": "127.0.0.1:1"})
-    for fields in {"host": "another"}, {"pid": 2**31 - 1}:
-        local(**fields)
-        assert chosen() == 1
+@cases.each("clusters.txt")
+def test_shared_case(case: cases.Case, mock: str, monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+    def expand(text: str) -> str:
+        return text.replace("$URL", mock).replace("$HOME", str(tmp_path)).replace("%20", " ")
 
+    def find() -> object:
+        with tandem.Client(**{name: expand(case[name]) for name in ("url", "use", "token") if case[name]}) as client:
+            return client.call("a/where")
+
+    monkeypatch.setenv("XDG_CONFIG_HOME", ".config")  # For write.
+    if case["saved"]:
+        write("clusters.json", expand(case["saved"]).encode())
+    if case["local"]:
+        pid = os.getpid() if case["local"] == "runs" else 2**31 - 1
+        local(**{"gateway": mock + "/local", "pid": pid, **json.loads(case["local-fields"])})
+    monkeypatch.delenv("XDG_CONFIG_HOME")
+    cases.shell(case["before"])
+    for variable in "HOME=$HOME", *case["env"].split():
+        monkeypatch.setenv(*expand(variable).split("=", 1))
+    if case["finds"].startswith("error: "):
+        fails(case["finds"].removeprefix("error: "), find)
+    else:
+        assert find() == case["finds"]
+
+
+def test_the_process_of_another_user_is_no_local_cluster(monkeypatch):
     def of_another_user(pid, signal):
         raise PermissionError
 
+    save(a={"gateway": "127.0.0.1:1"})
     local()
     monkeypatch.setattr("os.kill", of_another_user)
     assert chosen() == 1
 
 
-def test_without_a_current_cluster_none_is_taken():
-    write("clusters.json", {"version": 1, "clusters": {"a": {"gateway": "127.0.0.1:1"}}})
-    with pytest.raises(ValueError, match="tandem login"):
-        chosen()
-    save("gone", a={"gateway": "127.0.0.1:1"})
-    with pytest.raises(ValueError, match=r"clusters\.json: choose one with `tandem use`; saved are a"):
-        chosen()
+def test_the_authority_and_the_process_id_are_checked_before_they_are_used():
+    for ca in f"a:{SECRET}\nb", f"é:{SECRET}\0":
+        save(a={"gateway": "https://127.0.0.1:1", "ca": ca})
+        fails("damaged", chosen)
+    for pid in -1, 2**31, None:
+        local(pid=pid)
+        fails("damaged", chosen)
 
 
-def test_only_an_absolute_config_home_counts(monkeypatch, tmp_path):
-    monkeypatch.setenv("HOME", str(tmp_path))
-    for port, directory in enumerate((".config", "relative"), 1):
-        monkeypatch.setenv("XDG_CONFIG_HOME", directory)
-        save(a={"gateway": f"127.0.0.1:{port}"})
-    assert chosen() == 1
-    monkeypatch.delenv("XDG_CONFIG_HOME")
-    assert chosen() == 1
-
-
-def test_a_damaged_file_is_named_and_never_quoted():
-    def check(file):
-        with pytest.raises(ValueError, match=re.escape(str(file))) as caught:
-            chosen()
-        assert "secret" not in "".join(traceback.format_exception(caught.type, caught.value, None))
-        assert chosen("127.0.0.1:6") == 6
-
-    cut = b'{"version":1,"token":"%b' % SECRET.encode()
-    for name in "clusters.json", "local.json":
-        for content in b"", cut, cut + b'\xff"}', b"[" * 200_000, [SECRET], {}, {"version": 2}, {"version": True}:
-            check(write(name, content))
-        write(name, b"").unlink()
-    check(write("clusters.json", {"version": 1, "clusters": [SECRET]}))
-    check(save([SECRET]))
-    check(save(a=SECRET))
-    for field in "gateway", "token", "ca":
-        for value in [SECRET], f"a:{SECRET}\nb", f"é:{SECRET}\0":
-            check(save(a={"gateway": "https://127.0.0.1:1", field: value}))
-    check(save(a={"token": SECRET}))
-    for pid in 0, -1, 2**31, 1.5, True, SECRET, None:
-        check(file := local(pid=pid))
-    file.unlink()
-    file.mkdir()
-    check(file)
-
-
-def test_a_saved_token_goes_only_to_its_own_cluster(connect, mock, monkeypatch):
-    save(a={"gateway": mock, "token": SECRET}, b={"gateway": mock})
-    assert connect().call("a/b") == "Bearer " + SECRET
-    assert connect(use="b").call("a/b") is None
-    assert connect(mock).call("a/b") is None
+def test_an_empty_token_or_a_header_overrides_a_saved_token(connect, mock):
+    save(a={"gateway": mock, "token": SECRET})
     assert connect(token="").call("a/b") is None
     assert connect(headers={"authorization": "Basic mine"}).call("a/b") == "Basic mine"
-    Path("token").write_text("file")
-    for variable, value, sent in ("TANDEM_TOKEN_FILE", "token", "file"), ("TANDEM_TOKEN", "variable", "variable"):
-        with monkeypatch.context() as patch:
-            patch.setenv(variable, value)
-            assert connect().call("a/b") == "Bearer " + sent
-            assert connect(token="given").call("a/b") == "Bearer given"
-    monkeypatch.setenv("TANDEM_GATEWAY", mock)
-    assert connect().call("a/b") is None
-    monkeypatch.setenv("TANDEM_TOKEN", "of-that-gateway")
-    assert connect(use="a").call("a/b") == "Bearer " + SECRET
 
 
 def test_errors_name_the_cluster_and_not_its_token(connect, mock, caplog, monkeypatch):
@@ -266,20 +233,6 @@ def test_any_name_applies_only_to_the_saved_authority(
         for arguments in {"use": "other"}, {"use": "public"}, {"verify": file}:
             with pytest.raises(tandem.Unavailable, match="CERTIFICATE_VERIFY_FAILED"):
                 connect(**arguments).call("a/b")
-
-
-def test_a_job_has_a_login_only_if_it_names_one(connect: Connect, mock: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    save(a={"gateway": mock, "token": SECRET})
-    monkeypatch.setenv("TANDEM_JOB_NO_LOGIN", "1")
-    monkeypatch.setenv("TANDEM_USE", "local")
-    for _ in "saved", "local with keys":
-        with pytest.raises(ValueError, match="the setting calls"):
-            connect()
-        assert connect(token="own").call("a/b") == "Bearer own"
-        assert connect(use="a").call("a/b") == "Bearer " + SECRET
-        local(gateway=mock, token=SECRET, keys="/keys")
-    local()
-    assert chosen() == 3
 
 
 def test_an_authority_may_lack_the_extensions_that_new_pythons_want(connect, mock, authority):

@@ -2,7 +2,7 @@ import * as batches from "./batches.js";
 import { BadRequest, type Completed, type Exit } from "./errors.js";
 import { Gateway } from "./gateway.js";
 import type { CancelOptions, Job, Output } from "./job.js";
-import { Ledger } from "./ledger.js";
+import { Manifest } from "./manifest.js";
 import { map, type MapOptions } from "./map.js";
 import { findParent, type Parent } from "./parent.js";
 import {
@@ -114,18 +114,18 @@ export class Client {
    */
   async exec(pool: Pool, args: readonly string[] = [], options: ExecOptions = {}): Promise<Completed> {
     const hasInput = options.input !== undefined;
-    const ledger = options.into && new Ledger(options.fetch);
+    const manifest = options.into && new Manifest(options.fetch, options.into);
     const open = async (signal: AbortSignal): Promise<Attempts> => {
       const [renew, deadline] = [renewalOf(options), performance.now() + (options.timeout ?? Infinity)];
-      const job = await this.#spawn(pool, args, { ...options, signal }, hasInput, ledger);
+      const job = await this.#spawn(pool, args, { ...options, signal }, hasInput, manifest);
       if (!renew) return job;
       const again = (avoid: string[]): Promise<Job<Output, Exit>> => {
         const timeout = Math.max(0, deadline - performance.now());
-        return this.#spawn(pool, args, { ...options, send: renew(), signal, timeout }, hasInput, ledger, avoid);
+        return this.#spawn(pool, args, { ...options, send: renew(), signal, timeout }, hasInput, manifest, avoid);
       };
       return repeating(job, again, this.#gateway().retries(signal, deadline));
     };
-    return complete(open, options, ledger);
+    return complete(open, options, manifest);
   }
 
   /** Starts the program of a pool. Without `input`, its standard input stays open for `send` and `endInput`. */
@@ -138,13 +138,13 @@ export class Client {
     args: readonly string[],
     options: ExecOptions,
     hasInput: boolean,
-    ledger?: Ledger,
+    manifest?: Manifest,
     avoid: string[] = [],
   ): Promise<Job<Output, Exit>> {
     const { signal, timeout, send } = options;
     const request = programRequest(pool, args, options, hasInput);
     request.headers = { ...request.headers, "X-Tandem-Avoid": avoid.map(encodeURIComponent).join() || undefined };
-    const input = send ? inputWith(send, options, ledger) : options.input;
+    const input = send ? inputWith(send, options, manifest) : options.input;
     const keepsInput = hasInput && options.input === undefined;
     const work = { signal, timeout, input, keepsInput, isProgram: true };
     return openWork(this.#gateway(options), request, this.#parent(), work);

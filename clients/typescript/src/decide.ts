@@ -1,6 +1,6 @@
 // What to do with an entry that a job has returned. The rules are those of docs/batches.md, "Fetching".
 
-/** "other" stands for a local content that equals no other one. */
+/** As local contents, "other" equals no other one, and "directory" also stands for a named pipe or the like. */
 export type Content = `file ${string}` | `link ${string}` | "directory" | "other";
 
 /** What is known about one name. */
@@ -11,7 +11,7 @@ export interface Facts {
   sent?: Content;
   /** The content at the destination. */
   local?: Content;
-  /** The destination is the place from which the name was sent. */
+  /** The destination is the path from which the name was sent. */
   isFromHere?: boolean;
   /** The caller has named this path, or a directory other than the current one. */
   isCopy?: boolean;

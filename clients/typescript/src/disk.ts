@@ -4,14 +4,15 @@ import { createReadStream } from "node:fs";
 import * as fs from "node:fs/promises";
 import { basename, isAbsolute, join, relative, resolve, sep } from "node:path";
 
+import { Changes } from "./changes.js";
 import { FetchConflict } from "./errors.js";
 import { Folder, partPrefix } from "./folder.js";
-import { Ledger, ledgerKey, type Marked, namesOf, placesKey } from "./ledger.js";
+import { Manifest, manifestKey, type Marked, namesOf, sourcesKey, watchers } from "./manifest.js";
 import { renewals } from "./repeat.js";
 import type { Entry } from "./tar.js";
 
 /**
- * Yields files and whole directories, for the option `send`. A path below the working directory keeps its place in the
+ * Yields files and whole directories, for the option `send`. A path below the working directory keeps its name in the
  * job's directory, so "." sends all of it. Any other path arrives under its last name. Links that lead out, and special
  * files such as sockets, are skipped with a warning. The temporary files of a fetch are left out of directories.
  */
@@ -39,8 +40,8 @@ async function* walkAll(paths: string[]): AsyncGenerator<Entry, void> {
 /** Yields file, which the caller knows as named, under that path in the job's directory. */
 async function* walk(file: string, named: string, path: string): AsyncGenerator<Marked, void> {
   const stats = await fs.lstat(file);
-  const places = [named, file];
-  const entry = { path, mode: stats.mode & 0o777, modified: stats.mtimeMs, size: 0, data: [], [placesKey]: places };
+  const sources = [named, file];
+  const entry = { path, mode: stats.mode & 0o777, modified: stats.mtimeMs, size: 0, data: [], [sourcesKey]: sources };
   if (stats.isSymbolicLink()) {
     const target = await fs.readlink(file);
     if (staysInside(target, path.split("/").length - 1)) yield { ...entry, kind: "link", target };
@@ -66,13 +67,18 @@ async function* walk(file: string, named: string, path: string): AsyncGenerator<
  * links that lead out.
  */
 export function toDisk(directory: string): (entries: AsyncIterable<Entry>) => Promise<void> {
-  return async (entries: AsyncIterable<Marked>) => {
-    const empty = new Ledger(); // For entries that do not come from exec.
+  const watched = new WeakMap<Manifest, Changes>();
+  watchers.set(write, (manifest) => watched.set(manifest, new Changes(directory, manifest.patterns)));
+  return write;
+
+  async function write(entries: AsyncIterable<Marked>): Promise<void> {
+    const empty = new Manifest(); // For entries that do not come from exec.
     let folder: Folder | undefined;
     try {
       for await (const entry of entries) {
         const name = checkedName(entry, directory);
-        folder ??= await Folder.open(directory, entry[ledgerKey] ?? empty);
+        const manifest = entry[manifestKey] ?? empty;
+        folder ??= await Folder.open(manifest, watched.get(manifest) ?? new Changes(directory));
         await folder.add(name, entry);
       }
       await folder?.finish();
@@ -81,7 +87,7 @@ export function toDisk(directory: string): (entries: AsyncIterable<Entry>) => Pr
       throw error;
     }
     if (folder?.conflicts.size || folder?.dangling.length) throw new FetchConflict(folder.conflicts, folder.dangling);
-  };
+  }
 }
 
 /** Returns the clean path of a fetched entry, unless that leads out of the directory. */

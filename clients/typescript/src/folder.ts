@@ -3,11 +3,12 @@
 import { createHash, randomUUID } from "node:crypto";
 import { createReadStream, type Stats } from "node:fs";
 import * as fs from "node:fs/promises";
-import { basename, dirname, isAbsolute, join, resolve, sep } from "node:path";
+import { basename, dirname, isAbsolute, join, relative, resolve, sep } from "node:path";
 
+import { above, type Changes, isSame } from "./changes.js";
 import { type Content, decide, type Facts } from "./decide.js";
-import { hashing, type Ledger, namesOf, type Sent } from "./ledger.js";
-import { matches } from "./programs.js";
+import { hashing, type Manifest, namesOf, type Sent } from "./manifest.js";
+import { matches, stemOf } from "./patterns.js";
 import type { Entry } from "./tar.js";
 
 /** The names of temporary files begin so. */
@@ -40,69 +41,69 @@ export class Folder {
   readonly #root: string;
   readonly #realRoot: string;
   readonly #isCopy: boolean;
-  readonly #ledger: Ledger;
+  readonly #manifest: Manifest;
   readonly #links = new Map<string, Entry>(); // They wait for finish.
-  readonly #fetched = new Set<string>(); // The names that are in place, and the directories above them.
-  readonly #moved = new Map<string, number>(); // For each directory that was met, when it may have got its path, or 0.
+  readonly #fetched = new Set<string>(); // The names that are installed, and the directories above them.
+  readonly #made = new Map<string, Date>(); // The new directories, and the times that finish gives them.
+  readonly #changes: Changes;
 
-  static async open(root: string, ledger: Ledger): Promise<Folder> {
+  static async open(manifest: Manifest, changes: Changes): Promise<Folder> {
+    const { root } = changes;
     await fs.mkdir(root, { recursive: true });
     const realRoot = await fs.realpath(root);
-    const folder = new Folder(root, realRoot, realRoot !== (await fs.realpath(".")), ledger);
-    if (folder.#isCopy) folder.#meet(join(root, "."), await fs.stat(root));
+    const folder = new Folder(changes, realRoot, realRoot !== (await fs.realpath(".")), manifest);
+    if (folder.#isCopy) changes.meet(join(root, "."), await fs.stat(root));
     return folder;
   }
 
-  private constructor(root: string, realRoot: string, isCopy: boolean, ledger: Ledger) {
-    this.#root = root;
+  private constructor(changes: Changes, realRoot: string, isCopy: boolean, manifest: Manifest) {
+    this.#changes = changes;
+    this.#root = changes.root;
     this.#realRoot = realRoot;
     this.#isCopy = isCopy;
-    this.#ledger = ledger;
+    this.#manifest = manifest;
   }
 
-  /** Places a file or a directory. It keeps a link for finish. */
+  /** Installs a file or a directory. It keeps a link for finish. */
   async add(name: string, entry: Entry): Promise<void> {
     const link = above(name).find((each) => this.#links.has(each));
     if (link !== undefined) throw throughLink(join(this.#root, link));
     if (entry.kind === "directory") {
       if (decide(this.#facts(name, entry, "directory")) === "skip") return;
-      await this.#makeDirectory(namesOf(name));
+      await this.#makeDirectory(namesOf(name), entry);
       this.#note(name);
     } else if (entry.target === undefined) {
-      await this.#place(name, entry);
+      await this.#install(name, entry);
     } else {
       this.#links.set(name, entry);
     }
   }
 
-  /** Places the links, each after those through which it leads. */
+  /** Installs the links, and gives the new directories their times. */
   async finish(): Promise<void> {
+    await this.#installLinks();
+    for (const [path, time] of this.#made) await fs.utimes(path, time, time).catch(() => {}); // Not all file systems allow that.
+  }
+
+  /** Installs each link after those through which it leads. */
+  async #installLinks(): Promise<void> {
     for (let waiting = 0; waiting !== this.#links.size; ) {
       waiting = this.#links.size;
       for (const [name, entry] of this.#links) {
         if (!(await this.#resolves(name, entry.target ?? ""))) continue;
-        await this.#place(name, entry);
+        await this.#install(name, entry);
         this.#links.delete(name);
       }
     }
     for (const [name, entry] of this.#links) {
-      if (!(await this.#place(name, entry, true))) continue;
+      if (!(await this.#install(name, entry, true))) continue;
       const sentence = `${join(this.#root, name)} is a link to ${entry.target}, which was not fetched`;
-      const [{ patterns }, parent] = [this.#ledger, above(name).at(-1) ?? ""];
+      const [{ patterns }, parent] = [this.#manifest, above(name).at(-1) ?? ""];
       const isInDirectory = patterns.length === 0 || patterns.some((pattern) => matches(pattern, parent));
-      if (isInDirectory) process.emitWarning(sentence); // A directory may have any links.
+      const isOwn = this.#manifest.sent.get(name)?.content === `link ${entry.target}`; // It is no result.
+      if (isInDirectory || isOwn) process.emitWarning(sentence); // A directory may have any links.
       else this.dangling.push(sentence);
     }
-  }
-
-  /** Notes whether a directory may have been moved, which changes no time of its files. A write hides that. */
-  #meet(directory: string, { ctimeMs, mtimeMs }: Stats): void {
-    if (!this.#moved.has(directory)) this.#moved.set(directory, ctimeMs > mtimeMs ? ctimeMs : 0);
-  }
-
-  /** Returns the last time at which a directory above name may have been moved. */
-  #lastMove(name: string): number {
-    return Math.max(...[".", ...above(name)].map((each) => this.#moved.get(join(this.#root, each)) ?? 0));
   }
 
   #note(name: string): void {
@@ -110,8 +111,8 @@ export class Folder {
   }
 
   #isFromHere(name: string): boolean {
-    const places = this.#ledger.places.get(name) ?? [];
-    return places.includes(join(this.#realRoot, name)) || places.includes(resolve(this.#root, name));
+    const sources = this.#manifest.sources.get(name) ?? [];
+    return sources.includes(join(this.#realRoot, name)) || sources.includes(resolve(this.#root, name));
   }
 
   /** Reports whether what has that name here was fetched, or sent from here. */
@@ -121,36 +122,47 @@ export class Folder {
 
   /** Returns all facts but those about the destination. */
   #facts(name: string, { kind, mode, modified }: Entry, fetched: Content): Facts {
-    const sent = this.#ledger.sent.get(name);
+    const sent = this.#manifest.sent.get(name);
     if (!sent) return { fetched };
     const isTouched = kind === "file" && (mode !== sent.mode || isNewTime(modified, sent));
-    const isCopy = this.#isCopy || this.#ledger.patterns.some((pattern) => isName(pattern) && matches(pattern, name));
+    const isCopy = this.#isCopy || this.#manifest.patterns.some((pattern) => isName(pattern) && matches(pattern, name));
     return { fetched, sent: sent.content, isFromHere: this.#isFromHere(name), isCopy, isTouched };
   }
 
-  /** Places a file or a link, and reports whether it has got its name without replacing other content. */
-  async #place(name: string, entry: Entry, isBroken = false): Promise<boolean> {
+  /** Installs a file or a link, and reports whether it has got its name without replacing other content. */
+  async #install(name: string, entry: Entry, isBroken = false): Promise<boolean> {
     const [path, parents] = [join(this.#root, name), namesOf(name).slice(0, -1)];
-    const sent = this.#ledger.sent.get(name);
+    const sent = this.#manifest.sent.get(name);
     const temporary = join(await this.#nearestDirectory(parents), partPrefix + randomUUID());
     try {
-      const part = await writePart(temporary, entry, this.#ledger.began);
+      const part = await writePart(temporary, entry, this.#manifest.began);
       const facts = { ...this.#facts(name, entry, part.content), isBroken };
       if (decide({ ...facts, local: part.content }) === "skip") return false; // No local content changes that.
+      if (entry.target !== undefined) await this.#checkTarget(name, entry.target);
       return await exclusively(async () => {
         const isReached = (await this.#nearestDirectory(parents)) === dirname(path);
-        const found = isReached ? await look(path, this.#lastMove(name), part, facts, sent) : {};
+        const stats = isReached ? await statsOf(path) : undefined;
+        const found = stats ? await look(path, stats, this.#changes.latest(name, stats), part, facts, sent) : {};
         let action = decide({ ...facts, ...found });
-        if (action === "touch" && (await fs.lstat(path)).isSymbolicLink()) action = "write"; // Never through a link.
+        if (action === "touch" && stats && (stats.isSymbolicLink() || stats.nlink > 1)) action = "write"; // Never through a link.
         if (action === "touch" && sent) await touch(path, entry, sent, part.stats.mode);
         if (action === "touch" || action === "skip") return false;
-        const place = isReached ? path : join(await this.#makeDirectory(parents), basename(path));
+        const destination = isReached ? path : join(await this.#makeDirectory(parents), basename(path));
         if (action === "write") this.#note(name);
-        await fs.rename(temporary, action === "keep both" ? await this.#beside(place) : place);
+        if (action === "write" && stats) this.#changes.noteUnlink(stats);
+        await fs.rename(temporary, action === "keep both" ? await this.#beside(destination, part) : destination);
         return found.local === undefined || found.local === part.content;
       });
     } finally {
       await fs.rm(temporary, { force: true });
+    }
+  }
+
+  /** Refuses a link that leads out through one that was here before. */
+  async #checkTarget(name: string, target: string): Promise<void> {
+    const below = relative(this.#realRoot, await endOf(join(this.#realRoot, dirname(name), target)));
+    if (isAbsolute(below) || below.split(sep)[0] === "..") {
+      throw new Error(`refused the fetched ${JSON.stringify(name)}, which leads out of ${this.#root}`);
     }
   }
 
@@ -160,55 +172,66 @@ export class Folder {
     for (const name of names) {
       const stats = await statsOf(join(path, name));
       if (!stats?.isDirectory()) break;
-      this.#meet((path = join(path, name)), stats);
+      this.#changes.meet((path = join(path, name)), stats);
     }
     return path;
   }
 
   /** Returns the directory for names. If a local file is in its way, the directory is beside that. */
-  async #makeDirectory(names: string[]): Promise<string> {
+  async #makeDirectory(names: string[], entry?: Entry): Promise<string> {
     let path = this.#root;
-    for (const name of names) {
+    for (const [i, name] of names.entries()) {
       const stats = await statsOf((path = join(path, name)));
       if (stats?.isSymbolicLink()) throw throughLink(path);
       if (stats?.isDirectory()) {
-        this.#meet(path, stats);
+        this.#changes.meet(path, stats);
         continue;
       }
       if (stats) path = this.conflicts.get(path) ?? (await this.#beside(path));
-      await fs.mkdir(path, { recursive: true });
+      const isEntry = entry && i === names.length - 1;
+      await fs.mkdir(path, { recursive: true, mode: isEntry ? (entry.mode & 0o777) | 0o700 : 0o777 });
+      if (isEntry) this.#made.set(path, new Date(entry.modified));
     }
     return path;
   }
 
-  /** Notes a conflict, and returns a free name for the result that may not replace path. */
-  async #beside(path: string): Promise<string> {
-    for (;;) {
-      const [characters, suffix] = [[...basename(path)], `.tandem-${randomUUID().slice(0, 8)}`];
+  /**
+   * Notes a conflict, and returns a name for the result that may not replace path. The name is free or has the content
+   * of part, so that repeating a call adds no copies.
+   */
+  async #beside(path: string, part?: Part): Promise<string> {
+    for (let digits = part ? digestOf(part.content) : randomUUID(); ; digits = randomUUID()) {
+      const [characters, suffix] = [[...basename(path)], `.tandem-${digits.slice(0, 8)}`];
       while (Buffer.byteLength(characters.join("") + suffix) > maxName) characters.pop();
       const free = join(dirname(path), characters.join("") + suffix);
-      if (await statsOf(free)) continue;
+      if (!(await isFreeFor(free, part))) continue;
       this.conflicts.set(path, free);
       return free;
     }
   }
 
-  /** Reports whether a link would lead to something of the job, and not through its own place. */
+  /** Reports whether a link would lead to something of the job, and not through its own name. */
   async #resolves(link: string, target: string): Promise<boolean> {
     const own = await statsOf(join(this.#root, link));
     const [at, rest] = [namesOf(link).slice(0, -1), namesOf(target)];
+    let isOwnWay = false; // It has passed a link that was sent, whose target is up to the user.
     for (let hops = 0, element; (element = rest.shift()) !== undefined; ) {
       if (element === "..") {
         if (at.pop() === undefined) return false;
         continue;
       }
       const name = [...at, element].join("/");
+      if (link.startsWith(name + "/")) {
+        at.push(element);
+        continue;
+      }
       const stats = !this.#links.has(name) && (await statsOf(join(this.#root, name)));
       if (!stats || (own && isSame(own, stats))) return false;
-      if ((stats.isSymbolicLink() || rest.length === 0) && !this.#isOfJob(name)) return false;
+      if ((stats.isSymbolicLink() || rest.length === 0) && !isOwnWay && !this.#isOfJob(name)) return false;
       if (stats.isSymbolicLink()) {
         const next = await targetOf(join(this.#root, name));
         if (isAbsolute(next) || ++hops > maxLinks) return false;
+        isOwnWay ||= !this.#fetched.has(name);
         rest.unshift(...namesOf(next));
       } else {
         at.push(element);
@@ -244,19 +267,18 @@ export function skew(before: number, stamp: number, after: number): number {
   return before - maxSkew <= stamp && stamp <= after + maxSkew ? 0 : stamp - before;
 }
 
-/** Returns the facts about a destination, which may have come to its path at the time moved. */
+/** Returns the facts about a destination, which has last changed at the time changed. */
 async function look(
   path: string,
-  moved: number,
+  stats: Stats,
+  changed: number,
   part: Part,
   facts: Facts,
   sent?: Sent,
 ): Promise<Pick<Facts, "local" | "isNewer">> {
-  const stats = await statsOf(path);
-  if (!stats) return {};
-  const isNewer = Math.max(stats.ctimeMs, moved) >= part.began;
+  const isNewer = changed >= part.began;
   let local: Content = "other";
-  if (stats.isDirectory()) {
+  if (!stats.isFile() && !stats.isSymbolicLink()) {
     local = "directory";
   } else if (stats.isSymbolicLink()) {
     local = `link ${await targetOf(path)}`;
@@ -288,6 +310,29 @@ async function touch(path: string, { mode, modified }: Entry, sent: Sent, allowe
   if (isNewTime(modified, sent)) await fs.utimes(path, new Date(), new Date(modified));
 }
 
+/** Reports whether path has nothing, or the content of part. */
+async function isFreeFor(path: string, part?: Part): Promise<boolean> {
+  const stats = await statsOf(path);
+  if (!stats || !part) return !stats;
+  return part.content === (stats.isSymbolicLink() ? `link ${await targetOf(path)}` : await read(path, [part.stats.size]));
+}
+
+/** Returns the hash by which the command, too, names the second version of a file or a link. */
+function digestOf(content: Content): string {
+  const text = content.slice(content.indexOf(" ") + 1);
+  return content.startsWith("file") ? text : createHash("sha224").update(text).digest("hex");
+}
+
+/** Is like realpath, for an absolute path that may lead to nothing. */
+async function endOf(path: string, budget = { links: maxLinks }): Promise<string> {
+  const real = await fs.realpath(path).catch(() => undefined);
+  if (real !== undefined || dirname(path) === path) return real ?? path;
+  const directory = await endOf(dirname(path), budget);
+  const target = await fs.readlink(path).catch(() => undefined);
+  if (target === undefined || budget.links-- <= 0) return join(directory, basename(path));
+  return endOf(resolve(directory, target), budget);
+}
+
 async function statsOf(path: string): Promise<Stats | undefined> {
   return fs.lstat(path).catch((error: NodeJS.ErrnoException) => {
     if (error.code !== "ENOENT" && error.code !== "ENOTDIR") throw error;
@@ -296,15 +341,11 @@ async function statsOf(path: string): Promise<Stats | undefined> {
 }
 
 const targetOf = async (path: string): Promise<string> => (await fs.readlink(path)).replaceAll(sep, "/");
-const isSame = (a: Stats, b: Stats): boolean => a.dev === b.dev && a.ino === b.ino;
 
 /** An archive of this client has whole milliseconds, and the node's file system may round down. */
 const isNewTime = (time: number, sent: Sent): boolean => time - sent.modified >= 1 || sent.modified - time > maxSkew;
 
 /** Reports whether a pattern has no wildcards, and is not the whole directory. */
-const isName = (pattern: string): boolean => namesOf(pattern).length > 0 && !/[*?[]/.test(pattern.replace(/\\./gs, ""));
-
-/** Returns the names of the directories above a name. */
-const above = (name: string): string[] => [...name.matchAll(/\//g)].map(({ index }) => name.slice(0, index));
+const isName = (pattern: string): boolean => namesOf(pattern).length > 0 && stemOf(pattern).isWhole;
 
 const throughLink = (path: string): Error => new Error(`refused to write fetched files through the link ${path}`);

@@ -4,7 +4,8 @@ import { type Completed, type Exit, ExitError, FetchConflict, NotFound } from ".
 import type { Request } from "./gateway.js";
 import { leavable } from "./iterators.js";
 import { type Job, type Output, textOf } from "./job.js";
-import { type Ledger, ledgerKey, type Marked } from "./ledger.js";
+import { type Manifest, manifestKey, type Marked } from "./manifest.js";
+import { matches } from "./patterns.js";
 import { concat, decode, itemsOf, type Sink, type Source, type Writer, writerOf } from "./streams.js";
 import { type Entry, pack, unpack } from "./tar.js";
 import { onAbort } from "./waiting.js";
@@ -64,8 +65,8 @@ export function programRequest(
   return { ...jsonRequest(["exec", name], body), query: { endpoint } };
 }
 
-/** Returns the input of a job with files, which begins with their archive. The ledger learns what is sent. */
-export function inputWith(files: Files, { input = [], fetch = [] }: ExecOptions, ledger?: Ledger): Source {
+/** Returns the input of a job with files, which begins with their archive. The manifest learns what is sent. */
+export function inputWith(files: Files, { input = [], fetch = [] }: ExecOptions, manifest?: Manifest): Source {
   if (typeof files === "string" || (Array.isArray(files) && typeof files[0] === "string")) {
     throw new TypeError('send takes no paths; use fromDisk(path) of "tandem-actors/disk"');
   }
@@ -77,7 +78,7 @@ export function inputWith(files: Files, { input = [], fetch = [] }: ExecOptions,
   async function* chunks(): AsyncGenerator<unknown, void> {
     try {
       const isWanted = (name: string): boolean => fetch.some((pattern) => matches(pattern, name));
-      yield* pack(ledger ? ledger.record(entriesOf(files), isWanted) : entriesOf(files));
+      yield* pack(manifest ? manifest.record(entriesOf(files), isWanted) : entriesOf(files));
       const { done, value } = await first;
       if (!done) yield value;
       yield* rest;
@@ -124,7 +125,7 @@ export type Attempts = Pick<Job<Output, Exit>, typeof Symbol.asyncIterator | "re
 export async function complete(
   open: (signal: AbortSignal) => Promise<Attempts>,
   options: ExecOptions,
-  ledger?: Ledger,
+  manifest?: Manifest,
 ): Promise<Completed> {
   const collected = { stdout: [] as Uint8Array[], stderr: [] as Uint8Array[] };
   const stop = new AbortController();
@@ -156,7 +157,7 @@ export async function complete(
         throw new Error(`refused the fetched ${JSON.stringify(entry.path)}, which was not asked for`);
       }
       missing = missing.filter((pattern) => !matches(pattern, entry.path));
-      yield { ...entry, [ledgerKey]: ledger };
+      yield { ...entry, [manifestKey]: manifest };
     }
   }
 
@@ -217,31 +218,4 @@ function collector(files: Map<string, Blob>): (entries: AsyncIterable<Entry>) =>
       if (kind === "file") files.set(path, new Blob(parts));
     }
   };
-}
-
-/** Reports whether a pattern of the option fetch selects path, or a directory above it. */
-export function matches(pattern: string, path: string): boolean {
-  const walk = ([element, ...rest]: string[], names: string[]): boolean => {
-    if (element === undefined) return true;
-    if (element === "**") return walk(rest, names) || (names.length > 0 && walk([element, ...rest], names.slice(1)));
-    return names[0] !== undefined && matchesName(element, names[0]) && walk(rest, names.slice(1));
-  };
-  return walk(pattern.split("/").filter((element) => element !== "" && element !== "."), path === "" ? [] : path.split("/"));
-}
-
-/** Is like Go's path.Match, but a pattern also matches itself. */
-function matchesName(pattern: string, name: string): boolean {
-  const literal = (character: string): string => `\\u{${character.codePointAt(0)?.toString(16)}}`;
-  let inClass = false;
-  const source = pattern.replace(/\\(.)|\[\^?|./gsu, (token, escaped?: string) => {
-    if (escaped) return literal(escaped);
-    if (inClass) return (inClass = token !== "]") && token !== "-" ? [...token].map(literal).join("") : token;
-    inClass = token.startsWith("[");
-    return inClass ? token : token === "*" ? ".*" : token === "?" ? "." : literal(token);
-  });
-  try {
-    return pattern === name || new RegExp(`^${source}$`, "su").test(name);
-  } catch {
-    return false; // The pattern is malformed.
-  }
 }

@@ -52,12 +52,19 @@ export class Tokens {
 
 function readToken(path: string): string {
   const data = builtin("node:fs").readFileSync(path);
-  const lines = data.toString(data[0] === 0xff ? "utf16le" : "utf8").split("\n"); // PowerShell writes UTF-16.
-  const text = lines.filter((line) => !/^\s*#/.test(line)).join("\n").trim();
+  // A token may begin with #, but has 16 characters at least.
+  const text = decodeFile(data).replace(/^\s*#.*|[ \t]#(?!\S{15}).*/gm, "").trim();
   // The token stands alone, or between its scopes and its expiry, as in the file tokens.
   const token = /^(?:[a-z, ]+?[ \t]+)?(\S+)(?:[ \t]+expires=\S+)?$/.exec(text)?.[1];
   if (!token) throw new Error(`${path} must hold exactly one token`);
   return token;
+}
+
+/** Returns the text of a file, with spaces for invisible characters. PowerShell writes UTF-16. */
+function decodeFile(data: Buffer): string {
+  if (data[0] === 0xfe || data[0] === 0) data.swap16();
+  const text = data.toString(data[0] === 0xff || data[1] === 0 ? "utf16le" : "utf8");
+  return text.replace(/[\uFEFF\u200B]/g, " ").replaceAll("\x1a", " ");
 }
 
 export const tooLate = "a job can call others only while it runs; for work that outlasts it, start a run";

@@ -8,14 +8,11 @@ import { describe, test } from "node:test";
 import { runInNewContext } from "node:vm";
 
 import { Client } from "tandem-actors";
-import { toDisk } from "tandem-actors/disk";
 
 import { all, eventually } from "./helpers.js";
 import { internal, lines, problem, serving, started, stopClock, success } from "./mock.js";
 
 const { FrameParser } = await internal("frames.js");
-const { pack } = await internal("tar.js");
-const { matches } = await internal("programs.js");
 
 describe("a start in doubt", () => {
   const lost = (response) => response.destroy();
@@ -173,13 +170,6 @@ test("cancel waits for work that is still ending", async (t) => {
   assert.deepEqual(requests.map(({ url }) => url), Array(3).fill("/base/v1/runs/abcdef"));
 });
 
-test("a file that was not asked for is refused", async (t) => {
-  const archive = await all(pack([{ path: ".profile", kind: "file", mode: 0o644, modified: 0, size: 0, data: [] }]));
-  const files = { type: "files", bytes: Buffer.concat(archive).toString("base64") };
-  const { client } = await serving(t, [lines({ type: "started" }, files, { type: "end", exit: { status: 0 } })]);
-  await assert.rejects(client.exec("a", [], { fetch: ["*.gz"] }), /not asked for/);
-});
-
 test("a program passes on its baggage, and finds its token in a file of PowerShell", async (t) => {
   const [root, env] = [fs.mkdtempSync(join(tmpdir(), "tandem-")), process.env];
   t.after(() => fs.rmSync(root, { recursive: true }));
@@ -253,12 +243,6 @@ test("map releases the lock of a stream, however that ends", async () => {
   await results.next();
   await results.return();
   assert.deepEqual(streams.map(({ locked }) => locked), [false, false, false]);
-});
-
-test("a large number keeps its digits, and gets a mark", async () => {
-  const { stringify } = await internal("json.js");
-  const text = "[9007199254740991,9007199254740992E0,-1152921504606847000E0,1e+21,10000000000000000]";
-  assert.equal(stringify([2 ** 53 - 1, 2 ** 53, -(2 ** 60), 1e21, 10n ** 16n]), text);
 });
 
 test("calls and runs join the active span of OpenTelemetry", async (t) => {
@@ -388,35 +372,4 @@ describe("map", () => {
     release("zero");
     assert.deepEqual(await all(results), ["zero"]);
   });
-});
-
-test("patterns match as in a pool", () => {
-  const path = "out/a-1 (é).txt";
-  for (const pattern of [".", "**/*.txt", "**/out/**", "./out/", "*/*.txt", "o?t/[a-c][^x]1 (é).txt", "out/a\\-*"]) {
-    assert.ok(matches(pattern, path), pattern);
-  }
-  for (const pattern of ["*.txt", "**/*.md", "[", "ou", "out/[b-c]*", "out/\\*", "o.t", path + "/*"]) {
-    assert.ok(!matches(pattern, path), pattern);
-  }
-});
-
-test("toDisk writes nothing outside of its directory", async (t) => {
-  const root = fs.mkdtempSync(join(tmpdir(), "tandem-"));
-  t.after(() => fs.rmSync(root, { recursive: true }));
-  const into = toDisk(join(root, "into"));
-  const file = (path) => ({ path, kind: "file", mode: 0o644, modified: 0, data: [Buffer.from("new")] });
-  const link = (path, target) => ({ ...file(path), kind: "link", target });
-  fs.writeFileSync(join(root, "mine"), "old");
-  await into([link("a/up", "..")]);
-  fs.symlinkSync("..", join(root, "into/out"));
-  fs.symlinkSync("../mine", join(root, "into/alias"));
-  for (const entry of [
-    file("../mine"), file(join(root, "mine")), file("out/mine"), link("l", ".."), link("l", root), link("l", "a/up/.."),
-    file("."),
-  ]) {
-    await assert.rejects(into([entry]), /refused/);
-  }
-  await into([file("alias")]);
-  assert.equal(fs.readFileSync(join(root, "mine"), "utf8"), "old");
-  assert.deepEqual(fs.readdirSync(root).sort(), ["into", "mine"]);
 });

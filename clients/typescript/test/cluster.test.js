@@ -60,9 +60,7 @@ test("map takes a function, and exec collects fetched files", async () => {
 });
 
 describe("values", () => {
-  test("large integers, bytes and odd text arrive as they were sent", async () => {
-    const value = { big: -(2n ** 70n), safe: 2 ** 53 - 1, text: '12345678901234567890 "é\n\u2028😀\\' };
-    assert.deepEqual(await client.call("probe/same", value), value);
+  test("bytes arrive as they were sent", async () => {
     const bytes = new Uint8Array(randomBytes(300_000));
     assert.deepEqual(await client.call("probe/same", bytes), bytes);
     assert.deepEqual(await client.call("probe/same", new Blob([bytes])), bytes);

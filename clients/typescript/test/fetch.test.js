@@ -6,21 +6,28 @@ import { dirname, join } from "node:path";
 import { afterEach, beforeEach, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 
-import { Client, FetchConflict } from "tandem-actors";
+import { Client, FetchConflict, NotFound } from "tandem-actors";
 import { fromDisk, toDisk } from "tandem-actors/disk";
 
+import { readCases, shell, words } from "./cases.js";
 import { all } from "./helpers.js";
-
-const { decide } = await import(new URL("decide.js", import.meta.resolve("tandem-actors")));
+import { lines, serving } from "./mock.js";
 
 const client = new Client();
 const sh = (script, options) => client.exec("sh", [script], { into: toDisk("."), ...options });
 
-beforeEach(() => process.chdir(fs.mkdtempSync(join(tmpdir(), "tandem-"))));
+process.umask(0o022);
+
+let top;
+beforeEach(() => {
+  top = fs.mkdtempSync(join(tmpdir(), "tandem-"));
+  const here = join(top, "here");
+  fs.mkdirSync(here);
+  process.chdir(here);
+});
 afterEach(() => {
-  const directory = process.cwd();
   process.chdir(tmpdir());
-  fs.rmSync(directory, { recursive: true });
+  fs.rmSync(top, { recursive: true });
 });
 
 function write(files) {
@@ -30,15 +37,17 @@ function write(files) {
   }
 }
 
-/** Returns the files and links here. The digits in the name of a conflict's result become a question mark. */
-function tree(directory = ".") {
-  return Object.assign({}, ...fs.readdirSync(directory, { withFileTypes: true }).map((each) => {
+function filesBelow(directory) {
+  return fs.readdirSync(directory, { withFileTypes: true }).flatMap((each) => {
     const path = join(directory, each.name);
-    if (each.isDirectory()) return tree(path);
-    const text = each.isFile() ? fs.readFileSync(path, "utf8") : `-> ${fs.readlinkSync(path)}`;
-    return { [path.replace(/\.tandem-[0-9a-f]{8}\b/, "?")]: text };
-  }));
+    if (each.isDirectory()) return filesBelow(path);
+    if (each.isSymbolicLink()) return `${path}->${fs.readlinkSync(path)}`;
+    return each.isFile() ? `${path}=${fs.readFileSync(path, "utf8").trim()}` : [];
+  });
 }
+
+/** Describes the files and links here, as the field files of a case does. */
+const tree = () => filesBelow(".").map((text) => text.replace(/\.tandem-[0-9a-f]{8}\b/, "~")).sort().join(" ");
 
 /** Calls change after the files were sent, and before the script. */
 function meanwhile(change, script, options) {
@@ -53,57 +62,49 @@ function meanwhile(change, script, options) {
   return sh(`echo >&2; cat >/dev/null; ${script}`, { input: input(), stderr, ...options });
 }
 
-test("decide", () => {
-  const none = undefined;
-  for (const row of [
-    ["a", "a", "a", "FromHere", "skip"],
-    ["a", "a", "edit", "FromHere Newer", "skip"],
-    ["a", "a", none, "FromHere Copy", "skip"],
-    ["a", "a", "a", "FromHere Touched", "touch"],
-    ["a", "a", "edit", "FromHere Touched", "skip"],
-    ["a", "a", none, "FromHere Touched", "write"],
-    ["a", "a", none, "", "skip"],
-    ["a", "a", "old", "Touched", "write"],
-    ["a", "a", none, "Touched", "write"],
-    ["a", "a", "edit", "Touched Newer", "skip"],
-    ["a", "a", none, "Copy", "write"],
-    ["a", "a", "old", "Copy", "write"],
-    ["a", "a", "edit", "Copy Newer", "skip"],
-    ["a", "a", "old", "Copy Broken", "keep both"],
-    ["b", "a", "a", "FromHere Newer", "write"],
-    ["b", "a", "edit", "FromHere", "keep both"],
-    ["b", "a", "b", "FromHere Newer", "write"],
-    ["b", "a", none, "FromHere", "write"],
-    ["b", "a", "old", "", "write"],
-    ["b", "a", "a", "Newer", "keep both"],
-    ["b", none, "old", "", "write"],
-    ["b", none, "edit", "Copy Newer", "keep both"],
-    ["b", none, "b", "Newer", "write"],
-    ["b", none, "directory", "", "keep both"],
-    ["b", none, "old", "Broken", "keep both"],
-    ["b", "a", "a", "FromHere Broken", "keep both"],
-    ["b", none, "b", "Broken", "write"],
-    ["b", none, none, "Broken", "write"],
-  ]) {
-    const [fetched, sent, local, flags, action] = row;
-    const facts = Object.fromEntries(flags.split(" ").map((flag) => [`is${flag}`, true]));
-    assert.equal(decide({ fetched, sent, local, ...facts }), action, String(row));
+/** Is like fromDisk, but DIR/. stands for what is in DIR. */
+async function* entriesOf(paths) {
+  for (const path of paths) {
+    const start = path.endsWith("/.") ? path.length - 1 : 0;
+    for await (const entry of fromDisk(path)) {
+      if (entry.path.length > start) yield { ...entry, path: entry.path.slice(start) };
+    }
   }
-});
+}
 
-test("what the job has not touched stays as it is here", async () => {
-  write({ "a.go": "old", "b.go": "old", "gone/c.go": "old", "d.go": "old" });
-  const { ino } = fs.statSync("d.go");
-  const change = () => {
-    write({ "b.go": "edit" });
-    fs.rmSync("gone", { recursive: true });
-  };
-  await meanwhile(change, "printf new > a.go", { send: fromDisk("."), fetch: ["**/*.go", "gone", "b.go"] });
-  assert.deepEqual(tree(), { "a.go": "new", "b.go": "edit", "d.go": "old" });
-  assert.ok(!fs.existsSync("gone"));
-  assert.equal(fs.statSync("d.go").ino, ino);
-  const { files } = await sh(":", { send: fromDisk("."), fetch: ["d.go"], into: undefined });
-  assert.equal(await files.get("d.go").text(), "old");
+async function fetchCase(t, c) {
+  const options = { fetch: words(c.fetch), into: toDisk(c.into) };
+  if (c.send) options.send = entriesOf(words(c.send));
+  if (!c.archive) return meanwhile(() => shell(c.meanwhile), `set -e; umask 022; ${c.job}`, options);
+  const files = { type: "files", bytes: shell(`mkdir ../pool; cd ../pool; ${c.archive}`).toString("base64") };
+  const pool = await serving(t, [lines({ type: "started" }, files, { type: "end", exit: { status: 0 } })]);
+  return pool.client.exec("a", [], options);
+}
+
+function outcomeOf(error) {
+  if (error instanceof FetchConflict) return "conflict";
+  if (error instanceof NotFound && error.code === "fetch") return "missing";
+  if (/^refused |is no file, directory or symbolic link/.test(error.message)) return "refused";
+  throw error;
+}
+
+for (const c of readCases("fetch.txt")) {
+  test(c.name, async (t) => {
+    let success = "ok";
+    t.mock.method(process, "emitWarning", (text) => /which was not fetched/.test(text) && (success = "warning"));
+    shell(c.before);
+    for (let i = 0; i < Number(c.times); i++) assert.equal(await fetchCase(t, c).then(() => success, outcomeOf), c.outcome);
+    assert.equal(tree(), c.files);
+    shell(c.check);
+  });
+}
+
+test("an untouched file is a result unless it goes from disk to disk", async () => {
+  write({ a: "old" });
+  const { files } = await sh(":", { send: fromDisk("."), fetch: ["a"], into: undefined });
+  assert.equal(await files.get("a").text(), "old");
+  await sh(":", { send: [new File(["b"], "blob")], fetch: ["*"] });
+  assert.equal(tree(), "a=old blob=b");
 });
 
 test("the rules hold for entries that a function of the user has copied", async () => {
@@ -116,105 +117,35 @@ test("the rules hold for entries that a function of the user has copied", async 
   }
   const options = { send: renamed(), fetch: ["a"], into: (entries) => toDisk("src")(copied(entries)) };
   await meanwhile(() => fs.rmSync("src/a"), ":", options);
-  assert.deepEqual(tree(), {});
+  assert.equal(tree(), "");
 });
 
-test("a new mode or time is applied", async () => {
-  write({ run: "", stamp: "", edited: "" });
-  const script = "chmod u+x run edited; touch -t 200106150000 stamp";
-  await meanwhile(() => write({ edited: "edit" }), script, { send: fromDisk("."), fetch: ["."] });
-  assert.deepEqual(fs.readdirSync(".").filter((name) => fs.statSync(name).mode & 0o100), ["run"]);
-  assert.deepEqual(fs.readdirSync(".").filter((name) => fs.statSync(name).mtimeMs < 1e12), ["stamp"]);
+test("toDisk behind a function of the user sees that its directory was moved here", async () => {
+  write({ "n/a": "mine" });
+  const options = { fetch: ["."], into: (entries) => toDisk("o")(entries) };
+  await assert.rejects(meanwhile(() => fs.renameSync("n", "o"), "echo job >a", options), FetchConflict);
 });
 
-/** Writes files into src, and returns their entries as if src were the job's directory. */
-async function fromElsewhere(files) {
-  for (const [name, text] of Object.entries(files)) write({ [`src/${name}`]: text });
-  for (const name of Object.keys(files)) fs.utimesSync(`src/${name}`, 1e9, 1e9);
-  return (await all(fromDisk("src"))).slice(1).map((entry) => ({ ...entry, path: entry.path.slice("src/".length) }));
-}
-
-/** Is like tree, without src. */
-const outsideSrc = () => Object.fromEntries(Object.entries(tree()).filter(([name]) => !name.startsWith("src/")));
-
-test("an untouched file is copied to another directory", async () => {
-  write({ "out/a": "old", "out/b": "old" });
-  const options = { send: await fromElsewhere({ a: "a", b: "b", c: "c" }), fetch: [".", "[a]"] };
-  await sh(":", options);
-  await meanwhile(() => write({ "out/b": "edit" }), ":", { ...options, into: toDisk("out") });
-  assert.deepEqual(outsideSrc(), { "out/a": "a", "out/b": "edit", "out/c": "c" });
-});
-
-test("an untouched file is copied if a pattern names it", async () => {
-  const send = await fromElsewhere({ "a": "a", "b": "b", "d/c": "c", "e*": "e" });
-  await sh(":", { send, fetch: ["./a", "b*", "d/", "e\\*"] });
-  assert.deepEqual(outsideSrc(), { "a": "a", "d/c": "c", "e*": "e" });
-});
-
-test("a file that the job has written with the same bytes is a result", async () => {
-  write({ gone: "g", v1: "v" });
-  fs.symlinkSync("v1", "latest");
-  const send = [...(await fromElsewhere({ z: "z\n" })), ...(await all(fromDisk("gone", "latest"))), new File(["b"], "blob")];
-  await meanwhile(() => fs.rmSync("gone"), "sort -o z z; touch gone latest", { send, fetch: ["*"] });
-  assert.deepEqual(outsideSrc(), { z: "z\n", gone: "g", v1: "v", latest: "v", blob: "b" });
-});
-
-test("a time that was rounded down is unchanged", async () => {
-  const script = "export TZ=UTC; touch -t 200109090146.38 rounded; touch -t 200109090146.36 older";
-  await sh(script, { send: await fromElsewhere({ rounded: "", older: "" }), fetch: ["."] });
-  assert.deepEqual(outsideSrc(), { older: "" });
-});
-
-for (const [into, below] of [[".", "o/"], ["o", ""]]) {
-  test(`a directory that is moved into place keeps its files, with toDisk("${into}")`, async () => {
-    write({ "n/b": "mine", "n/d/c": "mine", "n/same": "new" });
-    const script = `mkdir -p ${below}A ${below}d; for f in a b d/c same; do printf new > ${below}$f; done`;
-    await assert.rejects(meanwhile(() => fs.renameSync("n", "o"), script, { fetch: ["."], into: toDisk(into) }), FetchConflict);
-    assert.deepEqual(tree(), { "o/b": "mine", "o/d/c": "mine", "o/a": "new", "o/b?": "new", "o/d/c?": "new", "o/same": "new" });
-  });
-}
-
-test("a directory that was moved earlier, or has new files, is no conflict", async () => {
-  write({ "n/a": "old", "p/a": "old" });
-  await sleep(20);
-  fs.renameSync("n", "o");
-  const other = () => sh("mkdir p q; printf new > p/b; printf new > q/a", { fetch: ["."] });
-  await meanwhile(other, "mkdir o p q; for f in o/a p/a q/a q/b; do printf new > $f; done", { fetch: ["."] });
-  assert.deepEqual(tree(), { "o/a": "new", "p/a": "new", "p/b": "new", "q/a": "new", "q/b": "new" });
-});
-
-test("a link that was sent as a file is no conflict", async () => {
-  write({ v1: "old" });
-  fs.symlinkSync("v1", "latest");
-  await sh(":", { send: fromDisk("latest"), fetch: ["latest"] });
-  assert.deepEqual(tree(), { v1: "old", latest: "-> v1" });
-  await sh("printf new > latest", { send: fromDisk("latest"), fetch: ["latest"] });
-  assert.deepEqual(tree(), { v1: "old", latest: "new" });
-});
-
-test("a conflict keeps both, and fails after the output is whole", async () => {
-  const long = "é".repeat(127);
-  write({ "sent": "old", "other": "old", "z": "old", "dir/a": "mine", "file": "mine" });
-  const script = `mkdir file; for f in sent other same z dir file/a ${long}; do printf new > $f; done; exit 3`;
-  const edits = { sent: "odd", other: "edit", same: "new", [long]: "edit" };
+test("a conflict says where the results are, after the output is whole", async () => {
+  write({ file: "mine" });
+  const script = "mkdir file; touch a file/a file/b; ln -s none link; exit 3";
   let isClosed = false;
   const stdout = new WritableStream({ close: () => void (isClosed = true) });
-  const options = { send: fromDisk("sent"), fetch: ["."], check: false, stdout };
-  const error = await meanwhile(() => write(edits), script, options).catch((caught) => caught);
+  const options = { fetch: ["*"], check: false, stdout };
+  const error = await meanwhile(() => write({ a: "edit" }), script, options).catch((caught) => caught);
   assert.ok(error instanceof FetchConflict, error);
-  const results = ["sent?", "other?", "z", "dir?", "file?/a", "é".repeat(119) + "?"].map((name) => [name, "new"]);
-  assert.deepEqual(tree(), { ...edits, "dir/a": "mine", "file": "mine", ...Object.fromEntries(results) });
-  assert.deepEqual([error.completed.status, error.conflicts.size, isClosed], [3, 5, true]);
-  assert.ok(error.message.includes(`local sent, and wrote the result to ${error.conflicts.get("sent")}`));
+  assert.deepEqual([error.completed.status, [...error.conflicts.keys()], isClosed], [3, ["a", "file"], true]);
+  assert.ok(error.message.includes(`local a, and wrote the result to ${error.conflicts.get("a")}`));
+  assert.match(error.message, /link is a link to none/);
 });
 
 test("two calls that fetch to one path keep both results", async () => {
   const options = { fetch: ["out"] };
   const later = meanwhile(() => sh("printf 1 > out", options), "printf 2 > out; exit 1", options);
   await assert.rejects(later, (error) => error instanceof FetchConflict && error.cause.status === 1);
-  assert.deepEqual(tree(), { "out": "1", "out?": "2" });
+  assert.equal(tree(), "out=1 out~=2");
   await sh("printf 3 > out", options);
-  assert.equal(tree().out, "3");
+  assert.equal(tree(), "out=3 out~=2");
 });
 
 /** Fetches the file out with that text, without a job. */
@@ -243,44 +174,14 @@ for (const hours of [-1, 1]) {
   });
 }
 
-test("a link to a file that is not fetched brings the content", async () => {
-  write({ latest: "yesterday" });
-  await sh("printf today > epoch; ln -s epoch latest", { fetch: ["latest"] });
-  assert.deepEqual(tree(), { latest: "today" });
+test("entries that no directory can have are refused", async () => {
+  const file = (path) => ({ path, kind: "file", mode: 0o644, modified: 0, data: [] });
+  const link = (path, target) => ({ ...file(path), kind: "link", target });
+  for (const entries of [[link("a/up", ".."), link("a/up/b", "../outside")], [file(".")]]) {
+    await assert.rejects(toDisk("into")(entries), /refused/);
+  }
+  assert.equal(tree(), "");
 });
-
-test("links are placed after their targets", async () => {
-  write({ a: "old", b: "old", c: "old", sent: "sent" });
-  const script = "mkdir z; printf new > z/f; ln -s b a; ln -s y/f b; ln -s z y; ln -s sent c";
-  await sh(script, { send: fromDisk("sent"), fetch: ["[abcyz]"] });
-  assert.deepEqual(tree(), { "a": "-> b", "b": "-> y/f", "c": "-> sent", "y": "-> z", "z/f": "new", "sent": "sent" });
-});
-
-test("a link that leads to no file of the job replaces nothing", async () => {
-  write({ a: "mine", b: "mine", c: "mine", loop: "mine", unrelated: "mine", elsewhere: "mine" });
-  fs.symlinkSync("c", "back");
-  fs.symlinkSync("a", "d");
-  write({ e: "mine" });
-  fs.linkSync("e", "twin"); // Two names of one file, as "e" and "E" are on some file systems.
-  const links = Object.entries({ a: "unrelated", b: "elsewhere", c: "back", d: "none", e: "twin", loop: "loop" });
-  const script = links.map(([name, target]) => `ln -s ${target} ${name}; `).join("") + "ln -s none new";
-  const [before, fetch] = [tree(), [...links.map(([name]) => name), "new"]];
-  const send = [new File([], "elsewhere"), ...(await all(fromDisk("back", "twin")))];
-  await assert.rejects(sh(script, { send, fetch }), { name: "FetchConflict", message: /new is a link to none/ });
-  const beside = Object.fromEntries(links.map(([name, target]) => [`${name}?`, `-> ${target}`]));
-  assert.deepEqual(tree(), { ...before, ...beside, new: "-> none" });
-});
-
-for (const [pattern, link] of [["l", "l"], ["*", "l"], ["d/*", "d/l"]]) {
-  test(`a new link to nothing fails if ${pattern} asks for itself`, async (t) => {
-    const warn = t.mock.method(process, "emitWarning", () => {});
-    const [script, message] = [`mkdir d; ln -s none ${link}`, `${link} is a link to none, which was not fetched`];
-    await assert.rejects(sh(script, { fetch: [pattern], check: false }), { name: "FetchConflict", message: RegExp(message) });
-    await assert.rejects(sh(script, { fetch: [pattern] }), FetchConflict, "also when the link is there already");
-    await sh(script, { fetch: [pattern, dirname(link)], into: toDisk("whole") });
-    assert.deepEqual(warn.mock.calls.map((call) => call.arguments), [[`whole/${message}`]]);
-  });
-}
 
 test("temporary files are sent only if they are named", async () => {
   write({ "a/b": "", "a/.tandem-part-1": "" });

@@ -15,6 +15,7 @@ import { inspect } from "node:util";
 
 import { Client } from "tandem-actors";
 
+import { readCases, shell, words } from "./cases.js";
 import { all, eventually } from "./helpers.js";
 import { stopClock } from "./mock.js";
 
@@ -40,10 +41,9 @@ function write(name, content) {
 const save = (clusters, current = "a") => write("clusters.json", { version: 1, current, clusters, unknown: [] });
 const local = (fields) =>
   write("local.json", { version: 1, host: hostname(), pid: process.pid, gateway: "127.0.0.1:3", new: [], ...fields });
-const two = { b: { gateway: "127.0.0.1:2" }, a: { gateway: "127.0.0.1:1" } };
 
 /** Returns the port of the gateway that a client takes. Nothing is sent there. */
-const chosen = ({ url, use } = {}) => Number(choose(url, use).url.port);
+const chosen = () => Number(choose().url.port);
 
 /** Starts a server for one test, and returns its address. */
 async function listening(t, server) {
@@ -72,120 +72,79 @@ function mock({ url, headers }, response) {
   response.end(JSON.stringify({ status: 401, code: "token", detail: "unknown token" }));
 }
 
-test("each source overrides the earlier ones", () => {
-  assert.throws(() => new Client(), /run `tandem local` or `tandem login`/);
-  save(two);
-  assert.equal(chosen(), 1);
-  local();
-  assert.equal(chosen(), 3);
-  process.env.TANDEM_USE = "b";
-  assert.equal(chosen(), 2);
-  for (const name of ["REGISTRAR_ADDR", "TANDEM_CLUSTER"]) {
-    process.env[name] = "127.0.0.1:9";
-    assert.throws(chosen, new RegExp(`set .TANDEM_GATEWAY; no local or saved .* because .${name} is set`));
-  }
-  for (const [name, port] of [["GATEWAY", 4], ["TANDEM_GATEWAY", 5]]) {
-    process.env[name] = `127.0.0.1:${port}`;
-    assert.equal(chosen(), port);
-  }
-  assert.deepEqual([{ url: "127.0.0.1:6" }, { use: "a" }, { use: "local" }].map(chosen), [6, 1, 3]);
-  assert.throws(() => new Client({ url: "127.0.0.1:6", use: "a" }), /not both/);
-});
+const errors = {
+  "no cluster": /run `tandem local` or `tandem login`/,
+  "another cluster": /set \$TANDEM_GATEWAY; no local or saved .* because \$(TANDEM_CLUSTER|REGISTRAR_ADDR) is set/,
+  "both": /not both/,
+  "unknown name": /(names "\w+", but no saved .*|clusters\.json: choose one with `tandem use`); saved are a, b/,
+  "nothing saved": /has saved no cluster/,
+  "no local cluster": /`tandem local` does not run; saved are a, b/,
+  "version": /\.json is not of version 1/,
+  "unreadable": /cannot read .*local\.json/,
+  "damaged": /\.json is damaged/,
+  "no gateway": /has no gateway in .*clusters\.json/,
+  "token file": /must hold exactly one token/,
+  "no job": /runs for no job/,
+  "no pool": /no pool with the setting calls/,
+  "no login": /does not act with a login .* the setting calls/,
+};
 
-test("an unknown name never means another cluster", () => {
-  assert.throws(() => new Client({ use: "a" }), /has saved no cluster/);
-  save(two);
-  assert.throws(() => new Client({ use: "local" }), /`tandem local` does not run; saved are a, b/);
-  local();
-  process.env.TANDEM_USE = "constructor";
-  assert.throws(() => new Client(), /TANDEM_USE names "constructor", .* saved are a, b/);
-});
+const isError = (kind) => (error) => errors[kind].test(error.message) && !inspect(error).includes("secret");
 
-test("a local cluster counts only while it runs here", (t) => {
-  save(two);
-  for (const fields of [{ host: "another" }, { pid: 2 ** 31 - 1 }]) {
-    local(fields);
-    assert.equal(chosen(), 1);
-  }
+/** Answers a call with the name of the cluster and the token. */
+function where({ url, headers }, response) {
+  end(response, url.split("/")[1] + (headers.authorization ?? "").replace(/^Bearer/, ""));
+}
+
+for (const c of readCases("clusters.txt")) {
+  test(c.name, async (t) => {
+    const [url, home] = [`http://${await listening(t, http.createServer(where))}`, process.env.HOME];
+    const expand = (text) => text.replaceAll("$URL", url).replaceAll("$HOME", home).replaceAll("%20", " ");
+    process.chdir(home);
+    t.after(() => process.chdir(tmpdir()));
+    process.env.XDG_CONFIG_HOME = ".config"; // For write.
+    if (c.saved) write("clusters.json", expand(c.saved));
+    const pid = c.local === "runs" ? process.pid : 2 ** 31 - 1;
+    if (c.local) local({ gateway: `${url}/local`, pid, ...JSON.parse(c["local-fields"]) });
+    delete process.env.XDG_CONFIG_HOME;
+    shell(c.before);
+    for (const [name, value] of words(c.env).map((variable) => variable.split("="))) process.env[name] = expand(value);
+    const connect = () => new Client({ url: expand(c.url) || undefined, use: c.use || undefined, token: c.token || undefined });
+    const kind = /^error: (.*)/.exec(c.finds)?.[1];
+    if (!kind) assert.equal(await connect().call("a/b"), c.finds);
+    else if (["token file", "no job"].includes(kind)) await assert.rejects(connect().call("a/b"), isError(kind));
+    else assert.throws(connect, isError(kind));
+  });
+}
+
+test("the process of another user is no local cluster", (t) => {
+  save({ a: { gateway: "127.0.0.1:1" } });
   local();
   t.mock.method(process, "kill", () => assert.fail("EPERM"));
   assert.equal(chosen(), 1);
 });
 
-test("without a current cluster, none is taken", () => {
-  write("clusters.json", { version: 1, clusters: two });
-  assert.throws(chosen, /tandem login/);
-  save(two, "gone");
-  assert.throws(chosen, /clusters\.json: choose one with `tandem use`; saved are a, b/);
+test("the authority and the process id are checked before they are used", () => {
+  save({ a: { gateway: "https://127.0.0.1:1", ca: `a:${secret}\nb` } });
+  assert.throws(chosen, isError("damaged"));
+  for (const pid of [-1, 2 ** 31, null]) {
+    local({ pid });
+    assert.throws(chosen, /local\.json is damaged/);
+  }
 });
 
-test("only an absolute $XDG_CONFIG_HOME counts", () => {
-  process.env.XDG_CONFIG_HOME = join(process.env.HOME, ".config");
-  save(two);
-  process.env.XDG_CONFIG_HOME = "relative";
-  assert.equal(chosen(), 1);
-  delete process.env.XDG_CONFIG_HOME;
-  assert.equal(chosen(), 1);
-});
-
-test("a damaged file is named and never quoted", () => {
-  function check(file) {
-    assert.throws(() => new Client(), (error) => error.message.includes(file) && !inspect(error).includes("secret"));
-    assert.equal(chosen({ url: "127.0.0.1:6" }), 6);
-  }
-  for (const name of ["clusters.json", "local.json"]) {
-    for (const content of ["", secret, `{"version":1,"token":"${secret}`, null, [secret], {}, { version: 2 }]) {
-      check(write(name, content));
-    }
-    fs.rmSync(write(name, ""));
-  }
-  for (const clusters of [[secret], { a: secret }, { a: { token: secret } }]) check(save(clusters));
-  check(save(two, [secret]));
-  for (const field of ["gateway", "token", "ca"]) {
-    for (const value of [[secret], `a:${secret}\nb`]) {
-      check(save({ a: { gateway: "https://127.0.0.1:1", [field]: value } }));
-    }
-  }
-  for (const pid of [0, -1, 2 ** 31, 1.5, true, secret, null]) check(local({ pid }));
-  const file = local();
-  fs.rmSync(file);
-  fs.mkdirSync(file);
-  check(file);
-});
-
-test("a saved token goes only to its own cluster", async (t) => {
-  const gateway = await listening(t, http.createServer(mock));
+test("an empty token, a function or a header overrides a saved token", async (t) => {
   const sent = (options) => new Client(options).call("a/b");
-  save({ a: { gateway, token: secret }, b: { gateway } });
-  assert.equal(await sent(), `Bearer ${secret}`);
-  for (const options of [{ use: "b" }, { url: gateway }, { token: "" }]) assert.equal(await sent(options), "none");
+  save({ a: { gateway: await listening(t, http.createServer(mock)), token: secret } });
+  assert.equal(await sent({ token: "" }), "none");
+  assert.equal(await sent({ token: () => "given" }), "Bearer given");
   assert.equal(await sent({ headers: { authorization: "Basic mine" } }), "Basic mine");
-  process.env.TANDEM_GATEWAY = gateway;
-  assert.equal(await sent(), "none");
-  process.env.TANDEM_TOKEN_FILE = write("token", "file");
-  assert.notEqual(await sent({ use: "a" }), "Bearer file"); // It is the token of that gateway.
-  delete process.env.TANDEM_GATEWAY;
-  assert.equal(await sent({ use: "a" }), "Bearer file");
-  process.env.TANDEM_TOKEN = "variable";
-  assert.equal(await sent({ use: "a" }), "Bearer variable");
-  assert.equal(await sent({ use: "a", token: () => "given" }), "Bearer given");
 });
 
-test("a program of a pool uses the token of its job, unless it is given another", async (t) => {
-  const [forJobs, other] = [await listening(t, http.createServer(mock)), await listening(t, http.createServer(mock))];
-  const sent = (options) => new Client(options).call("a/b");
-  assert.throws(() => new Client({ use: "job" }), /no pool with the setting calls/);
-  save({ a: { gateway: other, token: secret } });
-  Object.assign(process.env, { TANDEM_JOB_GATEWAY: forJobs, TANDEM_JOB_TOKEN: "job" });
-  const options = [{}, { parent: false }, { url: other }, { use: "a" }, { token: "own" }];
-  const tokens = ["Bearer job", "Bearer job", "none", `Bearer ${secret}`, "Bearer own"];
-  assert.deepEqual(await Promise.all(options.map(sent)), tokens);
+test("a program of a pool uses the token of its job even without a parent", async (t) => {
+  Object.assign(process.env, { TANDEM_JOB_GATEWAY: await listening(t, http.createServer(mock)), TANDEM_JOB_TOKEN: "job" });
+  assert.equal(await new Client({ parent: false }).call("a/b"), "Bearer job");
   await assert.rejects(new Client().call("a/refuse"), { name: "Denied", hint: /only while it runs/ });
-  process.env.TANDEM_GATEWAY = other;
-  assert.deepEqual([await sent(), await sent({ use: "job" })], ["none", "Bearer job"]);
-  process.env.TANDEM_USE = "job";
-  assert.equal(await sent(), "Bearer job");
-  assert.throws(() => new Client({ use: "job", token: "own" }), /not both/);
 });
 
 test("a client takes a new saved token, but only that of its own gateway", async (t) => {
@@ -222,18 +181,13 @@ test("a client that cannot reach the local cluster takes the next one, but no sa
   assert.equal(await patient.call("a/b"), "Bearer next");
 });
 
-test("a job has a login only if it names one", async (t) => {
+test("a function that returns no token gives a job no login", async (t) => {
   const gateway = await listening(t, http.createServer(mock));
   Object.assign(process.env, { TANDEM_JOB_NO_LOGIN: "1", TANDEM_USE: "local" });
   for (const announce of [() => save({ a: { gateway, token: secret } }), () => local({ gateway, token: secret, keys: "/k" })]) {
     announce();
-    assert.throws(() => new Client(), /the setting calls/);
-    assert.equal(await new Client({ token: "own" }).call("a/b"), "Bearer own");
     assert.equal(await new Client({ token: () => undefined }).call("a/b"), "none");
-    assert.equal(await new Client({ use: "a" }).call("a/b"), `Bearer ${secret}`);
   }
-  local();
-  assert.equal(chosen(), 3);
 });
 
 test("errors name the local cluster", async (t) => {

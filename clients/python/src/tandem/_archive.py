@@ -5,6 +5,7 @@ from __future__ import annotations
 import functools
 import hashlib
 import os
+import re
 import stat
 import tarfile
 import time
@@ -14,8 +15,9 @@ from pathlib import Path, PurePath, PurePosixPath
 from typing import IO, Union
 
 from ._decide import DIRECTORY
-from ._fetch import PART, Folder, Ledger, Sent, refusal
+from ._fetch import PART, Folder, refusal
 from ._files import PIECE, Files, LocalPath, Paths
+from ._manifest import Manifest, Sent
 from ._patterns import selects
 
 Entry = tuple[tarfile.TarInfo, Union[Path, bytes]]
@@ -58,7 +60,8 @@ def _paths(given: Paths) -> list[Path]:
 
 def _exclusion(pattern: LocalPath) -> str:
     path, slash = Path(pattern), "/" if os.fspath(pattern).endswith(("/", os.sep)) else ""
-    return (path.as_posix().lstrip("/") if len(path.parts) > 1 else f"**/{path}") + slash
+    text = path.as_posix().lstrip("/") if len(path.parts) > 1 else f"**/{path}"
+    return re.sub(r"(?<![\\[])\[!(?=.+])", "[^", text) + slash  # Released programs may negate as in fnmatch.
 
 
 def _is_excluded(name: PurePosixPath, path: Path, exclude: Sequence[str]) -> bool:
@@ -86,7 +89,8 @@ def _stays_inside(link: PurePosixPath, target: str) -> bool:
 
 def _header(name: PurePosixPath, kind: bytes, mode: int, mtime: float, size: int = 0) -> tarfile.TarInfo:
     info = tarfile.TarInfo(str(name))
-    info.type, info.mode, info.mtime, info.size = kind, mode & 0o777, int(mtime), size
+    info.type, info.mode, info.size = kind, mode & 0o777, size
+    info.mtime = int(mtime * 1000) / 1000  # make needs the fraction.
     return info
 
 
@@ -115,8 +119,8 @@ def _walk(
         warnings.warn(f"{path} is not sent: it is neither a file, a directory nor a link", stacklevel=1)
 
 
-def pack(entries: Iterable[Entry], wanted: Sequence[str], ledger: Ledger) -> Generator[bytes, None, None]:
-    """Yields the archive, and notes in ledger what the patterns in wanted can bring back.
+def pack(entries: Iterable[Entry], wanted: Sequence[str], manifest: Manifest) -> Generator[bytes, None, None]:
+    """Yields the archive, and notes in manifest what the patterns in wanted can bring back.
 
     Unlike tarfile, it adds no padding after the end, because standard input follows there.
     """
@@ -131,10 +135,10 @@ def pack(entries: Iterable[Entry], wanted: Sequence[str], ledger: Ledger) -> Gen
                 digest.update(data)
             yield data
         if wanted:
-            ledger.places[name] = None if isinstance(source, bytes) else Path(real(source.parent), source.name)
+            manifest.sources[name] = None if isinstance(source, bytes) else Path(real(source.parent), source.name)
         if digest:
             content = f"file {digest.hexdigest()}" if info.isreg() else f"link {info.linkname}"
-            ledger.sent[name] = Sent(DIRECTORY if info.isdir() else content, info)
+            manifest.sent[name] = Sent(DIRECTORY if info.isdir() else content, info)
         yield bytes(-info.size % tarfile.BLOCKSIZE)
     yield bytes(2 * tarfile.BLOCKSIZE)
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Literal, NamedTuple
 
 # A content is one of these, or "file " and a hash, or "link " and a target.
-DIRECTORY = "directory"
+DIRECTORY = "directory"  # As a local content, it also stands for a named pipe or the like.
 OTHER = "other"  # A local content that equals no other one.
 
 Action = Literal["skip", "touch", "write", "keep both"]
@@ -21,7 +21,7 @@ class Facts(NamedTuple):
     local: str | None = None
     """The content at the destination."""
     is_from_here: bool = False
-    """The destination is the place from which the name was sent."""
+    """The destination is the path from which the name was sent."""
     is_copy: bool = False
     """The caller has named this path, or a directory other than the current one."""
     is_newer: bool = False

@@ -21,7 +21,7 @@ from ._wire import Frame, Request
 
 if TYPE_CHECKING:
     from ._archive import Entry
-    from ._fetch import Ledger
+    from ._manifest import Manifest
 
 
 @dataclasses.dataclass
@@ -44,7 +44,7 @@ class ProgramJob(AsyncJob[Output]):
     _is_program = True
     _request: Request
     _entries: list[Entry] | None = None  # The files to send.
-    _ledger: Ledger  # Only a job with files has one.
+    _manifest: Manifest  # Only a job with files has one.
 
     def __init__(
         self,
@@ -116,7 +116,7 @@ class ProgramJob(AsyncJob[Output]):
         if self._entries is not None:
             from . import _archive
 
-            sources.append(self._open(_archive.pack(self._entries, self._wanted, self._ledger)))
+            sources.append(self._open(_archive.pack(self._entries, self._wanted, self._manifest)))
         return sources if self._input is None else [*sources, self._open(self._input)]
 
     def _keeps_input_open(self) -> bool:
@@ -129,9 +129,9 @@ class ProgramJob(AsyncJob[Output]):
             p.pool, p.args, p.env, dir=p.dir, merge=p.merge, input=has_input, files=has_files, fetch=self._wanted
         )
         if has_files or self._wanted:
-            from ._fetch import Ledger
+            from ._manifest import Manifest
 
-            self._ledger = Ledger()
+            self._manifest = Manifest()
         if p.send is not None:
             from . import _archive
 
@@ -141,6 +141,7 @@ class ProgramJob(AsyncJob[Output]):
         if self._wanted:
             self._fetched = _scratch_file(Path(p.into))
             self._at_end(self._fetched.close)
+            self._manifest.changes.watch(Path(p.into), self._wanted)
         for destination in self._destinations.values():  # Before the first one is emptied.
             _check_distinct(self._input, destination)
         for stream, destination in self._destinations.items():
@@ -164,7 +165,7 @@ class ProgramJob(AsyncJob[Output]):
     def _unpack(self, archive: IO[bytes], completed: Completed) -> Completed:
         from . import _archive, _fetch
 
-        folder = _fetch.Folder(Path(self._program.into), self._ledger, self._wanted)
+        folder = _fetch.Folder(Path(self._program.into), self._manifest, self._wanted)
         failure: Error | None = None
         try:
             missing = _archive.unpack(archive, folder, self._wanted)

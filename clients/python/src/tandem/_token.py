@@ -21,6 +21,8 @@ RECENT = 2.0  # For so many seconds after a change, a file may change again and 
 SETTLE = 0.25  # How long the writer of a file gets to finish, if the gateway refuses what it has written so far.
 SAVED_INTERVAL = 1.0  # Seconds between two looks at the file of a saved cluster.
 
+_COMMENT = r"^\s*#.*|\s#(?!\S{15}).*"  # A token may begin with #, but has 16 characters at least.
+
 
 class Token:
     """A token that does not change. Threads may share it and its subclasses."""
@@ -122,9 +124,15 @@ def find_token(address: Address, given: str | None, saved: Saved | None) -> Toke
 def _read_token(file: Path) -> str:
     """Returns the token in a file, where it stands alone or as in a line of the file tokens."""
     data = file.read_bytes()
-    is_wide = data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))  # As PowerShell writes it.
-    lines = data.decode("utf-16" if is_wide else "utf-8-sig", errors="replace").splitlines()
-    text = "\n".join(line for line in lines if not line.lstrip().startswith("#"))
+    text = re.sub("[\ufeff\u200b\x1a]", " ", data.decode(_encoding_of(data), errors="replace"))  # These are invisible.
+    text = "\n".join(re.sub(_COMMENT, "", line) for line in text.splitlines())
     if not (found := re.fullmatch(r"(?:[a-z, ]+?[ \t]+)?(\S+)(?:[ \t]+expires=\S+)?", text.strip())):
         raise ValueError(f"$TANDEM_TOKEN_FILE: {file} must hold exactly one token")
     return found[1]
+
+
+def _encoding_of(data: bytes) -> str:
+    """Recognizes UTF-16, which PowerShell writes."""
+    if data.startswith(codecs.BOM_UTF16_LE) or data[1:2] == b"\0":
+        return "utf-16-le"
+    return "utf-16-be" if data.startswith((codecs.BOM_UTF16_BE, b"\0")) else "utf-8"
