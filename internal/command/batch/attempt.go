@@ -56,7 +56,7 @@ func (r *runner) attempt(ctx context.Context, a *attempt) {
 // execute runs the job of a.
 func (r *runner) execute(ctx context.Context, a *attempt) {
 	job := r.job(a.task)
-	job.Ledger, job.Key = r.before.ledger, a.key
+	job.FetchLog, job.Key = r.before.fetchLog, a.key
 	job.Filled = slices.DeleteFunc(slices.Clone(job.Send), func(path string) bool { return slices.Contains(r.cfg.Job.Send, path) })
 	job.Stdout = &a.stdout
 	job.Stderr = &a.stderr
@@ -68,11 +68,11 @@ func (r *runner) execute(ctx context.Context, a *attempt) {
 			r.change(func(w *window) { w.waiting-- })
 		}
 	}
-	job.OnOutage = r.offerNote
-	job.OnWait = func(place cluster.Waiting) {
+	job.OnOutage = r.tryNote
+	job.OnWait = func(position cluster.Waiting) {
 		stopWaiting()
 		isWaiting = true
-		r.change(func(w *window) { w.waits(place.Workers, place.Ahead) })
+		r.change(func(w *window) { w.waits(position.Workers, position.Ahead) })
 	}
 	job.OnBegin = func() { stopWaiting(); a.begun = time.Now() }
 	job.OnRetry = a.stdout.reset // Only the last attempt has the result.

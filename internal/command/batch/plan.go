@@ -66,10 +66,10 @@ func (b *Batch) newPlan(ctx context.Context, c remote.Cluster, files *results) (
 	if p.before, err = loadProgress(b.cfg.Dir); err != nil {
 		return nil, err
 	}
-	p.before.ledger.Disregard(transfer.Own{Files: b.ownFiles(), Dir: b.cfg.Dir, Names: ownNames()})
-	p.checker = transfer.NewChecker(p.before.ledger)
+	p.before.fetchLog.Disregard(transfer.Own{Files: b.ownFiles(), Dir: b.cfg.Dir, Names: ownNames()})
+	p.checker = transfer.NewChecker(p.before.fetchLog)
 	if files != nil {
-		p.before.ledger.Record = files.recordResult
+		p.before.fetchLog.Record = files.recordResult
 	}
 	if !b.cfg.Again && !b.isOffline {
 		if err := p.askCluster(ctx, c, files != nil); err != nil {
@@ -89,7 +89,7 @@ func (b *Batch) newPlan(ctx context.Context, c remote.Cluster, files *results) (
 	}
 	slices.SortFunc(p.openBatches, func(a, b identity.UUID) int { return bytes.Compare(b[:], a[:]) }) // Ids begin with the time.
 	for k, end := range p.before.ended {
-		p.before.ledger.EndedAt(k, end)
+		p.before.fetchLog.EndedAt(k, end)
 	}
 	p.isChained, p.checker = p.checker.IsChained, nil
 	return p, p.checkFiles()
@@ -196,7 +196,7 @@ func (p *plan) skip(t task, w whereabouts) {
 		p.noteBatch(s.batch)
 	}
 	for _, r := range p.before.results[t.key] {
-		p.before.ledger.Hold(t.key, r)
+		p.before.fetchLog.Hold(t.key, r)
 	}
 	if p.cfg.Job.Detach || w == printed && !p.cfg.PrintSkipped {
 		return

@@ -60,7 +60,7 @@ type progress struct {
 	rows      map[key]key
 	inputs    map[key]transfer.Inputs
 	results   map[key][]transfer.Result
-	ledger    *transfer.Ledger
+	fetchLog  *transfer.FetchLog
 	latest    map[string]int         // For each fetched path, the number of its last line.
 	sending   map[key]identity.UUID  // The submitted jobs that the cluster has not confirmed, and the runs that they repeat.
 	named     map[identity.UUID]bool // All runs in the file.
@@ -70,7 +70,7 @@ type progress struct {
 func loadProgress(dir string) (*progress, error) {
 	p := &progress{
 		make(map[key]bool), make(map[key]submission), make(map[key]submission), make(map[key]whereabouts), make(map[key]time.Time), make(map[key]key),
-		make(map[key]transfer.Inputs), make(map[key][]transfer.Result), transfer.NewLedger(), make(map[string]int),
+		make(map[key]transfer.Inputs), make(map[key][]transfer.Result), transfer.NewFetchLog(), make(map[string]int),
 		make(map[key]identity.UUID), make(map[identity.UUID]bool),
 	}
 	return p, readLines(dir, p.add)
@@ -156,7 +156,7 @@ func (p *progress) add(l progressLine) {
 		}
 	case "file", "had":
 		if r, ok := parseResult(l.rest); ok {
-			p.ledger.Add(k, r)
+			p.fetchLog.Add(k, r)
 			p.latest[r.Path] = l.number
 			if l.kind == "file" {
 				p.results[k] = append(p.results[k], r)

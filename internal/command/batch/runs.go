@@ -82,7 +82,7 @@ func (r *runner) mayHaveSucceeded(ctx context.Context, a *attempt) bool {
 // await waits for the run that an earlier command has queued, and takes its end for that of the job.
 func (r *runner) await(ctx context.Context, a *attempt) {
 	id := r.runOf(a.key)
-	ended, err := remote.Wait(ctx, r.cluster, id.String(), r.offerNote)
+	ended, err := remote.Wait(ctx, r.cluster, id.String(), r.tryNote)
 	if err == nil {
 		a.lost = remote.Attach(ctx, r.cluster, id.String(), runs.View{}, &a.stdout, &a.stderr)
 	}
@@ -99,8 +99,8 @@ func (r *runner) await(ctx context.Context, a *attempt) {
 	a.broken = a.record(r.files, r.cfg.describe(new(r.job(a.task))), success{})
 }
 
-// offerNote shows the user a line about a run. It does not block.
-func (r *runner) offerNote(line string) {
+// tryNote shows the user a line about a run. It does not block.
+func (r *runner) tryNote(line string) {
 	select {
 	case r.notes <- line:
 	default: // Another run has just said the same.

@@ -108,8 +108,10 @@ func Silent(code Code) error {
 	return &silent{code}
 }
 
-// HintUnreachable is the hint for a cluster that does not answer.
-const HintUnreachable = "is a registrar running there? start one with: registrar serve; or check --realm"
+// HintUnreachable returns the hint for a cluster that does not answer.
+func HintUnreachable() string {
+	return IfTandem("see what is wrong with: registrar check; or check --realm", "is a registrar running there? start one with: registrar serve; or check --realm")
+}
 
 // explain converts err to an *Error. If err wraps none, the exit code is derived from its cause.
 func explain(err error) *Error {
@@ -119,7 +121,7 @@ func explain(err error) *Error {
 	code, hint := Failed, ""
 	switch {
 	case errors.Is(err, fault.ErrUnreachable):
-		code, hint = Unreachable, HintUnreachable
+		code, hint = Unreachable, HintUnreachable()
 	case errors.Is(err, fault.ErrNotFound):
 		code = NotFound
 	case errors.Is(err, context.DeadlineExceeded):

@@ -20,28 +20,45 @@ type FlagGroup struct {
 func GroupFlags(cmd *cobra.Command, groups ...FlagGroup) {
 	cmd.SetUsageFunc(func(cmd *cobra.Command) error {
 		var b strings.Builder
-		fmt.Fprintf(&b, "Usage:\n  %s\n\nExamples:\n%s\n", cmd.UseLine(), cmd.Example)
+		listed := map[string]bool{}
+		fmt.Fprintf(&b, "Usage:\n  %s\n", cmd.UseLine())
+		if names := cmd.Annotations[leadingFlags]; names != "" {
+			b.WriteString(FlagGroup{"Common flags", strings.Fields(names)}.section(cmd, listed))
+			fmt.Fprintf(&b, "\n%s\n", cmd.Long)
+		}
+		fmt.Fprintf(&b, "\nExamples:\n%s\n", cmd.Example)
 		rest := FlagGroup{Title: "Other flags"}
-		cmd.Flags().VisitAll(func(f *pflag.Flag) {
-			if !slices.ContainsFunc(groups, func(g FlagGroup) bool { return slices.Contains(g.Flags, f.Name) }) {
-				rest.Flags = append(rest.Flags, f.Name)
-			}
-		})
+		cmd.Flags().VisitAll(func(f *pflag.Flag) { rest.Flags = append(rest.Flags, f.Name) })
 		for _, group := range append(slices.Clip(groups), rest) {
-			flags := pflag.NewFlagSet("", pflag.ContinueOnError)
-			flags.SortFlags = false
-			for _, name := range group.Flags {
-				if f := cmd.Flags().Lookup(name); f != nil { // Some flags are only in one of the programs.
-					flags.AddFlag(f)
-				}
-			}
-			if flags.HasAvailableFlags() {
-				fmt.Fprintf(&b, "\n%s:\n%s", group.Title, flags.FlagUsages())
-			}
+			b.WriteString(group.section(cmd, listed))
 		}
 		_, err := fmt.Fprint(cmd.OutOrStderr(), b.String())
 		return err
 	})
+}
+
+// section returns the help for the flags of g that are not in listed yet, and adds them there.
+func (g FlagGroup) section(cmd *cobra.Command, listed map[string]bool) string {
+	flags := pflag.NewFlagSet("", pflag.ContinueOnError)
+	flags.SortFlags = false
+	for _, name := range g.Flags {
+		if f := cmd.Flags().Lookup(name); f != nil && !listed[name] { // Some flags are only in one of the programs.
+			flags.AddFlag(f)
+			listed[name] = true
+		}
+	}
+	if !flags.HasAvailableFlags() {
+		return ""
+	}
+	return fmt.Sprintf("\n%s:\n%s", g.Title, flags.FlagUsages())
+}
+
+// leadingFlags is the annotation that [LeadWith] gives a command.
+const leadingFlags = "leading flags"
+
+// LeadWith makes the help of cmd, which has [GroupFlags], list these flags before its long text.
+func LeadWith(cmd *cobra.Command, flags ...string) {
+	cmd.Annotations = map[string]string{leadingFlags: strings.Join(flags, " ")}
 }
 
 // plainFlags makes the help below root show --kill and --log-level, where pflag would show --kill[=true|false] and
@@ -57,6 +74,10 @@ func plainFlags(root *cobra.Command) {
 				f.Value = shownAs{f.Value, ""}
 			}
 		})
+		if cmd.Annotations[leadingFlags] != "" {
+			fmt.Fprintf(cmd.OutOrStdout(), "%s\n\n%s", cmd.Short, cmd.UsageString())
+			return
+		}
 		help(cmd, args)
 	})
 }
@@ -120,13 +141,16 @@ func helpCommand(top *cobra.Command) *cobra.Command {
 // suggest returns the path of the command that the user has probably meant by name, which is none below cmd, or "".
 func suggest(cmd *cobra.Command, name string) (path string) {
 	// The user may have left out the word registrar, or added it.
-	walk(cmd.Root(), func(other *cobra.Command) {
+	Walk(cmd.Root(), func(other *cobra.Command) {
 		if isProgram(cmd) && other.Name() == name && other.IsAvailableCommand() && other.HasParent() && isProgram(other.Parent()) {
 			path = other.CommandPath()
 		}
 	})
 	var names []string
 	for _, sub := range cmd.Commands() {
+		if slices.Contains(sub.SuggestFor, name) {
+			return sub.CommandPath()
+		}
 		if sub.IsAvailableCommand() {
 			names = append(names, sub.Name())
 		}

@@ -27,9 +27,9 @@ func (s untrusted) MarshalJSON() ([]byte, error) {
 	return json.Marshal([]map[string]string{{"why": string(s)}})
 }
 
-// hostilePlaces returns every place where commands print untrusted text, and the number of lines that it takes. Add
+// hostileOutputs returns every place where commands print untrusted text, and the number of lines that it takes. Add
 // new places here. The formats of -o are added automatically.
-func hostilePlaces(t *testing.T) map[string]func(text string) (output string, lines int) {
+func hostileOutputs(t *testing.T) map[string]func(text string) (output string, lines int) {
 	t.Helper()
 	places := map[string]func(string) (string, int){
 		"log": func(text string) (string, int) {
@@ -79,7 +79,7 @@ func failing(err error, args ...string) (output string, lines int) {
 }
 
 func TestOutput_textOfOthersStaysText(t *testing.T) {
-	places := hostilePlaces(t)
+	places := hostileOutputs(t)
 	for _, tt := range hostile.Texts {
 		for where, show := range places {
 			output, lines := show(tt.Text)

@@ -13,20 +13,40 @@ import (
 )
 
 // Our texts name commands as "node cancel" and "registrar list", also those that come from gateways and registrars of
-// any release. The program tandem has both kinds of commands, and puts its own name into these texts when it prints
+// any release. The program tandem has both kinds of commands, and puts its own names into these texts when it prints
 // them. Help and hints need no care for that. Any other text that names a command goes through [Named].
 
 // called is nil in the programs node and registrar.
 var called atomic.Pointer[naming]
 
-// CallAs makes [Named] use name for this program, which has these commands of node and of registrar.
-func CallAs(name string, node, registrar Commands) { called.Store(newNaming(name, node, registrar)) }
+// A Spelling is an earlier way to write a command of tandem, and the present one. Both lack the name of the program.
+type Spelling struct {
+	Old, New string
+	Operand  string // A flag of Old whose value New takes as its argument. It may be empty.
+}
 
-// Rename changes the name that [CallAs] has set, if it has set one.
+// CallAs makes [Named] use name for this program, which has these commands of node and of registrar. Named then also
+// replaces each command by the first of spellings that fits it.
+func CallAs(name string, node, registrar Commands, spellings []Spelling) {
+	called.Store(newNaming(name, node, registrar, spellings))
+}
+
+// Rename changes the name that [CallAs] has set, if it has set one. An empty name undoes CallAs.
 func Rename(name string) {
-	if n := called.Load(); n != nil {
-		called.Store(&naming{name, n.commands})
+	switch n := called.Load(); {
+	case n == nil, name == "":
+		called.Store(nil)
+	default:
+		called.Store(&naming{name, n.commands, n.spellings})
 	}
+}
+
+// IfTandem returns text in the program tandem, and other in the programs node and registrar.
+func IfTandem(text, other string) string {
+	if called.Load() != nil {
+		return text
+	}
+	return other
 }
 
 // CalledAs returns the name that [CallAs] has set, or "".
@@ -72,12 +92,13 @@ var Determiners = []string{
 
 // A naming renames the commands in texts.
 type naming struct {
-	program  string
-	commands map[string]bool // like "node cancel"
+	program   string
+	commands  map[string]bool // like "node cancel"
+	spellings []Spelling
 }
 
-func newNaming(program string, node, registrar Commands) *naming {
-	n := &naming{program, map[string]bool{"node help": true, "node completion": true, "registrar help": true}}
+func newNaming(program string, node, registrar Commands, spellings []Spelling) *naming {
+	n := &naming{program, map[string]bool{"node help": true, "node completion": true, "registrar help": true}, spellings}
 	for name := range node {
 		n.commands["node "+name] = true
 	}
@@ -106,12 +127,28 @@ func (n *naming) rewrite(text string) string {
 			continue
 		}
 		b.WriteString(text[done:from] + n.program)
-		if text[from:to] == "registrar" {
-			b.WriteString(" registrar")
+		gap, start := " ", from
+		if text[from:to] == "node" { // Its commands are at the top of tandem.
+			gap, start = text[to:to+1], to+1
 		}
-		done = to
+		words, length := n.respell(text[start:])
+		b.WriteString(gap + words)
+		done = start + length
 	}
 	return b.String() + text[done:]
+}
+
+// respell returns the words that replace the first length bytes of text, if that begins with an earlier spelling.
+func (n *naming) respell(text string) (words string, length int) {
+	text = strings.ReplaceAll(text, "\n", " ")
+	for _, s := range n.spellings {
+		for _, old := range []string{strings.TrimSpace(s.Old + " " + s.Operand), s.Old} {
+			if rest, ok := strings.CutPrefix(text, old); ok && !nextWord().MatchString(" "+rest) {
+				return s.New, len(old)
+			}
+		}
+	}
+	return "", 0
 }
 
 // isCommand reports whether program, between before and after, begins a command that has not been renamed yet.
@@ -131,7 +168,7 @@ func (n *naming) isCommand(before, program, after string) bool {
 // nameHelpOnDemand applies [Named] to all help below root, but only if the command line shows help or asks for
 // completions. It takes as long as the whole rest of a short command.
 func nameHelpOnDemand(root *cobra.Command, args []string) {
-	nameAll := sync.OnceFunc(func() { walk(root, nameHelp) })
+	nameAll := sync.OnceFunc(func() { Walk(root, nameHelp) })
 	if slices.Contains(args, cobra.ShellCompRequestCmd) {
 		nameAll()
 	}

@@ -3,7 +3,7 @@ package cli
 import "testing"
 
 func testNaming(program string) *naming {
-	return newNaming(program, Commands{"exec": nil, "runs": nil, "cancel": nil}, Commands{"list": nil, "declare-dead": nil})
+	return newNaming(program, Commands{"exec": nil, "runs": nil, "cancel": nil}, Commands{"list": nil, "declare-dead": nil}, nil)
 }
 
 func TestNamed_renamesCommands(t *testing.T) {
@@ -20,6 +20,22 @@ func TestNamed_renamesCommands(t *testing.T) {
 		"usage: td registrar list":                           "usage: td registrar list",
 	} {
 		if got := testNaming("td").rewrite(text); got != want {
+			t.Errorf("%q becomes %q, want %q", text, got, want)
+		}
+	}
+}
+
+func TestNamed_replacesEarlierSpellings(t *testing.T) {
+	t.Parallel()
+	n := testNaming("td")
+	n.spellings = []Spelling{{Old: "run", New: "start"}, {Old: "registrar list", New: "actors"}, {"registrar declare-dead", "evict --dead", "--node"}}
+	for text, want := range map[string]string{
+		"node runs; registrar list -o wide":             "td runs; td actors -o wide",
+		"\"registrar\nlist\"":                           `"td actors"`,
+		"registrar declare-dead --node a --reason gone": "td evict --dead a --reason gone",
+		"see registrar declare-dead.":                   "see td evict --dead.",
+	} {
+		if got := n.rewrite(text); got != want {
 			t.Errorf("%q becomes %q, want %q", text, got, want)
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"os"
 	"runtime"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -100,7 +101,7 @@ func prepare(root *cobra.Command) {
 		return Errorf(Usage, flagHint(cmd, err), "%w", flagError(err))
 	})
 	plainFlags(root)
-	walk(root, func(cmd *cobra.Command) {
+	Walk(root, func(cmd *cobra.Command) {
 		if isProgram(cmd) {
 			addHelp(cmd)
 		}
@@ -116,6 +117,9 @@ func prepare(root *cobra.Command) {
 	})
 }
 
+// flagGuesses has flags that people know from other tools, each with the one that they mean.
+var flagGuesses = map[string]string{"retry": "retries", "background": "detach", "cluster": "use", "json": "output", "format": "output"}
+
 // flagHint returns the hint for a flag error. For an unknown flag, it suggests a similar one.
 func flagHint(cmd *cobra.Command, err error) string {
 	if unknown, ok := errors.AsType[*pflag.NotExistError](err); ok {
@@ -125,18 +129,25 @@ func flagHint(cmd *cobra.Command, err error) string {
 				names = append(names, f.Name)
 			}
 		})
-		if near := Nearest(unknown.GetSpecifiedName(), names); near != "" {
+		name := unknown.GetSpecifiedName()
+		if slices.Contains(names, flagGuesses[name]) {
+			return "did you mean --" + flagGuesses[name] + "?"
+		}
+		if near := Nearest(name, names); near != "" {
 			return "did you mean --" + near + "?"
+		}
+		if strings.Contains(cmd.Use, "[-- ARG...]") {
+			return "put -- before the flags of a program; or see " + Verbatim(cmd.CommandPath()) + " --help"
 		}
 	}
 	return "see " + Verbatim(cmd.CommandPath()) + " --help"
 }
 
-// walk calls visit for cmd and all commands below it.
-func walk(cmd *cobra.Command, visit func(*cobra.Command)) {
+// Walk calls visit for cmd and all commands below it.
+func Walk(cmd *cobra.Command, visit func(*cobra.Command)) {
 	visit(cmd)
 	for _, sub := range cmd.Commands() {
-		walk(sub, visit)
+		Walk(sub, visit)
 	}
 }
 

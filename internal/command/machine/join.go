@@ -107,7 +107,7 @@ func (j *joiner) run(cmd *cobra.Command, args []string) (err error) {
 	return j.runMember(cmd.Context(), node.Hosting{
 		StateDir: own, SharedDir: shared, Flags: map[string]string{"http": ""},
 		Ready: func(string) error {
-			if j.node.OffersNothing() {
+			if j.node.ServesNothing() {
 				// Log: A machine remembers its cluster, but not its pools. Start it again with `--pool`, `--app` or `--config`.
 				j.log.Warn("this machine offers no pools", slog.String("reason", "it was started without --pool, --app, or a --config that has pools"))
 			}
@@ -140,7 +140,7 @@ func (j *joiner) runMember(ctx context.Context, h node.Hosting) error {
 			close(removed)
 		})
 	}
-	err := j.node.Run(j.tunnels.offerTo(ctx), h)
+	err := j.node.Run(j.tunnels.attachTo(ctx), h)
 	leave()
 	wg.Wait()
 	return cmp.Or(removal, err)
@@ -309,7 +309,7 @@ func isAway(err error) bool {
 }
 
 func (j *joiner) warnOfWait(url string, err error) {
-	// Log: No server answers at the start of `tandem join` or `tandem serve`. Start one, or give its new address.
+	// Log: No server answers at the start of `tandem join` or `tandem start`. Start one, or give its new address.
 	j.log.Warn("waiting for a server", slog.String("url", url), slog.String("error", err.Error()))
 }
 

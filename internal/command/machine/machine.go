@@ -1,4 +1,4 @@
-// Package machine has the commands that make a cluster of several machines: server, join, serve, login and token. Package
+// Package machine has the commands that make a cluster of several machines: server, join, start, login and token. Package
 // enroll does their work.
 package machine
 
@@ -20,7 +20,7 @@ import (
 
 // Commands returns the commands of this package.
 func Commands() cli.Commands {
-	return cli.Commands{"server": serverCommand, "join": joinCommand, "serve": serveCommand, "login": loginCommand, "token": tokenCommand}
+	return cli.Commands{"server": serverCommand, "join": joinCommand, "start": startCommand, "serve": serveCommand, "login": loginCommand, "token": tokenCommand}
 }
 
 const stateVar = "TANDEM_STATE_DIR"

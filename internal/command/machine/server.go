@@ -87,6 +87,7 @@ Signals and further settings are those of "node run", but --drain-grace is an ho
 	flags.BoolVar(&s.Actions, "dashboard-actions", false, "let users of the dashboard cancel and kill work, pause batches and run failures again, if their token allows it")
 	s.certificate.add(cmd)
 	registrar.AddDashboardFlag(cmd, &s.Config)
+	registrar.AddLeaseFlag(cmd, &s.Config)
 	registrar.AddHistoryFlags(cmd, &s.Config)
 	s.database = registrar.AddDatabaseFlags(cmd)
 	registrar.AddQueueFlag(cmd, &s.Config)
@@ -180,10 +181,7 @@ func (s *server) check(cmd *cobra.Command) (err error) {
 	if err := cli.CheckNames("--name", s.Name, identity.DefaultRealm); err != nil {
 		return err
 	}
-	if err := registrar.CheckQueueFlag(&s.Config); err != nil {
-		return err
-	}
-	if err := registrar.CheckDashboardFlag(&s.Config); err != nil {
+	if err := cmp.Or(registrar.CheckQueueFlag(&s.Config), registrar.CheckDashboardFlag(&s.Config), registrar.CheckLeaseFlag(&s.Config)); err != nil {
 		return err
 	}
 	if s.Brought, err = s.certificate.open(); err != nil {

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tandem-actors/tandem/internal/base/address"
+	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/command/cli/asking"
 	"github.com/tandem-actors/tandem/internal/command/saved"
@@ -63,6 +64,9 @@ func (s *tokenSource) fallBack(cmd *cobra.Command) {
 			}
 			return ask(cmd, args)
 		}
+		if s.state.value == "" {
+			awaitFirstStart(cmd.Context(), systemState, s.timeout)
+		}
 		s.local, err = openServer(s.state)
 		switch isMissing := errors.Is(err, enroll.ErrNoState); {
 		case err == nil:
@@ -83,6 +87,24 @@ func (s *tokenSource) fallBack(cmd *cobra.Command) {
 			return cli.ExplainKeys(err)
 		}
 		return failure
+	}
+}
+
+// awaitFirstStart waits, at most for timeout, while a server has just got its state directory and is not ready yet.
+func awaitFirstStart(ctx context.Context, dir string, timeout time.Duration) {
+	if info, err := os.Stat(dir); err != nil || time.Since(info.ModTime()) > time.Minute {
+		return
+	}
+	ctx, stop := context.WithTimeout(ctx, timeout)
+	defer stop()
+	for {
+		state, err := enroll.Open(dir)
+		if err == nil {
+			_, err = state.Self()
+		}
+		if err == nil || errors.Is(err, os.ErrPermission) || sleep.For(ctx, 100*time.Millisecond) != nil {
+			return
+		}
 	}
 }
 

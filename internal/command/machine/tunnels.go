@@ -51,8 +51,8 @@ func (t *tunnels) close() {
 	}
 }
 
-// offerTo returns a ctx whose node may use the routes for its direct connections to servers.
-func (t *tunnels) offerTo(ctx context.Context) context.Context {
+// attachTo returns a ctx whose node may use the routes for its direct connections to servers.
+func (t *tunnels) attachTo(ctx context.Context) context.Context {
 	return tunneling.With(ctx, tunneling.Ends{Dial: t.dialNode})
 }
 

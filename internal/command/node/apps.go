@@ -45,7 +45,7 @@ type imported struct {
 	codeOf        map[string]*appcode.Code // by pool
 }
 
-// overrides are the flags that only node serve shows, because other commands have pools to which they do not apply.
+// overrides are the flags that only start shows, because other commands have pools to which they do not apply.
 var overrides = []string{"workers", "concurrency"}
 
 func (a *apps) addFlags(cmd *cobra.Command) {

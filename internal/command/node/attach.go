@@ -28,7 +28,7 @@ Ctrl-C only leaves; "node cancel ID" ends the run. The last eight digits of ID a
 Output is counted in frames. A frame is a message of an endpoint, or what a program has
 written at one time. For a program, --tail counts lines instead.`,
 		Example: `  node attach 3f2a91c4
-  node attach 3f2a91c4 --tail 20 --no-follow`,
+  node attach 3f2a91c4 --tail 20`,
 		Args: cli.Args("ID"),
 	}
 	c := addConnection(cmd)

@@ -96,7 +96,7 @@ func (c *childLog) explain(ctx context.Context, child *process.Reexec) error {
 // user has called the parent. The child must call answer when it is ready.
 func joinParent() (answer func([]byte) error, err error) {
 	name, answer, err := process.Task()
-	if len(name) > 0 {
+	if err == nil {
 		cli.Rename(string(name))
 	}
 	return answer, err
@@ -138,10 +138,10 @@ func (r record) String() string {
 }
 
 // registrarCommand returns the hidden command that node local runs as its registrar.
-func registrarCommand(name string) *cobra.Command {
+func registrarCommand() *cobra.Command {
 	var cfg daemon.Config
 	cmd := &cobra.Command{
-		Use:    name,
+		Use:    localRegistrarName,
 		Hidden: true,
 		Args:   cli.Args(),
 		RunE: func(cmd *cobra.Command, _ []string) error {

@@ -159,7 +159,7 @@ func jobIDs(ctx context.Context, to remote.Cluster, typed string) (ids []cobra.C
 	list, _ := to.Jobs(ctx, listing.Query{Limit: maxCompletions})
 	for _, j := range list.Jobs {
 		if j.ID != (identity.UUID{}) {
-			ids = append(ids, offerID(j.ID, typed, j.Actor, j.State))
+			ids = append(ids, completeID(j.ID, typed, j.Actor, j.State))
 		}
 	}
 	return ids
@@ -169,7 +169,7 @@ func jobIDs(ctx context.Context, to remote.Cluster, typed string) (ids []cobra.C
 func runIDs(ctx context.Context, to remote.Cluster, typed string) (ids []cobra.Completion) {
 	list, _ := to.List(ctx, journal.RunQuery{Limit: maxCompletions})
 	for _, r := range list.Runs {
-		ids = append(ids, offerID(r.ID, typed, r.Actor.Name, r.State))
+		ids = append(ids, completeID(r.ID, typed, r.Actor.Name, r.State))
 	}
 	return ids
 }
@@ -179,7 +179,7 @@ func batchNames(ctx context.Context, to remote.Cluster, typed string) (words []c
 	list, _ := to.List(ctx, journal.RunQuery{Limit: maxCompletions})
 	for _, r := range list.Runs {
 		if r.Batch != (identity.UUID{}) {
-			words = append(words, offerID(r.Batch, typed, "batch", r.Actor.Name))
+			words = append(words, completeID(r.Batch, typed, "batch", r.Actor.Name))
 		}
 		if r.Label != "" {
 			words = append(words, cli.CompleteWith([]string{r.Label})...)
@@ -193,14 +193,14 @@ func openBatchIDs(ctx context.Context, to remote.Cluster, typed string) (ids []c
 	list, _ := to.List(ctx, journal.RunQuery{Active: true, Limit: maxCompletions})
 	for _, r := range list.Runs {
 		if r.Batch != (identity.UUID{}) {
-			ids = append(ids, offerID(r.Batch, typed, "batch", r.Actor.Name))
+			ids = append(ids, completeID(r.Batch, typed, "batch", r.Actor.Name))
 		}
 	}
 	return ids
 }
 
-// offerID returns id as tables show it, or all of it if the user has begun to type that. about describes it.
-func offerID(id identity.UUID, typed string, about ...string) cobra.Completion {
+// completeID returns id as tables show it, or all of it if the user has begun to type that. about describes it.
+func completeID(id identity.UUID, typed string, about ...string) cobra.Completion {
 	word := journal.Short(id)
 	if !strings.HasPrefix(word, typed) {
 		word = id.String()

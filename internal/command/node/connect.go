@@ -20,12 +20,14 @@ const (
 	gatewayVar = "TANDEM_GATEWAY"
 )
 
-// connectHelp ends the help of each command that has a connection.
-const connectHelp = `
+// connectHelp returns the end of the help of each command that has a connection. Tandem finds its cluster by itself.
+func connectHelp() string {
+	return cli.IfTandem("", `
 
 The command joins the cluster (--join, $TANDEM_CLUSTER), or goes through a gateway
 (--gateway, $TANDEM_GATEWAY), for which a token is enough. A flag overrides a variable.
-If both variables are set, it joins.`
+If both variables are set, it joins.`)
+}
 
 // A connection holds the flags by which a command finds its cluster: as a member, or through a gateway.
 type connection struct {
@@ -43,7 +45,7 @@ func addConnection(cmd *cobra.Command) *connection {
 	c.addAs(cmd)
 	c.bearer = cli.AddTokenFile(cmd, &c.keys)
 	c.addGateway(cmd)
-	cmd.Long += connectHelp
+	cmd.Long += connectHelp()
 	cmd.ValidArgsFunction = c.complete
 	return c
 }

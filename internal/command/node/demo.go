@@ -42,7 +42,7 @@ type demo struct {
 
 func demoCommand() *cobra.Command {
 	l := &local{
-		registrar: registrarOfTandem, nodes: 2, http: anyPort, nats: anyPort, gateway: anyPort, realm: identity.DefaultRealm, actions: true,
+		isTandem: true, nodes: 2, http: anyPort, nats: anyPort, gateway: anyPort, realm: identity.DefaultRealm, actions: true,
 		poolFlags: []string{demoPool + "=" + cli.Quote("sh", "-c", demoScript)},
 	}
 	cmd := &cobra.Command{

@@ -79,7 +79,7 @@ func Embed(cmd *cobra.Command, defaults map[string]string, without ...string) *E
 
 // EmbedApps is [Embed] for a command whose arguments are apps, and which may also run without a [Hosting] that brings keys.
 func EmbedApps(cmd *cobra.Command) *Embedded {
-	e := Embed(cmd, nil, "app")
+	e := Embed(cmd, nil)
 	for _, flag := range accessFlags {
 		cmd.Flags().AddFlag(e.inner.Flags().Lookup(flag))
 	}
@@ -94,6 +94,9 @@ var accessFlags = []string{"keys", "realm", "nats-creds", "insecure"}
 
 // SetApps makes the node run these Python apps.
 func (e *Embedded) SetApps(names []string) error { return e.setAll("app", names) }
+
+// Apps returns the apps of [Embedded.SetApps] and of --app.
+func (e *Embedded) Apps() []string { return e.runner.apps.names }
 
 // HasAccessFlags reports whether the user has given a flag that [Embedded.Run] would override.
 func (e *Embedded) HasAccessFlags() bool {
@@ -133,8 +136,8 @@ func (e *Embedded) JoinTimeout() (timeout time.Duration, isGiven bool) {
 	return e.runner.joinTimeout, f.Changed || f.Value.String() != f.DefValue
 }
 
-// OffersNothing reports whether the node has neither a pool nor an actor, once it has read its settings.
-func (e *Embedded) OffersNothing() bool { return len(e.runner.pools)+len(e.runner.actors) == 0 }
+// ServesNothing reports whether the node has neither a pool nor an actor, once it has read its settings.
+func (e *Embedded) ServesNothing() bool { return len(e.runner.pools)+len(e.runner.actors) == 0 }
 
 // setAll gives a flag that may be repeated these values, as if the user had typed them.
 func (e *Embedded) setAll(flag string, values []string) error {

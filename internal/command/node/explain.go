@@ -65,7 +65,7 @@ and errors have them, as do answers of a gateway, in the header X-Tandem-Context
 eight digits are enough.
 
 In place of ID, the name of a singleton or an entity shows which node holds that name, and
-why the last holder lost it. That needs a registrar, not --join or --gateway. Such a
+why the last holder lost it. That needs a registrar, not ` + natsFlag() + ` or --gateway. Such a
 name has priority over a label.
 
 ` + labelHelp + `
@@ -142,7 +142,7 @@ func explain(cmd *cobra.Command, c *connection, a *asker, t topic) (x explained,
 	hasFlag := given("join") || given("gateway")
 	switch {
 	case hasFlag && given("registrar"):
-		return x, cli.Errorf(cli.Usage, "leave out one of them", "both --registrar and --join or --gateway")
+		return x, cli.Errorf(cli.Usage, "leave out one of them", "both --registrar and %s or --gateway", natsFlag())
 	case a.timeout <= 0, given("registrar"):
 		return a.explain(cmd.Context(), t)
 	case !hasFlag && (os.Getenv(asking.AddrVar) != "" || c.gateway == "" && (given("token-file") || os.Getenv(clusterVar) == "")):

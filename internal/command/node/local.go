@@ -60,7 +60,7 @@ type local struct {
 	allowsOthers      bool // the value of --allow-other-users
 	isOwnUserOnly     bool // see chooseUsers
 
-	registrar string // the hidden command that runs the registrar
+	isTandem bool // whether the program is tandem, and not node
 	// If demo is set, it runs before anything is printed. The cluster then ends, unless keep is set.
 	demo func(context.Context, daemon.Ready) error
 	keep bool
@@ -82,8 +82,8 @@ and "node exec" runs work.`
 themselves: "node exec" runs work, and "node ps" shows what runs.`
 )
 
-func localCommand(registrar string) *cobra.Command {
-	l := &local{registrar: registrar}
+func localCommand(isTandem bool) *cobra.Command {
+	l := &local{isTandem: isTandem}
 	cmd := &cobra.Command{
 		Use:   "local",
 		Short: "Run a whole cluster on this machine until Ctrl-C",
@@ -109,7 +109,7 @@ SIGUSR1 and SIGUSR2 make all nodes reload their pools and tools, see "node run -
 			return l.run(cmd, args)
 		},
 	}
-	if registrar == registrarOfTandem {
+	if isTandem {
 		cmd.Long = strings.Replace(cmd.Long, exportHelp, foundHelp, 1)
 	}
 	cmd.Flags().StringArrayVar(&l.poolFlags, "pool", nil, usagePool)
@@ -190,7 +190,7 @@ func (l *local) run(cmd *cobra.Command, _ []string) (err error) {
 	defer watch.Wait()
 	watching, stop := context.WithCancel(ctx)
 	defer stop()
-	if l.registrar == registrarOfTandem && (l.demo == nil || l.keep) {
+	if l.isTandem && (l.demo == nil || l.keep) {
 		defer l.announce(ready)()
 	}
 	nodes, gateway, err := l.startNodes(ctx, ready)
@@ -261,7 +261,7 @@ func nodeName(i int) string { return "node-" + strconv.Itoa(i+1) }
 // startRegistrar starts the registrar and waits until it is ready.
 func (l *local) startRegistrar(ctx context.Context) (*process.Reexec, daemon.Ready, error) {
 	var ready daemon.Ready
-	c, err := l.start(ctx, "registrar", &ready, registrarGrace, l.registrar, "--http", l.http, "--nats-listen", l.nats, "--realm", l.realm, "--keys", l.keys,
+	c, err := l.start(ctx, "registrar", &ready, registrarGrace, localRegistrarName, "--http", l.http, "--nats-listen", l.nats, "--realm", l.realm, "--keys", l.keys,
 		"--state-dir="+l.state, "--dashboard-actions="+strconv.FormatBool(l.actions), l.ownUserArg())
 	return c, ready, err
 }

@@ -152,8 +152,11 @@ func (l *local) nextSteps(ready daemon.Ready, gateway string, pid int, node stri
 // commandsToTry returns lines with a command, a tab and a comment.
 func (l *local) commandsToTry() string {
 	binary := commandPaths(os.Args[0])
-	if l.registrar == registrarOfTandem {
-		binary = tandemPaths(os.Args[0])
+	program := binary("node")
+	list, others := binary("registrar")+" list", "find, wait"
+	if l.isTandem {
+		program = tandemPath(os.Args[0])
+		list, others = program+" actors", "nodes, ps"
 	}
 	var w strings.Builder
 	programs := slices.DeleteFunc(slices.Sorted(maps.Keys(l.pools)), func(name string) bool { return l.pools[name].Protocol != pool.Lines })
@@ -162,15 +165,15 @@ func (l *local) commandsToTry() string {
 		if all := l.pools[target].Endpoints; len(all) > 0 && !slices.Contains(all, "run") {
 			target += "/" + all[0]
 		}
-		fmt.Fprintf(&w, "  %s exec %s\t# runs the program of that pool; its arguments follow after --\n", binary("node"), cli.Quote(target))
+		fmt.Fprintf(&w, "  %s exec %s\t# runs the program of that pool; its arguments follow after --\n", program, cli.Quote(target))
 	}
-	fmt.Fprintf(&w, "  %s list\t# also find, wait, watch, status; see --help\n", binary("registrar"))
+	fmt.Fprintf(&w, "  %s\t# also %s, watch, status; see --help\n", list, others)
 	if len(l.pools) > 0 {
-		fmt.Fprintf(&w, "  %s list -o wide\t# also shows the endpoints of your pools\n", binary("registrar"))
+		fmt.Fprintf(&w, "  %s -o wide\t# also shows the endpoints of your pools\n", list)
 	}
 	if slices.Contains(l.builtIn(), "echo") {
-		fmt.Fprintf(&w, "  %s exec echo --json '\"hello\"'\t# runs any endpoint\n", binary("node"))
-		fmt.Fprintf(&w, "  %s cancel echo --reason \"just trying\"\t# the log here says who did it\n", binary("node"))
+		fmt.Fprintf(&w, "  %s exec echo --json '\"hello\"'\t# runs any endpoint\n", program)
+		fmt.Fprintf(&w, "  %s cancel echo --reason \"just trying\"\t# the log here says who did it\n", program)
 	}
 	return w.String()
 }
@@ -192,18 +195,12 @@ func commandPaths(self string) func(name string) string {
 	}
 }
 
-// tandemPaths is [commandPaths] for tandem, which has the commands of node and registrar itself.
-func tandemPaths(self string) func(name string) string {
-	path := cli.Quote(self)
+// tandemPath says how to invoke tandem, which was started by the path self.
+func tandemPath(self string) string {
 	if goRunDir().MatchString(filepath.Dir(self)) {
-		path = "go run ./cmd/tandem"
+		return "go run ./cmd/tandem"
 	}
-	return func(name string) string {
-		if name == "registrar" {
-			return path + " registrar"
-		}
-		return path
-	}
+	return cli.Quote(self)
 }
 
 // showKeys returns lines to enter first, and an option for curl, if the cluster has keys.

@@ -68,6 +68,9 @@ func addMember(cmd *cobra.Command) *member {
 	return m
 }
 
+// natsFlag returns the name that this program shows for the flag with the URL of NATS.
+func natsFlag() string { return cli.IfTandem("--nats", "--join") }
+
 // checkJoin returns a usage error unless --join can be the address of a cluster. An
 // empty one is refused because the node would start a cluster of its own, in memory.
 func (m *member) checkJoin() error {
@@ -76,7 +79,7 @@ func (m *member) checkJoin() error {
 		err = errors.New("no URL")
 	}
 	if err != nil {
-		return cli.Errorf(cli.Usage, "set --join or $TANDEM_CLUSTER to the URL of the cluster's NATS server, like "+defaultNATS, "--join: %w", err)
+		return cli.Errorf(cli.Usage, "set "+natsFlag()+" or $TANDEM_CLUSTER to the URL of the cluster's NATS server, like "+defaultNATS, "%s: %w", natsFlag(), err)
 	}
 	return nil
 }
@@ -133,8 +136,29 @@ func (m *member) explain(err error) error {
 		}
 		_ = l.Close() // Nothing was accepted.
 	}
-	return cli.Errorf(cli.Unreachable, "start a registrar with: registrar serve; or give the address of a running one with --join or $TANDEM_CLUSTER", "%w", err)
+	if cli.CalledAs() == "" {
+		return cli.Errorf(cli.Unreachable, "start a registrar with: registrar serve; or give the address of a running one with --join or $TANDEM_CLUSTER", "%w", err)
+	}
+	const hint = "check that the cluster runs, and that --nats or $TANDEM_CLUSTER is the URL of its NATS server; to use a server, see: node login --help"
+	return cli.Errorf(cli.Unreachable, hint, "%w", &NoClusterError{address.Hide(cmp.Or(m.hostedURLs, m.join)), err})
 }
+
+// A NoClusterError says that a node could not join the cluster at URL.
+type NoClusterError struct {
+	URL string
+	Err error
+}
+
+// Error has the words of NATS last. It omits them if nothing runs at the default address, as before a first cluster.
+func (e *NoClusterError) Error() string {
+	if e.URL == defaultNATS && errors.Is(e.Err, context.DeadlineExceeded) {
+		return "no cluster answers on this machine (" + e.URL + ")"
+	}
+	return "no cluster answers at " + e.URL + ": " + e.Err.Error()
+}
+
+// Unwrap returns the error of the node.
+func (e *NoClusterError) Unwrap() error { return e.Err }
 
 // addAs gives cmd the flag --as.
 func (m *member) addAs(cmd *cobra.Command) {

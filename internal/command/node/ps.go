@@ -34,7 +34,7 @@ The state of a run also shows its attempt, why it waits, and its progress.
 "node runs" also lists runs that have ended.`,
 		Example: `  node ps
   node ps --by alice -o wide
-  node cancel $(node ps -q --by alice)`,
+  node cancel $(node ps -o name --by alice)`,
 		Args: cli.Args(),
 	}
 	c := addConnection(cmd)

@@ -143,6 +143,6 @@ func describeSilent(n *queue.SilentNode, now time.Time) []string {
 		fmt.Sprintf("%s  SILENT, unknown runs: %d, held up: %d", squeeze(n.Node.Name), n.Runs, n.Behind),
 		fmt.Sprintf("  settled in %v; if that machine is off, an admin can do it now with:", left),
 		"    " + cli.Named(`registrar declare-dead --reason gone \`),
-		"      --node " + n.Node.UUID.String(),
+		"      " + cli.IfTandem("", "--node ") + n.Node.UUID.String(),
 	}
 }

@@ -25,7 +25,7 @@ func register(ctx context.Context, timeout time.Duration, log *slog.Logger, try 
 			return err
 		}
 		if isFirst {
-			// Log: No registrar has answered while the node started. It tries again for the time of `--join-timeout`.
+			// Log: No registrar has answered while the node started. It tries again for the time of `join_timeout`.
 			log.Warn("waiting for a registrar", slog.Any("error", err))
 		}
 		if err := sleep.For(ctx, registerPause); err != nil {

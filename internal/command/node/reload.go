@@ -190,7 +190,7 @@ func (l *reloader) reload(ctx context.Context, n *cluster.Node, pools *poolset.S
 	}
 	l.describe(n)
 	l.apps = next.apps.imported
-	f.setTools(next.offeredTools())
+	f.setTools(next.servedTools())
 	err = errors.Join(err, l.runner.announcer.Set(ctx, n, next.apps.announcements))
 	next.warnOfTools(log)
 	next.pools.WarnOfNames(l.runner.actors, log)

@@ -21,24 +21,24 @@ func root() *cobra.Command {
   node cancel --join nats://10.0.0.5:4222 searcher --reason "too expensive"
   node explain 3f2a91c4                                   # who stopped it, when and why`,
 	}
-	cmd.AddCommand(commands(registrarOfNode).Make("")...)
+	cmd.AddCommand(commands(false).Make("")...)
+	run, _, _ := cmd.Find([]string{"run"}) // It exists.
+	cli.AcceptFlag(run, "join", "nats")    // Units and the chart pass on flags that users know from tandem.
 	return cmd
 }
 
 // Commands returns the commands of node, for the top of tandem.
 func Commands() cli.Commands {
-	all := commands(registrarOfTandem)
+	all := commands(true)
 	all["demo"] = demoCommand
 	return all
 }
 
-// These are the names of the hidden command that local runs as its registrar.
-const (
-	registrarOfNode   = "registrar"
-	registrarOfTandem = "local-registrar"
-)
+// localRegistrarName is the hidden command that local runs as its registrar. It is the same in node and tandem, because
+// a link to tandem starts its children as tandem.
+const localRegistrarName = "local-registrar"
 
-func commands(registrar string) cli.Commands {
+func commands(isTandem bool) cli.Commands {
 	return cli.Commands{
 		"exec": execCommand, "ps": psCommand, "logs": logsCommand, "cancel": cancelCommand, "explain": explainCommand,
 		"runs": runsCommand, "attach": attachCommand, "wait": waitCommand, "batch": batchCommand, "queue": queueCommand,
@@ -46,7 +46,7 @@ func commands(registrar string) cli.Commands {
 		"schedule": scheduleCommand,
 		"retry":    retryRunCommand,
 
-		"local":   func() *cobra.Command { return localCommand(registrar) },
-		registrar: func() *cobra.Command { return registrarCommand(registrar) },
+		"local":            func() *cobra.Command { return localCommand(isTandem) },
+		localRegistrarName: registrarCommand,
 	}
 }

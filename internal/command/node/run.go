@@ -85,6 +85,22 @@ type runner struct {
 	ownerMemory              pool.Bytes
 }
 
+// SettingsHelp is the help about the settings and signals of a node.
+const SettingsHelp = `Settings not given as flags come from the environment (such as $TANDEM_HTTP), then
+from the file that --config names. "node config" lists all settings, with their names
+in the file and where each value comes from.
+
+SIGUSR1 reloads the pools and tools from that file, and so does --watch-config when the
+file changes. New workers start, and old ones finish their jobs. SIGUSR2 also replaces
+the workers of unchanged pools, except for entities whose code is known to be the same.
+The log says "settings reloaded" or "reload failed".
+
+SIGTERM drains the node: /readyz fails, new work goes to other nodes, requests that
+wait for a worker are refused, and running work may finish within --drain-grace. Then
+the node cancels what still runs, tells the callers why, and leaves the cluster.
+SIGINT (Ctrl-C), SIGHUP or a second signal skips the drain. One more signal ends the
+process at once. "registrar drain --node NAME" drains a node from another machine.`
+
 func runCommand() *cobra.Command {
 	var r *runner
 	cmd := &cobra.Command{
@@ -99,20 +115,7 @@ API, for programs in any language:
 /openapi.json describes that API. /livez and /readyz are health checks, /metrics is
 for Prometheus. /mcp offers the tools in the settings file to agents.
 
-Settings not given as flags come from the environment (such as $TANDEM_HTTP), then
-from the file that --config names. "node config" lists all settings, with their names
-in the file and where each value comes from.
-
-SIGUSR1 reloads the pools and tools from that file, and so does --watch-config when the
-file changes. New workers start, and old ones finish their jobs. SIGUSR2 also replaces
-the workers of unchanged pools, except for entities whose code is known to be the same.
-The log says "settings reloaded" or "reload failed".
-
-SIGTERM drains the node: /readyz fails, new work goes to other nodes, requests that
-wait for a worker are refused, and running work may finish within --drain-grace. Then
-the node cancels what still runs, tells the callers why, and leaves the cluster.
-SIGINT (Ctrl-C), SIGHUP or a second signal skips the drain. One more signal ends the
-process at once. "registrar drain --node NAME" drains a node from another machine.`,
+` + SettingsHelp,
 		Args: cli.Args(),
 		RunE: func(cmd *cobra.Command, _ []string) error { return r.run(cmd) },
 	}
@@ -262,7 +265,7 @@ func (r *runner) gatewayConfig() gateway.Config {
 	return gateway.Config{
 		Values:  &r.values,
 		MaxBody: int64(r.message), MaxMemory: int64(r.memory), MemoryLimit: memlimit.Get(), OwnerRequests: r.ownerRequests, OwnerMemory: int64(r.ownerMemory),
-		Insecure: r.insecure, Origins: r.origins, Open: r.hosting.Open, Tools: r.offeredTools(), Hold: r.hold,
+		Insecure: r.insecure, Origins: r.origins, Open: r.hosting.Open, Tools: r.servedTools(), Hold: r.hold,
 		// Where apps are tried out, users must share what they will share on a server.
 		LocalOwners: r.hosting.isSupervised || r.child && len(r.apps.names) > 0,
 	}
@@ -284,8 +287,8 @@ func (r *runner) listen(cfg gateway.Config) (*httpServer, error) {
 	return f, nil
 }
 
-// offeredTools returns the tools, each with the owners that its pool allows, if the pool is in the same file.
-func (r *runner) offeredTools() mcptool.Set {
+// servedTools returns the tools, each with the owners that its pool allows, if the pool is in the same file.
+func (r *runner) servedTools() mcptool.Set {
 	tools := maps.Clone(r.tools)
 	for name, t := range tools {
 		t.ActorAllows = r.pools[t.ActorOf(name)].Allow
@@ -307,7 +310,7 @@ func (r *runner) serve(ctx context.Context, n *cluster.Node, f *httpServer, relo
 	}
 	running, stopRunning := context.WithCancelCause(ctx)
 	defer stopRunning(nil)
-	drainer, err := drain.Offer(n, r.drain, func(asked drain.Request) { stopRunning(fmt.Errorf("draining %v", asked)) })
+	drainer, err := drain.Provide(n, r.drain, func(asked drain.Request) { stopRunning(fmt.Errorf("draining %v", asked)) })
 	if err != nil {
 		return errors.Join(err, n.Close())
 	}

@@ -38,18 +38,25 @@ it works only on the host of the registrar.`,
 		if d.Node == "" || d.Reason == "" || len(d.Reason) > identity.MaxName {
 			return cli.Errorf(cli.Usage, "usage: registrar "+cmd.Use, "--node and --reason are needed, and a reason of at most %d bytes", identity.MaxName)
 		}
-		d.By = operator()
-		result, err := ask(cmd.Context(), a, func(ctx context.Context, c *httpapi.Client) (httpapi.DeclaredDead, error) {
-			return c.DeclareDead(ctx, d)
-		})
-		if refusal, ok := errors.AsType[*httpapi.StatusError](err); ok && refusal.Status == http.StatusNotFound {
-			return cli.Errorf(cli.NotFound, "list the runs of silent nodes with: node runs --state unknown; registrars of earlier releases cannot declare nodes dead", "%v", refusal)
-		} else if err != nil {
-			return err
-		}
-		return a.out.Print(cmd.OutOrStdout(), declaredDead(result))
+		return a.declareDead(cmd.Context(), d)
 	}
 	return cmd
+}
+
+func (a *asker) declareDead(ctx context.Context, d httpapi.Declaration) error {
+	d.By = operator()
+	result, err := ask(ctx, a, func(ctx context.Context, c *httpapi.Client) (httpapi.DeclaredDead, error) {
+		return c.DeclareDead(ctx, d)
+	})
+	switch refusal, ok := errors.AsType[*httpapi.StatusError](err); {
+	case ok && refusal.Status == http.StatusNotFound:
+		return cli.Errorf(cli.NotFound, "list the runs of silent nodes with: node runs --state unknown; registrars of earlier releases cannot declare nodes dead", "%v", refusal)
+	case ok && refusal.Status == http.StatusConflict:
+		return cli.Errorf(cli.Failed, "nothing was changed; stop a live node with: registrar drain --node NAME", "%v", refusal)
+	case err != nil:
+		return err
+	}
+	return a.out.Print(a.cmd.OutOrStdout(), declaredDead(result))
 }
 
 type declaredDead httpapi.DeclaredDead

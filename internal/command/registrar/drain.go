@@ -59,13 +59,76 @@ it works only on the host of the registrar.`,
 	completeFlag(cmd, "node", completeNodes(d.asker))
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		// An empty --node, as from an unset variable, must not drain the registrar.
-		if slices.ContainsFunc([]string{"node", "grace", "reason", "no-wait"}, cmd.Flags().Changed) {
+		if slices.ContainsFunc(nodeDrainFlags, cmd.Flags().Changed) {
 			return d.run(cmd)
 		}
 		return drainRegistrar(cmd, d.asker, d.force)
 	}
 	return cmd
 }
+
+// topDrainCommand returns drain for the top of tandem, which takes a machine or a node.
+func topDrainCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "drain NAME",
+		Short: "Let the work of a machine or a node finish, and stop it",
+		Long: `Drain all nodes of the machine with that name or id, or else the node with that name or
+uuid. They take no new work, let their running work finish, and exit. The command waits
+until they have left; Ctrl-C ends only the wait. Work that outlasts --grace is canceled,
+with your name and --reason. Run the command again to shorten a drain.
+
+A machine stays a member, and a service manager such as systemd starts it again.
+If the cluster has keys, this needs a token with the scope admin.`,
+		Example: `  registrar drain --node gpu-3 --grace 8h --reason "new driver"`,
+		Args:    cli.Args("NAME"),
+	}
+	d := &nodeDrain{asker: addAsker(cmd, changeTimeout)}
+	d.addFlags(cmd)
+	cmd.ValidArgsFunction = completeNodes(d.asker)
+	cmd.RunE = func(cmd *cobra.Command, args []string) error { return d.runAny(cmd, args[0]) }
+	return cmd
+}
+
+// runAny drains the machine with that name, or else the node.
+func (d *nodeDrain) runAny(cmd *cobra.Command, name string) error {
+	if name == "" {
+		return cli.Errorf(cli.Usage, "list the nodes with: registrar nodes", "NAME is empty")
+	}
+	if _, err := d.request(cmd); err != nil {
+		return err
+	}
+	d.node = name
+	list, err := listMachines(cmd.Context(), d.asker)
+	if e, ok := errors.AsType[*httpapi.StatusError](err); ok && e.Status == http.StatusNotFound { // The cluster has no server.
+		return d.run(cmd)
+	}
+	if err != nil {
+		return err
+	}
+	if _, err := findMachine(list.Machines, name); err != nil && cli.CodeOf(err) == cli.NotFound {
+		return d.run(cmd)
+	}
+	return d.runMachine(cmd, name)
+}
+
+// ownDrainCommand returns drain as tandem shows it below registrar, without the flags for nodes.
+func ownDrainCommand() *cobra.Command {
+	cmd := drainCommand()
+	cmd.Use = "drain"
+	cmd.Args = cli.Args()
+	cmd.Short = "Prepare to stop a registrar"
+	cmd.Long = `The registrar is no longer ready, and leaves queries and evictions to the others, but
+still answers lists. Then stop its process with a signal.
+
+If the cluster has keys, this needs a token with the scope admin. Without keys,
+it works only on the host of the registrar.`
+	cmd.Example = "  registrar drain --registrar http://10.0.0.1:8400"
+	cli.HideFlags(cmd, nodeDrainFlags...)
+	return cmd
+}
+
+// nodeDrainFlags are the flags of drain that apply only to a node.
+var nodeDrainFlags = []string{"node", "grace", "reason", "no-wait"}
 
 func (d *nodeDrain) addFlags(cmd *cobra.Command) {
 	cmd.Flags().DurationVar(&d.grace, "grace", 0, "how long the node's work may go on, like 8h (default: its --drain-grace)")
@@ -80,7 +143,7 @@ func drainRegistrar(cmd *cobra.Command, a *asker, force bool) error {
 	}
 	result, err := ask(cmd.Context(), a, func(ctx context.Context, c *httpapi.Client) (httpapi.Drained, error) { return c.Drain(ctx, force) })
 	if e, ok := errors.AsType[*httpapi.StatusError](err); ok && e.Type == typeOnlyServer {
-		return cli.Errorf(cli.Usage, "name the node to drain with --node, or drain this server all the same with --force", "%v", e)
+		return cli.Errorf(cli.Usage, cli.IfTandem("drain a node with: registrar drain --node NAME", "name the node to drain with --node")+", or drain this server all the same with --force", "%v", e)
 	}
 	if err != nil {
 		return err

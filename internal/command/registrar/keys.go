@@ -13,7 +13,8 @@ import (
 	"github.com/tandem-actors/tandem/internal/command/cli"
 )
 
-func keysCommand() *cobra.Command {
+// keysWith returns the command keys, with that command for rotations.
+func keysWith(rotate *cobra.Command) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "keys",
 		Short: "Create and replace the keys of a cluster",
@@ -44,16 +45,50 @@ of this.`,
 			`Give every process --keys DIR, or a copy of it; nodes need only the files node and tokens.
 Clients use the token in it. In Kubernetes: kubectl create secret generic tandem-keys --from-file DIR`),
 		keysStep("show", "Show fingerprints of the keys that are used and accepted", func(string) error { return nil }, ""),
-		keysStep("add", "Add a second key, which is accepted and not used yet", change(keys.Add),
-			"Copy the files to all processes, wait 15 seconds, then: registrar keys use DIR"),
-		keysStep("use", "Use the second key, and still accept the first", change(keys.Use),
-			"Copy the files to all processes, wait 15 seconds, then: registrar keys drop DIR"),
-		keysStep("drop", "Remove the key that is no longer used", change(keys.Drop),
-			"Copy the files to all processes. They then no longer accept the old key."),
-		rotateCommand(),
+		rotate,
 		tokenCommand(),
 	)
 	return cmd
+}
+
+// keysCommand returns keys with a command for each step of a rotation.
+func keysCommand() *cobra.Command {
+	rotate, _ := rotateCommand()
+	cmd := keysWith(rotate)
+	for _, step := range rotationHelp {
+		cmd.AddCommand(keysStep(step.name, step.short, change(step.Step), step.next))
+	}
+	return cmd
+}
+
+// topKeysCommand returns keys for the top of tandem, where a flag of rotate chooses a step.
+func topKeysCommand() *cobra.Command {
+	rotate, out := rotateCommand()
+	rotate.Short = "Replace the keys in a directory, at once or step by step"
+	name := rotate.Flags().String("step", "", "take only this `STEP`, for keys that you copy to each machine: add, use or drop (default: all three)")
+	runAll := rotate.RunE
+	rotate.RunE = func(cmd *cobra.Command, args []string) error {
+		if !cmd.Flags().Changed("step") {
+			return runAll(cmd, args)
+		}
+		for _, step := range rotationHelp {
+			if step.name == *name {
+				return runStep(cmd, out, args[0], change(step.Step), step.next)
+			}
+		}
+		return cli.Errorf(cli.Usage, "give add, use or drop", "--step %q: no such step", *name)
+	}
+	return keysWith(rotate)
+}
+
+// rotationHelp has the steps of a rotation, each with what it does and what the user does next.
+var rotationHelp = []struct {
+	keys.Step
+	name, short, next string
+}{
+	{keys.Add, "add", "Add a second key, which is accepted and not used yet", "Copy the files to all processes, wait 15 seconds, then: registrar keys use DIR"},
+	{keys.Use, "use", "Use the second key, and still accept the first", "Copy the files to all processes, wait 15 seconds, then: registrar keys drop DIR"},
+	{keys.Drop, "drop", "Remove the key that is no longer used", "Copy the files to all processes. They then no longer accept the old key."},
 }
 
 // change returns a function that applies one step of a key rotation to a directory.
@@ -67,15 +102,19 @@ func keysStep(name, short string, do func(dir string) error, next string) *cobra
 	cmd := &cobra.Command{Use: name + " DIR", Short: short, Args: cli.Args("DIR")}
 	out := cli.AddOutput(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if err := do(args[0]); err != nil {
-			return cli.ExplainKeys(err)
-		}
-		if next != "" {
-			printAdvice(cmd, out, strings.ReplaceAll(next, "DIR", cli.Quote(args[0])))
-		}
-		return show(cmd, out, args[0])
+		return runStep(cmd, out, args[0], do, next)
 	}
 	return cmd
+}
+
+func runStep(cmd *cobra.Command, out *cli.Output, dir string, do func(dir string) error, next string) error {
+	if err := do(dir); err != nil {
+		return cli.ExplainKeys(err)
+	}
+	if next != "" {
+		printAdvice(cmd, out, strings.ReplaceAll(next, "DIR", cli.Quote(dir)))
+	}
+	return show(cmd, out, dir)
 }
 
 // printAdvice prints text on standard error, unless the output format is meant for programs.
@@ -126,7 +165,7 @@ func (k keyrings) Table() cli.Table {
 // Names returns the directory.
 func (k keyrings) Names() iter.Seq[string] { return cli.One(k.Dir) }
 
-func rotateCommand() *cobra.Command {
+func rotateCommand() (*cobra.Command, *cli.Output) {
 	cmd := &cobra.Command{
 		Use:   "rotate DIR",
 		Short: "Replace the keys in a directory that all processes read",
@@ -152,5 +191,5 @@ func rotateCommand() *cobra.Command {
 		}
 		return show(cmd, out, args[0])
 	}
-	return cmd
+	return cmd, out
 }

@@ -19,8 +19,6 @@ import (
 const defaultTimeout = 5 * time.Second
 
 func listCommand() *cobra.Command {
-	var q httpapi.Query
-	var leases bool
 	cmd := &cobra.Command{
 		Use:     "list [NAME]",
 		Aliases: []string{"ls"},
@@ -35,46 +33,105 @@ With --leases, list the names of singletons and entities instead: which node hol
   registrar list --leases`,
 		Args: cli.OptionalArg("NAME"),
 	}
-	flags := cmd.Flags()
+	addListing(cmd)
+	return cmd
+}
+
+// actorsCommand returns the command of tandem that does the work of list, find and get.
+func actorsCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "actors [NAME|UUID]",
+		Short: "List actors and pools, or find one",
+		Long: `List the actors that are up, or those in another state with --state. With NAME, list only
+actors of that name, and exit with code 3 if none matches. With UUID, show that actor in
+any state. For an actor that is called wait, put -- before NAME.
+
+With --leases, list the names of singletons and entities instead: which node holds each,
+and why the last holder lost it.`,
+		Example: `  registrar list
+  registrar list echo --node node-1 -o json
+  registrar list echo --sort registered --limit 1   # the newest one
+  registrar list --kind room
+  registrar list --leases`,
+		Args: cli.OptionalArg("NAME"),
+	}
+	addListing(cmd).finds = true
+	cmd.AddCommand(waitCommand())
+	return cmd
+}
+
+// A listing holds the flags of list.
+type listing struct {
+	*asker
+	query  httpapi.Query
+	leases bool
+	finds  bool // The argument may be a uuid, and must match an actor.
+}
+
+// addListing makes cmd list actors.
+func addListing(cmd *cobra.Command) *listing {
+	a := addAsker(cmd, defaultTimeout)
+	l := &listing{asker: a}
+	q, flags := &l.query, cmd.Flags()
 	flags.StringVar(&q.Kind, "kind", "", "only the entities of this kind")
 	flags.StringVar(&q.Node, "node", "", "only actors on the node with this name or uuid")
 	flags.StringVar(&q.Endpoint, "endpoint", "", "only actors with this endpoint")
 	flags.StringVar(&q.State, "state", "up", "only actors in this state: up, suspect, evicted or all")
 	flags.StringVar(&q.Sort, "sort", "name", "order: name, node, or registered for the newest first")
 	flags.IntVar(&q.Limit, "limit", 0, "maximum number of actors; 0 lists all")
-	flags.BoolVar(&leases, "leases", false, "list who holds the names of singletons and entities")
-	a := addAsker(cmd, defaultTimeout)
+	flags.BoolVar(&l.leases, "leases", false, "list who holds the names of singletons and entities")
 	cmd.ValidArgsFunction = completeNames(a)
 	completeFlag(cmd, "state", cobra.FixedCompletions(states, cobra.ShellCompDirectiveNoFileComp))
 	completeFlag(cmd, "sort", cobra.FixedCompletions(sorts, cobra.ShellCompDirectiveNoFileComp))
 	completeFlag(cmd, "node", completeNodes(a))
-	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if len(args) > 0 {
-			q.Name = args[0]
-		}
-		if err := checkQuery(q, len(args) > 0); err != nil {
-			return err
-		}
-		if leases {
-			if i := slices.IndexFunc(actorFlags, flags.Changed); i >= 0 {
-				return cli.Errorf(cli.Usage, "this flag is for lists of actors", "--leases excludes --%s", actorFlags[i])
-			}
-			return a.listLeases(cmd.Context(), httpapi.LeaseQuery{Name: q.Name, Limit: q.Limit})
-		}
-		list, err := askFresh(cmd.Context(), a, actorsOf(q))
-		if err != nil {
-			return err
-		}
-		if err := a.show(list.Head, actors(list)); err != nil {
-			return err
-		}
-		if more := list.Total - len(list.Actors); more > 0 {
-			a.warn("%d more; --limit %d shows all", more, list.Total)
-		}
-		a.remarkOnLeases(cmd.Context(), q.Name)
-		return nil
+	cmd.RunE = l.run
+	return l
+}
+
+func (l *listing) run(cmd *cobra.Command, args []string) error {
+	ctx, q := cmd.Context(), l.query
+	if len(args) > 0 {
+		q.Name = args[0]
 	}
-	return cmd
+	if err := checkQuery(q, len(args) > 0); err != nil {
+		return err
+	}
+	if l.leases {
+		if i := slices.IndexFunc(actorFlags, cmd.Flags().Changed); i >= 0 {
+			return cli.Errorf(cli.Usage, "this flag is for lists of actors", "--leases excludes --%s", actorFlags[i])
+		}
+		return l.listLeases(ctx, httpapi.LeaseQuery{Name: q.Name, Limit: q.Limit})
+	}
+	list, err := askFresh(ctx, l.asker, actorsOf(q))
+	if err != nil {
+		return err
+	}
+	if l.finds && q.Name != "" && list.Total == 0 {
+		return l.findOther(ctx, q.Name)
+	}
+	if err := l.show(list.Head, actors(list)); err != nil {
+		return err
+	}
+	if more := list.Total - len(list.Actors); more > 0 {
+		l.warn("%d more; --limit %d shows all", more, list.Total)
+	}
+	l.remarkOnLeases(ctx, q.Name)
+	return nil
+}
+
+// findOther shows the actor whose uuid is text, or says why no actor with that name was listed.
+func (l *listing) findOther(ctx context.Context, text string) error {
+	if id, ok := parseUUID(text); ok {
+		return l.showActor(ctx, id)
+	}
+	all, err := askFresh(ctx, l.asker, actorsOf(httpapi.Query{Name: text, State: "all"}))
+	if err != nil {
+		return err
+	}
+	if slices.ContainsFunc(all.Actors, func(r discovery.Record) bool { return r.State == discovery.StateUp }) {
+		return cli.Errorf(cli.NotFound, "see all of that name with: "+cli.Line("registrar list --state all", text), "no actor %q matches the flags", text)
+	}
+	return l.notFound(ctx, text, len(all.Actors), all.Head)
 }
 
 // actorFlags are the flags of list that do not apply to leases.
@@ -218,13 +275,17 @@ func getCommand() *cobra.Command {
 		if !ok {
 			return cli.Errorf(cli.Usage, "registrar list -o wide shows uuids; registrar find takes names", "%.64q is not a uuid", args[0])
 		}
-		record, err := askFresh(cmd.Context(), a, func(ctx context.Context, c *httpapi.Client) (httpapi.Actor, error) { return c.Actor(ctx, id) })
-		if err != nil {
-			return err
-		}
-		return a.show(record.Head, actor(record))
+		return a.showActor(cmd.Context(), id)
 	}
 	return cmd
+}
+
+func (a *asker) showActor(ctx context.Context, id identity.UUID) error {
+	record, err := askFresh(ctx, a, func(ctx context.Context, c *httpapi.Client) (httpapi.Actor, error) { return c.Actor(ctx, id) })
+	if err != nil {
+		return err
+	}
+	return a.show(record.Head, actor(record))
 }
 
 // parseUUID parses a uuid in its usual form, with hyphens.

@@ -32,7 +32,7 @@ func MachinesCommand() *cobra.Command {
 func listMachinesCommand(name string) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   name,
-		Short: "List, drain and remove the machines of a server's cluster",
+		Short: "List and remove the machines of a server's cluster",
 		Long: `List the machines of a server's cluster, also absent ones. A pool of a Python app has
 a hash of its source files, so a machine with other code stands out.
 
@@ -133,7 +133,7 @@ func (d *nodeDrain) runMachine(cmd *cobra.Command, name string) error {
 	case err != nil:
 		return err
 	case m.State == machines.Unknown:
-		return cli.Errorf(cli.Degraded, "try again, or name a node with: registrar drain --node NAME", "%s", list.Doubt())
+		return cli.Errorf(cli.Degraded, "try again, or name a node with: registrar drain --node UUID", "%s", list.Doubt())
 	case m.State == machines.Absent:
 		return cli.Errorf(cli.NotFound, "to settle its runs for good, use: node machines remove", "%s is absent, so there is nothing to drain", m.Name)
 	}

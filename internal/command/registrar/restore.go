@@ -19,6 +19,8 @@ import (
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 )
 
+const hintRestore = "stop the cluster, and give its --state-dir; a server has ~/.local/state/tandem/server, or /var/lib/tandem/server under systemd"
+
 func restoreCommand() *cobra.Command {
 	var dir string
 	var replace, check bool
@@ -40,7 +42,7 @@ key runs a second time, and so do such jobs of a batch that is repeated.`,
   registrar restore history.backup --database-file /etc/tandem/database`,
 		Args: cli.Args("FILE"),
 	}
-	cmd.Flags().StringVar(&dir, "state-dir", "", "the --state-dir of the registrar")
+	cmd.Flags().StringVar(&dir, "state-dir", "", "the --state-dir of the "+cli.IfTandem("server, local cluster or ", "")+"registrar")
 	cmd.Flags().BoolVar(&replace, "replace", false, "if the directory or the database has a history, rename it and restore in its place")
 	cmd.Flags().BoolVar(&check, "check", false, "only check that FILE is whole")
 	database := AddDatabaseFlags(cmd)
@@ -54,7 +56,7 @@ key runs a second time, and so do such jobs of a batch that is repeated.`,
 			}
 		}
 		if address == nil && check == (dir != "") || address != nil && (check || dir != "") || check && replace {
-			return cli.Errorf(cli.Usage, "usage: registrar "+cmd.Use+", or: registrar restore FILE --check", "give either --state-dir or --check, or else --database")
+			return cli.Errorf(cli.Usage, cli.IfTandem(hintRestore, "usage: registrar "+cmd.Use+", or: registrar restore FILE --check"), "give either --state-dir or --check, or else --database")
 		}
 		return a.restoreFile(args[0], dir, address, replace)
 	}
@@ -161,7 +163,7 @@ func explainRestore(name string, err error) error {
 	case errors.As(err, new(*store.BadBackupError)):
 		return cli.Errorf(cli.Failed, `no history was changed; use another file from "registrar backup"`, "%s cannot be restored: %w", name, err)
 	case errors.Is(err, statedir.ErrInUse):
-		return cli.Errorf(cli.Failed, "stop that registrar first", "%w", err)
+		return cli.Errorf(cli.Failed, "stop that "+cli.IfTandem("server or ", "")+"registrar first", "%w", err)
 	case errors.Is(err, postgres.ErrInUse):
 		return cli.Errorf(cli.Failed, "stop all registrars first", "%w", err)
 	case errors.Is(err, postgres.ErrHasHistory):

@@ -38,6 +38,8 @@ goes to standard error. "registrar help exit-codes" lists the exit codes.`,
   registrar wait echo --for gone && echo "it is gone"`,
 	}
 	cmd.AddCommand(Commands().Make("")...)
+	serve, _, _ := cmd.Find([]string{"serve"}) // It exists.
+	cli.AcceptFlag(serve, "join", "peers")     // Units and the chart pass on flags that users know from tandem.
 	return cmd
 }
 
@@ -49,4 +51,33 @@ func Commands() cli.Commands {
 		"declare-dead": declareDeadCommand, "drain": drainCommand, "backup": backupCommand, "restore": restoreCommand,
 		"database": databaseCommand, "keys": keysCommand, "version": cli.VersionCommand,
 	}
+}
+
+// TopCommands returns the commands of registrar that tandem has at its top.
+func TopCommands() cli.Commands {
+	return cli.Commands{
+		"actors": actorsCommand, "nodes": nodesCommand, "watch": watchCommand, "status": statusCommand, "check": checkCommand,
+		"drain": topDrainCommand, "evict": topEvictCommand, "backup": backupCommand, "restore": restoreCommand,
+		"database": databaseCommand, "keys": topKeysCommand, "registrar": commandInTandem,
+	}
+}
+
+// commandInTandem is [Command] with the help and the names of tandem.
+func commandInTandem() *cobra.Command {
+	cmd := &cobra.Command{
+		Version: cli.ReadVersion().Line(),
+		Use:     "registrar",
+		Short:   "Run, list and stop registrars that are not part of a server",
+		Long: `A registrar knows the actors and nodes of a cluster, and keeps its queue and history.
+"node local" and "node server" include one. These commands are for registrars that run alone.
+
+To query any registrar, use "registrar list", "registrar nodes", "registrar watch" and
+"registrar status", or its HTTP API, which /openapi.json describes.`,
+	}
+	start := serveCommand()
+	start.Use = "start"
+	all := Commands()
+	all["drain"] = ownDrainCommand
+	cmd.AddCommand(append(all.Make(""), start)...)
+	return cmd
 }

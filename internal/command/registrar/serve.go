@@ -34,13 +34,16 @@ type server struct {
 	out       *cli.Output
 }
 
+// peersFlag returns the name that this program shows for the flag with the other registrars.
+func peersFlag() string { return cli.IfTandem("peers", "join") }
+
 func serveCommand() *cobra.Command {
 	s := new(server)
 	cmd := &cobra.Command{
 		Use:   "serve",
 		Short: "Run a registrar until Ctrl-C",
 		Long: `Run a registrar. It keeps track of the actors and nodes of a cluster, in memory,
-and shares what it knows with the registrars that --join names. It also runs a
+and shares what it knows with the registrars that --` + peersFlag() + ` names. It also runs a
 NATS server, unless --nats names one.
 
 It keeps a history of runs and cancels, which registrars copy from each other.
@@ -55,7 +58,7 @@ json on one line. Its HTTP address shows a dashboard in a browser.
 SIGINT, SIGTERM or SIGHUP stops the registrar in order; a second signal stops it
 at once.`,
 		Example: `  registrar serve
-  registrar serve --http 127.0.0.1:8401 --gossip 127.0.0.1:7947 --nats nats://127.0.0.1:4222 --join 127.0.0.1:7946`,
+  registrar serve --http 127.0.0.1:8401 --gossip 127.0.0.1:7947 --nats nats://127.0.0.1:4222 --` + peersFlag() + ` 127.0.0.1:7946`,
 	}
 	flags := cmd.Flags()
 	flags.StringVar(&s.Name, "name", "", "name of this registrar (default: the host's name)")
@@ -74,14 +77,13 @@ at once.`,
 	AddQueueFlag(cmd, &s.Config)
 	flags.StringSliceVar(&s.Join, "join", nil, "host:port of the gossip of other registrars")
 	flags.IntVar(&s.Voters, "voters", 0, "how many registrars the cluster has; a majority of them grants the names of singletons and entities; also $TANDEM_VOTERS (default: 1 while this one is alone)")
-	flags.DurationVar(&s.MaxLease, "max-lease", lease.Default, "longest lease on the name of a singleton or an entity; after its start, the registrar grants no new name for this long plus 3s")
+	AddLeaseFlag(cmd, &s.Config)
 	flags.BoolVar(&s.Actions, "dashboard-actions", false, "let users of the dashboard cancel and kill work, pause batches and run failures again; without keys, only from this host; for the API, only the scope of a token decides")
 	AddDashboardFlag(cmd, &s.Config)
 	flags.BoolVar(&s.insecure, "insecure", false, "allow addresses other than loopback without keys; anyone who can connect can do everything")
 	cli.AddKeys(cmd, &s.Keys)
 	cli.AddCredentials(cmd, &s.Credentials)
 	flags.StringVar(&s.readyFile.path, "ready-file", "", "file where the registrar writes its addresses, as JSON, when it is ready, and which it removes when it stops")
-	flags.StringVar(&s.TraceURL, "trace-url", os.Getenv("TANDEM_TRACE_URL"), "URL of a trace, like http://jaeger:16686/trace/{trace_id}, for links in the dashboard; also $TANDEM_TRACE_URL")
 	flags.TextVar(&s.level, "log-level", slog.LevelInfo, "debug, info, warn or error; the log goes to standard error")
 	s.out = cli.AddOutput(cmd)
 	cmd.RunE = s.run
@@ -183,8 +185,8 @@ func (s *server) check(cmd *cobra.Command) (err error) {
 	if s.Voters < 0 || s.Voters > lease.MaxVoters {
 		return cli.Errorf(cli.Usage, "give the number of registrars in the cluster, like --voters 3", "--voters is %d: want 1 to %d", s.Voters, lease.MaxVoters)
 	}
-	if s.MaxLease < lease.Default || s.MaxLease > lease.Max {
-		return cli.Errorf(cli.Usage, "nodes can ask for a shorter lease without this flag", "--max-lease is %v: want %v to %v", s.MaxLease, lease.Default, lease.Max)
+	if err := CheckLeaseFlag(&s.Config); err != nil {
+		return err
 	}
 	binds := map[string]string{"http": s.HTTP, "gossip": s.Gossip, "nats-listen": s.NATSListen}
 	if s.NATS != "" {
@@ -211,7 +213,7 @@ func (s *server) check(cmd *cobra.Command) (err error) {
 	if err := cli.CheckRoutes("nats-routes", s.NATSRoutes); err != nil {
 		return err
 	}
-	if err := cli.CheckPeers("join", s.Join); err != nil {
+	if err := cli.CheckPeers(peersFlag(), s.Join); err != nil {
 		return err
 	}
 	return s.readyFile.check()
@@ -259,4 +261,17 @@ func hintFor(port daemon.Port) string {
 		return "choose another port with --nats-cluster-port"
 	}
 	return fmt.Sprintf("is a registrar running already? choose another address, or a free port with %s 127.0.0.1:0", flag)
+}
+
+// AddLeaseFlag gives cmd the flag --max-lease. [CheckLeaseFlag] checks it.
+func AddLeaseFlag(cmd *cobra.Command, cfg *daemon.Config) {
+	cmd.Flags().DurationVar(&cfg.MaxLease, "max-lease", lease.Default, "longest lease on the name of a singleton or an entity; after its start, the registrar grants no new name for this long plus 3s")
+}
+
+// CheckLeaseFlag returns a usage error if the longest lease in cfg is out of range.
+func CheckLeaseFlag(cfg *daemon.Config) error {
+	if cfg.MaxLease < lease.Default || cfg.MaxLease > lease.Max {
+		return cli.Errorf(cli.Usage, "nodes can ask for a shorter lease without this flag", "--max-lease is %v: want %v to %v", cfg.MaxLease, lease.Default, lease.Max)
+	}
+	return nil
 }

@@ -15,7 +15,7 @@ const (
 	handoverKeysVar   = "TANDEM_HANDOVER_KEYS"   // The directory with that server's registrar key.
 )
 
-// stateRoots returns where a registrar without storage may keep its history, the best place first.
+// stateRoots returns where a registrar without storage may keep its history, the best location first.
 func stateRoots() (roots []daemon.StateRoot) {
 	home, _ := os.UserHomeDir() // Without one, the path is not absolute.
 	for _, dir := range []string{os.Getenv("XDG_STATE_HOME"), filepath.Join(home, ".local", "state")} {

@@ -66,14 +66,14 @@ func TestDocs_errors(t *testing.T) {
 		page += "\n" + sender.head + "\n\n| code | HTTP status | exit code | meaning |\n|---|---|---|---|\n"
 		for _, code := range slices.Sorted(maps.Keys(sent)) {
 			var statuses, exits []string
-			for _, place := range sent[code] {
-				statuses = append(statuses, fmt.Sprint(place.status))
-				if !strings.Contains(sender.folders, place.folder) {
+			for _, location := range sent[code] {
+				statuses = append(statuses, fmt.Sprint(location.status))
+				if !strings.Contains(sender.folders, location.folder) {
 					continue
 				}
 				exits = append(exits, "")
 				if sender.exit != nil {
-					exits[len(exits)-1] = fmt.Sprintf("%d", cli.CodeOf(sender.exit(web.Problemf(place.status, code, "example"))))
+					exits[len(exits)-1] = fmt.Sprintf("%d", cli.CodeOf(sender.exit(web.Problemf(location.status, code, "example"))))
 				}
 			}
 			if len(exits) == 0 || listed[code] {
@@ -99,14 +99,14 @@ func distinct(all []string) string {
 	return strings.Join(slices.Compact(all), ", ")
 }
 
-// A place is where the source makes a problem.
-type place struct {
+// A location is where the source makes a problem.
+type location struct {
 	folder string // Below internal/.
 	status int
 }
 
 // problemsInSource returns the places of each code.
-func problemsInSource(t *testing.T) map[string][]place {
+func problemsInSource(t *testing.T) map[string][]location {
 	t.Helper()
 	source, internal := map[string]string{}, os.DirFS("../..")
 	for _, folder := range []string{"gateway", "serve", "registrar", "enroll", "job"} {
@@ -133,7 +133,7 @@ func problemsInSource(t *testing.T) map[string][]place {
 		}
 	}
 	// These calls have their status or their code in a variable.
-	sent := map[string][]place{
+	sent := map[string][]location{
 		"streams": {{"gateway", 415}}, "token-expired": {{"enroll", 401}}, "token-revoked": {{"enroll", 401}}, "token-kind": {{"enroll", 401}},
 	}
 	// The second form is an entry of the gateway's table of answers.
@@ -144,7 +144,7 @@ func problemsInSource(t *testing.T) map[string][]place {
 			for values[code] != "" {
 				code = values[code]
 			}
-			sent[code] = append(sent[code], place{folder, statuses[cmp.Or(m[1], m[5])]})
+			sent[code] = append(sent[code], location{folder, statuses[cmp.Or(m[1], m[5])]})
 		}
 	}
 	return sent

@@ -42,7 +42,7 @@ func Exec(ctx context.Context, c Cluster, j Job) (Result, error) {
 	e := &execution{Job: j, cluster: c, out: bufio.NewWriter(j.Stdout)}
 	err := e.prepareFiles(ctx)
 	if err == nil {
-		err = e.finishFiles(e.place(ctx))
+		err = e.finishFiles(e.storeFiles(ctx))
 	}
 	return e.Result, err
 }
@@ -130,11 +130,11 @@ func (e *execution) work() job.Work {
 	}
 	if !e.Program && (e.JSON != nil || e.Stdin != nil) {
 		w.Arg = tagged.Escape(e.JSON)
-		w.NoInput = e.Stdin == nil
+		w.NoInput = isEmptyInput(e.Stdin)
 		return w
 	}
 	w.Program = e.programArgs()
-	w.NoInput = e.Stdin == nil && len(e.Send) == 0
+	w.NoInput = isEmptyInput(e.Stdin) && len(e.Send) == 0
 	if !e.NeedsPool() {
 		w.Instead = e.argument
 	}

@@ -49,7 +49,7 @@ func (e *execution) prepareFiles(ctx context.Context) error {
 	t := &e.files
 	plan, err := e.Plan()
 	if err == nil {
-		t.Files, err = transfer.Open(ctx, plan, e.Ledger, e.Key, e.Stderr)
+		t.Files, err = transfer.Open(ctx, plan, e.FetchLog, e.Key, e.Stderr)
 	}
 	if err != nil {
 		return err

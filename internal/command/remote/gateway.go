@@ -262,11 +262,11 @@ func (c viaGateway) read(ctx context.Context, e *execution, s *client.Stream, st
 		}
 		switch f.Type {
 		case "heartbeat":
-			place := cluster.Waiting{Ahead: f.Waiting.Ahead, Busy: f.Waiting.Busy, Workers: f.Waiting.Workers}
+			position := cluster.Waiting{Ahead: f.Waiting.Ahead, Busy: f.Waiting.Busy, Workers: f.Waiting.Workers}
 			if e.OnWait != nil {
-				e.OnWait(place)
+				e.OnWait(position)
 			}
-			timers = append(timers, time.AfterFunc(noteAfter-time.Since(asked), func() { e.noteWait(place) }).Stop)
+			timers = append(timers, time.AfterFunc(noteAfter-time.Since(asked), func() { e.noteWait(position) }).Stop)
 		case "started":
 			stopTimers()
 			e.begin()

@@ -31,6 +31,9 @@ func GatewayCode(err error) cli.Code {
 	}
 }
 
+// HintNoGateway is the hint for a gateway that does not answer.
+const HintNoGateway = "give --gateway or $TANDEM_GATEWAY the URL of a node that runs with --http"
+
 // ExplainGateway gives an error of a gateway's client an exit code and a hint.
 func ExplainGateway(err error) error {
 	if known := cli.AboutKeys(err); known != nil {
@@ -39,7 +42,7 @@ func ExplainGateway(err error) error {
 	if lost, ok := errors.AsType[*client.ConnectionError](err); ok && lost.MayHaveArrived {
 		return cli.Errorf(cli.Unreachable, "a gateway cancels the work of a lost connection, unless that work is a run", "%w", err)
 	} else if ok {
-		return cli.Errorf(cli.Unreachable, "give --gateway or $TANDEM_GATEWAY the URL of a node that runs with --http", "%w", err)
+		return cli.Errorf(cli.Unreachable, HintNoGateway, "%w", err)
 	}
 	p, ok := errors.AsType[*web.Problem](err)
 	if !ok {

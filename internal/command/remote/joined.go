@@ -78,7 +78,7 @@ func (c *joined) execute(ctx context.Context, e *execution) error {
 	if isPassedOn && !errors.Is(err, context.DeadlineExceeded) && !errors.As(err, new(*cli.Error)) {
 		return cli.Errorf(cli.Failed, "", "%w", err)
 	}
-	h := hints{actor: HintNames, owner: "this command uses the name in --as", unreachable: cli.HintUnreachable}
+	h := hints{actor: HintNames, owner: "this command uses the name in --as", unreachable: cli.HintUnreachable()}
 	if end.Code == job.CodeActorNotFound {
 		h.actor = HintNear(context.WithoutCancel(ctx), c.Node, e.Actor, "node exec")
 	}

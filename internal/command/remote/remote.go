@@ -81,10 +81,10 @@ type Job struct {
 	Fetch    []string
 	Into     string    // The local directory for Fetch; if empty, the current one.
 	Progress io.Writer // A terminal that shows how far a long transfer is; may be nil.
-	// Ledger knows what the other jobs of a batch have fetched, and this job by Key. It may be nil.
-	Ledger *transfer.Ledger
-	Key    transfer.JobID
-	Filled []string // See [transfer.Paths].
+	// FetchLog knows what the other jobs of a batch have fetched, and this job by Key. It may be nil.
+	FetchLog *transfer.FetchLog
+	Key      transfer.JobID
+	Filled   []string // See [transfer.Paths].
 
 	Stdin          io.Reader // If nil, the work finds its input ended.
 	StdinIsJSON    bool      // Each line for an endpoint is a JSON value, not text.
@@ -143,5 +143,5 @@ type Result struct {
 	Node    string        // The node that has run the job, if that is known.
 	Took    time.Duration // How long a run that was followed has worked.
 	Refusal Refusal
-	Inputs  transfer.Inputs // What a job with a Ledger has sent.
+	Inputs  transfer.Inputs // What a job with a FetchLog has sent.
 }

@@ -22,8 +22,8 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// place makes attempts until a node has stored the files of the job, or the placement gives up.
-func (e *execution) place(ctx context.Context) error {
+// storeFiles makes attempts until a node has stored the files of the job, or the placement gives up.
+func (e *execution) storeFiles(ctx context.Context) error {
 	for {
 		err := e.attempt(ctx)
 		var pause time.Duration

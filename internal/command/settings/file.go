@@ -197,7 +197,7 @@ func (p *parser) keysUnder(prefix string) (names []string) {
 }
 
 // unknown returns the error for an unknown key, with the most likely correction. name is the key's full dotted name,
-// and known lists the keys that are allowed at its place. If none of them is similar, the key may belong into another
+// and known lists the keys that are allowed at its position. If none of them is similar, the key may belong into another
 // group.
 func (p *parser) unknown(key *yaml.Node, name string, known []string) error {
 	hint := "known keys: " + strings.Join(known, ", ")

@@ -60,7 +60,7 @@ func Apply(flags *pflag.FlagSet, keys []Key, file *File) (List, error) {
 		var err error
 		switch {
 		case f.Changed:
-			origin = "--" + k.Flag
+			origin = "--" + cli.TypedAs(flags, k.Flag)
 		case inEnv:
 			origin, err = "$"+k.Env(), set(f.Value, text)
 		case inFile:
@@ -68,6 +68,9 @@ func Apply(flags *pflag.FlagSet, keys []Key, file *File) (List, error) {
 		}
 		if err != nil {
 			hint := "the value is that of --" + k.Flag + ": " + f.Usage
+			if f.Hidden {
+				hint = k.Name + ": " + f.Usage
+			}
 			if m, ok := errors.AsType[*formatError](err); ok {
 				hint = m.hint + "; " + hint
 			}
@@ -128,7 +131,7 @@ type List []Value
 func (l List) WithOrigin(flag string, err error) error {
 	i := slices.IndexFunc(l, func(v Value) bool { return flag != "" && v.flag == flag })
 	e, ok := errors.AsType[*cli.Error](err)
-	if !ok || i < 0 || l[i].Origin == byDefault || l[i].Origin == "--"+flag {
+	if !ok || i < 0 || l[i].Origin == byDefault || strings.HasPrefix(l[i].Origin, "--") {
 		return err
 	}
 	return &cli.Error{Code: e.Code, Err: fmt.Errorf("%s: %w", l[i].Origin, e.Err), Hint: e.Hint}

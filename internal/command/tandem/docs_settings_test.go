@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"reflect"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -24,18 +25,28 @@ func TestDocs_settings(t *testing.T) {
 	top := documented(t)
 	var nodes strings.Builder
 	nodes.WriteString("| flag | in the file, and variable | default | meaning |\n|---|---|---|---|\n")
-	eachFlag(find(t, top, "run"), func(f *pflag.Flag, flag, byDefault, meaning string) {
+	start := find(t, top, "start")
+	for _, flag := range earlier.settings {
+		start.Flag(flag).Hidden = false
+	}
+	eachFlag(start, func(f *pflag.Flag, flag, byDefault, meaning string) {
 		names := ""
 		for _, k := range node.Keys() {
+			if k.Name == "cluster" {
+				k.Flag = "nats"
+			}
 			if k.Flag == f.Name {
 				names, meaning = "`"+k.Name+"`, `$"+k.Env()+"`", strings.TrimSuffix(meaning, "; also `$"+k.Env()+"`")
 			}
+		}
+		if slices.Contains(earlier.settings, f.Name) {
+			flag = ""
 		}
 		nodes.WriteString(testkit.Row(flag, names, byDefault, meaning))
 	})
 	generate(t, "settings.md", map[string]string{
 		"nodes":      nodes.String(),
-		"registrars": flagHeader + strings.Join(rowsOf(find(t, top, "registrar", "serve")), ""),
+		"registrars": flagHeader + strings.Join(rowsOf(find(t, top, "registrar", "start")), ""),
 		"pools":      settingsOf(t, reflect.TypeFor[pool.Config]()),
 		"tools":      settingsOf(t, reflect.TypeFor[mcptool.Tool]()),
 	})

@@ -1,4 +1,4 @@
-// Package tandem has the command tandem: the commands of node at its top, and those of registrar below that word.
+// Package tandem has the command tandem: the commands of node and registrar, with one visible name for each task.
 package tandem
 
 import (
@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/tandem-actors/tandem/internal/base/process"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/command/machine"
 	"github.com/tandem-actors/tandem/internal/command/node"
@@ -17,14 +18,21 @@ import (
 	"github.com/tandem-actors/tandem/internal/command/saved"
 )
 
-// Main runs the command tandem, and exits.
+// Main runs the command tandem, and exits. Through a link with the name node or registrar, it is that program.
 func Main() {
 	name := nameOf(os.Args[0])
-	cli.CallAs(name, topCommands(), registrar.Commands())
-	cli.Main(root(name, commandIn(os.Args[1:])))
+	switch isChild := process.IsReexec(); { // A child has the name of the file, and learns that of its parent later.
+	case name == "node" && !isChild:
+		node.Main()
+	case name == "registrar" && !isChild:
+		registrar.Main()
+	default:
+		cli.CallAs(name, topCommands(), registrar.Commands(), earlier.commands)
+		cli.Main(root(name, commandIn(os.Args[1:])))
+	}
 }
 
-// topCommands returns the commands at the top of tandem, except for registrar.
+// topCommands returns the commands at the top of tandem, except for those of registrar.
 func topCommands() cli.Commands {
 	all := node.Commands()
 	maps.Copy(all, machine.Commands())
@@ -54,18 +62,6 @@ func commandIn(args []string) string {
 	return ""
 }
 
-// groups are the sections of the help, in their order.
-var groups = []struct {
-	title    string
-	commands []string
-}{
-	{"Everyday commands:", []string{"exec", "ps", "logs", "cancel", "explain"}},
-	{"Runs, which go on without their client:", []string{"runs", "attach", "wait", "retry", "batch", "queue", "schedule"}},
-	{"Starting a cluster:", []string{"demo", "local", "server", "join", "serve", "token"}},
-	{"Choosing a cluster:", []string{"login", "logout", "clusters", "use"}},
-	{"Operating a cluster:", []string{"machines", "run", "config", "top", "worker", "registrar"}},
-}
-
 // root returns the tree of commands. Its texts say node and registrar, as all others do; see [cli.Named]. Unless only
 // is empty, the tree has just that command: making all of them takes a tenth of a short command's time.
 func root(name, only string) *cobra.Command {
@@ -84,11 +80,15 @@ func root(name, only string) *cobra.Command {
   registrar list                                 # list all actors`,
 	}
 	cmd.AddCommand(node.Commands().Make(only)...)
-	cmd.AddCommand(cli.Commands{"registrar": registrar.Command, "machines": registrar.MachinesCommand}.Make(only)...)
+	cmd.AddCommand(registrar.TopCommands().Make(only)...)
+	cmd.AddCommand(cli.Commands{"machines": registrar.MachinesCommand}.Make(only)...)
 	saved.AddFallback(cmd)
 	for _, sub := range cmd.Commands() {
-		if sub.Name() == "run" || sub.Name() == "config" {
+		switch sub.Name() {
+		case "run", "config":
 			saved.AddLocalFallback(sub)
+		case "exec":
+			cli.LeadWith(sub, commonExecFlags...)
 		}
 	}
 	cmd.AddCommand(machine.Commands().Make(only)...)
@@ -100,6 +100,11 @@ func root(name, only string) *cobra.Command {
 				sub.GroupID = group.title
 			}
 		}
+	}
+	cli.Walk(cmd, hideEarlier)
+	cli.Walk(cmd, fitHints)
+	if only == "" {
+		addOverview(cmd)
 	}
 	return cmd
 }

@@ -19,7 +19,7 @@ import (
 const name = "td"
 
 func TestMain(m *testing.M) {
-	cli.CallAs(name, topCommands(), registrar.Commands())
+	cli.CallAs(name, topCommands(), registrar.Commands(), earlier.commands)
 	// The commands must not fall back to a cluster of whoever runs the tests.
 	if err := os.Setenv("XDG_CONFIG_HOME", filepath.Join(os.TempDir(), rand.Text())); err != nil {
 		panic(err)
@@ -61,15 +61,14 @@ func TestHelp_namesOnlyThisProgram(t *testing.T) {
 	}
 }
 
-func TestHelp_hasEverydayCommandsOnTop(t *testing.T) {
+func TestHelp_fitsOnOneScreen(t *testing.T) {
 	t.Parallel()
 	_, help := run(t, "--help")
-	first := regexp.MustCompile(`(?m)^(.*):\n  cancel .*\n  exec .*\n  explain .*\n  logs .*\n  ps .*\n\nRuns`)
-	if !first.MatchString(help) {
+	if strings.Count(help, "\n") > 24 || regexp.MustCompile(`.{81}`).MatchString(help) || !strings.Contains(help, "\n  exec ") {
 		t.Errorf("the help is\n%s", help)
 	}
 	for _, cmd := range root(name, "").Commands() {
-		if cmd.GroupID == "" && !cmd.Hidden && cmd.Name() != "version" {
+		if cmd.GroupID == "" && cmd.IsAvailableCommand() && cmd.Name() != "version" {
 			t.Errorf("%s is in no group", cmd.Name())
 		}
 	}
@@ -80,6 +79,9 @@ func TestHelp_hasEachFlagOfExecInAGroup(t *testing.T) {
 	_, help := run(t, "exec", "--help")
 	if !strings.HasSuffix(help, "\nOther flags:\n  -h, --help   help for exec\n") {
 		t.Errorf("the help ends with more than --help:\n%s", help)
+	}
+	if !regexp.MustCompile(`^.*\n\nUsage:\n.*\n\nCommon flags:\n( +-.*\n){10}\n`).MatchString(help) {
+		t.Errorf("the help does not begin with ten flags:\n%s", help)
 	}
 	seen := make(map[string]bool)
 	for _, flag := range regexp.MustCompile(`(?m)^  (?:-\w,|   ) (--[\w-]+)`).FindAllStringSubmatch(help, -1) {
@@ -102,20 +104,22 @@ func TestCommands_sayWhatToTypeByThisName(t *testing.T) {
 		"registrar help list":       "td registrar list [NAME]",
 		"completion bash":           "complete -o default -F __start_td td",
 		"lgos":                      "hint: did you mean td logs?",
-		"list":                      "hint: did you mean td registrar list?",
+		"list":                      "hint: did you mean td actors?",
 		"registrar ps":              "hint: did you mean td ps?",
-		"registrar lsit":            "hint: did you mean td registrar list?",
-		"registrar list --zzz":      "hint: see td registrar list --help",
-		"registrar get":             "hint: usage: td registrar get UUID",
-		"registrar evict":           "hint: usage: td registrar evict",
-		"registrar get x":           "hint: td registrar list -o wide shows uuids; td registrar find takes names",
-		"registrar get x -o json":   `"hint":"td registrar list -o wide shows`,
-		"attach x":                  "td runs lists the ids",
-		"exec pool node cancel":     ": td exec pool -- node cancel\n",
-		"exec node registrar list":  ": td exec node -- registrar list\n",
-		"logs 3f2a91c4 --tail few":  "hint: give a number of lines, or all",
-		"ps --by=":                  "error: --by: empty",
-		"ps --limit 0":              "error: --limit 0: out of range",
+		"registrar strat":           "hint: did you mean td registrar start?",
+		"help commands":             "List actors and pools",
+		"server --trace-url=x --max-lease=1s --state-dir=/missing": "--max-lease is 1s",
+		"registrar list --zzz":     "hint: see td registrar list --help",
+		"registrar get":            "hint: usage: td registrar get UUID",
+		"registrar evict":          "hint: usage: td evict NAME",
+		"registrar get x":          "hint: td actors -o wide shows uuids; td actors takes names",
+		"registrar get x -o json":  `"hint":"td actors -o wide shows`,
+		"attach x":                 "td runs lists the ids",
+		"exec pool node cancel":    ": td exec pool -- node cancel\n",
+		"exec node registrar list": ": td exec node -- registrar list\n",
+		"logs 3f2a91c4 --tail few": "hint: give a number of lines, or all",
+		"ps --by=":                 "error: --by: empty",
+		"ps --limit 0":             "error: --limit 0: out of range",
 		"exec pool --each " + os.DevNull + " --unattended 1m": "wait for the batch with td wait",
 	} {
 		if _, got := run(t, strings.Fields(args)...); !strings.Contains(got, want) {
@@ -135,7 +139,7 @@ func TestNameOf_isThatOfTheFile(t *testing.T) {
 
 func TestCommands_haveTheNamesOfTheirTables(t *testing.T) {
 	t.Parallel()
-	for _, table := range []cli.Commands{topCommands(), registrar.Commands()} {
+	for _, table := range []cli.Commands{topCommands(), registrar.Commands(), registrar.TopCommands()} {
 		for want, newCommand := range table {
 			if got := newCommand().Name(); got != want {
 				t.Errorf("the command %s is listed as %s", got, want)

@@ -19,6 +19,9 @@ import (
 // leadIns are the words of prose after which our texts name a command. Compare [cli.Determiners].
 var leadIns = []string{"and", "but", "by", "current", "for", "or", "run", "see", "use", "when", "which", "with"}
 
+// withEarlierNames are the files with the table of earlier names, and with the help that only the program node shows.
+var withEarlierNames = []string{"../../command/tandem/names.go", "../../command/node/root.go"}
+
 // A text that names a command must reach the user through cli.Named, and must name a command that exists.
 func TestTexts_nameTheRightCommand(t *testing.T) {
 	t.Parallel()
@@ -29,7 +32,9 @@ func TestTexts_nameTheRightCommand(t *testing.T) {
 			return err
 		case d.Name() == "testkit" || d.Name() == "testdata":
 			return filepath.SkipDir
-		case !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") || filepath.Base(path) == "name.go":
+		case !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") || d.Name() == "name.go":
+			return nil
+		case slices.Contains(withEarlierNames, filepath.ToSlash(path)):
 			return nil
 		}
 		files++
@@ -52,6 +57,7 @@ func TestTexts_mistakesAreFound(t *testing.T) {
 		`cli.Errorf(1, "", "see: registrar list")`:          1,
 		`cli.Errorf(1, "see: tandem ps", "")`:               1,
 		`cli.Errorf(1, "see: tandem registrar list", "")`:   1,
+		`cli.Errorf(1, "see: node run --buffer", "")`:       1,
 		`cli.Errorf(1, "see: node nodes", "")`:              1,
 		`cli.Errorf(1, "see: registrar cancel", "")`:        1,
 		`cli.Errorf(1, "see: bin/node ps", "")`:             1,
@@ -103,6 +109,9 @@ var mention = regexp.MustCompile(`(\w*)(^|[^\w-])(tandem|node|registrar)[ \n]([\
 
 // mistakeIn returns what is wrong with the commands in text, or "". isNamed says that text goes through cli.Named.
 func mistakeIn(text string, isNamed bool) string {
+	if found := earlierPattern().FindString(cli.Named(text)); isNamed && found != "" {
+		return fmt.Sprintf("%q is an earlier spelling", found)
+	}
 	for _, m := range mention.FindAllStringSubmatch(text, -1) {
 		before := strings.ToLower(m[1])
 		gap := m[2]

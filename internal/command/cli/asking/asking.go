@@ -49,14 +49,18 @@ func Client(addrs []string, timeout time.Duration, bearer *cli.Bearer) (*httpapi
 	return c, bearer.Equip(c)
 }
 
+// HintNoAnswer returns the hint for registrars that do not answer.
+func HintNoAnswer() string {
+	return cli.IfTandem("check that the cluster runs", "start one with: registrar serve") + "; or say where it is with --registrar or $REGISTRAR_ADDR"
+}
+
 // Explain gives errors of a client an exit code and a hint.
 func Explain(err error) error {
 	if e, ok := errors.AsType[*httpapi.UnreachableError](err); ok {
 		if untrusted := cli.AboutKeys(e); untrusted != nil {
 			return untrusted
 		}
-		hint := "start one with: registrar serve; or say where it is with --registrar or $REGISTRAR_ADDR"
-		return &cli.Error{Code: cli.Unreachable, Err: e, Hint: hint}
+		return &cli.Error{Code: cli.Unreachable, Err: e, Hint: HintNoAnswer()}
 	}
 	if e, ok := errors.AsType[*httpapi.StatusError](err); ok {
 		code, what := codeAndHint(e)
@@ -73,7 +77,7 @@ func ExplainServer(err error) error {
 	switch e, ok := errors.AsType[*httpapi.StatusError](err); {
 	case !ok:
 	case e.Type == "urn:tandem:no-server":
-		return cli.Errorf(cli.Failed, "list the nodes with: registrar nodes; make a token with: registrar keys token", "%w", e)
+		return cli.Errorf(cli.Failed, "list the nodes with: registrar nodes; for a cluster that machines can join, use node server; with your own keys, make a token with: registrar keys token", "%w", e)
 	case e.Type == "urn:tandem:scope":
 		return cli.Errorf(cli.Permission, "log in with a token from: node token login NAME --scope admin", "%w", e)
 	case e.Status == http.StatusNotFound && e.Type != "urn:tandem:not-found":
@@ -106,7 +110,7 @@ func codeAndHint(e *httpapi.StatusError) (code cli.Code, what string) {
 		}
 		return cli.Usage, path
 	case http.StatusConflict:
-		return cli.Failed, "nothing was changed; --force does it all the same, but who lives is back within a moment"
+		return cli.Failed, "nothing was changed; --force does it all the same, but a live node is back within a moment"
 	case http.StatusBadRequest, http.StatusUnprocessableEntity:
 		return cli.Usage, version
 	case http.StatusServiceUnavailable:

@@ -3,6 +3,7 @@ package machine
 import (
 	"cmp"
 	"context"
+	"crypto/tls"
 	"errors"
 	"log/slog"
 	"os"
@@ -24,59 +25,72 @@ const systemJoinState = "/var/lib/tandem/join"
 
 const hintNoCluster = "start one on this machine with: node local; or add --join SERVER --token TOKEN, which a server prints with: node token join"
 
-// An appServer holds the flags of serve.
-type appServer struct {
+// A starter holds the flags of start.
+type starter struct {
 	joiner
-	join string
-	apps []string
+	join, nats string
+	apps       []string
 }
 
-func serveCommand() *cobra.Command {
+func startCommand() *cobra.Command {
 	cmd := &cobra.Command{
-		Use:   "serve MODULE:APP...",
-		Short: "Run Python apps in a cluster until Ctrl-C",
-		Long: `Run a node with one pool for each Python app. MODULE is a module or a file, and :APP
-may be left out. All gateways offer the tools of the apps to agents.
+		Use:   "start [MODULE:APP...]",
+		Short: "Run a node with Python apps or pools until Ctrl-C",
+		Long: `Run a node with one pool for each Python app, and the pools of --pool and the settings
+file. MODULE is a module or a file, and :APP may be left out. All gateways offer the tools
+of the apps to agents. With --http, this node is a gateway, which /openapi.json describes.
 
 It takes the first of these clusters:
 
-  1. that of --join, of $TANDEM_CLUSTER, or of the settings file
+  1. that of --join or --nats, of $TANDEM_CLUSTER, or of the settings file
   2. that of "node local", while that command runs
   3. the one at the default port of this machine, if --keys, --nats-creds, --realm,
      --insecure, $TANDEM_KEYS or $TANDEM_NATS_CREDS is given
   4. the one that this machine has joined, by "node join" or by this command
   5. that of "node server" on this machine
+  6. without MODULE:APP, the one at the default port of this machine
 
-With --reload, saving a file of an app loads the new code, and calls wait for that. If
-the new code has an error, the command prints it, and the old code stays.
+With --reload, saving a file of an app loads the new code, and calls wait for that.
+Otherwise only SIGUSR2 imports the apps again. If the new code has an error, the command
+prints it, and the old code stays.
 
-Signals and further settings are those of "node run". SIGUSR2 imports the apps again,
-and replaces their workers. Entities end only if the code or the settings of their app
-have changed. If the new code fails to start, the old workers stay. Without --reload,
-SIGUSR1 and --watch-config do not import the apps, and keep their pools and tools.`,
-		Example: `  node serve images:app
-  node serve images.py --workers 4
-  node serve images:app --join a.example --token join~…`,
-		Args: func(_ *cobra.Command, args []string) error {
-			if len(args) == 0 {
-				return cli.Errorf(cli.Usage, "name a Python app, like images:app; a registrar starts with: registrar serve", "missing MODULE:APP")
-			}
-			return nil
-		},
+` + node.SettingsHelp,
+		Example: `  node start images:app
+  node start images.py --workers 4
+  node start images:app --join a.example --token join~…
+  node start --pool gzip=gzip`,
+		Args: cobra.ArbitraryArgs,
 	}
-	s := new(appServer)
+	s := new(starter)
 	s.state = addState(cmd, "join")
+	cmd.Flag("state-dir").Usage = "`directory` with this machine's keys and state; without a server, for this node alone, which notes its runs there; also $" + stateVar + " (default: below ~/.local/state/tandem)"
 	s.flags = addToken(cmd, joinTokenVar)
 	s.hide = addHide(cmd, s.flags)
-	cmd.Flags().StringVar(&s.join, "join", "", "`SERVER` of the cluster, with a token the first time; or the URL of its NATS server, as in $TANDEM_CLUSTER")
-	s.usageHint = "usage: node serve MODULE:APP --join SERVER --token TOKEN"
+	cmd.Flags().StringVar(&s.join, "join", "", "`SERVER` of the cluster, with a token the first time")
+	cmd.Flags().StringVar(&s.nats, "nats", "", "`URL` of NATS, for a cluster without a server; also $TANDEM_CLUSTER")
+	s.usageHint = "usage: node start MODULE:APP --join SERVER --token TOKEN"
 	s.node = node.EmbedApps(cmd)
-	cli.GroupFlags(cmd, cli.FlagGroup{Title: "Flags", Flags: []string{"reload", "workers", "concurrency", "python", "join", "token", "token-file", "name", "state-dir"}})
+	cli.GroupFlags(cmd,
+		cli.FlagGroup{Title: "Flags", Flags: []string{"reload", "workers", "concurrency", "python", "pool", "config", "join", "token", "token-file", "name", "state-dir"}},
+		cli.FlagGroup{Title: "A cluster without a server", Flags: []string{"nats", "keys", "nats-creds", "realm", "insecure"}})
 	cmd.RunE = s.run
 	return cmd
 }
 
-func (s *appServer) run(cmd *cobra.Command, args []string) (err error) {
+// serveCommand returns the earlier form of start, which needs an app.
+func serveCommand() *cobra.Command {
+	cmd := startCommand()
+	cmd.Use = "serve MODULE:APP..."
+	cmd.Args = func(_ *cobra.Command, args []string) error {
+		if len(args) == 0 {
+			return cli.Errorf(cli.Usage, "run a Python app with: node start images:app; or the server of a cluster with: node server", "missing MODULE:APP")
+		}
+		return nil
+	}
+	return cmd
+}
+
+func (s *starter) run(cmd *cobra.Command, args []string) (err error) {
 	s.apps = args
 	s.name = hostName()
 	if s.token, err = s.flags.read(cmd); err != nil {
@@ -89,6 +103,10 @@ func (s *appServer) run(cmd *cobra.Command, args []string) (err error) {
 	}
 	isURL := strings.Contains(s.join, "://") && !strings.HasPrefix(s.join, "https://")
 	switch {
+	case cmd.Flags().Changed("nats") && (s.join != "" || s.token != ""):
+		return cli.Errorf(cli.Usage, "for the cluster of a server, leave out --nats", "--nats takes neither --join nor a token")
+	case cmd.Flags().Changed("nats"):
+		return s.runPlain(cmd, nil)
 	case cmd.Flags().Changed("join") && s.join == "":
 		return cli.Errorf(cli.Usage, "give the address of a server, or leave it out", "--join: empty")
 	case isURL && s.token != "":
@@ -104,8 +122,8 @@ func (s *appServer) run(cmd *cobra.Command, args []string) (err error) {
 }
 
 // runFound runs the node in a cluster that nothing names.
-func (s *appServer) runFound(cmd *cobra.Command) error {
-	if s.state.value == "" {
+func (s *starter) runFound(cmd *cobra.Command) error {
+	if !s.namesMachine() {
 		local, ok, err := saved.RunningLocal()
 		if err != nil {
 			return err
@@ -135,11 +153,26 @@ func (s *appServer) runFound(cmd *cobra.Command) error {
 			return cli.ExplainKeys(err)
 		}
 	}
+	if len(s.apps) == 0 {
+		switch err := s.runPlain(cmd, nil); {
+		case errors.As(err, new(*tls.CertificateVerificationError)):
+			const hint = "add --join SERVER --token TOKEN, which a server prints with: node token join; or give --keys"
+			return cli.Errorf(cli.Unreachable, hint, "the cluster on this machine needs keys: %w", err)
+		case !errors.As(err, new(*node.NoClusterError)), !errors.Is(err, context.DeadlineExceeded):
+			return err
+		}
+	}
 	return cli.Errorf(cli.Unreachable, hintNoCluster, "no cluster is named, none runs on this machine, and this machine has joined none")
 }
 
+// namesMachine reports whether --state-dir chooses the cluster. For a node without apps, it may be just for notes.
+func (s *starter) namesMachine() bool {
+	_, err := os.Stat(enroll.KeysIn(s.state.value))
+	return s.state.value != "" && (len(s.apps) > 0 || err == nil)
+}
+
 // stateDirs returns the directories that may have the keys of a cluster, in the order of preference.
-func (s *appServer) stateDirs() ([]string, error) {
+func (s *starter) stateDirs() ([]string, error) {
 	joined, err := s.state.path()
 	if err != nil || s.state.value != "" {
 		return []string{joined}, err
@@ -155,7 +188,7 @@ func (s *appServer) stateDirs() ([]string, error) {
 }
 
 // runPlain runs the node as node run does, with these defaults for its flags.
-func (s *appServer) runPlain(cmd *cobra.Command, defaults map[string]string) error {
+func (s *starter) runPlain(cmd *cobra.Command, defaults map[string]string) error {
 	if err := s.hide.refuse(); err != nil {
 		return err
 	}
@@ -164,6 +197,9 @@ func (s *appServer) runPlain(cmd *cobra.Command, defaults map[string]string) err
 		if cmd.Flags().Changed(flag) {
 			flags[flag] = cmd.Flags().Lookup(flag).Value.String()
 		}
+	}
+	if cmd.Flags().Changed("nats") {
+		flags["join"] = s.nats
 	}
 	return s.node.RunPlain(cmd.Context(), defaults, node.Hosting{
 		Flags: flags,
@@ -176,9 +212,9 @@ func (s *appServer) runPlain(cmd *cobra.Command, defaults map[string]string) err
 }
 
 // runJoining runs the node in the cluster of the server in --join, or in that of the token.
-func (s *appServer) runJoining(cmd *cobra.Command) (err error) {
+func (s *starter) runJoining(cmd *cobra.Command) (err error) {
 	if s.node.HasAccessFlags() {
-		const hint = "a server gives this machine its keys; to use your own, give --join a URL, like nats://a.example:4222"
+		const hint = "a server gives this machine its keys; to use your own, give --nats a URL, like nats://a.example:4222"
 		return cli.Errorf(cli.Usage, hint, "--keys, --realm, --nats-creds and --insecure do not apply to the cluster of a server")
 	}
 	if s.join != "" {
@@ -203,7 +239,7 @@ func (s *appServer) runJoining(cmd *cobra.Command) (err error) {
 }
 
 // runAtServer runs the node in the cluster of the server whose state directory s has.
-func (s *appServer) runAtServer(cmd *cobra.Command) error {
+func (s *starter) runAtServer(cmd *cobra.Command) error {
 	state, err := enroll.Open(s.dir)
 	if err != nil {
 		return cli.ExplainKeys(err)
@@ -232,14 +268,17 @@ func (s *appServer) runAtServer(cmd *cobra.Command) error {
 
 // hosting gives cmd the defaults of join, and returns what a node in the cluster of a server needs. It has no state
 // directory, which is for one node alone, and notes its runs below that of the machine.
-func (s *appServer) hosting(cmd *cobra.Command) node.Hosting {
+func (s *starter) hosting(cmd *cobra.Command) node.Hosting {
 	_ = cli.SetDefault(cmd, "ring", "") // The values are valid.
 	_ = cli.SetDefault(cmd, "join-timeout", serverTimeout)
 	return node.Hosting{SharedDir: filepath.Join(wholeOf(s.dir), "serve"), Ready: func(string) error { return s.logServing(s.urls) }}
 }
 
-func (s *appServer) logServing(url string) error {
-	// Log: The `apps` of `tandem serve` take work from the cluster at `url`.
-	s.log.Info("serving apps", slog.String("apps", strings.Join(s.apps, " ")), slog.String("url", address.Hide(url)))
+func (s *starter) logServing(url string) error {
+	if len(s.node.Apps()) == 0 {
+		return nil
+	}
+	// Log: The `apps` of `tandem start` take work from the cluster at `url`.
+	s.log.Info("serving apps", slog.String("apps", strings.Join(s.node.Apps(), " ")), slog.String("url", address.Hide(url)))
 	return nil
 }
