@@ -11,23 +11,23 @@ import (
 	"time"
 )
 
-// A taskAttempt is what one attempt has recorded in the ledger.
+// A taskAttempt is what one attempt has recorded in the logbook.
 type taskAttempt struct {
-	number int
-	host   string
-	ledger ledgerEntry
+	number  int
+	host    string
+	logbook logbookEntry
 }
 
 func (a taskAttempt) worksAfter(at time.Time) bool {
-	return a.ledger.hasAfter(at, "start", "work", "signal", "end")
+	return a.logbook.hasAfter(at, "start", "work", "signal", "end")
 }
 
 // A taskRun is a run of a task as it is listed in the end, with all that is known about it.
 type taskRun struct {
 	historyRun
 	recorded []taskAttempt
-	notes    ledgerEntry // The answer to the job that has queued it, and the end that it has waited for.
-	seen     runEvidence // It has only sightings and last states.
+	notes    logbookEntry // The answer to the job that has queued it, and the end that it has waited for.
+	seen     runEvidence  // It has only sightings and last states.
 }
 
 func (r *taskRun) worksAfter(at time.Time) bool {
@@ -36,7 +36,7 @@ func (r *taskRun) worksAfter(at time.Time) bool {
 
 func (r *taskRun) starts() (all []time.Time) {
 	for _, a := range r.recorded {
-		all = append(all, a.ledger["start"]...)
+		all = append(all, a.logbook["start"]...)
 	}
 	return all
 }
@@ -83,8 +83,8 @@ func (h *history) verifyTasks(lists map[string]historyList, allowed map[allowanc
 // taskCases returns a case for each task.
 func (h *history) taskCases(lists map[string]historyList, allowed map[allowance]int) (all []*taskCase) {
 	h.Helper()
-	ledger := h.ledger()
-	runs := h.taskRuns(lists, ledger, allowed)
+	logbook := h.logbook()
+	runs := h.taskRuns(lists, logbook, allowed)
 	byTask := make(map[*historyTask]*taskCase)
 	for _, task := range h.tasks {
 		c := &taskCase{historyTask: task, target: byTask[task.after]}
@@ -94,7 +94,7 @@ func (h *history) taskCases(lists map[string]historyList, allowed map[allowance]
 				delete(runs, id)
 			}
 		}
-		for label, notes := range ledger {
+		for label, notes := range logbook {
 			if strings.HasPrefix(label, task.label) && notes.count("answer202") > 0 {
 				c.children = append(c.children, label)
 			}
@@ -109,7 +109,7 @@ func (h *history) taskCases(lists map[string]historyList, allowed map[allowance]
 }
 
 // taskRuns returns the runs of all tasks by their ids.
-func (h *history) taskRuns(lists map[string]historyList, ledger map[string]ledgerEntry, allowed map[allowance]int) map[string]*taskRun {
+func (h *history) taskRuns(lists map[string]historyList, logbook map[string]logbookEntry, allowed map[allowance]int) map[string]*taskRun {
 	h.Helper()
 	allowFor := func(id string) func(allowance, time.Duration) {
 		return func(what allowance, gap time.Duration) {
@@ -122,10 +122,10 @@ func (h *history) taskRuns(lists map[string]historyList, ledger map[string]ledge
 		if r.isTask() {
 			seen := runEvidence{sightings: h.sightings[r.ID], last: map[string]map[string]string{r.ID: last[r.ID]}, lists: len(lists)}
 			seen.faults, seen.allow = h.spans, allowFor(r.Label)
-			runs[r.ID] = &taskRun{historyRun: r, notes: ledger[r.Label], seen: seen}
+			runs[r.ID] = &taskRun{historyRun: r, notes: logbook[r.Label], seen: seen}
 		}
 	}
-	for id, entry := range ledger {
+	for id, entry := range logbook {
 		parts := strings.Split(id, "/")
 		if len(parts) != 4 {
 			continue
@@ -136,10 +136,10 @@ func (h *history) taskRuns(lists map[string]historyList, ledger map[string]ledge
 			continue
 		}
 		a := taskAttempt{number: number(h.T, parts[2]), host: parts[3]}
-		c := &healingCase{job: &historyJob{id: parts[0]}, ledger: entry, faults: h.spans, lostAt: r.givenUpAt(a.number)}
+		c := &healingCase{job: &historyJob{id: parts[0]}, logbook: entry, faults: h.spans, lostAt: r.givenUpAt(a.number)}
 		c.Node.Name = a.host
 		c.allow = allowFor(id)
-		a.ledger = c.excuseSleep()
+		a.logbook = c.excuseSleep()
 		r.recorded = append(r.recorded, a)
 	}
 	return runs
@@ -160,11 +160,11 @@ func (h *history) taskTimeline(c *taskCase) string {
 	parts := slices.Clone(c.events)
 	for _, r := range c.runs {
 		e := r.seen
-		e.ledger = make(ledgerEntry)
-		maps.Copy(e.ledger, r.notes)
+		e.logbook = make(logbookEntry)
+		maps.Copy(e.logbook, r.notes)
 		for _, a := range r.recorded {
-			for what, times := range a.ledger {
-				e.ledger[fmt.Sprintf("last %s of attempt %d on %s", what, a.number, a.host)] = times[len(times)-1:]
+			for what, times := range a.logbook {
+				e.logbook[fmt.Sprintf("last %s of attempt %d on %s", what, a.number, a.host)] = times[len(times)-1:]
 			}
 		}
 		parts = append(parts, fmt.Sprintf("%+v", r.historyRun), h.timeline(new(historyJob), &e))

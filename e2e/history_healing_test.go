@@ -107,7 +107,7 @@ func isOfStore(host string) bool { return host[0] != 'w' }
 type healingCase struct {
 	historyRun
 	job       *historyJob
-	ledger    ledgerEntry
+	logbook   logbookEntry
 	lostAt    time.Time // When somebody first said that it is lost, or zero.
 	stoppedAt time.Time // When its node began to stop the job, or zero.
 	faults    faultLog
@@ -121,11 +121,11 @@ func (r *historyRun) host() string {
 	return name
 }
 
-// excuseSleep returns the ledger without the records that a sleep makes inevitable. The processes of a sleeping machine
+// excuseSleep returns the logbook without the records that a sleep makes inevitable. The processes of a sleeping machine
 // hold their locks, and they wake together with the shim that kills them.
-func (c *healingCase) excuseSleep() ledgerEntry {
-	kept := make(ledgerEntry)
-	for what, times := range c.ledger {
+func (c *healingCase) excuseSleep() logbookEntry {
+	kept := make(logbookEntry)
+	for what, times := range c.logbook {
 		for _, at := range times {
 			rival, isOverlap := strings.CutPrefix(what, "overlap@")
 			_, isRivalAsleep := c.faults.sleepAt(rival, at)
@@ -167,11 +167,11 @@ func (c *healingCase) verifyLeftovers() []string {
 // verifySuccess checks that a job which has worked to its end, on a machine that is still there, is listed so.
 func (c *healingCase) verifySuccess() []string {
 	isListedSo := c.State == "ok" || c.State == "error" // runEvidence checks which of them is right.
-	if isListedSo || !isFinalState(c.State) || len(c.ledger["start"]) == 0 || len(c.ledger["end"]) == 0 {
+	if isListedSo || !isFinalState(c.State) || len(c.logbook["start"]) == 0 || len(c.logbook["end"]) == 0 {
 		return nil
 	}
-	start, end := c.ledger["start"][0], c.ledger["end"][0]
-	if slices.ContainsFunc(c.ledger["signal"], end.After) || c.State == "lost" && c.faults.hasVanished(c.host(), start) {
+	start, end := c.logbook["start"][0], c.logbook["end"][0]
+	if slices.ContainsFunc(c.logbook["signal"], end.After) || c.State == "lost" && c.faults.hasVanished(c.host(), start) {
 		return nil
 	}
 	limit := instant
@@ -207,7 +207,7 @@ func (c *healingCase) hasLostItsLease() bool {
 		return false
 	}
 	from, to := c.Ended, c.Ended
-	if times := slices.Concat(slices.Collect(maps.Values(c.ledger))...); len(times) > 0 {
+	if times := slices.Concat(slices.Collect(maps.Values(c.logbook))...); len(times) > 0 {
 		from = slices.MaxFunc(times, time.Time.Compare)
 		to = from.Add(instant)
 	} else if c.isVerdict() { // The clock of its server may be wrong.
@@ -222,10 +222,10 @@ func describeSettling(cases []*healingCase, faults faultLog, overAt map[string]t
 	for _, f := range faults {
 		var waits []time.Duration
 		for _, c := range cases {
-			if c.host() != f.host || len(c.ledger["start"]) == 0 || !overAt[c.job.id].After(f.to) {
+			if c.host() != f.host || len(c.logbook["start"]) == 0 || !overAt[c.job.id].After(f.to) {
 				continue
 			}
-			if death, _ := faults.deathAfter(f.host, c.ledger["start"][0]); death.to.Equal(f.to) {
+			if death, _ := faults.deathAfter(f.host, c.logbook["start"][0]); death.to.Equal(f.to) {
 				waits = append(waits, overAt[c.job.id].Sub(f.to))
 			}
 		}
@@ -277,12 +277,12 @@ func TestHealingEvidence_allowsOnlyTheInevitable(t *testing.T) {
 		var got []string
 		r := &healingCase{
 			historyRun: historyRun{State: "lost", Node: identity.NodeID{Name: "w1"}, Ended: at(30)},
-			job:        &historyJob{id: "a"}, ledger: ledgerEntry{"start": {at(1)}, c.record: {at(c.second)}}, lostAt: at(30), faults: c.faults,
+			job:        &historyJob{id: "a"}, logbook: logbookEntry{"start": {at(1)}, c.record: {at(c.second)}}, lostAt: at(30), faults: c.faults,
 			allow: func(a allowance, _ time.Duration) { got = append(got, string(a)) },
 		}
-		r.ledger = r.excuseSleep()
+		r.logbook = r.excuseSleep()
 		found := r.verifySuccess()
-		got = slices.Concat(got, found, trueKeys(map[string]bool{"late": r.ledger.hasAfter(r.lostAt, "work"), "overlap": len(r.ledger["overlap"]) > 0}))
+		got = slices.Concat(got, found, trueKeys(map[string]bool{"late": r.logbook.hasAfter(r.lostAt, "work"), "overlap": len(r.logbook["overlap"]) > 0}))
 		if strings.Join(got, "; ") != string(c.want) {
 			t.Errorf("case %d: got %q, want %q", i, got, c.want)
 		}

@@ -16,8 +16,8 @@ import (
 // A queuedRun is a queued run as it is listed in the end, with its job and what that has recorded.
 type queuedRun struct {
 	historyRun
-	job    *historyJob
-	ledger ledgerEntry
+	job     *historyJob
+	logbook logbookEntry
 
 	hasLostItsLease bool // A fault has kept its machine from the store.
 }
@@ -26,7 +26,7 @@ type queuedRun struct {
 func (h *history) queuedRuns(cases []*healingCase) (queued []queuedRun) {
 	for _, c := range cases {
 		if c.ID != "" && c.job.isQueued() {
-			queued = append(queued, queuedRun{c.historyRun, c.job, c.ledger, c.hasLostItsLease() && h.machine(c.host()).hasLease})
+			queued = append(queued, queuedRun{c.historyRun, c.job, c.logbook, c.hasLostItsLease() && h.machine(c.host()).hasLease})
 		}
 	}
 	return queued
@@ -51,7 +51,7 @@ func (r *queuedRun) isLoss(all []queuedRun) bool {
 func verifyQueue(runs []queuedRun, workers, deaths map[string]int) map[string][]string {
 	found := verifyLosses(runs, workers, deaths)
 	for _, r := range runs {
-		if r.job.group != "" && (len(r.ledger["overlap"]) > 0 || slices.ContainsFunc(runs, r.beginsDuring)) {
+		if r.job.group != "" && (len(r.logbook["overlap"]) > 0 || slices.ContainsFunc(runs, r.beginsDuring)) {
 			found[r.job.id] = append(found[r.job.id], "it overlaps another run of its group")
 		}
 	}
@@ -60,11 +60,11 @@ func verifyQueue(runs []queuedRun, workers, deaths map[string]int) map[string][]
 
 // beginsDuring reports whether r has begun between two records of another run of its group.
 func (r *queuedRun) beginsDuring(other queuedRun) bool {
-	if other.job.group != r.job.group || other.job == r.job || len(r.ledger["start"]) == 0 || len(other.ledger["start"]) == 0 {
+	if other.job.group != r.job.group || other.job == r.job || len(r.logbook["start"]) == 0 || len(other.logbook["start"]) == 0 {
 		return false
 	}
-	begin := r.ledger["start"][0]
-	return !begin.Before(other.ledger["start"][0]) && other.ledger.hasAfter(begin, "work", "signal", "end")
+	begin := r.logbook["start"][0]
+	return !begin.Before(other.logbook["start"][0]) && other.logbook.hasAfter(begin, "work", "signal", "end")
 }
 
 // verifyLosses checks that only a node that has ended has lost runs, and at most one for each worker of a pool. A run
@@ -105,7 +105,7 @@ func describeQueue(runs []queuedRun) string {
 	var grouped, replaced, losses int
 	for _, r := range runs {
 		states[r.State]++
-		if r.job.group != "" && len(r.ledger["start"]) > 0 {
+		if r.job.group != "" && len(r.logbook["start"]) > 0 {
 			grouped++
 			if r.isReplaced(runs) {
 				replaced++
@@ -136,11 +136,11 @@ func TestQueueEvidence_showsEachViolation(t *testing.T) {
 	}{
 		{nil, func(runs) {}},
 		{nil, func(r runs) { r["e"].State = "canceled" }}, // At the end of a drain.
-		{nil, func(r runs) { r["c"].job.group, r["c"].ledger = "other", ledgerEntry{"start": at(2), "end": at(5)} }},
+		{nil, func(r runs) { r["c"].job.group, r["c"].logbook = "other", logbookEntry{"start": at(2), "end": at(5)} }},
 		{nil, func(r runs) { r["c"].State, r["c"].hasLostItsLease = "lost", true }},
-		{[]string{overlaps}, func(r runs) { r["a"].ledger["work"] = at(5) }},
-		{[]string{overlaps}, func(r runs) { r["b"].ledger["overlap"] = at(4) }},
-		{[]string{overlaps}, func(r runs) { r["a"].ledger["end"] = at(5) }},
+		{[]string{overlaps}, func(r runs) { r["a"].logbook["work"] = at(5) }},
+		{[]string{overlaps}, func(r runs) { r["b"].logbook["overlap"] = at(4) }},
+		{[]string{overlaps}, func(r runs) { r["a"].logbook["end"] = at(5) }},
 		{[]string{"a" + noDeath}, func(r runs) { r["b"].job.replaces = false }},
 		{[]string{"a" + noDeath}, func(r runs) { r["b"].job.group = "other" }},
 		{[]string{"c" + noDeath}, func(r runs) { r["c"].job.stop = "" }},
@@ -151,10 +151,10 @@ func TestQueueEvidence_showsEachViolation(t *testing.T) {
 	} {
 		r, live := make(runs), identity.NodeID{Name: "w2"}
 		for _, run := range []queuedRun{
-			{historyRun{ID: "a", State: "canceled", Reason: "replaced by run b", Node: live}, &historyJob{group: "g"}, ledgerEntry{"start": at(1), "signal": at(3)}, false},
-			{historyRun{ID: "b", State: "ok", Node: live}, &historyJob{group: "g", replaces: true}, ledgerEntry{"start": at(4), "end": at(6)}, false},
+			{historyRun{ID: "a", State: "canceled", Reason: "replaced by run b", Node: live}, &historyJob{group: "g"}, logbookEntry{"start": at(1), "signal": at(3)}, false},
+			{historyRun{ID: "b", State: "ok", Node: live}, &historyJob{group: "g", replaces: true}, logbookEntry{"start": at(4), "end": at(6)}, false},
 			{historyRun{ID: "c", State: "canceled"}, &historyJob{stop: "cancel"}, nil, false},
-			{historyRun{ID: "d", State: "lost", Node: dead}, new(historyJob), ledgerEntry{"start": at(1)}, false},
+			{historyRun{ID: "d", State: "lost", Node: dead}, new(historyJob), logbookEntry{"start": at(1)}, false},
 			{historyRun{ID: "e", State: "lost", Node: dead}, new(historyJob), nil, false},
 		} {
 			run.job.id = run.ID
@@ -177,7 +177,7 @@ func TestQueueEvidence_showsARefusedStartThatRan(t *testing.T) {
 	t.Parallel()
 	for code, want := range map[string]string{"no-dispatcher": "it ran although it was refused", "busy": "it ran although it was refused", "link-lost": ""} {
 		j := &historyJob{attempts: []historyAttempt{{"g1", historyReply{code: code}}}}
-		if got := strings.Join(j.verifyStarts(ledgerEntry{"start": {time.Unix(1, 0)}}), "; "); got != want {
+		if got := strings.Join(j.verifyStarts(logbookEntry{"start": {time.Unix(1, 0)}}), "; "); got != want {
 			t.Errorf("after the answer %s: got %q, want %q", code, got, want)
 		}
 	}

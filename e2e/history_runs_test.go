@@ -54,7 +54,7 @@ type cancelAnswer struct {
 
 // A runEvidence is all that is known about the runs of one job.
 type runEvidence struct {
-	ledger     ledgerEntry
+	logbook    logbookEntry
 	fails      bool     // The job exits with an error.
 	accepted   []string // The ids in the answers with status 202.
 	cancels    []cancelAnswer
@@ -78,27 +78,27 @@ func (e *runEvidence) verify() (found []string) {
 	}
 	slices.Sort(ids)
 	broken := map[string]bool{
-		"it ran twice":                    e.ledger.count("start") > 1,
+		"it ran twice":                    e.logbook.count("start") > 1,
 		"one key has two runs":            len(slices.Compact(ids)) > 1,
 		"it was accepted, but is missing": len(e.accepted) > 0 && len(e.last) == 0,
 		"a list without doubt omitted it": e.wasOmitted,
 		"its cancel got 404":              slices.ContainsFunc(e.cancels, func(c cancelAnswer) bool { return c.status == http.StatusNotFound }),
 		"it ran after its cancel was acknowledged": slices.ContainsFunc(e.cancels, func(c cancelAnswer) bool {
-			return c.status == http.StatusOK && e.ledger.hasAfter(c.at, "start", "work", "signal", "end")
+			return c.status == http.StatusOK && e.logbook.hasAfter(c.at, "start", "work", "signal", "end")
 		}),
 	}
 	return slices.Compact(slices.Sorted(slices.Values(append(found, trueKeys(broken)...))))
 }
 
-// verifySighting holds what was said about a run against the ledger.
+// verifySighting holds what was said about a run against the logbook.
 func (e *runEvidence) verifySighting(s sighting) []string {
 	isFinal, isUnbegun := isFinalState(s.State), strings.HasPrefix(s.Reason, "never begun") || s.Node.Name == ""
 	return trueKeys(map[string]bool{
-		"it is ok, but has not succeeded":                s.State == "ok" && (e.ledger.count("end") == 0 || e.fails),
+		"it is ok, but has not succeeded":                s.State == "ok" && (e.logbook.count("end") == 0 || e.fails),
 		"it has failed without a cause":                  s.State == "error" && !e.fails,
-		"it is said to have never begun, but began":      isFinal && isUnbegun && e.ledger.count("start") > 0,
-		"it began after its end":                         isFinal && e.ledger.hasAfter(s.firstAnswered, "start"),
-		"it ran on after it was lost":                    s.State == "lost" && e.ledger.hasAfter(s.firstAnswered, "work", "signal", "end"),
+		"it is said to have never begun, but began":      isFinal && isUnbegun && e.logbook.count("start") > 0,
+		"it began after its end":                         isFinal && e.logbook.hasAfter(s.firstAnswered, "start"),
+		"it ran on after it was lost":                    s.State == "lost" && e.logbook.hasAfter(s.firstAnswered, "work", "signal", "end"),
 		"its state and its end time disagree":            isFinal == s.Ended.IsZero(),
 		"a cancel was acknowledged before the run ended": !isFinal && strings.HasPrefix(s.source, sourceCancel),
 	})
@@ -206,7 +206,7 @@ func TestRunEvidence_showsEachViolation(t *testing.T) {
 		{"it is unknown after its end", beside(seen(9, "unknown"), off("r1", 5, 7), off("w2", 7, 20))},
 		{"it left a final state", beside(seen(9, "running"), off("r1", 5, 7), off("w1", 7, 20))},
 		{"", seen(7, "running", func(s *sighting) { s.lastAsked = at(4) })}, // The answer was slow.
-		{"it ran twice", func(e *runEvidence) { e.ledger["start"] = append(e.ledger["start"], at(2)) }},
+		{"it ran twice", func(e *runEvidence) { e.logbook["start"] = append(e.logbook["start"], at(2)) }},
 		{"one key has two runs", func(e *runEvidence) { e.accepted = append(e.accepted, "b") }},
 		{"one key has two runs", seen(3, "queued", func(s *sighting) { s.ID = "b" })},
 		{"it was accepted, but is missing", func(e *runEvidence) { e.last = nil }},
@@ -214,7 +214,7 @@ func TestRunEvidence_showsEachViolation(t *testing.T) {
 		{"its cancel got 404", canceled(2, http.StatusNotFound)},
 		{"it ran after its cancel was acknowledged", canceled(0, http.StatusOK)},
 		{"it ran after its cancel was acknowledged", canceled(3, http.StatusOK)},
-		{"it is ok, but has not succeeded", func(e *runEvidence) { delete(e.ledger, "end") }},
+		{"it is ok, but has not succeeded", func(e *runEvidence) { delete(e.logbook, "end") }},
 		{"it is ok, but has not succeeded", func(e *runEvidence) { e.fails = true }},
 		{"it has failed without a cause", only(seen(6, "error"))},
 		{"it is said to have never begun, but began", only(seen(6, "lost", func(s *sighting) { s.Reason = "never begun: its node died" }))},
@@ -243,7 +243,7 @@ func TestRunEvidence_showsEachViolation(t *testing.T) {
 	} {
 		var allowed []string
 		e := &runEvidence{
-			ledger: ledgerEntry{"start": {at(1)}, "end": {at(5)}}, accepted: []string{"a", "a"},
+			logbook: logbookEntry{"start": {at(1)}, "end": {at(5)}}, accepted: []string{"a", "a"},
 			last: map[string]map[string]string{"a": {"g1": "ok", "r1": "ok"}}, lists: 2,
 			allow: func(a allowance, _ time.Duration) { allowed = append(allowed, string(a)) },
 		}

@@ -45,11 +45,11 @@ func (r *taskRun) verifyAttempts() (found []string) {
 	for i, a := range r.recorded {
 		isRepeated := slices.ContainsFunc(r.recorded[:i], func(b taskAttempt) bool { return b.number == a.number })
 		isEarly := slices.ContainsFunc(r.recorded, func(b taskAttempt) bool {
-			return b.number < a.number && slices.ContainsFunc(a.ledger["start"], b.worksAfter)
+			return b.number < a.number && slices.ContainsFunc(a.logbook["start"], b.worksAfter)
 		})
 		found = append(found, trueKeys(map[string]bool{
-			"an attempt ran twice":                      isRepeated || a.ledger.count("start") > 1,
-			"two attempts overlap":                      isEarly || len(a.ledger["overlap"]) > 0,
+			"an attempt ran twice":                      isRepeated || a.logbook.count("start") > 1,
+			"two attempts overlap":                      isEarly || len(a.logbook["overlap"]) > 0,
 			"an attempt is not listed with its machine": a.number > len(listed) || listed[a.number-1].host() != a.host,
 		})...)
 	}
@@ -78,7 +78,7 @@ func (r *taskRun) isAbandoned() bool {
 
 // verifyEnd checks that a run has succeeded, whatever has happened to its machines, unless it had a reason not to.
 func (c *taskCase) verifyEnd(r *taskRun) []string {
-	hasSucceeded := slices.ContainsFunc(r.recorded, func(a taskAttempt) bool { return a.number > c.failures && a.ledger.count("end") > 0 })
+	hasSucceeded := slices.ContainsFunc(r.recorded, func(a taskAttempt) bool { return a.number > c.failures && a.logbook.count("end") > 0 })
 	mayFail := c.isStopped || c.retries < taskRetries && r.Attempt > c.retries || (c.isUnwanted() || r.isAbandoned()) && r.State == "canceled"
 	return trueKeys(map[string]bool{
 		"it is ok, but has not succeeded":  r.State == "ok" && !hasSucceeded,
@@ -170,12 +170,12 @@ func TestTaskEvidence_showsEachViolation(t *testing.T) {
 		r.seen.sightings = append(r.seen.sightings, sighting{historyRun{ID: r.ID, State: state}, sourceList + "g1", false, at(second), at(second)})
 	}
 	add := func(c *taskCase, id, label string, from int64) *taskRun {
-		r := &taskRun{historyRun: historyRun{ID: id, Label: label, State: "ok", Attempt: 2}, notes: ledgerEntry{"after-ok": {at(from)}}}
+		r := &taskRun{historyRun: historyRun{ID: id, Label: label, State: "ok", Attempt: 2}, notes: logbookEntry{"after-ok": {at(from)}}}
 		r.Attempts = make([]historyRun, 1)
 		r.Attempts[0].Node.Name, r.Node.Name = "w1", "w2"
 		r.recorded = []taskAttempt{
-			{1, "w1", ledgerEntry{"start": {at(from)}, "end": {at(from + 1)}}},
-			{2, "w2", ledgerEntry{"start": {at(from + 2)}, "end": {at(from + 3)}}},
+			{1, "w1", logbookEntry{"start": {at(from)}, "end": {at(from + 1)}}},
+			{2, "w2", logbookEntry{"start": {at(from + 2)}, "end": {at(from + 3)}}},
 		}
 		see(r, from+8, "ok")
 		c.runs = append(c.runs, r)
@@ -189,8 +189,8 @@ func TestTaskEvidence_showsEachViolation(t *testing.T) {
 		{"", "it was accepted, but is missing", func(c *taskCase, _ *taskRun) { c.accepted = []acceptedTask{{run: "b"}} }},
 		{"", "it was accepted, but is missing", func(c *taskCase, _ *taskRun) { c.children = []string{"a.1."} }},
 		{"", "an attempt ran twice", func(_ *taskCase, r *taskRun) { r.recorded[0] = r.recorded[1] }},
-		{"", "two attempts overlap", func(_ *taskCase, r *taskRun) { r.recorded[0].ledger["work"] = []time.Time{at(14)} }},
-		{"", "two attempts overlap", func(_ *taskCase, r *taskRun) { r.recorded[1].ledger["overlap"] = []time.Time{at(13)} }},
+		{"", "two attempts overlap", func(_ *taskCase, r *taskRun) { r.recorded[0].logbook["work"] = []time.Time{at(14)} }},
+		{"", "two attempts overlap", func(_ *taskCase, r *taskRun) { r.recorded[1].logbook["overlap"] = []time.Time{at(13)} }},
 		{"", "an attempt is not listed with its machine", func(_ *taskCase, r *taskRun) { r.Node.Name = "w3" }},
 		{"", "it has two final states; it worked after its end", func(_ *taskCase, r *taskRun) { see(r, 12, "error") }},
 		{"", "it is ok, but has not succeeded", func(c *taskCase, _ *taskRun) { c.failures = 2 }},
@@ -199,7 +199,7 @@ func TestTaskEvidence_showsEachViolation(t *testing.T) {
 		{"", "", func(_ *taskCase, r *taskRun) { r.State, r.Reason = "canceled", abandonedReason }},
 		{"", "it was not retried until success", func(c *taskCase, r *taskRun) {
 			r.State, r.Reason = "canceled", abandonedReason
-			r.notes, c.target = ledgerEntry{"answer202": {at(10)}}, nil
+			r.notes, c.target = logbookEntry{"answer202": {at(10)}}, nil
 		}},
 		{"", "", func(c *taskCase, r *taskRun) { r.State, c.retries = "lost", 1 }},
 		{"", "it has too many attempts", func(c *taskCase, _ *taskRun) { c.retries = 0 }},
@@ -214,9 +214,9 @@ func TestTaskEvidence_showsEachViolation(t *testing.T) {
 		{"unique", "", func(c *taskCase, _ *taskRun) { add(c, "b", "a.", 21) }},
 		{"unique", "two unique runs were open at once", func(c *taskCase, _ *taskRun) { see(add(c, "b", "a.", 21), 12, "queued") }},
 		{"unique", "a unique start got a run that was over", func(c *taskCase, _ *taskRun) { c.accepted = []acceptedTask{{"a", at(20), at(20)}} }},
-		{"", "it began before its target ended", func(c *taskCase, _ *taskRun) { c.target.runs[0].recorded[1].ledger["end"][0] = at(12) }},
+		{"", "it began before its target ended", func(c *taskCase, _ *taskRun) { c.target.runs[0].recorded[1].logbook["end"][0] = at(12) }},
 		{"", "it ran although its target failed; it was told a wrong end", func(c *taskCase, _ *taskRun) { c.target.runs[0].State = "error" }},
-		{"", "it was told a wrong end", func(_ *taskCase, r *taskRun) { r.notes = ledgerEntry{"after-error": {at(11)}} }},
+		{"", "it was told a wrong end", func(_ *taskCase, r *taskRun) { r.notes = logbookEntry{"after-error": {at(11)}} }},
 	} {
 		c := &taskCase{
 			historyTask: &historyTask{label: "a.", kind: test.kind, failures: 1, retries: taskRetries},

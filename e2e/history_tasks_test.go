@@ -39,7 +39,7 @@ queue() (
     "X-Tandem-Label: $child" "X-Tandem-Retries: $TANDEM_RETRIES" 'X-Tandem-Retry-On: ` + taskRetryOn + `' \
     'X-Tandem-Retry-Delay: ` + taskRetryDelay + `' "Content-Length: $((${#body} + 2))" '' "$body" >&6
   read -r -t 3 -u 6 _ status _
-  echo "answer$status $child ${EPOCHREALTIME/[.,]/}" >>ledger
+  echo "answer$status $child ${EPOCHREALTIME/[.,]/}" >>logbook
 )
 [ -e over ] && lock= depth=0
 mode=long
@@ -48,7 +48,7 @@ if ((depth > 0)); then
   trap 'queue last 0' EXIT
   queue first $((depth % 2))
 fi
-[ -z "$TANDEM_AFTER_STATE" ] || echo "after-$TANDEM_AFTER_STATE $label ${EPOCHREALTIME/[.,]/}" >>ledger
+[ -z "$TANDEM_AFTER_STATE" ] || echo "after-$TANDEM_AFTER_STATE $label ${EPOCHREALTIME/[.,]/}" >>logbook
 . ./job.sh "$label/$TANDEM_JOB_CALLER_ID/$TANDEM_ATTEMPT/${TANDEM_JOB_NODE%%-*}" "$2" $mode "$lock"
 `
 

@@ -48,8 +48,8 @@ const (
 )
 
 // Clients start, read and cancel jobs, runs and batches while the servers and four machines that have joined them fail at
-// random, and so does the database if there is one. Jobs record in a ledger when they start, work, get a signal and end.
-// Afterwards, every run must end without an operator. All that clients were told must agree with the ledger, and so must
+// random, and so does the database if there is one. Jobs record in a logbook when they start, work, get a signal and end.
+// Afterwards, every run must end without an operator. All that clients were told must agree with the logbook, and so must
 // the lists of runs that each gateway and registrar gave meanwhile.
 //
 // Other clients queue tasks: runs with retries, which may be unique, form trees, wait for others, or come from a schedule.
@@ -126,7 +126,7 @@ type historyMachine struct {
 // A job of a group has two more processes, and all three hold the lock of the group on their machine. So the next job finds
 // a lock taken if any of them is left.
 const historyScript = `id=$1 lines=$2 mode=$3 group=$4
-note() { echo "$1 $id ${EPOCHREALTIME/[.,]/}" >>ledger; }
+note() { echo "$1 $id ${EPOCHREALTIME/[.,]/}" >>logbook; }
 trap 'note signal; [ "$mode" = stubborn ] || exit 130' INT TERM
 note start
 [ "$mode" = daemon ] && { setsid bash -c 'exec -a "$0" sleep 600' "$id" >/dev/null 2>&1 </dev/null & }

@@ -20,33 +20,33 @@ const signalDelay = 2 * time.Second
 // maxExamples is how many jobs are shown for each kind of violation.
 const maxExamples = 5
 
-// A ledgerEntry has the times of what a job has recorded: start, overlap, work, signal and end.
-type ledgerEntry map[string][]time.Time
+// A logbookEntry has the times of what a job has recorded: start, overlap, work, signal and end.
+type logbookEntry map[string][]time.Time
 
 // hasAfter reports whether the job has recorded one of these events after that time.
-func (e ledgerEntry) hasAfter(at time.Time, events ...string) bool {
+func (e logbookEntry) hasAfter(at time.Time, events ...string) bool {
 	return slices.ContainsFunc(events, func(what string) bool { return slices.ContainsFunc(e[what], at.Before) })
 }
 
 // count returns how often the job has recorded an event, also in the instant after a sleep.
-func (e ledgerEntry) count(what string) int { return len(e[what]) + len(e["waking "+what]) }
+func (e logbookEntry) count(what string) int { return len(e[what]) + len(e["waking "+what]) }
 
-// ledger returns the entries by the id of their job.
-func (h *history) ledger() map[string]ledgerEntry {
+// logbook returns the entries by the id of their job.
+func (h *history) logbook() map[string]logbookEntry {
 	h.Helper()
-	text, err := os.ReadFile(h.path("ledger"))
+	text, err := os.ReadFile(h.path("logbook"))
 	if err != nil {
 		h.Fatal(err)
 	}
-	entries := make(map[string]ledgerEntry)
+	entries := make(map[string]logbookEntry)
 	for line := range strings.Lines(string(text)) {
 		var what, id string
 		var micros int64
 		if _, err := fmt.Sscan(line, &what, &id, &micros); err != nil {
-			h.Fatalf("ledger: %q: %v", line, err)
+			h.Fatalf("logbook: %q: %v", line, err)
 		}
 		if entries[id] == nil {
-			entries[id] = make(ledgerEntry)
+			entries[id] = make(logbookEntry)
 		}
 		entries[id][what] = append(entries[id][what], time.UnixMicro(micros))
 	}
@@ -69,9 +69,9 @@ func (h *history) verify(lists map[string]historyList) {
 	ofQueue := verifyQueue(queued, historyWorkers, h.deaths)
 	for _, c := range cases {
 		j := c.job
-		e, runs := c.ledger, evidence[j.id]
+		e, runs := c.logbook, evidence[j.id]
 		found := slices.Concat(j.anomalies, j.verifyStarts(e), j.verifyOutcome(e), ofQueue[j.id], c.verifyLeftovers(), c.verifySuccess())
-		runs.ledger = e
+		runs.logbook = e
 		runs.faults, runs.allow = c.faults, c.allow
 		if j.isRun() {
 			found = append(found, runs.verify()...)
@@ -137,17 +137,17 @@ func (h *history) summarize(cases []*healingCase, evidence map[string]*runEviden
 // healingCases returns a case for each job. That of a job without a run has a zero run.
 func (h *history) healingCases(lists map[string]historyList, evidence map[string]*runEvidence, allow func(*historyJob, allowance, time.Duration)) (all []*healingCase) {
 	h.Helper()
-	ledger, byLabel := h.ledger(), make(map[string]historyRun)
+	logbook, byLabel := h.logbook(), make(map[string]historyRun)
 	for _, r := range lists["g1"].Runs {
 		byLabel[r.Label] = r
 	}
 	stops := h.stops()
 	for _, j := range h.jobs {
-		c := &healingCase{historyRun: byLabel[j.id], job: j, ledger: ledger[j.id], faults: h.spans}
+		c := &healingCase{historyRun: byLabel[j.id], job: j, logbook: logbook[j.id], faults: h.spans}
 		c.lostAt = evidence[j.id].firstSeen(func(state string) bool { return state == "lost" })
 		c.stoppedAt = stops[c.ID]
 		c.allow = func(a allowance, gap time.Duration) { allow(j, a, gap) }
-		c.ledger = c.excuseSleep()
+		c.logbook = c.excuseSleep()
 		all = append(all, c)
 	}
 	return all
@@ -170,7 +170,7 @@ func (h *history) stops() map[string]time.Time {
 	return found
 }
 
-// evidence returns what is known about the runs of each job, by its id and without its ledger.
+// evidence returns what is known about the runs of each job, by its id and without its logbook.
 func (h *history) evidence(lists map[string]historyList) map[string]*runEvidence {
 	h.Helper()
 	all, last := make(map[string]*runEvidence), statesByRun(lists)
@@ -201,12 +201,12 @@ func (h *history) evidence(lists map[string]historyList) map[string]*runEvidence
 // timeline returns all that has happened to a job, in order.
 func (h *history) timeline(j *historyJob, e *runEvidence) string {
 	events := slices.Clone(j.events)
-	for what, times := range e.ledger {
+	for what, times := range e.logbook {
 		if what == "work" {
 			times = times[len(times)-1:]
 		}
 		for _, at := range times {
-			events = append(events, h.clock(at)+" ledger: "+what)
+			events = append(events, h.clock(at)+" logbook: "+what)
 		}
 	}
 	reports := make(map[string]map[string]sighting) // by what was said, and by whom
@@ -234,7 +234,7 @@ func (h *history) timeline(j *historyJob, e *runEvidence) string {
 
 // verifyStarts checks that a job has run at most once for each gateway, and not at all if it was refused. Without a
 // majority of the registrars, a run with a key must not start.
-func (j *historyJob) verifyStarts(e ledgerEntry) []string {
+func (j *historyJob) verifyStarts(e logbookEntry) []string {
 	gateways := make(map[string]bool) // that may have started it
 	for _, a := range j.attempts {
 		if !slices.Contains([]string{"busy", "draining", "not-ready", "actor-not-found", "endpoint-not-found", "no-majority", "no-dispatcher"}, a.code) {
@@ -253,7 +253,7 @@ func (j *historyJob) verifyStarts(e ledgerEntry) []string {
 }
 
 // verifyOutcome checks what the client was told about the end of a job.
-func (j *historyJob) verifyOutcome(e ledgerEntry) (found []string) {
+func (j *historyJob) verifyOutcome(e logbookEntry) (found []string) {
 	if j.outcome == "ok" && (e.count("end") == 0 || j.mode == "fails") {
 		found = append(found, "the outcome is ok, but the job has not succeeded")
 	}
@@ -267,7 +267,7 @@ func (j *historyJob) verifyOutcome(e ledgerEntry) (found []string) {
 }
 
 // verifySurvival checks that a job which has started was stopped by nobody but its client.
-func (j *historyJob) verifySurvival(e ledgerEntry) []string {
+func (j *historyJob) verifySurvival(e logbookEntry) []string {
 	switch {
 	case len(e["start"]) == 0:
 	case j.outcome == "link_lost":

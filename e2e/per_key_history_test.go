@@ -82,12 +82,12 @@ func TestLongPerKey_neverTwoAndNoneLeft(t *testing.T) {
 	var clients sync.WaitGroup
 	defer clients.Wait()
 	defer stop()
-	for key := range k.places {
+	for key := range k.lastHosts {
 		clients.Go(func() { k.use(ctx, key) })
 	}
 	k.awaitAnswers(k.withRoles("w"))
 	k.began = time.Now()
-	t.Logf("%d of %d keys have a process", k.countLive(), len(k.places))
+	t.Logf("%d of %d keys have a process", k.countLive(), len(k.lastHosts))
 	if times > 1 {
 		k.injectFaults(rand.New(rand.NewPCG(*historySeed, 0)))
 		k.awaitReady("r,g,w")
@@ -109,7 +109,7 @@ type keyTrial struct {
 	networks map[string]*historyMachine // by the name that their processes see
 	starters chan struct{}
 
-	places               []atomic.Pointer[historyMachine] // where each key has last answered, or nil
+	lastHosts            []atomic.Pointer[historyMachine] // where each key has last answered, or nil
 	answered, unanswered atomic.Int64
 }
 
@@ -122,7 +122,7 @@ func newKeyTrial(t *testing.T, keys int) *keyTrial {
 	}
 	k := &keyTrial{
 		history: newHosts(t, "r1", "r2", "r3", "g1", "g2", "w1", "w2", "w3", "w4"), idle: 2*time.Second + time.Duration(keys)*30*time.Millisecond,
-		networks: map[string]*historyMachine{}, starters: make(chan struct{}, keyStarters), places: make([]atomic.Pointer[historyMachine], keys),
+		networks: map[string]*historyMachine{}, starters: make(chan struct{}, keyStarters), lastHosts: make([]atomic.Pointer[historyMachine], keys),
 	}
 	succeed(t, os.CopyFS(k.dir, os.DirFS("../clients/python/src")))
 	for name, text := range map[string]string{"tandem/worker.py": workerlib.Python, "sitecustomize.py": keyLock, "trial.py": fmt.Sprintf(keyApp, k.idle.Seconds())} {
@@ -171,7 +171,7 @@ func (k *keyTrial) call(key int, timeout time.Duration) bool {
 		return false
 	}
 	k.answered.Add(1)
-	k.places[key].Store(k.networks[network])
+	k.lastHosts[key].Store(k.networks[network])
 	return true
 }
 
@@ -179,15 +179,15 @@ func (k *keyTrial) call(key int, timeout time.Duration) bool {
 func (k *keyTrial) awaitAnswers(from []*historyMachine) {
 	k.Helper()
 	waiting := map[int]bool{}
-	for key := range k.places {
-		k.places[key].Store(nil)
+	for key := range k.lastHosts {
+		k.lastHosts[key].Store(nil)
 		waiting[key] = true
 	}
 	for len(waiting) > 0 { // Each answer has its own time limit, because starts take long on a busy machine.
 		before := len(waiting)
 		testkit.Eventually(k.T, fmt.Sprint("an answer from one of the keys ", waiting), func() bool {
 			for key := range waiting {
-				if slices.Contains(from, k.places[key].Load()) {
+				if slices.Contains(from, k.lastHosts[key].Load()) {
 					delete(waiting, key)
 				}
 			}

@@ -27,11 +27,11 @@ const (
 	postgresStore = "postgres"
 )
 
-// gatePool has one worker. A job notes its argument in the ledger, and ends when the file go, or go- with the name of its
+// gatePool has one worker. A job notes its argument in the logbook, and ends when the file go, or go- with the name of its
 // node, exists.
 const gatePool = `pools:
   gate:
-    command: [sh, -c, 'echo $1 >>ledger; until [ -e go ] || [ -e "go-$TANDEM_JOB_NODE" ]; do sleep 0.1; done; echo "result of $1"', sh]
+    command: [sh, -c, 'echo $1 >>logbook; until [ -e go ] || [ -e "go-$TANDEM_JOB_NODE" ]; do sleep 0.1; done; echo "result of $1"', sh]
     dir: .
     protocol: lines
     workers: 1
@@ -258,21 +258,21 @@ func (c *queueCluster) awaitEmpty(name string) {
 	}
 }
 
-// ledger returns what jobs have noted.
-func (c *queueCluster) ledger() []string {
-	data, _ := os.ReadFile(c.path("ledger")) // It is missing until a job has begun.
+// logbook returns what jobs have noted.
+func (c *queueCluster) logbook() []string {
+	data, _ := os.ReadFile(c.path("logbook")) // It is missing until a job has begun.
 	return strings.Fields(string(data))
 }
 
 func (c *queueCluster) awaitBegun(n int) {
 	c.Helper()
-	testkit.Eventually(c.T, fmt.Sprint("the begin of ", n, " jobs"), func() bool { return len(c.ledger()) >= n })
+	testkit.Eventually(c.T, fmt.Sprint("the begin of ", n, " jobs"), func() bool { return len(c.logbook()) >= n })
 }
 
 // wantOnce fails the test unless each of jobs has begun once, and no other has.
 func (c *queueCluster) wantOnce(jobs []string) {
 	c.Helper()
-	if got := c.ledger(); !slices.Equal(slices.Sorted(slices.Values(got)), slices.Sorted(slices.Values(jobs))) {
+	if got := c.logbook(); !slices.Equal(slices.Sorted(slices.Values(got)), slices.Sorted(slices.Values(jobs))) {
 		c.Errorf("these jobs have begun: %v, want each of %v once", got, jobs)
 	}
 }

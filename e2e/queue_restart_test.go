@@ -57,8 +57,8 @@ func (c *queueCluster) keepsRunsOver(event func()) {
 	event()
 	c.write("go", "")
 	c.awaitEmpty("gate")
-	if ledger, err := os.ReadFile(c.path("ledger")); len(strings.Fields(string(ledger))) != 3 {
-		c.Errorf("the jobs %q have run, want 3 (%v)", ledger, err)
+	if logbook, err := os.ReadFile(c.path("logbook")); len(strings.Fields(string(logbook))) != 3 {
+		c.Errorf("the jobs %q have run, want 3 (%v)", logbook, err)
 	}
 }
 

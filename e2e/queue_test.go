@@ -49,15 +49,15 @@ func TestQueue_outlastsTheNodesOfItsPool(t *testing.T) {
 	c.wantOnce(jobs)
 }
 
-// notingWorker notes the argument of each job in the ledger. It loads until the file loaded exists. A job whose argument
+// notingWorker notes the argument of each job in the logbook. It loads until the file loaded exists. A job whose argument
 // begins with wait ends when a file of that name exists. The job crash kills the process whose id is in the file crash.
 const notingWorker = `import os, time, worker
 def wait_for(name: str) -> None:
     while not os.path.exists(name) or not os.path.getsize(name):
         time.sleep(0.02)
 def run(job: worker.Job, arg: str) -> None:
-    with open("ledger", "a") as ledger:
-        ledger.write(arg + "\n")
+    with open("logbook", "a") as logbook:
+        logbook.write(arg + "\n")
     if arg.startswith(("wait", "crash")):
         wait_for(arg)
     if arg == "crash":
@@ -144,7 +144,7 @@ func TestLongQueue_forgetsPrivateRequestsWhenRunsBegin(t *testing.T) {
 func TestQueue_takesTurnsWithDirectJobs(t *testing.T) {
 	t.Parallel()
 	c := newQueueCluster(t, bin, 1)
-	const settings = `pools: {step: {command: [sh, -c, 'echo $1 >>ledger; until [ -e "go-$(wc -l <ledger | tr -d " ")" ]; do sleep 0.05; done', sh], dir: ., protocol: lines, workers: 1}}`
+	const settings = `pools: {step: {command: [sh, -c, 'echo $1 >>logbook; until [ -e "go-$(wc -l <logbook | tr -d " ")" ]; do sleep 0.05; done', sh], dir: ., protocol: lines, workers: 1}}`
 	url := c.worker(bin, "work", settings, "--http", anyPort).prints(1, `"url":"(http://[^"]+)"`)[1]
 	testkit.Eventually(t, "a ready gateway", func() bool { return isReady(url) })
 	const queued = 40
@@ -162,10 +162,10 @@ func TestQueue_takesTurnsWithDirectJobs(t *testing.T) {
 	}
 	for step, changes := 1, 0; changes < 6; step++ {
 		if step == queued {
-			t.Fatalf("the jobs have begun in this order: %v", c.ledger())
+			t.Fatalf("the jobs have begun in this order: %v", c.logbook())
 		}
 		c.awaitBegun(step)
-		if begun := c.ledger(); step > 1 && begun[step-1][0] != begun[step-2][0] {
+		if begun := c.logbook(); step > 1 && begun[step-1][0] != begun[step-2][0] {
 			changes++
 		}
 		c.write(fmt.Sprint("go-", step), "")
@@ -179,7 +179,7 @@ func callStep(ctx context.Context, t *testing.T, url string) {
 		t.Error(err)
 		return
 	}
-	if resp, err := http.DefaultClient.Do(req); err == nil { // The ledger shows whether the jobs run.
+	if resp, err := http.DefaultClient.Do(req); err == nil { // The logbook shows whether the jobs run.
 		_, _ = io.Copy(io.Discard, resp.Body)
 		_ = resp.Body.Close()
 	}
@@ -222,7 +222,7 @@ func TestLongQueue_losesOneRunForEachWorkerAtMost(t *testing.T) {
 		testkit.Receive(t, "the crash", node.done)
 		c.worker(bin, "second", settings, "--state-dir", c.path("machine"))
 		c.awaitEmpty("note")
-		got, begun := c.count(batch), c.ledger()
+		got, begun := c.count(batch), c.logbook()
 		t.Logf("the runs are %v, and %d have begun", got, len(begun))
 		if got["lost"] == 0 || got["lost"] > workers || got["ok"]+got["lost"] != len(jobs) || len(begun) <= got["ok"] {
 			t.Errorf("the runs are %v, and %d have begun", got, len(begun))

@@ -171,8 +171,8 @@ func TestLongUpdate_keepsQueuedRuns(t *testing.T) {
 	}
 }
 
-// quickPool notes the argument of each job in the ledger.
-const quickPool = `pools: {quick: {command: [sh, -c, 'echo $1 >>ledger', sh], dir: ., protocol: lines, workers: 2}}`
+// quickPool notes the argument of each job in the logbook.
+const quickPool = `pools: {quick: {command: [sh, -c, 'echo $1 >>logbook', sh], dir: ., protocol: lines, workers: 2}}`
 
 // startQuick starts a job of quickPool whose argument is its key. Only one whose key ends with 0 is not queued.
 func startQuick(ctx context.Context, url, key string) (id identity.UUID, err error) {
@@ -259,14 +259,14 @@ func TestLongUpdate_runsEachAcceptedRunOnce(t *testing.T) {
 					continue
 				}
 				u.replaceRegistrar(i)
-				u.awaitBegun(len(u.ledger()) + 30)
+				u.awaitBegun(len(u.logbook()) + 30)
 				for _, r := range u.registrars { // Both releases give whole lists.
 					(&queueCluster{T: t, registrars: []*registrar{r}}).awaitCounts(batch, counts{"running": 1, "queued": 19})
 				}
 			}
 			if tt.atOnce {
 				u.serveAll(bin)
-				u.awaitBegun(len(u.ledger()) + 30)
+				u.awaitBegun(len(u.logbook()) + 30)
 			}
 			accepted := stop()
 			for key, want := range accepted {
@@ -278,7 +278,7 @@ func TestLongUpdate_runsEachAcceptedRunOnce(t *testing.T) {
 			u.awaitCounts(batch, counts{"ok": len(waiting)})
 			u.awaitEmpty("quick")
 			// A start that has failed may have run, too.
-			all := slices.Concat(waiting, slices.Collect(maps.Keys(accepted)), u.ledger())
+			all := slices.Concat(waiting, slices.Collect(maps.Keys(accepted)), u.logbook())
 			u.wantOnce(slices.Compact(slices.Sorted(slices.Values(all))))
 			t.Logf("%d starts were accepted", len(accepted))
 		})

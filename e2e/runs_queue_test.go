@@ -23,7 +23,7 @@ import (
 )
 
 // nightScript is job number $1. It waits until the test allows that number, or replaces its node. Ten jobs fail.
-const nightScript = `echo $1 >>ledger
+const nightScript = `echo $1 >>logbook
 while [ $1 -ge "$(cat allowed)" ] && [ ! -e "release-$TANDEM_JOB_NODE" ]; do sleep 0.1; done
 echo "result of $1"
 [ $(($1 % $2)) != 1 ]
@@ -176,8 +176,8 @@ func TestLongRuns_outlastTheReplacementOfEverything(t *testing.T) {
 	n.replaceAll(gateways, workers, names)
 	n.node(1, "wait", batch)
 
-	ledger, _ := os.ReadFile(filepath.Join(n.dir, "ledger"))
-	if got := slices.Sorted(strings.FieldsSeq(string(ledger))); !slices.Equal(got, slices.Sorted(slices.Values(all))) {
+	logbook, _ := os.ReadFile(filepath.Join(n.dir, "logbook"))
+	if got := slices.Sorted(strings.FieldsSeq(string(logbook))); !slices.Equal(got, slices.Sorted(slices.Values(all))) {
 		t.Errorf("these jobs have run: %v", got)
 	}
 	var list, failed gateway.Runs

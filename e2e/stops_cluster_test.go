@@ -34,7 +34,7 @@ case $1 in
 occupy) : >occupied; read _ <free; exit ;;
 probe) exit ;;
 esac
-echo began >>ledger
+echo began >>logbook
 trap ': >cleaning; read _ <clean; echo ` + lastWords + ` >&2; echo ` + lastWords + `; exit 1' INT
 (setsid sh -c 'sleep 1000; :' "$1" >/dev/null 2>&1 &)
 sleep 1 # Until its client knows that it has started, the job counts as starting.

@@ -202,8 +202,8 @@ func (c *cell) reach(client *client) {
 
 // check compares what the job has written, what the client was told, and what the cluster reports.
 func (c *cell) check(client *client, told string, wantOutput bool) {
-	ledger, _ := os.ReadFile(filepath.Join(c.dir, "ledger"))
-	began := bytes.Count(ledger, []byte("\n"))
+	logbook, _ := os.ReadFile(filepath.Join(c.dir, "logbook"))
+	began := bytes.Count(logbook, []byte("\n"))
 	if began > 1 || began > 0 && c.moment == atWaiting {
 		c.Errorf("the job began %d times", began)
 	}

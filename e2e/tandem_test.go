@@ -84,11 +84,11 @@ func TestTandem_worksAloneUnderAnyName(t *testing.T) {
 	t.Parallel()
 	l := newLoneTandem(t, shellPool)
 	local, ways := l.startLocal()
-	local.prints(1, `/td registrar list +#`)
+	local.prints(1, `/td actors +#`)
 	local.prints(1, `/td exec sh +#`)
 	l.expect(0, `\nsh `, "registrar", "list")
 	for _, way := range ways {
-		l.expect(3, `with: td registrar list\n`, "exec", way, "nothing")
+		l.expect(3, `with: td actors\n`, "exec", way, "nothing")
 		l.expect(0, `^node cancel\n$`, "exec", way, "sh", "--", "echo node cancel")
 	}
 	job := l.start("exec", "sh", "--", "sleep 600 & echo pid $!; wait")

@@ -120,6 +120,7 @@ func installPackage(t *testing.T) string {
 	}
 	runIn(t, app, nil, "npm", append([]string{"install", "--offline", "--no-audit", "--no-fund"}, tarballs...)...)
 	succeed(t, os.CopyFS(app, os.DirFS("../clients/typescript/test")))
+	succeed(t, os.CopyFS(filepath.Join(app, "testdata"), os.DirFS("../clients/testdata")))
 	model := filepath.Join(app, "model")
 	succeed(t, os.CopyFS(model, os.DirFS("../examples/batching")))
 	succeed(t, os.RemoveAll(filepath.Join(model, "client"))) // npm run model-page may have left an older one.
