@@ -59,11 +59,16 @@ func TestNames_earlierAndNewOnesDoTheSame(t *testing.T) {
 		{"registrar database hold", "database hold", 2, `--database`},
 		{"registrar keys show " + keys, "keys show " + keys, 0, `USES`},
 		{"registrar version", "version", 0, `\d\.\d`},
-		{"ps -q --join " + nats, "ps -o name --nats " + nats, 0, `^$`},
+		{"ps -q --join " + nats, "ps -o name --nats " + nats, 0, `^(jobs may be missing.*\n)?$`},
 		{"serve a.py --workers 0", "start a.py --workers 0", 2, `out of range`},
 	} {
 		l.expect(c.code, c.want, strings.Fields(c.old)...)
 		l.expect(c.code, c.want, strings.Fields(c.now)...)
+	}
+	for _, args := range [][]string{{"node", "run", "--nats="}, {"registrar", "serve", "--peers=a"}} {
+		if _, got, _ := run(t, l.env, args[0], args[1:]...); !strings.HasPrefix(got, "error: --join") {
+			t.Errorf("%v prints %q", args, got)
+		}
 	}
 	for _, command := range []string{"registrar keys", "keys rotate --step"} {
 		for _, step := range [][2]string{{"add", "td keys rotate --step use"}, {"use", "td keys rotate --step drop"}, {"drop", "no longer accept"}} {

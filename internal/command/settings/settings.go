@@ -46,6 +46,8 @@ type Value struct {
 	Value  string `json:"value"`
 	Origin string `json:"origin"` // default, --flag, $VARIABLE, or file:line.
 	flag   string // name of its flag, if it has one
+
+	isFlagHidden bool // Errors then name the key.
 }
 
 // Apply sets each flag that the user did not give, from the environment or from
@@ -76,7 +78,7 @@ func Apply(flags *pflag.FlagSet, keys []Key, file *File) (List, error) {
 			}
 			return nil, cli.Errorf(cli.Usage, hint, "%s: %s: %w", origin, k.Name, err)
 		}
-		all = append(all, Value{k.Name, show(f.Value), origin, k.Flag})
+		all = append(all, Value{k.Name, show(f.Value), origin, k.Flag, f.Hidden})
 	}
 	return append(all, file.sections()...), nil
 }
@@ -133,6 +135,9 @@ func (l List) WithOrigin(flag string, err error) error {
 	e, ok := errors.AsType[*cli.Error](err)
 	if !ok || i < 0 || l[i].Origin == byDefault || strings.HasPrefix(l[i].Origin, "--") {
 		return err
+	}
+	if rest, ok := strings.CutPrefix(e.Error(), "--"+flag); ok && l[i].isFlagHidden {
+		return cli.Errorf(e.Code, e.Hint, "%s: %s%s", l[i].Origin, l[i].Key, rest)
 	}
 	return &cli.Error{Code: e.Code, Err: fmt.Errorf("%s: %w", l[i].Origin, e.Err), Hint: e.Hint}
 }

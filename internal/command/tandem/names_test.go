@@ -69,6 +69,19 @@ func TestEarlier_flagsSetWhatTheirNewNamesDo(t *testing.T) {
 	}
 }
 
+func TestEarlier_flagsAreNotInErrorsAboutSettings(t *testing.T) {
+	t.Parallel()
+	for _, value := range []string{"0", "many"} {
+		file := filepath.Join(t.TempDir(), "node.yaml")
+		if err := os.WriteFile(file, []byte("limits: {buffer: "+value+"}"), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if code, got := run(t, "config", "--config", file); code != cli.Usage || !strings.Contains(got, "limits.buffer") || strings.Contains(got, "--buffer") {
+			t.Errorf("with the buffer %s, config exits %d: %s", value, code, got)
+		}
+	}
+}
+
 // earlierPattern matches the earlier spellings in a text that calls this program tandem or td.
 var earlierPattern = sync.OnceValue(func() *regexp.Regexp {
 	var commands []string
