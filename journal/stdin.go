@@ -3,8 +3,12 @@ package journal
 import (
 	"bytes"
 	"encoding/json"
+	"errors"
+	"io"
+	"regexp"
 	"slices"
 	"strings"
+	"sync"
 )
 
 // A program takes its standard input also as the member stdin of an argument. Secrets belong there, so no
@@ -42,11 +46,31 @@ func mayNameStdin(text []byte) bool {
 	return bytes.Contains(text, []byte(`\u`)) || bytes.Contains(bytes.ToLower(text), []byte("tdin"))
 }
 
+// stdinName matches each way to write the name stdin in JSON.
+var stdinName = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`(?i)"(s|\\u00[57]3|\\u017f)(t|\\u00[57]4)(d|\\u00[46]4)(i|\\u00[46]9)(n|\\u00[46]e)"`)
+})
+
+// isMalformed reports whether text is neither JSON nor the start of JSON, as a summary is.
+func isMalformed(text []byte) bool {
+	if json.Valid(text) {
+		return false
+	}
+	d := json.NewDecoder(bytes.NewReader(bytes.TrimSuffix(text, []byte("…"))))
+	return !errors.Is(d.Decode(new(json.RawMessage)), io.ErrUnexpectedEOF)
+}
+
 // withoutStdin returns the JSON object in text with [HiddenStdin] for its member stdin, unless that is empty. The end of
-// text may be missing. Any other text is returned as it is.
+// text may be missing. A malformed object has no clear members, so it loses all that follows the first "stdin". Any
+// other text is returned as it is.
 func withoutStdin(text []byte) (_ []byte, hadStdin bool) {
 	if !bytes.HasPrefix(bytes.TrimSpace(text), []byte("{")) || !mayNameStdin(text) {
 		return text, false
+	}
+	if isMalformed(text) {
+		if at := stdinName().FindIndex(text); at != nil {
+			return slices.Concat(text[:at[0]], []byte(HiddenStdin+"}")), true
+		}
 	}
 	d := json.NewDecoder(bytes.NewReader(text))
 	_, err := d.Token()
