@@ -1,0 +1,99 @@
+package journal
+
+import (
+	"encoding/json"
+	"slices"
+	"testing"
+
+	"github.com/tandem-actors/tandem/identity"
+)
+
+// A handlerBus keeps the handlers of its subscriptions, and passes what they publish to check.
+type handlerBus struct {
+	cannedBus
+	handlers []func(subject, reply string, data []byte)
+	check    func(answer []byte)
+}
+
+func (b *handlerBus) Subscribe(_, _ string, handle func(subject, reply string, data []byte)) (func(), error) {
+	b.handlers = append(b.handlers, handle)
+	return func() {}, nil
+}
+
+func (b *handlerBus) Publish(_, _ string, data []byte) error {
+	b.check(data)
+	return nil
+}
+
+// fuzzFinder finds more than fits into a message.
+type fuzzFinder struct{}
+
+func (fuzzFinder) Page(RunQuery) RunList { return RunList{Runs: slices.Repeat([]Run{fuzzRun}, 32)} }
+func (fuzzFinder) Holder(Hash) *Claim    { return &Claim{Run: fuzzID} }
+
+func (fuzzFinder) Record(identity.UUID) (*RunRecord, string) {
+	return &RunRecord{Run: fuzzRun, Result: make([]byte, 4096)}, ""
+}
+
+func FuzzRegistrarQuestion_getsAnAnswerThatFits(f *testing.F) {
+	for _, q := range []any{
+		Short(fuzzID),
+		ownerQuestion{Short(fuzzID), "alice"},
+		ownerQuestion{ID: Short(fuzzID)},
+		RunQuery{Limit: 3},
+		historyQuestion{Runs: &RunQuery{By: "alice"}},
+		historyQuestion{Record: fuzzID},
+		historyQuestion{Key: Hash{1}},
+	} {
+		f.Add(must(encoder.Marshal(q)))
+	}
+	f.Add([]byte("alice"))
+	f.Fuzz(func(t *testing.T, data []byte) {
+		bus := new(handlerBus)
+		bus.check = func(answer []byte) {
+			if err := decoder.Wellformed(answer); err != nil || len(answer) > bus.MaxPayload() {
+				t.Errorf("an answer has %d bytes: %v", len(answer), err)
+			}
+		}
+		explain := func(id, owner string) (*Explanation, error) {
+			if !IsID(id) || owner == "" {
+				t.Errorf("the registrar explains %q for %q", id, owner)
+			}
+			return Explain(fuzzEvents(), id)
+		}
+		c := &Collector{cfg: CollectorConfig{Bus: bus}, subjects: newSubjects("")}
+		l := &Locator{Bus: bus, Known: func() ([]identity.NodeID, []identity.ActorID) { return nil, []identity.ActorID{fuzzChild} }}
+		defer must(l.Serve())()
+		defer must(c.ServeHistory(fuzzFinder{}))()
+		defer must(c.ServeExplanationsFor(explain))()
+		defer must(c.ServeExplanations(func(id string) (*Explanation, error) { return explain(id, "anyone") }))()
+		for _, handle := range bus.handlers {
+			handle("", "reply", data)
+		}
+	})
+}
+
+func FuzzRegistrarAnswer_canBeShown(f *testing.F) {
+	for _, a := range []any{
+		explainAnswer{Explanation: must(json.Marshal(must(Explain(fuzzEvents(), fuzzID.String()))))},
+		explainAnswer{Failure: "several", IsAmbiguous: true, Matches: []string{"a", "b"}},
+		historyAnswer{Record: &RunRecord{Run: fuzzRun, Args: []byte(`{"stdin":"secret"}`), Result: []byte("1")}},
+		Located{Targets: []Target{{fuzzChild, fuzzID, "work", fuzzParent}}},
+	} {
+		f.Add(must(encoder.Marshal(a)))
+	}
+	n := NewNode(fuzzNode)
+	n.subjects = newSubjects("")
+	f.Fuzz(func(t *testing.T, data []byte) {
+		n.bus = &cannedBus{answer: data}
+		if x, err := n.Explain(t.Context(), Short(fuzzID)); err == nil {
+			mustShow(t, []any{x, x.Lines()})
+		}
+		if r, err := n.FindRecord(t.Context(), fuzzID); err == nil {
+			mustShow(t, []any{r.Run, r.Text()})
+		}
+		if found, err := LocateOwned(t.Context(), n.bus, "", "alice"); err == nil {
+			mustShow(t, found)
+		}
+	})
+}
