@@ -30,10 +30,13 @@ export class Changes {
   /** Notes whether a directory may have been moved. Call it before anything is written there. */
   meet(directory: string, stats: Stats): void {
     if (this.#moved.has(directory)) return;
-    const first = this.#watched.get(directory);
-    // Unlike a new entry, a move leaves the modification time.
-    const isMoved = this.#watched.has(directory) ? !first || !isSame(first, stats) : stats.ctimeMs > stats.mtimeMs;
-    this.#moved.set(directory, isMoved ? stats.ctimeMs : 0);
+    if (this.#watched.has(directory)) {
+      const isReplaced = this.#watched.get(directory)?.ino !== stats.ino; // An automounter changes the device.
+      // Its own times stay if a link or a directory above it has changed.
+      this.#moved.set(directory, isReplaced ? Infinity : 0);
+    } else { // Unlike a new entry, a move leaves the modification time.
+      this.#moved.set(directory, stats.ctimeMs > stats.mtimeMs ? stats.ctimeMs : 0);
+    }
   }
 
   /** Notes a file that is about to lose a name. */

@@ -214,7 +214,7 @@ export class Folder {
   async #resolves(link: string, target: string): Promise<boolean> {
     const own = await statsOf(join(this.#root, link));
     const [at, rest] = [namesOf(link).slice(0, -1), namesOf(target)];
-    let isOwnWay = false; // It has passed a link that was sent, whose target is up to the user.
+    let passedSentLink = false; // The target of such a link is up to the user.
     for (let hops = 0, element; (element = rest.shift()) !== undefined; ) {
       if (element === "..") {
         if (at.pop() === undefined) return false;
@@ -227,11 +227,11 @@ export class Folder {
       }
       const stats = !this.#links.has(name) && (await statsOf(join(this.#root, name)));
       if (!stats || (own && isSame(own, stats))) return false;
-      if ((stats.isSymbolicLink() || rest.length === 0) && !isOwnWay && !this.#isOfJob(name)) return false;
+      if ((stats.isSymbolicLink() || rest.length === 0) && !passedSentLink && !this.#isOfJob(name)) return false;
       if (stats.isSymbolicLink()) {
         const next = await targetOf(join(this.#root, name));
         if (isAbsolute(next) || ++hops > maxLinks) return false;
-        isOwnWay ||= !this.#fetched.has(name);
+        passedSentLink ||= !this.#fetched.has(name);
         rest.unshift(...namesOf(next));
       } else {
         at.push(element);

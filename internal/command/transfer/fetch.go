@@ -31,8 +31,12 @@ type fetch struct {
 	entries map[nameKey]sentEntry
 	summer  archive.Summer
 
+	// isReplaced says that another directory had the path dir before the job. No time need show that, because a
+	// directory above it may have been moved.
+	isReplaced bool
+
 	matched   []bool            // For each pattern.
-	arrived   map[nameKey]bool  // The files and directories that are results.
+	arrived   map[nameKey]bool  // The results, and the directories above them.
 	targets   map[string]string // Of the stored links that lead to something of the job.
 	withheld  map[string]bool   // The other links, and the results that have got another name.
 	diverted  map[string]string // The other names of directories, see divert.
@@ -43,12 +47,13 @@ type fetch struct {
 
 // Fetch reads the archive with the results from r, and not a byte more. After an error, only Missing is not valid.
 func (f *Files) Fetch(ctx context.Context, r io.Reader) (Fetched, error) {
-	if err := f.openInto(); err != nil { // The directory may have been moved or replaced meanwhile.
+	isReplaced, err := f.openInto() // The directory may have been moved meanwhile.
+	if err != nil {
 		return Fetched{}, err
 	}
 	t := &fetch{
-		Files: f, tree: archive.NewTree(f.into), dir: realPath(f.plan.into), entries: f.sent.Load().entries, summer: archive.NewSummer(),
-		matched: make([]bool, len(f.plan.patterns)), arrived: make(map[nameKey]bool),
+		Files: f, tree: archive.NewTree(f.into), dir: realPath(f.intoPath), entries: f.sent.Load().entries, summer: archive.NewSummer(),
+		isReplaced: isReplaced, matched: make([]bool, len(f.plan.patterns)), arrived: make(map[nameKey]bool),
 		targets: make(map[string]string), withheld: make(map[string]bool), diverted: make(map[string]string),
 	}
 	defer t.tree.Close()
@@ -56,7 +61,7 @@ func (f *Files) Fetch(ctx context.Context, r io.Reader) (Fetched, error) {
 	if info, err := f.into.Stat("."); err == nil && filepath.Clean(f.plan.into) != "." {
 		t.tree.Found(".", info)
 	}
-	err := readAhead(ctx, r, t.entry)
+	err = readAhead(ctx, r, t.entry)
 	if err == nil {
 		err = t.storeLinks()
 	}
@@ -96,12 +101,18 @@ func (t *fetch) entry(e *archive.Entry) error {
 	case sent.mode.IsDir() && (sent.isHome || !t.plan.wantsCopyOf(e.Name)): // F1
 		return nil
 	}
-	t.arrived[keyOf(e.Name)] = true
+	t.noteResult(e.Name)
 	err := t.tree.Mkdir(e)
 	if other := t.divert(e, err); other != nil {
 		return t.tree.Mkdir(other)
 	}
 	return err
+}
+
+func (t *fetch) noteResult(name string) {
+	for ; name != "." && !t.arrived[keyOf(name)]; name = path.Dir(name) {
+		t.arrived[keyOf(name)] = true
+	}
 }
 
 // factsOf returns the facts about e that need neither its content nor the local file.
@@ -143,7 +154,9 @@ func (t *fetch) store(e *archive.Entry, f *facts) error {
 	}
 	if !e.IsLink() {
 		f.fetched = t.summer.Take()
-		t.arrived[keyOf(e.Name)] = !f.isNoResult()
+	}
+	if !f.isNoResult() {
+		t.noteResult(e.Name)
 	}
 	if other != nil {
 		return archive.Named(other.Name, dir.Rename(temporary, path.Base(e.Name)))

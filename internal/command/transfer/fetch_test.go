@@ -306,3 +306,15 @@ func TestFetch_F2_keepsAnEditAtTheLastMoment(t *testing.T) {
 	run(t, l, 1, "send=a fetch=a", "echo job >a").fetch("fails")
 	leaves(t, "a=edit a~=job")
 }
+
+func TestFreeName_givesTwoJobsTwoDirectories(t *testing.T) {
+	t.Parallel()
+	dir, err := os.OpenRoot(t.TempDir())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer dir.Close()
+	if first, second := freeName(dir, "d", unread), freeName(dir, "d", unread); first == second {
+		t.Errorf("both get %s", first)
+	}
+}

@@ -135,7 +135,7 @@ func (t *fetch) look(dir *os.Root, name, temporary string, f *facts) (info fs.Fi
 		f.localIsLink = info.Mode()&fs.ModeSymlink != 0
 		f.localIsSpecial = !f.localIsLink && !info.Mode().IsRegular()
 		changed := t.fetchLog.arrival(t.dir, name, info)
-		f.local, f.isRecent = unread, changed.After(t.fetchLog.since.Add(clockOffset(dir, temporary)))
+		f.local, f.isRecent = unread, t.isReplaced || changed.After(t.fetchLog.since.Add(clockOffset(dir, temporary)))
 		end, ok := t.fetchLog.ends[t.job]
 		f.isAfterEnd = ok && changed.After(end)
 		if !f.isRecent && !f.isHome && !f.localIsLink && t.fetchLog.Record == nil { // Its content does not matter.
@@ -183,7 +183,11 @@ func freeName(dir *os.Root, base string, content archive.Sum) string {
 	if len(base) > maxBase {
 		base = strings.ToValidUTF8(base[:maxBase], "")
 	}
-	for suffix := [4]byte(content[:]); ; _, _ = rand.Read(suffix[:]) { // It cannot fail.
+	suffix := [4]byte(content[:])
+	if content == unread { // Two jobs that look at once must not get the same name.
+		_, _ = rand.Read(suffix[:]) // It cannot fail.
+	}
+	for ; ; _, _ = rand.Read(suffix[:]) {
 		name := fmt.Sprintf("%s.tandem-%x", base, suffix)
 		if info, err := dir.Lstat(name); err != nil || content != unread && sumOf(dir, name, info) == content {
 			return name

@@ -25,13 +25,15 @@ type Files struct {
 	fetchLog *FetchLog
 	job      JobID
 	into     *os.Root // nil if the job fetches nothing.
+	intoPath string   // Its path, with links resolved before the job runs.
 	sent     atomic.Pointer[manifest]
 }
 
 // A manifest says what a job was sent.
 type manifest struct {
-	inputs  Inputs
-	entries map[nameKey]sentEntry // Empty if the job fetches nothing.
+	inputs   Inputs
+	entries  map[nameKey]sentEntry // Empty if the job fetches nothing.
+	intoPath string                // Its path, with links resolved before the job runs.
 }
 
 // A nameKey stands for a name, and takes less memory.
@@ -51,7 +53,7 @@ type sentEntry struct {
 // Open prepares the files of a job, so that a mistake costs no worker's time. batch is nil for a job by itself.
 // Warnings go to w. Errors are for the user. Unless Open fails, the caller closes the result.
 func Open(ctx context.Context, p *Plan, batch *FetchLog, job JobID, w io.Writer) (*Files, error) {
-	f := &Files{plan: p, fetchLog: batch, job: job}
+	f := &Files{plan: p, fetchLog: batch, job: job, intoPath: p.into}
 	f.sent.Store(&manifest{inputs: total(nil)})
 	if batch == nil {
 		f.fetchLog = NewFetchLog()
@@ -59,21 +61,35 @@ func Open(ctx context.Context, p *Plan, batch *FetchLog, job JobID, w io.Writer)
 	if err := f.measure(ctx, w); err != nil || len(p.patterns) == 0 {
 		return f, err
 	}
-	if err := f.openInto(); err != nil {
+	if _, err := f.openInto(); err != nil {
 		return nil, errInto(err)
 	}
 	f.fetchLog.watch(p)
 	return f, nil
 }
 
-// openInto opens the directory for the results, and creates it if need be.
-func (f *Files) openInto() error {
-	f.Close()
-	err := os.MkdirAll(f.plan.into, 0o777)
-	if err == nil {
-		f.into, err = os.OpenRoot(f.plan.into)
+// openInto opens the directory for the results, and creates it if need be. It reports whether another one was open.
+func (f *Files) openInto() (isReplaced bool, err error) {
+	if err := os.MkdirAll(f.intoPath, 0o777); err != nil {
+		return false, err
 	}
-	return err
+	into, err := os.OpenRoot(f.intoPath)
+	if err != nil {
+		return false, err
+	}
+	isReplaced = f.into != nil && !isSameDir(f.into, into)
+	f.Close()
+	f.into = into
+	if resolved, err := filepath.EvalSymlinks(f.intoPath); err == nil {
+		f.intoPath = resolved
+	}
+	return isReplaced, nil
+}
+
+func isSameDir(a, b *os.Root) bool {
+	first, err := a.Stat(".")
+	second, failure := b.Stat(".")
+	return err == nil && failure == nil && os.SameFile(first, second)
 }
 
 // Close releases the directory for the results.

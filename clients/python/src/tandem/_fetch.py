@@ -222,7 +222,7 @@ class Folder:
         """Reports whether a link would lead to something of the job, and not through its own name."""
         own, at, hops = _status(self._root / link), link.parent, 0
         rest = list(PurePosixPath(target).parts)
-        is_own_way = False  # It has passed a link that was sent, whose target is up to the user.
+        passed_sent_link = False  # The target of such a link is up to the user.
         while rest:
             if (element := rest.pop(0)) == "..":
                 if not at.parts:
@@ -236,10 +236,10 @@ class Folder:
             if not status or (own and os.path.samestat(own, status)) or hops > MAX_LINKS:
                 return False
             is_link = stat.S_ISLNK(status.st_mode)
-            if (is_link or not rest) and not is_own_way and not self._is_of_job(at):
+            if (is_link or not rest) and not passed_sent_link and not self._is_of_job(at):
                 return False
             if is_link:
-                is_own_way = is_own_way or at not in self._fetched
+                passed_sent_link = passed_sent_link or at not in self._fetched
                 rest[:0] = Path(os.readlink(self._root / at)).parts
                 at, hops = at.parent, hops + 1
         return True

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import dataclasses
+import math
 import os
 import tarfile
 import time
@@ -30,7 +31,7 @@ class Changes:
 
     def __init__(self) -> None:
         self._watched: dict[Path, os.stat_result | None] = {}  # What had these paths when the call began.
-        self._moved: dict[Path, int] = {}  # For each directory that was met, when it may have got its path, or 0.
+        self._moved: dict[Path, float] = {}  # For each directory that was met, when it may have got its path, or 0.
         self._unlinked: dict[tuple[int, ...], int] = {}  # The change times of files before they lost a name.
 
     def watch(self, root: Path, patterns: Sequence[str]) -> None:
@@ -47,17 +48,18 @@ class Changes:
         """Notes whether a directory may have been moved. Call it before anything is written there."""
         if directory in self._watched:
             first = self._watched[directory]
-            is_moved = not first or not os.path.samestat(first, status)
+            is_replaced = not first or first.st_ino != status.st_ino  # An automounter changes the device.
+            moved = math.inf if is_replaced else 0  # Its own times stay if a link or a directory above it has changed.
         else:  # Unlike a new entry, a move leaves the modification time.
-            is_moved = change_time(status) > status.st_mtime_ns
-        self._moved.setdefault(directory, change_time(status) if is_moved else 0)
+            moved = change_time(status) if change_time(status) > status.st_mtime_ns else 0
+        self._moved.setdefault(directory, moved)
 
     def note_unlink(self, status: os.stat_result) -> None:
         """Notes a file that is about to lose a name."""
         if status.st_nlink > 1:
             self._unlinked.setdefault(_version(status), change_time(status))
 
-    def latest(self, path: Path, status: os.stat_result) -> int:
+    def latest(self, path: Path, status: os.stat_result) -> float:
         """Returns when the file has last changed, or got its path."""
         own = self._unlinked.get(_version(status), change_time(status))
         return max(own, *(self._moved.get(above, 0) for above in path.parents))
