@@ -16,6 +16,7 @@ from typing_extensions import TypedDict
 
 import tandem
 from tandem import _raised
+from tandem._values import Codec
 
 
 def model(name, fields, **config):
@@ -188,3 +189,30 @@ def test_plain_and_remote_calls_agree():
     with tandem.local(drawn.app):
         assert drawn.differences() == []  # The worker is idle.
         assert drawn.differences.options(timeout=300).remote() == []  # The only worker is the caller.
+
+
+def nested_set(fields, rows):
+    """Returns the annotation and the value of a set of records, each of which holds a record with these fields."""
+    inner = model("Inner", fields, frozen=True)
+    outer = model("Outer", {"inner": (inner, ...)}, frozen=True)
+    return set[outer], {outer(inner=inner(a=a, b=b)) for a, b in rows}
+
+
+@pytest.mark.parametrize(
+    "theirs",
+    [
+        {"b": (int, ...), "a": (int, ...)},
+        {"a": (float, ...), "b": (float, ...)},
+        {"new": (int, 0), "b": (int, ...), "a": (int, ...)},
+    ],
+)
+def test_set_of_nested_records(theirs):
+    rows = [(1, 2), (2, 1), (1, 20)]
+    ours, sent = nested_set({"a": (int, ...), "b": (int, ...)}, rows)
+    annotation, wanted = nested_set(theirs, rows)
+    data = Codec("x", ours).write(sent, [])
+    assert Codec("x", annotation).read(data, []) == wanted
+
+    limited, _ = nested_set({**theirs, "b": (Annotated[int, pydantic.AfterValidator(lambda b: min(b, 9))], ...)}, [])
+    with pytest.raises(tandem.BadValue, match=r"x\.inner\.b would arrive changed"):
+        Codec("x", limited).read(data, [])

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import enum
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from typing import Any
 
 from . import _compare
@@ -18,6 +18,8 @@ _OPAQUE = object()  # A serializer stands between the message and the value, so 
 
 
 class Arrival:
+    """To settle a value is to check it against data, its message, and to apply the notes in that; see _marks."""
+
     def __init__(self, classes: Classes, reader: Reader) -> None:
         self._classes, self._reader = classes, reader
 
@@ -37,7 +39,7 @@ class Arrival:
         for key, item in data.items():
             if item is not fields[key] and not (names.get(key) == key and self.settle_quickly(item, fields[key])):
                 return False
-        _apply(note, value, names)
+        _apply_note(note, value, names)
         return True
 
     def settle(self, data: Any, value: Any, dumped: Any) -> None:
@@ -62,6 +64,7 @@ class Arrival:
             self._leaf(data, value)
 
     def _refuse(self, why: str, path: str = "") -> None:
+        """Raises Refused, unless the sender is reading its own message."""
         if not self._reader.is_own:  # The sender has the original, and so tells more exactly what has changed.
             raise Refused(why, path)
 
@@ -84,7 +87,7 @@ class Arrival:
         names, unset = self._classes.fields.get(kind, {}), set(note.get("unset", ()))
         if self._classes.is_strict or not (is_flat(value) and _compare.is_same(data, vars(value))):
             self._fields(data, value, dumped, unset)
-        _apply(note, value, names)
+        _apply_note(note, value, names)
 
     def _fields(self, data: dict[Any, Any], value: Any, dumped: dict[Any, Any], unset: set[str]) -> None:
         kind = origin(type(value))
@@ -99,13 +102,14 @@ class Arrival:
                 self._drop(kind, key)
 
     def _drop(self, kind: type | None, key: Any) -> None:
-        """Only a result may lose a field, and only one that its class lacks."""
+        """Records a field that a result loses because its class lacks it. It refuses any other loss of a key."""
         if kind is None or self._reader.dropped is None:
             self._refuse(UNKNOWN, step(key))
         elif not ignores_extra(kind):
             self._reader.dropped.add(kind.__name__ + step(key))
 
     def _mapping(self, data: dict[Any, Any], value: Mapping[Any, Any], dumped: Mapping[Any, Any]) -> None:
+        """Settles each key and item. A key that validation has changed is paired with the next new key."""
         if len(value) != len(dumped):
             return
         own_keys = dict(zip(dumped, value))  # A TypedDict may have aliases.
@@ -136,16 +140,18 @@ class Arrival:
 
     def _unordered(self, data: Any, pairs: list[tuple[Any, Any]]) -> None:
         """Settles a set that has traveled as a list, as one of records does. Sorting finds the item for each."""
-        keys = sorted({key for item in data if type(item) is dict for key in item}, key=str)
+        sent = {path for item in data for path, _ in _leaves(item)}
+        shared = sent & {path for _, dumped in pairs for path, _ in _leaves(dumped)}  # A version may lack a field.
 
-        def order(item: Any) -> str:
-            return _canonical([item.get(key) for key in keys] if type(item) is dict else item)
+        def order(item: Any) -> Any:
+            leaves = [leaf for leaf in _leaves(item) if leaf[0] in shared]
+            return sorted(leaves), leaves  # An inner set has any order, so that only breaks ties.
 
         for item, pair in zip(sorted(data, key=order), sorted(pairs, key=lambda pair: order(pair[1]))):
             self.settle(item, *pair)
 
 
-def _apply(note: dict[str, Any], record: Any, names: dict[str, str]) -> None:
+def _apply_note(note: dict[str, Any], record: Any, names: dict[str, str]) -> None:
     """Tells a model which of its fields are set."""
     if note and (given := getattr(record, "__pydantic_fields_set__", None)) is not None:
         for key in note.get("unset", ()):
@@ -154,8 +160,21 @@ def _apply(note: dict[str, Any], record: Any, names: dict[str, str]) -> None:
             given.update([name for name in note["set"] if name in names])
 
 
-def _canonical(item: Any) -> str:
-    return repr(sorted(item.items(), key=repr) if type(item) is dict else item)
+def _leaves(item: Any, path: str = "") -> Iterator[tuple[str, str]]:
+    """Yields the path and the text of each single value in item, whatever the order of its fields."""
+    if isinstance(item, enum.Enum):
+        yield from _leaves(item.value, path)
+    elif is_record(type(item)):
+        yield from _leaves(members(item), path)
+    elif isinstance(item, dict):
+        for key in sorted(item, key=repr):
+            yield from _leaves(item[key], path + step(key))
+    elif isinstance(item, SEQUENCES + SETS):
+        yield path, f"{len(item)} items"
+        for each in item:
+            yield from _leaves(each, path)
+    else:  # An int may arrive as a float.
+        yield path, repr(int(item) if type(item) is float and item.is_integer() else item)
 
 
 def _form(items: Any) -> type:
