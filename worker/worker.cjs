@@ -505,7 +505,7 @@ class Postgres {
     };
   }
 
-  /** @param {any} clients */
+  /** Records each query as work of its job, with a way to stop it. @param {any} clients The prototype of pg's Client. */
   watchClients(clients) {
     const { work } = this;
     const { query } = clients;
@@ -527,7 +527,11 @@ class Postgres {
     };
   }
 
-  /** Asks the server to end the active query of a client. @param {any} client @param {Run} run */
+  /**
+   * Asks the server to end the active query of a client. The connection counts as work of run until it is usable again.
+   * @param {any} client
+   * @param {Run} run
+   */
   cancel({ connection, host, port, processID, secretKey }, run) {
     const { stream } = connection;
     if (stream.isPaused() || !(stream.remotePort || host.startsWith("/"))) return;
@@ -551,12 +555,12 @@ class Postgres {
 
   /** A canceled query that nobody awaits must not end the process. @param {any} error @param {any} promise */
   static onUnhandled(error, promise) {
-    const isExpected = error?.code === "57014" && promise[owner]?.canceled;
+    const isExpected = error?.code === "57014" && promise[owner]?.canceled; // The code is query_canceled.
     if (!isExpected && process.listenerCount("unhandledRejection") === 1) throw error;
   }
 
   /**
-   * Follows a canceled job. Short queries may end by themselves, and cleanup has more time.
+   * Cancels the queries of a canceled job while it is tracked. Short ones may end by themselves, and cleanup has more time.
    * @param {Run} run
    * @param {number} graceMs
    */
@@ -628,7 +632,7 @@ class Run {
     Object.defineProperty(this.job, "token", { value: call.token, writable: true }); // console.log leaves it out.
   }
 
-  /** @param {number} done @param {number} total @param {string} text */
+  /** Sends progress, or puts it off; see maxBurst. @param {number} done @param {number} total @param {string} text */
   report(done, total, text) {
     if (!isCount(done) || !isCount(total)) throw new RangeError(`progress takes counts from 0, unlike ${done} of ${total}`);
     if (isNodeOld || this.over) return;

@@ -136,7 +136,7 @@ _SMALL = 16 << 10  # So many bytes are cheap to copy: they are read ahead, or jo
 _PIECE = 192 << 10  # Larger values are converted in pieces, because fresh memory is slow. A multiple of 3, for base64.
 
 
-def _checked(length: int, limit: int) -> int:
+def _at_most(length: int, limit: int) -> int:
     if length > limit:
         raise ValueError(f"the value is {length} bytes long, more than {limit}")
     return length
@@ -239,6 +239,7 @@ _to_json = json.JSONEncoder(allow_nan=False, separators=(",", ":"), default=_as_
 
 
 def _members(**members: Any) -> str:
+    """Returns JSON members with a leading comma, to append to the content of a frame."""
     return "," + _to_json(members)[1:-1]
 
 
@@ -249,6 +250,7 @@ def _frame(content: str, raw: _Raw = b"") -> _Frame:
 
 
 def _size(frame: _Frame) -> int:
+    """Returns how much credit a frame takes: all of its bytes but the four of its length."""
     return len(frame[0]) - 4 + len(frame[1])
 
 
@@ -296,7 +298,7 @@ class _Worker:
         self.reading = threading.Lock()  # Guards the input.
         self.epoll: Any = None  # What the thread for frames waits on, if the main thread may read, too.
         self.main_reads = False  # Whether that epoll ignores the input.
-        self.handles_signal = False  # See _handle_signal.
+        self.handles_signal = False  # See _enable_signal.
         self.monitors_errors = False  # See _monitor_errors.
         self.signal_wait = 0.5  # How many seconds _on_signal waits for the cancel frame.
         self.writing = threading.Lock()
@@ -418,7 +420,7 @@ def _has_started(pid: int, since: float) -> bool:
     """Reports whether a process has started after since, by time.monotonic. Only Linux tells."""
     with contextlib.suppress(OSError, AttributeError), open(f"/proc/{pid}/stat", "rb") as file:
         uptime = time.clock_gettime(time.CLOCK_BOOTTIME) - (time.monotonic() - since)
-        start_tick = int(file.read().rpartition(b")")[2].split()[19])
+        start_tick = int(file.read().rpartition(b")")[2].split()[19])  # The field starttime.
         return start_tick >= int(uptime * os.sysconf("SC_CLK_TCK"))
     return False
 
@@ -442,7 +444,10 @@ def _send_sigint(pid: int) -> None:
 
 
 def _interrupt_children(since: float) -> None:
-    """Gives the children that a canceled job has left a moment to stop their work. The node would only kill them."""
+    """Sends SIGINT to the children that started after since, and waits a moment for their end.
+
+    It runs only when the worker exits after a canceled job. The node would kill them without time to clean up.
+    """
     left = {pid for pid in _children(os.getpid()) if _has_started(pid, since)} - set(_helper_processes())
     for pid in left:
         _send_sigint(pid)
@@ -529,6 +534,7 @@ def _risky_offsets(code: types.CodeType) -> dict[int, str]:
             before[index[op.argval]].append(i)
 
     def back(found: set[int], passes: Callable[[int], bool]) -> set[int]:
+        """Adds the instructions that lead to those in found. It goes further back only from those that pass."""
         todo = list(found)
         while todo:
             new = set(before[todo.pop()]) - found
@@ -629,7 +635,7 @@ def _operands(frame: Any, names: frozenset[str]) -> Iterator[Any]:
     """Yields what the names may stand for, as variables of the frame and as their attributes. It runs no properties."""
     variables = frame.f_locals
     values = [variables.get(name, frame.f_globals.get(name)) for name in names]
-    for _ in range(4):
+    for _ in range(4):  # As deep as a.b.c.d. The limit of 64 keeps the search short.
         parents, values = [value for value in values if value is not None][:64], []
         yield from parents
         for parent in parents:
@@ -647,7 +653,7 @@ def _awaited_descriptor(thread: int) -> int | None:
         native_id = {t.ident: t.native_id for t in threading.enumerate()}[thread]
         with open(f"/proc/self/task/{native_id}/syscall") as file:
             call, address, count, timeout = (int(word, 0) for word in file.read().split()[:4])
-        endless_poll = {"x86_64": (7, 0xFFFFFFFF), "aarch64": (73, 0)}[os.uname().machine]
+        endless_poll = {"x86_64": (7, 0xFFFFFFFF), "aarch64": (73, 0)}[os.uname().machine]  # poll, or ppoll.
         if (call, timeout & 0xFFFFFFFF) == endless_poll and count == 1:
             with open("/proc/self/mem", "rb") as memory:
                 return int.from_bytes(os.pread(memory.fileno(), 4, address), sys.byteorder)
@@ -721,7 +727,7 @@ def _end_wait(frames: list[Any]) -> bool:
 
 # ---- stop.py: Raises Canceled in a plain handler, at a safe point.
 
-_MAX_DELAY = 0.2  # Seconds that a cancel waits at most of the points where it could do harm.
+_MAX_DELAY = 0.2  # The usual limit, in seconds, for the wait of a cancel at a point where it could do harm.
 _BLOCKED = 0.01  # Seconds after which the main thread counts as blocked if it has not moved.
 _monitoring: Any = getattr(sys, "monitoring", None)  # Since Python 3.12.
 
@@ -776,6 +782,7 @@ class _Stop:
         self.signaled: dict[int, float] = {}  # When each child has got SIGINT.
 
     def max_delay(self, risk: str, blocked: bool) -> float:
+        """Returns for how many seconds the cancel waits at a point with that risk. blocked is as for look."""
         if blocked and risk in (_BUSY, _TAKING):
             return 0
         if risk == _IMPORTING:
@@ -783,7 +790,10 @@ class _Stop:
         return self.grace / 2 if risk in (_CLEANING, _STARTING) else min(_MAX_DELAY, self.grace / 4)
 
     def look(self, top: Any, blocked: bool) -> bool:
-        """Reports whether the cancel need not wait at this point."""
+        """Records the risks of the stack that ends in top, and reports whether the cancel need not wait there.
+
+        blocked says that the thread stays in a call that blocks.
+        """
         with self.unblocking:
             now, frames = time.monotonic(), _job_frames(top)
         self.began = self.began or now
@@ -801,7 +811,7 @@ class _Stop:
         return not depths and top.f_globals is not globals()
 
     def fire(self) -> Canceled:
-        """Returns the exception for the point of the latest look."""
+        """Ends the steps, notes any damage at the point of the latest look, and returns the exception to raise."""
         self.job._exposed, self.is_safe = None, False
         for _, _, risk in self.since:
             if risk in (_HOLDING, _CLEANING):
@@ -822,6 +832,7 @@ class _Stop:
             self.job._exposed = self.thread
 
     def on_signal(self, frame: Any) -> None:
+        """Raises Canceled in the main thread if frame is at a safe point. Otherwise it has the thread take steps."""
         if self.looking or self.decodes_error(frame):
             return
         self.looking = True
@@ -840,6 +851,7 @@ class _Stop:
             self.looking = False
 
     def step(self, frame: Any) -> None:
+        """Raises Canceled if the next instruction of frame is a safe point. Otherwise it asks for further steps."""
         if self.looking or self.job._exposed != threading.get_ident() or frame.f_globals is globals():
             return
         if self.decodes_error(frame):
@@ -878,6 +890,7 @@ class _Stop:
             self.looking = False
 
     def trace(self, frame: Any, event: str, _: Any) -> None:
+        """Is the function for sys.settrace, which gives the steps where sys.monitoring cannot."""
         try:
             if event == "line":
                 self.step(frame)
@@ -962,6 +975,7 @@ class _Stop:
                     self.unblock_thread(thread, top, waited)
 
     def unblock_thread(self, thread: int, top: Any, waited: float) -> None:
+        """Ends the query or wait of a thread that stays in the frame top. waited is the seconds since the cancel."""
         frames, is_handler = _job_frames(top), thread == self.job._exposed
         max_delay = max((self.max_delay(risk, True) for _, _, risk in _stack_risks(frames)), default=0)
         if waited < max_delay:
@@ -980,6 +994,7 @@ class _Stop:
             self.is_safe = False
 
     def end_query(self, connection: Any, top: Any, thread: int) -> None:
+        """Cancels a query. If the handler's thread waits for it, on_error then turns its error into Canceled."""
         self.is_safe = False
         if thread == self.job._exposed:
             self.cut = id(top)
@@ -1204,6 +1219,7 @@ class Job:
             self._shielded(self._report, (int(done), int(total or 0), str(text or "")[:256]))
 
     def _report(self, progress: tuple[int, int, str]) -> None:
+        """Sends progress. After a burst of reports, it leaves the latest one to the thread that follows cancels."""
         with self._lock:
             if (now := time.monotonic()) > self._burst_end:
                 self._reports, self._burst_end = 0, now + 0.1
@@ -1247,6 +1263,7 @@ class Job:
         return bool(self._inbox or self._input_ended or self._over or self.canceled)
 
     def _read(self) -> Any:
+        """Waits for the next message, or for _END. After a cancel, it raises Canceled."""
         exposed = self._shield()
         try:
             with self._lock:
@@ -1398,30 +1415,30 @@ class Job:
             return ',"value":null', b""
         if isinstance(value, (bytes, bytearray, memoryview)) and self._max_bytes:
             raw = bytes(value)
-            return f',"bytes":{_checked(len(raw), self._max_bytes)}', raw
+            return f',"bytes":{_at_most(len(raw), self._max_bytes)}', raw
         if hasattr(value, "_tandem_pieces"):  # The package tandem sends the arrays in a value without a copy.
             return (
                 self._encode(bytes(value))
                 if not self._max_bytes
-                else (f',"bytes":{_checked(len(value), self._max_bytes)}', value)
+                else (f',"bytes":{_at_most(len(value), self._max_bytes)}', value)
             )
         if isinstance(value, str) and len(value) > _PIECE and self._max_bytes and value.isascii():  # Probably base64.
-            return f',"text":{_checked(len(value), self._json_limit())}', value
+            return f',"text":{_at_most(len(value), self._json_limit())}', value
         text = _to_json(value)
         if len(text) > _PIECE:
-            _checked(len(text), self._json_limit())
+            _at_most(len(text), self._json_limit())
         return ',"value":' + text, b""
 
     def _json_limit(self) -> int:
         return max(_MAX_FRAME - 80, self._max_bytes * 4 // 3 + 1024)  # The rest is for the other members.
 
     def _adopt(self, work: Any, runs: Callable[[Any], bool]) -> None:
-        """Records that the job has started work: a task, a future, or the like."""
+        """Records that the job has started a task, a future, or the like. runs(work) tells whether it still runs."""
         if self._is_tracked:
             self._work[work] = runs
             if hasattr(work, "add_done_callback"):
                 work.add_done_callback(lambda done: self._work.pop(done, None))
-            elif len(self._work) % 16 == 0:
+            elif len(self._work) % 16 == 0:  # Only now and then, because it looks at all work.
                 self._forget_finished()
 
     def _forget_finished(self) -> None:
@@ -1550,6 +1567,7 @@ def _wrap(cls: type, name: str, wrapper: Callable[..., Any]) -> None:
 # ---- output.py: Tells the node which job has printed what.
 
 def _write_mark(job: Job) -> None:
+    """Writes the line by which the node tells the job's standard error from that before or after it."""
     try:
         sys.stderr.flush()
     except Exception:
@@ -1599,6 +1617,7 @@ class _Tagger:
                     self.send(owner, self.unsent.pop((owner, thread), b""))
 
     def send(self, job: Job | None, text: bytes) -> None:
+        """Writes text in pieces that each have the job's tag, and are too short to mix with others in the pipe."""
         if text and str(os.fstat(self.fd).st_ino) not in self.pipes:  # The program has redirected the descriptor.
             self.write_plain(text)
             self.flush_plain()
@@ -1838,6 +1857,7 @@ def _follow_cancels() -> None:
 
 
 def _follow_cancel(job: Job) -> None:
+    """Interrupts the handler again. If the job has answered and has become clean since, it tells the node."""
     with job._lock:
         if (thread := job._exposed) == _worker.main:  # A signal is lost if it comes just before a blocking call.
             signal.pthread_kill(_worker.main, signal.SIGURG)
@@ -1852,6 +1872,7 @@ def _follow_cancel(job: Job) -> None:
 
 
 def _remember_unclean(job: Job) -> None:
+    """Keeps tracking a job that has ended with leftovers. Only the latest `concurrency` of them are kept."""
     _unclean[job.id] = job
     for old in list(_unclean)[: -_worker.concurrency]:
         if forgotten := _unclean.pop(old, None):
@@ -1859,7 +1880,7 @@ def _remember_unclean(job: Job) -> None:
 
 
 def _other_processes(job: Job) -> str:
-    """Returns the member others, or nothing."""
+    """Returns the member "others" of a frame, with the child processes of other jobs, or "" if they have none."""
     others = [pid for pid, owner in _worker.children.copy().items() if owner != job.id]
     return _members(others=others) if others else ""
 
@@ -1881,7 +1902,7 @@ def _on_signal(_: int, frame: Any) -> None:
         job._stop.on_signal(frame)
 
 
-def _handle_signal(handles: bool) -> None:
+def _enable_signal(handles: bool) -> None:
     """Decides whether SIGURG interrupts the main thread. It would only disturb the code on the event loop."""
     if _worker.handles_signal != handles:
         _worker.handles_signal = handles
@@ -1889,6 +1910,7 @@ def _handle_signal(handles: bool) -> None:
 
 
 def _allow_tracing() -> None:
+    """Lets a cancel in another thread set a trace function for the calling one, to stop it at a safe point."""
     with contextlib.suppress(ImportError, AttributeError):  # Not every Python has ctypes.pythonapi.
         _worker.tracers[threading.get_ident()] = _thread_tracer()
 
@@ -1896,6 +1918,7 @@ def _allow_tracing() -> None:
 # ---- running.py: Runs a job's handler, and sends the job's last frame.
 
 def _begin_job(job: Job, call: dict[str, Any]) -> None:
+    """Hands a new job to the event loop, the main thread, or a thread for jobs, which it starts if none is free."""
     _jobs[job.id] = job
     if (pools := sys.modules.get("multiprocessing.pool")) and hasattr(pools, "ThreadPool"):  # It is fully imported.
         _track_pools(pools)
@@ -1911,7 +1934,7 @@ def _begin_job(job: Job, call: dict[str, Any]) -> None:
 
 
 def _call_handler(job: Job, call: dict[str, Any]) -> Any:
-    """Calls the handler of a job."""
+    """Marks the start of a job's output, and calls its handler. It decodes base64 for a handler that takes bytes."""
     _write_mark(job)  # If the worker dies, the caller reads only what standard error gets from here on.
     name, arg = call.get("endpoint"), call.pop("arg", None)
     if isinstance(arg, BadRequest):
@@ -1932,7 +1955,7 @@ def _run_plain(job: Job, call: dict[str, Any]) -> None:
     if "opentelemetry.context" in sys.modules:
         _join_trace(job)
     job._tracer = sys.gettrace()
-    _handle_signal(True)
+    _enable_signal(True)
     try:
         try:
             job._resume(True)
@@ -1967,12 +1990,14 @@ _worker.job_root = _run_plain.__code__
 
 
 def _run_thread() -> None:
+    """Runs plain handlers one after the other, if concurrency is above 1."""
     _allow_tracing()
     while True:
         _worker.for_threads.get()()
 
 
 def _start_task(job: Job, call: dict[str, Any], value: Any) -> None:
+    """Starts _run_async as a task. Before Python 3.12, it also has the loop record which job starts each task."""
     loop = _worker.get_loop()
     if sys.version_info < (3, 12) and not hasattr(factory := loop.get_task_factory(), "tracks_jobs"):
         import asyncio
@@ -2045,7 +2070,10 @@ async def _relay_async(job: Job, items: AsyncGenerator[Any, None]) -> None:
 
 
 def _outcome(job: Job, error: BaseException) -> tuple[str, str, _Raw]:
-    """Returns the kind, members and raw bytes of the last frame of a job whose handler has raised error."""
+    """Returns the kind, members and raw bytes of the last frame of a job whose handler has raised error.
+
+    It raises error again if that must end the worker, as Ctrl-C does. In a child of os.fork, it exits.
+    """
     if _worker.forked:
         _exit_forked(error)
     ends_worker = isinstance(error, (KeyboardInterrupt, GeneratorExit)) and not isinstance(error, Canceled)
@@ -2078,6 +2106,11 @@ def _failure(job: Job, error: BaseException) -> str:
 
 
 def _end_job(job: Job, left: str | None, kind: str, members: str, raw: _Raw) -> None:
+    """Sends the rest of a job's output and progress, and then its last frame, of that kind, members and raw bytes.
+
+    left names a thread or task of the job that still runs. If it is None, the job is clean. After a cancel, the kind is
+    "canceled", and the worker retires if the cancel may have broken something.
+    """
     if _worker.forked:
         _exit_forked(None)
     if job._has_traced_threads:
@@ -2126,7 +2159,7 @@ def _exit_forked(error: BaseException | None) -> NoReturn:
 # ---- receiving.py: Reads the node's frames, and hands each to its job.
 
 def _read_frames() -> None:
-    """Runs the thread for frames."""
+    """Runs the thread for frames. When the input ends, it cancels all jobs and ends the main thread's loop."""
     try:
         while True:
             if _worker.epoll:
@@ -2149,6 +2182,7 @@ def _receive_next() -> None:
 
 
 def _receive_frame(body: bytes, pipe: _Input) -> None:
+    """Reads a frame's raw bytes from pipe. Then it answers a ping, begins a job, or hands the frame to its job."""
     try:
         frame, _ = _from_json(body.decode())
     except (ValueError, RecursionError) as error:  # The value has too many digits or levels, for example.
@@ -2187,6 +2221,7 @@ def _receive_frame(body: bytes, pipe: _Input) -> None:
 
 
 def _receive_part(part: dict[str, Any], pipe: _Input) -> None:
+    """Reads a part of a large argument. The call that takes the argument follows the last part."""
     if "end" in part:  # The argument has broken off.
         _worker.arrivals.pop(part["id"], None)
         return
@@ -2230,7 +2265,7 @@ def _check_parent(fork: Callable[[], int]) -> None:
                 except OSError as error:
                     refuse(f"opened {path}, which a worker cannot open again ({error.strerror})")
             for _, mode, *_, path in mappings & _mappings():
-                if mode[1] + mode[3] == "ws":
+                if mode[1] + mode[3] == "ws":  # Writable and shared.
                     what = "a lock or queue of multiprocessing" if "/sem." in path else f"shared memory ({path})"
                     refuse(f"made {what}, which all workers would share")
         finally:
@@ -2255,7 +2290,7 @@ def _open_files() -> dict[int, str]:
     for fd in map(int, os.listdir("/proc/self/fd")):
         with contextlib.suppress(OSError):  # The descriptor of the listing is closed by now.
             files[fd] = os.readlink(f"/proc/self/fd/{fd}")
-    return {fd: path for fd, path in files.items() if fd > 4}
+    return {fd: path for fd, path in files.items() if fd > 4}  # 3 and 4 are for frames.
 
 
 def _outputs() -> dict[str, int]:
@@ -2344,7 +2379,7 @@ def _fork_workers() -> None:
 
     _prepare_files()
     _check_parent(fork)
-    outputs, space = _outputs(), socket.CMSG_SPACE(7 * 4)
+    outputs, space = _outputs(), socket.CMSG_SPACE(7 * 4)  # A request has 7 descriptors; see _split_off_shim.
     on_child = signal.signal(signal.SIGCHLD, signal.SIG_IGN)  # The kernel then reaps the shims.
     gc.freeze()  # A collection would copy the pages that the workers share.
     _worker.write(_frame('"hello"' + _members(version=1, features=["fork"])))
@@ -2422,7 +2457,10 @@ def _prepare_files() -> None:
 
 
 def _split_off_shim(fork: Callable[[], int], command: list[str], files: list[int]) -> None:
-    """Forks, and turns this process into the shim of its child. It returns in the child, when that may begin."""
+    """Forks, and turns this process into the shim of its child. It returns in the child, when that may begin.
+
+    The shim is the node's program that supervises a worker. files are the descriptors that the node has sent.
+    """
     import resource
 
     stdout, stderr, calls, answers, host, shim, gate = files
@@ -2521,6 +2559,7 @@ def schedule(cron: str, timezone: str | None = None, overlap: str | None = None)
 
 
 def _given_texts(**options: object) -> dict[str, object]:
+    """Returns the options that are not None. It raises TypeError if one is no text."""
     for name, value in options.items():
         if value is not None and not isinstance(value, str):
             raise TypeError(f"{name} is a text, unlike {value!r}")
@@ -2560,6 +2599,7 @@ def _is_async(handler: Any) -> bool:
 
 
 def _takes_bytes(handler: Any) -> bool:
+    """Reports whether the parameter after the job is annotated as bytes."""
     try:
         return list(inspect.signature(handler).parameters.values())[1].annotation in (bytes, "bytes")
     except Exception:  # The handler has no signature, or its annotations cannot be evaluated.
@@ -2611,7 +2651,7 @@ def serve(
         _worker.get_loop()
     _worker.context = _call_hook(setup) if setup else contextvars.copy_context()
     _unbuffer_new_streams()
-    _handle_signal(True)
+    _enable_signal(True)
     endpoints = [{"name": h.__name__, "streams": _streams(h)} for h in handlers]
     features = ["clean", "concurrent", "flow", "binary", "parts", "ping", "tags"]
     if _worker.concurrency > 1:
@@ -2632,7 +2672,7 @@ def serve(
 
 
 def _take_descriptors() -> None:
-    """Checks that the descriptors for frames are open, or exits."""
+    """Keeps the descriptors for frames from child processes. It exits if they are not open."""
     for fd in 3, 4:
         with contextlib.suppress(OSError):  # If the descriptor was closed, a file of the program may have its number.
             if stat.S_IFMT(os.fstat(fd).st_mode) in (stat.S_IFIFO, stat.S_IFSOCK):
@@ -2658,6 +2698,7 @@ def _is_importing() -> bool:
 
 
 def _run_main() -> None:
+    """Calls what is posted to the main thread, until the node is gone. In between, it runs the loop or reads frames."""
     while True:
         if _worker.epoll and not _worker.loop and _worker.for_main.empty():
             _worker.let_main_read(True)
@@ -2671,7 +2712,7 @@ def _run_main() -> None:
         _worker.let_main_read(False)
         if _worker.loop and _worker.for_main.empty():
             if _worker.concurrency == 1:  # Otherwise the node sends no signal, and plain handlers run in threads.
-                _handle_signal(False)
+                _enable_signal(False)
             try:
                 _worker.looping = True
                 _worker.loop.run_forever()
@@ -2712,7 +2753,7 @@ def _after_fork() -> None:
 
 
 def _shut_down(teardown: Callable[[], Any] | None) -> None:
-    """Ends the jobs, calls teardown, and then ends the other tasks, which teardown may still need."""
+    """Ends the jobs and calls teardown. Then it ends the other tasks, and the children that a canceled job has left."""
     _cancel_all("the worker is ending")
     _linger(lambda: _worker.tasks or (_worker.threads and _jobs))
     try:

@@ -27,6 +27,7 @@ func init() { tracing.Join = join }
 // watched has a [*sync.Once] for each provider, which registers a watcher with it.
 var watched sync.Map
 
+// join is [tracing.Join]; members is the baggage. It also has the global provider report the spans that the job starts.
 func join(ctx context.Context, traceparent, members string) (context.Context, func(canceller, reason string)) {
 	if provider, ok := otel.GetTracerProvider().(*sdktrace.TracerProvider); ok {
 		once, _ := watched.LoadOrStore(provider, new(sync.Once))
@@ -51,6 +52,7 @@ type jobSpans struct {
 	all []trace.Span
 }
 
+// add records span. When the slice is full, it first drops the spans that have ended.
 func (j *jobSpans) add(span trace.Span) {
 	j.mu.Lock()
 	defer j.mu.Unlock()

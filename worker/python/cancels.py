@@ -42,6 +42,7 @@ def _follow_cancels() -> None:
 
 
 def _follow_cancel(job: Job) -> None:
+    """Interrupts the handler again. If the job has answered and has become clean since, it tells the node."""
     with job._lock:
         if (thread := job._exposed) == _worker.main:  # A signal is lost if it comes just before a blocking call.
             signal.pthread_kill(_worker.main, signal.SIGURG)
@@ -56,6 +57,7 @@ def _follow_cancel(job: Job) -> None:
 
 
 def _remember_unclean(job: Job) -> None:
+    """Keeps tracking a job that has ended with leftovers. Only the latest `concurrency` of them are kept."""
     _unclean[job.id] = job
     for old in list(_unclean)[: -_worker.concurrency]:
         if forgotten := _unclean.pop(old, None):
@@ -63,7 +65,7 @@ def _remember_unclean(job: Job) -> None:
 
 
 def _other_processes(job: Job) -> str:
-    """Returns the member others, or nothing."""
+    """Returns the member "others" of a frame, with the child processes of other jobs, or "" if they have none."""
     others = [pid for pid, owner in _worker.children.copy().items() if owner != job.id]
     return _members(others=others) if others else ""
 
@@ -85,7 +87,7 @@ def _on_signal(_: int, frame: Any) -> None:
         job._stop.on_signal(frame)
 
 
-def _handle_signal(handles: bool) -> None:
+def _enable_signal(handles: bool) -> None:
     """Decides whether SIGURG interrupts the main thread. It would only disturb the code on the event loop."""
     if _worker.handles_signal != handles:
         _worker.handles_signal = handles
@@ -93,5 +95,6 @@ def _handle_signal(handles: bool) -> None:
 
 
 def _allow_tracing() -> None:
+    """Lets a cancel in another thread set a trace function for the calling one, to stop it at a safe point."""
     with contextlib.suppress(ImportError, AttributeError):  # Not every Python has ctypes.pythonapi.
         _worker.tracers[threading.get_ident()] = _thread_tracer()

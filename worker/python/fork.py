@@ -41,7 +41,7 @@ def _fork_workers() -> None:
 
     _prepare_files()
     _check_parent(fork)
-    outputs, space = _outputs(), socket.CMSG_SPACE(7 * 4)
+    outputs, space = _outputs(), socket.CMSG_SPACE(7 * 4)  # A request has 7 descriptors; see _split_off_shim.
     on_child = signal.signal(signal.SIGCHLD, signal.SIG_IGN)  # The kernel then reaps the shims.
     gc.freeze()  # A collection would copy the pages that the workers share.
     _worker.write(_frame('"hello"' + _members(version=1, features=["fork"])))
@@ -119,7 +119,10 @@ def _prepare_files() -> None:
 
 
 def _split_off_shim(fork: Callable[[], int], command: list[str], files: list[int]) -> None:
-    """Forks, and turns this process into the shim of its child. It returns in the child, when that may begin."""
+    """Forks, and turns this process into the shim of its child. It returns in the child, when that may begin.
+
+    The shim is the node's program that supervises a worker. files are the descriptors that the node has sent.
+    """
     import resource
 
     stdout, stderr, calls, answers, host, shim, gate = files

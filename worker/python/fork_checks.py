@@ -42,7 +42,7 @@ def _check_parent(fork: Callable[[], int]) -> None:
                 except OSError as error:
                     refuse(f"opened {path}, which a worker cannot open again ({error.strerror})")
             for _, mode, *_, path in mappings & _mappings():
-                if mode[1] + mode[3] == "ws":
+                if mode[1] + mode[3] == "ws":  # Writable and shared.
                     what = "a lock or queue of multiprocessing" if "/sem." in path else f"shared memory ({path})"
                     refuse(f"made {what}, which all workers would share")
         finally:
@@ -67,7 +67,7 @@ def _open_files() -> dict[int, str]:
     for fd in map(int, os.listdir("/proc/self/fd")):
         with contextlib.suppress(OSError):  # The descriptor of the listing is closed by now.
             files[fd] = os.readlink(f"/proc/self/fd/{fd}")
-    return {fd: path for fd, path in files.items() if fd > 4}
+    return {fd: path for fd, path in files.items() if fd > 4}  # 3 and 4 are for frames.
 
 
 def _outputs() -> dict[str, int]:

@@ -18,7 +18,7 @@ _SMALL = 16 << 10  # So many bytes are cheap to copy: they are read ahead, or jo
 _PIECE = 192 << 10  # Larger values are converted in pieces, because fresh memory is slow. A multiple of 3, for base64.
 
 
-def _checked(length: int, limit: int) -> int:
+def _at_most(length: int, limit: int) -> int:
     if length > limit:
         raise ValueError(f"the value is {length} bytes long, more than {limit}")
     return length
@@ -121,6 +121,7 @@ _to_json = json.JSONEncoder(allow_nan=False, separators=(",", ":"), default=_as_
 
 
 def _members(**members: Any) -> str:
+    """Returns JSON members with a leading comma, to append to the content of a frame."""
     return "," + _to_json(members)[1:-1]
 
 
@@ -131,6 +132,7 @@ def _frame(content: str, raw: _Raw = b"") -> _Frame:
 
 
 def _size(frame: _Frame) -> int:
+    """Returns how much credit a frame takes: all of its bytes but the four of its length."""
     return len(frame[0]) - 4 + len(frame[1])
 
 

@@ -53,6 +53,7 @@ def schedule(cron: str, timezone: str | None = None, overlap: str | None = None)
 
 
 def _given_texts(**options: object) -> dict[str, object]:
+    """Returns the options that are not None. It raises TypeError if one is no text."""
     for name, value in options.items():
         if value is not None and not isinstance(value, str):
             raise TypeError(f"{name} is a text, unlike {value!r}")
@@ -92,6 +93,7 @@ def _is_async(handler: Any) -> bool:
 
 
 def _takes_bytes(handler: Any) -> bool:
+    """Reports whether the parameter after the job is annotated as bytes."""
     try:
         return list(inspect.signature(handler).parameters.values())[1].annotation in (bytes, "bytes")
     except Exception:  # The handler has no signature, or its annotations cannot be evaluated.

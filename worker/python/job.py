@@ -17,7 +17,7 @@ import time
 from typing import TYPE_CHECKING, Any, Callable, Generator, Iterator, NamedTuple
 
 from .errors import BadRequest, Canceled, _Interrupt
-from .frames import _MAX_FRAME, _PIECE, _checked, _Frame, _frame, _members, _NoValue, _Raw, _size, _to_json
+from .frames import _MAX_FRAME, _PIECE, _at_most, _Frame, _frame, _members, _NoValue, _Raw, _size, _to_json
 from .stacks import _raw_threads
 from .state import _OWN_THREADS, _worker
 from .stop import _Stop
@@ -133,6 +133,7 @@ class Job:
             self._shielded(self._report, (int(done), int(total or 0), str(text or "")[:256]))
 
     def _report(self, progress: tuple[int, int, str]) -> None:
+        """Sends progress. After a burst of reports, it leaves the latest one to the thread that follows cancels."""
         with self._lock:
             if (now := time.monotonic()) > self._burst_end:
                 self._reports, self._burst_end = 0, now + 0.1
@@ -176,6 +177,7 @@ class Job:
         return bool(self._inbox or self._input_ended or self._over or self.canceled)
 
     def _read(self) -> Any:
+        """Waits for the next message, or for _END. After a cancel, it raises Canceled."""
         exposed = self._shield()
         try:
             with self._lock:
@@ -327,30 +329,30 @@ class Job:
             return ',"value":null', b""
         if isinstance(value, (bytes, bytearray, memoryview)) and self._max_bytes:
             raw = bytes(value)
-            return f',"bytes":{_checked(len(raw), self._max_bytes)}', raw
+            return f',"bytes":{_at_most(len(raw), self._max_bytes)}', raw
         if hasattr(value, "_tandem_pieces"):  # The package tandem sends the arrays in a value without a copy.
             return (
                 self._encode(bytes(value))
                 if not self._max_bytes
-                else (f',"bytes":{_checked(len(value), self._max_bytes)}', value)
+                else (f',"bytes":{_at_most(len(value), self._max_bytes)}', value)
             )
         if isinstance(value, str) and len(value) > _PIECE and self._max_bytes and value.isascii():  # Probably base64.
-            return f',"text":{_checked(len(value), self._json_limit())}', value
+            return f',"text":{_at_most(len(value), self._json_limit())}', value
         text = _to_json(value)
         if len(text) > _PIECE:
-            _checked(len(text), self._json_limit())
+            _at_most(len(text), self._json_limit())
         return ',"value":' + text, b""
 
     def _json_limit(self) -> int:
         return max(_MAX_FRAME - 80, self._max_bytes * 4 // 3 + 1024)  # The rest is for the other members.
 
     def _adopt(self, work: Any, runs: Callable[[Any], bool]) -> None:
-        """Records that the job has started work: a task, a future, or the like."""
+        """Records that the job has started a task, a future, or the like. runs(work) tells whether it still runs."""
         if self._is_tracked:
             self._work[work] = runs
             if hasattr(work, "add_done_callback"):
                 work.add_done_callback(lambda done: self._work.pop(done, None))
-            elif len(self._work) % 16 == 0:
+            elif len(self._work) % 16 == 0:  # Only now and then, because it looks at all work.
                 self._forget_finished()
 
     def _forget_finished(self) -> None:

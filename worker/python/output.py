@@ -15,6 +15,7 @@ from .state import _worker
 
 
 def _write_mark(job: Job) -> None:
+    """Writes the line by which the node tells the job's standard error from that before or after it."""
     try:
         sys.stderr.flush()
     except Exception:
@@ -64,6 +65,7 @@ class _Tagger:
                     self.send(owner, self.unsent.pop((owner, thread), b""))
 
     def send(self, job: Job | None, text: bytes) -> None:
+        """Writes text in pieces that each have the job's tag, and are too short to mix with others in the pipe."""
         if text and str(os.fstat(self.fd).st_ino) not in self.pipes:  # The program has redirected the descriptor.
             self.write_plain(text)
             self.flush_plain()

@@ -26,7 +26,7 @@ def _has_started(pid: int, since: float) -> bool:
     """Reports whether a process has started after since, by time.monotonic. Only Linux tells."""
     with contextlib.suppress(OSError, AttributeError), open(f"/proc/{pid}/stat", "rb") as file:
         uptime = time.clock_gettime(time.CLOCK_BOOTTIME) - (time.monotonic() - since)
-        start_tick = int(file.read().rpartition(b")")[2].split()[19])
+        start_tick = int(file.read().rpartition(b")")[2].split()[19])  # The field starttime.
         return start_tick >= int(uptime * os.sysconf("SC_CLK_TCK"))
     return False
 
@@ -50,7 +50,10 @@ def _send_sigint(pid: int) -> None:
 
 
 def _interrupt_children(since: float) -> None:
-    """Gives the children that a canceled job has left a moment to stop their work. The node would only kill them."""
+    """Sends SIGINT to the children that started after since, and waits a moment for their end.
+
+    It runs only when the worker exits after a canceled job. The node would kill them without time to clean up.
+    """
     left = {pid for pid in _children(os.getpid()) if _has_started(pid, since)} - set(_helper_processes())
     for pid in left:
         _send_sigint(pid)

@@ -15,7 +15,7 @@ from .state import _worker
 
 
 def _read_frames() -> None:
-    """Runs the thread for frames."""
+    """Runs the thread for frames. When the input ends, it cancels all jobs and ends the main thread's loop."""
     try:
         while True:
             if _worker.epoll:
@@ -38,6 +38,7 @@ def _receive_next() -> None:
 
 
 def _receive_frame(body: bytes, pipe: _Input) -> None:
+    """Reads a frame's raw bytes from pipe. Then it answers a ping, begins a job, or hands the frame to its job."""
     try:
         frame, _ = _from_json(body.decode())
     except (ValueError, RecursionError) as error:  # The value has too many digits or levels, for example.
@@ -76,6 +77,7 @@ def _receive_frame(body: bytes, pipe: _Input) -> None:
 
 
 def _receive_part(part: dict[str, Any], pipe: _Input) -> None:
+    """Reads a part of a large argument. The call that takes the argument follows the last part."""
     if "end" in part:  # The argument has broken off.
         _worker.arrivals.pop(part["id"], None)
         return

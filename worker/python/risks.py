@@ -84,6 +84,7 @@ def _risky_offsets(code: types.CodeType) -> dict[int, str]:
             before[index[op.argval]].append(i)
 
     def back(found: set[int], passes: Callable[[int], bool]) -> set[int]:
+        """Adds the instructions that lead to those in found. It goes further back only from those that pass."""
         todo = list(found)
         while todo:
             new = set(before[todo.pop()]) - found

@@ -14,7 +14,7 @@ import traceback
 import types
 from typing import Any, AsyncGenerator, Generator, NoReturn
 
-from .cancels import _allow_tracing, _handle_signal, _other_processes, _remember_unclean
+from .cancels import _allow_tracing, _enable_signal, _other_processes, _remember_unclean
 from .errors import BadRequest, Canceled, _retry_members
 from .frames import _PIECE, _frame, _members, _Raw
 from .job import Job, _current, _jobs, current
@@ -26,6 +26,7 @@ from .tracking import _track_pools
 
 
 def _begin_job(job: Job, call: dict[str, Any]) -> None:
+    """Hands a new job to the event loop, the main thread, or a thread for jobs, which it starts if none is free."""
     _jobs[job.id] = job
     if (pools := sys.modules.get("multiprocessing.pool")) and hasattr(pools, "ThreadPool"):  # It is fully imported.
         _track_pools(pools)
@@ -41,7 +42,7 @@ def _begin_job(job: Job, call: dict[str, Any]) -> None:
 
 
 def _call_handler(job: Job, call: dict[str, Any]) -> Any:
-    """Calls the handler of a job."""
+    """Marks the start of a job's output, and calls its handler. It decodes base64 for a handler that takes bytes."""
     _write_mark(job)  # If the worker dies, the caller reads only what standard error gets from here on.
     name, arg = call.get("endpoint"), call.pop("arg", None)
     if isinstance(arg, BadRequest):
@@ -62,7 +63,7 @@ def _run_plain(job: Job, call: dict[str, Any]) -> None:
     if "opentelemetry.context" in sys.modules:
         _join_trace(job)
     job._tracer = sys.gettrace()
-    _handle_signal(True)
+    _enable_signal(True)
     try:
         try:
             job._resume(True)
@@ -97,12 +98,14 @@ _worker.job_root = _run_plain.__code__
 
 
 def _run_thread() -> None:
+    """Runs plain handlers one after the other, if concurrency is above 1."""
     _allow_tracing()
     while True:
         _worker.for_threads.get()()
 
 
 def _start_task(job: Job, call: dict[str, Any], value: Any) -> None:
+    """Starts _run_async as a task. Before Python 3.12, it also has the loop record which job starts each task."""
     loop = _worker.get_loop()
     if sys.version_info < (3, 12) and not hasattr(factory := loop.get_task_factory(), "tracks_jobs"):
         import asyncio
@@ -175,7 +178,10 @@ async def _relay_async(job: Job, items: AsyncGenerator[Any, None]) -> None:
 
 
 def _outcome(job: Job, error: BaseException) -> tuple[str, str, _Raw]:
-    """Returns the kind, members and raw bytes of the last frame of a job whose handler has raised error."""
+    """Returns the kind, members and raw bytes of the last frame of a job whose handler has raised error.
+
+    It raises error again if that must end the worker, as Ctrl-C does. In a child of os.fork, it exits.
+    """
     if _worker.forked:
         _exit_forked(error)
     ends_worker = isinstance(error, (KeyboardInterrupt, GeneratorExit)) and not isinstance(error, Canceled)
@@ -208,6 +214,11 @@ def _failure(job: Job, error: BaseException) -> str:
 
 
 def _end_job(job: Job, left: str | None, kind: str, members: str, raw: _Raw) -> None:
+    """Sends the rest of a job's output and progress, and then its last frame, of that kind, members and raw bytes.
+
+    left names a thread or task of the job that still runs. If it is None, the job is clean. After a cancel, the kind is
+    "canceled", and the worker retires if the cancel may have broken something.
+    """
     if _worker.forked:
         _exit_forked(None)
     if job._has_traced_threads:

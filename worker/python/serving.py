@@ -16,7 +16,7 @@ import time
 import traceback
 from typing import Any, Callable
 
-from .cancels import _allow_tracing, _cancel_all, _follow_cancels, _handle_signal, _on_signal
+from .cancels import _allow_tracing, _cancel_all, _enable_signal, _follow_cancels, _on_signal
 from .errors import Canceled
 from .fork import _fork_workers
 from .frames import _frame, _members
@@ -72,7 +72,7 @@ def serve(
         _worker.get_loop()
     _worker.context = _call_hook(setup) if setup else contextvars.copy_context()
     _unbuffer_new_streams()
-    _handle_signal(True)
+    _enable_signal(True)
     endpoints = [{"name": h.__name__, "streams": _streams(h)} for h in handlers]
     features = ["clean", "concurrent", "flow", "binary", "parts", "ping", "tags"]
     if _worker.concurrency > 1:
@@ -93,7 +93,7 @@ def serve(
 
 
 def _take_descriptors() -> None:
-    """Checks that the descriptors for frames are open, or exits."""
+    """Keeps the descriptors for frames from child processes. It exits if they are not open."""
     for fd in 3, 4:
         with contextlib.suppress(OSError):  # If the descriptor was closed, a file of the program may have its number.
             if stat.S_IFMT(os.fstat(fd).st_mode) in (stat.S_IFIFO, stat.S_IFSOCK):
@@ -119,6 +119,7 @@ def _is_importing() -> bool:
 
 
 def _run_main() -> None:
+    """Calls what is posted to the main thread, until the node is gone. In between, it runs the loop or reads frames."""
     while True:
         if _worker.epoll and not _worker.loop and _worker.for_main.empty():
             _worker.let_main_read(True)
@@ -132,7 +133,7 @@ def _run_main() -> None:
         _worker.let_main_read(False)
         if _worker.loop and _worker.for_main.empty():
             if _worker.concurrency == 1:  # Otherwise the node sends no signal, and plain handlers run in threads.
-                _handle_signal(False)
+                _enable_signal(False)
             try:
                 _worker.looping = True
                 _worker.loop.run_forever()
@@ -173,7 +174,7 @@ def _after_fork() -> None:
 
 
 def _shut_down(teardown: Callable[[], Any] | None) -> None:
-    """Ends the jobs, calls teardown, and then ends the other tasks, which teardown may still need."""
+    """Ends the jobs and calls teardown. Then it ends the other tasks, and the children that a canceled job has left."""
     _cancel_all("the worker is ending")
     _linger(lambda: _worker.tasks or (_worker.threads and _jobs))
     try:

@@ -53,7 +53,7 @@ class _Worker:
         self.reading = threading.Lock()  # Guards the input.
         self.epoll: Any = None  # What the thread for frames waits on, if the main thread may read, too.
         self.main_reads = False  # Whether that epoll ignores the input.
-        self.handles_signal = False  # See _handle_signal.
+        self.handles_signal = False  # See _enable_signal.
         self.monitors_errors = False  # See _monitor_errors.
         self.signal_wait = 0.5  # How many seconds _on_signal waits for the cancel frame.
         self.writing = threading.Lock()

@@ -33,7 +33,7 @@ from .waits import _cancel_query, _connections, _end_wait, _is_duckdb
 if TYPE_CHECKING:
     import asyncio  # Other imports of it are inside functions, because it is slow to load.
 
-_MAX_DELAY = 0.2  # Seconds that a cancel waits at most of the points where it could do harm.
+_MAX_DELAY = 0.2  # The usual limit, in seconds, for the wait of a cancel at a point where it could do harm.
 _BLOCKED = 0.01  # Seconds after which the main thread counts as blocked if it has not moved.
 _monitoring: Any = getattr(sys, "monitoring", None)  # Since Python 3.12.
 
@@ -88,6 +88,7 @@ class _Stop:
         self.signaled: dict[int, float] = {}  # When each child has got SIGINT.
 
     def max_delay(self, risk: str, blocked: bool) -> float:
+        """Returns for how many seconds the cancel waits at a point with that risk. blocked is as for look."""
         if blocked and risk in (_BUSY, _TAKING):
             return 0
         if risk == _IMPORTING:
@@ -95,7 +96,10 @@ class _Stop:
         return self.grace / 2 if risk in (_CLEANING, _STARTING) else min(_MAX_DELAY, self.grace / 4)
 
     def look(self, top: Any, blocked: bool) -> bool:
-        """Reports whether the cancel need not wait at this point."""
+        """Records the risks of the stack that ends in top, and reports whether the cancel need not wait there.
+
+        blocked says that the thread stays in a call that blocks.
+        """
         with self.unblocking:
             now, frames = time.monotonic(), _job_frames(top)
         self.began = self.began or now
@@ -113,7 +117,7 @@ class _Stop:
         return not depths and top.f_globals is not globals()
 
     def fire(self) -> Canceled:
-        """Returns the exception for the point of the latest look."""
+        """Ends the steps, notes any damage at the point of the latest look, and returns the exception to raise."""
         self.job._exposed, self.is_safe = None, False
         for _, _, risk in self.since:
             if risk in (_HOLDING, _CLEANING):
@@ -134,6 +138,7 @@ class _Stop:
             self.job._exposed = self.thread
 
     def on_signal(self, frame: Any) -> None:
+        """Raises Canceled in the main thread if frame is at a safe point. Otherwise it has the thread take steps."""
         if self.looking or self.decodes_error(frame):
             return
         self.looking = True
@@ -152,6 +157,7 @@ class _Stop:
             self.looking = False
 
     def step(self, frame: Any) -> None:
+        """Raises Canceled if the next instruction of frame is a safe point. Otherwise it asks for further steps."""
         if self.looking or self.job._exposed != threading.get_ident() or frame.f_globals is globals():
             return
         if self.decodes_error(frame):
@@ -190,6 +196,7 @@ class _Stop:
             self.looking = False
 
     def trace(self, frame: Any, event: str, _: Any) -> None:
+        """Is the function for sys.settrace, which gives the steps where sys.monitoring cannot."""
         try:
             if event == "line":
                 self.step(frame)
@@ -274,6 +281,7 @@ class _Stop:
                     self.unblock_thread(thread, top, waited)
 
     def unblock_thread(self, thread: int, top: Any, waited: float) -> None:
+        """Ends the query or wait of a thread that stays in the frame top. waited is the seconds since the cancel."""
         frames, is_handler = _job_frames(top), thread == self.job._exposed
         max_delay = max((self.max_delay(risk, True) for _, _, risk in _stack_risks(frames)), default=0)
         if waited < max_delay:
@@ -292,6 +300,7 @@ class _Stop:
             self.is_safe = False
 
     def end_query(self, connection: Any, top: Any, thread: int) -> None:
+        """Cancels a query. If the handler's thread waits for it, on_error then turns its error into Canceled."""
         self.is_safe = False
         if thread == self.job._exposed:
             self.cut = id(top)

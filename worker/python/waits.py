@@ -42,7 +42,7 @@ def _operands(frame: Any, names: frozenset[str]) -> Iterator[Any]:
     """Yields what the names may stand for, as variables of the frame and as their attributes. It runs no properties."""
     variables = frame.f_locals
     values = [variables.get(name, frame.f_globals.get(name)) for name in names]
-    for _ in range(4):
+    for _ in range(4):  # As deep as a.b.c.d. The limit of 64 keeps the search short.
         parents, values = [value for value in values if value is not None][:64], []
         yield from parents
         for parent in parents:
@@ -60,7 +60,7 @@ def _awaited_descriptor(thread: int) -> int | None:
         native_id = {t.ident: t.native_id for t in threading.enumerate()}[thread]
         with open(f"/proc/self/task/{native_id}/syscall") as file:
             call, address, count, timeout = (int(word, 0) for word in file.read().split()[:4])
-        endless_poll = {"x86_64": (7, 0xFFFFFFFF), "aarch64": (73, 0)}[os.uname().machine]
+        endless_poll = {"x86_64": (7, 0xFFFFFFFF), "aarch64": (73, 0)}[os.uname().machine]  # poll, or ppoll.
         if (call, timeout & 0xFFFFFFFF) == endless_poll and count == 1:
             with open("/proc/self/mem", "rb") as memory:
                 return int.from_bytes(os.pread(memory.fileno(), 4, address), sys.byteorder)

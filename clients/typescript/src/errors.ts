@@ -192,7 +192,7 @@ export class OutputLost extends TandemError {
 /** These codes mean that the work has not begun, also from older gateways, which do not say so. */
 const refusals = new Set(["busy", "starting", "draining", "not-ready"]);
 
-const isBackground = ({ location = "" }): boolean => /^query\.(background|call|tree|attempt)$/.test(location);
+const isAboutBackgroundParameter = ({ location = "" }): boolean => /^query\.(background|call|tree|attempt)$/.test(location);
 
 /** Returns the error of the class that fits a problem. */
 export function errorOf(problem: Problem): TandemError {
@@ -204,7 +204,7 @@ export function errorOf(problem: Problem): TandemError {
   if (code === "no-storage" && isRefusal) { // Its hint is about headers.
     return new Unavailable({ ...problem, hint: "send less, or add a node with more room" });
   }
-  if (problem.errors?.some((each) => isBackground(each) && /unknown/.test(each.message ?? "unknown"))) {
+  if (problem.errors?.some((each) => isAboutBackgroundParameter(each) && /unknown/.test(each.message ?? "unknown"))) {
     const detail = "the gateway is of an earlier release, which knows no retries, delays, unique runs, trees and queued calls";
     return new BadRequest({ status, code: "old-gateway", detail, hint: "upgrade the gateway", begun: false });
   }

@@ -73,7 +73,7 @@ export class Gateway {
     return within(limits, expired, (signal) => this.#route.connections.take(count, signal));
   }
 
-  /** Sends a request and returns its answer. It repeats what has not begun, all but a POST, and what is safe. */
+  /** Sends a request and returns its answer. It repeats a POST that may have begun only if isSafe says so. */
   async json<T>(request: Request, isSafe?: (error: unknown, isSilent: boolean) => boolean): Promise<T> {
     const pause = this.retries(request.signal, request.deadline);
     for (;;) {

@@ -42,7 +42,7 @@ export interface JobSpec {
   signal?: AbortSignal;
   /** The signal of the job in which the client runs. */
   parent?: AbortSignal;
-  /** Cancels the work with its reason, which is a text. */
+  /** The signal of the web request; see `middleware`. It cancels the work with its reason, which is a text. */
   visit?: AbortSignal;
   /** When the time is up, by performance.now. Until the work has an id, frames must enforce that. */
   deadline?: number;
@@ -256,6 +256,7 @@ export class Job<Value = unknown, Result = unknown> implements AsyncIterable<Val
     this.#changes.notify();
   }
 
+  /** Passes what the function has printed to onLog, and leaves the job if that throws. */
   #log(frame: Frame): void {
     try {
       this.#spec.onLog?.(valueOf(frame) as Output);

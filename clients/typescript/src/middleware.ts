@@ -60,7 +60,7 @@ export function middleware(request: object, response: object, next: () => void):
 /** The form for Hono. */
 export function middleware(context: object, next: object): Promise<void>; // With a function type, Fastify's types refuse it.
 export function middleware(first: object, second: object, next?: () => void): Promise<void> | void {
-  const storage = (visits ??= setUp());
+  const storage = (visits ??= newStorage());
   const visit = new Visit();
   const inside: Inside = (action) => storage.run(visit, action);
   if (typeof second === "function") return forHono(first as HonoContext, second as () => Promise<void>, visit, inside);
@@ -73,7 +73,7 @@ export function middleware(first: object, second: object, next?: () => void): Pr
 /** Calls action as a part of a request. */
 type Inside = <T>(action: () => T) => T;
 
-function setUp(): AsyncLocalStorage<Visit> {
+function newStorage(): AsyncLocalStorage<Visit> {
   if (!hasBuiltins) throw new TypeError("middleware needs Node.js 20.16 or later");
   return new (builtin("node:async_hooks").AsyncLocalStorage)();
 }
@@ -110,6 +110,7 @@ function watch(response: ServerResponse, visit: Visit, inside: Inside): void {
   response.req.emit = (...args: unknown[]) => (bodyEvents.includes(args[0]) ? inside(() => emit(...args)) : emit(...args));
 }
 
+/** Follows a request of Hono. The handler and the later reads of its answer's body run as parts of the visit. */
 async function forHono(context: HonoContext, next: () => Promise<void>, visit: Visit, inside: Inside): Promise<void> {
   const response = context.env?.outgoing;
   if (response) {

@@ -64,6 +64,7 @@ export class Outage {
     return true;
   }
 
+  /** Reports whether error looks like an outage, which waiting may cure. */
   #isPassing(error: TandemError): boolean {
     if (error instanceof Unavailable || error instanceof ConnectionLost || [429, 504].includes(error.status)) return true;
     // Some proxies answer with 404 while they have no gateway.

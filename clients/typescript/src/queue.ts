@@ -68,12 +68,12 @@ function orderHeaders({ priority = 0, group, replace, atOnce = 0 }: QueuedRunOpt
 function backgroundHeaders(options: QueuedRunOptions): Record<string, string> {
   const { retries, retryOn, retryDelay, delay, at, expires = Infinity, unique, id, after, afterTree, afterAny } = options;
   if (retries !== undefined && !Number.isInteger(retries)) throw new TypeError("retries is a whole number");
-  const expiry = (): string => (typeof expires === "number" ? finite(expires, "expires") : moment(expires, "expires"));
+  const expiry = (): string => (typeof expires === "number" ? finiteDuration(expires, "expires") : moment(expires, "expires"));
   return {
     ...(retries !== undefined && { "X-Tandem-Retries": String(retries) }),
     ...(retryOn !== undefined && { "X-Tandem-Retry-On": retryOnText(retryOn) }),
-    ...(retryDelay !== undefined && { "X-Tandem-Retry-Delay": finite(retryDelay, "retryDelay") }),
-    ...(delay !== undefined && { "X-Tandem-Delay": finite(delay, "delay") }),
+    ...(retryDelay !== undefined && { "X-Tandem-Retry-Delay": finiteDuration(retryDelay, "retryDelay") }),
+    ...(delay !== undefined && { "X-Tandem-Delay": finiteDuration(delay, "delay") }),
     ...(at !== undefined && { "X-Tandem-At": moment(at, "at") }),
     ...(expires !== Infinity && { "X-Tandem-Expires": expiry() }),
     ...(unique !== undefined && { "X-Tandem-Unique": encoded(unique, "unique") }),
@@ -102,7 +102,7 @@ function encoded(text: string, name: string): string {
   return encodeURIComponent(text);
 }
 
-function finite(ms: number, name: string): string {
+function finiteDuration(ms: number, name: string): string {
   const text = duration(ms, name);
   if (!text) throw new RangeError(`${name} is ${ms}, but must be finite`);
   return text;

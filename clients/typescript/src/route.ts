@@ -159,6 +159,7 @@ export class Route implements Server {
     this.#probe(this, signal, authorization);
   }
 
+  /** Asks server for a sign of life in the background, unless a probe is under way, and counts it in `signs`. */
   #probe(server: Server, signal: AbortSignal, authorization: string | null): void {
     if (this.#probed.has(server)) return;
     this.#probed.add(server);

@@ -208,6 +208,7 @@ export async function patiently<T>(gateway: Gateway, request: Request): Promise<
   return gateway.json<T>(request).finally(free);
 }
 
+/** Returns the option lostAfter as the gateway takes it. */
 export function leaseOf({ lostAfter }: StartOptions): string | undefined {
   return lostAfter === "never" || lostAfter === Infinity ? "never" : duration(lostAfter, "lostAfter");
 }

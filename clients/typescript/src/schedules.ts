@@ -56,6 +56,7 @@ function pathOf(name: string): string[] {
   return ["schedules", name];
 }
 
+/** Is like gateway.json, but says so if the gateway is too old for schedules. */
 async function send<T>(gateway: Gateway, request: Request): Promise<T> {
   return gateway.json<T>(request).catch((error: unknown) => {
     if (!(error instanceof NotFound) || error.code !== "no-operation") throw error;

@@ -58,6 +58,7 @@ func (a *assembly) add(module, source string) error {
 	return nil
 }
 
+// addImports collects the imports from the standard library. It only checks those from our own modules.
 func (a *assembly) addImports(text string) error {
 	a.imports = append(a.imports, plainImport.FindAllString(text, -1)...)
 	for _, match := range fromImport.FindAllStringSubmatch(text, -1) {

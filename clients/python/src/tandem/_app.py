@@ -159,6 +159,7 @@ class App(_AppState):
         return add if f is None else add(f)
 
     def _add_function(self, tool: bool | Mapping[str, Any], marks: Iterable[Callable[[Any], object]], f: Any) -> Any:
+        """Checks f, and makes it an endpoint. marks are decorators of tandem.worker, which its handler gets."""
         if inspect.isclass(f) or not inspect.isfunction(inspect.unwrap(f)) or not f.__name__.isidentifier():
             raise TypeError(f"an app takes functions that are defined with def, unlike {f!r}")
         if (other := self._endpoints.get(f.__name__)) and not _is_redefinition(other.function, f):

@@ -104,6 +104,7 @@ class Caller:
         return await client.start(self.endpoint.target, as_argument(message), queue=queue, **arguments)
 
     async def _in_room(self, deadline: float, work: Callable[..., Awaitable[T]], *args: Any) -> T:
+        """Awaits work(*args) when fewer than max_calls calls of this event loop, or of this job, are in the cluster."""
         if not self._loop:  # Threads are few.
             return await work(*args)
         room = self._loop.room
@@ -134,6 +135,7 @@ class Caller:
         raise error
 
     def _deadline(self) -> float:
+        """Returns when a call times out, by time.monotonic. It raises TypeError for an option that only runs take."""
         options = self.options
         if (options.label, options.batch, options.unattended, options.at_once) != (None, None, None, None):
             raise TypeError("label, batch, unattended and at_once are options of runs: use start or queue")

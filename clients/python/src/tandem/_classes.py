@@ -74,6 +74,7 @@ class Classes:
         return min(fitting, key=lambda kind: len(known[kind]), default=None)
 
     def _add_annotation(self, hint: Any, is_member: bool) -> None:
+        """Adds the classes in hint and in their fields. is_member says that hint is within a union of several types."""
         kind, args = typing.get_origin(hint) or hint, typing.get_args(hint)
         if kind is typing.Annotated:
             self._add_annotation(args[0], is_member)
@@ -99,6 +100,7 @@ class Classes:
                 self._add_annotation(inner, is_member=False)
 
     def _add_node(self, node: dict[str, Any]) -> None:
+        """Notes what one of pydantic's schemas says about strictness, and about the keys of a record."""
         form, config = node["type"], node.get("config", {})
         self.is_strict |= bool(config.get("strict") or (node.get("strict") and form != "str"))  # Paths have such text.
         self.has_long_numbers |= form == "decimal"
@@ -138,6 +140,7 @@ def keys_of(node: Any) -> dict[str, str]:
 
 
 def is_users(function: Any) -> bool:
+    """Reports whether a validator or serializer is the user's code, and not that of pydantic."""
     module = str(getattr(getattr(function, "func", function), "__module__", "pydantic"))
     return not module.startswith("pydantic")
 

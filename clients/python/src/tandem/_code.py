@@ -206,7 +206,7 @@ def _stamp(file: str) -> tuple[str, int, int] | None:
 
 
 def _remove_stale_cache(file: str) -> None:
-    """Python checks a .pyc by the size of its source and by whole seconds, so workers could miss a quick edit."""
+    """Removes the .pyc of file unless it is newer. Python compares sizes and whole seconds, and misses quick edits."""
     cache = importlib.util.cache_from_source(file)
     source = os.stat(file)
     if os.stat(cache).st_mtime_ns <= max(source.st_mtime_ns, source.st_ctime_ns):

@@ -43,6 +43,7 @@ def require_type(column: Iterable[Any], kind: type) -> None:
 
 
 def run(steps: Iterable[Any]) -> None:
+    """Exhausts an iterator for its effects, faster than a for loop would."""
     collections.deque(steps, maxlen=0)
 
 
@@ -65,6 +66,7 @@ def _tag(tag: str, contents: Iterable[Any]) -> Column:
 
 
 def _untag(tag: str, column: Column) -> Column:
+    """Returns the contents of values like {tag: content}."""
     require_type(column, dict)
     require(sum(map(len, column)) == len(column))
     return member(column, tag)
@@ -131,6 +133,7 @@ class Float(Node):
         return list(map(float, column)) if self._has_ints(column) else column
 
     def _has_ints(self, column: Column) -> bool:
+        """Reports whether column has ints. It raises Unusual for an item that is no float, or no int that fits one."""
         if self.plain.issuperset(map(type, column)):
             return False
         require(all(type(item) is float or (type(item) is int and abs(item) <= _MAX_WIDENED) for item in column))
@@ -320,6 +323,7 @@ class Positions(Node):
         return list(map(tuple.__new__, repeat(self._kind), zip(*columns)))
 
     def _check(self, rows: Column) -> None:
+        """Requires that each row has all items, and that a named tuple runs no code of the user."""
         if (kind := self._kind) is not tuple:  # The class may have changed since the last time.
             require(str(kind.__new__.__module__).startswith("namedtuple_") and kind.__init__ is tuple.__init__)
             require(kind.__iter__ is tuple.__iter__ and kind.__getitem__ is tuple.__getitem__)

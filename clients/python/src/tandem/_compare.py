@@ -94,6 +94,7 @@ class Comparison:
 
 
 def arrives(sent: Any, arrived: Any) -> bool:
+    """Reports whether arrived may stand for sent, by the rules of Comparison.check."""
     try:
         Comparison({}).check(sent, arrived)
     except Refused:

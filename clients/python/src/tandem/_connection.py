@@ -40,6 +40,7 @@ class Connection:
         return self._given or ({"use": "job"} if self.is_worker else {})
 
     def _adopt(self, client: AsyncClient) -> AsyncClient:
+        """Returns a new client. If it has found `tandem local`, later clients stay with that cluster."""
         if (saved := client._gateway.saved) and saved.is_local:
             self._local = saved
         return client

@@ -53,7 +53,7 @@ def add_to(app: App) -> None:
 
 
 class _Connections:
-    """Async code has its connections in the thread of sync_to_async."""
+    """Closes old database connections around a job. Async code has them in the thread of sync_to_async."""
 
     def __enter__(self) -> None:
         db.reset_queries()

@@ -69,7 +69,7 @@ def _is_pipe(descriptor: int) -> bool:
 
 
 def _may_have_children() -> bool:
-    """They would lack the variables."""
+    """Reports whether the import may have started a process, which would lack the variables of a worker."""
     try:
         os.waitid(os.P_ALL, 0, os.WEXITED | os.WNOHANG | os.WNOWAIT)
     except ChildProcessError:

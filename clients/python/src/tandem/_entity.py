@@ -67,10 +67,12 @@ class ServedEntity:
             endpoint.function = getattr(self._kind.cls, name).__get__(instance)
 
     def end(self) -> Any:
+        """Calls __exit__ or __aexit__ of the instance, if it has started. The worker awaits the result if need be."""
         return self._exit and self._exit(None, None, None)
 
 
 def _fail(error: Exception, /, *args: Any, **kwargs: Any) -> NoReturn:
+    """Replaces each method of an entity that could not start."""
     current_job().retire(f"the entity could not start: {type(error).__name__}")
     raise error
 

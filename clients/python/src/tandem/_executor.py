@@ -90,7 +90,7 @@ class _Future(concurrent.futures.Future[Any]):
 
     def __init__(self) -> None:
         super().__init__()
-        self.add_done_callback(lambda _: self._stop())  # It comes before the callbacks of the user, which may wait.
+        self.add_done_callback(lambda _: self._forward_cancel())  # Before the user's callbacks, which may wait.
 
     def cancel(self, reason: str = "the future was canceled") -> bool:
         self._reason = self._reason or reason
@@ -99,7 +99,7 @@ class _Future(concurrent.futures.Future[Any]):
     def running(self) -> bool:
         return self._task is not None and not self.done()
 
-    def _stop(self) -> None:
+    def _forward_cancel(self) -> None:
         if self._task and self.cancelled():
             self._task.cancel(self._reason)
 
@@ -116,7 +116,7 @@ class _Future(concurrent.futures.Future[Any]):
         try:
             if not self.cancelled():
                 self._task = loop.spawn(work())
-                self._stop()  # A cancel may have come meanwhile.
+                self._forward_cancel()  # A cancel may have come meanwhile.
                 complete(self._task.join())
         except BaseException as error:
             settle.append(functools.partial(self.set_exception, error))

@@ -23,6 +23,7 @@ def name_of(value: Any) -> str | None:
 
 
 def _need(package: str) -> Any:
+    """Imports a package. It raises Refused if that is missing or too old."""
     try:
         module = import_module(package)
     except ImportError:

@@ -47,7 +47,7 @@ class Invocation:
             vars(error)["_tandem_members"] = _raised.describe(error, self._endpoint.app._errors, self._is_exact)
 
     def call(self) -> Any:
-        """Also reads the arguments, because their validators may need what the hooks provide."""
+        """Reads the arguments, and calls the function. It runs inside the hooks, which validators may need."""
         try:
             args, kwargs, self._is_exact = self._signature.read_arguments(self._message, self._is_plain)
         except BadValue as error:
@@ -56,10 +56,12 @@ class Invocation:
         return self._endpoint.function(*args, **kwargs)
 
     def message(self, value: Any) -> Any:
+        """Returns the message for a result, or for one value of a stream."""
         message = self._signature.write_result(value, self._is_exact)
         return frozen(message) if self._endpoint.streams else message
 
     def returned(self, value: Any) -> Any:
+        """Returns the message for what a generator has returned."""
         return frozen(self._signature.write_returned(value, self._is_exact))
 
 
@@ -135,6 +137,7 @@ def _keeping_result(values: Any, returned: list[Any]) -> Iterator[Any]:
 
 
 async def _async_generator(values: Any, returned: list[Any]) -> AsyncGenerator[Any, None]:
+    """Yields the items of any iterable. What a plain generator returns is appended to returned."""
     if isinstance(values, AsyncIterable):
         async for value in values:
             yield value

@@ -166,6 +166,7 @@ class _Stream(asyncio.Protocol):
         return data
 
     async def receive_into(self, room: memoryview, timeout: float, extend: Extend | None = None) -> int:
+        """Is never called, because AsyncIO.reads_directly is false."""
         raise NotImplementedError
 
     def is_quiet(self) -> bool:

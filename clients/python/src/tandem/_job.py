@@ -100,6 +100,7 @@ class AsyncJob(Generic[V]):
         return f"<tandem job {self.id or 'not started'}>"
 
     def _showing(self, logs: Logs) -> AsyncJob[V]:
+        """Sets where the function's prints go, and returns this job."""
         self._logs = logs
         return self
 

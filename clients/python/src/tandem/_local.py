@@ -50,6 +50,7 @@ class Cluster:
         return Client(self.url, self._token(owner or self._owner), **arguments)
 
     def _token(self, owner: str | None) -> str:
+        """Returns the token by which a local cluster knows an owner, or "" if its command knows no owners."""
         if owner and not self._default_owner:
             raise ValueError("owner= needs a cluster that has started, with a command tandem as new as this package")
         return f"{owner or self._default_owner}~local" if self._default_owner else ""

@@ -61,6 +61,7 @@ class OutageRetry(Retry):
         return delay
 
     def _is_passing(self, error: Error) -> bool:
+        """Reports whether error looks like an outage, which waiting may cure."""
         if isinstance(error, NotFound):  # Some proxies answer so while they have no gateway.
             return self._is_found and not error.code
         is_away = isinstance(error, (Unavailable, ConnectionLost)) or error.http_status == 504

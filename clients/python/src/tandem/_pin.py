@@ -41,7 +41,7 @@ def certificates_in(handshake: bytes) -> list[bytes]:
 
 
 def _counted(data: bytes, head: int, digits: int) -> Iterator[tuple[bytes, bytes]]:
-    """Yields the head and the body of each item. Between these stands the size of the body."""
+    """Yields the head and the body of each item: `head` bytes, the body's size in `digits` bytes, and the body."""
     at = 0
     while (start := at + head + digits) <= len(data):
         end = start + int.from_bytes(data[at + head : start], "big")

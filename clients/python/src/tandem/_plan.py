@@ -93,7 +93,7 @@ class Plan:
 
 
 def plan_for(schema: Any, classes: Classes, declared: Mapping[type, Declared]) -> Plan | None:
-    """schema is that of a tuple with one value."""
+    """Returns the plan for an annotation, or None if it has none. schema is that of a tuple with one such value."""
     planner = _Planner(classes)
     try:
         if schema["type"] == "definitions":
@@ -124,6 +124,7 @@ class _Planner:
         self._defined: dict[str, Node] = {}
 
     def node(self, schema: Any) -> Node:
+        """Returns the node for schema. Most types of schema have a method _of_TYPE for that."""
         form = self._inspect(schema)["type"]
         if kind := _KINDS.get(form) or _ITEMS.get(form) or schema.get("cls"):
             self.kinds.add(kind)
@@ -266,6 +267,7 @@ class _Planner:
         return schema
 
     def _notes(self, kind: type) -> tuple[dict[str, str], bool]:
+        """Returns the note that names the class of a record in a union, and whether records may have notes at all."""
         note = {"class": origin(kind).__name__} if origin(kind) in self._classes.in_unions else {}
         return note, not self._classes.sees_all_keys
 

@@ -40,6 +40,7 @@ class QueuedCall(RunReader):
         return request, []
 
     async def _start(self, request: Request) -> None:
+        """Starts a queued call or, if the gateway is too old for that, a queued run."""
         path = request.path
         request.add_query("call=true")
         try:

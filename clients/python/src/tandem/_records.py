@@ -96,7 +96,7 @@ class _Record(Node):
                     require(not is_data if self._has_dict else found is types.MemberDescriptorType)
 
     def _add_notes(self, rows: Column, unset: Iterable[Iterable[str]]) -> None:
-        """unset has keys for each row."""
+        """Adds a note to each row that needs one. unset has, for each row, the keys of its unset fields."""
         for row, keys in zip(rows, map(list, unset)):
             if keys or self._note:
                 require(self._takes_notes)

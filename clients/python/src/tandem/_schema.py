@@ -185,6 +185,7 @@ class Reviver:
         return [at(i, self.revive, item, _item(schema, i), is_open) for i, item in enumerate(data)]
 
     def _object(self, data: dict[str, Any], schema: dict[str, Any], is_open: bool) -> Any:
+        """Revives the members of an object. A key that its record lacks is refused or, in a result, noted."""
         known, others = schema.get("properties", {}), schema.get("additionalProperties")
         is_closed = "x-keys" in schema and others is None and not is_open
         if is_closed and (unknown := data.keys() - schema["x-keys"]):
@@ -194,6 +195,7 @@ class Reviver:
         return {key: at(key, self.revive, item, known.get(key, others), is_open) for key, item in data.items()}
 
     def _own(self, name: str, data: Any) -> Any:
+        """Returns an object of the declared class with that name."""
         own = next(own for own in self._declared.values() if own.name == name)
         self.has_changed = True
         try:
@@ -212,7 +214,7 @@ def has_long_number(data: Any) -> bool:
 
 
 def check_numbers(data: Any, schemas: list[Any], definitions: dict[str, Any]) -> None:
-    """Refuses such text where one of schemas would take it for a decimal or a fraction."""
+    """Refuses text with a very long number where one of schemas would take it for a decimal or a fraction."""
     choices = list({repr(choice): choice for choice in _choices(schemas, definitions)}.values())
     if isinstance(data, str):
         kinds = {choice.get("x-number", choice.get("format", choice.get("type"))) for choice in choices}

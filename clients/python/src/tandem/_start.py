@@ -64,6 +64,10 @@ class StartRetry(Retry):
             self._gateway.shared.has_right_clock = True
 
     def delay(self, error: Error, is_repeatable: bool = False) -> float:
+        """Is like Retry.delay, but tries again without an id of its own that the gateway refuses.
+
+        If it gives up while the run may exist, it raises ConnectionLost with the run's id.
+        """
         if self.id and error.code == "run-id" and not self._is_chosen and not self.is_in_doubt:
             self.id, self._request.path = "", self._path  # An earlier gateway, a wrong clock, or the token of a job.
             return 0

@@ -371,6 +371,7 @@ class Reader:
         return self._dict(content) if tag == "$dict" else READERS[tag](self.read(content))
 
     def _dict(self, pairs: list[Any]) -> dict[Any, Any]:
+        """Reads the pairs of a $dict. If its first key occurs again, the first pair has a note; see Noted."""
         fields: dict[Any, Any] = {}
         if len(pairs) > 1 and type(pairs[0][0]) is str and pairs[0][0] == pairs[1][0] and type(pairs[0][1]) is dict:
             self.notes[id(fields)] = fields, pairs[0][1]

@@ -79,6 +79,7 @@ def _trusting(authority: str | bytes, any_name: bool) -> ssl.SSLContext:
 
 
 def _name_authorities(context: ssl.SSLContext) -> None:
+    """Has context tell servers which authorities it trusts, so that they show the matching certificate."""
     context.set_alpn_protocols(protocols(map(pin_of, context.get_ca_certs(binary_form=True)[:_MAX_NAMED])))
 
 

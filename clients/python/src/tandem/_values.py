@@ -130,6 +130,7 @@ class Codec:
         raise refusals[_EXPLICIT]  # That form takes the most values, so it blames no field that could travel.
 
     def _write_as(self, value: Any, parts: list[Any], form: _Form, for_plain: bool) -> _Written:
+        """Writes value in one form, and raises Refused unless it would arrive equal. It leaves parts as they were."""
         count, plan = len(parts), self._plan if form is _FORMS[0] else None
         try:
             data = plan.write(value, parts) if plan else UNUSUAL
@@ -148,6 +149,7 @@ class Codec:
             del parts[count:]
 
     def _marked(self, value: Any, form: _Form) -> Any:
+        """Returns pydantic's dump of value, with the notes and class names of _marks."""
         mode, is_explicit, only_set = form
         dumped = self._dump_or_keep(value, mode) if is_explicit else self._dump(value, mode, True, only_set)
         if is_explicit or self._classes.fields or self._declared:
@@ -180,6 +182,7 @@ class Codec:
         raise _without_secrets(refused, reader.secrets)
 
     def _settle(self, reader: Reader, data: Any, value: Any, mode: Mode) -> None:
+        """Raises Refused if value has lost or changed a part of data, and tells its models which fields are set."""
         is_enough = not reader.notes and not self._classes.is_strict  # Whether == tells all that matters.
         if data is value or (is_enough and not self._classes.fields and is_same(data, value)):
             return
@@ -240,6 +243,7 @@ class Codec:
         return {key: item if key in names or key.startswith("$") else None for key, item in content.items()}
 
     def _make_dataclass(self, data: dict[str, Any]) -> Any:
+        """Validates data as this dataclass, and then sets the fields that its __init__ does not take."""
         late = [field.name for field in dataclasses.fields(self.annotation) if not field.init and field.name in data]
         value = self._validate({name: item for name, item in data.items() if name not in late})
         for name in late:
@@ -274,6 +278,7 @@ class Codec:
             raise self._bad(refused) from None
 
     def _write_own_json(self, value: Any) -> Any:
+        """Returns what the user's serializer for JSON writes, if that can be read back as value."""
         try:
             data = self._dump(value, "json")
             Comparison(self._declared, for_plain=True).check(value, self.read_plain(data, set()))
@@ -355,6 +360,7 @@ class _Written:
 
 
 def warn_of(dropped: set[str], where: str) -> None:
+    """Warns of each unknown field that was dropped. where is like "the result of f"."""
     for field in dropped:
         advice = 'update the caller, or give the class extra="ignore"'
         warnings.warn(f"{field} in {where} is unknown, and is dropped: {advice}", stacklevel=1)
