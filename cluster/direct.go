@@ -16,7 +16,8 @@ import (
 // DirectOff is the [Config.Direct] of a node that sends everything through NATS.
 const DirectOff = "off"
 
-// openDirect lets the node connect directly to others, as [Config.Direct] says. ring may be nil.
+// openDirect lets the node connect directly to others, as [Config.Direct] says, also through the tunnels that ctx has.
+// With ring and nodeKey, it proves who it is. Both are nil in a cluster without keys.
 func (n *Node) openDirect(ctx context.Context, ring *keys.Keyring, nodeKey *keys.NodeKey) error {
 	if n.cfg.Direct == DirectOff || n.cfg.Direct == "" && n.fabric.Join == "" {
 		return nil

@@ -53,6 +53,8 @@ func (n *Node) waitingWork() (items []work.Item) {
 	return items
 }
 
+// waitingItem describes the job of ctx, which waits for an actor of that name. A job of a request is listed under the
+// id of that request.
 func (n *Node) waitingItem(ctx context.Context, name string, since time.Time) work.Item {
 	opener := *n.engine.Caller(ctx)
 	if r := work.RequestOf(ctx); r != nil {

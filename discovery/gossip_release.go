@@ -73,7 +73,7 @@ func (g *gossipGroup) releaseOf(id string) (version string, isKnown bool) {
 
 func init() { release.OfNode = releaseOfNode }
 
-// releaseOfNode implements [release.OfNode].
+// releaseOfNode implements [release.OfNode]. It probes the node, whose answer has its version.
 func releaseOfNode(ctx context.Context, bus release.Bus, realm string, node identity.UUID) (string, error) {
 	s, err := newSubjects(realm)
 	if err != nil {

@@ -40,8 +40,9 @@ func (c GossipConfig) advertisedIP(resolved, bound net.IP, log *slog.Logger) str
 	return own
 }
 
-// bindsOwnName reports whether c.Bind, which resolves to resolved, has the name of this machine in that way. The process
-// then listens on all interfaces, because others use the name, too. Without keys, that would let strangers in.
+// bindsOwnName reports whether the host of c.Bind is a name that only this machine maps to a loopback address,
+// resolved. The process then listens on all interfaces, because others use the name, too. It reports false without
+// keys, because that would let strangers in.
 func (c GossipConfig) bindsOwnName(resolved net.IP) bool {
 	name, _, _ := net.SplitHostPort(c.Bind) // It is empty for the default.
 	return c.Keys != nil && resolved.IsLoopback() && name != "" && !meansLoopback(name)

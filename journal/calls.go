@@ -47,7 +47,7 @@ func sourceOf(r *Run) string {
 	return spread.OwnerOf(r.By) + "\n" + actorname.WithoutKey(r.Actor.Name) + "\n" + r.Endpoint
 }
 
-// reportCall implements [work.ReportCall].
+// reportCall implements [work.ReportCall]. It shortens the record of a failed call, and queues it for deliverCalls.
 func (n *Node) reportCall(r *RunRecord) {
 	r.trim()
 	r.Fit(n.bus.MaxPayload() / 2)
@@ -81,7 +81,8 @@ func (n *Node) deliverCalls(ctx context.Context) {
 	}
 }
 
-// sendCalls repeats r until a registrar has it. Those of earlier releases never answer.
+// sendCalls repeats r until a registrar has it, but at most callTries times, because those of earlier releases never
+// answer. Once ctx is done, it sends r without waiting.
 func (n *Node) sendCalls(ctx context.Context, r *callReport) (err error) {
 	subject, data := n.subjects.batches(n.id.UUID.String()), n.encode(&batch{Calls: r})
 	for range callTries {
@@ -99,7 +100,7 @@ func (n *Node) sendCalls(ctx context.Context, r *callReport) (err error) {
 	return err
 }
 
-// check validates r, which may be nil, and applies the limits to it.
+// check validates r, which may be nil, marks its records as calls, and applies the limits to them.
 func (r *callReport) check() error {
 	if r == nil {
 		return nil
@@ -118,7 +119,8 @@ func (r *callReport) check() error {
 	return nil
 }
 
-// receiveCalls passes failed calls to the history.
+// receiveCalls passes failed calls to the history, and confirms them at the subject reply. It stays silent if the
+// history keeps no calls.
 func (c *Collector) receiveCalls(r *callReport, reply string) {
 	keeper, ok := c.cfg.History.(CallKeeper)
 	if !ok {

@@ -48,7 +48,8 @@ func (n *Node) PassEnds(ctx context.Context, ends ...Run) {
 	}
 }
 
-// addEnds makes the node repeat ends until they are stored, and returns the letters that tell of them.
+// addEnds puts ends into the outbox, so that the node repeats them until they are stored. It returns their letters,
+// each after the waiting record of its run, if that is at most maxEndRecord.
 func (n *Node) addEnds(ends []Run) (letters []*letter) {
 	for _, end := range ends {
 		if l := n.outbox.Get(end.ID); l != nil && l.Size <= maxEndRecord {

@@ -177,8 +177,8 @@ func (d *direct) accept(l *net.TCPListener, encrypted bool) {
 	}
 }
 
-// admit runs the handshake of a connection that the peer has dialed on a new goroutine, with TLS if encrypted is set. That
-// acquires the semaphore slots.
+// admit runs the handshake of a connection that the peer has dialed on a new goroutine, and then starts to use it. It
+// uses TLS if encrypted is set. If the semaphore slots has no room, it closes the connection.
 func (d *direct) admit(conn net.Conn, slots chan struct{}, encrypted bool) {
 	accepted := d.tryGo(slots, func() {
 		c := newDirectConn(conn)
@@ -243,8 +243,8 @@ func (d *direct) handleSignal(from *peer, n signalMsg) {
 	}
 }
 
-// acceptProposal connects to a peer that has made a proposal. If that fails and it was the first proposal, this node
-// makes one in return, because a firewall may allow connections in only one direction.
+// acceptProposal connects to a peer that has made a proposal, by TCP or else through a tunnel. If that fails and it was
+// the first proposal, this node makes one in return, because a firewall may allow connections in only one direction.
 func (d *direct) acceptProposal(to *peer, proposed *proposal) {
 	err := d.connectByTCP(to, proposed)
 	if err != nil && proposed.HasTunnel {

@@ -15,7 +15,8 @@ func ResetDirect(bus Bus, realm string, node identity.UUID) error {
 	return bus.Publish(classSubject(realm, node, Control, nobody.String()), "", slices.Concat([]byte{refusal}, nobody[:], []byte(`{"reset":true}`)))
 }
 
-// reset closes all connections, and takes back all proposals. The port's mu must be held.
+// reset closes all connections, takes back all proposals, and accepts no new connection for some seconds. The port's mu
+// must be held.
 func (d *direct) reset() {
 	t := d.port.table
 	t.directFrom = time.Now().Add(directDialTimeout + handshakeTimeout + time.Second) // That ends the handshakes under way.

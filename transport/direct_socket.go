@@ -37,7 +37,7 @@ const fullPacket = 1000
 // startTime lets an atomic hold a reading of the monotonic clock.
 var startTime = time.Now()
 
-// Read implements [io.Reader].
+// Read implements [io.Reader]. It notes the time for lastFullRead.
 func (s *socket) Read(p []byte) (int, error) {
 	n, err := s.Conn.Read(p)
 	if n >= fullPacket {

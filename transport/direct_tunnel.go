@@ -19,7 +19,8 @@ func init() {
 	tunneling.Attach = func(port any, ends tunneling.Ends) { port.(*Port).attachTunnels(ends) }
 }
 
-// attachTunnels implements [tunneling.Attach].
+// attachTunnels implements [tunneling.Attach]. It keeps ends for later dials and, if they listen, admits each tunnel as
+// a direct connection.
 func (p *Port) attachTunnels(ends tunneling.Ends) {
 	p.mu.Lock()
 	d := p.direct
@@ -42,7 +43,7 @@ func (p *Port) attachTunnels(ends tunneling.Ends) {
 	})
 }
 
-// connectByTunnel is connectByTCP through a tunnel.
+// connectByTunnel opens a tunnel to a peer that has made a proposal, and starts to use it as their direct connection.
 func (d *direct) connectByTunnel(to *peer, proposed *proposal) error {
 	d.port.mu.Lock()
 	dial := d.tunnels.Dial

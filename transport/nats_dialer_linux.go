@@ -17,6 +17,7 @@ func dialer() *net.Dialer {
 	}}
 }
 
+// setSendTimeout has the kernel end the connection if sent data stays unacknowledged for d.
 func setSendTimeout(c syscall.RawConn, d time.Duration) error {
 	// If the option cannot be set, the pings still notice a dead connection.
 	return c.Control(func(fd uintptr) {

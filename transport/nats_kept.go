@@ -44,7 +44,7 @@ func (n *NATS) serveKept(m *nats.Msg) {
 	}
 }
 
-// add reports false if there is no room for data.
+// add keeps data under inbox, until nobody has asked for it for keepPieces. It reports false if there is no room.
 func (k *keptAnswers) add(inbox string, data []byte) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -63,7 +63,7 @@ func (k *keptAnswers) add(inbox string, data []byte) bool {
 	return true
 }
 
-// piece returns the bytes that request names, or nil.
+// piece returns the bytes that request names, or nil. The last piece removes the answer, and any other keeps it longer.
 func (k *keptAnswers) piece(inbox string, request []byte) []byte {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -81,7 +81,7 @@ func (k *keptAnswers) piece(inbox string, request []byte) []byte {
 	return a.data[s.from:s.to]
 }
 
-// remove may be called twice. k.mu is held.
+// remove forgets the answer under inbox, if there is one. k.mu is held.
 func (k *keptAnswers) remove(inbox string) {
 	k.bytes -= len(k.all[inbox].data)
 	delete(k.all, inbox)

@@ -101,7 +101,7 @@ func (n *NATS) maySplit(p *requestPath) bool {
 	return p.markedAt.Sub(n.oldAt) > oldLasts
 }
 
-// noteOld records if m is an answer of release 0.4.
+// noteOld records the time if m is an answer of release 0.4, which takes no pieces; see maySplit.
 func (n *NATS) noteOld(m *nats.Msg) {
 	if m.Reply != "" || !strings.Contains(m.Subject, wholeMark) || isNoResponders(m) {
 		return
@@ -111,7 +111,8 @@ func (n *NATS) noteOld(m *nats.Msg) {
 	n.oldAt = time.Now()
 }
 
-// requestInPieces is Request for a ctx that package lag watches.
+// requestInPieces is Request for a ctx that package lag watches. It follows the rules above, and prolongs the timeouts
+// of ctx while the link is slow.
 func (n *NATS) requestInPieces(ctx context.Context, subject string, data []byte) ([]byte, error) {
 	p := n.pathTo(subject)
 	lag.Allow(ctx, func() time.Duration { return max(n.socket.Load().slack(), p.out.Slack(), p.in.Slack()) })
@@ -140,8 +141,8 @@ func (n *NATS) requestInPieces(ctx context.Context, subject string, data []byte)
 	return n.fetchPieces(ctx, p, a)
 }
 
-// sendPieces sends data, and returns the last piece. That has only one byte, so that the time of the handler does not
-// count as that of the link.
+// sendPieces sends all of data but the last piece, which it returns for the caller to send. That has only one byte, so
+// that the time of the handler does not count as that of the link.
 func (n *NATS) sendPieces(ctx context.Context, p *requestPath, subject, mark string, data []byte) (last []byte, err error) {
 	id, size := rand.Uint64(), len(data)
 	err = p.out.Carry(ctx, size-1, n.MaxPayload()-spanSize, func(from, to int) error {

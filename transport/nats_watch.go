@@ -64,7 +64,8 @@ type watchedConn struct {
 	isStale  bool
 }
 
-// ping calls roundTrip, and closes c if that takes too long.
+// ping calls roundTrip, and records its time as a measure of the lag. If it takes longer than pongTimeout and the
+// slack, reads of c fail, which closes it.
 func (c *watchedConn) ping(roundTrip func() error) {
 	began := time.Now()
 	var timer *time.Timer
@@ -101,7 +102,8 @@ func (c *watchedConn) slack() time.Duration {
 	return c.slackLocked()
 }
 
-// slackLocked counts an open ping only up to the last byte that has arrived, so a silent broker gains nothing.
+// slackLocked is slack while c.mu is held. It counts an open ping only up to the last byte that has arrived, so a
+// silent broker gains nothing.
 func (c *watchedConn) slackLocked() time.Duration {
 	now, open := time.Now(), c.gauge
 	if !c.pingedAt.IsZero() && c.bytes >= lag.Small {
@@ -110,7 +112,8 @@ func (c *watchedConn) slackLocked() time.Duration {
 	return max(c.gauge.Slack(now), open.Slack(now))
 }
 
-// tellKernel adds the slack to sendTimeout. c.mu is held.
+// tellKernel sets the kernel's timeout for unacknowledged data to sendTimeout and the slack, if that has changed. c.mu
+// is held.
 func (c *watchedConn) tellKernel() {
 	slack := c.slackLocked().Round(time.Second)
 	if slack == c.applied {
@@ -128,7 +131,8 @@ func (c *watchedConn) tellKernel() {
 	}
 }
 
-// Read implements [io.Reader].
+// Read implements [io.Reader]. Bytes that arrive during a ping may add to the slack. Read fails once a ping has timed
+// out.
 func (c *watchedConn) Read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
 	c.mu.Lock()

@@ -228,7 +228,7 @@ func (l *lane) advance(now time.Time, number uint64, done func(*batch)) {
 		}
 		done(b)
 	}
-	l.pace.correct(l.peer.lanes[Control].pace.minRTT)
+	l.pace.correctMinRTT(l.peer.lanes[Control].pace.minRTT)
 	if skipTo { // The batch that was to be resent next has arrived, so go on with the oldest that has not.
 		l.resendNext = l.window.first
 	}

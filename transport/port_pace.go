@@ -46,7 +46,8 @@ type pace struct {
 // size.
 func (p *pace) window() int { return cmp.Or(p.limit, initialWindow) }
 
-// sent records that inFlight bytes are unacknowledged now.
+// sent records that inFlight bytes are unacknowledged now. If that is much data after a pause of paceLasts, the window
+// starts anew.
 func (p *pace) sent(now time.Time, inFlight int) {
 	if inFlight <= bulk {
 		return
@@ -83,9 +84,9 @@ func (p *pace) acknowledged(rtt time.Duration, isRepeated bool, arrived, inFligh
 	}
 }
 
-// correct takes the round trip of small messages for the shortest one, if the batches need far longer because of their
-// size. small is zero if it is unknown.
-func (p *pace) correct(small time.Duration) {
+// correctMinRTT lowers minRTT to small, the round trip of small messages, if batches need far longer because of their
+// size. The window then starts anew. small is zero if it is unknown.
+func (p *pace) correctMinRTT(small time.Duration) {
 	if small > 0 && p.minRTT > small+slowTrip {
 		p.minRTT, p.limit = small, initialWindow
 	}

@@ -48,7 +48,7 @@ func (p *peer) recordMove(now time.Time, size int) {
 	}
 }
 
-// lastBulk is bulkAt, but also counts a batch of which a direct connection has read only a part.
+// lastBulk returns when much data has last arrived from p: a large batch, or a part of one on a direct connection.
 func (p *peer) lastBulk() time.Time {
 	if c := p.direct.conn; c != nil && c.tcp != nil {
 		return later(p.bulkAt, c.tcp.lastFullRead())
@@ -68,8 +68,9 @@ func (l *lane) slack(now time.Time) time.Duration {
 	return min(slack, lag.MaxSlack)
 }
 
-// routeSlack is slack before l takes another connection, on which it sends everything again. A peer that is heard gets a
-// little more for the first large batch. It gets no more than that, because it may be deaf.
+// routeSlack returns how much longer than usual l waits before it takes another connection, on which it sends
+// everything again. That is its slack, but a peer that is heard gets up to stallAfter for the first large batch. It
+// gets no more, because it may receive nothing.
 func (l *lane) routeSlack(now time.Time) time.Duration {
 	return max(l.slack(now), min(l.peer.movedAt.Sub(l.waitingSince), stallAfter))
 }

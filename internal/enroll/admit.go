@@ -34,6 +34,8 @@ type Standing struct {
 	Removal   Removal `json:"removal,omitzero"`
 }
 
+// standingOf returns the standing of the key that password is derived from. A request without one gets the zero
+// Standing.
 func (s *Service) standingOf(password string) Standing {
 	if password == "" {
 		return Standing{}
@@ -45,7 +47,8 @@ func (s *Service) standingOf(password string) Standing {
 	return Standing{IsShared: isShared && s.Recent().Outdated() == nil, IsUnknown: !isShared}
 }
 
-// enrollMember answers a machine that has joined before.
+// enrollMember answers a machine that has joined before, and shows the password of its key instead of a token. The
+// server certifies the host that the machine has dialed. A machine with the shared key can also get one of its own.
 func (s *Service) enrollMember(r *http.Request, port Port, asked *request) (g *Grant, err error) {
 	password := bearer(r)
 	m, isShared := s.State.Roster().Find(hashOf(password)), isPassword(password, s.State.nodeKeys)
@@ -64,7 +67,9 @@ func (s *Service) enrollMember(r *http.Request, port Port, asked *request) (g *G
 	return g, s.certify(asked.Host)
 }
 
-// keyFor returns the content of the file node for a machine (E10, E12). token is nil if it has the shared key.
+// keyFor admits a machine, tells the other servers, and returns the machine's key as the content of its file node
+// (E10). While a server of release 0.4 remains, it only returns the shared key (E12). token is nil if the machine has
+// shown that key instead.
 func (s *Service) keyFor(r *http.Request, a Applicant, token *Token) (string, error) {
 	if s.Recent().Outdated() != nil {
 		return readFile(s.State.dir, keys.Node, asText)
@@ -85,7 +90,9 @@ func (s *Service) keyFor(r *http.Request, a Applicant, token *Token) (string, er
 	return m.Key, nil
 }
 
-// Admit adds a machine at the address from to the ledger, unless it is there. A refusal is a [*web.Problem].
+// Admit adds a machine at the address from to the ledger, unless it is there. A refusal is a [*web.Problem]. The
+// machine gets the key that it proposes, or a new one if that cannot be used. token is nil if it has shown the shared
+// key instead.
 func (s *State) Admit(a Applicant, from string, token *Token) (m Machine, err error) {
 	if err := identity.CheckName(a.Name); err != nil && a.Name != "" {
 		return m, web.Problemf(http.StatusBadRequest, "name", "the name of the machine: %v", err)

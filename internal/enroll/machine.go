@@ -66,7 +66,7 @@ func (m *Machine) IsRemoved() bool { return !m.Removal.At.IsZero() }
 // hashOfKey returns the value of [Machine.Hash] for a key.
 func hashOfKey(key keys.MachineKey) string { return hashOf(passwordOf(key)) }
 
-// passwordOf is [passwordsOf] for one key.
+// passwordOf returns what proves to a server that a request comes from the holder of key.
 func passwordOf(key keys.MachineKey) string {
 	return base64.RawURLEncoding.EncodeToString(key.Derive(keys.Enroll))
 }
@@ -125,8 +125,9 @@ func (l *Ledger) Outdated() (names []string) {
 	return names
 }
 
-// admit adds m with that key, unless it is there already (E10). If the key cannot be used, spare takes its place. token is
-// nil for a machine that has the shared key.
+// admit adds m with that key, unless it is there already (E10). If the id of the key is taken, m gets spare. token is
+// nil for a machine that has the shared key. code and why are set for a refusal: the cluster is full, or a removed
+// machine tries its token again (E13).
 func (l *Ledger) admit(m Machine, key, spare keys.MachineKey, token *Token) (_ Machine, code, why string) {
 	hash := hashOfKey(key)
 	switch known := findMachine(l.Machines, hash); {
@@ -155,7 +156,8 @@ func (l *Ledger) admit(m Machine, key, spare keys.MachineKey, token *Token) (_ M
 	return m, "", ""
 }
 
-// remove removes the machine with that hash, and returns it, or nil. An earlier removal stays as it is.
+// remove marks the machine with that hash as removed, and drops its key. It returns the machine, or nil. An earlier
+// removal stays as it is.
 func (l *Ledger) remove(hash string, r Removal) *Machine {
 	m := findMachine(l.Machines, hash)
 	if m != nil {

@@ -123,7 +123,8 @@ func (m *Member) Resume(ctx context.Context) error {
 	return m.Refresh(ctx)
 }
 
-// moveTo is Move for the server of c. For a new name, that server needs a certificate.
+// moveTo saves the server of c as the one that the user has named, with the route to its NATS. If its host is new, it
+// first asks that server to add the host to its certificate.
 func (m *Member) moveTo(ctx context.Context, c Client) error {
 	info, err := c.AwaitInfo(ctx)
 	if err != nil {

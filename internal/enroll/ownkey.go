@@ -14,7 +14,7 @@ import (
 
 // This file is the machine's side of its key.
 
-// standing is [Client.Info] for a machine with that password.
+// standing is [Client.Info] for a machine with that password, so that the answer has the [Standing] of its key.
 func (c Client) standing(ctx context.Context, password string) (info Info, err error) {
 	chain, err := c.do(ctx, http.MethodGet, Path, password, nil, &info)
 	if err != nil {
@@ -81,7 +81,8 @@ func (m *Member) GetOwnKey(ctx context.Context, name string) (first error) {
 	return first
 }
 
-// useKey ends GetOwnKey. key is empty if another process of this machine has been faster.
+// useKey ends GetOwnKey: it stores the key that a server has granted, and removes the proposed one. key is empty if
+// another process of this machine has been faster.
 func (m *Member) useKey(key string) error {
 	if key != "" {
 		if err := writeFile(m.dir, keys.Node, []byte(key)); err != nil {

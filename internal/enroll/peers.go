@@ -28,7 +28,8 @@ func (s *Service) KeepPeers(ctx context.Context, p Peers) {
 	s.repeat(ctx, peersInterval, "meet the servers at "+p.Name, func() error { return s.meet(ctx, &p) })
 }
 
-// meet is one round of KeepPeers.
+// meet is one round of KeepPeers. It exchanges the ledger with the addresses that have not answered yet. If there are
+// none, it forgets surplus servers.
 func (s *Service) meet(ctx context.Context, p *Peers) error {
 	limited, stop := context.WithTimeout(ctx, connectTimeout)
 	defer stop()

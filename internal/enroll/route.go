@@ -96,6 +96,7 @@ func (r Route) client(pin Pin) Client {
 	return c
 }
 
+// tunnel returns the route of a tunnel to the NATS of the server of c.
 func (c Client) tunnel() tunnel.Route {
 	return tunnel.Route{URL: "wss://" + c.Addr + PathNATS, Transport: c.transport()}
 }
@@ -109,8 +110,8 @@ func ToNodes(toNATS []tunnel.Route) (all []tunnel.Route) {
 	return all
 }
 
-// FindNATS returns the route of c to the server that has sent info. If neither the port of its NATS nor a tunnel works,
-// that comes with an error which matches [ErrUnreachable].
+// FindNATS returns the route to the NATS of the server that has sent info: its own port, or else a tunnel. If neither
+// works, the route comes with an error that matches [ErrUnreachable].
 func (c Client) FindNATS(ctx context.Context, info *Info) (Route, error) {
 	r, addr := Route{Addr: c.Addr, IsProxied: c.Proxy != nil}, info.Servers[0].At(info.Servers[0].NATS)
 	if info.Port != PortAll {

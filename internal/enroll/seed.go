@@ -94,7 +94,8 @@ func readSeedKeys(seed string) (map[string]string, error) {
 	return files, nil
 }
 
-// follow gives the server the present keys and tokens of seed. The tokens of the ledger stay.
+// follow gives the server the present keys and tokens of seed. The tokens of the ledger stay. It changes nothing if
+// seed has another authority.
 func (s *State) follow(seed string) error {
 	files, err := readSeedKeys(seed)
 	if err != nil {

@@ -71,7 +71,8 @@ func (s *Service) KeepCertificate(ctx context.Context, host string) {
 	s.repeat(ctx, shareInterval, "renew the certificate", everyByWallClock(renewInterval, func() error { return s.renew(host) }))
 }
 
-// Watch calls check until ctx is done. It logs when that begins to fail, and when it passes again.
+// Watch calls check every shareInterval, until ctx is done. It logs when that begins to fail, and when it passes again.
+// what names the check in the log.
 func (s *Service) Watch(ctx context.Context, what string, check func() error) {
 	s.repeat(ctx, shareInterval, what, check)
 }

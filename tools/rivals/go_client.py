@@ -17,7 +17,7 @@ class System(system.Base):
     has_workers = False  # They cannot be asked for their process ids.
 
     def start_database(self) -> str:
-        """Returns its URL."""
+        """Starts PostgreSQL as one of this system's servers, and returns its URL."""
         owner = on_tandem.System("tandem-postgres", "postgres")
         owner.servers = self.servers
         return owner.start_store()[1]
@@ -26,7 +26,7 @@ class System(system.Base):
         self.threads = threading.local()
 
     def call(self, function: str, arg: Any) -> Any:
-        """Waits until one job has gone all the way."""
+        """Queues the first job and waits for its success. The client knows one job, so the arguments are ignored."""
         self.enqueue()
         system.until(lambda: self.count_all_successes() == 1)
 
@@ -40,5 +40,5 @@ class System(system.Base):
         return self.count_all_successes() - 1
 
     def count_all_successes(self) -> int:
-        """Is count_successes with the job of call."""
+        """Returns how many jobs have succeeded, including the one that call has queued."""
         raise NotImplementedError

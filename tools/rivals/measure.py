@@ -170,7 +170,7 @@ def there_and_back(s: Base, figure: str, value: Any, count: int, is_equal: Calla
 
 
 def row_typed(s: Base) -> None:
-    """The floor's figure for the caller is that of pickle."""
+    """Measures the cpu time of an echo of many dataclasses. The floor's figure for the caller is that of pickle."""
     points = [jobs.Point(i, f"point {i}", i / 3, i / 7) for i in range(100_000)]
     assert s.call("echo", points) == points
     own: list[float] = []

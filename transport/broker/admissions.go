@@ -42,6 +42,7 @@ func (a *admissions) addLink(id uint64) {
 	a.links[id] = true
 }
 
+// addClient records an admitted client of s. Whenever their number has doubled, it forgets those that have left.
 func (a *admissions) addClient(s *server.Server, id uint64, label string) {
 	a.mu.Lock()
 	if a.clients == nil {

@@ -6,6 +6,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/work"
 )
 
+// init sets [work.Divert]. The messages that wait already go to the sink first.
 func init() {
 	work.Divert = func(ctx context.Context, sink func([]byte)) func() {
 		s := ctx.Value(CurrentKey{}).(*Side)
@@ -19,7 +20,8 @@ func init() {
 	}
 }
 
-// IsDiverted reports whether s keeps no payload of a Yield, now or later. See [work.Divert].
+// IsDiverted reports whether [work.Divert] was called for the stream of s. From then on, s keeps no payload of a
+// message, so its memory may be reused.
 func (s *Side) IsDiverted() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()

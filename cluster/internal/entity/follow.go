@@ -68,7 +68,8 @@ func (r *Router) Follow(ctx context.Context, route *Route, try Try) error {
 	}
 }
 
-// next returns the arguments for the next [Try], when it is the turn of this call.
+// next finds the actor, waits for the turn of this call, and returns the arguments for the next [Try]. If older calls
+// are still unsent after maxPause, it fails, and Follow tries again.
 func (s *search) next(ctx context.Context) (id identity.ActorID, sent func(), err error) {
 	c := &s.call
 	id, isKnown := s.known(ctx)
@@ -120,6 +121,7 @@ func (s *search) step(f func(*sequencer) *orderedCall) {
 	}
 }
 
+// enterSequencer gives s the sequencer of its key, and creates that for the first call.
 func (s *search) enterSequencer() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -133,6 +135,7 @@ func (s *search) enterSequencer() {
 	s.sequencer.users++
 }
 
+// leaveSequencer lets the next call go, and drops the sequencer after the last one.
 func (s *search) leaveSequencer() {
 	s.step(func(q *sequencer) *orderedCall {
 		if q.users--; q.users == 0 {

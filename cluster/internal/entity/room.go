@@ -74,7 +74,8 @@ func (k *hosted) shutLongestIdle(owner string) *entity {
 	}
 }
 
-// listLongestIdle returns a list of k.longest at a start of owner. The mutex of the host is held.
+// listLongestIdle returns the idle entities that owner may replace, but only the eighth that must give way first. The
+// very first is at the end. The mutex of the host is held.
 func (k *hosted) listLongestIdle(owner string) (idle []candidate) {
 	now := k.host.now()
 	for _, e := range k.host.entities {

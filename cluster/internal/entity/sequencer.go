@@ -99,6 +99,8 @@ func (q *sequencer) next() *orderedCall {
 	return c
 }
 
+// release lets c be sent, and counts it as flying. If c goes to another actor, the calls to the earlier one no longer
+// count.
 func (q *sequencer) release(c *orderedCall) {
 	if !q.actor.Equal(c.found) {
 		q.actor = c.found
@@ -109,7 +111,8 @@ func (q *sequencer) release(c *orderedCall) {
 	q.flying++
 }
 
-// land undoes release, if c has been released.
+// land records that c is no longer flying, because it has returned or was refused. It does nothing unless c was
+// released.
 func (q *sequencer) land(c *orderedCall) {
 	if c.isReleased && c.epoch == q.epoch {
 		q.flying--

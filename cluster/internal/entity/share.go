@@ -3,12 +3,13 @@ package entity
 // This file shares the Max of a kind among owners. One owner may fill it, but its idle entities give way first. No busy
 // entity ends for another. All entities of a kind without PerOwner count as those of one owner.
 
-// hasFew reports whether owner may replace an idle entity of any other. Without that, an entity that calls a second one
-// would wait beside the idle entities of owners who have one each. The mutex of the host is held.
+// hasFew reports whether owner has so few entities that it may replace an idle one of any other owner. Without that, an
+// entity that calls a second one would wait beside the idle entities of owners who have one each. The mutex of the host
+// is held.
 func (k *hosted) hasFew(owner string) bool { return k.owned[owner] < max(k.Max/10, 2) }
 
-// listOf returns the key in k.longest for the starts of owner. Owners who have few share a list, so there are at most 20.
-// The mutex of the host is held.
+// listOf returns the key in k.longest of the entities that owner may replace. Owners who have few share a key, so there
+// are at most 20 lists. The mutex of the host is held.
 func (k *hosted) listOf(owner string) string {
 	if k.hasFew(owner) {
 		return ""
@@ -34,7 +35,8 @@ func (k *hosted) giveSlot(e *entity) {
 	k.owned[e.owner()]++
 }
 
-// freeSlot undoes giveSlot, if e has a slot. The mutex of the host is held.
+// freeSlot undoes giveSlot, if e has a slot. An owner who then has few loses its own list in k.longest. The mutex of
+// the host is held.
 func (k *hosted) freeSlot(e *entity) {
 	if !e.hasSlot {
 		return

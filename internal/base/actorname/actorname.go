@@ -84,7 +84,8 @@ func isPlain(c byte) bool {
 	return 'a' <= c && c <= 'z' || 'A' <= c && c <= 'Z' || '0' <= c && c <= '9' || strings.IndexByte("-._~", c) >= 0
 }
 
-// escape escapes what unescape has unescaped.
+// escape writes a kind or a key as the registry has it. It leaves percent signs alone, because they begin the escapes
+// that unescape has kept.
 func escape(part string) string {
 	var b strings.Builder
 	for _, c := range []byte(part) {

@@ -33,7 +33,7 @@ type Expr struct {
 	zone   *time.Location
 }
 
-// Check returns an error unless these are the settings of a schedule. Only text may not be empty.
+// Check returns an error unless these are the settings of a schedule. timezone and overlap may be empty.
 func Check(text, timezone, overlap string) error {
 	if !slices.Contains([]string{"", Skip, Wait, Replace}, overlap) {
 		return fmt.Errorf("overlap %.40q: give skip, wait or replace", overlap)
@@ -56,6 +56,7 @@ func Parse(text, timezone string) (*Expr, error) {
 	return e, nil
 }
 
+// read parses text, and sets either e.every or e.fields. It refuses an expression that would never tick.
 func (e *Expr) read(text string) (err error) {
 	if len(text) > maxText {
 		return fmt.Errorf("it has more than %d bytes", maxText)

@@ -51,6 +51,7 @@ func (p Past) Start(now time.Time) Past { return p.with(Span{now.Unix() - maxSke
 // IsAfter reports whether all of p is after now, as when the schedule was added under a clock that was far ahead.
 func (p Past) IsAfter(now time.Time) bool { return p[0].From > now.Unix() }
 
+// with returns a copy of p with one more span. It joins spans that overlap, and keeps to maxSpans.
 func (p Past) with(added Span) Past {
 	all := append(slices.Clone(p), added)
 	slices.SortFunc(all, func(a, b Span) int { return cmp.Compare(a.From, b.From) })

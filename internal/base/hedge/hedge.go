@@ -122,7 +122,7 @@ func (l *lead) watch(ctx context.Context) context.Context {
 	})
 }
 
-// isAhead reports whether the answer of another request makes progress.
+// isAhead reports whether the answer of another request makes progress. request is nil for one that is not sent yet.
 func (l *lead) isAhead(request *int) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -146,7 +146,7 @@ type Proof struct {
 	text, mark []byte
 }
 
-// ReadProof is the first half of [Verify].
+// ReadProof is the first half of [Verify]. It parses statement, and checks that the client owns the UUID in it.
 func ReadProof(statement string, signature, nonce []byte) (*Proof, error) {
 	if statement == "" {
 		return nil, errors.New("it shows no key: it was started without --keys")
@@ -174,7 +174,7 @@ func ReadProof(statement string, signature, nonce []byte) (*Proof, error) {
 	return &Proof{c, text, signature[:sha256.Size]}, nil
 }
 
-// Check is the second half of [Verify].
+// Check is the second half of [Verify]. It returns an error unless the client has a key in the keyring of its role.
 func (p *Proof) Check(rings map[string]*Keyring) error {
 	switch ring := rings[p.Role]; {
 	case ring == nil:

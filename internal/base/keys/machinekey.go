@@ -29,5 +29,5 @@ func (k MachineKey) Text() string { return string(formatKeyring([][]byte{k.key})
 // Derive is [Keyring.Derive] for k.
 func (k MachineKey) Derive(p Purpose) []byte { return derive(k.key, p) }
 
-// HasMade reports whether the client of p has k.
+// HasMade reports whether p was made with k, which shows that its client has that key.
 func (k MachineKey) HasMade(p *Proof) bool { return hmac.Equal(seal(k.login, p.text), p.mark) }

@@ -17,7 +17,8 @@ type Ref struct {
 // HasExpired reports whether the token has expired at now, unless its file has changed since r was made.
 func (r Ref) HasExpired(now time.Time) bool { return r.Expires != 0 && now.Unix() >= r.Expires }
 
-// Ref returns the token that w watches. It is safe for concurrent use.
+// Ref returns the token that w watches. It expires with the last of its lines that let it start work. Ref is safe for
+// concurrent use.
 func (w *Watch) Ref() Ref {
 	r := Ref{NeedsLabel: w.session.needsLabel}
 	copy(r.Prefix[:], w.session.hash[:])
@@ -59,6 +60,7 @@ func (t *TokenSet) StandingOf(r Ref) Standing {
 	return Missing
 }
 
+// standingOf returns Valid, Expired or Missing. Only the lines that let the token start work count.
 func (t tokenTable) standingOf(r Ref) Standing {
 	if t.index == nil {
 		return Missing
@@ -81,7 +83,8 @@ func (t tokenTable) standingOf(r Ref) Standing {
 	return s
 }
 
-// noteChanges records the tokens that have lost a line, a label or the right to start work. t.mu is held.
+// noteChanges records the tokens that have lost a line, a label or the right to start work between two reads of the
+// file. They are Unsure for missingGrace, and are then forgotten. t.mu is held.
 func (t *TokenSet) noteChanges(before, now tokenFile) {
 	maps.DeleteFunc(t.changed, func(_ [8]byte, at time.Time) bool { return time.Since(at) >= missingGrace })
 	if now.sum == before.sum {

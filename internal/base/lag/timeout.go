@@ -134,6 +134,7 @@ func (t *timeout) expire() (left time.Duration) {
 	return left
 }
 
+// check runs when the timer fires. It ends t, or sets the timer for the time that t has gained.
 func (t *timeout) check() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -142,6 +143,7 @@ func (t *timeout) check() {
 	}
 }
 
+// credit prolongs t by the time that a piece has taken, unless t has passed.
 func (t *timeout) credit(took time.Duration) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

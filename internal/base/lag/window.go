@@ -66,6 +66,7 @@ func (w *Window) Carry(ctx context.Context, size, limit int, move func(from, to 
 	return nil
 }
 
+// count adds to the number of transfers. The first one after a pause of windowLasts resets the window.
 func (w *Window) count(transfers int) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -75,13 +76,15 @@ func (w *Window) count(transfers int) {
 	w.transfers += transfers
 }
 
+// share returns how many bytes of the window each transfer gets, and how many transfers there are.
 func (w *Window) share() (size, transfers int) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return max(minPiece, w.size/w.transfers), w.transfers
 }
 
-// adapt records that about so many bytes were under way for that long. isFull says that the window has limited them.
+// adapt resizes the window, so that a piece takes about queueTime longer than the fastest. About so many bytes were
+// under way for the time took. isFull says that the window has limited them.
 func (w *Window) adapt(bytes int, took time.Duration, isFull bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

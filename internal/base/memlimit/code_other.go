@@ -2,5 +2,5 @@
 
 package memlimit
 
-// ReleaseCode does nothing on this system.
+// ReleaseCode does nothing here. On Linux, it frees the memory of code that a server has needed only for its start.
 func ReleaseCode() {}

@@ -2,7 +2,7 @@ package process
 
 import "golang.org/x/sys/unix"
 
-// Now returns the present moment.
+// Now reads the clock that counts from boot, also during suspend.
 func Now() Instant {
 	var now unix.Timespec
 	_ = unix.ClockGettime(unix.CLOCK_BOOTTIME, &now) // Every supported kernel has this clock.

@@ -79,7 +79,8 @@ func IsHidden(file string) bool {
 	return slices.ContainsFunc(currentPlan().paths, func(path string) bool { return isWithin(file, path) })
 }
 
-// with returns p with the arguments of [Hide].
+// with returns a plan that also hides dir and others, as [Hide] describes. It fails if this process lacks the right, or
+// if programs need dir.
 func (p plan) with(dir string, others []string) (_ plan, err error) {
 	if !hasCapability(unix.CAP_SYS_ADMIN) {
 		return p, errors.New("this process lacks CAP_SYS_ADMIN")
@@ -100,7 +101,7 @@ func (p plan) with(dir string, others []string) (_ plan, err error) {
 	return p, err
 }
 
-// try returns the error with which a spawner would fail to follow p.
+// try applies p to a thread that then ends, to learn whether the threads that start programs could follow it.
 func (p plan) try() (err error) {
 	var wg sync.WaitGroup
 	wg.Go(func() { onOwnThread(func() { err = new(view).follow(p) }) }) // Ends after a few system calls.

@@ -47,6 +47,8 @@ func endsWithChild(parent, child int) bool {
 	return first == strconv.Itoa(child) && slices.Contains(containerInits, field(procPath(parent, "comm"), ""))
 }
 
+// endProcesses kills the processes that l has left; see [Lineage.End]. If it cannot search for them, that is an error,
+// unless the kernel has ended them with their namespace.
 func (l Lineage) endProcesses(ctx context.Context) (killed int, err error) {
 	if l.Tag == baseTag || slices.ContainsFunc(allPIDs(), l.isHost) {
 		return 0, ErrAlive
@@ -84,7 +86,7 @@ func (l Lineage) isVisible() bool {
 	return own == l.Namespace || own == rootNamespace || slices.ContainsFunc(allPIDs(), isInside)
 }
 
-// sweep kills the processes of l until several scans in a row have found none.
+// sweep kills the processes of l until several scans in a row have found none. Then it removes their control groups.
 func (l Lineage) sweep(ctx context.Context) (killed int, err error) {
 	s := search{tag: l.Tag, found: make(map[int]int64)}
 	pause := scanInterval

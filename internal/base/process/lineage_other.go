@@ -12,6 +12,7 @@ import (
 // OwnLineage returns the lineage of this process.
 func OwnLineage() Lineage { return Lineage{Boot: BootID(), PID: os.Getpid(), Tmp: os.TempDir()} }
 
+// endProcesses always fails here. On Linux, it finds and kills the processes that a lineage has left.
 func (Lineage) endProcesses(context.Context) (int, error) {
 	return 0, fmt.Errorf("%w: %w", ErrCannotTell, errors.ErrUnsupported)
 }

@@ -52,7 +52,7 @@ func (t *Tree) AddLoneDeadline(id uint64, at Instant) error {
 
 func isFar(at Instant) bool { return at.Sub(Now()) > farAway }
 
-// standIn reports whether the deadline that the shim has now stands in for d.
+// standIn lets the deadline that the shim has stand in for d, and reports whether it can. sendLone sends d later.
 func (t *Tree) standIn(d jobDeadline) bool {
 	l := &t.lone
 	l.mu.Lock()
@@ -64,7 +64,8 @@ func (t *Tree) standIn(d jobDeadline) bool {
 	return true
 }
 
-// removeLone reports whether the removal of a deadline is left to sendLone.
+// removeLone removes the deadline with that id if one stands in for it, and reports whether it has. sendLone tells the
+// shim later.
 func (t *Tree) removeLone(id uint64) bool {
 	l := &t.lone
 	l.mu.Lock()

@@ -33,7 +33,7 @@ type Parent struct {
 	forks   []*Tree    // Its forks. Some may be done.
 }
 
-// remember adds t to the forks of p.
+// remember adds t to the forks of p, and forgets those that are done.
 func (p *Parent) remember(t *Tree) {
 	p.forksMu.Lock()
 	defer p.forksMu.Unlock()
@@ -89,7 +89,7 @@ func (p *Parent) Close() Exit {
 	return p.exit
 }
 
-// HasFiles reports whether p has put something into its temporary directory.
+// HasFiles reports whether p has put something into its temporary directory. It also reports true if it cannot tell.
 func (p *Parent) HasFiles() bool {
 	d := p.reservation.tmp
 	return d != nil && (p.KeepTmp() != nil || len(d.kept) > 0)

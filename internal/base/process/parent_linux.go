@@ -58,7 +58,7 @@ func (g *Group) StartParent(ctx context.Context, c Command, answers *os.File) (*
 }
 
 // Release lets p fork. From now on, it must start no other processes. It leaves its control groups, because its forks
-// would count toward its limits.
+// would count toward its limits. The error is [ErrNotAlone] if p has left a process behind.
 func (p *Parent) Release(ctx context.Context) error {
 	p.order(shim.Disown)
 	select {
@@ -102,7 +102,8 @@ func moveTo(group string, pid int) error {
 	return shim.WriteControl(filepath.Join(group, "cgroup.procs"), strconv.Itoa(pid))
 }
 
-// startForked has c.Parent fork the program of r, and its shim.
+// startForked has c.Parent fork the program of r and its shim, and adds t to g. The program waits at a pipe, its gate,
+// until it is in its control groups.
 func (g *Group) startForked(ctx context.Context, t *Tree, c Command, r shim.Request) (err error) {
 	if t.leaf != "" && os.Mkdir(string(t.leaf), 0o755) != nil && !t.hasLimitInLeaf() {
 		t.leaf = "" // The group only makes the kill faster.
@@ -167,7 +168,8 @@ func (p *Parent) fork(ctx context.Context, t *Tree, c Command, r shim.Request, h
 	return fmt.Errorf("%w: %w", ErrNotForked, err)
 }
 
-// request sends p the frame that asks for a fork.
+// request sends p the frame that asks for a fork, with the descriptors that the new program and its shim need. host and
+// gate are as for fork.
 func (p *Parent) request(t *Tree, c Command, r shim.Request, host, gate *os.File) error {
 	stdout, _ := t.stdout.(*os.File)
 	stderr, _ := t.stderr.(*os.File)
@@ -256,7 +258,8 @@ func (t *Tree) awaitFork(ctx context.Context) (shimID, program int, err error) {
 	return ids[0], ids[1], err
 }
 
-// confine makes a forked shim that of t, and moves its program into the control groups of t.
+// confine makes a forked shim that of t, and moves its program into the control groups of t. It first checks that both
+// IDs are those of processes of t.
 func (t *Tree) confine(shimID, program int) error {
 	found, err := os.FindProcess(shimID)
 	if err != nil {

@@ -10,6 +10,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/process/shim"
 )
 
+// withoutTerminal returns no attributes. On Unix, they detach a program from the terminal.
 func withoutTerminal() *syscall.SysProcAttr { return nil }
 
 // signalGroup can only kill here, and only the process with that id: there are no groups.

@@ -17,6 +17,7 @@ const treeBits = 20
 // RLIM_INFINITY.
 var baseTag = baseOf(1<<62 | rand.Uint64()>>3)
 
+// baseOf returns tag without the number of its tree. That is the baseTag of the process that has started the tree.
 func baseOf(tag uint64) uint64 { return tag >> treeBits << treeBits }
 
 // tags hands out the tags of this process.

@@ -24,8 +24,9 @@ type tapped struct {
 	buf [32 << 10]byte
 }
 
-// openOutput sets the writers for the output of the program, and adds c.TapEnv to c.Env. The caller closes the program's
-// ends of the pipes when it has tried to start it, also after an error.
+// openOutput sets the writers for the output of the program. With c.Tap, they are pipes, each read by a goroutine, and
+// c.Env gets the variable c.TapEnv. The caller closes the program's ends of the pipes when it has tried to start it,
+// also after an error.
 func (t *Tree) openOutput(c *Command) (theirs []*os.File, err error) {
 	t.stdout, t.stderr, t.lines = relay(*c)
 	var inodes []string
@@ -70,7 +71,8 @@ func (t *Tree) awaitTaps() {
 	}
 }
 
-// pass hands on the n bytes that a read has put into p.buf. p.mu is held.
+// pass hands on the n bytes that a read has put into p.buf. A short read has emptied the pipe, so the empty write of
+// [Tap] follows. p.mu is held.
 func (p *tapped) pass(n int) {
 	if n > 0 {
 		_, _ = p.to.Write(p.buf[:n]) // The program is not affected if it fails.

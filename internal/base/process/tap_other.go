@@ -7,7 +7,7 @@ import "os"
 // inodeOf returns "", because pipes have no inodes here.
 func inodeOf(*os.File) string { return "" }
 
-// copy reads the pipe until it ends.
+// copy passes what the program writes to its [Tap], until the pipe ends.
 func (p *tapped) copy() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -20,5 +20,5 @@ func (p *tapped) copy() {
 	}
 }
 
-// sync does nothing, because a read would wait.
+// sync does nothing here, because a read would wait. On Unix, it passes on what the pipe holds now.
 func (*tapped) sync() {}

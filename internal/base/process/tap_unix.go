@@ -18,7 +18,7 @@ func inodeOf(f *os.File) string {
 	return strconv.FormatUint(info.Sys().(*syscall.Stat_t).Ino, 10)
 }
 
-// copy reads the pipe until it ends.
+// copy passes what the program writes to its [Tap], until the pipe ends.
 func (p *tapped) copy() {
 	raw, err := p.from.SyscallConn()
 	n := 1
@@ -32,7 +32,7 @@ func (p *tapped) copy() {
 	}
 }
 
-// sync reads what the pipe holds now, which is 16 pages at most.
+// sync passes on what the pipe holds now, which is 16 pages at most.
 func (p *tapped) sync() {
 	if raw, err := p.from.SyscallConn(); err == nil {
 		_ = raw.Control(func(fd uintptr) { // It fails if the pipe has been read to its end.
@@ -45,7 +45,7 @@ func (p *tapped) sync() {
 	}
 }
 
-// read reads once, without waiting for the program.
+// read reads once, without waiting for the program, and passes the bytes on.
 func (p *tapped) read(fd uintptr) (n int, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -202,7 +202,8 @@ func (t *Tree) watch() {
 	t.finish(leftovers, survivors)
 }
 
-// reaped records the end of the program. It may have ended by itself just before a deadline.
+// reaped records the end of the program, and limits the time in which the shim must end the rest. Only a killed program
+// counts as expired, because it may have ended by itself just before a deadline.
 func (t *Tree) reaped(status syscall.WaitStatus) {
 	if status.Signaled() {
 		t.exit.Expired = len(t.expired) > 0 && status.Signal() == syscall.SIGKILL // No lock: it is read only after done is closed.

@@ -134,7 +134,7 @@ func disown()      {}
 // ReapAsInit does nothing here, because containers run Linux.
 func ReapAsInit() (done func()) { return func() {} }
 
-// AddDeadline only returns [ErrExpired] if the moment has passed, see [EnforcesDeadlines].
+// AddDeadline only returns [ErrExpired] if the moment has passed. On Linux, it also has the tree killed at that moment.
 func (t *Tree) AddDeadline(_ uint64, at Instant) error {
 	if at <= Now() {
 		return ErrExpired
@@ -142,10 +142,10 @@ func (t *Tree) AddDeadline(_ uint64, at Instant) error {
 	return nil
 }
 
-// ExtendDeadline does nothing here.
+// ExtendDeadline does nothing, because [Tree.AddDeadline] keeps no deadline here that could be moved.
 func (t *Tree) ExtendDeadline(uint64, Instant) {}
 
-// HasExpired always reports false here.
+// HasExpired reports whether the tree was killed at a deadline, which it never is here.
 func (t *Tree) HasExpired(uint64) bool { return false }
 
 // AddLoneDeadline is [Tree.AddDeadline] here, except that zero is no deadline.
@@ -156,8 +156,9 @@ func (t *Tree) AddLoneDeadline(id uint64, at Instant) error {
 	return t.AddDeadline(id, at)
 }
 
-// RemoveDeadline does nothing here.
+// RemoveDeadline does nothing, because [Tree.AddDeadline] keeps no deadline here.
 func (t *Tree) RemoveDeadline(uint64) {}
 
-// OutdatedShim returns "", because these systems have no shims.
+// OutdatedShim returns "", because these systems have no shims. On Linux, it returns the path of an installed shim that
+// is too old.
 func OutdatedShim() string { return "" }

@@ -143,7 +143,8 @@ type origin struct {
 	mounts, namespace, root, dir int
 }
 
-// openOrigin returns nil if views need no origin, or if threads could not return to it.
+// openOrigin opens the mount namespace of this process. It returns nil if views need no origin, or if threads could not
+// return to it.
 func openOrigin() (*origin, error) {
 	const table = "/proc/self/mountinfo"
 	text, err := os.ReadFile(table)

@@ -194,7 +194,7 @@ func (q *Queue) unlink(it *item) {
 	q.rank(it.owner)
 }
 
-// change lets edit change the item.
+// change calls edit, which may change the item, and keeps the indexes and sums right.
 func (q *Queue) change(it *item, edit func()) {
 	q.unlink(it)
 	edit()

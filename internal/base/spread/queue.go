@@ -196,7 +196,8 @@ func (q *Queue) Next(now time.Time, free, prefetch int) (id uint64, invite, ok b
 	return q.serve(now, it)
 }
 
-// serve gives a worker to the item, which may be nil. It returns what Next does.
+// serve starts the item if it is a job, and invites it if it is a caller. The item may be nil. serve returns what Next
+// does.
 func (q *Queue) serve(now time.Time, it *item) (id uint64, invite, ok bool) {
 	switch {
 	case it == nil:

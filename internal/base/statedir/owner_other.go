@@ -4,8 +4,8 @@ package statedir
 
 import "os"
 
-// giveToOwner does nothing: only Unix has such owners.
+// giveToOwner does nothing here. On Unix, it gives a file to the owner of its directory.
 func giveToOwner(_, _ string) error { return nil }
 
-// isOwn reports true: only Unix has such owners.
+// isOwn reports true here. On Unix, it tells whether a file belongs to the user of this process.
 func isOwn(os.FileInfo) bool { return true }

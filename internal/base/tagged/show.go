@@ -50,7 +50,7 @@ func Summary(text []byte) []byte {
 	return withoutMark(p.out)
 }
 
-// withoutMark removes the member "$exact" from arguments, in place.
+// withoutMark removes the member "$exact", which marks arguments as being of this format. It overwrites text.
 func withoutMark(text []byte) []byte {
 	if rest, ok := bytes.CutSuffix(text, []byte(`"$exact":1}`)); ok {
 		return append(bytes.TrimSuffix(rest, []byte(",")), '}')
@@ -116,7 +116,7 @@ func (p *printer) addQuoted(text string) {
 	p.out = append(p.out, quoted...)
 }
 
-// next begins an item or a member.
+// next writes the comma before an item or a member, unless that is the first.
 func (p *printer) next() {
 	if last := p.out[len(p.out)-1]; last != '[' && last != '{' {
 		p.add(",")
@@ -141,6 +141,8 @@ func (p *printer) value(text []byte, depth int) {
 	}
 }
 
+// object writes an object or, if its only member is a tag, the value that this stands for. It leaves out the note that
+// the Python package may add to the fields of a record.
 func (p *printer) object(text []byte, depth int) {
 	if bytes.HasPrefix(text, []byte(`{"$`)) && item(text, 1) == nil {
 		name, content := splitMember(item(text, 0))
@@ -193,6 +195,8 @@ func (p *printer) tag(name string, content []byte, depth int) bool {
 	return true
 }
 
+// part writes the bytes of the part with that index as base64. A part that is missing, or was written before, becomes
+// "(bytes)".
 func (p *printer) part(index string) {
 	i, err := strconv.Atoi(index)
 	if err != nil || i < 0 || i >= len(p.parts) || p.parts[i] == nil {
@@ -205,7 +209,8 @@ func (p *printer) part(index string) {
 	p.parts[i] = nil // A small value could stand for many copies.
 }
 
-// dict writes a list of pairs as an object. The first pair is a note if the second has the same key.
+// dict writes a list of pairs as an object. If the first two have the same key, the first is a note of the Python
+// package, and is left out.
 func (p *printer) dict(pairs []byte, depth int) {
 	isNote := bytes.Equal(item(item(pairs, 0), 0), item(item(pairs, 1), 0))
 	p.add("{")

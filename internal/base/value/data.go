@@ -81,7 +81,8 @@ func Defer(data []byte, isOld func() bool) Undecoded {
 	return Undecoded{data, !bytes.HasPrefix(data, []byte(mark)) && isOld()}
 }
 
-// Kept returns the value if it has [Data].IsKept.
+// Kept reports whether u only stands for bytes that its caller keeps; see [Data].IsKept. d has the flags, and no
+// content.
 func (u Undecoded) Kept() (d Data, ok bool) {
 	d.IsPlain = string(u.payload) == keptPlain
 	d.IsKept = d.IsPlain || string(u.payload) == kept

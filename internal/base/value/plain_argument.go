@@ -17,7 +17,8 @@ func IsPacked(payload []byte) bool {
 // IsPacked is [IsPacked] for the payload of u.
 func (u Undecoded) IsPacked() bool { return IsPacked(u.payload) }
 
-// AsPlain returns a payload with the same value, for which [IsPacked] is false. isOld is as in [Decode].
+// AsPlain returns a payload with the same value, for which [IsPacked] is false. isOld is as in [Decode]. A reader of
+// such an old release gets the payload unchanged.
 func AsPlain(payload []byte, isOld func() bool) []byte {
 	switch {
 	case !IsPacked(payload) || isOld():

@@ -56,8 +56,8 @@ func Sends(ctx context.Context) (lineage, origin string) {
 	return d.lineage, d.origin
 }
 
-// AppendDescent returns baggage with a lineage and an origin, which may be empty. If all do not fit, it leaves out the last
-// members of baggage.
+// AppendDescent returns baggage with a lineage and an origin, which may be empty. If all do not fit, it leaves out the
+// last members of baggage. A lineage of more than half of maxBaggage is left out itself.
 func AppendDescent(baggage, lineage, origin string) string {
 	var members string
 	if origin != "" {

@@ -127,6 +127,8 @@ func (e *Entry) acceptAll(ctx context.Context) {
 	}
 }
 
+// carry opens a tunnel for the local connection plain, and relays until either ends. If it cannot, it closes plain, and
+// moves e to the next route. It logs only the first failure in a row.
 func (e *Entry) carry(ctx context.Context, plain net.Conn) {
 	routes, failures := e.routes(), e.failures.Load()
 	framed, err := routes[failures%uint32(len(routes))].dial(ctx, dialTimeout)

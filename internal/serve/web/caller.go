@@ -99,7 +99,8 @@ func For(ctx context.Context, whom string) context.Context {
 	return context.WithValue(ctx, callerKey{}, whom)
 }
 
-// localOwner returns the owner of r under [Guard].LocalOwners.
+// localOwner returns the owner of r under [Guard].LocalOwners: NAME if its token is NAME~local, and otherwise the
+// anonymous one.
 func localOwner(r *http.Request) (string, *Problem) {
 	token, _ := bearer(r)
 	owner, isNamed := strings.CutSuffix(token, "~local")

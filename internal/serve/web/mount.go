@@ -18,7 +18,8 @@ const (
 	PartGateway = "gateway"
 )
 
-// Beside returns h, except for the paths of mounts. Their handlers must guard themselves.
+// Beside returns h, except for the paths of mounts. Their handlers must guard themselves. A request that asks for
+// [PartGateway] is also tried below /gateway.
 func Beside(h http.Handler, mounts ...Mount) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		for _, m := range mounts {
@@ -75,7 +76,7 @@ func cleanPath(route string) string {
 	return clean
 }
 
-// PathFor returns the path at which the client of r finds a route.
+// PathFor returns the path at which the client of r finds a route: with the prefix of [Below], if r has come that way.
 func PathFor(r *http.Request, route string) string {
 	prefix, _ := r.Context().Value(prefixKey{}).(string)
 	return prefix + route

@@ -36,7 +36,8 @@ func NewAPI(mux *http.ServeMux, title, version, description string) huma.API {
 	return api
 }
 
-// serveDocuments serves the forms of doc. Below a prefix, they name that as their server, so that generated clients use it.
+// serveDocuments serves doc as JSON and YAML, each also in OpenAPI 3.0. Below a prefix, these name it as their server,
+// so that generated clients use it.
 func serveDocuments(mux *http.ServeMux, doc *huma.OpenAPI) {
 	for route, encode := range map[string]func(*huma.OpenAPI) ([]byte, error){
 		"/openapi.json":     func(doc *huma.OpenAPI) ([]byte, error) { return json.Marshal(doc) },
@@ -48,11 +49,11 @@ func serveDocuments(mux *http.ServeMux, doc *huma.OpenAPI) {
 		mux.HandleFunc("GET "+route, func(w http.ResponseWriter, r *http.Request) {
 			prefix := PathFor(r, "")
 			text, _ := texts.LoadOrStore(prefix, sync.OnceValue(func() []byte {
-				placed := *doc
+				served := *doc
 				if prefix != "" {
-					placed.Servers = []*huma.Server{{URL: prefix}}
+					served.Servers = []*huma.Server{{URL: prefix}}
 				}
-				data, _ := encode(&placed) // All of its types can be encoded.
+				data, _ := encode(&served) // All of its types can be encoded.
 				return data
 			}))
 			w.Header().Set("Content-Type", "application/openapi+"+path.Ext(route)[1:])

@@ -116,7 +116,7 @@ func (v *revocation) start() {
 	v.timer = time.AfterFunc(watchInterval, v.check)
 }
 
-// check ends the request, or sets the timer again.
+// check ends the request if its token is no longer valid, and otherwise sets the timer again.
 func (v *revocation) check() {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -176,7 +176,8 @@ func (v *revocation) FlushError() error {
 // Unwrap lets [http.ResponseController] find the connection.
 func (v *revocation) Unwrap() http.ResponseWriter { return v.ResponseWriter }
 
-// refuse ends the response to r after its handler has returned.
+// refuse answers r with status 401, or breaks off a response that has begun. It is called after the handler has
+// returned.
 func (v *revocation) refuse(r *http.Request, why error) {
 	if v.hasBegun {
 		Abort(v.ResponseWriter, r)

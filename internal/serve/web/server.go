@@ -132,7 +132,8 @@ func (s *Server) Close(ctx context.Context) error {
 // monitorKey is the key of a connection's monitor in the contexts of its requests.
 type monitorKey struct{}
 
-// accept starts to monitor a new connection, and returns the context of its requests.
+// accept starts to monitor a new connection, and returns the context of its requests. That of a [refusedConn] has only
+// the refusal.
 func (s *Server) accept(ctx context.Context, c net.Conn) context.Context {
 	if why := refusalOf(c); why != nil {
 		return context.WithValue(ctx, refusalKey{}, why)

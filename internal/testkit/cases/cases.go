@@ -42,7 +42,8 @@ func Read(t *testing.T, path string) (all []Case) {
 	return all
 }
 
-// set applies the fields in text, and returns their keys for all languages.
+// set applies the fields in text that hold for Go, and returns the keys of all fields. It ends the test unless exactly
+// the cases whose languages differ say why.
 func (c Case) set(t *testing.T, text string) (keys []string) {
 	t.Helper()
 	differs := false

@@ -62,6 +62,7 @@ func (p *Pooler) Switch(t *testing.T, s *Server) {
 	}
 }
 
+// configure writes the files that make p lead to s. A pooler that runs must then reload them.
 func (p *Pooler) configure(t *testing.T, s *Server) {
 	t.Helper()
 	host, port, _ := net.SplitHostPort(s.Addr) // JoinHostPort has made both.

@@ -26,7 +26,8 @@ func (s *Server) RecoveryPoint(t *testing.T) *Server {
 		printf 'restore_command=false\nrecovery_target=immediate\nrecovery_target_action=promote\n' >>data/postgresql.conf`)
 }
 
-// backUp copies s. more is the rest of the shell's command.
+// backUp returns a stopped copy of s. more is appended to the shell command of pg_basebackup: flags, or further
+// commands.
 func (s *Server) backUp(t *testing.T, more string) *Server {
 	t.Helper()
 	host, _, _ := net.SplitHostPort(s.Addr) // JoinHostPort has made it.

@@ -48,7 +48,7 @@ func main() {
 	<-client.Stopped()
 }
 
-// serve calls queue for each byte that arrives. It never returns.
+// serve calls queue for each byte that arrives, and then sends the byte back. It never returns.
 func serve(queue func()) {
 	l := must(net.Listen("tcp", "127.0.0.1:7000"))
 	for {

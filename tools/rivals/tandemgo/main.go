@@ -46,7 +46,7 @@ func queue(client *http.Client, url string) {
 	}
 }
 
-// serve calls queue for each byte that arrives. It never returns.
+// serve calls queue for each byte that arrives, and then sends the byte back. It never returns.
 func serve(queue func()) {
 	l := must(new(net.ListenConfig).Listen(context.Background(), "tcp", "127.0.0.1:7000"))
 	for wg := new(sync.WaitGroup); ; {

@@ -31,7 +31,8 @@ func (d *deadlines) set(id uint64, at int64) {
 	}
 }
 
-// replaceJobs carries out [Replace]. The alarm is never off while a job has a deadline.
+// replaceJobs carries out [Replace]: at becomes the only deadline of a job, or none is left if it is zero. It adds
+// before it removes, so the alarm is never off while a job has a deadline.
 func (d *deadlines) replaceJobs(id uint64, at int64) {
 	if at != 0 {
 		d.set(id, at)
@@ -46,14 +47,14 @@ func (d *deadlines) replaceJobs(id uint64, at int64) {
 func (d *deadlines) extend(id uint64, at int64) {
 	if old, ok := d.byID[id]; ok && at > old {
 		d.byID[id] = at
-		d.replace(old)
+		d.updateFirst(old)
 	}
 }
 
 func (d *deadlines) remove(id uint64) {
 	if old, ok := d.byID[id]; ok {
 		delete(d.byID, id)
-		d.replace(old)
+		d.updateFirst(old)
 	}
 }
 
@@ -62,8 +63,8 @@ func (d *deadlines) removeAll() {
 	d.setFirst(0)
 }
 
-// replace finds the first deadline anew, if old was that.
-func (d *deadlines) replace(old int64) {
+// updateFirst is called when the deadline at old was moved or removed. If that was the first, it finds the first anew.
+func (d *deadlines) updateFirst(old int64) {
 	if old != d.first {
 		return
 	}
@@ -99,7 +100,7 @@ func readDeadlineOrder(kind byte) (o DeadlineOrder, ok bool) {
 	return DeadlineOrder{kind, binary.LittleEndian.Uint64(b[:]), int64(binary.LittleEndian.Uint64(b[8:]))}, ok
 }
 
-// changeDeadline carries out the order that has begun with kind.
+// changeDeadline reads and carries out the order that has begun with kind. Only [Add] gets an answer.
 func (t *tree) changeDeadline(kind byte) {
 	switch o, ok := readDeadlineOrder(kind); {
 	case !ok: // The next read notices it.
@@ -117,7 +118,8 @@ func (t *tree) changeDeadline(kind byte) {
 	}
 }
 
-// checkDeadlines ends the tree if the deadline of unfinished work has passed.
+// checkDeadlines ends the tree if the deadline of unfinished work has passed. A job whose answer waits in the worker's
+// pipe is finished.
 func (t *tree) checkDeadlines() {
 	if t.ending || !t.deadlines.isDue() {
 		return

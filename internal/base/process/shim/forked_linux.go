@@ -8,7 +8,8 @@ import (
 
 const pidfdOpen = 434 // The number of that system call.
 
-// adopt is fork for a Job with IsForked. The program has run nothing of its own yet.
+// adopt takes the only child of the shim as the program of t, for a Job with IsForked. It gives the child a process
+// group and the tree's tag, and reports both process IDs to the host. The program has run nothing of its own yet.
 func (s *shim) adopt(t *tree, job Job, _ syscall.ProcAttr) (int, error) {
 	children := Children()
 	if len(children) != 1 {
@@ -34,7 +35,8 @@ func (s *shim) adopt(t *tree, job Job, _ syscall.ProcAttr) (int, error) {
 	return pid, nil
 }
 
-// disown carries out [Disown].
+// disown carries out [Disown]: the shim stops adopting orphans if its program is its only child. It answers 1 if so,
+// and else 0.
 func (t *tree) disown() {
 	var answer uint32
 	if !t.reap() && len(Children()) == 1 && prctl(setSubreaper, 0, 0) == nil {

@@ -22,7 +22,7 @@ func newKillPipe() killPipe {
 	return p
 }
 
-// setGroup replaces the group.
+// setGroup makes id the process group that dies with the shim, instead of any earlier one.
 func (p killPipe) setGroup(id int) {
 	for _, fd := range p {
 		fcntl(fd, syscall.F_SETOWN, -id)
