@@ -44,7 +44,7 @@ func (r *registrar) drainer() func(context.Context, identity.NodeID, drain.Reque
 	}
 }
 
-// cancel cancels what c names, through n.
+// cancel cancels what c names, through n. goOn counts the descendants that outlast the cancel of an id.
 func cancel(ctx context.Context, n *cluster.Node, c dashboard.Cancel) (goOn int, err error) {
 	var cause error
 	if c.Reason != "" {
@@ -70,7 +70,8 @@ func cancel(ctx context.Context, n *cluster.Node, c dashboard.Cancel) (goOn int,
 	return goOn, err
 }
 
-// cancelID carries out order, and returns what [dashboard.Config] wants for its result.
+// cancelID carries out order, and counts the descendants that go on. Work that had ended before counts as not found,
+// unless the order is for its tree. The error is [dashboard.ErrEnding] if the work has not ended yet.
 func cancelID(ctx context.Context, client runs.Client, order runs.Order) (goOn int, _ error) {
 	stopped, err := client.Stop(ctx, order)
 	switch {

@@ -86,7 +86,8 @@ func (r *registrar) holdQueue(ctx context.Context, why error) error {
 	return store.HoldDir(context.WithoutCancel(ctx), r.cfg.StateDir)
 }
 
-// handOver leaves the history of a registrar that has stopped for its successor.
+// handOver leaves the history of a registrar that has stopped for its successor. It gives up when Config.Abort is closed,
+// and only logs a failure.
 func (r *registrar) handOver(ctx context.Context) {
 	if r.handover == nil {
 		return

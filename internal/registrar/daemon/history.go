@@ -41,7 +41,7 @@ func (r *registrar) startHistory() (err error) {
 		Database: database, Fail: func(err error) { r.failed <- err },
 		Store: store.Config{Dir: r.cfg.StateDir, Age: r.cfg.HistoryAge, Size: r.cfg.HistorySize, Logger: r.cfg.Logger},
 		Bus:   r.data, Realm: r.cfg.Realm, Self: history.Registrar{Name: r.cfg.Name, ID: r.discovery.Status().ID},
-		Nodes: r.nodes, IsServer: r.serverTest(), HeardAt: r.heardAt, Group: r.group, Actors: r.actors, QueueFor: r.cfg.QueueFor, IsTemporary: r.cfg.IsStateTemporary && database == nil,
+		Nodes: r.nodes, IsServer: r.isServerFunc(), HeardAt: r.heardAt, Group: r.group, Actors: r.actors, QueueFor: r.cfg.QueueFor, IsTemporary: r.cfg.IsStateTemporary && database == nil,
 	})
 	r.beganIdle.Store(r.hasDefaultDir && !r.history.HasUnbegun())
 	r.journal, err = journal.Collect(journal.CollectorConfig{Bus: r.data, Realm: r.cfg.Realm, Logger: r.cfg.Logger, History: r.history})
@@ -76,7 +76,8 @@ func (r *registrar) actors(is func(identity.ActorID) bool) []identity.ActorID {
 	return actors
 }
 
-// group describes the registrars.
+// group describes the registrars for the history, without those that are too old. It also notes when this one first meets
+// another.
 func (r *registrar) group() history.Group {
 	isReady := r.isReady() == nil // First, so that the members are at least those that made it ready.
 	g, voters := groupOf(withoutOld(r.discovery.Status())), r.voters()

@@ -111,7 +111,8 @@ func (c *credentials) dial() transport.Login {
 	return c.login
 }
 
-// Admit implements [broker.Doorman].
+// Admit implements [broker.Doorman]. A registrar may use all subjects, and a node only those of nodeAccess. A client
+// without a shared key may still be a machine with a key of its own.
 func (c *credentials) Admit(statement string, signature, nonce []byte) (*broker.Access, error) {
 	p, err := keys.ReadProof(statement, signature, nonce)
 	if err != nil {

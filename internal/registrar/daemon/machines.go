@@ -16,7 +16,8 @@ import (
 
 // This file has what only the registrar of a server does: it knows machines.
 
-// admitMachine is [credentials.Admit] for a client that lacks the shared key. refusal is the error if it has no other.
+// admitMachine is [credentials.Admit] for a client that lacks the shared key. A machine with a key of its own gets the
+// access of a node, but only to some topics of the API. Any other client gets refusal.
 func (c *credentials) admitMachine(p *keys.Proof, refusal error) (*broker.Access, error) {
 	if c.server == nil || p.Role != keys.Node {
 		return nil, refusal
@@ -49,7 +50,8 @@ func (b *guardedBus) Subscribe(subject, queue string, handle machines.Handler) (
 	return b.NATS.Subscribe(subject, queue, handle)
 }
 
-// dialData opens r.data.
+// dialData opens r.data, the connection for events and requests. At a server, it also starts the guard that limits what
+// machines may ask there.
 func (r *registrar) dialData(ctx context.Context, url, name string) error {
 	bus, err := r.dial(ctx, url, name, 0)
 	if err != nil {
@@ -74,8 +76,8 @@ func (r *registrar) startKeeper() (err error) {
 	return err
 }
 
-// serverTest returns a function that reports whether a node has the name of that of a server, or nil without servers.
-func (r *registrar) serverTest() func(identity.NodeID) bool {
+// isServerFunc returns a function that reports whether a node has the name of that of a server, or nil without servers.
+func (r *registrar) isServerFunc() func(identity.NodeID) bool {
 	if r.cfg.Server == nil {
 		return nil
 	}

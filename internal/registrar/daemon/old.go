@@ -36,7 +36,8 @@ func (r *registrar) refuseOldCluster(ctx context.Context) error {
 	return nil
 }
 
-// judgeCluster decides whether a registrar may start, which has looked for others for the time waited.
+// judgeCluster decides whether a registrar may start, which has looked for others for the time waited. err refuses the
+// start if another registrar is too old, and none reports a version. hasSeeds says that it was given some to join.
 func judgeCluster(s discovery.Status, hasSeeds bool, waited time.Duration) (isDecided bool, err error) {
 	others := slices.DeleteFunc(slices.Clone(s.Members), func(m discovery.Member) bool { return m.ID == s.ID || isReplaced(s, m) })
 	old := slices.IndexFunc(others, isOld)

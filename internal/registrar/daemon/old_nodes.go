@@ -44,6 +44,7 @@ func (r *registrar) refuseOldNodes(ctx context.Context) {
 	})
 }
 
+// drainOld asks node to drain because it is too old. If grace is nil, the node uses its own.
 func (r *registrar) drainOld(ctx context.Context, node identity.NodeID, grace *time.Duration) error {
 	_, err := r.drainer()(ctx, node, drain.Request{By: "registrar " + r.cfg.Name, Reason: refusalOfNode(node), Grace: grace})
 	return err
@@ -117,7 +118,8 @@ type oldNodes struct {
 	byID map[identity.NodeID]*oldNode
 }
 
-// update takes the nodes of the registry, and returns those to ask.
+// update follows the nodes of the registry that have no version, and forgets those that are gone. It returns those that
+// are due to be asked what they are.
 func (o *oldNodes) update(now time.Time, records []discovery.NodeRecord) (ask []identity.NodeID) {
 	o.mu.Lock()
 	defer o.mu.Unlock()

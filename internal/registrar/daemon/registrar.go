@@ -172,7 +172,7 @@ func (r *registrar) start(ctx context.Context) (err error) {
 		Clocks: r.clocks.Report, AskCheckup: r.askCheckup, Backups: r.history, Locate: r.locate, Enrolling: r.cfg.Enrolling, Beside: r.cfg.Beside,
 		Queue: (&queue.Client{Bus: r.data, Realm: r.cfg.Realm}).Status,
 		Pools: r.journal.Pools, GlanceAtQueue: (&queue.Client{Bus: r.data, Realm: r.cfg.Realm}).Glance,
-		Work: r.work(), Server: r.cfg.Server, Machines: r.machines, IsServer: r.serverTest(),
+		Work: r.work(), Server: r.cfg.Server, Machines: r.machines, IsServer: r.isServerFunc(),
 	})
 	if err := errors.Join(r.serveCheckups(ctx), r.serveBatches(), weblink.Serve(r.data, r.cfg.Realm, links)); err != nil {
 		return err
@@ -226,7 +226,8 @@ func (r *registrar) dialConfig(url, name string, queued int) transport.DialConfi
 	return c
 }
 
-// startService starts the API over NATS, and collects the events of nodes.
+// startService opens the connection for events and requests, and starts what uses it: the history, the keeper of machines,
+// the search for work, the checks of ports and clocks, and the API over NATS.
 func (r *registrar) startService(ctx context.Context, url string) (err error) {
 	if err := r.dialData(ctx, url, natsapi.Name+" "+r.cfg.Name); err != nil {
 		return err
@@ -255,7 +256,7 @@ func (r *registrar) startService(ctx context.Context, url string) (err error) {
 	return nil
 }
 
-// startDiscovery joins the other registrars.
+// startDiscovery joins the other registrars. It fails if their release is too old.
 func (r *registrar) startDiscovery(ctx context.Context) (err error) {
 	if err = checkFree(r.cfg.Gossip, "tcp", "udp"); err != nil {
 		return &ListenError{PortGossip, r.cfg.Gossip, err}

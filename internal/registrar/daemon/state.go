@@ -26,7 +26,8 @@ type StateRoot struct {
 	IsTemporary bool // It may not outlast a restart of the machine.
 }
 
-// openState checks that the state directory can be used, before anything starts.
+// openState locks the state directory, if one was given, and checks that it can be read. It is called before any port
+// opens.
 func (r *registrar) openState() error {
 	if r.cfg.StateDir == "" {
 		return nil

@@ -42,8 +42,8 @@ func (d *Dashboard) listBatches(r *http.Request, u user) (list batches.BatchList
 	})
 }
 
-// findBatch returns the runs of the batch whose id ends with id to which the route applies. Batches that u may not see do
-// not count.
+// findBatch returns the runs of the batch whose id ends with id, as far as u may use them on this route. Batches that u
+// may not see do not count.
 func (d *Dashboard) findBatch(ctx context.Context, id string, u user) (none batches.Selection, err error) {
 	if !journal.IsID(id) {
 		return none, notFound("%.40q is not an id", id)
@@ -91,6 +91,8 @@ type batchDetails struct {
 	Ungrouped    int             `json:"ungrouped,omitempty"` // Older failed runs, which were not read.
 }
 
+// showBatch returns the counts of a batch. It reads the newest ended runs to group the failures, and to estimate the time
+// that is left.
 func (d *Dashboard) showBatch(r *http.Request, u user) (batchDetails, error) {
 	q := questionOf(r, u, "")
 	return recall(r.Context(), d.lists, q, func(ctx context.Context) (details batchDetails, err error) {

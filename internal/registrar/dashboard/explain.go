@@ -11,6 +11,7 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
+// explain explains the id in the path. A failed call, or a context that it has opened, leads to the page of that call.
 func (d *Dashboard) explain(r *http.Request, u user) (*journal.Explanation, error) {
 	q := questionOf(r, u, "")
 	if !journal.IsID(q.id) {

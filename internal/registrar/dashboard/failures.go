@@ -38,7 +38,8 @@ type failures struct {
 	total  int
 }
 
-// add counts a run that has not succeeded. causeOf gets its generalized message.
+// add counts a run that has not succeeded in the group of its error. Beyond maxTracked groups, a new error counts only for
+// the total. causeOf gets the generalized message of a failed run, and returns what its record adds.
 func (f *failures) add(run *journal.Run, causeOf func(pattern string) cause) {
 	f.total++
 	message := messageOf(run)

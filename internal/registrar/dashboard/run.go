@@ -79,7 +79,7 @@ func (d *Dashboard) describeRun(ctx context.Context, id string, u user) (runDeta
 	return details, nil
 }
 
-// valuesOf returns the view for the result and the messages of run.
+// valuesOf returns the function that makes the result and the messages of run readable, if they may be tagged values.
 func (d *Dashboard) valuesOf(run journal.Run) tagged.View {
 	return tagged.NewView(func() bool {
 		record, _ := d.cfg.History.Record(queue.RecordID(&run))

@@ -119,7 +119,8 @@ func filterOf(r *http.Request, u user) (f runFilter, err error) {
 	return f, err
 }
 
-// searchRuns returns the newest runs that f selects.
+// searchRuns returns the newest runs that f selects. It stops early when it has looked at maxSearched runs, or read
+// maxCauses records. Next then says where to go on.
 func (d *Dashboard) searchRuns(f *runFilter) runList {
 	list := runList{Runs: []listedRun{}}
 	words := strings.Fields(f.text)
@@ -128,13 +129,13 @@ func (d *Dashboard) searchRuns(f *runFilter) runList {
 	if since := time.Now().Add(-f.within); f.within > 0 && since.After(q.Since) {
 		q.Since = since
 	}
-	for searched, typed := 0, 0; ; {
+	for searched, causesRead := 0, 0; ; {
 		page := read(q)
 		list.Doubt, list.Oldest = cmp.Or(list.Doubt, page.Doubt), page.Oldest
 		for i, run := range page.Runs {
 			if f.hasNames(&run) {
 				if hasCause(&run, f.user) {
-					typed++
+					causesRead++
 				}
 				if listed := d.listed(&run, f.user); listed.hasWords(words) {
 					list.Runs = append(list.Runs, listed)
@@ -142,7 +143,7 @@ func (d *Dashboard) searchRuns(f *runFilter) runList {
 			}
 			searched++
 			isFull := len(list.Runs) == f.query.Limit
-			if (isFull || searched == maxSearched || typed == maxTyped) && (page.More || i+1 < len(page.Runs)) {
+			if (isFull || searched == maxSearched || causesRead == maxCauses) && (page.More || i+1 < len(page.Runs)) {
 				list.Next = run.ID
 				if !isFull {
 					list.Searched = searched

@@ -22,7 +22,7 @@ type happened struct {
 	Left    int               `json:"left,omitempty"` // How many events of cancels were left out.
 }
 
-// choose returns the newest entries that pages show.
+// choose returns the newest events of cancels, of lost links and of processes, within the limits of a message.
 func choose(entries []journal.Entry[journal.Event]) (msg happened) {
 	cancels, others := 0, 0
 	for i := range slices.Backward(entries) {

@@ -11,9 +11,9 @@ import (
 )
 
 const (
-	// maxTyped is how many records are read for the causes of the failures of a batch. An older run is taken to have the
+	// maxCauses is how many records are read for the causes of the failures of a batch. An older run is taken to have the
 	// type of the last one with the same message. Older programs get a group for each exit status.
-	maxTyped = 1000
+	maxCauses = 1000
 	// The time that is left follows from this many of the latest ends, and needs at least minEnds.
 	recentEnds = 200
 	minEnds    = 3
@@ -21,12 +21,12 @@ const (
 
 // A survey collects the failures and the times of the runs of a batch.
 type survey struct {
-	history  History
-	user     user
-	failures failures
-	spans    []span
-	types    map[string]string // The last type of error for each generalized message.
-	typed    int               // How many records have been read.
+	history    History
+	user       user
+	failures   failures
+	spans      []span
+	types      map[string]string // The last type of error for each generalized message.
+	causesRead int               // How many records have been read.
 
 	isRepeated map[identity.UUID]bool
 }
@@ -48,6 +48,7 @@ func (s *survey) read(q journal.RunQuery, n int, states ...string) {
 	}
 }
 
+// add notes how long run has worked, and its failure if it has not succeeded.
 func (s *survey) add(run *journal.Run) {
 	if run.State != journal.RunCanceled && !run.Begun.IsZero() && !run.Ended.IsZero() { // A cancel says nothing about the rate.
 		s.spans = append(s.spans, span{run.Begun.UnixMilli(), run.Ended.UnixMilli()})
@@ -57,19 +58,20 @@ func (s *survey) add(run *journal.Run) {
 	}
 }
 
-// causeOf returns the cause of run, if the user may read that.
+// causeOf returns the cause of run, if the user may read that. pattern is its generalized message. After maxCauses
+// records, it guesses the cause from that where it can.
 func (s *survey) causeOf(run *journal.Run, pattern string) cause {
 	if !hasCause(run, s.user) {
 		return cause{}
 	}
-	if s.typed >= maxTyped && run.Exit != nil {
+	if s.causesRead >= maxCauses && run.Exit != nil {
 		return cause{Line: "older runs, whose output was not read"}
 	}
 	kind, isKnown := s.types[pattern]
-	if s.typed >= maxTyped && (isKnown || len(s.types) >= maxTracked) {
+	if s.causesRead >= maxCauses && (isKnown || len(s.types) >= maxTracked) {
 		return cause{Type: kind}
 	}
-	s.typed++
+	s.causesRead++
 	c := causeOf(s.history, run, s.user)
 	s.types[pattern] = c.Type
 	return c

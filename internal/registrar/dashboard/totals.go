@@ -36,7 +36,8 @@ func (d *Dashboard) showTotals(r *http.Request, u user) (totals, error) {
 	})
 }
 
-// count counts the work of owner, or all if that is empty.
+// count counts the work of owner, or all if that is empty. Runs come from the history, and open calls from the nodes. If
+// too many runs wait to be read, the dispatcher has the number for all owners.
 func (d *Dashboard) count(ctx context.Context, owner string) (t totals) {
 	stored := func(q journal.RunQuery) figure {
 		q.By, q.Limit = owner, maxCounted

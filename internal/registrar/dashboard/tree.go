@@ -41,7 +41,8 @@ func (d *Dashboard) showTree(r *http.Request, u user) (tree, error) {
 	return recall(r.Context(), d.lists, q, func(context.Context) (tree, error) { return d.findTree(id, u), nil })
 }
 
-// findTree returns the relatives of id that u may see.
+// findTree returns the relatives of id that u may see. It searches separately for failed and for open descendants, so that
+// newer ones do not crowd them out.
 func (d *Dashboard) findTree(id identity.UUID, u user) (t tree) {
 	found := make(map[identity.UUID]*journal.Run)
 	base := journal.RunQuery{Tree: id, By: u.sees, Limit: maxBranches, Private: true, Calls: true}
@@ -63,7 +64,7 @@ func (d *Dashboard) findTree(id identity.UUID, u user) (t tree) {
 	t.Rows = arrange(found)
 	for i := range t.Rows {
 		row := &t.Rows[i]
-		if found[row.ID] == nil && i < 4*maxBranches {
+		if found[row.ID] == nil && i < 4*maxBranches { // An ancestor that no search has found. Each costs a read.
 			lookUp(row.ID)
 		}
 		if run := found[row.ID]; run != nil {

@@ -77,6 +77,7 @@ type profile struct {
 	Warnings  []string  `json:"warnings,omitempty"`
 }
 
+// me tells the pages who the user is, whose work they may stop or repeat, and what is wrong with the registrar.
 func (d *Dashboard) me(r *http.Request, u user) (profile, error) {
 	whose := func(a access) string {
 		switch u, err := d.admit(r, a); {

@@ -57,7 +57,8 @@ type dir struct {
 }
 
 // Claim returns the directory that the registrar with label has used before, or a new one. No other registrar gets the
-// directory until lock is closed. Claim may wait for seconds if the registrar's predecessor is still stopping.
+// directory until lock is closed. Claim may wait for seconds if the registrar's predecessor is still stopping. Before it
+// makes a new directory, it removes abandoned ones.
 func Claim(root string, label Label) (path string, lock io.Closer, err error) {
 	if err := statedir.MakePrivate(root); err != nil {
 		return "", nil, err
@@ -145,7 +146,8 @@ func lockDir(path string, timeout time.Duration) (io.Closer, error) {
 	return d.File(StateFile).AwaitLock(timeout)
 }
 
-// prune removes abandoned directories. Those of other hosts must be old, because a shared file system may lack locks.
+// prune removes the unlocked directories that are old or have no waiting runs, except for the keepRecent latest. Those of
+// other hosts must be old, because a shared file system may lack locks.
 func prune(all []dir, host string) {
 	for _, d := range all[min(len(all), keepRecent):] {
 		isOld := time.Since(d.used) > store.DefaultAge
@@ -163,7 +165,8 @@ func prune(all []dir, host string) {
 	}
 }
 
-// hasWaitingRuns reports whether the history in d may have a run that has not begun.
+// hasWaitingRuns reports whether the history in d may have a run that has not begun. It restores the time of the file, so
+// that this look does not count as a use.
 func (d dir) hasWaitingRuns() bool {
 	has := store.DirHasUnbegun(d.path)
 	_ = os.Chtimes(filepath.Join(d.path, store.FileName), d.used, d.used) // If this fails, d only stays longer.

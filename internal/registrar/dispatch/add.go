@@ -60,7 +60,8 @@ func (u *usage) count(e *store.Entry, sign int64) {
 	}
 }
 
-// wait lets the run e wait. The caller has written it, or read it.
+// wait enters the queued run e into the order, the usage and all else in memory that follows waiting runs. The caller has
+// written it, or read it.
 func (s *queueState) wait(e *store.Entry) {
 	s.order.Add(orderOf(e))
 	s.usage.count(e, +1)
@@ -79,7 +80,8 @@ func (s *queueState) unwait(e *store.Entry) {
 	s.afters.remove(e)
 }
 
-// add adds a run together with its key, unless the store has one of them.
+// add checks a new run, and stores it with its key. If an earlier start has its key, its id or its unique text, it answers
+// with that run or a refusal. The uploaded parts of a run that is not added are removed.
 func (s *queueState) add(a *queue.Add) queue.Answer {
 	defer s.releaseLoose(a.Waiting.Parts...)
 	if answer, isRepeat := s.findEarlier(a); isRepeat {
@@ -114,7 +116,8 @@ func (s *queueState) add(a *queue.Add) queue.Answer {
 	return s.accept(a)
 }
 
-// accept stores a new run, and lets it wait.
+// accept stores a run that has passed the checks, and lets it wait. It resets the fields that only the queue may set, and
+// keeps private arguments out of the record. Once in a tenure, it warns if the storage is temporary.
 func (s *queueState) accept(a *queue.Add) queue.Answer {
 	r := &a.Record.Run
 	r.State = journal.RunQueued
@@ -220,7 +223,7 @@ func (s *queueState) checkRoom(a *queue.Add, pool *queue.Pool) (refused queue.An
 	return refused
 }
 
-// status describes the queue.
+// status describes the queue. With isSample, it does not count the actors of each name.
 func (s *queueState) status(isSample bool) *queue.Status {
 	status := &queue.Status{Bytes: s.bytes(), Dispatcher: s.cfg.Name, CountsUnknown: true}
 	status.MaxBytes, status.Lasts = s.cfg.Room()

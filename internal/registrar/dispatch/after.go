@@ -64,6 +64,7 @@ func targetOf(r *journal.Run, w *queue.Waiting) target {
 	return t
 }
 
+// add notes that the run e waits for its target, if it has one. A new target is due, because it may have ended already.
 func (a *afters) add(e *store.Entry) {
 	if !waitsAfter(e) {
 		return
@@ -104,6 +105,7 @@ func (a *afters) review(t target) {
 	}
 }
 
+// poll makes the polled targets due.
 func (a *afters) poll() {
 	maps.Copy(a.due, a.polled)
 	clear(a.polled)
@@ -220,7 +222,8 @@ func (s *queueState) isOpen(t target) bool {
 		t.kind == ofTree && s.forest.Open(tree.Root{ID: t.id, Owner: t.owner}) > 0
 }
 
-// endOf returns how t has ended, or nil. e is the entry with its id, or nil.
+// endOf returns how t has ended, or nil. e is the entry with its id, or nil. If that is open, s follows it from now on. If
+// the past cannot tell yet, t is polled.
 func (s *queueState) endOf(ctx context.Context, t target, e *store.Entry) (end *queue.Outcome) {
 	var err error
 	switch {
@@ -256,7 +259,8 @@ func (s *queueState) cancelOfTree(root *journal.Run) *queue.Outcome {
 	return &queue.Outcome{State: journal.RunCanceled, Canceller: m.Cancel.By, Reason: m.Cancel.Reason}
 }
 
-// resolve tells the runs that wait for t of its end.
+// resolve starts a sweep of the runs that wait for t, which has ended. They go on if it has succeeded or any end will do,
+// and are otherwise canceled.
 func (s *queueState) resolve(t target, end *queue.Outcome) {
 	ids := slices.SortedFunc(maps.Keys(s.afters.waiting[t]), compareIDs)
 	s.afters.forget(t)

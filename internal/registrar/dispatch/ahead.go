@@ -38,7 +38,8 @@ func (a *ahead) expire(now time.Time) {
 
 func (a *ahead) has(id identity.UUID) bool { return a.entries[id] != nil }
 
-// readTaken adds the runs that take has chosen to the round, and the entries with the other ids.
+// readTaken adds the runs that take has chosen to the round, and the entries with the other ids. If a chosen run must come
+// from the store, the same read fills s.ahead with the next runs of its subqueue.
 func (s *queueState) readTaken(ctx context.Context, taken map[identity.UUID]taking, others []identity.UUID) error {
 	a := &s.ahead
 	var next []identity.UUID

@@ -29,7 +29,8 @@ func newReaders() readers {
 	return readers{parked: make(map[identity.UUID][]reader), due: make(map[identity.UUID]*attendance)}
 }
 
-// await keeps c while its run waits.
+// await answers c at once unless its run waits. Then it parks c until that changes or some time has passed, if there is
+// room and the reader has not left. An attached reader also keeps the run from being canceled as unattended.
 func (s *queueState) await(c *call) {
 	id := c.Await.Run
 	e := s.runAt(id)

@@ -111,7 +111,8 @@ func (s *queueState) dropHeld(e *store.Entry) {
 	}
 }
 
-// recount reads how much room the waiting runs take.
+// recount reads how much room the waiting runs take. It also marks the parts of requests that no run names as loose, so
+// that they expire.
 func (s *queueState) recount(ctx context.Context) error {
 	s.usage, s.chores.mustRecount = newUsage(), false
 	return s.readOpen(ctx, func(e *store.Entry) {

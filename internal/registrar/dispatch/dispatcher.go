@@ -122,7 +122,8 @@ func (d *Dispatcher) serve(ctx context.Context, tenure Tenure) error {
 	return s.run(ctx, in)
 }
 
-// receive gets each request of the cluster.
+// receive gets each request of the cluster, and puts those that need a round into the inbox. Without a tenure or without
+// room, it drops the request, which its sender repeats.
 func (d *Dispatcher) receive(_, reply string, data []byte) {
 	in, c := d.inbox.Load(), &call{reply: reply, size: len(data)}
 	if in == nil || reply == "" || queue.Unmarshal(data, &c.Request) != nil {

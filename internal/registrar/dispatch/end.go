@@ -79,7 +79,8 @@ func (s *queueState) endAll(ids []identity.UUID, how ending) *sweep {
 // isQueued reports whether e is a whole run that waits.
 func isQueued(e *store.Entry) bool { return e.IsWaiting() && e.Waiting != nil }
 
-// cancel cancels the runs that c selects, as far as they have not begun.
+// cancel cancels the runs that c selects, as far as they have not begun. One run is canceled in this round. The cancel of
+// a batch or an owner is stored as a mark, and goes on as a sweep.
 func (s *queueState) cancel(c *journal.KeptCancel) queue.Answer {
 	switch e := s.runAt(c.Run); {
 	case c.Run == identity.UUID{} && c.Batch == identity.UUID{} && c.Owner == "":
@@ -112,7 +113,8 @@ func (s *queueState) cancel(c *journal.KeptCancel) queue.Answer {
 	return queue.Answer{OnTheirWay: onTheirWay}
 }
 
-// cancelOne ends the run e if it waits, and reports whether it has. If e is on its way to a node, it notes the cancel.
+// cancelOne ends the run e if it waits, and reports whether it has. If e is on its way to a node, it notes the cancel. If
+// a node has e, no further attempt follows.
 func (s *queueState) cancelOne(e *store.Entry, c *journal.KeptCancel) bool {
 	s.forbidRetry(e.ID(), c)
 	switch {
@@ -236,8 +238,8 @@ var ready = func() chan struct{} {
 	return c
 }()
 
-// unfinished returns a channel that is ready if a sweep or a target needs another round.
-func (s *queueState) unfinished() <-chan struct{} {
+// needsRound returns a channel that is ready if a sweep or a target needs another round.
+func (s *queueState) needsRound() <-chan struct{} {
 	if len(s.afters.due) > 0 || slices.ContainsFunc(s.sweeps, func(w *sweep) bool { return len(w.ids) > 0 }) {
 		return ready
 	}
@@ -283,7 +285,7 @@ func (s *queueState) sweep(calls []*call) {
 			continue
 		}
 		c.answer.Count = w.count
-		c.answer.More = len(w.ids) > 0 || s.isEnding(w)
+		c.answer.More = len(w.ids) > 0 || s.awaitsOtherSweep(w)
 		w.count = 0
 		c.answer.Ended, w.changed = w.changed, nil
 		w.touched = s.now
@@ -296,9 +298,9 @@ func (s *queueState) sweep(calls []*call) {
 	})
 }
 
-// isEnding reports whether w is a cancel, and another sweep may still have runs that it selects. These would wait again
+// awaitsOtherSweep reports whether w is a cancel, and another sweep may still have runs that it selects. These would wait again
 // in the next tenure.
-func (s *queueState) isEnding(w *sweep) bool {
+func (s *queueState) awaitsOtherSweep(w *sweep) bool {
 	return w.cancel != nil && slices.ContainsFunc(s.sweeps, func(other *sweep) bool {
 		if len(other.ids) == 0 || other.cancel == nil {
 			return len(other.ids) > 0 && other.key == nil && !other.isInOrder

@@ -41,7 +41,8 @@ func (s *queueState) assignmentOf(e *store.Entry) *assignment {
 	return a
 }
 
-// settle takes what a node says about the runs that it was given.
+// settle stores the ends that a node reports, and takes back the runs that it returns. A node that may have missed an
+// answer is also told which of its runs are not known to have begun.
 func (s *queueState) settle(x *queue.Exchange) (a queue.Answer) {
 	for i := range x.Ended {
 		record := &x.Ended[i]
@@ -72,7 +73,8 @@ func (s *queueState) settle(x *queue.Exchange) (a queue.Answer) {
 	return a
 }
 
-// finish frees what an assigned run has occupied, now that it is over.
+// finish frees what an assigned run has occupied, now that it is over. A lost run occupies its group for lostPause more,
+// so the chores call finish again for it.
 func (s *queueState) finish(end *journal.RunRecord) {
 	r := &end.Run
 	a := s.assigned[r.ID]
@@ -153,7 +155,8 @@ type taking struct {
 	rank int // Its position among the runs of the round.
 }
 
-// take chooses the runs for the Wants of calls.
+// take chooses the runs for the Wants of calls, as many as the health of each node allows. It tells each call how many
+// runs are left, and notes what its actors refuse.
 func (s *queueState) take(calls []*call) map[identity.UUID]taking {
 	taken := make(map[identity.UUID]taking)
 	for _, c := range calls {
@@ -185,7 +188,8 @@ func (s *queueState) take(calls []*call) map[identity.UUID]taking {
 	return taken
 }
 
-// addNeeds extends w to the runs that need more than their endpoint: its node takes or lacks them (Q13, Q20).
+// addNeeds extends w to the ready runs that need more than their endpoint, such as a lease or a plan. The order has them
+// under longer names. These go into w.Endpoints if the node can do the runs, and into w.Lacks if it cannot (Q13, Q20).
 func (s *queueState) addNeeds(w *queue.Want) {
 	for name := range s.order.Ready(order.Subqueue(w.Subqueue)) {
 		switch endpoint, needs := order.Split(name); {
@@ -205,7 +209,8 @@ func (s *queueState) addNeeds(w *queue.Want) {
 	}
 }
 
-// takeFor takes the next run for w out of the order. Unless isFree, its node is failing.
+// takeFor takes a run out of the order: the one that w names, or else the next. Unless isFree, runs keep failing on that
+// node, so it gets a trial from elsewhere in the subqueue.
 func (s *queueState) takeFor(w *queue.Want, isFree bool) (id identity.UUID, ok bool) {
 	subqueue := order.Subqueue(w.Subqueue)
 	switch {
@@ -218,7 +223,8 @@ func (s *queueState) takeFor(w *queue.Want, isFree bool) (id identity.UUID, ok b
 	}
 }
 
-// assign assigns the runs that take has chosen. The round has read them.
+// assign writes the runs that take has chosen as those of their nodes, and adds them to the answers. It skips a run that
+// no longer waits, and ends one that has expired. The round has read them.
 func (s *queueState) assign(taken map[identity.UUID]taking) {
 	ids := make([]identity.UUID, len(taken))
 	for id, t := range taken {
@@ -257,7 +263,8 @@ func (s *queueState) assign(taken map[identity.UUID]taking) {
 	}
 }
 
-// checkAssigned learns from the store what has become of the runs that nodes have. entries has their entries.
+// checkAssigned learns from the store what has become of the runs that nodes have. entries has their entries. It finishes
+// those that are over, reminds nodes of those that have not begun, and repeats cancels.
 func (s *queueState) checkAssigned(ids []identity.UUID, entries []*store.Entry) {
 	for i, e := range entries {
 		a := s.assigned[ids[i]]
@@ -286,7 +293,8 @@ func (s *queueState) checkAssigned(ids []identity.UUID, entries []*store.Entry) 
 	}
 }
 
-// noteBegun records that the run of a has begun, and still works.
+// noteBegun records that the run of a has begun, and still works. It removes the parts of the request, unless a retry
+// needs them.
 func (s *queueState) noteBegun(a *assignment) {
 	if !s.originals[a.run.ID].mayRetry() {
 		s.releaseParts(a.parts)

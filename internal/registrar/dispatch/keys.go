@@ -56,7 +56,8 @@ func (s *queueState) readKeys(ctx context.Context, calls []*call) error {
 	return s.read(ctx, runs)
 }
 
-// findEarlier answers a if an earlier start has its key or its id.
+// findEarlier answers a if an earlier start has its key or its id. If a reports an abandoned claim, whose node may have
+// begun the run, nothing is queued: the run is only listed as one of that node.
 func (s *queueState) findEarlier(a *queue.Add) (_ queue.Answer, isFound bool) {
 	r, holder := &a.Record.Run, s.holders[a.Record.Key]
 	e := s.runAt(r.ID)

@@ -47,6 +47,7 @@ func isLater(e *store.Entry) bool {
 	return e.Waiting.IsDelayed || waitsAfter(e) || hasLostPlan(e.Waiting)
 }
 
+// hasLostPlan reports whether w has had a plan, which a registrar of release 0.4 has dropped.
 func hasLostPlan(w *queue.Waiting) bool {
 	return w.Plan == nil && strings.HasSuffix(w.Endpoint, planned)
 }
@@ -128,7 +129,8 @@ func (s *queueState) dropAlarm(e *store.Entry) {
 	}
 }
 
-// checkClock has the runs that wait for a time looked at again, if the clock has gone back.
+// checkClock has the runs that wait for a time looked at again, if the clock has gone back. It compares the monotonic time
+// since its last call with that of the wall clock.
 func (s *queueState) checkClock() {
 	last := s.later.read
 	s.later.read = s.now
@@ -159,7 +161,8 @@ func (s *queueState) stillWaits(e *store.Entry) bool {
 	return e != nil && isQueued(e) && s.order.Has(orderOf(e))
 }
 
-// wake does what is due for the waiting run e.
+// wake handles the alarm of the waiting run e. It ends a run that has expired or lost its plan. Otherwise it ends the
+// delay, or the time in which a retry avoids its last node. An alarm that has come early is set again.
 func (s *queueState) wake(e *store.Entry) {
 	switch r, w := &e.Record.Run, e.Waiting; {
 	case hasLostPlan(w):
@@ -182,7 +185,8 @@ func (s *queueState) wake(e *store.Entry) {
 	}
 }
 
-// advance removes one thing for which the run e waits.
+// advance stores the waiting run e after change has removed one thing for which it waits. Its time in the queue counts
+// anew.
 func (s *queueState) advance(e *store.Entry, change func(*queue.Waiting)) {
 	s.unwait(e)
 	e = revise(e, 1)

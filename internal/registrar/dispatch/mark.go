@@ -46,6 +46,7 @@ type markKey struct {
 
 func newMarks() marks { return marks{make(map[identity.UUID]*mark), make(map[markKey][]*mark)} }
 
+// keys returns the keys by which m is found: the roots of its tree, or else its batch and its runs.
 func (m *mark) keys() (keys []markKey) {
 	kind := ofTree
 	if !m.IsTree {
@@ -79,7 +80,8 @@ func (all *marks) findTree(by string, roots ...identity.UUID) *mark {
 	return nil
 }
 
-// mark stores a cancel.
+// mark stores c, so that the jobs which it has met start no further runs. With isTree, ids are the roots of its tree, and
+// otherwise the selected runs that nodes have. At maxMarks, it drops the least needed mark.
 func (s *queueState) mark(c *journal.KeptCancel, isTree bool, ids []identity.UUID) {
 	if old := s.marks.byCancel[c.ID]; old != nil {
 		s.dropMark(old) // A new tenure may have assigned further runs.
@@ -195,7 +197,8 @@ func (s *queueState) markAbove(r *journal.Run, above, callers []identity.UUID) *
 	return nil
 }
 
-// callerBatch returns CallerBatch for the new run of a, whose ancestors are set.
+// callerBatch returns the batch of the nearest run above the new run of a, if the new one ends with the job that has
+// queued it. Otherwise it returns zero. The ancestors must be set.
 func (s *queueState) callerBatch(a *queue.Add) (none identity.UUID) {
 	if a.Waiting.Unattended == 0 { // It outlasts the job that has queued it.
 		return none

@@ -159,7 +159,8 @@ func (s *queueState) checkName(subqueue queue.Subqueue, endpoint string) queue.A
 	return queue.Answer{}
 }
 
-// expireNames forgets the names and the variants that no node has had for too long.
+// expireNames forgets the names and the variants that no node has had for too long. It renews the notes of names that are
+// in use.
 func (s *queueState) expireNames() {
 	for name, n := range s.notes.names {
 		switch age := s.now.Sub(n.note.Changed); {
@@ -174,6 +175,8 @@ func (s *queueState) expireNames() {
 	}
 }
 
+// expireVariants notes since when the node of each variant of d is gone, and drops those that have outlasted it for too
+// long. That time counts only while other nodes have the name.
 func (s *queueState) expireVariants(d nameData) {
 	actors, all := s.actorsOf(d.Name), d.Variants
 	if len(all) < 2 {

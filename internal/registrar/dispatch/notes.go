@@ -69,7 +69,8 @@ func (s *queueState) adoptNote(e *store.Entry) {
 	}
 }
 
-// writeNote writes the next revision of old, or a new note if that is nil.
+// writeNote writes the next revision of old, or a new note if that is nil. It also adopts the note, so the caller need not
+// update s.
 func (s *queueState) writeNote(old *store.Note, kind store.NoteKind, data []byte) {
 	n := &store.Note{ID: identity.New(), Kind: kind, Data: data, Changed: s.now}
 	if old != nil {
@@ -131,10 +132,13 @@ func (s *queueState) setBatch(b *order.Batch, c *queue.BatchChange) {
 	s.writeNote(old, store.NoteBatch, queue.Marshal(data))
 }
 
-// setSize stores the size of a batch. Revisions begin with the time, since other stores may keep a note that has expired here.
+// setSize stores the size of a batch. Its revision comes from the clock, so that it also wins in a store that still has a
+// note which has expired here.
 func (s *queueState) setSize(size *queue.Size) {
+	// The version of a note is twice its revision, and has 32 bits. Whole seconds would overflow that in 2038.
+	const secondsPerRevision = 4
 	id := queue.SizeID(size.Batch, size.Owner)
-	n := &store.Note{ID: id, Kind: store.NoteSize, Owner: size.Owner, Data: queue.Marshal(size), Revision: uint32(s.now.Unix() / 4)}
+	n := &store.Note{ID: id, Kind: store.NoteSize, Owner: size.Owner, Data: queue.Marshal(size), Revision: uint32(s.now.Unix() / secondsPerRevision)}
 	if old := s.entries[id]; old != nil && old.Note != nil {
 		n.Revision = max(n.Revision, old.Note.Revision+1)
 	}

@@ -80,7 +80,8 @@ func (s *queueState) opened(r *journal.Run) {
 	s.forest.Add(r.ID, spread.OwnerOf(r.By), r.Ancestors)
 }
 
-// closed records that r is over. It needs only its id, owner and batch.
+// closed records that r is over. It needs only its id, owner and batch. The targets that may have ended with it become
+// due.
 func (s *queueState) closed(r *journal.Run) {
 	s.uniques.remove(r.ID)
 	for _, root := range s.forest.Remove(r.ID) {

@@ -89,6 +89,7 @@ func (s *queueState) expireOriginals() {
 }
 
 // applyRunPolicy sets the retries and limits of the run e, which goes to the node of want. given is what that node gets.
+// It also stores the original of the run, if that needs one.
 func (s *queueState) applyRunPolicy(e *store.Entry, want *queue.Want, given *queue.Waiting) {
 	r, policy := &e.Record.Run, want.Defaults[given.Endpoint].Under(given.Plan)
 	setRetries(r, policy.Retries)
@@ -129,8 +130,8 @@ func (s *queueState) forbidRetry(run identity.UUID, c *journal.KeptCancel) {
 	}
 }
 
-// conclude takes the end of an attempt, and reports whether the run goes on (Q14). The round has read the run if that
-// has retries.
+// conclude stores the end of an attempt as that of its run, or queues the next attempt. It reports whether the run goes
+// on, also for a repeat of an earlier end (Q14). The round has read the run if that has retries.
 func (s *queueState) conclude(end *store.Entry) (isRetried bool) {
 	r := &end.Record.Run
 	stored, a := s.runAt(r.ID), s.assigned[r.ID]

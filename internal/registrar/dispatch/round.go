@@ -152,7 +152,7 @@ func (s *queueState) run(ctx context.Context, in *inbox) error {
 		case <-timer.C:
 			isDue = true
 		case <-alarm.C:
-		case <-s.unfinished():
+		case <-s.needsRound():
 			if len(in.calls) > 0 {
 				calls = in.gather(<-in.calls)
 			}
@@ -184,7 +184,8 @@ func (in *inbox) gather(first *call) []*call {
 	return calls
 }
 
-// step does one round.
+// step does one round: it reads what calls need, handles them, assigns runs, commits, and only then answers. isDue says
+// that the timer of the chores has fired. An error ends the tenure.
 func (s *queueState) step(ctx context.Context, calls []*call, isDue bool) error {
 	s.round = round{
 		now: time.Now(), entries: make(map[identity.UUID]*store.Entry), writes: make(map[identity.UUID]*store.Entry),

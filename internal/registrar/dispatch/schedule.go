@@ -102,7 +102,8 @@ func (c *schedule) isDue(now time.Time) bool {
 	return !tick.IsZero() && !tick.After(now)
 }
 
-// serveSchedules does all that a round does about schedules.
+// serveSchedules handles the calls that declare, change or pause schedules, and removes replaced notes. If chores are due,
+// it also follows the declarations of pools, and queues the runs of ticks.
 func (s *queueState) serveSchedules(ctx context.Context, calls []*call, isDue bool) (err error) {
 	for _, n := range s.schedules.replaced {
 		s.releaseNote(n)

@@ -20,6 +20,7 @@ type declaration struct {
 	heard   time.Time
 }
 
+// noteDeclared remembers what a node declares. The store changes later, in followDeclarations.
 func (s *queueState) noteDeclared(d *queue.Declared) {
 	pending := maps.Clone(d.Pools)
 	maps.DeleteFunc(pending, func(_ string, all []queue.Schedule) bool { return len(all) == 0 })
@@ -92,6 +93,7 @@ type poll struct {
 
 func (p poll) mayDeclare() bool { return p.isConfirmed || p.isUnsure || p.changed != nil }
 
+// pollNodes compares c with what the nodes of its pool have last declared. It sends nothing.
 func (s *queueState) pollNodes(c *schedule) (p poll) {
 	pool := c.Template.Record.Run.Actor.Name
 	for _, a := range s.actorsOf(pool) {

@@ -21,7 +21,9 @@ const (
 	joinWithin = 10 * time.Second
 )
 
-// setAncestors sets the ancestors of the new run r. It returns its refusal, or the zero Answer.
+// setAncestors completes the ancestors that the client of the new run r has named. It drops them all if one is r itself or
+// has another owner. It returns a refusal if a cancel has met one of them or trees take too much memory, or else the zero
+// Answer.
 func (s *queueState) setAncestors(r *journal.Run) (refused queue.Answer) {
 	known := namedAncestors(r)
 	r.Ancestors = ""
@@ -67,7 +69,8 @@ func (s *queueState) sizeOfTree(r *journal.Run) (root identity.UUID, open int) {
 	return root, s.forest.Open(tree.Root{ID: root, Owner: spread.OwnerOf(r.By)})
 }
 
-// join answers [queue.Request].Join.
+// join adds a run that starts without the queue to the tree of its parent, so that cancels and waits include it. The
+// answer has the run with all of its ancestors, or a refusal.
 func (s *queueState) join(r *journal.Run) queue.Answer {
 	if refused := s.setAncestors(r); refused.Refusal != 0 {
 		return refused
@@ -97,7 +100,8 @@ func (s *queueState) below(roots []identity.UUID, owner string) []identity.UUID 
 	return s.forest.Below(func(r tree.Root) bool { return isRoot[r] })
 }
 
-// cancelTree begins the cancel of t, if it asks for one (Q18).
+// cancelTree begins the cancel of t, if it asks for one (Q18). It marks the roots, passes the cancel to the runs on nodes,
+// and leaves the waiting ones to a sweep.
 func (s *queueState) cancelTree(t *queue.Tree, roots []identity.UUID) (a queue.Answer) {
 	owner := s.ownerOfTree(t)
 	switch {

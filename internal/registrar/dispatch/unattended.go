@@ -27,7 +27,8 @@ func (s *queueState) expectReader(e *store.Entry) {
 	}
 }
 
-// excuseReaders is called at the start of a tenure. The gateway of any reader may have failed with the last dispatcher.
+// excuseReaders gives readers time to come back at the start of a tenure. Their gateways may have failed with the last
+// dispatcher.
 func (s *queueState) excuseReaders() {
 	for _, a := range s.readers.due {
 		a.clock = unattended.Start(a.clock.Left(), a.gateway != "")

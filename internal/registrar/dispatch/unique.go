@@ -34,8 +34,8 @@ func (u *uniques) remove(run identity.UUID) {
 	delete(u.keys, run)
 }
 
-// holderOf returns the open run that has the unique text of the new run r, or nil. The round has read it, because its
-// node may have told only the store of its end.
+// holderOf returns the open run that has the unique text of the new run r, or nil. The round has read it, because its node
+// may have told only the store of its end. If that run is over, holderOf frees the text.
 func (s *queueState) holderOf(r *journal.Run) *store.Entry {
 	id := s.uniques.runs[uniqueKeyOf(r)]
 	if e := s.runAt(id); e != nil && e.IsOpen() {

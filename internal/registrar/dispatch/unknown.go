@@ -53,7 +53,8 @@ func (s *queueState) discover(e *store.Entry) {
 	}
 }
 
-// forecast answers [queue.Request].Forecast. The round has read the runs that no survey has brought yet.
+// forecast answers in how long each run is lost if its node stays silent, or -1 if no node has it. The round has read the
+// runs that no survey has brought yet.
 func (s *queueState) forecast(runs []identity.UUID) (a queue.Answer) {
 	for _, id := range runs {
 		s.discover(s.runAt(id))

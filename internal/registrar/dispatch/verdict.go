@@ -48,7 +48,8 @@ func (s *queueState) untrack(run identity.UUID) {
 	s.silence.Forget(run)
 }
 
-// renew renews the leases that calls name, except for those of runs that are over (Q11).
+// renew renews the leases that calls name, except for those of runs that are over (Q11). The answer lists these as over,
+// and also the canceled runs of a node that asks before it begins them.
 func (s *queueState) renew(ctx context.Context, calls []*call) error {
 	calls = slices.DeleteFunc(slices.Clone(calls), func(c *call) bool { return c.Exchange == nil })
 	var named []identity.UUID
@@ -89,7 +90,8 @@ func isOverAt(node identity.NodeID, e *store.Entry) bool {
 	return e != nil && (!e.IsOpen() || !e.Restored && e.Record.Run.Attempts != nil && e.Record.Run.Node != node)
 }
 
-// judge gives the verdicts that are due. The silence has just been told what the store has.
+// judge calls the runs lost whose nodes have been silent for too long. After countsFor, it already exempts them from the
+// limits of their batches. s.silence has just been told what the store has.
 func (s *queueState) judge(ctx context.Context) error {
 	for id, a := range s.assigned {
 		silentFor, _ := s.silence.SilentFor(a.run.Node.UUID)

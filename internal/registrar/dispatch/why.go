@@ -111,7 +111,7 @@ func (s supply) wait(pool string) *journal.Wait {
 	return because(journal.WaitBusy, "all workers of the pool %s are busy or starting", pool)
 }
 
-// explainWaits answers [queue.Request].Waiters.
+// explainWaits returns for each of runs why it waits, or nil if that is not known.
 func (s *queueState) explainWaits(runs []queue.Waiter) []*journal.Wait {
 	_, doubt := s.cfg.Nodes()
 	waits, supplies := make([]*journal.Wait, len(runs)), make(map[need]supply)
@@ -128,7 +128,8 @@ func (s *queueState) explainWaits(runs []queue.Waiter) []*journal.Wait {
 	return waits
 }
 
-// supplyOf returns the supply for n.
+// supplyOf counts the actors that could do the runs of n, by what keeps them from it. isDoubted says that some may be
+// missing.
 func (s *queueState) supplyOf(n need, isDoubted bool) supply {
 	since, refused := s.offers.since[n.Subqueue], s.offers.lacks[n]
 	result := supply{isDoubted: isDoubted, isLeft: !since.IsZero() && s.now.Sub(since) >= busyAfter}

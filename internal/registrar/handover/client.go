@@ -269,6 +269,7 @@ func (c *Client) put(ctx context.Context, addr string) error {
 	return errors.Join(c.ask(ctx, http.MethodPut, addr, r, nil), r.Close())
 }
 
+// pack writes the files as a tar archive with a new id. It also saves that id in the directory, for Discard.
 func (c *Client) pack(w io.Writer) error {
 	archive := tar.NewWriter(w)
 	id := rand.Text()
@@ -304,6 +305,7 @@ func addFile(archive *tar.Writer, path string) error {
 	return err
 }
 
+// unpack saves the id and the known files of a tar archive, up to the last of c.Files.
 func (c *Client) unpack(r io.Reader) error {
 	names := append([]string{idFile}, c.Files...)
 	for archive := tar.NewReader(r); c.isEmpty(); {

@@ -94,6 +94,7 @@ func (s *Server) givesUp(ctx context.Context, w *stopWait) bool {
 	return true
 }
 
+// mayHaveName reports whether a successor may still find a server. A lookup that fails does not rule that out.
 func (s *Server) mayHaveName(ctx context.Context) bool {
 	if s.Servers == nil {
 		return true
@@ -139,6 +140,7 @@ func (s *Server) put(w http.ResponseWriter, r *http.Request) {
 	reply(w, err)
 }
 
+// discard removes the archive if the body of r is its id, and otherwise sets it aside. The answer says which it has done.
 func (s *Server) discard(w http.ResponseWriter, r *http.Request) {
 	id, err := readShort(r.Body)
 	s.mu.Lock()

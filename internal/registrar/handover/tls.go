@@ -39,6 +39,7 @@ func seeds(ring *keys.Keyring) [][]byte {
 	return ring.Derive(keys.Handover)
 }
 
+// certificate returns a self-signed certificate for the first key of ring. The other side looks only at its public key.
 func certificate(ring *keys.Keyring) (*tls.Certificate, error) {
 	key := ed25519.NewKeyFromSeed(seeds(ring)[0])
 	template := new(x509.Certificate)

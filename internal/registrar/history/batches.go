@@ -12,7 +12,7 @@ import (
 
 // Tallies calls yield for the tallies that q selects. doubt says why they may be wrong.
 func (h *History) Tallies(q queue.TallyQuery, yield func(*queue.Tally)) (doubt string) {
-	return h.doubtOf(cmp.Or(h.uncompared(), h.entries.Tallies(h.done, q, yield)))
+	return h.doubtOf(cmp.Or(h.checkCompared(), h.entries.Tallies(h.done, q, yield)))
 }
 
 // Batches returns up to two batches whose ids end with id, and that have a run of owner unless that is empty. doubt says

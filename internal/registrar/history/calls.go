@@ -35,8 +35,8 @@ const (
 	callWait = 300 * time.Millisecond
 )
 
-// AddCall implements [journal.CallKeeper]. It drops a call whose entry could take the place of a run, or of a note whose
-// id is derived: the first has version 7, and the second has no time (C4).
+// AddCall implements [journal.CallKeeper]. It drops a call unless its id is a uuid of version 7 with a time. Otherwise the
+// id of its entry could be that of a run or of another note (C4).
 func (h *History) AddCall(source string, r *journal.RunRecord) {
 	if id := r.Run.ID; id[6]>>4 != 7 || [6]byte(id[:]) == [6]byte{} {
 		h.CountDroppedCalls(1)

@@ -21,13 +21,15 @@ func (h *History) GiveReceipt(from identity.NodeID, r *journal.Report, send func
 	trySend(h.receipts, func() { h.giveReceipt(from, r, send) })
 }
 
+// giveReceipt stores the report r, and then sends its receipt. That of a quick report has all cancels that are kept for
+// the node (H6). If anything fails or the cancels do not fit, it sends nothing, and the node repeats the report.
 func (h *History) giveReceipt(from identity.NodeID, r *journal.Report, send func(journal.Receipt)) {
-	if h.uncompared() != nil {
+	if h.checkCompared() != nil {
 		return
 	}
 	receipt := journal.Receipt{Registrar: h.cfg.Self.ID, Voters: 1} // It speaks for the store.
 	entries := entriesOf(r)
-	defer h.noteLimits(from, r)
+	defer h.flagForSurvey(from, r)
 	if !r.Quick {
 		h.entries.Put(entries, func(err error) {
 			if err == nil {

@@ -59,15 +59,16 @@ func (h *History) askOrigin(r Registrar, wait time.Duration) ([]byte, error) {
 	return h.cfg.Bus.Request(ctx, h.subject(r.ID), store.Marshal(struct{}{}))
 }
 
-// uncompared returns an error while the registrar must not vote, give receipts or lead (B2).
-func (h *History) uncompared() error {
+// checkCompared returns an error while the registrar must not vote, give receipts or lead (B2).
+func (h *History) checkCompared() error {
 	if h.isCompared.Load() {
 		return nil
 	}
 	return errors.New("it has not yet found that the other registrars have the same database")
 }
 
-// compareStores compares the stores until the history closes. One with a database decides nothing before it has.
+// compareStores compares this registrar's store with that of the oldest one, until the history closes. If they differ, it
+// calls Config.Fail and returns. A registrar with a database decides nothing before the first comparison.
 func (h *History) compareStores() {
 	var alike Registrar
 	for mismatches, pause := 0, comparePause; ; {
@@ -124,7 +125,7 @@ func (h *History) compareWithOldest(group Group, alike *Registrar) error {
 
 // Lead implements [dispatch.Store].
 func (h *History) Lead(ctx context.Context) (dispatch.Tenure, error) {
-	for h.uncompared() != nil {
+	for h.checkCompared() != nil {
 		if err := sleep.For(ctx, comparePause/4); err != nil {
 			return nil, err
 		}
@@ -132,8 +133,8 @@ func (h *History) Lead(ctx context.Context) (dispatch.Tenure, error) {
 	return h.entries.Lead(ctx)
 }
 
-// unmoved returns an error if a registrar with a database still has a file, whose runs and keys nobody sees.
-func (h *History) unmoved() error {
+// checkFileMoved returns an error if a registrar with a database still has a file, whose runs and keys nobody sees.
+func (h *History) checkFileMoved() error {
 	path := filepath.Join(h.cfg.Store.Dir, store.FileName)
 	if h.cfg.Database == nil || h.cfg.Store.Dir == "" {
 		return nil

@@ -99,6 +99,6 @@ func (h *History) stored(q journal.RunQuery, c census) (f found, err error) {
 	if err == nil {
 		f.Oldest, f.Trimmed, doubt = h.entries.Covers(h.done, q.By)
 	}
-	f.Doubt = h.doubtOf(cmp.Or(doubt, h.uncompared()))
+	f.Doubt = h.doubtOf(cmp.Or(doubt, h.checkCompared()))
 	return f, err
 }

@@ -208,7 +208,8 @@ func (c census) judge(e *store.Entry) journal.Run {
 	return r
 }
 
-// result returns the answer.
+// result returns the runs that were found, corrected by what their nodes have just said. It asks the dispatcher when
+// unknown runs are settled and why queued ones wait. A run that its node lacks is noted as forgotten.
 func (s *search) result() journal.RunList {
 	list := journal.RunList{More: s.More, Oldest: s.Oldest.UTC(), Trimmed: s.Trimmed, Keepers: s.census.keepers()}
 	if list.Oldest.IsZero() { // A list without it is from a registrar that keeps no history.
@@ -268,7 +269,8 @@ func (s *search) silent(runs []journal.Run) (_ identity.NodeID, ok bool) {
 	return identity.NodeID{}, false
 }
 
-// Record implements [journal.Finder]. For a [queue.CallID], it returns the record of that failed call.
+// Record implements [journal.Finder]. For a [queue.CallID] or a [queue.AttemptID], it returns the record of that failed
+// call or earlier attempt.
 func (h *History) Record(id identity.UUID) (_ *journal.RunRecord, doubt string) {
 	e, err := h.get(id, true)
 	if err != nil && (e == nil || e.IsOpen()) { // An end is final.

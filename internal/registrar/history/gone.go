@@ -53,7 +53,8 @@ func (t *goneTable) how(node identity.UUID) string {
 	return t.all[node]
 }
 
-// takeGone is [dispatch.Config].Gone (H3).
+// takeGone handles the word that a node has ended, in the background: it calls the runs of that node lost, and answers
+// with their number. The word of another node is refused while the first still answers (H3).
 func (h *History) takeGone(g queue.Gone, answer func(queue.Answer)) {
 	trySend(h.words, func() {
 		how := "has died"
@@ -85,7 +86,8 @@ func (h *History) answers(node identity.NodeID) bool {
 	return err == nil
 }
 
-// loseRunsOf calls the open runs of a node lost that has ended, and returns their number.
+// loseRunsOf calls the open runs of a node lost that has ended, and returns their number. Then it drops the cancels that
+// were kept for the node. how follows its name in the reason of each run.
 func (h *History) loseRunsOf(node identity.UUID, how string) (lost int, err error) {
 	for {
 		open, err := h.entries.OpenOn(h.done, node, journal.MaxPage)
@@ -128,7 +130,7 @@ func (h *History) loseAttempts(runs []*store.Entry, how string) (lost int, err e
 
 // lose stores [store.Entry.Lose] for runs, and returns how many have not got a true end meanwhile.
 func (h *History) lose(runs []*store.Entry, ended time.Time, how string) (lost int, err error) {
-	if err := h.uncompared(); err != nil {
+	if err := h.checkCompared(); err != nil {
 		return 0, err
 	}
 	verdicts := make([]*store.Entry, len(runs))
@@ -152,7 +154,8 @@ func (h *History) lose(runs []*store.Entry, ended time.Time, how string) (lost i
 	return lost, err
 }
 
-// recheck is called after a verdict about a run of that node. If the node answers again, copyRuns cancels the run.
+// recheck has the runs of a node fetched again, after a verdict about one of them. If the node answers, copyRuns cancels
+// that run.
 func (h *History) recheck(id identity.NodeID) {
 	h.nodes.change(id, func(n *node) { n.isCopied = false })
 }

@@ -67,7 +67,7 @@ type History struct {
 
 	serveStore func() error
 	storeReady func() error
-	isCompared atomic.Bool // See [History.uncompared].
+	isCompared atomic.Bool // See [History.checkCompared].
 
 	done       context.Context
 	stop       context.CancelFunc
@@ -87,7 +87,7 @@ func Open(cfg Config) *History {
 		h.serveStore, h.storeReady = files.Serve, files.Ready
 	} else {
 		h.entries = cfg.Database
-		h.serveStore, h.storeReady = h.serveOrigin, h.uncompared
+		h.serveStore, h.storeReady = h.serveOrigin, h.checkCompared
 	}
 	h.isCompared.Store(cfg.Database == nil || cfg.Fail == nil) // A file decides nothing without a majority of files.
 	h.receipts = make(chan func(), maxReceipts)
@@ -172,7 +172,7 @@ func (h *History) Close() error {
 // Status describes the store.
 func (h *History) Status() store.Status {
 	status := h.entries.Status()
-	status.AddFault(h.unmoved())
+	status.AddFault(h.checkFileMoved())
 	status.DroppedCalls = h.droppedCalls()
 	return status
 }
@@ -228,5 +228,5 @@ func (h *History) AddReport(from identity.NodeID, r *journal.Report, confirm fun
 			confirm()
 		}
 	})
-	h.noteLimits(from, r)
+	h.flagForSurvey(from, r)
 }

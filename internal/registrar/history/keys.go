@@ -27,7 +27,7 @@ func (h *History) Vote(c journal.Claim, send func(journal.Vote)) {
 func (h *History) vote(c journal.Claim, expires time.Time, send func(journal.Vote)) {
 	ctx, stop := context.WithDeadline(h.done, expires)
 	defer stop()
-	if h.uncompared() != nil || ctx.Err() != nil {
+	if h.checkCompared() != nil || ctx.Err() != nil {
 		return
 	}
 	v := journal.Vote{Attempt: c.Attempt, Registrar: h.cfg.Self.ID, Voters: 1}

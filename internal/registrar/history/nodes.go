@@ -37,7 +37,7 @@ type node struct {
 	reports  bool
 	confirms bool      // See [journal.NodeRuns].
 	takes    bool      // It takes runs from the queue.
-	limited  time.Time // See [History.noteLimits].
+	limited  time.Time // See [History.flagForSurvey].
 	isSilent bool      // It has left the last question unanswered.
 	isCopied bool      // All of its runs have been fetched.
 	waiting  int       // How many questions wait for it.
@@ -79,9 +79,9 @@ func (h *History) reported(id identity.NodeID, r *journal.Report) {
 	})
 }
 
-// noteLimits is called when r has been put. If it has a run with limits or a parent that was not queued, the next survey
-// reads that.
-func (h *History) noteLimits(from identity.NodeID, r *journal.Report) {
+// flagForSurvey has the next survey read the runs of a node, if its report r has an open run with limits or a parent that
+// was not queued. The dispatcher must follow such a run. It is called when r has been put.
+func (h *History) flagForSurvey(from identity.NodeID, r *journal.Report) {
 	for i := range r.Records {
 		if run := &r.Records[i].Run; !run.Stored && !run.IsOver() && (max(run.LostAfter, run.KilledAfter) > 0 || run.Ancestors != "") {
 			h.nodes.change(from, func(n *node) { n.limited = time.Now() })
@@ -129,7 +129,8 @@ func (c census) where(is func(node) bool) []identity.NodeID {
 	return slices.DeleteFunc(slices.Collect(maps.Keys(c.nodes)), func(id identity.NodeID) bool { return !is(c.nodes[id]) })
 }
 
-// ask asks a node for runs, and stores them. It reports false if there is no answer.
+// ask asks a node for the runs of q or those with ids, and stores them. It also records whether the node is silent, and
+// what it can do. It reports false if there is no answer, or too many questions wait for the node.
 func (h *History) ask(ctx context.Context, id identity.NodeID, q journal.RunQuery, ids []identity.UUID, wait time.Duration) (journal.RunList, bool) {
 	isCrowded := false
 	h.nodes.change(id, func(n *node) {
@@ -189,7 +190,7 @@ func (h *History) watchNodes() {
 	for sleep.For(h.done, watchEvery) == nil {
 		c := h.census()
 		hasCancels, err := h.entries.NodesWithCancels(h.done)
-		if err == nil && h.uncompared() == nil {
+		if err == nil && h.checkCompared() == nil {
 			each(slices.DeleteFunc(slices.Collect(maps.Keys(c.nodes)), func(id identity.NodeID) bool { return !hasCancels[id.UUID] }), h.deliverCancels)
 		}
 		each(c.where(func(n node) bool {
@@ -198,7 +199,8 @@ func (h *History) watchNodes() {
 	}
 }
 
-// copyRuns fetches all runs of a node, whose reports may have gone to other registrars only.
+// copyRuns fetches all runs of a node, whose reports may have gone to other registrars only. Those that are open there but
+// were called lost get a cancel.
 func (h *History) copyRuns(id identity.NodeID) {
 	for q := (journal.RunQuery{Limit: journal.MaxPage}); ; {
 		page, ok := h.ask(h.done, id, q, nil, watchEvery)

@@ -40,6 +40,8 @@ func (p past) newest(ctx context.Context, q journal.RunQuery, except map[identit
 	return found[0], err
 }
 
+// Roots returns root, and the descendants by which the rest of a deep tree is found. Long lineages lack their middle, so
+// they may lack root. With more than maxRoots, it fails.
 func (p past) Roots(ctx context.Context, root identity.UUID) ([]identity.UUID, error) {
 	roots := []identity.UUID{root}
 	e, err := p.newest(ctx, journal.RunQuery{Tree: root}, map[identity.UUID]bool{root: true})
@@ -87,6 +89,8 @@ func (p past) runs(ctx context.Context, q journal.RunQuery, c census) (all []*st
 	return all, more, nil
 }
 
+// TreeEnd returns nil while a descendant of root is open. Then it returns the failure of root, or else that of the newest
+// failed descendant, or else what success says.
 func (p past) TreeEnd(ctx context.Context, root *journal.Run) (*queue.Outcome, error) {
 	owner := spread.OwnerOf(root.By)
 	open, _, err := p.runs(ctx, journal.RunQuery{Tree: root.ID, By: owner, Active: true, Limit: 1}, census{})
@@ -111,7 +115,8 @@ func (p past) TreeEnd(ctx context.Context, root *journal.Run) (*queue.Outcome, e
 	return p.success(ctx, owner, root.Begun)
 }
 
-// success returns the outcome of runs among which the store has no failure. None of them has ended before since.
+// success returns the outcome of runs among which the store has no failure. None of them has ended before since. They
+// count as lost if a limit has removed runs of that time, because one of those may have failed.
 func (p past) success(ctx context.Context, owner string, since time.Time) (*queue.Outcome, error) {
 	oldest, isTrimmed, err := p.entries.Covers(ctx, owner)
 	if isTrimmed && since.Before(oldest) {
@@ -125,6 +130,8 @@ func (p past) HasBatch(ctx context.Context, batch identity.UUID, owner string) (
 	return e != nil, err
 }
 
+// BatchEnd returns nil while a run of the batch is open, or more are being added. Then it returns the newest failure that
+// no run repeats. Without one, the batch has succeeded, or is lost if the history lacks some of its runs.
 func (p past) BatchEnd(ctx context.Context, batch identity.UUID, owner string) (*queue.Outcome, error) {
 	var jobs queue.Tally // The runs that repeat none.
 	open, repeated := 0, make(map[identity.UUID]bool)

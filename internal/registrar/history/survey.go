@@ -41,7 +41,8 @@ func (h *History) watchSilence() {
 	}
 }
 
-// survey is one round of watchSilence.
+// survey settles the runs of nodes that were reported as gone, tells the dispatcher which nodes are silent, and drops the
+// cancels that cannot be delivered.
 func (s *surveyor) survey() error {
 	busy, err := s.entries.BusyNodes(s.done)
 	if err != nil {
@@ -69,7 +70,8 @@ func (s *surveyor) survey() error {
 	return s.expireCancels(answering)
 }
 
-// tell gives the dispatcher its survey, if this registrar has the tenure.
+// tell gives the dispatcher its survey, if this registrar has the tenure. That names the silent nodes among busy. It also
+// has the open runs of those that are due to be read, and of nodes that flagForSurvey has flagged.
 func (s *surveyor) tell(busy map[identity.UUID]bool, answering map[identity.UUID]node) error {
 	if !s.hasTenure() {
 		return nil

@@ -97,6 +97,7 @@ type drainInput struct {
 	Force bool `query:"force" doc:"Drain the registrar even if it is that of the only server."`
 }
 
+// drainRegistrar drains this registrar. That of the only running server needs force.
 func (s *Server) drainRegistrar(ctx context.Context, in *drainInput) (*answer[Drained], error) {
 	isServer := s.cfg.Enrolling.Handler != nil
 	if status := s.cfg.Registrar.Status(); isServer && len(status.Members) < 2 && !status.Draining && !in.Force {

@@ -202,7 +202,7 @@ func (w *poolWatch) nodesFor(name string) []discovery.NodeRecord {
 	return nodes
 }
 
-// noteActors unsettles the nodes that have new actors. mu is held.
+// noteActors marks the nodes that have new actors as not settled, because they may have new pools. mu is held.
 func (w *poolWatch) noteActors(actors []discovery.Record) {
 	now := time.Now()
 	for i := range actors {

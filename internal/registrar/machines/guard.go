@@ -75,6 +75,8 @@ func (g *Guard) Close() {
 // lookupSubject is where registrars ask each other about a uuid. Nodes can neither publish nor subscribe there.
 func (g *Guard) lookupSubject() string { return g.prefix + "reg.login" }
 
+// answerLookup tells a registrar whether the node with that uuid is trusted or a machine. It answers only if the node is a
+// client of this broker, whose label is the uuid, a space, and the hash of its machine if it has one.
 func (g *Guard) answerLookup(_, reply string, node []byte) {
 	labels := g.broker.Labels()
 	i, _ := slices.BinarySearch(labels, string(node))
@@ -88,7 +90,8 @@ func (g *Guard) answerLookup(_, reply string, node []byte) {
 	_ = g.bus.Publish(reply, "", []byte(answer)) // The question is repeated.
 }
 
-// Protect returns the handler for a subscription to subject. It may call handle from several goroutines.
+// Protect wraps handle, the handler of a subscription to subject. A question that a machine may not ask is narrowed or
+// refused, and gets no answer if its sender is unknown. The result may call handle from several goroutines.
 func (g *Guard) Protect(subject string, handle Handler) Handler {
 	topic, isAPI := strings.CutPrefix(strings.TrimSuffix(subject, hedge.ToAll), g.prefix+"api.")
 	rule := rules[topic]

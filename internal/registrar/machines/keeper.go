@@ -156,7 +156,8 @@ func (k *Keeper) sight(id identity.UUID, n *discovery.NodeRecord, now time.Time)
 	return s
 }
 
-// look notes which nodes of machines have come, changed or gone.
+// look notes which nodes of machines have come, changed or gone. It also disconnects the nodes that use the shared key
+// although their machine has its own, so that they log in again.
 func (k *Keeper) look(now time.Time) {
 	roster := k.cfg.Service.State.Roster()
 	var logins []Login
@@ -206,7 +207,8 @@ func (k *Keeper) note(machine string, s sighting) {
 	k.unsaved[machine] = k.unsaved[machine].with([]sighting{s})
 }
 
-// store brings the store up to date. After a failure, the next round does, and the store says what is wrong with it.
+// store settles the removed machines, and saves the records that have changed. After a failure, the next round tries
+// again, and the status of the store says what is wrong.
 func (k *Keeper) store(ctx context.Context) {
 	ctx, stop := context.WithTimeout(ctx, storeTimeout)
 	defer stop()

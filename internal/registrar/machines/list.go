@@ -106,7 +106,8 @@ func (k *Keeper) recent() map[string][]sighting {
 	return all
 }
 
-// describeOthers describes those of the nodes that run work, but belong to no machine with a key of its own.
+// describeOthers describes those of the nodes that run work, but belong to no machine with a key of its own. It adds the
+// servers that have none of the nodes, as absent.
 func (k *Keeper) describeOthers(nodes map[identity.UUID]discovery.NodeRecord, roster *enroll.Roster) (all []Machine) {
 	servers := k.cfg.Service.Recent().Others("")
 	k.mu.Lock()

@@ -77,6 +77,7 @@ type resets struct {
 	next time.Time
 }
 
+// plan begins a new series of resets. With isUrgent, the first one does not wait for resetInterval.
 func (r *resets) plan(isUrgent bool) {
 	r.left = resetCount
 	if isUrgent {
@@ -151,9 +152,10 @@ func (k *Keeper) settle(ctx context.Context, removed []*enroll.Machine) error {
 	return nil
 }
 
+// settleOne is settle for m. Its nodes are those of its stored note, and those that are not saved yet.
 func (k *Keeper) settleOne(ctx context.Context, m *enroll.Machine, note history.MachineNote, unsaved record) error {
 	for _, s := range parseRecord(note.Data).with(unsaved.Nodes).Nodes {
-		// A node that is not evicted here has no connection, and so is within seconds.
+		// If this fails, the node is evicted within seconds anyway, because it has no connection.
 		_, _ = k.cfg.Registry.Evict(ctx, discovery.EvictTarget{Node: s.Node.UUID, Force: true, By: m.Removal.By, Reason: "its machine was removed"})
 		if err := k.cfg.Store.LoseRunsOf(s.Node.UUID, m.Removal.String()); err != nil {
 			return fmt.Errorf("settle the runs of node %v: %w", s.Node, err)

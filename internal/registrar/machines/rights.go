@@ -22,7 +22,8 @@ type rule struct {
 	refusal any                        // The answer to the others.
 }
 
-// rules has the topics below api on which a machine may publish. The broker denies all others.
+// rules has the topics below api on which a machine may publish. The broker denies all others. A refusal that is a map
+// stands for an unexported answer of package journal, runs or batches: its keys are the CBOR keys that express a doubt.
 var rules = map[string]rule{
 	"find": {}, "list": {}, "diff": {}, "lease": {}, "holder": {}, // Where actors are.
 	"dashboard": {}, "token": {},
@@ -34,10 +35,10 @@ var rules = map[string]rule{
 	"explain":     {never, map[int]any{2: whyRefused, 5: true}},
 	"explain-for": {never, map[int]any{2: whyRefused, 5: true}},
 
-	"locate":  {func(id []byte) bool { return isWhole(string(id)) }, journal.Located{Doubt: whyRefused}},
-	"runs":    {decoded(selectsByID), journal.RunList{Doubt: whyRefused}},
+	"locate":  {func(id []byte) bool { return isWholeID(string(id)) }, journal.Located{Doubt: whyRefused}},
+	"runs":    {decoded(allowsRuns), journal.RunList{Doubt: whyRefused}},
 	"history": {decoded(allowsHistory), map[int]any{1: journal.RunList{Doubt: whyRefused}}},
-	"ids":     {decoded(func(q *idQuestion) bool { return isWhole(q.ID) }), map[int]any{3: 1, 4: whyRefused}}, // A doubt.
+	"ids":     {decoded(func(q *idQuestion) bool { return isWholeID(q.ID) }), map[int]any{3: 1, 4: whyRefused}}, // A doubt.
 	"queue":   {decoded(allowsQueue), queue.Answer{Refusal: queue.NotAllowed, Why: whyRefused, Level: queue.Level}},
 }
 
@@ -61,9 +62,9 @@ func narrowed(topic string, data []byte) []byte {
 	}
 	q.Runs.Waits = false
 	if *q.Runs == (journal.RunQuery{Limit: 1}) {
-		q.Runs.Batch = identity.New()
+		q.Runs.Batch = identity.New() // No run has this batch.
 	}
-	if !selectsByID(q.Runs) {
+	if !allowsRuns(q.Runs) {
 		return nil
 	}
 	return queue.Marshal(q)
@@ -88,13 +89,15 @@ type (
 )
 
 // allowsHistory also allows the questions for a record and for a key, which have a whole id or a hash.
-func allowsHistory(q *historyQuestion) bool { return q.Runs == nil || selectsByID(q.Runs) }
+func allowsHistory(q *historyQuestion) bool { return q.Runs == nil || allowsRuns(q.Runs) }
 
-func selectsByID(q *journal.RunQuery) bool {
-	return !q.Waits && (isWhole(q.ID) || !q.Calls && (q.Tree != identity.UUID{} || q.Batch != identity.UUID{}))
+// allowsRuns allows a query that names a run, a tree or a batch by its whole id. A failed call must be named by its own
+// id. No query may ask why a run waits, because the answer has the ids of other runs.
+func allowsRuns(q *journal.RunQuery) bool {
+	return !q.Waits && (isWholeID(q.ID) || !q.Calls && (q.Tree != identity.UUID{} || q.Batch != identity.UUID{}))
 }
 
-func isWhole(id string) bool { return journal.IsID(id) && len(strings.ReplaceAll(id, "-", "")) == 32 }
+func isWholeID(id string) bool { return journal.IsID(id) && len(strings.ReplaceAll(id, "-", "")) == 32 }
 
 // allowsQueue allows what a node needs to do runs, and what its jobs need to start and cancel others.
 func allowsQueue(r *queue.Request) bool {

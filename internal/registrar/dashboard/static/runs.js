@@ -16,6 +16,7 @@ export const failedStates = 'error,deadline,lost';
 
 export const isActive = (run) => ['queued', 'running', 'unknown'].includes(run.state);
 
+// functionOf returns the endpoint of a run, without the suffix that marks a program.
 export const functionOf = (run) => run.endpoint.replace(/:exec$/, '');
 
 // target names what a run runs. A program's usual endpoint is left out.

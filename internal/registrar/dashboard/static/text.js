@@ -25,7 +25,7 @@ export function actorName(text) {
 // withPlainNames applies actorName to the actors that a message names.
 export const withPlainNames = (text) => text.replace(/\bentity:[\w.~%-]+:[\w.~%-]*|\bkind:[^\s@]+(?=@)/g, (actor) => actorName(actor));
 
-// decoded removes the escapes of text. It leaves out a last character that is cut.
+// decoded removes the escapes of text. It leaves out a last character that is cut, whose escapes have up to 12 bytes.
 function decoded(text) {
   for (let end = text.length; end >= Math.max(0, text.length - 12); end--) {
     try {

@@ -90,6 +90,7 @@ func (h *alarmHeap) Push(x any) {
 	*h = append(*h, next)
 }
 
+// Pop removes the last alarm. It returns nil, because TakeDue has read the alarm before.
 func (h *alarmHeap) Pop() any {
 	*h = (*h)[:len(*h)-1]
 	return nil

@@ -131,7 +131,7 @@ func (h *Health) Ended(now time.Time, subqueue Subqueue, node identity.NodeID, o
 	r.worked = 0
 }
 
-// Works records that a run still works on a node.
+// Works records that a run still works on a node. Once that has lasted long enough, it ends the node's streak of failures.
 func (h *Health) Works(now time.Time, subqueue Subqueue, node identity.NodeID, began time.Time) {
 	r := h.useRecord(now, subqueue, node)
 	if began.Before(r.since) { // The node may have broken since.

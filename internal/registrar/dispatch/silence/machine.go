@@ -153,6 +153,7 @@ func (m *Machine) Left(run identity.UUID) (time.Duration, Cause) {
 	return max(due, Margin, m.now) - m.now, cause // Nodes get the margin to find a new dispatcher, too.
 }
 
+// withMargin returns limit with Margin, and with a thousandth more for a clock that is slow (V3).
 func withMargin(limit time.Duration) time.Duration {
 	limit = min(limit, maxLimit)
 	return limit + limit/1000 + Margin

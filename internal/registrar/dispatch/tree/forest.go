@@ -89,6 +89,7 @@ func (f *Forest) Remove(run identity.UUID) (emptied []Root) {
 	return emptied
 }
 
+// countFamily adds fam to the counts of f if sign is 1, and subtracts it if sign is -1.
 func (f *Forest) countFamily(fam *family, sign int) {
 	f.size += sign * (familyCost + ancestorCost*len(fam.ids))
 	for _, id := range fam.ids {
@@ -99,6 +100,7 @@ func (f *Forest) countFamily(fam *family, sign int) {
 	}
 }
 
+// count is countFamily for one run of fam. It returns the roots that have no open descendant left.
 func (f *Forest) count(fam *family, sign int) (emptied []Root) {
 	fam.runs += sign
 	f.size += sign * runCost

@@ -54,6 +54,8 @@ var (
 // ParseAddress reads a URL as libpq does, with its variables and files.
 func ParseAddress(text string) (*Address, error) { return parseAddress(text, os.Getenv("PGPASSWORD")) }
 
+// parseAddress is ParseAddress with the password that applies if the URL has none. It refuses parameters that are unknown
+// or unsupported.
 func parseAddress(text, password string) (*Address, error) {
 	scheme, rest, _ := strings.Cut(strings.TrimSpace(text), "://")
 	if scheme != "postgres" && scheme != "postgresql" {

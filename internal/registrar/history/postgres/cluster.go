@@ -25,7 +25,8 @@ type member struct {
 	stranger     error     // Names that registrar, after strangerTime.
 }
 
-// admit returns why the registrar must not use the tables, or nil. registrars are those of its cluster.
+// admit returns why the registrar must not use the tables, or nil. registrars are those of its cluster. It also notes in
+// m.stranger if a registrar outside of these has had the tenure for strangerTime.
 func (m *member) admit(now time.Time, sum *summary, registrars []identity.UUID) error {
 	isKnown := slices.Contains(registrars, sum.holder)
 	isStrange := sum.isHeld && !isKnown

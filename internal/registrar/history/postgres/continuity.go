@@ -122,7 +122,8 @@ WITH meta AS (
 ), term AS (` + endTenure + ` FROM meta WHERE $2) ` + addStamp + ` FROM meta WHERE $2`
 
 // settle reports whether the tables can be used as sum describes them. Otherwise it takes a step toward that, and the
-// caller reads them again. seen is the stamp from before sum was read.
+// caller reads them again: it signs as a witness of a new server, or records the location and the cluster. If commits may
+// be lost, that puts the open runs on hold. seen is the stamp from before sum was read.
 func (s *Store) settle(ctx context.Context, sum *summary, seen int64, others []identity.UUID) (isSettled bool, err error) {
 	since, isNew := s.seen.enter(sum.server)
 	if isNew {

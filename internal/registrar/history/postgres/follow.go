@@ -6,7 +6,8 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 )
 
-// followURL takes each changed URL that it has read twice, until the store closes (P10).
+// followURL rereads the URL of the database until the store closes (P10). It uses a new one after it has read that twice,
+// because the file may be half written.
 func (s *Store) followURL() {
 	var last string
 	for s.cfg.Address.Reread != nil && sleep.For(s.life, watchEvery) == nil {

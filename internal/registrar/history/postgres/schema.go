@@ -81,7 +81,7 @@ func versionOf(ctx context.Context, db executor, newest int) (version int, err e
 	return version, nil
 }
 
-// needTables is migrate that creates no tables.
+// needTables fails if the database has no tables of a history, and otherwise brings them up to date.
 func needTables(ctx context.Context, db executor) error {
 	if _, err := db.Exec(ctx, `SELECT FROM tandem_meta`); codeOf(err) == codeNoTable {
 		return errors.New("it has no history; check the name of the database and its schema")

@@ -211,7 +211,8 @@ func (t *tenure) Commit(ctx context.Context, changes []*store.Entry) error {
 	})
 }
 
-// addStamp adds a statement to b that leaves a stamp, and fails if t is over (P8).
+// addStamp adds a statement to b that leaves a stamp, and fails if t is over. By the stamps, registrars notice when the
+// database has lost commits (P8).
 func (t *tenure) addStamp(b *pgx.Batch) {
 	const sql = addStamp + whileTenure + ` FOR KEY SHARE RETURNING stamp`
 	b.Queue(sql, t.store.seen.last(), uuid(t.id), t.server).QueryRow(func(r pgx.Row) error { return asDeposed(r.Scan(&t.stamp)) })

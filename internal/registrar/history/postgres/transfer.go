@@ -107,7 +107,8 @@ func Move(ctx context.Context, a *Address, from Source) (b store.Backup, missing
 	return b, missing, err
 }
 
-// transact calls change in a transaction during which no registrar writes (P9).
+// transact calls change in a transaction during which no registrar writes (P9). It first creates or updates the tables. It
+// fails with [ErrInUse] while a registrar has the tenure.
 func (a *Address) transact(ctx context.Context, change func(executor) error) error {
 	return a.visit(ctx, commandTimeout, func(db executor) error {
 		if err := migrate(ctx, db, commandTimeout); err != nil {
@@ -143,7 +144,8 @@ func (a *Address) transact(ctx context.Context, change func(executor) error) err
 	})
 }
 
-// copyFrom merges all entries of a source, and reports whether it has queued runs.
+// copyFrom merges all entries of a source, and reports whether it has queued runs. The tables get the realm of the source;
+// it fails if they have another.
 func copyFrom(ctx context.Context, to saver, from Source) (b store.Backup, hasQueue bool, err error) {
 	entries, size := make(batch), 0
 	flush := func() error {

@@ -104,7 +104,8 @@ func (s *Store) flush() error {
 	return err
 }
 
-// writeRound writes entries, and removes them from the outbox.
+// writeRound writes entries, and removes them from the outbox. If the last round has failed or this one was slow, it also
+// waits for the standbys.
 func (s *Store) writeRound(entries []*store.Entry) error {
 	s.declared = make(batch)
 	to := saver{db: s.own, declared: s.declared}

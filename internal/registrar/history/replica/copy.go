@@ -45,6 +45,7 @@ func (s *Store) ask(ctx context.Context, to hello, q question) (*answer, error) 
 	return s.link.ask(ctx, to.ID.String(), q)
 }
 
+// answer answers the question of another registrar. It refuses one that was meant for an earlier file or member.
 func (s *Store) answer(ctx context.Context, q *question) (a answer, err error) {
 	switch {
 	case q.Commit != nil:
@@ -62,6 +63,8 @@ func (s *Store) answer(ctx context.Context, q *question) (a answer, err error) {
 	return a, err
 }
 
+// answerCommit commits the entries of q, if this registrar is the leader that q names. The answer has the index that the
+// sender must apply before it sees them.
 func (s *Store) answerCommit(ctx context.Context, q *question) (a answer, err error) {
 	n := s.member()
 	if n == nil {
@@ -76,13 +79,14 @@ func (s *Store) answerCommit(ctx context.Context, q *question) (a answer, err er
 		if c.Entries = s.admit(c.Entries, q.IsSolo); len(c.Entries) > 0 {
 			err = n.commit(ctx, state.epoch, c)
 		}
-	default: // There they merge with the same entries from the nodes.
+	default: // In the outbox, they merge with the same entries from the nodes.
 		err = s.Write(ctx, c.Entries)
 	}
 	return answer{Applied: n.state().Applied}, cmp.Or(err, context.Cause(state.epoch))
 }
 
-// admit returns what the group takes from an import (L6). It knows best whether its own runs must be on hold.
+// admit returns the entries of an import that the group lacks (L6). A hold alone adds nothing, because the group knows
+// best about its own runs. The runs that have not begun go on hold, unless isSolo says that no other file has had them.
 func (s *Store) admit(entries []*store.Entry, isSolo bool) (admitted []*store.Entry) {
 	held := 0
 	for _, e := range entries {
@@ -101,7 +105,8 @@ func (s *Store) admit(entries []*store.Entry, isSolo bool) (admitted []*store.En
 	return admitted
 }
 
-// versions returns a page. The pages have all that was applied before the first.
+// versions returns the next page of the ids and versions in the file. Before the first page, it waits until all that was
+// applied is on disk.
 func (s *Store) versions(ctx context.Context, after identity.UUID) ([]store.Change, error) {
 	if after == (identity.UUID{}) {
 		if err := s.file.Write(ctx, nil); err != nil {
@@ -175,6 +180,7 @@ func differences(own, theirs []store.Change) (page []difference, last identity.U
 // A copier writes the entries that another registrar has for ids.
 type copier func(ctx context.Context, ids []identity.UUID, entries []*store.Entry) error
 
+// merge is the copier that keeps the later version of each entry.
 func (s *Store) merge(ctx context.Context, _ []identity.UUID, entries []*store.Entry) error {
 	return s.file.Write(ctx, entries)
 }
@@ -232,7 +238,8 @@ func (s *Store) catchUp(v *view, n *node, state nodeState) (err error) {
 	return s.file.Copied(s.life, leader.Reach, true)
 }
 
-// mend fetches damaged entries from the members that are not behind this one.
+// mend fetches damaged or dropped entries from the voters that are not behind this member. If it gets any, it ends the
+// tenure: the dispatcher may have read the queue without them, and the next tenure reads it again.
 func (s *Store) mend(v *view, n *node) (err error) {
 	ids := s.file.Missing(pageSize)
 	for _, h := range v.others {
@@ -240,7 +247,9 @@ func (s *Store) mend(v *view, n *node) (err error) {
 			err = cmp.Or(err, s.fetch(s.life, h, s.file.Missing(pageSize), s.merge))
 		}
 	}
-	if slices.ContainsFunc(ids, func(id identity.UUID) bool { return s.file.Has(id, 1) }) {
+	const anyVersion = 1 // The lowest that an entry can have.
+	isMended := func(id identity.UUID) bool { return s.file.Has(id, anyVersion) }
+	if slices.ContainsFunc(ids, isMended) {
 		n.do(func() { n.endTenure(errImported) })
 	}
 	return err

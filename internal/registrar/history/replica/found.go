@@ -12,8 +12,8 @@ import (
 	"github.com/tandem-actors/tandem/internal/registrar/history/upgrade"
 )
 
-// found gathers what all registrars have, and makes the file the first member of a new group (L5). That group serves
-// when enough others have joined it, so two founders do no harm.
+// found gathers what all registrars have, and makes the file the first member of a new group (L5). That group serves when
+// enough others have joined it, so two founders do no harm. If commits may be lost, the waiting runs go on hold.
 func (s *Store) found(v *view) error {
 	pasts, err := s.old.Fence(s.life, v.old)
 	if err != nil {
@@ -53,7 +53,8 @@ func (s *Store) found(v *view) error {
 	return s.enter(v, store.LogState{Roster: roster, Member: self.ID, Term: 1, Commit: 1, Applied: 1, AppliedTerm: 1, Last: 1}, decisions...)
 }
 
-// gather copies what another registrar has. A waiting run goes on hold if one of the two may have removed its end.
+// gather copies what another registrar has. A waiting run goes on hold if one of the two may have removed its end. It
+// returns what that registrar knows about the tenures of release 0.4.
 func (s *Store) gather(self, other hello) (upgrade.Past, error) {
 	mayHaveRemoved := func(h hello, id identity.UUID) bool { return h.IsTrimmed && time.Since(identity.Born(id)) > h.Reach }
 	err := s.compare(s.life, other, func(page []difference) error {
@@ -112,7 +113,9 @@ func (s *Store) setFollowing(is bool) {
 	s.isFollowing = is
 }
 
-// flushBesideOld is flush for a file outside any group. That is current if it has all of a majority of release 0.4.
+// flushBesideOld is flush for a file outside any group, while registrars of release 0.4 are a majority. It puts the
+// entries of o into the file, and copies what those have. At best it returns errFollowing: reads are right, but nothing is
+// confirmed.
 func (s *Store) flushBesideOld(o *sender) error {
 	s.following.Lock()
 	defer s.following.Unlock()

@@ -54,7 +54,8 @@ func (s *Store) watchGroup() {
 	}
 }
 
-// resume starts a node if the file is a member, and none runs.
+// resume starts a node if the file is a member, and none runs. If the last node has found that the file does not fit the
+// log, the file leaves its group instead.
 func (s *Store) resume() error {
 	last := s.node.Load()
 	if s.member() != nil {
@@ -89,7 +90,8 @@ func (s *Store) leave() error {
 	return nil
 }
 
-// act does the next step toward one group of all registrars.
+// act does the next step toward one group of all registrars: it founds a group, joins the best one, or stops a node whose
+// file is a copy. Within a group, the leader changes the members, and each member fetches what its file lacks.
 func (s *Store) act(v *view, mayFound bool) error {
 	s.followOld(v)
 	n, best := s.member(), v.best()
@@ -151,6 +153,7 @@ func (s *Store) nodeState() nodeState {
 	return nodeState{LogState: s.file.Log().LogState}
 }
 
+// hello returns what this registrar says about its file and its group in a survey.
 func (s *Store) hello() hello {
 	status, state := s.file.Status(), s.nodeState()
 	h := hello{

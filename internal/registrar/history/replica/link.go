@@ -67,8 +67,10 @@ func newLink(life context.Context, bus journal.Bus, prefix string, self identity
 
 func addressOf(member uint64) string { return strconv.FormatUint(member, 16) }
 
+// pieceSize returns how many bytes of data a piece may have. It leaves 1 KiB for the rest of the piece.
 func (l *link) pieceSize() int { return max(l.bus.MaxPayload()-1<<10, 1<<10) }
 
+// send sends m in pieces, without waiting: at once, or through the lane that paces what goes to address.
 func (l *link) send(address string, m message) {
 	data := store.Marshal(m)
 	p := piece{Message: rand.Uint64(), Size: len(data)}
@@ -84,7 +86,8 @@ func (l *link) send(address string, m message) {
 // serve receives the messages for this registrar.
 func (l *link) serve() (stop func(), err error) { return l.listen(l.self.String(), func([]byte) {}) }
 
-// listen receives the messages for an address, and passes those of Raft to step.
+// listen confirms and joins the pieces that arrive for an address. It passes questions to answerAll, answers to ask, and
+// the messages of Raft to step.
 func (l *link) listen(address string, step func([]byte)) (stop func(), err error) {
 	partial := make(map[uint64][]byte)
 	var partialAt time.Time // When partial has last grown.

@@ -142,6 +142,8 @@ func mustFit(err error) {
 	}
 }
 
+// handle carries out what Raft wants: it appends to the log, applies entries, sends messages and answers reads. A new
+// leader or Raft term begins a new epoch. n.mu is held.
 func (n *node) handle(ready raft.Ready) {
 	if status := n.raft.BasicStatus(); status.Lead != n.leader || status.GetTerm() != n.Term {
 		n.leader, n.silence = status.Lead, 0
@@ -168,6 +170,7 @@ func (n *node) handle(ready raft.Ready) {
 	}
 }
 
+// send delivers messages of Raft, also those to n itself. n.mu is held.
 func (n *node) send(messages ...*raftpb.Message) {
 	for _, m := range messages {
 		if m.GetTo() == n.Member {
@@ -187,7 +190,8 @@ func (n *node) send(messages ...*raftpb.Message) {
 	}
 }
 
-// receive takes a message of another member.
+// receive passes a message of another member to Raft. It keeps a snapshot back until the file has a copy of the leader's.
+// Meanwhile, only heartbeats and requests for votes get through.
 func (n *node) receive(data []byte) {
 	m := new(raftpb.Message)
 	if proto.Unmarshal(data, m) != nil {
@@ -215,7 +219,8 @@ func (n *node) receive(data []byte) {
 	})
 }
 
-// apply applies a committed entry.
+// apply applies a committed entry: a change of the members, or a command, whose entries it stages in the file. An import
+// that changes the queue ends the tenure, so that the queue is read again. n.mu is held.
 func (n *node) apply(e *raftpb.Entry) {
 	if e.GetTerm() != n.AppliedTerm {
 		n.s.changed.send()
@@ -268,6 +273,8 @@ func (n *node) keepTicking() {
 	}
 }
 
+// tick advances the clock of Raft. It also forgets a silent leader, hands over if the disk has stalled, and ends the
+// tenure if n no longer serves. A lone member slows its ticks down. n.mu is held.
 func (n *node) tick() {
 	if n.leader != 0 || !n.isSaving { // An election waits for a slow disk.
 		n.raft.Tick()

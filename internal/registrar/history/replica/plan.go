@@ -183,7 +183,9 @@ type follower struct {
 	isCurrent bool   // It also has nearly the whole log.
 }
 
-// nextChange returns what the leader changes about r, or nil (L3). A member that was removed joins again if it returns.
+// nextChange returns what the leader changes about r, or nil (L3). A member that was removed joins again if it returns. A
+// new member begins as a learner, and votes once it has caught up. A silent voter is removed if a learner replaces it, or
+// there are too many.
 func (v *view) nextChange(r store.Roster, followers map[uint64]follower) *raftpb.ConfChange {
 	change := func(kind raftpb.ConfChangeType, id uint64, name string) *raftpb.ConfChange {
 		return &raftpb.ConfChange{Type: &kind, NodeId: &id, Context: []byte(name)}

@@ -36,7 +36,7 @@ func (s *Store) sync(ctx context.Context) error {
 	return nil
 }
 
-// read returns what get finds in the file. With an error, that may be out of date.
+// read waits until the file is current, and returns what get finds there. With an error, that may be out of date.
 func read[T any](ctx context.Context, s *Store, get func() T) (T, error) {
 	file := s.file.File()
 	err := s.sync(ctx)

@@ -71,7 +71,8 @@ func (n *node) loadLog(entries []store.LogEntry) {
 	}
 }
 
-// appendLog takes what Raft wants to have written.
+// appendLog takes what Raft wants to have written into memory, and wakes keepSaving. The responses of m wait for that.
+// mustSave says that they need the disk. n.mu is held.
 func (n *node) appendLog(m *raftpb.Message, mustSave bool) {
 	if m.Term != nil {
 		n.Term = m.GetTerm()
@@ -123,7 +124,8 @@ func (n *node) keepSaving() {
 	}
 }
 
-// save writes all that Raft waits for in one transaction. With isIdle, applied entries are reason enough for one.
+// save writes all that Raft waits for in one transaction, and then sends the responses. With isIdle, applied entries are
+// reason enough for one. A failure stops n.
 func (n *node) save(isIdle bool) error {
 	n.mu.Lock()
 	l := store.Log{File: n.file, LogState: n.LogState}

@@ -75,6 +75,7 @@ func (t *tenure) AdmitsKey(_ context.Context, owner string) error {
 	return t.failure(err)
 }
 
+// Commit implements [dispatch.Tenure]. Without entries, it only proves that the node still leads.
 func (t *tenure) Commit(ctx context.Context, entries []*store.Entry) error {
 	if len(entries) == 0 {
 		return t.failure(t.node.commit(ctx, t.life, nil))

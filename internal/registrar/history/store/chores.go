@@ -100,7 +100,8 @@ func (c *chores) stepSweep(f *file) (isBusy bool, err error) {
 	return false, nil
 }
 
-// maintain does what is due once a minute, after expiry.
+// maintain runs once a minute, after expiry. It lifts the limit of a full disk that has room again, grows the reserve,
+// releases mapped pages, and gives up on entries that have long been damaged.
 func (s *Store) maintain(f *file) error {
 	if f.ceiling.Load() > 0 && f.probe() == nil {
 		f.ceiling.Store(0)
@@ -110,7 +111,8 @@ func (s *Store) maintain(f *file) error {
 	return s.giveUp(f)
 }
 
-// evict removes entries if the file is too large, and reports whether it has done so.
+// evict removes failed calls if they exceed their share, or else other entries if the file is too large. It reports
+// whether it has done so.
 func (s *Store) evict(f *file) (hasEvicted bool, err error) {
 	st := f.snapshot()
 	var calls int64

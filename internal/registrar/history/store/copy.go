@@ -43,17 +43,19 @@ func (s *Store) versionOnDisk(id identity.UUID) (version uint32) {
 	return version
 }
 
-// Copies returns what another store may take of the first n of ids. It stops after about size bytes.
+// Copies returns the entries that another store may take for the first n of ids, and the ids among these whose entries are
+// damaged or were dropped. It stops after about size bytes. A run whose body is damaged is left out, unless it is from the
+// queue: then the other store needs its state, or it could run twice.
 func (s *Store) Copies(ids []identity.UUID, size int) (entries []*Entry, damaged []identity.UUID, n int) {
 	for ; n < len(ids) && size > 0; n++ {
 		e := s.Get(ids[n])
 		if s.missing.has(ids[n]) {
 			damaged = append(damaged, ids[n])
 		}
-		if e == nil || e.isCut && !e.Record.Run.Stored {
+		if e == nil || e.hasDamagedBody && !e.Record.Run.Stored { // Stored says that it was queued at the registrars.
 			continue
 		}
-		if e.isCut && e.Source == FromReport { // Its state keeps the run from running twice. A whole entry replaces this one.
+		if e.hasDamagedBody && e.Source == FromReport { // This lowers its version, so that a whole copy replaces it.
 			e = new(*e)
 			e.Source = FromList
 		}

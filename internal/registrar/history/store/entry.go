@@ -40,7 +40,7 @@ type Entry struct {
 	// entry, and for one that does not age. A store that gets a copy goes on from there.
 	Age time.Duration `cbor:"8,keyasint,omitempty"`
 
-	isCut bool // The body of Record is damaged, and left out.
+	hasDamagedBody bool // The body of Record is damaged, and left out.
 }
 
 // A Source says from where a registrar knows the state of a run. Later sources tell more.
@@ -201,7 +201,7 @@ func Merge(old, next *Entry) *Entry {
 		return complete(next, old).under(old)
 	case next.Version() > old.Version():
 		return complete(next, old)
-	case old.isCut && !next.isCut && next.Version() == old.Version() && (next.Source == FromReport || next.Age > 0):
+	case old.hasDamagedBody && !next.hasDamagedBody && next.Version() == old.Version() && (next.Source == FromReport || next.Age > 0):
 		return next
 	}
 	return old

@@ -182,11 +182,11 @@ func (e *stored) addBody(sealed []byte) bool {
 	return true
 }
 
-// cut returns the run e as one whose body is unreadable.
-func (e *Entry) cut() *Entry {
+// withDamagedBody returns the run e as one whose body is unreadable.
+func (e *Entry) withDamagedBody() *Entry {
 	cut := e.Stripped()
 	cut.Record.NoArgs, cut.Record.NoResult = true, cut.Record.NoResult || e.Record.Run.State == journal.RunOK
-	cut.isCut = true
+	cut.hasDamagedBody = true
 	return cut
 }
 
@@ -227,7 +227,7 @@ func (t *txn) load(id identity.UUID, whole bool) *item {
 		t.bytesRead += len(sealed)
 		if !e.addBody(sealed) {
 			t.damaged = append(t.damaged, Change{ID: id, Version: e.Version()})
-			found.Entry = e.cut()
+			found.Entry = e.withDamagedBody()
 		}
 	}
 	return found

@@ -164,6 +164,7 @@ func (s *Store) SaveLog(ctx context.Context, l Log, further ...*Entry) error {
 // log, so l has the Applied and the Roster of the last SaveLog.
 func (s *Store) ExtendLog(ctx context.Context, l Log) error { return s.writeLog(ctx, l, nil, true) }
 
+// writeLog is SaveLog, or with overtakes ExtendLog. It fails with [ErrOtherFile] if the file of l has been replaced.
 func (s *Store) writeLog(ctx context.Context, l Log, further []*Entry, overtakes bool) error {
 	var refusal error
 	apply := func(t *txn) error {
@@ -189,6 +190,7 @@ func (s *Store) writeLog(ctx context.Context, l Log, further []*Entry, overtakes
 	return refusal
 }
 
+// saveLog writes the state and the entries of l. It first deletes the entries that are applied, and those that l replaces.
 func (t *txn) saveLog(l Log) (err error) {
 	b := t.packed(bucketLog)
 	first, end := number(l.Applied+1), number(l.Last+1-uint64(len(l.Entries)))

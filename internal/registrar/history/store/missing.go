@@ -44,7 +44,7 @@ func (m *missingSet) add(id identity.UUID, version uint32, isDamaged bool) {
 func (m *missingSet) written(e *Entry) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if len(m.all) > 0 && !e.isCut && (e.Age > 0 || e.Version() >= m.all[e.ID()].version) {
+	if len(m.all) > 0 && !e.hasDamagedBody && (e.Age > 0 || e.Version() >= m.all[e.ID()].version) {
 		delete(m.all, e.ID())
 	}
 }
@@ -116,7 +116,7 @@ func (s *Store) giveUp(f *file) error {
 		for i := 0; i < len(ids) && err == nil; i++ {
 			if e := t.load(ids[i], true); e == nil {
 				err = t.remove(ids[i], nil)
-			} else if e.isCut {
+			} else if e.hasDamagedBody {
 				err = t.strip(ids[i])
 			}
 		}

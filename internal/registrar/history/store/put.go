@@ -81,7 +81,7 @@ func (e *Entry) Stripped() *Entry {
 	lean, r := e.withoutBody(), e.Record
 	lean.Record.NoArgs = r.NoArgs || r.Args != nil
 	lean.Record.NoResult = r.NoResult || isResult(r.Result)
-	lean.Record.Cut, lean.isCut = false, false
+	lean.Record.Cut, lean.hasDamagedBody = false, false
 	return lean
 }
 
@@ -94,7 +94,7 @@ func isResult(result []byte) bool {
 func (t *txn) replace(old, e *item) (err error) {
 	id := e.ID()
 	h := t.header(id)
-	if h.version != e.Version() || old == nil || old.isCut && !e.isCut { // Other registrars could not copy it while it was cut.
+	if h.version != e.Version() || old == nil || old.hasDamagedBody && !e.hasDamagedBody { // Other registrars could not copy it while it was damaged.
 		if h.change, err = t.logChange(h.change, id, e.Version()); err != nil {
 			return err
 		}
@@ -110,8 +110,8 @@ func (t *txn) replace(old, e *item) (err error) {
 		head.HasBody = true
 		err = cmp.Or(err, t.packed(bucketBodies).Put(id[:], seal(body{r.Args, r.Result, r.Details, r.Output})))
 	} else if r != nil {
-		head.HasBody = e.isCut // So it loads as cut, until a copy replaces it (S16).
-		if e.isCut {
+		head.HasBody = e.hasDamagedBody // So it loads as damaged, until a copy replaces it (S16).
+		if e.hasDamagedBody {
 			t.damaged = append(t.damaged, Change{ID: id, Version: e.Version()})
 		}
 		err = cmp.Or(err, t.packed(bucketBodies).Delete(id[:]))

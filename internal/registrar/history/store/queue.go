@@ -212,6 +212,6 @@ func (t *txn) idsOf(of keyword, first, last identity.UUID) (ids []identity.UUID)
 	for k, _ := c.Seek(row(of, first)); k != nil && bytes.Compare(k, end) <= 0 && len(ids) < openPage; k, _ = c.Next() {
 		ids = append(ids, identity.UUID(k[len(of):]))
 	}
-	t.reads += len(ids) / 16
+	t.reads += len(ids) / 16 // Rows are next to each other, so they map fewer pages than single reads.
 	return ids
 }

@@ -2,5 +2,5 @@
 
 package store
 
-// releasePages leaves the mapped pages to the system.
+// releasePages does nothing. Only on Linux does it take the mapped pages of the file out of the resident memory.
 func releasePages(uintptr, int64) {}

@@ -52,6 +52,7 @@ func DirHasRuns(dir string) bool {
 	return dirHas(dir, func(s *Store) bool { return s.mayHave("", func(e *Entry) bool { return e.Record != nil }) })
 }
 
+// dirHas opens the stopped store in dir, and returns what finds says. It returns true if the file cannot be read whole.
 func dirHas(dir string, finds func(*Store) bool) bool {
 	if !mayHaveData(filepath.Join(dir, FileName)) {
 		return false

@@ -256,7 +256,7 @@ func (s *Store) salvageEntries(ctx context.Context, w *wreck) (old state) {
 			id := e.ID()
 			// An entry without a moment is of an earlier release, and does not say whether it has a body.
 			if sealed, ok := w.get(bucketBodies, id[:]); !ok && e.Stamp == 0 || !e.addBody(sealed) {
-				e.Entry = *e.cut()
+				e.Entry = *e.withDamagedBody()
 			}
 		}
 		if s.feed(ctx, &e.Entry) != nil {

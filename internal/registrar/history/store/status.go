@@ -169,7 +169,7 @@ func (s *Store) Covers(q journal.RunQuery) (oldest time.Time, isDamaged bool) {
 // ErrNoRoomForKey says that keys have used up their share of the size. The text follows the name of a registrar.
 var ErrNoRoomForKey = errors.New("its history has no room for more keys")
 
-// AdmitsKey returns why the store cannot keep a further key of an owner for its time, or nil.
+// AdmitsKey returns why the store cannot keep a further key of an owner for KeyAge, or nil.
 func (s *Store) AdmitsKey(owner string) (err error) {
 	f := s.file.Load()
 	f.view(func(t *txn) {

@@ -108,7 +108,7 @@ func (t *txn) addRows(key []byte) error {
 	if e == nil {
 		return nil
 	}
-	if !t.isLogged(e) && !t.load(e.ID(), true).isCut {
+	if !t.isLogged(e) && !t.load(e.ID(), true).hasDamagedBody {
 		return t.replace(nil, t.load(e.ID(), true))
 	}
 	lacking := slices.DeleteFunc(e.keywords(), func(of keyword) bool { return t.index(of).Get(row(of, e.ID())) != nil })

@@ -38,11 +38,13 @@ func (t *txn) retally(id identity.UUID, old, next *Entry) error {
 	return cmp.Or(t.addTally(next.tally(+1)), t.addTally(old.tally(-1)))
 }
 
+// voidTallies marks all tallies as wrong, so that tallyMore counts anew. It never fails.
 func (t *txn) voidTallies() error {
 	t.state.Tallied = identity.UUID{}
 	return nil
 }
 
+// addTally adds change to its stored tally, and removes that when it has no runs left. A damaged one voids all.
 func (t *txn) addTally(change queue.Tally) error {
 	if change.Runs == 0 {
 		return nil
@@ -90,7 +92,8 @@ func (t *txn) keys(name, from []byte) (keys [][]byte) {
 	return keys
 }
 
-// Tallies calls yield for the tallies that q selects. It reads only the runs that the file has not counted yet.
+// Tallies calls yield for the tallies that q selects. It reads only the runs that the file has not counted yet. If a tally
+// is damaged, it fails, and has all counted anew.
 func (s *Store) Tallies(q queue.TallyQuery, yield func(*queue.Tally)) (err error) {
 	pass := func(t queue.Tally) {
 		if t.Runs != 0 && selectsBatch(&q, t.Batch) && cmp.Or(q.Label, t.Label) == t.Label {
@@ -118,6 +121,7 @@ func (s *Store) Tallies(q queue.TallyQuery, yield func(*queue.Tally)) (err error
 	return err
 }
 
+// selectsBatch reports whether q selects the tallies of batch. Runs without a batch are found only by their label.
 func selectsBatch(q *queue.TallyQuery, batch identity.UUID) bool {
 	return cmp.Or(q.Batch, batch) == batch && (batch != identity.UUID{} || q.Label != "") && endsWith(batch, digits(q.Digits))
 }

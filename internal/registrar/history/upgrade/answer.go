@@ -29,6 +29,7 @@ func (p *Peers) Serve() (stop func(), err error) {
 	})
 }
 
+// answer answers q as a registrar of release 0.4 would. If the file may not be current, the answer has a doubt.
 func (p *Peers) answer(q question) answer {
 	file, status := p.cfg.File, p.cfg.File.Status()
 	a := answer{HasQueue: true, HasLog: true, Reach: max(status.Reach, 1), Trimmed: status.IsTrimmed}
@@ -65,13 +66,15 @@ func (p *Peers) answer(q question) answer {
 	return a
 }
 
+// addChanges adds to a the next page of changes after from, and the cursor that follows. A cursor of another file or start
+// begins anew.
 func (p *Peers) addChanges(a *answer, from cursor) (err error) {
 	file := p.cfg.File.File()
 	subtle.XORBytes(a.Next.File[:], file[:], p.cfg.Self[:]) // No cursor outlasts a restart, in which the file may go back in time.
 	if from.File != a.Next.File {
 		from.Change = 0
 	}
-	limit := min(maxChanges, p.cfg.Bus.MaxPayload()/64)
+	limit := min(maxChanges, p.cfg.Bus.MaxPayload()/64) // An encoded change has well below 64 bytes.
 	a.Changes, a.Next.Change, err = p.cfg.File.Changes(from.Change, limit)
 	a.More = len(a.Changes) == limit
 	// Release 0.4 would keep failed calls forever, as it does all notes.

@@ -80,6 +80,8 @@ func (p *Peers) Fence(ctx context.Context, ids []identity.UUID) ([]Past, error) 
 	return pasts, nil
 }
 
+// fence is Fence for one registrar. It asks which ballot that has promised, gets its promise for a higher one, and then
+// fetches its decisions in pieces. The first fetch begins beyond their end, so it gets none.
 func (p *Peers) fence(ctx context.Context, id identity.UUID) (past Past, err error) {
 	var before, promise tenureAnswer
 	if err := p.request(ctx, "term", id, tenureRequest{Kind: kindFetch, Offset: math.MaxInt32}, &before); err != nil {

@@ -83,7 +83,7 @@ class Attention {
 
 const item = (kind, subject, why) => el('p', { className: 'warning' }, kind, subject, `: ${clean(why)}.`);
 
-// showCluster shows who stopped what, and the size of the cluster.
+// showCluster shows who stopped what, and the size of the cluster. It reports silent nodes to attention.
 function showCluster(slot, size, attention) {
   const figure = (n, what) => el('li', {}, link('nodes', {}, el('strong', { id: `total-${what}s` }, number(n)), ` ${what}${n === 1 ? '' : 's'}`));
   const watch = new Watch(() => {
@@ -94,7 +94,7 @@ function showCluster(slot, size, attention) {
   });
 }
 
-// pools lists the pools at which the most jobs wait.
+// pools lists the pools at which the most jobs wait. It reports the troubles of all pools and of the queue to attention.
 function pools(answer, attention) {
   attention.set('queue', warnings(answer), Infinity);
   attention.set('pools', answer.pools.filter(troubles).map((pool) => item('Pool ', poolLink(pool.name), troubles(pool))));
