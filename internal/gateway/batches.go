@@ -221,6 +221,7 @@ type sizeBatchInput struct {
 	Claim
 }
 
+// sizeBatch tells the queue how many jobs the client's owner will add to a batch. The batch need not have a run yet.
 func (g *Gateway) sizeBatch(ctx context.Context, in *sizeBatchInput) (*output[SizedBatch], error) {
 	if refusal := web.Require(ctx, tokens.Call); refusal != nil {
 		return nil, refusal

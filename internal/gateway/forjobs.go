@@ -117,7 +117,8 @@ func (f *ForJobs) admit(ctx context.Context, token string) (_ context.Context, c
 	return grant.With(ctx, granted), granted.Caller, nil
 }
 
-// watch implements [web.Guard].WatchDelegate.
+// watch returns a function that tells why the token which has started the job of ctx is no longer valid. It implements
+// [web.Guard].WatchDelegate.
 func (f *ForJobs) watch(ctx context.Context) func() error {
 	return f.g.origins.Watch(f.g.node.Load(), grant.Of(ctx))
 }
@@ -199,13 +200,16 @@ func checkRun(ctx context.Context, mode *api.Mode) error {
 	return nil
 }
 
-// mayAwait reports whether a run of the job may wait for after, which may be zero. That run learns how it has ended.
+// mayAwait reports whether a run of the job may wait for after, which may be zero. That must be a run of the job, the job
+// itself, or an ancestor, because the waiting run learns how after has ended.
 func mayAwait(granted *grant.Grant, after identity.UUID) bool {
 	return after == identity.UUID{} || granted.HasRun(after) || granted.Lineage.Has(after)
 }
 
-// limitFound limits what a job gets of the run in a, if its id or its unique text has found other work of its owner.
-func limitFound(ctx context.Context, in *runInput, a *answer) error {
+// checkFoundRun keeps a job from taking over a run that it has not started, but has found by its id or its unique text.
+// The job may read a unique run of the actor that it has asked for, which its grant then records. Other such runs are
+// refused. a is the answer to the start.
+func checkFoundRun(ctx context.Context, in *runInput, a *answer) error {
 	switch granted, run := grant.Of(ctx), a.run; {
 	case granted == nil:
 	case run.Parent == parent.Last(granted.Lineage): // This job or an earlier attempt has started it.

@@ -75,8 +75,8 @@ func (b *body) beginUpload(to *reply, r *http.Request) error {
 	return nil
 }
 
-// receive reads the body to its end, even if the job has ended. Clients expect no answer before that. wait is that of
-// [large.Sender].
+// receive fills u.value with start and the rest of the body, and cancels j if the body breaks off. It reads to the end
+// even if the job has ended, because clients expect no answer before that. wait is that of [large.Sender].
 func (u *arrival) receive(j *job.Job, start []byte, from *budget.Upload, wait time.Duration) {
 	broken := func(err error) error {
 		if err != nil && !errors.Is(err, io.EOF) {
@@ -135,8 +135,8 @@ type download struct {
 
 var errWithdrawn = errors.New("the work has failed")
 
-// beginDownload implements [job.Work].Download. The last bytes wait for the end of the work, which may still fail. The
-// answer then breaks off.
+// beginDownload starts to write the result v to the client, for [job.Work].Download. The last bytes wait for the end of
+// the work, which may still fail. The answer then breaks off.
 func (c *call) beginDownload(v *large.Value) {
 	to := c.to
 	d := &download{value: v, succeeded: make(chan bool, 1)}
@@ -160,7 +160,8 @@ func (c *call) beginDownload(v *large.Value) {
 	d.wg.Go(func() { d.err = v.Copy(context.Background(), write) }) // Ends after finish, or with the client.
 }
 
-// finish waits until the client has the result, and returns why it has not. d may be nil.
+// finish tells d how the work has ended, waits until the client has the result, and returns why it has not. After a
+// failure, the rest is not sent. d may be nil.
 func (d *download) finish(hasSucceeded bool) error {
 	if d == nil {
 		return nil

@@ -113,7 +113,8 @@ func lendToTree(ctx context.Context, n *cluster.Node, root identity.UUID) (stop 
 	}
 }
 
-// waitFor records that a job waits for run. If refuse is nil, the wait is never refused.
+// waitFor records that the job of granted waits for run. refuse ends that wait if it would last for ever. If refuse is
+// nil, the wait counts as a poll, which is never refused.
 func waitFor(n *cluster.Node, granted *grant.Grant, run journal.Run, refuse func(error)) *lend.Wait {
 	work, client := awaited(n, run)
 	work.IsPolled = refuse == nil

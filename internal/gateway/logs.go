@@ -19,7 +19,8 @@ func (in *runInput) acceptLogs() {
 	}
 }
 
-// watchLogs has the output of the function written to the client, if that wants it. A run sends it as it is read.
+// watchLogs has the output of the function written to the client, if that wants it. It refuses the request if the answer
+// cannot be a stream. A run needs nothing here, because its reader asks for the output; see view.
 func (c *call) watchLogs() error {
 	in, kind := c.in, c.to.kind
 	switch {
@@ -38,7 +39,8 @@ func (c *call) watchLogs() error {
 // view returns what the client of a request that starts a run gets of its output.
 func (c *call) view() runs.View { return runs.View{Logs: c.in.Logs} }
 
-// writeLog implements [job.Work].Logs.
+// writeLog sends what a function has printed as a frame, for [job.Work].Logs. If that fails, it cancels the job, and
+// drops all further output.
 func (r *reply) writeLog(o job.Output) {
 	f := r.outputFrame(frameStdout, o.Stdout)
 	if len(o.Stderr) > 0 {

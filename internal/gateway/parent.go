@@ -53,8 +53,9 @@ func (g *Gateway) lineageOf(ctx context.Context, n *cluster.Node, isQueued bool)
 	return lineage, nil
 }
 
-// relate connects the work of c with the job that has sent it.
-func (c *call) relate() (err error) {
+// linkToParent finds the ancestors of the work of c, if a job has sent it, and adds them to the spec of a run. For a
+// queued call it also sets c.queued, which the caller must close even after an error.
+func (c *call) linkToParent() (err error) {
 	mode := &c.in.mode
 	if mode.IsCall {
 		c.queued = c.tieToCaller()

@@ -44,7 +44,8 @@ func (q *queuedCall) close() {
 	}
 }
 
-// answer streams run to the client of r. It returns when the run has ended, or its cancel has failed.
+// answer streams run to the client of r, and cancels the run if that client leaves, its job is canceled or fails, or
+// reading fails. It returns when the run has ended, or its cancel has failed.
 func (q *queuedCall) answer(r *http.Request, run journal.Run) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
@@ -86,7 +87,8 @@ type Caller struct {
 	Job string `header:"X-Tandem-Calling-Job" hidden:"true"`
 }
 
-// watchCaller is [tied.Call.Watch] if the request of ctx names a job, and may cancel run.
+// watchCaller cancels run if the job that c names is canceled or fails, until end is called. With kill, the run gets no
+// time to clean up. It does nothing unless c names a job, and the client of ctx may cancel run.
 func (g *Gateway) watchCaller(ctx context.Context, n *cluster.Node, c Caller, run journal.Run, kill bool) (end func()) {
 	if granted := grant.Of(ctx); granted != nil && granted.IsShared(run.ID) {
 		return func() {}

@@ -46,6 +46,7 @@ func (g *Gateway) registerRetry(routes huma.API) {
 	retry.RequestBody.Content[web.JSON] = schemaOf(routes, reflect.TypeFor[batches.Retry]())
 }
 
+// retryRun queues the job of the ended run id again, and answers with the new run. A repeated request gets the same one.
 func (g *Gateway) retryRun(w http.ResponseWriter, r *http.Request, id string) error {
 	n, err := g.ready()
 	if err != nil {

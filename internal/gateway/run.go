@@ -166,7 +166,7 @@ func (g *Gateway) decodeAndRun(c *call, r *http.Request, body *body) *answer {
 	if err := c.watchLogs(); err != nil {
 		return refusal(err)
 	}
-	if err := c.relate(); err != nil {
+	if err := c.linkToParent(); err != nil {
 		return refusal(err)
 	}
 	switch {

@@ -106,6 +106,7 @@ type changeScheduleInput struct {
 	Claim
 }
 
+// changeSchedule applies action to a schedule. The client must own that, or have the scope others.
 func (g *Gateway) changeSchedule(ctx context.Context, in *changeScheduleInput, action queue.ScheduleAction, others tokens.Scope) (*output[Schedule], error) {
 	n, err := g.ready()
 	if err != nil {

@@ -27,7 +27,7 @@ func (c *call) startOnce(request journal.Hash) *answer {
 	a := c.findOrStart(ctx)
 	switch {
 	case a.problem == nil:
-		if err := limitFound(ctx, in, a); err != nil {
+		if err := checkFoundRun(ctx, in, a); err != nil {
 			return refusal(err)
 		}
 	case in.Key == "" && a.problem.Code == api.CodeKeyReused:
@@ -38,7 +38,8 @@ func (c *call) startOnce(request journal.Hash) *answer {
 	return a
 }
 
-// findOrStart answers with the run that has the key of the work, through whichever gateway, or else starts it.
+// findOrStart answers with the run that has the key of the work, through whichever gateway, or else starts it. It first
+// refuses a chosen id that could start a second run.
 func (c *call) findOrStart(ctx context.Context) *answer {
 	if err := c.in.mode.CheckRun(ctx, c.node); err != nil {
 		return refusal(err)
@@ -60,7 +61,8 @@ func (c *call) findOrStart(ctx context.Context) *answer {
 	return c.g.once(c.to.w, key, c.work.Request, c.runJob)
 }
 
-// startRun makes the job a run.
+// startRun makes the job a run, with the id that the client has chosen, or else with that of the job. For the results,
+// see answerStart.
 func (c *call) startRun(ctx context.Context) (a *answer, isFinal bool) {
 	j := c.to.j
 	id := cmp.Or(c.in.mode.Run, j.ID)
@@ -82,7 +84,8 @@ func (c *call) queueRun() (a *answer, isFinal bool) {
 	return c.answerStart(ctx, id, &run, &end)
 }
 
-// answerStart returns the answer to the start of the run id. Unless that is final, a repeat must ask the cluster again.
+// answerStart returns the answer to the start of the run id. If the start has failed and the run may exist, the answer
+// names it and says how to repeat the request. Unless the answer is final, a repeat must ask the cluster again.
 func (c *call) answerStart(ctx context.Context, id identity.UUID, run *journal.Run, end *job.End) (a *answer, isFinal bool) {
 	if end.Err == nil {
 		return &answer{run: run, isReplay: run.ID != id}, true

@@ -30,7 +30,8 @@ type Search struct {
 	unlist func()    // It is nil unless the job waits for the name.
 }
 
-// Spread is like [cluster.Node.Spread]. It never calls do again when that may have begun the work.
+// Spread is like [cluster.Node.Spread], but tries again for up to maxAbsence if the name is expected back. It never calls
+// do again when that may have begun the work.
 func (s *Search) Spread(ctx context.Context, do func(*cluster.Portal) (mayHaveBegun bool, err error)) error {
 	defer s.endWait()
 	ctx = cluster.OnWaiting(ctx, func(position cluster.Waiting) {
@@ -63,12 +64,14 @@ func (s *Search) Spread(ctx context.Context, do func(*cluster.Portal) (mayHaveBe
 	}
 }
 
+// beginWait lists the job as one that waits for the name, and tells Waits.
 func (s *Search) beginWait(ctx context.Context) {
 	s.since = time.Now()
 	s.unlist = s.Node.ListWaiting(ctx, s.Name)
 	s.notify(cluster.Waiting{Name: s.Name, Jobs: 1})
 }
 
+// endWait takes the job off that list, if beginWait has put it there.
 func (s *Search) endWait() {
 	if s.unlist != nil {
 		s.unlist()

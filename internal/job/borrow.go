@@ -39,7 +39,8 @@ func lacksWorker(err error) bool {
 	return errors.Is(err, errLent) || errors.Is(err, cluster.ErrBusy) || errors.Is(err, cluster.ErrDraining) || errors.Is(err, cluster.ErrNotFound)
 }
 
-// useLoan does the work in the seat of its lender. If it has none, useLoan returns refusal.
+// useLoan does the work in the seat of its lender. If it has none, useLoan returns refusal. If the lender's pool refuses
+// the work after all, it waits for a worker in the ordinary way.
 func (r *runner) useLoan(refusal error) error {
 	actor := r.wait.Await(r.ctx, errors.Is(refusal, cluster.ErrBusy))
 	switch {

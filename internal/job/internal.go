@@ -30,19 +30,20 @@ func CheckPublic(actor string, endpoints ...string) error {
 	isOfHost := func(name string) bool { return slices.Contains(hostEndpoints, name) }
 	kind, isHost := strings.CutPrefix(actor, hostPrefix)
 	if i := slices.IndexFunc(endpoints, isOfHost); isHost && i >= 0 {
-		return internalError(actor+"/"+endpoints[i], fmt.Sprintf("to use an entity of this kind, call %.255sKEY", lease.KindPrefix(kind)))
+		return refuseInternal(actor+"/"+endpoints[i], fmt.Sprintf("to use an entity of this kind, call %.255sKEY", lease.KindPrefix(kind)))
 	}
 	if actor == announcer && slices.Contains(endpoints, announcement) {
-		return internalError(actor+"/"+announcement, "to list the tools, send tools/list to /mcp at a gateway")
+		return refuseInternal(actor+"/"+announcement, "to list the tools, send tools/list to /mcp at a gateway")
 	}
 	for _, name := range endpoints {
 		if slices.Contains(internalEndpoints, name) {
-			return internalError(name, "call one of the actor's own endpoints")
+			return refuseInternal(name, "call one of the actor's own endpoints")
 		}
 	}
 	return nil
 }
 
-func internalError(endpoint, instead string) error {
+// refuseInternal returns the refusal of an endpoint that is only for nodes. instead says what the client can do.
+func refuseInternal(endpoint, instead string) error {
 	return Refuse(CodeNotAllowed, fmt.Errorf("the endpoint %.255q is internal, and only nodes may call it; %s", endpoint, instead))
 }

@@ -142,6 +142,7 @@ func (s *Spec) CheckPlan() error {
 	)
 }
 
+// inOption puts the name of an option before err, unless that is nil.
 func inOption(name string, err error) error {
 	if err == nil {
 		return nil

@@ -19,7 +19,7 @@ type tail struct {
 // maxPieces limits a tail whose program changes between its two outputs all the time.
 const maxPieces = 256
 
-// add copies the end of o.
+// add appends a copy of o, and drops the oldest output beyond MaxTail and maxPieces.
 func (t *tail) add(o Output) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -41,7 +41,8 @@ func (t *tail) add(o Output) {
 	}
 }
 
-// extend appends data to the output that of selects. t.mu is held.
+// extend appends data to the last piece if that is of the same stream, and otherwise to a new one. of selects Stdout or
+// Stderr. t.mu is held.
 func (t *tail) extend(data []byte, of func(*Output) *[]byte) {
 	if len(data) == 0 {
 		return

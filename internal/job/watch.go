@@ -27,7 +27,7 @@ type Watcher = cluster.Child[cluster.None, cluster.None, Output]
 const watchWindow = 4
 
 // watchOutput passes the output of the next attempt at the actor of p to Work.Logs. The caller calls finish after the
-// attempt, which waits for the rest.
+// attempt. That waits for the rest, and adds a line if some output may be missing.
 func (r *runner) watchOutput(ctx context.Context, p *cluster.Portal) (finish func()) {
 	// A cancel of the job must not end the watch, because the job may print while it cleans up.
 	watching, abort := context.WithCancel(context.WithoutCancel(ctx))

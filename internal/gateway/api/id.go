@@ -39,11 +39,13 @@ const (
 	freshError = 2 * time.Second
 )
 
+// refuseID returns a problem with [CodeRunID], after which the client may try again without an id.
 func refuseID(format string, args ...any) *web.Problem {
 	return web.Problemf(http.StatusUnprocessableEntity, CodeRunID, format, args...)
 }
 
-// parseRun returns the id that the client has chosen, or zero.
+// parseRun returns the id that the client has chosen in the header or the query, or zero. It refuses an id from the query
+// whose time is too far from now, or whose work is no run, as isRun says.
 func (h *Headers) parseRun(isRun bool) (id identity.UUID, err error) {
 	if h.ID != "" {
 		return h.parseUsersID()
@@ -83,9 +85,11 @@ func (h *Headers) parseUsersID() (identity.UUID, error) {
 	return id, inHeader("X-Tandem-Run", h.ID, err)
 }
 
+// isVersion7 reports whether id has the version 7 and the variant bits of RFC 9562. Such an id begins with its time.
 func isVersion7(id identity.UUID) bool { return id[6]>>4 == 7 && id[8]>>6 == 2 }
 
-// CheckRun returns an error unless the cluster can make sure that the id of m starts only one run.
+// CheckRun returns an error unless the cluster can make sure that the chosen id of m starts only one run. It also refuses
+// an id from a job. It checks only an id from the query, and none from the header X-Tandem-Run.
 func (m *Mode) CheckRun(ctx context.Context, n *cluster.Node) error {
 	const useKey = "send an Idempotency-Key instead"
 	if m.Run == (identity.UUID{}) || m.IsUsersID {

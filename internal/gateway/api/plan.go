@@ -78,7 +78,7 @@ func (h *PlanHeaders) parsePlan(all http.Header) (*job.Spec, error) {
 		h.Parse(spec),
 		parseOption("X-Tandem-Delay", withUnit(h.Delay), &spec.Delay, job.ParseDelay),
 		parseOption("X-Tandem-At", h.At, &spec.At, job.ParseAt),
-		parseOption("X-Tandem-Unique", h.Unique, &spec.Unique, parseText),
+		parseOption("X-Tandem-Unique", h.Unique, &spec.Unique, parsePercentEncoded),
 		parseOption("X-Tandem-After", h.After, &spec.After, parseWholeID),
 		parseOption("X-Tandem-After-Tree", h.AfterTree, &spec.After, parseWholeID),
 	} {
@@ -116,7 +116,7 @@ func withUnit(text string) string {
 	return text
 }
 
-func parseText(encoded string) (string, error) {
+func parsePercentEncoded(encoded string) (string, error) {
 	text, err := url.PathUnescape(encoded)
 	if err != nil {
 		return "", errors.New(hintEncode)
@@ -124,6 +124,7 @@ func parseText(encoded string) (string, error) {
 	return text, nil
 }
 
+// parseWholeID reads an id that is not zero. Its last digits alone are not enough.
 func parseWholeID(text string) (id identity.UUID, err error) {
 	if id.UnmarshalText([]byte(text)) != nil || id == (identity.UUID{}) {
 		return id, errors.New("want a whole id")

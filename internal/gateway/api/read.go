@@ -179,6 +179,7 @@ func FindWithCalls(ctx context.Context, n *cluster.Node, id string, others keys.
 	return find(ctx, ClientFor(ctx, n).FindWithCalls, id, others)
 }
 
+// find returns the run that lookUp finds for id, if the client owns it or has the scope others.
 func find(ctx context.Context, lookUp func(context.Context, string) (journal.Run, error), id string, others keys.Scope) (journal.Run, error) {
 	// Refuse a client that may not even use its own runs before the lookup, which would reveal whether the run exists.
 	if refusal := web.Require(ctx, others); refusal != nil && web.RequireOwner(ctx, web.Owner(ctx), others) != nil {

@@ -157,7 +157,7 @@ func (m *Mode) Spec() (spec job.Spec) {
 // would ignore that.
 const ParamLostAfter = "lost_after"
 
-// parseLostAfter returns the lease that h asks for.
+// parseLostAfter returns the lease that h asks for, or zero. It refuses a lease for work that is no run.
 func (h *Headers) parseLostAfter(isRun bool) (time.Duration, error) {
 	if h.LostAfter == "" {
 		return 0, nil

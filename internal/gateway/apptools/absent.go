@@ -18,7 +18,8 @@ type recent struct {
 // keepRecent covers the time between the start or end of a pool and that of its announcement.
 const keepRecent = 2 * roundInterval
 
-// updateRecent notes what the sources serve, and which of the other pools are expected back.
+// updateRecent notes the pools that serve tools now, and asks which of the earlier ones are expected back. It forgets the
+// others after keepRecent. Each round of the watcher calls it.
 func (w *Watcher) updateRecent(ctx context.Context, n *cluster.Node) {
 	now := time.Now()
 	current := map[string]*recent{}

@@ -102,7 +102,7 @@ func (u *Upload) read(data []byte, goal int64) (_ []byte, err error) {
 	return data, ignoreEOF(err)
 }
 
-// stop leaves the reservation as it is from now on.
+// stop keeps the timer for slow clients from shrinking the reservation from now on.
 func (u *Upload) stop() {
 	u.slow.Stop()
 	_ = u.Resize(-1) // It reserves nothing.

@@ -166,6 +166,7 @@ func (r *CanceledRuns) Result() runs.Stopped {
 	return s
 }
 
+// work is Result without the descendants. The members that the answer has tell which kind of work was canceled.
 func (r *CanceledRuns) work() runs.Stopped {
 	switch {
 	case r.Stopped != nil:
@@ -239,7 +240,8 @@ func (c *Client) strangerError(resp *http.Response) error {
 	return err
 }
 
-// unanswered returns the error for a request to host that has failed with err.
+// unanswered returns the error for a request to host that has failed with err. isConnected says that it had a connection,
+// so that it may have arrived. The address then counts as right from now on.
 func (c *Client) unanswered(host string, err error, isConnected bool) error {
 	if isConnected {
 		c.Expect()
@@ -273,7 +275,7 @@ func (c *Client) call(ctx context.Context, r request, into any) error {
 // decode reads the body of resp into into, and closes it.
 func (c *Client) decode(ctx context.Context, resp *http.Response, into any) error {
 	defer resp.Body.Close() //nolint:errcheck // Nothing was written.
-	data, err := io.ReadAll(io.LimitReader(moving(ctx, resp.Body), maxAnswer))
+	data, err := io.ReadAll(io.LimitReader(newMovingReader(ctx, resp.Body), maxAnswer))
 	if err != nil {
 		return &ConnectionError{Err: fmt.Errorf("the answer of the gateway at %s was cut off: %w", resp.Request.URL.Host, err), MayHaveArrived: true}
 	}

@@ -27,8 +27,8 @@ func (c *Client) FailOverTo(gateways []string) {
 	}
 }
 
-// Gateways asks a server for the gateways of its cluster, and returns their URLs without the client's own. They are on
-// the API ports that have one, if the client's own is.
+// Gateways asks a server for the gateways of its cluster, and returns their URLs without the client's own. If the client
+// uses the API port of its server, so do the URLs of the servers that have a gateway there.
 func (c *Client) Gateways(ctx context.Context) ([]string, error) {
 	var info struct {
 		Servers []struct {
@@ -63,8 +63,9 @@ func (c *Client) hold(id, base string) (release func()) {
 	return func() { c.holders.Delete(id) }
 }
 
-// send is sendTo for the first gateway that takes a connection, whose URL it returns. If none does, the error is that of
-// the gateway that the user has named.
+// send is sendTo for the first gateway that takes a connection, whose URL it returns. Later requests begin with that one.
+// If none does, the error is that of the gateway that the user has named. A request about work that hold has tied to a
+// gateway goes only there.
 func (c *Client) send(ctx context.Context, r request) (resp *http.Response, base string, failure error) {
 	if holder, ok := c.holders.Load(r.work); ok {
 		base = holder.(string)

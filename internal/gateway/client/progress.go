@@ -20,7 +20,7 @@ type movingReader struct {
 	readAt time.Time
 }
 
-func moving(ctx context.Context, from io.Reader) io.Reader {
+func newMovingReader(ctx context.Context, from io.Reader) io.Reader {
 	return &movingReader{ctx, from, time.Now()}
 }
 
@@ -39,7 +39,7 @@ func watchUpload(req *http.Request, body []byte) {
 	if len(body) <= lag.Small {
 		return
 	}
-	open := func() io.ReadCloser { return io.NopCloser(moving(req.Context(), bytes.NewReader(body))) }
+	open := func() io.ReadCloser { return io.NopCloser(newMovingReader(req.Context(), bytes.NewReader(body))) }
 	req.Body = open()
 	req.GetBody = func() (io.ReadCloser, error) { return open(), nil }
 }

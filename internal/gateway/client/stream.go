@@ -104,7 +104,7 @@ func (c *Client) stream(ctx context.Context, r request) (*Stream, error) {
 	return s, nil
 }
 
-// uploaded records that the gateway has taken more of the request.
+// uploaded restarts the count of silence, because the gateway has taken more of the request.
 func (s *Stream) uploaded(time.Duration) {
 	if n := s.silence.Load(); n > 0 {
 		s.silence.CompareAndSwap(n, 0)

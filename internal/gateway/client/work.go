@@ -35,7 +35,7 @@ type callKey struct{}
 // canceller. Gateways of release 0.4 ignore it.
 func AsCall(ctx context.Context) context.Context { return context.WithValue(ctx, callKey{}, true) }
 
-// callHeader returns the header for [AsCall].
+// callHeader returns a new header. It names the client's job if there is one, and ctx is from [AsCall].
 func (c *Client) callHeader(ctx context.Context) http.Header {
 	if ctx.Value(callKey{}) == nil || c.parent.Job == "" {
 		return http.Header{}

@@ -128,11 +128,11 @@ func (s *Server) publish() {
 			continue
 		}
 		served, errs := t.Served(c.sources[t.From].listed)
-		for _, o := range served {
-			if name := o.Listed.Name; entries[name].Prepared != nil || name == mcptool.RunCancel {
+		for _, p := range served {
+			if name := p.Listed.Name; entries[name].Prepared != nil || name == mcptool.RunCancel {
 				errs = append(errs, fmt.Errorf("another tool has the name %q; set prefix, or leave one out with only", name))
 			} else {
-				entries[name] = entry{Prepared: o, work: useTool}
+				entries[name] = entry{Prepared: p, work: useTool}
 			}
 		}
 		for _, err := range errs {

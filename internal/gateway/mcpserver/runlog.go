@@ -27,7 +27,8 @@ type page struct {
 	hasMore bool   // the run has output after the page
 }
 
-// viewOf returns the view for the result and the messages of run.
+// viewOf returns the function that makes the result and the messages of run readable, if they are in the format of
+// package tagged. Without the record of run, it assumes that they may be.
 func viewOf(ctx context.Context, client runs.Client, run journal.Run) tagged.View {
 	return tagged.NewView(func() bool {
 		record, err := client.Record(ctx, run)

@@ -78,10 +78,12 @@ func (s *Source) Count(ctx context.Context, of Selection) (*Batch, error) {
 
 func (c *counter) selects(r *journal.Run) bool { return new(c.Query()).Selects(r) && c.Has(r) }
 
+// isRepeated reports whether r has failed, and a later run of the same owner repeats it.
 func (c *counter) isRepeated(r *journal.Run) bool {
 	return hasFailed(r) && c.repeats[repeat{r.ID, job.Owner(r.By)}]
 }
 
+// add counts t if it belongs to the selection. If its runs repeat another one, add notes that one for correct.
 func (c *counter) add(t *queue.Tally) {
 	if !c.selects(runOf(t)) {
 		return
@@ -100,6 +102,8 @@ func (c *counter) add(t *queue.Tally) {
 	}
 }
 
+// keepIfSame keeps in *text the value that all tallies so far share, or else "". other is that of the next tally, which
+// must not be in c.owners yet.
 func (c *counter) keepIfSame(text *string, other string) {
 	if len(c.owners) == 0 {
 		*text = other

@@ -38,7 +38,8 @@ type Finder struct {
 	Local *Source
 }
 
-// ask asks a registrar.
+// ask has q answered by Local if that is set, or else by a registrar. Without Queue, it works out the answer from lists
+// of runs.
 func (f Finder) ask(ctx context.Context, q question) (a answer, err error) {
 	switch {
 	case f.Local != nil:

@@ -80,6 +80,7 @@ func runOf(t *queue.Tally) *journal.Run {
 	return &journal.Run{Batch: t.Batch, Label: t.Label, By: t.By, State: t.State}
 }
 
+// sumOf returns the tally for key, and adds an empty one if sums has none.
 func sumOf[K comparable](sums map[K]*queue.Tally, key K) *queue.Tally {
 	if sums[key] == nil {
 		sums[key] = new(queue.Tally)
@@ -100,6 +101,7 @@ func newListed(ctx context.Context, list runs.Lister) listed {
 	return listed{read, make(map[identity.UUID]journal.Run)}
 }
 
+// Tallies yields a tally for each run that q selects, and remembers the failed runs for Counted.
 func (l listed) Tallies(q queue.TallyQuery, yield func(*queue.Tally)) (doubt string) {
 	list, err := l.read(journal.RunQuery{Batch: q.Batch, Label: q.Label, Limit: journal.MaxPage}, func(r *journal.Run) bool {
 		if hasFailed(r) {
@@ -114,6 +116,7 @@ func (l listed) Tallies(q queue.TallyQuery, yield func(*queue.Tally)) (doubt str
 	return list.Doubt
 }
 
+// Counted returns the failed runs that Tallies has seen. Any other id gets the zero run.
 func (l listed) Counted(ids []identity.UUID) (found []journal.Run, doubt string) {
 	for _, id := range ids {
 		found = append(found, l.failed[id]) // No selection has the zero run.
@@ -121,7 +124,10 @@ func (l listed) Counted(ids []identity.UUID) (found []journal.Run, doubt string)
 	return found, ""
 }
 
+// Size returns none, because lists of runs do not have the size of a batch.
 func (listed) Size(identity.UUID, string) (queue.Size, time.Duration, string) {
 	return queue.Size{}, 0, ""
 }
+
+// Batches returns only a doubt, because lists of runs cannot find a batch by its last digits.
 func (listed) Batches(_, _ string) ([]identity.UUID, string) { return nil, ErrNoDigits.Error() }

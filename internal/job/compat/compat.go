@@ -80,6 +80,7 @@ func (c *Callers) Check(ctx context.Context, node identity.NodeID) error {
 	return nil
 }
 
+// allow remembers that node is new enough, so that Check does not ask it again.
 func (c *Callers) allow(node identity.UUID) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -80,6 +80,7 @@ type source interface {
 // A nodeSource asks through a node.
 type nodeSource struct{ node *cluster.Node }
 
+// askRegistrar asks one registrar, and the others only if that is slow.
 func (s nodeSource) askRegistrar(ctx context.Context, q question) keys.Standing {
 	ctx, stop := context.WithTimeout(ctx, askTimeout)
 	defer stop()
@@ -87,6 +88,7 @@ func (s nodeSource) askRegistrar(ctx context.Context, q question) keys.Standing 
 	return standingIn(hedge.Ask(ctx, registrars.Bus, subject(registrars.Realm), queue.Marshal(q), askSlow))
 }
 
+// askAllRegistrars returns the first answer of any registrar. With q.OnlyValid, that tells whether one accepts the token.
 func (s nodeSource) askAllRegistrars(ctx context.Context, q question) keys.Standing {
 	ctx, stop := context.WithTimeout(ctx, askTimeout)
 	defer stop()
@@ -94,6 +96,7 @@ func (s nodeSource) askAllRegistrars(ctx context.Context, q question) keys.Stand
 	return standingIn(registrars.Bus.Request(ctx, subject(registrars.Realm)+hedge.ToAll, queue.Marshal(q)))
 }
 
+// askGateway asks the gateway on node, which may have tokens that the registrars never had.
 func (s nodeSource) askGateway(ctx context.Context, node identity.UUID, q question) keys.Standing {
 	ctx, stop := context.WithTimeout(ctx, askTimeout)
 	defer stop()

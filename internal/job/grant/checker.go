@@ -168,7 +168,8 @@ func (c *Checker) record(v *verdict, f finding) {
 	v.open = nil
 }
 
-// renew asks once, and returns f with the answer.
+// renew asks whether the token is still valid, and returns f with the answer. If the registrars have never had the token,
+// its gateway decides. Otherwise it ends only if no registrar says that it is valid.
 func (f finding) renew(ctx context.Context, from source) finding {
 	q := question{Prefix: f.origin.Prefix, NeedsLabel: f.origin.NeedsLabel}
 	s := from.askRegistrar(ctx, q)

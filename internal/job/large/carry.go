@@ -95,6 +95,7 @@ func (c *Carrier) takeResult(job, actor identity.UUID, v *Value) bool {
 	return slices.ContainsFunc(c.all(), func(callers Callers) bool { return callers.TakeResult(job, actor, v) })
 }
 
+// serveFetch serves fetch on the caller's node: it sends the argument of that job to the pool that asks.
 func (c *Carrier) serveFetch(ctx context.Context, s *cluster.Child[int, cluster.None, []byte], job identity.UUID) (none cluster.None, err error) {
 	v, err := c.argument(job, s.Peer().UUID)
 	if err != nil {
@@ -106,6 +107,8 @@ func (c *Carrier) serveFetch(ctx context.Context, s *cluster.Child[int, cluster.
 	return none, v.sendPieces(ctx, s.Send)
 }
 
+// serveDeliver serves deliver on the caller's node: it receives the announced result. It declines one that is too large,
+// or that no job takes.
 func (c *Carrier) serveDeliver(ctx context.Context, s *cluster.Child[bool, []byte, cluster.None], a announcement) (none cluster.None, err error) {
 	if a.Size <= 0 || a.Size > c.node.MaxMessage() {
 		return none, s.Started(ctx, false)
@@ -120,8 +123,8 @@ func (c *Carrier) serveDeliver(ctx context.Context, s *cluster.Child[bool, []byt
 	return none, v.collect(ctx, Sender{Wait: MaxWait})
 }
 
-// Fetch calls receive with the argument that the caller of the endpoint of ctx has kept. It fails if that has more than
-// limit bytes.
+// Fetch calls receive with the argument that the caller of the endpoint of ctx has kept. It fails if that is on another
+// node, and has more than limit bytes.
 func (c *Carrier) Fetch(ctx context.Context, limit int, receive func(context.Context, *Value) error) error {
 	state, _ := cluster.Current(ctx)
 	if state.Peer.Node.UUID == state.Me.Node.UUID {

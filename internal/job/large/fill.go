@@ -32,7 +32,8 @@ type Sender struct {
 	waited time.Duration
 }
 
-// begin returns what s must call when it is done with v. If ctx is done before that, v breaks off.
+// begin returns what s must call when it is done with v. If ctx is done before that, v breaks off. It also limits s.Wait
+// to half of the time that ctx has left.
 func (s *Sender) begin(ctx context.Context, v *Value) (end func()) {
 	if deadline, ok := ctx.Deadline(); ok && s.Wait > 0 { // A slow receiver must not make the work time out.
 		s.Wait = max(1, min(s.Wait, time.Until(deadline)/2))
@@ -144,7 +145,8 @@ func (v *Value) hasArrived() bool {
 	return v.written == v.size
 }
 
-// awaitRoom returns when v has room for n more bytes, or for all that are missing.
+// awaitRoom returns when v has room for n more bytes, or for all that are missing. If the receiver wants v whole, or s
+// has waited long enough, it makes that room by growing v.
 func (v *Value) awaitRoom(s *Sender, n int) error {
 	for {
 		v.mu.Lock()

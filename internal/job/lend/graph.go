@@ -84,7 +84,8 @@ func (g *graph) add(pools []*poolView) {
 	}
 }
 
-// addKey adds the job of a key to its host, which counts as a pool with one worker for each key that it may have.
+// addKey adds the pool of one entity to its host, which counts as a pool with one worker for each key that it may have.
+// Its jobs count as waiting there only if none of them still works.
 func (g *graph) addKey(key *poolView) {
 	s := hostSite(key.Room.Host)
 	if g.pools[s] == nil {

@@ -39,7 +39,8 @@ func (j *Waiter) Poll(life context.Context, work Work, c Client) *Wait {
 	return w
 }
 
-// addPoll records a polled run, and reports whether that is new and within the limit.
+// addPoll records a polled run, and reports whether that is new and within the limit. stop ends the wait for it. At the
+// limit, addPoll ends the waits for runs that the job has not polled for pollYields.
 func (j *Waiter) addPoll(run identity.UUID, stop context.CancelFunc) bool {
 	j.Table.mu.Lock()
 	defer j.Table.mu.Unlock()

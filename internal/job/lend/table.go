@@ -148,7 +148,8 @@ func (t *Table) serveLoan(ctx context.Context, c *cluster.Child[cluster.None, cl
 
 var errNoLender = errors.New("the job that was to lend its seat waits no longer")
 
-// lend is [Pool.Lend] for a lender on this node.
+// lend is [Pool.Lend] for a lender on this node. If the work is a queued run, it also has that fetched for the held
+// worker.
 func (t *Table) lend(ctx context.Context, l Loan, held func()) (hasBegun bool, err error) {
 	p := t.poolOf(l.Lender.ID)
 	if p == nil {

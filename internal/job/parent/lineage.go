@@ -44,6 +44,7 @@ func Last(l journal.Lineage) (id identity.UUID) {
 	return id
 }
 
+// lineageOf is [LineageOf] with the owner of the job.
 func lineageOf(ctx context.Context) lineage {
 	state, _ := cluster.Current(ctx)
 	return extend(journal.Lineage(work.ReceivedLineage(ctx)), state.Peer, state.Context)

@@ -173,7 +173,7 @@ func await(ctx context.Context, t *Tie, c *cluster.Parent[cluster.None, cluster.
 	return err
 }
 
-// record adds the step from the parent to the request that runs in ctx to the journal, for node explain. caller has
+// record adds the step from the parent to the request that runs in ctx to the journal, for tandem explain. caller has
 // started the parent.
 func record(ctx context.Context, n *cluster.Node, c *cluster.Canceled, caller string) {
 	me, _ := cluster.Self(ctx)

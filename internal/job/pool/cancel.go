@@ -104,7 +104,7 @@ func (w *proc) isKeepable() bool {
 // left, the machine learns that and drains w. awaitClean goes on looking until w is stopped, because the threads
 // and processes may still end, or the processes may turn out to be those of another job.
 func (p *Pool) awaitClean(w *proc, j *job) bool {
-	if w.cfg.Protocol == HTTP && j.guard != nil && errors.Is(j.guard.Err(), ErrLeaseEnded) { // D6
+	if w.cfg.Protocol == HTTP && j.guard != nil && errors.Is(j.guard.Err(), ErrLeaseEnded) { // The server may still work on it (D6).
 		p.reportLeftover(w, j, "a request without a lease", false)
 		return false
 	}

@@ -45,7 +45,8 @@ const (
 
 // MayStartEarly reports whether this process has none of the variables that pools with Calls keep from their workers.
 func MayStartEarly() bool {
-	return !slices.ContainsFunc(Config{Calls: []string{""}}.withheld(), func(name string) bool {
+	withCalls := Config{Calls: []string{"any"}}
+	return !slices.ContainsFunc(withCalls.withheld(), func(name string) bool {
 		_, isSet := os.LookupEnv(name)
 		return isSet
 	})
@@ -73,7 +74,7 @@ func StartEarly(ctx context.Context, how EarlyStart) (*Early, error) {
 	c := s.workerCommand(0)
 	c.Stdout, c.Stderr = &e.stdout, &e.stderr
 	c.Tap = e.w.router.Tap
-	c = e.w.speaking(c)
+	c = e.w.withProtocol(c)
 	later, _ := json.Marshal(slices.Concat(c.Env, protocolEnv())) // It cannot fail.
 	c.Env = append(slices.Clip(how.Env), envEarly+"="+string(later))
 	begun := time.Now()
@@ -81,7 +82,7 @@ func StartEarly(ctx context.Context, how EarlyStart) (*Early, error) {
 		err = e.await(ctx, how.MaxSettings)
 	}
 	if err != nil {
-		e.gone()
+		e.closeGroup()
 		e.closePipes()
 		return nil, err
 	}
@@ -89,7 +90,8 @@ func StartEarly(ctx context.Context, how EarlyStart) (*Early, error) {
 	return e, nil
 }
 
-// await reads the settings, and returns when the program waits or has ended.
+// await reads up to limit bytes of settings, and returns when the program waits or has ended. Its further output is then
+// only held for the pool.
 func (e *Early) await(ctx context.Context, limit int64) error {
 	defer e.stdout.detach()
 	defer e.stderr.detach()
@@ -135,8 +137,8 @@ func (e *Early) Fits(cfg Config) bool {
 
 func ownEnviron() []string { return slices.Sorted(slices.Values(os.Environ())) }
 
-// take returns the worker for the first pool that asks, or nil. e may be nil. The worker must then be resumed, and
-// its end reported with gone.
+// take returns the worker to the first pool that asks for slot 0, and has the gateway that was guessed. All others get
+// nil. e may be nil. The pool must then call resume, and closeGroup when the worker has ended.
 func (e *Early) take(slot int, s *settings) *proc {
 	if e == nil || slot != 0 || s.gateway != e.guess.gateway || e.isTaken.Swap(true) {
 		return nil
@@ -153,8 +155,8 @@ func (e *Early) resume(stdout, stderr io.Writer) {
 	_, _ = e.w.in.Write([]byte{1})
 }
 
-// gone releases the process group. It kills what is left.
-func (e *Early) gone() {
+// closeGroup releases the process group. It kills what is left.
+func (e *Early) closeGroup() {
 	now, cancel := context.WithCancel(context.Background())
 	cancel()
 	_ = e.group.Close(now) // A pool reports the processes that survive.
@@ -170,7 +172,7 @@ func (e *Early) Close(ctx context.Context) {
 	defer cancel()
 	e.closePipes()
 	e.awaitEnd(ctx)
-	e.gone()
+	e.closeGroup()
 }
 
 func (e *Early) awaitEnd(ctx context.Context) {

@@ -15,7 +15,7 @@ type earlyOutput struct {
 	isReleased bool
 }
 
-// Write takes one line.
+// Write passes one line on. Until release, it also keeps a copy, as long as all lines fit into maxHeld.
 func (o *earlyOutput) Write(line []byte) (int, error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()

@@ -105,7 +105,7 @@ func (f *forker) dial(ctx context.Context, slot int, c process.Command) (tree *p
 	return tree, in, out, err
 }
 
-// parent returns the parent for a slot when it is ready.
+// parent returns the parent for a slot when it is ready. It starts one if the slot has none that is usable.
 func (f *forker) parent(ctx context.Context, slot int) (*parentProc, error) {
 	if len(f.cfg.Slots) == 0 {
 		slot = 0
@@ -139,7 +139,8 @@ func (p *parentProc) isUsable() bool {
 	return p.life.Err() == nil
 }
 
-// run starts the process of p, and returns when it has ended.
+// run starts the process of p, and closes p.ready when that can fork or has failed. It ends the process with p.life, and
+// returns when it is gone. A parent that has not failed first waits for its workers.
 func (f *forker) run(p *parentProc, slot int) {
 	_, release, _ := f.cfg.holdGateway() // It cannot fail, because a worker or the settings hold it already.
 	defer release()
@@ -173,7 +174,8 @@ func (f *forker) run(p *parentProc, slot int) {
 	}
 }
 
-// start starts the process of p, and waits until it can fork. w gets its output.
+// start starts the process of p, and waits until it can fork. It refuses a program that is no parent, or whose import has
+// left something that forks would lack or share. w gets its output.
 func (f *forker) start(p *parentProc, w *proc) error {
 	ctx, cancel := context.WithTimeoutCause(p.life, f.cfg.StartTimeout, fmt.Errorf("%w within %v", errNotReady, f.cfg.StartTimeout))
 	defer cancel()

@@ -69,7 +69,8 @@ func (g *Guard) Close() {
 	g.timer.Stop()
 }
 
-// check cancels the job if that is due, and tells the shim of a longer lease.
+// check cancels the job if that is due, and tells the shim of a longer lease. The timer of g calls it, and check sets
+// that again.
 func (g *Guard) check() {
 	g.mu.Lock()
 	if g.isClosed {

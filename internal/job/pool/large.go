@@ -27,9 +27,9 @@ func (p *Pool) FetchLimit() int {
 	return int(p.fetchLimit.Load())
 }
 
-// noteParts sets FetchLimit for w, which has become ready. An upload that breaks off cancels its job, so only workers
+// setFetchLimit sets FetchLimit for w, which has become ready. An upload that breaks off cancels its job, so only workers
 // that outlast a cancel get one.
-func (p *Pool) noteParts(w *proc) {
+func (p *Pool) setFetchLimit(w *proc) {
 	limit := 0
 	if w.cfg.Values != nil && w.has(worker.FeatureParts) && w.checksProcesses {
 		limit = w.maxBytes()

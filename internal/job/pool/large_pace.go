@@ -22,7 +22,7 @@ type paceWatch struct {
 	isPaused bool // The sender does not count as slow, because the worker reads, or because the watch has ended.
 }
 
-// watchPace returns a watch that calls giveUp. The caller must stop it.
+// watchPace returns a watch that calls giveUp when the sender is too slow and other jobs wait. The caller must stop it.
 func (p *Pool) watchPace(giveUp context.CancelCauseFunc) *paceWatch {
 	s := new(paceWatch)
 	s.mu.Lock()

@@ -53,7 +53,7 @@ func (p *Pool) launch(ctx context.Context, w *proc) (err error) {
 	if w.cfg.Protocol == MCP {
 		return p.launchMCP(ctx, w, c)
 	}
-	c = w.speaking(c)
+	c = w.withProtocol(c)
 	if w.cfg.Fork {
 		w.tree, w.in, w.out, err = w.cfg.forker.dial(ctx, w.slot, c)
 	} else {
@@ -63,8 +63,9 @@ func (p *Pool) launch(ctx context.Context, w *proc) (err error) {
 	return err
 }
 
-// speaking returns c for a program that speaks the protocol of package worker itself.
-func (w *proc) speaking(c process.Command) process.Command {
+// withProtocol returns c for a program that speaks the protocol of package worker itself. It adds the variables with
+// which the program can tag its output for each job.
+func (w *proc) withProtocol(c process.Command) process.Command {
 	c.IsWorker = true
 	c.Env, c.TapEnv = append(c.Env, worker.EnvOutput+"="+w.router.Secret), worker.EnvPipes
 	return c
@@ -88,7 +89,7 @@ func protocolEnv() []string {
 	return []string{worker.Env + "=" + strconv.Itoa(worker.Version), worker.EnvFeatures + "=" + string(worker.FeatureBackground)}
 }
 
-// startWithPipes is [Dial] without these variables.
+// startWithPipes is [Dial] without the variables of protocolEnv.
 func startWithPipes(ctx context.Context, group *process.Group, c process.Command) (tree *process.Tree, in, out *os.File, err error) {
 	calls, in, err := os.Pipe()
 	if err != nil {

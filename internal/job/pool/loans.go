@@ -31,7 +31,8 @@ func (c Config) furtherWorkers() int {
 	return min(max(0, n), maxWorkers)
 }
 
-// Lend implements [lend.Pool].
+// Lend asks for a worker for the work of l, and calls held when one is held. It returns when the loan or ctx has ended,
+// and reports whether the work has begun here. It implements [lend.Pool].
 func (p *Pool) Lend(ctx context.Context, l lend.Loan, held func(lend.Hold)) (hasBegun bool) {
 	j := &job{ctx: ctx, borrower: l.Work.ID, notify: make(chan struct{}, 1), ended: make(chan struct{}), active: ctx, endActive: func() {}}
 	p.addLoan(j, l)
@@ -79,7 +80,8 @@ func (p *Pool) hasLoan(ctx context.Context) bool {
 	return false
 }
 
-// Room implements [lend.Pool].
+// Room says whether p could begin more work, and why it cannot grant an urgent loan. Package lend finds deadlocks by it;
+// see [lend.Pool].
 func (p *Pool) Room() lend.Room {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -36,6 +36,7 @@ func (p *Pool) Allows(owner string) error { return p.config().allows(owner) }
 // Owners returns the owners that may use the pool, or none if all may. The caller must not change them.
 func (p *Pool) Owners() []string { return p.config().owners() }
 
+// owners returns Allow. If that restricts a pool with schedules, it adds their owner, so that their runs are not refused.
 func (s *settings) owners() []string {
 	if len(s.Allow) == 0 || len(s.schedules) == 0 {
 		return s.Allow

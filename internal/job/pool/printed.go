@@ -33,7 +33,8 @@ func (w *proc) endOutput(j *job) {
 	}
 }
 
-// ServeOutput serves [jobs.WatchOutput] for p. ctx is that of the endpoint.
+// ServeOutput sends c what the next job of its opener prints, until the opener ends its stream and has got the rest. It
+// serves [jobs.WatchOutput] for p, and ctx is that of the endpoint.
 func (p *Pool) ServeOutput(ctx context.Context, c *jobs.Watcher) error {
 	state, _ := cluster.Current(ctx)
 	backlog := output.NewBacklog()

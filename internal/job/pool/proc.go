@@ -142,7 +142,7 @@ func (p *Pool) runWorker(ctx context.Context, w *proc) {
 		_ = w.out.Close()
 	}
 	if w.early != nil {
-		w.early.gone()
+		w.early.closeGroup()
 	}
 	p.mu.Lock()
 	if w.failure != nil {

@@ -41,7 +41,7 @@ func (a *answer) outcome() scheduler.Outcome {
 // read passes the frames of w to its jobs and to the machine, until w closes its pipe or violates the protocol.
 // It goes on while w is being stopped, so that openers get the last messages of their jobs.
 func (p *Pool) read(w *proc) {
-	p.noteParts(w)
+	p.setFetchLimit(w)
 	f := new(worker.Frame)
 	divert := func(raw io.Reader, size int) bool { return p.divertResult(w, f, raw, size) }
 	for {

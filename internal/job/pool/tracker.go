@@ -113,6 +113,7 @@ func (t *Tracker) describe(call *worker.Frame) {
 	}
 }
 
+// setHint records what [Tracker.Hint] returns.
 func (t *Tracker) setHint(noRetry bool, delay time.Duration) {
 	if t == nil {
 		return
@@ -122,7 +123,7 @@ func (t *Tracker) setHint(noRetry bool, delay time.Duration) {
 	t.noRetry, t.delay = noRetry, delay
 }
 
-// readError takes the hint from an error frame.
+// readError takes the hint about a retry from an error frame. A declared error wants no retry, unless it names a pause.
 func (t *Tracker) readError(f *worker.Frame) {
 	delay := time.Duration(min(max(0, f.RetryMS), math.MaxInt64/int64(time.Millisecond))) * time.Millisecond
 	t.setHint(f.NoRetry || f.Code == worker.CodeExpected && delay == 0, delay)
@@ -141,6 +142,7 @@ func ParseProgress(f *worker.Frame) (p worker.Progress, err error) {
 // Limit (runs): Characters in the text of a job's progress: {}. The rest is cut off.
 const maxProgressText = 200
 
+// setProgress keeps p as the latest report, with its text cut, and passes it to OnProgress.
 func (t *Tracker) setProgress(p worker.Progress) {
 	if t == nil {
 		return

@@ -19,7 +19,7 @@ type Size struct {
 	Stopped bool          `cbor:"4,keyasint,omitempty"` // The client adds no more runs.
 }
 
-// SizeID returns the id under which a size is stored. Its time is zero.
+// SizeID returns the id under which a size is stored. Its first six bytes, which hold the time of an id, are zero.
 func SizeID(batch identity.UUID, owner string) (id identity.UUID) {
 	sum := sha256.Sum256(append(batch[:], owner...))
 	copy(id[6:], sum[:])

@@ -168,7 +168,8 @@ func (c *Client) Try(ctx context.Context, r Request) (a Answer, err error) {
 	return a, err
 }
 
-// send sends r, and waits for the first answer.
+// send sends r, waits for the first answer, and notes its time and its [Level]. An answer does not count if its
+// dispatcher is too old to understand r, or if it comes too late for an exchange.
 func (c *Client) send(ctx context.Context, r Request, timeout time.Duration) (a Answer, err error) {
 	ctx, stop := lag.WithTimeout(ctx, timeout)
 	defer stop()

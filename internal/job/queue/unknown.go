@@ -47,6 +47,7 @@ func (n *SilentNode) Describe(now time.Time) string {
 	return text
 }
 
+// countRuns returns the start of a sentence about n runs, with its verb.
 func countRuns(n int) string {
 	if n == 1 {
 		return "1 run is"

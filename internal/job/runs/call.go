@@ -165,7 +165,8 @@ func (c Client) FindWithCalls(ctx context.Context, id string) (journal.Run, erro
 	return run, err
 }
 
-// CallInstead is [FindCall] after the search for a run has ended with missing. It finds nothing if that is nil.
+// CallInstead looks for a failed call with that id, after the search for a run has failed with missing. It finds nothing
+// if missing is nil, or says that the id fits several runs.
 func CallInstead(ctx context.Context, list Lister, id, owner string, missing error) (call journal.Run, ok bool) {
 	if missing == nil || errors.As(missing, new(*journal.AmbiguousError)) {
 		return call, false

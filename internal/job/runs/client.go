@@ -123,7 +123,7 @@ func (c Client) startOn(ctx context.Context, node identity.NodeID, p *cluster.Po
 	if errors.As(err, new(*cluster.LinkLost)) || s.Run.State == journal.RunUnknown {
 		return Started{}, &DoubtError{me.UUID, cmp.Or(err, journal.ErrNoMajority)}
 	}
-	s.Run = c.passOn(ctx, s.Run)
+	s.Run = c.confirmEnd(ctx, s.Run)
 	return s, asRefusal(manager, err)
 }
 
@@ -263,7 +263,7 @@ func (c Client) CancelAs(ctx context.Context, run journal.Run, request Cancellat
 		now, err := c.cancelAt(ctx, run, request)
 		switch isLost := errors.As(err, new(*cluster.LinkLost)); {
 		case err == nil:
-			run = c.passOn(ctx, now)
+			run = c.confirmEnd(ctx, now)
 		case isLost && unnoted != nil:
 			_ = keep() // The caller must cancel again in any case.
 			return run, unnoted

@@ -93,7 +93,8 @@ func lacksOption(manager *cluster.Portal, spec *job.Spec, err error) bool {
 // planOptions names the options of [job.Spec.Plan] in errors.
 const planOptions = "retries, delay, at, expires, unique and after"
 
-// explainOld replaces an error for which lacksOption holds, and returns others as they are.
+// explainOld says what to do if manager is too old for the lease or the plan of spec. It returns other errors as they
+// are.
 func explainOld(manager *cluster.Portal, spec *job.Spec, err error) error {
 	if !lacksOption(manager, spec, err) {
 		return err
@@ -106,8 +107,8 @@ func explainOld(manager *cluster.Portal, spec *job.Spec, err error) error {
 	return job.Refuse(job.CodeNoQueue, fmt.Errorf(text, manager.ID().Node))
 }
 
-// errOldDispatcher refuses a run with a lease. A dispatcher of release 0.4 would give it to nodes that ignore the lease.
-var errOldDispatcher = job.Refuse(job.CodeOldRegistrars,
+// errNoLeases refuses a run with a lease. A dispatcher of release 0.4 would give it to nodes that ignore the lease.
+var errNoLeases = job.Refuse(job.CodeOldRegistrars,
 	errors.New("the registrar that serves the queue is of an earlier release, which has no leases: upgrade it, or queue the run without lost-after"))
 
 // These refuse what a dispatcher of release 0.4 would ignore.

@@ -29,6 +29,8 @@ type follower struct {
 	mayRepeat bool        // The reader has neither failed, nor seen the attempt at work.
 }
 
+// newFollower returns a follower whose view moves past each frame that r gets. So r gets no frame twice when it attaches
+// again.
 func (c Client) newFollower(run journal.Run, v View, r Reader) *follower {
 	f := &follower{Client: c, run: run, attempt: v.firstAttempt(&run), view: v, reader: r, mayRepeat: true}
 	f.reader.Frame = func(frame Frame) error {
@@ -68,7 +70,8 @@ func (f *follower) follow(ctx context.Context) (End, error) {
 	}
 }
 
-// attached tells the reader the state of the run.
+// attached records the state of the run, and tells the reader. It returns errOtherAttempt instead if the reader has yet
+// to catch up with an earlier attempt.
 func (f *follower) attached(now journal.Run) error {
 	f.run = now
 	if f.attempt < attemptOf(&now) {
@@ -96,7 +99,8 @@ func (f *follower) inQueue(ctx context.Context) (_ *End, err error) {
 	return nil, err
 }
 
-// onNode reads from the node of the run. It returns no end if the run has moved.
+// onNode reads from the node of the run. It returns no end and no error if follow must look again: the run has moved or
+// is at another attempt, or it may be retried and its node was away.
 func (f *follower) onNode(ctx context.Context) (end *End, _ error) {
 	r := f.reader
 	r.Attached = f.attached

@@ -68,7 +68,7 @@ func ServeIDs(bus journal.Bus, realm string, list Lister, batches BatchFinder) (
 	})
 }
 
-// answer answers q. It fails if list does.
+// answer finds the runs with the id of q, or else the batches. It fails if list does.
 func (q *idQuestion) answer(ctx context.Context, list Lister, batches BatchFinder) (a idAnswer, err error) {
 	found, err := list(ctx, journal.RunQuery{ID: q.ID, By: q.RunOwner, Limit: 2})
 	a = answerOf(&found, q.ID)

@@ -65,7 +65,9 @@ func (c Client) WithKey(ctx context.Context, node identity.NodeID, spec *job.Spe
 	return Started{Run: run}, err
 }
 
-// once calls try until no claim without a run is in its way. It returns the run that has the key of spec.
+// once calls try, which starts a run for the actor name, and returns the run that has the key of spec. While another
+// request has claimed the key and its run is not listed, once tries again for keyWait. It then has an abandoned run
+// listed, or fails with one of the errors about keys.
 func (c Client) once(ctx context.Context, name string, spec *job.Spec, try func() (Started, error)) (none journal.Run, _ error) {
 	for deadline, isLast := time.Now().Add(keyWait), false; ; {
 		s, err := try()

@@ -31,22 +31,22 @@ func (c Client) Peek(ctx context.Context, run journal.Run, v View, r Reader) (En
 	isCurrent := v.Attempt == 0 && v.firstAttempt(&run) == attemptOf(&run)
 	for to := uint64(math.MaxUint64); isCurrent && run.Kept && !IsStored(&run); {
 		manager, a := c.Node.Service(run.Node, Service), Attachment{ID: run.ID, View: v}
-		g, err := PeekLog.Call(ctx, manager, a)
+		excerpt, err := PeekLog.Call(ctx, manager, a)
 		if errors.Is(err, cluster.ErrNoEndpoint) {
-			g, err = PeekRun.Call(ctx, manager, a)
+			excerpt, err = PeekRun.Call(ctx, manager, a)
 		}
-		if err != nil || g.Run.State == "" || checkSame(&run, &g.Run) != nil || attemptOf(&g.Run) != attemptOf(&run) {
+		if err != nil || excerpt.Run.State == "" || checkSame(&run, &excerpt.Run) != nil || attemptOf(&excerpt.Run) != attemptOf(&run) {
 			break
 		}
-		for _, next := range g.Updates {
+		for _, next := range excerpt.Updates {
 			if err := r.take(next); err != nil {
 				return End{}, err
 			}
 		}
-		if to = min(to, g.Last); g.At >= g.Last || g.At >= to && !g.Run.IsOver() {
-			return End{Run: c.passOn(ctx, g.Run)}, nil
+		if to = min(to, excerpt.Last); excerpt.At >= excerpt.Last || excerpt.At >= to && !excerpt.Run.IsOver() {
+			return End{Run: c.confirmEnd(ctx, excerpt.Run)}, nil
 		}
-		v = View{After: g.At, NoFollow: true, Logs: true}
+		v = View{After: excerpt.At, NoFollow: true, Logs: true}
 	}
 	end, err := c.Attach(ctx, run, v, Reader{Frame: r.Frame, Gap: r.Gap})
 	return End{Run: end.Run}, err

@@ -98,7 +98,7 @@ func (c Client) attachAt(ctx context.Context, node identity.NodeID, run journal.
 		opened() // From now on, a done ctx ends the stream instead of canceling the context.
 		began = true
 		if err = cmp.Or(context.Cause(ctx), checkSame(&run, &now)); err == nil {
-			err = r.Attached(c.passOn(ctx, now))
+			err = r.Attached(c.confirmEnd(ctx, now))
 		}
 		pass := func(ctx context.Context) (Update, error) { return r.pass(ctx, s, c.Room) }
 		for err == nil {
@@ -120,7 +120,7 @@ func (c Client) attachAt(ctx context.Context, node identity.NodeID, run journal.
 		return end, failure
 	}
 	if end.End != nil {
-		end.End.Run = c.passOn(ctx, end.End.Run)
+		end.End.Run = c.confirmEnd(ctx, end.End.Run)
 	}
 	return end, err
 }

@@ -79,8 +79,9 @@ func (d *Details) End(run journal.Run) End {
 	return end
 }
 
-// passOn returns a run as its node has told it. If the node could not store its end, passOn does that first.
-func (c Client) passOn(ctx context.Context, run journal.Run) journal.Run {
+// confirmEnd returns a run as its node has told it. If the node could not store its end, confirmEnd first passes that to
+// the registrars, without the text of an error.
+func (c Client) confirmEnd(ctx context.Context, run journal.Run) journal.Run {
 	if !run.Unconfirmed || !run.IsOver() {
 		return run
 	}

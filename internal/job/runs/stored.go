@@ -107,7 +107,7 @@ func (c Client) Add(ctx context.Context, r *Addition) (none Started, _ error) {
 	case errors.Is(err, queue.ErrUnsupported) && add.Waiting.Plan != nil:
 		return none, errNoPlans
 	case errors.Is(err, queue.ErrUnsupported) && add.Waiting.Limits.NeedsLease():
-		return none, errOldDispatcher
+		return none, errNoLeases
 	case a.Refusal == queue.NotAllowed:
 		return none, job.Refuse(job.CodeNotAllowed, err)
 	case a.Refusal == queue.KeyReused, err == nil && job.Owner(a.Run.By) != job.Owner(r.By): // Release 0.4 checks no owner.

@@ -52,7 +52,8 @@ func isFinal(err error) bool {
 	return err == nil || errors.Is(err, ErrKeyReused) || errors.Is(err, cluster.ErrMisuse) || errors.Is(err, cluster.ErrNoEndpoint)
 }
 
-// queueOnce is one try of Queue.
+// queueOnce is one try of Queue. If the dispatcher is of release 0.4, it claims the key in a step of its own. If an
+// earlier request has stored only that key, it queues the run under the id of that request.
 func (c Client) queueOnce(ctx context.Context, name string, spec job.Spec) (journal.Run, error) {
 	var last Started
 	try := func() (_ Started, err error) {

@@ -134,7 +134,8 @@ func (c Client) stopTree(ctx context.Context, o *Order) (Stopped, error) {
 	return s, nil
 }
 
-// mayGoOn returns the error of the cancel of a tree.
+// mayGoOn adds to err, with which the cancel of a tree has failed, that its runs may go on. A timeout then also matches
+// [cluster.ErrUnreachable].
 func mayGoOn(root identity.UUID, err error) error {
 	err = fmt.Errorf("runs of tree %s may go on: %w", journal.Short(root), err)
 	if errors.Is(err, context.DeadlineExceeded) {

@@ -125,6 +125,7 @@ func (c Client) scheduleOf(name string, timing queue.Timing, actor string, spec 
 	return &queue.Schedule{ScheduleKey: c.Key(name, c.By), Timing: timing, Template: *add}, nil
 }
 
+// askOne is ask for a request about one schedule, whose state it returns.
 func (c Client) askOne(ctx context.Context, r queue.ScheduleRequest) (state queue.ScheduleState, _ error) {
 	a, err := c.ask(ctx, r)
 	if len(a.Schedules) > 0 {
@@ -133,6 +134,8 @@ func (c Client) askOne(ctx context.Context, r queue.ScheduleRequest) (state queu
 	return state, err
 }
 
+// ask sends r to the dispatcher, with a new id and in the name of the caller. It explains the refusal of an earlier
+// release, and returns times in UTC.
 func (c Client) ask(ctx context.Context, r queue.ScheduleRequest) (queue.Answer, error) {
 	r.ID, r.By = identity.New(), c.By
 	a, err := queue.ClientOf(c.Node.Journal()).Ask(ctx, queue.Request{Schedule: &r})

@@ -36,7 +36,8 @@ type Call struct {
 	IsTrusted bool // The run may name the canceller of another owner's job.
 }
 
-// Watch cancels the run if the job is canceled or fails. The caller must call end when the follower has left.
+// Watch cancels the run if the job is canceled or fails. The caller must call end when the follower has left. hasVanished
+// says that its connection broke, so that end waits a moment to learn whether the job has died.
 func (c *Call) Watch(ctx context.Context, n *cluster.Node, w *parent.Watcher) (end func(hasVanished bool)) {
 	ctx = context.WithoutCancel(ctx)
 	wanted, cancel := context.WithCancelCause(ctx)

@@ -72,7 +72,7 @@ func (c *Clock) Pass(step time.Duration, access Access) {
 	}
 }
 
-// allowReconnect applies U3 and U5.
+// allowReconnect raises the time that is left to Reconnect after an outage, as far as MaxAdded allows (U3, U5).
 func (c *Clock) allowReconnect() {
 	more := min(max(0, Reconnect-c.left), MaxAdded-c.added)
 	c.left += more

@@ -37,7 +37,8 @@ func NewBacklog() *Backlog {
 	return &Backlog{added: make(chan struct{}, 1), taken: make(chan struct{}, 1)}
 }
 
-// Add adds a copy of o, which has one stream. It is for [Job].To.
+// Add adds a copy of o, which has one stream. If b is full, it waits briefly for the reader, and then drops the oldest
+// output. It is for [Job].To.
 func (b *Backlog) Add(o job.Output) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -86,6 +87,7 @@ func (b *Backlog) Take(ctx context.Context) (o job.Output, ok bool) {
 	}
 }
 
+// next is Take without the wait. If output was dropped, it first returns a line that says how much.
 func (b *Backlog) next() (o job.Output, ok bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -61,7 +61,8 @@ type stream struct {
 // MarkPrefix returns the Secret for the worker's [Tail].
 func (r *Router) MarkPrefix() string { return r.Secret + string(beginsMark) }
 
-// Tap implements [process.Tap].
+// Tap returns the writer for one output of the worker, which passes the text to the jobs and to log. It implements
+// [process.Tap].
 func (r *Router) Tap(log io.Writer, isStderr bool) io.Writer {
 	return &splitter{router: r, secret: []byte(r.Secret), log: log, isStderr: isStderr}
 }
@@ -83,7 +84,7 @@ func (r *Router) Begin(j *Job) {
 	r.jobs = append(r.jobs, j)
 }
 
-// End undoes Begin. Afterwards, j.To is not called any more.
+// End undoes Begin, and passes on a last character that is incomplete. Afterwards, j.To is not called any more.
 func (r *Router) End(j *Job) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -95,7 +96,8 @@ func (r *Router) End(j *Job) {
 	}
 }
 
-// route hands on text that has the tag of the job with that id, which may be [untagged].
+// route gives text to the job with that id. If id is [untagged] or that job is over, the rules of [Router] decide who
+// gets it.
 func (r *Router) route(id uint64, isStderr bool, text []byte) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -146,6 +148,7 @@ func withPrefix(text []byte, isInLine bool) (marked []byte) {
 	return marked
 }
 
+// send passes text to j.To, and keeps its end for Last. It trims that only at twice MaxLast, so that copies are rare.
 func (j *Job) send(isStderr bool, text []byte) {
 	if len(j.last) > 2*MaxLast {
 		j.last = append(j.last[:0], j.last[len(j.last)-MaxLast:]...)

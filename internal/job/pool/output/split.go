@@ -31,7 +31,8 @@ type splitter struct {
 	left int    // How many of its bytes have yet to come.
 }
 
-// Write implements the writer of a [process.Tap].
+// Write passes p to the jobs and the log, but holds back an end that may begin a mark or a tag. An empty write says that
+// no more of that will come, so it passes as plain text; see [process.Tap].
 func (s *splitter) Write(p []byte) (int, error) {
 	data := p
 	if len(s.held) > 0 {

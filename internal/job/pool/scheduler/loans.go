@@ -82,10 +82,11 @@ func (m *Machine) Room() (isFull bool, o Obstacle) {
 	return isFull, o
 }
 
-// freeForQueue is free without the seats of jobs that have outlasted their lenders in a further worker.
+// freeForQueue returns how many more jobs of the queue can begin now.
 func (m *Machine) freeForQueue() int { return m.leftForQueue(m.free()) }
 
-// leftForQueue returns how many of n free seats those jobs leave.
+// leftForQueue returns how many of n free seats the queue may fill. A job that has outlasted its lender in a further
+// worker still uses one.
 func (m *Machine) leftForQueue(n int) int {
 	for _, w := range m.workers {
 		if n == 0 || !w.gen.isFurther {
@@ -210,6 +211,7 @@ func (s *stock) use(lender uint64, depth int) {
 	s.deepest = max(s.deepest, depth)
 }
 
+// takeStock counts the workers and seats that loans use now, and the room that is left for others.
 func (m *Machine) takeStock() stock {
 	s := stock{lenders: map[uint64]bool{}}
 	if g := m.current; !g.PerJob && (g.Policy.Workers == 0 || g.Further == 0) { // Other owners keep their share.

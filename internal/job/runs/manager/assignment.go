@@ -19,7 +19,8 @@ import (
 
 // This file takes a run from the queue of the registrars to its begin, or back.
 
-// startAssigned starts a run that req has brought, or returns it.
+// startAssigned starts a run that req has brought, on a worker that was reserved for it. If that fails for a reason that
+// may pass, it returns the run to the queue. After any other failure, the run ends as failed.
 func (m *Manager) startAssigned(ctx context.Context, req *request, a *queue.Assignment) {
 	if a.Want < 0 || a.Want >= len(req.reservations) || len(req.reservations[a.Want]) == 0 { // The dispatcher will ask about the run.
 		m.mu.Lock()
@@ -79,7 +80,8 @@ func (m *Manager) startAssigned(ctx context.Context, req *request, a *queue.Assi
 	m.noteEnd(t, journal.RunRecord{Run: run, NoArgs: true, Partial: true, NoRetry: true})
 }
 
-// leave records that the run of t has begun, or never will. The manager's lock is held.
+// leave frees the reservation of t and wakes its seeker, because the run has begun, or never will. The manager's lock is
+// held.
 func (t *assignment) leave() {
 	if t.worker != nil {
 		t.worker.Release()
@@ -97,7 +99,8 @@ func (m *Manager) giveBack(id identity.UUID, t *assignment) {
 	signal(m.taker.wake)
 }
 
-// noteEnd gives the next exchange the end of a run that was taken. m.mu is held.
+// noteEnd keeps the end of a run from the queue in the notes, and gives it to the next exchange. A large record goes
+// through the journal instead, and the exchange gets only its state, unless a retry may follow. m.mu is held.
 func (m *Manager) noteEnd(t *assignment, record journal.RunRecord) {
 	m.dispatcher.Fit(&record)
 	m.rememberEnd(record)
@@ -117,7 +120,7 @@ func useWorker(r *run, by string) (done func()) {
 		return func() {}
 	}
 	r.assignment.worker.Use(r.id)
-	return repeat(revokeAfter, r, func() { p.Revoke(r.id, job.Owner(by)) })
+	return repeatUntilBegun(revokeAfter, r, func() { p.Revoke(r.id, job.Owner(by)) })
 }
 
 const (
@@ -155,8 +158,8 @@ func (m *Manager) stopAtActor(r *run) {
 	}
 }
 
-// repeat calls f after each pause while r has not begun, until stop is called.
-func repeat(pause time.Duration, r *run, f func()) (stop func()) {
+// repeatUntilBegun calls f after each pause while r has not begun, until stop is called.
+func repeatUntilBegun(pause time.Duration, r *run, f func()) (stop func()) {
 	var mu sync.Mutex // Guards timer, which is nil after stop.
 	var timer *time.Timer
 	mu.Lock()
@@ -182,8 +185,8 @@ func repeat(pause time.Duration, r *run, f func()) (stop func()) {
 	}
 }
 
-// mayPass reports whether the reason for the refusal err may pass, or another actor may not have it.
-func mayPass(err error) bool {
+// isTemporaryRefusal reports whether work that was refused with err may be taken later, or by another actor.
+func isTemporaryRefusal(err error) bool {
 	switch job.Ended(job.Spec{}, err, false).Code {
 	case job.CodeBusy, job.CodeDraining, job.CodeActorNotFound, job.CodeEndpointNotFound, job.CodeUnreachable:
 		return true

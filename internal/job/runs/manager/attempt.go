@@ -101,7 +101,8 @@ func (r *run) forbidsRetry(err error) bool {
 	return r.noRetry || r.isCanceled || r.mayRetry() && r.hadInput.Load() || errors.Is(err, errAbandoned)
 }
 
-// cancelForGood cancels r for a person or a program, so no attempt follows (R16). m.mu is held.
+// cancelForGood cancels r for a person or a program, so no attempt follows (R16). If its attempt has just ended, it marks
+// the end that waits for the dispatcher as the last. m.mu is held.
 func (m *Manager) cancelForGood(r *run, why error) {
 	r.isCanceled = true
 	r.stop(why)
@@ -116,7 +117,8 @@ func (m *Manager) cancelForGood(r *run, why error) {
 	}
 }
 
-// decide applies the dispatcher's decision about the end of the attempt of a run. m.mu is held.
+// decide applies the dispatcher's decision about the end of the attempt of a run. It publishes a final end. With
+// isRetried, it sends the readers back to the queue, and keeps the attempt only for its output. m.mu is held.
 func (m *Manager) decide(id identity.UUID, isRetried bool) {
 	r := m.all[id]
 	if r == nil || r.undecided == nil {

@@ -88,7 +88,8 @@ const (
 	catchUpTimeout = time.Second     // How long it waits for its kept cancels.
 )
 
-// TakeCancels implements [journal.CancelTaker].
+// TakeCancels applies the cancels that the registrars have kept for this node, each only once. It implements
+// [journal.CancelTaker].
 func (m *Manager) TakeCancels(cancels []journal.KeptCancel) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

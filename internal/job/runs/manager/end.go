@@ -14,19 +14,21 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// finish records that the work of r has ended. The other parameters are the results of work.
+// finish records that the work of r has ended. Its state decides whether r is then dropped, returned to the queue, or
+// over; see transitions. In the last case, finish also closes its log. The other parameters are the results of
+// [Manager.work].
 func (m *Manager) finish(r *run, end runs.End, isRefused bool, err error) {
 	m.mu.Lock()
 	m.args -= r.argSize
 	e := workEnded
-	if isRefused && r.ctx.Err() == nil && mayPass(err) {
+	if isRefused && r.ctx.Err() == nil && isTemporaryRefusal(err) {
 		e = workRefused
 	} else if r.state == starting && !isRefused && r.record.Key != (journal.Hash{}) {
 		e = keyUsed
 		r.err, r.Run.Since = err, time.Now().UTC()
 	}
 	switch {
-	case !r.step(e): // Stop has concluded it.
+	case !r.step(e): // The stop of the node has concluded it.
 	case r.state == dropped:
 		r.err = err
 		m.notes.Withdraw(r.id)
@@ -109,7 +111,7 @@ func (m *Manager) publishEnd(r *run) {
 	m.keepIn(&m.ended, r)
 }
 
-// keepIn adds r to m.ended or m.retried, and schedules its removal. m.mu is held.
+// keepIn adds r to m.ended or m.retried, and forgets it after keepEnded. A full list loses its oldest run. m.mu is held.
 func (m *Manager) keepIn(list *[]*run, r *run) {
 	r.timer = time.AfterFunc(keepEnded, func() {
 		m.mu.Lock()

@@ -36,6 +36,7 @@ type lease struct {
 
 func (l *lease) end() process.Instant { return l.since.Add(l.length) }
 
+// isDue reports whether it is time to renew l.
 func (l *lease) isDue(now process.Instant) bool {
 	return !l.isOver && now.Sub(l.since) >= min(l.length/renewals, maxRenewPause)
 }
@@ -79,7 +80,8 @@ func (m *Manager) renewAll(ctx context.Context) {
 	}
 }
 
-// dueLeases returns the runs to renew now, and schedules the next look.
+// dueLeases returns all runs with a lease if any of them is due, so that they share a request. While there are leases, it
+// has renewAll look again.
 func (m *Manager) dueLeases() []identity.UUID {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -95,7 +97,8 @@ func (m *Manager) dueLeases() []identity.UUID {
 	return nil
 }
 
-// renew asks once to renew runs. If that fails, they stay due.
+// renew asks once to renew runs, and revokes the leases of those that the store has ended. If it gets no answer, they
+// stay due.
 func (m *Manager) renew(ctx context.Context, ids []identity.UUID) {
 	sent := m.now()
 	over, err := m.dispatcher.Renew(ctx, m.node.ID().Node, ids)

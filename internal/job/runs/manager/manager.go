@@ -209,7 +209,8 @@ func (m *Manager) serve() error {
 	return nil
 }
 
-// start starts a run, and returns when its actor has taken the work or has refused it.
+// start starts a run, and returns when its actor has taken the work or has refused it. If the caller leaves first, it
+// cancels the run. The state is unknown if the registrars have not confirmed a run of a batch.
 func (m *Manager) start(ctx context.Context, s runs.StartRequest) (journal.Run, error) {
 	if err := m.callers.Check(ctx, caller(ctx).Node); err != nil {
 		return journal.Run{}, err
@@ -253,6 +254,7 @@ func (m *Manager) startOnce(ctx context.Context, s runs.StartRequest) (runs.Star
 	})
 }
 
+// hasRun serves [runs.HasRun]. Unlike find, it also counts a run that its actor may still refuse.
 func (m *Manager) hasRun(_ context.Context, id identity.UUID) (bool, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -55,7 +55,7 @@ func (m *Manager) print(r *run, o job.Output) {
 	}
 }
 
-// openPrinted sets r.printed, unless r is over. r.writing is held.
+// openPrinted starts r.printed and its log with the frames that r has in memory, unless r is over. r.writing is held.
 func (m *Manager) openPrinted(r *run) (ok bool) {
 	m.mu.Lock()
 	if r.state == over {

@@ -12,8 +12,8 @@ import (
 // Limit (runs): Time between two reports of progress to a reader: {}. The reader gets only the latest.
 const progressPause = 100 * time.Millisecond
 
-// track tells the pool of the new run r what its job may know, and asks for its progress. It returns nil if the actor is
-// no pool of this node. m.mu is held.
+// track tells the pool of the new run r what its job may know, and asks for its progress and for what it prints. It
+// returns nil if the actor is no pool of this node. m.mu is held.
 func (m *Manager) track(r *run) *pool.Tracker {
 	p := m.pool(r.Run.Actor.UUID)
 	if p == nil {

@@ -26,8 +26,8 @@ const (
 	storedPoll  = 200 * time.Millisecond // How often a manager checks which ends are stored.
 	// roundsPerProbe is after how many of these checks it asks whether there is a store at all.
 	roundsPerProbe = 25
-	// maxLacks is how many probes in a row must find no store. A registrar may need minutes to open its own.
-	maxLacks = 120
+	// maxMisses is how many probes in a row must find no store. A registrar may need minutes to open its own.
+	maxMisses = 120
 	// minNotes is how large the notes may always grow.
 	//
 	// Limit (failures): Ends that a node with a state directory keeps for the store: a quarter of `limits.run_memory`, and at
@@ -104,7 +104,8 @@ func (m *Manager) release(id identity.UUID) {
 	delete(m.unstored, id)
 }
 
-// watchEnds releases runs as the store gets their ends, until ctx is done.
+// watchEnds releases runs as the store gets their ends, until ctx is done. It sends again the ends that the journal may
+// have dropped, and checks now and then whether there is a store at all.
 func (m *Manager) watchEnds(ctx context.Context) {
 	var probes storeProbes
 	for round := 1; awaitSignal(ctx, m.endsChanged) && sleep.For(ctx, storedPoll) == nil; round++ {
@@ -122,7 +123,7 @@ func (m *Manager) watchEnds(ctx context.Context) {
 		if len(m.unstored) > 0 {
 			signal(m.endsChanged)
 		} else {
-			probes.lacks = 0
+			probes.misses = 0
 		}
 		m.mu.Unlock()
 	}
@@ -130,7 +131,7 @@ func (m *Manager) watchEnds(ctx context.Context) {
 
 // storeProbes is what a manager has found out about the store.
 type storeProbes struct {
-	lacks    int // How many in a row have found a registrar without one, such as that of a Go program.
+	misses   int // How many in a row have found a registrar without one, such as that of a Go program.
 	hasFound bool
 }
 
@@ -142,13 +143,13 @@ func (m *Manager) probeStore(ctx context.Context, p *storeProbes) {
 	_, err := q.Bus.Request(ctx, queue.Subject(q.Realm), queue.Marshal(queue.Request{Sent: time.Now()}))
 	p.hasFound = p.hasFound || err == nil
 	if !errors.Is(err, cluster.ErrUnreachable) || !m.hasRegistrar(ctx) {
-		p.lacks = 0
+		p.misses = 0
 		return
 	}
-	if p.lacks >= maxLacks || p.lacks > 0 && !p.hasFound && m.notes.Size() > minNotes/2 {
+	if p.misses >= maxMisses || p.misses > 0 && !p.hasFound && m.notes.Size() > minNotes/2 {
 		m.releaseUnqueued()
 	}
-	p.lacks++
+	p.misses++
 }
 
 // releaseUnqueued releases the ended runs that are not from the queue. Without a store, they would fill the notes.

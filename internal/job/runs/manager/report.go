@@ -35,7 +35,8 @@ func (r *run) currentRecord() journal.RunRecord {
 	return record
 }
 
-// report tells the registrars the present state of r. At its end, r.Result is still set. m.mu is held.
+// report tells the registrars the present state of r. At its end, the record also has its result and its last output,
+// unless r is private, and goes into the notes. r.Result must still be set then. m.mu is held.
 func (m *Manager) report(r *run) {
 	record := r.currentRecord()
 	if r.state != over {
@@ -117,7 +118,7 @@ func (m *Manager) storeEnds(all ...*run) (ends []journal.Run) {
 // publicReason returns the reason of r for the history. The text of a failure may quote arguments or standard error.
 func (r *run) publicReason() string {
 	if r.private && r.Run.State == journal.RunFailed && r.Exit == nil {
-		return "its pool keeps the details out of the history"
+		return runs.PrivateReason
 	}
 	return r.Run.Reason
 }

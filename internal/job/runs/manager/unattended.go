@@ -80,7 +80,7 @@ type accessProbe struct {
 	answer func() unattended.Access
 }
 
-// ask returns whether a client of that gateway could attach now.
+// ask returns whether a client of that gateway could attach now. It calls send unless it can share a recent question.
 func (p *accessProbes) ask(gateway string, send func(gateway string) unattended.Access) unattended.Access {
 	p.mu.Lock()
 	if p.byGateway == nil {
@@ -96,7 +96,8 @@ func (p *accessProbes) ask(gateway string, send func(gateway string) unattended.
 	return latest.answer()
 }
 
-// askAccess awaits a run that does not exist. Unlike the answer to a ping, the refusal shows that the store works.
+// askAccess asks the dispatcher whether a client of that gateway could attach now. For that it awaits a run that does not
+// exist: unlike the answer to a ping, the refusal shows that the store works.
 func (m *Manager) askAccess(gateway string) unattended.Access {
 	ctx, stop := lag.WithTimeout(m.stopped, queue.AnswerTimeout)
 	defer stop()

@@ -111,7 +111,7 @@ func (k keeper) prepare(ctx context.Context, a job.Attempt) (_ context.Context, 
 	}
 	k.r.isFunction = true
 	close(k.r.inputClosed) // A function takes no input.
-	return ctx, repeat(refusalTimeout, k.r, func() {
+	return ctx, repeatUntilBegun(refusalTimeout, k.r, func() {
 		if k.pool == nil || k.pool.HasWorker(k.r.id) {
 			k.m.begin(k.r)
 		}

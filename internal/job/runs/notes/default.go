@@ -41,6 +41,7 @@ func prune(dir string) {
 	_ = os.Remove(dir)
 }
 
+// isOld reports whether e has been unchanged for so long that its notes count as abandoned.
 func isOld(e os.DirEntry) bool {
 	info, err := e.Info()
 	return err == nil && time.Since(info.ModTime()) > keepForeign

@@ -73,6 +73,8 @@ func (f *File) Forget(run identity.UUID) { f.add(note{Kind: forgotten, Run: run}
 // that a power cut does not turn a refused run into a lost one.
 func (f *File) Withdraw(run identity.UUID) { f.add(note{Kind: forgotten, Run: run, needsSync: true}) }
 
+// add applies n to the notes in memory, and has it written without waiting. A note with a record or needsSync is synced,
+// too.
 func (f *File) add(n note) {
 	if f == nil {
 		return

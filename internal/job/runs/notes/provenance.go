@@ -56,7 +56,8 @@ func fateOf(was, now provenance) Fate {
 	return Unknown
 }
 
-// isSameMachine reports whether something speaks for one machine, and nothing against it.
+// isSameMachine reports whether something speaks for one machine, and nothing against it. shareLocalDisk says that both
+// have had the file on a disk that only one machine can use at a time.
 func isSameMachine(a, b machine, shareLocalDisk bool) bool {
 	if differ(a.ID, b.ID) || differ(a.Board, b.Board) || areDisjoint(a.Cards, b.Cards) || areDisjoint(a.Disks, b.Disks) {
 		return false

@@ -7,6 +7,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// thisMachine returns what identifies this machine and its boot. On macOS, it reads no ids of hardware.
 func thisMachine() (m machine) {
 	m.Boot, _ = unix.Sysctl("kern.bootsessionuuid") // After an error, these stay empty.
 	m.Name, _ = os.Hostname()
@@ -28,5 +29,5 @@ func locate(disk *os.File, dir string) provenance {
 	}
 }
 
-// reserve does nothing on this system.
+// reserve does nothing here. On Linux, it sets aside room, so that notes can still be written when the disk is full.
 func reserve(*os.File, int64) {}

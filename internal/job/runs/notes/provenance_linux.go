@@ -21,6 +21,7 @@ var localSystems = []uint32{
 
 const zfsMagic = 0x2fc12fc1
 
+// thisMachine returns what identifies this machine and its boot. What this user cannot read stays empty.
 func thisMachine() machine {
 	m := machine{
 		Boot:  textOf("/proc/sys/kernel/random/boot_id"),
@@ -55,6 +56,7 @@ func textOf(path string) string {
 	return strings.TrimSpace(string(data))
 }
 
+// appendText appends the content of the file at path, unless that is empty or cannot be read.
 func appendText(texts []string, path string) []string {
 	if text := textOf(path); text != "" {
 		return append(texts, text)

@@ -6,6 +6,11 @@ import "os"
 
 // On these systems, a file proves only its ends and an orderly stop.
 
-func thisMachine() machine               { return machine{} }
+// thisMachine returns no ids of the machine and its boot, so no file proves a crash or a reboot.
+func thisMachine() machine { return machine{} }
+
+// locate returns nothing that would tell a file from a copy of it.
 func locate(*os.File, string) provenance { return provenance{} }
-func reserve(*os.File, int64)            {}
+
+// reserve does nothing here. On Linux, it sets aside room, so that notes can still be written when the disk is full.
+func reserve(*os.File, int64) {}

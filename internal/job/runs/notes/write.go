@@ -27,7 +27,8 @@ const (
 	repairPause = time.Second // Between attempts to write a file anew.
 )
 
-// writeAll writes notes as they come, until ctx is done. It does not wait for their sync.
+// writeAll writes notes as they come, until ctx is done, and replaces the file when it needs that. It does not wait for
+// the sync of a note.
 func (f *File) writeAll(ctx context.Context) {
 	var pause <-chan time.Time // Not nil after a rewrite has failed.
 	for {
@@ -45,6 +46,7 @@ func (f *File) writeAll(ctx context.Context) {
 	}
 }
 
+// needsRewrite reports whether the file lacks notes after a failure, or consists mostly of outdated ones.
 func (f *File) needsRewrite() bool { return f.failed() != nil || f.length > 2*int64(f.Size())+slack }
 
 // write appends the pending notes, or marks the file as incomplete (N1).
@@ -109,6 +111,7 @@ func (f *File) canPutOffSync(ctx context.Context) bool {
 	return !isNeeded && f.taken > earlier
 }
 
+// sync syncs what is written, and wakes those who wait for that. After a failure, it has the file written anew.
 func (f *File) sync() {
 	f.mu.Lock()
 	disk, written := f.disk, f.written
@@ -194,6 +197,7 @@ func (f *File) fail(err error) {
 	f.change(func() { f.failure = err })
 }
 
+// failed returns why the file must be written anew, or nil.
 func (f *File) failed() error {
 	f.mu.Lock()
 	defer f.mu.Unlock()

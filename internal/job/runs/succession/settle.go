@@ -16,7 +16,8 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// settle tells the store what the notes of p prove. It must be repeated after an error.
+// settle tells the store what the notes of p prove, and discards them unless processes of p may be left. self is the node
+// that reports. It must be repeated after an error.
 func (s *Successor) settle(ctx context.Context, q *queue.Client, self identity.NodeID, p *predecessor) error {
 	if err := p.recognize(ctx, q); err != nil {
 		return fmt.Errorf("look for its runs: %w", err)
@@ -41,13 +42,13 @@ func (s *Successor) settle(ctx context.Context, q *queue.Client, self identity.N
 		return fmt.Errorf("return the runs that it has not begun: %w", err)
 	}
 	switch {
-	case errors.Is(p.alive, process.ErrCannotTell): // The notes stay, because a reboot ends the doubt.
+	case errors.Is(p.killErr, process.ErrCannotTell): // The notes stay, because a reboot ends the doubt.
 		// Log: The predecessor `node` has crashed on a system without shims, or in another container that may still run. Its
 		// runs stay `unknown` until their limits or a reboot; if their processes are gone, use `tandem evict --dead`.
-		s.log.Warn("processes of an earlier node may be left", slog.String("node", p.Node.String()), slog.Any("error", p.alive))
+		s.log.Warn("processes of an earlier node may be left", slog.String("node", p.Node.String()), slog.Any("error", p.killErr))
 		return nil
-	case p.alive != nil:
-		return fmt.Errorf("kill its processes: %w", p.alive)
+	case p.killErr != nil:
+		return fmt.Errorf("kill its processes: %w", p.killErr)
 	}
 	return s.reportGone(ctx, q, self, p)
 }
@@ -98,7 +99,8 @@ func (p *predecessor) returnUnbegun(ctx context.Context, q *queue.Client) error 
 	return nil
 }
 
-// reportGone makes the open runs of p lost, and removes its notes.
+// reportGone makes the open runs of p lost, and removes its notes. If p still answers after what seemed a reboot, this
+// machine is a clone, and only the notes go.
 func (s *Successor) reportGone(ctx context.Context, q *queue.Client, self identity.NodeID, p *predecessor) error {
 	lost, err := q.ReportGone(ctx, queue.Gone{Node: p.Node, By: self})
 	if queue.IsRefused(err, queue.StillAnswers) && p.Fate == notes.Rebooted {

@@ -57,11 +57,11 @@ type Successor struct {
 // A predecessor is an instance whose notes are not settled yet.
 type predecessor struct {
 	*notes.Left
-	alive     error // Why some of its processes may be left, or nil.
-	isKilled  bool  // No further attempt to kill them is needed, or could help.
-	delivered int   // How many of Ends the store has.
-	returned  int
-	isLogged  bool // A failure to settle it has been logged.
+	killErr       error // Why some of its processes may be left, or nil.
+	isDoneKilling bool  // No further attempt to kill them is needed, or could help.
+	delivered     int   // How many of Ends the store has.
+	returned      int
+	isLogged      bool // A failure to settle it has been logged.
 }
 
 // Begin reads the notes in the directory of cfg, and kills what their authors have left.
@@ -77,6 +77,7 @@ func (s *Successor) CreateNotes(node identity.NodeID) *notes.File {
 	return s.dir.Create(notes.Author{Node: node, Processes: string(lineage)})
 }
 
+// killLineage kills what an earlier instance has started. processes is the text that CreateNotes has put into its notes.
 func killLineage(ctx context.Context, processes string) (killed int, err error) {
 	var l process.Lineage
 	if err := json.Unmarshal([]byte(processes), &l); err != nil {
@@ -111,18 +112,19 @@ func (s *Successor) look(ctx context.Context) {
 		s.open = append(s.open, &predecessor{Left: left})
 	}
 	for _, p := range s.open {
-		if p.Fate == notes.Crashed && !p.isKilled {
+		if p.Fate == notes.Crashed && !p.isDoneKilling {
 			s.killProcesses(ctx, p)
 		}
 	}
 }
 
+// killProcesses tries once to kill what p has left. It records in p whether some may live, and whether to try again.
 func (s *Successor) killProcesses(ctx context.Context, p *predecessor) {
 	ctx, stop := context.WithTimeout(ctx, killTimeout)
 	defer stop()
 	killed, err := s.kill(ctx, p.Processes)
-	p.alive = err
-	p.isKilled = err == nil || errors.Is(err, process.ErrCannotTell)
+	p.killErr = err
+	p.isDoneKilling = err == nil || errors.Is(err, process.ErrCannotTell)
 	if err == nil && killed > 0 {
 		// Log: The predecessor `node` was killed together with its shims, and these `processes` of its jobs had gone on.
 		s.log.Warn("killed what an earlier node has left", slog.String("node", p.Node.String()), slog.Int("processes", killed))

@@ -33,7 +33,7 @@ type scene struct {
 	answers int // How many more requests are answered, apart from pings.
 	level   int
 	refusal queue.Refusal // Of a Gone.
-	alive   error
+	killErr error
 
 	realm, cluster string       // Of the successor.
 	stored         *journal.Run // What the store says about run 1.
@@ -92,7 +92,7 @@ func (s *scene) succeed(change ...func(*predecessor)) string {
 	next := &Successor{dir: notes.In(notes.Config{Path: s.path, Realm: s.realm, Cluster: s.cluster}, quiet), log: quiet}
 	next.kill = func(context.Context, string) (int, error) {
 		s.steps = append(s.steps, "kill")
-		return 0, s.alive
+		return 0, s.killErr
 	}
 	next.look(ctx)
 	for _, f := range change {
@@ -135,11 +135,11 @@ func TestSuccessor_S4_waitsForARegistrarThatUnderstands(t *testing.T) {
 func TestSuccessor_S1_reportsNoEndWhileProcessesMayBeLeft(t *testing.T) {
 	t.Parallel()
 	inScene(t, func(s *scene) {
-		s.alive = process.ErrCannotTell
+		s.killErr = process.ErrCannotTell
 		s.takes("kill, ok 1, return 3")
-		s.alive = errors.New("a process hangs")
+		s.killErr = errors.New("a process hangs")
 		s.takes("kill, ok 1, return 3, kill")
-		s.takes("kill, ok 1, return 3, kill, gone, lost 4", func(*predecessor) { s.alive = nil })
+		s.takes("kill, ok 1, return 3, kill, gone, lost 4", func(*predecessor) { s.killErr = nil })
 	})
 }
 
