@@ -29,7 +29,7 @@ fi
 ln -sf "$kube" "$RIG/bin/kube"
 ln -sf kube "$RIG/bin/kubectl"
 
-product=(./cmd/tandem ./cmd/node ./cmd/registrar ./cmd/shim)
+product=(./cmd/tandem ./cmd/shim)
 go build -tags grpcnotrace -trimpath -ldflags='-s -w' -o "$RIG/bin/" "${product[@]}"
 image() { go run -C tools/image . -C ../.. -platforms "linux/$(go env GOARCH)" "$@"; }
 tag=$(sed -n 's/^appVersion: "\(.*\)"/\1/p' helm/tandem/Chart.yaml)
@@ -52,7 +52,7 @@ git archive $release | tar -x -C "$EARLIER"
 if [ -n "${EARLIER_BIN:-}" ]; then
 	mkdir "$EARLIER/bin" && cp "$EARLIER_BIN"/{tandem,node,registrar,shim} "$EARLIER/bin"
 else
-	go build -C "$EARLIER" -trimpath -buildvcs=false -ldflags='-s -w' -o bin/ "${product[@]}"
+	go build -C "$EARLIER" -tags grpcnotrace -trimpath -buildvcs=false -ldflags='-s -w' -o bin/ ./cmd/...
 fi
 
 go test -exec "$PWD/e2e/k8s/rig.sh run" -count=1 -v -timeout=60m "$@" ./e2e/k8s

@@ -19,8 +19,6 @@ builds:
     tags: [grpcnotrace]
     ldflags: [-s -w]
     mod_timestamp: "{{ .Env.SOURCE_DATE_EPOCH }}"
-  - {<<: *command, id: node, main: ./cmd/node, binary: node}
-  - {<<: *command, id: registrar, main: ./cmd/registrar, binary: registrar}
   - {<<: *command, id: shim, main: ./cmd/shim, binary: shim}
 
 archives:
@@ -30,7 +28,8 @@ archives:
     builds_info: &program {owner: root, group: root, mode: 0755, mtime: "{{ .Env.COMMIT_DATE }}"}
     files:
       # These stay out of PATH, where node is that of Node.js.
-      - {src: "dist/work/goreleaser/*_{{ .Os }}_{{ .Arch }}_*/{node,registrar,shim}", dst: libexec, strip_parent: true, info: *program}
+      - {src: dist/work/share/libexec/*, dst: libexec, strip_parent: true, info: *program}
+      - {src: "dist/work/goreleaser/shim_{{ .Os }}_{{ .Arch }}_*/shim", dst: libexec, strip_parent: true, info: *program}
       - {src: CHANGELOG.md, info: &text {owner: root, group: root, mode: 0644, mtime: "{{ .Env.COMMIT_DATE }}"}}
       - {src: dist/work/share/licenses/*, dst: ., strip_parent: true, info: *text}
       - {src: dist/work/share/completions/*, dst: completions, strip_parent: true, info: *text}
@@ -51,7 +50,9 @@ nfpms:
     dependencies: [systemd | systemd-standalone-sysusers]
     bindir: /opt/tandem/bin # The units of all releases look there.
     contents:
-      - {src: /opt/tandem/bin/tandem, dst: /usr/bin/tandem, type: symlink, file_info: {mode: 0777}}
+      - {src: /opt/tandem/bin/tandem, dst: /usr/bin/tandem, type: symlink, file_info: &link {mode: 0777}}
+      - {src: tandem, dst: /opt/tandem/bin/node, type: symlink, file_info: *link}
+      - {src: tandem, dst: /opt/tandem/bin/registrar, type: symlink, file_info: *link}
       - {src: deploy/systemd/*.service, dst: /usr/lib/systemd/system/, file_info: &file {mode: 0644}}
       - {src: deploy/systemd/tandem.sysusers, dst: /usr/lib/sysusers.d/tandem.conf, file_info: *file}
       - {src: deploy/systemd/join.yaml, dst: /etc/tandem/join.yaml, type: config, file_info: *file}

@@ -1,7 +1,7 @@
 // Command image builds an OCI image of Go commands for several platforms, without a
 // container engine:
 //
-//	go run . -C ../.. -o tandem.tar -name tandem:TAG ./cmd/node ./cmd/registrar
+//	go run . -C ../.. -o tandem.tar -name tandem:TAG ./cmd/tandem ./cmd/shim
 //
 // The image holds the commands in /bin and the certificates of public authorities. The
 // same source gives the same image. This is a module of its own, so that users of Tandem
@@ -20,6 +20,7 @@ import (
 	"os/exec"
 	"path"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -49,7 +50,7 @@ func main() {
 	flag.StringVar(&i.out, "o", "image.tar", "archive to write")
 	flag.StringVar(&i.name, "name", "tandem:latest", "name of the image, with a tag")
 	flag.StringVar(&i.platforms, "platforms", "linux/amd64,linux/arm64", "platforms, with commas")
-	flag.StringVar(&i.run, "run", "node --help", "what runs if nothing else is said")
+	flag.StringVar(&i.run, "run", "tandem --help", "what runs if nothing else is said")
 	flag.StringVar(&i.licenses, "licenses", "", "directory whose files go to /licenses")
 	flag.Parse()
 	i.commands = flag.Args()
@@ -145,8 +146,8 @@ func (i *image) labels() map[string]string {
 // epoch is the time of all files, so that the same files give the same image.
 var epoch = time.Unix(0, 0).UTC()
 
-// files returns a tar archive of the image's content: the programs in dir, the licenses, and the root certificates
-// for TLS.
+// files returns a tar archive of the image's content: the programs in dir, the links to tandem, the licenses, and the
+// root certificates for TLS.
 func (i *image) files(dir string) ([]byte, error) {
 	var b bytes.Buffer
 	w := tar.NewWriter(&b)
@@ -176,6 +177,11 @@ func (i *image) files(dir string) ([]byte, error) {
 	if err := addAll(dir, "bin", 0o755); err != nil {
 		return nil, err
 	}
+	if slices.Contains(i.commands, "./cmd/tandem") {
+		if err := errors.Join(link(w, "bin/node"), link(w, "bin/registrar")); err != nil {
+			return nil, err
+		}
+	}
 	if i.licenses != "" {
 		if err := addAll(i.licenses, "licenses", 0o644); err != nil {
 			return nil, err
@@ -187,6 +193,11 @@ func (i *image) files(dir string) ([]byte, error) {
 	}
 	err := errors.Join(add("etc/ssl/certs/ca-certificates.crt", 0o644, roots), w.Close())
 	return b.Bytes(), err
+}
+
+// link gives tandem another name, by which it then acts. It is a hard link, because other images copy /bin/node alone.
+func link(w *tar.Writer, name string) error {
+	return w.WriteHeader(&tar.Header{Typeflag: tar.TypeLink, Name: name, Linkname: "bin/tandem", Mode: 0o755, ModTime: epoch})
 }
 
 func write(w io.Writer, text []byte) error {
