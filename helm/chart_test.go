@@ -207,8 +207,8 @@ func TestChart_notesWarnAndSayWhatIsNext(t *testing.T) {
 		`tandem-client: "true"`,
 		"kubectl -n prod rollout status statefulset/tandem-registrar\n", "kubectl -n prod rollout status deployment/tandem-node\n",
 		"helm test tandem -n prod\n",
-		"kubectl -n prod exec statefulset/tandem-registrar -- tandem registrar status\n", "nats://tandem-registrar:4222",
-		"get secret tandem-keys", "tandem registrar watch --token-file tandem-token\n",
+		"kubectl -n prod exec statefulset/tandem-registrar -- tandem status\n", "nats://tandem-registrar:4222",
+		"get secret tandem-keys", "tandem watch --token-file tandem-token\n",
 	} {
 		if !strings.Contains(notes, want) {
 			t.Errorf("notes lack %q:\n%s", want, notes)
@@ -229,7 +229,7 @@ func TestChart_notesOfTLSGiveTheAuthority(t *testing.T) {
 	_, notes, _ := strings.Cut(stdout, "NOTES:")
 	for _, want := range []string{
 		"at https://localhost:8400,", "get secret tandem-tls", "tandem-ca/ca.crt\n",
-		"REGISTRAR_ADDR=https://localhost:8400 tandem registrar watch --keys tandem-ca --token-file tandem-token\n",
+		"REGISTRAR_ADDR=https://localhost:8400 tandem watch --keys tandem-ca --token-file tandem-token\n",
 	} {
 		if !strings.Contains(notes, want) {
 			t.Errorf("notes lack %q:\n%s", want, notes)

@@ -62,6 +62,7 @@ func TestUpgrade_ofALoneRegistrarHasAHandover(t *testing.T) {
 		"registrar.replicas=1":               true,
 		"registrar.handover=null":            true, // As with the values of an earlier release.
 		"registrar.handover=false":           false,
+		`image.tag="0.4.0"`:                  false,
 		`image.tag="0.3.0"`:                  false,
 		"registrar.replicas=3":               false,
 		"registrar.persistence.enabled=true": false,
@@ -89,6 +90,8 @@ func TestUpgrade_refusesOnlyAReleaseThatIsTooOld(t *testing.T) {
 		{"0.1.0", ours + "0.1.0", "", 0, false},
 		{"0.1.0", ours + "custom", "custom", 1, false},
 		{"0.1.0", ours + "0.4.0", "custom", 1, false},
+		{"0.1.0", ours + "0.1.0", "0.4.0", 1, false},
+		{"0.4.0", ours + "0.4.0", "", 1, false},
 		{"0.4.0", ours + "custom", "", 1, false},
 		{"0.4.0", "example.com/tandem:0.1.0", "", 1, false}, // Its owner has chosen that number.
 	} {
@@ -96,6 +99,16 @@ func TestUpgrade_refusesOnlyAReleaseThatIsTooOld(t *testing.T) {
 			"--kubeconfig="+installed(t, c.replicas, c.chart, c.image), "--set-string=image.tag="+c.nextTag)
 		if strings.Contains(stderr, "through each release") != c.isRefused || strings.Contains(stderr, "templates/") != c.isRefused {
 			t.Errorf("%+v: got %q", c, stderr)
+		}
+	}
+}
+
+func TestNotes_nameCommandsThatTheImageHas(t *testing.T) {
+	t.Parallel()
+	for tag, want := range map[string]string{"": "-- tandem actors\n", "0.4.0": "-- tandem registrar list\n"} {
+		notes, stderr, err := helm(t, "install", "tandem", "tandem", "--dry-run=client", "--set-string=image.tag="+tag)
+		if err != nil || !strings.Contains(notes, want) {
+			t.Errorf("with the tag %q, the notes lack %q: %v\n%s", tag, want, err, stderr)
 		}
 	}
 }

@@ -75,6 +75,7 @@ func TestCommand_isOneThatTheImageHas(t *testing.T) {
 	command := func(workload object) any { return mainContainer(workload)["command"] }
 	eachGroup(t, map[string]string{
 		`{}`:                                     "[/bin/tandem]",
+		`{"image":{"tag":"0.4.0"}}`:              "[/bin/tandem]", // As in its own chart, so that its pods stay.
 		`{"image":{"tag":"0.1.0"}}`:              "[/bin/node]",
 		`{"image":{"tag":"` + digest + `"}}`:     "[/bin/node]",
 		`{"image":{"repository":"x/media"}}`:     "[/bin/node]",

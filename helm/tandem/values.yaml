@@ -15,7 +15,7 @@ commonAnnotations: {}
 extraObjects: []
 
 image:
-  # Where the image is. It contains `tandem`, `registrar` and `node`. No image is published yet; see above for how
+  # Where the image is. It has `tandem`, and its links `registrar` and `node`. No image is published yet; see above for how
   # to build and load one. If this ends with a tag or a digest, leave `tag` empty.
   repository: ghcr.io/tandem-actors/tandem
   # A tag, a digest like `sha256:6f34…`, or both as `TAG@DIGEST`. If empty, the chart's appVersion.
@@ -43,7 +43,7 @@ server:
 realm: default
 
 keys:
-  # A Secret with the files that `tandem registrar keys new` makes: node, registrar and tokens. Servers need
+  # A Secret with the files that `tandem keys new` makes: node, registrar and tokens. Servers need
   # [three more](#your-own-keys). If empty, the chart creates the Secret FULLNAME-keys once; upgrades and rollbacks do not
   # change it. Set this if Helm only renders templates, as with Argo CD, because the chart would otherwise create new keys
   # each time. Also set it if Helm runs no hooks, as with `--no-hooks`, because a hook creates the Secret.
@@ -107,7 +107,7 @@ registrar:
   # URL at which users reach the dashboard, like `https://tandem.example.com`. It may have a path. Commands and gateways
   # begin their links to runs and batches with it. If empty, they have no links, unless the registrars are servers.
   dashboardURL: ""
-  # Extra arguments for `tandem registrar serve`, or for `tandem server`.
+  # Extra arguments for `tandem registrar start`, or for `tandem server`.
   extraArgs: []
   service:
     # Type of the service for programs outside of this release: ClusterIP, NodePort or LoadBalancer. To let programs
@@ -186,15 +186,15 @@ node:
   # for example if your own programs are the nodes. Set it to null if something else scales these nodes, such as KEDA or
   # your own HorizontalPodAutoscaler. If nodes are already running, all but one may be drained at first.
   replicas: 3
-  # Actors that each node starts, as in `tandem run --actor`.
+  # Actors that each node starts, as in `tandem start --actor`.
   actors: [echo]
   # [Python apps](#a-python-app) that each node serves, as MODULE:APP. They need an image of your own.
   apps: []
-  # More settings, as in the file of `tandem run --config`: pools, tools, limits, log_level, state_dir and run_log_dir.
+  # More settings, as in the file of `tandem start --config`: pools, tools, limits, log_level, state_dir and run_log_dir.
   # Settings that the chart itself makes are rejected. The two directories last as long as the pod, unless you mount a
   # volume there.
   config: {}
-  # Whether running pods reload changed pools and tools, as with `tandem run --watch-config`. If false, any change of
+  # Whether running pods reload changed pools and tools, as with `tandem start --watch-config`. If false, any change of
   # `config` replaces the pods. If true, `helm upgrade` does not wait for the reload: see the log of the pods.
   watchConfig: false
   # Whether these nodes serve the gateway, which runs actors by HTTP. With server.enabled, only the servers do.
@@ -221,7 +221,7 @@ node:
   # The command in that image, like `[/bin/tandem]`. If empty, that for apps and in the Tandem image of this version,
   # and otherwise `[/bin/node]`.
   command: []
-  # Extra arguments for `tandem run`.
+  # Extra arguments for `tandem start`.
   extraArgs: []
   # Fields that replace those of `securityContext` for the container of a node. A pool with a `user` needs some; see
   # "Separating jobs" above.

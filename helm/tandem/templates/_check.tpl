@@ -93,7 +93,7 @@ All charts and images of those releases call themselves 0.1.0. */}}
 {{- $next := include "tandem.image" (list $root nil) -}}
 {{- $hasOldChart := eq (dig "metadata" "labels" "helm.sh/chart" "" $set) "tandem-0.1.0" -}}
 {{- $isOld := or (and $hasOldChart (not (hasSuffix "tandem:0.4.0" $running))) (hasSuffix "/tandem-actors/tandem:0.1.0" $running) -}}
-{{- $mixes := or (eq $next $running) (and (hasSuffix "tandem:0.4.0" $next) (ne $root.Chart.AppVersion "0.4.0")) -}}
+{{- $mixes := or (eq $next $running) (hasSuffix "tandem:0.4.0" $next) -}}
 {{- if and $isOld (not $mixes) (gt (int $set.spec.replicas) 0) }}
 {{- fail (printf "%s has the chart or the image of a release before 0.4.0, which is too old for this one. Nothing has changed. Upgrade through each release, first to 0.4.0. Or let the queued runs end, stop all with `kubectl -n %s scale statefulset,deployment -l app.kubernetes.io/instance=%s,app.kubernetes.io/name=%s --replicas=0`, and repeat this upgrade when the pods are gone; registrars without volumes then lose their history. If only the chart is that old, upgrade it once without changing the image." $set.metadata.name $root.Release.Namespace $root.Release.Name (include "tandem.name" $root)) }}
 {{- end }}

@@ -80,18 +80,18 @@ labels:
 
 {{/* Not empty if the image is known to be that of release 0.4.0 or earlier: (list $ own), as for tandem.image. */}}
 {{- define "tandem.isOldImage" -}}
-{{- $tag := include "tandem.image" . | regexFind "(^|/)tandem:0[.]([0-3][.][0-9]+|4[.]0)$" | splitList ":" | last -}}
-{{- if and $tag (ne $tag (first .).Chart.AppVersion) }}true{{ end }}
+{{- if include "tandem.image" . | regexMatch "(^|/)tandem:0[.]([0-3][.][0-9]+|4[.]0)$" }}true{{ end }}
 {{- end }}
 
-{{/* The command of a group's nodes as JSON: (list $ group). Only the Tandem image of this version certainly has tandem. Those of
-earlier versions, and images that were made from them, have /bin/node. An image with apps is newer than those. */}}
+{{/* The command of a group's nodes as JSON: (list $ group). Only the Tandem images of this version and of 0.4.0 certainly have
+tandem. Those of earlier versions, and images that were made from them, have /bin/node. An image with apps is newer than those. */}}
 {{- define "tandem.command" -}}
 {{- $root := first . -}}
 {{- $group := last . -}}
 {{- $image := printf "/%s" (include "tandem.image" (list $root $group.image)) -}}
-{{- $current := and (not (default dict $group.image).repository) (hasSuffix (printf "/tandem:%s" $root.Chart.AppVersion) $image) -}}
-{{- default (list (ternary "/bin/tandem" "/bin/node" (or $current (not (empty $group.apps))))) $group.command | toJson }}
+{{- $isRecent := or (hasSuffix (printf "/tandem:%s" $root.Chart.AppVersion) $image) (hasSuffix "/tandem:0.4.0" $image) -}}
+{{- $hasTandem := and (not (default dict $group.image).repository) $isRecent -}}
+{{- default (list (ternary "/bin/tandem" "/bin/node" (or $hasTandem (not (empty $group.apps))))) $group.command | toJson }}
 {{- end }}
 
 {{/* Where NATS is: given, or in the registrars. */}}
