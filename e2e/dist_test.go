@@ -9,6 +9,7 @@ import (
 	"regexp"
 	"runtime"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/tandem-actors/tandem/internal/base/release"
@@ -54,6 +55,17 @@ func (n *newcomer) runsTheDemo(tandem string) {
 		timeout 120 env -i HOME="$PWD" PATH="$PWD/path" ` + tandem + ` demo`))
 }
 
+// runsACluster checks the program node at that path in the home. It has no demo.
+func (n *newcomer) runsACluster(node string) {
+	n.Helper()
+	env := []string{"HOME=" + n.home, "XDG_CONFIG_HOME=", "XDG_STATE_HOME="}
+	cluster := launch(n.T, env, exec.Command(filepath.Join(n.home, node), "local", "--nodes=1", "--pool=say=echo"))
+	defer cluster.stop(syscall.SIGTERM)
+	nats := cluster.prints(1, `nats://\S+`)[0]
+	cluster.prints(1, `actor registered +say`)
+	n.sh(`env -i ` + node + ` exec --join ` + nats + ` say -- hello | grep hello`)
+}
+
 func TestDist_checksumsCoverAllFiles(t *testing.T) {
 	newNewcomer(t).sh(`cd "$DIST" && sha256sum --check SHA256SUMS
 		test "$(ls | grep -cv SHA256SUMS)" = "$(wc -l <SHA256SUMS)"`)
@@ -66,8 +78,31 @@ func TestDist_archiveRunsTheDemo(t *testing.T) {
 		grep '^======== github.com/nats-io/nats-server/v2@.*: LICENSE' THIRD_PARTY_LICENSES
 		grep '^======== Go: LICENSE' THIRD_PARTY_LICENSES
 		test ! -e node
-		libexec/node --version | grep -F " $VERSION "`)
+		for name in node registrar; do
+			test "$(readlink libexec/$name)" = ../tandem
+			libexec/$name --version | grep "^$name .*$VERSION "
+		done`)
 	n.runsTheDemo("./tandem")
+}
+
+// A local cluster starts its own program again, which then no longer has the name of the link.
+func TestDist_linkRunsACluster(t *testing.T) {
+	n := newNewcomer(t)
+	n.sh(`tar -xzf "$DIST/tandem_${VERSION}_linux_$ARCH.tar.gz" --strip-components 1`)
+	n.runsACluster("libexec/node")
+}
+
+// Earlier manuals said to copy /bin/node from the image, without /bin/tandem.
+func TestDist_imageHasOneProgramWithThreeNames(t *testing.T) {
+	n := newNewcomer(t)
+	n.sh(`tar -xf "$DIST/tandem_${VERSION}_image.tar"
+		for blob in blobs/sha256/*; do
+			tar -xzf "$blob" && bin/tandem --version && break # Others are no layers, or for another platform.
+		done
+		test bin/node -ef bin/tandem
+		test bin/registrar -ef bin/tandem
+		rm bin/tandem bin/registrar`)
+	n.runsACluster("bin/node")
 }
 
 // Pip must prefer the wheel of this platform to the pure one.
@@ -107,26 +142,48 @@ func TestDist_chartUsesTheImage(t *testing.T) {
 		tar -xOf "$DIST/tandem_${VERSION}_image.tar" index.json | grep -F "$image"`)
 }
 
-// The package is installed in a container, whose changes to /usr are thrown away.
-func TestDist_debianPackage(t *testing.T) {
-	for _, name := range []string{"server", "releases"} {
+// The Debian package or the archive is installed in a container, whose changes to /usr are thrown away.
+func TestDist_runsUnderSystemd(t *testing.T) {
+	for _, name := range []string{"server", "keys", "releases", "upgrade", "archive"} {
 		t.Run(name, func(t *testing.T) {
 			n := newNewcomer(t)
 			if _, err := exec.LookPath("systemd-nspawn"); err != nil || os.Getuid() != 0 {
 				t.Fatal("this test needs root, and systemd-nspawn from the package systemd-container")
 			}
 			n.sh(`cp "$DIST/tandem_${VERSION}_$ARCH.deb" tandem.deb && cp "$CHECKOUT"/e2e/testdata/dist/*.sh .`)
-			n.addUnitsOfReleases()
+			n.sh(`cp "$DIST/tandem_${VERSION}_linux_$ARCH.tar.gz" tandem.tar.gz`)
+			last := n.addUnitsOfReleases()
+			if name == "upgrade" {
+				n.addEarlierPackage(last)
+			}
 			t.Log(boot(t, n.home, ". /common.sh; . /"+name+".sh", "--overlay=/usr:"+t.TempDir()+":/usr"))
 		})
 	}
 }
 
-// addUnitsOfReleases puts the files for systemd of each release into a directory below releases.
-func (n *newcomer) addUnitsOfReleases() {
+// addUnitsOfReleases puts the files for systemd of each release into a directory below releases. It returns the
+// commit of the last release.
+func (n *newcomer) addUnitsOfReleases() string {
 	n.Helper()
 	commits := regexp.MustCompile(`\b[0-9a-f]{40}\b`).FindAllString(n.sh(`cat "$CHECKOUT/.ci/apidiff"`), -1)
 	n.sh(`for commit in ` + strings.Join(commits, " ") + `; do
 		git -C "$CHECKOUT" archive --prefix "releases/$commit/" "$commit:deploy/systemd" | tar -x
 	done`)
+	return commits[len(commits)-1]
+}
+
+// addEarlierPackage makes earlier.deb, with the programs, units and scripts of a commit. $EARLIER_BIN may name a
+// directory with those programs, which saves building them.
+func (n *newcomer) addEarlierPackage(commit string) {
+	n.Helper()
+	n.sh(`git -C "$CHECKOUT" archive --prefix source/ ` + commit + ` | tar -x
+		[ -n "$EARLIER_BIN" ] ||
+			CGO_ENABLED=0 go build -C source -tags grpcnotrace -trimpath -buildvcs=false -ldflags='-s -w' -o bin/ ./cmd/...
+		dpkg-deb --raw-extract tandem.deb earlier
+		install -t earlier/opt/tandem/bin "${EARLIER_BIN:-source/bin}"/*
+		install -t earlier/DEBIAN source/deploy/debian/*
+		cp source/deploy/systemd/*.service earlier/usr/lib/systemd/system
+		cp source/deploy/systemd/node.yaml source/deploy/systemd/registrar.env earlier/usr/share/tandem
+		sed -i 's/^Version: .*/Version: ` + release.Previous + `/' earlier/DEBIAN/control
+		dpkg-deb -Znone --build earlier`)
 }

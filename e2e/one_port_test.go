@@ -72,24 +72,14 @@ func TestServer_takesACertificateOfItsOperator_andATokenProvesItsOwn(t *testing.
 	b.expect(5, `the token was not sent`, "exec", "true", "--gateway", gateway)
 }
 
-// nginxSettings are those of docs/security.md, for three servers.
+// nginxSettings are for three servers. Their argument is the location of docs/security.md.
 const nginxSettings = `daemon off; master_process off; pid nginx.pid; error_log stderr; events {}
 http {
   access_log off; client_body_temp_path .; proxy_temp_path .; fastcgi_temp_path .; uwsgi_temp_path .; scgi_temp_path .;
   upstream tandem { server 10.77.0.1:8400; server 10.77.0.2:8400; server 10.77.0.3:8400; }
   server {
     listen 443 ssl; ssl_certificate proxy.crt; ssl_certificate_key proxy.key;
-    location / {
-      proxy_pass https://tandem;
-      proxy_http_version 1.1;
-      proxy_set_header Host $http_host;
-      proxy_set_header Upgrade $http_upgrade;
-      proxy_set_header Connection $http_connection;
-      proxy_read_timeout 1h;
-      proxy_send_timeout 1h;
-      client_max_body_size 0;
-      proxy_request_buffering off;
-    }
+    %s
   }
 }`
 
@@ -104,7 +94,7 @@ func (c *computer) startNginx() (authority string) {
 	authority = filepath.Join(c.home, "proxy.crt")
 	writeSettings(t, authority, string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: source.Certificate().Raw})))
 	writeSettings(t, filepath.Join(c.home, "proxy.key"), string(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: key})))
-	writeSettings(t, filepath.Join(c.home, "nginx.conf"), nginxSettings)
+	writeSettings(t, filepath.Join(c.home, "nginx.conf"), fmt.Sprintf(nginxSettings, nginxLocation(t, "tandem")))
 	c.command(nil, "nginx", "-e", "stderr", "-p", c.home, "-c", filepath.Join(c.home, "nginx.conf"))
 	askUntil(t, "nginx listens", func() bool {
 		conn, err := c.dial(c.ip + ":443")

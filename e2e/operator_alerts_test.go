@@ -21,7 +21,7 @@ import (
 func TestOperator_isAlerted(t *testing.T) {
 	operate(t, "openssl", "prometheus", "promtool", "python3")
 	d := deploy(t, `pools: {crash: {command: [python3, -B, -c, "import os, worker\ndef run(job, arg): os._exit(1)\nworker.serve(run)"], env: {PYTHONPATH: ../worker}, workers: 1}}`)
-	d.startPrometheus("With your own keys", d.quote("docs/monitoring.md", "(registrar keys token .*)")+"; ln -s keys/ca.crt")
+	d.startPrometheus("With your own keys", d.quote("docs/monitoring.md", "(tandem keys token .*)")+"; ln -s keys/ca.crt")
 	d.shows("all four are scraped", "sum(up) == 4")
 	d.shows("the gateway counts its scrapes", `tandem_gateway_requests_total{route="/metrics", code="200"}`)
 	d.shows("the node says when it started", "tandem_node_start_time_seconds < time()")

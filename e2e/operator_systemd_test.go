@@ -86,6 +86,7 @@ func boot(t *testing.T, root, script string, binds ...string) string {
 	} {
 		put(t, filepath.Join(root, path), text)
 	}
+	addExamples(t, root)
 	for _, dir := range []string{"bin", "sbin", "lib", "lib64"} {
 		if err := os.Symlink("usr/"+dir, filepath.Join(root, dir)); err != nil {
 			t.Fatal(err)
@@ -104,6 +105,25 @@ func boot(t *testing.T, root, script string, binds ...string) string {
 		t.Fatalf("the script has failed:\n%s", out)
 	}
 	return out
+}
+
+// addExamples puts the manual's examples for systemd into /manual of a container.
+func addExamples(t *testing.T, root string) {
+	t.Helper()
+	for _, e := range []struct{ file, page, text string }{
+		{"install-archive", "install.md", "systemd-sysusers"},
+		{"start-server", "deploy.md", "--now tandem-server"},
+		{"join.env", "deploy.md", "TANDEM_JOIN_TOKEN="},
+		{"start-join", "deploy.md", "--now tandem-join"},
+		{"reload-pools", "deploy.md", "systemctl reload"},
+		{"reload-code", "deploy.md", "USR2"},
+		{"new-keys", "deploy.md", "keys new"},
+		{"certify", "security.md", "openssl req"},
+		{"give-keys", "deploy.md", "chown"},
+		{"start-registrar", "deploy.md", "--now tandem-registrar"},
+	} {
+		put(t, filepath.Join(root, "manual", e.file), exampleIn(t, e.page, e.text))
+	}
 }
 
 // inOwnGroup returns a command that runs in a new control group. That goes with the test, and so do the

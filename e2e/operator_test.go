@@ -52,7 +52,7 @@ func deploy(t *testing.T, lines ...string) *deployment {
 	unit := d.quote("deploy/systemd/tandem-registrar.service", `(?s)ExecStart=\S+ (.*?)\$OPTIONS`)
 	for _, h := range d.hosts[:3] {
 		args := strings.NewReplacer(`\`, "", "%H", h.name, "${ADDRESS}", h.ip, "/etc/tandem", d.dir, "/var/lib/tandem", t.TempDir()).Replace(unit)
-		d.registrars = append(d.registrars, h.start("registrar", append(strings.Fields(args), "--join=10.77.0.1:7946,10.77.0.2:7946,10.77.0.3:7946", "--voters=3")...))
+		d.registrars = append(d.registrars, h.start("registrar", append(strings.Fields(args), "--peers=10.77.0.1:7946,10.77.0.2:7946,10.77.0.3:7946", "--voters=3")...))
 	}
 	d.isWell()
 	d.hosts[3].start("node", "run", "--name=n1", "--keys="+d.keys, "--config="+settings).prints(1, "actor registered")
@@ -79,7 +79,8 @@ func (d *deployment) shell(script string) (string, error) {
 }
 
 func (d *deployment) check() (string, error) {
-	return d.shell(strings.ReplaceAll(d.quote("docs/deploy.md", `(?m)^(tandem registrar check .*)`), "/etc/tandem", d.dir))
+	script := d.quote("docs/deploy.md", `(export REGISTRAR_ADDR=.*\n)`) + d.quote("docs/deploy.md", `until (tandem check .*?);`)
+	return d.shell(strings.ReplaceAll(script, "/etc/tandem", d.dir))
 }
 
 func (d *deployment) isWell() {

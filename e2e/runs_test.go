@@ -4,8 +4,10 @@ package e2e_test
 
 import (
 	"fmt"
+	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strconv"
 	"strings"
 	"syscall"
@@ -134,15 +136,11 @@ func TestRuns_keepWhatAProgramSays(t *testing.T) {
 	}
 }
 
-// nginxConfig has the server that examples/runs/index.html describes.
+// nginxConfig takes the server that examples/runs/index.html describes.
 const nginxConfig = `daemon off; master_process off; pid pid; events {}
 http {
 	access_log off; client_body_temp_path body; proxy_temp_path proxy; fastcgi_temp_path fastcgi; uwsgi_temp_path uwsgi; scgi_temp_path scgi;
-	server {
-		listen %s;
-		root %q;
-		location /v1/ { proxy_pass %s; proxy_set_header Host $http_host; proxy_set_header Authorization "Bearer %s"; }
-	}
+	%s
 }`
 
 func TestLongRuns_pageSurvivesReloadsAndStops(t *testing.T) {
@@ -156,7 +154,11 @@ func TestLongRuns_pageSurvivesReloadsAndStops(t *testing.T) {
 	work := o.worker("work")
 	root, err := filepath.Abs("../examples/runs")
 	o.check(err)
-	o.write("nginx.conf", fmt.Sprintf(nginxConfig, addr, root, o.url, o.tokens["alice"]))
+	page, err := os.ReadFile(filepath.Join(root, "index.html"))
+	o.check(err)
+	site := fillIn(t, string(regexp.MustCompile(`(?s)server \{.*?\n\n`).Find(page)),
+		"127.0.0.1:8000", addr, "/path/to/examples/runs", `"`+root+`"`, "http://127.0.0.1:8080", o.url, "alice~…", o.tokens["alice"])
+	o.write("nginx.conf", fmt.Sprintf(nginxConfig, site))
 	launch(t, nil, exec.Command(nginx, "-p", o.dir, "-e", "stderr", "-c", "nginx.conf"))
 	testkit.Eventually(t, "a proxy", func() bool { return isReady("http://" + addr + "/?") })
 

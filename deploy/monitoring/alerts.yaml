@@ -4,7 +4,7 @@ groups:
     rules:
       - alert: TandemRegistrarDown
         # When: Other registrars or Prometheus have lost a registrar.
-        # Do: Start it. `tandem registrar check` names it.
+        # Do: Start it. `tandem check` names it.
         expr: |
           tandem_gossip_members{state="dead"} > 0
           or (up == 0 and last_over_time(tandem_registrar_ready[1d]))
@@ -12,34 +12,34 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: A registrar is dead or cut off. "registrar check" names it.
+          summary: A registrar is dead or cut off. "tandem check" names it.
 
       - alert: TandemRegistrarDegraded
         # When: A registrar is not ready, or its answers may be wrong, as in a split cluster.
-        # Do: `tandem registrar check` says why.
+        # Do: `tandem check` says why.
         expr: (tandem_registrar_degraded == 1 or tandem_registrar_ready == 0) unless tandem_registrar_draining == 1
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: Registrar {{ $labels.instance }} may give wrong answers. "registrar check" says why.
+          summary: Registrar {{ $labels.instance }} may give wrong answers. "tandem check" says why.
 
       - alert: TandemHistoryFailing
         # When: A registrar cannot save its history, or use its file. Work goes on.
-        # Do: `tandem registrar check` says why.
+        # Do: `tandem check` says why.
         expr: tandem_history_failing == 1
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: Registrar {{ $labels.instance }} cannot save its history, or the file is damaged. "registrar check" says why.
+          summary: Registrar {{ $labels.instance }} cannot save its history, or the file is damaged. "tandem check" says why.
 
       - alert: TandemHistoryLostRecords
         # When: A registrar has lost records, and no other has given them back.
-        # Do: `tandem registrar check` says why. Check the disk.
+        # Do: `tandem check` says why. Check the disk.
         expr: tandem_history_lost > 0
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: The history of registrar {{ $labels.instance }} has lost records. "registrar check" says why.
+          summary: The history of registrar {{ $labels.instance }} has lost records. "tandem check" says why.
 
       - alert: TandemHistoryShort
         # When: The history is full, and has removed records that are younger than `--history-age`.
@@ -52,12 +52,12 @@ groups:
 
       - alert: TandemVotersFailing
         # When: A registrar does not vote, or more run than `--voters` says.
-        # Do: `tandem registrar check` names it, and says what to do.
+        # Do: `tandem check` names it, and says what to do.
         expr: tandem_voters_failing == 1
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: Registrar {{ $labels.instance }} sees a problem with the votes on singletons and entities. "registrar check" says what to do.
+          summary: Registrar {{ $labels.instance }} sees a problem with the votes on singletons and entities. "tandem check" says what to do.
 
       - alert: TandemClocksDiffer
         # When: A registrar's clock is more than a second off.
@@ -145,12 +145,12 @@ groups:
       # All registrars report the same queue, so the rules about it drop the labels that tell them apart.
       - alert: TandemQueueNotServed
         # When: No registrar serves the queue. Runs are neither queued nor begun.
-        # Do: `tandem registrar check` says why.
+        # Do: `tandem check` says why.
         expr: max without (instance, pod) (tandem_queue_dispatcher) == 0
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: No registrar serves the queue, so runs are neither queued nor begun. "registrar check" says why.
+          summary: No registrar serves the queue, so runs are neither queued nor begun. "tandem check" says why.
 
       - alert: TandemQueueNearlyFull
         # When: The queue has used 90 % of its room.
@@ -159,7 +159,7 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: The queue is {{ $value | humanizePercentage }} full. "registrar check" says what to do.
+          summary: The queue is {{ $value | humanizePercentage }} full. "tandem check" says what to do.
 
       - alert: TandemQueueWithoutPool
         # When: Runs are ready, but no node has their pool.
@@ -207,4 +207,4 @@ groups:
           summary: >-
             The runs of node {{ $labels.tandem_node }} are unknown, and will be settled by {{ $value | humanizeTimestamp }}.
             If that machine is off, settle them now with
-            "tandem registrar declare-dead --node {{ $labels.tandem_node_uuid }} --reason gone".
+            "tandem evict --dead {{ $labels.tandem_node_uuid }} --reason gone".

@@ -89,13 +89,7 @@ func (r *release) addVolumes(t *testing.T, values []string) {
 	if _, err := try("helm", upgrade...); !strings.Contains(fmt.Sprint(err), "--cascade=orphan") {
 		t.Fatalf("a plain upgrade must name the steps: %v", err)
 	}
-	r.kubectl(t, "delete", registrars, "--cascade=orphan")
-	run(t, "helm", upgrade...)
-	for i := range 3 {
-		pod := fmt.Sprint("pod/tandem-registrar-", i)
-		r.kubectl(t, "delete", pod)
-		timeUntil(t, pod+" is ready", func() error { _, err := r.try("wait", "--for=condition=Ready", pod); return err })
-	}
+	r.newReader(t).sh(t, commands(t, readme, "--cascade=orphan"))
 	if claims := r.kubectl(t, "get", "pods", "--output=jsonpath={..persistentVolumeClaim.claimName}"); len(strings.Fields(claims)) != 3 {
 		t.Fatalf("the pods have the claims %q", claims)
 	}

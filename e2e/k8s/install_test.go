@@ -16,15 +16,7 @@ import (
 // The default values give a healthy cluster, and the commands in the chart's notes work.
 func TestInstall_needsNoValues(t *testing.T) {
 	r := install(t)
-	t.Run("helm test passes", func(t *testing.T) {
-		run(t, "helm", "test", "tandem", "--namespace="+r.namespace, "--timeout="+waitTimeout.String())
-	})
-	t.Run("every command of the notes works", func(t *testing.T) { r.followNotes(t) })
-	t.Run("contexts go from pod to pod", func(t *testing.T) {
-		if got := r.inside(t, "node", "exec", "echo", "--json", `"hello"`); !strings.Contains(got, "hello") {
-			t.Errorf("echo from another pod answers %q", got)
-		}
-	})
+	// This comes first, because work maps more pages of the program.
 	t.Run("idle memory", func(t *testing.T) {
 		for component, command := range map[string]string{"registrar": "registrar", "node": "tandem"} {
 			resident, own := r.process(t, r.pods(t, component)[0], command).memory(t)
@@ -32,6 +24,15 @@ func TestInstall_needsNoValues(t *testing.T) {
 			if resident > 40 {
 				t.Errorf("%d MB, want at most 40", resident)
 			}
+		}
+	})
+	t.Run("helm test passes", func(t *testing.T) {
+		run(t, "helm", "test", "tandem", "--namespace="+r.namespace, "--timeout="+waitTimeout.String())
+	})
+	t.Run("every command of the notes works", func(t *testing.T) { r.followNotes(t) })
+	t.Run("contexts go from pod to pod", func(t *testing.T) {
+		if got := r.inside(t, "node", "exec", "echo", "--json", `"hello"`); !strings.Contains(got, "hello") {
+			t.Errorf("echo from another pod answers %q", got)
 		}
 	})
 }

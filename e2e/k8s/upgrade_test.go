@@ -40,6 +40,15 @@ func TestUpgrade_ofOneRegistrarWithAVolume(t *testing.T) {
 	})
 }
 
+// The chart of the last release starts /bin/node and /bin/registrar, which are links in this image.
+func TestUpgrade_ofOnlyTheChartOrTheImage(t *testing.T) {
+	u := prepareUpgrade(t)
+	for _, mix := range []struct{ chart, image string }{{chart, earlierImage(t)}, {earlierChart(), currentImage(t)}} {
+		run(t, "helm", "upgrade", "--install", "tandem", mix.chart, "--namespace="+u.namespace, "--wait", "--set=image.repository="+mix.image)
+		run(t, "helm", "test", "tandem", "--namespace="+u.namespace, "--timeout="+waitTimeout.String())
+	}
+}
+
 // earlierRepository keeps the image of the last release apart from that of this source, which may have the same tag.
 // It does not end with tandem, so the chart does not know the release from the image.
 const earlierRepository = "localhost/tandem-earlier"
@@ -58,7 +67,7 @@ func earlierWorkers(t *testing.T) string {
 // An upgrade is a release that begins with the chart and the images of the last release.
 type upgrade struct {
 	*release
-	ledgers string // A directory that jobs have at /ledgers.
+	logbooks string // A directory that jobs have at /logbooks.
 }
 
 var upgradeImages sync.Once
@@ -75,14 +84,14 @@ func prepareUpgrade(t *testing.T) *upgrade {
 		b.build(t, modelImage+":0", "FROM "+b.base+"\nCOPY --from="+earlierImage(t)+" /bin/node /bin/shim /bin/\n"+
 			"COPY model.py /app/\nRUN node worker helper python > /app/worker.py", example)
 	})
-	return &upgrade{ledgers: sharedDir(t), release: prepare(t)}
+	return &upgrade{logbooks: sharedDir(t), release: prepare(t)}
 }
 
 // helmArgs returns the arguments that install or upgrade the release with testValues, and then these texts of values.
 func (u *upgrade) helmArgs(t *testing.T, chartDir string, texts ...string) []string {
 	t.Helper()
 	args := []string{"upgrade", "--install", "tandem", chartDir, "--namespace=" + u.namespace, "--wait", "--timeout=" + (2 * waitTimeout).String()}
-	for _, text := range append([]string{fmt.Sprintf(testValues, u.ledgers)}, texts...) {
+	for _, text := range append([]string{fmt.Sprintf(testValues, u.logbooks)}, texts...) {
 		args = append(args, "--values="+file(t, text))
 	}
 	return args
@@ -105,11 +114,11 @@ func (u *upgrade) queueRuns(t *testing.T, happens func()) {
 	t.Helper()
 	const backlog, interval = 20, 250 * time.Millisecond
 	url, token := u.gateway(t)
-	ledger := fmt.Sprint("/", time.Now().UnixNano())
+	logbook := fmt.Sprint("/", time.Now().UnixNano())
 	var mu sync.Mutex
 	accepted := make(map[int]string) // The path of each run, by its number.
 	add := func(n int) error {
-		body := fmt.Sprintf(`{"args": ["echo %d >>/ledgers%s; sleep 1"]}`, n, ledger)
+		body := fmt.Sprintf(`{"args": ["echo %d >>/logbooks%s; sleep 1"]}`, n, logbook)
 		answer, err := askQueue(http.MethodPost, url+"/v1/actors/sh/run", token, body)
 		if err == nil {
 			mu.Lock()
@@ -151,11 +160,11 @@ func (u *upgrade) queueRuns(t *testing.T, happens func()) {
 			return err
 		})
 	}
-	checkLedger(t, u.ledgers+ledger, accepted, sent)
+	checkLogbook(t, u.logbooks+logbook, accepted, sent)
 }
 
-// checkLedger checks that the file has each number up to sent at most once, and all that were accepted.
-func checkLedger(t *testing.T, path string, accepted map[int]string, sent int) {
+// checkLogbook checks that the file has each number up to sent at most once, and all that were accepted.
+func checkLogbook(t *testing.T, path string, accepted map[int]string, sent int) {
 	t.Helper()
 	text, err := os.ReadFile(path)
 	if err != nil {

@@ -17,7 +17,7 @@ const (
 )
 
 // testValues go with those of the manual. The chart of the last release takes them, too. The argument is the
-// directory for the ledgers of jobs.
+// directory for the logbooks of jobs.
 const testValues = `
 registrar: {replicas: 3}
 gateway: {service: {type: NodePort}}
@@ -25,8 +25,8 @@ nodes:
   default: {replicas: 2}
   model:
     env: [{name: LOAD_SECONDS, value: "1"}]
-    extraVolumes: [{name: ledgers, hostPath: {path: %q}}]
-    extraVolumeMounts: [{name: ledgers, mountPath: /ledgers}]
+    extraVolumes: [{name: logbooks, hostPath: {path: %q}}]
+    extraVolumeMounts: [{name: logbooks, mountPath: /logbooks}]
     config:
       pools:
         sh: {command: [sh, -c], protocol: lines, workers: 2}

@@ -134,6 +134,6 @@ tests:
             exp_annotations:
               summary: >-
                 The runs of node n are unknown, and will be settled by 1970-01-01 00:15:00 +0000 UTC.
-                If that machine is off, settle them now with "tandem registrar declare-dead --node u --reason gone".
+                If that machine is off, settle them now with "tandem evict --dead u --reason gone".
       - alertname: TandemRunsUnknown
         eval_time: 7m

@@ -2,7 +2,7 @@
 install -m 644 -D -t /etc/tandem /releases/378*/node.yaml
 install_package
 cmp /releases/378*/node.yaml /etc/tandem/node.yaml
-tandem registrar keys new /etc/tandem/keys
+tandem keys new /etc/tandem/keys
 chown -R tandem: /etc/tandem/keys
 export TANDEM_KEYS=/etc/tandem/keys
 
@@ -13,7 +13,7 @@ try() {
 	echo 'pools: {gpu: {command: [sh, -c, "ls /dev; true"], protocol: lines}}' >>/etc/tandem/node.yaml
 	systemctl daemon-reload
 	systemctl start tandem-registrar tandem-node
-	soon tandem registrar wait gpu
+	soon tandem actors wait gpu
 	tandem exec echo --json '"hello"' | grep hello
 }
 

@@ -1,28 +1,20 @@
 # The package runs the demo, and the steps of docs/deploy.md make a cluster.
 install_package
+has_links
 test "$(dpkg --listfiles tandem | grep -E '^(/usr(/local)?)?/s?bin/.')" = /usr/bin/tandem
 fails systemctl is-active tandem-server tandem-join tandem-registrar tandem-node
 mkdir /path
 ln -s /usr/bin/sh /usr/bin/sleep /path
 env -i HOME=/root PATH=/path /usr/bin/tandem demo
 
-echo 'OPTIONS="--advertise=10.0.0.1"' >>/etc/tandem/server.env
-systemctl enable --now tandem-server
-token=$(soon tandem token join -o name)
-login=$(tandem token login alice -o name)
-soon tandem login 10.0.0.1 --token "$login"
-
-printf 'OPTIONS="10.0.0.1"\nTANDEM_JOIN_TOKEN=%s\n' "$token" >>/etc/tandem/join.env
-echo 'pools: {sh: {command: [sh, -c], protocol: lines}}' >>/etc/tandem/join.yaml
-systemctl enable --now tandem-join
-soon tandem exec sh -- true
+start_cluster
 tandem exec sh -- 'cat /proc/self/cgroup' | grep /tandem-join.service/tandem-
 tandem exec sh -- 'echo >/dev/nvidia0'
 test -z "$(systemctl show -P DeviceAllow tandem-join)"
 tandem exec sh -- 'test ! -r /var/lib/tandem/server && test ! -r /etc/tandem/join.env && test -z "$TANDEM_JOIN_TOKEN"'
 
 sed -i 's/^pools: {/&more: {command: [sh, -c], protocol: lines}, /' /etc/tandem/join.yaml
-systemctl reload tandem-join
+. /manual/reload-pools
 soon tandem exec more -- true
 
 # Tokens have the form NAME~SECRET, so this also finds those that the server has made for itself.

@@ -16,6 +16,7 @@ job() { /opt/images/venv/bin/python -c 'import sys, tandem; tandem.Client().call
 
 mkdir -p /root /mnt/later
 echo 127.0.0.1 localhost tandem >/etc/hosts
+echo 10.0.0.1 a.example >>/etc/hosts
 ip addr add 10.0.0.1 dev lo
 mknod -m 666 /dev/nvidia0 c 1 3 # It stands for a GPU.
 systemd-sysusers /deploy/tandem.sysusers
@@ -36,12 +37,7 @@ systemctl start tandem-server
 token=$(soon tandem token join -o name)
 soon tandem login 10.0.0.1 --token "$(tandem token login alice -o name)"
 
-cat >>/etc/tandem/join.env <<END
-OPTIONS="10.0.0.1 --app=images:app"
-TANDEM_JOIN_TOKEN=$token
-VIRTUAL_ENV=/opt/images/venv
-PYTHONPATH=/opt/images
-END
+sed "s/…/$token/" /manual/join.env >>/etc/tandem/join.env
 echo 'pools: {who: {command: [id, -u], protocol: lines, user: 60800-61099, tmp: true, workers: 1}}' >>/etc/tandem/join.yaml
 systemctl start tandem-join
 soon job 'cat ~/model && echo >/dev/nvidia0'
@@ -59,7 +55,7 @@ echo >/mnt/later/file
 job 'test -f /mnt/later/file'
 
 echo 'open(Path.home() / "reloaded", "w").close()' >>/opt/images/images.py
-systemctl kill --kill-whom=main -s USR2 tandem-join
+. /manual/reload-code
 soon job 'test -f ~/reloaded'
 
 # Without the cover, jobs still get none of the node's capabilities.
