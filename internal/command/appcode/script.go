@@ -29,7 +29,7 @@ var (
 // OfCommand returns the code of a command that runs in dir: the scripts that it names, and what those in JavaScript or
 // TypeScript import. It returns nil if the command names no script.
 func OfCommand(command []string, dir string) *Code {
-	s := scanner{Code{Sources: map[string][]byte{}, IsPartial: !isNode(command)}, map[string]bool{}}
+	s := scanner{Code{Sources: map[string][]byte{}, IsPartial: !isNodeJS(command)}, map[string]bool{}}
 	for _, arg := range command {
 		s.IsPartial = s.IsPartial || loadingFlag().MatchString(arg) // Such code may also give imports another meaning.
 		if ext := filepath.Ext(arg); !slices.Contains(javaScript, ext) && !slices.Contains(otherScripts, ext) {
@@ -43,14 +43,15 @@ func OfCommand(command []string, dir string) *Code {
 	if len(s.Sources) == 0 {
 		return nil
 	}
-	if program, err := exec.LookPath(command[0]); err == nil && isNode(command) {
+	if program, err := exec.LookPath(command[0]); err == nil && isNodeJS(command) {
 		s.libraries[program] = true
 	}
 	s.Libraries = stamp(slices.Sorted(maps.Keys(s.libraries)))
 	return &s.Code
 }
 
-func isNode(command []string) bool {
+// isNodeJS reports whether command starts Node.js.
+func isNodeJS(command []string) bool {
 	return strings.TrimSuffix(filepath.Base(command[0]), ".exe") == "node"
 }
 

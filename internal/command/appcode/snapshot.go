@@ -22,7 +22,8 @@ type Snapshots struct {
 	versions map[string]bool
 }
 
-// Pin returns cfg with the changes that make its workers run c.
+// Pin saves c, and returns cfg changed so that its workers load that copy, whatever happens to the source files. Node.js
+// gets a loader as a flag, and Python a variable.
 func (s *Snapshots) Pin(cfg pool.Config, c *Code) (pool.Config, error) {
 	stem, err := s.save(c)
 	if err == nil && cfg.User != "" {
@@ -31,7 +32,7 @@ func (s *Snapshots) Pin(cfg pool.Config, c *Code) (pool.Config, error) {
 	if err != nil {
 		return cfg, err
 	}
-	if isNode(cfg.Command) {
+	if isNodeJS(cfg.Command) {
 		cfg.Command = slices.Concat(cfg.Command[:1], []string{"--require=" + stem + ".cjs"}, cfg.Command[1:])
 		return cfg, nil
 	}
@@ -62,7 +63,7 @@ func (s *Snapshots) save(c *Code) (stem string, err error) {
 	return stem, err
 }
 
-// KeepOnly removes the files of all other codes.
+// KeepOnly removes the saved files of each version that is not among codes.
 func (s *Snapshots) KeepOnly(codes map[string]*Code) {
 	unused := maps.Clone(s.versions)
 	for _, c := range codes {

@@ -36,7 +36,8 @@ type Watcher struct {
 	deadline  time.Time     // when they go on anyway
 }
 
-// Due returns the changed files, if it is time to load them.
+// Due looks at the files, also at new modules in the watched folders. It returns the changed ones once the edits have
+// paused, and nil until then.
 func (w *Watcher) Due() []string {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -13,10 +13,12 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// This file finds out what has become of the starts that earlier commands have sent without an answer, see B7.
+// This file finds out what has become of the starts that earlier commands have sent without an answer. A start is
+// the request that queues a run. Its job must be queued again if it has no run, and must never get two.
 
-// askCluster finds out what has become of the jobs that earlier commands have submitted. If mayWait is set, it waits for
-// the starts that cannot be repeated by their ids.
+// askCluster finds out what has become of the jobs that earlier commands have submitted. A job without a run keeps its
+// run's id if it can (p.sameID), so that a late start makes no second run. For the others, if mayWait is set, it waits
+// until no start can arrive any more, and asks again.
 func (p *plan) askCluster(ctx context.Context, c remote.Cluster, mayWait bool) error {
 	wait := min(remote.LateStart, remote.LateStart-time.Since(p.lastWrite))
 	if err := p.findRuns(ctx, c); err != nil {
@@ -43,7 +45,8 @@ func (p *plan) askCluster(ctx context.Context, c remote.Cluster, mayWait bool) e
 	return p.findRuns(ctx, c)
 }
 
-// findRuns lists the earlier runs, and sets p.missing.
+// findRuns lists the earlier runs in p.lists, and notes in p.missing the jobs whose starts have left no run. It also
+// replaces failed runs with those that repeat them.
 func (p *plan) findRuns(ctx context.Context, c remote.Cluster) (err error) {
 	if p.lists, err = p.before.settle(ctx, c); err != nil {
 		return err
@@ -66,8 +69,8 @@ func (p *plan) findRuns(ctx context.Context, c remote.Cluster) (err error) {
 	return nil
 }
 
-// lacking returns the jobs with interrupted starts for which batch has no run. It returns none if the history has lost
-// other runs of the batch, as after a restore.
+// lacking returns the jobs with interrupted starts for which batch has no run, and adds those that have one to
+// p.followed. It returns none if the history has lost other runs of the batch, as after a restore.
 func (p *plan) lacking(ctx context.Context, c remote.Cluster, batch identity.UUID) (named []key) {
 	var unnamed []key
 	for k, s := range p.before.submitted {

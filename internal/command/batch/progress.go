@@ -280,6 +280,8 @@ func (r *results) recordSubmission(k key, s submission) error {
 	return err
 }
 
+// recordSending records that the run in s may have been sent, but is not confirmed. repeats is the earlier run that it
+// repeats, or zero.
 func (r *results) recordSending(k key, s submission, repeats identity.UUID) error {
 	_, err := fmt.Fprintf(r.progress, "%x run %v %v\n%[1]x sending %[4]v\n", k[:], s.run, s.batch, repeats)
 	return err

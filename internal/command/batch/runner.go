@@ -105,7 +105,7 @@ func newRunner(p *plan, c remote.Cluster, files *results) *runner {
 func (r *runner) run(ctx context.Context) (cli.Code, error) {
 	begun := time.Now()
 	r.announce()
-	stopAdding, err := r.expect(ctx)
+	stopAdding, err := r.publishSize(ctx)
 	if err != nil {
 		return cli.OK, err
 	}

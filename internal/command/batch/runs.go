@@ -16,7 +16,8 @@ import (
 
 // This file has the steps for jobs that are runs.
 
-// queue queues the job of a as a run.
+// queue queues the job of a as a run. It records the run's id before the request and the outcome after it, so that the
+// next command can tell whether the job has a run.
 func (r *runner) queue(ctx context.Context, a *attempt) {
 	job := r.job(a.task)
 	job.Queue = true
@@ -99,7 +100,7 @@ func (r *runner) await(ctx context.Context, a *attempt) {
 	a.broken = a.record(r.files, r.cfg.describe(new(r.job(a.task))), success{})
 }
 
-// tryNote shows the user a line about a run. It does not block.
+// tryNote shows the user a line about a run. It drops the line rather than block.
 func (r *runner) tryNote(line string) {
 	select {
 	case r.notes <- line:

@@ -20,8 +20,9 @@ import (
 // stopTimeout is how long a command tries to say that it adds no more runs. Its silence says that, too.
 const stopTimeout = time.Second
 
-// expect stores the size of the batch before its runs are queued, and repeats that until stop is called.
-func (r *runner) expect(ctx context.Context) (stop func(), err error) {
+// publishSize tells the cluster how many jobs a detached batch will have, before its runs are queued. It repeats that as
+// a sign of life until stop is called. If some jobs were not queued, stop says that no more will come.
+func (r *runner) publishSize(ctx context.Context) (stop func(), err error) {
 	if !r.cfg.Job.Detach {
 		return func() {}, nil
 	}
@@ -76,7 +77,7 @@ func (r *runner) findSize(ctx context.Context) (queue.Size, error) {
 		return queue.Size{Batch: r.id, Jobs: len(r.todo) + r.unknown}, nil
 	}
 	size := queue.Size{Batch: id, Jobs: before.Total + lacks}
-	if !isWholeList { // B4
+	if !isWholeList { // The batch still waits for the jobs of other lists.
 		size.Jobs = max(size.Jobs, before.Size)
 	} else if n := before.Size - size.Jobs; n > 0 {
 		r.display.say(fmt.Sprintf("the batch no longer waits for %s that this list does not need\n", jobs(n)))
@@ -94,7 +95,8 @@ func (r *runner) ownerIn(batch identity.UUID) string {
 	return ""
 }
 
-// jobsIn returns how many jobs of the list have one of the total runs of a batch, and how many others need a run.
+// jobsIn returns how many jobs of the list have a run in batch, and how many still need one. total is the number of jobs
+// that the cluster counts there. Those of them that match no job count for starts that got no answer.
 func (r *runner) jobsIn(batch identity.UUID, total int) (has, lacks int) {
 	sent := 0 // Jobs whose runs were not found.
 	isDue := make(map[key]bool, len(r.todo))

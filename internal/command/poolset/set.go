@@ -44,11 +44,11 @@ type Set struct {
 	Register func(try func(context.Context) error) error
 	// Hold returns when a new job need not wait for a reload. It may be nil.
 	Hold func(context.Context) error
-	// TakeLent fetches the queued runs that jobs wait for; see [lend.Offer]. If it is nil at Start, jobs lend nothing.
+	// TakeLent fetches the queued runs that jobs wait for; see [lend.Provide]. If it is nil at Start, jobs lend nothing.
 	TakeLent func(lend.Loan, lend.Hold)
 	// Early has the first workers of some of the pools that Start starts, by name. The caller closes them after Start.
 	Early map[string]*pool.Early
-	// Values passes large arguments and results on while they arrive. It may be nil. Start offers it.
+	// Values passes large arguments and results on while they arrive. It may be nil. Start adds it to the node.
 	Values *large.Carrier
 
 	node     *cluster.Node
