@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 )
 
@@ -88,4 +89,54 @@ func TestNames_earlierAndNewOnesDoTheSame(t *testing.T) {
 			t.Errorf("after a drain, %s exits with %d", begin, code)
 		}
 	}
+}
+
+func TestStart_settlesTheRunsOfItsKilledPredecessor(t *testing.T) {
+	t.Parallel()
+	l := newLoneTandem(t, "").withHome()
+	l.start("local", "--nodes=1").prints(1, `find the cluster by themselves`)
+	args := []string{"start", "--ring=", "--pool=sleep=sleep"} // Without the ring, only the notes prove the node's death.
+	node := l.start(args...)
+	node.prints(1, `"actor registered"`)
+	l.expect(0, ``, "exec", "-d", "sleep", "--", "600")
+	node.stop(syscall.SIGKILL)
+	l.start(args...)
+	l.await(` lost`, "runs")
+}
+
+func TestServer_isMaintainedWithTheNewNames(t *testing.T) {
+	t.Parallel()
+	l := newLoneTandem(t, "").withHome()
+	l.env = append(l.env, "OTEL_TRACES_EXPORTER=console")
+	server := l.start(append([]string{"server", "--trace-url=http://traces.example/{trace_id}", "--max-lease=20s"}, freePorts...)...)
+	join := strings.Fields(server.prints(1, `^  td (join \S+ --token \S+)$`)[1])
+	node := l.start("start", "--name=n", "--pool=wait=sleep")
+	l.env = l.env[:len(l.env)-1]
+	l.expect(0, `\nwait `, "actors", "wait", "wait")
+
+	// The actor has the name of a command.
+	l.expect(3, `with: td actors --state all -- wait;`, "actors", "--node=other", "--", "wait")
+	l.expect(0, `\nwait `, "actors", "--state", "all", "--", "wait")
+
+	id := l.expect(0, ``, "exec", "-d", "wait", "--", "600")
+	l.expect(0, `canceled`, "cancel", id)
+	l.await(`http://traces.example/[0-9a-f]{32}`, "explain", id)
+
+	gpu := l.withHome()
+	gpu.start(append(join, "--name=gpu")...).prints(1, `"joined the cluster"`)
+	gpu.start("start", "--name=second", "--pool=more=true").prints(1, `"actor registered"`)
+	l.await(`gpu,second|second,gpu`, "machines", "-o", "wide")
+	l.expect(0, `^(gpu\nsecond|second\ngpu)\n`, "drain", "gpu", "-o", "name")
+
+	l.start("start", "--name=twin")
+	l.start("start", "--name=twin")
+	l.await(`\ntwin .*\ntwin `, "machines")
+	l.expect(2, `give the uuid of one: [0-9a-f-]{36}, `, "drain", "twin")
+
+	l.expect(0, ``, "exec", "-d", "wait", "--", "600")
+	node.signal(syscall.SIGSTOP)
+	defer node.signal(syscall.SIGCONT)
+	l.expect(0, `^EVICTED.*\nn `, "evict", "n", "--force", "--reason=it hangs")
+	l.await(`^DEAD.*\nn +1 `, "evict", "--dead", "n", "--reason=it is off")
+	l.await(`lost: .* declared dead .*: it is off`, "runs")
 }

@@ -75,9 +75,10 @@ func aboutCertificate(err error) string {
 	return "put the certificate of its authority, as ca.crt, into the directory of --keys or $" + envKeys + "; intermediate authorities belong in the server's tls.crt"
 }
 
-// Serving loads the accepted tokens and the TLS configuration of an HTTP server from the keys in dir. Either may be
-// nil, and so may brought.
-func Serving(dir string, brought *keys.Brought) (tokens *keys.TokenSet, server *tls.Config, err error) {
+// LoadServerKeys loads what an HTTP server needs from the keys in dir: the tokens that it accepts, and its TLS
+// configuration. Either may be nil. operatorCert, from --tls-cert, is served besides the certificate in dir, and may be
+// nil.
+func LoadServerKeys(dir string, operatorCert *keys.Brought) (tokens *keys.TokenSet, server *tls.Config, err error) {
 	if dir == "" {
 		return nil, nil, nil
 	}
@@ -88,7 +89,7 @@ func Serving(dir string, brought *keys.Brought) (tokens *keys.TokenSet, server *
 	if err != nil {
 		return nil, nil, ExplainKeys(err)
 	}
-	return tokens, encrypted.Web(brought), nil
+	return tokens, encrypted.Web(operatorCert), nil
 }
 
 // A Bearer holds the flags that say which token a client sends to HTTP servers, and which

@@ -31,7 +31,8 @@ func CallAs(name string, node, registrar Commands, spellings []Spelling) {
 	called.Store(newNaming(name, node, registrar, spellings))
 }
 
-// Rename changes the name that [CallAs] has set, if it has set one. An empty name undoes CallAs.
+// Rename gives a child process the name by which the user has called its parent, if [CallAs] has set a name. An empty
+// name undoes CallAs: the parent is then the program node, through a link to tandem.
 func Rename(name string) {
 	switch n := called.Load(); {
 	case n == nil, name == "":

@@ -27,8 +27,9 @@ func trustOnly(authority string, anyName bool) (*tls.Config, error) {
 
 var errNotPinned = errors.New("the certificate is neither of the token's cluster, nor one that the system trusts")
 
-// trustPinned returns the configuration of a client of hosts that trusts the authority with pin under any name, and
-// those of the system as usual. Tests replace these with system.
+// trustPinned returns the TLS configuration for a client of hosts. It trusts the cluster's authority, whose fingerprint
+// is pin, under any host name. It trusts the authorities in system, as for a proxy, only with the right name. Outside of
+// tests, system is nil, which means those of this machine.
 func trustPinned(pin keys.Pin, hosts []string, system *x509.CertPool) *tls.Config {
 	verify := func(s tls.ConnectionState) error {
 		if pin.IssuerOf(s.PeerCertificates) != nil {

@@ -40,7 +40,8 @@ func addHide(cmd *cobra.Command, tokens *tokenFlags) *hideFlag {
 	return f
 }
 
-// read completes the flag from its variable.
+// read completes the flag from its variable before the command runs. Whatever the value, it keeps child processes from
+// inheriting CAP_SYS_ADMIN.
 func (f *hideFlag) read(cmd *cobra.Command, _ []string) (err error) {
 	process.WithholdAdmin() // The unit grants it to every machine, and no job may get it.
 	text := os.Getenv(hideVar)
@@ -78,7 +79,8 @@ func (f *hideFlag) insist(dir string) error {
 	return nil
 }
 
-// refuse returns an error if the user has asked for the flag. The node has no state directory with keys.
+// refuse is called for a node in a cluster without a server, which has no state directory with keys to hide. It returns
+// a usage error if the flag is true.
 func (f *hideFlag) refuse() error {
 	if f.value {
 		return cli.Errorf(cli.Usage, "leave it out, and give each pool a user", "--%s applies only to the cluster of a server", hideFlagName)

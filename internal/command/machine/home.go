@@ -24,7 +24,7 @@ func ownDir(dir, host string) (string, error) {
 	// A link is made at once with its content, and only if there is none, also over NFS.
 	// If the file system has no links, or is full, the lock still keeps machines apart.
 	_ = os.Symlink(partName(host), filepath.Join(dir, hostFile))
-	return hostPart(dir, host), nil
+	return findOwnDir(dir, host), nil
 }
 
 // preferOwnKeys makes j use the keys in own, which is from [ownDir], if there are any. Otherwise the host shares the key
@@ -57,10 +57,11 @@ func (j *joiner) enrollHost(ctx context.Context) bool {
 	return false
 }
 
+// partName returns the name of the subdirectory for host in a shared state directory.
 func partName(host string) string { return "host-" + url.PathEscape(host) }
 
-// hostPart is [ownDir] that changes nothing.
-func hostPart(dir, host string) string {
+// findOwnDir returns the same directory as [ownDir], but does not create dir or claim it for host.
+func findOwnDir(dir, host string) string {
 	name := partName(host)
 	if first, err := os.Readlink(filepath.Join(dir, hostFile)); err != nil || first == name {
 		return dir
@@ -68,9 +69,9 @@ func hostPart(dir, host string) string {
 	return filepath.Join(dir, name)
 }
 
-// wholeOf is the reverse of [hostPart] for this host.
+// wholeOf returns the state directory that all hosts share, given that or the directory of this host within it.
 func wholeOf(dir string) string {
-	if whole := filepath.Dir(dir); dir == hostPart(whole, hostName()) {
+	if whole := filepath.Dir(dir); dir == findOwnDir(whole, hostName()) {
 		return whole
 	}
 	return dir

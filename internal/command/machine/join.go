@@ -118,7 +118,8 @@ func (j *joiner) run(cmd *cobra.Command, args []string) (err error) {
 	})
 }
 
-// runMember completes h, and runs the node in the cluster of the state directory or the token.
+// runMember completes h, and runs the node in the cluster of the state directory or the token. If the machine is removed
+// meanwhile, it stops the node without a drain, and returns that as its error.
 func (j *joiner) runMember(ctx context.Context, h node.Hosting) error {
 	defer j.tunnels.close()
 	var wg sync.WaitGroup
@@ -165,7 +166,8 @@ func (j *joiner) lockKeys(ctx context.Context) (io.Closer, error) {
 	}
 }
 
-// connect makes the machine a member if it is none, and returns the URLs of the cluster's NATS servers.
+// connect makes the machine a member if it is none, and returns the URLs of the cluster's NATS servers, or those of
+// local tunnels to them. It fails if the machine was removed.
 func (j *joiner) connect(ctx context.Context, log *slog.Logger) (urls string, err error) {
 	j.log = log
 	j.name = cmp.Or(j.name, j.node.Name())

@@ -124,7 +124,8 @@ func (l *login) atServer(ctx context.Context, text, token string) (name string, 
 	return addressOf(grant.Servers[0]), reachedAt(server.Addr, &grant.Info, token), nil
 }
 
-// reachedAt returns the cluster of the server that has sent info. It keeps addr, which may be the only way to it.
+// reachedAt returns what to save for the cluster of the server that has sent info. addr replaces the advertised address
+// of each part that its port serves, because it may be the only way there, as behind a proxy.
 func reachedAt(addr string, info *enroll.Info, token string) saved.Cluster {
 	c, url := savedCluster(info.Servers, token, info.Authority), "https://"+addr
 	if info.IsFronted { // The system's authorities do not vouch for the servers themselves.

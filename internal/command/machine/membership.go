@@ -53,6 +53,8 @@ func (j *joiner) followStanding(ctx context.Context) error {
 	return nil
 }
 
+// getOwnKey exchanges the key that nodes share for one of this machine alone, so that it can be removed. A failure is
+// only logged, because the next refresh tries again.
 func (j *joiner) getOwnKey(ctx context.Context) {
 	lock, err := j.lockKeys(ctx)
 	if err == nil {

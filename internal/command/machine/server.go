@@ -86,7 +86,7 @@ Signals and further settings are those of "node run", but --drain-grace is an ho
 	flags.BoolVar(&s.printsTokens, "print-tokens", true, "print tokens at the first start, unless the output goes to the journal")
 	flags.BoolVar(&s.Actions, "dashboard-actions", false, "let users of the dashboard cancel and kill work, pause batches and run failures again, if their token allows it")
 	s.certificate.add(cmd)
-	registrar.AddDashboardFlag(cmd, &s.Config)
+	registrar.AddLinkFlags(cmd, &s.Config)
 	registrar.AddLeaseFlag(cmd, &s.Config)
 	registrar.AddHistoryFlags(cmd, &s.Config)
 	s.database = registrar.AddDatabaseFlags(cmd)

@@ -64,7 +64,8 @@ func (s *server) checkFleet() error {
 	return nil
 }
 
-// openSeeded is openState for --keys-from.
+// openSeeded opens the state of a server whose keys come from --keys-from. It refuses a state directory of another
+// cluster.
 func (s *server) openSeeded() (*enroll.State, error) {
 	state, err := enroll.OpenSeeded(s.dir, s.fleet.seed)
 	if errors.Is(err, enroll.ErrOtherSeed) {
@@ -87,7 +88,8 @@ func (s *server) gossipSeeds(ledger enroll.Ledger) (addrs []string) {
 	return addrs
 }
 
-// keepFleet follows the keys and the peers until ctx is done. The server waits for that.
+// keepFleet starts the goroutines that follow changes of --keys-from and --peers, until ctx is done. s.wg waits for
+// them.
 func (s *server) keepFleet(ctx context.Context) {
 	if s.fleet.seed != "" {
 		s.wg.Go(func() { s.service.KeepSeed(ctx, s.fleet.seed) })

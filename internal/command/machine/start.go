@@ -90,15 +90,15 @@ func serveCommand() *cobra.Command {
 	return cmd
 }
 
+// run runs the node in the cluster that a flag, a variable or the settings file names, or else in one that it finds.
+// --join also takes the URL of NATS, as it did before there was --nats.
 func (s *starter) run(cmd *cobra.Command, args []string) (err error) {
 	s.apps = args
 	s.name = hostName()
 	if s.token, err = s.flags.read(cmd); err != nil {
 		return err
 	}
-	// Several of these commands may run on one machine.
-	name := strings.TrimPrefix(hostName()+"-"+strconv.Itoa(os.Getpid()), "-")
-	if err := errors.Join(s.node.SetApps(args), cli.SetDefault(cmd, "name", name)); err != nil {
+	if err := errors.Join(s.node.SetApps(args), cli.SetDefault(cmd, "name", generatedName())); err != nil {
 		return err
 	}
 	isURL := strings.Contains(s.join, "://") && !strings.HasPrefix(s.join, "https://")
@@ -121,7 +121,10 @@ func (s *starter) run(cmd *cobra.Command, args []string) (err error) {
 	return s.runFound(cmd)
 }
 
-// runFound runs the node in a cluster that nothing names.
+// generatedName returns the default name of the node. It has the process id, because a machine may run several nodes.
+func generatedName() string { return strings.TrimPrefix(hostName()+"-"+strconv.Itoa(os.Getpid()), "-") }
+
+// runFound runs the node if nothing names a cluster. It looks for one on this machine, in the order that the help gives.
 func (s *starter) runFound(cmd *cobra.Command) error {
 	if !s.namesMachine() {
 		local, ok, err := saved.RunningLocal()
@@ -165,7 +168,8 @@ func (s *starter) runFound(cmd *cobra.Command) error {
 	return cli.Errorf(cli.Unreachable, hintNoCluster, "no cluster is named, none runs on this machine, and this machine has joined none")
 }
 
-// namesMachine reports whether --state-dir chooses the cluster. For a node without apps, it may be just for notes.
+// namesMachine reports whether --state-dir chooses the cluster. For a node without apps, it does so only if the
+// directory has keys. Otherwise it only says where the node notes its runs.
 func (s *starter) namesMachine() bool {
 	_, err := os.Stat(enroll.KeysIn(s.state.value))
 	return s.state.value != "" && (len(s.apps) > 0 || err == nil)
@@ -178,7 +182,7 @@ func (s *starter) stateDirs() ([]string, error) {
 		return []string{joined}, err
 	}
 	server, err := (&stateFlag{role: "server"}).path()
-	dirs := []string{hostPart(joined, hostName()), joined, server}
+	dirs := []string{findOwnDir(joined, hostName()), joined, server}
 	for _, dir := range []string{systemJoinState, systemState} {
 		if _, err := os.Stat(enroll.KeysIn(dir)); err == nil { // Other users cannot look into it.
 			dirs = append(dirs, dir)
@@ -202,7 +206,8 @@ func (s *starter) runPlain(cmd *cobra.Command, defaults map[string]string) error
 		flags["join"] = s.nats
 	}
 	return s.node.RunPlain(cmd.Context(), defaults, node.Hosting{
-		Flags: flags,
+		Flags:         flags,
+		GeneratedName: generatedName(),
 		Connect: func(_ context.Context, log *slog.Logger) (string, error) {
 			s.log = log
 			return "", nil

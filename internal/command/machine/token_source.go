@@ -49,12 +49,12 @@ func addTokenSource(cmd *cobra.Command) *tokenSource {
 	return s
 }
 
-// fallBack makes cmd use the server of this machine, or else the cluster that other commands would use. It is called when
-// cmd has its RunE.
+// fallBack wraps the RunE of cmd, which must be set. The command then works on the state directory of this machine's
+// server. Without one that it may read, or with --use or --registrar, it asks the cluster that other commands would use.
 func (s *tokenSource) fallBack(cmd *cobra.Command) {
 	run, parent := cmd.RunE, new(cobra.Command)
 	parent.AddCommand(cmd)
-	saved.AddFallback(parent)
+	saved.AddFallback(parent) // It changes only the commands below its argument.
 	parent.RemoveCommand(cmd)
 	ask := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {
@@ -90,7 +90,9 @@ func (s *tokenSource) fallBack(cmd *cobra.Command) {
 	}
 }
 
-// awaitFirstStart waits, at most for timeout, while a server has just got its state directory and is not ready yet.
+// awaitFirstStart waits, at most for timeout, until the server with the state directory dir has been ready once. So a
+// script can ask for a token right after systemctl start. If dir is missing or has not changed for a minute, no server
+// is making its keys, and it returns at once.
 func awaitFirstStart(ctx context.Context, dir string, timeout time.Duration) {
 	if info, err := os.Stat(dir); err != nil || time.Since(info.ModTime()) > time.Minute {
 		return
@@ -121,7 +123,8 @@ func openServer(flag *stateFlag) (*enroll.State, error) {
 	return state, err
 }
 
-// useTokens returns what use does with the tokens of s.
+// useTokens calls use with the state directory of this machine's server, or else with a client of a server. It gives the
+// error an exit code and a hint.
 func useTokens[T any](cmd *cobra.Command, s *tokenSource, use func(context.Context, tokenKeeper) (T, error)) (v T, err error) {
 	if s.local != nil {
 		if v, err = use(cmd.Context(), httpapi.LocalTokens{State: s.local}); errors.Is(err, enroll.ErrNeverReady) {

@@ -26,6 +26,7 @@ func (t *tunnels) set(routes []tunnel.Route) { t.routes.Store(&routes) }
 
 func (t *tunnels) named() []tunnel.Route { return (*t.routes.Load())[:1] }
 
+// others returns the routes to the other servers, or that to the named one if it is alone.
 func (t *tunnels) others() []tunnel.Route {
 	all := *t.routes.Load()
 	return all[min(1, len(all)-1):]
@@ -56,6 +57,7 @@ func (t *tunnels) attachTo(ctx context.Context) context.Context {
 	return tunneling.With(ctx, tunneling.Ends{Dial: t.dialNode})
 }
 
+// dialNode opens a direct connection to the node of a server, through that server's HTTPS port.
 func (t *tunnels) dialNode(ctx context.Context, node identity.UUID) (net.Conn, error) {
 	routes := t.routes.Load()
 	if routes == nil || len(*routes) == 0 {

@@ -50,7 +50,8 @@ func (w *earlyWorkers) keep(ctx context.Context, e *pool.Early, pools poolset.Co
 	e.Close(ctx)
 }
 
-// fitting ends the processes that no longer fit their pools, and returns the others.
+// fitting ends the processes that no longer fit their pools, or all if any pool has limits. It returns the processes by
+// pool, including the ended ones.
 func (w *earlyWorkers) fitting(ctx context.Context, pools poolset.Configs) map[string]*pool.Early {
 	if w == nil {
 		return nil

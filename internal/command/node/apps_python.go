@@ -118,7 +118,8 @@ func runToEnd(ctx context.Context, command process.Command) (exit process.Exit, 
 	}
 }
 
-// readSettings is the second half of askSettings. out and explanation are the standard output and error of Python.
+// readSettings picks the settings of app and the report of its code from out, the standard output of Python. If there
+// are none, it returns an error, and copies explanation, Python's standard error, to stderr where that helps.
 func (p python) readSettings(app string, exit process.Exit, out []byte, explanation string, stderr io.Writer) (text []byte, code *appcode.Code, err error) {
 	for line := range bytes.SplitSeq(out, []byte("\n")) { // Imports may print, too.
 		switch {

@@ -50,7 +50,8 @@ func (c *cancellation) orLabel(ctx context.Context, cmd console, to remote.Clust
 	return c.cancelLabel(ctx, cmd, to, ref)
 }
 
-// orHost is called with the result of orLabel. If the only target is no label either, it may be a pool with per_key.
+// orHost is called with the result of orLabel. If the only target is no label either, it may be a pool with per_key, so
+// orHost calls cancel for the actor that hosts its keys. If that matches nothing, it returns result.
 func (c *cancellation) orHost(ctx context.Context, to remote.Cluster, targets []string, result error, cancel func(host string) error) error {
 	if len(targets) != 1 || c.why.Tree || !errors.As(result, new(unmatchedError)) {
 		return result

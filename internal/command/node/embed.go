@@ -30,13 +30,15 @@ type Hosting struct {
 	SharedDir string
 	// Flags has values for flags of node run. They stand before variables and the settings file.
 	Flags map[string]string
+	// GeneratedName is a default of --name that differs at each start, so the notes of runs must not depend on it.
+	GeneratedName string
 	// HTTPFlag is the name that the flag --http has in the command, if that is another.
 	HTTPFlag string
 	// Open has further routes for the gateway.
 	Open web.Mount
 	// Shared gets the routes of the gateway. It may be nil.
 	Shared *web.Pending
-	// Brought is a further certificate for the gateway. It may be nil.
+	// Brought is the operator's certificate from --tls-cert, which the gateway serves besides its own. It may be nil.
 	Brought *keydir.Brought
 	// Connect is called when the settings are known to be valid. It makes the keys, and returns the URLs for --join.
 	Connect func(ctx context.Context, log *slog.Logger) (urls string, err error)
@@ -46,7 +48,7 @@ type Hosting struct {
 	Joined func(isConnected func() bool)
 	// EndsDrain, once closed, makes a draining node cancel its work. It may be nil.
 	EndsDrain <-chan struct{}
-	// IsTunneled reports whether that connection leads through a tunnel. It may be nil.
+	// IsTunneled reports whether the connection to NATS leads through a tunnel. It may be nil.
 	IsTunneled func() bool
 	// Ready is called when the node runs its actors. gateway is the URL of its HTTP API, if it has one.
 	Ready func(gateway string) error

@@ -74,8 +74,8 @@ For a failed call, also show the type of its error and its stack trace.
 Registrars keep runs, failed calls and cancels in their history, and the latest few
 thousand other events. If nothing of that is about ID, the exit code is 3.
 
-If the registrar has $TANDEM_TRACE_URL, like http://jaeger:16686/trace/{trace_id}, the
-output has a link to the trace.`,
+If the server or registrar has --trace-url or $TANDEM_TRACE_URL, like
+http://jaeger:16686/trace/{trace_id}, the output has a link to the trace.`,
 		Example: `  node explain 3f2a91c4
   node explain scheduler
   node explain 3f2a91c4 -o json | jq -r .canceller.name`,
@@ -84,8 +84,8 @@ output has a link to the trace.`,
 	c := addConnection(cmd)
 	out := cli.AddOutput(cmd)
 	flags := addLabelFlags(cmd)
-	cmd.Long += ` It asks a registrar instead if it has --registrar,
-or if it has none of these flags and $REGISTRAR_ADDR is set, or if nothing is set.`
+	cmd.Long += cli.IfTandem("", ` It asks a registrar instead if it has --registrar,
+or if it has none of these flags and $REGISTRAR_ADDR is set, or if nothing is set.`)
 	a := &asker{bearer: c.bearer}
 	asking.AddAddress(cmd, &a.addrs, &a.timeout, askTimeout)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {

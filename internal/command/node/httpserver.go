@@ -42,14 +42,15 @@ func normalizeOrigins(origins []string) (err error) {
 	return nil
 }
 
-// startHTTP serves HTTP on addr until close; if addr is empty, it serves nothing. If dir
-// names a directory of keys, clients need one of its tokens.
+// startHTTP serves HTTP on addr until close; if addr is empty, it serves nothing. If dir names a directory of keys,
+// clients need one of its tokens. brought is the certificate of --tls-cert, or nil. isOwnUserOnly refuses the other
+// users of this machine.
 func startHTTP(addr, dir string, brought *keydir.Brought, isOwnUserOnly bool, cfg gateway.Config) (*httpServer, error) {
 	f, log := new(httpServer), cfg.Logger
 	if addr == "" {
 		return f, nil
 	}
-	tokens, encrypted, err := cli.Serving(dir, brought)
+	tokens, encrypted, err := cli.LoadServerKeys(dir, brought)
 	if err != nil {
 		return nil, err
 	}

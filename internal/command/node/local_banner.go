@@ -46,7 +46,8 @@ func (l *local) announce(ready daemon.Ready) (withdraw func()) {
 	return withdraw
 }
 
-// ownerToken returns the token that tells clients that all of their users have one owner, or "" if they need none.
+// ownerToken returns the token for the clients of a local cluster with apps and without keys, and otherwise "". It is no
+// secret. It gives all their users one owner, as the token of a server would.
 func (l *local) ownerToken() string {
 	if len(l.apps) == 0 || l.keys != "" {
 		return ""

@@ -159,7 +159,8 @@ func (l *reloader) run(ctx context.Context, n *cluster.Node, pools *poolset.Set,
 	}
 }
 
-// reload reads and applies the settings. If applied is false, nothing has changed.
+// reload reads and applies the settings. With replaceAll, as after SIGUSR2, it also imports the apps again, and replaces
+// the workers of unchanged pools. If applied is false, nothing has changed.
 func (l *reloader) reload(ctx context.Context, n *cluster.Node, pools *poolset.Set, f *httpServer, replaceAll bool, log *slog.Logger) (applied bool, err error) {
 	var found loadedCode
 	reading, stop := ctx, func() {}

@@ -38,6 +38,7 @@ func Commands() cli.Commands {
 // a link to tandem starts its children as tandem.
 const localRegistrarName = "local-registrar"
 
+// commands returns the commands that the programs node and tandem share. isTandem says which one runs.
 func commands(isTandem bool) cli.Commands {
 	return cli.Commands{
 		"exec": execCommand, "ps": psCommand, "logs": logsCommand, "cancel": cancelCommand, "explain": explainCommand,

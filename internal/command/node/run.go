@@ -216,7 +216,7 @@ func (r *runner) runLoaded(cmd *cobra.Command, reloads *reloader) (err error) {
 	}
 	log = otelsetup.Logger(log)
 
-	r.succeed(ctx, log) // First, because the servers may be away for long.
+	r.takeOverNotes(ctx, log) // First, because the servers may be away for long.
 	if r.hosting.Connect != nil {
 		if r.hostedURLs, err = r.hosting.Connect(ctx, log); err != nil {
 			return err

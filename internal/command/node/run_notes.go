@@ -24,8 +24,9 @@ const notesDir = "runs"
 // notesVar names the volume that the chart makes for the notes of a node without a state directory.
 const notesVar = "TANDEM_NOTES_VOLUME"
 
-// succeed reads the notes of earlier nodes, and kills what these have left.
-func (r *runner) succeed(ctx context.Context, log *slog.Logger) {
+// takeOverNotes opens the notes in which earlier nodes of this machine have recorded their runs. It kills the processes
+// that dead ones have left, and sets r.successor, which later settles their runs.
+func (r *runner) takeOverNotes(ctx context.Context, log *slog.Logger) {
 	cfg, err := r.notesConfig()
 	if err != nil {
 		// Log: The node has neither `--state-dir` nor a home that it can write to. After a crash, its runs end only by their
@@ -52,7 +53,11 @@ func (r *runner) notesConfig() (cfg notes.Config, err error) {
 		cfg.Path = filepath.Join(volume, notesDir)
 	case !r.hosting.isSupervised: // Such a node ends only with its whole cluster.
 		host, _ := os.Hostname() // Without it, the notes themselves tell machines apart.
-		cfg.Path, err = defaultNotes(host, cfg.Cluster, r.realm, r.name)
+		name := r.name
+		if name == r.hosting.GeneratedName {
+			name = ""
+		}
+		cfg.Path, err = defaultNotes(host, cfg.Cluster, r.realm, name)
 		cfg.IsDefault = true
 	}
 	return cfg, err

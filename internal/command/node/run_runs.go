@@ -29,7 +29,7 @@ type runSettings struct {
 	sharedDir            string // where the children of node local keep their notes
 	lostAfter            job.LostAfter
 
-	successor *succession.Successor // nil before succeed, and without a directory for notes
+	successor *succession.Successor // nil before takeOverNotes, and without a directory for notes
 	logs      *runlog.Dir           // nil before openLogs, and without logDir
 }
 

@@ -49,7 +49,7 @@ func (p *progressLine) width() int {
 			return columns - 1
 		}
 	}
-	return 79
+	return 79 // The last of 80 columns stays free, so that the line does not wrap.
 }
 
 // say prints text in place of the progress.

@@ -99,6 +99,7 @@ func addEviction(cmd *cobra.Command) *eviction {
 	return e
 }
 
+// run evicts the node, and prints the result.
 func (e *eviction) run(ctx context.Context) error {
 	e.how.By = operator()
 	result, err := ask(ctx, e.asker, func(ctx context.Context, c *httpapi.Client) (httpapi.Evicted, error) {

@@ -12,8 +12,8 @@ import (
 
 const dashboardVar = "TANDEM_DASHBOARD_URL"
 
-// AddDashboardFlag gives cmd the flags --dashboard-url, which [CheckDashboardFlag] checks, and --trace-url.
-func AddDashboardFlag(cmd *cobra.Command, cfg *daemon.Config) {
+// AddLinkFlags gives cmd the flags --dashboard-url, which [CheckDashboardFlag] checks, and --trace-url.
+func AddLinkFlags(cmd *cobra.Command, cfg *daemon.Config) {
 	cmd.Flags().StringVar(&cfg.DashboardURL, "dashboard-url", os.Getenv(dashboardVar),
 		"`URL` at which users reach the dashboard, like https://example.com/tandem, for the links of commands and gateways; off for no links; also $"+dashboardVar+" (default: from --http and --advertise)")
 	cmd.Flags().StringVar(&cfg.TraceURL, "trace-url", os.Getenv("TANDEM_TRACE_URL"), "URL of a trace, like http://jaeger:16686/trace/{trace_id}, for links in the dashboard; also $TANDEM_TRACE_URL")

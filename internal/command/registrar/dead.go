@@ -43,6 +43,7 @@ it works only on the host of the registrar.`,
 	return cmd
 }
 
+// declareDead has a registrar end the runs of a silent node as lost, and prints the result.
 func (a *asker) declareDead(ctx context.Context, d httpapi.Declaration) error {
 	d.By = operator()
 	result, err := ask(ctx, a, func(ctx context.Context, c *httpapi.Client) (httpapi.DeclaredDead, error) {

@@ -15,6 +15,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/registrar/httpapi"
+	"github.com/tandem-actors/tandem/internal/registrar/machines"
 )
 
 const (
@@ -85,12 +86,12 @@ If the cluster has keys, this needs a token with the scope admin.`,
 	d := &nodeDrain{asker: addAsker(cmd, changeTimeout)}
 	d.addFlags(cmd)
 	cmd.ValidArgsFunction = completeNodes(d.asker)
-	cmd.RunE = func(cmd *cobra.Command, args []string) error { return d.runAny(cmd, args[0]) }
+	cmd.RunE = func(cmd *cobra.Command, args []string) error { return d.runMachineOrNode(cmd, args[0]) }
 	return cmd
 }
 
-// runAny drains the machine with that name, or else the node.
-func (d *nodeDrain) runAny(cmd *cobra.Command, name string) error {
+// runMachineOrNode drains the machine with that name, or else the node.
+func (d *nodeDrain) runMachineOrNode(cmd *cobra.Command, name string) error {
 	if name == "" {
 		return cli.Errorf(cli.Usage, "list the nodes with: registrar nodes", "NAME is empty")
 	}
@@ -105,7 +106,8 @@ func (d *nodeDrain) runAny(cmd *cobra.Command, name string) error {
 	if err != nil {
 		return err
 	}
-	if _, err := findMachine(list.Machines, name); err != nil && cli.CodeOf(err) == cli.NotFound {
+	// A machine with the shared key has no id, so only a uuid tells its node from another of that name.
+	if m, err := findMachine(list.Machines, name); err != nil && (cli.CodeOf(err) == cli.NotFound || m.Key == machines.SharedKey) {
 		return d.run(cmd)
 	}
 	return d.runMachine(cmd, name)
@@ -137,6 +139,7 @@ func (d *nodeDrain) addFlags(cmd *cobra.Command) {
 	cmd.Flags().BoolVar(&d.force, "force", false, "drain even the only server")
 }
 
+// drainRegistrar prepares the one registrar that --registrar names to stop. Without force, the only server refuses.
 func drainRegistrar(cmd *cobra.Command, a *asker, force bool) error {
 	if len(a.addrs) != 1 {
 		return cli.Errorf(cli.Usage, "give the address of the one to drain", "--registrar names %d registrars", len(a.addrs))

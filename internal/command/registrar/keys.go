@@ -107,6 +107,8 @@ func keysStep(name, short string, do func(dir string) error, next string) *cobra
 	return cmd
 }
 
+// runStep applies do to the keys in dir. It then prints the advice in next, with dir in place of DIR, and the
+// fingerprints.
 func runStep(cmd *cobra.Command, out *cli.Output, dir string, do func(dir string) error, next string) error {
 	if err := do(dir); err != nil {
 		return cli.ExplainKeys(err)
@@ -165,6 +167,7 @@ func (k keyrings) Table() cli.Table {
 // Names returns the directory.
 func (k keyrings) Names() iter.Seq[string] { return cli.One(k.Dir) }
 
+// rotateCommand returns the command that takes all steps of a rotation, and its flag --output.
 func rotateCommand() (*cobra.Command, *cli.Output) {
 	cmd := &cobra.Command{
 		Use:   "rotate DIR",

@@ -129,7 +129,7 @@ func (l *listing) findOther(ctx context.Context, text string) error {
 		return err
 	}
 	if slices.ContainsFunc(all.Actors, func(r discovery.Record) bool { return r.State == discovery.StateUp }) {
-		return cli.Errorf(cli.NotFound, "see all of that name with: "+cli.Line("registrar list --state all", text), "no actor %q matches the flags", text)
+		return cli.Errorf(cli.NotFound, "see all of that name with: registrar list --state all -- "+cli.Quote(text), "no actor %q matches the flags", text)
 	}
 	return l.notFound(ctx, text, len(all.Actors), all.Head)
 }
@@ -174,7 +174,7 @@ func findCommand() *cobra.Command {
 		Short: "Find the newest actor with a name",
 		Long:  "Find the newest actor with that name that is up, or all of them with --all. Exits with code 3 if there is none.",
 		Example: `  registrar find echo
-  registrar find echo -o json | jq -r .actor.uuid`,
+  registrar find echo -o json | jq -r ` + cli.IfTandem("'.actors[].uuid'", ".actor.uuid"),
 		Args: cli.Args("NAME"),
 	}
 	cmd.Flags().BoolVar(&all, "all", false, "list all actors with that name, the newest first")

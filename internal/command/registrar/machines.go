@@ -36,8 +36,8 @@ func listMachinesCommand(name string) *cobra.Command {
 		Long: `List the machines of a server's cluster, also absent ones. A pool of a Python app has
 a hash of its source files, so a machine with other code stands out.
 
-KEY is "own" for a machine that can be removed. Nodes of release 0.4 and those of
-"node run" have the "shared" key, and are listed only while they run.`,
+KEY is "own" for a machine that can be removed. Nodes of release 0.4, and those that have
+not joined with a token, have the "shared" key, and are listed only while they run.`,
 		Args: cli.Args(),
 	}
 	a := addAsker(cmd, defaultTimeout)
@@ -56,7 +56,8 @@ func listMachines(ctx context.Context, a *asker) (httpapi.Machines, error) {
 	return list, explainServer(err)
 }
 
-// explainServer replaces the general hint of an error from ask.
+// explainServer gives a registrar's refusal the hint for requests that only a server answers. Other errors, and nil,
+// stay.
 func explainServer(err error) error {
 	if e, ok := errors.AsType[*httpapi.StatusError](err); ok && e.Status != http.StatusServiceUnavailable {
 		return asking.ExplainServer(e)
@@ -64,7 +65,8 @@ func explainServer(err error) error {
 	return err
 }
 
-// findMachine returns the machine that has that id or name.
+// findMachine returns the machine that has that id or name. A server is also found without the "-server" of its node. If
+// several match, it returns the first with a usage error.
 func findMachine(all []machines.Machine, name string) (machines.Machine, error) {
 	for _, matches := range []func(m *machines.Machine) bool{
 		func(m *machines.Machine) bool { return m.ID == name && name != "" },

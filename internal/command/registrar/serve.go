@@ -79,7 +79,7 @@ at once.`,
 	flags.IntVar(&s.Voters, "voters", 0, "how many registrars the cluster has; a majority of them grants the names of singletons and entities; also $TANDEM_VOTERS (default: 1 while this one is alone)")
 	AddLeaseFlag(cmd, &s.Config)
 	flags.BoolVar(&s.Actions, "dashboard-actions", false, "let users of the dashboard cancel and kill work, pause batches and run failures again; without keys, only from this host; for the API, only the scope of a token decides")
-	AddDashboardFlag(cmd, &s.Config)
+	AddLinkFlags(cmd, &s.Config)
 	flags.BoolVar(&s.insecure, "insecure", false, "allow addresses other than loopback without keys; anyone who can connect can do everything")
 	cli.AddKeys(cmd, &s.Keys)
 	cli.AddCredentials(cmd, &s.Credentials)

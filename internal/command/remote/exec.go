@@ -42,7 +42,7 @@ func Exec(ctx context.Context, c Cluster, j Job) (Result, error) {
 	e := &execution{Job: j, cluster: c, out: bufio.NewWriter(j.Stdout)}
 	err := e.prepareFiles(ctx)
 	if err == nil {
-		err = e.finishFiles(e.storeFiles(ctx))
+		err = e.finishFiles(e.attemptUntilStored(ctx))
 	}
 	return e.Result, err
 }

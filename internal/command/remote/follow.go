@@ -93,7 +93,8 @@ type follower struct {
 	skipsResult bool // Another follower prints it.
 }
 
-// follow prints the output and the result, and returns how the run has ended.
+// follow prints the output and the result, and returns how the run has ended. After an outage, it attaches again where
+// it has stopped.
 func (f *follower) follow(ctx context.Context) (runs.End, error) {
 	if f.note == nil {
 		f.note = NotesTo(f.errOut)
@@ -136,7 +137,8 @@ func (f *follower) follow(ctx context.Context) (runs.End, error) {
 	}
 }
 
-// viewOf returns the view for the values of run. Programs read them, too, so in doubt they stay as they are.
+// viewOf returns the function that makes the tagged values of run readable, if its arguments show that it was called
+// with such values. Programs read the output, too, so in doubt values stay as they are.
 func viewOf(ctx context.Context, c Cluster, run journal.Run) tagged.View {
 	return tagged.NewView(func() bool {
 		ctx, stop := lag.WithTimeout(ctx, answerTimeout)
@@ -162,7 +164,7 @@ func (f *follower) findAgain(ctx context.Context, err error) error {
 		case failure != nil:
 			err = failure
 		case run.IsSilent():
-			silence.goesOn(ctx, &run)
+			silence.noteSilentNodes(ctx, &run)
 			err = marked{fmt.Errorf("run %s: its node does not answer", journal.Short(run.ID)), cluster.ErrUnreachable}
 		default:
 			f.run = run
@@ -171,6 +173,7 @@ func (f *follower) findAgain(ctx context.Context, err error) error {
 	}
 }
 
+// attached is called each time the follower has attached. It ends an outage, and tells the user.
 func (f *follower) attached(journal.Run) error {
 	f.view.Tail = nil // Another tail would leave out what the run writes during an outage.
 	f.isAway.Store(false)
@@ -180,7 +183,7 @@ func (f *follower) attached(journal.Run) error {
 	return nil
 }
 
-// retried is called after the last output of a failed attempt.
+// retried is called after the last output of a failed attempt. It tells the user once, and calls onRetry.
 func (f *follower) retried(run journal.Run) error {
 	lines := f.told.news(&run)
 	if lines == "" || f.view.Attempt != 0 {
@@ -221,6 +224,7 @@ func (f *follower) hold(ctx context.Context, from source) source {
 	}
 }
 
+// skip makes the next attach begin after the frame with the number to.
 func (f *follower) skip(to uint64) error {
 	f.view.After = to
 	return nil

@@ -31,7 +31,7 @@ func GatewayCode(err error) cli.Code {
 	}
 }
 
-// HintNoGateway is the hint for a gateway that does not answer.
+// HintNoGateway is the hint for a gateway that does not answer. Package tandem finds this text in hints, and replaces it.
 const HintNoGateway = "give --gateway or $TANDEM_GATEWAY the URL of a node that runs with --http"
 
 // ExplainGateway gives an error of a gateway's client an exit code and a hint.

@@ -69,10 +69,12 @@ func (c *joined) WithParent(ctx context.Context, isRun bool) (context.Context, f
 	return bound, func() { unwatch(); tie.Close(); cancel(nil) }
 }
 
+// tieRun only marks ctx. The gateway then ties the run to the job of this process.
 func (viaGateway) tieRun(ctx context.Context, _ journal.Run, _ bool) (context.Context, func()) {
 	return client.AsCall(ctx), func() {}
 }
 
+// tieRun makes run end with the job of which this process is a part, until the returned function is called.
 func (c *joined) tieRun(ctx context.Context, run journal.Run, kill bool) (context.Context, func()) {
 	if c.locateParent == nil {
 		return ctx, func() {}

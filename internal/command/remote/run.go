@@ -100,7 +100,7 @@ func (e *execution) followRun(ctx context.Context, f *follower) error {
 	stopNote()
 	untie()
 	if !e.spec.NoInput && end.Run.State == journal.RunFailed && max(end.Run.Attempt, 1) <= end.Run.Retries {
-		fmt.Fprintln(e.Stderr, "the run had retries left, but an attempt that has taken input, even an empty one, is never retried")
+		fmt.Fprintln(e.Stderr, "the run had retries left, but an attempt that has taken input, even an empty pipe, is never retried")
 	}
 	e.Node = cmp.Or(end.Run.Actor.Node.Name, e.Node)
 	if !end.Run.Begun.IsZero() {

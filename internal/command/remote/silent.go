@@ -31,9 +31,9 @@ type silence struct {
 	told   map[identity.NodeID]time.Time // When their runs will be settled.
 }
 
-// goesOn tells the user about the silent nodes that hold up the wait. run is one of its runs that has not ended, or
+// noteSilentNodes tells the user about the silent nodes that hold up the wait. run is one of its runs that has not ended, or
 // the root of its tree.
-func (w *waiter) goesOn(ctx context.Context, run *journal.Run) {
+func (w *waiter) noteSilentNodes(ctx context.Context, run *journal.Run) {
 	unknown, ok := w.findUnknown(ctx, run)
 	if !ok {
 		return

@@ -60,7 +60,8 @@ func (e *execution) requestHash() journal.Hash {
 	return sha256.Sum256(fmt.Appendf(nil, "%q %q %q %q %q %q", e.Actor, e.Endpoint, e.Args, []byte(e.JSON), e.Env, e.Dir))
 }
 
-// queue queues the run of e, and repeats that while it is in doubt.
+// queue queues the run of e. While it is unknown whether the request has arrived, it repeats that with the same id, and
+// in the end returns a [runs.DoubtError]. A gateway that refuses the id chooses its own.
 func (c viaGateway) queue(ctx context.Context, e *execution) error {
 	id := cmp.Or(e.ChosenID, e.RunID, identity.New())
 	begun := time.Now()

@@ -22,8 +22,9 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// storeFiles makes attempts until a node has stored the files of the job, or the placement gives up.
-func (e *execution) storeFiles(ctx context.Context) error {
+// attemptUntilStored runs the job. If a node has no room for its files, it tries again on another, until the placement
+// gives up. A job without files takes one attempt.
+func (e *execution) attemptUntilStored(ctx context.Context) error {
 	for {
 		err := e.attempt(ctx)
 		var pause time.Duration

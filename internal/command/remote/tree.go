@@ -38,7 +38,7 @@ func (w *waiter) endOfTree(ctx context.Context) ([]journal.Run, error) {
 	case err != nil:
 		return nil, err
 	case !tree.Over:
-		w.goesOn(ctx, &root)
+		w.noteSilentNodes(ctx, &root)
 		w.showRun(&root, fmt.Sprintf("open runs: %d; the root: ", tree.Open))
 		return nil, nil
 	case tree.Failed == 0:

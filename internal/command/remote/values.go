@@ -51,6 +51,7 @@ func (v *valueReader) isNeededBy(f *follower) bool {
 	return f.dropped > v.dropped || !v.view.NoFollow && !f.run.IsOver()
 }
 
+// takeOver starts a second follower, which prints the values from the plain output, while f goes on with the log.
 func (v *valueReader) takeOver(ctx context.Context, f *follower) {
 	_ = f.out.Flush() // Earlier values come first. The next Flush returns the error, too.
 	v.plain = &follower{cluster: f.cluster, run: f.run, view: v.view, out: bufio.NewWriter(v.out), errOut: io.Discard, dropped: v.dropped, skipsResult: true}

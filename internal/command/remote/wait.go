@@ -179,7 +179,7 @@ func (w *waiter) findShortBatch(ctx context.Context) (doubt error) {
 func (w *waiter) endOfRun(ctx context.Context) ([]journal.Run, error) {
 	run, err := w.cluster.Find(ctx, w.id)
 	if err != nil || !run.IsOver() {
-		w.goesOn(ctx, &run)
+		w.noteSilentNodes(ctx, &run)
 		w.showRun(&run, "")
 		return nil, err
 	}
@@ -205,7 +205,7 @@ func (w *waiter) endOfBatch(ctx context.Context) ([]journal.Run, error) {
 	}
 	// A doubt does not matter while any run is known to go on.
 	if i := slices.IndexFunc(active.Runs, func(r journal.Run) bool { return w.runs.Has(&r) }); i >= 0 {
-		w.goesOn(ctx, &active.Runs[i])
+		w.noteSilentNodes(ctx, &active.Runs[i])
 		w.report(ctx)
 		return nil, nil
 	}

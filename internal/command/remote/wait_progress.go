@@ -34,7 +34,7 @@ type Ended struct {
 	Runs  []journal.Run
 	Batch identity.UUID // It is zero for a run, and for runs without a batch.
 	OK    int           // How many more have succeeded. Those of a large batch are only counted, unless one has failed.
-	Lack  error         // Says that jobs of the batch have no run, or is nil.
+	Lack  error         // A failure that Runs does not show, such as jobs without a run, or nil.
 }
 
 // Wait waits for the run or the batch with that id.

@@ -6,7 +6,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/tandem-actors/tandem/internal/base/keys"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/command/cli/asking"
 	"github.com/tandem-actors/tandem/internal/command/remote"
@@ -54,20 +53,18 @@ func fitHints(cmd *cobra.Command) {
 		cmd.RunE = func(cmd *cobra.Command, args []string) error {
 			err := run(cmd, args)
 			if e, ok := errors.AsType[*cli.Error](err); ok {
-				e.Hint = hintFor(e, bearer.IsSaved())
+				e.Hint = fitToCluster(e.Hint, bearer.IsSaved())
 			}
 			return err
 		}
 	}
 }
 
-// hintFor returns the hint of e for a cluster that is saved, or that the user has named.
-func hintFor(e *cli.Error, isSaved bool) string {
-	switch file, isOfFile := errors.AsType[*keys.Error](e); {
-	case !isSaved:
-		return strings.Replace(e.Hint, remote.HintNoGateway, hintNoGateway, 1)
-	case isOfFile: // Another login would not mend the file.
-		return file.Hint
+// fitToCluster replaces the general advice about a cluster that does not answer. It searches for that as text, because
+// package saved has appended the name of the cluster to hint. isSaved is false if a flag or a variable names the cluster.
+func fitToCluster(hint string, isSaved bool) string {
+	if !isSaved {
+		return strings.Replace(hint, remote.HintNoGateway, hintNoGateway, 1)
 	}
-	return strings.NewReplacer(remote.HintNoGateway, hintSavedIsDown, asking.HintNoAnswer(), hintSavedIsDown).Replace(e.Hint)
+	return strings.NewReplacer(remote.HintNoGateway, hintSavedIsDown, asking.HintNoAnswer(), hintSavedIsDown).Replace(hint)
 }

@@ -49,7 +49,8 @@ func Client(addrs []string, timeout time.Duration, bearer *cli.Bearer) (*httpapi
 	return c, bearer.Equip(c)
 }
 
-// HintNoAnswer returns the hint for registrars that do not answer.
+// HintNoAnswer returns the hint for registrars that do not answer. For a saved cluster, package tandem finds this text
+// in the hint of an error, and replaces it with advice about the server.
 func HintNoAnswer() string {
 	return cli.IfTandem("check that the cluster runs", "start one with: registrar serve") + "; or say where it is with --registrar or $REGISTRAR_ADDR"
 }
