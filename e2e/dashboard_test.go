@@ -248,7 +248,7 @@ func TestDashboard_selectsAndCancelsRunsByKeyboard(t *testing.T) {
 	p.Type("too long"+kb.Tab+kb.Tab+" "+kb.Tab+" ", "#cancel-reason")
 	p.Until(`document.querySelector("#cancel-tree").checked && document.querySelector("#cancel-kill").checked`)
 	p.Type(kb.Enter, "#cancel-submit")
-	p.Shows("#stopped-by", "bob@dashboard canceled this run", "too long", "sh@gpu-1")
+	p.Shows("#stopped-by", "bob@dashboard canceled this run", "too long", "passed it on", "sh@gpu-1")
 }
 
 func TestDashboard_showsAnOwnerOnlyTheirWork(t *testing.T) {

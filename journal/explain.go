@@ -51,6 +51,9 @@ type Step struct {
 	Opener   bool             `json:"opener,omitempty" doc:"Whether it had opened the context, and so got an error."`
 	Tasks    int              `json:"tasks,omitempty" doc:"How many tasks of the actor were told."`
 
+	For   identity.ActorID `json:"for,omitzero" doc:"Who asked first, if by only passed the cancel on and no step above says so."`
+	ByRun bool             `json:"by_run,omitempty" doc:"With for: whether by is known to be a run. A run has its own id, and the name of its owner."`
+
 	Told     bool    `json:"told" doc:"Whether it is known to have been told."`
 	AfterMS  float64 `json:"after_ms,omitempty" doc:"When it was told, since the cancel began, by the clocks of both nodes."`
 	Answer   string  `json:"answer,omitempty" doc:"How it took the request: acked, already_done, unreachable or timeout."`

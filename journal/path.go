@@ -14,9 +14,10 @@ type edge struct{ by, to, context identity.UUID }
 
 // An edgeInfo is what the events show about an edge.
 type edgeInfo struct {
-	step  Step
-	hop   int       // How many links the cancel had crossed.
-	asked time.Time // When the request left or, if that is not known, when it arrived.
+	step   Step
+	hop    int              // How many links the cancel had crossed.
+	asked  time.Time        // When the request left or, if that is not known, when it arrived.
+	origin identity.ActorID // Who asked first, if the sender only passed the cancel on.
 }
 
 // findPath fills in the origin and the path of the cancel of key, and counts what it reached. key is one of events.
@@ -25,6 +26,7 @@ func (x *Explanation) findPath(key *Event, events []Event) {
 		edges:    make(map[edge]*edgeInfo),
 		actors:   make(map[identity.UUID]bool),
 		contexts: make(map[identity.UUID]bool),
+		runs:     make(map[identity.UUID]bool),
 		byTarget: make(map[edge]*edgeInfo),
 		byActor:  make(map[identity.UUID]*edgeInfo),
 		byNode:   make(map[identity.NodeID]*edgeInfo),
@@ -45,7 +47,11 @@ func (x *Explanation) findPath(key *Event, events []Event) {
 		x.Origin, x.Cause = first.Origin, cmp.Or(first.OriginReason, first.Cause)
 	}
 	for i := range events {
-		g.addAftermath(&events[i])
+		e := &events[i]
+		g.addAftermath(e)
+		if e.isOfRun() {
+			g.runs[e.Actor.UUID] = true
+		}
 	}
 	x.Path = g.path(first)
 	x.Actors, x.Contexts = len(g.actors), len(g.contexts)
@@ -66,6 +72,7 @@ type cancelGraph struct {
 	order    []edge // The edges, in the order in which events named them.
 	actors   map[identity.UUID]bool
 	contexts map[identity.UUID]bool
+	runs     map[identity.UUID]bool // The runs that any event names.
 
 	// These indexes find an edge when its sender is not known. byTarget is keyed by an edge with a zero
 	// sender. byActor and byNode hold the first edge that reached each actor and each node.
@@ -93,6 +100,9 @@ func (g *cancelGraph) edgeFor(by, to identity.ActorID, e *Event) *edgeInfo {
 		if g.byNode[to.Node] == nil {
 			g.byNode[to.Node] = r
 		}
+	}
+	if e.Canceller.Equal(by) && !e.Origin.IsZero() && !e.Origin.Equal(by) {
+		r.origin = e.Origin
 	}
 	return r
 }
@@ -201,6 +211,9 @@ func (g *cancelGraph) path(first *Event) (steps []Step) {
 		done[key] = true
 		r := g.edges[key]
 		r.step.Depth = depth
+		if depth == 0 && !r.origin.IsZero() { // No event records the step from a canceller to a run.
+			r.step.For, r.step.ByRun = r.origin, g.runs[key.by]
+		}
 		r.step.AfterMS = since(r.step.AfterMS)
 		r.step.EndedMS = since(r.step.EndedMS)
 		r.step.GivenUpMS = since(r.step.GivenUpMS)

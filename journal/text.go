@@ -162,7 +162,8 @@ func count(n int, what string) string {
 
 // tree returns the path, one line for each step.
 func (x *Explanation) tree() (lines []string) {
-	path := x.Path[:min(len(x.Path), maxSteps)]
+	shown := min(len(x.Path), maxSteps)
+	path, isRelay := withRelays(x.Path[:shown])
 	names, below := branches(path)
 	width := 0
 	for i := range path {
@@ -173,12 +174,15 @@ func (x *Explanation) tree() (lines []string) {
 		if s.Depth == 0 {
 			lines = append(lines, s.By.String())
 		}
-		after := ""
+		after, what := "", s.describe()
+		if isRelay[i] {
+			what = "passed it on"
+		}
 		if s.Told {
 			after = "+" + milliseconds(s.AfterMS)
 		}
 		pad := strings.Repeat(" ", width-utf8.RuneCountInString(names[i]))
-		lines = append(lines, fmt.Sprintf("%s%s  %10s  %s", names[i], pad, after, s.describe()))
+		lines = append(lines, fmt.Sprintf("%s%s  %10s  %s", names[i], pad, after, what))
 		for _, r := range s.Process {
 			line := below[i] + "process " + words(r.What) + " " + milliseconds(r.MS)
 			if r.Left > 0 {
@@ -187,10 +191,34 @@ func (x *Explanation) tree() (lines []string) {
 			lines = append(lines, line)
 		}
 	}
-	if more := len(x.Path) - len(path); more > 0 {
+	if more := len(x.Path) - shown; more > 0 {
 		lines = append(lines, fmt.Sprintf("… and %d more", more))
 	}
 	return lines
+}
+
+// withRelays returns path with a step from the first canceller to each sender that has only passed the cancel on.
+// isRelay has the indexes of these steps.
+func withRelays(path []Step) (all []Step, isRelay map[int]bool) {
+	isRelay = make(map[int]bool)
+	var root Step
+	for _, s := range path {
+		if s.ByRun {
+			s.By.Name = "run " + Short(s.By.UUID) + " of " + s.By.Name
+		}
+		if s.Depth == 0 {
+			root = s
+		}
+		if !s.For.IsZero() {
+			isRelay[len(all)] = true
+			all = append(all, Step{By: s.For, Actor: s.By})
+		}
+		if !root.For.IsZero() {
+			s.Depth++
+		}
+		all = append(all, s)
+	}
+	return all, isRelay
 }
 
 // branches draws the edges of the tree. For each step, to is the prefix of the step's own line, and below is
@@ -250,7 +278,7 @@ func (s *Step) describe() string {
 	if s.Outcome != "" {
 		parts = append(parts, "ended "+strings.TrimPrefix(words(s.Outcome)+" ", "canceled ")+"+"+milliseconds(s.EndedMS))
 	}
-	if s.Absorbed {
+	if s.Absorbed && s.Depth == 0 { // Further down, the sender has not asked, but passed the cancel on.
 		parts = append(parts, "no error for "+s.By.String()+", who asked")
 	}
 	return strings.Join(parts, "; ")

@@ -176,7 +176,7 @@ func startOperation(routes huma.API, id, path, summary string, plain ...string) 
 	}
 	text := &huma.Schema{Type: huma.TypeString}
 	headers := map[string]*huma.Param{
-		headerContext:  {Description: "Id of the context. Traces have it as tandem.peer.id, and node explain takes it.", Schema: text},
+		headerContext:  {Description: "Id of the context. Traces have it as tandem.peer.id, and tandem explain takes it.", Schema: text},
 		headerInstance: {Description: "Id of the actor that was chosen, if the name is that of an entity. Problems have it, too.", Schema: text},
 		headerApplied:  {Description: "Confirms the header Prefer.", Schema: text},
 		headerReplayed: {Description: "true if this is the stored answer for an Idempotency-Key, or the open run for X-Tandem-Unique.", Schema: text},

@@ -20,7 +20,7 @@ import (
 type Why struct {
 	Reason string `query:"reason" maxLength:"1024" doc:"Shown to everyone who is told of the cancel."`
 	Kill   bool   `query:"kill" doc:"Kill the processes of the work at once, without time to clean up. For a context or a run, this also works after another cancel."`
-	Wave   string `query:"wave" format:"uuid" doc:"An id for the cancel, chosen by the client. Cancels of requests with the same id are one cancel for node explain."`
+	Wave   string `query:"wave" format:"uuid" doc:"An id for the cancel, chosen by the client. Cancels of requests with the same id are one cancel for tandem explain."`
 	Claim
 	Tree bool // Also cancel all descendants. Only the routes that have a [TreeParam] set it.
 }

@@ -146,3 +146,23 @@ func TestIDs_lastDigitsStandOnlyForOwnWork(t *testing.T) {
 		w.lacks(w.expect(409, "ambiguous", route, "", as("alice")), list.Runs[0].ID.String())
 	}
 }
+
+func TestExplain_thePathOfARunBeginsAtItsCanceller(t *testing.T) {
+	t.Parallel()
+	w := newRegistered(t, Config{Tokens: people(t)})
+	for _, way := range []string{"RUN", "RUN?kill=true", "/v1/batches/BATCH"} {
+		batch := identity.New().String()
+		run := w.detach("repeat", "0", as("alice"), "X-Tandem-Batch: "+batch)
+		w.expect(200, "", "DELETE "+strings.NewReplacer("RUN", run, "BATCH", batch).Replace(way), "", as("admin"))
+		own, body := w.explained(run, "alice")
+		w.lacks(body, `"path"`)
+		for _, id := range []string{run, batch, own.Wave.String()} {
+			x, _ := w.explained(id, "observe")
+			text := strings.Join(x.Lines(), "\n")
+			w.lacks(text, "who asked")
+			if !strings.Contains(text, "\nadmin@near\n└─ run "+run[len(run)-8:]+" of alice@") {
+				t.Errorf("after DELETE %s:\n%s", way, text)
+			}
+		}
+	}
+}

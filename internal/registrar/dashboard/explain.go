@@ -53,19 +53,22 @@ func (d *Dashboard) explainRun(ctx context.Context, run *journal.Run, u user) *j
 		return x
 	}
 	own := run.Explain()
-	own.Path = stepsOf(run.ID, x.Path)
+	own.Path = stepsOf(run, x.Path)
 	return own
 }
 
 // stepsOf returns the steps of a cancel that lead to a run, or from it. One cancel may reach the work of several owners.
-func stepsOf(run identity.UUID, path []journal.Step) (own []journal.Step) {
+func stepsOf(run *journal.Run, path []journal.Step) (own []journal.Step) {
 	for _, step := range path {
-		if step.Actor.UUID != run && step.By.UUID != run {
+		if step.Actor.UUID != run.ID && step.By.UUID != run.ID {
 			continue
 		}
 		step.Depth, step.Tasks = 0, 0
+		step.For, step.ByRun = identity.ActorID{}, false // Only the run says which canceller its owner may know.
 		if i := slices.IndexFunc(own, func(above journal.Step) bool { return above.Actor.UUID == step.By.UUID }); i >= 0 {
 			step.Depth = own[i].Depth + 1
+		} else if step.By.UUID == run.ID {
+			step.For, step.ByRun = run.Canceller, true
 		}
 		own = append(own, step)
 	}

@@ -43,12 +43,16 @@ function details(x, aboutWork) {
   });
 }
 
-// steps returns the path of x. That of a run begins at the run, so it gets a step from the canceller.
+// steps returns the path of x, with a step from the first canceller to each sender that has only passed the cancel on.
 function steps(x) {
-  const [{ by }] = x.path;
-  if (x.of !== 'run' || by.uuid !== x.id || !x.canceller) return x.path;
-  const run = { depth: 0, by: x.canceller, actor: { ...by, name: `run ${short(x.id)}` }, isRun: true };
-  return [run, ...x.path.map((step) => ({ ...step, depth: step.depth + 1 }))];
+  let shift = 0;
+  return x.path.flatMap((step) => {
+    if (step.depth === 0) shift = step.for ? 1 : 0;
+    const moved = { ...step, depth: step.depth + shift };
+    if (!step.for) return [moved];
+    const actor = step.by_run ? { ...step.by, name: `run ${short(step.by.uuid)}` } : step.by;
+    return [{ depth: 0, by: step.for, actor, isRelay: true }, moved];
+  });
 }
 
 // path lists the actors that a cancel reached, each below the one that passed it on.
@@ -69,7 +73,7 @@ function path(steps) {
 
 // fate says what happened to an actor or context after the cancel.
 function fate(s) {
-  if (s.isRun) return 'canceled';
+  if (s.isRelay) return 'passed it on';
   const parts = [s.told ? (s.opener ? 'told' : 'canceled') : 'asked'];
   if (!s.told && s.answer) parts.push(words(s.answer));
   if (s.tasks) parts.push(`with ${count(s.tasks, 'task')}`);
