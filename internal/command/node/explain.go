@@ -160,8 +160,9 @@ func explain(cmd *cobra.Command, c *connection, a *asker, t topic) (x explained,
 			x.API = cli.API
 			x.Explanation = *found
 			x.Link = c.links().Of(found.Of, found.ID)
-			x.addAttempts(ctx, to.Find)
+			x.addRun(ctx, to.Find)
 			x.addCall(c.links(), func(id string) (*journal.Run, *runs.Failure) { return remote.FailureOfCall(ctx, to, id) })
+			x.addDescendants(ctx, to.List)
 		}
 		return err
 	})
@@ -189,8 +190,9 @@ func (a *asker) explain(ctx context.Context, t topic) (x explained, err error) {
 	defer stop()
 	x.Explained, err = c.Explain(ctx, id)
 	x.Link = c.Links().Of(x.Of, x.ID)
-	x.addAttempts(ctx, c.Run)
+	x.addRun(ctx, c.Run)
 	x.addCall(c.Links(), func(id string) (*journal.Run, *runs.Failure) { return c.Call(ctx, id) })
+	x.addDescendants(ctx, listAt(c))
 	return x, failure(err)
 }
 
@@ -237,26 +239,34 @@ type explained struct {
 	Attempts []journal.Attempt `json:"attempts,omitempty"`
 	Call     *journal.Run      `json:"call,omitempty"`
 	Error    *runs.Failure     `json:"error,omitempty"` // Of Call.
+	Schedule string            `json:"schedule,omitempty"`
+
+	DescendantCancels     []journal.Cancel `json:"descendant_cancels,omitempty"`
+	MoreDescendantCancels bool             `json:"more_descendant_cancels,omitempty"` // Cancels or runs may be missing.
 }
 
-// addAttempts adds the earlier attempts if x explains a run.
-func (x *explained) addAttempts(ctx context.Context, find func(ctx context.Context, id string) (journal.Run, error)) {
+// addRun adds the schedule and the earlier attempts if x explains a run.
+func (x *explained) addRun(ctx context.Context, find func(ctx context.Context, id string) (journal.Run, error)) {
 	if x.Of == runs.KindRun {
 		run, _ := find(ctx, x.ID) // Events may explain a run that the history no longer has.
 		x.Attempts = run.Earlier()
+		x.Schedule = run.Schedule
 	}
 }
 
 // Table is the explanation in words.
 func (x explained) Table() cli.Table {
 	lines := append(x.Lines(), x.callLines()...)
+	if x.Schedule != "" {
+		lines = append(lines, "", "started by the schedule "+x.Schedule)
+	}
 	if len(x.Attempts) > 0 {
 		lines = append(lines, "", "earlier attempts; "+cli.Named("node logs --attempt N")+" prints their output:")
 	}
 	for _, a := range x.Attempts {
 		lines = append(lines, cli.Moment(a.Ended)+"  "+remote.DescribeAttempt(&a))
 	}
-	return cli.Table{Text: lines}
+	return cli.Table{Text: append(lines, x.descendantLines()...)}
 }
 
 // Names returns the name of the canceller, if there is one.

@@ -36,12 +36,17 @@ func (t topic) idIn(ctx context.Context, describe func(context.Context, batches.
 	return b.Run.String(), nil
 }
 
-// describeAt returns the function that finds a batch in the lists of a registrar.
-func describeAt(c *httpapi.Client) func(context.Context, batches.Ref) (batches.Batch, error) {
-	finder := batches.Finder{List: func(ctx context.Context, q journal.RunQuery) (journal.RunList, error) {
+// listAt returns the function that lists the runs of a registrar.
+func listAt(c *httpapi.Client) func(context.Context, journal.RunQuery) (journal.RunList, error) {
+	return func(ctx context.Context, q journal.RunQuery) (journal.RunList, error) {
 		list, err := c.Runs(ctx, q)
 		return list.RunList, failure(err)
-	}}
+	}
+}
+
+// describeAt returns the function that finds a batch in the lists of a registrar.
+func describeAt(c *httpapi.Client) func(context.Context, batches.Ref) (batches.Batch, error) {
+	finder := batches.Finder{List: listAt(c)}
 	return func(ctx context.Context, ref batches.Ref) (b batches.Batch, err error) {
 		s, err := finder.Find(ctx, ref)
 		if errors.Is(err, batches.ErrNoDigits) { // Lists cannot find the last digits of an id.

@@ -180,3 +180,12 @@ func TestExplainRunning_asksASilentNodeAgain(t *testing.T) {
 		t.Errorf("got %+v and %v, want running work", x, err)
 	}
 }
+
+func TestClient_asksForTheRunsOfATree(t *testing.T) {
+	t.Parallel()
+	root := identity.New()
+	w := newWorld(t, Config{Runs: &shelf{runs: []journal.Run{{ID: root, State: journal.RunOK}, {ID: identity.New(), State: journal.RunOK}}}})
+	if list, err := w.client.Runs(t.Context(), journal.RunQuery{Tree: root, Limit: 2}); err != nil || len(list.Runs) != 1 {
+		t.Errorf("got %+v, %v", list, err)
+	}
+}

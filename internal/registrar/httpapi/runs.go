@@ -201,10 +201,10 @@ func (c *Client) Run(ctx context.Context, id string) (journal.Run, error) {
 	return details.Run, err
 }
 
-// Runs returns the first runs that q selects by its owner, label, batch, states and cursor.
+// Runs returns the first runs that q selects by its owner, label, batch, tree, states and cursor.
 func (c *Client) Runs(ctx context.Context, q journal.RunQuery) (Runs, error) {
 	query := url.Values{"by": {q.By}, "label": {q.Label}, "state": {q.States}, "active": {strconv.FormatBool(q.Active)}, "limit": {strconv.Itoa(q.Limit)}}
-	for name, id := range map[string]identity.UUID{"batch": q.Batch, "after": q.Before} {
+	for name, id := range map[string]identity.UUID{"batch": q.Batch, "tree": q.Tree, "after": q.Before} {
 		if id != (identity.UUID{}) {
 			query.Set(name, id.String())
 		}
