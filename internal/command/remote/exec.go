@@ -189,9 +189,21 @@ func (e *execution) print(v value.JSON, more bool) error {
 // noteAfter is how long a job waits for a worker before the user is told.
 const noteAfter = time.Second
 
-// noteWait tells the user that the work has not begun because all workers are busy.
+// noteWait tells the user that the work has not begun because no worker is free.
 func (e *execution) noteWait(w cluster.Waiting) {
-	e.note(job.DescribeWait(w) + "\n")
+	line := job.DescribeWait(w)
+	if w.Workers == 0 {
+		line += e.queueHint()
+	}
+	e.note(line + "\n")
+}
+
+// queueHint returns the end of a hint for a detached run that finds no worker, or "" if --queue is of no use.
+func (e *execution) queueHint() string {
+	if !e.Detach || e.Queue || len(e.Send) > 0 {
+		return ""
+	}
+	return "; with --queue, the run waits in the cluster until its pool is back"
 }
 
 func (e *execution) note(line string) {

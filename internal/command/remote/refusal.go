@@ -47,7 +47,7 @@ func (e *execution) refused(code job.Code, mayHaveBegun bool, err error, h hints
 	case job.CodeActorNotFound:
 		refusal = Absent
 		exit = cli.NotFound
-		hint = h.actor
+		hint = h.actor + e.queueHint()
 	case job.CodeEndpointNotFound:
 		refusal = Absent
 		exit = cli.NotFound
