@@ -48,8 +48,8 @@ func Escape(text []byte) []byte {
 	return text
 }
 
-// IsArguments reports whether JSON or packed bytes are the arguments of a function in this format. The function then
-// answers in it, too.
+// IsArguments reports whether JSON or packed bytes are the arguments of a function in this format, whose last member is
+// "$exact". The function then answers in it, too. Gateways also recognize by this a client that declares no format.
 func IsArguments(data []byte) bool {
 	if HasMagicText(data) {
 		data = fromText(data, headEnd(fromText(data, headStart)))

@@ -73,7 +73,8 @@ func (s *runSettings) openLogs(log *slog.Logger) (release func(), err error) {
 	return release, nil
 }
 
-// newManager lets n keep runs.
+// newManager returns the manager of the runs of n, and connects pools to it. They must not have started yet. Through it,
+// they declare themselves to the queue, and take the queued runs for which their jobs wait.
 func (r *runner) newManager(n *cluster.Node, pools *poolset.Set, log *slog.Logger) (*manager.Manager, error) {
 	limits := manager.Limits{
 		Runs: r.maxRuns, Queued: r.maxQueued, Output: int(r.runOutput), Memory: int(r.runMemory),

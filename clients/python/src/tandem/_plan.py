@@ -183,6 +183,7 @@ class _Planner:
         return _columns.Nullable(self.node(schema["schema"]))
 
     def _of_enum(self, schema: Any) -> Node:
+        """Writes a member as its value. One that is also a record, a container or a float takes the general way."""
         require(not is_record(schema["cls"]) and not issubclass(schema["cls"], (dict, tuple, list, float)))
         return _columns.Choice(_choices(schema))
 

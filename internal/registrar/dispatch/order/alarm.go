@@ -61,7 +61,7 @@ func (a *Alarms) Next() (_ time.Time, ok bool) {
 	return time.UnixMicro(a.heap[0].at), true
 }
 
-// TakeDue removes at most limit alarms that are due, and returns each of their runs once.
+// TakeDue removes alarms that are due until it has limit runs, and returns each of these once.
 func (a *Alarms) TakeDue(now time.Time, limit int) (runs []identity.UUID) {
 	isTaken := make(map[identity.UUID]bool)
 	for len(runs) < limit && len(a.heap) > 0 && a.heap[0].at <= now.UnixMicro() {
