@@ -93,6 +93,17 @@ def test_a_later_run_is_unique_and_has_the_chosen_id(local):
         once.remote(0)
 
 
+def test_a_run_keeps_the_user_of_its_function(local, tmp_path):
+    first = delegate.options(on_behalf_of="ann").queue(tmp_path / "call")
+    first.cancel()
+    second = delegate.options(on_behalf_of="ann").queue(tmp_path / "call")
+    delegate.options(on_behalf_of="omar").attach(second.id).cancel()
+    third = first.retry()
+    third.cancel()
+    cancellers = [run.wait().canceller.partition("@")[0] for run in (first, second, third)]
+    assert cancellers == ["anyone/ann", "anyone/omar", "anyone/ann"]
+
+
 def test_a_run_learns_how_another_has_ended(local):
     first = flaky.options(delay="1h").queue(0)
     picky, always = learn.options(after=first).queue(), learn.options(after=first.id, after_any=True).queue()

@@ -44,4 +44,5 @@ def test_logs_are_no_values(local):
     run, pieces = count.queue(), []
     assert list(local.attach(run.id)) == list(local.attach(run.id, logs=pieces.append)) == [1, 2]
     assert list(count.stream()) == list(count.options(logs=pieces.append).stream()) == [1, 2]
-    assert pieces == [("stdout", b"between\n")] * 2
+    assert list(count.options(logs=pieces.append).attach(run.id).stream()) == [1, 2]
+    assert pieces == [("stdout", b"between\n")] * 3

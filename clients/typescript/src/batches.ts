@@ -66,6 +66,8 @@ export interface Retried extends Selection {
 export interface BatchOptions {
   /** Only the runs of this owner. */
   by?: string;
+  /** For whom the client asks, in place of the client's own option. */
+  onBehalfOf?: string | number | bigint;
   signal?: AbortSignal;
 }
 

@@ -231,70 +231,70 @@ export class Client {
 
   /** Queues the job of an ended run again, and returns the new run. A second call returns the same one. */
   async retry(run: RunID, options: Omit<batches.RetryOptions, "by" | "dryRun"> = {}): Promise<runs.Run> {
-    return batches.retryRun(this.#gateway(), idOf(run), options);
+    return batches.retryRun(this.#gateway(options), idOf(run), options);
   }
 
   /** Counts the runs of the batch that has this id or label. */
   async getBatch(batch: string, options: batches.BatchOptions = {}): Promise<batches.Batch> {
-    return batches.get(this.#gateway(), batch, options);
+    return batches.get(this.#gateway(options), batch, options);
   }
 
   /** Keeps the queued runs of a batch from beginning. Those that have begun go on. */
   async pauseBatch(batch: string, options: batches.BatchOptions = {}): Promise<batches.Batch> {
-    return batches.change(this.#gateway(), batch, "pause", options);
+    return batches.change(this.#gateway(options), batch, "pause", options);
   }
 
   /** Lets the runs of a paused batch begin. */
   async resumeBatch(batch: string, options: batches.BatchOptions = {}): Promise<batches.Batch> {
-    return batches.change(this.#gateway(), batch, "resume", options);
+    return batches.change(this.#gateway(options), batch, "resume", options);
   }
 
   /** Sets how many runs of a batch may work at once. 0 removes the limit. */
   async limitBatch(batch: string, atOnce: number, options: batches.BatchOptions = {}): Promise<batches.Batch> {
-    return batches.change(this.#gateway(), batch, "limit", options, atOnce);
+    return batches.change(this.#gateway(options), batch, "limit", options, atOnce);
   }
 
   /**
    * Says how many runs you will start in the batch with this UUID. Call it before the first one. The batch is not ok until
    * it has that many. It waits for missing runs until 15 seconds after the last start, or after the last such call.
    */
-  async setBatchSize(batch: string, size: number, options: { signal?: AbortSignal } = {}): Promise<void> {
-    return batches.setSize(this.#gateway(), batch, size, options.signal);
+  async setBatchSize(batch: string, size: number, options: Omit<batches.BatchOptions, "by"> = {}): Promise<void> {
+    return batches.setSize(this.#gateway(options), batch, size, options.signal);
   }
 
   /** Queues the failed runs of a batch again. A second call queues no job twice. The result says what it skipped. */
   async retryBatch(batch: string, options: batches.RetryOptions = {}): Promise<batches.Retried> {
-    return batches.retry(this.#gateway(), batch, options);
+    return batches.retry(this.#gateway(options), batch, options);
   }
 
   /** Lists schedules, with their next and last runs. */
   async schedules(options: schedules.ScheduleOptions = {}): Promise<schedules.Schedule[]> {
-    return schedules.list(this.#gateway(), options);
+    return schedules.list(this.#gateway(options), options);
   }
 
   /** Has the cluster queue runs of an endpoint at certain times. It replaces a schedule of yours with that name. */
   async addSchedule(name: string, target: Target, options: schedules.AddScheduleOptions): Promise<schedules.Schedule> {
-    return schedules.add(this.#gateway(), name, target, options);
+    return schedules.add(this.#gateway(options), name, target, options);
   }
 
   /** Keeps a schedule from queuing runs. */
   async pauseSchedule(name: string, options: schedules.ScheduleOptions = {}): Promise<schedules.Schedule> {
-    return schedules.change(this.#gateway(), name, "pause", options);
+    return schedules.change(this.#gateway(options), name, "pause", options);
   }
 
   /** Lets a paused schedule go on. */
   async resumeSchedule(name: string, options: schedules.ScheduleOptions = {}): Promise<schedules.Schedule> {
-    return schedules.change(this.#gateway(), name, "resume", options);
+    return schedules.change(this.#gateway(options), name, "resume", options);
   }
 
   /** Queues a run of a schedule now. `last_run` of the result is its id. */
   async runSchedule(name: string, options: schedules.ScheduleOptions = {}): Promise<schedules.Schedule> {
-    return schedules.change(this.#gateway(), name, "run", options);
+    return schedules.change(this.#gateway(options), name, "run", options);
   }
 
   /** Removes a schedule. */
   async removeSchedule(name: string, options: schedules.ScheduleOptions = {}): Promise<schedules.Schedule> {
-    return schedules.remove(this.#gateway(), name, options);
+    return schedules.remove(this.#gateway(options), name, options);
   }
 }
 

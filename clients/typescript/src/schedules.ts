@@ -31,7 +31,7 @@ export interface Schedule {
 }
 
 export interface AddScheduleOptions
-  extends AttemptOptions, Pick<StartOptions, "timeout" | "lostAfter" | "priority" | "label" | "signal"> {
+  extends AttemptOptions, Pick<StartOptions, "timeout" | "lostAfter" | "priority" | "label" | "onBehalfOf" | "signal"> {
   /** Five fields like "0 3 * * *", or a text like "@daily" or "@every 10m". */
   cron: string;
   /** Like "Europe/Berlin". By default UTC. */
@@ -48,6 +48,8 @@ export interface AddScheduleOptions
 export interface ScheduleOptions {
   /** The owner, if it is not you. That of a declared schedule is `app:POOL`. */
   by?: string;
+  /** For whom the client asks, in place of the client's own option. */
+  onBehalfOf?: string | number | bigint;
   signal?: AbortSignal;
 }
 

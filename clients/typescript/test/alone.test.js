@@ -221,6 +221,18 @@ test("any text is the name of a user", async () => {
   assert.equal(userName("é".repeat(200)), "é".repeat(90) + "~1bb91e50");
 });
 
+test("retries, batches and schedules have their own onBehalfOf", async (t) => {
+  const methods = {
+    retry: [], getBatch: [], pauseBatch: [], resumeBatch: [], limitBatch: [1], setBatchSize: [1], retryBatch: [],
+    addSchedule: ["a/b"], pauseSchedule: [], resumeSchedule: [], runSchedule: [], removeSchedule: [],
+  };
+  const { client, requests } = await serving(t, Array(20).fill((response) => response.end("{}")), { onBehalfOf: "all" });
+  for (const [name, args] of Object.entries(methods)) {
+    await client[name]("abcdef", ...args, { onBehalfOf: name });
+    assert.equal(requests.at(-1).headers["x-tandem-for"], name);
+  }
+});
+
 test("a client sends every name that a gateway may take as it is, and ids too", async (t) => {
   const { url, client, requests } = await serving(t, Array(20).fill(success));
   const sent = async (each, options) => (await each.call("a/b", 1, options)) && requests.at(-1).headers["x-tandem-for"];

@@ -183,8 +183,10 @@ class _Stream:
 class FunctionRun(Generic[R]):
     """A run of a function: it goes on without the program that has started it. Each method also has an aio."""
 
-    def __init__(self, endpoint: Endpoint, id: str) -> None:
+    def __init__(self, endpoint: Endpoint, id: str, options: Options | None = None) -> None:
         self._endpoint = endpoint
+        # The other options are about the start of a run.
+        self._options = Options(on_behalf_of=options.on_behalf_of, logs=options.logs) if options else Options()
         self.id = id
         """The id that `attach`, `tandem wait` and `tandem cancel` take."""
 
@@ -192,7 +194,7 @@ class FunctionRun(Generic[R]):
         return f"<run {self.id} of {self._endpoint.name}>"
 
     def _caller(self, is_blocking: bool) -> Caller:
-        return self._endpoint.caller(Options(), is_blocking)
+        return self._endpoint.caller(self._options, is_blocking)
 
     @property
     def result(self) -> Method[..., R]:
@@ -221,7 +223,8 @@ class FunctionRun(Generic[R]):
         """retry() queues the job of an ended run again, and returns the new run."""
 
         async def retry(is_blocking: bool) -> FunctionRun[R]:
-            return FunctionRun(self._endpoint, (await self._caller(is_blocking).client.retry(self.id)).id)
+            repeat = await self._caller(is_blocking).client.retry(self.id)
+            return FunctionRun(self._endpoint, repeat.id, self._options)
 
         return Method(retry)
 
@@ -238,7 +241,8 @@ class FunctionRun(Generic[R]):
 
             async def attach() -> tuple[Any, bool | None]:
                 is_exact = self._is_exact(await caller.client._find_run(self.id))
-                return await caller.client.attach(self.id).__aenter__(), is_exact
+                job = caller.client.attach(self.id, logs=self._options.logs or False)
+                return await job.__aenter__(), is_exact
 
             return _Stream(caller, attach)
 
@@ -296,6 +300,7 @@ class _Remote(Generic[P, R]):
         Its timeout then starts with the work, and start is like queue.
         Inside a function of an app, batch and group raise Denied.
         The methods of an entity take no option that implies the queue.
+        A run from start, queue or attach keeps on_behalf_of for all its methods, and logs only for its stream.
         """
         headers_of(background)  # A wrong option fails now.
         if timeout == math.inf and "timeout" in self._endpoint.defaults:
@@ -322,7 +327,7 @@ class _Remote(Generic[P, R]):
 
     def attach(self, id: str) -> FunctionRun[R]:
         """Returns the run of this function that has the id."""
-        return FunctionRun(self._endpoint, id)
+        return FunctionRun(self._endpoint, id, self._options)
 
     def schema(self) -> dict[str, Any]:
         """Returns the description of the function, and the JSON Schemas of its input and output.
