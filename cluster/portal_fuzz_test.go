@@ -2,6 +2,7 @@ package cluster_test
 
 import (
 	"encoding/json"
+	"errors"
 	"testing"
 
 	"github.com/tandem-actors/tandem/cluster"
@@ -12,11 +13,17 @@ func FuzzPortal_survivesBothEncodings(f *testing.F) {
 	id := identity.UUID{15: 1}
 	actor, _ := json.Marshal(identity.ActorID{Name: "a", UUID: id, Node: identity.NodeID{Name: "n", UUID: id}})
 	for _, text := range []string{string(actor), `{"named":"a"}`, `{"entity":"entity:room:a%20b","arg":"AQ=="}`} {
-		var p cluster.Portal
+		var p, again cluster.Portal
 		if err := p.UnmarshalJSON([]byte(text)); err != nil {
 			f.Fatal(err)
 		}
-		encoded, _ := p.MarshalCBOR()
+		encoded, err := p.MarshalCBOR()
+		if err := errors.Join(err, again.UnmarshalCBOR(encoded)); err != nil {
+			f.Fatal(err)
+		}
+		if got, err := again.MarshalJSON(); string(got) != text {
+			f.Fatalf("got %s, %v; want %s", got, err, text)
+		}
 		f.Add([]byte(text))
 		f.Add(encoded)
 	}

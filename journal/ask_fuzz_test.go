@@ -3,6 +3,7 @@ package journal
 import (
 	"encoding/json"
 	"slices"
+	"sync"
 	"testing"
 
 	"github.com/tandem-actors/tandem/identity"
@@ -11,17 +12,17 @@ import (
 // A handlerBus keeps the handlers of its subscriptions, and passes what they publish to check.
 type handlerBus struct {
 	cannedBus
-	handlers []func(subject, reply string, data []byte)
-	check    func(answer []byte)
+	handlers map[string]func(subject, reply string, data []byte)
+	check    func(subject string, answer []byte)
 }
 
-func (b *handlerBus) Subscribe(_, _ string, handle func(subject, reply string, data []byte)) (func(), error) {
-	b.handlers = append(b.handlers, handle)
+func (b *handlerBus) Subscribe(subject, _ string, handle func(subject, reply string, data []byte)) (func(), error) {
+	b.handlers[subject] = handle
 	return func() {}, nil
 }
 
-func (b *handlerBus) Publish(_, _ string, data []byte) error {
-	b.check(data)
+func (b *handlerBus) Publish(subject, _ string, data []byte) error {
+	b.check(subject, data)
 	return nil
 }
 
@@ -36,21 +37,34 @@ func (fuzzFinder) Record(identity.UUID) (*RunRecord, string) {
 }
 
 func FuzzRegistrarQuestion_getsAnAnswerThatFits(f *testing.F) {
-	for _, q := range []any{
-		Short(fuzzID),
-		ownerQuestion{Short(fuzzID), "alice"},
-		ownerQuestion{ID: Short(fuzzID)},
-		RunQuery{Limit: 3},
-		historyQuestion{Runs: &RunQuery{By: "alice"}},
-		historyQuestion{Record: fuzzID},
-		historyQuestion{Key: Hash{1}},
-	} {
-		f.Add(must(encoder.Marshal(q)))
+	s := newSubjects("")
+	answerers := make(map[string][]string) // The subjects that must answer each seed.
+	add := func(seed []byte, subjects ...string) {
+		answerers[string(seed)] = subjects
+		f.Add(seed)
 	}
-	f.Add([]byte("alice"))
+	encode := func(q any) []byte { return must(encoder.Marshal(q)) }
+	add(encode(Short(fuzzID)), s.explain(), s.work())
+	add(encode(ownerQuestion{Short(fuzzID), "alice"}), s.explainFor())
+	add(encode(ownerQuestion{ID: Short(fuzzID)}))
+	add(encode(RunQuery{Limit: 3}), s.runs())
+	add(encode(historyQuestion{Runs: &RunQuery{By: "alice"}}), s.history())
+	add(encode(historyQuestion{Record: fuzzID}), s.history())
+	add(encode(historyQuestion{Key: Hash{1}}), s.history())
+	add([]byte(Short(fuzzID)), s.locate())
+	add([]byte("alice"), s.owned())
 	f.Fuzz(func(t *testing.T, data []byte) {
-		bus := new(handlerBus)
-		bus.check = func(answer []byte) {
+		var answered sync.Map
+		defer func() { // By now, all servers have stopped.
+			for _, subject := range answerers[string(data)] {
+				if _, ok := answered.Load(subject); !ok {
+					t.Errorf("%s does not answer", subject)
+				}
+			}
+		}()
+		bus := &handlerBus{handlers: make(map[string]func(subject, reply string, data []byte))}
+		bus.check = func(subject string, answer []byte) {
+			answered.Store(subject, true)
 			if err := decoder.Wellformed(answer); err != nil || len(answer) > bus.MaxPayload() {
 				t.Errorf("an answer has %d bytes: %v", len(answer), err)
 			}
@@ -61,14 +75,14 @@ func FuzzRegistrarQuestion_getsAnAnswerThatFits(f *testing.F) {
 			}
 			return Explain(fuzzEvents(), id)
 		}
-		c := &Collector{cfg: CollectorConfig{Bus: bus}, subjects: newSubjects("")}
+		c := &Collector{cfg: CollectorConfig{Bus: bus}, subjects: s}
 		l := &Locator{Bus: bus, Known: func() ([]identity.NodeID, []identity.ActorID) { return nil, []identity.ActorID{fuzzChild} }}
 		defer must(l.Serve())()
 		defer must(c.ServeHistory(fuzzFinder{}))()
 		defer must(c.ServeExplanationsFor(explain))()
 		defer must(c.ServeExplanations(func(id string) (*Explanation, error) { return explain(id, "anyone") }))()
-		for _, handle := range bus.handlers {
-			handle("", "reply", data)
+		for subject, handle := range bus.handlers {
+			handle(subject, subject, data)
 		}
 	})
 }

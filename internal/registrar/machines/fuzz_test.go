@@ -10,10 +10,30 @@ import (
 
 func FuzzQuestion_isNarrowedToAnAllowedOne(f *testing.F) {
 	id := identity.UUID{15: 1}
-	f.Add(queue.Marshal(historyQuestion{Runs: &journal.RunQuery{Limit: 1}}))
-	f.Add(queue.Marshal(historyQuestion{Runs: &journal.RunQuery{ID: id.String(), Waits: true}}))
-	f.Add(queue.Marshal(historyQuestion{Runs: &journal.RunQuery{By: "alice"}}))
-	f.Add(queue.Marshal(queue.Request{Cancel: &queue.Cancel{Run: id}}))
+	for i, c := range []struct {
+		topic    string
+		question any
+		want     string
+	}{
+		{"history", historyQuestion{Runs: &journal.RunQuery{ID: id.String()}}, "allowed"},
+		{"history", historyQuestion{Runs: &journal.RunQuery{Limit: 1}}, "narrowed"},
+		{"history", historyQuestion{Runs: &journal.RunQuery{ID: id.String(), Waits: true}}, "narrowed"},
+		{"history", historyQuestion{Runs: &journal.RunQuery{By: "alice"}}, "refused"},
+		{"queue", queue.Request{Cancel: &queue.Cancel{Run: id}}, "allowed"},
+		{"queue", queue.Request{Status: true}, "refused"},
+	} {
+		seed := queue.Marshal(c.question)
+		got := "refused"
+		if rules[c.topic].allows(seed) {
+			got = "allowed"
+		} else if narrowed(c.topic, seed) != nil {
+			got = "narrowed"
+		}
+		if got != c.want {
+			f.Fatalf("seed %d is %s, want it %s", i, got, c.want)
+		}
+		f.Add(seed)
+	}
 	f.Fuzz(func(t *testing.T, data []byte) {
 		for topic, r := range rules {
 			if r.allows == nil || r.allows(data) {

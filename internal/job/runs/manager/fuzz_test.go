@@ -97,8 +97,10 @@ func FuzzAnswer_leavesTheManagerWorking(f *testing.F) {
 }
 
 func FuzzLoggedEnd_isAnEnd(f *testing.F) {
-	for _, outcome := range []string{journal.RunOK, journal.RunRunning} {
-		seed, _ := json.Marshal(loggedEnd{Run: journal.Run{State: outcome}, Frames: 2, Result: []byte("1"), Printed: 1})
+	states := make(map[string]string) // What each seed must be read as.
+	for _, c := range []struct{ logged, want string }{{journal.RunOK, journal.RunOK}, {journal.RunRunning, journal.RunLost}} {
+		seed, _ := json.Marshal(loggedEnd{Run: journal.Run{State: c.logged}, Frames: 2, Result: []byte("1"), Printed: 1})
+		states[string(seed)] = c.want
 		f.Add(seed)
 	}
 	f.Fuzz(func(t *testing.T, data []byte) {
@@ -109,7 +111,11 @@ func FuzzLoggedEnd_isAnEnd(f *testing.F) {
 		id := identity.New()
 		logs.Create(id).Close(data)
 		m := Manager{logs: logs}
-		if r := m.fromLog(id); r != nil && !r.Run.IsOver() {
+		r := m.fromLog(id)
+		if want, isSeed := states[string(data)]; isSeed && (r == nil || r.Run.State != want) {
+			t.Errorf("got %+v, want a run that is %s", r, want)
+		}
+		if r != nil && !r.Run.IsOver() {
 			t.Errorf("the run is %s", r.Run.State)
 		}
 	})
