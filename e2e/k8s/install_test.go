@@ -16,16 +16,7 @@ import (
 // The default values give a healthy cluster, and the commands in the chart's notes work.
 func TestInstall_needsNoValues(t *testing.T) {
 	r := install(t)
-	// This comes first, because work maps more pages of the program.
-	t.Run("idle memory", func(t *testing.T) {
-		for component, command := range map[string]string{"registrar": "registrar", "node": "tandem"} {
-			resident, own := r.process(t, r.pods(t, component)[0], command).memory(t)
-			figure(t, "memory of an idle "+component, fmt.Sprintf("%d MB, its own %d MB", resident, own))
-			if resident > 40 {
-				t.Errorf("%d MB, want at most 40", resident)
-			}
-		}
-	})
+	t.Run("idle memory", func(t *testing.T) { r.checkMemory(t, "an idle", 40) })
 	t.Run("helm test passes", func(t *testing.T) {
 		run(t, "helm", "test", "tandem", "--namespace="+r.namespace, "--timeout="+waitTimeout.String())
 	})
@@ -35,6 +26,21 @@ func TestInstall_needsNoValues(t *testing.T) {
 			t.Errorf("echo from another pod answers %q", got)
 		}
 	})
+	// Work maps more pages of the program, which the kernel can share and drop.
+	t.Run("memory after work", func(t *testing.T) { r.checkMemory(t, "a used", 55) })
+}
+
+// checkMemory checks that a registrar and a node each have at most maxResident MB, and that few are their own.
+func (r *release) checkMemory(t *testing.T, state string, maxResident int) {
+	t.Helper()
+	const maxOwn = 20
+	for component, command := range map[string]string{"registrar": "registrar", "node": "tandem"} {
+		resident, own := r.process(t, r.pods(t, component)[0], command).memory(t)
+		figure(t, "memory of "+state+" "+component, fmt.Sprintf("%d MB, its own %d MB", resident, own))
+		if resident > maxResident || own > maxOwn {
+			t.Errorf("the %s has %d MB, and %d are its own; want at most %d and %d", component, resident, own, maxResident, maxOwn)
+		}
+	}
 }
 
 // inside runs a command in a registrar's pod.
