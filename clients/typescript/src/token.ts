@@ -62,8 +62,9 @@ function readToken(path: string): string {
 
 /** Returns the text of a file, with spaces for invisible characters. PowerShell writes UTF-16. */
 function decodeFile(data: Buffer): string {
-  if (data[0] === 0xfe || data[0] === 0) data.swap16();
-  const text = data.toString(data[0] === 0xff || data[1] === 0 ? "utf16le" : "utf8");
+  const isEven = data.length % 2 === 0;
+  if (isEven && (data[0] === 0xfe || data[0] === 0)) data.swap16();
+  const text = data.toString(data[0] === 0xff || (isEven && data[1] === 0) ? "utf16le" : "utf8");
   return text.replace(/[\uFEFF\u200B]/g, " ").replaceAll("\x1a", " ");
 }
 

@@ -126,7 +126,8 @@ def _read_token(file: Path) -> str:
     data = file.read_bytes()
     text = re.sub("[\ufeff\u200b\x1a]", " ", data.decode(_encoding_of(data), errors="replace"))  # These are invisible.
     text = "\n".join(re.sub(_COMMENT, "", line) for line in text.splitlines())
-    if not (found := re.fullmatch(r"(?:[a-z, ]+?[ \t]+)?(\S+)(?:[ \t]+expires=\S+)?", text.strip())):
+    found = re.fullmatch(r"(?:[a-z, ]+?[ \t]+)?(\S+)(?:[ \t]+expires=\S+)?", text.strip())
+    if not found or "\N{REPLACEMENT CHARACTER}" in found[1]:
         raise ValueError(f"$TANDEM_TOKEN_FILE: {file} must hold exactly one token")
     return found[1]
 
