@@ -17,9 +17,9 @@ func TestNames_linksAreTheProgramsNodeAndRegistrar(t *testing.T) {
 			t.Parallel()
 			l := newLoneTandem(t, "pools: {broken: {command: [sh, -c, exit]}}")
 			dir := filepath.Base(l.dir)
-			for _, name := range []string{"node", "registrar"} {
+			for _, name := range []string{"node", "registrar", "my-registrar"} {
 				succeed(t, link(filepath.Join(l.dir, "tandem"), filepath.Join(l.dir, name)))
-				want, _, _ := run(t, nil, name, "--help")
+				want, _, _ := run(t, nil, strings.TrimPrefix(name, "my-"), "--help")
 				if got, _, _ := run(t, nil, filepath.Join(dir, name), "--help"); got != want {
 					t.Errorf("the link prints\n%s\nwant\n%s", got, want)
 				}

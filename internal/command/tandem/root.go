@@ -24,7 +24,7 @@ func Main() {
 	switch isChild := process.IsReexec(); { // A child has the name of the file, and learns that of its parent later.
 	case name == "node" && !isChild:
 		node.Main()
-	case name == "registrar" && !isChild:
+	case strings.Contains(name, "registrar") && !isChild: // Also a renamed copy, because tandem lacks its commands.
 		registrar.Main()
 	default:
 		cli.CallAs(name, topCommands(), registrar.Commands(), earlier.commands)
