@@ -181,7 +181,13 @@ func (s *server) check(cmd *cobra.Command) (err error) {
 	if err := cli.CheckNames("--name", s.Name, identity.DefaultRealm); err != nil {
 		return err
 	}
-	if err := cmp.Or(registrar.CheckQueueFlag(&s.Config), registrar.CheckDashboardFlag(&s.Config), registrar.CheckLeaseFlag(&s.Config)); err != nil {
+	if err := registrar.CheckQueueFlag(&s.Config); err != nil {
+		return err
+	}
+	if err := registrar.CheckDashboardFlag(&s.Config); err != nil {
+		return err
+	}
+	if err := registrar.CheckLeaseFlag(&s.Config); err != nil {
 		return err
 	}
 	if s.Brought, err = s.certificate.open(); err != nil {

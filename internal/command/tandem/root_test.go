@@ -106,7 +106,7 @@ func TestCommands_sayWhatToTypeByThisName(t *testing.T) {
 		"lgos":                      "hint: did you mean td logs?",
 		"list":                      "hint: did you mean td actors?",
 		"registrar ps":              "hint: did you mean td ps?",
-		"registrar strat":           "hint: did you mean td registrar start?",
+		"registrar stert":           "hint: did you mean td registrar start?",
 		"help commands":             "List actors and pools",
 		"server --trace-url=x --max-lease=1s --state-dir=/missing": "--max-lease is 1s",
 		"registrar list --zzz":     "hint: see td registrar list --help",

@@ -31,9 +31,8 @@ type Files struct {
 
 // A manifest says what a job was sent.
 type manifest struct {
-	inputs   Inputs
-	entries  map[nameKey]sentEntry // Empty if the job fetches nothing.
-	intoPath string                // Its path, with links resolved before the job runs.
+	inputs  Inputs
+	entries map[nameKey]sentEntry // Empty if the job fetches nothing.
 }
 
 // A nameKey stands for a name, and takes less memory.

@@ -20,7 +20,8 @@ func FuzzRow_canBeWrittenAgain(f *testing.F) {
 		{Note: &store.Note{Kind: store.NotePart, Data: []byte("part")}},
 		store.CallEntry(record),
 	} {
-		f.Add(encode(e))
+		head, body := encode(e)
+		f.Add(head, body)
 	}
 	f.Fuzz(func(t *testing.T, first, second []byte) {
 		s := stored{head: first, hasBody: len(second) > 0}
