@@ -236,3 +236,33 @@ func TestRetry_keepsItsRoomInTheQueue(t *testing.T) {
 		w.add()
 	})
 }
+
+// loses says that the node of r has ended.
+func loses(r journal.Run) queue.Request {
+	return queue.Request{Loss: &queue.Loss{Node: r.Node.UUID, Runs: []identity.UUID{r.ID}, How: "has ended"}}
+}
+
+// Such a run may have succeeded since the backup.
+func TestRetry_Q14SkipsARunThatIsLostOnlyByABackup(t *testing.T) {
+	t.Parallel()
+	for name, lose := range map[string]func(*world, journal.Run){
+		"its node ends":  func(w *world, r journal.Run) { w.ask(loses(r)) },
+		"its lease ends": func(w *world, r journal.Run) { w.live(r.LostAfter + silence.Margin + time.Second) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			inWorld(t, func(w *world) {
+				w.add(retries(1, queue.OnLost), withLease)
+				run := w.takesWith(w.join("a", "job"), withShim)
+				w.put(w.report(run, journal.RunRunning))
+				w.pass(choresEvery)
+				restore := w.backup()
+				lose(w, run)
+				w.is(journal.RunQueued, run.ID)
+
+				restore()
+				lose(w, run)
+				w.is(journal.RunLost, run.ID)
+			})
+		})
+	}
+}

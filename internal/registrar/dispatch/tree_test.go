@@ -154,3 +154,24 @@ func TestTree_Q18StaysCanceledAmongTooManyCancels(t *testing.T) {
 		}
 	})
 }
+
+func TestTree_Q18DropsALineageWithARunOfAnotherOwnerOrTheRunItself(t *testing.T) {
+	inWorld(t, func(w *world) {
+		own, foreign, self := w.add(), w.add(by("bob")), identity.New()
+		for name, r := range map[string]queue.Request{
+			"a foreign parent":              start(under(foreign)),
+			"a call of a foreign run":       start(under(foreign, identity.New())),
+			"a foreign run above its own":   start(under(foreign, own)),
+			"a foreign run beneath its own": start(under(own, foreign)),
+			"a start without the queue":     {Join: &start(under(foreign)).Add.Record.Run},
+			"itself":                        start(withID(self), under(own, self)),
+		} {
+			if got := w.expect(0, r).Run; got.Parent != (identity.UUID{}) || got.Ancestors != "" {
+				w.Errorf("%s: the run has the parent %v and the ancestors %v, want none", name, got.Parent, got.Ancestors.IDs())
+			}
+		}
+		if got := w.run(w.add(under(own))).Parent; got != own {
+			w.Errorf("under a run of the same owner, the parent is %v, want %v", got, own)
+		}
+	})
+}
