@@ -13,6 +13,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/hedge"
 	"github.com/tandem-actors/tandem/internal/base/lag"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
+	"github.com/tandem-actors/tandem/internal/base/work"
 )
 
 // A History keeps runs and cancels for a [Collector], beyond the life of their nodes. Its methods must not block.
@@ -111,14 +112,7 @@ func (c *Collector) IsRunning(ctx context.Context, node, id identity.UUID) (bool
 	return b.Running > len(b.Events) || slices.ContainsFunc(b.Events, func(e Event) bool { return e.Context == id }), nil
 }
 
-// A historyQuestion has one of its first three fields set. If none is, the answer is empty.
-type historyQuestion struct {
-	Runs   *RunQuery     `cbor:"1,keyasint,omitempty"`
-	Record identity.UUID `cbor:"2,keyasint,omitzero"`
-	Key    Hash          `cbor:"3,keyasint,omitzero"`
-	// Stored says that the node knows runs that have no node. Registrars of release 0.4 need it.
-	Stored bool `cbor:"4,keyasint,omitempty"`
-}
+type historyQuestion = work.HistoryQuestion[RunQuery, Hash]
 
 // A historyAnswer answers a historyQuestion. Runs.Doubt also applies to a Record that is missing.
 type historyAnswer struct {

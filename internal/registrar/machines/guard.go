@@ -10,7 +10,6 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/hedge"
 	"github.com/tandem-actors/tandem/internal/base/namespace"
-	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/journal"
 	"github.com/tandem-actors/tandem/transport"
 )
@@ -98,7 +97,6 @@ func (g *Guard) Protect(subject string, handle Handler) Handler {
 	if !isAPI || rule.allows == nil {
 		return handle
 	}
-	refusal := queue.Marshal(rule.refusal)
 	return func(subject, reply string, data []byte) {
 		node := ownerOf(reply)
 		sender := g.known(node)
@@ -113,7 +111,7 @@ func (g *Guard) Protect(subject string, handle Handler) Handler {
 			case instead != nil:
 				handle(subject, reply, instead)
 			default:
-				_ = g.bus.Publish(reply, "", refusal) // The sender has a deadline.
+				_ = g.bus.Publish(reply, "", rule.refusal) // The sender has a deadline.
 			}
 		})
 	}

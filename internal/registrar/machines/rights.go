@@ -1,17 +1,23 @@
 package machines
 
 import (
+	"reflect"
 	"strings"
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/hedge"
 	"github.com/tandem-actors/tandem/internal/base/work"
+	"github.com/tandem-actors/tandem/internal/job/batches"
 	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/journal"
 )
 
 // This file says what a machine may ask registrars (M1). It gets the ids of its own work with that work, and cannot guess
 // others.
+//
+// Each rule copies the fields that a machine may set, and refuses a question that differs from the copy. So a new field is
+// refused until it is listed here. Keys that this release does not know are harmless, because its handlers drop them, too.
 
 // whyRefused is what a program hears that uses the key of its machine for more.
 const whyRefused = "the key of a machine does not allow this, but only questions about work by its whole id; use a token from: tandem token login"
@@ -19,27 +25,26 @@ const whyRefused = "the key of a machine does not allow this, but only questions
 // A rule decides on the questions about one topic.
 type rule struct {
 	allows  func(question []byte) bool // If nil, it allows all.
-	refusal any                        // The answer to the others.
+	refusal []byte                     // The encoded answer to the others.
 }
 
-// rules has the topics below api on which a machine may publish. The broker denies all others. A refusal that is a map
-// stands for an unexported answer of package journal, runs or batches: its keys are the CBOR keys that express a doubt.
+// rules has the topics below api on which a machine may publish. The broker denies all others.
 var rules = map[string]rule{
 	"find": {}, "list": {}, "diff": {}, "lease": {}, "holder": {}, // Where actors are.
 	"dashboard": {}, "token": {},
 
 	// These are here so that a program learns why it gets nothing.
-	"owned":       {never, journal.Located{Doubt: whyRefused}},
-	"work":        {never, work.List{Doubt: whyRefused}},
-	"batches":     {never, map[int]any{3: whyRefused}},
-	"explain":     {never, map[int]any{2: whyRefused, 5: true}},
-	"explain-for": {never, map[int]any{2: whyRefused, 5: true}},
+	"owned":       {never, queue.Marshal(journal.Located{Doubt: whyRefused})},
+	"work":        {never, queue.Marshal(work.List{Doubt: whyRefused})},
+	"batches":     {never, batches.Refusal(whyRefused)},
+	"explain":     {never, work.ExplainRefusal(whyRefused)},
+	"explain-for": {never, work.ExplainRefusal(whyRefused)},
 
-	"locate":  {func(id []byte) bool { return isWholeID(string(id)) }, journal.Located{Doubt: whyRefused}},
-	"runs":    {decoded(allowsRuns), journal.RunList{Doubt: whyRefused}},
-	"history": {decoded(allowsHistory), map[int]any{1: journal.RunList{Doubt: whyRefused}}},
-	"ids":     {decoded(func(q *idQuestion) bool { return isWholeID(q.ID) }), map[int]any{3: 1, 4: whyRefused}}, // A doubt.
-	"queue":   {decoded(allowsQueue), queue.Answer{Refusal: queue.NotAllowed, Why: whyRefused, Level: queue.Level}},
+	"locate":  {func(id []byte) bool { return isWholeID(string(id)) }, queue.Marshal(journal.Located{Doubt: whyRefused})},
+	"runs":    {decoded(allowsRuns), queue.Marshal(journal.RunList{Doubt: whyRefused})},
+	"history": {decoded(allowsHistory), work.HistoryRefusal(whyRefused)},
+	"ids":     {decoded(allowsID), runs.IDRefusal(whyRefused)},
+	"queue":   {decoded(allowsQueue), queue.Marshal(queue.Answer{Refusal: queue.NotAllowed, Why: whyRefused, Level: queue.Level})},
 }
 
 // Topics returns the last tokens of the subjects below api on which a machine may publish.
@@ -64,7 +69,7 @@ func narrowed(topic string, data []byte) []byte {
 	if *q.Runs == (journal.RunQuery{Limit: 1}) {
 		q.Runs.Batch = identity.New() // No run has this batch.
 	}
-	if !allowsRuns(q.Runs) {
+	if !allowsHistory(&q) {
 		return nil
 	}
 	return queue.Marshal(q)
@@ -78,29 +83,54 @@ func decoded[Q any](allows func(*Q) bool) func([]byte) bool {
 	}
 }
 
-// These are the parts of the questions of packages journal and runs that select runs.
-type (
-	historyQuestion struct {
-		Runs *journal.RunQuery `cbor:"1,keyasint"`
-	}
-	idQuestion struct {
-		ID string `cbor:"1,keyasint"`
-	}
-)
+type historyQuestion = work.HistoryQuestion[journal.RunQuery, journal.Hash]
 
-// allowsHistory also allows the questions for a record and for a key, which have a whole id or a hash.
-func allowsHistory(q *historyQuestion) bool { return q.Runs == nil || allowsRuns(q.Runs) }
+// allowsHistory allows the queries of allowsRuns, and the questions for a record and for a key, which have a whole id or
+// a hash.
+func allowsHistory(q *historyQuestion) bool {
+	allowed := historyQuestion{Record: q.Record, Key: q.Key, Stored: q.Stored}
+	if q.Runs != nil && allowsRuns(q.Runs) {
+		allowed.Runs = q.Runs
+	}
+	return *q == allowed
+}
 
-// allowsRuns allows a query that names a run, a tree or a batch by its whole id. A failed call must be named by its own
-// id. No query may ask why a run waits, because the answer has the ids of other runs.
+// allowsRuns allows a query that names a run, a tree or a batch by its whole id, with any filters. No query may ask why a
+// run waits, because the answer has the ids of other runs.
 func allowsRuns(q *journal.RunQuery) bool {
-	return !q.Waits && (isWholeID(q.ID) || !q.Calls && (q.Tree != identity.UUID{} || q.Batch != identity.UUID{}))
+	allowed := journal.RunQuery{
+		ID: q.ID, Tree: q.Tree, Batch: q.Batch,
+		By: q.By, Active: q.Active, States: q.States, Label: q.Label, Since: q.Since, Until: q.Until,
+		Before: q.Before, Limit: q.Limit, Private: q.Private,
+	}
+	if isWholeID(q.ID) { // A failed call must be named by its own id.
+		allowed.Calls = q.Calls
+	}
+	namesWork := isWholeID(q.ID) || q.Tree != identity.UUID{} || q.Batch != identity.UUID{}
+	return namesWork && *q == allowed
+}
+
+// allowsID allows the question whether a whole id is that of a run or of a batch.
+func allowsID(q *runs.IDQuestion) bool {
+	allowed := runs.IDQuestion{ID: q.ID, RunOwner: q.RunOwner, BatchOwner: q.BatchOwner}
+	return isWholeID(q.ID) && *q == allowed
 }
 
 func isWholeID(id string) bool { return journal.IsID(id) && len(strings.ReplaceAll(id, "-", "")) == 32 }
 
 // allowsQueue allows what a node needs to do runs, and what its jobs need to start and cancel others.
 func allowsQueue(r *queue.Request) bool {
-	isManaging := r.Batch != nil || r.Release != nil || r.Status || r.Size != nil || r.Loss != nil || r.Schedule != nil
-	return !isManaging && r.Waiters == nil && (r.Cancel == nil || r.Cancel.Run != identity.UUID{} || r.Cancel.Batch != identity.UUID{})
+	allowed := queue.Request{
+		Sent: r.Sent, IsSample: r.IsSample,
+		// Doing runs.
+		Declare: r.Declare, Declared: r.Declared, Exchange: r.Exchange, Fetch: r.Fetch, Gone: r.Gone,
+		// Starting runs.
+		Add: r.Add, Start: r.Start, Upload: r.Upload, Claim: r.Claim, Join: r.Join,
+		// Work that is named by its whole id.
+		Await: r.Await, Tree: r.Tree, Forecast: r.Forecast,
+	}
+	if c := r.Cancel; c != nil && (c.Run != identity.UUID{} || c.Batch != identity.UUID{}) { // Not all work of an owner.
+		allowed.Cancel = c
+	}
+	return reflect.DeepEqual(*r, allowed)
 }

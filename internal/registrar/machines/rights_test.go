@@ -1,9 +1,15 @@
 package machines
 
 import (
+	"reflect"
+	"slices"
+	"strings"
 	"testing"
+	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -16,5 +22,90 @@ func TestRights_aMachineGetsNoListOfFailedCalls(t *testing.T) {
 		if got := allowsHistory(&historyQuestion{Runs: &q}); got != want {
 			t.Errorf("allowsHistory(%+v) = %v, want %v", q, got, want)
 		}
+	}
+}
+
+// fill gives v a value that is not zero, also after it is encoded and decoded.
+func fill(t *testing.T, v reflect.Value) {
+	switch kind := v.Kind(); {
+	case v.Type() == reflect.TypeFor[time.Time]():
+		v.Set(reflect.ValueOf(time.Unix(1, 0)))
+	case kind == reflect.Pointer:
+		v.Set(reflect.New(v.Type().Elem()))
+	case kind == reflect.Slice:
+		v.Set(reflect.MakeSlice(v.Type(), 1, 1))
+	case kind == reflect.Array:
+		fill(t, v.Index(0))
+	case kind == reflect.Bool:
+		v.SetBool(true)
+	case kind == reflect.String:
+		v.SetString("abcdef12")
+	case v.CanInt(), v.CanUint():
+		v.Set(reflect.ValueOf(1).Convert(v.Type()))
+	default:
+		t.Fatalf("the test cannot fill a %v", v.Type())
+	}
+}
+
+// wantFields sets each field of base, which is an allowed question, in turn. The field must be in one of the two lists.
+func wantFields[Q any](t *testing.T, topic string, base Q, allowed, refused string) {
+	t.Helper()
+	for _, field := range reflect.VisibleFields(reflect.TypeFor[Q]()) {
+		want := slices.Contains(strings.Fields(allowed), field.Name)
+		if !want && !slices.Contains(strings.Fields(refused), field.Name) {
+			t.Errorf("may a machine set %T.%s? If nodes or their jobs need it, allow it in rights.go. Then list it here.", base, field.Name)
+		}
+		q := base
+		fill(t, reflect.ValueOf(&q).Elem().FieldByIndex(field.Index))
+		if got := rules[topic].allows(queue.Marshal(q)); got != want {
+			t.Errorf("%T with %s is allowed: %v, want %v", base, field.Name, got, want)
+		}
+	}
+}
+
+func TestRights_M1_decideOnEachFieldOfEachQuestion(t *testing.T) {
+	t.Parallel()
+	id := identity.New()
+	for _, base := range []queue.Request{{}, {Exchange: new(queue.Exchange)}} { // An allowed field covers no other.
+		wantFields(t, "queue", base,
+			"Sent IsSample Declare Declared Exchange Fetch Gone Add Start Upload Claim Join Await Tree Forecast",
+			"Cancel Batch Release Status Size Loss Waiters Schedule")
+	}
+	wantFields(t, "runs", journal.RunQuery{Batch: id}, "ID Tree Batch By Active States Label Since Until Before Limit Private", "Calls Waits")
+	wantFields(t, "history", historyQuestion{}, "Record Key Stored", "Runs")
+	wantFields(t, "ids", runs.IDQuestion{ID: id.String()}, "RunOwner BatchOwner", "ID")
+}
+
+func TestRights_M1_needAWholeID(t *testing.T) {
+	t.Parallel()
+	id := identity.New()
+	for name, c := range map[string]struct {
+		topic    string
+		question any
+		want     bool
+	}{
+		"a cancel of a run":      {"queue", queue.Request{Cancel: &queue.Cancel{Run: id}}, true},
+		"a cancel of a batch":    {"queue", queue.Request{Cancel: &queue.Cancel{Batch: id, Owner: "alice"}}, true},
+		"a cancel of an owner":   {"queue", queue.Request{Cancel: &queue.Cancel{Owner: "alice"}}, false},
+		"a run":                  {"runs", journal.RunQuery{ID: id.String()}, true},
+		"a tree":                 {"runs", journal.RunQuery{Tree: id}, true},
+		"a batch":                {"runs", journal.RunQuery{Batch: id}, true},
+		"last digits":            {"runs", journal.RunQuery{ID: journal.Short(id)}, false},
+		"digits after hyphens":   {"runs", journal.RunQuery{ID: strings.Repeat("-", 24) + "abcdef12"}, false},
+		"a text as long as one":  {"runs", journal.RunQuery{ID: strings.Repeat("x", 32)}, false},
+		"all runs":               {"runs", journal.RunQuery{Limit: 9}, false},
+		"a list beside a record": {"history", historyQuestion{Record: id, Runs: &journal.RunQuery{Limit: 9}}, false},
+		"no request at all":      {"queue", "text", false},
+	} {
+		if got := rules[c.topic].allows(queue.Marshal(c.question)); got != c.want {
+			t.Errorf("%s is allowed: %v, want %v", name, got, c.want)
+		}
+	}
+}
+
+func TestRights_ignoreKeysThatOnlyAnotherReleaseKnows(t *testing.T) {
+	t.Parallel()
+	if !rules["queue"].allows(queue.Marshal(map[int]bool{12: true, 999: true})) {
+		t.Error("the ping of another release is refused")
 	}
 }
