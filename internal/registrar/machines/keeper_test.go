@@ -88,6 +88,7 @@ type server struct {
 	*Keeper
 	w      *world
 	labels []string
+	listed int // How often the labels were read.
 }
 
 func (w *world) server() *server {
@@ -97,7 +98,10 @@ func (w *world) server() *server {
 	return s
 }
 
-func (s *server) Labels() []string { return s.labels }
+func (s *server) Labels() []string {
+	s.listed++
+	return s.labels
+}
 
 func (s *server) Disconnect(labels ...string) {
 	s.labels = slices.DeleteFunc(s.labels, func(label string) bool { return slices.Contains(labels, label) })
@@ -204,6 +208,43 @@ func TestKeeper_M4_disconnectsANodeThatHasGotItsOwnKey(t *testing.T) {
 		t.Errorf("the server has the clients %q", s.labels)
 	}
 	s.wantList("pod up shared 9.0.0 q@1 updated up own 9.0.0 p@1")
+}
+
+func TestKeeper_ignoresInvalidDescriptions(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	gpu, idle := w.add("gpu").Hash, w.add("idle").Hash
+	s := w.server()
+	subject := enroll.DescriptionSubject("default", s.connect("gpu", gpu, serving(gpu, "p")).String())
+	for _, c := range []struct{ subject, data string }{
+		{subject, string(serving(gpu, "large").Encode()) + strings.Repeat(" ", enroll.MaxDescription)},
+		{subject, `{"key_hash": "` + gpu + `", "pools": 7}`},
+		{enroll.DescriptionSubject("default", "no-uuid"), string(serving(idle, "stray").Encode())},
+	} {
+		s.receive(c.subject, "", []byte(c.data))
+		s.wantList("gpu up own 9.0.0 p@1 idle absent own")
+	}
+}
+
+func TestKeeper_M2_replacesADamagedRecord(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	gpu, s := w.add("gpu"), w.server()
+	w.notes[noteID(&gpu)] = history.MachineNote{Data: []byte(`{"nodes": [{"version": "half", "pools": 7}]}`)}
+	s.wantList("gpu absent own")
+	s.connect("gpu", gpu.Hash, serving(gpu.Hash, "p"))
+	s.round()
+	w.server().wantList("gpu up own 9.0.0 p@1")
+}
+
+// A broker may have thousands of clients, and a keeper has a round each second.
+func TestKeeper_listsNoClientsInAClusterWithoutMachines(t *testing.T) {
+	t.Parallel()
+	s := newWorld(t).server()
+	s.round()
+	if s.listed > 0 {
+		t.Errorf("a round lists the clients %d times", s.listed)
+	}
 }
 
 func FuzzRecord(f *testing.F) {

@@ -1,0 +1,191 @@
+package machines
+
+import (
+	"bytes"
+	"context"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/hedge"
+	"github.com/tandem-actors/tandem/internal/base/namespace"
+	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/journal"
+	"github.com/tandem-actors/tandem/transport"
+)
+
+// The inboxes of two clients of the broker. Their ids leave room for unknown ones before, between and after them.
+var (
+	trustedNode, machineNode   = identity.UUID{2}, identity.UUID{4}
+	trustedInbox, machineInbox = inboxOf(trustedNode), inboxOf(machineNode)
+)
+
+func inboxOf(node identity.UUID) string { return transport.InboxPrefix + node.String() + ".1" }
+
+// statusRequest is a request that only trusted nodes may send.
+var statusRequest = queue.Marshal(queue.Request{Status: true})
+
+// A gate is a guard whose senders are clients of another server. It is also the bus of that guard.
+type gate struct {
+	*transport.MemoryBus
+	t        *testing.T
+	guard    *Guard
+	isNeeded bool
+	lookups  atomic.Int64
+	answers  chan []byte
+}
+
+func (g *gate) Request(ctx context.Context, subject string, data []byte) ([]byte, error) {
+	g.lookups.Add(1)
+	return g.MemoryBus.Request(ctx, subject, data)
+}
+
+func atGate(t *testing.T, test func(*gate)) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		g := &gate{MemoryBus: transport.NewMemory().Attach(), t: t, isNeeded: true, answers: make(chan []byte, 1)}
+		t.Cleanup(func() { g.Close() })
+		start := func(labels ...string) *Guard {
+			guard, err := StartGuard(g, "default", &server{labels: labels}, func() bool { return g.isNeeded })
+			if err != nil {
+				t.Fatal(err)
+			}
+			t.Cleanup(guard.Close)
+			return guard
+		}
+		start(Login{Node: trustedNode}.Label(), Login{machineNode, "hash"}.Label())
+		g.guard = start()
+		g.Subscribe(transport.InboxPrefix+"*.1", "", func(_, _ string, data []byte) { g.answers <- data })
+		test(g)
+	})
+}
+
+// ask returns what the handler of topic gets, and what the guard answers by itself.
+func (g *gate) ask(topic, inbox string, question []byte) (handled, answer []byte) {
+	subject := namespace.Of("default") + "api." + topic
+	g.guard.Protect(subject, func(_, _ string, data []byte) { handled = data })(subject, inbox, question)
+	time.Sleep(lookupTimeout)
+	synctest.Wait()
+	if len(g.answers) > 0 {
+		answer = <-g.answers
+	}
+	return handled, answer
+}
+
+// want checks that a question is "handled" as it is, "refused" with the reason, or "dropped".
+func (g *gate) want(want, topic, inbox string, question []byte) {
+	g.t.Helper()
+	handled, answer := g.ask(topic, inbox, question)
+	is := map[string]bool{
+		"handled": bytes.Equal(handled, question) && answer == nil,
+		"refused": handled == nil && bytes.Contains(answer, []byte(whyRefused)),
+		"dropped": handled == nil && answer == nil,
+	}
+	if !is[want] {
+		g.t.Errorf("%s from %q: the handler gets %x, and the answer is %q; want it %s", topic, inbox, handled, answer, want)
+	}
+}
+
+func (g *gate) wantLookups(want int64) {
+	g.t.Helper()
+	if got := g.lookups.Load(); got != want {
+		g.t.Errorf("the guard has looked up %d senders, want %d", got, want)
+	}
+}
+
+func TestGuard_M1_refusesOnlyMachinesAndSaysWhy(t *testing.T) {
+	atGate(t, func(g *gate) {
+		open := strings.Fields("find list diff lease holder dashboard token")
+		for _, topic := range Topics() {
+			g.want("handled", topic, trustedInbox, []byte("abcdef12"))
+			if slices.Contains(open, strings.TrimSuffix(topic, hedge.ToAll)) {
+				g.want("handled", topic, machineInbox, []byte("abcdef12"))
+			} else {
+				g.want("refused", topic, machineInbox, []byte("abcdef12"))
+			}
+		}
+		g.wantLookups(2) // Once for each sender.
+	})
+}
+
+func TestGuard_M1_letsNoMachineDeclareRunsLost(t *testing.T) {
+	atGate(t, func(g *gate) {
+		loss := queue.Marshal(queue.Request{Loss: &queue.Loss{Node: trustedNode, Runs: []identity.UUID{{1}}}})
+		g.want("handled", "queue", trustedInbox, loss)
+		handled, data := g.ask("queue", machineInbox, loss)
+		var a queue.Answer
+		err := queue.Unmarshal(data, &a)
+		if handled != nil || a.Refusal != queue.NotAllowed || a.Level != queue.Level {
+			g.t.Errorf("the dispatcher gets %x, and the machine %+v, %v", handled, a, err)
+		}
+	})
+}
+
+func TestGuard_M1_dropsTheQuestionsOfUnknownSenders(t *testing.T) {
+	atGate(t, func(g *gate) {
+		for _, inbox := range []string{"", trustedNode.String() + ".1", transport.InboxPrefix + "text.1"} {
+			g.want("dropped", "queue", inbox, statusRequest)
+		}
+		g.wantLookups(0)
+		for _, node := range []identity.UUID{{1}, {3}, {5}} {
+			g.want("dropped", "queue", inboxOf(node), statusRequest)
+		}
+	})
+}
+
+func TestGuard_passesAllowedQuestionsWithoutALookup(t *testing.T) {
+	atGate(t, func(g *gate) {
+		g.want("handled", "queue", machineInbox, queue.Marshal(queue.Request{Exchange: new(queue.Exchange)}))
+		g.want("handled", "locate", machineInbox, []byte(identity.New().String()))
+		g.isNeeded = false
+		g.want("handled", "queue", machineInbox, statusRequest)
+		g.wantLookups(0)
+	})
+}
+
+func TestGuard_M1_narrowsOnlyWhatNodesAskTheHistory(t *testing.T) {
+	atGate(t, func(g *gate) {
+		narrow := func(q journal.RunQuery) *journal.RunQuery {
+			handled, _ := g.ask("history", machineInbox, queue.Marshal(historyQuestion{Runs: &q}))
+			var got historyQuestion
+			if err := queue.Unmarshal(handled, &got); err != nil {
+				g.t.Fatalf("the handler does not get %+v: %v", q, err)
+			}
+			return got.Runs
+		}
+		run := journal.Run{ID: identity.New()}
+		if q := narrow(journal.RunQuery{Limit: 1}); q.Selects(&run) {
+			g.t.Errorf("the question for the nodes that keep runs becomes %+v", q)
+		}
+		if q := narrow(journal.RunQuery{ID: run.ID.String(), Waits: true}); q.Waits || !q.Selects(&run) {
+			g.t.Errorf("the question why a run waits becomes %+v", q)
+		}
+		g.want("refused", "history", machineInbox, queue.Marshal(historyQuestion{Runs: &journal.RunQuery{Limit: 2}}))
+		g.want("refused", "work", machineInbox, queue.Marshal(historyQuestion{Runs: &journal.RunQuery{Limit: 1}}))
+	})
+}
+
+func TestGuard_limitsTheQuestionsThatWait(t *testing.T) {
+	atGate(t, func(g *gate) {
+		subject := queue.Subject("default")
+		handle := g.guard.Protect(subject, func(string, string, []byte) { g.t.Error("an unknown sender gets through") })
+		for range maxLookups + 1 {
+			handle(subject, inboxOf(identity.UUID{1}), statusRequest)
+		}
+		time.Sleep(2 * lookupTimeout)
+		g.wantLookups(maxLookups)
+		g.want("handled", "queue", trustedInbox, statusRequest)
+	})
+}
+
+func TestGuard_answersNothingAfterClose(t *testing.T) {
+	atGate(t, func(g *gate) {
+		g.want("refused", "queue", machineInbox, statusRequest)
+		g.guard.Close()
+		g.want("dropped", "queue", machineInbox, statusRequest)
+	})
+}
