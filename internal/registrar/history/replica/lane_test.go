@@ -83,3 +83,20 @@ func TestLane_aCopyMayTakeLongerThanItsTimeout(t *testing.T) {
 		}
 	})
 }
+
+func TestLane_keepsEntriesInOrderWhileTheReceiverAnswers(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		a, b := slowLinks(t)
+		arrived := make(chan int, 2)
+		b.listen("b", func(data []byte) { arrived <- len(data) })
+		for i, size := range []int{maxBytes, 1} {
+			b.send(a.self.String(), message{Home: "b"})
+			time.Sleep(time.Second)
+			a.send("b", message{Raft: make([]byte, size), position: logPosition{1, uint64(i)}})
+		}
+		if first, second := <-arrived, <-arrived; first != maxBytes || second != 1 {
+			t.Errorf("%d bytes arrive before %d", first, second)
+		}
+	})
+}

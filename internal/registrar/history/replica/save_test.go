@@ -72,3 +72,24 @@ func TestSave_writesAKeyAtOnce(t *testing.T) {
 		commit(run)
 	})
 }
+
+func TestCompact_keepsOnlyTheRecentLogInMemory(t *testing.T) {
+	inGroup(t, 1, func(w *world, r []*registrar) {
+		for range 6 {
+			run := waitingRun()
+			run.Record.Args = make([]byte, minLog/4)
+			w.commit(run)
+		}
+		w.pass(2 * surveyEvery)
+		n, size := r[0].member(), 0
+		n.do(func() {
+			first, _ := n.log.FirstIndex()
+			for _, e := range n.logged(first, n.Last) {
+				size += len(e.GetData())
+			}
+		})
+		if size < minLog/2 || size > minLog {
+			w.Errorf("the log has %d bytes in memory, want nearly %d", size, minLog)
+		}
+	})
+}

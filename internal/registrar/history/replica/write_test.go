@@ -203,3 +203,44 @@ func TestCommit_keepsTheLogShortWithLargeRuns(t *testing.T) {
 		}
 	})
 }
+
+func TestPutReport_namesALostRunOnlyWhileItsNodeStillRunsIt(t *testing.T) {
+	inGroup(t, 1, func(w *world, r []*registrar) {
+		running := moved(waitingRun(), "a")
+		running.Record.Run.State = journal.RunRunning
+		verdict := moved(running, "a")
+		verdict.Record.Run.State, verdict.Verdict = journal.RunLost, store.Given
+		w.commit(verdict)
+		for _, report := range entries(running, ended(running)) {
+			isNamed := false
+			r[0].PutReport(entries(report), false, func(*store.Entry) { isNamed = true }, nil)
+			if isNamed != (report == running) {
+				w.Errorf("a run that is reported as %s is named: %v", report.State(), isNamed)
+			}
+		}
+	})
+}
+
+func TestPutReport_answersAQuickOneBeforeItIsWritten(t *testing.T) {
+	inGroup(t, 1, func(w *world, r []*registrar) {
+		release := w.holdDisk(r[0])
+		run, answers := ended(waitingRun()), make(chan error, 1)
+		r[0].PutReport(entries(run), true, nil, func(err error) { answers <- err })
+		if len(answers) == 0 {
+			w.Error("the answer waits for the disk")
+		}
+		release()
+		w.check(<-answers)
+		w.want(run, "ended")
+	})
+}
+
+func TestWrite_L1_failsIfTheLeaderIsOutOfReach(t *testing.T) {
+	inGroup(t, 3, func(w *world, _ []*registrar) {
+		r := w.commit()[2]
+		w.isolate(r)
+		if r.Write(w.Context(), entries(ended(waitingRun()))) == nil {
+			w.Error("a write is confirmed that no log has")
+		}
+	})
+}

@@ -1,0 +1,23 @@
+package replica
+
+import (
+	"strings"
+	"testing"
+	"time"
+)
+
+// That warning is for a group that works. Beside the fault, it would be a second and different advice.
+func TestStatus_suggestsNoReplacementWithoutAMajority(t *testing.T) {
+	inGroup(t, 3, func(w *world, r []*registrar) {
+		r[1].stop()
+		r[2].stop()
+		lone := w.restart(r[0])
+		for range 5 {
+			w.pass(time.Second)
+			if problem := lone.Status().Problem; problem != nil && strings.Contains(problem.Error(), "another in its place") {
+				w.Fatal(problem)
+			}
+		}
+		w.wantProblem(lone, "only 1 of 3 registrars answer", false)
+	})
+}

@@ -1,0 +1,48 @@
+package replica
+
+import (
+	"errors"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/tandem-actors/tandem/internal/registrar/history/store"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+// No member could decode such an entry of the log, so all would leave the group.
+func TestTenure_refusesACommitWithTooManyEntries(t *testing.T) {
+	inGroup(t, 1, func(w *world, _ []*registrar) {
+		run := waitingRun()
+		w.commit(run)
+		tenure, _ := w.lead()
+		if err := tenure.Commit(w.Context(), make([]*store.Entry, store.MaxEntries+1)); err == nil || !strings.Contains(err.Error(), "too large") {
+			w.Errorf("the commit ends with %v", err)
+		}
+		w.want(run, "waiting")
+	})
+}
+
+func TestTenure_outlastsAnOwnerWithoutRoomForKeys(t *testing.T) {
+	inGroup(t, 0, func(w *world, _ []*registrar) {
+		w.file.Size = 1 << 20
+		w.start("r0", "")
+		tenure, _ := w.lead()
+		var err error
+		for round := byte(1); err == nil && round < 100; round++ {
+			var runs []*store.Entry
+			for i := range byte(100) {
+				run := ended(waitingRun())
+				run.Record.Key = journal.Hash{round, i}
+				runs = append(runs, run)
+			}
+			w.check(tenure.Commit(w.Context(), runs))
+			w.pass(time.Second)
+			err = tenure.AdmitsKey(w.Context(), "alice")
+		}
+		if !errors.Is(err, store.ErrNoRoomForKey) {
+			w.Fatalf("the next key gets %v", err)
+		}
+		w.check(tenure.Commit(w.Context(), entries(waitingRun())))
+	})
+}
