@@ -75,12 +75,8 @@ func (s *queueState) settle(x *queue.Exchange) (a queue.Answer) {
 
 // finish frees what an assigned run has occupied, now that it is over. A lost run occupies its group for lostPause more,
 // so the chores call finish again for it.
-func (s *queueState) finish(end *journal.RunRecord) {
+func (s *queueState) finish(a *assignment, end *journal.RunRecord) {
 	r := &end.Run
-	a := s.assigned[r.ID]
-	if a == nil {
-		return
-	}
 	s.releaseParts(slices.Concat(a.parts, s.dropOriginal(r.ID)))
 	a.parts = nil
 	s.silence.Forget(r.ID)
@@ -272,10 +268,10 @@ func (s *queueState) checkAssigned(ids []identity.UUID, entries []*store.Entry) 
 		case e == nil && !a.run.Stored && s.now.Sub(a.since) < joinWithin:
 			continue
 		case e == nil || e.Record == nil: // Only runs that are over are removed.
-			s.finish(&journal.RunRecord{Run: journal.Run{ID: ids[i], State: journal.RunLost}})
+			s.finish(a, &journal.RunRecord{Run: journal.Run{ID: ids[i], State: journal.RunLost}})
 			continue
 		case !e.IsOpen():
-			s.finish(e.Record)
+			s.finish(a, e.Record)
 			continue
 		case e.Waiting == nil:
 			s.noteBegun(a)

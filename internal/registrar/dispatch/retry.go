@@ -151,7 +151,7 @@ func (s *queueState) conclude(end *store.Entry) (isRetried bool) {
 	merged := store.Merge(stored, end) // The answers of this round must agree with the store.
 	if isCanceled || stored == nil || !stored.IsOpen() || !o.wantsRetry(end.Record) {
 		s.write(merged)
-		s.finish(end.Record)
+		s.finish(a, end.Record)
 		return false
 	}
 	s.noteHealth(a, end.Record)
