@@ -1,7 +1,9 @@
 package dispatch
 
 import (
+	"context"
 	"testing"
+	"time"
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job/queue"
@@ -64,4 +66,70 @@ func TestAfter_Q7WaitsForItsRelease(t *testing.T) {
 		w.pass(0)
 		w.takes(a, second)
 	})
+}
+
+// A fixedPast gives all batches and trees the same end, and takes its time for each batch.
+type fixedPast struct {
+	goodPast
+	end   *queue.Outcome
+	delay time.Duration
+}
+
+func (fixedPast) HasBatch(context.Context, identity.UUID, string) (bool, error) { return true, nil }
+
+func (p fixedPast) BatchEnd(context.Context, identity.UUID, string) (*queue.Outcome, error) {
+	time.Sleep(p.delay)
+	return p.end, nil
+}
+
+func (p fixedPast) TreeEnd(context.Context, *journal.Run) (*queue.Outcome, error) { return p.end, nil }
+
+func TestAfter_Q19ReportsTheCancelOfATreeBeforeAFailureInIt(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.cfg.Past = fixedPast{end: &queue.Outcome{State: journal.RunFailed}}
+		a := w.join("a", "job")
+		for _, want := range []string{journal.RunFailed, journal.RunCanceled} {
+			root := w.begins(a, w.add())
+			w.add(after(root.ID, queue.Plan{AfterTree: true, AfterAny: true}))
+			if want == journal.RunCanceled {
+				w.ask(cancelsTree(root.ID))
+			}
+			w.ask(w.ends(root, journal.RunFailed))
+			w.pass(0)
+			if got := w.ask(wants(a, 1)).Assigned[0].Waiting.AfterEnd.State; got != want {
+				w.Errorf("the tree has ended as %s, want %s", got, want)
+			}
+		}
+	})
+}
+
+func TestAfter_Q19SpreadsManyOrSlowTargetsOverRounds(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		targets int
+		delay   time.Duration
+	}{
+		"many": {roundRuns + 1, 0},
+		"slow": {2, 2 * reviewFor},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inWorld(t, func(w *world) {
+				w.cfg.Past = fixedPast{}
+				var ids []identity.UUID
+				for range c.targets {
+					ids = append(ids, w.add(after(identity.New(), queue.Plan{})))
+				}
+				w.cfg.Past = fixedPast{end: &queue.Outcome{State: journal.RunFailed}, delay: c.delay}
+				w.newTenure()
+				largest, began := 0, time.Now()
+				w.onGet = func(read []identity.UUID, _ bool) { largest = max(largest, len(read)) }
+				w.status()
+				if took := time.Since(began); took > c.delay || largest > roundRuns {
+					w.Errorf("a round takes %v and reads %d entries at once, want at most %v and %d", took, largest, c.delay, roundRuns)
+				}
+				w.status()
+				w.is(journal.RunCanceled, ids...)
+			})
+		})
+	}
 }

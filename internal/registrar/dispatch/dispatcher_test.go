@@ -1,9 +1,12 @@
 package dispatch
 
 import (
+	"context"
 	"errors"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job/queue"
@@ -13,6 +16,11 @@ import (
 
 // serve starts a dispatcher on the store of w, and returns its client.
 func (w *world) serve() *queue.Client {
+	_, c := w.startDispatcher()
+	return c
+}
+
+func (w *world) startDispatcher() (*Dispatcher, *queue.Client) {
 	bus := transport.NewMemory().Attach()
 	w.Cleanup(func() { bus.Close() })
 	w.cfg.Bus = bus
@@ -20,7 +28,7 @@ func (w *world) serve() *queue.Client {
 	w.check(err)
 	w.Cleanup(d.Close)
 	synctest.Wait()
-	return &queue.Client{Bus: bus}
+	return d, &queue.Client{Bus: bus}
 }
 
 func TestSample_leavesTheStoreAlone(t *testing.T) {
@@ -48,6 +56,86 @@ func TestStart_Q1_outlastsATenure(t *testing.T) {
 		w.noMoreKeys = true
 		if _, err := c.Ask(w.Context(), queue.Request{Start: start(withKey(2, 1)).Add}); !errors.Is(err, journal.ErrKeyRefused) {
 			w.Errorf("without room for keys: %v", err)
+		}
+	})
+}
+
+// A leadFunc is a store whose tenures a test decides.
+type leadFunc func(context.Context) (Tenure, error)
+
+func (f leadFunc) Lead(ctx context.Context) (Tenure, error) { return f(ctx) }
+
+func TestDispatcher_answersAndTakesSurveysOnlyDuringATenure(t *testing.T) {
+	inWorld(t, func(w *world) {
+		elected := make(chan struct{})
+		w.cfg.Store = leadFunc(func(ctx context.Context) (Tenure, error) {
+			select {
+			case <-elected:
+			case <-ctx.Done():
+			}
+			return w.Lead(ctx)
+		})
+		d, c := w.startDispatcher()
+		serves := func(want bool) {
+			w.Helper()
+			_, err := c.Ask(w.Context(), queue.Request{})
+			if isTold := d.Tell(Survey{}); isTold != want || (err == nil) != want {
+				w.Errorf("with a tenure: %v; it takes a survey: %v, and a ping gets the error %v", want, isTold, err)
+			}
+		}
+		serves(false)
+		close(elected)
+		synctest.Wait()
+		serves(true)
+	})
+}
+
+func TestClose_seeksNoFurtherTenure(t *testing.T) {
+	inWorld(t, func(w *world) {
+		sought := 0
+		w.cfg.Store = leadFunc(func(ctx context.Context) (Tenure, error) {
+			sought++
+			return w.Lead(ctx)
+		})
+		d, _ := w.startDispatcher()
+		d.Close()
+		if sought != 1 || d.HasTenure() {
+			w.Errorf("it sought %d tenures, want 1; it still has one: %v", sought, d.HasTenure())
+		}
+	})
+}
+
+func TestDispatcher_endsAChainOfRunsWithoutWaitingForATimer(t *testing.T) {
+	inWorld(t, func(w *world) {
+		first := w.add()
+		second := w.add(after(first, queue.Plan{}))
+		third := w.add(after(second, queue.Plan{}))
+		_, err := w.serve().Ask(w.Context(), cancels(first))
+		w.check(err)
+		synctest.Wait()
+		w.is(journal.RunCanceled, second, third)
+	})
+}
+
+func TestDispatcher_soonOffersWaitingRunsToANewActor(t *testing.T) {
+	inWorld(t, func(w *world) {
+		a := w.join("a", "job")
+		w.add()
+		appears := time.Now().Add(time.Millisecond)
+		w.cfg.Actors = func(func(identity.ActorID) bool) []identity.ActorID {
+			if time.Now().Before(appears) {
+				return nil
+			}
+			return w.actors
+		}
+		var notices atomic.Int32
+		unsubscribe, err := w.serve().Bus.Subscribe(queue.NoticeSubject("", a.Node.UUID), "", func(string, string, []byte) { notices.Add(1) })
+		w.check(err)
+		defer unsubscribe()
+		time.Sleep(offerEvery)
+		synctest.Wait()
+		if got := notices.Load(); got != 1 {
+			w.Errorf("the node gets %d notices within %v, want 1", got, offerEvery)
 		}
 	})
 }

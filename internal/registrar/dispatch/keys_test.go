@@ -141,3 +141,16 @@ func TestID_ofAnOpenBatchIsRefused(t *testing.T) {
 		}
 	})
 }
+
+func TestKey_startsOfOneRoundShareTheirReads(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.add()
+		if w.keyReads != 0 {
+			w.Fatalf("a start without a key takes %d reads of keys", w.keyReads)
+		}
+		w.round(start(withKey(1, 1)), start(withKey(2, 1)), claims(3, identity.New()))
+		if w.keyReads != 2 {
+			w.Errorf("three keys take %d reads, want one for their holders and one for their owner's room", w.keyReads)
+		}
+	})
+}

@@ -1,7 +1,9 @@
 package dispatch
 
 import (
+	"maps"
 	"slices"
+	"strconv"
 	"testing"
 	"time"
 
@@ -146,5 +148,52 @@ func TestOffer_aRunWithoutItsEndpointDelaysNoOther(t *testing.T) {
 			w.ask(w.ends(w.takes(old, id)[0], journal.RunFailed))
 			id = w.add()
 		}
+	})
+}
+
+func TestName_isStoredOnlyIfItIsValidAndHasChanged(t *testing.T) {
+	inWorld(t, func(w *world) {
+		pool := queue.Pool{Node: "a", Endpoints: []string{"job"}}
+		w.declare(pool)
+		before := maps.Clone(w.entries)
+		w.declare(pool)
+		w.ask(queue.Request{Declare: []queue.Pool{{Node: "nameless"}}})
+		if !maps.Equal(before, w.entries) {
+			w.Error("a repeated or nameless declaration changes the store")
+		}
+	})
+}
+
+func TestName_Q10IsNotRememberedBeyondTheLimit(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.cfg.QueueFor = nil
+		pools := make([]queue.Pool, maxNames)
+		for i := range pools {
+			pools[i].Name = strconv.Itoa(i)
+		}
+		w.ask(queue.Request{Declare: pools})
+		w.declare(queue.Pool{Endpoints: []string{"job"}})
+		w.expect(queue.Unknown, start())
+		w.add(checked)
+	})
+}
+
+func TestName_Q10AnUncheckedStartMakesNoKnownEndpointATypo(t *testing.T) {
+	inWorld(t, func(w *world) {
+		first, second := w.add(checked), w.add()
+		w.refuses(w.join("old"))
+		w.is(journal.RunQueued, first, second)
+	})
+}
+
+func TestName_Q10KeepsItsOnlyDeclarationWhileNoOtherPoolLoads(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.leave(w.join("a", "job"))
+		w.join("broken")
+		w.declare(queue.Pool{Node: "broken"})
+		for range 4 * queue.MaxWait / renewName {
+			w.pass(renewName / 2)
+		}
+		w.add()
 	})
 }

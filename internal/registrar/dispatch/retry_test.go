@@ -266,3 +266,12 @@ func TestRetry_Q14SkipsARunThatIsLostOnlyByABackup(t *testing.T) {
 		})
 	}
 }
+
+func TestRetry_Q9RemovesTheRequestAfterAnEarlySuccess(t *testing.T) {
+	inWorld(t, func(w *world) {
+		run := w.begins(w.join("a", "job"), w.add(retries(1, 0), w.withPart))
+		w.hasParts(1)
+		w.ask(w.ends(run, journal.RunOK))
+		w.hasParts(0)
+	})
+}

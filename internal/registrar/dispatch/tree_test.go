@@ -1,6 +1,8 @@
 package dispatch
 
 import (
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -173,5 +175,37 @@ func TestTree_Q18DropsALineageWithARunOfAnotherOwnerOrTheRunItself(t *testing.T)
 		if got := w.run(w.add(under(own))).Parent; got != own {
 			w.Errorf("under a run of the same owner, the parent is %v, want %v", got, own)
 		}
+	})
+}
+
+func TestTree_Q18CompletesALineageFromItsNearestRun(t *testing.T) {
+	inWorld(t, func(w *world) {
+		root := w.add()
+		middle := w.add(under(root))
+		nearest, call := w.add(under(middle)), identity.New()
+		got := w.run(w.add(under(root, nearest, call))).Ancestors.IDs()
+		if want := []identity.UUID{root, middle, nearest, call}; !slices.Equal(got, want) {
+			w.Errorf("the ancestors are %v, want %v", got, want)
+		}
+	})
+}
+
+func TestTree_theLastEighthOfTheMemoryIsKeptForSmallTrees(t *testing.T) {
+	inWorld(t, func(w *world) {
+		large, small := w.add(), w.add()
+		// Starts would take too long. The longest lineages fill the forest with the fewest runs.
+		long := journal.Lineage(strings.Repeat(string(journal.Lineage("").With(large)), 2*journal.LineageEnd-1))
+		fill := func(size int) {
+			for forest := w.queueState.forest; forest.Size() <= size; {
+				id := identity.New()
+				forest.Add(id, "alice", long+journal.Lineage("").With(id))
+			}
+		}
+		fill(maxForest - maxForest/8)
+		w.expect(queue.Full, start(under(large)))
+		w.add(under(small))
+		fill(maxForest)
+		w.expect(queue.Full, start(under(small)))
+		w.add()
 	})
 }

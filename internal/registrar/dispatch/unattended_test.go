@@ -52,3 +52,44 @@ func TestUnattended_leavesOutTheTimeWithoutAServer(t *testing.T) {
 		})
 	}
 }
+
+func needsReader(limit time.Duration, gateway string) option {
+	return func(a *queue.Add) { a.Waiting.Unattended, a.Waiting.Gateway = limit, gateway }
+}
+
+func TestUnattended_countsAllTimeForAClientWithoutAGateway(t *testing.T) {
+	inWorld(t, func(w *world) {
+		id := w.add(needsReader(5*time.Second, ""))
+		w.live(4 * time.Second)
+		w.is(journal.RunQueued, id)
+		w.live(time.Second)
+		w.is(journal.RunCanceled, id)
+	})
+}
+
+func TestUnattended_aGatewayIsUpIfAnyOfItsInstancesIs(t *testing.T) {
+	inWorld(t, func(w *world) {
+		nodes := make(map[identity.NodeID]bool)
+		for i := range 20 {
+			nodes[identity.NodeID{Name: "gate", UUID: identity.New()}] = i == 0
+		}
+		w.cfg.Nodes = func() (map[identity.NodeID]bool, string) { return nodes, "" }
+		id := w.add(needsReader(10*time.Second, "gate"))
+		w.live(10 * time.Second)
+		w.is(journal.RunCanceled, id)
+	})
+}
+
+func TestUnattended_aRunWithAReaderKeepsItsWholeLimit(t *testing.T) {
+	inWorld(t, func(w *world) {
+		const limit = time.Second
+		a, id := w.join("a", "job"), w.add(needsReader(limit, ""))
+		for range 5 {
+			w.ask(queue.Request{Await: &queue.Await{Run: id, Attached: true}})
+			w.pass(choresEvery)
+		}
+		if got := w.ask(wants(a, 1)).Assigned; len(got) != 1 || got[0].Waiting.Unattended != limit {
+			w.Errorf("the node gets %+v, want the run with a limit of %v", got, limit)
+		}
+	})
+}

@@ -1,7 +1,9 @@
 package dispatch
 
 import (
+	"log/slog"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -301,5 +303,67 @@ func TestConfirm_Q15RefusesTheLateBeginOfACanceledRun(t *testing.T) {
 		if over := w.ask(renews(run)).Over; over != nil {
 			w.Errorf("these lose their lease while they clean up: %v", over)
 		}
+	})
+}
+
+// reportsAtTheVerdict stores e after the dispatcher has found the lease of its run expired, and just before the verdict.
+func (w *world) reportsAtTheVerdict(e *store.Entry) {
+	w.live(e.Record.Run.LostAfter + silence.Margin)
+	w.onGet = func(_ []identity.UUID, whole bool) {
+		if whole {
+			w.put(e)
+		}
+	}
+	w.live(time.Second)
+	w.onGet = nil
+}
+
+func TestVerdict_Q11SparesARunWhoseBeginHasJustArrived(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.add(withLease)
+		run := w.takesWith(w.join("a", "job"), withShim)
+		run.Begun = time.Now()
+		w.reportsAtTheVerdict(w.report(run, journal.RunRunning))
+		w.is(journal.RunRunning, run.ID)
+		w.losesAfter(time.Minute, run.ID)
+	})
+}
+
+func TestVerdict_Q11SparesARunWhoseEndHasJustArrived(t *testing.T) {
+	inWorld(t, func(w *world) {
+		var log strings.Builder
+		w.cfg.Logger = slog.New(slog.NewTextHandler(&log, nil))
+		id := w.add(withLease)
+		w.reportsAtTheVerdict(w.report(w.takesWith(w.join("a", "job"), withShim), journal.RunOK))
+		w.is(journal.RunOK, id)
+		if log.Len() > 0 {
+			w.Errorf("it logs %q, want nothing", log.String())
+		}
+	})
+}
+
+func TestVerdict_Q11OfManyLargeRunsTakesSeveralRounds(t *testing.T) {
+	inWorld(t, func(w *world) {
+		var ids []identity.UUID
+		node, args := w.join("a", "job").Node, make([]byte, roundWritten/roundRuns)
+		for range roundRuns + 1 {
+			run := journal.Run{ID: identity.New(), Node: node, State: journal.RunRunning, LostAfter: time.Second}
+			w.put(&store.Entry{Record: &journal.RunRecord{Run: run, Args: args}})
+			ids = append(ids, run.ID)
+		}
+		w.newTenure()
+		w.live(time.Second + silence.Margin)
+		bodies := 0
+		w.onGet = func(read []identity.UUID, whole bool) {
+			if whole {
+				bodies += len(read)
+			}
+		}
+		w.live(time.Second)
+		if bodies != roundRuns {
+			w.Errorf("a full round reads %d runs with their arguments, want %d", bodies, roundRuns)
+		}
+		w.live(time.Second)
+		w.is(journal.RunLost, ids...)
 	})
 }

@@ -149,6 +149,27 @@ func TestWhy_Q21ReadsTimesTargetsAndHoldsFromTheEntry(t *testing.T) {
 	})
 }
 
+func TestWhy_Q21GivesNoCauseForARunThatNoLongerWaits(t *testing.T) {
+	inWorld(t, func(w *world) {
+		a := w.join("a", "job")
+		w.leave(a) // Any waiting run now has a cause.
+		for name, stop := range map[string]func(identity.UUID){
+			"canceled": func(id identity.UUID) { w.ask(cancels(id)) },
+			"assigned": func(id identity.UUID) { w.takes(a, id) },
+		} {
+			id := w.add()
+			_, stale := WhyWaits(w.entries[id], time.Now())
+			stop(id)
+			if wait, waiter := WhyWaits(w.entries[id], time.Now()); wait != nil || waiter != nil {
+				w.Errorf("%s: its entry gives %+v and %+v, want nothing", name, wait, waiter)
+			}
+			if got := w.ask(queue.Request{Waiters: []queue.Waiter{*stale}}).Waits[0]; got != nil {
+				w.Errorf("%s: a registrar that is behind is told %+v, want nothing", name, got)
+			}
+		}
+	})
+}
+
 // BenchmarkWhy answers for one page among 100,000 waiting runs, half of which are in one group.
 func BenchmarkWhy(b *testing.B) {
 	pool := []identity.ActorID{{Name: "farm", UUID: identity.New()}}

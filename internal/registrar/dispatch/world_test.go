@@ -33,6 +33,8 @@ type memoryStore struct {
 	readIDs    int
 	fails      failure // Of the next commit.
 	noMoreKeys bool
+	keyReads   int                                   // Questions about idempotency keys.
+	onGet      func(ids []identity.UUID, whole bool) // Is called before each read. It may be nil.
 }
 
 func (m *memoryStore) Lead(ctx context.Context) (Tenure, error) { return m, ctx.Err() }
@@ -48,7 +50,10 @@ func (m *memoryStore) Open(_ context.Context, yield func(*store.Entry)) error {
 	return nil
 }
 
-func (m *memoryStore) Get(_ context.Context, ids []identity.UUID, _ bool) (found []*store.Entry, _ error) {
+func (m *memoryStore) Get(_ context.Context, ids []identity.UUID, whole bool) (found []*store.Entry, _ error) {
+	if m.onGet != nil {
+		m.onGet(ids, whole)
+	}
 	m.reads++
 	m.readIDs += len(ids)
 	for _, id := range ids {
@@ -58,6 +63,7 @@ func (m *memoryStore) Get(_ context.Context, ids []identity.UUID, _ bool) (found
 }
 
 func (m *memoryStore) Holders(_ context.Context, keys []journal.Hash) ([]*journal.Claim, error) {
+	m.keyReads++
 	holders := make([]*journal.Claim, len(keys))
 	for i, key := range keys {
 		for id, e := range m.entries {
@@ -74,6 +80,7 @@ func (m *memoryStore) Holders(_ context.Context, keys []journal.Hash) ([]*journa
 }
 
 func (m *memoryStore) AdmitsKey(context.Context, string) error {
+	m.keyReads++
 	if m.noMoreKeys {
 		return store.ErrNoRoomForKey
 	}

@@ -1,0 +1,54 @@
+package dispatch
+
+import (
+	"testing"
+	"time"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/job/queue"
+)
+
+// awaits asks to be told when the run id stops waiting. The result returns the answer, or nil if there is none yet.
+func (w *world) awaits(id identity.UUID) func() *queue.Answer {
+	reply := identity.New().String()
+	w.step([]*call{{Request: queue.Request{Await: &queue.Await{Run: id}, Sent: time.Now()}, reply: reply}}, false)
+	return func() (a *queue.Answer) {
+		if data := w.sent[reply]; data != nil {
+			w.check(queue.Unmarshal(data, &a))
+		}
+		return a
+	}
+}
+
+func TestAwait_isAnsweredOnceANodeHasTheRun(t *testing.T) {
+	inWorld(t, func(w *world) {
+		a, id := w.join("a", "job"), w.add()
+		early := w.awaits(id)
+		w.takes(a, id)
+		for when, got := range map[string]*queue.Answer{"before": early(), "after": w.awaits(id)()} {
+			if got == nil || got.Run == nil || got.Run.Node != a.Node {
+				w.Errorf("a reader who asks %s the assignment gets %+v, want the run on its node", when, got)
+			}
+		}
+	})
+}
+
+func TestAwait_isAnsweredWithoutARunWhenItsTimeIsUp(t *testing.T) {
+	inWorld(t, func(w *world) {
+		answer := w.awaits(w.add())
+		w.live(queue.Park - choresEvery)
+		if got := answer(); got != nil {
+			w.Fatalf("the reader gets %+v too early", got)
+		}
+		w.live(choresEvery)
+		if got := answer(); got == nil || got.Run != nil {
+			w.Errorf("the reader gets %+v, want an answer without a run", got)
+		}
+	})
+}
+
+func TestAwait_refusesAnUnknownRun(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.expect(queue.Unknown, queue.Request{Await: &queue.Await{Run: identity.New()}})
+	})
+}

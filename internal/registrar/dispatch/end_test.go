@@ -1,0 +1,41 @@
+package dispatch
+
+import (
+	"testing"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+func TestCancel_Q6CountsEachRunOnceAcrossItsRepeats(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.takes(w.join("a", "job"), w.add())
+		ids := w.addMany(roundRuns + 1)
+		cancel := cancelsAll(identity.UUID{}, "alice")
+		first, last := w.ask(cancel), w.ask(cancel)
+		if !first.More || last.More {
+			w.Fatal("the cancel does not take exactly two requests")
+		}
+		if ended, assigned := first.Count+last.Count, first.OnTheirWay+last.OnTheirWay; ended != len(ids) || assigned != 1 {
+			w.Errorf("it counts %d ended runs and %d on their way, want %d and 1", ended, assigned, len(ids))
+		}
+		w.is(journal.RunQueued, w.add())
+	})
+}
+
+func TestRelease_Q7SkipsRunsThatStartedSinceTheBackupOrAreCanceled(t *testing.T) {
+	inWorld(t, func(w *world) {
+		a, ids := w.join("a", "job"), w.addMany(3)
+		restore := w.backup()
+		started := w.report(w.takesWith(a, nil), journal.RunRunning)
+		restore()
+		w.put(started)
+		if got := w.round(queue.Request{Release: &queue.Selection{Actor: "farm"}}, cancels(ids[1]))[0].Count; got != 1 {
+			w.Errorf("it releases %d runs, want 1", got)
+		}
+		w.takes(a, ids[2])
+		w.is(journal.RunRunning, ids[0])
+		w.is(journal.RunCanceled, ids[1])
+	})
+}
