@@ -159,7 +159,8 @@ func TestTree_Q18StaysCanceledAmongTooManyCancels(t *testing.T) {
 
 func TestTree_Q18DropsALineageWithARunOfAnotherOwnerOrTheRunItself(t *testing.T) {
 	inWorld(t, func(w *world) {
-		own, foreign, self := w.add(), w.add(by("bob")), identity.New()
+		own, foreign := w.add(), w.add(by("bob"))
+		self := identity.New()
 		for name, r := range map[string]queue.Request{
 			"a foreign parent":              start(under(foreign)),
 			"a call of a foreign run":       start(under(foreign, identity.New())),
