@@ -24,7 +24,13 @@ const (
 const (
 	maxText  = 255 // Bytes of an expression, or of the name of a time zone.
 	allHours = 1<<24 - 1
+
+	// The rarest date is February 29 on one day of the week. Around 2100, it takes 40 years to return.
+	maxYears     = 40
+	libraryYears = 5 // How far the library looks for a match.
 )
+
+var errNoDate = errors.New("no date matches it")
 
 // An Expr is a cron expression in a time zone.
 type Expr struct {
@@ -44,20 +50,42 @@ func Check(text, timezone, overlap string) error {
 
 // Parse reads five fields as in a crontab, a word like "@daily", or an interval like "@every 90s". An empty timezone is
 // UTC.
-func Parse(text, timezone string) (*Expr, error) {
+func Parse(text, timezone string) (*Expr, error) { return parse(text, timezone, (*Expr).read) }
+
+func parse(text, timezone string, read func(*Expr, string) error) (*Expr, error) {
 	zone, err := time.LoadLocation(timezone)
 	if err != nil || len(timezone) > maxText || strings.Contains(strings.ToLower(timezone), "local") { // Servers may differ in that.
 		return nil, fmt.Errorf("unknown time zone %.60q; give a name like Europe/Berlin or UTC", timezone)
 	}
 	e := &Expr{zone: zone}
-	if err := e.read(text); err != nil {
+	if err := read(e, text); err != nil {
 		return nil, fmt.Errorf(`cron expression %.60q: %w; give one like "30 3 * * mon-fri", "@daily" or "@every 10m"`, text, err)
 	}
 	return e, nil
 }
 
-// read parses text, and sets either e.every or e.fields. It refuses an expression that would never tick.
-func (e *Expr) read(text string) (err error) {
+// read parses text, and corrects the library where it differs from cron. It refuses an expression that would never tick.
+func (e *Expr) read(text string) error {
+	if err := e.readByLibrary(text); err != nil {
+		return err
+	}
+	fields := strings.Fields(text)
+	if strings.HasPrefix(fields[0], "@") {
+		return nil
+	}
+	if strings.Contains(text, "*-") || strings.Contains(text, "?-") { // The library ignores the rest of such a range.
+		return errors.New(`a range cannot begin with a wildcard, and a step is written like "*/5"`)
+	}
+	e.fields.Dom = markStar(e.fields.Dom, fields[2])
+	e.fields.Dow = markStar(e.fields.Dow, fields[4])
+	if e.nextLocal(time.Unix(0, 0).UTC()).IsZero() {
+		return errNoDate
+	}
+	return nil
+}
+
+// readByLibrary parses text as the library understands it, and sets either e.every or e.fields.
+func (e *Expr) readByLibrary(text string) (err error) {
 	if len(text) > maxText {
 		return fmt.Errorf("it has more than %d bytes", maxText)
 	}
@@ -81,13 +109,13 @@ func (e *Expr) read(text string) (err error) {
 	}
 	e.fields, _ = parsed.(*cron.SpecSchedule) // Only intervals have another type.
 	e.fields.Location = time.UTC
-	if e.fields.Minute == 0 || e.fields.Hour == 0 || e.fields.Next(time.Unix(0, 0)).IsZero() {
-		return errors.New("no date matches it")
+	if e.fields.Minute == 0 || e.fields.Hour == 0 {
+		return errNoDate
 	}
 	return nil
 }
 
-// Next returns the first tick after a time, in UTC, or zero if there is none within five years.
+// Next returns the first tick after a time, in UTC, or zero if there is none.
 //
 // When the clocks of the zone change, an expression for every hour follows them. Any other ticks once for the times that
 // are skipped, at the change, and only the first time for those that are repeated.
@@ -103,7 +131,7 @@ func (e *Expr) Next(after time.Time) time.Time {
 		from = latest(from, before.Add(e.offset(before)))
 	}
 	for start := after; ; {
-		local := e.fields.Next(from)
+		local := e.nextLocal(from)
 		if local.IsZero() {
 			return local
 		}
@@ -123,6 +151,16 @@ func (e *Expr) Next(after time.Time) time.Time {
 			from = start.Add(e.offset(start) - time.Second)
 		}
 	}
+}
+
+// nextLocal returns the first local time after from that matches the fields, or zero if none ever does.
+func (e *Expr) nextLocal(from time.Time) time.Time {
+	for years := 0; years < maxYears; years += libraryYears {
+		if next := e.fields.Next(from.AddDate(years, 0, 0)); !next.IsZero() {
+			return next
+		}
+	}
+	return time.Time{}
 }
 
 // offset returns how far the zone is ahead of UTC at t.

@@ -45,7 +45,7 @@ func TestParse_sundayAlsoEndsTheWeek(t *testing.T) {
 		e, err := Parse("7 7 7 7 "+days, "")
 		if err != nil {
 			t.Errorf("%s: %v", days, err)
-		} else if e.fields.Dow != want {
+		} else if e.fields.Dow&^starBit != want {
 			t.Errorf("%s has the days %07b, want %07b", days, e.fields.Dow, want)
 		}
 	}
@@ -62,6 +62,10 @@ func TestCheck_saysWhatIsWrong(t *testing.T) {
 		{"0 0 * * 5-7/0", "", "", "5-7/0"},
 		{"0 0 30 2 *", "", "", "no date"},
 		{", * * * *", "", "", "no date"},
+		{"0 0 30 2 */2", "", "", "no date"},
+		{"*-5 * * * *", "", "", `"*/5"`},
+		{"0 1,*-6/2 * * *", "", "", "wildcard"},
+		{"0 0 * * ?-fri", "", "", "wildcard"},
 		{"TZ=UTC", "", "", "of its own"},
 		{"@every 0s", "", "", "whole seconds"},
 		{"@every 1500ms", "", "", "whole seconds"},

@@ -75,5 +75,5 @@ type ScheduleState struct {
 	LastAt    time.Time     `json:"last_at,omitzero" cbor:"12,keyasint,omitzero" doc:"When that run was queued."`
 	LastState string        `json:"last_state,omitempty" cbor:"13,keyasint,omitempty" doc:"The stored state of that run, while the history has it."`
 	Skipped   int           `json:"skipped,omitempty" cbor:"14,keyasint,omitempty" doc:"How many ticks were skipped because that run had not ended."`
-	Reason    string        `json:"reason,omitempty" cbor:"15,keyasint,omitempty" doc:"Who has paused it, or why it cannot queue a run now."`
+	Reason    string        `json:"reason,omitempty" cbor:"15,keyasint,omitempty" doc:"Who has paused it, why it cannot queue a run now, or a warning about its expression."`
 }

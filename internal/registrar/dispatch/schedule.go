@@ -3,6 +3,7 @@ package dispatch
 import (
 	"cmp"
 	"context"
+	"log/slog"
 	"slices"
 	"time"
 
@@ -36,6 +37,7 @@ type schedule struct {
 	expr       *cron.Expr // Nil if this registrar cannot read it.
 	next, asOf time.Time  // The last result of nextTick, and its argument.
 	problem    string     // Why it cannot queue a run.
+	warning    string     // What an upgrade has changed about its expression.
 	undeclared time.Time  // Since when its pool is up, and no node is known to declare it.
 	early      time.Time  // Since when the clock is before the time at which it was added.
 }
@@ -49,6 +51,8 @@ type scheduleData struct {
 	LastRun  identity.UUID `cbor:"35,keyasint,omitzero"`
 	LastAt   time.Time     `cbor:"36,keyasint,omitzero"`
 	Skipped  int           `cbor:"37,keyasint,omitempty"`
+	// DaysAccepted is false for an expression that release 0.5.0 has stored, until somebody changes it or resumes the schedule.
+	DaysAccepted bool `cbor:"38,keyasint,omitempty"`
 }
 
 // adoptSchedule adds the note of a schedule, or takes its new revision.
@@ -71,13 +75,37 @@ func (s *queueState) adoptSchedule(n *store.Note) {
 	}
 	c.problem = ""
 	if c.expr == nil || c.Timing != d.Timing {
-		var err error
-		if c.expr, err = cron.Parse(d.Cron, d.Timezone); err != nil {
-			c.problem = err.Error()
-		}
+		c.readExpression(&d, s.cfg.Logger)
 	}
 	c.scheduleData, c.note = d, n
 	c.next = time.Time{}
+}
+
+// readExpression parses the expression of d. It warns if that meant something else when it was stored.
+func (c *schedule) readExpression(d *scheduleData, logger *slog.Logger) {
+	stored, err := cron.ParseStored(d.Cron, d.Timezone)
+	c.expr, c.warning = stored.Expr, ""
+	switch {
+	case err != nil:
+		c.problem = err.Error()
+	case stored.Refusal != nil:
+		c.warning = "warning: it ticks as before, but its expression is no longer valid: " + stored.Refusal.Error()
+	case stored.Change != "" && !d.DaysAccepted:
+		c.warning = "warning: " + stored.Change + "; change the expression, or resume the schedule to accept the new days"
+	}
+	if c.warning != "" {
+		// Log: Release 0.5.0 has stored a cron expression that now ticks on other days, or is no longer valid.
+		logger.Warn("schedule needs review", slog.String("schedule", d.Name), slog.String("owner", d.Owner), slog.String("reason", c.warning))
+	}
+}
+
+// reason returns what the owner of c should know about it. A pause must not hide the warning, because resuming ends both.
+func (c *schedule) reason() string {
+	obstacle := cmp.Or(c.Paused, c.problem)
+	if obstacle != "" && c.warning != "" {
+		return obstacle + "; " + c.warning
+	}
+	return cmp.Or(obstacle, c.warning)
 }
 
 // saveSchedule writes c, which the caller has changed.

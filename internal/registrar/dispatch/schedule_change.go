@@ -82,6 +82,9 @@ func (s *queueState) putSchedule(next *queue.Schedule, isDeclared bool) (refused
 	if !c.isDue(s.now) || c.Timing != withDefaults(next.Timing) {
 		c.Past = c.Past.Start(s.now)
 	}
+	if c.Cron != next.Cron { // A program that adds its schedules at each start must not clear a warning that nobody has read.
+		c.DaysAccepted = true
+	}
 	c.Schedule, c.Declared = *next, isDeclared
 	c.Timing, c.expr = withDefaults(next.Timing), nil
 	s.saveSchedule(c)
@@ -129,8 +132,9 @@ func (s *queueState) changeSchedule(c *schedule, r *queue.ScheduleRequest) (refu
 	case queue.ResumeSchedule:
 		if !c.isDue(s.now) {
 			c.Paused, c.Past = "", c.Past.Start(s.now)
-			s.saveSchedule(c)
 		}
+		c.DaysAccepted, c.expr = true, nil // Saving reads the expression again.
+		s.saveSchedule(c)
 	case queue.RemoveSchedule:
 		if c.Declared && s.pollNodes(c).mayDeclare() {
 			return refusal(queue.Invalid, "a pool that is up declares the schedule %q; pause it, or take it out of the code", c.Name)
@@ -195,7 +199,7 @@ func (s *queueState) describeSchedules(ctx context.Context, some ...*schedule) (
 		run := &c.Template.Record.Run
 		state := queue.ScheduleState{
 			ScheduleKey: c.ScheduleKey, Timing: c.Timing, Actor: run.Actor.Name, Endpoint: run.Endpoint, Declared: c.Declared,
-			Paused: c.Paused != "", Reason: cmp.Or(c.Paused, c.problem), Next: c.nextTick(s.now),
+			Paused: c.Paused != "", Reason: c.reason(), Next: c.nextTick(s.now),
 			LastRun: c.LastRun, LastAt: c.LastAt, Skipped: c.Skipped,
 		}
 		if last[i].Record != nil {
