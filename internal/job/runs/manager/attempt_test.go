@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -161,6 +162,53 @@ func TestProgress_reachesReadersListsAndTheEnd(t *testing.T) {
 			if p := run.Progress; p == nil || *p != (journal.Progress{Done: 50}) {
 				w.Errorf("of a private run, the registrars get %v", p)
 			}
+		}
+	})
+}
+
+func TestAttempt_R15leavesTheNodeWhenItIsRetried(t *testing.T) {
+	t.Parallel()
+	inWorld(t, Limits{}, func(w *world) {
+		d := w.offerSpec(job.Spec{Endpoint: "burst", Arg: []byte("2")}, func(d *dispatcher) { d.run.Retries, d.retries = 1, true })
+		d.heard()
+		if listed := w.manager.Runs(); len(listed) > 0 {
+			w.Errorf("the node lists %+v", listed)
+		}
+		if got := w.manager.Output(runs.LogID(&d.run), 100); string(got) != "1\n2\n" {
+			w.Errorf("the output of the attempt is %q", got)
+		}
+	})
+}
+
+// If the sender were refused earlier, it would find no next attempt to take its input.
+func TestSend_R16waitsForTheDecisionAboutARetry(t *testing.T) {
+	t.Parallel()
+	inWorld(t, Limits{}, func(w *world) {
+		const outage = 5 * time.Second
+		d := w.offerAttempt(job.Spec{Endpoint: "count", Arg: []byte("100"), Timeout: 3 * time.Second})
+		d.change(func() { d.isAway, d.retries = true, true })
+		time.Sleep(4 * time.Second)
+		time.AfterFunc(outage, func() { d.change(func() { d.isAway = false }) })
+		sent := time.Now()
+		isTaken, err := runs.SendToRun.Call(w.Context(), w.service(), runs.InputRequest{ID: d.run.ID, Input: job.Input{Value: []byte("1")}})
+		w.must(err)
+		if took := time.Since(sent); isTaken || took < outage {
+			w.Errorf("the answer is %t after %v, want false after the outage", isTaken, took)
+		}
+	})
+}
+
+func TestSend_R16isRefusedIfALostRunIsRetried(t *testing.T) {
+	t.Parallel()
+	inWorld(t, Limits{}, func(w *world) {
+		d := w.offerAttempt(job.Spec{Endpoint: "sum", Arg: []byte("1"), RetryOn: queue.OnAny})
+		_, err := runs.SendToRun.Call(w.Context(), w.service(), runs.InputRequest{ID: d.run.ID, Input: job.Input{Value: []byte("20")}})
+		if err == nil || !strings.Contains(err.Error(), "takes no input") {
+			w.Errorf("got %v, want a refusal", err)
+		}
+		w.must(w.Send(w.Context(), d.run, job.Input{End: true}))
+		if _, end := w.read(d.run, runs.View{}, time.Minute); string(end.Result) != "1" {
+			w.Errorf("the sum is %s, want 1", end.Result)
 		}
 	})
 }

@@ -1,10 +1,12 @@
 package manager
 
 import (
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/journal"
@@ -36,4 +38,80 @@ func TestCancel_marksARunAsReplacedOnlyByItsFirstCancel(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestTakeCancels_sparesTheRunsThatItDoesNotSelect(t *testing.T) {
+	t.Parallel()
+	inWorld(t, Limits{}, func(w *world) {
+		meant, other := w.start("count", 100, runs.Forever), w.start("count", 100, runs.Forever)
+		w.manager.TakeCancels([]journal.KeptCancel{
+			{ID: identity.New(), Run: meant.ID},
+			{ID: identity.New(), Owner: "bob"},
+			{ID: identity.New(), Batch: identity.New()},
+		})
+		time.Sleep(time.Second)
+		w.is(meant, "canceled by far: requested")
+		w.is(other, "running")
+	})
+}
+
+func TestCancelBatch_endsOnlyTheRunsOfThatBatchAndOwner(t *testing.T) {
+	t.Parallel()
+	inWorld(t, Limits{}, func(w *world) {
+		w.keepHistory()
+		spec := job.Spec{Endpoint: "count", Arg: []byte("100"), Unattended: runs.Forever, Batch: identity.New()}
+		meant, err := w.try(spec)
+		w.must(err)
+		ofBob, err := w.Start(w.as("bob"), w.actor, spec)
+		w.must(err)
+		single := w.start("count", 100, runs.Forever)
+		got, err := runs.CancelBatch.Call(w.as("alice"), w.service(), runs.BatchCancellation{Batch: spec.Batch, Owner: "alice", Reason: "enough"})
+		if err != nil || got.Runs != 1 || len(got.Unstored) > 0 {
+			w.Errorf("the answer is %+v, %v", got, err)
+		}
+		w.is(meant, "canceled by alice@near: enough")
+		w.is(ofBob, "running")
+		w.is(single, "running")
+	})
+}
+
+func TestCancelBatch_needsAnID(t *testing.T) {
+	t.Parallel()
+	inWorld(t, Limits{}, func(w *world) {
+		run := w.start("count", 100, runs.Forever)
+		_, err := runs.CancelBatch.Call(w.as("alice"), w.service(), runs.BatchCancellation{Owner: "alice"})
+		if err == nil || !strings.Contains(err.Error(), "needs an id") {
+			w.Errorf("got %v, want a refusal", err)
+		}
+		w.is(run, "running")
+	})
+}
+
+func TestKeptCancels_areFetchedOnceForOffersInARow(t *testing.T) {
+	t.Parallel()
+	inWorld(t, Limits{}, func(w *world) {
+		w.emptyQueue()
+		receipts := w.keepHistory()
+		for _, owner := range []string{"alice", "bob", "carol"} {
+			w.offerRuns(owner, 1, "count")
+			time.Sleep(catchUpTimeout / 10)
+		}
+		if n := receipts.Load(); n != 1 {
+			w.Errorf("the node asks %d times", n)
+		}
+	})
+}
+
+func TestKeptCancels_areFetchedAgainAfterAFailure(t *testing.T) {
+	t.Parallel()
+	inWorld(t, Limits{}, func(w *world) {
+		w.emptyQueue()
+		run := w.start("count", 100, runs.Forever)
+		w.offerRuns("bob", 1, "count")
+		time.Sleep(catchUpTimeout + 100*time.Millisecond)
+		w.keepHistory(journal.KeptCancel{ID: identity.New(), Run: run.ID})
+		w.offerRuns("carol", 1, "count")
+		time.Sleep(100 * time.Millisecond)
+		w.is(run, "canceled by far: requested")
+	})
 }

@@ -237,3 +237,20 @@ func TestGuard_endsARunAtItsTimeout(t *testing.T) {
 		w.is(d.run, "deadline: not done within 1s")
 	}, s.install)
 }
+
+// An unguardedPool is a pool on a system whose shim enforces no deadlines.
+type unguardedPool struct{ shim }
+
+func (*unguardedPool) RunPolicy(string) pool.RunPolicy { return pool.RunPolicy{} }
+
+func TestLease_isNotPromisedForAPoolThatEnforcesNoDeadlines(t *testing.T) {
+	t.Parallel()
+	inWorld(t, Limits{}, func(w *world) {
+		d := w.offer("count", 0)
+		d.heard()
+		if e := d.wants()[0].Enforces; e.Leases || e.Timeouts {
+			w.Errorf("the node promises %+v", e)
+		}
+		w.is(d.run, "running")
+	}, func(m *Manager) { m.enforcer = func(identity.UUID) enforcer { return new(unguardedPool) } })
+}

@@ -6,10 +6,12 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/clustertest"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/job/runs/runlog"
@@ -110,4 +112,63 @@ func TestLog_opensVersion1(t *testing.T) {
 			w.Errorf("the log of a node that was killed: %q, then %+v", got, end)
 		}
 	})
+}
+
+func openLogs(t *testing.T) *runlog.Dir {
+	t.Helper()
+	logs, err := runlog.Open(t.TempDir(), runlog.DefaultSize, slog.New(slog.DiscardHandler))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return logs
+}
+
+// startPages starts a run that sends n numbered values of that size, and waits for its end. It returns the whole output.
+func (w *world) startPages(n, size int) (run journal.Run, text string) {
+	pages := make([]string, n)
+	for i := range pages {
+		pages[i] = strconv.Itoa(i) + strings.Repeat("x", size)
+	}
+	w.spawn(w.far, cluster.Task[int, cluster.None, int, string, int]("pages").Serve(
+		func(ctx context.Context, c *cluster.Child[cluster.None, int, string], _ int) (int, error) {
+			err := c.Started(ctx, cluster.None{})
+			for _, page := range pages {
+				err = errors.Join(err, c.Send(ctx, page))
+			}
+			return 0, err
+		}))
+	run = w.start("pages", 0, runs.Forever)
+	_, err := w.Await(w.Context(), run, time.Minute)
+	w.must(err)
+	return run, strings.Join(pages, "\n") + "\n"
+}
+
+func TestLog_isReadAcrossItsSegments(t *testing.T) {
+	t.Parallel()
+	logs := openLogs(t)
+	inWorld(t, Limits{Output: 1 << 10}, func(w *world) {
+		run, text := w.startPages(250, 5000)
+		if segments, _ := logs.Segments(run.ID); len(segments) < 2 {
+			w.Fatalf("the log has the segments %v, want several", segments)
+		}
+		for after := range uint64(2) { // For one of these, a segment ends in the middle of a message.
+			if got, _ := w.transcript(w.Context(), run, runs.View{After: after}); got != text {
+				w.Errorf("after frame %d: got %d bytes that differ from the %d that were sent", after, len(got), len(text))
+			}
+			_, text, _ = strings.Cut(text, "\n")
+		}
+	}, WithLogs(logs))
+}
+
+func TestLog_isNotKeptForARunThatReturnsToTheQueue(t *testing.T) {
+	t.Parallel()
+	inWorld(t, Limits{}, func(w *world) {
+		d := w.offer("full", 0)
+		if returned, _ := d.heard(); len(returned) != 1 {
+			w.Fatalf("the node returns %v", returned)
+		}
+		if has, err := runs.HasLog.Call(w.Context(), w.service(), d.run.ID); has || err != nil {
+			w.Errorf("the node has a log: %t, %v", has, err)
+		}
+	}, WithLogs(openLogs(t)))
 }

@@ -97,6 +97,24 @@ func inWorld(t *testing.T, limits Limits, f func(w *world), options ...Option) {
 	})
 }
 
+// spawn replaces the actor of w with a new one on node n.
+func (w *world) spawn(n *cluster.Node, with ...cluster.Endpoint) {
+	w.Helper()
+	p, err := n.Spawn(w.Context(), "other", with...)
+	w.must(err)
+	w.actor = w.Node.Portal(p.ID())
+}
+
+// service returns the manager's endpoints, without the retries and fallbacks of a client.
+func (w *world) service() *cluster.Portal { return w.Node.Service(w.far.ID().Node, runs.Service) }
+
+func (w *world) must(err error) {
+	w.Helper()
+	if err != nil {
+		w.Fatal(err)
+	}
+}
+
 func (w *world) as(name string) context.Context { return w.Node.As(w.Context(), name, identity.New()) }
 
 func (w *world) try(spec job.Spec) (journal.Run, error) {
@@ -412,4 +430,33 @@ func TestStart_R7_acceptsARunOfABatchOnlyIfItIsListed(t *testing.T) {
 			w.Errorf("the start ends with %v", err)
 		}
 	})
+}
+
+func TestStart_refusesOptionsOfTheQueue(t *testing.T) {
+	t.Parallel()
+	inWorld(t, Limits{}, func(w *world) {
+		for _, spec := range []job.Spec{{Priority: 1}, {Group: "deploy"}, {Retries: new(1)}, {Delay: time.Hour}, {Unique: "deploy"}} {
+			spec.Endpoint, spec.Arg = "count", []byte("1")
+			_, err := runs.StartRun.Call(w.as("alice"), w.service(), runs.StartRequest{ID: identity.New(), Actor: w.actor.ID(), Spec: spec})
+			if err == nil || !strings.Contains(err.Error(), "only a queued run") {
+				w.Errorf("%+v: got %v, want a refusal", spec, err)
+			}
+		}
+	})
+}
+
+func TestStart_limitsEachOwnerSeparately(t *testing.T) {
+	t.Parallel()
+	for setting, limits := range map[string]Limits{"limits.owner_runs": {OwnerRuns: 1}, "limits.owner_memory": {OwnerArgs: 5}} {
+		inWorld(t, limits, func(w *world) {
+			w.start("count", 100, runs.Forever)
+			spec := job.Spec{Endpoint: "count", Arg: []byte("100"), Unattended: runs.Forever}
+			if _, err := w.try(spec); !errors.Is(err, cluster.ErrBusy) || !strings.Contains(err.Error(), setting) {
+				w.Errorf("a second run gets %v, want a refusal that names %s", err, setting)
+			}
+			if _, err := w.Start(w.as("bob"), w.actor, spec); err != nil {
+				w.Errorf("with %s, another owner gets %v", setting, err)
+			}
+		})
+	}
 }

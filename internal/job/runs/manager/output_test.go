@@ -156,3 +156,18 @@ func TestView_tailCountsLines(t *testing.T) {
 		}
 	})
 }
+
+func TestStore_dropsOldResultsBeforeLiveOutput(t *testing.T) {
+	t.Parallel()
+	s := store{each: 1 << 20, total: 1 << 20}
+	old, recent := s.open(), s.open()
+	s.finish(old, make([]byte, 400<<10))
+	s.finish(recent, make([]byte, 400<<10))
+	live := s.open()
+	for range 3 {
+		s.add(live, runs.Stdout, make([]byte, 100<<10))
+	}
+	if n := len(kept(live, 0)); n != 3 || old.result != nil || recent.result == nil {
+		t.Errorf("%d of 3 frames are left, %d bytes of the old result, and %d of the recent one", n, len(old.result), len(recent.result))
+	}
+}

@@ -97,3 +97,19 @@ func TestAttach_refusesAReaderThatAnswersNoAnnouncements(t *testing.T) {
 		}
 	})
 }
+
+func TestReserveCopy_holdsUpOnlyLargeMessages(t *testing.T) {
+	t.Parallel()
+	inWorld(t, Limits{Memory: 4 * runs.Large}, func(w *world) {
+		release, err := w.manager.reserveCopy(w.Context(), 2*runs.Large)
+		w.must(err)
+		defer release()
+		for size, want := range map[int]error{runs.Large: nil, runs.Large + 1: context.DeadlineExceeded} {
+			ctx, stop := context.WithTimeout(w.Context(), time.Second)
+			if _, err := w.manager.reserveCopy(ctx, size); !errors.Is(err, want) {
+				w.Errorf("a message of %d bytes gets %v, want %v", size, err, want)
+			}
+			stop()
+		}
+	})
+}

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"log/slog"
 	"os"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -130,6 +131,76 @@ func TestNotes_lackPrivateData(t *testing.T) {
 		}
 		if e := ends[0]; len(e.Args)+len(e.Run.Summary)+len(e.Result)+len(e.Output) > 0 {
 			w.Errorf("the notes have %+v of a private run", e)
+		}
+	})
+}
+
+func TestNotes_R11_keepAResultAfterALateCancel(t *testing.T) {
+	t.Parallel()
+	withNotes(t, Limits{}, func(w *world, onDisk func() *notes.Left) {
+		d := w.offerSpec(job.Spec{Endpoint: "fill", Arg: []byte(strconv.Itoa(maxEnd))}, func(d *dispatcher) {
+			d.waiting.Private, d.stall = false, time.Second
+		})
+		time.Sleep(1500 * time.Millisecond) // The assignment is on its way.
+		d.change(func() { d.isAway = true })
+		time.Sleep(2 * time.Second)
+		_, err := runs.CancelRun.Call(w.as("bob"), w.service(), runs.Cancellation{ID: d.run.ID})
+		w.must(err)
+		if ends := onDisk().Ends; len(ends) != 1 || len(ends[0].Result) < maxEnd {
+			w.Errorf("the notes have %d ends, and lack the result", len(ends))
+		}
+	})
+}
+
+func TestNotes_R11_keepEndsThroughALongOutage(t *testing.T) {
+	t.Parallel()
+	withNotes(t, Limits{}, func(w *world, onDisk func() *notes.Left) {
+		w.start("sleep", 0, runs.Forever)
+		w.cluster.Partition(w.far)
+		w.manager.probeStore(w.Context(), &storeProbes{misses: maxMisses})
+		time.Sleep(time.Second)
+		if len(onDisk().Ends) != 1 {
+			w.Error("the end is gone, although the node cannot tell whether there is a store")
+		}
+	})
+}
+
+func TestNotes_describeOnlyRunsThatTheStoreMayLack(t *testing.T) {
+	t.Parallel()
+	withNotes(t, Limits{}, func(w *world, onDisk func() *notes.Left) {
+		d := w.offer("count", 0)
+		direct := w.start("count", 100, runs.Forever)
+		time.Sleep(2 * time.Second)
+		begun := onDisk().Begun
+		if record, ok := begun[d.run.ID]; !ok || record != nil {
+			w.Errorf("the queued run is noted: %t, with %+v; want only its id", ok, record)
+		}
+		if record := begun[direct.ID]; record == nil || record.Run.By != "alice" {
+			w.Errorf("the other run is noted with %+v", record)
+		}
+	})
+}
+
+func TestNotes_stopTheTakingOfRunsWhenFull(t *testing.T) {
+	t.Parallel()
+	withNotes(t, Limits{Memory: 1 << 20}, func(w *world, _ func() *notes.Left) {
+		d := w.emptyQueue()
+		result := make([]byte, journal.MaxRecordResult)
+		for w.manager.notes.Size() < minNotes {
+			w.manager.notes.End(&journal.RunRecord{Run: journal.Run{ID: identity.New(), State: journal.RunOK}, Result: result})
+		}
+		w.expectFull(d)
+	})
+}
+
+func TestManager_probesNoStoreWithoutNotesOrLeases(t *testing.T) {
+	t.Parallel()
+	inWorld(t, Limits{}, func(w *world) {
+		d := w.emptyQueue()
+		w.start("sleep", 0, runs.Forever)
+		time.Sleep(2 * time.Second)
+		if got := d.asked(); len(got) > 0 {
+			w.Errorf("the dispatcher gets %+v", got)
 		}
 	})
 }

@@ -3,10 +3,13 @@ package manager
 import (
 	"context"
 	"errors"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/tandem-actors/tandem/internal/job"
+	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -48,4 +51,25 @@ func TestStop_R14_givesAQueuedRunItsEndAfterItsWork(t *testing.T) {
 			time.Sleep(cleanup)
 		}, c.options...)
 	}
+}
+
+func TestDrain_waitsUntilTheLastReaderLeaves(t *testing.T) {
+	t.Parallel()
+	inWorld(t, Limits{}, func(w *world) {
+		run := w.start("fill", 1, runs.Forever)
+		var hasRead atomic.Bool
+		var wg sync.WaitGroup
+		defer wg.Wait()
+		wg.Go(func() {
+			time.Sleep(10 * time.Second) // By now, only the unread result holds up the drain.
+			_, _ = w.Attach(w.Context(), run, runs.View{}, runs.Reader{Attached: func(journal.Run) error {
+				time.Sleep(5 * time.Second)
+				hasRead.Store(true)
+				return nil
+			}})
+		})
+		if err := w.manager.Drain(w.Context()); err != nil || !hasRead.Load() {
+			w.Errorf("the drain returns %v; the reader is done: %t", err, hasRead.Load())
+		}
+	})
 }

@@ -4,10 +4,12 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"time"
 
+	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/queue"
@@ -18,8 +20,9 @@ import (
 // A dispatcher stands between a manager and its bus. It has one run, and gives it to the first exchange that wants one.
 type dispatcher struct {
 	journal.Bus
-	run   journal.Run
-	stall time.Duration // How long that answer takes, whatever its deadline is.
+	run     journal.Run
+	stall   time.Duration // How long that answer takes, whatever its deadline is.
+	latency time.Duration // How long each request takes to arrive.
 
 	mu         sync.Mutex // Guards what follows.
 	waiting    queue.Waiting
@@ -27,12 +30,16 @@ type dispatcher struct {
 	returned   []queue.Return
 	ended      []journal.RunRecord
 	renewals   int
-	isAway     bool          // It answers nothing.
-	hasVerdict bool          // It renews no run.
-	delay      time.Duration // How long the answer to a renewal takes.
+	isAway     bool            // It answers nothing.
+	hasVerdict bool            // It renews no run.
+	delay      time.Duration   // How long the answer to a renewal takes.
+	left       int             // How many more runs it says that it has.
+	retries    bool            // No end is final.
+	requests   []queue.Request // All that it has answered.
 }
 
 func (d *dispatcher) Request(_ context.Context, _ string, data []byte) ([]byte, error) {
+	time.Sleep(d.latency)
 	var r queue.Request
 	var a queue.Answer
 	err := queue.Unmarshal(data, &r)
@@ -42,11 +49,15 @@ func (d *dispatcher) Request(_ context.Context, _ string, data []byte) ([]byte, 
 	if isAway {
 		return nil, errors.New("no server")
 	}
+	d.change(func() { d.requests = append(d.requests, r) })
 	if r.Exchange != nil {
 		a = d.exchange(r.Exchange)
 		if len(r.Exchange.Renew) > 0 {
 			time.Sleep(delay)
 		}
+	}
+	if r.Cancel != nil {
+		a.Run = &journal.Run{ID: r.Cancel.Run, State: journal.RunCanceled}
 	}
 	if len(a.Assigned) > 0 {
 		time.Sleep(d.stall)
@@ -59,7 +70,10 @@ func (d *dispatcher) exchange(x *queue.Exchange) queue.Answer {
 	defer d.mu.Unlock()
 	d.returned = append(d.returned, x.Returned...)
 	d.ended = append(d.ended, x.Ended...)
-	a := queue.Answer{Left: make([]int, len(x.Wants))}
+	a := queue.Answer{Left: slices.Repeat([]int{d.left}, len(x.Wants))}
+	if d.retries {
+		a.Retried = []identity.UUID{d.run.ID}
+	}
 	d.renewals += len(x.Renew)
 	if d.hasVerdict {
 		a.Over = x.Renew
@@ -93,6 +107,45 @@ func (d *dispatcher) heard() (returned []queue.Return, ended []journal.RunRecord
 	return slices.Clone(d.returned), slices.Clone(d.ended)
 }
 
+// asked returns the requests that d has answered so far.
+func (d *dispatcher) asked() []queue.Request {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return slices.Clone(d.requests)
+}
+
+// wants returns the wants of all exchanges so far.
+func (d *dispatcher) wants() (all []queue.Want) {
+	for _, r := range d.asked() {
+		if r.Exchange != nil {
+			all = append(all, r.Exchange.Wants...)
+		}
+	}
+	return all
+}
+
+// workers returns how many runs the manager has asked for.
+func (d *dispatcher) workers() (n int) {
+	for _, want := range d.wants() {
+		n += want.Workers
+	}
+	return n
+}
+
+// emptyQueue gives the manager a dispatcher that assigns no run.
+func (w *world) emptyQueue() *dispatcher {
+	q := queue.ClientOf(w.far.Journal())
+	d := &dispatcher{Bus: q.Bus, isAssigned: true}
+	q.Bus = d
+	return d
+}
+
+// offerRuns tells the manager that n runs of owner wait for these endpoints of its actor.
+func (w *world) offerRuns(owner string, n int, wanted ...string) {
+	subqueue := queue.Subqueue{Actor: "math", Owner: owner}
+	w.notify(queue.Notice{Offers: []queue.Offer{{Subqueue: subqueue, Runs: n, Endpoints: wanted, Actor: w.actor.ID()}}})
+}
+
 func (w *world) notify(n queue.Notice) { w.manager.receiveNotice("", "", queue.Marshal(n)) }
 
 // offer offers the manager a long, private run for an endpoint.
@@ -114,8 +167,7 @@ func (w *world) offerSpec(spec job.Spec, prepare ...func(*dispatcher)) *dispatch
 		f(d)
 	}
 	q.Bus = d
-	subqueue := queue.Subqueue{Actor: "math", Owner: "alice"}
-	w.notify(queue.Notice{Offers: []queue.Offer{{Subqueue: subqueue, Runs: 1, Endpoints: []string{spec.Endpoint}, Actor: w.actor.ID()}}})
+	w.offerRuns("alice", 1, spec.Endpoint)
 	return d
 }
 
@@ -174,6 +226,63 @@ func TestCancel_R2_waitsForARunThatIsOnItsWay(t *testing.T) {
 		time.Sleep(1500 * time.Millisecond)
 		if run, err := w.Cancel(w.as("bob"), d.run, "enough"); err != nil || run.Verdict() != "canceled by bob@near: enough" {
 			w.Errorf("the run is %q, %v", run.Verdict(), err)
+		}
+	})
+}
+
+func TestNotice_isIgnoredIfAnyPartIsMalformed(t *testing.T) {
+	t.Parallel()
+	inWorld(t, Limits{}, func(w *world) {
+		run := w.start("count", 100, runs.Forever)
+		// Without its malformed run id, this cancel would select all runs of alice.
+		cancel := map[int]any{3: true, 5: "alice"}
+		w.manager.receiveNotice("", "", queue.Marshal(map[int]any{3: []any{cancel}}))
+		time.Sleep(time.Second)
+		w.is(run, "running")
+	})
+}
+
+func TestNotice_isIgnoredWhileTheNodeStops(t *testing.T) {
+	t.Parallel()
+	inWorld(t, Limits{}, func(w *world) {
+		d := w.emptyQueue()
+		w.manager.CancelAll(errors.New("maintenance"))
+		w.notify(queue.Notice{Unbegun: []queue.Return{{Run: identity.New(), Moves: 1}}})
+		if n := w.askForStandIns(queue.Selection{Owner: "alice"}); n > 0 || len(d.asked()) > 0 {
+			w.Errorf("the node confirms %d stand-ins, and sends %+v", n, d.asked())
+		}
+	})
+}
+
+func TestTake_splitsEndsThatExceedOneMessage(t *testing.T) {
+	t.Parallel()
+	inWorld(t, Limits{}, func(w *world) {
+		const size = 100 << 10
+		release := make(chan struct{})
+		w.spawn(w.far, cluster.Func[int, string]("fill").Serve(func(context.Context, int) (string, error) {
+			<-release
+			return strings.Repeat("x", size), nil
+		}))
+		w.keepHistory()
+		d := w.offerSpec(job.Spec{Endpoint: "fill", Arg: []byte("0")}, func(d *dispatcher) { d.waiting.Private = false })
+		count := d.MaxPayload()/size + 2
+		for range count - 1 {
+			time.Sleep(200 * time.Millisecond)
+			d.change(func() { d.run.ID, d.isAssigned = identity.New(), false })
+			w.offerRuns("alice", 1, "fill")
+		}
+		time.Sleep(time.Second)
+		d.change(func() { d.isAway = true })
+		close(release)
+		time.Sleep(time.Second)
+		d.change(func() { d.isAway = false })
+		if _, ended := d.heard(); len(ended) != count {
+			w.Errorf("the dispatcher gets %d of %d ends", len(ended), count)
+		}
+		for _, r := range d.asked() {
+			if n := len(queue.Marshal(r)); n > d.MaxPayload() {
+				w.Errorf("a request has %d bytes, and the bus allows %d", n, d.MaxPayload())
+			}
 		}
 	})
 }

@@ -1,0 +1,24 @@
+package manager
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/tandem-actors/tandem/internal/job/queue"
+)
+
+func TestDeclare_isRepeatedOnlyForSchedules(t *testing.T) {
+	t.Parallel()
+	for want, timings := range map[int]map[string]queue.Timing{1: nil, 2: {"count": {Cron: "@daily"}}} {
+		inWorld(t, Limits{}, func(w *world) {
+			d := w.emptyQueue()
+			w.manager.Declare(queue.Pool{Name: "math", Endpoints: []string{"count"}, Schedules: timings})
+			time.Sleep(queue.RedeclareEvery + time.Second)
+			got := slices.DeleteFunc(d.asked(), func(r queue.Request) bool { return r.Declared == nil })
+			if len(got) != want {
+				w.Errorf("with the schedules %v, the node declares %d times, want %d", timings, len(got), want)
+			}
+		})
+	}
+}

@@ -1,0 +1,67 @@
+package manager
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"testing"
+	"time"
+
+	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/clustertest"
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/job"
+	"github.com/tandem-actors/tandem/internal/job/pool"
+	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/internal/testkit"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+// withPool is inWorld in real time, for an actor that is a pool of cat. There is one node, so no link can time out.
+func withPool(t *testing.T, f func(w *world)) {
+	c := clustertest.New(t, clustertest.Options{Config: cluster.Config{LinkTimeout: testkit.Timeout, OpenTimeout: testkit.Timeout}})
+	n := c.Node("far")
+	w := &world{T: t, Client: runs.Client{Node: n}, cluster: c, far: n}
+	p, err := pool.Start(t.Context(), pool.Config{Command: []string{"cat"}, Protocol: pool.Lines, Workers: 1}, nil)
+	w.must(err)
+	defer p.Close(t.Context())
+	w.spawn(n, p.Endpoints()...)
+	w.keepHistory()
+	pools := map[identity.UUID]*pool.Pool{w.actor.ID().UUID: p}
+	w.manager, err = New(n, Limits{}, slog.New(slog.DiscardHandler), WithPools(func(id identity.UUID) *pool.Pool { return pools[id] }))
+	w.must(err)
+	defer w.manager.Wait()
+	defer w.manager.Stop(errors.New("the test is over"))
+	f(w)
+}
+
+func TestPool_runsAProgramWithALeaseAndATimeout(t *testing.T) {
+	t.Parallel()
+	withPool(t, func(w *world) {
+		spec := job.Spec{Endpoint: "run", Program: new(job.ExecArgs), Unattended: runs.Forever, LostAfter: time.Hour, Timeout: time.Hour}
+		run, err := runs.StartRun.Call(w.as("alice"), w.service(), runs.StartRequest{ID: identity.New(), Actor: w.actor.ID(), Spec: spec})
+		w.must(err)
+		if run.LostAfter != time.Hour || run.KilledAfter <= time.Hour {
+			w.Errorf("the run is lost after %v, and killed after %v", run.LostAfter, run.KilledAfter)
+		}
+		w.must(w.Send(w.Context(), run, job.Input{Bytes: []byte("hello")}))
+		w.must(w.Send(w.Context(), run, job.Input{End: true}))
+		if got, end := w.transcript(w.Context(), run, runs.View{}); got != "hello" || end.Run.State != journal.RunOK {
+			w.Errorf("got %q, then %s", got, end.Run.Verdict())
+		}
+	})
+}
+
+func TestWatchOutput_findsOnlyPools(t *testing.T) {
+	t.Parallel()
+	withPool(t, func(w *world) {
+		leave := func(context.Context, *cluster.Parent[cluster.None, job.Output, cluster.None], cluster.None) error {
+			return nil
+		}
+		for id, want := range map[identity.UUID]error{w.actor.ID().UUID: nil, identity.New(): cluster.ErrNotFound} {
+			if _, err := job.WatchOutput.Open(w.as("alice"), w.service(), id, leave); !errors.Is(err, want) {
+				w.Errorf("got %v, want %v", err, want)
+			}
+		}
+	})
+}
