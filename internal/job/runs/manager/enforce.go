@@ -140,11 +140,7 @@ func (m *Manager) unguard(r *run, spec *job.Spec, err error) error {
 		return err
 	}
 	// After an earlier cancel, the deadline has ended only the clean-up.
-	first := cmp.Or(context.Cause(r.ctx), causeOf(passed, &r.Run, spec))
-	if late, ok := errors.AsType[timeoutError](first); ok {
-		return late
-	}
-	return first
+	return cmp.Or(context.Cause(r.ctx), causeOf(passed, &r.Run, spec))
 }
 
 // causeOf returns the cause of a cancel for a deadline of run that has passed.

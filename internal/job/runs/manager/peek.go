@@ -25,10 +25,7 @@ func (m *Manager) peek(_ context.Context, a runs.Attachment) (excerpt runs.Excer
 	at := m.newCursor(r, a.View)
 	excerpt = runs.Excerpt{At: at.At, Last: at.To, Run: state}
 	for size := 0; excerpt.At < excerpt.Last; excerpt.At = at.At {
-		next, changed := m.next(r, &at)
-		if changed != nil || next.End != nil {
-			return runs.Excerpt{}, nil
-		}
+		next, _ := m.next(r, &at) // Before the last frame, this is always frames or a gap.
 		logged := m.findLogged(r.logID, &next, &at)
 		if size += next.Size() + logged.size; size > maxExcerpt && len(excerpt.Updates) == 0 {
 			return runs.Excerpt{}, nil
