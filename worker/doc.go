@@ -106,6 +106,11 @@
 //
 // "tags": The worker tags all text that it prints itself; see "Output of jobs".
 //
+// "owners": Once a job has run beside a job of another owner, the worker gives its ID only to
+// text of the handler, and of code that this handler alone awaits. Other threads, tasks and timers
+// may serve both jobs. The owner is the member caller up to its first slash. Until the worker
+// has had two owners that do not begin with "app:", it may tag all text as usual.
+//
 // "ping": The node may ping the worker while it is idle, and replaces it if it does not
 // answer. So the answer should come from the part of the program that takes jobs.
 //
@@ -171,7 +176,8 @@
 // Text with the ID 0, or with that of a job that is over, is the worker's.
 //
 // If a worker runs one job at a time, that job gets the text without a tag. But once the worker
-// has had jobs of two owners, that needs the feature "tags".
+// has had jobs of two owners, a job gets only text with its own ID. Without the feature "owners",
+// even that ends when a job of another owner runs beside it.
 //
 // A worker must write no tags without that variable, and must not pass it on. Nor should it
 // write them to a descriptor that a launcher has redirected. The node's pipes have the

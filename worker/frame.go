@@ -75,6 +75,7 @@ const (
 	FeatureSettle     Feature = "settle"
 	FeatureNumbers    Feature = "numbers"
 	FeatureTags       Feature = "tags"
+	FeatureOwners     Feature = "owners"
 	FeatureParts      Feature = "parts"
 
 	// FeatureBackground is a feature of the node; see [EnvFeatures].

@@ -99,7 +99,7 @@ func startProgram(t *testing.T, python bool, concurrency int, name string, args 
 	h := &helper{host: host{T: t, Conn: NewConn(out, in), input: in}, python: python, concurrent: concurrency > 1, out: out}
 	h.pid = cmd.Process.Pid
 	h.SetMaxBytes(maxBytes)
-	features := []Feature{FeatureClean, FeatureConcurrent, FeatureFlow, FeatureBinary, FeaturePing, FeatureTags}
+	features := []Feature{FeatureClean, FeatureConcurrent, FeatureFlow, FeatureBinary, FeaturePing, FeatureTags, FeatureOwners}
 	if python {
 		features = slices.Insert(features, slices.Index(features, FeaturePing), FeatureParts)
 	}

@@ -15,7 +15,8 @@
  * E0 after its digits, and stays a number. An endpoint may also return or yield a Buffer. A value that JSON would
  * lose, such as a Map, a Set or NaN, fails the job with an error that names the field.
  *
- * What an endpoint writes to the console, or to process.stdout or process.stderr, belongs to its job.
+ * What an endpoint writes to the console, or to process.stdout or process.stderr, belongs to its job. Beside a job of
+ * another owner, that holds only for what the endpoint awaits, because its timers and listeners may serve both.
  *
  * When a job is canceled, job.signal aborts, and a generator ends at its next yield. Pass the signal to what you await,
  * and clean up in `finally`. The worker stays if the job leaves no thread, timer, request, connection or process
@@ -294,6 +295,51 @@ const currentRun = () => /** @type {any} */ (executionAsyncResource())[owner];
 /** Calls action, and makes run the owner of what it starts. @param {Run | undefined} run @param {() => any} action */
 const runAs = (run, action) => Object.assign(new AsyncResource("Tandem"), { [owner]: run }).runInAsyncScope(action);
 
+/** @type {Set<string>} The first two owners of this worker's jobs. The schedule of an app is no user. */
+const users = new Set();
+
+/** Records which runs work beside one of another owner, now that run begins. @param {Run} run @param {Iterable<Run>} others */
+function noteOwner(run, others) {
+  if (users.size < 2 && !run.ownerName.startsWith("app:")) users.add(run.ownerName);
+  if (users.size < 2) return;
+  for (const other of others) {
+    if (other.ownerName !== run.ownerName) run.hasMetOthers = other.hasMetOthers = true;
+  }
+}
+
+/** @param {Run} run */
+const frameName = (run) => `job ${run.id}`;
+
+/** Awaits action in a function that stack traces show under the name of run. @param {Run} run @param {() => any} action */
+const inFrameOf = (run, action) => Object.defineProperty(async () => await action(), "name", { value: frameName(run) })();
+
+/**
+ * Reports whether the calling code is the endpoint of run, or is awaited by that alone. An async stack trace tells,
+ * because it ends at a promise that has no awaiter, or several.
+ * @param {Run} run
+ */
+function servesOnly(run) {
+  const { prepareStackTrace, stackTraceLimit } = Error;
+  try { // Reflect.set does not throw if the program has frozen Error.
+    Reflect.set(Error, "stackTraceLimit", Infinity);
+    Reflect.set(Error, "prepareStackTrace", (/** @type {Error} */ _, /** @type {unknown} */ sites) => sites);
+    const sites = /** @type {unknown} */ (new Error().stack);
+    return Array.isArray(sites) && sites.some((site) => site.getFunctionName() === frameName(run));
+  } finally {
+    Reflect.set(Error, "stackTraceLimit", stackTraceLimit);
+    Reflect.set(Error, "prepareStackTrace", prepareStackTrace);
+  }
+}
+
+/** Returns the run that may read what the calling code prints; see the feature "owners" in the protocol. */
+function printingRun() {
+  const run = currentRun();
+  return run?.hasMetOthers && !servesOnly(run) ? undefined : run;
+}
+
+// pino writes to descriptor 1 itself, where its text gets no tag, unless process.stdout has a method write of its own.
+if (process.env.TANDEM_WORKER_OUTPUT) process.stdout.write = process.stdout.write.bind(process.stdout);
+
 /**
  * Writes all of data, and waits while the pipe is full.
  * @param {number} fd
@@ -333,7 +379,7 @@ function prepareOutput() {
     if (!secret || !pipes.split(",").includes(String(fstatSync(out.fd, { bigint: true }).ino))) continue;
     out._writev = null;
     out._write = (/** @type {any} */ chunk, /** @type {BufferEncoding} */ encoding, /** @type {any} */ done) => {
-      const [run, data] = [currentRun(), typeof chunk === "string" ? Buffer.from(chunk, encoding) : chunk];
+      const [run, data] = [printingRun(), typeof chunk === "string" ? Buffer.from(chunk, encoding) : chunk];
       try {
         for (let at = 0; at < data.length; at += room) {
           const piece = data.subarray(at, at + room);
@@ -586,6 +632,9 @@ class Run {
     this.binary = binary;
     /** @type {number} */
     this.id = call.id;
+    /** @type {string} */
+    this.ownerName = (call.caller ?? "").split("/")[0];
+    this.hasMetOthers = false; // Whether a job of another owner has run at the same time.
     /** @type {number} 0 if the node takes no raw bytes. */
     this.maxBytes = call.max_bytes ?? 0;
     /** @type {number} 0 if the node has no flow control. */
@@ -948,8 +997,10 @@ function serve(endpoints, { binary = false } = {}) {
     } else if (frame.frame === "call") {
       inTrace(frame, () => { // The scope of the run keeps the trace, also for the listeners of its signal.
         const run = new Run(connection, frame, binary);
+        noteOwner(run, runs.values());
         runs.set(run.id, run);
-        run.scope.runInAsyncScope(execute, null, run, frame);
+        const start = () => execute(run, frame);
+        void run.scope.runInAsyncScope(concurrency > 1 ? () => inFrameOf(run, start) : start);
       });
     } else {
       runs.get(frame.id)?.receive(frame, size);
@@ -1020,7 +1071,7 @@ function serve(endpoints, { binary = false } = {}) {
   });
   connection.write(JSON.stringify({
     frame: "hello", version: 1,
-    features: ["clean", "concurrent", "flow", "binary", "ping", "tags", "numbers", ...(concurrency > 1 ? ["settle"] : [])],
+    features: ["clean", "concurrent", "flow", "binary", "ping", "tags", "owners", "numbers", ...(concurrency > 1 ? ["settle"] : [])],
     endpoints: Object.entries(endpoints).map(([name, endpoint]) => ({ name, streams: streams(endpoint) })),
     ...declared,
   }));

@@ -21,6 +21,7 @@ line that is not known to be unsafe; see _Stop. Clean up in `finally`. The worke
 task or process behind. To know that, serve wraps Thread.start and a few similar methods; see _track_work.
 
 What a handler prints or logs belongs to its job, and so does the output of its tasks and threads; see _Tagger.
+Beside a job of another owner, that holds only for what the handler awaits, because the rest may serve both.
 
 Each job has its own copy of the context variables, as they are after setup. If the program has imported
 OpenTelemetry, the job's span and baggage are current, also in the threads that it starts; see _join_trace.
@@ -1139,6 +1140,9 @@ class Job:
     _binary = False  # Whether the handler wants raw bytes.
     _task: asyncio.Task[None] | None = None  # Runs an async handler, until a cancel has reached it.
     _exposed: int | None = None  # The thread of a plain handler, while a cancel may interrupt it.
+    _handler_thread: int | None = None  # That thread, until the handler has ended.
+    _handler_task: asyncio.Task[None] | None = None  # Runs an async handler, until that has ended.
+    _has_met_others = False  # Whether a job of another owner has run at the same time.
     _stop: _Stop | None = None  # Set by a cancel.
     _cancel: tuple[int, str, str] | None = None  # Its time.time_ns, canceller and reason, if the node has sent it.
     _tracer: Any = None  # What sys.gettrace returned before the job.
@@ -1564,6 +1568,63 @@ def _wrap(cls: type, name: str, wrapper: Callable[..., Any]) -> None:
     setattr(cls, name, wrapped)
 
 
+# ---- owners.py: Keeps the text that a shared thread or task prints from the job that happened to start it.
+
+_users: set[str] = set()  # The first two owners of this worker's jobs. The schedule of an app is no user.
+
+# In a function that asyncio.to_thread runs for a handler: the id of its thread.
+_awaited_thread: contextvars.ContextVar[int] = contextvars.ContextVar("tandem_awaited_thread", default=0)
+
+
+def _owner_of(job: Job) -> str:
+    return (job.caller or "").partition("/")[0]
+
+
+def _note_owner(job: Job) -> None:
+    """Records which jobs run beside a job of another owner, now that job begins."""
+    owner = _owner_of(job)
+    if len(_users) < 2 and not owner.startswith("app:"):
+        _users.add(owner)
+    if len(_users) < 2:
+        return
+    for other in _jobs.copy().values():
+        if _owner_of(other) != owner:
+            job._has_met_others = other._has_met_others = True
+
+
+def _printing_job() -> Job | None:
+    """Returns the job that may read what the calling code prints; see the feature "owners" in the protocol."""
+    job = current()
+    return None if job and job._has_met_others and not _serves_only(job) else job
+
+
+def _serves_only(job: Job) -> bool:
+    """Reports whether the calling code is the job's handler, or is awaited by that handler and by no other."""
+    thread = threading.get_ident()
+    if thread in (job._handler_thread, _awaited_thread.get()):
+        return True
+    if thread != _worker.main or not _worker.loop:
+        return False
+    reached, pending = set(), [sys.modules["asyncio"].current_task(_worker.loop)]
+    while pending:
+        if (future := pending.pop()) not in reached:
+            reached.add(future)
+            pending.extend(_awaiters(future))
+    return reached & _worker.tasks == {job._handler_task}
+
+
+def _awaiters(future: Any) -> Iterator[Any]:
+    """Yields the tasks and futures that wait for future. Before Python 3.14, only its callbacks tell."""
+    for callback, _ in getattr(future, "_callbacks", None) or ():
+        receiver = getattr(callback, "__self__", None)  # A task or a TaskGroup.
+        found = [receiver, getattr(receiver, "_parent_task", None), *getattr(callback, "args", ())]
+        for index, cell in enumerate(getattr(callback, "__closure__", None) or ()):
+            if callback.__code__.co_freevars[index] in ("outer", "waiter"):  # Those of gather, shield and wait.
+                with contextlib.suppress(ValueError):  # The variable is not set yet.
+                    found.append(cell.cell_contents)
+        yield from filter(sys.modules["asyncio"].isfuture, found)
+
+
 # ---- output.py: Tells the node which job has printed what.
 
 def _write_mark(job: Job) -> None:
@@ -1596,7 +1657,7 @@ class _Tagger:
     def write(self, data: Any) -> Any:
         if _worker.forked:  # It may belong to a pool of processes that all jobs use.
             return self.write_plain(data)
-        job, data = current(), bytes(memoryview(data))
+        job, data = _printing_job(), bytes(memoryview(data))
         key = job, threading.get_ident()
         if len(text := self.unsent.pop(key, b"") + data) < self.room and job and not job._over:
             self.unsent[key] = text
@@ -1606,7 +1667,7 @@ class _Tagger:
 
     def flush(self) -> None:
         if self.unsent and not _worker.forked:
-            self.send(job := current(), self.unsent.pop((job, threading.get_ident()), b""))
+            self.send(job := _printing_job(), self.unsent.pop((job, threading.get_ident()), b""))
         self.flush_plain()
 
     def finish(self, job: Job) -> None:
@@ -1682,6 +1743,90 @@ def _flush_output(job: Job) -> None:
             out.flush()
         except Exception:
             pass  # The program has closed it.
+
+
+# ---- child_output.py: Tags what the child processes of jobs print. On a worker with several users, text without a tag reaches no job.
+
+class _ChildPipe:
+    """Stands in for one standard stream that a child would inherit. Its thread ends when all writers have closed it."""
+
+    def __init__(self, job: Job, tagger: _Tagger, is_awaited: bool) -> None:
+        self.job, self.tagger = job, tagger
+        self.is_awaited = is_awaited  # The handler waits for the child, so that serves no other job.
+        self.lock = threading.Lock()  # Keeps the text in order, and the descriptor open during a read.
+        self.reader, self.writer = os.pipe()
+        os.set_blocking(self.reader, False)
+        _child_pipes.add(self)
+        thread = threading.Thread(target=self.copy, name="child output", daemon=True)
+        thread.start()
+        setattr(thread, "_tandem_job", None)  # It is no leftover of the job.
+
+    def copy(self) -> None:
+        poll = select.poll()
+        poll.register(self.reader, select.POLLIN)
+        while poll.poll() and self.drain():
+            pass
+        with self.lock:
+            _child_pipes.discard(self)
+            os.close(self.reader)
+
+    def drain(self) -> bool:
+        """Passes on what the pipe holds, and reports whether more may come."""
+        with self.lock, contextlib.suppress(OSError, ValueError):  # The pipe is empty, or the stream is closed.
+            if self not in _child_pipes or not (text := os.read(self.reader, 1 << 20)):
+                return False
+            self.tagger.send(self.job if self.is_awaited or not self.job._has_met_others else None, text)
+        return True
+
+
+_child_pipes: set[_ChildPipe] = set()
+
+
+def _drain_children(job: Job) -> None:
+    """Passes on what the children of a job have printed so far."""
+    for pipe in _child_pipes.copy():
+        if pipe.job is job and not _worker.forked:
+            job._shielded(pipe.drain)
+
+
+def _tagger_for(target: Any) -> _Tagger | None:
+    """Returns the tagger for a descriptor or file, if that still leads to the node."""
+    with contextlib.suppress(Exception):  # Popen reports what is wrong with it.
+        fd = target if isinstance(target, int) else target.fileno()
+        return next((t for t in _taggers if t.fd == fd and str(os.fstat(fd).st_ino) in t.pipes), None)
+    return None
+
+
+@functools.lru_cache(maxsize=None)
+def _tag_children() -> None:
+    """From now on, gives a _ChildPipe to the processes that jobs start with the module subprocess or asyncio."""
+    import subprocess
+
+    def start(job: Job, init: Any, process: Any, /, *args: Any, **kwargs: Any) -> None:
+        def redirect() -> None:
+            for name, inherited in ("stdout", 1), ("stderr", 2):
+                if tagger := _tagger_for(inherited if kwargs.get(name) is None else kwargs[name]):
+                    kwargs[name] = _ChildPipe(job, tagger, is_run and _serves_only(job)).writer
+                    writers.append(kwargs[name])
+
+        callers = (_function_name(frame) for frame, _ in traceback.walk_stack(sys._getframe()))
+        is_run = any(name in ("subprocess.run", "subprocess.call") for name in callers)
+        writers: list[int] = []
+        try:
+            if not _worker.forked and len(args) < 5:  # The fifth would be stdout.
+                job._shielded(redirect)
+            init(process, *args, **kwargs)
+        finally:
+            for fd in writers:
+                os.close(fd)
+
+    def wait(job: Job, wait: Any, /, *args: Any, **kwargs: Any) -> Any:
+        status = wait(*args, **kwargs)
+        _drain_children(job)  # The child's text comes before what the handler prints next.
+        return status
+
+    _wrap(subprocess.Popen, "__init__", start)
+    _wrap(subprocess.Popen, "wait", wait)
 
 
 # ---- tracing.py: Makes the span and the baggage of a job current in OpenTelemetry.
@@ -1783,6 +1928,8 @@ def _track_work() -> None:
             if not is_cleanup:
                 job._borrowed.add(threading.get_ident())
             try:
+                if is_awaited:  # fn is the method run of a context.
+                    fn.func(_awaited_thread.set, threading.get_ident())
                 return fn(*args, **kwargs)
             finally:
                 job._borrowed.discard(threading.get_ident())
@@ -1790,8 +1937,9 @@ def _track_work() -> None:
         is_cleanup, trace = bool(job.canceled), _current_trace()
         if type(executor).__name__ == "InterpreterPoolExecutor":  # It cannot take a closure.
             return submit(executor, fn, *args, **kwargs)
-        future = job._shielded(submit, executor, lambda: contextvars.copy_context().run(as_job))
         is_to_thread = isinstance(fn, functools.partial) and getattr(fn.func, "__qualname__", "") == "Context.run"
+        is_awaited = is_to_thread and _serves_only(job)
+        future = job._shielded(submit, executor, lambda: contextvars.copy_context().run(as_job))
         future._tandem_name = getattr(fn.args[0] if is_to_thread and fn.args else fn, "__qualname__", None)
         return future
 
@@ -1919,6 +2067,9 @@ def _allow_tracing() -> None:
 
 def _begin_job(job: Job, call: dict[str, Any]) -> None:
     """Hands a new job to the event loop, the main thread, or a thread for jobs, which it starts if none is free."""
+    _note_owner(job)
+    if len(_users) > 1:
+        _tag_children()
     _jobs[job.id] = job
     if (pools := sys.modules.get("multiprocessing.pool")) and hasattr(pools, "ThreadPool"):  # It is fully imported.
         _track_pools(pools)
@@ -1954,7 +2105,7 @@ def _run_plain(job: Job, call: dict[str, Any]) -> None:
     _current.set(job)
     if "opentelemetry.context" in sys.modules:
         _join_trace(job)
-    job._tracer = sys.gettrace()
+    job._tracer, job._handler_thread = sys.gettrace(), threading.get_ident()
     _enable_signal(True)
     try:
         try:
@@ -1964,6 +2115,7 @@ def _run_plain(job: Job, call: dict[str, Any]) -> None:
                 value = _relay(job, value)
         finally:
             job._shield()
+            job._handler_thread = None
             if job._stop and not _worker.forked:
                 with job._lock:
                     job._stop.thread = job._exposed = None
@@ -2022,7 +2174,7 @@ async def _run_async(job: Job, call: dict[str, Any], value: Any) -> None:
     _current.set(job)
     if "opentelemetry.context" in sys.modules:
         _join_trace(job)
-    job._task = asyncio.current_task()
+    job._task = job._handler_task = asyncio.current_task()
     try:
         if job.canceled:
             raise asyncio.CancelledError
@@ -2034,7 +2186,7 @@ async def _run_async(job: Job, call: dict[str, Any], value: Any) -> None:
         end = "result", *job._encode(value)
     except BaseException as error:
         end = _outcome(job, error)
-    job._task = None
+    job._task = job._handler_task = None
     await job._until(lambda: not job._outbox)
     while (left := job._leftover()) and time.monotonic() < job._wait_until:
         await asyncio.sleep(0.002)
@@ -2115,6 +2267,8 @@ def _end_job(job: Job, left: str | None, kind: str, members: str, raw: _Raw) -> 
         _exit_forked(None)
     if job._has_traced_threads:
         _leave_trace(job)
+    if _child_pipes:
+        _drain_children(job)
     _flush_output(job)
     with job._lock:
         if job._progress:
@@ -2653,7 +2807,7 @@ def serve(
     _unbuffer_new_streams()
     _enable_signal(True)
     endpoints = [{"name": h.__name__, "streams": _streams(h)} for h in handlers]
-    features = ["clean", "concurrent", "flow", "binary", "parts", "ping", "tags"]
+    features = ["clean", "concurrent", "flow", "binary", "parts", "ping", "tags", "owners"]
     if _worker.concurrency > 1:
         features.append("settle")
     if _worker.concurrency == 1 and _worker.handlers.keys() - _worker.are_async:  # The main thread runs plain handlers.

@@ -20,6 +20,7 @@ line that is not known to be unsafe; see _Stop. Clean up in `finally`. The worke
 task or process behind. To know that, serve wraps Thread.start and a few similar methods; see _track_work.
 
 What a handler prints or logs belongs to its job, and so does the output of its tasks and threads; see _Tagger.
+Beside a job of another owner, that holds only for what the handler awaits, because the rest may serve both.
 
 Each job has its own copy of the context variables, as they are after setup. If the program has imported
 OpenTelemetry, the job's span and baggage are current, also in the threads that it starts; see _join_trace.

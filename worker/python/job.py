@@ -53,6 +53,9 @@ class Job:
     _binary = False  # Whether the handler wants raw bytes.
     _task: asyncio.Task[None] | None = None  # Runs an async handler, until a cancel has reached it.
     _exposed: int | None = None  # The thread of a plain handler, while a cancel may interrupt it.
+    _handler_thread: int | None = None  # That thread, until the handler has ended.
+    _handler_task: asyncio.Task[None] | None = None  # Runs an async handler, until that has ended.
+    _has_met_others = False  # Whether a job of another owner has run at the same time.
     _stop: _Stop | None = None  # Set by a cancel.
     _cancel: tuple[int, str, str] | None = None  # Its time.time_ns, canceller and reason, if the node has sent it.
     _tracer: Any = None  # What sys.gettrace returned before the job.

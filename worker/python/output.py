@@ -10,7 +10,8 @@ import threading
 import time
 from typing import Any
 
-from .job import Job, current
+from .job import Job
+from .owners import _printing_job
 from .state import _worker
 
 
@@ -44,7 +45,7 @@ class _Tagger:
     def write(self, data: Any) -> Any:
         if _worker.forked:  # It may belong to a pool of processes that all jobs use.
             return self.write_plain(data)
-        job, data = current(), bytes(memoryview(data))
+        job, data = _printing_job(), bytes(memoryview(data))
         key = job, threading.get_ident()
         if len(text := self.unsent.pop(key, b"") + data) < self.room and job and not job._over:
             self.unsent[key] = text
@@ -54,7 +55,7 @@ class _Tagger:
 
     def flush(self) -> None:
         if self.unsent and not _worker.forked:
-            self.send(job := current(), self.unsent.pop((job, threading.get_ident()), b""))
+            self.send(job := _printing_job(), self.unsent.pop((job, threading.get_ident()), b""))
         self.flush_plain()
 
     def finish(self, job: Job) -> None:

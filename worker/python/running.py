@@ -15,10 +15,12 @@ import types
 from typing import Any, AsyncGenerator, Generator, NoReturn
 
 from .cancels import _allow_tracing, _enable_signal, _other_processes, _remember_unclean
+from .child_output import _child_pipes, _drain_children, _tag_children
 from .errors import BadRequest, Canceled, _retry_members
 from .frames import _PIECE, _frame, _members, _Raw
 from .job import Job, _current, _jobs, current
 from .output import _flush_output, _write_mark
+from .owners import _note_owner, _users
 from .processes import _helper_processes
 from .state import _worker
 from .tracing import _join_trace, _leave_trace
@@ -27,6 +29,9 @@ from .tracking import _track_pools
 
 def _begin_job(job: Job, call: dict[str, Any]) -> None:
     """Hands a new job to the event loop, the main thread, or a thread for jobs, which it starts if none is free."""
+    _note_owner(job)
+    if len(_users) > 1:
+        _tag_children()
     _jobs[job.id] = job
     if (pools := sys.modules.get("multiprocessing.pool")) and hasattr(pools, "ThreadPool"):  # It is fully imported.
         _track_pools(pools)
@@ -62,7 +67,7 @@ def _run_plain(job: Job, call: dict[str, Any]) -> None:
     _current.set(job)
     if "opentelemetry.context" in sys.modules:
         _join_trace(job)
-    job._tracer = sys.gettrace()
+    job._tracer, job._handler_thread = sys.gettrace(), threading.get_ident()
     _enable_signal(True)
     try:
         try:
@@ -72,6 +77,7 @@ def _run_plain(job: Job, call: dict[str, Any]) -> None:
                 value = _relay(job, value)
         finally:
             job._shield()
+            job._handler_thread = None
             if job._stop and not _worker.forked:
                 with job._lock:
                     job._stop.thread = job._exposed = None
@@ -130,7 +136,7 @@ async def _run_async(job: Job, call: dict[str, Any], value: Any) -> None:
     _current.set(job)
     if "opentelemetry.context" in sys.modules:
         _join_trace(job)
-    job._task = asyncio.current_task()
+    job._task = job._handler_task = asyncio.current_task()
     try:
         if job.canceled:
             raise asyncio.CancelledError
@@ -142,7 +148,7 @@ async def _run_async(job: Job, call: dict[str, Any], value: Any) -> None:
         end = "result", *job._encode(value)
     except BaseException as error:
         end = _outcome(job, error)
-    job._task = None
+    job._task = job._handler_task = None
     await job._until(lambda: not job._outbox)
     while (left := job._leftover()) and time.monotonic() < job._wait_until:
         await asyncio.sleep(0.002)
@@ -223,6 +229,8 @@ def _end_job(job: Job, left: str | None, kind: str, members: str, raw: _Raw) -> 
         _exit_forked(None)
     if job._has_traced_threads:
         _leave_trace(job)
+    if _child_pipes:
+        _drain_children(job)
     _flush_output(job)
     with job._lock:
         if job._progress:

@@ -11,6 +11,7 @@ import threading
 from typing import Any
 
 from .job import Job, _current, _wrap
+from .owners import _awaited_thread, _serves_only
 from .tracing import _current_trace
 
 # The daemon threads of these modules serve the whole program, although the first job that needs them starts them.
@@ -60,6 +61,8 @@ def _track_work() -> None:
             if not is_cleanup:
                 job._borrowed.add(threading.get_ident())
             try:
+                if is_awaited:  # fn is the method run of a context.
+                    fn.func(_awaited_thread.set, threading.get_ident())
                 return fn(*args, **kwargs)
             finally:
                 job._borrowed.discard(threading.get_ident())
@@ -67,8 +70,9 @@ def _track_work() -> None:
         is_cleanup, trace = bool(job.canceled), _current_trace()
         if type(executor).__name__ == "InterpreterPoolExecutor":  # It cannot take a closure.
             return submit(executor, fn, *args, **kwargs)
-        future = job._shielded(submit, executor, lambda: contextvars.copy_context().run(as_job))
         is_to_thread = isinstance(fn, functools.partial) and getattr(fn.func, "__qualname__", "") == "Context.run"
+        is_awaited = is_to_thread and _serves_only(job)
+        future = job._shielded(submit, executor, lambda: contextvars.copy_context().run(as_job))
         future._tandem_name = getattr(fn.args[0] if is_to_thread and fn.args else fn, "__qualname__", None)
         return future
 

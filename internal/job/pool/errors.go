@@ -196,7 +196,7 @@ func (j *job) withStack(cause error) error {
 	case j.stderr != nil:
 		stderr = *j.stderr
 	case j.worker != nil && (j.program == nil || !j.program.sendsStderr):
-		stderr = j.worker.stderr.String()
+		stderr = j.worker.quote()
 	}
 	stack = strings.TrimSpace(jobs.CutMiddle(strings.TrimSpace(stack), maxTrace) + "\n" + stderr)
 	if stack == "" {

@@ -364,7 +364,7 @@ func (w *proc) begin(j *job) {
 	w.jobsMu.Lock()
 	defer w.jobsMu.Unlock()
 	w.running++
-	if w.checksProcesses {
+	if w.checksProcesses || isApp(j.owner) {
 		j.mark = w.tree.Mark()
 	}
 }
@@ -375,7 +375,7 @@ func (w *proc) release(j *job) error {
 	w.endOutput(j)
 	w.jobsMu.Lock()
 	defer w.jobsMu.Unlock()
-	j.stderr = new(w.stderr.String())
+	j.stderr = new(w.quote())
 	if w.running--; w.running > 0 {
 		return nil
 	}

@@ -157,8 +157,8 @@ func (p *Pool) accept(w *proc, f *worker.Frame) error {
 	}
 	w.endpoints, w.features = f.Endpoints, f.Features
 	w.conn.SetMaxBytes(w.maxBytes())
-	if w.has(worker.FeatureTags) {
-		w.router.ExpectTags()
+	if w.has(worker.FeatureOwners) {
+		w.router.TrustTags()
 	}
 	if n := w.cfg.Concurrency; n > 1 && !w.has(worker.FeatureConcurrent) {
 		return fmt.Errorf("it runs one job at a time, but the pool has concurrency: %d; update its library (node worker helper prints the current one), or leave that setting out", n)

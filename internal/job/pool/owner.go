@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
@@ -14,6 +15,9 @@ import (
 
 // ownerOf returns the owner of a caller's jobs.
 func ownerOf(caller identity.ActorID) string { return spread.OwnerOf(caller.Name) }
+
+// isApp reports whether owner is that of the schedules which a pool declares.
+func isApp(owner string) bool { return strings.HasPrefix(owner, queue.AppOwner("")) }
 
 // A notAllowedError refuses an owner that [Config].Allow does not list, or a job that [Config].Accept does not allow.
 type notAllowedError struct{ text string }

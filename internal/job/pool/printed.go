@@ -1,10 +1,12 @@
 package pool
 
 import (
+	"cmp"
 	"context"
 	"sync"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/base/process"
 	"github.com/tandem-actors/tandem/internal/base/work"
 	jobs "github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/pool/output"
@@ -14,11 +16,12 @@ import (
 
 // beginOutput lets j get the output of w, just before w gets its call frame.
 func (w *proc) beginOutput(j *job) {
-	j.printed = output.Job{ID: j.id, Owner: j.owner}
+	j.printed = output.Job{ID: j.id, Owner: j.owner, IsApp: isApp(j.owner)}
 	if j.tracker != nil {
 		j.printed.To = j.tracker.attempt.OnOutput
 	}
 	j.getsOutput = true
+	w.checkAppLeftovers(nil)
 	w.router.Begin(&j.printed)
 }
 
@@ -28,10 +31,32 @@ func (w *proc) beginOutput(j *job) {
 func (w *proc) endOutput(j *job) {
 	if j.getsOutput {
 		j.getsOutput = false
+		if j.printed.IsApp {
+			w.checkAppLeftovers(new(j.mark))
+		}
 		w.tree.Sync()
 		w.router.End(&j.printed)
 	}
 }
+
+// checkAppLeftovers tells the router whether processes still run that jobs of apps have left, because their text has no
+// tag. began is the start of such a job that has just ended, or nil.
+func (w *proc) checkAppLeftovers(began *process.Mark) {
+	w.appMu.Lock()
+	defer w.appMu.Unlock()
+	if w.appMark = cmp.Or(w.appMark, began); w.appMark == nil {
+		return
+	}
+	// On a system that lists no processes, an error must not hide the user's text for good.
+	if left, _ := w.tree.StartedSince(*w.appMark, nil); len(left) == 0 {
+		w.appMark = nil
+		w.tree.Sync() // Their last words may still be in the pipes.
+	}
+	w.router.SetAppLeftovers(w.appMark != nil)
+}
+
+// quote returns the end of the standard error of w, as far as the caller of its latest job may read it.
+func (w *proc) quote() string { return w.router.Quote(&w.stderr) }
 
 // ServeOutput sends c what the next job of its opener prints, until the opener ends its stream and has got the rest. It
 // serves [jobs.WatchOutput] for p, and ctx is that of the endpoint.

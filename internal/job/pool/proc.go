@@ -54,6 +54,9 @@ type proc struct {
 	jobsMu  sync.Mutex // Guards running. It is held while the temporary directory is cleared, so no job begins.
 	running int        // The number of jobs between begin and release.
 
+	appMu   sync.Mutex    // Guards appMark.
+	appMark *process.Mark // The start of the first job of an app that has left processes. It is nil when they are gone.
+
 	// What follows is guarded by the pool's mu.
 	jobs    map[uint64]*job // Its jobs that have not ended.
 	used    bool            // Whether it has had a job.
@@ -284,7 +287,7 @@ func (p *Pool) report(w *proc) {
 // explain returns the failure of w for the callers of its jobs. If the worker only closed its pipe, the exit
 // status of its process says more, so explain returns that.
 func (w *proc) explain() error {
-	exit, err := newExitError(w.exit, w.stderr.String()), w.failure
+	exit, err := newExitError(w.exit, w.quote()), w.failure
 	switch {
 	case w.tree == nil: // There is no exit status.
 	case w.exit.Exceeded != 0:

@@ -25,30 +25,31 @@ const (
 // A Router gives the output of one worker to its jobs. It is safe for concurrent use.
 //
 // A job gets the text that has its tag, and text without a tag unless the worker is shared. Other text is the worker's,
-// also that of a job that is over, and all jobs get it with a prefix. When the worker has had jobs of two owners, a job
-// gets only what is known to be its own.
+// also that of a job that is over, and all jobs get it with a prefix. But no job gets text that may be another owner's;
+// see [audience].
 type Router struct {
 	Secret   string // The random prefix of all marks and tags.
 	IsShared bool   // Text without a tag need not be that of the job that runs.
 
-	mu      sync.Mutex // Guards what follows, and the jobs.
-	jobs    []*Job
-	owner   string // That of the latest job.
-	isUsed  bool
-	isMixed bool // Its jobs have had several owners.
-	hasTags bool // See [Router.ExpectTags].
+	mu       sync.Mutex // Guards what follows, and the jobs.
+	jobs     []*Job
+	audience audience
+	quotable []byte // The end of the standard error that jobs have got since the latest one began.
 }
 
 // A Job gets output from a [Router].
 type Job struct {
 	ID    uint64
 	Owner string
+	IsApp bool // The owner is an app, whose schedule has started the job or one of its ancestors.
 	// To gets each piece in order, and may be nil. It must not keep the bytes. The worker waits meanwhile.
 	To func(job.Output)
 
 	last    []byte
 	streams *[2]stream // Standard output and error. It is nil while the job has got nothing.
 	isTold  bool       // It has got the line withheld.
+
+	hasMetOthers bool // A job of another owner has run at the same time.
 }
 
 // A stream says where the standard output or error of a job stands.
@@ -67,20 +68,37 @@ func (r *Router) Tap(log io.Writer, isStderr bool) io.Writer {
 	return &splitter{router: r, secret: []byte(r.Secret), log: log, isStderr: isStderr}
 }
 
-// ExpectTags says that the worker tags all that it prints itself. Other workers may print for a job after its end, if
-// only because they buffer their output.
-func (r *Router) ExpectTags() {
+// TrustTags says that the worker gives a job's tag to no thread or task that may serve another owner, too.
+func (r *Router) TrustTags() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.hasTags = true
+	r.audience.trustsTags = true
+}
+
+// SetAppLeftovers says whether processes still run that the job of an app has left.
+func (r *Router) SetAppLeftovers(exist bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.audience.hasAppLeftovers = exist
+}
+
+// Quote returns what the error of the latest job may quote from t. A [Tail] has all that the worker has written during
+// that job, so with several owners, Quote returns only the part that the job has got.
+func (r *Router) Quote(t *Tail) string {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if text := t.String(); text == "" || !r.audience.hasSeveralOwners() {
+		return text
+	}
+	return strings.TrimSpace(strings.ToValidUTF8(string(r.quotable), "\uFFFD"))
 }
 
 // Begin gives j output from now on.
 func (r *Router) Begin(j *Job) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.isMixed = r.isMixed || r.isUsed && r.owner != j.Owner
-	r.owner, r.isUsed = j.Owner, true
+	r.audience.add(j, r.jobs)
+	r.quotable = nil
 	r.jobs = append(r.jobs, j)
 }
 
@@ -102,23 +120,43 @@ func (r *Router) route(id uint64, isStderr bool, text []byte) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if i := slices.IndexFunc(r.jobs, func(j *Job) bool { return j.ID == id }); i >= 0 {
-		r.jobs[i].write(isStderr, false, text)
+		if j := r.jobs[i]; r.audience.mayReadTagged(j) {
+			r.give(j, isStderr, false, text)
+		} else {
+			r.withhold(j)
+		}
 		return
 	}
 	isWorkers := r.IsShared || id != untagged
+	mayBeApps := r.audience.mayBeApps(id, r.jobs)
 	for _, j := range r.jobs {
-		switch {
-		case !r.isMixed || r.hasTags && !isWorkers:
-			j.write(isStderr, isWorkers, text)
-		case !j.isTold:
-			j.isTold = true
-			j.write(true, true, []byte(withheld[len(ofWorker):]))
+		if r.audience.mayReadStray(j, mayBeApps) {
+			r.give(j, isStderr, isWorkers, text)
+		} else {
+			r.withhold(j)
 		}
 	}
 }
 
-// write adds text to a stream of j. The worker's text gets lines of its own.
-func (j *Job) write(isStderr, isWorkers bool, text []byte) {
+// give passes text to j, and keeps it for Quote. mu is held.
+func (r *Router) give(j *Job, isStderr, isWorkers bool, text []byte) {
+	text = j.write(isStderr, isWorkers, text)
+	if isStderr {
+		r.quotable = append(r.quotable, text...)
+		r.quotable = r.quotable[max(0, len(r.quotable)-MaxTail):]
+	}
+}
+
+// withhold tells j, once, that it does not get all text. mu is held.
+func (r *Router) withhold(j *Job) {
+	if !j.isTold {
+		j.isTold = true
+		r.give(j, true, true, []byte(withheld[len(ofWorker):]))
+	}
+}
+
+// write adds text to a stream of j. The worker's text gets lines of its own, and write returns it with their prefixes.
+func (j *Job) write(isStderr, isWorkers bool, text []byte) []byte {
 	if j.streams == nil {
 		j.streams = new([2]stream)
 	}
@@ -135,6 +173,7 @@ func (j *Job) write(isStderr, isWorkers bool, text []byte) {
 	}
 	s.isInLine, s.isWorkers = text[len(text)-1] != '\n', isWorkers
 	j.send(isStderr, s.runes.Next(text))
+	return text
 }
 
 // withPrefix returns text with ofWorker before each line that begins in it.

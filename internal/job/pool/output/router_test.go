@@ -147,10 +147,10 @@ func TestBacklog_dropsTheOldestOutputAndSaysSo(t *testing.T) {
 
 func TestRouter_withholdsUntaggedTextFromASecondOwner(t *testing.T) {
 	t.Parallel()
-	for hasTags, want := range map[bool]string{true: "text\n", false: withheld} {
+	for _, isTrusted := range []bool{true, false} {
 		r := &Router{Secret: "KEY"}
-		if hasTags {
-			r.ExpectTags()
+		if isTrusted {
+			r.TrustTags()
 		}
 		out := r.Tap(io.Discard, false)
 		ann, bob := &Job{ID: 1, Owner: "ann"}, &Job{ID: 2, Owner: "bob"}
@@ -159,8 +159,8 @@ func TestRouter_withholdsUntaggedTextFromASecondOwner(t *testing.T) {
 			_, _ = out.Write([]byte("text\n"))
 			r.End(j)
 		}
-		if ann.Last() != "text\n" || bob.Last() != want {
-			t.Errorf("with tags %t, ann gets %q and bob %q", hasTags, ann.Last(), bob.Last())
+		if ann.Last() != "text\n" || bob.Last() != withheld {
+			t.Errorf("with trusted tags %t, ann gets %q and bob %q", isTrusted, ann.Last(), bob.Last())
 		}
 	}
 }

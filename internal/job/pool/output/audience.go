@@ -1,0 +1,64 @@
+package output
+
+import "slices"
+
+// maxAppJobs is how many jobs of apps an audience remembers. A thread that outlasts so many counts as the worker's own.
+const maxAppJobs = 1024
+
+// An audience knows whose jobs a worker has had, and decides who may read its text.
+//
+// Text is stray if it lacks the tag of a running job. It may come from a process, a thread or a buffer that any earlier
+// job has left, so no job reads it once the worker has had two users.
+//
+// An app, as the owner of its schedules, is no user: otherwise the first tick would hide such text for good. Its jobs may
+// read a user's text, because only admins read their logs. But they may print the data of any user, so a user reads no
+// stray text while they work.
+type audience struct {
+	users           []string // The first two.
+	appJobs         []uint64 // The ids of the latest jobs of apps.
+	hasAppLeftovers bool     // See [Router.SetAppLeftovers].
+	trustsTags      bool     // See [Router.TrustTags].
+}
+
+// add records that j begins beside the running jobs.
+func (a *audience) add(j *Job, running []*Job) {
+	if j.IsApp {
+		a.appJobs = append(a.appJobs, j.ID)
+		a.appJobs = a.appJobs[max(0, len(a.appJobs)-maxAppJobs):]
+	} else if !a.hasSeveralUsers() && !slices.Contains(a.users, j.Owner) {
+		a.users = append(a.users, j.Owner)
+	}
+	if !a.hasSeveralUsers() {
+		return
+	}
+	for _, other := range running {
+		if other.Owner != j.Owner {
+			j.hasMetOthers, other.hasMetOthers = true, true
+		}
+	}
+}
+
+func (a *audience) hasSeveralUsers() bool { return len(a.users) > 1 }
+
+// hasSeveralOwners counts apps, too.
+func (a *audience) hasSeveralOwners() bool { return len(a.users)+min(1, len(a.appJobs)) > 1 }
+
+// mayReadTagged reports whether j may read text with its own tag. Some workers give that tag to every task that j has
+// started, also to one that serves other jobs.
+func (a *audience) mayReadTagged(j *Job) bool { return a.trustsTags || !j.hasMetOthers }
+
+// mayBeApps reports whether stray text with that id in its tag may have been printed for the job of an app.
+func (a *audience) mayBeApps(id uint64, running []*Job) bool {
+	if id == untagged && a.hasAppLeftovers {
+		return true
+	}
+	return slices.Contains(a.appJobs, id) || slices.ContainsFunc(running, func(j *Job) bool { return j.IsApp })
+}
+
+// mayReadStray reports whether j may read stray text.
+func (a *audience) mayReadStray(j *Job, mayBeApps bool) bool {
+	if a.hasSeveralUsers() {
+		return false
+	}
+	return j.IsApp || !mayBeApps
+}
