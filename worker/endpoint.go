@@ -30,7 +30,7 @@ func (e Endpoint) WithLostAfter(d time.Duration) Endpoint {
 
 // Func returns an endpoint that callers call: run gets an argument and returns a
 // result. When the job is canceled, the ctx of run is done and its [context.Cause] is
-// a [*Canceled]. The result of run is then ignored.
+// a [*Canceled]. The result of run is then ignored, as it is after the deadline of ctx.
 //
 // Arguments and results travel as JSON, except that a []byte travels as it is. If the
 // caller sends bytes, Arg may also be an [encoding.BinaryUnmarshaler]; other types get

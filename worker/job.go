@@ -207,6 +207,10 @@ func (j *Job) lastFrame(ctx context.Context, ret any, err error) *Frame {
 	if _, canceled := errors.AsType[*Canceled](context.Cause(ctx)); canceled {
 		return &Frame{Kind: KindCanceled, ID: j.id, Safe: true}
 	}
+	// The deadline can pass here before the node's cancel arrives. An endpoint that just returns then has not done its work.
+	if err == nil && errors.Is(ctx.Err(), context.DeadlineExceeded) {
+		err = ctx.Err()
+	}
 	if err != nil {
 		return j.failure(err)
 	}

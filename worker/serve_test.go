@@ -50,6 +50,19 @@ func (h *host) want(kind Kind) *Frame {
 	return f
 }
 
+func TestServe_failsAJobThatReturnsAtItsDeadline(t *testing.T) {
+	t.Parallel()
+	h := serveHere(t, Func("quit", func(ctx context.Context, _ any) (any, error) {
+		<-ctx.Done()
+		return "half of the work", nil
+	}))
+	h.want(KindHello)
+	h.say(Frame{Kind: KindCall, ID: 1, Endpoint: "quit", Arg: json.RawMessage("null"), DeadlineMS: 1})
+	if f := h.want(KindError); f.Message != context.DeadlineExceeded.Error() {
+		t.Errorf("error = %+v", f)
+	}
+}
+
 func TestServe_jobsOneAfterTheOther(t *testing.T) {
 	h := serveHere(t,
 		Func("double", func(_ context.Context, n int) (int, error) { return 2 * n, nil }),
@@ -126,7 +139,7 @@ func TestServe_aCancelSaysWhoAndWhy(t *testing.T) {
 		t.Errorf("cause = %v, want ann@n1 and too expensive", err)
 	}
 	h.say(Frame{Kind: KindCall, ID: 2, Endpoint: "wait", Arg: json.RawMessage("null"), DeadlineMS: 1})
-	h.want(KindResult)
+	h.want(KindError)
 	if err := <-causes; !errors.Is(err, context.DeadlineExceeded) {
 		t.Errorf("cause = %v, want a deadline", err)
 	}

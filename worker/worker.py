@@ -305,6 +305,7 @@ class _Worker:
         self.writing = threading.Lock()
         self.streams: list[Any] = []  # Standard output and error.
         self.forked = False  # Whether this is a child process of the worker.
+        self.signal_exit: SystemExit | None = None  # Set when a signal handler has asked the process to end.
         self.job_root: types.CodeType | None = None  # The function at which the stack of a plain handler ends.
 
     def write(self, frame: _Frame) -> None:
@@ -1142,6 +1143,7 @@ class Job:
     _exposed: int | None = None  # The thread of a plain handler, while a cancel may interrupt it.
     _handler_thread: int | None = None  # That thread, until the handler has ended.
     _handler_task: asyncio.Task[None] | None = None  # Runs an async handler, until that has ended.
+    _loop_signal: str | None = None  # A signal that the event loop of a plain handler has received.
     _has_met_others = False  # Whether a job of another owner has run at the same time.
     _stop: _Stop | None = None  # Set by a cancel.
     _cancel: tuple[int, str, str] | None = None  # Its time.time_ns, canceller and reason, if the node has sent it.
@@ -2063,6 +2065,74 @@ def _allow_tracing() -> None:
         _worker.tracers[threading.get_ident()] = _thread_tracer()
 
 
+# ---- exits.py: Tells an exit by a signal handler, which cuts a job short, from the job's own call of sys.exit.
+
+_TERMINATING = "SIGTERM", "SIGINT", "SIGHUP", "SIGQUIT"  # Others, such as SIGALRM, may be meant for one job.
+
+
+class _SignalHandler:
+    """Wraps a signal handler of the program. Python raises the handler's exception in whatever code is running."""
+
+    def __init__(self, handler: Callable[[int, Any], Any]) -> None:
+        self.handler = handler
+        self.is_of_loop = str(getattr(handler, "__module__", "")).startswith(("asyncio.", "uvloop."))
+
+    def __call__(self, number: int, frame: Any) -> None:
+        if self.is_of_loop:  # The loop calls the real handler later. If a job runs that loop, the job gets its exit.
+            for job in _jobs.copy().values():
+                if job._handler_thread == _worker.main:
+                    job._loop_signal = _signal_name(number)
+        try:
+            self.handler(number, frame)
+        except BaseException as error:
+            name = vars(error)["_tandem_signal"] = _signal_name(number)  # A process pool pickles it with the error.
+            if isinstance(error, SystemExit) and name in _TERMINATING and not _worker.forked:
+                _worker.signal_exit = error  # The worker must end even if a job catches the exception.
+                _worker.post(None)
+            raise
+
+
+def _signal_name(number: int) -> str:
+    return next((known.name for known in signal.Signals if known == number), f"signal {number}")
+
+
+def _watch_signal_handlers() -> None:
+    """Wraps the present and future signal handlers. The module signal still returns the program's own functions."""
+    native: Any = sys.modules["_signal"]  # This also covers `from signal import signal`.
+    set_handler, get_handler = native.signal, native.getsignal
+
+    def needs_wrapper(number: int, handler: Any) -> bool:
+        return callable(handler) and number != signal.SIGURG and handler is not signal.default_int_handler
+
+    def unwrap(handler: Any) -> Any:
+        return handler.handler if isinstance(handler, _SignalHandler) else handler
+
+    def install(number: int, handler: Any) -> Any:
+        return unwrap(set_handler(number, _SignalHandler(handler) if needs_wrapper(number, handler) else handler))
+
+    native.signal, native.getsignal = install, lambda number: unwrap(get_handler(number))
+    for number in range(1, signal.NSIG):
+        if needs_wrapper(number, handler := get_handler(number)):
+            install(number, handler)
+
+
+def _signal_behind(job: Job, error: BaseException | None) -> str | None:
+    """Names the signal whose handler raised error, or raised an exception that the job has turned into error."""
+    seen = set()
+    while error is not None and id(error) not in seen:
+        if name := vars(error).get("_tandem_signal"):
+            return str(name)
+        if type(error) is KeyboardInterrupt:
+            return "SIGINT"
+        seen.add(id(error))
+        error = error.__context__
+    return job._loop_signal
+
+
+def _cut_short(signal_name: str | None) -> str:
+    return f"the job was cut short: its process got {signal_name}, and the program's signal handler exited"
+
+
 # ---- running.py: Runs a job's handler, and sends the job's last frame.
 
 def _begin_job(job: Job, call: dict[str, Any]) -> None:
@@ -2234,6 +2304,9 @@ def _outcome(job: Job, error: BaseException) -> tuple[str, str, _Raw]:
         del _jobs[job.id]
         raise error
     if isinstance(error, SystemExit) and error.code in (None, 0):  # argparse and click call sys.exit, too.
+        if name := _signal_behind(job, error):
+            trace = traceback.format_exc()[-_PIECE:]
+            return "error", _members(type="SystemExit", message=_cut_short(name), trace=trace), b""
         return "result", ',"value":null', b""
     if job._stop:
         job._stop.examine(error)
@@ -2261,7 +2334,8 @@ def _end_job(job: Job, left: str | None, kind: str, members: str, raw: _Raw) -> 
     """Sends the rest of a job's output and progress, and then its last frame, of that kind, members and raw bytes.
 
     left names a thread or task of the job that still runs. If it is None, the job is clean. After a cancel, the kind is
-    "canceled", and the worker retires if the cancel may have broken something.
+    "canceled", and the worker retires if the cancel may have broken something. If a signal handler is ending the
+    worker, the job fails, whatever it has made of the handler's exception.
     """
     if _worker.forked:
         _exit_forked(None)
@@ -2283,7 +2357,11 @@ def _end_job(job: Job, left: str | None, kind: str, members: str, raw: _Raw) -> 
         if job._is_tracked and not job.canceled:
             _remember_unclean(job)
         stop = job._stop
-    if stop:
+    if _worker.signal_exit and not job._cancel:
+        name = _signal_behind(job, _worker.signal_exit)
+        _worker.write(_frame('"retire"' + _members(reason=f"its handler of {name} has exited")))
+        kind, members, raw = "error", _members(type="SystemExit", message=_cut_short(name)), b""
+    elif stop:
         _worker.has_interrupted |= not stop.is_safe
         if stop.damage:
             _worker.write(_frame('"retire"' + _members(id=job.id, reason=stop.damage)))
@@ -2798,6 +2876,7 @@ def serve(
     _worker.can_report = "background" in os.environ.get("TANDEM_WORKER_FEATURES", "").split(",")
     declared = _declarations()
     os.register_at_fork(after_in_child=_after_fork)
+    _watch_signal_handlers()
     _track_work()
     if _worker.concurrency > 1:
         _track_children(_worker.children)
@@ -2821,6 +2900,8 @@ def serve(
     threading.Thread(target=_read_frames, name="frames", daemon=True).start()
     try:
         _run_main()
+        if _worker.signal_exit:
+            raise _worker.signal_exit
     finally:
         _shut_down(teardown)
 
@@ -2853,7 +2934,7 @@ def _is_importing() -> bool:
 
 def _run_main() -> None:
     """Calls what is posted to the main thread, until the node is gone. In between, it runs the loop or reads frames."""
-    while True:
+    while not _worker.signal_exit:
         if _worker.epoll and not _worker.loop and _worker.for_main.empty():
             _worker.let_main_read(True)
             with _worker.reading:

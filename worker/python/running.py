@@ -17,6 +17,7 @@ from typing import Any, AsyncGenerator, Generator, NoReturn
 from .cancels import _allow_tracing, _enable_signal, _other_processes, _remember_unclean
 from .child_output import _child_pipes, _drain_children, _tag_children
 from .errors import BadRequest, Canceled, _retry_members
+from .exits import _cut_short, _signal_behind
 from .frames import _PIECE, _frame, _members, _Raw
 from .job import Job, _current, _jobs, current
 from .output import _flush_output, _write_mark
@@ -196,6 +197,9 @@ def _outcome(job: Job, error: BaseException) -> tuple[str, str, _Raw]:
         del _jobs[job.id]
         raise error
     if isinstance(error, SystemExit) and error.code in (None, 0):  # argparse and click call sys.exit, too.
+        if name := _signal_behind(job, error):
+            trace = traceback.format_exc()[-_PIECE:]
+            return "error", _members(type="SystemExit", message=_cut_short(name), trace=trace), b""
         return "result", ',"value":null', b""
     if job._stop:
         job._stop.examine(error)
@@ -223,7 +227,8 @@ def _end_job(job: Job, left: str | None, kind: str, members: str, raw: _Raw) -> 
     """Sends the rest of a job's output and progress, and then its last frame, of that kind, members and raw bytes.
 
     left names a thread or task of the job that still runs. If it is None, the job is clean. After a cancel, the kind is
-    "canceled", and the worker retires if the cancel may have broken something.
+    "canceled", and the worker retires if the cancel may have broken something. If a signal handler is ending the
+    worker, the job fails, whatever it has made of the handler's exception.
     """
     if _worker.forked:
         _exit_forked(None)
@@ -245,7 +250,11 @@ def _end_job(job: Job, left: str | None, kind: str, members: str, raw: _Raw) -> 
         if job._is_tracked and not job.canceled:
             _remember_unclean(job)
         stop = job._stop
-    if stop:
+    if _worker.signal_exit and not job._cancel:
+        name = _signal_behind(job, _worker.signal_exit)
+        _worker.write(_frame('"retire"' + _members(reason=f"its handler of {name} has exited")))
+        kind, members, raw = "error", _members(type="SystemExit", message=_cut_short(name)), b""
+    elif stop:
         _worker.has_interrupted |= not stop.is_safe
         if stop.damage:
             _worker.write(_frame('"retire"' + _members(id=job.id, reason=stop.damage)))

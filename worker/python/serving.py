@@ -18,6 +18,7 @@ from typing import Any, Callable
 
 from .cancels import _allow_tracing, _cancel_all, _enable_signal, _follow_cancels, _on_signal
 from .errors import Canceled
+from .exits import _watch_signal_handlers
 from .fork import _fork_workers
 from .frames import _frame, _members
 from .handlers import _declarations, _is_async, _streams, _takes_bytes
@@ -65,6 +66,7 @@ def serve(
     _worker.can_report = "background" in os.environ.get("TANDEM_WORKER_FEATURES", "").split(",")
     declared = _declarations()
     os.register_at_fork(after_in_child=_after_fork)
+    _watch_signal_handlers()
     _track_work()
     if _worker.concurrency > 1:
         _track_children(_worker.children)
@@ -88,6 +90,8 @@ def serve(
     threading.Thread(target=_read_frames, name="frames", daemon=True).start()
     try:
         _run_main()
+        if _worker.signal_exit:
+            raise _worker.signal_exit
     finally:
         _shut_down(teardown)
 
@@ -120,7 +124,7 @@ def _is_importing() -> bool:
 
 def _run_main() -> None:
     """Calls what is posted to the main thread, until the node is gone. In between, it runs the loop or reads frames."""
-    while True:
+    while not _worker.signal_exit:
         if _worker.epoll and not _worker.loop and _worker.for_main.empty():
             _worker.let_main_read(True)
             with _worker.reading:

@@ -46,6 +46,8 @@ func TestMain(m *testing.M) {
 			fmt.Fprintln(os.Stderr, err)
 			os.Exit(1)
 		}
+	case "graceful":
+		serveGracefully()
 	case "background":
 		serveBackground()
 	case "http":

@@ -25,7 +25,7 @@ var order = []string{
 	"errors", "frames", "state", // What all others use.
 	"stacks", "processes", "risks", "waits", "stop", // Interrupting a handler.
 	"job", "owners", "output", "child_output", "tracing", "tracking", // A job, and what belongs to it.
-	"cancels", "running", "receiving", // The threads of a worker.
+	"cancels", "exits", "running", "receiving", // The threads of a worker.
 	"fork_checks", "fork", "handlers", "serving", // Its start and end.
 }
 

@@ -17,8 +17,9 @@ const (
 	maxFailures = 3
 	// minPoll and maxPoll bound the pause between two health checks while the server starts.
 	minPoll, maxPoll = 5 * time.Millisecond, 250 * time.Millisecond
-	// goneTimeout is how long a server may take to show that it is still there.
-	goneTimeout = 100 * time.Millisecond
+	// goneTimeout is how long a server may take to show that it is still there. A server whose signal handler
+	// exits is silent while it cleans up, and drops the request only then.
+	goneTimeout = 5 * time.Second
 )
 
 // errSilent is the failure of a health check that timed out.

@@ -1,0 +1,75 @@
+"""Tells an exit by a signal handler, which cuts a job short, from the job's own call of sys.exit."""
+
+from __future__ import annotations
+
+import signal
+import sys
+from typing import Any, Callable
+
+from .job import Job, _jobs
+from .state import _worker
+
+_TERMINATING = "SIGTERM", "SIGINT", "SIGHUP", "SIGQUIT"  # Others, such as SIGALRM, may be meant for one job.
+
+
+class _SignalHandler:
+    """Wraps a signal handler of the program. Python raises the handler's exception in whatever code is running."""
+
+    def __init__(self, handler: Callable[[int, Any], Any]) -> None:
+        self.handler = handler
+        self.is_of_loop = str(getattr(handler, "__module__", "")).startswith(("asyncio.", "uvloop."))
+
+    def __call__(self, number: int, frame: Any) -> None:
+        if self.is_of_loop:  # The loop calls the real handler later. If a job runs that loop, the job gets its exit.
+            for job in _jobs.copy().values():
+                if job._handler_thread == _worker.main:
+                    job._loop_signal = _signal_name(number)
+        try:
+            self.handler(number, frame)
+        except BaseException as error:
+            name = vars(error)["_tandem_signal"] = _signal_name(number)  # A process pool pickles it with the error.
+            if isinstance(error, SystemExit) and name in _TERMINATING and not _worker.forked:
+                _worker.signal_exit = error  # The worker must end even if a job catches the exception.
+                _worker.post(None)
+            raise
+
+
+def _signal_name(number: int) -> str:
+    return next((known.name for known in signal.Signals if known == number), f"signal {number}")
+
+
+def _watch_signal_handlers() -> None:
+    """Wraps the present and future signal handlers. The module signal still returns the program's own functions."""
+    native: Any = sys.modules["_signal"]  # This also covers `from signal import signal`.
+    set_handler, get_handler = native.signal, native.getsignal
+
+    def needs_wrapper(number: int, handler: Any) -> bool:
+        return callable(handler) and number != signal.SIGURG and handler is not signal.default_int_handler
+
+    def unwrap(handler: Any) -> Any:
+        return handler.handler if isinstance(handler, _SignalHandler) else handler
+
+    def install(number: int, handler: Any) -> Any:
+        return unwrap(set_handler(number, _SignalHandler(handler) if needs_wrapper(number, handler) else handler))
+
+    native.signal, native.getsignal = install, lambda number: unwrap(get_handler(number))
+    for number in range(1, signal.NSIG):
+        if needs_wrapper(number, handler := get_handler(number)):
+            install(number, handler)
+
+
+def _signal_behind(job: Job, error: BaseException | None) -> str | None:
+    """Names the signal whose handler raised error, or raised an exception that the job has turned into error."""
+    seen = set()
+    while error is not None and id(error) not in seen:
+        if name := vars(error).get("_tandem_signal"):
+            return str(name)
+        if type(error) is KeyboardInterrupt:
+            return "SIGINT"
+        seen.add(id(error))
+        error = error.__context__
+    return job._loop_signal
+
+
+def _cut_short(signal_name: str | None) -> str:
+    return f"the job was cut short: its process got {signal_name}, and the program's signal handler exited"
