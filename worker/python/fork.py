@@ -16,6 +16,7 @@ from typing import Any, Callable, NoReturn
 from .fork_checks import _check_parent, _open_files, _outputs, _reopen
 from .frames import _frame, _Input, _members
 from .job import _set_slot
+from .seeds import _plan_seeds
 from .state import _worker
 
 _inherited: list[object] = []  # Keeps the objects of the import alive that have a weakref.finalize.
@@ -41,6 +42,7 @@ def _fork_workers() -> None:
 
     _prepare_files()
     _check_parent(fork)
+    seeding = _plan_seeds()
     outputs, space = _outputs(), socket.CMSG_SPACE(7 * 4)  # A request has 7 descriptors; see _split_off_shim.
     on_child = signal.signal(signal.SIGCHLD, signal.SIG_IGN)  # The kernel then reaps the shims.
     gc.freeze()  # A collection would copy the pages that the workers share.
@@ -69,6 +71,8 @@ def _fork_workers() -> None:
     libc.prctl(1, ctypes.c_ulong(signal.SIGKILL))  # 1 is PR_SET_PDEATHSIG.
     signal.signal(signal.SIGCHLD, on_child or signal.SIG_DFL)
     _leave_parent(request["env"], request["dir"], outputs)
+    for step in seeding:
+        step()
 
 
 def _end_parent() -> NoReturn:
@@ -168,7 +172,3 @@ def _leave_parent(env: dict[str, str | None], folder: str, outputs: dict[str, in
             _reopen(fd)
     _drop_exit_hooks()
     setattr(threading.main_thread(), "_native_id", threading.get_native_id())  # Older Pythons keep that of the parent.
-    if "numpy.random" in sys.modules:  # The module random does that by itself.
-        sys.modules["numpy.random"].seed()
-    if generator := getattr(sys.modules.get("torch"), "default_generator", None):
-        generator.seed()

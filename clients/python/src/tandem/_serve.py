@@ -198,6 +198,8 @@ def work(part: str, sources: Sequence[str]) -> None:
     """Runs the jobs of APP, or of one key of APP:CLASS, until the node no longer needs this process."""
     name, _, cls = part.partition(":")
     Connection.is_worker = True
+    if "TANDEM_WORKER_FORK" in os.environ:
+        helper()  # From its import on, it records which random generators the app seeds.
     modules = [load(source).__name__ for source in sources]
     found = [app for app in APPS if app.name == name and app._module in modules]
     if len(found) != 1:
