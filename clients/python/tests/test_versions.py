@@ -58,7 +58,7 @@ CHANGES = [
     ({"b": (int, 1)}, {"b": 2}, {"c": (int, 1)}, None),
     ({}, {}, {"b": (int, ...)}, None),
     ({"b": (str, ...)}, {"b": "1"}, {"b": (int, ...)}, None),
-    ({"b": (str, ...)}, {"b": "2026-01-02"}, {"b": (date, ...)}, None),
+    ({"b": (str, ...)}, {"b": "2026-01-02T00:00:00+02:00"}, {"b": (date, ...)}, None),
     ({"b": (int, ...)}, {"b": 2**53 + 1}, {"b": (float, ...)}, None),
     ({"b": (list[int], ...)}, {"b": [1, 1]}, {"b": (set[int], ...)}, None),
     ({"b": (str, ...)}, {"b": "A"}, {"b": (Annotated[str, pydantic.AfterValidator(str.lower)], ...)}, None),
@@ -128,6 +128,16 @@ def test_a_new_member_of_a_union_is_not_taken_for_another(form):
     for annotation in Union[show, delete], Union[delete, show, None]:
         with pytest.raises(tandem.BadValue, match="x has the type Show"):
             send(annotation, show(folder="a"), delete)
+
+
+def test_a_validator_can_rename_a_field_in_place():
+    def rename(data):
+        data["email"] = data.pop("mail")
+        return data
+
+    ours, theirs = (model("User", {name: (str, ...)}) for name in ("mail", "email"))
+    for carry in send, answer:
+        assert carry(ours, ours(mail="a"), Annotated[theirs, pydantic.BeforeValidator(rename)]).email == "a"
 
 
 def test_a_class_can_take_an_old_name_and_ignore_new_results():

@@ -3,13 +3,15 @@
 from __future__ import annotations
 
 import enum
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from typing import Any
+
+from pydantic_core import to_jsonable_python
 
 from . import _compare
 from ._classes import Classes, config_of, is_record, origin
 from ._marks import SEQUENCES, SETS, is_empty, is_flat, member, members
-from ._tagged import SIMPLE, Reader, Refused, at, is_built_in, step
+from ._tagged import SIMPLE, WRITERS, Reader, Refused, at, is_built_in, step
 
 _HINT = "the sender may have another version of the app"
 UNKNOWN = f"is unknown to the receiver, and would be lost: {_HINT}"
@@ -20,8 +22,8 @@ _OPAQUE = object()  # A serializer stands between the message and the value, so 
 class Arrival:
     """To settle a value is to check it against data, its message, and to apply the notes in that; see _marks."""
 
-    def __init__(self, classes: Classes, reader: Reader) -> None:
-        self._classes, self._reader = classes, reader
+    def __init__(self, classes: Classes, reader: Reader, refuses_bool: Callable[[], bool] = lambda: False) -> None:
+        self._classes, self._reader, self._refuses_bool = classes, reader, refuses_bool
 
     def settle_quickly(self, data: Any, value: Any) -> bool:
         """Is like settle if value plainly has the items and fields of data, as most have. Else it returns False."""
@@ -73,8 +75,10 @@ class Arrival:
             value = value.value
         if not is_built_in(value):  # It travels in another form, as a path does.
             return
-        if self._classes.is_strict and type(data) is bool and type(value) is not bool:
+        if type(data) is bool and type(value) is not bool and self._refuses_bool():
             self._refuse(f"has the type bool, but the annotation is strict and wants {type(value).__name__}")
+        if type(data) is str and data == _as_text(value):
+            return
         if not _compare.is_same(data, value) and not _compare.arrives(data, value):
             self._refuse(_CHANGED)
 
@@ -135,7 +139,7 @@ class Arrival:
                 at(i, self.settle, *each)
         elif not isinstance(data, SETS):
             self._unordered(data, list(zip(value, dumped)))
-        elif dumped == value and any(is_built_in(item) and item == item for item in value - data):
+        elif dumped == value and any(_is_new_member(item, data) for item in value - data):
             self._refuse(_CHANGED)
 
     def _unordered(self, data: Any, pairs: list[tuple[Any, Any]]) -> None:
@@ -149,6 +153,19 @@ class Arrival:
 
         for item, pair in zip(sorted(data, key=order), sorted(pairs, key=lambda pair: order(pair[1]))):
             self.settle(item, *pair)
+
+
+def _as_text(value: Any) -> Any:
+    """Returns a date, a decimal or the like as pydantic's text, and any other value as it is.
+
+    Released packages send that text for an object of a subclass, such as a Timestamp of pandas. It loses nothing.
+    """
+    return to_jsonable_python(value) if type(value) in WRITERS else value
+
+
+def _is_new_member(item: Any, sent: set[Any] | frozenset[Any]) -> bool:
+    """Reports whether validation has made a member of a set. NaN is in no set, because it differs from itself."""
+    return is_built_in(item) and item == item and _as_text(item) not in sent
 
 
 def _apply_note(note: dict[str, Any], record: Any, names: dict[str, str]) -> None:
@@ -174,7 +191,7 @@ def _leaves(item: Any, path: str = "") -> Iterator[tuple[str, str]]:
         for each in item:
             yield from _leaves(each, path)
     else:  # An int may arrive as a float.
-        yield path, repr(int(item) if type(item) is float and item.is_integer() else item)
+        yield path, repr(int(item) if type(item) is float and item.is_integer() else _as_text(item))
 
 
 def _form(items: Any) -> type:

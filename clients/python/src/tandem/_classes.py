@@ -53,7 +53,7 @@ class Classes:
         self.by_name: dict[str, type] = {"SecretStr": pydantic.SecretStr, "SecretBytes": pydantic.SecretBytes}
         self.in_unions: set[type] = set()
         self.fields: dict[type, dict[str, str]] = {}  # For each record, the field that a key stands for.
-        self.is_strict = self.has_long_numbers = self.sees_all_keys = False
+        self.is_strict = self.has_long_numbers = self.sees_all_keys = self.has_serializer = False
         self._typed_dicts: dict[type, dict[str, str]] = {}  # Like fields.
         self._seen: dict[int, Any] = {}
         self._add_annotation(annotation, is_member=False)
@@ -105,6 +105,7 @@ class Classes:
         self.is_strict |= bool(config.get("strict") or (node.get("strict") and form != "str"))  # Paths have such text.
         self.has_long_numbers |= form == "decimal"
         self.sees_all_keys |= sees_input(node) or config.get("extra_fields_behavior") in ("allow", "forbid")
+        self.has_serializer |= is_users(node.get("serialization", {}).get("function"))
         if form == "typed-dict":
             self._typed_dicts[node.get("cls", dict)] = keys_of(node)
         if form not in ("model", "dataclass"):

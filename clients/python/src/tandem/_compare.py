@@ -5,7 +5,7 @@ from __future__ import annotations
 import collections
 import dataclasses
 import numbers
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from decimal import Decimal
 from functools import cached_property
 from typing import Any
@@ -14,17 +14,28 @@ from pydantic import BaseModel
 
 from . import _frames
 from ._classes import SECRETS, Declared, is_record, origin
-from ._tagged import SIMPLE, Refused, at, is_array, is_scalar, step
+from ._tagged import SIMPLE, WRITERS, Refused, at, is_array, is_scalar
 
 _MISSING = object()
 _CHANGED = "would arrive with another value: a validator changes it, or it is not sent"
 
 
 class Comparison:
-    """With for_plain, it does not matter which fields are set, since plain JSON does not say so."""
+    """refuses_bool is asked when a bool would arrive as a number, which a strict annotation forbids.
 
-    def __init__(self, declared: Mapping[type, Declared], is_strict: bool = False, for_plain: bool = False) -> None:
-        self._declared, self._is_strict, self._for_plain = declared, is_strict, for_plain
+    Without exact_frames, data frames have passed the user's own serializer, so their method equals decides.
+    """
+
+    def __init__(
+        self,
+        declared: Mapping[type, Declared],
+        refuses_bool: Callable[[], bool] = lambda: False,
+        exact_frames: bool = False,
+    ) -> None:
+        self._declared, self._refuses_bool, self._exact_frames = declared, refuses_bool, exact_frames
+        self.difference = ""  # What differs although the values are equal.
+        self.has_converted = False  # Whether a value has arrived as another type.
+        self.has_converted_text = False  # Whether such a value has traveled as text, as a Timestamp of pandas does.
 
     def check(self, sent: Any, arrived: Any) -> None:
         """Raises Refused unless arrived equals sent, and has its type or a built-in type that may stand for it."""
@@ -40,13 +51,11 @@ class Comparison:
             sent = sent.item()
         if arrived is _MISSING:
             raise Refused("would not arrive")
-        if not _keeps_type(sent, arrived) or (self._is_strict and kind is bool):
-            was, becomes = type(sent).__name__, type(arrived).__name__
-            raise Refused(f"has the type {was}, but would arrive as {becomes}: change the value or its annotation")
+        if kind is not type(arrived):
+            self._check_conversion(sent, arrived)
         if isinstance(sent, BaseModel):
             self._check_each((name, value, getattr(arrived, name, _MISSING)) for name, value in _fields(sent))
-            if not self._for_plain:
-                _check_set_fields(sent, arrived)
+            self.difference = self.difference or _difference_in_set_fields(sent, arrived)
         elif dataclasses.is_dataclass(sent):
             names = dict.fromkeys([*(field.name for field in dataclasses.fields(sent)), *_attributes(sent)])
             self._check_each((name, getattr(sent, name, _MISSING), getattr(arrived, name, _MISSING)) for name in names)
@@ -61,9 +70,28 @@ class Comparison:
             if not arrives(sent.get_secret_value(), arrived.get_secret_value()):
                 raise Refused(_CHANGED)
         elif _frames.name_of(sent):
-            _frames.check(sent, arrived, self.check)
+            self._check_frame(sent, arrived)
         elif not _is_equal(sent, arrived):
             raise Refused(_CHANGED)
+
+    def _check_conversion(self, sent: Any, arrived: Any) -> None:
+        was, becomes = type(sent), type(arrived)
+        breaks_strictness = was is bool and becomes in (int, float, complex) and self._refuses_bool()
+        if breaks_strictness or not _keeps_type(sent, arrived):
+            why = f"has the type {was.__name__}, but would arrive as {becomes.__name__}"
+            # In its mode for JSON, pydantic would hide the bool.
+            raise Refused(f"{why}: change the value or its annotation", is_final=breaks_strictness)
+        self.has_converted = True
+        if becomes in WRITERS or becomes is float:
+            self.has_converted_text |= not isinstance(sent, (int, float))
+
+    def _check_frame(self, sent: Any, arrived: Any) -> None:
+        try:
+            _frames.check(sent, arrived, self.check)
+        except Refused as refused:
+            if self._exact_frames or not sent.equals(arrived):
+                raise
+            self.difference = self.difference or f"{type(sent).__name__}{refused.path} {refused.why}"
 
     def _check_declared(self, sent: Any, arrived: Any) -> None:
         """If == has no answer, as for tensors, NaN and classes without __eq__, both must be written alike."""
@@ -95,28 +123,28 @@ class Comparison:
 
 def arrives(sent: Any, arrived: Any) -> bool:
     """Reports whether arrived may stand for sent, by the rules of Comparison.check."""
+    comparison = Comparison({})
     try:
-        Comparison({}).check(sent, arrived)
+        comparison.check(sent, arrived)
     except Refused:
         return False
-    return True
+    return not comparison.difference
 
 
 def is_same(one: Any, other: Any) -> bool:
     """Reports whether == clearly says so."""
     try:
         return (one == other) is True
-    except (TypeError, ValueError, RuntimeError, ArithmeticError):
+    except Exception:  # polars, for one, has errors of its own.
         return False
 
 
-def _check_set_fields(sent: BaseModel, arrived: BaseModel) -> None:
+def _difference_in_set_fields(sent: BaseModel, arrived: BaseModel) -> str:
     if sent.__pydantic_root_model__ or sent.__pydantic_decorators__.model_serializers:  # They need not send fields.
-        return
-    if changed := (sent.model_fields_set ^ arrived.model_fields_set) & type(sent).model_fields.keys():
-        name = min(changed)
-        how = "unset" if name in sent.model_fields_set else "set: if a serializer dumps it, use exclude_unset=True"
-        raise Refused(f"would arrive as {how}", step(name))
+        return ""
+    changed = (sent.model_fields_set ^ arrived.model_fields_set) & type(sent).model_fields.keys()
+    advice = "if a serializer dumps the model, use exclude_unset=True"
+    return f"{type(sent).__name__}.{min(changed)} counts as set on only one side: {advice}" if changed else ""
 
 
 def _is_flat_record(kind: type, sent: Any, arrived: Any) -> bool:

@@ -346,6 +346,18 @@ class Reader:
                     fields[key] = at(key, self.read, item)
         return fields
 
+    def copy(self, data: Any) -> Any:
+        """Returns what read has returned in new containers, which have the same notes."""
+        kind = type(data)
+        if kind in (list, tuple, set):
+            return kind(map(self.copy, data))
+        if kind is not dict:
+            return data
+        fields = {key: self.copy(item) for key, item in data.items()}
+        if note := self.note_of(data):
+            self.notes[id(fields)] = fields, note
+        return fields
+
     def read_with(self, make: Callable[[Reader, str, Any], Any], data: Any) -> Any:
         """Reads a part of the message that has an annotation of its own."""
         outer, self._make = self._make, make

@@ -9,12 +9,13 @@ That is the general way. Most values take a shorter one with the same outcome: s
 
 from __future__ import annotations
 
+import contextlib
 import dataclasses
 import functools
 import inspect
 import json
 import warnings
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Literal, NamedTuple
 
 import pydantic
@@ -25,7 +26,7 @@ from ._arrival import Arrival
 from ._classes import SECRETS, Classes, Declared, hints, is_record, origin
 from ._compare import Comparison, is_same
 from ._errors import BadValue
-from ._marks import Marker
+from ._marks import SEQUENCES, SETS, Marker
 from ._plan import UNUSUAL, Plan, plan_for
 from ._tagged import DAMAGE, Reader, Refused, at, attempt, is_plain, step
 
@@ -112,22 +113,33 @@ class Codec:
     def encode(self, value: Any, parts: list[Any], with_secrets: bool = True) -> Any:
         """Is like write, for a part of a larger value. It raises Refused."""
         written = self._write(value, parts)
+        if written.difference:
+            _warn_once(f"{self._name} arrives equal, but {written.difference}")
+        if written.may_look_changed:  # What has arrived here is equal, and has the types that the receiver expects.
+            with contextlib.suppress(Refused):  # A validator may take only the first form.
+                written = attempt("cannot be sent", self._write, written.arrived, parts)
         if written.has_secrets and not with_secrets:
             raise Refused("has a secret")
         parts += written.parts
         return written.data
 
     def _write(self, value: Any, parts: list[Any], for_plain: bool = False) -> _Written:
-        """Returns the first form in which value arrives."""
-        refusals = {}
+        """Returns the first form in which value arrives without any difference, or else the first equal one."""
+        refusals, equal = {}, None
         for form in _FORMS:
             try:
-                return self._write_as(value, parts, form, for_plain)
+                written = self._write_as(value, parts, form, for_plain)
             except Refused as refused:
-                if refused.is_final:
+                if refused.is_final and not equal:
                     raise
                 refusals[form] = refused
-        raise refusals[_EXPLICIT]  # That form takes the most values, so it blames no field that could travel.
+                continue
+            if for_plain or not written.difference:  # Plain JSON has neither set fields nor dtypes.
+                return written
+            equal = equal or written
+        if not equal:
+            raise refusals[_EXPLICIT]  # That form takes the most values, so it blames no field that could travel.
+        return equal
 
     def _write_as(self, value: Any, parts: list[Any], form: _Form, for_plain: bool) -> _Written:
         """Writes value in one form, and raises Refused unless it would arrive equal. It leaves parts as they were."""
@@ -140,13 +152,40 @@ class Codec:
                 return _Written(data, parts[count:], value, False, form.mode)
             reader = Reader(parts, self._make, is_own=True)
             arrived = self._read(reader, data)
+            written = _Written(data, parts[count:], arrived, bool(reader.secrets), form.mode)
             if not (plan and plan.writes_alike(arrived, data, parts, count)):
-                Comparison(self._declared, self._classes.is_strict, for_plain).check(value, arrived)
-            return _Written(data, parts[count:], arrived, bool(reader.secrets), form.mode)
+                self._compare(value, written, parts, form)
+            return written
         except RecursionError:
             raise Refused("is nested too deeply", is_final=True) from None
         finally:
             del parts[count:]
+
+    def _compare(self, value: Any, written: _Written, parts: list[Any], form: _Form) -> None:
+        """Raises Refused unless value has arrived equal, and records lesser differences in written."""
+
+        def refuses_bool() -> bool:
+            if form.is_explicit:  # Reading makes its records, so pydantic would not see their fields.
+                return True
+            return self._refuses_bool(Reader(parts, self._make, is_own=True).read(written.data))
+
+        comparison = Comparison(self._declared, self._if_strict(refuses_bool), exact_frames=form.is_explicit)
+        comparison.check(value, written.arrived)
+        written.difference = comparison.difference
+        depends_on_type = form.mode == "json" or self._classes.has_serializer
+        written.may_look_changed = comparison.has_converted if depends_on_type else comparison.has_converted_text
+
+    def _if_strict(self, question: Callable[[], bool]) -> Callable[[], bool]:
+        """Returns a function that asks question at most once, and only if a part of the annotation is strict."""
+        return functools.cache(question) if self._classes.is_strict else lambda: False
+
+    def _refuses_bool(self, data: Any) -> bool:
+        """Reports whether a strict part of the annotation rejects a bool in data. Other parts take it for 0 or 1."""
+        try:
+            self._adapter.validator.validate_python((data,), **_BY_NAME)
+        except pydantic.ValidationError as error:
+            return any(_has_bool(each["input"]) for each in error.errors())
+        return False
 
     def _marked(self, value: Any, form: _Form) -> Any:
         """Returns pydantic's dump of value, with the notes and class names of _marks."""
@@ -172,14 +211,34 @@ class Codec:
     def _read(self, reader: Reader, data: Any) -> Any:
         try:
             data = reader.read_with(self._make, data)
-            value = self._validate(data)
-            self._settle_any(reader, data, value)
-            return value
+            return self._accept(reader, data, self._validate)
         except Refused as error:
             refused = error
         except DAMAGE as error:
             refused = Refused(f"cannot be read: {error}")
         raise _without_secrets(refused, reader.secrets)
+
+    def _accept(self, reader: Reader, data: Any, validate: Callable[[Any], Any]) -> Any:
+        """Returns the settled value for data.
+
+        A validator may edit its input in place, to prepare it or to rename the keys of an older version of the app.
+        So the value must match either the message, or what validators have left of it.
+        """
+        original = reader.copy(data) if self._classes.sees_all_keys and not reader.is_own else data
+        value = validate(data)
+        if original is data or not self._settles_without_loss(reader, original, value):
+            self._settle_any(reader, data, value)
+        return value
+
+    def _settles_without_loss(self, reader: Reader, data: Any, value: Any) -> bool:
+        dropped, reader.dropped = reader.dropped, None if reader.dropped is None else set()
+        try:
+            self._settle_any(reader, data, value)
+            return not reader.dropped
+        except Refused:
+            return False
+        finally:
+            reader.dropped = dropped
 
     def _settle(self, reader: Reader, data: Any, value: Any, mode: Mode) -> None:
         """Raises Refused if value has lost or changed a part of data, and tells its models which fields are set."""
@@ -188,7 +247,8 @@ class Codec:
             return
         dumped = self._dump_or_keep(value, mode)
         if not (is_enough and is_same(data, dumped)):
-            Arrival(self._classes, reader).settle(data, value, dumped)
+            refuses_bool = self._if_strict(lambda: self._refuses_bool(reader.copy(data)))
+            Arrival(self._classes, reader, refuses_bool).settle(data, value, dumped)
 
     def _settle_any(self, reader: Reader, data: Any, value: Any) -> None:
         """Is like _settle. A message does not say in which mode it was written."""
@@ -225,15 +285,14 @@ class Codec:
         if issubclass(kind, pydantic.Secret):
             return kind(data)
         codec = self._codec_of(kind, kind)
+        if issubclass(kind, SECRETS):
+            return codec._validate(data)
         if type(data) is not dict or not is_record(kind) or issubclass(kind, pydantic.RootModel):
-            value = codec._validate(data)
-        elif issubclass(kind, pydantic.BaseModel):
-            value = codec._validate(_model_input(kind, data, reader.note_of(data).get("unset", ())))
-        else:
-            value = codec._make_dataclass(data)
-        if not issubclass(kind, SECRETS):
-            codec._settle_any(reader, data, value)
-        return value
+            return codec._accept(reader, data, codec._validate)
+        if not issubclass(kind, pydantic.BaseModel):
+            return codec._accept(reader, data, codec._make_dataclass)
+        given = _model_input(kind, data, reader.note_of(data).get("unset", ()))
+        return codec._accept(reader, data, lambda _: codec._validate(given))
 
     def _without_unknown(self, kind: type, content: Any) -> Any:
         """Empties the fields that a record will drop, since their classes may be unknown, too."""
@@ -281,7 +340,7 @@ class Codec:
         """Returns what the user's serializer for JSON writes, if that can be read back as value."""
         try:
             data = self._dump(value, "json")
-            Comparison(self._declared, for_plain=True).check(value, self.read_plain(data, set()))
+            Comparison(self._declared).check(value, self.read_plain(data, set()))
             return _schema.flatten(data, {})
         except (Refused, BadValue):
             raise Refused('has what JSON lacks beside a serializer for JSON: give that when_used="always"') from None
@@ -357,6 +416,21 @@ class _Written:
     arrived: Any
     has_secrets: bool
     mode: Mode
+    difference: str = ""  # As in Comparison.
+    may_look_changed: bool = False  # Whether a receiver could take data for that of another annotation.
+
+
+@functools.lru_cache
+def _warn_once(text: str) -> None:
+    import logging  # Most workers do without it.
+
+    logging.getLogger("tandem").warning("%s", text)
+
+
+def _has_bool(data: Any) -> bool:
+    if isinstance(data, dict):
+        return any(map(_has_bool, data.items()))
+    return any(map(_has_bool, data)) if isinstance(data, SEQUENCES + SETS) else type(data) is bool
 
 
 def warn_of(dropped: set[str], where: str) -> None:
