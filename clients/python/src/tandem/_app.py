@@ -5,6 +5,7 @@ from __future__ import annotations
 import builtins
 import functools
 import inspect
+import os
 import re
 import sys
 import traceback
@@ -28,6 +29,7 @@ C = TypeVar("C", bound=type)
 T = TypeVar("T")
 
 APPS: weakref.WeakSet[App] = weakref.WeakSet()  # A worker finds its app here.
+VARIABLES_AT_IMPORT = dict(os.environ)  # They show which ones a test has set for its workers.
 
 
 if TYPE_CHECKING:

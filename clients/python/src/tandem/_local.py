@@ -69,7 +69,8 @@ class Cluster:
             raise ValueError(f"{min(both)} is the name of an app and of a pool")
         settings["pools"].update(self._pools)
         with contextlib.ExitStack() as stop:
-            command = stop.enter_context(contextlib.closing(_Command()))
+            env = stop.enter_context(_sharing_django_settings())
+            command = stop.enter_context(contextlib.closing(_Command(env)))
             addresses = command.start(settings)
             self.url, self.dashboard, self.address = (addresses[key] for key in ("gateway", "dashboard", "cluster"))
             self._default_owner = addresses.get("owner", "")
@@ -125,6 +126,15 @@ def local(*apps: App, pools: Mapping[str, Any] | None = None, owner: str | None 
     return Cluster(apps, pools or {}, owner)
 
 
+def _sharing_django_settings() -> contextlib.AbstractContextManager[dict[str, str]]:
+    """Returns a block with further variables for the cluster. Any program with Django may begin a test later."""
+    if "django" not in sys.modules or os.name != "posix":
+        return contextlib.nullcontext({})
+    from ._django_test import serving
+
+    return serving()
+
+
 def _override(target: App | str, value: object) -> Callable[[], None]:
     """Sets the connection of an app, or a variable. The result undoes that. Clusters may close in any order."""
     key = object()
@@ -170,10 +180,11 @@ def _find_command() -> str:
 class _Command:
     """The process of `tandem local --supervised`. It ends when its input does, or when this process dies."""
 
-    def __init__(self) -> None:
+    def __init__(self, env: Mapping[str, str]) -> None:
         self._path, self._owner, pipe = _find_command(), os.getpid(), subprocess.PIPE
         # In a session of its own, it gets no Ctrl-C. This process then cancels its calls first, and says why.
-        command, env = [self._path, "local", "--supervised"], {**os.environ, "TANDEM_OWNER_PID": str(self._owner)}
+        command = [self._path, "local", "--supervised"]
+        env = {**os.environ, **env, "TANDEM_OWNER_PID": str(self._owner)}
         self._process = subprocess.Popen(command, stdin=pipe, stdout=pipe, stderr=pipe, env=env, start_new_session=True)
         self._last_lines: collections.deque[str] = collections.deque(maxlen=60)
         self._printer = threading.Thread(target=self._print, args=[self._process.stderr], name="tandem", daemon=True)

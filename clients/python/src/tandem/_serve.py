@@ -200,11 +200,18 @@ def work(part: str, sources: Sequence[str]) -> None:
     Connection.is_worker = True
     if "TANDEM_WORKER_FORK" in os.environ:
         helper()  # From its import on, it records which random generators the app seeds.
+    if follows_django := "TANDEM_DJANGO_SOCKET" in os.environ:
+        from . import _django_follower  # Only the workers of tandem.local in a program with Django need it.
+
+        _django_follower.install()
     modules = [load(source).__name__ for source in sources]
     found = [app for app in APPS if app.name == name and app._module in modules]
     if len(found) != 1:
         raise NoApp(f"importing {sources[0]} makes {len(found)} apps named {name}, not one: define it at the top level")
     app = found[0]
+    if follows_django:
+        app._arounds.insert(0, _django_follower.AroundJob)
+        app._setups.append(_django_follower.close_connections)
     app._is_loaded, app._is_served, app._connection = True, not cls, Connection(app._connection.max_calls)
     endpoints, setup, teardown = app._endpoints, _in_order(app._setups), _in_order(app._teardowns)
     if cls:
