@@ -58,7 +58,15 @@ func (c *call) findOrStart(ctx context.Context) *answer {
 	case ok:
 		return &answer{run: &run, isReplay: true}
 	}
-	return c.g.once(c.to.w, key, c.work.Request, c.runJob)
+	a := c.g.once(c.to.w, key, c.work.Request, c.runJob)
+	if a.run == nil {
+		return a
+	}
+	// The answer may be one that this gateway has kept, of which the dispatcher hears nothing.
+	if err := (runs.Client{Node: c.node}).Share(ctx, a.run, &c.work.Spec); err != nil {
+		return failure(api.ExplainStart(err))
+	}
+	return a
 }
 
 // startRun makes the job a run, with the id that the client has chosen, or else with that of the job. For the results,

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/binary"
 	"errors"
+	"path"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -105,4 +106,17 @@ func TestLongRuns_aKeyNeedsAMajority(t *testing.T) {
 	other.serve(Config{Insecure: true})
 	other.expect(503, "no-majority", "POST /v1/actors/math/double", "1", queued, "Idempotency-Key: k")
 	other.expect(503, "no-majority", "POST /v1/actors/math/double?run="+identity.New().String(), "1", "Prefer: respond-async", "Idempotency-Key: k")
+}
+
+func TestRuns_aRepeatedKeyAddsItsRunToTheTreeOfTheJob(t *testing.T) {
+	t.Parallel()
+	w := newRegistered(t, Config{Tokens: people(t)})
+	begin := w.serveMiddle()
+	w.detach("repeat", "0", as("alice"), "X-Tandem-Unique: u") // So only the gateway remembers the last key.
+	for key, mode := range map[string]string{"a": queued, "b": "Prefer: respond-async", "c": "X-Tandem-Unique: u"} {
+		run := w.detach("repeat", "0", as("alice"), mode, "Idempotency-Key: "+key)
+		m := begin()
+		w.detach("repeat", "0", as("alice"), mode, "Idempotency-Key: "+key, m.header)
+		w.expect(200, path.Base(run), "GET /v1/runs?tree="+m.request, "", as("alice"))
+	}
 }

@@ -38,7 +38,7 @@ func (c Client) Repeated(ctx context.Context, name string, spec job.Spec) (run j
 		}
 		return s, nil
 	})
-	return run, run.ID != identity.UUID{}, err
+	return run, err == nil && run.ID != identity.UUID{}, err
 }
 
 // WithKey claims the key of spec for the run that ctx names, and calls begin if the claim holds. The run is to begin on
@@ -84,7 +84,7 @@ func (c Client) once(ctx context.Context, name string, spec *job.Spec, try func(
 		case s.Holder.Request != spec.Request && (isLate || len(list.Runs) > 0):
 			return none, ErrKeyReused
 		case len(list.Runs) > 0:
-			return list.Runs[0], nil
+			return list.Runs[0], c.Share(ctx, &list.Runs[0], spec)
 		case isLast || sleep.For(ctx, findPause) != nil:
 			return none, ErrKeyBusy
 		case isLate && !s.Holder.Keeps && !s.Holder.Started && time.Since(identity.Born(s.Holder.Attempt)) > keyDoubt:

@@ -28,7 +28,7 @@ const (
 	maxFailed = 1000
 )
 
-// A Tree is the state of a run and its descendants.
+// A Tree is the state of a run and its descendants, with the runs that these have asked for and share with others.
 type Tree struct {
 	Open   int  `json:"open" doc:"How many of its runs have not ended, including the root."`
 	Failed int  `json:"failed" doc:"How many have ended without a success. At most 1000 are counted."`
@@ -66,7 +66,7 @@ func (c Client) countOpen(ctx context.Context, root *journal.Run) (int, error) {
 		}
 		*root = now
 	}
-	state, _, err := c.askTree(ctx, queue.Tree{Root: root.ID, By: root.By})
+	state, _, err := c.askTree(ctx, queue.Tree{Root: root.ID, By: root.By, WithShared: true})
 	if state.IsRootOpen || !root.IsOver() {
 		return state.Descendants + 1, err
 	}
@@ -227,4 +227,17 @@ func (c Client) join(ctx context.Context, spec *job.Spec) error {
 	}
 	spec.Parent, spec.Ancestors = run.Parent, run.Ancestors
 	return nil
+}
+
+// Share lets the trees of the job that has asked for spec wait for run, which an earlier start with the same key has
+// begun. After an error, the start must be repeated, or these trees could succeed without run.
+func (c Client) Share(ctx context.Context, run *journal.Run, spec *job.Spec) error {
+	if spec.Parent == (identity.UUID{}) || spec.Parent == run.Parent {
+		return nil
+	}
+	err := c.queueClient().Share(ctx, run, spec.Ancestors.With(spec.Parent))
+	if err == nil || queue.IsRefused(err, queue.Stopped) || errors.Is(err, queue.ErrUnsupported) {
+		return nil // Only earlier releases refuse it, and they share nothing.
+	}
+	return job.Refuse(job.CodeNoDispatcher, fmt.Errorf("add run %s to the tree of the calling job: %w", journal.Short(run.ID), err))
 }

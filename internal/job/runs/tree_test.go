@@ -79,3 +79,34 @@ func TestStop_claimsNoEndOfATreeOnASilentNode(t *testing.T) {
 		}
 	})
 }
+
+func TestAwaitTree_includesASharedRunWhichItsCancelSpares(t *testing.T) {
+	t.Parallel()
+	for name, once := range map[string]func(*job.Spec){
+		"unique": func(s *job.Spec) { s.Unique = "logo" },
+		"key":    func(s *job.Spec) { s.SetKey("alice", "logo", [32]byte{1}) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			inStoredFarm(t, func(f *storedFarm) {
+				f.add("a")
+				root := f.submit(jobSpec(0))
+				f.verdict(root)
+				shared := f.submitWith(longJob, once)
+				f.submitWith(longJob, func(s *job.Spec) {
+					once(s)
+					s.Parent = root.ID
+				})
+				_, err := f.Stop(f.as("alice"), runs.Order{ID: root.ID.String(), Tree: true})
+				f.cluster.check(err)
+				if tree, err := f.AwaitTree(f.Context(), root, time.Second); err != nil || tree != (runs.Tree{Open: 1}) {
+					f.Errorf("while the shared run works, the tree is %+v, %v", tree, err)
+				}
+				_, err = f.Stop(f.as("alice"), runs.Order{ID: shared.ID.String()})
+				f.cluster.check(err)
+				if tree, err := f.AwaitTree(f.Context(), root, time.Minute); err != nil || tree != (runs.Tree{Failed: 1, Over: true}) {
+					f.Errorf("after its cancel, the tree is %+v, %v", tree, err)
+				}
+			})
+		})
+	}
+}

@@ -84,15 +84,19 @@ func (s *queueState) unwait(e *store.Entry) {
 // with that run or a refusal. The uploaded parts of a run that is not added are removed.
 func (s *queueState) add(a *queue.Add) queue.Answer {
 	defer s.releaseLoose(a.Waiting.Parts...)
+	r := &a.Record.Run
 	if answer, isRepeat := s.findEarlier(a); isRepeat {
+		if answer.Run != nil {
+			s.shareEarlier(r, answer.Run.ID)
+		}
 		return answer
 	}
-	r := &a.Record.Run
 	if refused := s.setAncestors(r); refused.Refusal != 0 {
 		return refused
 	}
 	r.CallerBatch = s.callerBatch(a)
 	if e := s.holderOf(r); e != nil {
+		s.share(r, e.ID())
 		return queue.Answer{Run: publicRun(e)}
 	}
 	if refused := s.setTimes(r, &a.Waiting); refused.Refusal != 0 {
@@ -203,7 +207,7 @@ func (s *queueState) bytes() int64 { return s.usage.total + s.reserved }
 
 // memory returns roughly how many bytes of memory the waiting runs take.
 func (s *queueState) memory() int {
-	return s.order.Size() + s.later.alarms.Size() + timerCost*len(s.readers.due) + uniqueCost*len(s.uniques.keys) + afterCost*s.afters.count
+	return s.order.Size() + s.later.alarms.Size() + timerCost*len(s.readers.due) + uniqueCost*len(s.uniques.keys) + afterCost*(s.afters.count+s.afters.shared.count)
 }
 
 // checkRoom returns a refusal if the queue has no room for the run. Its last eighth is for owners with few runs.

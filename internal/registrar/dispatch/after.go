@@ -43,10 +43,14 @@ type afters struct {
 	count   int
 	due     map[target]bool // These may have ended.
 	polled  map[target]bool // These may end without a word to the dispatcher. They are due with the next chores.
+	shared  sharedWaits
 }
 
 func newAfters() afters {
-	return afters{waiting: make(map[target]map[identity.UUID]identity.UUID), due: make(map[target]bool), polled: make(map[target]bool)}
+	return afters{
+		waiting: make(map[target]map[identity.UUID]identity.UUID), due: make(map[target]bool), polled: make(map[target]bool),
+		shared: newSharedWaits(),
+	}
 }
 
 // waitsAfter reports whether the waiting run e has a target that has not ended.
@@ -81,9 +85,12 @@ func (a *afters) remove(e *store.Entry) {
 	if !waitsAfter(e) {
 		return
 	}
-	t := targetOf(&e.Record.Run, e.Waiting)
-	if _, ok := a.waiting[t][e.ID()]; ok {
-		delete(a.waiting[t], e.ID())
+	a.removeRun(targetOf(&e.Record.Run, e.Waiting), e.ID())
+}
+
+func (a *afters) removeRun(t target, run identity.UUID) {
+	if _, ok := a.waiting[t][run]; ok {
+		delete(a.waiting[t], run)
 		a.count--
 	}
 	if len(a.waiting[t]) == 0 {
@@ -92,7 +99,7 @@ func (a *afters) remove(e *store.Entry) {
 }
 
 func (a *afters) forget(t target) {
-	a.count -= len(a.waiting[t])
+	a.shared.forget(t)
 	delete(a.waiting, t)
 	delete(a.due, t)
 	delete(a.polled, t)
@@ -107,7 +114,9 @@ func (a *afters) review(t target) {
 
 // poll makes the polled targets due.
 func (a *afters) poll() {
-	maps.Copy(a.due, a.polled)
+	for t := range a.polled {
+		a.review(t)
+	}
 	clear(a.polled)
 }
 
@@ -146,34 +155,14 @@ func (s *queueState) findCycle(r *journal.Run, w *queue.Waiting) (_ target, isFo
 	if r.After == (identity.UUID{}) && (!waitsInGroup || s.afters.count == 0) {
 		return target{}, false
 	}
-	own, seen := targetOf(r, w), make(map[target]bool)
-	var blocked []target
-	block := func(kind string, ids ...identity.UUID) {
-		for _, id := range ids {
-			if t := (target{kind, id, own.owner}); id != (identity.UUID{}) && !seen[t] {
-				seen[t], blocked = true, append(blocked, t)
-			}
-		}
-	}
-	blockRun := func(run, batch identity.UUID) {
-		block(ofRun, run)
-		block(ofBatch, batch)
-		block(ofTree, run)
-		block(ofTree, s.forest.Ancestors(run, own.owner)...)
-	}
-	blockRun(r.ID, r.Batch)
-	block(ofTree, r.Ancestors.IDs()...)
-	for ; len(blocked) > 0; blocked = blocked[1:] {
-		t := blocked[0]
-		if t == own || t.kind == ofRun && waitsInGroup && s.order.GroupOf(t.id) == r.Group {
+	own := targetOf(r, w)
+	b := s.newBlockage(own.owner)
+	b.addRun(r.ID, r.Batch)
+	b.add(ofTree, r.Ancestors.IDs()...)
+	for t := range b.spread {
+		isAheadInGroup := waitsInGroup && t.kind == ofRun && s.order.GroupOf(t.id) == r.Group
+		if t == own || isAheadInGroup {
 			return t, true
-		}
-		for run, batch := range s.afters.waiting[t] {
-			if seen[target{ofRun, run, own.owner}] {
-				continue
-			}
-			blockRun(run, batch)
-			s.order.Following(run, blockRun)
 		}
 	}
 	return target{}, false
@@ -184,12 +173,18 @@ func (s *queueState) findCycle(r *journal.Run, w *queue.Waiting) (_ target, isFo
 func (s *queueState) reviewTargets(ctx context.Context) error {
 	var targets []target
 	var ids []identity.UUID
+	began := time.Now()
 	for t := range s.afters.due {
-		if len(targets) == roundRuns {
+		if len(targets) == roundRuns || time.Since(began) > reviewFor {
 			break
 		}
 		if s.isOpen(t) {
 			delete(s.afters.due, t)
+			continue
+		}
+		if _, mustWait := s.checkShared(t); mustWait {
+			delete(s.afters.due, t)
+			s.afters.polled[t] = true
 			continue
 		}
 		targets, ids = append(targets, t), append(ids, t.id)
@@ -203,11 +198,11 @@ func (s *queueState) reviewTargets(ctx context.Context) error {
 	}
 	ctx, stop := context.WithTimeout(ctx, pastTimeout)
 	defer stop()
-	began := time.Now()
+	began = time.Now()
 	for i, t := range targets {
 		delete(s.afters.due, t)
 		if end := s.endOf(ctx, t, entries[i]); end != nil {
-			s.resolve(t, end)
+			s.resolve(t, slices.Collect(maps.Keys(s.afters.waiting[t])), end)
 		}
 		if time.Since(began) > reviewFor {
 			break
@@ -235,7 +230,7 @@ func (s *queueState) endOf(ctx context.Context, t target, e *store.Entry) (end *
 		s.discover(e)
 		return nil
 	case t.kind == ofTree:
-		end, err = s.cfg.Past.TreeEnd(ctx, &e.Record.Run)
+		end, err = s.endOfTree(ctx, t, &e.Record.Run)
 	default:
 		return e.Outcome()
 	}
@@ -259,11 +254,13 @@ func (s *queueState) cancelOfTree(root *journal.Run) *queue.Outcome {
 	return &queue.Outcome{State: journal.RunCanceled, Canceller: m.Cancel.By, Reason: m.Cancel.Reason}
 }
 
-// resolve starts a sweep of the runs that wait for t, which has ended. They go on if it has succeeded or any end will do,
+// resolve starts a sweep of the runs ids, whose target t has ended. They go on if it has succeeded or any end will do,
 // and are otherwise canceled.
-func (s *queueState) resolve(t target, end *queue.Outcome) {
-	ids := slices.SortedFunc(maps.Keys(s.afters.waiting[t]), compareIDs)
-	s.afters.forget(t)
+func (s *queueState) resolve(t target, ids []identity.UUID, end *queue.Outcome) {
+	slices.SortFunc(ids, compareIDs)
+	for _, id := range ids {
+		s.afters.removeRun(t, id)
+	}
 	how := ending{state: journal.RunCanceled, canceller: end.Canceller}
 	how.reason = fmt.Sprintf("it has waited for %s %s, which has ended as %s", t.kind, journal.Short(t.id), end.State)
 	if how.canceller.IsZero() {

@@ -69,6 +69,7 @@ type call struct {
 	size   int
 	answer queue.Answer
 	roots  []identity.UUID // Of its tree.
+	shared *Shared         // Nil unless it asks for the shared runs of its tree.
 }
 
 // Start starts a dispatcher. The caller must close it.

@@ -75,6 +75,9 @@
 //	Q20 Neither a node nor a dispatcher of release 0.4 begins a run with a plan.
 //	Q21 The cause of a wait is known, or left out. It names no work of another owner, and
 //	    takes no read of the store and no commit.
+//	Q22 A tree shares the existing runs that its starts have got. Its end and outcome
+//	    include their trees, but its cancel spares them. That never causes a deadlock
+//	    of waiting runs: in a cycle, a run goes on when all else has ended.
 //
 // Schedules have these rules:
 //
@@ -98,7 +101,8 @@
 // nodes, and unknown.go describes these runs.
 //
 // retry.go decides on the end of an attempt, and later.go on times. unique.go, tree.go and after.go relate runs to each
-// other, with the help of relatives.go. mark.go remembers the cancels that forbid new runs.
+// other, with the help of relatives.go. mark.go remembers the cancels that forbid new runs. link.go stores which
+// runs a tree shares, after_shared.go waits for them, and after_blockage.go finds cycles.
 // schedule.go queues the ticks of schedules, schedule_change.go answers clients, and schedule_declared.go follows pools.
 //
 // [Start] starts one goroutine, for which [Dispatcher.Close] waits.

@@ -132,13 +132,17 @@ func (s *queueState) setBatch(b *order.Batch, c *queue.BatchChange) {
 	s.writeNote(old, store.NoteBatch, queue.Marshal(data))
 }
 
-// setSize stores the size of a batch. Its revision comes from the clock, so that it also wins in a store that still has a
-// note which has expired here.
+// setSize stores the size of a batch.
 func (s *queueState) setSize(size *queue.Size) {
+	s.writeAging(queue.SizeID(size.Batch, size.Owner), size.Owner, queue.Marshal(size))
+}
+
+// writeAging writes a note that ages, and whose id the round has read. Its revision comes from the clock, so that it also
+// wins in a store that still has a note which has expired here.
+func (s *queueState) writeAging(id identity.UUID, owner string, data []byte) {
 	// The version of a note is twice its revision, and has 32 bits. Whole seconds would overflow that in 2038.
 	const secondsPerRevision = 4
-	id := queue.SizeID(size.Batch, size.Owner)
-	n := &store.Note{ID: id, Kind: store.NoteSize, Owner: size.Owner, Data: queue.Marshal(size), Revision: uint32(s.now.Unix() / secondsPerRevision)}
+	n := &store.Note{ID: id, Kind: store.NoteSize, Owner: owner, Data: data, Revision: uint32(s.now.Unix() / secondsPerRevision)}
 	if old := s.entries[id]; old != nil && old.Note != nil {
 		n.Revision = max(n.Revision, old.Note.Revision+1)
 	}

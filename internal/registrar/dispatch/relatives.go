@@ -22,6 +22,10 @@ type Past interface {
 	// BatchEnd and TreeEnd return how the runs have ended, or nil if some have not. root is over.
 	BatchEnd(ctx context.Context, batch identity.UUID, owner string) (*queue.Outcome, error)
 	TreeEnd(ctx context.Context, root *journal.Run) (*queue.Outcome, error)
+	// Shared returns the runs outside of the tree of root that this tree has asked for.
+	Shared(ctx context.Context, root identity.UUID, owner string) (*Shared, error)
+	// SharedEnd returns the outcome of those runs in the trees of shared that have ended, and whether others are open.
+	SharedEnd(ctx context.Context, shared *Shared) (_ *queue.Outcome, isOpen bool, _ error)
 }
 
 // pastTimeout is how long one step of a round may wait for the [Past].
@@ -62,6 +66,9 @@ func (s *queueState) askPast(ctx context.Context, c *call) (err error) {
 	case c.Add != nil && c.Add.Record.Run.After != identity.UUID{}:
 		c.Add.Waiting.IsAfterBatch, err = s.isAfterBatch(ctx, &c.Add.Record.Run)
 	}
+	if err == nil && c.Tree != nil && c.Tree.WithShared {
+		c.shared, err = s.cfg.Past.Shared(ctx, c.Tree.Root, s.ownerOfTree(c.Tree))
+	}
 	return err
 }
 
@@ -84,6 +91,7 @@ func (s *queueState) opened(r *journal.Run) {
 // due.
 func (s *queueState) closed(r *journal.Run) {
 	s.uniques.remove(r.ID)
+	delete(s.afters.shared.isOpen, r.ID)
 	for _, root := range s.forest.Remove(r.ID) {
 		s.afters.review(target{ofTree, root.ID, root.Owner})
 	}

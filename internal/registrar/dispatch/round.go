@@ -67,6 +67,7 @@ type round struct {
 	writes    map[identity.UUID]*store.Entry
 	written   int                             // Bytes of the writes.
 	notices   map[identity.UUID]*queue.Notice // By node.
+	links     []link                          // Those that storeLinks has yet to write.
 }
 
 func newQueueState(cfg *Config, tenure Tenure) *queueState {
@@ -213,6 +214,9 @@ func (s *queueState) step(ctx context.Context, calls []*call, isDue bool) error 
 	if err := s.serveSchedules(ctx, calls, isDue); err != nil {
 		return err
 	}
+	if err := s.storeLinks(ctx); err != nil {
+		return err
+	}
 	if err := s.renew(ctx, calls); err != nil {
 		return err
 	}
@@ -225,7 +229,7 @@ func (s *queueState) step(ctx context.Context, calls []*call, isDue bool) error 
 	s.sweep(calls)
 	for _, c := range calls {
 		if c.Tree != nil {
-			c.answer.Tree = s.describeTree(c.Tree, c.roots)
+			c.answer.Tree = s.describeTree(c.Tree, c.roots, c.shared)
 		}
 	}
 	if err := s.commit(ctx, needsProof); err != nil {

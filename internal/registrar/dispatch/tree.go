@@ -70,8 +70,12 @@ func (s *queueState) sizeOfTree(r *journal.Run) (root identity.UUID, open int) {
 }
 
 // join adds a run that starts without the queue to the tree of its parent, so that cancels and waits include it. The
-// answer has the run with all of its ancestors, or a refusal.
+// answer has the run with all of its ancestors, or a refusal. A run that has a state exists already, and is only shared.
 func (s *queueState) join(r *journal.Run) queue.Answer {
+	if r.State != "" {
+		s.shareEarlier(r, r.ID)
+		return queue.Answer{}
+	}
 	if refused := s.setAncestors(r); refused.Refusal != 0 {
 		return refused
 	}
@@ -146,13 +150,16 @@ func (s *queueState) resumeTrees() {
 	}})
 }
 
-// describeTree counts the open runs of t.
-func (s *queueState) describeTree(t *queue.Tree, roots []identity.UUID) (state queue.TreeState) {
+// describeTree counts the open runs of t. shared may be nil.
+func (s *queueState) describeTree(t *queue.Tree, roots []identity.UUID, shared *Shared) (state queue.TreeState) {
 	owner := s.ownerOfTree(t)
 	state.IsRootOpen = s.ownRun(t.Root, owner) != nil && s.runAt(t.Root).IsOpen()
 	state.Descendants = s.forest.Open(tree.Root{ID: t.Root, Owner: owner})
 	if len(roots) > 1 {
 		state.Descendants = len(s.below(roots, owner))
+	}
+	if shared != nil && len(shared.Runs) > 0 {
+		state.Descendants = s.countWithShared(roots, shared)
 	}
 	isRoot := func(id identity.UUID) bool { return slices.Contains(roots, id) }
 	for id, a := range s.assigned {

@@ -28,6 +28,7 @@ type Store interface {
 	// Get returns the entry for each id, or nil. The record of a run has its body only if whole is set.
 	Get(ctx context.Context, ids []identity.UUID, whole bool) ([]*store.Entry, error)
 	Runs(ctx context.Context, q journal.RunQuery, selects func(*store.Entry) bool) (found []*store.Entry, more bool, err error)
+	RunsOfTrees(ctx context.Context, roots []identity.UUID, q journal.RunQuery, selects func(*store.Entry) bool) (found []*store.Entry, more bool, err error)
 	Calls(ctx context.Context, q journal.RunQuery) (calls []journal.Run, more bool, err error)
 	Events(ctx context.Context, id string, limit int) ([]*store.Entry, error)
 	Tallies(ctx context.Context, q queue.TallyQuery, yield func(*queue.Tally)) error
@@ -94,7 +95,7 @@ type found struct {
 
 // stored returns the runs that q selects. If the error is not nil, it is also the doubt.
 func (h *History) stored(q journal.RunQuery, c census) (f found, err error) {
-	f.Entries, f.More, err = past{h.entries}.runs(h.done, q, c)
+	f.Entries, f.More, err = past{h.entries}.runsWithShared(h.done, q, c)
 	doubt := err
 	if err == nil {
 		f.Oldest, f.Trimmed, doubt = h.entries.Covers(h.done, q.By)

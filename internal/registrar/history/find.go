@@ -238,6 +238,10 @@ func (s *search) result() journal.RunList {
 		if !s.q.Private {
 			r.Summary = ""
 		}
+		// Nodes take a run without ancestors in a tree for the answer of release 0.4, but a shared run may have none.
+		if r.Ancestors == "" && r.ID != s.q.Tree {
+			r.Ancestors = r.Ancestors.With(s.q.Tree)
+		}
 		showSummary(&r)
 		r.HideStdin()
 		list.Runs = append(list.Runs, r)

@@ -74,19 +74,35 @@ func (p past) runs(ctx context.Context, q journal.RunQuery, c census) (all []*st
 	if err != nil {
 		return nil, false, err
 	}
-	for _, root := range roots {
-		q.Tree = root
-		found, hasMore, err := p.entries.Runs(ctx, q, c.selector(&q))
+	if len(roots) == 1 {
+		return p.entries.Runs(ctx, q, c.selector(&q))
+	}
+	return p.runsOfTrees(ctx, roots, q, c)
+}
+
+// runsOfTrees returns the runs that q selects in the trees of roots, which take the place of q.Tree.
+func (p past) runsOfTrees(ctx context.Context, roots []identity.UUID, q journal.RunQuery, c census) (all []*store.Entry, more bool, _ error) {
+	q.Tree = identity.UUID{}
+	selects := c.selector(&q)
+	for some := range slices.Chunk(roots, maxRoots) {
+		isRoot := func(id identity.UUID) bool { return slices.Contains(some, id) }
+		found, hasMore, err := p.entries.RunsOfTrees(ctx, some, q, func(e *store.Entry) bool {
+			return selects(e) && slices.ContainsFunc(append(e.Record.Run.Ancestors.IDs(), e.ID()), isRoot)
+		})
 		if err != nil {
 			return nil, false, err
 		}
-		all = append(all, found...)
-		slices.SortFunc(all, func(a, b *store.Entry) int { return slices.Compare(b.Record.Run.ID[:], a.Record.Run.ID[:]) })
-		all = slices.CompactFunc(all, func(a, b *store.Entry) bool { return a.ID() == b.ID() })
+		all = newestFirst(append(all, found...))
 		more = more || hasMore || len(all) > q.Limit
 		all = all[:min(len(all), q.Limit)]
 	}
 	return all, more, nil
+}
+
+// newestFirst sorts runs, and removes duplicates.
+func newestFirst(all []*store.Entry) []*store.Entry {
+	slices.SortFunc(all, func(a, b *store.Entry) int { return slices.Compare(b.Record.Run.ID[:], a.Record.Run.ID[:]) })
+	return slices.CompactFunc(all, func(a, b *store.Entry) bool { return a.ID() == b.ID() })
 }
 
 // TreeEnd returns nil while a descendant of root is open. Then it returns the failure of root, or else that of the newest
@@ -109,10 +125,15 @@ func (p past) TreeEnd(ctx context.Context, root *journal.Run) (*queue.Outcome, e
 	if len(failed) > 0 {
 		return failed[0].Outcome(), nil
 	}
+	return p.success(ctx, owner, startOfTree(root))
+}
+
+// startOfTree returns a time before which root had no descendants.
+func startOfTree(root *journal.Run) time.Time {
 	if root.Attempts != nil || root.Begun.IsZero() {
-		return p.success(ctx, owner, root.Since)
+		return root.Since
 	}
-	return p.success(ctx, owner, root.Begun)
+	return root.Begun
 }
 
 // success returns the outcome of runs among which the store has no failure. None of them has ended before since. They

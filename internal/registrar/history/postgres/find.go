@@ -102,12 +102,17 @@ func get(ctx context.Context, db executor, ids []identity.UUID, whole bool) ([]*
 
 // Runs is [store.Store.Runs].
 func (s *Store) Runs(ctx context.Context, q journal.RunQuery, selects func(*store.Entry) bool) (found []*store.Entry, more bool, err error) {
+	return s.RunsOfTrees(ctx, nil, q, selects)
+}
+
+// RunsOfTrees is [store.Store.RunsOfTrees].
+func (s *Store) RunsOfTrees(ctx context.Context, roots []identity.UUID, q journal.RunQuery, selects func(*store.Entry) bool) (found []*store.Entry, more bool, err error) {
 	if q.ID != "" && !journal.IsID(q.ID) {
 		return nil, false, nil
 	}
 	err = s.read(ctx, func(ctx context.Context) error {
 		for size := q.Limit + 1; ; size = max(size, journal.MaxPage) {
-			sql, args := candidates(&q, size)
+			sql, args := candidates(&q, size, roots...)
 			page, err := collect(ctx, s.readers, sql, args...)
 			if err != nil {
 				return err
@@ -145,9 +150,24 @@ func (f *filter) add(condition string, arg any) {
 	f.conditions = append(f.conditions, strings.ReplaceAll(condition, "?", fmt.Sprint("$", len(f.args))))
 }
 
-// candidates returns the query for the newest runs that q may select.
-func candidates(q *journal.RunQuery, limit int) (sql string, args []any) {
+// addTrees adds the condition that a run is one of roots, or has one in its lineage. Without roots, it adds none.
+func (f *filter) addTrees(roots []identity.UUID) {
+	if len(roots) == 0 {
+		return
+	}
+	var texts []string
+	for _, root := range roots {
+		texts = append(texts, digits(root.String()))
+	}
+	f.args = append(f.args, uuids(roots))
+	isRoot := fmt.Sprintf(`id = ANY ($%d) AND kind = 'run'`, len(f.args))
+	f.add(`(ancestors IS NOT NULL AND string_to_array(rtrim(ancestors), ' ') && ?::text[] OR `+isRoot+`)`, texts)
+}
+
+// candidates returns the query for the newest runs that q may select, within the trees of roots if there are any.
+func candidates(q *journal.RunQuery, limit int, roots ...identity.UUID) (sql string, args []any) {
 	f := &filter{args: []any{limit}}
+	f.addTrees(roots)
 	if sub := subaccountOf(q.By); sub != nil {
 		f.add(`subaccount = ?`, sub)
 	} else if q.By != "" {

@@ -198,8 +198,14 @@ func (t *txn) startingWith(prefix keyword, limit int) seeker {
 // the candidates for q, of which selects must apply all filters. A run that is open on a node is a candidate for
 // the state unknown.
 func (s *Store) Runs(q journal.RunQuery, selects func(*Entry) bool) (found []*Entry, more bool) {
+	return s.RunsOfTrees(nil, q, selects)
+}
+
+// RunsOfTrees is [Store.Runs] among the runs that have one of roots as their id or in their lineage, if there are roots.
+// selects must check that, too.
+func (s *Store) RunsOfTrees(roots []identity.UUID, q journal.RunQuery, selects func(*Entry) bool) (found []*Entry, more bool) {
 	within := search{
-		in: func(t *txn) seeker { return t.runs(&q) }, from: FirstID(q.Since), to: cmp.Or(q.Before, newest), limit: q.Limit,
+		in: func(t *txn) seeker { return t.runs(&q, roots...) }, from: FirstID(q.Since), to: cmp.Or(q.Before, newest), limit: q.Limit,
 		mayBe: func(e *Entry) bool { return e.Record != nil && (q.ID == "" || endsWith(e.ID(), digits(q.ID))) },
 		is:    func(e *Entry) bool { return e.Record != nil && selects(e) },
 	}
@@ -209,8 +215,8 @@ func (s *Store) Runs(q journal.RunQuery, selects func(*Entry) bool) (found []*En
 	return s.find(within)
 }
 
-// runs returns the candidates for q, by all of its filters that have an index.
-func (t *txn) runs(q *journal.RunQuery) seeker {
+// runs returns the candidates for q, by all of its filters that have an index, and within the trees of roots if there are any.
+func (t *txn) runs(q *journal.RunQuery, roots ...identity.UUID) seeker {
 	if q.ID != "" {
 		return t.ending(q.ID)
 	}
@@ -240,13 +246,24 @@ func (t *txn) runs(q *journal.RunQuery) seeker {
 		sets = append(sets, t.seeker(hashed(byBatch, string(q.Batch[:]))))
 	}
 	if q.Tree != (identity.UUID{}) {
-		below, root := t.seeker(hashed(byTree, string(q.Tree[:]))), among([]identity.UUID{q.Tree})
-		sets = append(sets, anyOf(below, root))
+		sets = append(sets, t.trees(q.Tree))
+	}
+	if len(roots) > 0 {
+		sets = append(sets, t.trees(roots...))
 	}
 	if len(sets) == 0 || q.States != "" || q.Active {
 		sets = append(sets, anyOf(inState...))
 	}
 	return allOf(sets...)
+}
+
+// trees returns the candidates for roots and their descendants.
+func (t *txn) trees(roots ...identity.UUID) seeker {
+	sets := []seeker{among(slices.Clone(roots))}
+	for _, root := range roots {
+		sets = append(sets, t.seeker(hashed(byTree, string(root[:]))))
+	}
+	return anyOf(sets...)
 }
 
 // Events returns the newest events that help to explain an id, or the end of one; at most limit.

@@ -24,7 +24,7 @@ const (
 	NotePart     NoteKind = iota + 1 // A piece of a large request.
 	NotePool                         // A name for which runs are accepted.
 	NoteBatch                        // The limit or the pause of a batch.
-	NoteSize                         // The size of a batch. It is never released, and ages as a run that has ended does. See also call.go.
+	NoteSize                         // The size of a batch. It is never released, and ages as a run that has ended does. See also call.go and links.go.
 	NoteProgress                     // How long runs have worked, and nodes have been silent.
 	NoteOriginal                     // A run as it was assigned, with the request for its next attempt.
 	NoteAttempt                      // The record of an attempt that was not the last. It ages as a size does.

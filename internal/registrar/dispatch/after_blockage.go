@@ -1,0 +1,55 @@
+package dispatch
+
+import "github.com/tandem-actors/tandem/identity"
+
+// A blockage is a breadth-first search for the runs, batches and trees of an owner that cannot end before certain runs.
+type blockage struct {
+	state   *queueState
+	owner   string
+	seen    map[target]bool
+	pending []target
+}
+
+func (s *queueState) newBlockage(owner string) *blockage {
+	return &blockage{state: s, owner: owner, seen: make(map[target]bool)}
+}
+
+// add notes that targets are blocked.
+func (b *blockage) add(kind string, ids ...identity.UUID) {
+	for _, id := range ids {
+		if t := (target{kind, id, b.owner}); id != (identity.UUID{}) && !b.seen[t] {
+			b.seen[t] = true
+			b.pending = append(b.pending, t)
+		}
+	}
+}
+
+// addRun notes that a run is blocked, and with it its batch and its trees.
+func (b *blockage) addRun(run, batch identity.UUID) {
+	b.add(ofRun, run)
+	b.add(ofBatch, batch)
+	b.add(ofTree, run)
+	b.add(ofTree, b.state.forest.Ancestors(run, b.owner)...)
+}
+
+// addWaiting notes that a waiting run is blocked, and with it the runs behind it in its group.
+func (b *blockage) addWaiting(run, batch identity.UUID) {
+	if !b.seen[target{ofRun, run, b.owner}] {
+		b.addRun(run, batch)
+		b.state.order.Following(run, b.addRun)
+	}
+}
+
+// spread yields each blocked target once, and adds the runs that wait for it. The caller may add more meanwhile.
+func (b *blockage) spread(yield func(target) bool) {
+	for len(b.pending) > 0 {
+		t := b.pending[0]
+		b.pending = b.pending[1:]
+		if !yield(t) {
+			return
+		}
+		for run, batch := range b.state.afters.waiting[t] {
+			b.addWaiting(run, batch)
+		}
+	}
+}

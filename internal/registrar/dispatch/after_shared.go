@@ -1,0 +1,182 @@
+package dispatch
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/registrar/dispatch/tree"
+	"github.com/tandem-actors/tandem/internal/registrar/history/store"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+// Shared has the runs that a tree has asked for, and that others have started (Q22). It includes the runs that their
+// trees have asked for in turn.
+type Shared struct {
+	Owner    string
+	Runs     []*store.Entry
+	Roots    []identity.UUID // The ids of the runs, and the further roots that their trees need.
+	LacksRun bool            // The history no longer has one of them.
+}
+
+// ErrTooLarge is matched by an error of [Past.Shared] that will not pass.
+var ErrTooLarge = errors.New("the tree is too large to follow")
+
+// sharedWaits has the awaited trees whose own runs have ended, while shared trees are open. These targets are polled,
+// because any start may close a cycle. With this index, a poll takes no read of the store.
+type sharedWaits struct {
+	roots   map[target][]identity.UUID        // The open shared trees of each target.
+	lineage map[target]journal.Lineage        // The ancestors of its root, whose cancel ends the wait.
+	sharers map[identity.UUID]map[target]bool // The inverse of roots.
+	isOpen  map[identity.UUID]bool            // Those of the roots that are open runs themselves.
+	count   int                               // The sum of the lengths of roots.
+}
+
+func newSharedWaits() sharedWaits {
+	return sharedWaits{
+		roots: make(map[target][]identity.UUID), lineage: make(map[target]journal.Lineage),
+		sharers: make(map[identity.UUID]map[target]bool), isOpen: make(map[identity.UUID]bool),
+	}
+}
+
+func (w *sharedWaits) add(t target, root identity.UUID) {
+	if w.sharers[root] == nil {
+		w.sharers[root] = make(map[target]bool)
+	}
+	w.sharers[root][t] = true
+	w.roots[t] = append(w.roots[t], root)
+	w.count++
+}
+
+func (w *sharedWaits) forget(t target) {
+	for _, root := range w.roots[t] {
+		delete(w.sharers[root], t)
+		if len(w.sharers[root]) == 0 {
+			delete(w.sharers, root)
+			delete(w.isOpen, root)
+		}
+	}
+	w.count -= len(w.roots[t])
+	delete(w.roots, t)
+	delete(w.lineage, t)
+}
+
+// endOfTree returns how the tree t has ended with its shared runs, or nil. Its root is over. If the open shared runs all
+// wait for t in turn, it breaks that cycle: the runs that hold them up go on with the outcome so far.
+func (s *queueState) endOfTree(ctx context.Context, t target, root *journal.Run) (*queue.Outcome, error) {
+	end, err := s.cfg.Past.TreeEnd(ctx, root)
+	if end == nil || err != nil {
+		return nil, err
+	}
+	shared, err := s.cfg.Past.Shared(ctx, t.id, t.owner)
+	if errors.Is(err, ErrTooLarge) {
+		return &queue.Outcome{State: journal.RunLost, Reason: err.Error()}, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	if len(shared.Runs) == 0 && !shared.LacksRun {
+		return end, nil
+	}
+	s.followShared(t, root, shared)
+	inCycle, mustWait := s.checkShared(t)
+	if mustWait {
+		return nil, nil
+	}
+	sharedEnd, isOpen, err := s.cfg.Past.SharedEnd(ctx, shared)
+	if err != nil {
+		return nil, err
+	}
+	if end.State == journal.RunOK {
+		end = sharedEnd
+	}
+	if !isOpen {
+		return end, nil
+	}
+	s.resolve(t, inCycle, end)
+	return s.cancelOfTree(root), nil // A canceled tree does not wait for the work of others.
+}
+
+// followShared notes which of the shared trees of t are open.
+func (s *queueState) followShared(t target, root *journal.Run, shared *Shared) {
+	w := &s.afters.shared
+	w.forget(t)
+	w.lineage[t] = root.Ancestors
+	for _, e := range shared.Runs {
+		if e.IsOpen() {
+			s.discover(e)
+			w.isOpen[e.ID()] = true
+		}
+	}
+	for _, id := range shared.Roots {
+		if s.openInShared(id, t.owner) > 0 {
+			w.add(t, id)
+		}
+	}
+}
+
+// openInShared returns how many runs of a followed tree are open, including its root.
+func (s *queueState) openInShared(root identity.UUID, owner string) int {
+	open := s.forest.Open(tree.Root{ID: root, Owner: owner})
+	if s.afters.shared.isOpen[root] {
+		open++
+	}
+	return open
+}
+
+// checkShared reports whether t has a shared run that is known to be open, and can end before t does. Otherwise it
+// returns the runs that wait for t, and thereby hold up its shared runs.
+func (s *queueState) checkShared(t target) (inCycle []identity.UUID, mustWait bool) {
+	w := &s.afters.shared
+	if len(w.roots[t]) == 0 || s.marks.findTree(t.owner, append(w.lineage[t].IDs(), t.id)...) != nil {
+		return nil, false
+	}
+	inCycle, blocked := s.blockedBy(t)
+	if slices.ContainsFunc(w.roots[t], func(root identity.UUID) bool { return s.openInShared(root, t.owner) > blocked[root] }) {
+		return nil, true
+	}
+	return inCycle, false
+}
+
+// blockedBy counts, for each shared tree of t, the runs that cannot begin before t has ended. causes has runs that wait
+// for t and hold these up, at least one for each.
+func (s *queueState) blockedBy(t target) (causes []identity.UUID, blocked map[identity.UUID]int) {
+	blocked = make(map[identity.UUID]int)
+	b := s.newBlockage(t.owner)
+	b.seen[t] = true // Its waiting runs are added one by one, to tell which are causes.
+	for _, waiter := range slices.SortedFunc(maps.Keys(s.afters.waiting[t]), compareIDs) {
+		b.addWaiting(waiter, s.afters.waiting[t][waiter])
+		isCause := false
+		for next := range b.spread {
+			if next.kind != ofRun {
+				continue
+			}
+			for _, root := range slices.Concat(s.forest.Ancestors(next.id, t.owner), []identity.UUID{next.id}) {
+				blocked[root]++
+				isCause = isCause || s.afters.shared.sharers[root][t]
+				for sharer := range s.afters.shared.sharers[root] {
+					b.add(ofTree, sharer.id)
+				}
+			}
+		}
+		if isCause {
+			causes = append(causes, waiter)
+		}
+	}
+	return causes, blocked
+}
+
+// countWithShared returns how many runs are open below roots, or in the trees of shared.
+func (s *queueState) countWithShared(roots []identity.UUID, shared *Shared) int {
+	open := s.below(slices.Concat(roots, shared.Roots), shared.Owner)
+	for _, e := range shared.Runs {
+		if e.IsOpen() {
+			open = append(open, e.ID())
+		}
+	}
+	slices.SortFunc(open, compareIDs)
+	return len(slices.Compact(open))
+}

@@ -1,0 +1,71 @@
+package dispatch
+
+import (
+	"context"
+	"slices"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/spread"
+	"github.com/tandem-actors/tandem/internal/registrar/history/store"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+// A link says that a job in the tree of root has asked for a run outside of that tree, and has got it by its unique text,
+// its idempotency key or its id (Q22).
+type link struct {
+	root, run identity.UUID
+	owner     string
+}
+
+func (l link) firstPage() identity.UUID { return store.LinksID(l.root, l.owner, 0) }
+func (l link) bucket() identity.UUID    { return store.LinksID(l.root, l.owner, store.LinkBucket(l.run)) }
+
+// share links each ancestor of the start asked to the existing run found, unless its tree has that run anyway.
+func (s *queueState) share(asked *journal.Run, found identity.UUID) {
+	has := s.ancestorsOf(found, asked.By)
+	for _, root := range asked.Ancestors.IDs() {
+		if root != found && !slices.Contains(has, root) {
+			s.links = append(s.links, link{root, found, spread.OwnerOf(asked.By)})
+		}
+	}
+}
+
+// shareEarlier records that the start asked has got the run of an earlier start. A repeat is never refused, so this also
+// holds in a tree that takes no new runs.
+func (s *queueState) shareEarlier(asked *journal.Run, found identity.UUID) {
+	s.setAncestors(asked)
+	s.share(asked, found)
+}
+
+// storeLinks adds the links of the round to its commit. So no job learns of a run before its tree waits for that run.
+func (s *queueState) storeLinks(ctx context.Context) error {
+	var pages []identity.UUID
+	for _, l := range s.links {
+		pages = append(pages, l.firstPage(), l.bucket())
+	}
+	if err := s.read(ctx, pages); err != nil {
+		return err
+	}
+	for _, l := range s.links {
+		s.storeLink(l)
+	}
+	return nil
+}
+
+// storeLink writes l, unless it is stored. If its bucket is full, readers take the tree for too large.
+func (s *queueState) storeLink(l link) {
+	page := l.firstPage()
+	runs := s.entries[page].Links()
+	if len(runs) >= store.FirstLinks && !slices.Contains(runs, l.run) {
+		page = l.bucket()
+		runs = s.entries[page].Links()
+	}
+	if slices.Contains(runs, l.run) || len(runs) >= store.BucketLinks {
+		return
+	}
+	var data []byte
+	for _, id := range append(runs, l.run) {
+		data = append(data, id[:]...)
+	}
+	s.writeAging(page, l.owner, data)
+}

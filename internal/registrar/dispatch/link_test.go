@@ -1,0 +1,85 @@
+package dispatch
+
+import (
+	"context"
+	"slices"
+	"testing"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/registrar/history/store"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+// withText makes a run unique.
+func withText(text string) option { return func(a *queue.Add) { a.Record.Run.Unique = text } }
+
+// shares returns the request by which a job of root says that it has got the existing run.
+func shares(root, run identity.UUID) queue.Request {
+	return queue.Request{Join: &journal.Run{ID: run, By: "alice", State: journal.RunRunning, Parent: root}}
+}
+
+// linksOf returns the stored links of a tree of alice.
+func (w *world) linksOf(root identity.UUID) (runs []identity.UUID) {
+	for page := range 1 + store.LinkBuckets {
+		runs = append(runs, w.entries[store.LinksID(root, "alice", page)].Links()...)
+	}
+	return runs
+}
+
+func TestLink_Q22IsStoredForEachTreeThatLacksTheRun(t *testing.T) {
+	inWorld(t, func(w *world) {
+		top, call := w.add(), identity.New()
+		byText, byKey := w.add(under(top), withText("u")), w.add(under(top), withKey(1, 1))
+		elsewhere, page := w.add(under(top)), w.add(under(top))
+		for range 2 {
+			w.round(start(under(page, call), withText("u")), start(under(page, call), withKey(1, 1)), shares(page, elsewhere))
+		}
+		w.add(under(byText), withText("u"))
+		for root, want := range map[identity.UUID][]identity.UUID{top: nil, byText: nil, call: {byText, byKey}, page: {byText, byKey, elsewhere}} {
+			if got := w.linksOf(root); !slices.Equal(got, want) {
+				w.Errorf("the tree of %v shares %v, want %v", root, got, want)
+			}
+		}
+	})
+}
+
+func TestLink_fillsNoPageBeyondItsCapacity(t *testing.T) {
+	inWorld(t, func(w *world) {
+		root := w.add()
+		var requests []queue.Request
+		for n := 0; len(requests) <= store.FirstLinks+store.BucketLinks; n++ {
+			if id := (identity.UUID{1, byte(n >> 8), byte(n)}); store.LinkBucket(id) == 1 {
+				requests = append(requests, shares(root, id))
+			}
+		}
+		w.round(requests...)
+		if got := len(w.linksOf(root)); got != len(requests)-1 {
+			w.Errorf("the first page and one bucket have %d links, want %d", got, len(requests)-1)
+		}
+	})
+}
+
+// A tenureWithoutPage cannot read one page of links.
+type tenureWithoutPage struct {
+	Tenure
+	page identity.UUID
+}
+
+func (t tenureWithoutPage) Get(ctx context.Context, ids []identity.UUID, whole bool) ([]*store.Entry, error) {
+	if slices.Contains(ids, t.page) {
+		return nil, context.DeadlineExceeded
+	}
+	return t.Tenure.Get(ctx, ids, whole)
+}
+
+func TestLink_Q22ThatCannotBeStoredLeavesTheStartUnanswered(t *testing.T) {
+	inWorld(t, func(w *world) {
+		root := w.add()
+		w.add(withText("u"))
+		w.queueState.tenure = tenureWithoutPage{w.queueState.tenure, store.LinksID(root, "alice", 0)}
+		if got := w.ask(start(under(root), withText("u"))); got != nil {
+			w.Errorf("the start gets %+v", got)
+		}
+	})
+}

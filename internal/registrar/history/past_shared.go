@@ -1,0 +1,192 @@
+package history
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/spread"
+	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/registrar/dispatch"
+	"github.com/tandem-actors/tandem/internal/registrar/history/store"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+// Limit (runs): Runs that a tree shares with others: {}, of which {maxRoots} may have sixteen or more ancestors or shared
+// runs. The tree counts as `lost`, and `wait --tree` fails.
+const maxShared = 10_000
+
+var errTooManyShared = fmt.Errorf("%w: it has asked for too many runs that others have started", dispatch.ErrTooLarge)
+
+// Shared follows the links of the tree of root, and then those of the trees that they lead to. If owner is empty, it is
+// that of the run root.
+func (p past) Shared(ctx context.Context, root identity.UUID, owner string) (*dispatch.Shared, error) {
+	found, err := p.entries.Get(ctx, []identity.UUID{root}, false)
+	if err != nil {
+		return nil, err
+	}
+	w := linkWalk{past: p, result: dispatch.Shared{Owner: owner}, seen: map[identity.UUID]bool{root: true}}
+	var run journal.Run
+	if e := found[0]; e != nil && e.Record != nil {
+		run = e.Record.Run
+	}
+	if owner == "" {
+		w.result.Owner = spread.OwnerOf(run.By)
+	}
+	for _, id := range run.Ancestors.IDs() { // The job of an ancestor may wait for this tree.
+		w.seen[id] = true
+	}
+	roots, err := w.rootsOf(ctx, root, run.Ancestors)
+	for err == nil && len(roots) > 0 {
+		roots, err = w.follow(ctx, roots)
+		w.result.Roots = append(w.result.Roots, roots...)
+	}
+	return &w.result, err
+}
+
+// A linkWalk is a breadth-first search along the links between trees, which may have cycles.
+type linkWalk struct {
+	past   past
+	result dispatch.Shared
+	seen   map[identity.UUID]bool
+	linked int // How many runs it has reached.
+	costly int // How many of them have needed a search for further roots, or a read of buckets.
+}
+
+// follow adds the new runs to which the trees of roots have links, and returns the roots of their trees.
+func (w *linkWalk) follow(ctx context.Context, roots []identity.UUID) (next []identity.UUID, _ error) {
+	ids, err := w.newLinks(ctx, roots)
+	if err != nil || len(ids) == 0 {
+		return nil, err
+	}
+	found, err := w.past.entries.Get(ctx, ids, false)
+	if err != nil {
+		return nil, err
+	}
+	for _, e := range found {
+		if e == nil || e.Record == nil || !journal.IsOwnedBy(e.Record.Run.By, w.result.Owner) {
+			w.result.LacksRun = true
+			continue
+		}
+		more, err := w.rootsOf(ctx, e.ID(), e.Record.Run.Ancestors)
+		if err != nil {
+			return nil, err
+		}
+		w.result.Runs = append(w.result.Runs, e)
+		next = append(next, more...)
+	}
+	return next, nil
+}
+
+// rootsOf returns the roots of the tree of a run. That takes a search only if lineages may lose the run.
+func (w *linkWalk) rootsOf(ctx context.Context, run identity.UUID, ancestors journal.Lineage) ([]identity.UUID, error) {
+	if len(ancestors.IDs()) < journal.LineageEnd {
+		return []identity.UUID{run}, nil
+	}
+	w.costly++
+	if w.costly > maxRoots {
+		return nil, errTooManyShared
+	}
+	roots, err := w.past.Roots(ctx, run)
+	if errors.Is(err, errTooDeep) {
+		err = fmt.Errorf("%w: %w", dispatch.ErrTooLarge, err)
+	}
+	return roots, err
+}
+
+// newLinks returns the runs to which the trees of roots have links, and that w has not seen yet.
+func (w *linkWalk) newLinks(ctx context.Context, roots []identity.UUID) (runs []identity.UUID, _ error) {
+	pages, err := w.readPages(ctx, roots)
+	if err != nil {
+		return nil, err
+	}
+	for _, page := range pages {
+		links := page.Links()
+		if len(links) >= store.BucketLinks { // Further links were not stored.
+			return nil, errTooManyShared
+		}
+		for _, id := range links {
+			if !w.seen[id] {
+				w.seen[id] = true
+				runs = append(runs, id)
+			}
+		}
+	}
+	w.linked += len(runs)
+	if w.linked > maxShared {
+		return nil, errTooManyShared
+	}
+	return runs, nil
+}
+
+// readPages returns the first page of links for each root, and its buckets if that page is full. Empty pages are nil.
+func (w *linkWalk) readPages(ctx context.Context, roots []identity.UUID) ([]*store.Entry, error) {
+	var firstIDs, bucketIDs []identity.UUID
+	for _, root := range roots {
+		firstIDs = append(firstIDs, store.LinksID(root, w.result.Owner, 0))
+	}
+	first, err := w.past.entries.Get(ctx, firstIDs, true)
+	if err != nil {
+		return nil, err
+	}
+	for i, page := range first {
+		if len(page.Links()) < store.FirstLinks {
+			continue
+		}
+		w.costly++
+		if w.costly > maxRoots {
+			return nil, errTooManyShared
+		}
+		for bucket := range store.LinkBuckets {
+			bucketIDs = append(bucketIDs, store.LinksID(roots[i], w.result.Owner, 1+bucket))
+		}
+	}
+	if len(bucketIDs) == 0 {
+		return first, nil
+	}
+	buckets, err := w.past.entries.Get(ctx, bucketIDs, true)
+	return append(first, buckets...), err
+}
+
+// SharedEnd returns the newest failure in the trees of shared, or else what success says.
+func (p past) SharedEnd(ctx context.Context, shared *dispatch.Shared) (_ *queue.Outcome, isOpen bool, _ error) {
+	open, _, err := p.runsOfTrees(ctx, shared.Roots, journal.RunQuery{By: shared.Owner, Active: true, Limit: 1}, census{})
+	if err != nil {
+		return nil, false, err
+	}
+	isOpen = len(open) > 0
+	failed, _, err := p.runsOfTrees(ctx, shared.Roots, journal.RunQuery{By: shared.Owner, States: failedStates, Limit: 1}, census{})
+	switch {
+	case err != nil:
+		return nil, false, err
+	case len(failed) > 0:
+		return failed[0].Outcome(), isOpen, nil
+	case shared.LacksRun:
+		return &queue.Outcome{State: journal.RunLost, Reason: "the history no longer has a run that it has asked for"}, isOpen, nil
+	}
+	starts := []time.Time{time.Now()}
+	for _, e := range shared.Runs {
+		starts = append(starts, startOfTree(&e.Record.Run))
+	}
+	end, err := p.success(ctx, shared.Owner, slices.MinFunc(starts, time.Time.Compare))
+	return end, isOpen, err
+}
+
+// runsWithShared returns the runs that q selects. A tree includes the runs that it shares with others. After an error,
+// the result may still have its own runs.
+func (p past) runsWithShared(ctx context.Context, q journal.RunQuery, c census) ([]*store.Entry, bool, error) {
+	own, more, err := p.runs(ctx, q, c)
+	if err != nil || q.Tree == (identity.UUID{}) {
+		return own, more, err
+	}
+	shared, err := p.Shared(ctx, q.Tree, spread.OwnerOf(q.By))
+	if err != nil {
+		return own, more, err
+	}
+	others, moreOthers, err := p.runsOfTrees(ctx, shared.Roots, q, c)
+	all := newestFirst(append(own, others...))
+	return all[:min(len(all), q.Limit)], more || moreOthers || len(all) > q.Limit, err
+}

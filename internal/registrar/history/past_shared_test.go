@@ -1,0 +1,135 @@
+package history
+
+import (
+	"errors"
+	"slices"
+	"testing"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/registrar/dispatch"
+	"github.com/tandem-actors/tandem/internal/registrar/history/store"
+	"github.com/tandem-actors/tandem/internal/testkit"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+// link stores that the tree of root shares runs.
+func (s subject) link(root identity.UUID, runs ...identity.UUID) {
+	pages := make(map[int][]byte)
+	for i, id := range runs {
+		page := 0
+		if i >= store.FirstLinks {
+			page = store.LinkBucket(id)
+		}
+		pages[page] = append(pages[page], id[:]...)
+	}
+	var notes []*store.Entry
+	for page, data := range pages {
+		notes = append(notes, &store.Entry{Note: &store.Note{ID: store.LinksID(root, "alice", page), Kind: store.NoteSize, Owner: "alice", Data: data}})
+	}
+	s.write(notes...)
+}
+
+// endOfShared returns the outcome of the runs that the tree of root shares.
+func (s subject) endOfShared(root identity.UUID) string {
+	s.Helper()
+	p := past{s.Store}
+	end, _, err := p.SharedEnd(s.Context(), sure[*dispatch.Shared](s.T)(p.Shared(s.Context(), root, "alice")))
+	return sure[*queue.Outcome](s.T)(end, err).State
+}
+
+func TestShared_outlastsTheDispatcherAndMayFormACycle(t *testing.T) {
+	eachStore(t, func(sub subject) {
+		root := endedAs(journal.RunOK, journal.Run{})
+		sub.write(root)
+		s := sub.serve()
+		asks := func(parent identity.UUID, text string) identity.UUID {
+			return s.ask(startOf(journal.Run{Parent: parent, Unique: text}, new(queue.Plan))).Run.ID
+		}
+		logo, font := asks(identity.UUID{}, "logo"), asks(identity.UUID{}, "font")
+		child := asks(font, "child")
+		asks(root.ID(), "logo")
+		asks(logo, "font")
+		asks(child, "logo")
+		waiter := s.ask(startOf(journal.Run{After: root.ID()}, &queue.Plan{AfterTree: true})).Run.ID
+		s.close()
+		s = sub.serve()
+		defer s.close()
+		for id, want := range map[identity.UUID]int{root.ID(): 3, child: 1} { // The tree of child leaves out its parent.
+			listed, _, err := past{s.Store}.runsWithShared(s.Context(), journal.RunQuery{Tree: id, Limit: 10}, census{})
+			open := s.ask(queue.Request{Tree: &queue.Tree{Root: id, WithShared: true}}).Tree.Descendants
+			if err != nil || len(listed) != want+1 || open != want {
+				s.Errorf("the tree lists %d runs and waits for %d, want its root and %d; error %v", len(listed), open, want, err)
+			}
+		}
+		for _, id := range []identity.UUID{logo, font, child} {
+			s.ask(queue.Request{Cancel: &queue.Cancel{ID: identity.New(), Run: id}})
+		}
+		testkit.Eventually(s.T, "the cancel of the waiting run", func() bool { return !s.whole(waiter).IsOpen() })
+	})
+}
+
+func TestShared_findsAFailureBelowAnyOfManyRuns(t *testing.T) {
+	eachStore(t, func(s subject) {
+		var all []*store.Entry
+		for range maxRoots + 1 {
+			all = append(all, endedAs(journal.RunOK, journal.Run{}))
+		}
+		s.write(append(all, endedAs(journal.RunDeadline, journal.Run{}))...)
+		root := identity.New()
+		s.link(root, idsOf(all)...)
+		if got := s.endOfShared(root); got != journal.RunOK {
+			s.Errorf("the shared runs have ended as %s", got)
+		}
+		s.write(endedAs(journal.RunFailed, journal.Run{Ancestors: journal.Lineage("").With(all[maxRoots].ID())}))
+		if got := s.endOfShared(root); got != journal.RunFailed {
+			s.Errorf("with a failed descendant, they have ended as %s", got)
+		}
+	})
+}
+
+func TestShared_reachesAnyDepth(t *testing.T) {
+	eachStore(t, func(s subject) {
+		var chain []*store.Entry
+		var above journal.Lineage
+		for range 3 * journal.LineageEnd {
+			e := endedAs(journal.RunOK, journal.Run{Ancestors: above})
+			chain, above = append(chain, e), above.With(e.ID())
+		}
+		failed, root := endedAs(journal.RunFailed, journal.Run{}), identity.New()
+		s.write(append(chain, failed)...)
+		for _, id := range above.IDs() {
+			s.link(id, failed.ID())
+		}
+		s.link(root, chain[journal.LineageEnd].ID())
+		if got := s.endOfShared(root); got != journal.RunFailed {
+			s.Errorf("the shared runs have ended as %s", got)
+		}
+	})
+}
+
+func TestShared_isNoSuccessIfRunsAreMissingOrTooMany(t *testing.T) {
+	eachStore(t, func(s subject) {
+		foreign := endedAs(journal.RunOK, journal.Run{})
+		foreign.Record.Run.By = "bob"
+		s.write(foreign)
+		for _, id := range []identity.UUID{identity.New(), foreign.ID()} {
+			root := identity.New()
+			s.link(root, id)
+			if got := s.endOfShared(root); got != journal.RunLost {
+				s.Errorf("a missing run has ended as %s", got)
+			}
+		}
+		var many []identity.UUID
+		for range maxShared + 1 {
+			many = append(many, identity.New())
+		}
+		for _, ids := range [][]identity.UUID{many, slices.Repeat(many[:1], store.FirstLinks+store.BucketLinks)} {
+			root := identity.New()
+			s.link(root, ids...)
+			if _, err := (past{s.Store}).Shared(s.Context(), root, "alice"); !errors.Is(err, dispatch.ErrTooLarge) {
+				s.Errorf("%d links give the error %v", len(ids), err)
+			}
+		}
+	})
+}

@@ -1,0 +1,18 @@
+package replica
+
+import (
+	"context"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/registrar/history/store"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+// RunsOfTrees is [store.Store.RunsOfTrees].
+func (s *Store) RunsOfTrees(ctx context.Context, roots []identity.UUID, q journal.RunQuery, selects func(*store.Entry) bool) (found []*store.Entry, more bool, err error) {
+	found, err = read(ctx, s, func() (found []*store.Entry) {
+		found, more = s.file.RunsOfTrees(roots, q, selects)
+		return found
+	})
+	return found, more, err
+}
