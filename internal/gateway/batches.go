@@ -17,7 +17,6 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	tokens "github.com/tandem-actors/tandem/internal/base/keys"
 	"github.com/tandem-actors/tandem/internal/gateway/api"
-	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/batches"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/serve/web"
@@ -66,7 +65,7 @@ type Released struct {
 type BatchRef struct {
 	ID   string `path:"id" maxLength:"255" doc:"The id of the batch, at least its last six digits, or a label. A label stands for the owner's runs with that label in the one batch where some have not ended, or else in the newest."`
 	Kind string `query:"kind" enum:"id,label" doc:"What the path has. By default it is a label, unless a batch has it as its id."`
-	By   string `query:"by" maxLength:"255" doc:"Only the runs of this owner. By default, a label stands for runs of the client's owner, and an id for all that the token may use."`
+	By   string `query:"by" maxLength:"255" doc:"Only the runs of this owner. By default, a label stands for runs of the client's owner. So does an id that this owner uses, except to cancel, pause, resume or limit. Otherwise an id stands for all runs that the token may use."`
 	Claim
 }
 
@@ -138,7 +137,8 @@ func (g *Gateway) findBatch(ctx context.Context, in *BatchRef, others tokens.Sco
 	if err != nil {
 		return nil, batches.Selection{}, err
 	}
-	s, err := batches.ClientOf(n).Find(ctx, batches.Ref{Text: in.ID, Kind: in.Kind, By: by, Me: job.Owner(web.Caller(ctx))})
+	ref := batches.Ref{Text: in.ID, Kind: in.Kind, By: by, Me: api.Me(ctx), ReachesAll: others == tokens.Cancel}
+	s, err := batches.ClientOf(n).Find(ctx, ref)
 	return n, s, explainBatch(err)
 }
 
@@ -181,7 +181,7 @@ func (g *Gateway) listBatches(ctx context.Context, in *listBatchesInput) (*outpu
 	if err != nil {
 		return nil, err
 	}
-	list, err := batches.ClientOf(n).Recent(ctx, in.Label, by, in.Limit)
+	list, err := batches.ClientOf(n).Recent(ctx, in.Label, by, api.Me(ctx), in.Limit)
 	return &output[Batches]{Batches{apiVersion, list}}, explainBatch(err)
 }
 
@@ -226,7 +226,7 @@ func (g *Gateway) sizeBatch(ctx context.Context, in *sizeBatchInput) (*output[Si
 	if refusal := web.Require(ctx, tokens.Call); refusal != nil {
 		return nil, refusal
 	}
-	size := queue.Size{Owner: job.Owner(web.Caller(ctx)), Jobs: in.Size, Stopped: in.Stopped}
+	size := queue.Size{Owner: api.Me(ctx), Jobs: in.Size, Stopped: in.Stopped}
 	if size.Batch.UnmarshalText([]byte(in.ID)) != nil || size.Batch == (identity.UUID{}) {
 		return nil, web.Problemf(http.StatusBadRequest, "invalid", "%q is not the whole id of a batch", in.ID).WithHint("give the UUID that its runs have in X-Tandem-Batch")
 	}
@@ -277,7 +277,7 @@ func (g *Gateway) retryBatch(w http.ResponseWriter, r *http.Request, in *BatchRe
 	if err != nil {
 		return err
 	}
-	result, err := batches.ClientOf(n).Retry(g.withOrigin(ctx, n, true), s, job.Owner(web.Caller(ctx)), retry)
+	result, err := batches.ClientOf(n).Retry(g.withOrigin(ctx, n, true), s, api.Me(ctx), retry)
 	if err != nil {
 		return explainBatch(api.ExplainStart(err))
 	}

@@ -103,7 +103,7 @@ func TestBatches_aCancelByLabelReachesOnlyWhatIsMeant(t *testing.T) {
 		w.detach("repeat", "0", headers...)
 	}
 	for _, ref := range []string{first.String(), second.String()} {
-		w.awaitCounts(ref, "2 running", as("admin"))
+		w.awaitCounts(ref, "2 running", as("observe"))
 	}
 	w.awaitCounts("loose", "1 running", as("admin"))
 	w.expect(409, fmt.Sprintf("%v, %v", second, first), "DELETE /v1/batches/night", "", as("admin"))
@@ -114,7 +114,9 @@ func TestBatches_aCancelByLabelReachesOnlyWhatIsMeant(t *testing.T) {
 	w.awaitCounts(second.String(), "2 canceled", as("admin"))
 
 	w.expect(200, `"canceled":1`, "DELETE /v1/batches/night", "", as("admin"))
-	w.awaitCounts(first.String(), "1 running, 1 canceled", as("admin"))
+	w.awaitCounts(first.String(), "1 running, 1 canceled", as("observe"))
+	w.awaitCounts(first.String(), "1 canceled", as("admin"))
+	w.expect(200, `"canceled":1`, "DELETE /v1/batches/"+first.String(), "", as("admin")) // The id also reaches the run of bob.
 	w.expect(200, `"canceled":1`, "DELETE /v1/batches/loose", "", as("admin"))
 	w.awaitCounts("loose", "1 running", as("bob"))
 }

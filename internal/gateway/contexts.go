@@ -183,7 +183,7 @@ func (g *Gateway) stop(ctx context.Context, n *cluster.Node, id string, why Why)
 	if err := order.May(order.Owner); err != nil {
 		return runs.Stopped{}, err
 	}
-	return runs.Client{Node: n, Kill: why.Kill}.Stop(ctx, order)
+	return runs.Client{Node: n, Kill: why.Kill, Me: api.Me(ctx)}.Stop(ctx, order)
 }
 
 // localJob returns the job of this gateway that has the id, or nil. Its Cancel cancels it because of why.

@@ -44,6 +44,9 @@ func (c *call) findOrStart(ctx context.Context) *answer {
 	if err := c.in.mode.CheckRun(ctx, c.node); err != nil {
 		return refusal(err)
 	}
+	if j := c.g.jobs.Find(c.in.mode.Run.String()); j != nil && job.Owner(j.By) != api.Me(ctx) { // No registrar knows that id yet.
+		return refusal(api.IDReused())
+	}
 	if c.work.Key == (journal.Hash{}) {
 		a, _ := c.runJob()
 		return a

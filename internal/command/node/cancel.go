@@ -182,7 +182,7 @@ func cancelAll(ctx context.Context, cmd console, n *cluster.Node, name string, c
 func (c *cancellation) cancelID(ctx context.Context, cmd console, n *cluster.Node, id string) error {
 	ctx, stop := context.WithTimeoutCause(ctx, cancelTimeout, c.stillEnding(id))
 	defer stop()
-	stopped, err := runs.Client{Node: n, Kill: c.why.Kill}.Stop(ctx, runs.Order{ID: id, Reason: c.why.Reason, Tree: c.why.Tree})
+	stopped, err := runs.Client{Node: n, Kill: c.why.Kill, Me: job.Owner(n.ID().Name)}.Stop(ctx, runs.Order{ID: id, Reason: c.why.Reason, Tree: c.why.Tree})
 	switch {
 	case err == nil:
 		return c.printStopped(cmd, id, stopped)

@@ -77,15 +77,17 @@ func (c joinedBatches) Describe(ctx context.Context, ref batches.Ref) (batches.B
 }
 
 func (c joinedBatches) Recent(ctx context.Context, label, by string, limit int) (batches.BatchList, error) {
-	list, err := c.client.Recent(ctx, label, by, limit)
+	list, err := c.client.Recent(ctx, label, by, c.me, limit)
 	return list, ExplainBatch(err)
 }
 
 func (c joinedBatches) Change(ctx context.Context, ref batches.Ref, change batches.Change) (batches.Batch, error) {
+	ref.ReachesAll = true
 	return with(ctx, c, ref, func(s batches.Selection) (batches.Batch, error) { return c.client.Change(ctx, s, change) })
 }
 
 func (c joinedBatches) Cancel(ctx context.Context, ref batches.Ref, reason string, kill bool) (meant batches.Selection, canceled int, err error) {
+	ref.ReachesAll = true
 	canceled, err = with(ctx, c, ref, func(s batches.Selection) (int, error) {
 		meant = s
 		return c.client.Cancel(ctx, s, reason, kill)

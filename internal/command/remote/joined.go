@@ -31,7 +31,9 @@ type joined struct {
 }
 
 // Joined returns the cluster that n has joined. Jobs run in the name of n.
-func Joined(n *cluster.Node) Cluster { return &joined{Client: runs.Client{Node: n}} }
+func Joined(n *cluster.Node) Cluster {
+	return &joined{Client: runs.Client{Node: n, Me: job.Owner(n.ID().Name)}}
+}
 
 // Group also registers the jobs as one request, so that node cancel ends all of them by that id or by their owner.
 func (c *joined) Group(ctx context.Context, id identity.UUID) (context.Context, func()) {
@@ -175,7 +177,7 @@ func (c *joined) cancelRun(ctx context.Context, run journal.Run, reason string, 
 }
 
 func (c *joined) Explain(ctx context.Context, id string) (*journal.Explanation, error) {
-	x, err := c.Node.Journal().Explain(ctx, id)
+	x, err := c.Client.Explain(ctx, id)
 	switch {
 	case errors.Is(err, cluster.ErrMisuse):
 		err = cli.Errorf(cli.Usage, HintDigits, "%w", err)

@@ -138,6 +138,9 @@ func (w *waiter) checkSize(ctx context.Context) (isComplete bool, err error) {
 	}
 	b, err := w.cluster.Batches().Describe(ctx, batches.Ref{Text: w.runs.ID.String(), Kind: batches.KindID, By: job.Owner(w.runs.OnlyBy)})
 	w.lack = nil
+	if w.runs.OnlyBy == "" { // Without an owner, counts and lists choose the same one.
+		b.OnlyBy = ""
+	}
 	switch {
 	case errors.Is(err, errors.ErrUnsupported):
 		return true, nil

@@ -8,6 +8,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/grant"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
@@ -126,3 +127,6 @@ func IDReused() *web.Problem {
 	return web.Problemf(http.StatusUnprocessableEntity, CodeIDReused, "the id of the run was used for another request").
 		WithHint("use a new id, except to repeat the same request")
 }
+
+// Me returns the owner of the work that the client of ctx starts, also on a gateway without tokens.
+func Me(ctx context.Context) string { return job.Owner(web.Caller(ctx)) }

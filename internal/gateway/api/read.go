@@ -147,7 +147,7 @@ func List(ctx context.Context, n *cluster.Node, f Filter) (Runs, error) {
 	if err != nil {
 		return Runs{}, err
 	}
-	list, err := runs.Client{Node: n}.List(ctx, q)
+	list, err := ClientFor(ctx, n).List(ctx, q)
 	answer := Runs{API: apiVersion, RunList: list}
 	for i, run := range list.Runs {
 		if !MayRead(ctx, run) {
@@ -164,9 +164,9 @@ func List(ctx context.Context, n *cluster.Node, f Filter) (Runs, error) {
 // observe the cluster.
 func ClientFor(ctx context.Context, n *cluster.Node) runs.Client {
 	if web.Require(ctx, keys.Observe) == nil {
-		return runs.Client{Node: n}
+		return runs.Client{Node: n, Me: Me(ctx)}
 	}
-	return runs.Client{Node: n, Owner: web.Owner(ctx)}
+	return runs.Client{Node: n, Owner: web.Owner(ctx), Me: Me(ctx)}
 }
 
 // Find returns the run with that id, if the client owns it or has the scope others.

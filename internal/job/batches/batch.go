@@ -1,7 +1,8 @@
 // Package batches finds, counts, changes, cancels and repeats the runs of a batch, for commands and gateways.
 //
 // A batch is the runs that have one [journal.Run.Batch]. The store counts them whenever one changes, and keeps the size
-// that their client has announced. The queue has the limit and the pause.
+// that their client has announced. The queue has the limit and the pause. Each of these is kept for one owner, and
+// the id of a batch means only the runs of the caller if the caller has any.
 package batches
 
 import (

@@ -27,7 +27,8 @@ type Client struct {
 
 // ClientOf returns the client of n.
 func ClientOf(n *cluster.Node) Client {
-	return Client{Finder{List: runs.Client{Node: n}.List, Queue: queue.ClientOf(n.Journal())}, n}
+	client := runs.Client{Node: n}
+	return Client{Finder{List: client.List, Owns: client.Owns, Queue: queue.ClientOf(n.Journal())}, n}
 }
 
 // A Change pauses or resumes a batch, or sets its limit. A nil field changes nothing.

@@ -194,7 +194,7 @@ func TestRecent_listsEachBatchOnce(t *testing.T) {
 	for _, i := range []int{0, 1, 2, 3, 1} {
 		h.add(ids[i], "", journal.RunOK)
 	}
-	list, err := Finder{List: h.list}.Recent(t.Context(), "", "", 2)
+	list, err := Finder{List: h.list}.Recent(t.Context(), "", "", "", 2)
 	if b := list.Batches; err != nil || len(b) != 2 || b[0].ID != ids[1] || b[0].Total != 2 || b[1].ID != ids[2] || !list.More {
 		t.Errorf("got %+v, %v", list, err)
 	}

@@ -20,7 +20,9 @@ type Ref struct {
 	Text string // The id, at least its last six digits, or a label.
 	Kind string // KindID or KindLabel. If empty, Text is a label unless a batch has it as its id.
 	By   string // If not empty, only the runs of this owner count.
-	Me   string // Whose label it is if By is empty.
+	Me   string // If By is empty, a label means the runs of this owner, and so does an id that this owner uses.
+	// ReachesAll lets an id mean the runs of all owners even then. Who may stop all of them must not leave some going.
+	ReachesAll bool
 }
 
 // The kinds of a [Ref].
@@ -36,6 +38,8 @@ type Finder struct {
 	Queue *queue.Client
 	// Local, unless it is nil, answers in place of the registrars.
 	Local *Source
+	// Owns, unless it is nil, is [runs.Client.Owns].
+	Owns func(ctx context.Context, id, owner string) (bool, error)
 }
 
 // ask has q answered by Local if that is set, or else by a registrar. Without Queue, it works out the answer from lists
@@ -96,7 +100,24 @@ func (f Finder) Find(ctx context.Context, ref Ref) (Selection, error) {
 	return s, err
 }
 
-func (f Finder) findID(ctx context.Context, ref Ref) (Selection, error) {
+// ownerOfID returns whose runs the id of ref stands for, or "" for everyone's.
+func (f Finder) ownerOfID(ctx context.Context, ref Ref) (string, error) {
+	if ref.By != "" || ref.ReachesAll {
+		return ref.By, nil
+	}
+	if ref.Me == "" || f.Owns == nil {
+		return "", nil
+	}
+	if isOwn, err := f.Owns(ctx, ref.Text, ref.Me); !isOwn {
+		return "", err
+	}
+	return ref.Me, nil
+}
+
+func (f Finder) findID(ctx context.Context, ref Ref) (_ Selection, err error) {
+	if ref.By, err = f.ownerOfID(ctx, ref); err != nil {
+		return Selection{}, err
+	}
 	ids := make([]identity.UUID, 1)
 	if ids[0].UnmarshalText([]byte(strings.ReplaceAll(ref.Text, "-", ""))) != nil {
 		q := question{Digits: ref.Text, By: ref.By}
@@ -229,8 +250,9 @@ type BatchList struct {
 	Doubt   string  `json:"doubt,omitempty" doc:"Why batches may be missing."`
 }
 
-// Recent returns up to limit batches. label and by, unless they are empty, select those that have such a run.
-func (f Finder) Recent(ctx context.Context, label, by string, limit int) (BatchList, error) {
+// Recent returns up to limit batches. label and by, unless they are empty, select those that have such a run. Without by,
+// a batch in which me has runs counts only these.
+func (f Finder) Recent(ctx context.Context, label, by, me string, limit int) (BatchList, error) {
 	a, err := f.ask(ctx, question{Search: &search{Label: label, By: by, Limit: limit + 1}})
 	if err != nil {
 		return BatchList{}, err
@@ -244,7 +266,7 @@ func (f Finder) Recent(ctx context.Context, label, by string, limit int) (BatchL
 			list.More = true
 			break
 		}
-		switch b, err := f.Describe(ctx, Selection{ID: id, OnlyBy: by}); {
+		switch b, err := f.describeFor(ctx, Selection{ID: id, OnlyBy: by}, me); {
 		case err == nil:
 			list.Batches = append(list.Batches, b)
 		case !errors.Is(err, ErrUnknown): // The history may just have dropped it.
@@ -252,4 +274,17 @@ func (f Finder) Recent(ctx context.Context, label, by string, limit int) (BatchL
 		}
 	}
 	return list, nil
+}
+
+// describeFor counts the runs of s. If they have several owners, of whom me is one, it counts only those of me.
+func (f Finder) describeFor(ctx context.Context, s Selection, me string) (Batch, error) {
+	all, err := f.Describe(ctx, s)
+	if err != nil || all.By != "" || me == "" {
+		return all, err
+	}
+	s.OnlyBy = me
+	if own, err := f.Describe(ctx, s); own.Total > 0 {
+		return own, err
+	}
+	return all, nil
 }

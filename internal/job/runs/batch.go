@@ -81,6 +81,7 @@ func WithoutRepeated(all []journal.Run) []journal.Run {
 // If owner is not empty, it leaves the runs of other owners alone. The error matches
 // [cluster.ErrUnreachable] if some runs may go on. It is a [*SilentError] if a node is the reason.
 func (c Client) CancelBatch(ctx context.Context, batch identity.UUID, owner, reason string) (canceled int, err error) {
+	c.Me = "" // Its lists must have all runs that the request selects.
 	request := BatchCancellation{Batch: batch, Owner: owner, Reason: reason, Kill: c.Kill, Wave: cmp.Or(c.Wave, identity.New())}
 	awaitQueue := c.beginCancelStored(ctx, request.kept())
 	var nodes []identity.NodeID

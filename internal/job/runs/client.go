@@ -42,6 +42,8 @@ type Client struct {
 	Room Room // If not nil, its readers take large results and frames only when they have room.
 	// If Owner is not empty, the last digits of an id stand only for the work of this owner, and only that is explained.
 	Owner string
+	// If Me is not empty, the id of work of this owner stands only for that work, even if others use the id, too.
+	Me string
 	// Wave is the id of its cancels of batches. If it is zero, each gets a new one.
 	Wave identity.UUID
 	// Gateway is the name of Node if that queues or reads for a client outside of the cluster. A run then waits for
@@ -147,7 +149,7 @@ func (c Client) List(ctx context.Context, q journal.RunQuery) (journal.RunList, 
 	list, err := c.Node.Journal().FindRuns(ctx, q)
 	switch {
 	case err == nil:
-		return list, nil
+		return c.preferOwn(ctx, q, list)
 	case ctx.Err() != nil:
 		return list, context.Cause(ctx)
 	}
@@ -174,8 +176,7 @@ func (c Client) Find(ctx context.Context, id string) (none journal.Run, err erro
 		}
 		a := answerOf(&list, id)
 		if len(a.Runs) == 0 && a.Doubt == certain { // A stray registrar before 0.4 answers lists, too, but not this question.
-			var second idAnswer
-			_ = idTopic.Ask(ctx, c.queueClient(), idQuestion{ID: id, RunOwner: c.queryFor(id).By}, &second) // 0.4 lacks it.
+			second, _ := c.askID(ctx, idQuestion{ID: id, RunOwner: c.queryFor(id).By}) // 0.4 lacks it.
 			a.Runs = second.Runs
 			inUTC(a.Runs)
 		}

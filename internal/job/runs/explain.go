@@ -63,7 +63,7 @@ func (c Client) WhyQueued(ctx context.Context, run journal.Run) *journal.Wait {
 // [ExplanationFor] allows.
 func (c Client) Explain(ctx context.Context, id string) (*journal.Explanation, error) {
 	if c.Owner == "" {
-		return c.Node.Journal().Explain(ctx, id)
+		return c.explainOwnFirst(ctx, id)
 	}
 	return c.Node.Journal().ExplainFor(ctx, id, c.Owner)
 }

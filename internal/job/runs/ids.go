@@ -26,6 +26,8 @@ type idQuestion struct {
 	ID         string `cbor:"1,keyasint"`
 	RunOwner   string `cbor:"2,keyasint,omitempty"` // If not empty, the runs of others do not count.
 	BatchOwner string `cbor:"3,keyasint,omitempty"` // The same for batches.
+	// Owns asks only whether RunOwner has work with the id. Release 0.5 ignores it, and answers with that work.
+	Owns bool `cbor:"4,keyasint,omitempty"`
 }
 
 // An idAnswer has up to two runs, or else up to two batches.
@@ -34,6 +36,7 @@ type idAnswer struct {
 	Batches []journal.Run `cbor:"2,keyasint,omitempty"` // The newest run of each.
 	Doubt   doubt         `cbor:"3,keyasint,omitempty"`
 	Why     string        `cbor:"4,keyasint,omitempty"` // The doubt, for people.
+	IsOwn   bool          `cbor:"5,keyasint,omitempty"` // The answer to Owns.
 }
 
 // A doubt says what an idAnswer may lack.
@@ -51,12 +54,15 @@ func (a *idAnswer) err() error { return &refusalError{a.Why, cluster.ErrUnreacha
 // A BatchFinder returns up to two batches of owner, or of anybody, whose ids end with digits, and why there may be others.
 type BatchFinder func(digits, owner string) (ids []identity.UUID, doubt string)
 
-// ServeIDs tells nodes what ids mean, until stop is called.
-func ServeIDs(bus journal.Bus, realm string, list Lister, batches BatchFinder) (stop func(), err error) {
+// ServeIDs tells nodes what ids mean, until stop is called. owns answers [Client.Owns].
+func ServeIDs(bus journal.Bus, realm string, list Lister, batches BatchFinder, owns func(id, owner string) bool) (stop func(), err error) {
 	return hedge.Serve(bus, idTopic.Subject(realm), maxLookups, func(data []byte) []byte {
 		var q idQuestion
 		if queue.Unmarshal(data, &q) != nil || !journal.IsID(q.ID) {
 			return nil
+		}
+		if q.Owns {
+			return queue.Marshal(idAnswer{IsOwn: owns(q.ID, q.RunOwner)})
 		}
 		ctx, stop := context.WithTimeout(context.Background(), idTopic.Timeout)
 		defer stop()

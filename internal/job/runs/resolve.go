@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -46,6 +47,9 @@ func (c Client) resolve(ctx context.Context, o *Order) (meaning, error) {
 		if m.targets, err = c.locate(ctx, o.ID); err != nil {
 			return c.resolveMissing(ctx, o, err, a)
 		}
+	}
+	if len(a.Batches) == 1 && o.Owner != "" && o.Owner == c.Me { // Work that the owner cannot cancel must not hide the batch.
+		m.targets = slices.DeleteFunc(m.targets, func(t journal.Target) bool { return !journal.IsOwnedBy(t.Opener.Name, c.Me) })
 	}
 	for _, newest := range a.Batches { // A request with the id of the batch is the command that adds its runs.
 		if len(m.targets) == 0 || m.targets[0].IsRequest() && m.targets[0].Opener.UUID == newest.Batch {
@@ -94,7 +98,7 @@ var ErrMayBeRun = errors.New("the id may be that of a run or a batch")
 // lookUp asks a registrar which runs or batches have the id of o.
 func (c Client) lookUp(ctx context.Context, o *Order) (a idAnswer) {
 	q := idQuestion{ID: o.ID, RunOwner: c.queryFor(o.ID).By, BatchOwner: o.Owner}
-	err := idTopic.Ask(ctx, c.queueClient(), q, &a)
+	a, err := c.askID(ctx, q)
 	if errors.Is(err, errUnserved) {
 		a, err = c.lookUpInSteps(ctx, q)
 	}

@@ -18,7 +18,7 @@ func (r *registrar) serveBatches() error {
 	if err != nil {
 		return err
 	}
-	stopIDs, err := runs.ServeIDs(r.data, r.cfg.Realm, source.List, r.history.Batches)
+	stopIDs, err := runs.ServeIDs(r.data, r.cfg.Realm, source.List, r.history.Batches, batches.IDs{History: r.history}.Owns)
 	if err != nil {
 		stopCounts()
 		return err

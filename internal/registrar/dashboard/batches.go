@@ -36,9 +36,10 @@ func (d *Dashboard) listBatches(r *http.Request, u user) (list batches.BatchList
 	if err != nil {
 		return list, err
 	}
-	q := questionOf(r, user{only: u.only}, strconv.Itoa(limit))
+	me := web.Owner(r.Context())
+	q := questionOf(r, user{only: u.only}, strconv.Itoa(limit)+" "+me)
 	return recall(r.Context(), d.lists, q, func(ctx context.Context) (batches.BatchList, error) {
-		return d.finder().Recent(ctx, "", u.only, limit)
+		return d.finder().Recent(ctx, "", u.only, me, limit)
 	})
 }
 

@@ -38,7 +38,7 @@ func (d *Dashboard) admit(r *http.Request, a access) (u user, err error) {
 		return u, web.Problemf(http.StatusForbidden, "read-only", "this dashboard is read-only").WithHint("start the registrar with --dashboard-actions")
 	}
 	u.readsAll = web.Require(ctx, keys.Admin) == nil
-	return u, nil
+	return d.withOwnIDs(r, a, u), nil
 }
 
 // may reports whether the route applies to work that was started under name.

@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/spread"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 	"github.com/tandem-actors/tandem/journal"
@@ -77,7 +78,7 @@ func (s *queueState) findEarlier(a *queue.Add) (_ queue.Answer, isFound bool) {
 		return refused, true
 	case holder != nil && holder.Request != a.Record.Request:
 		return refusal(queue.KeyReused, "the key was used for another request"), true
-	case e == nil && (s.isTaken(r.ID) || r.ID == r.Batch):
+	case e == nil && (s.isTaken(r.ID, r.By) || r.ID == r.Batch):
 		return refuseID(r.ID), true
 	case e == nil:
 		return queue.Answer{}, false
@@ -104,7 +105,7 @@ func (s *queueState) claim(c *journal.Claim) queue.Answer {
 		return refusal(queue.Invalid, "a claim needs a key, a run and an id")
 	case holder != nil && (holder.Run != c.Run || c.Keeps && holder.Attempt != c.Attempt):
 		return queue.Answer{Holder: holder}
-	case c.Keeps && s.isTaken(c.Run):
+	case c.Keeps && s.isTaken(c.Run, c.Owner):
 		return refuseID(c.Run)
 	case old != nil && (old.Claim == nil || old.Released):
 		return refusal(queue.Invalid, "a claim needs a new id, and %v has been used", c.Attempt)
@@ -121,8 +122,12 @@ func (s *queueState) refuseKey() queue.Answer {
 	return refusal(queue.NoRoomForKey, "registrar %s: %v", s.cfg.Name, store.ErrNoRoomForKey)
 }
 
-// isTaken reports whether a new run cannot have id. It would hide a batch with that id, or the tree of a job.
-func (s *queueState) isTaken(id identity.UUID) bool {
+// isTaken reports whether a new run of the caller by cannot have id. It would hide a batch with that id, the tree of a
+// job, or the failed call of another owner.
+func (s *queueState) isTaken(id identity.UUID, by string) bool {
+	if e := s.entries[queue.CallID(id)]; e.IsCall() && spread.OwnerOf(e.Call().By) != spread.OwnerOf(by) {
+		return true
+	}
 	return s.entries[id] != nil || s.order.HasBatch(id) || s.forest.IsAncestor(id)
 }
 

@@ -262,9 +262,9 @@ func (s *queueState) prepare(ctx context.Context, calls []*call, isDue bool) err
 func (c *call) appendIDs(ids []identity.UUID) []identity.UUID {
 	switch {
 	case c.Add != nil:
-		return append(append(ids, c.Add.Record.Run.ID), namedAncestors(&c.Add.Record.Run)...)
+		return append(append(ids, c.Add.Record.Run.ID, queue.CallID(c.Add.Record.Run.ID)), namedAncestors(&c.Add.Record.Run)...)
 	case c.Claim != nil:
-		return append(ids, c.Claim.Attempt, c.Claim.Run)
+		return append(ids, c.Claim.Attempt, c.Claim.Run, queue.CallID(c.Claim.Run))
 	case c.Size != nil:
 		return append(ids, queue.SizeID(c.Size.Batch, c.Size.Owner))
 	case c.Upload != nil:

@@ -21,16 +21,21 @@ const (
 	joinWithin = 10 * time.Second
 )
 
-// setAncestors completes the ancestors that the client of the new run r has named. It drops them all if one is r itself or
-// has another owner. It returns a refusal if a cancel has met one of them or trees take too much memory, or else the zero
-// Answer.
+// setAncestors completes the ancestors that the client of the new run r has named. It drops them all if one is r itself, or
+// the first has another owner. It returns a refusal if a cancel has met one of them or trees take too much memory, or else
+// the zero Answer.
 func (s *queueState) setAncestors(r *journal.Run) (refused queue.Answer) {
 	known := namedAncestors(r)
 	r.Ancestors = ""
-	isForeign := func(id identity.UUID) bool { return id == r.ID || s.runAt(id) != nil && s.ownRun(id, r.By) == nil }
-	if len(known) == 0 || slices.ContainsFunc(known, isForeign) {
+	isForeign := func(id identity.UUID) bool { return s.runAt(id) != nil && s.ownRun(id, r.By) == nil }
+	if len(known) == 0 || slices.Contains(known, r.ID) || isForeign(known[0]) {
 		r.Parent = identity.UUID{}
 		return refused
+	}
+	// Another owner may give a run the id of a call in between. That must not cut r from the trees above that call.
+	known = slices.DeleteFunc(known, isForeign)
+	if isForeign(r.Parent) {
+		r.Parent = known[len(known)-1]
 	}
 	var above []identity.UUID
 	for i, id := range slices.Backward(known) {

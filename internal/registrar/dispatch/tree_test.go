@@ -162,12 +162,11 @@ func TestTree_Q18DropsALineageWithARunOfAnotherOwnerOrTheRunItself(t *testing.T)
 		own, foreign := w.add(), w.add(by("bob"))
 		self := identity.New()
 		for name, r := range map[string]queue.Request{
-			"a foreign parent":              start(under(foreign)),
-			"a call of a foreign run":       start(under(foreign, identity.New())),
-			"a foreign run above its own":   start(under(foreign, own)),
-			"a foreign run beneath its own": start(under(own, foreign)),
-			"a start without the queue":     {Join: &start(under(foreign)).Add.Record.Run},
-			"itself":                        start(withID(self), under(own, self)),
+			"a foreign parent":            start(under(foreign)),
+			"a call of a foreign run":     start(under(foreign, identity.New())),
+			"a foreign run above its own": start(under(foreign, own)),
+			"a start without the queue":   {Join: &start(under(foreign)).Add.Record.Run},
+			"itself":                      start(withID(self), under(own, self)),
 		} {
 			if got := w.expect(0, r).Run; got.Parent != (identity.UUID{}) || got.Ancestors != "" {
 				w.Errorf("%s: the run has the parent %v and the ancestors %v, want none", name, got.Parent, got.Ancestors.IDs())

@@ -39,7 +39,11 @@ type explainInput struct {
 
 func (s *Server) explain(ctx context.Context, in *explainInput) (*headed[Explained], error) {
 	v := s.view()
-	x, err := s.findExplanation(ctx, in.ID)
+	within := s
+	if owner := s.ownerMeant(ctx, in.ID); owner != "" {
+		within = &Server{cfg: s.cfg, explainsFor: owner}
+	}
+	x, err := within.findExplanation(ctx, in.ID)
 	if isAmbiguous(err) {
 		return nil, web.Problemf(http.StatusConflict, "ambiguous", "%v", err)
 	}

@@ -7,6 +7,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job/batches"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
+	"github.com/tandem-actors/tandem/internal/serve/web"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -48,4 +49,14 @@ func (s *Server) lackOf(batch identity.UUID) string {
 		return b.Lack()
 	}
 	return b.Doubt
+}
+
+// ownerMeant returns the owner of the request of ctx if both that and another owner have work with id, and otherwise "".
+// Such an id means only the client's own work.
+func (s *Server) ownerMeant(ctx context.Context, id string) string {
+	h, ok := s.cfg.History.(batches.History)
+	if me := web.Owner(ctx); ok && (batches.IDs{History: h}).IsContested(id, me) {
+		return me
+	}
+	return ""
 }

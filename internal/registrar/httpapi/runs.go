@@ -118,6 +118,7 @@ func (s *Server) listRuns(ctx context.Context, in *runsInput) (*headed[Runs], er
 	if err != nil {
 		return nil, web.Problemf(http.StatusBadRequest, "bad-filter", "%v", err)
 	}
+	q.By = cmp.Or(q.By, s.ownerMeant(ctx, runs.NamedID(&q)))
 	q.Waits = q.States == "" || strings.Contains(q.States, journal.RunQueued)
 	v := s.view()
 	list := Runs{Head: v.head(0), RunList: s.findRuns(q)}
@@ -138,9 +139,9 @@ type runInput struct {
 }
 
 // findRun returns the run with a whole id.
-func (s *Server) findRun(in *runInput) (none journal.Run, err error) {
+func (s *Server) findRun(ctx context.Context, in *runInput) (none journal.Run, err error) {
 	id := in.ID
-	switch found := s.findRuns(journal.RunQuery{ID: id, Calls: in.Calls, Limit: 1, Private: true, Waits: true}); {
+	switch found := s.findRuns(journal.RunQuery{ID: id, By: s.ownerMeant(ctx, id), Calls: in.Calls, Limit: 1, Private: true, Waits: true}); {
 	case len(found.Runs) > 0:
 		return found.Runs[0], nil
 	case found.Doubt != "":
@@ -152,7 +153,7 @@ func (s *Server) findRun(in *runInput) (none journal.Run, err error) {
 
 func (s *Server) getRun(ctx context.Context, in *runInput) (*headed[RunDetails], error) {
 	v := s.view()
-	run, err := s.findRun(in)
+	run, err := s.findRun(ctx, in)
 	if err != nil {
 		return nil, err
 	}
@@ -167,7 +168,7 @@ func (s *Server) getRun(ctx context.Context, in *runInput) (*headed[RunDetails],
 
 func (s *Server) runOutput(ctx context.Context, in *runInput) (*headed[RunOutput], error) {
 	v := s.view()
-	run, err := s.findRun(in)
+	run, err := s.findRun(ctx, in)
 	if err != nil {
 		return nil, err
 	}

@@ -112,7 +112,7 @@ func allowsRuns(q *journal.RunQuery) bool {
 
 // allowsID allows the question whether a whole id is that of a run or of a batch.
 func allowsID(q *runs.IDQuestion) bool {
-	allowed := runs.IDQuestion{ID: q.ID, RunOwner: q.RunOwner, BatchOwner: q.BatchOwner}
+	allowed := runs.IDQuestion{ID: q.ID, RunOwner: q.RunOwner, BatchOwner: q.BatchOwner, Owns: q.Owns}
 	return isWholeID(q.ID) && *q == allowed
 }
 

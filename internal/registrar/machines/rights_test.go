@@ -73,7 +73,7 @@ func TestRights_M1_decideOnEachFieldOfEachQuestion(t *testing.T) {
 	}
 	wantFields(t, "runs", journal.RunQuery{Batch: id}, "ID Tree Batch By Active States Label Since Until Before Limit Private", "Calls Waits")
 	wantFields(t, "history", historyQuestion{}, "Record Key Stored", "Runs")
-	wantFields(t, "ids", runs.IDQuestion{ID: id.String()}, "RunOwner BatchOwner", "ID")
+	wantFields(t, "ids", runs.IDQuestion{ID: id.String()}, "RunOwner BatchOwner Owns", "ID")
 }
 
 func TestRights_M1_needAWholeID(t *testing.T) {
