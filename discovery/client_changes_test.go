@@ -258,3 +258,15 @@ func TestQueryAll_dropsActorsThatEndedWhileNoRegistrarRan(t *testing.T) {
 		}
 	})
 }
+
+func TestClient_learnsOfASuspectNodeOnTheSubjectOfAName(t *testing.T) {
+	inBubble(t, func(w *world) {
+		n, suspect := w.node("a"), identity.New()
+		n.handleName("bob", (&message{Kind: kindName, Name: "bob", Node: suspect, State: nodeSuspect}).Encode())
+		n.lookups.mu.Lock()
+		defer n.lookups.mu.Unlock()
+		if !n.lookups.view.isAvoided(time.Now(), suspect) {
+			w.Error("lookups do not avoid the node")
+		}
+	})
+}

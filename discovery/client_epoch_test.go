@@ -1,9 +1,13 @@
 package discovery
 
 import (
+	"math"
+	"strconv"
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/tandem-actors/tandem/discovery/internal/fake"
 )
 
 // A fullDisk has an epoch, and cannot save another.
@@ -18,5 +22,12 @@ func TestNextEpoch_needsRoomOnlyIfTheClockWasSetBack(t *testing.T) {
 		if _, got := nextEpoch(time.Now(), last); got != want {
 			t.Errorf("after the epoch %s: got %v, want %v", last, got, want)
 		}
+	}
+}
+
+func TestNextEpoch_failsAfterTheHighestEpoch(t *testing.T) {
+	t.Parallel()
+	if got, err := nextEpoch(time.Now(), &fake.Store{Data: strconv.AppendUint(nil, math.MaxUint64, 10)}); err == nil {
+		t.Errorf("got the lower epoch %d, want an error", got)
 	}
 }

@@ -361,3 +361,57 @@ func TestClient_findsTheReplacementOfAnActor(t *testing.T) {
 		}
 	}
 }
+
+func TestQuery_blamesRegistrarsOnlyIfTheBusWorks(t *testing.T) {
+	inBubble(t, func(w *world) {
+		for _, works := range []bool{true, false} {
+			n := w.node("a")
+			n.bus.denied.Store(!works)
+			_, err := n.Query(w.Context(), "bob")
+			if err == nil || strings.Contains(err.Error(), "NATS is connected") != works {
+				w.Errorf("the bus works: %v; Query = %v", works, err)
+			}
+		}
+	})
+}
+
+func TestSearch_probesASilentNodeOnceInARound(t *testing.T) {
+	inBubble(t, func(w *world) {
+		n, silent := w.node("a"), aNode("b")
+		probes := w.count(n.subjects.Probe(silent.UUID))
+		s := &search{client: n.Client, tries: 1, dead: make(map[identity.UUID]bool)}
+		for range 3 {
+			if lives, err := s.try(w.Context(), anEntry("bob", silent, 1)); lives || err != nil {
+				w.Fatalf("try = %v, %v", lives, err)
+			}
+		}
+		if got := probes.Load(); got != 1 {
+			w.Errorf("%d probes for three actors of one node, want 1", got)
+		}
+	})
+}
+
+func TestVerify_ownActorNeedsNoBus(t *testing.T) {
+	inBubble(t, func(w *world) {
+		w.fresh()
+		n := w.node("a")
+		bob := n.register("bob")
+		n.bus.silent.Store(true)
+		if lives, err := n.verify(w.Context(), Entry{Actor: bob}, 1); !lives || err != nil {
+			w.Errorf("verify = %v, %v, want true", lives, err)
+		}
+	})
+}
+
+func TestVerify_linkedActorNeedsNoProbe(t *testing.T) {
+	inBubble(t, func(w *world) {
+		c, err := Join(w.Context(), ClientConfig{Bus: w.attach(), Node: aNode("a"), Linked: func(identity.ActorID) bool { return true }})
+		if err != nil {
+			w.Fatal(err)
+		}
+		w.Cleanup(func() { _ = c.Close(context.Background()) }) // There is no registrar to confirm it.
+		if lives, err := c.verify(w.Context(), anEntry("bob", aNode("b"), 1), 1); !lives || err != nil {
+			w.Errorf("verify = %v, %v, want true", lives, err)
+		}
+	})
+}

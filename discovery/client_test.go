@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -416,6 +417,48 @@ func TestClient_closeIsBoundedWhileTheBusStalls(t *testing.T) {
 		_ = n.Close(w.Context())
 		if d := time.Since(start); d > 5*time.Second {
 			w.Errorf("Close took %v with %d messages in the outbox, want seconds", d, len(n.outbox))
+		}
+	})
+}
+
+// count returns the number of messages that arrive on a subject from now on.
+func (w *world) count(subject string) *atomic.Int64 {
+	n := new(atomic.Int64)
+	if _, err := w.attach().Subscribe(subject, "", func(_, _ string, _ []byte) { n.Add(1) }); err != nil {
+		w.Fatal(err)
+	}
+	return n
+}
+
+func TestClient_answersNoProbeOnTheSubjectOfAnotherNode(t *testing.T) {
+	inBubble(t, func(w *world) {
+		n := w.node("a")
+		foreign := n.subjects.Log(identity.New().String())
+		answers := w.count(foreign)
+		n.serve("", foreign, (&message{Kind: kindProbe, Node: n.id.UUID}).Encode())
+		wait(time.Second)
+		if answers.Load() > 0 {
+			w.Error("the node publishes in the name of another")
+		}
+	})
+}
+
+func TestClient_afterCloseNeitherFindsNorWrites(t *testing.T) {
+	inBubble(t, func(w *world) {
+		w.fresh()
+		n := w.node("a")
+		bob := n.register("bob")
+		if err := n.Close(w.Context()); err != nil {
+			w.Fatal(err)
+		}
+		if _, err := n.Query(w.Context(), "bob"); !errors.Is(err, fault.ErrClosed) {
+			w.Errorf("Query = %v, want %v", err, fault.ErrClosed)
+		}
+		if err := n.Deregister(bob.UUID, Why{})(w.Context()); err != nil {
+			w.Errorf("Deregister = %v, want nil, because the actor has ended with its node", err)
+		}
+		if err := n.DrainExcept(Why{}, func(identity.UUID) bool { return true })(w.Context()); !errors.Is(err, fault.ErrClosed) {
+			w.Errorf("DrainExcept = %v, want %v", err, fault.ErrClosed)
 		}
 	})
 }

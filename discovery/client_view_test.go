@@ -220,3 +220,50 @@ func TestView_A47_partialAnswersRemoveNoActor(t *testing.T) {
 	v.storeAnswer(viewStart, viewStart, k, k.version, []Entry{older}, 0)
 	wantBest(t, "the whole answer", &v, viewStart, "bob", older)
 }
+
+func TestView_actorThatRegistersAgainIsListedOnce(t *testing.T) {
+	t.Parallel()
+	here := aNode("here")
+	v, e := newView(here), anEntry("bob", here, 1)
+	v.put(opOf(e))
+	v.put(opOf(e))
+	v.drop(e.Actor.UUID)
+	if got := v.all("bob", nil); len(got) > 0 {
+		t.Errorf("after its end, the view has %v", got)
+	}
+}
+
+func TestView_avoidsTheNodesOfADoubtfulAnswer(t *testing.T) {
+	t.Parallel()
+	v, there := newView(aNode("here")), aNode("there")
+	k, _ := v.entry(viewStart, "bob")
+	v.storeAnswer(viewStart, viewStart, k, k.version, []Entry{anEntry("bob", there, 1)}, answerDoubtful)
+	if !v.isAvoided(viewStart, there.UUID) {
+		t.Error("the suspect node is not avoided")
+	}
+}
+
+func TestView_probeMayEndAfterItsNameIsForgotten(t *testing.T) {
+	t.Parallel()
+	v := newView(aNode("here"))
+	v.removeMissing(anEntry("bob", aNode("there"), 1).Actor)
+	if len(v.names) > 0 {
+		t.Errorf("the view has the names %v", v.names)
+	}
+}
+
+func TestView_wakesAWaiterOnlyForNewsAboutItsName(t *testing.T) {
+	t.Parallel()
+	v, there := newView(aNode("here")), aNode("there")
+	woken := make(chan struct{}, 1)
+	answer(&v, viewStart, "bob").watchers = map[chan struct{}]bool{woken: true}
+	answer(&v, viewStart, "bob", anEntry("bob", there, 1))
+	v.applyNodeState(viewStart, identity.New(), nodeGone)
+	if len(woken) > 0 {
+		t.Fatal("the waiter is woken by its own query, or by the end of an unrelated node")
+	}
+	v.applyNodeState(viewStart, there.UUID, nodeGone)
+	if len(woken) == 0 {
+		t.Error("the waiter is not woken when the actor's node is gone")
+	}
+}

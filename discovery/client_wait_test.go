@@ -240,3 +240,27 @@ func TestClient_watchEndsInItsLoop(t *testing.T) {
 		}
 	})
 }
+
+func TestWatch_mayStopAtAnEnd(t *testing.T) {
+	inBubble(t, func(w *world) {
+		w.fresh()
+		n := w.node("a")
+		n.register("bob")
+		n.register("bob")
+		changes, err := n.Watch(w.Context(), "bob")
+		if err != nil {
+			w.Fatal(err)
+		}
+		var got []bool
+		for actor, lives := range changes {
+			got = append(got, lives)
+			if !lives {
+				break
+			}
+			n.Deregister(actor.UUID, Why{})
+		}
+		if !slices.Equal(got, []bool{true, true, false}) {
+			w.Errorf("the watch yields %v, want two starts and one end", got)
+		}
+	})
+}

@@ -141,3 +141,24 @@ func TestClient_A23_registersWhileItDrainsAsBefore(t *testing.T) {
 		n.wantNotFound("bob")
 	})
 }
+
+func TestDeregister_unknownActorNeedsNoRegistrar(t *testing.T) {
+	inBubble(t, func(w *world) {
+		if err := w.node("a").Deregister(identity.New(), Why{})(w.Context()); err != nil {
+			w.Error(err)
+		}
+	})
+}
+
+func TestDeregister_doesNotWaitIfRegistrarsKnowAlready(t *testing.T) {
+	inBubble(t, func(w *world) {
+		w.fresh()
+		n := w.node("a")
+		settled := n.Deregister(n.register("bob").UUID, Why{})
+		wait(time.Second)
+		begun := time.Now()
+		if err := settled(w.Context()); err != nil || time.Since(begun) > 0 {
+			w.Errorf("got %v after %v, want nil at once", err, time.Since(begun))
+		}
+	})
+}

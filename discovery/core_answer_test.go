@@ -113,3 +113,17 @@ func TestCore_A04_ackCountsTheRegistrars(t *testing.T) {
 		}
 	}
 }
+
+func TestCore_waitsBrieflyForANodeThatMayChangeItsBroker(t *testing.T) {
+	t.Parallel()
+	b, a := newBench(t, 0), authorWith(1, 1)
+	b.pass(settleTime)
+	inst := b.receiveLog(a)
+	inst.suspectSince, inst.noResponders = b.now, true
+	if !b.isUnsettled(b.now, "a0") || b.isUnsettled(b.now, "other") {
+		t.Error("want queries to wait just for the names of that node")
+	}
+	if b.isUnsettled(b.now.Add(postponeTimeout), "a0") {
+		t.Error("queries wait beyond their timeout")
+	}
+}

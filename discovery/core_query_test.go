@@ -99,3 +99,24 @@ func TestRegistry_nodeKeepsDraining(t *testing.T) {
 
 // find returns what a query without a Diff gets.
 func (r *registry) find(name string) []foundActor { return r.newest(r.slotsOn(StateUp, name)) }
+
+func TestRegistry_answerKeepsToItsLimit(t *testing.T) {
+	t.Parallel()
+	b := newBench(t, 0)
+	slots := b.receiveLog(authorWith(1, 5)).sorted()
+	b.answerLimit = 2 * slots[0].answerSize()
+	if got := b.newest(slots); len(got) != 2 {
+		t.Errorf("the answer has %d actors, want the 2 that fit", len(got))
+	}
+}
+
+func TestRegistry_matchSkipsInstancesThatHaveGoneMeanwhile(t *testing.T) {
+	t.Parallel()
+	b, evicted := newBench(t, 0), authorWith(1, 1)
+	b.receiveLog(evicted)
+	b.hearOfEviction(evicted)
+	actors, rest := b.matchSome(func(identity.ActorID) bool { return true }, []identity.UUID{evicted.head.Node.UUID, nodeID(2).UUID})
+	if len(actors)+len(rest) > 0 {
+		t.Errorf("matchSome = %v, %v, want nothing", actors, rest)
+	}
+}

@@ -396,3 +396,26 @@ func TestRegistry_sweepKeepsTheTombstonesOfReplicas(t *testing.T) {
 		t.Errorf("%d bobs of an evicted instance, %d tombstones", got, len(r.tombstones))
 	}
 }
+
+func TestRegistry_reportsTheEndOfAnEvictedActorOnlyOnce(t *testing.T) {
+	t.Parallel()
+	b, a := newBench(t, 0), authorWith(1, 1)
+	b.receiveLog(a)
+	b.hearOfEviction(a)
+	b.events = nil
+	a.write(op{Actor: countedUUID(0), Gone: &Why{Reason: "done"}})
+	b.merge(b.now, a.deltas[0], false)
+	if len(b.events) > 0 {
+		t.Errorf("after the eviction, watchers get %+v", b.events)
+	}
+}
+
+func TestRegistry_archivedTombstoneReplacesNoNewerOne(t *testing.T) {
+	t.Parallel()
+	r, node := newRegistry(benchBeat), nodeID(1)
+	r.archive.add(epoch, []shortTombstone{{node.UUID, 0}})
+	r.putTombstone(epoch, tombstone{Node: node, Inc: finalIncarnation})
+	if r.observe(epoch, head{Node: node, Inc: 1}, false) != nil {
+		t.Error("an old head revives an instance that has left")
+	}
+}

@@ -2,11 +2,13 @@ package discovery
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"net"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -153,4 +155,56 @@ func TestGossip_everyBroadcastFitsAPacket(t *testing.T) {
 	if room := c.UDPBufferSize - label - encryption - headers; room < maxBroadcast {
 		t.Errorf("a packet has room for %d bytes, want %d at least", room, maxBroadcast)
 	}
+}
+
+// A refusingTransport counts dials, and lets each fail after a second.
+type refusingTransport struct {
+	memberlist.NodeAwareTransport
+	dials atomic.Int64
+}
+
+func (r *refusingTransport) DialAddressTimeout(memberlist.Address, time.Duration) (net.Conn, error) {
+	r.dials.Add(1)
+	time.Sleep(time.Second)
+	return nil, errors.New("refused")
+}
+
+// withUnreachableMember starts a registrar that knows the member b, and cannot connect to it.
+func withUnreachableMember(t *testing.T) (*gossipGroup, *refusingTransport, *memberlist.Node) {
+	t.Helper()
+	var network sim.Gossip
+	tr := &refusingTransport{NodeAwareTransport: network.Join()}
+	g := startGossip(t, GossipConfig{transport: tr})
+	member := &memberlist.Node{Name: "b", Addr: net.IPv4(192, 0, 2, 1), Port: 1}
+	g.NotifyJoin(member)
+	wait(2 * time.Second) // The greeting of the new member fails.
+	tr.dials.Store(0)
+	return g, tr, member
+}
+
+func TestGossip_queueOfAMemberIsBoundedAndDroppedAfterAFailure(t *testing.T) {
+	sim.Bubble(t, func(t *testing.T) {
+		g, tr, member := withUnreachableMember(t)
+		for range 1 + maxSends + 3 { // The first is on its way.
+			g.Send(member.Name, &message{Kind: kindState})
+			wait(0)
+		}
+		wait(3 * time.Second)
+		if g.dropped.Load() != 3 || tr.dials.Load() != 1 {
+			t.Errorf("%d messages found no room, and %d were tried, want 3 and 1", g.dropped.Load(), tr.dials.Load())
+		}
+	})
+}
+
+func TestGossip_neitherJoinsALiveMemberAgainNorSendsToADeadOne(t *testing.T) {
+	sim.Bubble(t, func(t *testing.T) {
+		g, tr, member := withUnreachableMember(t)
+		g.join(t.Context(), member.Address())
+		g.NotifyLeave(member)
+		g.Send(member.Name, &message{Kind: kindState})
+		wait(0)
+		if got := tr.dials.Load(); got > 0 {
+			t.Errorf("%d connections, want none", got)
+		}
+	})
 }

@@ -40,3 +40,14 @@ func TestSyncKeys_anyKeysToAny(t *testing.T) {
 		}
 	}
 }
+
+func TestSyncKeys_cannotTurnEncryptionOff(t *testing.T) {
+	t.Parallel()
+	ring, err := memberlist.NewKeyring(nil, fake.Keys("a")[0])
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := syncKeys(ring, nil); err != nil || len(ring.GetKeys()) != 1 {
+		t.Errorf("syncKeys = %v, and leaves %d keys, want the old one", err, len(ring.GetKeys()))
+	}
+}

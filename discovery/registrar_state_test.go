@@ -4,6 +4,7 @@ import (
 	"errors"
 	"net"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -88,4 +89,35 @@ func TestRegistrar_failedStartKeepsItsState(t *testing.T) {
 	if string(state.Data) != string(before) {
 		t.Errorf("it left %x, want %x as before", state.Data, before)
 	}
+}
+
+func TestRegistrar_refusesAStateOfALaterVersion(t *testing.T) {
+	inBubble(t, func(w *world) {
+		store := &fake.Store{Data: marshal(savedState{Version: newestVersion + 1})}
+		_, err := NewRegistrar(w.Context(), RegistrarConfig{Bus: w.attach(), State: store})
+		if err == nil || !strings.Contains(err.Error(), "version") {
+			w.Errorf("NewRegistrar = %v, want an error about the version", err)
+		}
+	})
+}
+
+// A countingStore is empty, and counts its writes.
+type countingStore struct{ saves atomic.Int64 }
+
+func (*countingStore) Load() ([]byte, error) { return nil, nil }
+
+func (s *countingStore) Save([]byte) error {
+	s.saves.Add(1)
+	return nil
+}
+
+func TestRegistrar_savesAnUnchangedStateOnce(t *testing.T) {
+	inBubble(t, func(w *world) {
+		store := new(countingStore)
+		r := w.registrarOf(RegistrarConfig{State: store})
+		wait(3 * saveEvery)
+		if err := r.Close(w.Context()); err != nil || store.saves.Load() != 1 {
+			w.Errorf("Close = %v after %d writes, want one write", err, store.saves.Load())
+		}
+	})
 }

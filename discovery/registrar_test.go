@@ -364,3 +364,23 @@ func TestRegistrar_waitsForSavedInstances(t *testing.T) {
 		n.wantNotFound("bob")
 	})
 }
+
+func TestRegistrar_countsGarbageAndDoesNotAnswerIt(t *testing.T) {
+	inBubble(t, func(w *world) {
+		r, answers := w.fresh(), w.count("reply")
+		r.receive(r.subjects.Query(), "", nil) // That is how the bus reports a missing subscriber.
+		r.receive(r.subjects.Query(), "reply", []byte("garbage"))
+		wait(time.Second)
+		if got := r.Status().Malformed; got != 1 || answers.Load() > 0 {
+			w.Errorf("%d malformed messages and %d answers, want 1 and 0", got, answers.Load())
+		}
+	})
+}
+
+func TestRegistrar_withoutGossipHasNoAddress(t *testing.T) {
+	inBubble(t, func(w *world) {
+		if got := w.fresh().GossipAddr(); got != "" {
+			w.Errorf("GossipAddr = %q", got)
+		}
+	})
+}

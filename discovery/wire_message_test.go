@@ -111,3 +111,20 @@ func FuzzDecode(f *testing.F) {
 		}
 	})
 }
+
+func TestDecodeMessage_namesWhatIsInvalid(t *testing.T) {
+	t.Parallel()
+	node := nodeID(1).UUID
+	for want, m := range map[string]*message{
+		"over the limit":      {Kind: kindProbe, Node: node, Name: strings.Repeat("x", maxMessage)},
+		"reason is too long":  {Kind: kindProbe, Node: node, Why: Why{Reason: strings.Repeat("x", maxWhy+1)}},
+		"address is too long": {Kind: kindProbe, Node: node, GuestAddr: strings.Repeat("x", maxAddr+1)},
+		"without a node":      {Kind: kindProbe},
+		"has no uuid":         {Kind: kindVote, Node: node, Update: &update{}},
+		"buckets":             {Kind: kindAnswer, Diff: &diff{Buckets: make([]uint8, numBuckets+1)}},
+	} {
+		if _, err := decodeMessage(m.Encode()); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v, want %q", err, want)
+		}
+	}
+}
