@@ -2466,10 +2466,11 @@ def _receive_part(part: dict[str, Any], pipe: _Input) -> None:
     _worker.arrivals[part["id"]].add(pipe, part["bytes"])
 
 
-# ---- seeds.py: Gives each forked worker the random generators that an import of its own would have made.
+# ---- seeds.py: Reseeds the unseeded random generators that the import has created. _leave_parent reseeds the global ones.
 
 _TWISTER_WORDS = 624  # The outputs of a Mersenne Twister come in blocks of this size.
 _TWISTER_BLOCKS = 4096  # So many blocks are searched for the origin of a state, in all. It takes about 20 ms.
+_MAX_ENTROPIES = 30_000  # Limits each record of what the import has drawn from the system.
 
 
 def _instances(cls: type) -> list[Any]:
@@ -2487,18 +2488,20 @@ class _Seeds:
 
     def __init__(self) -> None:
         self.random: Any = __import__("random")  # Workers that are not forked do without it.
-        self.is_seeded = {id(self.random._inst): False}  # By the id of a random.Random.
+        self.urandom = os.urandom
+        self.is_seeded: dict[int, bool] = {}  # By the id of a random.Random.
         self.unseeded_states: set[int] = set()  # Hashes. A copy of an unseeded generator is unseeded, too.
         self.entropies: set[int] = set()  # What the module secrets has drawn from the system, as it does for numpy.
         self.raw_entropies: set[bytes | int] = set()  # What os.urandom has returned, also as numbers.
         self.began = int(time.time())
-        self.originals: list[tuple[Any, str, Any]] = []  # What watch has replaced, until the recording ends.
+        self.patches: list[tuple[Any, str, Any, Any]] = []  # Holder, name, old and new value, until the recording ends.
+        self.earlier: set[int | None] = set()  # Seeds of numpy from before the recording that may be the system's.
         self.steps: list[Callable[[], Any]] = []  # What each worker calls.
         self.warnings: set[str] = set()  # Names the generators that may repeat their numbers by mistake.
         self.watch()
 
     def watch(self) -> None:
-        cls, urandom = self.random.Random, self.random._urandom
+        cls = self.random.Random
         plain_seed, plain_getstate, plain_setstate = cls.seed, cls.getstate, cls.setstate
 
         def seed(generator: Any, a: Any = None, version: int = 2) -> None:
@@ -2515,30 +2518,34 @@ class _Seeds:
             plain_setstate(generator, state)
             self.is_seeded[id(generator)] = hash(tuple(state[1])) not in self.unseeded_states
 
-        def draw(size: int) -> Any:
-            data = urandom(size)
-            if self.originals and size >= 4:  # A smaller number could equal a chosen seed by chance.
-                self.entropies.add(int.from_bytes(data, "big"))
-            return data
-
-        def draw_raw(size: int) -> Any:
-            data = urandom(size)
-            if self.originals and 4 <= size <= 4 * _TWISTER_WORDS:
-                self.raw_entropies.update([data, int.from_bytes(data, "big"), int.from_bytes(data, "little")])
-            return data
-
         for method in seed, getstate, setstate:
             self.replace(cls, method.__name__, method)
-            self.replace(self.random, method.__name__, getattr(self.random._inst, method.__name__))
-        self.replace(self.random, "_urandom", draw)
-        self.replace(os, "urandom", draw_raw)
+        self.replace(self.random, "_urandom", self.draw)
+        self.replace(os, "urandom", self.draw_raw)  # Unlike a function, a bound method also works as a class attribute.
         if sequence_class := getattr(sys.modules.get("numpy.random"), "SeedSequence", None):
-            earlier = (sequence.entropy for sequence in _instances(sequence_class))
-            self.entropies.update(n for n in earlier if type(n) is int and 96 < n.bit_length() <= 128)
+            self.earlier = set(map(_long_seed, _instances(sequence_class))) - {None}
 
     def replace(self, holder: Any, name: str, value: Any) -> None:
-        self.originals.append((holder, name, getattr(holder, name)))
+        self.patches.append((holder, name, getattr(holder, name), value))
         setattr(holder, name, value)
+
+    def draw(self, size: int) -> bytes:
+        data = self.urandom(size)
+        if self.should_record(size, self.entropies):
+            self.entropies.add(int.from_bytes(data, "big"))
+        return data
+
+    def draw_raw(self, size: int) -> bytes:
+        data = self.urandom(size)
+        if self.should_record(size, self.raw_entropies):
+            self.raw_entropies.update([data, int.from_bytes(data, "big"), int.from_bytes(data, "little")])
+        return data
+
+    def should_record(self, size: int, record: set[Any]) -> bool:
+        if len(record) >= _MAX_ENTROPIES:
+            self.warnings.add("a generator that was created after thousands of calls of os.urandom")
+            return False
+        return bool(self.patches) and 4 <= size <= 4 * _TWISTER_WORDS  # A small number could equal a chosen seed.
 
     def is_entropy(self, seed: Any) -> bool:
         """Reports whether a seed is from the system or the clock, so that another import would have another one."""
@@ -2551,43 +2558,38 @@ class _Seeds:
 
     def plan(self) -> None:
         """Ends the recording, and fills steps. The parent does the search, so that workers copy no memory for it."""
-        while self.originals:
-            setattr(*self.originals.pop())
+        while self.patches:
+            holder, name, old, new = self.patches.pop()
+            if getattr(holder, name) is new:  # Otherwise the program has patched it, too.
+                setattr(holder, name, old)
         gc.unfreeze()  # The collector does not list what the program has frozen.
         self.plan_random()
         if hasattr(numpy := sys.modules.get("numpy.random"), "BitGenerator"):
             self.plan_numpy(numpy)
-        elif numpy:  # Before version 1.19.
-            self.steps.append(numpy.seed)
-        torch = getattr(sys.modules.get("torch"), "default_generator", None)
-        if torch and torch.initial_seed() >> 32:  # It draws its own seed with 64 bits.
-            self.steps.append(torch.seed)
-        elif torch:
-            self.warnings.add("torch, which the import has seeded")
         for generator in sorted(self.warnings):
             print(
-                f"fork: all workers draw the same numbers from {generator}; if they should differ, seed it in setup",
+                f"fork: workers may draw the same numbers from {generator}; if they should differ, seed it in setup",
                 file=sys.stderr,
             )
 
     def plan_random(self) -> None:
         for generator in _instances(self.random.Random):
-            if isinstance(generator, self.random.SystemRandom):
+            if generator is self.random._inst or isinstance(generator, self.random.SystemRandom):
                 continue
             if id(generator) not in self.is_seeded:
                 self.warnings.add(f"a {type(generator).__name__} that is older than the import of worker.py")
             elif not self.is_seeded[id(generator)]:
                 self.steps.append(functools.partial(self.random.Random.seed, generator))
-            elif generator is self.random._inst:  # Python itself reseeds this one after each fork.
-                self.steps.append(functools.partial(generator.setstate, generator.getstate()))
-                self.warnings.add("the module random, which the import has seeded")
 
     def plan_numpy(self, numpy: Any) -> None:
+        global_bits = numpy.mtrand._rand._bit_generator
         for sequence in _instances(numpy.SeedSequence):  # Workers may spawn further generators from it.
             if self.is_entropy(sequence.entropy):
                 self.entropies.add(sequence.entropy)
                 self.steps.append(functools.partial(sequence.__init__, **{**sequence.state, "entropy": None}))
-        generators = _instances(numpy.BitGenerator)
+            elif _long_seed(sequence) in self.earlier and sequence is not global_bits._seed_seq:
+                self.warnings.add("a generator of numpy that is older than the import of worker.py")
+        generators = [bits for bits in _instances(numpy.BitGenerator) if bits is not global_bits]
         kinds = {type(bits) for bits in generators if _stream_of(bits) is not None}
         streams = {stream for kind in kinds for stream in self.unseeded_streams(kind)}
         unseeded = {bits for bits in generators if _stream_of(bits) in streams or self.seems_unseeded(bits, numpy)}
@@ -2595,8 +2597,6 @@ class _Seeds:
         for legacy in _instances(numpy.RandomState):
             if legacy._bit_generator in unseeded:
                 self.steps.append(functools.partial(_drop_cached_normal, legacy))
-            elif legacy is numpy.mtrand._rand:
-                self.warnings.add("numpy.random, which the import has seeded")
 
     def unseeded_streams(self, kind: Any) -> list[Any]:
         """Returns what _stream_of gives for the bit generators of a class that the system has seeded."""
@@ -2609,12 +2609,16 @@ class _Seeds:
         """Judges a bit generator that is on no known stream by its SeedSequence, which an assigned state outdates."""
         if not self.is_entropy(getattr(bits._seed_seq, "entropy", None)):
             return False
-        is_global = bits is numpy.mtrand._rand._bit_generator
-        if is_global or bits._seed_seq.spawn_key or _stream_of(bits) is None:
+        if bits._seed_seq.spawn_key or _stream_of(bits) is None:
             return True
         if isinstance(bits, numpy.MT19937):  # It has an assigned state, or is too far from its start.
             self.warnings.add("a RandomState or MT19937 of numpy with a state of unknown origin")
         return False
+
+
+def _long_seed(sequence: Any) -> int | None:
+    """Returns the seed of a SeedSequence if it is as long as one from the system. Programs choose such seeds, too."""
+    return sequence.entropy if type(sequence.entropy) is int and sequence.entropy >> 96 else None
 
 
 def _stream_of(bits: Any) -> Any:
@@ -2930,6 +2934,10 @@ def _leave_parent(env: dict[str, str | None], folder: str, outputs: dict[str, in
             _reopen(fd)
     _drop_exit_hooks()
     setattr(threading.main_thread(), "_native_id", threading.get_native_id())  # Older Pythons keep that of the parent.
+    if "numpy.random" in sys.modules:  # The module random does that by itself.
+        sys.modules["numpy.random"].seed()
+    if generator := getattr(sys.modules.get("torch"), "default_generator", None):
+        generator.seed()
 
 
 # ---- handlers.py: The decorators of handlers, and what the worker reads from a handler.

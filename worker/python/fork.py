@@ -172,3 +172,7 @@ def _leave_parent(env: dict[str, str | None], folder: str, outputs: dict[str, in
             _reopen(fd)
     _drop_exit_hooks()
     setattr(threading.main_thread(), "_native_id", threading.get_native_id())  # Older Pythons keep that of the parent.
+    if "numpy.random" in sys.modules:  # The module random does that by itself.
+        sys.modules["numpy.random"].seed()
+    if generator := getattr(sys.modules.get("torch"), "default_generator", None):
+        generator.seed()

@@ -11,13 +11,14 @@ import tandem
 app = tandem.App("forked", workers=1, fork=True, recycle={"jobs": 1})
 
 IMPORTER = os.getpid()
-DICE, RNG = random.Random(), numpy.random.default_rng()
+numpy.random.seed(1)
+random.seed(1)
 
 
 def _about() -> tuple[int, int, float, float, str]:
     square = numpy.ones((300, 300))  # This takes the threads of OpenBLAS.
     assert pandas.DataFrame(square @ square)[0].sum() == 90000
-    return IMPORTER, os.getpid(), DICE.random(), float(RNG.random()), tandem.new_id()
+    return IMPORTER, os.getpid(), random.random(), float(numpy.random.random()), tandem.new_id()
 
 
 @app.function

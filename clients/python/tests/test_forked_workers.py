@@ -63,6 +63,13 @@ def test_libraries_and_a_log_file_pass_the_checks(command, app_with, tmp_path, l
     assert (tmp_path / "log").read_text() == "hi\n"
 
 
+def test_keys_draw_different_numbers_from_unseeded_generators(command, app_with):
+    statement = "import numpy, random; DICE = random.Random(), numpy.random.default_rng()"
+    module = app_with(statement, "@app.entity\nclass Game:\n def draw(_): return [d.random() for d in DICE]")
+    with tandem.local(module.app):
+        assert len({number for key in "ab" for number in module.Game.of(key).draw.remote()}) == 4
+
+
 def test_the_client_drops_its_own_connections(command, cluster, app_with):
     client = f"tandem.Client({cluster.url!r}, {cluster.token!r})"
     echo = "@app.function\ndef echo() -> int: return CLIENT.call('test/echo', 2)"

@@ -200,7 +200,7 @@ func TestFork_allDieWithTheNode(t *testing.T) {
 
 func TestFork_workersShareNoState(t *testing.T) {
 	t.Parallel()
-	cfg := forked(t, "SOURCE.read(1); os.environ['OWN'] = 'kept'")
+	cfg := forked(t, "random.seed(1); SOURCE.read(1); os.environ['OWN'] = 'kept'")
 	cfg.Command[len(cfg.Command)-1] = filepath.Join(cfg.Dir, "images.py")
 	cfg.Dir, cfg.Tmp = "", true
 	cfg.Recycle.Jobs = 1

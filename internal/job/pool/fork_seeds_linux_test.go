@@ -9,18 +9,18 @@ import (
 	"github.com/tandem-actors/tandem/internal/testkit"
 )
 
-// Each of these imports lists functions that draw from its generators.
+// Each of these imports lists functions that draw from its generators. The global ones always count as unseeded.
 const (
 	standardGenerators = `
 import copy, gc, secrets
 class Dice(random.Random): pass
 used, again, restored = random.Random(), random.Random(1), random.Random()
 used.gauss(0, 1), again.seed(), restored.setstate(random.Random(2).getstate())
-random.seed(3), random.random()
-unseeded = [g.random for g in (random.Random(), Dice(), again, copy.deepcopy(used), random.Random(secrets.randbits(64)))]
+random.seed(3)
+unseeded = [g.random for g in (random, random.Random(), Dice(), again, copy.deepcopy(used), random.Random(secrets.randbits(64)))]
 unseeded += [random.Random(seed).random for seed in (time.time(), time.time_ns(), os.urandom(8))]
 unseeded.append(lambda: used.gauss(0, 1))
-seeded = [g.random for g in (random, random.Random(0), Dice("text"), restored, copy.deepcopy(restored))]
+seeded = [g.random for g in (random.Random(0), Dice("text"), restored, copy.deepcopy(restored))]
 gc.freeze()
 `
 	numpyGenerators = `
@@ -30,17 +30,10 @@ used, again, sequence, restored = r.RandomState(), r.RandomState(1), r.SeedSeque
 used.normal(size=5001), again.seed(), r.seed(3), r.rand(1000)
 restored.bit_generator.state = r.PCG64(2).state
 unseeded = [r.Generator(kind()).random for kind in kinds] + [r.Generator(r.PCG64().jumped()).random]
-unseeded += [g.normal for g in (used, again, copy.deepcopy(used), r.default_rng(sequence.spawn(1)[0]), r.default_rng(time.time_ns()))]
+unseeded += [g.normal for g in (r, used, again, copy.deepcopy(used), r.default_rng(sequence.spawn(1)[0]), r.default_rng(time.time_ns()))]
 unseeded.append(lambda: r.default_rng(sequence.spawn(1)[0]).random())
 seeded = [r.Generator(kind(0x8c3c010cb4754c905776bdac5ee7501f)).random for kind in kinds]
-seeded += [g.normal for g in (r, restored, r.RandomState(0), copy.deepcopy(r.RandomState(1)), copy.deepcopy(r.default_rng(1)))]
-`
-	// Some libraries seed the global generators for a moment.
-	borrowedGenerators = `
-import numpy.random as r
-states = random.getstate(), r.get_state()
-random.seed(1), r.seed(1), random.setstate(states[0]), r.set_state(states[1])
-unseeded, seeded = [random.random, r.rand], []
+seeded += [g.normal for g in (restored, r.RandomState(0), copy.deepcopy(r.RandomState(1)), copy.deepcopy(r.default_rng(1)))]
 `
 )
 
@@ -79,25 +72,38 @@ func TestFork_reseedsOnlyUnseededGeneratorsOfNumpy(t *testing.T) {
 		t.Skip("needs numpy: set TANDEM_TEST_PYTHON to what .ci/python prints")
 	}
 	for _, program := range pythons {
-		for _, atImport := range []string{numpyGenerators, borrowedGenerators} {
-			cfg := forked(t, atImport)
-			cfg.Command = []string{program, "images.py"}
-			wantSeedsAsWithoutFork(t, cfg)
+		cfg := forked(t, numpyGenerators)
+		cfg.Command = []string{program, "images.py"}
+		wantSeedsAsWithoutFork(t, cfg)
+
+		const early = "import io, numpy.random as r, sys\nearly, sys.stderr = r.default_rng(1 << 127), io.StringIO()\n"
+		s := open(t, withProgram(t, cfg, early+forking))
+		if s.eval("early.random()") != s.eval("r.default_rng(1 << 127).random()") {
+			t.Error("a generator that is older than the helper has lost its seed")
+		}
+		if text := s.eval("sys.stderr.getvalue()"); !strings.Contains(text, "a generator of numpy that is older") {
+			t.Errorf("the parent has printed %q", text)
 		}
 	}
 }
 
-func TestFork_reseedsTorchUnlessItsSeedIsChosen(t *testing.T) {
+func TestFork_reseedsTorch(t *testing.T) {
 	t.Parallel()
 	const stub = `
 from types import SimpleNamespace as New
 calls = []
-sys.modules["torch"] = New(default_generator=New(initial_seed=lambda: SEED, seed=lambda: calls.append("seed")))
+sys.modules["torch"] = New(default_generator=New(initial_seed=lambda: 42, seed=lambda: calls.append("seed")))
 `
-	for seed, want := range map[string]string{"42": "[]", "11400714819323198485": "['seed']"} {
-		if got := open(t, forked(t, "SEED = "+seed+stub)).eval("calls"); got != want {
-			t.Errorf("with the seed %s, the worker has called %s, want %s", seed, got, want)
-		}
+	if got := open(t, forked(t, stub)).eval("calls"); got != "['seed']" {
+		t.Errorf("the worker has called %s", got)
+	}
+}
+
+func TestFork_letsTheImportStoreAndPatchUrandom(t *testing.T) {
+	t.Parallel()
+	s := open(t, forked(t, "class Keys: draw = os.urandom\nos.urandom = own = lambda size: Keys().draw(size)"))
+	if got := s.eval("[len(own(8)), os.urandom is own]"); got != "[8, True]" {
+		t.Errorf("got %s", got)
 	}
 }
 
