@@ -2,14 +2,16 @@
 
 from __future__ import annotations
 
+import contextlib
 import signal
 import sys
-from typing import Any, Callable
+from typing import Any, Callable, Iterator
 
 from .job import Job, _jobs
 from .state import _worker
 
 _TERMINATING = "SIGTERM", "SIGINT", "SIGHUP", "SIGQUIT"  # Others, such as SIGALRM, may be meant for one job.
+_NOTICES = signal.SIGCHLD, signal.SIGWINCH, signal.SIGCONT  # These ask nobody to stop.
 
 
 class _SignalHandler:
@@ -20,14 +22,17 @@ class _SignalHandler:
         self.is_of_loop = str(getattr(handler, "__module__", "")).startswith(("asyncio.", "uvloop."))
 
     def __call__(self, number: int, frame: Any) -> None:
-        if self.is_of_loop:  # The loop calls the real handler later. If a job runs that loop, the job gets its exit.
+        # A loop calls the real handler later. If a job runs that loop, the job gets its exit.
+        if self.is_of_loop and number not in _NOTICES:
             for job in _jobs.copy().values():
                 if job._handler_thread == _worker.main:
                     job._loop_signal = _signal_name(number)
         try:
             self.handler(number, frame)
         except BaseException as error:
-            name = vars(error)["_tandem_signal"] = _signal_name(number)  # A process pool pickles it with the error.
+            name = _signal_name(number)
+            if isinstance(error, SystemExit) or name in _TERMINATING:  # A job may handle the error of its own alarm.
+                vars(error)["_tandem_signal"] = name  # A process pool pickles it with the error.
             if isinstance(error, SystemExit) and name in _TERMINATING and not _worker.forked:
                 _worker.signal_exit = error  # The worker must end even if a job catches the exception.
                 _worker.post(None)
@@ -55,7 +60,21 @@ def _watch_signal_handlers() -> None:
     native.signal, native.getsignal = install, lambda number: unwrap(get_handler(number))
     for number in range(1, signal.NSIG):
         if needs_wrapper(number, handler := get_handler(number)):
-            install(number, handler)
+            with _keeping_action(number):
+                install(number, handler)
+
+
+@contextlib.contextmanager
+def _keeping_action(number: int) -> Iterator[None]:
+    """Restores what signal.signal resets: the flag of siginterrupt, and a native handler such as faulthandler's."""
+    with contextlib.ExitStack() as stack:
+        with contextlib.suppress(Exception):  # Not every Python has ctypes.
+            import ctypes
+
+            sigaction, action = ctypes.CDLL(None).sigaction, ctypes.create_string_buffer(512)  # Fits on any system.
+            if sigaction(number, None, action) == 0:
+                stack.callback(sigaction, number, action, None)
+        yield
 
 
 def _signal_behind(job: Job, error: BaseException | None) -> str | None:

@@ -3,6 +3,8 @@
 import asyncio
 import functools
 import os
+import signal
+import sys
 import time
 from collections.abc import AsyncIterator, Iterator
 from pathlib import Path
@@ -70,6 +72,10 @@ class Session(Base):
             while not gate.exists():
                 time.sleep(0.01)
         os._exit(3)
+
+    def terminate(self) -> None:
+        signal.signal(signal.SIGTERM, lambda *_: sys.exit(0))
+        signal.raise_signal(signal.SIGTERM)
 
     def finish(self) -> str:
         tandem.current_job().retire("finished")

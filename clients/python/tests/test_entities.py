@@ -72,6 +72,17 @@ def test_a_key_with_a_space_learns_that_its_process_has_died(local):
         Session.of("a b/c").die.remote()
 
 
+def test_an_exit_at_sigterm_fails_the_call_and_ends_the_entity(local, tmp_path):
+    session = Session.of("terminated")
+    session.add.remote(b"a")
+    session.save_to.remote(tmp_path / "saved")
+    with pytest.raises(tandem.StateGone, match="cut short: its process got SIGTERM"):
+        session.terminate.remote()
+    written(tmp_path / "saved")
+    assert (tmp_path / "saved").read_text() == "1\n"
+    assert session.add.remote(b"b") == [b"b"]
+
+
 def test_a_handle_learns_once_that_the_state_is_gone(local):
     handles = calls, streams, runs = [Session.of("lost") for _ in range(3)]
     fence = calls.who.remote()[2]

@@ -17,13 +17,15 @@ import (
 
 // The programs of this file have signal handlers that exit with status 0. Their jobs send the signal themselves.
 const exitingPython = `
-import asyncio, concurrent.futures, contextlib, multiprocessing, os, signal, sys, threading, time
+import asyncio, concurrent.futures, contextlib, faulthandler, multiprocessing, os, signal, sys, threading, time
 
 def leave(number, frame):
     signal.signal(number, signal.SIG_DFL)
     sys.exit(0)
 
 signal.signal(signal.SIGTERM, leave)
+signal.signal(signal.SIGUSR2, lambda *_: sys.exit("a native handler was lost"))
+faulthandler.register(signal.SIGUSR2)
 import worker
 
 def work(number=signal.SIGTERM):
@@ -80,10 +82,30 @@ def deliberate(job, _):
     signal.raise_signal(signal.SIGTERM)
     sys.exit(0)
 
+def budget(job, _):
+    def expire(*_):
+        raise TimeoutError
+    signal.signal(signal.SIGALRM, expire)
+    try:
+        work(signal.SIGALRM)
+    except TimeoutError:
+        sys.exit(0)
+
+def reaps(job, _):
+    async def main():
+        asyncio.get_running_loop().add_signal_handler(signal.SIGCHLD, lambda: None)
+        signal.raise_signal(signal.SIGCHLD)
+    asyncio.run(main())
+    sys.exit(0)
+
+def dumps(job, _):
+    signal.raise_signal(signal.SIGUSR2)
+    sys.exit(0)
+
 def pid(job, _):
     return os.getpid()
 
-worker.serve(plain, rows, swallows, alarm, converts, own_loop, in_child, blocks, waits, gathers, deliberate, pid)
+worker.serve(plain, rows, swallows, alarm, converts, own_loop, in_child, blocks, waits, gathers, deliberate, budget, reaps, dumps, pid)
 `
 
 const exitingNodeJS = `
@@ -190,9 +212,11 @@ func TestSignal_ownExitOfAPythonJobSucceeds(t *testing.T) {
 	t.Parallel()
 	s := open(t, withProgram(t, python(t), exitingPython))
 	before, _ := keyPID.Call(s.ctx(), s.to, nil)
-	err := s.finish("deliberate")
-	if after, _ := keyPID.Call(s.ctx(), s.to, nil); err != nil || after != before {
-		t.Errorf("%v; the worker was %d, and is %d", err, before, after)
+	for _, endpoint := range []string{"deliberate", "budget", "reaps", "dumps"} {
+		err := s.finish(endpoint)
+		if after, _ := keyPID.Call(s.ctx(), s.to, nil); err != nil || after != before {
+			t.Errorf("%s: %v; the worker was %d, and is %d", endpoint, err, before, after)
+		}
 	}
 }
 
