@@ -109,7 +109,7 @@
 // "owners": Once a job has run beside a job of another owner, the worker gives its ID only to
 // text of the handler, and of code that this handler alone awaits. Other threads, tasks and timers
 // may serve both jobs. The owner is the member caller up to its first slash. Until the worker
-// has had two owners that do not begin with "app:", it may tag all text as usual.
+// has had two owners that do not begin with "app:", the jobs of such apps keep their usual tags.
 //
 // "ping": The node may ping the worker while it is idle, and replaces it if it does not
 // answer. So the answer should come from the part of the program that takes jobs.

@@ -301,9 +301,10 @@ const users = new Set();
 /** Records which runs work beside one of another owner, now that run begins. @param {Run} run @param {Iterable<Run>} others */
 function noteOwner(run, others) {
   if (users.size < 2 && !run.ownerName.startsWith("app:")) users.add(run.ownerName);
-  if (users.size < 2) return;
   for (const other of others) {
-    if (other.ownerName !== run.ownerName) run.hasMetOthers = other.hasMetOthers = true;
+    if (other.ownerName === run.ownerName) continue;
+    // With one user, the job of an app keeps its tag, which hides its late text.
+    for (const one of [run, other]) one.hasMetOthers = users.size > 1 || users.has(one.ownerName);
   }
 }
 

@@ -26,11 +26,10 @@ def _note_owner(job: Job) -> None:
     owner = _owner_of(job)
     if len(_users) < 2 and not owner.startswith("app:"):
         _users.add(owner)
-    if len(_users) < 2:
-        return
     for other in _jobs.copy().values():
         if _owner_of(other) != owner:
-            job._has_met_others = other._has_met_others = True
+            for one in job, other:  # With one user, the job of an app keeps its tag, which hides its late text.
+                one._has_met_others = len(_users) > 1 or _owner_of(one) in _users
 
 
 def _printing_job() -> Job | None:

@@ -19,7 +19,7 @@ import (
 const withheld = "[worker] (some output is only in the node's log, because it may be that of another owner's job)\n"
 
 // In these workers, the first job of share starts helpers that print the secrets of both jobs. What leave starts prints
-// during the next job of wake, which crashes if it is told to.
+// during the next job of wake, which crashes if it is told to. The helper that host starts prints the secret of guest.
 const sharingPython = `
 import asyncio, os, subprocess, sys, threading, time, worker
 
@@ -63,10 +63,22 @@ def wake(job, how):
     if how == "crash":
         os._exit(3)
 
+async def host(job, _):
+    helpers.append(asyncio.create_task(in_task()))
+    secrets.append("")
+    await asyncio.gather(*helpers)
+    print("own words")
+
+async def guest(job, name):
+    while not helpers:
+        await asyncio.sleep(0.001)
+    secrets.append(name + "'s secret")
+    await asyncio.gather(*helpers)
+
 def raw(job, text):
     os.write(1, text.encode())
 
-worker.serve(share, leave, wake, raw)
+worker.serve(share, leave, wake, host, guest, raw)
 `
 
 const sharingNodeJS = `
@@ -107,6 +119,16 @@ serve({
     await once(child, "exit");
     console.error("own words");
     if (how === "crash") process.exit(3);
+  },
+  async host() {
+    secrets.push("");
+    await (helpers = inTask());
+    console.log("own words");
+  },
+  async guest(name) {
+    while (!helpers) await sleep(1);
+    secrets.push(name + "'s secret");
+    await helpers;
   },
   raw: (text) => void writeSync(1, text),
 });
@@ -157,6 +179,18 @@ func TestPool_keepsTheTextOfSharedTasksFromOtherOwners(t *testing.T) {
 					s.Errorf("%s reads %q, want %q", name, got, want)
 				}
 			})
+		}
+	})
+}
+
+func TestPool_keepsWhatASharedTaskPrintsForATickFromTheUser(t *testing.T) {
+	t.Parallel()
+	eachSharingWorker(t, 2, func(s *fixture) {
+		var wg sync.WaitGroup
+		defer wg.Wait()
+		wg.Go(func() { s.seenBy("app:pool", "guest", "bob") })
+		if got := s.seenBy("ann", "host", ""); got != "own words\n"+withheld {
+			s.Errorf("ann reads %q", got)
 		}
 	})
 }
