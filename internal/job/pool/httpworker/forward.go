@@ -83,7 +83,8 @@ func (s *Server) forward(ctx context.Context, r route, arg argument, send func(j
 	if err == nil {
 		result, err = a.read()
 	}
-	if err == nil && resp.ContentLength < 0 && len(resp.TransferEncoding) == 0 && s.isGone(ctx) {
+	isUnframed := resp.ContentLength < 0 && len(resp.TransferEncoding) == 0
+	if err == nil && isUnframed && s.isGone(ctx, goneTimeoutAfter(result)) {
 		err = io.ErrUnexpectedEOF // The end of the connection ends such an answer, so a crash looks like a success.
 	}
 	if err == nil || errors.Is(err, errDone) {

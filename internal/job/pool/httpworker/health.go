@@ -1,7 +1,9 @@
 package httpworker
 
 import (
+	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -20,6 +22,8 @@ const (
 	// goneTimeout is how long a server may take to show that it is still there. A server whose signal handler
 	// exits is silent while it cleans up, and drops the request only then.
 	goneTimeout = 5 * time.Second
+	// briefGoneTimeout replaces goneTimeout after an answer that looks complete.
+	briefGoneTimeout = 100 * time.Millisecond
 )
 
 // errSilent is the failure of a health check that timed out.
@@ -183,10 +187,19 @@ func (s *Server) check(ctx context.Context) error {
 	return fmt.Errorf("the server answered %s: %.200q", statusOf(resp), messageOf(body))
 }
 
+// goneTimeoutAfter returns how long a result may wait for isGone. A JSON object or array shows its own end, so a server
+// that is busy with the next job, or has a slow health check, must not hold it up.
+func goneTimeoutAfter(result any) time.Duration {
+	if v, _ := result.(json.RawMessage); bytes.IndexAny(v, "{[") == 0 {
+		return briefGoneTimeout
+	}
+	return goneTimeout
+}
+
 // isGone reports whether the server refuses or drops a request. A connection alone would prove nothing, because
 // the kernel closes the sockets of a dying process one after the other.
-func (s *Server) isGone(ctx context.Context) bool {
-	_, _, err := s.askHealth(ctx, goneTimeout)
+func (s *Server) isGone(ctx context.Context, timeout time.Duration) bool {
+	_, _, err := s.askHealth(ctx, timeout)
 	return err != nil && !errors.Is(err, errSilent)
 }
 

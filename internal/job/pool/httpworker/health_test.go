@@ -1,10 +1,20 @@
 package httpworker
 
 import (
+	"encoding/json"
 	"errors"
 	"strings"
 	"testing"
 )
+
+func TestHealth_holdsUpOnlyResultsThatMayBeTruncated(t *testing.T) {
+	t.Parallel()
+	for result, isComplete := range map[string]bool{`{"a":1}`: true, `[1]`: true, `12`: false, `"[text"`: false, ``: false} {
+		if got := goneTimeoutAfter(json.RawMessage(result)); (got < goneTimeout) != isComplete {
+			t.Errorf("%q waits for up to %v", result, got)
+		}
+	}
+}
 
 func TestHealth_findsBrokenServers(t *testing.T) {
 	// Each history is a list of events. "broken" is expected of the check before it, and of no other.
