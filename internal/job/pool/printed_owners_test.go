@@ -5,6 +5,8 @@ package pool
 import (
 	"errors"
 	"fmt"
+	"io"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"runtime"
@@ -13,6 +15,8 @@ import (
 	"testing"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/base/process"
+	"github.com/tandem-actors/tandem/internal/job/pool/output"
 	"github.com/tandem-actors/tandem/internal/testkit"
 )
 
@@ -218,6 +222,29 @@ func TestPool_quotesNoTextOfAGoWorkerToASecondOwner(t *testing.T) {
 	_, err := cluster.Func[int, any]("exit").Call(s.ctx(), s.to, 7) // Any goroutine may have written its last words.
 	if err == nil || !strings.HasSuffix(err.Error()+"\n", "exit status 7: "+withheld) {
 		t.Errorf("exit = %v", err)
+	}
+}
+
+func TestPool_quotesNoStrayTextAtALimitOrInAQuietLog(t *testing.T) {
+	t.Parallel()
+	cfg, err := newSettings(Config{Name: "pool", Command: []string{"true"}, Workers: 1, Quiet: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	w := newProc(cfg, true)
+	ann, bob := &output.Job{ID: 1, Owner: "ann"}, &output.Job{ID: 2, Owner: "bob"}
+	w.router.Begin(ann)
+	w.router.End(ann)
+	w.router.Begin(bob)
+	echo := &output.Echo{Log: func() *slog.Logger { return slog.New(slog.DiscardHandler) }, Tail: &w.stderr, IsStderr: true}
+	_, _ = io.WriteString(w.router.Tap(echo, true), "ann's secret\n")
+
+	w.used, w.failure = true, w.exceeded(process.Processes)
+	if text := w.failure.Error(); !strings.HasSuffix(text+"\n", ": "+withheld) {
+		t.Errorf("bob reads %q", text)
+	}
+	if text := w.failureAttr().String(); strings.Contains(text, "[worker]") {
+		t.Errorf("a quiet pool logs %q", text)
 	}
 }
 

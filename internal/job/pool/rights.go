@@ -145,7 +145,7 @@ func (*LimitError) ErrorType() string { return "job_limit" }
 // exceeded returns the error of a job in w, which has exceeded the limit of r.
 func (w *proc) exceeded(r process.Resource) *LimitError {
 	size, _ := w.cfg.Limits.Memory.MarshalText()
-	err := &LimitError{Setting: "limits.memory", Limit: string(size), Stderr: w.stderr.String(), Shared: w.cfg.Concurrency > 1}
+	err := &LimitError{Setting: "limits.memory", Limit: string(size), Stderr: w.quote(), Shared: w.cfg.Concurrency > 1}
 	if r == process.Processes {
 		err.Setting, err.Limit = "limits.processes", fmt.Sprintf("%d processes and threads", w.cfg.Limits.Processes)
 	}
@@ -157,7 +157,7 @@ func (w *proc) exceeded(r process.Resource) *LimitError {
 func (w *proc) failureAttr() slog.Attr {
 	text := w.failure.Error()
 	if w.cfg.Quiet && w.used {
-		text = strings.TrimSuffix(text, ": "+w.stderr.String())
+		text = strings.TrimSuffix(text, ": "+w.quote())
 	}
 	return slog.String("error", text)
 }
