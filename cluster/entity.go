@@ -150,7 +150,7 @@ func (n *Node) AddKind(ctx context.Context, kind Kind) (remove func(ctx context.
 func (n *Node) addKind(ctx context.Context, kind Kind, more []Endpoint) (remove func(ctx context.Context) error, err error) {
 	remove, err = n.router.Host.Add(ctx, entity.Kind{
 		Name: kind.Name, Idle: kind.Idle, Max: kind.Max, PerOwner: kind.PerOwner, Allow: kind.Allow, Admit: kind.Admit,
-		Rebalance: kind.Rebalance && !kind.Pinned,
+		Rebalance: kind.Rebalance && !kind.Pinned, MaxEnding: kind.MaxEnding,
 		Serve: func(ctx context.Context, own *nurseries.Scope, arg []byte) ([]driver.Endpoint, error) {
 			endpoints, err := kind.withEncoded(arg).serve(ctx, &Nursery{scope: own, node: n})
 			return plain(endpoints), err

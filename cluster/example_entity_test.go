@@ -2,8 +2,11 @@ package cluster_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log"
+	"log/slog"
+	"os"
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
@@ -42,13 +45,15 @@ func ExampleNode_Entity() {
 	// lobby [hi bye] <nil>
 }
 
-// A counter that writes to its store only when it ends. The save has CancelGrace, and the node logs its failure. It does
-// not happen if the node dies or has lost the lease, or after a panic in a turn.
+// A counter that writes to its store only when it ends. The save has CancelGrace. The node logs its failure, and Drain or
+// Close returns it if they have ended the counter. There is no save if the node dies or has lost the lease, or after a
+// panic in a turn.
 func ExampleEndAfterTurn() {
 	var store memoryStore
 	const Add = cluster.Func[int, int]("add")
 	counter := cluster.Kind{
-		Name: "counter",
+		Name:      "counter",
+		MaxEnding: 8, // Thousands of saves at once would time out while they wait for the store.
 		Serve: func(ctx context.Context, own *cluster.Nursery) ([]cluster.Endpoint, error) {
 			var box cluster.Mailbox
 			fence, _ := cluster.Fence(ctx)
@@ -71,17 +76,25 @@ func ExampleEndAfterTurn() {
 		},
 	}
 	ctx := context.Background()
-	node, err := cluster.Start(ctx, cluster.Config{Kinds: []cluster.Kind{counter}})
+	warnings := slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelWarn}))
+	node, err := cluster.Start(ctx, cluster.Config{Kinds: []cluster.Kind{counter}, Logger: warnings})
 	if err != nil {
 		log.Fatal(err)
 	}
-	defer node.Close()
 
 	fmt.Println(Add.Call(ctx, node.Entity("counter", "visits"), 100))
 	fmt.Println(Add.Call(ctx, node.Entity("counter", "visits"), 1)) // Another actor answers.
+
+	ctx, stop := context.WithTimeout(ctx, 2*time.Minute)
+	defer stop()
+	if err := errors.Join(node.Drain(ctx), node.Close()); err != nil {
+		log.Print(err) // It says how many counters have not saved, and why.
+	}
+	fmt.Println("saved", store.value)
 	// Output:
 	// 100 <nil>
 	// 101 <nil>
+	// saved 101
 }
 
 // A memoryStore stands for a database. A real one refuses a lower fencing number than it has seen.

@@ -13,9 +13,11 @@ import (
 // begin after it. Others call such an actor through [Node.Named]. body itself acts under name; see [Self].
 //
 // If the node loses its lease, drains or closes, the ctx of body ends with a [*Canceled] that names the node and says
-// why. body must then return within CancelGrace, and its error is only logged. After a lost lease, Singleton competes
-// again and may call body again. A node that drains first lets running calls and ticks of [Mailbox.Every] finish, and
-// then no longer competes. It calls body again only if its running work waits for an actor, and no other node has the name.
+// why. body must then return within CancelGrace. Its failure is logged, and is an [*EndError] of [Node.Drain] or
+// [Node.Close]. After a lost lease, Singleton competes again and may call body again.
+//
+// A node that drains first lets running calls and ticks of [Mailbox.Every] finish, and then no longer competes.
+// It calls body again only if its running work waits for an actor, and no other node has the name.
 //
 // Singleton returns in these cases:
 //   - body returns by itself, or because ctx is done. The result is that of body, and another node gets the name.

@@ -74,7 +74,8 @@ func Test(t *testing.T, o Options, f func(t *testing.T, c *Cluster)) {
 //   - It waits up to 30 seconds until no node has open contexts or tasks. If one still
 //     has, the test fails.
 //   - It closes the nodes, the last one first, and then the registrar. If the Close of
-//     a node returns an error, the test fails.
+//     a node returns an error, the test fails. A [*cluster.EndError] is only logged, because
+//     the test may have closed what its actors save to.
 //
 // Killed nodes cannot fail the test. A failed test logs its seed and how many messages
 // faults have hit.
@@ -183,7 +184,10 @@ func (c *Cluster) close() {
 		c.settle(nodes)
 	}
 	for _, m := range slices.Backward(nodes) {
-		if err := m.node.Close(); err != nil {
+		err := m.node.Close()
+		if _, isEnd := err.(*cluster.EndError); isEnd { //nolint:errorlint // An error that is joined with it fails the test.
+			c.t.Logf("clustertest: close node %v: %v", m.node.ID(), err)
+		} else if err != nil {
 			c.t.Errorf("clustertest: close node %v: %v", m.node.ID(), err)
 		}
 	}

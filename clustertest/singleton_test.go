@@ -227,8 +227,8 @@ func TestSingleton_drainLetsCallsFinishAndHandsOver(t *testing.T) {
 		})
 		pass(time.Second)
 		wg.Go(func() {
-			if err := a.Drain(c.Context()); err != nil {
-				c.Error(err)
+			if e, ok := a.Drain(c.Context()).(*cluster.EndError); !ok || e.Count != 1 {
+				c.Errorf("the drain returned %v, want the error of the holder", e)
 			}
 		})
 		pass(time.Millisecond)

@@ -91,7 +91,7 @@ func (c *census) host(in *clustertest.Cluster, name string) *cluster.Node {
 // retire drains and closes a node. No actor may run there when Drain has returned.
 func (c *census) retire(n *cluster.Node) {
 	c.Helper()
-	if err := n.Drain(c.Context()); err != nil || c.on(n.ID().Name) > 0 {
+	if err := n.Drain(c.Context()); !errors.Is(err, c.failure) || c.on(n.ID().Name) > 0 {
 		c.Errorf("after the drain of %v, %d actors run there: %v", n.ID(), c.on(n.ID().Name), err)
 	}
 	if err := n.Close(); err != nil {

@@ -15,7 +15,8 @@ const (
 	// firstPatience is how long a closing term holds back new calls in its first round. It is short, because running work
 	// may need them. It doubles with each round, and then also grows with the calls, so that it outlasts any of them.
 	firstPatience = time.Second
-	// maxLeaving is how many idle terms of a draining node end at a time. Each needs goroutines for that.
+	// maxLeaving is how many idle terms of a draining node end at a time, unless they have a [Pace]. Each needs goroutines
+	// for that. One that takes longer than firstPatience no longer counts.
 	maxLeaving = 512
 	forever    = time.Duration(1<<63 - 1)
 )
@@ -44,7 +45,11 @@ func (e *ending) signal() {
 // actors. EndAfterCalls does not wait, and only its first call has an effect.
 func (t *Term) EndAfterCalls(end func()) {
 	if t.beginEnding() { // If the node is closed, it cancels all terms.
-		t.node.Go(func(context.Context) { t.awaitCalls(); end() })
+		t.node.Go(func(context.Context) {
+			t.awaitShut()
+			t.awaitTasks(t.node.Cfg.CancelGrace)
+			end()
+		})
 	}
 }
 
@@ -60,8 +65,8 @@ func (t *Term) beginEnding() bool {
 	return true
 }
 
-// awaitCalls returns when the gate is shut and the term may end, or when that is canceled.
-func (t *Term) awaitCalls() {
+// awaitShut returns when the gate is shut, or the term is canceled.
+func (t *Term) awaitShut() {
 	g := &t.gate
 	for patience := firstPatience; ; patience *= 2 {
 		began := time.Now()
@@ -76,12 +81,17 @@ func (t *Term) awaitCalls() {
 		t.ending.nextRound = make(chan struct{})
 		t.mu.Unlock()
 		if isShut {
-			break
+			return
 		}
 	}
+}
+
+// awaitTasks gives the open tasks of a shut term grace to finish. It returns when the term may end, or is canceled.
+func (t *Term) awaitTasks(grace time.Duration) {
+	g := &t.gate
 	for isBusy := true; isBusy && t.ctx.Err() == nil; { // A task may still call KeepAlive.
 		t.await(forever, func() bool { return g.running == 0 })
-		t.await(t.node.Cfg.CancelGrace, func() bool { isBusy = g.running > 0; return isBusy || g.tasks == 0 })
+		t.await(grace, func() bool { isBusy = g.running > 0; return isBusy || g.tasks == 0 })
 	}
 }
 
@@ -114,18 +124,22 @@ func (t *Term) AwaitCalls(timeout time.Duration) {
 	ctx, stop := context.WithTimeout(t.ctx, timeout)
 	defer stop()
 	for pause := firstPoll; ctx.Err() == nil; pause = min(2*pause, maxPoll) {
-		t.mu.Lock()
-		running := t.gate.running
-		t.mu.Unlock()
-		if running == 0 {
+		if !t.hasCalls() {
 			return
 		}
 		time.Sleep(pause)
 	}
 }
 
-// Drain ends the term in the name of its node when its calls have finished.
-func (t *Term) Drain() { t.EndAfterCalls(func() { t.cancel(errDrained) }) }
+// hasCalls reports whether calls or ticks run in the term.
+func (t *Term) hasCalls() bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.gate.running > 0
+}
+
+// Drain ends the term in the name of its node, at its pace and when its calls have finished.
+func (t *Term) Drain() { t.EndAtPace(func() { t.cancel(errDrained) }) }
 
 // allTerms returns the terms whose names have not been given back.
 func (n *Node) allTerms() []*Term {
@@ -147,7 +161,7 @@ func (n *Node) handOver(context.Context) {
 	var workers sync.WaitGroup
 	defer workers.Wait()
 	defer close(terms)
-	all := n.allTerms()
+	all := drainPaced(n.allTerms())
 	for i, t := range all {
 		if i < maxLeaving {
 			workers.Go(func() {

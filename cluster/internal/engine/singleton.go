@@ -159,6 +159,23 @@ func (n *Node) reachesRegistrar(ctx context.Context) bool {
 	return errors.Is(err, fault.ErrNotFound)
 }
 
+// bodyFailure returns what is a failure in err, the result of the body of a singleton whose term ends, or nil.
+func (t *Term) bodyFailure(err error) error {
+	if t.ctx.Err() == nil && isTurnedAway(err) { // The term is shut, and has refused what the body needs.
+		return nil
+	}
+	return t.node.CleanupFailure(t.ctx, err)
+}
+
+// reportSlowSingletons reports the singletons that still run when their node has closed, and has waited for grace.
+func (n *Node) reportSlowSingletons(grace time.Duration) {
+	for _, t := range n.allTerms() {
+		if t.Owner() == nil { // An entity reports its own end.
+			n.reportEnd(*t.id, new(bool), &fault.TooSlow{Actor: *t.id, Grace: grace.String()})
+		}
+	}
+}
+
 // run runs the body of a singleton and ends t. outer is the ctx of the singleton. wasTaken says that the node has ended
 // the term, so that err is not a result.
 func (t *Term) run(outer context.Context, body func(context.Context) error) (wasTaken bool, err error) {
@@ -166,14 +183,18 @@ func (t *Term) run(outer context.Context, body func(context.Context) error) (was
 	// Log: The node holds `name`, with the fencing number `fence`.
 	log.Info("singleton began", slog.String("name", t.id.Name), slog.Uint64("fence", t.Fence()))
 	why := errPanicked
+	failure := errPanicked
 	defer func() {
+		if t.IsShut() || t.ctx.Err() != nil { // Otherwise body has ended by itself, which concerns only its caller.
+			t.node.reportEnd(*t.id, new(bool), failure)
+		}
 		t.End(why)
 		// Log: The function of the [singleton](actors.md) has returned. `reason` says why.
 		log.Info("singleton ended", slog.String("name", t.id.Name), slog.String("reason", t.reason()))
 	}()
 	ctx := t.AsHolder(t.ctx)
 	err = shutdown.Because(ctx, body(ctx))
-	why = errReturned
+	why, failure = errReturned, t.bodyFailure(fault.Sane(err))
 	if err != nil {
 		why = fmt.Errorf("its function has failed: %s", fault.Sane(err).Error())
 	}
@@ -190,7 +211,8 @@ func (t *Term) run(outer context.Context, body func(context.Context) error) (was
 		return false, err
 	}
 	if err != nil && !fault.IsCancellation(err, context.Cause(ctx)) {
-		// Log: The function returned an error after the node had ended its term. This is the only record of it.
+		// Log: The function returned an error after the node had ended its term. `Drain` or `Close` returns it,
+		// too, if they have ended the term.
 		log.Warn("singleton failed as its term ended", slog.String("name", t.id.Name), slog.String("error", err.Error()))
 	}
 	return true, nil

@@ -41,6 +41,7 @@ type Term struct {
 type Owner interface {
 	Admit(a *Actor, caller identity.ActorID) error // Returns why caller may not use a, or nil.
 	HasStopped() bool                              // Its work is canceled, and only cleans up.
+	Pace() *Pace                                   // Limits how many such terms the node ends at a time. It may be nil.
 
 	Ended(cause error)                    // The term has been canceled.
 	Used()                                // An endpoint has ended.

@@ -128,7 +128,10 @@ func (e *entity) begin(s *start) answer {
 	cause := context.Cause(e.own.Ctx)
 	// If the node has ended the term, or could not register the actor, a start may succeed elsewhere or later.
 	if e.term.Context().Err() != nil || obstacle != nil {
-		e.logFailure(e.end(isEntered))
+		err = e.end(isEntered)
+		if _, isCancel := fault.Cancellation(err); !isCancel {
+			e.logFailure(err)
+		}
 		return answer{Why: cause.Error()}
 	}
 	if err = e.end(isEntered); err == nil {
@@ -208,7 +211,7 @@ func (e *entity) stopped() {
 	switch {
 	case e.isCanceled:
 	case e.hasStarted:
-		e.kind.host.alive.Go(func() { e.logFailure(e.end(true)) })
+		e.kind.host.alive.Go(func() { _ = e.end(true) }) // It reports the failure itself.
 	default:
 		close(e.start.Load().canceled)
 	}
@@ -232,6 +235,9 @@ func (e *entity) Admit(a *engine.Actor, caller identity.ActorID) error {
 // HasStopped implements [engine.Owner].
 func (e *entity) HasStopped() bool { return e.own.Ctx.Err() != nil }
 
+// Pace implements [engine.Owner].
+func (e *entity) Pace() *engine.Pace { return e.kind.pace }
+
 // Ended implements [engine.Owner].
 func (e *entity) Ended(cause error) { e.own.Cancel(cause) }
 
@@ -252,13 +258,16 @@ func (e *entity) Canceled(a *engine.Actor, c *fault.Canceled) {
 	}
 }
 
-// endIfIdle cancels the entity if it has not been used for its idle time, and otherwise sets the alarm again.
-func (e *entity) endIfIdle() {
+// endIfIdle answers the alarm. It looks at the entity only when that may end, because a call may come during the wait.
+func (e *entity) endIfIdle() { e.kind.pace.Add(e.term, e.cancelIfIdle) }
+
+// cancelIfIdle cancels the entity if it has not been used for its idle time, and otherwise sets the alarm again.
+func (e *entity) cancelIfIdle() (isCanceled bool) {
 	left := e.kind.Idle - (e.kind.host.now() - e.lastUsed())
 	if left <= 0 {
 		if e.term.ShutIfUnused() {
 			e.cancelFor(errIdle)
-			return
+			return true
 		}
 		left = max(e.kind.Idle, engine.DrainPoll)
 	}
@@ -267,6 +276,7 @@ func (e *entity) endIfIdle() {
 	if !e.isCanceled {
 		e.kind.host.alarms.set(e, left)
 	}
+	return false
 }
 
 // end ends an entity whose nursery is canceled, gives its name back, and returns the failures of the nursery.
@@ -283,14 +293,36 @@ func (e *entity) end(isEntered bool) error {
 		slow = e.actor.AwaitEnd()
 	}
 	err := shutdown.Join(e.own.Close(), slow)
+	if e.hasStarted { // Before the name is given back, for which a drain waits.
+		failure := e.failureIn(err)
+		e.logFailure(failure)
+		e.actor.ReportEnd(failure)
+	}
 	e.term.End(cause)
+	e.kind.pace.Done(e.term)
 	e.kind.host.remove(e)
 	return err
 }
 
+// failureIn returns the failures in err, the result of the nursery, or nil. They include one that has ended the entity,
+// because no owner gets that.
+func (e *entity) failureIn(err error) error {
+	n, cause := e.kind.host.node, context.Cause(e.own.Ctx)
+	_, isCancel := fault.Cancellation(cause)
+	// A task may notice that the node has closed before the entity is canceled.
+	isClose := n.IsClosed() && errors.Is(cause, fault.ErrClosed)
+	if isCancel || isClose {
+		return n.CleanupFailure(e.own.Ctx, err)
+	}
+	return shutdown.Without(err, func(part error) bool {
+		_, isCancel := fault.Cancellation(part)
+		return isCancel
+	})
+}
+
 // logFailure logs err, which no caller gets. err may be nil.
 func (e *entity) logFailure(err error) {
-	if _, isCancel := fault.Cancellation(err); err != nil && !isCancel {
+	if err != nil {
 		// Log: The `Serve`, a task or the end of the [entity](actors.md) `actor` has failed, and no caller got the
 		// error.
 		e.kind.host.node.Cfg.Logger.Warn("entity failed", slog.String("actor", e.actor.ID.Name), slog.String("error", err.Error()))

@@ -27,6 +27,7 @@ type Kind struct {
 	Name      string
 	Idle      time.Duration
 	Max       int
+	MaxEnding int
 	Rebalance bool
 	PerOwner  bool
 	Allow     func(caller identity.ActorID) bool // If nil, only this node may start entities.
@@ -38,7 +39,8 @@ type Kind struct {
 type hosted struct {
 	Kind
 	host  *Host
-	moves moves // It belongs to the goroutine that moves entities.
+	pace  *engine.Pace // nil without MaxEnding.
+	moves moves        // It belongs to the goroutine that moves entities.
 
 	// The mutex of the host guards these fields.
 	count   int                    // Its entities, from the claim to the end.
@@ -51,7 +53,7 @@ type hosted struct {
 // endpoints more. remove ends these entities when their calls have finished, and waits for that.
 func (h *Host) Add(ctx context.Context, kind Kind, more []driver.Endpoint) (remove func(context.Context) error, err error) {
 	kind.Idle = cmp.Or(kind.Idle, defaultIdle)
-	k := &hosted{Kind: kind, host: h}
+	k := &hosted{Kind: kind, host: h, pace: engine.NewPace(kind.MaxEnding)}
 	h.mu.Lock()
 	isTaken := h.kinds[k.Name] != nil
 	if !isTaken {
@@ -89,14 +91,16 @@ func (k *hosted) remove(ctx context.Context, actor *engine.Actor) error {
 	if actor != nil {
 		h.node.CancelActor(actor, driver.NewCancel(h.node.ID, errRemoved))
 	}
+	isEnding := make(map[*entity]bool)
 	for {
 		left := k.entities()
 		if len(left) == 0 {
 			return nil
 		}
 		for _, e := range left {
-			if e.isUp() { // The others get their turn in a later round.
-				e.term.EndAfterCalls(func() { e.cancelFor(errRemoved) })
+			if e.isUp() && !isEnding[e] { // Those that still start get their turn in a later round.
+				isEnding[e] = true
+				e.term.EndAtPace(func() { e.cancelFor(errRemoved) })
 			}
 		}
 		if err := sleep.For(ctx, engine.DrainPoll); err != nil {

@@ -99,12 +99,12 @@ func (r *Router) moveSome(ctx context.Context, k *hosted, hosts []identity.Actor
 			return false
 		case !r.Host.has(e) || slices.MinFunc(hosts, byRank(e.actor.ID.Name)).Node == n.ID.Node:
 			return true
-		case !e.isUp() || r.Host.now()-e.lastUsed() < minIdle || !e.term.ShutIfIdle():
+		case !e.isUp() || r.Host.now()-e.lastUsed() < minIdle || !k.pace.Try(e.term, e.term.ShutIfIdle):
 			return false
 		}
 		e.cancelFor(errMoves)
 		left, moving = left-1, append(moving, e)
-		if len(moving) == maxMoving {
+		if len(moving) == maxMoving || len(moving) == k.MaxEnding {
 			restart()
 		}
 		return true

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/lag"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
@@ -29,7 +30,8 @@ func (m *Manager) Drain(ctx context.Context) error {
 	m.mu.Lock()
 	m.closeTaker()
 	m.mu.Unlock()
-	if err := m.node.Drain(ctx); err != nil {
+	err := m.node.Drain(ctx)
+	if err != nil && !errors.As(err, new(*cluster.EndError)) { // An entity's failure must not cost the results of runs.
 		return err
 	}
 	returning, stop := context.WithTimeout(ctx, keepUnread) // Runs that the node does not return count as lost.
@@ -44,7 +46,7 @@ func (m *Manager) Drain(ctx context.Context) error {
 	if hasWaited && ctx.Err() == nil {
 		return m.node.Drain(ctx) // The last reader may still be reading.
 	}
-	return nil
+	return err
 }
 
 // holdsUpDrain reports whether r has just ended, and its result or output would be lost with the node. That is also so
