@@ -112,3 +112,37 @@ func TestPerKey_takesQueuedRuns(t *testing.T) {
 		t.Error(stderr)
 	}
 }
+
+// savingProgram is a worker whose key says how its teardown goes.
+const savingProgram = `
+import os, time, worker
+def who(job: worker.Job, arg: object) -> str:
+    return "here"
+def save() -> None:
+    if os.environ["TANDEM_KEY"] == "raises":
+        raise OSError("the disk is full")
+    if os.environ["TANDEM_KEY"] == "hangs":
+        time.sleep(3600)
+worker.serve(who, teardown=save)
+`
+
+func TestPerKey_failedTeardownFailsTheDrain(t *testing.T) {
+	t.Parallel()
+	local := start(t, nil, "node", "local", "--nodes", "1")
+	registrar := local.prints(1, `^  registrar .* (http://\S+) +(nats://\S+)$`)
+	pools := "pools:\n" + keyPool("hasty", "") + strings.Replace(keyPool("patient", ""), "}", ", fork: true, ladder: {ask: 1m}}", 1)
+	r := joinReloading(t, registrar[2], strings.ReplaceAll(pools, "main.py, ", fmt.Sprintf("-c, %q", savingProgram)), "--name", "host")
+	for _, entity := range []string{"patient:saves", "patient:raises", "hasty:hangs"} {
+		r.wantCall("entity:"+entity+"/who", "200")
+	}
+	_, stderr, code := run(t, []string{"REGISTRAR_ADDR=" + registrar[1]}, "registrar", "drain", "--node", "host")
+	if code != 1 || !strings.Contains(stderr, "failed at their end") {
+		t.Errorf("the command exits with %d: %s", code, stderr)
+	}
+	r.prints(1, `"entity failed".*raises.*exit status 1`)
+	r.prints(1, `"entity failed".*hangs.*ladder.ask`)
+	r.prints(1, `2 actors failed at their end`)
+	if code := r.wait(); code != 1 {
+		t.Errorf("the node exits with %d", code)
+	}
+}

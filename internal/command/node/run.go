@@ -330,7 +330,7 @@ func (r *runner) serve(ctx context.Context, n *cluster.Node, f *httpServer, relo
 		}
 		if begun, _ := drainer.State(); begun {
 			f.refuseWaiting()
-			abort, why = r.drainNode(ctx, drainer, log, abort)
+			abort, why, err = r.drainNode(ctx, drainer, log, abort)
 		}
 	}
 	manager.CancelAll(why)

@@ -37,8 +37,8 @@ func (r *runner) allowsDrain(ctx context.Context) bool {
 // drainNode waits until running work has ended, its time is over, or a signal ends the drain. ctx is done after the
 // first signal, and abort is closed after the second. It returns the cause for the work that still runs, and the
 // channel that aborts the rest of the shutdown. That is nil if abort has ended the drain; the next signal then ends the
-// process.
-func (r *runner) drainNode(ctx context.Context, d *drain.Drainer, log *slog.Logger, abort <-chan struct{}) (next <-chan struct{}, why stopError) {
+// process. failed reports the actors that have failed at their end.
+func (r *runner) drainNode(ctx context.Context, d *drain.Drainer, log *slog.Logger, abort <-chan struct{}) (next <-chan struct{}, why stopError, failed error) {
 	draining, stop := context.WithCancelCause(context.WithoutCancel(ctx))
 	defer stop(nil)
 	drained := make(chan error, 1)
@@ -61,14 +61,17 @@ func (r *runner) drainNode(ctx context.Context, d *drain.Drainer, log *slog.Logg
 			abort = nil
 			stop(context.Cause(ctx))
 		case err := <-drained:
-			if err != nil {
+			if e, ok := errors.AsType[*cluster.EndError](err); ok {
+				failed = e
+			}
+			if err != failed { //nolint:errorlint // The error has more than the failed ends.
 				// Log: Work did not end in time. Raise `--drain-grace` if it should.
 				log.Warn("canceling what still runs", slog.String("reason", err.Error()))
 			}
 			if _, asked := d.State(); asked != nil && draining.Err() == nil {
-				return abort, stopError(fmt.Sprint(errDrained, " ", asked))
+				return abort, stopError(fmt.Sprint(errDrained, " ", asked)), failed
 			}
-			return abort, errDrained
+			return abort, errDrained, failed
 		}
 	}
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/process"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/job/pool/scheduler"
 	"github.com/tandem-actors/tandem/worker"
@@ -36,7 +37,7 @@ type keyWorker struct {
 
 // runKey starts the worker of the entity in which ctx runs, and passes its endpoints to started. It returns when ctx is
 // done and all processes have ended. The entity keeps its name until then.
-func (k *Keyed) runKey(ctx context.Context, own *cluster.Nursery, started func([]cluster.Endpoint)) error {
+func (k *Keyed) runKey(ctx context.Context, own *cluster.Nursery, started func([]cluster.Endpoint)) (err error) {
 	w, err := k.newKey(ctx, own.Node())
 	if err != nil {
 		return err
@@ -49,7 +50,12 @@ func (k *Keyed) runKey(ctx context.Context, own *cluster.Nursery, started func([
 	defer remove()
 	p.killCtx, p.abort = context.WithCancel(k.killCtx)
 	p.timer = time.AfterFunc(time.Hour, p.tick)
-	defer w.close(ctx, k.life)
+	defer func() {
+		w.close(ctx, k.life)
+		if err == nil {
+			err = w.endFailure()
+		}
+	}()
 	defer context.AfterFunc(k.life, func() { own.Cancel(context.Cause(k.life)) })()
 	err = w.start(ctx)
 	if ctx.Err() != nil {
@@ -141,6 +147,26 @@ func (w *keyWorker) close(ctx, life context.Context) {
 			return
 		}
 	}
+}
+
+// endFailure follows close. It returns an error if the worker was asked to exit and has not done so cleanly, because it may
+// save its state on the way out. The error does not quote the worker's output, which belongs to the key's owner.
+func (w *keyWorker) endFailure() error {
+	gone := w.gone
+	// Other workers are ended by signals as a rule, so their exit says nothing.
+	if gone == nil || gone.cfg.Protocol != Worker || gone.cfg.Ladder.Ask < 0 {
+		return nil
+	}
+	if gone.cause != scheduler.Closing && gone.retired == "" { // The pool has logged the crash or the cancel.
+		return nil
+	}
+	if gone.exit.Rung > process.Asked {
+		return fmt.Errorf("its worker was %v before it had finished; it has %v to exit, which ladder.ask sets", gone.exit.Rung, gone.cfg.Ladder.Ask)
+	}
+	if gone.exit.Code != 0 {
+		return fmt.Errorf("its worker failed while it was ending (%v); see its output in the node's log", gone.exit)
+	}
+	return nil
 }
 
 // explain returns the error for the caller of j, which has ended with err.
