@@ -14,6 +14,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/clustertest"
+	basework "github.com/tandem-actors/tandem/internal/base/work"
 )
 
 // This file tests what Drain and Close say about the ends of actors.
@@ -174,6 +175,19 @@ func TestClose_returnsWhatFailsAfterTheDeadlineOfTheDrain(t *testing.T) {
 			t.Errorf("Drain returned %v, want its deadline", err)
 		}
 		pass(5 * time.Second)
+		if err := n.Close(); !errors.Is(err, errDiskFull) {
+			t.Errorf("Close returned %v, want the failure", err)
+		}
+	})
+}
+
+func TestClose_returnsWhatFailsWhileACommandStopsItsPools(t *testing.T) {
+	t.Parallel()
+	clustertest.Test(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
+		n := hostEntities(t, c, saverOf(failToSave), 1)
+		basework.BeginStop(n)
+		n.Entity("saver", "0").Cancel(t.Context(), nil)
+		pass(time.Second)
 		if err := n.Close(); !errors.Is(err, errDiskFull) {
 			t.Errorf("Close returned %v, want the failure", err)
 		}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/tandem-actors/tandem/cluster/internal/shutdown"
 	"github.com/tandem-actors/tandem/fault"
@@ -31,13 +32,17 @@ func (f *FailedEnds) add(err error, isNewActor bool) {
 
 // An endReport collects what fails at the ends of actors while their node drains or closes.
 type endReport struct {
-	pending sync.WaitGroup // See [Node.ExpectEnd].
+	pending  sync.WaitGroup // See [Node.ExpectEnd].
+	hasBegun atomic.Bool    // See [Node.BeginStop].
 
 	mu         sync.Mutex // Guards what follows, and hasFailed of each actor.
 	all        FailedEnds
 	unreported FailedEnds        // Those that no Drain has returned.
 	slow       shutdown.Failures // The [*fault.TooSlow] of Close: one for each actor with an abandoned goroutine.
 }
+
+// BeginStop implements [work.BeginStop].
+func (n *Node) BeginStop() { n.endReport.hasBegun.Store(true) }
 
 // DrainFailures returns all failures since the drain began, so that a repeated Drain does not report success.
 func (n *Node) DrainFailures() FailedEnds {
@@ -88,7 +93,7 @@ func (a *Actor) ReportEnd(err error) {
 
 // reportEnd records err, which may be nil, if the node drains or closes. hasFailed keeps it from counting id twice.
 func (n *Node) reportEnd(id identity.ActorID, hasFailed *bool, err error) {
-	isStopping := n.IsDraining() || n.closed.Load()
+	isStopping := n.IsDraining() || n.closed.Load() || n.endReport.hasBegun.Load()
 	if err == nil || !isStopping {
 		return
 	}

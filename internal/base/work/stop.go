@@ -12,3 +12,7 @@ func StopID(node identity.UUID) identity.UUID {
 	sum := sha256.Sum256(append([]byte("stop of "), node[:]...))
 	return identity.UUID(sum[:])
 }
+
+// BeginStop tells a *cluster.Node that it will be closed, so that Close also returns the failures of actors that end until
+// then. Package cluster sets it.
+var BeginStop func(node any)

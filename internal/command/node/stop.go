@@ -8,6 +8,7 @@ import (
 	"sync"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/base/work"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/command/poolset"
 	"github.com/tandem-actors/tandem/internal/job/runs/manager"
@@ -78,6 +79,7 @@ func (r *runner) drainNode(ctx context.Context, d *drain.Drainer, log *slog.Logg
 
 // leave stops the pools, reports the ends of the runs, and closes the node.
 func (r *runner) leave(n *cluster.Node, pools *poolset.Set, m *manager.Manager, why stopError) error {
+	work.BeginStop(n) // The pools may end their entities before the node closes.
 	// No timeout is needed: the ladders of the pools limit the time.
 	limited, stop := context.WithCancel(context.Background())
 	if r.child {
