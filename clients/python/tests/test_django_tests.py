@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 from support import eventually
 
-from tandem._django_follower import State
+from tandem._django_follower import NO_TEST_YET, VARIABLE, State, _Follower
 
 RUNNER = "-m", "django", "test", "--noinput", "--testrunner=store.early.Runner"
 PARALLEL = "--parallel=2", "store.early.ParallelWithOwnCluster", "store.early.ParallelWithSharedCluster"
@@ -24,7 +24,7 @@ def python(command, tmp_path, monkeypatch):
     monkeypatch.setenv("DJANGO_SETTINGS_MODULE", "store.settings")
 
     def run(*arguments):
-        subprocess.run([sys.executable, "-B", *arguments], cwd=tmp_path, check=True)
+        subprocess.run([sys.executable, "-B", *arguments], cwd=tmp_path, check=True, timeout=600)
         return [file.name for file in tmp_path.glob("real-*")]
 
     return run
@@ -61,6 +61,17 @@ def test_workers_let_django_drop_the_test_database_of_postgres(python, postgres)
     assert python(*RUNNER, "store.early.Workers") == []
 
 
+def test_spawned_processes_have_their_own_copy_of_postgres(python, postgres, monkeypatch):
+    monkeypatch.setenv("STORE_START", "spawn")
+    assert python(*RUNNER, *PARALLEL) == []
+
+
+def test_a_copy_of_sqlite_in_memory_is_blamed_on_parallel(python, monkeypatch):
+    monkeypatch.setenv("STORE_START", "forkserver")
+    tests = "store.early.ParallelInMemory", "store.early.ParallelWithSharedCluster"
+    assert "real-default" not in python(*RUNNER, "--parallel=2", *tests)
+
+
 def test_workers_follow_pytest_django(python, monkeypatch):
     pytest.importorskip("pytest_django")
     monkeypatch.setenv("PYTEST_DISABLE_PLUGIN_AUTOLOAD", "1")
@@ -79,6 +90,50 @@ with tandem.local(work.plain):
     work.notify.remote()
 """
     assert "real-mail" in python("-c", program)
+
+
+def test_a_program_need_not_keep_or_close_its_cluster(python):
+    program = """
+import gc, tandem, unittest
+from store import work
+kept = tandem.local(work.app).start()
+tandem.local(work.plain).start()
+gc.collect()
+work.describe.remote()
+"""
+    python("-c", program)
+
+
+def test_workers_follow_a_program_only_once_it_begins_a_test(python, monkeypatch):
+    for name in "PYTEST_VERSION", "PYTEST_CURRENT_TEST":
+        monkeypatch.delenv(name, raising=False)
+    program = """
+import tandem
+from tandem._django_test import _Server
+from store import work
+work.settings.DISCOUNT = 5
+answer, _Server.on_state = _Server.on_state, None  # A job would fail if it asked.
+with tandem.local(work.plain):
+    assert work.describe.remote()[-1] == 0
+    _Server.on_state = answer
+    import django.test.utils, pytest
+    assert work.describe.remote()[-1] == 0
+    django.test.utils.setup_test_environment()
+    assert work.describe.remote()[-1] == 5
+    with pytest.raises(tandem.RemoteError, match="not a test database"):
+        work.delete.remote()
+"""
+    assert python("-c", program) == []
+
+
+def test_a_worker_does_not_trust_the_socket_of_another_user(tmp_path, monkeypatch):
+    (tmp_path / "socket").touch()
+    monkeypatch.setenv(VARIABLE, str(tmp_path / "socket"))
+    monkeypatch.setattr(os, "geteuid", lambda: os.getuid() + 1)
+    with pytest.raises(RuntimeError, match="this user has no socket"):
+        _Follower().ask("state")
+    monkeypatch.setenv(NO_TEST_YET, "1")
+    assert _Follower().ask("state") is None
 
 
 @pytest.mark.parametrize(

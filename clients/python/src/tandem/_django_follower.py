@@ -24,12 +24,17 @@ else:
     Database = dict  # A pool may have Python 3.8.
 
 VARIABLE = "TANDEM_DJANGO_SOCKET"
+NO_TEST_YET = "TANDEM_DJANGO_NO_TEST_YET"  # If it is set, a missing socket means that no test has begun.
 TIMEOUT = 60.0  # For how many seconds each side waits for the other.
 
 _NO_DATABASE = os.path.join(os.devnull, "no-test-database")  # For code that connects by the settings, without Django.
 _IN_MEMORY = (
     "the test has it in memory, where no other process can reach it: "
     'give it a file in DATABASES, like "TEST": {"NAME": "test.sqlite3"}'
+)
+_SPAWNED = (
+    "Django keeps SQLite in memory when --parallel uses spawn or forkserver, and no other process can reach it there: "
+    "run this test without --parallel"
 )
 _SHARED = "each process of --parallel has its own copy: start tandem.local in the test or in setUpClass"
 _REAL = (
@@ -53,7 +58,7 @@ class State(NamedTuple):
         if (database := self.databases.get(alias)) is None:
             return _REAL if self.is_isolated or own else ""
         if is_in_memory(database):
-            return _IN_MEMORY
+            return _SPAWNED if name_of(database).startswith(f"file:memorydb_{alias}_") else _IN_MEMORY
         if self.is_shared:
             return _SHARED
         test, name = database.get("TEST", {}), name_of(database)
@@ -93,13 +98,21 @@ def pickled(value: Any) -> bytes:
         return b""
 
 
+def _is_own_socket(path: str) -> bool:
+    """Answers are unpickled, and another user could make the directory anew once it has been removed."""
+    try:
+        return os.lstat(os.path.dirname(path)).st_uid == os.geteuid() and os.path.exists(path)
+    except OSError:
+        return False
+
+
 class _Follower:
     """Keeps Django's settings in this process equal to those of the test."""
 
     def __init__(self) -> None:
         self.path = os.environ.get(VARIABLE, "")
         self.settings: Any = None  # django.conf.settings, once that is loaded.
-        self._is_isolated = self._has_connected = False
+        self._is_isolated, self._has_connected = not os.environ.get(NO_TEST_YET), False
         self._lock = threading.RLock()  # Jobs may run in threads.
         self._own: dict[str, Database] = {}
         self._applied: dict[str, bytes] = {}
@@ -109,6 +122,11 @@ class _Follower:
         return self._is_isolated and self._has_connected
 
     def ask(self, method: str, *arguments: Any) -> Any:
+        """Returns the answer of the test's process, or None if there is no test to ask."""
+        if not _is_own_socket(self.path):
+            if self._is_isolated:
+                raise RuntimeError(f"cannot get the Django test's settings: this user has no socket {self.path}")
+            return None
         try:
             with socket.socket(socket.AF_UNIX) as link, link.makefile("rb") as answer:
                 link.settimeout(TIMEOUT)

@@ -6,6 +6,7 @@ while the cluster runs, and a schedule starts jobs without a call. So the worker
 
 from __future__ import annotations
 
+import atexit
 import contextlib
 import logging
 import os
@@ -16,15 +17,15 @@ import sys
 import tempfile
 import threading
 import traceback
-from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
 from . import _django_follower
 from ._app import VARIABLES_AT_IMPORT
-from ._django_follower import TIMEOUT, VARIABLE, Database, is_in_memory, is_sqlite, pickled
+from ._django_follower import NO_TEST_YET, TIMEOUT, VARIABLE, Database, is_in_memory, is_sqlite, pickled
 
 _OUTBOX = "django.core.mail.backends.locmem.EmailBackend"
+_TEST_MODULES = frozenset(("unittest", "pytest"))  # django.test imports the first.
 _MAX_TEMP_PATH = 70  # The whole path of a socket may have about 100 bytes.
 
 # It reaches programs that do not import this package, such as manage.py. It then runs the module that it hides.
@@ -40,22 +41,53 @@ import sitecustomize
 """
 
 
-@contextlib.contextmanager
-def serving() -> Iterator[dict[str, str]]:
-    """Answers workers during its block, and yields the environment variables that make them ask."""
-    directory = tempfile.mkdtemp(prefix="tandem-", dir="/tmp" if len(tempfile.gettempdir()) > _MAX_TEMP_PATH else None)
-    env, owner = {VARIABLE: os.path.join(directory, "socket")}, os.getpid()
-    with _Server(env[VARIABLE]) as server:
-        if server.is_isolated():
-            Path(directory, "sitecustomize.py").write_text(_SITECUSTOMIZE.format(_django_follower), encoding="utf-8")
-            env["PYTHONPATH"] = os.pathsep.join(filter(None, [directory, os.environ.get("PYTHONPATH")]))
-        threading.Thread(target=server.serve_forever, args=[0.1], name="tandem", daemon=True).start()
-        try:
-            yield env
-        finally:
-            if os.getpid() == owner:  # A forked child may leave the block, too.
-                server.shutdown()
-                shutil.rmtree(directory, ignore_errors=True)
+class Sharing:
+    """Answers workers until it is closed. env has the environment variables that make them ask.
+
+    The jobs of a program that is no test must not wait for it. So the socket opens only when it imports a test module.
+    """
+
+    def __init__(self) -> None:
+        parent = "/tmp" if len(tempfile.gettempdir()) > _MAX_TEMP_PATH else None
+        self._directory, self._owner = tempfile.mkdtemp(prefix="tandem-", dir=parent), os.getpid()
+        self.env = {VARIABLE: os.path.join(self._directory, "socket"), NO_TEST_YET: "1"}
+        self._server: _Server | None = None
+        changed = os.environ.items() - VARIABLES_AT_IMPORT.items()
+        self._passed_on = " ".join(value for key, value in changed if not key.startswith("PYTEST_"))
+        if not (_TEST_MODULES & sys.modules.keys() or _has_test_runner()):
+            sys.meta_path.insert(0, self)
+        elif self._serve().is_isolated():
+            self.env[NO_TEST_YET] = ""
+            code = _SITECUSTOMIZE.format(_django_follower)
+            Path(self._directory, "sitecustomize.py").write_text(code, encoding="utf-8")
+            self.env["PYTHONPATH"] = os.pathsep.join(filter(None, [self._directory, os.environ.get("PYTHONPATH")]))
+        atexit.register(self._close_at_exit)
+
+    def find_spec(self, name: str, path: Any, target: Any = None) -> None:
+        """Watches the imports of the program."""
+        if name in _TEST_MODULES and not self._server and os.getpid() == self._owner:
+            self._serve()
+
+    def _serve(self) -> _Server:
+        self._server = _Server(self.env[VARIABLE], self._passed_on)
+        threading.Thread(target=self._server.serve_forever, args=[0.1], name="tandem", daemon=True).start()
+        return self._server
+
+    def _close_at_exit(self) -> None:
+        """The cluster ends only after this process, and its workers must follow a test until then."""
+        if not (self._server and self._server.is_isolated()):
+            self.close()
+
+    def close(self) -> None:
+        if os.getpid() != self._owner:  # A forked child may leave the cluster's block, too.
+            return
+        atexit.unregister(self._close_at_exit)
+        with contextlib.suppress(ValueError):
+            sys.meta_path.remove(self)
+        if self._server:
+            self._server.shutdown()
+            self._server.server_close()
+        shutil.rmtree(self._directory, ignore_errors=True)
 
 
 class _Request(socketserver.StreamRequestHandler):
@@ -70,11 +102,9 @@ class _Request(socketserver.StreamRequestHandler):
 class _Server(socketserver.UnixStreamServer):
     request_queue_size = 1024
 
-    def __init__(self, path: str) -> None:
+    def __init__(self, path: str, passed_on: str) -> None:
         super().__init__(path, _Request)
-        self._was_isolated = False
-        changed = os.environ.items() - VARIABLES_AT_IMPORT.items()
-        self._passed_on = " ".join(value for key, value in changed if not key.startswith("PYTEST_"))
+        self._was_isolated, self._passed_on = False, passed_on
         self._warnings: set[str] = set()
 
     def is_isolated(self) -> bool:
@@ -88,7 +118,7 @@ class _Server(socketserver.UnixStreamServer):
     def on_state(self) -> dict[str, Any] | None:
         """Returns the fields of a _django_follower.State, or None if this process is no test."""
         is_isolated, settings = self.is_isolated(), _current_settings()
-        if not is_isolated and not (settings and "pytest" in sys.modules):
+        if not is_isolated and not (settings and _runs_pytest()):
             return None
         databases = settings.pop("DATABASES", {})
         if is_isolated and not _has_test_environment():  # It is before the first test, or after the last.
@@ -166,8 +196,13 @@ def _has_test_runner() -> bool:
 def _has_made_test_database() -> bool:
     """Recognizes a test that calls setup_databases by itself."""
     databases = getattr(_holder(), "DATABASES", {})
-    is_test = "pytest" in sys.modules or _is_running("unittest.suite", "run")
+    is_test = _runs_pytest() or _is_running("unittest.suite", "run")
     return is_test and any(_has_test_name(databases, alias) for alias in databases)
+
+
+def _runs_pytest() -> bool:
+    """Any program may import pytest, but it sets these variables only while it runs."""
+    return "pytest" in sys.modules and ("PYTEST_VERSION" in os.environ or "PYTEST_CURRENT_TEST" in os.environ)
 
 
 def _runs_parallel_tests() -> bool:

@@ -69,7 +69,7 @@ class Cluster:
             raise ValueError(f"{min(both)} is the name of an app and of a pool")
         settings["pools"].update(self._pools)
         with contextlib.ExitStack() as stop:
-            env = stop.enter_context(_sharing_django_settings())
+            env = _share_django_settings(stop)
             command = stop.enter_context(contextlib.closing(_Command(env)))
             addresses = command.start(settings)
             self.url, self.dashboard, self.address = (addresses[key] for key in ("gateway", "dashboard", "cluster"))
@@ -126,13 +126,13 @@ def local(*apps: App, pools: Mapping[str, Any] | None = None, owner: str | None 
     return Cluster(apps, pools or {}, owner)
 
 
-def _sharing_django_settings() -> contextlib.AbstractContextManager[dict[str, str]]:
-    """Returns a block with further variables for the cluster. Any program with Django may begin a test later."""
+def _share_django_settings(stop: contextlib.ExitStack) -> dict[str, str]:
+    """Returns further variables for the cluster. Any program with Django may begin a test later."""
     if "django" not in sys.modules or os.name != "posix":
-        return contextlib.nullcontext({})
-    from ._django_test import serving
+        return {}
+    from ._django_test import Sharing
 
-    return serving()
+    return stop.enter_context(contextlib.closing(Sharing())).env
 
 
 def _override(target: App | str, value: object) -> Callable[[], None]:

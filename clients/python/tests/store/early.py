@@ -1,6 +1,7 @@
 """Tests whose cluster starts before the test databases exist, and outlasts them."""
 
 import multiprocessing
+import os
 import sys
 
 import pytest
@@ -24,7 +25,7 @@ def assert_refused(why: str, alias: str = "default") -> None:
 
 class Runner(DiscoverRunner):
     def run_tests(self, labels):
-        multiprocessing.set_start_method("fork", force=True)  # Otherwise Django keeps SQLite in memory.
+        multiprocessing.set_start_method(os.environ.get("STORE_START", "fork"), force=True)
         with cluster:
             assert_refused("not a test database")
             failures = super().run_tests(labels)
@@ -78,6 +79,12 @@ class ParallelWithOwnCluster(TransactionTestCase):
         Order.objects.create()
         with tandem.local(work.plain):
             assert work.delete.remote() == 1
+
+
+class ParallelInMemory(TransactionTestCase):
+    def test_is_refused(self):
+        with tandem.local(work.plain):
+            assert_refused("without --parallel")
 
 
 class ParallelWithSharedCluster(TransactionTestCase):
