@@ -48,6 +48,13 @@ class Point(NamedTuple):
     y: float = 0
 
 
+class Caseless(str):
+    __hash__ = None
+
+    def __eq__(self, other):
+        return self.lower() == str(other).lower()
+
+
 def of_subclasses() -> Pairs:
     return [
         (datetime, subclass(datetime)(2024, 5, 6, 7, 8, 9)),
@@ -63,6 +70,7 @@ def of_subclasses() -> Pairs:
         (complex, subclass(complex)(1, 2)),
         (Fraction, subclass(Fraction)(1, 3)),
         (str, subclass(str)("é")),
+        (Annotated[str, pydantic.StringConstraints(to_lower=True)], Caseless("A")),
         (int, subclass(int)(7)),
         (float, subclass(int)(7)),
         (float, subclass(float)(0.1)),
@@ -90,7 +98,8 @@ def of_the_standard_library() -> Pairs:
         (float, Fraction(30)),
         (complex, 1.5),
         (bytes, bytearray(b"\xff")),
-        (Decimal, Decimal("1E+30")),
+        *((Decimal, Decimal(text)) for text in ("1E+30", "1E+20000", "0." + "3" * 20000)),
+        (dict, {"a": [Decimal("1E-20000")]}),
         (Fraction, Fraction(1, 3)),
         (datetime, datetime(2024, 10, 27, 2, 30, tzinfo=BERLIN, fold=1)),
         (ZoneInfo, BERLIN),

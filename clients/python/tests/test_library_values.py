@@ -50,6 +50,8 @@ def test_values_of_libraries_arrive_equal(library):
         ("2024-05-06", date(2024, 5, 6)),
         ("07:08:09", time(7, 8, 9)),
         ("PT1H", timedelta(hours=1)),
+        ("30", 30.0),  # A Fraction.
+        ("30", 30 + 0j),
         ("1.10", Decimal("1.10")),
         (str(UUID(int=7)), UUID(int=7)),
     ],
@@ -60,9 +62,15 @@ def test_the_text_that_released_packages_send_for_a_subclass_arrives(text, value
     assert send(Any, {text: {text}}, dict[kind, set[kind]]) == {value: {value}}
 
 
+def test_a_validator_can_move_such_text_to_another_zone():
+    in_utc = Annotated[datetime, pydantic.AfterValidator(lambda at: at.astimezone(NOON.tzinfo))]
+    assert send(str, "2024-05-06T14:00:00+02:00", in_utc) == NOON
+
+
 def test_text_that_would_lose_something_is_refused():
     midnight = Annotated[datetime, pydantic.AfterValidator(lambda at: at.replace(hour=0))]
-    for text, annotation in ("2024-05-06T12:00:00.000000001", datetime), ("2024-05-06T12:00:00", midnight):
+    times = ("2024-05-06T12:00:00.000000001", datetime), ("2024-05-06T12:00:00", midnight)
+    for text, annotation in *times, ("007", float), (str(2**53 + 1), float):
         with pytest.raises(tandem.BadValue, match="would arrive changed"):
             send(str, text, annotation)
 

@@ -233,8 +233,11 @@ def packed(value, part=b""):
     ("annotation", "message", "complaint"),
     [
         (int, packed({"$decimal": "1e99999"}), "digits"),
-        (Any, packed({"$decimal": [0, [1], -99999]}), "digits"),
-        (Optional[Decimal], {"x": "1e99_999 "}, "digits"),
+        (Any, packed({"$decimal": [0, [1], -999999]}), "digits"),
+        (Optional[Decimal], {"x": "1e999_999 "}, "digits"),
+        (Fraction, packed({"$decimal": "1e99999"}), "digits"),
+        (tuple[Decimal, dict[str, int]], packed([1, {"a": {"$decimal": "1e99999"}}]), "digits"),
+        (pydantic.Secret[int], packed({"$is:Secret": {"$decimal": "1e99999"}}), "digits"),
         (list[Fraction], {"x": ["1e-99999"]}, "digits"),
         (dict[Fraction, int], packed({"1e99999": 1}), "digits"),
         (Fraction, packed({"$is:Fraction": "1e99999"}), "digits"),

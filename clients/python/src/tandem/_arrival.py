@@ -6,7 +6,7 @@ import enum
 from collections.abc import Callable, Iterator, Mapping
 from typing import Any
 
-from pydantic_core import to_jsonable_python
+from pydantic_core import SchemaValidator, ValidationError, to_jsonable_python
 
 from . import _compare
 from ._classes import Classes, config_of, is_record, origin
@@ -16,6 +16,7 @@ from ._tagged import SIMPLE, WRITERS, Reader, Refused, at, is_built_in, step
 _HINT = "the sender may have another version of the app"
 UNKNOWN = f"is unknown to the receiver, and would be lost: {_HINT}"
 _CHANGED = f"would arrive changed: {_HINT}"
+_DATETIME = SchemaValidator({"type": "datetime"})
 _OPAQUE = object()  # A serializer stands between the message and the value, so they need not look alike.
 
 
@@ -77,7 +78,7 @@ class Arrival:
             return
         if type(data) is bool and type(value) is not bool and self._refuses_bool():
             self._refuse(f"has the type bool, but the annotation is strict and wants {type(value).__name__}")
-        if type(data) is str and data == _as_text(value):
+        if type(data) is str and _is_text_of(value, data):
             return
         if not _compare.is_same(data, value) and not _compare.arrives(data, value):
             self._refuse(_CHANGED)
@@ -163,9 +164,25 @@ def _as_text(value: Any) -> Any:
     return to_jsonable_python(value) if type(value) in WRITERS else value
 
 
+def _texts(value: Any) -> list[Any]:
+    """Is like _as_text, and adds the text that released packages send for a whole Fraction."""
+    is_whole = type(value) in (float, complex) and not value.imag and value.real.is_integer()
+    return [_as_text(value), str(int(value.real))] if is_whole else [_as_text(value)]
+
+
+def _is_text_of(value: Any, text: str) -> bool:
+    if text in _texts(value):
+        return True
+    try:
+        sent = _DATETIME.validate_python(text)  # A validator may have moved value to another zone.
+    except ValidationError:
+        return False
+    return bool(sent == value and text == _as_text(sent))
+
+
 def _is_new_member(item: Any, sent: set[Any] | frozenset[Any]) -> bool:
     """Reports whether validation has made a member of a set. NaN is in no set, because it differs from itself."""
-    return is_built_in(item) and item == item and _as_text(item) not in sent
+    return is_built_in(item) and item == item and sent.isdisjoint(_texts(item))
 
 
 def _apply_note(note: dict[str, Any], record: Any, names: dict[str, str]) -> None:

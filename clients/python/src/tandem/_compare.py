@@ -84,6 +84,8 @@ class Comparison:
         self.has_converted = True
         if becomes in WRITERS or becomes is float:
             self.has_converted_text |= not isinstance(sent, (int, float))
+        elif becomes is str:  # A subclass may have its own ==, as one that ignores case does.
+            self.has_converted_text |= not str.__eq__(sent, arrived)
 
     def _check_frame(self, sent: Any, arrived: Any) -> None:
         try:

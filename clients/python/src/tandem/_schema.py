@@ -7,6 +7,7 @@ import collections
 import math
 import re
 from collections.abc import Iterator, Mapping
+from decimal import Decimal
 from typing import Any
 
 from pydantic.json_schema import GenerateJsonSchema, JsonSchemaValue
@@ -16,7 +17,18 @@ from . import _frames
 from ._arrival import UNKNOWN, ignores_extra
 from ._classes import SECRETS, Declared, is_users, keys_of, sees_input
 from ._errors import BadValue
-from ._tagged import MAX_DIGITS, Refused, at, attempt, is_array, is_scalar, read_decimal, step
+from ._tagged import (
+    MAX_DECIMAL_DIGITS,
+    MAX_DIGITS,
+    Refused,
+    at,
+    attempt,
+    is_array,
+    is_long,
+    is_scalar,
+    read_decimal,
+    step,
+)
 
 _JSON_TYPES: dict[type, str] = {str: "string", list: "array", dict: "object"}
 _COLLECTIONS = list, tuple, set, frozenset, collections.deque
@@ -205,24 +217,33 @@ class Reviver:
 
 
 def has_long_number(data: Any) -> bool:
-    """Reports whether built-in values have text that could be a very long number."""
+    """Reports whether built-in values have a very long decimal, or text that could be one."""
     if isinstance(data, str):
         return len(data) > MAX_DIGITS or bool(_LONG_EXPONENT.search(data))
     if isinstance(data, dict):
         return any(map(has_long_number, data.items()))
+    if isinstance(data, Decimal):
+        return is_long(data)
     return isinstance(data, _COLLECTIONS) and any(map(has_long_number, data))
 
 
 def check_numbers(data: Any, schemas: list[Any], definitions: dict[str, Any]) -> None:
-    """Refuses text with a very long number where one of schemas would take it for a decimal or a fraction."""
+    """Refuses a very long number where one of schemas would take long to convert it."""
     choices = list({repr(choice): choice for choice in _choices(schemas, definitions)}.values())
+    if choices and all(map(_takes_anything, choices)):
+        return
+    if isinstance(data, Decimal):
+        if not choices or any(map(_converts_decimal, choices)):
+            read_decimal(data, MAX_DIGITS)
+        return
     if isinstance(data, str):
         kinds = {choice.get("x-number", choice.get("format", choice.get("type"))) for choice in choices}
         if "fraction" in kinds or ("decimal" in kinds and "string" not in kinds):
+            limit = MAX_DIGITS if "fraction" in kinds else MAX_DECIMAL_DIGITS
             try:
-                read_decimal(data)
+                read_decimal(data, limit)
             except ArithmeticError:
-                raise Refused(f"is no number of up to {MAX_DIGITS} digits", is_final=True) from None
+                raise Refused(f"is no number of up to {limit} digits", is_final=True) from None
         return
     for key, item in data.items() if isinstance(data, dict) else enumerate(data):
         if has_long_number(key):
@@ -231,13 +252,22 @@ def check_numbers(data: Any, schemas: list[Any], definitions: dict[str, Any]) ->
             at(key, check_numbers, item, [inner for choice in choices for inner in _inside(choice, key)], definitions)
 
 
+def _takes_anything(schema: dict[str, Any]) -> bool:
+    return schema.keys() <= {"default", "description", "title"}
+
+
+def _converts_decimal(schema: dict[str, Any]) -> bool:
+    return schema.get("type") == "integer" or schema.get("x-number") == "fraction" or "enum" in schema
+
+
 def _inside(schema: dict[str, Any], key: Any) -> list[Any]:
     """Returns the schemas that may apply to an item. A key that the schema lacks may be an alias of any field."""
     if schema.get("type") == "array":
         return [_item(schema, key)] if type(key) is int and key >= 0 else schema.get("prefixItems", [])
     if key in (known := schema.get("properties", {})):
         return [known[key]]
-    return [schema.get("additionalProperties"), *schema.get("patternProperties", {}).values(), *known.values()]
+    others = schema.get("additionalProperties")
+    return [{} if others is True else others, *schema.get("patternProperties", {}).values(), *known.values()]
 
 
 def _item(schema: dict[str, Any], index: int) -> Any:

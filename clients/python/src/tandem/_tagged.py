@@ -34,8 +34,10 @@ _ALIGNMENT = 16
 _LARGE = 1 << 16  # A part of so many bytes is not copied.
 _START = 1 << 12  # The parts of a message get memory of their own only if its head is within so many bytes.
 
-# Limit (python): Digits of a decimal or a fraction in a function's value, and its exponent: {} each. The value is
-# refused.
+# Limit (python): Digits of a decimal in a function's value, and its exponent: {} each. The value is refused.
+MAX_DECIMAL_DIGITS = 100000
+# Limit (python): Digits and exponent of a fraction, or of a decimal that its annotation may convert: {} each. The value
+# is refused.
 MAX_DIGITS = 10000
 # Limit (python): Items of an array or a data frame that take no bytes, such as empty rows: {}. The value is refused.
 MAX_FREE_ITEMS = 1 << 20
@@ -270,12 +272,16 @@ def _read_time(kind: type[datetime | time], text: str, fold: int, zone: str | No
     return value.replace(tzinfo=zoneinfo.ZoneInfo(zone))
 
 
-def read_decimal(text: str) -> Decimal:
+def read_decimal(text: str | Decimal, limit: int = MAX_DECIMAL_DIGITS) -> Decimal:
     """Returns a decimal of a sane size. It takes minutes to turn 1e9999999 into an integer or a fraction."""
     number = Decimal(text)
-    if abs(number.adjusted()) > MAX_DIGITS or len(number.as_tuple().digits) > MAX_DIGITS:
-        raise Refused(f"is a number with more than {MAX_DIGITS} digits", is_final=True)
+    if is_long(number, limit):
+        raise Refused(f"is a number with more than {limit} digits", is_final=True)
     return number
+
+
+def is_long(number: Decimal, limit: int = MAX_DIGITS) -> bool:
+    return abs(number.adjusted()) > limit or len(number.as_tuple().digits) > limit
 
 
 WRITERS: dict[type, tuple[str, Callable[[Any], Any]]] = {
@@ -320,6 +326,7 @@ class Reader:
         self.is_own = is_own  # Whether the sender checks its own message.
         self._used: set[int] = set()
         self._free_items = 0
+        self.has_long_decimal = False  # Validation must not convert such a number.
         self.notes: dict[int, tuple[Any, dict[str, Any]]] = {}  # Each keeps its dict, so that the id stays unique.
         self.secrets: list[Any] = []
         self.dropped: set[str] | None = None  # The unknown fields of a result. If None, such fields are refused.
@@ -380,7 +387,10 @@ class Reader:
             raise ValueError(f"the tag {tag!r:.40} is unknown: update the package tandem")
         if type(content) not in (str, list):
             raise ValueError(f"the tag {tag} wants text or a list")
-        return self._dict(content) if tag == "$dict" else READERS[tag](self.read(content))
+        value = self._dict(content) if tag == "$dict" else READERS[tag](self.read(content))
+        if type(value) is Decimal and is_long(value):
+            self.has_long_decimal = True
+        return value
 
     def _dict(self, pairs: list[Any]) -> dict[Any, Any]:
         """Reads the pairs of a $dict. If its first key occurs again, the first pair has a note; see Noted."""

@@ -224,6 +224,8 @@ class Codec:
         A validator may edit its input in place, to prepare it or to rename the keys of an older version of the app.
         So the value must match either the message, or what validators have left of it.
         """
+        if reader.has_long_decimal:
+            self._check_numbers(data, is_suspect=True)
         original = reader.copy(data) if self._classes.sees_all_keys and not reader.is_own else data
         value = validate(data)
         if original is data or not self._settles_without_loss(reader, original, value):
@@ -283,6 +285,8 @@ class Codec:
             raise Refused(f"has the type {name:.80}, which the receiver does not expect: it may have another version")
         data = reader.read(content if reader.dropped is None else self._without_unknown(kind, content))
         if issubclass(kind, pydantic.Secret):
+            if reader.has_long_decimal and _schema.has_long_number(data):  # No later check looks into a secret.
+                raise Refused(f"has a number with more than {_tagged.MAX_DIGITS} digits", is_final=True)
             return kind(data)
         codec = self._codec_of(kind, kind)
         if issubclass(kind, SECRETS):
@@ -389,8 +393,8 @@ class Codec:
         except Refused:
             return value
 
-    def _check_numbers(self, data: Any) -> None:
-        if self._classes.has_long_numbers and _schema.has_long_number(data):
+    def _check_numbers(self, data: Any, is_suspect: bool = False) -> None:
+        if (is_suspect or self._classes.has_long_numbers) and _schema.has_long_number(data):
             _schema.check_numbers(data, self._schema["prefixItems"], self._schema.get("$defs", {}))
 
     def _validate(self, data: Any, as_json: bool = False) -> Any:
