@@ -13,6 +13,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/serve/web"
+	"github.com/tandem-actors/tandem/internal/viewer"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -183,7 +184,8 @@ func (g *Gateway) stop(ctx context.Context, n *cluster.Node, id string, why Why)
 	if err := order.May(order.Owner); err != nil {
 		return runs.Stopped{}, err
 	}
-	return runs.Client{Node: n, Kill: why.Kill, Me: api.Me(ctx)}.Stop(ctx, order)
+	stopped, err := runs.Client{Node: n, Kill: why.Kill, Me: api.Me(ctx)}.Stop(ctx, order)
+	return viewer.Show(viewer.Of(ctx), stopped), err // Problems and tools quote the run in their texts.
 }
 
 // localJob returns the job of this gateway that has the id, or nil. Its Cancel cancels it because of why.

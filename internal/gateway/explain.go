@@ -14,6 +14,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/serve/web"
+	"github.com/tandem-actors/tandem/internal/viewer"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -64,7 +65,7 @@ func isOtherWork(ctx context.Context, n *cluster.Node, id, owner string) bool {
 		return false
 	}
 	x, err := n.Journal().Explain(ctx, id)
-	return err == nil && slices.Contains([]string{runs.KindRun, runs.KindContext, runs.KindActor}, x.Of) && runs.ExplanationFor(owner, x) == nil
+	return err == nil && slices.Contains([]string{runs.KindRun, runs.KindContext, runs.KindActor}, x.Of) && viewer.ExplanationFor(owner, x) == nil
 }
 
 // unexplained returns the problem for an id whose explanation has failed with err. seesAll says whether the client may

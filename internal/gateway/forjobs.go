@@ -17,6 +17,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/job/grant"
 	"github.com/tandem-actors/tandem/internal/job/parent"
 	"github.com/tandem-actors/tandem/internal/serve/web"
+	"github.com/tandem-actors/tandem/internal/viewer"
 )
 
 // ForJobs is the gateway at which the jobs of one node call other actors; see package grant. It takes only their tokens,
@@ -75,7 +76,7 @@ func (f *ForJobs) Close(ctx context.Context) error {
 // handler returns the routes. A route that is not named here is refused.
 func (f *ForJobs) handler() http.Handler {
 	all := http.NewServeMux()
-	f.g.register(web.NewAPI(all, Title, f.g.cfg.Version, ""))
+	f.g.register(web.NewAPI(all, viewer.Filter, Title, f.g.cfg.Version, ""))
 	mux := http.NewServeMux()
 	for pattern, check := range map[string]func(*http.Request) *web.Problem{
 		"POST /v1/actors/{name}/{endpoint}":       checkActor,

@@ -28,6 +28,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/job/parent"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/serve/web"
+	"github.com/tandem-actors/tandem/internal/viewer"
 	"github.com/tandem-actors/tandem/telemetry"
 )
 
@@ -174,7 +175,7 @@ type Gateway struct {
 func New(cfg Config) *Gateway {
 	g := newGateway(cfg)
 	mux := http.NewServeMux()
-	g.register(web.NewAPI(mux, Title, g.cfg.Version,
+	g.register(web.NewAPI(mux, viewer.Filter, Title, g.cfg.Version,
 		"Runs endpoints of actors in a Tandem cluster, for programs in any language. When a client disconnects, its work is canceled."))
 	g.mcp = g.newMCP()
 	mux.Handle("POST "+pathMCP, handler(g.serveMCP))

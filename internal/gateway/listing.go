@@ -49,24 +49,17 @@ func (g *Gateway) registerListing(routes huma.API) {
 
 // listActiveJobs lists what runs and waits. A client without the scope observe sees only its owner's work.
 func (g *Gateway) listActiveJobs(ctx context.Context, in *listJobsInput) (*output[ActiveJobs], error) {
-	if in.By == "" && web.Require(ctx, tokens.Observe) != nil {
-		in.By = web.Owner(ctx)
-	}
-	if refusal := web.RequireOwner(ctx, in.By, tokens.Observe); refusal != nil {
-		return nil, refusal
+	by, err := ownerFor(ctx, in.By, tokens.Observe)
+	if err != nil {
+		return nil, err
 	}
 	n, err := g.ready()
 	if err != nil {
 		return nil, err
 	}
-	list, err := listing.Jobs(ctx, n, listing.Query{By: in.By, Limit: in.Limit})
+	list, err := listing.Jobs(ctx, n, listing.Query{By: by, Limit: in.Limit})
 	if err != nil {
 		return nil, api.Problem(err)
-	}
-	for i := range list.Jobs {
-		if web.RequireOwner(ctx, list.Jobs[i].By, tokens.Admin) != nil {
-			list.Jobs[i].Summary = ""
-		}
 	}
 	return &output[ActiveJobs]{ActiveJobs{apiVersion, list}}, nil
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/gateway/upload"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/serve/web"
+	"github.com/tandem-actors/tandem/internal/viewer"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -128,8 +129,11 @@ func (g *Gateway) getRun(ctx context.Context, in *getRunInput) (*output[RunState
 		wait = 0
 	}
 	end, room := runs.End{Run: run}, answerRoom{g.newOutput(ctx), costJSON}
+	mayRead := viewer.Of(ctx).Reads(run.By)
+	needsResult := run.State == journal.RunOK && mayRead
+	needsWait := !run.IsOver() && wait > 0
 	// The list has only the state. For the result, and to wait, ask the node of the run or the history.
-	if run.State == journal.RunOK && api.MayRead(ctx, run) || !run.IsOver() && wait > 0 {
+	if needsResult || needsWait {
 		j, err := g.beginReader(ctx, n)
 		if err != nil {
 			return nil, api.Explain(err)
@@ -143,7 +147,7 @@ func (g *Gateway) getRun(ctx context.Context, in *getRunInput) (*output[RunState
 			return nil, api.Explain(err)
 		}
 	}
-	if run.State == journal.RunFailed && run.Kept && api.MayRead(ctx, run) {
+	if run.State == journal.RunFailed && run.Kept && mayRead {
 		end = endOfFailure(ctx, n, run)
 	}
 	state := api.Describe(ctx, n, end)
@@ -280,5 +284,6 @@ func writeAccepted(w http.ResponseWriter, r *http.Request, run journal.Run) {
 	w.Header().Set("Location", web.PathFor(r, fmt.Sprintf("%s/%v", pathRuns, run.ID)))
 	w.Header().Set("Content-Type", web.JSON)
 	w.WriteHeader(http.StatusAccepted)
-	_ = huma.DefaultJSONFormat.Marshal(w, api.StateOf(run).Linked(r.Context())) // The client is gone if it fails.
+	state := viewer.Filter(r.Context(), api.StateOf(run).Linked(r.Context()))
+	_ = huma.DefaultJSONFormat.Marshal(w, state) // The client is gone if it fails.
 }

@@ -32,8 +32,9 @@ var uses = map[string][]string{
 	"internal/serve":     library,
 	"internal/job":       library,
 	"internal/enroll":    libraryAnd("internal/serve"),
-	"internal/gateway":   libraryAnd("internal/serve", "internal/job"),
-	"internal/registrar": libraryAnd("internal/serve", "internal/job", "internal/enroll"),
+	"internal/viewer":    libraryAnd("internal/serve", "internal/job"),
+	"internal/gateway":   libraryAnd("internal/serve", "internal/job", "internal/viewer"),
+	"internal/registrar": libraryAnd("internal/serve", "internal/job", "internal/viewer", "internal/enroll"),
 	"internal/command":   libraryAnd("internal/serve", "internal/job", "internal/gateway", "internal/registrar", "internal/enroll", "builtin"),
 	"cmd":                {"internal/base", "internal/command"},
 

@@ -14,6 +14,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/keys"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/serve/web"
+	"github.com/tandem-actors/tandem/internal/viewer"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -50,14 +51,14 @@ type TreeCounts struct {
 // CountsOf returns the counts of s.
 func CountsOf(s *runs.Stopped) TreeCounts { return TreeCounts{s.Descendants, s.GoOn} }
 
-// StateOf returns the document for run, without what only its owner may read.
+// StateOf returns the document for run, without its arguments, its result and its error.
 func StateOf(run journal.Run) RunState { return RunState{API: apiVersion, Run: run} }
 
 // Describe returns the document for a run that is in the state end, with all that the client of ctx may read.
 func Describe(ctx context.Context, n *cluster.Node, end runs.End) RunState {
 	state := StateOf(end.Run)
 	state.Waits = runs.Client{Node: n}.WhyQueued(ctx, end.Run)
-	if !MayRead(ctx, end.Run) {
+	if !viewer.Of(ctx).Reads(end.Run.By) {
 		return state
 	}
 	ctx, stop := context.WithTimeout(ctx, argumentsTimeout)
@@ -74,11 +75,6 @@ func Describe(ctx context.Context, n *cluster.Node, end runs.End) RunState {
 		state.Arguments = record.Args
 	}
 	return state
-}
-
-// MayRead reports whether the client of ctx may read the arguments, the result and the output of run.
-func MayRead(ctx context.Context, run journal.Run) bool {
-	return web.RequireOwner(ctx, run.By, keys.Admin) == nil
 }
 
 // Runs lists runs of the whole cluster.
@@ -149,13 +145,8 @@ func List(ctx context.Context, n *cluster.Node, f Filter) (Runs, error) {
 	}
 	list, err := ClientFor(ctx, n).List(ctx, q)
 	answer := Runs{API: apiVersion, RunList: list}
-	for i, run := range list.Runs {
-		if !MayRead(ctx, run) {
-			list.Runs[i].Summary = ""
-		}
-		if list.More {
-			answer.Next = run.ID
-		}
+	if list.More && len(list.Runs) > 0 {
+		answer.Next = list.Runs[len(list.Runs)-1].ID
 	}
 	return answer, err
 }

@@ -20,6 +20,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/serve/web"
+	"github.com/tandem-actors/tandem/internal/viewer"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -285,7 +286,7 @@ func runList(ctx context.Context, c *toolCall) (*mcp.CallToolResult, error) {
 		return nil, err
 	}
 	var lines []string
-	for _, run := range list.Runs[:min(limit, len(list.Runs))] {
+	for _, run := range viewer.Show(viewer.Of(ctx), list.Runs[:min(limit, len(list.Runs))]) {
 		what := cmp.Or(run.Label, run.Actor.Name+"/"+run.Endpoint) + " " + run.Summary
 		line := fmt.Sprintf("%.250s (%s; started %s by %s)", describeRun(run), strings.TrimSpace(what), run.Since.UTC().Format(time.RFC3339), run.By)
 		lines = append(lines, strings.Join(strings.Fields(line), " ")) // A reason may have several lines.

@@ -385,7 +385,7 @@ func verdictOf(run *journal.Run) string {
 		return "is canceled"
 	case run.State == journal.RunCanceled:
 		return run.Verdict()
-	case run.State == journal.RunDeadline: // It may have been cleaning up until now.
+	case run.State == journal.RunDeadline && run.Reason != "": // It may have been cleaning up until now.
 		return "had timed out already: " + run.Reason
 	}
 	return "had ended already: " + run.Verdict()

@@ -11,6 +11,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/registrar/dashboard"
 	"github.com/tandem-actors/tandem/internal/serve/drain"
+	"github.com/tandem-actors/tandem/internal/viewer"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -56,7 +57,7 @@ func cancel(ctx context.Context, n *cluster.Node, c dashboard.Cancel) (goOn int,
 	client := runs.Client{Node: n, Kill: c.Kill}
 	switch {
 	case c.ID != "":
-		goOn, err = cancelID(ctx, client, c.Order(c.ID))
+		goOn, err = cancelID(ctx, client, c.Order(c.ID), c.Viewer)
 	case c.Owner != "":
 		var stopped []journal.Target
 		if stopped, err = client.StopOwner(ctx, c.Owner, c.Reason); errors.Is(err, context.DeadlineExceeded) && len(stopped) > 0 {
@@ -72,13 +73,13 @@ func cancel(ctx context.Context, n *cluster.Node, c dashboard.Cancel) (goOn int,
 
 // cancelID carries out order, and counts the descendants that go on. Work that had ended before counts as not found,
 // unless the order is for its tree. The error is [dashboard.ErrEnding] if the work has not ended yet.
-func cancelID(ctx context.Context, client runs.Client, order runs.Order) (goOn int, _ error) {
+func cancelID(ctx context.Context, client runs.Client, order runs.Order, v viewer.Viewer) (goOn int, _ error) {
 	stopped, err := client.Stop(ctx, order)
 	switch {
 	case err != nil:
 		return 0, err
 	case stopped.HadEnded && !order.Tree:
-		return 0, stopped.NotFound()
+		return 0, viewer.Show(v, stopped).NotFound()
 	case stopped.IsEnding:
 		return stopped.GoOn, dashboard.ErrEnding
 	}

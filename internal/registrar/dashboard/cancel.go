@@ -13,6 +13,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/serve/web"
+	"github.com/tandem-actors/tandem/internal/viewer"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -43,6 +44,8 @@ type Cancel struct {
 	Reason string           `json:"reason"`
 	// The canceller; see [web.Caller]. The page sends only the user's claimed name, if any.
 	By string `json:"by"`
+	// Viewer decides what an error may say about work that had ended before.
+	Viewer viewer.Viewer `json:"-"`
 }
 
 // Order returns the order with which c cancels the work with that id.

@@ -20,7 +20,9 @@ type cause struct {
 }
 
 // hasCause reports whether causeOf must read the record of run.
-func hasCause(run *journal.Run, u user) bool { return run.State == journal.RunFailed && u.reads(run) }
+func hasCause(run *journal.Run, u user) bool {
+	return run.State == journal.RunFailed && u.viewer.Reads(run.By)
+}
 
 // causeOf returns the cause of run, if u may read that.
 func causeOf(h History, run *journal.Run, u user) cause {

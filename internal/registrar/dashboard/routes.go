@@ -11,6 +11,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/job/batches"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/serve/web"
+	"github.com/tandem-actors/tandem/internal/viewer"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -135,7 +136,7 @@ func plain(f func(*Dashboard, http.ResponseWriter, *http.Request)) handler {
 	}
 }
 
-// asJSON returns the handler that sends the result of f.
+// asJSON returns the handler that sends the result of f, as far as the user may see it.
 func asJSON[T any](f func(*Dashboard, *http.Request, user) (T, error)) handler {
 	return func(d *Dashboard, w http.ResponseWriter, r *http.Request, u user) error {
 		answer, err := f(d, r, u)
@@ -145,7 +146,7 @@ func asJSON[T any](f func(*Dashboard, *http.Request, user) (T, error)) handler {
 		w.Header().Set("Content-Type", web.JSON)
 		e := json.NewEncoder(w)
 		e.SetEscapeHTML(false)
-		_ = e.Encode(answer) // The page is gone if it fails.
+		_ = e.Encode(viewer.Show(u.viewer, answer)) // The page is gone if it fails.
 		return nil
 	}
 }

@@ -50,7 +50,7 @@ func questionOf(r *http.Request, u user, detail string) question {
 func (d *Dashboard) showRun(r *http.Request, u user) (runDetails, error) {
 	q := questionOf(r, u, "")
 	details, err := recall(r.Context(), d.logs, q, func(ctx context.Context) (runDetails, error) { return d.describeRun(ctx, q.id, u) })
-	if err == nil && !u.reads(&details.Run) {
+	if err == nil && !u.viewer.Reads(details.Run.By) {
 		details.Unreadable = "only its owner and admins may read its arguments, its result and its log"
 		if refusal := web.Require(r.Context(), keys.Admin); refusal != nil && web.Owner(r.Context()) == "" {
 			details.Unreadable = refusal.Detail
@@ -64,11 +64,11 @@ func (d *Dashboard) describeRun(ctx context.Context, id string, u user) (runDeta
 	if err != nil {
 		return runDetails{}, err
 	}
-	details := runDetails{Run: u.view(run)}
+	details := runDetails{Run: run}
 	if run.State == journal.RunCanceled {
 		details.Explanation = d.explainRun(ctx, &run, u)
 	}
-	if !u.reads(&run) {
+	if !u.viewer.Reads(run.By) {
 		return details, nil
 	}
 	c := d.contentsOf(ctx, run, true)

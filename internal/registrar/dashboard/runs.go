@@ -14,6 +14,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/job/batches"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/serve/web"
+	"github.com/tandem-actors/tandem/internal/viewer"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -51,9 +52,9 @@ type listedRun struct {
 	cause
 }
 
-// listed returns run as u sees it in lists.
+// listed returns run as u sees it in lists. A search must use only this, or its matches would reveal hidden fields.
 func (d *Dashboard) listed(run *journal.Run, u user) listedRun {
-	return listedRun{u.view(*run), causeOf(d.cfg.History, run, u)}
+	return listedRun{viewer.Show(u.viewer, *run), causeOf(d.cfg.History, run, u)}
 }
 
 type runList struct {

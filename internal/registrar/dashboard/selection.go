@@ -5,6 +5,7 @@ import (
 
 	"github.com/tandem-actors/tandem/discovery"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/viewer"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -38,7 +39,7 @@ func choose(entries []journal.Entry[journal.Event]) (msg happened) {
 		}
 	}
 	slices.Reverse(msg.Events)
-	return msg
+	return viewer.Show(viewer.Observer(), msg)
 }
 
 // changes returns the newest of the events that are about nodes.

@@ -6,15 +6,15 @@ import (
 
 	"github.com/tandem-actors/tandem/internal/base/keys"
 	"github.com/tandem-actors/tandem/internal/serve/web"
+	"github.com/tandem-actors/tandem/internal/viewer"
 	"github.com/tandem-actors/tandem/journal"
 )
 
 // A user is who has sent a request, with the rights for its route. The zero value has all rights but reading.
 type user struct {
-	only     string // If not empty, the route applies only to the work of this owner.
-	sees     string // If not empty, the user must learn nothing of the work of any other owner.
-	own      string // The owner whose runs the user may read, or "".
-	readsAll bool   // The user may read the arguments, results and logs of all runs.
+	only   string // If not empty, the route applies only to the work of this owner.
+	sees   string // If not empty, the user must learn nothing of the work of any other owner.
+	viewer viewer.Viewer
 }
 
 // admit returns the user of r, or the reason why a does not allow r.
@@ -23,11 +23,9 @@ func (d *Dashboard) admit(r *http.Request, a access) (u user, err error) {
 		return u, nil
 	}
 	ctx := r.Context()
-	if web.Require(ctx, keys.Call) == nil {
-		u.own = web.Owner(ctx)
-	}
 	if refusal := web.Require(ctx, a.all); refusal != nil {
-		if u.only = u.own; u.only == "" || !a.own {
+		u.only = web.Owner(ctx)
+		if u.only == "" || !a.own || web.Require(ctx, keys.Call) != nil {
 			return u, refusal
 		}
 		if a.all == keys.Observe || web.Require(ctx, keys.Observe) != nil {
@@ -37,25 +35,12 @@ func (d *Dashboard) admit(r *http.Request, a access) (u user, err error) {
 	if a.changes && d.cfg.Cancel == nil {
 		return u, web.Problemf(http.StatusForbidden, "read-only", "this dashboard is read-only").WithHint("start the registrar with --dashboard-actions")
 	}
-	u.readsAll = web.Require(ctx, keys.Admin) == nil
+	u.viewer = viewer.Of(ctx)
 	return d.withOwnIDs(r, a, u), nil
 }
 
 // may reports whether the route applies to work that was started under name.
 func (u user) may(name string) bool { return u.only == "" || journal.IsOwnedBy(name, u.only) }
-
-// reads reports whether u may read the arguments, the result and the log of run.
-func (u user) reads(run *journal.Run) bool {
-	return u.readsAll || u.own != "" && journal.IsOwnedBy(run.By, u.own)
-}
-
-// view returns run as u may see it.
-func (u user) view(run journal.Run) journal.Run {
-	if !u.reads(&run) {
-		run.Summary = ""
-	}
-	return run
-}
 
 // notYours returns the refusal for work that u sees, and to which the route does not apply.
 func (u user) notYours() *web.Problem {

@@ -11,6 +11,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/registrar/dashboard"
 	"github.com/tandem-actors/tandem/internal/serve/web"
+	"github.com/tandem-actors/tandem/internal/viewer"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -83,7 +84,7 @@ func (s *Server) cancelOwner(ctx context.Context, in *cancelOwnerInput) (*cancel
 
 // stopWork carries out c in the client's name. what is the ID or owner to report in the response.
 func (s *Server) stopWork(ctx context.Context, what string, c dashboard.Cancel) (*cancelOutput, error) {
-	c.By = web.Caller(ctx)
+	c.By, c.Viewer = web.Caller(ctx), viewer.Of(ctx)
 	goOn, err := s.cfg.Cancel(ctx, c)
 	switch {
 	case isAmbiguous(err):

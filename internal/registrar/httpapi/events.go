@@ -15,6 +15,7 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/serve/web"
+	"github.com/tandem-actors/tandem/internal/viewer"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -139,7 +140,7 @@ func (s *Server) sendEvents(ctx context.Context, in *eventsInput, out *stream) e
 }
 
 func (s *Server) happening(e *journal.Entry[journal.Event]) Happening {
-	return Happening{index{s.run, e.N}.String(), e.Value}
+	return Happening{index{s.run, e.N}.String(), viewer.Show(viewer.Observer(), e.Value)}
 }
 
 // isControlKind reports whether kind is reserved for the stream's own messages. A node's event of that kind is

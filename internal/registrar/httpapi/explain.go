@@ -15,8 +15,8 @@ import (
 	"github.com/tandem-actors/tandem/discovery"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
-	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/serve/web"
+	"github.com/tandem-actors/tandem/internal/viewer"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -89,7 +89,7 @@ func (s *Server) explainID(id string) (*journal.Explanation, error) {
 	if isUnknown(err) && doubt != "" {
 		return nil, doubtError{fmt.Errorf("%w; %s", err, doubt)}
 	}
-	if err == nil && s.explainsFor != "" && runs.ExplanationFor(s.explainsFor, x) == nil { // A batch may have the id, too.
+	if err == nil && s.explainsFor != "" && viewer.ExplanationFor(s.explainsFor, x) == nil { // A batch may have the id, too.
 		x, err = nil, &journal.UnknownError{ID: id, Oldest: s.oldestEvent()}
 	}
 	return s.withBatch(id, x, err)

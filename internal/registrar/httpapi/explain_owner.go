@@ -7,20 +7,21 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/internal/viewer"
 	"github.com/tandem-actors/tandem/journal"
 )
 
 // This file explains ids to an owner who may not observe the cluster. The search leaves out the work of others from the
 // start, so no answer depends on it.
 
-// ExplainFor is [Server.Explain] within the work of owner. It returns what [runs.ExplanationFor] allows. The id of any
+// ExplainFor is [Server.Explain] within the work of owner. It returns what [viewer.ExplanationFor] allows. The id of any
 // other work is unknown.
 func (s *Server) ExplainFor(id, owner string) (*journal.Explanation, error) {
 	x, err := (&Server{cfg: s.cfg, explainsFor: owner}).Explain(id)
 	if err != nil {
 		return nil, err
 	}
-	if x = runs.ExplanationFor(owner, x); x == nil {
+	if x = viewer.ExplanationFor(owner, x); x == nil {
 		return nil, &journal.UnknownError{ID: id, Oldest: s.oldestEvent()}
 	}
 	return x, nil

@@ -17,6 +17,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/keys"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/serve/web"
+	"github.com/tandem-actors/tandem/internal/viewer"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -122,13 +123,8 @@ func (s *Server) listRuns(ctx context.Context, in *runsInput) (*headed[Runs], er
 	q.Waits = q.States == "" || strings.Contains(q.States, journal.RunQueued)
 	v := s.view()
 	list := Runs{Head: v.head(0), RunList: s.findRuns(q)}
-	for i, r := range list.Runs {
-		if r.Summary != "" && web.RequireOwner(ctx, r.By, keys.Admin) != nil {
-			list.Runs[i].Summary = ""
-		}
-		if list.More {
-			list.Next = r.ID
-		}
+	if list.More && len(list.Runs) > 0 {
+		list.Next = list.Runs[len(list.Runs)-1].ID
 	}
 	return answerWith(v, list.Head, list), nil
 }
@@ -158,10 +154,8 @@ func (s *Server) getRun(ctx context.Context, in *runInput) (*headed[RunDetails],
 		return nil, err
 	}
 	answer := RunDetails{Head: v.head(0), Run: run}
-	if web.RequireOwner(ctx, run.By, keys.Admin) == nil {
+	if viewer.Of(ctx).Reads(run.By) {
 		answer.Error, answer.Incomplete = s.pages.ErrorOf(run)
-	} else {
-		answer.Run.Summary = ""
 	}
 	return answerWith(v, answer.Head, answer), nil
 }

@@ -22,6 +22,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/registrar/machines"
 	"github.com/tandem-actors/tandem/internal/serve/drain"
 	"github.com/tandem-actors/tandem/internal/serve/web"
+	"github.com/tandem-actors/tandem/internal/viewer"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -216,7 +217,7 @@ func scopeOf(r *http.Request) keys.Scope {
 // handler returns the API, the metrics and the dashboard behind the guard, and counts their responses.
 func (s *Server) handler() http.Handler {
 	mux := http.NewServeMux()
-	s.register(web.NewAPI(mux, "Tandem registrar", s.cfg.Version,
+	s.register(web.NewAPI(mux, viewer.Filter, "Tandem registrar", s.cfg.Version,
 		"The actors, nodes and registrars of a Tandem cluster. /metrics has metrics for Prometheus."))
 	mux.Handle("GET /metrics", s.metrics.handler)
 	mux.HandleFunc("/", web.NotFound(mux))

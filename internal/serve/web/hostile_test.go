@@ -32,7 +32,7 @@ var hostileOutputs = map[string]struct {
 	"events":        {func(w http.ResponseWriter, text string) { _ = NewStream(w, false).Send(text, "", text) }, 3},
 	"JSON": {func(w http.ResponseWriter, text string) {
 		mux := http.NewServeMux()
-		huma.Register(NewAPI(mux, "test", "v0", ""), huma.Operation{Method: "GET", Path: "/"}, func(context.Context, *struct{}) (*told, error) {
+		huma.Register(NewAPI(mux, nil, "test", "v0", ""), huma.Operation{Method: "GET", Path: "/"}, func(context.Context, *struct{}) (*told, error) {
 			said := new(told)
 			said.Body.Why = text
 			return said, nil

@@ -39,7 +39,7 @@ func TestBelow_hidesItsPrefixOnlyFromTheHandler(t *testing.T) {
 func TestBelow_keepsItsPrefixInRedirectsAndDocuments(t *testing.T) {
 	t.Parallel()
 	mux := http.NewServeMux()
-	NewAPI(mux, "Test", "1", "")
+	NewAPI(mux, nil, "Test", "1", "")
 	h := Beside(mux, Below("/gateway", mux))
 	get := func(path string) *httptest.ResponseRecorder {
 		w := httptest.NewRecorder()

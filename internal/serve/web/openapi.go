@@ -1,6 +1,7 @@
 package web
 
 import (
+	"context"
 	"encoding/json"
 	"net/http"
 	"path"
@@ -13,8 +14,9 @@ import (
 	"github.com/danielgtaylor/huma/v2/adapters/humago"
 )
 
-// NewAPI returns an API on mux that describes itself at /openapi.json.
-func NewAPI(mux *http.ServeMux, title, version, description string) huma.API {
+// NewAPI returns an API on mux that describes itself at /openapi.json. Each document that a handler returns passes
+// through filter, which removes what the client may not see. filter may be nil.
+func NewAPI(mux *http.ServeMux, filter func(ctx context.Context, document any) any, title, version, description string) huma.API {
 	config := huma.DefaultConfig(title, version)
 	config.Info.Description = description
 	// The docs page would load files from other sites, and the default hooks would add a field to response bodies.
@@ -31,6 +33,11 @@ func NewAPI(mux *http.ServeMux, title, version, description string) huma.API {
 		Description: "The URL of the dashboard, if one is known that the client can use.", Schema: &huma.Schema{Type: huma.TypeString},
 	}}
 	config.OnAddOperation = append(config.OnAddOperation, describeLinks, describeProblems)
+	if filter != nil {
+		config.Transformers = append(config.Transformers, func(ctx huma.Context, _ string, document any) (any, error) {
+			return filter(ctx.Context(), document), nil
+		})
+	}
 	api := humago.New(mux, config)
 	serveDocuments(mux, api.OpenAPI())
 	return api

@@ -1,0 +1,48 @@
+package viewer
+
+import (
+	"slices"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+// ExplanationFor returns what an owner may see of x who may not observe the cluster, or nil if that is nothing. It does
+// not modify x.
+//
+// An owner sees who stopped their own work, and why. They see what else a cancel has stopped only if they began it.
+// Names decide that, because tokens prove them. Clients choose many ids, so those prove nothing.
+func ExplanationFor(owner string, x *journal.Explanation) *journal.Explanation {
+	isOwn := func(a identity.ActorID) bool { return owner != "" && journal.IsOwnedBy(a.Name, owner) }
+	if !isOwn(subjectOf(x)) {
+		return nil
+	}
+	seen := *x
+	if x.Of == "cancel" {
+		seen.Cancels = slices.DeleteFunc(slices.Clone(x.Cancels), func(c journal.Cancel) bool { return !isOwn(c.Canceller) })
+		seen.MoreCancels = false
+	}
+	if !isOwn(x.Origin) {
+		hidePath(&seen)
+	}
+	return &seen
+}
+
+// hidePath removes from x what else its cancel has reached.
+func hidePath(x *journal.Explanation) {
+	x.Path = nil
+	x.Others = nil
+	x.Actors = 0
+	x.Contexts = 0
+}
+
+// subjectOf returns whose work or cancel x explains.
+func subjectOf(x *journal.Explanation) identity.ActorID {
+	switch x.Of {
+	case "actor": // A request that was canceled by its id counts as one.
+		return x.Actor
+	case "cancel":
+		return x.Origin
+	}
+	return x.Opener
+}

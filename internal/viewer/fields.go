@@ -1,0 +1,101 @@
+package viewer
+
+import (
+	"cmp"
+	"reflect"
+	"slices"
+	"strings"
+
+	"github.com/tandem-actors/tandem/internal/job/batches"
+	"github.com/tandem-actors/tandem/internal/job/listing"
+	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+// shown lists the fields of records, and of their parts, that clients may see of another owner's work.
+// docs/security.md states the same rule for users.
+var shown = map[reflect.Type]struct{ status, messages string }{
+	reflect.TypeFor[journal.Run](): {
+		status: `ID Call Actor Endpoint By Node State Exit Canceller Drained Kept Attached Progress Waits
+			Since Begun Ended SettlesAt NotBefore Expires Attempt Retries Attempts
+			Label Group Unique Priority Batch Repeats Parent After Schedule Tick`,
+		messages: "Reason",
+	},
+	reflect.TypeFor[listing.ActiveJob](): {
+		status:   "ID Kind State Actor Endpoint Node By Since Label Batch Priority Group Attempt Retries NotBefore Parent After Progress Waits",
+		messages: "Reason",
+	},
+	reflect.TypeFor[journal.Attempt]():  {status: "Number Node Begun Ended State Exit Drained", messages: "Reason"},
+	reflect.TypeFor[journal.Progress](): {status: "Done Total", messages: "Text"},
+	reflect.TypeFor[journal.Wait]():     {status: "Cause Text Pool Run Batch Until"}, // The dispatcher makes Text from names.
+
+	reflect.TypeFor[batches.Batch](): {
+		status: "Selection Label By Actor State Run Over Total Done Counts Repeated Size Missing Adding Since Ended Doubt Paused AtOnce Held",
+	},
+	reflect.TypeFor[batches.Selection](): {status: "ID OnlyLabel OnlyBy"},
+	reflect.TypeFor[batches.RunCounts](): {status: "Queued Running OK Error Canceled Deadline Lost Unknown"},
+
+	reflect.TypeFor[queue.ScheduleState](): { // Reason is the dispatcher's own text.
+		status: "ScheduleKey Timing Actor Endpoint Declared Paused Next LastRun LastAt LastState Skipped Reason",
+	},
+	reflect.TypeFor[queue.ScheduleKey](): {status: "Owner Name"},
+	reflect.TypeFor[queue.Timing]():      {status: "Cron Timezone Overlap"},
+
+	reflect.TypeFor[journal.Event](): {
+		status:   "Seq Time Kind Node Actor Endpoint Context Opener Peer Canceller Wave Hop Origin Outcome TookMS Count Trace",
+		messages: "Reason Cause OriginReason",
+	},
+
+	reflect.TypeFor[journal.Explanation](): {
+		status: `ID Of Job Actor Endpoint Opener Outcome Time Waits Canceller Origin Wave Trace TraceURL
+			Path Contexts Actors Others Cancels MoreCancels`,
+		messages: "Reason Cause",
+	},
+	reflect.TypeFor[journal.Step](): {
+		status: `Depth Actor By Context Endpoint Opener Tasks For ByRun Told AfterMS Answer AnswerMS Absorbed Outcome EndedMS
+			GivenUpMS Ignored Process`,
+	},
+	reflect.TypeFor[journal.Rung]():   {status: "What MS Left"},
+	reflect.TypeFor[journal.Cancel](): {status: "Canceller Time Runs Run", messages: "Reason"},
+}
+
+// levelOf returns the level of a field of the struct t. A struct that is not listed only carries records, like a page
+// of a list, or is a plain value, like an id.
+func levelOf(t reflect.Type, name string) level {
+	lists, isListed := shown[t]
+	if !isListed || slices.Contains(strings.Fields(lists.status), name) {
+		return status
+	}
+	if slices.Contains(strings.Fields(lists.messages), name) {
+		return messages
+	}
+	return content
+}
+
+// ownerOf returns the name under which the work of a record was started. ok is false for a part of a record, which
+// belongs to the owner of the whole, and for an event.
+func ownerOf(record any) (name string, ok bool) {
+	switch r := record.(type) {
+	case *journal.Run:
+		return r.By, true
+	case *listing.ActiveJob:
+		return r.By, true
+	case *batches.Batch:
+		return cmp.Or(r.By, r.OnlyBy), true
+	case *queue.ScheduleState:
+		return r.Owner, true
+	case *journal.Explanation:
+		return subjectOf(r).Name, true
+	}
+	return "", false
+}
+
+// wrote reports whether a field of record has the words of v itself. The answer to a cancel repeats its reason, also to
+// a client that sees no other messages.
+func (v Viewer) wrote(record any, name string) bool {
+	run, isRun := record.(*journal.Run)
+	if !isRun || name != "Reason" {
+		return false
+	}
+	return run.State == journal.RunCanceled && v.is(run.Canceller.Name)
+}
