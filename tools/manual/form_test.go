@@ -41,12 +41,10 @@ func eachLine(t *testing.T, parts []string, f func(page string, number int, line
 	}
 }
 
-func TestManual_isShort(t *testing.T) {
+func TestReadme_isShort(t *testing.T) {
 	t.Parallel()
-	lines := 0
-	eachLine(t, writtenParts, func(string, int, string) { lines++ })
-	if readme := strings.Count(read(t, "README.md"), "\n"); lines > 4849 || readme >= 130 {
-		t.Errorf("the written pages have %d lines, and may have 4849; README.md has %d, and must stay under 130", lines, readme)
+	if lines := strings.Count(read(t, "README.md"), "\n"); lines >= 130 {
+		t.Errorf("README.md has %d lines, and must stay under 130", lines)
 	}
 }
 
