@@ -100,24 +100,32 @@ func (f Finder) Find(ctx context.Context, ref Ref) (Selection, error) {
 	return s, err
 }
 
-// ownerOfID returns whose runs the id of ref stands for, or "" for everyone's.
-func (f Finder) ownerOfID(ctx context.Context, ref Ref) (string, error) {
-	if ref.By != "" || ref.ReachesAll {
-		return ref.By, nil
+// findID returns the runs that the id of ref stands for. It asks whether ref.Me uses that id only if the runs of other
+// owners may be in the way.
+func (f Finder) findID(ctx context.Context, ref Ref) (Selection, error) {
+	newest, err := f.findNewest(ctx, ref)
+	var found Selection
+	if err == nil {
+		found = Selection{ID: newest.Batch, OnlyBy: ref.By}
 	}
-	if ref.Me == "" || f.Owns == nil {
-		return "", nil
+	prefersOwn := ref.By == "" && ref.Me != "" && !ref.ReachesAll
+	switch {
+	case err != nil && !errors.Is(err, ErrAmbiguous):
+		return found, err
+	case !prefersOwn || f.Owns == nil:
+		return found, err
+	case err == nil && journal.IsOwnedBy(newest.By, ref.Me):
+		return Selection{ID: newest.Batch, OnlyBy: ref.Me}, nil
 	}
-	if isOwn, err := f.Owns(ctx, ref.Text, ref.Me); !isOwn {
-		return "", err
+	if isOwn, ownErr := f.Owns(ctx, ref.Text, ref.Me); !isOwn {
+		return found, cmp.Or(ownErr, err)
 	}
-	return ref.Me, nil
+	ref.By = ref.Me
+	return f.findID(ctx, ref)
 }
 
-func (f Finder) findID(ctx context.Context, ref Ref) (_ Selection, err error) {
-	if ref.By, err = f.ownerOfID(ctx, ref); err != nil {
-		return Selection{}, err
-	}
+// findNewest returns the newest run of the batch that has the id of ref.
+func (f Finder) findNewest(ctx context.Context, ref Ref) (none journal.Run, _ error) {
 	ids := make([]identity.UUID, 1)
 	if ids[0].UnmarshalText([]byte(strings.ReplaceAll(ref.Text, "-", ""))) != nil {
 		q := question{Digits: ref.Text, By: ref.By}
@@ -126,19 +134,19 @@ func (f Finder) findID(ctx context.Context, ref Ref) (_ Selection, err error) {
 			a, err = f.askSure(ctx, q, ref.Text)
 		}
 		if err != nil {
-			return Selection{}, err
+			return none, err
 		}
 		ids = a.IDs
 	}
 	if len(ids) > 1 { // They may be those of other owners, so the text does not name them.
-		return Selection{}, errorf(ErrAmbiguous, "%q fits the ids of several batches", ref.Text)
+		return none, errorf(ErrAmbiguous, "%q fits the ids of several batches", ref.Text)
 	}
 	if len(ids) == 1 && ids[0] != (identity.UUID{}) {
-		if _, ok, err := runs.FindBatch(ctx, f.List, ids[0], ref.By); ok || err != nil {
-			return Selection{ID: ids[0], OnlyBy: ref.By}, err
+		if newest, ok, err := runs.FindBatch(ctx, f.List, ids[0], ref.By); ok || err != nil {
+			return newest, err
 		}
 	}
-	return Selection{}, errorf(ErrUnknown, "no batch has the id %s", ref.Text)
+	return none, errorf(ErrUnknown, "no batch has the id %s", ref.Text)
 }
 
 // maxNamed is how many batches an error names.
