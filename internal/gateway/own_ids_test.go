@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	tokens "github.com/tandem-actors/tandem/internal/base/keys"
 	"github.com/tandem-actors/tandem/internal/testkit"
@@ -90,4 +91,16 @@ func TestOwnIDs_anotherOwnerHidesNoCall(t *testing.T) {
 		w.expect(200, `"call":true`, "GET /v1/runs/"+id+"?calls=true", "", as("alice"))
 		w.lacks(w.expect(200, "alice", "GET "+pathExplain+id, "", as("alice")), "bob")
 	}
+}
+
+func TestOwnIDs_anotherOwnerPreventsNoCancelAtAnotherGateway(t *testing.T) {
+	t.Parallel()
+	w := newRegistered(t, Config{Tokens: people(t)})
+	other := &world{T: t, near: w.node(cluster.Config{Name: "other", Join: w.join})}
+	other.serve(Config{Tokens: people(t)})
+	call := w.open("/v1/actors/math/repeat", "0", as("alice"))
+	call.nextEvent()
+	run := other.detach("repeat", "0", as("bob"), "X-Tandem-Run: "+call.id)
+	other.expect(200, "alice", "DELETE /v1/contexts/"+call.id, "", as("alice"))
+	other.expect(200, `"state":"running"`, "GET "+run, "", as("bob"))
 }

@@ -98,3 +98,20 @@ func (c Client) explainOwnFirst(ctx context.Context, id string) (*journal.Explan
 	}
 	return own, ownErr
 }
+
+// stopRunOrOwnCall cancels run. If o may not, it cancels a running call of its owner that has the same id. No registrar
+// knows such a call.
+func (c Client) stopRunOrOwnCall(ctx context.Context, o *Order, run journal.Run) (Stopped, error) {
+	if o.may(run.By) == nil {
+		return c.stopRun(ctx, o, run)
+	}
+	targets, _ := c.locateBriefly(ctx, o.ID) // Without an answer, the refusal stands.
+	for _, t := range targets {
+		if !t.IsRequest() && o.may(t.Opener.Name) == nil {
+			byContext := *o
+			byContext.ID = t.Context.String() // The id of the call would reach run, too.
+			return c.stopTargets(ctx, &byContext, []journal.Target{t})
+		}
+	}
+	return c.stopRun(ctx, o, run)
+}

@@ -92,7 +92,7 @@ func (c Client) stopOne(ctx context.Context, o *Order) (Stopped, error) {
 	case err != nil:
 		return Stopped{}, err
 	case m.run != nil:
-		return c.stopRun(ctx, o, *m.run)
+		return c.stopRunOrOwnCall(ctx, o, *m.run)
 	}
 	return c.stopBatch(ctx, o, m)
 }
