@@ -24,6 +24,16 @@ type middleJob struct {
 // serveMiddle starts the actor middle, and returns a function that starts one of its jobs.
 func (w *world) serveMiddle() func() middleJob {
 	w.Helper()
+	begun := w.serveMiddleJobs()
+	return func() middleJob {
+		w.open("/v1/actors/middle/job", "0", as("alice")).next()
+		return begun()
+	}
+}
+
+// serveMiddleJobs is serveMiddle for jobs that the test starts. The result waits for the next one.
+func (w *world) serveMiddleJobs() func() middleJob {
+	w.Helper()
 	jobs, err := parent.Provide(w.far)
 	if err != nil {
 		w.Fatal(err)
@@ -44,10 +54,7 @@ func (w *world) serveMiddle() func() middleJob {
 	})); err != nil {
 		w.Fatal(err)
 	}
-	return func() middleJob {
-		w.open("/v1/actors/middle/job", "0", as("alice")).next()
-		return testkit.Receive(w, "the job", begun)
-	}
+	return func() middleJob { return testkit.Receive(w, "the job", begun) }
 }
 
 func TestParent(t *testing.T) {

@@ -29,28 +29,30 @@ func (g *Gateway) awaitTree(ctx context.Context, n *cluster.Node, root *journal.
 	defer context.AfterFunc(ctx, func() { j.Cancel(leftBecause(ctx)) })()
 	defer g.dismissOnDrain(n, j, journal.Run{})() // The tree may work on any node.
 	begun := time.Now()
+	client := runs.Client{Node: n}
+	client.Waiter, _ = g.lineageOf(ctx, n, false) // It fails only for a queued run.
 	isUnsettled := func(tree runs.Tree, err error) bool {
 		if errors.Is(err, cluster.ErrUnreachable) {
 			return time.Since(begun) < max(timeout, treeDoubt) && sleep.For(j.Context(), treePause) == nil
 		}
 		return err == nil && !tree.Over && time.Since(begun) < timeout
 	}
-	tree, err := awaitTreeOnce(j.Context(), n, root, timeout)
+	tree, err := awaitTreeOnce(j.Context(), client, root, timeout)
 	for isUnsettled(tree, err) {
-		tree, err = awaitTreeOnce(j.Context(), n, root, max(0, timeout-time.Since(begun)))
+		tree, err = awaitTreeOnce(j.Context(), client, root, max(0, timeout-time.Since(begun)))
 	}
 	if err == nil && !root.IsOver() {
-		*root, err = runs.Client{Node: n}.Find(ctx, root.ID.String())
+		*root, err = client.Find(ctx, root.ID.String())
 	}
 	return &tree, err
 }
 
 // awaitTreeOnce is [runs.Client.AwaitTree]. A job waits only for one round, in which it lends its worker to open runs of
 // the tree. Otherwise jobs that wait for their trees could fill a pool for ever.
-func awaitTreeOnce(ctx context.Context, n *cluster.Node, root *journal.Run, timeout time.Duration) (runs.Tree, error) {
+func awaitTreeOnce(ctx context.Context, client runs.Client, root *journal.Run, timeout time.Duration) (runs.Tree, error) {
 	if grant.Of(ctx) != nil && timeout > 0 {
-		defer lendToTree(ctx, n, root.ID)()
+		defer lendToTree(ctx, client.Node, root.ID)()
 		timeout = min(timeout, lendRound)
 	}
-	return runs.Client{Node: n}.AwaitTree(ctx, *root, timeout)
+	return client.AwaitTree(ctx, *root, timeout)
 }

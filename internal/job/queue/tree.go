@@ -16,6 +16,8 @@ type Tree struct {
 	Cancel *Cancel `cbor:"3,keyasint,omitempty"`
 	// WithShared counts the runs that the tree shares with others as descendants. Release 0.5 ignores it.
 	WithShared bool `cbor:"4,keyasint,omitempty"`
+	// Waiter is the lineage of the job that asks, if a job does. Shared runs that wait for that job in turn do not count.
+	Waiter journal.Lineage `cbor:"5,keyasint,omitempty"`
 }
 
 // A TreeState counts the runs of a tree that are not over.

@@ -44,6 +44,8 @@ type Client struct {
 	Owner string
 	// If Me is not empty, the id of work of this owner stands only for that work, even if others use the id, too.
 	Me string
+	// Waiter is the lineage of the job for which it awaits trees, if there is one.
+	Waiter journal.Lineage
 	// Wave is the id of its cancels of batches. If it is zero, each gets a new one.
 	Wave identity.UUID
 	// Gateway is the name of Node if that queues or reads for a client outside of the cluster. A run then waits for

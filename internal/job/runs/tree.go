@@ -66,7 +66,7 @@ func (c Client) countOpen(ctx context.Context, root *journal.Run) (int, error) {
 		}
 		*root = now
 	}
-	state, _, err := c.askTree(ctx, queue.Tree{Root: root.ID, By: root.By, WithShared: true})
+	state, _, err := c.askTree(ctx, queue.Tree{Root: root.ID, By: root.By, WithShared: true, Waiter: c.Waiter})
 	if state.IsRootOpen || !root.IsOver() {
 		return state.Descendants + 1, err
 	}

@@ -44,12 +44,13 @@ type afters struct {
 	due     map[target]bool // These may have ended.
 	polled  map[target]bool // These may end without a word to the dispatcher. They are due with the next chores.
 	shared  sharedWaits
+	jobs    jobWaits
 }
 
 func newAfters() afters {
 	return afters{
 		waiting: make(map[target]map[identity.UUID]identity.UUID), due: make(map[target]bool), polled: make(map[target]bool),
-		shared: newSharedWaits(),
+		shared: newSharedWaits(), jobs: make(jobWaits),
 	}
 }
 

@@ -32,7 +32,7 @@ func (b *blockage) addRun(run, batch identity.UUID) {
 	b.add(ofTree, b.state.forest.Ancestors(run, b.owner)...)
 }
 
-// addWaiting notes that a waiting run is blocked, and with it the runs behind it in its group.
+// addWaiting notes that a run waits for something that is blocked. So do the runs behind it in its group.
 func (b *blockage) addWaiting(run, batch identity.UUID) {
 	if !b.seen[target{ofRun, run, b.owner}] {
 		b.addRun(run, batch)

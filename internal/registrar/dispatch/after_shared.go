@@ -141,7 +141,7 @@ func (s *queueState) checkShared(t target) (inCycle []identity.UUID, mustWait bo
 	return inCycle, false
 }
 
-// blockedBy counts, for each shared tree of t, the runs that cannot begin before t has ended. causes has runs that wait
+// blockedBy counts, for each shared tree of t, the runs that cannot end before t has ended. causes has runs that wait
 // for t and hold these up, at least one for each.
 func (s *queueState) blockedBy(t target) (causes []identity.UUID, blocked map[identity.UUID]int) {
 	blocked = make(map[identity.UUID]int)
@@ -151,15 +151,13 @@ func (s *queueState) blockedBy(t target) (causes []identity.UUID, blocked map[id
 		b.addWaiting(waiter, s.afters.waiting[t][waiter])
 		isCause := false
 		for next := range b.spread {
+			b.addIndirect(next)
 			if next.kind != ofRun {
 				continue
 			}
 			for _, root := range slices.Concat(s.forest.Ancestors(next.id, t.owner), []identity.UUID{next.id}) {
 				blocked[root]++
 				isCause = isCause || s.afters.shared.sharers[root][t]
-				for sharer := range s.afters.shared.sharers[root] {
-					b.add(ofTree, sharer.id)
-				}
 			}
 		}
 		if isCause {
@@ -169,14 +167,18 @@ func (s *queueState) blockedBy(t target) (causes []identity.UUID, blocked map[id
 	return causes, blocked
 }
 
-// countWithShared returns how many runs are open below roots, or in the trees of shared.
-func (s *queueState) countWithShared(roots []identity.UUID, shared *Shared) int {
-	open := s.below(slices.Concat(roots, shared.Roots), shared.Owner)
+// countWithShared returns how many runs are open below roots, or in the trees of shared. It leaves out the shared runs
+// that cannot end before the job waiter, which would otherwise wait for itself.
+func (s *queueState) countWithShared(roots []identity.UUID, shared *Shared, waiter journal.Lineage) int {
+	open := s.below(shared.Roots, shared.Owner)
 	for _, e := range shared.Runs {
 		if e.IsOpen() {
 			open = append(open, e.ID())
 		}
 	}
+	blocked := s.blockedByJob(waiter, shared.Owner)
+	open = slices.DeleteFunc(open, func(id identity.UUID) bool { return blocked[target{ofRun, id, shared.Owner}] })
+	open = append(open, s.below(roots, shared.Owner)...)
 	slices.SortFunc(open, compareIDs)
 	return len(slices.Compact(open))
 }

@@ -67,6 +67,7 @@ func (s *queueState) doChores(ctx context.Context) error {
 		s.usage = newUsage()
 	}
 	s.afters.poll()
+	s.afters.jobs.expire(s.now)
 	s.checkLacks()
 	s.cancelUnattended()
 	s.health.Retain(func(actor string, node identity.NodeID) bool {

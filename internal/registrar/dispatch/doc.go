@@ -77,7 +77,8 @@
 //	    takes no read of the store and no commit.
 //	Q22 A tree shares the existing runs that its starts have got. Its end and outcome
 //	    include their trees, but its cancel spares them. That never causes a deadlock
-//	    of waiting runs: in a cycle, a run goes on when all else has ended.
+//	    of waiting runs, or of jobs that wait for trees: in a cycle, one of them goes on
+//	    when all else has ended.
 //
 // Schedules have these rules:
 //
@@ -102,7 +103,8 @@
 //
 // retry.go decides on the end of an attempt, and later.go on times. unique.go, tree.go and after.go relate runs to each
 // other, with the help of relatives.go. mark.go remembers the cancels that forbid new runs. link.go stores which
-// runs a tree shares, after_shared.go waits for them, and after_blockage.go finds cycles.
+// runs a tree shares, after_shared.go waits for them, and after_blockage.go finds cycles, with the waits
+// of running jobs from after_jobs.go.
 // schedule.go queues the ticks of schedules, schedule_change.go answers clients, and schedule_declared.go follows pools.
 //
 // [Start] starts one goroutine, for which [Dispatcher.Close] waits.

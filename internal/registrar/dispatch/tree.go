@@ -164,7 +164,10 @@ func (s *queueState) describeTree(t *queue.Tree, roots []identity.UUID, shared *
 		state.Descendants = len(s.below(roots, owner))
 	}
 	if shared != nil && len(shared.Runs) > 0 {
-		state.Descendants = s.countWithShared(roots, shared)
+		state.Descendants = s.countWithShared(roots, shared, t.Waiter)
+	}
+	if shared != nil && t.Waiter != "" {
+		s.noteJobWait(t.Waiter, owner, slices.Concat(roots, shared.Roots), state)
 	}
 	isRoot := func(id identity.UUID) bool { return slices.Contains(roots, id) }
 	for id, a := range s.assigned {

@@ -52,9 +52,9 @@ func (m *Machine) GroupOf(id identity.UUID) string {
 	return ""
 }
 
-// Following calls yield for each run that waits behind the waiting run id in its group.
+// Following calls yield for each run that waits behind the run id in its group. If id works, all of them do.
 func (m *Machine) Following(id identity.UUID, yield func(run, batch identity.UUID)) {
-	if g := m.grouped[id]; g != nil {
+	if g := cmp.Or(m.grouped[id], m.working[id].group); g != nil {
 		for _, x := range g.members[g.indexOf(id)+1:] {
 			yield(x.id, x.lane.Batch)
 		}

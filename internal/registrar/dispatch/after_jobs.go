@@ -1,0 +1,74 @@
+package dispatch
+
+import (
+	"maps"
+	"time"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+// jobWaitsFor is how long a job counts as waiting after it has asked for an open tree. Clients ask at least once a second.
+const jobWaitsFor = 5 * time.Second
+
+// jobWaits has the running jobs that wait for each tree, and when they last asked. Shared runs can close a cycle through
+// these jobs (Q22). It is not stored, because the jobs also ask the next dispatcher.
+type jobWaits map[target]map[journal.Lineage]time.Time
+
+// expire forgets the jobs that no longer ask.
+func (w jobWaits) expire(now time.Time) {
+	for t, jobs := range w {
+		maps.DeleteFunc(jobs, func(_ journal.Lineage, asked time.Time) bool { return now.Sub(asked) > jobWaitsFor })
+		if len(jobs) == 0 {
+			delete(w, t)
+		}
+	}
+}
+
+// noteJobWait records whether job still waits for the trees of roots once it has the answer state. So only the first job
+// of a cycle goes on, and the others then wait for its end.
+func (s *queueState) noteJobWait(job journal.Lineage, owner string, roots []identity.UUID, state queue.TreeState) {
+	for _, root := range roots {
+		t := target{ofTree, root, owner}
+		switch jobs := s.afters.jobs[t]; {
+		case state.Descendants == 0 && !state.IsRootOpen:
+			delete(jobs, job)
+		case jobs == nil:
+			s.afters.jobs[t] = map[journal.Lineage]time.Time{job: s.now}
+		default:
+			jobs[job] = s.now
+		}
+	}
+}
+
+// blockedByJob returns the targets of owner that cannot end before job.
+func (s *queueState) blockedByJob(job journal.Lineage, owner string) map[target]bool {
+	b := s.newBlockage(owner)
+	b.addJob(job)
+	for t := range b.spread {
+		b.addIndirect(t)
+	}
+	return b.seen
+}
+
+// addJob notes that a job is blocked, and with it its running ancestors, which may wait for its result.
+func (b *blockage) addJob(job journal.Lineage) {
+	for _, id := range job.IDs() {
+		if a := b.state.assigned[id]; a != nil && journal.IsOwnedBy(a.run.By, b.owner) {
+			b.addWaiting(id, a.run.Batch)
+		}
+	}
+}
+
+// addIndirect adds the jobs that wait for the blocked target t, and the awaited trees that share it.
+func (b *blockage) addIndirect(t target) {
+	for job := range b.state.afters.jobs[t] {
+		b.addJob(job)
+	}
+	if t.kind == ofTree {
+		for sharer := range b.state.afters.shared.sharers[t.id] {
+			b.add(ofTree, sharer.id)
+		}
+	}
+}
