@@ -43,11 +43,11 @@ func ParseRun(arg json.RawMessage) (r Run, err error) {
 	return r, checkArgs(r.Args)
 }
 
-// checkArgs returns an error if a program cannot get these arguments.
+// checkArgs returns an error if a program cannot get these arguments. It quotes none, because other owners may read it.
 func checkArgs(args []string) error {
-	for _, a := range args {
+	for i, a := range args {
 		if strings.ContainsRune(a, 0) {
-			return fmt.Errorf("%.64q has a zero byte, which arguments cannot have; use stdin", a)
+			return fmt.Errorf("argument %d has a zero byte, which arguments cannot have; use stdin", i+1)
 		}
 	}
 	return nil
@@ -74,7 +74,7 @@ func (c *lineClient) stdin(_ context.Context, in io.Writer) error {
 // even if some are replaced, but its job fails.
 func (c *lineClient) stdout(ctx context.Context, out io.Reader) error {
 	r := output.LineReader{Reader: bufio.NewReaderSize(out, 64<<10)}
-	for {
+	for number := 1; ; number++ {
 		line, ok := r.Next()
 		if !ok {
 			return nil
@@ -83,7 +83,7 @@ func (c *lineClient) stdout(ctx context.Context, out io.Reader) error {
 			return fmt.Errorf("a line of its output is longer than %d bytes", output.MaxLine)
 		}
 		if c.damaged == nil && !utf8.Valid(line) {
-			c.damaged = fmt.Errorf("bytes of its output were replaced, because %.80q is not UTF-8: have the program write UTF-8 or base64, or run it with a current node exec, which passes on all bytes", line)
+			c.damaged = fmt.Errorf("bytes of its output were replaced, because line %d is not UTF-8: have the program write UTF-8 or base64, or run it with a current node exec, which passes on all bytes", number)
 		}
 		if err := c.opener.Send(ctx, payload{JSON: value.Text(strings.ToValidUTF8(string(line), "\uFFFD"))}); err != nil {
 			return err

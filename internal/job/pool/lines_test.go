@@ -67,7 +67,7 @@ func TestPool_damagedOutputIsAnError(t *testing.T) {
 	t.Parallel()
 	s := open(t, Config{Command: []string{"sh", "-c"}, Protocol: Lines})
 	got, _, err := lines(s, Run{Args: []string{`printf 'Stra\337e\n'; echo done`}})
-	if r, ok := errors.AsType[*cluster.RemoteError](err); !ok || !strings.Contains(r.Message, `"Stra\xdfe" is not UTF-8`) || !slices.Equal(got, []string{"Stra\uFFFDe", "done"}) {
+	if r, ok := errors.AsType[*cluster.RemoteError](err); !ok || !strings.Contains(r.Message, "line 1 is not UTF-8") || !slices.Equal(got, []string{"Stra\uFFFDe", "done"}) {
 		t.Errorf("got %q, %v, want all lines and an error", got, err)
 	}
 }
@@ -155,7 +155,7 @@ func TestPool_aPlainCommandsFailure(t *testing.T) {
 		"longer than 1044480 bytes":    Run{Args: []string{"echo up; head -c 2000000 /dev/zero | tr '\\0' x; sleep 1000"}},
 		`want an object like {"args":`: map[string]any{"arguments": 1},
 		"want an object like":          "ls",
-		"has a zero byte":              Run{Args: []string{"echo", "a\x00b"}},
+		"argument 2 has a zero byte":   Run{Args: []string{"echo", "a\x00b"}},
 	} {
 		_, _, err := lines(s, run)
 		if r, ok := errors.AsType[*cluster.RemoteError](err); !ok || !strings.Contains(r.Message, want) {

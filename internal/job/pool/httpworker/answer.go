@@ -118,14 +118,16 @@ func (a *answer) readJSON() (result any, err error) {
 
 // readLines reads lines of JSON as messages.
 func (a *answer) readLines() error {
+	number := 0
 	return a.eachLine(func(line []byte) error {
+		number++
 		switch line = bytes.TrimSpace(line); {
 		case len(line) == 0:
 			return nil
 		case string(line) == done:
 			return errDone
 		case !json.Valid(line):
-			return fmt.Errorf("the answer has the Content-Type %s, but this line is not JSON: %.80q", a.media, line)
+			return fmt.Errorf("the answer has the Content-Type %s, but line %d is not JSON", a.media, number)
 		}
 		return a.emit(bytes.Clone(validUTF8(line)))
 	})

@@ -69,7 +69,7 @@ var answers = []struct{ name, media, body, want string }{
 	{"long event", events, strings.Repeat("data: xxxxxxxx\n", 20), tooLong},
 	{"long stream", events, strings.Repeat("data: 1\n\n", 60), strings.Repeat("1 | ", 59) + "1"},
 	{"lines", ndjson, "1\r\n\n{}\n[DONE]\n3\n", `1 | {}`},
-	{"bad line", ndjson, "1\noh\n", `1 | error: the answer has the Content-Type application/x-ndjson, but this line is not JSON: "oh"`},
+	{"bad line", ndjson, "1\noh\n", `1 | error: the answer has the Content-Type application/x-ndjson, but line 2 is not JSON`},
 	{"JSON", "application/json", "{\n\"n\": 12345678901234567890\n}\n", "result {\n\"n\": 12345678901234567890\n}"},
 	{"lines called JSON", "application/json", "{}\n[]\n3\n", `{} | [] | 3`},
 	{"not JSON", "application/json", "<html>", `error: the answer has the Content-Type application/json, but is not JSON: invalid character '<' looking for beginning of value`},

@@ -189,6 +189,7 @@ func statusError(r route, resp *http.Response, body io.Reader) error {
 func statusOf(resp *http.Response) string {
 	text := strings.TrimSpace(fmt.Sprintf("%d %s", resp.StatusCode, http.StatusText(resp.StatusCode)))
 	if to := resp.Header.Get("Location"); to != "" && resp.StatusCode/100 == 3 {
+		to, _, _ = strings.Cut(to, "?") // The query may repeat the job's argument, which other owners must not read.
 		text += fmt.Sprintf(", with the location %.200q; a pool follows no redirect, so put the final path in its settings", to)
 	}
 	return text
