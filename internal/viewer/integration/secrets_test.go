@@ -54,6 +54,7 @@ const (
 	atRegistrar server = "registrar"
 	atDashboard server = "dashboard"
 	atMCP       server = "MCP"
+	atNode      server = "gateway for jobs"
 )
 
 // about maps names of alice's work to the places whose secrets the answer has, for those who may see them. The name

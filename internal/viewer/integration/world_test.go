@@ -25,6 +25,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/command/settings"
 	"github.com/tandem-actors/tandem/internal/gateway"
 	"github.com/tandem-actors/tandem/internal/gateway/mcptool"
+	"github.com/tandem-actors/tandem/internal/job/grant"
 	"github.com/tandem-actors/tandem/internal/job/runs/manager"
 	"github.com/tandem-actors/tandem/internal/registrar/daemon"
 	"github.com/tandem-actors/tandem/internal/registrar/history/postgres"
@@ -52,7 +53,7 @@ func serveWorker() {
 		}
 		_ = conn.Write(&f) // The next read fails, too.
 	}
-	send(`{"frame": "hello", "version": %s, "endpoints": [{"name": "succeed"}, {"name": "fail"}, {"name": "wait"}]}`, os.Getenv("TANDEM_WORKER"))
+	send(`{"frame": "hello", "version": %s, "endpoints": [{"name": "succeed"}, {"name": "fail"}, {"name": "wait"}, {"name": "lend"}]}`, os.Getenv("TANDEM_WORKER"))
 	for {
 		f, err := conn.Read()
 		if err != nil {
@@ -71,18 +72,21 @@ func serveWorker() {
 			send(`{"frame": "result", "id": %d, "value": %q}`, f.ID, secret(owner, "result"))
 		case "fail":
 			send(`{"frame": "error", "id": %d, "type": %q, "message": %q, "trace": %q}`, f.ID, secret(owner, "type"), secret(owner, "error"), secret(owner, "stack"))
+		case "lend": // A test can then act as this job.
+			send(`{"frame": "progress", "id": %d, "value": {"done": 1, "text": "%s %s"}}`, f.ID, os.Getenv(grant.EnvGateway), f.Token)
 		default:
 			send(`{"frame": "progress", "id": %d, "value": {"done": 1, "text": %q}}`, f.ID, secret(owner, "progress"))
 		}
 	}
 }
 
-// nodeSettings has a pool of workers for each owner, and a program that prints secrets of the owner in its first argument.
+// nodeSettings has a pool of workers for each owner, and programs that print secrets of the owner in their first argument.
 const nodeSettings = `
 pools:
-  alice-pool: {command: [%[1]q, alice], workers: 3}
-  bob-pool: {command: [%[1]q, bob], workers: 3}
+  alice-pool: {command: [%[1]q, alice], workers: 3, calls: [alice-pool]}
+  bob-pool: {command: [%[1]q, bob], workers: 3, calls: [bob-pool]}
   program: {command: [sh, -c, 'echo secret_$0_log; echo secret_$0_stderr >&2; exit 1'], protocol: lines, accept: {env: [WORD]}}
+  latin: {command: [sh, -c, 'printf "secret_$0_result \337\n"'], protocol: lines}
 tools:
   later: {description: Starts a run., actor: program, detach: true}
 `
@@ -147,7 +151,10 @@ func (w *world) startNode(join string) {
 	n, err := cluster.Start(testkit.Soon(w), cluster.Config{Name: "one", Join: join, Keys: w.keys, LinkTimeout: testkit.Timeout})
 	w.must(err)
 	w.Cleanup(func() { _ = n.Close() })
+	forJobs := gateway.NewForJobs(gateway.Config{}, n)
+	w.Cleanup(func() { w.must(forJobs.Close(ctx)) })
 	pools := poolset.New(n, log)
+	pools.Grants = forJobs.Grants
 	w.Cleanup(func() { w.must(pools.Stop(ctx, context.Canceled)) })
 	m, err := manager.New(n, manager.Limits{}, log, manager.WithPools(pools.Find))
 	w.must(errors.Join(err, pools.Start(ctx, configs)))
@@ -252,6 +259,9 @@ func (w *world) addWork(owner string) *strings.Replacer {
 	run("RETRYING", function("fail", "X-Tandem-Retries: 1", "X-Tandem-Retry-On: error", "X-Tandem-Retry-Delay: 1h"), `"attempts"`)
 	run("PROGRAM", request{line: "POST /v1/exec/program", body: "{" + args + "," + env + "}"}, failed)
 	run("LINES", lines, failed)
+	// Tandem writes the error messages of these two, which every list shows.
+	run("LATIN", request{line: "POST /v1/actors/latin/run", body: "{" + args + "}"}, failed)
+	run("ZERO", request{line: lines.line, body: `{"args": ["` + secret(owner, "argument") + `\u0000"]}`}, failed)
 	run("RUNNING", function("wait"), `"progress"`)
 	run("QUEUED", function("succeed", "X-Tandem-Batch: "+delayed, "X-Tandem-Delay: 1h",
 		"X-Tandem-Unique: "+secret(owner, "unique"), "X-Tandem-Group: "+secret(owner, "group")), `"queued"`)

@@ -1,0 +1,65 @@
+//go:build unix
+
+package integration_test
+
+import (
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"strings"
+	"testing"
+
+	"github.com/tandem-actors/tandem/internal/testkit"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+// startJob starts a job of owner, and returns a visitor with the token of that job.
+func (w *world) startJob(owner string) visitor {
+	me, job := visitor{owner, "call"}, visitor{owner, "job"}
+	start := request{line: "POST /v1/actors/" + owner + "-pool/lend", headers: []string{"Prefer: respond-async", "X-Tandem-For: carol"}}
+	id := w.await(me, start, `"state"`).header.Get("X-Tandem-Run")
+	var run journal.Run
+	w.must(json.Unmarshal([]byte(w.await(me, request{line: "GET /v1/runs/" + id}, `"progress"`).body), &run))
+	w.urls[atNode], w.tokens[job], _ = strings.Cut(run.Progress.Text, " ")
+	return job
+}
+
+func TestJobs_seeNothingOfWorkThatTheyHaveNotStarted(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, nil)
+	ids := w.addWork("alice")
+	for _, job := range []visitor{w.startJob("alice"), w.startJob("bob")} {
+		for _, r := range table {
+			if r.about == nil {
+				r.about = about{"": ""}
+			}
+			for name := range r.about {
+				for _, at := range []server{r.at, atNode} {
+					got := w.send(at, job, r.request(ids.Replace(name)))
+					if got.status < http.StatusBadRequest || secrets.MatchString(got.body) {
+						t.Errorf("%s: %s for %s by %v: %d, %.2000s; want a refusal without secrets", at, r.route, name, job, got.status, got.body)
+					}
+				}
+			}
+		}
+	}
+}
+
+func TestJobs_seeTheContentOfRunsThatTheyHaveStarted(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, nil)
+	job := w.startJob("alice")
+	for endpoint, places := range map[string]string{"succeed": "argument result", "fail": "argument error type stack", "wait": "argument progress"} {
+		start := request{line: "POST /v1/actors/alice-pool/" + endpoint, body: fmt.Sprintf("%q", secret("alice", "argument")), headers: []string{"Prefer: respond-async"}}
+		id := w.send(atNode, job, start).header.Get("X-Tandem-Run")
+		testkit.Retry(w, func() error {
+			got := w.send(atNode, job, request{line: "GET /v1/runs/" + id})
+			for place := range strings.FieldsSeq(places) {
+				if !strings.Contains(got.body, secret("alice", place)) {
+					return fmt.Errorf("%s: %d, lacks the %s: %s", endpoint, got.status, place, got.body)
+				}
+			}
+			return nil
+		})
+	}
+}
