@@ -194,6 +194,35 @@ func TestClose_returnsWhatFailsWhileACommandStopsItsPools(t *testing.T) {
 	})
 }
 
+func TestClose_doesNotWaitForTheTaskThatCallsIt(t *testing.T) {
+	t.Parallel()
+	for _, isSecondCall := range []bool{false, true} {
+		clustertest.Test(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
+			n := c.Node("host")
+			if isSecondCall {
+				time.AfterFunc(time.Second, func() { n.Close() })
+			}
+			closed := make(chan error, 1)
+			closer := cluster.Kind{Name: "closer", Serve: func(_ context.Context, own *cluster.Nursery) ([]cluster.Endpoint, error) {
+				own.Go(func(context.Context) error {
+					time.Sleep(2 * time.Second)
+					closed <- n.Close()
+					return nil
+				})
+				return nil, nil
+			}}
+			began := time.Now()
+			n.Nursery(t.Context(), func(ctx context.Context, nu *cluster.Nursery) error {
+				_, err := nu.Start(ctx, "closer", closer, cluster.Place{})
+				return err
+			})
+			if err := <-closed; err != nil || time.Since(began) > 3*time.Second {
+				t.Errorf("second call %v: Close returned %v after %v", isSecondCall, err, time.Since(began))
+			}
+		})
+	}
+}
+
 func TestDrain_failsIfAnotherNodeCancelsASave(t *testing.T) {
 	t.Parallel()
 	clustertest.Test(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {

@@ -32,8 +32,10 @@ func (f *FailedEnds) add(err error, isNewActor bool) {
 
 // An endReport collects what fails at the ends of actors while their node drains or closes.
 type endReport struct {
-	pending  sync.WaitGroup // See [Node.ExpectEnd].
-	hasBegun atomic.Bool    // See [Node.BeginStop].
+	pending  atomic.Int64 // See [Node.ExpectEnd].
+	settled  latch        // Closed by [Node.StopExpectingEnds].
+	settle   sync.Once    // Closes settled.
+	hasBegun atomic.Bool  // See [Node.BeginStop].
 
 	mu         sync.Mutex // Guards what follows, and hasFailed of each actor.
 	all        FailedEnds
@@ -59,7 +61,9 @@ func (n *Node) DrainFailures() FailedEnds {
 // an error that names the actors that did not end in time.
 func (n *Node) CloseFailures() (failed FailedEnds, slow error) {
 	r := &n.endReport
-	r.pending.Wait()
+	if r.pending.Load() > 0 {
+		<-r.settled.get()
+	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return FailedEnds{r.unreported.Count, slices.Clone(r.unreported.Errors)}, shutdown.Abridge(r.slow.Join())
@@ -73,8 +77,20 @@ func (n *Node) ExpectEnd() (done func()) {
 	if n.closed.Load() {
 		return func() {}
 	}
-	n.endReport.pending.Add(1)
-	return sync.OnceFunc(n.endReport.pending.Done)
+	r := &n.endReport
+	r.pending.Add(1)
+	return sync.OnceFunc(func() {
+		r.pending.Add(-1)
+		if n.closed.Load() && r.pending.Load() == 0 { // In this order, because the count can rise until the node closes.
+			n.StopExpectingEnds()
+		}
+	})
+}
+
+// StopExpectingEnds ends the wait of [Node.CloseFailures], also one that has not begun.
+func (n *Node) StopExpectingEnds() {
+	r := &n.endReport
+	r.settle.Do(func() { close(r.settled.get()) })
 }
 
 // ReportEnd makes err, with which a has ended, an error of Drain or Close, if one of them has been called. err may be nil.
