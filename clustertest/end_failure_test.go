@@ -15,6 +15,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/clustertest"
 	basework "github.com/tandem-actors/tandem/internal/base/work"
+	"github.com/tandem-actors/tandem/journal"
 )
 
 // This file tests what Drain and Close say about the ends of actors.
@@ -219,6 +220,25 @@ func TestClose_doesNotWaitForTheTaskThatCallsIt(t *testing.T) {
 			if err := <-closed; err != nil || time.Since(began) > 3*time.Second {
 				t.Errorf("second call %v: Close returned %v after %v", isSecondCall, err, time.Since(began))
 			}
+		})
+	}
+}
+
+func TestDrain_announcesAndRecordsItsOutcomeForTheCommand(t *testing.T) {
+	t.Parallel()
+	for want, result := range map[string]error{basework.StopClean: nil, basework.StopFailed: errDiskFull} {
+		clustertest.Test(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
+			n := hostEntities(t, c, saverOf(func(context.Context) error { pass(2 * time.Second); return result }), 1)
+			wantOutcome := func(want string) {
+				if x, err := journal.Explain(n.Journal().Events(), basework.StopID(n.ID().UUID).String()); err != nil || x.Outcome != want {
+					t.Errorf("got %+v and %v, want %s", x, err, want)
+				}
+			}
+			drainWithin(t, n, time.Second)
+			wantOutcome(journal.OutcomeRunning)
+			basework.BeginStop(n)
+			n.Close()
+			wantOutcome(want)
 		})
 	}
 }

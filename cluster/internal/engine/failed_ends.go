@@ -117,15 +117,38 @@ func (n *Node) reportEnd(id identity.ActorID, hasFailed *bool, err error) {
 	r := &n.endReport
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.all.Count == 0 { // The event is for "tandem drain". It omits the error, which may hold an owner's data.
-		n.Observer.Record(&journal.Event{
-			Kind: journal.ContextEnded, Context: work.StopID(n.ID.UUID), Actor: n.ID, Peer: n.ID, Endpoint: "stop",
-			Outcome: "error", Reason: "actors failed at their end",
-		})
+	if r.all.Count == 0 {
+		n.recordStop(work.StopFailed, "actors failed at their end") // Not err, which may hold an owner's data.
 	}
 	r.all.add(err, !*hasFailed)
 	r.unreported.add(err, !*hasFailed)
 	*hasFailed = true
+}
+
+// recordStop tells "tandem drain" how the actors have ended.
+func (n *Node) recordStop(outcome, reason string) {
+	n.Observer.Record(&journal.Event{
+		Kind: journal.ContextEnded, Context: work.StopID(n.ID.UUID), Actor: n.ID, Peer: n.ID, Endpoint: "stop",
+		Outcome: outcome, Reason: reason,
+	})
+}
+
+// confirmDrain records that the drained node of a command has ended all its terms without a failure, if that is so.
+func (n *Node) confirmDrain() {
+	r := &n.endReport
+	if !r.hasBegun.Load() || !n.IsDraining() || n.countTerms() > 0 {
+		return
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.all.Count == 0 && r.slow.Join() == nil {
+		n.recordStop(work.StopClean, "")
+	}
+}
+
+// hasEntities reports whether entities run on the node.
+func (n *Node) hasEntities() bool {
+	return slices.ContainsFunc(n.allTerms(), func(t *Term) bool { return t.Owner() != nil })
 }
 
 // reportSlow adds slow, which is not nil, to the error of Close.

@@ -13,7 +13,6 @@ import (
 	"github.com/tandem-actors/tandem/discovery"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
-	"github.com/tandem-actors/tandem/internal/base/work"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/registrar/httpapi"
 	"github.com/tandem-actors/tandem/internal/registrar/machines"
@@ -229,41 +228,24 @@ func explainDrain(err error) error {
 }
 
 // awaitLeft returns when a registrar no longer lists the node. It outlasts restarts of registrars. It fails if actors
-// of the node have failed at their end.
+// of the node have failed at their end, or may have.
 func (d *nodeDrain) awaitLeft(ctx context.Context, n httpapi.DrainingNode) error {
 	late := cli.Errorf(cli.Timeout, "see what it still runs with: node top", "%s has not left", n.Node.Name)
 	ctx, stop := context.WithDeadlineCause(ctx, n.Until.Add(leftMargin), late)
 	defer stop()
-	for sleep.For(ctx, leftPoll) == nil {
+	ends := endCheck{node: n.Node, explain: d.explain, remark: d.remark}
+	for isFirst := true; sleep.For(ctx, leftPoll) == nil; isFirst = false {
 		list, err := askFresh(ctx, d.asker, func(ctx context.Context, c *httpapi.Client) (httpapi.Nodes, error) { return c.Nodes(ctx) })
 		if err == nil && list.Doubt() == "" && !slices.ContainsFunc(list.Nodes, func(r discovery.NodeRecord) bool {
 			return r.Node.UUID == n.Node.UUID && r.State != discovery.StateEvicted
 		}) {
-			return d.checkEnds(ctx, n.Node)
+			return ends.await(ctx)
+		}
+		if isFirst { // The event of the drain's start may be gone by its end.
+			ends.poll(ctx)
 		}
 	}
 	return context.Cause(ctx)
-}
-
-// checkEnds returns an error if a node that has left has reported actors that failed at their end.
-func (d *nodeDrain) checkEnds(ctx context.Context, node identity.NodeID) error {
-	if err := sleep.For(ctx, leftPoll); err != nil { // A node sends its last events after it has left the registry.
-		return err
-	}
-	hasFailed, err := ask(ctx, d.asker, func(ctx context.Context, c *httpapi.Client) (bool, error) {
-		_, err := c.Explain(ctx, work.StopID(node.UUID).String())
-		if e, ok := errors.AsType[*httpapi.StatusError](err); ok && e.Status == http.StatusNotFound {
-			return false, nil
-		}
-		return err == nil, err
-	})
-	if err != nil {
-		d.remark("%s has left, but only its log can say whether its entities ended cleanly: %v", node.Name, err)
-	}
-	if hasFailed {
-		return cli.Errorf(cli.Failed, "the log of that node names them", "%s has left, but actors failed at their end, and may not have saved their state", node.Name)
-	}
-	return nil
 }
 
 // A drainingNode prints the answer to a drain.
