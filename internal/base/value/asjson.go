@@ -124,7 +124,7 @@ func (s *scanner) check(v reflect.Value, p *plan) (isDone bool, err error) {
 	case p.own&cborForm != 0 && p.hasOnlyCBORForm():
 		return p.typ != tagType, nil
 	case kind == reflect.String && !utf8.ValidString(v.String()):
-		return true, refuse("has no form in JSON: text %.40q is not UTF-8; use bytes, which become base64", v.String())
+		return true, refuse("has no form in JSON: byte %d of the text is not UTF-8; use bytes, which become base64", badByte([]byte(v.String())))
 	case p.isOpaque && p.hidesData(v):
 		return true, refuse(`has no form in JSON: a %v has its data in unexported fields; add MarshalJSON, or tag the field with json:"-"`, p.typ)
 	}

@@ -338,7 +338,7 @@ func TestJSON_whereEncodingJSONWouldLoseData(t *testing.T) {
 	loop.Parts = []*tree{loop}
 	for want, v := range map[string]any{
 		"Err has no form in JSON": struct{ Err error }{errors.New("no")}, "At has no form in JSON": struct{ At day }{day(noon)},
-		"Name has no form in JSON": tree{Name: "caf\xe9"}, "Parts[0] leads back": loop,
+		"Name has no form in JSON: byte 3 of the text is not UTF-8": tree{Name: "caf\xe9"}, "Parts[0] leads back": loop,
 	} {
 		if got, err := asJSON(v); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("a %T is %s, %v, want an error with %q", v, got, err, want)

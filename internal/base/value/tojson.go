@@ -179,7 +179,7 @@ func (w *jsonWriter) base64(data []byte) {
 // string writes text, with the escapes of encoding/json other than those for HTML.
 func (w *jsonWriter) string(text []byte) error {
 	if !utf8.Valid(text) {
-		return fmt.Errorf("text %.40q is not UTF-8; return bytes, which become base64", text)
+		return fmt.Errorf("byte %d of a text is not UTF-8; return bytes, which become base64", badByte(text))
 	}
 	w.out.byte('"')
 	for {
