@@ -24,7 +24,7 @@ func FuzzQuestion_isNarrowedToAnAllowedOne(f *testing.F) {
 	} {
 		seed := queue.Marshal(c.question)
 		got := "refused"
-		if rules[c.topic].allows(seed) {
+		if rules()[c.topic].allows(seed) {
 			got = "allowed"
 		} else if narrowed(c.topic, seed) != nil {
 			got = "narrowed"
@@ -35,7 +35,7 @@ func FuzzQuestion_isNarrowedToAnAllowedOne(f *testing.F) {
 		f.Add(seed)
 	}
 	f.Fuzz(func(t *testing.T, data []byte) {
-		for topic, r := range rules {
+		for topic, r := range rules() {
 			if r.allows == nil || r.allows(data) {
 				continue
 			}

@@ -93,7 +93,7 @@ func (g *Guard) answerLookup(_, reply string, node []byte) {
 // refused, and gets no answer if its sender is unknown. The result may call handle from several goroutines.
 func (g *Guard) Protect(subject string, handle Handler) Handler {
 	topic, isAPI := strings.CutPrefix(strings.TrimSuffix(subject, hedge.ToAll), g.prefix+"api.")
-	rule := rules[topic]
+	rule := rules()[topic]
 	if !isAPI || rule.allows == nil {
 		return handle
 	}

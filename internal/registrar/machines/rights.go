@@ -3,6 +3,7 @@ package machines
 import (
 	"reflect"
 	"strings"
+	"sync"
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/hedge"
@@ -28,28 +29,30 @@ type rule struct {
 	refusal []byte                     // The encoded answer to the others.
 }
 
-// rules has the topics below api on which a machine may publish. The broker denies all others.
-var rules = map[string]rule{
-	"find": {}, "list": {}, "diff": {}, "lease": {}, "holder": {}, // Where actors are.
-	"dashboard": {}, "token": {},
+// rules returns the topics below api on which a machine may publish. The broker denies all others.
+var rules = sync.OnceValue(func() map[string]rule {
+	return map[string]rule{
+		"find": {}, "list": {}, "diff": {}, "lease": {}, "holder": {}, // Where actors are.
+		"dashboard": {}, "token": {},
 
-	// These are here so that a program learns why it gets nothing.
-	"owned":       {never, queue.Marshal(journal.Located{Doubt: whyRefused})},
-	"work":        {never, queue.Marshal(work.List{Doubt: whyRefused})},
-	"batches":     {never, batches.Refusal(whyRefused)},
-	"explain":     {never, work.ExplainRefusal(whyRefused)},
-	"explain-for": {never, work.ExplainRefusal(whyRefused)},
+		// These are here so that a program learns why it gets nothing.
+		"owned":       {never, queue.Marshal(journal.Located{Doubt: whyRefused})},
+		"work":        {never, queue.Marshal(work.List{Doubt: whyRefused})},
+		"batches":     {never, batches.Refusal(whyRefused)},
+		"explain":     {never, work.ExplainRefusal(whyRefused)},
+		"explain-for": {never, work.ExplainRefusal(whyRefused)},
 
-	"locate":  {func(id []byte) bool { return isWholeID(string(id)) }, queue.Marshal(journal.Located{Doubt: whyRefused})},
-	"runs":    {decoded(allowsRuns), queue.Marshal(journal.RunList{Doubt: whyRefused})},
-	"history": {decoded(allowsHistory), work.HistoryRefusal(whyRefused)},
-	"ids":     {decoded(allowsID), runs.IDRefusal(whyRefused)},
-	"queue":   {decoded(allowsQueue), queue.Marshal(queue.Answer{Refusal: queue.NotAllowed, Why: whyRefused, Level: queue.Level})},
-}
+		"locate":  {func(id []byte) bool { return isWholeID(string(id)) }, queue.Marshal(journal.Located{Doubt: whyRefused})},
+		"runs":    {decoded(allowsRuns), queue.Marshal(journal.RunList{Doubt: whyRefused})},
+		"history": {decoded(allowsHistory), work.HistoryRefusal(whyRefused)},
+		"ids":     {decoded(allowsID), runs.IDRefusal(whyRefused)},
+		"queue":   {decoded(allowsQueue), queue.Marshal(queue.Answer{Refusal: queue.NotAllowed, Why: whyRefused, Level: queue.Level})},
+	}
+})
 
 // Topics returns the last tokens of the subjects below api on which a machine may publish.
 func Topics() (all []string) {
-	for topic := range rules {
+	for topic := range rules() {
 		all = append(all, topic, topic+hedge.ToAll)
 	}
 	return all

@@ -57,7 +57,7 @@ func wantFields[Q any](t *testing.T, topic string, base Q, allowed, refused stri
 		}
 		q := base
 		fill(t, reflect.ValueOf(&q).Elem().FieldByIndex(field.Index))
-		if got := rules[topic].allows(queue.Marshal(q)); got != want {
+		if got := rules()[topic].allows(queue.Marshal(q)); got != want {
 			t.Errorf("%T with %s is allowed: %v, want %v", base, field.Name, got, want)
 		}
 	}
@@ -97,7 +97,7 @@ func TestRights_M1_needAWholeID(t *testing.T) {
 		"a list beside a record": {"history", historyQuestion{Record: id, Runs: &journal.RunQuery{Limit: 9}}, false},
 		"no request at all":      {"queue", "text", false},
 	} {
-		if got := rules[c.topic].allows(queue.Marshal(c.question)); got != c.want {
+		if got := rules()[c.topic].allows(queue.Marshal(c.question)); got != c.want {
 			t.Errorf("%s is allowed: %v, want %v", name, got, c.want)
 		}
 	}
@@ -105,7 +105,7 @@ func TestRights_M1_needAWholeID(t *testing.T) {
 
 func TestRights_ignoreKeysThatOnlyAnotherReleaseKnows(t *testing.T) {
 	t.Parallel()
-	if !rules["queue"].allows(queue.Marshal(map[int]bool{12: true, 999: true})) {
+	if !rules()["queue"].allows(queue.Marshal(map[int]bool{12: true, 999: true})) {
 		t.Error("the ping of another release is refused")
 	}
 }
