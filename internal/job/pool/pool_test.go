@@ -295,3 +295,15 @@ func TestPool_callsAWorkerFromAnotherNode(t *testing.T) {
 	}
 	s.wantHelperApart()
 }
+
+// serveGracefully is a worker that exits with status 0 on SIGTERM, which its job sends.
+func serveGracefully() {
+	signaled, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
+	defer stop()
+	context.AfterFunc(signaled, func() { syscall.Exit(0) })
+	_ = worker.Serve(worker.Stream("rows", func(ctx context.Context, _ *worker.Job, _ any) (any, error) {
+		_ = syscall.Kill(os.Getpid(), syscall.SIGTERM)
+		<-ctx.Done()
+		return nil, nil
+	}))
+}

@@ -5,14 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"os/signal"
 	"strings"
-	"syscall"
 	"testing"
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/testkit"
-	"github.com/tandem-actors/tandem/worker"
 )
 
 // The programs of this file have signal handlers that exit with status 0. Their jobs send the signal themselves.
@@ -146,18 +143,6 @@ for request in map(json.loads, sys.stdin):
     if "id" in request:
         print(json.dumps({"jsonrpc": "2.0", "id": request["id"], "result": {"tools": [{"name": "rows"}]}}), flush=True)
 `
-
-// serveGracefully is such a program in Go.
-func serveGracefully() {
-	signaled, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
-	defer stop()
-	context.AfterFunc(signaled, func() { syscall.Exit(0) })
-	_ = worker.Serve(worker.Stream("rows", func(ctx context.Context, _ *worker.Job, _ any) (any, error) {
-		_ = syscall.Kill(os.Getpid(), syscall.SIGTERM)
-		<-ctx.Done()
-		return nil, nil
-	}))
-}
 
 // finish runs a job to its end. Only the endpoint rows streams.
 func (s *fixture) finish(endpoint string) error {
