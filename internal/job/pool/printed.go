@@ -3,6 +3,7 @@ package pool
 import (
 	"cmp"
 	"context"
+	"errors"
 	"sync"
 
 	"github.com/tandem-actors/tandem/cluster"
@@ -47,8 +48,10 @@ func (w *proc) checkAppLeftovers(began *process.Mark) {
 	if w.appMark = cmp.Or(w.appMark, began); w.appMark == nil {
 		return
 	}
-	// On a system that lists no processes, an error must not hide the user's text for good.
-	if left, _ := w.tree.StartedSince(*w.appMark, nil); len(left) == 0 {
+	left, err := w.tree.StartedSince(*w.appMark, nil)
+	// After a failed search, the next check decides. A system that never lists processes would hide the text for good.
+	isSettled := err == nil || errors.Is(err, errors.ErrUnsupported)
+	if isSettled && len(left) == 0 {
 		w.appMark = nil
 		w.tree.Sync() // Their last words may still be in the pipes.
 	}
