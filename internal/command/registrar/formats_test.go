@@ -50,9 +50,9 @@ func declareDead(name, _, _ string) (identity.NodeID, int, error) {
 // An emptyHistory makes backups without entries.
 type emptyHistory struct{}
 
-func (emptyHistory) BackupDoubt() string { return "" }
+func (emptyHistory) CheckComplete() error { return nil }
 
-func (emptyHistory) Backup(ctx context.Context, w io.Writer, _ string) error {
+func (emptyHistory) Backup(ctx context.Context, w io.Writer, _ error) error {
 	s := store.Open(store.Config{})
 	return errors.Join(s.Backup(ctx, w, store.Backup{Registrar: hostile}), s.Close())
 }

@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/uncertain"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/batches"
@@ -153,7 +153,7 @@ func (w *waiter) checkSize(ctx context.Context) (isComplete bool, err error) {
 		w.watch.isShort = true
 		return false, nil
 	case !b.Over && b.Doubt != "" && (b.Counts.Open() == 0 || b.Selection == w.runs): // Its size may be unknown.
-		return false, marked{errors.New("runs may be missing: " + b.Doubt), cluster.ErrUnreachable}
+		return false, uncertain.Errorf("runs may be missing: %s", b.Doubt)
 	case b.Missing > 0:
 		w.lack = cli.Errorf(cli.Failed, HintMissing, "%s is incomplete: %s", b.Name(), b.Lack())
 	case b.Selection == w.runs && b.Over && b.State == journal.RunOK && b.Repeated == 0 && b.Total > journal.MaxPage:

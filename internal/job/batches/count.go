@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/uncertain"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/journal"
@@ -58,7 +59,8 @@ func (s *Source) Count(ctx context.Context, of Selection) (*Batch, error) {
 		return nil, err
 	}
 	silent := maps.Clone(c.special)
-	c.Doubt = cmp.Or(list.Doubt, s.Store.Tallies(queue.TallyQuery{Batch: of.ID, Label: of.OnlyLabel}, c.add))
+	c.Doubt = list.Doubt
+	c.noteIncomplete(s.Store.Tallies(queue.TallyQuery{Batch: of.ID, Label: of.OnlyLabel}, c.add))
 	c.correct(silent)
 	c.conclude(&list)
 	q := of.Query()
@@ -75,6 +77,9 @@ func (s *Source) Count(ctx context.Context, of Selection) (*Batch, error) {
 	}
 	return &c.Batch, err
 }
+
+// noteIncomplete records why the counts may be wrong, unless err is nil. Users see only the first reason.
+func (c *counter) noteIncomplete(err error) { c.Doubt = cmp.Or(c.Doubt, uncertain.Reason(err)) }
 
 func (c *counter) selects(r *journal.Run) bool { return new(c.Query()).Selects(r) && c.Has(r) }
 
@@ -115,8 +120,8 @@ func (c *counter) keepIfSame(text *string, other string) {
 // correct leaves out the failed runs that others repeat, and counts the runs of silent nodes as unknown.
 func (c *counter) correct(silent map[identity.UUID]bool) {
 	for ids := range slices.Chunk(slices.Collect(maps.Keys(c.special)), 4*journal.MaxPage) {
-		found, doubt := c.source.Store.Counted(ids)
-		c.Doubt = cmp.Or(c.Doubt, doubt)
+		found, incomplete := c.source.Store.Counted(ids)
+		c.noteIncomplete(incomplete)
 		for _, r := range found {
 			switch n := c.Counts.Of(r.State); {
 			case !c.selects(&r) || *n == 0:
@@ -138,8 +143,8 @@ func (c *counter) correct(silent map[identity.UUID]bool) {
 // compareSizes finds the jobs that have no run. Each owner has a size of its own, since anybody may add to a batch.
 func (c *counter) compareSizes() {
 	for owner, has := range c.owners {
-		size, age, doubt := c.source.Store.Size(c.ID, owner)
-		c.Doubt = cmp.Or(c.Doubt, doubt)
+		size, age, incomplete := c.source.Store.Size(c.ID, owner)
+		c.noteIncomplete(incomplete)
 		c.Size += size.Jobs
 		if size.Jobs > has.Runs {
 			c.Missing += size.Jobs - has.Runs

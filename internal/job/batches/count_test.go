@@ -15,6 +15,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/uncertain"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/journal"
@@ -78,11 +79,11 @@ type sized struct {
 	doubt string
 }
 
-func (s sized) Size(_ identity.UUID, owner string) (queue.Size, time.Duration, string) {
+func (s sized) Size(_ identity.UUID, owner string) (queue.Size, time.Duration, error) {
 	if owner != "alice" {
-		return queue.Size{}, 0, ""
+		return queue.Size{}, 0, nil
 	}
-	return s.size, s.age, s.doubt
+	return s.size, s.age, uncertain.Because(s.doubt)
 }
 
 func TestCount_neverGuessesAnEndOrASuccess(t *testing.T) {

@@ -10,6 +10,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
+	"github.com/tandem-actors/tandem/internal/base/uncertain"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/journal"
@@ -72,7 +73,7 @@ func (f Finder) askSure(ctx context.Context, q question, what string) (answer, e
 			return a, err
 		}
 		if time.Since(begun) > doubtTimeout || sleep.For(ctx, doubtPause) != nil {
-			return a, errorf(cluster.ErrUnreachable, "it is not known which runs %q stands for: %s", what, a.Doubt)
+			return a, uncertain.Errorf("it is not known which runs %q stands for: %s", what, a.Doubt)
 		}
 	}
 }
@@ -220,7 +221,7 @@ func (f Finder) Describe(ctx context.Context, s Selection) (Batch, error) {
 	case err != nil:
 		return b, err
 	case b.Total == 0 && b.Doubt != "":
-		return b, errorf(cluster.ErrUnreachable, "the runs of %s were not found: %s", s.Name(), b.Doubt)
+		return b, uncertain.Errorf("the runs of %s were not found: %s", s.Name(), b.Doubt)
 	case b.Total == 0:
 		return b, errorf(ErrUnknown, "the runs of %s are no longer known", s.Name())
 	case b.Over:

@@ -50,7 +50,7 @@ func (x IDs) hasBatch(id string, selects func(by string) bool) (has bool) {
 	if batch, ok := parseID(id); ok {
 		q = queue.TallyQuery{Batch: batch}
 	}
-	x.History.Tallies(q, func(t *queue.Tally) { has = has || selects(t.By) })
+	_ = x.History.Tallies(q, func(t *queue.Tally) { has = has || selects(t.By) })
 	return has
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/hedge"
+	"github.com/tandem-actors/tandem/internal/base/uncertain"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/journal"
@@ -86,7 +87,8 @@ func (s *Source) answer(ctx context.Context, q question) (a answer, err error) {
 	case !journal.IsID(q.Digits):
 		err = errors.New("an empty question about batches")
 	default:
-		a.IDs, a.Doubt = s.Store.Batches(q.Digits, q.By)
+		ids, incomplete := s.Store.Batches(q.Digits, q.By)
+		a.IDs, a.Doubt = ids, uncertain.Reason(incomplete)
 	}
 	return a, err
 }

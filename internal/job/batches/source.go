@@ -8,17 +8,19 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/uncertain"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// A Store has the counts and the sizes of batches. Package history implements it.
+// A Store has the counts and the sizes of batches. Package history implements it. After an [*uncertain.Error], the results
+// of a method are valid, but may lack something.
 type Store interface {
-	Tallies(q queue.TallyQuery, yield func(*queue.Tally)) (doubt string)
-	Counted(ids []identity.UUID) (found []journal.Run, doubt string)
-	Size(batch identity.UUID, owner string) (size queue.Size, age time.Duration, doubt string)
-	Batches(digits, owner string) (ids []identity.UUID, doubt string)
+	Tallies(q queue.TallyQuery, yield func(*queue.Tally)) (incomplete error)
+	Counted(ids []identity.UUID) (found []journal.Run, incomplete error)
+	Size(batch identity.UUID, owner string) (size queue.Size, age time.Duration, incomplete error)
+	Batches(digits, owner string) (ids []identity.UUID, incomplete error)
 }
 
 // A Source answers questions about batches.
@@ -64,7 +66,7 @@ func (s *Source) search(ctx context.Context, q search) (answer, error) {
 	wanted := journal.RunQuery{Label: q.Label, By: q.By, Active: q.Active}
 	list, err := s.List(ctx, atWork(wanted))
 	sums := make(map[identity.UUID]*queue.Tally)
-	doubt := s.Store.Tallies(queue.TallyQuery{Label: q.Label}, func(t *queue.Tally) {
+	incomplete := s.Store.Tallies(queue.TallyQuery{Label: q.Label}, func(t *queue.Tally) {
 		if wanted.Selects(runOf(t)) {
 			sumOf(sums, t.Batch).Add(t)
 		}
@@ -72,7 +74,7 @@ func (s *Source) search(ctx context.Context, q search) (answer, error) {
 	maps.DeleteFunc(sums, func(_ identity.UUID, t *queue.Tally) bool { return t.Runs <= 0 })
 	ids := slices.SortedFunc(maps.Keys(sums), func(a, b identity.UUID) int { return slices.Compare(sums[b].Newest[:], sums[a].Newest[:]) })
 	n := min(len(ids), max(q.Limit, 0), MaxList+1)
-	return answer{IDs: ids[:n], More: n < len(ids), Doubt: cmp.Or(list.Doubt, doubt)}, err
+	return answer{IDs: ids[:n], More: n < len(ids), Doubt: cmp.Or(list.Doubt, uncertain.Reason(incomplete))}, err
 }
 
 // runOf returns what the runs of t have in common.
@@ -102,7 +104,7 @@ func newListed(ctx context.Context, list runs.Lister) listed {
 }
 
 // Tallies yields a tally for each run that q selects, and remembers the failed runs for Counted.
-func (l listed) Tallies(q queue.TallyQuery, yield func(*queue.Tally)) (doubt string) {
+func (l listed) Tallies(q queue.TallyQuery, yield func(*queue.Tally)) (incomplete error) {
 	list, err := l.read(journal.RunQuery{Batch: q.Batch, Label: q.Label, Limit: journal.MaxPage}, func(r *journal.Run) bool {
 		if hasFailed(r) {
 			l.failed[r.ID] = *r
@@ -111,23 +113,23 @@ func (l listed) Tallies(q queue.TallyQuery, yield func(*queue.Tally)) (doubt str
 		return true
 	})
 	if err != nil {
-		return err.Error()
+		return uncertain.Errorf("%w", err)
 	}
-	return list.Doubt
+	return uncertain.Because(list.Doubt)
 }
 
 // Counted returns the failed runs that Tallies has seen. Any other id gets the zero run.
-func (l listed) Counted(ids []identity.UUID) (found []journal.Run, doubt string) {
+func (l listed) Counted(ids []identity.UUID) (found []journal.Run, incomplete error) {
 	for _, id := range ids {
 		found = append(found, l.failed[id]) // No selection has the zero run.
 	}
-	return found, ""
+	return found, nil
 }
 
 // Size returns none, because lists of runs do not have the size of a batch.
-func (listed) Size(identity.UUID, string) (queue.Size, time.Duration, string) {
-	return queue.Size{}, 0, ""
+func (listed) Size(identity.UUID, string) (queue.Size, time.Duration, error) {
+	return queue.Size{}, 0, nil
 }
 
-// Batches returns only a doubt, because lists of runs cannot find a batch by its last digits.
-func (listed) Batches(_, _ string) ([]identity.UUID, string) { return nil, ErrNoDigits.Error() }
+// Batches always fails, because lists of runs cannot find a batch by its last digits.
+func (listed) Batches(_, _ string) ([]identity.UUID, error) { return nil, ErrNoDigits }

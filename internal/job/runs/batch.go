@@ -13,6 +13,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
+	"github.com/tandem-actors/tandem/internal/base/uncertain"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/journal"
@@ -36,7 +37,7 @@ func ListAll(ctx context.Context, list Lister, q journal.RunQuery) (journal.RunL
 		all, err = list(ctx, q)
 	}
 	if err == nil && all.Doubt != "" {
-		err = &refusalError{"runs may be missing: " + all.Doubt, cluster.ErrUnreachable}
+		err = uncertain.Errorf("runs may be missing: %s", all.Doubt)
 	}
 	return all, err
 }
@@ -49,7 +50,7 @@ func FindBatch(ctx context.Context, list Lister, batch identity.UUID, owner stri
 	case len(found.Runs) > 0:
 		return found.Runs[0], true, nil
 	case err == nil && found.Doubt != "":
-		err = &refusalError{fmt.Sprintf("%v was not found, but may be a batch: %s", batch, found.Doubt), cluster.ErrUnreachable}
+		err = uncertain.Errorf("%v was not found, but may be a batch: %s", batch, found.Doubt)
 	}
 	return newest, false, err
 }

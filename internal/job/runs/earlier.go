@@ -8,6 +8,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/uncertain"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/journal"
@@ -38,7 +39,7 @@ func isDoubtAbout(list *journal.RunList, node identity.NodeID) bool {
 
 // lookUpInSteps answers q with the questions that registrars of release 0.4 know.
 func (c Client) lookUpInSteps(ctx context.Context, q idQuestion) (idAnswer, error) {
-	return q.answer(ctx, c.List, func(digits, _ string) ([]identity.UUID, string) {
+	return q.answer(ctx, c.List, func(digits, _ string) ([]identity.UUID, error) {
 		type question struct { // This and the answer are parts of those of package batches.
 			Digits string `cbor:"4,keyasint"`
 		}
@@ -49,9 +50,9 @@ func (c Client) lookUpInSteps(ctx context.Context, q idQuestion) (idAnswer, erro
 		topic := idTopic
 		topic.Name = "batches"
 		if err := topic.Ask(ctx, c.queueClient(), question{digits}, &answer); err != nil {
-			return nil, err.Error()
+			return nil, err
 		}
-		return answer.IDs, answer.Doubt
+		return answer.IDs, uncertain.Because(answer.Doubt)
 	})
 }
 

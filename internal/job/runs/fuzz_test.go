@@ -43,7 +43,7 @@ func FuzzIDQuestion_getsAReadableAnswer(f *testing.F) {
 	list := func(_ context.Context, q journal.RunQuery) (journal.RunList, error) {
 		return q.Page([]journal.Run{run}), nil
 	}
-	batches := func(string, string) ([]identity.UUID, string) { return []identity.UUID{run.Batch}, "" }
+	batches := func(string, string) ([]identity.UUID, error) { return []identity.UUID{run.Batch}, nil }
 	f.Fuzz(func(t *testing.T, data []byte) {
 		var q idQuestion
 		if queue.Unmarshal(data, &q) != nil || !journal.IsID(q.ID) {

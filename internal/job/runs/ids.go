@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/hedge"
+	"github.com/tandem-actors/tandem/internal/base/uncertain"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -49,10 +49,10 @@ const (
 )
 
 // err returns the doubt of a as an error.
-func (a *idAnswer) err() error { return &refusalError{a.Why, cluster.ErrUnreachable} }
+func (a *idAnswer) err() error { return uncertain.Errorf("%s", a.Why) }
 
 // A BatchFinder returns up to two batches of owner, or of anybody, whose ids end with digits, and why there may be others.
-type BatchFinder func(digits, owner string) (ids []identity.UUID, doubt string)
+type BatchFinder func(digits, owner string) ([]identity.UUID, error)
 
 // ServeIDs tells nodes what ids mean, until stop is called. owns answers [Client.Owns].
 func ServeIDs(bus journal.Bus, realm string, list Lister, batches BatchFinder, owns func(id, owner string) bool) (stop func(), err error) {
@@ -84,7 +84,8 @@ func (q *idQuestion) answer(ctx context.Context, list Lister, batches BatchFinde
 	whole, isWhole := wholeID(q.ID)
 	ids, why := []identity.UUID{whole}, ""
 	if !isWhole {
-		ids, why = batches(q.ID, q.BatchOwner)
+		ids, err = batches(q.ID, q.BatchOwner)
+		why = uncertain.Reason(err)
 	}
 	for _, id := range ids {
 		if found, err = list(ctx, journal.RunQuery{Batch: id, By: q.BatchOwner, Limit: 1}); err != nil {

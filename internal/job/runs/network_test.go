@@ -10,6 +10,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/discovery"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/uncertain"
 	"github.com/tandem-actors/tandem/internal/job/batches"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
@@ -63,12 +64,12 @@ func (n *network) startHistory(files storage.Config) {
 		Store: files, Actors: actors, QueueFor: []string{"declared"},
 		Bus: bus, Self: history.Registrar{Name: "r", ID: identity.New()},
 		Group: func() history.Group { return history.Group{Size: 1, IsReady: true} },
-		Nodes: func() (map[identity.NodeID]bool, string) {
+		Nodes: func() (map[identity.NodeID]bool, error) {
 			isAlive := make(map[identity.NodeID]bool)
 			for _, n := range r.Nodes() {
 				isAlive[n.Node] = n.State != discovery.StateEvicted
 			}
-			return isAlive, n.doubt()
+			return isAlive, uncertain.Because(n.doubt())
 		},
 	})
 	c, err := journal.Collect(journal.CollectorConfig{Bus: bus, History: h})
@@ -78,9 +79,9 @@ func (n *network) startHistory(files storage.Config) {
 	stop, err := (&journal.Locator{Bus: bus, Match: r.Match, Collector: c}).Serve()
 	n.check(err)
 	list := func(_ context.Context, q journal.RunQuery) (journal.RunList, error) { return h.Page(q), nil }
-	find := func(digits, owner string) ([]identity.UUID, string) {
+	find := func(digits, owner string) ([]identity.UUID, error) {
 		if doubt, ok := n.batchDoubt.Load().(string); ok {
-			return nil, doubt
+			return nil, uncertain.Because(doubt)
 		}
 		return h.Batches(digits, owner)
 	}
@@ -97,7 +98,7 @@ type doubtingStore struct {
 	find runs.BatchFinder
 }
 
-func (s doubtingStore) Batches(digits, owner string) ([]identity.UUID, string) {
+func (s doubtingStore) Batches(digits, owner string) ([]identity.UUID, error) {
 	return s.find(digits, owner)
 }
 

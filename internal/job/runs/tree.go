@@ -12,6 +12,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/lag"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
+	"github.com/tandem-actors/tandem/internal/base/uncertain"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/journal"
@@ -77,7 +78,7 @@ func (c Client) countOpen(ctx context.Context, root *journal.Run) (int, error) {
 func (c Client) countFailed(ctx context.Context, root *journal.Run) (int, error) {
 	list, err := c.List(ctx, journal.RunQuery{Tree: root.ID, By: job.Owner(root.By), States: strings.Join(failedStates, ","), Limit: maxFailed})
 	if err == nil && list.Doubt != "" && list.Silent == (identity.NodeID{}) { // The runs of a silent node count as open.
-		err = &refusalError{"runs may be missing: " + list.Doubt, cluster.ErrUnreachable}
+		err = uncertain.Errorf("runs may be missing: %s", list.Doubt)
 	}
 	return len(list.Runs), err
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/tandem-actors/tandem/discovery"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/uncertain"
 	"github.com/tandem-actors/tandem/internal/registrar/history"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 	"github.com/tandem-actors/tandem/journal"
@@ -52,12 +53,12 @@ func (r *registrar) startHistory() (err error) {
 }
 
 // nodes returns whether each node in the registry may be alive, and why some may be missing.
-func (r *registrar) nodes() (isAlive map[identity.NodeID]bool, doubt string) {
-	doubt, isAlive = r.doubt(), make(map[identity.NodeID]bool)
+func (r *registrar) nodes() (isAlive map[identity.NodeID]bool, incomplete error) {
+	incomplete, isAlive = uncertain.Because(r.doubt()), make(map[identity.NodeID]bool)
 	for _, n := range r.discovery.Nodes() {
 		isAlive[n.Node] = n.State != discovery.StateEvicted
 	}
-	return isAlive, doubt
+	return isAlive, incomplete
 }
 
 // heardAt returns when the last heartbeat of a node has arrived, or zero.

@@ -49,9 +49,10 @@ func (d *Dashboard) findBatch(ctx context.Context, id string, u user) (none batc
 	if !journal.IsID(id) {
 		return none, notFound("%.40q is not an id", id)
 	}
-	ids, doubt := make([]identity.UUID, 1), ""
+	ids := make([]identity.UUID, 1)
+	var incomplete error
 	if !parseID(id, &ids[0]) {
-		ids, doubt = d.cfg.History.Batches(id, u.sees)
+		ids, incomplete = d.cfg.History.Batches(id, u.sees)
 	}
 	if len(ids) > 1 {
 		return none, ambiguous(id)
@@ -65,8 +66,8 @@ func (d *Dashboard) findBatch(ctx context.Context, id string, u user) (none batc
 			return none, u.notYours()
 		}
 	}
-	if doubt != "" {
-		return none, web.Problemf(http.StatusServiceUnavailable, "in-doubt", "batch %s was not found, but may exist: %s", id, doubt).WithRetry(1)
+	if incomplete != nil {
+		return none, web.Problemf(http.StatusServiceUnavailable, "in-doubt", "batch %s was not found, but may exist: %v", id, incomplete).WithRetry(1)
 	}
 	return none, notFound("no batch has the id %s", id)
 }

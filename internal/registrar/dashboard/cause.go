@@ -29,7 +29,7 @@ func causeOf(h History, run *journal.Run, u user) cause {
 	if !hasCause(run, u) {
 		return cause{}
 	}
-	switch record, _ := h.Record(queue.RecordID(run)); {
+	switch record, _ := h.ReadRecord(queue.RecordID(run)); {
 	case record == nil:
 		return cause{}
 	case run.Exit == nil:

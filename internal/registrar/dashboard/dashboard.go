@@ -63,21 +63,21 @@ type Work struct {
 type History interface {
 	Page(q journal.RunQuery) journal.RunList
 	Scan(q journal.RunQuery) journal.RunList
-	Record(id identity.UUID) (_ *journal.RunRecord, doubt string)
+	ReadRecord(id identity.UUID) (_ *journal.RunRecord, incomplete error)
 	batches.Store
 }
 
 type noHistory struct{}
 
-func (noHistory) Page(journal.RunQuery) journal.RunList               { return journal.RunList{} }
-func (noHistory) Scan(journal.RunQuery) journal.RunList               { return journal.RunList{} }
-func (noHistory) Record(identity.UUID) (*journal.RunRecord, string)   { return nil, "" }
-func (noHistory) Batches(_, _ string) ([]identity.UUID, string)       { return nil, "" }
-func (noHistory) Tallies(queue.TallyQuery, func(*queue.Tally)) string { return "" }
-func (noHistory) Counted([]identity.UUID) ([]journal.Run, string)     { return nil, "" }
+func (noHistory) Page(journal.RunQuery) journal.RunList                { return journal.RunList{} }
+func (noHistory) Scan(journal.RunQuery) journal.RunList                { return journal.RunList{} }
+func (noHistory) ReadRecord(identity.UUID) (*journal.RunRecord, error) { return nil, nil }
+func (noHistory) Batches(_, _ string) ([]identity.UUID, error)         { return nil, nil }
+func (noHistory) Tallies(queue.TallyQuery, func(*queue.Tally)) error   { return nil }
+func (noHistory) Counted([]identity.UUID) ([]journal.Run, error)       { return nil, nil }
 
-func (noHistory) Size(identity.UUID, string) (queue.Size, time.Duration, string) {
-	return queue.Size{}, 0, ""
+func (noHistory) Size(identity.UUID, string) (queue.Size, time.Duration, error) {
+	return queue.Size{}, 0, nil
 }
 
 // A View is what a registrar knows at one moment.

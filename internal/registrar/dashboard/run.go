@@ -10,6 +10,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/base/keys"
 	"github.com/tandem-actors/tandem/internal/base/tagged"
+	"github.com/tandem-actors/tandem/internal/base/uncertain"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/serve/web"
@@ -74,15 +75,15 @@ func (d *Dashboard) describeRun(ctx context.Context, id string, u user) (runDeta
 	c := d.contentsOf(ctx, run, true)
 	details.Arguments, details.ArgumentsCut = startOf(tagged.ShowArguments(c.args))
 	details.Result, details.ResultCut = startOf(d.valuesOf(run)(c.end.Result))
-	details.ArgumentsGone, details.ResultGone = c.noArgs, c.end.NoResult && c.doubt == ""
-	details.Error, details.Doubt = errorOf(&c.end), c.doubt
+	details.ArgumentsGone, details.ResultGone = c.noArgs, c.end.NoResult && c.incomplete == nil
+	details.Error, details.Doubt = errorOf(&c.end), uncertain.Reason(c.incomplete)
 	return details, nil
 }
 
 // valuesOf returns the function that makes the result and the messages of run readable, if they may be tagged values.
 func (d *Dashboard) valuesOf(run journal.Run) tagged.View {
 	return tagged.NewView(func() bool {
-		record, _ := d.cfg.History.Record(queue.RecordID(&run))
+		record, _ := d.cfg.History.ReadRecord(queue.RecordID(&run))
 		return runs.MayBeTagged(record)
 	})
 }
@@ -95,16 +96,16 @@ func startOf(value []byte) (_ string, isCut bool) {
 	return strings.ToValidUTF8(string(value[:cutValue]), ""), true
 }
 
-// ErrorOf returns the error of run, or nil if it has none. doubt says why that may be incomplete. The caller decides who
+// ErrorOf returns the error of run, or nil if it has none. incomplete says why a part may be missing. The caller decides who
 // may read it.
-func (d *Dashboard) ErrorOf(run journal.Run) (_ *runs.Failure, doubt string) {
+func (d *Dashboard) ErrorOf(run journal.Run) (_ *runs.Failure, incomplete error) {
 	if !run.IsOver() || run.State == journal.RunOK {
-		return nil, ""
+		return nil, nil
 	}
 	ctx, stop := context.WithTimeout(d.life, readTimeout)
 	defer stop()
 	c := d.contentsOf(ctx, run, false)
-	return errorOf(&c.end), c.doubt
+	return errorOf(&c.end), c.incomplete
 }
 
 func errorOf(end *runs.End) *runs.Failure {
@@ -116,19 +117,19 @@ func errorOf(end *runs.End) *runs.Failure {
 
 // contents is what only the owner of a run and admins may read, except for the log.
 type contents struct {
-	args   []byte
-	noArgs bool
-	end    runs.End
-	doubt  string // Why something may be missing that is still kept.
+	args       []byte
+	noArgs     bool
+	end        runs.End
+	incomplete error // Why something may be missing that is still kept.
 }
 
 // contentsOf reads the record of run, and asks its node for what the record lacks.
 func (d *Dashboard) contentsOf(ctx context.Context, run journal.Run, wantsResult bool) contents {
-	record, doubt := d.cfg.History.Record(queue.RecordID(&run))
+	record, incomplete := d.cfg.History.ReadRecord(queue.RecordID(&run))
 	if record == nil {
 		record = &journal.RunRecord{Partial: true}
 	}
-	c := contents{args: record.Args, noArgs: record.Args == nil && (record.NoArgs || record.Partial) && doubt == "", end: runs.RecordedEnd(run, record), doubt: doubt}
+	c := contents{args: record.Args, noArgs: record.Args == nil && (record.NoArgs || record.Partial) && incomplete == nil, end: runs.RecordedEnd(run, record), incomplete: incomplete}
 	c.end.Result = record.Result
 	hasEnd := !record.Partial && record.Run.IsOver() && !record.Run.Ended.IsZero()
 	c.end.NoResult = record.NoResult || !hasEnd && run.State == journal.RunOK
@@ -141,7 +142,7 @@ func (d *Dashboard) contentsOf(ctx context.Context, run journal.Run, wantsResult
 	end, err := d.attach(ctx, run, runs.View{OnlyEnd: true, NoFollow: true}, runs.Reader{})
 	switch {
 	case err != nil:
-		c.doubt = cmp.Or(c.doubt, fmt.Sprintf("read the end of the run from node %v: %v", run.Node, err))
+		c.incomplete = cmp.Or(c.incomplete, uncertain.Errorf("read the end of the run from node %v: %w", run.Node, err))
 	case hasEnd || end.Run.Kept:
 		c.end = end
 	}
@@ -184,8 +185,8 @@ func (d *Dashboard) saveValue(w http.ResponseWriter, r *http.Request, u user, wh
 		setAttachment(w, &run, web.JSON, what+".json")
 		_, _ = w.Write(value) // The browser is gone if it fails.
 		return nil
-	case c.doubt != "":
-		return web.Problemf(http.StatusBadGateway, "unreachable", "%s", c.doubt)
+	case c.incomplete != nil:
+		return web.Problemf(http.StatusBadGateway, "unreachable", "%v", c.incomplete)
 	}
 	return notFound("nothing is kept as the %s of run %s", what, journal.Short(run.ID))
 }

@@ -28,7 +28,7 @@ type Config struct {
 	// Actors returns the live actors for which is returns true.
 	Actors func(is func(identity.ActorID) bool) []identity.ActorID
 	// Nodes returns whether each known node is alive, and why some may be missing.
-	Nodes func() (isAlive map[identity.NodeID]bool, doubt string)
+	Nodes func() (isAlive map[identity.NodeID]bool, incomplete error)
 	// Takers returns whether each live node takes runs from the queue. It leaves out those of which that is not known.
 	Takers func() map[identity.NodeID]bool
 	// Room returns how many bytes the waiting runs may take in the store, and whether that outlasts the registrars.

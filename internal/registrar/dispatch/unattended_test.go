@@ -29,8 +29,8 @@ func TestUnattended_leavesOutTheTimeWithoutAServer(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			inWorld(t, func(w *world) {
-				w.cfg.Nodes = func() (map[identity.NodeID]bool, string) {
-					return map[identity.NodeID]bool{{Name: "gate"}: c.gateway, {Name: "other"}: c.other}, ""
+				w.cfg.Nodes = func() (map[identity.NodeID]bool, error) {
+					return map[identity.NodeID]bool{{Name: "gate"}: c.gateway, {Name: "other"}: c.other}, nil
 				}
 				run := journal.Run{ID: identity.New(), By: "alice", Actor: identity.ActorID{Name: "farm"}}
 				waiting := queue.Waiting{Request: []byte{0}, Size: 1, Unattended: limit, Gateway: "gate"}
@@ -73,7 +73,7 @@ func TestUnattended_aGatewayIsUpIfAnyOfItsInstancesIs(t *testing.T) {
 		for i := range 20 {
 			nodes[identity.NodeID{Name: "gate", UUID: identity.New()}] = i == 0
 		}
-		w.cfg.Nodes = func() (map[identity.NodeID]bool, string) { return nodes, "" }
+		w.cfg.Nodes = func() (map[identity.NodeID]bool, error) { return nodes, nil }
 		id := w.add(needsReader(10*time.Second, "gate"))
 		w.live(10 * time.Second)
 		w.is(journal.RunCanceled, id)

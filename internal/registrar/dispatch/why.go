@@ -113,7 +113,7 @@ func (s supply) wait(pool string) *journal.Wait {
 
 // explainWaits returns for each of runs why it waits, or nil if that is not known.
 func (s *queueState) explainWaits(runs []queue.Waiter) []*journal.Wait {
-	_, doubt := s.cfg.Nodes()
+	_, incomplete := s.cfg.Nodes()
 	waits, supplies := make([]*journal.Wait, len(runs)), make(map[need]supply)
 	for i, run := range runs {
 		if s.assigned[run.Run] != nil || s.order.Waiting(run.Subqueue.Actor) == 0 { // The asker is behind.
@@ -121,7 +121,7 @@ func (s *queueState) explainWaits(runs []queue.Waiter) []*journal.Wait {
 		}
 		n := need{order.Subqueue(run.Subqueue), run.Wanted}
 		if _, isKnown := supplies[n]; !isKnown {
-			supplies[n] = s.supplyOf(n, doubt != "")
+			supplies[n] = s.supplyOf(n, incomplete != nil)
 		}
 		waits[i] = decideWait(&run, s.order.Obstacles(run.Run, order.BatchKey{ID: run.Batch, Owner: n.Owner}), supplies[n])
 	}

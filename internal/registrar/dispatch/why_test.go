@@ -176,7 +176,7 @@ func BenchmarkWhy(b *testing.B) {
 	s := newQueueState(&Config{
 		Actors: func(func(identity.ActorID) bool) []identity.ActorID { return pool },
 		Takers: func() map[identity.NodeID]bool { return map[identity.NodeID]bool{{}: true} },
-		Nodes:  func() (map[identity.NodeID]bool, string) { return nil, "" },
+		Nodes:  func() (map[identity.NodeID]bool, error) { return nil, nil },
 	}, nil)
 	var page []queue.Waiter
 	for i := range 100_000 {

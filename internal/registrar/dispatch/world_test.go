@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/uncertain"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 	"github.com/tandem-actors/tandem/journal"
@@ -150,7 +151,7 @@ func inWorld(t *testing.T, test func(*world)) {
 			Store: &w.memoryStore, Bus: recorder{sent: w.sent}, Name: "r", Logger: slog.New(slog.DiscardHandler), QueueFor: []string{"farm"},
 			Actors: func(func(identity.ActorID) bool) []identity.ActorID { return w.actors },
 			Takers: w.takers,
-			Nodes:  func() (map[identity.NodeID]bool, string) { return nil, w.doubt },
+			Nodes:  func() (map[identity.NodeID]bool, error) { return nil, uncertain.Because(w.doubt) },
 			Room:   func() (int64, bool) { return w.room, true },
 		}
 		w.newTenure()

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/uncertain"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -17,7 +18,7 @@ import (
 // restored returns a state directory with what r has now.
 func (w *world) restored(r *registrar) string {
 	var backup bytes.Buffer
-	w.check(r.Backup(w.Context(), &backup, ""))
+	w.check(r.Backup(w.Context(), &backup, nil))
 	dir := w.TempDir()
 	_, err := store.Restore(w.Context(), &backup, dir)
 	w.check(err)
@@ -80,18 +81,18 @@ func TestBackup_saysThatRecordsAreLost(t *testing.T) {
 	t.Parallel()
 	inWorld(t, func(w *world) {
 		r, e := w.withDamagedResult()
-		if doubt := r.BackupDoubt(); !strings.Contains(doubt, "has lost") {
+		if doubt := uncertain.Reason(r.CheckComplete()); !strings.Contains(doubt, "has lost") {
 			w.Errorf("its doubt is %q", doubt)
 		}
 		var backup bytes.Buffer
-		w.check(r.Backup(w.Context(), &backup, ""))
+		w.check(r.Backup(w.Context(), &backup, nil))
 		if b, err := store.CheckBackup(&backup); err != nil || b.Lost != 1 {
 			w.Errorf("the backup is %+v; %v", b, err)
 		}
 		w.check(r.entries.Write(w.Context(), []*store.Entry{e}))
 		w.pass(time.Second)
-		if r.BackupDoubt() != "" {
-			w.Errorf("after the run was mended, its doubt is %q", r.BackupDoubt())
+		if uncertain.Reason(r.CheckComplete()) != "" {
+			w.Errorf("after the run was mended, its doubt is %q", uncertain.Reason(r.CheckComplete()))
 		}
 	})
 }

@@ -10,24 +10,24 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// Tallies calls yield for the tallies that q selects. doubt says why they may be wrong.
-func (h *History) Tallies(q queue.TallyQuery, yield func(*queue.Tally)) (doubt string) {
-	return h.doubtOf(cmp.Or(h.checkCompared(), h.entries.Tallies(h.done, q, yield)))
+// Tallies calls yield for the tallies that q selects. An [*uncertain.Error] says why they may be wrong.
+func (h *History) Tallies(q queue.TallyQuery, yield func(*queue.Tally)) error {
+	return h.uncertainAfter(cmp.Or(h.checkCompared(), h.entries.Tallies(h.done, q, yield)))
 }
 
-// Batches returns up to two batches whose ids end with id, and that have a run of owner unless that is empty. doubt says
+// Batches returns up to two batches whose ids end with id, and that have a run of owner unless that is empty. An [*uncertain.Error] says
 // why the store may lack others.
-func (h *History) Batches(id, owner string) (batches []identity.UUID, doubt string) {
-	doubt = h.Tallies(queue.TallyQuery{Digits: id}, func(t *queue.Tally) {
+func (h *History) Batches(id, owner string) (batches []identity.UUID, incomplete error) {
+	incomplete = h.Tallies(queue.TallyQuery{Digits: id}, func(t *queue.Tally) {
 		if (owner == "" || journal.IsOwnedBy(t.By, owner)) && len(batches) < 2 && !slices.Contains(batches, t.Batch) {
 			batches = append(batches, t.Batch)
 		}
 	})
-	return batches, doubt
+	return batches, incomplete
 }
 
 // Counted returns the runs with these ids, in the states in which the tallies have them.
-func (h *History) Counted(ids []identity.UUID) (found []journal.Run, doubt string) {
+func (h *History) Counted(ids []identity.UUID) (found []journal.Run, incomplete error) {
 	entries, err := h.entries.Get(h.done, ids, false)
 	for _, e := range entries {
 		if e != nil && e.Record != nil {
@@ -36,11 +36,11 @@ func (h *History) Counted(ids []identity.UUID) (found []journal.Run, doubt strin
 			found = append(found, r)
 		}
 	}
-	return found, h.doubtOf(err)
+	return found, h.uncertainAfter(err)
 }
 
 // Size returns the size that owner has given a batch, if any, and how long ago that was.
-func (h *History) Size(batch identity.UUID, owner string) (size queue.Size, age time.Duration, doubt string) {
+func (h *History) Size(batch identity.UUID, owner string) (size queue.Size, age time.Duration, incomplete error) {
 	size, age, err := past{h.entries}.size(h.done, batch, owner)
-	return size, age, h.doubtOf(err)
+	return size, age, h.uncertainAfter(err)
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/base/spread"
+	"github.com/tandem-actors/tandem/internal/base/uncertain"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/registrar/dispatch/tree"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
@@ -104,7 +105,7 @@ func (h *History) hidePrivate(records []*journal.RunRecord) {
 	actors := make(map[identity.NodeID][]identity.ActorID)
 	for _, r := range records {
 		a := r.Run.Actor
-		if n, isAlive := c.nodes[a.Node]; (isAlive || c.doubt != "") && a.Node != (identity.NodeID{}) && (!n.isSilent || r.Run.State == journal.RunFailed) {
+		if n, isAlive := c.nodes[a.Node]; (isAlive || c.incomplete != nil) && a.Node != (identity.NodeID{}) && (!n.isSilent || r.Run.State == journal.RunFailed) {
 			actors[a.Node] = append(actors[a.Node], a)
 		}
 	}
@@ -184,7 +185,7 @@ func (h *History) withCalls(q journal.RunQuery, find func(journal.RunQuery) jour
 	slices.SortStableFunc(list.Runs, func(a, b journal.Run) int { return slices.Compare(b.ID[:], a.ID[:]) })
 	list.More = list.More || more || len(list.Runs) > q.Limit
 	list.Runs = list.Runs[:min(len(list.Runs), q.Limit)]
-	list.Doubt, list.HasCalls = cmp.Or(list.Doubt, h.doubtOf(err)), true
+	list.Doubt, list.HasCalls = cmp.Or(list.Doubt, uncertain.Reason(h.uncertainAfter(err))), true
 	return list
 }
 

@@ -120,8 +120,8 @@ func TestDatabase_B1_aFailedReadDecidesNothing(t *testing.T) {
 			return err == nil
 		},
 		"runs: cancel": func(s scene) bool { return s.r.StandIn("abcdef12", "") == nil },
-		"events: all":  func(s scene) bool { _, doubt := s.r.Events("abcdef12"); return doubt == "" },
-		"batches: id":  func(s scene) bool { _, doubt := s.r.Batches("abcdef12", ""); return doubt == "" },
+		"events: all":  func(s scene) bool { _, doubt := s.r.Events("abcdef12"); return doubt == nil },
+		"batches: id":  func(s scene) bool { _, doubt := s.r.Batches("abcdef12", ""); return doubt == nil },
 		"holder: key":  func(s scene) bool { _, err := s.k.FindKey(s.Context(), journal.Hash{1}); return err == nil },
 		"write: vote":  func(s scene) bool { _, won, _ := s.claim(s.k, 1); return won },
 	} {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/uncertain"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/registrar/dispatch"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
@@ -67,12 +68,13 @@ func idsOf(entries []*store.Entry) []identity.UUID {
 	return ids
 }
 
-// doubtOf returns the doubt that follows from the error of a read, or "".
-func (h *History) doubtOf(err error) string {
+// uncertainAfter converts the error of a read to an [*uncertain.Error] that names this registrar. It returns nil for nil.
+// Only the text is kept, so that callers do not mistake a timeout of the store for their own.
+func (h *History) uncertainAfter(err error) error {
 	if err == nil {
-		return ""
+		return nil
 	}
-	return "registrar " + h.cfg.Self.Name + ": " + err.Error()
+	return uncertain.Because("registrar " + h.cfg.Self.Name + ": " + err.Error())
 }
 
 // get returns the entry with that id, or nil.
@@ -86,20 +88,20 @@ func (h *History) get(id identity.UUID, whole bool) (*store.Entry, error) {
 
 // A found is what the store has for a query.
 type found struct {
-	Entries []*store.Entry
-	More    bool
-	Oldest  time.Time // How far back the store reaches.
-	Trimmed bool      // A limit has set Oldest.
-	Doubt   string    // Why it may lack something.
+	Entries    []*store.Entry
+	More       bool
+	Oldest     time.Time // How far back the store reaches.
+	Trimmed    bool      // A limit has set Oldest.
+	Incomplete error     // Why it may lack something.
 }
 
-// stored returns the runs that q selects. If the error is not nil, it is also the doubt.
+// stored returns the runs that q selects. If the error is not nil, f.Incomplete reports it, too.
 func (h *History) stored(q journal.RunQuery, c census) (f found, err error) {
 	f.Entries, f.More, err = past{h.entries}.runsWithShared(h.done, q, c)
-	doubt := err
+	failure := err
 	if err == nil {
-		f.Oldest, f.Trimmed, doubt = h.entries.Covers(h.done, q.By)
+		f.Oldest, f.Trimmed, failure = h.entries.Covers(h.done, q.By)
 	}
-	f.Doubt = h.doubtOf(cmp.Or(doubt, h.checkCompared()))
+	f.Incomplete = h.uncertainAfter(cmp.Or(failure, h.checkCompared()))
 	return f, err
 }

@@ -3,7 +3,6 @@ package history
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -12,6 +11,7 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/tagged"
+	"github.com/tandem-actors/tandem/internal/base/uncertain"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 	"github.com/tandem-actors/tandem/journal"
@@ -252,7 +252,7 @@ func (s *search) result() journal.RunList {
 	if s.failure == nil && s.q.Waits {
 		s.explainWaits(list.Runs, s.Entries)
 	}
-	list.Doubt = cmp.Or(s.census.doubt, s.Doubt)
+	list.Doubt = uncertain.Reason(cmp.Or(s.census.incomplete, s.Incomplete))
 	if id, ok := s.silent(list.Runs); ok && list.Doubt == "" {
 		list.Doubt, list.Silent = fmt.Sprintf("node %v does not answer", id), id
 	}
@@ -276,24 +276,31 @@ func (s *search) silent(runs []journal.Run) (_ identity.NodeID, ok bool) {
 // Record implements [journal.Finder]. For a [queue.CallID] or a [queue.AttemptID], it returns the record of that failed
 // call or earlier attempt.
 func (h *History) Record(id identity.UUID) (_ *journal.RunRecord, doubt string) {
+	record, err := h.ReadRecord(id)
+	return record, uncertain.Reason(err)
+}
+
+// ReadRecord returns the record of a run, a failed call or an earlier attempt. If there is none, it returns nil, with an
+// [*uncertain.Error] if the record may exist nevertheless.
+func (h *History) ReadRecord(id identity.UUID) (*journal.RunRecord, error) {
 	e, err := h.get(id, true)
 	if err != nil && (e == nil || e.IsOpen()) { // An end is final.
-		return nil, h.doubtOf(err)
+		return nil, h.uncertainAfter(err)
 	}
 	if e.IsCall() {
 		call, err := recordOfCall(e)
-		return call, h.doubtOf(err)
+		return call, h.uncertainAfter(err)
 	}
 	if e != nil && e.Note != nil && e.Note.Kind == store.NoteAttempt {
 		var attempt journal.RunRecord
 		if err := store.Unmarshal(e.Note.Data, &attempt); err != nil {
-			return nil, h.doubtOf(err)
+			return nil, h.uncertainAfter(err)
 		}
 		e = &store.Entry{Record: &attempt}
 	}
 	if e == nil || e.Record == nil {
-		f, _ := h.stored(journal.RunQuery{ID: id.String(), Limit: 1}, census{}) // The doubt has the error.
-		return nil, f.Doubt
+		f, _ := h.stored(journal.RunQuery{ID: id.String(), Limit: 1}, census{}) // f.Incomplete has the error.
+		return nil, f.Incomplete
 	}
 	record := *e.Record
 	judged := []journal.Run{h.census().judge(e)}
@@ -301,7 +308,7 @@ func (h *History) Record(id identity.UUID) (_ *journal.RunRecord, doubt string) 
 	record.Run = judged[0]
 	showSummary(&record.Run)
 	record.HideStdin()
-	return &record, ""
+	return &record, nil
 }
 
 // showSummary removes the tags that earlier releases have left in the summary of a Python function's run.
@@ -312,14 +319,11 @@ func (h *History) Output(ctx context.Context, r journal.Run) ([]byte, error) {
 	if r.Kept {
 		return (&journal.RunIndex{Collector: h.collector}).Output(ctx, r)
 	}
-	record, doubt := h.Record(queue.RecordID(&r))
-	switch {
-	case record != nil:
-		return record.Text(), nil
-	case doubt != "":
-		return nil, errors.New(doubt)
+	record, err := h.ReadRecord(queue.RecordID(&r))
+	if record == nil {
+		return nil, err
 	}
-	return nil, nil
+	return record.Text(), nil
 }
 
 // Limits of the events for one explanation.
@@ -330,12 +334,12 @@ const (
 	maxContexts   = 128  // How many contexts of a cancel show the steps that ended their processes.
 )
 
-// Events returns the stored events that explain an id, or the end of one. Some may appear twice. doubt says why some
-// may be missing.
-func (h *History) Events(id string) (events []journal.Event, doubt string) {
+// Events returns the stored events that explain an id, or the end of one. Some may appear twice. An [*uncertain.Error]
+// says why some may be missing.
+func (h *History) Events(id string) (events []journal.Event, incomplete error) {
 	entries, err := h.readEvents(id)
 	if err != nil {
-		doubt = "registrar " + h.cfg.Self.Name + " cannot read the stored events"
+		incomplete = uncertain.Errorf("registrar %s cannot read the stored events", h.cfg.Self.Name)
 	}
 	for _, e := range entries {
 		if e.Event != nil {
@@ -344,7 +348,7 @@ func (h *History) Events(id string) (events []journal.Event, doubt string) {
 			events = append(events, event)
 		}
 	}
-	return events, doubt
+	return events, incomplete
 }
 
 // readEvents returns the events that name id, and then those of their cancels.

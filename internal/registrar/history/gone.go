@@ -65,7 +65,7 @@ func (h *History) takeGone(g queue.Gone, answer func(queue.Answer)) {
 		case g.By == g.Node:
 			how = "has stopped"
 		case h.gone.how(g.Node.UUID) != "": // The answer to an earlier try has come too late.
-		case h.census().doubt != "": // The node may be alive, and not connected yet.
+		case h.census().incomplete != nil: // The node may be alive, and not connected yet.
 			return
 		case h.answers(g.Node):
 			answer(queue.Answer{Refusal: queue.StillAnswers, Why: fmt.Sprintf("node %v still answers, so %v cannot speak for it; give each node its own state directory", g.Node, g.By)})

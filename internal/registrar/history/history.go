@@ -28,7 +28,7 @@ type Config struct {
 	// HeardAt returns when the last heartbeat of a node has arrived, or zero. It may be nil.
 	HeardAt func(identity.NodeID) time.Time
 	// Nodes returns whether each node in the registry may be alive, and why some may be missing, or "".
-	Nodes func() (isAlive map[identity.NodeID]bool, doubt string)
+	Nodes func() (isAlive map[identity.NodeID]bool, incomplete error)
 	// Group returns the present state of the registrars.
 	Group func() Group
 	// Actors and QueueFor are those of [dispatch.Config]. If Actors is nil, the history keeps no queue and no keys.

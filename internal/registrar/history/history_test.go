@@ -12,6 +12,7 @@ import (
 
 	"github.com/tandem-actors/tandem/fault"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/uncertain"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 	"github.com/tandem-actors/tandem/journal"
 	"github.com/tandem-actors/tandem/transport"
@@ -201,7 +202,7 @@ func TestPage_saysThatItIsCatchingUp(t *testing.T) {
 		if doubt := r.Page(journal.RunQuery{Limit: 1}).Doubt; !strings.Contains(doubt, "catching up") || r.Ready() == nil {
 			w.Errorf("it has the doubt %q; ready: %v", doubt, r.Ready())
 		}
-		if _, doubt := r.Batches("abcdef12", ""); !strings.Contains(doubt, "catching up") {
+		if _, doubt := r.Batches("abcdef12", ""); !strings.Contains(uncertain.Reason(doubt), "catching up") {
 			w.Errorf("its doubt about batches is %q", doubt)
 		}
 		w.pass(20 * time.Second)

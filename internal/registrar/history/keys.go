@@ -40,7 +40,7 @@ func (h *History) vote(c journal.Claim, expires time.Time, send func(journal.Vot
 		v.Why = err.Error()
 	case errors.Is(err, store.ErrNotSaved): // Only a lone registrar says that.
 		if v.Holder = h.Holder(c.Key); v.Holder == nil || v.Holder.Run == c.Run {
-			v.Holder, v.Why = nil, h.doubtOf(store.ErrNotSaved)
+			v.Holder, v.Why = nil, h.uncertainAfter(store.ErrNotSaved).Error()
 		}
 	case err != nil:
 		return

@@ -92,19 +92,19 @@ func (h *History) flagForSurvey(from identity.NodeID, r *journal.Report) {
 
 // A census has the nodes that are alive at one moment.
 type census struct {
-	nodes map[identity.NodeID]node
-	doubt string // Why nodes may be missing.
+	nodes      map[identity.NodeID]node
+	incomplete error // Why nodes may be missing.
 	// mayLackEnds says that clients may have been told ends that are not stored yet.
 	mayLackEnds bool
 }
 
 // census brings the table up to date with the registry, and returns a copy.
 func (h *History) census() census {
-	isAlive, doubt := h.cfg.Nodes()
-	if doubt != "" { // The registrar has just started, or is cut off.
+	isAlive, incomplete := h.cfg.Nodes()
+	if incomplete != nil { // The registrar has just started, or is cut off.
 		h.outage.prolong(backWait)
 	}
-	c := census{make(map[identity.NodeID]node, len(isAlive)), doubt, h.outage.lasts()}
+	c := census{make(map[identity.NodeID]node, len(isAlive)), incomplete, h.outage.lasts()}
 	t := &h.nodes
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -87,12 +87,12 @@ func (f *fleet) startRegistrar() countingBus {
 	h := history.Open(history.Config{
 		Store: store.Config{Dir: f.TempDir()}, Bus: bus, Self: history.Registrar{Name: "r", ID: identity.New()},
 		Group: func() history.Group { return history.Group{Size: 1, IsReady: true} },
-		Nodes: func() (map[identity.NodeID]bool, string) {
+		Nodes: func() (map[identity.NodeID]bool, error) {
 			isAlive := make(map[identity.NodeID]bool)
 			for _, n := range r.Nodes() {
 				isAlive[n.Node] = n.State != discovery.StateEvicted
 			}
-			return isAlive, ""
+			return isAlive, nil
 		},
 	})
 	f.Cleanup(func() { _ = h.Close() })

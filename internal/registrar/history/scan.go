@@ -1,6 +1,9 @@
 package history
 
-import "github.com/tandem-actors/tandem/journal"
+import (
+	"github.com/tandem-actors/tandem/internal/base/uncertain"
+	"github.com/tandem-actors/tandem/journal"
+)
 
 // Scan returns the first runs that q selects. Unlike [History.Page], it takes any limit, and asks no nodes.
 // So it is quick, and may lag behind.
@@ -9,8 +12,8 @@ func (h *History) Scan(q journal.RunQuery) journal.RunList {
 		return h.withCalls(q, h.Scan)
 	}
 	c := h.census()
-	f, _ := h.stored(q, c) // The doubt has the error.
-	list := journal.RunList{Runs: make([]journal.Run, len(f.Entries)), More: f.More, Doubt: f.Doubt, Oldest: f.Oldest.UTC(), Trimmed: f.Trimmed}
+	f, _ := h.stored(q, c) // f.Incomplete has the error.
+	list := journal.RunList{Runs: make([]journal.Run, len(f.Entries)), More: f.More, Doubt: uncertain.Reason(f.Incomplete), Oldest: f.Oldest.UTC(), Trimmed: f.Trimmed}
 	for i, e := range f.Entries {
 		list.Runs[i] = c.judge(e)
 		if !q.Private {

@@ -49,7 +49,7 @@ func (s *surveyor) survey() error {
 		return err
 	}
 	c := s.census()
-	if c.doubt != "" { // A registrar that has just started, or is cut off itself, does not know who is silent.
+	if c.incomplete != nil { // A registrar that has just started, or is cut off itself, does not know who is silent.
 		return nil
 	}
 	answering := make(map[identity.UUID]node)

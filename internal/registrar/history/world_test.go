@@ -71,10 +71,10 @@ func (w *world) registrar(name, dir string) *registrar {
 	cfg.Dir = dir
 	config := Config{
 		Store: cfg, Bus: r.bus, Self: Registrar{Name: name, ID: identity.New()},
-		Nodes: func() (map[identity.NodeID]bool, string) {
+		Nodes: func() (map[identity.NodeID]bool, error) {
 			w.mu.Lock()
 			defer w.mu.Unlock()
-			return maps.Clone(w.nodes), ""
+			return maps.Clone(w.nodes), nil
 		},
 		Group: func() Group {
 			w.mu.Lock()

@@ -26,10 +26,10 @@ const (
 
 // A Backups writes backups of a history.
 type Backups interface {
-	// BackupDoubt returns why a backup may lack what other registrars have, or "".
-	BackupDoubt() string
-	// Backup writes one, and notes doubt in it.
-	Backup(ctx context.Context, w io.Writer, doubt string) error
+	// CheckComplete returns why a backup may lack what other registrars have, or nil.
+	CheckComplete() error
+	// Backup writes one, and notes incomplete in it.
+	Backup(ctx context.Context, w io.Writer, incomplete error) error
 }
 
 func backupOperation() huma.Operation {
@@ -54,12 +54,12 @@ func (s *Server) getBackup(ctx context.Context, in *backupInput) (*huma.StreamRe
 	if s.cfg.Backups == nil {
 		return nil, web.Problemf(http.StatusNotFound, "not-found", "this registrar has no history")
 	}
-	doubt := s.cfg.Backups.BackupDoubt()
+	incomplete := s.cfg.Backups.CheckComplete()
 	if err := s.notReady(); err != nil {
-		doubt = err.Error()
+		incomplete = err
 	}
-	if doubt != "" && !in.Stale {
-		return nil, web.Problemf(http.StatusServiceUnavailable, "stale", "a backup might lack records: %s", doubt).WithRetry(4)
+	if incomplete != nil && !in.Stale {
+		return nil, web.Problemf(http.StatusServiceUnavailable, "stale", "a backup might lack records: %v", incomplete).WithRetry(4)
 	}
 	select {
 	case s.backups <- struct{}{}:
@@ -74,7 +74,7 @@ func (s *Server) getBackup(ctx context.Context, in *backupInput) (*huma.StreamRe
 			return
 		}
 		web.SetWriteTimeout(r, backupTimeout)
-		if err := s.sendBackup(ctx, w, doubt); err != nil {
+		if err := s.sendBackup(ctx, w, incomplete); err != nil {
 			// Log: The client has left or stalled, the registrar is stopping, or the history cannot be read. The client
 			// knows it.
 			s.cfg.Logger.Warn("backup is not complete", slog.String("by", web.Caller(ctx)), slog.Any("error", err))
@@ -86,7 +86,7 @@ func (s *Server) getBackup(ctx context.Context, in *backupInput) (*huma.StreamRe
 }
 
 // sendBackup writes a backup to w. It ends when the server stops, so that a slow client cannot use up the grace.
-func (s *Server) sendBackup(ctx context.Context, w http.ResponseWriter, doubt string) error {
+func (s *Server) sendBackup(ctx context.Context, w http.ResponseWriter, incomplete error) error {
 	ctx, stop := context.WithCancelCause(ctx)
 	var watching sync.WaitGroup
 	defer watching.Wait()
@@ -106,7 +106,7 @@ func (s *Server) sendBackup(ctx context.Context, w http.ResponseWriter, doubt st
 			time.Sleep(10 * time.Millisecond)
 		}
 	})
-	return s.cfg.Backups.Backup(ctx, w, doubt)
+	return s.cfg.Backups.Backup(ctx, w, incomplete)
 }
 
 // Backup returns a backup of the history. The caller must check and close it. The registrar may be silent for timeout

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/tandem-actors/tandem/internal/base/uncertain"
 	"github.com/tandem-actors/tandem/internal/testkit"
 )
 
@@ -18,10 +19,10 @@ type backups struct {
 	more  func(io.Writer) error
 }
 
-func (b *backups) BackupDoubt() string { return b.doubt }
+func (b *backups) CheckComplete() error { return uncertain.Because(b.doubt) }
 
-func (b *backups) Backup(_ context.Context, w io.Writer, doubt string) error {
-	if _, err := io.WriteString(w, "backup "+doubt); err != nil || b.more == nil {
+func (b *backups) Backup(_ context.Context, w io.Writer, incomplete error) error {
+	if _, err := io.WriteString(w, "backup "+uncertain.Reason(incomplete)); err != nil || b.more == nil {
 		return err
 	}
 	return b.more(w)

@@ -15,6 +15,7 @@ import (
 	"github.com/tandem-actors/tandem/discovery"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
+	"github.com/tandem-actors/tandem/internal/base/uncertain"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 	"github.com/tandem-actors/tandem/internal/viewer"
 	"github.com/tandem-actors/tandem/journal"
@@ -87,7 +88,7 @@ func (s *Server) explainID(id string) (*journal.Explanation, error) {
 	events, doubt := s.eventsFor(id)
 	x, err := s.explainWith(events, id)
 	if isUnknown(err) && doubt != "" {
-		return nil, doubtError{fmt.Errorf("%w; %s", err, doubt)}
+		return nil, uncertain.Errorf("%w; %s", err, doubt)
 	}
 	if err == nil && s.explainsFor != "" && viewer.ExplanationFor(s.explainsFor, x) == nil { // A batch may have the id, too.
 		x, err = nil, &journal.UnknownError{ID: id, Oldest: s.oldestEvent()}
@@ -115,8 +116,8 @@ func (s *Server) eventsFor(id string) (events []journal.Event, doubt string) {
 	}
 	add(s.cfg.Journal.Cancels()...)
 	if s.cfg.History != nil && journal.IsID(id) {
-		var stored []journal.Event
-		stored, doubt = s.cfg.History.Events(id)
+		stored, err := s.cfg.History.Events(id)
+		doubt = uncertain.Reason(err)
 		add(stored...)
 	}
 	if s.explainsFor != "" {

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tandem-actors/tandem/fault"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/uncertain"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
@@ -153,7 +153,8 @@ func (s *Server) withBatch(id string, x *journal.Explanation, err error) (*journ
 	case err == nil && whole.UnmarshalText([]byte(x.ID)) == nil, whole.UnmarshalText([]byte(id)) == nil:
 		batches = append(batches, whole)
 	case s.cfg.History != nil && journal.IsID(id):
-		batches, doubt = s.cfg.History.Batches(id, s.explainsFor)
+		found, incomplete := s.cfg.History.Batches(id, s.explainsFor)
+		batches, doubt = found, uncertain.Reason(incomplete)
 	}
 	if len(batches) > 1 || len(batches) == 1 && isAmbiguous(err) {
 		return nil, ambiguousBatches(id, batches, err)
@@ -165,7 +166,7 @@ func (s *Server) withBatch(id string, x *journal.Explanation, err error) (*journ
 		}
 	}
 	if isUnknown(err) && doubt != "" {
-		err = doubtError{fmt.Errorf("%w; it may be a batch: %s", err, doubt)}
+		err = uncertain.Errorf("%w; it may be a batch: %s", err, doubt)
 	}
 	return x, err
 }
@@ -181,12 +182,6 @@ func ambiguousBatches(id string, batches []identity.UUID, err error) error {
 	}
 	return all
 }
-
-// A doubtError says that an id is unknown, but that the history may lack it.
-type doubtError struct{ error }
-
-// Unwrap returns the error and [fault.ErrUnreachable].
-func (e doubtError) Unwrap() []error { return []error{e.error, fault.ErrUnreachable} }
 
 // isRequest reports whether x is about a request without a context.
 func isRequest(x *journal.Explanation) bool { return x.Of == "actor" && x.Job != identity.UUID{} }

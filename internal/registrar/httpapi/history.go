@@ -13,7 +13,7 @@ import (
 
 // A History has what a registrar keeps for longer than its journal.
 type History interface {
-	Events(id string) (events []journal.Event, doubt string)
+	Events(id string) (events []journal.Event, incomplete error)
 	batches.Store
 	IsRunning(ctx context.Context, on identity.NodeID, id identity.UUID) (bool, error)
 	Status() store.Status

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/uncertain"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 	"github.com/tandem-actors/tandem/journal"
@@ -27,15 +28,17 @@ type past struct {
 	asked     journal.RunQuery
 }
 
-func (p *past) Events(string) (events []journal.Event, doubt string) { return p.events, "" }
-func (p *past) Status() store.Status                                 { return store.Status{Oldest: time.Now(), Problem: p.problem} }
+func (p *past) Events(string) ([]journal.Event, error) { return p.events, nil }
+func (p *past) Status() store.Status                   { return store.Status{Oldest: time.Now(), Problem: p.problem} }
 
-func (p *past) Batches(_, _ string) ([]identity.UUID, string)     { return p.batches, p.doubt }
-func (*past) Tallies(queue.TallyQuery, func(*queue.Tally)) string { return "" }
-func (*past) Counted([]identity.UUID) ([]journal.Run, string)     { return nil, "" }
+func (p *past) Batches(_, _ string) ([]identity.UUID, error) {
+	return p.batches, uncertain.Because(p.doubt)
+}
+func (*past) Tallies(queue.TallyQuery, func(*queue.Tally)) error { return nil }
+func (*past) Counted([]identity.UUID) ([]journal.Run, error)     { return nil, nil }
 
-func (*past) Size(identity.UUID, string) (queue.Size, time.Duration, string) {
-	return queue.Size{}, 0, ""
+func (*past) Size(identity.UUID, string) (queue.Size, time.Duration, error) {
+	return queue.Size{}, 0, nil
 }
 
 func (p *past) IsRunning(context.Context, identity.NodeID, identity.UUID) (bool, error) {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/danielgtaylor/huma/v2"
 
+	"github.com/tandem-actors/tandem/internal/base/uncertain"
 	"github.com/tandem-actors/tandem/internal/enroll"
 	"github.com/tandem-actors/tandem/internal/registrar/machines"
 	"github.com/tandem-actors/tandem/internal/serve/web"
@@ -50,8 +51,8 @@ func (s *Server) listMachines(ctx context.Context, _ *struct{}) (*headed[Machine
 	ctx, stop := context.WithTimeout(ctx, changeTimeout/2)
 	defer stop()
 	v := s.view()
-	all, doubt := s.cfg.Machines.List(ctx)
-	v.degraded = cmp.Or(v.degraded, doubt)
+	all, incomplete := s.cfg.Machines.List(ctx)
+	v.degraded = cmp.Or(v.degraded, uncertain.Reason(incomplete))
 	head := v.head(0)
 	return answerWith(v, head, Machines{head, append([]machines.Machine{}, all...)}), nil
 }

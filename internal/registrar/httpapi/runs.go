@@ -15,6 +15,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/duration"
 	"github.com/tandem-actors/tandem/internal/base/keys"
+	"github.com/tandem-actors/tandem/internal/base/uncertain"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 	"github.com/tandem-actors/tandem/internal/viewer"
@@ -155,7 +156,7 @@ func (s *Server) getRun(ctx context.Context, in *runInput) (*headed[RunDetails],
 	}
 	answer := RunDetails{Head: v.head(0), Run: run}
 	if viewer.Of(ctx).Reads(run.By) {
-		answer.Error, answer.Incomplete = s.pages.ErrorOf(run)
+		answer.RunFailure = s.failureOf(run)
 	}
 	return answerWith(v, answer.Head, answer), nil
 }
@@ -175,8 +176,14 @@ func (s *Server) runOutput(ctx context.Context, in *runInput) (*headed[RunOutput
 		return nil, web.Problemf(http.StatusBadGateway, "unreachable", "%v", err)
 	}
 	answer.Output = strings.ToValidUTF8(string(text), "\uFFFD")
-	answer.Error, answer.Incomplete = s.pages.ErrorOf(run)
+	answer.RunFailure = s.failureOf(run)
 	return answerWith(v, answer.Head, answer), nil
+}
+
+// failureOf returns why run did not succeed. The caller must check that the client may read that.
+func (s *Server) failureOf(run journal.Run) RunFailure {
+	failure, incomplete := s.pages.ErrorOf(run)
+	return RunFailure{failure, uncertain.Reason(incomplete)}
 }
 
 // reach says how much a list without runs proves, as the end of a sentence.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/tandem-actors/tandem/discovery"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/uncertain"
 	"github.com/tandem-actors/tandem/internal/enroll"
 	"github.com/tandem-actors/tandem/internal/registrar/history"
 	"github.com/tandem-actors/tandem/transport"
@@ -132,7 +133,7 @@ func (s *server) lists() string {
 			words = append(words, p.Name+"@"+p.Code)
 		}
 	}
-	return strings.Join(strings.Fields(strings.Join(append(words, doubt), " ")), " ")
+	return strings.Join(strings.Fields(strings.Join(append(words, uncertain.Reason(doubt)), " ")), " ")
 }
 
 func (s *server) wantList(want string) {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/tandem-actors/tandem/discovery"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/uncertain"
 	"github.com/tandem-actors/tandem/internal/enroll"
 )
 
@@ -42,8 +43,8 @@ type Machine struct {
 	Pools    []enroll.MachinePool `json:"pools" doc:"Those of these nodes."`
 }
 
-// List returns all machines that were not removed, sorted by name, and why that may be wrong, or "".
-func (k *Keeper) List(ctx context.Context) (all []Machine, doubt string) {
+// List returns all machines that were not removed, sorted by name. An [*uncertain.Error] says why the list may be wrong.
+func (k *Keeper) List(ctx context.Context) (all []Machine, incomplete error) {
 	k.look(time.Now())
 	roster, live := k.cfg.Service.State.Roster(), k.liveNodes()
 	var valid []*enroll.Machine
@@ -54,10 +55,10 @@ func (k *Keeper) List(ctx context.Context) (all []Machine, doubt string) {
 	}
 	all, err := k.describe(ctx, valid, live)
 	if err != nil {
-		doubt = "the records of machines cannot be read: " + err.Error()
+		incomplete = uncertain.Errorf("the records of machines cannot be read: %w", err)
 	}
 	if old := k.cfg.Service.Recent().Outdated(); old != nil {
-		doubt = "machines get keys of their own when these servers are updated, or forgotten: " + strings.Join(old, ", ")
+		incomplete = uncertain.Because("machines get keys of their own when these servers are updated, or forgotten: " + strings.Join(old, ", "))
 	}
 	for _, m := range all {
 		for _, n := range m.Nodes {
@@ -66,7 +67,7 @@ func (k *Keeper) List(ctx context.Context) (all []Machine, doubt string) {
 	}
 	all = append(all, k.describeOthers(live, roster)...)
 	slices.SortFunc(all, func(a, b Machine) int { return cmp.Or(strings.Compare(a.Name, b.Name), a.Joined.Compare(b.Joined)) })
-	return all, doubt
+	return all, incomplete
 }
 
 // describe describes each of machines, also after an error.
