@@ -51,9 +51,6 @@ func (m *Manager) startAssigned(ctx context.Context, req *request, a *queue.Assi
 		err = fmt.Errorf("its arguments have %d bytes, and node %v allows %d (limits.run_memory, limits.owner_memory)", size, a.Run.Node, most)
 	}
 	if err == nil {
-		err = m.checkRetries(req, a)
-	}
-	if err == nil {
 		err = m.confirmLate(ctx, s.ID, t)
 	}
 	if err == nil {

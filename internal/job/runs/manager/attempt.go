@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
@@ -19,12 +18,8 @@ import (
 // A manager has one attempt of a run at a time. If the run has a retry left, only the dispatcher gets the end of that
 // attempt. All others see the run as open until the dispatcher has decided whether the end is final (R15).
 
-const (
-	// decisionTimeout is how long a cancel waits for that decision, after the work has ended.
-	decisionTimeout = 10 * time.Second
-	// retryLevel is the first [queue.Level] that has retries.
-	retryLevel = 3
-)
+// decisionTimeout is how long a cancel waits for that decision, after the work has ended.
+const decisionTimeout = 10 * time.Second
 
 // policyOf returns what the function of an endpoint declares. by may be nil.
 func policyOf(by enforcer, endpoint string) queue.Policy {
@@ -45,20 +40,6 @@ func (m *Manager) defaults(actor identity.UUID, endpoints []string) map[string]q
 		}
 	}
 	return all
-}
-
-// checkRetries returns an error if the function of a declares retries, which the dispatcher of req has ignored. The run
-// must then be returned.
-func (m *Manager) checkRetries(req *request, a *queue.Assignment) error {
-	if req.level >= retryLevel || req.Wants[a.Want].Defaults[a.Waiting.Endpoint].Retries == 0 {
-		return nil
-	}
-	m.warnOfRetries.Do(func() {
-		// Log: The function `endpoint` declares retries, and the registrar that serves the queue is of release 0.4. Its runs
-		// wait, and so do those behind them, until you upgrade all registrars.
-		m.log.Warn("queued runs wait for registrars that know retries", slog.String("endpoint", a.Waiting.Endpoint))
-	})
-	return cluster.ErrUnreachable
 }
 
 // prepareAttempt completes the new run r and its spec with what the queue and its function have decided. m.mu is held.

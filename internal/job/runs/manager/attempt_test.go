@@ -9,9 +9,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
-	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job"
-	"github.com/tandem-actors/tandem/internal/job/pool"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/journal"
@@ -124,20 +122,6 @@ func TestTake_beginsNoAttemptBesideALostOne(t *testing.T) {
 			w.Errorf("the node returns %v, and the ends are %+v", returned, ended)
 		}
 	})
-}
-
-// A retryingPool declares retries for all functions.
-type retryingPool struct{ shim }
-
-func (*retryingPool) RunPolicy(string) pool.RunPolicy { return pool.RunPolicy{Retries: 3} }
-
-func TestTake_returnsARunWhoseRetriesTheDispatcherIgnores(t *testing.T) {
-	t.Parallel()
-	inWorld(t, Limits{}, func(w *world) {
-		if returned, _ := w.offer("count", 0).heard(); len(returned) != 1 {
-			w.Errorf("the node returns %v, and has %+v", returned, w.manager.Runs())
-		}
-	}, func(m *Manager) { m.enforcer = func(identity.UUID) enforcer { return new(retryingPool) } })
 }
 
 func TestProgress_reachesReadersListsAndTheEnd(t *testing.T) {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"maps"
 	"slices"
 	"time"
@@ -53,7 +52,7 @@ func (m *Manager) declareAll() {
 		if !isRepeat {
 			r.Declare = pools
 		}
-		a, err := m.dispatcher.Ask(m.stopped, r)
+		_, err := m.dispatcher.Ask(m.stopped, r)
 		if err != nil && !isRepeat {
 			_ = sleep.For(m.stopped, retryPause) // The next round notices the stop.
 			signal(m.poolsChanged)
@@ -62,15 +61,8 @@ func (m *Manager) declareAll() {
 			continue
 		}
 		again = time.After(queue.RedeclareEvery)
-		if err == nil && a.Level < scheduleLevel {
-			// Log: A function declares a schedule, and the servers are of release 0.4. It begins once they are updated.
-			m.log.Warn("schedules do not run", slog.Any("error", queue.ErrUnsupported))
-		}
 	}
 }
-
-// scheduleLevel is the first [queue.Level] with schedules.
-const scheduleLevel = 3
 
 // submit checks a run against a live actor, and adds it to the queue in the name of the caller.
 func (m *Manager) submit(ctx context.Context, s runs.StartRequest) (run journal.Run, err error) {

@@ -61,7 +61,6 @@ type Manager struct {
 	left          context.Context // Done after Leave.
 	endsChanged   chan struct{}
 	leasesChanged chan struct{}
-	warnOfRetries sync.Once
 
 	mu        sync.Mutex // Guards what follows, and what changes in each run.
 	all       map[identity.UUID]*run

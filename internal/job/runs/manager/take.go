@@ -137,7 +137,6 @@ type request struct {
 	reservations [][]*reservation // For each Want.
 	offers       []int            // For each Want, how many offers its seeker had got.
 	sent         process.Instant
-	level        int // That of the answer.
 }
 
 // exchange does an exchange if there is anything to say, and reports whether there was.
@@ -156,7 +155,6 @@ func (m *Manager) exchange(ctx context.Context) bool {
 	if err == nil {
 		m.mu.Lock()
 		m.taker.took = time.Since(sent)
-		req.level = a.Level
 		m.settleRequest(req, &a)
 		m.mu.Unlock()
 		for i := range a.Assigned {
