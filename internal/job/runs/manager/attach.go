@@ -23,7 +23,7 @@ func (m *Manager) attach(ctx context.Context, c *cluster.Child[journal.Run, clus
 	}
 	r, err := m.findArriving(ctx, a.ID)
 	if err != nil {
-		r = m.fromLog(a.ID)
+		r = m.logs.loadRun(a.ID)
 	}
 	if r == nil {
 		return none, err
@@ -105,7 +105,7 @@ func (s *sender) step(ctx context.Context) (wait <-chan struct{}, err error) {
 	if next.End != nil && next.End.Run.IsOver() {
 		next.End.Run.Unconfirmed = s.m.tell(s.r).Unconfirmed
 	}
-	logged := s.m.findLogged(s.r.logID, &next, &s.at)
+	logged := s.m.logs.findMissing(s.r.logID, &next, &s.at)
 	size := next.Size() + logged.size
 	if !s.pace.allows(size) {
 		s.at.At = before
@@ -117,7 +117,7 @@ func (s *sender) step(ctx context.Context) (wait <-chan struct{}, err error) {
 		return nil, err
 	}
 	defer free()
-	s.m.complete(s.r.logID, &next, logged)
+	s.m.logs.readMissing(s.r.logID, &next, logged)
 	s.at.CutFirst(&next.Frames)
 	if err := s.to.Send(ctx, next); err != nil || next.End == nil {
 		return nil, err
@@ -169,14 +169,11 @@ func (m *Manager) newCursor(r *run, v runs.View) cursor {
 				return
 			}
 		}
-		m.loading.Lock()
-		defer m.loading.Unlock()
-		segments, _ := m.logs.Segments(id)
-		for _, first := range slices.Backward(segments) {
-			if (len(blocks) == 0 || first < blocks[0].First) && !yield(runs.Block{First: first, Data: m.logs.Read(id, first)}) {
-				return
-			}
+		before := uint64(math.MaxUint64)
+		if len(blocks) > 0 {
+			before = blocks[0].First
 		}
+		m.logs.walkBack(id, before, yield)
 	})
 	return cursor{Cursor: c, wantsLogs: v.Logs}
 }

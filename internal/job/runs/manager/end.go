@@ -53,7 +53,7 @@ func (m *Manager) finish(r *run, end runs.End, isRefused bool, err error) {
 	if !isOver {
 		return
 	}
-	m.closeLog(r, end, result)
+	m.logs.writeEnd(r, end, result)
 	// Log: A [run](queue.md) is over, or one of its attempts. `outcome` says how it ended.
 	m.log.Info("run ended", slog.String("run", info.ID.String()), slog.String("actor", info.Actor.Name),
 		slog.String("endpoint", info.Endpoint), slog.String("by", info.By), slog.String("outcome", info.Verdict()))

@@ -110,8 +110,8 @@ func FuzzLoggedEnd_isAnEnd(f *testing.F) {
 		}
 		id := identity.New()
 		logs.Create(id).Close(data)
-		m := Manager{logs: logs}
-		r := m.fromLog(id)
+		files := logFiles{dir: logs}
+		r := files.loadRun(id)
 		if want, isSeed := states[string(data)]; isSeed && (r == nil || r.Run.State != want) {
 			t.Errorf("got %+v, want a run that is %s", r, want)
 		}

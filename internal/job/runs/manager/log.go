@@ -4,14 +4,24 @@ import (
 	"context"
 	"encoding/json"
 	"slices"
+	"sync"
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/internal/job/runs/runlog"
 	"github.com/tandem-actors/tandem/journal"
 )
 
 // This file defines the content of the files of package runlog, in version 1. A segment is the data of a [runs.Block]. The
 // end is a loggedEnd as JSON.
+
+// logFiles writes the output of runs to the node's disk, and reads it back when it is no longer in memory. It is safe
+// for concurrent use.
+type logFiles struct {
+	dir *runlog.Dir // Nil if the node has no directory for logs.
+	// loading is held while a whole file is in memory, so that many readers need no more memory than one.
+	loading sync.Mutex
+}
 
 // A loggedEnd is an [runs.End] in a log.
 type loggedEnd struct {
@@ -22,26 +32,26 @@ type loggedEnd struct {
 	runs.Details
 }
 
-// writeLog adds a frame to the log of r. r.writing is held. A slow disk slows the work down, as
+// writeFrame adds a frame to the log of r. r.writing is held. A slow disk slows the work down, as
 // it would if the program wrote the file itself.
-func (m *Manager) writeLog(r *run, kind runs.Kind, data []byte) {
+func (l *logFiles) writeFrame(r *run, kind runs.Kind, data []byte) {
 	r.written++
-	if m.logs == nil {
+	if l.dir == nil {
 		return
 	}
 	if r.log == nil {
-		r.log = m.logs.Create(r.logID)
+		r.log = l.dir.Create(r.logID)
 	}
 	r.log.Write(r.written, runs.AppendFrame(nil, kind, data))
 }
 
-// closeLog writes how r has ended to its log.
-func (m *Manager) closeLog(r *run, end runs.End, result []byte) {
-	if m.logs == nil {
+// writeEnd writes how r has ended to its log.
+func (l *logFiles) writeEnd(r *run, end runs.End, result []byte) {
+	if l.dir == nil {
 		return
 	}
 	if r.log == nil {
-		r.log = m.logs.Create(r.logID)
+		r.log = l.dir.Create(r.logID)
 	}
 	end.Run.Attached = 0
 	logged := loggedEnd{Run: end.Run, Frames: r.written, Result: result, Details: runs.DetailsOf(&end)}
@@ -52,35 +62,35 @@ func (m *Manager) closeLog(r *run, end runs.End, result []byte) {
 	r.log.Close(data)
 }
 
-// hasLog reports whether this node has the log of a run.
-func (m *Manager) hasLog(_ context.Context, id identity.UUID) (bool, error) {
-	_, ok := m.logs.Segments(id)
+// has reports whether this node has the log of a run.
+func (l *logFiles) has(_ context.Context, id identity.UUID) (bool, error) {
+	_, ok := l.dir.Segments(id)
 	if !ok { // A function may have only printed until its node was killed.
-		_, ok = m.logs.Segments(printedID(id))
+		_, ok = l.dir.Segments(printedID(id))
 	}
 	return ok, nil
 }
 
 // readEnd returns the end of a run from its log. ok is false if the log has none, or only a part of it.
-func (m *Manager) readEnd(id identity.UUID) (end loggedEnd, ok bool) {
-	m.loading.Lock()
-	defer m.loading.Unlock()
-	if _, ok := m.logs.Segments(id); !ok || json.Unmarshal(m.logs.Read(id, 0), &end) != nil || !end.Run.IsOver() {
+func (l *logFiles) readEnd(id identity.UUID) (end loggedEnd, ok bool) {
+	l.loading.Lock()
+	defer l.loading.Unlock()
+	if _, ok := l.dir.Segments(id); !ok || json.Unmarshal(l.dir.Read(id, 0), &end) != nil || !end.Run.IsOver() {
 		return loggedEnd{}, false
 	}
 	return end, true
 }
 
-// fromLog returns a run that only the log still knows, for one reader, or nil. If the log has no end, the node was
+// loadRun returns a run that only the log still knows, for one reader, or nil. If the log has no end, the node was
 // killed or its disk was full. The run then counts as lost, and has no owner; the reader takes the registrars' word
 // instead.
-func (m *Manager) fromLog(id identity.UUID) *run {
-	if ok, _ := m.hasLog(context.Background(), id); !ok {
+func (l *logFiles) loadRun(id identity.UUID) *run {
+	if ok, _ := l.has(context.Background(), id); !ok {
 		return nil
 	}
 	r := &run{id: id, logID: id, state: over, output: new(output), End: runs.End{Run: journal.Run{ID: id, State: journal.RunLost}}}
 	var lastPrinted uint64
-	if end, ok := m.readEnd(id); ok {
+	if end, ok := l.readEnd(id); ok {
 		lastPrinted = end.Printed
 		r.End = end.End(end.Run)
 		r.output.last, r.hadResult = end.Frames, len(end.Result) > 0
@@ -88,7 +98,7 @@ func (m *Manager) fromLog(id identity.UUID) *run {
 			r.output.result = end.Result // A larger one is read again when the reader is ready for it.
 		}
 	} else {
-		r.output.last, lastPrinted = m.lastLogged(id), m.lastLogged(printedID(id))
+		r.output.last, lastPrinted = l.lastFrame(id), l.lastFrame(printedID(id))
 	}
 	if lastPrinted > 0 {
 		r.printed = &printed{output: &output{last: lastPrinted}}
@@ -96,17 +106,17 @@ func (m *Manager) fromLog(id identity.UUID) *run {
 	return r
 }
 
-// lastLogged returns the number of the last frame in a log, or 0.
-func (m *Manager) lastLogged(id identity.UUID) (last uint64) {
-	segments, _ := m.logs.Segments(id)
+// lastFrame returns the number of the last frame in a log, or 0.
+func (l *logFiles) lastFrame(id identity.UUID) (last uint64) {
+	segments, _ := l.dir.Segments(id)
 	if len(segments) == 0 {
 		return 0
 	}
-	m.loading.Lock()
-	defer m.loading.Unlock()
+	l.loading.Lock()
+	defer l.loading.Unlock()
 	first := segments[len(segments)-1]
 	last = first - 1
-	for f := range (runs.Block{First: first, Data: m.logs.Read(id, first)}).Frames() {
+	for f := range (runs.Block{First: first, Data: l.dir.Read(id, first)}).Frames() {
 		last = f.Seq
 	}
 	return last
@@ -120,11 +130,11 @@ type piece struct {
 	first, last  uint64 // The numbers of its frames.
 }
 
-// findLogged returns the piece of the log that has what the store could not put into next, or the zero piece. Frames of
+// findMissing returns the piece of the log that has what the store could not put into next, or the zero piece. Frames of
 // the log take the place of those in next, and the cursor moves back accordingly.
-func (m *Manager) findLogged(id identity.UUID, next *runs.Update, c *cursor) piece {
+func (l *logFiles) findMissing(id identity.UUID, next *runs.Update, c *cursor) piece {
 	if next.End != nil && next.End.NoResult {
-		return piece{size: m.logs.Size(id, 0)}
+		return piece{size: l.dir.Size(id, 0)}
 	}
 	if next.Dropped == 0 {
 		return piece{}
@@ -134,7 +144,7 @@ func (m *Manager) findLogged(id identity.UUID, next *runs.Update, c *cursor) pie
 		c.pieces = c.pieces[1:]
 	}
 	if len(c.pieces) == 0 || c.pieces[0].first != after+1 {
-		c.pieces = m.splitSegment(c.log, after)
+		c.pieces = l.splitSegment(c.log, after)
 	}
 	if len(c.pieces) == 0 || c.pieces[0].first >= next.Frames.First {
 		return piece{}
@@ -146,18 +156,18 @@ func (m *Manager) findLogged(id identity.UUID, next *runs.Update, c *cursor) pie
 	return p
 }
 
-// complete reads p, the result of findLogged, into next. If its file is gone by now, the reader is told what it misses.
-func (m *Manager) complete(id identity.UUID, next *runs.Update, p piece) {
+// readMissing reads p, the result of findMissing, into next. If its file is gone by now, the reader is told what it misses.
+func (l *logFiles) readMissing(id identity.UUID, next *runs.Update, p piece) {
 	switch {
 	case p.size == 0:
 	case next.End != nil:
-		if end, ok := m.readEnd(id); ok {
+		if end, ok := l.readEnd(id); ok {
 			next.End.Result = end.Result
 			next.End.NoResult = false
 			next.End.Run.Kept = true
 		}
 	default:
-		if next.Frames.Data = m.logs.ReadPart(p.log, p.file, p.offset, p.size); next.Frames.Data == nil {
+		if next.Frames.Data = l.dir.ReadPart(p.log, p.file, p.offset, p.size); next.Frames.Data == nil {
 			next.Frames.First, next.Dropped = p.last+1, next.Dropped+p.last+1-p.first
 		}
 	}
@@ -165,12 +175,12 @@ func (m *Manager) complete(id identity.UUID, next *runs.Update, p piece) {
 
 // splitSegment returns the first frames in the log of a run that follow number after, up to the end of their segment.
 // Each piece is like a block of the store, so that a reader has as little on its way as with frames from there.
-func (m *Manager) splitSegment(id identity.UUID, after uint64) (pieces []piece) {
-	segments, _ := m.logs.Segments(id)
+func (l *logFiles) splitSegment(id identity.UUID, after uint64) (pieces []piece) {
+	segments, _ := l.dir.Segments(id)
 	i, _ := slices.BinarySearch(segments, after+2) // The segment before i is the one that may have frame after+1.
 	for _, file := range segments[max(0, i-1):] {
-		m.loading.Lock()
-		data := m.logs.Read(id, file)
+		l.loading.Lock()
+		data := l.dir.Read(id, file)
 		for b := (runs.Block{First: file, Data: data}).After(after); ; {
 			f, rest, ok := b.Cut()
 			if !ok {
@@ -185,10 +195,31 @@ func (m *Manager) splitSegment(id identity.UUID, after uint64) (pieces []piece) 
 			p.last = f.Seq
 			b = rest
 		}
-		m.loading.Unlock()
+		l.loading.Unlock()
 		if len(pieces) > 0 {
 			break
 		}
 	}
 	return pieces
+}
+
+// walkBack yields the segments of a log that begin before the frame with that number, the newest first.
+func (l *logFiles) walkBack(id identity.UUID, before uint64, yield func(runs.Block) bool) {
+	l.loading.Lock()
+	defer l.loading.Unlock()
+	segments, _ := l.dir.Segments(id)
+	for _, first := range slices.Backward(segments) {
+		if first < before && !yield(runs.Block{First: first, Data: l.dir.Read(id, first)}) {
+			return
+		}
+	}
+}
+
+// create starts a log with the frames of blocks. It returns nil if the node keeps no logs.
+func (l *logFiles) create(id identity.UUID, blocks []runs.Block) *runlog.Writer {
+	log := l.dir.Create(id)
+	for _, b := range blocks {
+		log.Write(b.First, b.Data)
+	}
+	return log
 }

@@ -40,7 +40,6 @@ type Manager struct {
 	callers       compat.Callers
 	limits        Limits
 	log           *slog.Logger
-	logs          *runlog.Dir // nil if the node has no directory for logs.
 	pool          func(actor identity.UUID) *pool.Pool
 	isSpawning    func(name string) bool // It may be nil.
 	access        accessProbes
@@ -50,8 +49,7 @@ type Manager struct {
 	working       sync.WaitGroup      // For the goroutine of each run, seeker and stand-in.
 	copies        *semaphore.Weighted // Bytes of large messages on their way to readers.
 	poolsChanged  chan struct{}
-	stopExchanges func()     // Ends the exchanges with the queue, and its notices.
-	loading       sync.Mutex // Held while a whole file of a log is in memory for a reader.
+	stopExchanges func() // Ends the exchanges with the queue, and its notices.
 
 	successor     *succession.Successor // Nil if the node has no state directory, and so is notes.
 	notes         *notes.File
@@ -61,6 +59,8 @@ type Manager struct {
 	left          context.Context // Done after Leave.
 	endsChanged   chan struct{}
 	leasesChanged chan struct{}
+
+	logs logFiles
 
 	mu        sync.Mutex // Guards what follows, and what changes in each run.
 	all       map[identity.UUID]*run
@@ -137,7 +137,7 @@ type run struct {
 type Option func(*Manager)
 
 // WithLogs makes a Manager write all output to dir, too. dir may be nil.
-func WithLogs(dir *runlog.Dir) Option { return func(m *Manager) { m.logs = dir } }
+func WithLogs(dir *runlog.Dir) Option { return func(m *Manager) { m.logs.dir = dir } }
 
 // WithPools makes a Manager follow the settings of the pools on its node. find returns nil for other actors.
 func WithPools(find func(actor identity.UUID) *pool.Pool) Option {
@@ -185,7 +185,7 @@ func (m *Manager) serve() error {
 	exchanging, stop := context.WithCancel(context.Background())
 	m.left, m.stopExchanges = exchanging, stop
 	err := n.Offer(runs.Service, runs.StartRun.Serve(m.start), runs.AttachRun.Serve(m.attach), runs.SendToRun.Serve(m.send), runs.CancelRun.Serve(m.cancel),
-		runs.QueueRun.Serve(m.submit), runs.HasLog.Serve(m.hasLog), runs.CancelBatch.Serve(m.cancelBatch), runs.PeekRun.Serve(m.peek),
+		runs.QueueRun.Serve(m.submit), runs.HasLog.Serve(m.logs.has), runs.CancelBatch.Serve(m.cancelBatch), runs.PeekRun.Serve(m.peek),
 		runs.StartOnce.Serve(m.startOnce), runs.HasRun.Serve(m.hasRun),
 		runs.AttachLog.Serve(m.attachLog), runs.PeekLog.Serve(m.peekLog), job.WatchOutput.Serve(m.watchOutput))
 	if err != nil {

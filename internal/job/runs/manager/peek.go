@@ -26,13 +26,13 @@ func (m *Manager) peek(_ context.Context, a runs.Attachment) (excerpt runs.Excer
 	excerpt = runs.Excerpt{At: at.At, Last: at.To, Run: state}
 	for size := 0; excerpt.At < excerpt.Last; excerpt.At = at.At {
 		next, _ := m.next(r, &at) // Before the last frame, this is always frames or a gap.
-		logged := m.findLogged(r.logID, &next, &at)
+		logged := m.logs.findMissing(r.logID, &next, &at)
 		if size += next.Size() + logged.size; size > maxExcerpt && len(excerpt.Updates) == 0 {
 			return runs.Excerpt{}, nil
 		} else if size > maxExcerpt {
 			break
 		}
-		m.complete(r.logID, &next, logged)
+		m.logs.readMissing(r.logID, &next, logged)
 		at.CutFirst(&next.Frames)
 		excerpt.Updates = append(excerpt.Updates, next)
 	}

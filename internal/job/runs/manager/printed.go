@@ -65,10 +65,7 @@ func (m *Manager) openPrinted(r *run) (ok bool) {
 	r.printed = &printed{output: m.store.copy(r.output), written: r.written}
 	blocks := slices.Clone(r.output.blocks)
 	m.mu.Unlock()
-	r.printed.log = m.logs.Create(printedID(r.logID))
-	for _, b := range blocks {
-		r.printed.log.Write(b.First, b.Data)
-	}
+	r.printed.log = m.logs.create(printedID(r.logID), blocks)
 	return true
 }
 

@@ -162,7 +162,7 @@ func (m *Manager) write(r *run, kind runs.Kind, data []byte) {
 	}
 	r.writing.Lock()
 	defer r.writing.Unlock()
-	m.writeLog(r, kind, data) // First, so that a reader finds there what the store drops at once.
+	m.logs.writeFrame(r, kind, data) // First, so that a reader finds there what the store drops at once.
 	m.addFrame(r, r.output, kind, data)
 	if r.printed != nil {
 		m.writePrinted(r, kind, data)
