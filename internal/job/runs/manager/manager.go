@@ -42,14 +42,12 @@ type Manager struct {
 	log           *slog.Logger
 	pool          func(actor identity.UUID) *pool.Pool
 	isSpawning    func(name string) bool // It may be nil.
-	access        accessProbes
 	declared      declared
 	stopped       context.Context // Done after CancelAll.
 	stop          context.CancelFunc
 	working       sync.WaitGroup      // For the goroutine of each run, seeker and stand-in.
 	copies        *semaphore.Weighted // Bytes of large messages on their way to readers.
-	poolsChanged  chan struct{}
-	stopExchanges func() // Ends the exchanges with the queue, and its notices.
+	stopExchanges func()              // Ends the exchanges with the queue, and its notices.
 
 	successor     *succession.Successor // Nil if the node has no state directory, and so is notes.
 	notes         *notes.File
@@ -60,7 +58,10 @@ type Manager struct {
 	endsChanged   chan struct{}
 	leasesChanged chan struct{}
 
-	logs logFiles
+	logs     logFiles
+	standIns *standIns
+	declarer *declarer
+	access   *accessProbes
 
 	mu        sync.Mutex // Guards what follows, and what changes in each run.
 	all       map[identity.UUID]*run
@@ -73,11 +74,9 @@ type Manager struct {
 	taker     *taker
 	leases    map[identity.UUID]*lease
 	unstored  map[identity.UUID]*unstored
-	pools     map[string]queue.Pool         // By name; see Declare.
-	standIns  map[queue.Selection]time.Time // Until when each waits for a cancel.
-	applied   map[identity.UUID]time.Time   // When each kept cancel has last arrived.
-	caughtUp  time.Time                     // When catchUp last asked for them, and got an answer.
-	readers   int                           // The number of readers of all runs.
+	applied   map[identity.UUID]time.Time // When each kept cancel has last arrived.
+	caughtUp  time.Time                   // When catchUp last asked for them, and got an answer.
+	readers   int                         // The number of readers of all runs.
 }
 
 // A run is what a Manager holds of one run.
@@ -157,9 +156,6 @@ func New(n *cluster.Node, limits Limits, log *slog.Logger, options ...Option) (*
 	m.dispatcher = queue.ClientOf(n.Journal())
 	m.callers.Bus, m.callers.Realm = m.dispatcher.Bus, m.dispatcher.Realm
 	m.taker = newTaker()
-	m.pools = make(map[string]queue.Pool)
-	m.standIns = make(map[queue.Selection]time.Time)
-	m.poolsChanged = make(chan struct{}, 1)
 	m.applied = make(map[identity.UUID]time.Time)
 	m.attempts = make(map[identity.UUID]*run)
 	m.leases = make(map[identity.UUID]*lease)
@@ -173,6 +169,9 @@ func New(n *cluster.Node, limits Limits, log *slog.Logger, options ...Option) (*
 	if m.successor != nil {
 		m.notes = m.successor.CreateNotes(n.ID().Node)
 	}
+	m.standIns = &standIns{node: n, bus: m.dispatcher.Bus, working: &m.working, deadlines: make(map[queue.Selection]time.Time)}
+	m.declarer = newDeclarer(n, m.dispatcher)
+	m.access = &accessProbes{node: n, dispatcher: m.dispatcher, stopped: m.stopped}
 	if err := m.serve(); err != nil {
 		return nil, errors.Join(err, m.notes.Close(notes.Settled))
 	}
@@ -198,7 +197,7 @@ func (m *Manager) serve() error {
 	}
 	m.stopExchanges = sync.OnceFunc(func() { stop(); unsubscribe() })
 	m.working.Go(func() { m.exchangeAll(exchanging) })
-	m.working.Go(m.declareAll)
+	m.working.Go(func() { m.declarer.run(m.stopped) })
 	m.working.Go(func() { m.renewAll(exchanging) })
 	m.working.Go(func() { m.watchEnds(exchanging) })
 	if m.successor != nil {

@@ -142,7 +142,7 @@ func (m *Manager) probeStore(ctx context.Context, p *storeProbes) {
 	q := m.dispatcher
 	_, err := q.Bus.Request(ctx, queue.Subject(q.Realm), queue.Marshal(queue.Request{Sent: time.Now()}))
 	p.hasFound = p.hasFound || err == nil
-	if !errors.Is(err, cluster.ErrUnreachable) || !m.hasRegistrar(ctx) {
+	if !errors.Is(err, cluster.ErrUnreachable) || !hasRegistrar(ctx, m.node) {
 		p.misses = 0
 		return
 	}

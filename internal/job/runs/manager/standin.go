@@ -3,65 +3,79 @@ package manager
 import (
 	"cmp"
 	"context"
+	"sync"
 	"time"
 
+	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/fault"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/journal"
 )
-
-// The cancels of package cluster look for work on nodes. So a manager opens a request that stands for queued runs, and
-// passes its cancel on to the queue.
 
 const (
 	standInFor  = 10 * time.Second // How long a stand-in waits for a cancel.
 	maxStandIns = 1024
 )
 
-// standIn opens a request that stands for the queued runs of s, or lets it last longer. It answers on reply if there is
-// one now. m.mu is held.
-func (m *Manager) standIn(s queue.Selection, reply string) {
-	if _, ok := m.standIns[s]; !ok {
-		if len(m.standIns) >= maxStandIns {
+// standIns lets Go programs cancel queued runs. The cancels of package cluster look for work only on nodes, and no node
+// has a queued run. So the dispatcher asks a node to open a stand-in: an idle request with the owner and the id of the
+// run. When the stand-in is canceled, the node forwards the cancel to the queue.
+type standIns struct {
+	node    *cluster.Node
+	bus     journal.Bus
+	working *sync.WaitGroup // Waits for the goroutine of each stand-in.
+
+	mu        sync.Mutex                    // Guards deadlines.
+	deadlines map[queue.Selection]time.Time // Until when each stand-in waits for a cancel.
+}
+
+// open opens a stand-in for the selected runs, or extends the existing one, and confirms that on the subject reply. The
+// stand-in ends at the latest with ctx.
+func (s *standIns) open(ctx context.Context, selected queue.Selection, reply string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if _, ok := s.deadlines[selected]; !ok {
+		if len(s.deadlines) >= maxStandIns {
 			return
 		}
-		ctx, end, err := m.node.BeginRequest(m.stopped, s.Owner, cmp.Or(s.Run, identity.New()))
+		request, end, err := s.node.BeginRequest(ctx, selected.Owner, cmp.Or(selected.Run, identity.New()))
 		if err != nil {
 			return
 		}
-		m.working.Go(func() { m.keepStandIn(ctx, s, end) })
+		s.working.Go(func() { s.watch(ctx, request, selected, end) })
 	}
-	m.standIns[s] = time.Now().Add(standInFor)
-	_ = m.dispatcher.Bus.Publish(reply, "", []byte{1}) // Without it, the search has a doubt.
+	s.deadlines[selected] = time.Now().Add(standInFor)
+	_ = s.bus.Publish(reply, "", []byte{1}) // If this is lost, the canceller learns that its search may be incomplete.
 }
 
-// keepStandIn waits for a cancel of the stand-in for s, whose request has ctx, and calls end when that is over.
-func (m *Manager) keepStandIn(ctx context.Context, s queue.Selection, end func()) {
+// watch waits until the request of a stand-in is canceled or its deadline passes, and then calls end. It forwards a
+// cancel first, because the canceller takes the end of the request for the end of the runs.
+func (s *standIns) watch(ctx, request context.Context, selected queue.Selection, end func()) {
 	for left := standInFor; left > 0; {
-		isCanceled := sleep.For(ctx, left) != nil
+		isCanceled := sleep.For(request, left) != nil
 		if isCanceled {
-			m.cancelFor(s, cancellationOf(ctx, s.Run))
+			s.forward(ctx, selected, cancellationOf(request, selected.Run))
 		}
-		m.mu.Lock()
-		if left = time.Until(m.standIns[s]); isCanceled || left <= 0 {
+		s.mu.Lock()
+		if left = time.Until(s.deadlines[selected]); isCanceled || left <= 0 {
 			left = 0
-			delete(m.standIns, s)
+			delete(s.deadlines, selected)
 			end()
 		}
-		m.mu.Unlock()
+		s.mu.Unlock()
 	}
 }
 
-// cancelFor carries out the cancel of a stand-in for s, if it has had one. The canceller waits for the end of the
-// stand-in, so this goes on until it has succeeded.
-func (m *Manager) cancelFor(s queue.Selection, request *runs.Cancellation) {
-	if request == nil {
+// forward cancels the selected runs, and retries until that succeeds or ctx is done. A nil cancel does nothing.
+func (s *standIns) forward(ctx context.Context, selected queue.Selection, cancel *runs.Cancellation) {
+	if cancel == nil {
 		return
 	}
-	c := runs.Client{Node: m.node}
-	for c.CancelQueued(m.stopped, s, *request) != nil && sleep.For(m.stopped, 2*retryPause) == nil {
+	c := runs.Client{Node: s.node}
+	for c.CancelQueued(ctx, selected, *cancel) != nil && sleep.For(ctx, 2*retryPause) == nil {
 	}
 }
 

@@ -104,7 +104,7 @@ func (m *Manager) receiveNotice(_, reply string, data []byte) {
 		m.apply(&n.Cancels[i])
 	}
 	if n.StandIn != nil {
-		m.standIn(*n.StandIn, reply)
+		m.standIns.open(m.stopped, *n.StandIn, reply)
 	}
 }
 

@@ -1,0 +1,73 @@
+package manager
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"sync"
+	"time"
+
+	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/base/lag"
+	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/internal/job/unattended"
+)
+
+// accessProbes finds out whether clients can reach the cluster, so that a run is not canceled as unattended during an
+// outage. All runs of a node share the probes. It is safe for concurrent use.
+type accessProbes struct {
+	node       *cluster.Node
+	dispatcher *queue.Client
+	stopped    context.Context // Ends all probes.
+
+	mu        sync.Mutex // Guards byGateway.
+	byGateway map[string]accessProbe
+}
+
+type accessProbe struct {
+	sent   time.Time
+	answer func() unattended.Access
+}
+
+// ask returns whether a client of that gateway could attach now. Calls at about the same time share one request.
+func (p *accessProbes) ask(gateway string) unattended.Access {
+	p.mu.Lock()
+	if p.byGateway == nil {
+		p.byGateway = make(map[string]accessProbe)
+	}
+	maps.DeleteFunc(p.byGateway, func(_ string, old accessProbe) bool { return time.Since(old.sent) > accessEvery/2 })
+	latest, ok := p.byGateway[gateway]
+	if !ok {
+		latest = accessProbe{time.Now(), sync.OnceValue(func() unattended.Access { return p.send(gateway) })}
+		p.byGateway[gateway] = latest
+	}
+	p.mu.Unlock()
+	return latest.answer()
+}
+
+// send asks the dispatcher whether a client of that gateway could attach now. For that it awaits a run that does not
+// exist: unlike the answer to a ping, the refusal shows that the store works.
+func (p *accessProbes) send(gateway string) unattended.Access {
+	ctx, stop := lag.WithTimeout(p.stopped, queue.AnswerTimeout)
+	defer stop()
+	q := p.dispatcher
+	request := queue.Request{Await: &queue.Await{Gateway: gateway}, Sent: time.Now()}
+	data, err := q.Bus.Request(ctx, queue.Subject(q.Realm), queue.Marshal(request))
+	var a queue.Answer
+	switch {
+	case errors.Is(err, cluster.ErrUnreachable) && hasRegistrar(ctx, p.node): // It keeps no queue, as that of a Go program.
+		return unattended.Open
+	case err != nil, queue.Unmarshal(data, &a) != nil:
+		return unattended.NoServer
+	case a.IsGatewayAway:
+		return unattended.NoGateway
+	}
+	return unattended.Open
+}
+
+// hasRegistrar reports whether a registrar answers. The question does not matter, but no cache may answer it.
+func hasRegistrar(ctx context.Context, n *cluster.Node) bool {
+	_, err := n.Expects(ctx, runs.Service)
+	return err == nil
+}

@@ -1,0 +1,44 @@
+package manager
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+// submit checks a run against a live actor, and adds it to the queue in the name of the caller.
+func (m *Manager) submit(ctx context.Context, s runs.StartRequest) (run journal.Run, err error) {
+	if err := m.callers.Check(ctx, caller(ctx).Node); err != nil {
+		return run, err
+	}
+	if err := runs.CheckSpec(&s.Spec); err != nil {
+		return run, err
+	}
+	if p := m.pool(s.Actor.UUID); p != nil {
+		if err := p.Admit(ctx); err != nil {
+			return run, err
+		}
+	}
+	if err := m.declared.check(ctx, m.node.Portal(s.Actor), s.Spec.Wanted()); err != nil {
+		return run, err
+	}
+	if err := checkLimits(m.enforcer(s.Actor.UUID), &s, nil); err != nil {
+		return run, err
+	}
+	next := runs.Addition{ID: s.ID, By: caller(ctx).Name, Actor: s.Actor.Name, Spec: s.Spec, IsPrivate: m.isPrivate(s.Actor), IsChecked: true}
+	next.Pool = m.declarer.find(s.Actor.Name)
+	added, err := runs.Client{Node: m.node}.Add(ctx, &next)
+	switch {
+	case errors.As(err, new(*runs.DoubtError)), errors.Is(err, runs.ErrKeyReused), added.Holder != nil: // The client asks the queue again.
+		return run, &cluster.LinkLost{Peer: identity.NodeID{Name: "the registrars"}, Why: queue.ErrUnanswered.Error()}
+	case errors.Is(err, queue.ErrNoDispatcher):
+		return run, fmt.Errorf("%w: %v", cluster.ErrBusy, err) //nolint:errorlint // A client must take it for a refusal.
+	}
+	return added.Run, err
+}
