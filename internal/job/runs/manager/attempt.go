@@ -30,18 +30,6 @@ func policyOf(by enforcer, endpoint string) queue.Policy {
 	return queue.Policy{Retries: p.Retries, RetryOn: p.RetryOn, RetryDelay: p.RetryDelay, Timeout: p.Timeout}
 }
 
-// defaults returns [queue.Want].Defaults for these endpoints of an actor.
-func (m *Manager) defaults(actor identity.UUID, endpoints []string) map[string]queue.Policy {
-	by := m.enforcer(actor)
-	all := make(map[string]queue.Policy)
-	for _, endpoint := range endpoints {
-		if p := policyOf(by, endpoint); p != (queue.Policy{}) {
-			all[endpoint] = p
-		}
-	}
-	return all
-}
-
 // prepareAttempt completes the new run r and its spec with what the queue and its function have decided. m.mu is held.
 func (m *Manager) prepareAttempt(r *run, spec *job.Spec) {
 	policy := policyOf(r.pool, spec.Wanted())

@@ -40,36 +40,8 @@ type poolEnforcer struct{ *pool.Pool }
 
 func (p poolEnforcer) guard(run identity.UUID, d pool.Deadlines) guard { return p.Guard(run, d) }
 
-// findEnforcer returns nil unless actor is a pool of this node.
-func (m *Manager) findEnforcer(actor identity.UUID) enforcer {
-	if p := m.pool(actor); p != nil {
-		return poolEnforcer{p}
-	}
-	return nil
-}
-
 // WithLostAfter sets the lease of the machine, for runs that have no other. Zero is unset, and negative is never.
-func WithLostAfter(d time.Duration) Option { return func(m *Manager) { m.lostAfter = d } }
-
-// enforcement returns what the node enforces for these endpoints of an actor.
-func (m *Manager) enforcement(actor identity.UUID, endpoints []string) *queue.Enforcement {
-	by := m.enforcer(actor)
-	if by == nil {
-		return new(queue.Enforcement)
-	}
-	e := &queue.Enforcement{Leases: true, Timeouts: true, LostAfter: m.lostAfter, InGroup: job.DefaultLostAfter, ByEndpoint: make(map[string]time.Duration)}
-	for _, endpoint := range endpoints {
-		policy := by.RunPolicy(endpoint)
-		if !policy.IsEnforced {
-			return new(queue.Enforcement)
-		}
-		e.Ladder = max(e.Ladder, policy.Grace)
-		if policy.LostAfter != 0 {
-			e.ByEndpoint[endpoint] = policy.LostAfter
-		}
-	}
-	return e
-}
+func WithLostAfter(d time.Duration) Option { return func(m *Manager) { m.actors.lostAfter = d } }
 
 // enforce gives the new run r its limits, and has its pool enforce them. Those that the store has got with an assignment
 // hold, even if the pool has changed since. m.mu is held.
@@ -82,7 +54,7 @@ func (m *Manager) enforce(r *run, spec *job.Spec) {
 		return
 	}
 	timeout := timeoutOf(spec)
-	r.Run.LostAfter = spec.Lease(policy.LostAfter, m.lostAfter)
+	r.Run.LostAfter = spec.Lease(policy.LostAfter, m.actors.lostAfter)
 	r.Run.KilledAfter = max(0, timeout+policy.Grace) // A sum that overflows is no limit.
 	start := m.now()
 	confirmed := start

@@ -30,7 +30,7 @@ type shim struct {
 const ladder = 7 * time.Second
 
 func (s *shim) install(m *Manager) {
-	m.enforcer = func(identity.UUID) enforcer { return s }
+	m.actors.enforcer = func(identity.UUID) enforcer { return s }
 	m.now = s.now
 }
 
@@ -126,7 +126,7 @@ func TestLease_isNotDeclaredForWorkThatNoShimKills(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Limits{}, func(w *world) {
 		w.offerSpec(job.Spec{Endpoint: "count", Arg: []byte("1000"), Group: "g"}).heard()
-		e := w.manager.enforcement(w.actor.ID().UUID, []string{"count"})
+		e := w.manager.actors.enforcement(w.actor.ID().UUID, []string{"count"})
 		if run := w.manager.Runs()[0]; run.LostAfter != 0 || run.KilledAfter != 0 || e.Leases || e.Timeouts {
 			w.Errorf("the node promises %+v, and has %+v", e, run)
 		}
@@ -162,7 +162,7 @@ func TestLease_aRunIsReturnedIfItsPoolIsGone(t *testing.T) {
 		if returned, _ := d.heard(); len(returned) != 1 {
 			w.Errorf("the node returns %v, and has %+v", returned, w.manager.Runs())
 		}
-	}, new(shim).install, func(m *Manager) { m.enforcer = find })
+	}, new(shim).install, func(m *Manager) { m.actors.enforcer = find })
 }
 
 func TestLease_R12_countsFromTheRequest(t *testing.T) {
@@ -252,5 +252,5 @@ func TestLease_isNotPromisedForAPoolThatEnforcesNoDeadlines(t *testing.T) {
 			w.Errorf("the node promises %+v", e)
 		}
 		w.is(d.run, "running")
-	}, func(m *Manager) { m.enforcer = func(identity.UUID) enforcer { return new(unguardedPool) } })
+	}, func(m *Manager) { m.actors.enforcer = func(identity.UUID) enforcer { return new(unguardedPool) } })
 }

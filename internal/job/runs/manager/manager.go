@@ -40,9 +40,6 @@ type Manager struct {
 	callers       compat.Callers
 	limits        Limits
 	log           *slog.Logger
-	pool          func(actor identity.UUID) *pool.Pool
-	isSpawning    func(name string) bool // It may be nil.
-	declared      declared
 	stopped       context.Context // Done after CancelAll.
 	stop          context.CancelFunc
 	working       sync.WaitGroup      // For the goroutine of each run, seeker and stand-in.
@@ -51,8 +48,6 @@ type Manager struct {
 
 	successor     *succession.Successor // Nil if the node has no state directory, and so is notes.
 	notes         *notes.File
-	lostAfter     time.Duration // See WithLostAfter.
-	enforcer      func(actor identity.UUID) enforcer
 	now           func() process.Instant
 	left          context.Context // Done after Leave.
 	endsChanged   chan struct{}
@@ -62,6 +57,7 @@ type Manager struct {
 	standIns *standIns
 	declarer *declarer
 	access   *accessProbes
+	actors   actorCatalog
 
 	mu        sync.Mutex // Guards what follows, and what changes in each run.
 	all       map[identity.UUID]*run
@@ -140,18 +136,20 @@ func WithLogs(dir *runlog.Dir) Option { return func(m *Manager) { m.logs.dir = d
 
 // WithPools makes a Manager follow the settings of the pools on its node. find returns nil for other actors.
 func WithPools(find func(actor identity.UUID) *pool.Pool) Option {
-	return func(m *Manager) { m.pool = find }
+	return func(m *Manager) { m.actors.pool = find }
 }
 
 // WithSpawning makes a Manager ignore the offers for a name while is returns true. Without its pool, a run would get
 // neither its defaults nor its lease. The dispatcher repeats its offers.
-func WithSpawning(is func(name string) bool) Option { return func(m *Manager) { m.isSpawning = is } }
+func WithSpawning(is func(name string) bool) Option {
+	return func(m *Manager) { m.actors.isSpawning = is }
+}
 
 // New offers the service for runs on n. The caller calls Stop before it closes n, and Wait afterwards.
 func New(n *cluster.Node, limits Limits, log *slog.Logger, options ...Option) (*Manager, error) {
 	limits = limits.withDefaults(memlimit.Get())
 	m := &Manager{node: n, limits: limits, log: log, copies: semaphore.NewWeighted(limits.copies()), all: make(map[identity.UUID]*run), store: store{each: limits.Output, total: limits.Memory}}
-	m.pool = func(identity.UUID) *pool.Pool { return nil }
+	m.actors.pool = func(identity.UUID) *pool.Pool { return nil }
 	m.stopped, m.stop = context.WithCancel(context.Background())
 	m.dispatcher = queue.ClientOf(n.Journal())
 	m.callers.Bus, m.callers.Realm = m.dispatcher.Bus, m.dispatcher.Realm
@@ -162,7 +160,7 @@ func New(n *cluster.Node, limits Limits, log *slog.Logger, options ...Option) (*
 	m.unstored = make(map[identity.UUID]*unstored)
 	m.endsChanged = make(chan struct{}, 1)
 	m.leasesChanged = make(chan struct{}, 1)
-	m.enforcer, m.now = m.findEnforcer, process.Now
+	m.actors.enforcer, m.now = m.actors.findEnforcer, process.Now
 	for _, change := range options {
 		change(m)
 	}
@@ -272,13 +270,13 @@ func (m *Manager) admit(ctx context.Context, by string, s *runs.StartRequest, t 
 	if t == nil && s.Spec.NeedsQueue() {
 		return nil, fmt.Errorf("%w: only a queued run can have a priority, a group or a limit, or retries, times, unique or after", cluster.ErrMisuse)
 	}
-	limiter := m.enforcer(s.Actor.UUID)
+	limiter := m.actors.enforcer(s.Actor.UUID)
 	if err := checkLimits(limiter, s, t); err != nil {
 		return nil, err
 	}
 	isLent := t != nil && t.seeker.isLent() // A drain waits for a job that waits for the run.
 	leaving := m.isLeaving() && !isLent
-	private := t != nil && t.isPrivate || m.isPrivate(s.Actor)
+	private := t != nil && t.isPrivate || m.actors.isPrivate(s.Actor)
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	switch open := len(m.all) - len(m.ended); {
@@ -332,12 +330,6 @@ func (m *Manager) admit(ctx context.Context, by string, s *runs.StartRequest, t 
 
 // isLeaving reports whether the node drains or closes. m.mu is not held.
 func (m *Manager) isLeaving() bool { return errors.Is(m.node.Err(), cluster.ErrClosed) }
-
-// isPrivate reports whether actor is a pool of this node that keeps arguments, results and output out of the history.
-func (m *Manager) isPrivate(actor identity.ActorID) bool {
-	p := m.pool(actor.UUID)
-	return p != nil && !p.KeepsHistory()
-}
 
 // checkOwner returns an error if the caller by may not start another run with an argument of that size. m.mu is held.
 func (m *Manager) checkOwner(by string, size int) error {

@@ -116,7 +116,7 @@ func (m *Manager) peekLog(ctx context.Context, a runs.Attachment) (runs.Excerpt,
 
 // watchOutput serves [job.WatchOutput].
 func (m *Manager) watchOutput(ctx context.Context, c *job.Watcher, actor identity.UUID) (none cluster.None, _ error) {
-	if p := m.pool(actor); p != nil {
+	if p := m.actors.pool(actor); p != nil {
 		return none, p.ServeOutput(ctx, c)
 	}
 	return none, cluster.ErrNotFound

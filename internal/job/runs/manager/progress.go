@@ -15,7 +15,7 @@ const progressPause = 100 * time.Millisecond
 // track tells the pool of the new run r what its job may know, and asks for its progress and for what it prints. It
 // returns nil if the actor is no pool of this node. m.mu is held.
 func (m *Manager) track(r *run) *pool.Tracker {
-	p := m.pool(r.Run.Actor.UUID)
+	p := m.actors.pool(r.Run.Actor.UUID)
 	if p == nil {
 		return nil
 	}

@@ -69,10 +69,10 @@ func (m *Manager) takeOffer(o queue.Offer) {
 	t, key := m.taker, seekKey{o.Subqueue, o.Actor.UUID}
 	s := t.seekers[key]
 	if s == nil {
-		if t.isClosed.Load() || len(t.seekers) >= maxSeekers || m.isSpawning != nil && m.isSpawning(o.Actor.Name) {
+		if t.isClosed.Load() || len(t.seekers) >= maxSeekers || m.actors.isSpawning != nil && m.actors.isSpawning(o.Actor.Name) {
 			return
 		}
-		s = &seeker{key: key, actor: m.node.Portal(o.Actor), pool: m.pool(o.Actor.UUID), changed: make(chan struct{}, 1)}
+		s = &seeker{key: key, actor: m.node.Portal(o.Actor), pool: m.actors.pool(o.Actor.UUID), changed: make(chan struct{}, 1)}
 		s.ctx, s.stop = context.WithCancel(m.stopped)
 		t.seekers[key] = s
 		m.working.Go(func() { m.seek(s) })
@@ -86,7 +86,7 @@ func (m *Manager) takeOffer(o queue.Offer) {
 // TakeLent asks the queue for the run of l, for which a pool of this node holds a worker. It does not wait.
 func (m *Manager) TakeLent(l lend.Loan, worker lend.Hold) {
 	actor := l.Lender.Actor
-	p := m.pool(actor.UUID)
+	p := m.actors.pool(actor.UUID)
 	if p == nil {
 		worker.Release()
 		return
@@ -240,7 +240,7 @@ func (m *Manager) checkServes(s *seeker, endpoint string) error {
 	}
 	ctx, stop := context.WithTimeout(s.ctx, offerLasts)
 	defer stop()
-	return m.declared.check(ctx, s.actor, endpoint)
+	return m.actors.endpoints.check(ctx, s.actor, endpoint)
 }
 
 // queueTask is the endpoint at which a pool of any release lets one caller wait.

@@ -20,18 +20,18 @@ func (m *Manager) submit(ctx context.Context, s runs.StartRequest) (run journal.
 	if err := runs.CheckSpec(&s.Spec); err != nil {
 		return run, err
 	}
-	if p := m.pool(s.Actor.UUID); p != nil {
+	if p := m.actors.pool(s.Actor.UUID); p != nil {
 		if err := p.Admit(ctx); err != nil {
 			return run, err
 		}
 	}
-	if err := m.declared.check(ctx, m.node.Portal(s.Actor), s.Spec.Wanted()); err != nil {
+	if err := m.actors.endpoints.check(ctx, m.node.Portal(s.Actor), s.Spec.Wanted()); err != nil {
 		return run, err
 	}
-	if err := checkLimits(m.enforcer(s.Actor.UUID), &s, nil); err != nil {
+	if err := checkLimits(m.actors.enforcer(s.Actor.UUID), &s, nil); err != nil {
 		return run, err
 	}
-	next := runs.Addition{ID: s.ID, By: caller(ctx).Name, Actor: s.Actor.Name, Spec: s.Spec, IsPrivate: m.isPrivate(s.Actor), IsChecked: true}
+	next := runs.Addition{ID: s.ID, By: caller(ctx).Name, Actor: s.Actor.Name, Spec: s.Spec, IsPrivate: m.actors.isPrivate(s.Actor), IsChecked: true}
 	next.Pool = m.declarer.find(s.Actor.Name)
 	added, err := runs.Client{Node: m.node}.Add(ctx, &next)
 	switch {

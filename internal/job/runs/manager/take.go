@@ -266,8 +266,8 @@ func (m *Manager) addWants(req *request, busy map[*pool.Pool]int) {
 		case !isWanted:
 			i, wants[s] = len(req.Wants), len(req.Wants)
 			req.Wants = append(req.Wants, queue.Want{
-				Subqueue: s.key.Subqueue, Actor: s.actor.ID(), Endpoints: s.serves, Run: s.only, Enforces: m.enforcement(s.key.actor, s.serves),
-				Plans: true, Defaults: m.defaults(s.key.actor, s.serves),
+				Subqueue: s.key.Subqueue, Actor: s.actor.ID(), Endpoints: s.serves, Run: s.only, Enforces: m.actors.enforcement(s.key.actor, s.serves),
+				Plans: true, Defaults: m.actors.defaults(s.key.actor, s.serves),
 			})
 			req.reservations, req.offers = append(req.reservations, nil), append(req.offers, s.offers)
 		}

@@ -73,10 +73,10 @@ func (m *Manager) work(ctx context.Context, r *run, p *cluster.Portal, spec *job
 	if err := m.awaitNote(); err != nil {
 		return end, true, err
 	}
-	k := keeper{m, r, m.pool(p.ID().UUID)}
+	k := keeper{m, r, m.actors.pool(p.ID().UUID)}
 	f := function{p.ID().UUID, spec.Endpoint}
 	trying, tried := attempts.Begin(ctx)
-	ended := job.RunOn(trying, p, &job.Work{Spec: *spec, Expect: m.declared.expect(f), Window: runs.Window, Prepare: k.prepare, Serve: k.serve})
+	ended := job.RunOn(trying, p, &job.Work{Spec: *spec, Expect: m.actors.endpoints.expect(f), Window: runs.Window, Prepare: k.prepare, Serve: k.serve})
 	// A refused run goes back to its client, which may ask elsewhere, or to the queue, unless its endpoint is missing.
 	if ended.MayHaveBegun || r.assignment != nil && ended.Code == job.CodeEndpointNotFound {
 		tried(ended.Err)
@@ -87,7 +87,7 @@ func (m *Manager) work(ctx context.Context, r *run, p *cluster.Portal, spec *job
 		m.begin(r)
 	}
 	if ended.Err == nil && r.isFunction && k.pool != nil { // Only for a pool can prepare tell a late refusal from a start.
-		m.declared.addFunction(function{f.actor, ended.Spec.Endpoint})
+		m.actors.endpoints.addFunction(function{f.actor, ended.Spec.Endpoint})
 	}
 	end = runs.End{Exit: ended.Exit, Stack: ended.Stack}
 	err = ended.Err

@@ -1,0 +1,69 @@
+package manager
+
+import (
+	"time"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/job"
+	"github.com/tandem-actors/tandem/internal/job/pool"
+	"github.com/tandem-actors/tandem/internal/job/queue"
+)
+
+// An actorCatalog knows the endpoints of the actors that do runs, and the settings of those that are pools of this node.
+// It is safe for concurrent use.
+type actorCatalog struct {
+	pool       func(actor identity.UUID) *pool.Pool // Returns nil unless the actor is a pool of this node.
+	enforcer   func(actor identity.UUID) enforcer   // The same as an interface, which tests replace.
+	isSpawning func(name string) bool               // Reports whether a pool is still starting. It may be nil.
+	lostAfter  time.Duration                        // The machine's default lease.
+	endpoints  declared
+}
+
+// findEnforcer returns nil unless actor is a pool of this node.
+func (c *actorCatalog) findEnforcer(actor identity.UUID) enforcer {
+	if p := c.pool(actor); p != nil {
+		return poolEnforcer{p}
+	}
+	return nil
+}
+
+// enforcement tells the dispatcher which leases and timeouts this node enforces for these endpoints of an actor. It
+// promises nothing unless a shim can kill the work of every endpoint, because the dispatcher relies on the promise to
+// declare a run lost.
+func (c *actorCatalog) enforcement(actor identity.UUID, endpoints []string) *queue.Enforcement {
+	by := c.enforcer(actor)
+	if by == nil {
+		return new(queue.Enforcement)
+	}
+	e := &queue.Enforcement{Leases: true, Timeouts: true, LostAfter: c.lostAfter, InGroup: job.DefaultLostAfter, ByEndpoint: make(map[string]time.Duration)}
+	for _, endpoint := range endpoints {
+		policy := by.RunPolicy(endpoint)
+		if !policy.IsEnforced {
+			return new(queue.Enforcement)
+		}
+		e.Ladder = max(e.Ladder, policy.Grace)
+		if policy.LostAfter != 0 {
+			e.ByEndpoint[endpoint] = policy.LostAfter
+		}
+	}
+	return e
+}
+
+// defaults returns the retries and timeouts that these endpoints of an actor declare. The dispatcher applies them to
+// runs that set none.
+func (c *actorCatalog) defaults(actor identity.UUID, endpoints []string) map[string]queue.Policy {
+	by := c.enforcer(actor)
+	all := make(map[string]queue.Policy)
+	for _, endpoint := range endpoints {
+		if p := policyOf(by, endpoint); p != (queue.Policy{}) {
+			all[endpoint] = p
+		}
+	}
+	return all
+}
+
+// isPrivate reports whether actor is a pool of this node that keeps arguments, results and output out of the history.
+func (c *actorCatalog) isPrivate(actor identity.ActorID) bool {
+	p := c.pool(actor.UUID)
+	return p != nil && !p.KeepsHistory()
+}
