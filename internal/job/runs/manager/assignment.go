@@ -25,7 +25,7 @@ func (m *Manager) startAssigned(ctx context.Context, req *request, a *queue.Assi
 	if a.Want < 0 || a.Want >= len(req.reservations) || len(req.reservations[a.Want]) == 0 { // The dispatcher will ask about the run.
 		m.mu.Lock()
 		defer m.mu.Unlock()
-		delete(m.leases, a.Run.ID)
+		m.leases.remove(a.Run.ID)
 		return
 	}
 	t := &assignment{
@@ -89,7 +89,7 @@ func (t *assignment) leave() {
 
 // giveBack returns a run that has certainly not begun. m.mu is held.
 func (m *Manager) giveBack(id identity.UUID, t *assignment) {
-	m.release(id)
+	m.outbox.release(id)
 	m.taker.returned = append(m.taker.returned, queue.Return{Run: id, Moves: t.moves})
 	m.taker.free(t.seeker.pool)
 	t.seeker.pause = true
@@ -100,7 +100,7 @@ func (m *Manager) giveBack(id identity.UUID, t *assignment) {
 // through the journal instead, and the exchange gets only its state, unless a retry may follow. m.mu is held.
 func (m *Manager) noteEnd(t *assignment, record journal.RunRecord) {
 	m.dispatcher.Fit(&record)
-	m.rememberEnd(record)
+	m.outbox.addEnd(record)
 	if record.Size() > maxEnd && !record.Run.MayRetry() {
 		m.node.Journal().Report(record)
 		record = journal.RunRecord{Run: record.Run, NoArgs: true, Partial: true, NoRetry: record.NoRetry}
@@ -190,4 +190,18 @@ func isTemporaryRefusal(err error) bool {
 	default:
 		return false
 	}
+}
+
+// confirmLate asks whether the run of t may still begin, if its assignment is no longer new (R13). That is so after a slow
+// download of its request, or a sleep of the machine. After an error, the run must be returned.
+func (m *Manager) confirmLate(ctx context.Context, id identity.UUID, t *assignment) error {
+	sent := m.now()
+	if sent.Sub(t.confirmed) <= queue.AnswerTimeout {
+		return nil
+	}
+	if ok, err := m.dispatcher.MayBegin(ctx, m.node.ID().Node, id); err != nil || !ok {
+		return fmt.Errorf("%w: the registrars have not confirmed the run", cluster.ErrUnreachable)
+	}
+	t.confirmed = sent
+	return nil
 }

@@ -81,7 +81,7 @@ func (m *Manager) cancelForGood(r *run, why error) {
 	for i := range m.taker.ended {
 		if end := &m.taker.ended[i].record; end.Run.ID == r.id && !end.NoRetry {
 			end.NoRetry = true
-			m.rememberEnd(*end)
+			m.outbox.addEnd(*end)
 		}
 	}
 }

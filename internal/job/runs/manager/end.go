@@ -31,8 +31,7 @@ func (m *Manager) finish(r *run, end runs.End, isRefused bool, err error) {
 	case !r.step(e): // The stop of the node has concluded it.
 	case r.state == dropped:
 		r.err = err
-		m.notes.Withdraw(r.id)
-		delete(m.leases, r.id)
+		m.outbox.withdraw(r.id)
 		m.forget(r)
 	case r.state == returned:
 		m.giveBack(r.id, r.assignment)

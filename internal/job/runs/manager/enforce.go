@@ -70,7 +70,7 @@ func (m *Manager) enforce(r *run, spec *job.Spec) {
 	if r.Run.KilledAfter > 0 {
 		d.Grace = max(0, r.Run.KilledAfter-timeout)
 	}
-	l := m.addLease(&r.Run, confirmed)
+	l := m.leases.add(&r.Run, confirmed)
 	if l != nil {
 		d.Lease = l.end()
 	}
@@ -101,10 +101,7 @@ func (m *Manager) unguard(r *run, spec *job.Spec, err error) error {
 	passed := r.guard.Err()
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	l := m.leases[r.id]
-	if l != nil {
-		l.guard = nil
-	}
+	m.leases.endWork(r.id)
 	if passed == nil && errors.Is(err, context.DeadlineExceeded) && m.now() >= r.timeout { // The worker has noticed it first.
 		passed = pool.ErrTimedOut
 	}

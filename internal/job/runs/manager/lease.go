@@ -2,20 +2,17 @@ package manager
 
 import (
 	"context"
-	"fmt"
 	"maps"
 	"slices"
+	"sync"
 	"time"
 
-	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/process"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/journal"
 )
-
-// A manager renews the leases of its runs, all in one request. It sends nothing while it has none.
 
 const (
 	// maxRenewPause is the longest time between two renewals.
@@ -60,38 +57,63 @@ func (l *lease) revoke() {
 	}
 }
 
-// addLease starts to renew the lease of run, and returns it. It returns nil if run has none. m.mu is held.
-func (m *Manager) addLease(run *journal.Run, since process.Instant) *lease {
+// A leaseTable holds the leases of a node's runs, and renews them all in one request. It sends nothing while it is empty.
+type leaseTable struct {
+	node       identity.NodeID
+	dispatcher *queue.Client
+	now        func() process.Instant
+	changed    chan struct{} // Signals that there are leases to watch.
+
+	mu    *sync.Mutex // The manager's lock. It guards byRun and each lease.
+	byRun map[identity.UUID]*lease
+}
+
+// has reports whether the run has a lease. t.mu is held.
+func (t *leaseTable) has(id identity.UUID) bool { return t.byRun[id] != nil }
+
+// remove stops renewing the lease of a run. t.mu is held.
+func (t *leaseTable) remove(id identity.UUID) { delete(t.byRun, id) }
+
+// endWork records that the lease of a run has no more work to kill. The lease is still renewed, so that the run does not
+// count as lost before its end is stored. t.mu is held.
+func (t *leaseTable) endWork(id identity.UUID) {
+	if l := t.byRun[id]; l != nil {
+		l.guard = nil
+	}
+}
+
+// add starts to renew the lease of run, and returns it. It returns nil if run has none. t.mu is held.
+func (t *leaseTable) add(run *journal.Run, since process.Instant) *lease {
 	if run.LostAfter <= 0 {
 		return nil
 	}
 	l := &lease{length: run.LostAfter, since: since}
-	m.leases[run.ID] = l
-	signal(m.leasesChanged)
+	t.byRun[run.ID] = l
+	signal(t.changed)
 	return l
 }
 
 // renewAll renews all leases whenever one is due, until ctx is done.
-func (m *Manager) renewAll(ctx context.Context) {
-	for awaitSignal(ctx, m.leasesChanged) && sleep.For(ctx, retryPause) == nil {
-		for ids := range slices.Chunk(m.dueLeases(), queue.MaxRenewed) {
-			m.renew(ctx, ids)
+func (t *leaseTable) renewAll(ctx context.Context) {
+	for awaitSignal(ctx, t.changed) && sleep.For(ctx, retryPause) == nil {
+		for ids := range slices.Chunk(t.due(), queue.MaxRenewed) {
+			t.renew(ctx, ids)
 		}
 	}
 }
 
-// dueLeases returns all runs with a lease if any of them is due, so that they share a request. While there are leases, it
+// due returns all runs with a lease if any of them is due, so that they share a request. While there are leases, it
 // has renewAll look again.
-func (m *Manager) dueLeases() []identity.UUID {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if len(m.leases) > 0 {
-		signal(m.leasesChanged)
+func (t *leaseTable) due() []identity.UUID {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if len(t.byRun) > 0 {
+		signal(t.changed)
 	}
-	now := m.now()
-	for _, l := range m.leases {
+	now := t.now()
+	for _, l := range t.byRun {
 		if l.isDue(now) {
-			return slices.Collect(maps.Keys(m.leases))
+			return slices.Collect(maps.Keys(t.byRun))
 		}
 	}
 	return nil
@@ -99,37 +121,23 @@ func (m *Manager) dueLeases() []identity.UUID {
 
 // renew asks once to renew runs, and revokes the leases of those that the store has ended. If it gets no answer, they
 // stay due.
-func (m *Manager) renew(ctx context.Context, ids []identity.UUID) {
-	sent := m.now()
-	over, err := m.dispatcher.Renew(ctx, m.node.ID().Node, ids)
+func (t *leaseTable) renew(ctx context.Context, ids []identity.UUID) {
+	sent := t.now()
+	over, err := t.dispatcher.Renew(ctx, t.node, ids)
 	if err != nil {
 		return
 	}
-	m.mu.Lock()
-	defer m.mu.Unlock()
+	t.mu.Lock()
+	defer t.mu.Unlock()
 	for _, id := range over {
-		if l := m.leases[id]; l != nil && l.since <= sent { // Otherwise it has been assigned again meanwhile.
+		if l := t.byRun[id]; l != nil && l.since <= sent { // Otherwise it has been assigned again meanwhile.
 			l.revoke()
 		}
 	}
-	now := m.now()
+	now := t.now()
 	for _, id := range ids {
-		if l := m.leases[id]; l != nil {
+		if l := t.byRun[id]; l != nil {
 			l.confirm(sent, now)
 		}
 	}
-}
-
-// confirmLate asks whether the run of t may still begin, if its assignment is no longer new (R13). That is so after a slow
-// download of its request, or a sleep of the machine. After an error, the run must be returned.
-func (m *Manager) confirmLate(ctx context.Context, id identity.UUID, t *assignment) error {
-	sent := m.now()
-	if sent.Sub(t.confirmed) <= queue.AnswerTimeout {
-		return nil
-	}
-	if ok, err := m.dispatcher.MayBegin(ctx, m.node.ID().Node, id); err != nil || !ok {
-		return fmt.Errorf("%w: the registrars have not confirmed the run", cluster.ErrUnreachable)
-	}
-	t.confirmed = sent
-	return nil
 }

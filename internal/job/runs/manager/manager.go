@@ -46,18 +46,17 @@ type Manager struct {
 	copies        *semaphore.Weighted // Bytes of large messages on their way to readers.
 	stopExchanges func()              // Ends the exchanges with the queue, and its notices.
 
-	successor     *succession.Successor // Nil if the node has no state directory, and so is notes.
-	notes         *notes.File
-	now           func() process.Instant
-	left          context.Context // Done after Leave.
-	endsChanged   chan struct{}
-	leasesChanged chan struct{}
+	successor *succession.Successor // Nil if the node has no state directory.
+	now       func() process.Instant
+	left      context.Context // Done after Leave.
 
 	logs     logFiles
 	standIns *standIns
 	declarer *declarer
 	access   *accessProbes
 	actors   actorCatalog
+	leases   *leaseTable
+	outbox   *outbox
 
 	mu        sync.Mutex // Guards what follows, and what changes in each run.
 	all       map[identity.UUID]*run
@@ -68,8 +67,6 @@ type Manager struct {
 	args      int                    // Bytes of the arguments of runs whose work has not ended.
 	store     store
 	taker     *taker
-	leases    map[identity.UUID]*lease
-	unstored  map[identity.UUID]*unstored
 	applied   map[identity.UUID]time.Time // When each kept cancel has last arrived.
 	caughtUp  time.Time                   // When catchUp last asked for them, and got an answer.
 	readers   int                         // The number of readers of all runs.
@@ -134,6 +131,10 @@ type Option func(*Manager)
 // WithLogs makes a Manager write all output to dir, too. dir may be nil.
 func WithLogs(dir *runlog.Dir) Option { return func(m *Manager) { m.logs.dir = dir } }
 
+// WithNotes makes a Manager note its runs in the directory of s, and settle those of its predecessors. s may be nil. The
+// caller calls [Manager.CloseNotes] last.
+func WithNotes(s *succession.Successor) Option { return func(m *Manager) { m.successor = s } }
+
 // WithPools makes a Manager follow the settings of the pools on its node. find returns nil for other actors.
 func WithPools(find func(actor identity.UUID) *pool.Pool) Option {
 	return func(m *Manager) { m.actors.pool = find }
@@ -156,22 +157,28 @@ func New(n *cluster.Node, limits Limits, log *slog.Logger, options ...Option) (*
 	m.taker = newTaker()
 	m.applied = make(map[identity.UUID]time.Time)
 	m.attempts = make(map[identity.UUID]*run)
-	m.leases = make(map[identity.UUID]*lease)
-	m.unstored = make(map[identity.UUID]*unstored)
-	m.endsChanged = make(chan struct{}, 1)
-	m.leasesChanged = make(chan struct{}, 1)
 	m.actors.enforcer, m.now = m.actors.findEnforcer, process.Now
 	for _, change := range options {
 		change(m)
 	}
+	m.leases = &leaseTable{
+		node: n.ID().Node, dispatcher: m.dispatcher, now: m.now, changed: make(chan struct{}, 1),
+		mu: &m.mu, byRun: make(map[identity.UUID]*lease),
+	}
+	m.outbox = &outbox{
+		node: n, dispatcher: m.dispatcher, leases: m.leases, maxSize: max(minNotes, limits.Memory/4), changed: make(chan struct{}, 1),
+		mu: &m.mu, ends: make(map[identity.UUID]*unstored),
+		isHeld:   func(id identity.UUID) bool { return m.taker.held[id] },
+		argBytes: func() int { return m.args },
+	}
 	if m.successor != nil {
-		m.notes = m.successor.CreateNotes(n.ID().Node)
+		m.outbox.notes = m.successor.CreateNotes(n.ID().Node)
 	}
 	m.standIns = &standIns{node: n, bus: m.dispatcher.Bus, working: &m.working, deadlines: make(map[queue.Selection]time.Time)}
 	m.declarer = newDeclarer(n, m.dispatcher)
 	m.access = &accessProbes{node: n, dispatcher: m.dispatcher, stopped: m.stopped}
 	if err := m.serve(); err != nil {
-		return nil, errors.Join(err, m.notes.Close(notes.Settled))
+		return nil, errors.Join(err, m.outbox.notes.Close(notes.Settled))
 	}
 	return m, nil
 }
@@ -196,8 +203,8 @@ func (m *Manager) serve() error {
 	m.stopExchanges = sync.OnceFunc(func() { stop(); unsubscribe() })
 	m.working.Go(func() { m.exchangeAll(exchanging) })
 	m.working.Go(func() { m.declarer.run(m.stopped) })
-	m.working.Go(func() { m.renewAll(exchanging) })
-	m.working.Go(func() { m.watchEnds(exchanging) })
+	m.working.Go(func() { m.leases.renewAll(exchanging) })
+	m.working.Go(func() { m.outbox.watchEnds(exchanging) })
 	if m.successor != nil {
 		m.working.Go(func() { m.successor.Run(exchanging, q, n.ID().Node) })
 	}
@@ -288,7 +295,7 @@ func (m *Manager) admit(ctx context.Context, by string, s *runs.StartRequest, t 
 		return nil, fmt.Errorf("%w: run %v exists already", cluster.ErrMisuse, s.ID)
 	case open >= m.limits.Runs:
 		return nil, fmt.Errorf("%w: this node has %d runs, which is its limit (limits.max_runs)", cluster.ErrBusy, open)
-	case !m.hasRoomForNotes():
+	case !m.outbox.hasRoom():
 		return nil, fmt.Errorf("%w: this node keeps too many ends that no registrar has stored yet (limits.run_memory)", cluster.ErrBusy)
 	case m.args+size > m.limits.Memory:
 		return nil, fmt.Errorf("%w: the arguments of this node's runs would have more than %d bytes (limits.run_memory)", cluster.ErrBusy, m.limits.Memory)
@@ -308,7 +315,7 @@ func (m *Manager) admit(ctx context.Context, by string, s *runs.StartRequest, t 
 	m.args += size
 	m.enforce(r, &s.Spec)
 	release := r.limit(&s.Spec)
-	m.rememberBegin(r)
+	m.outbox.addBegin(r)
 	tracker := m.track(r)
 	awaitsWork := r.mustBeAlone() || t != nil && r.pool != nil
 	m.working.Go(func() {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
@@ -11,11 +12,8 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs/notes"
-	"github.com/tandem-actors/tandem/internal/job/runs/succession"
 	"github.com/tandem-actors/tandem/journal"
 )
-
-// A manager notes each run before its work begins. It keeps the note and the lease until the store has the end.
 
 const (
 	// noteTimeout is how long a run waits for its note.
@@ -37,95 +35,123 @@ const (
 	maxReported = 16 << 20
 )
 
+// An outbox makes sure that the store learns how each run has ended, even if the node crashes or the registrars are
+// away. It writes a note of the run to disk before the work begins, and adds the end later. It keeps the note and the
+// run's lease until the store has that end.
+type outbox struct {
+	node       *cluster.Node
+	dispatcher *queue.Client
+	leases     *leaseTable
+	notes      *notes.File   // Nil if the node has no state directory.
+	maxSize    int           // With this many bytes of notes, the node takes no more runs.
+	changed    chan struct{} // Signals that there are ends to watch.
+
+	mu   *sync.Mutex // The manager's lock. It guards ends, and is held for calls of the two functions.
+	ends map[identity.UUID]*unstored
+	// isHeld reports whether a run is from the queue, and the dispatcher has yet to confirm its end.
+	isHeld func(identity.UUID) bool
+	// argBytes returns the size of the arguments of all open runs.
+	argBytes func() int
+}
+
 // An unstored is the end of a run that the store may lack.
 type unstored struct {
 	record     journal.RunRecord // Empty without notes.
 	isDoubtful bool              // The journal may have dropped it.
 }
 
-// WithNotes makes a Manager note its runs in the directory of s, and settle those of its predecessors. s may be nil. The
-// caller calls [Manager.CloseNotes] last.
-func WithNotes(s *succession.Successor) Option { return func(m *Manager) { m.successor = s } }
-
-// rememberBegin notes the new run r. m.mu is held.
-func (m *Manager) rememberBegin(r *run) {
-	delete(m.unstored, r.id) // A run from a backup may be here for the second time.
+// addBegin notes the new run r. o.mu is held.
+func (o *outbox) addBegin(r *run) {
+	delete(o.ends, r.id) // A run from a backup may be here for the second time.
 	if r.assignment != nil {
-		m.notes.Begin(r.id, nil)
+		o.notes.Begin(r.id, nil)
 		return
 	}
 	record := journal.RunRecord{Run: r.Run, NoArgs: true, Key: r.record.Key, Request: r.record.Request}
 	record.Run.Since = time.Now().UTC()
 	record.Run.Begun = record.Run.Since
-	m.notes.Begin(r.id, &record)
+	o.notes.Begin(r.id, &record)
 }
 
 // awaitNote returns nil when the work of the runs that are noted so far may begin (R10). The error is a refusal.
-func (m *Manager) awaitNote() error {
-	if m.notes == nil {
+func (o *outbox) awaitNote() error {
+	if o.notes == nil {
 		return nil
 	}
 	ctx, stop := context.WithTimeout(context.Background(), noteTimeout)
 	defer stop()
-	if m.notes.AwaitWrite(ctx) != nil {
+	if o.notes.AwaitWrite(ctx) != nil {
 		return fmt.Errorf("%w: this node could not note the run within %v; check the disk of its state directory", cluster.ErrBusy, noteTimeout)
 	}
 	return nil
 }
 
 // awaitSync waits briefly until the ends so far would outlast a power cut.
-func (m *Manager) awaitSync() {
+func (o *outbox) awaitSync() {
 	ctx, stop := context.WithTimeout(context.Background(), syncTimeout)
 	defer stop()
-	_ = m.notes.AwaitSync(ctx) // The client is asked to store the end in any case.
+	_ = o.notes.AwaitSync(ctx) // The client is asked to store the end in any case.
 }
 
-// hasRoomForNotes reports whether the ends that wait for the store leave room for another run.
-func (m *Manager) hasRoomForNotes() bool { return m.notes.Size() < max(minNotes, m.limits.Memory/4) }
+// hasRoom reports whether the ends that wait for the store leave room for another run.
+func (o *outbox) hasRoom() bool { return o.notes.Size() < o.maxSize }
 
-// rememberEnd keeps the last record of a run until the store has it (R11). The caller reports it before it releases m.mu.
-func (m *Manager) rememberEnd(record journal.RunRecord) {
-	if m.notes == nil && m.leases[record.Run.ID] == nil {
+// addEnd keeps the last record of a run until the store has it (R11). The caller reports it before it releases o.mu.
+func (o *outbox) addEnd(record journal.RunRecord) {
+	if o.notes == nil && !o.leases.has(record.Run.ID) {
 		return
 	}
 	end := new(unstored)
-	if m.notes != nil {
-		m.notes.End(&record)
+	if o.notes != nil {
+		o.notes.End(&record)
 		end.record = record
 	}
-	m.unstored[record.Run.ID] = end
-	signal(m.endsChanged)
+	o.ends[record.Run.ID] = end
+	signal(o.changed)
 }
 
-// release drops the note and the lease of a run whose end is stored, or that has not begun. m.mu is held.
-func (m *Manager) release(id identity.UUID) {
-	m.notes.Forget(id)
-	delete(m.leases, id)
-	delete(m.unstored, id)
+// release drops the note and the lease of a run whose end is stored, or that has not begun. o.mu is held.
+func (o *outbox) release(id identity.UUID) {
+	o.notes.Forget(id)
+	o.leases.remove(id)
+	delete(o.ends, id)
+}
+
+// confirm releases a run whose whole record the dispatcher has stored, if its end was waiting for that. o.mu is held.
+func (o *outbox) confirm(id identity.UUID) {
+	if o.ends[id] != nil {
+		o.release(id)
+	}
+}
+
+// withdraw drops the note and the lease of a refused start, which must leave no record. o.mu is held.
+func (o *outbox) withdraw(id identity.UUID) {
+	o.notes.Withdraw(id)
+	o.leases.remove(id)
 }
 
 // watchEnds releases runs as the store gets their ends, until ctx is done. It sends again the ends that the journal may
 // have dropped, and checks now and then whether there is a store at all.
-func (m *Manager) watchEnds(ctx context.Context) {
+func (o *outbox) watchEnds(ctx context.Context) {
 	var probes storeProbes
-	for round := 1; awaitSignal(ctx, m.endsChanged) && sleep.For(ctx, storedPoll) == nil; round++ {
+	for round := 1; awaitSignal(ctx, o.changed) && sleep.For(ctx, storedPoll) == nil; round++ {
 		if round%roundsPerProbe == 1 {
-			m.probeStore(ctx, &probes)
+			o.probeStore(ctx, &probes)
 		}
-		doubtful := m.releaseStored()
-		stored, _ := m.dispatcher.StoreEnds(ctx, m.node.ID().Node, doubtful) // The next round repeats the others.
-		m.mu.Lock()
+		doubtful := o.releaseStored()
+		stored, _ := o.dispatcher.StoreEnds(ctx, o.node.ID().Node, doubtful) // The next round repeats the others.
+		o.mu.Lock()
 		for _, end := range doubtful[:stored] {
-			if kept := m.unstored[end.Run.ID]; kept != nil && kept.isDoubtful {
-				m.release(end.Run.ID)
+			if kept := o.ends[end.Run.ID]; kept != nil && kept.isDoubtful {
+				o.release(end.Run.ID)
 			}
 		}
-		if len(m.unstored) > 0 {
-			signal(m.endsChanged)
+		if len(o.ends) > 0 {
+			signal(o.changed)
 		} else {
 			probes.misses = 0
 		}
-		m.mu.Unlock()
+		o.mu.Unlock()
 	}
 }
 
@@ -136,50 +162,50 @@ type storeProbes struct {
 }
 
 // probeStore releases ends if the cluster has long had no store, or has never had one and the notes fill up.
-func (m *Manager) probeStore(ctx context.Context, p *storeProbes) {
+func (o *outbox) probeStore(ctx context.Context, p *storeProbes) {
 	ctx, stop := context.WithTimeout(ctx, time.Second)
 	defer stop()
-	q := m.dispatcher
+	q := o.dispatcher
 	_, err := q.Bus.Request(ctx, queue.Subject(q.Realm), queue.Marshal(queue.Request{Sent: time.Now()}))
 	p.hasFound = p.hasFound || err == nil
-	if !errors.Is(err, cluster.ErrUnreachable) || !hasRegistrar(ctx, m.node) {
+	if !errors.Is(err, cluster.ErrUnreachable) || !hasRegistrar(ctx, o.node) {
 		p.misses = 0
 		return
 	}
-	if p.misses >= maxMisses || p.misses > 0 && !p.hasFound && m.notes.Size() > minNotes/2 {
-		m.releaseUnqueued()
+	if p.misses >= maxMisses || p.misses > 0 && !p.hasFound && o.notes.Size() > minNotes/2 {
+		o.releaseUnqueued()
 	}
 	p.misses++
 }
 
 // releaseUnqueued releases the ended runs that are not from the queue. Without a store, they would fill the notes.
-func (m *Manager) releaseUnqueued() {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	for id := range m.unstored {
-		if !m.taker.held[id] {
-			m.release(id)
+func (o *outbox) releaseUnqueued() {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	for id := range o.ends {
+		if !o.isHeld(id) {
+			o.release(id)
 		}
 	}
 }
 
 // releaseStored releases the runs whose ends are stored. It returns the ends that the journal has either stored or dropped.
-func (m *Manager) releaseStored() (doubtful []journal.RunRecord) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
+func (o *outbox) releaseStored() (doubtful []journal.RunRecord) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
 	size := 0
-	for _, end := range m.unstored {
+	for _, end := range o.ends {
 		size += end.record.Size()
 	}
-	mayOverflow := m.notes != nil && size+m.args > maxReported // The reports of open runs have their arguments.
-	for id, end := range m.unstored {
+	mayOverflow := o.notes != nil && size+o.argBytes() > maxReported // The reports of open runs have their arguments.
+	for id, end := range o.ends {
 		end.isDoubtful = end.isDoubtful || mayOverflow
 		switch {
-		case m.taker.held[id] || !m.node.Journal().IsReported(id):
+		case o.isHeld(id) || !o.node.Journal().IsReported(id):
 		case end.isDoubtful:
 			doubtful = append(doubtful, end.record)
 		default:
-			m.release(id)
+			o.release(id)
 		}
 	}
 	return doubtful
@@ -195,20 +221,17 @@ func awaitSignal(ctx context.Context, c <-chan struct{}) bool {
 	}
 }
 
-// CloseNotes leaves to a successor what the store lacks. It is called once, after [Manager.Wait]. haveEnded says that all
-// processes of the node's pools are gone.
-func (m *Manager) CloseNotes(haveEnded bool) error {
-	m.releaseStored()
-	m.mu.Lock()
-	isSettled := m.taker.isSettled() && m.notes.Size() == 0
-	m.mu.Unlock()
+// close closes the notes, and says in them what the next instance of the node must clean up. haveEnded says that all
+// processes of runs are gone, and isSettled that the node owes the queue no run.
+func (o *outbox) close(haveEnded, isSettled bool) error {
+	o.releaseStored()
 	parting := notes.Stopped
 	if !haveEnded {
 		parting = notes.Unfinished
-	} else if isSettled {
+	} else if isSettled && o.notes.Size() == 0 {
 		parting = notes.Settled
 	}
-	if err := m.notes.Close(parting); err != nil {
+	if err := o.notes.Close(parting); err != nil {
 		return fmt.Errorf("save the notes of runs: %w", err)
 	}
 	return nil

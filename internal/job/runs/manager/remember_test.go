@@ -54,9 +54,9 @@ func TestNotes_R10_comeBeforeTheWork(t *testing.T) {
 func TestNotes_R10_noWorkBeginsWhileTheDiskHangs(t *testing.T) {
 	t.Parallel()
 	withNotes(t, Limits{}, func(w *world, _ func() *notes.Left) {
-		w.manager.notes.Close(notes.Unfinished) // Nothing is written from now on.
+		w.manager.outbox.notes.Close(notes.Unfinished) // Nothing is written from now on.
 		d := w.offer("count", 0)
-		if returned, _ := d.heard(); len(returned) != 1 || w.manager.notes.Size() > 0 {
+		if returned, _ := d.heard(); len(returned) != 1 || w.manager.outbox.notes.Size() > 0 {
 			w.Errorf("the node returns %v, and has %+v", returned, w.manager.Runs())
 		}
 	})
@@ -88,7 +88,7 @@ func TestNotes_R11_keepEndsThatTheJournalHasDropped(t *testing.T) {
 		result := make([]byte, journal.MaxRecordResult)
 		w.manager.mu.Lock()
 		for range ends {
-			w.manager.rememberEnd(journal.RunRecord{Run: journal.Run{ID: identity.New(), State: journal.RunOK}, Result: result})
+			w.manager.outbox.addEnd(journal.RunRecord{Run: journal.Run{ID: identity.New(), State: journal.RunOK}, Result: result})
 		}
 		w.manager.mu.Unlock()
 		d.heard()
@@ -97,8 +97,8 @@ func TestNotes_R11_keepEndsThatTheJournalHasDropped(t *testing.T) {
 			w.Errorf("with full notes, a start gets %v", err)
 		}
 		d.change(func() { d.isAway = false })
-		if _, ended := d.heard(); len(ended) != ends || w.manager.notes.Size() > 0 {
-			w.Errorf("the store has %d of %d ends, and the notes have %d bytes", len(ended), ends, w.manager.notes.Size())
+		if _, ended := d.heard(); len(ended) != ends || w.manager.outbox.notes.Size() > 0 {
+			w.Errorf("the store has %d of %d ends, and the notes have %d bytes", len(ended), ends, w.manager.outbox.notes.Size())
 		}
 	})
 }
@@ -157,7 +157,7 @@ func TestNotes_R11_keepEndsThroughALongOutage(t *testing.T) {
 	withNotes(t, Limits{}, func(w *world, onDisk func() *notes.Left) {
 		w.start("sleep", 0, runs.Forever)
 		w.cluster.Partition(w.far)
-		w.manager.probeStore(w.Context(), &storeProbes{misses: maxMisses})
+		w.manager.outbox.probeStore(w.Context(), &storeProbes{misses: maxMisses})
 		time.Sleep(time.Second)
 		if len(onDisk().Ends) != 1 {
 			w.Error("the end is gone, although the node cannot tell whether there is a store")
@@ -186,8 +186,8 @@ func TestNotes_stopTheTakingOfRunsWhenFull(t *testing.T) {
 	withNotes(t, Limits{Memory: 1 << 20}, func(w *world, _ func() *notes.Left) {
 		d := w.emptyQueue()
 		result := make([]byte, journal.MaxRecordResult)
-		for w.manager.notes.Size() < minNotes {
-			w.manager.notes.End(&journal.RunRecord{Run: journal.Run{ID: identity.New(), State: journal.RunOK}, Result: result})
+		for w.manager.outbox.notes.Size() < minNotes {
+			w.manager.outbox.notes.End(&journal.RunRecord{Run: journal.Run{ID: identity.New(), State: journal.RunOK}, Result: result})
 		}
 		w.expectFull(d)
 	})

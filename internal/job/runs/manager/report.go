@@ -73,7 +73,7 @@ func (m *Manager) report(r *run) {
 	}
 	m.node.Journal().Report(record)
 	m.dispatcher.Fit(&record)
-	m.rememberEnd(record)
+	m.outbox.addEnd(record)
 }
 
 // reportBegin is report for a run that has just begun. Of a run from the queue, registrars know the node already, so
@@ -111,7 +111,7 @@ func (m *Manager) storeEnds(all ...*run) (ends []journal.Run) {
 	if m.node.Journal().StoreEnds(ends...) {
 		return nil
 	}
-	m.awaitSync()
+	m.outbox.awaitSync()
 	return ends
 }
 

@@ -189,7 +189,7 @@ func (s *seeker) hasRoom() bool {
 
 // roomFor returns how many more runs of owner the limits of this node allow. m.mu is held.
 func (m *Manager) roomFor(owner string) int {
-	if !m.hasRoomForNotes() {
+	if !m.outbox.hasRoom() {
 		return 0
 	}
 	room := m.limits.Runs - len(m.all) + len(m.ended)

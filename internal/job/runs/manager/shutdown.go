@@ -159,3 +159,12 @@ func (m *Manager) Wait() {
 		m.forget(r)
 	}
 }
+
+// CloseNotes leaves to a successor what the store lacks. It is called once, after [Manager.Wait]. haveEnded says that all
+// processes of the node's pools are gone.
+func (m *Manager) CloseNotes(haveEnded bool) error {
+	m.mu.Lock()
+	isSettled := m.taker.isSettled()
+	m.mu.Unlock()
+	return m.outbox.close(haveEnded, isSettled)
+}

@@ -293,8 +293,8 @@ func (m *Manager) settleRequest(req *request, a *queue.Answer) {
 	for _, e := range t.ended[:len(req.Ended)] {
 		delete(t.held, e.record.Run.ID)
 		t.free(e.pool)
-		if !e.record.Partial && m.unstored[e.record.Run.ID] != nil {
-			m.release(e.record.Run.ID)
+		if !e.record.Partial {
+			m.outbox.confirm(e.record.Run.ID)
 		}
 		m.decide(e.record.Run.ID, slices.Contains(a.Retried, e.record.Run.ID))
 	}
@@ -307,7 +307,7 @@ func (m *Manager) settleRequest(req *request, a *queue.Answer) {
 	// The node may still have an attempt that the dispatcher has called lost. It returns the next one when it is asked.
 	a.Assigned = slices.DeleteFunc(a.Assigned, func(next queue.Assignment) bool { return next.Run.Attempt > 1 && t.held[next.Run.ID] })
 	for i := range a.Assigned { // The download of their requests may take longer than a lease.
-		m.addLease(&a.Assigned[i].Run, req.sent)
+		m.leases.add(&a.Assigned[i].Run, req.sent)
 	}
 	t.isUnsure = false
 	t.ended, t.returned = slices.Delete(t.ended, 0, len(req.Ended)), slices.Delete(t.returned, 0, len(req.Returned))

@@ -70,7 +70,7 @@ type keeper struct {
 // work has the actor of p do what spec says, and returns the result of r when the work has ended. isRefused says that
 // nothing has run.
 func (m *Manager) work(ctx context.Context, r *run, p *cluster.Portal, spec *job.Spec) (end runs.End, isRefused bool, err error) {
-	if err := m.awaitNote(); err != nil {
+	if err := m.outbox.awaitNote(); err != nil {
 		return end, true, err
 	}
 	k := keeper{m, r, m.actors.pool(p.ID().UUID)}
