@@ -75,14 +75,8 @@ func (r *run) forbidsRetry(err error) bool {
 func (m *Manager) cancelForGood(r *run, why error) {
 	r.isCanceled = true
 	r.stop(why)
-	if r.undecided == nil {
-		return
-	}
-	for i := range m.taker.ended {
-		if end := &m.taker.ended[i].record; end.Run.ID == r.id && !end.NoRetry {
-			end.NoRetry = true
-			m.outbox.addEnd(*end)
-		}
+	if r.undecided != nil {
+		m.taker.forbidRetry(r.id)
 	}
 }
 

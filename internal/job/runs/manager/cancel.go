@@ -66,7 +66,7 @@ func (m *Manager) cancelBatch(ctx context.Context, b runs.BatchCancellation) (an
 		causes[r] = c.Cause(ctx)
 		m.cancelForGood(r, causes[r])
 	}
-	m.awaitRequest(ctx)
+	m.taker.awaitRequest(ctx)
 	m.mu.Lock()
 	for _, r := range m.all {
 		if (r.state == assigned || r.undecided != nil || !b.OnlyQueued && r.state == running) && meant.Selects(&r.Run) {
@@ -101,25 +101,6 @@ func (m *Manager) TakeCancels(cancels []journal.KeptCancel) {
 		m.applied[c.ID] = time.Now()
 	}
 	maps.DeleteFunc(m.applied, func(_ identity.UUID, at time.Time) bool { return time.Since(at) > keepApplied })
-}
-
-// catchUp fetches the cancels that were kept for this node, before it takes queued runs. Otherwise an earlier cancel of a
-// batch would end the runs that were added since. No cancel is kept for a node that has just answered.
-func (m *Manager) catchUp(ctx context.Context) {
-	m.mu.Lock()
-	isRecent := time.Since(m.caughtUp) < catchUpTimeout
-	m.mu.Unlock()
-	if isRecent {
-		return
-	}
-	ctx, stop := context.WithTimeout(ctx, catchUpTimeout)
-	defer stop()
-	if m.node.Journal().Confirm(ctx) != nil { // The registrars also deliver the cancels by themselves.
-		return
-	}
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.caughtUp = time.Now()
 }
 
 // apply cancels the runs that c selects. m.mu is held.

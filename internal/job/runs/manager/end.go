@@ -8,7 +8,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/journal"
@@ -34,7 +36,7 @@ func (m *Manager) finish(r *run, end runs.End, isRefused bool, err error) {
 		m.outbox.withdraw(r.id)
 		m.forget(r)
 	case r.state == returned:
-		m.giveBack(r.id, r.assignment)
+		m.taker.giveBack(r.id, r.assignment)
 		m.forget(r)
 		r.leaveNode()
 		if r.mayRetry() {
@@ -138,5 +140,40 @@ func (m *Manager) forget(r *run) {
 	m.store.remove(r.output)
 	if r.printed != nil {
 		m.store.remove(r.printed.output)
+	}
+}
+
+const (
+	goneTimeout = 30 * time.Second       // How long one question of stopAtActor waits.
+	gonePause   = 200 * time.Millisecond // How often awaitGone asks a pool of this node.
+)
+
+// awaitGone returns when nothing is left of the work of r, which has ended with err. Its end may let another run or
+// attempt begin, so it must not come while that work may go on.
+//
+// It returns the error of the run. That is its cancel if a pool has ended the work after all.
+func (m *Manager) awaitGone(r *run, err error) error {
+	if !errors.As(err, new(*cluster.TooSlow)) && !errors.As(err, new(*cluster.LinkLost)) {
+		return err
+	}
+	if r.pool == nil {
+		m.stopAtActor(r)
+		return err
+	}
+	for r.pool.HasWorker(r.id) && sleep.For(m.left, gonePause) == nil {
+	}
+	return cmp.Or(context.Cause(r.ctx), err)
+}
+
+// stopAtActor cancels the work of r until the node of its actor says that nothing is left, or this node has left.
+func (m *Manager) stopAtActor(r *run) {
+	for m.left.Err() == nil {
+		ctx, stop := context.WithTimeout(m.left, goneTimeout)
+		_, err := runs.Client{Node: m.node}.StopWork(ctx, m.snapshot(r), m.node.StopID, context.Cause(r.ctx))
+		stop()
+		if err == nil || errors.Is(err, cluster.ErrNotFound) && !errors.Is(err, cluster.ErrUnreachable) {
+			return
+		}
+		_ = sleep.For(m.left, 2*retryPause) // The loop notices the stop.
 	}
 }

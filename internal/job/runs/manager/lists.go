@@ -28,13 +28,8 @@ func (m *Manager) RunsWith(ids []identity.UUID) (found []journal.Run) {
 	for _, id := range ids {
 		if r := m.all[id]; r != nil && r.state != starting {
 			found = append(found, r.listed())
-		} else if m.taker.held[id] { // The manager has forgotten it before the registrars have its end.
-			for _, e := range m.taker.ended {
-				if e.record.Run.ID == id && !e.record.Run.MayRetry() {
-					e.record.Run.Summary, e.record.Run.Kept = "", false
-					found = append(found, e.record.Run)
-				}
-			}
+		} else if m.taker.holds(id) { // The manager has forgotten it before the registrars have its end.
+			found = m.taker.appendFinalEnds(found, id)
 		}
 	}
 	return found

@@ -57,6 +57,7 @@ type Manager struct {
 	actors   actorCatalog
 	leases   *leaseTable
 	outbox   *outbox
+	taker    *taker
 
 	mu        sync.Mutex // Guards what follows, and what changes in each run.
 	all       map[identity.UUID]*run
@@ -66,9 +67,7 @@ type Manager struct {
 	stopCause error                  // That of CancelAll.
 	args      int                    // Bytes of the arguments of runs whose work has not ended.
 	store     store
-	taker     *taker
 	applied   map[identity.UUID]time.Time // When each kept cancel has last arrived.
-	caughtUp  time.Time                   // When catchUp last asked for them, and got an answer.
 	readers   int                         // The number of readers of all runs.
 }
 
@@ -154,7 +153,6 @@ func New(n *cluster.Node, limits Limits, log *slog.Logger, options ...Option) (*
 	m.stopped, m.stop = context.WithCancel(context.Background())
 	m.dispatcher = queue.ClientOf(n.Journal())
 	m.callers.Bus, m.callers.Realm = m.dispatcher.Bus, m.dispatcher.Realm
-	m.taker = newTaker()
 	m.applied = make(map[identity.UUID]time.Time)
 	m.attempts = make(map[identity.UUID]*run)
 	m.actors.enforcer, m.now = m.actors.findEnforcer, process.Now
@@ -168,7 +166,7 @@ func New(n *cluster.Node, limits Limits, log *slog.Logger, options ...Option) (*
 	m.outbox = &outbox{
 		node: n, dispatcher: m.dispatcher, leases: m.leases, maxSize: max(minNotes, limits.Memory/4), changed: make(chan struct{}, 1),
 		mu: &m.mu, ends: make(map[identity.UUID]*unstored),
-		isHeld:   func(id identity.UUID) bool { return m.taker.held[id] },
+		isHeld:   func(id identity.UUID) bool { return m.taker.holds(id) },
 		argBytes: func() int { return m.args },
 	}
 	if m.successor != nil {
@@ -177,6 +175,12 @@ func New(n *cluster.Node, limits Limits, log *slog.Logger, options ...Option) (*
 	m.standIns = &standIns{node: n, bus: m.dispatcher.Bus, working: &m.working, deadlines: make(map[queue.Selection]time.Time)}
 	m.declarer = newDeclarer(n, m.dispatcher)
 	m.access = &accessProbes{node: n, dispatcher: m.dispatcher, stopped: m.stopped}
+	m.taker = &taker{
+		host: m, node: n, dispatcher: m.dispatcher, actors: &m.actors, leases: m.leases, outbox: m.outbox, now: m.now,
+		maxArgs: min(limits.Memory, cmp.Or(limits.OwnerArgs, limits.Memory)), working: &m.working, wake: make(chan struct{}, 1),
+		mu: &m.mu, seekers: make(map[seekKey]*seeker), lacks: make(map[seekKey]queue.Want),
+		unbegun: make(map[identity.UUID]int), held: make(map[identity.UUID]bool), busy: make(map[*pool.Pool]int),
+	}
 	if err := m.serve(); err != nil {
 		return nil, errors.Join(err, m.outbox.notes.Close(notes.Settled))
 	}
@@ -201,7 +205,7 @@ func (m *Manager) serve() error {
 		return err
 	}
 	m.stopExchanges = sync.OnceFunc(func() { stop(); unsubscribe() })
-	m.working.Go(func() { m.exchangeAll(exchanging) })
+	m.working.Go(func() { m.taker.exchangeAll(exchanging) })
 	m.working.Go(func() { m.declarer.run(m.stopped) })
 	m.working.Go(func() { m.leases.renewAll(exchanging) })
 	m.working.Go(func() { m.outbox.watchEnds(exchanging) })
@@ -354,6 +358,19 @@ func (m *Manager) checkOwner(by string, size int) error {
 	return nil
 }
 
+// roomFor returns how many more runs of owner the limits of this node allow. m.mu is held.
+func (m *Manager) roomFor(owner string) int {
+	if !m.outbox.hasRoom() {
+		return 0
+	}
+	room := m.limits.Runs - len(m.all) + len(m.ended)
+	if m.limits.OwnerRuns > 0 {
+		open, _ := m.usageOf(owner)
+		room = min(room, m.limits.OwnerRuns-open)
+	}
+	return room
+}
+
 // usageOf returns how many runs of owner have not ended, and the size of their arguments. m.mu is held.
 func (m *Manager) usageOf(owner string) (open, bytes int) {
 	for _, r := range m.all {
@@ -422,7 +439,7 @@ func (m *Manager) findArriving(ctx context.Context, id identity.UUID) (*run, err
 	if r, err := m.find(id); err == nil {
 		return r, nil
 	}
-	m.awaitRequest(ctx)
+	m.taker.awaitRequest(ctx)
 	return m.find(id)
 }
 

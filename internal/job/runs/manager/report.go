@@ -68,7 +68,7 @@ func (m *Manager) report(r *run) {
 	}
 	r.record = nil
 	if r.assignment != nil {
-		m.noteEnd(r.assignment, record)
+		m.taker.noteEnd(r.assignment, record)
 		return
 	}
 	m.node.Journal().Report(record)
@@ -103,7 +103,7 @@ func (m *Manager) tell(r *run) journal.Run {
 func (m *Manager) storeEnds(all ...*run) (ends []journal.Run) {
 	m.mu.Lock()
 	for _, r := range all {
-		if r.Run.IsOver() && (m.taker.held[r.id] || !m.node.Journal().IsReported(r.id)) {
+		if r.Run.IsOver() && (m.taker.holds(r.id) || !m.node.Journal().IsReported(r.id)) {
 			ends = append(ends, r.listed())
 		}
 	}

@@ -35,8 +35,9 @@ type seekKey struct {
 	actor identity.UUID
 }
 
-// A seeker finds workers for the runs of an offer. The manager's lock guards its fields, but for the first four.
+// A seeker finds workers for the runs of an offer. The manager's lock guards its fields, but for the first five.
 type seeker struct {
+	taker *taker
 	key   seekKey
 	actor *cluster.Portal
 	pool  *pool.Pool    // Nil unless the actor is a pool of this node.
@@ -64,18 +65,18 @@ type reservation struct {
 	since  time.Time
 }
 
-// takeOffer starts or updates the seeker for o. m.mu is held.
-func (m *Manager) takeOffer(o queue.Offer) {
-	t, key := m.taker, seekKey{o.Subqueue, o.Actor.UUID}
+// takeOffer starts or updates the seeker for o. t.mu is held.
+func (t *taker) takeOffer(ctx context.Context, o queue.Offer) {
+	key := seekKey{o.Subqueue, o.Actor.UUID}
 	s := t.seekers[key]
 	if s == nil {
-		if t.isClosed.Load() || len(t.seekers) >= maxSeekers || m.actors.isSpawning != nil && m.actors.isSpawning(o.Actor.Name) {
+		if t.isClosed.Load() || len(t.seekers) >= maxSeekers || t.actors.isSpawning != nil && t.actors.isSpawning(o.Actor.Name) {
 			return
 		}
-		s = &seeker{key: key, actor: m.node.Portal(o.Actor), pool: m.actors.pool(o.Actor.UUID), changed: make(chan struct{}, 1)}
-		s.ctx, s.stop = context.WithCancel(m.stopped)
+		s = &seeker{taker: t, key: key, actor: t.node.Portal(o.Actor), pool: t.actors.pool(o.Actor.UUID), changed: make(chan struct{}, 1)}
+		s.ctx, s.stop = context.WithCancel(ctx)
 		t.seekers[key] = s
-		m.working.Go(func() { m.seek(s) })
+		t.working.Go(func() { s.seek() })
 	}
 	s.offer = o
 	s.offers++
@@ -83,22 +84,21 @@ func (m *Manager) takeOffer(o queue.Offer) {
 	signal(s.changed)
 }
 
-// TakeLent asks the queue for the run of l, for which a pool of this node holds a worker. It does not wait.
-func (m *Manager) TakeLent(l lend.Loan, worker lend.Hold) {
+// takeLent asks the queue for the run of l, for which a pool of this node holds a worker. It does not wait.
+func (t *taker) takeLent(l lend.Loan, worker lend.Hold) {
 	actor := l.Lender.Actor
-	p := m.actors.pool(actor.UUID)
+	p := t.actors.pool(actor.UUID)
 	if p == nil {
 		worker.Release()
 		return
 	}
 	s := &seeker{
-		key: seekKey{queue.Subqueue{Actor: actor.Name, Owner: l.Work.QueuedBy}, actor.UUID}, actor: m.node.Portal(actor), pool: p,
+		taker: t, key: seekKey{queue.Subqueue{Actor: actor.Name, Owner: l.Work.QueuedBy}, actor.UUID}, actor: t.node.Portal(actor), pool: p,
 		only: l.Work.ID, offer: queue.Offer{Runs: 1}, serves: p.EndpointNames(), reservations: 1,
 	}
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.taker.reservations = append(m.taker.reservations, &reservation{seeker: s, worker: worker, since: time.Now()})
-	signal(m.taker.wake)
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.addReservation(&reservation{seeker: s, worker: worker, since: time.Now()})
 }
 
 // isLent reports whether s stands for one loan, and not for an offer.
@@ -113,29 +113,28 @@ func signal(c chan<- struct{}) {
 }
 
 // seek finds one worker after the other, as long as the dispatcher has runs for them.
-func (m *Manager) seek(s *seeker) {
+func (s *seeker) seek() {
 	defer s.stop()
-	m.catchUp(s.ctx)
-	for checked := 0; m.awaitDemand(s); {
-		if !m.checkOffer(s, &checked) {
+	s.taker.catchUp(s.ctx)
+	for checked := 0; s.awaitDemand(); {
+		if !s.checkOffer(&checked) {
 			continue
 		}
-		p, err := m.findWorker(s)
-		m.mu.Lock()
+		p, err := s.findWorker()
+		s.taker.mu.Lock()
 		s.pause = s.pause || err != nil && !errors.Is(err, context.DeadlineExceeded)
 		if err == nil {
 			s.reservations++
-			m.taker.reservations = append(m.taker.reservations, p)
-			signal(m.taker.wake)
+			s.taker.addReservation(p)
 		}
-		m.mu.Unlock()
+		s.taker.mu.Unlock()
 	}
 }
 
 // awaitDemand waits until s should find another worker. It returns false when s has ended.
-func (m *Manager) awaitDemand(s *seeker) bool {
+func (s *seeker) awaitDemand() bool {
 	for {
-		m.mu.Lock()
+		s.taker.mu.Lock()
 		if s.ctx.Err() != nil || time.Since(s.offered) > offerLasts {
 			s.offer.Runs = 0
 		}
@@ -143,13 +142,13 @@ func (m *Manager) awaitDemand(s *seeker) bool {
 		isDone := s.offer.Runs == 0 && s.reservations+s.starting == 0 && !mustPause || s.ctx.Err() != nil
 		s.pause = false
 		if isDone {
-			delete(m.taker.seekers, s.key)
+			delete(s.taker.seekers, s.key)
 		}
-		if isWanted && m.roomFor(s.key.Owner) <= 0 {
+		if isWanted && s.taker.host.roomFor(s.key.Owner) <= 0 {
 			mustPause = true
-			m.sayFull(s)
+			s.sayFull()
 		}
-		m.mu.Unlock()
+		s.taker.mu.Unlock()
 		switch {
 		case isDone:
 			return false
@@ -167,12 +166,11 @@ func (m *Manager) awaitDemand(s *seeker) bool {
 	}
 }
 
-// sayFull tells the dispatcher now and then that the limits of this node keep s from its runs. m.mu is held.
-func (m *Manager) sayFull(s *seeker) {
-	if _, hasLacks := m.taker.lacks[s.key]; !hasLacks && time.Since(s.saidFull) >= fullEvery {
+// sayFull tells the dispatcher now and then that the limits of this node keep s from its runs. The manager's lock is held.
+func (s *seeker) sayFull() {
+	if _, hasLacks := s.taker.lacks[s.key]; !hasLacks && time.Since(s.saidFull) >= fullEvery {
 		s.saidFull = time.Now()
-		m.taker.lacks[s.key] = queue.Want{Subqueue: s.key.Subqueue, Actor: s.actor.ID(), IsFull: true}
-		signal(m.taker.wake)
+		s.taker.decline(s.key, queue.Want{Subqueue: s.key.Subqueue, Actor: s.actor.ID(), IsFull: true})
 	}
 }
 
@@ -187,43 +185,29 @@ func (s *seeker) hasRoom() bool {
 	return s.reservations+s.starting == 0
 }
 
-// roomFor returns how many more runs of owner the limits of this node allow. m.mu is held.
-func (m *Manager) roomFor(owner string) int {
-	if !m.outbox.hasRoom() {
-		return 0
-	}
-	room := m.limits.Runs - len(m.all) + len(m.ended)
-	if m.limits.OwnerRuns > 0 {
-		open, _ := m.usageOf(owner)
-		room = min(room, m.limits.OwnerRuns-open)
-	}
-	return room
-}
-
 // checkOffer finds out which endpoints of the offer the actor of s serves, unless that offer is the one that was checked
 // last. The dispatcher is told of the others.
-func (m *Manager) checkOffer(s *seeker, checked *int) (servesAny bool) {
-	m.mu.Lock()
+func (s *seeker) checkOffer(checked *int) (servesAny bool) {
+	s.taker.mu.Lock()
 	o, offers := s.offer, s.offers
-	m.mu.Unlock()
+	s.taker.mu.Unlock()
 	if offers == *checked {
 		return true
 	}
 	*checked = offers
 	lacking := queue.Want{Subqueue: o.Subqueue, Actor: o.Actor}
 	serves := slices.DeleteFunc(slices.Clone(o.Endpoints), func(endpoint string) bool {
-		err := m.checkServes(s, endpoint)
+		err := s.checkServes(endpoint)
 		if err != nil {
 			lacking.Lacks, lacking.Why = append(lacking.Lacks, endpoint), err.Error()
 		}
 		return err != nil
 	})
-	m.mu.Lock()
-	defer m.mu.Unlock()
+	s.taker.mu.Lock()
+	defer s.taker.mu.Unlock()
 	s.serves = serves
 	if len(lacking.Lacks) > 0 {
-		m.taker.lacks[s.key] = lacking
-		signal(m.taker.wake)
+		s.taker.decline(s.key, lacking)
 	}
 	if len(serves) == 0 {
 		s.offer.Runs = 0
@@ -232,7 +216,7 @@ func (m *Manager) checkOffer(s *seeker, checked *int) (servesAny bool) {
 }
 
 // checkServes returns why the actor of s would refuse all runs of its subqueue for an endpoint, or nil.
-func (m *Manager) checkServes(s *seeker, endpoint string) error {
+func (s *seeker) checkServes(endpoint string) error {
 	if s.pool != nil {
 		if err := s.pool.Allows(s.key.Owner); err != nil {
 			return err
@@ -240,35 +224,35 @@ func (m *Manager) checkServes(s *seeker, endpoint string) error {
 	}
 	ctx, stop := context.WithTimeout(s.ctx, offerLasts)
 	defer stop()
-	return m.actors.endpoints.check(ctx, s.actor, endpoint)
+	return s.taker.actors.endpoints.check(ctx, s.actor, endpoint)
 }
 
 // queueTask is the endpoint at which a pool of any release lets one caller wait.
 const queueTask = cluster.Task[spread.Ask, spread.AskReply, cluster.None, spread.AskReply, cluster.None](spread.Endpoint)
 
 // findWorker waits until the actor of s has room for a run.
-func (m *Manager) findWorker(s *seeker) (_ *reservation, err error) {
+func (s *seeker) findWorker() (_ *reservation, err error) {
 	p := &reservation{seeker: s}
-	ctx, stop := m.whileOffered(s)
+	ctx, stop := s.whileOffered()
 	defer stop()
 	if s.pool != nil {
 		p.worker, err = s.pool.Reserve(ctx, s.key.Owner)
 	} else {
-		err = m.waitInQueue(ctx, s)
+		err = s.waitInQueue(ctx)
 	}
 	p.since = time.Now()
 	return p, err
 }
 
 // whileOffered returns a ctx that is done when the offer of s has not been repeated in time.
-func (m *Manager) whileOffered(s *seeker) (context.Context, context.CancelFunc) {
+func (s *seeker) whileOffered() (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancelCause(s.ctx)
 	var timer *time.Timer
-	m.mu.Lock()
-	defer m.mu.Unlock()
+	s.taker.mu.Lock()
+	defer s.taker.mu.Unlock()
 	timer = time.AfterFunc(offerLasts, func() {
-		m.mu.Lock()
-		defer m.mu.Unlock()
+		s.taker.mu.Lock()
+		defer s.taker.mu.Unlock()
 		if left := offerLasts - time.Since(s.offered); left <= 0 {
 			cancel(context.DeadlineExceeded)
 		} else if ctx.Err() == nil {
@@ -279,13 +263,13 @@ func (m *Manager) whileOffered(s *seeker) (context.Context, context.CancelFunc) 
 }
 
 // waitInQueue waits for a free worker of an actor that is no pool of this node, and leaves that free again.
-func (m *Manager) waitInQueue(ctx context.Context, s *seeker) error {
+func (s *seeker) waitInQueue(ctx context.Context) error {
 	if s.isPlain { // Only this goroutine sets it.
 		return nil
 	}
 	type waiter = cluster.Parent[cluster.None, spread.AskReply, cluster.None]
 	isInvited := false
-	ctx = m.node.As(ctx, s.key.Owner, identity.New())
+	ctx = s.taker.node.As(ctx, s.key.Owner, identity.New())
 	_, err := queueTask.Open(ctx, s.actor, spread.Ask{Queues: 1}, func(ctx context.Context, l *waiter, first spread.AskReply) error {
 		if isInvited = first.Invited; isInvited {
 			return nil
@@ -301,10 +285,29 @@ func (m *Manager) waitInQueue(ctx context.Context, s *seeker) error {
 	case isInvited, job.IsNotAllowed(err): // The start of the run says who is not allowed.
 		return nil
 	case s.actor.Refused(err, cluster.ErrNoEndpoint):
-		m.mu.Lock()
-		defer m.mu.Unlock()
+		s.taker.mu.Lock()
+		defer s.taker.mu.Unlock()
 		s.isPlain = true
 		return nil
 	}
 	return errors.Join(err, cluster.ErrBusy)
+}
+
+// catchUp fetches the cancels that were kept for this node, before it takes queued runs. Otherwise an earlier cancel of a
+// batch would end the runs that were added since. No cancel is kept for a node that has just answered.
+func (t *taker) catchUp(ctx context.Context) {
+	t.mu.Lock()
+	isRecent := time.Since(t.caughtUp) < catchUpTimeout
+	t.mu.Unlock()
+	if isRecent {
+		return
+	}
+	ctx, stop := context.WithTimeout(ctx, catchUpTimeout)
+	defer stop()
+	if t.node.Journal().Confirm(ctx) != nil { // The registrars also deliver the cancels by themselves.
+		return
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.caughtUp = time.Now()
 }

@@ -28,7 +28,7 @@ const (
 // minute to read results and output that the history lacks. It may be called several times.
 func (m *Manager) Drain(ctx context.Context) error {
 	m.mu.Lock()
-	m.closeTaker()
+	m.stopTaking()
 	m.mu.Unlock()
 	err := m.node.Drain(ctx)
 	if err != nil && !errors.As(err, new(*cluster.EndError)) { // An entity's failure must not cost the results of runs.
@@ -55,7 +55,7 @@ func (m *Manager) holdsUpDrain(r *run) bool {
 	if r.isRead || time.Since(r.Run.Ended) >= keepUnread {
 		return false
 	}
-	return !r.fitsRecord || !m.node.Journal().IsReported(r.id) || m.taker.held[r.id]
+	return !r.fitsRecord || !m.node.Journal().IsReported(r.id) || m.taker.holds(r.id)
 }
 
 // await returns when isDone, which is called with m.mu held, returns true, or when ctx is done.
@@ -86,7 +86,7 @@ func (m *Manager) CancelAll(why error) {
 	m.mu.Lock()
 	m.stop()
 	m.stopCause = cmp.Or(m.stopCause, why)
-	m.closeTaker()
+	m.stopTaking()
 	for _, r := range m.all {
 		r.stop(why)
 		if !r.holdsUpOthers() && r.step(nodeStopped) {
@@ -138,7 +138,7 @@ func (m *Manager) Leave(ctx context.Context) {
 			m.conclude(r, runs.End{}, why)
 		}
 	}
-	m.reportEnded()
+	m.taker.reportEnded()
 	m.mu.Unlock()
 	flushing, stop := work.Transfers(m.node.Journal()).WithTimeout(context.Background(), flushTimeout, lag.MaxSlack)
 	defer stop()

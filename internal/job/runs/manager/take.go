@@ -4,9 +4,11 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/lag"
 	"github.com/tandem-actors/tandem/internal/base/process"
@@ -14,6 +16,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/work"
 	"github.com/tandem-actors/tandem/internal/job/pool"
 	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -30,11 +33,34 @@ const (
 	maxEnd = 128 << 10
 )
 
-// A taker holds what a manager has to do with the queue of the registrars. The manager's lock guards it.
+// A runHost holds the runs that a taker gets from the queue. [Manager] implements it.
+type runHost interface {
+	// roomFor returns how many more runs of owner the node may have. The manager's lock is held.
+	roomFor(owner string) int
+	// admit starts a run, or refuses it. The manager's lock is not held.
+	admit(ctx context.Context, by string, s *runs.StartRequest, taken *assignment) (*run, error)
+	// decide says whether the dispatcher retries a run whose attempt has ended. The manager's lock is held.
+	decide(id identity.UUID, isRetried bool)
+}
+
+// A taker is a node's end of the queue. It reserves workers for the runs that the dispatcher offers, asks for these runs,
+// and hands them to its host. It is responsible for each run until the dispatcher confirms its end or its return.
 type taker struct {
-	wake     chan struct{} // Signals the goroutine of the exchanges.
-	isClosed atomic.Bool   // The node takes no more runs.
-	isUnsure bool          // An exchange has failed that may have given it runs. It asks for no more until it has returned these.
+	host       runHost
+	node       *cluster.Node
+	dispatcher *queue.Client
+	actors     *actorCatalog
+	leases     *leaseTable
+	outbox     *outbox
+	now        func() process.Instant
+	maxArgs    int             // A run with larger arguments can never start on this node.
+	working    *sync.WaitGroup // Waits for the goroutine of each seeker.
+	wake       chan struct{}   // Signals that there is something to send.
+	isClosed   atomic.Bool     // The node takes no more runs.
+
+	mu       *sync.Mutex // The manager's lock, so that a run and its end change in one step. It guards what follows.
+	caughtUp time.Time   // When the registrars last delivered the cancels that they keep for this node.
+	isUnsure bool        // An exchange has failed that may have given it runs. It asks for no more until it has returned these.
 	seekers  map[seekKey]*seeker
 
 	// These wait for the next exchange.
@@ -72,61 +98,54 @@ type assignment struct {
 	confirmed              process.Instant // When the last request was sent that has confirmed the run.
 }
 
-func newTaker() *taker {
-	return &taker{
-		wake: make(chan struct{}, 1), seekers: make(map[seekKey]*seeker), lacks: make(map[seekKey]queue.Want),
-		unbegun: make(map[identity.UUID]int), held: make(map[identity.UUID]bool), busy: make(map[*pool.Pool]int),
-	}
-}
-
-// TakesQueued tells the journal whether this keeper takes runs from the queue.
-func (m *Manager) TakesQueued() bool { return !m.taker.isClosed.Load() }
-
-// receiveNotice gets the notices of the dispatcher.
-func (m *Manager) receiveNotice(_, reply string, data []byte) {
-	var n queue.Notice
-	if queue.Unmarshal(data, &n) != nil {
-		return
-	}
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if m.stopped.Err() != nil {
-		return
-	}
+// notify takes the offers of a notice, and its questions about assigned runs that have not begun. The search for workers
+// ends with ctx. t.mu is held.
+func (t *taker) notify(ctx context.Context, n *queue.Notice) {
 	for _, o := range n.Offers {
-		m.takeOffer(o)
+		t.takeOffer(ctx, o)
 	}
 	for _, r := range n.Unbegun {
-		m.taker.unbegun[r.Run] = r.Moves
-		signal(m.taker.wake)
-	}
-	for i := range n.Cancels {
-		m.apply(&n.Cancels[i])
-	}
-	if n.StandIn != nil {
-		m.standIns.open(m.stopped, *n.StandIn, reply)
+		t.unbegun[r.Run] = r.Moves
+		signal(t.wake)
 	}
 }
 
-// closeTaker makes the node take no more runs. m.mu is held.
-func (m *Manager) closeTaker() {
-	m.taker.isClosed.Store(true)
-	m.node.Journal().KeepRuns(m) // This tells the registrars.
-	for _, s := range m.taker.seekers {
+// close stops reserving workers. Ends and returns are still sent. t.mu is held.
+func (t *taker) close() {
+	t.isClosed.Store(true)
+	for _, s := range t.seekers {
 		s.stop()
 	}
-	signal(m.taker.wake)
+	signal(t.wake)
+}
+
+// isOpen reports whether the node still takes runs. It needs no lock.
+func (t *taker) isOpen() bool { return !t.isClosed.Load() }
+
+// holds reports whether a run is from the queue, and the dispatcher has yet to confirm its end or return. t.mu is held.
+func (t *taker) holds(id identity.UUID) bool { return t.held[id] }
+
+// addReservation makes the next request ask for a run for the reserved worker. t.mu is held.
+func (t *taker) addReservation(p *reservation) {
+	t.reservations = append(t.reservations, p)
+	signal(t.wake)
+}
+
+// decline makes the next request tell the dispatcher why an actor does not take offered runs. t.mu is held.
+func (t *taker) decline(key seekKey, why queue.Want) {
+	t.lacks[key] = why
+	signal(t.wake)
 }
 
 // exchangeAll does one exchange after the other, until ctx is done.
-func (m *Manager) exchangeAll(ctx context.Context) {
+func (t *taker) exchangeAll(ctx context.Context) {
 	for {
 		select {
-		case <-m.taker.wake:
+		case <-t.wake:
 		case <-ctx.Done():
 			return
 		}
-		for m.exchange(ctx) {
+		for t.exchange(ctx) {
 		}
 	}
 }
@@ -140,33 +159,33 @@ type request struct {
 }
 
 // exchange does an exchange if there is anything to say, and reports whether there was.
-func (m *Manager) exchange(ctx context.Context) bool {
-	q := m.dispatcher
-	m.linger(ctx)
-	m.mu.Lock()
-	req := m.nextRequest(q.Bus.MaxPayload() / 2)
-	m.mu.Unlock()
+func (t *taker) exchange(ctx context.Context) bool {
+	q := t.dispatcher
+	t.linger(ctx)
+	t.mu.Lock()
+	req := t.nextRequest(q.Bus.MaxPayload() / 2)
+	t.mu.Unlock()
 	if req == nil {
 		return false
 	}
 	sent := time.Now()
-	req.sent = m.now()
-	a, err := q.Try(lag.Watch(ctx, work.Transfers(m.node.Journal()).Moved), queue.Request{Exchange: &req.Exchange})
+	req.sent = t.now()
+	a, err := q.Try(lag.Watch(ctx, work.Transfers(t.node.Journal()).Moved), queue.Request{Exchange: &req.Exchange})
 	if err == nil {
-		m.mu.Lock()
-		m.taker.took = time.Since(sent)
-		m.settleRequest(req, &a)
-		m.mu.Unlock()
+		t.mu.Lock()
+		t.took = time.Since(sent)
+		t.settleRequest(req, &a)
+		t.mu.Unlock()
 		for i := range a.Assigned {
-			m.startAssigned(ctx, req, &a.Assigned[i])
+			t.startAssigned(ctx, req, &a.Assigned[i])
 		}
 	}
-	m.mu.Lock()
-	m.endRequest(req, err != nil)
+	t.mu.Lock()
+	t.endRequest(req, err != nil)
 	if err != nil {
-		m.reportEnded()
+		t.reportEnded()
 	}
-	m.mu.Unlock()
+	t.mu.Unlock()
 	if err != nil {
 		awaitDispatcher(ctx, q)
 	}
@@ -178,13 +197,13 @@ const maxLinger = 5 * time.Millisecond
 
 // linger waits for a moment while runs have just been started, because these may end at once. Each exchange costs a write
 // to disk, which short runs thus share. It waits no longer than three exchanges take.
-func (m *Manager) linger(ctx context.Context) {
-	for t := m.taker; ctx.Err() == nil; {
-		m.mu.Lock()
+func (t *taker) linger(ctx context.Context) {
+	for ctx.Err() == nil {
+		t.mu.Lock()
 		left := min(3*t.took, maxLinger) - time.Since(t.lastStart)
 		// All runs have ended, and each has left a free worker.
 		isFull := len(t.ended)+len(t.returned) >= len(t.held) && len(t.reservations) >= len(t.ended)
-		m.mu.Unlock()
+		t.mu.Unlock()
 		if left <= 0 || isFull {
 			return
 		}
@@ -195,12 +214,12 @@ func (m *Manager) linger(ctx context.Context) {
 	}
 }
 
-// reportEnded gives the ends that wait for an exchange to the journal, too, because there may be no dispatcher. m.mu is
+// reportEnded gives the ends that wait for an exchange to the journal, too, because there may be no dispatcher. t.mu is
 // held.
-func (m *Manager) reportEnded() {
-	for i := range m.taker.ended {
-		if e := &m.taker.ended[i]; !e.isReported && !e.record.Partial && !e.record.Run.MayRetry() {
-			m.node.Journal().Report(e.record)
+func (t *taker) reportEnded() {
+	for i := range t.ended {
+		if e := &t.ended[i]; !e.isReported && !e.record.Partial && !e.record.Run.MayRetry() {
+			t.node.Journal().Report(e.record)
 			e.isReported = true
 		}
 	}
@@ -217,16 +236,15 @@ func awaitDispatcher(ctx context.Context, q *queue.Client) {
 }
 
 // nextRequest returns the next exchange, or nil if there is nothing to say. Its records have about room bytes at most.
-// m.mu is held.
-func (m *Manager) nextRequest(room int) *request {
-	t := m.taker
+// t.mu is held.
+func (t *taker) nextRequest(room int) *request {
 	for id, moves := range t.unbegun { // No exchange is under way, so a run that is not here will never come.
 		if !t.held[id] {
 			t.held[id], t.returned = true, append(t.returned, queue.Return{Run: id, Moves: moves})
 		}
 	}
 	clear(t.unbegun)
-	req := &request{Exchange: queue.Exchange{Node: m.node.ID().Node, Returned: slices.Clone(t.returned), IsUnsure: t.isUnsure}}
+	req := &request{Exchange: queue.Exchange{Node: t.node.ID().Node, Returned: slices.Clone(t.returned), IsUnsure: t.isUnsure}}
 	busy := maps.Clone(t.busy)
 	for _, e := range t.ended {
 		if room -= e.record.Size(); room < 0 && len(req.Ended) > 0 {
@@ -236,7 +254,7 @@ func (m *Manager) nextRequest(room int) *request {
 		busy[e.pool]--
 	}
 	if !t.isUnsure {
-		m.addWants(req, busy)
+		t.addWants(req, busy)
 	}
 	for _, w := range t.lacks {
 		req.Wants = append(req.Wants, w)
@@ -251,14 +269,14 @@ func (m *Manager) nextRequest(room int) *request {
 	return req
 }
 
-// addWants adds to req the reservations that can be used now. busy says how many runs each pool has after req. m.mu is held.
-func (m *Manager) addWants(req *request, busy map[*pool.Pool]int) {
+// addWants adds to req the reservations that can be used now. busy says how many runs each pool has after req. t.mu is held.
+func (t *taker) addWants(req *request, busy map[*pool.Pool]int) {
 	wants := make(map[*seeker]int)
-	m.taker.reservations = slices.DeleteFunc(m.taker.reservations, func(p *reservation) bool {
+	t.reservations = slices.DeleteFunc(t.reservations, func(p *reservation) bool {
 		s := p.seeker
 		i, isWanted := wants[s]
 		switch {
-		case m.taker.isClosed.Load() && !s.isLent() || time.Since(p.since) >= holdLasts || s.offer.Runs == 0:
+		case t.isClosed.Load() && !s.isLent() || time.Since(p.since) >= holdLasts || s.offer.Runs == 0:
 			p.giveUp()
 			return true
 		case s.pool != nil && !s.isLent() && busy[s.pool] >= s.pool.Capacity(): // The end of a run comes in a moment.
@@ -266,8 +284,8 @@ func (m *Manager) addWants(req *request, busy map[*pool.Pool]int) {
 		case !isWanted:
 			i, wants[s] = len(req.Wants), len(req.Wants)
 			req.Wants = append(req.Wants, queue.Want{
-				Subqueue: s.key.Subqueue, Actor: s.actor.ID(), Endpoints: s.serves, Run: s.only, Enforces: m.actors.enforcement(s.key.actor, s.serves),
-				Plans: true, Defaults: m.actors.defaults(s.key.actor, s.serves),
+				Subqueue: s.key.Subqueue, Actor: s.actor.ID(), Endpoints: s.serves, Run: s.only, Enforces: t.actors.enforcement(s.key.actor, s.serves),
+				Plans: true, Defaults: t.actors.defaults(s.key.actor, s.serves),
 			})
 			req.reservations, req.offers = append(req.reservations, nil), append(req.offers, s.offers)
 		}
@@ -287,16 +305,15 @@ func (p *reservation) giveUp() {
 	signal(p.seeker.changed)
 }
 
-// settleRequest records that the dispatcher has committed req. m.mu is held.
-func (m *Manager) settleRequest(req *request, a *queue.Answer) {
-	t := m.taker
+// settleRequest records that the dispatcher has committed req. t.mu is held.
+func (t *taker) settleRequest(req *request, a *queue.Answer) {
 	for _, e := range t.ended[:len(req.Ended)] {
 		delete(t.held, e.record.Run.ID)
 		t.free(e.pool)
 		if !e.record.Partial {
-			m.outbox.confirm(e.record.Run.ID)
+			t.outbox.confirm(e.record.Run.ID)
 		}
-		m.decide(e.record.Run.ID, slices.Contains(a.Retried, e.record.Run.ID))
+		t.host.decide(e.record.Run.ID, slices.Contains(a.Retried, e.record.Run.ID))
 	}
 	for _, r := range req.Returned {
 		delete(t.held, r.Run)
@@ -307,7 +324,7 @@ func (m *Manager) settleRequest(req *request, a *queue.Answer) {
 	// The node may still have an attempt that the dispatcher has called lost. It returns the next one when it is asked.
 	a.Assigned = slices.DeleteFunc(a.Assigned, func(next queue.Assignment) bool { return next.Run.Attempt > 1 && t.held[next.Run.ID] })
 	for i := range a.Assigned { // The download of their requests may take longer than a lease.
-		m.leases.add(&a.Assigned[i].Run, req.sent)
+		t.leases.add(&a.Assigned[i].Run, req.sent)
 	}
 	t.isUnsure = false
 	t.ended, t.returned = slices.Delete(t.ended, 0, len(req.Ended)), slices.Delete(t.returned, 0, len(req.Returned))
@@ -327,9 +344,9 @@ func (t *taker) free(p *pool.Pool) {
 	}
 }
 
-// endRequest frees the reservations of req that have got no run. m.mu is held.
-func (m *Manager) endRequest(req *request, hasFailed bool) {
-	m.taker.isUnsure = m.taker.isUnsure || hasFailed && len(req.reservations) > 0
+// endRequest frees the reservations of req that have got no run. t.mu is held.
+func (t *taker) endRequest(req *request, hasFailed bool) {
+	t.isUnsure = t.isUnsure || hasFailed && len(req.reservations) > 0
 	for _, reservations := range req.reservations {
 		for _, p := range reservations {
 			if hasFailed { // Until the next offer, so that other work gets the workers.
@@ -338,7 +355,7 @@ func (m *Manager) endRequest(req *request, hasFailed bool) {
 			p.giveUp()
 		}
 	}
-	if t := m.taker; t.pending != nil {
+	if t.pending != nil {
 		close(t.pending)
 		t.pending = nil
 	}
@@ -353,11 +370,11 @@ func (t *taker) isSettled() bool {
 // isDone is isSettled, but also requires that the dispatcher has all ends.
 func (t *taker) isDone() bool { return t.isSettled() && len(t.ended) == 0 }
 
-// awaitRequest waits until the manager has the runs that the dispatcher has given it so far. m.mu is not held.
-func (m *Manager) awaitRequest(ctx context.Context) {
-	m.mu.Lock()
-	pending := m.taker.pending
-	m.mu.Unlock()
+// awaitRequest waits until the manager has the runs that the dispatcher has given it so far. t.mu is not held.
+func (t *taker) awaitRequest(ctx context.Context) {
+	t.mu.Lock()
+	pending := t.pending
+	t.mu.Unlock()
 	if pending != nil {
 		select {
 		case <-pending:
