@@ -61,11 +61,14 @@ func (t *Template) checkBraces(first []string) (warnings []string, err error) {
 		case p.kind == otherBraces:
 			mistake, isCertain = t.checkOther(p, first)
 		}
-		switch sign := programSign(p); {
-		case mistake == nil && sign != "" && !seen[p.text]:
-			seen[p.text] = true
-			warnings = append(warnings, fmt.Sprintf("%s after %q is replaced with a cell; if it is meant for the program: %s", p.text, sign, hintEscape(p.text)))
-		case mistake == nil:
+		if mistake == nil {
+			if sign := programSign(p); sign != "" && !seen[p.text] {
+				seen[p.text] = true
+				warnings = append(warnings, fmt.Sprintf("%s after %q is replaced with a cell; if it is meant for the program: %s", p.text, sign, hintEscape(p.text)))
+			}
+			continue
+		}
+		switch {
 		case isCertain && t.Format.hasColumns():
 			return nil, mistake
 		case !seen[mistake.Hint]:
@@ -95,7 +98,9 @@ func (t *Template) checkName(p piece) *cli.Error {
 		return cli.Errorf(cli.Usage, fmt.Sprintf("rename one of them, or write {%d} or {%d}", p.column, other),
 			"%s: the header names both column %d and column %d %.40q", p.text, p.column, other, name)
 	}
-	if n, ok := columnNumber(name); ok && n > 0 && n <= len(t.names) && n != p.column {
+	n, isNumber := columnNumber(name)
+	isColumnNumber := isNumber && n > 0 && n <= len(t.names)
+	if isColumnNumber && n != p.column {
 		return cli.Errorf(cli.Usage, fmt.Sprintf("count from the end: column %d is {%d}, and column %d is {%d}", n, n-len(t.names)-1, p.column, p.column-len(t.names)-1),
 			"%s: that is the number of column %d, and the name of column %d in the header", p.text, n, p.column)
 	}
@@ -125,8 +130,9 @@ func (t *Template) checkOther(p piece, first []string) (mistake *cli.Error, isCe
 		return cli.Errorf(cli.Usage, fmt.Sprintf("did you mean {%s%s}? %s", cli.Verbatim(t.names[i]), part, escape), "%s: the header has no such column", p.text), !isVariable
 	}
 	isPlain := likeName().MatchString(inner)
+	mayBeOddName := t.Format.Header && !isVariable && !likeCode().MatchString(inner) // A header can have any text.
 	switch {
-	case shellRange().MatchString(inner), !isPlain && (!t.Format.Header || isVariable || likeCode().MatchString(inner)):
+	case shellRange().MatchString(inner), !isPlain && !mayBeOddName:
 		return nil, false
 	case !t.Format.Header:
 		return cli.Errorf(cli.Usage, "columns have names only with --header; "+escape, "%s is no placeholder", p.text), false

@@ -32,7 +32,8 @@ func (t *table) likelySeparator() string {
 func (t *table) separatorOf(n int) string {
 	for _, sep := range []string{"\t", ";", ",", "|"} {
 		// If the rows have columns already, only a comma is in doubt, because it is often in a cell, as in 1,5.
-		if t.splitter.isSeparator(sep) || len(t.first) > 1 && (t.splitter.sep != "," || sep == "|") {
+		isPlausible := len(t.first) <= 1 || t.splitter.sep == "," && sep != "|"
+		if t.splitter.isSeparator(sep) || !isPlausible {
 			continue
 		}
 		other, widths := splitter{sep: sep, isCSV: true, left: true}, make(map[int]int)
@@ -84,8 +85,11 @@ func (t *table) checkSeparator() error {
 func (t *table) tableStart() (line int) {
 	width, count := 0, 0
 	for _, row := range t.sample() {
-		switch cells := t.cells(row); {
-		case isEmpty(cells):
+		cells := t.cells(row)
+		if isEmpty(cells) {
+			continue
+		}
+		switch {
 		case len(cells) > width:
 			line = row.Line
 			width = len(cells)
@@ -195,24 +199,41 @@ func (d *doubts) add(row Item, cells []string) {
 	}
 	for i, cell := range cells[:min(len(cells), len(d.columns))] {
 		bare := strings.Trim(cell, whiteSpace)
-		switch column := &d.columns[i]; {
-		case bare == "":
-		case isNumber(bare):
-			column.numbers++
-		case column.numbers == 0:
-			column.texts, column.heading = column.texts+1, Item{bare, row.Line}
-		default:
-			column.texts, column.isMixed = column.texts+1, true
+		if bare != "" {
+			d.columns[i].add(bare, row.Line)
 		}
-		switch {
-		case !d.usesAll && !d.columns[i].isUsed:
-		case !d.Format.CSV && len(bare) > 1 && bare[0] == '"' && bare[len(bare)-1] == '"':
-			d.once("quotes", "line %d, column %d: the quotes of %.40s reach the job; %s removes them", row.Line, i+1, bare, d.flagsForCSV())
-		case strings.Contains(cell, "\u00a0"):
-			d.once("no-break", "line %d, column %d: %.40q has a no-break space, which reaches the job; if a plain space is meant, replace it", row.Line, i+1, cell)
-		case bare != cell && d.Format.Trim == "" && !d.said["spaces"] && !d.isQuoted(row, cell):
-			d.once("spaces", "line %d, column %d: the spaces around %.40q reach the job; --trim lr removes them, and --trim n keeps them", row.Line, i+1, cell)
+		if d.usesAll || d.columns[i].isUsed {
+			d.checkCell(row, i, cell, bare)
 		}
+	}
+}
+
+// add counts a cell of that line, which is trimmed and not empty.
+func (c *columnKinds) add(cell string, line int) {
+	switch {
+	case isNumber(cell):
+		c.numbers++
+	case c.numbers == 0:
+		c.texts++
+		c.heading = Item{cell, line}
+	default:
+		c.texts++
+		c.isMixed = true
+	}
+}
+
+// checkCell warns of quotes and spaces that reach the job with cell i of row. bare is the cell without white space
+// around it.
+func (d *doubts) checkCell(row Item, i int, cell, bare string) {
+	hasQuotes := len(bare) > 1 && bare[0] == '"' && bare[len(bare)-1] == '"'
+	keepsSpaces := bare != cell && d.Format.Trim == ""
+	switch {
+	case hasQuotes && !d.Format.CSV:
+		d.once("quotes", "line %d, column %d: the quotes of %.40s reach the job; %s removes them", row.Line, i+1, bare, d.flagsForCSV())
+	case strings.Contains(cell, "\u00a0"):
+		d.once("no-break", "line %d, column %d: %.40q has a no-break space, which reaches the job; if a plain space is meant, replace it", row.Line, i+1, cell)
+	case keepsSpaces && !d.said["spaces"] && !d.isQuoted(row, cell):
+		d.once("spaces", "line %d, column %d: the spaces around %.40q reach the job; --trim lr removes them, and --trim n keeps them", row.Line, i+1, cell)
 	}
 }
 
@@ -235,16 +256,21 @@ var totalRow = lazy.Regexp(`(?i)^\W*(grand total|totals?|sum)[:"]*\s*[,;\t|]`)
 func (d *doubts) finish() error {
 	for i, column := range d.columns {
 		hasCells := column.numbers+column.texts > 0
+		lacksName := d.Format.Header && i > 0 && d.names[i] == "" // Data frames leave the first name out.
+		hasTextAboveNumbers := column.texts > 0 && !column.isMixed && column.numbers > column.texts
+		isLastOfSeveral := i > 0 && i == len(d.columns)-1
+		isBlank := !hasCells && d.count > 0 && strings.TrimSpace(d.first[i]) == ""
+		dependsOnLast := d.usesAll || d.countsBack
 		switch {
-		case d.Format.Header && i > 0 && d.names[i] == "" && hasCells && !d.usesNames(): // Data frames leave the first name out.
+		case lacksName && hasCells && !d.usesNames():
 			return cli.Errorf(cli.Usage, "name the column; "+hintTitle(d.top.Line), "line %d, %.100q: the header has no name for column %d", d.rows[0].Line, d.rows[0].Text, i+1)
-		case column.texts > 0 && !column.isMixed && column.numbers > column.texts && column.heading.Line < d.top.Line+maxHeading:
+		case hasTextAboveNumbers && column.heading.Line < d.top.Line+maxHeading:
 			fix := "if it names the columns, add --header, and remove any lines above it"
 			if d.Format.Header {
 				fix = "if it belongs to the header, remove it"
 			}
 			d.once("top", "line %d runs as a job, but has %.40q in column %d, where the rows below have numbers; %s", column.heading.Line, column.heading.Text, i+1, fix)
-		case i > 0 && i == len(d.columns)-1 && !hasCells && d.count > 0 && strings.TrimSpace(d.first[i]) == "" && (d.usesAll || d.countsBack):
+		case isLastOfSeveral && isBlank && dependsOnLast:
 			d.warn("each line ends with a separator, so column %d is empty and the last one; to leave it out, name the others, like {1}", i+1)
 		}
 	}

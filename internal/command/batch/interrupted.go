@@ -27,15 +27,17 @@ func (p *plan) askCluster(ctx context.Context, c remote.Cluster, mayWait bool) e
 	p.sameID = make(map[key]bool)
 	others := 0
 	for _, t := range p.tasks {
-		switch id := p.runOf(t.key); {
-		case !p.missing[t.key]:
-		case p.cfg.Job.Detach && id != identity.UUID{} && time.Since(identity.Born(id)) < remote.MaxRunIDAge:
+		if !p.missing[t.key] {
+			continue
+		}
+		if id := p.runOf(t.key); p.cfg.Job.Detach && id != (identity.UUID{}) && time.Since(identity.Born(id)) < remote.MaxRunIDAge {
 			p.sameID[t.key] = true
-		default:
+		} else {
 			others++
 		}
 	}
-	if others == 0 || wait <= 0 || !mayWait || p.cfg.RerunUnknown {
+	mayStillArrive := others > 0 && wait > 0
+	if !mayStillArrive || !mayWait || p.cfg.RerunUnknown {
 		return nil
 	}
 	fmt.Fprintf(p.cfg.Stderr, "waiting %v for %s that an earlier command may have sent\n", wait.Round(time.Second), jobs(others))
@@ -74,9 +76,11 @@ func (p *plan) findRuns(ctx context.Context, c remote.Cluster) (err error) {
 func (p *plan) lacking(ctx context.Context, c remote.Cluster, batch identity.UUID) (named []key) {
 	var unnamed []key
 	for k, s := range p.before.submitted {
+		if s.batch != batch {
+			continue
+		}
 		_, isListed := p.lists[batch][s.run]
 		switch _, isSending := p.before.sending[k]; {
-		case s.batch != batch:
 		case s.run == identity.UUID{}:
 			unnamed = append(unnamed, k)
 		case isSending && isListed:

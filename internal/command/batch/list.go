@@ -85,7 +85,7 @@ func parseRows(data []byte, nul, hasQuotes bool) ([]Item, error) {
 			inQuotes = hasQuotes && !inQuotes
 		case '\r', '\n':
 			end := i
-			for i+1 < len(text) && text[i] == '\r' && (text[i+1] == '\r' || text[i+1] == '\n') {
+			for strings.HasPrefix(text[i:], "\r\r") || strings.HasPrefix(text[i:], "\r\n") {
 				i++
 			}
 			line++

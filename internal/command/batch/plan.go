@@ -126,19 +126,21 @@ func (b *Batch) ownFiles() (all []fs.FileInfo) {
 func (p *plan) add(ctx context.Context, t task) {
 	s, isSubmitted := p.before.submitted[t.key]
 	_, hasInputs := p.before.inputs[t.key]
-	if p.before.succeeded[t.key] && p.hasFiles() && !hasInputs && p.before.ended[t.key].IsZero() {
+	// Earlier releases recorded neither the inputs of a success nor its time. It is no later than their last write.
+	lacksDetails := !hasInputs && p.before.ended[t.key].IsZero()
+	if p.before.succeeded[t.key] && p.hasFiles() && lacksDetails {
 		p.adopted, p.before.ended[t.key] = append(p.adopted, t.key), p.lastWrite
 	}
+	resumes := !p.cfg.Again
 	switch {
-	case p.cfg.Again:
-	case p.before.succeeded[t.key]:
+	case resumes && p.before.succeeded[t.key]:
 		why := p.whyAgain(ctx, t)
 		if why == "" {
 			p.skip(t, p.before.unprinted[t.key])
 			return
 		}
 		p.outdated, p.why = p.outdated+1, cmp.Or(p.why, fmt.Sprintf("for line %d, %s", p.cfg.Items[t.index].Line, why))
-	case isSubmitted:
+	case resumes && isSubmitted:
 		p.addSubmitted(t, s)
 		return
 	}
@@ -312,7 +314,9 @@ func (p *plan) store(files *results) error {
 	again := make(map[key]bool)
 	for _, t := range p.todo {
 		_, isSubmitted := p.before.submitted[t.key]
-		if t.step == toRun && (p.before.succeeded[t.key] || len(p.before.results[t.key]) > 0 || p.cfg.Again && isSubmitted) {
+		hasOutcome := p.before.succeeded[t.key] || len(p.before.results[t.key]) > 0
+		replacesRun := p.cfg.Again && isSubmitted
+		if t.step == toRun && (hasOutcome || replacesRun) {
 			again[t.key] = true
 		}
 	}

@@ -207,8 +207,13 @@ func (r *results) forget(p *progress, jobs map[key]bool, runsToo bool) error {
 			if l.kind == "file" && jobs[l.key] {
 				l.kind = "had"
 			}
-			keeps := !jobs[l.key] || !runsToo && (l.kind == "run" || l.kind == "sending" || l.kind == "none") || l.kind == "ended" && !p.ended[l.key].IsZero()
-			if l.kind == "had" {
+			keeps := !jobs[l.key]
+			switch l.kind {
+			case "run", "sending", "none":
+				keeps = keeps || !runsToo
+			case "ended":
+				keeps = keeps || !p.ended[l.key].IsZero()
+			case "had":
 				result, ok := parseResult(l.rest)
 				keeps = ok && p.latest[result.Path] == l.number
 			}

@@ -43,7 +43,8 @@ func fileName(text string, k key) string {
 	runes := []rune(baseName(strings.TrimRight(text, "/")))
 	runes = runes[max(0, len(runes)-maxRunes):]
 	for i, r := range runes {
-		if !unicode.IsLetter(r) && !unicode.IsDigit(r) && (i == 0 || r != '-') {
+		isInnerHyphen := r == '-' && i > 0 // A leading one would look like a flag.
+		if !unicode.IsLetter(r) && !unicode.IsDigit(r) && !isInnerHyphen {
 			runes[i] = '_'
 		}
 	}

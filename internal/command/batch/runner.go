@@ -152,7 +152,7 @@ func (r *runner) loop(ctx context.Context, begun time.Time) {
 	defer wg.Wait()
 	defer close(starts)
 	for active, goroutines := 0, 0; ; {
-		for r.hasMore(ctx) && (active < maxAwaited || !r.onlyAwaits()) && r.isGroupFree() && r.enter() {
+		for r.isNextReady(ctx, active) && r.enter() {
 			if active++; active > goroutines {
 				goroutines++
 				wg.Go(func() {
@@ -187,6 +187,15 @@ func (r *runner) loop(ctx context.Context, begun time.Time) {
 			}
 		}
 	}
+}
+
+// isNextReady reports whether there is a next step that may begin beside so many active ones, if the window has room.
+func (r *runner) isNextReady(ctx context.Context, active int) bool {
+	if !r.hasMore(ctx) {
+		return false
+	}
+	awaitsTooMany := active >= maxAwaited && r.onlyAwaits()
+	return !awaitsTooMany && r.isGroupFree()
 }
 
 func (r *runner) hasMore(ctx context.Context) bool {

@@ -42,19 +42,31 @@ func (r *runner) queue(ctx context.Context, a *attempt) {
 	isConfirmed := false
 	job.OnRun = func() { isConfirmed = true }
 	a.run(ctx, r.cluster, job)
+	if a.broken != nil {
+		return
+	}
 	switch {
-	case a.broken != nil:
 	case a.result.ID != identity.UUID{} && isConfirmed:
 		a.broken = r.files.recordSubmission(a.key, submission{a.result.ID, r.id})
 	case a.result.ID != identity.UUID{}:
 		a.broken = r.files.recordSending(a.key, submission{a.result.ID, r.id}, job.Repeats)
-	case job.RunID != identity.UUID{}: // A refusal says nothing about the first request.
-	case a.result.Refusal == remote.NotRefused && (a.isCanceled || a.status() == cli.Unreachable || a.status() == cli.Timeout):
+	case job.RunID != identity.UUID{} || a.isUnanswered():
+		// The job may have a run, so it stays recorded as being sent. If the id was used before, even a refusal says
+		// nothing about the first request.
+		return
 	case job.Repeats != identity.UUID{}:
 		a.broken = r.files.recordSubmission(a.key, earlier)
 	default:
 		a.broken = r.files.recordRefusal(a.key)
 	}
+}
+
+// isUnanswered reports whether the request of a ended before the cluster had accepted or refused it.
+func (a *attempt) isUnanswered() bool {
+	if a.result.Refusal != remote.NotRefused {
+		return false
+	}
+	return a.isCanceled || a.status() == cli.Unreachable || a.status() == cli.Timeout
 }
 
 // recordIfInDoubt records the run of a, which this command has followed, if it is lost and may have succeeded. The next
@@ -65,7 +77,8 @@ func (r *runner) recordIfInDoubt(ctx context.Context, a *attempt) error {
 	}
 	earlier, isRecorded := r.before.submitted[a.key]
 	hasRun := a.result.Refusal == remote.NotRefused && (a.err == nil || a.result.ID != identity.UUID{})
-	if isRecorded && earlier.isAlone() && hasRun && !a.isCanceled {
+	wasInDoubt := isRecorded && earlier.isAlone()
+	if wasInDoubt && hasRun && !a.isCanceled {
 		return r.files.recordRefusal(a.key)
 	}
 	return nil
@@ -73,7 +86,8 @@ func (r *runner) recordIfInDoubt(ctx context.Context, a *attempt) error {
 
 // mayHaveSucceeded reports whether a has followed a run whose true end is not known.
 func (r *runner) mayHaveSucceeded(ctx context.Context, a *attempt) bool {
-	if r.cfg.Job.Unattended <= 0 || a.result.ID == (identity.UUID{}) || a.err == nil || a.isCanceled {
+	followedRun := r.cfg.Job.Unattended > 0 && a.result.ID != identity.UUID{}
+	if !followedRun || a.err == nil || a.isCanceled {
 		return false
 	}
 	run, err := r.cluster.Find(ctx, a.result.ID.String())

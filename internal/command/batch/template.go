@@ -185,7 +185,9 @@ func (in input) checkPaths() error {
 	} {
 		meant := withText.words(flag.paths, nil)
 		for i, path := range in.words(flag.paths, nil) {
-			if path == "" && meant[i] != "" && !flag.mayBeEmpty || strings.HasPrefix(path, "/") && !strings.HasPrefix(meant[i], "/") {
+			becomesEmpty := path == "" && meant[i] != ""
+			becomesAbsolute := strings.HasPrefix(path, "/") && !strings.HasPrefix(meant[i], "/")
+			if becomesAbsolute || becomesEmpty && !flag.mayBeEmpty {
 				return fmt.Errorf("%w gives %s the path %.100q", errEmptyCell, flag.name, path)
 			}
 		}
