@@ -56,7 +56,8 @@ func AddLocalFallback(cmd *cobra.Command) {
 		l, ok, err := RunningLocal()
 		// A settings file may name another cluster, which must not get the keys or the realm of this one.
 		file, _ := cmd.Flags().GetString("config")
-		if ok && (file == "" || l.Keys == "" && l.Realm == identity.DefaultRealm) {
+		hasOnlyDefaults := l.Keys == "" && l.Realm == identity.DefaultRealm
+		if ok && (file == "" || hasOnlyDefaults) {
 			c = choice{name: localName, Local: l}
 		}
 		return c, err
@@ -230,13 +231,8 @@ func (c *choice) mention(cmd *cobra.Command, err error) error {
 		return err
 	case c.isJob:
 		return err
-	case c.name == "" && cli.CodeOf(err) == cli.Unreachable && cli.BearerOf(cmd) != nil && !isNamed(cmd):
-		if hasNoLogin() {
-			return cli.Errorf(cli.Unreachable, hintCalls, "%w", err)
-		}
-		return cli.Errorf(cli.Unreachable, "no cluster is named or saved; start one with: node local; or save one with: node login", "%w", err)
 	case c.name == "":
-		return err
+		return hintAtMissingCluster(cmd, err)
 	case c.name == localName && join != nil && join.Value.String() != c.NATS: // A settings file has named another.
 		return err
 	case c.name == localName:
@@ -247,4 +243,15 @@ func (c *choice) mention(cmd *cobra.Command, err error) error {
 		return cli.WithHint(err, "this was the saved cluster "+c.name+"; see all with: node clusters")
 	}
 	return cli.WithHint(err, "this was the saved cluster "+c.name)
+}
+
+// hintAtMissingCluster adds to err how to get a cluster, if cmd has reached none and the user has named none.
+func hintAtMissingCluster(cmd *cobra.Command, err error) error {
+	if cli.CodeOf(err) != cli.Unreachable || cli.BearerOf(cmd) == nil || isNamed(cmd) {
+		return err
+	}
+	if hasNoLogin() {
+		return cli.Errorf(cli.Unreachable, hintCalls, "%w", err)
+	}
+	return cli.Errorf(cli.Unreachable, "no cluster is named or saved; start one with: node local; or save one with: node login", "%w", err)
 }

@@ -56,8 +56,9 @@ func prefersJob(cmd *cobra.Command) bool {
 	case os.Getenv(useVar) == jobName:
 		return true
 	}
-	return flags.Lookup("gateway") != nil && !flags.Changed("token-file") && !flags.Changed("keys") &&
-		!slices.ContainsFunc([]string{"TANDEM_GATEWAY", "TANDEM_TOKEN", "TANDEM_TOKEN_FILE", useVar}, isSet)
+	hasCredentialFlag := flags.Changed("token-file") || flags.Changed("keys")
+	hasLoginVariable := slices.ContainsFunc([]string{"TANDEM_GATEWAY", "TANDEM_TOKEN", "TANDEM_TOKEN_FILE", useVar}, isSet)
+	return flags.Lookup("gateway") != nil && !hasCredentialFlag && !hasLoginVariable
 }
 
 // chooseJob returns the gateway for the job that runs this process.

@@ -20,8 +20,12 @@ const (
 // learnGateways saves the gateways that the cluster of c has now. It reports no failure, because the command has done its
 // work, and a gateway that is no server has no such list.
 func (c *choice) learnGateways(ctx context.Context) {
+	mayBeServer := c.name != localName && c.CA != "" && strings.HasPrefix(c.Gateway, "https://")
+	if !mayBeServer {
+		return
+	}
 	isDue := time.Since(c.AskedAt).Abs() >= askEvery
-	if !isDue || c.name == localName || c.CA == "" || !strings.HasPrefix(c.Gateway, "https://") || ctx.Err() != nil || !isReplaceable() {
+	if !isDue || ctx.Err() != nil || !isReplaceable() {
 		return
 	}
 	// The time comes first, so that commands that cannot write the file never wait for an answer.
@@ -41,7 +45,10 @@ func isReplaceable() bool {
 		return false
 	}
 	info, err := os.Lstat(path)
-	return err == nil && info.Mode().IsRegular() && info.Mode().Perm()&0o200 != 0 && isOwn(info)
+	if err != nil {
+		return false
+	}
+	return info.Mode().IsRegular() && info.Mode().Perm()&0o200 != 0 && isOwn(info)
 }
 
 // amend applies change to what is saved under the name of c, unless that is another cluster by now.
