@@ -108,13 +108,15 @@ func (c *Checker) Changed(ctx context.Context, p *Plan, before Inputs) (path str
 			if isKnown {
 				all[i].Content = before.Content[i*size : (i+1)*size]
 			}
-			switch s, err := c.look(ctx, p, u, reads); {
-			case errors.Is(err, fs.ErrNotExist):
-			case err != nil, reads && isKnown && s.Content != all[i].Content:
-				return cmp.Or(s.latest.path, u.path), now
-			default:
-				all[i] = s.Inputs
+			s, err := c.look(ctx, p, u, reads)
+			if errors.Is(err, fs.ErrNotExist) {
+				continue
 			}
+			comparesContent := reads && isKnown
+			if err != nil || comparesContent && s.Content != all[i].Content {
+				return cmp.Or(s.latest.path, u.path), now
+			}
+			all[i] = s.Inputs
 		}
 		if now = total(all); now.Stamps == before.Stamps {
 			return "", before

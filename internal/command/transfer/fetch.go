@@ -119,9 +119,10 @@ func (t *fetch) noteResult(name string) {
 func (t *fetch) factsOf(e *archive.Entry) *facts {
 	sent := t.entries[keyOf(e.Name)]
 	earlier := time.Unix(0, sent.modTime).Sub(e.ModTime) // The node's file system may round down.
+	hasOtherTime := earlier < 0 || earlier > maxLag
 	return &facts{
 		sent: sent.sum, isHome: sent.isHome, isNamed: sent.isNamed, wantsCopy: t.plan.wantsCopyOf(e.Name),
-		isRetouched: !e.IsLink() && (earlier < 0 || earlier > maxLag || sent.mode.Perm() != e.Mode),
+		isRetouched: !e.IsLink() && (hasOtherTime || sent.mode.Perm() != e.Mode),
 	}
 }
 

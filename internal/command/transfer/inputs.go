@@ -80,8 +80,10 @@ func (s *survey) add(name string, info fs.FileInfo, sum archive.Sum) {
 	if !info.Mode().IsRegular() {
 		s.opened(name)
 	}
+	isResult := s.last != nil && s.last.Sum == sum
 	// A job that names the result of another job depends on that very result.
-	if s.last != nil && s.last.Sum == sum && (name != s.name || s.isFetched) {
+	isDependency := name == s.name && !s.isFetched
+	if isResult && !isDependency {
 		sum = s.last.Was
 	} else if changeTime(info).After(s.latest.time) {
 		s.latest = change{s.path(name), changeTime(info)}
@@ -94,9 +96,13 @@ func (s *survey) add(name string, info fs.FileInfo, sum archive.Sum) {
 // isOwn reports whether an entry is a file of Tandem's own.
 func (s *survey) isOwn(name string, info fs.FileInfo) bool {
 	l := s.fetchLog
-	return strings.Contains(name, ".tandem-") && sideName().MatchString(name) ||
-		l.own.Names != nil && l.own.Names.MatchString(info.Name()) && filepath.Dir(s.path(name)) == l.ownDir ||
-		slices.ContainsFunc(l.own.Files, func(own fs.FileInfo) bool { return os.SameFile(own, info) })
+	if strings.Contains(name, ".tandem-") && sideName().MatchString(name) {
+		return true
+	}
+	if l.own.Names != nil && l.own.Names.MatchString(info.Name()) && filepath.Dir(s.path(name)) == l.ownDir {
+		return true
+	}
+	return slices.ContainsFunc(l.own.Files, func(own fs.FileInfo) bool { return os.SameFile(own, info) })
 }
 
 func (s *survey) inputs() Inputs {

@@ -27,7 +27,9 @@ func (t *fetch) install(dir *os.Root, temporary string, e *archive.Entry, f *fac
 		}
 	}()
 	base, l := path.Base(e.Name), t.fetchLog
-	if l.Record == nil && !f.isHome && !f.isNoResult() && t.tree.Claim(dir, temporary, base) { // The usual case.
+	// Usually the file is a new result that nobody records. If its name is free, there is no conflict to decide.
+	isPlainResult := l.Record == nil && !f.isHome && !f.isNoResult()
+	if isPlainResult && t.tree.Claim(dir, temporary, base) {
 		return nil
 	}
 	l.mu.Lock()
@@ -93,13 +95,19 @@ func replace(dir *os.Root, temporary, base string, before fs.FileInfo) (bool, er
 	}
 	err := dir.Rename(temporary, base)
 	now, failure := dir.Lstat(old)
-	if err != nil || failure != nil || os.SameFile(before, now) && before.Size() == now.Size() && before.ModTime().Equal(now.ModTime()) {
+	if err != nil || failure != nil || isUnedited(before, now) {
 		return true, errors.Join(err, dir.Remove(old))
 	}
 	if err := dir.Rename(base, temporary); err != nil {
 		return false, err
 	}
 	return false, dir.Rename(old, base)
+}
+
+// isUnedited reports whether now is the same file as before, and nobody has written to it. It ignores the change time,
+// which linking and renaming update.
+func isUnedited(before, now fs.FileInfo) bool {
+	return os.SameFile(before, now) && before.Size() == now.Size() && before.ModTime().Equal(now.ModTime())
 }
 
 // keep handles an entry that is no result.
@@ -138,7 +146,8 @@ func (t *fetch) look(dir *os.Root, name, temporary string, f *facts) (info fs.Fi
 		f.local, f.isRecent = unread, t.isReplaced || changed.After(t.fetchLog.since.Add(clockOffset(dir, temporary)))
 		end, ok := t.fetchLog.ends[t.job]
 		f.isAfterEnd = ok && changed.After(end)
-		if !f.isRecent && !f.isHome && !f.localIsLink && t.fetchLog.Record == nil { // Its content does not matter.
+		verdictNeedsContent := f.isRecent || f.isHome || f.localIsLink
+		if !verdictNeedsContent && t.fetchLog.Record == nil {
 			return info, nil
 		}
 		t.fetchLog.mu.Unlock()
@@ -155,7 +164,10 @@ func (t *fetch) look(dir *os.Root, name, temporary string, f *facts) (info fs.Fi
 // isStill reports whether the entry base of dir is as it was before.
 func isStill(dir *os.Root, base string, before fs.FileInfo) bool {
 	now, err := dir.Lstat(base)
-	return err == nil && os.SameFile(before, now) && before.Size() == now.Size() && changeTime(before).Equal(changeTime(now))
+	if err != nil {
+		return false
+	}
+	return os.SameFile(before, now) && before.Size() == now.Size() && changeTime(before).Equal(changeTime(now))
 }
 
 // maxLag is how much older than the present a file may look that has just been written. FAT rounds to two seconds.

@@ -67,8 +67,11 @@ func (t *fetch) linkFacts(e *archive.Entry) *facts {
 func (t *fetch) isBroken(e *archive.Entry) bool {
 	name := path.Join(path.Dir(e.Name), e.Target)
 	target, err := t.into.Stat(name)
-	local, failure := t.into.Lstat(e.Name)
-	return err != nil || !t.isOfJob(e.Name, name, maxLinks) || failure == nil && os.SameFile(target, local)
+	if err != nil || !t.isOfJob(e.Name, name, maxLinks) {
+		return true
+	}
+	local, err := t.into.Lstat(e.Name)
+	return err == nil && os.SameFile(target, local)
 }
 
 // maxLinks is how many links a path may pass, as in Linux.
@@ -85,7 +88,10 @@ func (t *fetch) isOfJob(link, target string, hops int) bool {
 			return hops > 0 && t.isOfJob(name, path.Join(path.Dir(name), next, target[len(name):]), hops-1)
 		}
 		sent := t.entries[keyOf(name)]
-		if name == target && (t.arrived[keyOf(name)] || sent.isHome) || sent.isHome && sent.mode&fs.ModeSymlink != 0 {
+		if name == target && (t.arrived[keyOf(name)] || sent.isHome) {
+			return true
+		}
+		if sent.isHome && sent.mode&fs.ModeSymlink != 0 { // The path leads through a link of the user's own.
 			return true
 		}
 	}

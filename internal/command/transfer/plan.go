@@ -108,11 +108,10 @@ func (p *Plan) parseFetch(patterns []string) (err error) {
 		if !filepath.IsLocal(pattern) {
 			pattern, localDir = p.beside(pattern)
 		}
-		switch {
-		case hasInto:
-		case i == 0:
+		if !hasInto && i == 0 {
 			p.into = localDir
-		case localDir != p.into:
+		}
+		if !hasInto && localDir != p.into {
 			return cli.Errorf(cli.Usage, "choose one directory for all results with --into", "--fetch: %q and %q would arrive below different directories", patterns[0], patterns[i])
 		}
 		if name, isWhole := stemOf(pattern); isWhole && path.Clean(name) != "." {

@@ -61,8 +61,10 @@ func (p *Plan) beside(pattern string) (_, localDir string) {
 func stemOf(pattern string) (stem string, isWhole bool) {
 	var text []byte
 	for i := 0; i < len(pattern); i++ {
-		switch rest := pattern[i:]; {
-		case len(rest) > 2 && rest[0] == '[' && rest[2] == ']' && strings.Contains("*?[", rest[1:2]):
+		rest := pattern[i:]
+		isClassOfOne := len(rest) > 2 && rest[0] == '[' && rest[2] == ']'
+		switch {
+		case isClassOfOne && strings.Contains("*?[", rest[1:2]): // An escaped wildcard, such as [*].
 			text, i = append(text, rest[1]), i+2
 		case len(rest) > 1 && rest[0] == '\\':
 			text, i = append(text, rest[1]), i+1
@@ -125,11 +127,16 @@ func rewrite(text string, renames []rename, up string) string {
 // appliesAt reports whether a path to which r applies begins at the index i of text.
 func (r rename) appliesAt(text string, i int) bool {
 	rest, ok := strings.CutPrefix(text[i:], r.from)
-	if !ok || !option().MatchString(text[:i]) && (!r.inText || !strings.Contains(beforePath, text[i-1:i])) {
+	if !ok {
+		return false
+	}
+	beginsPath := option().MatchString(text[:i]) || r.inText && strings.Contains(beforePath, text[i-1:i])
+	if !beginsPath {
 		return false
 	}
 	if below, ok := strings.CutPrefix(rest, "/"); ok && !r.isStem {
 		return r.mayGoBelow && !strings.HasPrefix(below, "../") || below == ""
 	}
-	return rest == "" || r.isStem || r.inText && strings.Contains(afterPath, rest[:1])
+	endsPath := rest == "" || r.inText && strings.Contains(afterPath, rest[:1])
+	return endsPath || r.isStem
 }

@@ -42,8 +42,11 @@ type facts struct {
 
 // isNoResult reports whether the entry is left whatever the local name has.
 func (f *facts) isNoResult() bool {
-	return f.fetched == f.sent && !f.isRetouched && (f.isHome || !f.wantsCopy)
+	return f.isAsSent() && (f.isHome || !f.wantsCopy)
 }
+
+// isAsSent reports whether the job has changed neither the content of the entry, nor its time or permissions.
+func (f *facts) isAsSent() bool { return f.fetched == f.sent && !f.isRetouched }
 
 // isLast reports whether the local file is what the batch has fetched.
 func (f *facts) isLast() bool { return f.last != nil && f.local == f.last.Sum }
@@ -62,9 +65,11 @@ func (f *facts) isEdited() bool {
 	return !f.isHome || !f.isNamed || f.last.Sum == none
 }
 
-// verdict applies the rules F1 to F5.
+// verdict decides what becomes of the fetched entry, so that neither a local edit nor the result of another job is
+// overwritten unnoticed (F1 to F5).
 func (f *facts) verdict() verdict {
 	isUntouched := f.fetched == f.sent
+	wasSentOtherResult := f.isHeld && f.local == f.sent
 	hasChanged := f.isRecent && !f.isLast()
 	if f.isHome && !f.localIsLink { // This needs no clock.
 		hasChanged = f.local != f.sent
@@ -74,7 +79,7 @@ func (f *facts) verdict() verdict {
 		return leave
 	case f.local == none, f.local == f.fetched:
 		return write
-	case isUntouched && f.isHeld && !f.isRetouched && f.last.Base == f.sent: // The other job has changed this very file.
+	case f.isAsSent() && f.isHeld && f.last.Base == f.sent: // The other job has changed this very file.
 		return leave
 	case isUntouched && f.isHeld && f.isLast():
 		return collides
@@ -84,7 +89,7 @@ func (f *facts) verdict() verdict {
 		return isOccupied
 	case f.isBroken:
 		return leadsNowhere
-	case f.isHeld && f.local == f.sent && (f.isNamed || f.last.isCopy()): // The job has built on it.
+	case wasSentOtherResult && (f.isNamed || f.last.isCopy()): // The job has built on it.
 		return write
 	case f.isHeld:
 		return collides
