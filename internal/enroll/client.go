@@ -107,18 +107,21 @@ func (c Client) Enroll(ctx context.Context, kind Kind, token string) (*Grant, er
 	if err != nil {
 		return nil, err
 	}
-	if (kind == Join || kind == JoinServer) && g.NodeKey == "" || kind == JoinServer && g.Ledger == nil {
+	lacksNodeKey := (kind == Join || kind == JoinServer) && g.NodeKey == ""
+	lacksLedger := kind == JoinServer && g.Ledger == nil
+	if lacksNodeKey || lacksLedger {
 		return nil, c.failure(errors.New("its answer lacks the keys"))
 	}
 	return g, c.complete(&g.Info, chain)
 }
 
-// AwaitInfo is Info, but waits for a server that is starting.
+// AwaitInfo asks the server to describe its cluster. While the server is starting, it asks again for up to startTimeout.
 func (c Client) AwaitInfo(ctx context.Context) (Info, error) {
 	for deadline := time.Now().Add(startTimeout); ; {
 		info, err := c.Info(ctx)
 		p, ok := errors.AsType[*web.Problem](err)
-		if !ok || p.Status != http.StatusServiceUnavailable || time.Now().After(deadline) || sleep.For(ctx, startPause) != nil {
+		isStarting := ok && p.Status == http.StatusServiceUnavailable
+		if !isStarting || time.Now().After(deadline) || sleep.For(ctx, startPause) != nil {
 			return info, err
 		}
 	}

@@ -22,7 +22,8 @@ func (c *fileCache[T]) get(dir, name string, read func(dir string) (*T, error)) 
 	defer c.mu.Unlock()
 	info, _ := os.Stat(filepath.Join(dir, name)) // The read reports the error.
 	// Each change replaces the file.
-	if info != nil && c.info != nil && os.SameFile(info, c.info) && info.Size() == c.info.Size() && info.ModTime().Equal(c.info.ModTime()) {
+	isSameFile := info != nil && c.info != nil && os.SameFile(info, c.info)
+	if isSameFile && info.Size() == c.info.Size() && info.ModTime().Equal(c.info.ModTime()) {
 		return c.value, nil
 	}
 	value, err := read(dir)

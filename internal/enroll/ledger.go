@@ -165,7 +165,9 @@ func (l *Ledger) refusal(text string, kind Kind, now time.Time) (code, why strin
 func (l *Ledger) revoke(which string) (revoked []Token) {
 	hash := hashOf(which)
 	for i := range l.Tokens {
-		if t := &l.Tokens[i]; t.ID() == which || t.Hash == hash || t.Kind == Login && t.Owner == which {
+		t := &l.Tokens[i]
+		isLoginOfOwner := t.Kind == Login && t.Owner == which
+		if t.ID() == which || t.Hash == hash || isLoginOfOwner {
 			t.IsRevoked = true
 			revoked = append(revoked, *t)
 		}

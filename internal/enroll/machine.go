@@ -141,7 +141,8 @@ func (l *Ledger) admit(m Machine, key, spare keys.MachineKey, token *Token) (_ M
 		if !other.IsRemoved() {
 			valid++
 		}
-		if token != nil && m.Name != "" && other.Name == m.Name && other.Removal.WasUp && other.Token == token.ID() {
+		wasRemovedWhileUp := m.Name != "" && other.Name == m.Name && other.Removal.WasUp
+		if wasRemovedWhileUp && token != nil && other.Token == token.ID() {
 			return m, CodeRemoved, fmt.Sprintf("the machine %s %v, so it needs a new token", m.Name, other.Removal)
 		}
 	}

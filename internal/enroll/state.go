@@ -255,8 +255,10 @@ func (s *State) listTokens(l *Ledger, isListed func(keys.Hash) bool) error {
 	var add []keys.Listed
 	var remove []keys.Hash
 	for _, t := range l.Tokens {
+		if t.Kind != Login {
+			continue
+		}
 		switch listed := t.listed(); {
-		case t.Kind != Login:
 		case t.IsRevoked:
 			remove = append(remove, listed.Hash)
 		case !isListed(listed.Hash):
