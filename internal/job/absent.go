@@ -45,7 +45,10 @@ func (s *Search) Spread(ctx context.Context, do func(*cluster.Portal) (mayHaveBe
 			mayHaveBegun, err = do(p)
 			return err
 		})
-		if err == nil || mayHaveBegun || ctx.Err() != nil || !suggestsAbsence(err) {
+		if err == nil || mayHaveBegun {
+			return err
+		}
+		if ctx.Err() != nil || !suggestsAbsence(err) {
 			return err
 		}
 		if s.unlist == nil { // It asks only once, because a registrar that restarts forgets the name.

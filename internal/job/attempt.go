@@ -68,8 +68,10 @@ func (r atActor) lacksEndpoint(err error) bool {
 func (r atActor) askEndpoint(spec Spec) error {
 	kind := r.firstKind(&spec)
 	err := r.attempt(spec, kind)
+	if !r.wasRefused(err, cluster.ErrWrongKind) {
+		return err
+	}
 	switch {
-	case !r.wasRefused(err, cluster.ErrWrongKind):
 	case kind == Function && r.work.Expect == CallFirst:
 		r.known.set(r.portal, spec.Endpoint, knownTask)
 		err = r.attempt(spec, Task)
@@ -134,23 +136,28 @@ func (r atActor) attempt(spec Spec, kind Kind) (err error) {
 // crossesRefusal reports whether ctx has ended while the actor's refusal was on its way. Nothing has run then, and
 // the refusal no longer matters.
 func (r atActor) crossesRefusal(ctx context.Context, spec *Spec, err error) bool {
+	if r.hasStarted || ctx.Err() == nil {
+		return false
+	}
 	cause, answer := crossed(err)
-	return !r.hasStarted && ctx.Err() != nil && errors.Is(cause, context.Cause(ctx)) && IsRefusal(r.portal, spec, answer)
+	return errors.Is(cause, context.Cause(ctx)) && IsRefusal(r.portal, spec, answer)
 }
 
 // argument returns the argument for a function or a task. It waits for all of an upload, unless the actor fetches that.
 func (r atActor) argument(ctx context.Context, spec *Spec, kind Kind) (arg value.Data, err error) {
 	arg = value.Data{Bytes: r.work.Bytes, JSON: spec.Arg, IsPlain: r.work.IsPlain}
-	switch upload := r.work.Upload; {
-	case upload == nil:
-	case kind == Function && upload.Size() <= large.Limit(ctx, r.job.node, r.portal.ID()):
-		arg.IsKept = true
-	default:
-		if arg.Bytes, err = upload.Whole(ctx); err != nil {
-			err = Refuse("", err)
-		}
+	upload := r.work.Upload
+	if upload == nil {
+		return arg, nil
 	}
-	return arg, err
+	if kind == Function && upload.Size() <= large.Limit(ctx, r.job.node, r.portal.ID()) {
+		arg.IsKept = true
+		return arg, nil
+	}
+	if arg.Bytes, err = upload.Whole(ctx); err != nil {
+		return arg, Refuse("", err)
+	}
+	return arg, nil
 }
 
 func (r atActor) callFunction(ctx context.Context, spec *Spec) (err error) {

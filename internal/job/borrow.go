@@ -12,11 +12,12 @@ import (
 // errLent ends the search for a worker, because a pool holds one for the work.
 var errLent = errors.New("a job has lent its seat")
 
-// waitOrBorrow is waitForWorker. If a job has sent the request, the work may also get the seat of a job that waits for
-// it; see package lend.
+// waitOrBorrow waits for a worker and runs the work. If a job has sent the request, the work may also borrow the seat of
+// a job that waits for it. Otherwise nested calls could fill a pool with waiting jobs, and deadlock.
 func (r *runner) waitOrBorrow() error {
 	granted := grant.Of(r.job.ctx)
-	if granted == nil || granted.Waiter.Table == nil || r.work.NoWait || len(r.work.Avoid) > 0 {
+	callerLends := granted != nil && granted.Waiter.Table != nil
+	if !callerLends || r.work.NoWait || len(r.work.Avoid) > 0 {
 		return r.waitForWorker(r.ctx)
 	}
 	search, stop := context.WithCancelCause(r.ctx)
@@ -34,9 +35,10 @@ func (r *runner) waitOrBorrow() error {
 	return err
 }
 
-// lacksWorker reports whether a loan can help work whose search has ended with err. A pool that drains is not found.
+// lacksWorker reports whether a loan can help work whose search has ended with err.
 func lacksWorker(err error) bool {
-	return errors.Is(err, errLent) || errors.Is(err, cluster.ErrBusy) || errors.Is(err, cluster.ErrDraining) || errors.Is(err, cluster.ErrNotFound)
+	mayBeDraining := errors.Is(err, cluster.ErrDraining) || errors.Is(err, cluster.ErrNotFound) // A pool that drains is not found.
+	return mayBeDraining || errors.Is(err, errLent) || errors.Is(err, cluster.ErrBusy)
 }
 
 // useLoan does the work in the seat of its lender. If it has none, useLoan returns refusal. If the lender's pool refuses

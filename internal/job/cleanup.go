@@ -38,7 +38,9 @@ func Open[Arg, First, Down, Up, Ret any](
 			}
 		})()
 		err := body(scope, reading, s, first)
-		if state := s.State(); ctx.Err() != nil && endsByOwnCancel(state) && (err == nil || errors.Is(err, state.Failure)) {
+		state := s.State()
+		isCanceledByCaller := ctx.Err() != nil && endsByOwnCancel(state)
+		if isCanceledByCaller && (err == nil || errors.Is(err, state.Failure)) {
 			return context.Cause(ctx) // Open would not return a cancel by s as an error.
 		}
 		return err
@@ -48,7 +50,8 @@ func Open[Arg, First, Down, Up, Ret any](
 // endsByOwnCancel reports whether the opener's cancel came before a result, and before any other cancel.
 func endsByOwnCancel(s cluster.State) bool {
 	_, isCanceled := s.Failure.(*cluster.Canceled) //nolint:errorlint // A wrapped one is a failure.
-	return s.CancelCalled && !s.Returned && (s.CancelAcked || !isCanceled)
+	isCanceledByOther := isCanceled && !s.CancelAcked
+	return s.CancelCalled && !s.Returned && !isCanceledByOther
 }
 
 // stackOf returns the stack trace that the work of a context reported when it was canceled, or "".

@@ -62,7 +62,8 @@ func (e *End) setError(err error) {
 	}
 	e.Err = err
 	e.Code = CodeOf(err, blamed)
-	if isRemote && e.Stack == "" && (e.Code == CodeFailed || e.Code == CodeBadRequest) {
+	showsStack := e.Code == CodeFailed || e.Code == CodeBadRequest
+	if isRemote && showsStack && e.Stack == "" {
 		e.Stack = remote.Stack
 	}
 }

@@ -111,7 +111,8 @@ func (j *Job) inputError(scope context.Context, s *Stream, err error) error {
 		return nil
 	}
 	state := s.State()
-	if errors.Is(err, cluster.ErrClosed) || scope.Err() != nil || state.Returned || state.CancelCalled || state.Failure != nil {
+	isWorkEnding := state.Returned || state.CancelCalled || state.Failure != nil
+	if errors.Is(err, cluster.ErrClosed) || scope.Err() != nil || isWorkEnding {
 		return noStream("%s takes no more messages", j)
 	}
 	return err

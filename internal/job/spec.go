@@ -74,7 +74,8 @@ func (s *Spec) SetKey(owner, key string, request journal.Hash) {
 
 // NeedsQueue reports whether only a queued run can do what s says.
 func (s *Spec) NeedsQueue() bool {
-	return s.Priority != 0 || s.Group != "" || s.Replace || s.AtOnce != 0 || s.Plan() != nil
+	setsOrder := s.Priority != 0 || s.Group != "" || s.Replace
+	return setsOrder || s.AtOnce != 0 || s.Plan() != nil
 }
 
 // Wanted returns the name of the endpoint that the actor must declare.
