@@ -50,10 +50,11 @@ func (e *BadError) Error() string {
 
 // Clean returns the shortest form of a name with slashes. It fails unless the name stays inside a directory.
 func Clean(name string) (string, error) {
+	hasNativeSeparator := filepath.Separator != '/' && strings.ContainsRune(name, filepath.Separator) // A backslash on Windows.
 	switch {
 	case len(name) > maxName:
 		return "", &BadError{name, fmt.Sprintf("is longer than %d bytes", maxName)}
-	case name == "" || strings.ContainsRune(name, 0) || filepath.Separator != '/' && strings.ContainsRune(name, filepath.Separator):
+	case name == "" || strings.ContainsRune(name, 0) || hasNativeSeparator:
 		return "", &BadError{name, "is not a valid name"}
 	case !filepath.IsLocal(name) || strings.Contains("/"+name+"/", "/../"):
 		return "", &BadError{name, `must be a relative path without ".."`}

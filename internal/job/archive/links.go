@@ -85,12 +85,14 @@ func (w walk) follow(name, target string, isNamed bool) (_, content string) {
 		return !selects && !w.unpacked.has(w.root, name)
 	}
 	selects, _ := matchAny(w.patterns, end)
-	switch i := slices.IndexFunc(w.copies, func(c copied) bool { return isBelow(end, c.real) }); {
-	case i >= 0:
+	// A selected target is in the archive anyway, and a copy of a directory above the link would contain itself.
+	mayCopy := !selects && !isBelow(link, end)
+	if i := slices.IndexFunc(w.copies, func(c copied) bool { return isBelow(end, c.real) }); i >= 0 {
 		end = w.copies[i].name + strings.TrimPrefix(end, w.copies[i].real)
-	case isBelow(link, end), selects: // A copy of a directory above the link would contain itself.
-	case lacks(end), isNamed && !w.unpacked.hasAll(w.root, end):
-		return "", end
+	} else if mayCopy {
+		if lacks(end) || isNamed && !w.unpacked.hasAll(w.root, end) {
+			return "", end
+		}
 	}
 	if link == name && staysInside(name, target) && !slices.ContainsFunc(hops, lacks) {
 		return target, ""

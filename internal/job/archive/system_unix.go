@@ -15,13 +15,19 @@ const noWait = syscall.O_NONBLOCK
 func isForeign(file, top fs.FileInfo) bool {
 	f, ok1 := file.Sys().(*syscall.Stat_t)
 	t, ok2 := top.Sys().(*syscall.Stat_t)
-	return ok1 && ok2 && f.Nlink > 1 && f.Uid != t.Uid
+	if !ok1 || !ok2 {
+		return false
+	}
+	return f.Nlink > 1 && f.Uid != t.Uid
 }
 
 var user = os.Geteuid()
 
 // isReadable reports whether the permissions of a file leave no doubt that this process may read it.
 func isReadable(file fs.FileInfo) bool {
+	if user == 0 || file.Mode()&0o444 == 0o444 {
+		return true
+	}
 	s, ok := file.Sys().(*syscall.Stat_t)
-	return user == 0 || file.Mode()&0o444 == 0o444 || ok && int(s.Uid) == user && file.Mode()&0o400 != 0
+	return ok && int(s.Uid) == user && file.Mode()&0o400 != 0
 }

@@ -169,8 +169,9 @@ func (w walk) entry(dir *os.Root, base, name string) error {
 
 // add adds source of dir, which is not a link, as name.
 func (w walk) add(dir *os.Root, source, name string, info fs.FileInfo) error {
+	onlyCounts := w.tar == nil && w.WantsSum == nil && w.selection == nil
 	switch {
-	case info.Mode().IsRegular() && w.tar == nil && w.WantsSum == nil && w.selection == nil && isReadable(info):
+	case info.Mode().IsRegular() && onlyCounts && isReadable(info): // The size is enough, so the file is not opened.
 		if w.Added != nil {
 			w.Added(name, info, Sum{})
 		}
