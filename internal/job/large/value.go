@@ -100,10 +100,12 @@ func (v *Value) leave() {
 
 // update wakes each side that can go on, and frees the memory of a value that has ended. mu is held.
 func (v *Value) update() {
-	if v.err != nil || v.written == v.size || !v.wantsAll && v.written-v.read >= partSize {
+	isPartReady := !v.wantsAll && v.written-v.read >= partSize
+	if v.err != nil || v.written == v.size || isPartReady {
 		wake(v.hasData)
 	}
-	if v.err != nil || v.wantsAll || v.needed > 0 && v.room() >= v.needed {
+	hasNeededRoom := v.needed > 0 && v.room() >= v.needed
+	if v.err != nil || v.wantsAll || hasNeededRoom {
 		wake(v.hasRoom)
 	}
 	if v.users > 0 || v.err == nil && v.read < v.size {
