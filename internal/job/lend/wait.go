@@ -110,9 +110,12 @@ func (w *Wait) Close() {
 func (w *Wait) Await(ctx context.Context, anywhere bool) identity.ActorID {
 	for t := w.waiter.Table; ctx.Err() == nil && t.life.Err() == nil; {
 		t.mu.Lock()
-		holder, hasHope := w.holder, w.stop != nil || anywhere && !w.isSurveyed && !w.hasBegun
+		holder := w.holder
+		isAskingLender := w.stop != nil
+		awaitsSearch := anywhere && !w.isSurveyed && !w.hasBegun
 		t.mu.Unlock()
-		if !holder.IsZero() || !hasHope {
+		mayGetLoan := isAskingLender || awaitsSearch
+		if !holder.IsZero() || !mayGetLoan {
 			return holder
 		}
 		select {
