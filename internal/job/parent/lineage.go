@@ -114,19 +114,20 @@ func (w *Watcher) findLineage(ctx context.Context, n *cluster.Node, job Job) (li
 }
 
 // search returns where job runs, or nil. Unlike [cluster.Node.Locate], it ignores silent nodes that have other names.
-func search(ctx context.Context, n *cluster.Node, job Job) (target *journal.Target, _ error) {
+func search(ctx context.Context, n *cluster.Node, job Job) (*journal.Target, error) {
 	registrars := queue.ClientOf(n.Journal())
 	found, err := journal.Locate(ctx, registrars.Bus, registrars.Realm, job.ID.String())
 	switch {
 	case err != nil:
+		return nil, err
 	case len(found.Targets) > 0 && found.Targets[0].Context == job.ID:
-		target = &found.Targets[0]
+		return &found.Targets[0], nil
 	case slices.ContainsFunc(found.Silent, func(node identity.NodeID) bool { return node.Name == job.Node }):
-		err = errors.New("that node does not answer")
+		return nil, errors.New("that node does not answer")
 	case found.Doubt != "":
-		err = errors.New(found.Doubt)
+		return nil, errors.New(found.Doubt)
 	}
-	return target, err
+	return nil, nil
 }
 
 // lineagesOf returns the service of node. A call that is canceled hardly waits for a node that does not answer.
