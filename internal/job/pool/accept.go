@@ -38,8 +38,10 @@ func (c Config) hasTmp() bool { return c.Tmp || c.Accept.Send || c.Accept.Fetch 
 func (c Config) checkAccept(wrong func(format string, args ...any)) {
 	a := c.Accept
 	checkPatterns("accept.env", a.Env, wrong)
-	switch hasFiles := a.Send || a.Fetch; {
-	case c.Protocol != Lines && (hasFiles || a.Dir || len(a.Env) > 0):
+	hasFiles := a.Send || a.Fetch
+	acceptsAny := hasFiles || a.Dir || len(a.Env) > 0
+	switch {
+	case c.Protocol != Lines && acceptsAny:
 		wrong("accept: only a program that starts for each job can take these; set protocol: %s, or leave accept out", Lines)
 	case hasFiles && c.Dir != "":
 		wrong("dir: with accept.send or accept.fetch, each job runs in a scratch directory; leave dir out, and use absolute paths in command")
@@ -96,8 +98,13 @@ func (c Config) accepts(arg *jobs.ExecArgs) error {
 // setsVariable reports whether the pool gives a variable a value that depends on the job or on its slot, or that
 // chooses a login.
 func (c Config) setsVariable(name string) bool {
-	return strings.HasPrefix(name, "TANDEM_JOB_") || name == worker.EnvSlot || name == envUse || name == "TMPDIR" && c.hasTmp() ||
-		slices.ContainsFunc(c.Slots, func(slot map[string]string) bool { _, ok := slot[name]; return ok })
+	if strings.HasPrefix(name, "TANDEM_JOB_") || name == worker.EnvSlot || name == envUse {
+		return true
+	}
+	if name == "TMPDIR" && c.hasTmp() {
+		return true
+	}
+	return slices.ContainsFunc(c.Slots, func(slot map[string]string) bool { _, ok := slot[name]; return ok })
 }
 
 // badRequest returns an error that blames the caller, see [IsBadRequest].

@@ -268,7 +268,8 @@ func (c Config) Check() error {
 		if c.Keep != nil && *c.Keep || c.Recycle != (Recycle{}) {
 			wrong("keep, recycle: with protocol: %s each job has its own process; leave them out", Lines)
 		}
-		if c.Concurrency > 1 || c.IdleTimeout != 0 || c.DrainTimeout != 0 || c.Ping != (Ping{}) {
+		hasWorkerTimeouts := c.IdleTimeout != 0 || c.DrainTimeout != 0 || c.Ping != (Ping{})
+		if c.Concurrency > 1 || hasWorkerTimeouts {
 			wrong("concurrency, idle_timeout, drain_timeout, ping: with protocol: %s each job has its own process; leave them out", Lines)
 		}
 	default:
@@ -290,7 +291,8 @@ func (c Config) Check() error {
 			wrong("allow: %q has a slash, and no token proves what follows it; give only the name before the slash", owner)
 		}
 	}
-	if c.Workers < 0 || c.Recycle.Jobs < 0 || c.Recycle.Memory < 0 || c.StartTimeout < 0 {
+	isRecycleNegative := c.Recycle.Jobs < 0 || c.Recycle.Memory < 0
+	if c.Workers < 0 || isRecycleNegative || c.StartTimeout < 0 {
 		wrong("workers, recycle, start_timeout: negative; leave a setting out to use its default")
 	}
 	if c.PerOwner.Workers < 0 {

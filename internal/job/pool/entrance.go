@@ -47,8 +47,8 @@ func newEntrance(p *Pool, s *settings) *Entrance {
 // fits reports whether e can also serve a pool with the settings s.
 func (e *Entrance) fits(s *settings) bool {
 	isNew := func(d worker.Declared) bool { return !slices.Contains(e.serves, d) }
-	return len(s.serves) == len(e.serves) && !slices.ContainsFunc(s.serves, isNew) && s.cancelGrace() <= e.grace &&
-		e.isMCP == (s.Protocol == MCP)
+	hasSameEndpoints := len(s.serves) == len(e.serves) && !slices.ContainsFunc(s.serves, isNew)
+	return hasSameEndpoints && s.cancelGrace() <= e.grace && e.isMCP == (s.Protocol == MCP)
 }
 
 // currentEntrance returns the entrance for the current settings.

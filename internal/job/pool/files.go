@@ -34,8 +34,9 @@ func (p *Pool) runInScratch(ctx context.Context, w *proc, j *job, c *byteClient)
 	scratch, maxSize := j.program.scratch, int64(w.cfg.Accept.maxSize())
 	defer func() {
 		remove := func() error { defer use.end(); return scratch.Close() }
+		endedNormally := err == nil && j.err == nil && j.active.Err() == nil
 		// With a user, the next job must not find these files. After a cancel, the caller relies on their absence.
-		mayLinger := len(c.received) > manyFiles && w.cfg.rights.User == nil && err == nil && j.err == nil && j.active.Err() == nil
+		mayLinger := len(c.received) > manyFiles && w.cfg.rights.User == nil && endedNormally
 		if !mayLinger || !p.removeLater(w, remove) {
 			w.exit.TmpError = remove()
 		}

@@ -168,8 +168,12 @@ func (j *job) armWorker(w *proc) error {
 
 // noteTimeout tells the guard if the error of j says that a worker in Go has noticed the timeout before this process.
 func (j *job) noteTimeout() {
+	g := j.guard
+	if g == nil {
+		return
+	}
 	e, ok := errors.AsType[*JobError](j.err)
-	if g := j.guard; g != nil && ok && e.Type == reflect.TypeOf(context.DeadlineExceeded).String() && j.isTimedOut() {
+	if ok && e.Type == reflect.TypeOf(context.DeadlineExceeded).String() && j.isTimedOut() {
 		g.mu.Lock()
 		defer g.mu.Unlock()
 		g.err = cmp.Or(g.err, ErrTimedOut)

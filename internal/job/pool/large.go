@@ -124,7 +124,8 @@ func (p *Pool) divertResult(w *proc, f *worker.Frame, raw io.Reader, size int) b
 	d := &delivery{done: make(chan struct{})}
 	p.mu.Lock()
 	j := w.jobs[f.ID]
-	isAwaited := j != nil && j.answer == nil && j.stream == nil && j.guard == nil && w.cause == 0
+	isPlainCall := j != nil && j.stream == nil && j.guard == nil // It is neither a stream nor a run.
+	isAwaited := isPlainCall && j.answer == nil && w.cause == 0
 	if isAwaited {
 		j.delivery = d
 	}
@@ -153,8 +154,10 @@ func (j *job) awaitDelivery(w *proc) {
 		return
 	}
 	<-d.done
+	if j.answer == nil { // The frame has broken off, and the job fails with its worker.
+		return
+	}
 	switch {
-	case j.answer == nil: // The frame has broken off, and the job fails with its worker.
 	case d.err != nil && j.ctx.Err() != nil:
 		j.fail(context.Cause(j.ctx))
 	case d.err != nil:

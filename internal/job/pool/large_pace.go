@@ -31,11 +31,12 @@ func (p *Pool) watchPace(giveUp context.CancelCauseFunc) *paceWatch {
 		hasWaiters := p.Stats().Queued > 0
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		switch {
-		case s.isPaused:
-		case hasWaiters:
+		if s.isPaused {
+			return
+		}
+		if hasWaiters {
 			giveUp(errSlowSender)
-		default:
+		} else {
 			s.timer.Reset(waitersPoll)
 		}
 	})

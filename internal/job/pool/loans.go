@@ -80,8 +80,8 @@ func (p *Pool) hasLoan(ctx context.Context) bool {
 	return false
 }
 
-// Room says whether p could begin more work, and why it cannot grant an urgent loan. Package lend finds deadlocks by it;
-// see [lend.Pool].
+// Room says whether p could begin more work, and why it cannot grant an urgent loan. Deadlock detection needs both, to
+// decide whether waiting work can ever get a worker.
 func (p *Pool) Room() lend.Room {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -93,8 +93,10 @@ func (p *Pool) Room() lend.Room {
 			r.Host, r.Keys = *host, p.key.kind.cfg.Workers
 		}
 	}
+	if obstacle == scheduler.NoObstacle {
+		return r
+	}
 	switch cfg := p.config(); {
-	case obstacle == scheduler.NoObstacle:
 	case obstacle == scheduler.CannotStart:
 		r.Obstacle = fmt.Sprintf("a further worker of %s could not start: %v", cfg.Name, cmp.Or(cfg.failure, errStillFailing))
 	case cfg.PerKey:

@@ -98,6 +98,9 @@ func (w *proc) messageFrame(job uint64, sent value.Undecoded) (*worker.Frame, er
 	return f, err
 }
 
+// hasBinaryArgument reports whether the caller of j has sent bytes, or has kept them for the pool to fetch.
+func (j *job) hasBinaryArgument() bool { return j.arg.Bytes != nil || j.arg.IsKept }
+
 // valueOf returns the value of a message or result frame about j, in the form in which the caller gets it. An
 // error means that w has violated the protocol.
 func (w *proc) valueOf(j *job, f *worker.Frame) (payload, error) {
@@ -109,7 +112,7 @@ func (w *proc) valueOf(j *job, f *worker.Frame) (payload, error) {
 	}
 	// Some handlers return their bytes as base64 text. Decoding it here lets them reach MaxMessage too, and saves
 	// copies of the text for a caller that has sent bytes.
-	if size := len(f.Value); !w.fits(size) || size > worker.MaxFrame && (j.arg.Bytes != nil || j.arg.IsKept) {
+	if size := len(f.Value); !w.fits(size) || size > worker.MaxFrame && j.hasBinaryArgument() {
 		if data, ok := value.JSON(f.Value).TakeBase64(); ok {
 			return payload{Bytes: data}, nil
 		}

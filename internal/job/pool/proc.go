@@ -178,7 +178,9 @@ func (w *proc) leave(cause scheduler.Cause, culprit *job) {
 	default:
 	}
 	for _, j := range w.jobs {
-		if cancelsJobs(cause) && (cause == scheduler.Closing || j == culprit || !j.complete) {
+		// A job that has already answered is not canceled because of another job.
+		isAffected := cause == scheduler.Closing || j == culprit || !j.complete
+		if cancelsJobs(cause) && isAffected {
 			j.endActive()
 		}
 	}
@@ -288,16 +290,17 @@ func (p *Pool) report(w *proc) {
 // status of its process says more, so explain returns that.
 func (w *proc) explain() error {
 	exit, err := newExitError(w.exit, w.quote()), w.failure
-	switch {
-	case w.tree == nil: // There is no exit status.
-	case w.exit.Exceeded != 0:
-		return w.exceeded(w.exit.Exceeded)
-	case w.exit.Expired:
-		return errWorkerExpired
-	case errors.Is(err, io.EOF) || errors.Is(err, syscall.EPIPE) || errors.Is(err, os.ErrClosed):
-		err = exit
-	case exit.Stderr != "":
-		err = fmt.Errorf("%w: %s", err, exit.Stderr)
+	if w.tree != nil { // Without a process, there is no exit status.
+		switch {
+		case w.exit.Exceeded != 0:
+			return w.exceeded(w.exit.Exceeded)
+		case w.exit.Expired:
+			return errWorkerExpired
+		case errors.Is(err, io.EOF) || errors.Is(err, syscall.EPIPE) || errors.Is(err, os.ErrClosed):
+			err = exit
+		case exit.Stderr != "":
+			err = fmt.Errorf("%w: %s", err, exit.Stderr)
+		}
 	}
 	if hint := w.startHint(exit.Stderr); hint != "" {
 		err = fmt.Errorf("%w (%s)", err, hint)

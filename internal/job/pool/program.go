@@ -60,14 +60,11 @@ func (p *Pool) runProgram(ctx context.Context, w *proc, j *job) {
 		return
 	}
 	switch {
-	case err == nil && (w.tree == nil || w.exit.Exceeded != 0 || isExpiry(j.err)): // That says nothing about the slot.
-	case err == nil && w.exit.Code == 0:
-		in.Outcome = scheduler.Success
 	case err == nil:
-		in.Outcome = scheduler.Failure
+		in.Outcome = programOutcome(w, j)
 	case errors.Is(err, syscall.E2BIG): // No other pool could start it either.
 		j.fail(&cluster.BadMessage{What: "argument", Endpoint: j.endpoint, Want: "arguments of a program", Why: err.Error() + "; use stdin"})
-	case ctx.Err() != nil || errors.Is(err, process.ErrMayHaveRun) || IsBadRequest(err) || isExpiry(err):
+	case ctx.Err() != nil || isFinalStartError(err):
 		j.fail(err)
 	default:
 		in.Event = scheduler.Unstarted
@@ -76,6 +73,24 @@ func (p *Pool) runProgram(ctx context.Context, w *proc, j *job) {
 		p.mu.Unlock()
 	}
 	p.remove(w, in)
+}
+
+// programOutcome returns what the end of the program of j says about the health of its slot. A program that never
+// started, exceeded a limit or ran out of time says nothing.
+func programOutcome(w *proc, j *job) scheduler.Outcome {
+	switch {
+	case w.tree == nil || w.exit.Exceeded != 0 || isExpiry(j.err):
+		return scheduler.Neutral
+	case w.exit.Code == 0:
+		return scheduler.Success
+	}
+	return scheduler.Failure
+}
+
+// isFinalStartError reports whether a job whose program failed to start with err must not go to another pool, because
+// it may have run already, its request is invalid, or its time is up.
+func isFinalStartError(err error) bool {
+	return errors.Is(err, process.ErrMayHaveRun) || IsBadRequest(err) || isExpiry(err)
 }
 
 // execProgram runs the program of j to its end. It returns an error only if the program does not start.

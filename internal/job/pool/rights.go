@@ -117,7 +117,10 @@ func (c Config) checkAccess(user *process.User) error {
 // JobsCanRead reports whether the pool's jobs may read a file.
 func (c Config) JobsCanRead(file string) bool {
 	user, err := c.user()
-	return err == nil && user.Access(file, mayRead) == nil && process.Sees(c.Command, c.Dir, file) && !process.IsHidden(file)
+	if err != nil {
+		return false
+	}
+	return user.Access(file, mayRead) == nil && process.Sees(c.Command, c.Dir, file) && !process.IsHidden(file)
 }
 
 // A LimitError is the failure of a job that has exceeded one of the pool's [Limits].

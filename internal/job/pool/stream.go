@@ -70,7 +70,7 @@ func (s *duplex) update(f func()) {
 // excess output of a canceled job instead, which would otherwise stall them.
 func (s *duplex) put(m message, isShared bool) {
 	s.update(func() {
-		for !s.dropping && !s.flushing && s.buffered >= window && (!s.canceled || s.buffered >= window+lastOutput) {
+		for !s.dropping && !s.flushing && s.isFull() {
 			if s.dropping = s.canceled && isShared; !s.dropping {
 				s.changed.Wait()
 			}
@@ -79,6 +79,15 @@ func (s *duplex) put(m message, isShared bool) {
 			s.buffer, s.buffered = append(s.buffer, m), s.buffered+m.size
 		}
 	})
+}
+
+// isFull reports whether the buffer has reached its limit. A canceled job gets extra room, so that its last output does
+// not hold up its cleanup. s.mu is held.
+func (s *duplex) isFull() bool {
+	if s.canceled {
+		return s.buffered >= window+lastOutput
+	}
+	return s.buffered >= window
 }
 
 // next frees the room of the previous message, and returns the next one. ok is false after the last one.

@@ -34,8 +34,10 @@ func (p *Pool) countCPU(w *proc) {
 	var next time.Duration
 	p.mu.Lock()
 	for _, j := range w.jobs {
+		if j.cpu.Load() != nil { // Its processor time is being counted already.
+			continue
+		}
 		switch left := cpuDelay - time.Since(j.began); {
-		case j.cpu.Load() != nil:
 		case left <= 0:
 			due = append(due, j)
 		case next == 0 || left < next:
