@@ -45,6 +45,7 @@ func newAnswer(resp *http.Response, limit int, send func(json.RawMessage) error)
 	a.media, _, _ = mime.ParseMediaType(resp.Header.Get("Content-Type"))
 	switch coding := strings.ToLower(resp.Header.Get("Content-Encoding")); {
 	case coding == "" || coding == "identity" || resp.ContentLength == 0:
+		return a, nil
 	case coding == "gzip": // Some servers compress although the request asks them not to.
 		a.body, err = gzip.NewReader(resp.Body)
 	default:
@@ -69,10 +70,11 @@ func (a *answer) read() (result any, err error) {
 		return a.readJSON()
 	}
 	data, err := io.ReadAll(&budget{a.body, a.limit, a.limit})
+	mayBeText := a.media == "" || strings.HasPrefix(a.media, "text/") || strings.HasSuffix(a.media, "xml")
 	switch {
 	case err != nil || len(data) == 0:
 		return nil, err
-	case !utf8.Valid(data) || a.media != "" && !strings.HasPrefix(a.media, "text/") && !strings.HasSuffix(a.media, "xml"):
+	case !mayBeText || !utf8.Valid(data):
 		return data, nil
 	case a.media == "":
 		return jsonOrString(data), nil
@@ -100,6 +102,7 @@ func (a *answer) readJSON() (result any, err error) {
 		case errors.Is(err, io.EOF):
 			return first, nil
 		case err != nil:
+			return nil, err
 		case first == nil:
 			first = v
 		case a.streamed:

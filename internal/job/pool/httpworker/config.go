@@ -35,7 +35,8 @@ type Config struct {
 
 // IsZero reports whether c has no settings.
 func (c Config) IsZero() bool {
-	return len(c.Calls)+len(c.Streams)+len(c.Headers) == 0 && c.Health == "" && c.HealthInterval == 0 && !c.AnyListener
+	hasHealthCheck := c.Health != "" || c.HealthInterval != 0
+	return len(c.Calls)+len(c.Streams)+len(c.Headers) == 0 && !hasHealthCheck && !c.AnyListener
 }
 
 var (

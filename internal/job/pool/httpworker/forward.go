@@ -116,12 +116,10 @@ func (s *Server) request(ctx context.Context, r route, body []byte) *http.Reques
 // jobRequest returns the request of a job. An error is the caller's fault.
 func (s *Server) jobRequest(ctx context.Context, r route, arg argument) (req *http.Request, err error) {
 	var body []byte
-	switch {
-	case arg.isNone():
-	case r.hasBody():
-		body = arg.data
-	default:
-		if r.target.RawQuery, err = addQuery(r.target, arg); err != nil {
+	if !arg.isNone() {
+		if r.hasBody() {
+			body = arg.data
+		} else if r.target.RawQuery, err = addQuery(r.target, arg); err != nil {
 			return nil, err
 		}
 	}

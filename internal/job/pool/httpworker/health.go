@@ -66,11 +66,11 @@ func (h *health) checked(err error) (isBroken bool) {
 	if h.isSilent && !wasSilent {
 		h.excusing = h.lastJob
 	}
-	switch {
-	case err == nil:
+	// A server with one thread cannot answer while it still runs a job from before the timeouts.
+	mayBeBusy := h.isSilent && len(h.running) > 0 && h.running[0] <= h.excusing
+	if err == nil {
 		h.failures = 0
-	case h.isSilent && len(h.running) > 0 && h.running[0] <= h.excusing:
-	default:
+	} else if !mayBeBusy {
 		h.failures++
 	}
 	return h.failures >= maxFailures
