@@ -189,10 +189,12 @@ func (c *conn) read(maxMessage int) error {
 	lines.Buffer(nil, maxMessage)
 	for lines.Scan() {
 		line := bytes.TrimSpace(bytes.TrimPrefix(bytes.ToValidUTF8(lines.Bytes(), []byte("\uFFFD")), []byte("\uFEFF")))
+		if len(line) == 0 {
+			continue
+		}
 		var m message
-		switch {
-		case len(line) == 0:
-		case json.Unmarshal(line, &m) != nil || m.JSONRPC == "" || !c.handle(m):
+		isMessage := json.Unmarshal(line, &m) == nil && m.JSONRPC != ""
+		if !isMessage || !c.handle(m) {
 			c.print(line)
 		}
 	}

@@ -145,8 +145,10 @@ func (s *Server) listTools(ctx context.Context) (skipped []string, _ error) {
 				Name      string
 				Execution struct{ TaskSupport string }
 			}
+			isValid := json.Unmarshal(tool, &t) == nil && identity.CheckName(t.Name) == nil
+			isTaken := t.Name == ToolsEndpoint || slices.Contains(s.names, t.Name)
 			switch {
-			case json.Unmarshal(tool, &t) != nil || identity.CheckName(t.Name) != nil || t.Name == ToolsEndpoint || slices.Contains(s.names, t.Name):
+			case !isValid || isTaken:
 				skipped = append(skipped, fmt.Sprintf("the tool %.80q is left out, because its name is invalid or taken", t.Name))
 			case t.Execution.TaskSupport == "required":
 				skipped = append(skipped, fmt.Sprintf("the tool %q is left out, because it can be called only as a task of MCP", t.Name))
