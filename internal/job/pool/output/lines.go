@@ -27,8 +27,7 @@ type LineReader struct {
 func (r *LineReader) Next() (line []byte, ok bool) {
 	returns := 0 // How many carriage returns line has.
 	for len(line) <= MaxLine {
-		// Return a redrawn line when no more output is buffered, or when it has grown large.
-		if redrawn := returns > 0 && returns < len(line); redrawn && (r.Buffered() == 0 && endsWithFullRune(line) || len(line) > maxUpdate && line[len(line)-1] == '\r') {
+		if isRedrawn := returns > 0 && returns < len(line); isRedrawn && r.isUpdateDue(line) {
 			r.begun = true
 			return line, true
 		}
@@ -48,6 +47,15 @@ func (r *LineReader) Next() (line []byte, ok bool) {
 		line = append(line, b)
 	}
 	return line, true
+}
+
+// isUpdateDue reports whether a line that redraws itself, such as a progress bar, should be passed on before its
+// newline: when no more output is buffered, or when the line has grown large and a new drawing begins.
+func (r *LineReader) isUpdateDue(line []byte) bool {
+	if r.Buffered() == 0 && endsWithFullRune(line) {
+		return true
+	}
+	return len(line) > maxUpdate && line[len(line)-1] == '\r'
 }
 
 // endsWithFullRune reports whether line does not end in the middle of a UTF-8 character.

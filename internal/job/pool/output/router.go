@@ -193,11 +193,12 @@ func (j *Job) send(isStderr bool, text []byte) {
 		j.last = append(j.last[:0], j.last[len(j.last)-MaxLast:]...)
 	}
 	j.last = append(j.last, text[max(0, len(text)-MaxLast):]...)
-	switch {
-	case j.To == nil || len(text) == 0:
-	case isStderr:
+	if j.To == nil || len(text) == 0 {
+		return
+	}
+	if isStderr {
 		j.To(job.Output{Stderr: text})
-	default:
+	} else {
 		j.To(job.Output{Stdout: text})
 	}
 }

@@ -60,15 +60,15 @@ func (s *splitter) next(data []byte) int {
 		return s.pass(untagged, data[:n])
 	}
 	end := bytes.IndexByte(data[:min(len(data), maxHeader)], '\n')
+	isLine := end >= 0
 	switch {
-	case end < 0 && len(data) < maxHeader:
+	case !isLine && len(data) < maxHeader: // The rest of the header may come with the next write.
 		s.held = bytes.Clone(data)
 		return len(data)
-	case end < 0:
-	case data[len(s.secret)] == beginsMark:
+	case isLine && data[len(s.secret)] == beginsMark:
 		_, _ = s.log.Write(data[:end+1])
 		return end + 1
-	case data[len(s.secret)] == beginsTag && s.readTag(data[len(s.secret)+1:end]):
+	case isLine && data[len(s.secret)] == beginsTag && s.readTag(data[len(s.secret)+1:end]):
 		return end + 1
 	}
 	return s.pass(untagged, data[:len(s.secret)]) // The worker has printed its environment.
