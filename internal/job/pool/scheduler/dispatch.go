@@ -108,11 +108,14 @@ func (m *Machine) dispatchOthers() {
 // roomIn returns the worker of a slot, if any, and how many jobs the slot could take if it were not suspect.
 func (m *Machine) roomIn(slot int) (_ *worker, room int) {
 	g := m.current
-	if g.PerJob && !g.slots[slot].occupied && m.mayStart(slot) {
-		return nil, 1
+	if g.PerJob { // Each job gets a new process, so only a vacant slot has room.
+		if !g.slots[slot].occupied && m.mayStart(slot) {
+			return nil, 1
+		}
+		return nil, 0
 	}
 	for _, w := range m.workers {
-		if !g.PerJob && w.gen == g && w.slot == slot && w.serves() {
+		if w.gen == g && w.slot == slot && w.serves() {
 			return w, w.unused()
 		}
 	}
@@ -155,8 +158,12 @@ func (w *worker) rank() int {
 
 // serves reports whether w takes new jobs, as far as it has room.
 func (w *worker) serves() bool {
-	return w.state == ready && w.retiring == 0 && !w.draining && !w.yielding && (w.pinged.IsZero() || len(w.jobs) > 0)
+	isWindingDown := w.retiring != 0 || w.draining || w.yielding
+	return w.state == ready && !isWindingDown && !w.isIdleAndPinged()
 }
+
+// isIdleAndPinged reports whether w has no job and has yet to answer a ping. It may hang, so it gets no job until then.
+func (w *worker) isIdleAndPinged() bool { return len(w.jobs) == 0 && !w.pinged.IsZero() }
 
 // isServing reports whether any worker is running and not outdated. Unlike [worker.serves], it also counts a worker
 // that takes no job at the moment, for example because it drains or is about to be recycled.
@@ -216,15 +223,18 @@ func (m *Machine) free() (n int) {
 // that end their last jobs after a cancel, are available. Slots that are asleep count only if withAsleep is set.
 func (m *Machine) expected(withAsleep bool) int {
 	g, slots := m.current, 0
-	isHopeful := func(s *slot) bool { return !s.startFailed && !s.suspect && (withAsleep || !s.asleep) }
+	counts := func(s *slot) bool {
+		isHealthy := !s.startFailed && !s.suspect
+		return isHealthy && (withAsleep || !s.asleep)
+	}
 	for _, w := range m.workers {
-		isDelayed := w.state != ready || len(w.jobs) == 0 && !w.pinged.IsZero() || w.hasOnlyCanceledJobs()
-		if w.gen == g && isDelayed && isHopeful(&g.slots[w.slot]) {
+		isDelayed := w.state != ready || w.isIdleAndPinged() || w.hasOnlyCanceledJobs()
+		if w.gen == g && isDelayed && counts(&g.slots[w.slot]) {
 			slots++
 		}
 	}
 	for i := range g.slots {
-		if s := &g.slots[i]; !g.PerJob && !s.occupied && isHopeful(s) {
+		if s := &g.slots[i]; !g.PerJob && !s.occupied && counts(s) {
 			slots++
 		}
 	}

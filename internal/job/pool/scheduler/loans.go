@@ -73,13 +73,14 @@ func (m *Machine) Room() (isFull bool, o Obstacle) {
 	isLimited := m.current.Policy.Workers > 0 && m.queue.Len() > 0 && m.queue.Held() == 0
 	isFull = !m.lending.isMoving && (isLimited || m.freeForQueue()+m.expected(true) == 0)
 	switch s := m.takeStock(); {
-	case s.spare > 0 || m.furtherWithRoom() != nil || s.stopping > 0:
+	case s.spare > 0 || m.furtherWithRoom() != nil || s.stopping > 0: // There is room, or will be when a worker has exited.
+		return isFull, NoObstacle
 	case m.now.Before(m.lending.pausedUntil):
-		o = CannotStart
+		return isFull, CannotStart
 	case s.workers >= m.current.Further:
-		o = AtLimit
+		return isFull, AtLimit
 	}
-	return isFull, o
+	return isFull, NoObstacle
 }
 
 // freeForQueue returns how many more jobs of the queue can begin now.
@@ -253,7 +254,9 @@ func (m *Machine) takesSeat(w *worker) bool {
 // provide grants l, or starts a worker for it. It returns false if l has to wait for the end of a job.
 func (m *Machine) provide(l *loan, s *stock) bool {
 	g := m.current
-	if s.spare > 0 && (g.Policy.Workers == 0 || l.IsUrgent || !s.lenders[l.Lender]) {
+	// With a limit per owner, a job lends its seat only once at a time, unless that would leave a deadlock.
+	mayUseSpare := g.Policy.Workers == 0 || l.IsUrgent || !s.lenders[l.Lender]
+	if s.spare > 0 && mayUseSpare {
 		s.spare--
 		m.grant(l, m.pick())
 		if m.takesSeat(l.worker) {
@@ -272,14 +275,14 @@ func (m *Machine) provide(l *loan, s *stock) bool {
 		s.coming--
 	case s.workers >= g.Further || m.now.Before(m.lending.pausedUntil):
 		return s.stopping > 0
-	case !m.isPast(l.startAt):
-	case g.PerJob:
+	case m.isPast(l.startAt): // Until then the loan only takes the seat, because a worker may become free.
 		s.workers++
-		m.grant(l, nil)
-	default:
-		s.workers++
-		s.coming += g.Concurrency - 1
-		m.startFurther(0)
+		if g.PerJob {
+			m.grant(l, nil)
+		} else {
+			s.coming += g.Concurrency - 1
+			m.startFurther(0)
+		}
 	}
 	s.use(l.Lender, l.depth)
 	return true

@@ -157,7 +157,14 @@ func (m *Machine) handleWorker(w *worker, in Input) {
 		m.refuse(w)
 	case in.Event == Unstored:
 		m.unstore(w, in.IsFull)
-	case w.state >= stopping: // Only its exit counts.
+	case w.state < stopping: // Once a worker is stopping, only its exit counts.
+		m.handleLiveWorker(w, in)
+	}
+}
+
+// handleLiveWorker handles an event about w, which is starting or ready.
+func (m *Machine) handleLiveWorker(w *worker, in Input) {
+	switch {
 	case in.Event == Ready && w.state == starting:
 		m.accept(w, in)
 	case in.Event == Answered:
@@ -231,12 +238,13 @@ func (m *Machine) supervise(w *worker) {
 		w.gen.slots[w.slot].asleep = true
 		m.stop(w, Idle, 0)
 	}
-	switch {
-	case !m.isPast(w.pingDeadline()):
-	case w.pinged.IsZero():
+	if !m.isPast(w.pingDeadline()) {
+		return
+	}
+	if w.pinged.IsZero() {
 		w.pinged = m.now
 		m.order(Order{Action: Ping, Worker: w.id})
-	default:
+	} else {
 		m.fail(w)
 		m.stop(w, Unresponsive, 0)
 	}
@@ -252,8 +260,10 @@ func (w *worker) idleDeadline() time.Time {
 
 // pingDeadline returns when w gets a ping or must have answered it, or the zero time.
 func (w *worker) pingDeadline() time.Time {
+	getsPings := w.state == ready && w.pingable && w.gen.PingInterval != 0
+	isTooBusy := len(w.jobs) > 0 && !w.gen.PingBusy
 	switch {
-	case w.state != ready || !w.pingable || w.gen.PingInterval == 0 || len(w.jobs) > 0 && !w.gen.PingBusy || w.held > 0:
+	case !getsPings || isTooBusy || w.held > 0:
 		return time.Time{}
 	case w.pinged.IsZero():
 		return w.heard.Add(w.gen.PingInterval)
@@ -277,17 +287,8 @@ func (m *Machine) stop(w *worker, cause Cause, culprit uint64) {
 
 // exit ends the jobs of w, which has exited, and frees its slot unless some of its processes have survived.
 func (m *Machine) exit(w *worker, in Input) {
-	switch {
-	case w.state >= stopping:
-	case w.gen.PerJob: // A program without a protocol completes its job by exiting.
-		w.reason = Done
-		m.queue.Took(m.now, m.now.Sub(w.jobs[0].began))
-		w.gen.worked(w.slot)
-		if w.gen.Variables != nil { // Other slots are all alike, so none can be at fault.
-			m.judge(w, in.Outcome, w.jobs[0])
-		}
-	default:
-		m.fail(w)
+	if w.state < stopping {
+		m.recordOwnExit(w, in.Outcome)
 	}
 	for _, j := range w.jobs {
 		if j.canceled {
@@ -301,6 +302,21 @@ func (m *Machine) exit(w *worker, in Input) {
 		w.gen.slots[w.slot].occupied, w.gen.slots[w.slot].turn = false, m.nextTurn()
 		w.gen.live--
 		m.workers = slices.DeleteFunc(m.workers, func(o *worker) bool { return o == w })
+	}
+}
+
+// recordOwnExit records that w has exited without being stopped. That is how a program without a protocol completes its
+// job; for any other worker, it is a failure.
+func (m *Machine) recordOwnExit(w *worker, outcome Outcome) {
+	if !w.gen.PerJob {
+		m.fail(w)
+		return
+	}
+	w.reason = Done
+	m.queue.Took(m.now, m.now.Sub(w.jobs[0].began))
+	w.gen.worked(w.slot)
+	if w.gen.Variables != nil { // Other slots are all alike, so none can be at fault.
+		m.judge(w, outcome, w.jobs[0])
 	}
 }
 
@@ -319,7 +335,8 @@ func (m *Machine) close() {
 // Wake returns when the machine needs a [Tick], or the zero time. An earlier tick does no harm.
 func (m *Machine) Wake() (at time.Time) {
 	consider := func(t time.Time) {
-		if !t.IsZero() && t.After(m.now) && (at.IsZero() || t.Before(at)) {
+		isAhead := !t.IsZero() && t.After(m.now)
+		if isAhead && (at.IsZero() || t.Before(at)) {
 			at = t
 		}
 	}

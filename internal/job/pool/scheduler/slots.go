@@ -174,8 +174,12 @@ func (m *Machine) endPause() {
 // mayStart reports whether a worker of the current generation may start in slot i now.
 func (m *Machine) mayStart(i int) bool {
 	g := m.current
-	return !m.closed && m.isVacant(g, i) && !m.now.Before(g.backoff.until) && !m.now.Before(g.slots[i].backoff.until) &&
-		(m.trial == nil || !m.trial.reserves(g, i))
+	if m.closed || !m.isVacant(g, i) {
+		return false
+	}
+	isBackingOff := m.now.Before(g.backoff.until) || m.now.Before(g.slots[i].backoff.until)
+	isReservedForReload := m.trial != nil && m.trial.reserves(g, i)
+	return !isBackingOff && !isReservedForReload
 }
 
 // startMissing starts workers in the vacant slots. Slots whose latest start has failed try again one at a time.
@@ -187,8 +191,11 @@ func (m *Machine) startMissing() {
 	m.wakeSlots()
 	retry := -1
 	for i := range g.slots {
-		switch s := &g.slots[i]; {
-		case s.occupied || s.asleep || !m.mayStart(i):
+		s := &g.slots[i]
+		if s.occupied || s.asleep || !m.mayStart(i) {
+			continue
+		}
+		switch {
 		case !s.startFailed:
 			m.start(g, i, 0)
 		case retry < 0 || s.turn < g.slots[retry].turn:
@@ -211,9 +218,13 @@ func (m *Machine) wakeSlots() {
 		return
 	}
 	need := m.queue.Demand() - free - m.expected(false)
-	for _, suspect := range []bool{false, true} {
+	for _, suspect := range []bool{false, true} { // Healthy slots wake first.
 		for i := range g.slots {
-			if s := &g.slots[i]; need > 0 && s.asleep && s.suspect == suspect && (!suspect || m.mayTry(s) || m.isWantedByOthers(s)) {
+			s := &g.slots[i]
+			if need <= 0 || !s.asleep || s.suspect != suspect {
+				continue
+			}
+			if !suspect || m.mayTry(s) || m.isWantedByOthers(s) {
 				s.asleep = false
 				need -= g.Concurrency
 			}
@@ -229,7 +240,10 @@ func (m *Machine) vacancies() (n, best int) {
 	}
 	for i := range g.slots {
 		s := &g.slots[i]
-		if s.occupied || !m.mayStart(i) || s.suspect && !m.mayTry(s) {
+		if s.occupied || !m.mayStart(i) {
+			continue
+		}
+		if s.suspect && !m.mayTry(s) { // A slot whose jobs keep failing gets only an occasional trial job.
 			continue
 		}
 		if n++; n == 1 || cmp.Or(cmp.Compare(g.rank(i), g.rank(best)), cmp.Compare(s.turn, g.slots[best].turn)) < 0 {
