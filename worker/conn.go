@@ -102,8 +102,10 @@ func (c *Conn) ReadDiverting(f *Frame, divert func(raw io.Reader, size int) bool
 	if err != nil {
 		return 0, &BadFrame{fmt.Sprintf("%v: %.80q", err, body)}
 	}
+	if maxBytes == 0 { // Without the feature, bytes and text are unknown members.
+		return len(body), nil
+	}
 	switch {
-	case maxBytes == 0: // Without the feature, bytes and text are unknown members.
 	case h.Size != nil:
 		size = *h.Size
 		if divert != nil && size > large && int64(size) <= maxBytes {

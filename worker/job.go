@@ -170,11 +170,12 @@ func (j *Job) receive(f *Frame, size int) {
 		j.cancel(cause)
 	case f.Kind == KindCredit:
 		j.credit += f.Credit
-	case f.Kind != KindMessage || !j.streams || j.ended: // The frame is ignored.
-	case f.End:
-		j.ended = true
-	case j.window > 0 || j.wait(j.ctx, func() bool { return len(j.inbox) < maxUnread }):
-		j.inbox = append(j.inbox, message{asJSON(f.Value, f.Bytes), size})
+	case f.Kind == KindMessage && j.streams && !j.ended:
+		if f.End {
+			j.ended = true
+		} else if j.window > 0 || j.wait(j.ctx, func() bool { return len(j.inbox) < maxUnread }) {
+			j.inbox = append(j.inbox, message{asJSON(f.Value, f.Bytes), size})
+		}
 	}
 	j.changed.Broadcast()
 }

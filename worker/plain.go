@@ -71,11 +71,7 @@ func appendPlain(b []byte, h header) (_ []byte, ok bool) {
 	default:
 		return b, false
 	}
-	if f.Version != 0 || f.GraceMS != 0 || len(f.Endpoints)+len(f.Features)+len(f.Others)+len(f.Helpers)+len(f.LostAfter) > 0 ||
-		f.Type+f.Message+f.Trace+f.Code+f.Canceller+f.Reason+f.Left != "" || f.Safe || f.ID > math.MaxInt64 {
-		return b, false
-	}
-	if len(f.Defaults)+len(f.Schedules) > 0 || f.After != nil || f.NoRetry || f.RetryMS != 0 {
+	if f.ID > math.MaxInt64 || hasHelloMembers(f) || hasRareJobMembers(f) { // The code below cannot write these.
 		return b, false
 	}
 	o := object{text: append(append(append(b, `{"frame":"`...), f.Kind...), '"'), isPlain: true}
@@ -107,6 +103,20 @@ func appendPlain(b []byte, h header) (_ []byte, ok bool) {
 	return append(o.text, '}'), o.isPlain
 }
 
+// hasHelloMembers reports whether f has a member with which a worker introduces itself.
+func hasHelloMembers(f *Frame) bool {
+	return f.Version != 0 || len(f.Endpoints)+len(f.Features)+len(f.LostAfter)+len(f.Defaults)+len(f.Schedules) > 0
+}
+
+// hasRareJobMembers reports whether f describes a failure, a cancel, what else runs in the worker, or the work that a
+// job has waited for.
+func hasRareJobMembers(f *Frame) bool {
+	hasFailure := f.Type+f.Message+f.Trace+f.Code != "" || f.NoRetry || f.RetryMS != 0
+	hasCancel := f.Canceller+f.Reason+f.Left != "" || f.GraceMS != 0 || f.Safe
+	hasOtherWork := len(f.Others)+len(f.Helpers) > 0 || f.After != nil
+	return hasFailure || hasCancel || hasOtherWork
+}
+
 // An object is a JSON object that has a member already, and is not closed yet. Its methods omit zero values.
 type object struct {
 	text    []byte
@@ -135,7 +145,8 @@ func (o *object) addString(name, s string) {
 		return
 	}
 	for _, c := range []byte(s) {
-		if c < ' ' || c > '~' || c == '"' || c == '\\' {
+		isPrintableASCII := ' ' <= c && c <= '~'
+		if !isPrintableASCII || c == '"' || c == '\\' {
 			o.isPlain = false
 			return
 		}

@@ -51,8 +51,10 @@ func decode(body []byte, f *Frame) (header, error) {
 // withoutText returns f as it is, unless its argument or value is a long plain string. Then
 // it returns a copy of f without that member, and the name and the JSON of the member.
 func withoutText(f *Frame) (rest *Frame, name string, text []byte) {
+	if f.Bytes != nil {
+		return f, "", nil
+	}
 	switch {
-	case f.Bytes != nil:
 	case isLongText(f.Value):
 		rest = new(*f)
 		rest.Value = nil
