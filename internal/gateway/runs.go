@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"slices"
 	"time"
 
 	"github.com/danielgtaylor/huma/v2"
@@ -208,15 +207,8 @@ func (g *Gateway) cancelRun(ctx context.Context, in *cancelRunInput) (*output[Ru
 	return &output[RunState]{state.Linked(ctx)}, nil
 }
 
-// anyKind is the detail by which a problem of cancelRun differs from that of earlier releases.
+// anyKind is a detail in the problems of cancelRun. Without it, commands of release 0.5.0 report that the gateway is too old.
 const anyKind = "every kind of id was looked for"
-
-// CoversAllIDs reports whether err, the failure of a cancel at the route for runs, also holds for jobs, contexts and
-// actors. Gateways of earlier releases do not look for these.
-func CoversAllIDs(err error) bool {
-	p, ok := errors.AsType[*web.Problem](err)
-	return ok && slices.ContainsFunc(p.Errors, func(d *huma.ErrorDetail) bool { return d != nil && d.Message == anyKind })
-}
 
 // IsEnding reports whether err, the failure of a cancel at the route for runs, says that the work is canceled and has
 // not ended yet. Other timeouts name no canceller.

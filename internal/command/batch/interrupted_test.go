@@ -28,8 +28,7 @@ import (
 type fakeGateway struct {
 	mu     sync.Mutex
 	list   journal.RunList
-	losses int  // So many answers to starts get lost.
-	isOld  bool // It is of release 0.4.
+	losses int // So many answers to starts get lost.
 }
 
 func (g *fakeGateway) add(id, batch identity.UUID, line string) journal.Run {
@@ -49,8 +48,6 @@ func (g *fakeGateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		_ = out.Encode(map[string]any{"arguments": map[string]any{"args": []string{g.list.Runs[i].Summary}}})
 	case r.URL.Path != "/v1/exec/sh":
 		_ = out.Encode(g.list)
-	case g.isOld && named != "":
-		http.Error(w, `{"status":422,"code":"invalid","errors":[{"message":"unknown query parameter"}]}`, http.StatusUnprocessableEntity)
 	default:
 		var body struct{ Args []string }
 		id, batch := identity.New(), identity.UUID{}
@@ -70,18 +67,17 @@ func (g *fakeGateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 func TestRun_B7_queuesExactlyTheMissingLines(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
-		isUnnamed, isOld, isTrimmed bool
-		losses                      int
-		age                         time.Duration
-		arrived                     string // The argument of the one run that exists.
-		want                        []string
+		isUnnamed, isTrimmed bool
+		losses               int
+		age                  time.Duration
+		arrived              string // The argument of the one run that exists.
+		want                 []string
 	}{
 		"with ids":                    {arrived: "a", want: []string{"a", "b", "c"}},
 		"a start is very late":        {arrived: "a", age: 50 * time.Minute, want: []string{"a", "b", "c"}},
 		"answers get lost":            {arrived: "a", losses: 2, want: []string{"a", "b", "c"}},
 		"the history is too short":    {arrived: "a", isTrimmed: true, want: []string{"a", "c"}},
 		"a file of release 0.4":       {arrived: "a", isUnnamed: true, want: []string{"a", "b", "c"}},
-		"a gateway of release 0.4":    {arrived: "a", isUnnamed: true, isOld: true, want: []string{"a", "b", "c"}},
 		"a run that fits no such job": {arrived: "x", isUnnamed: true, want: []string{"c", "x"}},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -96,7 +92,7 @@ func TestRun_B7_queuesExactlyTheMissingLines(t *testing.T) {
 			cfg.Job = remote.Job{Actor: "sh", Program: true, Args: []string{"{}"}, Detach: true, Unattended: runs.Forever}
 			b, err := New(cfg)
 			check(err)
-			g, batch := &fakeGateway{losses: c.losses, isOld: c.isOld}, identity.New()
+			g, batch := &fakeGateway{losses: c.losses}, identity.New()
 			if c.isTrimmed {
 				g.list.Oldest = time.Now().Add(time.Hour)
 			}

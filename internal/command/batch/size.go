@@ -64,7 +64,7 @@ func (r *runner) findSize(ctx context.Context) (queue.Size, error) {
 	if id != (identity.UUID{}) {
 		var err error
 		before, err = r.cluster.Batches().Describe(ctx, batches.Ref{Text: id.String(), Kind: batches.KindID, By: r.ownerIn(id)})
-		if err != nil && !errors.Is(err, batches.ErrUnknown) && !errors.Is(err, errors.ErrUnsupported) {
+		if err != nil && !errors.Is(err, batches.ErrUnknown) {
 			return queue.Size{}, err
 		}
 	}

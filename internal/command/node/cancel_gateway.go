@@ -82,8 +82,6 @@ func (c *cancellation) cancelIDThrough(ctx context.Context, cmd console, gw *cli
 		return c.stillEnding(id)
 	case errors.Is(err, context.DeadlineExceeded): // The gateway answers only when the work has ended.
 		return cli.Errorf(cli.Timeout, c.hintKill(id), "%s has not ended yet, or the gateway does not answer", id)
-	case code == cli.NotFound && !gateway.CoversAllIDs(err): // A job with that id may go on.
-		return remote.OldGateway(err)
 	case code == cli.NotFound:
 		return unknownID(id, err)
 	}

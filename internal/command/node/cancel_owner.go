@@ -11,7 +11,6 @@ import (
 	"github.com/tandem-actors/tandem/internal/command/remote"
 	"github.com/tandem-actors/tandem/internal/gateway/client"
 	"github.com/tandem-actors/tandem/internal/job/runs"
-	"github.com/tandem-actors/tandem/internal/serve/web"
 )
 
 // cancelOwner cancels all work of the owner that --by names, and waits for its end.
@@ -41,10 +40,6 @@ func (c *cancellation) cancelOwner(ctx context.Context, cmd console, n *cluster.
 // cancelOwnerThrough is cancelOwner through a gateway.
 func (c *cancellation) cancelOwnerThrough(ctx context.Context, cmd console, gw *client.Client) error {
 	answer, err := gw.CancelOwner(ctx, c.by, c.why)
-	// The gateway supports only GET at that path.
-	if p, ok := errors.AsType[*web.Problem](err); ok && p.Status == 405 {
-		return remote.OldGateway(err)
-	}
 	if err != nil {
 		return remote.ExplainGateway(err)
 	}
@@ -67,7 +62,7 @@ func (c *cancellation) cancelOwnerThrough(ctx context.Context, cmd console, gw *
 func (c *cancellation) reportPaused(ctx context.Context, cmd console, to remote.Cluster) {
 	ctx, stop := context.WithTimeout(ctx, askTimeout)
 	defer stop()
-	list, _ := to.Schedules().List(ctx, c.by) // The cancel has succeeded, and earlier releases have no schedules.
+	list, _ := to.Schedules().List(ctx, c.by) // The cancel has succeeded even if this fails.
 	for _, s := range list {
 		if s.Paused {
 			fmt.Fprint(cmd.ErrOrStderr(), cli.Text(cli.Named("a schedule is paused; resume it with: node schedule resume ")+cli.Quote(s.Name, "--by", s.Owner)))

@@ -71,7 +71,6 @@ func TestCancel_readsTheAnswerOfTheRouteForRuns(t *testing.T) {
 	}{
 		{404, "run-not-found", covers, cli.NotFound, false},
 		{503, "in-doubt", covers, cli.Unreachable, false},
-		{404, "run-not-found", "", cli.Failed, false}, // An earlier release.
 		{504, "deadline", `,"canceller":"bob"`, cli.Timeout, true},
 		{504, "deadline", "", cli.Timeout, false},
 	} {

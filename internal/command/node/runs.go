@@ -1,7 +1,6 @@
 package node
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"iter"
@@ -73,9 +72,6 @@ If runs are left out or may be missing, standard error says so, with every forma
 			list, err := to.List(ctx, q)
 			if err != nil {
 				return err
-			}
-			if q.Calls && !list.HasCalls {
-				list.Doubt = cmp.Or(list.Doubt, "the gateway is of an earlier release, which lists no failed calls")
 			}
 			if err := out.Print(cmd.OutOrStdout(), runList{API: "v1", RunList: list}); err != nil {
 				return err

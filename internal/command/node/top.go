@@ -2,7 +2,6 @@ package node
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -284,7 +283,7 @@ const maxSilentNodes = 3
 
 // queueLines describes the queues that are in use, or says why they are unknown.
 func (s *snapshot) queueLines(now time.Time) (lines []string) {
-	if s.queueErr != nil && !errors.Is(s.queueErr, queue.ErrOld) {
+	if s.queueErr != nil {
 		return []string{"QUEUED RUNS ARE UNKNOWN: " + s.queueErr.Error()}
 	}
 	for _, q := range s.queues.Queues {

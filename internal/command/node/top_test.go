@@ -93,10 +93,6 @@ func TestTop_showsQueuedRuns(t *testing.T) {
 	if got := s.lines(now); len(got) != 3 || !strings.Contains(got[2], "UNKNOWN") {
 		t.Errorf("without a dispatcher: %q", got)
 	}
-	s = snapshot{queueErr: queue.ErrOld}
-	if got := s.lines(now); len(got) != 1 {
-		t.Errorf("with registrars of an earlier release: %q", got)
-	}
 }
 
 func TestTop_showsUnknownRunsIn80Columns(t *testing.T) {

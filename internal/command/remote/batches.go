@@ -26,7 +26,7 @@ type Batches interface {
 	Retry(ctx context.Context, ref batches.Ref, r batches.Retry) (batches.Retried, error)
 	RetryRun(ctx context.Context, run journal.Run, r batches.Retry) (repeat journal.Run, isNew bool, err error)
 	Release(ctx context.Context, r batches.Release) (int, error)
-	// SetSize fills in the owner. It does nothing if the gateway or the registrars are too old to keep a size.
+	// SetSize fills in the owner.
 	SetSize(ctx context.Context, size queue.Size) error
 }
 
@@ -34,7 +34,6 @@ const (
 	hintBatches   = "list the batches with: node batch; --by OWNER takes the label of somebody else"
 	hintAmbiguous = "give the whole id, which node batch -o wide shows; --by OWNER selects the runs of one owner"
 	hintNotKept   = "--env gives variables again, and --no-input an empty input; otherwise start the work again with node exec"
-	hintUpdate    = "update all registrars"
 )
 
 // ExplainBatch gives an error of a [batches.Client] an exit code and a hint.
@@ -112,9 +111,6 @@ func (c joinedBatches) Release(ctx context.Context, r batches.Release) (int, err
 func (c joinedBatches) SetSize(ctx context.Context, size queue.Size) error {
 	size.Owner = c.me
 	_, err := c.client.Queue.Ask(ctx, queue.Request{Size: &size})
-	if errors.Is(err, queue.ErrUnsupported) {
-		return nil
-	}
 	return ExplainBatch(err)
 }
 
@@ -136,16 +132,12 @@ func explainBatchProblem(err error) error {
 	case errors.As(err, new(*client.ConnectionError)) && cli.AboutKeys(err) == nil:
 		return cli.Errorf(cli.Unreachable, "check --gateway, and repeat the command", "%w", marked{err, cluster.ErrUnreachable})
 	case !ok:
-	case p.Code == "no-operation":
-		return OldGateway(marked{err, errors.ErrUnsupported})
 	case p.Code == gateway.CodeBatchNotFound:
 		return cli.Errorf(cli.NotFound, hintBatches, "%w", marked{err, batches.ErrUnknown})
 	case p.Code == "ambiguous":
 		return cli.Errorf(cli.Usage, hintAmbiguous, "%w", marked{err, batches.ErrAmbiguous})
 	case p.Code == gateway.CodeNotKept:
 		return cli.Errorf(cli.Failed, hintNotKept, "%w", err)
-	case p.Code == gateway.CodeOldRegistrars:
-		return cli.Errorf(cli.Failed, hintUpdate, "%w", err)
 	}
 	return explainRead(err)
 }
@@ -200,9 +192,5 @@ func (c gatewayBatches) Release(ctx context.Context, r batches.Release) (int, er
 func (c gatewayBatches) SetSize(ctx context.Context, size queue.Size) error {
 	ctx, stop := context.WithTimeout(ctx, describeTimeout)
 	defer stop()
-	err := c.gw.SizeBatch(ctx, size)
-	if p, ok := errors.AsType[*web.Problem](err); ok && (p.Code == "no-operation" || p.Code == gateway.CodeOldRegistrars) {
-		return nil
-	}
-	return explainBatchProblem(err)
+	return explainBatchProblem(c.gw.SizeBatch(ctx, size))
 }

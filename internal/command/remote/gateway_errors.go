@@ -8,7 +8,6 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/release"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/gateway"
-	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/gateway/client"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/serve/web"
@@ -49,15 +48,7 @@ func ExplainGateway(err error) error {
 		return err
 	}
 	if isUnknownParameter(err) {
-		for _, detail := range p.Errors {
-			if detail != nil && detail.Location == "query."+api.ParamLostAfter {
-				return cli.Errorf(cli.Failed, "upgrade the gateway, or leave out --lost-after", "this gateway is of an earlier release, which has no leases: %w", err)
-			}
-			if detail != nil && detail.Location == "query."+api.ParamBackground {
-				return cli.Errorf(cli.Failed, "nothing was queued; upgrade the gateway", "this gateway is of an earlier release, which has no retries, times, --after, --unique or --id: %w", err)
-			}
-		}
-		return OldGateway(err)
+		return cli.Errorf(cli.Failed, release.Upgrade, "this gateway is of an earlier release, which does not know a part of this request: %w", err)
 	}
 	hint := p.Hint
 	switch p.Code {
@@ -69,11 +60,6 @@ func ExplainGateway(err error) error {
 		hint = "give --gateway or $TANDEM_GATEWAY the URL of a gateway; if it is older than " + release.Previous + ", " + release.Upgrade
 	}
 	return cli.Errorf(GatewayCode(err), hint, "%w", err)
-}
-
-// OldGateway returns the error for a gateway that does not know a request, as its answer err shows.
-func OldGateway(err error) error {
-	return cli.Errorf(cli.Failed, release.Upgrade, "this gateway is of an earlier release, which does not know a part of this request: %w", err)
 }
 
 // explainRead is ExplainGateway for a request about a run. The result satisfies isCutOff if a later try may succeed.

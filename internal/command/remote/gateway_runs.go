@@ -106,8 +106,7 @@ func endOf(f client.Frame) runs.End {
 }
 
 func (c viaGateway) feedRun(ctx context.Context, run journal.Run, spec job.Spec, from source) error {
-	// The request has ended the input, unless the gateway is of an earlier release, which has no programs and no queue.
-	if spec.NoInput && (spec.Program != nil || run.State == journal.RunQueued) {
+	if spec.NoInput { // The request that started the run said so.
 		return nil
 	}
 	if run.State == journal.RunQueued { // Input that waits at the gateway would be in doubt after an outage.

@@ -24,7 +24,7 @@ import (
 func Logs(ctx context.Context, c Cluster, id string, view runs.View, stdout, stderr io.Writer) error {
 	run, err := FindFor(ctx, c, id, view, stderr)
 	if errors.As(err, new(*runs.UnknownError)) {
-		if batch, ok, _ := FindBatch(ctx, c, id); ok { // Unlike other searches, this works with earlier releases.
+		if batch, ok, _ := FindBatch(ctx, c, id); ok {
 			return LogsOfBatch(ctx, c, batches.Selection{ID: batch}, view, stdout, stderr)
 		}
 	}

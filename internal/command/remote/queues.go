@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 
-	"github.com/tandem-actors/tandem/internal/base/release"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 )
@@ -24,8 +23,6 @@ func explainQueues(ctx context.Context, err error) error {
 	switch {
 	case err != nil && ctx.Err() != nil:
 		return context.Cause(ctx)
-	case errors.Is(err, queue.ErrOld):
-		return cli.Errorf(cli.Failed, release.Upgrade, "%w", err)
 	case errors.Is(err, queue.ErrNoDispatcher):
 		return cli.Errorf(cli.Unreachable, "registrar check says why", "%w", err)
 	}

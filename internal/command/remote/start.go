@@ -66,7 +66,7 @@ func (c viaGateway) queue(ctx context.Context, e *execution) error {
 	id := cmp.Or(e.ChosenID, e.RunID, identity.New())
 	begun := time.Now()
 	err := c.queueAs(ctx, e, id)
-	if !e.needsOwnID() && (isUnknownParameter(err) || hasCode(err, api.CodeRunID)) { // Release 0.4, a wrong clock, or an id that is too old.
+	if !e.needsOwnID() && hasCode(err, api.CodeRunID) { // A clock is wrong, or the id is too old.
 		return c.queueUnnamed(ctx, e)
 	}
 	if !mayHaveQueued(err) {

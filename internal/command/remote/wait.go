@@ -30,7 +30,7 @@ func FindBatch(ctx context.Context, c Cluster, id string) (batch identity.UUID, 
 	if batch.UnmarshalText([]byte(id)) != nil || batch == (identity.UUID{}) {
 		return batch, false, nil
 	}
-	if _, ok, err = runs.FindBatch(ctx, c.List, batch, ""); !isCutOff(err) && !IsPassing(err) { // Gateways of earlier releases refuse the question.
+	if _, ok, err = runs.FindBatch(ctx, c.List, batch, ""); !isCutOff(err) && !IsPassing(err) { // The token of a job may wait for a run, but may not list runs.
 		err = nil
 	}
 	return batch, ok, err
@@ -168,7 +168,6 @@ func (w *waiter) findShortBatch(ctx context.Context) (doubt error) {
 	case err == nil:
 		isBatch := x.Of == runs.KindBatch && strings.HasSuffix(x.ID, strings.ToLower(w.id))
 		w.isFound = isBatch && w.runs.ID.UnmarshalText([]byte(x.ID)) == nil
-	case errors.Is(err, errors.ErrUnsupported): // Registrars of earlier releases know a batch only by its whole id.
 	case cli.CodeOf(err) == cli.Unreachable, cli.CodeOf(err) == cli.Timeout:
 		return err
 	}

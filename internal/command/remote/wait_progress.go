@@ -2,7 +2,6 @@ package remote
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"time"
 
@@ -83,7 +82,7 @@ func (w *waiter) showRun(run *journal.Run, prefix string) {
 	}
 }
 
-// describe counts the runs. ok is false after any failure, as with a gateway of an earlier release.
+// describe counts the runs. ok is false after any failure.
 func (w *waiter) describe(ctx context.Context) (b batches.Batch, ok bool) {
 	ctx, stop := context.WithTimeout(ctx, describeTimeout)
 	defer stop()
@@ -142,8 +141,6 @@ func (w *waiter) checkSize(ctx context.Context) (isComplete bool, err error) {
 		b.OnlyBy = ""
 	}
 	switch {
-	case errors.Is(err, errors.ErrUnsupported):
-		return true, nil
 	case err != nil:
 		return false, err
 	case b.Adding, b.Missing > 0 && time.Since(w.cutOff) < batches.AddPause: // Its client may have been cut off, too.

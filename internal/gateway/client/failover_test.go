@@ -66,7 +66,7 @@ func (f *fleet) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		w.WriteHeader(http.StatusRequestTimeout)
 		return
 	}
-	w.Header().Set("Content-Type", web.Lines)
+	w.Header().Set("Content-Type", web.Frames)
 	w.Header().Set(headerContext, "id")
 	fmt.Fprintln(w, `{"servers": [{"host": "a", "api": 1, "gateway": 2}, {"host": "::1", "api": 3, "gateway": 4, "one_port": true}]}`)
 }

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/batches"
 	"github.com/tandem-actors/tandem/internal/job/runs"
@@ -20,15 +19,13 @@ import (
 // QueueAs is [Client.Queue] for an id that the user has chosen. That may have any age.
 func (c *Client) QueueAs(ctx context.Context, actor string, id identity.UUID, spec job.Spec) (run journal.Run, err error) {
 	r := c.queued(actor, spec)
-	r.query.Set(api.ParamBackground, "true")
 	r.header.Set("X-Tandem-Run", id.String())
 	err = c.call(ctx, r, &run)
 	return run, err
 }
 
-// addPlan adds the options of [job.Spec.Plan] to r. Gateways of release 0.4 then refuse it.
+// addPlan adds the options of [job.Spec.Plan] to r.
 func (r *request) addPlan(spec *job.Spec) {
-	r.query.Set(api.ParamBackground, "true")
 	set := func(name, text string, isSet bool) {
 		if isSet {
 			r.header.Set(name, text)

@@ -30,7 +30,7 @@ func TestStream_slowUploadIsNoSilence(t *testing.T) {
 				}
 				time.Sleep(time.Second)
 			}
-			io.WriteString(far, "HTTP/1.1 200 OK\r\nContent-Type: "+web.Lines+"\r\n\r\n")
+			io.WriteString(far, "HTTP/1.1 200 OK\r\nContent-Type: "+web.Frames+"\r\n\r\n")
 			io.Copy(io.Discard, far)
 		}()
 		s, err := c.stream(t.Context(), request{method: http.MethodPost, path: "/", header: http.Header{}, body: make([]byte, rate*seconds)})

@@ -17,11 +17,7 @@ func (c *Client) Queues(ctx context.Context) (queue.Status, error) {
 	defer stop()
 	var answer gateway.Queues
 	err := c.call(ctx, request{method: http.MethodGet, path: "/v1/queues"}, &answer)
-	switch p, ok := errors.AsType[*web.Problem](err); {
-	case !ok:
-	case p.Code == "old-registrars":
-		err = queue.ErrOld
-	case p.Code == "no-dispatcher":
+	if p, ok := errors.AsType[*web.Problem](err); ok && p.Code == "no-dispatcher" {
 		err = queue.ErrNoDispatcher
 	}
 	return answer.Status, err

@@ -20,9 +20,6 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// accept asks for frames with raw bytes. Gateways of earlier releases answer with lines of JSON.
-const accept = web.Frames + ", " + web.Lines + ";q=0.9"
-
 // A stream counts as cut off after this many checks without a byte, although gateways send a heartbeat every 3 seconds.
 // A single timer would also fire when this process was suspended.
 const (
@@ -80,10 +77,10 @@ func (c *Client) stream(ctx context.Context, r request) (*Stream, error) {
 		}
 	})
 	s.timer.Reset(silenceStep) // Only now may the function use s.timer.
-	r.header.Set("Accept", accept)
+	r.header.Set("Accept", web.Frames)
 	r.header.Set("X-Tandem-Max-Pause", "1h") // The output may go to a pager.
 	resp, base, err := c.send(lag.Watch(ctx, s.uploaded), r)
-	if err == nil && !strings.Contains(accept, mediaType(resp)) {
+	if err == nil && mediaType(resp) != web.Frames {
 		_ = resp.Body.Close() // Nothing was written.
 		err = c.strangerError(resp)
 	}
@@ -111,12 +108,9 @@ func (s *Stream) uploaded(time.Duration) {
 	}
 }
 
-// mediaType returns the type of the body of resp, without parameters. It is never empty.
+// mediaType returns the type of the body of resp, without parameters.
 func mediaType(resp *http.Response) string {
 	kind, _, _ := strings.Cut(resp.Header.Get("Content-Type"), ";")
-	if kind == "" {
-		return web.Bytes
-	}
 	return kind
 }
 
@@ -153,24 +147,22 @@ func (s *Stream) read() (f Frame, err error) {
 	if err == nil {
 		err = json.Unmarshal(line, &f)
 	}
-	if err == nil && f.Size != nil {
-		if *f.Size < 0 || *f.Size > maxFrame {
-			return f, fmt.Errorf("a frame of %d bytes", *f.Size)
-		}
-		f.Bytes = make([]byte, *f.Size)
-		_, err = io.ReadFull(s.in, f.Bytes)
+	if err != nil || f.Size == nil {
+		return f, err
 	}
-	switch {
-	case err != nil:
-	case f.Type == "stdout" || f.Type == "stderr":
-		if f.Bytes == nil {
-			var text string
-			err = json.Unmarshal(f.Value, &text)
-			f.Bytes = []byte(text)
-		}
-	case f.Type == "end" && f.Size != nil:
+	if *f.Size < 0 || *f.Size > maxFrame {
+		return f, fmt.Errorf("a frame of %d bytes", *f.Size)
+	}
+	f.Bytes = make([]byte, *f.Size)
+	if _, err := io.ReadFull(s.in, f.Bytes); err != nil {
+		return f, err
+	}
+	switch f.Type {
+	case "stdout", "stderr", "files":
+		return f, nil
+	case "end":
 		f.Result, err = json.Marshal(f.Bytes)
-	case f.Type != "files" && f.Size != nil:
+	default:
 		f.Value, err = json.Marshal(f.Bytes)
 	}
 	return f, err

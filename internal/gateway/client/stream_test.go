@@ -30,13 +30,11 @@ func answering(t *testing.T, status int, kind, body string) *Client {
 	return c
 }
 
-func TestStream_readsFramesOfEveryRelease(t *testing.T) {
+func TestStream_readsFramesWithRawBytes(t *testing.T) {
 	const want = "stdout \xff\n|stderr é|value \"AAE=\"|end \"AAE=\"|"
 	for kind, body := range map[string]string{
 		web.Frames: `{"type":"heartbeat"}` + "\n" + `{"type":"stdout","size":2}` + "\n\xff\n" + `{"type":"stderr","size":2}` + "\né" +
 			`{"type":"value","size":2}` + "\n\x00\x01" + `{"type":"end","size":2}` + "\n\x00\x01",
-		web.Lines: `{"type":"stdout","value":"?\n","bytes":"/wo="}` + "\n" + `{"type":"stderr","value":"é"}` + "\n" +
-			`{"type":"value","value":"AAE="}` + "\n" + `{"type":"end","result":"AAE="}` + "\n",
 	} {
 		s, err := answering(t, 200, kind, body).Open(t.Context(), "a", job.Spec{Endpoint: "run"}, false)
 		if err != nil {

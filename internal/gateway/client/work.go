@@ -32,7 +32,7 @@ func (c *Client) WorkFor(p Parent) { c.parent = p }
 type callKey struct{}
 
 // AsCall returns a ctx in which the runs that a client follows or cancels end with its [Parent], and name that job's
-// canceller. Gateways of release 0.4 ignore it.
+// canceller.
 func AsCall(ctx context.Context) context.Context { return context.WithValue(ctx, callKey{}, true) }
 
 // callHeader returns a new header. It names the client's job if there is one, and ctx is from [AsCall].
@@ -46,11 +46,11 @@ func (c *Client) callHeader(ctx context.Context) http.Header {
 // logsKey is the context key of [WithLogs].
 type logsKey struct{}
 
-// WithLogs returns a ctx in which [Client.Open] also asks for what a function prints. Gateways of release 0.4 ignore it.
+// WithLogs returns a ctx in which [Client.Open] also asks for what a function prints.
 func WithLogs(ctx context.Context) context.Context { return context.WithValue(ctx, logsKey{}, true) }
 
 // Open has an actor of that name do what spec says. The work is a run if spec.Unattended is not zero. With fromWorker,
-// the wait for a worker does not count for spec.Timeout. Without a timeout, only gateways of earlier releases set one.
+// the wait for a worker does not count for spec.Timeout.
 func (c *Client) Open(ctx context.Context, actor string, spec job.Spec, fromWorker bool) (*Stream, error) {
 	r := c.work(actor, spec)
 	if spec.Timeout == 0 {
@@ -71,8 +71,8 @@ func (c *Client) Hold(ctx context.Context) (*Stream, error) {
 }
 
 // Queue adds a run that waits for a worker, and returns it at once. If id is not zero, the run gets it, and the call may
-// be repeated. A gateway of release 0.4 then refuses the request for an unknown query parameter. isFresh says that id
-// was made just now. It is then refused if this machine's clock would sort the run wrongly.
+// be repeated. isFresh says that id was made just now. It is then refused if this machine's clock would sort the run
+// wrongly.
 func (c *Client) Queue(ctx context.Context, actor string, id identity.UUID, isFresh bool, spec job.Spec) (run journal.Run, err error) {
 	r := c.queued(actor, spec)
 	if id != (identity.UUID{}) {
@@ -92,7 +92,7 @@ func (c *Client) Queue(ctx context.Context, actor string, id identity.UUID, isFr
 func (c *Client) queued(actor string, spec job.Spec) request {
 	r := c.work(actor, spec)
 	r.header.Set("X-Tandem-Queue", "true")
-	r.header.Set(web.HeaderPrefer, "respond-async") // Gateways of earlier releases then answer in the same form.
+	r.header.Set(web.HeaderPrefer, "respond-async")
 	if spec.NeedsQueue() {
 		r.addOrder(&spec)
 	}
@@ -124,6 +124,9 @@ func (c *Client) work(actor string, spec job.Spec) request {
 		r.query = url.Values{"endpoint": {spec.Endpoint}}
 		r.body = program(spec)
 	}
+	// A gateway before 0.5.0 would ignore the headers that it does not know, and run something other than what was asked
+	// for. This parameter has no effect, except that such a gateway refuses the request.
+	r.query.Set(api.ParamBackground, "true")
 	set := func(name, text string) {
 		if text != "" {
 			r.header.Set(name, text)
@@ -160,7 +163,7 @@ func (c *Client) work(actor string, spec job.Spec) request {
 	if spec.Batch != (identity.UUID{}) {
 		set("X-Tandem-Batch", spec.Batch.String())
 	}
-	if spec.Repeats != (identity.UUID{}) { // Gateways of earlier releases ignore it.
+	if spec.Repeats != (identity.UUID{}) {
 		set("X-Tandem-Repeats", spec.Repeats.String())
 	}
 	return r
