@@ -91,8 +91,9 @@ proves.`,
 
 func (c *cancellation) run(cmd *cobra.Command, targets []string) error {
 	what := "NAME"
+	isByID := len(targets) > 0 && !c.all && journal.IsID(targets[0])
 	switch {
-	case c.why.Tree && (len(targets) == 0 || c.all || !journal.IsID(targets[0])):
+	case c.why.Tree && !isByID:
 		return cli.Errorf(cli.Usage, "give an id, without --all, --by and --label; node ps lists the ids", "--tree is only for the id of a job or a run")
 	case cmd.Flags().Changed("label"):
 		return c.cancelByFlag(cmd)

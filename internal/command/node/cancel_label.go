@@ -34,9 +34,15 @@ func (c *cancellation) cancelByFlag(cmd *cobra.Command) error {
 	return c.withCluster(cmd, "node-cancel", func(ctx context.Context, to remote.Cluster) error { return c.cancelLabel(ctx, cmd, to, refs[0]) })
 }
 
+// mayMeanSomethingElse reports whether the cancel, which has ended with result, had a single target that matched nothing.
+// Several targets, or one with --tree, can only be ids.
+func (c *cancellation) mayMeanSomethingElse(targets []string, result error) bool {
+	return len(targets) == 1 && !c.why.Tree && errors.As(result, new(unmatchedError))
+}
+
 // orLabel is called with the result of the cancel of targets. If the only one has matched nothing, it may be a label.
 func (c *cancellation) orLabel(ctx context.Context, cmd console, to remote.Cluster, targets []string, result error) error {
-	if len(targets) != 1 || c.all || c.why.Tree || !errors.As(result, new(unmatchedError)) {
+	if c.all || !c.mayMeanSomethingElse(targets, result) {
 		return result
 	}
 	ref := batches.Ref{Text: targets[0], Kind: batches.KindLabel}
@@ -53,7 +59,7 @@ func (c *cancellation) orLabel(ctx context.Context, cmd console, to remote.Clust
 // orHost is called with the result of orLabel. If the only target is no label either, it may be a pool with per_key, so
 // orHost calls cancel for the actor that hosts its keys. If that matches nothing, it returns result.
 func (c *cancellation) orHost(ctx context.Context, to remote.Cluster, targets []string, result error, cancel func(host string) error) error {
-	if len(targets) != 1 || c.why.Tree || !errors.As(result, new(unmatchedError)) {
+	if !c.mayMeanSomethingElse(targets, result) {
 		return result
 	}
 	host := actorname.Meant(targets[0])

@@ -41,12 +41,15 @@ func (e *execution) parseFiles() (err error) {
 		return cli.Errorf(cli.Usage, "leave out the flags that queue it, like --priority, --group and --retries, or have the program load and store its files", "a queued run cannot --send or --fetch, because the cluster keeps no files")
 	case len(job.Fetch) > 0 && job.Unattended > 0:
 		return cli.Errorf(cli.Usage, "leave out -d, --queue and --unattended, or have the program store its results", "a run cannot --fetch, because the cluster keeps no files")
-	case len(job.Send) > 0 && (job.Queue || job.Detach && e.each.list != ""):
+	case len(job.Send) > 0 && e.isQueued():
 		return cli.Errorf(cli.Usage, "without --each and the flags that queue it, like --queue, --group and --retries, -d waits for a worker and sends the files to it", "a queued run cannot --send, because the cluster keeps no files")
 	}
 	job.Program = true
 	return nil
 }
+
+// isQueued reports whether the work waits in the queue of the cluster. The jobs of a detached batch always do.
+func (e *execution) isQueued() bool { return e.job.Queue || e.job.Detach && e.each.list != "" }
 
 // parseVariables reads the values of --env.
 func parseVariables(texts []string) (map[string]string, error) {

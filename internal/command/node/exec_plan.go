@@ -144,10 +144,12 @@ func (e *execution) parseOnce(cmd *cobra.Command) error {
 	if err := job.CheckUnique(e.job.Options.Unique); err != nil {
 		return cli.Errorf(cli.Usage, "give one short line of text", "--unique: %w", err)
 	}
+	if !given("id") {
+		return nil
+	}
 	const hint = "make one with uuidgen --time-v7, or with tandem.new_id() in Python"
 	id := &e.job.ChosenID
 	switch {
-	case !given("id"):
 	case id.UnmarshalText([]byte(e.plan.id)) != nil || !batches.HasTime(*id):
 		return cli.Errorf(cli.Usage, hint, "--id %.40q: not a UUID of version 7", e.plan.id)
 	case time.Until(identity.Born(*id)) > time.Minute: // Ids order the lists of runs.

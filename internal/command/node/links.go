@@ -27,8 +27,11 @@ func (c *connection) execLinked(ctx context.Context, to remote.Cluster, job remo
 	}
 	isRun := false
 	job.OnRun = func() { isRun = true }
-	switch result, err = remote.Exec(ctx, to, job); {
-	case ctx.Err() != nil, err == nil && result.Exit.Status == 0:
+	result, err = remote.Exec(ctx, to, job)
+	if hasSucceeded := err == nil && result.Exit.Status == 0; hasSucceeded || ctx.Err() != nil {
+		return result, "", err
+	}
+	switch {
 	case job.Unattended == 0:
 		link = c.links().Explain(result.ID)
 	case isRun && job.Links == nil:

@@ -61,7 +61,9 @@ terminal, it is printed once.
 		}
 		in, inIsFile := cmd.InOrStdin().(*os.File)
 		out, outIsFile := cmd.OutOrStdout().(*os.File)
-		if !inIsFile || !outIsFile || !term.IsTerminal(int(in.Fd())) || !term.IsTerminal(int(out.Fd())) {
+		hasKeyboard := inIsFile && term.IsTerminal(int(in.Fd()))
+		hasScreen := outIsFile && term.IsTerminal(int(out.Fd()))
+		if !hasKeyboard || !hasScreen {
 			_, err := fmt.Fprintln(cmd.OutOrStdout(), strings.Join(first.lines(time.Now()), "\n"))
 			return err
 		}

@@ -91,11 +91,15 @@ func (e *execution) withTimeout(ctx context.Context) (context.Context, context.C
 	if e.Timeout == 0 {
 		return ctx, func() {}
 	}
-	if e.deadline.IsZero() || e.InBatch || e.Unattended > 0 { // Otherwise an earlier attempt has started the timeout.
+	if e.deadline.IsZero() || !e.attemptsShareTimeout() {
 		e.deadline = time.Now().Add(e.Timeout)
 	}
 	return context.WithDeadlineCause(ctx, e.deadline, e.because(context.DeadlineExceeded))
 }
+
+// attemptsShareTimeout reports whether the timeout keeps running when the job moves to another node. That is so for a
+// single call. A run, or a job of a batch, gets the full time for each attempt.
+func (e *execution) attemptsShareTimeout() bool { return !e.InBatch && e.Unattended == 0 }
 
 // timeProgram starts the timeout of a program in a batch, which has just begun. Unless stop is called first, it then
 // calls cancel.

@@ -98,8 +98,10 @@ func (c viaGateway) execute(ctx context.Context, e *execution) error {
 	}
 	err := w.Try(ctx, askFor, func(err error) bool {
 		p, ok := errors.AsType[*web.Problem](err)
-		hasBegun := e.hasBegun || ok && p.Begun != nil && *p.Begun
-		return !hasBegun && hasCode(err, job.CodeEndpointNotFound)
+		if !ok || job.Code(p.Code) != job.CodeEndpointNotFound {
+			return false
+		}
+		return !e.hasBegun && !saysBegun(p) // Work that has begun may pass on that error from a call of its own.
 	})
 	if err == nil {
 		return c.checkRun(ctx, e)
@@ -148,10 +150,8 @@ func (e *execution) explainProblem(p *web.Problem, err error, h hints) error {
 
 // checkRun cancels a run that has started without a part of its request, as when a proxy drops headers.
 func (c viaGateway) checkRun(ctx context.Context, e *execution) error {
-	hasOrder := e.run.Priority == e.Priority && e.run.Group == e.Group && e.run.Label == e.Label && e.run.Batch == e.Batch
-	hasPlan := e.run.Unique == e.Options.Unique && e.run.After == e.Options.After && (e.Options.Delay == 0 || !e.run.NotBefore.IsZero())
-	// A run that an earlier command may have started is never canceled.
-	if hasOrder && hasPlan || e.isShared() || e.run.ID == e.ChosenID && e.needsOwnID() {
+	mayBeOfEarlierCommand := e.isShared() || e.run.ID == e.ChosenID && e.needsOwnID()
+	if mayBeOfEarlierCommand || e.runMatchesRequest() {
 		return nil
 	}
 	const hint = "upgrade the gateway, and let proxies pass on all headers that begin with X-Tandem"
@@ -160,6 +160,18 @@ func (c viaGateway) checkRun(ctx context.Context, e *execution) error {
 	defer stop()
 	e.Refusal = Denied
 	return cli.Errorf(cli.Failed, hint, "%w", errors.Join(why, c.cancelRun(ctx, e.run, why.Error(), false)))
+}
+
+// runMatchesRequest reports whether the run shows the options that were sent for it in headers.
+func (e *execution) runMatchesRequest() bool {
+	run, options := &e.run, &e.Options
+	if options.Delay != 0 && run.NotBefore.IsZero() {
+		return false
+	}
+	hasOrder := run.Priority == e.Priority && run.Group == e.Group
+	hasNames := run.Label == e.Label && run.Batch == e.Batch
+	hasPlan := run.Unique == options.Unique && run.After == options.After
+	return hasOrder && hasNames && hasPlan
 }
 
 // ask has the gateway do what e.spec says. When ctx is done, it cancels the work by its id, and goes on reading: a
@@ -173,7 +185,7 @@ func (c viaGateway) ask(ctx context.Context, e *execution) error {
 	work, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
 	spec := e.spec
-	if e.isRepeated() && !e.InBatch && e.Unattended == 0 && e.Timeout > 0 { // The earlier attempts count.
+	if e.isRepeated() && e.attemptsShareTimeout() && e.Timeout > 0 {
 		spec.Timeout = max(time.Millisecond, time.Until(e.deadline))
 	}
 	if e.InBatch && spec.Program != nil { // read starts the timer.
@@ -215,7 +227,9 @@ func (c viaGateway) ask(ctx context.Context, e *execution) error {
 		}
 	}
 	// The gateway reports this command's own cancel like any other.
-	if cause := context.Cause(work); cause != nil && (e.printFailed || hasCode(err, job.CodeCanceled) || err != nil && request.Err() != nil) {
+	isAborted := err != nil && request.Err() != nil
+	isCanceled := e.printFailed || hasCode(err, job.CodeCanceled) || isAborted
+	if cause := context.Cause(work); cause != nil && isCanceled {
 		return cause
 	}
 	return err
@@ -350,7 +364,10 @@ func (c viaGateway) send(ctx context.Context, id string, isRun, isBytes bool, fr
 	})
 	for isOpen := true; isOpen; {
 		m := client.Messages{IsBytes: isBytes}
-		for isOpen && (len(m.Data) == 0 || len(pieces) > 0 && len(m.Data) < maxSend) {
+		for isOpen && len(m.Data) < maxSend {
+			if len(m.Data) > 0 && len(pieces) == 0 { // Do not hold back input to wait for more.
+				break
+			}
 			var in job.Input
 			select {
 			case in, isOpen = <-pieces:
@@ -377,15 +394,25 @@ func (c viaGateway) send(ctx context.Context, id string, isRun, isBytes bool, fr
 func (c viaGateway) post(ctx context.Context, id string, isRun bool, m client.Messages) error {
 	for {
 		err := c.gw.Send(ctx, id, isRun, m)
-		switch p, _ := errors.AsType[*web.Problem](err); {
-		case hasCode(err, job.CodeNoStream), hasCode(err, "context-not-found"):
+		if hasCode(err, job.CodeNoStream) || hasCode(err, "context-not-found") {
 			return runs.ErrNoInput
-		case isRun && IsPassing(err) && (len(m.Data) == 0 || refusalOfGateway(err) != NotRefused):
-		case !hasCode(err, job.CodeBusy), p.Begun != nil && *p.Begun:
+		}
+		if !maySendAgain(m, isRun, err) {
 			return explainRead(cmp.Or(context.Cause(ctx), err))
 		}
 		if err := sleep.For(ctx, time.Second); err != nil {
 			return err
 		}
 	}
+}
+
+// maySendAgain reports whether err is temporary, and no part of m has reached the work.
+func maySendAgain(m client.Messages, isRun bool, err error) bool {
+	if p, ok := errors.AsType[*web.Problem](err); ok && job.Code(p.Code) == job.CodeBusy && !saysBegun(p) {
+		return true
+	}
+	if !isRun || !IsPassing(err) { // Only a run outlives an outage of its gateway.
+		return false
+	}
+	return len(m.Data) == 0 || refusalOfGateway(err) != NotRefused
 }

@@ -62,9 +62,12 @@ func ExplainGateway(err error) error {
 	return cli.Errorf(GatewayCode(err), hint, "%w", err)
 }
 
-// explainRead is ExplainGateway for a request about a run. The result satisfies isCutOff if a later try may succeed.
+// explainRead gives the error of a request about runs an exit code and a hint. If the gateway or its cluster is
+// unavailable, the result also matches [cluster.ErrUnreachable], so that commands that wait try again.
 func explainRead(err error) error {
-	if p, ok := errors.AsType[*web.Problem](err); ok && (p.Status == 502 || p.Status == 503) || errors.As(err, new(*client.ConnectionError)) {
+	p, ok := errors.AsType[*web.Problem](err)
+	isUnavailable := ok && (p.Status == 502 || p.Status == 503)
+	if isUnavailable || errors.As(err, new(*client.ConnectionError)) {
 		err = marked{err, cluster.ErrUnreachable}
 	}
 	return ExplainGateway(err)
@@ -76,10 +79,16 @@ func hasCode(err error, code job.Code) bool {
 	return ok && job.Code(p.Code) == code
 }
 
+// saysBegun reports whether p states that the request has had an effect, so that it must not be repeated.
+func saysBegun(p *web.Problem) bool { return p.Begun != nil && *p.Begun }
+
 // isUnknownParameter reports whether a gateway has refused a request for a query parameter that it does not know.
 func isUnknownParameter(err error) bool {
 	p, ok := errors.AsType[*web.Problem](err)
-	return ok && len(p.Errors) > 0 && p.Errors[0] != nil && p.Errors[0].Message == "unknown query parameter"
+	if !ok || len(p.Errors) == 0 {
+		return false
+	}
+	return p.Errors[0] != nil && p.Errors[0].Message == "unknown query parameter"
 }
 
 // refusalOfGateway returns the refusal if a gateway itself has turned a request away, before it became a job.
@@ -89,6 +98,7 @@ func refusalOfGateway(err error) Refusal {
 	}
 	switch p, ok := errors.AsType[*web.Problem](err); {
 	case !ok:
+		return NotRefused
 	case p.Status == 401, p.Status == 403, p.Code == "no-operation", isUnknownParameter(p):
 		return Denied
 	case p.IsRefusal() && p.Status == 503: // It starts or stops.

@@ -72,8 +72,11 @@ func (s *streams) sendInput(ctx context.Context, work *job.Stream, stop context.
 		if err == nil {
 			err = work.Send(ctx, job.Input{End: true})
 		}
+		if err == nil || ctx.Err() != nil {
+			return
+		}
 		// An endpoint may end before it has read everything.
-		if state := work.State(); err != nil && ctx.Err() == nil && !state.Returned && !state.CancelCalled {
+		if state := work.State(); !state.Returned && !state.CancelCalled {
 			stop(err)
 		}
 	})

@@ -106,18 +106,10 @@ func (e *execution) followRun(ctx context.Context, f *follower) error {
 	if !end.Run.Begun.IsZero() {
 		e.Took = end.Run.Ended.Sub(end.Run.Begun)
 	}
+	if err != nil {
+		return e.leaveRun(ctx, f, err)
+	}
 	switch {
-	case err != nil && e.isShared():
-		fmt.Fprintf(e.Stderr, cli.Named("the run was not canceled, because this command has not queued it; to end it: node cancel %s\n"), journal.Short(e.run.ID))
-		return err
-	case err != nil && ctx.Err() != nil && (e.IsTied || !cli.IsHungUp(ctx)):
-		return e.cancelRun(ctx, f)
-	case err != nil && e.IsTied: // The reader of the output may have left.
-		failed, stop := context.WithCancelCause(ctx)
-		stop(err)
-		return e.cancelRun(failed, nil)
-	case err != nil:
-		return err
 	case e.runStorageError(end) != nil:
 		return e.runStorageError(end)
 	case f.dropped > 0 && end.Run.State == journal.RunOK:
@@ -128,6 +120,23 @@ func (e *execution) followRun(ctx context.Context, f *follower) error {
 	default:
 		return outcome(end)
 	}
+}
+
+// leaveRun is called when f has stopped following the run because of err. It cancels the run if the user has interrupted
+// the command, or never asked for work that outlives it. A closed terminal does not count as an interrupt.
+func (e *execution) leaveRun(ctx context.Context, f *follower, err error) error {
+	switch {
+	case e.isShared():
+		fmt.Fprintf(e.Stderr, cli.Named("the run was not canceled, because this command has not queued it; to end it: node cancel %s\n"), journal.Short(e.run.ID))
+		return err
+	case ctx.Err() != nil && (e.IsTied || !cli.IsHungUp(ctx)):
+		return e.cancelRun(ctx, f)
+	case e.IsTied: // The reader of the output may have left.
+		failed, stop := context.WithCancelCause(ctx)
+		stop(err)
+		return e.cancelRun(failed, nil)
+	}
+	return err
 }
 
 // printLink tells the user the page of the run.
@@ -207,6 +216,7 @@ func ExplainRun(err error) error {
 	var silent *runs.SilentError
 	switch {
 	case errors.As(err, new(*cli.Error)): // It has them already.
+		return err
 	case errors.As(err, new(*runs.UnknownError)):
 		return cli.Errorf(cli.NotFound, "list the runs with: node runs", "%w", err)
 	case errors.As(err, new(*journal.AmbiguousError)):

@@ -84,13 +84,27 @@ func (w *waiter) findUnknown(ctx context.Context, run *journal.Run) (unknown []j
 	list, err := w.cluster.List(ctx, q)
 	w.silent.next = time.Now().Add(max(silencePause, progressPause*time.Since(begun)))
 	for _, r := range list.Runs {
-		isAwaited := w.isTree || !isSingle && new(w.runs.Query()).Selects(&r) && w.runs.Has(&r)
-		isAhead := r.Group != "" && r.Group == run.Group || r.Batch != identity.UUID{} && r.Batch == run.Batch
-		if isAwaited || mayBeBehind && isAhead {
+		if w.awaits(&r) || mayBeBehind && sharesGroupOrBatch(&r, run) {
 			unknown = append(unknown, r)
 		}
 	}
 	return unknown, err == nil
+}
+
+// awaits reports whether r, which a search for unknown runs has found, belongs to the tree or the batch of the wait.
+func (w *waiter) awaits(r *journal.Run) bool {
+	if w.isTree { // The search covers only that tree.
+		return true
+	}
+	return w.runs != batches.Selection{} && new(w.runs.Query()).Selects(r) && w.runs.Has(r)
+}
+
+// sharesGroupOrBatch reports whether a and b count against the same limit, so that one may have to wait for the other.
+func sharesGroupOrBatch(a, b *journal.Run) bool {
+	if a.Group != "" && a.Group == b.Group {
+		return true
+	}
+	return a.Batch != identity.UUID{} && a.Batch == b.Batch
 }
 
 // SilentLines returns the texts of [queue.DescribeSilent] as lines for a terminal.

@@ -123,13 +123,19 @@ func mayHaveQueued(err error) bool {
 		return lost.MayHaveArrived
 	}
 	p, ok := errors.AsType[*web.Problem](err)
-	return ok && (p.Code == api.CodeKeyRunning || !p.IsRefusal() && p.Status >= 502)
+	if !ok {
+		return false
+	}
+	return p.Code == api.CodeKeyRunning || !p.IsRefusal() && p.Status >= 502
 }
 
 // JobsOf returns the indexes of the jobs that have the actor and the arguments of run. It returns none if the history
 // lacks these.
 func JobsOf(ctx context.Context, c Cluster, run journal.Run, jobs []Job) (found []int) {
 	args, isKept := decodeArguments(c.arguments(ctx, run))
+	if !isKept {
+		return nil
+	}
 	for i, j := range jobs {
 		w := (&execution{Job: j}).work()
 		isSame := false
@@ -139,7 +145,7 @@ func JobsOf(ctx context.Context, c Cluster, run journal.Run, jobs []Job) (found 
 			return nil
 		}
 		err := w.Try(ctx, compare, func(error) bool { return !isSame })
-		if err == nil && isKept && isSame && j.Actor == run.Actor.Name {
+		if err == nil && isSame && j.Actor == run.Actor.Name {
 			found = append(found, i)
 		}
 	}

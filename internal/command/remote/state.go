@@ -27,12 +27,8 @@ func Details(run *journal.Run, now time.Time) string {
 	if run.State == journal.RunQueued && run.NotBefore.After(now) {
 		parts = append(parts, "due in "+max(time.Second, run.NotBefore.Sub(now).Round(time.Second)).String())
 	}
-	switch w := run.Waits; {
-	case run.State != journal.RunQueued:
-	case w != nil && w.Cause != journal.WaitDelay && w.Cause != journal.WaitAfter && w.Cause != journal.WaitHold:
-		parts = append(parts, oneLine(w.Text))
-	case run.After != identity.UUID{} && run.Attempt <= 1:
-		parts = append(parts, "after "+journal.Short(run.After))
+	if text, ok := waitText(run); ok {
+		parts = append(parts, text)
 	}
 	if run.Progress != nil && run.State != journal.RunOK {
 		parts = append(parts, progressText(run.Progress))
@@ -41,6 +37,24 @@ func Details(run *journal.Run, now time.Time) string {
 		return ""
 	}
 	return " (" + strings.Join(parts, ", ") + ")"
+}
+
+// waitText says what a queued run waits for. It leaves out a delay and a hold, which the due time and the reason of the
+// run already show.
+func waitText(run *journal.Run) (text string, ok bool) {
+	if run.State != journal.RunQueued {
+		return "", false
+	}
+	if w := run.Waits; w != nil {
+		hasOwnText := w.Cause == journal.WaitDelay || w.Cause == journal.WaitAfter || w.Cause == journal.WaitHold
+		if !hasOwnText {
+			return oneLine(w.Text), true
+		}
+	}
+	if run.After != (identity.UUID{}) && run.Attempt <= 1 {
+		return "after " + journal.Short(run.After), true
+	}
+	return "", false
 }
 
 // progressText returns a text like "3/10 reading".

@@ -25,22 +25,29 @@ type valueReader struct {
 	err       error
 }
 
-// takes reports whether f must leave frame to v. The first frame of the log decides whether v takes over.
+// takes reports whether f must leave frame to v.
 func (v *valueReader) takes(ctx context.Context, f *follower, frame runs.Frame) bool {
-	switch {
-	case v == nil:
+	if v == nil {
 		return false
-	case v.isDecided:
-	case !frame.InLog:
-		v.view.After, v.view.Tail = frame.Seq, nil
-		v.dropped = f.dropped
-	default:
-		v.isDecided = true
-		if v.isNeededBy(f) {
-			v.takeOver(ctx, f)
-		}
+	}
+	if !v.isDecided {
+		v.decide(ctx, f, frame)
 	}
 	return v.plain != nil && frame.Kind == runs.Value
+}
+
+// decide tracks the position of f in the plain output. At the first frame of the log, it decides whether v takes over
+// from that position.
+func (v *valueReader) decide(ctx context.Context, f *follower, frame runs.Frame) {
+	if !frame.InLog {
+		v.view.After, v.view.Tail = frame.Seq, nil
+		v.dropped = f.dropped
+		return
+	}
+	v.isDecided = true
+	if v.isNeededBy(f) {
+		v.takeOver(ctx, f)
+	}
 }
 
 // isNeededBy reports whether f has missed a part of the log, or may fall behind a function that goes on printing.

@@ -73,11 +73,12 @@ func (w *waiter) showRun(run *journal.Run, prefix string) {
 	if lines := w.watch.told.news(run); lines != "" {
 		w.note(lines)
 	}
-	switch details := Details(run, time.Now()); {
-	case w.watch.state == nil:
-	case prefix == "" && details == "":
+	if w.watch.state == nil {
+		return
+	}
+	if details := Details(run, time.Now()); prefix == "" && details == "" {
 		w.watch.state("")
-	default:
+	} else {
 		w.watch.state(prefix + run.State + details)
 	}
 }
@@ -140,6 +141,9 @@ func (w *waiter) checkSize(ctx context.Context) (isComplete bool, err error) {
 	if w.runs.OnlyBy == "" { // Without an owner, counts and lists choose the same one.
 		b.OnlyBy = ""
 	}
+	isSameSelection := b.Selection == w.runs
+	isUncertain := !b.Over && b.Doubt != ""
+	hasOnlySuccesses := b.Over && b.State == journal.RunOK && b.Repeated == 0
 	switch {
 	case err != nil:
 		return false, err
@@ -149,11 +153,11 @@ func (w *waiter) checkSize(ctx context.Context) (isComplete bool, err error) {
 		}
 		w.watch.isShort = true
 		return false, nil
-	case !b.Over && b.Doubt != "" && (b.Counts.Open() == 0 || b.Selection == w.runs): // Its size may be unknown.
+	case isUncertain && (b.Counts.Open() == 0 || isSameSelection): // Its size may be unknown.
 		return false, uncertain.Errorf("runs may be missing: %s", b.Doubt)
 	case b.Missing > 0:
 		w.lack = cli.Errorf(cli.Failed, HintMissing, "%s is incomplete: %s", b.Name(), b.Lack())
-	case b.Selection == w.runs && b.Over && b.State == journal.RunOK && b.Repeated == 0 && b.Total > journal.MaxPage:
+	case isSameSelection && hasOnlySuccesses && b.Total > journal.MaxPage:
 		w.unlisted = b.Total
 	}
 	return true, nil

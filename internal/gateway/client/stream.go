@@ -48,6 +48,12 @@ type Frame struct {
 	Bytes    []byte // The output of a program.
 }
 
+// isKeepAlive reports whether f only shows that the connection works.
+func (f *Frame) isKeepAlive() bool {
+	hasNews := f.Waiting != nil || f.Progress != nil || f.Seq > 0
+	return f.Type == "heartbeat" && !hasNews
+}
+
 // A Stream reads the frames of an answer. It skips heartbeats that say nothing.
 type Stream struct {
 	ID string // The id of the request's work, if it has any.
@@ -135,7 +141,7 @@ func (s *Stream) Next() (Frame, error) {
 			return f, &ConnectionError{Err: fmt.Errorf("the connection to the gateway at %s was lost: %w", s.host, err), MayHaveArrived: true}
 		}
 		s.hasEnd = f.Type == "end"
-		if f.Type != "heartbeat" || f.Waiting != nil || f.Progress != nil || f.Seq > 0 {
+		if !f.isKeepAlive() {
 			return f, nil
 		}
 	}
