@@ -173,7 +173,8 @@ func (n *newcomer) addUnitsOfReleases() string {
 }
 
 // addEarlierPackage makes earlier.deb, with the programs, units and scripts of a commit. $EARLIER_BIN may name a
-// directory with those programs, which saves building them.
+// directory with those programs, which saves building them. The tilde sorts its version before that of this source, even
+// while both have the same number.
 func (n *newcomer) addEarlierPackage(commit string) {
 	n.Helper()
 	n.sh(`git -C "$CHECKOUT" archive --prefix source/ ` + commit + ` | tar -x
@@ -184,6 +185,6 @@ func (n *newcomer) addEarlierPackage(commit string) {
 		install -t earlier/DEBIAN source/deploy/debian/*
 		cp source/deploy/systemd/*.service earlier/usr/lib/systemd/system
 		cp source/deploy/systemd/node.yaml source/deploy/systemd/registrar.env earlier/usr/share/tandem
-		sed -i 's/^Version: .*/Version: ` + release.Previous + `/' earlier/DEBIAN/control
+		sed -i 's/^Version: .*/Version: ` + release.Previous + `~earlier/' earlier/DEBIAN/control
 		dpkg-deb -Znone --build earlier`)
 }

@@ -5,6 +5,9 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
+	"strconv"
+	"strings"
 
 	"github.com/tandem-actors/tandem/identity"
 )
@@ -17,12 +20,40 @@ const Version = "0.5.0"
 // version nor pass one on.
 func Describe(version string) string { return cmp.Or(version, "unknown") }
 
-// Previous is the oldest release whose registrars, nodes and commands work with those of this source. It is also the
-// first one that reports a version. Programs of users may be of any release.
-const Previous = "0.4.0"
+// Previous is the oldest release whose registrars, nodes and commands work with those of this source. Programs of users
+// may be of any release.
+const Previous = "0.5.0"
+
+// IsTooOld reports whether a process that reports this version is of a release before [Previous]. An empty version is
+// too old, because releases before 0.4.0 report none. A prerelease counts as the release that it leads to. A version of
+// an unknown form is accepted, because only a later release can have introduced that form.
+func IsTooOld(version string) bool {
+	if version == "" {
+		return true
+	}
+	reported, ok := parse(version)
+	oldest, _ := parse(Previous) // A test checks the constant.
+	return ok && slices.Compare(reported[:], oldest[:]) < 0
+}
+
+// parse returns the major, minor and patch numbers of a version, and ignores a suffix such as "-rc.1".
+func parse(version string) (numbers [3]int, ok bool) {
+	if suffix := strings.IndexAny(version, "-+"); suffix >= 0 {
+		version = version[:suffix]
+	}
+	for i := range numbers {
+		part, rest, _ := strings.Cut(version, ".")
+		n, err := strconv.Atoi(part)
+		if err != nil {
+			return numbers, false
+		}
+		numbers[i], version = n, rest
+	}
+	return numbers, true
+}
 
 // Upgrade says how a cluster gets here from a release before [Previous].
-const Upgrade = "upgrade through each release, first to " + Previous + ", or stop all servers and nodes and start them with the new release"
+const Upgrade = "upgrade through each release up to " + Previous + " first, or stop all servers and nodes and start them with the new release"
 
 // TooOld returns the error that refuses one of our own processes, such as "node a".
 func TooOld(process string) error {

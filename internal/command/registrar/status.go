@@ -141,7 +141,7 @@ func (s *registrarHealth) describe(status httpapi.Status, reach []string, queued
 	s.Nodes = status.Nodes
 	s.Actors = status.Actors
 	s.CertificateExpires = status.CertificateExpires
-	if status.Version == "" {
+	if release.IsTooOld(status.Version) {
 		s.Reason = release.TooOld("registrar " + status.Name).Error()
 		return
 	}

@@ -14,7 +14,6 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/namespace"
 	"github.com/tandem-actors/tandem/internal/base/release"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
-	"github.com/tandem-actors/tandem/internal/base/weblink"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 )
 
@@ -23,31 +22,47 @@ const (
 	askTimeout = 300 * time.Millisecond
 	// settleTime is enough for NATS servers that have just met to exchange their subscriptions.
 	settleTime = 200 * time.Millisecond
+	// previousLevel is the level of the queue's protocol in [release.Previous].
+	previousLevel = 3
 	// maxCallers limits the nodes that a [Callers] remembers. Then it forgets all.
 	maxCallers = 4096
 )
 
-// HasOldRegistrars reports whether all registrars are too old. Such a registrar lists actors, and does not listen to
-// requests about the queue. A registrar in a user's program does neither.
+// HasOldRegistrars reports whether all registrars are too old. Registrars do not tell nodes their version, so it is
+// deduced from the requests that they serve. In a current cluster, that takes one round trip.
 func HasOldRegistrars(ctx context.Context, bus release.Bus, realm string) bool {
-	ask := func(subject string, data []byte) error {
-		ctx, stop := context.WithTimeout(ctx, askTimeout)
-		defer stop()
-		_, err := bus.Request(ctx, subject, data)
-		return err
-	}
-	lacksQueue := func() bool {
-		return errors.Is(ask(queue.Subject(realm), queue.Marshal(queue.Request{})), fault.ErrUnreachable)
-	}
-	lists := func() bool {
-		return ask(namespace.Of(cmp.Or(realm, identity.DefaultRealm))+"api.list", []byte(`{"name": "nobody"}`)) == nil
-	}
-	// A registrar that has just started leaves requests about the queue without an answer, but has a dashboard.
-	if ask(weblink.Subject(realm), nil) == nil {
+	r := registrars{bus, cmp.Or(realm, identity.DefaultRealm)}
+	// Registrars serve questions about tokens since 0.5.0. The lack of a listener proves nothing yet, because a
+	// registrar may still be starting, or be part of a user's program.
+	if _, err := r.ask(ctx, "token", nil); !errors.Is(err, fault.ErrUnreachable) {
 		return false
 	}
-	// The second round rules out a registrar that starts or stops.
-	return lacksQueue() && lists() && sleep.For(ctx, settleTime) == nil && lacksQueue() && lists()
+	// The second look rules out a registrar that is starting or stopping.
+	return r.lookOld(ctx) && sleep.For(ctx, settleTime) == nil && r.lookOld(ctx)
+}
+
+// registrars sends requests that any registrar of a realm may answer.
+type registrars struct {
+	bus   release.Bus
+	realm string
+}
+
+func (r registrars) ask(ctx context.Context, topic string, data []byte) ([]byte, error) {
+	ctx, stop := context.WithTimeout(ctx, askTimeout)
+	defer stop()
+	return r.bus.Request(ctx, namespace.Of(r.realm)+"api."+topic, data)
+}
+
+// lookOld pings the queue, and reports whether the result is that of an old release. Release 0.4 answers with a low
+// level of the protocol. Earlier ones do not listen at all, but unlike a registrar in a user's program, they list actors.
+func (r registrars) lookOld(ctx context.Context) bool {
+	data, err := r.ask(ctx, "queue", queue.Marshal(queue.Request{}))
+	if errors.Is(err, fault.ErrUnreachable) {
+		_, err := r.ask(ctx, "list", []byte(`{"name": "nobody"}`))
+		return err == nil
+	}
+	var answer queue.Answer
+	return err == nil && queue.Unmarshal(data, &answer) == nil && answer.Level < previousLevel
 }
 
 // Callers checks the callers of endpoints that only our own nodes and commands use. It must not guard others, because
@@ -57,7 +72,7 @@ type Callers struct {
 	Realm string
 
 	mu      sync.Mutex             // Guards allowed.
-	allowed map[identity.UUID]bool // The nodes that have reported a version.
+	allowed map[identity.UUID]bool // The nodes that have reported a recent enough version.
 }
 
 // Check returns an error if node says that it is too old.
@@ -71,7 +86,7 @@ func (c *Callers) Check(ctx context.Context, node identity.NodeID) error {
 	ctx, stop := context.WithTimeout(ctx, askTimeout)
 	defer stop()
 	version, err := release.OfNode(ctx, c.Bus, c.Realm, node.UUID)
-	if err == nil && version == "" {
+	if err == nil && release.IsTooOld(version) {
 		return release.TooOld("the command or gateway " + node.Name)
 	}
 	if err == nil {

@@ -12,6 +12,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/release"
 	"github.com/tandem-actors/tandem/internal/job/compat"
+	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/transport"
 )
 
@@ -30,13 +31,13 @@ func TestHasOldRegistrars_needsProof(t *testing.T) {
 		"no dispatcher":       {"queue": {silence, silence}, "list": {nil, nil}},
 		"in a user's program": {"queue": {nobody, nobody}, "list": {nobody, nobody}},
 		"starting":            {"queue": {nobody, silence}, "list": {nil, nil}},
-		"with a dashboard":    {"dashboard": {nil}},
+		"with tokens":         {"token": {nil}},
 		"stopping":            {"queue": {nobody, nobody}, "list": {nil, nobody}},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			bus := busFunc(func(_ context.Context, subject string, _ []byte) ([]byte, error) {
 				_, api, _ := strings.Cut(subject, ".api.")
-				if api == "dashboard" && answers[api] == nil {
+				if api == "token" && answers[api] == nil {
 					return nil, nobody
 				}
 				err := answers[api][0]
@@ -50,7 +51,24 @@ func TestHasOldRegistrars_needsProof(t *testing.T) {
 	}
 }
 
-func TestCallers_refusesOnlyANodeThatAnswersWithoutAVersion(t *testing.T) {
+func TestHasOldRegistrars_goesByTheLevelOfTheQueue(t *testing.T) {
+	t.Parallel()
+	for level, want := range map[int]bool{0: true, queue.Level: false, queue.Level + 1: false} {
+		synctest.Test(t, func(t *testing.T) {
+			bus := busFunc(func(_ context.Context, subject string, _ []byte) ([]byte, error) {
+				if subject != queue.Subject("") {
+					return nil, fault.ErrUnreachable
+				}
+				return queue.Marshal(queue.Answer{Level: level}), nil
+			})
+			if got := compat.HasOldRegistrars(t.Context(), bus, ""); got != want {
+				t.Errorf("level %d: got %t", level, got)
+			}
+		})
+	}
+}
+
+func TestCallers_refusesOnlyANodeThatAnswersWithAnOldVersion(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		bus := transport.NewMemory().Attach()
@@ -68,14 +86,17 @@ func TestCallers_refusesOnlyANodeThatAnswersWithoutAVersion(t *testing.T) {
 		if err := current.Check(t.Context(), node); err != nil {
 			t.Errorf("with a version: %v", err)
 		}
-		old := compat.Callers{Bus: busFunc(func(ctx context.Context, subject string, data []byte) ([]byte, error) {
-			const emptyText = 0x60 // In CBOR.
-			answer, err := bus.Request(ctx, subject, data)
-			return bytes.ReplaceAll(answer, append([]byte{emptyText + byte(len(release.Version))}, release.Version...), []byte{emptyText}), err
-		})}
-		for range 2 {
-			if err := old.Check(t.Context(), node); err == nil || !strings.Contains(err.Error(), "alice is of a release before") {
-				t.Errorf("without a version: %v", err)
+		const emptyText = 0x60 // In CBOR.
+		encode := func(version string) []byte { return append([]byte{emptyText + byte(len(version))}, version...) }
+		for _, version := range []string{"", "0.4.0"} {
+			old := compat.Callers{Bus: busFunc(func(ctx context.Context, subject string, data []byte) ([]byte, error) {
+				answer, err := bus.Request(ctx, subject, data)
+				return bytes.ReplaceAll(answer, encode(release.Version), encode(version)), err
+			})}
+			for range 2 {
+				if err := old.Check(t.Context(), node); err == nil || !strings.Contains(err.Error(), "alice is of a release before") {
+					t.Errorf("with the version %q: %v", version, err)
+				}
 			}
 		}
 	})

@@ -37,13 +37,13 @@ func (r *registrar) refuseOldCluster(ctx context.Context) error {
 }
 
 // judgeCluster decides whether a registrar may start, which has looked for others for the time waited. err refuses the
-// start if another registrar is too old, and none reports a version. hasSeeds says that it was given some to join.
+// start if another registrar is too old, and none is known to be recent. hasSeeds says that it was given some to join.
 func judgeCluster(s discovery.Status, hasSeeds bool, waited time.Duration) (isDecided bool, err error) {
 	others := slices.DeleteFunc(slices.Clone(s.Members), func(m discovery.Member) bool { return m.ID == s.ID || isReplaced(s, m) })
 	old := slices.IndexFunc(others, isOld)
 	mayLearnMore := s.IsJoining || slices.ContainsFunc(others, func(m discovery.Member) bool { return !isOld(m) })
 	switch {
-	case slices.ContainsFunc(others, func(m discovery.Member) bool { return m.Version != "" }):
+	case slices.ContainsFunc(others, isRecent):
 		return true, nil
 	case old < 0:
 		return !mayLearnMore || waited >= meetTimeout, nil
@@ -55,7 +55,14 @@ func judgeCluster(s discovery.Status, hasSeeds bool, waited time.Duration) (isDe
 	return true, refusalOf(others[old])
 }
 
-func isOld(m discovery.Member) bool { return m.IsUnversioned }
+// isOld reports whether m is known to be too old. A registrar whose state has not arrived yet is neither old nor recent.
+func isOld(m discovery.Member) bool {
+	hasReported := m.IsUnversioned || m.Version != ""
+	return hasReported && release.IsTooOld(m.Version)
+}
+
+// isRecent reports whether m has reported a version that mixes with this one.
+func isRecent(m discovery.Member) bool { return !release.IsTooOld(m.Version) }
 
 func refusalOf(m discovery.Member) error {
 	return release.TooOld("registrar " + m.Name + " at " + m.Addr)

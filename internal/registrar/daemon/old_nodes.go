@@ -16,8 +16,8 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// This file refuses our own nodes of a release before release.Previous. The programs of users report no version
-// either, but only our nodes keep runs or have pools. Such a node is drained, which puts the reason into its log and lets
+// This file refuses our own nodes of a release before release.Previous. The programs of users may be just as
+// old, but only our nodes keep runs or have pools. Such a node is drained, which puts the reason into its log and lets
 // its work finish. Nodes before 0.3 cannot be drained, and are only named.
 
 const (
@@ -29,7 +29,7 @@ const (
 	oldGrace = queue.MaxWait
 )
 
-// refuseOldNodes asks the nodes without a version what they are, and drains ours.
+// refuseOldNodes asks the nodes of old releases what they are, and drains ours.
 func (r *registrar) refuseOldNodes(ctx context.Context) {
 	forEachNode(ctx, r.oldNodes.update(time.Now(), r.discovery.Nodes()), func(ctx context.Context, node identity.NodeID) {
 		r.oldNodes.record(node, r.kindOf(ctx, node.UUID))
@@ -92,7 +92,7 @@ func (r *registrar) kindOf(ctx context.Context, node identity.UUID) nodeKind {
 
 func refusalOfNode(node identity.NodeID) string { return release.TooOld("node " + node.Name).Error() }
 
-// A nodeKind is what a process without a version has last turned out to be.
+// A nodeKind is what a process of an old release has last turned out to be.
 type nodeKind int
 
 const (
@@ -103,7 +103,7 @@ const (
 	refusedNode                   // It has been asked to drain.
 )
 
-// An oldNode is a process that has sent a heartbeat without a version.
+// An oldNode is a process that has sent a heartbeat with an old version, or none.
 type oldNode struct {
 	kind                nodeKind
 	isDraining          bool
@@ -130,7 +130,7 @@ func (o *oldNodes) update(now time.Time, records []discovery.NodeRecord) (ask []
 	for _, record := range records {
 		switch {
 		case record.State != discovery.StateUp:
-		case record.Version != "":
+		case !release.IsTooOld(record.Version):
 			upgraded[record.Node.Name] = true
 		case record.LastSeen.IsZero(): // An old registrar may have passed it on without its version.
 		case o.byID[record.Node] == nil:

@@ -59,6 +59,21 @@ func TestJudgeCluster_refusesOnlyAnOldCluster(t *testing.T) {
 	}
 }
 
+func TestRefusal_comparesVersions(t *testing.T) {
+	t.Parallel()
+	for version, want := range map[string]bool{"0.4.0": true, release.Previous: false, "0.10.0": false, "1.0.0-rc.1": false} {
+		s := statusAmong("new")
+		s.Members[1].Version = version
+		if isDecided, err := judgeCluster(s, true, 0); !isDecided || (err != nil) != want {
+			t.Errorf("beside a registrar of %s: got %t, %v", version, isDecided, err)
+		}
+		var o oldNodes
+		if asked := o.update(time.Now(), []discovery.NodeRecord{heardNode("a", version)}); (asked != nil) != want {
+			t.Errorf("beside a node of %s: asks %v", version, asked)
+		}
+	}
+}
+
 func TestWithoutOld_countsAllOthers(t *testing.T) {
 	t.Parallel()
 	s := statusAmong("old unknown old new")

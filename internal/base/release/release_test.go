@@ -1,0 +1,17 @@
+package release
+
+import "testing"
+
+func TestIsTooOld_comparesNumbers(t *testing.T) {
+	t.Parallel()
+	for _, version := range []string{"", "0.1.0", "0.4.0", "0.4.12", "0.4.1-rc.1", "0.4.0+build"} {
+		if !IsTooOld(version) {
+			t.Errorf("%q is accepted", version)
+		}
+	}
+	for _, version := range []string{Previous, Version, Previous + "-rc.1", "0.6.0-dev", "0.10.0", "1.0.0", "1.0.0+build", "next"} {
+		if IsTooOld(version) {
+			t.Errorf("%q is refused", version)
+		}
+	}
+}
