@@ -104,23 +104,6 @@ func TestLongTooOld_nodeFinishesItsRunsAndExits(t *testing.T) {
 	node.wait()
 }
 
-func TestLongTooOld_nodeCancelsTheRunsThatItCannotPassOn(t *testing.T) {
-	t.Parallel()
-	old := refusedRelease(t)
-	c := newQueueCluster(t, old, 1)
-	node := c.worker(old, "a", gatePool, "--drain-grace", "0")
-	batch := c.queue(old, numbered("job", 3), "gate")
-	c.awaitBegun(1)
-	c.registrars[0].stop(syscall.SIGTERM)
-	c.serveAll(bin)
-	c.awaitRefusal("node a")
-	start(t, nil, "registrar", "drain", "--node", "a", "--grace", "1h", "--registrar", c.registrars[0].HTTP)
-	node.prints(1, "queued runs wait for another node")
-	c.write("go", "")
-	c.awaitCounts(batch, counts{journal.RunOK: 1, journal.RunCanceled: 2})
-	node.wait()
-}
-
 func TestLongTooOld_commandStartsNoRun(t *testing.T) {
 	t.Parallel()
 	old := refusedRelease(t)

@@ -29,35 +29,17 @@ const (
 	oldGrace = queue.MaxWait
 )
 
-// refuseOldNodes asks the nodes of old releases what they are, and drains ours.
+// refuseOldNodes asks the nodes of old releases what they are, and drains ours. After a failure, the next call tries again.
 func (r *registrar) refuseOldNodes(ctx context.Context) {
 	forEachNode(ctx, r.oldNodes.update(time.Now(), r.discovery.Nodes()), func(ctx context.Context, node identity.NodeID) {
 		r.oldNodes.record(node, r.kindOf(ctx, node.UUID))
-		if r.oldNodes.isStuck(node) && r.isIdle(ctx, node.UUID) {
-			_ = r.drainOld(ctx, node, nil) // Its own grace ends those runs. After an error, the next round asks again.
-		}
 	})
 	forEachNode(ctx, r.oldNodes.toDrain(), func(ctx context.Context, node identity.NodeID) {
-		if err := r.drainOld(ctx, node, new(oldGrace)); err == nil || errors.Is(err, cluster.ErrNotFound) {
+		_, err := r.drainer()(ctx, node, drain.Request{By: "registrar " + r.cfg.Name, Reason: refusalOfNode(node), Grace: new(oldGrace)})
+		if err == nil || errors.Is(err, cluster.ErrNotFound) { // The latter is a node that is too old to drain.
 			r.oldNodes.record(node, refusedNode)
 		}
 	})
-}
-
-// drainOld asks node to drain because it is too old. If grace is nil, the node uses its own.
-func (r *registrar) drainOld(ctx context.Context, node identity.NodeID, grace *time.Duration) error {
-	_, err := r.drainer()(ctx, node, drain.Request{By: "registrar " + r.cfg.Name, Reason: refusalOfNode(node), Grace: grace})
-	return err
-}
-
-// isIdle reports whether a node says that none of its runs and workers is at work.
-func (r *registrar) isIdle(ctx context.Context, node identity.UUID) bool {
-	runs, err := r.journal.RunsOf(ctx, node, journal.RunQuery{States: journal.RunRunning, Limit: 1}, nil)
-	if err != nil || len(runs.Runs) > 0 {
-		return false
-	}
-	pools, err := r.journal.Pools(ctx, node, "")
-	return err == nil && !slices.ContainsFunc(pools, func(p journal.PoolLoad) bool { return p.Busy > 0 })
 }
 
 // forEachNode calls f for all nodes, with a deadline, and waits for the calls.
@@ -73,14 +55,12 @@ func forEachNode(ctx context.Context, nodes []identity.NodeID, f func(context.Co
 	}
 }
 
-// kindOf asks a node what it is.
+// kindOf asks a node whether it keeps runs or has pools, as only our own nodes do.
 func (r *registrar) kindOf(ctx context.Context, node identity.UUID) nodeKind {
-	runs, err := r.journal.RunsOf(ctx, node, journal.RunQuery{States: journal.RunQueued, Limit: 1}, nil)
+	runs, err := r.journal.RunsOf(ctx, node, journal.RunQuery{Limit: 1}, nil)
 	switch {
 	case err != nil:
 		return silentNode
-	case len(runs.Runs) > 0 && runs.Runs[0].State == journal.RunQueued:
-		return nodeWithQueue
 	case runs.Keeps:
 		return ownNode
 	}
@@ -96,20 +76,28 @@ func refusalOfNode(node identity.NodeID) string { return release.TooOld("node " 
 type nodeKind int
 
 const (
-	silentNode    nodeKind = iota // It has not answered.
-	userProgram                   // It may also be a command, or a node that is still starting.
-	nodeWithQueue                 // It is ours, and has queued runs in its memory.
-	ownNode                       // It is ours, and has none.
-	refusedNode                   // It has been asked to drain.
+	silentNode  nodeKind = iota // It has not answered.
+	userProgram                 // It may also be a command, or a node that is still starting.
+	ownNode                     // It is ours.
+	refusedNode                 // It has been asked to drain.
 )
 
 // An oldNode is a process that has sent a heartbeat with an old version, or none.
 type oldNode struct {
 	kind                nodeKind
 	isDraining          bool
-	isOurs, isUp        bool
+	isUp                bool
 	firstSeen, lastSeen time.Time
 	askAt               time.Time // When it is asked again, if it seems to be a user's program.
+}
+
+// isOurs reports whether n is known to be one of our own nodes, and not the program of a user.
+func (n *oldNode) isOurs() bool { return n.kind == ownNode || n.kind == refusedNode }
+
+// isDue reports whether n must be asked what it is. A seeming program is asked again from time to time, because it may
+// be a node that had not started its pools yet.
+func (n *oldNode) isDue(now time.Time) bool {
+	return n.kind == silentNode || n.kind == userProgram && !now.Before(n.askAt)
 }
 
 // oldNodes decides which nodes are asked, drained and named. It does no I/O, and its zero value is ready.
@@ -118,7 +106,7 @@ type oldNodes struct {
 	byID map[identity.NodeID]*oldNode
 }
 
-// update follows the nodes of the registry that have no version, and forgets those that are gone. It returns those that
+// update follows the nodes of the registry that are of old releases, and forgets those that are gone. It returns those that
 // are due to be asked what they are.
 func (o *oldNodes) update(now time.Time, records []discovery.NodeRecord) (ask []identity.NodeID) {
 	o.mu.Lock()
@@ -128,25 +116,30 @@ func (o *oldNodes) update(now time.Time, records []discovery.NodeRecord) (ask []
 	}
 	upgraded := make(map[string]bool)
 	for _, record := range records {
-		switch {
-		case record.State != discovery.StateUp:
-		case !release.IsTooOld(record.Version):
-			upgraded[record.Node.Name] = true
-		case record.LastSeen.IsZero(): // An old registrar may have passed it on without its version.
-		case o.byID[record.Node] == nil:
-			o.byID[record.Node] = &oldNode{firstSeen: now, lastSeen: now, isDraining: record.Draining}
-		default:
-			o.byID[record.Node].lastSeen = now
-			o.byID[record.Node].isDraining = record.Draining
+		if record.State != discovery.StateUp {
+			continue
 		}
+		if !release.IsTooOld(record.Version) {
+			upgraded[record.Node.Name] = true
+			continue
+		}
+		if record.LastSeen.IsZero() { // Only gossip knows it, and an old registrar may have dropped its version.
+			continue
+		}
+		n := o.byID[record.Node]
+		if n == nil {
+			n = &oldNode{firstSeen: now}
+			o.byID[record.Node] = n
+		}
+		n.lastSeen, n.isDraining = now, record.Draining
 	}
 	for id, n := range o.byID {
 		n.isUp = n.lastSeen.Equal(now)
+		mayReturn := n.isOurs() && !upgraded[id.Name] && now.Sub(n.lastSeen) < namedFor
 		switch {
-		case !n.isUp && (!n.isOurs || upgraded[id.Name] || now.Sub(n.lastSeen) >= namedFor):
+		case !n.isUp && !mayReturn:
 			delete(o.byID, id)
-		case !n.isUp, n.kind == refusedNode && !n.isDraining:
-		case n.kind != userProgram || !now.Before(n.askAt):
+		case n.isUp && n.isDue(now):
 			n.askAt = now.Add(now.Sub(n.firstSeen)) // Each pause is twice as long as the last.
 			ask = append(ask, id)
 		}
@@ -158,31 +151,15 @@ func (o *oldNodes) update(now time.Time, records []discovery.NodeRecord) (ask []
 func (o *oldNodes) record(node identity.NodeID, kind nodeKind) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	n := o.byID[node]
-	n.kind = kind
-	n.isOurs = n.isOurs || kind >= nodeWithQueue
+	o.byID[node].kind = kind
 }
 
-// isStuck reports whether a node drains with queued runs, as when it has got one just before. It no longer starts them,
-// and no node of this release takes them.
-func (o *oldNodes) isStuck(node identity.NodeID) bool {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	n := o.byID[node]
-	return n.isDraining && n.kind == nodeWithQueue
-}
-
-// toDrain returns the nodes to drain. There are none while any may have queued runs, because those exist only in its
-// memory, and may need the pools of the others.
+// toDrain returns our own nodes that are up, and not draining yet.
 func (o *oldNodes) toDrain() (nodes []identity.NodeID) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	for id, n := range o.byID {
-		switch {
-		case !n.isUp, n.isDraining:
-		case n.kind == nodeWithQueue, n.kind == silentNode:
-			return nil
-		case n.kind == ownNode:
+		if n.kind == ownNode && n.isUp && !n.isDraining {
 			nodes = append(nodes, id)
 		}
 	}
@@ -194,7 +171,7 @@ func (o *oldNodes) refusals() (texts []string) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	for id, n := range o.byID {
-		if n.isOurs {
+		if n.isOurs() {
 			texts = append(texts, refusalOfNode(id))
 		}
 	}

@@ -108,10 +108,10 @@ func TestOldNodes_leavesOtherProcessesAlone(t *testing.T) {
 	}
 }
 
-func TestOldNodes_drainsNoneWhileOneMayHaveQueuedRuns(t *testing.T) {
+func TestOldNodes_drainsOnlyOurOwnNodes(t *testing.T) {
 	t.Parallel()
 	a, b := heardNode("a", ""), heardNode("b", "")
-	for kind, want := range map[nodeKind]int{nodeWithQueue: 0, silentNode: 0, userProgram: 1, refusedNode: 1, ownNode: 2} {
+	for kind, want := range map[nodeKind]int{silentNode: 1, userProgram: 1, refusedNode: 1, ownNode: 2} {
 		var o oldNodes
 		o.update(time.Now(), []discovery.NodeRecord{a, b})
 		o.record(a.Node, ownNode)
