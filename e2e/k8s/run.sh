@@ -45,7 +45,7 @@ if [ ! -e "$RIG/python-trixie.tar" ]; then
 fi
 
 # The chart and the commands of the last release, from which a test upgrades.
-release=f15b9df9
+release=307a7d8f
 export EARLIER=$RIG/$release
 rm -rf "$EARLIER" && mkdir "$EARLIER"
 git archive $release | tar -x -C "$EARLIER"
