@@ -218,11 +218,10 @@ func (c *Cancellation) Cause(ctx context.Context) *cluster.Canceled {
 
 // A BatchCancellation cancels the runs of a batch in the name of the caller.
 type BatchCancellation struct {
-	Batch      identity.UUID
-	Owner      string `cbor:",omitempty"` // If not empty, only the runs of this owner.
-	Reason     string `cbor:",omitempty"`
-	Kill       bool   `cbor:",omitempty"`
-	OnlyQueued bool   `cbor:",omitempty"` // Release 0.4 sets it in a first request.
+	Batch  identity.UUID
+	Owner  string `cbor:",omitempty"` // If not empty, only the runs of this owner.
+	Reason string `cbor:",omitempty"`
+	Kill   bool   `cbor:",omitempty"`
 	// Wave is the id of the cancel.
 	Wave identity.UUID `cbor:",omitzero"`
 }

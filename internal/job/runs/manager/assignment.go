@@ -63,7 +63,8 @@ func (t *taker) startAssigned(ctx context.Context, req *request, a *queue.Assign
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	taken.leave()
-	if errors.Is(err, cluster.ErrBusy) || errors.Is(err, cluster.ErrDraining) || errors.Is(err, cluster.ErrUnreachable) || ctx.Err() != nil {
+	isTemporary := errors.Is(err, cluster.ErrBusy) || errors.Is(err, cluster.ErrDraining) || errors.Is(err, cluster.ErrUnreachable)
+	if isTemporary || ctx.Err() != nil {
 		t.giveBack(s.ID, taken)
 		return
 	}

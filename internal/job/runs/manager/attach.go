@@ -37,7 +37,8 @@ func (m *Manager) attach(ctx context.Context, c *cluster.Child[journal.Run, clus
 	if err := c.Started(ctx, state); err != nil {
 		return none, err
 	}
-	if tail := a.View.Tail; tail != nil && *tail == 0 && !a.View.NoFollow && at.At > 0 && !state.IsOver() {
+	wantsOnlyNew := a.View.Tail != nil && *a.View.Tail == 0 && !a.View.NoFollow
+	if wantsOnlyNew && at.At > 0 && !state.IsOver() { // The reader needs a position in case it must attach again.
 		if err := c.Send(ctx, runs.Update{Skipped: at.At}); err != nil {
 			return none, err
 		}
@@ -124,7 +125,10 @@ func (s *sender) step(ctx context.Context) (wait <-chan struct{}, err error) {
 	}
 	s.m.mu.Lock()
 	defer s.m.mu.Unlock()
-	s.r.isRead = s.r.isRead || !next.Moved && next.End.Run.IsOver() && (s.r.hadResult || s.at.At >= s.r.output.last)
+	isFinalEnd := !next.Moved && next.End.Run.IsOver()
+	if isFinalEnd && (s.r.hadResult || s.at.At >= s.r.output.last) {
+		s.r.isRead = true // A drain need not wait for another reader.
+	}
 	return ctx.Done(), nil
 }
 

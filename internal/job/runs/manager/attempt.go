@@ -67,7 +67,13 @@ func (r *run) mayRetry() bool { return r.decided != nil }
 
 // forbidsRetry reports whether no attempt may follow that of r, which has ended with err. The manager's lock is held.
 func (r *run) forbidsRetry(err error) bool {
-	return r.noRetry || r.isCanceled || r.mayRetry() && r.hadInput.Load() || errors.Is(err, errAbandoned)
+	if r.noRetry || r.isCanceled {
+		return true
+	}
+	if r.mayRetry() && r.hadInput.Load() { // Input is not kept, so the next attempt would lack it.
+		return true
+	}
+	return errors.Is(err, errAbandoned) // The work may still be running.
 }
 
 // cancelForGood cancels r for a person or a program, so no attempt follows (R16). If its attempt has just ended, it marks

@@ -59,8 +59,7 @@ func (m *Manager) cancelBatch(ctx context.Context, b runs.BatchCancellation) (an
 	meant := journal.KeptCancel{Batch: b.Batch, Owner: b.Owner}
 	causes := make(map[*run]*cluster.Canceled)
 	stop := func(r *run) {
-		// A kill also counts the runs that are cleaning up after another cancel.
-		if earlier, ok := errors.AsType[*cluster.Canceled](context.Cause(r.ctx)); r.ctx.Err() == nil || b.Kill && ok && !earlier.Kill {
+		if r.ctx.Err() == nil || b.Kill && r.isCleaningUp() { // Only these runs are changed by this cancel.
 			answer.Runs++
 		}
 		causes[r] = c.Cause(ctx)
@@ -69,7 +68,8 @@ func (m *Manager) cancelBatch(ctx context.Context, b runs.BatchCancellation) (an
 	m.taker.awaitRequest(ctx)
 	m.mu.Lock()
 	for _, r := range m.all {
-		if (r.state == assigned || r.undecided != nil || !b.OnlyQueued && r.state == running) && meant.Selects(&r.Run) {
+		isOpen := r.state == assigned || r.state == running || r.undecided != nil
+		if isOpen && meant.Selects(&r.Run) {
 			stop(r)
 		}
 	}
@@ -81,6 +81,12 @@ func (m *Manager) cancelBatch(ctx context.Context, b runs.BatchCancellation) (an
 	}
 	answer.Unstored = m.storeEnds(slices.Collect(maps.Keys(causes))...)
 	return answer, nil
+}
+
+// isCleaningUp reports whether r was canceled with time to clean up, which a kill would cut short.
+func (r *run) isCleaningUp() bool {
+	cause, ok := errors.AsType[*cluster.Canceled](context.Cause(r.ctx))
+	return ok && !cause.Kill
 }
 
 const (

@@ -16,9 +16,11 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// finish records that the work of r has ended. Its state decides whether r is then dropped, returned to the queue, or
-// over; see transitions. In the last case, finish also closes its log. The other parameters are the results of
-// [Manager.work].
+// finish records that the work of r has ended with end or err. isRefused says that the actor has done nothing. If the
+// run is then over, finish also writes its end to the log file.
+//
+// A start that fails before it has begun normally leaves no record. With an idempotency key it does leave one, unless
+// it was refused: the work may have had effects, so a repeated request must not start it again.
 func (m *Manager) finish(r *run, end runs.End, isRefused bool, err error) {
 	m.mu.Lock()
 	m.args -= r.argSize
@@ -29,22 +31,8 @@ func (m *Manager) finish(r *run, end runs.End, isRefused bool, err error) {
 		e = keyUsed
 		r.err, r.Run.Since = err, time.Now().UTC()
 	}
-	switch {
-	case !r.step(e): // The stop of the node has concluded it.
-	case r.state == dropped:
-		r.err = err
-		m.outbox.withdraw(r.id)
-		m.forget(r)
-	case r.state == returned:
-		m.taker.giveBack(r.id, r.assignment)
-		m.forget(r)
-		r.leaveNode()
-		if r.mayRetry() {
-			close(r.decided)
-		}
-	default:
-		r.noRetry = r.noRetry || isBadRequest(err, r.Run.Actor)
-		m.conclude(r, end, err)
+	if r.step(e) { // Otherwise the stop of the node has ended the run already.
+		m.enterFinalState(r, end, err)
 	}
 	isOver := r.state == over
 	result := end.Result
@@ -58,6 +46,27 @@ func (m *Manager) finish(r *run, end runs.End, isRefused bool, err error) {
 	// Log: A [run](queue.md) is over, or one of its attempts. `outcome` says how it ended.
 	m.log.Info("run ended", slog.String("run", info.ID.String()), slog.String("actor", info.Actor.Name),
 		slog.String("endpoint", info.Endpoint), slog.String("by", info.By), slog.String("outcome", info.Verdict()))
+}
+
+// enterFinalState does what the new state of r requires. A dropped start leaves no trace but the error for its client, a
+// returned run goes back to the queue, and any other run gets its outcome. m.mu is held.
+func (m *Manager) enterFinalState(r *run, end runs.End, err error) {
+	switch r.state {
+	case dropped:
+		r.err = err
+		m.outbox.withdraw(r.id)
+		m.forget(r)
+	case returned:
+		m.taker.giveBack(r.id, r.assignment)
+		m.forget(r)
+		r.leaveNode()
+		if r.mayRetry() {
+			close(r.decided)
+		}
+	default:
+		r.noRetry = r.noRetry || isBadRequest(err, r.Run.Actor)
+		m.conclude(r, end, err)
+	}
 }
 
 // isBadRequest reports whether the work of actor has ended with err because of its request.

@@ -84,6 +84,7 @@ func (m *Manager) enforce(r *run, spec *job.Spec) {
 func checkLimits(by enforcer, s *runs.StartRequest, t *assignment) error {
 	switch {
 	case by != nil && by.RunPolicy(s.Spec.Wanted()).IsEnforced:
+		return nil
 	case t != nil && (t.lostAfter > 0 || t.killedAfter > 0): // A reload has removed the pool that has asked for the run.
 		return cluster.ErrDraining
 	case s.Spec.LostAfter > 0:

@@ -156,20 +156,22 @@ func (l *logFiles) findMissing(id identity.UUID, next *runs.Update, c *cursor) p
 	return p
 }
 
-// readMissing reads p, the result of findMissing, into next. If its file is gone by now, the reader is told what it misses.
+// readMissing reads p from the log into next: the result if next is the end of the run, and otherwise frames. If the file
+// is gone by now, next tells the reader what it misses.
 func (l *logFiles) readMissing(id identity.UUID, next *runs.Update, p piece) {
-	switch {
-	case p.size == 0:
-	case next.End != nil:
+	if p.size == 0 {
+		return
+	}
+	if next.End != nil {
 		if end, ok := l.readEnd(id); ok {
 			next.End.Result = end.Result
 			next.End.NoResult = false
 			next.End.Run.Kept = true
 		}
-	default:
-		if next.Frames.Data = l.dir.ReadPart(p.log, p.file, p.offset, p.size); next.Frames.Data == nil {
-			next.Frames.First, next.Dropped = p.last+1, next.Dropped+p.last+1-p.first
-		}
+		return
+	}
+	if next.Frames.Data = l.dir.ReadPart(p.log, p.file, p.offset, p.size); next.Frames.Data == nil {
+		next.Frames.First, next.Dropped = p.last+1, next.Dropped+p.last+1-p.first
 	}
 }
 

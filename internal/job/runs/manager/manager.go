@@ -159,6 +159,16 @@ func New(n *cluster.Node, limits Limits, log *slog.Logger, options ...Option) (*
 	for _, change := range options {
 		change(m)
 	}
+	m.createParts()
+	if err := m.serve(); err != nil {
+		return nil, errors.Join(err, m.outbox.notes.Close(notes.Settled))
+	}
+	return m, nil
+}
+
+// createParts creates the parts of m that depend on its options.
+func (m *Manager) createParts() {
+	n, limits := m.node, m.limits
 	m.leases = &leaseTable{
 		node: n.ID().Node, dispatcher: m.dispatcher, now: m.now, changed: make(chan struct{}, 1),
 		mu: &m.mu, byRun: make(map[identity.UUID]*lease),
@@ -181,10 +191,6 @@ func New(n *cluster.Node, limits Limits, log *slog.Logger, options ...Option) (*
 		mu: &m.mu, seekers: make(map[seekKey]*seeker), lacks: make(map[seekKey]queue.Want),
 		unbegun: make(map[identity.UUID]int), held: make(map[identity.UUID]bool), busy: make(map[*pool.Pool]int),
 	}
-	if err := m.serve(); err != nil {
-		return nil, errors.Join(err, m.outbox.notes.Close(notes.Settled))
-	}
-	return m, nil
 }
 
 // serve offers the endpoints of m, and starts its goroutines.
@@ -290,19 +296,17 @@ func (m *Manager) admit(ctx context.Context, by string, s *runs.StartRequest, t 
 	private := t != nil && t.isPrivate || m.actors.isPrivate(s.Actor)
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	switch open := len(m.all) - len(m.ended); {
+	switch earlier := m.all[s.ID]; {
 	case leaving || m.stopped.Err() != nil:
 		return nil, cluster.ErrDraining
-	case m.all[s.ID] != nil && t != nil && m.all[s.ID].state == over: // A run from a backup has been released.
-		m.forget(m.all[s.ID])
-	case m.all[s.ID] != nil:
+	case earlier == nil:
+		if err := m.checkRoom(size); err != nil {
+			return nil, err
+		}
+	case t != nil && earlier.state == over: // The store was restored from a backup, and the run is queued again.
+		m.forget(earlier)
+	default:
 		return nil, fmt.Errorf("%w: run %v exists already", cluster.ErrMisuse, s.ID)
-	case open >= m.limits.Runs:
-		return nil, fmt.Errorf("%w: this node has %d runs, which is its limit (limits.max_runs)", cluster.ErrBusy, open)
-	case !m.outbox.hasRoom():
-		return nil, fmt.Errorf("%w: this node keeps too many ends that no registrar has stored yet (limits.run_memory)", cluster.ErrBusy)
-	case m.args+size > m.limits.Memory:
-		return nil, fmt.Errorf("%w: the arguments of this node's runs would have more than %d bytes (limits.run_memory)", cluster.ErrBusy, m.limits.Memory)
 	}
 	if err := m.checkOwner(by, size); err != nil {
 		return nil, err
@@ -341,6 +345,19 @@ func (m *Manager) admit(ctx context.Context, by string, s *runs.StartRequest, t 
 
 // isLeaving reports whether the node drains or closes. m.mu is not held.
 func (m *Manager) isLeaving() bool { return errors.Is(m.node.Err(), cluster.ErrClosed) }
+
+// checkRoom returns an error if the node's limits allow no further run with an argument of that size. m.mu is held.
+func (m *Manager) checkRoom(size int) error {
+	switch open := len(m.all) - len(m.ended); {
+	case open >= m.limits.Runs:
+		return fmt.Errorf("%w: this node has %d runs, which is its limit (limits.max_runs)", cluster.ErrBusy, open)
+	case !m.outbox.hasRoom():
+		return fmt.Errorf("%w: this node keeps too many ends that no registrar has stored yet (limits.run_memory)", cluster.ErrBusy)
+	case m.args+size > m.limits.Memory:
+		return fmt.Errorf("%w: the arguments of this node's runs would have more than %d bytes (limits.run_memory)", cluster.ErrBusy, m.limits.Memory)
+	}
+	return nil
+}
 
 // checkOwner returns an error if the caller by may not start another run with an argument of that size. m.mu is held.
 func (m *Manager) checkOwner(by string, size int) error {

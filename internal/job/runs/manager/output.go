@@ -132,7 +132,9 @@ func (s *store) victim() *output {
 	}
 	little := s.total / (4 * len(s.all))
 	for _, o := range s.all {
-		if o.ended && o != newest && o.memory > little && (len(o.blocks) > 0 || running <= s.total/2) {
+		isOld := o.ended && o != newest
+		keepsResult := len(o.blocks) == 0 && running > s.total/2 // Running work has its half already.
+		if isOld && o.memory > little && !keepsResult {
 			return o
 		}
 	}

@@ -14,12 +14,12 @@ type pace struct {
 
 // allows reports whether a message of that size may be sent without an announcement. If so, it counts as sent.
 func (p *pace) allows(size int) bool {
-	switch {
-	case size <= blockSize: // The window bounds these.
-	case p.ahead+size <= runs.Large:
-		p.ahead += size
-	case size > p.granted:
-		return false
+	if size > blockSize { // The window of the stream bounds smaller messages.
+		if p.ahead+size <= runs.Large {
+			p.ahead += size
+		} else if size > p.granted {
+			return false
+		}
 	}
 	p.granted = 0
 	return true

@@ -172,7 +172,8 @@ func (o *outbox) probeStore(ctx context.Context, p *storeProbes) {
 		p.misses = 0
 		return
 	}
-	if p.misses >= maxMisses || p.misses > 0 && !p.hasFound && o.notes.Size() > minNotes/2 {
+	neverHadStore := p.misses > 0 && !p.hasFound
+	if p.misses >= maxMisses || neverHadStore && o.notes.Size() > minNotes/2 {
 		o.releaseUnqueued()
 	}
 	p.misses++
@@ -200,11 +201,12 @@ func (o *outbox) releaseStored() (doubtful []journal.RunRecord) {
 	mayOverflow := o.notes != nil && size+o.argBytes() > maxReported // The reports of open runs have their arguments.
 	for id, end := range o.ends {
 		end.isDoubtful = end.isDoubtful || mayOverflow
-		switch {
-		case o.isHeld(id) || !o.node.Journal().IsReported(id):
-		case end.isDoubtful:
+		if o.isHeld(id) || !o.node.Journal().IsReported(id) {
+			continue // The end is still on its way.
+		}
+		if end.isDoubtful {
 			doubtful = append(doubtful, end.record)
-		default:
+		} else {
 			o.release(id)
 		}
 	}

@@ -70,7 +70,10 @@ func (t *taker) takeOffer(ctx context.Context, o queue.Offer) {
 	key := seekKey{o.Subqueue, o.Actor.UUID}
 	s := t.seekers[key]
 	if s == nil {
-		if t.isClosed.Load() || len(t.seekers) >= maxSeekers || t.actors.isSpawning != nil && t.actors.isSpawning(o.Actor.Name) {
+		if t.isClosed.Load() || len(t.seekers) >= maxSeekers {
+			return
+		}
+		if t.actors.isSpawning != nil && t.actors.isSpawning(o.Actor.Name) { // Its settings are not known yet.
 			return
 		}
 		s = &seeker{taker: t, key: key, actor: t.node.Portal(o.Actor), pool: t.actors.pool(o.Actor.UUID), changed: make(chan struct{}, 1)}
@@ -139,7 +142,8 @@ func (s *seeker) awaitDemand() bool {
 			s.offer.Runs = 0
 		}
 		mustPause, isWanted := s.pause, s.reservations < s.offer.Runs && s.hasRoom()
-		isDone := s.offer.Runs == 0 && s.reservations+s.starting == 0 && !mustPause || s.ctx.Err() != nil
+		isIdle := s.offer.Runs == 0 && s.reservations+s.starting == 0
+		isDone := isIdle && !mustPause || s.ctx.Err() != nil
 		s.pause = false
 		if isDone {
 			delete(s.taker.seekers, s.key)

@@ -102,7 +102,10 @@ func (m *Manager) CancelAll(why error) {
 // holdsUpOthers reports whether the end of r may let another run or attempt begin. Only the dispatcher knows which runs
 // wait for it, so that is assumed for all work of a pool. The manager's lock is held.
 func (r *run) holdsUpOthers() bool {
-	return !r.state.isFinal() && r.assignment != nil && (r.pool != nil || r.mustBeAlone() || r.Run.Batch != identity.UUID{})
+	if r.state.isFinal() || r.assignment == nil {
+		return false
+	}
+	return r.pool != nil || r.mustBeAlone() || r.Run.Batch != identity.UUID{}
 }
 
 // mustBeAlone reports whether other work takes the place of r after its end, and must not overlap with it.

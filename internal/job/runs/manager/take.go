@@ -275,8 +275,9 @@ func (t *taker) addWants(req *request, busy map[*pool.Pool]int) {
 	t.reservations = slices.DeleteFunc(t.reservations, func(p *reservation) bool {
 		s := p.seeker
 		i, isWanted := wants[s]
+		isDraining := t.isClosed.Load() && !s.isLent() // A drain still takes the runs that its own jobs wait for.
 		switch {
-		case t.isClosed.Load() && !s.isLent() || time.Since(p.since) >= holdLasts || s.offer.Runs == 0:
+		case isDraining || time.Since(p.since) >= holdLasts || s.offer.Runs == 0:
 			p.giveUp()
 			return true
 		case s.pool != nil && !s.isLent() && busy[s.pool] >= s.pool.Capacity(): // The end of a run comes in a moment.

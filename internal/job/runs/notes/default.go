@@ -34,7 +34,8 @@ func prune(dir string) {
 	entries, _ := os.ReadDir(dir)
 	for _, e := range entries {
 		path := filepath.Join(dir, e.Name())
-		if e.Type().IsRegular() && strings.Contains(e.Name(), suffix) && isOld(e) && isFree(path) {
+		isNotes := e.Type().IsRegular() && strings.Contains(e.Name(), suffix)
+		if isNotes && isOld(e) && isFree(path) {
 			_ = os.Remove(path)
 		}
 	}

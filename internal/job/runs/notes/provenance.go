@@ -45,10 +45,11 @@ func (d *Dir) provenanceOf(disk *os.File, hasLocks bool) provenance {
 // fateOf judges a file that no process has locked, by where it was written and where it is now (N3).
 func fateOf(was, now provenance) Fate {
 	isSameBoot := equal(was.Machine.Boot, now.Machine.Boot)
+	wouldBeLocked := was.Device == now.Device && was.HasLocks && now.HasLocks // If its writer were alive.
 	switch {
 	case !equal(was.File, now.File):
 		return Unknown
-	case isSameBoot && was.Device == now.Device && was.HasLocks && now.HasLocks:
+	case isSameBoot && wouldBeLocked:
 		return Crashed
 	case differ(was.Machine.Boot, now.Machine.Boot) && isSameMachine(was.Machine, now.Machine, was.IsLocal && now.IsLocal):
 		return Rebooted
@@ -59,7 +60,8 @@ func fateOf(was, now provenance) Fate {
 // isSameMachine reports whether something speaks for one machine, and nothing against it. shareLocalDisk says that both
 // have had the file on a disk that only one machine can use at a time.
 func isSameMachine(a, b machine, shareLocalDisk bool) bool {
-	if differ(a.ID, b.ID) || differ(a.Board, b.Board) || areDisjoint(a.Cards, b.Cards) || areDisjoint(a.Disks, b.Disks) {
+	isOtherHardware := differ(a.Board, b.Board) || areDisjoint(a.Cards, b.Cards) || areDisjoint(a.Disks, b.Disks)
+	if isOtherHardware || differ(a.ID, b.ID) {
 		return false
 	}
 	if equal(a.Board, b.Board) || overlap(a.Cards, b.Cards) {
