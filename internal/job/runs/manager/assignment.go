@@ -9,6 +9,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/process"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
@@ -16,6 +17,20 @@ import (
 )
 
 // This file takes a run from the queue of the registrars to its begin, or back.
+
+// An assignment is what a manager needs for a run that it has taken from the queue.
+type assignment struct {
+	*reservation
+	moves     int            // Of its assignment.
+	run       journal.Run    // As the queue has it.
+	after     *queue.Outcome // See [queue.Waiting].AfterEnd.
+	isPrivate bool           // See [queue.Waiting].Private.
+	client    attendance
+
+	timeout                time.Duration   // Zero if the store has none.
+	lostAfter, killedAfter time.Duration   // As the store has them.
+	confirmed              process.Instant // When the last request was sent that has confirmed the run.
+}
 
 // startAssigned starts a run that req has brought, on a worker that was reserved for it. If that fails for a reason that
 // may pass, it returns the run to the queue. After any other failure, the run ends as failed.

@@ -1,6 +1,13 @@
 package manager
 
-import "cmp"
+import (
+	"cmp"
+	"fmt"
+
+	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/job"
+	"github.com/tandem-actors/tandem/journal"
+)
 
 // Limits bound the runs of a node. Zero fields have the value of [Defaults].
 type Limits struct {
@@ -43,3 +50,55 @@ func (l Limits) withDefaults(memoryLimit int64) Limits {
 
 // copies returns the bytes for copies of large messages on their way to readers. A larger message goes alone.
 func (l Limits) copies() int64 { return int64(l.Memory+1) / 2 }
+
+// checkRoom returns an error if the node's limits allow no further run with an argument of that size. m.mu is held.
+func (m *Manager) checkRoom(size int) error {
+	switch open := len(m.all) - len(m.ended); {
+	case open >= m.limits.Runs:
+		return fmt.Errorf("%w: this node has %d runs, which is its limit (limits.max_runs)", cluster.ErrBusy, open)
+	case !m.outbox.hasRoom():
+		return fmt.Errorf("%w: this node keeps too many ends that no registrar has stored yet (limits.run_memory)", cluster.ErrBusy)
+	case m.args+size > m.limits.Memory:
+		return fmt.Errorf("%w: the arguments of this node's runs would have more than %d bytes (limits.run_memory)", cluster.ErrBusy, m.limits.Memory)
+	}
+	return nil
+}
+
+// checkOwner returns an error if the caller by may not start another run with an argument of that size. m.mu is held.
+func (m *Manager) checkOwner(by string, size int) error {
+	if m.limits.OwnerRuns == 0 && m.limits.OwnerArgs == 0 {
+		return nil
+	}
+	owner := job.Owner(by)
+	open, bytes := m.usageOf(owner)
+	switch size += bytes; {
+	case m.limits.OwnerRuns > 0 && open >= m.limits.OwnerRuns:
+		return fmt.Errorf("%w: %s has %d runs on this node, which is the limit for one owner (limits.owner_runs)", cluster.ErrBusy, owner, open)
+	case m.limits.OwnerArgs > 0 && size > m.limits.OwnerArgs:
+		return fmt.Errorf("%w: the arguments of the runs of %s on this node would have more than %d bytes (limits.owner_memory)", cluster.ErrBusy, owner, m.limits.OwnerArgs)
+	}
+	return nil
+}
+
+// roomFor returns how many more runs of owner the limits of this node allow. m.mu is held.
+func (m *Manager) roomFor(owner string) int {
+	if !m.outbox.hasRoom() {
+		return 0
+	}
+	room := m.limits.Runs - len(m.all) + len(m.ended)
+	if m.limits.OwnerRuns > 0 {
+		open, _ := m.usageOf(owner)
+		room = min(room, m.limits.OwnerRuns-open)
+	}
+	return room
+}
+
+// usageOf returns how many runs of owner have not ended, and the size of their arguments. m.mu is held.
+func (m *Manager) usageOf(owner string) (open, bytes int) {
+	for _, r := range m.all {
+		if r.state != over && journal.IsOwnedBy(r.Run.By, owner) {
+			open, bytes = open+1, bytes+r.argSize
+		}
+	}
+	return open, bytes
+}

@@ -84,20 +84,6 @@ type ended struct {
 	isReported bool // The journal has it, too.
 }
 
-// An assignment is what a manager needs for a run that it has taken from the queue.
-type assignment struct {
-	*reservation
-	moves     int            // Of its assignment.
-	run       journal.Run    // As the queue has it.
-	after     *queue.Outcome // See [queue.Waiting].AfterEnd.
-	isPrivate bool           // See [queue.Waiting].Private.
-	client    attendance
-
-	timeout                time.Duration   // Zero if the store has none.
-	lostAfter, killedAfter time.Duration   // As the store has them.
-	confirmed              process.Instant // When the last request was sent that has confirmed the run.
-}
-
 // notify takes the offers of a notice, and its questions about assigned runs that have not begun. The search for workers
 // ends with ctx. t.mu is held.
 func (t *taker) notify(ctx context.Context, n *queue.Notice) {

@@ -1,0 +1,111 @@
+package manager
+
+import (
+	"context"
+	"errors"
+	"sync"
+
+	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/job"
+	"github.com/tandem-actors/tandem/internal/job/runs"
+)
+
+// A delivery is an Input on its way to the work.
+type delivery struct {
+	job.Input
+	sent chan error // Gets the result of sending. It is buffered, so feed never blocks.
+}
+
+// feed starts a goroutine that sends the input of r to s. It runs until the input or the work ends, or until stop is
+// called, which waits for it. Unless ready is nil, the end of the input counts as taken only when ready is closed.
+func feed(ctx context.Context, r *run, s *job.Stream, ready <-chan struct{}) (stop func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	var wg sync.WaitGroup
+	wg.Go(func() {
+		for isOpen := !s.Spec.NoInput; isOpen; {
+			select {
+			case d := <-r.inbox:
+				if !r.refusesInput { // The end counts, too: the next attempt would wait for it.
+					r.hadInput.Store(true)
+				}
+				isOpen = d.deliver(ctx, s, ready)
+			case <-ctx.Done():
+				if r.mayRetry() && !r.hadInput.Load() { // Senders wait until it is known whether an attempt follows.
+					return
+				}
+				isOpen = false
+			}
+		}
+		close(r.inputClosed)
+	})
+	return func() {
+		cancel()
+		wg.Wait()
+	}
+}
+
+// deliver sends d to s, and reports whether the work takes more input. If it has not taken d, [Manager.send] learns that
+// from inputClosed.
+func (d delivery) deliver(ctx context.Context, s *job.Stream, ready <-chan struct{}) (isOpen bool) {
+	if !d.End {
+		err := s.Send(ctx, d.Input)
+		if err != nil && (ctx.Err() != nil || errors.Is(err, cluster.ErrClosed)) {
+			return false
+		}
+		d.sent <- err // An error here concerns only this message, so later ones may still be sent.
+		return true
+	}
+	if ready == nil {
+		d.sent <- nil // First, because the work may end as soon as its input has.
+	}
+	_ = s.Send(ctx, d.Input) // It fails only if the work has ended.
+	if ready != nil && isClosedFirst(ctx, ready) {
+		d.sent <- nil
+	}
+	return false
+}
+
+// isClosedFirst waits until c is closed or ctx is done, and reports whether c is closed.
+func isClosedFirst(ctx context.Context, c <-chan struct{}) bool {
+	select {
+	case <-c:
+	case <-ctx.Done():
+	}
+	select {
+	case <-c:
+		return true
+	default:
+		return false
+	}
+}
+
+// send gives input to the work of a run. It reports false if the work takes none.
+func (m *Manager) send(ctx context.Context, in runs.InputRequest) (bool, error) {
+	r, err := m.findArriving(ctx, in.ID)
+	if err != nil {
+		return false, err
+	}
+	if r.refusesInput && !in.Input.End {
+		return false, errInputWithRetry
+	}
+	m.mu.Lock()
+	runs.NoteInput(r.record, in.Input)
+	m.mu.Unlock()
+	d := delivery{in.Input, make(chan error, 1)}
+	// The first round hands over d. Later rounds wait for the result, since a nil inbox blocks.
+	for inbox := r.inbox; ; inbox = nil {
+		select {
+		case inbox <- d:
+			continue
+		case err := <-d.sent:
+			return true, err
+		case <-r.inputClosed:
+		case <-r.decided:
+		case <-ctx.Done():
+			return false, context.Cause(ctx)
+		}
+		if len(d.sent) == 0 { // Otherwise the input was taken, and the next round returns the result.
+			return false, nil
+		}
+	}
+}

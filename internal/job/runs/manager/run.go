@@ -1,0 +1,80 @@
+package manager
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/process"
+	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/internal/job/runs/runlog"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+// A run is what a Manager holds of one run.
+type run struct {
+	id          identity.UUID
+	logID       identity.UUID           // See [runs.LogID].
+	ctx         context.Context         // Of the work.
+	stop        context.CancelCauseFunc // Cancels it.
+	begun       chan struct{}           // Closed when the actor has taken the work.
+	done        chan struct{}           // Closed when the work has ended.
+	err         error                   // Why the work did not begin. It may be read after done is closed.
+	inbox       chan delivery           // Input for the work.
+	inputClosed chan struct{}           // Closed when the work takes no more input.
+	isFunction  bool                    // The endpoint was called. Only the goroutine of the work uses this.
+
+	state      state           // Only step changes it.
+	assignment *assignment     // Nil unless the run is from the queue.
+	pool       enforcer        // Nil unless its actor is a pool of this node.
+	guard      guard           // Nil unless a shim enforces its deadlines.
+	timeout    process.Instant // That of guard.
+	isReplaced bool            // Its first cancel was that of a newer run of its group.
+	isCanceled bool            // A person or a program has canceled it.
+	wave       identity.UUID   // Of the cancel that has ended it.
+
+	decided      chan struct{} // Closed when the dispatcher has the end, or the run is returned; nil without a retry left.
+	undecided    *runs.End     // The end of the attempt until then.
+	isRetried    bool          // That end was not final.
+	noRetry      bool          // See [journal.RunRecord], also for retryIn.
+	retryIn      time.Duration
+	hadInput     atomic.Bool
+	refusesInput bool // See errInputWithRetry.
+
+	private bool               // Arguments, result and output stay out of the history.
+	record  *journal.RunRecord // What all of its records have in common; nil after the last one.
+	first   *journal.RunRecord // Gets its first record, if announce will need that.
+
+	writing     sync.Mutex // Keeps the frames in order, and guards what follows. It is locked before the manager's lock.
+	log         *runlog.Writer
+	written     uint64   // The number of the last frame.
+	printed     *printed // Nil until a function prints. It is set with both locks.
+	hasReturned bool     // The work has returned, so what it prints is dropped.
+
+	argSize    int           // What the run adds to Manager.args.
+	unattended time.Duration // See Spec.Unattended.
+	client     attendance
+	runs.End   // What clients are told. Its Result is in output.
+	output     *output
+	progress   *journal.Progress // What readers get. It follows Run.Progress.
+	hadResult  bool              // The work returned a result, which the store may have dropped since.
+	fitsRecord bool              // Its last record has all of its result and output.
+	isRead     bool              // A reader has got its result and output, or it has neither.
+	changed    chan struct{}     // Closed at the next frame, or at the end; nil if no reader waits.
+	timer      *time.Timer       // Forgets the run after its end.
+}
+
+// step applies e to r, and reports whether its state has changed. The manager's lock is held.
+func (r *run) step(e event) bool {
+	to := transitions[r.state][e]
+	if to == unchanged {
+		return false
+	}
+	if r.state == assigned {
+		r.assignment.leave()
+	}
+	r.state = to
+	return true
+}

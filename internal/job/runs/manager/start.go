@@ -1,0 +1,147 @@
+package manager
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+// start starts a run, and returns when its actor has taken the work or has refused it. If the caller leaves first, it
+// cancels the run. The state is unknown if the registrars have not confirmed a run of a batch.
+func (m *Manager) start(ctx context.Context, s runs.StartRequest) (journal.Run, error) {
+	if err := m.callers.Check(ctx, caller(ctx).Node); err != nil {
+		return journal.Run{}, err
+	}
+	r, err := m.admit(ctx, caller(ctx).Name, &s, nil)
+	if err != nil {
+		return journal.Run{}, err
+	}
+	select {
+	case <-r.begun:
+	case <-r.done:
+		err = r.err
+	case <-ctx.Done():
+	}
+	isListed := true
+	if err == nil && ctx.Err() == nil {
+		isListed = m.announce(ctx, r)
+	}
+	if ctx.Err() != nil { // The caller will not learn of the run. That includes the time that announce has taken.
+		err = context.Cause(ctx)
+		r.stop(err)
+		select {
+		case <-r.done:
+		case <-time.After(abandonWait):
+		}
+	}
+	run := m.tell(r)
+	if !isListed {
+		run.State = journal.RunUnknown
+	}
+	return run, err
+}
+
+// startOnce is start for a run with a key. This node claims that itself, so no crash of the client leaves a key without
+// a run.
+func (m *Manager) startOnce(ctx context.Context, s runs.StartRequest) (runs.Started, error) {
+	return runs.Client{Node: m.node}.WithKey(m.node.As(ctx, caller(ctx).Name, s.ID), m.node.ID().Node, &s.Spec, func() (journal.Run, bool, error) {
+		run, err := m.start(ctx, s)
+		has, _ := m.hasRun(ctx, run.ID) // It never fails.
+		return run, has || err == nil, err
+	})
+}
+
+// abandonWait is how long a start that has been given up waits for the end of its work.
+const abandonWait = time.Second
+
+// admit adds a run if there is room, and starts its goroutine. The work acts in the name by, under the id of the run, and
+// does not end with ctx. t is nil unless the run was taken from the queue of the registrars.
+func (m *Manager) admit(ctx context.Context, by string, s *runs.StartRequest, t *assignment) (*run, error) {
+	size := s.Spec.Size()
+	if err := runs.CheckSpec(&s.Spec); err != nil {
+		return nil, err
+	}
+	if t == nil && s.Spec.NeedsQueue() {
+		return nil, fmt.Errorf("%w: only a queued run can have a priority, a group or a limit, or retries, times, unique or after", cluster.ErrMisuse)
+	}
+	limiter := m.actors.enforcer(s.Actor.UUID)
+	if err := checkLimits(limiter, s, t); err != nil {
+		return nil, err
+	}
+	isLent := t != nil && t.seeker.isLent() // A drain waits for a job that waits for the run.
+	leaving := m.isLeaving() && !isLent
+	private := t != nil && t.isPrivate || m.actors.isPrivate(s.Actor)
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	switch earlier := m.all[s.ID]; {
+	case leaving || m.stopped.Err() != nil:
+		return nil, cluster.ErrDraining
+	case earlier == nil:
+		if err := m.checkRoom(size); err != nil {
+			return nil, err
+		}
+	case t != nil && earlier.state == over: // The store was restored from a backup, and the run is queued again.
+		m.forget(earlier)
+	default:
+		return nil, fmt.Errorf("%w: run %v exists already", cluster.ErrMisuse, s.ID)
+	}
+	if err := m.checkOwner(by, size); err != nil {
+		return nil, err
+	}
+	r := &run{
+		state: starting, argSize: size, pool: limiter,
+		begun: make(chan struct{}), done: make(chan struct{}), inbox: make(chan delivery), inputClosed: make(chan struct{}),
+		unattended: s.Spec.Unattended, output: m.store.open(), private: private, first: new(journal.RunRecord), assignment: t,
+	}
+	m.describe(r, s, by)
+	m.prepareAttempt(r, &s.Spec)
+	r.ctx, r.stop = context.WithCancelCause(m.node.As(detached(ctx), by, s.ID))
+	m.all[s.ID] = r
+	m.args += size
+	m.enforce(r, &s.Spec)
+	release := r.limit(&s.Spec)
+	m.outbox.addBegin(r)
+	tracker := m.track(r)
+	awaitsWork := r.mustBeAlone() || t != nil && r.pool != nil
+	m.working.Go(func() {
+		defer close(r.done)
+		defer release()
+		if t != nil {
+			defer useWorker(r, by)()
+		}
+		end, isRefused, err := m.work(r.ctx, r, m.node.Portal(s.Actor), &s.Spec)
+		if awaitsWork {
+			err = m.awaitGone(r, err)
+		}
+		m.untrack(r, tracker)
+		r.closePrinted()
+		m.finish(r, end, isRefused, m.unguard(r, &s.Spec, err))
+	})
+	return r, nil
+}
+
+// isLeaving reports whether the node drains or closes. m.mu is not held.
+func (m *Manager) isLeaving() bool { return errors.Is(m.node.Err(), cluster.ErrClosed) }
+
+// begin marks r as running, because the actor has taken the work. Later calls do nothing.
+func (m *Manager) begin(r *run) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if !r.step(workBegun) {
+		return
+	}
+	r.Run.State, r.Run.Begun = journal.RunRunning, time.Now().UTC()
+	if r.Run.Since.IsZero() { // It was not queued.
+		r.Run.Since = r.Run.Begun
+	}
+	m.node.Journal().Add(new(r.Run.Event()))
+	m.reportBegin(r)
+	m.resetUnattended(r)
+	r.wakeReaders()
+	close(r.begun)
+}
