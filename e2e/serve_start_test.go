@@ -67,13 +67,10 @@ func serveCounting(t *testing.T, code, settings string) (l *loneTandem, server *
 	}
 }
 
-func TestServe_keepsTheProcessThatHasImportedTheAppAsAWorker(t *testing.T) {
+func TestServe_replacesAWorkerOfAnAppByAnEqualOne(t *testing.T) {
 	t.Parallel()
-	l, server, notes := serveCounting(t, "", "")
+	l, server, _ := serveCounting(t, "", "")
 	first := l.expect(0, `(?s)TANDEM_WORKER_SLOT`, "exec", "counting/surroundings", "--json", "{}")
-	if got := notes(); got != "import" {
-		t.Errorf("the app has noted %q, want one import", got)
-	}
 	server.prints(1, `"worker output".*"stdout".*model is loaded`)
 	server.prints(1, `"worker output".*"stdout".*a job prints`)
 	l.expect(0, `called`, "exec", "counting/call", "--json", "{}")
@@ -87,17 +84,15 @@ func TestServe_keepsTheProcessThatHasImportedTheAppAsAWorker(t *testing.T) {
 	}
 }
 
-func TestServe_importsTheAppAgainIfAWorkerWouldDiffer(t *testing.T) {
+func TestServe_importsTheAppAgainWithTheSettingsOfItsWorkers(t *testing.T) {
 	t.Parallel()
 	for name, tt := range map[string]struct{ code, settings, want string }{
+		"defaults":    {`SEEN = "TANDEM_WORKER_SLOT" in os.environ`, ``, `\[true, `},
 		"env":         {``, `env={"MODEL": "large"}`, `MODEL\W+large`},
 		"concurrency": {``, `concurrency=3`, `TANDEM_WORKER_CONCURRENCY\W+3`},
 		"dir":         {``, `dir="/usr"`, `\}, \W+/usr\W+, `},
 		"tmp":         {``, `tmp=True`, `TMPDIR`},
-		"asks":        {`SEEN = "TANDEM_WORKER_SLOT" in os.environ`, ``, `\[true, `},
 		"asks-first":  {`SEEN = "TANDEM_WORKER" in os.environ and os.environ["MODEL"]`, `env={"MODEL": "large"}`, `\[\W+large`},
-		"copies":      {`SEEN = {**os.environ}.get("TANDEM_WORKER_SLOT")`, ``, `\[\W+0`},
-		"child":       {`import subprocess; child = subprocess.Popen(["cat"], stdin=subprocess.PIPE)`, ``, `\[null, `},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

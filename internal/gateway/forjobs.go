@@ -3,6 +3,7 @@ package gateway
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"net"
 	"net/http"
@@ -25,8 +26,6 @@ import (
 // hold.
 type ForJobs struct {
 	Grants *grant.Table
-	// First is the port for the first hold. If it is nil, that opens one like the others.
-	First *JobsPort
 
 	g  *Gateway
 	wg sync.WaitGroup // counts the goroutines of listeners
@@ -46,19 +45,16 @@ func NewForJobs(cfg Config, n *cluster.Node) *ForJobs {
 
 // listen implements [grant.Listen].
 func (f *ForJobs) listen() (url string, stop func(), err error) {
-	port := f.First
-	if !port.take() {
-		if port, err = OpenJobsPort(); err != nil {
-			return "", nil, err
-		}
+	l, err := web.Listen("127.0.0.1:0")
+	if err != nil {
+		return "", nil, fmt.Errorf("listen for the requests of jobs: %w", err)
 	}
-	l := port.listener
 	f.wg.Go(func() {
 		if err := f.g.web.Serve(l); err != nil && !errors.Is(err, net.ErrClosed) {
 			f.g.cfg.Logger.Error("http ended", slog.String("error", err.Error()))
 		}
 	})
-	return port.URL(), func() { _ = l.Close() }, nil // It fails only if Close has been faster.
+	return "http://" + l.Addr().String(), func() { _ = l.Close() }, nil // It fails only if Close has been faster.
 }
 
 // Close waits until every job has its answers. When ctx is done, it closes the connections of the others. The pools of

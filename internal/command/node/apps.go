@@ -30,7 +30,6 @@ type apps struct {
 	names                []string
 	python               string
 	workers, concurrency int // If zero, the app decides.
-	early                *earlyWorkers
 
 	imported
 }
@@ -103,15 +102,14 @@ func (a *apps) importAll(cmd *cobra.Command, others poolset.Configs) error {
 
 // add adds the pools and tools of the named app to a. others has the pools that belong to no app.
 func (a *apps) add(ctx context.Context, python python, name string, others poolset.Configs, stderr io.Writer) (settings.List, error) {
-	var pools poolset.Configs
-	text, code, early, err := a.askSettings(ctx, python, name, stderr)
-	defer func() { a.early.keep(ctx, early, pools) }()
+	text, code, err := python.askSettings(ctx, name, stderr)
 	if code != nil {
 		a.codes = append(a.codes, code)
 	}
 	if err != nil {
 		return nil, err
 	}
+	var pools poolset.Configs
 	var tools mcptool.Set
 	file, err := settings.DecodeJSON("app "+name, text, nil, map[string]any{"pools": &pools, "tools": &tools})
 	if err != nil {

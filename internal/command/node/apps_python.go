@@ -19,7 +19,6 @@ import (
 	"github.com/tandem-actors/tandem/internal/command/appcode"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/command/settings"
-	"github.com/tandem-actors/tandem/internal/job/pool"
 )
 
 // importTimeout is how long Python may take to import an app. Some modules load a model at their top.
@@ -75,30 +74,22 @@ func findPython(flag, self, active string) python {
 }
 
 // askSettings returns the settings of the named app as JSON. If that fails, Python's explanation goes to stderr. Its other
-// output is dropped, unless it becomes a worker, because each worker prints the same when it imports the app. code and early
-// may be nil, and may come with an error.
-func (a *apps) askSettings(ctx context.Context, p python, app string, stderr io.Writer) (text []byte, code *appcode.Code, early *pool.Early, err error) {
+// output is dropped, because each worker prints the same when it imports the app. code may be nil, and may come with an
+// error.
+func (p python) askSettings(ctx context.Context, app string, stderr io.Writer) (text []byte, code *appcode.Code, err error) {
 	limited, stop := context.WithTimeoutCause(ctx, importTimeout, fmt.Errorf("it was not imported within %v", importTimeout))
 	defer stop()
 	out, errOut := &tailBuffer{max: maxSettings}, &tailBuffer{max: 64 << 10}
-	command, env := []string{p.path, "-m", "tandem", "settings", app}, []string{"TANDEM_CODE_REPORT=1"}
-	var exit process.Exit
-	if a.early == nil {
-		exit, err = runToEnd(limited, process.Command{Path: command[0], Args: command[1:], Env: env, Stdout: out, Stderr: errOut})
-	} else if early, err = a.early.start(limited, command, env, a.concurrency, out, errOut); err == nil {
-		exit = early.Exit()
-		if len(early.Settings) > 0 { // Older packages print them, and so does Python behind a launcher that closes descriptors.
-			out.data, early.Settings = early.Settings, nil
-		}
-	}
+	exit, err := runToEnd(limited, process.Command{
+		Path: p.path, Args: []string{"-m", "tandem", "settings", app}, Env: []string{"TANDEM_CODE_REPORT=1"}, Stdout: out, Stderr: errOut,
+	})
 	switch {
 	case err == nil:
-		text, code, err = p.readSettings(app, exit, out.data, strings.TrimSpace(string(errOut.data)), stderr)
-		return text, code, early, err
+		return p.readSettings(app, exit, out.data, strings.TrimSpace(string(errOut.data)), stderr)
 	case limited.Err() != nil:
-		return nil, nil, nil, fmt.Errorf("app %s: %w", app, context.Cause(limited))
+		return nil, nil, fmt.Errorf("app %s: %w", app, context.Cause(limited))
 	}
-	return nil, nil, nil, fmt.Errorf("app %s: run Python %v: %w", app, p, err)
+	return nil, nil, fmt.Errorf("app %s: run Python %v: %w", app, p, err)
 }
 
 // runToEnd runs a program, and kills it when ctx is done.

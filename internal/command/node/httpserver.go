@@ -87,7 +87,6 @@ func (r *runner) serveJobs(n *cluster.Node, pools *poolset.Set, log *slog.Logger
 	cfg := r.gatewayConfig()
 	cfg.Logger = log
 	g := gateway.NewForJobs(cfg, n)
-	g.First = r.apps.early.jobsPort()
 	pools.Grants = g.Grants
 	return func() {
 		ctx, cancel := context.WithTimeout(context.Background(), httpCloseTimeout)

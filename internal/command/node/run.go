@@ -168,10 +168,6 @@ func (r *runner) run(cmd *cobra.Command) error {
 	if err != nil {
 		return err
 	}
-	if len(r.apps.names) > 0 && !r.watchesCode { // With --reload, workers import a snapshot.
-		r.apps.early = newEarlyWorkers()
-		defer r.apps.early.close(cmd.Context())
-	}
 	if reloads.initial, err = r.load(cmd); err != nil {
 		return err
 	}
@@ -363,11 +359,9 @@ func (r *runner) spawn(ctx context.Context, n *cluster.Node, pools *poolset.Set,
 	r.pools.WarnOfKeys(r.keys, r.credentials, log)
 	limited, cancel := context.WithTimeout(ctx, startTimeout+r.pools.StartTimeout())
 	defer cancel()
-	pools.Early = r.apps.early.fitting(ctx, r.pools)
 	if err := pools.Start(limited, r.pools); err != nil {
 		return err
 	}
-	r.apps.early.close(ctx)
 	announce := func(ctx context.Context) error { return r.announcer.Set(ctx, n, r.apps.announcements) }
 	if err := pools.Register(announce); err != nil {
 		return err

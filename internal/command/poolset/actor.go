@@ -159,7 +159,6 @@ func (s *Set) launch(name string, cfg pool.Config, start func(pool.Config, *slog
 	cfg.Values = s.Values
 	cfg.Grants = s.Grants
 	cfg.Hold = s.Hold
-	cfg.Early = s.Early[name]
 	begun := time.Now()
 	// Log: The workers of a pool take long to start.
 	late := time.AfterFunc(slowStart, func() { log.Info(MsgLoading) })

@@ -46,8 +46,6 @@ type Set struct {
 	Hold func(context.Context) error
 	// TakeLent fetches the queued runs that jobs wait for; see [lend.Provide]. If it is nil at Start, jobs lend nothing.
 	TakeLent func(lend.Loan, lend.Hold)
-	// Early has the first workers of some of the pools that Start starts, by name. The caller closes them after Start.
-	Early map[string]*pool.Early
 	// Values passes large arguments and results on while they arrive. It may be nil. Start adds it to the node.
 	Values *large.Carrier
 

@@ -168,8 +168,6 @@ type Config struct {
 	Values *large.Carrier `yaml:"-"`
 	// Hold is called before a job for a worker is queued, and may delay or refuse it. It may be nil.
 	Hold func(context.Context) error `yaml:"-"`
-	// Early becomes the first worker. The caller has checked that it fits. It may be nil.
-	Early *Early `yaml:"-"`
 	// MeterProvider gets the pool's metrics. If nil, the global one of OpenTelemetry does.
 	MeterProvider metric.MeterProvider `yaml:"-"`
 }

@@ -40,10 +40,6 @@ func (p *Pool) prepare(ctx context.Context, w *proc) error {
 
 // launch starts the process.
 func (p *Pool) launch(ctx context.Context, w *proc) (err error) {
-	if w.early != nil {
-		w.early.resume(p.echo(w, "stdout"), p.echo(w, "stderr"))
-		return nil
-	}
 	c := w.cfg.workerCommand(w.slot)
 	c.Stdout, c.Stderr = p.echo(w, "stdout"), p.echo(w, "stderr")
 	c.Tap = w.router.Tap
@@ -53,7 +49,8 @@ func (p *Pool) launch(ctx context.Context, w *proc) (err error) {
 	if w.cfg.Protocol == MCP {
 		return p.launchMCP(ctx, w, c)
 	}
-	c = w.withProtocol(c)
+	c.IsWorker = true
+	c.Env, c.TapEnv = append(c.Env, worker.EnvOutput+"="+w.router.Secret), worker.EnvPipes
 	if w.cfg.Fork {
 		w.tree, w.in, w.out, err = w.cfg.forker.dial(ctx, w.slot, c)
 	} else {
@@ -61,14 +58,6 @@ func (p *Pool) launch(ctx context.Context, w *proc) (err error) {
 	}
 	w.conn = worker.NewConn(w.out, w.in)
 	return err
-}
-
-// withProtocol returns c for a program that speaks the protocol of package worker itself. It adds the variables with
-// which the program can tag its output for each job.
-func (w *proc) withProtocol(c process.Command) process.Command {
-	c.IsWorker = true
-	c.Env, c.TapEnv = append(c.Env, worker.EnvOutput+"="+w.router.Secret), worker.EnvPipes
-	return c
 }
 
 // A link is a connection with a process that should be a worker.
@@ -80,17 +69,6 @@ type link struct {
 
 // Dial starts a process that has the descriptors of a worker. in and out are our ends of its descriptors 3 and 4.
 func Dial(ctx context.Context, group *process.Group, c process.Command) (tree *process.Tree, in, out *os.File, err error) {
-	c.Env = append(c.Env, protocolEnv()...)
-	return startWithPipes(ctx, group, c)
-}
-
-// protocolEnv returns the variables that tell a worker what this node speaks.
-func protocolEnv() []string {
-	return []string{worker.Env + "=" + strconv.Itoa(worker.Version), worker.EnvFeatures + "=" + string(worker.FeatureBackground)}
-}
-
-// startWithPipes is [Dial] without the variables of protocolEnv.
-func startWithPipes(ctx context.Context, group *process.Group, c process.Command) (tree *process.Tree, in, out *os.File, err error) {
 	calls, in, err := os.Pipe()
 	if err != nil {
 		return nil, nil, nil, err
@@ -99,6 +77,7 @@ func startWithPipes(ctx context.Context, group *process.Group, c process.Command
 	if err != nil {
 		return nil, nil, nil, errors.Join(err, calls.Close(), in.Close())
 	}
+	c.Env = append(c.Env, worker.Env+"="+strconv.Itoa(worker.Version), worker.EnvFeatures+"="+string(worker.FeatureBackground))
 	c.Files = []*os.File{calls, answers}
 	if tree, err = group.StartTree(ctx, c); err != nil {
 		return nil, nil, nil, errors.Join(err, in.Close(), out.Close())

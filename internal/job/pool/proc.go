@@ -34,7 +34,6 @@ type proc struct {
 	slot    int
 	cfg     *settings
 	link                   // Zero until it is started.
-	early   *Early         // It is nil unless the process has started before its pool.
 	adapter sync.WaitGroup // With the protocol HTTP or MCP, the goroutine at the other end of link.
 	stderr  output.Tail
 	router  output.Router
@@ -94,12 +93,8 @@ func (p *Pool) start(o scheduler.Order, j *job) {
 	if o.Trial {
 		cfg = p.trial
 	}
-	w := cfg.Early.take(o.Slot, cfg)
-	if w == nil {
-		w = newProc(cfg, j == nil)
-	}
+	w := newProc(cfg, j == nil)
 	w.id, w.slot = o.Worker, o.Slot
-	w.cfg = cfg
 	w.stop, w.stopping = stop, ctx.Done()
 	w.killCtx, w.kill = context.WithCancel(p.killCtx)
 	p.workers[w.id] = w
@@ -143,9 +138,6 @@ func (p *Pool) runWorker(ctx context.Context, w *proc) {
 		w.exit = p.end(w)
 		reader.Wait()
 		_ = w.out.Close()
-	}
-	if w.early != nil {
-		w.early.closeGroup()
 	}
 	p.mu.Lock()
 	if w.failure != nil {

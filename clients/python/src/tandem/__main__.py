@@ -5,10 +5,8 @@ from __future__ import annotations
 import json
 import os
 import sys
-from typing import Any, TextIO
 
 from . import _serve
-from ._app import App
 from ._connection import Connection
 
 
@@ -16,7 +14,7 @@ def main() -> None:
     arguments, sys.argv[1:] = sys.argv[1:], []  # The app's module may parse its arguments while it is imported.
     try:
         if len(arguments) == 2 and arguments[0] == "settings":
-            _describe(arguments[1])
+            _print_settings(arguments[1])
         elif len(arguments) > 2 and arguments[0] == "work":
             if snapshot := os.environ.pop("TANDEM_CODE_SNAPSHOT", ""):
                 from ._sources import use_snapshot
@@ -29,39 +27,23 @@ def main() -> None:
         sys.exit(str(error))
 
 
-def _describe(target: str) -> None:
-    """Prints the settings of an app. If the node asks for that, this process then becomes a worker of the app."""
-    from ._early import Early
+def _print_settings(target: str) -> None:
+    from ._code import Code  # Workers do without that module.
 
-    # Set in both cases, because the modules that are imported count for the version of the code.
-    Connection.may_serve = True
-    if not (early := Early.take()):
-        with os.fdopen(os.dup(1), "w") as out:
-            os.dup2(2, 1)  # The module may print, too.
-            _print_settings(target, out)
-        return
-    with early.watching(), open(4, "w", closefd=False) as out:
-        app, settings = _print_settings(target, out)
-    if app.name in settings["pools"] and early.become_worker():
-        _serve.work(app.name, _serve.sources(app))
-
-
-def _print_settings(target: str, out: TextIO) -> tuple[App, dict[str, Any]]:
-    from ._code import Code  # Other workers do without that module.
-
+    Connection.prints_settings = True
     code = Code(target) if os.environ.pop("TANDEM_CODE_REPORT", "") else None
-    try:
-        app = _serve.find(target)
-        settings = _serve.settings([app])
-    except _serve.NoApp:
-        raise
-    except Exception as error:
-        sys.exit(_explain(error))
-    finally:
-        if code:  # After an error, the node watches these files for the correction.
-            print(f"\ncode {json.dumps(code.report())}\n", file=out)
-    print(json.dumps(settings, default=str), file=out)
-    return app, settings
+    with os.fdopen(os.dup(1), "w") as out:
+        os.dup2(2, 1)  # The module may print, too.
+        try:
+            settings = _serve.settings([_serve.find(target)])
+        except _serve.NoApp:
+            raise
+        except Exception as error:
+            sys.exit(_explain(error))
+        finally:
+            if code:  # After an error, the node watches these files for the correction.
+                print(f"\ncode {json.dumps(code.report())}\n", file=out)
+        print(json.dumps(settings, default=str), file=out)
 
 
 def _explain(error: Exception) -> str:

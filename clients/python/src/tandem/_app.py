@@ -332,8 +332,8 @@ def _is_redefinition(old: Any, new: Any) -> bool:
 
 
 def _import_client() -> None:
-    """Imports what calls need, except in a worker. A child that is forked during such an import would wait forever."""
-    if not Connection.is_worker and not Connection.may_serve:
+    """Imports what calls need, except under a node. A child that is forked during such an import would wait forever."""
+    if not Connection.is_worker and not Connection.prints_settings:
         from . import _blocking, _calls, _handle  # noqa: F401
 
 

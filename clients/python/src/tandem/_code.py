@@ -40,8 +40,7 @@ class Code:
         self._size = 0
         self._unparsed: set[str] = set()
         self._found: dict[str, list[str]] = {}
-        self._is_reported = False
-        import_from(lambda name, file: None if self._is_reported else self._add(name, file))
+        import_from(self._add)
 
     def report(self) -> dict[str, Any]:
         """Returns what has been imported, and what its functions may import later. The import may have failed."""
@@ -50,7 +49,6 @@ class Code:
                 self._add(name, file)
         while self._unscanned:
             self._scan(*self._unscanned.pop())
-        self._is_reported = True  # The process may go on as a worker.
         libraries = hashlib.sha256(sys.version.encode())
         for file in sorted(self._libraries):
             if stamp := _stamp(file):

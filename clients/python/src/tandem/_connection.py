@@ -22,7 +22,7 @@ class Connection:
     """It has one client for blocking code, and one for each event loop."""
 
     is_worker = False  # Whether this process serves an app.
-    may_serve = False  # Whether it imports an app for a node, and so may become such a process.
+    prints_settings = False  # Whether it imports an app only to print its settings for a node.
 
     def __init__(self, max_calls: int = 256, **arguments: Any) -> None:
         if max_calls < 1:

@@ -67,16 +67,12 @@ def _pools(app: App) -> dict[str, Any]:
 
 
 def _pool(app: App, part: str, given: dict[str, Any]) -> dict[str, Any]:
+    modules = dict.fromkeys(map(_source, app._modules))
     # The worker imports as this process does. PYTHONPATH would also reach the programs that the functions start.
     path = os.pathsep.join(os.path.abspath(entry) for entry in sys.path)
-    command = [sys.executable, "-c", _BOOT, path, "work", part, *sources(app)]
+    command = [sys.executable, "-c", _BOOT, path, "work", part, *modules]
     calls = dict.fromkeys(name for callee in (*app._calls, *given.get("calls", ())) for name in _names_of(callee))
     return {"queue": QUEUE, "dir": os.getcwd(), **given, "calls": list(calls), "command": command}
-
-
-def sources(app: App) -> list[str]:
-    """Returns what a worker of app imports."""
-    return list(dict.fromkeys(map(_source, app._modules)))
 
 
 def _names_of(callee: App | str) -> list[str]:
