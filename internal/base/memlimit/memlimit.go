@@ -1,4 +1,4 @@
-// Package memlimit finds the memory limit of this process, tells the Go runtime about it, and releases unused code.
+// Package memlimit finds the memory limit of this process, and tells the Go runtime about it.
 package memlimit
 
 import (

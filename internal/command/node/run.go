@@ -314,7 +314,6 @@ func (r *runner) serve(ctx context.Context, n *cluster.Node, f *httpServer, relo
 	defer r.holdSystemd(ctx, log)()
 	why := errStopping
 	if err = r.spawn(ctx, n, pools, f, log); err == nil {
-		memlimit.ReleaseCode()
 		reloads.run(running, n, pools, f, log)
 		// Log: The node got a signal.
 		log.Info("stopping", slog.String("reason", context.Cause(running).Error()))

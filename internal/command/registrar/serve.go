@@ -221,7 +221,6 @@ func (s *server) check(cmd *cobra.Command) (err error) {
 
 // announce prints the addresses of the registrar and writes the ready file.
 func (s *server) announce(w io.Writer, r daemon.Ready) error {
-	defer memlimit.ReleaseCode()
 	if err := s.out.Next(w, ready{cli.API, r}); err != nil {
 		return err
 	}

@@ -4,9 +4,6 @@ import (
 	"context"
 	"runtime/debug"
 	"time"
-
-	"github.com/tandem-actors/tandem/internal/base/memlimit"
-	"github.com/tandem-actors/tandem/internal/base/sleep"
 )
 
 // calmFor is how long a registrar must be nearly idle before it returns memory.
@@ -15,9 +12,6 @@ const calmFor = time.Minute
 // returnMemory returns spare memory to the system until ctx is done. After many actors and nodes have
 // gone, the Go runtime would keep twice the memory that is still needed, in case they come back.
 func returnMemory(ctx context.Context) {
-	if sleep.For(ctx, reconnectTime) == nil { // The store and the queue start after the registrar is ready.
-		memlimit.ReleaseCode()
-	}
 	whenCalm(ctx, collections, debug.FreeOSMemory)
 }
 
