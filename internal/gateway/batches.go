@@ -234,7 +234,7 @@ func (g *Gateway) sizeBatch(ctx context.Context, in *sizeBatchInput) (*output[Si
 	if err != nil {
 		return nil, err
 	}
-	_, err = queue.ClientOf(n.Journal()).Ask(ctx, queue.Request{Size: &size})
+	_, err = queue.ClientOf(n.Journal()).Ask(ctx, &size)
 	if errors.Is(err, queue.ErrUnsupported) {
 		return nil, web.Problemf(http.StatusNotImplemented, CodeOldRegistrars, "the size of a batch cannot be stored: %v", queue.ErrUnsupported)
 	}

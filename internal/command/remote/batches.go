@@ -110,7 +110,7 @@ func (c joinedBatches) Release(ctx context.Context, r batches.Release) (int, err
 
 func (c joinedBatches) SetSize(ctx context.Context, size queue.Size) error {
 	size.Owner = c.me
-	_, err := c.client.Queue.Ask(ctx, queue.Request{Size: &size})
+	_, err := c.client.Queue.Ask(ctx, &size)
 	return ExplainBatch(err)
 }
 

@@ -100,7 +100,7 @@ func (m *Mode) CheckRun(ctx context.Context, n *cluster.Node) error {
 		return refuseID("a job cannot choose the id of a run").WithHint(useKey)
 	}
 	if !m.Queue {
-		a, err := queue.ClientOf(n.Journal()).Ask(ctx, queue.Request{})
+		a, err := queue.ClientOf(n.Journal()).Ask(ctx, queue.Ping{})
 		if err != nil && !errors.Is(err, queue.ErrOld) {
 			return err
 		}

@@ -126,10 +126,10 @@ type Client struct {
 func (c *Client) Ask(ctx context.Context, r Request) (Answer, error) {
 	limited, stop := lag.WithTimeout(ctx, askTimeout)
 	defer stop()
-	isStart := r.Add != nil || r.Start != nil
+	isStart := addOf(r) != nil
 	for isSent := false; ; isSent = true {
 		err := c.Find(limited)
-		isSupported := int(c.level.Load()) >= r.level()
+		isSupported := int(c.level.Load()) >= levelOf(r)
 		switch {
 		case err != nil && isSent:
 			return Answer{}, errors.Join(ErrUnanswered, context.Cause(ctx))
@@ -154,7 +154,7 @@ func (c *Client) Ask(ctx context.Context, r Request) (Answer, error) {
 // Try sends r once. Its errors are those of [Client.Ask].
 func (c *Client) Try(ctx context.Context, r Request) (a Answer, err error) {
 	timeout := AnswerTimeout
-	if r.Await != nil {
+	if _, isAwait := r.(*Await); isAwait {
 		timeout += Park
 	}
 	a, err = c.send(ctx, r, timeout)
@@ -173,9 +173,8 @@ func (c *Client) Try(ctx context.Context, r Request) (a Answer, err error) {
 func (c *Client) send(ctx context.Context, r Request, timeout time.Duration) (a Answer, err error) {
 	ctx, stop := lag.WithTimeout(ctx, timeout)
 	defer stop()
-	r.Sent = time.Now()
-	data, err := c.Bus.Request(ctx, Subject(c.Realm), Marshal(r))
-	if err == nil && r.Exchange != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) {
+	data, err := c.Bus.Request(ctx, Subject(c.Realm), EncodeRequest(r, time.Now()))
+	if _, isExchange := r.(*Exchange); isExchange && err == nil && errors.Is(ctx.Err(), context.DeadlineExceeded) {
 		err = ctx.Err() // The node has stalled, and may have missed cancels of the runs that it was given.
 	}
 	if err == nil {
@@ -185,7 +184,7 @@ func (c *Client) send(ctx context.Context, r Request, timeout time.Duration) (a 
 		return a, err
 	}
 	c.level.Store(int64(a.Level))
-	if a.Level < r.level() { // Its tenure may be over, and the next dispatcher may have carried r out.
+	if a.Level < levelOf(r) { // Its tenure may be over, and the next dispatcher may have carried r out.
 		return a, ErrUnanswered
 	}
 	c.answered.Store(new(time.Now()))
@@ -199,7 +198,7 @@ func (c *Client) Find(ctx context.Context) error {
 		return nil
 	}
 	for timeout := pingTimeout; ctx.Err() == nil; timeout = min(timeout+pingTimeout/2, AnswerTimeout) {
-		_, err := c.send(ctx, Request{}, timeout)
+		_, err := c.send(ctx, Ping{}, timeout)
 		switch {
 		case err == nil:
 			return nil
@@ -225,7 +224,7 @@ func (c *Client) hasOldRegistrars(ctx context.Context) bool {
 	if err != nil {
 		return false
 	}
-	_, err = c.send(ctx, Request{}, pingTimeout) // That registrar may just have started.
+	_, err = c.send(ctx, Ping{}, pingTimeout) // That registrar may just have started.
 	return errors.Is(err, fault.ErrUnreachable)
 }
 
@@ -238,19 +237,19 @@ func (c *Client) Fit(r *journal.RunRecord) {
 // Claim claims a key for a run that does not pass through the queue. It returns nil if the claim holds, and otherwise the
 // claim that is in its way. The caller sets claim.Attempt, and may repeat the call with it.
 func (c *Client) Claim(ctx context.Context, claim journal.Claim) (holder *journal.Claim, err error) {
-	a, err := c.Ask(ctx, Request{Claim: &claim})
+	a, err := c.Ask(ctx, ClaimKey{Claim: &claim})
 	return a.Holder, err
 }
 
 // Status describes the queue. If ctx is done first, the error is [ErrNoDispatcher].
 func (c *Client) Status(ctx context.Context) (Status, error) {
-	return c.status(ctx, Request{Status: true})
+	return c.status(ctx, StatusQuery{})
 }
 
 // Glance is [Client.Status] for regular samples. The dispatcher answers from its memory, and does not use its store. So
 // it may just have been replaced. The queues lack Actors.
 func (c *Client) Glance(ctx context.Context) (Status, error) {
-	return c.status(ctx, Request{Status: true, IsSample: true})
+	return c.status(ctx, StatusQuery{IsSample: true})
 }
 
 func (c *Client) status(ctx context.Context, r Request) (Status, error) {
@@ -276,20 +275,20 @@ func (c *Client) status(ctx context.Context, r Request) (Status, error) {
 // ChangeBatch applies change, and returns the state of the batch. The error matches [fault.ErrNotFound] if the queue has
 // no open run of it.
 func (c *Client) ChangeBatch(ctx context.Context, change BatchChange) (Batch, error) {
-	a, err := c.Ask(ctx, Request{Batch: &change})
+	a, err := c.Ask(ctx, &change)
 	return *cmp.Or(a.Batch, new(Batch)), err
 }
 
 // Release lets the selected runs begin that are on hold, and returns their number.
 func (c *Client) Release(ctx context.Context, s Selection) (int, error) {
-	a, err := c.complete(ctx, Request{Release: &s})
+	a, err := c.complete(ctx, Release(s))
 	return a.Count, err
 }
 
 // Cancel cancels the selected runs that have not begun. The answer counts those that have ended by it. Nodes still have
 // the others, and must be asked. Those that they return end, too.
 func (c *Client) Cancel(ctx context.Context, cancel Cancel) (Answer, error) {
-	return c.complete(ctx, Request{Cancel: &cancel})
+	return c.complete(ctx, CancelRuns{Cancel: &cancel})
 }
 
 // maxEnded is about how many ids the answer of [Client.Cancel] has at most.

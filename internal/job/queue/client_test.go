@@ -18,8 +18,7 @@ type script struct {
 }
 
 func (s *script) Request(_ context.Context, _ string, data []byte) ([]byte, error) {
-	var r queue.Request
-	if queue.Unmarshal(data, &r) != nil || !r.IsPing() {
+	if r, _, _ := queue.DecodeRequest(data); r != (queue.Ping{}) {
 		s.sent++
 	}
 	a := s.answers[0]
@@ -34,7 +33,7 @@ func TestClient_neverTakesThePreviousReleaseForSuccess(t *testing.T) {
 	t.Parallel()
 	old, now := &queue.Answer{}, &queue.Answer{Level: queue.Level}
 	synctest.Test(t, func(t *testing.T) {
-		for _, r := range []queue.Request{{Start: new(queue.Add)}, {Claim: new(journal.Claim)}} {
+		for _, r := range []queue.Request{queue.Start{Add: new(queue.Add)}, queue.ClaimKey{Claim: new(journal.Claim)}} {
 			for name, c := range map[string]struct {
 				answers                []*queue.Answer
 				sent                   int
@@ -61,7 +60,7 @@ func TestStart_afterALostTryTrustsOnlyAFinalRefusal(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for refusal, isFinal := range map[queue.Refusal]bool{queue.Full: false, queue.AskNode: false, queue.KeyReused: true, queue.IDReused: true} {
 			c := &queue.Client{Bus: &script{answers: []*queue.Answer{ping, nil, ping, {Level: queue.Level, Refusal: refusal}}}}
-			a, err := c.Ask(t.Context(), queue.Request{Start: new(queue.Add)})
+			a, err := c.Ask(t.Context(), queue.Start{Add: new(queue.Add)})
 			if a.Refusal != refusal || queue.IsRefused(err, refusal) != isFinal || errors.Is(err, queue.ErrUnanswered) == isFinal {
 				t.Errorf("refusal %d: got %+v, %v; want final: %t", refusal, a, err, isFinal)
 			}

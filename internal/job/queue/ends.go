@@ -20,7 +20,7 @@ func (c *Client) StoreEnds(ctx context.Context, node identity.NodeID, ends []jou
 			}
 			x.Ended = append(x.Ended, end)
 		}
-		if _, err := c.Ask(ctx, Request{Exchange: &x}); err != nil {
+		if _, err := c.Ask(ctx, &x); err != nil {
 			return stored, err
 		}
 		stored += len(x.Ended)

@@ -37,10 +37,15 @@ func decodeTwice(t *testing.T, data []byte, first, second any) bool {
 	if err := queue.Unmarshal(queue.Marshal(first), second); err != nil {
 		t.Fatalf("%+v cannot be passed on: %v", first, err)
 	}
+	wantSame(t, first, second)
+	return true
+}
+
+func wantSame(t *testing.T, first, second any) {
+	t.Helper()
 	if diff := cmp.Diff(first, second, cmpopts.EquateEmpty(), cmpopts.EquateNaNs(), cmp.Comparer(sameTime)); diff != "" {
 		t.Fatalf("the encoding has changed the message:\n%s", diff)
 	}
-	return true
 }
 
 func FuzzRequest_survivesItsEncoding(f *testing.F) {
@@ -48,7 +53,7 @@ func FuzzRequest_survivesItsEncoding(f *testing.F) {
 		Request: []byte("request"), Limits: &queue.Limits{Timeout: time.Hour}, Plan: &queue.Plan{Retries: new(0), At: fuzzTime},
 	}}
 	want := queue.Want{Workers: 2, Defaults: map[string]queue.Policy{"job": {Retries: 1}}}
-	for _, r := range []queue.Request{
+	for _, r := range []request050{
 		{Sent: fuzzTime, Start: &add},
 		{Upload: &queue.Part{ID: fuzzID, Data: []byte("part")}},
 		{Exchange: &queue.Exchange{Node: fuzzNode, Wants: []queue.Want{want}, Ended: []journal.RunRecord{add.Record}}},
@@ -59,7 +64,15 @@ func FuzzRequest_survivesItsEncoding(f *testing.F) {
 		f.Add(queue.Marshal(r))
 	}
 	f.Fuzz(func(t *testing.T, data []byte) {
-		decodeTwice(t, data, new(queue.Request), new(queue.Request))
+		first, sent, err := queue.DecodeRequest(data)
+		if err != nil {
+			return
+		}
+		second, sentAgain, err := queue.DecodeRequest(queue.EncodeRequest(first, sent))
+		if err != nil {
+			t.Fatalf("%+v cannot be passed on: %v", first, err)
+		}
+		wantSame(t, []any{first, sent}, []any{second, sentAgain})
 	})
 }
 
@@ -84,7 +97,7 @@ func FuzzAnswer_isNoSuccessIfRefusedOrUnreadable(f *testing.F) {
 		var sent queue.Answer
 		isRead := decodeTwice(t, data, &sent, new(queue.Answer))
 		c := queue.Client{Bus: cannedBus{answer: data}}
-		got, err := c.Try(t.Context(), queue.Request{Status: true})
+		got, err := c.Try(t.Context(), queue.StatusQuery{})
 		switch {
 		case !isRead || sent.Level < 0:
 			if !errors.Is(err, queue.ErrUnanswered) {

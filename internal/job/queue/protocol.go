@@ -6,7 +6,6 @@
 package queue
 
 import (
-	"cmp"
 	"slices"
 	"time"
 
@@ -35,65 +34,6 @@ const (
 // Level is the level of the protocol. It is zero in release 0.4, whose dispatcher takes a Claim, Start or Size for a ping.
 // Level 2 has leases, Gone and Forecast. Level 3 has plans, trees and schedules.
 const Level = 3
-
-// A Request asks the dispatcher for one thing. Without any, it only asks whether there is a dispatcher.
-type Request struct {
-	Sent time.Time `cbor:"1,keyasint"` // By the clock of the sender.
-
-	Add      *Add          `cbor:"2,keyasint,omitempty"`
-	Upload   *Part         `cbor:"3,keyasint,omitempty"` // It comes before the Add that names it.
-	Fetch    identity.UUID `cbor:"4,keyasint,omitzero"`  // The id of a part.
-	Exchange *Exchange     `cbor:"5,keyasint,omitempty"`
-	Cancel   *Cancel       `cbor:"6,keyasint,omitempty"`
-	Await    *Await        `cbor:"7,keyasint,omitempty"`
-	Declare  []Pool        `cbor:"8,keyasint,omitempty"`
-	Batch    *BatchChange  `cbor:"9,keyasint,omitempty"`
-	Release  *Selection    `cbor:"10,keyasint,omitempty"` // Lets runs begin that are on hold.
-	Status   bool          `cbor:"11,keyasint,omitempty"`
-	// Key 12 is in the pings of release 0.4.
-
-	// IsSample, with Status, asks only for the counts of runs, and for no proof that the tenure of the dispatcher lasts.
-	IsSample bool `cbor:"13,keyasint,omitempty"`
-
-	Claim *journal.Claim `cbor:"14,keyasint,omitempty"`
-	Start *Add           `cbor:"15,keyasint,omitempty"` // An Add that only a dispatcher which checks keys and ids may carry out.
-	Size  *Size          `cbor:"20,keyasint,omitempty"`
-
-	Gone *Gone `cbor:"21,keyasint,omitempty"`
-	// Forecast asks when these runs become lost if their nodes stay silent.
-	Forecast []identity.UUID `cbor:"22,keyasint,omitempty"`
-
-	Tree *Tree        `cbor:"23,keyasint,omitempty"`
-	Join *journal.Run `cbor:"24,keyasint,omitempty"` // See [Client.Join].
-	Loss *Loss        `cbor:"25,keyasint,omitempty"`
-	// Waiters asks why these runs wait. A dispatcher that does not know it takes it for a ping.
-	Waiters []Waiter `cbor:"26,keyasint,omitempty"`
-
-	Schedule *ScheduleRequest `cbor:"40,keyasint,omitempty"`
-	Declared *Declared        `cbor:"41,keyasint,omitempty"` // It comes with Declare, and a dispatcher of release 0.4 ignores it.
-}
-
-// level returns the lowest [Level] at which a dispatcher understands r.
-func (r *Request) level() int {
-	add := cmp.Or(r.Start, r.Add)
-	if r.Tree != nil || r.Join != nil || r.Loss != nil || r.Schedule != nil || add != nil && add.Waiting.Plan != nil {
-		return 3
-	}
-	if r.Gone != nil || r.Forecast != nil || add != nil && add.Waiting.Limits.NeedsLease() {
-		return 2
-	}
-	if r.Claim != nil || r.Start != nil || r.Size != nil {
-		return 1
-	}
-	return 0
-}
-
-// IsPing reports whether r only asks whether there is a dispatcher.
-func (r *Request) IsPing() bool {
-	return r.Add == nil && r.Upload == nil && r.Fetch == identity.UUID{} && r.Exchange == nil && r.Cancel == nil &&
-		r.Await == nil && r.Declare == nil && r.Declared == nil && r.Batch == nil && r.Release == nil && !r.Status &&
-		r.Waiters == nil && r.level() == 0
-}
 
 // An Answer answers a [Request]. Release 0.4 has used key 13.
 type Answer struct {

@@ -79,13 +79,13 @@ const MaxRenewed = 4096
 // A dispatcher of release 0.4 takes it for an empty exchange. Its answer counts, too: it proves that its tenure lasts, it
 // ends no run by a lease, and the next tenure counts anew.
 func (c *Client) Renew(ctx context.Context, node identity.NodeID, runs []identity.UUID) (over []identity.UUID, err error) {
-	a, err := c.Try(ctx, Request{Exchange: &Exchange{Node: node, Renew: runs}})
+	a, err := c.Try(ctx, &Exchange{Node: node, Renew: runs})
 	return a.Over, err
 }
 
 // MayBegin is [Client.Renew] for a run whose work has not begun. It reports false if the run is over or canceled.
 func (c *Client) MayBegin(ctx context.Context, node identity.NodeID, run identity.UUID) (bool, error) {
-	a, err := c.Try(ctx, Request{Exchange: &Exchange{Node: node, Renew: []identity.UUID{run}, IsLate: true}})
+	a, err := c.Try(ctx, &Exchange{Node: node, Renew: []identity.UUID{run}, IsLate: true})
 	return err == nil && len(a.Over) == 0, err
 }
 
@@ -100,7 +100,7 @@ type Gone struct {
 // ReportGone returns when the store has no open run of g.Node, and says how many are lost by this call. It may be
 // repeated. A successor gets the refusal [StillAnswers] while g.Node answers. Other errors are those of [Client.Ask].
 func (c *Client) ReportGone(ctx context.Context, g Gone) (lost int, err error) {
-	a, err := c.complete(ctx, Request{Gone: &g})
+	a, err := c.complete(ctx, &g)
 	return a.Count, err
 }
 

@@ -30,14 +30,14 @@ type TreeState struct {
 // Tree returns the state of a tree. After a cancel, none of its runs waits, and canceled counts the descendants that
 // this cancel has reached first. It does not wait for those that nodes have. Its errors are those of [Client.Ask].
 func (c *Client) Tree(ctx context.Context, t Tree) (_ TreeState, canceled int, _ error) {
-	a, err := c.complete(ctx, Request{Tree: &t})
+	a, err := c.complete(ctx, &t)
 	return a.Tree, a.Count, err
 }
 
 // Join adds a run with a parent to its tree, just before it starts without the queue. r needs ID, By, Parent and
 // Ancestors, and Join corrects the last two. The refusal [Stopped] forbids the start.
 func (c *Client) Join(ctx context.Context, r *journal.Run) error {
-	a, err := c.Ask(ctx, Request{Join: r})
+	a, err := c.Ask(ctx, Join{Run: r})
 	if err == nil && a.Run != nil {
 		r.Parent, r.Ancestors = a.Run.Parent, a.Run.Ancestors
 	}
@@ -47,6 +47,6 @@ func (c *Client) Join(ctx context.Context, r *journal.Run) error {
 // Share records that a job has asked for run, which exists already. The trees of that job then wait for run, but do not
 // cancel it. callers ends with that job. Release 0.5 takes this for a repeated Join, and changes nothing.
 func (c *Client) Share(ctx context.Context, run *journal.Run, callers journal.Lineage) error {
-	_, err := c.Ask(ctx, Request{Join: &journal.Run{ID: run.ID, By: run.By, State: run.State, Ancestors: callers}})
+	_, err := c.Ask(ctx, Join{Run: &journal.Run{ID: run.ID, By: run.By, State: run.State, Ancestors: callers}})
 	return err
 }

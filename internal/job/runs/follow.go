@@ -132,7 +132,7 @@ func (f *follower) moveTo(ctx context.Context, now journal.Run) {
 // askStored returns a run as the dispatcher has it now.
 func (c Client) askStored(ctx context.Context, id identity.UUID) (journal.Run, error) {
 	// With Left, the answer does not wait for the run to begin.
-	a, err := c.queueClient().Ask(ctx, queue.Request{Await: &queue.Await{Run: id, Left: queue.Disconnected}})
+	a, err := c.queueClient().Ask(ctx, &queue.Await{Run: id, Left: queue.Disconnected})
 	if err != nil || a.Run == nil {
 		return journal.Run{}, cmp.Or[error](err, &UnknownError{ID: id.String()})
 	}

@@ -106,6 +106,6 @@ func (c Client) listAbandoned(ctx context.Context, name string, spec *job.Spec, 
 	has, err := HasRun.Call(c.Node.As(ctx, claim.Owner, identity.New()), c.Node.Service(claim.Node, Service), claim.Run)
 	if errors.As(err, new(*cluster.LinkLost)) || !has && time.Since(record.Run.Since) > keyDoubt {
 		add := &queue.Add{Record: *record, Abandoned: claim.Attempt}
-		_, _ = c.queueClient().Ask(ctx, queue.Request{Start: add}) // The next repeat tries again.
+		_, _ = c.queueClient().Ask(ctx, queue.Start{Add: add}) // The next repeat tries again.
 	}
 }

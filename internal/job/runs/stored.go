@@ -81,7 +81,7 @@ func (c Client) PrepareAdd(ctx context.Context, r *Addition) (*queue.Add, error)
 	}
 	for piece := range slices.Chunk(data, min(queue.MaxPart, q.Bus.MaxPayload()/2)) {
 		part := &queue.Part{ID: identity.New(), Data: piece, Earlier: add.Waiting.Parts}
-		if _, err := q.Ask(ctx, queue.Request{Upload: part}); errors.Is(err, queue.ErrUnanswered) {
+		if _, err := q.Ask(ctx, part); errors.Is(err, queue.ErrUnanswered) {
 			return nil, queue.ErrNoDispatcher // Without its run, a part is removed.
 		} else if err != nil {
 			return nil, err
@@ -97,9 +97,9 @@ func (c Client) Add(ctx context.Context, r *Addition) (none Started, _ error) {
 	if err != nil {
 		return none, err
 	}
-	request := queue.Request{Add: add}
+	var request queue.Request = add
 	if r.needsKey {
-		request = queue.Request{Start: add}
+		request = queue.Start{Add: add}
 	}
 	switch a, err := c.queueClient().Ask(ctx, request); {
 	case errors.Is(err, queue.ErrUnanswered):
@@ -123,7 +123,7 @@ func (c Client) Add(ctx context.Context, r *Addition) (none Started, _ error) {
 func (c Client) RequestOf(ctx context.Context, w *queue.Waiting) (r StoredRequest, err error) {
 	data := w.Request
 	for _, id := range w.Parts {
-		a, err := c.queueClient().Ask(ctx, queue.Request{Fetch: id})
+		a, err := c.queueClient().Ask(ctx, queue.Fetch{Part: id})
 		if err != nil {
 			return r, err
 		}
@@ -212,7 +212,7 @@ func (c Client) cancelAssigned(ctx context.Context, owner, reason string) (ids [
 // lists. If isAttached is set, the wait keeps the run from being canceled as unattended.
 func (c Client) awaitStored(ctx context.Context, run journal.Run, isAttached bool) (journal.Run, error) {
 	for {
-		a, err := c.queueClient().Ask(ctx, queue.Request{Await: &queue.Await{Run: run.ID, Attached: isAttached, Gateway: c.Gateway}})
+		a, err := c.queueClient().Ask(ctx, &queue.Await{Run: run.ID, Attached: isAttached, Gateway: c.Gateway})
 		switch {
 		case err == nil && a.Run == nil:
 		case err == nil && !IsStored(a.Run):
@@ -238,7 +238,7 @@ func (c Client) leaveStored(ctx context.Context, run identity.UUID) {
 	if c.HasVanished != nil && c.HasVanished() {
 		last.Left = queue.Vanished
 	}
-	_, _ = c.queueClient().Try(ctx, queue.Request{Await: &last}) // Without it, the run only waits longer.
+	_, _ = c.queueClient().Try(ctx, &last) // Without it, the run only waits longer.
 }
 
 // A traceContext is the trace and the baggage of a queued run.

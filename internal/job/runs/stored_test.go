@@ -152,7 +152,7 @@ func TestStored_Q2_Q3_runsEachOnceIfMessagesAreLost(t *testing.T) {
 func (f *storedFarm) assign(m *machine) journal.Run {
 	node := m.node.ID().Node
 	want := queue.Want{Subqueue: queue.Subqueue{Actor: "farm", Owner: "alice"}, Actor: identity.ActorID{Name: "farm", UUID: identity.New(), Node: node}, Workers: 1, Endpoints: []string{"job"}}
-	a, err := queue.ClientOf(f.Node.Journal()).Ask(f.Context(), queue.Request{Exchange: &queue.Exchange{Node: node, Wants: []queue.Want{want}}})
+	a, err := queue.ClientOf(f.Node.Journal()).Ask(f.Context(), &queue.Exchange{Node: node, Wants: []queue.Want{want}})
 	f.cluster.check(err)
 	return a.Assigned[0].Run
 }
@@ -235,7 +235,7 @@ func TestStored_Q6_theCancelOfABatchEndsAllOfIt(t *testing.T) {
 		}
 		other := f.submit(jobSpec(-2))
 		time.Sleep(500 * time.Millisecond)
-		cancel := queue.Request{Cancel: &queue.Cancel{ID: identity.New(), Batch: batch, By: f.Node.ID()}}
+		cancel := queue.CancelRuns{Cancel: &queue.Cancel{ID: identity.New(), Batch: batch, By: f.Node.ID()}}
 		late := &runs.Addition{ID: identity.New(), By: "alice", Actor: "farm", Spec: job.Spec{Endpoint: "job", Batch: batch}}
 		if a, err := queue.ClientOf(f.Node.Journal()).Ask(f.Context(), cancel); !a.More || err != nil { // One round cannot end 300 runs.
 			f.Fatalf("the first answer is %+v, %v", a, err)

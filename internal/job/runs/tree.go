@@ -100,7 +100,7 @@ func (c Client) countGoOn(ctx context.Context, s *Stopped) int {
 	ctx, stop := context.WithTimeout(context.WithoutCancel(ctx), countTimeout)
 	defer stop()
 	tree := &queue.Tree{Root: s.ID, By: cmp.Or(s.Run.By, s.Opener.Name)}
-	a, _ := c.queueClient().Try(ctx, queue.Request{Tree: tree}) // The cancel has succeeded in any case.
+	a, _ := c.queueClient().Try(ctx, tree) // The cancel has succeeded in any case.
 	return a.Tree.Descendants
 }
 

@@ -138,7 +138,7 @@ func (c Client) askOne(ctx context.Context, r queue.ScheduleRequest) (state queu
 // release, and returns times in UTC.
 func (c Client) ask(ctx context.Context, r queue.ScheduleRequest) (queue.Answer, error) {
 	r.ID, r.By = identity.New(), c.By
-	a, err := queue.ClientOf(c.Node.Journal()).Ask(ctx, queue.Request{Schedule: &r})
+	a, err := queue.ClientOf(c.Node.Journal()).Ask(ctx, &r)
 	if errors.Is(err, queue.ErrUnsupported) && !errors.Is(err, queue.ErrUnanswered) {
 		return a, job.Refuse(job.CodeOldRegistrars, fmt.Errorf("this cluster keeps no schedules: %w", err))
 	}

@@ -78,14 +78,14 @@ func TestMachine_M1_asksAboutWorkOnlyByItsWholeID(t *testing.T) {
 		"all runs":       func(n *cluster.Node) error { return lists(n, journal.RunQuery{}) },
 		"an owner's":     func(n *cluster.Node) error { return lists(n, journal.RunQuery{By: "alice"}) },
 		"by last digits": func(n *cluster.Node) error { return lists(n, journal.RunQuery{ID: digits}) },
-		"the queue":      func(n *cluster.Node) error { return asks(n, queue.Request{Status: true}) },
-		"why runs wait":  func(n *cluster.Node) error { return asks(n, queue.Request{Waiters: []queue.Waiter{{Run: run.ID}}}) },
+		"the queue":      func(n *cluster.Node) error { return asks(n, queue.StatusQuery{}) },
+		"why runs wait":  func(n *cluster.Node) error { return asks(n, queue.Waiters{{Run: run.ID}}) },
 		"schedules": func(n *cluster.Node) error {
-			return asks(n, queue.Request{Schedule: &queue.ScheduleRequest{Action: queue.ListSchedules}})
+			return asks(n, &queue.ScheduleRequest{Action: queue.ListSchedules})
 		},
-		"a release": func(n *cluster.Node) error { return asks(n, queue.Request{Release: &queue.Selection{Owner: "alice"}}) },
+		"a release": func(n *cluster.Node) error { return asks(n, queue.Release{Owner: "alice"}) },
 		"a cancel of an owner": func(n *cluster.Node) error {
-			return asks(n, queue.Request{Cancel: &queue.Cancel{ID: identity.New(), Owner: "bob"}})
+			return asks(n, queue.CancelRuns{Cancel: &queue.Cancel{ID: identity.New(), Owner: "bob"}})
 		},
 		"an explanation": func(n *cluster.Node) error {
 			_, err := n.Journal().Explain(testkit.Soon(t), run.ID.String())
@@ -113,7 +113,7 @@ func TestMachine_M1_asksAboutWorkOnlyByItsWholeID(t *testing.T) {
 
 	waiting := &queue.Add{Waiting: queue.Waiting{Endpoint: "job", Plan: &queue.Plan{Delay: time.Hour}}, Checked: true}
 	waiting.Record.Run = journal.Run{ID: identity.New(), Actor: identity.ActorID{Name: "pool"}, By: "alice"}
-	testkit.Retry(t, func() error { return asks(trusted, queue.Request{Add: waiting}) })
+	testkit.Retry(t, func() error { return asks(trusted, waiting) })
 	for n, isTold := range map[*cluster.Node]bool{trusted: true, machine: false} {
 		testkit.Retry(t, func() error {
 			list, err := n.Journal().FindRuns(testkit.Soon(t), journal.RunQuery{ID: waiting.Record.Run.ID.String(), Limit: 1, Waits: true})

@@ -12,7 +12,7 @@ import (
 func (w sharing) jobSees(waiter, root identity.UUID, want int) {
 	w.Helper()
 	tree := &queue.Tree{Root: root, WithShared: true, Waiter: journal.Lineage("").With(waiter, identity.UUID{1})}
-	if got := w.ask(queue.Request{Tree: tree}).Tree.Descendants; got != want {
+	if got := w.ask(tree).Tree.Descendants; got != want {
 		w.Fatalf("the job waits for %d runs, want %d", got, want)
 	}
 }
@@ -47,8 +47,8 @@ func TestJobWait_Q22SkipsOnlySharedRunsThatWaitForTheJob(t *testing.T) {
 		}
 		w.pass(choresEvery)
 		w.jobSees(job, root, 0)
-		bobs := &start(by("bob"), inBatch(batch), under(identity.New())).Add.Record.Run
-		w.expect(0, queue.Request{Join: bobs})
+		bobs := &start(by("bob"), inBatch(batch), under(identity.New())).Record.Run
+		w.expect(0, queue.Join{Run: bobs})
 		w.jobSees(bobs.ID, root, 5)
 		w.add(under(root), after(job, queue.Plan{}))
 		w.jobSees(job, root, 1)

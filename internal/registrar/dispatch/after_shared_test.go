@@ -186,7 +186,7 @@ func TestShared_Q22OutlastsTheCancelOfTheTree(t *testing.T) {
 		if got := w.notice(w.node).Cancels; got != nil {
 			w.Errorf("the node gets the cancels %+v", got)
 		}
-		if got := w.ask(queue.Request{Tree: &queue.Tree{Root: root, WithShared: true}}).Tree.Descendants; got != 3 {
+		if got := w.ask(&queue.Tree{Root: root, WithShared: true}).Tree.Descendants; got != 3 {
 			w.Errorf("the tree shares %d open runs, want 3", got)
 		}
 	})
@@ -251,7 +251,7 @@ func TestShared_isNotGuessedWhileThePastFails(t *testing.T) {
 		}
 		w.past.sharedErr = ErrTooLarge
 		w.learns(waiter, journal.RunLost)
-		w.expect(queue.Full, queue.Request{Tree: &queue.Tree{Root: root, WithShared: true}})
+		w.expect(queue.Full, &queue.Tree{Root: root, WithShared: true})
 		w.expect(0, cancelsTree(root))
 	})
 }
@@ -260,7 +260,7 @@ func TestShared_waitsForADescendantThatOnlyTheStoreKnows(t *testing.T) {
 	inSharing(t, func(w sharing) {
 		logo := w.begins(w.node, w.add(withText("logo")))
 		waiter := w.add(afterAnyEndOfTree(w.asking("logo")))
-		child := &start(under(logo.ID)).Add.Record
+		child := &start(under(logo.ID)).Record
 		child.Run.State = journal.RunRunning
 		w.put(&store.Entry{Record: child})
 		w.ask(w.ends(logo, journal.RunOK))

@@ -62,7 +62,7 @@ func TestAfter_Q7WaitsForItsRelease(t *testing.T) {
 		w.ask(cancels(first))
 		w.live(2 * choresEvery)
 		w.takes(a)
-		w.ask(queue.Request{Release: &queue.Selection{Run: second}})
+		w.ask(queue.Release{Run: second})
 		w.pass(0)
 		w.takes(a, second)
 	})

@@ -44,7 +44,7 @@ func (s *queueState) readTaken(ctx context.Context, taken map[identity.UUID]taki
 	a := &s.ahead
 	var next []identity.UUID
 	for id, t := range taken {
-		w := &t.call.Exchange.Wants[t.want]
+		w := &t.exchange.Wants[t.want]
 		subqueue := order.Subqueue(w.Subqueue)
 		switch _, isRead := s.entries[id]; {
 		case isRead:
@@ -55,7 +55,7 @@ func (s *queueState) readTaken(ctx context.Context, taken map[identity.UUID]taki
 		}
 	}
 	for _, t := range taken {
-		a.taken[order.Subqueue(t.call.Exchange.Wants[t.want].Subqueue)]++
+		a.taken[order.Subqueue(t.exchange.Wants[t.want].Subqueue)]++
 	}
 	if err := s.read(ctx, slices.Concat(slices.Collect(maps.Keys(taken)), others, next)); err != nil {
 		return err

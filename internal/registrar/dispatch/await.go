@@ -31,12 +31,12 @@ func newReaders() readers {
 
 // await answers c at once unless its run waits. Then it parks c until that changes or some time has passed, if there is
 // room and the reader has not left. An attached reader also keeps the run from being canceled as unattended.
-func (s *queueState) await(c *call) {
-	id := c.Await.Run
+func (s *queueState) await(c *call, r *queue.Await) {
+	id := r.Run
 	e := s.runAt(id)
 	if e == nil {
 		c.answer = refusal(queue.Unknown, "the queue has no run %v", id)
-		c.answer.IsGatewayAway = c.Await.Gateway != "" && !s.liveNames().isAlive[c.Await.Gateway]
+		c.answer.IsGatewayAway = r.Gateway != "" && !s.liveNames().isAlive[r.Gateway]
 		return
 	}
 	c.answer.Run = publicRun(e)
@@ -44,11 +44,11 @@ func (s *queueState) await(c *call) {
 		return
 	}
 	until := s.now.Add(queue.Park)
-	if d := e.Waiting.Unattended; d > 0 && c.Await.Attached { // A reader may leave without a word, so it must ask often.
+	if d := e.Waiting.Unattended; d > 0 && r.Attached { // A reader may leave without a word, so it must ask often.
 		until = s.now.Add(min(d/2, choresEvery))
-		s.attend(e, c.Await, until)
+		s.attend(e, r, until)
 	}
-	if s.readers.count < maxParked && c.Await.Left == 0 {
+	if s.readers.count < maxParked && r.Left == 0 {
 		s.readers.parked[id] = append(s.readers.parked[id], reader{c.reply, until})
 		s.readers.count++
 		c.reply = ""

@@ -11,7 +11,7 @@ import (
 // awaits asks to be told when the run id stops waiting. The result returns the answer, or nil if there is none yet.
 func (w *world) awaits(id identity.UUID) func() *queue.Answer {
 	reply := identity.New().String()
-	w.step([]*call{{Request: queue.Request{Await: &queue.Await{Run: id}, Sent: time.Now()}, reply: reply}}, false)
+	w.step([]*call{{request: &queue.Await{Run: id}, sent: time.Now(), reply: reply}}, false)
 	return func() (a *queue.Answer) {
 		if data := w.sent[reply]; data != nil {
 			w.check(queue.Unmarshal(data, &a))
@@ -49,6 +49,6 @@ func TestAwait_isAnsweredWithoutARunWhenItsTimeIsUp(t *testing.T) {
 
 func TestAwait_refusesAnUnknownRun(t *testing.T) {
 	inWorld(t, func(w *world) {
-		w.expect(queue.Unknown, queue.Request{Await: &queue.Await{Run: identity.New()}})
+		w.expect(queue.Unknown, &queue.Await{Run: identity.New()})
 	})
 }

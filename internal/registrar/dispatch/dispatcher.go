@@ -1,8 +1,9 @@
 package dispatch
 
 import (
-	"cmp"
 	"context"
+	"errors"
+	"iter"
 	"log/slog"
 	"sync"
 	"sync/atomic"
@@ -64,12 +65,24 @@ type inbox struct {
 
 // A call is a request, and the answer that it gets when its round is committed.
 type call struct {
-	queue.Request
-	reply  string // Empty if it gets no answer in this round.
-	size   int
-	answer queue.Answer
-	roots  []identity.UUID // Of its tree.
-	shared *Shared         // Nil unless it asks for the shared runs of its tree.
+	request queue.Request
+	sent    time.Time // By the clock of the sender.
+	reply   string    // Empty if it gets no answer in this round.
+	size    int
+	answer  queue.Answer
+	roots   []identity.UUID // Of its tree.
+	shared  *Shared         // Nil unless it asks for the shared runs of its tree.
+}
+
+// callsOf yields the calls whose requests are of the kind R, each with its request.
+func callsOf[R queue.Request](calls []*call) iter.Seq2[*call, R] {
+	return func(yield func(*call, R) bool) {
+		for _, c := range calls {
+			if r, ok := c.request.(R); ok && !yield(c, r) {
+				return
+			}
+		}
+	}
 }
 
 // Start starts a dispatcher. The caller must close it.
@@ -126,24 +139,53 @@ func (d *Dispatcher) serve(ctx context.Context, tenure Tenure) error {
 // receive gets each request of the cluster, and puts those that need a round into the inbox. Without a tenure or without
 // room, it drops the request, which its sender repeats.
 func (d *Dispatcher) receive(_, reply string, data []byte) {
-	in, c := d.inbox.Load(), &call{reply: reply, size: len(data)}
-	if in == nil || reply == "" || queue.Unmarshal(data, &c.Request) != nil {
+	in := d.inbox.Load()
+	if in == nil || reply == "" {
 		return
 	}
-	c.Add = cmp.Or(c.Start, c.Add)
-	switch {
-	case c.IsPing():
-		d.cfg.answer(reply, queue.Answer{})
-	case c.Gone != nil:
-		d.cfg.Gone(*c.Gone, func(a queue.Answer) { d.cfg.answer(reply, a) })
-	case max(len(c.Forecast), len(c.Waiters)) > journal.MaxPage || c.Exchange != nil && len(c.Exchange.Renew) > queue.MaxRenewed:
+	request, sent, err := queue.DecodeRequest(data)
+	if errors.Is(err, queue.ErrSeveralRequests) {
+		d.cfg.answer(reply, refusal(queue.Invalid, "%v", err))
+	}
+	if err != nil {
+		return
+	}
+	if namesTooManyRuns(request) {
 		d.cfg.answer(reply, refusal(queue.Invalid, "a forecast may name %d runs, and a renewal %d", journal.MaxPage, queue.MaxRenewed))
-	case in.bytes.Load() < maxCallBytes:
-		select {
-		case in.calls <- c:
-			in.bytes.Add(int64(c.size))
-		default:
-		}
+		return
+	}
+	switch r := request.(type) {
+	case queue.Ping:
+		d.cfg.answer(reply, queue.Answer{})
+	case *queue.Gone:
+		d.cfg.Gone(*r, func(a queue.Answer) { d.cfg.answer(reply, a) })
+	default:
+		in.put(&call{request: r, sent: sent, reply: reply, size: len(data)})
+	}
+}
+
+// namesTooManyRuns reports whether r asks about so many runs that it would hold up the other requests of its round.
+func namesTooManyRuns(r queue.Request) bool {
+	switch r := r.(type) {
+	case queue.Forecast:
+		return len(r) > journal.MaxPage
+	case queue.Waiters:
+		return len(r) > journal.MaxPage
+	case *queue.Exchange:
+		return len(r.Renew) > queue.MaxRenewed
+	}
+	return false
+}
+
+// put adds c without waiting. If the inbox is full, it drops c, whose sender will repeat it.
+func (in *inbox) put(c *call) {
+	if in.bytes.Load() >= maxCallBytes {
+		return
+	}
+	select {
+	case in.calls <- c:
+		in.bytes.Add(int64(c.size))
+	default:
 	}
 }
 

@@ -47,14 +47,14 @@ func TestStart_Q1_outlastsATenure(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.fails = afterWrite
 		c := w.serve()
-		got, err := c.Ask(w.Context(), queue.Request{Start: start(withKey(1, 1)).Add})
+		got, err := c.Ask(w.Context(), queue.Start{Add: start(withKey(1, 1))})
 		w.check(err)
 		holder, err := c.Claim(w.Context(), *claims(1, identity.New()).Claim)
 		if err != nil || holder == nil || holder.Run != got.Run.ID {
 			w.Errorf("the key is held by %+v, %v; want run %v", holder, err, got.Run.ID)
 		}
 		w.noMoreKeys = true
-		if _, err := c.Ask(w.Context(), queue.Request{Start: start(withKey(2, 1)).Add}); !errors.Is(err, journal.ErrKeyRefused) {
+		if _, err := c.Ask(w.Context(), queue.Start{Add: start(withKey(2, 1))}); !errors.Is(err, journal.ErrKeyRefused) {
 			w.Errorf("without room for keys: %v", err)
 		}
 	})
@@ -78,7 +78,7 @@ func TestDispatcher_answersAndTakesSurveysOnlyDuringATenure(t *testing.T) {
 		d, c := w.startDispatcher()
 		serves := func(want bool) {
 			w.Helper()
-			_, err := c.Ask(w.Context(), queue.Request{})
+			_, err := c.Ask(w.Context(), queue.Ping{})
 			if isTold := d.Tell(Survey{}); isTold != want || (err == nil) != want {
 				w.Errorf("with a tenure: %v; it takes a survey: %v, and a ping gets the error %v", want, isTold, err)
 			}

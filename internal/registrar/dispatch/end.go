@@ -273,13 +273,15 @@ func (s *queueState) sweep(calls []*call) {
 	}
 	for _, c := range calls {
 		var w *sweep
-		switch {
-		case c.Cancel != nil:
-			w = s.sweepOf(c.Cancel.ID)
-		case c.Tree != nil && c.Tree.Cancel != nil:
-			w = s.sweepOf(c.Tree.Cancel.ID)
-		case c.Release != nil:
-			w = s.sweepOf(*c.Release)
+		switch r := c.request.(type) {
+		case queue.CancelRuns:
+			w = s.sweepOf(r.Cancel.ID)
+		case *queue.Tree:
+			if r.Cancel != nil {
+				w = s.sweepOf(r.Cancel.ID)
+			}
+		case queue.Release:
+			w = s.sweepOf(queue.Selection(r))
 		}
 		if w == nil {
 			continue

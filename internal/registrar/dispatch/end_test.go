@@ -31,7 +31,7 @@ func TestRelease_Q7SkipsRunsThatStartedSinceTheBackupOrAreCanceled(t *testing.T)
 		started := w.report(w.takesWith(a, nil), journal.RunRunning)
 		restore()
 		w.put(started)
-		if got := w.round(queue.Request{Release: &queue.Selection{Actor: "farm"}}, cancels(ids[1]))[0].Count; got != 1 {
+		if got := w.round(queue.Release{Actor: "farm"}, cancels(ids[1]))[0].Count; got != 1 {
 			w.Errorf("it releases %d runs, want 1", got)
 		}
 		w.takes(a, ids[2])

@@ -146,21 +146,19 @@ func (s *queueState) requeue(e *store.Entry) {
 
 // A taking says for which Want of a call a run was taken.
 type taking struct {
-	call *call
-	want int
-	rank int // Its position among the runs of the round.
+	call     *call
+	exchange *queue.Exchange // The request of call.
+	want     int
+	rank     int // Its position among the runs of the round.
 }
 
 // take chooses the runs for the Wants of calls, as many as the health of each node allows. It tells each call how many
 // runs are left, and notes what its actors refuse.
 func (s *queueState) take(calls []*call) map[identity.UUID]taking {
 	taken := make(map[identity.UUID]taking)
-	for _, c := range calls {
-		if c.Exchange == nil {
-			continue
-		}
+	for c, x := range callsOf[*queue.Exchange](calls) {
 		room := max(1, s.cfg.Bus.MaxPayload()/(2*queue.MaxInline)) // So many fit into the answer.
-		for i, w := range c.Exchange.Wants {
+		for i, w := range x.Wants {
 			subqueue := order.Subqueue(w.Subqueue)
 			s.addNeeds(&w)
 			n, isFree := s.health.Allow(s.now, subqueue, w.Actor.Node, w.Workers)
@@ -169,7 +167,7 @@ func (s *queueState) take(calls []*call) map[identity.UUID]taking {
 				if !ok {
 					break
 				}
-				taken[id] = taking{c, i, len(taken)}
+				taken[id] = taking{c, x, i, len(taken)}
 			}
 			left := 0
 			for endpoint, n := range s.order.Ready(subqueue) {
@@ -233,7 +231,7 @@ func (s *queueState) assign(taken map[identity.UUID]taking) {
 			if e != nil && !e.IsWaiting() {
 				s.adopt(e)
 			} else {
-				s.closed(&journal.Run{ID: id, By: t.call.Exchange.Wants[t.want].Subqueue.Owner})
+				s.closed(&journal.Run{ID: id, By: t.exchange.Wants[t.want].Subqueue.Owner})
 			}
 			continue
 		}
@@ -246,7 +244,7 @@ func (s *queueState) assign(taken map[identity.UUID]taking) {
 		waiting.Endpoint = endpointOf(&waiting)
 		s.unwait(e)
 		s.noteEndpoint(e.Record.Run.Actor.Name, waiting.Endpoint, true)
-		x := t.call.Exchange
+		x := t.exchange
 		e = revise(e, 1)
 		run := &e.Record.Run
 		run.Node = x.Node

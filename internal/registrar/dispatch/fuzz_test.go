@@ -55,7 +55,7 @@ func (w *world) populate() {
 	w.add(withID(fuzzAssigned), inBatch(fuzzBatch), retries(2, queue.OnAny))
 	w.takes(fuzzActor, fuzzAssigned)
 	w.add(withID(fuzzWaiting), inBatch(fuzzBatch), inGroup, under(fuzzAssigned), withKey(1, 1))
-	w.expect(0, queue.Request{Batch: &queue.BatchChange{ID: fuzzBatch, Limit: new(5)}})
+	w.expect(0, &queue.BatchChange{ID: fuzzBatch, Limit: new(5)})
 	w.expect(0, putsSchedule("s", ""))
 	w.expect(0, cancelsTree(w.add()))
 }
@@ -69,7 +69,7 @@ func sampleRequests() []queue.Request {
 	failed.Moves += queue.NodeMoves
 	schedule := putsSchedule("s", "replace")
 	return []queue.Request{
-		{Start: start(withID(fuzzNew), inGroup, inBatch(fuzzBatch), withKey(2, 2)).Add},
+		queue.Start{Add: start(withID(fuzzNew), inGroup, inBatch(fuzzBatch), withKey(2, 2))},
 		start(withID(fuzzNew), after(fuzzWaiting, queue.Plan{AfterTree: true, Delay: time.Minute, ExpiresIn: time.Hour})),
 		wants(fuzzActor, 2),
 		returns(assigned),
@@ -81,21 +81,21 @@ func sampleRequests() []queue.Request {
 		schedule,
 		onSchedule(queue.RunSchedule),
 		onSchedule(queue.RemoveSchedule),
-		{Exchange: &queue.Exchange{Node: fuzzActor.Node, Ended: []journal.RunRecord{{Run: failed}}, IsUnsure: true}},
-		{Upload: &queue.Part{ID: fuzzNew, Data: []byte("part"), Earlier: ids}},
-		{Fetch: fuzzNew},
-		{Await: &queue.Await{Run: fuzzWaiting, Attached: true, Gateway: "g", Left: queue.Vanished}},
-		{Declare: []queue.Pool{{Name: "farm", Node: "a", Endpoints: []string{"job"}, Allow: []string{"alice"}, MaxQueued: 3}}},
-		{Declared: &queue.Declared{Node: fuzzActor.Node, Pools: map[string][]queue.Schedule{"farm": {*schedule.Schedule.Put}}}},
-		{Batch: &queue.BatchChange{ID: fuzzBatch, Limit: new(1), Paused: new(true)}},
-		{Release: &queue.Selection{Batch: fuzzBatch}},
-		{Size: &queue.Size{Batch: fuzzBatch, Owner: "alice", Jobs: 3}},
-		{Join: &start(withID(fuzzNew), under(fuzzAssigned)).Add.Record.Run},
-		{Loss: &queue.Loss{Node: fuzzActor.Node.UUID, Runs: ids, How: "has ended"}},
-		{Gone: &queue.Gone{Node: fuzzActor.Node}},
-		{Waiters: []queue.Waiter{{Run: fuzzWaiting, Subqueue: queue.Subqueue{Actor: "farm", Owner: "alice"}, Batch: fuzzBatch, Wanted: "job"}}},
-		{Forecast: ids},
-		{Status: true},
+		&queue.Exchange{Node: fuzzActor.Node, Ended: []journal.RunRecord{{Run: failed}}, IsUnsure: true},
+		&queue.Part{ID: fuzzNew, Data: []byte("part"), Earlier: ids},
+		queue.Fetch{Part: fuzzNew},
+		&queue.Await{Run: fuzzWaiting, Attached: true, Gateway: "g", Left: queue.Vanished},
+		queue.Declare{Pools: []queue.Pool{{Name: "farm", Node: "a", Endpoints: []string{"job"}, Allow: []string{"alice"}, MaxQueued: 3}}},
+		queue.Declare{Schedules: &queue.Declared{Node: fuzzActor.Node, Pools: map[string][]queue.Schedule{"farm": {*schedule.Put}}}},
+		&queue.BatchChange{ID: fuzzBatch, Limit: new(1), Paused: new(true)},
+		queue.Release{Batch: fuzzBatch},
+		&queue.Size{Batch: fuzzBatch, Owner: "alice", Jobs: 3},
+		queue.Join{Run: &start(withID(fuzzNew), under(fuzzAssigned)).Record.Run},
+		&queue.Loss{Node: fuzzActor.Node.UUID, Runs: ids, How: "has ended"},
+		&queue.Gone{Node: fuzzActor.Node},
+		queue.Waiters{{Run: fuzzWaiting, Subqueue: queue.Subqueue{Actor: "farm", Owner: "alice"}, Batch: fuzzBatch, Wanted: "job"}},
+		queue.Forecast(ids),
+		queue.StatusQuery{},
 	}
 }
 
@@ -118,7 +118,7 @@ func (w *world) goesOn() {
 	for range 2 {
 		w.pass(time.Hour)
 		w.expect(0, wants(fuzzActor, 3))
-		w.expect(0, queue.Request{Status: true})
+		w.expect(0, queue.StatusQuery{})
 		w.expect(0, onSchedule(queue.ListSchedules))
 		w.newTenure()
 	}
@@ -134,15 +134,15 @@ func (w *world) goesOn() {
 func FuzzRequest_leavesTheQueueWorking(f *testing.F) {
 	samples := sampleRequests()
 	for i, r := range samples {
-		f.Add(queue.Marshal(r), uint8(i+1))
+		f.Add(encode(r), uint8(i+1))
 	}
 	f.Fuzz(func(t *testing.T, data []byte, other uint8) {
-		if queue.Unmarshal(data, new(queue.Request)) != nil {
+		if _, _, err := queue.DecodeRequest(data); err != nil {
 			return // Most mutations end here, and need no world.
 		}
 		inWorld(t, func(w *world) {
 			w.populate()
-			w.deliver(data, queue.Marshal(samples[int(other)%len(samples)]), data)
+			w.deliver(data, encode(samples[int(other)%len(samples)]), data)
 			w.goesOn()
 		})
 	})
@@ -202,13 +202,16 @@ func FuzzFields_leaveTheQueueWorking(f *testing.F) {
 	f.Fuzz(func(t *testing.T, first, other uint8, edits []byte) {
 		inWorld(t, func(w *world) {
 			samples := sampleRequests()
-			r := &samples[int(first)%len(samples)]
+			sample := reflect.ValueOf(samples[int(first)%len(samples)])
+			edited := reflect.New(sample.Type()).Elem()
+			edited.Set(sample)
 			for i := 1; i < min(len(edits), 16); i += 2 {
-				fields := fieldsOf(reflect.ValueOf(r).Elem())
+				fields := fieldsOf(edited)
 				setOdd(fields[int(edits[i-1])%len(fields)], int(edits[i]))
 			}
 			w.populate()
-			w.deliver(queue.Marshal(r), queue.Marshal(samples[int(other)%len(samples)]), queue.Marshal(r))
+			r := edited.Interface().(queue.Request)
+			w.deliver(encode(r), encode(samples[int(other)%len(samples)]), encode(r))
 			w.goesOn()
 		})
 	})

@@ -13,11 +13,11 @@ import (
 
 // key returns the idempotency key that c asks for, or zero, and its owner.
 func (c *call) key() (_ journal.Hash, owner string) {
-	if c.Claim != nil {
-		return c.Claim.Key, c.Claim.Owner
-	}
-	if c.Add != nil {
-		return c.Add.Record.Key, c.Add.Record.Run.By
+	switch r := c.request.(type) {
+	case queue.ClaimKey:
+		return r.Claim.Key, r.Claim.Owner
+	case *queue.Add:
+		return r.Record.Key, r.Record.Run.By
 	}
 	return journal.Hash{}, ""
 }

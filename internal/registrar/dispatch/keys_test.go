@@ -9,8 +9,8 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-func claims(key byte, run identity.UUID) queue.Request {
-	return queue.Request{Claim: &journal.Claim{Key: journal.Hash{key}, Request: journal.Hash{1}, Run: run, Owner: "alice", Attempt: identity.New()}}
+func claims(key byte, run identity.UUID) queue.ClaimKey {
+	return queue.ClaimKey{Claim: &journal.Claim{Key: journal.Hash{key}, Request: journal.Hash{1}, Run: run, Owner: "alice", Attempt: identity.New()}}
 }
 
 func TestKey_Q1_isStoredWithItsRunOrNotAtAll(t *testing.T) {
@@ -22,7 +22,7 @@ func TestKey_Q1_isStoredWithItsRunOrNotAtAll(t *testing.T) {
 			w.fails = fails
 			w.ask(first)
 			got := w.expect(0, start(key, w.withPart))
-			if want := fails == afterWrite; (got.Run.ID == first.Add.Record.Run.ID) != want {
+			if want := fails == afterWrite; (got.Run.ID == first.Record.Run.ID) != want {
 				w.Errorf("after failure %d, the repeat gets %+v", fails, got)
 			}
 			w.ask(w.ends(w.takes(a, got.Run.ID)[0], journal.RunOK))
@@ -105,7 +105,7 @@ func TestID_Q1_repeatsOnlyTheSameRequest(t *testing.T) {
 
 func TestClaim_Q1_letsOneNodeBeginTheRun(t *testing.T) {
 	inWorld(t, func(w *world) {
-		keeps := func(key byte, run identity.UUID) queue.Request {
+		keeps := func(key byte, run identity.UUID) queue.ClaimKey {
 			r := claims(key, run)
 			r.Claim.Keeps, r.Claim.Node = true, identity.NodeID{Name: "b", UUID: identity.New()}
 			return r

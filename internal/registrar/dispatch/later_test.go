@@ -86,7 +86,7 @@ func TestPlan_Q20IsNeverIgnored(t *testing.T) {
 		a := w.join("a", "job")
 		id := w.add(retries(1, 0))
 		old := wants(a, 1)
-		old.Exchange.Wants[0].Plans = false
+		old.Wants[0].Plans = false
 		if got := w.ask(old).Assigned; got != nil || w.entries[id].Waiting.Endpoint == "job" {
 			w.Errorf("an old node gets %+v, and an old dispatcher offers %q", got, w.entries[id].Waiting.Endpoint)
 		}

@@ -16,7 +16,7 @@ func withText(text string) option { return func(a *queue.Add) { a.Record.Run.Uni
 
 // shares returns the request by which a job of root says that it has got the existing run.
 func shares(root, run identity.UUID) queue.Request {
-	return queue.Request{Join: &journal.Run{ID: run, By: "alice", State: journal.RunRunning, Parent: root}}
+	return queue.Join{Run: &journal.Run{ID: run, By: "alice", State: journal.RunRunning, Parent: root}}
 }
 
 // linksOf returns the stored links of a tree of alice.

@@ -18,7 +18,7 @@ func (w *world) refuses(a identity.ActorID) {
 		w.pass(time.Second)
 		for _, o := range w.notice(a).Offers {
 			want := queue.Want{Subqueue: o.Subqueue, Actor: a, Lacks: o.Endpoints, Why: "not here"}
-			w.ask(queue.Request{Exchange: &queue.Exchange{Node: a.Node, Wants: []queue.Want{want}}})
+			w.ask(&queue.Exchange{Node: a.Node, Wants: []queue.Want{want}})
 		}
 	}
 }
@@ -157,7 +157,7 @@ func TestName_isStoredOnlyIfItIsValidAndHasChanged(t *testing.T) {
 		w.declare(pool)
 		before := maps.Clone(w.entries)
 		w.declare(pool)
-		w.ask(queue.Request{Declare: []queue.Pool{{Node: "nameless"}}})
+		w.ask(queue.Declare{Pools: []queue.Pool{{Node: "nameless"}}})
 		if !maps.Equal(before, w.entries) {
 			w.Error("a repeated or nameless declaration changes the store")
 		}
@@ -171,7 +171,7 @@ func TestName_Q10IsNotRememberedBeyondTheLimit(t *testing.T) {
 		for i := range pools {
 			pools[i].Name = strconv.Itoa(i)
 		}
-		w.ask(queue.Request{Declare: pools})
+		w.ask(queue.Declare{Pools: pools})
 		w.declare(queue.Pool{Endpoints: []string{"job"}})
 		w.expect(queue.Unknown, start())
 		w.add(checked)

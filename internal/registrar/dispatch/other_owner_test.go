@@ -39,7 +39,7 @@ func TestOtherOwner_holdsUpNoGroupBatchOrTree(t *testing.T) {
 		w.add(by("bob"), under(hers), withID(bobs))
 		w.ask(cancelsAll(batch, "bob"))
 		w.add(by("bob"), under(hers), inBatch(batch), inGroup, func(a *queue.Add) { a.Waiting.Replace = true })
-		w.expect(0, queue.Request{Batch: &queue.BatchChange{ID: batch, Owner: "bob", Paused: new(true)}})
+		w.expect(0, &queue.BatchChange{ID: batch, Owner: "bob", Paused: new(true)})
 		w.succeeds(hers)
 		for _, id := range waiters {
 			w.learns(id, journal.RunOK)

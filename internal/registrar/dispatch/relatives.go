@@ -36,9 +36,11 @@ func (s *queueState) readRelatives(ctx context.Context, calls []*call) error {
 	var ids []identity.UUID
 	mayNeedPast := false
 	for _, c := range calls {
-		mayNeedPast = mayNeedPast || c.Tree != nil
-		if c.Add != nil {
-			r := &c.Add.Record.Run
+		switch request := c.request.(type) {
+		case *queue.Tree:
+			mayNeedPast = true
+		case *queue.Add:
+			r := &request.Record.Run
 			ids = append(ids, r.After, s.uniques.runs[uniqueKeyOf(r)])
 			mayNeedPast = mayNeedPast || r.After != identity.UUID{}
 		}
@@ -58,16 +60,19 @@ func (s *queueState) readRelatives(ctx context.Context, calls []*call) error {
 
 // askPast adds to c what only the past knows.
 func (s *queueState) askPast(ctx context.Context, c *call) (err error) {
-	switch {
-	case c.Tree != nil && s.forest.IsDeep():
-		c.roots, err = s.cfg.Past.Roots(ctx, c.Tree.Root)
-	case c.Tree != nil:
-		c.roots = []identity.UUID{c.Tree.Root}
-	case c.Add != nil && c.Add.Record.Run.After != identity.UUID{}:
-		c.Add.Waiting.IsAfterBatch, err = s.isAfterBatch(ctx, &c.Add.Record.Run)
-	}
-	if err == nil && c.Tree != nil && c.Tree.WithShared {
-		c.shared, err = s.cfg.Past.Shared(ctx, c.Tree.Root, s.ownerOfTree(c.Tree))
+	switch r := c.request.(type) {
+	case *queue.Tree:
+		c.roots = []identity.UUID{r.Root}
+		if s.forest.IsDeep() {
+			c.roots, err = s.cfg.Past.Roots(ctx, r.Root)
+		}
+		if err == nil && r.WithShared {
+			c.shared, err = s.cfg.Past.Shared(ctx, r.Root, s.ownerOfTree(r))
+		}
+	case *queue.Add:
+		if r.Record.Run.After != (identity.UUID{}) {
+			r.Waiting.IsAfterBatch, err = s.isAfterBatch(ctx, &r.Record.Run)
+		}
 	}
 	return err
 }

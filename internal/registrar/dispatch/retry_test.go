@@ -78,7 +78,7 @@ func TestRetry_Q14FollowsOnlyTheEndsThatItCovers(t *testing.T) {
 			run := w.takes(a, w.add(retries(1, c.on)))[0]
 			run.Drained, run.Ended = c.drained, time.Now()
 			end := w.ends(run, c.state)
-			end.Exchange.Ended[0].NoRetry = c.noRetry
+			end.Ended[0].NoRetry = c.noRetry
 			w.ask(end)
 			if got := w.entries[run.ID].IsWaiting(); got != c.want {
 				w.Errorf("%+v: it waits again: %v", c, got)
@@ -143,7 +143,7 @@ func TestRetry_Q14AfterLossWaitsForALease(t *testing.T) {
 func TestRetry_takesTheDefaultsOfItsFunction(t *testing.T) {
 	inWorld(t, func(w *world) {
 		r := wants(w.join("a", "job"), 2)
-		r.Exchange.Wants[0].Defaults = map[string]queue.Policy{"job": {Retries: 3, Timeout: time.Minute}}
+		r.Wants[0].Defaults = map[string]queue.Policy{"job": {Retries: 3, Timeout: time.Minute}}
 		w.add(limited(queue.Limits{Timeout: time.Hour, IsDefault: true}))
 		w.add(limited(queue.Limits{Timeout: time.Hour}), retries(0, 0))
 		got := w.ask(r).Assigned
@@ -220,7 +220,7 @@ func TestRetry_Q7AfterARestoreNeitherRepeatsNorStopsALaterAttempt(t *testing.T) 
 		w.ask(failure)
 		w.pass(time.Minute)
 		w.takes(a)
-		w.ask(queue.Request{Release: &queue.Selection{Run: id}})
+		w.ask(queue.Release{Run: id})
 		w.takes(a, id)
 	})
 }
@@ -239,7 +239,7 @@ func TestRetry_keepsItsRoomInTheQueue(t *testing.T) {
 
 // loses says that the node of r has ended.
 func loses(r journal.Run) queue.Request {
-	return queue.Request{Loss: &queue.Loss{Node: r.Node.UUID, Runs: []identity.UUID{r.ID}, How: "has ended"}}
+	return &queue.Loss{Node: r.Node.UUID, Runs: []identity.UUID{r.ID}, How: "has ended"}
 }
 
 // Such a run may have succeeded since the backup.

@@ -197,9 +197,9 @@ func (s *queueState) step(ctx context.Context, calls []*call, isDue bool) error 
 	var named []identity.UUID
 	needsProof := false
 	for _, c := range calls {
-		named = append(c.appendIDs(named), s.untracked(c.Forecast)...)
-		if !c.IsSample { // This registrar asks for samples, too, so their time may not be that of another clock.
-			s.chores.heard, needsProof = c.Sent, true
+		named = s.appendIDs(named, c.request)
+		if !queue.IsSample(c.request) { // This registrar asks for samples, too, so their time may not be that of another clock.
+			s.chores.heard, needsProof = c.sent, true
 		}
 	}
 	if err := s.read(ctx, named); err != nil {
@@ -227,10 +227,8 @@ func (s *queueState) step(ctx context.Context, calls []*call, isDue bool) error 
 	}
 	s.assign(taken)
 	s.sweep(calls)
-	for _, c := range calls {
-		if c.Tree != nil {
-			c.answer.Tree = s.describeTree(c.Tree, c.roots, c.shared)
-		}
+	for c, t := range callsOf[*queue.Tree](calls) {
+		c.answer.Tree = s.describeTree(t, c.roots, c.shared)
 	}
 	if err := s.commit(ctx, needsProof); err != nil {
 		return err
@@ -258,81 +256,88 @@ func (s *queueState) prepare(ctx context.Context, calls []*call, isDue bool) err
 	return s.wakeDue(ctx)
 }
 
-// appendIDs appends the ids of the entries that c is about.
-func (c *call) appendIDs(ids []identity.UUID) []identity.UUID {
-	switch {
-	case c.Add != nil:
-		return append(append(ids, c.Add.Record.Run.ID, queue.CallID(c.Add.Record.Run.ID)), namedAncestors(&c.Add.Record.Run)...)
-	case c.Claim != nil:
-		return append(ids, c.Claim.Attempt, c.Claim.Run, queue.CallID(c.Claim.Run))
-	case c.Size != nil:
-		return append(ids, queue.SizeID(c.Size.Batch, c.Size.Owner))
-	case c.Upload != nil:
-		return append(ids, c.Upload.ID)
-	case c.Cancel != nil:
-		return append(ids, c.Cancel.Run)
-	case c.Release != nil:
-		return append(ids, c.Release.Run)
-	case c.Await != nil:
-		return append(ids, c.Await.Run)
-	case c.Tree != nil:
-		return append(ids, c.Tree.Root)
-	case c.Join != nil:
-		return append(append(ids, c.Join.ID), namedAncestors(c.Join)...)
-	case c.Loss != nil:
-		return append(ids, c.Loss.Runs...)
-	case c.Exchange != nil:
-		for i := range c.Exchange.Ended {
-			if r := &c.Exchange.Ended[i].Run; r.MayRetry() {
-				ids = append(ids, r.ID)
+// appendIDs appends the ids of the entries that the round must read before it handles request.
+func (s *queueState) appendIDs(ids []identity.UUID, request queue.Request) []identity.UUID {
+	switch r := request.(type) {
+	case queue.Fetch:
+		return append(ids, r.Part)
+	case queue.Forecast:
+		return append(ids, s.untracked(r)...)
+	case *queue.Add:
+		return append(append(ids, r.Record.Run.ID, queue.CallID(r.Record.Run.ID)), namedAncestors(&r.Record.Run)...)
+	case queue.ClaimKey:
+		return append(ids, r.Claim.Attempt, r.Claim.Run, queue.CallID(r.Claim.Run))
+	case *queue.Size:
+		return append(ids, queue.SizeID(r.Batch, r.Owner))
+	case *queue.Part:
+		return append(ids, r.ID)
+	case queue.CancelRuns:
+		return append(ids, r.Cancel.Run)
+	case queue.Release:
+		return append(ids, r.Run)
+	case *queue.Await:
+		return append(ids, r.Run)
+	case *queue.Tree:
+		return append(ids, r.Root)
+	case queue.Join:
+		return append(append(ids, r.Run.ID), namedAncestors(r.Run)...)
+	case *queue.Loss:
+		return append(ids, r.Runs...)
+	case *queue.Exchange:
+		for i := range r.Ended {
+			if run := &r.Ended[i].Run; run.MayRetry() {
+				ids = append(ids, run.ID)
 			}
 		}
-		for _, r := range c.Exchange.Returned {
-			ids = append(ids, r.Run)
+		for _, returned := range r.Returned {
+			ids = append(ids, returned.Run)
 		}
 	}
-	return append(ids, c.Fetch)
+	return ids
 }
 
 // handle does for c all that needs no further entries.
 func (s *queueState) handle(c *call) {
-	switch {
-	case c.answer.Refusal != 0:
-	case c.Tree != nil:
-		c.answer = s.cancelTree(c.Tree, c.roots)
-	case c.Join != nil:
-		c.answer = s.join(c.Join)
-	case c.Loss != nil:
-		c.answer = s.lose(c.Loss)
-	case c.Add != nil:
-		c.answer = s.add(c.Add)
-	case c.Claim != nil:
-		c.answer = s.claim(c.Claim)
-	case c.Upload != nil:
-		c.answer = s.upload(c.Upload)
-	case c.Fetch != identity.UUID{}:
-		c.answer = s.fetch(c.Fetch)
-	case c.Exchange != nil:
-		c.answer = s.settle(c.Exchange)
-	case c.Cancel != nil:
-		c.answer = s.cancel(c.Cancel)
-	case c.Release != nil:
-		c.answer = s.release(*c.Release)
-	case c.Await != nil:
-		s.await(c)
-	case c.Batch != nil:
-		c.answer = s.changeBatch(c.Batch)
-	case c.Size != nil:
-		s.setSize(c.Size)
-	case c.Forecast != nil:
-		c.answer = s.forecast(c.Forecast)
-	case c.Waiters != nil:
-		c.answer.Waits = s.explainWaits(c.Waiters)
-	case c.Status:
-		c.answer.Status = s.status(c.IsSample)
+	if c.answer.Refusal != 0 {
+		return
 	}
-	for _, p := range c.Declare {
-		s.declare(p)
+	switch r := c.request.(type) {
+	case *queue.Tree:
+		c.answer = s.cancelTree(r, c.roots)
+	case queue.Join:
+		c.answer = s.join(r.Run)
+	case *queue.Loss:
+		c.answer = s.lose(r)
+	case *queue.Add:
+		c.answer = s.add(r)
+	case queue.ClaimKey:
+		c.answer = s.claim(r.Claim)
+	case *queue.Part:
+		c.answer = s.upload(r)
+	case queue.Fetch:
+		c.answer = s.fetch(r.Part)
+	case *queue.Exchange:
+		c.answer = s.settle(r)
+	case queue.CancelRuns:
+		c.answer = s.cancel(r.Cancel)
+	case queue.Release:
+		c.answer = s.release(queue.Selection(r))
+	case *queue.Await:
+		s.await(c, r)
+	case *queue.BatchChange:
+		c.answer = s.changeBatch(r)
+	case *queue.Size:
+		s.setSize(r)
+	case queue.Forecast:
+		c.answer = s.forecast(r)
+	case queue.Waiters:
+		c.answer.Waits = s.explainWaits(r)
+	case queue.StatusQuery:
+		c.answer.Status = s.status(r.IsSample)
+	case queue.Declare:
+		for _, p := range r.Pools {
+			s.declare(p)
+		}
 	}
 }
 

@@ -22,7 +22,7 @@ func TestAdd_Q1_isAnsweredOnlyAfterItsCommit(t *testing.T) {
 			id := w.expect(0, r).Run.ID
 			w.newTenure()
 			w.takes(a, id)
-			w.expect(0, queue.Request{Fetch: r.Add.Waiting.Parts[0]})
+			w.expect(0, queue.Fetch{Part: r.Waiting.Parts[0]})
 		}
 		w.expect(queue.Full, start(func(a *queue.Add) { a.Waiting.Parts = []identity.UUID{identity.New()} }))
 	})
@@ -86,11 +86,11 @@ func TestExchange_Q3_aNodeLearnsOfTheRunsOfALostAnswer(t *testing.T) {
 		w.ask(wants(a, 1))
 		w.pass(choresEvery)
 		told := w.notice(a).Unbegun
-		asked := w.ask(queue.Request{Exchange: &queue.Exchange{Node: a.Node, IsUnsure: true}}).Unbegun
+		asked := w.ask(&queue.Exchange{Node: a.Node, IsUnsure: true}).Unbegun
 		if len(told) != 1 || len(asked) != 1 || told[0] != asked[0] {
 			w.Fatalf("the notice has %v, and the answer %v; want the run in both", told, asked)
 		}
-		w.ask(queue.Request{Exchange: &queue.Exchange{Node: a.Node, Returned: told}})
+		w.ask(&queue.Exchange{Node: a.Node, Returned: told})
 		w.takes(a, id)
 	})
 }
@@ -101,7 +101,7 @@ func TestExchange_Q4_aWorkerGetsItsNextRunWithTheEndOfTheLast(t *testing.T) {
 		run := w.takes(a, w.add())[0]
 		w.round(start(), start(), start())
 		next := wants(a, 1)
-		next.Exchange.Ended = w.ends(run, journal.RunOK).Exchange.Ended
+		next.Ended = w.ends(run, journal.RunOK).Ended
 		w.commits = 0
 		if got := w.ask(next); len(got.Assigned) != 1 || got.Left[0] != 2 || w.commits != 1 {
 			w.Errorf("got %+v after %d commits; want one run, two left, and one commit", got, w.commits)
@@ -134,7 +134,7 @@ func TestCancel_Q6_endsTheRunsThatJoinItsBatchMeanwhile(t *testing.T) {
 			ids = append(ids, w.add(inBatch(batch)))
 		}
 		other := w.add()
-		cancel := queue.Request{Cancel: &queue.Cancel{ID: identity.New(), Batch: batch}}
+		cancel := queue.CancelRuns{Cancel: &queue.Cancel{ID: identity.New(), Batch: batch}}
 		first := w.ask(cancel)
 		ids = append(ids, w.add(inBatch(batch)))
 		w.takes(a, other)
@@ -154,9 +154,9 @@ func TestRelease_Q7_isNeededByRestoredRuns(t *testing.T) {
 		w.newTenure()
 		w.ask(returns(run))
 		w.takes(a)
-		w.ask(queue.Request{Release: &queue.Selection{Run: waiting}})
+		w.ask(queue.Release{Run: waiting})
 		w.takes(a, waiting)
-		w.ask(queue.Request{Release: &queue.Selection{Actor: "farm"}})
+		w.ask(queue.Release{Actor: "farm"})
 		w.newTenure()
 		w.takes(a, run.ID)
 	})

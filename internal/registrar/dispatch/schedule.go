@@ -138,13 +138,15 @@ func (s *queueState) serveSchedules(ctx context.Context, calls []*call, isDue bo
 	}
 	s.schedules.replaced = nil
 	for _, c := range calls {
-		switch {
-		case c.Declared != nil:
-			s.noteDeclared(c.Declared)
-		case c.Cancel != nil:
-			s.pauseCanceled(c.Cancel)
-		case c.Schedule != nil:
-			if c.answer, err = s.answerSchedule(ctx, c.Schedule); err != nil {
+		switch r := c.request.(type) {
+		case queue.Declare:
+			if r.Schedules != nil {
+				s.noteDeclared(r.Schedules)
+			}
+		case queue.CancelRuns:
+			s.pauseCanceled(r.Cancel)
+		case *queue.ScheduleRequest:
+			if c.answer, err = s.answerSchedule(ctx, r); err != nil {
 				return err
 			}
 		}

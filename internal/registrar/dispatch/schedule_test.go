@@ -14,16 +14,16 @@ import (
 )
 
 // putsSchedule returns the request that adds an hourly schedule.
-func putsSchedule(name, overlap string, options ...option) queue.Request {
-	add := start(append(options, inGroup)...).Add
+func putsSchedule(name, overlap string, options ...option) *queue.ScheduleRequest {
+	add := start(append(options, inGroup)...)
 	s := &queue.Schedule{Timing: queue.Timing{Cron: "@hourly", Overlap: overlap}, Template: *add}
 	s.Owner, s.Name = add.Record.Run.By, name
-	return queue.Request{Schedule: &queue.ScheduleRequest{Action: queue.PutSchedule, Put: s}}
+	return &queue.ScheduleRequest{Action: queue.PutSchedule, Put: s}
 }
 
 // onSchedule returns a request about the schedule s of alice.
-func onSchedule(action queue.ScheduleAction) queue.Request {
-	return queue.Request{Schedule: &queue.ScheduleRequest{Action: action, ID: identity.New(), Key: queue.ScheduleKey{Owner: "alice", Name: "s"}}}
+func onSchedule(action queue.ScheduleAction) *queue.ScheduleRequest {
+	return &queue.ScheduleRequest{Action: action, ID: identity.New(), Key: queue.ScheduleKey{Owner: "alice", Name: "s"}}
 }
 
 // schedule returns the first schedule of alice, or zero.
@@ -50,10 +50,10 @@ func (w *world) hasTicks(want ...int) {
 func (w *world) declaresCron(a identity.ActorID, text string) {
 	var all []queue.Schedule
 	if text != "" {
-		all = append(all, *putsSchedule("s", cron.Replace).Schedule.Put)
+		all = append(all, *putsSchedule("s", cron.Replace).Put)
 		all[0].Cron = text
 	}
-	w.ask(queue.Request{Declared: &queue.Declared{Node: a.Node, Pools: map[string][]queue.Schedule{"farm": all}}})
+	w.ask(queue.Declare{Schedules: &queue.Declared{Node: a.Node, Pools: map[string][]queue.Schedule{"farm": all}}})
 }
 
 func (w *world) hasCron(want string) {
@@ -145,10 +145,10 @@ func TestSchedule_S3RunsDoNotOverlap(t *testing.T) {
 func TestSchedule_S4CancelOfItsOwnerPausesIt(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.expect(0, putsSchedule("s", cron.Replace))
-		w.ask(queue.Request{Cancel: &queue.Cancel{ID: identity.New(), Owner: "bob"}})
-		w.ask(queue.Request{Cancel: &queue.Cancel{ID: identity.New(), Owner: "alice", Batch: identity.New()}})
+		w.ask(queue.CancelRuns{Cancel: &queue.Cancel{ID: identity.New(), Owner: "bob"}})
+		w.ask(queue.CancelRuns{Cancel: &queue.Cancel{ID: identity.New(), Owner: "alice", Batch: identity.New()}})
 		w.pass(time.Hour)
-		w.ask(queue.Request{Cancel: &queue.Cancel{ID: identity.New(), Owner: "alice"}})
+		w.ask(queue.CancelRuns{Cancel: &queue.Cancel{ID: identity.New(), Owner: "alice"}})
 		w.newTenure()
 		w.expect(0, putsSchedule("s", cron.Replace))
 		w.pass(2 * time.Hour)
@@ -202,7 +202,7 @@ func TestSchedule_requestsMayBeRepeated(t *testing.T) {
 		w.expect(0, putsSchedule("s", ""))
 		run, remove := onSchedule(queue.RunSchedule), onSchedule(queue.RemoveSchedule)
 		w.round(run, onSchedule(queue.RunSchedule))
-		w.expect(0, cancels(run.Schedule.ID))
+		w.expect(0, cancels(run.ID))
 		w.expect(0, run)
 		w.expect(0, remove)
 		w.expect(0, remove)
@@ -229,7 +229,7 @@ func TestSchedule_isCheckedAndLimited(t *testing.T) {
 		for more := true; more; {
 			a := w.ask(list)
 			more, listed = a.More, listed+len(a.Schedules)
-			list.Schedule.After = a.Schedules[len(a.Schedules)-1].ScheduleKey
+			list.After = a.Schedules[len(a.Schedules)-1].ScheduleKey
 		}
 		if listed != maxOwnSchedules {
 			w.Errorf("alice lists %d schedules, want %d", listed, maxOwnSchedules)

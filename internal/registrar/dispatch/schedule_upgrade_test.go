@@ -10,9 +10,9 @@ import (
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 )
 
-func putsExpression(text string) queue.Request {
+func putsExpression(text string) *queue.ScheduleRequest {
 	r := putsSchedule("s", cron.Replace)
-	r.Schedule.Put.Cron = text
+	r.Put.Cron = text
 	return r
 }
 

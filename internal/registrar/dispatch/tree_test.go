@@ -20,11 +20,11 @@ func under(ids ...identity.UUID) option {
 }
 
 func cancelsTree(root identity.UUID) queue.Request {
-	return queue.Request{Tree: &queue.Tree{Root: root, Cancel: &queue.Cancel{ID: identity.New()}}}
+	return &queue.Tree{Root: root, Cancel: &queue.Cancel{ID: identity.New()}}
 }
 
 func cancelsAll(batch identity.UUID, owner string) queue.Request {
-	return queue.Request{Cancel: &queue.Cancel{ID: identity.New(), Batch: batch, Owner: owner}}
+	return queue.CancelRuns{Cancel: &queue.Cancel{ID: identity.New(), Batch: batch, Owner: owner}}
 }
 
 func TestTree_Q18IsCanceledThroughEndedParentsCallsAndTenures(t *testing.T) {
@@ -55,7 +55,7 @@ func TestTree_Q18IsCanceledThroughEndedParentsCallsAndTenures(t *testing.T) {
 			w.Errorf("the node gets the cancels %+v, want that of %v", got, working.ID)
 		}
 		w.expect(queue.Stopped, start(under(working.ID)))
-		w.expect(queue.Stopped, queue.Request{Join: &start(under(working.ID)).Add.Record.Run})
+		w.expect(queue.Stopped, queue.Join{Run: &start(under(working.ID)).Record.Run})
 		w.add(under(top.ID))
 	})
 }
@@ -63,16 +63,16 @@ func TestTree_Q18IsCanceledThroughEndedParentsCallsAndTenures(t *testing.T) {
 func TestTree_Q18HasRunsOfOldNodesAndRunsWithoutTheQueue(t *testing.T) {
 	inWorld(t, func(w *world) {
 		call, old := identity.New(), wants(w.join("a", "job"), 1)
-		old.Exchange.Wants[0].Plans = false
+		old.Wants[0].Plans = false
 		w.add(under(call))
 		run := w.ask(old).Assigned[0].Run
 		run.Inherit(new(journal.Run))
 		w.put(w.report(run, journal.RunRunning))
 		w.newTenure()
-		w.add(under(w.ask(queue.Request{Join: &start(under(run.ID)).Add.Record.Run}).Run.ID))
+		w.add(under(w.ask(queue.Join{Run: &start(under(run.ID)).Record.Run}).Run.ID))
 		for _, want := range []int{3, 2} { // The second run never starts.
 			w.pass(joinWithin - time.Second)
-			if got := w.ask(queue.Request{Tree: &queue.Tree{Root: call, By: "alice"}}).Tree.Descendants; got != want {
+			if got := w.ask(&queue.Tree{Root: call, By: "alice"}).Tree.Descendants; got != want {
 				w.Errorf("the tree has %d open runs, want %d", got, want)
 			}
 		}
@@ -165,7 +165,7 @@ func TestTree_Q18DropsALineageWithARunOfAnotherOwnerOrTheRunItself(t *testing.T)
 			"a foreign parent":            start(under(foreign)),
 			"a call of a foreign run":     start(under(foreign, identity.New())),
 			"a foreign run above its own": start(under(foreign, own)),
-			"a start without the queue":   {Join: &start(under(foreign)).Add.Record.Run},
+			"a start without the queue":   queue.Join{Run: &start(under(foreign)).Record.Run},
 			"itself":                      start(withID(self), under(own, self)),
 		} {
 			if got := w.expect(0, r).Run; got.Parent != (identity.UUID{}) || got.Ancestors != "" {

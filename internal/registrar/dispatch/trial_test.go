@@ -49,19 +49,19 @@ func (t *trial) send(r queue.Request) *queue.Answer {
 func (t *trial) startOne() {
 	r := start(withKey(byte(1+t.random.IntN(60)), 1))
 	if t.oneIn(3) {
-		inGroup(r.Add)
+		inGroup(r)
 	}
 	if t.oneIn(4) {
-		t.withPart(r.Add)
+		t.withPart(r)
 	}
 	a := t.send(r)
 	if a == nil {
 		return
 	}
-	if first, ok := t.byKey[r.Add.Record.Key]; a.Run == nil || ok && first != a.Run.ID {
+	if first, ok := t.byKey[r.Record.Key]; a.Run == nil || ok && first != a.Run.ID {
 		t.Fatalf("the key of run %v gets %+v", first, a)
 	}
-	t.byKey[r.Add.Record.Key] = a.Run.ID
+	t.byKey[r.Record.Key] = a.Run.ID
 	t.accepted = append(t.accepted, a.Run.ID)
 }
 
@@ -75,7 +75,7 @@ func (t *trial) decide(id identity.UUID, state string) {
 // work asks for runs for an actor, and returns those that have not arrived.
 func (t *trial) work(actor identity.ActorID) {
 	r := wants(actor, 2)
-	r.Exchange.IsUnsure = true
+	r.IsUnsure = true
 	a := t.send(r)
 	if a == nil {
 		return
@@ -88,7 +88,7 @@ func (t *trial) work(actor identity.ActorID) {
 		t.working = append(t.working, given.Run)
 	}
 	missing := slices.DeleteFunc(a.Unbegun, func(r queue.Return) bool { return t.decided[r.Run] == journal.RunOK })
-	t.send(queue.Request{Exchange: &queue.Exchange{Node: actor.Node, Returned: missing}})
+	t.send(&queue.Exchange{Node: actor.Node, Returned: missing})
 }
 
 func (t *trial) endOne() {

@@ -34,10 +34,10 @@ func TestUnattended_leavesOutTheTimeWithoutAServer(t *testing.T) {
 				}
 				run := journal.Run{ID: identity.New(), By: "alice", Actor: identity.ActorID{Name: "farm"}}
 				waiting := queue.Waiting{Request: []byte{0}, Size: 1, Unattended: limit, Gateway: "gate"}
-				if a := w.ask(queue.Request{Add: &queue.Add{Record: journal.RunRecord{Run: run}, Waiting: waiting, Checked: true}}); a.Refusal != 0 {
+				if a := w.ask(&queue.Add{Record: journal.RunRecord{Run: run}, Waiting: waiting, Checked: true}); a.Refusal != 0 {
 					w.Fatal(a.Why)
 				}
-				w.ask(queue.Request{Await: &queue.Await{Run: run.ID, Attached: true, Gateway: "gate", Left: c.left}})
+				w.ask(&queue.Await{Run: run.ID, Attached: true, Gateway: "gate", Left: c.left})
 				if c.fault != nil {
 					c.fault(w)
 				}
@@ -85,7 +85,7 @@ func TestUnattended_aRunWithAReaderKeepsItsWholeLimit(t *testing.T) {
 		const limit = time.Second
 		a, id := w.join("a", "job"), w.add(needsReader(limit, ""))
 		for range 5 {
-			w.ask(queue.Request{Await: &queue.Await{Run: id, Attached: true}})
+			w.ask(&queue.Await{Run: id, Attached: true})
 			w.pass(choresEvery)
 		}
 		if got := w.ask(wants(a, 1)).Assigned; len(got) != 1 || got[0].Waiting.Unattended != limit {

@@ -12,7 +12,7 @@ func TestUpload_keepsPartsWhileMoreFollow(t *testing.T) {
 		var parts []identity.UUID
 		for range 5 {
 			part := &queue.Part{ID: identity.New(), Data: []byte("large"), Earlier: parts}
-			w.ask(queue.Request{Upload: part})
+			w.ask(part)
 			parts = append(parts, part.ID)
 			w.pass(keepLoose / 2)
 		}

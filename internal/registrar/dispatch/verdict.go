@@ -51,10 +51,9 @@ func (s *queueState) untrack(run identity.UUID) {
 // renew renews the leases that calls name, except for those of runs that are over (Q11). The answer lists these as over,
 // and also the canceled runs of a node that asks before it begins them.
 func (s *queueState) renew(ctx context.Context, calls []*call) error {
-	calls = slices.DeleteFunc(slices.Clone(calls), func(c *call) bool { return c.Exchange == nil })
 	var named []identity.UUID
-	for _, c := range calls {
-		named = append(named, c.Exchange.Renew...)
+	for _, x := range callsOf[*queue.Exchange](calls) {
+		named = append(named, x.Renew...)
 	}
 	entries := make(map[identity.UUID]*store.Entry)
 	for ids := range slices.Chunk(named, queue.MaxRenewed) { // A read for each node would take too long in a database.
@@ -66,12 +65,12 @@ func (s *queueState) renew(ctx context.Context, calls []*call) error {
 			entries[id] = store.Merge(stored[i], s.writes[id])
 		}
 	}
-	for _, c := range calls {
-		for _, id := range c.Exchange.Renew {
-			if isOverAt(c.Exchange.Node, entries[id]) || c.Exchange.IsLate && s.hasCancel(id) {
+	for c, x := range callsOf[*queue.Exchange](calls) {
+		for _, id := range x.Renew {
+			if isOverAt(x.Node, entries[id]) || x.IsLate && s.hasCancel(id) {
 				c.answer.Over = append(c.answer.Over, id)
 			} else {
-				s.silence.Renew(c.Exchange.Node.UUID, id)
+				s.silence.Renew(x.Node.UUID, id)
 			}
 		}
 	}

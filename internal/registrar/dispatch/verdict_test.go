@@ -25,7 +25,7 @@ var (
 func (w *world) takesWith(a identity.ActorID, e *queue.Enforcement) journal.Run {
 	w.Helper()
 	r := wants(a, 1)
-	r.Exchange.Wants[0].Enforces = e
+	r.Wants[0].Enforces = e
 	given := w.ask(r).Assigned
 	if len(given) != 1 {
 		w.Fatalf("%v has got %+v, want one run", a, given)
@@ -57,8 +57,8 @@ func (w *world) losesAfter(d time.Duration, id identity.UUID) {
 	}
 }
 
-func renews(r journal.Run) queue.Request {
-	return queue.Request{Exchange: &queue.Exchange{Node: r.Node, Renew: []identity.UUID{r.ID}}}
+func renews(r journal.Run) *queue.Exchange {
+	return &queue.Exchange{Node: r.Node, Renew: []identity.UUID{r.ID}}
 }
 
 func TestLease_Q11FreesTheGroupOfARunWhoseBeginWasNeverReported(t *testing.T) {
@@ -99,7 +99,7 @@ func TestRenew_Q11NeedsTheTenureAndNoVerdictInItsRound(t *testing.T) {
 		}
 		w.live(time.Minute + silence.Margin)
 		time.Sleep(choresEvery)
-		late := &call{Request: renews(run)}
+		late := &call{request: renews(run)}
 		w.step([]*call{late}, true)
 		w.is(journal.RunLost, run.ID)
 		if len(late.answer.Over) != 1 {
@@ -253,7 +253,7 @@ func TestAssign_Q13KeepsALeaseFromAnOldNode(t *testing.T) {
 			w.Errorf("the queue is %+v, want a reason why the run waits", got)
 		}
 		noShim := wants(w.join("mac", "job"), 1)
-		noShim.Exchange.Wants[0].Enforces = new(queue.Enforcement)
+		noShim.Wants[0].Enforces = new(queue.Enforcement)
 		if got := w.ask(noShim).Assigned; len(got) > 0 {
 			w.Fatalf("an actor without a shim gets %+v", got)
 		}
@@ -292,7 +292,7 @@ func TestConfirm_Q15RefusesTheLateBeginOfACanceledRun(t *testing.T) {
 	inWorld(t, func(w *world) {
 		run := w.takes(w.join("a", "job"), w.add())[0]
 		confirms := renews(run)
-		confirms.Exchange.IsLate = true
+		confirms.IsLate = true
 		if over := w.ask(confirms).Over; over != nil {
 			w.Errorf("without a cancel, these may not begin: %v", over)
 		}

@@ -17,7 +17,7 @@ func (w *world) why(id identity.UUID) journal.Wait {
 	wait, waiter := WhyWaits(w.entries[id], time.Now())
 	if waiter != nil {
 		reads, commits := w.reads, w.commits
-		wait = w.ask(queue.Request{Waiters: []queue.Waiter{*waiter}, IsSample: true}).Waits[0]
+		wait = w.ask(queue.Waiters{*waiter}).Waits[0]
 		if w.reads > reads || w.commits > commits {
 			w.Error("the question has used the store")
 		}
@@ -81,7 +81,7 @@ func TestWhy_Q21PassesOnWhatNodesSay(t *testing.T) {
 		id, others := w.add(), w.add(by("bob"))
 		says := func(want queue.Want) {
 			want.Subqueue, want.Actor = queue.Subqueue{Actor: "farm", Owner: "alice"}, a
-			w.ask(queue.Request{Exchange: &queue.Exchange{Node: a.Node, Wants: []queue.Want{want}}})
+			w.ask(&queue.Exchange{Node: a.Node, Wants: []queue.Want{want}})
 			w.pass(busyAfter)
 		}
 		busy := journal.Wait{Cause: journal.WaitBusy, Pool: "farm"}
@@ -122,10 +122,10 @@ func TestWhy_Q21NamesTheBatchOfItsOwner(t *testing.T) {
 		a, batch := w.join("a", "job"), identity.New()
 		first, second := w.add(inBatch(batch)), w.add(inBatch(batch))
 		others := w.add(inBatch(batch), by("bob"))
-		w.expect(0, queue.Request{Batch: &queue.BatchChange{ID: batch, Owner: "alice", Limit: new(1)}})
+		w.expect(0, &queue.BatchChange{ID: batch, Owner: "alice", Limit: new(1)})
 		w.begins(a, first)
 		w.waits(second, journal.Wait{Cause: journal.WaitLimit, Batch: batch, Text: journal.Short(batch) + " is at its limit of 1"})
-		w.expect(0, queue.Request{Batch: &queue.BatchChange{ID: batch, Owner: "alice", Paused: new(true)}})
+		w.expect(0, &queue.BatchChange{ID: batch, Owner: "alice", Paused: new(true)})
 		w.waits(second, journal.Wait{Cause: journal.WaitPaused, Batch: batch, Text: journal.Short(batch) + " is paused"})
 		w.waits(others, journal.Wait{Cause: journal.WaitBusy, Pool: "farm"})
 		w.waits(w.add(after(batch, queue.Plan{}), func(a *queue.Add) { a.Waiting.IsAfterBatch = true }), journal.Wait{Cause: journal.WaitAfter, Batch: batch})
@@ -163,7 +163,7 @@ func TestWhy_Q21GivesNoCauseForARunThatNoLongerWaits(t *testing.T) {
 			if wait, waiter := WhyWaits(w.entries[id], time.Now()); wait != nil || waiter != nil {
 				w.Errorf("%s: its entry gives %+v and %+v, want nothing", name, wait, waiter)
 			}
-			if got := w.ask(queue.Request{Waiters: []queue.Waiter{*stale}}).Waits[0]; got != nil {
+			if got := w.ask(queue.Waiters{*stale}).Waits[0]; got != nil {
 				w.Errorf("%s: a registrar that is behind is told %+v, want nothing", name, got)
 			}
 		}

@@ -177,13 +177,15 @@ func (w *world) step(calls []*call, isDue bool) {
 	}
 }
 
+func encode(r queue.Request) []byte { return queue.EncodeRequest(r, time.Now()) }
+
 // round sends requests in one round. The answer to each is nil if there is none.
 func (w *world) round(requests ...queue.Request) []*queue.Answer {
 	calls := make([]*call, len(requests))
 	for i, r := range requests {
-		r.Sent = time.Now()
-		calls[i] = &call{reply: identity.New().String()}
-		w.check(queue.Unmarshal(queue.Marshal(r), &calls[i].Request))
+		decoded, sent, err := queue.DecodeRequest(encode(r))
+		w.check(err)
+		calls[i] = &call{request: decoded, sent: sent, reply: identity.New().String()}
 	}
 	w.step(calls, false)
 	answers := make([]*queue.Answer, len(calls))
@@ -221,7 +223,7 @@ func (w *world) leave(a identity.ActorID) {
 
 func (w *world) declare(p queue.Pool) {
 	p.Name, p.NoPrograms = "farm", true
-	w.ask(queue.Request{Declare: []queue.Pool{p}})
+	w.ask(queue.Declare{Pools: []queue.Pool{p}})
 }
 
 // notice takes the last notice for the node of a.
@@ -251,17 +253,17 @@ func withKey(key, request byte) option {
 // withPart uploads a part for the start.
 func (w *world) withPart(a *queue.Add) {
 	a.Waiting.Parts = []identity.UUID{identity.New()}
-	w.ask(queue.Request{Upload: &queue.Part{ID: a.Waiting.Parts[0], Data: []byte("large")}})
+	w.ask(&queue.Part{ID: a.Waiting.Parts[0], Data: []byte("large")})
 }
 
 // start returns the start of a run of alice for the endpoint "job".
-func start(options ...option) queue.Request {
+func start(options ...option) *queue.Add {
 	a := &queue.Add{Waiting: queue.Waiting{Endpoint: "job", Request: []byte("secret")}}
 	a.Record.Run = journal.Run{ID: identity.New(), Actor: identity.ActorID{Name: "farm"}, By: "alice"}
 	for _, o := range options {
 		o(a)
 	}
-	return queue.Request{Add: a}
+	return a
 }
 
 func (w *world) add(options ...option) identity.UUID {
@@ -279,9 +281,9 @@ func (w *world) expect(want queue.Refusal, r queue.Request) *queue.Answer {
 	return a
 }
 
-func wants(a identity.ActorID, workers int) queue.Request {
+func wants(a identity.ActorID, workers int) *queue.Exchange {
 	want := queue.Want{Subqueue: queue.Subqueue{Actor: "farm", Owner: "alice"}, Actor: a, Workers: workers, Endpoints: []string{"job"}, Plans: true}
-	return queue.Request{Exchange: &queue.Exchange{Node: a.Node, Wants: []queue.Want{want}}}
+	return &queue.Exchange{Node: a.Node, Wants: []queue.Want{want}}
 }
 
 // takes asks for runs for a, which must get exactly these.
@@ -298,7 +300,7 @@ func (w *world) takes(a identity.ActorID, want ...identity.UUID) (runs []journal
 }
 
 func returns(r journal.Run) queue.Request {
-	return queue.Request{Exchange: &queue.Exchange{Node: r.Node, Returned: []queue.Return{{Run: r.ID, Moves: r.Moves}}}}
+	return &queue.Exchange{Node: r.Node, Returned: []queue.Return{{Run: r.ID, Moves: r.Moves}}}
 }
 
 // report returns what a node reports about the run r of an assignment.
@@ -310,12 +312,12 @@ func (w *world) report(r journal.Run, state string) *store.Entry {
 	return &store.Entry{Record: &record, Source: store.FromReport}
 }
 
-func (w *world) ends(r journal.Run, state string) queue.Request {
-	return queue.Request{Exchange: &queue.Exchange{Node: r.Node, Ended: []journal.RunRecord{*w.report(r, state).Record}}}
+func (w *world) ends(r journal.Run, state string) *queue.Exchange {
+	return &queue.Exchange{Node: r.Node, Ended: []journal.RunRecord{*w.report(r, state).Record}}
 }
 
 func cancels(id identity.UUID) queue.Request {
-	return queue.Request{Cancel: &queue.Cancel{ID: identity.New(), Run: id}}
+	return queue.CancelRuns{Cancel: &queue.Cancel{ID: identity.New(), Run: id}}
 }
 
 // is checks the stored state of runs.
@@ -341,4 +343,4 @@ func (w *world) hasParts(want int) {
 	}
 }
 
-func (w *world) status() *queue.Status { return w.ask(queue.Request{Status: true}).Status }
+func (w *world) status() *queue.Status { return w.ask(queue.StatusQuery{}).Status }

@@ -24,7 +24,7 @@ func (s subject) fill(thousands int, r journal.Run, p *queue.Plan) {
 	for range thousands {
 		some := make([]*store.Entry, 1000)
 		for i := range some {
-			a := startOf(r, p).Add
+			a := startOf(r, p)
 			a.Waiting.IsDelayed = !r.NotBefore.IsZero()
 			some[i] = &store.Entry{Record: &a.Record, Source: store.FromReport, Waiting: &a.Waiting}
 		}

@@ -123,7 +123,7 @@ func (h *History) loseAttempts(runs []*store.Entry, how string) (lost int, err e
 	if len(loss.Runs) == 0 {
 		return 0, errNoRetries
 	}
-	a, err := (&queue.Client{Bus: h.cfg.Bus, Realm: h.cfg.Realm}).Ask(h.done, queue.Request{Loss: &loss})
+	a, err := (&queue.Client{Bus: h.cfg.Bus, Realm: h.cfg.Realm}).Ask(h.done, &loss)
 	h.recheck(node)
 	return a.Count, err
 }

@@ -57,13 +57,13 @@ func TestShared_outlastsTheDispatcherAndMayFormACycle(t *testing.T) {
 		defer s.close()
 		for id, want := range map[identity.UUID]int{root.ID(): 3, child: 1} { // The tree of child leaves out its parent.
 			listed, _, err := past{s.Store}.runsWithShared(s.Context(), journal.RunQuery{Tree: id, Limit: 10}, census{})
-			open := s.ask(queue.Request{Tree: &queue.Tree{Root: id, WithShared: true}}).Tree.Descendants
+			open := s.ask(&queue.Tree{Root: id, WithShared: true}).Tree.Descendants
 			if err != nil || len(listed) != want+1 || open != want {
 				s.Errorf("the tree lists %d runs and waits for %d, want its root and %d; error %v", len(listed), open, want, err)
 			}
 		}
 		for _, id := range []identity.UUID{logo, font, child} {
-			s.ask(queue.Request{Cancel: &queue.Cancel{ID: identity.New(), Run: id}})
+			s.ask(queue.CancelRuns{Cancel: &queue.Cancel{ID: identity.New(), Run: id}})
 		}
 		testkit.Eventually(s.T, "the cancel of the waiting run", func() bool { return !s.whole(waiter).IsOpen() })
 	})

@@ -34,10 +34,10 @@ func (s subject) serve() served {
 }
 
 // startOf returns the start of r, as a new run of alice.
-func startOf(r journal.Run, p *queue.Plan) queue.Request {
+func startOf(r journal.Run, p *queue.Plan) *queue.Add {
 	r.ID, r.Since = identity.New(), time.Now()
 	r.By, r.Actor.Name = "alice", "farm"
-	return queue.Request{Add: &queue.Add{Record: journal.RunRecord{Run: r}, Waiting: queue.Waiting{Endpoint: "job", Plan: p}, Checked: true}}
+	return &queue.Add{Record: journal.RunRecord{Run: r}, Waiting: queue.Waiting{Endpoint: "job", Plan: p}, Checked: true}
 }
 
 func (s served) ask(r queue.Request) queue.Answer {
@@ -48,7 +48,7 @@ func (s served) ask(r queue.Request) queue.Answer {
 // endedAs returns the entry of r as a new run of alice that is over.
 func endedAs(state string, r journal.Run) *store.Entry {
 	r.State = state
-	return &store.Entry{Record: &startOf(r, nil).Add.Record, Source: store.FromReport}
+	return &store.Entry{Record: &startOf(r, nil).Record, Source: store.FromReport}
 }
 
 func TestTree_reachesAnyDepthFromAnyRun(t *testing.T) {
@@ -88,7 +88,7 @@ func TestTree_endsByItsCancelAlthoughARunHasFailed(t *testing.T) {
 		s.ask(startOf(journal.Run{Parent: root.ID()}, nil))
 		waiter := s.ask(startOf(journal.Run{After: root.ID()}, &queue.Plan{AfterTree: true})).Run.ID
 		carol := identity.ActorID{Name: "carol", UUID: identity.New()}
-		s.ask(queue.Request{Tree: &queue.Tree{Root: root.ID(), Cancel: &queue.Cancel{ID: identity.New(), By: carol}}})
+		s.ask(&queue.Tree{Root: root.ID(), Cancel: &queue.Cancel{ID: identity.New(), By: carol}})
 		testkit.Eventually(s.T, "the end of the waiting run", func() bool { return !s.whole(waiter).IsOpen() })
 		if r := s.whole(waiter).Record.Run; r.Canceller != carol {
 			s.Errorf("the waiting run is %s, want the cancel of carol", r.Verdict())
@@ -110,7 +110,7 @@ func TestTree_reachesRunsBelowManyNestedCalls(t *testing.T) {
 			}
 		}
 		for i, root := range chain {
-			if got, want := s.ask(queue.Request{Tree: &queue.Tree{Root: root}}).Tree.Descendants, len(chain)-1-i; got != want {
+			if got, want := s.ask(&queue.Tree{Root: root}).Tree.Descendants, len(chain)-1-i; got != want {
 				s.Errorf("run %d has %d descendants, want %d", i, got, want)
 			}
 		}
@@ -141,12 +141,12 @@ func TestBatchEnd_needsASuccessOfEachJob(t *testing.T) {
 		is(journal.RunFailed)
 		s.write(endedAs(journal.RunOK, journal.Run{Batch: batch, Repeats: failed.ID()}))
 		is(journal.RunOK)
-		s.ask(queue.Request{Size: &queue.Size{Batch: batch, Owner: "alice", Jobs: 2, Stopped: true}})
+		s.ask(&queue.Size{Batch: batch, Owner: "alice", Jobs: 2, Stopped: true})
 		is(journal.RunLost)
 		last := s.ask(startOf(journal.Run{Batch: batch}, nil)).Run.ID
 		waiter := s.ask(startOf(journal.Run{After: batch}, new(queue.Plan))).Run.ID
 		is("")
-		s.ask(queue.Request{Cancel: &queue.Cancel{ID: identity.New(), Run: last}})
+		s.ask(queue.CancelRuns{Cancel: &queue.Cancel{ID: identity.New(), Run: last}})
 		testkit.Eventually(s.T, "the end of the waiting run", func() bool { return !s.whole(waiter).IsOpen() })
 	})
 }
@@ -158,7 +158,7 @@ func TestGone_leavesRetriesToTheDispatcher(t *testing.T) {
 		retried := s.ask(startOf(journal.Run{}, &queue.Plan{Retries: new(1), RetryOn: queue.OnLost})).Run.ID
 		plain := s.ask(startOf(journal.Run{}, nil)).Run.ID
 		want := queue.Want{Subqueue: queue.Subqueue{Actor: "farm", Owner: "alice"}, Workers: 2, Endpoints: []string{"job"}, Plans: true}
-		s.ask(queue.Request{Exchange: &queue.Exchange{Node: k.id, Wants: []queue.Want{want}}})
+		s.ask(&queue.Exchange{Node: k.id, Wants: []queue.Want{want}})
 		k.kill()
 		w.check(w.succeed(k))
 		if a, b := w.runAt("r0", retried), w.runAt("r0", plain); a.State != journal.RunQueued || a.Attempt != 2 || b.State != journal.RunLost {

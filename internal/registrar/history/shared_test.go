@@ -179,7 +179,7 @@ func TestQueue_givesOutNoRestoredRunBeforeItsRelease(t *testing.T) {
 		want := queue.Want{Subqueue: queue.Subqueue{Actor: actor.Name, Owner: "alice"}, Actor: actor, Workers: 2, Endpoints: []string{""}}
 		take := func() (a queue.Answer) {
 			testkit.Retry(w, func() (err error) {
-				a, err = client.Try(w.Context(), queue.Request{Exchange: &queue.Exchange{Node: k.id, Wants: []queue.Want{want}}})
+				a, err = client.Try(w.Context(), &queue.Exchange{Node: k.id, Wants: []queue.Want{want}})
 				return err
 			})
 			return a

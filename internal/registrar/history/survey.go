@@ -139,7 +139,7 @@ func (h *History) forecast(runs []journal.Run) {
 	}
 	ctx, stop := context.WithTimeout(h.done, shortWait)
 	defer stop()
-	a, _ := (&queue.Client{Bus: h.cfg.Bus, Realm: h.cfg.Realm}).Try(ctx, queue.Request{Forecast: ids, IsSample: true})
+	a, _ := (&queue.Client{Bus: h.cfg.Bus, Realm: h.cfg.Realm}).Try(ctx, queue.Forecast(ids))
 	for i, left := range a.SettlesIn[:min(len(a.SettlesIn), len(silent))] {
 		if left >= 0 {
 			silent[i].SettlesAt = time.Now().Add(left).UTC().Round(time.Second)

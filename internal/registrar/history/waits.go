@@ -34,7 +34,7 @@ func (h *History) explainWaits(runs []journal.Run, entries []*store.Entry) {
 	}
 	ctx, stop := context.WithTimeout(h.done, shortWait)
 	defer stop()
-	a, err := (&queue.Client{Bus: h.cfg.Bus, Realm: h.cfg.Realm}).Try(ctx, queue.Request{Waiters: waiters, IsSample: true})
+	a, err := (&queue.Client{Bus: h.cfg.Bus, Realm: h.cfg.Realm}).Try(ctx, queue.Waiters(waiters))
 	if err != nil {
 		h.unanswered.Store(new(time.Now()))
 	}

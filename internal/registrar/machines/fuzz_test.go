@@ -19,8 +19,8 @@ func FuzzQuestion_isNarrowedToAnAllowedOne(f *testing.F) {
 		{"history", historyQuestion{Runs: &journal.RunQuery{Limit: 1}}, "narrowed"},
 		{"history", historyQuestion{Runs: &journal.RunQuery{ID: id.String(), Waits: true}}, "narrowed"},
 		{"history", historyQuestion{Runs: &journal.RunQuery{By: "alice"}}, "refused"},
-		{"queue", queue.Request{Cancel: &queue.Cancel{Run: id}}, "allowed"},
-		{"queue", queue.Request{Status: true}, "refused"},
+		{"queue", request050{Cancel: &queue.Cancel{Run: id}}, "allowed"},
+		{"queue", request050{Status: true}, "refused"},
 	} {
 		seed := queue.Marshal(c.question)
 		got := "refused"

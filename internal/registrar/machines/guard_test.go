@@ -27,7 +27,7 @@ var (
 func inboxOf(node identity.UUID) string { return transport.InboxPrefix + node.String() + ".1" }
 
 // statusRequest is a request that only trusted nodes may send.
-var statusRequest = queue.Marshal(queue.Request{Status: true})
+var statusRequest = queue.Marshal(request050{Status: true})
 
 // A gate is a guard whose senders are clients of another server. It is also the bus of that guard.
 type gate struct {
@@ -114,7 +114,7 @@ func TestGuard_M1_refusesOnlyMachinesAndSaysWhy(t *testing.T) {
 
 func TestGuard_M1_letsNoMachineDeclareRunsLost(t *testing.T) {
 	atGate(t, func(g *gate) {
-		loss := queue.Marshal(queue.Request{Loss: &queue.Loss{Node: trustedNode, Runs: []identity.UUID{{1}}}})
+		loss := queue.Marshal(request050{Loss: &queue.Loss{Node: trustedNode, Runs: []identity.UUID{{1}}}})
 		g.want("handled", "queue", trustedInbox, loss)
 		handled, data := g.ask("queue", machineInbox, loss)
 		var a queue.Answer
@@ -139,7 +139,7 @@ func TestGuard_M1_dropsTheQuestionsOfUnknownSenders(t *testing.T) {
 
 func TestGuard_passesAllowedQuestionsWithoutALookup(t *testing.T) {
 	atGate(t, func(g *gate) {
-		g.want("handled", "queue", machineInbox, queue.Marshal(queue.Request{Exchange: new(queue.Exchange)}))
+		g.want("handled", "queue", machineInbox, queue.Marshal(request050{Exchange: new(queue.Exchange)}))
 		g.want("handled", "locate", machineInbox, []byte(identity.New().String()))
 		g.isNeeded = false
 		g.want("handled", "queue", machineInbox, statusRequest)

@@ -1,7 +1,6 @@
 package machines
 
 import (
-	"reflect"
 	"strings"
 	"sync"
 
@@ -46,7 +45,7 @@ var rules = sync.OnceValue(func() map[string]rule {
 		"runs":    {decoded(allowsRuns), queue.Marshal(journal.RunList{Doubt: whyRefused})},
 		"history": {decoded(allowsHistory), work.HistoryRefusal(whyRefused)},
 		"ids":     {decoded(allowsID), runs.IDRefusal(whyRefused)},
-		"queue":   {decoded(allowsQueue), queue.Marshal(queue.Answer{Refusal: queue.NotAllowed, Why: whyRefused, Level: queue.Level})},
+		"queue":   {allowsQueue, queue.Marshal(queue.Answer{Refusal: queue.NotAllowed, Why: whyRefused, Level: queue.Level})},
 	}
 })
 
@@ -121,19 +120,29 @@ func allowsID(q *runs.IDQuestion) bool {
 
 func isWholeID(id string) bool { return journal.IsID(id) && len(strings.ReplaceAll(id, "-", "")) == 32 }
 
-// allowsQueue allows what a node needs to do runs, and what its jobs need to start and cancel others.
-func allowsQueue(r *queue.Request) bool {
-	allowed := queue.Request{
-		Sent: r.Sent, IsSample: r.IsSample,
-		// Doing runs.
-		Declare: r.Declare, Declared: r.Declared, Exchange: r.Exchange, Fetch: r.Fetch, Gone: r.Gone,
-		// Starting runs.
-		Add: r.Add, Start: r.Start, Upload: r.Upload, Claim: r.Claim, Join: r.Join,
-		// Work that is named by its whole id.
-		Await: r.Await, Tree: r.Tree, Forecast: r.Forecast,
+// allowsQueue reports whether a machine may make every request in a message to the queue.
+func allowsQueue(message []byte) bool {
+	requests, err := queue.RequestsIn(message)
+	for _, r := range requests {
+		if !allowsRequest(r) {
+			return false
+		}
 	}
-	if c := r.Cancel; c != nil && (c.Run != identity.UUID{} || c.Batch != identity.UUID{}) { // Not all work of an owner.
-		allowed.Cancel = c
+	return err == nil
+}
+
+// allowsRequest allows what a node needs to do runs, and what its jobs need to start and cancel others. A new kind of
+// request is refused until it is listed here.
+func allowsRequest(r queue.Request) bool {
+	switch r := r.(type) {
+	case queue.Declare, *queue.Exchange, queue.Fetch, *queue.Gone: // Doing runs.
+		return true
+	case *queue.Add, *queue.Part, queue.ClaimKey, queue.Join: // Starting runs.
+		return true
+	case *queue.Await, *queue.Tree, queue.Forecast: // Work that is named by its whole id.
+		return true
+	case queue.CancelRuns: // Not all work of an owner.
+		return r.Cancel.Run != identity.UUID{} || r.Cancel.Batch != identity.UUID{}
 	}
-	return reflect.DeepEqual(*r, allowed)
+	return false
 }

@@ -25,6 +25,33 @@ func TestRights_aMachineGetsNoListOfFailedCalls(t *testing.T) {
 	}
 }
 
+// A request050 is a request to the queue as release 0.5.0 declares it.
+type request050 struct {
+	Sent     time.Time              `cbor:"1,keyasint"`
+	Add      *queue.Add             `cbor:"2,keyasint,omitempty"`
+	Upload   *queue.Part            `cbor:"3,keyasint,omitempty"`
+	Fetch    identity.UUID          `cbor:"4,keyasint,omitzero"`
+	Exchange *queue.Exchange        `cbor:"5,keyasint,omitempty"`
+	Cancel   *queue.Cancel          `cbor:"6,keyasint,omitempty"`
+	Await    *queue.Await           `cbor:"7,keyasint,omitempty"`
+	Declare  []queue.Pool           `cbor:"8,keyasint,omitempty"`
+	Batch    *queue.BatchChange     `cbor:"9,keyasint,omitempty"`
+	Release  *queue.Selection       `cbor:"10,keyasint,omitempty"`
+	Status   bool                   `cbor:"11,keyasint,omitempty"`
+	IsSample bool                   `cbor:"13,keyasint,omitempty"`
+	Claim    *journal.Claim         `cbor:"14,keyasint,omitempty"`
+	Start    *queue.Add             `cbor:"15,keyasint,omitempty"`
+	Size     *queue.Size            `cbor:"20,keyasint,omitempty"`
+	Gone     *queue.Gone            `cbor:"21,keyasint,omitempty"`
+	Forecast []identity.UUID        `cbor:"22,keyasint,omitempty"`
+	Tree     *queue.Tree            `cbor:"23,keyasint,omitempty"`
+	Join     *journal.Run           `cbor:"24,keyasint,omitempty"`
+	Loss     *queue.Loss            `cbor:"25,keyasint,omitempty"`
+	Waiters  []queue.Waiter         `cbor:"26,keyasint,omitempty"`
+	Schedule *queue.ScheduleRequest `cbor:"40,keyasint,omitempty"`
+	Declared *queue.Declared        `cbor:"41,keyasint,omitempty"`
+}
+
 // fill gives v a value that is not zero, also after it is encoded and decoded.
 func fill(t *testing.T, v reflect.Value) {
 	switch kind := v.Kind(); {
@@ -66,7 +93,7 @@ func wantFields[Q any](t *testing.T, topic string, base Q, allowed, refused stri
 func TestRights_M1_decideOnEachFieldOfEachQuestion(t *testing.T) {
 	t.Parallel()
 	id := identity.New()
-	for _, base := range []queue.Request{{}, {Exchange: new(queue.Exchange)}} { // An allowed field covers no other.
+	for _, base := range []request050{{}, {Exchange: new(queue.Exchange)}} { // An allowed field covers no other.
 		wantFields(t, "queue", base,
 			"Sent IsSample Declare Declared Exchange Fetch Gone Add Start Upload Claim Join Await Tree Forecast",
 			"Cancel Batch Release Status Size Loss Waiters Schedule")
@@ -84,9 +111,9 @@ func TestRights_M1_needAWholeID(t *testing.T) {
 		question any
 		want     bool
 	}{
-		"a cancel of a run":      {"queue", queue.Request{Cancel: &queue.Cancel{Run: id}}, true},
-		"a cancel of a batch":    {"queue", queue.Request{Cancel: &queue.Cancel{Batch: id, Owner: "alice"}}, true},
-		"a cancel of an owner":   {"queue", queue.Request{Cancel: &queue.Cancel{Owner: "alice"}}, false},
+		"a cancel of a run":      {"queue", request050{Cancel: &queue.Cancel{Run: id}}, true},
+		"a cancel of a batch":    {"queue", request050{Cancel: &queue.Cancel{Batch: id, Owner: "alice"}}, true},
+		"a cancel of an owner":   {"queue", request050{Cancel: &queue.Cancel{Owner: "alice"}}, false},
 		"a run":                  {"runs", journal.RunQuery{ID: id.String()}, true},
 		"a tree":                 {"runs", journal.RunQuery{Tree: id}, true},
 		"a batch":                {"runs", journal.RunQuery{Batch: id}, true},

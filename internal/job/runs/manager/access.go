@@ -52,8 +52,8 @@ func (p *accessProbes) send(gateway string) unattended.Access {
 	ctx, stop := lag.WithTimeout(p.stopped, queue.AnswerTimeout)
 	defer stop()
 	q := p.dispatcher
-	request := queue.Request{Await: &queue.Await{Gateway: gateway}, Sent: time.Now()}
-	data, err := q.Bus.Request(ctx, queue.Subject(q.Realm), queue.Marshal(request))
+	request := &queue.Await{Gateway: gateway}
+	data, err := q.Bus.Request(ctx, queue.Subject(q.Realm), queue.EncodeRequest(request, time.Now()))
 	var a queue.Answer
 	switch {
 	case errors.Is(err, cluster.ErrUnreachable) && hasRegistrar(ctx, p.node): // It keeps no queue, as that of a Go program.

@@ -71,9 +71,9 @@ func (d *declarer) run(ctx context.Context) {
 		d.mu.Lock()
 		pools := slices.Collect(maps.Values(d.pools))
 		d.mu.Unlock()
-		r := queue.Request{Declared: schedules.Client{Node: d.node}.Declared(pools)}
+		r := queue.Declare{Schedules: schedules.Client{Node: d.node}.Declared(pools)}
 		if !isRepeat {
-			r.Declare = pools
+			r.Pools = pools
 		}
 		_, err := d.dispatcher.Ask(ctx, r)
 		if err != nil && !isRepeat {

@@ -15,7 +15,10 @@ func TestDeclare_isRepeatedOnlyForSchedules(t *testing.T) {
 			d := w.emptyQueue()
 			w.manager.Declare(queue.Pool{Name: "math", Endpoints: []string{"count"}, Schedules: timings})
 			time.Sleep(queue.RedeclareEvery + time.Second)
-			got := slices.DeleteFunc(d.asked(), func(r queue.Request) bool { return r.Declared == nil })
+			got := slices.DeleteFunc(d.asked(), func(r queue.Request) bool {
+				declare, _ := r.(queue.Declare)
+				return declare.Schedules == nil
+			})
 			if len(got) != want {
 				w.Errorf("with the schedules %v, the node declares %d times, want %d", timings, len(got), want)
 			}

@@ -54,14 +54,15 @@ type cannedDispatcher struct {
 }
 
 func (d cannedDispatcher) Request(_ context.Context, _ string, data []byte) ([]byte, error) {
-	var r queue.Request
-	if err := queue.Unmarshal(data, &r); err != nil || r.Exchange == nil {
+	r, _, err := queue.DecodeRequest(data)
+	x, ok := r.(*queue.Exchange)
+	if !ok {
 		return queue.Marshal(queue.Answer{}), err
 	}
-	if len(r.Exchange.Wants) > 0 && len(d.answer) > 0 {
+	if len(x.Wants) > 0 && len(d.answer) > 0 {
 		return <-d.answer, nil
 	}
-	return queue.Marshal(queue.Answer{Left: make([]int, len(r.Exchange.Wants))}), nil
+	return queue.Marshal(queue.Answer{Left: make([]int, len(x.Wants))}), nil
 }
 
 func FuzzAnswer_leavesTheManagerWorking(f *testing.F) {

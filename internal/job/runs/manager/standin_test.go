@@ -30,7 +30,7 @@ func (w *world) askForStandIns(all ...queue.Selection) int {
 // cancels returns the cancels that d has answered so far.
 func (d *dispatcher) cancels() (all []queue.Cancel) {
 	for _, r := range d.asked() {
-		if r.Cancel != nil {
+		if r, ok := r.(queue.CancelRuns); ok {
 			all = append(all, *r.Cancel)
 		}
 	}

@@ -156,7 +156,7 @@ func (t *taker) exchange(ctx context.Context) bool {
 	}
 	sent := time.Now()
 	req.sent = t.now()
-	a, err := q.Try(lag.Watch(ctx, work.Transfers(t.node.Journal()).Moved), queue.Request{Exchange: &req.Exchange})
+	a, err := q.Try(lag.Watch(ctx, work.Transfers(t.node.Journal()).Moved), &req.Exchange)
 	if err == nil {
 		t.mu.Lock()
 		t.took = time.Since(sent)

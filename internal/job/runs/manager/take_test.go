@@ -40,9 +40,8 @@ type dispatcher struct {
 
 func (d *dispatcher) Request(_ context.Context, _ string, data []byte) ([]byte, error) {
 	time.Sleep(d.latency)
-	var r queue.Request
 	var a queue.Answer
-	err := queue.Unmarshal(data, &r)
+	r, _, err := queue.DecodeRequest(data)
 	d.mu.Lock()
 	isAway, delay := d.isAway, d.delay
 	d.mu.Unlock()
@@ -50,13 +49,13 @@ func (d *dispatcher) Request(_ context.Context, _ string, data []byte) ([]byte, 
 		return nil, errors.New("no server")
 	}
 	d.change(func() { d.requests = append(d.requests, r) })
-	if r.Exchange != nil {
-		a = d.exchange(r.Exchange)
-		if len(r.Exchange.Renew) > 0 {
+	if x, ok := r.(*queue.Exchange); ok {
+		a = d.exchange(x)
+		if len(x.Renew) > 0 {
 			time.Sleep(delay)
 		}
 	}
-	if r.Cancel != nil {
+	if r, ok := r.(queue.CancelRuns); ok {
 		a.Run = &journal.Run{ID: r.Cancel.Run, State: journal.RunCanceled}
 	}
 	if len(a.Assigned) > 0 {
@@ -117,8 +116,8 @@ func (d *dispatcher) asked() []queue.Request {
 // wants returns the wants of all exchanges so far.
 func (d *dispatcher) wants() (all []queue.Want) {
 	for _, r := range d.asked() {
-		if r.Exchange != nil {
-			all = append(all, r.Exchange.Wants...)
+		if x, ok := r.(*queue.Exchange); ok {
+			all = append(all, x.Wants...)
 		}
 	}
 	return all
@@ -280,7 +279,7 @@ func TestTake_splitsEndsThatExceedOneMessage(t *testing.T) {
 			w.Errorf("the dispatcher gets %d of %d ends", len(ended), count)
 		}
 		for _, r := range d.asked() {
-			if n := len(queue.Marshal(r)); n > d.MaxPayload() {
+			if n := len(queue.EncodeRequest(r, time.Now())); n > d.MaxPayload() {
 				w.Errorf("a request has %d bytes, and the bus allows %d", n, d.MaxPayload())
 			}
 		}

@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 )
 
@@ -18,7 +19,7 @@ func TestUnattended_asksAboutAGatewayOnlyIfTheReaderUsedOne(t *testing.T) {
 			w.transcript(ctx, w.start("count", 100, time.Minute), runs.View{NoFollow: true})
 			time.Sleep(2 * accessEvery)
 			asked := d.asked()
-			if got := asked[len(asked)-1].Await; got == nil || got.Gateway != gateway {
+			if got, _ := asked[len(asked)-1].(*queue.Await); got == nil || got.Gateway != gateway {
 				w.Errorf("the node asks %+v, want the gateway %q", got, gateway)
 			}
 		})

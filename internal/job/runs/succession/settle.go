@@ -64,7 +64,7 @@ func (p *predecessor) recognize(ctx context.Context, q *queue.Client) error {
 	}
 	for _, id := range ids {
 		// With Left, the answer does not wait for the run to begin.
-		a, err := q.Ask(ctx, queue.Request{Await: &queue.Await{Run: id, Left: queue.Disconnected}})
+		a, err := q.Ask(ctx, &queue.Await{Run: id, Left: queue.Disconnected})
 		if err != nil && !queue.IsRefused(err, queue.Unknown) {
 			return err
 		}
@@ -81,7 +81,7 @@ func (p *predecessor) returnUnbegun(ctx context.Context, q *queue.Client) error 
 	if !p.IsComplete {
 		return nil
 	}
-	a, err := q.Ask(ctx, queue.Request{Exchange: &queue.Exchange{Node: p.Node, IsUnsure: true}})
+	a, err := q.Ask(ctx, &queue.Exchange{Node: p.Node, IsUnsure: true})
 	if err != nil {
 		return err
 	}
@@ -90,7 +90,7 @@ func (p *predecessor) returnUnbegun(ctx context.Context, q *queue.Client) error 
 		return isBegun || slices.ContainsFunc(p.Ends, func(end journal.RunRecord) bool { return end.Run.ID == r.Run })
 	})
 	if len(unbegun) > 0 {
-		if _, err := q.Ask(ctx, queue.Request{Exchange: &queue.Exchange{Node: p.Node, Returned: unbegun}}); err != nil {
+		if _, err := q.Ask(ctx, &queue.Exchange{Node: p.Node, Returned: unbegun}); err != nil {
 			return err
 		}
 	}

@@ -58,25 +58,27 @@ func inScene(t *testing.T, test func(s *scene)) {
 func (*scene) MaxPayload() int { return 1 << 20 }
 
 func (s *scene) Request(_ context.Context, _ string, data []byte) ([]byte, error) {
-	var r queue.Request
-	err := queue.Unmarshal(data, &r)
+	r, _, err := queue.DecodeRequest(data)
 	a := queue.Answer{Level: s.level}
-	switch {
-	case s.answers == 0:
+	if s.answers == 0 {
 		return nil, errors.New("no server")
-	case r.Await != nil && r.Await.Run[0] == 1 && s.stored != nil:
-		a.Run = s.stored
-	case r.Await != nil:
-		a.Refusal = queue.Unknown
-	case r.Gone != nil:
+	}
+	switch r := r.(type) {
+	case *queue.Await:
+		if r.Run[0] == 1 && s.stored != nil {
+			a.Run = s.stored
+		} else {
+			a.Refusal = queue.Unknown
+		}
+	case *queue.Gone:
 		s.answers--
 		s.steps, a.Refusal = append(s.steps, "gone"), s.refusal
-	case r.Exchange != nil:
+	case *queue.Exchange:
 		s.answers--
-		for _, end := range r.Exchange.Ended {
+		for _, end := range r.Ended {
 			s.steps = append(s.steps, fmt.Sprint(end.Run.State, " ", end.Run.ID[0]))
 		}
-		for _, back := range r.Exchange.Returned {
+		for _, back := range r.Returned {
 			s.steps = append(s.steps, fmt.Sprint("return ", back.Run[0]))
 		}
 		a.Unbegun = []queue.Return{{Run: identity.UUID{1}}, {Run: identity.UUID{2}}, {Run: identity.UUID{3}}}

@@ -1,0 +1,97 @@
+package queue
+
+import (
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+// A Request asks the dispatcher for one thing. Its type is its kind:
+//
+//	starting runs    [*Add], [Start], [*Part], [ClaimKey], [Join], [*Size], [*Await]
+//	doing runs       [Declare], [*Exchange], [Fetch], [*Gone], [*Loss]
+//	managing runs    [CancelRuns], [*Tree], [Release], [*BatchChange], [*ScheduleRequest]
+//	asking           [Ping], [StatusQuery], [Forecast], [Waiters]
+//
+// [EncodeRequest] turns it into a message; [Marshal] does not.
+type Request interface {
+	// putInto sets the field of w that stands for this kind.
+	putInto(w *wireRequest)
+}
+
+// A Ping asks whether there is a dispatcher.
+type Ping struct{}
+
+// A Start is an [Add] that only a dispatcher which checks keys and ids may carry out. It is decoded as an Add.
+type Start struct{ Add *Add }
+
+// A Fetch asks for the data of a [Part].
+type Fetch struct{ Part identity.UUID }
+
+// A ClaimKey claims an idempotency key for a run that does not pass through the queue.
+type ClaimKey struct{ Claim *journal.Claim }
+
+// A Join adds a run that starts without the queue to the tree of its parent. If the run has a state, it exists already.
+// The trees of its Ancestors then only wait for it, and do not cancel it.
+type Join struct{ Run *journal.Run }
+
+// A Declare tells the dispatcher about the pools of a node.
+type Declare struct {
+	Pools     []Pool // Nil if the node only repeats its schedules.
+	Schedules *Declared
+}
+
+// A CancelRuns cancels the selected runs that have not begun.
+type CancelRuns struct{ Cancel *Cancel }
+
+// A Release lets the selected runs begin that are on hold.
+type Release Selection
+
+// A StatusQuery asks for the [Status] of the queue.
+type StatusQuery struct {
+	IsSample bool // Only the counts of runs are wanted, and they may be slightly out of date.
+}
+
+// A Forecast asks when these runs become lost if their nodes stay silent.
+type Forecast []identity.UUID
+
+// Waiters asks why these runs wait.
+type Waiters []Waiter
+
+// IsSample reports whether a slightly outdated answer to r does no harm. The dispatcher then saves the round trip by which
+// it proves that it is still the leader.
+func IsSample(r Request) bool {
+	switch r := r.(type) {
+	case Forecast, Waiters:
+		return true
+	case StatusQuery:
+		return r.IsSample
+	}
+	return false
+}
+
+// addOf returns the run that r queues, or nil.
+func addOf(r Request) *Add {
+	if start, ok := r.(Start); ok {
+		return start.Add
+	}
+	add, _ := r.(*Add)
+	return add
+}
+
+// levelOf returns the lowest [Level] at which a dispatcher understands r.
+func levelOf(r Request) int {
+	if add := addOf(r); add != nil && add.Waiting.Plan != nil {
+		return 3
+	} else if add != nil && add.Waiting.Limits.NeedsLease() {
+		return 2
+	}
+	switch r.(type) {
+	case *Tree, Join, *Loss, *ScheduleRequest:
+		return 3
+	case *Gone, Forecast:
+		return 2
+	case ClaimKey, Start, *Size:
+		return 1
+	}
+	return 0
+}
