@@ -104,7 +104,7 @@ var owners = map[string][]string{
 
 // pure lists the state machines, and impure what they may not import: they have
 // no clock, no lock and no wire.
-var pure = []string{"context", "cluster/internal/supervision", "internal/job/pool/scheduler", "internal/registrar/dispatch/order", "internal/registrar/dispatch/silence", "internal/registrar/dispatch/tree", "internal/base/spread"}
+var pure = []string{"context", "cluster/internal/supervision", "internal/job/pool/scheduler", "internal/registrar/dispatch/order", "internal/registrar/dispatch/detector", "internal/registrar/dispatch/tree", "internal/base/spread"}
 
 var impure = []string{"context", "log/slog", "math/rand/v2", "net", "os", "sync", "sync/atomic"}
 

@@ -184,7 +184,7 @@ func (c *Client) send(ctx context.Context, r Request, timeout time.Duration) (a 
 		return a, err
 	}
 	c.level.Store(int64(a.Level))
-	if a.Level < levelOf(r) { // Its tenure may be over, and the next dispatcher may have carried r out.
+	if a.Level < levelOf(r) { // Its term may be over, and the next dispatcher may have carried r out.
 		return a, ErrUnanswered
 	}
 	c.answered.Store(new(time.Now()))

@@ -42,7 +42,7 @@ func TestClient_neverTakesThePreviousReleaseForSuccess(t *testing.T) {
 				"it serves":           {[]*queue.Answer{old}, 0, true, false},
 				"it takes over":       {[]*queue.Answer{now, old, old}, 1, true, true},
 				"after a lost answer": {[]*queue.Answer{now, nil, old}, 1, true, true},
-				"its tenure is over":  {[]*queue.Answer{now, old, now, now}, 2, false, false},
+				"its term is over":    {[]*queue.Answer{now, old, now, now}, 2, false, false},
 			} {
 				bus := &script{answers: c.answers}
 				_, err := (&queue.Client{Bus: bus}).Ask(t.Context(), r)

@@ -26,9 +26,9 @@ const (
 
 // How far the Moves of a run are above those of its [Assignment]. Of two records, the one with more Moves wins.
 const (
-	CancelMoves = 1 // A cancel has been noted.
-	NodeMoves   = 2 // In the reports of the node.
-	ReturnMoves = 3 // The node has returned it.
+	CancelVersionStep = 1 // A cancel has been noted.
+	ReportVersionStep = 2 // In the reports of the node.
+	ReturnVersionStep = 3 // The node has returned it.
 )
 
 // Level is the level of the protocol. It is zero in release 0.4, whose dispatcher takes a Claim, Start or Size for a ping.
@@ -227,8 +227,8 @@ type Waiter struct {
 
 // A Return says that a node has not begun a run, and never will with this assignment.
 type Return struct {
-	Run   identity.UUID `cbor:"1,keyasint"`
-	Moves int           `cbor:"2,keyasint"` // Of the run in its Assignment.
+	Run     identity.UUID `cbor:"1,keyasint"`
+	Version int           `cbor:"2,keyasint"` // Of the run in its Assignment.
 }
 
 // An Assignment gives a run to the node that has asked for it. No other node gets it, unless this one returns it.

@@ -103,7 +103,7 @@ type registrar struct {
 	data        *guardedBus // For events and requests, so that the registry never waits for them.
 	journal     *journal.Collector
 	history     *history.History
-	machines    *machines.Keeper // nil without Config.Server
+	machines    *machines.Tracker // nil without Config.Server
 	clocks      *clocks.Monitor
 	oldNodes    oldNodes
 	hasMet      atomic.Bool // whether another registrar has been alive since the start

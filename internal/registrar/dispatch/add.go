@@ -121,7 +121,7 @@ func (s *queueState) add(a *queue.Add) queue.Answer {
 }
 
 // accept stores a run that has passed the checks, and lets it wait. It resets the fields that only the queue may set, and
-// keeps private arguments out of the record. Once in a tenure, it warns if the storage is temporary.
+// keeps private arguments out of the record. Once in a term, it warns if the storage is temporary.
 func (s *queueState) accept(a *queue.Add) queue.Answer {
 	r := &a.Record.Run
 	r.State = journal.RunQueued

@@ -193,7 +193,7 @@ func (s *queueState) reviewTargets(ctx context.Context) error {
 	if len(targets) == 0 {
 		return nil
 	}
-	entries, err := s.tenure.Get(ctx, ids, false)
+	entries, err := s.term.Get(ctx, ids, false)
 	if err != nil {
 		return err
 	}

@@ -130,7 +130,7 @@ func TestShared_Q22DecidesATreeWithItsRetriesAndDescendants(t *testing.T) {
 				waiter := w.add(afterAnyEndOfTree(w.asking("logo")))
 				w.learns(waiter, "")
 				w.ask(w.ends(logo, journal.RunFailed))
-				w.newTenure()
+				w.newTerm()
 				w.learns(waiter, "")
 				logo = w.begins(w.node, logo.ID)
 				child := w.begins(w.node, w.add(under(logo.ID)))
@@ -180,7 +180,7 @@ func TestShared_Q22OutlastsTheCancelOfTheTree(t *testing.T) {
 			w.Errorf("the cancel reaches runs, or waits for some: %+v", got)
 		}
 		w.learns(waiter, journal.RunCanceled)
-		w.newTenure()
+		w.newTerm()
 		w.pass(choresEvery)
 		w.is(journal.RunQueued, child, w.add(under(logo.ID)))
 		if got := w.notice(w.node).Cancels; got != nil {

@@ -25,7 +25,7 @@ func TestAfter_Q19FollowsASuccessOrAnyEnd(t *testing.T) {
 		w.add(after(third, queue.Plan{AfterAny: true}))
 		for _, state := range []string{journal.RunFailed, journal.RunOK} {
 			w.ask(w.ends(w.begins(a, first), state))
-			w.newTenure()
+			w.newTerm()
 			w.pass(2 * choresEvery)
 		}
 		w.ask(w.ends(w.begins(a, second), journal.RunFailed))
@@ -120,7 +120,7 @@ func TestAfter_Q19SpreadsManyOrSlowTargetsOverRounds(t *testing.T) {
 					ids = append(ids, w.add(after(identity.New(), queue.Plan{})))
 				}
 				w.cfg.Past = fixedPast{end: &queue.Outcome{State: journal.RunFailed}, delay: c.delay}
-				w.newTenure()
+				w.newTerm()
 				largest, began := 0, time.Now()
 				w.onGet = func(read []identity.UUID, _ bool) { largest = max(largest, len(read)) }
 				w.status()

@@ -21,7 +21,7 @@ const (
 )
 
 // ahead has the entries of waiting runs that were read before their turn. No node has ever had these runs, so only this
-// tenure changes them.
+// term changes them.
 type ahead struct {
 	since   time.Time
 	entries map[identity.UUID]*store.Entry

@@ -27,7 +27,7 @@ type chores struct {
 	heard         time.Time       // What the clock of the last sender of a request has said.
 	held          []identity.UUID // The runs on hold that checkHeld reads next.
 	mustRecount   bool            // A run has stopped waiting, and what it has taken in the store is not known.
-	resumeGroups  func()          // Ends the pause with which the tenure has begun.
+	resumeGroups  func()          // Ends the pause with which the term has begun.
 	resumeAt      time.Time
 }
 
@@ -50,7 +50,7 @@ func (s *queueState) doChores(ctx context.Context) error {
 		s.chores.resumeGroups()
 	}
 	for ids := range slices.Chunk(slices.Collect(maps.Keys(s.assigned)), 4*roundRuns) {
-		entries, err := s.tenure.Get(ctx, ids, false)
+		entries, err := s.term.Get(ctx, ids, false)
 		if err != nil {
 			return err
 		}
@@ -97,7 +97,7 @@ func (s *queueState) checkHeld(ctx context.Context) error {
 	if len(ids) == 0 {
 		return nil
 	}
-	entries, err := s.tenure.Get(ctx, ids, false)
+	entries, err := s.term.Get(ctx, ids, false)
 	for _, e := range entries {
 		s.dropHeld(e)
 	}

@@ -44,23 +44,23 @@ const (
 	maxCallBytes = 16 << 20
 )
 
-// tenurePause is the shortest time between two tenures of one registrar.
-const tenurePause = 100 * time.Millisecond
+// termPause is the shortest time between two terms of one registrar.
+const termPause = 100 * time.Millisecond
 
-// A Dispatcher serves the queue whenever its registrar has a tenure.
+// A Dispatcher serves the queue whenever its registrar has a term.
 type Dispatcher struct {
 	cfg         Config
-	inbox       atomic.Pointer[inbox] // Nil without a tenure.
+	inbox       atomic.Pointer[inbox] // Nil without a term.
 	unsubscribe func()
 	stop        context.CancelFunc
 	running     sync.WaitGroup
 }
 
-// An inbox has the requests that wait for a round of one tenure.
+// An inbox has the requests that wait for a round of one term.
 type inbox struct {
 	calls   chan *call
 	bytes   atomic.Int64
-	surveys chan Survey
+	reports chan NodeReport
 }
 
 // A call is a request, and the answer that it gets when its round is committed.
@@ -97,46 +97,46 @@ func Start(cfg Config) (_ *Dispatcher, err error) {
 	return d, nil
 }
 
-// Close ends the tenure, if there is one.
+// Close ends the term, if there is one.
 func (d *Dispatcher) Close() {
 	d.stop()
 	d.running.Wait()
 	d.unsubscribe()
 }
 
-// run serves one tenure after the other, until ctx is done.
+// run serves one term after the other, until ctx is done.
 func (d *Dispatcher) run(ctx context.Context) {
 	for {
-		tenure, err := d.cfg.Store.Lead(ctx)
+		term, err := d.cfg.Store.Lead(ctx)
 		if err != nil {
 			return
 		}
-		err = d.serve(ctx, tenure)
-		tenure.Close()
+		err = d.serve(ctx, term)
+		term.Close()
 		if ctx.Err() == nil {
 			// Log: The registrar has lost the others, or its store. Another one takes over if it can; otherwise queued
 			// runs wait.
 			d.cfg.Logger.Warn("no longer serves the queue", slog.Any("error", err))
 		}
-		if sleep.For(ctx, tenurePause) != nil {
+		if sleep.For(ctx, termPause) != nil {
 			return
 		}
 	}
 }
 
-// serve serves the queue until the tenure is over, and returns why.
-func (d *Dispatcher) serve(ctx context.Context, tenure Tenure) error {
-	s := newQueueState(&d.cfg, tenure)
+// serve serves the queue until the term is over, and returns why.
+func (d *Dispatcher) serve(ctx context.Context, term LeaderTerm) error {
+	s := newQueueState(&d.cfg, term)
 	if err := s.load(ctx); err != nil {
 		return err
 	}
-	in := &inbox{calls: make(chan *call, maxCalls), surveys: make(chan Survey, 1)}
+	in := &inbox{calls: make(chan *call, maxCalls), reports: make(chan NodeReport, 1)}
 	d.inbox.Store(in)
 	defer d.inbox.Store(nil)
 	return s.run(ctx, in)
 }
 
-// receive gets each request of the cluster, and puts those that need a round into the inbox. Without a tenure or without
+// receive gets each request of the cluster, and puts those that need a round into the inbox. Without a term or without
 // room, it drops the request, which its sender repeats.
 func (d *Dispatcher) receive(_, reply string, data []byte) {
 	in := d.inbox.Load()

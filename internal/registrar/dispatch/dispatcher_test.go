@@ -43,7 +43,7 @@ func TestSample_leavesTheStoreAlone(t *testing.T) {
 	})
 }
 
-func TestStart_Q1_outlastsATenure(t *testing.T) {
+func TestStart_Q1_outlastsATerm(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.fails = afterWrite
 		c := w.serve()
@@ -60,15 +60,15 @@ func TestStart_Q1_outlastsATenure(t *testing.T) {
 	})
 }
 
-// A leadFunc is a store whose tenures a test decides.
-type leadFunc func(context.Context) (Tenure, error)
+// A leadFunc is a store whose terms a test decides.
+type leadFunc func(context.Context) (LeaderTerm, error)
 
-func (f leadFunc) Lead(ctx context.Context) (Tenure, error) { return f(ctx) }
+func (f leadFunc) Lead(ctx context.Context) (LeaderTerm, error) { return f(ctx) }
 
-func TestDispatcher_answersAndTakesSurveysOnlyDuringATenure(t *testing.T) {
+func TestDispatcher_answersAndTakesSurveysOnlyDuringATerm(t *testing.T) {
 	inWorld(t, func(w *world) {
 		elected := make(chan struct{})
-		w.cfg.Store = leadFunc(func(ctx context.Context) (Tenure, error) {
+		w.cfg.Store = leadFunc(func(ctx context.Context) (LeaderTerm, error) {
 			select {
 			case <-elected:
 			case <-ctx.Done():
@@ -79,8 +79,8 @@ func TestDispatcher_answersAndTakesSurveysOnlyDuringATenure(t *testing.T) {
 		serves := func(want bool) {
 			w.Helper()
 			_, err := c.Ask(w.Context(), queue.Ping{})
-			if isTold := d.Tell(Survey{}); isTold != want || (err == nil) != want {
-				w.Errorf("with a tenure: %v; it takes a survey: %v, and a ping gets the error %v", want, isTold, err)
+			if isTold := d.Tell(NodeReport{}); isTold != want || (err == nil) != want {
+				w.Errorf("with a term: %v; it takes a node report: %v, and a ping gets the error %v", want, isTold, err)
 			}
 		}
 		serves(false)
@@ -90,17 +90,17 @@ func TestDispatcher_answersAndTakesSurveysOnlyDuringATenure(t *testing.T) {
 	})
 }
 
-func TestClose_seeksNoFurtherTenure(t *testing.T) {
+func TestClose_seeksNoFurtherTerm(t *testing.T) {
 	inWorld(t, func(w *world) {
 		sought := 0
-		w.cfg.Store = leadFunc(func(ctx context.Context) (Tenure, error) {
+		w.cfg.Store = leadFunc(func(ctx context.Context) (LeaderTerm, error) {
 			sought++
 			return w.Lead(ctx)
 		})
 		d, _ := w.startDispatcher()
 		d.Close()
-		if sought != 1 || d.HasTenure() {
-			w.Errorf("it sought %d tenures, want 1; it still has one: %v", sought, d.HasTenure())
+		if sought != 1 || d.IsLeader() {
+			w.Errorf("it sought %d terms, want 1; it still has one: %v", sought, d.IsLeader())
 		}
 	})
 }

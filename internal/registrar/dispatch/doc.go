@@ -1,8 +1,8 @@
 // Package dispatch serves the queue of runs that registrars keep. Package queue has its protocol.
 //
-// A queued run is an entry of the history that no node has yet. One registrar at a time holds a [Tenure] of the [Store], and
+// A queued run is an entry of the history that no node has yet. One registrar at a time holds a [LeaderTerm] of the [Store], and
 // is the dispatcher. It works in rounds: it takes the requests that have arrived, changes entries, commits them all at
-// once, and only then answers. If anything fails, it drops all that it knows, and the next tenure reads the store again.
+// once, and only then answers. If anything fails, it drops all that it knows, and the next term reads the store again.
 //
 // Each step of a run raises its Moves, so the later step wins in every store:
 //
@@ -55,8 +55,8 @@
 //	Q10 A run is accepted only for a name that the cluster has had, or that an
 //	    operator has declared. It waits for an actor that takes it, and fails only
 //	    if none has ever had its endpoint.
-//	Q11 A run is lost when package silence says so, whether it was queued or not. A
-//	    renewal is confirmed only while the tenure lasts, and never for a run that is over.
+//	Q11 A run is lost when package detector says so, whether it was queued or not. A
+//	    renewal is confirmed only while the term lasts, and never for a run that is over.
 //	Q12 A run whose node has been silent for 15 minutes does not count for the limit
 //	    of its batch. It still occupies its group.
 //	Q13 An assignment has the limits that its node enforces, and no others. A run whose
@@ -93,7 +93,7 @@
 //
 // # Inside
 //
-// dispatcher.go receives requests and seeks tenures, and round.go runs one. add.go accepts runs, exchange.go gives them
+// dispatcher.go receives requests and seeks terms, and round.go runs one. add.go accepts runs, exchange.go gives them
 // to nodes, ahead.go reads them before that, and end.go cancels and releases them. offer.go tells nodes of waiting runs,
 // and await.go tells readers.
 // unattended.go cancels the runs whose readers have left, and why.go says why a run waits.

@@ -123,7 +123,7 @@ func (s *queueState) cancelOne(e *store.Entry, c *journal.KeptCancel) bool {
 		s.end(e, canceledBy(c))
 		return true
 	case e.Waiting.Cancel == nil:
-		e = revise(e, queue.CancelMoves)
+		e = revise(e, queue.CancelVersionStep)
 		e.Waiting.Cancel = cancelFor(e.ID(), c)
 		s.write(e)
 		if a := s.assigned[e.ID()]; a != nil && a.cancel == nil {
@@ -147,7 +147,7 @@ func (s *queueState) stopRun(e *store.Entry, c *journal.KeptCancel) {
 	}
 }
 
-// stopAssigned passes c to the node of a, until the run or the tenure is over. It reports whether c is its first cancel.
+// stopAssigned passes c to the node of a, until the run or the term is over. It reports whether c is its first cancel.
 func (s *queueState) stopAssigned(a *assignment, c *journal.KeptCancel) (isFirst bool) {
 	isFirst = a.cancel == nil
 	if isFirst || c.Kill {
@@ -301,7 +301,7 @@ func (s *queueState) sweep(calls []*call) {
 }
 
 // awaitsOtherSweep reports whether w is a cancel, and another sweep may still have runs that it selects. These would wait again
-// in the next tenure.
+// in the next term.
 func (s *queueState) awaitsOtherSweep(w *sweep) bool {
 	return w.cancel != nil && slices.ContainsFunc(s.sweeps, func(other *sweep) bool {
 		if len(other.ids) == 0 || other.cancel == nil {

@@ -36,7 +36,7 @@ func (s *queueState) assignmentOf(e *store.Entry) *assignment {
 		a.moves = r.Moves
 	}
 	if a.cancel != nil {
-		a.moves -= queue.CancelMoves
+		a.moves -= queue.CancelVersionStep
 	}
 	return a
 }
@@ -66,7 +66,7 @@ func (s *queueState) settle(x *queue.Exchange) (a queue.Answer) {
 	if x.IsUnsure {
 		for id, given := range s.assigned {
 			if given.run.Node == x.Node && given.run.Stored && given.freeAt.IsZero() && given.run.State == journal.RunQueued {
-				a.Unbegun = append(a.Unbegun, queue.Return{Run: id, Moves: given.moves})
+				a.Unbegun = append(a.Unbegun, queue.Return{Run: id, Version: given.moves})
 			}
 		}
 	}
@@ -79,7 +79,7 @@ func (s *queueState) finish(a *assignment, end *journal.RunRecord) {
 	r := &end.Run
 	s.releaseParts(slices.Concat(a.parts, s.dropOriginal(r.ID)))
 	a.parts = nil
-	s.silence.Forget(r.ID)
+	s.detector.Forget(r.ID)
 	s.noteHealth(a, end)
 	s.closed(&a.run)
 	switch {
@@ -116,11 +116,11 @@ func (s *queueState) takeBack(node identity.NodeID, r queue.Return) {
 	if e == nil || !e.IsOpen() || e.Waiting == nil || e.Record.Run.Node != node {
 		return
 	}
-	since := e.Record.Run.Moves - r.Moves
-	if since < 0 || since > queue.CancelMoves { // It is about an earlier assignment.
+	since := e.Record.Run.Moves - r.Version
+	if since < 0 || since > queue.CancelVersionStep { // It is about an earlier assignment.
 		return
 	}
-	s.requeue(revise(e, queue.ReturnMoves-since))
+	s.requeue(revise(e, queue.ReturnVersionStep-since))
 }
 
 // requeue takes the run e from its node, and lets it wait unless it is canceled. It modifies e.
@@ -275,7 +275,7 @@ func (s *queueState) checkAssigned(ids []identity.UUID, entries []*store.Entry) 
 			s.noteBegun(a)
 		case s.now.Sub(a.since) >= choresEvery:
 			if n := s.noticeFor(a.run.Node); len(n.Unbegun) < roundRuns {
-				n.Unbegun = append(n.Unbegun, queue.Return{Run: ids[i], Moves: a.moves})
+				n.Unbegun = append(n.Unbegun, queue.Return{Run: ids[i], Version: a.moves})
 			}
 		}
 		a.run.Node = e.Record.Run.Node

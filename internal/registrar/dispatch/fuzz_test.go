@@ -66,7 +66,7 @@ func sampleRequests() []queue.Request {
 	assigned := journal.Run{ID: fuzzAssigned, Actor: fuzzActor, By: "alice", Node: fuzzActor.Node, Stored: true, Moves: 1, Attempt: 1, Retries: 2}
 	failed := assigned
 	failed.State = journal.RunFailed
-	failed.Moves += queue.NodeMoves
+	failed.Moves += queue.ReportVersionStep
 	schedule := putsSchedule("s", "replace")
 	return []queue.Request{
 		queue.Start{Add: start(withID(fuzzNew), inGroup, inBatch(fuzzBatch), withKey(2, 2))},
@@ -113,14 +113,14 @@ func (w *world) deliver(messages ...[]byte) {
 	}
 }
 
-// goesOn checks that this tenure and the next one serve the queue, and that the store can read what they commit.
+// goesOn checks that this term and the next one serve the queue, and that the store can read what they commit.
 func (w *world) goesOn() {
 	for range 2 {
 		w.pass(time.Hour)
 		w.expect(0, wants(fuzzActor, 3))
 		w.expect(0, queue.StatusQuery{})
 		w.expect(0, onSchedule(queue.ListSchedules))
-		w.newTenure()
+		w.newTerm()
 	}
 	for id, e := range w.entries {
 		var read store.Entry
@@ -233,7 +233,7 @@ func FuzzNote_leavesTheQueueWorking(f *testing.F) {
 				}
 			}
 			w.put(&store.Entry{Note: &store.Note{ID: fuzzNew, Kind: damaged, Data: patch}})
-			w.newTenure()
+			w.newTerm()
 			w.ask(w.ends(*w.run(fuzzAssigned), journal.RunFailed))
 			w.goesOn()
 		})

@@ -34,7 +34,7 @@ func (s *queueState) readKeys(ctx context.Context, calls []*call) error {
 		if _, isRead := s.admitsKey[owner]; isRead {
 			continue
 		}
-		err := s.tenure.AdmitsKey(ctx, owner)
+		err := s.term.AdmitsKey(ctx, owner)
 		if err != nil && !errors.Is(err, store.ErrNoRoomForKey) {
 			return err
 		}
@@ -43,7 +43,7 @@ func (s *queueState) readKeys(ctx context.Context, calls []*call) error {
 	if len(keys) == 0 {
 		return nil
 	}
-	holders, err := s.tenure.Holders(ctx, keys)
+	holders, err := s.term.Holders(ctx, keys)
 	if err != nil {
 		return err
 	}

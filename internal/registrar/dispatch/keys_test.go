@@ -54,7 +54,7 @@ func TestKey_Q1_anInterruptedStartIsCompletedWithItsID(t *testing.T) {
 	inWorld(t, func(w *world) {
 		id := identity.New()
 		w.ask(claims(1, id))
-		w.newTenure()
+		w.newTerm()
 		holder := w.expect(queue.KeyClaimed, start(withKey(1, 1))).Holder
 		w.expect(queue.KeyReused, start(withKey(1, 2), withID(holder.Run)))
 		w.add(withKey(1, 1), withID(holder.Run))

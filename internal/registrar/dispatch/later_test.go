@@ -14,7 +14,7 @@ func TestDelay_Q16CostsNothingUntilItIsDue(t *testing.T) {
 	inWorld(t, func(w *world) {
 		a, old := w.join("a", "job"), store.FirstID(time.Now())
 		id := w.add(withPlan(queue.Plan{Delay: 2 * queue.MaxWait}))
-		w.newTenure()
+		w.newTerm()
 		w.reads = 0
 		w.pass(2*queue.MaxWait - time.Hour)
 		w.takes(a)
@@ -38,7 +38,7 @@ func TestDelay_Q16OutlastsAClockThatWasAhead(t *testing.T) {
 		a := w.join("a", "job")
 		id := w.add(withPlan(queue.Plan{Delay: time.Minute}))
 		w.run(id).NotBefore = time.Now().AddDate(1, 0, 0)
-		w.newTenure()
+		w.newTerm()
 		w.pass(time.Minute - time.Second)
 		w.takes(a)
 		w.pass(time.Second)
@@ -68,7 +68,7 @@ func TestUnique_Q17HoldsForOneOwnerWhileTheRunIsOpen(t *testing.T) {
 		unique := func(a *queue.Add) { a.Record.Run.Unique, a.Waiting.Plan = "u", new(queue.Plan) }
 		both := w.round(start(unique), start(unique))
 		run := w.begins(w.join("a", "job"), both[0].Run.ID)
-		w.newTenure()
+		w.newTerm()
 		if both[1].Run.ID != run.ID || w.add(unique) != run.ID || w.add(unique, by("bob")) == run.ID {
 			w.Fatal("not exactly the starts of its owner get the open run")
 		}
@@ -91,7 +91,7 @@ func TestPlan_Q20IsNeverIgnored(t *testing.T) {
 			w.Errorf("an old node gets %+v, and an old dispatcher offers %q", got, w.entries[id].Waiting.Endpoint)
 		}
 		w.entries[id].Waiting.Plan = nil
-		w.newTenure()
+		w.newTerm()
 		w.takes(a)
 		w.is(journal.RunFailed, id)
 	})

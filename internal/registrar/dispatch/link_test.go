@@ -60,24 +60,24 @@ func TestLink_fillsNoPageBeyondItsCapacity(t *testing.T) {
 	})
 }
 
-// A tenureWithoutPage cannot read one page of links.
-type tenureWithoutPage struct {
-	Tenure
+// A termWithoutPage cannot read one page of links.
+type termWithoutPage struct {
+	LeaderTerm
 	page identity.UUID
 }
 
-func (t tenureWithoutPage) Get(ctx context.Context, ids []identity.UUID, whole bool) ([]*store.Entry, error) {
+func (t termWithoutPage) Get(ctx context.Context, ids []identity.UUID, whole bool) ([]*store.Entry, error) {
 	if slices.Contains(ids, t.page) {
 		return nil, context.DeadlineExceeded
 	}
-	return t.Tenure.Get(ctx, ids, whole)
+	return t.LeaderTerm.Get(ctx, ids, whole)
 }
 
 func TestLink_Q22ThatCannotBeStoredLeavesTheStartUnanswered(t *testing.T) {
 	inWorld(t, func(w *world) {
 		root := w.add()
 		w.add(withText("u"))
-		w.queueState.tenure = tenureWithoutPage{w.queueState.tenure, store.LinksID(root, "alice", 0)}
+		w.queueState.term = termWithoutPage{w.queueState.term, store.LinksID(root, "alice", 0)}
 		if got := w.ask(start(under(root), withText("u"))); got != nil {
 			w.Errorf("the start gets %+v", got)
 		}

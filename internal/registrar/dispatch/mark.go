@@ -84,7 +84,7 @@ func (all *marks) findTree(by string, roots ...identity.UUID) *mark {
 // otherwise the selected runs that nodes have. At maxMarks, it drops the least needed mark.
 func (s *queueState) mark(c *journal.KeptCancel, isTree bool, ids []identity.UUID) {
 	if old := s.marks.byCancel[c.ID]; old != nil {
-		s.dropMark(old) // A new tenure may have assigned further runs.
+		s.dropMark(old) // A new term may have assigned further runs.
 	}
 	if len(s.marks.byCancel) >= maxMarks {
 		s.dropMark(s.leastNeededMark())

@@ -1,10 +1,8 @@
 package dispatch
 
-import (
-	"testing"
-)
+import "testing"
 
-func TestMark_Q18CancelsTheRunningRootOfATreeInANewTenure(t *testing.T) {
+func TestMark_Q18CancelsTheRunningRootOfATreeInANewTerm(t *testing.T) {
 	inWorld(t, func(w *world) {
 		a := w.join("a", "job")
 		root := w.begins(a, w.add())

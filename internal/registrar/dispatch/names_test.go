@@ -30,7 +30,7 @@ func TestName_Q10ATypoIsRefusedAtTheStart(t *testing.T) {
 		a := w.join("a", "job")
 		w.expect(queue.AskNode, start(at("jbo")))
 		w.leave(a)
-		w.newTenure()
+		w.newTerm()
 		w.expect(queue.NoEndpoint, start(at("jbo")))
 		w.ask(cancels(w.add()))
 		w.pass(keepName + time.Hour)
@@ -46,7 +46,7 @@ func TestName_Q10ATypoThatNobodyCouldCheckFailsLater(t *testing.T) {
 		w.refuses(old)
 		w.is(journal.RunQueued, right, wrong)
 		w.leave(w.join("new", "job"))
-		w.newTenure()
+		w.newTerm()
 		w.refuses(old)
 		w.is(journal.RunQueued, right)
 		w.is(journal.RunFailed, wrong)
@@ -58,7 +58,7 @@ func TestName_Q10RunsWaitForThePoolThatTakesThem(t *testing.T) {
 	for name, meanwhile := range map[string]func(*world){
 		"it is gone":             func(*world) {},
 		"it loads":               func(w *world) { w.declare(queue.Pool{Node: "new"}) },
-		"a tenure begins":        (*world).newTenure,
+		"a term begins":          (*world).newTerm,
 		"it is gone for days":    func(w *world) { w.pass(time.Hour); w.pass(72 * time.Hour) },
 		"the other refuses some": func(w *world) { w.declare(queue.Pool{Node: "old", Endpoints: []string{"job"}, Allow: []string{"bob"}}) },
 	} {
@@ -93,7 +93,7 @@ func TestName_Q10RunsWaitForAnActorThatDeclaresNothing(t *testing.T) {
 		w.ask(wants(a, 1))
 		other := w.add(at("other"), checked)
 		w.leave(a)
-		w.newTenure()
+		w.newTerm()
 		w.refuses(w.join("old"))
 		w.is(journal.RunQueued, unchecked, other)
 	})
@@ -107,7 +107,7 @@ func TestName_Q10RunsOfThePreviousReleaseWait(t *testing.T) {
 		var known queue.Pool // That release reads and writes only this.
 		w.check(queue.Unmarshal(note.Data, &known))
 		note.Data = queue.Marshal(known)
-		w.newTenure()
+		w.newTerm()
 		w.refuses(old)
 		w.is(journal.RunQueued, id)
 		w.declare(queue.Pool{Node: "loading"})

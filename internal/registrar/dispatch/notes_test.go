@@ -10,7 +10,7 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// damageNotes gives one field of the stored notes of a kind the wrong type, and begins a new tenure. The decoder reports
+// damageNotes gives one field of the stored notes of a kind the wrong type, and begins a new term. The decoder reports
 // that, but still fills in the other fields.
 func (w *world) damageNotes(kind store.NoteKind, key int) {
 	for _, e := range w.entries {
@@ -21,7 +21,7 @@ func (w *world) damageNotes(kind store.NoteKind, key int) {
 			e.Note.Data = queue.Marshal(fields)
 		}
 	}
-	w.newTenure()
+	w.newTerm()
 }
 
 func TestNote_aDamagedCancelStopsNoOtherOwner(t *testing.T) {

@@ -13,7 +13,7 @@ import (
 // This file has what unique runs, trees and runs that wait for others have in common.
 
 // A Past answers questions about runs that may have ended. It sees all that has been committed. Its errors do not end
-// the tenure.
+// the term.
 type Past interface {
 	// Roots returns root, and the further roots that its tree needs; see package tree.
 	Roots(ctx context.Context, root identity.UUID) ([]identity.UUID, error)

@@ -69,7 +69,7 @@ func (s *queueState) dropOriginal(run identity.UUID) (parts []identity.UUID) {
 	return nil
 }
 
-// resumeOriginals gives the assigned runs of a new tenure what only their originals have.
+// resumeOriginals gives the assigned runs of a new term what only their originals have.
 func (s *queueState) resumeOriginals() {
 	for id, o := range s.originals {
 		if a := s.assigned[id]; a != nil {
@@ -79,7 +79,7 @@ func (s *queueState) resumeOriginals() {
 	}
 }
 
-// expireOriginals removes the originals of runs that have ended between two tenures.
+// expireOriginals removes the originals of runs that have ended between two terms.
 func (s *queueState) expireOriginals() {
 	for id := range s.originals {
 		if s.assigned[id] == nil && len(s.dropOriginal(id)) > 0 {
@@ -165,7 +165,7 @@ func (s *queueState) conclude(end *store.Entry) (isRetried bool) {
 // wantsRetry reports whether an attempt follows end, unless the run is canceled. o may be nil.
 func (o *original) wantsRetry(end *journal.RunRecord) bool {
 	r := &end.Run
-	if !o.mayRetry() || end.NoRetry || r.Moves != o.Run.Moves+queue.NodeMoves {
+	if !o.mayRetry() || end.NoRetry || r.Moves != o.Run.Moves+queue.ReportVersionStep {
 		return false
 	}
 	if r.State == journal.RunLost && r.Ended.IsZero() { // It is known only from a backup.
@@ -197,7 +197,7 @@ func (s *queueState) nextAttempt(o *original, end *journal.RunRecord) *store.Ent
 	earlier := append(slices.Clip(r.Earlier()), attemptOf(end))
 	r.Attempts = new(earlier[max(0, len(earlier)-maxAttempts):])
 	r.Attempt++
-	r.Moves += queue.ReturnMoves
+	r.Moves += queue.ReturnVersionStep
 	r.Summary = end.Run.Summary
 	record := &journal.RunRecord{Run: r, Args: end.Args, NoArgs: end.NoArgs, Key: end.Key, Request: end.Request, Options: end.Options}
 	return &store.Entry{Record: record, Source: store.FromReport, Waiting: &w}

@@ -8,7 +8,7 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job/queue"
-	"github.com/tandem-actors/tandem/internal/registrar/dispatch/silence"
+	"github.com/tandem-actors/tandem/internal/registrar/dispatch/detector"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -27,13 +27,13 @@ func (w *world) begins(a identity.ActorID, id identity.UUID) journal.Run {
 
 func (w *world) run(id identity.UUID) *journal.Run { return &w.entries[id].Record.Run }
 
-func TestRetry_Q14KeepsTheRequestAndTheGroupAcrossTenures(t *testing.T) {
+func TestRetry_Q14KeepsTheRequestAndTheGroupAcrossTerms(t *testing.T) {
 	inWorld(t, func(w *world) {
 		a := w.join("a", "job")
 		id, next := w.add(retries(2, 0), w.withPart, inGroup), w.add(inGroup)
 		for attempt := 1; attempt <= 2; attempt++ {
 			run := w.begins(a, id)
-			w.newTenure()
+			w.newTerm()
 			w.pass(2 * keepLoose)
 			failure := w.ends(run, journal.RunFailed)
 			for range 2 {
@@ -124,7 +124,7 @@ func TestRetry_Q14AfterLossWaitsForALease(t *testing.T) {
 		a, b := w.join("a", "job"), w.join("b", "job")
 		id := w.add(retries(2, queue.OnLost), limited(queue.Limits{}))
 		first := w.takesWith(a, &queue.Enforcement{Leases: true, InGroup: time.Minute})
-		w.live(time.Minute + silence.Margin)
+		w.live(time.Minute + detector.Margin)
 		w.takes(b)
 		w.live(time.Second + lostPause)
 		w.begins(b, id)
@@ -133,7 +133,7 @@ func TestRetry_Q14AfterLossWaitsForALease(t *testing.T) {
 			w.Errorf("the node of the lost attempt is told %+v and %+v", got[0], got[1])
 		}
 		w.is(journal.RunRunning, id)
-		w.queueState.silence.Resume(silence.Progress{Silent: map[identity.UUID]time.Duration{b.Node.UUID: silence.MaxSilence}})
+		w.queueState.detector.Resume(detector.Checkpoint{Silent: map[identity.UUID]time.Duration{b.Node.UUID: detector.MaxSilence}})
 		w.silence(b)
 		w.live(time.Second)
 		w.is(journal.RunLost, id) // Without a lease, its work may go on.
@@ -166,7 +166,7 @@ func TestRetry_Q15NeverFollowsACancel(t *testing.T) {
 		} {
 			run := w.begins(a, w.add(retries(1, 0), inBatch(batch)))
 			w.ask(cancel(run.ID))
-			w.newTenure()
+			w.newTerm()
 			w.ask(w.ends(run, journal.RunFailed))
 			w.is(journal.RunFailed, run.ID)
 
@@ -192,7 +192,7 @@ func (w *world) backup() (restore func()) {
 			}
 			w.put(e)
 		}
-		w.newTenure()
+		w.newTerm()
 	}
 }
 
@@ -228,7 +228,7 @@ func TestRetry_Q7AfterARestoreNeitherRepeatsNorStopsALaterAttempt(t *testing.T) 
 func TestRetry_keepsItsRoomInTheQueue(t *testing.T) {
 	inWorld(t, func(w *world) {
 		run := w.begins(w.join("a", "job"), w.add(retries(maxAttempts, 0)))
-		w.newTenure()
+		w.newTerm()
 		w.room = maxAttempts * maxAttemptReason
 		w.expect(queue.Full, start())
 		w.ask(cancels(run.ID))
@@ -247,7 +247,7 @@ func TestRetry_Q14SkipsARunThatIsLostOnlyByABackup(t *testing.T) {
 	t.Parallel()
 	for name, lose := range map[string]func(*world, journal.Run){
 		"its node ends":  func(w *world, r journal.Run) { w.ask(loses(r)) },
-		"its lease ends": func(w *world, r journal.Run) { w.live(r.LostAfter + silence.Margin + time.Second) },
+		"its lease ends": func(w *world, r journal.Run) { w.live(r.LostAfter + detector.Margin + time.Second) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			inWorld(t, func(w *world) {

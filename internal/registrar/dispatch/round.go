@@ -10,8 +10,8 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/registrar/dispatch/detector"
 	"github.com/tandem-actors/tandem/internal/registrar/dispatch/order"
-	"github.com/tandem-actors/tandem/internal/registrar/dispatch/silence"
 	"github.com/tandem-actors/tandem/internal/registrar/dispatch/tree"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 	"github.com/tandem-actors/tandem/journal"
@@ -27,16 +27,16 @@ const (
 	roundWritten = 4 << 20
 )
 
-var errTenureOver = errors.New("its tenure is over: it has lost the other registrars or its store")
+var errTermOver = errors.New("its term is over: it has lost the other registrars or its store")
 
-// A queueState is what the dispatcher knows during one tenure. It belongs to one goroutine.
+// A queueState is what the dispatcher knows during one term. It belongs to one goroutine.
 type queueState struct {
-	cfg    *Config
-	tenure Tenure
+	cfg  *Config
+	term LeaderTerm
 	round
 
 	order    *order.Machine
-	silence  *silence.Machine
+	detector *detector.Machine
 	health   order.Health
 	usage    usage
 	assigned map[identity.UUID]*assignment // The runs that nodes have. The order lacks those that discover has added.
@@ -52,7 +52,7 @@ type queueState struct {
 	originals map[identity.UUID]*original // By run.
 	reserved  int64                       // The sum of their costs.
 	uniques   uniques
-	forest    *tree.Forest
+	forest    *tree.Index
 	marks     marks
 	afters    afters
 	schedules schedules
@@ -70,10 +70,10 @@ type round struct {
 	links     []link                          // Those that storeLinks has yet to write.
 }
 
-func newQueueState(cfg *Config, tenure Tenure) *queueState {
+func newQueueState(cfg *Config, term LeaderTerm) *queueState {
 	return &queueState{
-		cfg: cfg, tenure: tenure, order: order.New(), usage: newUsage(), assigned: make(map[identity.UUID]*assignment),
-		notes: newNotes(), readers: newReaders(), offers: newOffers(), round: round{now: time.Now()}, silence: silence.New(time.Now()),
+		cfg: cfg, term: term, order: order.New(), usage: newUsage(), assigned: make(map[identity.UUID]*assignment),
+		notes: newNotes(), readers: newReaders(), offers: newOffers(), round: round{now: time.Now()}, detector: detector.New(time.Now()),
 		later: later{latest: make(map[identity.UUID]time.Time), read: time.Now()}, originals: make(map[identity.UUID]*original),
 		uniques: newUniques(), forest: tree.New(), marks: newMarks(), afters: newAfters(), schedules: newSchedules(),
 	}
@@ -103,7 +103,7 @@ func (s *queueState) readOpen(ctx context.Context, yield func(*store.Entry)) err
 			}
 		}
 	}
-	err := s.tenure.Open(ctx, func(e *store.Entry) {
+	err := s.term.Open(ctx, func(e *store.Entry) {
 		yield(e)
 		use(e.Waiting)
 	})
@@ -135,7 +135,7 @@ func (s *queueState) adopt(e *store.Entry) {
 	}
 }
 
-// run does one round after the other, until the tenure is over.
+// run does one round after the other, until the term is over.
 func (s *queueState) run(ctx context.Context, in *inbox) error {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
@@ -147,8 +147,8 @@ func (s *queueState) run(ctx context.Context, in *inbox) error {
 		select {
 		case c := <-in.calls:
 			calls = in.gather(c)
-		case v := <-in.surveys:
-			s.takeSurvey(v)
+		case v := <-in.reports:
+			s.applyNodeReport(v)
 			continue
 		case <-timer.C:
 			isDue = true
@@ -157,8 +157,8 @@ func (s *queueState) run(ctx context.Context, in *inbox) error {
 			if len(in.calls) > 0 {
 				calls = in.gather(<-in.calls)
 			}
-		case <-s.tenure.Done():
-			return errTenureOver
+		case <-s.term.Done():
+			return errTermOver
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}
@@ -186,13 +186,13 @@ func (in *inbox) gather(first *call) []*call {
 }
 
 // step does one round: it reads what calls need, handles them, assigns runs, commits, and only then answers. isDue says
-// that the timer of the chores has fired. An error ends the tenure.
+// that the timer of the chores has fired. An error ends the term.
 func (s *queueState) step(ctx context.Context, calls []*call, isDue bool) error {
 	s.round = round{
 		now: time.Now(), entries: make(map[identity.UUID]*store.Entry), writes: make(map[identity.UUID]*store.Entry),
 		notices: make(map[identity.UUID]*queue.Notice), holders: make(map[journal.Hash]*journal.Claim), admitsKey: make(map[string]bool),
 	}
-	s.silence.Advance(s.now)
+	s.detector.Advance(s.now)
 	s.ahead.expire(s.now)
 	var named []identity.UUID
 	needsProof := false
@@ -350,7 +350,7 @@ func (s *queueState) read(ctx context.Context, ids []identity.UUID) error {
 	if len(ids) == 0 {
 		return nil
 	}
-	found, err := s.tenure.Get(ctx, ids, true)
+	found, err := s.term.Get(ctx, ids, true)
 	for i, e := range found {
 		s.entries[ids[i]] = e
 	}
@@ -373,12 +373,12 @@ func (s *queueState) write(e *store.Entry) {
 	delete(s.ahead.entries, e.ID())
 }
 
-// commit commits the round. Even without changes, an answer needs the proof that the tenure is not over.
+// commit commits the round. Even without changes, an answer needs the proof that the term is not over.
 func (s *queueState) commit(ctx context.Context, hasAnswers bool) error {
 	if !hasAnswers && len(s.writes) == 0 {
 		return nil
 	}
-	return s.tenure.Commit(ctx, slices.Collect(maps.Values(s.writes)))
+	return s.term.Commit(ctx, slices.Collect(maps.Values(s.writes)))
 }
 
 // tell sends the answers and the notices of a round that is committed.

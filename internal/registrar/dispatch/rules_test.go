@@ -20,7 +20,7 @@ func TestAdd_Q1_isAnsweredOnlyAfterItsCommit(t *testing.T) {
 				w.Fatalf("a failed commit is answered with %+v", got)
 			}
 			id := w.expect(0, r).Run.ID
-			w.newTenure()
+			w.newTerm()
 			w.takes(a, id)
 			w.expect(0, queue.Fetch{Part: r.Waiting.Parts[0]})
 		}
@@ -32,7 +32,7 @@ func TestAdd_Q1_isRefusedWhileTheQueueIsFull(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.room = 3 * entryCost
 		first, second := w.add(), w.add()
-		w.newTenure()
+		w.newTerm()
 		w.expect(queue.Full, start(withKey(1, 1)))
 		w.add(withID(first))
 		w.takes(w.join("a", "job"), first, second)
@@ -48,7 +48,7 @@ func TestExchange_Q2_aRunGoesToOneNodeOrEnds(t *testing.T) {
 		if len(got[0].Assigned) != 1 || got[0].Assigned[0].Run.ID != id || len(got[1].Assigned) != 0 || got[2].Count != 1 {
 			w.Errorf("the answers are %+v, %+v and %+v; want one assignment and one cancel", got[0], got[1], got[2])
 		}
-		w.newTenure()
+		w.newTerm()
 		w.takes(b)
 		w.is(journal.RunCanceled, canceled)
 	})
@@ -116,9 +116,9 @@ func TestCancel_Q5_holdsForARunThatItsNodeReturns(t *testing.T) {
 		run := w.takes(a, w.add())[0]
 		w.ask(cancels(run.ID))
 		w.is(journal.RunQueued, run.ID)
-		w.newTenure()
+		w.newTerm()
 		w.pass(choresEvery)
-		if n := w.notice(a); len(n.Cancels) != 1 || n.Unbegun[0].Moves != run.Moves {
+		if n := w.notice(a); len(n.Cancels) != 1 || n.Unbegun[0].Version != run.Moves {
 			w.Errorf("the node is told %+v, want the cancel and the assignment", n)
 		}
 		w.ask(returns(run))
@@ -151,13 +151,13 @@ func TestRelease_Q7_isNeededByRestoredRuns(t *testing.T) {
 		run := w.takes(a, w.add())[0]
 		waiting := w.add()
 		w.put(w.entries[run.ID].Held(), w.entries[waiting].Held())
-		w.newTenure()
+		w.newTerm()
 		w.ask(returns(run))
 		w.takes(a)
 		w.ask(queue.Release{Run: waiting})
 		w.takes(a, waiting)
 		w.ask(queue.Release{Actor: "farm"})
-		w.newTenure()
+		w.newTerm()
 		w.takes(a, run.ID)
 	})
 }
@@ -175,12 +175,12 @@ func TestGroup_Q8_pausesAfterALostRun(t *testing.T) {
 	})
 }
 
-func TestGroup_Q8_pausesAcrossANewTenure(t *testing.T) {
+func TestGroup_Q8_pausesAcrossANewTerm(t *testing.T) {
 	inWorld(t, func(w *world) {
 		a := w.join("a", "job")
 		first, second := w.add(inGroup), w.add(inGroup)
 		w.ask(w.ends(w.takes(a, first)[0], journal.RunLost))
-		w.newTenure()
+		w.newTerm()
 		w.pass(lostPause - choresEvery)
 		w.takes(a, w.add())
 		w.pass(choresEvery)
@@ -209,7 +209,7 @@ func TestGroup_Q8_waitsForTheRunThatItReplaces(t *testing.T) {
 			w.Error("the older run is not marked as replaced")
 		}
 		w.notice(a)
-		w.newTenure()
+		w.newTerm()
 		w.takes(a)
 		if got := w.notice(a).Cancels; len(got) != 1 || got[0].Run != run.ID || !got[0].Replaces {
 			w.Errorf("the node gets the cancels %+v, want that of its run", got)
@@ -226,7 +226,7 @@ func TestRequest_Q9_isRemovedWhenItsRunBeginsOrEnds(t *testing.T) {
 		w.add(w.withPart, withID(waiting))
 		w.hasParts(3)
 		start(w.withPart) // It is never sent.
-		w.newTenure()
+		w.newTerm()
 		w.pass(2 * keepLoose)
 		w.hasParts(3)
 		w.put(w.report(runs[0], journal.RunRunning))

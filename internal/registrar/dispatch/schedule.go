@@ -17,7 +17,7 @@ import (
 // briefly far behind queues no runs.
 const trustClockAfter = time.Minute
 
-// schedules has the schedules of the store, and what nodes have declared in this tenure.
+// schedules has the schedules of the store, and what nodes have declared in this term.
 type schedules struct {
 	all      map[queue.ScheduleKey]*schedule
 	declared map[identity.NodeID]*declaration
@@ -206,7 +206,7 @@ func (s *queueState) lastRuns(ctx context.Context, of ...*schedule) ([]*store.En
 	for i, c := range of {
 		ids[i] = c.LastRun
 	}
-	entries, err := s.tenure.Get(ctx, ids, false)
+	entries, err := s.term.Get(ctx, ids, false)
 	for i, e := range entries {
 		entries[i] = cmp.Or(s.runAt(ids[i]), e, new(store.Entry))
 	}

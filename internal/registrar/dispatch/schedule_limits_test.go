@@ -54,7 +54,7 @@ func TestSchedule_theLastEighthOfTheClusterIsKeptForApps(t *testing.T) {
 				d.Owner, d.Cron = strconv.Itoa(stored), "@every 24h"
 				w.put(&store.Entry{Note: &store.Note{ID: identity.New(), Kind: store.NoteSchedule, Data: queue.Marshal(d)}})
 			}
-			w.newTenure()
+			w.newTerm()
 		}
 		a := w.join("a", "job")
 		fill(maxSchedules - maxSchedules/8)

@@ -70,7 +70,7 @@ func TestSchedule_S1TickFiresOnceWhenCommitsFail(t *testing.T) {
 			w.pass(time.Hour)
 			w.expect(0, putsSchedule("s", cron.Replace))
 			w.pass(time.Second)
-			w.newTenure()
+			w.newTerm()
 			w.pass(time.Second)
 		}
 		w.hasTicks(1, 2, 3)
@@ -88,12 +88,12 @@ func TestSchedule_ticksIfAddedUnderAClockFarAhead(t *testing.T) {
 				e.Note.Data = queue.Marshal(d)
 			}
 		}
-		w.newTenure()
+		w.newTerm()
 		w.pass(time.Hour - time.Second)
 		w.pass(2 * time.Second)
 		w.hasTicks() // This clock may be the wrong one.
 		w.pass(trustClockAfter)
-		w.newTenure()
+		w.newTerm()
 		w.pass(time.Hour)
 		w.hasTicks(1, 2)
 	})
@@ -149,7 +149,7 @@ func TestSchedule_S4CancelOfItsOwnerPausesIt(t *testing.T) {
 		w.ask(queue.CancelRuns{Cancel: &queue.Cancel{ID: identity.New(), Owner: "alice", Batch: identity.New()}})
 		w.pass(time.Hour)
 		w.ask(queue.CancelRuns{Cancel: &queue.Cancel{ID: identity.New(), Owner: "alice"}})
-		w.newTenure()
+		w.newTerm()
 		w.expect(0, putsSchedule("s", cron.Replace))
 		w.pass(2 * time.Hour)
 		w.expect(0, onSchedule(queue.ResumeSchedule))
@@ -166,9 +166,9 @@ func TestSchedule_S5FollowsTheNodesThatAreUp(t *testing.T) {
 		w.declaresCron(updated, "@hourly")
 		w.hasCron("@hourly")
 		w.expect(queue.Invalid, onSchedule(queue.RemoveSchedule))
-		w.newTenure()
+		w.newTerm()
 		w.declaresCron(updated, "@daily")
-		w.hasCron("@hourly") // The old node has said nothing in this tenure.
+		w.hasCron("@hourly") // The old node has said nothing in this term.
 		w.declaresCron(old, "@hourly")
 		w.hasCron("@hourly")
 		w.leave(old)
@@ -206,7 +206,7 @@ func TestSchedule_requestsMayBeRepeated(t *testing.T) {
 		w.expect(0, run)
 		w.expect(0, remove)
 		w.expect(0, remove)
-		w.newTenure()
+		w.newTerm()
 		w.expect(queue.Unknown, onSchedule(queue.RemoveSchedule))
 		w.pass(time.Hour)
 		w.hasTicks(0)

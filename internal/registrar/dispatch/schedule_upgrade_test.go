@@ -27,7 +27,7 @@ func (w *world) inheritsSchedule(text string) {
 			e.Note.Data = queue.Marshal(d)
 		}
 	}
-	w.newTenure()
+	w.newTerm()
 }
 
 func (w *world) scheduleWarns(want bool) {
@@ -54,7 +54,7 @@ func TestSchedule_warnsOfChangedDaysUntilTheyAreAccepted(t *testing.T) {
 				w.scheduleWarns(true)
 				w.expect(0, accept)
 				w.scheduleWarns(false)
-				w.newTenure()
+				w.newTerm()
 				w.scheduleWarns(false)
 			})
 		})

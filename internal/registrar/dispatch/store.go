@@ -11,13 +11,13 @@ import (
 // A Store keeps the queue for all registrars, and lets one of them at a time change it.
 type Store interface {
 	// Lead waits until this registrar may change the queue. It fails only when ctx is done. The caller must close the
-	// tenure before it calls Lead again.
-	Lead(ctx context.Context) (Tenure, error)
+	// term before it calls Lead again.
+	Lead(ctx context.Context) (LeaderTerm, error)
 }
 
-// A Tenure is the time for which one registrar changes the queue. Its reads have all that earlier tenures have committed,
-// and nothing of an earlier tenure is decided later. One goroutine calls its methods. After any error, the tenure is over.
-type Tenure interface {
+// A LeaderTerm is the time for which one registrar changes the queue. Its reads have all that earlier terms have committed,
+// and nothing of an earlier term is decided later. One goroutine calls its methods. After any error, the term is over.
+type LeaderTerm interface {
 	// Open calls yield for each run that is not over, without its body, and for each note that is not released. A
 	// note of the kind [store.NotePart] comes without its data.
 	Open(ctx context.Context, yield func(*store.Entry)) error
@@ -26,14 +26,14 @@ type Tenure interface {
 	// Holders returns a claim for each key, or nil if the key is free. It prefers one whose run has started. The record
 	// of a run with that key counts as such a claim.
 	Holders(ctx context.Context, keys []journal.Hash) ([]*journal.Claim, error)
-	// AdmitsKey returns [store.ErrNoRoomForKey] if owner may have no further key. That error does not end the tenure.
+	// AdmitsKey returns [store.ErrNoRoomForKey] if owner may have no further key. That error does not end the term.
 	AdmitsKey(ctx context.Context, owner string) error
-	// Commit stores entries. It returns nil only if they last, and no later tenure had begun when it was called. That
+	// Commit stores entries. It returns nil only if they last, and no later term had begun when it was called. That
 	// also holds without entries, and then needs no disk.
-	// After an error, either all later tenures see all of the entries, or nobody sees any.
+	// After an error, either all later terms see all of the entries, or nobody sees any.
 	Commit(ctx context.Context, entries []*store.Entry) error
-	// Done is closed when the tenure is over.
+	// Done is closed when the term is over.
 	Done() <-chan struct{}
-	// Close ends the tenure, so that another registrar need not wait for it.
+	// Close ends the term, so that another registrar need not wait for it.
 	Close()
 }

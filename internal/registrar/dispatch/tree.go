@@ -145,7 +145,7 @@ func (s *queueState) startSweep(w *sweep) {
 	s.sweeps = append(s.sweeps, w)
 }
 
-// resumeTrees goes on with the cancels of trees that an earlier tenure has begun. The chores reach the runs on nodes.
+// resumeTrees goes on with the cancels of trees that an earlier term has begun. The chores reach the runs on nodes.
 func (s *queueState) resumeTrees() {
 	ids := s.forest.Below(func(r tree.Root) bool { return s.marks.findTree(r.Owner, r.ID) != nil })
 	ids = slices.DeleteFunc(ids, func(id identity.UUID) bool { return s.assigned[id] != nil })
@@ -171,7 +171,7 @@ func (s *queueState) describeTree(t *queue.Tree, roots []identity.UUID, shared *
 	}
 	isRoot := func(id identity.UUID) bool { return slices.Contains(roots, id) }
 	for id, a := range s.assigned {
-		_, isSilent := s.silence.SilentFor(a.run.Node.UUID)
+		_, isSilent := s.detector.SilentFor(a.run.Node.UUID)
 		if isSilent && (id == t.Root && state.IsRootOpen || slices.ContainsFunc(s.forest.Ancestors(id, owner), isRoot)) {
 			state.Unknown++
 		}

@@ -27,7 +27,7 @@ func cancelsAll(batch identity.UUID, owner string) queue.Request {
 	return queue.CancelRuns{Cancel: &queue.Cancel{ID: identity.New(), Batch: batch, Owner: owner}}
 }
 
-func TestTree_Q18IsCanceledThroughEndedParentsCallsAndTenures(t *testing.T) {
+func TestTree_Q18IsCanceledThroughEndedParentsCallsAndTerms(t *testing.T) {
 	inWorld(t, func(w *world) {
 		a := w.join("a", "job")
 		top := w.begins(a, w.add())
@@ -41,11 +41,11 @@ func TestTree_Q18IsCanceledThroughEndedParentsCallsAndTenures(t *testing.T) {
 			ids = append(ids, w.add(under(working.ID)))
 		}
 		sibling, foreign := w.add(under(top.ID)), w.add(under(working.ID), by("bob"))
-		w.newTenure()
+		w.newTerm()
 		if got := w.round(cancelsTree(root.ID), wants(a, 2)); !got[0].More || len(got[1].Assigned) != 1 {
 			w.Fatalf("the answers are %+v and %+v, want an unfinished cancel and only the sibling", got[0], got[1])
 		}
-		w.newTenure()
+		w.newTerm()
 		w.takes(a)
 		w.ask(returns(returned))
 		w.is(journal.RunCanceled, ids...)
@@ -68,7 +68,7 @@ func TestTree_Q18HasRunsOfOldNodesAndRunsWithoutTheQueue(t *testing.T) {
 		run := w.ask(old).Assigned[0].Run
 		run.Inherit(new(journal.Run))
 		w.put(w.report(run, journal.RunRunning))
-		w.newTenure()
+		w.newTerm()
 		w.add(under(w.ask(queue.Join{Run: &start(under(run.ID)).Record.Run}).Run.ID))
 		for _, want := range []int{3, 2} { // The second run never starts.
 			w.pass(joinWithin - time.Second)
@@ -90,7 +90,7 @@ func TestCancel_Q18RefusesSuccessorsButNotFreshWork(t *testing.T) {
 		w.expect(queue.Stopped, start(under(first.ID, identity.New())))
 		w.add(under(other.ID))
 		w.ask(cancelsAll(identity.UUID{}, "alice"))
-		w.newTenure()
+		w.newTerm()
 		w.expect(queue.Stopped, start(under(other.ID)))
 		w.expect(queue.Stopped, start(under(oldCall)))
 		w.add(under(w.begins(a, w.add(inBatch(batch))).ID))
@@ -109,7 +109,7 @@ func TestCancel_Q18RefusesTheSuccessorsOfTheQueuedCallsOfABatch(t *testing.T) {
 		ofDetached := w.begins(a, w.add(under(detached.ID), asCall))
 		w.pass(time.Second)
 		w.ask(cancelsAll(batch, ""))
-		w.newTenure()
+		w.newTerm()
 		w.expect(queue.Stopped, start(under(call.ID)))
 		w.expect(queue.Stopped, start(under(inner.ID)))
 		w.add(under(detached.ID))

@@ -27,7 +27,7 @@ func (s *queueState) expectReader(e *store.Entry) {
 	}
 }
 
-// excuseReaders gives readers time to come back at the start of a tenure. Their gateways may have failed with the last
+// excuseReaders gives readers time to come back at the start of a term. Their gateways may have failed with the last
 // dispatcher.
 func (s *queueState) excuseReaders() {
 	for _, a := range s.readers.due {

@@ -20,12 +20,12 @@ func TestUnattended_leavesOutTheTimeWithoutAServer(t *testing.T) {
 		fault          func(*world)
 		want           time.Duration
 	}{
-		"the client has left":           {queue.Disconnected, true, false, nil, limit},
-		"the client has vanished":       {queue.Vanished, true, true, nil, limit},
-		"the server is cut off":         {queue.Vanished, true, false, nil, longest},
-		"the server was frozen":         {queue.Disconnected, true, true, func(w *world) { w.pass(time.Hour) }, unattended.Reconnect},
-		"the server has restarted":      {0, true, true, (*world).newTenure, unattended.Notice},
-		"another server has the tenure": {0, false, true, (*world).newTenure, unattended.MaxGatewayAway + unattended.Notice},
+		"the client has left":         {queue.Disconnected, true, false, nil, limit},
+		"the client has vanished":     {queue.Vanished, true, true, nil, limit},
+		"the server is cut off":       {queue.Vanished, true, false, nil, longest},
+		"the server was frozen":       {queue.Disconnected, true, true, func(w *world) { w.pass(time.Hour) }, unattended.Reconnect},
+		"the server has restarted":    {0, true, true, (*world).newTerm, unattended.Notice},
+		"another server has the term": {0, false, true, (*world).newTerm, unattended.MaxGatewayAway + unattended.Notice},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inWorld(t, func(w *world) {

@@ -10,34 +10,34 @@ import (
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 )
 
-// A Survey is what the registrar has found out about the nodes that have runs.
-type Survey struct {
+// A NodeReport is what the registrar has found out about the nodes that have runs.
+type NodeReport struct {
 	Silent []identity.UUID // All of them that do not answer.
 	// Open has some of their runs. By these, the dispatcher learns of runs that it has not assigned.
 	Open []*store.Entry
 }
 
-// HasTenure reports whether this registrar serves the queue now.
-func (d *Dispatcher) HasTenure() bool { return d.inbox.Load() != nil }
+// IsLeader reports whether this registrar serves the queue now.
+func (d *Dispatcher) IsLeader() bool { return d.inbox.Load() != nil }
 
-// Tell passes v on without waiting. It reports false if there is no tenure, or the last survey still waits.
-func (d *Dispatcher) Tell(v Survey) bool {
+// Tell passes v on without waiting. It reports false if there is no term, or the last node report still waits.
+func (d *Dispatcher) Tell(v NodeReport) bool {
 	in := d.inbox.Load()
 	if in == nil {
 		return false
 	}
 	select {
-	case in.surveys <- v:
+	case in.reports <- v:
 		return true
 	default:
 		return false
 	}
 }
 
-// takeSurvey applies v. Its runs may be out of date, which the next chores correct before any verdict.
-func (s *queueState) takeSurvey(v Survey) {
-	s.silence.Advance(time.Now())
-	s.silence.SetSilent(v.Silent)
+// applyNodeReport applies v. Its runs may be out of date, which the next chores correct before any verdict.
+func (s *queueState) applyNodeReport(v NodeReport) {
+	s.detector.Advance(time.Now())
+	s.detector.SetSilent(v.Silent)
 	for _, e := range v.Open {
 		if !e.Record.Run.MayRetry() { // Otherwise it may wait again by now.
 			s.discover(e)
@@ -54,11 +54,11 @@ func (s *queueState) discover(e *store.Entry) {
 }
 
 // forecast answers in how long each run is lost if its node stays silent, or -1 if no node has it. The round has read the
-// runs that no survey has brought yet.
+// runs that no node report has brought yet.
 func (s *queueState) forecast(runs []identity.UUID) (a queue.Answer) {
 	for _, id := range runs {
 		s.discover(s.runAt(id))
-		left, cause := s.silence.Left(id)
+		left, cause := s.detector.Left(id)
 		if cause == 0 {
 			left = -1
 		}
@@ -77,7 +77,7 @@ func (s *queueState) addUnknown(status *queue.Status) {
 	var all []identity.UUID
 	byNode, byActor := make(map[identity.NodeID][]identity.UUID), make(map[string]int)
 	for id, a := range s.assigned {
-		if _, isSilent := s.silence.SilentFor(a.run.Node.UUID); !isSilent || !a.freeAt.IsZero() {
+		if _, isSilent := s.detector.SilentFor(a.run.Node.UUID); !isSilent || !a.freeAt.IsZero() {
 			continue
 		}
 		all = append(all, id)
@@ -103,10 +103,10 @@ func (s *queueState) addUnknown(status *queue.Status) {
 
 // describeSilent describes a silent node that has those runs.
 func (s *queueState) describeSilent(node identity.NodeID, runs []identity.UUID) queue.SilentNode {
-	silentFor, _ := s.silence.SilentFor(node.UUID)
+	silentFor, _ := s.detector.SilentFor(node.UUID)
 	var last time.Duration
 	for _, id := range runs {
-		left, _ := s.silence.Left(id)
+		left, _ := s.detector.Left(id)
 		last = max(last, left)
 	}
 	n := queue.SilentNode{Node: node, Runs: len(runs), Since: s.now.Add(-silentFor).Round(time.Second), SettlesAt: s.now.Add(last).Round(time.Second)}

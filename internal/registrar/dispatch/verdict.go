@@ -10,7 +10,7 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job/queue"
-	"github.com/tandem-actors/tandem/internal/registrar/dispatch/silence"
+	"github.com/tandem-actors/tandem/internal/registrar/dispatch/detector"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -19,7 +19,7 @@ const (
 	// Limit (failures): Time for which an `unknown` run counts for the limit of its batch: {}. Another run begins, and
 	// the batch may exceed its limit if the node is still working.
 	countsFor = 15 * time.Minute
-	// maxProgress is of how many runs and nodes the next tenure learns the progress. It counts anew for the others.
+	// maxProgress is of how many runs and nodes the next term learns the progress. It counts anew for the others.
 	maxProgress = 4096
 	// Limit (failures): Runs of silent nodes that become `lost` in one second: {}. The others follow.
 	maxVerdicts = 2048
@@ -27,12 +27,12 @@ const (
 
 // watch tells the silence what the store has just said about the open run r, which a node has.
 func (s *queueState) watch(r *journal.Run) {
-	run := silence.Run{ID: r.ID, Node: r.Node.UUID, Retry: max(r.Attempt-1, 0), LostAfter: r.LostAfter, KilledAfter: r.KilledAfter}
+	run := detector.Run{ID: r.ID, Node: r.Node.UUID, Retry: max(r.Attempt-1, 0), LostAfter: r.LostAfter, KilledAfter: r.KilledAfter}
 	if r.Begun.IsZero() {
 		run.BeginsWithin = queue.BeginWithin
 	}
-	s.silence.Advance(time.Now()) // The time of the round may be from before the store had r.
-	s.silence.Watch(run)
+	s.detector.Advance(time.Now()) // The time of the round may be from before the store had r.
+	s.detector.Watch(run)
 }
 
 // track follows the run e, which a node has, until it is over or waits again.
@@ -45,7 +45,7 @@ func (s *queueState) track(e *store.Entry) {
 // untrack undoes track.
 func (s *queueState) untrack(run identity.UUID) {
 	delete(s.assigned, run)
-	s.silence.Forget(run)
+	s.detector.Forget(run)
 }
 
 // renew renews the leases that calls name, except for those of runs that are over (Q11). The answer lists these as over,
@@ -57,7 +57,7 @@ func (s *queueState) renew(ctx context.Context, calls []*call) error {
 	}
 	entries := make(map[identity.UUID]*store.Entry)
 	for ids := range slices.Chunk(named, queue.MaxRenewed) { // A read for each node would take too long in a database.
-		stored, err := s.tenure.Get(ctx, ids, false)
+		stored, err := s.term.Get(ctx, ids, false)
 		if err != nil {
 			return err
 		}
@@ -70,7 +70,7 @@ func (s *queueState) renew(ctx context.Context, calls []*call) error {
 			if isOverAt(x.Node, entries[id]) || x.IsLate && s.hasCancel(id) {
 				c.answer.Over = append(c.answer.Over, id)
 			} else {
-				s.silence.Renew(x.Node.UUID, id)
+				s.detector.Renew(x.Node.UUID, id)
 			}
 		}
 	}
@@ -90,13 +90,13 @@ func isOverAt(node identity.NodeID, e *store.Entry) bool {
 }
 
 // judge calls the runs lost whose nodes have been silent for too long. After countsFor, it already exempts them from the
-// limits of their batches. s.silence has just been told what the store has.
+// limits of their batches. s.detector has just been told what the store has.
 func (s *queueState) judge(ctx context.Context) error {
 	for id, a := range s.assigned {
-		silentFor, _ := s.silence.SilentFor(a.run.Node.UUID)
+		silentFor, _ := s.detector.SilentFor(a.run.Node.UUID)
 		s.order.Exempt(id, silentFor >= countsFor)
 	}
-	due := slices.Collect(maps.Keys(maps.Collect(s.silence.Due())))
+	due := slices.Collect(maps.Keys(maps.Collect(s.detector.Due())))
 	lost := make(map[identity.NodeID]int)
 	for ids := range slices.Chunk(due[:min(len(due), maxVerdicts)], roundRuns) {
 		if s.written >= roundWritten {
@@ -126,22 +126,22 @@ func (s *queueState) loseIfDue(e *store.Entry) bool {
 	}
 	r := &e.Record.Run
 	s.watch(r)
-	left, cause := s.silence.Left(r.ID)
+	left, cause := s.detector.Left(r.ID)
 	if left > 0 {
 		return false
 	}
 	verdict := e.LoseByTime(s.now, explain(r, cause))
-	verdict.Record.NoRetry = cause == silence.Silence // Nothing has killed its work.
+	verdict.Record.NoRetry = cause == detector.Silence // Nothing has killed its work.
 	s.conclude(verdict)
 	return true
 }
 
 // explain returns what follows the name of the node in the reason of the lost run r.
-func explain(r *journal.Run, cause silence.Cause) string {
+func explain(r *journal.Run, cause detector.Cause) string {
 	switch cause {
-	case silence.Lease:
+	case detector.Lease:
 		return fmt.Sprintf("has not renewed the run's lease for %v (lost-after)", r.LostAfter)
-	case silence.Timeout:
+	case detector.Timeout:
 		return "does not answer, and the run's timeout has passed"
 	default:
 		return "has been silent for 7 days"
@@ -151,17 +151,17 @@ func explain(r *journal.Run, cause silence.Cause) string {
 // resumeProgress gives the silence the newest progress that was stored.
 func (s *queueState) resumeProgress() {
 	slices.SortFunc(s.notes.progress, func(a, b *store.Note) int { return b.Changed.Compare(a.Changed) })
-	var p silence.Progress
+	var p detector.Checkpoint
 	if len(s.notes.progress) > 0 && queue.Unmarshal(s.notes.progress[0].Data, &p) == nil {
-		s.silence.Resume(p)
+		s.detector.Resume(p)
 	}
 }
 
-// saveProgress stores the progress of the silence, so that a new tenure does not put off long timeouts and silences.
+// saveProgress stores the progress of the silence, so that a new term does not put off long timeouts and silences.
 func (s *queueState) saveProgress() {
 	spent := s.notes.progress
 	s.notes.progress = nil
-	if p := s.silence.Progress(expireEvery, maxProgress); len(p.Worked)+len(p.Silent) > 0 {
+	if p := s.detector.Checkpoint(expireEvery, maxProgress); len(p.Worked)+len(p.Silent) > 0 {
 		var old *store.Note
 		if len(spent) > 0 {
 			old, spent = spent[0], spent[1:]

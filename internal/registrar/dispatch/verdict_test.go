@@ -9,7 +9,7 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job/queue"
-	"github.com/tandem-actors/tandem/internal/registrar/dispatch/silence"
+	"github.com/tandem-actors/tandem/internal/registrar/dispatch/detector"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -41,13 +41,13 @@ func (w *world) live(d time.Duration) {
 }
 
 func (w *world) silence(a identity.ActorID, open ...*store.Entry) {
-	w.queueState.takeSurvey(Survey{Silent: []identity.UUID{a.Node.UUID}, Open: open})
+	w.queueState.applyNodeReport(NodeReport{Silent: []identity.UUID{a.Node.UUID}, Open: open})
 }
 
 // losesAfter checks that a run outlasts d and the margin, and is lost a second later.
 func (w *world) losesAfter(d time.Duration, id identity.UUID) {
 	w.Helper()
-	w.live(d + silence.Margin)
+	w.live(d + detector.Margin)
 	if !w.entries[id].IsOpen() {
 		w.Fatalf("the run is %q too early", w.entries[id].Record.Run.Verdict())
 	}
@@ -68,7 +68,7 @@ func TestLease_Q11FreesTheGroupOfARunWhoseBeginWasNeverReported(t *testing.T) {
 		second, third := w.add(inGroup), w.add(inGroup)
 		run := w.takesWith(a, withShim)
 		w.live(time.Minute)
-		w.newTenure()
+		w.newTerm()
 		w.live(time.Minute)
 		if over := w.ask(renews(run)).Over; over != nil {
 			w.Fatalf("these are not renewed: %v", over)
@@ -88,16 +88,16 @@ func TestLease_Q11FreesTheGroupOfARunWhoseBeginWasNeverReported(t *testing.T) {
 	})
 }
 
-func TestRenew_Q11NeedsTheTenureAndNoVerdictInItsRound(t *testing.T) {
+func TestRenew_Q11NeedsTheTermAndNoVerdictInItsRound(t *testing.T) {
 	inWorld(t, func(w *world) {
 		a := w.join("a", "job")
 		w.add(withLease)
 		run := w.takesWith(a, withShim)
 		w.fails = beforeWrite
 		if got := w.ask(renews(run)); got != nil {
-			w.Errorf("a dispatcher without its tenure answers %+v", got)
+			w.Errorf("a dispatcher without its term answers %+v", got)
 		}
-		w.live(time.Minute + silence.Margin)
+		w.live(time.Minute + detector.Margin)
 		time.Sleep(choresEvery)
 		late := &call{request: renews(run)}
 		w.step([]*call{late}, true)
@@ -117,7 +117,7 @@ func TestLease_Q11OfManyNodesShareTheirRounds(t *testing.T) {
 			w.put(&store.Entry{Record: &journal.RunRecord{Run: run}})
 			ids, renewals = append(ids, run.ID), append(renewals, renews(run))
 		}
-		w.newTenure()
+		w.newTerm()
 		w.round(renewals...)
 		if w.reads != 1 {
 			w.Errorf("the renewals take %d reads, want 1", w.reads)
@@ -147,7 +147,7 @@ func TestTimeout_Q11AllowsForALateBegin(t *testing.T) {
 	})
 }
 
-func TestTimeout_Q11OfARunThatWasNotQueuedOutlastsTheTenure(t *testing.T) {
+func TestTimeout_Q11OfARunThatWasNotQueuedOutlastsTheTerm(t *testing.T) {
 	inWorld(t, func(w *world) {
 		a := w.join("a", "job")
 		run := journal.Run{ID: identity.New(), Node: a.Node, State: journal.RunRunning, KilledAfter: 10 * time.Minute}
@@ -156,7 +156,7 @@ func TestTimeout_Q11OfARunThatWasNotQueuedOutlastsTheTenure(t *testing.T) {
 		w.put(e)
 		w.silence(a, e)
 		w.live(8 * time.Minute)
-		w.newTenure()
+		w.newTerm()
 		w.silence(a)
 		w.losesAfter(2*time.Minute, run.ID)
 	})
@@ -167,7 +167,7 @@ func TestLease_Q11EndsARunThatWasQueuedAfterTheBackup(t *testing.T) {
 		a, id := w.join("a", "job"), w.add(withLease)
 		running := w.report(w.takesWith(a, withShim), journal.RunRunning)
 		delete(w.entries, id)
-		w.newTenure()
+		w.newTerm()
 		w.put(running)
 		w.silence(a, running)
 		w.losesAfter(time.Minute, id)
@@ -193,7 +193,7 @@ func TestBatch_Q12GoesOnBesideAnUnknownRun(t *testing.T) {
 		grouped, second := w.add(batch, inGroup), w.add(batch)
 		w.add(batch)
 		w.silence(a)
-		settles := time.Now().Add(silence.MaxSilence).Round(time.Second)
+		settles := time.Now().Add(detector.MaxSilence).Round(time.Second)
 		w.live(countsFor - time.Second)
 		w.takes(b)
 		got := w.status()
@@ -202,7 +202,7 @@ func TestBatch_Q12GoesOnBesideAnUnknownRun(t *testing.T) {
 		}
 		w.live(time.Second)
 		w.ask(w.ends(w.takes(b, second)[0], journal.RunOK))
-		w.queueState.takeSurvey(Survey{})
+		w.queueState.applyNodeReport(NodeReport{})
 		w.live(time.Second)
 		w.takes(b) // With its node back, the first run counts again.
 		w.silence(a)
@@ -261,7 +261,7 @@ func TestAssign_Q13KeepsALeaseFromAnOldNode(t *testing.T) {
 	})
 }
 
-func TestTimeout_Q11CountsOnlyTheCurrentAttemptInANewTenure(t *testing.T) {
+func TestTimeout_Q11CountsOnlyTheCurrentAttemptInANewTerm(t *testing.T) {
 	inWorld(t, func(w *world) {
 		a, b := w.join("a", "job"), w.join("b", "job")
 		id := w.add(retries(1, queue.OnAny), limited(queue.Limits{Timeout: 10 * time.Minute}))
@@ -272,18 +272,18 @@ func TestTimeout_Q11CountsOnlyTheCurrentAttemptInANewTenure(t *testing.T) {
 			return r
 		}
 		first := begin(a)
-		w.newTenure()
+		w.newTerm()
 		w.live(9*time.Minute + 30*time.Second)
 		w.ask(w.ends(first, journal.RunFailed))
 		w.live(3 * time.Second)
 		second := begin(b)
-		w.newTenure()
+		w.newTerm()
 		w.live(5 * time.Minute)
-		w.newTenure()
+		w.newTerm()
 		w.silence(b)
 		w.live(second.KilledAfter - 5*time.Minute)
 		w.is(journal.RunRunning, id)
-		w.live(expireEvery + 2*silence.Margin)
+		w.live(expireEvery + 2*detector.Margin)
 		w.is(journal.RunLost, id)
 	})
 }
@@ -308,7 +308,7 @@ func TestConfirm_Q15RefusesTheLateBeginOfACanceledRun(t *testing.T) {
 
 // reportsAtTheVerdict stores e after the dispatcher has found the lease of its run expired, and just before the verdict.
 func (w *world) reportsAtTheVerdict(e *store.Entry) {
-	w.live(e.Record.Run.LostAfter + silence.Margin)
+	w.live(e.Record.Run.LostAfter + detector.Margin)
 	w.onGet = func(_ []identity.UUID, whole bool) {
 		if whole {
 			w.put(e)
@@ -351,8 +351,8 @@ func TestVerdict_Q11OfManyLargeRunsTakesSeveralRounds(t *testing.T) {
 			w.put(&store.Entry{Record: &journal.RunRecord{Run: run, Args: args}})
 			ids = append(ids, run.ID)
 		}
-		w.newTenure()
-		w.live(time.Second + silence.Margin)
+		w.newTerm()
+		w.live(time.Second + detector.Margin)
 		bodies := 0
 		w.onGet = func(read []identity.UUID, whole bool) {
 			if whole {

@@ -110,10 +110,10 @@ func TestWhy_Q21NamesTheRunWhoseTurnItIsInTheGroupOfItsOwner(t *testing.T) {
 		w.waits(others, journal.Wait{Cause: journal.WaitBusy, Pool: "farm"})
 		w.ask(w.ends(run, journal.RunOK))
 		w.waits(third, journal.Wait{Cause: journal.WaitGroup, Run: second})
-		w.newTenure()
+		w.newTerm()
 		w.add()
 		w.pass(busyAfter)
-		w.waits(second, journal.Wait{}) // Groups pause at the start of a tenure.
+		w.waits(second, journal.Wait{}) // Groups pause at the start of a term.
 	})
 }
 

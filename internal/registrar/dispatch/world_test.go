@@ -26,7 +26,7 @@ const (
 
 var errCommit = errors.New("the commit has failed")
 
-// A memoryStore is a store and all of its tenures.
+// A memoryStore is a store and all of its terms.
 type memoryStore struct {
 	entries    map[identity.UUID]*store.Entry
 	commits    int
@@ -38,9 +38,9 @@ type memoryStore struct {
 	onGet      func(ids []identity.UUID, whole bool) // Is called before each read. It may be nil.
 }
 
-func (m *memoryStore) Lead(ctx context.Context) (Tenure, error) { return m, ctx.Err() }
-func (*memoryStore) Done() <-chan struct{}                      { return nil }
-func (*memoryStore) Close()                                     {}
+func (m *memoryStore) Lead(ctx context.Context) (LeaderTerm, error) { return m, ctx.Err() }
+func (*memoryStore) Done() <-chan struct{}                          { return nil }
+func (*memoryStore) Close()                                         {}
 
 func (m *memoryStore) Open(_ context.Context, yield func(*store.Entry)) error {
 	for _, e := range m.entries {
@@ -154,7 +154,7 @@ func inWorld(t *testing.T, test func(*world)) {
 			Nodes:  func() (map[identity.NodeID]bool, error) { return nil, uncertain.Because(w.doubt) },
 			Room:   func() (int64, bool) { return w.room, true },
 		}
-		w.newTenure()
+		w.newTerm()
 		test(w)
 	})
 }
@@ -166,14 +166,14 @@ func (w *world) check(err error) {
 	}
 }
 
-func (w *world) newTenure() {
+func (w *world) newTerm() {
 	w.queueState = newQueueState(&w.cfg, &w.memoryStore)
 	w.check(w.queueState.load(w.Context()))
 }
 
 func (w *world) step(calls []*call, isDue bool) {
 	if w.queueState.step(w.Context(), calls, isDue) != nil {
-		w.newTenure()
+		w.newTerm()
 	}
 }
 
@@ -300,14 +300,14 @@ func (w *world) takes(a identity.ActorID, want ...identity.UUID) (runs []journal
 }
 
 func returns(r journal.Run) queue.Request {
-	return &queue.Exchange{Node: r.Node, Returned: []queue.Return{{Run: r.ID, Moves: r.Moves}}}
+	return &queue.Exchange{Node: r.Node, Returned: []queue.Return{{Run: r.ID, Version: r.Moves}}}
 }
 
 // report returns what a node reports about the run r of an assignment.
 func (w *world) report(r journal.Run, state string) *store.Entry {
 	record := *w.entries[r.ID].Record
 	r.State = state
-	r.Moves += queue.NodeMoves
+	r.Moves += queue.ReportVersionStep
 	record.Run = r
 	return &store.Entry{Record: &record, Source: store.FromReport}
 }

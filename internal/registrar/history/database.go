@@ -124,7 +124,7 @@ func (h *History) compareWithOldest(group Group, alike *Registrar) error {
 }
 
 // Lead implements [dispatch.Store].
-func (h *History) Lead(ctx context.Context) (dispatch.Tenure, error) {
+func (h *History) Lead(ctx context.Context) (dispatch.LeaderTerm, error) {
 	for h.checkCompared() != nil {
 		if err := sleep.For(ctx, comparePause/4); err != nil {
 			return nil, err

@@ -33,7 +33,7 @@ func (h *History) serveQueue() error {
 // hasTenure reports whether this registrar serves the queue now.
 func (h *History) hasTenure() bool {
 	d := h.dispatcher.Load()
-	return d != nil && d.HasTenure()
+	return d != nil && d.IsLeader()
 }
 
 // queueRoom returns the function for [dispatch.Config].Room. The queue may take three quarters of the history's size.

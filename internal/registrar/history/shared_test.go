@@ -58,7 +58,7 @@ func withEachStore(t *testing.T, test func(w *world, r []*registrar)) {
 	})
 }
 
-func (w *world) read(tenure dispatch.Tenure, e *store.Entry, whole bool) *store.Entry {
+func (w *world) read(tenure dispatch.LeaderTerm, e *store.Entry, whole bool) *store.Entry {
 	w.Helper()
 	found, err := tenure.Get(w.Context(), []identity.UUID{e.ID()}, whole)
 	w.check(err)
@@ -131,8 +131,8 @@ func TestTenure_S24_replacesAVerdictOnlyByAnEnd(t *testing.T) {
 		given := moved(waitingRun(), "a")
 		w.check(tenure.Commit(w.Context(), entries(given)))
 		returned, ended := given.Record.Run, given.Record.Run
-		returned.Moves += queue.ReturnMoves
-		ended.State, ended.Moves = journal.RunOK, ended.Moves+queue.NodeMoves
+		returned.Moves += queue.ReturnVersionStep
+		ended.State, ended.Moves = journal.RunOK, ended.Moves+queue.ReportVersionStep
 		want := []string{journal.RunLost, journal.RunLost, journal.RunOK}
 		for i, e := range entries(given.Lose(time.Now(), "is silent"), reportOf(returned), reportOf(ended)) {
 			w.check(tenure.Commit(w.Context(), entries(e)))
@@ -285,7 +285,7 @@ func moved(e *store.Entry, node string) *store.Entry {
 func entries(all ...*store.Entry) []*store.Entry { return all }
 
 // opened returns what Open yields.
-func (w *world) opened(tenure dispatch.Tenure) map[identity.UUID]*store.Entry {
+func (w *world) opened(tenure dispatch.LeaderTerm) map[identity.UUID]*store.Entry {
 	w.Helper()
 	all := make(map[identity.UUID]*store.Entry)
 	w.check(tenure.Open(w.Context(), func(e *store.Entry) {
@@ -309,7 +309,7 @@ func nodeOf(e *store.Entry) string {
 }
 
 // lead returns a tenure, and moves its registrar to the start of r.
-func (w *world) lead(r []*registrar) (tenure dispatch.Tenure) {
+func (w *world) lead(r []*registrar) (tenure dispatch.LeaderTerm) {
 	ctx, stop := context.WithTimeout(w.Context(), testkit.Timeout)
 	defer stop()
 	var standing sync.WaitGroup

@@ -9,7 +9,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/registrar/dispatch"
-	"github.com/tandem-actors/tandem/internal/registrar/dispatch/silence"
+	"github.com/tandem-actors/tandem/internal/registrar/dispatch/detector"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -78,7 +78,7 @@ func (s *surveyor) tell(busy map[identity.UUID]bool, answering map[identity.UUID
 	}
 	maps.DeleteFunc(s.read, func(id identity.UUID, _ time.Time) bool { return !busy[id] })
 	maps.DeleteFunc(s.wasSilent, func(id identity.UUID, _ bool) bool { return !busy[id] })
-	var v dispatch.Survey
+	var v dispatch.NodeReport
 	now, isSilent := time.Now(), make(map[identity.UUID]bool) // For the nodes that are read.
 	for id := range busy {
 		n, answers := answering[id]
@@ -118,7 +118,7 @@ func (s *surveyor) expireCancels(answering map[identity.UUID]node) error {
 	for id := range silent {
 		if since := s.undeliverable[id]; since.IsZero() {
 			s.undeliverable[id] = time.Now()
-		} else if time.Since(since) >= silence.MaxSilence {
+		} else if time.Since(since) >= detector.MaxSilence {
 			s.dropCancels(id)
 		}
 	}

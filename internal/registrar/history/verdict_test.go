@@ -11,7 +11,7 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job/queue"
-	"github.com/tandem-actors/tandem/internal/registrar/dispatch/silence"
+	"github.com/tandem-actors/tandem/internal/registrar/dispatch/detector"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 	"github.com/tandem-actors/tandem/journal"
 	"github.com/tandem-actors/tandem/transport"
@@ -45,7 +45,7 @@ func TestTimeout_H2_endsTheRunOfAVanishedMachine(t *testing.T) {
 			if status, err := w.client().Status(w.Context()); err != nil || status.Unknown != 2 || status.Silent[0].Node != k.id {
 				w.Errorf("the status is %+v, %v", status, err)
 			}
-			due := run.Begun.Add(run.KilledAfter + silence.Margin)
+			due := run.Begun.Add(run.KilledAfter + detector.Margin)
 			for _, name := range names {
 				if got := w.runAt(name, run.ID); got.State != journal.RunUnknown || got.SettlesAt.Sub(due).Abs() > 2*time.Second {
 					w.Errorf("%s lists %+v, want it unknown until %v", name, got, due)
@@ -67,7 +67,7 @@ func TestSilence_H2_endsAfterSevenDaysOfSeveralTenures(t *testing.T) {
 	inWorld(t, func(w *world) {
 		run := journal.Run{ID: identity.New(), Node: nodeA, State: journal.RunRunning}
 		w.put(run, names...)
-		p := silence.Progress{Silent: map[identity.UUID]time.Duration{nodeA.UUID: silence.MaxSilence - time.Minute}}
+		p := detector.Checkpoint{Silent: map[identity.UUID]time.Duration{nodeA.UUID: detector.MaxSilence - time.Minute}}
 		note := &store.Note{ID: identity.New(), Kind: store.NoteProgress, Data: queue.Marshal(p)}
 		w.check(w.named("r0").entries.Write(w.Context(), entries(&store.Entry{Note: note})))
 		for _, name := range names {
@@ -187,11 +187,11 @@ func TestStore_S24_onlyATrueEndReplacesAVerdict(t *testing.T) {
 				return reportOf(r)
 			}
 			all := map[string]*store.Entry{
-				"ok": report(journal.RunOK, "", queue.NodeMoves), "running": report(journal.RunRunning, "", queue.NodeMoves),
-				"returned": report(journal.RunQueued, "", queue.ReturnMoves), "stopped": report(journal.RunCanceled, store.VerdictCancel, queue.NodeMoves),
+				"ok": report(journal.RunOK, "", queue.ReportVersionStep), "running": report(journal.RunRunning, "", queue.ReportVersionStep),
+				"returned": report(journal.RunQueued, "", queue.ReturnVersionStep), "stopped": report(journal.RunCanceled, store.VerdictCancel, queue.ReportVersionStep),
 			}
 			if isNoted {
-				run.Moves += queue.CancelMoves
+				run.Moves += queue.CancelVersionStep
 				given.Waiting = &queue.Waiting{Cancel: new(journal.KeptCancel)}
 			}
 			all["verdict"], all["listed"] = given.Lose(time.Now(), "is silent"), partial(all["ok"].Record.Run, store.FromList)

@@ -97,7 +97,7 @@ type Config struct {
 	// Server has the tokens, and Machines the machines, of the server to which the registrar belongs. IsServer reports
 	// whether a node is that of any server. All three may be nil.
 	Server   *enroll.Service
-	Machines *machines.Keeper
+	Machines *machines.Tracker
 	IsServer func(identity.NodeID) bool
 	// Enrolling answers the requests of machines that join. If its Handler is nil, there are no such routes.
 	Enrolling web.Mount

@@ -44,20 +44,20 @@ type Machine struct {
 }
 
 // List returns all machines that were not removed, sorted by name. An [*uncertain.Error] says why the list may be wrong.
-func (k *Keeper) List(ctx context.Context) (all []Machine, incomplete error) {
-	k.look(time.Now())
-	roster, live := k.cfg.Service.State.Roster(), k.liveNodes()
+func (t *Tracker) List(ctx context.Context) (all []Machine, incomplete error) {
+	t.look(time.Now())
+	roster, live := t.cfg.Service.State.Roster(), t.liveNodes()
 	var valid []*enroll.Machine
 	for i := range roster.Machines {
 		if !roster.Machines[i].IsRemoved() {
 			valid = append(valid, &roster.Machines[i])
 		}
 	}
-	all, err := k.describe(ctx, valid, live)
+	all, err := t.describe(ctx, valid, live)
 	if err != nil {
 		incomplete = uncertain.Errorf("the records of machines cannot be read: %w", err)
 	}
-	if old := k.cfg.Service.Recent().Outdated(); old != nil {
+	if old := t.cfg.Service.Recent().Outdated(); old != nil {
 		incomplete = uncertain.Because("machines get keys of their own when these servers are updated, or forgotten: " + strings.Join(old, ", "))
 	}
 	for _, m := range all {
@@ -65,23 +65,23 @@ func (k *Keeper) List(ctx context.Context) (all []Machine, incomplete error) {
 			delete(live, n.UUID)
 		}
 	}
-	all = append(all, k.describeOthers(live, roster)...)
+	all = append(all, t.describeOthers(live, roster)...)
 	slices.SortFunc(all, func(a, b Machine) int { return cmp.Or(strings.Compare(a.Name, b.Name), a.Joined.Compare(b.Joined)) })
 	return all, incomplete
 }
 
 // describe describes each of machines, also after an error.
-func (k *Keeper) describe(ctx context.Context, machines []*enroll.Machine, live map[identity.UUID]discovery.NodeRecord) (all []Machine, err error) {
-	notes, err := k.read(ctx, machines)
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	recent := k.recent()
+func (t *Tracker) describe(ctx context.Context, machines []*enroll.Machine, live map[identity.UUID]discovery.NodeRecord) (all []Machine, err error) {
+	notes, err := t.read(ctx, machines)
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	recent := t.recent()
 	for i, m := range machines {
 		var stored record
 		if err == nil {
 			stored = parseRecord(notes[i].Data)
 		}
-		one := k.summarize(stored.with(recent[m.Hash]), live)
+		one := t.summarize(stored.with(recent[m.Hash]), live)
 		one.ID, one.Key = m.ID(), OwnKey
 		one.Name = cmp.Or(m.Name, one.Name, m.ID())
 		one.Address = cmp.Or(one.Address, m.From)
@@ -95,13 +95,13 @@ func (k *Keeper) describe(ctx context.Context, machines []*enroll.Machine, live 
 }
 
 // recent returns the nodes that the record of each machine may lack. Some have just connected to another server, and are
-// known only by their own word. The caller holds k.mu.
-func (k *Keeper) recent() map[string][]sighting {
+// known only by their own word. The caller holds t.mu.
+func (t *Tracker) recent() map[string][]sighting {
 	all := make(map[string][]sighting)
-	for hash, r := range k.unsaved {
+	for hash, r := range t.unsaved {
 		all[hash] = slices.Clone(r.Nodes)
 	}
-	for id, d := range k.descriptions {
+	for id, d := range t.descriptions {
 		all[d.KeyHash] = append(all[d.KeyHash], sighting{Node: identity.NodeID{UUID: id}, Seen: d.at.UTC(), Description: d.Description})
 	}
 	return all
@@ -109,13 +109,13 @@ func (k *Keeper) recent() map[string][]sighting {
 
 // describeOthers describes those of the nodes that run work, but belong to no machine with a key of its own. It adds the
 // servers that have none of the nodes, as absent.
-func (k *Keeper) describeOthers(nodes map[identity.UUID]discovery.NodeRecord, roster *enroll.Roster) (all []Machine) {
-	servers := k.cfg.Service.Recent().Others("")
-	k.mu.Lock()
-	defer k.mu.Unlock()
+func (t *Tracker) describeOthers(nodes map[identity.UUID]discovery.NodeRecord, roster *enroll.Roster) (all []Machine) {
+	servers := t.cfg.Service.Recent().Others("")
+	t.mu.Lock()
+	defer t.mu.Unlock()
 	for id, n := range nodes {
-		one := k.summarize(record{[]sighting{{Node: n.Node}}}, nodes)
-		d, isDescribed := k.descriptions[id]
+		one := t.summarize(record{[]sighting{{Node: n.Node}}}, nodes)
+		d, isDescribed := t.descriptions[id]
 		switch i := slices.IndexFunc(servers, func(s enroll.Server) bool { return s.Node() == n.Node.Name }); {
 		case i >= 0:
 			one.Key, one.Address = ServerKey, servers[i].Host
@@ -128,7 +128,7 @@ func (k *Keeper) describeOthers(nodes map[identity.UUID]discovery.NodeRecord, ro
 	}
 	for _, s := range servers {
 		if !slices.ContainsFunc(all, func(m Machine) bool { return m.Name == s.Node() }) {
-			one := k.summarize(record{}, nil)
+			one := t.summarize(record{}, nil)
 			one.Name, one.Address = s.Node(), s.Host
 			one.Key = ServerKey
 			all = append(all, one)
@@ -137,8 +137,8 @@ func (k *Keeper) describeOthers(nodes map[identity.UUID]discovery.NodeRecord, ro
 	return all
 }
 
-// summarize describes the nodes of r that are alive, or else those that ran last. The caller holds k.mu.
-func (k *Keeper) summarize(r record, live map[identity.UUID]discovery.NodeRecord) Machine {
+// summarize describes the nodes of r that are alive, or else those that ran last. The caller holds t.mu.
+func (t *Tracker) summarize(r record, live map[identity.UUID]discovery.NodeRecord) Machine {
 	m := Machine{State: Absent, Versions: []string{}, Nodes: []identity.NodeID{}, Pools: []enroll.MachinePool{}}
 	var nodes []sighting
 	for _, s := range r.Nodes {
@@ -146,7 +146,7 @@ func (k *Keeper) summarize(r record, live map[identity.UUID]discovery.NodeRecord
 		if !isLive || n.State != discovery.StateUp {
 			continue
 		}
-		nodes = append(nodes, k.sight(s.Node.UUID, &n, time.Now()).or(s))
+		nodes = append(nodes, t.sight(s.Node.UUID, &n, time.Now()).or(s))
 		if !n.Draining {
 			m.State = Up
 		} else if m.State == Absent {

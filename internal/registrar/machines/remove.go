@@ -27,8 +27,8 @@ type Removed struct {
 
 // Remove shuts out the machine with that id, and settles its runs (M3). It may be repeated. The error matches
 // [enroll.ErrNoMachine] if there is none.
-func (k *Keeper) Remove(ctx context.Context, id string, why enroll.Removal) (Removed, error) {
-	state := k.cfg.Service.State
+func (t *Tracker) Remove(ctx context.Context, id string, why enroll.Removal) (Removed, error) {
+	state := t.cfg.Service.State
 	all := state.Roster().Machines
 	i := slices.IndexFunc(all, func(m enroll.Machine) bool { return m.ID() == id && !m.IsRemoved() }) // Ids may coincide.
 	if i < 0 {
@@ -39,19 +39,19 @@ func (k *Keeper) Remove(ctx context.Context, id string, why enroll.Removal) (Rem
 	}
 	reading, stopReading := context.WithTimeout(ctx, time.Second) // The removal does not depend on the store.
 	defer stopReading()
-	live := k.liveNodes()
-	before, _ := k.describe(reading, []*enroll.Machine{&all[i]}, live)
+	live := t.liveNodes()
+	before, _ := t.describe(reading, []*enroll.Machine{&all[i]}, live)
 	// A suspect node counts as absent, but may only be frozen.
 	why.WasUp = before[0].State != Absent || slices.ContainsFunc(before[0].Nodes, func(n identity.NodeID) bool {
 		_, isLive := live[n.UUID]
 		return isLive
 	})
-	m, err := k.cfg.Service.Remove(all[i].Hash, why)
+	m, err := t.cfg.Service.Remove(all[i].Hash, why)
 	if err != nil {
 		return Removed{}, err
 	}
 	result := Removed{Name: before[0].Name, ID: id, HadSharedKey: m.HadSharedKey}
-	if slices.ContainsFunc(k.cfg.Service.Recent().Tokens, func(t enroll.Token) bool { return t.ID() == m.Token && !t.IsRevoked && !t.HasExpired(time.Now()) }) {
+	if slices.ContainsFunc(t.cfg.Service.Recent().Tokens, func(t enroll.Token) bool { return t.ID() == m.Token && !t.IsRevoked && !t.HasExpired(time.Now()) }) {
 		result.ValidToken = m.Token
 	}
 	telling, stopTelling := context.WithTimeout(ctx, enroll.TellTimeout)
@@ -59,7 +59,7 @@ func (k *Keeper) Remove(ctx context.Context, id string, why enroll.Removal) (Rem
 	if err := state.Tell(telling); err != nil {
 		result.Untold = err.Error()
 	}
-	if err := k.settle(ctx, []*enroll.Machine{&m}); err != nil {
+	if err := t.settle(ctx, []*enroll.Machine{&m}); err != nil {
 		result.Unsettled = err.Error()
 	}
 	return result, nil
@@ -95,69 +95,69 @@ func (r *resets) take(now time.Time) bool {
 }
 
 // expel disconnects the nodes of removed machines from this server, and from all nodes.
-func (k *Keeper) expel() {
-	roster := k.cfg.Service.State.Roster()
+func (t *Tracker) expel() {
+	roster := t.cfg.Service.State.Roster()
 	if !slices.ContainsFunc(roster.Machines, func(m enroll.Machine) bool { return m.IsRemoved() }) {
 		return
 	}
-	logins, now := loginsAt(k.cfg.Broker), time.Now()
+	logins, now := loginsAt(t.cfg.Broker), time.Now()
 	var labels []string
-	k.mu.Lock()
+	t.mu.Lock()
 	for _, m := range roster.Machines {
-		if _, isKnown := k.isSettled[m.Hash]; m.IsRemoved() && !isKnown {
+		if _, isKnown := t.isSettled[m.Hash]; m.IsRemoved() && !isKnown {
 			// Log: The machine can no longer connect to this server. Its runs become lost.
-			k.cfg.Logger.Info("machine removed", slog.String("name", m.Name), slog.String("id", m.ID()), slog.String("by", m.Removal.By), slog.String("reason", m.Removal.Reason))
-			k.isSettled[m.Hash] = false
-			k.resets.plan(m.Removal.WasUp)
+			t.cfg.Logger.Info("machine removed", slog.String("name", m.Name), slog.String("id", m.ID()), slog.String("by", m.Removal.By), slog.String("reason", m.Removal.Reason))
+			t.isSettled[m.Hash] = false
+			t.resets.plan(m.Removal.WasUp)
 		}
 	}
 	for _, l := range logins {
 		if m := roster.Find(l.Machine); m != nil && m.IsRemoved() {
 			labels = append(labels, l.Label())
-			k.note(l.Machine, k.sight(l.Node, new(discovery.NodeRecord), now))
-			k.resets.plan(true)
+			t.note(l.Machine, t.sight(l.Node, new(discovery.NodeRecord), now))
+			t.resets.plan(true)
 		}
 	}
-	isDue := k.resets.take(now)
-	k.mu.Unlock()
-	k.cfg.Broker.Disconnect(labels...)
+	isDue := t.resets.take(now)
+	t.mu.Unlock()
+	t.cfg.Broker.Disconnect(labels...)
 	if !isDue {
 		return
 	}
-	for id := range k.liveNodes() { // The machine may have connections under uuids that no record has any more.
-		_ = transport.ResetDirect(k.cfg.Bus, k.cfg.Realm, id) // It fails only while this server has no connection.
+	for id := range t.liveNodes() { // The machine may have connections under uuids that no record has any more.
+		_ = transport.ResetDirect(t.cfg.Bus, t.cfg.Realm, id) // It fails only while this server has no connection.
 	}
 }
 
 // settle evicts the nodes of removed machines, calls their runs lost, and then deletes their records.
-func (k *Keeper) settle(ctx context.Context, removed []*enroll.Machine) error {
-	notes, err := k.read(ctx, removed)
+func (t *Tracker) settle(ctx context.Context, removed []*enroll.Machine) error {
+	notes, err := t.read(ctx, removed)
 	if err != nil {
 		return err
 	}
 	for i, m := range removed {
-		k.mu.Lock()
-		unsaved := k.unsaved[m.Hash]
-		k.mu.Unlock()
-		if err := k.settleOne(ctx, m, notes[i], unsaved); err != nil {
+		t.mu.Lock()
+		unsaved := t.unsaved[m.Hash]
+		t.mu.Unlock()
+		if err := t.settleOne(ctx, m, notes[i], unsaved); err != nil {
 			return err
 		}
-		k.mu.Lock()
-		k.isSettled[m.Hash] = true
-		if slices.EqualFunc(unsaved.Nodes, k.unsaved[m.Hash].Nodes, sighting.isLike) {
-			delete(k.unsaved, m.Hash)
+		t.mu.Lock()
+		t.isSettled[m.Hash] = true
+		if slices.EqualFunc(unsaved.Nodes, t.unsaved[m.Hash].Nodes, sighting.isLike) {
+			delete(t.unsaved, m.Hash)
 		}
-		k.mu.Unlock()
+		t.mu.Unlock()
 	}
 	return nil
 }
 
 // settleOne is settle for m. Its nodes are those of its stored note, and those that are not saved yet.
-func (k *Keeper) settleOne(ctx context.Context, m *enroll.Machine, note history.MachineNote, unsaved record) error {
+func (t *Tracker) settleOne(ctx context.Context, m *enroll.Machine, note history.MachineNote, unsaved record) error {
 	for _, s := range parseRecord(note.Data).with(unsaved.Nodes).Nodes {
 		// If this fails, the node is evicted within seconds anyway, because it has no connection.
-		_, _ = k.cfg.Registry.Evict(ctx, discovery.EvictTarget{Node: s.Node.UUID, Force: true, By: m.Removal.By, Reason: "its machine was removed"})
-		if err := k.cfg.Store.LoseRunsOf(s.Node.UUID, m.Removal.String()); err != nil {
+		_, _ = t.cfg.Registry.Evict(ctx, discovery.EvictTarget{Node: s.Node.UUID, Force: true, By: m.Removal.By, Reason: "its machine was removed"})
+		if err := t.cfg.Store.LoseRunsOf(s.Node.UUID, m.Removal.String()); err != nil {
 			return fmt.Errorf("settle the runs of node %v: %w", s.Node, err)
 		}
 	}
@@ -165,5 +165,5 @@ func (k *Keeper) settleOne(ctx context.Context, m *enroll.Machine, note history.
 		return nil
 	}
 	note.Data = nil
-	return k.cfg.Store.WriteMachineNotes(ctx, []history.MachineNote{note})
+	return t.cfg.Store.WriteMachineNotes(ctx, []history.MachineNote{note})
 }

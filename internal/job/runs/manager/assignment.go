@@ -87,7 +87,7 @@ func (t *taker) startAssigned(ctx context.Context, req *request, a *queue.Assign
 	run.State = journal.RunFailed
 	run.Reason = fmt.Sprintf("never begun: %v", err)
 	run.Ended = time.Now().UTC()
-	run.Moves, run.To = taken.moves+queue.NodeMoves, identity.NodeID{}
+	run.Moves, run.To = taken.moves+queue.ReportVersionStep, identity.NodeID{}
 	t.noteEnd(taken, journal.RunRecord{Run: run, NoArgs: true, Partial: true, NoRetry: true})
 }
 
@@ -104,7 +104,7 @@ func (a *assignment) leave() {
 // giveBack returns a run that has certainly not begun. t.mu is held.
 func (t *taker) giveBack(id identity.UUID, taken *assignment) {
 	t.outbox.release(id)
-	t.returned = append(t.returned, queue.Return{Run: id, Moves: taken.moves})
+	t.returned = append(t.returned, queue.Return{Run: id, Version: taken.moves})
 	t.free(taken.seeker.pool)
 	taken.seeker.pause = true
 	signal(t.wake)

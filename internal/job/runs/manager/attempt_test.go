@@ -109,7 +109,7 @@ func TestTake_beginsNoAttemptBesideALostOne(t *testing.T) {
 		d.change(func() {
 			d.isAssigned = false
 			d.run.Attempt = 2
-			d.run.Moves += queue.ReturnMoves + 1
+			d.run.Moves += queue.ReturnVersionStep + 1
 		})
 		subqueue := queue.Subqueue{Actor: "math", Owner: "alice"}
 		w.notify(queue.Notice{Offers: []queue.Offer{{Subqueue: subqueue, Runs: 1, Endpoints: []string{"count"}, Actor: w.actor.ID()}}})

@@ -91,7 +91,7 @@ func (t *taker) notify(ctx context.Context, n *queue.Notice) {
 		t.takeOffer(ctx, o)
 	}
 	for _, r := range n.Unbegun {
-		t.unbegun[r.Run] = r.Moves
+		t.unbegun[r.Run] = r.Version
 		signal(t.wake)
 	}
 }
@@ -226,7 +226,7 @@ func awaitDispatcher(ctx context.Context, q *queue.Client) {
 func (t *taker) nextRequest(room int) *request {
 	for id, moves := range t.unbegun { // No exchange is under way, so a run that is not here will never come.
 		if !t.held[id] {
-			t.held[id], t.returned = true, append(t.returned, queue.Return{Run: id, Moves: moves})
+			t.held[id], t.returned = true, append(t.returned, queue.Return{Run: id, Version: moves})
 		}
 	}
 	clear(t.unbegun)
@@ -306,7 +306,7 @@ func (t *taker) settleRequest(req *request, a *queue.Answer) {
 		delete(t.held, r.Run)
 	}
 	for _, r := range a.Unbegun {
-		t.unbegun[r.Run] = r.Moves
+		t.unbegun[r.Run] = r.Version
 	}
 	// The node may still have an attempt that the dispatcher has called lost. It returns the next one when it is asked.
 	a.Assigned = slices.DeleteFunc(a.Assigned, func(next queue.Assignment) bool { return next.Run.Attempt > 1 && t.held[next.Run.ID] })

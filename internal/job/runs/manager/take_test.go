@@ -95,7 +95,7 @@ func (d *dispatcher) change(f func()) {
 }
 
 func (d *dispatcher) unbegun() []queue.Return {
-	return []queue.Return{{Run: d.run.ID, Moves: d.run.Moves}}
+	return []queue.Return{{Run: d.run.ID, Version: d.run.Moves}}
 }
 
 // heard returns what the manager has said after some time.
@@ -189,7 +189,7 @@ func TestTake_returnsNoRunThatItHolds(t *testing.T) {
 	inWorld(t, Limits{}, func(w *world) {
 		d := w.offer("count", 0)
 		time.Sleep(2 * time.Second)
-		lacking := queue.Return{Run: identity.New(), Moves: 1}
+		lacking := queue.Return{Run: identity.New(), Version: 1}
 		w.notify(queue.Notice{Unbegun: append(d.unbegun(), lacking)})
 		if returned, _ := d.heard(); !slices.Equal(returned, []queue.Return{lacking}) {
 			w.Errorf("the node returns %v, want only %v", returned, lacking)
@@ -246,7 +246,7 @@ func TestNotice_isIgnoredWhileTheNodeStops(t *testing.T) {
 	inWorld(t, Limits{}, func(w *world) {
 		d := w.emptyQueue()
 		w.manager.CancelAll(errors.New("maintenance"))
-		w.notify(queue.Notice{Unbegun: []queue.Return{{Run: identity.New(), Moves: 1}}})
+		w.notify(queue.Notice{Unbegun: []queue.Return{{Run: identity.New(), Version: 1}}})
 		if n := w.askForStandIns(queue.Selection{Owner: "alice"}); n > 0 || len(d.asked()) > 0 {
 			w.Errorf("the node confirms %d stand-ins, and sends %+v", n, d.asked())
 		}

@@ -56,7 +56,7 @@ func (s *Store) Holder(ctx context.Context, key journal.Hash) (holder *journal.C
 	return holder, err
 }
 
-// Holders implements [dispatch.Tenure].
+// Holders implements [dispatch.LeaderTerm].
 func (t *tenure) Holders(ctx context.Context, keys []journal.Hash) ([]*journal.Claim, error) {
 	holders := make([]*journal.Claim, len(keys))
 	ask := func(b *pgx.Batch) {
@@ -88,7 +88,7 @@ func (t *tenure) guardKey(b *pgx.Batch, e *store.Entry) {
 	}
 }
 
-// AdmitsKey implements [dispatch.Tenure]. It goes by the last round of tidying.
+// AdmitsKey implements [dispatch.LeaderTerm]. It goes by the last round of tidying.
 func (t *tenure) AdmitsKey(ctx context.Context, owner string) error {
 	s := t.store
 	s.health.mu.Lock()

@@ -38,7 +38,7 @@ WITH taken AS (
 // whileTenure ends a query that gives a row only if the database has the stamp $1, the tenure $2 and the server $3.
 const whileTenure = ` FROM tandem_term WHERE ` + lastStamp + ` >= $1 AND id = $2 AND ` + thisServer + ` = $3`
 
-// A tenure implements [dispatch.Tenure]. The table tandem_term has the current one.
+// A tenure implements [dispatch.LeaderTerm]. The table tandem_term has the current one.
 type tenure struct {
 	store   *Store
 	id      identity.UUID
@@ -54,7 +54,7 @@ type tenure struct {
 }
 
 // Lead implements [dispatch.Store].
-func (s *Store) Lead(ctx context.Context) (dispatch.Tenure, error) {
+func (s *Store) Lead(ctx context.Context) (dispatch.LeaderTerm, error) {
 	for {
 		t := &tenure{store: s, id: identity.New(), holders: make(map[journal.Hash]identity.UUID)}
 		err := t.seek(ctx)
@@ -173,7 +173,7 @@ func (t *tenure) do(ctx context.Context, timeout time.Duration, statements func(
 	return context.Cause(t.life)
 }
 
-// Open implements [dispatch.Tenure]. The rows are read as they arrive.
+// Open implements [dispatch.LeaderTerm]. The rows are read as they arrive.
 func (t *tenure) Open(ctx context.Context, yield func(*store.Entry)) error {
 	const sql = `SELECT ` + headColumns + ` FROM tandem_entries e WHERE state IN ('` + keptState + `', 'queued', 'running', 'unknown') ORDER BY state, id`
 	return t.do(ctx, choreTimeout, func(ctx context.Context) error {
@@ -181,7 +181,7 @@ func (t *tenure) Open(ctx context.Context, yield func(*store.Entry)) error {
 	})
 }
 
-// Get implements [dispatch.Tenure].
+// Get implements [dispatch.LeaderTerm].
 func (t *tenure) Get(ctx context.Context, ids []identity.UUID, whole bool) (found []*store.Entry, err error) {
 	err = t.do(ctx, 2*t.store.cfg.Timeout, func(ctx context.Context) (err error) {
 		found, err = get(ctx, t.work, ids, whole)
@@ -190,7 +190,7 @@ func (t *tenure) Get(ctx context.Context, ids []identity.UUID, whole bool) (foun
 	return found, err
 }
 
-// Commit implements [dispatch.Tenure] (P5).
+// Commit implements [dispatch.LeaderTerm] (P5).
 func (t *tenure) Commit(ctx context.Context, changes []*store.Entry) error {
 	entries := make(batch, len(changes))
 	for _, e := range changes {
@@ -226,10 +226,10 @@ func asDeposed(err error) error {
 	return err
 }
 
-// Done implements [dispatch.Tenure].
+// Done implements [dispatch.LeaderTerm].
 func (t *tenure) Done() <-chan struct{} { return t.life.Done() }
 
-// Close implements [dispatch.Tenure].
+// Close implements [dispatch.LeaderTerm].
 func (t *tenure) Close() {
 	t.end(context.Canceled)
 	t.renewing.Wait()

@@ -12,7 +12,7 @@ import (
 
 var errImported = errors.New("queued runs have arrived from another file, so the queue is read again")
 
-// A tenure implements [dispatch.Tenure]. It lies within one Raft term.
+// A tenure implements [dispatch.LeaderTerm]. It lies within one Raft term.
 type tenure struct {
 	node *node
 	file *store.Store
@@ -21,7 +21,7 @@ type tenure struct {
 }
 
 // Lead implements [dispatch.Store].
-func (s *Store) Lead(ctx context.Context) (dispatch.Tenure, error) {
+func (s *Store) Lead(ctx context.Context) (dispatch.LeaderTerm, error) {
 	for ctx.Err() == nil {
 		change := s.changed.next()
 		if n := s.member(); n != nil && n.state().leads() {
@@ -75,7 +75,7 @@ func (t *tenure) AdmitsKey(_ context.Context, owner string) error {
 	return t.failure(err)
 }
 
-// Commit implements [dispatch.Tenure]. Without entries, it only proves that the node still leads.
+// Commit implements [dispatch.LeaderTerm]. Without entries, it only proves that the node still leads.
 func (t *tenure) Commit(ctx context.Context, entries []*store.Entry) error {
 	if len(entries) == 0 {
 		return t.failure(t.node.commit(ctx, t.life, nil))

@@ -62,7 +62,7 @@ func (c *trial) verify(want map[identity.UUID]int, get func(identity.UUID) *stor
 	}
 }
 
-func (c *trial) dispatch(ctx context.Context, tenure dispatch.Tenure) {
+func (c *trial) dispatch(ctx context.Context, tenure dispatch.LeaderTerm) {
 	want, _ := c.lasting()
 	has := make(map[identity.UUID]*store.Entry)
 	var runs []*store.Entry

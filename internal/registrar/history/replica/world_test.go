@@ -202,7 +202,7 @@ func (w *world) heal() {
 }
 
 // lead returns a tenure, and all registrars with its leader first.
-func (w *world) lead() (tenure dispatch.Tenure, all []*registrar) {
+func (w *world) lead() (tenure dispatch.LeaderTerm, all []*registrar) {
 	w.Helper()
 	w.await("a tenure", func() bool {
 		all = w.all()
@@ -217,7 +217,7 @@ func (w *world) lead() (tenure dispatch.Tenure, all []*registrar) {
 	return tenure, all
 }
 
-func (w *world) tryLead(r *registrar, wait time.Duration) dispatch.Tenure {
+func (w *world) tryLead(r *registrar, wait time.Duration) dispatch.LeaderTerm {
 	ctx, stop := context.WithTimeout(w.Context(), wait)
 	defer stop()
 	tenure, _ := r.Lead(ctx)

@@ -34,9 +34,9 @@ func (e *Entry) Lose(ended time.Time, how string) *Entry {
 		r.NeverBegun = true
 	}
 	if e.IsUnbegun() && e.Waiting != nil {
-		r.Moves += queue.NodeMoves
+		r.Moves += queue.ReportVersionStep
 		if e.Waiting.Cancel != nil {
-			r.Moves -= queue.CancelMoves
+			r.Moves -= queue.CancelVersionStep
 		}
 	}
 	r.State, r.To = journal.RunLost, identity.NodeID{}

@@ -1,4 +1,4 @@
-package silence
+package detector
 
 import (
 	"math"
@@ -106,8 +106,8 @@ func TestResume_V6_goesOnWithAllButLeases(t *testing.T) {
 		m := watching(c.Run)
 		m.SetSilent([]identity.UUID{node})
 		m.pass(10 * time.Minute)
-		for range 2 { // The first of these tenures ends before it knows who is silent.
-			p := m.Progress(time.Minute, 1)
+		for range 2 { // The first of these terms ends before it knows who is silent.
+			p := m.Checkpoint(time.Minute, 1)
 			m = watching(c.Run)
 			m.Resume(p)
 		}
@@ -124,7 +124,7 @@ func TestProgress_V6_prefersTheRunsOfSilentNodes(t *testing.T) {
 	}
 	m.SetSilent([]identity.UUID{node})
 	m.pass(time.Minute)
-	if got := m.Progress(time.Minute, 1).Worked; len(got) != 1 || got[run] != time.Minute {
+	if got := m.Checkpoint(time.Minute, 1).Worked; len(got) != 1 || got[run] != time.Minute {
 		t.Errorf("Worked = %v, want only a minute for %v", got, run)
 	}
 }

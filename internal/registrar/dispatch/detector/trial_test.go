@@ -1,4 +1,4 @@
-package silence
+package detector
 
 import (
 	"math/rand/v2"
@@ -21,7 +21,7 @@ type trial struct {
 	calm   int // Faults happen about once in so many seconds.
 
 	stored   Run
-	progress Progress
+	progress Checkpoint
 	leader   *leader // The one whose commits succeed.
 
 	speed     float64       // Of the node's clock.
@@ -31,7 +31,7 @@ type trial struct {
 	killed    time.Duration // When the shim has found a deadline passed, or zero.
 }
 
-// A leader is the dispatcher of one tenure.
+// A leader is the dispatcher of one term.
 type leader struct {
 	*Machine
 	epoch       time.Time
@@ -111,7 +111,7 @@ func (w *trial) stepLeader() bool {
 	l.Watch(w.stored)
 	if w.IntN(20) == 0 {
 		l.SetSilent([]identity.UUID{node}) // Safety must not depend on whether that is true.
-		w.progress = l.Progress(time.Second, 1)
+		w.progress = l.Checkpoint(time.Second, 1)
 	}
 	return l.isDue()
 }

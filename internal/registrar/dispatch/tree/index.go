@@ -18,8 +18,8 @@ type Root struct {
 	Owner string
 }
 
-// A Forest holds the open runs that have parents. Use [New] to make one.
-type Forest struct {
+// An Index holds the open runs that have parents. Use [New] to make one.
+type Index struct {
 	runs     map[identity.UUID]*family
 	families map[familyKey]*family
 	open     map[Root]int          // How many descendants each has.
@@ -40,78 +40,78 @@ type family struct {
 	runs int
 }
 
-// Roughly how many bytes of memory the parts of a forest take.
+// Roughly how many bytes of memory the parts of an index take.
 const (
 	runCost      = 40
 	familyCost   = 192
 	ancestorCost = 96
 )
 
-// New returns an empty forest.
-func New() *Forest {
-	return &Forest{
+// New returns an empty index.
+func New() *Index {
+	return &Index{
 		runs: make(map[identity.UUID]*family), families: make(map[familyKey]*family),
 		open: make(map[Root]int), named: make(map[identity.UUID]int),
 	}
 }
 
-// Size returns roughly how many bytes of memory f takes.
-func (f *Forest) Size() int { return f.size }
+// Size returns roughly how many bytes of memory x takes.
+func (x *Index) Size() int { return x.size }
 
-// Add adds a run, unless f has it or it has no ancestors.
-func (f *Forest) Add(run identity.UUID, owner string, ancestors journal.Lineage) {
-	if ancestors == "" || f.runs[run] != nil {
+// Add adds a run, unless x has it or it has no ancestors.
+func (x *Index) Add(run identity.UUID, owner string, ancestors journal.Lineage) {
+	if ancestors == "" || x.runs[run] != nil {
 		return
 	}
 	key := familyKey{owner, ancestors}
-	fam := f.families[key]
+	fam := x.families[key]
 	if fam == nil {
 		fam = &family{familyKey: key, ids: ancestors.IDs()}
-		f.families[key] = fam
-		f.countFamily(fam, +1)
+		x.families[key] = fam
+		x.countFamily(fam, +1)
 	}
-	f.runs[run] = fam
-	f.count(fam, +1)
+	x.runs[run] = fam
+	x.count(fam, +1)
 }
 
 // Remove removes a run, and returns the roots whose last open descendant it was.
-func (f *Forest) Remove(run identity.UUID) (emptied []Root) {
-	fam := f.runs[run]
+func (x *Index) Remove(run identity.UUID) (emptied []Root) {
+	fam := x.runs[run]
 	if fam == nil {
 		return nil
 	}
-	delete(f.runs, run)
-	emptied = f.count(fam, -1)
+	delete(x.runs, run)
+	emptied = x.count(fam, -1)
 	if fam.runs == 0 {
-		delete(f.families, fam.familyKey)
-		f.countFamily(fam, -1)
+		delete(x.families, fam.familyKey)
+		x.countFamily(fam, -1)
 	}
 	return emptied
 }
 
-// countFamily adds fam to the counts of f if sign is 1, and subtracts it if sign is -1.
-func (f *Forest) countFamily(fam *family, sign int) {
-	f.size += sign * (familyCost + ancestorCost*len(fam.ids))
+// countFamily adds fam to the counts of x if sign is 1, and subtracts it if sign is -1.
+func (x *Index) countFamily(fam *family, sign int) {
+	x.size += sign * (familyCost + ancestorCost*len(fam.ids))
 	for _, id := range fam.ids {
-		f.named[id] += sign
-		if f.named[id] == 0 {
-			delete(f.named, id)
+		x.named[id] += sign
+		if x.named[id] == 0 {
+			delete(x.named, id)
 		}
 	}
 }
 
 // count is countFamily for one run of fam. It returns the roots that have no open descendant left.
-func (f *Forest) count(fam *family, sign int) (emptied []Root) {
+func (x *Index) count(fam *family, sign int) (emptied []Root) {
 	fam.runs += sign
-	f.size += sign * runCost
+	x.size += sign * runCost
 	if len(fam.ids) == 2*journal.LineageEnd {
-		f.deep += sign
+		x.deep += sign
 	}
 	for _, id := range fam.ids {
 		root := Root{id, fam.owner}
-		f.open[root] += sign
-		if f.open[root] == 0 {
-			delete(f.open, root)
+		x.open[root] += sign
+		if x.open[root] == 0 {
+			delete(x.open, root)
 			emptied = append(emptied, root)
 		}
 	}
@@ -119,26 +119,26 @@ func (f *Forest) count(fam *family, sign int) (emptied []Root) {
 }
 
 // Ancestors returns the ancestors of a run of that owner, or nil. The caller must not modify them.
-func (f *Forest) Ancestors(run identity.UUID, owner string) []identity.UUID {
-	if fam := f.runs[run]; fam != nil && fam.owner == owner {
+func (x *Index) Ancestors(run identity.UUID, owner string) []identity.UUID {
+	if fam := x.runs[run]; fam != nil && fam.owner == owner {
 		return fam.ids
 	}
 	return nil
 }
 
 // Open returns how many runs have root in their lineage.
-func (f *Forest) Open(root Root) int { return f.open[root] }
+func (x *Index) Open(root Root) int { return x.open[root] }
 
 // IsAncestor reports whether a run of any owner has id in its lineage.
-func (f *Forest) IsAncestor(id identity.UUID) bool { return f.named[id] > 0 }
+func (x *Index) IsAncestor(id identity.UUID) bool { return x.named[id] > 0 }
 
 // IsDeep reports whether a tree may need more than one root.
-func (f *Forest) IsDeep() bool { return f.deep > 0 }
+func (x *Index) IsDeep() bool { return x.deep > 0 }
 
 // Below returns the runs that have an ancestor for which isRoot returns true. It looks at every run.
-func (f *Forest) Below(isRoot func(Root) bool) (runs []identity.UUID) {
+func (x *Index) Below(isRoot func(Root) bool) (runs []identity.UUID) {
 	selected := make(map[*family]bool)
-	for _, fam := range f.families {
+	for _, fam := range x.families {
 		if slices.ContainsFunc(fam.ids, func(id identity.UUID) bool { return isRoot(Root{id, fam.owner}) }) {
 			selected[fam] = true
 		}
@@ -146,7 +146,7 @@ func (f *Forest) Below(isRoot func(Root) bool) (runs []identity.UUID) {
 	if len(selected) == 0 {
 		return nil
 	}
-	for id, fam := range f.runs {
+	for id, fam := range x.runs {
 		if selected[fam] {
 			runs = append(runs, id)
 		}

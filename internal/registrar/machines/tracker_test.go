@@ -84,9 +84,9 @@ func (w *world) LoseRunsOf(node identity.UUID, how string) error {
 	return nil
 }
 
-// A server is a keeper and its broker.
+// A server is a tracker and its broker.
 type server struct {
-	*Keeper
+	*Tracker
 	w      *world
 	labels []string
 	listed int // How often the labels were read.
@@ -94,7 +94,7 @@ type server struct {
 
 func (w *world) server() *server {
 	s := &server{w: w}
-	s.Keeper = newKeeper(Config{Service: w.service, Broker: s, Registry: w, Store: w, Bus: w.bus, Realm: "default", Logger: slog.New(slog.DiscardHandler)})
+	s.Tracker = newTracker(Config{Service: w.service, Broker: s, Registry: w, Store: w, Bus: w.bus, Realm: "default", Logger: slog.New(slog.DiscardHandler)})
 	w.service.OnRemoval(s.expel)
 	return s
 }
@@ -147,7 +147,7 @@ func serving(hash, pool string) enroll.Description {
 	return enroll.Description{KeyHash: hash, Pools: []enroll.MachinePool{{Name: pool, Code: "1"}}}
 }
 
-func TestKeeper_M2_remembersAnAbsentMachine(t *testing.T) {
+func TestTracker_M2_remembersAnAbsentMachine(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	gpu := w.add("gpu").Hash
@@ -167,7 +167,7 @@ func TestKeeper_M2_remembersAnAbsentMachine(t *testing.T) {
 	w.server().wantList("gpu unknown own the records of machines cannot be read: no store")
 }
 
-func TestKeeper_M3_settlesARemovalWhenTheStoreIsBack(t *testing.T) {
+func TestTracker_M3_settlesARemovalWhenTheStoreIsBack(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	stolen, kept := w.add("stolen"), w.add("kept")
@@ -197,7 +197,7 @@ func TestKeeper_M3_settlesARemovalWhenTheStoreIsBack(t *testing.T) {
 	}
 }
 
-func TestKeeper_M4_disconnectsANodeThatHasGotItsOwnKey(t *testing.T) {
+func TestTracker_M4_disconnectsANodeThatHasGotItsOwnKey(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	updated := w.add("updated").Hash
@@ -211,7 +211,7 @@ func TestKeeper_M4_disconnectsANodeThatHasGotItsOwnKey(t *testing.T) {
 	s.wantList("pod up shared 9.0.0 q@1 updated up own 9.0.0 p@1")
 }
 
-func TestKeeper_ignoresInvalidDescriptions(t *testing.T) {
+func TestTracker_ignoresInvalidDescriptions(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	gpu, idle := w.add("gpu").Hash, w.add("idle").Hash
@@ -227,7 +227,7 @@ func TestKeeper_ignoresInvalidDescriptions(t *testing.T) {
 	}
 }
 
-func TestKeeper_M2_replacesADamagedRecord(t *testing.T) {
+func TestTracker_M2_replacesADamagedRecord(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	gpu, s := w.add("gpu"), w.server()
@@ -238,8 +238,8 @@ func TestKeeper_M2_replacesADamagedRecord(t *testing.T) {
 	w.server().wantList("gpu up own 9.0.0 p@1")
 }
 
-// A broker may have thousands of clients, and a keeper has a round each second.
-func TestKeeper_listsNoClientsInAClusterWithoutMachines(t *testing.T) {
+// A broker may have thousands of clients, and a tracker has a round each second.
+func TestTracker_listsNoClientsInAClusterWithoutMachines(t *testing.T) {
 	t.Parallel()
 	s := newWorld(t).server()
 	s.round()

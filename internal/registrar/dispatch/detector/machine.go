@@ -1,24 +1,24 @@
-// Package silence decides when a run is lost whose node says nothing. It is pure: it has no goroutine, clock, lock or I/O.
+// Package detector decides when a run is lost whose node says nothing. It is pure: it has no goroutine, clock, lock or I/O.
 //
-// A [Machine] belongs to one tenure of a dispatcher. It only measures durations, and compares no clocks. Its driver calls
+// A [Machine] belongs to one term of a dispatcher. It only measures durations, and compares no clocks. Its driver calls
 // [Machine.Advance] after it has learned a fact, and before it passes that on. It confirms a renewal and gives a verdict
-// only by a commit of that tenure.
+// only by a commit of that term.
 //
 // # Rules
 //
 // The name of each rule's test has its number.
 //
 //	V1  A run with a lease is lost when that and a margin have passed without a
-//	    renewal. A new tenure counts anew.
+//	    renewal. A new term counts anew.
 //	V2  A run with an enforced timeout is lost when that and a margin have passed
 //	    since its latest possible begin, and its node has been silent for Margin.
 //	V3  So the work is dead before such a verdict, if the speeds of all clocks
 //	    differ by at most 0.1 %.
 //	V4  Any other run is lost when its node has been silent for MaxSilence.
 //	V5  Time in which the dispatcher has stood still does not count.
-//	V6  A new tenure goes on with the timeouts and silences of an earlier one. The time
+//	V6  A new term goes on with the timeouts and silences of an earlier one. The time
 //	    of one attempt never counts for another.
-package silence
+package detector
 
 import (
 	"iter"
@@ -67,7 +67,7 @@ type Machine struct {
 	now     time.Duration // The time that has counted so far. All moments are on this scale.
 	runs    map[identity.UUID]*watched
 	silent  map[identity.UUID]time.Duration // Since when each node is.
-	earlier map[identity.UUID]time.Duration // How long nodes were silent before this tenure. Nil after SetSilent.
+	earlier map[identity.UUID]time.Duration // How long nodes were silent before this term. Nil after SetSilent.
 }
 
 // A watched is a run with the latest moments from which its node may count.
@@ -170,18 +170,18 @@ func (m *Machine) Due() iter.Seq2[identity.UUID, Cause] {
 	}
 }
 
-// Progress is the time that has surely passed. It has no leases, because their renewals are not stored.
-type Progress struct {
+// Checkpoint is the time that has surely passed. It has no leases, because their renewals are not stored.
+type Checkpoint struct {
 	Worked map[identity.UUID]time.Duration `cbor:"1,keyasint,omitempty"` // Since the begin of each run with a timeout.
 	Silent map[identity.UUID]time.Duration `cbor:"2,keyasint,omitempty"` // For each node.
 	// Retries says to which attempt a time of Worked belongs. It leaves out first attempts.
 	Retries map[identity.UUID]int `cbor:"3,keyasint,omitempty"`
 }
 
-// Progress returns the times that have reached least. It names at most limit runs, and as many nodes. The runs of
+// Checkpoint returns the times that have reached least. It names at most limit runs, and as many nodes. The runs of
 // silent nodes come first.
-func (m *Machine) Progress(least time.Duration, limit int) Progress {
-	p := Progress{make(map[identity.UUID]time.Duration), make(map[identity.UUID]time.Duration), make(map[identity.UUID]int)}
+func (m *Machine) Checkpoint(least time.Duration, limit int) Checkpoint {
+	p := Checkpoint{make(map[identity.UUID]time.Duration), make(map[identity.UUID]time.Duration), make(map[identity.UUID]int)}
 	for _, wantsSilent := range [...]bool{true, false} {
 		for id, w := range m.runs {
 			_, isSilent := m.silent[w.Node]
@@ -202,8 +202,8 @@ func (m *Machine) Progress(least time.Duration, limit int) Progress {
 	return p
 }
 
-// Resume takes the progress of an earlier tenure. It comes after Watch for the stored runs, and before SetSilent.
-func (m *Machine) Resume(p Progress) {
+// Resume takes the progress of an earlier term. It comes after Watch for the stored runs, and before SetSilent.
+func (m *Machine) Resume(p Checkpoint) {
 	for id, worked := range p.Worked {
 		if w := m.runs[id]; w != nil && w.BeginsWithin == 0 && w.Retry == p.Retries[id] {
 			w.begun = m.now - worked
