@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"encoding/json"
+	"maps"
 	"net/http"
 	"net/url"
 	"strconv"
@@ -71,9 +72,25 @@ func (c *Client) CancelBatch(ctx context.Context, ref batches.Ref, reason string
 func (c *Client) RetryBatch(ctx context.Context, ref batches.Ref, retry batches.Retry) (result batches.Retried, err error) {
 	r := batchRequest(http.MethodPost, ref, "/retry")
 	r.header = http.Header{"Content-Type": {web.JSON}}
-	r.body, _ = json.Marshal(retry) // All of its types can be encoded.
+	r.body = retryBody(retry)
 	err = c.call(ctx, r, &result)
 	return result, err
+}
+
+// retryBody encodes retry. JSON would replace bytes that are not UTF-8, so variables with such bytes go as base64.
+func retryBody(retry batches.Retry) []byte {
+	texts, raw := make(map[string]string), make(map[string][]byte)
+	for name, text := range retry.Env {
+		if isNotUTF8(text) {
+			raw[name] = []byte(text)
+		} else {
+			texts[name] = text
+		}
+	}
+	maps.Copy(raw, retry.EnvBase64)
+	retry.Env, retry.EnvBase64 = texts, raw
+	data, _ := json.Marshal(retry) // All of its types can be encoded.
+	return data
 }
 
 // Release lets runs begin that are on hold, and returns their number.

@@ -2,7 +2,6 @@ package client
 
 import (
 	"context"
-	"encoding/json"
 	"net/http"
 	"net/url"
 	"strconv"
@@ -56,7 +55,7 @@ func (c *Client) Tree(ctx context.Context, root identity.UUID) (runs.Tree, error
 // RetryRun queues the job of an ended run again. isNew is false if an earlier request has done that.
 func (c *Client) RetryRun(ctx context.Context, id identity.UUID, retry batches.Retry) (repeat journal.Run, isNew bool, err error) {
 	r := request{method: http.MethodPost, path: "/v1/runs/" + id.String() + "/retry", header: http.Header{"Content-Type": {web.JSON}}}
-	r.body, _ = json.Marshal(retry) // All of its types can be encoded.
+	r.body = retryBody(retry)
 	resp, _, err := c.send(ctx, r)
 	if err != nil {
 		return repeat, false, err
