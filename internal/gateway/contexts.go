@@ -72,6 +72,8 @@ func (g *Gateway) cancelActor(ctx context.Context, in *cancelActorInput) (*outpu
 	by, _ := cluster.Self(ctx)
 	if in.All {
 		canceled, err := n.CancelAll(ctx, in.Name, in.Cause())
+		recordCanceled(ctx, canceled...)
+		recordError(ctx, err)
 		if err != nil {
 			return nil, api.Problem(err)
 		}
@@ -86,8 +88,10 @@ func (g *Gateway) cancelActor(ctx context.Context, in *cancelActorInput) (*outpu
 		err = p.Cancel(ctx, in.Cause())
 	}
 	if err != nil {
+		recordError(ctx, err)
 		return nil, api.Problem(err)
 	}
+	recordCanceled(ctx, p)
 	ctx, stop := context.WithTimeout(ctx, countTimeout)
 	defer stop()
 	others, _ := n.FindAll(ctx, in.Name) // The cancel has succeeded, so an error only leaves the count at zero.
@@ -147,8 +151,7 @@ func (g *Gateway) cancelContext(ctx context.Context, in *cancelContextInput) (*c
 	if err != nil {
 		return nil, err
 	}
-	// The cancel must go on if the client disconnects: users press Stop and close the page.
-	ctx, stop := context.WithTimeout(context.WithoutCancel(asClient(ctx, n)), endTimeout)
+	ctx, stop := contextForCancel(asClient(ctx, n), endTimeout)
 	defer stop()
 	in.Tree = in.WithTree
 	stopped, err := g.stop(ctx, n, in.ID, in.Why)

@@ -49,6 +49,7 @@ func (g *Gateway) explainID(ctx context.Context, in *explainInput) (*output[Expl
 	}
 	client := api.ClientFor(ctx, n)
 	x, err := client.Explain(ctx, in.ID)
+	recordError(ctx, err)
 	switch {
 	case err == nil:
 		return &output[Explained]{Explained{apiVersion, *x}}, nil

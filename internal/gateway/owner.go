@@ -108,11 +108,12 @@ func (g *Gateway) cancelOwner(ctx context.Context, in *cancelOwnerInput) (*cance
 	if err != nil {
 		return nil, err
 	}
-	// The cancel must go on if the client disconnects: users press Stop and close the page.
-	ctx, stop := context.WithTimeout(context.WithoutCancel(asClient(ctx, n)), endTimeout)
+	ctx, stop := contextForCancel(asClient(ctx, n), endTimeout)
 	defer stop()
 	by, _ := cluster.Self(ctx)
 	stopped, err := runs.Client{Node: n, Kill: in.Kill}.StopOwner(ctx, in.By, in.Reason)
+	recordCanceled(ctx, stopped...)
+	recordError(ctx, err)
 	out := &cancelOwnerOutput{http.StatusOK, CanceledWork{API: apiVersion, By: in.By, Canceled: []string{}, Canceller: by.String()}}
 	switch {
 	case errors.Is(err, context.DeadlineExceeded): // The work is canceled, but still cleans up.

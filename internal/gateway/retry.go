@@ -61,6 +61,7 @@ func (g *Gateway) retryRun(w http.ResponseWriter, r *http.Request, id string) er
 		return err
 	}
 	repeat, isNew, err := batches.ClientOf(n).RetryRun(g.withOrigin(r.Context(), n, true), run, retry)
+	recordError(r.Context(), err)
 	if errors.As(err, new(*runs.NotKeptError)) {
 		return web.Problemf(http.StatusConflict, CodeNotKept, "%v", err)
 	} else if err != nil {

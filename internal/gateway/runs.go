@@ -220,7 +220,7 @@ func IsEnding(err error) bool {
 // stopRun cancels what has an id and waits for its end, for clients that expect a run. It goes on if the client
 // disconnects, because users press Stop and close the page. The error is a problem.
 func (g *Gateway) stopRun(ctx context.Context, n *cluster.Node, id string, why Why) (runs.Stopped, error) {
-	ctx, stop := context.WithTimeout(context.WithoutCancel(ctx), g.cfg.MaxWait)
+	ctx, stop := contextForCancel(ctx, g.cfg.MaxWait)
 	defer stop()
 	stopped, err := g.stop(ctx, n, id, why)
 	by, _ := cluster.Self(ctx)

@@ -59,8 +59,7 @@ func (g *Gateway) registerSchedules(routes huma.API) {
 
 // schedulesOf returns the client for the request of ctx.
 func schedulesOf(ctx context.Context, n *cluster.Node) schedules.Client {
-	me, _ := cluster.Self(asClient(ctx, n))
-	return schedules.Client{Node: n, By: me.Name}
+	return schedules.Client{Node: n, By: web.Caller(ctx)}
 }
 
 type listSchedulesInput struct {

@@ -63,7 +63,7 @@ func (c *Client) SizeBatch(ctx context.Context, s queue.Size) error {
 
 // CancelBatch cancels the runs of a batch, and returns when their work has ended.
 func (c *Client) CancelBatch(ctx context.Context, ref batches.Ref, reason string, kill bool) (answer gateway.CanceledBatch, err error) {
-	why := queryOf(gateway.Why{Reason: reason, Kill: kill})
+	why := c.queryOf(gateway.Why{Reason: reason, Kill: kill})
 	err = c.call(ctx, batchRequest(http.MethodDelete, ref, "", "reason", why.Get("reason"), "kill", why.Get("kill")), &answer)
 	return answer, err
 }

@@ -20,6 +20,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/base/weblink"
 	"github.com/tandem-actors/tandem/internal/gateway"
 	"github.com/tandem-actors/tandem/internal/gateway/api"
@@ -46,6 +47,7 @@ type Client struct {
 	base, claim, token string
 	parent             Parent
 	transport          http.Transport
+	inProcess          http.RoundTripper // If not nil, it takes the place of transport.
 	links              web.SeenLinks
 	hasRightClock      atomic.Bool // The gateway has accepted a fresh id.
 	isExpected         atomic.Bool // The address is known to be right.
@@ -72,6 +74,15 @@ func New(addr, claim string) (*Client, error) {
 		},
 	}, nil
 }
+
+// InProcess returns a client of a gateway in this process, which acts as the node n. It cannot open streams. Its errors
+// are problems, or the errors of n as they are. It need not be closed.
+func InProcess(n *cluster.Node) *Client {
+	return &Client{base: "http://in-process", inProcess: gateway.InProcess(n)}
+}
+
+// IsInProcess reports whether the gateway is a part of this process.
+func (c *Client) IsInProcess() bool { return c.inProcess != nil }
 
 // IsAt reports whether c is a client of the gateway with that URL, which must not end with a slash.
 func (c *Client) IsAt(base string) bool { return c.base == base }
@@ -129,11 +140,11 @@ func (c *Client) Ping(ctx context.Context) error {
 
 // CancelActor cancels the newest actor of that name, or all of them.
 func (c *Client) CancelActor(ctx context.Context, name string, all bool, why gateway.Why) (answer gateway.Canceled, err error) {
-	query := queryOf(why)
+	query := c.queryOf(why)
 	if all {
 		query.Set("all", "true")
 	}
-	err = c.delete(ctx, "/v1/actors/"+url.PathEscape(name), query, &answer)
+	err = c.delete(ctx, "/v1/actors/"+segment(name), query, &answer)
 	return answer, err
 }
 
@@ -145,7 +156,7 @@ func (c *Client) CancelID(ctx context.Context, id string, why gateway.Why) (answ
 
 // CancelOwner cancels all work of owner.
 func (c *Client) CancelOwner(ctx context.Context, owner string, why gateway.Why) (answer gateway.CanceledWork, err error) {
-	query := queryOf(why)
+	query := c.queryOf(why)
 	query.Set("by", owner)
 	err = c.delete(ctx, "/v1/contexts", query, &answer)
 	return answer, err
@@ -184,8 +195,11 @@ func (c *Client) CancelRun(ctx context.Context, id string, why gateway.Why) (run
 }
 
 // queryOf returns the query parameters that all cancels share. The claim travels in a header instead.
-func queryOf(why gateway.Why) url.Values {
-	query := url.Values{"reason": {fmt.Sprintf("%.1024s", why.Reason)}} // Gateways refuse a longer one.
+func (c *Client) queryOf(why gateway.Why) url.Values {
+	if !c.IsInProcess() {
+		why.Reason = fmt.Sprintf("%.1024s", why.Reason) // Other gateways refuse a longer one.
+	}
+	query := url.Values{"reason": {why.Reason}}
 	if why.Kill {
 		query.Set("kill", "true")
 	}
@@ -205,7 +219,7 @@ func (c *Client) delete(ctx context.Context, path string, query url.Values, into
 
 // cancel is delete for the work with that id, below the path kind.
 func (c *Client) cancel(ctx context.Context, kind, id string, why gateway.Why, into any) error {
-	r := request{method: http.MethodDelete, path: kind + url.PathEscape(id), query: queryOf(why), header: c.callHeader(ctx), work: id}
+	r := request{method: http.MethodDelete, path: kind + url.PathEscape(id), query: c.queryOf(why), header: c.callHeader(ctx), work: id}
 	return c.call(ctx, r, into)
 }
 
@@ -304,12 +318,24 @@ func (c *Client) sendTo(ctx context.Context, base string, r request) (*http.Resp
 	if c.token != "" {
 		req.Header.Set("Authorization", "Bearer "+c.token)
 	}
+	if c.IsInProcess() {
+		resp, err := c.inProcess.RoundTrip(req)
+		if err != nil {
+			return nil, err
+		}
+		return c.checkStatus(resp)
+	}
 	resp, err := c.transport.RoundTrip(req) // It follows no redirect, which would turn the request into a GET.
 	if err != nil {
 		return nil, c.unanswered(req.URL.Host, err, isConnected.Load())
 	}
 	c.Expect()
 	c.links.Note(resp)
+	return c.checkStatus(resp)
+}
+
+// checkStatus returns resp if its status is 200 or 202. Otherwise it closes the body, and returns the problem in it.
+func (c *Client) checkStatus(resp *http.Response) (*http.Response, error) {
 	if resp.StatusCode == http.StatusOK || resp.StatusCode == http.StatusAccepted {
 		c.hasAnswered.Store(true)
 		return resp, nil

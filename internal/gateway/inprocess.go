@@ -1,0 +1,118 @@
+package gateway
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"io"
+	"net/http"
+	"sync"
+	"time"
+
+	"github.com/danielgtaylor/huma/v2"
+
+	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/serve/web"
+	"github.com/tandem-actors/tandem/internal/viewer"
+)
+
+// InProcess returns a gateway for a command that has joined the cluster as the node n. It has no socket: each request
+// runs on the goroutine of its caller, and with its context. The answer is returned whole, so it cannot serve streams.
+//
+// The command holds the keys of the cluster, so its requests have every right. They act as n itself.
+func InProcess(n *cluster.Node) http.RoundTripper {
+	// Building the routes takes milliseconds, and a command that only runs a job never needs them.
+	return inProcess{routes: sync.OnceValue(func() http.Handler { return inProcessRoutes(n) })}
+}
+
+type inProcess struct{ routes func() http.Handler }
+
+func inProcessRoutes(n *cluster.Node) http.Handler {
+	g := newGateway(Config{})
+	g.node.Store(n)
+	mux := http.NewServeMux()
+	routes := web.NewAPI(mux, viewer.Filter, Title, g.cfg.Version, "")
+	doc := routes.OpenAPI()
+	// The command has checked its flags against limits of its own, and reports mistakes in terms of those flags.
+	doc.OnAddOperation = append(doc.OnAddOperation, func(_ *huma.OpenAPI, op *huma.Operation) {
+		op.SkipValidateParams, op.SkipValidateBody = true, true
+	})
+	g.register(routes)
+	mux.HandleFunc("/", web.NotFound(mux))
+	guard := &web.Guard{Where: "node", Insecure: true}
+	return guard.Protect(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		mux.ServeHTTP(w, r.WithContext(web.For(r.Context(), n.ID().Name)))
+	}), g.cfg.Logger)
+}
+
+// RoundTrip implements [http.RoundTripper]. If the handler has recorded the error of the cluster, RoundTrip returns that
+// error in place of the problem that was made from it. The command can then give a hint that fits its flags.
+func (p inProcess) RoundTrip(r *http.Request) (*http.Response, error) {
+	defer r.Body.Close() //nolint:errcheck // The body is in memory.
+	var failure error
+	w := &bufferedResponse{header: make(http.Header), status: http.StatusOK}
+	p.routes().ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), failureKey{}, &failure)))
+	if failure != nil {
+		return nil, failure
+	}
+	return &http.Response{Status: http.StatusText(w.status), StatusCode: w.status, Header: w.header, Body: io.NopCloser(&w.body), Request: r}, nil
+}
+
+// These are the keys of values in the context of an in-process request.
+type (
+	failureKey  struct{} // An *error. Every such request has it.
+	canceledKey struct{} // A *[]string.
+)
+
+// isInProcess reports whether the request of ctx comes from the command that this gateway is a part of.
+func isInProcess(ctx context.Context) bool { return ctx.Value(failureKey{}) != nil }
+
+// recordError passes err on to the client if the request of ctx is in-process. err may be nil. A handler need not call
+// it: the client then gets the problem, like any other.
+func recordError(ctx context.Context, err error) {
+	if failure, ok := ctx.Value(failureKey{}).(*error); ok {
+		*failure = err
+	}
+}
+
+// CollectCanceled returns a ctx in which an in-process cancel of actors, or of the work of an owner, appends a
+// description of each thing that it has canceled to list. Unlike the answer, the list is also there if a part fails.
+func CollectCanceled(ctx context.Context, list *[]string) context.Context {
+	return context.WithValue(ctx, canceledKey{}, list)
+}
+
+// recordCanceled describes canceled to an in-process client that collects such descriptions.
+func recordCanceled[T fmt.Stringer](ctx context.Context, canceled ...T) {
+	if list, ok := ctx.Value(canceledKey{}).(*[]string); ok {
+		for _, c := range canceled {
+			*list = append(*list, c.String())
+		}
+	}
+}
+
+// contextForCancel returns the ctx in which a request cancels work and waits for its end. The cancel goes on for up to
+// timeout if the client disconnects, because users press Stop and close the page. A command cannot leave its in-process
+// gateway behind, so there its own deadline and its Ctrl-C apply instead.
+func contextForCancel(ctx context.Context, timeout time.Duration) (context.Context, context.CancelFunc) {
+	if isInProcess(ctx) {
+		return context.WithCancel(ctx)
+	}
+	return context.WithTimeout(context.WithoutCancel(ctx), timeout)
+}
+
+// A bufferedResponse is an [http.ResponseWriter] that keeps the response in memory.
+type bufferedResponse struct {
+	header http.Header
+	status int
+	body   bytes.Buffer
+}
+
+func (w *bufferedResponse) Header() http.Header            { return w.header }
+func (w *bufferedResponse) WriteHeader(status int)         { w.status = status }
+func (w *bufferedResponse) Write(data []byte) (int, error) { return w.body.Write(data) }
+
+// SetReadDeadline lets the guard set its deadline, which has no effect because memory never blocks.
+func (*bufferedResponse) SetReadDeadline(time.Time) error { return nil }
+
+// SetWriteDeadline has no effect either.
+func (*bufferedResponse) SetWriteDeadline(time.Time) error { return nil }
