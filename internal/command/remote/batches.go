@@ -9,7 +9,6 @@ import (
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/gateway"
 	"github.com/tandem-actors/tandem/internal/gateway/client"
-	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/batches"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
@@ -17,7 +16,7 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// Batches is a [batches.Client] for a command. It fills in [batches.Ref.Me].
+// Batches finds and changes batches in the name of the user. Its errors have exit codes and hints.
 type Batches interface {
 	Describe(ctx context.Context, ref batches.Ref) (batches.Batch, error)
 	Recent(ctx context.Context, label, by string, limit int) (batches.BatchList, error)
@@ -51,70 +50,7 @@ func ExplainBatch(err error) error {
 	return ExplainRun(err)
 }
 
-// joinedBatches acts in the name of a node.
-type joinedBatches struct {
-	client batches.Client
-	me     string
-}
-
-func (c *joined) Batches() Batches {
-	return joinedBatches{batches.ClientOf(c.Node), job.Owner(c.Node.ID().Name)}
-}
-
-// with calls f for the runs that ref stands for.
-func with[T any](ctx context.Context, c joinedBatches, ref batches.Ref, f func(batches.Selection) (T, error)) (result T, err error) {
-	ref.Me = c.me
-	s, err := c.client.Find(ctx, ref)
-	if err == nil {
-		result, err = f(s)
-	}
-	return result, ExplainBatch(err)
-}
-
-func (c joinedBatches) Describe(ctx context.Context, ref batches.Ref) (batches.Batch, error) {
-	return with(ctx, c, ref, func(s batches.Selection) (batches.Batch, error) { return c.client.Describe(ctx, s) })
-}
-
-func (c joinedBatches) Recent(ctx context.Context, label, by string, limit int) (batches.BatchList, error) {
-	list, err := c.client.Recent(ctx, label, by, c.me, limit)
-	return list, ExplainBatch(err)
-}
-
-func (c joinedBatches) Change(ctx context.Context, ref batches.Ref, change batches.Change) (batches.Batch, error) {
-	ref.ReachesAll = true
-	return with(ctx, c, ref, func(s batches.Selection) (batches.Batch, error) { return c.client.Change(ctx, s, change) })
-}
-
-func (c joinedBatches) Cancel(ctx context.Context, ref batches.Ref, reason string, kill bool) (meant batches.Selection, canceled int, err error) {
-	ref.ReachesAll = true
-	canceled, err = with(ctx, c, ref, func(s batches.Selection) (int, error) {
-		meant = s
-		return c.client.Cancel(ctx, s, reason, kill)
-	})
-	return meant, canceled, err
-}
-
-func (c joinedBatches) Retry(ctx context.Context, ref batches.Ref, r batches.Retry) (batches.Retried, error) {
-	return with(ctx, c, ref, func(s batches.Selection) (batches.Retried, error) { return c.client.Retry(ctx, s, c.me, r) })
-}
-
-func (c joinedBatches) RetryRun(ctx context.Context, run journal.Run, r batches.Retry) (journal.Run, bool, error) {
-	repeat, isNew, err := c.client.RetryRun(ctx, run, r)
-	return repeat, isNew, ExplainBatch(err)
-}
-
-func (c joinedBatches) Release(ctx context.Context, r batches.Release) (int, error) {
-	n, err := c.client.Release(ctx, r)
-	return n, ExplainBatch(err)
-}
-
-func (c joinedBatches) SetSize(ctx context.Context, size queue.Size) error {
-	size.Owner = c.me
-	_, err := c.client.Queue.Ask(ctx, &size)
-	return ExplainBatch(err)
-}
-
-// gatewayBatches acts in the name of a token.
+// gatewayBatches implements [Batches].
 type gatewayBatches struct{ gw *client.Client }
 
 func (c viaGateway) Batches() Batches { return gatewayBatches(c) }
@@ -125,13 +61,24 @@ const (
 	changeTimeout = time.Hour
 )
 
-// explainBatchProblem is [ExplainBatch] for an error of a gateway.
+// withTimeout limits the wait for a gateway that may have frozen. An in-process gateway needs no such limit.
+func (c gatewayBatches) withTimeout(ctx context.Context, timeout time.Duration) (context.Context, context.CancelFunc) {
+	if c.gw.IsInProcess() {
+		return context.WithCancel(ctx)
+	}
+	return context.WithTimeout(ctx, timeout)
+}
+
+// explainBatchProblem gives the error of a request about batches an exit code and a hint.
 func explainBatchProblem(err error) error {
 	p, ok := errors.AsType[*web.Problem](err)
 	switch {
 	case errors.As(err, new(*client.ConnectionError)) && cli.AboutKeys(err) == nil:
 		return cli.Errorf(cli.Unreachable, "check --gateway, and repeat the command", "%w", marked{err, cluster.ErrUnreachable})
-	case !ok:
+	case errors.As(err, new(*client.ConnectionError)):
+		return explainRead(err)
+	case !ok: // An in-process gateway returns the errors of the cluster as they are.
+		return ExplainBatch(err)
 	case p.Code == gateway.CodeBatchNotFound:
 		return cli.Errorf(cli.NotFound, hintBatches, "%w", marked{err, batches.ErrUnknown})
 	case p.Code == "ambiguous":
@@ -143,21 +90,21 @@ func explainBatchProblem(err error) error {
 }
 
 func (c gatewayBatches) Describe(ctx context.Context, ref batches.Ref) (batches.Batch, error) {
-	ctx, stop := context.WithTimeout(ctx, countTimeout)
+	ctx, stop := c.withTimeout(ctx, countTimeout)
 	defer stop()
 	b, err := c.gw.Batch(ctx, ref)
 	return b, explainBatchProblem(err)
 }
 
 func (c gatewayBatches) Recent(ctx context.Context, label, by string, limit int) (batches.BatchList, error) {
-	ctx, stop := context.WithTimeout(ctx, countTimeout)
+	ctx, stop := c.withTimeout(ctx, countTimeout)
 	defer stop()
 	list, err := c.gw.Batches(ctx, label, by, limit)
 	return list, explainBatchProblem(err)
 }
 
 func (c gatewayBatches) Change(ctx context.Context, ref batches.Ref, change batches.Change) (batches.Batch, error) {
-	ctx, stop := context.WithTimeout(ctx, countTimeout)
+	ctx, stop := c.withTimeout(ctx, countTimeout)
 	defer stop()
 	b, err := c.gw.ChangeBatch(ctx, ref, change)
 	return b, explainBatchProblem(err)
@@ -169,28 +116,28 @@ func (c gatewayBatches) Cancel(ctx context.Context, ref batches.Ref, reason stri
 }
 
 func (c gatewayBatches) Retry(ctx context.Context, ref batches.Ref, r batches.Retry) (batches.Retried, error) {
-	ctx, stop := context.WithTimeout(ctx, changeTimeout)
+	ctx, stop := c.withTimeout(ctx, changeTimeout)
 	defer stop()
 	result, err := c.gw.RetryBatch(ctx, ref, r)
 	return result, explainBatchProblem(err)
 }
 
 func (c gatewayBatches) RetryRun(ctx context.Context, run journal.Run, r batches.Retry) (journal.Run, bool, error) {
-	ctx, stop := context.WithTimeout(ctx, countTimeout)
+	ctx, stop := c.withTimeout(ctx, countTimeout)
 	defer stop()
 	repeat, isNew, err := c.gw.RetryRun(ctx, run.ID, r)
 	return repeat, isNew, explainBatchProblem(err)
 }
 
 func (c gatewayBatches) Release(ctx context.Context, r batches.Release) (int, error) {
-	ctx, stop := context.WithTimeout(ctx, changeTimeout)
+	ctx, stop := c.withTimeout(ctx, changeTimeout)
 	defer stop()
 	n, err := c.gw.Release(ctx, r)
 	return n, explainBatchProblem(err)
 }
 
 func (c gatewayBatches) SetSize(ctx context.Context, size queue.Size) error {
-	ctx, stop := context.WithTimeout(ctx, describeTimeout)
+	ctx, stop := c.withTimeout(ctx, describeTimeout)
 	defer stop()
 	return explainBatchProblem(c.gw.SizeBatch(ctx, size))
 }

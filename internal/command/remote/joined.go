@@ -9,6 +9,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/command/cli"
+	"github.com/tandem-actors/tandem/internal/gateway/client"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/parent"
 	"github.com/tandem-actors/tandem/internal/job/runs"
@@ -18,9 +19,15 @@ import (
 // MinLinkTimeout is three heartbeats of a node.
 const MinLinkTimeout = 1500 * time.Millisecond
 
-// joined is a [Cluster] of which the command is a node.
+// joined is a [Cluster] of which the command is a node. It sends its requests to a gateway in its own process.
+//
+// It overrides only the methods that start, feed, follow and end the jobs of the command, and those that read the
+// records of runs. Jobs would be slower as HTTP streams. And a run must stay reachable while no registrar answers, which
+// takes fields of its record that the HTTP API does not show.
 type joined struct {
-	runs.Client
+	viaGateway
+	node *cluster.Node
+	runs runs.Client
 	jobs job.Table
 
 	// WithParent sets these.
@@ -32,7 +39,19 @@ type joined struct {
 
 // Joined returns the cluster that n has joined. Jobs run in the name of n.
 func Joined(n *cluster.Node) Cluster {
-	return &joined{Client: runs.Client{Node: n, Me: job.Owner(n.ID().Name)}}
+	return &joined{viaGateway: viaGateway{client.InProcess(n)}, node: n, runs: runs.Client{Node: n, Me: job.Owner(n.ID().Name)}}
+}
+
+func (c *joined) List(ctx context.Context, q journal.RunQuery) (journal.RunList, error) {
+	return c.runs.List(ctx, q)
+}
+
+func (c *joined) Find(ctx context.Context, id string) (journal.Run, error) {
+	return c.runs.Find(ctx, id)
+}
+
+func (c *joined) Attach(ctx context.Context, run journal.Run, v runs.View, r runs.Reader) (runs.End, error) {
+	return c.runs.Attach(ctx, run, v, r)
 }
 
 // Group also registers the jobs as one request, so that node cancel ends all of them by that id or by their owner.
@@ -41,11 +60,11 @@ func (c *joined) Group(ctx context.Context, id identity.UUID) (context.Context, 
 	unwatch := context.AfterFunc(ctx, func() {
 		cause := context.Cause(ctx)
 		if !errors.As(cause, new(*cluster.Canceled)) { // A parent's cancel has its wave already.
-			cause = &cluster.Canceled{Canceller: c.Node.ID(), Cause: cause, Wave: id}
+			cause = &cluster.Canceled{Canceller: c.node.ID(), Cause: cause, Wave: id}
 		}
 		cancel(cause)
 	})
-	end := job.Cancelable(group, c.Node, c.Node.ID().Name, id, cancel)
+	end := job.Cancelable(group, c.node, c.node.ID().Name, id, cancel)
 	return group, func() {
 		end()
 		unwatch()
@@ -82,7 +101,7 @@ func (c *joined) execute(ctx context.Context, e *execution) error {
 	}
 	h := hints{actor: HintNames, owner: "this command uses the name in --as", unreachable: cli.HintUnreachable()}
 	if end.Code == job.CodeActorNotFound {
-		h.actor = HintNear(context.WithoutCancel(ctx), c.Node, e.Actor, "node exec")
+		h.actor = HintNear(context.WithoutCancel(ctx), c.node, e.Actor, "node exec")
 	}
 	return cmp.Or(e.refused(end.Code, end.MayHaveBegun, err, h), err)
 }
@@ -90,48 +109,48 @@ func (c *joined) execute(ctx context.Context, e *execution) error {
 // runJob runs the job of e, starts it as a run, or queues it.
 func (c *joined) runJob(ctx context.Context, e *execution) (end job.End) {
 	id := cmp.Or(e.ChosenID, e.RunID, identity.New())
-	name := c.Node.ID().Name
+	name := c.node.ID().Name
 	w := e.work()
 	if e.Unattended > 0 {
 		w.Ancestors = c.lineage
 		if c.lineageErr != nil && e.Queue { // It would outlast the cancel of its tree. Other runs need no registrar.
 			var err error
-			if w.Ancestors, err = new(parent.Watcher).Lineage(ctx, c.Node, c.parent, name); err != nil {
+			if w.Ancestors, err = new(parent.Watcher).Lineage(ctx, c.node, c.parent, name); err != nil {
 				return job.Ended(w.Spec, err, false)
 			}
 		}
 		w.Parent = parent.Last(w.Ancestors)
-		ctx = c.Node.As(ctx, name, id)
+		ctx = c.node.As(ctx, name, id)
 	}
 	if e.Queue {
 		if err := e.announce(id); err != nil {
 			return job.Ended(w.Spec, err, false)
 		}
 		w.SetID(id, e.requestHash(), true)
-		e.run, end = c.QueueJob(ctx, w)
+		e.run, end = c.runs.QueueJob(ctx, w)
 		return end
 	}
-	j, err := c.jobs.Begin(ctx, c.Node, job.Request{ID: id, By: name, Actor: e.Actor, Endpoint: e.Endpoint, Role: job.ForNode})
+	j, err := c.jobs.Begin(ctx, c.node, job.Request{ID: id, By: name, Actor: e.Actor, Endpoint: e.Endpoint, Role: job.ForNode})
 	if err != nil {
 		return job.Ended(w.Spec, err, false)
 	}
 	defer j.Close()
-	client := &streams{execution: e, job: j, node: c.Node}
-	client.note = time.AfterFunc(noteAfter, client.noteWaiting)
-	defer client.note.Stop()
+	s := &streams{execution: e, job: j, node: c.node}
+	s.note = time.AfterFunc(noteAfter, s.noteWaiting)
+	defer s.note.Stop()
 	w.Waits = e.OnWait
-	w.Prepare = client.prepare
-	w.Serve = client.connect
+	w.Prepare = s.prepare
+	w.Serve = s.connect
 	if e.Unattended > 0 {
-		e.run, end = c.StartJob(j.Context(), j, w)
+		e.run, end = c.runs.StartJob(j.Context(), j, w)
 		j.Close()
 		if end.Err == nil && ctx.Err() == nil { // A cancel of the job's id may have crossed the start.
-			e.run, _ = c.CancelStarted(ctx, e.run, context.Cause(j.Context())) // Its canceller finds the run, too.
+			e.run, _ = c.runs.CancelStarted(ctx, e.run, context.Cause(j.Context())) // Its canceller finds the run, too.
 		}
 		return end
 	}
 	end = j.Run(j.Context(), &w)
-	c.KeepIfFailed(runs.Call{ID: cmp.Or(end.Context, id), Job: j, Work: &w, Ancestors: c.lineage}, &end)
+	c.runs.KeepIfFailed(runs.Call{ID: cmp.Or(end.Context, id), Job: j, Work: &w, Ancestors: c.lineage}, &end)
 	return end
 }
 
@@ -155,40 +174,25 @@ func (c *joined) feedRun(ctx context.Context, run journal.Run, spec job.Spec, fr
 	if spec.NoInput {
 		return nil
 	}
-	if err := from(func(in job.Input) error { return c.Send(ctx, run, in) }); err != nil {
+	if err := from(func(in job.Input) error { return c.runs.Send(ctx, run, in) }); err != nil {
 		return err
 	}
-	return c.Send(ctx, run, job.Input{End: true})
+	return c.runs.Send(ctx, run, job.Input{End: true})
 }
 
 func (c *joined) CancelBatch(ctx context.Context, batch identity.UUID, reason string, kill bool) (int, error) {
-	n, err := runs.Client{Node: c.Node, Kill: kill}.CancelBatch(ctx, batch, "", reason)
+	n, err := runs.Client{Node: c.node, Kill: kill}.CancelBatch(ctx, batch, "", reason)
 	return n, ExplainRun(err)
 }
 
 func (c *joined) arguments(ctx context.Context, run journal.Run) []byte {
-	record, _ := c.Record(ctx, run) // It is empty after an error.
+	record, _ := c.runs.Record(ctx, run) // It is empty after an error.
 	return record.Args
 }
 
 func (c *joined) cancelRun(ctx context.Context, run journal.Run, reason string, kill bool) error {
-	_, err := runs.Client{Node: c.Node, Kill: kill}.Cancel(ctx, run, reason)
+	_, err := runs.Client{Node: c.node, Kill: kill}.Cancel(ctx, run, reason)
 	return err
-}
-
-func (c *joined) Explain(ctx context.Context, id string) (*journal.Explanation, error) {
-	x, err := c.Client.Explain(ctx, id)
-	switch {
-	case errors.Is(err, cluster.ErrMisuse):
-		err = cli.Errorf(cli.Usage, HintDigits, "%w", err)
-	case errors.Is(err, cluster.ErrNotFound) && errors.Is(err, cluster.ErrUnreachable):
-		err = cli.Errorf(cli.Unreachable, "try again in a moment", "%w", err)
-	case errors.Is(err, cluster.ErrNotFound):
-		err = cli.Errorf(cli.NotFound, "logs and traces go further back", "%w", err)
-	case errors.Is(err, cluster.ErrUnreachable):
-		err = cli.Errorf(cli.Unreachable, "ask a registrar by HTTP, with --registrar or $REGISTRAR_ADDR", "%w", err)
-	}
-	return x, err
 }
 
 // suggestTimeout limits the search for a name that is similar to a misspelled one.

@@ -6,12 +6,6 @@ import (
 	"github.com/tandem-actors/tandem/internal/job/listing"
 )
 
-func (c *joined) Jobs(ctx context.Context, q listing.Query) (listing.List, error) {
-	return listing.Jobs(ctx, c.Node, q)
-}
-
-func (c *joined) Names(ctx context.Context) ([]string, error) { return c.Node.Names(ctx) }
-
 func (c viaGateway) Jobs(ctx context.Context, q listing.Query) (listing.List, error) {
 	list, err := c.gw.Jobs(ctx, q)
 	return list, ExplainGateway(err)

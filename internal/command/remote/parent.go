@@ -37,7 +37,7 @@ func (c viaGateway) WithParent(ctx context.Context, _ bool) (context.Context, fu
 }
 
 func (c *joined) WithParent(ctx context.Context, isRun bool) (context.Context, func()) {
-	n, p := c.Node, parentOfProcess()
+	n, p := c.node, parentOfProcess()
 	job, err := parent.Parse(p.Job)
 	if err != nil {
 		return ctx, func() {}
@@ -84,5 +84,5 @@ func (c *joined) tieRun(ctx context.Context, run journal.Run, kill bool) (contex
 		return ctx, func() {}
 	}
 	call := tied.Call{Run: run, Job: c.parent, Kill: kill, IsTrusted: true}
-	return ctx, call.WatchAt(c.Node, found[0].Actor.Node)
+	return ctx, call.WatchAt(c.node, found[0].Actor.Node)
 }

@@ -1,7 +1,8 @@
 // Package remote runs jobs on a cluster for the commands, and follows runs.
 //
 // A command reaches its cluster as a node of its own, or through a gateway. [Cluster] hides which, so that output, exit
-// codes and Ctrl-C are the same for both. Errors have the exit codes and hints of package cli.
+// codes and Ctrl-C are the same for both. A command that is a node serves a gateway to itself, so a new request is
+// written once, for the gateway's client. Errors have the exit codes and hints of package cli.
 package remote
 
 import (

@@ -16,7 +16,7 @@ import (
 )
 
 func (c *joined) tree(ctx context.Context, root journal.Run) (runs.Tree, error) {
-	return c.AwaitTree(ctx, root, 0)
+	return c.runs.AwaitTree(ctx, root, 0)
 }
 
 func (c viaGateway) tree(ctx context.Context, root journal.Run) (runs.Tree, error) {
