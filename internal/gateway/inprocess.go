@@ -75,6 +75,20 @@ func recordError(ctx context.Context, err error) {
 	}
 }
 
+// A FoundError tells an in-process client that the work with an id was found, and that only its cancel has failed.
+type FoundError struct{ error }
+
+// Unwrap returns why the cancel has failed.
+func (e FoundError) Unwrap() error { return e.error }
+
+// recordStop passes the error of a cancel by id on to an in-process client.
+func recordStop(ctx context.Context, isFound bool, err error) {
+	if isFound && err != nil {
+		err = FoundError{err}
+	}
+	recordError(ctx, err)
+}
+
 // CollectCanceled returns a ctx in which an in-process cancel of actors, or of the work of an owner, appends a
 // description of each thing that it has canceled to list. Unlike the answer, the list is also there if a part fails.
 func CollectCanceled(ctx context.Context, list *[]string) context.Context {

@@ -223,6 +223,7 @@ func (g *Gateway) stopRun(ctx context.Context, n *cluster.Node, id string, why W
 	ctx, stop := contextForCancel(ctx, g.cfg.MaxWait)
 	defer stop()
 	stopped, err := g.stop(ctx, n, id, why)
+	recordStop(ctx, stopped.Kind != "", err)
 	by, _ := cluster.Self(ctx)
 	return stopped, problemOfStop(id, by, stopped, err)
 }

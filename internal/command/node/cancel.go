@@ -5,18 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
-	"github.com/tandem-actors/tandem/cluster"
-	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/actorname"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/command/remote"
 	"github.com/tandem-actors/tandem/internal/gateway"
-	"github.com/tandem-actors/tandem/internal/job"
-	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -113,144 +108,53 @@ func (c *cancellation) run(cmd *cobra.Command, targets []string) error {
 			return cli.Errorf(cli.Usage, "give one name, or several ids", "%.64q is not an id", target)
 		}
 	}
-	if usesGateway, err := c.usesGateway(cmd); err != nil {
-		return err
-	} else if usesGateway {
-		return c.throughGateway(cmd, targets)
-	}
-	return c.withNode(cmd, "node-cancel", func(ctx context.Context, n *cluster.Node) error {
+	return c.withCluster(cmd, "node-cancel", func(ctx context.Context, to remote.Cluster) error {
 		if c.by != "" {
-			return c.cancelOwner(ctx, cmd, n)
+			return c.cancelOwner(ctx, cmd, to)
 		}
-		err := cancelEach(cmd, targets, func(out console, target string) error { return c.cancelTarget(ctx, out, n, target) })
-		err = c.orLabel(ctx, cmd, remote.Joined(n), targets, err)
-		return c.orHost(ctx, remote.Joined(n), targets, err, func(host string) error { return c.cancelTarget(ctx, cmd, n, host) })
+		err := cancelEach(cmd, targets, func(out console, target string) error { return c.cancelTarget(ctx, out, to, target) })
+		err = c.orLabel(ctx, cmd, to, targets, err)
+		return c.orHost(ctx, cmd, to, targets, err)
 	})
 }
 
-// cancelTarget cancels the actor of that name, or what has that id.
-func (c *cancellation) cancelTarget(ctx context.Context, cmd console, n *cluster.Node, target string) error {
+// cancelTarget cancels the actor of that name. A target that looks like an id is one only if no actor has that name.
+func (c *cancellation) cancelTarget(ctx context.Context, cmd console, to remote.Cluster, target string) error {
 	if c.why.Tree {
-		return c.cancelID(ctx, cmd, n, target)
+		return c.cancelID(ctx, cmd, to, target)
 	}
-	// A target that looks like an id is one only if no actor has that name.
-	if journal.IsID(target) {
-		if _, err := n.Find(ctx, target); errors.Is(err, cluster.ErrNotFound) {
-			return c.cancelID(ctx, cmd, n, target)
-		}
+	canceled, err := to.CancelActor(ctx, target, c.all, c.why)
+	if errors.Is(err, remote.ErrNoMatch) && journal.IsID(target) {
+		return c.cancelID(ctx, cmd, to, target)
 	}
-	if c.all {
-		return cancelAll(ctx, cmd, n, target, c.why.Cause())
-	}
-	p, err := cancel(ctx, n, target, c.why.Cause())
-	if err != nil {
+	if err := errors.Join(err, printCanceled(cmd, canceled, actorname.InText)); err != nil {
 		return err
 	}
-	if _, err := fmt.Fprintf(cmd.OutOrStdout(), "canceled %s\n", actorname.InText(p.String())); err != nil {
-		return err
-	}
-	ctx, stop := context.WithTimeout(ctx, countTimeout)
-	defer stop()
-	others, _ := n.FindAll(ctx, target)
-	return printOthers(cmd, len(others))
-}
-
-// cancel cancels the newest actor of that name.
-func cancel(ctx context.Context, n *cluster.Node, name string, cause error) (*cluster.Portal, error) {
-	p, err := find(ctx, n, name)
-	if err != nil {
-		return nil, err
-	}
-	return p, explainGone(p.Cancel(ctx, cause))
-}
-
-// cancelAll cancels all actors of that name.
-func cancelAll(ctx context.Context, cmd console, n *cluster.Node, name string, cause error) error {
-	// find reports an unreachable registrar. explainGone below would take that error for an actor that has ended.
-	if _, err := find(ctx, n, name); err != nil {
-		return err
-	}
-	canceled, err := n.CancelAll(ctx, name, cause)
-	for _, p := range canceled {
-		if _, failure := fmt.Fprintf(cmd.OutOrStdout(), "canceled %s\n", actorname.InText(p.String())); failure != nil {
-			return errors.Join(err, failure)
-		}
-	}
-	return explainGone(err)
+	return printOthers(cmd, canceled.Others)
 }
 
 // cancelID cancels what has that id, and waits for its end.
-func (c *cancellation) cancelID(ctx context.Context, cmd console, n *cluster.Node, id string) error {
-	ctx, stop := context.WithTimeoutCause(ctx, cancelTimeout, c.stillEnding(id))
-	defer stop()
-	stopped, err := runs.Client{Node: n, Kill: c.why.Kill, Me: job.Owner(n.ID().Name)}.Stop(ctx, runs.Order{ID: id, Reason: c.why.Reason, Tree: c.why.Tree})
-	switch {
-	case err == nil:
-		return c.printStopped(cmd, id, stopped)
-	case c.why.Tree && job.CodeOf(err, identity.ActorID{}) == job.CodeArgument:
-		return notATree(err)
-	case stopped.Kind != "", errors.As(err, new(*journal.AmbiguousError)):
-		return remote.ExplainRun(err)
-	case errors.Is(err, cluster.ErrNotFound):
-		return unknownID(id, err)
-	case errors.Is(err, cluster.ErrUnreachable):
-		return cli.Errorf(cli.Unreachable, "try again in a moment; see which nodes are up with: registrar nodes", "%w", err)
+func (c *cancellation) cancelID(ctx context.Context, cmd console, to remote.Cluster, id string) error {
+	stopped, err := to.CancelID(ctx, id, c.why)
+	if err != nil {
+		return err
 	}
-	return err
-}
-
-// printStopped prints what the cancel of id has stopped.
-func (c *cancellation) printStopped(cmd console, id string, stopped runs.Stopped) error {
-	if stopped.IsEnding {
-		return c.stillEnding(id)
-	}
-	_, err := fmt.Fprintln(cmd.OutOrStdout(), strings.Map(cli.Printable, stopped.String()))
+	_, err = fmt.Fprintln(cmd.OutOrStdout(), strings.Map(cli.Printable, stopped.String()))
 	if stopped.GoOn > 0 {
 		fmt.Fprintln(cmd.ErrOrStderr(), cli.Named("cancel them, too, with: node cancel --tree"), id)
 	}
 	return err
 }
 
-// stillEnding returns the error for work that takes too long to end after its cancel.
-func (c *cancellation) stillEnding(id string) error {
-	return cli.Errorf(cli.Timeout, c.hintKill(id), "%s is canceled, but has not ended yet", id)
-}
-
-// hintKill says how to end the same work at once.
-func (c *cancellation) hintKill(id string) string {
-	if c.why.Tree {
-		id += " --tree"
+// printCanceled prints a line for each thing that was canceled. show makes its description readable.
+func printCanceled(cmd console, canceled remote.Canceled, show func(string) string) error {
+	for _, what := range canceled.What {
+		if _, err := fmt.Fprintln(cmd.OutOrStdout(), "canceled", strings.Map(cli.Printable, show(what))); err != nil {
+			return err
+		}
 	}
-	return "end it at once with: node cancel " + id + " --kill"
+	return nil
 }
-
-// notATree returns the error for --tree with the id of a batch or an actor.
-func notATree(err error) error { return cli.Errorf(cli.Usage, "leave out --tree", "%w", err) }
-
-// unknownID returns the error for an id that nothing has.
-func unknownID(id string, err error) error {
-	return unmatchedError{cli.Errorf(cli.NotFound, "see how it ended with: node explain "+id+"; or what runs with: node ps", "%w", err)}
-}
-
-// find returns the newest actor of that name, or else what holds the name.
-func find(ctx context.Context, n *cluster.Node, name string) (*cluster.Portal, error) {
-	p, err := n.FindHolder(ctx, name)
-	if errors.Is(err, cluster.ErrNotFound) {
-		return nil, unmatchedError{cli.Errorf(cli.NotFound, remote.HintNear(ctx, n, name, "node cancel"), "%w", err)}
-	}
-	return p, err
-}
-
-// explainGone adds an exit code and a hint to err if the actor, or its node, has ended since it was found.
-func explainGone(err error) error {
-	if errors.Is(err, cluster.ErrNotFound) || errors.Is(err, cluster.ErrUnreachable) {
-		return cli.Errorf(cli.NotFound, remote.HintNames, "%w", err)
-	}
-	return err
-}
-
-// countTimeout limits the time for counting the other actors of a name, so that a silent node cannot delay the command.
-const countTimeout = time.Second
 
 // printOthers tells the user if other actors have the name of the one that was canceled.
 func printOthers(cmd console, others int) (err error) {

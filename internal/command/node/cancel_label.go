@@ -16,12 +16,6 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// An unmatchedError says that a target of cancel is not the name of an actor that the user may cancel, nor an id.
-type unmatchedError struct{ error }
-
-// Unwrap returns the error.
-func (e unmatchedError) Unwrap() error { return e.error }
-
 // cancelByFlag cancels the runs that --label stands for.
 func (c *cancellation) cancelByFlag(cmd *cobra.Command) error {
 	if c.all {
@@ -37,7 +31,7 @@ func (c *cancellation) cancelByFlag(cmd *cobra.Command) error {
 // mayMeanSomethingElse reports whether the cancel, which has ended with result, had a single target that matched nothing.
 // Several targets, or one with --tree, can only be ids.
 func (c *cancellation) mayMeanSomethingElse(targets []string, result error) bool {
-	return len(targets) == 1 && !c.why.Tree && errors.As(result, new(unmatchedError))
+	return len(targets) == 1 && !c.why.Tree && errors.Is(result, remote.ErrNoMatch)
 }
 
 // orLabel is called with the result of the cancel of targets. If the only one has matched nothing, it may be a label.
@@ -57,8 +51,8 @@ func (c *cancellation) orLabel(ctx context.Context, cmd console, to remote.Clust
 }
 
 // orHost is called with the result of orLabel. If the only target is no label either, it may be a pool with per_key, so
-// orHost calls cancel for the actor that hosts its keys. If that matches nothing, it returns result.
-func (c *cancellation) orHost(ctx context.Context, to remote.Cluster, targets []string, result error, cancel func(host string) error) error {
+// orHost cancels the actor that hosts its keys. If that matches nothing, it returns result.
+func (c *cancellation) orHost(ctx context.Context, cmd console, to remote.Cluster, targets []string, result error) error {
 	if !c.mayMeanSomethingElse(targets, result) {
 		return result
 	}
@@ -71,7 +65,7 @@ func (c *cancellation) orHost(ctx context.Context, to remote.Cluster, targets []
 			return result
 		}
 	}
-	if err := cancel(host); !errors.As(err, new(unmatchedError)) {
+	if err := c.cancelTarget(ctx, cmd, to, host); !errors.Is(err, remote.ErrNoMatch) {
 		return err
 	}
 	return result
@@ -79,7 +73,7 @@ func (c *cancellation) orHost(ctx context.Context, to remote.Cluster, targets []
 
 // cancelLabel cancels the runs that ref stands for, and waits for their end.
 func (c *cancellation) cancelLabel(ctx context.Context, cmd console, to remote.Cluster, ref batches.Ref) error {
-	ctx, stop := context.WithTimeout(ctx, cancelTimeout)
+	ctx, stop := context.WithTimeout(ctx, remote.CancelTimeout)
 	defer stop()
 	s, canceled, err := to.Batches().Cancel(ctx, ref, c.why.Reason, c.why.Kill)
 	if err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) {

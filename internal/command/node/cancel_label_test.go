@@ -40,12 +40,12 @@ func TestCancel_takesAnArgumentForALabelOnlyIfNothingElseFits(t *testing.T) {
 		result  error
 		want    bool
 	}{
-		{[]string{"night"}, false, unmatchedError{failure}, true},
+		{[]string{"night"}, false, remote.ErrNoMatch, true},
 		{[]string{"night"}, false, nil, false},
 		{[]string{"night"}, false, failure, false},
-		{[]string{"night"}, true, unmatchedError{failure}, false},
-		{[]string{"render"}, false, unmatchedError{failure}, false},
-		{[]string{"decade", "facade"}, false, unmatchedError{failure}, false},
+		{[]string{"night"}, true, remote.ErrNoMatch, false},
+		{[]string{"render"}, false, remote.ErrNoMatch, false},
+		{[]string{"decade", "facade"}, false, remote.ErrNoMatch, false},
 	} {
 		to := labeled{labels: new(anyLabel)}
 		err := (&cancellation{all: tt.all}).orLabel(t.Context(), new(transcript), to, tt.targets, tt.result)

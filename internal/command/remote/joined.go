@@ -101,7 +101,7 @@ func (c *joined) execute(ctx context.Context, e *execution) error {
 	}
 	h := hints{actor: HintNames, owner: "this command uses the name in --as", unreachable: cli.HintUnreachable()}
 	if end.Code == job.CodeActorNotFound {
-		h.actor = HintNear(context.WithoutCancel(ctx), c.node, e.Actor, "node exec")
+		h.actor = hintNear(context.WithoutCancel(ctx), c.node, e.Actor, "node exec")
 	}
 	return cmp.Or(e.refused(end.Code, end.MayHaveBegun, err, h), err)
 }
@@ -198,9 +198,9 @@ func (c *joined) cancelRun(ctx context.Context, run journal.Run, reason string, 
 // suggestTimeout limits the search for a name that is similar to a misspelled one.
 const suggestTimeout = 300 * time.Millisecond
 
-// HintNear returns the hint for an unknown actor name. If a similar name exists, the hint suggests command with that
+// hintNear returns the hint for an unknown actor name. If a similar name exists, the hint suggests command with that
 // name.
-func HintNear(ctx context.Context, n *cluster.Node, name, command string) string {
+func hintNear(ctx context.Context, n *cluster.Node, name, command string) string {
 	ctx, stop := context.WithTimeout(ctx, suggestTimeout)
 	defer stop()
 	names, _ := n.Names(ctx) // Without names, the hint only lacks a suggestion.

@@ -15,6 +15,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/value"
 	"github.com/tandem-actors/tandem/internal/base/weblink"
 	"github.com/tandem-actors/tandem/internal/command/transfer"
+	"github.com/tandem-actors/tandem/internal/gateway"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/listing"
 	"github.com/tandem-actors/tandem/internal/job/queue"
@@ -36,6 +37,12 @@ type Cluster interface {
 	Queues(ctx context.Context) (queue.Status, error)
 	// Explain says who has stopped what has that id.
 	Explain(ctx context.Context, id string) (*journal.Explanation, error)
+	// CancelActor cancels the newest actor of that name, or all of them.
+	CancelActor(ctx context.Context, name string, all bool, why gateway.Why) (Canceled, error)
+	// CancelID cancels whatever has that id, and waits for its end.
+	CancelID(ctx context.Context, id string, why gateway.Why) (runs.Stopped, error)
+	// CancelOwner cancels all work of owner, and waits for its end.
+	CancelOwner(ctx context.Context, owner string, why gateway.Why) (Canceled, error)
 	// CancelBatch cancels the runs of a batch as one cancel, and returns their number when they have ended.
 	CancelBatch(ctx context.Context, batch identity.UUID, reason string, kill bool) (int, error)
 	// Batches returns the client for batches.
