@@ -17,6 +17,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job/batches"
 	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/lookup"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -42,8 +43,8 @@ type Config struct {
 	// Cancel cancels an actor in the name of a user of the page. If nil, the page is read-only.
 	// goOn counts the descendants that outlast the cancel.
 	Cancel func(ctx context.Context, c Cancel) (goOn int, err error)
-	// Explain explains an id within the work of owner, or within all work if that is empty.
-	Explain func(ctx context.Context, id, owner string) (*journal.Explanation, error)
+	// Explainer says who stopped something.
+	Explainer *lookup.Explainer
 	// Logger gets the changes that users make.
 	Logger *slog.Logger
 	Work

@@ -8,6 +8,7 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/internal/lookup"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -21,7 +22,7 @@ func (d *Dashboard) explain(r *http.Request, u user) (*journal.Explanation, erro
 		if call, ok := d.explainCall(q.id, u); ok {
 			return call, nil
 		}
-		x, err := d.cfg.Explain(ctx, q.id, u.sees)
+		x, err := d.cfg.Explainer.Explain(ctx, q.id, lookup.Rights{Sees: u.sees})
 		if errors.As(err, new(*journal.UnknownError)) {
 			return nil, notFound("%v", err)
 		}
@@ -45,7 +46,7 @@ func (d *Dashboard) explainCall(id string, u user) (_ *journal.Explanation, ok b
 
 // explainRun explains run as far as u may see that. Without events, the run itself says who has canceled it.
 func (d *Dashboard) explainRun(ctx context.Context, run *journal.Run, u user) *journal.Explanation {
-	x, err := d.cfg.Explain(ctx, run.ID.String(), "")
+	x, err := d.cfg.Explainer.Explain(ctx, run.ID.String(), lookup.Rights{})
 	switch {
 	case err != nil || x.Of != runs.KindRun:
 		return run.Explain()

@@ -87,7 +87,7 @@ func (s *Server) stopWork(ctx context.Context, what string, c dashboard.Cancel) 
 	c.By, c.Viewer = web.Caller(ctx), viewer.Of(ctx)
 	goOn, err := s.cfg.Cancel(ctx, c)
 	switch {
-	case isAmbiguous(err):
+	case errors.As(err, new(*journal.AmbiguousError)):
 		return nil, web.Problemf(http.StatusConflict, "ambiguous", "%v", err)
 	case errors.Is(err, fault.ErrNotFound):
 		return nil, web.Problemf(http.StatusNotFound, "not-found", "%v", err)

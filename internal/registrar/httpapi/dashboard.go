@@ -1,11 +1,6 @@
 package httpapi
 
-import (
-	"context"
-
-	"github.com/tandem-actors/tandem/internal/registrar/dashboard"
-	"github.com/tandem-actors/tandem/journal"
-)
+import "github.com/tandem-actors/tandem/internal/registrar/dashboard"
 
 // dashboard returns the page for browsers. Its streams count as watchers and share their
 // snapshots.
@@ -23,12 +18,7 @@ func (s *Server) dashboard() *dashboard.Dashboard {
 		Warnings: func() []string { return warningsOf(s.gradedChecks(new(Status))) },
 		Journal:  s.cfg.Journal.Ring(), Cancels: s.cfg.Journal.Cancels, Registry: s.feed.Ring,
 		Admit: s.admit, Stop: s.draining, Cancel: cancel,
-		Explain: func(ctx context.Context, id, owner string) (*journal.Explanation, error) {
-			if owner != "" {
-				return s.ExplainFor(id, owner)
-			}
-			return s.findExplanation(ctx, id)
-		},
-		Logger: s.cfg.Logger, Work: s.cfg.Work, HasMachines: s.cfg.Machines != nil,
+		Explainer: s.explainer,
+		Logger:    s.cfg.Logger, Work: s.cfg.Work, HasMachines: s.cfg.Machines != nil,
 	})
 }

@@ -4,18 +4,15 @@ import (
 	"context"
 	"time"
 
-	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job/batches"
+	"github.com/tandem-actors/tandem/internal/lookup"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 	"github.com/tandem-actors/tandem/internal/serve/web"
-	"github.com/tandem-actors/tandem/journal"
 )
 
 // A History has what a registrar keeps for longer than its journal.
 type History interface {
-	Events(id string) (events []journal.Event, incomplete error)
-	batches.Store
-	IsRunning(ctx context.Context, on identity.NodeID, id identity.UUID) (bool, error)
+	lookup.EventHistory
 	Status() store.Status
 }
 
@@ -35,20 +32,6 @@ func describeHistory(status store.Status) HistoryStatus {
 		h.Error = status.Problem.Error()
 	}
 	return h
-}
-
-// lackOf says which jobs of a batch have no run, or why some may have none. Otherwise it returns "".
-func (s *Server) lackOf(batch identity.UUID) string {
-	if s.cfg.History == nil {
-		return ""
-	}
-	list := func(_ context.Context, q journal.RunQuery) (journal.RunList, error) { return s.findRuns(q), nil }
-	source := batches.Source{List: list, Store: s.cfg.History}
-	b, _ := source.Count(context.Background(), batches.Selection{ID: batch, OnlyBy: s.explainsFor}) // list does not fail.
-	if b.Missing > 0 {
-		return b.Lack()
-	}
-	return b.Doubt
 }
 
 // ownerMeant returns the owner of the request of ctx if both that and another owner have work with id, and otherwise "".

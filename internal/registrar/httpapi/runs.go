@@ -17,6 +17,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/keys"
 	"github.com/tandem-actors/tandem/internal/base/uncertain"
 	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/internal/lookup"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 	"github.com/tandem-actors/tandem/internal/viewer"
 	"github.com/tandem-actors/tandem/journal"
@@ -144,7 +145,7 @@ func (s *Server) findRun(ctx context.Context, in *runInput) (none journal.Run, e
 	case found.Doubt != "":
 		return none, web.Problemf(http.StatusBadGateway, "unreachable", "run %s was not found, but may exist: %s", id, found.Doubt)
 	default:
-		return none, web.Problemf(http.StatusNotFound, "not-found", "no run with the id %s is known%s", id, reach(found))
+		return none, web.Problemf(http.StatusNotFound, "not-found", "no run with the id %s is known%s", id, lookup.Coverage(found))
 	}
 }
 
@@ -186,17 +187,6 @@ func (s *Server) failureOf(run journal.Run) RunFailure {
 	return RunFailure{failure, uncertain.Reason(incomplete)}
 }
 
-// reach says how much a list without runs proves, as the end of a sentence.
-func reach(l journal.RunList) (text string) {
-	if !l.Oldest.IsZero() {
-		text = "; the history of runs and cancels reaches back to " + l.Oldest.Format(time.RFC3339)
-	}
-	if l.Doubt != "" {
-		text += "; something may be missing: " + l.Doubt
-	}
-	return text
-}
-
 // Run returns the run with a whole id.
 func (c *Client) Run(ctx context.Context, id string) (journal.Run, error) {
 	details, err := get[RunDetails](ctx, c, "v1/runs/"+url.PathEscape(id), nil)
@@ -212,4 +202,14 @@ func (c *Client) Runs(ctx context.Context, q journal.RunQuery) (Runs, error) {
 		}
 	}
 	return get[Runs](ctx, c, "v1/runs", query)
+}
+
+// Call returns the failed call with a whole id, and its error if the client may read that. The call is nil if the history
+// has none, or cannot be asked.
+func (c *Client) Call(ctx context.Context, id string) (*journal.Run, *runs.Failure) {
+	details, err := get[RunDetails](ctx, c, "v1/runs/"+id, map[string][]string{"calls": {"true"}})
+	if err != nil || !details.Run.Call {
+		return nil, nil
+	}
+	return &details.Run, details.Error
 }

@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -51,13 +52,27 @@ func TestRuns_outputAndArgumentsAreForTheOwnerAndAdmins(t *testing.T) {
 	}
 }
 
-// A node may die when it has reported the context of a run, but not yet the run.
-func TestRuns_areExplainedWithoutTheirEvents(t *testing.T) {
-	w := newWorld(t, Config{Runs: oneRun{}})
-	run := identity.ActorID{Name: "alice", UUID: identity.New()}
-	for _, events := range [][]journal.Event{nil, {{Kind: journal.ContextOpened, Context: identity.New(), Peer: run}}} {
-		if x, err := w.server.explainWith(events, run.UUID.String()); err != nil || x.Of != "run" {
-			t.Errorf("with %d events: %+v, %v, want the run", len(events), x, err)
-		}
+func TestListRuns_takesTheStateFailed(t *testing.T) {
+	t.Parallel()
+	var p past
+	if status, body := p.get(t, "/v1/runs?state=failed"); status != http.StatusOK || p.asked.States != "canceled,deadline,error,lost" {
+		t.Errorf("%d, %s; the history was asked for %q", status, body, p.asked.States)
 	}
 }
+
+func TestClient_asksForTheRunsOfATree(t *testing.T) {
+	t.Parallel()
+	root := identity.New()
+	w := newWorld(t, Config{Runs: &shelf{runs: []journal.Run{{ID: root, State: journal.RunOK}, {ID: identity.New(), State: journal.RunOK}}}})
+	if list, err := w.client.Runs(t.Context(), journal.RunQuery{Tree: root, Limit: 2}); err != nil || len(list.Runs) != 1 {
+		t.Errorf("got %+v, %v", list, err)
+	}
+}
+
+// A shelf is a history that selects among fixed runs.
+type shelf struct {
+	past
+	runs []journal.Run
+}
+
+func (s *shelf) Find(q journal.RunQuery) journal.RunList { return q.Page(slices.Clone(s.runs)) }

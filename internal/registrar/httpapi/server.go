@@ -17,6 +17,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/weblink"
 	"github.com/tandem-actors/tandem/internal/enroll"
 	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/lookup"
 	"github.com/tandem-actors/tandem/internal/registrar/clocks"
 	"github.com/tandem-actors/tandem/internal/registrar/dashboard"
 	"github.com/tandem-actors/tandem/internal/registrar/machines"
@@ -151,10 +152,9 @@ func (c Config) withDefaults() Config {
 
 // A Server answers HTTP requests about one registrar.
 type Server struct {
-	explainsFor string // Only the Server within ExplainFor has this owner. It explains, and does nothing else.
-
 	cfg       Config
 	web       *web.Server
+	explainer *lookup.Explainer
 	pages     *dashboard.Dashboard
 	snapshots *snapshotter
 	feed      *feed
@@ -187,6 +187,10 @@ func NewServer(cfg Config) *Server {
 	s.probes = make(chan struct{}, maxProbes)
 	s.backups = make(chan struct{}, maxBackups)
 	s.wg.Go(func() { s.feed.follow(s.draining) })
+	s.explainer = &lookup.Explainer{
+		Journal: s.cfg.Journal, History: s.cfg.History, Runs: s.findRuns, Actors: s.cfg.Registrar.List,
+		Locate: s.cfg.Locate, TraceURL: s.cfg.TraceURL,
+	}
 	s.pages = s.dashboard()
 	s.web = web.NewServer(web.Beside(s.handler(), s.cfg.Beside...), s.cfg.Logger)
 	return s

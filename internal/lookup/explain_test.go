@@ -1,17 +1,16 @@
-package httpapi
+package lookup
 
 import (
 	"context"
 	"errors"
-	"net/http"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/tandem-actors/tandem/discovery"
 	"github.com/tandem-actors/tandem/fault"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/uncertain"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -30,7 +29,7 @@ func TestDescribeBatch_takesTheOutcomeOfTheRunThatDecides(t *testing.T) {
 		for state := range strings.FieldsSeq(tt.states) {
 			all = append(all, journal.Run{ID: identity.New(), By: "alice", State: state})
 		}
-		if x := describeBatch(all, tt.doubt); x.Outcome != tt.want || x.Opener.Name != "alice" {
+		if x := describeBatch(all, uncertain.Because(tt.doubt)); x.Outcome != tt.want || x.Opener.Name != "alice" {
 			t.Errorf("%s, doubt %q: %s of %v, want %s", tt.states, tt.doubt, x.Outcome, x.Opener, tt.want)
 		}
 	}
@@ -40,36 +39,8 @@ func TestDescribeBatch_takesTheOutcomeOfTheRunThatDecides(t *testing.T) {
 func TestDescribeBatch_ofSeveralOwnersHasNoOpener(t *testing.T) {
 	t.Parallel()
 	all := []journal.Run{{ID: identity.New(), By: "eve", State: journal.RunFailed}, {ID: identity.New(), By: "alice", State: journal.RunOK}}
-	if x := describeBatch(all, ""); !x.Opener.IsZero() {
+	if x := describeBatch(all, nil); !x.Opener.IsZero() {
 		t.Errorf("the opener is %v", x.Opener)
-	}
-}
-
-// The id of an actor would cancel all of its work.
-func TestNameJobs_neverNamesAJobAfterAnActor(t *testing.T) {
-	t.Parallel()
-	node := identity.NodeID{Name: "n", UUID: identity.New()}
-	actor := identity.ActorID{Name: "alice", UUID: identity.New(), Node: node}
-	request := identity.ActorID{Name: "alice", UUID: identity.New(), Node: node}
-	contexts := []Running{
-		{Context: identity.New(), Opener: request},
-		{Context: identity.New(), Opener: actor},
-		{Context: identity.New(), Opener: identity.ActorID{Name: "n", UUID: node.UUID, Node: node}},
-	}
-	s := &Server{cfg: Config{Registrar: &fake{actors: []discovery.Record{{Entry: discovery.Entry{Actor: actor}}}}}}
-	s.nameJobs(contexts)
-	for i, want := range []identity.UUID{request.UUID, contexts[1].Context, contexts[2].Context} {
-		if got := contexts[i].Job; got != want {
-			t.Errorf("the job of context %d is %v, want %v", i, got, want)
-		}
-	}
-}
-
-func TestListRuns_takesTheStateFailed(t *testing.T) {
-	t.Parallel()
-	var p past
-	if status, body := p.get(t, "/v1/runs?state=failed"); status != http.StatusOK || p.asked.States != "canceled,deadline,error,lost" {
-		t.Errorf("%d, %s; the history was asked for %q", status, body, p.asked.States)
 	}
 }
 
@@ -108,7 +79,7 @@ func TestListCancels_findsThoseOfOlderRuns(t *testing.T) {
 			})
 		}
 	}
-	s, x := &Server{cfg: Config{Runs: history}}, new(journal.Explanation)
+	s, x := search{Explainer: &Explainer{Runs: history.Find}}, new(journal.Explanation)
 	all, _ := s.readBatch(batch)
 	s.listCancels(x, all)
 	if len(x.Cancels) != 2 || x.Cancels[0].Canceller.Name != "ann" || x.Cancels[1].Runs != maxBatchRuns {
@@ -118,7 +89,6 @@ func TestListCancels_findsThoseOfOlderRuns(t *testing.T) {
 
 // A shelf is a history that counts the runs that it returns.
 type shelf struct {
-	past
 	runs []journal.Run
 	read int
 }
@@ -137,7 +107,7 @@ func TestReadBatch_readsFewRunsAndGuessesNothing(t *testing.T) {
 		for range 2 * maxBatchRuns {
 			history.runs = append(history.runs, journal.Run{ID: identity.New(), Batch: batch, State: journal.RunOK})
 		}
-		s := &Server{cfg: Config{Runs: history}}
+		s := search{Explainer: &Explainer{Runs: history.Find}}
 		if x := describeBatch(s.readBatch(batch)); x.Outcome != want || history.read > maxBatchRuns+1 {
 			t.Errorf("the oldest run is %s: %s after reading %d runs, want %s", oldest, x.Outcome, history.read, want)
 		}
@@ -148,13 +118,13 @@ func TestWithBatch_deniesNoBatchThatMayExist(t *testing.T) {
 	t.Parallel()
 	const id = "abcdef12"
 	for _, doubt := range []string{"", "it is catching up"} {
-		s := &Server{cfg: Config{History: &past{doubt: doubt}}}
+		s := search{Explainer: &Explainer{History: &past{doubt: doubt}}}
 		_, err := s.withBatch(id, nil, &journal.UnknownError{ID: id})
 		if !isUnknown(err) || errors.Is(err, fault.ErrUnreachable) != (doubt != "") || !strings.Contains(err.Error(), doubt) {
 			t.Errorf("with the doubt %q: %v", doubt, err)
 		}
 	}
-	s := &Server{cfg: Config{History: &past{batches: []identity.UUID{identity.New()}}}}
+	s := search{Explainer: &Explainer{History: &past{batches: []identity.UUID{identity.New()}}}}
 	if _, err := s.withBatch(id, nil, &journal.AmbiguousError{ID: id, Matches: []string{"a", "b"}}); !isAmbiguous(err) || !strings.Contains(err.Error(), "batch ") {
 		t.Errorf("with other matches: %v", err)
 	}
@@ -163,7 +133,7 @@ func TestWithBatch_deniesNoBatchThatMayExist(t *testing.T) {
 func TestExplainRunning_saysItsDoubt(t *testing.T) {
 	t.Parallel()
 	const doubt = "it has just started"
-	s := &Server{cfg: Config{Locate: func(context.Context, string) (journal.Located, error) { return journal.Located{Doubt: doubt}, nil }}}
+	s := search{Explainer: &Explainer{Locate: func(context.Context, string) (journal.Located, error) { return journal.Located{Doubt: doubt}, nil }}}
 	if _, err := s.explainRunning(t.Context(), "abcdef12", new(journal.UnknownError)); err == nil || !strings.HasSuffix(err.Error(), doubt) {
 		t.Errorf("got %v", err)
 	}
@@ -172,7 +142,7 @@ func TestExplainRunning_saysItsDoubt(t *testing.T) {
 func TestExplainRunning_asksASilentNodeAgain(t *testing.T) {
 	t.Parallel()
 	answers := []journal.Located{{Silent: []identity.NodeID{{Name: "busy"}}}, {Targets: []journal.Target{{Context: identity.New()}}}}
-	s := &Server{cfg: Config{Locate: func(context.Context, string) (next journal.Located, _ error) {
+	s := search{Explainer: &Explainer{Locate: func(context.Context, string) (next journal.Located, _ error) {
 		next, answers = answers[0], answers[1:]
 		return next, nil
 	}}}
@@ -181,11 +151,32 @@ func TestExplainRunning_asksASilentNodeAgain(t *testing.T) {
 	}
 }
 
-func TestClient_asksForTheRunsOfATree(t *testing.T) {
+// A past is a history with a fixed answer about batches.
+type past struct {
+	EventHistory
+	batches []identity.UUID
+	doubt   string
+}
+
+func (p *past) Batches(_, _ string) ([]identity.UUID, error) {
+	return p.batches, uncertain.Because(p.doubt)
+}
+
+// A node may die when it has reported the context of a run, but not yet the run.
+func TestRuns_areExplainedWithoutTheirEvents(t *testing.T) {
 	t.Parallel()
-	root := identity.New()
-	w := newWorld(t, Config{Runs: &shelf{runs: []journal.Run{{ID: root, State: journal.RunOK}, {ID: identity.New(), State: journal.RunOK}}}})
-	if list, err := w.client.Runs(t.Context(), journal.RunQuery{Tree: root, Limit: 2}); err != nil || len(list.Runs) != 1 {
-		t.Errorf("got %+v, %v", list, err)
+	s := search{Explainer: &Explainer{Journal: emptyJournal{}, Runs: func(journal.RunQuery) journal.RunList {
+		return journal.RunList{Runs: []journal.Run{{By: "alice/bob", State: journal.RunRunning}}}
+	}}}
+	run := identity.ActorID{Name: "alice", UUID: identity.New()}
+	for _, events := range [][]journal.Event{nil, {{Kind: journal.ContextOpened, Context: identity.New(), Peer: run}}} {
+		if x, err := s.explainWith(events, run.UUID.String()); err != nil || x.Of != "run" {
+			t.Errorf("with %d events: %+v, %v, want the run", len(events), x, err)
+		}
 	}
 }
+
+type emptyJournal struct{}
+
+func (emptyJournal) Ring() *journal.Ring[journal.Event] { return journal.NewRing[journal.Event](0, 0) }
+func (emptyJournal) Cancels() []journal.Event           { return nil }

@@ -1,31 +1,14 @@
-package httpapi
+package lookup
 
 import (
-	"context"
 	"slices"
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/job/runs"
-	"github.com/tandem-actors/tandem/internal/viewer"
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// This file explains ids to an owner who may not observe the cluster. The search leaves out the work of others from the
-// start, so no answer depends on it.
-
-// ExplainFor is [Server.Explain] within the work of owner. It returns what [viewer.ExplanationFor] allows. The id of any
-// other work is unknown.
-func (s *Server) ExplainFor(id, owner string) (*journal.Explanation, error) {
-	x, err := (&Server{cfg: s.cfg, explainsFor: owner}).Explain(id)
-	if err != nil {
-		return nil, err
-	}
-	if x = viewer.ExplanationFor(owner, x); x == nil {
-		return nil, &journal.UnknownError{ID: id, Oldest: s.oldestEvent()}
-	}
-	return x, nil
-}
+// This file filters events for an owner who may not observe the cluster.
 
 // ownEvents returns the events of the work of owner, of the cancels that owner began, and of lost nodes. It modifies
 // the slice events.
@@ -97,29 +80,4 @@ func starterOf(e *journal.Event) identity.ActorID {
 		return identity.ActorID{}
 	}
 	return e.Peer
-}
-
-// locate asks the nodes for the running work with that id.
-func (s *Server) locate(ctx context.Context, id string) (journal.Located, error) {
-	found, err := s.search(ctx, id)
-	if s.explainsFor != "" {
-		found.Targets, err = runs.OwnTargets(s.explainsFor, found.Targets, err, func(whole string) ([]journal.Target, error) {
-			one, err := s.search(ctx, whole)
-			return one.Targets, err
-		})
-	}
-	return found, err
-}
-
-// search is [Config].Locate, but asks once more if a silent node may have the work. A busy node can miss one question.
-func (s *Server) search(ctx context.Context, id string) (journal.Located, error) {
-	first, err := s.cfg.Locate(ctx, id)
-	if err != nil || len(first.Targets) > 0 || len(first.Silent) == 0 {
-		return first, err
-	}
-	second, err := s.cfg.Locate(ctx, id)
-	if err == nil || isAmbiguous(err) {
-		return second, err
-	}
-	return first, nil // It names the node.
 }
