@@ -1,6 +1,7 @@
 package history
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -38,13 +39,21 @@ func (h *History) subject(registrar identity.UUID) string {
 	return namespace.Of(cmp.Or(h.cfg.Realm, identity.DefaultRealm)) + "reg.history." + registrar.String()
 }
 
-// serveOrigin answers every question of another registrar with the origin of the database. The answer of a registrar
-// with a file is no text.
+// serveOrigin tells other registrars which store this one has: the origin of its database as a text, or an empty map for a
+// file. They also ask to see whether this registrar is alive.
 func (h *History) serveOrigin() error {
-	stop, err := h.cfg.Bus.Subscribe(h.subject(h.cfg.Self.ID), "", func(_, reply string, _ []byte) {
-		if reply != "" {
-			_ = h.cfg.Bus.Publish(reply, "", store.Marshal(h.cfg.Database.Origin())) // If it is lost, the registrar asks again.
+	empty := store.Marshal(struct{}{})
+	stop, err := h.cfg.Bus.Subscribe(h.subject(h.cfg.Self.ID), "", func(_, reply string, question []byte) {
+		if reply == "" {
+			return
 		}
+		answer := empty
+		if h.cfg.Database != nil {
+			answer = store.Marshal(h.cfg.Database.Origin())
+		} else if !bytes.Equal(question, empty) {
+			return // A registrar that is too old asks for runs here, and would take the answer for an empty history.
+		}
+		_ = h.cfg.Bus.Publish(reply, "", answer) // If it is lost, the registrar asks again.
 	})
 	if err == nil {
 		h.serving = append(h.serving, stop)

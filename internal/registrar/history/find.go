@@ -238,7 +238,8 @@ func (s *search) result() journal.RunList {
 		if !s.q.Private {
 			r.Summary = ""
 		}
-		// Nodes take a run without ancestors in a tree for the answer of release 0.4, but a shared run may have none.
+		// Nodes of 0.5.0 take a run without ancestors in a tree for the answer of an older registrar, but a shared run
+		// may have none.
 		if r.Ancestors == "" && r.ID != s.q.Tree {
 			r.Ancestors = r.Ancestors.With(s.q.Tree)
 		}

@@ -65,7 +65,6 @@ type History struct {
 	calls          *fairbox.Box[*journal.RunRecord] // The failed calls that are not stored yet.
 	droppedByNodes atomic.Uint64
 
-	serveStore func() error
 	storeReady func() error
 	isCompared atomic.Bool // See [History.checkCompared].
 
@@ -84,10 +83,10 @@ func Open(cfg Config) *History {
 	if cfg.Database == nil {
 		files := replica.Open(replica.Config{File: cfg.Store, Bus: cfg.Bus, Realm: cfg.Realm, Self: cfg.Self, Group: cfg.Group})
 		h.entries = files
-		h.serveStore, h.storeReady = files.Serve, files.Ready
+		h.storeReady = files.Ready
 	} else {
 		h.entries = cfg.Database
-		h.serveStore, h.storeReady = h.serveOrigin, h.checkCompared
+		h.storeReady = h.checkCompared
 	}
 	h.isCompared.Store(cfg.Database == nil || cfg.Fail == nil) // A file decides nothing without a majority of files.
 	h.receipts = make(chan func(), maxReceipts)
@@ -106,7 +105,12 @@ const workers = 32
 // Serve makes the history answer nodes and other registrars. c is the collector that feeds it.
 func (h *History) Serve(c *journal.Collector) error {
 	h.collector = c
-	if err := h.serveStore(); err != nil {
+	if files, ok := h.entries.(*replica.Store); ok {
+		if err := files.Serve(); err != nil {
+			return err
+		}
+	}
+	if err := h.serveOrigin(); err != nil {
 		return err
 	}
 	if h.cfg.Actors != nil { // First, because a registrar that lists runs and ignores the queue counts as old.

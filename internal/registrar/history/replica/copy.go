@@ -9,7 +9,6 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
-	"github.com/tandem-actors/tandem/internal/registrar/history/upgrade"
 )
 
 // Files are compared and copied a page at a time. So neither side needs a long transaction, or memory for more.
@@ -36,7 +35,7 @@ type answer struct {
 	Entries  []*store.Entry  `cbor:"3,keyasint,omitempty"`
 	Damaged  []identity.UUID `cbor:"4,keyasint,omitempty"`
 	Read     int             `cbor:"5,keyasint,omitempty"` // For how many of the ids these two are the answer.
-	Past     upgrade.Past    `cbor:"6,keyasint,omitzero"`
+	Past     lastRound       `cbor:"6,keyasint,omitzero"`
 	Applied  uint64          `cbor:"7,keyasint,omitempty"` // The leader's index after the commit.
 }
 
@@ -53,7 +52,7 @@ func (s *Store) answer(ctx context.Context, q *question) (a answer, err error) {
 	case q.After != nil:
 		a.Versions, err = s.versions(ctx, *q.After)
 	case q.WantsPast:
-		a.Past = s.old.Past()
+		a.Past = s.lastRound()
 	default:
 		a.Entries, a.Damaged, a.Read = s.file.Copies(q.Get, copyBytes)
 	}

@@ -81,7 +81,6 @@ func (s *Store) resume() error {
 
 // leave takes the file out of its group. Only the caller writes to it afterwards.
 func (s *Store) leave() error {
-	s.setFollowing(false)
 	s.node.Load().close()
 	if err := s.file.Leave(s.life); err != nil {
 		return err
@@ -93,7 +92,6 @@ func (s *Store) leave() error {
 // act does the next step toward one group of all registrars: it founds a group, joins the best one, or stops a node whose
 // file is a copy. Within a group, the leader changes the members, and each member fetches what its file lacks.
 func (s *Store) act(v *view, mayFound bool) error {
-	s.followOld(v)
 	n, best := s.member(), v.best()
 	switch {
 	case mayFound:
@@ -102,7 +100,7 @@ func (s *Store) act(v *view, mayFound bool) error {
 		return s.join(v, best)
 	case n == nil:
 		return nil
-	case v.isCopy() || len(v.old) >= majority(v.size()) && s.old.HasLeader(s.life, v.old): // The latter follows a rollback.
+	case v.isCopy():
 		n.stop(errUnfit)
 		return nil
 	}
@@ -162,7 +160,7 @@ func (s *Store) hello() hello {
 		IsServed: s.records.state().failure == nil, IsCopying: state.snapshot != nil,
 	}
 	if state.Generation == 0 {
-		h.Past = s.old.Past()
+		h.Past = s.lastRound()
 		h.Past.Decisions = nil
 	}
 	return h
@@ -189,14 +187,12 @@ func (s *Store) survey() *view {
 		asking.Go(func() {
 			var h hello
 			data, err := s.cfg.Bus.Request(ctx, s.helloSubject(r.ID), nil)
-			isOld := err != nil && s.old.Answers(ctx, r.ID)
+			if err != nil || store.Unmarshal(data, &h) != nil {
+				return
+			}
 			mu.Lock()
 			defer mu.Unlock()
-			if isOld {
-				v.old = append(v.old, r.ID)
-			} else if err == nil && store.Unmarshal(data, &h) == nil {
-				v.others = append(v.others, h)
-			}
+			v.others = append(v.others, h)
 		})
 	}
 	asking.Wait()

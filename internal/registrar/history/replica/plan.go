@@ -11,7 +11,6 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
-	"github.com/tandem-actors/tandem/internal/registrar/history/upgrade"
 )
 
 // This file decides about groups and their members. It has no clock, no lock and no I/O.
@@ -39,7 +38,7 @@ type hello struct {
 	IsCopying bool           `cbor:"8,keyasint,omitempty"`
 	Reach     time.Duration  `cbor:"9,keyasint,omitempty"`  // How far back its file reaches.
 	IsTrimmed bool           `cbor:"10,keyasint,omitempty"` // A limit has set Reach.
-	Past      upgrade.Past   `cbor:"11,keyasint,omitzero"`  // Without the decisions.
+	Past      lastRound      `cbor:"11,keyasint,omitzero"`  // Without the decisions.
 }
 
 func (h hello) leads() bool { return h.Leader != 0 && h.Leader == h.Log.Member }
@@ -48,8 +47,7 @@ func (h hello) leads() bool { return h.Leader != 0 && h.Leader == h.Log.Member }
 type view struct {
 	Group
 	self   hello
-	others []hello         // Of the registrars of this release that have answered.
-	old    []identity.UUID // Those of release 0.4.
+	others []hello // Of the registrars that have answered.
 }
 
 func (v *view) all() []hello { return append([]hello{v.self}, v.others...) }
@@ -68,7 +66,7 @@ func (v *view) silent(r store.Roster) []store.Member {
 }
 
 // hasAll reports whether all registrars have answered that gossip calls alive.
-func (v *view) hasAll() bool { return v.IsReady && len(v.others)+len(v.old) == len(v.Others) }
+func (v *view) hasAll() bool { return v.IsReady && len(v.others) == len(v.Others) }
 
 // works reports whether the group of r has a leader, or can elect one.
 func (v *view) works(r store.Roster) bool {
@@ -145,19 +143,16 @@ func (v *view) size() int {
 func (v *view) founding() (wait time.Duration, ok bool) {
 	best, size := v.best(), v.size()
 	able := v.count(func(h hello) bool { return h.IsAble })
-	switch {
-	case !v.IsReady || v.works(best.Log.Roster) || able+len(v.old) < majority(size):
-		return 0, false
-	case size-len(v.all()) >= majority(size): // The rest may be of release 0.4, and go on.
+	if !v.IsReady || v.works(best.Log.Roster) || able < majority(size) {
 		return 0, false
 	}
 	last := v.lastSize()
-	witnesses := len(v.old) + v.count(func(h hello) bool { return h.Past.IsWhole })
+	witnesses := v.count(func(h hello) bool { return h.Past.IsWhole })
 	isNew := last == 0 && witnesses == 0
 	switch {
-	case !isNew && able+len(v.old) < max(size, last) && witnesses < majority(max(size, last)):
+	case !isNew && able < max(size, last) && witnesses < majority(max(size, last)):
 		return foundAfter, true
-	case len(v.old) == 0 && able < last: // A start that only the missing file has would go on hold (L6).
+	case able < last: // A start that only the missing file has would go on hold (L6).
 		return foundAfter, true
 	case !v.hasAll() || best.Log.Generation > 0 && size > 1:
 		return confirmAfter, true

@@ -45,12 +45,6 @@ func viewOf(voters int, all []hello) *view {
 func TestFounding_L5(t *testing.T) {
 	t.Parallel()
 	const never = -1
-	withOld := func(n int) func(*view) {
-		return func(v *view) {
-			v.old = make([]identity.UUID, n)
-			v.Others = append(v.Others, make([]Registrar, n)...)
-		}
-	}
 	withOldFiles := func(v *view) {
 		v.self.Past.Voters, v.self.Past.IsWhole = 3, true
 		for i := range v.others {
@@ -63,23 +57,21 @@ func TestFounding_L5(t *testing.T) {
 		change func(*view)
 		want   time.Duration
 	}{
-		"a new lone registrar":      {0, ".", nil, 0},
-		"before it has joined":      {0, ".", func(v *view) { v.IsReady = false }, never},
-		"one of three new ones":     {3, ".", nil, never},
-		"two of three new ones":     {3, "..", nil, 0},
-		"the third is silent":       {3, "..", func(v *view) { v.Others = append(v.Others, Registrar{}) }, confirmAfter},
-		"one cannot write":          {3, "..", func(v *view) { v.others[0].IsAble = false }, never},
-		"half of four":              {4, "..", nil, never},
-		"the group can elect":       {3, "AB.", nil, never},
-		"a member has a leader":     {3, "A.", func(v *view) { v.self.Leader = 'B' }, never},
-		"two files are gone":        {3, "A..", nil, confirmAfter},
-		"one is gone and one away":  {3, "A.", nil, foundAfter},
-		"alone without a number":    {0, "A", nil, never},
-		"alone by an operator":      {1, "A", nil, foundAfter},
-		"beside two of release 0.4": {3, ".", withOld(2), never},
-		"beside one of release 0.4": {3, "..", withOld(1), 0},
-		"two files of release 0.4":  {3, "..", withOldFiles, foundAfter},
-		"all files of release 0.4":  {3, "...", withOldFiles, 0},
+		"a new lone registrar":     {0, ".", nil, 0},
+		"before it has joined":     {0, ".", func(v *view) { v.IsReady = false }, never},
+		"one of three new ones":    {3, ".", nil, never},
+		"two of three new ones":    {3, "..", nil, 0},
+		"the third is silent":      {3, "..", func(v *view) { v.Others = append(v.Others, Registrar{}) }, confirmAfter},
+		"one cannot write":         {3, "..", func(v *view) { v.others[0].IsAble = false }, never},
+		"half of four":             {4, "..", nil, never},
+		"the group can elect":      {3, "AB.", nil, never},
+		"a member has a leader":    {3, "A.", func(v *view) { v.self.Leader = 'B' }, never},
+		"two files are gone":       {3, "A..", nil, confirmAfter},
+		"one is gone and one away": {3, "A.", nil, foundAfter},
+		"alone without a number":   {0, "A", nil, never},
+		"alone by an operator":     {1, "A", nil, foundAfter},
+		"two files of release 0.4": {3, "..", withOldFiles, foundAfter},
+		"all files of release 0.4": {3, "...", withOldFiles, 0},
 	} {
 		v := viewOf(c.voters, files(roster(1, "ABC"), c.files))
 		if c.change != nil {

@@ -40,7 +40,7 @@ func (s *Store) sync(ctx context.Context) error {
 func read[T any](ctx context.Context, s *Store, get func() T) (T, error) {
 	file := s.file.File()
 	err := s.sync(ctx)
-	if v := s.view.Load(); err != nil && len(v.old)+v.count(func(h hello) bool { return h.IsServed }) > 1 {
+	if v := s.view.Load(); err != nil && v.count(func(h hello) bool { return h.IsServed }) > 1 {
 		pause(ctx, doubtPause, nil)
 	}
 	found := get()
@@ -153,9 +153,6 @@ func (s *Store) OpenOn(ctx context.Context, node identity.UUID, limit int) ([]*s
 
 // CancelsFor is [store.Store.CancelsFor].
 func (s *Store) CancelsFor(ctx context.Context, node identity.UUID, limit int) (cancels []journal.KeptCancel, more bool, err error) {
-	if err := s.records.state().failure; errors.Is(err, errFollowing) { // A receipt would count as that of a majority.
-		return nil, false, err
-	}
 	cancels, err = read(ctx, s, func() (cancels []journal.KeptCancel) {
 		cancels, more = s.file.CancelsFor(node, limit)
 		return cancels

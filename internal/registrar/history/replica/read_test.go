@@ -1,7 +1,6 @@
 package replica
 
 import (
-	"errors"
 	"testing"
 	"time"
 
@@ -22,24 +21,6 @@ func TestRead_L1_failsAtOnceAfterAWhileWithoutAMajority(t *testing.T) {
 		began := time.Now()
 		if err := w.lookUp(r); err == nil || time.Since(began) > 0 {
 			w.Errorf("the read ends with %v after %v", err, time.Since(began))
-		}
-	})
-}
-
-func TestRead_L1_besideAnEarlierReleaseNeedsItsAnswers(t *testing.T) {
-	inGroup(t, 0, func(w *world, _ []*registrar) {
-		w.voters = 3
-		w.addOld("old0")
-		w.addOld("old1")
-		r := w.start("new", "")
-		w.pass(10 * time.Second)
-		w.check(w.lookUp(r))
-		if _, _, err := r.CancelsFor(w.Context(), identity.New(), 1); !errors.Is(err, errFollowing) {
-			w.Errorf("the read for a receipt, which needs a majority, ends with %v", err)
-		}
-		r.bus.Kill()
-		if w.lookUp(r) == nil {
-			w.Error("it says that a run does not exist, and cannot ask those that keep the history")
 		}
 	})
 }

@@ -67,6 +67,16 @@ func TestUpgrade_holdsRunsOnlyWithoutMostFiles(t *testing.T) {
 	}
 }
 
+func TestUpgrade_keepsTheQueueOfThreeThatStartTogether(t *testing.T) {
+	inGroup(t, 0, func(w *world, _ []*registrar) {
+		w.voters = 3
+		for i := range w.voters {
+			w.start(fmt.Sprint("r", i), w.dirWith(w.fixture("f15b9df9.db")))
+		}
+		w.wantFixture("work work waiting waiting")
+	})
+}
+
 func TestUpgrade_restoresABackup(t *testing.T) {
 	inGroup(t, 0, func(w *world, _ []*registrar) {
 		dir := w.TempDir()

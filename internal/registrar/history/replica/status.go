@@ -14,7 +14,7 @@ var errCatchingUp = errors.New("it is still catching up with the history of the 
 func (s *Store) unavailable() error {
 	v := s.view.Load()
 	best := v.best()
-	answering := len(v.all()) + len(v.old)
+	answering := len(v.all())
 	switch _, isFounding := v.founding(); {
 	case v.self.ID == identity.UUID{}:
 		return errCatchingUp
@@ -67,8 +67,6 @@ func (s *Store) Ready() error {
 	case len(v.Others) == 0 || state.snapshot != nil || state.Group != best.Log.Group:
 	case state.IsVoter():
 		isReady = s.records.state().hasServed || !v.works(state.Roster) && v.hasAll() || state.leads() && len(v.all()) < v.needed()
-	case len(v.old) > 0:
-		isReady = !isFounding && !best.leads() && s.old.HasCaughtUp()
 	default:
 		isReady = !isFounding && state.Generation == 0 && v.hasAll()
 	}

@@ -11,7 +11,6 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/namespace"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
-	"github.com/tandem-actors/tandem/internal/registrar/history/upgrade"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -45,15 +44,11 @@ type Store struct {
 	log  *slog.Logger
 	file *store.Store
 	link *link
-	old  *upgrade.Peers
 
 	records, events *sender
 	node            atomic.Pointer[node] // The last one, or nil. Only watchGroup replaces it.
 	view            atomic.Pointer[view] // From the last survey.
 	changed         pulse                // The node, its leader or its members have changed.
-
-	following   sync.Mutex // Is held while entries go to a file outside any group. It guards isFollowing.
-	isFollowing bool       // Registrars of release 0.4 still keep the history.
 
 	life    context.Context // It ends all goroutines.
 	stop    context.CancelFunc
@@ -68,7 +63,6 @@ func Open(cfg Config) *Store {
 	s.life, s.stop = context.WithCancel(context.Background())
 	prefix := namespace.Of(cmp.Or(cfg.Realm, identity.DefaultRealm)) + "reg." // Nodes can neither publish nor subscribe there.
 	s.link = newLink(s.life, cfg.Bus, prefix+"raft.", cfg.Self.ID)
-	s.old = upgrade.New(upgrade.Config{File: s.file, Bus: cfg.Bus, Prefix: prefix, Self: cfg.Self.ID, Sync: s.sync})
 	s.view.Store(new(view))
 	return s
 }
@@ -78,7 +72,7 @@ const answerers = 16
 
 // Serve makes the store find its group, and answer the other registrars.
 func (s *Store) Serve() error {
-	for _, subscribe := range []func() (func(), error){s.serveHellos, s.link.serve, s.old.Serve} {
+	for _, subscribe := range []func() (func(), error){s.serveHellos, s.link.serve} {
 		stop, err := subscribe()
 		if err != nil {
 			return err

@@ -23,12 +23,9 @@ const (
 	patience = 3 * time.Second
 )
 
-// errFollowing says that entries are in the file, and that reads are right, but that nothing can be confirmed.
-var errFollowing = errors.New("the registrars of the previous release still keep the history; finish the upgrade")
-
 // isReadable reports whether the file is current after a round that has ended with err.
 func isReadable(err error) bool {
-	return err == nil || errors.Is(err, errFollowing) || errors.Is(err, store.ErrNotSaved)
+	return err == nil || errors.Is(err, store.ErrNotSaved)
 }
 
 // A sender has entries on their way to the log. Events and failed calls have one of their own, so that they hold up
@@ -107,9 +104,7 @@ func (s *Store) flush(o *sender, entries []*store.Entry) error {
 		s.file.Put(entries)
 		o.Remove(entries)
 		return store.ErrNotSaved
-	case n == nil:
-		return s.flushBesideOld(o)
-	case n.state().leader == 0:
+	case n == nil || n.state().leader == 0:
 		return s.unavailable()
 	}
 	for {

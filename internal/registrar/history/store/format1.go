@@ -3,7 +3,6 @@ package store
 import (
 	"bytes"
 	"cmp"
-	"encoding/binary"
 
 	"github.com/tandem-actors/tandem/identity"
 )
@@ -14,14 +13,14 @@ var (
 	keyRegister    = []byte("register") // A sealed Register.
 )
 
-// A Ballot names a tenure of release 0.4.
+// A Ballot names the term of a leader of release 0.4.
 type Ballot struct {
 	_         struct{} `cbor:",toarray"`
 	Number    uint64
 	Registrar identity.UUID
 }
 
-// A Round names one write of such a tenure. The zero value is below all others.
+// A Round names one write of such a term. The zero value is below all others.
 type Round struct {
 	_      struct{} `cbor:",toarray"`
 	Ballot Ballot
@@ -37,7 +36,7 @@ func (r Round) Compare(other Round) int {
 // A Register is the last round that a registrar of release 0.4 has accepted.
 type Register struct {
 	Round     Round  `cbor:"1,keyasint"`
-	Voters    int    `cbor:"2,keyasint,omitempty"` // How many registrars the tenure has counted.
+	Voters    int    `cbor:"2,keyasint,omitempty"` // How many registrars the leader has counted.
 	Decisions []byte `cbor:"4,keyasint,omitempty"` // Encoded entries.
 	MustHold  bool   `cbor:"5,keyasint,omitempty"` // Decisions may be lost, and not all runs are on hold yet.
 }
@@ -71,19 +70,4 @@ func (t *txn) migrate() error {
 		}
 	}
 	return t.setMeta(metaFormat, Format)
-}
-
-// Changes returns the first changes after the one with that number, at most limit, and the number of the last of them.
-// Registrars of release 0.4 copy by these.
-func (s *Store) Changes(after uint64, limit int) (changes []Change, last uint64, err error) {
-	last = after
-	err = s.read(s.File(), func(t *txn) {
-		c := t.Bucket(bucketChanges).Cursor()
-		for k, v := c.Seek(number(after + 1)); k != nil && len(changes) < limit; k, v = c.Next() {
-			changes = append(changes, Change{ID: identity.UUID(v), Version: binary.BigEndian.Uint32(v[len(identity.UUID{}):])})
-			last = binary.BigEndian.Uint64(k)
-		}
-		t.reads += len(changes) / 16 // Changes are small, and next to each other.
-	})
-	return changes, last, err
 }
