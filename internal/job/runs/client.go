@@ -114,14 +114,9 @@ func (c Client) startOn(ctx context.Context, node identity.NodeID, p *cluster.Po
 	manager := c.Node.Service(node, Service).WithLateMessages() // A run that has started is returned even after a cancel.
 	calling := c.Node.As(ctx, me.Name, identity.New())          // me.UUID is the id of the run.
 	if spec.Key == (journal.Hash{}) {
-		s.Run, err = callManager(calling, StartRun, manager, request)
-		err = explainOld(manager, &spec, err)
-	} else if s, err = StartOnce.Call(calling, manager, request); manager.Refused(err, cluster.ErrNoEndpoint) { // Release 0.4.
-		s, err = c.WithKey(ctx, node, &spec, func() (journal.Run, bool, error) {
-			run, err := callManager(calling, StartRun, manager, request)
-			err = explainOld(manager, &spec, err)
-			return run, !job.IsRefusal(p, &spec, asRefusal(manager, err)), err
-		})
+		s.Run, err = StartRun.Call(calling, manager, request)
+	} else {
+		s, err = StartOnce.Call(calling, manager, request)
 	}
 	c.cancelUnanswered(ctx, node, me.UUID, err)
 	if errors.As(err, new(*cluster.LinkLost)) || s.Run.State == journal.RunUnknown {

@@ -33,7 +33,7 @@
 // start.go, submit.go and key.go start runs, and stored.go talks to the queue. reader.go, peek.go and replay.go read
 // output. stop.go, batch.go and kept.go cancel, after resolve.go has asked a registrar (ids.go) what an id means.
 // follow.go takes a reader from one attempt (attempt.go) to the next. tree.go cancels and awaits descendants.
-// protocol.go, frame.go and record.go have what managers send and store. earlier.go has what only release 0.4 needs.
+// protocol.go, frame.go and record.go have what managers send and store. earlier.go reads records of release 0.4.
 //
 // With call.go, an entrance reports a failed call. What a function prints is a second output of its run, which readers
 // get only if they ask for it (printed.go).

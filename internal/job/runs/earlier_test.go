@@ -36,14 +36,3 @@ func TestHasNeverBegun_readsTheFieldAndOldRecords(t *testing.T) {
 		}
 	}
 }
-
-func TestIsDoubtAbout_tellsNodesWithOneNameApart(t *testing.T) {
-	t.Parallel()
-	a := identity.NodeID{Name: "a", UUID: identity.New()}
-	namesake := identity.NodeID{Name: "a", UUID: identity.New()}
-	for silent, want := range map[identity.NodeID]bool{a: true, namesake: false, {}: true} {
-		if got := isDoubtAbout(&journal.RunList{Doubt: "node a does not answer", Silent: silent}, a); got != want {
-			t.Errorf("if %v is silent: got %t, want %t", silent.UUID, got, want)
-		}
-	}
-}

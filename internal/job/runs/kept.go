@@ -133,7 +133,7 @@ func (c Client) cancelSilent(ctx context.Context, owner, reason string) error {
 	}
 	silent := c.keep(ctx, "runs of "+owner, journal.KeptCancel{Owner: owner, Reason: reason, Kill: c.Kill}, nodes...)
 	// A list also has a doubt for a silent node, which has just got the cancel.
-	if list.Doubt != "" && !slices.ContainsFunc(nodes, func(n identity.NodeID) bool { return isDoubtAbout(&list, n) }) {
+	if list.Doubt != "" && !slices.Contains(nodes, list.Silent) {
 		silent.Doubt = errors.New("runs may be missing: " + list.Doubt)
 	}
 	return silent

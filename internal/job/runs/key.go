@@ -15,7 +15,8 @@ import (
 )
 
 // Errors about the key of a [job.Spec]. Besides these, a start with a key may fail with [journal.ErrNoMajority] or
-// [journal.ErrKeyRefused]. After any of them, the request has started nothing. Only release 0.4 leaves a key in doubt.
+// [journal.ErrKeyRefused]. After any of them, the request has started nothing.
+// ErrKeyInDoubt needs a claim that names no node for its run, as release 0.4 and [journal.Node.ClaimKey] store them.
 var (
 	ErrKeyReused  = job.Refuse("", errors.New("the key was used for another request"))
 	ErrKeyBusy    = job.Refuse("", errors.New("the first request with this key or id is just starting its run"))
@@ -42,14 +43,14 @@ func (c Client) Repeated(ctx context.Context, name string, spec job.Spec) (run j
 }
 
 // WithKey claims the key of spec for the run that ctx names, and calls begin if the claim holds. The run is to begin on
-// node, unless that is zero. WithKey releases the key unless the run may exist. Its error is that of begin.
+// node. WithKey releases the key unless the run may exist. Its error is that of begin.
 func (c Client) WithKey(ctx context.Context, node identity.NodeID, spec *job.Spec, begin func() (_ journal.Run, mayExist bool, _ error)) (s Started, err error) {
 	me, _ := cluster.Self(ctx)
-	claim := journal.Claim{Key: spec.Key, Request: spec.Request, Run: me.UUID, Owner: me.Name, Attempt: identity.New(), Node: node, Keeps: node != identity.NodeID{}}
+	claim := journal.Claim{Key: spec.Key, Request: spec.Request, Run: me.UUID, Owner: me.Name, Attempt: identity.New(), Node: node, Keeps: true}
 	s.Holder, err = c.queueClient().Claim(ctx, claim)
 	if errors.Is(err, queue.ErrUnanswered) {
 		c.Node.Journal().ReleaseKey(claim)
-	} else if errors.Is(err, queue.ErrUnsupported) || errors.Is(err, queue.ErrOld) {
+	} else if errors.Is(err, queue.ErrOld) {
 		s.Holder, err = c.claimByVotes(ctx, &claim)
 	}
 	if err != nil && !errors.As(err, &s.Refused) {
@@ -106,6 +107,21 @@ func (c Client) listAbandoned(ctx context.Context, name string, spec *job.Spec, 
 	has, err := HasRun.Call(c.Node.As(ctx, claim.Owner, identity.New()), c.Node.Service(claim.Node, Service), claim.Run)
 	if errors.As(err, new(*cluster.LinkLost)) || !has && time.Since(record.Run.Since) > keyDoubt {
 		add := &queue.Add{Record: *record, Abandoned: claim.Attempt}
-		_, _ = c.queueClient().Ask(ctx, queue.Start{Add: add}) // The next repeat tries again.
+		_, _ = c.queueClient().Ask(ctx, add) // The next repeat tries again.
 	}
+}
+
+// claimByVotes claims a key in a cluster without a queue, such as one whose registrar is part of a Go program. It
+// returns nil if the run may begin, and otherwise the claim that holds the key. It updates claim.Attempt, which is zero
+// if nothing was stored.
+func (c Client) claimByVotes(ctx context.Context, claim *journal.Claim) (*journal.Claim, error) {
+	holder, err := c.Node.Journal().ClaimKey(ctx, *claim)
+	claim.Attempt = holder.Attempt
+	switch {
+	case holder.Run == claim.Run, errors.Is(err, journal.ErrNoHistory): // Without a history, each gateway has its own keys.
+		return nil, nil
+	case errors.Is(err, journal.ErrKeyRefused):
+		return nil, &queue.RefusedError{Refusal: queue.NoRoomForKey, Why: err.Error()}
+	}
+	return &holder, err
 }

@@ -2,7 +2,6 @@ package runs
 
 import (
 	"context"
-	"errors"
 	"math"
 
 	"github.com/tandem-actors/tandem/cluster"
@@ -12,7 +11,7 @@ import (
 // PeekRun returns output that exists already.
 const PeekRun = cluster.Func[Attachment, Excerpt]("peek")
 
-// PeekLog is PeekRun with [View].Logs. Release 0.4 lacks it.
+// PeekLog is PeekRun with [View].Logs.
 const PeekLog = cluster.Func[Attachment, Excerpt]("peek-log")
 
 // An Excerpt is the first frames of a view. It is empty if the manager does not have the run, or the next frame is too large.
@@ -30,11 +29,7 @@ func (c Client) Peek(ctx context.Context, run journal.Run, v View, r Reader) (En
 	v.NoFollow, v.Logs = true, true
 	isCurrent := v.Attempt == 0 && v.firstAttempt(&run) == attemptOf(&run)
 	for to := uint64(math.MaxUint64); isCurrent && run.Kept && !IsStored(&run); {
-		manager, a := c.Node.Service(run.Node, Service), Attachment{ID: run.ID, View: v}
-		excerpt, err := PeekLog.Call(ctx, manager, a)
-		if errors.Is(err, cluster.ErrNoEndpoint) {
-			excerpt, err = PeekRun.Call(ctx, manager, a)
-		}
+		excerpt, err := PeekLog.Call(ctx, c.Node.Service(run.Node, Service), Attachment{ID: run.ID, View: v})
 		if err != nil || excerpt.Run.State == "" || checkSame(&run, &excerpt.Run) != nil || attemptOf(&excerpt.Run) != attemptOf(&run) {
 			break
 		}

@@ -35,8 +35,8 @@ const (
 	QueueRun  = cluster.Func[StartRequest, journal.Run]("queue")
 	HasLog    = cluster.Func[identity.UUID, bool]("has-log")
 	HasRun    = cluster.Func[identity.UUID, bool]("has-run")      // Also one that its actor may still refuse.
-	StartOnce = cluster.Func[StartRequest, Started]("start-once") // It claims the key first. Release 0.4 lacks these two.
-	// AttachLog is AttachRun with [View].Logs. Release 0.4 lacks it.
+	StartOnce = cluster.Func[StartRequest, Started]("start-once") // It claims the key first.
+	// AttachLog is AttachRun with [View].Logs.
 	AttachLog = cluster.Task[Attachment, journal.Run, cluster.None, Update, cluster.None]("attach-log")
 	// CancelBatch reaches only the runs that the node has.
 	CancelBatch = cluster.Func[BatchCancellation, BatchCanceled]("cancel-kept")

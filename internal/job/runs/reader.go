@@ -109,13 +109,11 @@ func (c Client) attachAt(ctx context.Context, node identity.NodeID, run journal.
 		}
 		return nil
 	}
-	var failure error
+	endpoint := AttachRun
 	if v.Logs {
-		_, failure = AttachLog.Open(opening, manager, a, read)
+		endpoint = AttachLog
 	}
-	if !v.Logs || !began && errors.Is(failure, cluster.ErrNoEndpoint) {
-		_, failure = AttachRun.Open(opening, manager, a, read)
-	}
+	_, failure := endpoint.Open(opening, manager, a, read)
 	if !began { // Otherwise err says how reading has ended, and the close of the stream adds nothing.
 		return end, failure
 	}

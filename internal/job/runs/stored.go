@@ -50,7 +50,6 @@ type Addition struct {
 	IsPrivate bool        // Its pool keeps arguments out of the history.
 	IsChecked bool        // See [queue.Add].Checked.
 	Pool      *queue.Pool // It may be nil.
-	needsKey  bool        // Only a dispatcher that decides keys may store it.
 }
 
 // PrepareAdd returns the request that stores r. It uploads the parts of a large one.
@@ -97,20 +96,12 @@ func (c Client) Add(ctx context.Context, r *Addition) (none Started, _ error) {
 	if err != nil {
 		return none, err
 	}
-	var request queue.Request = add
-	if r.needsKey {
-		request = queue.Start{Add: add}
-	}
-	switch a, err := c.queueClient().Ask(ctx, request); {
+	switch a, err := c.queueClient().Ask(ctx, add); {
 	case errors.Is(err, queue.ErrUnanswered):
 		return none, &DoubtError{r.ID, err}
-	case errors.Is(err, queue.ErrUnsupported) && add.Waiting.Plan != nil:
-		return none, errNoPlans
-	case errors.Is(err, queue.ErrUnsupported) && add.Waiting.Limits.NeedsLease():
-		return none, errNoLeases
 	case a.Refusal == queue.NotAllowed:
 		return none, job.Refuse(job.CodeNotAllowed, err)
-	case a.Refusal == queue.KeyReused, err == nil && job.Owner(a.Run.By) != job.Owner(r.By): // Release 0.4 checks no owner.
+	case a.Refusal == queue.KeyReused, err == nil && job.Owner(a.Run.By) != job.Owner(r.By): // Never show another owner's run.
 		return none, ErrKeyReused
 	case err != nil:
 		return Started{Holder: a.Holder}, err

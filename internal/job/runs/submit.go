@@ -52,18 +52,12 @@ func isFinal(err error) bool {
 	return err == nil || errors.Is(err, ErrKeyReused) || errors.Is(err, cluster.ErrMisuse) || errors.Is(err, cluster.ErrNoEndpoint)
 }
 
-// queueOnce is one try of Queue. If the dispatcher is of release 0.4, it claims the key in a step of its own. If an
+// queueOnce is one try of Queue. If an
 // earlier request has stored only that key, it queues the run under the id of that request.
 func (c Client) queueOnce(ctx context.Context, name string, spec job.Spec) (journal.Run, error) {
 	var last Started
 	try := func() (_ Started, err error) {
-		last, err = c.queue(ctx, name, spec, spec.Key != journal.Hash{})
-		if errors.Is(err, queue.ErrUnsupported) && !isDoubt(err) {
-			last, err = c.WithKey(ctx, identity.NodeID{}, &spec, func() (journal.Run, bool, error) {
-				s, err := c.queue(ctx, name, spec, false)
-				return s.Run, err == nil || isDoubt(err), err
-			})
-		}
+		last, err = c.queue(ctx, name, spec)
 		return last, err
 	}
 	run, err := c.once(ctx, name, &spec, try)
@@ -102,22 +96,19 @@ func (e *DoubtError) Error() string {
 // Unwrap returns the reason, such as a [*cluster.LinkLost], marked so that nobody takes it for a refusal.
 func (e *DoubtError) Unwrap() error { return job.Doubt(e.Err) }
 
-// queue adds a run, and asks a node to check it if the queue cannot. For needsKey, see [Addition].
-func (c Client) queue(ctx context.Context, name string, spec job.Spec, needsKey bool) (s Started, err error) {
+// queue adds a run, and asks a node to check it if the queue cannot.
+func (c Client) queue(ctx context.Context, name string, spec job.Spec) (s Started, err error) {
 	if err := CheckSpec(&spec); err != nil {
 		return s, err
 	}
 	me, _ := cluster.Self(ctx)
-	r := Addition{ID: me.UUID, By: me.Name, Actor: name, Spec: spec, Gateway: c.Gateway, needsKey: needsKey}
+	r := Addition{ID: me.UUID, By: me.Name, Actor: name, Spec: spec, Gateway: c.Gateway}
 	s, err = c.Add(ctx, &r)
 	isKnown := queue.IsRefused(err, queue.AskNode)
 	if !isKnown && !queue.IsRefused(err, queue.Unknown) {
 		return s, err
 	}
 	s.Run, err = c.queueThroughNode(ctx, name, spec)
-	if s.Run.Stored && s.Run.State == journal.RunQueued { // A manager of release 0.4 puts in its own node.
-		s.Run.Node = identity.NodeID{}
-	}
 	isUnchecked := errors.Is(err, cluster.ErrNotFound) || errors.Is(err, cluster.ErrDraining) || errors.Is(err, cluster.ErrUnreachable)
 	if isKnown && !isDoubt(err) && isUnchecked {
 		r.IsChecked = true
@@ -144,15 +135,13 @@ func (c Client) queueThroughNode(ctx context.Context, name string, spec job.Spec
 			refusal = cmp.Or[error](refusal, &refusalError{err.Error(), cluster.ErrUnreachable})
 			return false
 		}
-		run, err = callManager(calling, QueueRun, manager.WithLateMessages(), s)
+		run, err = QueueRun.Call(calling, manager.WithLateMessages(), s)
 		switch own := asRefusal(manager, err); {
 		case errors.Is(own, ErrNoManager):
 		case errors.As(own, new(*refusalError)):
 			refusal = own
 		case refusesLease(manager, err):
 			refusal = cmp.Or(refusal, own)
-		case lacksOption(manager, &spec, err):
-			refusal = cmp.Or(refusal, explainOld(manager, &spec, err))
 		case job.IsNotAllowed(err), errors.Is(err, cluster.ErrNoEndpoint): // Another actor of the name may differ.
 			refusal = cmp.Or(refusal, err)
 		case errors.As(err, new(*cluster.LinkLost)), err != nil && ctx.Err() != nil:

@@ -67,7 +67,7 @@ func (c Client) countOpen(ctx context.Context, root *journal.Run) (int, error) {
 		}
 		*root = now
 	}
-	state, _, err := c.askTree(ctx, queue.Tree{Root: root.ID, By: root.By, WithShared: true, Waiter: c.Waiter})
+	state, _, err := c.queueClient().Tree(ctx, queue.Tree{Root: root.ID, By: root.By, WithShared: true, Waiter: c.Waiter})
 	if state.IsRootOpen || !root.IsOver() {
 		return state.Descendants + 1, err
 	}
@@ -81,15 +81,6 @@ func (c Client) countFailed(ctx context.Context, root *journal.Run) (int, error)
 		err = uncertain.Errorf("runs may be missing: %s", list.Doubt)
 	}
 	return len(list.Runs), err
-}
-
-// askTree is [queue.Client.Tree], and explains the refusal of an earlier release.
-func (c Client) askTree(ctx context.Context, t queue.Tree) (_ queue.TreeState, canceled int, _ error) {
-	state, canceled, err := c.queueClient().Tree(ctx, t)
-	if errors.Is(err, queue.ErrUnsupported) && !errors.Is(err, queue.ErrUnanswered) {
-		err = errNoTrees
-	}
-	return state, canceled, err
 }
 
 // countGoOn returns how many descendants outlast the plain cancel s. It is zero unless the dispatcher answers at once.
@@ -118,7 +109,7 @@ func (c Client) stopTree(ctx context.Context, o *Order) (Stopped, error) {
 	}
 	o.Wave = cmp.Or(o.Wave, identity.New())
 	tree.Cancel = &queue.Cancel{ID: identity.New(), By: c.self(ctx), Reason: o.Reason, Kill: c.Kill, Wave: o.Wave}
-	_, canceled, err := c.askTree(ctx, tree)
+	_, canceled, err := c.queueClient().Tree(ctx, tree)
 	if err != nil {
 		return failed, mayGoOn(root.ID, err)
 	}
@@ -200,7 +191,7 @@ func (c Client) stopRoot(ctx context.Context, o *Order, root Stopped) (Stopped, 
 // awaitDescendants returns nil when the descendants in a canceled tree have ended.
 func (c Client) awaitDescendants(ctx context.Context, tree queue.Tree) error {
 	for pause := treePause; ; pause = min(2*pause, silentPause) {
-		switch state, _, err := c.askTree(ctx, tree); {
+		switch state, _, err := c.queueClient().Tree(ctx, tree); {
 		case err != nil, state.Descendants == 0:
 			return err
 		case state.Unknown >= state.Descendants:
@@ -237,8 +228,8 @@ func (c Client) Share(ctx context.Context, run *journal.Run, spec *job.Spec) err
 		return nil
 	}
 	err := c.queueClient().Share(ctx, run, spec.Ancestors.With(spec.Parent))
-	if err == nil || queue.IsRefused(err, queue.Stopped) || errors.Is(err, queue.ErrUnsupported) {
-		return nil // Only earlier releases refuse it, and they share nothing.
+	if err == nil || queue.IsRefused(err, queue.Stopped) {
+		return nil // Release 0.5.0 refuses the request as stopped, and shares nothing.
 	}
 	return job.Refuse(job.CodeNoDispatcher, fmt.Errorf("add run %s to the tree of the calling job: %w", journal.Short(run.ID), err))
 }
