@@ -31,7 +31,7 @@ func (c *Client) QueryChanged(ctx context.Context, name string, known uint64) (a
 // editionOf returns the number of the present edition of a name.
 func (v *view) editionOf(now time.Time, name string) uint64 {
 	k := v.names[name]
-	if k != nil && k.edition.number != 0 && k.edition.avoidances == v.avoidances && (k.edition.until.IsZero() || now.Before(k.edition.until)) {
+	if k != nil && k.edition.isCurrent(now, v.avoidances) {
 		return k.edition.number
 	}
 	v.editions++
@@ -45,4 +45,12 @@ func (v *view) editionOf(now time.Time, name string) uint64 {
 		k.edition = e
 	}
 	return e.number
+}
+
+// isCurrent reports whether e has neither ended nor expired. avoidances is the present value of view.avoidances.
+func (e *edition) isCurrent(now time.Time, avoidances uint64) bool {
+	if e.number == 0 || e.avoidances != avoidances {
+		return false
+	}
+	return e.until.IsZero() || now.Before(e.until)
 }

@@ -195,9 +195,10 @@ func (c *Client) findSlow(ctx context.Context, name string) (id identity.ActorID
 	for !ok {
 		_, isKnown := c.cached(name) // Its node may have become suspect by now.
 		retryErr := err
+		onlyProbeFailed := err == nil && verifyErr != nil
 		// This node lost its connection between the query and the probe. Clearing isKnown makes shouldRetry wait for
 		// the connection, although an actor is cached.
-		if errors.Is(verifyErr, errSilentBus) || err == nil && verifyErr != nil && c.wasOffline() {
+		if errors.Is(verifyErr, errSilentBus) || onlyProbeFailed && c.wasOffline() {
 			retryErr, isKnown = &offlineError{verifyErr}, false
 		}
 		if !s.shouldRetry(ctx, retryErr, isKnown) {
@@ -244,8 +245,10 @@ func (c *Client) findAll(ctx context.Context, name string) ([]identity.ActorID, 
 		if err == nil {
 			err = verifyErr
 		}
+		if ctx.Err() == nil && s.mayBeReplaced() { // An actor had ended, so ask again at once for its successor.
+			continue
+		}
 		switch {
-		case ctx.Err() == nil && s.mayBeReplaced(): // An actor had ended, so ask again at once for its successor.
 		case len(actors) > 0 && (err == nil || ctx.Err() == nil): // A list that ctx cut short is not returned.
 			return actors, nil
 		case !s.shouldRetry(ctx, err, false):
@@ -309,7 +312,8 @@ const (
 // isPeerFailure reports whether the error of a request is evidence that the peer has failed. It is not if ctx is
 // done, even if the cause of ctx matches: work is often canceled because some other process is unreachable.
 func isPeerFailure(ctx context.Context, err error) bool {
-	return !isOffline(err) && !isDoubt(err) && ctx.Err() == nil && errors.Is(err, fault.ErrUnreachable)
+	isInconclusive := isOffline(err) || isDoubt(err) || ctx.Err() != nil
+	return !isInconclusive && errors.Is(err, fault.ErrUnreachable)
 }
 
 // isNew reports whether brokers may not know the actor or this client yet. e.Registered comes from another machine's

@@ -66,7 +66,9 @@ func (s *search) shouldRetry(ctx context.Context, err error, isKnown bool) bool 
 		return ctx.Err() == nil
 	}
 	s.mu.Lock()
-	again := (s.doubt != nil || isDoubt(err) || isOffline(err) && !isKnown) && time.Since(s.begun) < s.client.searchTimeout()
+	isUncertain := s.doubt != nil || isDoubt(err)
+	awaitsConnection := isOffline(err) && !isKnown
+	again := (isUncertain || awaitsConnection) && time.Since(s.begun) < s.client.searchTimeout()
 	// The next round probes all candidates again, because a silent node may answer by then.
 	if again {
 		s.doubt = nil

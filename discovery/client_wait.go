@@ -111,10 +111,11 @@ func (c *Client) liveActors(ctx context.Context, name string) []Entry {
 	l := &c.lookups
 	l.mu.Lock()
 	k := l.view.names[name] // The watcher keeps the entry, so it is nil only after Close.
+	mayBeStale := k != nil && (!k.answered || k.stale)
 	// During the backoff, no registrar answers, so a query would only delay the watcher.
-	fresh := k == nil || k.answered && !k.stale || time.Now().Before(l.backoffUntil)
+	shouldAsk := mayBeStale && !time.Now().Before(l.backoffUntil)
 	l.mu.Unlock()
-	if !fresh {
+	if shouldAsk {
 		_, _ = c.fetch(ctx, name, shortTimeout) // Without an answer, the cache is used.
 	}
 	l.mu.Lock()

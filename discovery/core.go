@@ -200,7 +200,9 @@ func (c *core) flushEvents(now time.Time) {
 	actorsAppeared := false
 	for _, e := range c.events {
 		c.addOutput(output{action: actEvent, event: e})
-		actorsAppeared = actorsAppeared || e.Type == EventActorRegistered || e.Type == EventNodeRestored || e.Type == EventReset
+		if e.Type == EventActorRegistered || e.Type == EventNodeRestored || e.Type == EventReset {
+			actorsAppeared = true
+		}
 		c.notifyNodes(e)
 	}
 	if c.events = c.events[:0]; cap(c.events) > maxSpare {

@@ -33,8 +33,10 @@ func (inst *instance) endsWithNode(why Why) bool {
 
 // noteEnd records whether the name of an actor that has ended is expected back (rule 20).
 func (r *registry) noteEnd(now time.Time, s *slot, withNode bool) {
+	if !s.mayReturn() {
+		return
+	}
 	switch {
-	case !s.mayReturn():
 	case !withNode:
 		delete(r.absent, s.name)
 	case len(r.absent) < maxAbsent:

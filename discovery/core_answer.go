@@ -48,8 +48,10 @@ func (c *core) isUnsettled(now time.Time, name string) bool {
 		return true
 	}
 	for s := c.index.names[name]; s != nil; s = s.next {
+		inst := s.instance
 		// A node that moves to another broker has no subscription for a moment, so its probe is refused.
-		if inst := s.instance; inst.isSuspect() && inst.noResponders && !c.hasTombstone(inst.head.Node.UUID) && now.Sub(inst.suspectSince) < postponeTimeout {
+		mayBeMoving := inst.isSuspect() && inst.noResponders && now.Sub(inst.suspectSince) < postponeTimeout
+		if mayBeMoving && !c.hasTombstone(inst.head.Node.UUID) {
 			return true
 		}
 	}

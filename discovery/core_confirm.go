@@ -100,7 +100,8 @@ func (c *core) handleVote(now time.Time, in input) {
 	}
 	t := inst.poll
 	// Count only votes for the open poll, and only one from each registrar that was asked.
-	if t == nil || !now.Before(t.deadline) || t.round != in.Round || !slices.Contains(t.pending, in.via) {
+	isForOpenPoll := t != nil && now.Before(t.deadline) && t.round == in.Round
+	if !isForOpenPoll || !slices.Contains(t.pending, in.via) {
 		return
 	}
 	t.pending = slices.DeleteFunc(t.pending, func(member string) bool { return member == in.via })

@@ -43,8 +43,8 @@ func (c *core) handle(now time.Time, in input) {
 // that: only the instance may publish on its log subject and, for snapshots, on its inbox subject.
 func (c *core) mayWrite(in input) bool {
 	node := in.Update.Head.Node.UUID
-	return isNodeSubject(in.subject, c.logPrefix, node) ||
-		in.Kind == kindUpdate && in.Update.Parts > 0 && isNodeSubject(in.subject, c.inboxPrefix, node)
+	isSnapshot := in.Kind == kindUpdate && in.Update.Parts > 0
+	return isNodeSubject(in.subject, c.logPrefix, node) || isSnapshot && isNodeSubject(in.subject, c.inboxPrefix, node)
 }
 
 // handleGossip dispatches a message from another registrar.
@@ -198,9 +198,11 @@ func (c *core) handleSighting(now time.Time, v sighting, via string) {
 // handleTombstone handles another registrar's report that an instance is dead (rule 7). via is that registrar. A
 // tombstone is passed on only if it is new here, which ends its spread.
 func (c *core) handleTombstone(now time.Time, ts tombstone, via string) {
+	if c.isExpired(now, ts) { // Storing it again would keep it circulating among the registrars.
+		return
+	}
 	inst := c.instances[ts.Node.UUID]
 	switch {
-	case c.isExpired(now, ts): // Storing it again would keep it circulating among the registrars.
 	case inst != nil && inst.head.Inc > ts.Inc:
 		// The instance has already refuted the tombstone. Correct the sender.
 		c.send(via, &message{Kind: kindUpdate, Update: &update{Head: inst.replicaHead()}})

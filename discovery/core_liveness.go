@@ -189,7 +189,8 @@ func (c *core) probeDue(now time.Time) {
 		}
 		inst := c.list[at]
 		// Skip an instance while a probe or a poll about it is open, during its backoff, and once it is evicted.
-		if !inst.probing && inst.poll == nil && !now.Before(inst.retryAt) && !c.hasTombstone(inst.head.Node.UUID) && c.isSuspicious(now, inst) {
+		isDue := !inst.probing && inst.poll == nil && !now.Before(inst.retryAt)
+		if isDue && !c.hasTombstone(inst.head.Node.UUID) && c.isSuspicious(now, inst) {
 			c.probe(now, inst)
 		}
 	}
@@ -255,8 +256,10 @@ func (c *core) handleProbeResult(now time.Time, res probeResult) {
 		c.merge(now, *res.answer, true)
 	}
 	c.finishEvictions(now, inst, res)
+	if res.answer != nil || c.hasTombstone(res.node.UUID) { // It is alive, or evicted already.
+		return
+	}
 	switch {
-	case res.answer != nil, c.hasTombstone(res.node.UUID): // It is alive, or evicted already.
 	case !res.dead, inst.lastHeard.After(inst.probedAt), now.Sub(inst.probedAt) > maxProbeAge, c.evictionBlocked(now) != "":
 		// The failure proves nothing: it may be this registrar's fault, or the instance has been heard since the
 		// probe began.
@@ -293,8 +296,10 @@ func (c *core) probeFailed(now time.Time, inst *instance, res probeResult) {
 			inst.absentSince = now
 		}
 	}
+	if inst.refuted && now.Sub(inst.lastSeen) < lastSeenTTL { // Other registrars hear it, so keep it.
+		return
+	}
 	switch {
-	case inst.refuted && now.Sub(inst.lastSeen) < lastSeenTTL: // Other registrars hear it, so keep it.
 	// Wait for the second round, so that a connection that was reset has time to return.
 	case res.seenBy == "" && now.Sub(inst.absentSince) < secondRoundDelay:
 		inst.retryAt = inst.absentSince.Add(secondRoundDelay)

@@ -44,8 +44,8 @@ func (c *core) notifyState(e Event, state uint8) {
 	switch {
 	case !e.isMinor, len(c.list) < largeCluster, inst != nil && len(inst.log.slots) > maxNotifiedNames:
 		c.publish(c.subjects.Node(), "", &message{Kind: kindNode, Node: e.Node.UUID, State: state})
-	case inst == nil: // It has left, and never had an actor.
-	default: // Nodes of earlier releases ignore the state, and look the name up again.
+	case inst != nil: // Otherwise it has left, and never had an actor.
+		// Nodes of earlier releases ignore the state, and look the name up again.
 		for _, s := range slices.CompactFunc(inst.sorted(), func(a, b *slot) bool { return a.name == b.name }) {
 			c.publish(c.subjects.Name(s.name), "", &message{Kind: kindName, Name: s.name, Node: e.Node.UUID, State: state})
 		}

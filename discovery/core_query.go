@@ -102,8 +102,11 @@ func (r *registry) listByName(q Query) (records []Record) {
 
 // selects reports whether inst matches q.Node and q.All. It ignores q.Name.
 func (r *registry) selects(inst *instance, q Query) bool {
+	if inst.isDropped || !q.All && r.state(inst) != StateUp {
+		return false
+	}
 	node := inst.head.Node
-	return !inst.isDropped && (q.All || r.state(inst) == StateUp) && (q.Node == "" || q.Node == node.Name || q.Node == node.UUID.String())
+	return q.Node == "" || q.Node == node.Name || q.Node == node.UUID.String()
 }
 
 // instancesFor returns the instances whose actors q may select.
@@ -189,7 +192,9 @@ func (r *registry) mayWork(now time.Time) (nodes []identity.NodeID) {
 	for _, inst := range r.list {
 		ts, isEvicted := r.tombstones[inst.head.Node.UUID]
 		at := time.Unix(0, ts.At)
-		hasStalled := isEvicted && !ts.IsFinal() && !inst.lastHeard.IsZero() && at.Sub(inst.lastHeard) >= r.beat+stallTime && now.Sub(at) < stalledFor
+		mayReturn := isEvicted && !ts.IsFinal() && now.Sub(at) < stalledFor
+		// A crash is noticed sooner than this, so a node that was unheard for so long before its eviction may be paused.
+		hasStalled := mayReturn && !inst.lastHeard.IsZero() && at.Sub(inst.lastHeard) >= r.beat+stallTime
 		// A node that goes on is heard before it learns of its eviction and refutes it.
 		isBack := isEvicted && inst.lastHeard.After(inst.since) && now.Sub(inst.lastHeard) < stalledFor
 		if hasStalled || isBack || r.state(inst) != StateEvicted {

@@ -147,23 +147,24 @@ func (r *registry) emitAll(now time.Time, t EventType, inst *instance, reason st
 // head. heard is true if u came from the instance itself and not by gossip.
 func (r *registry) merge(now time.Time, u update, heard bool) *instance {
 	inst := r.observe(now, u.Head, heard)
-	switch {
-	case inst == nil:
-	case u.Parts > 0:
-		r.assemble(now, inst, u)
-	default:
-		// All new operations pass through ahead, from which advance applies them in order. Those that do not fit are
-		// dropped. The replica then stays behind, and a snapshot repairs it.
-		for _, step := range u.Ops {
-			if step.Seq > inst.log.Seq && len(inst.ahead) < maxAhead {
-				if inst.ahead == nil {
-					inst.ahead = make(map[uint64]op)
-				}
-				inst.ahead[step.Seq] = step
-			}
-		}
-		r.advance(now, inst)
+	if inst == nil {
+		return nil
 	}
+	if u.Parts > 0 {
+		r.assemble(now, inst, u)
+		return inst
+	}
+	// All new operations pass through ahead, from which advance applies them in order. Those that do not fit are
+	// dropped. The replica then stays behind, and a snapshot repairs it.
+	for _, step := range u.Ops {
+		if step.Seq > inst.log.Seq && len(inst.ahead) < maxAhead {
+			if inst.ahead == nil {
+				inst.ahead = make(map[uint64]op)
+			}
+			inst.ahead[step.Seq] = step
+		}
+	}
+	r.advance(now, inst)
 	return inst
 }
 
@@ -387,7 +388,9 @@ func (r *registry) drop(now time.Time, inst *instance, actor identity.UUID, why 
 func (r *registry) addTombstone(now time.Time, ts tombstone) bool {
 	id := ts.Node.UUID
 	inst, old := r.instances[id], r.tombstones[id]
-	if r.hasTombstone(id) && old.Inc >= ts.Inc || inst != nil && inst.head.Inc > ts.Inc {
+	isKnown := r.hasTombstone(id) && old.Inc >= ts.Inc
+	isRefuted := inst != nil && inst.head.Inc > ts.Inc
+	if isKnown || isRefuted {
 		return false
 	}
 	if old, ok := r.archived(ts.Node); ok && old.Inc >= ts.Inc {

@@ -91,15 +91,15 @@ func (r *registry) sweepTombstones(now time.Time) {
 func (r *registry) popOldestTombstone(now time.Time) (shortTombstone, bool) {
 	g := r.tombstoneAges[0]
 	r.tombstoneAges = r.tombstoneAges[1:]
-	switch ts, ok := r.tombstones[g.instance]; {
-	case !ok || ts.Inc != g.inc:
-	case r.instances[g.instance] != nil:
-		r.tombstoneAges = append(r.tombstoneAges, tombstoneAge{g.instance, g.inc, now})
-	default:
-		r.deleteTombstone(g.instance)
-		return shortTombstone{g.instance, g.inc}, true
+	if ts, ok := r.tombstones[g.instance]; !ok || ts.Inc != g.inc {
+		return shortTombstone{}, false
 	}
-	return shortTombstone{}, false
+	if r.instances[g.instance] != nil {
+		r.tombstoneAges = append(r.tombstoneAges, tombstoneAge{g.instance, g.inc, now})
+		return shortTombstone{}, false
+	}
+	r.deleteTombstone(g.instance)
+	return shortTombstone{g.instance, g.inc}, true
 }
 
 // putTombstone stores ts without the checks and events of addTombstone. Its lifetime counts from now. The entry in

@@ -45,7 +45,8 @@ func (c GossipConfig) advertisedIP(resolved, bound net.IP, log *slog.Logger) str
 // keys, because that would let strangers in.
 func (c GossipConfig) bindsOwnName(resolved net.IP) bool {
 	name, _, _ := net.SplitHostPort(c.Bind) // It is empty for the default.
-	return c.Keys != nil && resolved.IsLoopback() && name != "" && !meansLoopback(name)
+	isMachineName := name != "" && !meansLoopback(name)
+	return c.Keys != nil && resolved.IsLoopback() && isMachineName
 }
 
 // meansLoopback reports whether host asks for the loopback interface on every machine.

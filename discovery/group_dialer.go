@@ -63,7 +63,10 @@ func ownAddress(addrs []net.Addr, withIPv6 bool) string {
 	own, best := "127.0.0.1", 0
 	for _, addr := range addrs {
 		n, ok := addr.(*net.IPNet)
-		if !ok || !n.IP.IsGlobalUnicast() || n.IP.To4() == nil && !withIPv6 {
+		if !ok || !n.IP.IsGlobalUnicast() {
+			continue
+		}
+		if n.IP.To4() == nil && !withIPv6 {
 			continue
 		}
 		// Any usable address beats the loopback address, and IPv4 outweighs being private.

@@ -110,7 +110,10 @@ type stateMark struct {
 
 // equal reports whether the state is unchanged since o. o is nil before the first save, which is then due.
 func (m *stateMark) equal(o *stateMark) bool {
-	return o != nil && m.tombstoneVersion == o.tombstoneVersion && slices.Equal(m.instances, o.instances) && slices.Equal(m.peers, o.peers)
+	if o == nil {
+		return false
+	}
+	return m.tombstoneVersion == o.tombstoneVersion && slices.Equal(m.instances, o.instances) && slices.Equal(m.peers, o.peers)
 }
 
 // peerAddresses returns the addresses of other registrars to save for the next start, or nil without gossip.

@@ -119,7 +119,10 @@ func newRing(cfg RingConfig) (*Ring, *memberlist.Config, error) {
 	r.group.seeds = func(ctx context.Context) []string {
 		rounds++
 		// A ring that starts with the addresses of members needs no others for its first search.
-		if cfg.Find == nil || rounds == 1 && len(r.group.savedAddrs) > 0 || len(r.group.members()) > 1 && rounds%findEvery != 0 {
+		if cfg.Find == nil || rounds == 1 && len(r.group.savedAddrs) > 0 {
+			return cfg.Seeds
+		}
+		if len(r.group.members()) > 1 && rounds%findEvery != 0 { // Once it has other members, it looks for more only rarely.
 			return cfg.Seeds
 		}
 		return slices.Concat(cfg.Seeds, cfg.Find(ctx))

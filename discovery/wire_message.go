@@ -265,7 +265,8 @@ func (m *message) CheckLists() error {
 // snapshot, which in turn has no deregistrations.
 func (u *update) check() error {
 	// An update that is no snapshot has part 0 of 0.
-	if u.Parts < 0 || u.Parts > maxParts || u.Part < 0 || u.Part > max(0, u.Parts-1) {
+	isPartInRange := 0 <= u.Part && u.Part <= max(0, u.Parts-1)
+	if u.Parts < 0 || u.Parts > maxParts || !isPartInRange {
 		return fmt.Errorf("part %d of %d", u.Part, u.Parts)
 	}
 	var last uint64
