@@ -81,7 +81,11 @@ func split(name string) (kind, key string, isEntity bool) {
 
 // isPlain reports whether the registry has c without an escape.
 func isPlain(c byte) bool {
-	return 'a' <= c && c <= 'z' || 'A' <= c && c <= 'Z' || '0' <= c && c <= '9' || strings.IndexByte("-._~", c) >= 0
+	switch {
+	case 'a' <= c && c <= 'z', 'A' <= c && c <= 'Z', '0' <= c && c <= '9':
+		return true
+	}
+	return strings.IndexByte("-._~", c) >= 0
 }
 
 // escape writes a kind or a key as the registry has it. It leaves percent signs alone, because they begin the escapes
@@ -104,7 +108,7 @@ func unescape(part, keep string) string {
 	for part != "" && !strings.HasPrefix(part, hashMark) {
 		r, size := firstEscaped(part)
 		isEdge := b.Len() == 0 || size == len(part) || strings.HasSuffix(b.String(), " ")
-		if size == 0 || !unicode.IsPrint(r) || strings.ContainsRune(keep+Blanks, r) || r == ' ' && isEdge {
+		if size == 0 || !isVisible(r, isEdge) || strings.ContainsRune(keep, r) {
 			size = max(size, 1)
 			b.WriteString(part[:size])
 		} else {
@@ -115,12 +119,22 @@ func unescape(part, keep string) string {
 	return b.String() + part
 }
 
+// isVisible reports whether a reader would see r in a name. A space is not seen at an edge: at either end, or after
+// another space.
+func isVisible(r rune, isEdge bool) bool {
+	if r == ' ' && isEdge {
+		return false
+	}
+	return unicode.IsPrint(r) && !strings.ContainsRune(Blanks, r)
+}
+
 // firstEscaped returns the character whose escapes begin text, and their length. That is zero if there is none, or if
 // escape would write it in another way.
 func firstEscaped(text string) (r rune, size int) {
 	for size = 3; size <= min(len(text), 3*utf8.UTFMax); size += 3 {
 		char, err := url.PathUnescape(text[:size])
-		if err == nil && utf8.ValidString(char) && escape(char) == text[:size] && len(char) == size/3 {
+		isWholeChar := err == nil && utf8.ValidString(char) && len(char) == size/3
+		if isWholeChar && escape(char) == text[:size] {
 			r, _ = utf8.DecodeRuneInString(char)
 			return r, size
 		}
