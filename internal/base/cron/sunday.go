@@ -32,8 +32,11 @@ func daysUpToSunday(item string) (days []string) {
 	if first > 0 && last == 0 {
 		last = 7
 	}
+	if first < 0 || last != 7 {
+		return nil
+	}
 	step, err := strconv.ParseUint(stepText, 10, 8)
-	if err != nil || step == 0 || first < 0 || last != 7 {
+	if err != nil || step == 0 {
 		return nil
 	}
 	for day := first; day <= last; day += int(step) {
