@@ -19,7 +19,7 @@ import (
 // The document may also be a stream of lines, or YAML that has such strings in double quotes.
 func JSON(document []byte) []byte {
 	rest := document
-	for len(rest) > 0 && (' ' <= rest[0] && rest[0] < 0x7F || rest[0] == '\n') { // Most documents are ASCII.
+	for len(rest) > 0 && isPlainASCII(rest[0]) { // Most documents are ASCII.
 		rest = rest[1:]
 	}
 	if utf8.Valid(rest) && bytes.IndexFunc(rest, isHidden) < 0 {
@@ -39,6 +39,9 @@ func JSON(document []byte) []byte {
 	}
 	return out.Bytes()
 }
+
+// isPlainASCII reports whether c is a printable ASCII character or a newline.
+func isPlainASCII(c byte) bool { return ' ' <= c && c < 0x7F || c == '\n' }
 
 // isHidden reports whether JSON escapes r.
 func isHidden(r rune) bool {
