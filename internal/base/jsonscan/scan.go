@@ -71,8 +71,10 @@ func quoted(text []byte, i int) int {
 			switch i++; at(text, i) {
 			case '"', '\\', '/', 'b', 'f', 'n', 'r', 't':
 			case 'u':
-				if !isHex(at(text, i+1)) || !isHex(at(text, i+2)) || !isHex(at(text, i+3)) || !isHex(at(text, i+4)) {
-					return 0
+				for digit := 1; digit <= 4; digit++ {
+					if !isHex(at(text, i+digit)) {
+						return 0
+					}
 				}
 			default:
 				return 0
@@ -130,4 +132,7 @@ func at(text []byte, i int) byte {
 
 func isDigit(c byte) bool { return '0' <= c && c <= '9' }
 
-func isHex(c byte) bool { return isDigit(c) || 'a' <= c && c <= 'f' || 'A' <= c && c <= 'F' }
+func isHex(c byte) bool {
+	lower := c | 0x20 // ASCII letters of both cases differ only in this bit.
+	return isDigit(c) || 'a' <= lower && lower <= 'f'
+}
