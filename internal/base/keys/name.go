@@ -138,7 +138,17 @@ func nameOf(token string) string {
 
 // isOwner reports whether name is valid for a token's owner. The prefix "token-" is reserved for unnamed tokens.
 func isOwner(name string) bool {
-	return name != "" && len(name) <= maxOwner && !strings.HasPrefix(name, "token-") && !strings.ContainsFunc(name, func(r rune) bool {
-		return (r < 'a' || r > 'z') && (r < 'A' || r > 'Z') && (r < '0' || r > '9') && !strings.ContainsRune("._-", r)
-	})
+	if name == "" || len(name) > maxOwner || strings.HasPrefix(name, "token-") {
+		return false
+	}
+	return !strings.ContainsFunc(name, isInvalidInOwner)
+}
+
+// isInvalidInOwner reports whether r is anything but an ASCII letter, a digit, a dot, an underscore or a hyphen.
+func isInvalidInOwner(r rune) bool {
+	switch {
+	case 'a' <= r && r <= 'z', 'A' <= r && r <= 'Z', '0' <= r && r <= '9':
+		return false
+	}
+	return !strings.ContainsRune("._-", r)
 }

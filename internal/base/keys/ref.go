@@ -23,14 +23,14 @@ func (w *Watch) Ref() Ref {
 	r := Ref{NeedsLabel: w.session.needsLabel}
 	copy(r.Prefix[:], w.session.hash[:])
 	for _, g := range w.first {
-		switch {
-		case !g.allows(Tools):
-		case g.expires.IsZero():
+		if !g.allows(Tools) {
+			continue
+		}
+		if g.expires.IsZero() {
 			r.Expires = 0
 			return r
-		default:
-			r.Expires = max(r.Expires, g.expires.Unix())
 		}
+		r.Expires = max(r.Expires, g.expires.Unix())
 	}
 	return r
 }
@@ -71,13 +71,13 @@ func (t tokenTable) standingOf(r Ref) Standing {
 			continue
 		}
 		for _, g := range t.grants[hash] {
-			switch {
-			case !g.allows(Tools):
-			case g.hasExpired(time.Now()):
-				s = Expired
-			default:
+			if !g.allows(Tools) {
+				continue
+			}
+			if !g.hasExpired(time.Now()) {
 				return Valid
 			}
+			s = Expired
 		}
 	}
 	return s

@@ -36,7 +36,10 @@ func parseScope(word string) (Scope, error) {
 
 // allows reports whether g includes the scope need. Admin includes every scope, and Call includes Tools.
 func (g grant) allows(need Scope) bool {
-	return slices.ContainsFunc(g.scopes, func(s Scope) bool { return s == need || s == Admin || s == Call && need == Tools })
+	return slices.ContainsFunc(g.scopes, func(s Scope) bool {
+		isWider := s == Admin || s == Call && need == Tools
+		return s == need || isWider
+	})
 }
 
 func (g grant) hasExpired(now time.Time) bool { return !g.expires.IsZero() && !now.Before(g.expires) }

@@ -134,6 +134,7 @@ func (s *Sessions) find(text string) (_ openSession, ok bool) {
 func (s *Sessions) candidates(c credential, hint []byte) []digest {
 	switch table, _ := s.tokens.read(); {
 	case table.index == nil:
+		return nil
 	case len(hint) == hintSize:
 		return table.index().withHint(hint)
 	case len(hint) == 0:

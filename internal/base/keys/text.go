@@ -14,6 +14,7 @@ import (
 func utf16Order(data []byte) byteOrder {
 	switch {
 	case len(data) < 2:
+		return nil
 	case data[0] == 0xFF && data[1] == 0xFE, data[0] != 0 && data[1] == 0:
 		return binary.LittleEndian
 	case data[0] == 0xFE && data[1] == 0xFF, data[0] == 0 && data[1] != 0:
@@ -55,7 +56,11 @@ func encodeLike(file []byte, text string) (data []byte) {
 
 // isBlank reports whether r is a space, or an invisible character that comes with pasted text.
 func isBlank(r rune) bool {
-	return unicode.IsSpace(r) || r == '\uFEFF' || r == '\u200B' || r == '\x1A'
+	switch r {
+	case '\uFEFF', '\u200B', '\x1A': // A byte order mark, a zero-width space, and the end of a DOS file.
+		return true
+	}
+	return unicode.IsSpace(r)
 }
 
 // lines calls take for each line that is neither empty nor a comment. It returns the first error,
@@ -79,7 +84,8 @@ func words(line string) []string {
 	all := strings.FieldsFunc(line, isBlank)
 	for i, word := range all {
 		// Only a line with two words has a token in the second one, and a token may begin with #.
-		if strings.HasPrefix(word, "#") && (i != 1 || len(all) > 2 || len(word) < minToken) {
+		mayBeToken := i == 1 && len(all) == 2 && len(word) >= minToken
+		if strings.HasPrefix(word, "#") && !mayBeToken {
 			return all[:i]
 		}
 	}

@@ -67,7 +67,8 @@ func parseLabel(line string) (l label, ok bool) {
 	}
 	name, hasMark := strings.CutSuffix(w[0], nameMark)
 	prefix, isHash, err := parseHash(w[2])
-	if !hasMark || !isHash || err != nil || len(prefix) != len(l.prefix) {
+	isHashPrefix := err == nil && isHash && len(prefix) == len(l.prefix)
+	if !hasMark || !isHashPrefix {
 		return l, false
 	}
 	return label{strings.Clone(name), [4]byte(prefix)}, true

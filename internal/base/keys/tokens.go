@@ -126,8 +126,11 @@ var hintLines = fmt.Sprintf("each line has scopes, a space and a token of %d cha
 // isUnchanged reports whether a large file need not be read again, because its size and time are the same. File
 // systems round times, so that proves nothing if the file was read soon after a change.
 func (f tokenFile) isUnchanged(now fs.FileInfo) bool {
-	return f.info != nil && now.Size() > maxFile && os.SameFile(f.info, now) &&
-		now.Size() == f.info.Size() && now.ModTime().Equal(f.info.ModTime()) && f.readAt.Sub(now.ModTime()) > 2*time.Second
+	if f.info == nil || now.Size() <= maxFile {
+		return false
+	}
+	looksSame := os.SameFile(f.info, now) && now.Size() == f.info.Size() && now.ModTime().Equal(f.info.ModTime())
+	return looksSame && f.readAt.Sub(now.ModTime()) > 2*time.Second
 }
 
 // is reports whether two reads found the same contents and error.
