@@ -34,11 +34,12 @@ type RefusalError struct {
 
 // Error says what stands in the way.
 func (r *RefusalError) Error() string {
-	why := "another node was faster"
+	var why string
 	switch {
 	case r.Reason == Held:
 		why = fmt.Sprintf("node %v holds it", r.Holder)
 	case r.Reason == Stale:
+		why = "another node was faster"
 	case r.Problem != "":
 		why = r.Problem
 	case r.Reason == Starting:

@@ -94,7 +94,12 @@ func (g *group) removeOne(now time.Duration) bool {
 	}
 	for _, name := range g.names {
 		m := g.members[name]
-		if !m.isAlive && now-m.seen >= leaveTime && (!m.isLost || 2*g.alive > len(g.members) && now-g.steady >= settleTime) {
+		if m.isAlive || now-m.seen < leaveTime {
+			continue
+		}
+		// A lost member may still run on the other side of a split.
+		hasStableMajority := 2*g.alive > len(g.members) && now-g.steady >= settleTime
+		if !m.isLost || hasStableMajority {
 			delete(g.members, name)
 			return true
 		}

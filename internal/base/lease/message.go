@@ -43,8 +43,9 @@ type request struct {
 // isValid reports whether a node can have sent r.
 func (r *request) isValid() bool {
 	isName := func(name string) bool { return identity.CheckName(name) == nil }
-	return isName(r.Node.Name) && r.Lease >= 0 && r.Margin >= 0 && len(r.Drops)+len(r.Claims) <= maxBatch &&
-		!slices.ContainsFunc(r.Claims, func(c claim) bool { return !isName(c.Name) || c.Fence > maxFence })
+	isInRange := r.Lease >= 0 && r.Margin >= 0 && len(r.Drops)+len(r.Claims) <= maxBatch
+	isBadClaim := func(c claim) bool { return !isName(c.Name) || c.Fence > maxFence }
+	return isInRange && isName(r.Node.Name) && !slices.ContainsFunc(r.Claims, isBadClaim)
 }
 
 // A claim asks for a name.
@@ -83,7 +84,8 @@ type answer struct {
 
 // isValid reports whether a voter can have sent a.
 func (a *answer) isValid() bool {
-	return a.Voters >= 0 && a.Voters <= MaxVoters && a.Size >= 0 && a.Size <= maxMembers && len(a.Members) <= maxMembers
+	isUpTo := func(n, limit int) bool { return 0 <= n && n <= limit }
+	return isUpTo(a.Voters, MaxVoters) && isUpTo(a.Size, maxMembers) && len(a.Members) <= maxMembers
 }
 
 // A vote says why a voter refuses a claim.

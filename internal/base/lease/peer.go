@@ -42,10 +42,11 @@ func (p *peer) isAnswering() bool { return p.grant != nil && !p.isSilent }
 
 // next returns when the next request is due.
 func (p *peer) next(h *holder) time.Duration {
+	hasRequest := p.grant == nil || len(p.todo) > 0 || len(p.drops) > 0
 	switch {
 	case len(h.terms) == 0 && len(p.drops) == 0:
 		return never
-	case p.seq == 0 && (p.grant == nil || len(p.todo) > 0 || len(p.drops) > 0):
+	case hasRequest && p.seq == 0: // Only one request is under way at a time.
 		return 0
 	}
 	return p.sent + h.round()

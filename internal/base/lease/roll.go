@@ -100,20 +100,28 @@ func (r *roll) problems(now time.Duration, g *group) (problems []string) {
 	}
 	var absent []string
 	for _, name := range g.names {
-		switch a, ok := r.answers[name]; {
-		case !g.members[name].isAlive:
+		if !g.members[name].isAlive {
 			absent = append(absent, name)
-		case !ok:
+			continue
+		}
+		a, ok := r.answers[name]
+		if !ok {
+			continue
+		}
+		countsDiffer := g.voters > 0 && a.voters > 0 && a.voters != max(g.voters, g.alive)
+		switch {
 		case r.asked-a.at >= rollTimeout:
 			add("registrar %s does not vote: its NATS is not linked, or its release is too old; link or update it", name)
 		case a.problem != "":
 			add("%s", a.problem)
-		case g.voters > 0 && a.voters > 0 && a.voters != max(g.voters, g.alive) && a.at-g.steady >= rollTimeout:
+		case countsDiffer && a.at-g.steady >= rollTimeout: // They may differ for a moment after the group has changed.
 			add("registrar %s counts %d voters, and %s counts %d; give all the same --voters", name, a.voters, g.self, max(g.voters, g.alive))
 		}
 	}
+	if g.isUncounted() { // The checks below need the number of voters.
+		return problems
+	}
 	switch size := g.size(); {
-	case g.isUncounted():
 	case len(absent) > 0 && g.alive >= g.voters && 2*g.alive > size:
 		add("%s still counts as a voter, so names need %d of %d; stop no other registrar until that ends, within a minute",
 			strings.Join(absent, ", "), size/2+1, size)

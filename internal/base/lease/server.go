@@ -100,7 +100,12 @@ func (s *Server) Close() {
 
 func (s *Server) receive(subject, _ string, data []byte) {
 	var r request
-	if cbor.Unmarshal(data, &r) != nil || r.Voter != "" && (r.Voter != s.cfg.Name || subject != requestSubject(s.cfg.Realm, r.Node.UUID.String())) || !r.isValid() {
+	if cbor.Unmarshal(data, &r) != nil {
+		return
+	}
+	// A request that names a voter can change leases, so its subject must prove which node has sent it.
+	isMisaddressed := r.Voter != "" && (r.Voter != s.cfg.Name || subject != requestSubject(s.cfg.Realm, r.Node.UUID.String()))
+	if isMisaddressed || !r.isValid() {
 		return
 	}
 	s.do(func(now moment) { s.voter.handle(now, &r) })

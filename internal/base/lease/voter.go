@@ -171,13 +171,16 @@ func (v *voter) claim(now moment, s *lessee, c claim) (against vote, ok bool) {
 			e.await(now, s.node.UUID)
 		}
 		return vote{Held, e.Holder}, false
-	case c.Held:
-	case now.since < v.ready || v.group.isUncounted():
-		return vote{Reason: Starting}, false
-	case c.Fence <= max(e.high, e.Fence, v.floor(now)):
-		return vote{Reason: Stale}, false
-	case c.Fence > limit:
-		return vote{Reason: Ahead}, false
+	}
+	if !c.Held { // A claim that a majority has granted before has passed these checks then.
+		switch {
+		case now.since < v.ready || v.group.isUncounted():
+			return vote{Reason: Starting}, false
+		case c.Fence <= max(e.high, e.Fence, v.floor(now)):
+			return vote{Reason: Stale}, false
+		case c.Fence > limit:
+			return vote{Reason: Ahead}, false
+		}
 	}
 	v.remember(e)
 	e.owner = s
