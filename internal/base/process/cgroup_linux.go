@@ -112,7 +112,9 @@ func vacate(dir string) error {
 	others := slices.DeleteFunc(strings.Fields(string(text)), func(pid string) bool { return pid == own })
 	for _, text := range others {
 		pid, _ := strconv.Atoi(text)
-		if state, parent := shim.Stat(pid); pid == 0 || state != 0 && parent != os.Getpid() && baseOf(tagOf(pid)) != baseTag {
+		state, parent := shim.Stat(pid)
+		isForeign := state != 0 && parent != os.Getpid() && baseOf(tagOf(pid)) != baseTag
+		if isForeign || pid == 0 { // The kernel lists a process of another PID namespace as 0.
 			return fmt.Errorf("this process shares its control group, %s, with others, such as process %d; %s", dir, pid, delegateHint)
 		}
 	}

@@ -160,7 +160,8 @@ func (g *Group) releaseShim(a *reservation) {
 		return
 	}
 	// The shim must forget the directory, because anyone can now create one with that name.
-	if s.isGone || a.Tmp != "" && s.send(shim.Request{}) != nil || !g.addIdleShim(s) {
+	isReusable := !s.isGone && (a.Tmp == "" || s.send(shim.Request{}) == nil)
+	if !isReusable || !g.addIdleShim(s) {
 		s.close()
 	}
 }

@@ -72,7 +72,10 @@ func (l Lineage) endProcesses(ctx context.Context) (killed int, err error) {
 // isHost reports whether pid is the process of l, and still runs.
 func (l Lineage) isHost(pid int) bool {
 	p, err := readMember(pid)
-	return err == nil && p.isAlive && p.start == l.Start && ownPID(pid) == l.PID
+	if err != nil {
+		return false
+	}
+	return p.isAlive && p.start == l.Start && ownPID(pid) == l.PID
 }
 
 // isVisible reports whether /proc lists the processes of l's namespace.
@@ -166,7 +169,11 @@ func (s search) findDescendants() {
 		pid := queue[0]
 		p, err := readMember(pid)
 		_, parent := shim.Stat(pid)
-		if err != nil || !p.isAlive || seen[pid] || !s.has(pid) && (parent == 0 || !s.has(parent)) {
+		if err != nil || !p.isAlive || seen[pid] {
+			continue
+		}
+		// Another process may have taken the id since it was queued.
+		if isOfLineage := s.has(pid) || parent != 0 && s.has(parent); !isOfLineage {
 			continue
 		}
 		seen[pid], s.found[pid] = true, p.start

@@ -57,7 +57,8 @@ func (t *Tree) standIn(d jobDeadline) bool {
 	l := &t.lone
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.timer == nil || d.at < l.sent.at || d.at.Sub(l.sent.at) > standsFor || !isFar(d.at) {
+	isSoonAfterSent := d.at >= l.sent.at && d.at.Sub(l.sent.at) <= standsFor
+	if l.timer == nil || !isSoonAfterSent || !isFar(d.at) {
 		return false
 	}
 	l.wanted = d

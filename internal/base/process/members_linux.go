@@ -223,8 +223,9 @@ func readMember(pid int) (member, error) {
 	}
 	start, err := strconv.ParseInt(fields[startTime], 10, 64)
 	// A process whose main thread has exited looks like a zombie while its other threads run.
-	isAlive := fields[state] != "Z" && fields[state] != "X" || fields[threads] != "1" && fields[threads] != "0"
-	return member{pid: pid, start: start, isAlive: isAlive}, err
+	looksDead := fields[state] == "Z" || fields[state] == "X"
+	hasOtherThreads := fields[threads] != "1" && fields[threads] != "0"
+	return member{pid: pid, start: start, isAlive: !looksDead || hasOtherThreads}, err
 }
 
 // ownPID returns the ID that a process has in its own PID namespace, or 0 if the process is gone.

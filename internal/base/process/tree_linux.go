@@ -78,7 +78,8 @@ func (g *Group) startTree(ctx context.Context, t *Tree, c Command) error {
 	if c.becomes != nil {
 		c.becomes.env, m.shim = c.Env, forkShim()
 	}
-	if c.Input != nil && c.Output != nil && c.Errors != nil && len(c.Files) == 0 {
+	hasAllStreams := c.Input != nil && c.Output != nil && c.Errors != nil
+	if hasAllStreams && len(c.Files) == 0 {
 		return g.startLasting(ctx, t, c, r)
 	}
 	return g.onSpawner(ctx, func() error { return g.startShim(t, c, m.shim, r) })

@@ -44,8 +44,10 @@ func (v *view) update() error {
 
 // follow gives the calling thread the view of p.
 func (v *view) follow(p plan) (err error) {
+	if p.version == v.version {
+		return nil
+	}
 	switch {
-	case p.version == v.version:
 	case len(p.paths) > 0:
 		err = errors.Join(v.cover(p), withhold(uncovering...))
 	case p.withholdsAdmin:
