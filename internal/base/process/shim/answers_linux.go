@@ -78,15 +78,17 @@ func membersOf(object string) map[string]string {
 			i++
 		case c == '"':
 			isInString = !isInString
-		case isInString:
-		case depth == 0 && (c == ',' || c == '}'):
-			name, value, _ := strings.Cut(object[start:i], ":")
-			members[strings.TrimSpace(name)] = strings.TrimSpace(value)
-			start = i + 1
-		case c == '{' || c == '[':
-			depth++
-		case c == '}' || c == ']':
-			depth--
+		case !isInString:
+			switch {
+			case depth == 0 && (c == ',' || c == '}'):
+				name, value, _ := strings.Cut(object[start:i], ":")
+				members[strings.TrimSpace(name)] = strings.TrimSpace(value)
+				start = i + 1
+			case c == '{' || c == '[':
+				depth++
+			case c == '}' || c == ']':
+				depth--
+			}
 		}
 	}
 	return members

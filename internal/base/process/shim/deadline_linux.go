@@ -102,13 +102,17 @@ func readDeadlineOrder(kind byte) (o DeadlineOrder, ok bool) {
 
 // changeDeadline reads and carries out the order that has begun with kind. Only [Add] gets an answer.
 func (t *tree) changeDeadline(kind byte) {
-	switch o, ok := readDeadlineOrder(kind); {
-	case !ok: // The next read notices it.
+	o, ok := readDeadlineOrder(kind)
+	if !ok { // The next read notices it.
+		return
+	}
+	switch {
 	case kind == Extend:
 		t.deadlines.extend(o.ID, o.At)
 	case kind == Remove:
 		t.deadlines.remove(o.ID)
-	case t.ending: // Exited is the answer.
+	case t.ending: // A tree that is ending takes no new deadline. The host gets Exited as the answer.
+		return
 	case kind == Replace:
 		t.deadlines.replaceJobs(o.ID, o.At)
 	case t.deadlines.add(o.ID, o.At):

@@ -114,9 +114,12 @@ func parse(argv []string) (Job, error) {
 	if !ok || len(argv) < 6 {
 		return Job{}, errUsage
 	}
-	tag, err1 := strconv.ParseUint(argv[0], 10, 64)
-	files, err2 := strconv.Atoi(argv[1])
-	if err1 != nil || err2 != nil || files < 0 || files > maxFiles {
+	tag, err := strconv.ParseUint(argv[0], 10, 64)
+	if err != nil {
+		return Job{}, errUsage
+	}
+	files, err := strconv.Atoi(argv[1])
+	if err != nil || files < 0 || files > maxFiles {
 		return Job{}, errUsage
 	}
 	return Job{

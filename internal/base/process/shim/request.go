@@ -72,9 +72,13 @@ func parseRequest(body string) (Request, error) {
 	if len(fields) < 2 {
 		return Request{}, errUsage
 	}
-	linger, err1 := strconv.ParseBool(fields[0])
-	variables, err2 := strconv.Atoi(fields[1])
-	if fields = fields[2:]; err1 != nil || err2 != nil || variables < 0 || variables > len(fields) {
+	linger, err := strconv.ParseBool(fields[0])
+	if err != nil {
+		return Request{}, errUsage
+	}
+	variables, err := strconv.Atoi(fields[1])
+	fields = fields[2:]
+	if err != nil || variables < 0 || variables > len(fields) {
 		return Request{}, errUsage
 	}
 	job, err := parse(fields[variables:])

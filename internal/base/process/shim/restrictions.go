@@ -122,7 +122,11 @@ func parseLimit(text string) (_ Limit, ok bool) {
 	most, err2 := strconv.ParseInt(fields[1], 10, 64)
 	isV1, err3 := strconv.ParseBool(fields[2])
 	l := Limit{Resource: Resource(resource), Max: most, Group: fields[3], IsV1: isV1}
-	return l, err1 == nil && err2 == nil && err3 == nil && (l.Resource == Memory || l.Resource == Processes) && most > 0 && path.IsAbs(l.Group)
+	if err1 != nil || err2 != nil || err3 != nil {
+		return l, false
+	}
+	isKnownResource := l.Resource == Memory || l.Resource == Processes
+	return l, isKnownResource && most > 0 && path.IsAbs(l.Group)
 }
 
 // RemoveAll is [os.RemoveAll], but also removes directories whose owner has made them read-only.

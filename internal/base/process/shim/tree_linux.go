@@ -101,8 +101,11 @@ func (t *tree) await() {
 // takeOrder reads one order, and carries it out.
 func (t *tree) takeOrder() {
 	var order [1]byte
-	switch n, err := syscall.Read(hostFD, order[:]); {
-	case err == syscall.EINTR:
+	n, err := syscall.Read(hostFD, order[:])
+	if err == syscall.EINTR { // The order is still there for the next call.
+		return
+	}
+	switch {
 	case n <= 0:
 		t.ending, t.hostIsGone = true, true
 	case order[0] == End:
@@ -122,6 +125,7 @@ func (t *tree) reap() bool {
 	for {
 		var status syscall.WaitStatus
 		pid, err := syscall.Wait4(-1, &status, syscall.WNOHANG, nil)
+		killsLeftovers := t.lingers && t.exited && t.ending
 		switch {
 		case err == syscall.ECHILD:
 			return true
@@ -135,7 +139,7 @@ func (t *tree) reap() bool {
 			t.checkLimits()
 			t.ending = t.ending || !t.lingers
 			t.pending = appendRecord(t.pending, Exited, uint32(status))
-		case err == nil && t.lingers && t.exited && t.ending && status.Signal() == syscall.SIGKILL:
+		case err == nil && killsLeftovers && status.Signal() == syscall.SIGKILL:
 			t.killed++
 		}
 	}
