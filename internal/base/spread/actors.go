@@ -108,7 +108,8 @@ func (d *Dispatcher) load(a *actor, best float64) float64 {
 	if a.running*d.actors.order.len > 2*d.actors.running {
 		jobs += 1e9
 	}
-	if jobs < best && d.actors.order.len > 1 && d.IsSilent != nil && d.IsSilent(a.id) {
+	mayBeatOthers := jobs < best && d.actors.order.len > 1 // Otherwise IsSilent cannot change the choice.
+	if mayBeatOthers && d.IsSilent != nil && d.IsSilent(a.id) {
 		jobs += 1e12
 	}
 	return jobs

@@ -147,23 +147,29 @@ func (b *backlog) subLimit() int { return max(maxSubs, b.jobs.len()) }
 // settle does what follows from an event.
 func (b *backlog) settle() {
 	b.answerInvitations(false)
-	switch {
-	case b.jobs.len() == 0:
-	case b.isStreaming():
-		b.announce(b.jobs.len(), b.d.now)
-	default:
-		if b.waits {
-			b.subscribeMore(Fanout - b.subs.len)
-		}
-		b.count()
-		if b.waits && b.asking == 0 {
-			b.announce(b.counted-b.unacked, b.d.now)
-		}
+	if b.jobs.len() > 0 {
+		b.placeJobs()
 	}
-	if b.jobs.len() == 0 {
+	if b.jobs.len() == 0 { // The pools may just have refused the last ones.
 		b.reset()
 	}
 	b.schedule()
+}
+
+// placeJobs finds pools at which the waiting jobs count, and announces the jobs that have to wait. A backlog that is
+// streaming needs no further pools.
+func (b *backlog) placeJobs() {
+	if b.isStreaming() {
+		b.announce(b.jobs.len(), b.d.now)
+		return
+	}
+	if b.waits {
+		b.subscribeMore(Fanout - b.subs.len)
+	}
+	b.count()
+	if b.waits && b.asking == 0 {
+		b.announce(b.counted-b.unacked, b.d.now)
+	}
 }
 
 // announce orders Wait for the first n jobs, as far as they had begun to wait by the time until.
@@ -216,8 +222,11 @@ func (b *backlog) trySubscribe(a *actor) {
 
 // maySubscribe reports whether b could open a subscription to a.
 func (b *backlog) maySubscribe(a *actor) bool {
+	if a.isPlain || a.isGone {
+		return false
+	}
 	t := b.targets[a]
-	return !a.isPlain && !a.isGone && (t == nil || t.sub == nil && !t.isExcluded())
+	return t == nil || t.sub == nil && !t.isExcluded()
 }
 
 // subscribeMore opens up to n more subscriptions, and returns how many.

@@ -19,25 +19,34 @@ type counts struct {
 // count lets every job count at some pool. If all refuse, the newest jobs fail.
 func (b *backlog) count() {
 	for n := b.jobs.len() - b.counted; n > 0; n = b.jobs.len() - b.counted {
-		switch t := b.open.first(); {
-		case t != nil:
+		if t := b.open.first(); t != nil {
 			t.count((n + b.open.len - 1) / b.open.len)
 			b.open.pushBack(&t.inTurn, t)
-		case n <= b.orphans && b.subs.len > 0:
+			continue
+		}
+		if n <= b.orphans && b.subs.len > 0 {
 			return
-		case b.subscribeMore(Fanout) > 0:
-		case !b.hasRetried && b.full.len > 0: // Jobs of others may have left since.
-			b.hasRetried = true
-			for range min(b.full.len, Fanout) {
-				t = b.full.first()
-				b.open.pushBack(&t.inTurn, t)
-			}
-		default:
+		}
+		if b.subscribeMore(Fanout) == 0 && !b.retryFullPools() {
 			b.refuse(n)
 			return
 		}
 	}
 	b.hasRetried = b.hasRetried && b.unacked > 0
+}
+
+// retryFullPools gives some of the pools that were full one more try, because jobs of others may have left them since.
+// It reports false if there are none, or if they have had that try.
+func (b *backlog) retryFullPools() bool {
+	if b.hasRetried || b.full.len == 0 {
+		return false
+	}
+	b.hasRetried = true
+	for range min(b.full.len, Fanout) {
+		t := b.full.first()
+		b.open.pushBack(&t.inTurn, t)
+	}
+	return true
 }
 
 // refuse gives up on the newest of the n jobs that count nowhere, unless a plain actor takes them.

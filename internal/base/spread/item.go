@@ -61,7 +61,8 @@ func (it *item) isHeld() bool { return !it.invited.IsZero() && !it.late }
 func (it *item) wantsInvitation() bool {
 	if it.kind == backlogItem {
 		s := it.subscriber
-		return !s.usesCredit && !s.last && s.late == 0 && s.open < min(max(1, s.jobs), maxOpenInvitations)
+		takesInvitations := !s.usesCredit && !s.last && s.late == 0
+		return takesInvitations && s.open < min(max(1, s.jobs), maxOpenInvitations)
 	}
 	return it.kind == oneCaller && it.invited.IsZero()
 }

@@ -18,8 +18,10 @@ func (q *Queue) NextOfOthers(now time.Time, owner string, free int) (id uint64, 
 		return 0, false, false
 	}
 	for _, it := range q.pending {
+		if it.caller.Owner == owner {
+			continue
+		}
 		switch {
-		case it.caller.Owner == owner:
 		case it.due && q.hasRoom(it.owner.running):
 			return q.start(it), false, true
 		case it.isHeld():

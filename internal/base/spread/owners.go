@@ -201,11 +201,12 @@ func (q *Queue) aheadInTurns(it *item) int64 {
 	}
 	// Each other owner gets one turn for each earlier job of this owner, and one more if it is served first.
 	for _, other := range q.owners.byName {
-		switch {
-		case other == own:
-		case other.workers() == 0 && other.turn < own.turn:
+		if other == own {
+			continue
+		}
+		if other.workers() == 0 && other.turn < own.turn {
 			ahead += min(other.total.size, rounds+1)
-		default:
+		} else {
 			ahead += min(other.total.size, rounds)
 		}
 	}

@@ -92,8 +92,10 @@ func (q *Queue) isEarly(job *item) bool {
 
 // mayBeFor reports whether a worker is held for the item, which has not been confirmed yet, and job may be the answer.
 func (it *item) mayBeFor(job *item) bool {
-	return it.isHeld() && !it.confirmed && it.serial < job.serial &&
-		(it.caller == job.caller || it.kind == invitationItem && it.caller.Owner == job.caller.Owner)
+	if !it.isHeld() || it.confirmed || it.serial >= job.serial {
+		return false
+	}
+	return it.caller == job.caller || it.kind == invitationItem && it.caller.Owner == job.caller.Owner
 }
 
 // Confirm records that the caller of the item id is sending its job. taken reports whether the job had arrived
@@ -241,7 +243,8 @@ func (q *Queue) Held() int { return q.total.held }
 // because those that run may be long. It is never done if owners matter: such a caller would get ahead of an owner that
 // arrives later, and could take its own owner over the limit.
 func (q *Queue) isShort(now time.Time) bool {
-	return q.took > 0 && q.took < shortJob && now.Sub(q.tookAt) < shortJob && !q.ordersByOwner()
+	hasShortJobs := q.took > 0 && q.took < shortJob
+	return hasShortJobs && now.Sub(q.tookAt) < shortJob && !q.ordersByOwner()
 }
 
 // SentBy records the node that has sent a job.
@@ -276,7 +279,11 @@ func (q *Queue) Wake() (at time.Time) {
 // to Trim.
 func (q *Queue) Refuse(id uint64, limit int) bool {
 	it, last := q.items[id], q.lane.counted.first()
-	if it == nil || q.Policy.Fair || it.kind == arrivedJob && last != nil && last.usesCredit() { // See newestItem.
+	if it == nil || q.Policy.Fair {
+		return false
+	}
+	// A backlog that uses credit is trimmed first, because the jobs that it sends are older than those that it keeps.
+	if it.kind == arrivedJob && last != nil && last.usesCredit() {
 		return false
 	}
 	return q.refuseNew(it, q.total.weight-int64(limit)*fullWeight)

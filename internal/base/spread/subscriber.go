@@ -170,7 +170,9 @@ func (q *Queue) Status(now time.Time, id uint64, capacity, prefetch int) (status
 	// credit also makes them guess where a worker is free.
 	isWorthIt := q.took < tinyJob || now.Sub(q.mixedAt) >= mixedFor
 	overtakesFew := jobsOf(q.total.weight-it.weight()) <= 2*prefetch
-	if q.isShort(now) && isWorthIt && overtakesFew && prefetch > 0 && q.Policy == (Policy{}) {
+	isFair := overtakesFew && q.Policy == Policy{}
+	isFaster := prefetch > 0 && isWorthIt && q.isShort(now)
+	if isFaster && isFair {
 		status.Credit = capacity + prefetch
 	}
 	if q.Policy.Workers == 0 { // Otherwise the others may not be allowed a free worker.

@@ -148,12 +148,15 @@ func (d *Dispatcher) Receive(now time.Time, sub *Subscription, status *Status, r
 	}
 	b.answerInvitations(false)
 	t.useCredit()
-	switch {
-	case !isFirst:
-	case status.Callers < manyCallers && b.hasScanned():
-		b.subscribeMore(scanFanout)
-	case status.Callers >= manyCallers && b.subs.len > Fanout && sub.count == 0 && sub.invitations == 0 && !status.Full:
-		sub.leave()
+	if isFirst {
+		isCrowded := status.Callers >= manyCallers
+		isUnused := sub.count == 0 && sub.invitations == 0 && !status.Full
+		switch {
+		case !isCrowded && b.hasScanned():
+			b.subscribeMore(scanFanout)
+		case isCrowded && isUnused && b.subs.len > Fanout:
+			sub.leave()
+		}
 	}
 	b.settle()
 	return d.orders
@@ -163,7 +166,8 @@ func (d *Dispatcher) Receive(now time.Time, sub *Subscription, status *Status, r
 // kept for those, so that the nearest pool does not get them all, unless isUrgent is set.
 func (b *backlog) answerInvitations(isUrgent bool) {
 	for sub := b.invited.first(); sub != nil && b.jobs.len() > 0; sub = b.invited.first() {
-		if sub.count == 0 && b.jobs.len() <= b.unacked && sub.job == nil && !isUrgent {
+		hasNoOwnJob := sub.count == 0 && sub.job == nil
+		if hasNoOwnJob && b.jobs.len() <= b.unacked && !isUrgent {
 			if sub = b.invitedWithCount(); sub == nil {
 				return
 			}
