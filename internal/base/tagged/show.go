@@ -199,7 +199,8 @@ func (p *printer) tag(name string, content []byte, depth int) bool {
 // "(bytes)".
 func (p *printer) part(index string) {
 	i, err := strconv.Atoi(index)
-	if err != nil || i < 0 || i >= len(p.parts) || p.parts[i] == nil {
+	exists := err == nil && 0 <= i && i < len(p.parts)
+	if !exists || p.parts[i] == nil {
 		p.addQuoted("(bytes)")
 		return
 	}

@@ -46,13 +46,16 @@ func lengthUpTo(text []byte, separator byte) int {
 			i++
 		case c == '"':
 			isQuoted = !isQuoted
-		case isQuoted:
-		case c == '[' || c == '{':
-			depth++
-		case depth == 0 && (c == separator || c == ']' || c == '}'):
-			return i
-		case c == ']' || c == '}':
-			depth--
+		case !isQuoted:
+			closes := c == ']' || c == '}'
+			switch {
+			case c == '[' || c == '{':
+				depth++
+			case depth == 0 && (closes || c == separator):
+				return i
+			case closes:
+				depth--
+			}
 		}
 	}
 	return len(text)
