@@ -98,7 +98,11 @@ func (s *scanner) value(v reflect.Value, p *plan, levels int) error {
 	case reflect.Struct:
 		for i := range p.fields {
 			f := &p.fields[i]
-			if part, ok := read(v, f.index); ok && (f.extra == embedded || f.extra == noExtra && !f.omits(part)) {
+			part, ok := read(v, f.index)
+			if !ok {
+				continue
+			}
+			if f.extra == embedded || f.extra == noExtra && !f.omits(part) {
 				if err := s.value(part, f.plan, levels-1); err != nil {
 					return within(err, v, "."+f.path)
 				}

@@ -151,12 +151,14 @@ func (r *reader) content() ([]byte, error) {
 func (r *reader) item() ([]byte, error) {
 	start := r.rest
 	major, n, _, err := r.head()
+	if err != nil {
+		return start[:len(start)-len(r.rest)], err
+	}
 	skip := func(int) error {
 		_, err := r.item()
 		return err
 	}
 	switch {
-	case err != nil:
 	case major == majorBytes || major == majorText:
 		_, err = r.bytes(major, n)
 	case major == majorMap && n != indefinite:

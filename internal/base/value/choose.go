@@ -19,7 +19,8 @@ func (e *encoder) choose(v reflect.Value, p *plan) error {
 		return err
 	}
 	hides := p.base == nil && p.hidesData(v)
-	if p.base == nil && p.isOpaque && (hides || e.inAny && p.writes&textual != 0) {
+	prefersText := e.inAny && p.writes&textual != 0 // A reader without the type can use text, but not an empty struct.
+	if isOpaque := p.base == nil && p.isOpaque; isOpaque && (hides || prefersText) {
 		if ok, err := e.marshaled(v, p, ^native); ok || err != nil && hides {
 			return err
 		}
@@ -32,7 +33,8 @@ func (e *encoder) choose(v reflect.Value, p *plan) error {
 	e.isOneWay = e.isOneWay && p.pairs&^native == 0
 	err := e.parts(v, p, hides)
 	e.mode = outer
-	if err == nil || isTooDeep(err) || p.pairs&^native == 0 || p.base != nil {
+	hasFallback := p.pairs&^native != 0 && p.base == nil
+	if err == nil || isTooDeep(err) || !hasFallback {
 		return err
 	}
 	e.Truncate(start)
@@ -98,7 +100,8 @@ func (e *encoder) marshaled(v reflect.Value, p *plan, set methodSet) (ok bool, e
 	if m == nil && err == nil {
 		m, data, _, err = firstPair(v, p, p.pairs&set)
 	}
-	if m == nil && err == nil && e.isOneWay && set&textual != 0 {
+	mayLackUnmarshaler := e.isOneWay && set&textual != 0
+	if m == nil && err == nil && mayLackUnmarshaler {
 		m, data, err = firstWriter(v, p, p.writes&^p.reads&(textual|byBinary))
 	}
 	if m == nil {

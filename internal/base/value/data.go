@@ -168,7 +168,8 @@ func (j JSON) TakeBase64() (data []byte, ok bool) {
 		rest = rest[len(piece):]
 		n, err := strictBase64.Decode(decoded[:], piece)
 		// The decoder skips newlines, and only the last piece may have padding.
-		if err != nil || strictBase64.EncodedLen(n) != len(piece) || len(rest) > 0 && n != pieceSize {
+		isPaddedEarly := len(rest) > 0 && n != pieceSize
+		if err != nil || strictBase64.EncodedLen(n) != len(piece) || isPaddedEarly {
 			text := Base64(data)
 			copy(j, text[:len(text)-1]) // This restores the part that was overwritten.
 			return nil, false
@@ -190,8 +191,11 @@ func unquote(text []byte) (content []byte, ok bool) {
 // than the scanner of package json.
 func isPlainString(text []byte) bool {
 	content, ok := unquote(text)
-	return ok && bytes.IndexByte(content, '"') < 0 && bytes.IndexByte(content, '\\') < 0 &&
-		!hasControlByte(content) && utf8.Valid(content)
+	if !ok {
+		return false
+	}
+	hasSpecialByte := bytes.IndexByte(content, '"') >= 0 || bytes.IndexByte(content, '\\') >= 0 || hasControlByte(content)
+	return !hasSpecialByte && utf8.Valid(content)
 }
 
 // hasControlByte reports whether text has a byte below a space. It tests eight bytes at a time.

@@ -33,8 +33,9 @@ func (d *decoder) value(v reflect.Value, p *plan) (err error) {
 		continue
 	}
 	isOther := v.Kind() != reflect.Pointer && d.cut(tagOther)
+	usesUnmarshalCBOR := p.pairs&byCBOR != 0 || p.checksItself()
 	switch {
-	case (p.pairs&byCBOR != 0 || p.checksItself()) && !isOther && !d.fromJSON:
+	case usesUnmarshalCBOR && !isOther && !d.fromJSON:
 		item, err := d.item()
 		if err != nil {
 			return err
@@ -97,11 +98,13 @@ func (d *decoder) marshaler(p *plan) *marshaler {
 	case major == majorBytes && p.pairs&byBinary != 0:
 		return byBinary.first()
 	case p.base != nil:
+		return nil
 	case major == majorBytes && p.pairs&binaries != 0:
 		return (p.pairs & binaries).first()
 	case major == majorText && p.pairs&byText != 0:
 		return byText.first()
 	case p.pairs&byJSON == 0:
+		return nil
 	case major != p.major(), p.isOpaque && len(p.fields) == 0 && d.rest[0] != majorMap<<5:
 		return byJSON.first() // In an interface, the JSON has become CBOR.
 	}
@@ -143,8 +146,10 @@ func (d *decoder) basic(v reflect.Value, p *plan) (err error) {
 	}
 	base := reflect.New(p.base).Elem()
 	d.rest, err = d.modes.first(d.rest, base, planOf(p.base))
+	if err != nil {
+		return err
+	}
 	switch {
-	case err != nil:
 	case v.Kind() == reflect.Slice:
 		v.SetBytes(base.Bytes())
 	case v.Kind() == reflect.Array:
@@ -152,7 +157,7 @@ func (d *decoder) basic(v reflect.Value, p *plan) (err error) {
 	default:
 		v.Set(base.Convert(p.typ))
 	}
-	return err
+	return nil
 }
 
 // list reads n elements into a slice or an array.

@@ -52,7 +52,7 @@ func (e *encoder) wroteNull(start int) bool {
 // value writes v, whose plan is p.
 func (e *encoder) value(v reflect.Value, p *plan) error {
 	e.jsonDiffers = e.jsonDiffers || p.has(jsonForm)
-	if !p.has(walkToEncode) && !e.toJSON && (p.isLeaf || !e.walksAll && (!e.inAny || !p.has(compoundKeys))) {
+	if !e.mustWalk(p) {
 		return e.plain(v, p)
 	}
 	if e.depth >= MaxDepth {
@@ -70,6 +70,18 @@ func (e *encoder) value(v reflect.Value, p *plan) error {
 	}
 	e.depth--
 	return err
+}
+
+// mustWalk reports whether the encoder has to visit the parts of a value with the plan p itself. Otherwise package cbor
+// can write all of it, which is faster.
+func (e *encoder) mustWalk(p *plan) bool {
+	if p.has(walkToEncode) || e.toJSON {
+		return true
+	}
+	if p.isLeaf {
+		return false
+	}
+	return e.walksAll || e.inAny && p.has(compoundKeys)
 }
 
 // plain writes a v that package cbor encodes correctly.
@@ -100,7 +112,7 @@ func (e *encoder) byKind(v reflect.Value, p *plan) error {
 		return e.structure(v, p)
 	case kind == reflect.Array:
 		return e.list(v, p)
-	case kind != reflect.Slice && kind != reflect.Map && kind != reflect.Pointer && kind != reflect.Interface:
+	case !isNullable(kind):
 		return &partError{why: "is a " + p.typ.String() + ", which cannot travel", ofType: true}
 	case v.IsNil():
 		e.WriteByte(itemNull)
@@ -114,6 +126,15 @@ func (e *encoder) byKind(v reflect.Value, p *plan) error {
 		return e.held(v.Interface(), p.typ)
 	}
 	return nil
+}
+
+// isNullable reports whether values of that kind can be nil, and can be sent. Channels and functions cannot be sent.
+func isNullable(kind reflect.Kind) bool {
+	switch kind {
+	case reflect.Slice, reflect.Map, reflect.Pointer, reflect.Interface:
+		return true
+	}
+	return false
 }
 
 func (e *encoder) bool(b bool) {
@@ -165,7 +186,8 @@ func (e *encoder) time(t time.Time, isOptional bool) error {
 func lacksTextForm(t time.Time) bool {
 	_, offset := t.Zone()
 	year := t.Year()
-	return year < 0 || year > 9999 || offset%60 != 0 || max(offset, -offset) >= 24*60*60
+	hasOddOffset := offset%60 != 0 || max(offset, -offset) >= 24*60*60
+	return year < 0 || year > 9999 || hasOddOffset
 }
 
 // timeIn returns v, whose type is convertible to time.Time.
@@ -184,10 +206,13 @@ func (e *encoder) pointee(v reflect.Value, p *plan) error {
 	}
 	start := e.Len()
 	err := e.value(v, p)
-	if err == nil && !e.inAny && !p.isLeaf && (e.wroteNull(start) || bytes.HasPrefix(e.Bytes()[start:], []byte(tagPointer))) {
+	if err != nil || e.inAny || p.isLeaf {
+		return err
+	}
+	if e.wroteNull(start) || bytes.HasPrefix(e.Bytes()[start:], []byte(tagPointer)) {
 		e.insert(start, tagPointer)
 	}
-	return err
+	return nil
 }
 
 // insert writes a tag before the item at start.
@@ -300,7 +325,8 @@ func (e *encoder) entries(v reflect.Value, p *plan) error {
 	}
 	// arrived has the keys as the reader gets them. It is nil if no key can change in transit.
 	var arrived map[any]bool
-	if !e.toJSON && (p.key.has(walkToEncode|dropsFields) || e.inAny && p.own&compoundKeys != 0) {
+	keysMayChange := p.key.has(walkToEncode|dropsFields) || e.inAny && p.own&compoundKeys != 0
+	if keysMayChange && !e.toJSON {
 		arrived = make(map[any]bool, v.Len())
 	}
 	e.head(majorMap, uint64(v.Len()))
@@ -340,15 +366,16 @@ func (e *encoder) key(v reflect.Value, p *plan, arrived map[any]bool) error {
 		p = planOf(anyType)
 	}
 	d := decoder{reader: reader{e.Bytes()[start:]}, modes: lenient}
-	switch key, err := d.key(p); {
+	key, err := d.key(p)
+	switch {
 	case err != nil && e.isOneWay && !p.has(holdsAny): // The reader reports the error.
+		return nil
 	case err != nil:
 		return refuse("is a key that the receiver cannot use: %v", err)
 	case arrived[key.Interface()]:
 		return refuse("is a key that would arrive equal to another one")
-	default:
-		arrived[key.Interface()] = true
 	}
+	arrived[key.Interface()] = true
 	return nil
 }
 

@@ -30,11 +30,11 @@ func (e *encoder) fields(v reflect.Value, p *plan, self []byte, wholes ...string
 		e.isOneWay = e.isOneWay && f.whole == ""
 		isWritten, err := e.field(v, p, f, slices.Contains(wholes, f.path) && f.extra == marshaled)
 		e.mode = outer
-		if err != nil && f.whole != "" && !isTooDeep(err) && !e.toJSON {
-			e.Truncate(start)
-			return e.fields(v, p, self, append(wholes, f.whole)...)
-		}
 		if err != nil {
+			if f.whole != "" && !isTooDeep(err) && !e.toJSON {
+				e.Truncate(start)
+				return e.fields(v, p, self, append(wholes, f.whole)...)
+			}
 			return within(err, v, "."+f.path)
 		}
 		if isWritten {
@@ -58,7 +58,7 @@ func (e *encoder) field(owner reflect.Value, p *plan, f *field, isNeeded bool) (
 	inArray := p.isArray
 	v, ok := read(owner, f.index)
 	switch {
-	case f.extra != noExtra && (!ok || e.toJSON || !isNeeded && !p.needsExtra(owner, f, v) || f.extra == blank && (inArray || e.inAny)):
+	case f.extra != noExtra && (!ok || !e.sendsExtra(owner, p, f, v, isNeeded)):
 		return false, nil
 	case f.extra != noExtra && inArray:
 		return false, refuse("has no place in a struct with the option toarray: give the field a name")
@@ -81,14 +81,38 @@ func (e *encoder) field(owner reflect.Value, p *plan, f *field, isNeeded bool) (
 	if err := e.value(v, f.plan); err != nil {
 		return false, err
 	}
-	// For package cbor, a struct or the output of MarshalBinary is empty if it has no content.
-	if item := e.Bytes()[start+len(f.key):]; f.omitEmpty && f.extra == noExtra && len(item) == 1 && f.plan.writes&byCBOR == 0 {
-		if item[0] == majorMap<<5 && v.Kind() == reflect.Struct || item[0] == majorBytes<<5 && f.plan.isLeaf {
-			e.Truncate(start)
-			return false, nil
-		}
+	if f.omitEmpty && f.extra == noExtra && isEmptyItem(e.Bytes()[start+len(f.key):], v.Kind(), f.plan) {
+		e.Truncate(start)
+		return false, nil
 	}
 	return true, nil
+}
+
+// sendsExtra reports whether to write the extra f of the struct owner, whose value is v. JSON has no extras. A blank
+// one only tells the reader to allocate an embedded pointer, which takes a named field and a reader with the type.
+func (e *encoder) sendsExtra(owner reflect.Value, p *plan, f *field, v reflect.Value, isNeeded bool) bool {
+	if e.toJSON {
+		return false
+	}
+	if !isNeeded && !p.needsExtra(owner, f, v) {
+		return false
+	}
+	return f.extra != blank || !p.isArray && !e.inAny
+}
+
+// isEmptyItem reports whether the option omitempty leaves out item, the encoding of a value with that kind and the plan
+// p. For package cbor, a struct or the output of MarshalBinary is empty if it has no content.
+func isEmptyItem(item []byte, kind reflect.Kind, p *plan) bool {
+	if len(item) != 1 || p.writes&byCBOR != 0 {
+		return false
+	}
+	switch item[0] {
+	case majorMap << 5:
+		return kind == reflect.Struct
+	case majorBytes << 5:
+		return p.isLeaf
+	}
+	return false
 }
 
 // needsExtra reports whether the extra f of the struct owner has to be sent. Its value is v.

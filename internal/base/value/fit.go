@@ -44,20 +44,25 @@ func (c *fitChecker) value(p *plan) error {
 	switch kind := p.typ.Kind(); {
 	case err != nil:
 		return err
-	case c.isForMethod(p, major, isOther):
+	case c.isForMethod(p, major, isOther): // The method decides what fits.
+		return c.skipFrom(start)
 	case kind == reflect.Float32, kind == reflect.Float64:
 		return c.number(p, major, n, size)
 	case kind == reflect.Array && major == majorBytes:
 		data, _ := c.bytes(major, n)
 		return checkLength(p, len(data), "bytes")
-	case major != p.major():
+	case major != p.major(): // The decoder deals with an item of another type.
+		return c.skipFrom(start)
 	case kind == reflect.Map:
 		return c.entries(p, n)
 	case kind != reflect.Struct:
 		return c.list(p, n)
-	default:
-		return c.fields(p, n)
 	}
+	return c.fields(p, n)
+}
+
+// skipFrom goes back to start, where an item begins, and skips that item.
+func (c *fitChecker) skipFrom(start []byte) error {
 	c.rest = start
 	return c.skip()
 }
@@ -70,8 +75,10 @@ func (c *fitChecker) isForMethod(p *plan, major byte, isOther bool) bool {
 		return false
 	case c.fromJSON:
 		return p.reads&textual != 0 || p.hasOnlyCBORForm()
+	case p.reads&byCBOR != 0 && !isOther:
+		return true
 	}
-	return p.reads&byCBOR != 0 && !isOther || major == majorBytes && p.reads&binaries != 0
+	return major == majorBytes && p.reads&binaries != 0
 }
 
 func (c *fitChecker) skip() error {
@@ -188,7 +195,8 @@ func (c *fitChecker) number(p *plan, major byte, n uint64, size int) error {
 			rounded = sign + strconv.FormatUint(n, 10)
 		}
 	case majorSimple:
-		if f := math.Float64frombits(n); size == 8 && width == 32 && !c.roundsFloats && !fitsFloat32(f) {
+		isNarrowed := size == 8 && width == 32
+		if f := math.Float64frombits(n); isNarrowed && !c.roundsFloats && !fitsFloat32(f) {
 			rounded = f
 		}
 	case majorBytes, majorText: // JSON has text in a field with the option string.
@@ -220,7 +228,10 @@ func isRounded(number string, width int) bool {
 		return false
 	}
 	f, err := strconv.ParseFloat(number, width)
-	return err == nil && number != strconv.FormatFloat(f, 'f', 0, 64) &&
+	if err != nil {
+		return false
+	}
+	return number != strconv.FormatFloat(f, 'f', 0, 64) &&
 		number != strconv.FormatFloat(f, 'f', -1, width) && number != strconv.FormatFloat(f, 'f', -1, 64)
 }
 

@@ -23,7 +23,7 @@ func (c *listCounter) fits(p *plan) bool {
 		c.text()
 	case first != '[' && first != '{':
 		size := 1
-		for size < len(c.rest) && c.rest[size] != ',' && c.rest[size] != ']' && c.rest[size] != '}' {
+		for size < len(c.rest) && !endsLiteral(c.rest[size]) {
 			size++
 		}
 		c.rest = c.rest[size:]
@@ -34,6 +34,9 @@ func (c *listCounter) fits(p *plan) bool {
 	}
 	return true
 }
+
+// endsLiteral reports whether c ends a number, true, false or null within a list or an object.
+func endsLiteral(c byte) bool { return c == ',' || c == ']' || c == '}' }
 
 // parts is fits for a list or an object.
 func (c *listCounter) parts(p *plan, isObject bool) bool {

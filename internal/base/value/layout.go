@@ -73,13 +73,15 @@ func layoutOf(t reflect.Type) layout {
 			f.extra = shadowed
 		}
 		// Protocol buffers keep their bookkeeping in fields called XXX_.
-		l.isOpaque = l.isOpaque && (f.extra > shadowed || isLock(f.typ) || strings.HasPrefix(f.path, "XXX_"))
+		showsData := f.extra <= shadowed && !isLock(f.typ) && !strings.HasPrefix(f.path, "XXX_")
+		l.isOpaque = l.isOpaque && !showsData
 	}
 	named = slices.Clone(l.fields)
 	// An embedded pointer needs no blank extra if one of its fields is always sent.
 	l.fields = slices.DeleteFunc(l.fields, func(f field) bool {
 		return f.extra == blank && slices.ContainsFunc(named, func(g field) bool {
-			return g.isIn(&f) && len(g.index) == len(f.index)+1 && !g.omitEmpty && !g.omitZero
+			isAlwaysSent := !g.omitEmpty && !g.omitZero
+			return isAlwaysSent && g.isIn(&f) && len(g.index) == len(f.index)+1
 		})
 	})
 	l.byName = make(map[string]int, len(l.fields))
@@ -113,10 +115,11 @@ func (l *layout) add(t reflect.Type, index []int, path string, outer []reflect.T
 		case !isSent:
 			l.dropsFields = true
 			continue
-		case !sf.IsExported() && !isStruct && (!sf.Anonymous || methodsOf(inner).pairs == 0):
-			l.hidden, l.dropsFields = append(l.hidden, f.index), true
-			continue
 		case !sf.IsExported() && !isStruct:
+			if !sf.Anonymous || methodsOf(inner).pairs == 0 { // Only the marshalers of an embedded type can reach its data.
+				l.hidden, l.dropsFields = append(l.hidden, f.index), true
+				continue
+			}
 			f.extra = embedded
 		case isStruct && name == "":
 			l.embed(sf, f, outer)
@@ -155,19 +158,19 @@ func (l *layout) embed(sf reflect.StructField, f field, outer []reflect.Type) {
 
 // merge adds inner, the layout of the embedded struct sf, which f describes.
 func (l *layout) merge(inner layout, sf reflect.StructField, f field) {
+	isPointer := sf.Type.Kind() == reflect.Pointer
+	isUnexportedPointer := isPointer && !sf.IsExported()
 	switch {
-	case sf.Type.Kind() != reflect.Pointer:
-	// Such a pointer counts as an unexported field.
-	case len(inner.fields) == 0 && len(inner.hidden) > 0 && !sf.IsExported():
+	case isUnexportedPointer && len(inner.fields) == 0 && len(inner.hidden) > 0: // It counts as an unexported field.
 		inner.hidden = [][]int{f.index}
-	default:
+	case isPointer:
 		f.extra = blank
 		l.fields = append(l.fields, f)
 	}
 	l.fields, l.hidden = append(l.fields, inner.fields...), append(l.hidden, inner.hidden...)
 	l.hasQuoted, l.hasCBORNames = l.hasQuoted || inner.hasQuoted, l.hasCBORNames || inner.hasCBORNames
 	l.dropsFields, l.hasExtras = l.dropsFields || inner.dropsFields, l.hasExtras || inner.hasExtras
-	l.needsSetting = l.needsSetting || inner.needsSetting || !sf.IsExported() && sf.Type.Kind() == reflect.Pointer
+	l.needsSetting = l.needsSetting || inner.needsSetting || isUnexportedPointer
 }
 
 // parseTag sets the name and the options of f. It returns the name in the tag of sf.
@@ -183,7 +186,10 @@ func (l *layout) parseTag(sf reflect.StructField, f *field) (name string, isSent
 	}
 	f.isQuoted = slices.Contains(jsonOptions[1:], "string") && basicTypes[indirect(sf.Type).Kind()] != nil
 	l.hasQuoted = l.hasQuoted || f.isQuoted
-	l.hasCBORNames = l.hasCBORNames || name != "" && name != cmp.Or(jsonOptions[0], sf.Name) && (sf.IsExported() || sf.Anonymous)
+	differsFromJSON := name != "" && name != cmp.Or(jsonOptions[0], sf.Name)
+	if differsFromJSON && (sf.IsExported() || sf.Anonymous) {
+		l.hasCBORNames = true
+	}
 	if n, err := strconv.ParseInt(f.name, 10, 64); err == nil && slices.Contains(options, "keyasint") {
 		f.name, f.key = strconv.FormatInt(n, 10), appendInt(nil, n)
 	}
@@ -200,7 +206,10 @@ func (f *field) losesTo(g field) bool {
 	if g.extra != noExtra || string(g.key) != string(f.key) || slices.Equal(g.index, f.index) {
 		return false
 	}
-	return len(g.index) < len(f.index) || len(g.index) == len(f.index) && (g.isTagged || !f.isTagged)
+	if len(g.index) != len(f.index) {
+		return len(g.index) < len(f.index)
+	}
+	return g.isTagged || !f.isTagged
 }
 
 // isIn reports whether f is a field with a name of its own inside the embedded struct outer.
@@ -229,7 +238,8 @@ func isBookkeeping(owner reflect.Type, f reflect.StructField) bool {
 		return false
 	}
 	isProtobuf := f.Name == "sizeCache" || f.Name == "state" && f.Type.Name() == "MessageState"
-	return f.Name == "_" || isLock(f.Type) || isLock(owner) || isProtobuf
+	isPartOfLock := isLock(f.Type) || isLock(owner)
+	return f.Name == "_" || isPartOfLock || isProtobuf
 }
 
 // lookUp returns the field of the struct v at index. ok is false if a pointer on the way is nil.
@@ -330,6 +340,7 @@ func isZero(v reflect.Value) bool {
 	}
 	switch {
 	case v.Kind() == reflect.Pointer && v.IsNil(), v.Kind() == reflect.Interface, embedsZeroer(indirect(v.Type())):
+		return v.IsZero() // A method IsZero is missing, could panic, or would ignore the other fields.
 	case v.Type().Implements(reflect.TypeFor[zeroer]()):
 		return v.Interface().(zeroer).IsZero()
 	case reflect.PointerTo(v.Type()).Implements(reflect.TypeFor[zeroer]()):

@@ -56,12 +56,19 @@ func endOfString(text []byte, start int) int {
 
 // endOfNumber returns the index after the number that has a digit at i.
 func endOfNumber(text []byte, i int) int {
-	for ; i < len(text); i++ {
-		if c := text[i]; !isDigit(c) && c != '.' && c != 'e' && c != 'E' && c != '+' && c != '-' {
-			break
-		}
+	for i < len(text) && (isDigit(text[i]) || isNumberSymbol(text[i])) {
+		i++
 	}
 	return i
+}
+
+// isNumberSymbol reports whether a JSON number can have c beside its digits.
+func isNumberSymbol(c byte) bool {
+	switch c {
+	case '.', 'e', 'E', '+', '-':
+		return true
+	}
+	return false
 }
 
 func isMarked(number []byte) bool {

@@ -160,7 +160,11 @@ var errPartial = errors.New("the method is that of an embedded field")
 // output returns what m writes for v. The error is errPartial if that is not all of v.
 func (m *marshaler) output(v reflect.Value, p *plan) ([]byte, error) {
 	data, err := m.write(v)
-	if p.embedded&m.bit != 0 && (errors.Is(err, errPanic) || err == nil && !m.covers(v, data)) {
+	if p.embedded&m.bit == 0 {
+		return data, err
+	}
+	// The method may be promoted from an embedded field. It then ignores the other fields, and panics if that one is nil.
+	if errors.Is(err, errPanic) || err == nil && !m.covers(v, data) {
 		return nil, errPartial
 	}
 	return data, err
@@ -184,7 +188,10 @@ func (m *marshaler) covers(v reflect.Value, data []byte) bool {
 		}
 		for other, part := range v.Fields() {
 			isSent := other.Tag.Get("cbor") != "-" && (other.Tag.Get("cbor") != "" || other.Tag.Get("json") != "-")
-			if other.Name != sf.Name && isSent && !isBookkeeping(v.Type(), other) && !isLock(other.Type) && !part.IsZero() {
+			if other.Name == sf.Name || !isSent {
+				continue
+			}
+			if hasData := !isBookkeeping(v.Type(), other) && !isLock(other.Type) && !part.IsZero(); hasData {
 				return false
 			}
 		}
@@ -201,8 +208,7 @@ func (m *marshaler) roundTrip(v reflect.Value, p *plan) (data []byte, arrived re
 	}
 	arrived = reflect.New(p.typ).Elem()
 	err = m.read(arrived, bytes.Clone(data))
-	// An unmarshaler that is promoted, or has a value receiver, may succeed and set too little.
-	if err == nil && (p.embedded&m.bit != 0 || arrived.IsZero() && !v.IsZero()) && !m.reproduces(arrived, data) && (arrived.IsZero() || m.reproduces(v, data)) {
+	if err == nil && m.hasReadTooLittle(v, arrived, p, data) {
 		err = errors.New("the result is another value")
 	}
 	switch {
@@ -212,4 +218,15 @@ func (m *marshaler) roundTrip(v reflect.Value, p *plan) (data []byte, arrived re
 		return nil, arrived, errPartial
 	}
 	return nil, arrived, fmt.Errorf("its output cannot be read back: %w", err)
+}
+
+// hasReadTooLittle reports whether arrived, which was read from data without an error, lacks some of v. An unmarshaler
+// that is promoted, or has a value receiver, may succeed and set too little.
+func (m *marshaler) hasReadTooLittle(v, arrived reflect.Value, p *plan, data []byte) bool {
+	isSuspect := p.embedded&m.bit != 0 || arrived.IsZero() && !v.IsZero()
+	if !isSuspect || m.reproduces(arrived, data) {
+		return false
+	}
+	// Different output proves nothing if the output for v itself differs on each call.
+	return arrived.IsZero() || m.reproduces(v, data)
 }

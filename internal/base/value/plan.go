@@ -153,7 +153,8 @@ func (b *planner) plan(t reflect.Type) *plan {
 	}
 	// Package cbor prefers CBOR methods to binary ones, for each direction by itself.
 	used := p.writes | p.reads
-	p.isLeaf = p.embedded&native == 0 && t != timeType && (p.pairs&byCBOR != 0 || p.pairs&byBinary != 0 && used&byCBOR == 0)
+	hasNativePair := p.pairs&byCBOR != 0 || p.pairs&byBinary != 0 && used&byCBOR == 0
+	p.isLeaf = hasNativePair && p.embedded&native == 0 && t != timeType
 	p.isLeaf = p.isLeaf || t == bigType
 	p.own |= p.jsonTraits() | fitTraits[t.Kind()]
 	if p.isLeaf {
@@ -191,11 +192,13 @@ func (p *plan) cborTraits() (own traits) {
 			own |= walk
 		}
 	case reflect.Map:
-		if p.key.base == nil || p.key.base == bigType || p.key.isLeaf && p.key.pairs&byCBOR != 0 {
+		keyWritesOwnCBOR := p.key.isLeaf && p.key.pairs&byCBOR != 0 // That may be a list or a map.
+		if p.key.base == nil || p.key.base == bigType || keyWritesOwnCBOR {
 			own |= compoundKeys
 		}
 	case reflect.Struct:
-		if p.hasExtras || p.needsSetting || len(p.hidden) > 0 && (p.isOpaque || p.pairs != 0) {
+		mayHideData := len(p.hidden) > 0 && (p.isOpaque || p.pairs != 0)
+		if p.hasExtras || p.needsSetting || mayHideData {
 			own |= walk
 		}
 		if p.dropsFields {
@@ -220,7 +223,10 @@ func (p *plan) jsonTraits() (own traits) {
 	}
 	isByteArray := p.base == bytesType && p.typ.Kind() == reflect.Array
 	hasTimeKeys := p.key != nil && p.key.typ == timeType
-	if p.writes&(native|textual) != 0 && !p.hasOnlyCBORForm() || isByteArray || hasTimeKeys || p.typ == numberType || p.hasQuoted || p.hasExtras {
+	differsByType := isByteArray || hasTimeKeys || p.typ == numberType
+	differsByMethods := p.writes&(native|textual) != 0 && !p.hasOnlyCBORForm()
+	differsByFields := p.hasQuoted || p.hasExtras
+	if differsByType || differsByMethods || differsByFields {
 		own |= jsonForm
 	}
 	return own
@@ -230,7 +236,9 @@ func (p *plan) jsonTraits() (own traits) {
 // encoding/json would lose.
 func (p *plan) hasOnlyCBORForm() bool {
 	isRaw := p.typ == reflect.TypeFor[CBOR]() || p.typ.PkgPath() == tagType.PkgPath()
-	return isRaw || p.writes&native != 0 && p.writes&textual == 0 && p.isOpaque && len(p.hidden) > 0
+	writesOnlyNative := p.writes&native != 0 && p.writes&textual == 0
+	hidesAllData := p.isOpaque && len(p.hidden) > 0
+	return isRaw || writesOnlyNative && hidesAllData
 }
 
 // inherit returns the traits of p, given those that its parts are known to have.
@@ -252,7 +260,8 @@ func (p *plan) inherit() traits {
 		all |= walkToEncode
 	}
 	// If a part is refused, the encoder falls back to a marshaler, whose output package cbor cannot read.
-	if all&walkToEncode != 0 && (p.pairs != 0 || slices.ContainsFunc(p.fields, func(f field) bool { return f.whole != "" })) && p.typ != timeType {
+	hasFallback := p.pairs != 0 || slices.ContainsFunc(p.fields, func(f field) bool { return f.whole != "" })
+	if all&walkToEncode != 0 && hasFallback && p.typ != timeType {
 		all |= walkToDecode
 	}
 	if p.reads&textual != 0 {

@@ -18,8 +18,11 @@ func CountValues(text []byte) int64 {
 			inString = !inString
 		case inString && c == '\\':
 			i++
-		case !inString && (c == ',' || c == ':' || c == '[' || c == '{'):
-			n++
+		case !inString:
+			switch c {
+			case ',', ':', '[', '{': // A value or a key may follow.
+				n++
+			}
 		}
 	}
 	return n

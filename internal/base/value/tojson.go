@@ -141,7 +141,10 @@ type numericNames [2][]uint64
 
 func (names *numericNames) add(name []byte) {
 	digits, _ := bytes.CutPrefix(name, []byte("-"))
-	if len(digits) == 0 || len(digits) > 20 || digits[0] < '0' || digits[0] > '9' || digits[0] == '0' && len(digits) > 1 {
+	if len(digits) == 0 || len(digits) > 20 || !isDigit(digits[0]) { // A uint64 has at most 20 digits.
+		return
+	}
+	if digits[0] == '0' && len(digits) > 1 { // No integer is written with a leading zero.
 		return
 	}
 	if n, err := strconv.ParseUint(string(digits), 10, 64); err == nil {
@@ -183,7 +186,7 @@ func (w *jsonWriter) string(text []byte) error {
 	}
 	w.out.byte('"')
 	for {
-		i := bytes.IndexFunc(text, func(r rune) bool { return r < ' ' || r == '"' || r == '\\' || r == '\u2028' || r == '\u2029' })
+		i := bytes.IndexFunc(text, needsEscape)
 		if i < 0 {
 			break
 		}
@@ -199,6 +202,15 @@ func (w *jsonWriter) string(text []byte) error {
 	w.out.write(text)
 	w.out.byte('"')
 	return nil
+}
+
+// needsEscape reports whether r is escaped in a JSON string.
+func needsEscape(r rune) bool {
+	switch r {
+	case '"', '\\', '\u2028', '\u2029': // The last two end a line in JavaScript.
+		return true
+	}
+	return r < ' '
 }
 
 // encode writes what encoding/json writes for v, a number or a time.
