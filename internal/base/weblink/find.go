@@ -83,7 +83,10 @@ func ask(ctx context.Context, bus hedge.Bus, realm string) Address {
 	defer stop()
 	var a answer
 	text, err := hedge.Ask(ctx, bus, Subject(realm), nil, slow)
-	if err != nil || json.Unmarshal(text, &a) != nil || a.LoopbackID != "" && a.LoopbackID != address.LoopbackID() {
+	if err != nil || json.Unmarshal(text, &a) != nil {
+		return Address{}
+	}
+	if a.LoopbackID != "" && a.LoopbackID != address.LoopbackID() { // It is the loopback address of another machine.
 		return Address{}
 	}
 	base, _ := Parse(a.URL) // After an error it is empty.

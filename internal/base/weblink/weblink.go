@@ -25,7 +25,8 @@ const maxLength = 1000
 // Parse returns the Base for the URL text. The error does not quote text, which may have a password.
 func Parse(text string) (Base, error) {
 	u, err := url.Parse(text)
-	if err != nil || u.Hostname() == "" || u.Scheme != "http" && u.Scheme != "https" {
+	isHTTP := err == nil && (u.Scheme == "http" || u.Scheme == "https")
+	if !isHTTP || u.Hostname() == "" {
 		return "", errors.New("not a URL that begins with http:// or https://")
 	}
 	base := strings.TrimRight(u.String(), "/")
