@@ -84,7 +84,9 @@ func (p *Port) OpenDirect(cfg DirectConfig) error {
 		dialing: make(chan struct{}, maxHandshakes), accepting: make(chan struct{}, maxHandshakes),
 	}
 	at, err := net.ResolveTCPAddr("tcp", cfg.Listen)
-	if err == nil && (at.IP == nil || at.IP.IsUnspecified()) && (!cfg.Advertise.IsValid() || cfg.Advertise.IsLoopback()) {
+	listensEverywhere := err == nil && (at.IP == nil || at.IP.IsUnspecified())
+	canAdvertise := cfg.Advertise.IsValid() && !cfg.Advertise.IsLoopback()
+	if listensEverywhere && !canAdvertise {
 		err = errors.New("give an address at which other nodes reach this one")
 	}
 	d.closing, d.close = context.WithCancel(context.Background())

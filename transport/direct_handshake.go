@@ -64,8 +64,10 @@ func (p *Port) receiveSignal(sender identity.UUID, data []byte) bool {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	if p.direct == nil || p.closed {
+		return true
+	}
 	switch from := p.table.peers[sender]; {
-	case p.direct == nil || p.closed:
 	case n.Reset && sender == identity.UUID{}:
 		p.direct.reset()
 		p.wakeWriter()
@@ -209,7 +211,8 @@ func (h *handshake) readHello() error {
 	if invited := h.port.table.peers[theirs.Node]; from == nil && invited != nil {
 		from, h.ticket = invited, invited.direct.ticket
 	}
-	if from == nil || from.id != theirs.Node || len(h.ticket) == 0 || !hmac.Equal(theirs.Seal, h.mac(challenge)) {
+	isInvited := from != nil && from.id == theirs.Node && len(h.ticket) > 0
+	if !isInvited || !hmac.Equal(theirs.Seal, h.mac(challenge)) {
 		return errors.New("it does not have the ticket of the offer")
 	}
 	if h.conn.peer == nil { // The peer dialed. Clearing the ticket keeps it from being used twice.

@@ -70,10 +70,12 @@ func (s *directState) countBeat() {
 // must have room for a connection.
 func (t *table) shouldPropose(now time.Time, p *peer) bool {
 	s := &p.direct
-	if s.sent++; s.sent < proposeAfter && s.beats < proposeAfterBeats || now.Before(s.proposeAt) || now.Before(t.directFrom) {
+	s.sent++
+	talksRegularly := s.sent >= proposeAfter || s.beats >= proposeAfterBeats
+	if !talksRegularly || now.Before(s.proposeAt) || now.Before(t.directFrom) {
 		return false
 	}
-	if !t.proposesFirst(p) || !p.isVersionKnown || t.version(p) < directVersion || p.versionErr != nil || len(t.directPeers) >= maxDirectConns {
+	if !t.proposesFirst(p) || !t.understandsProposals(p) || len(t.directPeers) >= maxDirectConns {
 		return false
 	}
 	s.delay = min(max(minProposalDelay, 2*s.delay), maxProposalDelay)
@@ -81,6 +83,11 @@ func (t *table) shouldPropose(now time.Time, p *peer) bool {
 	s.beats = 0
 	s.proposeAt = now.Add(s.delay)
 	return true
+}
+
+// understandsProposals reports whether p is known to speak a version that has direct connections.
+func (t *table) understandsProposals(p *peer) bool {
+	return p.isVersionKnown && t.version(p) >= directVersion && p.versionErr == nil
 }
 
 // attach makes c the direct connection to p. It returns false if the port has too many connections, has
@@ -129,7 +136,8 @@ func (t *table) blockedAt(l *lane) time.Time {
 // last batches of a peer that shut down cleanly. Notices do not count shortly after this node's bus has
 // reconnected, because the peer may still be reconnecting.
 func (t *table) recordMiss(now time.Time, p *peer) {
-	if p == nil || p.direct.brokenID == 0 || p.direct.brokenID == p.direct.closedID || now.Sub(t.restoredAt) < t.grace {
+	hasBrokenConn := p != nil && p.direct.brokenID != 0 && p.direct.brokenID != p.direct.closedID
+	if !hasBrokenConn || now.Sub(t.restoredAt) < t.grace {
 		return
 	}
 	if p.direct.misses++; p.direct.misses == 2 {

@@ -117,18 +117,19 @@ func (m *Memory) deliver(from *MemoryBus, msg message) int {
 	// replayed.
 	var queues [][]*subscription
 	tryDeliver := func(s *subscription) {
-		switch {
-		case msg.noResponders && s.bus != from, s.bus.isDown: // s gets nothing, and does not count as a subscriber.
-		case s.queue == "":
+		if msg.noResponders && s.bus != from || s.bus.isDown { // s gets nothing, and does not count as a subscriber.
+			return
+		}
+		if s.queue == "" {
 			m.deliverTo(from, s, msg)
 			delivered++
-		default:
-			i := slices.IndexFunc(queues, func(q []*subscription) bool { return q[0].queue == s.queue })
-			if i < 0 {
-				i, queues = len(queues), append(queues, nil)
-			}
-			queues[i] = append(queues[i], s)
+			return
 		}
+		i := slices.IndexFunc(queues, func(q []*subscription) bool { return q[0].queue == s.queue })
+		if i < 0 {
+			i, queues = len(queues), append(queues, nil)
+		}
+		queues[i] = append(queues[i], s)
 	}
 	for _, s := range m.exact[msg.subject] {
 		tryDeliver(s)

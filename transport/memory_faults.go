@@ -124,7 +124,10 @@ func (m *Memory) FaultStats() FaultStats {
 // changePath applies change to the path between two buses, and updates the count of faulty paths. It does
 // nothing if either bus is closed. It creates a missing path only if addsFault is set. m.mu must be held.
 func (m *Memory) changePath(from, to *MemoryBus, addsFault bool, change func(*memoryPath)) {
-	if from.isClosed() || to.isClosed() || !addsFault && m.faults.paths[direction{from, to}] == nil {
+	if from.isClosed() || to.isClosed() {
+		return
+	}
+	if !addsFault && m.faults.paths[direction{from, to}] == nil {
 		return
 	}
 	p := m.path(from, to)

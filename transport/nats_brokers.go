@@ -141,7 +141,8 @@ func (b *brokers) tlsConfig(c *tls.Config, current Certificates) *tls.Config {
 	if c == nil {
 		c = &tls.Config{MinVersion: tls.VersionTLS12}
 	}
-	if c.InsecureSkipVerify || c.ServerName != "" || c.VerifyConnection != nil || c.VerifyPeerCertificate != nil {
+	hasVerifier := c.VerifyConnection != nil || c.VerifyPeerCertificate != nil
+	if c.InsecureSkipVerify || c.ServerName != "" || hasVerifier {
 		return c // The caller verifies servers in its own way.
 	}
 	c = c.Clone()

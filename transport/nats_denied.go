@@ -42,6 +42,7 @@ func (d *denials) record(err error, moved bool) {
 	}
 	_, subject, _ := strings.Cut(err.Error(), `"`)
 	subject, _, _ = strings.Cut(subject, `"`)
+	isLateAnswer := moved && strings.HasPrefix(subject, InboxPrefix) // Its request came before the reconnect.
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	switch {
@@ -52,9 +53,7 @@ func (d *denials) record(err error, moved bool) {
 		d.system[subject] = err
 	case strings.Contains(err.Error(), "Subscription to"):
 		d.subscribe = cmp.Or(d.subscribe, err)
-	// An answer to a request from before the reconnect; see above.
-	case moved && strings.HasPrefix(subject, InboxPrefix):
-	default:
+	case !isLateAnswer:
 		d.publish = cmp.Or(d.publish, err)
 	}
 }

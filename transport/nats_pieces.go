@@ -73,7 +73,8 @@ func parseSpan(b []byte, limit int) (s span, data []byte, ok bool) {
 	}
 	at := func(i int) int { return int(binary.BigEndian.Uint32(b[i:])) }
 	s = span{binary.BigEndian.Uint64(b[1:]), at(9), at(13), at(17)}
-	return s, b[spanSize:], 0 <= s.from && s.from <= s.to && s.to <= s.size && s.size <= limit
+	isWithinMessage := 0 <= s.from && s.from <= s.to && s.to <= s.size
+	return s, b[spanSize:], isWithinMessage && s.size <= limit
 }
 
 // A requestPath is what a bus knows about those who answer on one subject.

@@ -47,16 +47,17 @@ func (n *NATS) configureTLS(o *nats.Options) error {
 			return cmp.Or(current.Certificate(), new(tls.Certificate)), nil
 		}
 	}
-	switch {
-	case o.TLSConfig == nil && n.brokers.hasScheme("ws"): // Any configuration would make nats.go use TLS.
-	case o.Secure || n.brokers.hasScheme("tls") || n.brokers.hasScheme("wss"):
-		o.Secure, o.TLSConfig = true, c // Also for a backup connection, which gets only one of the addresses.
-	// The addresses do not ask for TLS, but a server may still require it.
-	default:
-		// nats.go resolves host names itself, so the dialer may see only an IP address.
-		c.ServerName = n.brokers.hostName()
-		o.CustomDialer = optionalTLSDialer{o.CustomDialer, c}
+	if o.TLSConfig == nil && n.brokers.hasScheme("ws") { // Any configuration would make nats.go use TLS.
+		return nil
 	}
+	if o.Secure || n.brokers.hasScheme("tls") || n.brokers.hasScheme("wss") {
+		o.Secure, o.TLSConfig = true, c // Also for a backup connection, which gets only one of the addresses.
+		return nil
+	}
+	// The addresses do not ask for TLS, but a server may still require it.
+	// nats.go resolves host names itself, so the dialer may see only an IP address.
+	c.ServerName = n.brokers.hostName()
+	o.CustomDialer = optionalTLSDialer{o.CustomDialer, c}
 	return nil
 }
 
@@ -149,7 +150,10 @@ func (c *optionalTLSConn) negotiate() error {
 // explain marks the end of a connection directly after the handshake as a TLS error, as nats.go does. In TLS 1.3, the
 // client completes its handshake before the server checks its certificate, so a rejection may look like a hangup.
 func (c *optionalTLSConn) explain(err error) error {
-	if err != nil && c.isUnproven && (errors.Is(err, io.EOF) || errors.Is(err, syscall.EPIPE) || errors.Is(err, syscall.ECONNRESET)) {
+	if err == nil || !c.isUnproven {
+		return err
+	}
+	if errors.Is(err, io.EOF) || errors.Is(err, syscall.EPIPE) || errors.Is(err, syscall.ECONNRESET) {
 		return fmt.Errorf("%w: connection closed by remote after TLS handshake: %w", nats.ErrTLS, err)
 	}
 	return err

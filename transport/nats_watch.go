@@ -74,14 +74,15 @@ func (c *watchedConn) ping(roundTrip func() error) {
 	timer = time.AfterFunc(pongTimeout, func() {
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		switch left := pongTimeout + c.slackLocked() - time.Since(began); {
-		case !c.pingedAt.Equal(began): // The answer has just come.
-		case left > 0:
-			timer.Reset(left)
-		default:
-			c.isStale = true
-			_ = c.SetReadDeadline(time.Unix(1, 0)) // The reader of nats.go then closes c.
+		if !c.pingedAt.Equal(began) { // The answer has just come.
+			return
 		}
+		if left := pongTimeout + c.slackLocked() - time.Since(began); left > 0 {
+			timer.Reset(left)
+			return
+		}
+		c.isStale = true
+		_ = c.SetReadDeadline(time.Unix(1, 0)) // The reader of nats.go then closes c.
 	})
 	c.mu.Unlock()
 	err := roundTrip()

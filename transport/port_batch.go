@@ -98,7 +98,8 @@ func parseBatch(data []byte) (h header, frames []byte, err error) {
 	h.sender = identity.UUID(data[1:])
 	flags := data[batchPrefix-1]
 	rest, ok := h.parseNumbers(flags, data[batchPrefix:])
-	if !ok || flags >= flagUnknown || len(rest) > 0 && h.number == 0 {
+	hasUnnumberedFrames := len(rest) > 0 && h.number == 0
+	if !ok || flags >= flagUnknown || hasUnnumberedFrames {
 		return header{}, nil, errMalformed
 	}
 	for frames = rest; len(rest) > 0; {

@@ -69,13 +69,13 @@ func (t *table) tickFailover(now time.Time, p *peer) time.Time {
 	if p.isProbing() {
 		f.usedAt = now
 	}
-	switch end := f.usedAt.Add(failoverIdle); {
-	case f.since.IsZero(): // There is no failover.
-	case now.Before(end):
-		return end
-	default:
-		t.endFailover(p)
+	if f.since.IsZero() { // There is no failover.
+		return time.Time{}
 	}
+	if end := f.usedAt.Add(failoverIdle); now.Before(end) {
+		return end
+	}
+	t.endFailover(p)
 	return time.Time{}
 }
 

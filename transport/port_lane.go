@@ -223,7 +223,7 @@ func (l *lane) advance(now time.Time, number uint64, done func(*batch)) {
 		l.window.pop()
 		l.cost -= b.cost()
 		// Only the newest batch with frames is measured: older ones have also waited for it.
-		if !b.isTail && (b.number == number || b.number+1 == number && l.window.first.isTail) {
+		if !b.isTail && l.isNewestAcked(b, number) {
 			l.pace.acknowledged(now.Sub(b.takenAt), b.isResent, inFlight-l.cost, inFlight, number, l.last)
 		}
 		done(b)
@@ -236,6 +236,12 @@ func (l *lane) advance(now time.Time, number uint64, done func(*batch)) {
 	if probe == number { // The peer has the probe but nothing after it, so the rest of the window was lost.
 		l.rewind(now)
 	}
+}
+
+// isNewestAcked reports whether the acknowledgment of number covers no batch after b, except for a tail probe. b has
+// just left the window.
+func (l *lane) isNewestAcked(b *batch, number uint64) bool {
+	return b.number == number || b.number+1 == number && l.window.first.isTail
 }
 
 // awaitAck restarts the retransmission timer.
@@ -259,11 +265,12 @@ func (t *table) retryIfDue(now time.Time, l *lane) time.Time {
 	}
 	l.retry = min(2*l.retry, maxRetryDelay)
 	l.retryAt = now.Add(l.retry)
-	switch {
-	case l.resendNext != nil: // A resend is already under way.
-	case l.isBulky():
+	if l.resendNext != nil { // A resend is already under way.
+		return l.retryAt
+	}
+	if l.isBulky() {
 		t.probeTail(l)
-	default:
+	} else {
 		l.resendNext, l.probe = l.window.first, l.window.first.number
 	}
 	return l.retryAt

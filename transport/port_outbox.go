@@ -78,7 +78,10 @@ func (t *table) markReady(l *lane) {
 
 // hasWork reports whether take may return a message. It can be true although take then finds none.
 func (t *table) hasWork() bool {
-	return !t.isDown && (t.ready[Control].first != nil || t.ready[Data].first != nil || t.ackQueue.first != nil)
+	if t.isDown {
+		return false
+	}
+	return t.ready[Control].first != nil || t.ready[Data].first != nil || t.ackQueue.first != nil
 }
 
 // take returns the next message to publish, if there is one. Control goes first, up to maxControlStreak
@@ -219,15 +222,15 @@ func (t *table) publishedBatch(now time.Time, l *lane, b *batch, err error) {
 	if b == l.window.first {
 		l.retryAt = now.Add(l.retry) // Time spent in Publish does not count toward the timeout.
 	}
-	switch {
-	case err != nil: // A batch that the bus has refused is not counted.
-	case b.published:
-		t.stats.BatchesResent++
-	default:
-		b.published = true
-		t.stats.BatchesSent++
-		t.stats.FramesSent += uint64(b.frames)
-		t.countFlushed(b)
+	if err == nil { // A batch that the bus has refused is not counted.
+		if b.published {
+			t.stats.BatchesResent++
+		} else {
+			b.published = true
+			t.stats.BatchesSent++
+			t.stats.FramesSent += uint64(b.frames)
+			t.countFlushed(b)
+		}
 	}
 	switch {
 	case b.dropped: // It was acknowledged or given up during the publish, so release could not finish.

@@ -69,8 +69,10 @@ func (p *pace) acknowledged(rtt time.Duration, isRepeated bool, arrived, inFligh
 	if p.minRTT == 0 || rtt < p.minRTT {
 		p.minRTT = max(rtt, 1) // Zero would mean that nothing was measured.
 	}
+	if isRepeated {
+		return
+	}
 	switch {
-	case isRepeated:
 	case rtt <= p.minRTT+paceSlack/2:
 		// Grow only a window that is at least half used. Less traffic does not show that the link can carry
 		// more.

@@ -123,13 +123,14 @@ func (t *table) tickPeer(now time.Time, p *peer, isLate bool) (next time.Time) {
 		t.markReady(l)
 	}
 	next = earlier(next, t.tickFailover(now, p))
-	switch due := p.in.due(); {
-	case due.IsZero(), p.isAckQueued: // No acknowledgment is pending, or it is already queued and needs no timer.
-	case now.Before(due):
-		next = earlier(next, due)
-	default:
-		t.queueAck(p)
+	due := p.in.due()
+	if due.IsZero() || p.isAckQueued { // No acknowledgment is pending, or it is already queued and needs no timer.
+		return next
 	}
+	if now.Before(due) {
+		return earlier(next, due)
+	}
+	t.queueAck(p)
 	return next
 }
 

@@ -196,7 +196,8 @@ func (t *table) sweep(now time.Time) {
 		}
 		// While the peer may still resend batches, its state is needed to recognize them as duplicates.
 		limit = max(limit, 2*t.grace)
-		if !p.isScheduled && !p.isAckQueued && p.isIdle() && p.direct.conn == nil && now.Sub(p.usedAt) >= limit {
+		hasPendingWork := p.isScheduled || p.isAckQueued || !p.isIdle()
+		if !hasPendingWork && p.direct.conn == nil && now.Sub(p.usedAt) >= limit {
 			p.isForgotten = true
 			delete(t.peers, id)
 		}

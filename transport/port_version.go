@@ -70,8 +70,11 @@ func (p *Port) checkVersion(peer identity.UUID, data []byte) bool {
 		defer p.mu.Unlock()
 		p.table.handleRefusal(time.Now(), sender, Versions{data[refusalSize-2], data[refusalSize-1]})
 		p.wakeWriter()
-	case version == refusal && p.receiveSignal(sender, data): // A signalMsg also begins with a zero byte.
-	case version == refusal || sender == p.self:
+	case version == refusal: // A signalMsg also begins with a zero byte.
+		if !p.receiveSignal(sender, data) {
+			p.malformed.Add(1)
+		}
+	case sender == p.self:
 		p.malformed.Add(1)
 	default: // The batch has a version that this node cannot read.
 		p.malformed.Add(1)

@@ -34,7 +34,10 @@ func (p *Port) writeLoop() {
 // isDone reports whether the writer may exit. The port must be closed, and either everything is published,
 // the bus is closed, or the deadline has passed.
 func (p *Port) isDone(now time.Time) bool {
-	return p.closed && !p.isPublishing && (p.table.isDrained() || p.isBusClosed || !now.Before(p.deadline))
+	if !p.closed || p.isPublishing {
+		return false
+	}
+	return p.table.isDrained() || p.isBusClosed || !now.Before(p.deadline)
 }
 
 // publish publishes the next message and reports whether there was one. p.mu must be held. It is released
@@ -46,8 +49,9 @@ func (p *Port) publish(now time.Time) bool {
 		return false
 	}
 	via, backup := msg.peer.direct.conn, msg.peer.failover.via
+	allowsDirect := p.direct != nil && !p.closed
 	// Only messages that go through a broker count toward a proposal of a direct connection.
-	if via == nil && p.direct != nil && !p.closed && p.table.shouldPropose(now, msg.peer) {
+	if via == nil && allowsDirect && p.table.shouldPropose(now, msg.peer) {
 		p.direct.invite(msg.peer)
 	}
 	isFollowed := len(msg.data) > batchSize/2 && len(msg.data) <= batchSize && msg.lane.isReady
@@ -161,8 +165,10 @@ func (p *Port) updateIdle() { p.isIdle.Store(p.isAsleep && !p.isPublishing && p.
 // wakeWriter wakes the writer if it has work now, and otherwise sets the timer for its next deadline. p.mu
 // must be held.
 func (p *Port) wakeWriter() {
+	if !p.isAsleep { // The writer checks the table before it sleeps.
+		return
+	}
 	switch {
-	case !p.isAsleep: // The writer checks the table before it sleeps.
 	case p.closed, !p.isPublishing && p.table.hasWork(), len(p.table.losses) > 0:
 		p.isAsleep = false
 		p.updateIdle()
