@@ -12,10 +12,11 @@ import (
 
 // checkOwnUserOnly returns an error if c has OwnUserOnly, and that cannot work. host is where the broker listens.
 func (c Config) checkOwnUserOnly(host string) error {
+	hasLinks := c.ClusterName != "" || c.ClusterPort != 0 || len(c.Routes) > 0
 	switch {
 	case !c.OwnUserOnly:
 		return nil
-	case c.Doorman != nil || c.ClusterName != "" || c.ClusterPort != 0 || len(c.Routes) > 0:
+	case c.Doorman != nil || hasLinks:
 		return errors.New("OwnUserOnly excludes a Doorman, and links to other brokers")
 	case !address.IsLoopback(host):
 		return errors.New("OwnUserOnly needs a loopback address as Host")
