@@ -158,47 +158,49 @@ func (g *graph) markStuck() {
 	}
 }
 
-// A knot is the wait at which a deadlock is undone.
-type knot struct {
+// A deadlock is a cycle of waiting jobs, with the wait at which it is to be broken.
+type deadlock struct {
 	wait   *waitView
 	depth  int
 	lender *jobView   // A job of a pool that has a further worker for the work. If nil, the work must be refused.
 	cycle  []*jobView // From a job that is in the way to the job of the wait.
 }
 
-// findKnot returns where to undo a deadlock, or nil. Polls can cause a loan, but no refusal, because they may stop.
-func (g *graph) findKnot() *knot {
-	if k := g.chooseKnot(); k == nil || k.lender != nil {
-		return k
+// findDeadlock returns where to undo a deadlock, or nil. Polls can cause a loan, but no refusal, because they may stop.
+func (g *graph) findDeadlock() *deadlock {
+	if d := g.chooseDeadlock(); d == nil || d.lender != nil {
+		return d
 	}
 	g.ignoresPolls = true
-	return g.chooseKnot()
+	return g.chooseDeadlock()
 }
 
-// chooseKnot is findKnot for the waits that count now. Nodes that see the same choose the same. A
-// further worker is better than a refusal. The deepest work comes first, because it is the closest to freeing a worker.
-func (g *graph) chooseKnot() *knot {
+// chooseDeadlock returns where to break a deadlock among the waits that count now, or nil. Nodes that see the same waits
+// make the same choice.
+//
+// A further worker is better than a refusal. The deepest work comes first, because it is the closest to freeing a worker.
+func (g *graph) chooseDeadlock() *deadlock {
 	g.markStuck()
-	var lendable, others []*knot
+	var lendable, others []*deadlock
 	for _, w := range g.waits {
 		if g.doers[w.Work.ID] != nil || !g.isStuck(w) {
 			continue
 		}
-		k, jobs := &knot{wait: w, depth: len(g.chain(w))}, g.blockers(w)
+		d, jobs := &deadlock{wait: w, depth: len(g.chain(w))}, g.blockers(w)
 		if i := slices.IndexFunc(jobs, func(j *jobView) bool { return j.pool.Room.Obstacle == "" }); i >= 0 {
-			k.lender = jobs[i]
-			lendable = append(lendable, k)
+			d.lender = jobs[i]
+			lendable = append(lendable, d)
 		} else {
-			others = append(others, k)
+			others = append(others, d)
 		}
 	}
-	for _, knots := range [][]*knot{lendable, others} {
-		slices.SortFunc(knots, func(a, b *knot) int {
+	for _, deadlocks := range [][]*deadlock{lendable, others} {
+		slices.SortFunc(deadlocks, func(a, b *deadlock) int {
 			return cmp.Or(cmp.Compare(b.depth, a.depth), slices.Compare(a.wait.Work.ID[:], b.wait.Work.ID[:]))
 		})
-		for _, k := range knots {
-			if k.cycle = g.path(k.wait, k.wait.job, map[*jobView]bool{}); k.cycle != nil {
-				return k
+		for _, d := range deadlocks {
+			if d.cycle = g.path(d.wait, d.wait.job, map[*jobView]bool{}); d.cycle != nil {
+				return d
 			}
 		}
 	}
@@ -229,22 +231,22 @@ func (g *graph) path(w *waitView, goal *jobView, seen map[*jobView]bool) []*jobV
 }
 
 // refusal returns the error for the work of k. It does not name the jobs of other owners, which may reveal their keys.
-func (k *knot) refusal() *CycleError {
+func (d *deadlock) refusal() *CycleError {
 	var steps []string
-	for _, j := range k.cycle {
-		if j.Job.Owner == k.wait.job.Job.Owner {
+	for _, j := range d.cycle {
+		if j.Job.Owner == d.wait.job.Job.Owner {
 			steps = append(steps, j.Job.Actor.Name+"/"+j.Job.Endpoint)
 		} else {
 			steps = append(steps, "a job of another owner")
 		}
 	}
-	full := k.cycle[0].pool
+	full := d.cycle[0].pool
 	name, obstacle := full.Site.Name, full.Room.Obstacle
-	if k.wait.needsKey() {
-		name = k.wait.Work.Actor
+	if d.wait.needsKey() {
+		name = d.wait.Work.Actor
 		obstacle = "there is no room for another key, because all are in calls that wait; raise workers for this kind of entity"
 	}
-	steps = append(steps, strings.TrimSuffix(name+"/"+k.wait.Work.Endpoint, "/"))
+	steps = append(steps, strings.TrimSuffix(name+"/"+d.wait.Work.Endpoint, "/"))
 	return &CycleError{Steps: steps, Obstacle: obstacle}
 }
 

@@ -60,7 +60,7 @@ func TestGraph_findsOnlyDeadlocks(t *testing.T) {
 		c.change(a, b)
 		g, got := newGraph(), ""
 		g.add([]*poolView{full("bystander", waiting(4, 5, "bystander"), waiting(5, 0, "a")), a, b})
-		if k := g.findKnot(); k != nil && k.lender != nil {
+		if k := g.findDeadlock(); k != nil && k.lender != nil {
 			got = "lend " + k.lender.Job.Actor.Name
 		} else if k != nil {
 			got = strings.Join(k.refusal().Steps, " ")

@@ -11,7 +11,7 @@
 //
 // A node that does not answer, like one of an earlier release, counts as making progress.
 //
-// wait.go follows one wait, poll.go turns polls into waits, survey.go asks other nodes, and graph.go draws the conclusions.
+// wait.go follows one wait, poll.go turns polls into waits, detector.go asks other nodes, and graph.go draws the conclusions.
 package lend
 
 import (

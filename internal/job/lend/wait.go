@@ -38,12 +38,12 @@ type Wait struct {
 	changed chan struct{} // Signals that what Await looks at has changed.
 
 	// The table's mu guards what follows.
-	at         site
-	hasBegun   bool
-	isSurveyed bool               // Other nodes were searched for a lender.
-	loan       *Loan              // nil while no lender is known.
-	stop       context.CancelFunc // Gives up that loan; nil unless it is being asked for.
-	holder     identity.ActorID   // The actor that has held a worker for the work, or zero.
+	at        site
+	hasBegun  bool
+	isScanned bool               // Other nodes were searched for a lender.
+	loan      *Loan              // nil while no lender is known.
+	stop      context.CancelFunc // Gives up that loan; nil unless it is being asked for.
+	holder    identity.ActorID   // The actor that has held a worker for the work, or zero.
 }
 
 // Wait records that the job waits for work, until the result is closed. It returns nil if the job lends nothing.
@@ -112,7 +112,7 @@ func (w *Wait) Await(ctx context.Context, anywhere bool) identity.ActorID {
 		t.mu.Lock()
 		holder := w.holder
 		isAskingLender := w.stop != nil
-		awaitsSearch := anywhere && !w.isSurveyed && !w.hasBegun
+		awaitsSearch := anywhere && !w.isScanned && !w.hasBegun
 		t.mu.Unlock()
 		mayGetLoan := isAskingLender || awaitsSearch
 		if !holder.IsZero() || !mayGetLoan {
@@ -172,7 +172,7 @@ func (w *Wait) borrow(ctx context.Context, l *Loan) {
 		switch {
 		case ctx.Err() != nil:
 			return
-		case err != nil: // The next survey looks for another lender.
+		case err != nil: // The next scan looks for another lender.
 			w.change(func() { w.loan = nil })
 			return
 		case hasBegun && w.client.IsQueued == nil: // An earlier release of the queue may have sent another run.

@@ -14,40 +14,41 @@ import (
 )
 
 const (
-	// minPause is the shortest time between two surveys. Waits that end sooner cause none.
+	// minPause is the shortest time between two scans. Waits that end sooner cause none.
 	minPause = 5 * time.Millisecond
 	// maxPause is the longest, while work may be waiting for a worker.
 	maxPause = 500 * time.Millisecond
-	// restFactor is how many times as long as a survey the pause after it is.
+	// restFactor is how many times as long as a scan the pause after it is.
 	restFactor = 20
-	// askTimeout is how long a survey waits for a node or a registrar.
+	// askTimeout is how long a scan waits for a node or a registrar.
 	askTimeout = time.Second
-	// confirmAfter is how long a deadlock must last before work is refused. A survey does not see all nodes at the same
+	// confirmAfter is how long a deadlock must last before work is refused. A scan does not see all nodes at the same
 	// moment, nor the answers that are on their way.
 	confirmAfter = 200 * time.Millisecond
 )
 
-// A surveyor belongs to the goroutine of [Table.watch].
-type surveyor struct {
+// A detector scans the waits of all nodes involved for lenders and deadlocks. It belongs to the goroutine of
+// [Table.watch].
+type detector struct {
 	*Table
-	suspect identity.UUID // The work that the latest surveys would refuse, or zero.
+	suspect identity.UUID // The work that the latest scans would refuse, or zero.
 	since   time.Time     // When the first of these ended.
-	urgedAt time.Time     // When a survey last found the need for an urgent loan.
+	urgedAt time.Time     // When a scan last found the need for an urgent loan.
 }
 
-// watch makes surveys while work may be waiting for a worker, until t is closed.
+// watch scans for lenders and deadlocks while work may be waiting for a worker, until t is closed.
 func (t *Table) watch() {
-	s := surveyor{Table: t}
+	d := detector{Table: t}
 	for pause := minPause; sleep.For(t.life, pause) == nil; {
 		began, waits := time.Now(), t.copyWaits()
 		var again <-chan time.Time
 		switch {
 		case slices.ContainsFunc(waits, func(w Wait) bool { return !w.hasBegun && began.Sub(w.since) >= minPause }):
-			again = time.After(s.survey(waits))
+			again = time.After(d.scan(waits))
 		case slices.ContainsFunc(waits, func(w Wait) bool { return !w.hasBegun }):
 			signal(t.changed)
 		}
-		pause = s.pauseAfter(time.Since(began))
+		pause = d.pauseAfter(time.Since(began))
 		select {
 		case <-t.changed:
 		case <-again:
@@ -56,9 +57,9 @@ func (t *Table) watch() {
 	}
 }
 
-// pauseAfter returns the pause after a survey. It is short while work goes on only by urgent loans.
-func (s *surveyor) pauseAfter(took time.Duration) time.Duration {
-	if time.Since(s.urgedAt) > maxPause {
+// pauseAfter returns the pause after a scan. It is short while work goes on only by urgent loans.
+func (d *detector) pauseAfter(took time.Duration) time.Duration {
+	if time.Since(d.urgedAt) > maxPause {
 		took *= restFactor
 	}
 	return min(max(minPause, took), maxPause)
@@ -94,43 +95,43 @@ func describe(waits []Wait) (all []*poolView) {
 	return all
 }
 
-// survey finds lenders for waits, and undoes a deadlock. It returns when the next survey is due at the latest.
-func (s *surveyor) survey(waits []Wait) time.Duration {
+// scan finds lenders for waits, and undoes a deadlock. It returns when the next scan is due at the latest.
+func (d *detector) scan(waits []Wait) time.Duration {
 	g := newGraph()
 	g.add(describe(waits))
 	own := g.waits
-	s.explore(g)
-	k := g.findKnot()
+	d.explore(g)
+	found := g.findDeadlock()
 	for _, view := range own {
-		w, lender := s.find(view), g.lender(view)
+		w, lender := d.find(view), g.lender(view)
 		w.change(func() {
-			w.isSurveyed = true
+			w.isScanned = true
 			switch {
-			case k != nil && k.wait == view && k.lender != nil:
-				w.loan = &Loan{Lender: k.lender.Job, Work: w.work, IsUrgent: true}
-				s.urgedAt = time.Now()
+			case found != nil && found.wait == view && found.lender != nil:
+				w.loan = &Loan{Lender: found.lender.Job, Work: w.work, IsUrgent: true}
+				d.urgedAt = time.Now()
 			case w.loan == nil && lender != nil:
 				w.loan = &Loan{Lender: lender.Job, Work: w.work}
 			}
 		})
 	}
-	if k == nil || k.lender != nil {
-		s.suspect = identity.UUID{}
+	if found == nil || found.lender != nil {
+		d.suspect = identity.UUID{}
 		return maxPause
 	}
-	w := s.find(k.wait)
-	if s.hasLasted(k) && w != nil && w.mayNeedWorker(s.life) {
-		w.client.Refuse(k.refusal())
+	w := d.find(found.wait)
+	if d.hasLasted(found) && w != nil && w.mayNeedWorker(d.life) {
+		w.client.Refuse(found.refusal())
 	}
 	return confirmAfter
 }
 
-// hasLasted records that a survey has found k, and reports whether all surveys have for confirmAfter.
-func (s *surveyor) hasLasted(k *knot) bool {
-	if id := k.wait.Work.ID; id != s.suspect {
-		s.suspect, s.since = id, time.Now()
+// hasLasted records that a scan has found a deadlock, and reports whether all scans have for confirmAfter.
+func (d *detector) hasLasted(found *deadlock) bool {
+	if id := found.wait.Work.ID; id != d.suspect {
+		d.suspect, d.since = id, time.Now()
 	}
-	return time.Since(s.since) >= confirmAfter
+	return time.Since(d.since) >= confirmAfter
 }
 
 // find returns the wait that view describes, or nil if that has ended or belongs to another node.
