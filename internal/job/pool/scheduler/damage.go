@@ -11,7 +11,7 @@ package scheduler
 //
 // All this only makes a worker suspect. It is replaced as soon as it is idle. Until then it gets the jobs for which no
 // other worker has room, because it may be sound, and its running jobs may never end. If the streak goes on, it is
-// condemned.
+// retired as damaged.
 //
 // The worker of a key has state, which no suspicion may cost. It ends only if it reports the damage itself.
 const (
@@ -79,12 +79,12 @@ func (m *Machine) assess(w *worker, in Input, isCanceled bool) {
 	streak := w.history.add(in, isCanceled)
 	w.mayBeDamaged = w.mayBeDamaged || streak >= damageStreak
 	if streak > damageStreak {
-		m.condemn(w)
+		m.retireDamaged(w)
 	}
 }
 
-// condemn gives w no more jobs, because a cancel has broken it. Its running jobs get DrainTimeout.
-func (m *Machine) condemn(w *worker) {
+// retireDamaged gives w no more jobs, because a cancel has broken it. Its running jobs get DrainTimeout.
+func (m *Machine) retireDamaged(w *worker) {
 	w.retiring = Damaged
 	if w.stopAt.IsZero() {
 		w.stopAt = m.now.Add(w.gen.DrainTimeout)

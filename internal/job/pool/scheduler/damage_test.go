@@ -62,7 +62,7 @@ func TestMachine_aWorkerThatMayBeDamagedServesUntilItIsIdleOrFailsAgain(t *testi
 	canceled := script{{0, submit(1), "run 1 j1"}, {0, submit(2), "run 1 j2"}, {0, cancel(2), "ask 1 j2"}}
 	interrupted := script{{0, Input{Event: Answered, Worker: 1, Job: 2, Interrupted: true}, "end j2 canceled"}}
 	suspect := slices.Concat(interrupted, script{{0, submit(3), "run 1 j3"}, {0, ends(3, Failure), "end j3 done"}})
-	condemned := script{
+	retired := script{
 		{0, submit(5), ""},
 		{r.DrainTimeout - 1, Input{}, ""},
 		{1, Input{}, "stop 1 damaged"},
@@ -78,8 +78,8 @@ func TestMachine_aWorkerThatMayBeDamagedServesUntilItIsIdleOrFailsAgain(t *testi
 			{0, ends(6, Success), "end j6 done"},
 			{0, ends(1, Success), "end j1 done, stop 1 damaged"},
 		}),
-		"it fails again":       slices.Concat(suspect, script{{0, submit(4), "run 1 j4"}, {0, ends(4, Failure), "end j4 done"}}, condemned),
-		"it reports the harm":  slices.Concat(script{{0, Input{Event: Retired, Worker: 1, Job: 2}, ""}}, interrupted, condemned),
+		"it fails again":       slices.Concat(suspect, script{{0, submit(4), "run 1 j4"}, {0, ends(4, Failure), "end j4 done"}}, retired),
+		"it reports the harm":  slices.Concat(script{{0, Input{Event: Retired, Worker: 1, Job: 2}, ""}}, interrupted, retired),
 		"a handler retires it": slices.Concat(script{{0, Input{Event: Retired, Worker: 1}, ""}}, interrupted, script{{time.Hour, Input{}, ""}}),
 	} {
 		t.Run(name, func(t *testing.T) { started(r, slices.Concat(canceled, rest)).play(t) })

@@ -252,20 +252,20 @@ func (m *Machine) limitQueue(in Input) {
 	limit := m.current.Queue + min(m.free(), m.queue.Held()) + m.expected(true)
 	if in.Event == Submitted || in.Event == Joined || in.Event == Updated {
 		if m.queue.RefuseOwner(in.Job) {
-			m.turnAway(in.Job, OverShare)
+			m.rejectQueued(in.Job, OverShare)
 		} else if m.queue.Refuse(in.Job, limit) {
-			m.turnAway(in.Job, Refused)
+			m.rejectQueued(in.Job, Refused)
 		}
 	}
 	for id, ok := m.queue.Trim(limit + m.surplus); ok; id, ok = m.queue.Trim(limit + m.surplus) {
-		m.turnAway(id, Refused)
+		m.rejectQueued(id, Refused)
 	}
 	m.surplus = min(m.surplus, max(0, m.queue.Waiting()-m.current.Queue))
 }
 
-// turnAway ends a job or caller that the queue has refused. A backlog stays, and learns how many of its jobs still
+// rejectQueued ends a job or caller that the queue has refused. A backlog stays, and learns how many of its jobs still
 // count.
-func (m *Machine) turnAway(id uint64, why Reason) {
+func (m *Machine) rejectQueued(id uint64, why Reason) {
 	if m.queue.Has(id) {
 		m.order(Order{Action: Tell, Job: id, Reason: why})
 	} else {

@@ -54,8 +54,8 @@ type streak struct {
 	first, latest uint64
 }
 
-// judge records the outcome of a job of w, and retires w if it is to blame for its failures.
-func (m *Machine) judge(w *worker, outcome Outcome, j job) {
+// recordOutcome records the outcome of a job of w, and retires w if it is to blame for its failures.
+func (m *Machine) recordOutcome(w *worker, outcome Outcome, j job) {
 	g, s := w.gen, &w.gen.slots[w.slot]
 	if outcome == Neutral || g != m.current {
 		return

@@ -72,7 +72,7 @@ const (
 func (m *Machine) Room() (isFull bool, o Obstacle) {
 	isLimited := m.current.Policy.Workers > 0 && m.queue.Len() > 0 && m.queue.Held() == 0
 	isFull = !m.lending.isMoving && (isLimited || m.freeForQueue()+m.expected(true) == 0)
-	switch s := m.takeStock(); {
+	switch s := m.countLoanCapacity(); {
 	case s.spare > 0 || m.furtherWithRoom() != nil || s.stopping > 0: // There is room, or will be when a worker has exited.
 		return isFull, NoObstacle
 	case m.now.Before(m.lending.pausedUntil):
@@ -152,7 +152,7 @@ func (m *Machine) serveLoans() {
 	}
 	m.lending.loans = slices.DeleteFunc(m.lending.loans, m.settleLoan)
 	m.dispatch()
-	s := m.takeStock()
+	s := m.countLoanCapacity()
 	for _, l := range m.lending.loans {
 		if l.isGranted() || m.provide(l, &s) {
 			m.lending.isMoving = true
@@ -196,8 +196,8 @@ func (m *Machine) beginLoan(l *loan) {
 	}
 }
 
-// A stock says what is left for loans.
-type stock struct {
+// A loanCapacity says what is left for loans.
+type loanCapacity struct {
 	spare    int             // Room in ordinary workers that the queue does not need.
 	workers  int             // Further workers that live, or are promised.
 	stopping int             // Those of them that end.
@@ -207,14 +207,14 @@ type stock struct {
 }
 
 // use records that a loan of that depth has the seat of lender.
-func (s *stock) use(lender uint64, depth int) {
+func (s *loanCapacity) use(lender uint64, depth int) {
 	s.lenders[lender] = true
 	s.deepest = max(s.deepest, depth)
 }
 
-// takeStock counts the workers and seats that loans use now, and the room that is left for others.
-func (m *Machine) takeStock() stock {
-	s := stock{lenders: map[uint64]bool{}}
+// countLoanCapacity counts the workers and seats that loans use now, and the room that is left for others.
+func (m *Machine) countLoanCapacity() loanCapacity {
+	s := loanCapacity{lenders: map[uint64]bool{}}
 	if g := m.current; !g.PerJob && (g.Policy.Workers == 0 || g.Further == 0) { // Other owners keep their share.
 		s.spare = m.free() - m.queue.Held()
 	}
@@ -252,7 +252,7 @@ func (m *Machine) takesSeat(w *worker) bool {
 }
 
 // provide grants l, or starts a worker for it. It returns false if l has to wait for the end of a job.
-func (m *Machine) provide(l *loan, s *stock) bool {
+func (m *Machine) provide(l *loan, s *loanCapacity) bool {
 	g := m.current
 	// With a limit per owner, a job lends its seat only once at a time, unless that would leave a deadlock.
 	mayUseSpare := g.Policy.Workers == 0 || l.IsUrgent || !s.lenders[l.Lender]

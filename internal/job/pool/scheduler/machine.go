@@ -68,7 +68,7 @@ type worker struct {
 
 	history      history
 	mayBeDamaged bool      // A job has failed after a cancel; see damage.go.
-	stopAt       time.Time // When it is stopped with its jobs, if it is condemned.
+	stopAt       time.Time // When it is stopped with its jobs, if it is retired as damaged.
 
 	reason Reason // How its jobs end, unless they are canceled, once it is stopping.
 }
@@ -156,7 +156,7 @@ func (m *Machine) handleWorker(w *worker, in Input) {
 	case in.Event == Unstarted:
 		m.refuse(w)
 	case in.Event == Unstored:
-		m.unstore(w, in.IsFull)
+		m.storageFailed(w, in.IsFull)
 	case w.state < stopping: // Once a worker is stopping, only its exit counts.
 		m.handleLiveWorker(w, in)
 	}
@@ -175,7 +175,7 @@ func (m *Machine) handleLiveWorker(w *worker, in Input) {
 		}
 		w.retiring = Recycled
 		if i := w.find(in.Job); i >= 0 && w.jobs[i].canceled {
-			m.condemn(w)
+			m.retireDamaged(w)
 		}
 	case in.Event == Ponged:
 		w.heard, w.pinged = m.now, time.Time{}
@@ -205,7 +205,7 @@ func (m *Machine) answer(w *worker, in Input) {
 	default:
 		m.queue.Took(m.now, m.now.Sub(j.began))
 		m.end(j.id, Done)
-		m.judge(w, in.Outcome, j)
+		m.recordOutcome(w, in.Outcome, j)
 	}
 	w.jobs = slices.Delete(w.jobs, i, i+1)
 	w.used, w.turn = m.now, m.nextTurn()
@@ -316,7 +316,7 @@ func (m *Machine) recordOwnExit(w *worker, outcome Outcome) {
 	m.queue.Took(m.now, m.now.Sub(w.jobs[0].began))
 	w.gen.worked(w.slot)
 	if w.gen.Variables != nil { // Other slots are all alike, so none can be at fault.
-		m.judge(w, outcome, w.jobs[0])
+		m.recordOutcome(w, outcome, w.jobs[0])
 	}
 }
 

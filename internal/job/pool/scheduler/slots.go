@@ -104,7 +104,7 @@ func (m *Machine) fail(w *worker) {
 	if len(w.jobs) > 0 {
 		// A job may be to blame. No pause is needed, because this cannot repeat without another job.
 		if i := slices.IndexFunc(w.jobs, func(j job) bool { return !j.canceled }); i >= 0 {
-			m.judge(w, Failure, w.jobs[i])
+			m.recordOutcome(w, Failure, w.jobs[i])
 		}
 		return
 	}

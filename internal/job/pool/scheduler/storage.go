@@ -6,8 +6,8 @@ import "time"
 // the pool fails only after maxFailures in a row. A pause delays every job, so the pool pauses only while the disk is
 // full. It refuses no job for that: the waiting jobs go to other pools, or are tried here after the pause.
 
-// unstore removes w, which could not store the files of its job. isFull says that the disk is full or broken.
-func (m *Machine) unstore(w *worker, isFull bool) {
+// storageFailed removes w, which could not store the files of its job. isFull says that the disk is full or broken.
+func (m *Machine) storageFailed(w *worker, isFull bool) {
 	g := w.gen
 	g.unstored++
 	if isFull {
