@@ -98,7 +98,7 @@ func (e *expiry) step(now process.Instant) error {
 		return nil
 	}
 	if e.hasBegun && e.waitsUntil == 0 && now.Sub(at) > lateness {
-		e.waitsUntil = now.Add(e.patience(now))
+		e.waitsUntil = now.Add(e.resultTimeout(now))
 	}
 	if now < e.waitsUntil {
 		return nil
@@ -107,8 +107,8 @@ func (e *expiry) step(now process.Instant) error {
 	return why
 }
 
-// patience returns how long a late cancel waits for a result.
-func (e *expiry) patience(now process.Instant) time.Duration {
+// resultTimeout returns how long a late cancel waits for a result.
+func (e *expiry) resultTimeout(now process.Instant) time.Duration {
 	switch kill, _ := e.killAt(); {
 	case kill == 0 || !process.EnforcesDeadlines:
 		return resultWait

@@ -39,7 +39,7 @@ type health struct {
 	running  []uint64 // In ascending order.
 	failures int      // The failed checks in a row that count.
 	isSilent bool     // The latest check timed out, and no job has had an answer since.
-	excusing uint64   // If isSilent: the latest job that began before the first of those timeouts.
+	busyUpTo uint64   // If isSilent: the latest job that began before the first of those timeouts.
 }
 
 func (h *health) begin() (job uint64) {
@@ -64,10 +64,10 @@ func (h *health) checked(err error) (isBroken bool) {
 	wasSilent := h.isSilent
 	h.isSilent = errors.Is(err, errSilent)
 	if h.isSilent && !wasSilent {
-		h.excusing = h.lastJob
+		h.busyUpTo = h.lastJob
 	}
 	// A server with one thread cannot answer while it still runs a job from before the timeouts.
-	mayBeBusy := h.isSilent && len(h.running) > 0 && h.running[0] <= h.excusing
+	mayBeBusy := h.isSilent && len(h.running) > 0 && h.running[0] <= h.busyUpTo
 	if err == nil {
 		h.failures = 0
 	} else if !mayBeBusy {

@@ -15,9 +15,9 @@ const (
 	maxBacklog = 1 << 20
 	// maxPiece is the size up to which a Backlog joins pieces.
 	maxPiece = 16 << 10
-	// patience is how long a full Backlog holds up the worker before it drops output. A reader that keeps up with a burst
+	// maxStall is how long a full Backlog holds up the worker before it drops output. A reader that keeps up with a burst
 	// then loses nothing, and one that has stopped does not stop the other jobs of the worker.
-	patience = 300 * time.Millisecond
+	maxStall = 300 * time.Millisecond
 )
 
 // A Backlog holds the output of a job for one reader. One goroutine may add while another takes.
@@ -60,7 +60,7 @@ func (b *Backlog) awaitRoom() {
 	var late <-chan time.Time // It is for all rounds, or a reader that takes a byte now and then would stop the worker.
 	for b.size >= maxBacklog && !b.isBehind {
 		if late == nil {
-			late = time.After(patience)
+			late = time.After(maxStall)
 		}
 		b.mu.Unlock()
 		select {

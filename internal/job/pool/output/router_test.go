@@ -111,13 +111,13 @@ func TestBacklog_doesNotWaitForAReaderThatCrawls(t *testing.T) {
 		go func() {
 			defer end()
 			b.Add(job.Output{Stdout: []byte("more")})
-			if waited := time.Since(begun); waited > patience {
+			if waited := time.Since(begun); waited > maxStall {
 				t.Errorf("the worker has waited for %v", waited)
 			}
 		}()
 		for running.Err() == nil {
 			b.Take(running)
-			time.Sleep(patience / 4)
+			time.Sleep(maxStall / 4)
 		}
 	})
 }
