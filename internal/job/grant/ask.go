@@ -51,8 +51,8 @@ func answer(tokens *keys.TokenSet, request []byte) []byte {
 	return []byte{byte(s)}
 }
 
-// standingIn returns the standing in the result of a request.
-func standingIn(data []byte, err error) keys.Standing {
+// parseStanding returns the standing in the result of a request.
+func parseStanding(data []byte, err error) keys.Standing {
 	if err != nil || len(data) != 1 || keys.Standing(data[0]) > keys.Missing {
 		return keys.Unsure
 	}
@@ -85,7 +85,7 @@ func (s nodeSource) askRegistrar(ctx context.Context, q question) keys.Standing 
 	ctx, stop := context.WithTimeout(ctx, askTimeout)
 	defer stop()
 	registrars := queue.ClientOf(s.node.Journal())
-	return standingIn(hedge.Ask(ctx, registrars.Bus, subject(registrars.Realm), queue.Marshal(q), askSlow))
+	return parseStanding(hedge.Ask(ctx, registrars.Bus, subject(registrars.Realm), queue.Marshal(q), askSlow))
 }
 
 // askAllRegistrars returns the first answer of any registrar. With q.OnlyValid, that tells whether one accepts the token.
@@ -93,7 +93,7 @@ func (s nodeSource) askAllRegistrars(ctx context.Context, q question) keys.Stand
 	ctx, stop := context.WithTimeout(ctx, askTimeout)
 	defer stop()
 	registrars := queue.ClientOf(s.node.Journal())
-	return standingIn(registrars.Bus.Request(ctx, subject(registrars.Realm)+hedge.ToAll, queue.Marshal(q)))
+	return parseStanding(registrars.Bus.Request(ctx, subject(registrars.Realm)+hedge.ToAll, queue.Marshal(q)))
 }
 
 // askGateway asks the gateway on node, which may have tokens that the registrars never had.
@@ -101,5 +101,5 @@ func (s nodeSource) askGateway(ctx context.Context, node identity.UUID, q questi
 	ctx, stop := context.WithTimeout(ctx, askTimeout)
 	defer stop()
 	gateway := s.node.Service(identity.NodeID{Name: "gateway", UUID: node}, service).WithCancelGrace(askSlow)
-	return standingIn(askStanding.Call(ctx, gateway, queue.Marshal(q)))
+	return parseStanding(askStanding.Call(ctx, gateway, queue.Marshal(q)))
 }

@@ -41,19 +41,19 @@ type Checker struct {
 
 // A verdict is what a checker knows about one origin.
 type verdict struct {
-	finding
-	at   time.Time // When the last question ended, or zero.
-	open *inquiry  // nil unless a question is open.
+	checkResult
+	at   time.Time     // When the last question ended, or zero.
+	open *pendingCheck // nil unless a question is open.
 }
 
-// An inquiry is an open question.
-type inquiry struct {
+// A pendingCheck is an open question.
+type pendingCheck struct {
 	done   chan struct{}
-	result finding // It is set before done is closed.
+	result checkResult // It is set before done is closed.
 }
 
-// A finding is the result of all questions about one origin.
-type finding struct {
+// A checkResult is the result of all questions about one origin.
+type checkResult struct {
 	origin     Origin        // It is listed as soon as the registrars have shown its token.
 	standing   keys.Standing // The last one that was certain.
 	isAnswered bool          // The last question has had a certain answer.
@@ -108,24 +108,24 @@ func (c *Checker) Watch(n *cluster.Node, g *Grant) func() error {
 }
 
 // check returns what a new request must go by. It waits unless the last question is recent.
-func (c *Checker) check(ctx context.Context, from source, o Origin) finding {
+func (c *Checker) check(ctx context.Context, from source, o Origin) checkResult {
 	v := c.look(from, o)
 	if age := time.Since(v.at); age >= outageTime || v.isAnswered && age >= staleTime {
 		return v.await(ctx)
 	}
-	return v.finding
+	return v.checkResult
 }
 
 // await returns the result of the open question of v. If there is none, or when ctx is done, it returns what v has.
-func (v verdict) await(ctx context.Context) finding {
+func (v verdict) await(ctx context.Context) checkResult {
 	if v.open == nil {
-		return v.finding
+		return v.checkResult
 	}
 	select {
 	case <-v.open.done:
 		return v.open.result
 	case <-ctx.Done():
-		return v.finding
+		return v.checkResult
 	}
 }
 
@@ -135,8 +135,8 @@ func (c *Checker) look(from source, o Origin) verdict {
 	defer c.mu.Unlock()
 	v := c.verdictOn(o)
 	if time.Since(v.at) >= freshTime && v.open == nil && c.life.Err() == nil {
-		v.open = &inquiry{done: make(chan struct{})}
-		last := v.finding
+		v.open = &pendingCheck{done: make(chan struct{})}
+		last := v.checkResult
 		c.asking.Go(func() { c.record(v, last.renew(c.life, from)) })
 	}
 	return *v
@@ -153,16 +153,16 @@ func (c *Checker) verdictOn(o Origin) *verdict {
 		}
 		delete(c.verdicts, other)
 	}
-	v := &verdict{finding: finding{origin: o}}
+	v := &verdict{checkResult: checkResult{origin: o}}
 	c.verdicts[o] = v
 	return v
 }
 
 // record ends the open question of v.
-func (c *Checker) record(v *verdict, f finding) {
+func (c *Checker) record(v *verdict, f checkResult) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	v.finding, v.at = f, time.Now()
+	v.checkResult, v.at = f, time.Now()
 	v.open.result = f
 	close(v.open.done)
 	v.open = nil
@@ -170,7 +170,7 @@ func (c *Checker) record(v *verdict, f finding) {
 
 // renew asks whether the token is still valid, and returns f with the answer. If the registrars have never had the token,
 // its gateway decides. Otherwise it ends only if no registrar says that it is valid.
-func (f finding) renew(ctx context.Context, from source) finding {
+func (f checkResult) renew(ctx context.Context, from source) checkResult {
 	q := question{Prefix: f.origin.Prefix, NeedsLabel: f.origin.NeedsLabel}
 	s := from.askRegistrar(ctx, q)
 	switch {
@@ -196,7 +196,7 @@ func (f finding) renew(ctx context.Context, from source) finding {
 }
 
 // err returns why the origin has ended, or nil.
-func (f finding) err() error {
+func (f checkResult) err() error {
 	switch {
 	case f.standing == keys.Missing:
 		return errRevoked

@@ -41,10 +41,10 @@ func FuzzQuestion_makesNoUnknownTokenValid(f *testing.F) {
 	f.Add(queue.Marshal(question{Prefix: [8]byte{1}, NeedsLabel: true}))
 	f.Add([]byte{0x7f})
 	f.Fuzz(func(t *testing.T, data []byte) {
-		if standingIn(answer(tokens, data), nil) == keys.Valid {
+		if parseStanding(answer(tokens, data), nil) == keys.Valid {
 			t.Error("the token is valid")
 		}
-		if got := standingIn(data, nil); got > keys.Missing {
+		if got := parseStanding(data, nil); got > keys.Missing {
 			t.Errorf("got the unknown standing %d", got)
 		}
 	})
