@@ -30,11 +30,11 @@ const (
 // tryEndpoints asks the actor of p for each endpoint that may do the work, until it has one.
 func (r *runner) tryEndpoints(p *cluster.Portal) error {
 	p = WaitForCleanup(p).OnEnd(r.recordContext)
-	ways := r.work.ways()
-	for len(ways) > 1 && r.known.get(p, ways[0].declared()) == knownMissing { // The refusal of the last one is the answer.
-		ways = ways[1:]
+	candidates := r.work.candidates()
+	for len(candidates) > 1 && r.known.get(p, candidates[0].declared()) == knownMissing { // The refusal of the last one is the answer.
+		candidates = candidates[1:]
 	}
-	return r.work.try(r.ctx, ways, atActor{r, p}.askEndpoint, atActor{r, p}.lacksEndpoint)
+	return r.work.try(r.ctx, candidates, atActor{r, p}.askEndpoint, atActor{r, p}.lacksEndpoint)
 }
 
 // recordContext is called when the context of an attempt has ended.

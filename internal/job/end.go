@@ -105,8 +105,8 @@ var refusals = []error{cluster.ErrBusy, cluster.ErrDraining, cluster.ErrNotFound
 // Refuse marks err, of which the caller knows that nothing has run, as a refusal. If code is empty, that of err counts.
 func Refuse(code Code, err error) error { return &codedError{code: code, isRefusal: true, err: err} }
 
-// Doubt marks err as an error after which the work may have begun, whatever err wraps.
-func Doubt(err error) error { return &codedError{code: CodeLinkLost, err: err} }
+// Uncertain marks err as an error after which the work may have begun, whatever err wraps.
+func Uncertain(err error) error { return &codedError{code: CodeLinkLost, err: err} }
 
 // A codedError is an error of this node that knows its code, and whether it is a refusal.
 type codedError struct {

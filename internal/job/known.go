@@ -14,8 +14,8 @@ const maxKnown = 4096
 // knownEndpoints remembers what refusals have shown, which saves a round trip the next time. The endpoints of an actor
 // never change. The zero value is ready for use.
 type knownEndpoints struct {
-	mu    sync.Mutex // Guards facts.
-	facts map[endpoint]fact
+	mu    sync.Mutex // Guards kinds.
+	kinds map[endpoint]endpointKind
 }
 
 // An endpoint names an endpoint of one actor.
@@ -24,25 +24,25 @@ type endpoint struct {
 	name  string
 }
 
-// A fact is what is known of an endpoint. It is zero for a function, and for one that has not been tried.
-type fact int
+// An endpointKind is what is known of an endpoint. It is zero for a function, and for one that has not been tried.
+type endpointKind int
 
 const (
-	knownTask fact = iota + 1
+	knownTask endpointKind = iota + 1
 	knownMissing
 )
 
-func (k *knownEndpoints) get(p *cluster.Portal, name string) fact {
+func (k *knownEndpoints) get(p *cluster.Portal, name string) endpointKind {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	return k.facts[endpoint{p.ID().UUID, name}]
+	return k.kinds[endpoint{p.ID().UUID, name}]
 }
 
-func (k *knownEndpoints) set(p *cluster.Portal, name string, f fact) {
+func (k *knownEndpoints) set(p *cluster.Portal, name string, kind endpointKind) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if k.facts == nil || len(k.facts) >= maxKnown {
-		k.facts = make(map[endpoint]fact)
+	if k.kinds == nil || len(k.kinds) >= maxKnown {
+		k.kinds = make(map[endpoint]endpointKind)
 	}
-	k.facts[endpoint{p.ID().UUID, name}] = f
+	k.kinds[endpoint{p.ID().UUID, name}] = kind
 }

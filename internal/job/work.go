@@ -79,50 +79,50 @@ const (
 	OnlyCBOR
 )
 
-// A way is one endpoint by which an actor may do a job.
-type way struct {
+// A candidate is one endpoint by which an actor may do a job.
+type candidate struct {
 	name      string
 	isProgram bool
 }
 
-// ways returns the endpoints that may do w, in the order in which they are tried.
-func (w *Work) ways() (all []way) {
+// candidates returns the endpoints that may do w, in the order in which they are tried.
+func (w *Work) candidates() (all []candidate) {
 	names := []string{w.Endpoint}
 	if w.Endpoint == "" {
 		names = []string{DefaultEndpoint, w.Actor}
 	}
 	for _, name := range names {
 		if w.Program != nil {
-			all = append(all, way{name, true})
+			all = append(all, candidate{name, true})
 		}
 		if w.Program == nil || w.Instead != nil {
-			all = append(all, way{name, false})
+			all = append(all, candidate{name, false})
 		}
 	}
 	return all
 }
 
 // declared returns the name under which an actor declares the endpoint.
-func (w way) declared() string {
-	if w.isProgram {
-		return string(ExecOf(w.name))
+func (c candidate) declared() string {
+	if c.isProgram {
+		return string(ExecOf(c.name))
 	}
-	return w.name
+	return c.name
 }
 
 // wanted returns the endpoints of which an actor needs one.
 func (w *Work) wanted() (names []string) {
-	for _, way := range w.ways() {
-		names = append(names, way.declared())
+	for _, c := range w.candidates() {
+		names = append(names, c.declared())
 	}
 	return names
 }
 
-// specFor returns what to ask of an actor for that way.
-func (w *Work) specFor(ctx context.Context, way way) (spec Spec, err error) {
+// specFor returns what to ask of an actor for that candidate.
+func (w *Work) specFor(ctx context.Context, c candidate) (spec Spec, err error) {
 	spec = w.Spec
-	spec.Endpoint = way.name
-	if w.Program != nil && !way.isProgram {
+	spec.Endpoint = c.name
+	if w.Program != nil && !c.isProgram {
 		spec.Program = nil
 		spec.NoInput = true // The argument has the input.
 		spec.Arg, err = w.Instead(ctx)
@@ -134,13 +134,13 @@ func (w *Work) specFor(ctx context.Context, way way) (spec Spec, err error) {
 // that the actor lacks the endpoint, so that nothing has run. [Job.Run] uses Try, and so do those who pass work on to a
 // queue or a gateway.
 func (w *Work) Try(ctx context.Context, ask func(Spec) error, isMissing func(error) bool) error {
-	return w.try(ctx, w.ways(), ask, isMissing)
+	return w.try(ctx, w.candidates(), ask, isMissing)
 }
 
-func (w *Work) try(ctx context.Context, ways []way, ask func(Spec) error, isMissing func(error) bool) (err error) {
-	for _, way := range ways {
+func (w *Work) try(ctx context.Context, candidates []candidate, ask func(Spec) error, isMissing func(error) bool) (err error) {
+	for _, c := range candidates {
 		var spec Spec
-		if spec, err = w.specFor(ctx, way); err != nil {
+		if spec, err = w.specFor(ctx, c); err != nil {
 			return err
 		}
 		if err = ask(spec); !isMissing(err) {

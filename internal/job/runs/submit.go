@@ -94,7 +94,7 @@ func (e *DoubtError) Error() string {
 }
 
 // Unwrap returns the reason, such as a [*cluster.LinkLost], marked so that nobody takes it for a refusal.
-func (e *DoubtError) Unwrap() error { return job.Doubt(e.Err) }
+func (e *DoubtError) Unwrap() error { return job.Uncertain(e.Err) }
 
 // queue adds a run, and asks a node to check it if the queue cannot.
 func (c Client) queue(ctx context.Context, name string, spec job.Spec) (s Started, err error) {
