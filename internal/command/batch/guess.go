@@ -134,8 +134,8 @@ func (t *table) hintRowNames(hint string) string {
 	return hint
 }
 
-// doubts collects what is unusual about the rows of a table, in memory that does not grow with their number.
-type doubts struct {
+// A rowChecker collects what is unusual about the rows of a table, in memory that does not grow with their number.
+type rowChecker struct {
 	*table
 	said    map[string]bool
 	columns []columnKinds
@@ -155,55 +155,55 @@ type columnKinds struct {
 	isUsed         bool // A placeholder names the column.
 }
 
-// newDoubts needs a table whose first row has all columns that the template uses.
-func newDoubts(t *table) *doubts {
-	d := &doubts{table: t, said: make(map[string]bool), columns: make([]columnKinds, len(t.first)), usesAll: t.appends()}
+// newRowChecker needs a table whose first row has all columns that the template uses.
+func newRowChecker(t *table) *rowChecker {
+	c := &rowChecker{table: t, said: make(map[string]bool), columns: make([]columnKinds, len(t.first)), usesAll: t.appends()}
 	for p := range t.allPieces() {
 		switch {
 		case p.kind == allColumns:
-			d.usesAll = true
+			c.usesAll = true
 		case p.column > 0:
-			d.columns[p.column-1].isUsed = true
+			c.columns[p.column-1].isUsed = true
 		case p.column < 0:
-			d.columns[len(d.columns)+p.column].isUsed, d.countsBack = true, true
+			c.columns[len(c.columns)+p.column].isUsed, c.countsBack = true, true
 		}
 	}
-	return d
+	return c
 }
 
 // once warns, unless it has warned of that subject.
-func (d *doubts) once(subject, format string, args ...any) {
-	if !d.said[subject] {
-		d.said[subject] = true
-		d.warn(format, args...)
+func (c *rowChecker) once(subject, format string, args ...any) {
+	if !c.said[subject] {
+		c.said[subject] = true
+		c.warn(format, args...)
 	}
 }
 
 // add looks at a row that is a job.
-func (d *doubts) add(row Item, cells []string) {
-	d.count, d.last = d.count+1, row
-	if d.count == 1 {
-		d.top = row
+func (c *rowChecker) add(row Item, cells []string) {
+	c.count, c.last = c.count+1, row
+	if c.count == 1 {
+		c.top = row
 	}
-	if len(cells) != len(d.first) && !d.said["uneven"] {
-		uneven := d.uneven(row, cells)
-		d.once("uneven", "%v; if that is a mistake: %s", uneven, cli.Named(uneven.Hint))
+	if len(cells) != len(c.first) && !c.said["uneven"] {
+		uneven := c.uneven(row, cells)
+		c.once("uneven", "%v; if that is a mistake: %s", uneven, cli.Named(uneven.Hint))
 	}
-	if d.Format.CSV && !utf8.ValidString(row.Text) {
-		d.once("encoding", "line %d is not valid UTF-8, and reaches the job byte for byte; if it is text, save the list as UTF-8", row.Line)
+	if c.Format.CSV && !utf8.ValidString(row.Text) {
+		c.once("encoding", "line %d is not valid UTF-8, and reaches the job byte for byte; if it is text, save the list as UTF-8", row.Line)
 	}
 	for i, cell := range cells { // Such a cell also moves the columns after it, so it need not be used.
-		if bare := strings.Trim(cell, whiteSpace); !d.Format.CSV && strings.HasPrefix(bare, `"`) && !strings.HasSuffix(bare[1:], `"`) {
-			d.once("open quote", "line %d, column %d: %.40s begins with a quote, and does not end with one; if separators in quotes are text, add %s", row.Line, i+1, bare, d.flagsForCSV())
+		if bare := strings.Trim(cell, whiteSpace); !c.Format.CSV && strings.HasPrefix(bare, `"`) && !strings.HasSuffix(bare[1:], `"`) {
+			c.once("open quote", "line %d, column %d: %.40s begins with a quote, and does not end with one; if separators in quotes are text, add %s", row.Line, i+1, bare, c.flagsForCSV())
 		}
 	}
-	for i, cell := range cells[:min(len(cells), len(d.columns))] {
+	for i, cell := range cells[:min(len(cells), len(c.columns))] {
 		bare := strings.Trim(cell, whiteSpace)
 		if bare != "" {
-			d.columns[i].add(bare, row.Line)
+			c.columns[i].add(bare, row.Line)
 		}
-		if d.usesAll || d.columns[i].isUsed {
-			d.checkCell(row, i, cell, bare)
+		if c.usesAll || c.columns[i].isUsed {
+			c.checkCell(row, i, cell, bare)
 		}
 	}
 }
@@ -224,16 +224,16 @@ func (c *columnKinds) add(cell string, line int) {
 
 // checkCell warns of quotes and spaces that reach the job with cell i of row. bare is the cell without white space
 // around it.
-func (d *doubts) checkCell(row Item, i int, cell, bare string) {
+func (c *rowChecker) checkCell(row Item, i int, cell, bare string) {
 	hasQuotes := len(bare) > 1 && bare[0] == '"' && bare[len(bare)-1] == '"'
-	keepsSpaces := bare != cell && d.Format.Trim == ""
+	keepsSpaces := bare != cell && c.Format.Trim == ""
 	switch {
-	case hasQuotes && !d.Format.CSV:
-		d.once("quotes", "line %d, column %d: the quotes of %.40s reach the job; %s removes them", row.Line, i+1, bare, d.flagsForCSV())
+	case hasQuotes && !c.Format.CSV:
+		c.once("quotes", "line %d, column %d: the quotes of %.40s reach the job; %s removes them", row.Line, i+1, bare, c.flagsForCSV())
 	case strings.Contains(cell, "\u00a0"):
-		d.once("no-break", "line %d, column %d: %.40q has a no-break space, which reaches the job; if a plain space is meant, replace it", row.Line, i+1, cell)
-	case keepsSpaces && !d.said["spaces"] && !d.isQuoted(row, cell):
-		d.once("spaces", "line %d, column %d: the spaces around %.40q reach the job; --trim lr removes them, and --trim n keeps them", row.Line, i+1, cell)
+		c.once("no-break", "line %d, column %d: %.40q has a no-break space, which reaches the job; if a plain space is meant, replace it", row.Line, i+1, cell)
+	case keepsSpaces && !c.said["spaces"] && !c.isQuoted(row, cell):
+		c.once("spaces", "line %d, column %d: the spaces around %.40q reach the job; --trim lr removes them, and --trim n keeps them", row.Line, i+1, cell)
 	}
 }
 
@@ -253,29 +253,29 @@ const maxHeading = 10
 var totalRow = lazy.Regexp(`(?i)^\W*(grand total|totals?|sum)[:"]*\s*[,;\t|]`)
 
 // finish reports what only all rows together show.
-func (d *doubts) finish() error {
-	for i, column := range d.columns {
+func (c *rowChecker) finish() error {
+	for i, column := range c.columns {
 		hasCells := column.numbers+column.texts > 0
-		lacksName := d.Format.Header && i > 0 && d.names[i] == "" // Data frames leave the first name out.
+		lacksName := c.Format.Header && i > 0 && c.names[i] == "" // Data frames leave the first name out.
 		hasTextAboveNumbers := column.texts > 0 && !column.isMixed && column.numbers > column.texts
-		isLastOfSeveral := i > 0 && i == len(d.columns)-1
-		isBlank := !hasCells && d.count > 0 && strings.TrimSpace(d.first[i]) == ""
-		dependsOnLast := d.usesAll || d.countsBack
+		isLastOfSeveral := i > 0 && i == len(c.columns)-1
+		isBlank := !hasCells && c.count > 0 && strings.TrimSpace(c.first[i]) == ""
+		dependsOnLast := c.usesAll || c.countsBack
 		switch {
-		case lacksName && hasCells && !d.usesNames():
-			return cli.Errorf(cli.Usage, "name the column; "+hintTitle(d.top.Line), "line %d, %.100q: the header has no name for column %d", d.rows[0].Line, d.rows[0].Text, i+1)
-		case hasTextAboveNumbers && column.heading.Line < d.top.Line+maxHeading:
+		case lacksName && hasCells && !c.usesNames():
+			return cli.Errorf(cli.Usage, "name the column; "+hintTitle(c.top.Line), "line %d, %.100q: the header has no name for column %d", c.rows[0].Line, c.rows[0].Text, i+1)
+		case hasTextAboveNumbers && column.heading.Line < c.top.Line+maxHeading:
 			fix := "if it names the columns, add --header, and remove any lines above it"
-			if d.Format.Header {
+			if c.Format.Header {
 				fix = "if it belongs to the header, remove it"
 			}
-			d.once("top", "line %d runs as a job, but has %.40q in column %d, where the rows below have numbers; %s", column.heading.Line, column.heading.Text, i+1, fix)
+			c.once("top", "line %d runs as a job, but has %.40q in column %d, where the rows below have numbers; %s", column.heading.Line, column.heading.Text, i+1, fix)
 		case isLastOfSeveral && isBlank && dependsOnLast:
-			d.warn("each line ends with a separator, so column %d is empty and the last one; to leave it out, name the others, like {1}", i+1)
+			c.warn("each line ends with a separator, so column %d is empty and the last one; to leave it out, name the others, like {1}", i+1)
 		}
 	}
-	if d.count > 1 && totalRow().MatchString(d.last.Text) {
-		d.warn("line %d, %.100q, runs as a job; if it is a total, remove it", d.last.Line, d.last.Text)
+	if c.count > 1 && totalRow().MatchString(c.last.Text) {
+		c.warn("line %d, %.100q, runs as a job; if it is a total, remove it", c.last.Line, c.last.Text)
 	}
 	return nil
 }

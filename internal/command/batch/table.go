@@ -205,7 +205,7 @@ func (t *table) readRows() ([]Item, error) {
 	if err := t.checkJSON(len(t.first)); err != nil {
 		return nil, err
 	}
-	doubts, items := newDoubts(t), make([]Item, 0, len(t.rows))
+	checker, items := newRowChecker(t), make([]Item, 0, len(t.rows))
 	for i, row := range t.rows {
 		cells, err := t.split(row)
 		switch {
@@ -218,13 +218,13 @@ func (t *table) readRows() ([]Item, error) {
 		case len(cells) < needed:
 			return nil, t.missing(row, cells, placeholder)
 		case t.Format.Header && strings.TrimSpace(cells[0]) == t.names[0] && slices.Equal(trimmed(cells), t.names):
-			doubts.once("header", "line %d repeats the header, and is left out", row.Line)
+			checker.once("header", "line %d repeats the header, and is left out", row.Line)
 			continue
 		}
-		doubts.add(row, cells)
+		checker.add(row, cells)
 		items = append(items, row)
 	}
-	return items, doubts.finish()
+	return items, checker.finish()
 }
 
 // missing returns the error for a row that lacks the column of a placeholder.
