@@ -46,7 +46,7 @@ func (c *Checker) Renew(results []Result) {
 }
 
 // pathOf returns the Path that a result at the path of u has.
-func (c *Checker) pathOf(p *Plan, u upload) string { return c.fetchLog.survey(p, u).path(u.name) }
+func (c *Checker) pathOf(p *Plan, u upload) string { return c.fetchLog.newInputScan(p, u).path(u.name) }
 
 // Inspect reports whether a result of the job of p is gone, or else whether somebody has edited it. It is also gone if
 // its path has what it had before, or the result of another job.
@@ -77,7 +77,7 @@ func (c *Checker) look(ctx context.Context, p *Plan, u upload, reads bool) (surv
 	if known, ok := c.seen[key]; ok {
 		return known, nil
 	}
-	s, w := c.fetchLog.survey(p, u), archive.NewWriter(nil)
+	s, w := c.fetchLog.newInputScan(p, u), archive.NewWriter(nil)
 	w.Exclude, w.Added = p.exclude, s.add
 	if reads {
 		w.WantsSum = func(name string) bool { s.opened(name); return true }

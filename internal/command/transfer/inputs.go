@@ -31,8 +31,8 @@ func total(uploads []Inputs) Inputs {
 	return Inputs{content.String(), stamps.Take()}
 }
 
-// A survey computes the Inputs of one upload from what an [archive.Writer] adds.
-type survey struct {
+// An inputScan computes the Inputs of one upload from what an [archive.Writer] adds.
+type inputScan struct {
 	fetchLog *FetchLog
 	upload
 	dir             string   // The real path of the upload.
@@ -44,8 +44,8 @@ type survey struct {
 	latest          change    // Of the files that the batch has not fetched.
 }
 
-func (l *FetchLog) survey(p *Plan, u upload) *survey {
-	s := &survey{fetchLog: l, upload: u, isFetched: p.selects(u.name), content: archive.NewSummer(), stamps: archive.NewSummer()}
+func (l *FetchLog) newInputScan(p *Plan, u upload) *inputScan {
+	s := &inputScan{fetchLog: l, upload: u, isFetched: p.selects(u.name), content: archive.NewSummer(), stamps: archive.NewSummer()}
 	if info, err := os.Stat(u.path); err == nil && !info.IsDir() {
 		dir, base := filepath.Split(u.path)
 		s.dir = filepath.Join(realPath(dir+"."), base)
@@ -58,18 +58,18 @@ func (l *FetchLog) survey(p *Plan, u upload) *survey {
 	return s
 }
 
-func (s *survey) path(name string) string {
+func (s *inputScan) path(name string) string {
 	return s.fetchLog.path(s.dir, strings.TrimPrefix(name, s.prefix))
 }
 
 // opened notes the result at name before its file is read. By the end of a large file, another one may have its name.
-func (s *survey) opened(name string) { s.last = s.fetchLog.latest(s.path(name)) }
+func (s *inputScan) opened(name string) { s.last = s.fetchLog.latest(s.path(name)) }
 
 // sideName matches the names under which a fetch keeps a second version of a file.
 var sideName = lazy.Regexp(`\.tandem-[0-9a-f]{8}$`)
 
 // add adds an entry. If it is a file with a sum, opened has been called.
-func (s *survey) add(name string, info fs.FileInfo, sum archive.Sum) {
+func (s *inputScan) add(name string, info fs.FileInfo, sum archive.Sum) {
 	if info.IsDir() || name != s.name && s.isOwn(name, info) {
 		return
 	}
@@ -94,7 +94,7 @@ func (s *survey) add(name string, info fs.FileInfo, sum archive.Sum) {
 }
 
 // isOwn reports whether an entry is a file of Tandem's own.
-func (s *survey) isOwn(name string, info fs.FileInfo) bool {
+func (s *inputScan) isOwn(name string, info fs.FileInfo) bool {
 	l := s.fetchLog
 	if strings.Contains(name, ".tandem-") && sideName().MatchString(name) {
 		return true
@@ -105,7 +105,7 @@ func (s *survey) isOwn(name string, info fs.FileInfo) bool {
 	return slices.ContainsFunc(l.own.Files, func(own fs.FileInfo) bool { return os.SameFile(own, info) })
 }
 
-func (s *survey) inputs() Inputs {
+func (s *inputScan) inputs() Inputs {
 	content := s.content.Take()
 	return Inputs{string(content[:]), s.stamps.Take()}
 }

@@ -128,9 +128,9 @@ func (f *Files) Send(ctx context.Context, out io.Writer) error {
 	w.Exclude = f.plan.exclude
 	var inputs []Inputs
 	for _, u := range f.plan.uploads {
-		var s *survey
+		var s *inputScan
 		if f.fetchLog.Record != nil {
-			s = f.fetchLog.survey(f.plan, u)
+			s = f.fetchLog.newInputScan(f.plan, u)
 		}
 		isHome := f.isHome(u)
 		w.WantsSum = func(name string) bool {
