@@ -19,6 +19,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/job/batches"
 	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/lookup"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 )
 
@@ -145,26 +146,15 @@ func (g *Gateway) findBatch(ctx context.Context, in *BatchRef, others tokens.Sco
 
 // The codes of problems about batches.
 const (
-	CodeBatchNotFound = "batch-not-found"
-	CodeNotQueued     = "not-queued"
 	CodeOldRegistrars = "old-registrars"
 )
 
 // explainBatch returns the problem for an error of a [batches.Client], or nil.
 func explainBatch(err error) error {
-	switch {
-	case err == nil:
+	if err == nil {
 		return nil
-	case errors.Is(err, batches.ErrUnknown):
-		return web.Problemf(http.StatusNotFound, CodeBatchNotFound, "%v", err).WithHint("GET " + pathBatches + " lists the batches")
-	case errors.Is(err, batches.ErrAmbiguous):
-		return web.Problemf(http.StatusConflict, "ambiguous", "%v", err).WithHint("give the whole id, and an owner in the parameter by")
-	case errors.Is(err, batches.ErrNotQueued):
-		return web.Problemf(http.StatusConflict, CodeNotQueued, "%v", err)
-	case errors.Is(err, batches.ErrInvalid):
-		return web.Problemf(http.StatusBadRequest, "invalid", "%v", err)
 	}
-	return api.Explain(err)
+	return api.ProblemAt(lookup.GatewayBatch, err)
 }
 
 type listBatchesInput struct {

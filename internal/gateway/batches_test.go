@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/lookup"
 	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -87,7 +88,7 @@ func TestBatches_areCountedForEachOwner(t *testing.T) {
 	w.expect(200, `"batches":[]`, "GET /v1/batches?label=other", "", as("alice"))
 	w.expect(404, "no run of observe has the label", "GET /v1/batches/a%2Fb%20c", "", as("observe"))
 	w.expect(200, `"total":1`, "GET /v1/batches/a%2Fb%20c?by=bob", "", as("observe"))
-	w.expect(404, CodeBatchNotFound, "GET /v1/batches/"+id.String()+"?kind=label", "", as("alice"))
+	w.expect(404, lookup.CodeBatchNotFound, "GET /v1/batches/"+id.String()+"?kind=label", "", as("alice"))
 	w.expect(400, "not an id", "GET /v1/batches/night?kind=id", "", as("alice"))
 	w.expect(400, "one line", "GET /v1/batches/a%0Ab", "", as("alice"))
 }

@@ -12,9 +12,9 @@ import (
 	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/internal/lookup"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 	"github.com/tandem-actors/tandem/internal/viewer"
-	"github.com/tandem-actors/tandem/journal"
 )
 
 // A Why is the reason for a cancel.
@@ -112,30 +112,6 @@ type cancelContextInput struct {
 	TreeParam
 }
 
-// explainID returns the problem for an id that could not be canceled.
-func explainID(err error) error {
-	if p, ok := errors.AsType[*web.Problem](err); ok {
-		return p
-	}
-	if _, several := errors.AsType[*journal.AmbiguousError](err); several {
-		return web.Problemf(http.StatusConflict, "ambiguous", "%v", err).WithHint("give more digits, best the whole id")
-	}
-	if errors.Is(err, cluster.ErrNotFound) {
-		return web.Problemf(http.StatusNotFound, "context-not-found", "%v", err).WithHint("node explain says how it ended; node ps shows what runs")
-	}
-	if errors.Is(err, cluster.ErrUnreachable) || errors.As(err, new(*cluster.LinkLost)) {
-		return web.Problemf(http.StatusServiceUnavailable, CodeInDoubt, "%v", err).WithRetry(1).
-			WithHint("the work may not have been canceled; try again in a moment")
-	}
-	if errors.Is(err, context.DeadlineExceeded) {
-		return api.Problem(err).WithHint("the work may not have been canceled; try again in a moment")
-	}
-	return api.Problem(err)
-}
-
-// CodeInDoubt is the code of the problem if it is not known whether a cancel has reached the work.
-const CodeInDoubt = "in-doubt"
-
 // endTimeout is how long the answer to a cancel waits for the end of the work. Proxies usually wait for a minute.
 const endTimeout = 30 * time.Second
 
@@ -156,10 +132,10 @@ func (g *Gateway) cancelContext(ctx context.Context, in *cancelContextInput) (*c
 	in.Tree = in.WithTree
 	stopped, err := g.stop(ctx, n, in.ID, in.Why)
 	if err != nil {
-		return nil, explainID(err)
+		return nil, api.ProblemAt(lookup.GatewayCancel, err)
 	}
 	if stopped.HadEnded && !in.Tree {
-		return nil, explainID(stopped.NotFound())
+		return nil, api.ProblemAt(lookup.GatewayCancel, stopped.NotFound())
 	}
 	by, _ := cluster.Self(ctx)
 	answer := Canceled{API: apiVersion, Canceled: stopped.ID.String(), Canceller: by.String(), Ending: stopped.IsEnding, TreeCounts: api.CountsOf(&stopped)}
@@ -215,7 +191,7 @@ func (g *Gateway) localJob(id identity.UUID, why Why) *runs.LocalJob {
 func stopJob(ctx context.Context, j *job.Job, why Why) (hasEnded bool, err error) {
 	by, _ := cluster.Self(ctx)
 	if hasEnded, err = j.Stop(ctx, why.canceledBy(by)); err != nil {
-		return false, web.Problemf(http.StatusServiceUnavailable, CodeInDoubt, "the work may still run: %v", err).
+		return false, web.Problemf(http.StatusServiceUnavailable, lookup.CodeInDoubt, "the work may still run: %v", err).
 			WithHint("its node ends it when it notices that the link is lost; ask again to be sure").WithRetry(1)
 	}
 	return hasEnded, nil

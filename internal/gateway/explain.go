@@ -13,6 +13,7 @@ import (
 	tokens "github.com/tandem-actors/tandem/internal/base/keys"
 	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/internal/lookup"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 	"github.com/tandem-actors/tandem/internal/viewer"
 	"github.com/tandem-actors/tandem/journal"
@@ -72,16 +73,9 @@ func isOtherWork(ctx context.Context, n *cluster.Node, id, owner string) bool {
 // unexplained returns the problem for an id whose explanation has failed with err. seesAll says whether the client may
 // learn the ids of everyone's work.
 func unexplained(id string, err error, seesAll bool) error {
-	const moreDigits = "give more digits, best the whole id"
-	switch isUnknown := errors.Is(err, cluster.ErrNotFound); {
-	case isUnknown && errors.Is(err, cluster.ErrUnreachable):
-		return web.Problemf(http.StatusServiceUnavailable, CodeInDoubt, "%v", err).WithRetry(1)
-	case isUnknown:
-		return web.Problemf(http.StatusNotFound, "not-found", "%v", err).WithHint("logs and traces go further back")
-	case errors.Is(err, cluster.ErrMisuse) && !seesAll && journal.IsID(id):
-		return web.Problemf(http.StatusConflict, "ambiguous", "%q fits several ids", id).WithHint(moreDigits)
-	case errors.Is(err, cluster.ErrMisuse):
-		return web.Problemf(http.StatusConflict, "ambiguous", "%v", err).WithHint(moreDigits)
+	isAmbiguous := errors.Is(err, cluster.ErrMisuse) && journal.IsID(id)
+	if isAmbiguous && !seesAll {
+		err = &lookup.HiddenMatchesError{ID: id}
 	}
-	return api.Problem(err)
+	return api.ProblemAt(lookup.GatewayExplain, err)
 }

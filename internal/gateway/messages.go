@@ -19,6 +19,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/gateway/upload"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/internal/lookup"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 )
 
@@ -71,7 +72,7 @@ func (g *Gateway) findWork(ctx context.Context, id string) (upload.Work, error) 
 	case errors.Is(err, cluster.ErrUnreachable):
 		return nil, web.Problemf(http.StatusBadGateway, "unreachable", "%v", err).WithHint("nothing was sent; try again in a moment").WithRetry(1)
 	case err != nil:
-		return nil, explainID(err)
+		return nil, api.ProblemAt(lookup.GatewayCancel, err)
 	}
 	if refusal := web.RequireOwner(ctx, request.Name, tokens.Admin); refusal != nil {
 		return nil, refusal

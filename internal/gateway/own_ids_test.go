@@ -10,6 +10,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	tokens "github.com/tandem-actors/tandem/internal/base/keys"
+	"github.com/tandem-actors/tandem/internal/lookup"
 	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -38,7 +39,7 @@ func TestOwnIDs_anotherOwnerChangesNoBatch(t *testing.T) {
 	w.expect(200, "", "POST "+route+"/size?size=1", "", as("alice"))
 	w.detach("repeat", "0", as("bob"), "X-Tandem-Run: "+id)
 	w.detach("double", "-1", as("bob"), in, queued)
-	w.expect(404, CodeBatchNotFound, "GET "+route, "", as("alice"))
+	w.expect(404, lookup.CodeBatchNotFound, "GET "+route, "", as("alice"))
 
 	w.detach("double", "1", as("alice"), in, queued)
 	w.detach("repeat", "0", as("bob"), in)

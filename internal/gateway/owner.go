@@ -11,6 +11,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/internal/lookup"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -124,7 +125,7 @@ func (g *Gateway) cancelOwner(ctx context.Context, in *cancelOwnerInput) (*cance
 				j.Cancel(in.canceledBy(by))
 			}
 		}
-		return nil, explainID(err)
+		return nil, api.ProblemAt(lookup.GatewayCancel, err)
 	}
 	for _, t := range stopped {
 		out.Body.Canceled = append(out.Body.Canceled, job.ID(t.Opener, t.Context).String())

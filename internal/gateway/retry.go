@@ -2,7 +2,6 @@ package gateway
 
 import (
 	"context"
-	"errors"
 	"net/http"
 	"reflect"
 
@@ -11,12 +10,8 @@ import (
 	tokens "github.com/tandem-actors/tandem/internal/base/keys"
 	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/job/batches"
-	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 )
-
-// CodeNotKept is the code of the problem if the history lacks what is needed to repeat a run.
-const CodeNotKept = "not-kept"
 
 type retryRunInput struct {
 	RunID
@@ -62,9 +57,7 @@ func (g *Gateway) retryRun(w http.ResponseWriter, r *http.Request, id string) er
 	}
 	repeat, isNew, err := batches.ClientOf(n).RetryRun(g.withOrigin(r.Context(), n, true), run, retry)
 	recordError(r.Context(), err)
-	if errors.As(err, new(*runs.NotKeptError)) {
-		return web.Problemf(http.StatusConflict, CodeNotKept, "%v", err)
-	} else if err != nil {
+	if err != nil {
 		return explainBatch(api.ExplainStart(err))
 	}
 	if !isNew {

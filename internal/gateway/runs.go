@@ -15,6 +15,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/gateway/upload"
 	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/internal/lookup"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 	"github.com/tandem-actors/tandem/internal/viewer"
 	"github.com/tandem-actors/tandem/journal"
@@ -195,7 +196,7 @@ func (g *Gateway) cancelRun(ctx context.Context, in *cancelRunInput) (*output[Ru
 	}
 	in.Tree = in.WithTree
 	stopped, err := g.stopRun(ctx, n, in.ID, in.Why)
-	if p, ok := errors.AsType[*web.Problem](err); ok && (p.Status == http.StatusNotFound || p.Status == http.StatusBadGateway || p.Code == CodeInDoubt) {
+	if p, ok := errors.AsType[*web.Problem](err); ok && (p.Status == http.StatusNotFound || p.Status == http.StatusBadGateway || p.Code == lookup.CodeInDoubt) {
 		p.Add(&huma.ErrorDetail{Location: "path.id", Message: anyKind})
 	}
 	if err != nil {
@@ -243,7 +244,7 @@ func problemOfStop(id string, by identity.ActorID, stopped runs.Stopped, err err
 		return web.Problemf(http.StatusNotFound, "run-not-found", "no run has the id %.40q, and %v", id, err).
 			WithHint("GET " + pathRuns + " lists the runs")
 	}
-	return explainID(err)
+	return api.ProblemAt(lookup.GatewayCancel, err)
 }
 
 type sendToRunInput struct {

@@ -167,10 +167,6 @@ func (s search) eventsFor(id string) (events []journal.Event, incomplete error) 
 	return events, incomplete
 }
 
-func isUnknown(err error) bool { return errors.As(err, new(*journal.UnknownError)) }
-
-func isAmbiguous(err error) bool { return errors.As(err, new(*journal.AmbiguousError)) }
-
 // confirmRunning returns an error that says why the subject of x may no longer run, or nil if nothing suggests that.
 func (s search) confirmRunning(ctx context.Context, x *journal.Explanation) error {
 	const ended = "it no longer runs, and no event is left that says how it ended"
@@ -256,15 +252,15 @@ func (s search) explainRun(id string, unknown error) (*journal.Explanation, erro
 	found := s.runsWithID(id)
 	switch len(found.Runs) {
 	case 0:
-		return nil, fmt.Errorf("%w%s", unknown, Coverage(found))
+		return nil, fmt.Errorf("%w%s", unknown, coverage(found))
 	case 1:
 		return found.Runs[0].Explain(), nil
 	}
 	return nil, &journal.AmbiguousError{ID: id, Matches: []string{"run " + found.Runs[0].ID.String(), "run " + found.Runs[1].ID.String()}}
 }
 
-// Coverage says how much a list without runs proves, as the end of a sentence.
-func Coverage(l journal.RunList) (text string) {
+// coverage says how much a list without runs proves, as the end of a sentence.
+func coverage(l journal.RunList) (text string) {
 	if !l.Oldest.IsZero() {
 		text = "; the history of runs and cancels reaches back to " + l.Oldest.Format(time.RFC3339)
 	}

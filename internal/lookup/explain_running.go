@@ -41,8 +41,7 @@ func (s search) explainRunning(ctx context.Context, id string, unknown error) (*
 		return &journal.Explanation{ID: t.Actor.UUID.String(), Of: "actor", Job: t.Opener.UUID, Actor: t.Actor, Outcome: journal.OutcomeRunning}, nil
 	}
 	x := &journal.Explanation{ID: t.Context.String(), Of: "context", Actor: t.Actor, Endpoint: t.Endpoint, Opener: t.Opener, Outcome: journal.OutcomeRunning}
-	digits := strings.NewReplacer("-", "")
-	if !strings.HasSuffix(digits.Replace(x.ID), digits.Replace(strings.ToLower(id))) {
+	if !endsWith(t.Context, id) {
 		x.Job = t.Opener.UUID
 	}
 	return x, nil

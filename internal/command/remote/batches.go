@@ -7,11 +7,11 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/command/cli"
-	"github.com/tandem-actors/tandem/internal/gateway"
 	"github.com/tandem-actors/tandem/internal/gateway/client"
 	"github.com/tandem-actors/tandem/internal/job/batches"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/internal/lookup"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -79,11 +79,11 @@ func explainBatchProblem(err error) error {
 		return explainRead(err)
 	case !ok: // An in-process gateway returns the errors of the cluster as they are.
 		return ExplainBatch(err)
-	case p.Code == gateway.CodeBatchNotFound:
+	case p.Code == lookup.CodeBatchNotFound:
 		return cli.Errorf(cli.NotFound, hintBatches, "%w", marked{err, batches.ErrUnknown})
 	case p.Code == "ambiguous":
 		return cli.Errorf(cli.Usage, hintAmbiguous, "%w", marked{err, batches.ErrAmbiguous})
-	case p.Code == gateway.CodeNotKept:
+	case p.Code == lookup.CodeNotKept:
 		return cli.Errorf(cli.Failed, hintNotKept, "%w", err)
 	}
 	return explainRead(err)

@@ -109,7 +109,7 @@ type location struct {
 func problemsInSource(t *testing.T) map[string][]location {
 	t.Helper()
 	source, internal := map[string]string{}, os.DirFS("../..")
-	for _, folder := range []string{"gateway", "serve", "registrar", "enroll", "job"} {
+	for _, folder := range []string{"gateway", "serve", "registrar", "enroll", "job", "lookup"} {
 		err := fs.WalkDir(internal, folder, func(path string, _ fs.DirEntry, err error) error {
 			if err != nil || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") {
 				return err
@@ -146,6 +146,14 @@ func problemsInSource(t *testing.T) map[string][]location {
 			}
 			sent[code] = append(sent[code], location{folder, statuses[cmp.Or(m[1], m[5])]})
 		}
+	}
+	row := regexp.MustCompile(`\{([\w |]+), \w+, (http\.Status\w+), (?:"([a-z-]+)"|(Code\w+))`)
+	for _, m := range row.FindAllStringSubmatch(source["lookup"], -1) {
+		code, folder := cmp.Or(m[3], values[m[4]]), "registrar"
+		if m[1] == "anyRoute" || strings.Contains(m[1], "Gateway") {
+			folder = "gateway"
+		}
+		sent[code] = append(sent[code], location{folder, statuses[m[2]]})
 	}
 	return sent
 }

@@ -1,33 +1,23 @@
 package remote
 
 import (
-	"cmp"
 	"errors"
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/base/release"
 	"github.com/tandem-actors/tandem/internal/command/cli"
-	"github.com/tandem-actors/tandem/internal/gateway"
 	"github.com/tandem-actors/tandem/internal/gateway/client"
 	"github.com/tandem-actors/tandem/internal/job"
+	"github.com/tandem-actors/tandem/internal/lookup"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 )
 
-// exitCodes maps the HTTP status of a gateway to an exit code. Other statuses mean [cli.Failed].
-var exitCodes = map[int]cli.Code{
-	400: cli.Usage, 401: cli.Permission, 403: cli.Permission, 404: cli.NotFound, 409: cli.Usage, 422: cli.Usage, 502: cli.Unreachable, 504: cli.Timeout,
-}
-
 // GatewayCode returns the exit code for a refusal of a gateway, and [cli.OK] for anything else.
 func GatewayCode(err error) cli.Code {
-	switch p, ok := errors.AsType[*web.Problem](err); {
-	case !ok:
-		return cli.OK
-	case p.Code == gateway.CodeInDoubt:
-		return cli.Unreachable
-	default:
-		return cmp.Or(exitCodes[p.Status], cli.Failed)
+	if p, ok := errors.AsType[*web.Problem](err); ok {
+		return cli.Code(lookup.ExitCode(p))
 	}
+	return cli.OK
 }
 
 // HintNoGateway is the hint for a gateway that does not answer. Package tandem finds this text in hints, and replaces it.

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"context"
 	"errors"
 	"net/http"
 
@@ -8,6 +9,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/internal/lookup"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 	"github.com/tandem-actors/tandem/journal"
 	"github.com/tandem-actors/tandem/worker"
@@ -25,23 +27,20 @@ const CodeParentCanceled = "parent-canceled"
 
 const codeLinkLost = string(job.CodeLinkLost)
 
-// Explain returns the problem for an error with which a [runs.Client] has failed to find or use a run.
-func Explain(err error) *web.Problem {
-	switch {
-	case errors.As(err, new(*journal.AmbiguousError)):
-		return web.Problemf(http.StatusConflict, "ambiguous", "%v", err).WithHint("give the whole id")
-	case errors.As(err, new(*runs.UnknownError)):
-		return web.Problemf(http.StatusNotFound, "run-not-found", "%v", err).WithHint("GET " + Path + " lists the runs")
-	case errors.Is(err, cluster.ErrBusy): // The node of the run is out of tasks.
-		return web.Problemf(http.StatusTooManyRequests, "busy", "%v", err).WithRetry(1)
-	case errors.As(err, new(*runs.SilentError)):
-		return web.Problemf(http.StatusBadGateway, "unreachable", "%v", err).WithHint("GET " + Path + " shows such runs in the state unknown until their end is known")
-	case errors.As(err, new(*cluster.LinkLost)):
-		return web.Problemf(http.StatusBadGateway, codeLinkLost, "%v", err).WithRetry(1).
-			WithHint("the run goes on if its node is alive; try again, or ask GET " + Path + "/ID")
+// ProblemAt returns how route reports err. An error that is not about an id is reported like the failure of a job.
+func ProblemAt(route lookup.Route, err error) *web.Problem {
+	if p := route.Problem(err); p != nil {
+		return p
 	}
-	return Problem(err)
+	p := Problem(err)
+	if route == lookup.GatewayCancel && errors.Is(err, context.DeadlineExceeded) {
+		p.Hint = lookup.HintCancelAgain // The usual hint says that the work was canceled.
+	}
+	return p
 }
+
+// Explain returns the problem for an error with which a [runs.Client] has failed to find or use a run.
+func Explain(err error) *web.Problem { return ProblemAt(lookup.GatewayRun, err) }
 
 // ExplainStart returns the problem for an error that only the start of a run can have, and other errors as they are.
 func ExplainStart(err error) error {

@@ -59,7 +59,7 @@ func (d *Dashboard) cancelRuns(r *http.Request, u user) (result canceledRuns, er
 	found, errs := make([]journal.Run, len(ids)), make([]error, len(ids))
 	inParallel(len(ids), func(i int) {
 		if errs[i] = ctx.Err(); errs[i] == nil {
-			found[i], errs[i] = d.findRun(ids[i], u)
+			found[i], errs[i] = d.resolve(u).Run(ids[i])
 		}
 	})
 	found = slices.DeleteFunc(found, func(run journal.Run) bool { return run.ID == identity.UUID{} })
@@ -137,7 +137,7 @@ func (d *Dashboard) cancelBatch(r *http.Request, u user) (result canceledBatch, 
 	}
 	ctx, done := d.act(maxAction + endTimeout)
 	defer done()
-	selected, err := d.findBatch(ctx, r.PathValue("id"), u)
+	selected, err := d.resolve(u).Batch(ctx, r.PathValue("id"))
 	if err != nil {
 		return result, err
 	}
@@ -194,7 +194,7 @@ func (d *Dashboard) resumeBatch(r *http.Request, u user) (batches.Batch, error) 
 func (d *Dashboard) setPaused(r *http.Request, u user, isPaused bool) (none batches.Batch, err error) {
 	ctx, done := d.act(maxAction)
 	defer done()
-	selected, err := d.findBatch(ctx, r.PathValue("id"), u)
+	selected, err := d.resolve(u).Batch(ctx, r.PathValue("id"))
 	if err != nil {
 		return none, err
 	}
@@ -212,7 +212,7 @@ func (d *Dashboard) retryBatch(r *http.Request, u user) (result batches.Retried,
 	}
 	ctx, done := d.act(longAction)
 	defer done()
-	selected, err := d.findBatch(ctx, r.PathValue("id"), u)
+	selected, err := d.resolve(u).Batch(ctx, r.PathValue("id"))
 	if err != nil {
 		return result, err
 	}
@@ -227,7 +227,7 @@ func (d *Dashboard) retryBatch(r *http.Request, u user) (result batches.Retried,
 
 // retryRun queues the job of an ended run again, and returns the new run.
 func (d *Dashboard) retryRun(r *http.Request, u user) (again journal.Run, err error) {
-	run, err := d.findRun(r.PathValue("id"), u)
+	run, err := d.resolve(u).Run(r.PathValue("id"))
 	if err != nil {
 		return again, err
 	}

@@ -5,12 +5,10 @@ import (
 	"math"
 	"net/http"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job/batches"
-	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -37,52 +35,11 @@ func (d *Dashboard) listBatches(r *http.Request, u user) (list batches.BatchList
 		return list, err
 	}
 	me := web.Owner(r.Context())
-	q := questionOf(r, user{only: u.only}, strconv.Itoa(limit)+" "+me)
+	q := questionOf(r, user{Only: u.Only}, strconv.Itoa(limit)+" "+me)
 	return recall(r.Context(), d.lists, q, func(ctx context.Context) (batches.BatchList, error) {
-		return d.finder().Recent(ctx, "", u.only, me, limit)
+		return d.finder().Recent(ctx, "", u.Only, me, limit)
 	})
 }
-
-// findBatch returns the runs of the batch whose id ends with id, as far as u may use them on this route. Batches that u
-// may not see do not count.
-func (d *Dashboard) findBatch(ctx context.Context, id string, u user) (none batches.Selection, err error) {
-	if !journal.IsID(id) {
-		return none, notFound("%.40q is not an id", id)
-	}
-	ids := make([]identity.UUID, 1)
-	var incomplete error
-	if !parseID(id, &ids[0]) {
-		ids, incomplete = d.cfg.History.Batches(id, u.sees)
-	}
-	if len(ids) > 1 {
-		return none, ambiguous(id)
-	}
-	if len(ids) == 1 && ids[0] != (identity.UUID{}) {
-		list := d.finder().List
-		if _, ok, err := runs.FindBatch(ctx, list, ids[0], u.only); ok || err != nil {
-			return batches.Selection{ID: ids[0], OnlyBy: u.only}, err
-		}
-		if _, ok, _ := runs.FindBatch(ctx, list, ids[0], u.sees); ok && u.only != u.sees {
-			return none, u.notYours()
-		}
-	}
-	if incomplete != nil {
-		return none, web.Problemf(http.StatusServiceUnavailable, "in-doubt", "batch %s was not found, but may exist: %v", id, incomplete).WithRetry(1)
-	}
-	return none, notFound("no batch has the id %s", id)
-}
-
-// parseID reports whether text has all digits of an id, and stores that in id.
-func parseID(text string, id *identity.UUID) bool {
-	return id.UnmarshalText([]byte(digitsOf(text))) == nil
-}
-
-// endsWith reports whether the digits of id end with those of text.
-func endsWith(id identity.UUID, text string) bool {
-	return strings.HasSuffix(digitsOf(id.String()), digitsOf(text))
-}
-
-func digitsOf(id string) string { return strings.ToLower(strings.ReplaceAll(id, "-", "")) }
 
 // batchDetails is all that the page of a batch shows, but the list of its runs.
 type batchDetails struct {
@@ -98,7 +55,7 @@ type batchDetails struct {
 func (d *Dashboard) showBatch(r *http.Request, u user) (batchDetails, error) {
 	q := questionOf(r, u, "")
 	return recall(r.Context(), d.lists, q, func(ctx context.Context) (details batchDetails, err error) {
-		selected, err := d.findBatch(ctx, q.id, u)
+		selected, err := d.resolve(u).Batch(ctx, q.id)
 		if err != nil {
 			return details, err
 		}

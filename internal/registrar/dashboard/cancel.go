@@ -11,7 +11,10 @@ import (
 
 	"github.com/tandem-actors/tandem/fault"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/uncertain"
+	"github.com/tandem-actors/tandem/internal/job/listing"
 	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/internal/lookup"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 	"github.com/tandem-actors/tandem/internal/viewer"
 	"github.com/tandem-actors/tandem/journal"
@@ -71,7 +74,7 @@ func (c *Cancel) complete(r *http.Request, u user) error {
 	if c.Reason = strings.TrimSpace(c.Reason); c.Reason == "" || len(c.Reason) > maxReason {
 		return invalid("a reason of 1 to %d bytes is needed; everyone who is affected gets it", maxReason)
 	}
-	c.By, c.Only = web.Caller(web.For(r.Context(), strings.TrimSpace(c.By))), u.only
+	c.By, c.Only = web.Caller(web.For(r.Context(), strings.TrimSpace(c.By))), u.Only
 	if err := identity.CheckName(c.By); err != nil {
 		return invalid("your name: %v", err)
 	}
@@ -119,27 +122,26 @@ func (d *Dashboard) cancel(w http.ResponseWriter, r *http.Request, u user) error
 		w.WriteHeader(http.StatusNoContent)
 	case errors.Is(err, ErrEnding):
 		w.WriteHeader(http.StatusAccepted)
-	case errors.Is(err, errNotOwn) && u.sees == "":
-		return u.notYours()
+	case errors.Is(err, errNotOwn) && u.Sees == "":
+		return &lookup.NotOwnError{Owner: u.Only}
 	case errors.Is(err, errNotOwn), errors.Is(err, fault.ErrNotFound):
-		return notFound("nothing that runs has this id").WithHint("it may have ended; its page says how")
-	case errors.As(err, new(*web.Problem)), errors.As(err, new(*journal.AmbiguousError)):
-		return err
+		return lookup.DashboardCancel.Problem(lookup.ErrNotRunning) // The text of err may describe the work.
 	case errors.Is(err, fault.ErrUnreachable):
 		return mayGoOn(err)
 	default:
-		return web.Problemf(http.StatusBadGateway, "not-canceled", "%v", err)
+		return lookup.DashboardCancel.Problem(err)
 	}
 	return nil
 }
 
+// mayGoOn returns the problem for a cancel whose outcome is unknown, whatever err matches.
 func mayGoOn(err error) *web.Problem {
-	return web.Problemf(http.StatusServiceUnavailable, "in-doubt", "it may not have been canceled: %v", err).WithRetry(1)
+	return lookup.DashboardCancel.Problem(uncertain.Because("it may not have been canceled: " + err.Error()))
 }
 
 // aim sets the target of c to what id stands for.
-func (d *Dashboard) aim(ctx context.Context, c *Cancel, id string, u user) (err error) {
-	if u.only == "" {
+func (d *Dashboard) aim(ctx context.Context, c *Cancel, id string, u user) error {
+	if u.Only == "" {
 		for _, a := range d.cfg.Look().Actors {
 			if a.Actor.UUID.String() == id {
 				c.Actor = a.Actor
@@ -151,39 +153,10 @@ func (d *Dashboard) aim(ctx context.Context, c *Cancel, id string, u user) (err 
 		return notFound("%.40q is not an id", id)
 	}
 	c.ID = id
-	if u.sees != "" && !parseID(id, new(identity.UUID)) {
-		c.ID, err = d.wholeID(ctx, id, u)
+	if u.Sees == "" || lookup.ParseID(id, new(identity.UUID)) {
+		return nil
 	}
+	whole, err := d.resolve(u).WholeID(ctx, id, func() (listing.List, error) { return d.findJobs(ctx, u.Sees, maxRuns) })
+	c.ID = whole.String()
 	return err
-}
-
-// wholeID returns the id of the run, the job or the batch of u that ends with digits. The work of others does not count, so
-// it can neither hide that nor show up in an error.
-func (d *Dashboard) wholeID(ctx context.Context, digits string, u user) (string, error) {
-	if run, err := d.findRun(digits, u); !isNotFound(err) {
-		return run.ID.String(), err
-	}
-	list, err := d.findJobs(ctx, u.sees, maxRuns)
-	if err != nil {
-		return "", err
-	}
-	var ids []string
-	for _, j := range list.Jobs {
-		if j.ID != (identity.UUID{}) && endsWith(j.ID, digits) {
-			ids = append(ids, j.ID.String())
-		}
-	}
-	switch {
-	case len(ids) == 1:
-		return ids[0], nil
-	case len(ids) > 1, list.More:
-		return "", ambiguous(digits)
-	case list.Doubt != "":
-		return "", mayGoOn(errors.New(list.Doubt))
-	}
-	selected, err := d.findBatch(ctx, digits, u)
-	if isNotFound(err) {
-		err = fault.ErrNotFound
-	}
-	return selected.ID.String(), err
 }

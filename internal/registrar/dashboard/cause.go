@@ -21,7 +21,7 @@ type cause struct {
 
 // hasCause reports whether causeOf must read the record of run.
 func hasCause(run *journal.Run, u user) bool {
-	return run.State == journal.RunFailed && u.viewer.Reads(run.By)
+	return run.State == journal.RunFailed && u.Viewer.Reads(run.By)
 }
 
 // causeOf returns the cause of run, if u may read that.

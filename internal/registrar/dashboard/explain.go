@@ -2,7 +2,6 @@ package dashboard
 
 import (
 	"context"
-	"errors"
 	"net/http"
 	"slices"
 
@@ -22,22 +21,22 @@ func (d *Dashboard) explain(r *http.Request, u user) (*journal.Explanation, erro
 		if call, ok := d.explainCall(q.id, u); ok {
 			return call, nil
 		}
-		x, err := d.cfg.Explainer.Explain(ctx, q.id, lookup.Rights{Sees: u.sees})
-		if errors.As(err, new(*journal.UnknownError)) {
-			return nil, notFound("%v", err)
+		x, err := d.cfg.Explainer.Explain(ctx, q.id, u)
+		if err != nil {
+			return nil, lookup.RegistrarExplain.Problem(err)
 		}
-		if err == nil && x.Of == "context" && !x.Opener.IsZero() { // A job has the id of the opener of its contexts.
+		if x.Of == "context" && !x.Opener.IsZero() { // A job has the id of the opener of its contexts.
 			if call, ok := d.explainCall(x.Opener.UUID.String(), u); ok {
 				return call, nil
 			}
 		}
-		return x, err
+		return x, nil
 	})
 }
 
 // explainCall returns the explanation that leads to the page of a failed call, which is that of a run.
 func (d *Dashboard) explainCall(id string, u user) (_ *journal.Explanation, ok bool) {
-	found := d.cfg.History.Scan(journal.RunQuery{ID: id, By: u.sees, Limit: 2, Calls: true}).Runs
+	found := d.cfg.History.Scan(journal.RunQuery{ID: id, By: u.Sees, Limit: 2, Calls: true}).Runs
 	if len(found) != 1 || !found[0].Call {
 		return nil, false
 	}
@@ -50,7 +49,7 @@ func (d *Dashboard) explainRun(ctx context.Context, run *journal.Run, u user) *j
 	switch {
 	case err != nil || x.Of != runs.KindRun:
 		return run.Explain()
-	case u.sees == "":
+	case u.Sees == "":
 		return x
 	}
 	own := run.Explain()
@@ -75,5 +74,3 @@ func stepsOf(run *journal.Run, path []journal.Step) (own []journal.Step) {
 	}
 	return own
 }
-
-func isNotFound(err error) bool { return err != nil && problemOf(err).Status == http.StatusNotFound }

@@ -31,8 +31,8 @@ type jobInfo struct {
 }
 
 func (d *Dashboard) listJobs(r *http.Request, u user) (jobList, error) {
-	return recall(r.Context(), d.lists, questionOf(r, user{only: u.only}, ""), func(ctx context.Context) (jobList, error) {
-		found, err := d.findJobs(ctx, u.only, maxJobs)
+	return recall(r.Context(), d.lists, questionOf(r, user{Only: u.Only}, ""), func(ctx context.Context) (jobList, error) {
+		found, err := d.findJobs(ctx, u.Only, maxJobs)
 		list := jobList{Jobs: []jobInfo{}, More: found.More, Doubt: found.Doubt}
 		for _, j := range found.Jobs {
 			list.Jobs = append(list.Jobs, jobInfo{j.ID, j.By, j.Actor, j.Endpoint, j.Since, j.State == listing.Waiting, j.Node})

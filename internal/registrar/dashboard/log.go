@@ -21,7 +21,7 @@ func (d *Dashboard) showLog(r *http.Request, u user) (excerpt, error) {
 		return excerpt{}, badFilter("after: %v", err)
 	}
 	return recall(r.Context(), d.logs, q, func(ctx context.Context) (excerpt, error) {
-		run, err := d.findRun(q.id, u)
+		run, err := d.resolve(u).Run(q.id)
 		if err != nil {
 			return excerpt{}, err
 		}

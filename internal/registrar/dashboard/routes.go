@@ -2,17 +2,13 @@ package dashboard
 
 import (
 	"encoding/json"
-	"errors"
 	"net/http"
 	"strconv"
 
-	"github.com/tandem-actors/tandem/fault"
 	"github.com/tandem-actors/tandem/internal/base/keys"
-	"github.com/tandem-actors/tandem/internal/job/batches"
-	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/internal/lookup"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 	"github.com/tandem-actors/tandem/internal/viewer"
-	"github.com/tandem-actors/tandem/journal"
 )
 
 // An access says who may use a route.
@@ -146,32 +142,13 @@ func asJSON[T any](f func(*Dashboard, *http.Request, user) (T, error)) handler {
 		w.Header().Set("Content-Type", web.JSON)
 		e := json.NewEncoder(w)
 		e.SetEscapeHTML(false)
-		_ = e.Encode(viewer.Show(u.viewer, answer)) // The page is gone if it fails.
+		_ = e.Encode(viewer.Show(u.Viewer, answer)) // The page is gone if it fails.
 		return nil
 	}
 }
 
-// problemOf returns err as pages get it.
-func problemOf(err error) *web.Problem {
-	if p, ok := errors.AsType[*web.Problem](err); ok {
-		return new(*p) // Several requests may share err, and writing changes a problem.
-	}
-	switch {
-	case errors.As(err, new(*journal.AmbiguousError)), errors.Is(err, batches.ErrAmbiguous):
-		return web.Problemf(http.StatusConflict, "ambiguous", "%v", err)
-	case errors.Is(err, fault.ErrUnreachable):
-		return web.Problemf(http.StatusServiceUnavailable, "in-doubt", "%v", err).WithRetry(1)
-	case errors.As(err, new(*journal.UnknownError)), errors.Is(err, batches.ErrUnknown):
-		return notFound("%v", err)
-	case errors.Is(err, batches.ErrNotQueued):
-		return web.Problemf(http.StatusConflict, "not-queued", "%v", err)
-	case errors.As(err, new(*runs.NotKeptError)):
-		return web.Problemf(http.StatusConflict, "not-kept", "%v", err).WithHint("on the command line, retry takes variables and can leave out the input")
-	case errors.Is(err, batches.ErrInvalid):
-		return invalid("%v", err)
-	}
-	return web.Problemf(http.StatusBadGateway, "unreachable", "%v", err)
-}
+// problemOf returns err as pages get it. It is a copy, because several requests may share err, and writing changes a problem.
+func problemOf(err error) *web.Problem { return new(*lookup.Dashboard.Problem(err)) }
 
 func notFound(format string, args ...any) *web.Problem {
 	return web.Problemf(http.StatusNotFound, "not-found", format, args...)
@@ -183,11 +160,6 @@ func invalid(format string, args ...any) *web.Problem {
 
 func badFilter(format string, args ...any) *web.Problem {
 	return web.Problemf(http.StatusBadRequest, "bad-filter", format, args...)
-}
-
-// ambiguous returns the error for an id that fits several things. It does not name them.
-func ambiguous(id string) *web.Problem {
-	return web.Problemf(http.StatusConflict, "ambiguous", "%q fits several ids", id).WithHint("give more digits, best the whole id")
 }
 
 // limitOf returns the parameter limit of r, or usual if there is none.

@@ -51,7 +51,7 @@ func questionOf(r *http.Request, u user, detail string) question {
 func (d *Dashboard) showRun(r *http.Request, u user) (runDetails, error) {
 	q := questionOf(r, u, "")
 	details, err := recall(r.Context(), d.logs, q, func(ctx context.Context) (runDetails, error) { return d.describeRun(ctx, q.id, u) })
-	if err == nil && !u.viewer.Reads(details.Run.By) {
+	if err == nil && !u.Viewer.Reads(details.Run.By) {
 		details.Unreadable = "only its owner and admins may read its arguments, its result and its log"
 		if refusal := web.Require(r.Context(), keys.Admin); refusal != nil && web.Owner(r.Context()) == "" {
 			details.Unreadable = refusal.Detail
@@ -61,7 +61,7 @@ func (d *Dashboard) showRun(r *http.Request, u user) (runDetails, error) {
 }
 
 func (d *Dashboard) describeRun(ctx context.Context, id string, u user) (runDetails, error) {
-	run, err := d.findRun(id, u)
+	run, err := d.resolve(u).Run(id)
 	if err != nil {
 		return runDetails{}, err
 	}
@@ -69,7 +69,7 @@ func (d *Dashboard) describeRun(ctx context.Context, id string, u user) (runDeta
 	if run.State == journal.RunCanceled {
 		details.Explanation = d.explainRun(ctx, &run, u)
 	}
-	if !u.viewer.Reads(run.By) {
+	if !u.Viewer.Reads(run.By) {
 		return details, nil
 	}
 	c := d.contentsOf(ctx, run, true)
@@ -193,7 +193,7 @@ func (d *Dashboard) saveValue(w http.ResponseWriter, r *http.Request, u user, wh
 
 // beginDownload returns the run that r names, and reserves a slot until release is called.
 func (d *Dashboard) beginDownload(r *http.Request, u user) (run journal.Run, release func(), err error) {
-	if run, err = d.findRun(r.PathValue("id"), u); err != nil {
+	if run, err = d.resolve(u).Run(r.PathValue("id")); err != nil {
 		return run, nil, err
 	}
 	select {

@@ -13,7 +13,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/spread"
 	"github.com/tandem-actors/tandem/internal/job/batches"
 	"github.com/tandem-actors/tandem/internal/job/runs"
-	"github.com/tandem-actors/tandem/internal/serve/web"
+	"github.com/tandem-actors/tandem/internal/lookup"
 	"github.com/tandem-actors/tandem/internal/viewer"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -54,7 +54,7 @@ type listedRun struct {
 
 // listed returns run as u sees it in lists. A search must use only this, or its matches would reveal hidden fields.
 func (d *Dashboard) listed(run *journal.Run, u user) listedRun {
-	return listedRun{viewer.Show(u.viewer, *run), causeOf(d.cfg.History, run, u)}
+	return listedRun{viewer.Show(u.Viewer, *run), causeOf(d.cfg.History, run, u)}
 }
 
 type runList struct {
@@ -67,17 +67,17 @@ type runList struct {
 
 func (d *Dashboard) listRuns(r *http.Request, u user) (runList, error) {
 	f, err := filterOf(r, u)
-	if digits := r.URL.Query().Get("batch"); err == nil && digits != "" && !parseID(digits, &f.query.Batch) {
+	if digits := r.URL.Query().Get("batch"); err == nil && digits != "" && !lookup.ParseID(digits, &f.query.Batch) {
 		var found batches.Selection
-		found, err = d.findBatch(r.Context(), digits, u)
+		found, err = d.resolve(u).Batch(r.Context(), digits)
 		f.query.Batch = found.ID
 	}
 	switch by := f.query.By; {
 	case err != nil:
 		return runList{}, err
 	case by == "":
-		f.query.By = u.only
-	case !u.may(by):
+		f.query.By = u.Only
+	case !u.Allows(by):
 		return runList{Runs: []listedRun{}}, nil
 	}
 	return recall(r.Context(), d.lists, f, func(context.Context) (runList, error) { return d.searchRuns(&f), nil })
@@ -110,10 +110,10 @@ func filterOf(r *http.Request, u user) (f runFilter, err error) {
 	if f.query.States, err = runs.ParseStates(p.Get("state")); err != nil {
 		return f, badFilter("%v", err)
 	}
-	if text := p.Get("after"); text != "" && !parseID(text, &f.query.Before) {
+	if text := p.Get("after"); text != "" && !lookup.ParseID(text, &f.query.Before) {
 		return f, badFilter("after: want a whole id, not %.40q", text)
 	}
-	if text := p.Get("tree"); text != "" && !parseID(text, &f.query.Tree) {
+	if text := p.Get("tree"); text != "" && !lookup.ParseID(text, &f.query.Tree) {
 		return f, badFilter("tree: want a whole id, not %.40q", text)
 	}
 	f.query.Limit, err = limitOf(r, usualRuns, maxRuns)
@@ -187,25 +187,6 @@ func (r *listedRun) hasWords(words []string) bool {
 	}
 	text := strings.ToLower(strings.Join(texts, " "))
 	return !slices.ContainsFunc(words, func(word string) bool { return !strings.Contains(text, word) })
-}
-
-// findRun returns the run or failed call whose id ends with id, if the route applies to it. Runs that u may not see do not count.
-func (d *Dashboard) findRun(id string, u user) (none journal.Run, err error) {
-	if !journal.IsID(id) {
-		return none, notFound("%.40q is not an id", id)
-	}
-	switch found := d.cfg.History.Page(journal.RunQuery{ID: id, By: u.sees, Limit: 2, Private: true, Calls: true, Waits: true}); {
-	case len(found.Runs) > 1:
-		return none, ambiguous(id)
-	case len(found.Runs) == 1 && !u.may(found.Runs[0].By):
-		return none, u.notYours()
-	case len(found.Runs) == 1:
-		return found.Runs[0], nil
-	case found.Doubt != "":
-		return none, web.Problemf(http.StatusServiceUnavailable, "in-doubt", "run %s was not found, but may exist: %s", id, found.Doubt).WithRetry(1)
-	default:
-		return none, notFound("%v", &runs.UnknownError{ID: id, Oldest: found.Oldest})
-	}
 }
 
 // poolOf returns the name of the pool of an actor, as its settings have it.

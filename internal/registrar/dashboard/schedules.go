@@ -9,6 +9,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/schedules"
+	"github.com/tandem-actors/tandem/internal/lookup"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 )
 
@@ -17,11 +18,11 @@ type scheduleList struct {
 }
 
 func (d *Dashboard) listSchedules(r *http.Request, u user) (scheduleList, error) {
-	return recall(r.Context(), d.lists, questionOf(r, user{only: u.only}, ""), func(ctx context.Context) (list scheduleList, err error) {
+	return recall(r.Context(), d.lists, questionOf(r, user{Only: u.Only}, ""), func(ctx context.Context) (list scheduleList, err error) {
 		ctx, stop := context.WithTimeout(ctx, readTimeout)
 		defer stop()
 		err = d.cfg.WithNode(ctx, func(n *cluster.Node) (err error) {
-			list.Schedules, err = schedules.Client{Node: n}.List(ctx, u.only)
+			list.Schedules, err = schedules.Client{Node: n}.List(ctx, u.Only)
 			return err
 		})
 		return list, err
@@ -36,8 +37,8 @@ func (d *Dashboard) changeSchedule(r *http.Request, u user) (state queue.Schedul
 		return state, err
 	case key.Owner == "" || key.Name == "":
 		return state, invalid("the owner and the name of a schedule are needed")
-	case !u.may(key.Owner):
-		return state, u.notYours()
+	case !u.Allows(key.Owner):
+		return state, &lookup.NotOwnError{Owner: u.Only}
 	}
 	ctx, done := d.act(maxAction)
 	defer done()

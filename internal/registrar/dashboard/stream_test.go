@@ -127,7 +127,7 @@ func TestProfile_hasWarningsOnlyForUsersWhoSeeTheCluster(t *testing.T) {
 	t.Parallel()
 	d := &Dashboard{cfg: Config{Warnings: func() []string { return []string{"set --voters"} }}}
 	for only, want := range map[string]int{"": 1, "alice": 0} {
-		if got := d.warningsFor(user{only: only}); len(got) != want {
+		if got := d.warningsFor(user{Only: only}); len(got) != want {
 			t.Errorf("for %q: got %q, want %d warnings", only, got, want)
 		}
 	}

@@ -55,7 +55,7 @@ func (s *survey) add(run *journal.Run) {
 		s.spans = append(s.spans, span{run.Begun.UnixMilli(), run.Ended.UnixMilli()})
 	}
 	if run.State != journal.RunOK {
-		s.failures.add(new(viewer.Show(s.user.viewer, *run)), func(pattern string) cause { return s.causeOf(run, pattern) })
+		s.failures.add(new(viewer.Show(s.user.Viewer, *run)), func(pattern string) cause { return s.causeOf(run, pattern) })
 	}
 }
 

@@ -31,8 +31,8 @@ type figure struct {
 }
 
 func (d *Dashboard) showTotals(r *http.Request, u user) (totals, error) {
-	return recall(r.Context(), d.lists, questionOf(r, user{only: u.only}, ""), func(ctx context.Context) (totals, error) {
-		return d.count(ctx, u.only), nil
+	return recall(r.Context(), d.lists, questionOf(r, user{Only: u.Only}, ""), func(ctx context.Context) (totals, error) {
+		return d.count(ctx, u.Only), nil
 	})
 }
 

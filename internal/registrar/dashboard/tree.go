@@ -10,6 +10,7 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/internal/lookup"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -35,7 +36,7 @@ type branch struct {
 func (d *Dashboard) showTree(r *http.Request, u user) (tree, error) {
 	q := questionOf(r, u, "")
 	var id identity.UUID
-	if !parseID(q.id, &id) {
+	if !lookup.ParseID(q.id, &id) {
 		return tree{}, notFound("%.40q is not a whole id", q.id)
 	}
 	return recall(r.Context(), d.lists, q, func(context.Context) (tree, error) { return d.findTree(id, u), nil })
@@ -45,7 +46,7 @@ func (d *Dashboard) showTree(r *http.Request, u user) (tree, error) {
 // newer ones do not crowd them out.
 func (d *Dashboard) findTree(id identity.UUID, u user) (t tree) {
 	found := make(map[identity.UUID]*journal.Run)
-	base := journal.RunQuery{Tree: id, By: u.sees, Limit: maxBranches, Private: true, Calls: true}
+	base := journal.RunQuery{Tree: id, By: u.Sees, Limit: maxBranches, Private: true, Calls: true}
 	failed, open := base, base
 	failed.States, open.Active = runs.CallStates, true
 	for _, q := range []journal.RunQuery{base, failed, open} {
@@ -56,7 +57,7 @@ func (d *Dashboard) findTree(id identity.UUID, u user) (t tree) {
 		}
 	}
 	lookUp := func(id identity.UUID) {
-		if list := d.cfg.History.Scan(journal.RunQuery{ID: id.String(), By: u.sees, Limit: 1, Private: true, Calls: true}); len(list.Runs) > 0 {
+		if list := d.cfg.History.Scan(journal.RunQuery{ID: id.String(), By: u.Sees, Limit: 1, Private: true, Calls: true}); len(list.Runs) > 0 {
 			found[id] = &list.Runs[0]
 		}
 	}

@@ -5,17 +5,13 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/internal/base/keys"
+	"github.com/tandem-actors/tandem/internal/lookup"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 	"github.com/tandem-actors/tandem/internal/viewer"
-	"github.com/tandem-actors/tandem/journal"
 )
 
-// A user is who has sent a request, with the rights for its route. The zero value has all rights but reading.
-type user struct {
-	only   string // If not empty, the route applies only to the work of this owner.
-	sees   string // If not empty, the user must learn nothing of the work of any other owner.
-	viewer viewer.Viewer
-}
+// A user is who sent a request, with the rights for its route.
+type user = lookup.Rights
 
 // admit returns the user of r, or the reason why a does not allow r.
 func (d *Dashboard) admit(r *http.Request, a access) (u user, err error) {
@@ -24,27 +20,24 @@ func (d *Dashboard) admit(r *http.Request, a access) (u user, err error) {
 	}
 	ctx := r.Context()
 	if refusal := web.Require(ctx, a.all); refusal != nil {
-		u.only = web.Owner(ctx)
-		if u.only == "" || !a.own || web.Require(ctx, keys.Call) != nil {
+		u.Only = web.Owner(ctx)
+		if u.Only == "" || !a.own || web.Require(ctx, keys.Call) != nil {
 			return u, refusal
 		}
 		if a.all == keys.Observe || web.Require(ctx, keys.Observe) != nil {
-			u.sees = u.only
+			u.Sees = u.Only
 		}
 	}
 	if a.changes && d.cfg.Cancel == nil {
 		return u, web.Problemf(http.StatusForbidden, "read-only", "this dashboard is read-only").WithHint("start the registrar with --dashboard-actions")
 	}
-	u.viewer = viewer.Of(ctx)
+	u.Viewer = viewer.Of(ctx)
 	return d.withOwnIDs(r, a, u), nil
 }
 
-// may reports whether the route applies to work that was started under name.
-func (u user) may(name string) bool { return u.only == "" || journal.IsOwnedBy(name, u.only) }
-
-// notYours returns the refusal for work that u sees, and to which the route does not apply.
-func (u user) notYours() *web.Problem {
-	return web.Problemf(http.StatusForbidden, "scope", "this token may do that only with the work of %s", u.only)
+// resolve returns the resolver for the ids in a request of u.
+func (d *Dashboard) resolve(u user) lookup.Resolver {
+	return lookup.Resolver{History: d.cfg.History, Rights: u}
 }
 
 // A profile says what the pages can offer to a user.
@@ -68,21 +61,21 @@ func (d *Dashboard) me(r *http.Request, u user) (profile, error) {
 		switch u, err := d.admit(r, a); {
 		case err != nil:
 			return ""
-		case u.only != "":
+		case u.Only != "":
 			return "own"
 		}
 		return "all"
 	}
 	v, owner := d.cfg.Look(), web.Owner(r.Context())
 	return profile{
-		Registrar: v.Registrar, Now: time.Now().UTC(), Degraded: v.Degraded, Owner: owner, Login: owner != "", Cluster: u.only == "",
-		Machines: u.only == "" && d.cfg.HasMachines, Actions: d.cfg.Cancel != nil, MayStop: whose(stoppers), MayRepeat: whose(repeaters), Warnings: d.warningsFor(u),
+		Registrar: v.Registrar, Now: time.Now().UTC(), Degraded: v.Degraded, Owner: owner, Login: owner != "", Cluster: u.Only == "",
+		Machines: u.Only == "" && d.cfg.HasMachines, Actions: d.cfg.Cancel != nil, MayStop: whose(stoppers), MayRepeat: whose(repeaters), Warnings: d.warningsFor(u),
 	}, nil
 }
 
 // warningsFor returns the registrar's warnings, unless u may see only one owner's work.
 func (d *Dashboard) warningsFor(u user) []string {
-	if u.only != "" || d.cfg.Warnings == nil {
+	if u.Only != "" || d.cfg.Warnings == nil {
 		return nil
 	}
 	return d.cfg.Warnings()

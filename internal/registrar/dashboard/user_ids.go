@@ -11,7 +11,7 @@ import (
 // withOwnIDs confines u to its own work if r names an id that both u and another owner use. A user who may change the work
 // of all still reaches all of it.
 func (d *Dashboard) withOwnIDs(r *http.Request, a access, u user) user {
-	if u.sees != "" || a.changes && u.only == "" {
+	if u.Sees != "" || a.changes && u.Only == "" {
 		return u
 	}
 	id, me := r.PathValue("id"), web.Owner(r.Context())
@@ -19,7 +19,7 @@ func (d *Dashboard) withOwnIDs(r *http.Request, a access, u user) user {
 		id = cmp.Or(id, p.Get("batch"), p.Get("tree"))
 	}
 	if (batches.IDs{History: d.cfg.History}).IsContested(id, me) {
-		u.only, u.sees = me, me
+		u.Only, u.Sees = me, me
 	}
 	return u
 }

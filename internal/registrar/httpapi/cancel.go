@@ -7,8 +7,8 @@ import (
 
 	"github.com/danielgtaylor/huma/v2"
 
-	"github.com/tandem-actors/tandem/fault"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/lookup"
 	"github.com/tandem-actors/tandem/internal/registrar/dashboard"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 	"github.com/tandem-actors/tandem/internal/viewer"
@@ -86,17 +86,11 @@ func (s *Server) cancelOwner(ctx context.Context, in *cancelOwnerInput) (*cancel
 func (s *Server) stopWork(ctx context.Context, what string, c dashboard.Cancel) (*cancelOutput, error) {
 	c.By, c.Viewer = web.Caller(ctx), viewer.Of(ctx)
 	goOn, err := s.cfg.Cancel(ctx, c)
-	switch {
-	case errors.As(err, new(*journal.AmbiguousError)):
-		return nil, web.Problemf(http.StatusConflict, "ambiguous", "%v", err)
-	case errors.Is(err, fault.ErrNotFound):
-		return nil, web.Problemf(http.StatusNotFound, "not-found", "%v", err)
-	case errors.Is(err, dashboard.ErrEnding):
+	if errors.Is(err, dashboard.ErrEnding) {
 		return &cancelOutput{http.StatusAccepted, Canceled{apiVersion, what, c.By, true, goOn}}, nil
-	case errors.Is(err, fault.ErrUnreachable):
-		return nil, web.Problemf(http.StatusServiceUnavailable, "in-doubt", "%v", err).WithHint("the work may not have been canceled; try again in a moment").WithRetry(1)
-	case err != nil:
-		return nil, web.Problemf(http.StatusBadGateway, "not-canceled", "%v", err)
+	}
+	if err != nil {
+		return nil, lookup.RegistrarCancel.Problem(err)
 	}
 	return &cancelOutput{http.StatusOK, Canceled{apiVersion, what, c.By, false, goOn}}, nil
 }

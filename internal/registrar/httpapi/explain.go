@@ -2,14 +2,12 @@ package httpapi
 
 import (
 	"context"
-	"errors"
 	"net/http"
 	"net/url"
 
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/tandem-actors/tandem/internal/lookup"
-	"github.com/tandem-actors/tandem/internal/serve/web"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -33,11 +31,8 @@ type explainInput struct {
 func (s *Server) explain(ctx context.Context, in *explainInput) (*headed[Explained], error) {
 	v := s.view()
 	x, err := s.explainer.ExplainAmong(ctx, in.ID, s.ownerMeant(ctx, in.ID))
-	if errors.As(err, new(*journal.AmbiguousError)) {
-		return nil, web.Problemf(http.StatusConflict, "ambiguous", "%v", err)
-	}
 	if err != nil {
-		return nil, web.Problemf(http.StatusNotFound, "not-found", "%v", err)
+		return nil, lookup.RegistrarExplain.Problem(err)
 	}
 	head := v.head(0)
 	return answerWith(v, head, Explained{head, *x}), nil

@@ -136,17 +136,14 @@ type runInput struct {
 	Calls bool   `query:"calls" doc:"It may also be that of a failed call."`
 }
 
-// findRun returns the run with a whole id.
-func (s *Server) findRun(ctx context.Context, in *runInput) (none journal.Run, err error) {
-	id := in.ID
-	switch found := s.findRuns(journal.RunQuery{ID: id, By: s.ownerMeant(ctx, id), Calls: in.Calls, Limit: 1, Private: true, Waits: true}); {
-	case len(found.Runs) > 0:
-		return found.Runs[0], nil
-	case found.Doubt != "":
-		return none, web.Problemf(http.StatusBadGateway, "unreachable", "run %s was not found, but may exist: %s", id, found.Doubt)
-	default:
-		return none, web.Problemf(http.StatusNotFound, "not-found", "no run with the id %s is known%s", id, lookup.Coverage(found))
+// findRun returns the run with a whole id. The error is a problem.
+func (s *Server) findRun(ctx context.Context, in *runInput) (journal.Run, error) {
+	q := journal.RunQuery{ID: in.ID, By: s.ownerMeant(ctx, in.ID), Calls: in.Calls, Limit: 1, Private: true, Waits: true}
+	run, err := lookup.OnlyRun(s.findRuns(q), in.ID)
+	if err != nil {
+		return run, lookup.RegistrarRun.Problem(err)
 	}
+	return run, nil
 }
 
 func (s *Server) getRun(ctx context.Context, in *runInput) (*headed[RunDetails], error) {
