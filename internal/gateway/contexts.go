@@ -8,13 +8,11 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
-	tokens "github.com/tandem-actors/tandem/internal/base/keys"
 	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/lookup"
 	"github.com/tandem-actors/tandem/internal/serve/web"
-	"github.com/tandem-actors/tandem/internal/viewer"
 )
 
 // A Why is the reason for a cancel.
@@ -130,12 +128,13 @@ func (g *Gateway) cancelContext(ctx context.Context, in *cancelContextInput) (*c
 	ctx, stop := contextForCancel(asClient(ctx, n), endTimeout)
 	defer stop()
 	in.Tree = in.WithTree
-	stopped, err := g.stop(ctx, n, in.ID, in.Why)
+	c, err := g.newCancel(ctx, in.ID, in.Why)
+	if err != nil {
+		return nil, err
+	}
+	stopped, err := c.StopRunning(ctx, n)
 	if err != nil {
 		return nil, api.ProblemAt(lookup.GatewayCancel, err)
-	}
-	if stopped.HadEnded && !in.Tree {
-		return nil, api.ProblemAt(lookup.GatewayCancel, stopped.NotFound())
 	}
 	by, _ := cluster.Self(ctx)
 	answer := Canceled{API: apiVersion, Canceled: stopped.ID.String(), Canceller: by.String(), Ending: stopped.IsEnding, TreeCounts: api.CountsOf(&stopped)}
@@ -145,26 +144,13 @@ func (g *Gateway) cancelContext(ctx context.Context, in *cancelContextInput) (*c
 	return &cancelOutput{http.StatusOK, answer}, nil
 }
 
-// stop is [runs.Client.Stop] with the rights of the client, and with the jobs of this gateway.
-func (g *Gateway) stop(ctx context.Context, n *cluster.Node, id string, why Why) (runs.Stopped, error) {
-	order := runs.Order{ID: id, Reason: why.Reason, Tree: why.Tree}
-	_ = order.Wave.UnmarshalText([]byte(why.Wave)) // Without a wave, the cancel gets a new one.
-	order.Local = func(id identity.UUID) *runs.LocalJob { return g.localJob(id, why) }
-	order.May = func(name string) error {
-		if refusal := web.RequireOwner(ctx, name, tokens.Cancel); refusal != nil {
-			return refusal
-		}
-		return nil
-	}
-	if web.Require(ctx, tokens.Cancel) != nil {
-		order.Owner, order.SeesAll = web.Owner(ctx), web.Require(ctx, tokens.Observe) == nil
-	}
-	// Refuse a client that may not even cancel its own work before the search, which would reveal whether the id exists.
-	if err := order.May(order.Owner); err != nil {
-		return runs.Stopped{}, err
-	}
-	stopped, err := runs.Client{Node: n, Kill: why.Kill, Me: api.Me(ctx)}.Stop(ctx, order)
-	return viewer.Show(viewer.Of(ctx), stopped), err // Problems and tools quote the run in their texts.
+// newCancel returns the cancel of id with the rights of the client of ctx. It also reaches the jobs of this gateway
+// while no registrar answers. The error is a problem.
+func (g *Gateway) newCancel(ctx context.Context, id string, why Why) (*lookup.Cancel, error) {
+	c := &lookup.Cancel{ID: id, Reason: why.Reason, Tree: why.Tree, Kill: why.Kill}
+	_ = c.Wave.UnmarshalText([]byte(why.Wave)) // Without a wave, the cancel gets a new one.
+	c.Local = func(id identity.UUID) *runs.LocalJob { return g.localJob(id, why) }
+	return c, c.Authorize(ctx)
 }
 
 // localJob returns the job of this gateway that has the id, or nil. Its Cancel cancels it because of why.

@@ -223,7 +223,11 @@ func IsEnding(err error) bool {
 func (g *Gateway) stopRun(ctx context.Context, n *cluster.Node, id string, why Why) (runs.Stopped, error) {
 	ctx, stop := contextForCancel(ctx, g.cfg.MaxWait)
 	defer stop()
-	stopped, err := g.stop(ctx, n, id, why)
+	c, err := g.newCancel(ctx, id, why)
+	if err != nil {
+		return runs.Stopped{}, err
+	}
+	stopped, err := c.Stop(ctx, n)
 	recordStop(ctx, stopped.Kind != "", err)
 	by, _ := cluster.Self(ctx)
 	return stopped, problemOfStop(id, by, stopped, err)

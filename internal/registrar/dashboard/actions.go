@@ -17,7 +17,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/batches"
 	"github.com/tandem-actors/tandem/internal/job/grant"
-	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/internal/lookup"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -41,13 +41,14 @@ type uncanceled struct {
 
 func (d *Dashboard) cancelRuns(r *http.Request, u user) (result canceledRuns, err error) {
 	var in struct {
-		Cancel
+		cancelForm
 		IDs []string `json:"ids"`
 	}
 	if err := readBody(r, &in); err != nil {
 		return result, err
 	}
-	if err := in.complete(r, u); err != nil {
+	c, err := in.parse(r, u)
+	if err != nil {
 		return result, err
 	}
 	if len(in.IDs) == 0 || len(in.IDs) > maxRuns {
@@ -63,9 +64,9 @@ func (d *Dashboard) cancelRuns(r *http.Request, u user) (result canceledRuns, er
 		}
 	})
 	found = slices.DeleteFunc(found, func(run journal.Run) bool { return run.ID == identity.UUID{} })
-	d.cfg.Logger.Info("dashboard cancels", slog.Int("runs", len(found)), slog.String("by", in.By), slog.String("reason", in.Reason))
+	d.cfg.Logger.Info("dashboard cancels", slog.Int("runs", len(found)), slog.String("by", c.By), slog.String("reason", c.Reason))
 	err = d.cfg.WithNode(ctx, func(n *cluster.Node) error {
-		result = stopRuns(ctx, n, &in.Cancel, found)
+		result = stopRuns(ctx, n, &c, found)
 		return nil
 	})
 	for i, failure := range errs {
@@ -77,9 +78,9 @@ func (d *Dashboard) cancelRuns(r *http.Request, u user) (result canceledRuns, er
 }
 
 // stopRuns cancels all as one cancel.
-func stopRuns(ctx context.Context, n *cluster.Node, c *Cancel, all []journal.Run) canceledRuns {
+func stopRuns(ctx context.Context, n *cluster.Node, c *lookup.Cancel, all []journal.Run) canceledRuns {
 	ctx = n.As(ctx, c.By, identity.New())
-	client, wave := runs.Client{Node: n, Kill: c.Kill}, identity.New()
+	wave := identity.New()
 	result := canceledRuns{Failed: []uncanceled{}}
 	var mu sync.Mutex // Guards result.
 	// Queued runs come first. Otherwise they would take the workers that the others free.
@@ -90,14 +91,14 @@ func stopRuns(ctx context.Context, n *cluster.Node, c *Cancel, all []journal.Run
 			}
 			limited, stop := context.WithTimeout(ctx, endTimeout)
 			defer stop()
-			order := c.Order(all[i].ID.String())
-			order.Wave = wave
-			stopped, err := client.Stop(limited, order)
+			one := *c
+			one.ID, one.Wave = all[i].ID.String(), wave
+			stopped, err := one.Stop(limited, n)
 			mu.Lock()
 			defer mu.Unlock()
 			switch {
 			case err != nil:
-				result.Failed = append(result.Failed, uncanceled{order.ID, err.Error()})
+				result.Failed = append(result.Failed, uncanceled{one.ID, err.Error()})
 			case stopped.HadEnded:
 				result.Ended++
 			case stopped.IsEnding:
@@ -160,7 +161,7 @@ func (d *Dashboard) cancelBatch(r *http.Request, u user) (result canceledBatch, 
 
 // confirmCancel finds out whether the runs of a batch that have not ended are canceled. Nodes answer the cancel of a batch
 // only when its runs have ended, so their silence does not show that.
-func (d *Dashboard) confirmCancel(ctx context.Context, n *cluster.Node, c *Cancel, s batches.Selection, begun time.Time) (result canceledBatch, err error) {
+func (d *Dashboard) confirmCancel(ctx context.Context, n *cluster.Node, c *lookup.Cancel, s batches.Selection, begun time.Time) (result canceledBatch, err error) {
 	q := s.Query()
 	q.Active, q.Limit = true, maxAtOnce
 	open := d.cfg.History.Page(q)

@@ -13,10 +13,8 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/uncertain"
 	"github.com/tandem-actors/tandem/internal/job/listing"
-	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/lookup"
 	"github.com/tandem-actors/tandem/internal/serve/web"
-	"github.com/tandem-actors/tandem/internal/viewer"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -29,36 +27,13 @@ const (
 	longAction = 30 * time.Minute // For repeating a batch, and for saving a log.
 )
 
-// ErrEnding is the result of a cancel that has succeeded, but whose work takes long to end.
-var ErrEnding = errors.New("it is canceled, but has not ended yet")
-
-// errNotOwn is the result of a cancel whose target is not the work of [Cancel.Only].
-var errNotOwn = errors.New("it is the work of another owner")
-
-// A Cancel says what to cancel, and why. The target comes from the URL path, and the rest from the body.
-type Cancel struct {
-	Actor  identity.ActorID `json:"-"`
-	ID     string           `json:"-"`    // Without Actor: the ID of running work, such as one context.
-	Owner  string           `json:"-"`    // Without Actor and ID: all work of this owner.
-	Only   string           `json:"-"`    // With ID: if not empty, only the work of this owner may be canceled.
-	All    bool             `json:"all"`  // Cancel all actors with Actor's name.
-	Tree   bool             `json:"tree"` // With ID: also cancel its descendants.
-	Kill   bool             `json:"kill"` // Give the work no time to clean up.
-	Reason string           `json:"reason"`
-	// The canceller; see [web.Caller]. The page sends only the user's claimed name, if any.
-	By string `json:"by"`
-	// Viewer decides what an error may say about work that had ended before.
-	Viewer viewer.Viewer `json:"-"`
-}
-
-// Order returns the order with which c cancels the work with that id.
-func (c *Cancel) Order(id string) runs.Order {
-	return runs.Order{ID: id, Tree: c.Tree, Reason: c.Reason, Owner: c.Only, May: func(name string) error {
-		if c.Only != "" && !journal.IsOwnedBy(name, c.Only) {
-			return errNotOwn
-		}
-		return nil
-	}}
+// A cancelForm is the body of a request to cancel something.
+type cancelForm struct {
+	All    bool   `json:"all"`
+	Tree   bool   `json:"tree"`
+	Kill   bool   `json:"kill"`
+	Reason string `json:"reason"`
+	By     string `json:"by"` // The name that the user claims, if any.
 }
 
 // readBody decodes the body of r into to. An empty body changes nothing.
@@ -69,24 +44,26 @@ func readBody(r *http.Request, to any) error {
 	return nil
 }
 
-// complete checks what the page has sent, and adds the name and the rights of u.
-func (c *Cancel) complete(r *http.Request, u user) error {
-	if c.Reason = strings.TrimSpace(c.Reason); c.Reason == "" || len(c.Reason) > maxReason {
-		return invalid("a reason of 1 to %d bytes is needed; everyone who is affected gets it", maxReason)
+// parse checks f, and returns a cancel with the name and the rights of u. It has no target yet.
+func (f *cancelForm) parse(r *http.Request, u user) (lookup.Cancel, error) {
+	c := lookup.Cancel{All: f.All, Tree: f.Tree, Kill: f.Kill, Reason: strings.TrimSpace(f.Reason), Rights: u}
+	if c.Reason == "" || len(c.Reason) > maxReason {
+		return c, invalid("a reason of 1 to %d bytes is needed; everyone who is affected gets it", maxReason)
 	}
-	c.By, c.Only = web.Caller(web.For(r.Context(), strings.TrimSpace(c.By))), u.Only
+	c.By = web.Caller(web.For(r.Context(), strings.TrimSpace(f.By)))
 	if err := identity.CheckName(c.By); err != nil {
-		return invalid("your name: %v", err)
+		return c, invalid("your name: %v", err)
 	}
-	return nil
+	return c, nil
 }
 
 // readCancel returns the cancel in the body of r.
-func readCancel(r *http.Request, u user) (c Cancel, err error) {
-	if err = readBody(r, &c); err == nil {
-		err = c.complete(r, u)
+func readCancel(r *http.Request, u user) (lookup.Cancel, error) {
+	var form cancelForm
+	if err := readBody(r, &form); err != nil {
+		return lookup.Cancel{}, err
 	}
-	return c, err
+	return form.parse(r, u)
 }
 
 // act returns the context of an action, which goes on if its browser leaves. After done, pages see the result.
@@ -108,23 +85,21 @@ func (d *Dashboard) cancel(w http.ResponseWriter, r *http.Request, u user) error
 	ctx, done := d.act(maxAction)
 	defer done()
 	goOn := 0
-	if err = d.aim(ctx, &c, r.PathValue("id"), u); err == nil {
+	if err = d.setTarget(ctx, &c, r.PathValue("id"), u); err == nil {
 		goOn, err = d.cfg.Cancel(ctx, c)
 	}
 	switch {
 	case goOn > 0:
 		w.Header().Set("Content-Type", web.JSON)
-		if errors.Is(err, ErrEnding) {
+		if errors.Is(err, lookup.ErrEnding) {
 			w.WriteHeader(http.StatusAccepted)
 		}
 		_ = json.NewEncoder(w).Encode(map[string]int{"go_on": goOn}) // The browser is gone if it fails.
 	case err == nil:
 		w.WriteHeader(http.StatusNoContent)
-	case errors.Is(err, ErrEnding):
+	case errors.Is(err, lookup.ErrEnding):
 		w.WriteHeader(http.StatusAccepted)
-	case errors.Is(err, errNotOwn) && u.Sees == "":
-		return &lookup.NotOwnError{Owner: u.Only}
-	case errors.Is(err, errNotOwn), errors.Is(err, fault.ErrNotFound):
+	case errors.Is(err, fault.ErrNotFound):
 		return lookup.DashboardCancel.Problem(lookup.ErrNotRunning) // The text of err may describe the work.
 	case errors.Is(err, fault.ErrUnreachable):
 		return mayGoOn(err)
@@ -139,8 +114,8 @@ func mayGoOn(err error) *web.Problem {
 	return lookup.DashboardCancel.Problem(uncertain.Because("it may not have been canceled: " + err.Error()))
 }
 
-// aim sets the target of c to what id stands for.
-func (d *Dashboard) aim(ctx context.Context, c *Cancel, id string, u user) error {
+// setTarget sets the target of c to what id stands for.
+func (d *Dashboard) setTarget(ctx context.Context, c *lookup.Cancel, id string, u user) error {
 	if u.Only == "" {
 		for _, a := range d.cfg.Look().Actors {
 			if a.Actor.UUID.String() == id {

@@ -42,7 +42,7 @@ type Config struct {
 	Stop <-chan struct{}
 	// Cancel cancels an actor in the name of a user of the page. If nil, the page is read-only.
 	// goOn counts the descendants that outlast the cancel.
-	Cancel func(ctx context.Context, c Cancel) (goOn int, err error)
+	Cancel func(ctx context.Context, c lookup.Cancel) (goOn int, err error)
 	// Explainer says who stopped something.
 	Explainer *lookup.Explainer
 	// Logger gets the changes that users make.

@@ -12,6 +12,7 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/keys"
+	"github.com/tandem-actors/tandem/internal/lookup"
 	"github.com/tandem-actors/tandem/internal/registrar/dashboard"
 	"github.com/tandem-actors/tandem/internal/testkit"
 )
@@ -99,7 +100,7 @@ func TestAccess_everyRouteOfTheDashboardWithEveryScope(t *testing.T) {
 	end()
 	fill := strings.NewReplacer("{id}", identity.New().String(), "{file}", "style.css", "{version}/{file...}", "1/main.js", "{$}", "")
 	for _, isReadOnly := range []bool{false, true} {
-		w := newWorld(t, Config{Tokens: tokens, ReadOnly: isReadOnly, Cancel: func(context.Context, dashboard.Cancel) (int, error) { return 0, nil }})
+		w := newWorld(t, Config{Tokens: tokens, ReadOnly: isReadOnly, Cancel: func(context.Context, lookup.Cancel) (int, error) { return 0, nil }})
 		for route, opens := range pageScopes {
 			method, path, _ := strings.Cut(fill.Replace(route), " ")
 			for token, has := range scopes {
@@ -117,7 +118,7 @@ func TestAccess_everyRouteOfTheDashboardWithEveryScope(t *testing.T) {
 
 func TestAccess_everyRouteWithEveryScope(t *testing.T) {
 	tokens, scopes := tokenOfEachScope(t)
-	w := newWorld(t, Config{Runs: oneRun{}, Tokens: tokens, Cancel: func(context.Context, dashboard.Cancel) (int, error) { return 0, nil }})
+	w := newWorld(t, Config{Runs: oneRun{}, Tokens: tokens, Cancel: func(context.Context, lookup.Cancel) (int, error) { return 0, nil }})
 	_, document := w.get("GET", "/openapi.json")
 	testkit.CoversRoutes(t, slices.Collect(maps.Keys(routeScopes)), document, 0, ".", "../dashboard")
 	ended, end := context.WithCancel(t.Context()) // So streams do not go on.

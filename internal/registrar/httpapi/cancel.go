@@ -9,7 +9,6 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/lookup"
-	"github.com/tandem-actors/tandem/internal/registrar/dashboard"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 	"github.com/tandem-actors/tandem/internal/viewer"
 	"github.com/tandem-actors/tandem/journal"
@@ -56,7 +55,7 @@ func (s *Server) cancel(ctx context.Context, in *cancelInput) (*cancelOutput, er
 	if s.cfg.Cancel == nil || !journal.IsID(in.ID) {
 		return nil, web.Problemf(http.StatusNotFound, "not-found", "nothing that runs has the id %.40q", in.ID)
 	}
-	return s.stopWork(ctx, in.ID, dashboard.Cancel{ID: in.ID, Tree: in.Tree, Reason: in.Reason, Kill: in.Kill})
+	return s.stopWork(ctx, in.ID, lookup.Cancel{ID: in.ID, Tree: in.Tree, Reason: in.Reason, Kill: in.Kill})
 }
 
 func cancelOwnerOperation() huma.Operation {
@@ -79,14 +78,14 @@ func (s *Server) cancelOwner(ctx context.Context, in *cancelOwnerInput) (*cancel
 	if s.cfg.Cancel == nil {
 		return nil, web.Problemf(http.StatusNotFound, "not-found", "this registrar cannot cancel work")
 	}
-	return s.stopWork(ctx, in.By, dashboard.Cancel{Owner: in.By, Reason: in.Reason, Kill: in.Kill})
+	return s.stopWork(ctx, in.By, lookup.Cancel{Owner: in.By, Reason: in.Reason, Kill: in.Kill})
 }
 
 // stopWork carries out c in the client's name. what is the ID or owner to report in the response.
-func (s *Server) stopWork(ctx context.Context, what string, c dashboard.Cancel) (*cancelOutput, error) {
-	c.By, c.Viewer = web.Caller(ctx), viewer.Of(ctx)
+func (s *Server) stopWork(ctx context.Context, what string, c lookup.Cancel) (*cancelOutput, error) {
+	c.By, c.Rights.Viewer = web.Caller(ctx), viewer.Of(ctx)
 	goOn, err := s.cfg.Cancel(ctx, c)
-	if errors.Is(err, dashboard.ErrEnding) {
+	if errors.Is(err, lookup.ErrEnding) {
 		return &cancelOutput{http.StatusAccepted, Canceled{apiVersion, what, c.By, true, goOn}}, nil
 	}
 	if err != nil {

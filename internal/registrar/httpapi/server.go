@@ -69,7 +69,7 @@ type Config struct {
 	// Links is the address of the dashboard, which clients are told.
 	Links weblink.Address
 	// Cancel cancels an actor or a context for a client. If nil, clients cannot cancel.
-	Cancel func(ctx context.Context, c dashboard.Cancel) (goOn int, err error)
+	Cancel func(ctx context.Context, c lookup.Cancel) (goOn int, err error)
 	// Work is how the dashboard reaches runs, batches and jobs.
 	Work dashboard.Work
 	// DrainNode asks a node to drain, as [drain.Ask] does. If nil, clients cannot drain nodes.
