@@ -44,7 +44,7 @@ func (s *Service) standingOf(password string) Standing {
 		return Standing{Removal: m.Removal}
 	}
 	isShared := isPassword(password, s.State.nodeKeys)
-	return Standing{IsShared: isShared && s.Recent().Outdated() == nil, IsUnknown: !isShared}
+	return Standing{IsShared: isShared, IsUnknown: !isShared}
 }
 
 // enrollMember answers a machine that has joined before, and shows the password of its key instead of a token. The
@@ -68,12 +68,8 @@ func (s *Service) enrollMember(r *http.Request, port Port, asked *request) (g *G
 }
 
 // keyFor admits a machine, tells the other servers, and returns the machine's key as the content of its file node
-// (E10). While a server of release 0.4 remains, it only returns the shared key (E12). token is nil if the machine has
-// shown that key instead.
+// (E10). token is nil if the machine has shown the shared key instead.
 func (s *Service) keyFor(r *http.Request, a Applicant, token *Token) (string, error) {
-	if s.Recent().Outdated() != nil {
-		return readFile(s.State.dir, keys.Node, asText)
-	}
 	from, _, _ := net.SplitHostPort(r.RemoteAddr) // Without one, the machine has no address.
 	m, err := s.State.Admit(a, from, token)
 	if p, ok := errors.AsType[*web.Problem](err); ok && p.Code == CodeRemoved {

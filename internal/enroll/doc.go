@@ -26,8 +26,7 @@
 //	    trusts the cluster's authority never gets the certificate of the operator.
 //	E10 Each machine has a key of its own. A repeated request adds no second one.
 //	E11 The key of a removed machine is refused, and a removal is never undone.
-//	E12 While a server of release 0.4 remains, machines get the shared key. Afterwards
-//	    they exchange it for their own.
+//	E12 A machine that still has the shared key exchanges it for its own.
 //	E13 A machine that ran when it was removed cannot use its token again.
 //
 // The ledger is not in the store, because servers must let machines in, and keep others out, while that is away. And the

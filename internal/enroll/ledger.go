@@ -47,7 +47,8 @@ type Server struct {
 	Serial  int64  `json:"serial"`         // It grows with each change.
 	// HasOnePort says that its API is [PortAll]. Servers of release 0.4 drop that, and the entry that has it wins the tie.
 	HasOnePort bool `json:"one_port,omitempty"`
-	// KnowsMachines says that it accepts the keys of machines. The same holds for it.
+	// KnowsMachines says that it accepts the keys of machines, as all servers do now. It must still be set, or servers
+	// of 0.5.0 would give new machines the shared key.
 	KnowsMachines bool `json:"knows_machines,omitempty"`
 }
 

@@ -114,17 +114,6 @@ func findMachine(all []Machine, hash string) *Machine {
 	return &all[i]
 }
 
-// Outdated returns the names of the servers that are of release 0.4. While there are any, machines get the shared key,
-// because those servers accept no other (E12).
-func (l *Ledger) Outdated() (names []string) {
-	for _, s := range l.Others("") {
-		if !s.KnowsMachines {
-			names = append(names, s.Name)
-		}
-	}
-	return names
-}
-
 // admit adds m with that key, unless it is there already (E10). If the id of the key is taken, m gets spare. token is
 // nil for a machine that has the shared key. code and why are set for a refusal: the cluster is full, or a removed
 // machine tries its token again (E13).

@@ -110,18 +110,13 @@ func TestRemove_E11_holdsOnAllServersForGood(t *testing.T) {
 	}
 }
 
-func TestMember_E12_exchangesTheSharedKeyWhenAllServersAreUpdated(t *testing.T) {
+func TestMember_E12_exchangesTheSharedKey(t *testing.T) {
 	t.Parallel()
 	f := newServer(t, "a", nil)
-	change := func(change func(*Ledger)) {
-		f.ledger.Store(new(must(f.State.update(func(l *Ledger) error { change(l); return nil }))))
-	}
-	change(func(l *Ledger) { l.setServer(Server{Name: "old", Host: "127.0.0.1", API: 1}) })
-	m := must(f.join(f.mint(Join), Applicant{Name: "early"}))
-	if err := m.Refresh(t.Context()); err != nil || m.key() != f.sharedKey() || m.Standing().IsShared {
-		t.Fatalf("beside an old server, the machine has another key, or is told to get one: %v", err)
-	}
-	change(func(l *Ledger) { l.forget("old") })
+	// The machine has joined when all machines got the shared key.
+	g := must(f.client.Enroll(t.Context(), member, must((&Member{dir: f.State.dir}).password())))
+	g.NodeKey = f.sharedKey()
+	m := must(SaveMember(t.TempDir(), f.mint(Join), g, Route{Addr: f.client.Addr}))
 	if err := m.Refresh(t.Context()); err != nil || !m.Standing().IsShared {
 		t.Fatalf("the machine is not told to get a key: %v", err)
 	}

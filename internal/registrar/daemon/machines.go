@@ -59,8 +59,7 @@ func (r *registrar) dialData(ctx context.Context, url, name string) error {
 	}
 	r.data = &guardedBus{NATS: bus}
 	if s := r.cfg.Server; s != nil {
-		// A server of release 0.4 does not say who its clients are, and answers machines anyway.
-		isNeeded := func() bool { return len(s.State.Roster().Machines) > 0 && s.Recent().Outdated() == nil }
+		isNeeded := func() bool { return len(s.State.Roster().Machines) > 0 }
 		r.data.guard, err = machines.StartGuard(bus, r.cfg.Realm, r.broker, isNeeded)
 	}
 	return err

@@ -57,9 +57,6 @@ func (t *Tracker) List(ctx context.Context) (all []Machine, incomplete error) {
 	if err != nil {
 		incomplete = uncertain.Errorf("the records of machines cannot be read: %w", err)
 	}
-	if old := t.cfg.Service.Recent().Outdated(); old != nil {
-		incomplete = uncertain.Because("machines get keys of their own when these servers are updated, or forgotten: " + strings.Join(old, ", "))
-	}
 	for _, m := range all {
 		for _, n := range m.Nodes {
 			delete(live, n.UUID)
