@@ -23,14 +23,14 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-var updateFrom = flag.String("update.from", "", "directory with the commands of the release f15b9df9, for TestLongUpdate")
+var updateFrom = flag.String("update.from", "", "directory with the commands of the release 307a7d8f, for TestLongUpdate")
 
 // earlierRelease returns the directory with the commands of the previous release.
 func earlierRelease(t *testing.T) string {
 	t.Helper()
 	testkit.Long(t)
 	if *updateFrom == "" {
-		t.Skip("needs the commands of the release f15b9df9: name their directory with -update.from")
+		t.Skip("needs the commands of the release 307a7d8f: name their directory with -update.from")
 	}
 	return *updateFrom
 }
@@ -285,7 +285,7 @@ func TestLongUpdate_runsEachAcceptedRunOnce(t *testing.T) {
 	}
 }
 
-func TestLongUpdate_holdsWaitingRunsInARollback(t *testing.T) {
+func TestLongUpdate_keepsWaitingRunsInARollback(t *testing.T) {
 	old := earlierRelease(t)
 	t.Parallel()
 	u := &update{queueCluster: newQueueCluster(t, bin, 3)}
@@ -296,15 +296,15 @@ func TestLongUpdate_holdsWaitingRunsInARollback(t *testing.T) {
 	for i := range u.registrars {
 		u.stopRegistrar(i)
 		u.serve(old, i)
+		u.awaitRegistrars()
 		(&queueCluster{T: t, registrars: u.registrars[i:]}).awaitCounts(batch, counts{"running": 1, "queued": 9})
 	}
-	if held := u.status("gate").Held; held != 9 {
-		t.Errorf("%d runs are on hold, want 9", held)
+	if held := u.status("gate").Held; held != 0 {
+		t.Errorf("%d runs are on hold, want none", held)
 	}
-	u.node(old, "queue", "release")
 	u.write("go", "")
 	u.awaitCounts(batch, counts{"ok": len(jobs)})
-	u.replaceRegistrars() // Their files still have the runs as waiting.
+	u.replaceRegistrars()
 	u.awaitEmpty("gate")
 	u.awaitCounts(batch, counts{"ok": len(jobs)})
 	u.wantOnce(jobs)

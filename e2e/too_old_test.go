@@ -15,14 +15,14 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-var refuseFrom = flag.String("refuse.from", "", "directory with the commands of the release 8bfb7bc, for TestLongTooOld")
+var refuseFrom = flag.String("refuse.from", "", "directory with the commands of the release f15b9df9, for TestLongTooOld")
 
 // refusedRelease returns the directory with the commands of a release that is too old for this one.
 func refusedRelease(t *testing.T) string {
 	t.Helper()
 	testkit.Long(t)
 	if *refuseFrom == "" {
-		t.Skip("needs the commands of the release 8bfb7bc: name their directory with -refuse.from")
+		t.Skip("needs the commands of the release f15b9df9: name their directory with -refuse.from")
 	}
 	return *refuseFrom
 }
@@ -94,11 +94,13 @@ func TestLongTooOld_nodeFinishesItsRunsAndExits(t *testing.T) {
 	node := c.worker(old, "a", gatePool, "--drain-grace", "0")
 	jobs := numbered("job", 3)
 	batch := c.queue(old, jobs, "gate")
+	c.awaitBegun(1)
 	c.registrars[0].stop(syscall.SIGTERM)
 	c.serveAll(bin)
 	c.awaitRefusal("node a")
-	c.write("go", "")
 	node.prints(1, release.TooOld("node a").Error())
+	c.write("go", "")
+	c.worker(bin, "b", gatePool) // It takes the runs that still wait.
 	c.awaitCounts(batch, counts{journal.RunOK: len(jobs)})
 	c.wantOnce(jobs)
 	node.wait()
