@@ -129,16 +129,15 @@ func readBackup(r *bufio.Reader, yield func(*Entry) error) (Backup, error) {
 		f, err := in.frame()
 		switch {
 		case err != nil:
+			return Backup{}, err
 		case f.End != nil && !bytes.Equal(f.Sum, sum):
-			err = badBackup("it is damaged: its checksum is wrong")
+			return Backup{}, badBackup("it is damaged: its checksum is wrong")
 		case f.End != nil:
 			return *f.End, in.end()
 		case f.Entry == nil || !f.Entry.IsValid():
-			err = badBackup("it has a kind of record of a later release")
-		default:
-			err = yield(f.Entry)
+			return Backup{}, badBackup("it has a kind of record of a later release")
 		}
-		if err != nil {
+		if err := yield(f.Entry); err != nil {
 			return Backup{}, err
 		}
 	}

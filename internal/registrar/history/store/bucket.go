@@ -85,10 +85,17 @@ type cursor struct {
 	leaf page // The one whose neighbors were checked last.
 }
 
+// isInLeaf reports whether key lies within the leaf that was checked last.
+func (c *cursor) isInLeaf(key []byte) bool {
+	if c.leaf == nil || c.leaf.len() == 0 {
+		return false
+	}
+	return bytes.Compare(key, c.leaf.key(0)) >= 0 && bytes.Compare(key, c.leaf.key(c.leaf.len()-1)) <= 0
+}
+
 // at checks the leaves around key, unless key is in the same leaf as before.
 func (c *cursor) at(key, value []byte) (_, _ []byte) {
-	isKnown := c.leaf != nil && c.leaf.len() > 0 && bytes.Compare(key, c.leaf.key(0)) >= 0 && bytes.Compare(key, c.leaf.key(c.leaf.len()-1)) <= 0
-	if key != nil && !isKnown {
+	if key != nil && !c.isInLeaf(key) {
 		c.leaf = c.in.check(key, true)
 	}
 	return key, value

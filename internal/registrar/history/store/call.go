@@ -78,7 +78,8 @@ type CallSearch struct {
 
 // SearchCalls returns the search for q. It reports false if q selects no calls.
 func SearchCalls(q *journal.RunQuery) (s CallSearch, ok bool) {
-	if q.Active || q.Label != "" || q.Batch != (identity.UUID{}) || q.ID != "" && !journal.IsID(q.ID) {
+	isOnlyForRuns := q.Active || q.Label != "" || q.Batch != (identity.UUID{}) // A failed call is over, and has no label or batch.
+	if isOnlyForRuns || q.ID != "" && !journal.IsID(q.ID) {
 		return s, false
 	}
 	var states []string

@@ -40,6 +40,15 @@ type jump struct {
 	Counts bool // Toward the age of entries.
 }
 
+// isCorrectedBy reports whether a later jump of so many milliseconds takes j back, at least in part. A jump forward
+// corrects one backward only if it has about that size.
+func (j *jump) isCorrectedBy(by int64) bool {
+	if j.By > 0 {
+		return by < 0
+	}
+	return j.By < 0 && by > 0 && by >= -j.By/2
+}
+
 // advance returns c after elapsed, when the wall clock says wall. A jump of at most trusted counts.
 func (c clock) advance(elapsed moment, wall time.Time, trusted time.Duration) clock {
 	c.Now += elapsed
@@ -50,8 +59,7 @@ func (c clock) advance(elapsed moment, wall time.Time, trusted time.Duration) cl
 	c.Offset, c.Jumps = c.Offset+by, slices.Clone(c.Jumps)
 	isTrusted := by <= trusted.Milliseconds()
 	for i := len(c.Jumps) - 1; i >= 0; i-- {
-		// A jump forward is the correction of one backward only if it has about that size.
-		if j := &c.Jumps[i]; by < 0 && j.By > 0 || by > 0 && j.By < 0 && by >= -j.By/2 {
+		if j := &c.Jumps[i]; j.isCorrectedBy(by) {
 			undone := min(max(by, -by), max(j.By, -j.By))
 			if by < 0 {
 				undone = -undone

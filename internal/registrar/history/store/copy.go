@@ -33,8 +33,10 @@ func (s *Store) Versions(file, after identity.UUID, limit int) (page []Change, e
 
 // Has reports whether s has that version of an entry or a later one, without damage.
 func (s *Store) Has(id identity.UUID, version uint32) bool {
-	e := s.inMemory(id)
-	return e != nil && e.Version() >= version || s.versionOnDisk(id) >= version && !s.missing.has(id)
+	if e := s.inMemory(id); e != nil && e.Version() >= version {
+		return true
+	}
+	return s.versionOnDisk(id) >= version && !s.missing.has(id)
 }
 
 // versionOnDisk returns the version of an entry in the file, or zero.

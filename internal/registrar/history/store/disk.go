@@ -30,13 +30,18 @@ func (f *file) space() (s space) {
 
 // isFull reports whether err says that the disk has no room.
 func isFull(err error) bool {
-	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) || errors.Is(err, syscall.EFBIG) || errors.Is(err, bolterrors.ErrMaxSizeReached)
+	isDiskFull := errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)
+	isFileTooLarge := errors.Is(err, syscall.EFBIG) || errors.Is(err, bolterrors.ErrMaxSizeReached)
+	return isDiskFull || isFileTooLarge
 }
 
 // lacksRoom reports whether a write has failed with err because the disk is full. bbolt passes on some errors as text
 // only, so it may have to probe.
 func (f *file) lacksRoom(err error) bool {
-	return err != nil && f.broken.Load() == nil && (isFull(err) || isFull(f.probe()))
+	if err == nil || f.broken.Load() != nil {
+		return false
+	}
+	return isFull(err) || isFull(f.probe())
 }
 
 // probe tries whether the file can grow. Only the writer calls it, so bbolt does not use these pages meanwhile.
@@ -64,7 +69,8 @@ func (t *txn) reserve() int64 { return int64(len(t.Bucket(bucketReserve).Get(buc
 func (f *file) keepReserve() error {
 	s := f.space()
 	has, wants := s.reserve, min(s.used/4, maxReserve)
-	if wants < minReserve || wants <= has || wants < 2*has && wants < maxReserve {
+	isSmallStep := wants < 2*has && wants < maxReserve // Each step rewrites the whole reserve.
+	if wants < minReserve || wants <= has || isSmallStep {
 		return nil
 	}
 	return f.update(func(t *txn) error { return t.Bucket(bucketReserve).Put(bucketReserve, make([]byte, wants)) })
@@ -104,10 +110,15 @@ func (f *file) shrink(remove func(*txn, *budget) error) (more bool, err error) {
 
 // noteFailure records how a write went. Once the disk has been full for fullGrace, each failure lowers the limit.
 func (f *file) noteFailure(err error) {
-	switch now := f.snapshot().Clock.Now; {
-	case err == nil:
+	if err == nil {
 		f.fullSince = 0
-	case !f.lacksRoom(err):
+		return
+	}
+	now := f.snapshot().Clock.Now
+	if !f.lacksRoom(err) {
+		return
+	}
+	switch {
 	case f.fullSince == 0:
 		f.fullSince = now
 	case now.since(f.fullSince) >= fullGrace || f.ceiling.Load() > 0:

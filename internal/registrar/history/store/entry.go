@@ -185,23 +185,41 @@ func Merge(old, next *Entry) *Entry {
 	switch {
 	case old == nil || next == nil:
 		return cmp.Or(old, next)
-	case (old.Claim != nil && next.Claim != nil || old.Cancel != nil && next.Cancel != nil || old.Note != nil && next.Note != nil) &&
-		next.Version() > old.Version():
+	case old.Record != nil && next.Record != nil:
+		return mergeRuns(old, next)
+	case isRevisionOf(old, next) && next.Version() > old.Version():
 		return next
-	case old.Record == nil || next.Record == nil:
-		return old
 	}
+	return old
+}
+
+// isRevisionOf reports whether both entries are claims, cancels or notes. Events never change.
+func isRevisionOf(old, next *Entry) bool {
+	switch {
+	case old.Claim != nil:
+		return next.Claim != nil
+	case old.Cancel != nil:
+		return next.Cancel != nil
+	}
+	return old.Note != nil && next.Note != nil
+}
+
+// mergeRuns merges two records of one run. The higher version wins, but a run that was declared lost never opens again.
+// With equal versions, a whole record replaces a damaged one.
+func mergeRuns(old, next *Entry) *Entry {
 	was, now := &old.Record.Run, &next.Record.Run
+	obeysVerdict := old.IsVerdict() && now.State == journal.RunCanceled && now.Reason == VerdictCancel // Its node came back.
+	isWhole := !next.hasDamagedBody && (next.Source == FromReport || next.Age > 0)                     // A report, or a copy from another store.
 	switch sameNode := was.Node.UUID == now.Node.UUID; {
 	case !sameNode && now.Moves <= was.Moves && next.Source != Declared: // Only the node to which a run has moved may speak for it.
 		return old
 	case old.IsVerdict() && !now.IsOver():
 		return old
-	case next.Version() > old.Version() && old.IsVerdict() && now.State == journal.RunCanceled && now.Reason == VerdictCancel:
+	case next.Version() > old.Version() && obeysVerdict:
 		return complete(next, old).under(old)
 	case next.Version() > old.Version():
 		return complete(next, old)
-	case old.hasDamagedBody && !next.hasDamagedBody && next.Version() == old.Version() && (next.Source == FromReport || next.Age > 0):
+	case old.hasDamagedBody && isWhole && next.Version() == old.Version():
 		return next
 	}
 	return old

@@ -62,9 +62,11 @@ func (t *txn) occupant(s slot) (*item, error) {
 
 // isOccupied reports whether s is a slot of e, which may be nil.
 func (t *txn) isOccupied(s slot, e *item) bool {
+	if e == nil || e.stamp != s.stamp || e.owner() != s.owner {
+		return false
+	}
 	isBody := s.class == openArgs || s.class == output
-	return e != nil && e.stamp == s.stamp && e.owner() == s.owner && slices.Contains(e.classes(&t.state), s.class) &&
-		(!isBody || t.Bucket(bucketBodies).Get(s.id[:]) != nil)
+	return slices.Contains(e.classes(&t.state), s.class) && (!isBody || t.Bucket(bucketBodies).Get(s.id[:]) != nil)
 }
 
 // vacate removes what has the slot s. It reports whether that was a whole entry.
@@ -179,8 +181,9 @@ func (t *txn) relieve(mayEvict bool, b *budget) (err error) {
 		if e == nil {
 			continue
 		}
-		// An entry with a moment and no body has been here before.
-		if stamp := t.state.stampOf(e); t.state.classOf(&e.Entry, stamp) < keyed && (e.Stamp == 0 || e.HasBody || stamp < t.state.Expired) {
+		stamp := t.state.stampOf(e)
+		wasStripped := e.Stamp != 0 && !e.HasBody // By an earlier call, which gave it a stamp.
+		if t.state.classOf(&e.Entry, stamp) < keyed && (!wasStripped || stamp < t.state.Expired) {
 			ids = append(ids, e.ID())
 		}
 	}

@@ -146,12 +146,11 @@ func (f *file) open(info fs.FileInfo, isAnew bool) (err error) {
 		Timeout: time.Second, FreelistType: bolt.FreelistMapType, NoSync: f.temporary, NoGrowSync: f.temporary,
 		OpenFile: func(string, int, os.FileMode) (*os.File, error) { return f.handle, nil },
 	})
-	switch {
-	case err == nil:
-	// bbolt has several errors for bytes that are no database. Failures of the system are not among them.
-	case info.Size() > 0 && !errors.Is(err, bolterrors.ErrTimeout) && !isSystemError(err):
-		return &brokenError{err}
-	default:
+	if err != nil {
+		// bbolt has several errors for bytes that are no database. Failures of the system are not among them.
+		if info.Size() > 0 && !errors.Is(err, bolterrors.ErrTimeout) && !isSystemError(err) {
+			return &brokenError{err}
+		}
 		return err
 	}
 	isNew := false

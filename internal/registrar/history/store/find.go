@@ -285,7 +285,9 @@ func (s *Store) WithKey(key journal.Hash) []*Entry {
 	found, _ := s.find(search{
 		in: func(t *txn) seeker { return t.seeker(hashed(byKey, string(key[:]))) }, limit: maxMatches,
 		is: func(e *Entry) bool {
-			return e.Age < KeyAge && (e.Record != nil && e.Record.Key == key || e.Claim != nil && e.Claim.Key == key && !e.Released)
+			isItsRun := e.Record != nil && e.Record.Key == key
+			isItsClaim := e.Claim != nil && e.Claim.Key == key && !e.Released
+			return e.Age < KeyAge && (isItsRun || isItsClaim)
 		},
 	})
 	return found

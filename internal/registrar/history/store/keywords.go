@@ -89,8 +89,10 @@ func (e *Entry) nodeKeyword() keyword {
 
 // keywords returns the keywords of e, which may be nil.
 func (e *Entry) keywords() (all []keyword) {
+	if e == nil {
+		return nil
+	}
 	switch {
-	case e == nil:
 	case e.Record != nil:
 		r := &e.Record.Run
 		all = append(ownerKeywords(r.By), hashed(byState, e.State()), endKeyword(r.ID))

@@ -44,7 +44,10 @@ func (m *missingSet) add(id identity.UUID, version uint32, isDamaged bool) {
 func (m *missingSet) written(e *Entry) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if len(m.all) > 0 && !e.hasDamagedBody && (e.Age > 0 || e.Version() >= m.all[e.ID()].version) {
+	if len(m.all) == 0 || e.hasDamagedBody {
+		return
+	}
+	if isCopy := e.Age > 0; isCopy || e.Version() >= m.all[e.ID()].version {
 		delete(m.all, e.ID())
 	}
 }

@@ -76,7 +76,8 @@ func readPages(r io.ReaderAt, length int64) (p *pages, meta []byte) {
 		_, _ = r.ReadAt(m, at) // The checksum shows a failure.
 		sum.Write(m[pageHeader:metaSum])
 		size := int64(native.Uint32(m[metaPageSize:]))
-		isValid := sum.Sum64() == native.Uint64(m[metaSum:]) && size >= metaLength && (at == 0 || at == size)
+		isInPlace := size >= metaLength && (at == 0 || at == size)
+		isValid := isInPlace && sum.Sum64() == native.Uint64(m[metaSum:])
 		if isValid {
 			p.metas++
 		}
@@ -178,10 +179,19 @@ func (p *pages) descend(root uint64, key []byte, around bool) page {
 	return g
 }
 
+// encloses reports whether the keys of child, which must have some, lie in the range that the branch g gives its child i.
+func (g page) encloses(i int, child page) bool {
+	if i > 0 && bytes.Compare(child.key(0), g.key(i)) < 0 {
+		return false
+	}
+	isLast := i+1 >= g.len()
+	return isLast || bytes.Compare(child.key(child.len()-1), g.key(i+1)) < 0
+}
+
 // below returns a child of the branch g. It must have the keys that g expects there.
 func (p *pages) below(g page, i int) page {
 	c := p.page(g.child(i))
-	if c.len() == 0 || i > 0 && bytes.Compare(c.key(0), g.key(i)) < 0 || i+1 < g.len() && bytes.Compare(c.key(c.len()-1), g.key(i+1)) >= 0 {
+	if c.len() == 0 || !g.encloses(i, c) {
 		damage("page %d is in the wrong place", g.child(i))
 	}
 	// When bbolt writes a page, it looks for the page's first key in the branch. If that is not there, it adds a child,

@@ -30,7 +30,8 @@ func (t *txn) put(next *Entry) (changed bool, err error) {
 		u := t.usage(e.owner())
 		isGone := e.stamp < t.state.Expired || e.stamp <= u.evicted
 		holds := e.HasKey() && t.state.holdsKey(e.stamp)
-		if old == nil && !holds && (isGone || e.Claim != nil && !e.Released) {
+		wasRemoved := isGone || e.Claim != nil && !e.Released // A claim is removed as soon as it no longer holds its key.
+		if old == nil && !holds && wasRemoved {
 			return false, nil
 		}
 		if isGone || e.stamp <= u.stripped {
@@ -94,7 +95,8 @@ func isResult(result []byte) bool {
 func (t *txn) replace(old, e *item) (err error) {
 	id := e.ID()
 	h := t.header(id)
-	if h.version != e.Version() || old == nil || old.hasDamagedBody && !e.hasDamagedBody { // Other registrars could not copy it while it was damaged.
+	isRepaired := old != nil && old.hasDamagedBody && !e.hasDamagedBody
+	if h.version != e.Version() || old == nil || isRepaired {
 		if h.change, err = t.logChange(h.change, id, e.Version()); err != nil {
 			return err
 		}

@@ -114,13 +114,13 @@ func (s *Store) Unsettled(ctx context.Context, file identity.UUID, yield func(*E
 		return err
 	}
 	return s.each(ctx, file, byNote, func(e *Entry) error {
-		switch {
-		case e.Note == nil || !e.IsPinned():
-		case e.Note.Kind == NotePart:
-			yield(e.withoutData())
-		default:
-			yield(e)
+		if e.Note == nil || !e.IsPinned() {
+			return nil
 		}
+		if e.Note.Kind == NotePart {
+			e = e.withoutData()
+		}
+		yield(e)
 		return nil
 	})
 }
@@ -157,7 +157,8 @@ func (s *Store) mayHave(states string, is func(*Entry) bool) bool {
 	file := s.File()
 	isLogged := slices.ContainsFunc(s.Log().unapplied(), is)
 	_, isFound := s.Runs(journal.RunQuery{States: states}, is) // The limit is zero, so any run is one more.
-	return isLogged || isFound || file == identity.UUID{} || file != s.File()
+	isUnread := file == identity.UUID{} || file != s.File()    // There is no file, or it was replaced during the search.
+	return isLogged || isFound || isUnread
 }
 
 // each is [Store.walk] for whole entries. It reads one at a time, because they may be large.

@@ -132,8 +132,11 @@ func readCopy(ctx context.Context, r io.Reader, parent string, yield func(*Entry
 	// The store checks each page and entry that it reads. It sets a damaged file aside, and goes on with a new one.
 	b, err = s.export(ctx, yield)
 	status := s.Status()
-	switch _, missing := os.Stat(filepath.Join(dir, damagedName)); {
-	case missing == nil || s.missing.count() > 0 || errors.As(err, new(*brokenError)) || status.IsUnreadable && status.Failure == nil:
+	_, statErr := os.Stat(filepath.Join(dir, damagedName))
+	wasSetAside := statErr == nil
+	isDamaged := wasSetAside || s.missing.count() > 0 || errors.As(err, new(*brokenError))
+	switch {
+	case isDamaged, status.IsUnreadable && status.Failure == nil:
 		return b, badBackup("it is damaged, or is another database than a history")
 	case err != nil:
 		return b, cmp.Or(status.Failure, err)

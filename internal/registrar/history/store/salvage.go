@@ -296,7 +296,9 @@ func (s *Store) salvageKeys(ctx context.Context, w *wreck) {
 		if len(k) != len(row(hashed(byKey, ""), newest)) || string(k[:1]) != byKey {
 			return
 		}
-		if value, ok := w.get(bucketEntries, k[len(k)-len(newest):]); !ok || (value != nil || w.isShort) && decode(nil, value) == nil {
+		value, ok := w.get(bucketEntries, k[len(k)-len(newest):])
+		mayHaveExisted := value != nil || w.isShort
+		if !ok || mayHaveExisted && decode(nil, value) == nil {
 			rows = append(rows, bytes.Clone(k))
 		}
 		if len(rows) == maxWrites {

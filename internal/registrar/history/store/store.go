@@ -146,7 +146,10 @@ func (s *Store) usableFile() (f *file, err error) {
 
 // hasFile reports whether there is a file that may have entries, or has been one.
 func (s *Store) hasFile() bool {
-	return s.hadFile.Load() || s.cfg.Dir != "" && (mayHaveData(filepath.Join(s.cfg.Dir, FileName)) || mayHaveData(filepath.Join(s.cfg.Dir, damagedName)))
+	if s.hadFile.Load() {
+		return true
+	}
+	return s.cfg.Dir != "" && (mayHaveData(filepath.Join(s.cfg.Dir, FileName)) || mayHaveData(filepath.Join(s.cfg.Dir, damagedName)))
 }
 
 // mayHaveData reports false if the file at path is surely absent or empty.

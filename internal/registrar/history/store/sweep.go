@@ -56,8 +56,11 @@ func (w *sweep) step(f *file) (isOver bool, err error) {
 		}
 		return nil
 	})
+	if err != nil {
+		return false, err
+	}
 	isOver = w.stage == len(stages)-1 && next == nil
-	if err == nil && (len(keys) > 0 || isOver && f.snapshot().IsUncounted) {
+	if len(keys) > 0 || isOver && f.snapshot().IsUncounted {
 		err = f.update(func(t *txn) (err error) {
 			for _, k := range keys {
 				err = cmp.Or(err, stage.repair(t, k))
@@ -91,7 +94,11 @@ func (t *txn) isIndexed(key []byte) bool {
 	}
 	has := func(c class) bool { return t.Bucket(bucketSlots).Get(slot{e.owner(), c, e.stamp, id}.key()) != nil }
 	own := t.state.classOf(e.Entry, e.stamp)
-	return (has(own) || has(keyed)) && (has(bodyClass(e.stamp)) || t.Bucket(bucketBodies).Get(key) == nil) && t.isLogged(e) &&
+	if !has(own) && !has(keyed) {
+		return false
+	}
+	isBodyCounted := has(bodyClass(e.stamp)) || t.Bucket(bucketBodies).Get(key) == nil
+	return isBodyCounted && t.isLogged(e) &&
 		!slices.ContainsFunc(e.keywords(), func(of keyword) bool { return t.index(of).Get(row(of, id)) == nil })
 }
 

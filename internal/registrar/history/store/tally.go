@@ -14,7 +14,10 @@ import (
 
 // tally returns sign times the tally of e, which may be nil. Its Runs are zero if e is in none.
 func (e *Entry) tally(sign int) (t queue.Tally) {
-	if e != nil && e.Record != nil && (e.Record.Run.Batch != identity.UUID{} || e.Record.Run.Label != "") {
+	if e == nil || e.Record == nil {
+		return t
+	}
+	if e.Record.Run.Batch != (identity.UUID{}) || e.Record.Run.Label != "" {
 		t = queue.TallyOf(&e.Record.Run)
 		t.State, t.Runs = e.State(), sign
 	}
@@ -123,7 +126,10 @@ func (s *Store) Tallies(q queue.TallyQuery, yield func(*queue.Tally)) (err error
 
 // selectsBatch reports whether q selects the tallies of batch. Runs without a batch are found only by their label.
 func selectsBatch(q *queue.TallyQuery, batch identity.UUID) bool {
-	return cmp.Or(q.Batch, batch) == batch && (batch != identity.UUID{} || q.Label != "") && endsWith(batch, digits(q.Digits))
+	if batch == (identity.UUID{}) && q.Label == "" {
+		return false
+	}
+	return cmp.Or(q.Batch, batch) == batch && endsWith(batch, digits(q.Digits))
 }
 
 // readTallies passes on the candidates for q. It reports false if one is damaged.

@@ -59,12 +59,21 @@ func (e *Entry) Owner() string {
 
 // IsPinned reports whether e has no age, and stays for as long as it is in this state.
 func (e *Entry) IsPinned() bool {
-	return e.IsOpen() || e.isPending() || e.Note != nil && !e.Released && !e.Note.Kind.ages()
+	if e.Note != nil {
+		return !e.Released && !e.Note.Kind.ages()
+	}
+	return e.IsOpen() || e.isPending()
 }
 
 // HasKey reports whether e keeps work from running twice, and so must last for KeyAge.
 func (e *Entry) HasKey() bool {
-	return e.Record != nil && e.Record.Key != journal.Hash{} || e.Claim != nil && !e.Released || e.Cancel != nil && e.Released
+	switch {
+	case e.Record != nil:
+		return e.Record.Key != journal.Hash{}
+	case e.Claim != nil:
+		return !e.Released
+	}
+	return e.Cancel != nil && e.Released
 }
 
 // classOf returns the class of e without its body.

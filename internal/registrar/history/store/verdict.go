@@ -17,7 +17,7 @@ const AfterBackup = "; it is known only from a backup, and may have begun or end
 // commands do not run the job again by themselves.
 //
 // A verdict is the end with the lowest version that the node could report. So it replaces each open state, and the
-// node's own end replaces it, in whatever order they arrive (S24). Registrars of release 0.4 merge them the same way.
+// node's own end replaces it, in whatever order they arrive (S24).
 func (e *Entry) Lose(ended time.Time, how string) *Entry {
 	r := e.Record.Run
 	r.Reason = fmt.Sprintf("its node %v %s", r.Node, how)
@@ -26,10 +26,9 @@ func (e *Entry) Lose(ended time.Time, how string) *Entry {
 	case e.Restored:
 		r.Reason += AfterBackup
 		r.Ended = time.Time{}
-	case r.State != journal.RunQueued:
-	case r.Stored || r.To != identity.NodeID{} || r.LostAfter > 0 || r.KilledAfter > 0 || ended.IsZero():
+	case r.State == journal.RunQueued && (ended.IsZero() || mayStartUnreported(&r)):
 		r.Reason += "; the run may have begun"
-	default:
+	case r.State == journal.RunQueued:
 		r.Reason = "never begun: " + r.Reason
 		r.NeverBegun = true
 	}
@@ -41,6 +40,14 @@ func (e *Entry) Lose(ended time.Time, how string) *Entry {
 	}
 	r.State, r.To = journal.RunLost, identity.NodeID{}
 	return &Entry{Record: &journal.RunRecord{Run: r, Partial: true, NoArgs: true}, Source: FromEvent, Verdict: Given}
+}
+
+// mayStartUnreported reports whether a run that the store has as queued may have started all the same. Only a run that
+// waits at its own node, and has no time limits, is sure to report its start first.
+func mayStartUnreported(r *journal.Run) bool {
+	isHandedOver := r.Stored || r.To != identity.NodeID{} // By the queue, or to another node.
+	hasLimits := r.LostAfter > 0 || r.KilledAfter > 0
+	return isHandedOver || hasLimits
 }
 
 // LoseByTime is [Entry.Lose] for a run whose node has said nothing, so that it may have begun and succeeded.

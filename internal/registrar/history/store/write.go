@@ -44,12 +44,16 @@ func (s *Store) Put(entries []*Entry) {
 	defer s.mu.Unlock()
 	for _, e := range entries {
 		old := s.waiting[e.ID()].merged
-		switch merged := Merge(old, e); {
-		case merged == old:
-		case s.size >= maxRoutine && e.Event != nil && e.Event.IsRoutineEnd(): // These must not displace the rest (S6).
-		case s.size >= maxQueued:
+		merged := Merge(old, e)
+		if merged == old {
+			continue
+		}
+		if s.size >= maxRoutine && e.Event != nil && e.Event.IsRoutineEnd() { // These must not displace the rest (S6).
+			continue
+		}
+		if s.size >= maxQueued {
 			s.drop(e)
-		default:
+		} else {
 			s.push(write{entry: merged}) // It has all that waits, because an earlier write may be displaced.
 		}
 	}
@@ -170,13 +174,15 @@ func (s *Store) run(ctx context.Context) {
 			isBusy, err = s.tidy(ctx, f, c, err)
 		}
 		s.settle(err)
-		switch {
-		case ctx.Err() != nil && (err != nil || !more):
+		if ctx.Err() != nil && (err != nil || !more) {
 			return
-		case isBusy:
-		case err != nil:
+		}
+		if isBusy { // Maintenance has more to do.
+			continue
+		}
+		if err != nil {
 			_ = sleep.For(ctx, retryPause) // The next round is the last if ctx is done.
-		case !more:
+		} else if !more {
 			c.await(ctx, s.wake)
 		}
 	}
@@ -184,13 +190,14 @@ func (s *Store) run(ctx context.Context) {
 
 // due returns the part of the queue that the next transaction writes. It is empty while staged entries can wait. s.mu is held.
 func (s *Store) due(f *file) (from, to int) {
-	first := slices.IndexFunc(s.queue, func(w write) bool { return !w.isStaged })
-	switch {
-	case s.failure != nil:
-	case first < 0:
-		return 0, 0
-	case s.queue[first].overtakes:
-		return first, first + 1
+	if s.failure == nil { // After a failure, all entries are due, in their order.
+		first := slices.IndexFunc(s.queue, func(w write) bool { return !w.isStaged })
+		if first < 0 {
+			return 0, 0
+		}
+		if s.queue[first].overtakes {
+			return first, first + 1
+		}
 	}
 	// A transaction must fit into the part of the limit that entries leave free.
 	for size, most := 0, int(min(s.limit(f)/32, maxBytes)); to < len(s.queue) && size < most; to++ {
