@@ -79,8 +79,10 @@ func parseAddress(text, password string) (*Address, error) {
 		return nil, errMalformed
 	}
 	for name, value := range cfg.RuntimeParams {
+		if slices.Contains(passed, name) {
+			continue
+		}
 		switch {
-		case slices.Contains(passed, name):
 		case slices.Contains(ignored, name), name == "gssencmode" && (value == "disable" || value == "prefer"):
 			delete(cfg.RuntimeParams, name)
 		case slices.Contains(unsupported, name):

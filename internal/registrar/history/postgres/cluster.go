@@ -43,12 +43,18 @@ func (m *member) admit(now time.Time, sum *summary, registrars []identity.UUID) 
 		m.stranger = stranger
 	}
 	matches := slices.ContainsFunc(m.fingerprints, func(f string) bool { return slices.Contains(sum.cluster, f) })
+	isServedByOurs := isKnown && sum.isHeld
+	hasOurKeys := matches && m.fingerprints[0] != NoKeys
+	if len(m.fingerprints) == 0 || isServedByOurs || hasOurKeys {
+		m.isAdmitted = true
+		return nil
+	}
 	switch {
-	case len(m.fingerprints) == 0, isKnown && sum.isHeld, matches && m.fingerprints[0] != NoKeys:
 	case !matches && len(sum.cluster) > 0:
 		return fmt.Errorf("it belongs to another cluster, whose keys differ; %s, or, if that cluster is gone for good, "+
 			"run the registrar's command: database assign %s", ownDatabase, m.fingerprints[0])
 	case m.isAdmitted: // From here on no key proves anything, so the cluster that uses the tables keeps them.
+		return nil
 	case isStrange:
 		return stranger
 	case m.stranger != nil:

@@ -102,7 +102,8 @@ func (sum *summary) judge(seen int64, awaited, known []identity.UUID) (doubt str
 		return "it was filled from too few registrars", false
 	case sum.stamp < seen:
 		return "it has lost commits", false
-	case was.server == "" || was.server == sum.server:
+	case was.server == "" || was.server == sum.server: // Only a change of the server can lose commits unnoticed.
+		return "", false
 	case slices.ContainsFunc(awaited, isSilent):
 		return "", true
 	case was.timeline != sum.timeline && (isSilent(sum.holder) || slices.ContainsFunc(known, isSilent)):

@@ -253,7 +253,8 @@ func (s *stored) targets() []any {
 func (s *stored) entry() (*store.Entry, error) {
 	var h head
 	var b body
-	if store.Unmarshal(s.head, &h) != nil || h.Entry == nil || !h.Entry.IsValid() || s.body != nil && store.Unmarshal(s.body, &b) != nil {
+	hasValidHead := store.Unmarshal(s.head, &h) == nil && h.Entry != nil && h.Entry.IsValid()
+	if !hasValidHead || s.body != nil && store.Unmarshal(s.body, &b) != nil {
 		return nil, fmt.Errorf("the row %v of tandem_entries is damaged", identity.UUID(s.id.Bytes))
 	}
 	e := h.Entry
