@@ -52,7 +52,10 @@ func (s *Store) gather(self, other hello) (lastRound, error) {
 			return err
 		}
 		return s.hold(idsWhere(page, func(d difference) bool {
-			return d.own == 0 && mayHaveRemoved(self, d.id) || d.theirs == 0 && mayHaveRemoved(other, d.id)
+			if d.own == 0 {
+				return mayHaveRemoved(self, d.id)
+			}
+			return d.theirs == 0 && mayHaveRemoved(other, d.id)
 		}))
 	})
 	if err != nil {

@@ -209,10 +209,9 @@ func (n *node) receive(data []byte) {
 				n.s.changed.send()
 			}
 			return
-		case n.snapshot == nil, kind == raftpb.MsgPreVote, kind == raftpb.MsgVote:
-		case kind == raftpb.MsgHeartbeat:
+		case n.snapshot != nil && kind == raftpb.MsgHeartbeat:
 			m.Commit = nil // The copy would remove entries that are later than those of its source.
-		default:
+		case n.snapshot != nil && kind != raftpb.MsgPreVote && kind != raftpb.MsgVote:
 			return
 		}
 		_ = n.raft.Step(m) // It refuses answers of members that have been removed.
@@ -302,7 +301,8 @@ func (n *node) serves() bool {
 			voters++
 		}
 	}
-	return n.leads() && n.AppliedTerm == n.Term && voters >= n.needed && !n.isOutdated
+	hasAllCommits := n.AppliedTerm == n.Term && !n.isOutdated
+	return n.leads() && hasAllCommits && voters >= n.needed
 }
 
 // stand begins the first election after a start, which need not wait for a silent leader. n.mu is held.
@@ -329,8 +329,10 @@ func (n *node) commit(ctx, epoch context.Context, c *store.Command) error {
 	err := errNoLeader
 	n.do(func() {
 		n.results[id] = result
+		if epoch.Err() != nil {
+			return
+		}
 		switch {
-		case epoch.Err() != nil:
 		case c != nil && (n.serves() || c.IsImport): // A group needs imports to get its majority.
 			err = n.raft.Propose(data)
 		case n.serves():

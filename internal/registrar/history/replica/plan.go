@@ -163,7 +163,8 @@ func (v *view) founding() (wait time.Duration, ok bool) {
 // hasAllCommits reports whether this file lacks nothing of a group that has ended. Of two voters, each has all commits.
 // But with a third registrar, the other one may have founded a group since.
 func (v *view) hasAllCommits() bool {
-	return len(v.self.Log.Members) == 2 && v.self.Log.IsVoter() && (v.size() == 2 || v.Voters == 2)
+	isOneOfTwo := len(v.self.Log.Members) == 2 && v.self.Log.IsVoter()
+	return isOneOfTwo && (v.size() == 2 || v.Voters == 2)
 }
 
 // isOutdated reports whether a file of a later group has yet to be imported (L6). It may have run the waiting runs.
@@ -207,8 +208,10 @@ func (v *view) nextChange(r store.Roster, followers map[uint64]follower) *raftpb
 	if i := slices.IndexFunc(silent, func(m store.Member) bool { return next != nil && m.Name == next.Name }); i >= 0 {
 		return change(raftpb.ConfChangeRemoveNode, silent[i].ID, silent[i].Name)
 	}
+	hasReplacement := next != nil && voters%2 == 1 // With an even number of voters, the learner fills a vacancy instead.
+	hasTooMany := voters > cmp.Or(v.Voters, max(v.Size, 3))
 	switch {
-	case len(silent) > 0 && (next != nil && voters%2 == 1 || voters > cmp.Or(v.Voters, max(v.Size, 3))):
+	case len(silent) > 0 && (hasReplacement || hasTooMany):
 		return change(raftpb.ConfChangeRemoveNode, silent[0].ID, silent[0].Name)
 	case next != nil:
 		return change(raftpb.ConfChangeAddNode, next.ID, next.Name)

@@ -53,7 +53,10 @@ func read[T any](ctx context.Context, s *Store, get func() T) (T, error) {
 // isFinal reports whether the file has the last record of a run. Then a read of it need not wait for the log.
 func (s *Store) isFinal(id identity.UUID) bool {
 	n, e := s.member(), s.file.Head(id)
-	return n != nil && n.state().IsVoter() && e != nil && e.Record != nil && e.Record.Run.IsOver() && e.Source >= store.FromReport
+	if n == nil || !n.state().IsVoter() || e == nil {
+		return false
+	}
+	return e.Record != nil && e.Record.Run.IsOver() && e.Source >= store.FromReport
 }
 
 // Get returns the entry for each id, or nil. The record of a run has its body only if whole is set.
@@ -80,11 +83,11 @@ func (s *Store) Runs(ctx context.Context, q journal.RunQuery, selects func(*stor
 	if q.ID != "" {
 		found, _ = s.file.Runs(q, selects)
 	}
-	switch {
-	case len(found) != 1:
-	case found[0].ID().String() == q.ID && s.isFinal(found[0].ID()):
+	isUnique := len(found) == 1
+	if isUnique && found[0].ID().String() == q.ID && s.isFinal(found[0].ID()) {
 		return found, false, nil
-	case found[0].State() == journal.RunRunning:
+	}
+	if isUnique && found[0].State() == journal.RunRunning {
 		limited, stop := context.WithTimeoutCause(ctx, runningTimeout, errSlow)
 		defer stop()
 		ctx = limited

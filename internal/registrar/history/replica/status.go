@@ -56,22 +56,27 @@ func (s *Store) Status() store.Status {
 // Ready returns an error while the group could not yet bear the stop of another registrar, so a rolling update waits. It
 // does not wait for a majority that is gone, or for a disk.
 func (s *Store) Ready() error {
-	v, state := s.view.Load(), s.nodeState()
-	others := s.cfg.Group().Others
-	best := v.best()
-	_, isFounding := v.founding()
-	var isReady bool
-	switch {
-	case len(others) == 0 || s.file.Failure() != nil:
-		isReady = true
-	case len(v.Others) == 0 || state.snapshot != nil || state.Group != best.Log.Group:
-	case state.IsVoter():
-		isReady = s.records.state().hasServed || !v.works(state.Roster) && v.hasAll() || state.leads() && len(v.all()) < v.needed()
-	default:
-		isReady = !isFounding && state.Generation == 0 && v.hasAll()
-	}
-	if !isReady {
+	if !s.isReady() {
 		return errCatchingUp
 	}
 	return nil
+}
+
+// isReady reports whether this registrar has caught up with its group, or waiting longer would not help.
+func (s *Store) isReady() bool {
+	v, state := s.view.Load(), s.nodeState()
+	if len(s.cfg.Group().Others) == 0 || s.file.Failure() != nil {
+		return true
+	}
+	if len(v.Others) == 0 || state.snapshot != nil || state.Group != v.best().Log.Group {
+		return false // It has yet to ask the others, to copy the leader's file, or to join.
+	}
+	if state.IsVoter() {
+		cannotElect := !v.works(state.Roster) && v.hasAll()
+		leadsTooFew := state.leads() && len(v.all()) < v.needed()
+		return s.records.state().hasServed || cannotElect || leadsTooFew
+	}
+	// If there is no group and too few registrars to found one, the next registrar must be allowed to start.
+	_, isFounding := v.founding()
+	return !isFounding && state.Generation == 0 && v.hasAll()
 }

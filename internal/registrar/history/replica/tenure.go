@@ -40,7 +40,8 @@ func (s *Store) Lead(ctx context.Context) (dispatch.LeaderTerm, error) {
 // changesQueue reports whether a dispatcher must know of e, which has not come from it.
 func (s *Store) changesQueue(e *store.Entry) bool {
 	stored := s.file.Head(e.ID())
-	return e.Note != nil || e.IsUnbegun() || stored != nil && stored.IsWaiting()
+	replacesWaitingRun := stored != nil && stored.IsWaiting()
+	return e.Note != nil || e.IsUnbegun() || replacesWaitingRun
 }
 
 // failure returns why the tenure is over, or nil. It ends the tenure unless err is nil.

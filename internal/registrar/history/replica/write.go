@@ -129,7 +129,8 @@ func (s *Store) flush(o *sender, entries []*store.Entry) error {
 // isAlone reports whether no other registrar has a part in the history.
 func (s *Store) isAlone() bool {
 	state := s.nodeState()
-	return s.cfg.Group().needed() == 1 && (state.IsAlone() || state.Generation == 0) && !s.file.Status().IsUnreadable
+	hasNoPeers := state.IsAlone() || state.Generation == 0
+	return s.cfg.Group().needed() == 1 && hasNoPeers && !s.file.Status().IsUnreadable
 }
 
 // submit has the leader commit c, and waits until n has applied that. Without entries, it needs no disk.
