@@ -115,11 +115,12 @@ func groupOf(s discovery.Status) history.Group {
 	addrs, replaced := make(map[string]bool), 0
 	for _, m := range s.Members {
 		addrs[m.Addr] = true
-		switch {
-		case m.ID == s.ID:
-		case isReplaced(s, m):
+		if m.ID == s.ID {
+			continue
+		}
+		if isReplaced(s, m) {
 			replaced++
-		default:
+		} else {
 			g.Others = append(g.Others, history.Registrar{Name: m.Name, ID: m.ID})
 		}
 	}

@@ -172,8 +172,10 @@ func (c *Client) Sweep(ctx context.Context) {
 			_, err := c.clear(ctx, addr, "")
 			failures = errors.Join(failures, err)
 		}
+		if time.Since(began) < DNSTimeout { // DNS may not list all servers yet.
+			continue
+		}
 		switch {
-		case time.Since(began) < DNSTimeout:
 		case failures == nil:
 			return
 		case !hasWarned:

@@ -19,7 +19,8 @@ func (h *History) Tallies(q queue.TallyQuery, yield func(*queue.Tally)) error {
 // why the store may lack others.
 func (h *History) Batches(id, owner string) (batches []identity.UUID, incomplete error) {
 	incomplete = h.Tallies(queue.TallyQuery{Digits: id}, func(t *queue.Tally) {
-		if (owner == "" || journal.IsOwnedBy(t.By, owner)) && len(batches) < 2 && !slices.Contains(batches, t.Batch) {
+		isVisible := owner == "" || journal.IsOwnedBy(t.By, owner)
+		if isVisible && len(batches) < 2 && !slices.Contains(batches, t.Batch) {
 			batches = append(batches, t.Batch)
 		}
 	})

@@ -105,7 +105,10 @@ func (h *History) hidePrivate(records []*journal.RunRecord) {
 	actors := make(map[identity.NodeID][]identity.ActorID)
 	for _, r := range records {
 		a := r.Run.Actor
-		if n, isAlive := c.nodes[a.Node]; (isAlive || c.incomplete != nil) && a.Node != (identity.NodeID{}) && (!n.isSilent || r.Run.State == journal.RunFailed) {
+		n, isAlive := c.nodes[a.Node]
+		mayBeAlive := isAlive || c.incomplete != nil
+		mayAnswer := !n.isSilent || r.Run.State == journal.RunFailed // The node itself has just sent that failure.
+		if a.Node != (identity.NodeID{}) && mayBeAlive && mayAnswer {
 			actors[a.Node] = append(actors[a.Node], a)
 		}
 	}

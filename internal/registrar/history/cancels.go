@@ -67,8 +67,10 @@ func (h *History) cancelIfLost(node identity.NodeID, e *store.Entry) {
 
 // isLostOn reports whether an earlier attempt of the run e was lost on node, and a later one has gone to another node.
 func isLostOn(node identity.NodeID, e *store.Entry) bool {
-	return e.Record != nil && e.Record.Run.Node != node && !e.IsWaiting() &&
-		slices.ContainsFunc(e.Record.Run.Earlier(), func(a journal.Attempt) bool { return a.Node == node && a.State == journal.RunLost })
+	if e.Record == nil || e.Record.Run.Node == node || e.IsWaiting() {
+		return false
+	}
+	return slices.ContainsFunc(e.Record.Run.Earlier(), func(a journal.Attempt) bool { return a.Node == node && a.State == journal.RunLost })
 }
 
 // deliverCancels gives a node the cancels that were kept for it.

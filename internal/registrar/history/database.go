@@ -120,10 +120,9 @@ func (h *History) compareWithOldest(group Group, alike *Registrar) error {
 			return fmt.Errorf("registrar %s has a database, and this one has none", r.Name)
 		case !hasDatabase && h.cfg.Database != nil:
 			return fmt.Errorf("this registrar has a database, and registrar %s has none", r.Name)
-		case !hasDatabase:
-		case origin == "" || h.cfg.Database.Origin() == "":
+		case hasDatabase && (origin == "" || h.cfg.Database.Origin() == ""): // One of the two has not reached it yet.
 			continue
-		case origin != h.cfg.Database.Origin():
+		case hasDatabase && origin != h.cfg.Database.Origin():
 			return fmt.Errorf("registrar %s has %w", r.Name, errOtherDatabase)
 		}
 		*alike = r

@@ -123,7 +123,8 @@ func (c census) selector(q *journal.RunQuery) func(*store.Entry) bool {
 // isMissing reports whether e is an open run that its node does not have, because it has moved or the node is gone.
 func (s *search) isMissing(e *store.Entry) bool {
 	_, isAlive := s.census.nodes[e.Record.Run.Node]
-	return e.IsOpen() && !e.IsWaiting() && (!isAlive || s.isDenied(e))
+	isAssigned := e.IsOpen() && !e.IsWaiting()
+	return isAssigned && (!isAlive || s.isDenied(e))
 }
 
 // isDenied reports whether the node of the run e has said that it does not have it.
@@ -166,8 +167,8 @@ func (s *search) refresh() (isChanged bool) {
 	for _, e := range s.Entries {
 		r := &e.Record.Run
 		n, isAlive := s.census.nodes[r.Node]
-		// A list does not wait for a node that is known to be silent.
-		if !isAlive || s.said[onNode(r)] != nil || n.isSilent && s.q.ID == "" {
+		isWorthAsking := isAlive && (!n.isSilent || s.q.ID != "") // A list does not wait for a node that is known to be silent.
+		if !isWorthAsking || s.said[onNode(r)] != nil {
 			continue
 		}
 		if s.q.ID != "" && !n.isSilent {
@@ -181,17 +182,23 @@ func (s *search) refresh() (isChanged bool) {
 	})
 	return slices.ContainsFunc(s.Entries, func(e *store.Entry) bool {
 		r, isSaid := s.said[onNode(&e.Record.Run)]
-		return isSaid && (r == nil && e.IsOpen() || r != nil && r.State != e.Record.Run.State)
+		if r == nil {
+			return isSaid && e.IsOpen()
+		}
+		return r.State != e.Record.Run.State
 	})
 }
 
 // judge returns the run of e, in the state that follows from what is known about its node.
 func (c census) judge(e *store.Entry) journal.Run {
 	r := e.Record.Run
-	switch n, isAlive := c.nodes[r.Node]; {
+	n, isAlive := c.nodes[r.Node]
+	nodeAnswers := isAlive && !n.isSilent
+	switch {
 	case e.IsWaiting() && e.Restored:
 		r.Reason = onHold
-	case r.IsOver() || e.IsWaiting() || isAlive && !n.isSilent:
+	case r.IsOver() || e.IsWaiting() || nodeAnswers:
+		return r
 	case c.mayLackEnds && e.IsOpen():
 		r.Unconfirmed, r.Reason = true, fmt.Sprintf("its node %v does not answer, and it may have ended", r.Node)
 	case isAlive || e.Verdict != store.Lost:
@@ -262,8 +269,13 @@ func (s *search) result() journal.RunList {
 
 // silent returns a silent node that matters for the answer.
 func (s *search) silent(runs []journal.Run) (_ identity.NodeID, ok bool) {
-	isBatch := s.q.Batch != identity.UUID{} // A node that confirms has no such run that the registrars lack.
-	for _, id := range s.census.where(func(n node) bool { return n.isSilent && n.mayKeep() && (!isBatch || !n.confirms) }) {
+	mayHideRuns := func(n node) bool {
+		if s.q.Batch != (identity.UUID{}) && n.confirms { // Such a node has no run of a batch that the registrars lack.
+			return false
+		}
+		return n.isSilent && n.mayKeep()
+	}
+	for _, id := range s.census.where(mayHideRuns) {
 		if s.q.ID == "" || s.askedNodes || slices.ContainsFunc(runs, func(r journal.Run) bool { return r.Node == id }) {
 			return id, true
 		}

@@ -58,16 +58,16 @@ func (t *goneTable) how(node identity.UUID) string {
 func (h *History) takeGone(g queue.Gone, answer func(queue.Answer)) {
 	trySend(h.words, func() {
 		how := "has died"
+		isRepeat := h.gone.how(g.Node.UUID) != "" // It was checked before, but the answer came too late.
 		switch {
 		case g.Node.UUID == identity.UUID{} || g.By.UUID == identity.UUID{}:
 			answer(queue.Answer{Refusal: queue.Invalid, Why: "the word that a node has ended needs that node and its sender"})
 			return
 		case g.By == g.Node:
 			how = "has stopped"
-		case h.gone.how(g.Node.UUID) != "": // The answer to an earlier try has come too late.
-		case h.census().incomplete != nil: // The node may be alive, and not connected yet.
+		case !isRepeat && h.census().incomplete != nil: // The node may be alive, and not connected yet.
 			return
-		case h.answers(g.Node):
+		case !isRepeat && h.answers(g.Node):
 			answer(queue.Answer{Refusal: queue.StillAnswers, Why: fmt.Sprintf("node %v still answers, so %v cannot speak for it; give each node its own state directory", g.Node, g.By)})
 			return
 		}
@@ -142,8 +142,10 @@ func (h *History) lose(runs []*store.Entry, ended time.Time, how string) (lost i
 	}
 	stored, err := h.heads(runs)
 	for i, e := range stored {
+		if e == nil {
+			continue
+		}
 		switch {
-		case e == nil:
 		case e.IsVerdict():
 			lost++
 			h.recheck(e.Record.Run.Node)

@@ -83,7 +83,9 @@ func (h *History) reported(id identity.NodeID, r *journal.Report) {
 // was not queued. The dispatcher must follow such a run. It is called when r has been put.
 func (h *History) flagForSurvey(from identity.NodeID, r *journal.Report) {
 	for i := range r.Records {
-		if run := &r.Records[i].Run; !run.Stored && !run.IsOver() && (max(run.LostAfter, run.KilledAfter) > 0 || run.Ancestors != "") {
+		run := &r.Records[i].Run
+		needsDispatcher := max(run.LostAfter, run.KilledAfter) > 0 || run.Ancestors != ""
+		if !run.Stored && !run.IsOver() && needsDispatcher {
 			h.nodes.change(from, func(n *node) { n.limited = time.Now() })
 			return
 		}
@@ -194,7 +196,8 @@ func (h *History) watchNodes() {
 			each(slices.DeleteFunc(slices.Collect(maps.Keys(c.nodes)), func(id identity.NodeID) bool { return !hasCancels[id.UUID] }), h.deliverCancels)
 		}
 		each(c.where(func(n node) bool {
-			return !n.isCopied || n.isSilent || !n.keeps && !n.reports && time.Since(n.since) < youngFor
+			mayBeStarting := !n.keeps && !n.reports && time.Since(n.since) < youngFor
+			return !n.isCopied || n.isSilent || mayBeStarting
 		}), h.copyRuns)
 	}
 }

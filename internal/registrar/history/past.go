@@ -173,7 +173,8 @@ func (p past) BatchEnd(ctx context.Context, batch identity.UUID, owner string) (
 	}
 	size, age, err := p.size(ctx, batch, owner)
 	missing := size.Jobs - jobs.Runs
-	if err != nil || missing > 0 && !size.Stopped && min(age, time.Since(identity.Born(jobs.Newest)).Abs()) < addPause {
+	isGrowing := missing > 0 && !size.Stopped && min(age, time.Since(identity.Born(jobs.Newest)).Abs()) < addPause
+	if err != nil || isGrowing {
 		return nil, err
 	}
 	switch failed, err := p.newest(ctx, journal.RunQuery{Batch: batch, By: owner, States: failedStates}, repeated); {

@@ -29,7 +29,10 @@ func (h *History) explainWaits(runs []journal.Run, entries []*store.Entry) {
 			asked, waiters = append(asked, r), append(waiters, *waiter)
 		}
 	}
-	if failed := h.unanswered.Load(); len(waiters) == 0 || h.dispatcher.Load() == nil || failed != nil && now.Sub(*failed) < waitsPause {
+	if len(waiters) == 0 || h.dispatcher.Load() == nil {
+		return
+	}
+	if failed := h.unanswered.Load(); failed != nil && now.Sub(*failed) < waitsPause {
 		return
 	}
 	ctx, stop := context.WithTimeout(h.done, shortWait)

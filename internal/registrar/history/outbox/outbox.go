@@ -53,8 +53,11 @@ func (b *Box) add(entries []*store.Entry, done func(error)) (fits bool) {
 	defer b.mu.Unlock()
 	fits = len(b.waiters) < maxWaiters
 	for _, e := range entries {
+		isExpendable := done == nil && e.Event != nil && e.Event.IsRoutineEnd()
+		if isExpendable && b.usage.Bytes >= b.limit/routineShare {
+			continue
+		}
 		switch {
-		case done == nil && e.Event != nil && e.Event.IsRoutineEnd() && b.usage.Bytes >= b.limit/routineShare:
 		case b.usage.Bytes >= b.limit || e.Event != nil && b.usage.Bytes >= maxEvents:
 			fits = false
 			if done == nil { // Otherwise the caller is told.
