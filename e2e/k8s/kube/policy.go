@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"slices"
 	"strings"
 	"time"
 
@@ -100,18 +101,17 @@ func covers(p *netv1.NetworkPolicy, in bool) bool {
 	if len(p.Spec.PolicyTypes) == 0 {
 		return in || len(p.Spec.Egress) > 0
 	}
-	for _, t := range p.Spec.PolicyTypes {
-		if t == netv1.PolicyTypeIngress && in || t == netv1.PolicyTypeEgress && !in {
-			return true
-		}
+	if in {
+		return slices.Contains(p.Spec.PolicyTypes, netv1.PolicyTypeIngress)
 	}
-	return false
+	return slices.Contains(p.Spec.PolicyTypes, netv1.PolicyTypeEgress)
 }
 
 // add adds the pods that have their own IP address, sorted by address.
 func (s *state) add(pods []*corev1.Pod) {
 	for _, p := range pods {
-		if p.Status.PodIP != "" && !p.Spec.HostNetwork && p.Status.Phase != corev1.PodSucceeded && p.Status.Phase != corev1.PodFailed {
+		hasEnded := p.Status.Phase == corev1.PodSucceeded || p.Status.Phase == corev1.PodFailed
+		if p.Status.PodIP != "" && !p.Spec.HostNetwork && !hasEnded {
 			s.pods = append(s.pods, p)
 		}
 	}

@@ -112,9 +112,11 @@ func (s *state) match(namespace string, peers []netv1.NetworkPolicyPeer, in bool
 		var m match
 		var addresses []string
 		for _, pod := range s.pods {
-			if peer.NamespaceSelector == nil && pod.Namespace != namespace ||
-				peer.NamespaceSelector != nil && !selects(peer.NamespaceSelector, s.namespaces[pod.Namespace]) ||
-				peer.PodSelector != nil && !selects(peer.PodSelector, pod.Labels) {
+			isInNamespace := pod.Namespace == namespace
+			if peer.NamespaceSelector != nil {
+				isInNamespace = selects(peer.NamespaceSelector, s.namespaces[pod.Namespace])
+			}
+			if !isInNamespace || peer.PodSelector != nil && !selects(peer.PodSelector, pod.Labels) {
 				continue
 			}
 			m.pods, addresses = append(m.pods, pod), append(addresses, pod.Status.PodIP)
