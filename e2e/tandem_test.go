@@ -89,7 +89,7 @@ func TestTandem_worksAloneUnderAnyName(t *testing.T) {
 	l.expect(0, `\nsh `, "registrar", "list")
 	for _, way := range ways {
 		l.expect(3, `with: td actors\n`, "exec", way, "nothing")
-		l.expect(0, `^node cancel\n$`, "exec", way, "sh", "--", "echo node cancel")
+		l.expect(0, `^tandem cancel\n$`, "exec", way, "sh", "--", "echo tandem cancel")
 	}
 	job := l.start("exec", "sh", "--", "sleep 600 & echo pid $!; wait")
 	pid := number(t, job.prints(1, `^pid (\d+)$`)[1])
@@ -99,8 +99,8 @@ func TestTandem_worksAloneUnderAnyName(t *testing.T) {
 
 func TestTandem_passesItsNameToItsNodes(t *testing.T) {
 	t.Parallel()
-	l := newLoneTandem(t, "pools: {broken: {command: [sh, -c, exit, node, cancel]}}")
-	l.expect(1, `hint: find out why with: td worker check sh -c exit node cancel\n`, "local", "--nodes=1", "--config", filepath.Join(l.dir, "node.yaml"))
+	l := newLoneTandem(t, "pools: {broken: {command: [sh, -c, exit, tandem, cancel]}}")
+	l.expect(1, `hint: find out why with: td worker check sh -c exit tandem cancel\n`, "local", "--nodes=1", "--config", filepath.Join(l.dir, "node.yaml"))
 }
 
 func TestLongTandem_showsWhatRunsAndWaits(t *testing.T) {
@@ -132,8 +132,8 @@ func TestLongTandem_showsWhatRunsAndWaits(t *testing.T) {
 	}
 	follow := l.start("logs", "-f", first)
 	follow.prints(1, `^3$`)
-	l.expect(0, "", "cancel", queued, first, "--reason=node cancel")
-	follow.prints(1, `canceled by .*: node cancel$`)
+	l.expect(0, "", "cancel", queued, first, "--reason=tandem cancel")
+	follow.prints(1, `canceled by .*: tandem cancel$`)
 	if follow.wait() != 0 {
 		t.Error("logs -f fails because the run was canceled")
 	}

@@ -23,7 +23,7 @@ limits:
 
 # Each pool is an actor of that name. It runs a program, in a process of its own for each worker.
 # Canceling a job ends its process and everything that the process started. Canceling the actor
-# ("node cancel countdown") ends the pool, which then starts again only with its node.
+# ("tandem cancel countdown") ends the pool, which then starts again only with its node.
 pools:
   # A plain program runs once for each job, and the caller gets its output line by line:
   #   tandem exec countdown -- 5
@@ -69,8 +69,8 @@ pools:
     tmp: true
     # user: 60800-61099
 
-  # A program that speaks the worker protocol stays for many jobs. "node worker helper python > worker.py"
-  # writes the library that this one would need, and "node worker helper node > worker.cjs" the one for Node.js:
+  # A program that speaks the worker protocol stays for many jobs. "tandem worker helper python > worker.py"
+  # writes the library that this one would need, and "tandem worker helper node > worker.cjs" the one for Node.js:
   #
   # images:
   #   command: [python3, images.py]

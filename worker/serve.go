@@ -18,7 +18,7 @@ import (
 const exitTimeout = time.Second
 
 // ErrNoNode is returned by [Serve] if the program was not started by a node.
-var ErrNoNode = errors.New("worker: not started by a node: add the program to a pool, or test it with: node worker check COMMAND")
+var ErrNoNode = errors.New("worker: not started by a node: add the program to a pool, or test it with: tandem worker check COMMAND")
 
 // ErrNodeGone is the [context.Cause] of a job whose node has ended or no longer needs
 // this process.

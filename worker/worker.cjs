@@ -979,7 +979,7 @@ function hasItems(value) {
  */
 function serve(endpoints, { binary = false } = {}) {
   if (!process.env.TANDEM_WORKER) {
-    throw new Error("not started by a node: add the program to a pool, or test it with: node worker check COMMAND");
+    throw new Error("not started by a node: add the program to a pool, or test it with: tandem worker check COMMAND");
   }
   const declared = declarations(endpoints);
   delete process.env.TANDEM_WORKER; // Programs that endpoints start must not inherit it.

@@ -186,7 +186,7 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: Runs of {{ $labels.tandem_pool }} fail on some nodes, but not on others. "node queue" names them.
+          summary: Runs of {{ $labels.tandem_pool }} fail on some nodes, but not on others. "tandem queue" names them.
 
       - alert: TandemQueueInMemory
         # When: Runs wait in a queue that ends with the last registrar.

@@ -108,7 +108,7 @@ func (s *State) Admit(a Applicant, from string, token *Token) (m Machine, err er
 		case "":
 			return nil
 		case codeFull:
-			return web.Problemf(http.StatusConflict, code, "%s", why).WithHint("remove absent ones with: node machines remove --absent-for 30d")
+			return web.Problemf(http.StatusConflict, code, "%s", why).WithHint("remove absent ones with: tandem machines remove --absent-for 30d")
 		default:
 			return web.Problemf(http.StatusUnauthorized, code, "%s", why)
 		}

@@ -22,7 +22,7 @@ import (
 // seededFile has the tokens that the seed had last, so that the server notices when one of them is removed.
 const seededFile = "tokens.seeded"
 
-const hintSeed = "it needs the files of \"registrar keys new\", and ca.crt and ca.key of an authority that lasts for many years"
+const hintSeed = "it needs the files of \"tandem keys new\", and ca.crt and ca.key of an authority that lasts for many years"
 
 // ErrOtherSeed says that a server has the keys of another cluster than its seed.
 var ErrOtherSeed = errors.New("the authorities differ")

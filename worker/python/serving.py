@@ -52,7 +52,7 @@ def serve(
     if not os.environ.pop("TANDEM_WORKER", None):
         if _is_importing():
             return
-        sys.exit("not started by a node: add the program to a pool, or test it with: node worker check COMMAND")
+        sys.exit("not started by a node: add the program to a pool, or test it with: tandem worker check COMMAND")
     _take_descriptors()
     if os.environ.pop("TANDEM_WORKER_FORK", None):
         _import_before_fork(handlers)

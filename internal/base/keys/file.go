@@ -95,7 +95,7 @@ func (f *file[T]) refresh() error {
 		return e // It already has a more specific hint.
 	}
 	if err != nil {
-		return &Error{f.path, err, "write the file anew: registrar keys new makes one that works"}
+		return &Error{f.path, err, "write the file anew: tandem keys new makes one that works"}
 	}
 	f.sum, f.value = sum, value
 	return nil
@@ -111,7 +111,7 @@ func stat(path string, limit int64) (fs.FileInfo, error) {
 	info, err := os.Stat(path)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		return nil, &Error{path, fs.ErrNotExist, "make a directory of keys with registrar keys new DIR, and give every host a copy"}
+		return nil, &Error{path, fs.ErrNotExist, "make a directory of keys with tandem keys new DIR, and give every host a copy"}
 	case errors.Is(err, syscall.ENOTDIR):
 		return nil, &Error{path, syscall.ENOTDIR, "name the directory of keys, not a file in it"}
 	case err != nil:

@@ -18,7 +18,7 @@ func Create(dir string) error {
 	}
 	for _, name := range []string{Node, Registrar, Tokens} {
 		if _, err := os.Lstat(filepath.Join(dir, name)); !errors.Is(err, fs.ErrNotExist) {
-			return &Error{filepath.Join(dir, name), fs.ErrExist, "choose another directory; registrar keys add, use and drop replace keys that are in use"}
+			return &Error{filepath.Join(dir, name), fs.ErrExist, "choose another directory; tandem keys rotate --step add, use and drop replace keys that are in use"}
 		}
 	}
 	admin := "admin admin" + nameMark + rand.Text() + "\n" // No hash, since commands read their token here.

@@ -48,7 +48,7 @@ func Change(dir string, step Step) error {
 			ring, err = step(ring)
 		}
 		if err != nil {
-			return &Error{path, err, "registrar keys --help tells the order: add, use, drop"}
+			return &Error{path, err, "tandem keys --help tells the order: add, use, drop"}
 		}
 		after[path] = formatKeyring(ring)
 	}

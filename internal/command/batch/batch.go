@@ -122,7 +122,7 @@ func (b *Batch) DryRun(ctx context.Context, c remote.Cluster) error {
 	for _, t := range p.todo {
 		if t.step == toRun {
 			skipped--
-			fmt.Fprintln(out, cli.Named("node exec"), b.cfg.describe(new(b.job(t))))
+			fmt.Fprintln(out, cli.Named("tandem exec"), b.cfg.describe(new(b.job(t))))
 		}
 	}
 	if err := out.Flush(); err != nil {

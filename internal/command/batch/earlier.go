@@ -19,7 +19,7 @@ import (
 
 // This file finds out what has become of the runs that earlier commands have queued.
 
-const hintUnknown = "repeat the command when node runs shows how they have ended; or add --rerun-unknown, and these jobs may run twice"
+const hintUnknown = "repeat the command when tandem runs shows how they have ended; or add --rerun-unknown, and these jobs may run twice"
 
 // A fate says what an earlier run means for its job.
 type fate int

@@ -103,7 +103,7 @@ func (r *runner) summary(took time.Duration) string {
 	text := fmt.Sprintf("%s in %v: %s\nlogs: %s", jobs(len(r.tasks)), took.Round(10*time.Millisecond),
 		r.counts(fmt.Sprintf("%d succeeded", t.succeeded), notRun), r.files.dir)
 	if t.canceled > 0 && r.failure != nil && errors.Is(r.failure, context.Canceled) {
-		text += cli.Named("\nsee what the cancel has stopped with: node explain ") + journal.Short(r.canceled)
+		text += cli.Named("\nsee what the cancel has stopped with: tandem explain ") + journal.Short(r.canceled)
 	}
 	if link := r.linkToFailure(); link != "" {
 		text += "\n" + strings.TrimSpace(cli.LinkLine(link))

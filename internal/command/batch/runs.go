@@ -179,7 +179,7 @@ func (r *runner) reportRuns(ctx context.Context, isCanceled bool) error {
 	r.display.hideBar()
 	if isCanceled {
 		if err := r.cancelQueued(ctx); err != nil && t.succeeded > 0 {
-			r.display.say(cli.Text(fmt.Sprintf(cli.Named("runs may go on: %v\nend them with: node cancel %v"), err, id)))
+			r.display.say(cli.Text(fmt.Sprintf(cli.Named("runs may go on: %v\nend them with: tandem cancel %v"), err, id)))
 		}
 		return r.failure
 	}
@@ -200,7 +200,7 @@ func (r *runner) reportRuns(ctx context.Context, isCanceled bool) error {
 	}
 	if r.failure == nil && r.unknown == 0 && len(r.openBatches) > 1 {
 		ids := fmt.Sprint(r.openBatches)
-		return cli.Errorf(cli.Failed, "wait for all lines with: node wait "+ids[1:len(ids)-1], "this id does not cover all lines: some still have runs in other batches")
+		return cli.Errorf(cli.Failed, "wait for all lines with: tandem wait "+ids[1:len(ids)-1], "this id does not cover all lines: some still have runs in other batches")
 	}
 	return r.failure
 }

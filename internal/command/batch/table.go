@@ -183,7 +183,7 @@ func (t *Template) usesNames() bool {
 
 // hintTitle says how to skip what is above the table, which begins in that line.
 func hintTitle(line int) string {
-	return fmt.Sprintf("if the table begins in line %d, remove the lines above it: tail -n +%[1]d FILE | node exec --each - ...", line)
+	return fmt.Sprintf("if the table begins in line %d, remove the lines above it: tail -n +%[1]d FILE | tandem exec --each - ...", line)
 }
 
 // widest returns the placeholder that needs the most columns, and their number.

@@ -70,7 +70,7 @@ func exitCodes() string {
 	for _, c := range codes {
 		fmt.Fprintf(&b, "  %3d  %-12s %s\n", int(c.code), c.label, c.meaning)
 	}
-	b.WriteString("\n\"node exec\" exits with the exit status of the program that it has run. If it\nfails itself, it prints an error, and exits with a code of this list or with\nthat of --error-code.\n")
+	b.WriteString("\n\"tandem exec\" exits with the exit status of the program that it has run. If it\nfails itself, it prints an error, and exits with a code of this list or with\nthat of --error-code.\n")
 	return b.String()
 }
 
@@ -110,7 +110,7 @@ func Silent(code Code) error {
 
 // HintUnreachable returns the hint for a cluster that does not answer.
 func HintUnreachable() string {
-	return IfTandem("see what is wrong with: registrar check; or check --realm", "is a registrar running there? start one with: registrar serve; or check --realm")
+	return IfTandem("see what is wrong with: tandem check; or check --realm", "is a registrar running there? start one with: tandem registrar start; or check --realm")
 }
 
 // explain converts err to an *Error. If err wraps none, the exit code is derived from its cause.
@@ -153,7 +153,7 @@ func WithHint(err error, hint string) error {
 }
 
 // line returns what went wrong, on one line.
-func (e *Error) line() string { return oneLine(namedMessage(e.Error())) }
+func (e *Error) line() string { return oneLine(e.Error()) }
 
 func oneLine(text string) string {
 	return strings.Join(strings.Fields(strings.Map(Printable, text)), " ")

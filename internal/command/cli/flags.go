@@ -24,7 +24,7 @@ func CheckBind(flag, addr, keys string, insecure bool) error {
 	if keys != "" || insecure || address.IsLoopback(host) {
 		return nil
 	}
-	return Errorf(Usage, "without keys, anyone who can connect can do everything: make keys with \"registrar keys new DIR\" and give --keys DIR; on a network that you trust, node run and registrar serve also take --insecure",
+	return Errorf(Usage, "without keys, anyone who can connect can do everything: make keys with \"tandem keys new DIR\" and give --keys DIR; on a network that you trust, tandem start and tandem registrar start also take --insecure",
 		"--%s %q: not a loopback address", flag, addr)
 }
 

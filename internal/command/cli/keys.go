@@ -26,7 +26,7 @@ const (
 
 // AddKeys gives cmd a flag for the directory with the cluster's keys.
 func AddKeys(cmd *cobra.Command, dir *string) {
-	cmd.Flags().StringVar(dir, "keys", os.Getenv(envKeys), "directory with the cluster's keys, see \"registrar keys\"; also $"+envKeys+" (default: none)")
+	cmd.Flags().StringVar(dir, "keys", os.Getenv(envKeys), "directory with the cluster's keys, see \"tandem keys\"; also $"+envKeys+" (default: none)")
 }
 
 // AddCredentials adds a flag to cmd for the credentials of an external NATS server.

@@ -3,21 +3,23 @@ package cli
 import "testing"
 
 func testNaming(program string) *naming {
-	return newNaming(program, Commands{"exec": nil, "runs": nil, "cancel": nil}, Commands{"list": nil, "declare-dead": nil}, nil)
+	return &naming{program, Commands{"exec": nil, "runs": nil, "cancel": nil, "actors": nil, "registrar": nil}}
 }
+
+// inEarlierPrograms is the naming of the programs node and registrar.
+var inEarlierPrograms *naming
 
 func TestNamed_renamesCommands(t *testing.T) {
 	t.Parallel()
 	for text, want := range map[string]string{
-		"node runs": "td runs",
-		"see: node runs; or: registrar list -o wide":         "see: td runs; or: td registrar list -o wide",
-		`"node exec" and "registrar declare-dead"`:           `"td exec" and "td registrar declare-dead"`,
-		"the codes of \"node\nhelp exit-codes\"":             "the codes of \"td\nhelp exit-codes\"",
-		"  node cancel $(node exec -d x) # one\n  node runs": "  td cancel $(td exec -d x) # one\n  td runs",
-		"# until there is one\n  registrar list":             "# until there is one\n  td registrar list",
-		`printf 'b\na' | node exec sort --json '"x"'`:        `printf 'b\na' | td exec sort --json '"x"'`,
-		"the cluster's keys: node exec, the nodes' keys":     "the cluster's keys: td exec, the nodes' keys",
-		"usage: td registrar list":                           "usage: td registrar list",
+		"tandem runs": "td runs",
+		"see: tandem runs; or: tandem registrar list -o wide":      "see: td runs; or: td registrar list -o wide",
+		`"tandem exec" and "tandem actors"`:                        `"td exec" and "td actors"`,
+		"the codes of \"tandem\nhelp exit-codes\"":                 "the codes of \"td\nhelp exit-codes\"",
+		"  tandem cancel $(tandem exec -d x) # one\n  tandem runs": "  td cancel $(td exec -d x) # one\n  td runs",
+		`printf 'b\na' | tandem exec sort --json '"x"'`:            `printf 'b\na' | td exec sort --json '"x"'`,
+		"the cluster's keys: tandem exec, the nodes' keys":         "the cluster's keys: td exec, the nodes' keys",
+		"usage: td registrar list":                                 "usage: td registrar list",
 	} {
 		if got := testNaming("td").rewrite(text); got != want {
 			t.Errorf("%q becomes %q, want %q", text, got, want)
@@ -25,17 +27,21 @@ func TestNamed_renamesCommands(t *testing.T) {
 	}
 }
 
-func TestNamed_replacesEarlierSpellings(t *testing.T) {
+func TestNamed_usesTheSpellingsOfNodeAndRegistrarThere(t *testing.T) {
 	t.Parallel()
-	n := testNaming("td")
-	n.spellings = []Spelling{{Old: "run", New: "start"}, {Old: "registrar list", New: "actors"}, {"registrar declare-dead", "evict --dead", "--node"}}
 	for text, want := range map[string]string{
-		"node runs; registrar list -o wide":             "td runs; td actors -o wide",
-		"\"registrar\nlist\"":                           `"td actors"`,
-		"registrar declare-dead --node a --reason gone": "td evict --dead a --reason gone",
-		"see registrar declare-dead.":                   "see td evict --dead.",
+		"tandem runs; tandem actors -o wide":                "node runs; registrar list -o wide",
+		"tandem actors wait a; tandem actors waiter":        "registrar wait a; registrar list waiter",
+		"\"tandem\nactors\"":                                "\"registrar\nlist\"",
+		"tandem evict --dead a --reason gone":               "registrar declare-dead --node a --reason gone",
+		"tandem evict --dead --reason gone":                 "registrar declare-dead --reason gone",
+		"see tandem evict --dead.":                          "see registrar declare-dead.",
+		"tandem start, tandem registrar start":              "node run, registrar serve",
+		"tandem drain a; tandem registrar drain":            "registrar drain --node a; registrar drain",
+		"tandem keys rotate --step use; tandem keys rotate": "registrar keys use; registrar keys rotate",
+		"tandem server, tandem machines":                    "tandem server, tandem machines",
 	} {
-		if got := n.rewrite(text); got != want {
+		if got := inEarlierPrograms.rewrite(text); got != want {
 			t.Errorf("%q becomes %q, want %q", text, got, want)
 		}
 	}
@@ -44,20 +50,22 @@ func TestNamed_replacesEarlierSpellings(t *testing.T) {
 func TestNamed_leavesProseAndTheTextOfUsers(t *testing.T) {
 	t.Parallel()
 	for _, text := range []string{
-		"the node runs", "The node runs", "what each\nnode runs", "(its node runs)", "a registrar list", "node app.js", "node list",
-		"--node runs", "bin/node runs", "nodes runs", "node runs-out", "node", "node-1 runs", "node  runs",
-		"try " + Quote("node cancel"), Quote("x node cancel"), Quote("it's node cancel"), Quote("x  node cancel"), "--by=" + Quote("x node runs"),
-		"-- " + Verbatim(Quote("node", "cancel", "registrar", "list")),
+		"the node runs", "some node runs", "a registrar list", "node app.js", "the package tandem or", "tandem list",
+		"--tandem runs", "bin/tandem runs", "tandem runs-out", "tandem", "tandem ", "tandem-1 runs", "tandem  runs",
+		"try " + Quote("tandem cancel"), Quote("x tandem cancel"), Quote("it's tandem cancel"), "--by=" + Quote("x tandem runs"),
+		"tandem " + Quote("x tandem runs"), "-- " + Verbatim(Quote("tandem", "cancel", "tandem", "actors")),
 	} {
-		if got := testNaming("td").rewrite(text); got != text {
-			t.Errorf("%q becomes %q", text, got)
+		for _, n := range []*naming{testNaming("td"), inEarlierPrograms} {
+			if got := n.rewrite(text); got != text {
+				t.Errorf("%q becomes %q", text, got)
+			}
 		}
 	}
 }
 
 func TestNamed_removesTheMarksOfVerbatim(t *testing.T) {
 	t.Parallel()
-	const text = "node cancel, registrar list"
+	const text = "tandem cancel, tandem actors"
 	if got := Named(Verbatim(text)); got != text {
 		t.Errorf("%q becomes %q", text, got)
 	}

@@ -33,7 +33,7 @@ func (s *server) printBanner(w io.Writer, self enroll.Server) error {
 	}
 	if len(ledger.Tokens) > 0 || !s.printsTokens || s.fleet.seed != "" || isJournal(w) {
 		b.WriteString("These print the commands that add a machine, and that log in:\n\n")
-		fmt.Fprintf(&b, "  %s%s\n  %s%[2]s\n\n", cli.Named("node token join"), s.stateArgument(), cli.Named("node token login NAME"))
+		fmt.Fprintf(&b, "  %s%s\n  %s%[2]s\n\n", cli.Named("tandem token join"), s.stateArgument(), cli.Named("tandem token login NAME"))
 	} else if err := s.printFirstTokens(&b, self); err != nil {
 		return err
 	}
@@ -84,7 +84,7 @@ func commandAt(kind enroll.Kind, addr, token string) string {
 	if host, port, _ := net.SplitHostPort(addr); port == fmt.Sprint(enroll.DefaultPort) {
 		addr = host
 	}
-	command := map[enroll.Kind]string{enroll.Join: cli.Named("node join"), enroll.JoinServer: cli.Named("node server --join"), enroll.Login: cli.Named("node login")}
+	command := map[enroll.Kind]string{enroll.Join: cli.Named("tandem join"), enroll.JoinServer: cli.Named("tandem server --join"), enroll.Login: cli.Named("tandem login")}
 	return command[kind] + " " + cli.Quote(addr) + " --token " + token
 }
 

@@ -59,17 +59,17 @@ func joinCommand() *cobra.Command {
 		Use:   "join [SERVER]",
 		Short: "Add this machine to a cluster, and run work on it until Ctrl-C",
 		Long: `Run a node in the cluster of SERVER, which is HOST, HOST:PORT or https://HOST. The first
-time, this needs a token from "node token join". The machine then remembers its cluster,
+time, this needs a token from "tandem token join". The machine then remembers its cluster,
 and needs neither SERVER nor the token again. It only dials out, so it may be behind NAT
 or $HTTPS_PROXY. If the port 4222 of SERVER is closed, it uses only the port of SERVER.
 
 --pool, --app and the file of --config say what the machine runs. Signals and further
-settings are those of "node run".`,
-		Example: `  node join a.example --token join~… --pool gzip=gzip
-  node join --config pools.yaml`,
+settings are those of "tandem start".`,
+		Example: `  tandem join a.example --token join~… --pool gzip=gzip
+  tandem join --config pools.yaml`,
 		Args: cli.OptionalArg("SERVER"),
 	}
-	j := &joiner{state: addState(cmd, "join"), flags: addToken(cmd, joinTokenVar), usageHint: "usage: node join SERVER --token TOKEN"}
+	j := &joiner{state: addState(cmd, "join"), flags: addToken(cmd, joinTokenVar), usageHint: "usage: tandem join SERVER --token TOKEN"}
 	j.hide = addHide(cmd, j.flags)
 	j.node = node.Embed(cmd, map[string]string{"name": hostName(), "ring": "", "join-timeout": serverTimeout}, "http", "allow-origin", "http-memory", "owner-requests")
 	cli.GroupFlags(cmd, cli.FlagGroup{Title: "Flags", Flags: []string{"token", "token-file", "pool", "app", "config", "name", "state-dir"}})
@@ -207,7 +207,7 @@ func (j *joiner) becomeMember(ctx context.Context) (err error) {
 			err = j.findServers(ctx)
 		}
 	case j.member == nil:
-		const hint = "on a server, this prints the command for this machine: node token join"
+		const hint = "on a server, this prints the command for this machine: tandem token join"
 		return cli.Errorf(cli.Usage, hint, "this machine has not joined a cluster yet, so it needs a server and a token")
 	default:
 		if err = j.findServers(ctx); err == nil && j.token != "" && j.member.Standing().IsUnknown {

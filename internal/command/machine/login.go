@@ -39,13 +39,13 @@ func loginCommand() *cobra.Command {
 		Long: `Check a token with a cluster, save both in a file that only you can read, and make that
 cluster the current one.
 
-SERVER is HOST, HOST:PORT or https://HOST of "node server", and the token is from "node
+SERVER is HOST, HOST:PORT or https://HOST of "tandem server", and the token is from "tandem
 token login". Such a token also proves that the server is the right one. A proxy in front
 of the server needs a certificate that this machine trusts.
 
 For any other cluster, SERVER is the URL of a gateway, and the token one of its keys.`,
-		Example: `  node login a.example --token admin~…
-  node login https://tandem.example.com --token-file alice.token --name production`,
+		Example: `  tandem login a.example --token admin~…
+  tandem login https://tandem.example.com --token-file alice.token --name production`,
 		Args: cli.Args("SERVER"),
 	}
 	l := &login{flags: addToken(cmd, loginTokenVar)}

@@ -65,9 +65,9 @@ func claim(path string) (io.Closer, error) {
 
 // hintsForTokens say how to get a token of each kind.
 var hintsForTokens = map[enroll.Kind]string{
-	enroll.Join:       "on a server, make a new one with: node token join",
-	enroll.JoinServer: "on a server, make a new one with: node token server",
-	enroll.Login:      "on a server, make a new one with: node token login NAME",
+	enroll.Join:       "on a server, make a new one with: tandem token join",
+	enroll.JoinServer: "on a server, make a new one with: tandem token server",
+	enroll.Login:      "on a server, make a new one with: tandem token login NAME",
 }
 
 // pinIn returns the pin in a token of that kind, or a usage error.
@@ -94,7 +94,7 @@ func explain(err error, kind enroll.Kind) error {
 		return known
 	}
 	const hintPort = "check that the server runs, that this is its address, and that its firewall opens this port"
-	const hintOld = "only \"node server\" of release 0.4 or later takes tokens, by default at port 8400; update it, or set up this machine as docs/deploy.md says"
+	const hintOld = "only \"tandem server\" of release 0.4 or later takes tokens, by default at port 8400; update it, or set up this machine as docs/deploy.md says"
 	switch p, isProblem := errors.AsType[*web.Problem](err); {
 	case isProblem && p.Status == http.StatusUnauthorized:
 		return cli.Errorf(cli.Permission, hintsForTokens[kind], "%w", err)

@@ -62,16 +62,16 @@ join it and people log in. All connections are authenticated and encrypted.
 The port 8400 is enough for people and for machines, also behind a proxy.
 With --join, this becomes a second or third server of a cluster. Run one, or three.
 
-Signals and further settings are those of "node run", but --drain-grace is an hour.`,
-		Example: `  node server
-  node server --advertise a.example
-  node server --join a.example --token server~…`,
+Signals and further settings are those of "tandem start", but --drain-grace is an hour.`,
+		Example: `  tandem server
+  tandem server --advertise a.example
+  tandem server --join a.example --token server~…`,
 		Args: cli.Args(),
 	}
 	s := &server{state: addState(cmd, "server"), flags: addToken(cmd, joinTokenVar)}
 	s.hide = addHide(cmd, s.flags)
 	flags := cmd.Flags()
-	flags.StringVar(&s.join, "join", "", "`SERVER` of the cluster to join at the first start; it needs a token from \"node token server\"")
+	flags.StringVar(&s.join, "join", "", "`SERVER` of the cluster to join at the first start; it needs a token from \"tandem token server\"")
 	flags.StringVar(&s.Name, "name", "", "name of this server (default: the one that it had, else the host's name)")
 	flags.StringVar(&s.Advertise, "advertise", "", "name or `address` at which other machines reach this one (default: its first address)")
 	flags.StringVar(&s.HTTP, "http", ":"+strconv.Itoa(enroll.DefaultPort), "host:port of the API and the dashboard")
@@ -158,7 +158,7 @@ func (s *server) run(cmd *cobra.Command, _ []string) (err error) {
 	stopServing()
 	s.wg.Wait()
 	if errors.As(failure, new(*daemon.ListenError)) {
-		return cli.Errorf(cli.Failed, "is a server running already? for the flags that choose other ports, see: node server --help", "%w", failure)
+		return cli.Errorf(cli.Failed, "is a server running already? for the flags that choose other ports, see: tandem server --help", "%w", failure)
 	}
 	if errors.Is(err, errRegistrarEnded) {
 		return failure

@@ -111,7 +111,7 @@ func (s *server) openState(ctx context.Context) (*enroll.State, error) {
 	case s.join == "" && s.token == "":
 		return enroll.Create(s.dir, nil)
 	case s.join == "" || s.token == "":
-		const hint = "on a server, this prints the command for this machine: node token server"
+		const hint = "on a server, this prints the command for this machine: tandem token server"
 		return nil, cli.Errorf(cli.Usage, hint, "a further server needs both --join and a token")
 	}
 	if _, err := pinIn(s.token, enroll.JoinServer); err != nil {

@@ -23,7 +23,7 @@ import (
 // systemJoinState is the state directory of join under systemd.
 const systemJoinState = "/var/lib/tandem/join"
 
-const hintNoCluster = "start one on this machine with: node local; or add --join SERVER --token TOKEN, which a server prints with: node token join"
+const hintNoCluster = "start one on this machine with: tandem local; or add --join SERVER --token TOKEN, which a server prints with: tandem token join"
 
 // A starter holds the flags of start.
 type starter struct {
@@ -43,11 +43,11 @@ of the apps to agents. With --http, this node is a gateway, which /openapi.json 
 It takes the first of these clusters:
 
   1. that of --join or --nats, of $TANDEM_CLUSTER, or of the settings file
-  2. that of "node local", while that command runs
+  2. that of "tandem local", while that command runs
   3. the one at the default port of this machine, if --keys, --nats-creds, --realm,
      --insecure, $TANDEM_KEYS or $TANDEM_NATS_CREDS is given
-  4. the one that this machine has joined, by "node join" or by this command
-  5. that of "node server" on this machine
+  4. the one that this machine has joined, by "tandem join" or by this command
+  5. that of "tandem server" on this machine
   6. without MODULE:APP, the one at the default port of this machine
 
 With --reload, saving a file of an app loads the new code, and calls wait for that.
@@ -55,10 +55,10 @@ Otherwise only SIGUSR2 imports the apps again. If the new code has an error, the
 prints it, and the old code stays.
 
 ` + node.SettingsHelp,
-		Example: `  node start images:app
-  node start images.py --workers 4
-  node start images:app --join a.example --token join~…
-  node start --pool gzip=gzip`,
+		Example: `  tandem start images:app
+  tandem start images.py --workers 4
+  tandem start images:app --join a.example --token join~…
+  tandem start --pool gzip=gzip`,
 		Args: cobra.ArbitraryArgs,
 	}
 	s := new(starter)
@@ -68,7 +68,7 @@ prints it, and the old code stays.
 	s.hide = addHide(cmd, s.flags)
 	cmd.Flags().StringVar(&s.join, "join", "", "`SERVER` of the cluster, with a token the first time")
 	cmd.Flags().StringVar(&s.nats, "nats", "", "`URL` of NATS, for a cluster without a server; also $TANDEM_CLUSTER")
-	s.usageHint = "usage: node start MODULE:APP --join SERVER --token TOKEN"
+	s.usageHint = "usage: tandem start MODULE:APP --join SERVER --token TOKEN"
 	s.node = node.EmbedApps(cmd)
 	cli.GroupFlags(cmd,
 		cli.FlagGroup{Title: "Flags", Flags: []string{"reload", "workers", "concurrency", "python", "pool", "config", "join", "token", "token-file", "name", "state-dir"}},
@@ -83,7 +83,7 @@ func serveCommand() *cobra.Command {
 	cmd.Use = "serve MODULE:APP..."
 	cmd.Args = func(_ *cobra.Command, args []string) error {
 		if len(args) == 0 {
-			return cli.Errorf(cli.Usage, "run a Python app with: node start images:app; or the server of a cluster with: node server", "missing MODULE:APP")
+			return cli.Errorf(cli.Usage, "run a Python app with: tandem start images:app; or the server of a cluster with: tandem server", "missing MODULE:APP")
 		}
 		return nil
 	}
@@ -159,7 +159,7 @@ func (s *starter) runFound(cmd *cobra.Command) error {
 	if len(s.apps) == 0 {
 		switch err := s.runPlain(cmd, nil); {
 		case errors.As(err, new(*tls.CertificateVerificationError)):
-			const hint = "add --join SERVER --token TOKEN, which a server prints with: node token join; or give --keys"
+			const hint = "add --join SERVER --token TOKEN, which a server prints with: tandem token join; or give --keys"
 			return cli.Errorf(cli.Unreachable, hint, "the cluster on this machine needs keys: %w", err)
 		case !errors.As(err, new(*node.NoClusterError)), !errors.Is(err, context.DeadlineExceeded):
 			return err
@@ -251,7 +251,7 @@ func (s *starter) runAtServer(cmd *cobra.Command) error {
 	}
 	self, err := state.Self()
 	if err != nil {
-		return cli.Errorf(cli.Unreachable, "start it with: node server", "the server of this machine has not started yet: %w", err)
+		return cli.Errorf(cli.Unreachable, "start it with: tandem server", "the server of this machine has not started yet: %w", err)
 	}
 	if err := s.hide.apply(s.dir); err != nil {
 		return err

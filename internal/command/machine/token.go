@@ -44,8 +44,8 @@ commands change its state directory, and tell the other servers. Elsewhere, or w
   call     run endpoints and tools; list and cancel one's own work
   cancel   cancel actors and everyone's work
   admin    everything`,
-		Example: `  node token login alice
-  node token login prometheus --scope observe -o name > prometheus.token`,
+		Example: `  tandem token login alice
+  tandem token login prometheus --scope observe -o name > prometheus.token`,
 		Args: cli.Args("NAME"),
 	}
 	cmd.AddCommand(minting(join, enroll.Join, "24h"), minting(server, enroll.JoinServer, "1h"), minting(login, enroll.Login, never), listCommand(), revokeCommand())
@@ -117,8 +117,8 @@ func revokeCommand() *cobra.Command {
 		Short: "Revoke a token, or all login tokens of a name",
 		Long: `Revoke the token with that id or text, or all login tokens of that name.
 
-Machines that have joined with a token stay in the cluster, until "node machines remove".
-Runs that a token has started go on; "node cancel --by NAME" ends them.`,
+Machines that have joined with a token stay in the cluster, until "tandem machines remove".
+Runs that a token has started go on; "tandem cancel --by NAME" ends them.`,
 		Args: cli.Args("ID"),
 	}
 	source := addTokenSource(cmd)
@@ -129,7 +129,7 @@ Runs that a token has started go on; "node cancel --by NAME" ends them.`,
 		case err != nil:
 			return err
 		case len(revoked.Tokens) == 0: // The argument is not quoted, because it may be a token.
-			return cli.Errorf(cli.NotFound, "see the ids with: node token list", "no token has that id, name or text")
+			return cli.Errorf(cli.NotFound, "see the ids with: tandem token list", "no token has that id, name or text")
 		case revoked.Untold != "":
 			return cli.Errorf(cli.Unreachable, "that server hears of it once the two can talk; or run this command there, too", "revoked on this server, but %s", revoked.Untold)
 		}

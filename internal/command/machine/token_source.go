@@ -24,7 +24,7 @@ import (
 // tokenTimeout is the default of --timeout. A server waits for the others.
 const tokenTimeout = 15 * time.Second
 
-const hintNoServer = "run this on the machine of a server, with its user and its --state-dir; or log in as an admin with: node login"
+const hintNoServer = "run this on the machine of a server, with its user and its --state-dir; or log in as an admin with: tandem login"
 
 // A tokenKeeper is the state directory of a server, or a client of one.
 type tokenKeeper interface {
@@ -128,7 +128,7 @@ func openServer(flag *stateFlag) (*enroll.State, error) {
 func useTokens[T any](cmd *cobra.Command, s *tokenSource, use func(context.Context, tokenKeeper) (T, error)) (v T, err error) {
 	if s.local != nil {
 		if v, err = use(cmd.Context(), httpapi.LocalTokens{State: s.local}); errors.Is(err, enroll.ErrNeverReady) {
-			return v, cli.Errorf(cli.Failed, "start it with: node server", "%w", err)
+			return v, cli.Errorf(cli.Failed, "start it with: tandem server", "%w", err)
 		}
 		return v, cli.ExplainKeys(err)
 	}

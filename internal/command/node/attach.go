@@ -18,17 +18,17 @@ func attachCommand() *cobra.Command {
 		Use:   "attach ID",
 		Short: "Print the output of a run, and follow it",
 		Long: `Print the output that a run has so far, then new output until the run ends. The exit
-code is the one that "node exec" would have had, or 3 if the output is no longer kept. It
+code is the one that "tandem exec" would have had, or 3 if the output is no longer kept. It
 is not 0 if a part of the output is missing. If the connection is lost, the command
 attaches again and continues where it was. If the node of the run is gone, the command
 prints what the history has: the end of the output, and the result.
 
-Ctrl-C only leaves; "node cancel ID" ends the run. The last eight digits of ID are enough.
+Ctrl-C only leaves; "tandem cancel ID" ends the run. The last eight digits of ID are enough.
 
 Output is counted in frames. A frame is a message of an endpoint, or what a program has
 written at one time. For a program, --tail counts lines instead.`,
-		Example: `  node attach 3f2a91c4
-  node attach 3f2a91c4 --tail 20`,
+		Example: `  tandem attach 3f2a91c4
+  tandem attach 3f2a91c4 --tail 20`,
 		Args: cli.Args("ID"),
 	}
 	c := addConnection(cmd)

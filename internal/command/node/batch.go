@@ -27,16 +27,16 @@ func batchCommand() *cobra.Command {
 		Use:   "batch [ID | LABEL]",
 		Short: "Show how far batches are, pause or limit one, or repeat its failed runs",
 		Long: `Count the runs of a batch by their states. Without an argument, list the latest batches.
-"node exec --each FILE -d" makes a batch. The last eight digits of its ID are enough.
+"tandem exec --each FILE -d" makes a batch. The last eight digits of its ID are enough.
 
 ` + labelHelp + `
 
 A failed run does not count once a later run repeats it. If runs may be missing, standard
-error says so, with every format. "node wait", "node logs", "node explain" and "node cancel"
+error says so, with every format. "tandem wait", "tandem logs", "tandem explain" and "tandem cancel"
 take a batch, too.`,
-		Example: `  node batch
-  node batch nightly
-  node batch 3f2a91c4 -o json | jq .counts.error`,
+		Example: `  tandem batch
+  tandem batch nightly
+  tandem batch 3f2a91c4 -o json | jq .counts.error`,
 		Args: cli.OptionalArg("ID|LABEL"),
 	}
 	c := addConnection(cmd)
@@ -75,9 +75,9 @@ func pauseCommand() *cobra.Command {
 	return changeCommand(&cobra.Command{
 		Use:   "pause ID | LABEL",
 		Short: "Keep the queued runs of a batch from beginning",
-		Long: `Keep the queued runs of a batch from beginning, until "node batch resume". Runs that have
+		Long: `Keep the queued runs of a batch from beginning, until "tandem batch resume". Runs that have
 begun go on.`,
-		Example: `  node batch pause nightly`,
+		Example: `  tandem batch pause nightly`,
 		Args:    cli.Args("ID|LABEL"),
 	}, batches.Change{Paused: new(true)})
 }
@@ -87,7 +87,7 @@ func resumeCommand() *cobra.Command {
 		Use:     "resume ID | LABEL",
 		Short:   "Let the runs of a paused batch begin",
 		Long:    `Let the queued runs of a paused batch begin. Its limit stays.`,
-		Example: `  node batch resume nightly`,
+		Example: `  tandem batch resume nightly`,
 		Args:    cli.Args("ID|LABEL"),
 	}, batches.Change{Paused: new(false)})
 }
@@ -114,8 +114,8 @@ func limitCommand() *cobra.Command {
 		Short: "Set how many runs of a batch may work at once",
 		Long: `Let at most N queued runs of a batch work at once; 0 removes the limit. If more have begun
 already, they go on.`,
-		Example: `  node batch limit nightly 4
-  node batch limit nightly 0`,
+		Example: `  tandem batch limit nightly 4
+  tandem batch limit nightly 0`,
 	}, batches.Change{AtOnce: atOnce})
 	cmd.Args = func(cmd *cobra.Command, args []string) error {
 		if cmd.Flags().Changed("label") {

@@ -52,7 +52,7 @@ func (f *labelFlags) refs(cmd *cobra.Command, args []string) (refs []batches.Ref
 	}
 	for _, ref := range refs {
 		if ref.Text == "" || runs.CheckLabel(ref.Text) != nil {
-			return nil, cli.Errorf(cli.Usage, "node batch lists the batches, and node runs the runs", "%.64q is neither an id nor a label", ref.Text)
+			return nil, cli.Errorf(cli.Usage, "tandem batch lists the batches, and tandem runs the runs", "%.64q is neither an id nor a label", ref.Text)
 		}
 	}
 	return refs, nil

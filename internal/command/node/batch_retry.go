@@ -32,8 +32,8 @@ The values of variables and the input of a run are never kept. Give the variable
 --env. A run that cannot be repeated as it was is skipped and named, and the exit code is 1.
 
 ` + labelHelp,
-		Example: `  node batch retry nightly && node wait nightly
-  node batch retry nightly --also lost --env API_KEY`,
+		Example: `  tandem batch retry nightly && tandem wait nightly
+  tandem batch retry nightly --also lost --env API_KEY`,
 		Args: cli.Args("ID|LABEL"),
 	}
 	c := addConnection(cmd)

@@ -32,7 +32,7 @@ func cancelCommand() *cobra.Command {
 		Long: `Cancel the actor of that name, or what has that id. Everyone involved is told who
 canceled it and why.
 
-An ID is that of a job, as "node ps", "node explain" and errors show it; its last eight
+An ID is that of a job, as "tandem ps", "tandem explain" and errors show it; its last eight
 digits are enough. Only that job ends, on whatever node it runs or waits. The id of a run, a
 batch, an attempt or an actor works, too. Several ids are canceled at once. The command waits
 until the work has ended, with all of its processes, for up to a minute. If a node that may
@@ -59,13 +59,13 @@ It also pauses the schedules of that owner.
 
 Others see the name of --as as the canceller, or through a gateway the name that your token
 proves.`,
-		Example: `  node cancel 3f2a91c4 --reason "too expensive"
-  node cancel 3f2a91c4 77b0d2e1 --kill
-  node cancel 3f2a91c4 --tree
-  node cancel echo --all
-  node cancel --label nightly
-  node cancel --by alice --reason "token revoked"
-  node cancel 3f2a91c4 --gateway https://tandem.example.com --token-file alice.token`,
+		Example: `  tandem cancel 3f2a91c4 --reason "too expensive"
+  tandem cancel 3f2a91c4 77b0d2e1 --kill
+  tandem cancel 3f2a91c4 --tree
+  tandem cancel echo --all
+  tandem cancel --label nightly
+  tandem cancel --by alice --reason "token revoked"
+  tandem cancel 3f2a91c4 --gateway https://tandem.example.com --token-file alice.token`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if cmd.Flags().Changed("by") || cmd.Flags().Changed("label") {
 				return cli.Args()(cmd, args)
@@ -89,7 +89,7 @@ func (c *cancellation) run(cmd *cobra.Command, targets []string) error {
 	isByID := len(targets) > 0 && !c.all && journal.IsID(targets[0])
 	switch {
 	case c.why.Tree && !isByID:
-		return cli.Errorf(cli.Usage, "give an id, without --all, --by and --label; node ps lists the ids", "--tree is only for the id of a job or a run")
+		return cli.Errorf(cli.Usage, "give an id, without --all, --by and --label; tandem ps lists the ids", "--tree is only for the id of a job or a run")
 	case cmd.Flags().Changed("label"):
 		return c.cancelByFlag(cmd)
 	case len(targets) == 0 && c.by == "":
@@ -141,7 +141,7 @@ func (c *cancellation) cancelID(ctx context.Context, cmd console, to remote.Clus
 	}
 	_, err = fmt.Fprintln(cmd.OutOrStdout(), strings.Map(cli.Printable, stopped.String()))
 	if stopped.GoOn > 0 {
-		fmt.Fprintln(cmd.ErrOrStderr(), cli.Named("cancel them, too, with: node cancel --tree"), id)
+		fmt.Fprintln(cmd.ErrOrStderr(), cli.Named("cancel them, too, with: tandem cancel --tree"), id)
 	}
 	return err
 }

@@ -45,7 +45,7 @@ func (c *cancellation) orLabel(ctx context.Context, cmd console, to remote.Clust
 		return err
 	}
 	if b.Actor == ref.Text { // The user may mean a pool that is down just now.
-		return cli.WithHint(result, "your runs for that actor have this label, too; cancel them with: "+cli.Line("node cancel --label", ref.Text))
+		return cli.WithHint(result, "your runs for that actor have this label, too; cancel them with: "+cli.Line("tandem cancel --label", ref.Text))
 	}
 	return c.cancelLabel(ctx, cmd, to, ref)
 }

@@ -32,7 +32,7 @@ func (c *cancellation) reportPaused(ctx context.Context, cmd console, to remote.
 	list, _ := to.Schedules().List(ctx, c.by) // The cancel has succeeded even if this fails.
 	for _, s := range list {
 		if s.Paused {
-			fmt.Fprint(cmd.ErrOrStderr(), cli.Text(cli.Named("a schedule is paused; resume it with: node schedule resume ")+cli.Quote(s.Name, "--by", s.Owner)))
+			fmt.Fprint(cmd.ErrOrStderr(), cli.Text(cli.Named("a schedule is paused; resume it with: tandem schedule resume ")+cli.Quote(s.Name, "--by", s.Owner)))
 		}
 	}
 }
@@ -41,7 +41,7 @@ func (c *cancellation) reportPaused(ctx context.Context, cmd console, to remote.
 // because the work that was meant may still run.
 func (c *cancellation) reportNoWork(cmd console) error {
 	if i := strings.IndexAny(c.by, "~@"); i > 0 {
-		return cli.Errorf(cli.Usage, "give only the name: "+cli.Line("node cancel --by", c.by[:i]), "--by: no work runs under a name with %q", c.by[i:i+1])
+		return cli.Errorf(cli.Usage, "give only the name: "+cli.Line("tandem cancel --by", c.by[:i]), "--by: no work runs under a name with %q", c.by[i:i+1])
 	}
 	_, err := fmt.Fprintf(cmd.ErrOrStderr(), "no work of %s runs\n", c.by)
 	return err

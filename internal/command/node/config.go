@@ -129,15 +129,15 @@ func configCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "config",
 		Short: "Print the settings of a node and where each comes from",
-		Long: `Print the settings that "node run" would use with the same flags, and where each
+		Long: `Print the settings that "tandem start" would use with the same flags, and where each
 comes from: a flag, an environment variable, a line of the settings file, or the
-default. Nothing is started. Settings that "node run" would refuse are errors.
+default. Nothing is started. Settings that "tandem start" would refuse are errors.
 Tools whose calls would fail get a warning on standard error.
 
 KEY is the name of a setting in the file. The variable for limits.buffer is
 $TANDEM_LIMITS_BUFFER, and so on.`,
-		Example: `  node config --config node.yaml
-  node config --config node.yaml -o json`,
+		Example: `  tandem config --config node.yaml
+  tandem config --config node.yaml -o json`,
 		Args: cli.Args(),
 	}
 	r := addRunner(cmd)

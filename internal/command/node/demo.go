@@ -98,7 +98,7 @@ func (d *demo) run(ctx context.Context, ready daemon.Ready, keep bool) error {
 	}
 	d.say("")
 	if !keep {
-		d.say(cli.Named("Next, run your own program:  node local --pool gzip=gzip\nOr look at the dashboard:    node demo --keep"))
+		d.say(cli.Named("Next, run your own program:  tandem local --pool gzip=gzip\nOr look at the dashboard:    tandem demo --keep"))
 	}
 	return nil
 }

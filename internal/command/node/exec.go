@@ -71,19 +71,19 @@ printed as lines and other values as JSON, with the result last.
 
 The manual shows how to use it, and goes on to files, batches and runs:
 https://github.com/tandem-actors/tandem/blob/main/docs/first-job.md`,
-		Example: `  node exec echo --json '"hello"'
-  node exec thumbnails -- --width 100 /data/cat.jpg
-  node exec images/resize --json '{"width": 100}' --timeout 10s
-  printf 'b\na\n' | node exec sort -i
-  tail -f app.log | node exec logs/filter -i
-  node exec go --send . --fetch cover.out -- test -coverprofile cover.out ./...
-  node exec -d countdown -- 3600
-  node exec deploy --group staging --replace -- v1.4.2
-  node exec -d ocr --retries 3 --delay 5m --unique doc-42 -- 42
-  node exec -d notify --after-tree 3f2a91c4 --after-any -- 42
-  find /data -name '*.log' | node exec gzip --each - --send {} --fetch {}.gz -- -9 {}
-  node exec convert --each photos.csv --csv --header -- {file} -resize {width} {file.}.png
-  node exec images/resize --each photos.txt --json '{"file": "{}", "width": 100}'`,
+		Example: `  tandem exec echo --json '"hello"'
+  tandem exec thumbnails -- --width 100 /data/cat.jpg
+  tandem exec images/resize --json '{"width": 100}' --timeout 10s
+  printf 'b\na\n' | tandem exec sort -i
+  tail -f app.log | tandem exec logs/filter -i
+  tandem exec go --send . --fetch cover.out -- test -coverprofile cover.out ./...
+  tandem exec -d countdown -- 3600
+  tandem exec deploy --group staging --replace -- v1.4.2
+  tandem exec -d ocr --retries 3 --delay 5m --unique doc-42 -- 42
+  tandem exec -d notify --after-tree 3f2a91c4 --after-any -- 42
+  find /data -name '*.log' | tandem exec gzip --each - --send {} --fetch {}.gz -- -9 {}
+  tandem exec convert --each photos.csv --csv --header -- {file} -resize {width} {file.}.png
+  tandem exec images/resize --each photos.txt --json '{"file": "{}", "width": 100}'`,
 		Args: func(cmd *cobra.Command, args []string) error { return e.withErrorCode(e.parse(cmd, args)) },
 		RunE: e.run,
 	}
@@ -104,7 +104,7 @@ https://github.com/tandem-actors/tandem/blob/main/docs/first-job.md`,
 	cmd.Flags().StringVar(&e.unattended, "unattended", "", "let the work go on for this `TIME` while nobody is attached, like 30s or forever (default: 0; with -d, forever)")
 	cmd.Flags().StringVar(&e.lostAfter, "lost-after", "", "kill the run and call it lost if its machine is silent for this `TIME`, like 5m or never (default: as its pool or machine says; in a group, 15m)")
 	cmd.Flags().BoolVar(&e.job.Queue, "queue", false, "as -d, but return at once: the run waits in the cluster for a worker")
-	cmd.Flags().StringVar(&e.job.Label, "label", "", "a `TEXT` by which node runs finds the run (default: none)")
+	cmd.Flags().StringVar(&e.job.Label, "label", "", "a `TEXT` by which tandem runs finds the run (default: none)")
 	cmd.Flags().Uint8Var(&e.errorCode, "error-code", 0, "exit with this `CODE` if this command fails itself, not the program (default: see help exit-codes)")
 	return cmd
 }
@@ -130,7 +130,7 @@ func (e *execution) parse(cmd *cobra.Command, args []string) error {
 	case before == 0:
 		return cli.Errorf(cli.Usage, "usage: "+cmd.UseLine(), "missing ACTOR")
 	case before > 1:
-		return cli.Errorf(cli.Usage, "put -- before the arguments of a program: node exec "+cli.Quote(args[0])+" -- "+cli.Verbatim(cli.Quote(args[1:]...)), "unexpected argument %q", args[1])
+		return cli.Errorf(cli.Usage, "put -- before the arguments of a program: tandem exec "+cli.Quote(args[0])+" -- "+cli.Verbatim(cli.Quote(args[1:]...)), "unexpected argument %q", args[1])
 	case e.job.Program && e.json != "":
 		return cli.Errorf(cli.Usage, "--json is for endpoints, arguments are for programs", "both --json and arguments after --")
 	case e.stdin != "" && e.stdin != stdinText && e.stdin != stdinJSON:
@@ -142,7 +142,7 @@ func (e *execution) parse(cmd *cobra.Command, args []string) error {
 		return err
 	}
 	if e.job.Logs && (e.job.Detach || cmd.Flags().Changed("each")) {
-		return cli.Errorf(cli.Usage, "start the work with -d and without --logs; node logs then prints what it has printed", "--logs is for one job that this command waits for")
+		return cli.Errorf(cli.Usage, "start the work with -d and without --logs; tandem logs then prints what it has printed", "--logs is for one job that this command waits for")
 	}
 	if err := e.parseFiles(); err != nil {
 		return err
@@ -262,7 +262,7 @@ func (e *execution) run(cmd *cobra.Command, _ []string) error {
 			}
 		case <-cli.Abort(ctx):
 			if job.Unattended > 0 {
-				stderr.write(cli.Named("exited; see whether the run has ended with: node runs\n"))
+				stderr.write(cli.Named("exited; see whether the run has ended with: tandem runs\n"))
 			} else {
 				stderr.write("exited; the work ends when its node notices\n")
 			}
@@ -276,7 +276,7 @@ func withJob(err error, id identity.UUID) error {
 	if err == nil || id == (identity.UUID{}) {
 		return err
 	}
-	return cli.WithHint(err, "see how the job ended with: node explain "+journal.Short(id))
+	return cli.WithHint(err, "see how the job ended with: tandem explain "+journal.Short(id))
 }
 
 // shouldMerge reports whether the program should write both of its outputs to one pipe, which keeps their

@@ -69,7 +69,7 @@ func (c *columnFlags) takeHeaderValue(args []string, dash int) ([]string, int, e
 	case args[i] != ":" && (err != nil || before == 1): // It is the actor.
 		return args, dash, nil
 	case err == nil && n != 1:
-		return nil, 0, cli.Errorf(cli.Usage, "to skip lines above the header: tail -n +N FILE | node exec --each - ...", "--header %d: %w", n, errHeader)
+		return nil, 0, cli.Errorf(cli.Usage, "to skip lines above the header: tail -n +N FILE | tandem exec --each - ...", "--header %d: %w", n, errHeader)
 	}
 	return slices.Delete(slices.Clone(args), i, i+1), max(-1, dash-1), nil
 }

@@ -66,7 +66,7 @@ func (e *execution) parseEach(cmd *cobra.Command) (err error) {
 	case e.stdin != "":
 		return cli.Errorf(cli.Usage, "leave out -i; --each - reads the list from standard input", "the jobs of --each have no standard input")
 	case e.job.Unattended > 0 && !e.job.Detach && !e.job.IsTied:
-		return cli.Errorf(cli.Usage, "add -d, and wait for the batch with node wait", "the jobs of --each are unattended only with -d")
+		return cli.Errorf(cli.Usage, "add -d, and wait for the batch with tandem wait", "the jobs of --each are unattended only with -d")
 	case b.Jobs < 0 || b.Jobs > batch.MaxJobs:
 		return cli.Errorf(cli.Usage, "leave it out to keep all workers busy", "--jobs %d: want a number up to %d", b.Jobs, batch.MaxJobs)
 	}
@@ -126,7 +126,7 @@ func (b *each) read(cmd *cobra.Command, t *batch.Template) ([]batch.Item, error)
 	}
 	data, err := remote.ReadAll(cmd.Context(), in, batch.MaxList)
 	if err != nil {
-		return nil, cli.Errorf(cli.Usage, "give a file with a line for each job; for the files of a directory: find DIR -type f | node exec --each - ...", "--each: %s: %w", name, err)
+		return nil, cli.Errorf(cli.Usage, "give a file with a line for each job; for the files of a directory: find DIR -type f | tandem exec --each - ...", "--each: %s: %w", name, err)
 	}
 	return b.parseList(cmd, t, name, data)
 }

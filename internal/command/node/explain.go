@@ -76,9 +76,9 @@ thousand other events. If nothing of that is about ID, the exit code is 3.
 
 If the server or registrar has --trace-url or $TANDEM_TRACE_URL, like
 http://jaeger:16686/trace/{trace_id}, the output has a link to the trace.`,
-		Example: `  node explain 3f2a91c4
-  node explain scheduler
-  node explain 3f2a91c4 -o json | jq -r .canceller.name`,
+		Example: `  tandem explain 3f2a91c4
+  tandem explain scheduler
+  tandem explain 3f2a91c4 -o json | jq -r .canceller.name`,
 		Args: cli.Args("ID|LABEL"),
 	}
 	c := addConnection(cmd)
@@ -261,7 +261,7 @@ func (x explained) Table() cli.Table {
 		lines = append(lines, "", "started by the schedule "+x.Schedule)
 	}
 	if len(x.Attempts) > 0 {
-		lines = append(lines, "", "earlier attempts; "+cli.Named("node logs --attempt N")+" prints their output:")
+		lines = append(lines, "", "earlier attempts; "+cli.Named("tandem logs --attempt N")+" prints their output:")
 	}
 	for _, a := range x.Attempts {
 		lines = append(lines, cli.Moment(a.Ended)+"  "+remote.DescribeAttempt(&a))

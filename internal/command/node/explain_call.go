@@ -44,7 +44,7 @@ func (x explained) callLines() (lines []string) {
 		for line := range strings.Lines(tagged.ShowTrace(e.Stack)) {
 			lines = append(lines, strings.TrimSuffix(line, "\n"))
 		}
-		lines = append(lines, cli.Named("node logs "+journal.Short(x.Call.ID))+" prints its last output")
+		lines = append(lines, cli.Named("tandem logs "+journal.Short(x.Call.ID))+" prints its last output")
 	}
 	return lines
 }

@@ -58,5 +58,5 @@ func (x explained) descendantLines() []string {
 	if x.MoreDescendantCancels {
 		lines = append(lines, "… and perhaps more")
 	}
-	return append(lines, cli.Named("list them with: node runs --state canceled --tree "+x.root().String()))
+	return append(lines, cli.Named("list them with: tandem runs --state canceled --tree "+x.root().String()))
 }

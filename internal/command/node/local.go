@@ -76,10 +76,10 @@ const anyPort = "127.0.0.1:0"
 // The help of local has one of these paragraphs, depending on the program.
 const (
 	exportHelp = `The command prints variables to export in another terminal. Other commands and curl
-use them to find the cluster: "registrar list" and "registrar watch" show what runs,
-and "node exec" runs work.`
+use them to find the cluster: "tandem actors" and "tandem watch" show what runs,
+and "tandem exec" runs work.`
 	foundHelp = `While it runs, your other commands and the clients for Python and Node.js find it by
-themselves: "node exec" runs work, and "node ps" shows what runs.`
+themselves: "tandem exec" runs work, and "tandem ps" shows what runs.`
 )
 
 func localCommand(isTandem bool) *cobra.Command {
@@ -97,7 +97,7 @@ On Linux, only you and root can use a cluster without keys.
 With --reload, saving a file of an app loads the new code, and calls wait for that. If
 the new code has an error, the command prints it, and the old code stays.
 
-SIGUSR1 and SIGUSR2 make all nodes reload their pools and tools, see "node run --help".`,
+SIGUSR1 and SIGUSR2 make all nodes reload their pools and tools, see "tandem start --help".`,
 		Args: cli.Args(),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if l.isSupervised {

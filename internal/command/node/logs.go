@@ -19,7 +19,7 @@ func logsCommand() *cobra.Command {
 		Short: "Print the output of a run, or of the runs of a batch",
 		Long: `Print the output that a run has so far, and exit. The run may have ended. With -f, also
 print new output until the run ends; Ctrl-C only leaves. The last eight digits of ID are
-enough. Only runs keep their output; "node exec -d" starts one. The messages and the result
+enough. Only runs keep their output; "tandem exec -d" starts one. The messages and the result
 of a function go to standard output. What it prints or logs goes to standard error; if the
 start of that is no longer kept, a line says so, and the command does not fail. For a failed call,
 the command prints the last 8 KiB of its output, and fails if there was more.
@@ -29,11 +29,11 @@ Each line begins with the id of its run and a tab. With -f, it goes on until all
 
 ` + labelHelp + `
 
-The exit code is 0 however the run has ended, unless output is missing. "node wait" and
-"node attach" exit with the status of the run.`,
-		Example: `  node logs 3f2a91c4
-  node logs -f --tail 20 3f2a91c4
-  node logs --tail 1 nightly`,
+The exit code is 0 however the run has ended, unless output is missing. "tandem wait" and
+"tandem attach" exit with the status of the run.`,
+		Example: `  tandem logs 3f2a91c4
+  tandem logs -f --tail 20 3f2a91c4
+  tandem logs --tail 1 nightly`,
 		Args: cli.Args("ID|LABEL"),
 	}
 	c, flags := addConnection(cmd), addLabelFlags(cmd)
@@ -46,7 +46,7 @@ The exit code is 0 however the run has ended, unless output is missing. "node wa
 			return err
 		}
 		if cmd.Flags().Changed("attempt") && *attempt < 1 {
-			return cli.Errorf(cli.Usage, "the first attempt is 1; node explain lists them", "--attempt %d: out of range", *attempt)
+			return cli.Errorf(cli.Usage, "the first attempt is 1; tandem explain lists them", "--attempt %d: out of range", *attempt)
 		}
 		view := runs.View{NoFollow: !*follow, Attempt: *attempt, Logs: true}
 		if *tail != "all" && *tail != "-1" { // So docker and kubectl say it.

@@ -137,9 +137,9 @@ func (m *member) explain(err error) error {
 		_ = l.Close() // Nothing was accepted.
 	}
 	if cli.CalledAs() == "" {
-		return cli.Errorf(cli.Unreachable, "start a registrar with: registrar serve; or give the address of a running one with --join or $TANDEM_CLUSTER", "%w", err)
+		return cli.Errorf(cli.Unreachable, "start a registrar with: tandem registrar start; or give the address of a running one with --join or $TANDEM_CLUSTER", "%w", err)
 	}
-	const hint = "check that the cluster runs, and that --nats or $TANDEM_CLUSTER is the URL of its NATS server; to use a server, see: node login --help"
+	const hint = "check that the cluster runs, and that --nats or $TANDEM_CLUSTER is the URL of its NATS server; to use a server, see: tandem login --help"
 	return cli.Errorf(cli.Unreachable, hint, "%w", &NoClusterError{address.Hide(cmp.Or(m.hostedURLs, m.join)), err})
 }
 

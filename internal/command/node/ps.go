@@ -30,11 +30,11 @@ still cleans up is "canceling". A run whose node does not answer is "unknown". O
 show a label and arguments. Work that a Go program starts has no id while it waits.
 The state of a run also shows its attempt, why it waits, and its progress.
 
-"node cancel" and "node explain" take the ids, and "node logs" takes those of runs.
-"node runs" also lists runs that have ended.`,
-		Example: `  node ps
-  node ps --by alice -o wide
-  node cancel $(node ps -o name --by alice)`,
+"tandem cancel" and "tandem explain" take the ids, and "tandem logs" takes those of runs.
+"tandem runs" also lists runs that have ended.`,
+		Example: `  tandem ps
+  tandem ps --by alice -o wide
+  tandem cancel $(tandem ps -o name --by alice)`,
 		Args: cli.Args(),
 	}
 	c := addConnection(cmd)

@@ -31,9 +31,9 @@ LATER counts the runs that are not due: they wait for a time, or for the end of 
 
 Standard error says what needs an operator. It names silent nodes, and says when their
 runs will be settled. Through a gateway, the token needs the scope observe.
-"node runs --state queued" lists the runs themselves.`,
-		Example: `  node queue
-  node queue -o json | jq '.queues[] | select(.actors == 0 and .ready > 0) | .actor'`,
+"tandem runs --state queued" lists the runs themselves.`,
+		Example: `  tandem queue
+  tandem queue -o json | jq '.queues[] | select(.actors == 0 and .ready > 0) | .actor'`,
 		Args: cli.Args(),
 	}
 	c, out := addConnection(cmd), cli.AddOutput(cmd)
@@ -142,7 +142,7 @@ func describeSilent(n *queue.SilentNode, now time.Time) []string {
 	return []string{
 		fmt.Sprintf("%s  SILENT, unknown runs: %d, held up: %d", squeeze(n.Node.Name), n.Runs, n.Behind),
 		fmt.Sprintf("  settled in %v; if that machine is off, an admin can do it now with:", left),
-		"    " + cli.Named(`registrar declare-dead --reason gone \`),
+		"    " + cli.Named(`tandem evict --dead --reason gone \`),
 		"      " + cli.IfTandem("", "--node ") + n.Node.UUID.String(),
 	}
 }

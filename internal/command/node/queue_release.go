@@ -18,13 +18,13 @@ func releaseCommand() *cobra.Command {
 		Short: "Let runs begin that are on hold after a restore",
 		Long: `Let runs begin that are on hold. A restore puts all queued runs of its backup on hold,
 because they may have run since the backup was made. First cancel those that must not run
-twice, with "node cancel".
+twice, with "tandem cancel".
 
 Without a flag, all are released. With several, only the runs for which all of them hold.
 Through a gateway, the token needs the scope admin.`,
-		Example: `  node queue release
-  node queue release --batch 3f2a91c4
-  node queue release --actor render --by alice`,
+		Example: `  tandem queue release
+  tandem queue release --batch 3f2a91c4
+  tandem queue release --actor render --by alice`,
 		Args: cli.Args(),
 	}
 	c := addConnection(cmd)

@@ -21,10 +21,10 @@ new run names the old one, which keeps its end. A second retry of the same ID pr
 same new run. The last eight digits of ID are enough.
 
 The values of variables and the input of a run are never kept. Give the variables again with
---env. "node batch retry" repeats all failed runs of a batch, and "node exec --retries"
+--env. "tandem batch retry" repeats all failed runs of a batch, and "tandem exec --retries"
 retries without a command.`,
-		Example: `  node retry 3f2a91c4
-  node wait $(node retry 3f2a91c4 --env API_KEY)`,
+		Example: `  tandem retry 3f2a91c4
+  tandem wait $(tandem retry 3f2a91c4 --env API_KEY)`,
 		Args: cli.Args("ID"),
 	}
 	c := addConnection(cmd)
@@ -44,7 +44,7 @@ retries without a command.`,
 	return cmd
 }
 
-const hintRetryBatch = "repeat the runs of a batch or a label with: node batch retry"
+const hintRetryBatch = "repeat the runs of a batch or a label with: tandem batch retry"
 
 // addRepeatFlags adds the flags for the parts of a request that are not kept. It returns the values of --env.
 func addRepeatFlags(cmd *cobra.Command, r *batches.Retry) (env *[]string) {

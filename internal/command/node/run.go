@@ -87,7 +87,7 @@ type runner struct {
 
 // SettingsHelp is the help about the settings and signals of a node.
 const SettingsHelp = `Settings not given as flags come from the environment (such as $TANDEM_HTTP), then
-from the file that --config names. "node config" lists all settings, with their names
+from the file that --config names. "tandem config" lists all settings, with their names
 in the file and where each value comes from.
 
 SIGUSR1 reloads the pools and tools from that file, and so does --watch-config when the
@@ -99,7 +99,7 @@ SIGTERM drains the node: /readyz fails, new work goes to other nodes, requests t
 wait for a worker are refused, and running work may finish within --drain-grace. Then
 the node cancels what still runs, tells the callers why, and leaves the cluster.
 SIGINT (Ctrl-C), SIGHUP or a second signal skips the drain. One more signal ends the
-process at once. "registrar drain --node NAME" drains a node from another machine.`
+process at once. "tandem drain NAME" drains a node from another machine.`
 
 func runCommand() *cobra.Command {
 	var r *runner
@@ -120,7 +120,7 @@ for Prometheus. /mcp offers the tools in the settings file to agents.
 		RunE: func(cmd *cobra.Command, _ []string) error { return r.run(cmd) },
 	}
 	r = addRunner(cmd)
-	cmd.Flags().BoolVar(&r.isOwnUserOnly, ownUserFlag, false, "given by node local")
+	cmd.Flags().BoolVar(&r.isOwnUserOnly, ownUserFlag, false, "given by tandem local")
 	_ = cmd.Flags().MarkHidden(ownUserFlag) // It fails only if there is no such flag.
 	return cmd
 }
@@ -155,7 +155,7 @@ func addRunner(cmd *cobra.Command) *runner {
 	cmd.Flags().StringVar(&r.state, "state-dir", "", "directory for this node alone, where it notes its runs and their ends, so that a restart settles them (default: notes go below ~/.local/state/tandem/nodes)")
 	cmd.Flags().BoolVar(&r.insecure, "insecure", false, "allow --http, --ring and --direct on network addresses without keys; anyone who can connect may run and cancel everything")
 	cmd.Flags().TextVar(&r.level, "log-level", slog.LevelInfo, "lowest `level` to log: debug, info, warn or error")
-	cmd.Flags().BoolVar(&r.child, "child", false, "started by node local")
+	cmd.Flags().BoolVar(&r.child, "child", false, "started by tandem local")
 	_ = cmd.Flags().MarkHidden("child") // It fails only if there is no such flag.
 	return r
 }
@@ -440,7 +440,7 @@ func (r *runner) check() (flag string, err error) {
 		return "run-log-size", cli.Errorf(cli.Usage, "give at least 4MiB", "--run-log-size %d: too little", r.logSize)
 	}
 	if err := r.tools.Check(); err != nil {
-		return "", cli.Errorf(cli.Usage, "correct the settings file; node config checks it", "tools.%w", err)
+		return "", cli.Errorf(cli.Usage, "correct the settings file; tandem config checks it", "tools.%w", err)
 	}
 	for _, name := range r.actors {
 		if actors[name] == nil {

@@ -30,16 +30,16 @@ func runsCommand() *cobra.Command {
 		Use:   "runs",
 		Short: "List runs: who started them, where, and how they ended",
 		Long: `List the runs of the cluster, the newest first. A run is work that may go on while its
-client is away; "node exec -d" starts one. The list also has runs that have ended, and
+client is away; "tandem exec -d" starts one. The list also has runs that have ended, and
 runs whose node has died (lost) or does not answer (unknown).
 Through a gateway, only their owner and admins see the arguments.
 If runs are left out or may be missing, standard error says so, with every format.
 
-"node attach", "node wait", "node cancel" and "node explain" take the ids.`,
-		Example: `  node runs --active
-  node runs --state error,deadline,lost --since 12h
-  node runs --calls --state failed
-  node runs --by alice --label nightly -o json`,
+"tandem attach", "tandem wait", "tandem cancel" and "tandem explain" take the ids.`,
+		Example: `  tandem runs --active
+  tandem runs --state error,deadline,lost --since 12h
+  tandem runs --calls --state failed
+  tandem runs --by alice --label nightly -o json`,
 		Args: cli.Args(),
 	}
 	c, out := addConnection(cmd), cli.AddOutput(cmd)
@@ -93,7 +93,7 @@ func parseFilters(q *journal.RunQuery, states []string, batch, since, until stri
 		return cli.Errorf(cli.Usage, "separate several with commas", "--state: %w", err)
 	}
 	if batch != "" && q.Batch.UnmarshalText([]byte(batch)) != nil {
-		return cli.Errorf(cli.Usage, "node runs -o wide shows it", "--batch %.64q: not the whole id of a batch", batch)
+		return cli.Errorf(cli.Usage, "tandem runs -o wide shows it", "--batch %.64q: not the whole id of a batch", batch)
 	}
 	now := time.Now()
 	if q.Since, err = parseTime("--since", since, now); err == nil {

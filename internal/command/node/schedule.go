@@ -24,9 +24,9 @@ func scheduleCommand() *cobra.Command {
 		Short: "Queue runs at regular times",
 		Long: `A schedule queues a run at each of its ticks. The cluster keeps it, so each tick fires once,
 however many machines serve the work. A schedule that a function declares has the name
-POOL/FUNCTION. "node cancel --by OWNER" pauses the schedules of that owner.`,
-		Example: `  node schedule add nightly backup --cron '0 3 * * *' -- --all
-  node schedule list`,
+POOL/FUNCTION. "tandem cancel --by OWNER" pauses the schedules of that owner.`,
+		Example: `  tandem schedule add nightly backup --cron '0 3 * * *' -- --all
+  tandem schedule list`,
 	}
 	cmd.AddCommand(
 		addScheduleCommand(),
@@ -52,8 +52,8 @@ func listSchedulesCommand() *cobra.Command {
 		Short: "List the schedules with their next and last runs",
 		Long: `List the schedules. NEXT is in the time zone of each. SKIPPED counts the ticks that have
 found the last run still open. Standard error says why a schedule queues no runs.`,
-		Example: `  node schedule list
-  node schedule list --by alice -o json`,
+		Example: `  tandem schedule list
+  tandem schedule list --by alice -o json`,
 		Args: cli.Args(),
 	}
 	c, out := addConnection(cmd), cli.AddOutput(cmd)
@@ -83,14 +83,14 @@ func changeScheduleCommand(action queue.ScheduleAction, short, more string) *cob
 		Use:     string(action) + " NAME",
 		Short:   short,
 		Long:    short + ". " + more,
-		Example: "  node schedule " + string(action) + " nightly",
+		Example: "  tandem schedule " + string(action) + " nightly",
 		Args:    cli.Args("NAME"),
 	}
 	c, out := addConnection(cmd), cli.AddOutput(cmd)
 	by := cmd.Flags().String("by", "", "the `OWNER` of the schedule (default: you, or the app that declares it)")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if args[0] == "" {
-			return cli.Errorf(cli.Usage, "list the schedules with: node schedule list", "NAME is empty")
+			return cli.Errorf(cli.Usage, "list the schedules with: tandem schedule list", "NAME is empty")
 		}
 		return printSchedule(cmd, c, out, action, func(ctx context.Context, to remote.Schedules) (queue.ScheduleState, error) {
 			return to.Change(ctx, args[0], *by, action)

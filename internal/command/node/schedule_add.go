@@ -30,14 +30,14 @@ func addScheduleCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "add NAME ACTOR[/ENDPOINT] --cron EXPRESSION [-- ARG...]",
 		Short: "Add a schedule, or replace yours with that name",
-		Long: `Add a schedule whose runs do what "node exec --queue" would do. If you have one with that
+		Long: `Add a schedule whose runs do what "tandem exec --queue" would do. If you have one with that
 name, it is replaced; if that is paused, it stays so.
 
 The runs of a schedule never overlap. While the last one is open, a tick is skipped. With
 --overlap wait, one run waits behind it; with --overlap replace, the new run cancels it.
 After an outage of the servers, one missed tick is made up.`,
-		Example: `  node schedule add nightly backup --cron '0 3 * * *' --timezone Europe/Berlin -- --all
-  node schedule add news feeds/poll --cron '@every 10m' --json '{"feed": 7}' --retries 2`,
+		Example: `  tandem schedule add nightly backup --cron '0 3 * * *' --timezone Europe/Berlin -- --all
+  tandem schedule add news feeds/poll --cron '@every 10m' --json '{"feed": 7}' --retries 2`,
 		Args: s.parse,
 	}
 	c, out := addConnection(cmd), cli.AddOutput(cmd)
@@ -53,7 +53,7 @@ After an outage of the servers, one missed tick is made up.`,
 	f.StringVar(&s.RetryDelay, "retry-delay", "", "the `TIME` before the first retry (default: 1s)")
 	f.StringVar(&s.LostAfter, "lost-after", "", "call a run lost if its machine is silent for this `TIME` (default: as its pool or machine says, or 15m)")
 	f.IntVar(&s.Priority, "priority", 0, "runs with a higher `N` begin before your others (default: 0)")
-	f.StringVar(&s.Label, "label", "", "a `TEXT` by which node runs finds the runs (default: none)")
+	f.StringVar(&s.Label, "label", "", "a `TEXT` by which tandem runs finds the runs (default: none)")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		return printSchedule(cmd, c, out, queue.PutSchedule, func(ctx context.Context, to remote.Schedules) (queue.ScheduleState, error) {
 			return to.Put(ctx, args[0], &s.Definition)

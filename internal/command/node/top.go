@@ -43,7 +43,7 @@ runs of one owner as one waiting job.
 The screen is updated every second. Arrow keys scroll, q quits. If the output is not a
 terminal, it is printed once.
 
-"node cancel" takes these ids. So does "node explain", even after the job has ended.`,
+"tandem cancel" takes these ids. So does "tandem explain", even after the job has ended.`,
 		Args: cli.Args(),
 	}
 	a := addAsker(cmd)
@@ -55,7 +55,7 @@ terminal, it is printed once.
 		defer c.Close()
 		first, err := a.fetch(cmd.Context(), c, true)
 		if err = failure(err); err != nil && cli.CodeOf(err) == cli.Unreachable && os.Getenv(gatewayVar) != "" {
-			return cli.WithHint(err, "this command cannot use $"+gatewayVar+", but node runs --active can")
+			return cli.WithHint(err, "this command cannot use $"+gatewayVar+", but tandem runs --active can")
 		} else if err != nil {
 			return err
 		}

@@ -27,14 +27,14 @@ func waitCommand() *cobra.Command {
 		Use:   "wait {ID | LABEL}...",
 		Short: "Wait for the end of runs, and exit with their status",
 		Long: `Wait until runs have ended. An ID is that of a run, or of a batch, as
-"node exec --each FILE -d" prints it. Its last eight digits are enough. A terminal shows
+"tandem exec --each FILE -d" prints it. Its last eight digits are enough. A terminal shows
 the progress of a run or a batch. The command says so if a batch is paused, or has runs on
 hold. A run that is retried ends with its last attempt.
 
 ` + labelHelp + `
 
 The exit code is 0 if all runs have succeeded. Otherwise the command lists those that have
-not, and exits with the code that "node exec" would have had for the first of them. A
+not, and exits with the code that "tandem exec" would have had for the first of them. A
 failed run of a batch does not count if a later run of that batch repeats its job. If the
 history may have dropped runs of a batch, and the others have succeeded, the code is 5.
 For a single run that has failed, the command also prints the stack trace.
@@ -46,10 +46,10 @@ Ctrl-C and --timeout only end the wait. Waiting does not count as being attached
 cluster cannot be reached meanwhile, the command tries again until --timeout. A run whose
 node does not answer has not ended. The command names that node, says when the run will
 be settled, and goes on waiting.`,
-		Example: `  node wait 3f2a91c4 77b0d2e1
-  node wait $(node exec gzip --each files.txt -d)
-  node wait --tree 3f2a91c4
-  node wait nightly`,
+		Example: `  tandem wait 3f2a91c4 77b0d2e1
+  tandem wait $(tandem exec gzip --each files.txt -d)
+  tandem wait --tree 3f2a91c4
+  tandem wait nightly`,
 		Args: someArgs("ID|LABEL"),
 	}
 	c, flags := addConnection(cmd), addLabelFlags(cmd)
@@ -61,7 +61,7 @@ be settled, and goes on waiting.`,
 			return err
 		}
 		if *isTree && slices.ContainsFunc(refs, func(ref batches.Ref) bool { return !mayBeWork(ref) }) {
-			return cli.Errorf(cli.Usage, "give an id, without --by and --label; node runs lists the ids", "--tree is only for the id of a run")
+			return cli.Errorf(cli.Usage, "give an id, without --by and --label; tandem runs lists the ids", "--tree is only for the id of a run")
 		}
 		if timeout < 0 {
 			return cli.Errorf(cli.Usage, "give a duration, like 500ms or 10s", "--timeout %v: negative", timeout)
@@ -72,7 +72,7 @@ be settled, and goes on waiting.`,
 		return c.withCluster(cmd, "node-wait", func(ctx context.Context, to remote.Cluster) error {
 			if timeout > 0 {
 				var stop context.CancelFunc
-				ctx, stop = context.WithDeadlineCause(ctx, deadline, cli.Errorf(cli.Timeout, "the runs go on; see them with: node runs --active", "not ended within %v", timeout))
+				ctx, stop = context.WithDeadlineCause(ctx, deadline, cli.Errorf(cli.Timeout, "the runs go on; see them with: tandem runs --active", "not ended within %v", timeout))
 				defer stop()
 			}
 			return wait(ctx, remote.Watcher{Cluster: to, IsTree: *isTree, FinishHint: asking.ForCluster(cmd)}, refs, cmd.ErrOrStderr(), c.links)
@@ -153,5 +153,5 @@ func someArgs(name string) cobra.PositionalArgs {
 }
 
 func notARun(id string) error {
-	return cli.Errorf(cli.Usage, "give at least its last six digits; node runs lists the ids", "%.64q is not the id of a run", id)
+	return cli.Errorf(cli.Usage, "give at least its last six digits; tandem runs lists the ids", "%.64q is not the id of a run", id)
 }

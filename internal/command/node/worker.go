@@ -18,10 +18,10 @@ func workerCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "worker",
 		Short: "Write and check workers: the programs that run the jobs of a pool",
-		Example: `  node worker helper python > worker.py    # write the library, for: import worker
-  node worker helper node > worker.cjs     # the same for Node.js, for: import { serve } from "./worker.cjs"
-  node worker check python3 images.py      # check the worker images.py
-  node worker check --call resize --arg '{"width": 4}' python3 images.py`,
+		Example: `  tandem worker helper python > worker.py   # write the library, for: import worker
+  tandem worker helper node > worker.cjs    # the same for Node.js, for: import { serve } from "./worker.cjs"
+  tandem worker check python3 images.py     # check the worker images.py
+  tandem worker check --call resize --arg '{"width": 4}' python3 images.py`,
 	}
 	cmd.AddCommand(workerCheckCommand(), workerHelperCommand())
 	return cmd

@@ -179,7 +179,7 @@ func (s *Set) launch(name string, cfg pool.Config, start func(pool.Config, *slog
 	case cfg.Protocol == pool.MCP:
 		return cli.Errorf(cli.Failed, `the server must speak MCP on its standard input and output; see "MCP servers" in docs/agents.md`, "%w", err)
 	}
-	return cli.Errorf(cli.Failed, "find out why with: node worker check "+cli.Verbatim(cli.Quote(cfg.Command...)), "%w", err)
+	return cli.Errorf(cli.Failed, "find out why with: tandem worker check "+cli.Verbatim(cli.Quote(cfg.Command...)), "%w", err)
 }
 
 // declare tells the queue which runs a pool takes. ready is nil while it loads.

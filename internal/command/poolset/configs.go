@@ -26,7 +26,7 @@ type Configs map[string]pool.Config
 func (c Configs) Check() error {
 	for _, name := range slices.Sorted(maps.Keys(c)) {
 		if err := errors.Join(identity.CheckName(name), c[name].Check()); err != nil {
-			return cli.Errorf(cli.Usage, "correct the settings file; node config checks it", "pools.%s: %s", name, strings.ReplaceAll(err.Error(), "\n", "; "))
+			return cli.Errorf(cli.Usage, "correct the settings file; tandem config checks it", "pools.%s: %s", name, strings.ReplaceAll(err.Error(), "\n", "; "))
 		}
 		if c[name].PerKey && identity.CheckName(hostName(name)) != nil {
 			return cli.Errorf(cli.Usage, "give the pool a shorter name", "pools.%s: the name is too long for a pool with per_key", name)

@@ -31,14 +31,14 @@ moment.
 
 If the cluster has keys, this needs a token with the scope admin. Without keys,
 it works only on the host of the registrar.`,
-		Example: `  registrar evict --node node-3 --reason "its host is gone"`,
+		Example: `  tandem evict node-3 --reason "its host is gone"`,
 	}
 	e := addEviction(cmd)
 	cmd.Flags().StringVar(&e.node, "node", "", "name or uuid of the node")
 	completeFlag(cmd, "node", completeNodes(e.asker))
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if e.node == "" || e.how.Reason == "" || len(e.how.Reason) > identity.MaxName {
-			return cli.Errorf(cli.Usage, "usage: registrar "+cmd.Use, "--node and --reason are needed, and a reason of at most %d bytes", identity.MaxName)
+			return cli.Errorf(cli.Usage, "usage: tandem evict NAME|UUID --reason WHY", "--node and --reason are needed, and a reason of at most %d bytes", identity.MaxName)
 		}
 		return e.run(cmd.Context())
 	}
@@ -55,14 +55,14 @@ Registrars evict dead nodes by themselves; use this if they cannot be sure. They
 ask the node first, and if it answers, nothing changes.
 
 The runs of a silent node are unknown until its machine is back, or until their
-lease or timeout ends; "node queue" says when. With --dead, they become lost now,
+lease or timeout ends; "tandem queue" says when. With --dead, they become lost now,
 so they can be retried. Make sure that the machine is off: a node that is only cut
 off goes on with its work. If it later reports that a run had ended, that end counts.
 
 If the cluster has keys, this needs a token with the scope admin. Without keys,
 it works only on the host of the registrar.`,
-		Example: `  registrar evict node-3 --reason "it hangs"
-  registrar evict --dead node-3 --reason "its machine was deleted"`,
+		Example: `  tandem evict node-3 --reason "it hangs"
+  tandem evict --dead node-3 --reason "its machine was deleted"`,
 		Args: cli.Args("NODE"),
 	}
 	e := addEviction(cmd)
@@ -72,7 +72,7 @@ it works only on the host of the registrar.`,
 		e.node = args[0]
 		switch {
 		case e.node == "":
-			return cli.Errorf(cli.Usage, "list the nodes with: registrar nodes", "NODE is empty")
+			return cli.Errorf(cli.Usage, "list the nodes with: tandem nodes", "NODE is empty")
 		case e.how.Reason == "" || len(e.how.Reason) > identity.MaxName:
 			return cli.Errorf(cli.Usage, `say why, like --reason "its host is gone"`, "--reason is needed, of at most %d bytes", identity.MaxName)
 		case *isDead && e.how.Force:
@@ -148,7 +148,7 @@ func nodeOf(ctx context.Context, c *httpapi.Client, text string) (identity.UUID,
 	case 1:
 		return matches[0], nil
 	case 0:
-		hint := "list them with: registrar nodes"
+		hint := "list them with: tandem nodes"
 		if near := cli.Nearest(text, slices.Compact(names)); near != "" {
 			hint = "did you mean " + cli.Quote(near) + "? or " + hint
 		}

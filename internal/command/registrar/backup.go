@@ -42,12 +42,12 @@ results, its cancels, and its idempotency keys. One registrar has all of it.
 
 FILE is replaced only by a backup that is whole. Only its owner can read it.
 With - the backup goes to standard output, and only exit code 0 says that it
-is whole. "registrar restore" reads it.
+is whole. "tandem restore" reads it.
 
 If the cluster has keys, this needs a token with the scope admin. Without keys,
 it works only on the host of the registrar.`,
-		Example: `  registrar backup history.backup
-  kubectl exec tandem-registrar-0 -- registrar backup - > history.backup`,
+		Example: `  tandem backup history.backup
+  kubectl exec tandem-registrar-0 -- tandem backup - > history.backup`,
 		Args: cli.Args("FILE"),
 	}
 	cmd.Flags().BoolVar(&allowStale, "allow-stale", false, "also back up a registrar that is not ready, or may lack records of the others")

@@ -26,17 +26,17 @@ const movedName = store.FileName + ".moved"
 
 // remarkOnHold says what to do after a restore.
 func (a *asker) remarkOnHold() {
-	a.remark("%s", cli.Named("queued runs are on hold, because they may have run since; cancel those that have, and let the others begin with: node queue release"))
+	a.remark("%s", cli.Named("queued runs are on hold, because they may have run since; cancel those that have, and let the others begin with: tandem queue release"))
 }
 
 func databaseCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "database",
 		Short: "Move a history into PostgreSQL, hold its queue, or assign it",
-		Long: `Work on the PostgreSQL database of "registrar serve --database". These commands
+		Long: `Work on the PostgreSQL database of "tandem registrar start --database". These commands
 connect to it themselves, and need no registrar.`,
-		Example: `  registrar database move /var/lib/tandem/registrar --database-file /etc/tandem/database
-  registrar database hold --database-file /etc/tandem/database`,
+		Example: `  tandem database move /var/lib/tandem/registrar --database-file /etc/tandem/database
+  tandem database hold --database-file /etc/tandem/database`,
 	}
 	cmd.AddCommand(moveCommand(), holdCommand(), assignCommand())
 	return cmd
@@ -62,9 +62,9 @@ start them with --database. Queued runs then go on.
 The database gets all or nothing, so the command can be repeated after a failure.
 It needs room in DIR for a copy of history.db, and renames that file at the end.
 
-In place of DIR, a file from "registrar backup" does as "registrar restore" does,
+In place of DIR, a file from "tandem backup" does as "tandem restore" does,
 and its queued runs are on hold.`,
-		Example: `  registrar database move /var/lib/tandem/registrar --database-file /etc/tandem/database`,
+		Example: `  tandem database move /var/lib/tandem/registrar --database-file /etc/tandem/database`,
 		Args:    cli.Args("DIR"),
 	}
 	database := AddDatabaseFlags(cmd)
@@ -161,8 +161,8 @@ primary. Such a database has runs as queued that have run since.
 
 A registrar notices that by itself only if it has kept running, or has kept its
 --state-dir. It always notices a failover, a point-in-time recovery and a copy
-from pg_dump. "node queue release" lets the runs begin.`,
-		Example: `  registrar database hold --database-file /etc/tandem/database`,
+from pg_dump. "tandem queue release" lets the runs begin.`,
+		Example: `  tandem database hold --database-file /etc/tandem/database`,
 	}
 	database := AddDatabaseFlags(cmd)
 	a := &asker{cmd: cmd, out: cli.AddOutput(cmd)}
@@ -190,11 +190,11 @@ func assignCommand() *cobra.Command {
 		Short: "Give a database to a new cluster",
 		Long: `Give a database to a cluster with other keys, as after the loss of all servers.
 A database knows its cluster, and refuses the registrars of others. Their log
-and "registrar check" then show the FINGERPRINT for this command.
+and "tandem check" then show the FINGERPRINT for this command.
 
 Stop the registrars of the earlier cluster first. Those of the new one need no
-restart. Queued runs are on hold until "node queue release" lets them begin.`,
-		Example: `  registrar database assign 9f86d081 --database-file /etc/tandem/database`,
+restart. Queued runs are on hold until "tandem queue release" lets them begin.`,
+		Example: `  tandem database assign 9f86d081 --database-file /etc/tandem/database`,
 		Args:    cli.Args("FINGERPRINT"),
 	}
 	database := AddDatabaseFlags(cmd)

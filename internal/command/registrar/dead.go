@@ -20,23 +20,23 @@ func declareDeadCommand() *cobra.Command {
 		Use:   "declare-dead --node NAME|UUID --reason WHY",
 		Short: "End the runs of a silent node that is gone for good",
 		Long: `Declare a silent node dead. Its runs, whose state is unknown, become lost.
-"node wait" then returns, and repeating a batch runs their jobs again.
+"tandem wait" then returns, and repeating a batch runs their jobs again.
 
 Without this command, a run is settled when its machine is back, or after its
-lease or its timeout; "node queue" says when. Make sure that the machine is off:
+lease or its timeout; "tandem queue" says when. Make sure that the machine is off:
 a node that is only cut off goes on with its running work. If the node answers,
 nothing changes. If it later reports that a run had ended, that end counts.
 
 If the cluster has keys, this needs a token with the scope admin. Without keys,
 it works only on the host of the registrar.`,
-		Example: `  registrar declare-dead --node node-3 --reason "its machine was deleted"`,
+		Example: `  tandem evict --dead node-3 --reason "its machine was deleted"`,
 	}
 	cmd.Flags().StringVar(&d.Node, "node", "", "name or uuid of the node")
 	cmd.Flags().StringVar(&d.Reason, "reason", "", "the reason, which everyone can see")
 	a := addAsker(cmd, changeTimeout)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if d.Node == "" || d.Reason == "" || len(d.Reason) > identity.MaxName {
-			return cli.Errorf(cli.Usage, "usage: registrar "+cmd.Use, "--node and --reason are needed, and a reason of at most %d bytes", identity.MaxName)
+			return cli.Errorf(cli.Usage, "usage: tandem evict --dead NAME|UUID --reason WHY", "--node and --reason are needed, and a reason of at most %d bytes", identity.MaxName)
 		}
 		return a.declareDead(cmd.Context(), d)
 	}
@@ -51,9 +51,9 @@ func (a *asker) declareDead(ctx context.Context, d httpapi.Declaration) error {
 	})
 	switch refusal, ok := errors.AsType[*httpapi.StatusError](err); {
 	case ok && refusal.Status == http.StatusNotFound:
-		return cli.Errorf(cli.NotFound, "list the runs of silent nodes with: node runs --state unknown; registrars of earlier releases cannot declare nodes dead", "%v", refusal)
+		return cli.Errorf(cli.NotFound, "list the runs of silent nodes with: tandem runs --state unknown; registrars of earlier releases cannot declare nodes dead", "%v", refusal)
 	case ok && refusal.Status == http.StatusConflict:
-		return cli.Errorf(cli.Failed, "nothing was changed; stop a live node with: registrar drain --node NAME", "%v", refusal)
+		return cli.Errorf(cli.Failed, "nothing was changed; stop a live node with: tandem drain NAME", "%v", refusal)
 	case err != nil:
 		return err
 	}

@@ -51,8 +51,8 @@ because no job would start until its restart.
 
 If the cluster has keys, this needs a token with the scope admin. Without keys,
 it works only on the host of the registrar.`,
-		Example: `  registrar drain --node node-3 --grace 8h --reason "new GPU driver"
-  registrar drain --registrar http://10.0.0.1:8400`,
+		Example: `  tandem drain node-3 --grace 8h --reason "new GPU driver"
+  tandem registrar drain --registrar http://10.0.0.1:8400`,
 	}
 	d := &nodeDrain{asker: addAsker(cmd, changeTimeout)}
 	cmd.Flags().StringVar(&d.node, "node", "", "name or uuid of the node to drain")
@@ -80,7 +80,7 @@ with your name and --reason. Run the command again to shorten a drain.
 
 A machine stays a member, and a service manager such as systemd starts it again.
 If the cluster has keys, this needs a token with the scope admin.`,
-		Example: `  registrar drain --node gpu-3 --grace 8h --reason "new driver"`,
+		Example: `  tandem drain gpu-3 --grace 8h --reason "new driver"`,
 		Args:    cli.Args("NAME"),
 	}
 	d := &nodeDrain{asker: addAsker(cmd, changeTimeout)}
@@ -93,7 +93,7 @@ If the cluster has keys, this needs a token with the scope admin.`,
 // runMachineOrNode drains the machine with that name, or else the node.
 func (d *nodeDrain) runMachineOrNode(cmd *cobra.Command, name string) error {
 	if name == "" {
-		return cli.Errorf(cli.Usage, "list the nodes with: registrar nodes", "NAME is empty")
+		return cli.Errorf(cli.Usage, "list the nodes with: tandem nodes", "NAME is empty")
 	}
 	if _, err := d.request(cmd); err != nil {
 		return err
@@ -124,7 +124,7 @@ still answers lists. Then stop its process with a signal.
 
 If the cluster has keys, this needs a token with the scope admin. Without keys,
 it works only on the host of the registrar.`
-	cmd.Example = "  registrar drain --registrar http://10.0.0.1:8400"
+	cmd.Example = "  tandem registrar drain --registrar http://10.0.0.1:8400"
 	cli.HideFlags(cmd, nodeDrainFlags...)
 	return cmd
 }
@@ -146,7 +146,7 @@ func drainRegistrar(cmd *cobra.Command, a *asker, force bool) error {
 	}
 	result, err := ask(cmd.Context(), a, func(ctx context.Context, c *httpapi.Client) (httpapi.Drained, error) { return c.Drain(ctx, force) })
 	if e, ok := errors.AsType[*httpapi.StatusError](err); ok && e.Type == typeOnlyServer {
-		return cli.Errorf(cli.Usage, cli.IfTandem("drain a node with: registrar drain --node NAME", "name the node to drain with --node")+", or drain this server all the same with --force", "%v", e)
+		return cli.Errorf(cli.Usage, cli.IfTandem("drain a node with: tandem drain NAME", "name the node to drain with --node")+", or drain this server all the same with --force", "%v", e)
 	}
 	if err != nil {
 		return err
@@ -189,7 +189,7 @@ func (d *nodeDrain) begin(ctx context.Context, c *httpapi.Client, node identity.
 // run drains the node.
 func (d *nodeDrain) run(cmd *cobra.Command) error {
 	if d.node == "" {
-		return cli.Errorf(cli.Usage, "list the nodes with: registrar nodes", "--node: missing name")
+		return cli.Errorf(cli.Usage, "list the nodes with: tandem nodes", "--node: missing name")
 	}
 	how, err := d.request(cmd)
 	if err != nil {
@@ -218,7 +218,7 @@ func explainDrain(err error) error {
 	case ok && e.Type == typeOnlyServer:
 		return cli.Errorf(cli.Usage, "to drain it all the same, add --force", "%v", e)
 	case ok && e.Status == http.StatusConflict:
-		return cli.Errorf(cli.Failed, "stop it on its machine; node run drains after SIGTERM", "%v", e)
+		return cli.Errorf(cli.Failed, "stop it on its machine; tandem start drains after SIGTERM", "%v", e)
 	case ok && e.Status == http.StatusBadGateway:
 		return cli.Errorf(cli.Unreachable, "try again in a moment", "%v", e)
 	case ok && e.Status == http.StatusNotFound && e.Type != "urn:tandem:not-found":
@@ -230,7 +230,7 @@ func explainDrain(err error) error {
 // awaitLeft returns when a registrar no longer lists the node. It outlasts restarts of registrars. It fails if actors
 // of the node have failed at their end, or may have.
 func (d *nodeDrain) awaitLeft(ctx context.Context, n httpapi.DrainingNode) error {
-	late := cli.Errorf(cli.Timeout, "see what it still runs with: node top", "%s has not left", n.Node.Name)
+	late := cli.Errorf(cli.Timeout, "see what it still runs with: tandem top", "%s has not left", n.Node.Name)
 	ctx, stop := context.WithDeadlineCause(ctx, n.Until.Add(leftMargin), late)
 	defer stop()
 	ends := endCheck{node: n.Node, explain: d.explain, remark: d.remark}

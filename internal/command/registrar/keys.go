@@ -24,20 +24,20 @@ small files. Every process reads them with --keys DIR or $TANDEM_KEYS:
   node       lets a node into the cluster; every process needs it
   registrar  lets a registrar into the cluster; only registrars have it
   tokens     access by HTTP: each line has scopes with commas between them, then a
-             space and a token or its hash; see "registrar keys token"
+             space and a token or its hash; see "tandem keys token"
 
 Keys are replaced in three steps, while the cluster runs. After each step, copy
 the files to all processes and wait 15 seconds. Processes notice new files by
 themselves.
 
-  registrar keys add DIR    add a second key, which all accept and nobody uses
-  registrar keys use DIR    use the second key, and still accept the first
-  registrar keys drop DIR   remove the first key
+  tandem keys rotate --step add DIR    add a second key, which all accept and nobody uses
+  tandem keys rotate --step use DIR    use the second key, and still accept the first
+  tandem keys rotate --step drop DIR   remove the first key
 
-If all processes read the same directory, "registrar keys rotate DIR" does all
+If all processes read the same directory, "tandem keys rotate DIR" does all
 of this.`,
-		Example: `  registrar keys new keys
-  registrar serve --keys keys --http 0.0.0.0:8400 --gossip 0.0.0.0:7946 --nats-listen 0.0.0.0:4222
+		Example: `  tandem keys new keys
+  tandem registrar start --keys keys --http 0.0.0.0:8400 --gossip 0.0.0.0:7946 --nats-listen 0.0.0.0:4222
   kubectl create secret generic tandem-keys --from-file keys`,
 	}
 	cmd.AddCommand(
@@ -86,8 +86,8 @@ var rotationHelp = []struct {
 	keys.Step
 	name, short, next string
 }{
-	{keys.Add, "add", "Add a second key, which is accepted and not used yet", "Copy the files to all processes, wait 15 seconds, then: registrar keys use DIR"},
-	{keys.Use, "use", "Use the second key, and still accept the first", "Copy the files to all processes, wait 15 seconds, then: registrar keys drop DIR"},
+	{keys.Add, "add", "Add a second key, which is accepted and not used yet", "Copy the files to all processes, wait 15 seconds, then: tandem keys rotate --step use DIR"},
+	{keys.Use, "use", "Use the second key, and still accept the first", "Copy the files to all processes, wait 15 seconds, then: tandem keys rotate --step drop DIR"},
 	{keys.Drop, "drop", "Remove the key that is no longer used", "Copy the files to all processes. They then no longer accept the old key."},
 }
 
@@ -184,7 +184,7 @@ func rotateCommand() (*cobra.Command, *cli.Output) {
 			if i > 0 {
 				printAdvice(cmd, out, fmt.Sprintf("step %d of 3 is done; waiting %v until all processes have noticed it", i, *settle))
 				if err := sleep.For(cmd.Context(), *settle); err != nil { // The error of a signal is not printed.
-					printAdvice(cmd, out, fmt.Sprintf("stopped after step %d of 3; the cluster keeps working. Later, continue with: registrar keys %s", i, [...]string{"use, then drop", "drop"}[i-1]))
+					printAdvice(cmd, out, fmt.Sprintf("stopped after step %d of 3; the cluster keeps working. Later, continue with: tandem keys rotate --step %s", i, [...]string{"use, then drop", "drop"}[i-1]))
 					return err
 				}
 			}

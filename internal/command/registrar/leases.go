@@ -50,7 +50,7 @@ func (a *asker) remarkOnLeases(ctx context.Context, name string) {
 	switch list, err := ask(ctx, a, leasesOf(httpapi.LeaseQuery{Name: name, Limit: 1})); {
 	case err != nil || len(list.Leases) == 0: // The list of actors is complete without the note.
 	case name == "":
-		a.remark("%s", cli.Named("see who holds the names of singletons and entities with: registrar list --leases"))
+		a.remark("%s", cli.Named("see who holds the names of singletons and entities with: tandem actors --leases"))
 	default:
 		for _, line := range list.Leases[0].Lines() {
 			a.remark("%s", line)

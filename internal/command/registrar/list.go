@@ -26,11 +26,11 @@ func listCommand() *cobra.Command {
 		Long: `List the actors that are up, or those in another state with --state. With NAME, list only actors of that name.
 
 With --leases, list the names of singletons and entities instead: which node holds each, and why the last holder lost it.`,
-		Example: `  registrar list
-  registrar list echo --node node-1 -o json
-  registrar list --kind room
-  registrar list --state all --sort registered --limit 20 -o wide
-  registrar list --leases`,
+		Example: `  tandem actors
+  tandem actors echo --node node-1 -o json
+  tandem actors --kind room
+  tandem actors --state all --sort registered --limit 20 -o wide
+  tandem actors --leases`,
 		Args: cli.OptionalArg("NAME"),
 	}
 	addListing(cmd)
@@ -48,11 +48,11 @@ any state. For an actor that is called wait, put -- before NAME.
 
 With --leases, list the names of singletons and entities instead: which node holds each,
 and why the last holder lost it.`,
-		Example: `  registrar list
-  registrar list echo --node node-1 -o json
-  registrar list echo --sort registered --limit 1   # the newest one
-  registrar list --kind room
-  registrar list --leases`,
+		Example: `  tandem actors
+  tandem actors echo --node node-1 -o json
+  tandem actors echo --sort registered --limit 1   # the newest one
+  tandem actors --kind room
+  tandem actors --leases`,
 		Args: cli.OptionalArg("NAME"),
 	}
 	addListing(cmd).finds = true
@@ -129,7 +129,7 @@ func (l *listing) findOther(ctx context.Context, text string) error {
 		return err
 	}
 	if slices.ContainsFunc(all.Actors, func(r discovery.Record) bool { return r.State == discovery.StateUp }) {
-		return cli.Errorf(cli.NotFound, "see all of that name with: registrar list --state all -- "+cli.Quote(text), "no actor %q matches the flags", text)
+		return cli.Errorf(cli.NotFound, "see all of that name with: tandem actors --state all -- "+cli.Quote(text), "no actor %q matches the flags", text)
 	}
 	return l.notFound(ctx, text, len(all.Actors), all.Head)
 }
@@ -173,8 +173,9 @@ func findCommand() *cobra.Command {
 		Use:   "find NAME",
 		Short: "Find the newest actor with a name",
 		Long:  "Find the newest actor with that name that is up, or all of them with --all. Exits with code 3 if there is none.",
-		Example: `  registrar find echo
-  registrar find echo -o json | jq -r ` + cli.IfTandem("'.actors[].uuid'", ".actor.uuid"),
+		Example: cli.IfTandem(
+			"  tandem actors echo\n  tandem actors echo -o json | jq -r '.actors[].uuid'",
+			"  registrar find echo\n  registrar find echo -o json | jq -r .actor.uuid"),
 		Args: cli.Args("NAME"),
 	}
 	cmd.Flags().BoolVar(&all, "all", false, "list all actors with that name, the newest first")
@@ -209,15 +210,15 @@ func (a *asker) notFound(ctx context.Context, name string, hidden int, head http
 	if a.fresh && head.Degraded != "" {
 		return a.reportStale(head.Registrar, fmt.Sprintf("no actor %q is up, but the answer may be out of date: %s", name, head.Degraded))
 	}
-	because, hint := "", "list all actors with: registrar list --state all; or wait for it with: "+cli.Line("registrar wait", name)
+	because, hint := "", "list all actors with: tandem actors --state all; or wait for it with: "+cli.Line("tandem actors wait", name)
 	if head.Degraded != "" {
 		because = "; registrar " + head.Registrar + " may be out of date: " + head.Degraded
 	}
 	if hidden > 0 {
 		because = fmt.Sprintf(", but %d with that name are suspect or evicted", hidden) + because
-		hint = "see them with: " + cli.Line("registrar list --state all", name)
+		hint = "see them with: " + cli.Line("tandem actors --state all", name)
 	} else if near := cli.Nearest(name, a.names(ctx)); near != "" {
-		hint = "did you mean " + cli.Quote(near) + "? or list all actors with: registrar list --state all"
+		hint = "did you mean " + cli.Quote(near) + "? or list all actors with: tandem actors --state all"
 	}
 	return cli.Errorf(cli.NotFound, hint, "no actor %q is up%s", name, because)
 }
@@ -273,7 +274,7 @@ func getCommand() *cobra.Command {
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		id, ok := parseUUID(args[0])
 		if !ok {
-			return cli.Errorf(cli.Usage, "registrar list -o wide shows uuids; registrar find takes names", "%.64q is not a uuid", args[0])
+			return cli.Errorf(cli.Usage, "tandem actors -o wide shows uuids; "+cli.IfTandem("tandem actors", "registrar find")+" takes names", "%.64q is not a uuid", args[0])
 		}
 		return a.showActor(cmd.Context(), id)
 	}

@@ -19,7 +19,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/registrar/machines"
 )
 
-const hintMachines = "see their names with: node machines"
+const hintMachines = "see their names with: tandem machines"
 
 // MachinesCommand returns the command machines, which stands at the top of tandem.
 func MachinesCommand() *cobra.Command {
@@ -87,7 +87,7 @@ func findMachine(all []machines.Machine, name string) (machines.Machine, error) 
 	}
 	for _, m := range all {
 		if slices.ContainsFunc(m.Nodes, func(n identity.NodeID) bool { return n.Name == name }) {
-			const hint = "name that machine to reach all its nodes; drain one node with: registrar drain --node NAME"
+			const hint = "name that machine to reach all its nodes; drain one node with: tandem drain NAME"
 			return m, cli.Errorf(cli.NotFound, hint, "%.64q is no machine, but a node of the machine %s", name, m.Name)
 		}
 	}
@@ -110,7 +110,7 @@ func drainMachineCommand() *cobra.Command {
 command waits until they have left; Ctrl-C ends only the wait. Work that outlasts --grace
 is canceled, with your name and --reason. The machine stays a member, and a service
 manager such as systemd starts it again. This needs a token with the scope admin.`,
-		Example: `  node machines drain gpu-3 --grace 8h --reason "new driver"`,
+		Example: `  tandem drain gpu-3 --grace 8h --reason "new driver"`,
 		Args:    cli.Args("NAME"),
 	}
 	d := &nodeDrain{asker: addAsker(cmd, changeTimeout)}
@@ -135,9 +135,9 @@ func (d *nodeDrain) runMachine(cmd *cobra.Command, name string) error {
 	case err != nil:
 		return err
 	case m.State == machines.Unknown:
-		return cli.Errorf(cli.Degraded, "try again, or name a node with: registrar drain --node UUID", "%s", list.Doubt())
+		return cli.Errorf(cli.Degraded, "try again, or name a node with: tandem drain UUID", "%s", list.Doubt())
 	case m.State == machines.Absent:
-		return cli.Errorf(cli.NotFound, "to settle its runs for good, use: node machines remove", "%s is absent, so there is nothing to drain", m.Name)
+		return cli.Errorf(cli.NotFound, "to settle its runs for good, use: tandem machines remove", "%s is absent, so there is nothing to drain", m.Name)
 	}
 	var begun drainingNodes
 	var failure error

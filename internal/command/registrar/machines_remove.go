@@ -35,8 +35,8 @@ they may overlap their retries. To lose no work, drain the machine first.
 
 This needs a token with the scope admin. It exits with 5 if a server has not heard of the
 removal yet, or the runs are not settled yet. Both follow without a further command.`,
-		Example: `  node machines remove laptop-7 --reason stolen
-  node machines remove --absent-for 30d`,
+		Example: `  tandem machines remove laptop-7 --reason stolen
+  tandem machines remove --absent-for 30d`,
 	}
 	r := &machineRemoval{asker: addAsker(cmd, changeTimeout)}
 	cmd.Flags().StringVar(&r.reason, "reason", "", "the reason, which the machine and the owners of its runs see")
@@ -117,7 +117,7 @@ func (r *machineRemoval) report(all []machines.Removed) (failure error) {
 	for _, m := range all {
 		if m.ValidToken != "" && !slices.Contains(tokens, m.ValidToken) {
 			tokens = append(tokens, m.ValidToken)
-			r.warn("the token with which %s has joined still adds machines; if it may be stolen, run: %s %s", m.Name, cli.Named("node token revoke"), m.ValidToken)
+			r.warn("the token with which %s has joined still adds machines; if it may be stolen, run: %s %s", m.Name, cli.Named("tandem token revoke"), m.ValidToken)
 		}
 		if m.HadSharedKey {
 			r.warn("%s once had the key that nodes share; if a copy from that time may be stolen, %s", m.Name, hintSharedKey)

@@ -27,7 +27,7 @@ func restoreCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "restore FILE --state-dir DIR",
 		Short: "Restore the history of a stopped registrar",
-		Long: `Restore the history of a stopped registrar. FILE is from "registrar backup", or
+		Long: `Restore the history of a stopped registrar. FILE is from "tandem backup", or
 is a copy of history.db that was made while its registrar was stopped. With -
 it is read from standard input. Nothing changes unless FILE is whole.
 
@@ -37,9 +37,9 @@ Queued runs are on hold afterwards, because they may have run since.
 Runs, ends, cancels and idempotency keys from after the backup are missing,
 unless another registrar still has them. Work that is started again with such a
 key runs a second time, and so do such jobs of a batch that is repeated.`,
-		Example: `  registrar restore history.backup --check
-  registrar restore history.backup --state-dir /var/lib/tandem/registrar
-  registrar restore history.backup --database-file /etc/tandem/database`,
+		Example: `  tandem restore history.backup --check
+  tandem restore history.backup --state-dir /var/lib/tandem/registrar
+  tandem restore history.backup --database-file /etc/tandem/database`,
 		Args: cli.Args("FILE"),
 	}
 	cmd.Flags().StringVar(&dir, "state-dir", "", "the --state-dir of the "+cli.IfTandem("server, local cluster or ", "")+"registrar")
@@ -56,7 +56,7 @@ key runs a second time, and so do such jobs of a batch that is repeated.`,
 			}
 		}
 		if address == nil && check == (dir != "") || address != nil && (check || dir != "") || check && replace {
-			return cli.Errorf(cli.Usage, cli.IfTandem(hintRestore, "usage: registrar "+cmd.Use+", or: registrar restore FILE --check"), "give either --state-dir or --check, or else --database")
+			return cli.Errorf(cli.Usage, cli.IfTandem(hintRestore, "usage: registrar "+cmd.Use+", or: tandem restore FILE --check"), "give either --state-dir or --check, or else --database")
 		}
 		return a.restoreFile(args[0], dir, address, replace)
 	}
@@ -105,9 +105,9 @@ func openBackup(name string, stdin io.Reader) (io.ReadCloser, error) {
 	}
 	switch info, err := os.Stat(name); {
 	case errors.Is(err, fs.ErrNotExist):
-		return nil, cli.Errorf(cli.NotFound, `name a file from "registrar backup"`, "%s does not exist", name)
+		return nil, cli.Errorf(cli.NotFound, `name a file from "tandem backup"`, "%s does not exist", name)
 	case err == nil && info.IsDir():
-		return nil, cli.Errorf(cli.Usage, `name a file from "registrar backup"`, "%s is a directory", name)
+		return nil, cli.Errorf(cli.Usage, `name a file from "tandem backup"`, "%s is a directory", name)
 	}
 	return os.Open(name)
 }
@@ -161,13 +161,13 @@ func explainRestore(name string, err error) error {
 	}
 	switch {
 	case errors.As(err, new(*store.BadBackupError)):
-		return cli.Errorf(cli.Failed, `no history was changed; use another file from "registrar backup"`, "%s cannot be restored: %w", name, err)
+		return cli.Errorf(cli.Failed, `no history was changed; use another file from "tandem backup"`, "%s cannot be restored: %w", name, err)
 	case errors.Is(err, statedir.ErrInUse):
 		return cli.Errorf(cli.Failed, "stop that "+cli.IfTandem("server or ", "")+"registrar first", "%w", err)
 	case errors.Is(err, postgres.ErrInUse):
 		return cli.Errorf(cli.Failed, "stop all registrars first", "%w", err)
 	case errors.Is(err, postgres.ErrHasHistory):
-		return cli.Errorf(cli.Failed, "it may be newer than the backup; registrar restore --replace sets it aside, and restores in its place", "%w", err)
+		return cli.Errorf(cli.Failed, "it may be newer than the backup; tandem restore --replace sets it aside, and restores in its place", "%w", err)
 	case errors.Is(err, errHasHistory):
 		return cli.Errorf(cli.Failed, "it may be newer than the backup; --replace renames it, and restores in its place", "%w", err)
 	}

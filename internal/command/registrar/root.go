@@ -69,10 +69,10 @@ func commandInTandem() *cobra.Command {
 		Use:     "registrar",
 		Short:   "Run, list and stop registrars that are not part of a server",
 		Long: `A registrar knows the actors and nodes of a cluster, and keeps its queue and history.
-"node local" and "node server" include one. These commands are for registrars that run alone.
+"tandem local" and "tandem server" include one. These commands are for registrars that run alone.
 
-To query any registrar, use "registrar list", "registrar nodes", "registrar watch" and
-"registrar status", or its HTTP API, which /openapi.json describes.`,
+To query any registrar, use "tandem actors", "tandem nodes", "tandem watch" and
+"tandem status", or its HTTP API, which /openapi.json describes.`,
 	}
 	start := serveCommand()
 	start.Use = "start"

@@ -57,8 +57,8 @@ json on one line. Its HTTP address shows a dashboard in a browser.
 
 SIGINT, SIGTERM or SIGHUP stops the registrar in order; a second signal stops it
 at once.`,
-		Example: `  registrar serve
-  registrar serve --http 127.0.0.1:8401 --gossip 127.0.0.1:7947 --nats nats://127.0.0.1:4222 --` + peersFlag() + ` 127.0.0.1:7946`,
+		Example: `  tandem registrar start
+  tandem registrar start --http 127.0.0.1:8401 --gossip 127.0.0.1:7947 --nats nats://127.0.0.1:4222 --` + peersFlag() + ` 127.0.0.1:7946`,
 	}
 	flags := cmd.Flags()
 	flags.StringVar(&s.Name, "name", "", "name of this registrar (default: the host's name)")
@@ -130,7 +130,7 @@ func Explain(err error, cfg daemon.Config) error {
 		return hint(err, hintFor(e.Port))
 	}
 	if errors.Is(err, history.ErrOtherStore) {
-		return hint(err, "give all registrars the same --database; to change it, stop all of them first, and see: registrar database move --help")
+		return hint(err, "give all registrars the same --database; to change it, stop all of them first, and see: tandem database move --help")
 	}
 	if errors.Is(err, statedir.ErrInUse) {
 		return hint(err, "give each registrar a --state-dir of its own")

@@ -67,8 +67,8 @@ other unknown runs, and queued runs without lasting storage.
 With --nagios, print one line and exit with the code of a monitoring plugin: 0
 OK, 1 WARNING (some are not well), 2 CRITICAL (none answers), 3 UNKNOWN (the
 check could not run).`,
-		Example: `  registrar check && echo well
-  registrar check --registrar http://10.0.0.1:8400,http://10.0.0.2:8400 --nagios`,
+		Example: `  tandem check && echo well
+  tandem check --registrar http://10.0.0.1:8400,http://10.0.0.2:8400 --nagios`,
 	}
 	cmd.Flags().BoolVar(&nagios, cli.NagiosFlag, false, "print one line, and exit with the codes of a monitoring plugin")
 	cmd.Flags().BoolVar(&strict, "strict", false, "fail for warnings, too")
@@ -102,7 +102,7 @@ check could not run).`,
 		if err := a.out.Print(cmd.OutOrStdout(), c); err != nil || c.Healthy {
 			return err
 		}
-		return cli.Errorf(cli.Failed, "for details, use registrar status, or curl URL/healthz?verbose",
+		return cli.Errorf(cli.Failed, "for details, use tandem status, or curl URL/healthz?verbose",
 			"%d of %d registrars are not well", len(c.Registrars)-c.numHealthy(), len(c.Registrars))
 	}
 	return cmd

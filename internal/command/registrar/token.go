@@ -32,9 +32,9 @@ Everything that the token starts belongs to that name.
   admin    everything
 
 The file gets two lines, one with the name and one with the hash. To revoke the
-token, delete them; either is enough. "node cancel --by NAME" ends its work.`,
-		Example: `  registrar keys token keys alice --scope call
-  registrar keys token keys agents --scope tools --expires 30d`,
+token, delete them; either is enough. "tandem cancel --by NAME" ends its work.`,
+		Example: `  tandem keys token keys alice --scope call
+  tandem keys token keys agents --scope tools --expires 30d`,
 		Args: cli.Args("DIR", "NAME"),
 	}
 	cmd.Flags().StringSliceVar(&scopes, "scope", []string{string(keys.Observe)}, "what the token allows: observe, tools, call, cancel, admin")
@@ -56,7 +56,7 @@ token, delete them; either is enough. "node cancel --by NAME" ends its work.`,
 			if known := cli.AboutKeys(err); known != nil {
 				return known
 			}
-			return cli.Errorf(cli.Usage, "give a short name and scopes, like: registrar keys token keys alice --scope call,cancel", "%w", err)
+			return cli.Errorf(cli.Usage, "give a short name and scopes, like: tandem keys token keys alice --scope call,cancel", "%w", err)
 		}
 		t.Token = added.Token
 		printAdvice(cmd, out, "Keep this token: the file tokens has only its hash. If processes have copies of that file, copy it to them.")

@@ -46,9 +46,9 @@ that many are up. With --for gone, wait until none is up or suspect.
 
 Exits with code 4 if that takes longer than --timeout. If the registrar restarts
 meanwhile, the command keeps waiting.`,
-		Example: `  registrar wait echo
-  registrar wait echo --count 3 --timeout 1m
-  registrar wait echo --for gone && echo "it is gone"`,
+		Example: `  tandem actors wait echo
+  tandem actors wait echo --count 3 --timeout 1m
+  tandem actors wait echo --for gone && echo "it is gone"`,
 		Args: cli.Args("NAME"),
 	}
 	cmd.Flags().StringVar(&w.until, "for", "up", "what to wait for: up or gone")
@@ -147,7 +147,7 @@ func (w *waiter) ctxError(ctx context.Context, err error) error {
 	case w.count > 1:
 		what = fmt.Sprintf("fewer than %d actors %q are up", w.count, w.name)
 	}
-	return cli.Errorf(cli.Timeout, "list them with: "+cli.Line("registrar list --state all", w.name)+"; or give a longer --timeout",
+	return cli.Errorf(cli.Timeout, "list them with: "+cli.Line("tandem actors --state all", w.name)+"; or give a longer --timeout",
 		"%s after %v", what, w.timeout)
 }
 

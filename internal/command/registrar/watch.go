@@ -49,9 +49,9 @@ With --exec, events are not printed. Instead, a shell runs the command for each
 event, one at a time. The command gets the event as JSON on standard input, and
 in the variables $TANDEM_EVENT (the type), $TANDEM_NODE, $TANDEM_ACTOR,
 $TANDEM_UUID, $TANDEM_REASON and $TANDEM_INDEX.`,
-		Example: `  registrar watch
-  registrar watch echo -o jsonl | jq -r .type
-  registrar watch --exec 'test "$TANDEM_EVENT" = node_evicted && ./page "$TANDEM_NODE"'`,
+		Example: `  tandem watch
+  tandem watch echo -o jsonl | jq -r .type
+  tandem watch --exec 'test "$TANDEM_EVENT" = node_evicted && ./page "$TANDEM_NODE"'`,
 		Args: cli.OptionalArg("NAME"),
 	}
 	flags := cmd.Flags()

@@ -30,9 +30,9 @@ type Batches interface {
 }
 
 const (
-	hintBatches   = "list the batches with: node batch; --by OWNER takes the label of somebody else"
-	hintAmbiguous = "give the whole id, which node batch -o wide shows; --by OWNER selects the runs of one owner"
-	hintNotKept   = "--env gives variables again, and --no-input an empty input; otherwise start the work again with node exec"
+	hintBatches   = "list the batches with: tandem batch; --by OWNER takes the label of somebody else"
+	hintAmbiguous = "give the whole id, which tandem batch -o wide shows; --by OWNER selects the runs of one owner"
+	hintNotKept   = "--env gives variables again, and --no-input an empty input; otherwise start the work again with tandem exec"
 )
 
 // ExplainBatch gives an error of a [batches.Client] an exit code and a hint.

@@ -22,7 +22,7 @@ const CancelTimeout = time.Minute
 // ErrNoMatch is matched by the error of a cancel whose target names nothing that the user may cancel.
 var ErrNoMatch = errors.New("the target of the cancel matches nothing")
 
-const hintNodes = "try again in a moment; see which nodes are up with: registrar nodes"
+const hintNodes = "try again in a moment; see which nodes are up with: tandem nodes"
 
 // Canceled says what a cancel of actors, or of the work of an owner, has done. It may come with an error.
 type Canceled struct {
@@ -59,7 +59,7 @@ func (c *joined) CancelActor(ctx context.Context, name string, all bool, why gat
 		}
 	}
 	if _, err := c.node.FindHolder(ctx, name); errors.Is(err, cluster.ErrNotFound) {
-		return Canceled{}, cli.Errorf(cli.NotFound, hintNear(ctx, c.node, name, "node cancel"), "%w", marked{err, ErrNoMatch})
+		return Canceled{}, cli.Errorf(cli.NotFound, hintNear(ctx, c.node, name, "tandem cancel"), "%w", marked{err, ErrNoMatch})
 	} else if err != nil {
 		return Canceled{}, err
 	}
@@ -71,7 +71,7 @@ func (c *joined) CancelActor(ctx context.Context, name string, all bool, why gat
 }
 
 func (c viaGateway) CancelID(ctx context.Context, id string, why gateway.Why) (runs.Stopped, error) {
-	hintKill := "end it at once with: node cancel " + id
+	hintKill := "end it at once with: tandem cancel " + id
 	if why.Tree {
 		hintKill += " --tree"
 	}
@@ -102,7 +102,7 @@ func explainCancelID(id string, isTree bool, err error) error {
 	case errors.As(err, new(gateway.FoundError)), errors.As(err, new(*journal.AmbiguousError)):
 		return ExplainRun(err)
 	case GatewayCode(err) == cli.NotFound, errors.Is(err, cluster.ErrNotFound):
-		return cli.Errorf(cli.NotFound, "see how it ended with: node explain "+id+"; or what runs with: node ps", "%w", marked{err, ErrNoMatch})
+		return cli.Errorf(cli.NotFound, "see how it ended with: tandem explain "+id+"; or what runs with: tandem ps", "%w", marked{err, ErrNoMatch})
 	case errors.Is(err, cluster.ErrUnreachable):
 		return cli.Errorf(cli.Unreachable, hintNodes, "%w", err)
 	}
@@ -110,7 +110,7 @@ func explainCancelID(id string, isTree bool, err error) error {
 }
 
 func (c viaGateway) CancelOwner(ctx context.Context, owner string, why gateway.Why) (Canceled, error) {
-	hintKill := "end it at once with: " + cli.Line("node cancel --kill --by", owner)
+	hintKill := "end it at once with: " + cli.Line("tandem cancel --kill --by", owner)
 	stillEnding := cli.Errorf(cli.Timeout, hintKill, "the work of %s is canceled, but has not ended yet", owner)
 	ctx, stop := c.withCancelTimeout(ctx, stillEnding)
 	defer stop()

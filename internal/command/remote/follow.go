@@ -43,7 +43,7 @@ func AttachTo(ctx context.Context, c Cluster, run journal.Run, view runs.View, s
 	f := follower{cluster: c, run: run, view: view, out: bufio.NewWriter(stdout), errOut: stderr}
 	switch end, err := f.follow(ctx); {
 	case err != nil && ctx.Err() != nil:
-		fmt.Fprintf(stderr, cli.Named("left; to end the run: node cancel %s\n"), journal.Short(run.ID))
+		fmt.Fprintf(stderr, cli.Named("left; to end the run: tandem cancel %s\n"), journal.Short(run.ID))
 		return err
 	case err != nil:
 		return err
@@ -258,9 +258,9 @@ func outcome(end runs.End) error {
 	case run.State == journal.RunOK || !run.IsOver():
 		return nil
 	case run.State == journal.RunDeadline && run.Begun.IsZero() && !run.Expires.IsZero():
-		return cli.Errorf(cli.Timeout, "node exec --expires gives it more time to begin", "run %s: %s", id, run.Reason)
+		return cli.Errorf(cli.Timeout, "tandem exec --expires gives it more time to begin", "run %s: %s", id, run.Reason)
 	case run.State == journal.RunDeadline:
-		return cli.Errorf(cli.Timeout, "the work was canceled; node exec --timeout gives it more time", "run %s: %s", id, run.Reason)
+		return cli.Errorf(cli.Timeout, "the work was canceled; tandem exec --timeout gives it more time", "run %s: %s", id, run.Reason)
 	case run.State == journal.RunFailed:
 		return fmt.Errorf("run %s: %s", id, run.Reason)
 	default:

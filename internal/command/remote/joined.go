@@ -101,7 +101,7 @@ func (c *joined) execute(ctx context.Context, e *execution) error {
 	}
 	h := hints{actor: HintNames, owner: "this command uses the name in --as", unreachable: cli.HintUnreachable()}
 	if end.Code == job.CodeActorNotFound {
-		h.actor = hintNear(context.WithoutCancel(ctx), c.node, e.Actor, "node exec")
+		h.actor = hintNear(context.WithoutCancel(ctx), c.node, e.Actor, "tandem exec")
 	}
 	return cmp.Or(e.refused(end.Code, end.MayHaveBegun, err, h), err)
 }

@@ -42,7 +42,7 @@ func Logs(ctx context.Context, c Cluster, id string, view runs.View, stdout, std
 
 func logsOf(ctx context.Context, c Cluster, run journal.Run, view runs.View, stdout, stderr io.Writer) error {
 	if last := max(1, run.Attempt); view.Attempt > last {
-		return cli.Errorf(cli.NotFound, "list its attempts with: node explain "+journal.Short(run.ID), "run %s has no attempt %d; its latest is %d", journal.Short(run.ID), view.Attempt, last)
+		return cli.Errorf(cli.NotFound, "list its attempts with: tandem explain "+journal.Short(run.ID), "run %s has no attempt %d; its latest is %d", journal.Short(run.ID), view.Attempt, last)
 	}
 	if run.State == journal.RunQueued && (view.Attempt == 0 || view.Attempt >= run.Attempt) {
 		fmt.Fprint(stderr, whyQueued(&run))
@@ -67,7 +67,7 @@ func logsOf(ctx context.Context, c Cluster, run journal.Run, view runs.View, std
 // explainNoRun says what has id instead of a run. unknown is the error if that is nothing.
 func explainNoRun(ctx context.Context, c Cluster, id string, unknown error) error {
 	if isOtherWork(ctx, c, id) {
-		const hint = "start work with node exec -d or --unattended to keep its output"
+		const hint = "start work with tandem exec -d or --unattended to keep its output"
 		return cli.Errorf(cli.NotFound, hint, "%s is not a run: a job sends its output only to the client that has started it", id)
 	}
 	return ExplainRun(unknown)

@@ -29,7 +29,7 @@ const maxFollowed = 128
 // tab. If view follows, it returns when all runs have ended.
 func LogsOfBatch(ctx context.Context, c Cluster, s batches.Selection, view runs.View, stdout, stderr io.Writer) error {
 	if view.Attempt != 0 {
-		return cli.Errorf(cli.Usage, "give the id of one run; node runs lists them", "--attempt is not for a batch or a label")
+		return cli.Errorf(cli.Usage, "give the id of one run; tandem runs lists them", "--attempt is not for a batch or a label")
 	}
 	ctx, fail := context.WithCancelCause(ctx)
 	p := &logPrinter{cluster: c, view: view, stdout: stdout, stderr: stderr, fail: fail, isSeen: make(map[identity.UUID]bool)}

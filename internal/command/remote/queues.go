@@ -14,7 +14,7 @@ func (c viaGateway) Queues(ctx context.Context) (queue.Status, error) {
 	case err != nil && ctx.Err() != nil:
 		return status, context.Cause(ctx)
 	case errors.Is(err, queue.ErrNoDispatcher):
-		return status, cli.Errorf(cli.Unreachable, "registrar check says why", "%w", err)
+		return status, cli.Errorf(cli.Unreachable, "tandem check says why", "%w", err)
 	}
 	return status, ExplainGateway(err)
 }

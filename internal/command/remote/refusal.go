@@ -20,7 +20,7 @@ const (
 )
 
 // HintNames is the hint for a name that no actor has.
-const HintNames = "list all actors with: registrar list"
+const HintNames = "list all actors with: tandem actors"
 
 // hints has the hints that depend on how a command reaches its cluster.
 type hints struct {
@@ -51,19 +51,19 @@ func (e *execution) refused(code job.Code, mayHaveBegun bool, err error, h hints
 	case job.CodeEndpointNotFound:
 		refusal = Absent
 		exit = cli.NotFound
-		hint = "name one of its endpoints: " + cli.Line("node exec", e.Actor) + "/ENDPOINT"
+		hint = "name one of its endpoints: " + cli.Line("tandem exec", e.Actor) + "/ENDPOINT"
 	case job.CodeUnreachable:
 		refusal = Absent
 		exit = cli.Unreachable
 		hint = h.unreachable
 	case job.CodeNoQueue:
-		refusal, hint = Absent, "start a node of this release with: node run"
+		refusal, hint = Absent, "start a node of this release with: tandem start"
 	case job.CodeOldRegistrars:
 		refusal, hint = Denied, "nothing was queued; "+release.Upgrade
 	case job.CodeNoDispatcher:
 		refusal = Busy
 		exit = cli.Unreachable
-		hint = "nothing was queued; try again in a moment, or see what is wrong with: registrar check"
+		hint = "nothing was queued; try again in a moment, or see what is wrong with: tandem check"
 	case job.CodeBusy, job.CodeStarting, job.CodeDraining, job.CodeNoStorage:
 		refusal, hint = Busy, "try again in a moment"
 	case job.CodeNotAllowed:

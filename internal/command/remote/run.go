@@ -127,7 +127,7 @@ func (e *execution) followRun(ctx context.Context, f *follower) error {
 func (e *execution) leaveRun(ctx context.Context, f *follower, err error) error {
 	switch {
 	case e.isShared():
-		fmt.Fprintf(e.Stderr, cli.Named("the run was not canceled, because this command has not queued it; to end it: node cancel %s\n"), journal.Short(e.run.ID))
+		fmt.Fprintf(e.Stderr, cli.Named("the run was not canceled, because this command has not queued it; to end it: tandem cancel %s\n"), journal.Short(e.run.ID))
 		return err
 	case ctx.Err() != nil && (e.IsTied || !cli.IsHungUp(ctx)):
 		return e.cancelRun(ctx, f)
@@ -187,7 +187,7 @@ func (e *execution) cancelRun(ctx context.Context, f *follower) error {
 	ctx, stop := context.WithTimeout(context.WithoutCancel(ctx), job.MaxCleanup)
 	defer stop()
 	if err := e.cluster.cancelRun(ctx, e.run, why.Error(), e.Kill); err != nil {
-		fmt.Fprint(e.Stderr, cli.Text(fmt.Sprintf(cli.Named("the run may go on: %v\nend it with: node cancel %s"), err, journal.Short(e.run.ID))))
+		fmt.Fprint(e.Stderr, cli.Text(fmt.Sprintf(cli.Named("the run may go on: %v\nend it with: tandem cancel %s"), err, journal.Short(e.run.ID))))
 	} else if f != nil {
 		f.isLeaving = true
 		_, _ = f.follow(ctx) // The cancel is the error to report.
@@ -204,7 +204,7 @@ func isCutOff(err error) bool {
 const HintDigits = "give more digits; the last ones differ most, since ids begin with the time"
 
 // hintDoubt is the hint for a run that may exist, or may go on.
-const hintDoubt = "see what runs with: node runs; and which nodes are up with: registrar nodes"
+const hintDoubt = "see what runs with: tandem runs; and which nodes are up with: tandem nodes"
 
 // Cancel cancels a run, and waits for its end. If its node is silent, the cancel is kept, and the error says so.
 func Cancel(ctx context.Context, c Cluster, run journal.Run, reason string, kill bool) error {
@@ -218,11 +218,11 @@ func ExplainRun(err error) error {
 	case errors.As(err, new(*cli.Error)): // It has them already.
 		return err
 	case errors.As(err, new(*runs.UnknownError)):
-		return cli.Errorf(cli.NotFound, "list the runs with: node runs", "%w", err)
+		return cli.Errorf(cli.NotFound, "list the runs with: tandem runs", "%w", err)
 	case errors.As(err, new(*journal.AmbiguousError)):
 		return cli.Errorf(cli.Usage, HintDigits, "%w", err)
 	case errors.Is(err, runs.ErrNoManager):
-		return cli.Errorf(cli.Failed, "start a node of this release with: node run", "%w", err)
+		return cli.Errorf(cli.Failed, "start a node of this release with: tandem start", "%w", err)
 	case errors.As(err, &silent):
 		return cli.Errorf(cli.Unreachable, queue.HintSettle(silent.Node), "%w", err)
 	case isCutOff(err), errors.As(err, new(*runs.DoubtError)):

@@ -24,9 +24,9 @@ func WithSchedules(ctx context.Context, to Cluster, ask func(context.Context, Sc
 	case err != nil && errors.Is(ctx.Err(), context.Canceled):
 		return context.Cause(ctx)
 	case hasCode(err, gateway.CodeScheduleNotFound):
-		return cli.Errorf(cli.NotFound, "list the schedules with: node schedule list; --by OWNER takes that of somebody else", "%w", err)
+		return cli.Errorf(cli.NotFound, "list the schedules with: tandem schedule list; --by OWNER takes that of somebody else", "%w", err)
 	case hasCode(err, job.CodeNoDispatcher):
-		return cli.Errorf(cli.Unreachable, "nothing has changed; registrar check says why", "%w", err)
+		return cli.Errorf(cli.Unreachable, "nothing has changed; tandem check says why", "%w", err)
 	}
 	return explainBatchProblem(err)
 }

@@ -115,7 +115,7 @@ func (e *execution) checkStored(ctx context.Context) error {
 	case ctx.Err() != nil: // The caller cancels the run.
 		return nil
 	case err != nil:
-		return cli.Errorf(cli.Unreachable, "see how it has ended with: node wait "+journal.Short(e.run.ID), "run %v has not taken all of its input: %w", e.run.ID, err)
+		return cli.Errorf(cli.Unreachable, "see how it has ended with: tandem wait "+journal.Short(e.run.ID), "run %v has not taken all of its input: %w", e.run.ID, err)
 	case end.Exit != nil || end.Run.State == journal.RunOK:
 		return nil
 	case end.Run.State == journal.RunFailed:

@@ -48,7 +48,7 @@ func (w *waiter) endOfTree(ctx context.Context) ([]journal.Run, error) {
 	ended := slices.DeleteFunc(list.Runs, func(r journal.Run) bool { return !r.IsOver() })
 	if err != nil || !slices.ContainsFunc(ended, func(r journal.Run) bool { return r.State != journal.RunOK }) {
 		// The token of a job may wait for a tree, but may not list it.
-		w.lack = cli.Errorf(cli.Failed, "list them with: node runs --state failed --tree "+journal.Short(root.ID), "not all runs of the tree have succeeded")
+		w.lack = cli.Errorf(cli.Failed, "list them with: tandem runs --state failed --tree "+journal.Short(root.ID), "not all runs of the tree have succeeded")
 		return []journal.Run{}, nil
 	}
 	slices.Reverse(ended)

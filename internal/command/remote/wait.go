@@ -228,7 +228,7 @@ func (w *waiter) listEnded(ctx context.Context) ([]journal.Run, error) {
 		if time.Since(w.cutOff) < relearnTime {
 			return nil, nil
 		}
-		return nil, cli.Errorf(cli.NotFound, "list the runs with: node runs -o wide", "the runs of %s are no longer known", w.runs.Name())
+		return nil, cli.Errorf(cli.NotFound, "list the runs with: tandem runs -o wide", "the runs of %s are no longer known", w.runs.Name())
 	case slices.ContainsFunc(all, func(r journal.Run) bool { return !r.IsOver() }):
 		return nil, nil
 	}

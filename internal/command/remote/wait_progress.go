@@ -116,19 +116,19 @@ func (w *waiter) noteChanges(b *batches.Batch) {
 	id := journal.Short(b.ID)
 	switch {
 	case b.Paused && !w.watch.isPaused:
-		w.note(fmt.Sprintf(cli.Named("batch %s is paused; still waiting\nlet it go on with: node batch resume %s\n"), id, id))
+		w.note(fmt.Sprintf(cli.Named("batch %s is paused; still waiting\nlet it go on with: tandem batch resume %s\n"), id, id))
 	case !b.Paused && w.watch.isPaused:
 		w.note(fmt.Sprintf("batch %s is no longer paused\n", id))
 	}
 	if b.Held > 0 && !w.watch.isHeld {
 		w.note(fmt.Sprintf("batch %s has runs that are on hold after a restore: %d; still waiting\n", id, b.Held))
-		w.note(cli.Named("if they have not run since the backup, an admin lets them go with: node queue release --batch ") + id + "\n")
+		w.note(cli.Named("if they have not run since the backup, an admin lets them go with: tandem queue release --batch ") + id + "\n")
 	}
 	w.watch.isPaused, w.watch.isHeld = b.Paused, b.Held > 0
 }
 
 // HintMissing is the hint for a batch that lacks jobs.
-const HintMissing = "its client has stopped early, or lines were refused; repeat the same program or command to queue the rest: node exec ... --each FILE -d"
+const HintMissing = "its client has stopped early, or lines were refused; repeat the same program or command to queue the rest: tandem exec ... --each FILE -d"
 
 // checkSize reports whether a batch without open runs gets no further ones. It notes the jobs that are missing then, and
 // the successes that need not be listed.

@@ -23,7 +23,7 @@ func clustersCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "clusters",
 		Short: "List the saved clusters, and the local one",
-		Long: `List the clusters that "node login" has saved, and the local cluster while it runs.
+		Long: `List the clusters that "tandem login" has saved, and the local cluster while it runs.
 A star marks the one that commands use when no flag or variable names another.`,
 		Args: cli.Args(),
 	}
@@ -70,14 +70,14 @@ func logoutCommand() *cobra.Command {
 		Use:   "logout [NAME]",
 		Short: "Remove a saved cluster and its token from this machine",
 		Long: `Remove a saved cluster, by default the current one, and its token from this machine.
-The token stays valid; "node token revoke" on a server ends that.`,
+The token stays valid; "tandem token revoke" on a server ends that.`,
 		Args:              cli.OptionalArg("NAME"),
 		ValidArgsFunction: completeNames,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			var name string
 			err := update(func(all *clusters) error {
 				if name = append(args, all.Current)[0]; name == "" {
-					return cli.Errorf(cli.NotFound, "see the names with: node clusters", "there is no current cluster")
+					return cli.Errorf(cli.NotFound, "see the names with: tandem clusters", "there is no current cluster")
 				}
 				_, err := all.find(name)
 				delete(all.Clusters, name)

@@ -119,7 +119,7 @@ func chooseFor(cmd *cobra.Command) (c choice, err error) {
 	case flags.Changed(useFlag) && i >= 0:
 		return c, cli.Errorf(cli.Usage, "leave out one of them", "both --%s and --%s", useFlag, clusterFlags[i])
 	case flags.Changed(useFlag) && name == "":
-		return c, cli.Errorf(cli.Usage, "see the names with: node clusters", "--%s: empty", useFlag)
+		return c, cli.Errorf(cli.Usage, "see the names with: tandem clusters", "--%s: empty", useFlag)
 	case flags.Changed(useFlag) && name != jobName && os.Getenv(grant.EnvNoUse) != "":
 		return c, cli.Errorf(cli.Permission, hintCalls, "--%s: the caller of a job cannot choose a login of this machine", useFlag)
 	case flags.Changed(useFlag):
@@ -170,7 +170,7 @@ func choose(name string) (c choice, err error) {
 		case ok || err != nil:
 			return choice{name: localName, Local: l}, err
 		case name == localName:
-			return c, cli.Errorf(cli.Unreachable, "start one with: node local", "no local cluster runs")
+			return c, cli.Errorf(cli.Unreachable, "start one with: tandem local", "no local cluster runs")
 		}
 	}
 	all, err := load()
@@ -198,7 +198,7 @@ func (c *choice) apply(cmd *cobra.Command) error {
 	}
 	flags := cmd.Flags()
 	if flags.Lookup("gateway") == nil && flags.Lookup("registrar") != nil && len(c.Registrars) == 0 {
-		return cli.Errorf(cli.Usage, "give --registrar here, or to: node login", "the saved cluster %s has no registrar, which this command needs", c.name)
+		return cli.Errorf(cli.Usage, "give --registrar here, or to: tandem login", "the saved cluster %s has no registrar, which this command needs", c.name)
 	}
 	defaults := map[string][]string{"gateway": {c.Gateway}, "registrar": c.Registrars}
 	if len(c.Registrars) == 0 { // The token must not go to the default address.
@@ -238,9 +238,9 @@ func (c *choice) mention(cmd *cobra.Command, err error) error {
 	case c.name == localName:
 		return cli.WithHint(err, "this was the local cluster")
 	case cli.CodeOf(err) == cli.Permission && !errors.As(err, new(*keys.Error)): // No login mends a file of the user.
-		return cli.Errorf(cli.Permission, "this was the saved cluster "+c.name+"; give it another token with: node login", "%w", err)
+		return cli.Errorf(cli.Permission, "this was the saved cluster "+c.name+"; give it another token with: tandem login", "%w", err)
 	case cli.CodeOf(err) == cli.Unreachable:
-		return cli.WithHint(err, "this was the saved cluster "+c.name+"; see all with: node clusters")
+		return cli.WithHint(err, "this was the saved cluster "+c.name+"; see all with: tandem clusters")
 	}
 	return cli.WithHint(err, "this was the saved cluster "+c.name)
 }
@@ -253,5 +253,5 @@ func hintAtMissingCluster(cmd *cobra.Command, err error) error {
 	if hasNoLogin() {
 		return cli.Errorf(cli.Unreachable, hintCalls, "%w", err)
 	}
-	return cli.Errorf(cli.Unreachable, "no cluster is named or saved; start one with: node local; or save one with: node login", "%w", err)
+	return cli.Errorf(cli.Unreachable, "no cluster is named or saved; start one with: tandem local; or save one with: tandem login", "%w", err)
 }

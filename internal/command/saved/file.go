@@ -54,7 +54,7 @@ func (c *Cluster) check(name string) error {
 	path, _ := pathOf(clustersFile) // The file has been read.
 	switch {
 	case c.Gateway == "" && len(c.Registrars) == 0: // The command would go to the default address instead.
-		return cli.Errorf(cli.Failed, "save it again with: node login", "the saved cluster %s has no gateway in %s", name, path)
+		return cli.Errorf(cli.Failed, "save it again with: tandem login", "the saved cluster %s has no gateway in %s", name, path)
 	case strings.ContainsFunc(strings.TrimSpace(c.Gateway)+strings.TrimSpace(c.Token), unicode.IsControl):
 		return errDamaged(path)
 	}
@@ -198,7 +198,7 @@ func (all *clusters) find(name string) (Cluster, error) {
 	case ok:
 		return c, nil
 	case len(all.Clusters) == 0:
-		return c, cli.Errorf(cli.NotFound, "save one with: node login HOST --token TOKEN", "no saved cluster is called %.64q", name)
+		return c, cli.Errorf(cli.NotFound, "save one with: tandem login HOST --token TOKEN", "no saved cluster is called %.64q", name)
 	}
 	return c, cli.Errorf(cli.NotFound, "there are: "+strings.Join(slices.Sorted(maps.Keys(all.Clusters)), ", "), "no saved cluster is called %.64q", name)
 }

@@ -25,16 +25,16 @@ var guesses = map[string][]string{
 
 // argumentHints has the hints for commands whose wrong arguments are probably meant for another command.
 var argumentHints = map[string]string{
-	"run":             "run a job with: node exec NAME; or a node with: node start",
-	"server":          "run a Python app with: node start MODULE:APP; or a further server with: node server --join SERVER",
+	"run":             "run a job with: tandem exec NAME; or a node with: tandem start",
+	"server":          "run a Python app with: tandem start MODULE:APP; or a further server with: tandem server --join SERVER",
 	"local":           "give a Python app as --app MODULE:APP, and a program as --pool NAME=COMMAND",
-	"registrar drain": "drain a machine or a node with: registrar drain --node NAME",
-	"keys token":      "give DIR and NAME; for the cluster of a server, use: node token login NAME",
+	"registrar drain": "drain a machine or a node with: tandem drain NAME",
+	"keys token":      "give DIR and NAME; for the cluster of a server, use: tandem token login NAME",
 }
 
 const (
-	hintSavedIsDown = "check that its server runs (node server), and that this machine can reach it"
-	hintNoGateway   = "check that the cluster runs, and the URL in --gateway or $TANDEM_GATEWAY; that of a server begins with https://, or use: node login"
+	hintSavedIsDown = "check that its server runs (tandem server), and that this machine can reach it"
+	hintNoGateway   = "check that the cluster runs, and the URL in --gateway or $TANDEM_GATEWAY; that of a server begins with https://, or use: tandem login"
 )
 
 // fitHints gives cmd the hints that only tandem can give, because it has servers and saved clusters.

@@ -11,37 +11,11 @@ import (
 
 // earlier has all spellings that still work, but that help, completion and hints do not show. The reference lists them.
 var earlier = struct {
-	commands []cli.Spelling // The first one that fits a text counts.
+	commands []cli.Spelling
 	flags    []earlierFlag
 	settings []string // Flags of nodes, whose visible names are those in the settings file.
 }{
-	commands: []cli.Spelling{
-		{Old: "run", New: "start"},
-		{Old: "serve", New: "start"},
-		{Old: "machines list", New: "machines"},
-		{Old: "machines drain", New: "drain"},
-		{Old: "registrar serve", New: "registrar start"},
-		{Old: "registrar list", New: "actors"},
-		{Old: "registrar ls", New: "actors"},
-		{Old: "registrar find", New: "actors"},
-		{Old: "registrar get", New: "actors"},
-		{Old: "registrar wait", New: "actors wait"},
-		{Old: "registrar nodes", New: "nodes"},
-		{Old: "registrar watch", New: "watch"},
-		{Old: "registrar status", New: "status"},
-		{Old: "registrar check", New: "check"},
-		{Old: "registrar drain --node", New: "drain"},
-		{Old: "registrar evict", New: "evict", Operand: "--node"},
-		{Old: "registrar declare-dead", New: "evict --dead", Operand: "--node"},
-		{Old: "registrar backup", New: "backup"},
-		{Old: "registrar restore", New: "restore"},
-		{Old: "registrar database", New: "database"},
-		{Old: "registrar keys add", New: "keys rotate --step add"},
-		{Old: "registrar keys use", New: "keys rotate --step use"},
-		{Old: "registrar keys drop", New: "keys rotate --step drop"},
-		{Old: "registrar keys", New: "keys"},
-		{Old: "registrar version", New: "version"},
-	},
+	commands: cli.Spellings,
 	flags: []earlierFlag{
 		{of: []string{"registrar start", "registrar serve"}, old: "join", name: "peers"},
 		{old: "join", name: "nats"},

@@ -27,14 +27,15 @@ func Main() {
 	case strings.Contains(name, "registrar") && !isChild: // Also a renamed copy, because tandem lacks its commands.
 		registrar.Main()
 	default:
-		cli.CallAs(name, topCommands(), registrar.Commands(), earlier.commands)
+		cli.CallAs(name, topCommands())
 		cli.Main(root(name, commandIn(os.Args[1:])))
 	}
 }
 
-// topCommands returns the commands at the top of tandem, except for those of registrar.
+// topCommands returns the commands at the top of tandem.
 func topCommands() cli.Commands {
 	all := node.Commands()
+	maps.Copy(all, registrar.TopCommands())
 	maps.Copy(all, machine.Commands())
 	maps.Copy(all, saved.Commands())
 	all["machines"] = registrar.MachinesCommand
@@ -62,22 +63,22 @@ func commandIn(args []string) string {
 	return ""
 }
 
-// root returns the tree of commands. Its texts say node and registrar, as all others do; see [cli.Named]. Unless only
-// is empty, the tree has just that command: making all of them takes a tenth of a short command's time.
+// root returns the tree of commands. Unless only is empty, the tree has just that command: making all of them takes a
+// tenth of a short command's time.
 func root(name, only string) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     name,
 		Short:   "Run work on other machines, and stop it reliably",
 		Version: cli.ReadVersion().Line(),
-		Example: `  node demo                                      # see how work starts on another node, and is stopped
-  node local --pool gzip=gzip                    # run a cluster on this machine, which the other commands find
-  node exec echo --json '"hello"'                # run a job, and print its output
-  node exec -d countdown -- 3600                 # start a run, which goes on without this command
-  node ps                                        # list what runs and waits now
-  node logs -f 3f2a91c4                          # follow the output of a run
-  node cancel 3f2a91c4 --reason "too expensive"  # stop it, wherever it runs
-  node explain 3f2a91c4                          # show who stopped it, when and why
-  registrar list                                 # list all actors`,
+		Example: `  tandem demo                                       # see how work starts on another node, and is stopped
+  tandem local --pool gzip=gzip                     # run a cluster on this machine, which the other commands find
+  tandem exec echo --json '"hello"'                 # run a job, and print its output
+  tandem exec -d countdown -- 3600                  # start a run, which goes on without this command
+  tandem ps                                         # list what runs and waits now
+  tandem logs -f 3f2a91c4                           # follow the output of a run
+  tandem cancel 3f2a91c4 --reason "too expensive"   # stop it, wherever it runs
+  tandem explain 3f2a91c4                           # show who stopped it, when and why
+  tandem actors                                     # list all actors`,
 	}
 	cmd.AddCommand(node.Commands().Make(only)...)
 	cmd.AddCommand(registrar.TopCommands().Make(only)...)

@@ -19,7 +19,7 @@ import (
 const name = "td"
 
 func TestMain(m *testing.M) {
-	cli.CallAs(name, topCommands(), registrar.Commands(), earlier.commands)
+	cli.CallAs(name, topCommands())
 	// The commands must not fall back to a cluster of whoever runs the tests.
 	if err := os.Setenv("XDG_CONFIG_HOME", filepath.Join(os.TempDir(), rand.Text())); err != nil {
 		panic(err)
@@ -116,6 +116,7 @@ func TestCommands_sayWhatToTypeByThisName(t *testing.T) {
 		"registrar get x -o json":  `"hint":"td actors -o wide shows`,
 		"attach x":                 "td runs lists the ids",
 		"exec pool node cancel":    ": td exec pool -- node cancel\n",
+		"exec pool tandem cancel":  ": td exec pool -- tandem cancel\n",
 		"exec node registrar list": ": td exec node -- registrar list\n",
 		"logs 3f2a91c4 --tail few": "hint: give a number of lines, or all",
 		"ps --by=":                 "error: --by: empty",

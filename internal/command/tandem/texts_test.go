@@ -14,15 +14,18 @@ import (
 	"testing"
 
 	"github.com/tandem-actors/tandem/internal/command/cli"
+	"github.com/tandem-actors/tandem/internal/command/registrar"
 )
 
-// leadIns are the words of prose after which our texts name a command. Compare [cli.Determiners].
+// leadIns are the words of prose after which our texts name a command. After other words, node and registrar are nouns.
 var leadIns = []string{"and", "but", "by", "current", "for", "or", "run", "see", "use", "when", "which", "with"}
 
-// withEarlierNames are the files with the table of earlier names, and with the help that only the program node shows.
-var withEarlierNames = []string{"../../command/tandem/names.go", "../../command/node/root.go"}
+// withEarlierNames are the files with tables of commands, and with help that only the programs node and registrar show.
+var withEarlierNames = []string{
+	"../../command/cli/spellings.go", "../../command/tandem/names.go", "../../command/node/root.go", "../../command/registrar/root.go",
+}
 
-// A text that names a command must reach the user through cli.Named, and must name a command that exists.
+// A text must name a command as users of tandem type it. A command's own text must also go through cli.Named.
 func TestTexts_nameTheRightCommand(t *testing.T) {
 	t.Parallel()
 	files := 0
@@ -32,7 +35,7 @@ func TestTexts_nameTheRightCommand(t *testing.T) {
 			return err
 		case d.Name() == "testkit" || d.Name() == "testdata":
 			return filepath.SkipDir
-		case !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") || d.Name() == "name.go":
+		case !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go"):
 			return nil
 		case slices.Contains(withEarlierNames, filepath.ToSlash(path)):
 			return nil
@@ -51,18 +54,20 @@ func TestTexts_nameTheRightCommand(t *testing.T) {
 func TestTexts_mistakesAreFound(t *testing.T) {
 	t.Parallel()
 	for code, want := range map[string]int{
-		`cli.Errorf(1, "see: node ps", "the node runs")`:    0,
-		`fmt.Println(cli.Named("end it: node cancel"))`:     0,
-		`fmt.Println("end it: node cancel")`:                1,
-		`cli.Errorf(1, "", "see: registrar list")`:          1,
-		`cli.Errorf(1, "see: tandem ps", "")`:               1,
-		`cli.Errorf(1, "see: tandem registrar list", "")`:   1,
-		`cli.Errorf(1, "see: node run --buffer", "")`:       1,
-		`cli.Errorf(1, "see: node nodes", "")`:              1,
-		`cli.Errorf(1, "see: registrar cancel", "")`:        1,
-		`cli.Errorf(1, "see: bin/node ps", "")`:             1,
-		`cli.Errorf(1, "see: 'node ps'", "")`:               1,
-		`cli.Errorf(1, "wait until some node runs it", "")`: 1,
+		`cli.Errorf(1, "see: tandem ps", "the node runs")`:        0,
+		`fmt.Println(cli.Named("end it: tandem cancel"))`:         0,
+		`cli.Errorf(1, "wait until some node runs it", "")`:       0,
+		`cli.IfTandem("", "registrar find")`:                      0,
+		`fmt.Println("end it: tandem cancel")`:                    1,
+		`cli.Errorf(1, "", "see: tandem actors")`:                 1,
+		`cli.Errorf(1, "see: node ps", "")`:                       1,
+		`cli.Errorf(1, "release it with node queue release", "")`: 1,
+		`cli.Errorf(1, "see: registrar declare-dead", "")`:        1,
+		`cli.Errorf(1, "see: tandem registrar list", "")`:         1,
+		`cli.Errorf(1, "see: tandem start --buffer", "")`:         1,
+		`cli.Errorf(1, "see: tandem members", "")`:                1,
+		`cli.Errorf(1, "see: bin/tandem ps", "")`:                 1,
+		`cli.Errorf(1, "see: 'tandem ps'", "")`:                   1,
 	} {
 		if got := mistakesIn(t, "../../command/x.go", "package x; func f() { "+code+" }"); len(got) != want {
 			t.Errorf("%s has the mistakes %q, want %d", code, got, want)
@@ -88,15 +93,10 @@ func mistakesIn(t *testing.T, path string, source any) (mistakes []string) {
 		if !slices.ContainsFunc([]string{"node", "registrar", "tandem"}, func(program string) bool { return strings.Contains(text, program) }) {
 			return true
 		}
-		for _, part := range cli.InMessages {
-			text = strings.ReplaceAll(text, part, "")
-		}
-		isNamed := isNamedAt(append(above, n))
-		// Servers have hints in variables, and texts that no command prints.
-		if !isNamed && !isCommand && !slices.ContainsFunc(above, makesError) {
+		if isNotForTandem(literal, above[len(above)-1]) {
 			return true
 		}
-		if mistake := mistakeIn(text, isNamed); mistake != "" {
+		if mistake := mistakeIn(text, isNamedAt(append(above, n)), isCommand); mistake != "" {
 			mistakes = append(mistakes, fmt.Sprintf("%v: %s", set.Position(n.Pos()), mistake))
 		}
 		return true
@@ -104,33 +104,44 @@ func mistakesIn(t *testing.T, path string, source any) (mistakes []string) {
 	return mistakes
 }
 
+// isNotForTandem reports whether tandem never prints literal, because it is a key or is meant for node and registrar.
+func isNotForTandem(literal ast.Expr, parent ast.Node) bool {
+	switch parent := parent.(type) {
+	case *ast.KeyValueExpr:
+		return parent.Key == literal
+	case *ast.CallExpr:
+		return nameOfNode(parent.Fun) == "IfTandem" && parent.Args[1] == literal
+	}
+	return false
+}
+
 // mention matches what may name a command: the word before it, what follows that word, a program, and a command.
 var mention = regexp.MustCompile(`(\w*)(^|[^\w-])(tandem|node|registrar)[ \n]([\w-]+)`)
 
-// mistakeIn returns what is wrong with the commands in text, or "". isNamed says that text goes through cli.Named.
-func mistakeIn(text string, isNamed bool) string {
-	if found := earlierPattern().FindString(cli.Named(text)); isNamed && found != "" {
+// mistakeIn returns what is wrong with the commands in text, or "". isNamed says that text goes through cli.Named, and
+// isCommand that it belongs to a command.
+func mistakeIn(text string, isNamed, isCommand bool) string {
+	if found := earlierPattern().FindString(text); isNamed && found != "" {
 		return fmt.Sprintf("%q is an earlier spelling", found)
 	}
 	for _, m := range mention.FindAllStringSubmatch(text, -1) {
-		before := strings.ToLower(m[1])
-		gap := m[2]
-		program := m[3]
-		command := m[4]
-		exists := func(program string) bool { return cli.Named(program+" "+command) != program+" "+command }
+		before, gap := strings.ToLower(m[1]), m[2]
+		program, command := m[3], m[4]
+		exists := cli.Named("tandem "+command) != "tandem "+command
 		inProse := before != "" && (gap == " " || gap == "\n")
+		if program != "tandem" {
+			isNoun := inProse && !slices.Contains(leadIns, before)
+			if !isNoun && (exists || registrar.Commands()[command] != nil) {
+				return fmt.Sprintf("%q: write the command as users of tandem type it", m[0])
+			}
+			continue
+		}
 		switch {
-		case !exists("node") && !exists("registrar") && command != "registrar", inProse && slices.Contains(cli.Determiners, before):
-		case program == "tandem":
-			return fmt.Sprintf("%q: write node or registrar; cli.Named puts in the name of the program", m[0])
-		case !exists(program) && inProse:
-		case !exists(program):
-			return fmt.Sprintf("%q: %s has no such command", m[0], program)
-		case inProse && !slices.Contains(leadIns, before):
-			return fmt.Sprintf("%q: add %q to leadIns if a command follows, and else to cli.Determiners", m[0], before)
-		case !isNamed:
+		case !exists && isNamed && !inProse && gap != "/":
+			return fmt.Sprintf("%q: tandem has no such command", m[0])
+		case exists && isCommand && !isNamed:
 			return fmt.Sprintf("%q is neither in a hint nor in help: put it into one, or through cli.Named", m[0])
-		case cli.Named(m[0]) == m[0]:
+		case exists && isNamed && cli.Named(m[0]) == m[0]:
 			return fmt.Sprintf("%q: cli.Named does not see a command after %q", m[0], gap)
 		}
 	}

@@ -171,7 +171,7 @@ func (t *Trial) hello(l link, first bool) bool {
 		err = pool.CheckHello(f)
 	}
 	if err != nil {
-		return t.wrong(what, "%v; %s", err, cli.Named("node worker helper prints a library for Python or Node.js, package worker is one for Go"))
+		return t.wrong(what, "%v; %s", err, cli.Named("tandem worker helper prints a library for Python or Node.js, package worker is one for Go"))
 	}
 	t.features = f.Features
 	if t.has(worker.FeatureBinary) {

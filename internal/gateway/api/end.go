@@ -22,7 +22,7 @@ const statusGone = 499
 
 const (
 	hintLater = "the work has not begun; try again in a moment"
-	hintNames = "list actors and their endpoints with: registrar list -o wide"
+	hintNames = "list actors and their endpoints with: tandem actors -o wide"
 )
 
 // answers says how a gateway answers each code of a job. retry is in seconds.
@@ -35,7 +35,7 @@ var answers = map[job.Code]struct {
 	job.CodeUnreachable:      {http.StatusBadGateway, 1, "check that a registrar is running; or try again, if the node of the actor has just crashed"},
 	job.CodeNoQueue:          {http.StatusNotImplemented, 0, "update a node, or leave out lost_after or the headers that make the work a run"},
 	job.CodeOldRegistrars:    {http.StatusNotImplemented, 0, "queued runs need updated registrars; " + release.Upgrade},
-	job.CodeNoDispatcher:     {http.StatusServiceUnavailable, 2, "nothing has changed; try again in a moment, or ask an operator to run registrar check"},
+	job.CodeNoDispatcher:     {http.StatusServiceUnavailable, 2, "nothing has changed; try again in a moment, or ask an operator to run tandem check"},
 	job.CodeBusy:             {http.StatusTooManyRequests, 1, ""},
 	job.CodeStarting:         {http.StatusServiceUnavailable, 2, hintLater},
 	job.CodeDraining:         {http.StatusServiceUnavailable, 1, hintLater},

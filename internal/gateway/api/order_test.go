@@ -21,7 +21,7 @@ func TestProblemOfJob_saysWhyTheQueueHasFailed(t *testing.T) {
 		{queue.ErrOld, 501, "old-registrars", "updated", false, false},
 		{&queue.RefusedError{Refusal: queue.Full}, 429, "busy", "fewer runs", false, true},
 		{&queue.RefusedError{Refusal: queue.NotAllowed}, 403, "not-allowed", "", false, false},
-		{queue.ErrNoDispatcher, 503, "no-dispatcher", "registrar check", false, true},
+		{queue.ErrNoDispatcher, 503, "no-dispatcher", "tandem check", false, true},
 		{&runs.DoubtError{Err: queue.ErrNoDispatcher}, 502, "link-lost", "before you start it again", true, false},
 	} {
 		end := job.Ended(job.Spec{Unattended: runs.Forever}, fmt.Errorf("queue: %w", tt.err), tt.mayExist)

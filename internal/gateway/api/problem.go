@@ -64,7 +64,7 @@ func ExplainStart(err error) error {
 		return NoMajority(err.Error())
 	case errors.Is(err, journal.ErrKeyRefused):
 		return web.Problemf(http.StatusServiceUnavailable, "key-not-stored", "%v", err).WithRetry(30).
-			WithHint("nothing has begun; try again later, or ask an operator to run registrar check")
+			WithHint("nothing has begun; try again later, or ask an operator to run tandem check")
 	}
 	return err
 }

@@ -140,7 +140,7 @@ func (p *Pool) accept(w *proc, f *worker.Frame) error {
 		w.router.TrustTags()
 	}
 	if n := w.cfg.Concurrency; n > 1 && !w.has(worker.FeatureConcurrent) {
-		return fmt.Errorf("it runs one job at a time, but the pool has concurrency: %d; update its library (node worker helper prints the current one), or leave that setting out", n)
+		return fmt.Errorf("it runs one job at a time, but the pool has concurrency: %d; update its library (tandem worker helper prints the current one), or leave that setting out", n)
 	}
 	if w.cfg.PerKey && len(f.Defaults)+len(f.Schedules) > 0 {
 		return errors.New("it declares defaults or schedules, but the runs of a pool with per_key do not wait in the queue; leave them out")

@@ -83,7 +83,7 @@ func (c *lineClient) stdout(ctx context.Context, out io.Reader) error {
 			return fmt.Errorf("a line of its output is longer than %d bytes", output.MaxLine)
 		}
 		if c.damaged == nil && !utf8.Valid(line) {
-			c.damaged = fmt.Errorf("bytes of its output were replaced, because line %d is not UTF-8: have the program write UTF-8 or base64, or run it with a current node exec, which passes on all bytes", number)
+			c.damaged = fmt.Errorf("bytes of its output were replaced, because line %d is not UTF-8: have the program write UTF-8 or base64, or run it with a current tandem exec, which passes on all bytes", number)
 		}
 		if err := c.opener.Send(ctx, payload{JSON: value.Text(strings.ToValidUTF8(string(line), "\uFFFD"))}); err != nil {
 			return err

@@ -79,7 +79,7 @@ func (w *proc) encode(v payload) (text json.RawMessage, raw []byte, err error) {
 	case v.Bytes == nil || limit == 0:
 		text, err := asJSON(v, max(limit, maxFrameValue))
 		if err != nil && limit == 0 {
-			err = fmt.Errorf("%w; a worker with a current library takes more, see node worker helper", err)
+			err = fmt.Errorf("%w; a worker with a current library takes more, see tandem worker helper", err)
 		}
 		return json.RawMessage(text), nil, err
 	case len(v.Bytes) > limit:

@@ -133,7 +133,7 @@ func TestPool_workerWithoutBinaryGetsBase64(t *testing.T) {
 		t.Errorf("the worker gets %q, %v", got, err)
 	}
 	_, err := cluster.Func[[]byte, string]("chatty").Call(s.ctx(), s.to, make([]byte, worker.MaxFrame/4*3))
-	if !errors.As(err, new(*cluster.TooLarge)) || !strings.Contains(err.Error(), "node worker helper") {
+	if !errors.As(err, new(*cluster.TooLarge)) || !strings.Contains(err.Error(), "tandem worker helper") {
 		t.Errorf("too much for a frame: %v", err)
 	}
 }

@@ -46,7 +46,7 @@ func (s *Status) Problems() (problems []string) {
 		problems = append(problems, fmt.Sprintf("the queue is %d %% full, and then refuses runs: add workers, cancel runs, or raise --history-size", s.Bytes*100/s.MaxBytes))
 	}
 	if sum.Held > 0 {
-		problems = append(problems, fmt.Sprintf("restored runs are on hold (%d): cancel those that have run already, and let the others begin with node queue release", sum.Held))
+		problems = append(problems, fmt.Sprintf("restored runs are on hold (%d): cancel those that have run already, and let the others begin with tandem queue release", sum.Held))
 	}
 	var failing []string
 	for _, q := range s.Queues {
@@ -61,7 +61,7 @@ func (s *Status) Problems() (problems []string) {
 		failing = append(failing[:maxNamed], fmt.Sprintf("and %d more", len(failing)-maxNamed))
 	}
 	if len(failing) > 0 {
-		problems = append(problems, fmt.Sprintf("runs fail at %s, but not on other nodes: node runs --state failed shows why", strings.Join(failing, ", ")))
+		problems = append(problems, fmt.Sprintf("runs fail at %s, but not on other nodes: tandem runs --state failed shows why", strings.Join(failing, ", ")))
 	}
 	if sum.Waiting > 0 && !s.Lasts {
 		problems = append(problems, fmt.Sprintf("the queued runs (%d) end with the last registrar: give registrars --state-dir, on Kubernetes with persistence, or --database", sum.Waiting))

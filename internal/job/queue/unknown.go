@@ -58,7 +58,7 @@ func countRuns(n int) string {
 // HintSettle ends with the command that settles the runs of node now. That has the uuid, because the next node on the
 // machine has the same name.
 func HintSettle(node identity.NodeID) string {
-	return fmt.Sprintf("if that machine is off, an admin settles its runs now with: registrar declare-dead --node %v --reason gone", node.UUID)
+	return fmt.Sprintf("if that machine is off, an admin settles its runs now with: tandem evict --dead %v --reason gone", node.UUID)
 }
 
 // MostUrgent returns up to limit of the nodes. Those that hold up the most runs come first.

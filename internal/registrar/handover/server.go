@@ -192,7 +192,7 @@ func (s *Server) setAside() (string, error) {
 }
 
 func logSetAside(logger *slog.Logger, path string) {
-	const hint = "copy the file before the handover pod ends, unpack it with tar, and run: registrar restore history.db --state-dir DIR"
+	const hint = "copy the file before the handover pod ends, unpack it with tar, and run: tandem restore history.db --state-dir DIR"
 	// Log: A registrar has started without the history in `file`, which lasts as long as the handover pod. You can
 	// [restore it](kubernetes.md#when-the-handover-pod-is-down).
 	logger.Error("history set aside", slog.String("file", path), slog.String("hint", hint))

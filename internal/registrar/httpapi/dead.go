@@ -44,11 +44,11 @@ func (s *Server) declareDead(ctx context.Context, in *declareDeadInput) (*answer
 	}
 	switch {
 	case errors.Is(err, history.ErrNotSilent):
-		return nil, web.Problemf(http.StatusNotFound, "not-found", "%v", err).WithHint("list the runs of silent nodes with: node runs --state unknown")
+		return nil, web.Problemf(http.StatusNotFound, "not-found", "%v", err).WithHint("list the runs of silent nodes with: tandem runs --state unknown")
 	case errors.As(err, new(*journal.AmbiguousError)):
 		return nil, web.Problemf(http.StatusConflict, "ambiguous", "%v", err).WithHint("give the uuid of one")
 	case errors.Is(err, history.ErrAlive):
-		return nil, web.Problemf(http.StatusConflict, "alive", "node %v answers, so it is not dead", result.Node).WithHint("cancel its runs with: node cancel ID")
+		return nil, web.Problemf(http.StatusConflict, "alive", "node %v answers, so it is not dead", result.Node).WithHint("cancel its runs with: tandem cancel ID")
 	case err != nil:
 		return nil, web.Problemf(http.StatusServiceUnavailable, "in-doubt", "%d runs were declared lost, but not all: %v", result.Lost, err).WithRetry(2)
 	}

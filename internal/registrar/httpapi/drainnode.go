@@ -72,7 +72,7 @@ func (s *Server) drainNode(ctx context.Context, in *drainNodeInput) (*answer[Dra
 	switch left, err := s.cfg.DrainNode(ctx, node, request); {
 	case errors.Is(err, fault.ErrNotFound):
 		return nil, web.Problemf(http.StatusConflict, "cannot-drain", "%s is a program of your own, a command, or a node of an earlier release", node.Name).
-			WithHint("stop it on its machine; node run drains after SIGTERM")
+			WithHint("stop it on its machine; tandem start drains after SIGTERM")
 	case err != nil:
 		return nil, web.Problemf(http.StatusBadGateway, "unreachable", "%s may not drain: %v", node.Name, err).WithHint("try again in a moment")
 	default:

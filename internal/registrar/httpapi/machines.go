@@ -41,7 +41,7 @@ func (s *Server) registerMachines(api huma.API) {
 // noServer is the answer of a registrar that belongs to no server.
 func noServer() *web.Problem {
 	return web.Problemf(http.StatusNotFound, "no-server", "only the cluster of a server has machines, and makes tokens").
-		WithHint("list the nodes with: registrar nodes; make a token with: registrar keys token")
+		WithHint("list the nodes with: tandem nodes; make a token with: tandem keys token")
 }
 
 func (s *Server) listMachines(ctx context.Context, _ *struct{}) (*headed[Machines], error) {
@@ -71,7 +71,7 @@ func (s *Server) removeMachine(ctx context.Context, in *removeMachineInput) (*an
 	defer stop()
 	switch removed, err := s.cfg.Machines.Remove(ctx, in.ID, why); {
 	case errors.Is(err, enroll.ErrNoMachine):
-		return nil, web.Problemf(http.StatusNotFound, "not-found", "no machine has the id %q", in.ID).WithHint("see the ids with: node machines")
+		return nil, web.Problemf(http.StatusNotFound, "not-found", "no machine has the id %q", in.ID).WithHint("see the ids with: tandem machines")
 	case err != nil:
 		return nil, unsaved(err)
 	default:

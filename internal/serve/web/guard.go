@@ -182,7 +182,7 @@ func (g *Guard) checkToken(r *http.Request, need keys.Scope) (owner string, refu
 		WithHint("send the header Authorization: Bearer TOKEN, with a token from the file tokens in the keys directory of the " + g.Where)
 	if token, ok := bearer(r); ok {
 		if at := g.Tokens.Expired(token); !at.IsZero() {
-			p.Detail, p.Hint = "this token expired at "+at.Format(time.RFC3339), "ask for a new one; registrar keys token makes it"
+			p.Detail, p.Hint = "this token expired at "+at.Format(time.RFC3339), "ask for a new one; tandem keys token makes it"
 		}
 	}
 	p.GetHeaders().Set("WWW-Authenticate", `Bearer realm="tandem"`)

@@ -52,7 +52,7 @@ func Client(addrs []string, timeout time.Duration, bearer *cli.Bearer) (*httpapi
 // HintNoAnswer returns the hint for registrars that do not answer. For a saved cluster, package tandem finds this text
 // in the hint of an error, and replaces it with advice about the server.
 func HintNoAnswer() string {
-	return cli.IfTandem("check that the cluster runs", "start one with: registrar serve") + "; or say where it is with --registrar or $REGISTRAR_ADDR"
+	return cli.IfTandem("check that the cluster runs", "start one with: tandem registrar start") + "; or say where it is with --registrar or $REGISTRAR_ADDR"
 }
 
 // Explain gives errors of a client an exit code and a hint.
@@ -78,9 +78,9 @@ func ExplainServer(err error) error {
 	switch e, ok := errors.AsType[*httpapi.StatusError](err); {
 	case !ok:
 	case e.Type == "urn:tandem:no-server":
-		return cli.Errorf(cli.Failed, "list the nodes with: registrar nodes; for a cluster that machines can join, use node server; with your own keys, make a token with: registrar keys token", "%w", e)
+		return cli.Errorf(cli.Failed, "list the nodes with: tandem nodes; for a cluster that machines can join, use tandem server; with your own keys, make a token with: tandem keys token", "%w", e)
 	case e.Type == "urn:tandem:scope":
-		return cli.Errorf(cli.Permission, "log in with a token from: node token login NAME --scope admin", "%w", e)
+		return cli.Errorf(cli.Permission, "log in with a token from: tandem token login NAME --scope admin", "%w", e)
 	case e.Status == http.StatusNotFound && e.Type != "urn:tandem:not-found":
 		return cli.Errorf(cli.Failed, "a server of release 0.4 cannot do this; update it", "%w", e)
 	case e.Status == http.StatusUnprocessableEntity:
@@ -91,7 +91,7 @@ func ExplainServer(err error) error {
 
 // codeAndHint returns the exit code and the hint for an HTTP error status.
 func codeAndHint(e *httpapi.StatusError) (code cli.Code, what string) {
-	const version = "is it of this version? registrar version says which one this is"
+	const version = "is it of this version? tandem version says which one this is"
 	const path = "give --registrar or $REGISTRAR_ADDR the address alone, like " + defaultAddr
 	switch e.Status {
 	case http.StatusUnauthorized, http.StatusForbidden:
@@ -107,7 +107,7 @@ func codeAndHint(e *httpapi.StatusError) (code cli.Code, what string) {
 		return cli.Permission, "a proxy may ask for credentials; registrars do not: give --registrar its own address"
 	case http.StatusNotFound:
 		if e.Type == "urn:tandem:not-found" {
-			return cli.NotFound, "see what there is with: registrar list --state all; or: registrar nodes"
+			return cli.NotFound, "see what there is with: tandem actors --state all; or: tandem nodes"
 		}
 		return cli.Usage, path
 	case http.StatusConflict:
