@@ -300,8 +300,13 @@ func (c Client) cancelInQueue(ctx context.Context, run journal.Run, request *Can
 	}
 	request.Wave = cmp.Or(request.Wave, identity.New())
 	a, err := c.cancelStored(ctx, request.kept())
-	if err != nil || a.Run.Node == run.Node && !a.Run.IsOver() && run.IsSilent() {
+	switch {
+	case err != nil:
 		return run, err
+	case a.Run == nil:
+		return run, errNoRunInAnswer
+	case run.IsSilent() && a.Run.Node == run.Node && !a.Run.IsOver(): // The stored state does not show that the node is silent.
+		return run, nil
 	}
 	return *a.Run, nil
 }

@@ -90,6 +90,9 @@ func (c Client) PrepareAdd(ctx context.Context, r *Addition) (*queue.Add, error)
 	return add, nil
 }
 
+// errNoRunInAnswer says that the dispatcher has neither refused a request about a run, nor returned that run.
+var errNoRunInAnswer = &refusalError{"the answer of the registrars lacks the run; try again later", cluster.ErrUnreachable}
+
 // Add stores a run with its key, without asking a node. After a [*DoubtError], it may exist.
 func (c Client) Add(ctx context.Context, r *Addition) (none Started, _ error) {
 	add, err := c.PrepareAdd(ctx, r)
@@ -99,6 +102,8 @@ func (c Client) Add(ctx context.Context, r *Addition) (none Started, _ error) {
 	switch a, err := c.queueClient().Ask(ctx, add); {
 	case errors.Is(err, queue.ErrUnanswered):
 		return none, &DoubtError{r.ID, err}
+	case err == nil && a.Run == nil:
+		return none, &DoubtError{r.ID, errNoRunInAnswer}
 	case a.Refusal == queue.NotAllowed:
 		return none, job.Refuse(job.CodeNotAllowed, err)
 	case a.Refusal == queue.KeyReused, err == nil && job.Owner(a.Run.By) != job.Owner(r.By): // Never show another owner's run.
