@@ -1,17 +1,18 @@
 package runs
 
 import (
-	"cmp"
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
+	"slices"
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/job"
+	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -55,46 +56,6 @@ type Client struct {
 	HasVanished func() bool
 }
 
-// Start starts a run on the actor of p, and returns when the actor has taken the work. ctx comes
-// from [cluster.Node.As], whose uuid becomes the id of the run. So within [cluster.Node.Spread],
-// the run gets the worker that a pool holds for it. Refusals of the manager count as those of p.
-//
-// If the run has started, Start returns it even if ctx is done by then. If another run has the [job.Spec.Key], Start
-// returns that one. After a [*DoubtError], the run may exist.
-func (c Client) Start(ctx context.Context, p *cluster.Portal, spec job.Spec) (journal.Run, error) {
-	if err := c.join(ctx, &spec); err != nil {
-		return journal.Run{}, err
-	}
-	run, err := c.once(ctx, p.ID().Name, &spec, func() (Started, error) { return c.start(ctx, p, spec) })
-	if isDoubt(err) && spec.Key != (journal.Hash{}) {
-		if run, ok, _ := c.Repeated(ctx, p.ID().Name, spec); ok { // Otherwise the doubt remains.
-			return run, nil
-		}
-	}
-	return run, err
-}
-
-// start is one try of Start.
-func (c Client) start(ctx context.Context, p *cluster.Portal, spec job.Spec) (Started, error) {
-	run, err := c.startOn(ctx, p.ID().Node, p, spec)
-	if !errors.Is(err, ErrNoManager) {
-		return run, err
-	}
-	// The actor's node has no manager, so try the nodes that have one, in random order. This node comes last, and also
-	// serves if no registrar answers.
-	keepers, failure := c.keepers(ctx)
-	rand.Shuffle(len(keepers), func(i, j int) { keepers[i], keepers[j] = keepers[j], keepers[i] })
-	for _, node := range append(keepers, c.Node.ID().Node) {
-		switch run, err = c.startOn(ctx, node, p, spec); {
-		case errors.As(err, new(*refusalError)):
-			failure = err
-		case !errors.Is(err, ErrNoManager):
-			return run, err
-		}
-	}
-	return run, cmp.Or(failure, ErrNoManager)
-}
-
 // A refusalError reports that nothing was done. It has its own text, and wraps a standard error.
 type refusalError struct {
 	text string
@@ -105,41 +66,6 @@ func (e *refusalError) Error() string { return e.text }
 
 // Unwrap returns the standard error, such as [cluster.ErrBusy].
 func (e *refusalError) Unwrap() error { return e.why }
-
-// startOn starts the run through the manager on node. The error is ErrNoManager if the node has none, and a
-// *refusalError if it is busy or draining, so that Start may try another.
-func (c Client) startOn(ctx context.Context, node identity.NodeID, p *cluster.Portal, spec job.Spec) (s Started, err error) {
-	me, _ := cluster.Self(ctx)
-	request := StartRequest{ID: me.UUID, Actor: p.ID(), Spec: spec}
-	manager := c.Node.Service(node, Service).WithLateMessages() // A run that has started is returned even after a cancel.
-	calling := c.Node.As(ctx, me.Name, identity.New())          // me.UUID is the id of the run.
-	if spec.Key == (journal.Hash{}) {
-		s.Run, err = StartRun.Call(calling, manager, request)
-	} else {
-		s, err = StartOnce.Call(calling, manager, request)
-	}
-	c.cancelUnanswered(ctx, node, me.UUID, err)
-	if errors.As(err, new(*cluster.LinkLost)) || s.Run.State == journal.RunUnknown {
-		return Started{}, &DoubtError{me.UUID, cmp.Or(err, journal.ErrNoMajority)}
-	}
-	s.Run = c.confirmEnd(ctx, s.Run)
-	return s, asRefusal(manager, err)
-}
-
-// asRefusal converts a refusal of manager itself, and returns other errors as they are.
-func asRefusal(manager *cluster.Portal, err error) error {
-	switch {
-	case manager.Refused(err, cluster.ErrNotFound):
-		return ErrNoManager
-	case manager.Refused(err, cluster.ErrBusy):
-		return &refusalError{err.Error(), cluster.ErrBusy}
-	case manager.Refused(err, cluster.ErrDraining):
-		return &refusalError{err.Error(), cluster.ErrDraining}
-	case refusesLease(manager, err):
-		return job.Refuse(job.CodeNoQueue, err)
-	}
-	return err
-}
 
 // List returns the runs that q selects. The error matches [cluster.ErrUnreachable] if no registrar answers.
 func (c Client) List(ctx context.Context, q journal.RunQuery) (journal.RunList, error) {
@@ -192,33 +118,6 @@ func (c Client) Find(ctx context.Context, id string) (none journal.Run, err erro
 	}
 }
 
-// Send gives input to the work of run. It waits while the run is queued, or the work does not read. The error is
-// [ErrNoInput] if the run is over, or its input has ended. To send much to a queued run, call [Client.Begun] first.
-func (c Client) Send(ctx context.Context, run journal.Run, in job.Input) error {
-	run, err := c.Begun(ctx, run)
-	if err != nil {
-		return err
-	}
-	if run.IsOver() {
-		return ErrNoInput
-	}
-	taken, err := SendToRun.Call(ctx, c.Node.Service(run.Node, Service), InputRequest{run.ID, in})
-	isRefused := err == nil && !taken || errors.As(err, new(*cluster.RemoteError))
-	if isRefused && run.Retries > 0 {
-		now, err := c.askStored(ctx, run.ID)
-		if err != nil {
-			return err
-		}
-		if attemptOf(&now) > attemptOf(&run) { // So no earlier attempt has taken input.
-			return c.Send(ctx, now, in)
-		}
-	}
-	if err == nil && !taken {
-		return ErrNoInput
-	}
-	return err
-}
-
 // relocate is called when the node of *run has failed a request with err. If the run is no longer there, relocate
 // updates *run and returns true.
 func (c Client) relocate(ctx context.Context, run *journal.Run, err error) bool {
@@ -242,105 +141,25 @@ func (c Client) relocate(ctx context.Context, run *journal.Run, err error) bool 
 	}
 }
 
-// Cancel cancels run, and returns it when its work has ended. A run that is over stays as it is. If its node does
-// not answer, the error is a [*SilentError].
-func (c Client) Cancel(ctx context.Context, run journal.Run, reason string) (journal.Run, error) {
-	return c.CancelAs(ctx, run, Cancellation{ID: run.ID, Reason: reason, Kill: c.Kill})
+// queueClient returns the client by which c reaches the dispatcher.
+func (c Client) queueClient() *queue.Client { return queue.ClientOf(c.Node.Journal()) }
+
+// self returns the identity under which c acts in ctx.
+func (c Client) self(ctx context.Context) identity.ActorID {
+	if me, _ := cluster.Self(ctx); !me.IsZero() {
+		return me
+	}
+	return c.Node.ID()
 }
 
-// CancelAs is Cancel with a whole request. It follows the run if that waits again.
-func (c Client) CancelAs(ctx context.Context, run journal.Run, request Cancellation) (journal.Run, error) {
-	keep := func() error { return c.keep(ctx, "run "+journal.Short(run.ID), request.kept(), run.Node) }
-	for !run.IsOver() {
-		var unnoted error // Why the run may wait again, if its node returns it or its attempt fails.
-		if run, unnoted = c.cancelInQueue(ctx, run, &request); run.IsOver() {
-			break
-		} else if IsStored(&run) {
-			return run, unnoted
-		}
-		now, err := c.cancelAt(ctx, run, request)
-		switch isLost := errors.As(err, new(*cluster.LinkLost)); {
-		case err == nil:
-			run = c.confirmEnd(ctx, now)
-		case isLost && unnoted != nil:
-			_ = keep() // The caller must cancel again in any case.
-			return run, unnoted
-		case isLost && run.IsSilent():
-			return run, keep()
-		case c.relocate(ctx, &run, err):
-		case isLost, run.IsSilent() && run.To != identity.NodeID{}:
-			return run, keep()
-		case ctx.Err() != nil: // The cancel may not have arrived.
-			_ = keep() // The caller has stopped waiting.
-			return run, err
-		default:
-			return run, err
-		}
-	}
-	if IsInDoubt(&run) {
-		return run, &refusalError{fmt.Sprintf("run %s was not canceled, and may go on: %s", journal.Short(run.ID), run.Reason), cluster.ErrUnreachable}
-	}
-	return run, nil
+// keepers returns some nodes that have a manager, the oldest first.
+func (c Client) keepers(ctx context.Context) ([]identity.NodeID, error) {
+	list, err := c.List(ctx, journal.RunQuery{Limit: 1})
+	return oldestFirst(list.Keepers), err
 }
 
-// errMayRetry says that the cancel of a run with retries is not known to be stored.
-var errMayRetry = &refusalError{"the run may be retried, because the registrars have not confirmed its cancel; cancel again later", cluster.ErrUnreachable}
-
-// cancelInQueue sends request to the queue of the registrars if run is from there, and may still begin or be retried. It
-// returns the state of run, which no longer waits there unless there is an error.
-func (c Client) cancelInQueue(ctx context.Context, run journal.Run, request *Cancellation) (journal.Run, error) {
-	hasBegun := !run.Begun.IsZero()
-	if !run.Stored || hasBegun && !run.MayRetry() {
-		return run, nil
-	}
-	if hasBegun && !run.IsSilent() { // Its work must not wait for a dispatcher that is away.
-		var stop context.CancelFunc
-		ctx, stop = context.WithTimeoutCause(ctx, headStart, errMayRetry)
-		defer stop()
-	}
-	request.Wave = cmp.Or(request.Wave, identity.New())
-	a, err := c.cancelStored(ctx, request.kept())
-	switch {
-	case err != nil:
-		return run, err
-	case a.Run == nil:
-		return run, errNoRunInAnswer
-	case run.IsSilent() && a.Run.Node == run.Node && !a.Run.IsOver(): // The stored state does not show that the node is silent.
-		return run, nil
-	}
-	return *a.Run, nil
-}
-
-// IsInDoubt reports whether nobody knows if run goes on, or how it has ended. That includes a run that is lost without a
-// time of its end, as after a restore.
-func IsInDoubt(run *journal.Run) bool {
-	return run.State == journal.RunUnknown || run.State == journal.RunLost && run.Ended.IsZero()
-}
-
-// cancelAt sends request to the manager of run.
-func (c Client) cancelAt(ctx context.Context, run journal.Run, request Cancellation) (journal.Run, error) {
-	manager := c.Node.Service(run.Node, Service)
-	now, err := CancelRun.Call(ctx, manager, request)
-	switch {
-	case manager.Refused(err, cluster.ErrBusy):
-		return Client{Node: c.Node, Kill: request.Kill}.cancelWork(ctx, run, request.Reason)
-	case errors.As(err, new(*cluster.LinkLost)): // Its node may have stalled, and be back soon.
-		return CancelRun.Call(ctx, manager, request)
-	}
-	return now, err
-}
-
-// cancelWork is Cancel for a run whose node is too busy for calls. A cancel by id needs no task on any node.
-func (c Client) cancelWork(ctx context.Context, run journal.Run, reason string) (journal.Run, error) {
-	if _, err := c.StopWork(ctx, run, c.Node.StopID, c.cause(reason)); err != nil && !errors.Is(err, cluster.ErrNotFound) {
-		return run, err
-	}
-	for { // The manager learns of the end a moment after the work's node.
-		if now, err := c.Find(ctx, run.ID.String()); err != nil || now.IsOver() {
-			return now, err
-		}
-		if sleep.For(ctx, findPause) != nil {
-			return run, context.Cause(ctx)
-		}
-	}
+// oldestFirst sorts nodes by the time of their start, and removes duplicates.
+func oldestFirst(nodes []identity.NodeID) []identity.NodeID {
+	slices.SortFunc(nodes, func(a, b identity.NodeID) int { return bytes.Compare(a.UUID[:], b.UUID[:]) })
+	return slices.Compact(nodes)
 }

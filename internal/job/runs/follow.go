@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
@@ -195,4 +196,37 @@ func (f *follower) tellRetry(failed []journal.Attempt) error {
 	run := f.run
 	run.Attempt, run.Attempts = failed[len(failed)-1].Number+1, &failed
 	return f.reader.Retried(run)
+}
+
+// awaitStored returns the state of run when it no longer waits in the queue. While there is no dispatcher, it asks the
+// lists. If isAttached is set, the wait keeps the run from being canceled as unattended.
+func (c Client) awaitStored(ctx context.Context, run journal.Run, isAttached bool) (journal.Run, error) {
+	for {
+		a, err := c.queueClient().Ask(ctx, &queue.Await{Run: run.ID, Attached: isAttached, Gateway: c.Gateway})
+		switch {
+		case err == nil && a.Run == nil:
+		case err == nil && !IsStored(a.Run):
+			return *a.Run, nil
+		case sleep.For(ctx, findPause) != nil: // The dispatcher has too many readers, or does not know the run yet.
+			return run, context.Cause(ctx)
+		case err != nil: // If the run waits for the registrars, so does its reader.
+			if now, err := c.Find(ctx, run.ID.String()); !IsStored(&now) && !errors.Is(err, cluster.ErrUnreachable) {
+				return cmp.Or(now, run), err
+			}
+		}
+	}
+}
+
+// leaveTimeout is how long a gateway waits for the dispatcher to confirm that a reader has left.
+const leaveTimeout = 250 * time.Millisecond
+
+// leaveStored tells the dispatcher that the client of a gateway no longer reads run.
+func (c Client) leaveStored(ctx context.Context, run identity.UUID) {
+	ctx, stop := context.WithTimeout(context.WithoutCancel(ctx), leaveTimeout)
+	defer stop()
+	last := queue.Await{Run: run, Attached: true, Gateway: c.Gateway, Left: queue.Disconnected}
+	if c.HasVanished != nil && c.HasVanished() {
+		last.Left = queue.Vanished
+	}
+	_, _ = c.queueClient().Try(ctx, &last) // Without it, the run only waits longer.
 }

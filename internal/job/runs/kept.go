@@ -54,24 +54,6 @@ func (c Client) keep(ctx context.Context, what string, cancel journal.KeptCancel
 	return &SilentError{What: what, Node: nodes[0], Err: c.Node.Journal().KeepCancels(context.WithoutCancel(ctx), cancels)}
 }
 
-// cancelUnanswered is called when the start of the run id on node has ended with err. If somebody has canceled the
-// request, and node has not answered, the run may exist. That cancel is then left with the registrars.
-func (c Client) cancelUnanswered(ctx context.Context, node identity.NodeID, id identity.UUID, err error) {
-	why, isCanceled := errors.AsType[*cluster.Canceled](context.Cause(ctx))
-	if isCanceled && (errors.As(err, new(*cluster.LinkLost)) || errors.As(err, new(*cluster.TooSlow))) {
-		cancel := journal.KeptCancel{Run: id, By: why.Canceller, Reason: why.Reason(), Kill: why.Kill, Wave: why.Wave}
-		_ = c.keep(ctx, "run "+journal.Short(id), cancel, node) // The client learns from err that the run may exist.
-	}
-}
-
-// self returns the identity under which c acts in ctx.
-func (c Client) self(ctx context.Context) identity.ActorID {
-	if me, _ := cluster.Self(ctx); !me.IsZero() {
-		return me
-	}
-	return c.Node.ID()
-}
-
 // StopOwner is [cluster.Node.StopOwner], and also leaves the cancel with the registrars for the runs of silent nodes.
 // It also cancels the runs of owner in the queue of the registrars, and returns them as requests.
 func (c Client) StopOwner(ctx context.Context, owner, reason string) ([]journal.Target, error) {

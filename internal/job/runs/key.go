@@ -125,3 +125,16 @@ func (c Client) claimByVotes(ctx context.Context, claim *journal.Claim) (*journa
 	}
 	return &holder, err
 }
+
+// Share lets the trees of the job that has asked for spec wait for run, which an earlier start with the same key has
+// begun. After an error, the start must be repeated, or these trees could succeed without run.
+func (c Client) Share(ctx context.Context, run *journal.Run, spec *job.Spec) error {
+	if spec.Parent == (identity.UUID{}) || spec.Parent == run.Parent {
+		return nil
+	}
+	err := c.queueClient().Share(ctx, run, spec.Ancestors.With(spec.Parent))
+	if err == nil || queue.IsRefused(err, queue.Stopped) {
+		return nil // Release 0.5.0 refuses the request as stopped, and shares nothing.
+	}
+	return job.Refuse(job.CodeNoDispatcher, fmt.Errorf("add run %s to the tree of the calling job: %w", journal.Short(run.ID), err))
+}

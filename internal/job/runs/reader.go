@@ -245,25 +245,3 @@ func (c Client) Await(ctx context.Context, run journal.Run, timeout time.Duratio
 	}
 	return c.Attach(ctx, run, View{OnlyEnd: true, NoFollow: true}, Reader{})
 }
-
-// errBegun ends the wait of [Client.Begun].
-var errBegun = errors.New("the run has begun")
-
-// Begun waits while run is queued, and returns it when it has begun or is over. Waiting does not count as being
-// attached.
-func (c Client) Begun(ctx context.Context, run journal.Run) (journal.Run, error) {
-	if run.State != journal.RunQueued && run.State != journal.RunUnknown {
-		return run, nil
-	}
-	f := c.newFollower(run, View{OnlyEnd: true}, Reader{Attached: func(now journal.Run) error {
-		if now.State != journal.RunQueued {
-			return errBegun
-		}
-		return nil
-	}})
-	_, err := f.follow(ctx)
-	if errors.Is(err, errBegun) || errors.Is(err, errGone) {
-		return f.run, nil
-	}
-	return f.run, err
-}

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -32,4 +33,15 @@ func ParseStates(text string) (string, error) {
 	}
 	slices.Sort(states)
 	return strings.Join(slices.Compact(states), ","), nil
+}
+
+// IsInDoubt reports whether nobody knows if run goes on, or how it has ended. That includes a run that is lost without a
+// time of its end, as after a restore.
+func IsInDoubt(run *journal.Run) bool {
+	return run.State == journal.RunUnknown || run.State == journal.RunLost && run.Ended.IsZero()
+}
+
+// IsStored reports whether run waits in the queue of the registrars, where no node has it.
+func IsStored(run *journal.Run) bool {
+	return run.Stored && run.Node == identity.NodeID{} && !run.IsOver()
 }

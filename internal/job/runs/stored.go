@@ -5,24 +5,20 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
 	"slices"
-	"sync"
 	"time"
 
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/base/work"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/queue"
-	"github.com/tandem-actors/tandem/journal"
 	"github.com/tandem-actors/tandem/telemetry"
 )
 
-// This file is the client's end of the queue that registrars keep.
+// This file stores the request of a run in the queue, and reads it back.
 
 // A StoredRequest is what a node needs to begin a queued run. Stores keep it, so its fields and those of [job.Spec] must
 // stay.
@@ -30,14 +26,6 @@ type StoredRequest struct {
 	Spec   job.Spec
 	Trace  traceContext `cbor:",omitzero"`
 	Origin string       `cbor:",omitempty"` // See package grant.
-}
-
-// queueClient returns the client by which c reaches the dispatcher.
-func (c Client) queueClient() *queue.Client { return queue.ClientOf(c.Node.Journal()) }
-
-// IsStored reports whether run waits in the queue of the registrars, where no node has it.
-func IsStored(run *journal.Run) bool {
-	return run.Stored && run.Node == identity.NodeID{} && !run.IsOver()
 }
 
 // An Addition is a new run for the queue.
@@ -129,112 +117,6 @@ func (c Client) RequestOf(ctx context.Context, w *queue.Waiting) (r StoredReques
 		return r, fmt.Errorf("the store has a damaged request: %w", err)
 	}
 	return r, nil
-}
-
-// cancelStored cancels the runs that cancel selects, as far as they have not begun.
-func (c Client) cancelStored(ctx context.Context, cancel journal.KeptCancel) (queue.Answer, error) {
-	cancel.ID, cancel.Wave = identity.New(), cmp.Or(cancel.Wave, identity.New())
-	if cancel.By.IsZero() {
-		cancel.By = c.self(ctx)
-	}
-	a, err := c.queueClient().Cancel(ctx, cancel)
-	switch {
-	case err == nil:
-		return a, nil
-	case ctx.Err() != nil:
-		return a, context.Cause(ctx)
-	}
-	return a, &refusalError{fmt.Sprintf("queued runs may still begin: %v; cancel again later", err), cluster.ErrUnreachable}
-}
-
-// CancelQueued carries out request for the run of s, or else for the queued runs of its owner. It also reaches those
-// that nodes have taken meanwhile.
-func (c Client) CancelQueued(ctx context.Context, s queue.Selection, request Cancellation) error {
-	c.Kill = request.Kill
-	if s.Run != (identity.UUID{}) {
-		_, err := c.CancelAs(ctx, journal.Run{ID: s.Run, State: journal.RunQueued, Stored: true}, request)
-		return err
-	}
-	cancel := request.kept()
-	cancel.Owner = s.Owner
-	if _, err := c.cancelStored(ctx, cancel); err != nil {
-		return err
-	}
-	_, err := c.cancelAssigned(c.Node.As(ctx, request.By.Name, identity.New()), s.Owner, request.Reason)
-	return err
-}
-
-// headStart is how long a cancel of many runs gives the dispatcher before it turns to the nodes. Queued runs would take
-// the workers that it frees, but running work must not wait for a dispatcher that is away.
-const headStart = time.Second
-
-// beginCancelStored is cancelStored in a goroutine. It returns when that has ended or has had its head start. The caller
-// must call wait, which may be called several times.
-func (c Client) beginCancelStored(ctx context.Context, cancel journal.KeptCancel) (wait func() (queue.Answer, error)) {
-	var a queue.Answer
-	var err error
-	var canceling sync.WaitGroup
-	early, done := context.WithTimeout(ctx, headStart)
-	canceling.Go(func() {
-		defer done()
-		a, err = c.cancelStored(ctx, cancel)
-	})
-	<-early.Done()
-	return func() (queue.Answer, error) {
-		canceling.Wait()
-		return a, err
-	}
-}
-
-// cancelAssigned cancels the runs of owner that nodes have got from the queue and that still go on, and returns their
-// ids. A search for running work misses those that are on their way.
-func (c Client) cancelAssigned(ctx context.Context, owner, reason string) (ids []identity.UUID, err error) {
-	list, err := c.List(ctx, journal.RunQuery{By: owner, States: journal.RunQueued + "," + journal.RunRunning, Limit: math.MaxInt32})
-	if err != nil { // The search for silent nodes reports that.
-		return nil, context.Cause(ctx)
-	}
-	for _, run := range list.Runs {
-		if run.Stored && !IsStored(&run) {
-			if _, err := c.Cancel(ctx, run, reason); err != nil {
-				return ids, err
-			}
-			ids = append(ids, run.ID)
-		}
-	}
-	return ids, nil
-}
-
-// awaitStored returns the state of run when it no longer waits in the queue. While there is no dispatcher, it asks the
-// lists. If isAttached is set, the wait keeps the run from being canceled as unattended.
-func (c Client) awaitStored(ctx context.Context, run journal.Run, isAttached bool) (journal.Run, error) {
-	for {
-		a, err := c.queueClient().Ask(ctx, &queue.Await{Run: run.ID, Attached: isAttached, Gateway: c.Gateway})
-		switch {
-		case err == nil && a.Run == nil:
-		case err == nil && !IsStored(a.Run):
-			return *a.Run, nil
-		case sleep.For(ctx, findPause) != nil: // The dispatcher has too many readers, or does not know the run yet.
-			return run, context.Cause(ctx)
-		case err != nil: // If the run waits for the registrars, so does its reader.
-			if now, err := c.Find(ctx, run.ID.String()); !IsStored(&now) && !errors.Is(err, cluster.ErrUnreachable) {
-				return cmp.Or(now, run), err
-			}
-		}
-	}
-}
-
-// leaveTimeout is how long a gateway waits for the dispatcher to confirm that a reader has left.
-const leaveTimeout = 250 * time.Millisecond
-
-// leaveStored tells the dispatcher that the client of a gateway no longer reads run.
-func (c Client) leaveStored(ctx context.Context, run identity.UUID) {
-	ctx, stop := context.WithTimeout(context.WithoutCancel(ctx), leaveTimeout)
-	defer stop()
-	last := queue.Await{Run: run, Attached: true, Gateway: c.Gateway, Left: queue.Disconnected}
-	if c.HasVanished != nil && c.HasVanished() {
-		last.Left = queue.Vanished
-	}
-	_, _ = c.queueClient().Try(ctx, &last) // Without it, the run only waits longer.
 }
 
 // A traceContext is the trace and the baggage of a queued run.

@@ -1,7 +1,6 @@
 package runs
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -168,16 +167,4 @@ func (c Client) queueThroughNode(ctx context.Context, name string, spec job.Spec
 		return run, err
 	}
 	return run, cmp.Or(refusal, failure, ErrNoManager)
-}
-
-// oldestFirst sorts nodes by the time of their start, and removes duplicates.
-func oldestFirst(nodes []identity.NodeID) []identity.NodeID {
-	slices.SortFunc(nodes, func(a, b identity.NodeID) int { return bytes.Compare(a.UUID[:], b.UUID[:]) })
-	return slices.Compact(nodes)
-}
-
-// keepers returns some nodes that have a manager, the oldest first.
-func (c Client) keepers(ctx context.Context) ([]identity.NodeID, error) {
-	list, err := c.List(ctx, journal.RunQuery{Limit: 1})
-	return oldestFirst(list.Keepers), err
 }

@@ -10,7 +10,6 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/base/lag"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/base/uncertain"
 	"github.com/tandem-actors/tandem/internal/job"
@@ -201,35 +200,4 @@ func (c Client) awaitDescendants(ctx context.Context, tree queue.Tree) error {
 			return context.Cause(ctx)
 		}
 	}
-}
-
-// join adds the run of spec to the tree of its parent, before it starts without the queue. It fails only if that tree is
-// canceled, because such a run needs no dispatcher.
-func (c Client) join(ctx context.Context, spec *job.Spec) error {
-	if spec.Parent == (identity.UUID{}) {
-		return nil
-	}
-	me := c.self(ctx)
-	run := journal.Run{ID: me.UUID, By: me.Name}
-	spec.Relate(&run)
-	ctx, stop := lag.WithTimeout(ctx, joinTimeout)
-	defer stop()
-	if err := c.queueClient().Join(ctx, &run); queue.IsRefused(err, queue.Stopped) {
-		return job.Refuse("", err)
-	}
-	spec.Parent, spec.Ancestors = run.Parent, run.Ancestors
-	return nil
-}
-
-// Share lets the trees of the job that has asked for spec wait for run, which an earlier start with the same key has
-// begun. After an error, the start must be repeated, or these trees could succeed without run.
-func (c Client) Share(ctx context.Context, run *journal.Run, spec *job.Spec) error {
-	if spec.Parent == (identity.UUID{}) || spec.Parent == run.Parent {
-		return nil
-	}
-	err := c.queueClient().Share(ctx, run, spec.Ancestors.With(spec.Parent))
-	if err == nil || queue.IsRefused(err, queue.Stopped) {
-		return nil // Release 0.5.0 refuses the request as stopped, and shares nothing.
-	}
-	return job.Refuse(job.CodeNoDispatcher, fmt.Errorf("add run %s to the tree of the calling job: %w", journal.Short(run.ID), err))
 }

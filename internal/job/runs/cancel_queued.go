@@ -1,0 +1,88 @@
+package runs
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"math"
+	"sync"
+	"time"
+
+	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+// cancelStored cancels the runs that cancel selects, as far as they have not begun.
+func (c Client) cancelStored(ctx context.Context, cancel journal.KeptCancel) (queue.Answer, error) {
+	cancel.ID, cancel.Wave = identity.New(), cmp.Or(cancel.Wave, identity.New())
+	if cancel.By.IsZero() {
+		cancel.By = c.self(ctx)
+	}
+	a, err := c.queueClient().Cancel(ctx, cancel)
+	switch {
+	case err == nil:
+		return a, nil
+	case ctx.Err() != nil:
+		return a, context.Cause(ctx)
+	}
+	return a, &refusalError{fmt.Sprintf("queued runs may still begin: %v; cancel again later", err), cluster.ErrUnreachable}
+}
+
+// CancelQueued carries out request for the run of s, or else for the queued runs of its owner. It also reaches those
+// that nodes have taken meanwhile.
+func (c Client) CancelQueued(ctx context.Context, s queue.Selection, request Cancellation) error {
+	c.Kill = request.Kill
+	if s.Run != (identity.UUID{}) {
+		_, err := c.CancelAs(ctx, journal.Run{ID: s.Run, State: journal.RunQueued, Stored: true}, request)
+		return err
+	}
+	cancel := request.kept()
+	cancel.Owner = s.Owner
+	if _, err := c.cancelStored(ctx, cancel); err != nil {
+		return err
+	}
+	_, err := c.cancelAssigned(c.Node.As(ctx, request.By.Name, identity.New()), s.Owner, request.Reason)
+	return err
+}
+
+// headStart is how long a cancel of many runs gives the dispatcher before it turns to the nodes. Queued runs would take
+// the workers that it frees, but running work must not wait for a dispatcher that is away.
+const headStart = time.Second
+
+// beginCancelStored is cancelStored in a goroutine. It returns when that has ended or has had its head start. The caller
+// must call wait, which may be called several times.
+func (c Client) beginCancelStored(ctx context.Context, cancel journal.KeptCancel) (wait func() (queue.Answer, error)) {
+	var a queue.Answer
+	var err error
+	var canceling sync.WaitGroup
+	early, done := context.WithTimeout(ctx, headStart)
+	canceling.Go(func() {
+		defer done()
+		a, err = c.cancelStored(ctx, cancel)
+	})
+	<-early.Done()
+	return func() (queue.Answer, error) {
+		canceling.Wait()
+		return a, err
+	}
+}
+
+// cancelAssigned cancels the runs of owner that nodes have got from the queue and that still go on, and returns their
+// ids. A search for running work misses those that are on their way.
+func (c Client) cancelAssigned(ctx context.Context, owner, reason string) (ids []identity.UUID, err error) {
+	list, err := c.List(ctx, journal.RunQuery{By: owner, States: journal.RunQueued + "," + journal.RunRunning, Limit: math.MaxInt32})
+	if err != nil { // The search for silent nodes reports that.
+		return nil, context.Cause(ctx)
+	}
+	for _, run := range list.Runs {
+		if run.Stored && !IsStored(&run) {
+			if _, err := c.Cancel(ctx, run, reason); err != nil {
+				return ids, err
+			}
+			ids = append(ids, run.ID)
+		}
+	}
+	return ids, nil
+}

@@ -1,0 +1,63 @@
+package runs
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/attempts"
+	"github.com/tandem-actors/tandem/internal/job"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+// This file makes runs of jobs. Every entrance starts its runs here.
+
+// StartJob is [job.Job.Run] for a job that becomes a run: it waits for a worker, and returns when that has taken w. The
+// run gets the id that ctx carries; see [Client.Start].
+func (c Client) StartJob(ctx context.Context, j *job.Job, w job.Work) (run journal.Run, end job.End) {
+	w.Start = func(ctx context.Context, p *cluster.Portal, spec job.Spec) (err error) {
+		run, err = c.Start(ctx, p, spec)
+		return err
+	}
+	end = j.Run(ctx, &w)
+	return run, end
+}
+
+// QueueJob is [Client.Queue] for the first endpoint of w that an actor has.
+func (c Client) QueueJob(ctx context.Context, w job.Work) (run journal.Run, end job.End) {
+	ctx, tried := attempts.Begin(ctx)
+	var last job.Spec
+	queue := func(spec job.Spec) (err error) {
+		last = spec
+		run, err = c.Queue(ctx, w.Actor, spec)
+		return err
+	}
+	err := w.Try(ctx, queue, func(err error) bool { return !isDoubt(err) && errors.Is(err, cluster.ErrNoEndpoint) })
+	tried(err)
+	return run, job.Ended(last, err, err == nil || isDoubt(err))
+}
+
+// isDoubt reports whether a start has failed in such a way that its run may exist.
+func isDoubt(err error) bool { return errors.As(err, new(*DoubtError)) }
+
+// crossedTimeout is how long CancelStarted waits for the end of the run.
+const crossedTimeout = 30 * time.Second
+
+// CancelStarted cancels run if cause is a cancel, which has then reached its job just as that started the run. It returns
+// the state of the run. A run outlives an entrance that stops.
+func (c Client) CancelStarted(ctx context.Context, run journal.Run, cause error) (journal.Run, error) {
+	why, ok := errors.AsType[*cluster.Canceled](cause)
+	if !ok || errors.As(cause, new(job.StoppingError)) {
+		return run, nil
+	}
+	ctx, stop := context.WithTimeout(c.Node.As(context.WithoutCancel(ctx), why.Canceller.Name, identity.New()), crossedTimeout)
+	defer stop()
+	c.Kill = why.Kill
+	ended, err := c.Cancel(ctx, run, why.Reason())
+	if err != nil {
+		return run, err
+	}
+	return ended, nil
+}
