@@ -64,26 +64,39 @@ func (e *execution) requestHash() journal.Hash {
 // in the end returns a [runs.DoubtError]. A gateway that refuses the id chooses its own.
 func (c viaGateway) queue(ctx context.Context, e *execution) error {
 	id := cmp.Or(e.ChosenID, e.RunID, identity.New())
+	repeating, stop := context.WithTimeout(ctx, runs.RepeatFor) // The first try counts, too.
+	defer stop()
+	isFirst := true
+	return runs.RepeatStart(repeating, repeatPause, func() (runs.TryResult, error) {
+		if isFirst {
+			isFirst = false
+			return c.queueFirst(ctx, e, id)
+		}
+		err := c.queueAs(ctx, e, id)
+		if err == nil || hasCode(err, job.CodeEndpointNotFound) {
+			return runs.TryFinal, err
+		}
+		return runs.TryRefused, err
+	})
+}
+
+// queueFirst sends the first request for the run id. If that is worth repeating, it tells the user.
+func (c viaGateway) queueFirst(ctx context.Context, e *execution, id identity.UUID) (runs.TryResult, error) {
 	begun := time.Now()
 	err := c.queueAs(ctx, e, id)
 	if !e.needsOwnID() && hasCode(err, api.CodeRunID) { // A clock is wrong, or the id is too old.
-		return c.queueUnnamed(ctx, e)
+		return runs.TryFinal, c.queueUnnamed(ctx, e)
 	}
 	if !mayHaveQueued(err) {
-		return err
+		return runs.TryFinal, err
 	}
 	e.RunID = id
 	doubt := &runs.DoubtError{ID: id, Err: err}
 	if time.Since(begun) >= answerTimeout { // The gateway is frozen, or has itself repeated the start for so long.
-		return doubt
+		return runs.TryFinal, doubt
 	}
 	e.note("the cluster has not confirmed the run; asking again\n")
-	for time.Since(begun) < runs.RepeatFor && sleep.For(ctx, repeatPause) == nil {
-		if err := c.queueAs(ctx, e, id); err == nil || hasCode(err, job.CodeEndpointNotFound) {
-			return err
-		}
-	}
-	return doubt
+	return runs.TryUnconfirmed, doubt
 }
 
 // queueUnnamed lets the gateway choose the id. If that repeats a start, it first makes sure that there is no run.

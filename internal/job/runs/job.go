@@ -39,9 +39,6 @@ func (c Client) QueueJob(ctx context.Context, w job.Work) (run journal.Run, end 
 	return run, job.Ended(last, err, err == nil || isDoubt(err))
 }
 
-// isDoubt reports whether a start has failed in such a way that its run may exist.
-func isDoubt(err error) bool { return errors.As(err, new(*DoubtError)) }
-
 // crossedTimeout is how long CancelStarted waits for the end of the run.
 const crossedTimeout = 30 * time.Second
 

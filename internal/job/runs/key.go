@@ -8,7 +8,6 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/journal"
@@ -24,16 +23,16 @@ var (
 )
 
 const (
-	// keyWait is how long a repeated request waits for the run of the first one to appear. That takes several seconds
+	// keyTimeout is how long a repeated request waits for the run of the first one to appear. That takes several seconds
 	// if the run's node has to change its broker first.
-	keyWait  = 10 * time.Second
-	keyDoubt = 30 * time.Second // After this long without a run, the first request counts as failed.
+	keyTimeout     = 10 * time.Second
+	abandonedAfter = 30 * time.Second // After this long without a run, the first request counts as failed.
 )
 
 // Repeated returns the run that has the key of spec, a request for the actor name. A caller asks before it waits for a
 // worker. ok may be false although there is such a run, which Start and Queue then find.
 func (c Client) Repeated(ctx context.Context, name string, spec job.Spec) (run journal.Run, ok bool, err error) {
-	run, err = c.once(ctx, name, &spec, func() (s Started, _ error) {
+	run, err = c.startOrFind(ctx, name, &spec, func() (s Started, _ error) {
 		if holder, _ := c.Node.Journal().FindKey(ctx, spec.Key); holder != nil && (holder.Started || holder.Keeps) {
 			s.Holder = holder
 		}
@@ -66,38 +65,77 @@ func (c Client) WithKey(ctx context.Context, node identity.NodeID, spec *job.Spe
 	return Started{Run: run}, err
 }
 
-// once calls try, which starts a run for the actor name, and returns the run that has the key of spec. While another
-// request has claimed the key and its run is not listed, once tries again for keyWait. It then has an abandoned run
-// listed, or fails with one of the errors about keys.
-func (c Client) once(ctx context.Context, name string, spec *job.Spec, try func() (Started, error)) (none journal.Run, _ error) {
-	for deadline, isLast := time.Now().Add(keyWait), false; ; {
-		s, err := try()
-		switch {
-		case s.Refused != nil && s.Refused.Refusal == 0:
-			return none, job.Refuse(job.CodeNoDispatcher, fmt.Errorf("%w: %w", journal.ErrNoMajority, s.Refused))
-		case s.Refused != nil:
-			return none, job.Refuse("", s.Refused)
-		case s.Holder == nil:
-			return s.Run, err
+// startOrFind calls try, which starts a run for the actor name, and returns that run. If another request holds the key of
+// spec, it returns the run of that request instead, and calls try again while it waits for that run.
+func (c Client) startOrFind(ctx context.Context, name string, spec *job.Spec, try func() (Started, error)) (run journal.Run, err error) {
+	key := c.newKeyWait(name, spec)
+	err = RepeatStart(ctx, findPause, func() (TryResult, error) {
+		answer, err := try()
+		var isBusy bool
+		if run, isBusy, err = key.resolve(ctx, &answer, err); isBusy {
+			return TryKeyBusy, err
 		}
-		list, _ := c.List(ctx, journal.RunQuery{ID: s.Holder.Run.String(), Limit: 1}) // After an error, the next round asks again.
-		switch isLate := time.Now().After(deadline); {
-		case s.Holder.Request != spec.Request && (isLate || len(list.Runs) > 0):
-			return none, ErrKeyReused
-		case len(list.Runs) > 0:
-			return list.Runs[0], c.Share(ctx, &list.Runs[0], spec)
-		case isLast || sleep.For(ctx, findPause) != nil:
-			return none, ErrKeyBusy
-		case isLate && !s.Holder.Keeps && !s.Holder.Started && time.Since(identity.Born(s.Holder.Attempt)) > keyDoubt:
-			return none, fmt.Errorf("%w; its id is %v", ErrKeyInDoubt, s.Holder.Run)
-		case isLate:
-			c.listAbandoned(ctx, name, spec, s.Holder)
-			isLast = true
-		}
-	}
+		return TryFinal, err
+	})
+	return run, err
 }
 
-// listAbandoned has the registrars list the run of claim, unless its node still starts it. The run may have begun.
+// A keyWait waits for the run of another request that has claimed the same idempotency key. A claim is stored before its
+// run, so the run may appear later, or never if that request fails.
+type keyWait struct {
+	starter   Client
+	actor     string
+	spec      *job.Spec
+	deadline  time.Time
+	isLastTry bool
+}
+
+func (c Client) newKeyWait(actor string, spec *job.Spec) keyWait {
+	return keyWait{starter: c, actor: actor, spec: spec, deadline: time.Now().Add(keyTimeout)}
+}
+
+// restart gives a later try the full time to wait.
+func (w *keyWait) restart() { w.deadline, w.isLastTry = time.Now().Add(keyTimeout), false }
+
+// resolve turns the answer and the error of one try into the result of the start: the new run, or the one that holds the
+// key. If isBusy is set, the holder's run is not listed yet, and the caller should try again.
+//
+// At the deadline, resolve asks the registrars to list the holder's run if that was abandoned, and allows one more try.
+func (w *keyWait) resolve(ctx context.Context, answer *Started, err error) (none journal.Run, isBusy bool, _ error) {
+	holder := answer.Holder
+	switch {
+	case answer.Refused != nil && answer.Refused.Refusal == 0: // No dispatcher has answered.
+		return none, false, job.Refuse(job.CodeNoDispatcher, fmt.Errorf("%w: %w", journal.ErrNoMajority, answer.Refused))
+	case answer.Refused != nil:
+		return none, false, job.Refuse("", answer.Refused)
+	case holder == nil:
+		return answer.Run, false, err
+	}
+	list, _ := w.starter.List(ctx, journal.RunQuery{ID: holder.Run.String(), Limit: 1}) // After an error, the next try asks again.
+	isListed, isLate := len(list.Runs) > 0, time.Now().After(w.deadline)
+	switch {
+	case holder.Request != w.spec.Request && (isLate || isListed): // Until then, the holder may release the key.
+		return none, false, ErrKeyReused
+	case isListed:
+		return list.Runs[0], false, w.starter.Share(ctx, &list.Runs[0], w.spec)
+	case w.isLastTry, ctx.Err() != nil:
+		return none, false, ErrKeyBusy
+	case isLate && isBareClaim(holder) && time.Since(identity.Born(holder.Attempt)) > abandonedAfter:
+		return none, false, fmt.Errorf("%w; its id is %v", ErrKeyInDoubt, holder.Run)
+	case isLate:
+		w.starter.listAbandoned(ctx, w.actor, w.spec, holder)
+		w.isLastTry = true
+	}
+	return none, true, ErrKeyBusy
+}
+
+// isBareClaim reports whether a claim has neither a stored run nor a node that is responsible for starting it, so that
+// nobody can be asked what became of the run. claim may be nil.
+func isBareClaim(claim *journal.Claim) bool { return claim != nil && !claim.Keeps && !claim.Started }
+
+// listAbandoned asks the registrars to list the run of claim if its node is unreachable, or has long had no such run.
+// The run may have begun there, so the key cannot be released. With a record, repeated requests get that run instead of
+// waiting for ever.
 func (c Client) listAbandoned(ctx context.Context, name string, spec *job.Spec, claim *journal.Claim) {
 	if !claim.Keeps {
 		return
@@ -105,7 +143,7 @@ func (c Client) listAbandoned(ctx context.Context, name string, spec *job.Spec, 
 	record := RecordOf(claim.Run, identity.ActorID{Name: name}, claim.Owner, spec, true)
 	record.Run.Since, record.Partial = identity.Born(claim.Attempt).UTC(), true
 	has, err := HasRun.Call(c.Node.As(ctx, claim.Owner, identity.New()), c.Node.Service(claim.Node, Service), claim.Run)
-	if errors.As(err, new(*cluster.LinkLost)) || !has && time.Since(record.Run.Since) > keyDoubt {
+	if errors.As(err, new(*cluster.LinkLost)) || !has && time.Since(record.Run.Since) > abandonedAfter {
 		add := &queue.Add{Record: *record, Abandoned: claim.Attempt}
 		_, _ = c.queueClient().Ask(ctx, add) // The next repeat tries again.
 	}

@@ -26,7 +26,7 @@ func (c Client) Start(ctx context.Context, p *cluster.Portal, spec job.Spec) (jo
 	if err := c.join(ctx, &spec); err != nil {
 		return journal.Run{}, err
 	}
-	run, err := c.once(ctx, p.ID().Name, &spec, func() (Started, error) { return c.start(ctx, p, spec) })
+	run, err := c.startOrFind(ctx, p.ID().Name, &spec, func() (Started, error) { return c.start(ctx, p, spec) })
 	if isDoubt(err) && spec.Key != (journal.Hash{}) {
 		if run, ok, _ := c.Repeated(ctx, p.ID().Name, spec); ok { // Otherwise the doubt remains.
 			return run, nil

@@ -4,21 +4,15 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"slices"
-	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/lease"
-	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/journal"
 )
-
-// RepeatFor is how long a start in doubt is repeated, unless its caller stops waiting sooner.
-const RepeatFor = time.Minute
 
 // Queue adds a run that waits for a worker of any actor with that name, and returns it at once. ctx comes from
 // [cluster.Node.As], whose uuid becomes the id of the run. The queued runs of one owner start in the order of their
@@ -36,35 +30,51 @@ func (c Client) Queue(ctx context.Context, name string, spec job.Spec) (journal.
 	if lease.IsEntity(name) {
 		return c.startAtEntity(ctx, name, spec)
 	}
-	run, err := c.queueOnce(ctx, name, spec)
-	doubt, mayExist := errors.AsType[*DoubtError](err)
-	for end := time.Now().Add(RepeatFor); mayExist && !isFinal(err); run, err = c.queueOnce(ctx, name, spec) {
-		if time.Now().After(end) || sleep.For(ctx, findPause) != nil {
-			return run, doubt
-		}
-	}
-	return run, err
+	start := queuedStart{key: c.newKeyWait(name, &spec)}
+	err := RepeatStart(ctx, findPause, func() (TryResult, error) { return start.try(ctx, c) })
+	return start.run, err
 }
 
-// isFinal reports whether an earlier try of a start that has ended with err would end in the same way.
-func isFinal(err error) bool {
-	return err == nil || errors.Is(err, ErrKeyReused) || errors.Is(err, cluster.ErrMisuse) || errors.Is(err, cluster.ErrNoEndpoint)
+// A queuedStart is the state of the tries to queue one run.
+type queuedStart struct {
+	key     keyWait
+	adopted identity.UUID // If not zero, the next try uses this id in place of the caller's.
+	run     journal.Run   // The result of the last try.
 }
 
-// queueOnce is one try of Queue. If an
-// earlier request has stored only that key, it queues the run under the id of that request.
-func (c Client) queueOnce(ctx context.Context, name string, spec job.Spec) (journal.Run, error) {
-	var last Started
-	try := func() (_ Started, err error) {
-		last, err = c.queue(ctx, name, spec)
-		return last, err
+// try sends the run to the queue once.
+//
+// An earlier request may have claimed the key and died before it queued its run. If the wait for that run is in vain,
+// the next try adopts its id. That is safe, because the queue accepts an id only once.
+func (q *queuedStart) try(ctx context.Context, c Client) (TryResult, error) {
+	hasAdopted := q.adopted != identity.UUID{}
+	if hasAdopted {
+		ctx = c.Node.As(ctx, c.self(ctx).Name, q.adopted)
 	}
-	run, err := c.once(ctx, name, &spec, try)
-	if h := last.Holder; err != nil && h != nil && !h.Keeps && !h.Started && h.Request == spec.Request {
-		ctx = c.Node.As(ctx, c.self(ctx).Name, h.Run) // Release 0.4 has stored only the key. The queue takes that id once.
-		return c.once(ctx, name, &spec, try)
+	answer, err := c.queue(ctx, q.key.actor, *q.key.spec)
+	run, isBusy, err := q.key.resolve(ctx, &answer, err)
+	q.run = run
+	if isBusy {
+		return TryKeyBusy, err
 	}
-	return run, err
+	q.key.restart()
+	q.adopted = identity.UUID{}
+	mayAdopt := !hasAdopted && isBareClaim(answer.Holder) && answer.Holder.Request == q.key.spec.Request
+	switch {
+	case err != nil && mayAdopt:
+		q.adopted = answer.Holder.Run
+		return TryKeyBusy, err
+	case err == nil, isPermanent(err):
+		return TryFinal, err
+	case isDoubt(err):
+		return TryUnconfirmed, err
+	}
+	return TryRefused, err
+}
+
+// isPermanent reports whether err is a fault of the request itself, so that every try of the start fails with it.
+func isPermanent(err error) bool {
+	return errors.Is(err, ErrKeyReused) || errors.Is(err, cluster.ErrMisuse) || errors.Is(err, cluster.ErrNoEndpoint)
 }
 
 func (c Client) startAtEntity(ctx context.Context, name string, spec job.Spec) (run journal.Run, err error) {
@@ -79,21 +89,6 @@ func (c Client) startAtEntity(ctx context.Context, name string, spec job.Spec) (
 	})
 	return run, err
 }
-
-// A DoubtError says that a run was sent to the registrars or a manager whose answer has not arrived, or that too few
-// registrars list it. The run may exist.
-type DoubtError struct {
-	ID  identity.UUID
-	Err error
-}
-
-// Error names the run.
-func (e *DoubtError) Error() string {
-	return fmt.Sprintf("run %v may exist: %v", e.ID, e.Err)
-}
-
-// Unwrap returns the reason, such as a [*cluster.LinkLost], marked so that nobody takes it for a refusal.
-func (e *DoubtError) Unwrap() error { return job.Uncertain(e.Err) }
 
 // queue adds a run, and asks a node to check it if the queue cannot.
 func (c Client) queue(ctx context.Context, name string, spec job.Spec) (s Started, err error) {
