@@ -40,10 +40,11 @@ func (v View) firstAttempt(run *journal.Run) int {
 	switch {
 	case v.Attempt != 0:
 		return v.Attempt
-	case v.OnlyEnd:
-	case v.After > 0:
+	case v.OnlyEnd: // It wants no output, so earlier attempts do not matter.
+		return attemptOf(run)
+	case v.After > 0: // The number of a frame tells its attempt.
 		return min(int(v.After/framesPerAttempt)+1, attemptOf(run))
-	case run.Begun.IsZero():
+	case run.Begun.IsZero(): // While a retry waits, show why the last attempt has failed.
 		return max(run.Attempt-1, 1)
 	}
 	return attemptOf(run)

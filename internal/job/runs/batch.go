@@ -33,7 +33,10 @@ type Lister func(context.Context, journal.RunQuery) (journal.RunList, error)
 // [cluster.ErrUnreachable].
 func ListAll(ctx context.Context, list Lister, q journal.RunQuery) (journal.RunList, error) {
 	all, err := list(ctx, q)
-	for begun := time.Now(); err == nil && all.Doubt != "" && time.Since(begun) < doubtTimeout && sleep.For(ctx, findPause) == nil; {
+	for begun := time.Now(); err == nil && all.Doubt != "" && time.Since(begun) < doubtTimeout; {
+		if sleep.For(ctx, findPause) != nil {
+			break
+		}
 		all, err = list(ctx, q)
 	}
 	if err == nil && all.Doubt != "" {
@@ -109,7 +112,8 @@ func (c Client) CancelBatch(ctx context.Context, batch identity.UUID, owner, rea
 			stored, queueErr = awaitQueue()
 			canceled += stored.Count
 		}
-		if err != nil || ctx.Err() != nil || round > 0 && canceled == before && !hasLeftovers(&list, silent) {
+		foundNothingNew := round > 0 && canceled == before && !hasLeftovers(&list, silent)
+		if foundNothingNew || err != nil || ctx.Err() != nil {
 			break
 		}
 		if round == maxRounds {

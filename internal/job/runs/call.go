@@ -80,7 +80,8 @@ func (c Call) record(state string, end *job.End) *journal.RunRecord {
 		actor = end.Actor
 	}
 	r := RecordOf(c.ID, actor, c.Job.By, &spec, true)
-	if end.MayHaveBegun && c.Work.Bytes == nil && c.Work.Upload == nil && c.Work.Expect != job.OnlyCBOR {
+	hasJSONArgs := c.Work.Bytes == nil && c.Work.Upload == nil && c.Work.Expect != job.OnlyCBOR
+	if end.MayHaveBegun && hasJSONArgs {
 		r.Run.Summary = summaryOf(&spec)
 		if spec.Size() <= maxCallArgs {
 			r.Args, r.NoArgs = bytes.Clone(argumentsOf(&spec)), false

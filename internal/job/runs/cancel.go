@@ -18,32 +18,29 @@ func (c Client) Cancel(ctx context.Context, run journal.Run, reason string) (jou
 	return c.CancelAs(ctx, run, Cancellation{ID: run.ID, Reason: reason, Kill: c.Kill})
 }
 
-// CancelAs is Cancel with a whole request. It follows the run if that waits again.
+// CancelAs cancels run with the canceller, the reason and the wave of request, and returns the run when its work has
+// ended. What it does depends on where the run is.
+//
+// A run that waits in the queue is canceled there, and never begins.
+//
+// A run that a node has is canceled on that node. If it could get back to the queue, because it has not begun or has a
+// retry left, the cancel is first stored in the queue, too. If the run moves meanwhile, the cancel follows it.
+//
+// If the node does not answer, the cancel is left with the registrars, which deliver it when the node is back. The error
+// is then a [*SilentError].
+//
+// A run that is over stays as it is. But if it only counts as lost, as after a restore from a backup, its work may go
+// on, and the error matches [cluster.ErrUnreachable].
 func (c Client) CancelAs(ctx context.Context, run journal.Run, request Cancellation) (journal.Run, error) {
-	keep := func() error { return c.keep(ctx, "run "+journal.Short(run.ID), request.kept(), run.Node) }
 	for !run.IsOver() {
-		var unnoted error // Why the run may wait again, if its node returns it or its attempt fails.
-		if run, unnoted = c.cancelInQueue(ctx, run, &request); run.IsOver() {
+		var queueErr, err error
+		if run, queueErr = c.cancelInQueue(ctx, run, &request); run.IsOver() {
 			break
-		} else if IsStored(&run) {
-			return run, unnoted
 		}
-		now, err := c.cancelAt(ctx, run, request)
-		switch isLost := errors.As(err, new(*cluster.LinkLost)); {
-		case err == nil:
-			run = c.confirmEnd(ctx, now)
-		case isLost && unnoted != nil:
-			_ = keep() // The caller must cancel again in any case.
-			return run, unnoted
-		case isLost && run.IsSilent():
-			return run, keep()
-		case c.relocate(ctx, &run, err):
-		case isLost, run.IsSilent() && run.To != identity.NodeID{}:
-			return run, keep()
-		case ctx.Err() != nil: // The cancel may not have arrived.
-			_ = keep() // The caller has stopped waiting.
-			return run, err
-		default:
+		if IsStored(&run) { // There is no node to ask.
+			return run, queueErr
+		}
+		if run, err = c.cancelOnNode(ctx, run, request, queueErr); err != nil {
 			return run, err
 		}
 	}
@@ -51,6 +48,35 @@ func (c Client) CancelAs(ctx context.Context, run journal.Run, request Cancellat
 		return run, &refusalError{fmt.Sprintf("run %s was not canceled, and may go on: %s", journal.Short(run.ID), run.Reason), cluster.ErrUnreachable}
 	}
 	return run, nil
+}
+
+// cancelOnNode cancels run on the node that has it. Without an error, the returned run is over or has moved elsewhere.
+// If the request may not have arrived, it is left with the registrars. queueErr is why the queue lacks the cancel, or nil.
+func (c Client) cancelOnNode(ctx context.Context, run journal.Run, request Cancellation, queueErr error) (journal.Run, error) {
+	now, err := c.cancelAt(ctx, run, request)
+	if err == nil {
+		return c.confirmEnd(ctx, now), nil
+	}
+	deliverLater := func() error { return c.keep(ctx, "run "+journal.Short(run.ID), request.kept(), run.Node) }
+	isLinkLost := errors.As(err, new(*cluster.LinkLost))
+	if isLinkLost && queueErr != nil {
+		_ = deliverLater() // The run may still begin on another node, so the caller must cancel again in any case.
+		return run, queueErr
+	}
+	if isLinkLost && run.IsSilent() { // The registrars cannot reach the node either, so they have no news of the run.
+		return run, deliverLater()
+	}
+	if c.relocate(ctx, &run, err) {
+		return run, nil
+	}
+	isInTransit := run.IsSilent() && run.To != identity.NodeID{}
+	if isLinkLost || isInTransit {
+		return run, deliverLater()
+	}
+	if ctx.Err() != nil {
+		_ = deliverLater() // The caller has stopped waiting, perhaps before the request arrived.
+	}
+	return run, err
 }
 
 // errMayRetry says that the cancel of a run with retries is not known to be stored.
@@ -81,7 +107,8 @@ func (c Client) cancelInQueue(ctx context.Context, run journal.Run, request *Can
 	return *a.Run, nil
 }
 
-// cancelAt sends request to the manager of run.
+// cancelAt sends request to the manager of run, and waits for the end of the work. It tries once more after a lost
+// link, and cancels the work directly if the manager is too busy to answer.
 func (c Client) cancelAt(ctx context.Context, run journal.Run, request Cancellation) (journal.Run, error) {
 	manager := c.Node.Service(run.Node, Service)
 	now, err := CancelRun.Call(ctx, manager, request)
@@ -94,7 +121,8 @@ func (c Client) cancelAt(ctx context.Context, run journal.Run, request Cancellat
 	return now, err
 }
 
-// cancelWork is Cancel for a run whose node is too busy for calls. A cancel by id needs no task on any node.
+// cancelWork cancels the work of run by its id, and polls until the run is over. Unlike a call of the manager, this
+// needs no free task on the node, so it works when the node is overloaded.
 func (c Client) cancelWork(ctx context.Context, run journal.Run, reason string) (journal.Run, error) {
 	if _, err := c.StopWork(ctx, run, c.Node.StopID, c.cause(reason)); err != nil && !errors.Is(err, cluster.ErrNotFound) {
 		return run, err

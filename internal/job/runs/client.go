@@ -131,11 +131,15 @@ func (c Client) relocate(ctx context.Context, run *journal.Run, err error) bool 
 	// Registrars learn a moment later where a queued run has gone, or that it is lost.
 	for deadline := time.Now().Add(findTimeout); ; {
 		now, err := c.Find(ctx, run.ID.String())
-		if err == nil && (now.IsOver() || now.Moves > run.Moves || now.Node != run.Node && now.Moves == run.Moves) {
+		if err != nil {
+			return false
+		}
+		hasMoved := now.Moves > run.Moves || now.Moves == run.Moves && now.Node != run.Node
+		if hasMoved || now.IsOver() {
 			*run = now
 			return true
 		}
-		if err != nil || run.State == journal.RunRunning || time.Now().After(deadline) || sleep.For(ctx, findPause) != nil {
+		if run.State == journal.RunRunning || time.Now().After(deadline) || sleep.For(ctx, findPause) != nil {
 			return false
 		}
 	}

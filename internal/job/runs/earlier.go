@@ -18,9 +18,12 @@ func HasNeverBegun(run *journal.Run) bool {
 
 // IsReplaced reports whether a newer run of its group has canceled run.
 func IsReplaced(run *journal.Run) bool {
+	if run.Replaced {
+		return true
+	}
 	// Anybody can give that reason, but only the queue cancels without a node.
 	isByQueue := run.State == journal.RunCanceled && run.Canceller.Node == identity.NodeID{}
-	return run.Replaced || isByQueue && run.Group != "" && strings.HasPrefix(run.Reason, "replaced by run ")
+	return isByQueue && run.Group != "" && strings.HasPrefix(run.Reason, "replaced by run ")
 }
 
 // lookUpInSteps answers q with the questions that registrars of release 0.4 know.

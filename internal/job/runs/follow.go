@@ -102,21 +102,27 @@ func (f *follower) inQueue(ctx context.Context) (_ *End, err error) {
 
 // onNode reads from the node of the run. It returns no end and no error if follow must look again: the run has moved or
 // is at another attempt, or it may be retried and its node was away.
-func (f *follower) onNode(ctx context.Context) (end *End, _ error) {
+func (f *follower) onNode(ctx context.Context) (*End, error) {
 	r := f.reader
 	r.Attached = f.attached
-	switch last, err := f.attachAt(ctx, f.run.Node, f.run, f.view, r); {
+	last, err := f.attachAt(ctx, f.run.Node, f.run, f.view, r)
+	switch {
 	case err == nil && last.Moved:
 		f.moveTo(ctx, last.End.Run)
+		return nil, nil
 	case err == nil:
-		end = last.End
-	case errors.Is(err, errOtherAttempt), f.mayRepeat && f.relocate(ctx, &f.run, err):
-	case f.run.MayRetry() && !f.view.NoFollow && ctx.Err() == nil && isNodeAway(err):
-		return nil, f.awaitNode(ctx)
-	default:
-		return nil, err
+		return last.End, nil
+	case errors.Is(err, errOtherAttempt):
+		return nil, nil
 	}
-	return end, nil
+	if f.mayRepeat && f.relocate(ctx, &f.run, err) {
+		return nil, nil
+	}
+	followsRetries := f.run.MayRetry() && !f.view.NoFollow
+	if followsRetries && ctx.Err() == nil && isNodeAway(err) {
+		return nil, f.awaitNode(ctx)
+	}
+	return nil, err
 }
 
 // moveTo takes the state in which a node has left the run. After an attempt, only the dispatcher knows the details.
@@ -204,7 +210,8 @@ func (c Client) awaitStored(ctx context.Context, run journal.Run, isAttached boo
 	for {
 		a, err := c.queueClient().Ask(ctx, &queue.Await{Run: run.ID, Attached: isAttached, Gateway: c.Gateway})
 		switch {
-		case err == nil && a.Run == nil:
+		case err == nil && a.Run == nil: // The long poll has timed out, so no pause is needed.
+			continue
 		case err == nil && !IsStored(a.Run):
 			return *a.Run, nil
 		case sleep.For(ctx, findPause) != nil: // The dispatcher has too many readers, or does not know the run yet.

@@ -24,7 +24,8 @@ func (c Client) queryFor(id string) journal.RunQuery {
 func (c Client) locate(ctx context.Context, id string) ([]journal.Target, error) {
 	targets, err := c.Node.Locate(ctx, id)
 	_, isWhole := wholeID(id)
-	if isAmbiguous := errors.As(err, new(*journal.AmbiguousError)); c.Owner == "" || !isAmbiguous && (isWhole || err != nil) {
+	mayShowOthers := errors.As(err, new(*journal.AmbiguousError)) || err == nil && !isWhole
+	if c.Owner == "" || !mayShowOthers {
 		return targets, err
 	}
 	targets, err = OwnTargets(c.Owner, targets, err, func(whole string) ([]journal.Target, error) { return c.Node.Locate(ctx, whole) })

@@ -22,6 +22,11 @@ type Excerpt struct {
 	Run     journal.Run `cbor:",omitzero"`  // Its state before the frames were read.
 }
 
+// isOf reports whether the manager has answered about run, and about its current attempt. An empty excerpt is of no run.
+func (e *Excerpt) isOf(run *journal.Run) bool {
+	return e.Run.State != "" && checkSame(run, &e.Run) == nil && attemptOf(&e.Run) == attemptOf(run)
+}
+
 // Peek is [Client.Attach] with [View.NoFollow] and [View.Logs], for readers that ask again and again. Its result has only the
 // Run, and it calls only r.Frame and r.Gap. It leaves no events and does not keep an unattended run going, unless it has to
 // attach: for a large frame, or if the manager lacks the run.
@@ -30,7 +35,7 @@ func (c Client) Peek(ctx context.Context, run journal.Run, v View, r Reader) (En
 	isCurrent := v.Attempt == 0 && v.firstAttempt(&run) == attemptOf(&run)
 	for to := uint64(math.MaxUint64); isCurrent && run.Kept && !IsStored(&run); {
 		excerpt, err := PeekLog.Call(ctx, c.Node.Service(run.Node, Service), Attachment{ID: run.ID, View: v})
-		if err != nil || excerpt.Run.State == "" || checkSame(&run, &excerpt.Run) != nil || attemptOf(&excerpt.Run) != attemptOf(&run) {
+		if err != nil || !excerpt.isOf(&run) {
 			break
 		}
 		for _, next := range excerpt.Updates {

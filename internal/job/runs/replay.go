@@ -58,8 +58,11 @@ func (c Client) replay(ctx context.Context, id identity.UUID, run journal.Run, v
 	}
 	at := v.Cursor(record.Frames, slices.Values([]Block{frames}))
 	// The reader misses the start of a frame that was cut, unless its first line begins later.
-	isCut := record.Cut && at.At < frames.First && (at.partial != frames.First || at.skip == 0)
-	if !run.Call && (!hasEnd || record.NoResult || isCut || at.At+1 < frames.First) { // No node has the log of a call.
+	skipsStart := at.partial == frames.First && at.skip != 0
+	isCut := record.Cut && at.At < frames.First && !skipsStart
+	lacksOutput := isCut || at.At+1 < frames.First
+	isIncomplete := !hasEnd || record.NoResult || lacksOutput
+	if isIncomplete && !run.Call { // No node has the log of a call.
 		if node, ok := c.findLog(ctx, run, record.Partial); ok {
 			return c.readLog(ctx, node, run, v, r)
 		}
@@ -72,7 +75,8 @@ func (c Client) replay(ctx context.Context, id identity.UUID, run journal.Run, v
 	}
 	end := RecordedEnd(run, &record)
 	end.Result = record.Result
-	end.NoResult = record.NoResult || !hasEnd && run.State == journal.RunOK && run.Exit == nil
+	mayHaveResult := run.State == journal.RunOK && run.Exit == nil // A program has only its exit status.
+	end.NoResult = record.NoResult || !hasEnd && mayHaveResult
 	return end, nil
 }
 
@@ -83,7 +87,8 @@ func recordedRun(run journal.Run, record journal.RunRecord) (_ journal.Run, hasE
 	}
 	run.Summary = ""
 	run.Attached = 0
-	run.Kept = hasEnd && !record.NoResult && (len(record.Output) > 0 || record.Frames == 0 || record.Result != nil)
+	isAllDropped := record.Frames > 0 && len(record.Output) == 0 && record.Result == nil
+	run.Kept = hasEnd && !record.NoResult && !isAllDropped
 	return run, hasEnd
 }
 
@@ -134,7 +139,8 @@ func (c Client) findLog(ctx context.Context, run journal.Run, isPartial bool) (n
 			defer stop()
 			// A node that fails to answer has no log to offer.
 			has, err := HasLog.Call(ctx, c.Node.Service(node, Service), LogID(&run))
-			if err == nil && !has && mayHaveIt && node == run.Node {
+			mayBeInMemory := mayHaveIt && node == run.Node
+			if err == nil && !has && mayBeInMemory {
 				has, _ = HasRun.Call(ctx, c.Node.Service(node, Service), LogID(&run))
 			}
 			if has {

@@ -69,7 +69,10 @@ func optionsOf(s *job.Spec) []byte {
 // NoteInput notes in record, which may be nil, that its run is about to get in.
 func NoteInput(record *journal.RunRecord, in job.Input) {
 	var o options
-	if record == nil || record.Options == nil || json.Unmarshal(record.Options, &o) != nil || o.NoInput || o.HadInput {
+	if record == nil || record.Options == nil || json.Unmarshal(record.Options, &o) != nil {
+		return
+	}
+	if o.NoInput || o.HadInput { // Only the first input decides.
 		return
 	}
 	o.NoInput, o.HadInput = in.End, !in.End
@@ -129,6 +132,7 @@ func (o *options) missingInput(record *journal.RunRecord) string {
 	isUnreported := record.Partial || run.State == journal.RunLost && !HasNeverBegun(run)
 	switch {
 	case o.NoInput:
+		return ""
 	case o.HadInput:
 		return "its input was not kept"
 	case o.IsProgram, isUnreported:

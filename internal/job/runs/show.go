@@ -8,7 +8,11 @@ import (
 // MayBeTagged reports whether a run may answer in the format of package tagged. Only its arguments tell, and they are
 // not always kept. record may be nil.
 func MayBeTagged(record *journal.RunRecord) bool {
-	return record == nil || record.Args == nil && (record.NoArgs || record.Partial) || tagged.IsArguments(record.Args)
+	if record == nil {
+		return true
+	}
+	lacksArgs := record.Args == nil && (record.NoArgs || record.Partial)
+	return lacksArgs || tagged.IsArguments(record.Args)
 }
 
 // Shown returns f with its value as view shows it.

@@ -222,7 +222,8 @@ func (c Client) stopRun(ctx context.Context, o *Order, run journal.Run) (Stopped
 	}
 	s.ID = run.ID
 	s.Run = now
-	s.HadEnded = run.IsOver() || now.IsOver() && now.State != journal.RunCanceled && now.State != journal.RunDeadline
+	endedByItself := now.IsOver() && now.State != journal.RunCanceled && now.State != journal.RunDeadline
+	s.HadEnded = run.IsOver() || endedByItself
 	return s, nil
 }
 

@@ -131,7 +131,8 @@ func (c Client) queueThroughNode(ctx context.Context, name string, spec job.Spec
 		}
 		run, err = QueueRun.Call(calling, manager.WithLateMessages(), s)
 		switch own := asRefusal(manager, err); {
-		case errors.Is(own, ErrNoManager):
+		case errors.Is(own, ErrNoManager): // This is no refusal, since a manager on another node can check the run.
+			return false
 		case errors.As(own, new(*refusalError)):
 			refusal = own
 		case refusesLease(manager, err):
