@@ -17,7 +17,7 @@ import (
 const BeginWithin = 20 * time.Second
 
 // MayHaveSucceeded ends the reason of a run that is lost only because its time has passed. Its true end may still come.
-// It is stored, and must not change. Unlike a field, it also passes through registrars and gateways of release 0.4.
+// It is stored, and must not change.
 const MayHaveSucceeded = "; it may have succeeded"
 
 // IsLostByTime reports whether the reason of the lost run r has [MayHaveSucceeded].
@@ -75,9 +75,6 @@ const MaxRenewed = 4096
 
 // Renew asks once to renew the leases of runs that node has. If the error is nil, each lease counts anew from a moment
 // before the call, except for the runs in over. The store has an end for these, so they must not begin or go on.
-//
-// A dispatcher of release 0.4 takes it for an empty exchange. Its answer counts, too: it proves that its term lasts, it
-// ends no run by a lease, and the next term counts anew.
 func (c *Client) Renew(ctx context.Context, node identity.NodeID, runs []identity.UUID) (over []identity.UUID, err error) {
 	a, err := c.Try(ctx, &Exchange{Node: node, Renew: runs})
 	return a.Over, err

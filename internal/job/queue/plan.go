@@ -10,8 +10,7 @@ import (
 // Limit (runs): Longest `--delay`, `--at` or `--retry-delay`: {}. A longer one is refused.
 const MaxDelay = 3660 * 24 * time.Hour
 
-// A Plan says when a run begins, and when it is tried again. Its record has the fields Unique and After. A run with a
-// plan, even an empty one, is neither served by a dispatcher of release 0.4 nor given to such a node.
+// A Plan says when a run begins, and when it is tried again. Its record has the fields Unique and After.
 type Plan struct {
 	Retries    *int          `cbor:"1,keyasint,omitempty"` // If nil, its function decides.
 	RetryOn    RetryOn       `cbor:"2,keyasint,omitempty"`

@@ -35,7 +35,7 @@ const (
 // Level 2 has leases, Gone and Forecast. Level 3 has plans, trees and schedules.
 const Level = 3
 
-// An Answer answers a [Request]. Release 0.4 has used key 13.
+// An Answer answers a [Request]. Key 13 is retired.
 type Answer struct {
 	Refusal Refusal `cbor:"1,keyasint,omitempty"`
 	Why     string  `cbor:"2,keyasint,omitempty"`  // The text of the refusal.
@@ -78,7 +78,7 @@ const (
 	NoEndpoint                      // The pool that last had the name lacks the endpoint.
 	NotAllowed                      // That pool does not allow the owner.
 	AskNode                         // Only a node with such an actor can tell whether the run is acceptable.
-	_                               // Release 0.4 sends it beside a registrar without a queue.
+	_                               // Retired.
 	Invalid                         // The request is wrong.
 	NoRoomForKey                    // Idempotency keys have used up their share of the store.
 	KeyReused                       // The key belongs to another request.
@@ -96,8 +96,8 @@ type Add struct {
 	// Checked says that a node has checked the run against a live actor. Pool describes that actor.
 	Checked bool  `cbor:"3,keyasint,omitempty"`
 	Pool    *Pool `cbor:"4,keyasint,omitempty"`
-	// Accepted says that a node of release 0.4 has accepted the run earlier, so no limit applies.
-	Accepted bool `cbor:"5,keyasint,omitempty"`
+	// Key 5 is retired.
+
 	// Abandoned is the attempt of a claim whose node may have begun the run. The run is only listed, as one of that node.
 	Abandoned identity.UUID `cbor:"6,keyasint,omitzero"`
 }
@@ -149,7 +149,7 @@ type Pool struct {
 	Private    bool     `cbor:"5,keyasint,omitempty"` // It keeps arguments out of the history.
 	MaxQueued  int      `cbor:"6,keyasint,omitempty"` // How many runs may wait. Zero sets no limit.
 	OwnerBytes int      `cbor:"7,keyasint,omitempty"` // The same for the bytes of the runs of one owner.
-	Node       string   `cbor:"8,keyasint,omitempty"` // The name of its node. Nodes of release 0.4 leave it out.
+	Node       string   `cbor:"8,keyasint,omitempty"` // The name of its node. It is empty if release 0.4 has stored it.
 
 	Schedules map[string]Timing `cbor:"-"` // By endpoint. They travel in a [Declared].
 }
@@ -204,14 +204,14 @@ type Want struct {
 	Endpoints []string         `cbor:"4,keyasint,omitempty"` // Those of the Offer that the actor serves for this owner.
 	Lacks     []string         `cbor:"5,keyasint,omitempty"` // The others.
 	Why       string           `cbor:"6,keyasint,omitempty"` // Why it lacks them.
-	// Run, unless it is zero, is the only run that is wanted, because a job waits for it. A dispatcher of release 0.4
-	// may send the next one of the subqueue.
+	// Run, unless it is zero, is the only run that is wanted, because a job waits for it.
 	Run identity.UUID `cbor:"7,keyasint,omitzero"`
-	// Enforces decides the limits of each assigned run, which the node must then enforce. It is nil from a node of
-	// release 0.4, which gets no run that needs a lease.
+	// Enforces decides the limits of each assigned run, which the node must then enforce. If it is nil, the
+	// actor gets no run that needs a lease.
 	Enforces *Enforcement `cbor:"8,keyasint,omitempty"`
-	// Plans says that the node can do runs with a [Plan]. Defaults has what the functions among Endpoints declare.
-	Plans    bool              `cbor:"9,keyasint,omitempty"`
+	// Plans must be true, or a dispatcher of release 0.5.0 withholds the runs that have a [Plan]. Later ones ignore it.
+	Plans bool `cbor:"9,keyasint,omitempty"`
+	// Defaults has the policies that the functions among Endpoints declare.
 	Defaults map[string]Policy `cbor:"10,keyasint,omitempty"`
 	// IsFull says that a limit of the node allows no further run of the subqueue. The node repeats it while that holds.
 	IsFull bool `cbor:"11,keyasint,omitempty"`

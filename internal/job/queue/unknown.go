@@ -13,7 +13,7 @@ import (
 // This file describes unknown runs for people.
 
 // SilentNodesOf returns the nodes of the unknown runs among all, without Since and Behind. SettlesAt is zero if a run
-// lacks it, as from a registrar of release 0.4.
+// lacks it.
 func SilentNodesOf(all []journal.Run) (nodes []SilentNode) {
 	index := make(map[identity.NodeID]int)
 	for _, r := range all {

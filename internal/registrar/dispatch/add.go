@@ -130,7 +130,7 @@ func (s *queueState) accept(a *queue.Add) queue.Answer {
 	r.Node = identity.NodeID{}
 	r.To = identity.NodeID{}
 	r.LostAfter, r.KilledAfter = 0, 0
-	s.untrack(r.ID)      // It may move here from the memory of a node.
+	s.untrack(r.ID)      // Its id may have joined a tree for a start that never happened.
 	a.Record.HideStdin() // Clients of earlier releases leave it in.
 	e := &store.Entry{Record: &a.Record, Source: store.FromReport, Waiting: &a.Waiting}
 	if a.Waiting.Private {
@@ -139,10 +139,9 @@ func (s *queueState) accept(a *queue.Add) queue.Answer {
 		r.Summary = ""
 	}
 	if p := a.Waiting.Plan; p != nil {
-		a.Waiting.Endpoint += planned
 		setRetries(r, queue.Policy{}.Under(p).Retries)
 	}
-	if !a.Accepted && s.now.Sub(identity.Born(r.ID)) > oldID {
+	if s.now.Sub(identity.Born(r.ID)) > oldID {
 		a.Waiting.Due = s.now.Truncate(time.Second)
 	}
 	if r.Group != "" {
@@ -182,8 +181,6 @@ func (s *queueState) check(a *queue.Add, pool *queue.Pool, isDeclared bool) (ref
 		return refusal(queue.Invalid, "a queued run needs an id, and the name of an actor")
 	case slices.ContainsFunc(a.Waiting.Parts, isMissing):
 		return refusal(queue.Full, "the request of the run has taken more than %v to arrive; start it again", keepLoose)
-	case a.Accepted:
-		return refused
 	case a.Record.Key != journal.Hash{} && s.holders[a.Record.Key] == nil && !s.admitsKey[r.By]:
 		return s.refuseKey()
 	case !a.Checked && !isDeclared:

@@ -182,8 +182,8 @@ func (s *queueState) take(calls []*call) map[identity.UUID]taking {
 	return taken
 }
 
-// addNeeds extends w to the ready runs that need more than their endpoint, such as a lease or a plan. The order has them
-// under longer names. These go into w.Endpoints if the node can do the runs, and into w.Lacks if it cannot (Q13, Q20).
+// addNeeds extends w to the ready runs that need more than their endpoint, such as a lease or another node. The order has them
+// under longer names. These go into w.Endpoints if the node can do the runs, and into w.Lacks if it cannot (Q13).
 func (s *queueState) addNeeds(w *queue.Want) {
 	for name := range s.order.Ready(order.Subqueue(w.Subqueue)) {
 		switch endpoint, needs := order.Split(name); {
@@ -194,9 +194,6 @@ func (s *queueState) addNeeds(w *queue.Want) {
 		case needs.Lease && (w.Enforces == nil || !w.Enforces.Leases):
 			w.Lacks = append(w.Lacks, name)
 			w.Why = cmp.Or(w.Why, "only pools of this release on Linux enforce lost-after")
-		case needs.Plan && !w.Plans:
-			w.Lacks = append(w.Lacks, name)
-			w.Why = cmp.Or(w.Why, "only nodes of this release take runs with retries, times, unique or after")
 		case needs.Avoid == "" || needs.Avoid != w.Actor.Node.Name || w.Run != identity.UUID{}:
 			w.Endpoints = append(w.Endpoints, name)
 		}

@@ -82,8 +82,6 @@ func (s *queueState) findEarlier(a *queue.Add) (_ queue.Answer, isFound bool) {
 		return refuseID(r.ID), true
 	case e == nil:
 		return queue.Answer{}, false
-	case a.Accepted && e.IsOpen() && e.Record.Run.Moves < r.Moves: // It moves here from the memory of a node.
-		return queue.Answer{}, false
 	case holder == nil && !isSameStart(e.Record, &a.Record):
 		return refuseID(r.ID), true
 	}

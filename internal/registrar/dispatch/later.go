@@ -13,9 +13,9 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// planned follows the stored endpoint of a run with a plan (Q20). A dispatcher of release 0.4 would ignore the plan, but
-// finds no actor with such an endpoint.
-const planned = " (needs newer registrars)"
+// legacyPlanSuffix follows the endpoint of a run that release 0.5.0 has stored with a plan. It hid the run from dispatchers
+// that knew no plans. It is no longer written.
+const legacyPlanSuffix = " (needs newer registrars)"
 
 const (
 	// Limit (runs): Time for which a retry waits for another machine: {}. Then the same machine may take it.
@@ -40,7 +40,7 @@ type later struct {
 }
 
 // endpointOf returns the endpoint that the actor must declare.
-func endpointOf(w *queue.Waiting) string { return strings.TrimSuffix(w.Endpoint, planned) }
+func endpointOf(w *queue.Waiting) string { return strings.TrimSuffix(w.Endpoint, legacyPlanSuffix) }
 
 // isLater reports whether the waiting run e is not due.
 func isLater(e *store.Entry) bool {
@@ -49,7 +49,7 @@ func isLater(e *store.Entry) bool {
 
 // hasLostPlan reports whether w has had a plan, which a registrar of release 0.4 has dropped.
 func hasLostPlan(w *queue.Waiting) bool {
-	return w.Plan == nil && strings.HasSuffix(w.Endpoint, planned)
+	return w.Plan == nil && strings.HasSuffix(w.Endpoint, legacyPlanSuffix)
 }
 
 // expiryOf returns when r expires, or zero. A run that has had an attempt does not.

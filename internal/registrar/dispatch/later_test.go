@@ -81,19 +81,16 @@ func TestUnique_Q17HoldsForOneOwnerWhileTheRunIsOpen(t *testing.T) {
 	})
 }
 
-func TestPlan_Q20IsNeverIgnored(t *testing.T) {
+func TestPlan_ofThePreviousReleaseIsCarriedOutUnlessItWasDropped(t *testing.T) {
 	inWorld(t, func(w *world) {
 		a := w.join("a", "job")
-		id := w.add(retries(1, 0))
-		old := wants(a, 1)
-		old.Wants[0].Plans = false
-		if got := w.ask(old).Assigned; got != nil || w.entries[id].Waiting.Endpoint == "job" {
-			w.Errorf("an old node gets %+v, and an old dispatcher offers %q", got, w.entries[id].Waiting.Endpoint)
-		}
-		w.entries[id].Waiting.Plan = nil
+		kept, dropped := w.add(retries(1, 0)), w.add(retries(1, 0))
+		w.entries[kept].Waiting.Endpoint += legacyPlanSuffix
+		w.entries[dropped].Waiting.Endpoint += legacyPlanSuffix
+		w.entries[dropped].Waiting.Plan = nil
 		w.newTerm()
-		w.takes(a)
-		w.is(journal.RunFailed, id)
+		w.takes(a, kept)
+		w.is(journal.RunFailed, dropped)
 	})
 }
 

@@ -22,10 +22,10 @@ const (
 )
 
 // An original is a run as it was assigned. It is stored as a note, because the reports of the node replace the entry of
-// the run. A run needs one if it may be retried, or if its node is of release 0.4 and would drop its parent.
+// the run. A run needs one if it may be retried.
 type original struct {
 	Run     journal.Run         `cbor:"1,keyasint"`
-	Waiting *queue.Waiting      `cbor:"2,keyasint,omitempty"` // Nil unless it may be retried.
+	Waiting *queue.Waiting      `cbor:"2,keyasint,omitempty"` // Nil if release 0.5.0 has stored only the ancestors of the run.
 	Policy  queue.Policy        `cbor:"3,keyasint"`
 	Cancel  *journal.KeptCancel `cbor:"4,keyasint,omitempty"`
 
@@ -105,8 +105,6 @@ func (s *queueState) applyRunPolicy(e *store.Entry, want *queue.Want, given *que
 	s.dropOriginal(r.ID)
 	if r.MayRetry() {
 		s.writeNote(nil, store.NoteOriginal, queue.Marshal(original{Run: *r, Waiting: e.Waiting, Policy: policy}))
-	} else if r.Ancestors != "" && !want.Plans {
-		s.writeNote(nil, store.NoteOriginal, queue.Marshal(original{Run: *r}))
 	}
 }
 
@@ -185,7 +183,7 @@ func (s *queueState) keepAttempt(end *journal.RunRecord) {
 // nextAttempt returns the entry with which the run of o waits again after end.
 func (s *queueState) nextAttempt(o *original, end *journal.RunRecord) *store.Entry {
 	r, w := o.Run, *o.Waiting
-	w.Plan, w.Endpoint = cmp.Or(w.Plan, new(queue.Plan)), endpointOf(&w)+planned
+	w.Plan = cmp.Or(w.Plan, new(queue.Plan))
 	w.Pause, w.Avoid = o.Policy.Pause(r.Attempt, rand.Float64()), r.Actor.Node.Name
 	switch {
 	case end.Run.State == journal.RunLost:

@@ -60,14 +60,10 @@ func TestTree_Q18IsCanceledThroughEndedParentsCallsAndTerms(t *testing.T) {
 	})
 }
 
-func TestTree_Q18HasRunsOfOldNodesAndRunsWithoutTheQueue(t *testing.T) {
+func TestTree_Q18HasRunsWithoutTheQueue(t *testing.T) {
 	inWorld(t, func(w *world) {
-		call, old := identity.New(), wants(w.join("a", "job"), 1)
-		old.Wants[0].Plans = false
-		w.add(under(call))
-		run := w.ask(old).Assigned[0].Run
-		run.Inherit(new(journal.Run))
-		w.put(w.report(run, journal.RunRunning))
+		call := identity.New()
+		run := w.begins(w.join("a", "job"), w.add(under(call)))
 		w.newTerm()
 		w.add(under(w.ask(queue.Join{Run: &start(under(run.ID)).Record.Run}).Run.ID))
 		for _, want := range []int{3, 2} { // The second run never starts.

@@ -282,7 +282,7 @@ func (w *world) expect(want queue.Refusal, r queue.Request) *queue.Answer {
 }
 
 func wants(a identity.ActorID, workers int) *queue.Exchange {
-	want := queue.Want{Subqueue: queue.Subqueue{Actor: "farm", Owner: "alice"}, Actor: a, Workers: workers, Endpoints: []string{"job"}, Plans: true}
+	want := queue.Want{Subqueue: queue.Subqueue{Actor: "farm", Owner: "alice"}, Actor: a, Workers: workers, Endpoints: []string{"job"}}
 	return &queue.Exchange{Node: a.Node, Wants: []queue.Want{want}}
 }
 
