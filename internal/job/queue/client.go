@@ -141,7 +141,7 @@ func (c *Client) Ask(ctx context.Context, r Request) (Answer, error) {
 			return Answer{}, ErrUnsupported
 		}
 		a, err := c.Try(limited, r)
-		isFinal := a.Refusal == 0 || a.Refusal == KeyReused || a.Refusal == IDReused || a.Refusal == Stopped
+		isFinal := a.Refusal == 0 || a.Refusal.isPermanent()
 		if isSent && isStart && !isFinal { // An earlier try may still arrive, and be accepted.
 			return a, ErrUnanswered
 		}

@@ -88,6 +88,9 @@ const (
 	Stopped                         // The tree, the batch or the owner of the run's parent has been canceled.
 )
 
+// isPermanent reports whether every other copy of the same start will be refused, too.
+func (r Refusal) isPermanent() bool { return r == KeyReused || r == IDReused || r == Stopped }
+
 // An Add stores a run and its key in one commit. It may be repeated: if the id or the key has a run, the answer has that
 // one. The parts of a request that is not stored are removed.
 type Add struct {

@@ -85,12 +85,13 @@ func (d *Definition) work(name string) (*job.Work, error) {
 
 // checkName checks the name of a schedule that a user adds. Only declared ones have a slash.
 func checkName(name string) error {
-	const marks = "._-:"
+	const punctuation = "._-:"
 	isOther := func(r rune) bool {
-		return !unicode.IsLetter(r) && !unicode.IsDigit(r) && !strings.ContainsRune(marks, r)
+		return !unicode.IsLetter(r) && !unicode.IsDigit(r) && !strings.ContainsRune(punctuation, r)
 	}
-	if name == "" || len(name) > maxName || strings.ContainsFunc(name, isOther) || strings.ContainsAny(name[:1], marks) {
-		return fmt.Errorf("schedule %.40q: a name has up to %d bytes of letters, digits and %q, and begins with a letter or digit", name, maxName, marks)
+	hasValidLength := name != "" && len(name) <= maxName
+	if !hasValidLength || strings.ContainsFunc(name, isOther) || strings.ContainsAny(name[:1], punctuation) {
+		return fmt.Errorf("schedule %.40q: a name has up to %d bytes of letters, digits and %q, and begins with a letter or digit", name, maxName, punctuation)
 	}
 	return nil
 }

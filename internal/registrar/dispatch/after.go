@@ -133,16 +133,18 @@ func (s *queueState) isAfterBatch(ctx context.Context, r *journal.Run) (bool, er
 	}
 }
 
-// checkAfter returns a refusal if the new run r could never begin, and otherwise the zero Answer.
+// checkAfter refuses the new run r if it could never begin: the work that it waits for does not exist, or waits for r in
+// turn. Otherwise it returns the zero Answer.
 func (s *queueState) checkAfter(r *journal.Run, w *queue.Waiting) (refused queue.Answer) {
-	switch {
-	case r.After == identity.UUID{}:
-	case w.Plan == nil:
-		return refusal(queue.Invalid, "a run that waits for others needs a plan")
-	case w.IsAfterBatch && w.Plan.AfterTree:
-		return refusal(queue.Invalid, "after-tree needs a run, and %v is a batch; use after", r.After)
-	case !w.IsAfterBatch && r.After != r.ID && s.ownRun(r.After, r.By) == nil:
-		return refusal(queue.Invalid, "after: %s has no run or batch %v; queue that first", spread.OwnerOf(r.By), r.After)
+	if r.After != (identity.UUID{}) {
+		switch {
+		case w.Plan == nil:
+			return refusal(queue.Invalid, "a run that waits for others needs a plan")
+		case w.IsAfterBatch && w.Plan.AfterTree:
+			return refusal(queue.Invalid, "after-tree needs a run, and %v is a batch; use after", r.After)
+		case !w.IsAfterBatch && r.After != r.ID && s.ownRun(r.After, r.By) == nil:
+			return refusal(queue.Invalid, "after: %s has no run or batch %v; queue that first", spread.OwnerOf(r.By), r.After)
+		}
 	}
 	if t, ok := s.findCycle(r, w); ok {
 		return refusal(queue.Invalid, "after: that is a cycle: the run would wait for %s %v, which cannot end before this run; change its after, group or batch", t.kind, t.id)
@@ -214,8 +216,13 @@ func (s *queueState) reviewTargets(ctx context.Context) error {
 
 // isOpen reports whether s knows of an open run in the batch or below the root t.
 func (s *queueState) isOpen(t target) bool {
-	return t.kind == ofBatch && s.order.IsOpen(order.BatchKey{ID: t.id, Owner: t.owner}) ||
-		t.kind == ofTree && s.forest.Open(tree.Root{ID: t.id, Owner: t.owner}) > 0
+	switch t.kind {
+	case ofBatch:
+		return s.order.IsOpen(order.BatchKey{ID: t.id, Owner: t.owner})
+	case ofTree:
+		return s.forest.Open(tree.Root{ID: t.id, Owner: t.owner}) > 0
+	}
+	return false
 }
 
 // endOf returns how t has ended, or nil. e is the entry with its id, or nil. If that is open, s follows it from now on. If
@@ -268,11 +275,12 @@ func (s *queueState) resolve(t target, ids []identity.UUID, end *queue.Outcome) 
 		how.canceller = identity.ActorID{Name: t.owner, UUID: t.id}
 	}
 	s.sweeps = append(s.sweeps, &sweep{ids: ids, isInOrder: true, apply: func(e *store.Entry) bool {
-		switch {
-		case !s.stillWaits(e) || !waitsAfter(e) || e.Restored: // The release of a run on hold lets it wait anew.
-		case end.State == journal.RunOK || e.Waiting.Plan.AfterAny:
+		if !s.stillWaits(e) || !waitsAfter(e) || e.Restored { // The release of a run on hold lets it wait anew.
+			return true
+		}
+		if end.State == journal.RunOK || e.Waiting.Plan.AfterAny {
 			s.advance(e, func(w *queue.Waiting) { w.AfterEnd = end })
-		default:
+		} else {
 			s.end(e, how)
 		}
 		return true

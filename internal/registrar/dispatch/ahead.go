@@ -46,8 +46,10 @@ func (s *queueState) readTaken(ctx context.Context, taken map[identity.UUID]taki
 	for id, t := range taken {
 		w := &t.exchange.Wants[t.want]
 		subqueue := order.Subqueue(w.Subqueue)
-		switch _, isRead := s.entries[id]; {
-		case isRead:
+		if _, isRead := s.entries[id]; isRead {
+			continue
+		}
+		switch {
 		case a.has(id):
 			s.entries[id] = a.entries[id]
 		case len(next) == 0 && a.bytes < aheadBytes:
@@ -61,10 +63,16 @@ func (s *queueState) readTaken(ctx context.Context, taken map[identity.UUID]taki
 		return err
 	}
 	for _, id := range next {
-		if e := s.runAt(id); e != nil && e.IsWaiting() && e.Record.Run.Moves == 0 && !e.Restored && s.writes[id] == nil {
+		if e := s.runAt(id); e != nil && isCacheable(e) && s.writes[id] == nil {
 			a.entries[id] = e
 			a.bytes += e.Size()
 		}
 	}
 	return nil
+}
+
+// isCacheable reports whether only the dispatcher can change the run e, so that a copy stays valid. A node that has had the
+// run may report to the store directly. That is ruled out only for the first version of a run that no backup has restored.
+func isCacheable(e *store.Entry) bool {
+	return e.IsWaiting() && e.Record.Run.Moves == 0 && !e.Restored
 }

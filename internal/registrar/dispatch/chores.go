@@ -119,7 +119,7 @@ func (s *queueState) recount(ctx context.Context) error {
 	return s.readOpen(ctx, func(e *store.Entry) {
 		if isQueued(e) {
 			s.usage.count(e, +1)
-		} else if e.Note != nil && e.Note.Kind == store.NotePart {
+		} else if isPart(e) {
 			s.adoptNote(e)
 		}
 	})

@@ -80,12 +80,13 @@ func (s *queueState) endAll(ids []identity.UUID, how ending) *sweep {
 func isQueued(e *store.Entry) bool { return e.IsWaiting() && e.Waiting != nil }
 
 // cancel cancels the runs that c selects, as far as they have not begun. One run is canceled in this round. The cancel of
-// a batch or an owner is stored as a mark, and goes on as a sweep.
+// a batch or an owner may take several rounds.
 func (s *queueState) cancel(c *journal.KeptCancel) queue.Answer {
 	switch e := s.runAt(c.Run); {
 	case c.Run == identity.UUID{} && c.Batch == identity.UUID{} && c.Owner == "":
 		return refusal(queue.Invalid, "a cancel needs a run, a batch or an owner")
 	case c.Run == identity.UUID{}:
+		return s.cancelMany(c)
 	case e == nil:
 		return refusal(queue.Unknown, "the queue has no run %v", c.Run)
 	case s.cancelOne(e, c):
@@ -93,6 +94,11 @@ func (s *queueState) cancel(c *journal.KeptCancel) queue.Answer {
 	default:
 		return queue.Answer{Run: publicRun(s.runAt(c.Run))}
 	}
+}
+
+// cancelMany starts the cancel of a batch or an owner, unless c is a repeat. It stores a mark, so that the jobs on nodes
+// start no further runs, and leaves the runs that have not begun to a sweep.
+func (s *queueState) cancelMany(c *journal.KeptCancel) queue.Answer {
 	if s.sweepOf(c.ID) != nil {
 		return queue.Answer{}
 	}
@@ -102,7 +108,7 @@ func (s *queueState) cancel(c *journal.KeptCancel) queue.Answer {
 			continue
 		}
 		onNodes = append(onNodes, id)
-		if a.run.Stored && a.run.State == journal.RunQueued {
+		if a.isUnbegun() {
 			ids = append(ids, id)
 		}
 	}
@@ -118,7 +124,8 @@ func (s *queueState) cancel(c *journal.KeptCancel) queue.Answer {
 func (s *queueState) cancelOne(e *store.Entry, c *journal.KeptCancel) bool {
 	s.forbidRetry(e.ID(), c)
 	switch {
-	case !e.IsOpen() || e.Waiting == nil:
+	case !e.IsOpen() || e.Waiting == nil: // It is over, or has begun.
+		return false
 	case e.IsWaiting():
 		s.end(e, canceledBy(c))
 		return true
@@ -187,25 +194,34 @@ func (s *queueState) replace() {
 	}
 }
 
-// release lets the selected runs begin that are on hold.
+// release lets the selected runs begin that are on hold. One run is released at once, and more of them by a sweep.
 func (s *queueState) release(of queue.Selection) queue.Answer {
-	selects := func(k *order.Kind) bool {
-		return k.Held && (of.Batch == identity.UUID{} || k.Batch == of.Batch) && (of.Actor == "" || k.Actor == of.Actor) &&
-			(of.Owner == "" || journal.IsOwnedBy(k.By, of.Owner))
-	}
-	switch e := s.runAt(of.Run); {
-	case of.Run == identity.UUID{}:
-	case e == nil:
-		return refusal(queue.Unknown, "the queue has no run %v", of.Run)
-	case selects(&orderOf(e).Kind) && s.order.Has(orderOf(e)) && s.releaseOne(e):
-		return queue.Answer{Count: 1}
-	default:
+	selects := func(k *order.Kind) bool { return k.Held && matches(of, k) }
+	if of.Run == (identity.UUID{}) {
+		if s.sweepOf(of) == nil {
+			s.sweeps = append(s.sweeps, &sweep{ids: s.order.List(selects), key: of, apply: s.releaseOne})
+		}
 		return queue.Answer{}
 	}
-	if s.sweepOf(of) == nil {
-		s.sweeps = append(s.sweeps, &sweep{ids: s.order.List(selects), key: of, apply: s.releaseOne})
+	e := s.runAt(of.Run)
+	if e == nil {
+		return refusal(queue.Unknown, "the queue has no run %v", of.Run)
+	}
+	if selects(&orderOf(e).Kind) && s.order.Has(orderOf(e)) && s.releaseOne(e) {
+		return queue.Answer{Count: 1}
 	}
 	return queue.Answer{}
+}
+
+// matches reports whether the runs of k have the batch, the actor and the owner of a selection, as far as these are set.
+func matches(of queue.Selection, k *order.Kind) bool {
+	if of.Batch != (identity.UUID{}) && k.Batch != of.Batch {
+		return false
+	}
+	if of.Actor != "" && k.Actor != of.Actor {
+		return false
+	}
+	return of.Owner == "" || journal.IsOwnedBy(k.By, of.Owner)
 }
 
 // releaseOne lets e begin if it is on hold, and reports whether it was.
@@ -304,8 +320,11 @@ func (s *queueState) sweep(calls []*call) {
 // in the next term.
 func (s *queueState) awaitsOtherSweep(w *sweep) bool {
 	return w.cancel != nil && slices.ContainsFunc(s.sweeps, func(other *sweep) bool {
-		if len(other.ids) == 0 || other.cancel == nil {
-			return len(other.ids) > 0 && other.key == nil && !other.isInOrder
+		if len(other.ids) == 0 {
+			return false
+		}
+		if other.cancel == nil {
+			return other.key == nil && !other.isInOrder
 		}
 		a, b := w.cancel.Batch, other.cancel.Batch
 		return a == b || a == identity.UUID{} || b == identity.UUID{}

@@ -27,6 +27,12 @@ type assignment struct {
 	freeAt time.Time           // When the group of a lost run goes on.
 }
 
+// isUnbegun reports whether the run came from the queue, and its node is not known to have begun it.
+func (a *assignment) isUnbegun() bool { return a.run.Stored && a.run.State == journal.RunQueued }
+
+// isLost reports whether the run is over, and a only remains to hold up its group until the processes are surely gone.
+func (a *assignment) isLost() bool { return !a.freeAt.IsZero() }
+
 func (s *queueState) assignmentOf(e *store.Entry) *assignment {
 	r := &e.Record.Run
 	a := &assignment{since: s.now, run: journal.Run{ID: r.ID, Actor: r.Actor, By: r.By, Batch: r.Batch, Group: r.Group, Node: r.Node, State: r.State, Stored: r.Stored}}
@@ -65,7 +71,7 @@ func (s *queueState) settle(x *queue.Exchange) (a queue.Answer) {
 	}
 	if x.IsUnsure {
 		for id, given := range s.assigned {
-			if given.run.Node == x.Node && given.run.Stored && given.freeAt.IsZero() && given.run.State == journal.RunQueued {
+			if given.run.Node == x.Node && given.isUnbegun() && !given.isLost() {
 				a.Unbegun = append(a.Unbegun, queue.Return{Run: id, Version: given.moves})
 			}
 		}
@@ -82,13 +88,13 @@ func (s *queueState) finish(a *assignment, end *journal.RunRecord) {
 	s.detector.Forget(r.ID)
 	s.noteHealth(a, end)
 	s.closed(&a.run)
-	switch {
-	case !a.run.Stored || r.State != journal.RunLost || a.run.Group == "":
-	case a.freeAt.IsZero():
-		a.freeAt = s.now.Add(lostPause)
-		return
-	case s.now.Before(a.freeAt):
-		return
+	if a.run.Stored && r.State == journal.RunLost && a.run.Group != "" {
+		if a.freeAt.IsZero() {
+			a.freeAt = s.now.Add(lostPause)
+		}
+		if s.now.Before(a.freeAt) {
+			return
+		}
 	}
 	delete(s.assigned, r.ID)
 	s.order.End(r.ID)
@@ -113,7 +119,10 @@ func isFailure(state string) bool { return state == journal.RunFailed || state =
 // takeBack lets a run wait again that node has returned.
 func (s *queueState) takeBack(node identity.NodeID, r queue.Return) {
 	e := s.runAt(r.Run)
-	if e == nil || !e.IsOpen() || e.Waiting == nil || e.Record.Run.Node != node {
+	if e == nil || !e.IsOpen() || e.Waiting == nil { // It is over, or has begun.
+		return
+	}
+	if e.Record.Run.Node != node {
 		return
 	}
 	since := e.Record.Run.Moves - r.Version
@@ -186,11 +195,18 @@ func (s *queueState) take(calls []*call) map[identity.UUID]taking {
 // under longer names. These go into w.Endpoints if the node can do the runs, and into w.Lacks if it cannot (Q13).
 func (s *queueState) addNeeds(w *queue.Want) {
 	for name := range s.order.Ready(order.Subqueue(w.Subqueue)) {
-		switch endpoint, needs := order.Split(name); {
-		case endpoint == name:
-		case slices.Contains(w.Lacks, endpoint):
+		endpoint, needs := order.Split(name)
+		if endpoint == name {
+			continue
+		}
+		if slices.Contains(w.Lacks, endpoint) {
 			w.Lacks = append(w.Lacks, name)
-		case !slices.Contains(w.Endpoints, endpoint):
+			continue
+		}
+		if !slices.Contains(w.Endpoints, endpoint) {
+			continue
+		}
+		switch {
 		case needs.Lease && (w.Enforces == nil || !w.Enforces.Leases):
 			w.Lacks = append(w.Lacks, name)
 			w.Why = cmp.Or(w.Why, "only pools of this release on Linux enforce lost-after")

@@ -60,19 +60,17 @@ func (s *queueState) readKeys(ctx context.Context, calls []*call) error {
 // findEarlier answers a if an earlier start has its key or its id. If a reports an abandoned claim, whose node may have
 // begun the run, nothing is queued: the run is only listed as one of that node.
 func (s *queueState) findEarlier(a *queue.Add) (_ queue.Answer, isFound bool) {
+	if a.Abandoned != (identity.UUID{}) {
+		s.listAbandoned(a)
+		return queue.Answer{}, true
+	}
 	r, holder := &a.Record.Run, s.holders[a.Record.Key]
 	e := s.runAt(r.ID)
 	if holder != nil {
 		e = s.runAt(holder.Run)
 	}
 	switch {
-	case a.Abandoned != identity.UUID{} && holder != nil && holder.Attempt == a.Abandoned && s.entries[r.ID] == nil:
-		r.State, r.Node = journal.RunRunning, holder.Node
-		s.write(&store.Entry{Record: &a.Record, Source: store.FromEvent}) // Any word of that node replaces it.
-		return queue.Answer{}, true
-	case a.Abandoned != identity.UUID{}: // Its node has reported the run meanwhile, or has released the key.
-		return queue.Answer{}, true
-	case holder != nil && e == nil && (holder.Run != r.ID || holder.Started || holder.Keeps):
+	case holder != nil && e == nil && !isReservedFor(holder, r.ID):
 		refused := refusal(queue.KeyClaimed, "the key is claimed for run %v, which may have begun", holder.Run)
 		refused.Holder = holder
 		return refused, true
@@ -88,10 +86,35 @@ func (s *queueState) findEarlier(a *queue.Add) (_ queue.Answer, isFound bool) {
 	return queue.Answer{Run: publicRun(e)}, true
 }
 
+// listAbandoned stores the run of a as running on the node that has claimed its key and then gone silent. That node may have
+// begun the run, so it must not be queued.
+func (s *queueState) listAbandoned(a *queue.Add) {
+	r, holder := &a.Record.Run, s.holders[a.Record.Key]
+	if holder == nil || holder.Attempt != a.Abandoned || s.entries[r.ID] != nil {
+		return // The node has released the key meanwhile, or has reported the run.
+	}
+	r.State, r.Node = journal.RunRunning, holder.Node
+	s.write(&store.Entry{Record: &a.Record, Source: store.FromEvent}) // Any report of that node replaces it.
+}
+
+// isReservedFor reports whether c holds its key for run, and has not yet allowed any node to begin that run.
+func isReservedFor(c *journal.Claim, run identity.UUID) bool {
+	return c.Run == run && !c.Started && !c.Keeps
+}
+
+// excludes reports whether the claim holder rules out the new claim c of the same key. A run may have several claims, but
+// only the one that holds the key may let a node begin it.
+func excludes(holder, c *journal.Claim) bool {
+	return holder.Run != c.Run || c.Keeps && holder.Attempt != c.Attempt
+}
+
 // isSameStart reports whether two records with one id can be of the same request. Not every record has its hash.
 func isSameStart(a, b *journal.RunRecord) bool {
+	if subqueueOf(&a.Run) != subqueueOf(&b.Run) {
+		return false
+	}
 	var none journal.Hash
-	return subqueueOf(&a.Run) == subqueueOf(&b.Run) && (a.Request == b.Request || a.Request == none || b.Request == none)
+	return a.Request == b.Request || a.Request == none || b.Request == none
 }
 
 // claim stores c, unless its key is held for another run. It stores a further claim for the same run, too, because the
@@ -101,7 +124,7 @@ func (s *queueState) claim(c *journal.Claim) queue.Answer {
 	switch {
 	case c.Key == journal.Hash{} || c.Run == identity.UUID{} || c.Attempt == identity.UUID{}:
 		return refusal(queue.Invalid, "a claim needs a key, a run and an id")
-	case holder != nil && (holder.Run != c.Run || c.Keeps && holder.Attempt != c.Attempt):
+	case holder != nil && excludes(holder, c):
 		return queue.Answer{Holder: holder}
 	case c.Keeps && s.isTaken(c.Run, c.Owner):
 		return refuseID(c.Run)

@@ -167,9 +167,10 @@ func (s *queueState) wake(e *store.Entry) {
 	switch r, w := &e.Record.Run, e.Waiting; {
 	case hasLostPlan(w):
 		s.end(e, planLost)
-	case s.hasCome(expiryOf(r)) && e.Restored: // It may have begun since the backup. Its release sets a new alarm.
 	case s.hasCome(expiryOf(r)):
-		s.end(e, expired)
+		if !e.Restored { // A run on hold may have begun since the backup. Its release sets a new alarm.
+			s.end(e, expired)
+		}
 	case w.IsDelayed && s.hasCome(s.endOfDelay(e)):
 		hasOther := slices.ContainsFunc(s.actorsOf(r.Actor.Name), func(a identity.ActorID) bool { return a.Node.Name != w.Avoid })
 		s.advance(e, func(w *queue.Waiting) {

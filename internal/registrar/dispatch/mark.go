@@ -63,7 +63,10 @@ func (m *mark) keys() (keys []markKey) {
 // find returns the newest mark with that key which applies to the work of the caller by, or nil.
 func (all *marks) find(key markKey, by string) (found *mark) {
 	for _, m := range all.byKey[key] {
-		if (m.Cancel.Owner == "" || journal.IsOwnedBy(by, m.Cancel.Owner)) && (found == nil || !m.At.Before(found.At)) {
+		if m.Cancel.Owner != "" && !journal.IsOwnedBy(by, m.Cancel.Owner) {
+			continue
+		}
+		if found == nil || !m.At.Before(found.At) {
 			found = m
 		}
 	}

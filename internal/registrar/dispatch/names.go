@@ -55,7 +55,8 @@ func (d nameData) with(p queue.Pool) nameData {
 		return slices.Equal(v.Endpoints, p.Endpoints) && slices.Equal(v.Allow, p.Allow)
 	}
 	d.Variants = slices.DeleteFunc(slices.Clone(d.Variants), func(v variant) bool {
-		return v.NoPrograms != p.NoPrograms || p.Endpoints != nil && v.Node == p.Node && !isAlike(v)
+		isOutdated := p.Endpoints != nil && v.Node == p.Node && !isAlike(v)
+		return isOutdated || v.NoPrograms != p.NoPrograms
 	})
 	if i := slices.IndexFunc(d.Variants, isAlike); i >= 0 {
 		d.Variants[i] = variant{Pool: p}
@@ -93,7 +94,8 @@ func (s *queueState) adoptName(n *store.Note) {
 // writeName writes d if it has changed, and there is room.
 func (s *queueState) writeName(d nameData) {
 	old, isKnown := s.notes.names[d.Name]
-	if d.Name == "" || !isKnown && len(s.notes.names) >= maxNames || reflect.DeepEqual(d, old.nameData) {
+	hasRoom := isKnown || len(s.notes.names) < maxNames
+	if d.Name == "" || !hasRoom || reflect.DeepEqual(d, old.nameData) {
 		return
 	}
 	s.writeNote(old.note, store.NotePool, queue.Marshal(d))
@@ -116,7 +118,9 @@ func (s *queueState) declare(p queue.Pool) {
 func (s *queueState) noteEndpoint(name, endpoint string, exists bool) {
 	d := s.notes.names[name].nameData
 	existed, isNoted := d.Exists[endpoint]
-	if existed || isNoted && !exists || !isNoted && max(len(d.Exists), len(endpoint)) >= maxExists {
+	isNews := !isNoted || exists && !existed
+	hasRoom := isNoted || max(len(d.Exists), len(endpoint)) < maxExists
+	if !isNews || !hasRoom {
 		return
 	}
 	all := make(map[string]bool)

@@ -47,26 +47,37 @@ func newNotes() notes {
 
 // adoptNote adds a note of the store.
 func (s *queueState) adoptNote(e *store.Entry) {
-	var b batchData
-	switch n := e.Note; {
-	case e.Released:
-	case n.Kind == store.NotePart:
-		s.notes.loose[n.ID] = s.now
-	case n.Kind == store.NoteProgress:
-		s.notes.progress = append(s.notes.progress, n)
-	case n.Kind == store.NoteOriginal:
-		s.adoptOriginal(n)
-	case n.Kind == store.NoteMark:
-		s.adoptMark(n)
-	case n.Kind == store.NoteSchedule:
-		s.adoptSchedule(n)
-	case n.Kind == store.NotePool:
-		s.adoptName(n)
-	case n.Kind == store.NoteBatch && queue.Unmarshal(n.Data, &b) == nil:
-		key := order.BatchKey{ID: b.ID, Owner: b.Owner}
-		s.notes.batches[key] = &batchNote{n, s.now}
-		s.order.Set(key, order.Setting{Limit: b.Limit, Paused: b.Paused})
+	if e.Released {
+		return
 	}
+	switch n := e.Note; n.Kind {
+	case store.NotePart:
+		s.notes.loose[n.ID] = s.now
+	case store.NoteProgress:
+		s.notes.progress = append(s.notes.progress, n)
+	case store.NoteOriginal:
+		s.adoptOriginal(n)
+	case store.NoteMark:
+		s.adoptMark(n)
+	case store.NoteSchedule:
+		s.adoptSchedule(n)
+	case store.NotePool:
+		s.adoptName(n)
+	case store.NoteBatch:
+		s.adoptBatch(n)
+	default: // The other kinds are read when a request needs them.
+	}
+}
+
+// adoptBatch applies the stored pause and limit of a batch to the order. It ignores a damaged note.
+func (s *queueState) adoptBatch(n *store.Note) {
+	var b batchData
+	if queue.Unmarshal(n.Data, &b) != nil {
+		return
+	}
+	key := order.BatchKey{ID: b.ID, Owner: b.Owner}
+	s.notes.batches[key] = &batchNote{n, s.now}
+	s.order.Set(key, order.Setting{Limit: b.Limit, Paused: b.Paused})
 }
 
 // writeNote writes the next revision of old, or a new note if that is nil. It also adopts the note, so the caller need not
@@ -98,14 +109,18 @@ func (s *queueState) changeBatch(c *queue.BatchChange) queue.Answer {
 	case len(found) == 0:
 		return refusal(queue.Unknown, "no queued run of batch %v waits or runs", c.ID)
 	case c.Limit == nil && c.Paused == nil:
+		return describeBatch(found)
 	case len(s.notes.batches) >= maxSettings && s.notes.batches[found[0].Key] == nil:
 		return refusal(queue.Full, "%d batches have been paused or limited within an hour, which is the most; try again later", maxSettings)
-	default:
-		for _, b := range found {
-			s.setBatch(&b, c)
-		}
-		found = find()
 	}
+	for _, b := range found {
+		s.setBatch(&b, c)
+	}
+	return describeBatch(find())
+}
+
+// describeBatch sums up the parts of a batch. It has one for each owner who has added runs to it.
+func describeBatch(found []order.Batch) queue.Answer {
 	var sum queue.Batch
 	for _, b := range found {
 		sum.Limit, sum.Paused = max(sum.Limit, b.Limit), sum.Paused || b.Setting.Paused
@@ -154,25 +169,27 @@ func (s *queueState) upload(p *queue.Part) queue.Answer {
 	room, _ := s.cfg.Room()
 	switch {
 	case s.entries[p.ID] != nil: // It is a repeat.
+		return queue.Answer{}
 	case p.ID == identity.UUID{} || len(p.Data) > queue.MaxPart:
 		return refusal(queue.Invalid, "a part needs an id, and may have %d bytes", queue.MaxPart)
 	case len(s.notes.loose) >= maxLoose || s.bytes()+int64(len(s.notes.loose)*queue.MaxPart) > room:
 		return refusal(queue.Full, "the queue has no room for a large request now; wait, or raise --history-size of the registrars")
-	default:
-		s.write(&store.Entry{Note: &store.Note{ID: p.ID, Kind: store.NotePart, Data: p.Data}})
-		s.notes.loose[p.ID] = s.now
-		for _, id := range p.Earlier {
-			if _, isLoose := s.notes.loose[id]; isLoose {
-				s.notes.loose[id] = s.now
-			}
+	}
+	s.write(&store.Entry{Note: &store.Note{ID: p.ID, Kind: store.NotePart, Data: p.Data}})
+	s.notes.loose[p.ID] = s.now
+	for _, id := range p.Earlier {
+		if _, isLoose := s.notes.loose[id]; isLoose {
+			s.notes.loose[id] = s.now
 		}
 	}
 	return queue.Answer{}
 }
 
+func isPart(e *store.Entry) bool { return e.Note != nil && e.Note.Kind == store.NotePart }
+
 // fetch returns a part of a request.
 func (s *queueState) fetch(id identity.UUID) queue.Answer {
-	if e := s.entries[id]; e != nil && e.Note != nil && e.Note.Kind == store.NotePart && !e.Released {
+	if e := s.entries[id]; e != nil && isPart(e) && !e.Released {
 		return queue.Answer{Data: e.Note.Data}
 	}
 	return refusal(queue.Unknown, "the store has lost a part of the request")

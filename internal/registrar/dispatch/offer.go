@@ -197,7 +197,8 @@ func (s *queueState) checkLacks() {
 			l.since = s.now
 		case s.now.Sub(l.since) >= lackTimeout && s.mayBeTypo(n.Actor, n.endpoint):
 			ids := s.order.Extract(func(k *order.Kind) bool {
-				return k.Actor == n.Actor && k.Endpoint == n.endpoint && k.Owner() == n.Owner && !k.Held && !k.Later
+				hasNeed := k.Actor == n.Actor && k.Endpoint == n.endpoint && k.Owner() == n.Owner
+				return hasNeed && !k.Held && !k.Later
 			})
 			s.endAll(ids, ending{state: journal.RunFailed, reason: "never begun: " + l.why})
 			delete(s.offers.lacks, n)

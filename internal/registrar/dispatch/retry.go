@@ -147,7 +147,8 @@ func (s *queueState) conclude(end *store.Entry) (isRetried bool) {
 	isCanceled := a.cancel != nil || s.cancelOf(r) != nil
 	r.Drained = r.Drained && !isCanceled
 	merged := store.Merge(stored, end) // The answers of this round must agree with the store.
-	if isCanceled || stored == nil || !stored.IsOpen() || !o.wantsRetry(end.Record) {
+	wasOpen := stored != nil && stored.IsOpen()
+	if isCanceled || !wasOpen || !o.wantsRetry(end.Record) {
 		s.write(merged)
 		s.finish(a, end.Record)
 		return false
@@ -216,7 +217,10 @@ func attemptOf(end *journal.RunRecord) journal.Attempt {
 // lose ends the attempts of a node that has ended, as many as fit into the round.
 func (s *queueState) lose(l *queue.Loss) (a queue.Answer) {
 	for _, id := range l.Runs {
-		if e := s.runAt(id); e != nil && e.IsOpen() && e.Record.Run.Node.UUID == l.Node && s.written < roundWritten {
+		if s.written >= roundWritten {
+			break
+		}
+		if e := s.runAt(id); e != nil && e.IsOpen() && e.Record.Run.Node.UUID == l.Node {
 			s.conclude(e.Lose(s.now, l.How))
 			a.Count++
 		}

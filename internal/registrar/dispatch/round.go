@@ -119,10 +119,14 @@ func (s *queueState) readOpen(ctx context.Context, yield func(*store.Entry)) err
 
 // adopt adds an entry of the store that s does not have.
 func (s *queueState) adopt(e *store.Entry) {
-	switch {
-	case e.Note != nil:
+	if e.Note != nil {
 		s.adoptNote(e)
-	case e.Record == nil:
+		return
+	}
+	if e.Record == nil {
+		return
+	}
+	switch {
 	case !e.IsOpen():
 		s.closed(&e.Record.Run)
 	case !e.Record.Run.Stored:

@@ -62,15 +62,14 @@ func (s *queueState) adoptSchedule(n *store.Note) {
 		return
 	}
 	c := s.schedules.all[d.ScheduleKey]
-	switch {
-	case c == nil:
+	if c == nil {
 		c = new(schedule)
 		s.schedules.all[d.ScheduleKey] = c
-	case c.note.ID == n.ID:
-	case c.note.Changed.After(n.Changed):
-		s.schedules.replaced = append(s.schedules.replaced, n)
-		return
-	default:
+	} else if c.note.ID != n.ID { // Merged stores can have two notes for one schedule. The newer one wins.
+		if c.note.Changed.After(n.Changed) {
+			s.schedules.replaced = append(s.schedules.replaced, n)
+			return
+		}
 		s.schedules.replaced = append(s.schedules.replaced, c.note)
 	}
 	c.problem = ""
@@ -213,9 +212,20 @@ func (s *queueState) lastRuns(ctx context.Context, of ...*schedule) ([]*store.En
 	return entries, err
 }
 
+// skipsTick reports whether the overlap policy of c forbids a new run beside last, its previous one.
+func (c *schedule) skipsTick(last *store.Entry) bool {
+	switch c.Overlap {
+	case cron.Skip:
+		return last.IsOpen()
+	case cron.Wait: // One run may wait behind the one that works.
+		return last.IsWaiting()
+	}
+	return false
+}
+
 // tick queues the run for the tick of c that is due, or skips it. last is the previous run.
 func (s *queueState) tick(c *schedule, last *store.Entry) {
-	if c.Overlap == cron.Skip && last.IsOpen() || c.Overlap == cron.Wait && last.IsWaiting() {
+	if c.skipsTick(last) {
 		c.Skipped++
 	} else if refused := s.addScheduled(c, identity.New(), c.next); refused.Refusal != 0 {
 		c.problem = refused.Why

@@ -56,8 +56,11 @@ func (s *queueState) answerSchedule(ctx context.Context, r *queue.ScheduleReques
 // checkTemplate refuses a schedule whose runs no actor would take. A client that sets Checked has seen only the endpoint.
 func (s *queueState) checkTemplate(a *queue.Add) (refused queue.Answer) {
 	subqueue := subqueueOf(&a.Record.Run)
-	switch pool, isDeclared := s.notes.names[subqueue.Actor].poolFor(subqueue.Owner, a.Waiting.Endpoint); {
-	case isDeclared:
+	pool, isDeclared := s.notes.names[subqueue.Actor].poolFor(subqueue.Owner, a.Waiting.Endpoint)
+	if isDeclared {
+		return refused
+	}
+	switch {
 	case !pool.Allows(subqueue.Owner):
 		return refusal(queue.NotAllowed, "%q may not use this pool; the pool's operator can add that name to its setting allow", subqueue.Owner)
 	case !a.Checked:
@@ -114,7 +117,10 @@ func (s *queueState) checkScheduleRoom(owner string, isDeclared bool) (refused q
 
 // runSchedule queues a run of c, unless one waits already. The round has read the entries of id and of the last run.
 func (s *queueState) runSchedule(c *schedule, id identity.UUID) queue.Answer {
-	if last := s.runAt(c.LastRun); s.runAt(id) != nil || last != nil && last.IsWaiting() && c.Overlap != cron.Replace {
+	if s.runAt(id) != nil { // The request is a repeat.
+		return queue.Answer{}
+	}
+	if last := s.runAt(c.LastRun); last != nil && last.IsWaiting() && c.Overlap != cron.Replace {
 		return queue.Answer{}
 	}
 	answer := s.addScheduled(c, id, time.Time{})

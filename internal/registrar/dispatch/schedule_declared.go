@@ -74,8 +74,10 @@ func (s *queueState) updateDeclared(c *schedule) {
 	if c.undeclared.IsZero() {
 		c.undeclared = s.now
 	}
+	if p.isUnsure {
+		return
+	}
 	switch {
-	case p.isUnsure:
 	case p.changed != nil:
 		s.putSchedule(p.changed, true)
 	case c.Paused == "":
@@ -107,14 +109,14 @@ func (s *queueState) pollNodes(c *schedule) (p poll) {
 			p.isUnsure = c.undeclared.IsZero() || s.now.Sub(c.undeclared) < declareWithin
 		}
 		for i := range all {
-			switch {
-			case all[i].Name != c.Name:
-			case withDefaults(all[i].Timing) == c.Timing:
+			if all[i].Name != c.Name {
+				continue
+			}
+			if withDefaults(all[i].Timing) == c.Timing {
 				p.isConfirmed = true
 				return p
-			default:
-				p.changed = &all[i]
 			}
+			p.changed = &all[i]
 		}
 	}
 	return p

@@ -171,8 +171,11 @@ func (s *queueState) describeTree(t *queue.Tree, roots []identity.UUID, shared *
 	}
 	isRoot := func(id identity.UUID) bool { return slices.Contains(roots, id) }
 	for id, a := range s.assigned {
-		_, isSilent := s.detector.SilentFor(a.run.Node.UUID)
-		if isSilent && (id == t.Root && state.IsRootOpen || slices.ContainsFunc(s.forest.Ancestors(id, owner), isRoot)) {
+		if _, isSilent := s.detector.SilentFor(a.run.Node.UUID); !isSilent {
+			continue
+		}
+		isOpenRoot := id == t.Root && state.IsRootOpen
+		if isOpenRoot || slices.ContainsFunc(s.forest.Ancestors(id, owner), isRoot) {
 			state.Unknown++
 		}
 	}

@@ -48,7 +48,10 @@ func (s *queueState) applyNodeReport(v NodeReport) {
 // discover follows the run e if it is new to s. It was never queued, or the store has lost its assignment in a
 // restore or a failover. e may be nil.
 func (s *queueState) discover(e *store.Entry) {
-	if e != nil && e.IsOpen() && !e.IsUnbegun() && s.assigned[e.ID()] == nil {
+	if e == nil || !e.IsOpen() || e.IsUnbegun() {
+		return
+	}
+	if s.assigned[e.ID()] == nil {
 		s.track(e)
 	}
 }
@@ -77,7 +80,7 @@ func (s *queueState) addUnknown(status *queue.Status) {
 	var all []identity.UUID
 	byNode, byActor := make(map[identity.NodeID][]identity.UUID), make(map[string]int)
 	for id, a := range s.assigned {
-		if _, isSilent := s.detector.SilentFor(a.run.Node.UUID); !isSilent || !a.freeAt.IsZero() {
+		if _, isSilent := s.detector.SilentFor(a.run.Node.UUID); !isSilent || a.isLost() {
 			continue
 		}
 		all = append(all, id)

@@ -86,7 +86,14 @@ func (s *queueState) hasCancel(run identity.UUID) bool {
 // isOverAt reports whether the run e is over, or the attempt that node has of it. A backup cannot tell which node
 // has the latest attempt. e may be nil.
 func isOverAt(node identity.NodeID, e *store.Entry) bool {
-	return e != nil && (!e.IsOpen() || !e.Restored && e.Record.Run.Attempts != nil && e.Record.Run.Node != node)
+	if e == nil {
+		return false
+	}
+	if !e.IsOpen() {
+		return true
+	}
+	isRetriedElsewhere := e.Record.Run.Attempts != nil && e.Record.Run.Node != node
+	return isRetriedElsewhere && !e.Restored
 }
 
 // judge calls the runs lost whose nodes have been silent for too long. After countsFor, it already exempts them from the

@@ -101,7 +101,9 @@ func (s supply) wait(pool string) *journal.Wait {
 		return because(journal.WaitNoPool, "no machine with the pool %s takes it: %.200s", pool, s.refusal)
 	case isMissing:
 		return because(journal.WaitNoPool, "no machine has the pool %s", pool)
-	case !s.isLeft, s.willing+s.full == 0, s.willing == 0 && s.silent > 0:
+	case !s.isLeft: // A free worker may be about to ask.
+		return nil
+	case s.willing == 0 && (s.full == 0 || s.silent > 0): // The limits of nodes do not explain it.
 		return nil
 	case s.willing == 0:
 		return because(journal.WaitLimit, "the machines with the pool %s are at their limit of runs", pool)

@@ -94,8 +94,9 @@ func (s sighting) or(earlier sighting) sighting {
 
 // isLike reports whether s says the same as other, except for the time.
 func (s sighting) isLike(other sighting) bool {
-	return s.Node == other.Node && s.Version == other.Version && s.Address == other.Address && s.KeyHash == other.KeyHash &&
-		s.IsTunneled == other.IsTunneled && slices.Equal(s.Pools, other.Pools)
+	isSameNode := s.Node == other.Node && s.Version == other.Version && slices.Equal(s.Pools, other.Pools)
+	isReachedAlike := s.Address == other.Address && s.KeyHash == other.KeyHash && s.IsTunneled == other.IsTunneled
+	return isSameNode && isReachedAlike
 }
 
 // last returns the nodes that ran when the machine was last seen.

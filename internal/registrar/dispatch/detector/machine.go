@@ -186,7 +186,11 @@ func (m *Machine) Checkpoint(least time.Duration, limit int) Checkpoint {
 		for id, w := range m.runs {
 			_, isSilent := m.silent[w.Node]
 			isSilent = isSilent || m.earlier[w.Node] > 0
-			if isSilent == wantsSilent && w.KilledAfter > 0 && w.BeginsWithin == 0 && m.now-w.begun >= least && len(p.Worked) < limit {
+			if isSilent != wantsSilent {
+				continue
+			}
+			isTimeoutRunning := w.KilledAfter > 0 && w.BeginsWithin == 0
+			if isTimeoutRunning && m.now-w.begun >= least && len(p.Worked) < limit {
 				p.Worked[id] = m.now - w.begun
 				p.Retries[id] = w.Retry
 			}

@@ -98,8 +98,10 @@ func (m *Machine) leave(g *group, id identity.UUID) {
 
 // promote lets the first member of g begin if none works. It forgets g if that has no runs.
 func (m *Machine) promote(g *group) {
+	if m.isLoading || len(g.working)+g.ending > 0 {
+		return
+	}
 	switch {
-	case m.isLoading || len(g.working)+g.ending > 0:
 	case len(g.members) == 0:
 		delete(m.groups, g.key)
 		delete(m.replacing, g)

@@ -318,7 +318,10 @@ func (m *Machine) Extract(selects func(*Kind) bool) (all []identity.UUID) {
 // ExtractOlder removes the waiting runs whose ids are lower than limit, and returns these.
 func (m *Machine) ExtractOlder(limit identity.UUID) (all []identity.UUID) {
 	for _, l := range m.lanes {
-		for !l.Held && !l.Later && !l.Lasts && l.len() > 0 && compare(l.since(), limit) < 0 {
+		if l.Held || l.Later || l.Lasts { // These wait, or have waited, for something other than a worker.
+			continue
+		}
+		for l.len() > 0 && compare(l.since(), limit) < 0 {
 			id := l.oldest()
 			all = append(all, id)
 			m.remove(l, id)

@@ -17,8 +17,11 @@ func (m *Machine) Obstacles(id identity.UUID, batch BatchKey) (o Obstacles) {
 			o.Limit = b.limit()
 		}
 	}
-	switch g := m.grouped[id]; {
-	case g == nil:
+	g := m.grouped[id]
+	if g == nil {
+		return o
+	}
+	switch {
 	case len(g.working) > 0:
 		o.Group, o.Ahead = g.key.name, g.working[0]
 	case g.members[0].id != id:

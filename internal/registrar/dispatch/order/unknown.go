@@ -23,7 +23,8 @@ func (m *Machine) Exempt(id identity.UUID, isExempt bool) {
 func (m *Machine) Behind(working []identity.UUID) map[string]int {
 	behind := make(map[string]int)
 	count := func(l *lane, runs int) {
-		if !l.Held && !l.Later && (l.batch == nil || !l.batch.setting.Paused) {
+		isPaused := l.batch != nil && l.batch.setting.Paused
+		if !l.Held && !l.Later && !isPaused {
 			behind[l.Actor] += runs
 		}
 	}
