@@ -11,7 +11,7 @@ import (
 
 // CheckComplete returns an [*uncertain.Error] if a backup may lack what other registrars have.
 func (h *History) CheckComplete() error {
-	f, _ := h.stored(journal.RunQuery{Limit: 1}, census{}) // f.Incomplete has the error.
+	f, _ := h.stored(journal.RunQuery{Limit: 1}, nodeSnapshot{}) // f.Incomplete has the error.
 	switch status := h.entries.Status(); {
 	case status.Lost > 0:
 		return uncertain.Errorf("registrar %s has lost records, and no copy has replaced them", h.cfg.Self.Name)

@@ -101,7 +101,7 @@ func (h *History) storeCalls(records []*journal.RunRecord) {
 
 // hidePrivate removes the details from records, unless the node of the actor says that the history may have them (C3).
 func (h *History) hidePrivate(records []*journal.RunRecord) {
-	c := h.census()
+	c := h.nodeSnapshot()
 	actors := make(map[identity.NodeID][]identity.ActorID)
 	for _, r := range records {
 		a := r.Run.Actor

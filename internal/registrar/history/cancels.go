@@ -29,7 +29,7 @@ func (h *History) giveReceipt(from identity.NodeID, r *journal.Report, send func
 	}
 	receipt := journal.Receipt{Registrar: h.cfg.Self.ID, Voters: 1} // It speaks for the store.
 	entries := entriesOf(r)
-	defer h.flagForSurvey(from, r)
+	defer h.flagForDispatcher(from, r)
 	if !r.Quick {
 		h.entries.Put(entries, func(err error) {
 			if err == nil {

@@ -14,7 +14,7 @@
 //	    when its node has ended, an operator has said so, the dispatcher finds its
 //	    time over, or the node itself no longer has the run. Lists do not call it
 //	    unknown while ends from an outage may be on their way (outage.go).
-//	H3  The word that a node has ended settles its runs at once. The word of a
+//	H3  The notice that a node has ended settles its runs at once. The notice of a
 //	    successor is refused while the node answers.
 //	H4  A true end replaces a verdict. If the node comes back with the run still
 //	    open, the run is canceled.
@@ -27,7 +27,7 @@
 //	K6  A key is held for store.KeyAge after its claim, while its run is open, and
 //	    for store.KeyAge after that. A copy keeps its age.
 //	K7  A released claim holds no key.
-//	B1  A read that fails gives a doubt or no answer: never an empty list, a vote,
+//	B1  A read that fails is flagged as incomplete, or not answered: never an empty list, a vote,
 //	    a receipt or a lost run.
 //	B2  A registrar fails if the oldest one that answers has another store. With a
 //	    database, it decides nothing before it has asked.
@@ -35,11 +35,11 @@
 // # Inside
 //
 // find.go answers questions from the store's indexes. A node is asked only about its own runs in the answer, or if an id
-// is in no index (nodes.go). survey.go tells the dispatcher of silent nodes. gone.go, declare.go and forgotten.go call
+// is in no index (nodes.go). liveness.go tells the dispatcher of silent nodes. gone.go, declare.go and forgotten.go call
 // runs lost on somebody's word. cancels.go gives receipts and delivers cancels, and keys.go passes claims of keys to the
 // dispatcher. calls.go has failed calls. entries.go has the interface of both stores, and database.go compares those of
 // the registrars.
 //
-// [History.Serve] starts goroutines for nodes, registrars, surveys, verdicts, receipts, claims, calls and that comparison.
+// [History.Serve] starts goroutines for nodes, registrars, liveness, verdicts, receipts, claims, calls and that comparison.
 // [History.Close] waits for them.
 package history

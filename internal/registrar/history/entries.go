@@ -96,7 +96,7 @@ type found struct {
 }
 
 // stored returns the runs that q selects. If the error is not nil, f.Incomplete reports it, too.
-func (h *History) stored(q journal.RunQuery, c census) (f found, err error) {
+func (h *History) stored(q journal.RunQuery, c nodeSnapshot) (f found, err error) {
 	f.Entries, f.More, err = past{h.entries}.runsWithShared(h.done, q, c)
 	failure := err
 	if err == nil {

@@ -31,7 +31,7 @@ func (h *History) Page(q journal.RunQuery) journal.RunList {
 	if q.Calls {
 		return h.withCalls(q, h.Page)
 	}
-	s := h.newSearch(q, h.census())
+	s := h.newSearch(q, h.nodeSnapshot())
 	if q.ID != "" {
 		s.lookUp()
 	} else {
@@ -43,19 +43,19 @@ func (h *History) Page(q journal.RunQuery) journal.RunList {
 // A search answers one query.
 type search struct {
 	*History
-	q      journal.RunQuery
-	census census
+	q            journal.RunQuery
+	nodeSnapshot nodeSnapshot
 	found
 	failure error // Of reading the store.
 
-	mu sync.Mutex // Guards said and census.nodes while several nodes are asked.
+	mu sync.Mutex // Guards said and nodeSnapshot.nodes while several nodes are asked.
 	// said has what nodes have just said about runs. It has nil for a run that its node does not have.
 	said       map[runOnNode]*journal.Run
 	askedNodes bool // Nodes that keep runs were needed for the answer, not only for the state of its runs.
 }
 
-func (h *History) newSearch(q journal.RunQuery, c census) *search {
-	return &search{History: h, q: q, census: c, said: make(map[runOnNode]*journal.Run)}
+func (h *History) newSearch(q journal.RunQuery, c nodeSnapshot) *search {
+	return &search{History: h, q: q, nodeSnapshot: c, said: make(map[runOnNode]*journal.Run)}
 }
 
 // A runOnNode identifies what one node says about one run.
@@ -65,7 +65,7 @@ func onNode(r *journal.Run) runOnNode { return runOnNode{r.ID, r.Node.UUID} }
 
 // list finds the runs of a query without an id.
 func (s *search) list() {
-	s.askAll(s.census.where(node.mustBeAsked))
+	s.askAll(s.nodeSnapshot.where(node.mustBeAsked))
 	s.read()
 	if s.refresh() {
 		s.read()
@@ -79,7 +79,7 @@ func (s *search) lookUp() {
 	isChanged := s.refresh()
 	if len(s.Entries) == 0 || slices.ContainsFunc(s.Entries, s.isMissing) {
 		s.askedNodes = true
-		nodes := s.census.where(node.mayKeep)
+		nodes := s.nodeSnapshot.where(node.mayKeep)
 		// The id is that of a running job. If the job is a run, the node that has started it keeps it.
 		if seen := s.collector.NodesOf(s.q.ID); len(seen) > 0 && len(s.Entries) == 0 {
 			nodes = slices.DeleteFunc(nodes, func(id identity.NodeID) bool { return !slices.Contains(seen, id.UUID) })
@@ -92,16 +92,16 @@ func (s *search) lookUp() {
 	}
 }
 
-// read reads the runs from the store. Once that has failed, the answer has a doubt, and also the runs with the id that
+// read reads the runs from the store. Once that has failed, the answer is flagged as incomplete, and also has the runs with the id that
 // nodes have named. So running work can be followed and canceled meanwhile.
 func (s *search) read() {
 	if s.failure == nil {
-		s.found, s.failure = s.stored(s.q, s.census)
+		s.found, s.failure = s.stored(s.q, s.nodeSnapshot)
 	}
 	if s.failure == nil {
 		return
 	}
-	s.census.mayLackEnds = true
+	s.nodeSnapshot.mayLackEnds = true
 	named := make(map[identity.UUID]*store.Entry)
 	for _, e := range s.Entries {
 		named[e.ID()] = e
@@ -116,13 +116,13 @@ func (s *search) read() {
 }
 
 // selector returns the function that reports whether q selects the run of an entry.
-func (c census) selector(q *journal.RunQuery) func(*store.Entry) bool {
+func (c nodeSnapshot) selector(q *journal.RunQuery) func(*store.Entry) bool {
 	return func(e *store.Entry) bool { return q.Selects(new(c.judge(e))) }
 }
 
 // isMissing reports whether e is an open run that its node does not have, because it has moved or the node is gone.
 func (s *search) isMissing(e *store.Entry) bool {
-	_, isAlive := s.census.nodes[e.Record.Run.Node]
+	_, isAlive := s.nodeSnapshot.nodes[e.Record.Run.Node]
 	isAssigned := e.IsOpen() && !e.IsWaiting()
 	return isAssigned && (!isAlive || s.isDenied(e))
 }
@@ -136,7 +136,7 @@ func (s *search) isDenied(e *store.Entry) bool {
 // askAll asks nodes for the runs of the query, unless they are known to be silent.
 func (s *search) askAll(nodes []identity.NodeID) {
 	q := journal.RunQuery{ID: s.q.ID, By: s.q.By, Active: s.q.Active, Before: s.q.Before, Limit: s.q.Limit}
-	each(slices.DeleteFunc(nodes, func(id identity.NodeID) bool { return s.census.nodes[id].isSilent }), func(id identity.NodeID) {
+	each(slices.DeleteFunc(nodes, func(id identity.NodeID) bool { return s.nodeSnapshot.nodes[id].isSilent }), func(id identity.NodeID) {
 		s.askNode(id, q, nil, shortWait)
 	})
 }
@@ -148,7 +148,7 @@ func (s *search) askNode(id identity.NodeID, q journal.RunQuery, runs []identity
 	page, ok := s.ask(ctx, id, q, runs, wait)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.nodes.change(id, func(n *node) { s.census.nodes[id] = *n })
+	s.nodes.change(id, func(n *node) { s.nodeSnapshot.nodes[id] = *n })
 	if ok && !page.More {
 		for _, run := range runs {
 			s.said[runOnNode{run, id.UUID}] = nil
@@ -166,7 +166,7 @@ func (s *search) refresh() (isChanged bool) {
 	wait := shortWait
 	for _, e := range s.Entries {
 		r := &e.Record.Run
-		n, isAlive := s.census.nodes[r.Node]
+		n, isAlive := s.nodeSnapshot.nodes[r.Node]
 		isWorthAsking := isAlive && (!n.isSilent || s.q.ID != "") // A list does not wait for a node that is known to be silent.
 		if !isWorthAsking || s.said[onNode(r)] != nil {
 			continue
@@ -190,7 +190,7 @@ func (s *search) refresh() (isChanged bool) {
 }
 
 // judge returns the run of e, in the state that follows from what is known about its node.
-func (c census) judge(e *store.Entry) journal.Run {
+func (c nodeSnapshot) judge(e *store.Entry) journal.Run {
 	r := e.Record.Run
 	n, isAlive := c.nodes[r.Node]
 	nodeAnswers := isAlive && !n.isSilent
@@ -218,12 +218,12 @@ func (c census) judge(e *store.Entry) journal.Run {
 // result returns the runs that were found, corrected by what their nodes have just said. It asks the dispatcher when
 // unknown runs are settled and why queued ones wait. A run that its node lacks is noted as forgotten.
 func (s *search) result() journal.RunList {
-	list := journal.RunList{More: s.More, Oldest: s.Oldest.UTC(), Trimmed: s.Trimmed, Keepers: s.census.keepers()}
+	list := journal.RunList{More: s.More, Oldest: s.Oldest.UTC(), Trimmed: s.Trimmed, Keepers: s.nodeSnapshot.managerNodes()}
 	if list.Oldest.IsZero() { // A list without it is from a registrar that keeps no history.
 		list.Oldest = time.Now().UTC()
 	}
 	for _, e := range s.Entries {
-		r := s.census.judge(e)
+		r := s.nodeSnapshot.judge(e)
 		r.InUTC()
 		switch now, isSaid := s.said[onNode(&r)]; {
 		case now != nil && now.Moves < r.Moves && r.Attempts != nil: // The node speaks of an earlier attempt.
@@ -260,7 +260,7 @@ func (s *search) result() journal.RunList {
 	if s.failure == nil && s.q.Waits {
 		s.explainWaits(list.Runs, s.Entries)
 	}
-	list.Doubt = uncertain.Reason(cmp.Or(s.census.incomplete, s.Incomplete))
+	list.Doubt = uncertain.Reason(cmp.Or(s.nodeSnapshot.incomplete, s.Incomplete))
 	if id, ok := s.silent(list.Runs); ok && list.Doubt == "" {
 		list.Doubt, list.Silent = fmt.Sprintf("node %v does not answer", id), id
 	}
@@ -275,7 +275,7 @@ func (s *search) silent(runs []journal.Run) (_ identity.NodeID, ok bool) {
 		}
 		return n.isSilent && n.mayKeep()
 	}
-	for _, id := range s.census.where(mayHideRuns) {
+	for _, id := range s.nodeSnapshot.where(mayHideRuns) {
 		if s.q.ID == "" || s.askedNodes || slices.ContainsFunc(runs, func(r journal.Run) bool { return r.Node == id }) {
 			return id, true
 		}
@@ -312,11 +312,11 @@ func (h *History) ReadRecord(id identity.UUID) (*journal.RunRecord, error) {
 		e = &store.Entry{Record: &attempt}
 	}
 	if e == nil || e.Record == nil {
-		f, _ := h.stored(journal.RunQuery{ID: id.String(), Limit: 1}, census{}) // f.Incomplete has the error.
+		f, _ := h.stored(journal.RunQuery{ID: id.String(), Limit: 1}, nodeSnapshot{}) // f.Incomplete has the error.
 		return nil, f.Incomplete
 	}
 	record := *e.Record
-	judged := []journal.Run{h.census().judge(e)}
+	judged := []journal.Run{h.nodeSnapshot().judge(e)}
 	h.forecast(judged)
 	record.Run = judged[0]
 	showSummary(&record.Run)

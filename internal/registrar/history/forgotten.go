@@ -58,7 +58,7 @@ func (h *History) watchForgotten() {
 	audited, auditedAll := time.Now(), time.Now()
 	for sleep.For(h.done, watchEvery) == nil {
 		h.settleForgotten()
-		if time.Since(audited) < auditEvery || !h.hasTenure() {
+		if time.Since(audited) < auditEvery || !h.isLeader() {
 			continue
 		}
 		audited = time.Now()
@@ -67,7 +67,7 @@ func (h *History) watchForgotten() {
 			auditedAll = audited
 		}
 		busy, _ := h.entries.BusyNodes(h.done) // After an error, the next audit tries again.
-		due := h.census().where(func(n node) bool { return !n.isSilent && (asksAll || time.Since(n.reported) >= auditEvery) })
+		due := h.nodeSnapshot().where(func(n node) bool { return !n.isSilent && (asksAll || time.Since(n.reported) >= auditEvery) })
 		each(slices.DeleteFunc(due, func(id identity.NodeID) bool { return !busy[id.UUID] }), h.audit)
 	}
 }
@@ -97,7 +97,7 @@ func (h *History) settleForgotten() {
 	if err != nil {
 		return
 	}
-	s := h.newSearch(journal.RunQuery{}, h.census())
+	s := h.newSearch(journal.RunQuery{}, h.nodeSnapshot())
 	s.Entries = slices.DeleteFunc(due, func(e *store.Entry) bool { return e == nil || !e.IsOpen() || e.IsUnbegun() })
 	s.refresh()
 	denied := slices.DeleteFunc(s.Entries, func(e *store.Entry) bool { return !s.isDenied(e) })

@@ -12,11 +12,11 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// This file settles the runs of a node on the word that it has ended.
+// This file settles the runs of a node on the notice that it has ended.
 
 const (
-	maxWords = 256 // How many such words wait. Their nodes repeat further ones.
-	// maxGone is how many words are remembered. They also apply to runs that the store gets late: from a registrar that
+	maxDeathNotices = 256 // How many such notices wait. Their nodes repeat further ones.
+	// maxGone is how many notices are remembered. They also apply to runs that the store gets late: from a registrar that
 	// was cut off, or by the repeat of a start whose key the node had claimed.
 	maxGone = 4096
 )
@@ -39,7 +39,7 @@ func (t *goneTable) add(node identity.UUID, how string) {
 	t.order = append(t.order, node)
 }
 
-// remove takes back the word about a node that has answered since.
+// remove takes back the notice about a node that has answered since.
 func (t *goneTable) remove(node identity.UUID) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -53,10 +53,10 @@ func (t *goneTable) how(node identity.UUID) string {
 	return t.all[node]
 }
 
-// takeGone handles the word that a node has ended, in the background: it calls the runs of that node lost, and answers
-// with their number. The word of another node is refused while the first still answers (H3).
+// takeGone handles the notice that a node has ended, in the background: it calls the runs of that node lost, and answers
+// with their number. The notice of another node is refused while the first still answers (H3).
 func (h *History) takeGone(g queue.Gone, answer func(queue.Answer)) {
-	trySend(h.words, func() {
+	trySend(h.deathNotices, func() {
 		how := "has died"
 		isRepeat := h.gone.how(g.Node.UUID) != "" // It was checked before, but the answer came too late.
 		switch {
@@ -65,7 +65,7 @@ func (h *History) takeGone(g queue.Gone, answer func(queue.Answer)) {
 			return
 		case g.By == g.Node:
 			how = "has stopped"
-		case !isRepeat && h.census().incomplete != nil: // The node may be alive, and not connected yet.
+		case !isRepeat && h.nodeSnapshot().incomplete != nil: // The node may be alive, and not connected yet.
 			return
 		case !isRepeat && h.answers(g.Node):
 			answer(queue.Answer{Refusal: queue.StillAnswers, Why: fmt.Sprintf("node %v still answers, so %v cannot speak for it; give each node its own state directory", g.Node, g.By)})

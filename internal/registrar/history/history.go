@@ -50,17 +50,17 @@ type Group = replica.Group
 
 // A History implements [journal.History] and [journal.Finder].
 type History struct {
-	cfg       Config
-	entries   Store
-	collector *journal.Collector
-	nodes     nodeTable
-	gone      goneTable
-	forgotten forgottenTable
-	outage    outage
-	ballots   chan func()
-	receipts  chan func()
-	words     chan func()
-	log       *slog.Logger
+	cfg          Config
+	entries      Store
+	collector    *journal.Collector
+	nodes        nodeTable
+	gone         goneTable
+	forgotten    forgottenTable
+	outage       outage
+	claims       chan func()
+	receipts     chan func()
+	deathNotices chan func()
+	log          *slog.Logger
 
 	calls          *fairbox.Box[*journal.RunRecord] // The failed calls that are not stored yet.
 	droppedByNodes atomic.Uint64
@@ -78,7 +78,7 @@ type History struct {
 
 // Open opens the history, which then takes events and reports. The caller must close it.
 func Open(cfg Config) *History {
-	h := &History{cfg: cfg, ballots: make(chan func(), maxBallots)}
+	h := &History{cfg: cfg, claims: make(chan func(), maxClaims)}
 	h.log = cmp.Or(cfg.Store.Logger, slog.New(slog.DiscardHandler))
 	if cfg.Database == nil {
 		files := replica.Open(replica.Config{File: cfg.Store, Bus: cfg.Bus, Realm: cfg.Realm, Self: cfg.Self, Group: cfg.Group})
@@ -91,7 +91,7 @@ func Open(cfg Config) *History {
 	h.isCompared.Store(cfg.Database == nil || cfg.Fail == nil) // A file decides nothing without a majority of files.
 	h.receipts = make(chan func(), maxReceipts)
 	h.calls = fairbox.New[*journal.RunRecord](maxCallBytes)
-	h.words = make(chan func(), maxWords)
+	h.deathNotices = make(chan func(), maxDeathNotices)
 	h.gone.all = make(map[identity.UUID]string)
 	h.forgotten.due = make(map[identity.UUID]time.Time)
 	h.nodes.all = make(map[identity.NodeID]*node)
@@ -99,7 +99,7 @@ func Open(cfg Config) *History {
 	return h
 }
 
-// workers is how many claims, receipts and words about ended nodes each wait for the store at a time.
+// workers is how many claims, receipts and notices about ended nodes each wait for the store at a time.
 const workers = 32
 
 // Serve makes the history answer nodes and other registrars. c is the collector that feeds it.
@@ -125,7 +125,7 @@ func (h *History) Serve(c *journal.Collector) error {
 	h.serving = append(h.serving, stop)
 	h.running.Go(h.watchRegistrars)
 	h.running.Go(h.watchNodes)
-	h.running.Go(h.watchSilence)
+	h.running.Go(h.watchLiveness)
 	h.running.Go(h.watchForgotten)
 	h.running.Go(h.writeCalls)
 	if h.cfg.Fail != nil {
@@ -133,8 +133,8 @@ func (h *History) Serve(c *journal.Collector) error {
 	}
 	for range workers {
 		h.running.Go(func() { h.work(h.receipts) })
-		h.running.Go(func() { h.work(h.ballots) })
-		h.running.Go(func() { h.work(h.words) })
+		h.running.Go(func() { h.work(h.claims) })
+		h.running.Go(func() { h.work(h.deathNotices) })
 	}
 	return nil
 }
@@ -232,5 +232,5 @@ func (h *History) AddReport(from identity.NodeID, r *journal.Report, confirm fun
 			confirm()
 		}
 	})
-	h.flagForSurvey(from, r)
+	h.flagForDispatcher(from, r)
 }

@@ -11,16 +11,16 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// maxBallots is how many claims wait for a vote. Their nodes repeat further ones.
-const maxBallots = 4096
+// maxClaims is how many claims wait for a vote. Their nodes repeat further ones.
+const maxClaims = 4096
 
-// ballotTimeout is how long one of them waits.
-const ballotTimeout = 5 * time.Second
+// claimTimeout is how long one of them waits.
+const claimTimeout = 5 * time.Second
 
 // Vote implements [journal.History].
 func (h *History) Vote(c journal.Claim, send func(journal.Vote)) {
-	expires := time.Now().Add(ballotTimeout)
-	trySend(h.ballots, func() { h.vote(c, expires, send) })
+	expires := time.Now().Add(claimTimeout)
+	trySend(h.claims, func() { h.vote(c, expires, send) })
 }
 
 // vote answers c with the decision of the dispatcher, as a majority of one. Without a decision, the node repeats it.

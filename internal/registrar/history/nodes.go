@@ -18,14 +18,14 @@ import (
 
 // Limits and intervals of questions to nodes.
 const (
-	watchEvery   = time.Second            // How often new, silent and dead nodes are looked for.
-	shortWait    = 500 * time.Millisecond // For a node without which there is an answer, too.
-	longWait     = 2 * time.Second        // For the node of the one run that was asked for.
-	youngFor     = 5 * time.Second        // How long after its start a node may still begin to keep runs.
-	maxAsks      = 64                     // How many nodes one question asks at a time.
-	maxWaiting   = 64                     // How many questions wait for a node that has stalled. Others do without it.
-	stalledAfter = 250 * time.Millisecond
-	maxKeepers   = 8 // How many nodes that keep runs an answer names.
+	watchEvery      = time.Second            // How often new, silent and dead nodes are looked for.
+	shortWait       = 500 * time.Millisecond // For a node without which there is an answer, too.
+	longWait        = 2 * time.Second        // For the node of the one run that was asked for.
+	youngFor        = 5 * time.Second        // How long after its start a node may still begin to keep runs.
+	maxAsks         = 64                     // How many nodes one question asks at a time.
+	maxWaiting      = 64                     // How many questions wait for a node that has stalled. Others do without it.
+	stalledAfter    = 250 * time.Millisecond
+	maxManagerNodes = 8 // How many nodes that keep runs an answer names.
 )
 
 // A node is what a history knows about a node that is alive.
@@ -37,7 +37,7 @@ type node struct {
 	reports  bool
 	confirms bool      // See [journal.NodeRuns].
 	takes    bool      // It takes runs from the queue.
-	limited  time.Time // See [History.flagForSurvey].
+	limited  time.Time // See [History.flagForDispatcher].
 	isSilent bool      // It has left the last question unanswered.
 	isCopied bool      // All of its runs have been fetched.
 	waiting  int       // How many questions wait for it.
@@ -79,9 +79,9 @@ func (h *History) reported(id identity.NodeID, r *journal.Report) {
 	})
 }
 
-// flagForSurvey has the next survey read the runs of a node, if its report r has an open run with limits or a parent that
+// flagForDispatcher has the next check read the runs of a node, if its report r has an open run with limits or a parent that
 // was not queued. The dispatcher must follow such a run. It is called when r has been put.
-func (h *History) flagForSurvey(from identity.NodeID, r *journal.Report) {
+func (h *History) flagForDispatcher(from identity.NodeID, r *journal.Report) {
 	for i := range r.Records {
 		run := &r.Records[i].Run
 		needsDispatcher := max(run.LostAfter, run.KilledAfter) > 0 || run.Ancestors != ""
@@ -92,21 +92,21 @@ func (h *History) flagForSurvey(from identity.NodeID, r *journal.Report) {
 	}
 }
 
-// A census has the nodes that are alive at one moment.
-type census struct {
+// A nodeSnapshot has the nodes that are alive at one moment.
+type nodeSnapshot struct {
 	nodes      map[identity.NodeID]node
 	incomplete error // Why nodes may be missing.
 	// mayLackEnds says that clients may have been told ends that are not stored yet.
 	mayLackEnds bool
 }
 
-// census brings the table up to date with the registry, and returns a copy.
-func (h *History) census() census {
+// nodeSnapshot brings the table up to date with the registry, and returns a copy.
+func (h *History) nodeSnapshot() nodeSnapshot {
 	isAlive, incomplete := h.cfg.Nodes()
 	if incomplete != nil { // The registrar has just started, or is cut off.
 		h.outage.prolong(backWait)
 	}
-	c := census{make(map[identity.NodeID]node, len(isAlive)), incomplete, h.outage.lasts()}
+	c := nodeSnapshot{make(map[identity.NodeID]node, len(isAlive)), incomplete, h.outage.lasts()}
 	t := &h.nodes
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -127,7 +127,7 @@ func (h *History) census() census {
 }
 
 // where returns the nodes for which is returns true.
-func (c census) where(is func(node) bool) []identity.NodeID {
+func (c nodeSnapshot) where(is func(node) bool) []identity.NodeID {
 	return slices.DeleteFunc(slices.Collect(maps.Keys(c.nodes)), func(id identity.NodeID) bool { return !is(c.nodes[id]) })
 }
 
@@ -190,7 +190,7 @@ func each[T any](all []T, f func(T)) {
 // silent node answers again.
 func (h *History) watchNodes() {
 	for sleep.For(h.done, watchEvery) == nil {
-		c := h.census()
+		c := h.nodeSnapshot()
 		hasCancels, err := h.entries.NodesWithCancels(h.done)
 		if err == nil && h.checkCompared() == nil {
 			each(slices.DeleteFunc(slices.Collect(maps.Keys(c.nodes)), func(id identity.NodeID) bool { return !hasCancels[id.UUID] }), h.deliverCancels)

@@ -66,7 +66,7 @@ func (p past) Roots(ctx context.Context, root identity.UUID) ([]identity.UUID, e
 }
 
 // runs is [Store.Runs] that also finds the distant descendants of a tree.
-func (p past) runs(ctx context.Context, q journal.RunQuery, c census) (all []*store.Entry, more bool, err error) {
+func (p past) runs(ctx context.Context, q journal.RunQuery, c nodeSnapshot) (all []*store.Entry, more bool, err error) {
 	if q.Tree == (identity.UUID{}) {
 		return p.entries.Runs(ctx, q, c.selector(&q))
 	}
@@ -81,7 +81,7 @@ func (p past) runs(ctx context.Context, q journal.RunQuery, c census) (all []*st
 }
 
 // runsOfTrees returns the runs that q selects in the trees of roots, which take the place of q.Tree.
-func (p past) runsOfTrees(ctx context.Context, roots []identity.UUID, q journal.RunQuery, c census) (all []*store.Entry, more bool, _ error) {
+func (p past) runsOfTrees(ctx context.Context, roots []identity.UUID, q journal.RunQuery, c nodeSnapshot) (all []*store.Entry, more bool, _ error) {
 	q.Tree = identity.UUID{}
 	selects := c.selector(&q)
 	for some := range slices.Chunk(roots, maxRoots) {
@@ -109,7 +109,7 @@ func newestFirst(all []*store.Entry) []*store.Entry {
 // failed descendant, or else what success says.
 func (p past) TreeEnd(ctx context.Context, root *journal.Run) (*queue.Outcome, error) {
 	owner := spread.OwnerOf(root.By)
-	open, _, err := p.runs(ctx, journal.RunQuery{Tree: root.ID, By: owner, Active: true, Limit: 1}, census{})
+	open, _, err := p.runs(ctx, journal.RunQuery{Tree: root.ID, By: owner, Active: true, Limit: 1}, nodeSnapshot{})
 	switch {
 	case errors.Is(err, errTooDeep):
 		return &queue.Outcome{State: journal.RunLost, Reason: err.Error()}, nil
@@ -118,7 +118,7 @@ func (p past) TreeEnd(ctx context.Context, root *journal.Run) (*queue.Outcome, e
 	case root.State != journal.RunOK:
 		return &queue.Outcome{State: root.State, Canceller: root.Canceller, Reason: root.Reason}, nil
 	}
-	failed, _, err := p.runs(ctx, journal.RunQuery{Tree: root.ID, By: owner, States: failedStates, Limit: 1}, census{})
+	failed, _, err := p.runs(ctx, journal.RunQuery{Tree: root.ID, By: owner, States: failedStates, Limit: 1}, nodeSnapshot{})
 	if err != nil {
 		return nil, err
 	}

@@ -153,12 +153,12 @@ func (w *linkWalk) readPages(ctx context.Context, roots []identity.UUID) ([]*sto
 
 // SharedEnd returns the newest failure in the trees of shared, or else what success says.
 func (p past) SharedEnd(ctx context.Context, shared *dispatch.Shared) (_ *queue.Outcome, isOpen bool, _ error) {
-	open, _, err := p.runsOfTrees(ctx, shared.Roots, journal.RunQuery{By: shared.Owner, Active: true, Limit: 1}, census{})
+	open, _, err := p.runsOfTrees(ctx, shared.Roots, journal.RunQuery{By: shared.Owner, Active: true, Limit: 1}, nodeSnapshot{})
 	if err != nil {
 		return nil, false, err
 	}
 	isOpen = len(open) > 0
-	failed, _, err := p.runsOfTrees(ctx, shared.Roots, journal.RunQuery{By: shared.Owner, States: failedStates, Limit: 1}, census{})
+	failed, _, err := p.runsOfTrees(ctx, shared.Roots, journal.RunQuery{By: shared.Owner, States: failedStates, Limit: 1}, nodeSnapshot{})
 	switch {
 	case err != nil:
 		return nil, false, err
@@ -177,7 +177,7 @@ func (p past) SharedEnd(ctx context.Context, shared *dispatch.Shared) (_ *queue.
 
 // runsWithShared returns the runs that q selects. A tree includes the runs that it shares with others. After an error,
 // the result may still have its own runs.
-func (p past) runsWithShared(ctx context.Context, q journal.RunQuery, c census) ([]*store.Entry, bool, error) {
+func (p past) runsWithShared(ctx context.Context, q journal.RunQuery, c nodeSnapshot) ([]*store.Entry, bool, error) {
 	own, more, err := p.runs(ctx, q, c)
 	if err != nil || q.Tree == (identity.UUID{}) {
 		return own, more, err

@@ -56,7 +56,7 @@ func TestShared_outlastsTheDispatcherAndMayFormACycle(t *testing.T) {
 		s = sub.serve()
 		defer s.close()
 		for id, want := range map[identity.UUID]int{root.ID(): 3, child: 1} { // The tree of child leaves out its parent.
-			listed, _, err := past{s.Store}.runsWithShared(s.Context(), journal.RunQuery{Tree: id, Limit: 10}, census{})
+			listed, _, err := past{s.Store}.runsWithShared(s.Context(), journal.RunQuery{Tree: id, Limit: 10}, nodeSnapshot{})
 			open := s.ask(&queue.Tree{Root: id, WithShared: true}).Tree.Descendants
 			if err != nil || len(listed) != want+1 || open != want {
 				s.Errorf("the tree lists %d runs and waits for %d, want its root and %d; error %v", len(listed), open, want, err)

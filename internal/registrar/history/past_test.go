@@ -66,7 +66,7 @@ func TestTree_reachesAnyDepthFromAnyRun(t *testing.T) {
 		s.ask(startOf(journal.Run{Parent: chain[journal.LineageEnd-1].ID()}, nil))
 		waiter := s.ask(startOf(journal.Run{After: middle}, &queue.Plan{AfterTree: true})).Run.ID
 		for root, want := range map[identity.UUID]int{chain[0].ID(): len(chain) + 2, middle: 2*journal.LineageEnd + 1} {
-			got, _, err := past{s.Store}.runs(s.Context(), journal.RunQuery{Tree: root, Limit: 100}, census{})
+			got, _, err := past{s.Store}.runs(s.Context(), journal.RunQuery{Tree: root, Limit: 100}, nodeSnapshot{})
 			if err != nil || len(got) != want {
 				s.Errorf("the tree lists %d runs, want %d; error %v", len(got), want, err)
 			}

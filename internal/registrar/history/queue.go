@@ -30,15 +30,15 @@ func (h *History) serveQueue() error {
 	return err
 }
 
-// hasTenure reports whether this registrar serves the queue now.
-func (h *History) hasTenure() bool {
+// isLeader reports whether this registrar serves the queue now.
+func (h *History) isLeader() bool {
 	d := h.dispatcher.Load()
 	return d != nil && d.IsLeader()
 }
 
 // queueRoom returns the function for [dispatch.Config].Room. The queue may take three quarters of the history's size.
 func (h *History) queueRoom() func() (int64, bool) {
-	lasts := sync.OnceValue(func() bool { return h.entries.Status().Lasts && !h.cfg.IsTemporary }) // There is a file when a tenure has begun.
+	lasts := sync.OnceValue(func() bool { return h.entries.Status().Lasts && !h.cfg.IsTemporary }) // There is a file when a leader term has begun.
 	return func() (int64, bool) { return store.QueueShare(h.entries.Limit()), lasts() }
 }
 
@@ -51,7 +51,7 @@ func (h *History) HasUnbegun() bool {
 // takers returns whether each node that answers takes runs from the queue.
 func (h *History) takers() map[identity.NodeID]bool {
 	takes := make(map[identity.NodeID]bool)
-	for id, n := range h.census().nodes {
+	for id, n := range h.nodeSnapshot().nodes {
 		if n.answered && !n.isSilent {
 			takes[id] = n.takes
 		}
@@ -59,9 +59,9 @@ func (h *History) takers() map[identity.NodeID]bool {
 	return takes
 }
 
-// keepers returns some nodes that keep runs and answer. The first one takes runs from the queue if any does, and is
+// managerNodes returns some nodes that keep runs and answer. The first one takes runs from the queue if any does, and is
 // the same at all registrars.
-func (c census) keepers() []identity.NodeID {
+func (c nodeSnapshot) managerNodes() []identity.NodeID {
 	all := c.where(func(n node) bool { return n.keeps && !n.isSilent })
 	first := -1
 	for i, id := range all {
@@ -72,11 +72,11 @@ func (c census) keepers() []identity.NodeID {
 	if first > 0 {
 		all[0], all[first] = all[first], all[0]
 	}
-	return all[:min(len(all), maxKeepers)]
+	return all[:min(len(all), maxManagerNodes)]
 }
 
 // serversIn returns the nodes of servers, also draining ones, in the same order at all registrars.
-func (h *History) serversIn(c census) []identity.NodeID {
+func (h *History) serversIn(c nodeSnapshot) []identity.NodeID {
 	all := c.where(func(n node) bool { return n.keeps && !n.isSilent })
 	all = slices.DeleteFunc(all, func(id identity.NodeID) bool { return !h.cfg.IsServer(id) })
 	slices.SortFunc(all, func(a, b identity.NodeID) int { return bytes.Compare(a.UUID[:], b.UUID[:]) })
@@ -99,21 +99,21 @@ func (h *History) StandIn(id, owner string) error {
 	if err != nil || len(found) == 0 {
 		return err
 	}
-	of, c := queue.Selection{Owner: owner}, h.census()
+	of, c := queue.Selection{Owner: owner}, h.nodeSnapshot()
 	if id != "" {
 		of = queue.Selection{Run: found[0].ID(), Owner: found[0].Record.Run.By}
 	}
-	keepers := slices.DeleteFunc(c.keepers(), func(n identity.NodeID) bool { return !c.nodes[n].takes })
+	managerNodes := slices.DeleteFunc(c.managerNodes(), func(n identity.NodeID) bool { return !c.nodes[n].takes })
 	if id == "" && h.cfg.IsServer != nil { // A machine may not cancel the runs of an owner.
-		keepers = h.serversIn(c)
+		managerNodes = h.serversIn(c)
 	}
-	if len(keepers) == 0 {
+	if len(managerNodes) == 0 {
 		return fmt.Errorf("run %s waits in the queue, and no node is up to stand for it; cancel it as a run", journal.Short(found[0].ID()))
 	}
 	ctx, stop := context.WithTimeout(h.done, standInWait)
 	defer stop()
-	if _, err := h.cfg.Bus.Request(ctx, queue.NoticeSubject(h.cfg.Realm, keepers[0].UUID), queue.Marshal(queue.Notice{StandIn: &of})); err != nil {
-		return fmt.Errorf("node %v does not answer", keepers[0])
+	if _, err := h.cfg.Bus.Request(ctx, queue.NoticeSubject(h.cfg.Realm, managerNodes[0].UUID), queue.Marshal(queue.Notice{StandIn: &of})); err != nil {
+		return fmt.Errorf("node %v does not answer", managerNodes[0])
 	}
 	return nil
 }

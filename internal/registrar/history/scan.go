@@ -11,7 +11,7 @@ func (h *History) Scan(q journal.RunQuery) journal.RunList {
 	if q.Calls {
 		return h.withCalls(q, h.Scan)
 	}
-	c := h.census()
+	c := h.nodeSnapshot()
 	f, _ := h.stored(q, c) // f.Incomplete has the error.
 	list := journal.RunList{Runs: make([]journal.Run, len(f.Entries)), More: f.More, Doubt: uncertain.Reason(f.Incomplete), Oldest: f.Oldest.UTC(), Trimmed: f.Trimmed}
 	for i, e := range f.Entries {

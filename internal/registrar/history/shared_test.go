@@ -58,14 +58,14 @@ func withEachStore(t *testing.T, test func(w *world, r []*registrar)) {
 	})
 }
 
-func (w *world) read(tenure dispatch.LeaderTerm, e *store.Entry, whole bool) *store.Entry {
+func (w *world) read(leaderTerm dispatch.LeaderTerm, e *store.Entry, whole bool) *store.Entry {
 	w.Helper()
-	found, err := tenure.Get(w.Context(), []identity.UUID{e.ID()}, whole)
+	found, err := leaderTerm.Get(w.Context(), []identity.UUID{e.ID()}, whole)
 	w.check(err)
 	return found[0]
 }
 
-func TestTenure_hasWhatEarlierTenuresHaveCommitted(t *testing.T) {
+func TestLeaderTerm_hasWhatEarlierLeaderTermsHaveCommitted(t *testing.T) {
 	withEachStore(t, func(w *world, r []*registrar) {
 		note := func(kind store.NoteKind) *store.Entry {
 			return &store.Entry{Note: &store.Note{ID: identity.New(), Kind: kind, Data: []byte("data")}}
@@ -107,54 +107,54 @@ func TestTenure_hasWhatEarlierTenuresHaveCommitted(t *testing.T) {
 	})
 }
 
-func TestTenure_undoesNoLaterEntry(t *testing.T) {
+func TestLeaderTerm_undoesNoLaterEntry(t *testing.T) {
 	withEachStore(t, func(w *world, r []*registrar) {
-		tenure := w.lead(r)
-		defer tenure.Close()
+		leaderTerm := w.lead(r)
+		defer leaderTerm.Close()
 		lost, taken := waitingRun(), moved(waitingRun(), "a")
 		verdict := lost.Record.Run
 		verdict.State = journal.RunLost
-		w.check(tenure.Commit(w.Context(), entries(partial(verdict, store.Declared), taken)))
+		w.check(leaderTerm.Commit(w.Context(), entries(partial(verdict, store.Declared), taken)))
 		usurper := moved(taken, "b") // Only a further move lets another node speak for a run.
 		usurper.Record.Run.Moves, usurper.Record.Run.State = taken.Record.Run.Moves, journal.RunOK
-		w.check(tenure.Commit(w.Context(), entries(usurper, moved(lost, "a"))))
-		if state, node := w.read(tenure, lost, false).Record.Run.State, nodeOf(w.read(tenure, taken, false)); state != journal.RunLost || node != "a" {
+		w.check(leaderTerm.Commit(w.Context(), entries(usurper, moved(lost, "a"))))
+		if state, node := w.read(leaderTerm, lost, false).Record.Run.State, nodeOf(w.read(leaderTerm, taken, false)); state != journal.RunLost || node != "a" {
 			w.Errorf("one run is %s and the other at %s, want lost and a", state, node)
 		}
 	})
 }
 
-func TestTenure_S24_replacesAVerdictOnlyByAnEnd(t *testing.T) {
+func TestLeaderTerm_S24_replacesAVerdictOnlyByAnEnd(t *testing.T) {
 	withEachStore(t, func(w *world, r []*registrar) {
-		tenure := w.lead(r)
-		defer tenure.Close()
+		leaderTerm := w.lead(r)
+		defer leaderTerm.Close()
 		given := moved(waitingRun(), "a")
-		w.check(tenure.Commit(w.Context(), entries(given)))
+		w.check(leaderTerm.Commit(w.Context(), entries(given)))
 		returned, ended := given.Record.Run, given.Record.Run
 		returned.Moves += queue.ReturnVersionStep
 		ended.State, ended.Moves = journal.RunOK, ended.Moves+queue.ReportVersionStep
 		want := []string{journal.RunLost, journal.RunLost, journal.RunOK}
 		for i, e := range entries(given.Lose(time.Now(), "is silent"), reportOf(returned), reportOf(ended)) {
-			w.check(tenure.Commit(w.Context(), entries(e)))
-			if got := w.read(tenure, given, false).State(); got != want[i] {
+			w.check(leaderTerm.Commit(w.Context(), entries(e)))
+			if got := w.read(leaderTerm, given, false).State(); got != want[i] {
 				w.Errorf("after step %d, the run is %s, want %s", i, got, want[i])
 			}
 		}
 	})
 }
 
-func TestTenure_losesNoDecisionAmongRivals(t *testing.T) {
+func TestLeaderTerm_losesNoDecisionAmongRivals(t *testing.T) {
 	withEachStore(t, func(w *world, r []*registrar) {
 		run := waitingRun()
 		for moves := range 3 {
-			tenure := w.lead(r)
-			w.check(tenure.Commit(w.Context(), entries(run)))
-			last := w.read(tenure, run, true)
+			leaderTerm := w.lead(r)
+			w.check(leaderTerm.Commit(w.Context(), entries(run)))
+			last := w.read(leaderTerm, run, true)
 			if got := last.Record.Run.Moves; got != moves {
 				w.Errorf("a tenure finds move %d, want %d", got, moves)
 			}
-			w.check(tenure.Commit(w.Context(), entries(moved(last, "a"))))
-			tenure.Close()
+			w.check(leaderTerm.Commit(w.Context(), entries(moved(last, "a"))))
+			leaderTerm.Close()
 			r[0] = w.registrar(r[0].cfg.Self.Name, r[0].cfg.Store.Dir)
 		}
 	})
@@ -285,10 +285,10 @@ func moved(e *store.Entry, node string) *store.Entry {
 func entries(all ...*store.Entry) []*store.Entry { return all }
 
 // opened returns what Open yields.
-func (w *world) opened(tenure dispatch.LeaderTerm) map[identity.UUID]*store.Entry {
+func (w *world) opened(leaderTerm dispatch.LeaderTerm) map[identity.UUID]*store.Entry {
 	w.Helper()
 	all := make(map[identity.UUID]*store.Entry)
-	w.check(tenure.Open(w.Context(), func(e *store.Entry) {
+	w.check(leaderTerm.Open(w.Context(), func(e *store.Entry) {
 		if all[e.ID()] != nil {
 			w.Errorf("Open yields %v twice", e.ID())
 		}
@@ -308,25 +308,25 @@ func nodeOf(e *store.Entry) string {
 	return e.Record.Run.Node.Name
 }
 
-// lead returns a tenure, and moves its registrar to the start of r.
-func (w *world) lead(r []*registrar) (tenure dispatch.LeaderTerm) {
+// lead returns a leader term, and moves its registrar to the start of r.
+func (w *world) lead(r []*registrar) (leaderTerm dispatch.LeaderTerm) {
 	ctx, stop := context.WithTimeout(w.Context(), testkit.Timeout)
 	defer stop()
 	var standing sync.WaitGroup
 	for i, rival := range slices.Clone(r) {
 		standing.Go(func() {
 			if won, err := rival.entries.Lead(ctx); err == nil {
-				tenure = won
+				leaderTerm = won
 				r[0], r[i] = r[i], r[0]
 				stop()
 			}
 		})
 	}
 	standing.Wait()
-	if tenure == nil {
+	if leaderTerm == nil {
 		w.Fatal("no registrar gets a tenure")
 	}
-	return tenure
+	return leaderTerm
 }
 
 // serveQueue starts the dispatchers of r, for these actors.

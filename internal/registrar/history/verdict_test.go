@@ -62,7 +62,7 @@ func TestTimeout_H2_endsTheRunOfAVanishedMachine(t *testing.T) {
 	}
 }
 
-func TestSilence_H2_endsAfterSevenDaysOfSeveralTenures(t *testing.T) {
+func TestSilence_H2_endsAfterSevenDaysOfSeveralLeaderTerms(t *testing.T) {
 	t.Parallel()
 	inWorld(t, func(w *world) {
 		run := journal.Run{ID: identity.New(), Node: nodeA, State: journal.RunRunning}
@@ -71,7 +71,7 @@ func TestSilence_H2_endsAfterSevenDaysOfSeveralTenures(t *testing.T) {
 		note := &store.Note{ID: identity.New(), Kind: store.NoteProgress, Data: queue.Marshal(p)}
 		w.check(w.named("r0").entries.Write(w.Context(), entries(&store.Entry{Note: note})))
 		for _, name := range names {
-			if w.named(name).hasTenure() {
+			if w.named(name).isLeader() {
 				w.replace(name)
 				break
 			}

@@ -21,9 +21,9 @@ const (
 
 // A Box has at most one entry for each id. Anybody may put entries, and one goroutine delivers them in rounds.
 type Box struct {
-	Wake  chan struct{} // Signals that something waits.
-	Hurry chan struct{} // Signals that it is urgent.
-	limit int
+	Wake   chan struct{} // Signals that something waits.
+	Urgent chan struct{} // Signals that it is urgent.
+	limit  int
 
 	mu      sync.Mutex // Guards what follows.
 	waiting map[identity.UUID]*store.Entry
@@ -33,7 +33,7 @@ type Box struct {
 
 // New returns a box that refuses entries while it has limit bytes.
 func New(limit int) *Box {
-	return &Box{Wake: make(chan struct{}, 1), Hurry: make(chan struct{}, 1), limit: limit, waiting: make(map[identity.UUID]*store.Entry)}
+	return &Box{Wake: make(chan struct{}, 1), Urgent: make(chan struct{}, 1), limit: limit, waiting: make(map[identity.UUID]*store.Entry)}
 }
 
 // Put adds entries. Unless done is nil, it gets [store.ErrBusy], or the result of a round that begins after the call.
@@ -43,7 +43,7 @@ func (b *Box) Put(entries []*store.Entry, isUrgent bool, done func(error)) {
 	}
 	signal(b.Wake)
 	if isUrgent {
-		signal(b.Hurry)
+		signal(b.Urgent)
 	}
 }
 

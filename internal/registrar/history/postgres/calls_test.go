@@ -11,16 +11,16 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-func TestTidy_S25_callsAndRunsDoNotDisplaceEachOther(t *testing.T) {
+func TestPrune_S25_callsAndRunsDoNotDisplaceEachOther(t *testing.T) {
 	t.Parallel()
-	s, url := openUntidy(t, Config{Size: 1 << 20})
+	s, url := openUnpruned(t, Config{Size: 1 << 20})
 	fill := func(n int, next func() *store.Entry) (all []*store.Entry) {
 		for i := range n {
 			all = append(all, next())
 			all[i].Age = time.Duration(n-i) * time.Second
 		}
 		write(t, s, all...)
-		tidy(t, s)
+		prune(t, s)
 		return all
 	}
 	callBy := func(by string) func() *store.Entry {

@@ -12,7 +12,7 @@ import (
 // NoKeys is the fingerprint of every cluster without keys.
 const NoKeys = "no-keys"
 
-// strangerTime is how long gossip may take to tell of the registrar that has the tenure.
+// strangerTime is how long gossip may take to tell of the registrar that has the leader term.
 const strangerTime = 15 * time.Second
 
 const ownDatabase = "give each cluster a database or a schema of its own"
@@ -21,12 +21,12 @@ const ownDatabase = "give each cluster a database or a schema of its own"
 type member struct {
 	fingerprints []string  // All since the start, the present ones first. The database may have missed a rotation.
 	isAdmitted   bool      // It has used the tables.
-	strangeSince time.Time // Since when an unknown registrar has had the tenure.
+	strangeSince time.Time // Since when an unknown registrar has had the leader term.
 	stranger     error     // Names that registrar, after strangerTime.
 }
 
 // admit returns why the registrar must not use the tables, or nil. registrars are those of its cluster. It also notes in
-// m.stranger if a registrar outside of these has had the tenure for strangerTime.
+// m.stranger if a registrar outside of these has had the leader term for strangerTime.
 func (m *member) admit(now time.Time, sum *summary, registrars []identity.UUID) error {
 	isKnown := slices.Contains(registrars, sum.holder)
 	isStrange := sum.isHeld && !isKnown

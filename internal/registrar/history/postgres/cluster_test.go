@@ -33,7 +33,7 @@ func TestStore_P7_servesOneClusterUntilItIsAssigned(t *testing.T) {
 	if _, err := Assign(t.Context(), address(t, url), "other"); !errors.Is(err, ErrInUse) {
 		t.Errorf("beside a registrar: %v", err)
 	}
-	pgtest.Exec(t, url, endTenure)
+	pgtest.Exec(t, url, endLeaderTerm)
 	_, err := Assign(t.Context(), address(t, url), "other")
 	check(t, err)
 	wantOpen(t, other, 1, 1)

@@ -12,9 +12,9 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 )
 
-// A database that has lost commits shows runs as queued that have run (P8). So each commit of a tenure leaves a stamp,
-// and each registrar remembers the highest one that it has seen. A tenure lasts only on the server where it has begun.
-// The next server gets a tenure once the registrars have compared their stamps with it.
+// A database that has lost commits shows runs as queued that have run (P8). So each commit of a leader term leaves a stamp,
+// and each registrar remembers the highest one that it has seen. A leader term lasts only on the server where it has begun.
+// The next server gets a leader term once the registrars have compared their stamps with it.
 
 // Parts of statements.
 const (
@@ -93,7 +93,7 @@ func (l location) witness(id identity.UUID) string { return id.String() + "@" + 
 
 // judge returns why the open runs must go on hold, or "". Otherwise mustWait says that one of awaited has not compared
 // its stamp yet. seen is this registrar's stamp, and known are the registrars that may have a higher one.
-func (sum *summary) judge(seen int64, awaited, known []identity.UUID) (doubt string, mustWait bool) {
+func (sum *summary) judge(seen int64, awaited, known []identity.UUID) (holdReason string, mustWait bool) {
 	isSilent := func(id identity.UUID) bool { return !slices.Contains(sum.witnesses, sum.witness(id)) }
 	switch was := sum.accepted; {
 	case was.origin != "" && was.origin != sum.origin:
@@ -120,7 +120,7 @@ WITH meta AS (
 		origin = $3, server = $4, timeline = $5, realm = $6, cluster = $7,
 		witnesses = '{}', used = true, moved = '{}', voters = 0, has_queue = false
 	WHERE xmin::text = $8 AND ` + thisServer + ` = $4 RETURNING epoch
-), term AS (` + endTenure + ` FROM meta WHERE $2) ` + addStamp + ` FROM meta WHERE $2`
+), term AS (` + endLeaderTerm + ` FROM meta WHERE $2) ` + addStamp + ` FROM meta WHERE $2`
 
 // settle reports whether the tables can be used as sum describes them. Otherwise it takes a step toward that, and the
 // caller reads them again: it signs as a witness of a new server, or records the location and the cluster. If commits may
@@ -128,14 +128,14 @@ WITH meta AS (
 func (s *Store) settle(ctx context.Context, sum *summary, seen int64, others []identity.UUID) (isSettled bool, err error) {
 	since, isNew := s.seen.enter(sum.server)
 	if isNew {
-		seen = s.seen.last() // No tenure of an earlier server raises it any more.
+		seen = s.seen.last() // No leader term of an earlier server raises it any more.
 		s.reconnect()
 	}
 	awaited := []identity.UUID{s.cfg.ID}
 	if time.Since(since) < 3*s.cfg.Timeout { // The others may need that long to give up the earlier server.
 		awaited = append(awaited, others...)
 	}
-	doubt, mustWait := sum.judge(seen, awaited, s.known)
+	holdReason, mustWait := sum.judge(seen, awaited, s.known)
 	cluster := union(sum.cluster, s.member.fingerprints)
 	db := s.own.with(noDisk)
 	switch {
@@ -144,16 +144,16 @@ func (s *Store) settle(ctx context.Context, sum *summary, seen int64, others []i
 	case mustWait:
 		_, err := db.Exec(ctx, `UPDATE tandem_meta SET witnesses = witnesses || $1::text`, sum.witness(s.cfg.ID))
 		return false, err
-	case doubt == "" && sum.accepted == sum.location && len(cluster) == len(sum.cluster):
+	case holdReason == "" && sum.accepted == sum.location && len(cluster) == len(sum.cluster):
 		s.known = others
 		return true, s.seen.add(sum.server, sum.stamp)
 	}
-	held, err := db.Exec(ctx, accept, seen, doubt != "", sum.origin, sum.server, sum.timeline, s.cfg.Realm, cluster, sum.revision)
+	held, err := db.Exec(ctx, accept, seen, holdReason != "", sum.origin, sum.server, sum.timeline, s.cfg.Realm, cluster, sum.revision)
 	if err == nil && held.RowsAffected() > 0 {
 		// Log: The [database](postgresql.md) may have gone back in time, and `reason` says why. Cancel the runs that
 		// have run, and then run `tandem queue release`.
 		s.cfg.Logger.Warn("database may lack the latest changes, so its queued runs are on hold",
-			slog.String("database", s.cfg.Address.String()), slog.String("reason", doubt))
+			slog.String("database", s.cfg.Address.String()), slog.String("reason", holdReason))
 	}
 	return false, err
 }

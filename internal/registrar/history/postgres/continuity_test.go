@@ -11,16 +11,16 @@ import (
 	"github.com/tandem-actors/tandem/internal/testkit/pgtest"
 )
 
-func commit(t *testing.T, to *tenure, entries ...*store.Entry) error {
+func commit(t *testing.T, to *leaderTerm, entries ...*store.Entry) error {
 	return to.Commit(t.Context(), entries)
 }
 
-// commitOnce commits entries in a tenure of their own.
+// commitOnce commits entries in a leader term of their own.
 func commitOnce(t *testing.T, s *Store, entries ...*store.Entry) {
 	t.Helper()
-	tenure := lead(t, s)
-	defer tenure.Close()
-	check(t, commit(t, tenure, entries...))
+	leaderTerm := lead(t, s)
+	defer leaderTerm.Close()
+	check(t, commit(t, leaderTerm, entries...))
 }
 
 func TestJudge_P8_holdsUnlessNothingIsLost(t *testing.T) {
@@ -49,8 +49,8 @@ func TestJudge_P8_holdsUnlessNothingIsLost(t *testing.T) {
 		for _, id := range c.witnesses {
 			sum.witnesses = append(sum.witnesses, sum.witness(id))
 		}
-		if doubt, waits := sum.judge(c.seen, c.awaited, c.known); (doubt != "") != c.holds || waits != c.waits {
-			t.Errorf("%s: the doubt is %q, and it waits: %v", name, doubt, waits)
+		if holdReason, waits := sum.judge(c.seen, c.awaited, c.known); (holdReason != "") != c.holds || waits != c.waits {
+			t.Errorf("%s: the doubt is %q, and it waits: %v", name, holdReason, waits)
 		}
 	}
 }
@@ -59,10 +59,10 @@ func TestCommit_P8_confirmsNothingOnceTheDatabaseHasChanged(t *testing.T) {
 	t.Parallel()
 	url := pgtest.URL(t)
 	s := open(t, url, Config{})
-	for name, change := range map[string]func(*tenure){
-		"a commit is lost":        func(*tenure) { pgtest.Exec(t, url, `DELETE FROM tandem_commits WHERE stamp = `+lastStamp) },
-		"the registrar has moved": func(*tenure) { s.seen.enter("later") },
-		"the connection has moved": func(old *tenure) {
+	for name, change := range map[string]func(*leaderTerm){
+		"a commit is lost":        func(*leaderTerm) { pgtest.Exec(t, url, `DELETE FROM tandem_commits WHERE stamp = `+lastStamp) },
+		"the registrar has moved": func(*leaderTerm) { s.seen.enter("later") },
+		"the connection has moved": func(old *leaderTerm) {
 			old.server = "earlier"
 			s.seen.enter(old.server)
 		},
@@ -107,15 +107,15 @@ func TestLongStore_P8_holdsAfterADatabaseHasGoneBack(t *testing.T) {
 			unwatched, queued := primary.URL(t), waiting()
 			t.Run("before the restart", func(t *testing.T) { commitOnce(t, open(t, unwatched, Config{}), queued) })
 			stores := []*Store{open(t, pooler.URL, Config{}), open(t, direct, Config{})}
-			var tenures []*tenure
+			var leaderTerms []*leaderTerm
 			for _, s := range stores {
-				tenures = append(tenures, lead(t, s))
-				check(t, commit(t, tenures[len(tenures)-1], queued))
+				leaderTerms = append(leaderTerms, lead(t, s))
+				check(t, commit(t, leaderTerms[len(leaderTerms)-1], queued))
 			}
 			next := map[string]func(*testing.T) *pgtest.Server{"failover": primary.Replica, "recovery": primary.RecoveryPoint, "snapshot": primary.Snapshot}[kind](t)
 			next.Stop()
-			for _, tenure := range tenures {
-				check(t, commit(t, tenure, moved(queued, 1)))
+			for _, leaderTerm := range leaderTerms {
+				check(t, commit(t, leaderTerm, moved(queued, 1)))
 			}
 			if kind == "failover" {
 				primary.Stop()
@@ -125,13 +125,13 @@ func TestLongStore_P8_holdsAfterADatabaseHasGoneBack(t *testing.T) {
 				next.Promote(t)
 			}
 			pooler.Switch(t, next)
-			if commit(t, tenures[0]) == nil {
+			if commit(t, leaderTerms[0]) == nil {
 				t.Error("the tenure goes on behind the pooler")
 			}
 			testkit.Retry(t, func() error { return stores[1].useURL(strings.Replace(direct, primary.Addr, next.Addr, 1)) })
 			for i, s := range stores {
-				testkit.Receive(t, "the end of the tenure", tenures[i].Done())
-				tenures[i].Close()
+				testkit.Receive(t, "the end of the tenure", leaderTerms[i].Done())
+				leaderTerms[i].Close()
 				wantOpen(t, s, 1, 1)
 				commitOnce(t, s, waiting())
 				wantOpen(t, s, 2, 1)

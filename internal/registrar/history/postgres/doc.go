@@ -11,11 +11,11 @@
 //	P2  A read sees what this registrar has put before it, or fails.
 //	P3  Entries wait in a bounded buffer while the database is down. Only a commit confirms them.
 //	P4  Of the claims of one key, one holds.
-//	P5  A tenure writes only while the database names it. Each write is one message, so a frozen registrar holds no
+//	P5  A leader term writes only while the database names it. Each write is one message, so a frozen registrar holds no
 //	    locks. A PostgreSQL session that holds some nevertheless is ended.
 //	P6  The limits on age and size remove no open run, kept cancel, note or held key. The database's clock decides.
 //	P7  Tables of another cluster or realm are not used, nor those that need a later release.
-//	P8  If the database may lack a commit of a tenure, all open runs are restored ones before the next commit.
+//	P8  If the database may lack a commit of a leader term, all open runs are restored ones before the next commit.
 //	P9  An import or a migration is one transaction.
 //	P10 A connection uses the present password, shows it in no error, and leaves nothing behind at a pooler.
 //
@@ -23,9 +23,9 @@
 //
 // address.go, follow.go and executor.go connect, schema.go migrates, and status.go watches the database. cluster.go
 // checks whose it is, and continuity.go whether it has gone back in time. row.go encodes entries, save.go merges them,
-// and write.go empties the outbox. find.go reads, tenure.go serves the queue and keys.go its keys, tidy.go applies the
+// and write.go empties the outbox. find.go reads, leader_term.go serves the queue and keys.go its keys, prune.go applies the
 // limits, and transfer.go has backups and imports.
 //
-// [Open] starts a goroutine for each of: watching, following the URL, writing and tidying. [Store.Close] waits for
-// them. A tenure has one more, which renews it.
+// [Open] starts a goroutine for each of: watching, following the URL, writing and pruning. [Store.Close] waits for
+// them. A leader term has one more, which renews it.
 package postgres

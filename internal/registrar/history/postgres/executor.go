@@ -15,9 +15,9 @@ import (
 
 // How long the database may take.
 const (
-	defaultTimeout = 5 * time.Second
-	commandTimeout = 30 * time.Second // In its place, for a command.
-	choreTimeout   = 5 * time.Minute  // For what reads all entries.
+	defaultTimeout     = 5 * time.Second
+	commandTimeout     = 30 * time.Second // In its place, for a command.
+	maintenanceTimeout = 5 * time.Minute  // For what reads all entries.
 )
 
 // settings are those of every transaction. Each statement is written for an index, and the planner must not prefer a
@@ -33,7 +33,7 @@ SELECT set_config('lock_timeout', '1s', true), set_config('statement_timeout', '
 const (
 	// planOnce is for statements that find rows only by their ids.
 	planOnce = `, set_config('plan_cache_mode', 'force_generic_plan', true)`
-	// noDisk is for changes that need not last before the next commit of a tenure, which also writes them.
+	// noDisk is for changes that need not last before the next commit of a leader term, which also writes them.
 	noDisk = `, set_config('synchronous_commit', 'off', true)`
 )
 

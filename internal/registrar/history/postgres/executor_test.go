@@ -32,7 +32,7 @@ func TestLongExecutor_P10LeavesNothingAtAPooler(t *testing.T) {
 	for _, s := range []*Store{first, second, first} {
 		commitOnce(t, s, waiting())
 		write(t, s, run("alice", journal.RunOK))
-		_, err := s.tidy(t.Context())
+		_, err := s.prune(t.Context())
 		check(t, err)
 	}
 	wantOpen(t, second, 4, 1)
@@ -42,7 +42,7 @@ func TestLongExecutor_P10LeavesNothingAtAPooler(t *testing.T) {
 		}
 	}
 	freeze(lead(t, first))
-	if got := pgtest.Exec(t, url, `UPDATE tandem_term SET renewed = 'infinity' RETURNING pid IS NULL AND `+tenureIsHeld); got != "t" {
+	if got := pgtest.Exec(t, url, `UPDATE tandem_term SET renewed = 'infinity' RETURNING pid IS NULL AND `+leaderIsAlive); got != "t" {
 		t.Error("the tenure depends on a process of the server")
 	}
 }

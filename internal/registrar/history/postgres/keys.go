@@ -57,7 +57,7 @@ func (s *Store) Holder(ctx context.Context, key journal.Hash) (holder *journal.C
 }
 
 // Holders implements [dispatch.LeaderTerm].
-func (t *tenure) Holders(ctx context.Context, keys []journal.Hash) ([]*journal.Claim, error) {
+func (t *leaderTerm) Holders(ctx context.Context, keys []journal.Hash) ([]*journal.Claim, error) {
 	holders := make([]*journal.Claim, len(keys))
 	ask := func(b *pgx.Batch) {
 		for i, key := range keys {
@@ -74,7 +74,7 @@ func (t *tenure) Holders(ctx context.Context, keys []journal.Hash) ([]*journal.C
 
 // guardKey adds statements to b that end t if another run has got the key of e since Holders (P4). Registrars of release
 // 0.4 decide claims themselves, under the same lock.
-func (t *tenure) guardKey(b *pgx.Batch, e *store.Entry) {
+func (t *leaderTerm) guardKey(b *pgx.Batch, e *store.Entry) {
 	var c journal.Claim
 	if e.Record != nil {
 		c.Key, c.Run = e.Record.Key, e.ID()
@@ -83,13 +83,13 @@ func (t *tenure) guardKey(b *pgx.Batch, e *store.Entry) {
 	}
 	if holder, isRead := t.holders[c.Key]; isRead {
 		b.Queue(`SELECT pg_advisory_xact_lock($1)`, int64(binary.BigEndian.Uint64(c.Key[:])>>1))
-		b.Queue(endTenure+` WHERE id = $2 AND (SELECT run FROM (`+holderQuery+`) h) NOT IN ($3::uuid, $4::uuid)`,
+		b.Queue(endLeaderTerm+` WHERE id = $2 AND (SELECT run FROM (`+holderQuery+`) h) NOT IN ($3::uuid, $4::uuid)`,
 			c.Key[:], uuid(t.id), uuid(holder), uuid(c.Run))
 	}
 }
 
-// AdmitsKey implements [dispatch.LeaderTerm]. It goes by the last round of tidying.
-func (t *tenure) AdmitsKey(ctx context.Context, owner string) error {
+// AdmitsKey implements [dispatch.LeaderTerm]. It goes by the last round of pruning.
+func (t *leaderTerm) AdmitsKey(ctx context.Context, owner string) error {
 	s := t.store
 	s.health.mu.Lock()
 	all := s.health.summary.keyBytes

@@ -17,11 +17,11 @@ func TestCommit_P4_yieldsToAClaimOfTheLastRelease(t *testing.T) {
 	s, keyed := open(t, url, Config{}), waiting()
 	keyed.Record.Key = journal.Hash{0x59, 4}
 	claim := &store.Entry{Claim: &journal.Claim{Key: keyed.Record.Key, Run: identity.New(), Attempt: identity.New()}}
-	ask := func() *tenure {
-		tenure := lead(t, s)
-		_, err := tenure.Holders(t.Context(), []journal.Hash{keyed.Record.Key})
+	ask := func() *leaderTerm {
+		leaderTerm := lead(t, s)
+		_, err := leaderTerm.Holders(t.Context(), []journal.Hash{keyed.Record.Key})
 		check(t, err)
-		return tenure
+		return leaderTerm
 	}
 	racing, committed := ask(), make(chan error, 1)
 	check(t, s.readers.transact(t.Context(), func(tx executor) error {
@@ -36,5 +36,5 @@ func TestCommit_P4_yieldsToAClaimOfTheLastRelease(t *testing.T) {
 	if err := testkit.Receive(t, "the commit", committed); !errors.Is(err, errDeposed) || read(t, s, keyed) != nil {
 		t.Errorf("two runs have the key, error %v", err)
 	}
-	check(t, commit(t, ask(), keyed)) // A tenure may take over a claim that it knows.
+	check(t, commit(t, ask(), keyed)) // A leader term may take over a claim that it knows.
 }

@@ -15,13 +15,13 @@ import (
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 )
 
-// errDeposed is the error of a tenure that another has followed.
+// errDeposed is the error of a leader term that another has followed.
 var errDeposed = errors.New("another tenure has begun, or the database has changed without this one")
 
 // A saver merges entries into tandem_entries (P1).
 type saver struct {
-	db     executor
-	tenure *tenure // Unless it is nil, nothing is written once this tenure is over.
+	db         executor
+	leaderTerm *leaderTerm // Unless it is nil, nothing is written once this leader term is over.
 	// declared gets the runs of the entries that the table has as declared lost. It may be nil.
 	declared batch
 	holds    bool // Each queued run that save adds or changes is put on hold.
@@ -41,7 +41,7 @@ func (s saver) save(ctx context.Context, entries []*store.Entry) error {
 	return nil
 }
 
-// saveNew is save for entries that are probably new. It mostly takes one statement, and always checks the tenure.
+// saveNew is save for entries that are probably new. It mostly takes one statement, and always checks the leader term.
 func (s saver) saveNew(ctx context.Context, entries []*store.Entry) (err error) {
 	rows := make([]row, len(entries))
 	for i, e := range entries {
@@ -102,7 +102,7 @@ func (s saver) merge(ctx context.Context, entries []*store.Entry) (changed []row
 	return changed, nil
 }
 
-// upsert writes rows. It writes nothing if the tenure $1 is over, and returns the rows that need another look.
+// upsert writes rows. It writes nothing if the leader term $1 is over, and returns the rows that need another look.
 //
 // A row that follows none replaces the table's only where [store.Merge] would surely take it as it is. The bits of a
 // version above the eighth are the moves of a run, and those of a restored run may still rise below the fourth.
@@ -157,12 +157,12 @@ func (s saver) write(ctx context.Context, rows []row, entries []*store.Entry) (l
 	}
 	var ids [][16]byte
 	statements := func(b *pgx.Batch) {
-		if s.tenure != nil {
+		if s.leaderTerm != nil {
 			for _, r := range rows {
-				s.tenure.guardKey(b, r.Entry)
+				s.leaderTerm.guardKey(b, r.Entry)
 			}
-			s.tenure.addStamp(b)
-			args[0] = uuid(s.tenure.id)
+			s.leaderTerm.addStamp(b)
+			args[0] = uuid(s.leaderTerm.id)
 		}
 		b.Queue(upsert(), args...).QueryRow(func(r pgx.Row) error { return r.Scan(&ids) })
 	}

@@ -28,7 +28,7 @@ func migrate(ctx context.Context, db executor, timeout time.Duration) error {
 	if version, err := versionOf(reading, db, len(names)); err != nil || version >= len(names) {
 		return err
 	}
-	ctx, stop := context.WithTimeout(ctx, choreTimeout)
+	ctx, stop := context.WithTimeout(ctx, maintenanceTimeout)
 	defer stop()
 	// Other registrars wait behind a migration that waits for a table. So it gives up before they do.
 	return db.with(setting("lock_timeout", "300ms")).transact(ctx, func(tx executor) error {
@@ -89,12 +89,12 @@ func needTables(ctx context.Context, db executor) error {
 	return migrate(ctx, db, commandTimeout)
 }
 
-// endTenure is the part of a statement that ends the present tenure.
-const endTenure = `UPDATE tandem_term SET id = gen_random_uuid(), renewed = '-infinity'`
+// endLeaderTerm is the part of a statement that ends the present leader term.
+const endLeaderTerm = `UPDATE tandem_term SET id = gen_random_uuid(), renewed = '-infinity'`
 
 // holdAll marks all open runs as restored ones, and counts those that are queued. $1 is that of addStamp.
 const holdAll = `
-WITH meta AS (UPDATE tandem_meta SET epoch = epoch + 1, since = now()), term AS (` + endTenure + `), stamp AS (` + addStamp + `)
+WITH meta AS (UPDATE tandem_meta SET epoch = epoch + 1, since = now()), term AS (` + endLeaderTerm + `), stamp AS (` + addStamp + `)
 SELECT count(*) FROM tandem_entries WHERE state = 'queued'`
 
 // Hold marks all open runs of a database as restored ones, so those that are queued wait for an operator. It returns

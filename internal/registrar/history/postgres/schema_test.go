@@ -61,7 +61,7 @@ func TestLongStore_worksUnderAPublication(t *testing.T) {
 	for _, url := range []string{old, server.URL(t)} {
 		s := open(t, url, Config{})
 		commitOnce(t, s, waiting())
-		_, err := s.tidy(t.Context())
+		_, err := s.prune(t.Context())
 		check(t, err)
 		if got := pgtest.Exec(t, url, `SELECT count(*) FROM tandem_commits`); got != "1" {
 			t.Errorf("%s stamps are left, want 1", got)

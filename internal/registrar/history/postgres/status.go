@@ -36,10 +36,10 @@ type health struct {
 	mu         sync.Mutex // Guards what follows.
 	failure    error      // Of the last look.
 	unsaved    error      // Of the last write.
-	untidy     error      // Of the last round of tidying.
-	unled      error      // Of the last try to begin a tenure.
+	unpruned   error      // Of the last round of pruning.
+	unled      error      // Of the last try to begin a leader term.
 	summary    summary    // Of the last look that has worked.
-	stranger   error      // Names a registrar that has the tenure, and is not in this cluster.
+	stranger   error      // Names a registrar that has the leader term, and is not in this cluster.
 	unfollowed error      // Why a changed URL is not used.
 }
 
@@ -64,8 +64,8 @@ type summary struct {
 	isShort         bool
 	bytes, keyBytes int64
 	evictions       uint64
-	isHeld          bool          // A tenure lasts.
-	holder          identity.UUID // Of the last tenure.
+	isHeld          bool          // A leader term lasts.
+	holder          identity.UUID // Of the last leader term.
 	name            string        // Of that registrar.
 }
 
@@ -171,7 +171,7 @@ const (
 	isTrimmed = `(coalesce(expired > since, false) OR evicted IS NOT NULL)`
 	// The connection of a registrar that was killed ends at once. That of a frozen one lasts. Behind a pooler,
 	// pid is null, which stands for any connection.
-	tenureIsHeld = `(renewed > clock_timestamp() - interval '2s' AND EXISTS (SELECT FROM pg_stat_get_activity(tandem_term.pid)))`
+	leaderIsAlive = `(renewed > clock_timestamp() - interval '2s' AND EXISTS (SELECT FROM pg_stat_get_activity(tandem_term.pid)))`
 )
 
 // look makes the database usable if necessary, and describes it.
@@ -201,7 +201,7 @@ func (s *Store) describe(ctx context.Context, db executor, m *member) (sum summa
 		SELECT ` + thisServer + `, coalesce(origin, ''), server, timeline, m.xmin::text,
 			coalesce(realm, ''), cluster, witnesses, ` + lastStamp + `, has_queue AND voters > 0 AND 2 * cardinality(moved) <= voters,
 			greatest(since, expired, evicted + interval '1ms'), ` + isTrimmed + `, coalesce(evicted > now() - $1::interval, false),
-			bytes, key_bytes, evictions, ` + tenureIsHeld + `, coalesce(registrar, $2), coalesce(name, '')
+			bytes, key_bytes, evictions, ` + leaderIsAlive + `, coalesce(registrar, $2), coalesce(name, '')
 		FROM tandem_meta m, tandem_term`
 	var realm string
 	err = db.Query(ctx, sql, s.cfg.Age, uuid(identity.UUID{})).Scan(
@@ -246,7 +246,7 @@ func (s *Store) location() location {
 	return s.health.summary.location
 }
 
-// Status describes the database as it was a moment ago. Bytes is from the last round of tidying.
+// Status describes the database as it was a moment ago. Bytes is from the last round of pruning.
 func (s *Store) Status() store.Status {
 	dropped := s.outbox.Usage().Dropped
 	h := &s.health
@@ -267,8 +267,8 @@ func (s *Store) Status() store.Status {
 		status.Problem = h.stranger
 	case h.unled != nil:
 		status.Problem = fmt.Errorf("this registrar cannot serve the queue: %w", h.unled)
-	case h.untidy != nil:
-		status.Problem = fmt.Errorf("old records are not removed: %w", h.untidy)
+	case h.unpruned != nil:
+		status.Problem = fmt.Errorf("old records are not removed: %w", h.unpruned)
 	case !store.HasRoomForKey(s.cfg.Size, sum.keyBytes, sum.keyBytes):
 		status.Problem = errors.New("the history has no room for more keys, so starts with a new Idempotency-Key are refused; raise --history-size")
 	case sum.isShort:

@@ -40,7 +40,7 @@ type Config struct {
 	Logger *slog.Logger
 }
 
-// How many connections a registrar has. A tenure has two more.
+// How many connections a registrar has. A leader term has two more.
 const (
 	readConnections = 6
 	ownConnections  = 3 // One for each goroutine, so that lists do not hold them up.
@@ -104,7 +104,7 @@ func Open(cfg Config) (_ *Store, err error) {
 		return nil, err
 	}
 	s.running.Go(s.watch)
-	s.running.Go(s.keepTidy)
+	s.running.Go(s.keepPruning)
 	s.running.Go(s.followURL)
 	s.writing.Go(s.write)
 	return s, nil
@@ -124,7 +124,7 @@ func (s *Store) reconnect() {
 // closeTimeout is how long Close writes what waits.
 const closeTimeout = time.Second
 
-// Close writes what waits if the database takes it soon, and ends all connections. Tenures must be closed before.
+// Close writes what waits if the database takes it soon, and ends all connections. Leader terms must be closed before.
 func (s *Store) Close() error {
 	close(s.closing)
 	late := time.AfterFunc(closeTimeout, s.stop)

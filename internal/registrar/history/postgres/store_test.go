@@ -263,9 +263,9 @@ func TestLongStore_P3_confirmsNoRepeatWithoutItsStandby(t *testing.T) {
 	for name, repeat := range map[string]func(context.Context) error{
 		"report": func(ctx context.Context) error { return open(t, url, Config{}).Write(ctx, []*store.Entry{e}) },
 		"tenure": func(ctx context.Context) error {
-			tenure, err := s.Lead(ctx)
+			leaderTerm, err := s.Lead(ctx)
 			if err == nil {
-				tenure.Close()
+				leaderTerm.Close()
 			}
 			return err
 		},

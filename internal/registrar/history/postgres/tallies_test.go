@@ -36,7 +36,7 @@ func TestTallies_followEveryWriterFromTheMigrationOn(t *testing.T) {
 			}
 		}
 		testkit.Eventually(t, "only sums are left", func() bool {
-			_, err := s.tidy(t.Context())
+			_, err := s.prune(t.Context())
 			check(t, err)
 			return pgtest.Exec(t, url, `SELECT count(*) FROM tandem_tallies WHERE NOT is_sum`) == "0"
 		})
@@ -122,7 +122,7 @@ func TestTallies_P6_expireWithTheRuns(t *testing.T) {
 	write(t, s, sizedBatch()...)
 	pgtest.Exec(t, url, `UPDATE tandem_entries SET changed = now() - interval '2 hours'`)
 	testkit.Eventually(t, "only the open run counts", func() bool {
-		_, err := s.tidy(t.Context())
+		_, err := s.prune(t.Context())
 		check(t, err)
 		return countRuns(t, s) == 1
 	})

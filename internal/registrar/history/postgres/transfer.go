@@ -108,7 +108,7 @@ func Move(ctx context.Context, a *Address, from Source) (b store.Backup, missing
 }
 
 // transact calls change in a transaction during which no registrar writes (P9). It first creates or updates the tables. It
-// fails with [ErrInUse] while a registrar has the tenure.
+// fails with [ErrInUse] while a registrar has the leader term.
 func (a *Address) transact(ctx context.Context, change func(executor) error) error {
 	return a.visit(ctx, commandTimeout, func(db executor) error {
 		if err := migrate(ctx, db, commandTimeout); err != nil {
@@ -126,13 +126,13 @@ func (a *Address) transact(ctx context.Context, change func(executor) error) err
 				return err
 			}
 			var isInUse bool
-			if err := tx.Query(ctx, `SELECT `+tenureIsHeld+` FROM tandem_term`).Scan(&isInUse); err != nil {
+			if err := tx.Query(ctx, `SELECT `+leaderIsAlive+` FROM tandem_term`).Scan(&isInUse); err != nil {
 				return err
 			}
 			if isInUse {
 				return ErrInUse
 			}
-			if _, err := tx.Exec(ctx, `WITH term AS (`+endTenure+`) UPDATE tandem_meta SET origin = coalesce(origin, $1), tidy_at = now()`, p.origin); err != nil {
+			if _, err := tx.Exec(ctx, `WITH term AS (`+endLeaderTerm+`) UPDATE tandem_meta SET origin = coalesce(origin, $1), tidy_at = now()`, p.origin); err != nil {
 				return err
 			}
 			if err := change(tx); err != nil {

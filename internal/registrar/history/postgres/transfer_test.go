@@ -49,9 +49,9 @@ func TestHold_P8_lastsUntilARunMoves(t *testing.T) {
 		t.Errorf("%d runs are on hold, the error is %v, or the tenure goes on", n, err)
 	}
 	wantOpen(t, s, 2, 2)
-	tenure := lead(t, s)
-	check(t, tenure.Commit(t.Context(), []*store.Entry{first, waiting(), moved(second, 1)}))
-	tenure.Close()
+	leaderTerm := lead(t, s)
+	check(t, leaderTerm.Commit(t.Context(), []*store.Entry{first, waiting(), moved(second, 1)}))
+	leaderTerm.Close()
 	wantOpen(t, s, 3, 1)
 }
 
@@ -102,13 +102,13 @@ func TestRestore_P9_changesAllOrNothing(t *testing.T) {
 		return kept, err
 	}
 	s := open(t, url, Config{})
-	tenure := lead(t, s)
-	freeze(tenure)
+	leaderTerm := lead(t, s)
+	freeze(leaderTerm)
 	pgtest.Exec(t, url, `UPDATE tandem_term SET renewed = 'infinity'`)
 	if _, err := restore(backup.Bytes(), true); !errors.Is(err, ErrInUse) {
 		t.Errorf("beside a registrar: %v", err)
 	}
-	pgtest.Exec(t, url, endTenure)
+	pgtest.Exec(t, url, endLeaderTerm)
 	write(t, s, waiting(), waiting())
 	if _, err := restore(backup.Bytes(), false); !errors.Is(err, ErrHasHistory) {
 		t.Errorf("over a history: %v", err)
@@ -121,7 +121,7 @@ func TestRestore_P9_changesAllOrNothing(t *testing.T) {
 	}
 	wantOpen(t, s, 2, 0)
 	var kept string
-	testkit.Retry(t, func() (err error) { // The connection of the last tenure may take a moment to end.
+	testkit.Retry(t, func() (err error) { // The connection of the last leader term may take a moment to end.
 		kept, err = restore(backup.Bytes(), true)
 		return err
 	})

@@ -65,7 +65,7 @@ func (s *Store) write() {
 		}
 		select {
 		case <-s.outbox.Wake:
-			s.pause(gatherTime/8+rand.N(gatherTime*7/8), s.outbox.Hurry)
+			s.pause(gatherTime/8+rand.N(gatherTime*7/8), s.outbox.Urgent)
 		case <-s.closing:
 			_ = s.flush() // Nodes repeat what was not confirmed.
 			return

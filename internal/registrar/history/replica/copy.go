@@ -237,9 +237,9 @@ func (s *Store) catchUp(v *view, n *node, state nodeState) (err error) {
 	return s.file.Copied(s.life, leader.Reach, true)
 }
 
-// mend fetches damaged or dropped entries from the voters that are not behind this member. If it gets any, it ends the
-// tenure: the dispatcher may have read the queue without them, and the next tenure reads it again.
-func (s *Store) mend(v *view, n *node) (err error) {
+// repair fetches damaged or dropped entries from the voters that are not behind this member. If it gets any, it ends the
+// leader term: the dispatcher may have read the queue without them, and the next leader term reads it again.
+func (s *Store) repair(v *view, n *node) (err error) {
 	ids := s.file.Missing(pageSize)
 	for _, h := range v.others {
 		if h.Log.Group == v.self.Log.Group && h.Log.IsVoter() && h.Log.Applied >= v.self.Log.Applied {
@@ -247,9 +247,9 @@ func (s *Store) mend(v *view, n *node) (err error) {
 		}
 	}
 	const anyVersion = 1 // The lowest that an entry can have.
-	isMended := func(id identity.UUID) bool { return s.file.Has(id, anyVersion) }
-	if slices.ContainsFunc(ids, isMended) {
-		n.do(func() { n.endTenure(errImported) })
+	isRepaired := func(id identity.UUID) bool { return s.file.Has(id, anyVersion) }
+	if slices.ContainsFunc(ids, isRepaired) {
+		n.do(func() { n.endLeaderTerm(errImported) })
 	}
 	return err
 }

@@ -15,20 +15,20 @@ import (
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 )
 
-// Intervals of surveys.
+// Intervals of polls.
 const (
-	surveyEvery  = time.Second // While anything is about to change, it is retryPause.
+	pollEvery    = time.Second // While anything is about to change, it is retryPause.
 	helloTimeout = time.Second
 )
 
-// watchGroup surveys the registrars and does what follows from that, until the store closes.
+// watchGroup polls the registrars and does what follows from that, until the store closes.
 func (s *Store) watchGroup() {
 	var couldFound time.Time // Since when, or zero.
 	var warned time.Time
 	for s.life.Err() == nil {
 		err := s.resume()
 		change := s.changed.next()
-		v := s.survey()
+		v := s.poll()
 		s.view.Store(v)
 		wait, ok := v.founding()
 		if ok && v.best().ID == v.self.ID {
@@ -47,7 +47,7 @@ func (s *Store) watchGroup() {
 		}
 		s.records.Put(nil, false, nil) // Its result keeps the status current.
 		if v.hasAll() && v.count(func(h hello) bool { return !h.IsServed || !h.Log.IsVoter() }) == 0 {
-			pause(s.life, surveyEvery, change)
+			pause(s.life, pollEvery, change)
 		} else {
 			pause(s.life, retryPause, change)
 		}
@@ -107,17 +107,17 @@ func (s *Store) act(v *view, mayFound bool) error {
 	n.do(func() {
 		n.needed, n.isOutdated = v.needed(), v.isOutdated()
 		if best.ID == v.self.ID && v.works(best.Log.Roster) {
-			n.stand()
+			n.campaign()
 		}
 		n.compact()
 		if c := v.nextChange(n.Roster, n.followers()); c != nil && n.leads() && n.AppliedTerm == n.Term {
-			_ = n.raft.ProposeConfChange(c) // The next survey finds a change that is still missing.
+			_ = n.raft.ProposeConfChange(c) // The next poll finds a change that is still missing.
 		}
 	})
 	if state := n.state(); state.snapshot != nil {
 		return s.catchUp(v, n, state)
 	}
-	return s.mend(v, n)
+	return s.repair(v, n)
 }
 
 // join imports the file into the group of leader, and makes it a new member (L6). The leader then adds it.
@@ -151,7 +151,7 @@ func (s *Store) nodeState() nodeState {
 	return nodeState{LogState: s.file.Log().LogState}
 }
 
-// hello returns what this registrar says about its file and its group in a survey.
+// hello returns what this registrar says about its file and its group in a poll.
 func (s *Store) hello() hello {
 	status, state := s.file.Status(), s.nodeState()
 	h := hello{
@@ -171,13 +171,13 @@ func (s *Store) helloSubject(id identity.UUID) string { return s.link.prefix + "
 func (s *Store) serveHellos() (stop func(), err error) {
 	return s.cfg.Bus.Subscribe(s.helloSubject(s.cfg.Self.ID), "", func(_, reply string, _ []byte) {
 		if reply != "" {
-			_ = s.cfg.Bus.Publish(reply, "", store.Marshal(s.hello())) // If it is lost, the next survey asks again.
+			_ = s.cfg.Bus.Publish(reply, "", store.Marshal(s.hello())) // If it is lost, the next poll asks again.
 		}
 	})
 }
 
-// survey asks all registrars at once.
-func (s *Store) survey() *view {
+// poll asks all registrars at once.
+func (s *Store) poll() *view {
 	v := &view{Group: s.cfg.Group(), self: s.hello()}
 	ctx, stop := lag.WithTimeout(s.life, helloTimeout)
 	defer stop()

@@ -139,9 +139,9 @@ func TestGroup_L4_dropsAMoveThatWasNeverCommitted(t *testing.T) {
 	inGroup(t, 3, func(w *world, _ []*registrar) {
 		run := waitingRun()
 		w.commit(run)
-		tenure, r := w.lead()
+		leaderTerm, r := w.lead()
 		w.isolate(r[0])
-		if tenure.Commit(w.Context(), entries(moved(run, "a"))) == nil {
+		if leaderTerm.Commit(w.Context(), entries(moved(run, "a"))) == nil {
 			t.Error("one of three commits")
 		}
 		r[0].stop()
@@ -238,7 +238,7 @@ func TestGroup_L6_holdsOnlyWhatAnImportAdds(t *testing.T) {
 		known, unknown := waitingRun(), waitingRun()
 		over := ended(waitingRun())
 		w.commit(known)
-		tenure, r := w.lead()
+		leaderTerm, r := w.lead()
 		dir := w.TempDir()
 		other := store.Open(store.Config{Dir: dir})
 		w.check(errors.Join(other.Write(w.Context(), entries(known.Held(), unknown, over)), other.Close()))
@@ -247,7 +247,7 @@ func TestGroup_L6_holdsOnlyWhatAnImportAdds(t *testing.T) {
 		w.want(known, "waiting")
 		w.want(unknown, "held")
 		w.want(over, "ended")
-		if err := tenure.Commit(w.Context(), nil); !errors.Is(err, errImported) {
+		if err := leaderTerm.Commit(w.Context(), nil); !errors.Is(err, errImported) {
 			t.Errorf("the tenure that lacks the run has the error %v", err)
 		}
 	})
@@ -264,7 +264,7 @@ func TestGroup_L6_importsALaterGroupBeforeItServes(t *testing.T) {
 		w.want(run, "held")
 		w.commit(ended(run))
 		w.change(func() { w.voters = 3 })
-		w.pass(2 * surveyEvery)
+		w.pass(2 * pollEvery)
 		time.AfterFunc(10*time.Second, w.holdDisk(r[0]))
 		w.restart(r[1])
 		w.restart(r[2])

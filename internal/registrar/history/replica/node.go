@@ -43,22 +43,22 @@ type node struct {
 	stop     context.CancelCauseFunc
 	running  sync.WaitGroup
 	ticker   *time.Ticker
-	progress pulse // An entry was applied.
+	progress broadcast // An entry was applied.
 
 	mu sync.Mutex // Guards what follows.
 	nodeState
 	saver
-	raft       *raft.RawNode
-	log        memoryLog
-	endEpoch   context.CancelCauseFunc
-	endTenure  context.CancelCauseFunc // Ends the last tenure.
-	results    map[uint64]chan uint64  // Each gets the index for a command or a read.
-	heard      map[uint64]time.Time    // When members have last sent something.
-	needed     int                     // How many voters a leader must hear.
-	silence    int                     // Ticks since the last heartbeat, or change of the leader.
-	stalled    int                     // Ticks for which a committed entry has waited for the disk.
-	isFresh    bool                    // It has neither stood nor had a leader since its start.
-	isOutdated bool                    // As of the last survey.
+	raft          *raft.RawNode
+	log           memoryLog
+	endEpoch      context.CancelCauseFunc
+	endLeaderTerm context.CancelCauseFunc // Ends the last leader term.
+	results       map[uint64]chan uint64  // Each gets the index for a command or a read.
+	heard         map[uint64]time.Time    // When members have last sent something.
+	needed        int                     // How many voters a leader must hear.
+	quietTicks    int                     // Ticks since the last heartbeat, or change of the leader.
+	stalled       int                     // Ticks for which a committed entry has waited for the disk.
+	isFresh       bool                    // It has neither campaigned nor had a leader since its start.
+	isOutdated    bool                    // As of the last poll.
 }
 
 // A nodeState is a node at one moment.
@@ -79,7 +79,7 @@ func (s *Store) startNode(l store.Log) *node {
 	n.needed = s.cfg.Group().needed()
 	n.life, n.stop = context.WithCancelCause(s.life)
 	n.epoch, n.endEpoch = context.WithCancelCause(n.life)
-	n.endTenure = func(error) {}
+	n.endLeaderTerm = func(error) {}
 	n.ticker = time.NewTicker(tickEvery)
 	n.do(func() {
 		n.loadLog(l.Entries)
@@ -95,7 +95,7 @@ func (s *Store) startNode(l store.Log) *node {
 	n.running.Go(n.keepSaving)
 	n.running.Go(n.keepTicking)
 	if n.state().IsAlone() {
-		n.do(n.stand)
+		n.do(n.campaign)
 	}
 	return n
 }
@@ -146,7 +146,7 @@ func mustFit(err error) {
 // leader or Raft term begins a new epoch. n.mu is held.
 func (n *node) handle(ready raft.Ready) {
 	if status := n.raft.BasicStatus(); status.Lead != n.leader || status.GetTerm() != n.Term {
-		n.leader, n.silence = status.Lead, 0
+		n.leader, n.quietTicks = status.Lead, 0
 		n.isFresh = n.isFresh && n.leader == 0
 		n.endEpoch(errNoLeader)
 		n.epoch, n.endEpoch = context.WithCancelCause(n.life)
@@ -200,7 +200,7 @@ func (n *node) receive(data []byte) {
 	n.do(func() {
 		n.heard[m.GetFrom()] = time.Now()
 		if m.GetType() == raftpb.MsgHeartbeat {
-			n.silence = 0
+			n.quietTicks = 0
 		}
 		switch kind := m.GetType(); {
 		case n.snapshot == nil && kind == raftpb.MsgSnap && m.GetSnapshot().GetMetadata().GetIndex() > n.Commit:
@@ -219,7 +219,7 @@ func (n *node) receive(data []byte) {
 }
 
 // apply applies a committed entry: a change of the members, or a command, whose entries it stages in the file. An import
-// that changes the queue ends the tenure, so that the queue is read again. n.mu is held.
+// that changes the queue ends the leader term, so that the queue is read again. n.mu is held.
 func (n *node) apply(e *raftpb.Entry) {
 	if e.GetTerm() != n.AppliedTerm {
 		n.s.changed.send()
@@ -246,7 +246,7 @@ func (n *node) apply(e *raftpb.Entry) {
 	mustFit(store.Unmarshal(e.GetData(), &c))
 	entries := store.Valid(c.Entries)
 	if c.IsImport && slices.ContainsFunc(entries, n.s.changesQueue) {
-		n.endTenure(errImported)
+		n.endLeaderTerm(errImported)
 	}
 	if slices.ContainsFunc(entries, (*store.Entry).HasKey) {
 		n.putOff = time.Time{} // Only the keys in the file count toward their share.
@@ -273,12 +273,12 @@ func (n *node) keepTicking() {
 }
 
 // tick advances the clock of Raft. It also forgets a silent leader, hands over if the disk has stalled, and ends the
-// tenure if n no longer serves. A lone member slows its ticks down. n.mu is held.
+// leader term if n no longer serves. A lone member slows its ticks down. n.mu is held.
 func (n *node) tick() {
 	if n.leader != 0 || !n.isSaving { // An election waits for a slow disk.
 		n.raft.Tick()
 	}
-	if n.silence++; n.silence == 2*electionTicks { // A learner never stands, so it would keep its leader forever.
+	if n.quietTicks++; n.quietTicks == 2*electionTicks { // A learner never campaigns, so it would keep its leader forever.
 		_ = n.raft.ForgetLeader() // It never fails, and a leader ignores it.
 	}
 	if n.Applied < n.Commit {
@@ -287,9 +287,9 @@ func (n *node) tick() {
 		}
 	}
 	if !n.serves() {
-		n.endTenure(errNoLeader)
+		n.endLeaderTerm(errNoLeader)
 	} else if n.IsAlone() {
-		n.ticker.Reset(surveyEvery)
+		n.ticker.Reset(pollEvery)
 	}
 }
 
@@ -305,8 +305,8 @@ func (n *node) serves() bool {
 	return n.leads() && hasAllCommits && voters >= n.needed
 }
 
-// stand begins the first election after a start, which need not wait for a silent leader. n.mu is held.
-func (n *node) stand() {
+// campaign begins the first election after a start, which need not wait for a silent leader. n.mu is held.
+func (n *node) campaign() {
 	if n.isFresh {
 		_ = n.raft.Campaign() // If it fails, the ticks begin the next one.
 	}

@@ -43,7 +43,7 @@ type hello struct {
 
 func (h hello) leads() bool { return h.Leader != 0 && h.Leader == h.Log.Member }
 
-// A view is the result of one survey.
+// A view is the result of one poll.
 type view struct {
 	Group
 	self   hello
@@ -195,7 +195,7 @@ func (v *view) nextChange(r store.Roster, followers map[uint64]follower) *raftpb
 	var next *store.Member // A learner that may vote.
 	for _, m := range r.Members {
 		switch answers := v.answers(m.ID); {
-		case !answers && followers[m.ID].isHeard: // The next survey shows whether it has stopped.
+		case !answers && followers[m.ID].isHeard: // The next poll shows whether it has stopped.
 			return nil
 		case !answers && !m.IsVoter:
 			return change(raftpb.ConfChangeRemoveNode, m.ID, m.Name)

@@ -17,8 +17,8 @@ import (
 const (
 	readTimeout    = 5 * time.Second // How long a read waits for the log.
 	runningTimeout = time.Second     // The same for a running run, about which its node can be asked.
-	// doubtPause delays a failure while other registrars are served. Nodes then ask those, and take the first answer.
-	doubtPause = 400 * time.Millisecond
+	// failureDelay delays a failure while other registrars are served. Nodes then ask those, and take the first answer.
+	failureDelay = 400 * time.Millisecond
 )
 
 var errSlow = errors.New("the history does not answer in time: the registrars are electing a leader, or their disks are slow")
@@ -41,7 +41,7 @@ func read[T any](ctx context.Context, s *Store, get func() T) (T, error) {
 	file := s.file.File()
 	err := s.sync(ctx)
 	if v := s.view.Load(); err != nil && v.count(func(h hello) bool { return h.IsServed }) > 1 {
-		pause(ctx, doubtPause, nil)
+		pause(ctx, failureDelay, nil)
 	}
 	found := get()
 	if s.file.File() != file {

@@ -17,7 +17,7 @@ func TestRead_L1_failsAtOnceAfterAWhileWithoutAMajority(t *testing.T) {
 	inGroup(t, 0, func(w *world, _ []*registrar) {
 		w.voters = 3
 		r := w.start("r0", "")
-		w.pass(2 * patience)
+		w.pass(2 * electionWait)
 		began := time.Now()
 		if err := w.lookUp(r); err == nil || time.Since(began) > 0 {
 			w.Errorf("the read ends with %v after %v", err, time.Since(began))

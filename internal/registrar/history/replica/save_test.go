@@ -35,8 +35,8 @@ func TestSave_leavesNoGapInTheLogAfterASnapshot(t *testing.T) {
 // wantFullSave checks that the first write after change has all that is applied, and that the one before it has not.
 func wantFullSave(t *testing.T, change func(w *world, n *node, commit func(*store.Entry))) {
 	inGroup(t, 1, func(w *world, r []*registrar) {
-		tenure, _ := w.lead()
-		commit := func(e *store.Entry) { w.check(tenure.Commit(w.Context(), entries(e))) }
+		leaderTerm, _ := w.lead()
+		commit := func(e *store.Entry) { w.check(leaderTerm.Commit(w.Context(), entries(e))) }
 		isSavedByNextWrite := func() bool {
 			w.pass(0)
 			applied := r[0].nodeState().Applied
@@ -58,7 +58,7 @@ func wantFullSave(t *testing.T, change func(w *world, n *node, commit func(*stor
 func TestSave_writesAChangeOfMembersAtOnce(t *testing.T) {
 	wantFullSave(t, func(w *world, n *node, _ func(*store.Entry)) {
 		var err error
-		n.do(func() { // It changes nothing, so no survey answers it with a further change.
+		n.do(func() { // It changes nothing, so no poll answers it with a further change.
 			err = n.raft.ProposeConfChange(&raftpb.ConfChange{Type: raftpb.ConfChangeRemoveNode.Enum(), NodeId: new(newMember())})
 		})
 		w.check(err)
@@ -80,7 +80,7 @@ func TestCompact_keepsOnlyTheRecentLogInMemory(t *testing.T) {
 			run.Record.Args = make([]byte, minLog/4)
 			w.commit(run)
 		}
-		w.pass(2 * surveyEvery)
+		w.pass(2 * pollEvery)
 		n, size := r[0].member(), 0
 		n.do(func() {
 			first, _ := n.log.FirstIndex()

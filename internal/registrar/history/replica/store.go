@@ -47,8 +47,8 @@ type Store struct {
 
 	records, events *sender
 	node            atomic.Pointer[node] // The last one, or nil. Only watchGroup replaces it.
-	view            atomic.Pointer[view] // From the last survey.
-	changed         pulse                // The node, its leader or its members have changed.
+	view            atomic.Pointer[view] // From the last poll.
+	changed         broadcast            // The node, its leader or its members have changed.
 
 	life    context.Context // It ends all goroutines.
 	stop    context.CancelFunc
@@ -91,7 +91,7 @@ func (s *Store) Serve() error {
 // closeTimeout is how long Close waits for the other registrars.
 const closeTimeout = time.Second
 
-// Close writes what waits, lets another member lead, and closes the file. Tenures must be closed before.
+// Close writes what waits, lets another member lead, and closes the file. Leader terms must be closed before.
 func (s *Store) Close() error {
 	ctx, stop := context.WithTimeout(s.life, closeTimeout)
 	defer stop()
@@ -121,14 +121,14 @@ func (s *Store) member() *node {
 	return nil
 }
 
-// A pulse wakes all who wait for it. The zero value is ready for use.
-type pulse struct {
+// A broadcast wakes all who wait for it. The zero value is ready for use.
+type broadcast struct {
 	mu sync.Mutex // Guards c.
 	c  chan struct{}
 }
 
 // next returns a channel that the next call of send closes.
-func (p *pulse) next() <-chan struct{} {
+func (p *broadcast) next() <-chan struct{} {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.c == nil {
@@ -137,7 +137,7 @@ func (p *pulse) next() <-chan struct{} {
 	return p.c
 }
 
-func (p *pulse) send() {
+func (p *broadcast) send() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.c != nil {

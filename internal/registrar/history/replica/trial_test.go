@@ -18,7 +18,7 @@ import (
 	"github.com/tandem-actors/tandem/transport"
 )
 
-// A trial has registrars whose tenures move the same few runs again and again, while faults happen.
+// A trial has registrars whose leader terms move the same few runs again and again, while faults happen.
 type trial struct {
 	*world
 	random   *rand.Rand
@@ -35,12 +35,12 @@ type trial struct {
 func (c *trial) serve(r *registrar) *registrar {
 	c.standing.Go(func() {
 		for {
-			tenure, err := r.Lead(r.life)
+			leaderTerm, err := r.Lead(r.life)
 			if err != nil {
 				return
 			}
-			c.dispatch(r.life, tenure)
-			tenure.Close()
+			c.dispatch(r.life, leaderTerm)
+			leaderTerm.Close()
 		}
 	})
 	return r
@@ -62,17 +62,17 @@ func (c *trial) verify(want map[identity.UUID]int, get func(identity.UUID) *stor
 	}
 }
 
-func (c *trial) dispatch(ctx context.Context, tenure dispatch.LeaderTerm) {
+func (c *trial) dispatch(ctx context.Context, leaderTerm dispatch.LeaderTerm) {
 	want, _ := c.lasting()
 	has := make(map[identity.UUID]*store.Entry)
 	var runs []*store.Entry
-	err := tenure.Open(ctx, func(e *store.Entry) {
+	err := leaderTerm.Open(ctx, func(e *store.Entry) {
 		has[e.ID()] = e
 		if !e.Restored {
 			runs = append(runs, e)
 		}
 	})
-	if err != nil || tenure.Commit(ctx, nil) != nil {
+	if err != nil || leaderTerm.Commit(ctx, nil) != nil {
 		return
 	}
 	c.verify(want, func(id identity.UUID) *store.Entry { return has[id] })
@@ -83,7 +83,7 @@ func (c *trial) dispatch(ctx context.Context, tenure dispatch.LeaderTerm) {
 		for i, e := range runs {
 			runs[i] = moved(e, "node")
 		}
-		if tenure.Commit(ctx, runs) != nil {
+		if leaderTerm.Commit(ctx, runs) != nil {
 			return
 		}
 		c.mu.Lock()
@@ -182,9 +182,9 @@ func runTrial(t *testing.T, seed uint64, faults int) {
 	})
 }
 
-func TestTenures_decideNothingTwiceAndLoseNothing(t *testing.T) { runTrial(t, 0, 10) }
+func TestLeaderTerms_decideNothingTwiceAndLoseNothing(t *testing.T) { runTrial(t, 0, 10) }
 
-func TestLongTenures_decideNothingTwiceAndLoseNothing(t *testing.T) {
+func TestLongLeaderTerms_decideNothingTwiceAndLoseNothing(t *testing.T) {
 	for seed := range uint64(6 * testkit.Long(t)) {
 		t.Run(fmt.Sprint(seed+1), func(t *testing.T) { runTrial(t, seed+1, 30) })
 	}

@@ -201,35 +201,35 @@ func (w *world) heal() {
 	}
 }
 
-// lead returns a tenure, and all registrars with its leader first.
-func (w *world) lead() (tenure dispatch.LeaderTerm, all []*registrar) {
+// lead returns a leader term, and all registrars with its leader first.
+func (w *world) lead() (leaderTerm dispatch.LeaderTerm, all []*registrar) {
 	w.Helper()
 	w.await("a tenure", func() bool {
 		all = w.all()
 		for i, r := range all {
-			if r.leads() && tenure == nil {
-				tenure = w.tryLead(r, time.Second)
+			if r.leads() && leaderTerm == nil {
+				leaderTerm = w.tryLead(r, time.Second)
 				all[0], all[i] = r, all[0]
 			}
 		}
-		return tenure != nil
+		return leaderTerm != nil
 	})
-	return tenure, all
+	return leaderTerm, all
 }
 
 func (w *world) tryLead(r *registrar, wait time.Duration) dispatch.LeaderTerm {
 	ctx, stop := context.WithTimeout(w.Context(), wait)
 	defer stop()
-	tenure, _ := r.Lead(ctx)
-	return tenure
+	leaderTerm, _ := r.Lead(ctx)
+	return leaderTerm
 }
 
-// commit commits entries in a new tenure, and returns all registrars with its leader first.
+// commit commits entries in a new leader term, and returns all registrars with its leader first.
 func (w *world) commit(entries ...*store.Entry) []*registrar {
 	w.Helper()
-	tenure, all := w.lead()
-	defer tenure.Close()
-	w.check(tenure.Commit(w.Context(), entries))
+	leaderTerm, all := w.lead()
+	defer leaderTerm.Close()
+	w.check(leaderTerm.Commit(w.Context(), entries))
 	return all
 }
 

@@ -19,8 +19,8 @@ const (
 	gatherTime     = 50 * time.Millisecond
 	retryPause     = 100 * time.Millisecond
 	forwardTimeout = 3 * time.Second // For three round trips, since the leader first ends the round that it is in.
-	// patience is how long reads and writes wait for an election. If there is still no leader, they fail at once.
-	patience = 3 * time.Second
+	// electionWait is how long reads and writes wait for an election. If there is still no leader, they fail at once.
+	electionWait = 3 * time.Second
 )
 
 // isReadable reports whether the file is current after a round that has ended with err.
@@ -45,7 +45,7 @@ type health struct {
 }
 
 // isDown reports whether rounds have failed for longer than an election takes.
-func (h health) isDown() bool { return !isReadable(h.failure) && time.Since(h.since) >= patience }
+func (h health) isDown() bool { return !isReadable(h.failure) && time.Since(h.since) >= electionWait }
 
 func newSender() *sender {
 	return &sender{Box: outbox.New(maxWaiting), health: health{failure: errNoLeader, since: time.Now()}}
@@ -84,9 +84,9 @@ func (s *Store) deliver(o *sender) {
 		}
 		_, _ = receive(s.life, o.Wake) // The loop ends if the store closes.
 		if s.leads() {
-			pause(s.life, gatherTime, o.Hurry)
+			pause(s.life, gatherTime, o.Urgent)
 		} else {
-			pause(s.life, 3*gatherTime, o.Hurry)
+			pause(s.life, 3*gatherTime, o.Urgent)
 		}
 	}
 }

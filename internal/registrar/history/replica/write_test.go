@@ -14,7 +14,7 @@ import (
 
 func TestWrite_L1_waitsForTheDisksOfAMajority(t *testing.T) {
 	inGroup(t, 3, func(w *world, _ []*registrar) {
-		tenure, r := w.lead()
+		leaderTerm, r := w.lead()
 		release := w.holdDisk(r[1])
 		w.holdDisk(r[2])
 		confirmed := make(chan error, 1)
@@ -23,7 +23,7 @@ func TestWrite_L1_waitsForTheDisksOfAMajority(t *testing.T) {
 		if len(confirmed) > 0 {
 			t.Error("a report is confirmed that one disk has")
 		}
-		w.check(tenure.Commit(w.Context(), nil)) // Slow disks end no tenure.
+		w.check(leaderTerm.Commit(w.Context(), nil)) // Slow disks end no leader term.
 		release()
 		w.check(<-confirmed)
 	})
@@ -31,16 +31,16 @@ func TestWrite_L1_waitsForTheDisksOfAMajority(t *testing.T) {
 
 func TestGet_L1_seesWhatIsCommittedOrFails(t *testing.T) {
 	inGroup(t, 3, func(w *world, _ []*registrar) {
-		tenure, r := w.lead()
+		leaderTerm, r := w.lead()
 		run, over := waitingRun(), ended(waitingRun())
 		run.Record.Args = make([]byte, 300<<10) // It needs several messages and values.
 		time.AfterFunc(time.Second, w.holdDisk(r[2]))
-		w.check(tenure.Commit(w.Context(), entries(run, over)))
+		w.check(leaderTerm.Commit(w.Context(), entries(run, over)))
 		if got, err := r[2].Get(w.Context(), []identity.UUID{run.ID()}, true); err != nil || got[0] == nil {
 			t.Errorf("a slow follower has %v, %v", got, err)
 		}
 		w.isolate(r[0])
-		if tenure.Commit(w.Context(), entries(moved(run, "a"))) == nil || tenure.Commit(w.Context(), nil) == nil {
+		if leaderTerm.Commit(w.Context(), entries(moved(run, "a"))) == nil || leaderTerm.Commit(w.Context(), nil) == nil {
 			t.Error("a tenure without a majority goes on")
 		}
 		found, _, err := r[0].Runs(w.Context(), journal.RunQuery{Limit: 5}, func(*store.Entry) bool { return true })
@@ -158,7 +158,7 @@ func TestStand_isOnlyForMembersThatHaveHadNoLeader(t *testing.T) {
 			n.do(func() { _ = n.raft.ForgetLeader() }) // As during a handover. It never fails.
 			n.do(func() {
 				before := n.raft.BasicStatus().RaftState
-				n.stand()
+				n.campaign()
 				if after := n.raft.BasicStatus().RaftState; after != before {
 					t.Errorf("%s goes from %v to %v", r.cfg.Self.Name, before, after)
 				}
@@ -169,13 +169,13 @@ func TestStand_isOnlyForMembersThatHaveHadNoLeader(t *testing.T) {
 
 func TestCommit_L1_outlastsACrashWhileOnlyTheLogHasIt(t *testing.T) {
 	inGroup(t, 1, func(w *world, r []*registrar) {
-		tenure, _ := w.lead()
+		leaderTerm, _ := w.lead()
 		var runs []*store.Entry
 		longest := 0
 		for range 25 {
 			run := waitingRun()
-			w.check(tenure.Commit(w.Context(), entries(run)))
-			w.check(tenure.Commit(w.Context(), entries(moved(run, "a"))))
+			w.check(leaderTerm.Commit(w.Context(), entries(run)))
+			w.check(leaderTerm.Commit(w.Context(), entries(moved(run, "a"))))
 			runs, longest = append(runs, run), max(longest, len(r[0].file.Log().Entries))
 			w.pass(saveAfter / 10)
 		}
@@ -192,11 +192,11 @@ func TestCommit_L1_outlastsACrashWhileOnlyTheLogHasIt(t *testing.T) {
 
 func TestCommit_keepsTheLogShortWithLargeRuns(t *testing.T) {
 	inGroup(t, 1, func(w *world, r []*registrar) {
-		tenure, _ := w.lead()
+		leaderTerm, _ := w.lead()
 		for range 10 {
 			run := waitingRun()
 			run.Record.Args = make([]byte, maxUnsaved/2)
-			w.check(tenure.Commit(w.Context(), entries(run)))
+			w.check(leaderTerm.Commit(w.Context(), entries(run)))
 			if n := len(r[0].file.Log().Entries); n > 4 {
 				t.Fatalf("the log has %d large entries", n)
 			}

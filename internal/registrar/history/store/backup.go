@@ -67,7 +67,7 @@ func IsBackup(r *bufio.Reader) bool {
 }
 
 // Backup writes every entry that s has when it is called, also those that still wait for the disk. An entry that changes
-// meanwhile may be written in its later version, and one that expires may be left out. b gives the names and a doubt.
+// meanwhile may be written in its later version, and one that expires may be left out. b gives the names and why entries may be missing.
 //
 // No lock or transaction is held while w blocks.
 func (s *Store) Backup(ctx context.Context, w io.Writer, b Backup) error {

@@ -244,7 +244,7 @@ func TestStore_S15_takesABucketWithinABucketForDamage(t *testing.T) {
 }
 
 // A change that a damaged header has left behind must not look like the trace of a lost entry later.
-func TestSweep_dropsAChangeThatNoEntryNames(t *testing.T) {
+func TestScrub_dropsAChangeThatNoEntryNames(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		e := ended("alice", 1)
 		s, _, _ := openWith(t, fileWith(t, e))
@@ -294,7 +294,7 @@ func TestStore_givesUpDamagedRecordsAfterADay(t *testing.T) {
 		s, _, _ := openWith(t, bytes.ReplaceAll(fileWith(t, bad), []byte("needle"), []byte("noodle")))
 		limitDisk(s, 0)
 		check(t, s.await(t.Context(), nil, func(tx *txn) error { tx.DB().NoSync = true; return nil }))
-		pass(KeyAge + sweepEvery + 2*expireEvery)
+		pass(KeyAge + scrubEvery + 2*expireEvery)
 		s.Get(bad.ID())
 		wantProblem(t, s, "")
 		if len(s.BusyNodes()) > 0 {
@@ -303,7 +303,7 @@ func TestStore_givesUpDamagedRecordsAfterADay(t *testing.T) {
 	})
 }
 
-func TestSweep_S14_findsACycleWithoutAReader(t *testing.T) {
+func TestScrub_S14_findsACycleWithoutAReader(t *testing.T) {
 	m := newImage(t)
 	inBubble(t, func(t *testing.T) {
 		_, path, _ := openWith(t, m.withCycle(bucketEntries, 0.5))

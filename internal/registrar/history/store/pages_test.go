@@ -9,7 +9,7 @@ import (
 )
 
 // Every key can still be read, but a write below that key would leave the branch with a child that has been freed.
-func TestSweep_S14_findsABranchKeyThatIsWrongButInOrder(t *testing.T) {
+func TestScrub_S14_findsABranchKeyThatIsWrongButInOrder(t *testing.T) {
 	m := newImage(t)
 	for _, name := range [][]byte{bucketEntries, bucketLists, bucketIDs} {
 		t.Run(string(name), func(t *testing.T) {

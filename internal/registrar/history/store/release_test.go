@@ -143,11 +143,11 @@ func TestLongOpen_S13_makesRoomInAFullFileOfAnEarlierRelease(t *testing.T) {
 		s.file.Store(f)
 		f.db.NoSync = true
 		f.view(func(tx *txn) { f.db.MaxSize, f.db.AllocSize = int(tx.Size()), 0 })
-		c := new(chores)
+		c := new(maintenance)
 		defer c.stop()
 		hasFailed := false
 		for i := 0; f.snapshot().IsUncounted; i++ {
-			_, err := s.tidy(t.Context(), f, c, nil)
+			_, err := s.stepMaintenance(t.Context(), f, c, nil)
 			if i == 60 {
 				t.Fatalf("it does not recover: %v", err)
 			}

@@ -21,8 +21,8 @@ const (
 	secondName  = damagedName + ".2" // It was damaged before the first was read to its end.
 )
 
-// A wreck is a file with a damaged structure. It is read without bbolt.
-type wreck struct {
+// A damagedFile is a file with a damaged structure. It is read without bbolt.
+type damagedFile struct {
 	*pages
 	buckets map[string][]byte // The value of each bucket.
 	tx      int               // The last transaction.
@@ -30,11 +30,11 @@ type wreck struct {
 	isShort bool              // It has had more entries than can be found, so an absent one may be lost.
 }
 
-// openWreck reads the buckets of a file, and calls [damage] if it finds none.
-func openWreck(handle *os.File) *wreck {
+// openDamagedFile reads the buckets of a file, and calls [damage] if it finds none.
+func openDamagedFile(handle *os.File) *damagedFile {
 	length, _ := handle.Seek(0, io.SeekEnd) // After a failure, the file reads as no database.
 	p, meta := readPages(handle, length)
-	w := &wreck{pages: p, buckets: make(map[string][]byte), tx: int(native.Uint64(meta[metaTx:]))}
+	w := &damagedFile{pages: p, buckets: make(map[string][]byte), tx: int(native.Uint64(meta[metaTx:]))}
 	w.lost = w.walk(context.Background(), p.page(native.Uint64(meta[metaRoot:])), 0, make(map[uint64]bool), func(name, value []byte) {
 		if isValidBucket(value) {
 			w.buckets[string(name)] = value
@@ -44,7 +44,7 @@ func openWreck(handle *os.File) *wreck {
 }
 
 // root returns the first page of a bucket.
-func (w *wreck) root(name []byte) page {
+func (w *damagedFile) root(name []byte) page {
 	value := w.buckets[string(name)]
 	switch {
 	case value == nil:
@@ -56,7 +56,7 @@ func (w *wreck) root(name []byte) page {
 }
 
 // each calls yield for the readable keys of a bucket, until ctx is done. It returns how many pages are unreadable.
-func (w *wreck) each(ctx context.Context, name []byte, yield func(k, v []byte)) (lost uint64) {
+func (w *damagedFile) each(ctx context.Context, name []byte, yield func(k, v []byte)) (lost uint64) {
 	var root page
 	if !survives(func() { root = w.root(name) }) {
 		return 1
@@ -64,8 +64,8 @@ func (w *wreck) each(ctx context.Context, name []byte, yield func(k, v []byte)) 
 	return w.walk(ctx, root, 0, make(map[uint64]bool), yield)
 }
 
-// walk is [wreck.each] for the keys below g. seen has the branches that it has entered.
-func (w *wreck) walk(ctx context.Context, g page, depth int, seen map[uint64]bool, yield func(k, v []byte)) (lost uint64) {
+// walk is [damagedFile.each] for the keys below g. seen has the branches that it has entered.
+func (w *damagedFile) walk(ctx context.Context, g page, depth int, seen map[uint64]bool, yield func(k, v []byte)) (lost uint64) {
 	for i := 0; i < g.len() && ctx.Err() == nil; i++ {
 		var c page
 		switch {
@@ -84,7 +84,7 @@ func (w *wreck) walk(ctx context.Context, g page, depth int, seen map[uint64]boo
 }
 
 // get returns the value of a key, or nil. ok is false if damage hides it.
-func (w *wreck) get(name, key []byte) (value []byte, ok bool) {
+func (w *damagedFile) get(name, key []byte) (value []byte, ok bool) {
 	ok = survives(func() {
 		g := w.root(name)
 		if !g.isLeaf() {
@@ -98,22 +98,22 @@ func (w *wreck) get(name, key []byte) (value []byte, ok bool) {
 }
 
 // state returns the state that w has saved, and whether that is readable.
-func (w *wreck) state() (s state, ok bool) {
+func (w *damagedFile) state() (s state, ok bool) {
 	if sealed, _ := w.get(bucketMeta, metaState); !unseal(sealed, &s) {
 		return state{}, false
 	}
 	return s, true
 }
 
-// readWreck calls read with the file at path, and reports whether it could.
-func readWreck(path string, read func(*wreck)) bool {
+// readDamagedFile calls read with the file at path, and reports whether it could.
+func readDamagedFile(path string, read func(*damagedFile)) bool {
 	handle, err := os.Open(path)
 	if err != nil {
 		return false
 	}
 	defer handle.Close()
-	var w *wreck
-	if !survives(func() { w = openWreck(handle) }) {
+	var w *damagedFile
+	if !survives(func() { w = openDamagedFile(handle) }) {
 		return false
 	}
 	read(w)
@@ -123,7 +123,7 @@ func readWreck(path string, read func(*wreck)) bool {
 // wasSalvaging reports whether the damaged file at path says that a salvage into it was not over.
 func wasSalvaging(path string) bool {
 	var s state
-	readWreck(path, func(w *wreck) { s, _ = w.state() })
+	readDamagedFile(path, func(w *damagedFile) { s, _ = w.state() })
 	return s.IsSalvaging
 }
 
@@ -150,20 +150,20 @@ func (s *Store) startSalvage(ctx context.Context, f *file) (end func()) {
 func (s *Store) salvage(ctx context.Context, f *file) {
 	var old state
 	var lost uint64
-	read := func(w *wreck) {
+	read := func(w *damagedFile) {
 		s.salvageLog(ctx, w) // First, so that no run is seen to wait that a node has.
 		old = s.salvageEntries(ctx, w)
 		s.salvageKeys(ctx, w)
 		lost += w.lost
 	}
-	if !readWreck(filepath.Join(s.cfg.Dir, damagedName), read) {
+	if !readDamagedFile(filepath.Join(s.cfg.Dir, damagedName), read) {
 		lost++
 	}
 	if second := filepath.Join(s.cfg.Dir, secondName); mayHaveData(second) {
-		readWreck(second, read)
+		readDamagedFile(second, read)
 		lost++ // It may have replaced another one.
 	}
-	s.insist(ctx, func(t *txn) error {
+	s.retryWrite(ctx, func(t *txn) error {
 		if s.file.Load() != f { // The next file has a salvage of its own.
 			return nil
 		}
@@ -182,15 +182,15 @@ func (s *Store) salvage(ctx context.Context, f *file) {
 	}
 }
 
-// insist waits for the staged entries and for apply, which may be nil. It repeats that until it succeeds or ctx is done.
-func (s *Store) insist(ctx context.Context, apply func(*txn) error) {
+// retryWrite waits for the staged entries and for apply, which may be nil. It repeats that until it succeeds or ctx is done.
+func (s *Store) retryWrite(ctx context.Context, apply func(*txn) error) {
 	for ctx.Err() == nil && s.await(ctx, nil, apply) != nil {
 		_ = sleep.For(ctx, retryPause)
 	}
 }
 
 // salvageLog copies the entries that w may have only in its log, and counts those that are missing.
-func (s *Store) salvageLog(ctx context.Context, w *wreck) {
+func (s *Store) salvageLog(ctx context.Context, w *damagedFile) {
 	sealed, ok := w.get(bucketMeta, metaLog)
 	if ok && sealed == nil && w.buckets[string(bucketLog)] == nil { // It has never had a log.
 		return
@@ -230,13 +230,13 @@ func (s *Store) salvageLog(ctx context.Context, w *wreck) {
 	w.lost += lost
 	for _, e := range l.unapplied() {
 		if s.feed(ctx, e) != nil {
-			s.insist(ctx, nil)
+			s.retryWrite(ctx, nil)
 		}
 	}
 }
 
 // salvageEntries copies the entries of w, and returns its state.
-func (s *Store) salvageEntries(ctx context.Context, w *wreck) (old state) {
+func (s *Store) salvageEntries(ctx context.Context, w *damagedFile) (old state) {
 	old, isKnown := w.state()
 	if !isKnown || old.Tx != w.tx { // An earlier release has written, or the state is damaged.
 		var n latest
@@ -260,7 +260,7 @@ func (s *Store) salvageEntries(ctx context.Context, w *wreck) (old state) {
 			}
 		}
 		if s.feed(ctx, &e.Entry) != nil {
-			s.insist(ctx, nil)
+			s.retryWrite(ctx, nil)
 		}
 	})
 	w.lost += lostPages
@@ -271,7 +271,7 @@ func (s *Store) salvageEntries(ctx context.Context, w *wreck) (old state) {
 }
 
 // leastEntries returns how many entries w has had, judging by their changes and their bodies.
-func (w *wreck) leastEntries(ctx context.Context) uint64 {
+func (w *damagedFile) leastEntries(ctx context.Context) uint64 {
 	var changes, bodies uint64
 	w.each(ctx, bucketChanges, func(k, v []byte) {
 		if _, ok := changedID(k, v); ok {
@@ -287,7 +287,7 @@ func (w *wreck) leastEntries(ctx context.Context) uint64 {
 }
 
 // salvageKeys leaves a damaged entry for each lost one that had a key. So that key is not given away.
-func (s *Store) salvageKeys(ctx context.Context, w *wreck) {
+func (s *Store) salvageKeys(ctx context.Context, w *damagedFile) {
 	if w.lost == 0 {
 		return
 	}
@@ -302,11 +302,11 @@ func (s *Store) salvageKeys(ctx context.Context, w *wreck) {
 			rows = append(rows, bytes.Clone(k))
 		}
 		if len(rows) == maxWrites {
-			s.insist(ctx, blockKeys(rows))
+			s.retryWrite(ctx, blockKeys(rows))
 			rows = nil
 		}
 	})
-	s.insist(ctx, blockKeys(rows))
+	s.retryWrite(ctx, blockKeys(rows))
 }
 
 // blockKeys returns a write that adds these rows of keys, each with a damaged entry, unless the file has that entry.

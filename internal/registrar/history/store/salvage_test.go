@@ -102,7 +102,7 @@ func TestStore_S15_runsOneSalvageAtATime(t *testing.T) {
 		// Without a writer, the first salvage waits. So this test takes the place of the writer.
 		s := &Store{cfg: open(t, Config{Logger: log.Logger()}).cfg, waiting: make(map[identity.UUID]waiter)}
 		s.cfg.Dir = dir
-		c := new(chores)
+		c := new(maintenance)
 		defer c.stop()
 		for i := range 20 {
 			f, err := s.usableFile()
@@ -111,7 +111,7 @@ func TestStore_S15_runsOneSalvageAtATime(t *testing.T) {
 				_, err = s.commit(f)
 				check(t, err)
 			}
-			_, err = s.tidy(t.Context(), f, c, nil)
+			_, err = s.stepMaintenance(t.Context(), f, c, nil)
 			check(t, err)
 			synctest.Wait()
 			if i == 0 {

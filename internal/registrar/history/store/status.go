@@ -143,13 +143,13 @@ func (t *txn) reach(evicted moment) (oldest time.Time, ago time.Duration) {
 	return oldest, now.Sub(latest)
 }
 
-// maxDoubts is how many damaged entries are compared with a query. With more, any query may lack one.
-const maxDoubts = 256
+// maxDamagedCompared is how many damaged entries are compared with a query. With more, any query may lack one.
+const maxDamagedCompared = 256
 
 // Covers returns how far back the store has all runs that q selects, as in [Status], and whether one of them may be
 // damaged.
 func (s *Store) Covers(q journal.RunQuery) (oldest time.Time, isDamaged bool) {
-	ids := s.missing.some(maxDoubts, func(a absence) bool { return a.isDamaged })
+	ids := s.missing.some(maxDamagedCompared, func(a absence) bool { return a.isDamaged })
 	oldest = s.opened.UTC()
 	_ = s.file.Load().read(func(t *txn) { // The status shows a failure.
 		evicted := t.state.Evicted
@@ -157,7 +157,7 @@ func (s *Store) Covers(q journal.RunQuery) (oldest time.Time, isDamaged bool) {
 			evicted = t.usage(ownerOf(q.By)).evicted
 		}
 		oldest, _ = t.reach(evicted)
-		isDamaged = len(ids) == maxDoubts
+		isDamaged = len(ids) == maxDamagedCompared
 		for _, id := range ids {
 			found, _ := t.runs(&q)(successor(id))
 			isDamaged = isDamaged || found == id && t.get(id, false) == nil

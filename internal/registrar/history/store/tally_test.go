@@ -19,7 +19,7 @@ func batchOf(n int) (entries []*Entry) {
 	return entries
 }
 
-// wantTally checks that s has so many runs in batches: now, and in one tally when it has done its chores.
+// wantTally checks that s has so many runs in batches: now, and in one tally when it has done its maintenance.
 func wantTally(t *testing.T, s *Store, want int) {
 	t.Helper()
 	for _, isSettled := range []bool{false, true} {

@@ -17,7 +17,7 @@ const (
 	maxQueued   = 36 << 20    // Beyond that many, Put drops new ones.
 	maxRoutine  = 2 << 20     // Beyond that many, it leaves out routine ends.
 	maxBytes    = 4 << 20     // Of the entries in one transaction.
-	maxWrites   = 512         // Entries in one step of a chore.
+	maxWrites   = 512         // Entries in one step of a task.
 	retryPause  = time.Second // After a write has failed.
 	expireEvery = time.Minute
 )
@@ -157,9 +157,9 @@ func (s *Store) drop(e *Entry) {
 	}
 }
 
-// run writes the queue and does the chores, until ctx is done and the queue is empty or cannot be written.
+// run writes the queue and does the maintenance, until ctx is done and the queue is empty or cannot be written.
 func (s *Store) run(ctx context.Context) {
-	c := new(chores)
+	c := new(maintenance)
 	defer c.stop()
 	for {
 		if s.cfg.BeforeWrite != nil {
@@ -171,7 +171,7 @@ func (s *Store) run(ctx context.Context) {
 			more, err = s.commit(f)
 		}
 		if f != nil && ctx.Err() == nil {
-			isBusy, err = s.tidy(ctx, f, c, err)
+			isBusy, err = s.stepMaintenance(ctx, f, c, err)
 		}
 		s.settle(err)
 		if ctx.Err() != nil && (err != nil || !more) {

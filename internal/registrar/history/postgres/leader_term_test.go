@@ -18,22 +18,22 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-func lead(t *testing.T, s *Store) *tenure {
+func lead(t *testing.T, s *Store) *leaderTerm {
 	t.Helper()
 	ctx, stop := context.WithTimeout(t.Context(), testkit.Timeout)
 	defer stop()
 	taken, err := s.Lead(ctx)
 	check(t, err)
 	t.Cleanup(taken.Close)
-	return taken.(*tenure)
+	return taken.(*leaderTerm)
 }
 
-// opened returns how many entries a new tenure opens, and how many of them are on hold.
+// opened returns how many entries a new leader term opens, and how many of them are on hold.
 func opened(t *testing.T, s *Store) (all, held int) {
 	t.Helper()
-	tenure := lead(t, s)
-	defer tenure.Close()
-	check(t, tenure.Open(t.Context(), func(e *store.Entry) {
+	leaderTerm := lead(t, s)
+	defer leaderTerm.Close()
+	check(t, leaderTerm.Open(t.Context(), func(e *store.Entry) {
 		all++
 		if e.Restored {
 			held++
@@ -42,14 +42,14 @@ func opened(t *testing.T, s *Store) (all, held int) {
 	return all, held
 }
 
-// freeze stops the renewals of a tenure without ending it.
-func freeze(t *tenure) {
+// freeze stops the renewals of a leader term without ending it.
+func freeze(t *leaderTerm) {
 	t.end(nil)
 	t.renewing.Wait()
 	t.life, t.end = context.WithCancelCause(context.Background())
 }
 
-func TestCommit_P5_writesNothingAfterALaterTenure(t *testing.T) {
+func TestCommit_P5_writesNothingAfterALaterLeaderTerm(t *testing.T) {
 	t.Parallel()
 	url := pgtest.URL(t)
 	s := open(t, url, Config{})
@@ -90,7 +90,7 @@ func TestLead_P5_waitsForACommitThatIsUnderWay(t *testing.T) {
 	}
 }
 
-func TestTake_needsATenureThatIsOverOrCutOff(t *testing.T) {
+func TestTake_needsALeaderTermThatIsOverOrCutOff(t *testing.T) {
 	t.Parallel()
 	url, holder := pgtest.URL(t), identity.New()
 	freeze(lead(t, open(t, url, Config{ID: holder})))
@@ -99,7 +99,7 @@ func TestTake_needsATenureThatIsOverOrCutOff(t *testing.T) {
 		others []identity.UUID
 		takes  bool
 	}{{nil, false}, {[]identity.UUID{holder, identity.New()}, false}, {[]identity.UUID{identity.New()}, true}} {
-		rival := &tenure{store: open(t, url, Config{Others: func() []identity.UUID { return c.others }}), id: identity.New()}
+		rival := &leaderTerm{store: open(t, url, Config{Others: func() []identity.UUID { return c.others }}), id: identity.New()}
 		var err error
 		rival.lease.conn, err = pgx.Connect(t.Context(), url)
 		check(t, err)
@@ -126,7 +126,7 @@ func TestStatus_namesADispatcherOfAnotherCluster(t *testing.T) {
 	}
 }
 
-func TestLead_saysWhyItGetsNoTenure(t *testing.T) {
+func TestLead_saysWhyItGetsNoLeaderTerm(t *testing.T) {
 	t.Parallel()
 	url := pgtest.URL(t)
 	s := open(t, url, Config{})
@@ -160,7 +160,7 @@ func TestLongLead_takesOverFromARegistrarThatIsCutOff(t *testing.T) {
 	url := pgtest.URL(t)
 	far, proxy := pgtest.Proxy(t, url)
 	cut, run := open(t, far, Config{Timeout: 2 * time.Second}), waiting()
-	var old *tenure
+	var old *leaderTerm
 	testkit.Retry(t, func() error {
 		old = lead(t, cut)
 		return old.Commit(t.Context(), []*store.Entry{run})

@@ -13,9 +13,9 @@ import (
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 )
 
-// Intervals of tidying. Counting reads the whole table, so the pause after it grows with the time that it takes.
+// Intervals of pruning. Counting reads the whole table, so the pause after it grows with the time that it takes.
 const (
-	tidyEvery  = 5 * time.Second
+	pruneEvery = 5 * time.Second
 	pauseRatio = 30
 )
 
@@ -41,33 +41,33 @@ type usage struct {
 	Plain   int64 // Entries that may go, without their bodies.
 }
 
-// keepTidy applies the limits, in turns with the other registrars, until the store closes.
-func (s *Store) keepTidy() {
-	for sleep.For(s.life, tidyEvery) == nil {
+// keepPruning applies the limits, in turns with the other registrars, until the store closes.
+func (s *Store) keepPruning() {
+	for sleep.For(s.life, pruneEvery) == nil {
 		if s.usable(s.life) != nil {
 			continue
 		}
-		ctx, stop := context.WithTimeout(s.life, choreTimeout)
-		s.note(&s.health.untidy, s.tidyIfDue(ctx))
+		ctx, stop := context.WithTimeout(s.life, maintenanceTimeout)
+		s.note(&s.health.unpruned, s.pruneIfDue(ctx))
 		stop()
 	}
 }
 
-// tidyIfDue tidies, unless another registrar does or has just done so.
-func (s *Store) tidyIfDue(ctx context.Context) error {
+// pruneIfDue prunes, unless another registrar does or has just done so.
+func (s *Store) pruneIfDue(ctx context.Context) error {
 	const schedule = `UPDATE tandem_meta SET tidy_at = now() + $1::interval`
 	// A time far ahead is from a clock that was wrong.
-	result, err := s.own.Exec(ctx, schedule+` WHERE tidy_at NOT BETWEEN now() AND now() + interval '1 hour'`, choreTimeout)
+	result, err := s.own.Exec(ctx, schedule+` WHERE tidy_at NOT BETWEEN now() AND now() + interval '1 hour'`, maintenanceTimeout)
 	if err != nil || result.RowsAffected() == 0 {
 		return nil // The watcher reports a database that is down.
 	}
-	counting, err := s.tidy(ctx)
+	counting, err := s.prune(ctx)
 	_, failure := s.own.Exec(ctx, schedule, min(counting*pauseRatio, time.Hour))
 	return cmp.Or(err, failure)
 }
 
-// tidy applies the limits, and records what the entries use. It returns how long counting has taken.
-func (s *Store) tidy(ctx context.Context) (counting time.Duration, err error) {
+// prune applies the limits, and records what the entries use. It returns how long counting has taken.
+func (s *Store) prune(ctx context.Context) (counting time.Duration, err error) {
 	start := time.Now()
 	query := s.own.Query(ctx, `
 		SELECT account, sum(`+entrySize+`),

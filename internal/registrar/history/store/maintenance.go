@@ -6,45 +6,45 @@ import (
 	"time"
 )
 
-// chores says what the writer has to do besides writing the queue.
-type chores struct {
+// maintenance says what the writer has to do besides writing the queue.
+type maintenance struct {
 	file       *file // To which the rest applies.
 	expireAt   time.Time
-	sweepAt    time.Time // When the next step of sweep is due.
-	sweep      sweep
+	scrubAt    time.Time // When the next step of scrub is due.
+	scrub      scrub
 	endSalvage func() // Nil without a salvage into file.
 }
 
 // stop ends the salvage, and waits for that.
-func (c *chores) stop() {
+func (c *maintenance) stop() {
 	if c.endSalvage != nil {
 		c.endSalvage()
 	}
 }
 
-// await waits until a chore is due, wake is signaled, or ctx is done.
-func (c *chores) await(ctx context.Context, wake <-chan struct{}) {
+// await waits until a task is due, wake is signaled, or ctx is done.
+func (c *maintenance) await(ctx context.Context, wake <-chan struct{}) {
 	select {
-	case <-time.After(min(time.Until(c.expireAt), time.Until(c.sweepAt))):
+	case <-time.After(min(time.Until(c.expireAt), time.Until(c.scrubAt))):
 	case <-wake:
 	case <-ctx.Done():
 	}
 }
 
-// tidy does one step of each chore that is due, and reports whether it has more to do at once. failure is the result of
-// writing the queue; tidy returns that or its own.
-func (s *Store) tidy(ctx context.Context, f *file, c *chores, failure error) (isBusy bool, err error) {
+// stepMaintenance does one step of each task that is due, and reports whether it has more to do at once. failure is the result of
+// writing the queue; stepMaintenance returns that or its own.
+func (s *Store) stepMaintenance(ctx context.Context, f *file, c *maintenance, failure error) (isBusy bool, err error) {
 	now := time.Now()
 	if c.file != f {
 		c.stop()
-		*c = chores{file: f, expireAt: now, sweepAt: now}
+		*c = maintenance{file: f, expireAt: now, scrubAt: now}
 		if f.snapshot().IsSalvaging {
 			s.settle(failure) // Otherwise the salvage may get the failure of the last file, and pause.
 			c.endSalvage = s.startSalvage(ctx, f)
 		}
 	}
-	if !now.Before(c.sweepAt) && failure == nil {
-		isBusy, failure = c.stepSweep(f)
+	if !now.Before(c.scrubAt) && failure == nil {
+		isBusy, failure = c.stepScrub(f)
 	}
 	if !isBusy && failure == nil && f.snapshot().Tallied != newest {
 		failure = f.update((*txn).tallyMore)
@@ -63,7 +63,7 @@ func (s *Store) tidy(ctx context.Context, f *file, c *chores, failure error) (is
 		isBusy = isBusy || more
 		if !isFailing && !more && err == nil {
 			c.expireAt = now.Add(expireEvery)
-			err = s.maintain(f)
+			err = s.afterExpiry(f)
 		}
 	}
 	if !isFailing {
@@ -81,28 +81,28 @@ func (s *Store) tidy(ctx context.Context, f *file, c *chores, failure error) (is
 	return isBusy, cmp.Or(failure, err)
 }
 
-// stepSweep does a step of the sweep, and reports whether the next one is due at once.
-func (c *chores) stepSweep(f *file) (isBusy bool, err error) {
+// stepScrub does a step of the scrub, and reports whether the next one is due at once.
+func (c *maintenance) stepScrub(f *file) (isBusy bool, err error) {
 	if err := f.roomToCount(); err != nil {
 		return false, err
 	}
-	isOver, err := c.sweep.step(f)
+	isOver, err := c.scrub.step(f)
 	switch {
 	case err != nil:
 		return false, err
 	case isOver:
-		c.sweepAt = time.Now().Add(sweepEvery)
+		c.scrubAt = time.Now().Add(scrubEvery)
 	case f.snapshot().IsUncounted: // The limit on the size waits for this.
 		return true, nil
 	default:
-		c.sweepAt = time.Now().Add(sweepPause)
+		c.scrubAt = time.Now().Add(scrubPause)
 	}
 	return false, nil
 }
 
-// maintain runs once a minute, after expiry. It lifts the limit of a full disk that has room again, grows the reserve,
+// afterExpiry runs once a minute, after expiry. It lifts the limit of a full disk that has room again, grows the reserve,
 // releases mapped pages, and gives up on entries that have long been damaged.
-func (s *Store) maintain(f *file) error {
+func (s *Store) afterExpiry(f *file) error {
 	if f.ceiling.Load() > 0 && f.probe() == nil {
 		f.ceiling.Store(0)
 	}

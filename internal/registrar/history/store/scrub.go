@@ -9,20 +9,20 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 )
 
-// Intervals of sweeps.
+// Intervals of scrubs.
 const (
-	sweepEvery = 24 * time.Hour
-	sweepPause = 20 * time.Millisecond // After each step, so that a large file does not take a whole processor.
+	scrubEvery = 24 * time.Hour
+	scrubPause = 20 * time.Millisecond // After each step, so that a large file does not take a whole processor.
 )
 
-// A sweep goes through a file in small steps, after each start and once a day. It finds damage that no reader has met,
+// A scrub goes through a file in small steps, after each start and once a day. It finds damage that no reader has met,
 // adds rows that the indexes lack, and counts the entries of earlier releases. The zero value is at the start.
-type sweep struct {
+type scrub struct {
 	stage int    // In stages.
 	next  []byte // The key at which it goes on.
 }
 
-// The stages of a sweep. Each checks the keys of a bucket that have a prefix.
+// The stages of a scrub. Each checks the keys of a bucket that have a prefix.
 var stages = []struct {
 	bucket  []byte
 	prefix  string
@@ -37,8 +37,8 @@ var stages = []struct {
 	{bucketLists, byCancel, (*txn).isRowUsed, (*txn).dropRow},
 }
 
-// step does a part of the sweep, and reports whether it is over.
-func (w *sweep) step(f *file) (isOver bool, err error) {
+// step does a part of the scrub, and reports whether it is over.
+func (w *scrub) step(f *file) (isOver bool, err error) {
 	var keys [][]byte // Of what needs repair.
 	var next []byte
 	stage := stages[w.stage]

@@ -11,23 +11,23 @@ import (
 )
 
 // No member could decode such an entry of the log, so all would leave the group.
-func TestTenure_refusesACommitWithTooManyEntries(t *testing.T) {
+func TestLeaderTerm_refusesACommitWithTooManyEntries(t *testing.T) {
 	inGroup(t, 1, func(w *world, _ []*registrar) {
 		run := waitingRun()
 		w.commit(run)
-		tenure, _ := w.lead()
-		if err := tenure.Commit(w.Context(), make([]*store.Entry, store.MaxEntries+1)); err == nil || !strings.Contains(err.Error(), "too large") {
+		leaderTerm, _ := w.lead()
+		if err := leaderTerm.Commit(w.Context(), make([]*store.Entry, store.MaxEntries+1)); err == nil || !strings.Contains(err.Error(), "too large") {
 			w.Errorf("the commit ends with %v", err)
 		}
 		w.want(run, "waiting")
 	})
 }
 
-func TestTenure_outlastsAnOwnerWithoutRoomForKeys(t *testing.T) {
+func TestLeaderTerm_outlastsAnOwnerWithoutRoomForKeys(t *testing.T) {
 	inGroup(t, 0, func(w *world, _ []*registrar) {
 		w.file.Size = 1 << 20
 		w.start("r0", "")
-		tenure, _ := w.lead()
+		leaderTerm, _ := w.lead()
 		var err error
 		for round := byte(1); err == nil && round < 100; round++ {
 			var runs []*store.Entry
@@ -36,13 +36,13 @@ func TestTenure_outlastsAnOwnerWithoutRoomForKeys(t *testing.T) {
 				run.Record.Key = journal.Hash{round, i}
 				runs = append(runs, run)
 			}
-			w.check(tenure.Commit(w.Context(), runs))
+			w.check(leaderTerm.Commit(w.Context(), runs))
 			w.pass(time.Second)
-			err = tenure.AdmitsKey(w.Context(), "alice")
+			err = leaderTerm.AdmitsKey(w.Context(), "alice")
 		}
 		if !errors.Is(err, store.ErrNoRoomForKey) {
 			w.Fatalf("the next key gets %v", err)
 		}
-		w.check(tenure.Commit(w.Context(), entries(waitingRun())))
+		w.check(leaderTerm.Commit(w.Context(), entries(waitingRun())))
 	})
 }

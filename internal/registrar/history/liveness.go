@@ -18,37 +18,37 @@ import (
 
 const (
 	// rereadAfter is when the runs of a silent node are read again. A late report may have reached another registrar.
-	rereadAfter = 15 * time.Second
-	maxReread   = 128      // Of how many nodes one survey reads the runs. The others follow.
-	maxSurveyed = 16 << 10 // How many runs of a node it reads. Older ones follow when these have ended.
+	rereadAfter    = 15 * time.Second
+	maxReread      = 128      // Of how many nodes one check reads the runs. The others follow.
+	maxRunsPerNode = 16 << 10 // How many runs of a node it reads. Older ones follow when these have ended.
 )
 
-// A surveyor is the state of watchSilence.
-type surveyor struct {
+// A livenessMonitor is the state of watchLiveness.
+type livenessMonitor struct {
 	*History
 	read          map[identity.UUID]time.Time // When the runs of each node were last read for the dispatcher.
 	wasSilent     map[identity.UUID]bool      // Whether the node was silent then.
 	undeliverable map[identity.UUID]time.Time // Since when each node with kept cancels is silent.
 }
 
-// watchSilence surveys the nodes once a second, until the history closes.
-func (h *History) watchSilence() {
-	s := surveyor{h, make(map[identity.UUID]time.Time), make(map[identity.UUID]bool), make(map[identity.UUID]time.Time)}
+// watchLiveness checks the nodes once a second, until the history closes.
+func (h *History) watchLiveness() {
+	s := livenessMonitor{h, make(map[identity.UUID]time.Time), make(map[identity.UUID]bool), make(map[identity.UUID]time.Time)}
 	for sleep.For(h.done, watchEvery) == nil {
-		if s.survey() != nil { // The next round tries again. This registrar may be the one that is cut off.
+		if s.checkNodes() != nil { // The next round tries again. This registrar may be the one that is cut off.
 			h.outage.prolong(backWait)
 		}
 	}
 }
 
-// survey settles the runs of nodes that were reported as gone, tells the dispatcher which nodes are silent, and drops the
+// checkNodes settles the runs of nodes that were reported as gone, tells the dispatcher which nodes are silent, and drops the
 // cancels that cannot be delivered.
-func (s *surveyor) survey() error {
+func (s *livenessMonitor) checkNodes() error {
 	busy, err := s.entries.BusyNodes(s.done)
 	if err != nil {
 		return err
 	}
-	c := s.census()
+	c := s.nodeSnapshot()
 	if c.incomplete != nil { // A registrar that has just started, or is cut off itself, does not know who is silent.
 		return nil
 	}
@@ -70,10 +70,10 @@ func (s *surveyor) survey() error {
 	return s.expireCancels(answering)
 }
 
-// tell gives the dispatcher its survey, if this registrar has the tenure. That names the silent nodes among busy. It also
-// has the open runs of those that are due to be read, and of nodes that flagForSurvey has flagged.
-func (s *surveyor) tell(busy map[identity.UUID]bool, answering map[identity.UUID]node) error {
-	if !s.hasTenure() {
+// tell gives the dispatcher a report on liveness, if this registrar has the leader term. That names the silent nodes among busy. It also
+// has the open runs of those that are due to be read, and of nodes that flagForDispatcher has flagged.
+func (s *livenessMonitor) tell(busy map[identity.UUID]bool, answering map[identity.UUID]node) error {
+	if !s.isLeader() {
 		return nil
 	}
 	maps.DeleteFunc(s.read, func(id identity.UUID, _ time.Time) bool { return !busy[id] })
@@ -90,7 +90,7 @@ func (s *surveyor) tell(busy map[identity.UUID]bool, answering map[identity.UUID
 		if !isDue || len(isSilent) == maxReread {
 			continue
 		}
-		open, err := s.entries.OpenOn(s.done, id, maxSurveyed)
+		open, err := s.entries.OpenOn(s.done, id, maxRunsPerNode)
 		if err != nil {
 			return err
 		}
@@ -106,7 +106,7 @@ func (s *surveyor) tell(busy map[identity.UUID]bool, answering map[identity.UUID
 }
 
 // expireCancels stops keeping the cancels for nodes that have been silent for as long as any run stays unknown.
-func (s *surveyor) expireCancels(answering map[identity.UUID]node) error {
+func (s *livenessMonitor) expireCancels(answering map[identity.UUID]node) error {
 	silent, err := s.entries.NodesWithCancels(s.done)
 	if err != nil {
 		return err

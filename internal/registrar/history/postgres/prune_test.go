@@ -11,8 +11,8 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// openUntidy opens a store that tidies only when the test does.
-func openUntidy(t *testing.T, cfg Config) (s *Store, url string) {
+// openUnpruned opens a store that prunes only when the test does.
+func openUnpruned(t *testing.T, cfg Config) (s *Store, url string) {
 	t.Helper()
 	url = pgtest.URL(t)
 	check(t, address(t, url).transact(t.Context(), func(executor) error { return nil }))
@@ -20,9 +20,9 @@ func openUntidy(t *testing.T, cfg Config) (s *Store, url string) {
 	return open(t, url, cfg), url
 }
 
-func tidy(t *testing.T, s *Store) {
+func prune(t *testing.T, s *Store) {
 	t.Helper()
-	_, err := s.tidy(t.Context())
+	_, err := s.prune(t.Context())
 	check(t, errors.Join(err, s.check(t.Context())))
 }
 
@@ -44,9 +44,9 @@ func protected() (entries []*store.Entry, forever int) {
 	}, 5
 }
 
-func TestTidy_P6_expiresByTheClockOfTheDatabase(t *testing.T) {
+func TestPrune_P6_expiresByTheClockOfTheDatabase(t *testing.T) {
 	t.Parallel()
-	s, url := openUntidy(t, Config{Age: time.Hour})
+	s, url := openUnpruned(t, Config{Age: time.Hour})
 	entries, forever := protected()
 	entries = append(entries, run("alice", journal.RunOK))
 	write(t, s, entries...)
@@ -55,7 +55,7 @@ func TestTidy_P6_expiresByTheClockOfTheDatabase(t *testing.T) {
 		left  int
 	}{{"30 minutes", len(entries)}, {"2 hours", len(entries) - 1}, {"1 day", forever}} {
 		pgtest.Exec(t, url, `UPDATE tandem_entries SET changed = changed - interval '`+c.pause+`'; UPDATE tandem_meta SET since = since - interval '`+c.pause+`'`)
-		tidy(t, s)
+		prune(t, s)
 		for i, e := range entries {
 			if isLeft := read(t, s, e) != nil; isLeft != (i < c.left) {
 				t.Errorf("after %s more, entry %d is left: %v", c.pause, i, isLeft)
@@ -67,9 +67,9 @@ func TestTidy_P6_expiresByTheClockOfTheDatabase(t *testing.T) {
 	}
 }
 
-func TestTidy_P6_takesFromTheOwnerWhoUsesMost(t *testing.T) {
+func TestPrune_P6_takesFromTheOwnerWhoUsesMost(t *testing.T) {
 	t.Parallel()
-	s, url := openUntidy(t, Config{Size: 400 << 10})
+	s, url := openUnpruned(t, Config{Size: 400 << 10})
 	pgtest.Exec(t, url, `UPDATE tandem_meta SET since = now() - interval '10 days'`)
 	kept, _ := protected()
 	small := run("bob", journal.RunOK)
@@ -82,7 +82,7 @@ func TestTidy_P6_takesFromTheOwnerWhoUsesMost(t *testing.T) {
 			runs = append(runs, e)
 		}
 		write(t, s, runs...)
-		tidy(t, s)
+		prune(t, s)
 		return runs
 	}
 	large := fill(10, 50<<10)
@@ -108,14 +108,14 @@ func TestTidy_P6_takesFromTheOwnerWhoUsesMost(t *testing.T) {
 
 func TestClaim_P6_refusesAKeyWithoutRoom(t *testing.T) {
 	t.Parallel()
-	s, _ := openUntidy(t, Config{Size: 128 << 10})
+	s, _ := openUnpruned(t, Config{Size: 128 << 10})
 	for i := range 200 {
 		e := run("alice", journal.RunOK)
 		e.Record.Key = journal.Hash{1, byte(i)}
 		s.Put([]*store.Entry{e}, nil)
 	}
 	write(t, s)
-	tidy(t, s)
+	prune(t, s)
 	if err := lead(t, s).AdmitsKey(t.Context(), "alice"); !errors.Is(err, store.ErrNoRoomForKey) {
 		t.Errorf("a new key gives %v", err)
 	}

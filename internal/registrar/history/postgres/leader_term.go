@@ -18,37 +18,37 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// Intervals of tenures. A tenure that is not renewed for two seconds may be taken; see tenureIsHeld. No time matters for
-// safety, because each write checks the tenure.
+// Intervals of leader terms. A leader term that is not renewed for two seconds may be taken; see leaderIsAlive. No time matters for
+// safety, because each write checks the leader term.
 const (
 	renewEvery = 400 * time.Millisecond
 	seekEvery  = 200 * time.Millisecond
 )
 
-// takeTenure begins the tenure $1 if the last one is over. It also takes the tenure from a registrar that is cut off
+// takeLeaderTerm begins the leader term $1 if the last one is over. It also takes the leader term from a registrar that is cut off
 // from this one and sees fewer registrars, because most nodes then cannot reach it either.
-const takeTenure = `
+const takeLeaderTerm = `
 WITH taken AS (
 	UPDATE tandem_term SET id = $1, registrar = $2, name = $3, sees = cardinality($4::uuid[]), renewed = clock_timestamp(),
 		pid = CASE WHEN pg_backend_pid() = $5::bigint THEN pg_backend_pid() END
-	WHERE ` + thisServer + ` = $6 AND (NOT ` + tenureIsHeld + ` OR registrar = $2 OR registrar <> ALL ($4) AND sees < cardinality($4))
+	WHERE ` + thisServer + ` = $6 AND (NOT ` + leaderIsAlive + ` OR registrar = $2 OR registrar <> ALL ($4) AND sees < cardinality($4))
 	RETURNING id
 ) SELECT EXISTS (TABLE taken) WHERE ` + thisServer + ` = $6`
 
-// whileTenure ends a query that gives a row only if the database has the stamp $1, the tenure $2 and the server $3.
-const whileTenure = ` FROM tandem_term WHERE ` + lastStamp + ` >= $1 AND id = $2 AND ` + thisServer + ` = $3`
+// whileLeader ends a query that gives a row only if the database has the stamp $1, the leader term $2 and the server $3.
+const whileLeader = ` FROM tandem_term WHERE ` + lastStamp + ` >= $1 AND id = $2 AND ` + thisServer + ` = $3`
 
-// A tenure implements [dispatch.LeaderTerm]. The table tandem_term has the current one.
-type tenure struct {
+// A leaderTerm implements [dispatch.LeaderTerm]. The table tandem_term has the current one.
+type leaderTerm struct {
 	store   *Store
 	id      identity.UUID
 	server  string   // Where it has begun.
 	stamp   int64    // Of its last commit.
-	lease   executor // Takes and renews the tenure.
+	lease   executor // Takes and renews the leader term.
 	work    executor
 	holders map[journal.Hash]identity.UUID // What Holders has found since the last commit: a run, or zero.
 
-	life     context.Context // Ends with the tenure.
+	life     context.Context // Ends with the leader term.
 	end      context.CancelCauseFunc
 	renewing sync.WaitGroup
 }
@@ -56,7 +56,7 @@ type tenure struct {
 // Lead implements [dispatch.Store].
 func (s *Store) Lead(ctx context.Context) (dispatch.LeaderTerm, error) {
 	for {
-		t := &tenure{store: s, id: identity.New(), holders: make(map[journal.Hash]identity.UUID)}
+		t := &leaderTerm{store: s, id: identity.New(), holders: make(map[journal.Hash]identity.UUID)}
 		err := t.seek(ctx)
 		if err == nil {
 			s.note(&s.health.unled, nil)
@@ -79,7 +79,7 @@ func (s *Store) Lead(ctx context.Context) (dispatch.LeaderTerm, error) {
 }
 
 // seek waits until t has begun, or a connection fails.
-func (t *tenure) seek(ctx context.Context) (err error) {
+func (t *leaderTerm) seek(ctx context.Context) (err error) {
 	s := t.store
 	if err := s.usable(ctx); err != nil {
 		return err
@@ -99,7 +99,7 @@ func (t *tenure) seek(ctx context.Context) (err error) {
 			return err
 		}
 	}
-	// The database may have gone back in time since the watcher last looked. Then this ends the tenure.
+	// The database may have gone back in time since the watcher last looked. Then this ends the leader term.
 	if err := s.check(ctx); err != nil {
 		return err
 	}
@@ -108,7 +108,7 @@ func (t *tenure) seek(ctx context.Context) (err error) {
 	}
 	waiting, stop := context.WithTimeout(ctx, 2*s.cfg.Timeout)
 	defer stop()
-	// The tenure confirms what it finds, and this waits until the synchronous standbys have that.
+	// The leader term confirms what it finds, and this waits until the synchronous standbys have that.
 	if err := t.work.send(waiting, t.addStamp); err != nil {
 		return err
 	}
@@ -116,7 +116,7 @@ func (t *tenure) seek(ctx context.Context) (err error) {
 }
 
 // take tries to begin t.
-func (t *tenure) take(ctx context.Context) (isTaken bool, err error) {
+func (t *leaderTerm) take(ctx context.Context) (isTaken bool, err error) {
 	ctx, stop := context.WithTimeout(ctx, t.store.cfg.Timeout)
 	defer stop()
 	cfg := &t.store.cfg
@@ -124,7 +124,7 @@ func (t *tenure) take(ctx context.Context) (isTaken bool, err error) {
 		return false, err
 	}
 	t.server = t.store.location().server
-	query := t.lease.Query(ctx, takeTenure, uuid(t.id), uuid(cfg.ID), clean(cfg.Name, maxText), uuids(cfg.Others()), t.lease.conn.PgConn().PID(), t.server)
+	query := t.lease.Query(ctx, takeLeaderTerm, uuid(t.id), uuid(cfg.ID), clean(cfg.Name, maxText), uuids(cfg.Others()), t.lease.conn.PgConn().PID(), t.server)
 	err = despiteLocks(ctx, t.lease, func() error { return query.Scan(&isTaken) })
 	if errors.Is(err, pgx.ErrNoRows) {
 		return false, errOtherServer
@@ -133,7 +133,7 @@ func (t *tenure) take(ctx context.Context) (isTaken bool, err error) {
 }
 
 // renew renews t until it ends.
-func (t *tenure) renew() {
+func (t *leaderTerm) renew() {
 	for sleep.For(t.life, renewEvery) == nil {
 		if err := t.extend(t.life); err != nil {
 			t.end(t.store.cfg.Address.explain(err))
@@ -142,7 +142,7 @@ func (t *tenure) renew() {
 }
 
 // extend renews t once.
-func (t *tenure) extend(ctx context.Context) error {
+func (t *leaderTerm) extend(ctx context.Context) error {
 	if err := t.store.seen.add(t.server, 0); err != nil {
 		return err
 	}
@@ -159,7 +159,7 @@ func (t *tenure) extend(ctx context.Context) error {
 }
 
 // do runs statements of t. After an error, t is over.
-func (t *tenure) do(ctx context.Context, timeout time.Duration, statements func(context.Context) error) error {
+func (t *leaderTerm) do(ctx context.Context, timeout time.Duration, statements func(context.Context) error) error {
 	ctx, stop := context.WithTimeout(ctx, timeout)
 	defer stop()
 	defer context.AfterFunc(t.life, stop)()
@@ -174,15 +174,15 @@ func (t *tenure) do(ctx context.Context, timeout time.Duration, statements func(
 }
 
 // Open implements [dispatch.LeaderTerm]. The rows are read as they arrive.
-func (t *tenure) Open(ctx context.Context, yield func(*store.Entry)) error {
+func (t *leaderTerm) Open(ctx context.Context, yield func(*store.Entry)) error {
 	const sql = `SELECT ` + headColumns + ` FROM tandem_entries e WHERE state IN ('` + keptState + `', 'queued', 'running', 'unknown') ORDER BY state, id`
-	return t.do(ctx, choreTimeout, func(ctx context.Context) error {
+	return t.do(ctx, maintenanceTimeout, func(ctx context.Context) error {
 		return eachEntry(t.work.Query(ctx, sql), yield)
 	})
 }
 
 // Get implements [dispatch.LeaderTerm].
-func (t *tenure) Get(ctx context.Context, ids []identity.UUID, whole bool) (found []*store.Entry, err error) {
+func (t *leaderTerm) Get(ctx context.Context, ids []identity.UUID, whole bool) (found []*store.Entry, err error) {
 	err = t.do(ctx, 2*t.store.cfg.Timeout, func(ctx context.Context) (err error) {
 		found, err = get(ctx, t.work, ids, whole)
 		return err
@@ -191,7 +191,7 @@ func (t *tenure) Get(ctx context.Context, ids []identity.UUID, whole bool) (foun
 }
 
 // Commit implements [dispatch.LeaderTerm] (P5).
-func (t *tenure) Commit(ctx context.Context, changes []*store.Entry) error {
+func (t *leaderTerm) Commit(ctx context.Context, changes []*store.Entry) error {
 	entries := make(batch, len(changes))
 	for _, e := range changes {
 		outbox.Merge(entries, e)
@@ -200,9 +200,9 @@ func (t *tenure) Commit(ctx context.Context, changes []*store.Entry) error {
 		defer clear(t.holders)
 		var err error
 		if len(entries) == 0 {
-			err = t.work.Query(ctx, `SELECT`+whileTenure, t.store.seen.last(), uuid(t.id), t.server).Scan()
+			err = t.work.Query(ctx, `SELECT`+whileLeader, t.store.seen.last(), uuid(t.id), t.server).Scan()
 		} else {
-			err = saver{db: t.work, tenure: t}.saveNew(ctx, slices.Collect(maps.Values(entries)))
+			err = saver{db: t.work, leaderTerm: t}.saveNew(ctx, slices.Collect(maps.Values(entries)))
 		}
 		if err != nil {
 			return asDeposed(err)
@@ -213,12 +213,12 @@ func (t *tenure) Commit(ctx context.Context, changes []*store.Entry) error {
 
 // addStamp adds a statement to b that leaves a stamp, and fails if t is over. By the stamps, registrars notice when the
 // database has lost commits (P8).
-func (t *tenure) addStamp(b *pgx.Batch) {
-	const sql = addStamp + whileTenure + ` FOR KEY SHARE RETURNING stamp`
+func (t *leaderTerm) addStamp(b *pgx.Batch) {
+	const sql = addStamp + whileLeader + ` FOR KEY SHARE RETURNING stamp`
 	b.Queue(sql, t.store.seen.last(), uuid(t.id), t.server).QueryRow(func(r pgx.Row) error { return asDeposed(r.Scan(&t.stamp)) })
 }
 
-// asDeposed explains the error of a query that ends with whileTenure.
+// asDeposed explains the error of a query that ends with whileLeader.
 func asDeposed(err error) error {
 	if errors.Is(err, pgx.ErrNoRows) {
 		return errDeposed
@@ -227,19 +227,19 @@ func asDeposed(err error) error {
 }
 
 // Done implements [dispatch.LeaderTerm].
-func (t *tenure) Done() <-chan struct{} { return t.life.Done() }
+func (t *leaderTerm) Done() <-chan struct{} { return t.life.Done() }
 
 // Close implements [dispatch.LeaderTerm].
-func (t *tenure) Close() {
+func (t *leaderTerm) Close() {
 	t.end(context.Canceled)
 	t.renewing.Wait()
 	ctx, stop := context.WithTimeout(t.store.life, renewEvery)
 	defer stop()
-	_, _ = t.lease.Exec(ctx, endTenure+` WHERE id = $1`, uuid(t.id)) // Otherwise it expires.
+	_, _ = t.lease.Exec(ctx, endLeaderTerm+` WHERE id = $1`, uuid(t.id)) // Otherwise it expires.
 	t.hangUp()
 }
 
-func (t *tenure) hangUp() {
+func (t *leaderTerm) hangUp() {
 	for _, conn := range []*pgx.Conn{t.work.conn, t.lease.conn} {
 		if conn != nil {
 			hangUp(conn)
