@@ -27,8 +27,8 @@
 //	K6  A key is held for store.KeyAge after its claim, while its run is open, and
 //	    for store.KeyAge after that. A copy keeps its age.
 //	K7  A released claim holds no key.
-//	B1  A read that fails is flagged as incomplete, or not answered: never an empty list, a vote,
-//	    a receipt or a lost run.
+//	B1  A read that fails is flagged as incomplete, or not answered. It never yields
+//	    an empty list, a vote, a receipt or a lost run.
 //	B2  A registrar fails if the oldest one that answers has another store. With a
 //	    database, it decides nothing before it has asked.
 //

@@ -36,16 +36,6 @@ func (e *Entry) Held() *Entry {
 	return &held
 }
 
-// WithoutRequest returns e as lists have it. The result must not be stored.
-func (e *Entry) WithoutRequest() *Entry {
-	if e.Waiting == nil {
-		return e
-	}
-	lean, w := *e, *e.Waiting
-	lean.Waiting, w.Request = &w, nil
-	return &lean
-}
-
 // WithoutSpent returns e without what the queue no longer needs: the request of a run that has begun or ended, and the
 // data of a released note.
 func (e *Entry) WithoutSpent() *Entry {
