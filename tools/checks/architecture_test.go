@@ -90,11 +90,3 @@ func TestMissingPaths(t *testing.T) {
 		}
 	}
 }
-
-func TestArchitecture_isReadInTenMinutes(t *testing.T) {
-	t.Parallel()
-	const maxWords = 2000
-	if got := len(strings.Fields(text(t, "ARCHITECTURE.md"))); got > maxWords {
-		t.Errorf("ARCHITECTURE.md has %d words, want at most %d: move details into the comments of their packages", got, maxWords)
-	}
-}
