@@ -55,8 +55,7 @@ func (c *call) runJob() (a *answer, mayHaveRun bool) {
 	ctx, streaming, stop := fromRequest.since(j.Since).apply(ctx, ctx)
 	defer stop()
 	c.streaming = streaming
-	// The other answers are not streams, and a heartbeat would begin one.
-	if !in.mode.Async && (!isBinary(in.Type) || in.Input != "" || in.Type == web.Bytes && to.kind == web.Frames) {
+	if c.mayAnswerWithStream() { // A heartbeat would begin one.
 		if in.mode.Unattended > 0 && to.kind != "" { // Set the header now: the first heartbeat sends all headers.
 			to.w.Header().Set(headerRun, cmp.Or(in.mode.Run, j.ID).String())
 		}
@@ -92,6 +91,18 @@ func (c *call) runJob() (a *answer, mayHaveRun bool) {
 		a = failure(err)
 	}
 	return a, true
+}
+
+// mayAnswerWithStream reports whether the answer can be a stream. Status 202 cannot, and neither can a binary result,
+// unless it consists of bytes and the client accepts binary frames.
+func (c *call) mayAnswerWithStream() bool {
+	if c.in.mode.Async {
+		return false
+	}
+	if !isBinary(c.in.Type) || c.in.Input != "" {
+		return true
+	}
+	return c.in.Type == web.Bytes && c.to.kind == web.Frames
 }
 
 // prepare implements [job.Work].Prepare. It refuses an actor that the client does not expect and a stream that it cannot
@@ -147,10 +158,9 @@ func (c *call) failed(end *job.End) *answer {
 	case isWrongKind && c.work.Expect == job.OnlyTask:
 		p = api.NotBegun(web.Problemf(http.StatusUnprocessableEntity, string(job.CodeNoStream), "%s takes no input stream", c.to.j).
 			WithHint("leave out input=body, and the body is its argument"))
-	case in.program == nil:
-	case end.Code == job.CodeEndpointNotFound && !end.MayHaveBegun:
+	case in.program != nil && end.Code == job.CodeEndpointNotFound && !end.MayHaveBegun:
 		p.Detail = fmt.Sprintf("%s is no pool of programs, or has no endpoint %q", in.Name, cmp.Or(in.Endpoint, job.DefaultEndpoint))
-	case end.Code == job.CodeArgument:
+	case in.program != nil && end.Code == job.CodeArgument:
 		p.Hint = ""
 	}
 	return &answer{problem: p}

@@ -180,8 +180,11 @@ func refuseBatch() *web.Problem {
 
 // checkRun refuses a run that the job which has sent the request of ctx may not start.
 func checkRun(ctx context.Context, mode *api.Mode) error {
-	switch granted := grant.Of(ctx); {
-	case granted == nil || mode.Unattended == 0:
+	granted := grant.Of(ctx)
+	if granted == nil || mode.Unattended == 0 {
+		return nil
+	}
+	switch {
 	case granted.IsFull():
 		return web.Problemf(http.StatusForbidden, string(job.CodeNotAllowed), "this job has started %d runs, which is the limit", grant.MaxRuns).
 			WithHint("let several jobs start them")
@@ -207,18 +210,24 @@ func mayAwait(granted *grant.Grant, after identity.UUID) bool {
 // The job may read a unique run of the actor that it has asked for, which its grant then records. Other such runs are
 // refused. a is the answer to the start.
 func checkFoundRun(ctx context.Context, in *runInput, a *answer) error {
-	switch granted, run := grant.Of(ctx), a.run; {
-	case granted == nil:
-	case run.Parent == parent.Last(granted.Lineage): // This job or an earlier attempt has started it.
-	case run.ID == in.mode.Run:
+	granted, run := grant.Of(ctx), a.run
+	if granted == nil {
+		return nil
+	}
+	if run.Parent == parent.Last(granted.Lineage) { // This job or an earlier attempt has started it.
+		return nil
+	}
+	if run.ID == in.mode.Run {
 		return api.IDReused()
-	case in.Unique == "" || !a.isReplay:
-	case run.Actor.Name == in.Name:
-		granted.AddShared(run.ID)
-	default:
+	}
+	if in.Unique == "" || !a.isReplay {
+		return nil
+	}
+	if run.Actor.Name != in.Name {
 		return web.Problemf(http.StatusForbidden, string(job.CodeNotAllowed), "an open run of another actor has this unique text, and a job cannot get that run").
 			WithHint("use a text that only runs of this actor have")
 	}
+	granted.AddShared(run.ID)
 	return nil
 }
 

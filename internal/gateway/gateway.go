@@ -229,16 +229,16 @@ func scopeOf(r *http.Request) tokens.Scope {
 // checksScopes reports whether the handler of r decides which scope it needs. On these routes, the scope depends on who
 // owns the work, or is the scope tools, so the guard cannot decide by the method alone.
 func checksScopes(r *http.Request) bool {
-	if r.URL.Path == pathSchedules || strings.HasPrefix(r.URL.Path, pathSchedules+"/") {
+	switch r.URL.Path {
+	case pathSchedules, pathContexts, pathJobs, pathBatches, pathRelease, pathMCP, pathRuns:
 		return true
 	}
-	if r.URL.Path == pathContexts || r.URL.Path == pathJobs || r.Method == http.MethodDelete && strings.HasPrefix(r.URL.Path, pathContexts+"/") {
-		return true
+	for _, prefix := range [...]string{pathSchedules + "/", pathBatches + "/", pathRuns + "/", pathExplain} {
+		if strings.HasPrefix(r.URL.Path, prefix) {
+			return true
+		}
 	}
-	if r.URL.Path == pathBatches || strings.HasPrefix(r.URL.Path, pathBatches+"/") || r.URL.Path == pathRelease {
-		return true
-	}
-	return strings.HasPrefix(r.URL.Path, pathExplain) || r.URL.Path == pathMCP || r.URL.Path == pathRuns || strings.HasPrefix(r.URL.Path, pathRuns+"/")
+	return r.Method == http.MethodDelete && strings.HasPrefix(r.URL.Path, pathContexts+"/")
 }
 
 // closeWhenStopping returns h, but closes connections while the node leaves its cluster.

@@ -80,11 +80,10 @@ func (u *bodyInput) start(to *reply) {
 		err := j.Feed(j.Context(), false, func(ctx context.Context, sink job.Sink) error {
 			return new(upload.Count).Send(ctx, sink, u.messages, true)
 		})
-		switch {
-		case err == nil || upload.IsClosed(err):
-		case u.r.Context().Err() != nil:
+		isBroken := err != nil && !upload.IsClosed(err)
+		if isBroken && u.r.Context().Err() != nil {
 			to.disconnected()
-		default:
+		} else if isBroken {
 			j.Cancel(j.Cause(err))
 		}
 		u.release()

@@ -27,13 +27,17 @@ const startTime = 100 * time.Millisecond
 
 // isRepeatable reports whether a run or a key outlasts the request. Both need its values whole.
 func (in *runInput) isRepeatable() bool {
-	return in.Key != "" || in.mode.Unattended > 0 || in.mode.Queue || in.mode.Run != identity.UUID{}
+	isRun := in.mode.Unattended > 0 || in.mode.Queue || in.mode.Run != identity.UUID{}
+	return isRun || in.Key != ""
 }
 
 // mayStream reports whether the argument of r may be passed on while it arrives. The gateway then has no copy for another
 // worker, so the client must have agreed to send it again.
 func (g *Gateway) mayStream(r *http.Request, in *runInput, maxMessage int) bool {
-	if !in.Resend || in.Type != web.Bytes || in.isRepeatable() || g.cfg.Values == nil {
+	if g.cfg.Values == nil || in.Type != web.Bytes {
+		return false
+	}
+	if !in.Resend || in.isRepeatable() {
 		return false
 	}
 	if in.From == "worker" || in.Kill { // The upload must not use up the time of the work, nor get a worker killed.
@@ -122,7 +126,10 @@ func (u *arrival) finish() error {
 // arrives.
 func (c *call) mayDownload() bool {
 	in, kind := c.in, c.to.kind
-	return !in.isRepeatable() && c.work.Logs == nil && (kind == web.Frames || kind == "" && in.wantsBytes())
+	if in.isRepeatable() || c.work.Logs != nil {
+		return false
+	}
+	return kind == web.Frames || kind == "" && in.wantsBytes()
 }
 
 // A download is a result that is written to the client while it arrives.

@@ -126,18 +126,25 @@ func waitFor(n *cluster.Node, granted *grant.Grant, run journal.Run, refuse func
 	return w
 }
 
-// lendToPolled is lendToRun for a request that only asks for the state. A job that asks again counts as waiting.
+// lendToPolled is called when a client asks for the state of run without waiting. If that client is a job and has asked
+// before, it is waiting in a loop. It then lends its share of its pool until the run is over. Otherwise jobs that poll
+// could fill a pool, and the runs that they wait for would never start.
 func lendToPolled(ctx context.Context, n *cluster.Node, run journal.Run) {
-	switch granted := grant.Of(ctx); {
-	case granted == nil:
-	case run.IsOver():
+	granted := grant.Of(ctx)
+	if granted == nil { // The client is not a job.
+		return
+	}
+	if run.IsOver() {
 		granted.Waiter.EndPoll(run.ID)
-	case granted.NotePoll(run.ID):
-		work, client := awaited(n, run)
-		w := granted.Waiter.Poll(granted.Life(), work, client)
-		if run.State != journal.RunQueued {
-			w.SentTo(run.Actor)
-		}
+		return
+	}
+	if hasAskedBefore := granted.NotePoll(run.ID); !hasAskedBefore {
+		return
+	}
+	work, client := awaited(n, run)
+	w := granted.Waiter.Poll(granted.Life(), work, client)
+	if run.State != journal.RunQueued {
+		w.SentTo(run.Actor)
 	}
 }
 

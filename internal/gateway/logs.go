@@ -14,7 +14,11 @@ import (
 
 // acceptLogs makes the answer a stream if the client wants logs, and takes any type.
 func (in *runInput) acceptLogs() {
-	if in.Logs && in.program == nil && web.FormatOf(in.Accept) == "" && (in.Accept == "" || strings.Contains(in.Accept, "*")) {
+	if !in.Logs || in.program != nil {
+		return
+	}
+	takesAny := in.Accept == "" || strings.Contains(in.Accept, "*")
+	if takesAny && web.FormatOf(in.Accept) == "" {
 		in.Accept = web.Lines
 	}
 }
@@ -23,12 +27,13 @@ func (in *runInput) acceptLogs() {
 // cannot be a stream. A run needs nothing here, because its reader asks for the output; see view.
 func (c *call) watchLogs() error {
 	in, kind := c.in, c.to.kind
+	needsRawResult := in.Type == web.CBOR || in.Type == web.Bytes && kind != web.Frames
 	switch {
 	case !in.Logs || in.program != nil || in.mode.Unattended > 0:
 		return nil
 	case kind == "":
 		return web.Problemf(http.StatusNotAcceptable, "streams", "with X-Tandem-Logs, the answer is a stream").WithHint("accept " + web.Lines + " or " + web.SSE)
-	case in.Input == "" && (in.Type == web.CBOR || in.Type == web.Bytes && kind != web.Frames):
+	case in.Input == "" && needsRawResult:
 		return web.Problemf(http.StatusNotAcceptable, "streams", "with X-Tandem-Logs, the answer is a stream, which cannot have a result of the type %s", in.Type).
 			WithHint("send JSON, or send bytes and accept " + web.Frames)
 	}

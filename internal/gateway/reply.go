@@ -71,8 +71,12 @@ func (g *Gateway) newReply(w http.ResponseWriter, accept string) *reply {
 // setPause sets how long the client of req may pause. Clients of JSON streams must read within [web.WriteTimeout]
 // unless they ask for more. carriesBytes says that the request or its answer may be a stream of bytes.
 func (r *reply) setPause(req *http.Request, carriesBytes bool) (err error) {
-	if r.pause, err = pauseOf(req); err != nil || !carriesBytes && r.kind != web.Frames && req.Header.Get(headerPause) == "" {
+	if r.pause, err = pauseOf(req); err != nil {
 		return err
+	}
+	isJSON := !carriesBytes && r.kind != web.Frames
+	if isJSON && req.Header.Get(headerPause) == "" {
+		return nil
 	}
 	web.SetWriteTimeout(req, r.pause)
 	r.writePause.Store(int64(r.pause))
@@ -156,11 +160,12 @@ func (r *reply) begin(started Frame) error {
 // open returns the stream, and creates it on first use. It has lines of JSON, unless the client has asked for
 // another format.
 func (r *reply) open() *web.Stream {
-	switch {
-	case r.stream != nil:
-	case r.kind == web.Frames:
+	if r.stream != nil {
+		return r.stream
+	}
+	if r.kind == web.Frames {
 		r.stream = web.NewFrames(r.w)
-	default:
+	} else {
 		r.stream = web.NewStream(r.w, r.kind != web.SSE)
 	}
 	return r.stream

@@ -34,8 +34,7 @@ func (r streamRoom) Reserve(ctx context.Context, size int) error {
 			return nil
 		case ctx.Err() != nil:
 			return context.Cause(ctx)
-		case r.to.stream == nil: // A heartbeat must not precede the frame started.
-		default:
+		case r.to.stream != nil: // A heartbeat must not precede the frame started.
 			if err := r.to.heartbeat(); err != nil {
 				return err
 			}

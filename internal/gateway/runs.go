@@ -196,7 +196,7 @@ func (g *Gateway) cancelRun(ctx context.Context, in *cancelRunInput) (*output[Ru
 	}
 	in.Tree = in.WithTree
 	stopped, err := g.stopRun(ctx, n, in.ID, in.Why)
-	if p, ok := errors.AsType[*web.Problem](err); ok && (p.Status == http.StatusNotFound || p.Status == http.StatusBadGateway || p.Code == lookup.CodeInDoubt) {
+	if p, ok := errors.AsType[*web.Problem](err); ok && isInconclusive(p) {
 		p.Add(&huma.ErrorDetail{Location: "path.id", Message: anyKind})
 	}
 	if err != nil {
@@ -206,6 +206,11 @@ func (g *Gateway) cancelRun(ctx context.Context, in *cancelRunInput) (*output[Ru
 	state := api.StateAfter(stopped, by, in.Reason)
 	state.TreeCounts = api.CountsOf(&stopped)
 	return &output[RunState]{state.Linked(ctx)}, nil
+}
+
+// isInconclusive reports whether p could lead a client to try its cancel again at the route for contexts.
+func isInconclusive(p *web.Problem) bool {
+	return p.Status == http.StatusNotFound || p.Status == http.StatusBadGateway || p.Code == lookup.CodeInDoubt
 }
 
 // anyKind is a detail in the problems of cancelRun. Without it, commands of release 0.5.0 report that the gateway is too old.

@@ -53,12 +53,13 @@ func (c *call) findOrStart(ctx context.Context) *answer {
 	}
 	key := ownedKey{Owner: keyOwner(ctx), Text: cmp.Or(c.in.Key, "\x00"+c.in.mode.Run.String())} // No header has a zero byte.
 	first := c.g.keys.Kept(key, c.work.Request, time.Now())
-	switch run, ok, err := (runs.Client{Node: c.node}).Repeated(ctx, c.in.Name, c.work.Spec); {
-	case err != nil:
+	run, ok, err := runs.Client{Node: c.node}.Repeated(ctx, c.in.Name, c.work.Spec)
+	if err != nil {
 		return failure(api.ExplainStart(err))
-	case ok && run.IsOver() && run.Begun.IsZero() && first != nil && first.problem != nil:
-		// The start itself has failed, so a repeat gets that failure.
-	case ok:
+	}
+	neverBegan := run.IsOver() && run.Begun.IsZero()
+	startFailed := neverBegan && first != nil && first.problem != nil // A repeat then gets that failure.
+	if ok && !startFailed {
 		return &answer{run: &run, isReplay: true}
 	}
 	a := c.g.once(c.to.w, key, c.work.Request, c.runJob)
@@ -109,8 +110,11 @@ func (c *call) answerStart(ctx context.Context, id identity.UUID, run *journal.R
 	if !c.in.mode.IsUsersID { // Such an id may be that of another run.
 		recordRun(ctx, id)
 	}
+	isFinal = c.in.Key != "" && !slices.Contains(interruptions, end.Code)
+	if end.Code != job.CodeLinkLost {
+		return a, isFinal
+	}
 	switch {
-	case end.Code != job.CodeLinkLost:
 	case c.in.Key != "" || c.in.mode.Run != identity.UUID{}:
 		a.problem.Hint = "repeat the same request; it starts the run only if that does not exist"
 	case c.in.mode.Queue && !lease.IsEntity(c.in.Name) && grant.Of(ctx) == nil:
@@ -118,7 +122,7 @@ func (c *call) answerStart(ctx context.Context, id identity.UUID, run *journal.R
 	default:
 		a.problem.Hint += "; a start with an Idempotency-Key can always be repeated"
 	}
-	return a, c.in.Key != "" && !slices.Contains(interruptions, end.Code)
+	return a, isFinal
 }
 
 // interruptions are the ends of a start that say nothing about its work. They must not block its key.

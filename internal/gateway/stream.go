@@ -79,8 +79,9 @@ func (c *call) relayStream(ctx, reading context.Context, s *job.Stream) error {
 // allowStream decides whether the client gets a stream as frames or raw. It refuses a request with an Idempotency-Key,
 // because a stream is not stored for a repeat, and a client whose Accept header rules out a stream.
 func (r *reply) allowStream(in *runInput) error {
+	hasBytesArgument := in.Input == "" && in.Type == web.Bytes
 	switch {
-	case in.Input == "" && in.Type == web.Bytes && r.kind == "" && !strings.Contains(strings.ToLower(in.Accept), web.Bytes):
+	case hasBytesArgument && r.kind == "" && !strings.Contains(strings.ToLower(in.Accept), web.Bytes):
 		return streamsError(in, http.StatusUnsupportedMediaType).
 			WithHint("accept " + web.Lines + " or " + web.SSE + "; to send the body as the input of the stream, add ?input=body")
 	case in.Key != "":

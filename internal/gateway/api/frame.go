@@ -61,14 +61,20 @@ func (f Frame) Send(out *web.Stream, id string) error {
 
 // isPlain reports whether appendPlain can encode f. That holds for most values, and for the end of a successful call.
 func (f *Frame) isPlain() bool {
-	return f.Problem == nil && len(f.Bytes) == 0 && f.Dropped == 0 && f.Run == nil && f.Waiting == nil && f.Exit == nil && f.Link == "" &&
-		f.Progress == nil && !f.Log && isPlainJSON(f.Value) && isPlainJSON(f.Result)
+	hasOutput := len(f.Bytes) > 0 || f.Dropped != 0 || f.Log
+	hasStatus := f.Run != nil || f.Waiting != nil || f.Progress != nil
+	hasEndDetails := f.Problem != nil || f.Exit != nil || f.Link != ""
+	if hasOutput || hasStatus || hasEndDetails {
+		return false
+	}
+	return isPlainJSON(f.Value) && isPlainJSON(f.Result)
 }
 
 // isPlainJSON reports whether package json would write text as it is, or omit it.
 func isPlainJSON(text []byte) bool {
 	for _, c := range text {
-		if c == '<' || c == '>' || c == '&' || c == "\u2028"[0] {
+		switch c {
+		case '<', '>', '&', "\u2028"[0]: // Package json escapes these.
 			return false
 		}
 	}

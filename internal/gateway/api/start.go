@@ -93,7 +93,8 @@ func (h *Headers) Mode(all http.Header, isJSON bool) (m Mode, err error) {
 	case h.Repeats != "" && h.Batch == "":
 		return m, web.Problemf(http.StatusBadRequest, "invalid", "only a run of a batch can repeat another").WithHint("add X-Tandem-Batch with the batch of the earlier run")
 	}
-	if m.Async = (async || m.Queue) && m.Unattended > 0 && !h.Call; m.Async {
+	outlivesClient := m.Unattended > 0 && !h.Call
+	if m.Async = outlivesClient && (async || m.Queue); m.Async {
 		all.Del(web.HeaderPrefer) // With respond-async, wait limits the time to the answer (RFC 7240), not the run.
 	}
 	if m.Label, err = url.PathUnescape(h.Label); err == nil {

@@ -184,7 +184,8 @@ func (w *Watcher) update(ctx context.Context, n *cluster.Node, s *source) {
 	if s.version == nil && time.Since(s.asked) >= retryPause {
 		err := w.ask(ctx, s)
 		hasLeft := errors.Is(err, cluster.ErrNotFound) || errors.Is(err, cluster.ErrDraining)
-		if err != nil && !hasLeft && s.asked.IsZero() && ctx.Err() == nil {
+		hasFailed := err != nil && !hasLeft && ctx.Err() == nil
+		if hasFailed && s.asked.IsZero() { // Only the first try is logged.
 			// Log: The tools of an [app](agents.md) on the node `peer` are invalid or too large, or the node has not
 			// answered. The gateway asks a silent node again every 10 seconds.
 			w.log.Warn("announced tools not offered", slog.String("peer", s.actor.ID().Node.Name), slog.String("error", fmt.Sprintf("%.2000v", err)))

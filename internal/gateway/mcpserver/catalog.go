@@ -147,11 +147,16 @@ func (s *Server) publish() {
 		}
 	}
 	for name, e := range entries {
-		if old, ok := c.entries[name]; !ok || old.isAbsent != e.isAbsent || !reflect.DeepEqual(old.Tool, e.Tool) || !reflect.DeepEqual(old.Listed, e.Listed) {
+		if old, ok := c.entries[name]; !ok || !old.isSameTool(e) {
 			s.sdk.AddTool(e.Listed, s.handleCall)
 		}
 	}
 	c.entries = entries
+}
+
+// isSameTool reports whether other can replace e without telling clients that the list of tools has changed.
+func (e entry) isSameTool(other entry) bool {
+	return e.isAbsent == other.isAbsent && reflect.DeepEqual(e.Tool, other.Tool) && reflect.DeepEqual(e.Listed, other.Listed)
 }
 
 // addAnnounced adds those of tools to entries whose names are free. c.mu is held.
@@ -184,15 +189,21 @@ func (c *catalog) shows(owner, name string) bool {
 	if !ok || e.isAbsent || !e.Allows(owner) {
 		return false
 	}
-	return !e.forRuns || c.settings.AllowsRuns(owner) || c.announced.AllowsRuns(owner) || c.absent.AllowsRuns(owner)
+	if !e.forRuns {
+		return true
+	}
+	return c.settings.AllowsRuns(owner) || c.announced.AllowsRuns(owner) || c.absent.AllowsRuns(owner)
 }
 
 // callable returns the named tool if owner may call it. The error is that for an unknown tool, so that it does not
 // reveal which tools exist.
 func (c *catalog) callable(owner, name string) (entry, error) {
-	// An owner can always cancel runs, also those of a tool that was taken away since.
-	if e, ok := c.find(name); ok && e.Allows(owner) && (name == mcptool.RunCancel || e.isAbsent || c.shows(owner, name)) {
-		return e, nil
+	if e, ok := c.find(name); ok && e.Allows(owner) {
+		// An owner can always cancel runs, also those of a tool that was taken away since.
+		worksUnlisted := name == mcptool.RunCancel || e.isAbsent
+		if worksUnlisted || c.shows(owner, name) {
+			return e, nil
+		}
 	}
 	return entry{}, &jsonrpc.Error{Code: jsonrpc.CodeInvalidParams, Message: fmt.Sprintf("unknown tool %.64q", name)}
 }

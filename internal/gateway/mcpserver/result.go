@@ -168,8 +168,12 @@ func (r *result) plainAnswer(output, note string) *mcp.CallToolResult {
 // richAnswer returns the answer for a result that is an image, or else is the JSON in data.
 func (r *result) richAnswer(data, image []byte) (*mcp.CallToolResult, error) {
 	a := new(mcp.CallToolResult)
+	size := len(data)
+	if image != nil {
+		size = len(image)
+	}
 	switch {
-	case r.isCut || len(image) > maxWhole || image == nil && len(data) > maxWhole:
+	case r.isCut || size > maxWhole:
 		return nil, fmt.Errorf("its result has more than %d MiB", maxWhole>>20)
 	case image != nil && len(r.tool.Output) == 0:
 		a.Content = []mcp.Content{&mcp.ImageContent{Data: image, MIMEType: imageType(image)}}
@@ -258,11 +262,12 @@ func withContent(a *mcp.CallToolResult) *mcp.CallToolResult {
 		text, ok := c.(*mcp.TextContent)
 		return ok && strings.TrimSpace(text.Text) == ""
 	}
-	switch a.Content = slices.DeleteFunc(a.Content, isBlank); {
-	case len(a.Content) > 0:
-	case a.IsError:
+	if a.Content = slices.DeleteFunc(a.Content, isBlank); len(a.Content) > 0 {
+		return a
+	}
+	if a.IsError {
 		a.Content = texts("The call failed, without output.")
-	default:
+	} else {
 		a.Content = texts("The call succeeded, without output.")
 	}
 	return a

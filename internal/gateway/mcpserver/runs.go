@@ -195,7 +195,8 @@ func (s *Server) runStatus(ctx context.Context, c *toolCall) (*mcp.CallToolResul
 	if in.From == "" || !page.hasMore { // The first page shows the end of the output, too.
 		page.text += end.Trace()
 	}
-	if run.IsOver() && !run.Kept && page.text == "" && run.Node != (identity.NodeID{}) {
+	isDroppedByNode := run.IsOver() && !run.Kept && run.Node != identity.NodeID{}
+	if isDroppedByNode && page.text == "" {
 		page.text = "[the output is no longer kept]"
 	}
 	a.Content = append(texts(page.text), a.Content...)

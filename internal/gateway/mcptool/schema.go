@@ -22,26 +22,32 @@ type object = map[string]any
 // lists none or sets additionalProperties itself.
 func (t Tool) inputSchema() object {
 	input := maps.Clone(t.Input)
-	switch {
-	case len(input) > 0:
-	case t.hasWords():
-		properties := object{}
-		for _, name := range t.names() {
-			properties[name] = object{"type": "string"}
-		}
-		input = (object{"properties": properties})
-		if len(properties) > 0 {
-			input["required"] = t.names()
-		}
-	default:
-		input = object{"properties": object{
-			"args":  object{"type": "array", "items": object{"type": "string"}, "description": "Arguments of the program."},
-			"stdin": object{"type": "string", "description": "Its standard input."},
-		}}
+	if len(input) == 0 {
+		input = t.defaultInput()
 	}
 	// Go matches JSON keys without regard to case, so "Args" would bypass the schema for "args".
 	if _, isSet := input["additionalProperties"]; !isSet && input["properties"] != nil {
 		input["additionalProperties"] = false
+	}
+	return input
+}
+
+// defaultInput returns the schema for a tool whose settings have none: a string for each placeholder, or else the
+// arguments and the input of a program.
+func (t Tool) defaultInput() object {
+	if !t.hasWords() {
+		return object{"properties": object{
+			"args":  object{"type": "array", "items": object{"type": "string"}, "description": "Arguments of the program."},
+			"stdin": object{"type": "string", "description": "Its standard input."},
+		}}
+	}
+	properties := object{}
+	for _, name := range t.names() {
+		properties[name] = object{"type": "string"}
+	}
+	input := object{"properties": properties}
+	if len(properties) > 0 {
+		input["required"] = t.names()
 	}
 	return input
 }

@@ -104,6 +104,7 @@ func (p *Prepared) warnOfPool(cfg pool.Config, warn func(format string, args ...
 func (p *Prepared) warnOfProgram(warn func(format string, args ...any)) {
 	properties := p.input.properties()
 	excludes := func(s *jsonschema.Schema, name string) bool { return len(typesOf(s)) > 0 && !hasType(s, name) }
+	excludesStringList := func(s *jsonschema.Schema) bool { return excludes(s, "array") || excludes(s.Items, "string") }
 	names := slices.Concat(slices.Collect(maps.Keys(properties)), p.input.resolved.Schema().Required)
 	slices.Sort(names)
 	for _, name := range slices.Compact(names) {
@@ -112,7 +113,7 @@ func (p *Prepared) warnOfProgram(warn func(format string, args ...any)) {
 			warn(`input: a program takes only args and stdin, so calls with %q fail; put it on the command line with args: ["{%[1]s}"]`, name)
 		case name == "stdin" && excludes(s, "string"):
 			warn(`input: a program takes stdin only as a string; change its type, or convert it with stdin: "{stdin}"`)
-		case name == "args" && s != nil && (excludes(s, "array") || excludes(s.Items, "string")):
+		case name == "args" && s != nil && excludesStringList(s):
 			warn(`input: a program takes args only as a list of strings; change its type, or convert it with args: ["{args}"]`)
 		}
 	}

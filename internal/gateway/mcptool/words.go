@@ -265,11 +265,15 @@ var shortOption = lazy.Regexp(`^-\w$`)
 func (p *Prepared) checkElement(w Word, text string, values object, takesOptions bool) error {
 	for _, name := range (Group{w}).names() {
 		v := textOf(values[name])
-		switch {
-		case strings.ContainsRune(v, 0):
+		if strings.ContainsRune(v, 0) {
 			return fmt.Errorf("%q has a zero byte, which a command line cannot have", name)
-		case !takesOptions || slices.Contains(p.AllowDash, name) || p.isListed(name):
-		case w[0] != '-' && strings.HasPrefix(text, "-") && (v == "" || v[0] == '-'):
+		}
+		if !takesOptions || slices.Contains(p.AllowDash, name) || p.isListed(name) {
+			continue
+		}
+		becameOption := w[0] != '-' && strings.HasPrefix(text, "-")
+		switch {
+		case becameOption && (v == "" || v[0] == '-'):
 			return fmt.Errorf("%q must not make an argument begin with a dash, because the program could take %.64q for an option; "+
 				`write a path like ./-name, or ask the operator to put "--" before it or to list it in allow_dash`, name, text)
 		case v == "" && shortOption().MatchString(text):
@@ -282,8 +286,11 @@ func (p *Prepared) checkElement(w Word, text string, values object, takesOptions
 // isListed reports whether the schema lists all values of the named argument, so that the operator has chosen them.
 func (p *Prepared) isListed(name string) bool {
 	s := p.input.resolved.Schema().Properties[name]
-	if s != nil && s.Items != nil && s.Type == "array" && len(s.PrefixItems) == 0 {
+	if s == nil {
+		return false
+	}
+	if s.Items != nil && s.Type == "array" && len(s.PrefixItems) == 0 {
 		s = s.Items
 	}
-	return s != nil && (len(s.Enum) > 0 || s.Const != nil)
+	return len(s.Enum) > 0 || s.Const != nil
 }
