@@ -41,10 +41,22 @@ func (r Route) dial(ctx context.Context, timeout time.Duration) (net.Conn, error
 	if err == nil {
 		return newConn(socket, carrier), nil
 	}
-	if p := new(web.Problem); resp != nil && resp.Body != nil && json.NewDecoder(resp.Body).Decode(p) == nil && p.Code != "" {
+	if p := problemIn(resp); p != nil {
 		err = p
 	}
 	return nil, fmt.Errorf("open a WebSocket to %s: %w", r.URL, err)
+}
+
+// problemIn returns the problem with which one of our servers has answered, or nil. resp may be nil.
+func problemIn(resp *http.Response) *web.Problem {
+	if resp == nil || resp.Body == nil {
+		return nil
+	}
+	p := new(web.Problem)
+	if json.NewDecoder(resp.Body).Decode(p) != nil || p.Code == "" {
+		return nil
+	}
+	return p
 }
 
 // An upgrader opens WebSockets. For those, [http.Transport.RoundTrip] leaves out the protocols of TLS, so a server would

@@ -134,24 +134,31 @@ func (g *Guard) admit(r *http.Request) (owner string, refusal *Problem) {
 			return "", Problemf(http.StatusForbidden, "cross-site", "web pages of other sites may not change anything: %v", err).WithHint(passHost)
 		}
 	}
-	if g.Tokens != nil && g.Defers != nil && g.Defers(r) {
-		if owner, _ := g.rights(r, keys.Observe); owner != "" {
-			return owner, nil
-		}
-	}
 	switch {
-	case g.Tokens != nil && reads && g.Exempts != nil && g.Exempts(r):
-		return "", nil
-	case g.Tokens != nil && reads:
-		return g.checkToken(r, keys.Observe)
 	case g.Tokens != nil:
-		return g.checkToken(r, g.Needs(r))
+		return g.admitByToken(r, reads)
 	case g.Insecure, reads && g.Public:
 		return "", nil
 	case reads:
 		return "", checkHost(r)
 	}
 	return "", g.checkLocal(r)
+}
+
+// admitByToken returns the owner of r's token, or the reason to refuse r. reads says that r changes nothing.
+func (g *Guard) admitByToken(r *http.Request, reads bool) (owner string, refusal *Problem) {
+	if g.Defers != nil && g.Defers(r) { // The handler checks the scopes, so any valid token is enough here.
+		if owner, _ := g.rights(r, keys.Observe); owner != "" {
+			return owner, nil
+		}
+	}
+	if !reads {
+		return g.checkToken(r, g.Needs(r))
+	}
+	if g.Exempts != nil && g.Exempts(r) {
+		return "", nil
+	}
+	return g.checkToken(r, keys.Observe)
 }
 
 // passHost is the hint for a cross-site error, which a proxy can cause for the server's own pages.
@@ -262,7 +269,10 @@ func (g *Guard) isProxied(r *http.Request) bool {
 		return ShowsProxy(r)
 	}
 	origin, err := url.Parse(r.Header.Get("Origin"))
-	isRenamed := err == nil && origin.Host != "" && !strings.EqualFold(origin.Host, r.Host) && !g.allowsOrigin(r)
+	if err != nil || origin.Host == "" {
+		return ShowsProxy(r)
+	}
+	isRenamed := !strings.EqualFold(origin.Host, r.Host) && !g.allowsOrigin(r)
 	return isRenamed || ShowsProxy(r)
 }
 

@@ -22,12 +22,17 @@ func WithLinks(h http.Handler, find func() weblink.Address) http.Handler {
 		if !isOpen(r.URL.Path) { // These clients need no token, and probes must not wait.
 			a = find()
 		}
-		if a.Base != "" && (!a.IsLocal || address.IsLoopback(r.RemoteAddr) && address.IsLoopback(r.Host) && !ShowsProxy(r)) {
+		if a.Base != "" && (!a.IsLocal || isFromThisMachine(r)) {
 			w.Header().Set(HeaderDashboard, string(a.Base))
 			r = r.WithContext(context.WithValue(r.Context(), linksKey{}, a.Base))
 		}
 		h.ServeHTTP(w, r)
 	})
+}
+
+// isFromThisMachine reports whether the client of r is on this machine, and not just a proxy in front of it.
+func isFromThisMachine(r *http.Request) bool {
+	return address.IsLoopback(r.RemoteAddr) && address.IsLoopback(r.Host) && !ShowsProxy(r)
 }
 
 // Links returns the dashboard for the client of the request of ctx. It is empty if there is none.

@@ -94,7 +94,8 @@ func (m *monitor) check() {
 		return
 	}
 	// It takes two checks, because the answer to a packet that was just sent may be on its way.
-	if state.closed || state.silence >= m.timeout && state.unanswered && m.unanswered {
+	isUnresponsive := state.silence >= m.timeout && state.unanswered && m.unanswered
+	if state.closed || isUnresponsive {
 		m.hasVanished.Store(state.silence >= m.timeout)
 		m.cancel() // net/http notices a closed connection only while it reads from it.
 		m.reset()

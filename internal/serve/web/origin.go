@@ -18,7 +18,7 @@ func ParseOrigin(text string) (string, error) {
 		return "", errors.New("wildcards are not allowed")
 	case err != nil || u.Scheme == "" || u.Hostname() == "":
 		return "", errors.New("an origin has a scheme and a host")
-	case u.User != nil || u.Path != "" && u.Path != "/" || strings.ContainsAny(text, "?#"):
+	case u.User != nil || strings.TrimPrefix(u.Path, "/") != "" || strings.ContainsAny(text, "?#"):
 		return "", errors.New("an origin has only a scheme, a host and a port")
 	case strings.ContainsFunc(u.Host, func(r rune) bool { return r > unicode.MaxASCII }):
 		return "", errors.New("browsers send this host in Punycode, which begins with xn--")

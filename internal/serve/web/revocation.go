@@ -184,7 +184,8 @@ func (v *revocation) refuse(r *http.Request, why error) {
 	}
 	header := v.Header()
 	for name := range header { // The handler's headers describe an answer that the client does not get.
-		if !strings.HasPrefix(name, "Access-Control-") && name != "Vary" && name != "Cache-Control" && name != "X-Content-Type-Options" {
+		isForAllAnswers := name == "Vary" || name == "Cache-Control" || name == "X-Content-Type-Options"
+		if !isForAllAnswers && !strings.HasPrefix(name, "Access-Control-") {
 			delete(header, name)
 		}
 	}

@@ -24,7 +24,11 @@ func StreamOf(header string) string {
 	kind, best := "", 0.0
 	for part := range strings.SplitSeq(header, ",") {
 		name, weight := parseRange(part)
-		if (name == SSE || name == Lines) && (weight > best || weight == best && weight > 0 && name == Lines) {
+		if name != SSE && name != Lines {
+			continue
+		}
+		winsTie := name == Lines && weight == best && weight > 0
+		if weight > best || winsTie {
 			kind, best = name, weight
 		}
 	}
@@ -36,7 +40,9 @@ func StreamOf(header string) string {
 func FormatOf(accept string) string {
 	kind := StreamOf(accept)
 	for part := range strings.SplitSeq(accept, ",") {
-		if name, weight := parseRange(part); name == Frames && weight > 0 && (kind == "" || weight >= Quality(accept, kind)) {
+		name, weight := parseRange(part)
+		acceptsFrames := name == Frames && weight > 0
+		if acceptsFrames && (kind == "" || weight >= Quality(accept, kind)) {
 			return Frames
 		}
 	}

@@ -91,7 +91,8 @@ var unitsOfGRPC = map[byte]time.Duration{
 func parseGRPC(text string) (time.Duration, error) {
 	unit := unitsOfGRPC[text[len(text)-1]]
 	n, err := strconv.ParseUint(text[:len(text)-1], 10, 32)
-	if err != nil || unit == 0 || n == 0 || len(text) > 9 {
+	isWellFormed := err == nil && unit != 0 && len(text) <= 9
+	if !isWellFormed || n == 0 {
 		return 0, fmt.Errorf("want up to eight digits and one of H, M, S, m, u, n, like 500m")
 	}
 	return time.Duration(min(n, uint64(math.MaxInt64/unit))) * unit, nil // Eight digits of hours overflow a Duration.
