@@ -46,9 +46,10 @@ func (c Client) Change(ctx context.Context, s Selection, change Change) (Batch, 
 		return Batch{}, errorf(ErrInvalid, "a pause or a limit holds for all runs that %s has in the batch, not only for those of %s", owner, s.OnlyBy)
 	}
 	set, err := c.Queue.ChangeBatch(ctx, queue.BatchChange{ID: s.ID, Owner: s.OnlyBy, Limit: change.AtOnce, Paused: change.Paused})
-	restricts := change.Paused != nil && *change.Paused || change.AtOnce != nil && *change.AtOnce > 0
+	pauses := change.Paused != nil && *change.Paused
+	limits := change.AtOnce != nil && *change.AtOnce > 0
 	switch {
-	case errors.Is(err, cluster.ErrNotFound) && restricts:
+	case errors.Is(err, cluster.ErrNotFound) && (pauses || limits):
 		return Batch{}, errorf(ErrNotQueued, "%s cannot be paused or limited: its runs have ended, or were not queued", s.Name())
 	case err != nil && !errors.Is(err, cluster.ErrNotFound):
 		return Batch{}, err

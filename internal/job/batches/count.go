@@ -123,8 +123,11 @@ func (c *counter) correct(silent map[identity.UUID]bool) {
 		found, incomplete := c.source.Store.Counted(ids)
 		c.noteIncomplete(incomplete)
 		for _, r := range found {
-			switch n := c.Counts.Of(r.State); {
-			case !c.selects(&r) || *n == 0:
+			n := c.Counts.Of(r.State)
+			if !c.selects(&r) || *n == 0 {
+				continue
+			}
+			switch {
 			case c.isRepeated(&r):
 				*n--
 				c.Repeated++

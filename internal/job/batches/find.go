@@ -175,16 +175,27 @@ func (f Finder) findLabel(ctx context.Context, label, owner string) (Selection, 
 	if s.ID == (identity.UUID{}) {
 		return s, nil
 	}
-	all := census{Selection: Selection{ID: s.ID, OnlyBy: owner}}
-	whole, err := f.count(ctx, all)
-	mayPass := func() bool { return err == nil && whole.Label == label && whole.Doubt != "" && !whole.Over }
-	for begun := time.Now(); mayPass() && time.Since(begun) < doubtTimeout && sleep.For(ctx, doubtPause) == nil; {
-		whole, err = f.count(ctx, all)
-	}
-	if err == nil && whole.Label == label && (whole.Doubt == "" || whole.Over) { // Otherwise it may have other runs.
+	isWhole, err := f.isWholeBatch(ctx, s)
+	if isWhole {
 		s.OnlyLabel = ""
 	}
 	return s, err
+}
+
+// isWholeBatch reports whether all runs that the owner of s has in its batch are known to have the label of s. While the
+// counts may lack runs, it asks again for a moment, and then reports false.
+func (f Finder) isWholeBatch(ctx context.Context, s Selection) (bool, error) {
+	all := census{Selection{ID: s.ID, OnlyBy: s.OnlyBy}}
+	whole, err := f.count(ctx, all)
+	for begun := time.Now(); err == nil && whole.Label == s.OnlyLabel; whole, err = f.count(ctx, all) {
+		if whole.Doubt == "" || whole.Over {
+			return true, nil
+		}
+		if time.Since(begun) >= doubtTimeout || sleep.For(ctx, doubtPause) != nil {
+			break
+		}
+	}
+	return false, err
 }
 
 // names lists the batches of a.
@@ -224,7 +235,8 @@ func (f Finder) Describe(ctx context.Context, s Selection) (Batch, error) {
 		return b, uncertain.Errorf("the runs of %s were not found: %s", s.Name(), b.Doubt)
 	case b.Total == 0:
 		return b, errorf(ErrUnknown, "the runs of %s are no longer known", s.Name())
-	case b.Over:
+	case b.Over: // The queue no longer matters.
+		return b, nil
 	case failure != nil:
 		b.Doubt = cmp.Or(b.Doubt, failure.Error())
 	default:

@@ -39,7 +39,8 @@ func each(ctx context.Context, list runs.Lister, q journal.RunQuery, visit func(
 		doubt = cmp.Or(doubt, page.Doubt)
 		page.Doubt = doubt
 		isStopped := slices.ContainsFunc(page.Runs, func(r journal.Run) bool { return !visit(&r) })
-		if err != nil || isStopped || !page.More || len(page.Runs) == 0 {
+		isLast := !page.More || len(page.Runs) == 0
+		if err != nil || isStopped || isLast {
 			return page, err
 		}
 		q.Before, q.Limit = page.Runs[len(page.Runs)-1].ID, journal.MaxPage
