@@ -99,9 +99,10 @@ type drainInput struct {
 
 // drainRegistrar drains this registrar. That of the only running server needs force.
 func (s *Server) drainRegistrar(ctx context.Context, in *drainInput) (*answer[Drained], error) {
-	isServer := s.cfg.Enrolling.Handler != nil
-	if status := s.cfg.Registrar.Status(); isServer && len(status.Members) < 2 && !status.Draining && !in.Force {
-		return nil, web.Problemf(http.StatusConflict, "only-server", "%s is the only server that runs; once it is drained, no job starts until it is restarted on its machine", status.Name).
+	before := s.cfg.Registrar.Status()
+	isOnlyServer := s.cfg.Enrolling.Handler != nil && len(before.Members) < 2
+	if isOnlyServer && !before.Draining && !in.Force {
+		return nil, web.Problemf(http.StatusConflict, "only-server", "%s is the only server that runs; once it is drained, no job starts until it is restarted on its machine", before.Name).
 			WithHint("to drain it all the same, add force=true to the query")
 	}
 	ctx, stop := context.WithTimeout(ctx, changeTimeout)

@@ -101,20 +101,14 @@ func (s *Server) isAwaited(q Query, events []journal.Entry[discovery.Event], bef
 	unclear := false
 	for i := range events {
 		e := &events[i].Value
-		affected := q
-		if e.Actor == nil {
-			affected.Name = "" // A node's state affects all of its actors, whatever their names.
+		if !s.mayAffect(q, e) {
+			continue
 		}
-		switch {
-		// The node's actors have events of their own.
-		case e.Type == discovery.EventNodeUp, e.Type == discovery.EventNodeLeft, e.Type == discovery.EventNodeEvicted:
-		case (e.Type == discovery.EventNodeSuspect || e.Type == discovery.EventNodeRestored) && !s.hasActors(e.Node, q.Name):
-		case !affected.concerns(e.Node, e.Actor):
-		case e.Index <= before.events, q.isPlain() && (e.Actor != nil || q.Name == ""):
+		isCertain := q.isPlain() && (e.Actor != nil || q.Name == "")
+		if isCertain || e.Index <= before.events {
 			return true
-		default:
-			unclear = true
 		}
+		unclear = true
 	}
 	if !unclear {
 		return false
@@ -124,6 +118,21 @@ func (s *Server) isAwaited(q Query, events []journal.Entry[discovery.Event], bef
 	return before.sum != old
 }
 
+// mayAffect reports whether e may have changed what q selects.
+func (s *Server) mayAffect(q Query, e *discovery.Event) bool {
+	if e.Type == discovery.EventNodeUp || e.Type == discovery.EventNodeLeft || e.Type == discovery.EventNodeEvicted {
+		return false // The node's actors have events of their own.
+	}
+	changesHealth := e.Type == discovery.EventNodeSuspect || e.Type == discovery.EventNodeRestored
+	if changesHealth && !s.hasActors(e.Node, q.Name) {
+		return false
+	}
+	if e.Actor == nil {
+		q.Name = "" // A node's state affects all of its actors, whatever their names.
+	}
+	return q.concerns(e.Node, e.Actor)
+}
+
 // hasActors reports whether node has an actor of that name or, if name is empty, any.
 func (s *Server) hasActors(node identity.NodeID, name string) bool {
 	return len(s.cfg.Registrar.List(discovery.Query{Name: name, Node: node.UUID.String(), All: true})) > 0
@@ -131,7 +140,8 @@ func (s *Server) hasActors(node identity.NodeID, name string) bool {
 
 // isPlain reports whether every event of an actor with the name and node of q changes what q selects.
 func (q Query) isPlain() bool {
-	return q.Endpoint == "" && q.Kind == "" && (q.State == "" || q.State == "up" || q.State == "all")
+	selectsLive := q.State == "" || q.State == "up" || q.State == "all"
+	return selectsLive && q.Endpoint == "" && q.Kind == ""
 }
 
 // A fingerprint is a hash of a query's result, used to detect changes.

@@ -82,8 +82,11 @@ func (s *Server) drainNode(ctx context.Context, in *drainNodeInput) (*answer[Dra
 
 // isLastServer reports whether the drain of n would leave no server among all nodes.
 func (s *Server) isLastServer(n *discovery.NodeRecord, all []discovery.NodeRecord) bool {
+	if s.cfg.IsServer == nil {
+		return false
+	}
 	isServing := func(n *discovery.NodeRecord) bool {
-		return s.cfg.IsServer != nil && s.cfg.IsServer(n.Node) && n.State == discovery.StateUp && !n.Draining
+		return s.cfg.IsServer(n.Node) && n.State == discovery.StateUp && !n.Draining
 	}
 	return isServing(n) && !slices.ContainsFunc(all, func(other discovery.NodeRecord) bool { return other.Node != n.Node && isServing(&other) })
 }

@@ -154,7 +154,9 @@ func isControlKind(kind journal.Kind) bool {
 func (in *eventsInput) selected(events []journal.Entry[journal.Event], from, to uint64) (selected []journal.Entry[journal.Event], more int) {
 	f := journal.Filter(in.EventQuery)
 	for i := range events {
-		if e := &events[i]; e.N > from && e.N <= to && !isControlKind(e.Value.Kind) && f.Selects(&e.Value) {
+		e := &events[i]
+		isInRange := from < e.N && e.N <= to
+		if isInRange && !isControlKind(e.Value.Kind) && f.Selects(&e.Value) {
 			selected = append(selected, *e)
 		}
 	}

@@ -48,7 +48,13 @@ type poolHost struct {
 
 // mayHave reports whether h may have a pool of that name, or any pool if name is empty.
 func (h *poolHost) mayHave(name string) bool {
-	return !h.isSettled || name == "" && len(h.names) > 0 || slices.Contains(h.names, name)
+	if !h.isSettled {
+		return true
+	}
+	if name == "" {
+		return len(h.names) > 0
+	}
+	return slices.Contains(h.names, name)
 }
 
 // A sharedPools is the answer for all requests that come while it is made, or within censusAge after that.
@@ -166,17 +172,18 @@ func (w *poolWatch) survey(name string, look func(context.Context) (queue.Status
 	defer w.mu.Unlock()
 	for i := range nodes {
 		h := w.hosts[nodes[i].Node.UUID]
-		switch {
-		case h == nil: // It has left meanwhile.
-		case hasAnswered[i]:
-			h.isSettled, h.names = h.isSettled || begun.Sub(h.changed) >= settleTime, nil
-			for j := range pools[i] {
-				h.names = append(h.names, pools[i][j].Actor.Name)
-			}
-			s.pools = append(s.pools, pools[i]...)
-		default:
-			s.silent, s.missing = append(s.silent, nodes[i].Node), append(s.missing, h.names...)
+		if h == nil { // The node has left meanwhile.
+			continue
 		}
+		if !hasAnswered[i] {
+			s.silent, s.missing = append(s.silent, nodes[i].Node), append(s.missing, h.names...)
+			continue
+		}
+		h.isSettled, h.names = h.isSettled || begun.Sub(h.changed) >= settleTime, nil
+		for j := range pools[i] {
+			h.names = append(h.names, pools[i][j].Actor.Name)
+		}
+		s.pools = append(s.pools, pools[i]...)
 	}
 	return s
 }

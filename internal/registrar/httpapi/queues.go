@@ -40,8 +40,11 @@ func (s *Server) listQueues(ctx context.Context, _ *struct{}) (*answer[Queues], 
 // [queue.ErrNoDispatcher] if none serves the queue.
 func (c *Client) Queues(ctx context.Context) (queue.Status, error) {
 	answer, err := get[Queues](ctx, c, "v1/queues", nil)
-	switch e, ok := errors.AsType[*StatusError](err); {
-	case !ok:
+	e, ok := errors.AsType[*StatusError](err)
+	if !ok {
+		return answer.Status, err
+	}
+	switch {
 	case e.Status == http.StatusNotFound, e.Status == http.StatusNotImplemented:
 		err = queue.ErrOld
 	case e.Type == "urn:tandem:no-dispatcher":
