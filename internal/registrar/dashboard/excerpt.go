@@ -57,7 +57,8 @@ func (e *excerpt) add(f runs.Frame) error {
 	text := f.Text()
 	if e.isTail {
 		e.lines += bytes.Count(text, []byte("\n"))
-		e.Skipped = e.Skipped || e.After.seq == 0 && f.Seq > e.before+1 || e.lines >= tailLines
+		beginsLate := e.After.seq == 0 && f.Seq > e.before+1
+		e.Skipped = e.Skipped || beginsLate || e.lines >= tailLines
 	}
 	if f.Kind == runs.Stdout || f.Kind == runs.Stderr {
 		begun := &e.After.begun[f.Kind-runs.Stdout]

@@ -161,7 +161,8 @@ func generalizeWord(word string) string {
 	var b strings.Builder
 	isInNumber := false
 	for i, c := range word {
-		isDigit := unicode.IsDigit(c) || isInNumber && c == '.' && i+1 < len(word) && unicode.IsDigit(rune(word[i+1]))
+		isDecimalPoint := c == '.' && i+1 < len(word) && unicode.IsDigit(rune(word[i+1]))
+		isDigit := unicode.IsDigit(c) || isInNumber && isDecimalPoint
 		if !isDigit {
 			b.WriteRune(c)
 		} else if !isInNumber {

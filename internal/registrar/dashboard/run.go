@@ -109,7 +109,10 @@ func (d *Dashboard) ErrorOf(run journal.Run) (_ *runs.Failure, incomplete error)
 }
 
 func errorOf(end *runs.End) *runs.Failure {
-	if r := &end.Run; !r.IsOver() || r.State == journal.RunOK || r.State == journal.RunCanceled && end.Stack == "" {
+	if !end.Run.IsOver() || end.Run.State == journal.RunOK {
+		return nil
+	}
+	if end.Run.State == journal.RunCanceled && end.Stack == "" { // The run itself says who canceled it, and why.
 		return nil
 	}
 	return &runs.Failure{Type: end.ErrorType, Message: end.Run.Reason, Source: end.Source, Stack: tagged.ShowTrace(end.Stack)}
@@ -129,14 +132,19 @@ func (d *Dashboard) contentsOf(ctx context.Context, run journal.Run, wantsResult
 	if record == nil {
 		record = &journal.RunRecord{Partial: true}
 	}
-	c := contents{args: record.Args, noArgs: record.Args == nil && (record.NoArgs || record.Partial) && incomplete == nil, end: runs.RecordedEnd(run, record), incomplete: incomplete}
+	c := contents{args: record.Args, end: runs.RecordedEnd(run, record), incomplete: incomplete}
+	if record.Args == nil && incomplete == nil {
+		c.noArgs = record.NoArgs || record.Partial
+	}
 	c.end.Result = record.Result
 	hasEnd := !record.Partial && record.Run.IsOver() && !record.Run.Ended.IsZero()
 	c.end.NoResult = record.NoResult || !hasEnd && run.State == journal.RunOK
 	// A record has a long reason only in part. If it lacks the arguments, its pool may keep the error out of it, too.
 	isCut := len(run.Reason) > runs.MaxReason && c.end.Run.Reason == run.Reason
-	lacksError := run.State != journal.RunOK && run.Kept && (!hasEnd || record.NoArgs || isCut)
-	if !run.IsOver() || !lacksError && (!wantsResult || !c.end.NoResult) {
+	hasWholeError := hasEnd && !record.NoArgs && !isCut
+	needsError := run.State != journal.RunOK && run.Kept && !hasWholeError
+	needsResult := wantsResult && c.end.NoResult
+	if !run.IsOver() || !needsError && !needsResult {
 		return c
 	}
 	end, err := d.attach(ctx, run, runs.View{OnlyEnd: true, NoFollow: true}, runs.Reader{})

@@ -42,8 +42,13 @@ type runFilter struct {
 // hasNames reports whether run has all names that f asks for.
 func (f *runFilter) hasNames(run *journal.Run) bool {
 	is := func(want, got string) bool { return want == "" || want == got }
-	return (is(f.pool, run.Actor.Name) || f.pool == poolOf(run.Actor.Name)) && is(f.function, strings.TrimSuffix(run.Endpoint, spread.ProgramSuffix)) &&
-		is(f.node, run.Actor.Node.Name) && is(f.schedule, run.Schedule) && is(f.group, run.Group)
+	if !is(f.pool, run.Actor.Name) && f.pool != poolOf(run.Actor.Name) {
+		return false
+	}
+	if !is(f.function, strings.TrimSuffix(run.Endpoint, spread.ProgramSuffix)) {
+		return false
+	}
+	return is(f.node, run.Actor.Node.Name) && is(f.schedule, run.Schedule) && is(f.group, run.Group)
 }
 
 // A listedRun is a run with the cause of its failure, without which many messages mean nothing.
@@ -144,7 +149,9 @@ func (d *Dashboard) searchRuns(f *runFilter) runList {
 			}
 			searched++
 			isFull := len(list.Runs) == f.query.Limit
-			if (isFull || searched == maxSearched || causesRead == maxCauses) && (page.More || i+1 < len(page.Runs)) {
+			isOverBudget := searched == maxSearched || causesRead == maxCauses
+			hasMore := page.More || i+1 < len(page.Runs)
+			if hasMore && (isFull || isOverBudget) {
 				list.Next = run.ID
 				if !isFull {
 					list.Searched = searched

@@ -106,7 +106,9 @@ func healthOf(v View) (shown map[identity.UUID]bool, h health) {
 	}
 	for _, n := range v.Nodes {
 		// A node that is silent or draining leaves the ring, too, so the page remembers what it was.
-		isClient := n.State == discovery.StateUp && !n.Draining && n.Actors == 0 && !inRing[n.Node.UUID] && n.GuestAddr == ""
+		isHealthy := n.State == discovery.StateUp && !n.Draining
+		mayHostWork := n.Actors != 0 || inRing[n.Node.UUID] || n.GuestAddr != ""
+		isClient := isHealthy && !mayHostWork
 		switch {
 		case isClient:
 			h.Clients++
