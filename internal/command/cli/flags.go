@@ -9,24 +9,9 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/address"
 	"github.com/tandem-actors/tandem/internal/base/duration"
 )
-
-// CheckBind checks the listen address addr, the value of flag. An address other than loopback is a usage error unless
-// there are keys or insecure is set, because without keys anyone who can connect has full access.
-func CheckBind(flag, addr, keys string, insecure bool) error {
-	host, _, err := net.SplitHostPort(addr)
-	if err != nil {
-		return Errorf(Usage, fmt.Sprintf("give host:port, like --%s 127.0.0.1:0", flag), "--%s %q: not host:port", flag, addr)
-	}
-	if keys != "" || insecure || address.IsLoopback(host) {
-		return nil
-	}
-	return Errorf(Usage, "without keys, anyone who can connect can do everything: make keys with \"tandem keys new DIR\" and give --keys DIR; on a network that you trust, tandem start and tandem registrar start also take --insecure",
-		"--%s %q: not a loopback address", flag, addr)
-}
 
 // HideLogin masks credentials in the default value of flag. Defaults can come from the environment, and --help prints
 // them.
@@ -83,20 +68,6 @@ func CheckRoutes(flag string, routes []string) error {
 			return Errorf(Usage, fmt.Sprintf("give the cluster ports of other registrars' NATS, like --%s nats://10.0.0.1:6222", flag),
 				"--%s %q: not nats://host:port", flag, address.Hide(route))
 		}
-	}
-	return nil
-}
-
-// CheckNames returns a usage error if name, the value of flag, or realm is invalid. An empty name is allowed, and
-// means that the flag was not given.
-func CheckNames(flag, name, realm string) error {
-	if name != "" {
-		if err := identity.CheckName(name); err != nil {
-			return Errorf(Usage, "give 1 to 255 printable characters, without spaces at the ends", "%s: %w", flag, err)
-		}
-	}
-	if err := identity.CheckRealm(realm); err != nil {
-		return Errorf(Usage, "give 1 to 63 of a-z, 0-9 and -, like --realm "+identity.DefaultRealm, "--realm: %w", err)
 	}
 	return nil
 }

@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"go.opentelemetry.io/otel/trace"
+
+	"github.com/tandem-actors/tandem/internal/base/usererr"
 )
 
 func TestCheckBind_onlyLoopbackUnlessInsecure(t *testing.T) {
@@ -21,18 +23,18 @@ func TestCheckBind_onlyLoopbackUnlessInsecure(t *testing.T) {
 		"10.0.0.1:8400":  false,
 		"example.org:80": false,
 	} {
-		err := CheckBind("http", addr, "", false)
+		err := usererr.CheckBind("http", addr, "", false)
 		if (err == nil) != want {
 			t.Errorf("%s: %v, want allowed: %v", addr, err, want)
 		}
-		if err = CheckBind("http", addr, "", true); err != nil {
+		if err = usererr.CheckBind("http", addr, "", true); err != nil {
 			t.Errorf("%s with --insecure: %v", addr, err)
 		}
-		if err = CheckBind("http", addr, "keys", false); err != nil {
+		if err = usererr.CheckBind("http", addr, "keys", false); err != nil {
 			t.Errorf("%s with --keys: %v", addr, err)
 		}
 	}
-	err := CheckBind("http", "8400", "keys", true)
+	err := usererr.CheckBind("http", "8400", "keys", true)
 	if e, ok := errors.AsType[*Error](err); !ok || e.Code != Usage || e.Hint == "" {
 		t.Errorf("no host: %v", err)
 	}
@@ -57,7 +59,7 @@ func TestCheckNames_refusesWithAHint(t *testing.T) {
 		{"n1", "BAD_X", "--realm: realm \"BAD_X\""},
 		{"n1", "", "--realm: realm \"\""},
 	} {
-		err := CheckNames("--name", tt.name, tt.realm)
+		err := usererr.CheckNames("--name", tt.name, tt.realm)
 		if tt.want == "" && err == nil {
 			continue
 		}

@@ -3,7 +3,6 @@ package cli
 import (
 	"cmp"
 	"crypto/tls"
-	"crypto/x509"
 	"errors"
 	"io/fs"
 	"os"
@@ -13,7 +12,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/tandem-actors/tandem/internal/base/keys"
-	"github.com/tandem-actors/tandem/transport"
+	"github.com/tandem-actors/tandem/internal/base/usererr"
 )
 
 // These environment variables provide the defaults of the flags below.
@@ -34,47 +33,6 @@ func AddCredentials(cmd *cobra.Command, file *string) {
 	cmd.Flags().StringVar(file, "nats-creds", os.Getenv(envCredentials), "credentials file for a NATS that is not the cluster's own; also $"+envCredentials+" (default: none)")
 }
 
-// ExplainKeys gives errors that are about keys an exit code and a hint, and returns
-// others as they are.
-func ExplainKeys(err error) error {
-	if e := AboutKeys(err); e != nil {
-		return e
-	}
-	return err
-}
-
-// AboutKeys returns an error that is about keys, with an exit code and a hint, or nil
-// if err is about something else.
-func AboutKeys(err error) *Error {
-	if e, ok := errors.AsType[*keys.Error](err); ok {
-		return &Error{Code: Permission, Err: err, Hint: e.Hint}
-	}
-	if _, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
-		return &Error{Code: Unreachable, Err: err, Hint: aboutCertificate(err)}
-	}
-	if errors.Is(err, transport.ErrRefused) {
-		return &Error{Code: Permission, Err: err, Hint: "give --keys or $" + envKeys + " the directory of keys that the registrars have, or a copy; for a NATS that others run, --nats-creds or a URL with user and password; the local cluster of another user needs --allow-other-users"}
-	}
-	if errors.Is(err, transport.ErrCredentials) {
-		return &Error{Code: Permission, Err: err, Hint: "give --nats-creds or $" + envCredentials + " a credentials file that the user of this process may read; a cluster's own NATS needs none"}
-	}
-	return nil
-}
-
-// aboutCertificate returns the hint for err, a failure to verify a server's certificate.
-func aboutCertificate(err error) string {
-	if errors.Is(err, errNotPinned) {
-		return "the token was not sent; check the address, and that the token is from this cluster; the system must trust a proxy in front of it, and on Linux $SSL_CERT_FILE can name its authority"
-	}
-	if e, ok := errors.AsType[x509.CertificateInvalidError](err); ok && e.Reason == x509.Expired {
-		return "renew the certificate of the server, or that of its authority; if the dates are right, check the clock of this machine"
-	}
-	if _, ok := errors.AsType[x509.HostnameError](err); ok {
-		return "use an address that is in the server's certificate, or give the server a certificate for this address"
-	}
-	return "put the certificate of its authority, as ca.crt, into the directory of --keys or $" + envKeys + "; intermediate authorities belong in the server's tls.crt"
-}
-
 // LoadServerKeys loads what an HTTP server needs from the keys in dir: the tokens that it accepts, and its TLS
 // configuration. Either may be nil. operatorCert, from --tls-cert, is served besides the certificate in dir, and may be
 // nil.
@@ -83,11 +41,11 @@ func LoadServerKeys(dir string, operatorCert *keys.Brought) (tokens *keys.TokenS
 		return nil, nil, nil
 	}
 	if tokens, err = keys.OpenTokens(dir); err != nil {
-		return nil, nil, ExplainKeys(err)
+		return nil, nil, usererr.ExplainKeys(err)
 	}
 	encrypted, err := keys.OpenTLS(dir)
 	if err != nil {
-		return nil, nil, ExplainKeys(err)
+		return nil, nil, usererr.ExplainKeys(err)
 	}
 	return tokens, encrypted.Web(operatorCert), nil
 }
@@ -166,7 +124,7 @@ func (b *Bearer) Equip(c Client) error {
 	}
 	encrypted, err := keys.OpenTLS(*b.keys)
 	if err != nil {
-		return ExplainKeys(err)
+		return usererr.ExplainKeys(err)
 	}
 	token = cmp.Or(token, b.savedToken)
 	trust := encrypted.Client()
@@ -215,7 +173,7 @@ func (b *Bearer) token() (string, error) {
 		if errors.Is(err, fs.ErrNotExist) {
 			return "", Errorf(Permission, "give --token-file or $"+envToken+" a file that holds a token, or --keys the cluster's directory of keys", "%w", err)
 		}
-		return token, ExplainKeys(err)
+		return token, usererr.ExplainKeys(err)
 	}
 	if *b.keys == "" {
 		return "", nil
@@ -225,5 +183,5 @@ func (b *Bearer) token() (string, error) {
 	if _, missing := os.Stat(*b.keys); missing == nil && errors.Is(err, fs.ErrNotExist) {
 		return "", nil
 	}
-	return token, ExplainKeys(err)
+	return token, usererr.ExplainKeys(err)
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/tandem-actors/tandem/internal/base/lazy"
+	"github.com/tandem-actors/tandem/internal/base/usererr"
 )
 
 // Our texts name a command as most users type it: "tandem cancel". Two kinds of program must show another name: a renamed
@@ -59,13 +60,8 @@ func CalledAs() string {
 // Named returns text, which is our own, with the commands in it named as the user calls them. It leaves the user's own
 // words alone: those in single quotes, as from [Quote], and those that [Verbatim] has marked.
 func Named(text string) string {
-	return strings.ReplaceAll(called.Load().rewrite(text), tandem+noBreakSpace, tandem+" ")
+	return usererr.Plain(called.Load().rewrite(text))
 }
-
-// Verbatim marks a user's text within a hint, so that [Named] does not change it.
-func Verbatim(text string) string { return strings.ReplaceAll(text, tandem+" ", tandem+noBreakSpace) }
-
-const noBreakSpace = "\u00a0"
 
 // mention matches a shell word in single quotes, or else the word tandem before another one.
 var mention = lazy.Regexp(`(?:^|[\s=$])'[^']*'(?:\\''[^']*')*|(?:^|[\s"(])(tandem)[ \n]\b`)

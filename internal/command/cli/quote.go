@@ -1,33 +1,9 @@
 package cli
 
 import (
-	"fmt"
 	"slices"
 	"strings"
-	"unicode"
-
-	"github.com/tandem-actors/tandem/internal/base/lazy"
 )
-
-// bare matches words that need no quotes in any shell.
-var bare = lazy.Regexp(`^[A-Za-z0-9_@%+:,./-][A-Za-z0-9_@%+=:,./-]*$`)
-
-// Quote quotes words for a shell and joins them with spaces. Hints contain untrusted text, and users paste them into
-// a shell.
-func Quote(words ...string) string {
-	quoted := make([]string, len(words))
-	for i, word := range words {
-		switch {
-		case bare().MatchString(word):
-			quoted[i] = word
-		case strings.Contains(word, "  ") || strings.ContainsFunc(word, func(r rune) bool { return r == unicode.ReplacementChar || !unicode.IsPrint(r) }):
-			quoted[i] = quoteBytes(word)
-		default:
-			quoted[i] = "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
-		}
-	}
-	return strings.Join(quoted, " ")
-}
 
 // Line returns a command line that is safe to paste: command, which may include flags, and the quoted args. It
 // inserts "--" if an argument looks like a flag.
@@ -36,18 +12,4 @@ func Line(command string, args ...string) string {
 		command += " --"
 	}
 	return command + " " + Quote(args...)
-}
-
-// quoteBytes quotes word as $'...', which bash, zsh and ksh support but plain sh does not. It escapes unprintable
-// bytes. It also escapes repeated spaces, because printing a hint collapses them.
-func quoteBytes(word string) string {
-	var b strings.Builder
-	for i, c := range []byte(word) {
-		if c < ' ' || c > '~' || c == '\'' || c == '\\' || c == ' ' && i > 0 && word[i-1] == ' ' {
-			fmt.Fprintf(&b, `\%03o`, c)
-		} else {
-			b.WriteByte(c)
-		}
-	}
-	return "$'" + b.String() + "'"
 }

@@ -56,10 +56,10 @@ func Run(ctx context.Context, root *cobra.Command, args []string, stdout, stderr
 	e := explain(err)
 	asJSON, asPlugin := errorFormat(args)
 	if asPlugin && cmd.Flags().Lookup(NagiosFlag) != nil {
-		fmt.Fprintln(stdout, "TANDEM UNKNOWN -", e.line())
+		fmt.Fprintln(stdout, "TANDEM UNKNOWN -", oneLine(e.Error()))
 		return pluginUnknown
 	}
-	e.print(stderr, asJSON)
+	printError(stderr, e, asJSON)
 	return e.Code
 }
 

@@ -8,6 +8,7 @@ import (
 	"net"
 
 	"github.com/tandem-actors/tandem/internal/base/keys"
+	"github.com/tandem-actors/tandem/internal/base/usererr"
 )
 
 // trustOnly returns the configuration of a client that trusts only one authority, which is in PEM. With anyName, a
@@ -25,8 +26,6 @@ func trustOnly(authority string, anyName bool) (*tls.Config, error) {
 	return trust, nil
 }
 
-var errNotPinned = errors.New("the certificate is neither of the token's cluster, nor one that the system trusts")
-
 // trustPinned returns the TLS configuration for a client of hosts. It trusts the cluster's authority, whose fingerprint
 // is pin, under any host name. It trusts the authorities in system, as for a proxy, only with the right name. Outside of
 // tests, system is nil, which means those of this machine.
@@ -35,13 +34,13 @@ func trustPinned(pin keys.Pin, hosts []string, system *x509.CertPool) *tls.Confi
 		if pin.IssuerOf(s.PeerCertificates) != nil {
 			return nil
 		}
-		why := errNotPinned
+		why := usererr.ErrNotPinned
 		for _, host := range dialed(s.ServerName, hosts) {
 			err := verifyChain(s.PeerCertificates, system, host)
 			if err == nil {
 				return nil
 			}
-			why = fmt.Errorf("%w: %w", errNotPinned, errors.Unwrap(err))
+			why = fmt.Errorf("%w: %w", usererr.ErrNotPinned, errors.Unwrap(err))
 		}
 		return &tls.CertificateVerificationError{UnverifiedCertificates: s.PeerCertificates, Err: why}
 	}

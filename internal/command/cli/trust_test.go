@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/tandem-actors/tandem/internal/base/keys"
+	"github.com/tandem-actors/tandem/internal/base/usererr"
 	"github.com/tandem-actors/tandem/internal/testkit"
 )
 
@@ -48,7 +49,7 @@ func TestTrustPinned_takesTheClusterUnderAnyName_andOthersOnlyUnderTheirs(t *tes
 		// Anybody can show the certificate of the cluster's authority.
 		state := tls.ConnectionState{ServerName: c.name, PeerCertificates: []*x509.Certificate{c.leaf, cluster}}
 		err := trustPinned(keys.PinOf(cluster), []string{c.host}, system).VerifyConnection(state)
-		if (err == nil) != c.isTrusted || err != nil && AboutKeys(err) == nil {
+		if (err == nil) != c.isTrusted || err != nil && usererr.AboutKeys(err) == nil {
 			t.Errorf("case %d: got %v", i, err)
 		}
 	}

@@ -17,6 +17,7 @@ import (
 
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/base/statedir"
+	"github.com/tandem-actors/tandem/internal/base/usererr"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/command/node"
 	"github.com/tandem-actors/tandem/internal/enroll"
@@ -198,7 +199,7 @@ func (j *joiner) becomeMember(ctx context.Context) (err error) {
 		defer lock.Close() //nolint:errcheck // Nothing was written.
 	}
 	if j.member, err = enroll.OpenMember(j.dir); err != nil && !errors.Is(err, enroll.ErrNoState) {
-		return cli.ExplainKeys(err)
+		return usererr.ExplainKeys(err)
 	}
 	switch {
 	case j.token != "" && (j.member == nil || !j.member.HasUsed(j.token)):

@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tandem-actors/tandem/internal/base/address"
+	"github.com/tandem-actors/tandem/internal/base/usererr"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/command/remote"
 	"github.com/tandem-actors/tandem/internal/command/saved"
@@ -203,7 +204,7 @@ func checkGateway(ctx context.Context, c saved.Cluster) error {
 		return cli.Errorf(cli.Permission, "give --token or --token-file a token of that cluster", "gateway %s: %w", c.Gateway, err)
 	case errors.Is(err, client.ErrNoGateway):
 		return cli.Errorf(cli.Failed, "give the URL of a node with --http, by default at port 8080; or that of a server with /gateway at its end", "%s: %w", c.Gateway, err)
-	case cli.AboutKeys(err) != nil:
+	case usererr.AboutKeys(err) != nil:
 		return cli.Errorf(cli.Unreachable, "give --ca the certificate of its authority, and a URL with a name that its own certificate has", "%w", err)
 	case errors.As(err, new(*client.ConnectionError)):
 		return cli.Errorf(cli.Unreachable, "check that the gateway runs, and that its firewall opens this port", "%w", err)

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tandem-actors/tandem/internal/base/statedir"
+	"github.com/tandem-actors/tandem/internal/base/usererr"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/enroll"
 	"github.com/tandem-actors/tandem/internal/serve/web"
@@ -90,7 +91,7 @@ func parseServer(text string) ([]string, error) {
 
 // explain gives an exit code and a hint to err, which may be nil, from the use of a token of that kind.
 func explain(err error, kind enroll.Kind) error {
-	if known := cli.AboutKeys(err); known != nil {
+	if known := usererr.AboutKeys(err); known != nil {
 		return known
 	}
 	const hintPort = "check that the server runs, that this is its address, and that its firewall opens this port"

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tandem-actors/tandem/internal/base/keys"
+	"github.com/tandem-actors/tandem/internal/base/usererr"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 )
 
@@ -74,5 +75,5 @@ func readTokenFile(path string) (string, error) {
 	if errors.Is(err, fs.ErrNotExist) { // The path is not quoted, because it may be the token.
 		return "", cli.Errorf(cli.Permission, "give the path of a file that holds the token, or the token itself with --token", "the file of the token does not exist")
 	}
-	return token, cli.ExplainKeys(err)
+	return token, usererr.ExplainKeys(err)
 }

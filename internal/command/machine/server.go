@@ -18,6 +18,7 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/lease"
+	"github.com/tandem-actors/tandem/internal/base/usererr"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/command/node"
 	"github.com/tandem-actors/tandem/internal/command/registrar"
@@ -137,7 +138,7 @@ func (s *server) run(cmd *cobra.Command, _ []string) (err error) {
 				return nil
 			}
 			s.wg.Go(func() {
-				failure = registrar.Explain(daemon.Registrar(serving, s.Config), s.Config)
+				failure = daemon.Explain(daemon.Registrar(serving, s.Config), s.Config)
 				stopNode(errRegistrarEnded)
 			})
 			select {
@@ -178,7 +179,7 @@ func (s *server) check(cmd *cobra.Command) (err error) {
 	}
 	previous := s.previous()
 	s.Name = cmp.Or(s.Name, previous.Name, hostName(), "server")
-	if err := cli.CheckNames("--name", s.Name, identity.DefaultRealm); err != nil {
+	if err := usererr.CheckNames("--name", s.Name, identity.DefaultRealm); err != nil {
 		return err
 	}
 	if err := registrar.CheckQueueFlag(&s.Config); err != nil {
@@ -198,7 +199,7 @@ func (s *server) check(cmd *cobra.Command) (err error) {
 	s.mount()
 	s.Abort = cli.Abort(cmd.Context())
 	for flag, addr := range map[string]string{"http": s.HTTP, "gateway": s.gateway, "nats-listen": s.NATSListen, "gossip": s.Gossip, "ring": s.Ring} {
-		if err := cli.CheckBind(flag, addr, s.Keys, false); err != nil {
+		if err := usererr.CheckBind(flag, addr, s.Keys, false); err != nil {
 			return err
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tandem-actors/tandem/internal/base/keys"
+	"github.com/tandem-actors/tandem/internal/base/usererr"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/registrar/httpapi"
 )
@@ -30,7 +31,7 @@ func (f *certificateFlags) open() (*keys.Brought, error) {
 		return nil, cli.Errorf(cli.Usage, "give both, even if they name the same file", "only one of --tls-cert and --tls-key")
 	}
 	brought, err := keys.OpenBrought(f.cert, f.key)
-	return brought, cli.ExplainKeys(err)
+	return brought, usererr.ExplainKeys(err)
 }
 
 // watchBrought logs what is wrong with the operator's certificate, until ctx is done. That never stops the server,

@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tandem-actors/tandem/internal/base/address"
+	"github.com/tandem-actors/tandem/internal/base/usererr"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/command/node"
 	"github.com/tandem-actors/tandem/internal/command/saved"
@@ -153,7 +154,7 @@ func (s *starter) runFound(cmd *cobra.Command) error {
 		case enroll.IsServer(s.dir):
 			return s.runAtServer(cmd)
 		default:
-			return cli.ExplainKeys(err)
+			return usererr.ExplainKeys(err)
 		}
 	}
 	if len(s.apps) == 0 {
@@ -247,7 +248,7 @@ func (s *starter) runJoining(cmd *cobra.Command) (err error) {
 func (s *starter) runAtServer(cmd *cobra.Command) error {
 	state, err := enroll.Open(s.dir)
 	if err != nil {
-		return cli.ExplainKeys(err)
+		return usererr.ExplainKeys(err)
 	}
 	self, err := state.Self()
 	if err != nil {

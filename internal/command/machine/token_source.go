@@ -14,6 +14,7 @@ import (
 
 	"github.com/tandem-actors/tandem/internal/base/address"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
+	"github.com/tandem-actors/tandem/internal/base/usererr"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/command/cli/asking"
 	"github.com/tandem-actors/tandem/internal/command/saved"
@@ -77,14 +78,14 @@ func (s *tokenSource) fallBack(cmd *cobra.Command) {
 		case isMissing && s.state.value != "":
 			return cli.Errorf(cli.NotFound, hintNoServer, "%w", err)
 		case s.state.value != "", !isMissing && !errors.Is(err, os.ErrPermission):
-			return cli.ExplainKeys(err)
+			return usererr.ExplainKeys(err)
 		}
 		failure := ask(cmd, args)
 		if cli.CodeOf(failure) == cli.Unreachable && !s.bearer.IsSaved() && os.Getenv(asking.AddrVar) == "" { // No cluster is named.
 			if errors.Is(err, enroll.ErrNoState) {
 				return cli.Errorf(cli.NotFound, hintNoServer, "%w", err)
 			}
-			return cli.ExplainKeys(err)
+			return usererr.ExplainKeys(err)
 		}
 		return failure
 	}
@@ -130,7 +131,7 @@ func useTokens[T any](cmd *cobra.Command, s *tokenSource, use func(context.Conte
 		if v, err = use(cmd.Context(), httpapi.LocalTokens{State: s.local}); errors.Is(err, enroll.ErrNeverReady) {
 			return v, cli.Errorf(cli.Failed, "start it with: tandem server", "%w", err)
 		}
-		return v, cli.ExplainKeys(err)
+		return v, usererr.ExplainKeys(err)
 	}
 	c, err := asking.Client(s.addrs, s.timeout, s.bearer)
 	if err != nil {

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tandem-actors/tandem/internal/base/actorname"
+	"github.com/tandem-actors/tandem/internal/base/usererr"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/command/remote"
 	"github.com/tandem-actors/tandem/internal/gateway"
@@ -100,7 +101,7 @@ func (c *cancellation) run(cmd *cobra.Command, targets []string) error {
 		what, targets = "--by", []string{c.by}
 	}
 	for _, target := range targets {
-		if err := errors.Join(cli.CheckNames("--as", c.name, c.realm), cli.CheckNames(what, target, c.realm)); err != nil {
+		if err := errors.Join(usererr.CheckNames("--as", c.name, c.realm), usererr.CheckNames(what, target, c.realm)); err != nil {
 			return err
 		}
 		// Otherwise the words of a reason without quotes would cancel actors.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/base/address"
+	"github.com/tandem-actors/tandem/internal/base/usererr"
 	"github.com/tandem-actors/tandem/internal/base/weblink"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/command/remote"
@@ -94,7 +95,7 @@ func (c *connection) client() (*client.Client, error) {
 func (c *connection) withCluster(cmd *cobra.Command, service string, f func(ctx context.Context, to remote.Cluster) error) error {
 	usesGateway, err := c.usesGateway(cmd)
 	if err == nil {
-		err = cli.CheckNames("--as", c.name, c.realm)
+		err = usererr.CheckNames("--as", c.name, c.realm)
 	}
 	if err != nil {
 		return err

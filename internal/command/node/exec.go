@@ -14,6 +14,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/usererr"
 	"github.com/tandem-actors/tandem/internal/base/value"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/command/remote"
@@ -154,7 +155,7 @@ func (e *execution) parse(cmd *cobra.Command, args []string) error {
 			return cli.Errorf(cli.Usage, "give ACTOR/ENDPOINT, or leave out the slash", "%q: no endpoint after the slash", args[0])
 		}
 	}
-	if err := errors.Join(cli.CheckNames("--as", e.name, e.realm), cli.CheckNames("ACTOR", e.job.Actor, e.realm)); err != nil {
+	if err := errors.Join(usererr.CheckNames("--as", e.name, e.realm), usererr.CheckNames("ACTOR", e.job.Actor, e.realm)); err != nil {
 		return err
 	}
 	if e.stdin == stdinText && e.json == "" && e.job.Endpoint == "" {

@@ -20,6 +20,7 @@ import (
 	"github.com/tandem-actors/tandem/discovery"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/process"
+	"github.com/tandem-actors/tandem/internal/base/usererr"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/command/poolset"
 	"github.com/tandem-actors/tandem/internal/job"
@@ -139,11 +140,11 @@ func (l *local) check() error {
 		return cli.Errorf(cli.Usage, fmt.Sprintf("give a number from 1 to %d", maxNodes), "--nodes %d: out of range", l.nodes)
 	}
 	for flag, addr := range map[string]string{"http": l.http, "nats-listen": l.nats, "gateway": l.gateway} {
-		if err := cli.CheckBind(flag, addr, l.keys, false); err != nil {
+		if err := usererr.CheckBind(flag, addr, l.keys, false); err != nil {
 			return err
 		}
 	}
-	if err := cli.CheckNames("", "", l.realm); err != nil {
+	if err := usererr.CheckNames("", "", l.realm); err != nil {
 		return err
 	}
 	return normalizeOrigins(l.origins)

@@ -20,6 +20,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/duration"
 	"github.com/tandem-actors/tandem/internal/base/release"
 	"github.com/tandem-actors/tandem/internal/base/statedir"
+	"github.com/tandem-actors/tandem/internal/base/usererr"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/command/otelsetup"
 	"github.com/tandem-actors/tandem/internal/command/remote"
@@ -116,7 +117,7 @@ func (m *member) start(ctx context.Context, log *slog.Logger) (*cluster.Node, er
 
 // explain adds a hint to err, with which a node failed to start.
 func (m *member) explain(err error) error {
-	if known := cli.AboutKeys(err); known != nil {
+	if known := usererr.AboutKeys(err); known != nil {
 		return known
 	}
 	if _, ok := errors.AsType[*statedir.CorruptError](err); ok {

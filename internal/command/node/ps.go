@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/usererr"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/command/remote"
 	"github.com/tandem-actors/tandem/internal/gateway"
@@ -54,7 +55,7 @@ The state of a run also shows its attempt, why it waits, and its progress.
 		case *quiet:
 			_ = out.Set("name") // That format exists.
 		}
-		if err := cli.CheckNames("--by", q.By, c.realm); err != nil {
+		if err := usererr.CheckNames("--by", q.By, c.realm); err != nil {
 			return err
 		}
 		return c.withCluster(cmd, "node-ps", func(ctx context.Context, to remote.Cluster) error {

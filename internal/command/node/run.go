@@ -20,6 +20,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/memlimit"
+	"github.com/tandem-actors/tandem/internal/base/usererr"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/command/otelsetup"
 	"github.com/tandem-actors/tandem/internal/command/poolset"
@@ -390,10 +391,10 @@ type childReady struct {
 
 // check returns a usage error if the settings cannot work. flag names the flag with the invalid value, if there is one.
 func (r *runner) check() (flag string, err error) {
-	if err := cli.CheckNames("--name", r.name, identity.DefaultRealm); err != nil {
+	if err := usererr.CheckNames("--name", r.name, identity.DefaultRealm); err != nil {
 		return "name", err
 	}
-	if err := cli.CheckNames("", "", r.realm); err != nil {
+	if err := usererr.CheckNames("", "", r.realm); err != nil {
 		return "realm", err
 	}
 	if err := r.checkJoin(); err != nil {
@@ -451,7 +452,7 @@ func (r *runner) check() (flag string, err error) {
 		if addr == "" || flag == "direct" && addr == cluster.DirectOff {
 			continue
 		}
-		if err := cli.CheckBind(flag, addr, r.keys, r.insecure); err != nil {
+		if err := usererr.CheckBind(flag, addr, r.keys, r.insecure); err != nil {
 			return flag, err
 		}
 	}

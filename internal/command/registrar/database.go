@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tandem-actors/tandem/internal/base/statedir"
+	"github.com/tandem-actors/tandem/internal/base/usererr"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/registrar/daemon"
 	"github.com/tandem-actors/tandem/internal/registrar/history/postgres"
@@ -131,7 +132,7 @@ func explainMove(dir string, err error) error {
 	case errors.As(err, new(*store.BadBackupError)):
 		return cli.Errorf(cli.Failed, "nothing was moved; move the directory of another registrar, or restore a backup", "%s cannot be moved: %w", filepath.Join(dir, store.FileName), err)
 	}
-	return hint(fmt.Errorf("move %s: %w", dir, err), "the command can be repeated")
+	return usererr.HintOS(fmt.Errorf("move %s: %w", dir, err), "the command can be repeated")
 }
 
 // moved is the output of the command move.
@@ -173,7 +174,7 @@ from pg_dump. "tandem queue release" lets the runs begin.`,
 		}
 		queued, err := postgres.Hold(cmd.Context(), address)
 		if err != nil {
-			return hint(err, "the command can be repeated; start no registrar before it has worked")
+			return usererr.HintOS(err, "the command can be repeated; start no registrar before it has worked")
 		}
 		if err := a.out.Print(cmd.OutOrStdout(), held{cli.API, address.String(), queued}); err != nil {
 			return err
@@ -213,7 +214,7 @@ restart. Queued runs are on hold until "tandem queue release" lets them begin.`,
 		case errors.Is(err, postgres.ErrInUse):
 			return cli.Errorf(cli.Failed, "stop the registrars of its cluster first", "%w", err)
 		case err != nil:
-			return hint(err, "the command can be repeated")
+			return usererr.HintOS(err, "the command can be repeated")
 		}
 		a.remarkOnHold()
 		return a.out.Print(cmd.OutOrStdout(), held{cli.API, address.String(), queued})

@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/tandem-actors/tandem/internal/base/usererr"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/registrar/history/postgres"
 )
@@ -66,7 +67,7 @@ func (f *DatabaseFlags) Address() (*postgres.Address, error) {
 		return nil, cli.Errorf(cli.Usage, databaseHint, "the name of the file with the database is itself an address")
 	case file != "":
 		if url, err = readURL(file); err != nil {
-			return nil, hint(err, databaseHint)
+			return nil, usererr.HintOS(err, databaseHint)
 		}
 		from = file
 	case url == "" && !f.areGiven():

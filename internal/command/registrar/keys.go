@@ -10,6 +10,7 @@ import (
 
 	"github.com/tandem-actors/tandem/internal/base/keys"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
+	"github.com/tandem-actors/tandem/internal/base/usererr"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 )
 
@@ -111,7 +112,7 @@ func keysStep(name, short string, do func(dir string) error, next string) *cobra
 // fingerprints.
 func runStep(cmd *cobra.Command, out *cli.Output, dir string, do func(dir string) error, next string) error {
 	if err := do(dir); err != nil {
-		return cli.ExplainKeys(err)
+		return usererr.ExplainKeys(err)
 	}
 	if next != "" {
 		printAdvice(cmd, out, strings.ReplaceAll(next, "DIR", cli.Quote(dir)))
@@ -132,7 +133,7 @@ func show(cmd *cobra.Command, out *cli.Output, dir string) error {
 	for _, name := range []string{keys.Node, keys.Registrar} {
 		ring, err := keys.OpenKeyring(dir, name)
 		if err != nil {
-			return cli.ExplainKeys(err)
+			return usererr.ExplainKeys(err)
 		}
 		marks := ring.Fingerprints()
 		k.Files = append(k.Files, keyring{name, marks[0], append([]string{}, marks[1:]...)})
@@ -189,7 +190,7 @@ func rotateCommand() (*cobra.Command, *cli.Output) {
 				}
 			}
 			if err := keys.Change(args[0], step); err != nil {
-				return cli.ExplainKeys(err)
+				return usererr.ExplainKeys(err)
 			}
 		}
 		return show(cmd, out, args[0])

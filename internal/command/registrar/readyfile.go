@@ -9,6 +9,7 @@ import (
 	"os"
 
 	"github.com/tandem-actors/tandem/internal/base/statedir"
+	"github.com/tandem-actors/tandem/internal/base/usererr"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/registrar/daemon"
 )
@@ -35,12 +36,12 @@ func (f *readyFile) check() error {
 		return nil
 	}
 	if err != nil {
-		return hint(err, hintReadyFile)
+		return usererr.HintOS(err, hintReadyFile)
 	}
 	if info.Mode().IsRegular() && info.Size() <= maxReadyFile {
 		text, err := os.ReadFile(f.path)
 		if err != nil {
-			return hint(err, hintReadyFile)
+			return usererr.HintOS(err, hintReadyFile)
 		}
 		if isReadyFile(text) {
 			return nil
@@ -69,7 +70,7 @@ func (f *readyFile) write(r daemon.Ready) error {
 	}
 	text = append(text, '\n')
 	if err := statedir.Replace(f.path, text, 0o644); err != nil {
-		return hint(err, hintReadyFile)
+		return usererr.HintOS(err, hintReadyFile)
 	}
 	f.text = text
 	return nil
@@ -87,5 +88,5 @@ func (f *readyFile) remove() error {
 	if err == nil {
 		err = os.Remove(f.path)
 	}
-	return hint(err, hintReadyFile)
+	return usererr.HintOS(err, hintReadyFile)
 }

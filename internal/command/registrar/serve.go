@@ -3,9 +3,7 @@ package registrar
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io"
-	"io/fs"
 	"iter"
 	"log/slog"
 	"os"
@@ -16,11 +14,10 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/lease"
 	"github.com/tandem-actors/tandem/internal/base/memlimit"
-	"github.com/tandem-actors/tandem/internal/base/statedir"
+	"github.com/tandem-actors/tandem/internal/base/usererr"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/command/otelsetup"
 	"github.com/tandem-actors/tandem/internal/registrar/daemon"
-	"github.com/tandem-actors/tandem/internal/registrar/history"
 	"github.com/tandem-actors/tandem/transport"
 )
 
@@ -112,11 +109,11 @@ func (s *server) run(cmd *cobra.Command, _ []string) error {
 	s.Version = cli.ReadVersion().Version
 	s.Abort = cli.Abort(ctx)
 	if handoverAddr != "" {
-		return Explain(daemon.ServeHandover(ctx, s.Config), s.Config)
+		return daemon.Explain(daemon.ServeHandover(ctx, s.Config), s.Config)
 	}
 	s.StateRoots = stateRoots()
 	s.Ready = func(r daemon.Ready) error { return s.announce(cmd.OutOrStdout(), r) }
-	err = errors.Join(Explain(daemon.Registrar(ctx, s.Config), s.Config), s.readyFile.remove())
+	err = errors.Join(daemon.Explain(daemon.Registrar(ctx, s.Config), s.Config), s.readyFile.remove())
 	if err == nil && ctx.Err() != nil {
 		// Log: The registrar has shut down cleanly.
 		s.Logger.Info("registrar stopped", slog.Any("cause", context.Cause(ctx)))
@@ -124,51 +121,12 @@ func (s *server) run(cmd *cobra.Command, _ []string) error {
 	return err
 }
 
-// Explain gives errors of the registrar with cfg an exit code and a hint.
-func Explain(err error, cfg daemon.Config) error {
-	if e, ok := errors.AsType[*daemon.ListenError](err); ok {
-		return hint(err, hintFor(e.Port))
-	}
-	if errors.Is(err, history.ErrOtherStore) {
-		return hint(err, "give all registrars the same --database; to change it, stop all of them first, and see: tandem database move --help")
-	}
-	if errors.Is(err, statedir.ErrInUse) {
-		return hint(err, "give each registrar a --state-dir of its own")
-	}
-	if e, ok := errors.AsType[*daemon.StateError](err); ok {
-		return hint(e, "give --state-dir a directory that you can write to; if a file in it is damaged, move it away, and the registrar starts without it")
-	}
-	if known := cli.AboutKeys(err); known != nil {
-		return known
-	}
-	if e, ok := errors.AsType[*daemon.DialError](err); ok && cfg.NATS != "" {
-		code := cli.Failed
-		if errors.Is(e, context.DeadlineExceeded) {
-			code = cli.Timeout
-		}
-		return cli.Errorf(code, "start a NATS server there, or leave out --nats to use the built-in one", "%w", err)
-	}
-	return err
-}
-
-// hint adds the hint what and an exit code to an error of the operating system. It returns nil if err is nil.
-func hint(err error, what string) error {
-	switch {
-	case err == nil:
-		return nil
-	case errors.Is(err, fs.ErrPermission):
-		return cli.Errorf(cli.Permission, what, "%w", err)
-	default:
-		return cli.Errorf(cli.Failed, what, "%w", err)
-	}
-}
-
 // check returns an error for flags that cannot work, before anything starts.
 func (s *server) check(cmd *cobra.Command) (err error) {
 	if s.Database, err = s.database.Address(); err != nil {
 		return err
 	}
-	if err := cli.CheckNames("--name", s.Name, s.Realm); err != nil {
+	if err := usererr.CheckNames("--name", s.Name, s.Realm); err != nil {
 		return err
 	}
 	if err := CheckQueueFlag(&s.Config); err != nil {
@@ -205,7 +163,7 @@ func (s *server) check(cmd *cobra.Command) (err error) {
 	}
 	for _, flag := range []string{"http", "nats-listen", "gossip", "ring"} {
 		if addr, ok := binds[flag]; ok {
-			if err := cli.CheckBind(flag, addr, s.Keys, s.insecure); err != nil {
+			if err := usererr.CheckBind(flag, addr, s.Keys, s.insecure); err != nil {
 				return err
 			}
 		}
@@ -250,17 +208,6 @@ func (r ready) Table() cli.Table {
 
 // Names returns the name of the registrar.
 func (r ready) Names() iter.Seq[string] { return cli.One(r.Name) }
-
-// hintFor returns the hint for a port that could not be opened.
-func hintFor(port daemon.Port) string {
-	flag := map[daemon.Port]string{
-		daemon.PortHTTP: "--http", daemon.PortNATS: "--nats-listen", daemon.PortGossip: "--gossip", daemon.PortRing: "--ring",
-	}[port]
-	if flag == "" {
-		return "choose another port with --nats-cluster-port"
-	}
-	return fmt.Sprintf("is a registrar running already? choose another address, or a free port with %s 127.0.0.1:0", flag)
-}
 
 // AddLeaseFlag gives cmd the flag --max-lease. [CheckLeaseFlag] checks it.
 func AddLeaseFlag(cmd *cobra.Command, cfg *daemon.Config) {

@@ -16,6 +16,7 @@ import (
 	"github.com/tandem-actors/tandem/discovery"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/release"
+	"github.com/tandem-actors/tandem/internal/base/usererr"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/command/cli/asking"
 	"github.com/tandem-actors/tandem/internal/registrar/httpapi"
@@ -242,7 +243,7 @@ func (a *asker) checkOne(ctx context.Context, addr string, list *checklist) (s r
 	}
 	if err != nil {
 		s.Reason = err.Error() + "; is it running, and is that port open?"
-		if e := cli.AboutKeys(err); e != nil {
+		if e := usererr.AboutKeys(err); e != nil {
 			s.Reason = err.Error() + "; " + cli.Named(e.Hint)
 		}
 		return s, nil, nil

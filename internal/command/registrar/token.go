@@ -12,6 +12,7 @@ import (
 
 	"github.com/tandem-actors/tandem/internal/base/duration"
 	"github.com/tandem-actors/tandem/internal/base/keys"
+	"github.com/tandem-actors/tandem/internal/base/usererr"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 )
 
@@ -53,7 +54,7 @@ token, delete them; either is enough. "tandem cancel --by NAME" ends its work.`,
 		}
 		added, err := keys.NewToken{Owner: t.Name, Scopes: t.Scopes, Expires: t.Expires}.Add(args[0])
 		if err != nil {
-			if known := cli.AboutKeys(err); known != nil {
+			if known := usererr.AboutKeys(err); known != nil {
 				return known
 			}
 			return cli.Errorf(cli.Usage, "give a short name and scopes, like: tandem keys token keys alice --scope call,cancel", "%w", err)

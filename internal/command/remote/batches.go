@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/base/usererr"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/gateway/client"
 	"github.com/tandem-actors/tandem/internal/job/batches"
@@ -73,7 +74,7 @@ func (c gatewayBatches) withTimeout(ctx context.Context, timeout time.Duration) 
 func explainBatchProblem(err error) error {
 	p, ok := errors.AsType[*web.Problem](err)
 	switch {
-	case errors.As(err, new(*client.ConnectionError)) && cli.AboutKeys(err) == nil:
+	case errors.As(err, new(*client.ConnectionError)) && usererr.AboutKeys(err) == nil:
 		return cli.Errorf(cli.Unreachable, "check --gateway, and repeat the command", "%w", marked{err, cluster.ErrUnreachable})
 	case errors.As(err, new(*client.ConnectionError)):
 		return explainRead(err)

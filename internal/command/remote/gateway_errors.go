@@ -5,6 +5,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/base/release"
+	"github.com/tandem-actors/tandem/internal/base/usererr"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/gateway/client"
 	"github.com/tandem-actors/tandem/internal/job"
@@ -25,7 +26,7 @@ const HintNoGateway = "give --gateway or $TANDEM_GATEWAY the URL of a node that 
 
 // ExplainGateway gives an error of a gateway's client an exit code and a hint.
 func ExplainGateway(err error) error {
-	if known := cli.AboutKeys(err); known != nil {
+	if known := usererr.AboutKeys(err); known != nil {
 		return known
 	}
 	if lost, ok := errors.AsType[*client.ConnectionError](err); ok && lost.MayHaveArrived {

@@ -1,9 +1,14 @@
 package daemon
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"net"
+
+	"github.com/tandem-actors/tandem/internal/base/statedir"
+	"github.com/tandem-actors/tandem/internal/base/usererr"
+	"github.com/tandem-actors/tandem/internal/registrar/history"
 )
 
 // A Port is one of the addresses that a registrar listens on.
@@ -54,3 +59,41 @@ func (e *DialError) Error() string { return e.Err.Error() }
 
 // Unwrap returns the reason.
 func (e *DialError) Unwrap() error { return e.Err }
+
+// Explain gives errors of the registrar with cfg an exit code and a hint.
+func Explain(err error, cfg Config) error {
+	if e, ok := errors.AsType[*ListenError](err); ok {
+		return usererr.HintOS(err, hintFor(e.Port))
+	}
+	if errors.Is(err, history.ErrOtherStore) {
+		return usererr.HintOS(err, "give all registrars the same --database; to change it, stop all of them first, and see: tandem database move --help")
+	}
+	if errors.Is(err, statedir.ErrInUse) {
+		return usererr.HintOS(err, "give each registrar a --state-dir of its own")
+	}
+	if e, ok := errors.AsType[*StateError](err); ok {
+		return usererr.HintOS(e, "give --state-dir a directory that you can write to; if a file in it is damaged, move it away, and the registrar starts without it")
+	}
+	if known := usererr.AboutKeys(err); known != nil {
+		return known
+	}
+	if e, ok := errors.AsType[*DialError](err); ok && cfg.NATS != "" {
+		code := usererr.Failed
+		if errors.Is(e, context.DeadlineExceeded) {
+			code = usererr.Timeout
+		}
+		return usererr.Errorf(code, "start a NATS server there, or leave out --nats to use the built-in one", "%w", err)
+	}
+	return err
+}
+
+// hintFor returns the hint for a port that could not be opened.
+func hintFor(port Port) string {
+	flag := map[Port]string{
+		PortHTTP: "--http", PortNATS: "--nats-listen", PortGossip: "--gossip", PortRing: "--ring",
+	}[port]
+	if flag == "" {
+		return "choose another port with --nats-cluster-port"
+	}
+	return fmt.Sprintf("is a registrar running already? choose another address, or a free port with %s 127.0.0.1:0", flag)
+}

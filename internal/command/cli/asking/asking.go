@@ -13,6 +13,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/tandem-actors/tandem/internal/base/usererr"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/registrar/httpapi"
 )
@@ -58,7 +59,7 @@ func HintNoAnswer() string {
 // Explain gives errors of a client an exit code and a hint.
 func Explain(err error) error {
 	if e, ok := errors.AsType[*httpapi.UnreachableError](err); ok {
-		if untrusted := cli.AboutKeys(e); untrusted != nil {
+		if untrusted := usererr.AboutKeys(e); untrusted != nil {
 			return untrusted
 		}
 		return &cli.Error{Code: cli.Unreachable, Err: e, Hint: HintNoAnswer()}
