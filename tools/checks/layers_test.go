@@ -36,7 +36,8 @@ var uses = map[string][]string{
 	"internal/lookup":    libraryAnd("internal/serve", "internal/job", "internal/viewer"),
 	"internal/gateway":   libraryAnd("internal/serve", "internal/job", "internal/lookup", "internal/viewer"),
 	"internal/registrar": libraryAnd("internal/serve", "internal/job", "internal/lookup", "internal/viewer", "internal/enroll"),
-	"internal/command":   libraryAnd("internal/serve", "internal/job", "internal/lookup", "internal/gateway", "internal/registrar", "internal/enroll", "builtin"),
+	"internal/node":      libraryAnd("internal/serve", "internal/job", "internal/lookup", "internal/gateway", "internal/registrar", "internal/enroll", "builtin"), // Never internal/command: programs start nodes and servers, too.
+	"internal/command":   libraryAnd("internal/serve", "internal/job", "internal/lookup", "internal/gateway", "internal/registrar", "internal/enroll", "builtin", "internal/node"),
 	"cmd":                {"internal/base", "internal/command"},
 
 	"examples":         libraryAnd("builtin", "internal/command"),

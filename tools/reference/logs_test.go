@@ -19,7 +19,7 @@ var logTables = []struct {
 	{"machines", regexp.MustCompile(`^internal/(enroll|command/machine)`)},
 	{"history", regexp.MustCompile(`^internal/registrar/(history|dispatch)`)},
 	{"registrars", regexp.MustCompile(`^(discovery|internal/registrar|internal/command/registrar)`)},
-	{"pools", regexp.MustCompile(`^internal/(job|command/poolset)`)},
+	{"pools", regexp.MustCompile(`^internal/(job|node/poolset)`)},
 	{"http", regexp.MustCompile(`^internal/(gateway|serve|base/keys|command/otelsetup)`)},
 	{"nodes", regexp.MustCompile(``)},
 }

@@ -10,7 +10,7 @@ import (
 
 	"github.com/tandem-actors/tandem/internal/command/appcode"
 	"github.com/tandem-actors/tandem/internal/command/cli"
-	"github.com/tandem-actors/tandem/internal/command/poolset"
+	"github.com/tandem-actors/tandem/internal/node/poolset"
 )
 
 func TestFindPython_prefersTheEnvironmentOfThisCommand(t *testing.T) {

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tandem-actors/tandem/internal/command/poolset"
+	"github.com/tandem-actors/tandem/internal/node/poolset"
 )
 
 func TestChildLog_printsWhatPeopleWantToKnow(t *testing.T) {

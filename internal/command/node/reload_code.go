@@ -10,8 +10,8 @@ import (
 
 	"github.com/tandem-actors/tandem/internal/command/appcode"
 	"github.com/tandem-actors/tandem/internal/command/cli"
-	"github.com/tandem-actors/tandem/internal/command/poolset"
 	"github.com/tandem-actors/tandem/internal/job/pool"
+	"github.com/tandem-actors/tandem/internal/node/poolset"
 )
 
 const usageReload = "while you edit: reload apps and the scripts of workers when their code changes, which ends their entities"

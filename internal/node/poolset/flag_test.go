@@ -4,6 +4,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/tandem-actors/tandem/internal/base/usererr"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/job/pool"
 )
@@ -27,7 +28,7 @@ func TestWith_splitsTheCommandAsAShellDoes(t *testing.T) {
 func TestWith_refusesWhatItWouldMisread(t *testing.T) {
 	t.Parallel()
 	for _, flag := range []string{"gzip", "=gzip", "p=", "p= ", "p=sh | b", "p=sh > f", "p=sh $HOME", `p=sh "$HOME"`, "p='sh", `p=sh\`, "taken=sh", " p=sh", "p=/missing"} {
-		if _, err := (Configs{"taken": {}}).With([]string{flag}); err == nil || cli.CodeOf(err) != cli.Usage {
+		if _, err := (Configs{"taken": {}}).With([]string{flag}); err == nil || cli.CodeOf(err) != usererr.Usage {
 			t.Errorf("--pool %q: got %v", flag, err)
 		}
 	}

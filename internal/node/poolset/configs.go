@@ -15,7 +15,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	keyfiles "github.com/tandem-actors/tandem/internal/base/keys"
 	"github.com/tandem-actors/tandem/internal/base/process"
-	"github.com/tandem-actors/tandem/internal/command/cli"
+	"github.com/tandem-actors/tandem/internal/base/usererr"
 	"github.com/tandem-actors/tandem/internal/job/pool"
 )
 
@@ -26,13 +26,13 @@ type Configs map[string]pool.Config
 func (c Configs) Check() error {
 	for _, name := range slices.Sorted(maps.Keys(c)) {
 		if err := errors.Join(identity.CheckName(name), c[name].Check()); err != nil {
-			return cli.Errorf(cli.Usage, "correct the settings file; tandem config checks it", "pools.%s: %s", name, strings.ReplaceAll(err.Error(), "\n", "; "))
+			return usererr.Errorf(usererr.Usage, "correct the settings file; tandem config checks it", "pools.%s: %s", name, strings.ReplaceAll(err.Error(), "\n", "; "))
 		}
 		if c[name].PerKey && identity.CheckName(hostName(name)) != nil {
-			return cli.Errorf(cli.Usage, "give the pool a shorter name", "pools.%s: the name is too long for a pool with per_key", name)
+			return usererr.Errorf(usererr.Usage, "give the pool a shorter name", "pools.%s: the name is too long for a pool with per_key", name)
 		}
 		if command := c[name].Command; confusesNodeJS(command) {
-			return cli.Errorf(cli.Usage, "Node.js is also called nodejs; or give its path", "pools.%s: command: %s is this program, not Node.js", name, command[0])
+			return usererr.Errorf(usererr.Usage, "Node.js is also called nodejs; or give its path", "pools.%s: command: %s is this program, not Node.js", name, command[0])
 		}
 	}
 	return nil
@@ -68,7 +68,7 @@ const hintRights = "docs/pools.md says what each setting needs, under \"Rights o
 func (c Configs) Prepare() error {
 	for _, name := range slices.Sorted(maps.Keys(c)) {
 		if _, err := c[name].Prepare(); err != nil {
-			return cli.Errorf(cli.Failed, hintRights, "pools.%s: %w", name, err)
+			return usererr.Errorf(usererr.Failed, hintRights, "pools.%s: %w", name, err)
 		}
 	}
 	return nil

@@ -7,7 +7,7 @@ import (
 	"unicode"
 
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/command/cli"
+	"github.com/tandem-actors/tandem/internal/base/usererr"
 	"github.com/tandem-actors/tandem/internal/job/pool"
 )
 
@@ -20,19 +20,19 @@ func (c Configs) With(flags []string) (Configs, error) {
 		command, err := splitWords(line)
 		switch _, isTaken := c[name]; {
 		case !ok || name == "" || err == nil && len(command) == 0:
-			return c, cli.Errorf(cli.Usage, hint, "--pool %q: not NAME=COMMAND", flag)
+			return c, usererr.Errorf(usererr.Usage, hint, "--pool %q: not NAME=COMMAND", flag)
 		case identity.CheckName(name) != nil:
-			return c, cli.Errorf(cli.Usage, hint, "--pool: %w", identity.CheckName(name))
+			return c, usererr.Errorf(usererr.Usage, hint, "--pool: %w", identity.CheckName(name))
 		case err != nil:
-			return c, cli.Errorf(cli.Usage, `no shell runs the command; for one, write --pool "NAME=sh -c 'SCRIPT' sh"`, "--pool %s: %w", name, err)
+			return c, usererr.Errorf(usererr.Usage, `no shell runs the command; for one, write --pool "NAME=sh -c 'SCRIPT' sh"`, "--pool %s: %w", name, err)
 		case isTaken:
-			return c, cli.Errorf(cli.Usage, "give each pool its own name, also those in the settings file", "--pool %s: there is a pool of that name already", name)
+			return c, usererr.Errorf(usererr.Usage, "give each pool its own name, also those in the settings file", "--pool %s: there is a pool of that name already", name)
 		case c == nil:
 			c = make(Configs)
 		}
 		c[name] = pool.Config{Command: command, Protocol: pool.Lines}
 		if err := c[name].Check(); err != nil {
-			return c, cli.Errorf(cli.Usage, "give a program in $PATH, or its path", "--pool %s: %w", name, err)
+			return c, usererr.Errorf(usererr.Usage, "give a program in $PATH, or its path", "--pool %s: %w", name, err)
 		}
 	}
 	return c, nil

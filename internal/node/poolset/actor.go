@@ -9,7 +9,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/base/memlimit"
-	"github.com/tandem-actors/tandem/internal/command/cli"
+	"github.com/tandem-actors/tandem/internal/base/usererr"
 	"github.com/tandem-actors/tandem/internal/job/pool"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 )
@@ -171,15 +171,15 @@ func (s *Set) launch(name string, cfg pool.Config, start func(pool.Config, *slog
 	case err == nil:
 		return nil
 	case isRights:
-		return cli.Errorf(cli.Failed, hintRights, "%w", err)
+		return usererr.Errorf(usererr.Failed, hintRights, "%w", err)
 	case errors.Is(err, pool.ErrFork):
-		return cli.Errorf(cli.Failed, `see "Forked workers" in docs/pools.md`, "%w", err)
+		return usererr.Errorf(usererr.Failed, `see "Forked workers" in docs/pools.md`, "%w", err)
 	case cfg.Protocol == pool.HTTP:
-		return cli.Errorf(cli.Failed, `docs/workers.md says what a server must do, under "HTTP servers"`, "%w", err)
+		return usererr.Errorf(usererr.Failed, `docs/workers.md says what a server must do, under "HTTP servers"`, "%w", err)
 	case cfg.Protocol == pool.MCP:
-		return cli.Errorf(cli.Failed, `the server must speak MCP on its standard input and output; see "MCP servers" in docs/agents.md`, "%w", err)
+		return usererr.Errorf(usererr.Failed, `the server must speak MCP on its standard input and output; see "MCP servers" in docs/agents.md`, "%w", err)
 	}
-	return cli.Errorf(cli.Failed, "find out why with: tandem worker check "+cli.Verbatim(cli.Quote(cfg.Command...)), "%w", err)
+	return usererr.Errorf(usererr.Failed, "find out why with: tandem worker check "+usererr.Verbatim(usererr.Quote(cfg.Command...)), "%w", err)
 }
 
 // declare tells the queue which runs a pool takes. ready is nil while it loads.
