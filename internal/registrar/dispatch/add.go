@@ -85,7 +85,7 @@ func (s *queueState) unwait(e *store.Entry) {
 func (s *queueState) add(a *queue.Add) queue.Answer {
 	defer s.releaseLoose(a.Waiting.Parts...)
 	r := &a.Record.Run
-	if answer, isRepeat := s.findEarlier(a); isRepeat {
+	if answer, isRepeat := s.keys.findEarlier(a); isRepeat {
 		if answer.Run != nil {
 			s.shareEarlier(r, answer.Run.ID)
 		}
@@ -141,19 +141,17 @@ func (s *queueState) accept(a *queue.Add) queue.Answer {
 	if p := a.Waiting.Plan; p != nil {
 		setRetries(r, queue.Policy{}.Under(p).Retries)
 	}
-	if s.now.Sub(identity.Born(r.ID)) > oldID {
-		a.Waiting.Due = s.now.Truncate(time.Second)
+	if s.round.now.Sub(identity.Born(r.ID)) > oldID {
+		a.Waiting.Due = s.round.now.Truncate(time.Second)
 	}
 	if r.Group != "" {
-		a.Waiting.Order = s.order.NextOrder(orderOf(e), s.now.UnixMicro())
+		a.Waiting.Order = s.order.NextOrder(orderOf(e), s.round.now.UnixMicro())
 	}
 	for _, id := range a.Waiting.Parts {
 		delete(s.notes.loose, id)
 	}
-	if key := a.Record.Key; key != (journal.Hash{}) {
-		s.holders[key] = &journal.Claim{Key: key, Request: a.Record.Request, Run: r.ID, Started: true}
-	}
-	s.write(e)
+	s.keys.hold(&a.Record)
+	s.round.write(e)
 	s.wait(e)
 	s.joinSweeps(e)
 	if _, lasts := s.cfg.Room(); !lasts && !s.warned {
@@ -181,8 +179,8 @@ func (s *queueState) check(a *queue.Add, pool *queue.Pool, isDeclared bool) (ref
 		return refusal(queue.Invalid, "a queued run needs an id, and the name of an actor")
 	case slices.ContainsFunc(a.Waiting.Parts, isMissing):
 		return refusal(queue.Full, "the request of the run has taken more than %v to arrive; start it again", keepLoose)
-	case a.Record.Key != journal.Hash{} && s.holders[a.Record.Key] == nil && !s.admitsKey[r.By]:
-		return s.refuseKey()
+	case !s.keys.hasRoomFor(&a.Record):
+		return s.keys.refuseKey()
 	case !a.Checked && !isDeclared:
 		refused = s.checkName(subqueueOf(r), a.Waiting.Endpoint)
 	}

@@ -124,7 +124,7 @@ func (a *afters) poll() {
 // isAfterBatch reports whether the new run r waits for a batch of its owner.
 func (s *queueState) isAfterBatch(ctx context.Context, r *journal.Run) (bool, error) {
 	switch owner := spread.OwnerOf(r.By); {
-	case s.ownRun(r.After, owner) != nil:
+	case s.round.ownRun(r.After, owner) != nil:
 		return false, nil
 	case r.After == r.Batch || s.order.IsOpen(order.BatchKey{ID: r.After, Owner: owner}):
 		return true, nil
@@ -142,7 +142,7 @@ func (s *queueState) checkAfter(r *journal.Run, w *queue.Waiting) (refused queue
 			return refusal(queue.Invalid, "a run that waits for others needs a plan")
 		case w.IsAfterBatch && w.Plan.AfterTree:
 			return refusal(queue.Invalid, "after-tree needs a run, and %v is a batch; use after", r.After)
-		case !w.IsAfterBatch && r.After != r.ID && s.ownRun(r.After, r.By) == nil:
+		case !w.IsAfterBatch && r.After != r.ID && s.round.ownRun(r.After, r.By) == nil:
 			return refusal(queue.Invalid, "after: %s has no run or batch %v; queue that first", spread.OwnerOf(r.By), r.After)
 		}
 	}
@@ -195,7 +195,7 @@ func (s *queueState) reviewTargets(ctx context.Context) error {
 	if len(targets) == 0 {
 		return nil
 	}
-	entries, err := s.term.Get(ctx, ids, false)
+	entries, err := s.round.term.Get(ctx, ids, false)
 	if err != nil {
 		return err
 	}
@@ -220,7 +220,7 @@ func (s *queueState) isOpen(t target) bool {
 	case ofBatch:
 		return s.order.IsOpen(order.BatchKey{ID: t.id, Owner: t.owner})
 	case ofTree:
-		return s.forest.Open(tree.Root{ID: t.id, Owner: t.owner}) > 0
+		return s.ancestry.Open(tree.Root{ID: t.id, Owner: t.owner}) > 0
 	}
 	return false
 }

@@ -29,7 +29,7 @@ func (b *blockage) addRun(run, batch identity.UUID) {
 	b.add(ofRun, run)
 	b.add(ofBatch, batch)
 	b.add(ofTree, run)
-	b.add(ofTree, b.state.forest.Ancestors(run, b.owner)...)
+	b.add(ofTree, b.state.ancestry.Ancestors(run, b.owner)...)
 }
 
 // addWaiting notes that a run waits for something that is blocked. So do the runs behind it in its group.

@@ -35,9 +35,9 @@ func (s *queueState) noteJobWait(job journal.Lineage, owner string, roots []iden
 		case state.Descendants == 0 && !state.IsRootOpen:
 			delete(jobs, job)
 		case jobs == nil:
-			s.afters.jobs[t] = map[journal.Lineage]time.Time{job: s.now}
+			s.afters.jobs[t] = map[journal.Lineage]time.Time{job: s.round.now}
 		default:
-			jobs[job] = s.now
+			jobs[job] = s.round.now
 		}
 	}
 }

@@ -120,7 +120,7 @@ func (s *queueState) followShared(t target, root *journal.Run, shared *Shared) {
 
 // openInShared returns how many runs of a followed tree are open, including its root.
 func (s *queueState) openInShared(root identity.UUID, owner string) int {
-	open := s.forest.Open(tree.Root{ID: root, Owner: owner})
+	open := s.ancestry.Open(tree.Root{ID: root, Owner: owner})
 	if s.afters.shared.isOpen[root] {
 		open++
 	}
@@ -155,7 +155,7 @@ func (s *queueState) blockedBy(t target) (causes []identity.UUID, blocked map[id
 			if next.kind != ofRun {
 				continue
 			}
-			for _, root := range slices.Concat(s.forest.Ancestors(next.id, t.owner), []identity.UUID{next.id}) {
+			for _, root := range slices.Concat(s.ancestry.Ancestors(next.id, t.owner), []identity.UUID{next.id}) {
 				blocked[root]++
 				isCause = isCause || s.afters.shared.sharers[root][t]
 			}

@@ -39,31 +39,31 @@ func (a *ahead) expire(now time.Time) {
 func (a *ahead) has(id identity.UUID) bool { return a.entries[id] != nil }
 
 // readTaken adds the runs that take has chosen to the round, and the entries with the other ids. If a chosen run must come
-// from the store, the same read fills s.ahead with the next runs of its subqueue.
-func (s *queueState) readTaken(ctx context.Context, taken map[identity.UUID]taking, others []identity.UUID) error {
-	a := &s.ahead
+// from the store, the same read fills the cache with the next runs of its subqueue.
+func (rd *round) readTaken(ctx context.Context, o *order.Machine, taken map[identity.UUID]taking, others []identity.UUID) error {
+	a := &rd.ahead
 	var next []identity.UUID
 	for id, t := range taken {
 		w := &t.exchange.Wants[t.want]
 		subqueue := order.Subqueue(w.Subqueue)
-		if _, isRead := s.entries[id]; isRead {
+		if _, isRead := rd.entries[id]; isRead {
 			continue
 		}
 		switch {
 		case a.has(id):
-			s.entries[id] = a.entries[id]
+			rd.entries[id] = a.entries[id]
 		case len(next) == 0 && a.bytes < aheadBytes:
-			next = slices.DeleteFunc(s.order.Next(subqueue, w.Endpoints, min(a.taken[subqueue], aheadRuns)), a.has)
+			next = slices.DeleteFunc(o.Next(subqueue, w.Endpoints, min(a.taken[subqueue], aheadRuns)), a.has)
 		}
 	}
 	for _, t := range taken {
 		a.taken[order.Subqueue(t.exchange.Wants[t.want].Subqueue)]++
 	}
-	if err := s.read(ctx, slices.Concat(slices.Collect(maps.Keys(taken)), others, next)); err != nil {
+	if err := rd.read(ctx, slices.Concat(slices.Collect(maps.Keys(taken)), others, next)); err != nil {
 		return err
 	}
 	for _, id := range next {
-		if e := s.runAt(id); e != nil && isCacheable(e) && s.writes[id] == nil {
+		if e := rd.runAt(id); e != nil && isCacheable(e) && rd.writes[id] == nil {
 			a.entries[id] = e
 			a.bytes += e.Size()
 		}

@@ -47,7 +47,7 @@ func TestAhead_hasNothingForSlowRuns(t *testing.T) {
 		a := w.join("a", "job")
 		for _, id := range w.addMany(5) {
 			w.finishes(a, id)
-			if n := len(w.queueState.ahead.entries); n > 0 {
+			if n := len(w.queueState.round.ahead.entries); n > 0 {
 				t.Fatalf("%d runs were read ahead", n)
 			}
 			w.pass(aheadLasts)
@@ -78,7 +78,7 @@ func TestAhead_Q2_hasNoRunThatANodeMayReport(t *testing.T) {
 			w.ask(returns(r))
 		}
 		w.finishes(a, ids[0])
-		if n := len(w.queueState.ahead.entries); n > 0 {
+		if n := len(w.queueState.round.ahead.entries); n > 0 {
 			t.Errorf("it keeps %d runs that a node has had", n)
 		}
 	})

@@ -33,7 +33,7 @@ func newReaders() readers {
 // room and the reader has not left. An attached reader also keeps the run from being canceled as unattended.
 func (s *queueState) await(c *call, r *queue.Await) {
 	id := r.Run
-	e := s.runAt(id)
+	e := s.round.runAt(id)
 	if e == nil {
 		c.answer = refusal(queue.Unknown, "the queue has no run %v", id)
 		c.answer.IsGatewayAway = r.Gateway != "" && !s.liveNames().isAlive[r.Gateway]
@@ -43,9 +43,9 @@ func (s *queueState) await(c *call, r *queue.Await) {
 	if !isQueued(e) {
 		return
 	}
-	until := s.now.Add(queue.Park)
+	until := s.round.now.Add(queue.Park)
 	if d := e.Waiting.Unattended; d > 0 && r.Attached { // A reader may leave without a word, so it must ask often.
-		until = s.now.Add(min(d/2, choresEvery))
+		until = s.round.now.Add(min(d/2, choresEvery))
 		s.attend(e, r, until)
 	}
 	if s.readers.count < maxParked && r.Left == 0 {
@@ -58,7 +58,7 @@ func (s *queueState) await(c *call, r *queue.Await) {
 // wakeReaders answers the readers of the runs that no longer wait. If chores are due, it also answers those that have
 // waited long enough, without a run.
 func (s *queueState) wakeReaders(isDue bool) {
-	for id, e := range s.writes {
+	for id, e := range s.round.writes {
 		if len(s.readers.parked[id]) > 0 && !e.IsWaiting() {
 			s.answerReaders(id, publicRun(e), func(reader) bool { return true })
 		}
@@ -67,7 +67,7 @@ func (s *queueState) wakeReaders(isDue bool) {
 		return
 	}
 	for id := range s.readers.parked {
-		s.answerReaders(id, nil, func(r reader) bool { return !s.now.Before(r.until) })
+		s.answerReaders(id, nil, func(r reader) bool { return !s.round.now.Before(r.until) })
 	}
 }
 

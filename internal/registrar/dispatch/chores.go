@@ -24,7 +24,6 @@ const (
 type chores struct {
 	done, expired time.Time
 	isQuick       bool            // The next ones are due after offerEvery.
-	heard         time.Time       // What the clock of the last sender of a request has said.
 	held          []identity.UUID // The runs on hold that checkHeld reads next.
 	mustRecount   bool            // A run has stopped waiting, and what it has taken in the store is not known.
 	resumeGroups  func()          // Ends the pause with which the term has begun.
@@ -35,22 +34,22 @@ type chores struct {
 func (s *queueState) nextChores() (_ time.Duration, isSooner bool) {
 	wasQuick := s.chores.isQuick
 	if s.chores.isQuick = s.order.IsReady(); s.chores.isQuick {
-		return offerEvery, !wasQuick && s.now.Sub(s.chores.done) < choresEvery-offerEvery
+		return offerEvery, !wasQuick && s.round.now.Sub(s.chores.done) < choresEvery-offerEvery
 	}
 	return choresEvery, false
 }
 
 // doChores does what is due by time.
 func (s *queueState) doChores(ctx context.Context) error {
-	if s.now.Sub(s.chores.done) < choresEvery {
+	if s.round.now.Sub(s.chores.done) < choresEvery {
 		return nil
 	}
-	s.chores.done = s.now
-	if !s.now.Before(s.chores.resumeAt) {
+	s.chores.done = s.round.now
+	if !s.round.now.Before(s.chores.resumeAt) {
 		s.chores.resumeGroups()
 	}
 	for ids := range slices.Chunk(slices.Collect(maps.Keys(s.assigned)), 4*roundRuns) {
-		entries, err := s.term.Get(ctx, ids, false)
+		entries, err := s.round.term.Get(ctx, ids, false)
 		if err != nil {
 			return err
 		}
@@ -67,14 +66,14 @@ func (s *queueState) doChores(ctx context.Context) error {
 		s.usage = newUsage()
 	}
 	s.afters.poll()
-	s.afters.jobs.expire(s.now)
+	s.afters.jobs.expire(s.round.now)
 	s.checkLacks()
 	s.cancelUnattended()
 	s.health.Retain(func(actor string, node identity.NodeID) bool {
 		return slices.ContainsFunc(s.actorsOf(actor), func(a identity.ActorID) bool { return a.Node == node })
 	})
-	if s.now.Sub(s.chores.expired) >= expireEvery {
-		s.chores.expired = s.now
+	if s.round.now.Sub(s.chores.expired) >= expireEvery {
+		s.chores.expired = s.round.now
 		s.expireNotes()
 		s.expireMarks()
 		s.expireOriginals()
@@ -97,7 +96,7 @@ func (s *queueState) checkHeld(ctx context.Context) error {
 	if len(ids) == 0 {
 		return nil
 	}
-	entries, err := s.term.Get(ctx, ids, false)
+	entries, err := s.round.term.Get(ctx, ids, false)
 	for _, e := range entries {
 		s.dropHeld(e)
 	}
@@ -128,7 +127,7 @@ func (s *queueState) recount(ctx context.Context) error {
 // expireRuns ends the runs that have waited for too long. The clock of another process must agree, so that one wrong
 // clock does not end the whole queue.
 func (s *queueState) expireRuns() {
-	now := slices.MinFunc([]time.Time{s.now, s.chores.heard}, time.Time.Compare)
+	now := s.round.confirmedTime()
 	limit := store.FirstID(now.Add(-queue.MaxWait))
 	s.endAll(s.order.ExtractOlder(limit), ending{state: journal.RunDeadline, reason: "it has waited in the queue for 7 days"})
 }

@@ -55,10 +55,10 @@ func (s *queueState) end(e *store.Entry, how ending) {
 	r.Canceller = how.canceller
 	r.Reason = how.reason
 	r.Replaced = how.isReplaced
-	r.Ended = s.now.UTC()
+	r.Ended = s.round.now.UTC()
 	e.Waiting = nil
 	e.Restored = false
-	s.write(e)
+	s.round.write(e)
 	s.closed(r)
 }
 
@@ -82,7 +82,7 @@ func isQueued(e *store.Entry) bool { return e.IsWaiting() && e.Waiting != nil }
 // cancel cancels the runs that c selects, as far as they have not begun. One run is canceled in this round. The cancel of
 // a batch or an owner may take several rounds.
 func (s *queueState) cancel(c *journal.KeptCancel) queue.Answer {
-	switch e := s.runAt(c.Run); {
+	switch e := s.round.runAt(c.Run); {
 	case c.Run == identity.UUID{} && c.Batch == identity.UUID{} && c.Owner == "":
 		return refusal(queue.Invalid, "a cancel needs a run, a batch or an owner")
 	case c.Run == identity.UUID{}:
@@ -90,9 +90,9 @@ func (s *queueState) cancel(c *journal.KeptCancel) queue.Answer {
 	case e == nil:
 		return refusal(queue.Unknown, "the queue has no run %v", c.Run)
 	case s.cancelOne(e, c):
-		return queue.Answer{Run: publicRun(s.runAt(c.Run)), Count: 1}
+		return queue.Answer{Run: publicRun(s.round.runAt(c.Run)), Count: 1}
 	default:
-		return queue.Answer{Run: publicRun(s.runAt(c.Run))}
+		return queue.Answer{Run: publicRun(s.round.runAt(c.Run))}
 	}
 }
 
@@ -132,9 +132,9 @@ func (s *queueState) cancelOne(e *store.Entry, c *journal.KeptCancel) bool {
 	case e.Waiting.Cancel == nil:
 		e = revise(e, queue.CancelVersionStep)
 		e.Waiting.Cancel = cancelFor(e.ID(), c)
-		s.write(e)
+		s.round.write(e)
 		if a := s.assigned[e.ID()]; a != nil && a.cancel == nil {
-			a.cancel, a.sendAt = e.Waiting.Cancel, s.now.Add(queue.AnswerTimeout)
+			a.cancel, a.sendAt = e.Waiting.Cancel, s.round.now.Add(queue.AnswerTimeout)
 		}
 	}
 	return false
@@ -203,7 +203,7 @@ func (s *queueState) release(of queue.Selection) queue.Answer {
 		}
 		return queue.Answer{}
 	}
-	e := s.runAt(of.Run)
+	e := s.round.runAt(of.Run)
 	if e == nil {
 		return refusal(queue.Unknown, "the queue has no run %v", of.Run)
 	}
@@ -234,7 +234,7 @@ func (s *queueState) releaseOne(e *store.Entry) bool {
 	e = revise(e, 1)
 	e.Restored = false
 	e.Waiting.Released = true
-	s.write(e)
+	s.round.write(e)
 	s.wait(e)
 	return true
 }
@@ -275,8 +275,8 @@ func (s *queueState) sweepNext() (ids []identity.UUID) {
 func (s *queueState) sweep(calls []*call) {
 	room := roundRuns
 	for _, w := range s.sweeps {
-		for ; len(w.ids) > 0 && room > 0 && s.written < roundWritten; w.ids, room = w.ids[1:], room-1 {
-			if e := s.runAt(w.ids[0]); e != nil && w.apply(e) {
+		for ; len(w.ids) > 0 && room > 0 && !s.round.isFull(); w.ids, room = w.ids[1:], room-1 {
+			if e := s.round.runAt(w.ids[0]); e != nil && w.apply(e) {
 				w.count++
 				if w.key != nil && len(w.changed) < maxChanged {
 					w.changed = append(w.changed, e.ID())
@@ -306,13 +306,13 @@ func (s *queueState) sweep(calls []*call) {
 		c.answer.More = len(w.ids) > 0 || s.awaitsOtherSweep(w)
 		w.count = 0
 		c.answer.Ended, w.changed = w.changed, nil
-		w.touched = s.now
+		w.touched = s.round.now
 		if !c.answer.More {
 			w.key = nil
 		}
 	}
 	s.sweeps = slices.DeleteFunc(s.sweeps, func(w *sweep) bool {
-		return len(w.ids) == 0 && (w.key == nil || s.now.Sub(w.touched) > keepSweep)
+		return len(w.ids) == 0 && (w.key == nil || s.round.now.Sub(w.touched) > keepSweep)
 	})
 }
 

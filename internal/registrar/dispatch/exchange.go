@@ -35,7 +35,7 @@ func (a *assignment) isLost() bool { return !a.freeAt.IsZero() }
 
 func (s *queueState) assignmentOf(e *store.Entry) *assignment {
 	r := &e.Record.Run
-	a := &assignment{since: s.now, run: journal.Run{ID: r.ID, Actor: r.Actor, By: r.By, Batch: r.Batch, Group: r.Group, Node: r.Node, State: r.State, Stored: r.Stored}}
+	a := &assignment{since: s.round.now, run: journal.Run{ID: r.ID, Actor: r.Actor, By: r.By, Batch: r.Batch, Group: r.Group, Node: r.Node, State: r.State, Stored: r.Stored}}
 	if e.Waiting != nil {
 		a.parts = e.Waiting.Parts
 		a.cancel = e.Waiting.Cancel
@@ -90,9 +90,9 @@ func (s *queueState) finish(a *assignment, end *journal.RunRecord) {
 	s.closed(&a.run)
 	if a.run.Stored && r.State == journal.RunLost && a.run.Group != "" {
 		if a.freeAt.IsZero() {
-			a.freeAt = s.now.Add(lostPause)
+			a.freeAt = s.round.now.Add(lostPause)
 		}
-		if s.now.Before(a.freeAt) {
+		if s.round.now.Before(a.freeAt) {
 			return
 		}
 	}
@@ -111,14 +111,14 @@ func (s *queueState) noteHealth(a *assignment, end *journal.RunRecord) {
 	if earlier := r.Earlier(); len(earlier) > 0 && isFailure(earlier[len(earlier)-1].State) {
 		outcome.FailedOn = earlier[len(earlier)-1].Node
 	}
-	s.health.Ended(s.now, order.Subqueue(subqueueOf(&a.run)), a.run.Actor.Node, outcome)
+	s.health.Ended(s.round.now, order.Subqueue(subqueueOf(&a.run)), a.run.Actor.Node, outcome)
 }
 
 func isFailure(state string) bool { return state == journal.RunFailed || state == journal.RunDeadline }
 
 // takeBack lets a run wait again that node has returned.
 func (s *queueState) takeBack(node identity.NodeID, r queue.Return) {
-	e := s.runAt(r.Run)
+	e := s.round.runAt(r.Run)
 	if e == nil || !e.IsOpen() || e.Waiting == nil { // It is over, or has begun.
 		return
 	}
@@ -141,7 +141,7 @@ func (s *queueState) requeue(e *store.Entry) {
 	run.LostAfter, run.KilledAfter = 0, 0
 	s.untrack(run.ID)
 	s.dropOriginal(run.ID)
-	s.write(e)
+	s.round.write(e)
 	s.wait(e) // First, so that its batch keeps its limit.
 	s.order.End(run.ID)
 	c := e.Waiting.Cancel
@@ -170,7 +170,7 @@ func (s *queueState) take(calls []*call) map[identity.UUID]taking {
 		for i, w := range x.Wants {
 			subqueue := order.Subqueue(w.Subqueue)
 			s.addNeeds(&w)
-			n, isFree := s.health.Allow(s.now, subqueue, w.Actor.Node, w.Workers)
+			n, isFree := s.health.Allow(s.round.now, subqueue, w.Actor.Node, w.Workers)
 			for ; n > 0 && room > 0 && len(taken) < roundAssigned; n, room = n-1, room-1 {
 				id, ok := s.takeFor(&w, isFree)
 				if !ok {
@@ -238,7 +238,7 @@ func (s *queueState) assign(taken map[identity.UUID]taking) {
 		ids[t.rank] = id
 	}
 	for _, id := range ids {
-		e, t := s.runAt(id), taken[id]
+		e, t := s.round.runAt(id), taken[id]
 		if e == nil || !isQueued(e) { // Its entry is damaged, or a node had it before a restore.
 			s.order.End(id)
 			if e != nil && !e.IsWaiting() {
@@ -248,7 +248,7 @@ func (s *queueState) assign(taken map[identity.UUID]taking) {
 			}
 			continue
 		}
-		if s.hasCome(expiryOf(&e.Record.Run)) { // Its alarm has not had its turn.
+		if s.round.hasCome(expiryOf(&e.Record.Run)) { // Its alarm has not had its turn.
 			s.order.End(id)
 			s.end(e, expired)
 			continue
@@ -264,7 +264,7 @@ func (s *queueState) assign(taken map[identity.UUID]taking) {
 		run.To = x.Node
 		run.Actor = x.Wants[t.want].Actor
 		s.applyRunPolicy(e, &x.Wants[t.want], &waiting)
-		s.write(e)
+		s.round.write(e)
 		s.track(e)
 		t.call.answer.Assigned = append(t.call.answer.Assigned, queue.Assignment{Want: t.want, Run: *publicRun(e), Waiting: waiting})
 	}
@@ -276,7 +276,7 @@ func (s *queueState) checkAssigned(ids []identity.UUID, entries []*store.Entry) 
 	for i, e := range entries {
 		a := s.assigned[ids[i]]
 		switch {
-		case e == nil && !a.run.Stored && s.now.Sub(a.since) < joinWithin:
+		case e == nil && !a.run.Stored && s.round.now.Sub(a.since) < joinWithin:
 			continue
 		case e == nil || e.Record == nil: // Only runs that are over are removed.
 			s.finish(a, &journal.RunRecord{Run: journal.Run{ID: ids[i], State: journal.RunLost}})
@@ -286,8 +286,8 @@ func (s *queueState) checkAssigned(ids []identity.UUID, entries []*store.Entry) 
 			continue
 		case e.Waiting == nil:
 			s.noteBegun(a)
-		case s.now.Sub(a.since) >= choresEvery:
-			if n := s.noticeFor(a.run.Node); len(n.Unbegun) < roundRuns {
+		case s.round.now.Sub(a.since) >= choresEvery:
+			if n := s.round.noticeFor(a.run.Node); len(n.Unbegun) < roundRuns {
 				n.Unbegun = append(n.Unbegun, queue.Return{Run: ids[i], Version: a.moves})
 			}
 		}
@@ -308,16 +308,16 @@ func (s *queueState) noteBegun(a *assignment) {
 	}
 	a.parts, a.run.State = nil, journal.RunRunning
 	if a.run.Stored {
-		s.health.Works(s.now, order.Subqueue(subqueueOf(&a.run)), a.run.Actor.Node, a.since)
+		s.health.Works(s.round.now, order.Subqueue(subqueueOf(&a.run)), a.run.Actor.Node, a.since)
 	}
 }
 
 // passCancel sends the cancel of a to its node, if it has one.
 func (s *queueState) passCancel(a *assignment) {
-	if a.cancel == nil || s.now.Before(a.sendAt) {
+	if a.cancel == nil || s.round.now.Before(a.sendAt) {
 		return
 	}
-	if n := s.noticeFor(a.run.Node); len(n.Cancels) < journal.MaxCancels {
+	if n := s.round.noticeFor(a.run.Node); len(n.Cancels) < journal.MaxCancels {
 		n.Cancels = append(n.Cancels, *a.cancel)
 	}
 }

@@ -7,9 +7,30 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/spread"
 	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/registrar/dispatch/order"
+	"github.com/tandem-actors/tandem/internal/registrar/dispatch/tree"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 	"github.com/tandem-actors/tandem/journal"
 )
+
+// A keyTable makes sure that an idempotency key or an id starts only one run. It has only the keys of the current round.
+type keyTable struct {
+	cfg      *Config
+	round    *round
+	order    *order.Machine
+	ancestry *tree.Index
+
+	holders   map[journal.Hash]*journal.Claim // The claim of each key that is taken.
+	admitsKey map[string]bool                 // Whether each owner has room for a further key.
+}
+
+func newKeyTable(cfg *Config, rd *round, o *order.Machine, ancestry *tree.Index) *keyTable {
+	return &keyTable{
+		cfg: cfg, round: rd, order: o, ancestry: ancestry,
+		holders:   make(map[journal.Hash]*journal.Claim),
+		admitsKey: make(map[string]bool),
+	}
+}
 
 // key returns the idempotency key that c asks for, or zero, and its owner.
 func (c *call) key() (_ journal.Hash, owner string) {
@@ -22,8 +43,10 @@ func (c *call) key() (_ journal.Hash, owner string) {
 	return journal.Hash{}, ""
 }
 
-// readKeys adds to the round the claims and runs that hold the keys of calls, and whether the owners have room for more.
-func (s *queueState) readKeys(ctx context.Context, calls []*call) error {
+// read adds to the round the claims and runs that hold the keys of calls, and whether the owners have room for more.
+func (kt *keyTable) read(ctx context.Context, calls []*call) error {
+	clear(kt.holders)
+	clear(kt.admitsKey)
 	var keys []journal.Hash
 	for _, c := range calls {
 		key, owner := c.key()
@@ -31,43 +54,43 @@ func (s *queueState) readKeys(ctx context.Context, calls []*call) error {
 			continue
 		}
 		keys = append(keys, key)
-		if _, isRead := s.admitsKey[owner]; isRead {
+		if _, isRead := kt.admitsKey[owner]; isRead {
 			continue
 		}
-		err := s.term.AdmitsKey(ctx, owner)
+		err := kt.round.term.AdmitsKey(ctx, owner)
 		if err != nil && !errors.Is(err, store.ErrNoRoomForKey) {
 			return err
 		}
-		s.admitsKey[owner] = err == nil
+		kt.admitsKey[owner] = err == nil
 	}
 	if len(keys) == 0 {
 		return nil
 	}
-	holders, err := s.term.Holders(ctx, keys)
+	holders, err := kt.round.term.Holders(ctx, keys)
 	if err != nil {
 		return err
 	}
 	var runs []identity.UUID
 	for i, holder := range holders {
 		if holder != nil {
-			s.holders[keys[i]] = holder
+			kt.holders[keys[i]] = holder
 			runs = append(runs, holder.Run)
 		}
 	}
-	return s.read(ctx, runs)
+	return kt.round.read(ctx, runs)
 }
 
 // findEarlier answers a if an earlier start has its key or its id. If a reports an abandoned claim, whose node may have
 // begun the run, nothing is queued: the run is only listed as one of that node.
-func (s *queueState) findEarlier(a *queue.Add) (_ queue.Answer, isFound bool) {
+func (kt *keyTable) findEarlier(a *queue.Add) (_ queue.Answer, isFound bool) {
 	if a.Abandoned != (identity.UUID{}) {
-		s.listAbandoned(a)
+		kt.listAbandoned(a)
 		return queue.Answer{}, true
 	}
-	r, holder := &a.Record.Run, s.holders[a.Record.Key]
-	e := s.runAt(r.ID)
+	r, holder := &a.Record.Run, kt.holders[a.Record.Key]
+	e := kt.round.runAt(r.ID)
 	if holder != nil {
-		e = s.runAt(holder.Run)
+		e = kt.round.runAt(holder.Run)
 	}
 	switch {
 	case holder != nil && e == nil && !isReservedFor(holder, r.ID):
@@ -76,7 +99,7 @@ func (s *queueState) findEarlier(a *queue.Add) (_ queue.Answer, isFound bool) {
 		return refused, true
 	case holder != nil && holder.Request != a.Record.Request:
 		return refusal(queue.KeyReused, "the key was used for another request"), true
-	case e == nil && (s.isTaken(r.ID, r.By) || r.ID == r.Batch):
+	case e == nil && (kt.isTaken(r.ID, r.By) || r.ID == r.Batch):
 		return refuseID(r.ID), true
 	case e == nil:
 		return queue.Answer{}, false
@@ -88,13 +111,13 @@ func (s *queueState) findEarlier(a *queue.Add) (_ queue.Answer, isFound bool) {
 
 // listAbandoned stores the run of a as running on the node that has claimed its key and then gone silent. That node may have
 // begun the run, so it must not be queued.
-func (s *queueState) listAbandoned(a *queue.Add) {
-	r, holder := &a.Record.Run, s.holders[a.Record.Key]
-	if holder == nil || holder.Attempt != a.Abandoned || s.entries[r.ID] != nil {
+func (kt *keyTable) listAbandoned(a *queue.Add) {
+	r, holder := &a.Record.Run, kt.holders[a.Record.Key]
+	if holder == nil || holder.Attempt != a.Abandoned || kt.round.entries[r.ID] != nil {
 		return // The node has released the key meanwhile, or has reported the run.
 	}
 	r.State, r.Node = journal.RunRunning, holder.Node
-	s.write(&store.Entry{Record: &a.Record, Source: store.FromEvent}) // Any report of that node replaces it.
+	kt.round.write(&store.Entry{Record: &a.Record, Source: store.FromEvent}) // Any report of that node replaces it.
 }
 
 // isReservedFor reports whether c holds its key for run, and has not yet allowed any node to begin that run.
@@ -119,37 +142,49 @@ func isSameStart(a, b *journal.RunRecord) bool {
 
 // claim stores c, unless its key is held for another run. It stores a further claim for the same run, too, because the
 // release of the first one may be on its way. But only one claim lets a node begin the run.
-func (s *queueState) claim(c *journal.Claim) queue.Answer {
-	holder, old := s.holders[c.Key], s.entries[c.Attempt]
+func (kt *keyTable) claim(c *journal.Claim) queue.Answer {
+	holder, old := kt.holders[c.Key], kt.round.entries[c.Attempt]
 	switch {
 	case c.Key == journal.Hash{} || c.Run == identity.UUID{} || c.Attempt == identity.UUID{}:
 		return refusal(queue.Invalid, "a claim needs a key, a run and an id")
 	case holder != nil && excludes(holder, c):
 		return queue.Answer{Holder: holder}
-	case c.Keeps && s.isTaken(c.Run, c.Owner):
+	case c.Keeps && kt.isTaken(c.Run, c.Owner):
 		return refuseID(c.Run)
 	case old != nil && (old.Claim == nil || old.Released):
 		return refusal(queue.Invalid, "a claim needs a new id, and %v has been used", c.Attempt)
-	case holder == nil && !s.admitsKey[c.Owner]:
-		return s.refuseKey()
+	case holder == nil && !kt.admitsKey[c.Owner]:
+		return kt.refuseKey()
 	case holder == nil:
-		s.holders[c.Key] = c
+		kt.holders[c.Key] = c
 	}
-	s.write(&store.Entry{Claim: c})
+	kt.round.write(&store.Entry{Claim: c})
 	return queue.Answer{}
 }
 
-func (s *queueState) refuseKey() queue.Answer {
-	return refusal(queue.NoRoomForKey, "registrar %s: %v", s.cfg.Name, store.ErrNoRoomForKey)
+// hold records that the new run has taken its key, if it has one. So a repeat in the same round finds it.
+func (kt *keyTable) hold(r *journal.RunRecord) {
+	if r.Key != (journal.Hash{}) {
+		kt.holders[r.Key] = &journal.Claim{Key: r.Key, Request: r.Request, Run: r.Run.ID, Started: true}
+	}
+}
+
+// hasRoomFor reports whether the store can take the key of a new run. A key that is claimed already needs no more room.
+func (kt *keyTable) hasRoomFor(r *journal.RunRecord) bool {
+	return r.Key == journal.Hash{} || kt.holders[r.Key] != nil || kt.admitsKey[r.Run.By]
+}
+
+func (kt *keyTable) refuseKey() queue.Answer {
+	return refusal(queue.NoRoomForKey, "registrar %s: %v", kt.cfg.Name, store.ErrNoRoomForKey)
 }
 
 // isTaken reports whether a new run of the caller by cannot have id. It would hide a batch with that id, the tree of a
 // job, or the failed call of another owner.
-func (s *queueState) isTaken(id identity.UUID, by string) bool {
-	if e := s.entries[queue.CallID(id)]; e.IsCall() && spread.OwnerOf(e.Call().By) != spread.OwnerOf(by) {
+func (kt *keyTable) isTaken(id identity.UUID, by string) bool {
+	if e := kt.round.entries[queue.CallID(id)]; e.IsCall() && spread.OwnerOf(e.Call().By) != spread.OwnerOf(by) {
 		return true
 	}
-	return s.entries[id] != nil || s.order.HasBatch(id) || s.forest.IsAncestor(id)
+	return kt.round.entries[id] != nil || kt.order.HasBatch(id) || kt.ancestry.IsAncestor(id)
 }
 
 func refuseID(id identity.UUID) queue.Answer {

@@ -61,11 +61,11 @@ func expiryOf(r *journal.Run) time.Time {
 }
 
 // hasCome reports whether t is set, and not in the future.
-func (s *queueState) hasCome(t time.Time) bool { return !t.IsZero() && !s.now.Before(t) }
+func (rd *round) hasCome(t time.Time) bool { return !t.IsZero() && !rd.now.Before(t) }
 
-// in returns the time after d, as the store keeps it.
-func (s *queueState) in(d time.Duration) time.Time {
-	return s.now.Add(d + time.Millisecond - 1).UTC().Truncate(time.Millisecond)
+// timeAfter returns the time after d, as the store keeps it.
+func (rd *round) timeAfter(d time.Duration) time.Time {
+	return rd.now.Add(d + time.Millisecond - 1).UTC().Truncate(time.Millisecond)
 }
 
 // setTimes sets the times of a new run. It returns its refusal, or the zero Answer.
@@ -76,14 +76,14 @@ func (s *queueState) setTimes(r *journal.Run, w *queue.Waiting) (refused queue.A
 	}
 	r.NotBefore, r.Expires = p.At.UTC(), p.ExpiresAt.UTC()
 	if p.Delay > 0 {
-		r.NotBefore, w.Pause = s.in(p.Delay), p.Delay
+		r.NotBefore, w.Pause = s.round.timeAfter(p.Delay), p.Delay
 	}
 	if p.ExpiresIn > 0 {
-		r.Expires = s.in(p.ExpiresIn)
+		r.Expires = s.round.timeAfter(p.ExpiresIn)
 	}
-	w.IsDelayed = r.NotBefore.After(s.now)
+	w.IsDelayed = r.NotBefore.After(s.round.now)
 	switch {
-	case r.NotBefore.After(s.in(queue.MaxDelay)):
+	case r.NotBefore.After(s.round.timeAfter(queue.MaxDelay)):
 		return refusal(queue.Invalid, "the run would be due in more than ten years; give an earlier time")
 	case w.IsDelayed && !r.Expires.IsZero() && !r.Expires.After(r.NotBefore):
 		return refusal(queue.Invalid, "the run would expire before it is due; let it expire later, counted from now")
@@ -97,11 +97,11 @@ func (s *queueState) setAlarm(e *store.Entry) {
 	at := expiryOf(r)
 	switch {
 	case hasLostPlan(w):
-		at = s.now
+		at = s.round.now
 	case w.IsDelayed:
 		at = s.endOfDelay(e)
 	case w.Avoid != "":
-		at = s.now.Add(avoidFor)
+		at = s.round.now.Add(avoidFor)
 	}
 	if !at.IsZero() {
 		s.later.alarms.Add(r.ID, at)
@@ -111,14 +111,14 @@ func (s *queueState) setAlarm(e *store.Entry) {
 // endOfDelay returns when the delayed run e is due. It waits no longer than its pause, whatever the clock does.
 func (s *queueState) endOfDelay(e *store.Entry) time.Time {
 	r, pause := &e.Record.Run, e.Waiting.Pause
-	left := r.NotBefore.Sub(s.now)
+	left := r.NotBefore.Sub(s.round.now)
 	if pause > 0 && left > pause+clockStep && s.later.latest[r.ID].IsZero() {
-		s.later.latest[r.ID] = s.now.Add(pause)
+		s.later.latest[r.ID] = s.round.now.Add(pause)
 	}
 	if latest, ok := s.later.latest[r.ID]; ok {
-		left = min(left, latest.Sub(s.now))
+		left = min(left, latest.Sub(s.round.now))
 	}
-	return s.now.Add(left)
+	return s.round.now.Add(left)
 }
 
 // dropAlarm undoes setAlarm.
@@ -133,23 +133,23 @@ func (s *queueState) dropAlarm(e *store.Entry) {
 // since its last call with that of the wall clock.
 func (s *queueState) checkClock() {
 	last := s.later.read
-	s.later.read = s.now
-	if s.now.Sub(last)-s.now.Round(0).Sub(last) >= clockStep {
-		s.later.alarms.MoveAll(s.now)
+	s.later.read = s.round.now
+	if s.round.now.Sub(last)-s.round.now.Round(0).Sub(last) >= clockStep {
+		s.later.alarms.MoveAll(s.round.now)
 	}
 }
 
 // wakeDue changes some runs whose alarms are due (Q16).
 func (s *queueState) wakeDue(ctx context.Context) error {
 	s.checkClock()
-	due := s.later.alarms.TakeDue(s.now, roundRuns)
-	if err := s.read(ctx, slices.Clone(due)); err != nil {
+	due := s.later.alarms.TakeDue(s.round.now, roundRuns)
+	if err := s.round.read(ctx, slices.Clone(due)); err != nil {
 		return err
 	}
 	for _, id := range due {
-		if s.written >= roundWritten {
-			s.later.alarms.Add(id, s.now)
-		} else if e := s.runAt(id); s.stillWaits(e) {
+		if s.round.isFull() {
+			s.later.alarms.Add(id, s.round.now)
+		} else if e := s.round.runAt(id); s.stillWaits(e) {
 			s.wake(e)
 		}
 	}
@@ -167,11 +167,11 @@ func (s *queueState) wake(e *store.Entry) {
 	switch r, w := &e.Record.Run, e.Waiting; {
 	case hasLostPlan(w):
 		s.end(e, planLost)
-	case s.hasCome(expiryOf(r)):
+	case s.round.hasCome(expiryOf(r)):
 		if !e.Restored { // A run on hold may have begun since the backup. Its release sets a new alarm.
 			s.end(e, expired)
 		}
-	case w.IsDelayed && s.hasCome(s.endOfDelay(e)):
+	case w.IsDelayed && s.round.hasCome(s.endOfDelay(e)):
 		hasOther := slices.ContainsFunc(s.actorsOf(r.Actor.Name), func(a identity.ActorID) bool { return a.Node.Name != w.Avoid })
 		s.advance(e, func(w *queue.Waiting) {
 			w.IsDelayed = false
@@ -193,7 +193,7 @@ func (s *queueState) advance(e *store.Entry, change func(*queue.Waiting)) {
 	e = revise(e, 1)
 	change(e.Waiting)
 	// A clock that is behind must not shorten the wait.
-	e.Waiting.Due = slices.MaxFunc([]time.Time{s.now, e.Record.Run.NotBefore, e.Record.Run.Since}, time.Time.Compare).Truncate(time.Second)
-	s.write(e)
+	e.Waiting.Due = slices.MaxFunc([]time.Time{s.round.now, e.Record.Run.NotBefore, e.Record.Run.Since}, time.Time.Compare).Truncate(time.Second)
+	s.round.write(e)
 	s.wait(e)
 }

@@ -43,22 +43,23 @@ func (s *queueState) storeLinks(ctx context.Context) error {
 	for _, l := range s.links {
 		pages = append(pages, l.firstPage(), l.bucket())
 	}
-	if err := s.read(ctx, pages); err != nil {
+	if err := s.round.read(ctx, pages); err != nil {
 		return err
 	}
 	for _, l := range s.links {
 		s.storeLink(l)
 	}
+	s.links = nil
 	return nil
 }
 
 // storeLink writes l, unless it is stored. If its bucket is full, readers take the tree for too large.
 func (s *queueState) storeLink(l link) {
 	page := l.firstPage()
-	runs := s.entries[page].Links()
+	runs := s.round.entries[page].Links()
 	if len(runs) >= store.FirstLinks && !slices.Contains(runs, l.run) {
 		page = l.bucket()
-		runs = s.entries[page].Links()
+		runs = s.round.entries[page].Links()
 	}
 	if slices.Contains(runs, l.run) || len(runs) >= store.BucketLinks {
 		return
@@ -67,5 +68,5 @@ func (s *queueState) storeLink(l link) {
 	for _, id := range append(runs, l.run) {
 		data = append(data, id[:]...)
 	}
-	s.writeAging(page, l.owner, data)
+	s.round.writeAging(page, l.owner, data)
 }

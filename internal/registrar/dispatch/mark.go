@@ -93,15 +93,15 @@ func (s *queueState) mark(c *journal.KeptCancel, isTree bool, ids []identity.UUI
 		s.dropMark(s.leastNeededMark())
 	}
 	// One clock that is ahead must not make later work look canceled.
-	m := mark{Cancel: *c, IsTree: isTree, At: slices.MinFunc([]time.Time{s.now, s.chores.heard}, time.Time.Compare)}
+	m := mark{Cancel: *c, IsTree: isTree, At: s.round.confirmedTime()}
 	for _, id := range ids {
 		m.IDs = append(m.IDs, id[:]...)
 	}
-	s.writeNote(nil, store.NoteMark, queue.Marshal(m))
+	s.adoptMark(s.round.writeNote(nil, store.NoteMark, queue.Marshal(m)))
 }
 
 func (s *queueState) adoptMark(n *store.Note) {
-	m := &mark{note: n, used: s.now}
+	m := &mark{note: n, used: s.round.now}
 	if queue.Unmarshal(n.Data, m) != nil || s.marks.byCancel[m.Cancel.ID] != nil {
 		return
 	}
@@ -112,7 +112,7 @@ func (s *queueState) adoptMark(n *store.Note) {
 }
 
 func (s *queueState) dropMark(m *mark) {
-	s.releaseNote(m.note)
+	s.round.releaseNote(m.note)
 	delete(s.marks.byCancel, m.Cancel.ID)
 	for _, key := range m.keys() {
 		s.marks.byKey[key] = slices.DeleteFunc(s.marks.byKey[key], func(other *mark) bool { return other == m })
@@ -125,7 +125,7 @@ func (s *queueState) dropMark(m *mark) {
 // hasOpenRun reports whether a run that m has reached is still open.
 func (s *queueState) hasOpenRun(m *mark) bool {
 	return slices.ContainsFunc(m.keys(), func(key markKey) bool {
-		return s.assigned[key.id] != nil || m.IsTree && s.forest.Open(tree.Root{ID: key.id, Owner: m.Cancel.Owner}) > 0
+		return s.assigned[key.id] != nil || m.IsTree && s.ancestry.Open(tree.Root{ID: key.id, Owner: m.Cancel.Owner}) > 0
 	})
 }
 
@@ -145,8 +145,8 @@ func (s *queueState) leastNeededMark() *mark {
 func (s *queueState) expireMarks() {
 	for _, m := range s.marks.byCancel {
 		if s.hasOpenRun(m) {
-			m.used = s.now
-		} else if s.now.Sub(m.used) > keepMark && s.written < roundWritten {
+			m.used = s.round.now
+		} else if s.round.now.Sub(m.used) > keepMark && !s.round.isFull() {
 			s.dropMark(m)
 		}
 	}
@@ -157,7 +157,7 @@ func (s *queueState) treeMarkOf(r *journal.Run) *mark {
 	if m := s.marks.findTree(r.By, r.ID); m != nil {
 		return m
 	}
-	return s.marks.findTree(r.By, s.forest.Ancestors(r.ID, spread.OwnerOf(r.By))...)
+	return s.marks.findTree(r.By, s.ancestry.Ancestors(r.ID, spread.OwnerOf(r.By))...)
 }
 
 // cancelOf returns the marked cancel that has reached the open run r, or nil.
@@ -180,7 +180,7 @@ func (s *queueState) markAbove(r *journal.Run, above, callers []identity.UUID) *
 	}
 	parent := &journal.Run{ID: callers[0], By: r.By, Since: identity.Born(callers[0])} // The first call, or the nearest run.
 	for _, id := range callers {
-		parent = cmp.Or(s.ownRun(id, r.By), parent)
+		parent = cmp.Or(s.round.ownRun(id, r.By), parent)
 	}
 	if m := s.marks.find(markKey{ofRun, parent.ID}, parent.By); m != nil {
 		return m
@@ -208,7 +208,7 @@ func (s *queueState) callerBatch(a *queue.Add) (none identity.UUID) {
 	}
 	r := &a.Record.Run
 	for _, id := range slices.Backward(r.Ancestors.IDs()) {
-		if caller := s.ownRun(id, r.By); caller != nil {
+		if caller := s.round.ownRun(id, r.By); caller != nil {
 			return cmp.Or(caller.Batch, caller.CallerBatch)
 		}
 	}

@@ -98,7 +98,7 @@ func (s *queueState) writeName(d nameData) {
 	if d.Name == "" || !hasRoom || reflect.DeepEqual(d, old.nameData) {
 		return
 	}
-	s.writeNote(old.note, store.NotePool, queue.Marshal(d))
+	s.adoptName(s.round.writeNote(old.note, store.NotePool, queue.Marshal(d)))
 	if !isKnown {
 		s.offers.refreshed = time.Time{}
 	}
@@ -143,7 +143,7 @@ func (s *queueState) isKnown(name string) bool {
 // isLoading reports whether a pool with that name has lately begun to load. It may have endpoints that others lack.
 func (s *queueState) isLoading(name string) bool {
 	n := s.notes.names[name]
-	return n.NoPrograms && n.Endpoints == nil && s.now.Sub(n.note.Changed) < maxLoad
+	return n.NoPrograms && n.Endpoints == nil && s.round.now.Sub(n.note.Changed) < maxLoad
 }
 
 // checkName decides on a run that no declared pool takes. It returns a refusal, or the zero Answer if nobody can tell.
@@ -167,13 +167,13 @@ func (s *queueState) checkName(subqueue queue.Subqueue, endpoint string) queue.A
 // in use.
 func (s *queueState) expireNames() {
 	for name, n := range s.notes.names {
-		switch age := s.now.Sub(n.note.Changed); {
+		switch age := s.round.now.Sub(n.note.Changed); {
 		case age < renewName:
 			s.expireVariants(n.nameData)
 		case s.order.Waiting(name) > 0 || len(s.actorsOf(name)) > 0:
-			s.writeNote(n.note, store.NotePool, n.note.Data)
+			s.adoptName(s.round.writeNote(n.note, store.NotePool, n.note.Data))
 		case age > keepName:
-			s.releaseNote(n.note)
+			s.round.releaseNote(n.note)
 			delete(s.notes.names, name)
 		}
 	}
@@ -196,8 +196,8 @@ func (s *queueState) expireVariants(d nameData) {
 		case len(actors) == 0 || slices.ContainsFunc(actors, func(a identity.ActorID) bool { return a.Node.Name == v.Node }):
 			v.Gone = time.Time{}
 		case v.Gone.IsZero():
-			v.Gone = s.now
-		case s.now.Sub(v.Gone) > keep:
+			v.Gone = s.round.now
+		case s.round.now.Sub(v.Gone) > keep:
 			continue
 		}
 		d.Variants = append(d.Variants, v)

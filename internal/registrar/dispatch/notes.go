@@ -52,9 +52,9 @@ func (s *queueState) adoptNote(e *store.Entry) {
 	}
 	switch n := e.Note; n.Kind {
 	case store.NotePart:
-		s.notes.loose[n.ID] = s.now
+		s.notes.loose[n.ID] = s.round.now
 	case store.NoteProgress:
-		s.notes.progress = append(s.notes.progress, n)
+		s.adoptProgress(n)
 	case store.NoteOriginal:
 		s.adoptOriginal(n)
 	case store.NoteMark:
@@ -76,25 +76,23 @@ func (s *queueState) adoptBatch(n *store.Note) {
 		return
 	}
 	key := order.BatchKey{ID: b.ID, Owner: b.Owner}
-	s.notes.batches[key] = &batchNote{n, s.now}
+	s.notes.batches[key] = &batchNote{n, s.round.now}
 	s.order.Set(key, order.Setting{Limit: b.Limit, Paused: b.Paused})
 }
 
-// writeNote writes the next revision of old, or a new note if that is nil. It also adopts the note, so the caller need not
-// update s.
-func (s *queueState) writeNote(old *store.Note, kind store.NoteKind, data []byte) {
-	n := &store.Note{ID: identity.New(), Kind: kind, Data: data, Changed: s.now}
+// writeNote writes the next revision of old, or a new note if that is nil. It returns what it has written.
+func (rd *round) writeNote(old *store.Note, kind store.NoteKind, data []byte) *store.Note {
+	n := &store.Note{ID: identity.New(), Kind: kind, Data: data, Changed: rd.now}
 	if old != nil {
 		n.ID, n.Revision = old.ID, old.Revision+1
 	}
-	e := &store.Entry{Note: n}
-	s.write(e)
-	s.adoptNote(e)
+	rd.write(&store.Entry{Note: n})
+	return n
 }
 
 // releaseNote releases a note.
-func (s *queueState) releaseNote(n *store.Note) {
-	s.write(&store.Entry{Note: &store.Note{ID: n.ID, Kind: n.Kind, Revision: n.Revision}, Released: true})
+func (rd *round) releaseNote(n *store.Note) {
+	rd.write(&store.Entry{Note: &store.Note{ID: n.ID, Kind: n.Kind, Revision: n.Revision}, Released: true})
 }
 
 // changeBatch changes the setting of a batch, and describes the batch.
@@ -144,42 +142,42 @@ func (s *queueState) setBatch(b *order.Batch, c *queue.BatchChange) {
 	if n := s.notes.batches[b.Key]; n != nil {
 		old = n.note
 	}
-	s.writeNote(old, store.NoteBatch, queue.Marshal(data))
+	s.adoptBatch(s.round.writeNote(old, store.NoteBatch, queue.Marshal(data)))
 }
 
 // setSize stores the size of a batch.
 func (s *queueState) setSize(size *queue.Size) {
-	s.writeAging(queue.SizeID(size.Batch, size.Owner), size.Owner, queue.Marshal(size))
+	s.round.writeAging(queue.SizeID(size.Batch, size.Owner), size.Owner, queue.Marshal(size))
 }
 
 // writeAging writes a note that ages, and whose id the round has read. Its revision comes from the clock, so that it also
 // wins in a store that still has a note which has expired here.
-func (s *queueState) writeAging(id identity.UUID, owner string, data []byte) {
+func (rd *round) writeAging(id identity.UUID, owner string, data []byte) {
 	// The version of a note is twice its revision, and has 32 bits. Whole seconds would overflow that in 2038.
 	const secondsPerRevision = 4
-	n := &store.Note{ID: id, Kind: store.NoteSize, Owner: owner, Data: data, Revision: uint32(s.now.Unix() / secondsPerRevision)}
-	if old := s.entries[id]; old != nil && old.Note != nil {
+	n := &store.Note{ID: id, Kind: store.NoteSize, Owner: owner, Data: data, Revision: uint32(rd.now.Unix() / secondsPerRevision)}
+	if old := rd.entries[id]; old != nil && old.Note != nil {
 		n.Revision = max(n.Revision, old.Note.Revision+1)
 	}
-	s.write(&store.Entry{Note: n})
+	rd.write(&store.Entry{Note: n})
 }
 
 // upload stores a part of a request.
 func (s *queueState) upload(p *queue.Part) queue.Answer {
 	room, _ := s.cfg.Room()
 	switch {
-	case s.entries[p.ID] != nil: // It is a repeat.
+	case s.round.entries[p.ID] != nil: // It is a repeat.
 		return queue.Answer{}
 	case p.ID == identity.UUID{} || len(p.Data) > queue.MaxPart:
 		return refusal(queue.Invalid, "a part needs an id, and may have %d bytes", queue.MaxPart)
 	case len(s.notes.loose) >= maxLoose || s.bytes()+int64(len(s.notes.loose)*queue.MaxPart) > room:
 		return refusal(queue.Full, "the queue has no room for a large request now; wait, or raise --history-size of the registrars")
 	}
-	s.write(&store.Entry{Note: &store.Note{ID: p.ID, Kind: store.NotePart, Data: p.Data}})
-	s.notes.loose[p.ID] = s.now
+	s.round.write(&store.Entry{Note: &store.Note{ID: p.ID, Kind: store.NotePart, Data: p.Data}})
+	s.notes.loose[p.ID] = s.round.now
 	for _, id := range p.Earlier {
 		if _, isLoose := s.notes.loose[id]; isLoose {
-			s.notes.loose[id] = s.now
+			s.notes.loose[id] = s.round.now
 		}
 	}
 	return queue.Answer{}
@@ -189,7 +187,7 @@ func isPart(e *store.Entry) bool { return e.Note != nil && e.Note.Kind == store.
 
 // fetch returns a part of a request.
 func (s *queueState) fetch(id identity.UUID) queue.Answer {
-	if e := s.entries[id]; e != nil && isPart(e) && !e.Released {
+	if e := s.round.entries[id]; e != nil && isPart(e) && !e.Released {
 		return queue.Answer{Data: e.Note.Data}
 	}
 	return refusal(queue.Unknown, "the store has lost a part of the request")
@@ -198,7 +196,7 @@ func (s *queueState) fetch(id identity.UUID) queue.Answer {
 // releaseParts removes the parts of a request.
 func (s *queueState) releaseParts(ids []identity.UUID) {
 	for _, id := range ids {
-		s.releaseNote(&store.Note{ID: id, Kind: store.NotePart})
+		s.round.releaseNote(&store.Note{ID: id, Kind: store.NotePart})
 	}
 }
 
@@ -206,7 +204,7 @@ func (s *queueState) releaseParts(ids []identity.UUID) {
 func (s *queueState) releaseLoose(ids ...identity.UUID) {
 	for _, id := range ids {
 		if _, isLoose := s.notes.loose[id]; isLoose {
-			s.releaseNote(&store.Note{ID: id, Kind: store.NotePart})
+			s.round.releaseNote(&store.Note{ID: id, Kind: store.NotePart})
 			delete(s.notes.loose, id)
 		}
 	}
@@ -215,15 +213,15 @@ func (s *queueState) releaseLoose(ids ...identity.UUID) {
 // expireNotes releases the notes that nothing needs any more.
 func (s *queueState) expireNotes() {
 	for id, since := range s.notes.loose {
-		if s.now.Sub(since) > keepLoose {
+		if s.round.now.Sub(since) > keepLoose {
 			s.releaseLoose(id)
 		}
 	}
 	for key, n := range s.notes.batches {
 		if s.order.HasBatch(key.ID) {
-			n.used = s.now
-		} else if s.now.Sub(n.used) > keepSetting {
-			s.releaseNote(n.note)
+			n.used = s.round.now
+		} else if s.round.now.Sub(n.used) > keepSetting {
+			s.round.releaseNote(n.note)
 			s.order.Set(key, order.Setting{})
 			delete(s.notes.batches, key)
 		}

@@ -67,13 +67,13 @@ func newOffers() offers {
 // refreshActors brings what is known about actors and nodes up to date, unless it is recent.
 func (s *queueState) refreshActors() {
 	o := &s.offers
-	if s.now.Sub(o.refreshed) < offerEvery {
+	if s.round.now.Sub(o.refreshed) < offerEvery {
 		return
 	}
 	o.actors = make(map[string][]identity.ActorID)
 	o.takers = s.cfg.Takers()
 	o.proxy = identity.NodeID{}
-	o.refreshed = s.now
+	o.refreshed = s.round.now
 	for _, a := range s.cfg.Actors(func(a identity.ActorID) bool { return s.isKnown(a.Name) || s.order.Waiting(a.Name) > 0 }) {
 		o.actors[a.Name] = append(o.actors[a.Name], a)
 	}
@@ -94,7 +94,7 @@ func (s *queueState) actorsOf(name string) []identity.ActorID {
 func (s *queueState) offer(isDue bool) {
 	if isDue {
 		maps.DeleteFunc(s.offers.since, func(subqueue order.Subqueue, _ time.Time) bool { return !s.order.HasReady(subqueue) })
-		maps.DeleteFunc(s.offers.full, func(_ recipient, said time.Time) bool { return s.now.Sub(said) > fullTimeout })
+		maps.DeleteFunc(s.offers.full, func(_ recipient, said time.Time) bool { return s.round.now.Sub(said) > fullTimeout })
 	}
 	for _, subqueue := range s.order.Subqueues(!isDue) {
 		told, actors := s.offers.told[subqueue], s.actorsOf(subqueue.Actor)
@@ -130,7 +130,7 @@ func (s *queueState) offerFor(a identity.ActorID, subqueue order.Subqueue, ready
 		if needs.Avoid != "" && needs.Avoid == a.Node.Name {
 			continue
 		}
-		if l := s.offers.lacks[need{subqueue, name}]; l == nil || s.now.Sub(l.actors[a.UUID]) >= lackTimeout {
+		if l := s.offers.lacks[need{subqueue, name}]; l == nil || s.round.now.Sub(l.actors[a.UUID]) >= lackTimeout {
 			o.Endpoints = append(o.Endpoints, endpoint)
 			o.Runs += n
 		}
@@ -149,13 +149,13 @@ func (s *queueState) sendOffer(o queue.Offer) bool {
 	if node == (identity.NodeID{}) {
 		return false
 	}
-	n := s.noticeFor(node)
+	n := s.round.noticeFor(node)
 	if len(n.Offers) == maxOffers {
 		return false
 	}
 	n.Offers = append(n.Offers, o)
 	if subqueue := order.Subqueue(o.Subqueue); s.offers.since[subqueue].IsZero() {
-		s.offers.since[subqueue] = s.now
+		s.offers.since[subqueue] = s.round.now
 	}
 	return true
 }
@@ -170,7 +170,7 @@ func (s *queueState) noteWant(w *queue.Want, isDone bool) {
 		delete(s.offers.since, subqueue)
 	}
 	if w.IsFull {
-		s.offers.full[recipient{subqueue, w.Actor.UUID}] = s.now
+		s.offers.full[recipient{subqueue, w.Actor.UUID}] = s.round.now
 	} else if w.Workers > 0 {
 		delete(s.offers.full, recipient{subqueue, w.Actor.UUID})
 	}
@@ -179,14 +179,14 @@ func (s *queueState) noteWant(w *queue.Want, isDone bool) {
 		if s.offers.lacks[n] == nil {
 			s.offers.lacks[n] = &lack{actors: make(map[identity.UUID]time.Time)}
 		}
-		s.offers.lacks[n].actors[w.Actor.UUID], s.offers.lacks[n].why = s.now, w.Why
+		s.offers.lacks[n].actors[w.Actor.UUID], s.offers.lacks[n].why = s.round.now, w.Why
 	}
 }
 
 // checkLacks finds the runs that all actors of their name refuse. It ends those whose endpoint is a typo.
 func (s *queueState) checkLacks() {
 	for n, l := range s.offers.lacks {
-		maps.DeleteFunc(l.actors, func(_ identity.UUID, said time.Time) bool { return s.now.Sub(said) > 2*lackTimeout })
+		maps.DeleteFunc(l.actors, func(_ identity.UUID, said time.Time) bool { return s.round.now.Sub(said) > 2*lackTimeout })
 		actors := s.actorsOf(n.Actor)
 		switch {
 		case len(l.actors) == 0:
@@ -194,8 +194,8 @@ func (s *queueState) checkLacks() {
 		case len(actors) == 0 || slices.ContainsFunc(actors, func(a identity.ActorID) bool { return l.actors[a.UUID].IsZero() }):
 			l.since = time.Time{}
 		case l.since.IsZero() || s.isLoading(n.Actor):
-			l.since = s.now
-		case s.now.Sub(l.since) >= lackTimeout && s.mayBeTypo(n.Actor, n.endpoint):
+			l.since = s.round.now
+		case s.round.now.Sub(l.since) >= lackTimeout && s.mayBeTypo(n.Actor, n.endpoint):
 			ids := s.order.Extract(func(k *order.Kind) bool {
 				hasNeed := k.Actor == n.Actor && k.Endpoint == n.endpoint && k.Owner() == n.Owner
 				return hasNeed && !k.Held && !k.Later

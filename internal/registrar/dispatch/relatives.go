@@ -45,7 +45,7 @@ func (s *queueState) readRelatives(ctx context.Context, calls []*call) error {
 			mayNeedPast = mayNeedPast || r.After != identity.UUID{}
 		}
 	}
-	if err := s.read(ctx, ids); err != nil || !mayNeedPast {
+	if err := s.round.read(ctx, ids); err != nil || !mayNeedPast {
 		return err
 	}
 	ctx, stop := context.WithTimeout(ctx, pastTimeout)
@@ -63,7 +63,7 @@ func (s *queueState) askPast(ctx context.Context, c *call) (err error) {
 	switch r := c.request.(type) {
 	case *queue.Tree:
 		c.roots = []identity.UUID{r.Root}
-		if s.forest.IsDeep() {
+		if s.ancestry.IsDeep() {
 			c.roots, err = s.cfg.Past.Roots(ctx, r.Root)
 		}
 		if err == nil && r.WithShared {
@@ -79,8 +79,8 @@ func (s *queueState) askPast(ctx context.Context, c *call) (err error) {
 
 // ownRun returns the run with that id if the round has read it, and it has the owner of the caller by. Otherwise it
 // returns nil.
-func (s *queueState) ownRun(id identity.UUID, by string) *journal.Run {
-	if e := s.runAt(id); e != nil && spread.OwnerOf(e.Record.Run.By) == spread.OwnerOf(by) {
+func (rd *round) ownRun(id identity.UUID, by string) *journal.Run {
+	if e := rd.runAt(id); e != nil && spread.OwnerOf(e.Record.Run.By) == spread.OwnerOf(by) {
 		return &e.Record.Run
 	}
 	return nil
@@ -89,7 +89,7 @@ func (s *queueState) ownRun(id identity.UUID, by string) *journal.Run {
 // opened records that r is open. It may be repeated.
 func (s *queueState) opened(r *journal.Run) {
 	s.uniques.add(r)
-	s.forest.Add(r.ID, spread.OwnerOf(r.By), r.Ancestors)
+	s.ancestry.Add(r.ID, spread.OwnerOf(r.By), r.Ancestors)
 }
 
 // closed records that r is over. It needs only its id, owner and batch. The targets that may have ended with it become
@@ -97,7 +97,7 @@ func (s *queueState) opened(r *journal.Run) {
 func (s *queueState) closed(r *journal.Run) {
 	s.uniques.remove(r.ID)
 	delete(s.afters.shared.isOpen, r.ID)
-	for _, root := range s.forest.Remove(r.ID) {
+	for _, root := range s.ancestry.Remove(r.ID) {
 		s.afters.review(target{ofTree, root.ID, root.Owner})
 	}
 	owner := spread.OwnerOf(r.By)

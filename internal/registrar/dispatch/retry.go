@@ -60,7 +60,7 @@ func (s *queueState) dropOriginal(run identity.UUID) (parts []identity.UUID) {
 	if o == nil {
 		return nil
 	}
-	s.releaseNote(o.note)
+	s.round.releaseNote(o.note)
 	delete(s.originals, run)
 	s.reserved -= o.cost()
 	if o.mayRetry() {
@@ -104,7 +104,7 @@ func (s *queueState) applyRunPolicy(e *store.Entry, want *queue.Want, given *que
 	enforces.Apply(r, given)
 	s.dropOriginal(r.ID)
 	if r.MayRetry() {
-		s.writeNote(nil, store.NoteOriginal, queue.Marshal(original{Run: *r, Waiting: e.Waiting, Policy: policy}))
+		s.adoptOriginal(s.round.writeNote(nil, store.NoteOriginal, queue.Marshal(original{Run: *r, Waiting: e.Waiting, Policy: policy})))
 	}
 }
 
@@ -122,9 +122,9 @@ func (s *queueState) forbidRetry(run identity.UUID, c *journal.KeptCancel) {
 		return
 	}
 	o.Cancel = cancelFor(run, c)
-	s.writeNote(o.note, store.NoteOriginal, queue.Marshal(o))
+	s.adoptOriginal(s.round.writeNote(o.note, store.NoteOriginal, queue.Marshal(o)))
 	if a.cancel == nil {
-		a.cancel, a.sendAt = o.Cancel, s.now.Add(queue.AnswerTimeout)
+		a.cancel, a.sendAt = o.Cancel, s.round.now.Add(queue.AnswerTimeout)
 	}
 }
 
@@ -132,12 +132,12 @@ func (s *queueState) forbidRetry(run identity.UUID, c *journal.KeptCancel) {
 // on, also for a repeat of an earlier end (Q14). The round has read the run if that has retries.
 func (s *queueState) conclude(end *store.Entry) (isRetried bool) {
 	r := &end.Record.Run
-	stored, a := s.runAt(r.ID), s.assigned[r.ID]
+	stored, a := s.round.runAt(r.ID), s.assigned[r.ID]
 	if stored != nil && stored.Record.Run.Attempts != nil && stored.Record.Run.Moves > r.Moves {
 		return true
 	}
 	if a == nil || a.run.Node != r.Node { // The store decides.
-		s.write(store.Merge(s.entries[r.ID], end))
+		s.round.write(store.Merge(s.round.entries[r.ID], end))
 		return false
 	}
 	o := s.originals[r.ID]
@@ -149,7 +149,7 @@ func (s *queueState) conclude(end *store.Entry) (isRetried bool) {
 	merged := store.Merge(stored, end) // The answers of this round must agree with the store.
 	wasOpen := stored != nil && stored.IsOpen()
 	if isCanceled || !wasOpen || !o.wantsRetry(end.Record) {
-		s.write(merged)
+		s.round.write(merged)
 		s.finish(a, end.Record)
 		return false
 	}
@@ -178,7 +178,7 @@ func (s *queueState) keepAttempt(end *journal.RunRecord) {
 	record, r := *end, &end.Run
 	record.Args, record.NoArgs = nil, true
 	record.Run.Attempts = nil
-	s.write(&store.Entry{Note: &store.Note{ID: queue.AttemptID(r.ID, r.Attempt), Kind: store.NoteAttempt, Owner: r.By, Data: queue.Marshal(record)}})
+	s.round.write(&store.Entry{Note: &store.Note{ID: queue.AttemptID(r.ID, r.Attempt), Kind: store.NoteAttempt, Owner: r.By, Data: queue.Marshal(record)}})
 }
 
 // nextAttempt returns the entry with which the run of o waits again after end.
@@ -192,7 +192,7 @@ func (s *queueState) nextAttempt(o *original, end *journal.RunRecord) *store.Ent
 	case end.RetryIn > 0:
 		w.Pause, w.Avoid = min(end.RetryIn, queue.MaxDelay), ""
 	}
-	w.IsDelayed, r.NotBefore = true, s.in(w.Pause)
+	w.IsDelayed, r.NotBefore = true, s.round.timeAfter(w.Pause)
 	earlier := append(slices.Clip(r.Earlier()), attemptOf(end))
 	r.Attempts = new(earlier[max(0, len(earlier)-maxAttempts):])
 	r.Attempt++
@@ -217,11 +217,11 @@ func attemptOf(end *journal.RunRecord) journal.Attempt {
 // lose ends the attempts of a node that has ended, as many as fit into the round.
 func (s *queueState) lose(l *queue.Loss) (a queue.Answer) {
 	for _, id := range l.Runs {
-		if s.written >= roundWritten {
+		if s.round.isFull() {
 			break
 		}
-		if e := s.runAt(id); e != nil && e.IsOpen() && e.Record.Run.Node.UUID == l.Node {
-			s.conclude(e.Lose(s.now, l.How))
+		if e := s.round.runAt(id); e != nil && e.IsOpen() && e.Record.Run.Node.UUID == l.Node {
+			s.conclude(e.Lose(s.round.now, l.How))
 			a.Count++
 		}
 	}

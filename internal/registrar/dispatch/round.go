@@ -14,7 +14,6 @@ import (
 	"github.com/tandem-actors/tandem/internal/registrar/dispatch/order"
 	"github.com/tandem-actors/tandem/internal/registrar/dispatch/tree"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
-	"github.com/tandem-actors/tandem/journal"
 )
 
 // Limits of one round.
@@ -31,9 +30,9 @@ var errTermOver = errors.New("its term is over: it has lost the other registrars
 
 // A queueState is what the dispatcher knows during one term. It belongs to one goroutine.
 type queueState struct {
-	cfg  *Config
-	term LeaderTerm
-	round
+	cfg   *Config
+	round *round
+	links []link
 
 	order    *order.Machine
 	detector *detector.Machine
@@ -44,7 +43,6 @@ type queueState struct {
 	notes    notes
 	readers  readers
 	offers   offers
-	ahead    ahead
 	chores   chores
 	warned   bool // It has said that the queue does not last.
 
@@ -52,31 +50,63 @@ type queueState struct {
 	originals map[identity.UUID]*original // By run.
 	reserved  int64                       // The sum of their costs.
 	uniques   uniques
-	forest    *tree.Index
+	ancestry  *tree.Index
 	marks     marks
 	afters    afters
 	schedules schedules
+	keys      *keyTable // Idempotency keys.
 }
 
-// A round is what one commit changes.
+// A round is the transaction in which the dispatcher handles a batch of requests. It reads entries once, collects all
+// writes for one commit, and holds back the notices for nodes until that has succeeded. Reads see the round's own writes.
+// A leader term reuses one value for all of its rounds.
 type round struct {
-	now       time.Time
-	entries   map[identity.UUID]*store.Entry  // Those that were read or written; nil for an id that has none.
-	holders   map[journal.Hash]*journal.Claim // Likewise for keys.
-	admitsKey map[string]bool                 // Whether each owner has room for a further key.
-	writes    map[identity.UUID]*store.Entry
-	written   int                             // Bytes of the writes.
-	notices   map[identity.UUID]*queue.Notice // By node.
-	links     []link                          // Those that storeLinks has yet to write.
+	term       LeaderTerm
+	ahead      ahead     // It outlasts the round.
+	senderTime time.Time // When the latest request was sent, by the clock of its sender.
+
+	now     time.Time                      // When the round began.
+	entries map[identity.UUID]*store.Entry // Those that were read or written; nil for an id that has none.
+	writes  map[identity.UUID]*store.Entry
+	written int                             // Bytes of the writes.
+	notices map[identity.UUID]*queue.Notice // By node.
+}
+
+// begin starts the next round.
+func (rd *round) begin(now time.Time) {
+	rd.now, rd.written = now, 0
+	rd.entries = make(map[identity.UUID]*store.Entry)
+	rd.writes = make(map[identity.UUID]*store.Entry)
+	rd.notices = make(map[identity.UUID]*queue.Notice)
+	rd.ahead.expire(now)
+}
+
+// isFull reports whether the commit is so large that work which can wait should be left to the next round.
+func (rd *round) isFull() bool { return rd.written >= roundWritten }
+
+// confirmedTime returns the latest time that both this clock and that of another process have reached. So one clock that
+// is far ahead cannot make everything look old.
+func (rd *round) confirmedTime() time.Time {
+	return slices.MinFunc([]time.Time{rd.now, rd.senderTime}, time.Time.Compare)
 }
 
 func newQueueState(cfg *Config, term LeaderTerm) *queueState {
-	return &queueState{
-		cfg: cfg, term: term, order: order.New(), usage: newUsage(), assigned: make(map[identity.UUID]*assignment),
-		notes: newNotes(), readers: newReaders(), offers: newOffers(), round: round{now: time.Now()}, detector: detector.New(time.Now()),
-		later: later{latest: make(map[identity.UUID]time.Time), read: time.Now()}, originals: make(map[identity.UUID]*original),
-		uniques: newUniques(), forest: tree.New(), marks: newMarks(), afters: newAfters(), schedules: newSchedules(),
+	now := time.Now()
+	s := &queueState{
+		cfg: cfg, round: &round{term: term, now: now},
+		order: order.New(), detector: detector.New(now), ancestry: tree.New(), usage: newUsage(), uniques: newUniques(),
 	}
+	s.assigned = make(map[identity.UUID]*assignment)
+	s.notes = newNotes()
+	s.readers = newReaders()
+	s.offers = newOffers()
+	s.later = later{latest: make(map[identity.UUID]time.Time), read: now}
+	s.originals = make(map[identity.UUID]*original)
+	s.marks = newMarks()
+	s.afters = newAfters()
+	s.schedules = newSchedules()
+	s.keys = newKeyTable(cfg, s.round, s.order, s.ancestry)
+	return s
 }
 
 // load reads all that is open from the store.
@@ -89,7 +119,7 @@ func (s *queueState) load(ctx context.Context) error {
 	s.excuseReaders()
 	// A run of a group may just have been lost, and its pause is not stored (Q8).
 	s.chores.resumeGroups = s.order.PauseGroups()
-	s.chores.resumeAt = s.now.Add(lostPause)
+	s.chores.resumeAt = s.round.now.Add(lostPause)
 	return err
 }
 
@@ -103,14 +133,14 @@ func (s *queueState) readOpen(ctx context.Context, yield func(*store.Entry)) err
 			}
 		}
 	}
-	err := s.term.Open(ctx, func(e *store.Entry) {
+	err := s.round.term.Open(ctx, func(e *store.Entry) {
 		yield(e)
 		use(e.Waiting)
 	})
 	for _, o := range s.originals {
 		use(o.Waiting)
 	}
-	for _, e := range s.writes {
+	for _, e := range s.round.writes {
 		use(e.Waiting)
 	}
 	maps.DeleteFunc(s.notes.loose, func(id identity.UUID, _ time.Time) bool { return used[id] })
@@ -161,7 +191,7 @@ func (s *queueState) run(ctx context.Context, in *inbox) error {
 			if len(in.calls) > 0 {
 				calls = in.gather(<-in.calls)
 			}
-		case <-s.term.Done():
+		case <-s.round.term.Done():
 			return errTermOver
 		case <-ctx.Done():
 			return context.Cause(ctx)
@@ -192,21 +222,17 @@ func (in *inbox) gather(first *call) []*call {
 // step does one round: it reads what calls need, handles them, assigns runs, commits, and only then answers. isDue says
 // that the timer of the chores has fired. An error ends the term.
 func (s *queueState) step(ctx context.Context, calls []*call, isDue bool) error {
-	s.round = round{
-		now: time.Now(), entries: make(map[identity.UUID]*store.Entry), writes: make(map[identity.UUID]*store.Entry),
-		notices: make(map[identity.UUID]*queue.Notice), holders: make(map[journal.Hash]*journal.Claim), admitsKey: make(map[string]bool),
-	}
-	s.detector.Advance(s.now)
-	s.ahead.expire(s.now)
+	s.round.begin(time.Now())
+	s.detector.Advance(s.round.now)
 	var named []identity.UUID
 	needsProof := false
 	for _, c := range calls {
 		named = s.appendIDs(named, c.request)
 		if !queue.IsSample(c.request) { // This registrar asks for samples, too, so their time may not be that of another clock.
-			s.chores.heard, needsProof = c.sent, true
+			s.round.senderTime, needsProof = c.sent, true
 		}
 	}
-	if err := s.read(ctx, named); err != nil {
+	if err := s.round.read(ctx, named); err != nil {
 		return err
 	}
 	if err := s.prepare(ctx, calls, isDue); err != nil {
@@ -226,7 +252,7 @@ func (s *queueState) step(ctx context.Context, calls []*call, isDue bool) error 
 	}
 	s.replace()
 	taken := s.take(calls)
-	if err := s.readTaken(ctx, taken, s.sweepNext()); err != nil {
+	if err := s.round.readTaken(ctx, s.order, taken, s.sweepNext()); err != nil {
 		return err
 	}
 	s.assign(taken)
@@ -234,7 +260,7 @@ func (s *queueState) step(ctx context.Context, calls []*call, isDue bool) error 
 	for c, t := range callsOf[*queue.Tree](calls) {
 		c.answer.Tree = s.describeTree(t, c.roots, c.shared)
 	}
-	if err := s.commit(ctx, needsProof); err != nil {
+	if err := s.round.commit(ctx, needsProof); err != nil {
 		return err
 	}
 	s.tell(calls, isDue)
@@ -243,7 +269,7 @@ func (s *queueState) step(ctx context.Context, calls []*call, isDue bool) error 
 
 // prepare reads what else calls need, and does what is due without them.
 func (s *queueState) prepare(ctx context.Context, calls []*call, isDue bool) error {
-	if err := s.readKeys(ctx, calls); err != nil {
+	if err := s.keys.read(ctx, calls); err != nil {
 		return err
 	}
 	if err := s.readRelatives(ctx, calls); err != nil {
@@ -315,7 +341,7 @@ func (s *queueState) handle(c *call) {
 	case *queue.Add:
 		c.answer = s.add(r)
 	case queue.ClaimKey:
-		c.answer = s.claim(r.Claim)
+		c.answer = s.keys.claim(r.Claim)
 	case *queue.Part:
 		c.answer = s.upload(r)
 	case queue.Fetch:
@@ -346,43 +372,43 @@ func (s *queueState) handle(c *call) {
 }
 
 // read adds the entries with those ids to the round.
-func (s *queueState) read(ctx context.Context, ids []identity.UUID) error {
+func (rd *round) read(ctx context.Context, ids []identity.UUID) error {
 	ids = slices.DeleteFunc(ids, func(id identity.UUID) bool {
-		_, isRead := s.entries[id]
+		_, isRead := rd.entries[id]
 		return isRead || id == identity.UUID{}
 	})
 	if len(ids) == 0 {
 		return nil
 	}
-	found, err := s.term.Get(ctx, ids, true)
+	found, err := rd.term.Get(ctx, ids, true)
 	for i, e := range found {
-		s.entries[ids[i]] = e
+		rd.entries[ids[i]] = e
 	}
 	return err
 }
 
 // runAt returns the entry of a run that the round has read, or nil.
-func (s *queueState) runAt(id identity.UUID) *store.Entry {
-	if e := s.entries[id]; e != nil && e.Record != nil {
+func (rd *round) runAt(id identity.UUID) *store.Entry {
+	if e := rd.entries[id]; e != nil && e.Record != nil {
 		return e
 	}
 	return nil
 }
 
 // write adds e to the commit of the round, in place of an earlier entry with its id.
-func (s *queueState) write(e *store.Entry) {
-	s.entries[e.ID()] = e
-	s.writes[e.ID()] = e
-	s.written += e.Size()
-	delete(s.ahead.entries, e.ID())
+func (rd *round) write(e *store.Entry) {
+	rd.entries[e.ID()] = e
+	rd.writes[e.ID()] = e
+	rd.written += e.Size()
+	delete(rd.ahead.entries, e.ID())
 }
 
 // commit commits the round. Even without changes, an answer needs the proof that the term is not over.
-func (s *queueState) commit(ctx context.Context, hasAnswers bool) error {
-	if !hasAnswers && len(s.writes) == 0 {
+func (rd *round) commit(ctx context.Context, hasAnswers bool) error {
+	if !hasAnswers && len(rd.writes) == 0 {
 		return nil
 	}
-	return s.term.Commit(ctx, slices.Collect(maps.Values(s.writes)))
+	return rd.term.Commit(ctx, slices.Collect(maps.Values(rd.writes)))
 }
 
 // tell sends the answers and the notices of a round that is committed.
@@ -394,17 +420,17 @@ func (s *queueState) tell(calls []*call, isDue bool) {
 	}
 	s.wakeReaders(isDue)
 	s.offer(isDue)
-	for node, n := range s.notices {
+	for node, n := range s.round.notices {
 		_ = s.cfg.Bus.Publish(queue.NoticeSubject(s.cfg.Realm, node), "", queue.Marshal(n)) // A notice is repeated while it holds.
 	}
 }
 
 // noticeFor returns the notice that a node gets after this round.
-func (s *queueState) noticeFor(node identity.NodeID) *queue.Notice {
-	if s.notices[node.UUID] == nil {
-		s.notices[node.UUID] = new(queue.Notice)
+func (rd *round) noticeFor(node identity.NodeID) *queue.Notice {
+	if rd.notices[node.UUID] == nil {
+		rd.notices[node.UUID] = new(queue.Notice)
 	}
-	return s.notices[node.UUID]
+	return rd.notices[node.UUID]
 }
 
 // revise returns a copy of the run e that may be changed, and whose Moves are higher by moves.

@@ -109,7 +109,7 @@ func (c *schedule) reason() string {
 
 // saveSchedule writes c, which the caller has changed.
 func (s *queueState) saveSchedule(c *schedule) {
-	s.writeNote(c.note, store.NoteSchedule, queue.Marshal(c.scheduleData))
+	s.adoptSchedule(s.round.writeNote(c.note, store.NoteSchedule, queue.Marshal(c.scheduleData)))
 }
 
 // nextTick returns the next tick of c, which may be due, or zero if it has none.
@@ -133,7 +133,7 @@ func (c *schedule) isDue(now time.Time) bool {
 // it also follows the declarations of pools, and queues the runs of ticks.
 func (s *queueState) serveSchedules(ctx context.Context, calls []*call, isDue bool) (err error) {
 	for _, n := range s.schedules.replaced {
-		s.releaseNote(n)
+		s.round.releaseNote(n)
 	}
 	s.schedules.replaced = nil
 	for _, c := range calls {
@@ -162,7 +162,7 @@ func (s *queueState) tickAll(ctx context.Context) error {
 	var due []*schedule
 	for _, c := range s.schedules.all {
 		s.followClock(c)
-		if c.isDue(s.now) {
+		if c.isDue(s.round.now) {
 			due = append(due, c)
 		}
 	}
@@ -173,7 +173,7 @@ func (s *queueState) tickAll(ctx context.Context) error {
 			return err
 		}
 		for i, c := range some {
-			if s.written >= roundBytes {
+			if s.round.written >= roundBytes {
 				return nil
 			}
 			s.tick(c, last[i])
@@ -185,11 +185,11 @@ func (s *queueState) tickAll(ctx context.Context) error {
 // followClock starts c again if it was added under a clock that was far ahead.
 func (s *queueState) followClock(c *schedule) {
 	switch {
-	case !c.Past.IsAfter(s.now):
+	case !c.Past.IsAfter(s.round.now):
 		c.early = time.Time{}
 	case c.early.IsZero():
-		c.early = s.now
-	case s.now.Sub(c.early) >= trustClockAfter && s.written < roundBytes:
+		c.early = s.round.now
+	case s.round.now.Sub(c.early) >= trustClockAfter && s.round.written < roundBytes:
 		c.Past = c.Past.Start(c.early)
 		c.early = time.Time{}
 		s.saveSchedule(c)
@@ -205,9 +205,9 @@ func (s *queueState) lastRuns(ctx context.Context, of ...*schedule) ([]*store.En
 	for i, c := range of {
 		ids[i] = c.LastRun
 	}
-	entries, err := s.term.Get(ctx, ids, false)
+	entries, err := s.round.term.Get(ctx, ids, false)
 	for i, e := range entries {
-		entries[i] = cmp.Or(s.runAt(ids[i]), e, new(store.Entry))
+		entries[i] = cmp.Or(s.round.runAt(ids[i]), e, new(store.Entry))
 	}
 	return entries, err
 }
@@ -231,7 +231,7 @@ func (s *queueState) tick(c *schedule, last *store.Entry) {
 		c.problem = refused.Why
 		return
 	}
-	c.Past = c.Past.Tick(c.next, s.now)
+	c.Past = c.Past.Tick(c.next, s.round.now)
 	s.saveSchedule(c)
 }
 
@@ -242,11 +242,11 @@ func (s *queueState) addScheduled(c *schedule, id identity.UUID, tick time.Time)
 	a.Checked = true
 	a.Waiting.Replace = c.Overlap == cron.Replace
 	r := &a.Record.Run
-	r.ID, r.Since = id, s.now.UTC()
+	r.ID, r.Since = id, s.round.now.UTC()
 	r.Schedule, r.Tick = c.Name, tick
 	answer := s.add(&a)
 	if answer.Refusal == 0 {
-		c.LastRun, c.LastAt = id, s.now
+		c.LastRun, c.LastAt = id, s.round.now
 		c.Skipped = 0
 	}
 	return answer

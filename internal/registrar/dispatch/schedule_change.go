@@ -40,7 +40,7 @@ func (s *queueState) answerSchedule(ctx context.Context, r *queue.ScheduleReques
 	case c == nil:
 		refused = refusal(queue.Unknown, "%.255q has no schedule %.255q", r.Key.Owner, r.Key.Name)
 	case r.Action == queue.RunSchedule:
-		if err := s.read(ctx, []identity.UUID{r.ID, c.LastRun}); err != nil {
+		if err := s.round.read(ctx, []identity.UUID{r.ID, c.LastRun}); err != nil {
 			return refused, err
 		}
 		refused = s.runSchedule(c, r.ID)
@@ -82,8 +82,8 @@ func (s *queueState) putSchedule(next *queue.Schedule, isDeclared bool) (refused
 	if err := cron.Check(next.Cron, next.Timezone, next.Overlap); err != nil {
 		return refusal(queue.Invalid, "%v", err)
 	}
-	if !c.isDue(s.now) || c.Timing != withDefaults(next.Timing) {
-		c.Past = c.Past.Start(s.now)
+	if !c.isDue(s.round.now) || c.Timing != withDefaults(next.Timing) {
+		c.Past = c.Past.Start(s.round.now)
 	}
 	if c.Cron != next.Cron { // A program that adds its schedules at each start must not clear a warning that nobody has read.
 		c.DaysAccepted = true
@@ -117,10 +117,10 @@ func (s *queueState) checkScheduleRoom(owner string, isDeclared bool) (refused q
 
 // runSchedule queues a run of c, unless one waits already. The round has read the entries of id and of the last run.
 func (s *queueState) runSchedule(c *schedule, id identity.UUID) queue.Answer {
-	if s.runAt(id) != nil { // The request is a repeat.
+	if s.round.runAt(id) != nil { // The request is a repeat.
 		return queue.Answer{}
 	}
-	if last := s.runAt(c.LastRun); last != nil && last.IsWaiting() && c.Overlap != cron.Replace {
+	if last := s.round.runAt(c.LastRun); last != nil && last.IsWaiting() && c.Overlap != cron.Replace {
 		return queue.Answer{}
 	}
 	answer := s.addScheduled(c, id, time.Time{})
@@ -136,8 +136,8 @@ func (s *queueState) changeSchedule(c *schedule, r *queue.ScheduleRequest) (refu
 	case queue.PauseSchedule:
 		s.pauseSchedule(c, "paused by "+r.By)
 	case queue.ResumeSchedule:
-		if !c.isDue(s.now) {
-			c.Paused, c.Past = "", c.Past.Start(s.now)
+		if !c.isDue(s.round.now) {
+			c.Paused, c.Past = "", c.Past.Start(s.round.now)
 		}
 		c.DaysAccepted, c.expr = true, nil // Saving reads the expression again.
 		s.saveSchedule(c)
@@ -162,7 +162,7 @@ func (s *queueState) pauseSchedule(c *schedule, reason string) {
 }
 
 func (s *queueState) removeSchedule(c *schedule) {
-	s.releaseNote(c.note)
+	s.round.releaseNote(c.note)
 	delete(s.schedules.all, c.ScheduleKey)
 	c.expr = nil // The answer names no next tick.
 }
@@ -205,7 +205,7 @@ func (s *queueState) describeSchedules(ctx context.Context, some ...*schedule) (
 		run := &c.Template.Record.Run
 		state := queue.ScheduleState{
 			ScheduleKey: c.ScheduleKey, Timing: c.Timing, Actor: run.Actor.Name, Endpoint: run.Endpoint, Declared: c.Declared,
-			Paused: c.Paused != "", Reason: c.reason(), Next: c.nextTick(s.now),
+			Paused: c.Paused != "", Reason: c.reason(), Next: c.nextTick(s.round.now),
 			LastRun: c.LastRun, LastAt: c.LastAt, Skipped: c.Skipped,
 		}
 		if last[i].Record != nil {

@@ -24,7 +24,7 @@ type declaration struct {
 func (s *queueState) noteDeclared(d *queue.Declared) {
 	pending := maps.Clone(d.Pools)
 	maps.DeleteFunc(pending, func(_ string, all []queue.Schedule) bool { return len(all) == 0 })
-	s.schedules.declared[d.Node] = &declaration{pools: d.Pools, pending: pending, heard: s.now}
+	s.schedules.declared[d.Node] = &declaration{pools: d.Pools, pending: pending, heard: s.round.now}
 	s.schedules.hasNews = true
 }
 
@@ -32,18 +32,18 @@ func (s *queueState) noteDeclared(d *queue.Declared) {
 func (s *queueState) followDeclarations() {
 	s.schedules.hasNews = false
 	for node, d := range s.schedules.declared {
-		if s.now.Sub(d.heard) > declareWithin {
+		if s.round.now.Sub(d.heard) > declareWithin {
 			delete(s.schedules.declared, node)
 		}
 		for pool, all := range d.pending {
-			if s.written < roundBytes && slices.ContainsFunc(s.actorsOf(pool), func(a identity.ActorID) bool { return a.Node == node }) {
+			if s.round.written < roundBytes && slices.ContainsFunc(s.actorsOf(pool), func(a identity.ActorID) bool { return a.Node == node }) {
 				s.addDeclared(all)
 				delete(d.pending, pool)
 			}
 		}
 	}
 	for _, c := range s.schedules.all {
-		if c.Declared && s.written < roundBytes {
+		if c.Declared && s.round.written < roundBytes {
 			s.updateDeclared(c)
 		}
 	}
@@ -72,7 +72,7 @@ func (s *queueState) updateDeclared(c *schedule) {
 		return
 	}
 	if c.undeclared.IsZero() {
-		c.undeclared = s.now
+		c.undeclared = s.round.now
 	}
 	if p.isUnsure {
 		return
@@ -106,7 +106,7 @@ func (s *queueState) pollNodes(c *schedule) (p poll) {
 		}
 		all, hasSaid := pools[pool]
 		if !hasSaid {
-			p.isUnsure = c.undeclared.IsZero() || s.now.Sub(c.undeclared) < declareWithin
+			p.isUnsure = c.undeclared.IsZero() || s.round.now.Sub(c.undeclared) < declareWithin
 		}
 		for i := range all {
 			if all[i].Name != c.Name {

@@ -27,7 +27,7 @@ const (
 func (s *queueState) setAncestors(r *journal.Run) (refused queue.Answer) {
 	known := namedAncestors(r)
 	r.Ancestors = ""
-	isForeign := func(id identity.UUID) bool { return s.runAt(id) != nil && s.ownRun(id, r.By) == nil }
+	isForeign := func(id identity.UUID) bool { return s.round.runAt(id) != nil && s.round.ownRun(id, r.By) == nil }
 	if len(known) == 0 || slices.Contains(known, r.ID) || isForeign(known[0]) {
 		r.Parent = identity.UUID{}
 		return refused
@@ -49,7 +49,7 @@ func (s *queueState) setAncestors(r *journal.Run) (refused queue.Answer) {
 		return m.refuse()
 	}
 	root, open := s.sizeOfTree(r)
-	if size := s.forest.Size(); size > maxForest || size > maxForest-maxForest/8 && open >= smallTree {
+	if size := s.ancestry.Size(); size > maxForest || size > maxForest-maxForest/8 && open >= smallTree {
 		return refusal(queue.Full, "the queue is full: trees have too many open runs, and that of %v has %d; wait, or cancel a tree", root, open)
 	}
 	return refused
@@ -60,10 +60,10 @@ func namedAncestors(r *journal.Run) []identity.UUID { return r.Ancestors.With(r.
 
 // ancestorsOf returns the ancestors of id, if that is a run with the owner of the caller by.
 func (s *queueState) ancestorsOf(id identity.UUID, by string) []identity.UUID {
-	if r := s.ownRun(id, by); r != nil && r.Ancestors != "" {
+	if r := s.round.ownRun(id, by); r != nil && r.Ancestors != "" {
 		return r.Ancestors.IDs()
 	}
-	return s.forest.Ancestors(id, spread.OwnerOf(by))
+	return s.ancestry.Ancestors(id, spread.OwnerOf(by))
 }
 
 // sizeOfTree returns the first ancestor of r, if it has any, and how many open descendants that has.
@@ -71,7 +71,7 @@ func (s *queueState) sizeOfTree(r *journal.Run) (root identity.UUID, open int) {
 	if ids := r.Ancestors.IDs(); len(ids) > 0 {
 		root = ids[0]
 	}
-	return root, s.forest.Open(tree.Root{ID: root, Owner: spread.OwnerOf(r.By)})
+	return root, s.ancestry.Open(tree.Root{ID: root, Owner: spread.OwnerOf(r.By)})
 }
 
 // join adds a run that starts without the queue to the tree of its parent, so that cancels and waits include it. The
@@ -84,9 +84,9 @@ func (s *queueState) join(r *journal.Run) queue.Answer {
 	if refused := s.setAncestors(r); refused.Refusal != 0 {
 		return refused
 	}
-	if r.Ancestors != "" && s.entries[r.ID] == nil && s.assigned[r.ID] == nil {
+	if r.Ancestors != "" && s.round.entries[r.ID] == nil && s.assigned[r.ID] == nil {
 		run := journal.Run{ID: r.ID, By: r.By, Batch: r.Batch, Node: r.Node, State: journal.RunRunning, Ancestors: r.Ancestors}
-		s.assigned[r.ID] = &assignment{run: run, since: s.now}
+		s.assigned[r.ID] = &assignment{run: run, since: s.round.now}
 		s.opened(&run)
 	}
 	return queue.Answer{Run: r}
@@ -94,7 +94,7 @@ func (s *queueState) join(r *journal.Run) queue.Answer {
 
 // ownerOfTree returns the owner of the runs of t, or "".
 func (s *queueState) ownerOfTree(t *queue.Tree) string {
-	if e := s.runAt(t.Root); e != nil && t.By == "" {
+	if e := s.round.runAt(t.Root); e != nil && t.By == "" {
 		return spread.OwnerOf(e.Record.Run.By)
 	}
 	return spread.OwnerOf(t.By)
@@ -106,7 +106,7 @@ func (s *queueState) below(roots []identity.UUID, owner string) []identity.UUID 
 	for _, id := range roots {
 		isRoot[tree.Root{ID: id, Owner: owner}] = true
 	}
-	return s.forest.Below(func(r tree.Root) bool { return isRoot[r] })
+	return s.ancestry.Below(func(r tree.Root) bool { return isRoot[r] })
 }
 
 // cancelTree begins the cancel of t, if it asks for one (Q18). It marks the roots, passes the cancel to the runs on nodes,
@@ -123,8 +123,8 @@ func (s *queueState) cancelTree(t *queue.Tree, roots []identity.UUID) (a queue.A
 	marked := *c
 	marked.Owner = owner
 	s.mark(&marked, true, roots)
-	if s.ownRun(t.Root, owner) != nil {
-		s.stopRun(s.runAt(t.Root), c)
+	if s.round.ownRun(t.Root, owner) != nil {
+		s.stopRun(s.round.runAt(t.Root), c)
 	}
 	w := &sweep{key: c.ID, cancel: c, apply: func(e *store.Entry) bool { return s.cancelOne(e, c) }}
 	for _, id := range s.below(roots, owner) {
@@ -147,7 +147,7 @@ func (s *queueState) startSweep(w *sweep) {
 
 // resumeTrees goes on with the cancels of trees that an earlier term has begun. The chores reach the runs on nodes.
 func (s *queueState) resumeTrees() {
-	ids := s.forest.Below(func(r tree.Root) bool { return s.marks.findTree(r.Owner, r.ID) != nil })
+	ids := s.ancestry.Below(func(r tree.Root) bool { return s.marks.findTree(r.Owner, r.ID) != nil })
 	ids = slices.DeleteFunc(ids, func(id identity.UUID) bool { return s.assigned[id] != nil })
 	s.startSweep(&sweep{ids: ids, apply: func(e *store.Entry) bool {
 		c := s.cancelOf(&e.Record.Run)
@@ -158,8 +158,8 @@ func (s *queueState) resumeTrees() {
 // describeTree counts the open runs of t. shared may be nil.
 func (s *queueState) describeTree(t *queue.Tree, roots []identity.UUID, shared *Shared) (state queue.TreeState) {
 	owner := s.ownerOfTree(t)
-	state.IsRootOpen = s.ownRun(t.Root, owner) != nil && s.runAt(t.Root).IsOpen()
-	state.Descendants = s.forest.Open(tree.Root{ID: t.Root, Owner: owner})
+	state.IsRootOpen = s.round.ownRun(t.Root, owner) != nil && s.round.runAt(t.Root).IsOpen()
+	state.Descendants = s.ancestry.Open(tree.Root{ID: t.Root, Owner: owner})
 	if len(roots) > 1 {
 		state.Descendants = len(s.below(roots, owner))
 	}
@@ -175,7 +175,7 @@ func (s *queueState) describeTree(t *queue.Tree, roots []identity.UUID, shared *
 			continue
 		}
 		isOpenRoot := id == t.Root && state.IsRootOpen
-		if isOpenRoot || slices.ContainsFunc(s.forest.Ancestors(id, owner), isRoot) {
+		if isOpenRoot || slices.ContainsFunc(s.ancestry.Ancestors(id, owner), isRoot) {
 			state.Unknown++
 		}
 	}

@@ -192,7 +192,7 @@ func TestTree_theLastEighthOfTheMemoryIsKeptForSmallTrees(t *testing.T) {
 		// Starts would take too long. The longest lineages fill the forest with the fewest runs.
 		long := journal.Lineage(strings.Repeat(string(journal.Lineage("").With(large)), 2*journal.LineageEnd-1))
 		fill := func(size int) {
-			for forest := w.queueState.forest; forest.Size() <= size; {
+			for forest := w.queueState.ancestry; forest.Size() <= size; {
 				id := identity.New()
 				forest.Add(id, "alice", long+journal.Lineage("").With(id))
 			}

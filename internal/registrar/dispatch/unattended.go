@@ -23,7 +23,7 @@ type attendance struct {
 // expectReader starts the clock of the waiting run e, if that needs a reader.
 func (s *queueState) expectReader(e *store.Entry) {
 	if w := e.Waiting; w.Unattended > 0 {
-		s.readers.due[e.ID()] = &attendance{clock: unattended.Start(w.Unattended, false), counted: s.now, gateway: w.Gateway}
+		s.readers.due[e.ID()] = &attendance{clock: unattended.Start(w.Unattended, false), counted: s.round.now, gateway: w.Gateway}
 	}
 }
 
@@ -94,11 +94,11 @@ func (s *queueState) cancelUnattended() {
 	var ids []identity.UUID
 	names := sync.OnceValue(s.liveNames)
 	for id, a := range s.readers.due {
-		if !s.now.After(a.counted) {
+		if !s.round.now.After(a.counted) {
 			continue
 		}
-		a.clock.Pass(s.now.Sub(a.counted), a.access(names))
-		a.counted = s.now
+		a.clock.Pass(s.round.now.Sub(a.counted), a.access(names))
+		a.counted = s.round.now
 		if a.clock.Left() == 0 {
 			ids = append(ids, id)
 			delete(s.readers.due, id)

@@ -38,7 +38,7 @@ func (u *uniques) remove(run identity.UUID) {
 // may have told only the store of its end. If that run is over, holderOf frees the text.
 func (s *queueState) holderOf(r *journal.Run) *store.Entry {
 	id := s.uniques.runs[uniqueKeyOf(r)]
-	if e := s.runAt(id); e != nil && e.IsOpen() {
+	if e := s.round.runAt(id); e != nil && e.IsOpen() {
 		return e
 	}
 	s.uniques.remove(id)

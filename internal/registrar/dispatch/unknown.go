@@ -60,7 +60,7 @@ func (s *queueState) discover(e *store.Entry) {
 // runs that no node report has brought yet.
 func (s *queueState) forecast(runs []identity.UUID) (a queue.Answer) {
 	for _, id := range runs {
-		s.discover(s.runAt(id))
+		s.discover(s.round.runAt(id))
 		left, cause := s.detector.Left(id)
 		if cause == 0 {
 			left = -1
@@ -112,7 +112,7 @@ func (s *queueState) describeSilent(node identity.NodeID, runs []identity.UUID) 
 		left, _ := s.detector.Left(id)
 		last = max(last, left)
 	}
-	n := queue.SilentNode{Node: node, Runs: len(runs), Since: s.now.Add(-silentFor).Round(time.Second), SettlesAt: s.now.Add(last).Round(time.Second)}
+	n := queue.SilentNode{Node: node, Runs: len(runs), Since: s.round.now.Add(-silentFor).Round(time.Second), SettlesAt: s.round.now.Add(last).Round(time.Second)}
 	for _, waiting := range s.order.Behind(runs) {
 		n.Behind += waiting
 	}

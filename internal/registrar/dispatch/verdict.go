@@ -57,12 +57,12 @@ func (s *queueState) renew(ctx context.Context, calls []*call) error {
 	}
 	entries := make(map[identity.UUID]*store.Entry)
 	for ids := range slices.Chunk(named, queue.MaxRenewed) { // A read for each node would take too long in a database.
-		stored, err := s.term.Get(ctx, ids, false)
+		stored, err := s.round.term.Get(ctx, ids, false)
 		if err != nil {
 			return err
 		}
 		for i, id := range ids {
-			entries[id] = store.Merge(stored[i], s.writes[id])
+			entries[id] = store.Merge(stored[i], s.round.writes[id])
 		}
 	}
 	for c, x := range callsOf[*queue.Exchange](calls) {
@@ -106,14 +106,14 @@ func (s *queueState) judge(ctx context.Context) error {
 	due := slices.Collect(maps.Keys(maps.Collect(s.detector.Due())))
 	lost := make(map[identity.NodeID]int)
 	for ids := range slices.Chunk(due[:min(len(due), maxVerdicts)], roundRuns) {
-		if s.written >= roundWritten {
+		if s.round.isFull() {
 			break
 		}
-		if err := s.read(ctx, slices.Clone(ids)); err != nil {
+		if err := s.round.read(ctx, slices.Clone(ids)); err != nil {
 			return err
 		}
 		for _, id := range ids {
-			if e := s.runAt(id); s.written < roundWritten && s.loseIfDue(e) {
+			if e := s.round.runAt(id); !s.round.isFull() && s.loseIfDue(e) {
 				lost[e.Record.Run.Node]++
 			}
 		}
@@ -137,7 +137,7 @@ func (s *queueState) loseIfDue(e *store.Entry) bool {
 	if left > 0 {
 		return false
 	}
-	verdict := e.LoseByTime(s.now, explain(r, cause))
+	verdict := e.LoseByTime(s.round.now, explain(r, cause))
 	verdict.Record.NoRetry = cause == detector.Silence // Nothing has killed its work.
 	s.conclude(verdict)
 	return true
@@ -154,6 +154,9 @@ func explain(r *journal.Run, cause detector.Cause) string {
 		return "has been silent for 7 days"
 	}
 }
+
+// adoptProgress remembers the note of a stored checkpoint.
+func (s *queueState) adoptProgress(n *store.Note) { s.notes.progress = append(s.notes.progress, n) }
 
 // resumeProgress gives the silence the newest progress that was stored.
 func (s *queueState) resumeProgress() {
@@ -173,9 +176,9 @@ func (s *queueState) saveProgress() {
 		if len(spent) > 0 {
 			old, spent = spent[0], spent[1:]
 		}
-		s.writeNote(old, store.NoteProgress, queue.Marshal(p))
+		s.adoptProgress(s.round.writeNote(old, store.NoteProgress, queue.Marshal(p)))
 	}
 	for _, n := range spent {
-		s.releaseNote(n)
+		s.round.releaseNote(n)
 	}
 }

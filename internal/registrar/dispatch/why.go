@@ -134,7 +134,7 @@ func (s *queueState) explainWaits(runs []queue.Waiter) []*journal.Wait {
 // missing.
 func (s *queueState) supplyOf(n need, isDoubted bool) supply {
 	since, refused := s.offers.since[n.Subqueue], s.offers.lacks[n]
-	result := supply{isDoubted: isDoubted, isLeft: !since.IsZero() && s.now.Sub(since) >= busyAfter}
+	result := supply{isDoubted: isDoubted, isLeft: !since.IsZero() && s.round.now.Sub(since) >= busyAfter}
 	_, needs := order.Split(n.endpoint)
 	for _, a := range s.actorsOf(n.Actor) {
 		switch _, answers := s.offers.takers[a.Node]; {
