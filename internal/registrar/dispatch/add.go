@@ -83,7 +83,7 @@ func (s *queueState) unwait(e *store.Entry) {
 // add checks a new run, and stores it with its key. If an earlier start has its key, its id or its unique text, it answers
 // with that run or a refusal. The uploaded parts of a run that is not added are removed.
 func (s *queueState) add(a *queue.Add) queue.Answer {
-	defer s.releaseLoose(a.Waiting.Parts...)
+	defer s.parts.releaseLoose(a.Waiting.Parts...)
 	r := &a.Record.Run
 	if answer, isRepeat := s.keys.findEarlier(a); isRepeat {
 		if answer.Run != nil {
@@ -106,16 +106,16 @@ func (s *queueState) add(a *queue.Add) queue.Answer {
 		return refused
 	}
 	if a.Pool != nil {
-		s.declare(*a.Pool)
+		s.pools.declare(*a.Pool)
 	}
 	subqueue := subqueueOf(r)
-	known := s.notes.names[subqueue.Actor]
+	known := s.pools.lookup(subqueue.Actor)
 	pool, isDeclared := known.poolFor(subqueue.Owner, a.Waiting.Endpoint)
 	if refused := s.check(a, &pool, isDeclared); refused.Refusal != 0 {
 		return refused
 	}
 	// A client also sets Checked if no node answers. So that counts only for actors that declare nothing.
-	s.noteEndpoint(subqueue.Actor, a.Waiting.Endpoint, isDeclared || a.Checked && known.Variants == nil)
+	s.pools.noteEndpoint(subqueue.Actor, a.Waiting.Endpoint, isDeclared || a.Checked && known.Variants == nil)
 	a.Waiting.Private = a.Waiting.Private || pool.Private || known.Private
 	return s.accept(a)
 }
@@ -147,9 +147,7 @@ func (s *queueState) accept(a *queue.Add) queue.Answer {
 	if r.Group != "" {
 		a.Waiting.Order = s.order.NextOrder(orderOf(e), s.round.now.UnixMicro())
 	}
-	for _, id := range a.Waiting.Parts {
-		delete(s.notes.loose, id)
-	}
+	s.parts.attach(a.Waiting.Parts)
 	s.keys.hold(&a.Record)
 	s.round.write(e)
 	s.wait(e)
@@ -173,16 +171,15 @@ func publicRun(e *store.Entry) *journal.Run {
 
 // check returns the refusal of a, or the zero Answer. isDeclared says that pool takes the run.
 func (s *queueState) check(a *queue.Add, pool *queue.Pool, isDeclared bool) (refused queue.Answer) {
-	isMissing := func(id identity.UUID) bool { return s.notes.loose[id].IsZero() }
 	switch r := &a.Record.Run; {
 	case r.ID == identity.UUID{} || r.Actor.Name == "":
 		return refusal(queue.Invalid, "a queued run needs an id, and the name of an actor")
-	case slices.ContainsFunc(a.Waiting.Parts, isMissing):
+	case !s.parts.areLoose(a.Waiting.Parts):
 		return refusal(queue.Full, "the request of the run has taken more than %v to arrive; start it again", keepLoose)
 	case !s.keys.hasRoomFor(&a.Record):
 		return s.keys.refuseKey()
 	case !a.Checked && !isDeclared:
-		refused = s.checkName(subqueueOf(r), a.Waiting.Endpoint)
+		refused = s.pools.checkName(subqueueOf(r), a.Waiting.Endpoint)
 	}
 	if refused.Refusal != 0 {
 		return refused
@@ -226,8 +223,8 @@ func (s *queueState) checkRoom(a *queue.Add, pool *queue.Pool) (refused queue.An
 func (s *queueState) status(isSample bool) *queue.Status {
 	status := &queue.Status{Bytes: s.bytes(), Dispatcher: s.cfg.Name, CountsUnknown: true}
 	status.MaxBytes, status.Lasts = s.cfg.Room()
-	counts, unserved := s.order.Counts(), s.unserved()
-	names := slices.Concat(s.cfg.QueueFor, slices.Collect(maps.Keys(s.notes.names)), slices.Collect(maps.Keys(counts)))
+	counts, unserved := s.order.Counts(), s.offers.unserved()
+	names := slices.Concat(s.pools.knownNames(), slices.Collect(maps.Keys(counts)))
 	slices.Sort(names)
 	for _, name := range slices.Compact(names) {
 		c, oldest := counts[name], time.Time{}
@@ -236,7 +233,7 @@ func (s *queueState) status(isSample bool) *queue.Status {
 		}
 		actors := 0
 		if !isSample { // It takes a search of the registry.
-			actors = len(s.actorsOf(name))
+			actors = len(s.pools.actorsOf(name))
 		}
 		status.Queues = append(status.Queues, queue.Queue{
 			Actor: name, Waiting: c.Waiting, Ready: c.Ready, Held: c.Held, Later: c.Later, Running: c.Working, Oldest: oldest,

@@ -61,20 +61,22 @@ func (s *queueState) doChores(ctx context.Context) error {
 	if err := s.checkHeld(ctx); err != nil {
 		return err
 	}
-	clear(s.offers.told)                           // A notice may have been lost.
+	s.offers.repeatAll()                           // A notice may have been lost.
 	if s.order.Size() == 0 && len(s.sweeps) == 0 { // A run whose entry was damaged has not been subtracted.
 		s.usage = newUsage()
 	}
 	s.afters.poll()
 	s.afters.jobs.expire(s.round.now)
-	s.checkLacks()
+	s.offers.checkRefusals(s.endAll)
 	s.cancelUnattended()
 	s.health.Retain(func(actor string, node identity.NodeID) bool {
-		return slices.ContainsFunc(s.actorsOf(actor), func(a identity.ActorID) bool { return a.Node == node })
+		return slices.ContainsFunc(s.pools.actorsOf(actor), func(a identity.ActorID) bool { return a.Node == node })
 	})
 	if s.round.now.Sub(s.chores.expired) >= expireEvery {
 		s.chores.expired = s.round.now
-		s.expireNotes()
+		s.parts.expire()
+		s.batches.expire()
+		s.pools.expire()
 		s.expireMarks()
 		s.expireOriginals()
 		s.expireRuns()

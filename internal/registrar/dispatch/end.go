@@ -48,7 +48,7 @@ type sweep struct {
 // end ends the waiting run e.
 func (s *queueState) end(e *store.Entry, how ending) {
 	s.unwait(e)
-	s.releaseParts(e.Waiting.Parts)
+	s.parts.release(e.Waiting.Parts)
 	e = revise(e, 1)
 	r := &e.Record.Run
 	r.State = how.state

@@ -83,7 +83,7 @@ func (s *queueState) settle(x *queue.Exchange) (a queue.Answer) {
 // so the chores call finish again for it.
 func (s *queueState) finish(a *assignment, end *journal.RunRecord) {
 	r := &end.Run
-	s.releaseParts(slices.Concat(a.parts, s.dropOriginal(r.ID)))
+	s.parts.release(slices.Concat(a.parts, s.dropOriginal(r.ID)))
 	a.parts = nil
 	s.detector.Forget(r.ID)
 	s.noteHealth(a, end)
@@ -185,7 +185,7 @@ func (s *queueState) take(calls []*call) map[identity.UUID]taking {
 				}
 			}
 			c.answer.Left = append(c.answer.Left, left)
-			s.noteWant(&w, isFree && left == 0)
+			s.offers.noteWant(&w, isFree && left == 0)
 		}
 	}
 	return taken
@@ -256,7 +256,7 @@ func (s *queueState) assign(taken map[identity.UUID]taking) {
 		waiting := s.withReaderTime(e)
 		waiting.Endpoint = endpointOf(&waiting)
 		s.unwait(e)
-		s.noteEndpoint(e.Record.Run.Actor.Name, waiting.Endpoint, true)
+		s.pools.noteEndpoint(e.Record.Run.Actor.Name, waiting.Endpoint, true)
 		x := t.exchange
 		e = revise(e, 1)
 		run := &e.Record.Run
@@ -304,7 +304,7 @@ func (s *queueState) checkAssigned(ids []identity.UUID, entries []*store.Entry) 
 // needs them.
 func (s *queueState) noteBegun(a *assignment) {
 	if !s.originals[a.run.ID].mayRetry() {
-		s.releaseParts(a.parts)
+		s.parts.release(a.parts)
 	}
 	a.parts, a.run.State = nil, journal.RunRunning
 	if a.run.Stored {

@@ -172,7 +172,7 @@ func (s *queueState) wake(e *store.Entry) {
 			s.end(e, expired)
 		}
 	case w.IsDelayed && s.round.hasCome(s.endOfDelay(e)):
-		hasOther := slices.ContainsFunc(s.actorsOf(r.Actor.Name), func(a identity.ActorID) bool { return a.Node.Name != w.Avoid })
+		hasOther := slices.ContainsFunc(s.pools.actorsOf(r.Actor.Name), func(a identity.ActorID) bool { return a.Node.Name != w.Avoid })
 		s.advance(e, func(w *queue.Waiting) {
 			w.IsDelayed = false
 			if !hasOther {

@@ -10,6 +10,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/spread"
 	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/registrar/dispatch/order"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 )
 
@@ -27,6 +28,30 @@ const (
 	keepVariant = time.Hour
 	maxExists   = 256 // The most endpoints in nameData.Exists, and the most bytes of each.
 )
+
+// A poolTable knows which runs the actors of each name take. It stores what pools have declared, so that runs can be
+// checked while no node is up, and caches which actors are alive.
+type poolTable struct {
+	cfg   *Config
+	round *round
+	order *order.Machine
+
+	names map[string]nameNote
+
+	actors    map[string][]identity.ActorID // By name.
+	takers    map[identity.NodeID]bool
+	proxy     identity.NodeID // It takes the runs for nodes that take none. Zero if no node takes any.
+	refreshed time.Time       // When the three fields above were set.
+}
+
+func newPoolTable(cfg *Config, rd *round, o *order.Machine) *poolTable {
+	return &poolTable{
+		cfg: cfg, round: rd, order: o,
+		names:  make(map[string]nameNote),
+		actors: make(map[string][]identity.ActorID),
+		takers: make(map[identity.NodeID]bool),
+	}
+}
 
 // A nameNote is what is known about the actors with one name.
 type nameNote struct {
@@ -77,8 +102,8 @@ func (d nameData) poolFor(owner, endpoint string) (queue.Pool, bool) {
 	return d.Pool, false
 }
 
-// adoptName adds the note of a name.
-func (s *queueState) adoptName(n *store.Note) {
+// adopt adds the note of a name.
+func (pt *poolTable) adopt(n *store.Note) {
 	var d nameData
 	if queue.Unmarshal(n.Data, &d) != nil {
 		return
@@ -86,37 +111,37 @@ func (s *queueState) adoptName(n *store.Note) {
 	if d.Variants == nil {
 		d = d.with(d.Pool)
 	}
-	if old := s.notes.names[d.Name].note; old == nil || old.ID == n.ID || old.Changed.Before(n.Changed) {
-		s.notes.names[d.Name] = nameNote{n, d}
+	if old := pt.names[d.Name].note; old == nil || old.ID == n.ID || old.Changed.Before(n.Changed) {
+		pt.names[d.Name] = nameNote{n, d}
 	}
 }
 
-// writeName writes d if it has changed, and there is room.
-func (s *queueState) writeName(d nameData) {
-	old, isKnown := s.notes.names[d.Name]
-	hasRoom := isKnown || len(s.notes.names) < maxNames
+// save writes d if it has changed, and there is room.
+func (pt *poolTable) save(d nameData) {
+	old, isKnown := pt.names[d.Name]
+	hasRoom := isKnown || len(pt.names) < maxNames
 	if d.Name == "" || !hasRoom || reflect.DeepEqual(d, old.nameData) {
 		return
 	}
-	s.adoptName(s.round.writeNote(old.note, store.NotePool, queue.Marshal(d)))
+	pt.adopt(pt.round.writeNote(old.note, store.NotePool, queue.Marshal(d)))
 	if !isKnown {
-		s.offers.refreshed = time.Time{}
+		pt.invalidateActors()
 	}
 }
 
 // declare records which runs a pool takes.
-func (s *queueState) declare(p queue.Pool) {
-	s.writeName(s.notes.names[p.Name].with(p))
+func (pt *poolTable) declare(p queue.Pool) {
+	pt.save(pt.names[p.Name].with(p))
 	for _, endpoint := range p.Endpoints {
-		if s.mayBeTypo(p.Name, endpoint) {
-			s.noteEndpoint(p.Name, endpoint, true)
+		if pt.mayBeTypo(p.Name, endpoint) {
+			pt.noteEndpoint(p.Name, endpoint, true)
 		}
 	}
 }
 
 // noteEndpoint records that runs want an endpoint, and whether an actor is known to have it.
-func (s *queueState) noteEndpoint(name, endpoint string, exists bool) {
-	d := s.notes.names[name].nameData
+func (pt *poolTable) noteEndpoint(name, endpoint string, exists bool) {
+	d := pt.names[name].nameData
 	existed, isNoted := d.Exists[endpoint]
 	isNews := !isNoted || exists && !existed
 	hasRoom := isNoted || max(len(d.Exists), len(endpoint)) < maxExists
@@ -127,31 +152,39 @@ func (s *queueState) noteEndpoint(name, endpoint string, exists bool) {
 	maps.Copy(all, d.Exists)
 	all[endpoint] = exists
 	d.Name, d.Exists = name, all
-	s.writeName(d)
+	pt.save(d)
 }
 
 // mayBeTypo reports whether runs for an endpoint were accepted without a check, and no actor has had it since.
-func (s *queueState) mayBeTypo(name, endpoint string) bool {
-	exists, isNoted := s.notes.names[name].Exists[endpoint]
+func (pt *poolTable) mayBeTypo(name, endpoint string) bool {
+	exists, isNoted := pt.names[name].Exists[endpoint]
 	return isNoted && !exists
 }
 
-func (s *queueState) isKnown(name string) bool {
-	return s.notes.names[name].note != nil || slices.Contains(s.cfg.QueueFor, name)
+// lookup returns what has been declared for a name. It is zero for an unknown name.
+func (pt *poolTable) lookup(name string) nameData { return pt.names[name].nameData }
+
+// knownNames returns the names for which runs are accepted without a live actor. It may have duplicates.
+func (pt *poolTable) knownNames() []string {
+	return slices.AppendSeq(slices.Clone(pt.cfg.QueueFor), maps.Keys(pt.names))
+}
+
+func (pt *poolTable) isKnown(name string) bool {
+	return pt.names[name].note != nil || slices.Contains(pt.cfg.QueueFor, name)
 }
 
 // isLoading reports whether a pool with that name has lately begun to load. It may have endpoints that others lack.
-func (s *queueState) isLoading(name string) bool {
-	n := s.notes.names[name]
-	return n.NoPrograms && n.Endpoints == nil && s.round.now.Sub(n.note.Changed) < maxLoad
+func (pt *poolTable) isLoading(name string) bool {
+	n := pt.names[name]
+	return n.NoPrograms && n.Endpoints == nil && pt.round.now.Sub(n.note.Changed) < maxLoad
 }
 
 // checkName decides on a run that no declared pool takes. It returns a refusal, or the zero Answer if nobody can tell.
-func (s *queueState) checkName(subqueue queue.Subqueue, endpoint string) queue.Answer {
-	switch last := s.notes.names[subqueue.Actor].Pool; {
-	case !s.isKnown(subqueue.Actor):
+func (pt *poolTable) checkName(subqueue queue.Subqueue, endpoint string) queue.Answer {
+	switch last := pt.names[subqueue.Actor].Pool; {
+	case !pt.isKnown(subqueue.Actor):
 		return refusal(queue.Unknown, "the cluster has had no actor %q", subqueue.Actor)
-	case len(s.actorsOf(subqueue.Actor)) > 0: // The declarations may be out of date.
+	case len(pt.actorsOf(subqueue.Actor)) > 0: // The declarations may be out of date.
 		return refusal(queue.AskNode, "a node must check this run")
 	case !last.Allows(subqueue.Owner):
 		return refusal(queue.NotAllowed, "%q may not use this pool; the pool's operator can add that name to its setting allow", subqueue.Owner)
@@ -163,26 +196,26 @@ func (s *queueState) checkName(subqueue queue.Subqueue, endpoint string) queue.A
 	return queue.Answer{}
 }
 
-// expireNames forgets the names and the variants that no node has had for too long. It renews the notes of names that are
+// expire forgets the names and the variants that no node has had for too long. It renews the notes of names that are
 // in use.
-func (s *queueState) expireNames() {
-	for name, n := range s.notes.names {
-		switch age := s.round.now.Sub(n.note.Changed); {
+func (pt *poolTable) expire() {
+	for name, n := range pt.names {
+		switch age := pt.round.now.Sub(n.note.Changed); {
 		case age < renewName:
-			s.expireVariants(n.nameData)
-		case s.order.Waiting(name) > 0 || len(s.actorsOf(name)) > 0:
-			s.adoptName(s.round.writeNote(n.note, store.NotePool, n.note.Data))
+			pt.expireVariants(n.nameData)
+		case pt.order.Waiting(name) > 0 || len(pt.actorsOf(name)) > 0:
+			pt.adopt(pt.round.writeNote(n.note, store.NotePool, n.note.Data))
 		case age > keepName:
-			s.round.releaseNote(n.note)
-			delete(s.notes.names, name)
+			pt.round.releaseNote(n.note)
+			delete(pt.names, name)
 		}
 	}
 }
 
 // expireVariants notes since when the node of each variant of d is gone, and drops those that have outlasted it for too
 // long. That time counts only while other nodes have the name.
-func (s *queueState) expireVariants(d nameData) {
-	actors, all := s.actorsOf(d.Name), d.Variants
+func (pt *poolTable) expireVariants(d nameData) {
+	actors, all := pt.actorsOf(d.Name), d.Variants
 	if len(all) < 2 {
 		return
 	}
@@ -196,11 +229,11 @@ func (s *queueState) expireVariants(d nameData) {
 		case len(actors) == 0 || slices.ContainsFunc(actors, func(a identity.ActorID) bool { return a.Node.Name == v.Node }):
 			v.Gone = time.Time{}
 		case v.Gone.IsZero():
-			v.Gone = s.round.now
-		case s.round.now.Sub(v.Gone) > keep:
+			v.Gone = pt.round.now
+		case pt.round.now.Sub(v.Gone) > keep:
 			continue
 		}
 		d.Variants = append(d.Variants, v)
 	}
-	s.writeName(d)
+	pt.save(d)
 }

@@ -103,7 +103,7 @@ func TestName_Q10RunsOfThePreviousReleaseWait(t *testing.T) {
 	inWorld(t, func(w *world) {
 		id := w.add()
 		old := w.join("old", "other")
-		note := w.entries[w.queueState.notes.names["farm"].note.ID].Note
+		note := w.entries[w.queueState.pools.names["farm"].note.ID].Note
 		var known queue.Pool // That release reads and writes only this.
 		w.check(queue.Unmarshal(note.Data, &known))
 		note.Data = queue.Marshal(known)

@@ -20,12 +20,16 @@ const (
 	maxLoose    = 1024            // How many parts may.
 )
 
-// notes has the notes of the store that are not released.
-type notes struct {
-	names    map[string]nameNote
-	batches  map[order.BatchKey]*batchNote
-	loose    map[identity.UUID]time.Time // The parts that no run names, and since when.
-	progress []*store.Note               // Of the silence. There are several only after stores were merged.
+// A batchTable stores the pauses, limits and sizes of batches. The order enforces the pauses and limits.
+type batchTable struct {
+	round *round
+	order *order.Machine
+
+	settings map[order.BatchKey]*batchNote
+}
+
+func newBatchTable(rd *round, o *order.Machine) *batchTable {
+	return &batchTable{round: rd, order: o, settings: make(map[order.BatchKey]*batchNote)}
 }
 
 type batchNote struct {
@@ -41,10 +45,6 @@ type batchData struct {
 	Paused bool          `cbor:"4,keyasint,omitempty"`
 }
 
-func newNotes() notes {
-	return notes{names: make(map[string]nameNote), batches: make(map[order.BatchKey]*batchNote), loose: make(map[identity.UUID]time.Time)}
-}
-
 // adoptNote adds a note of the store.
 func (s *queueState) adoptNote(e *store.Entry) {
 	if e.Released {
@@ -52,7 +52,7 @@ func (s *queueState) adoptNote(e *store.Entry) {
 	}
 	switch n := e.Note; n.Kind {
 	case store.NotePart:
-		s.notes.loose[n.ID] = s.round.now
+		s.parts.adopt(n)
 	case store.NoteProgress:
 		s.adoptProgress(n)
 	case store.NoteOriginal:
@@ -62,22 +62,22 @@ func (s *queueState) adoptNote(e *store.Entry) {
 	case store.NoteSchedule:
 		s.adoptSchedule(n)
 	case store.NotePool:
-		s.adoptName(n)
+		s.pools.adopt(n)
 	case store.NoteBatch:
-		s.adoptBatch(n)
+		s.batches.adopt(n)
 	default: // The other kinds are read when a request needs them.
 	}
 }
 
-// adoptBatch applies the stored pause and limit of a batch to the order. It ignores a damaged note.
-func (s *queueState) adoptBatch(n *store.Note) {
+// adopt applies the stored pause and limit of a batch to the order. It ignores a damaged note.
+func (bt *batchTable) adopt(n *store.Note) {
 	var b batchData
 	if queue.Unmarshal(n.Data, &b) != nil {
 		return
 	}
 	key := order.BatchKey{ID: b.ID, Owner: b.Owner}
-	s.notes.batches[key] = &batchNote{n, s.round.now}
-	s.order.Set(key, order.Setting{Limit: b.Limit, Paused: b.Paused})
+	bt.settings[key] = &batchNote{n, bt.round.now}
+	bt.order.Set(key, order.Setting{Limit: b.Limit, Paused: b.Paused})
 }
 
 // writeNote writes the next revision of old, or a new note if that is nil. It returns what it has written.
@@ -95,10 +95,10 @@ func (rd *round) releaseNote(n *store.Note) {
 	rd.write(&store.Entry{Note: &store.Note{ID: n.ID, Kind: n.Kind, Revision: n.Revision}, Released: true})
 }
 
-// changeBatch changes the setting of a batch, and describes the batch.
-func (s *queueState) changeBatch(c *queue.BatchChange) queue.Answer {
+// change changes the setting of a batch, and describes the batch.
+func (bt *batchTable) change(c *queue.BatchChange) queue.Answer {
 	find := func() []order.Batch {
-		return slices.DeleteFunc(s.order.Batches(c.ID), func(b order.Batch) bool { return c.Owner != "" && b.Key.Owner != spread.OwnerOf(c.Owner) })
+		return slices.DeleteFunc(bt.order.Batches(c.ID), func(b order.Batch) bool { return c.Owner != "" && b.Key.Owner != spread.OwnerOf(c.Owner) })
 	}
 	found := find()
 	switch {
@@ -108,11 +108,11 @@ func (s *queueState) changeBatch(c *queue.BatchChange) queue.Answer {
 		return refusal(queue.Unknown, "no queued run of batch %v waits or runs", c.ID)
 	case c.Limit == nil && c.Paused == nil:
 		return describeBatch(found)
-	case len(s.notes.batches) >= maxSettings && s.notes.batches[found[0].Key] == nil:
+	case len(bt.settings) >= maxSettings && bt.settings[found[0].Key] == nil:
 		return refusal(queue.Full, "%d batches have been paused or limited within an hour, which is the most; try again later", maxSettings)
 	}
 	for _, b := range found {
-		s.setBatch(&b, c)
+		bt.save(&b, c)
 	}
 	return describeBatch(find())
 }
@@ -129,8 +129,8 @@ func describeBatch(found []order.Batch) queue.Answer {
 	return queue.Answer{Batch: &sum}
 }
 
-// setBatch applies c to b.
-func (s *queueState) setBatch(b *order.Batch, c *queue.BatchChange) {
+// save applies c to b.
+func (bt *batchTable) save(b *order.Batch, c *queue.BatchChange) {
 	data := batchData{b.Key.ID, b.Key.Owner, b.Setting.Limit, b.Setting.Paused}
 	if c.Limit != nil {
 		data.Limit = c.Limit
@@ -139,15 +139,15 @@ func (s *queueState) setBatch(b *order.Batch, c *queue.BatchChange) {
 		data.Paused = *c.Paused
 	}
 	var old *store.Note
-	if n := s.notes.batches[b.Key]; n != nil {
+	if n := bt.settings[b.Key]; n != nil {
 		old = n.note
 	}
-	s.adoptBatch(s.round.writeNote(old, store.NoteBatch, queue.Marshal(data)))
+	bt.adopt(bt.round.writeNote(old, store.NoteBatch, queue.Marshal(data)))
 }
 
 // setSize stores the size of a batch.
-func (s *queueState) setSize(size *queue.Size) {
-	s.round.writeAging(queue.SizeID(size.Batch, size.Owner), size.Owner, queue.Marshal(size))
+func (bt *batchTable) setSize(size *queue.Size) {
+	bt.round.writeAging(queue.SizeID(size.Batch, size.Owner), size.Owner, queue.Marshal(size))
 }
 
 // writeAging writes a note that ages, and whose id the round has read. Its revision comes from the clock, so that it also
@@ -162,22 +162,48 @@ func (rd *round) writeAging(id identity.UUID, owner string, data []byte) {
 	rd.write(&store.Entry{Note: n})
 }
 
-// upload stores a part of a request.
-func (s *queueState) upload(p *queue.Part) queue.Answer {
-	room, _ := s.cfg.Room()
+// A partTable stores the parts of large requests. A client uploads them before it adds their run. Until then they are
+// loose, and expire if the run never comes.
+type partTable struct {
+	round *round
+
+	loose map[identity.UUID]time.Time // The parts that no run names, and since when.
+}
+
+func newPartTable(rd *round) *partTable {
+	return &partTable{round: rd, loose: make(map[identity.UUID]time.Time)}
+}
+
+// adopt takes a stored part for loose, until a run turns out to name it.
+func (pt *partTable) adopt(n *store.Note) { pt.loose[n.ID] = pt.round.now }
+
+// attach records that a run names the parts, so that they no longer expire.
+func (pt *partTable) attach(ids []identity.UUID) {
+	for _, id := range ids {
+		delete(pt.loose, id)
+	}
+}
+
+// areLoose reports whether all of the parts have been uploaded, and still wait for their run.
+func (pt *partTable) areLoose(ids []identity.UUID) bool {
+	return !slices.ContainsFunc(ids, func(id identity.UUID) bool { return pt.loose[id].IsZero() })
+}
+
+// upload stores a part of a request. free is how many bytes the queue has left.
+func (pt *partTable) upload(p *queue.Part, free int64) queue.Answer {
 	switch {
-	case s.round.entries[p.ID] != nil: // It is a repeat.
+	case pt.round.entries[p.ID] != nil: // It is a repeat.
 		return queue.Answer{}
 	case p.ID == identity.UUID{} || len(p.Data) > queue.MaxPart:
 		return refusal(queue.Invalid, "a part needs an id, and may have %d bytes", queue.MaxPart)
-	case len(s.notes.loose) >= maxLoose || s.bytes()+int64(len(s.notes.loose)*queue.MaxPart) > room:
+	case len(pt.loose) >= maxLoose || int64(len(pt.loose)*queue.MaxPart) > free:
 		return refusal(queue.Full, "the queue has no room for a large request now; wait, or raise --history-size of the registrars")
 	}
-	s.round.write(&store.Entry{Note: &store.Note{ID: p.ID, Kind: store.NotePart, Data: p.Data}})
-	s.notes.loose[p.ID] = s.round.now
+	pt.round.write(&store.Entry{Note: &store.Note{ID: p.ID, Kind: store.NotePart, Data: p.Data}})
+	pt.loose[p.ID] = pt.round.now
 	for _, id := range p.Earlier {
-		if _, isLoose := s.notes.loose[id]; isLoose {
-			s.notes.loose[id] = s.round.now
+		if _, isLoose := pt.loose[id]; isLoose {
+			pt.loose[id] = pt.round.now
 		}
 	}
 	return queue.Answer{}
@@ -186,45 +212,48 @@ func (s *queueState) upload(p *queue.Part) queue.Answer {
 func isPart(e *store.Entry) bool { return e.Note != nil && e.Note.Kind == store.NotePart }
 
 // fetch returns a part of a request.
-func (s *queueState) fetch(id identity.UUID) queue.Answer {
-	if e := s.round.entries[id]; e != nil && isPart(e) && !e.Released {
+func (pt *partTable) fetch(id identity.UUID) queue.Answer {
+	if e := pt.round.entries[id]; e != nil && isPart(e) && !e.Released {
 		return queue.Answer{Data: e.Note.Data}
 	}
 	return refusal(queue.Unknown, "the store has lost a part of the request")
 }
 
-// releaseParts removes the parts of a request.
-func (s *queueState) releaseParts(ids []identity.UUID) {
+// release removes the parts of a request.
+func (pt *partTable) release(ids []identity.UUID) {
 	for _, id := range ids {
-		s.round.releaseNote(&store.Note{ID: id, Kind: store.NotePart})
+		pt.round.releaseNote(&store.Note{ID: id, Kind: store.NotePart})
 	}
 }
 
 // releaseLoose removes those of the parts that no run names.
-func (s *queueState) releaseLoose(ids ...identity.UUID) {
+func (pt *partTable) releaseLoose(ids ...identity.UUID) {
 	for _, id := range ids {
-		if _, isLoose := s.notes.loose[id]; isLoose {
-			s.round.releaseNote(&store.Note{ID: id, Kind: store.NotePart})
-			delete(s.notes.loose, id)
+		if _, isLoose := pt.loose[id]; isLoose {
+			pt.round.releaseNote(&store.Note{ID: id, Kind: store.NotePart})
+			delete(pt.loose, id)
 		}
 	}
 }
 
-// expireNotes releases the notes that nothing needs any more.
-func (s *queueState) expireNotes() {
-	for id, since := range s.notes.loose {
-		if s.round.now.Sub(since) > keepLoose {
-			s.releaseLoose(id)
+// expire removes the parts whose run has not come in time.
+func (pt *partTable) expire() {
+	for id, since := range pt.loose {
+		if pt.round.now.Sub(since) > keepLoose {
+			pt.releaseLoose(id)
 		}
 	}
-	for key, n := range s.notes.batches {
-		if s.order.HasBatch(key.ID) {
-			n.used = s.round.now
-		} else if s.round.now.Sub(n.used) > keepSetting {
-			s.round.releaseNote(n.note)
-			s.order.Set(key, order.Setting{})
-			delete(s.notes.batches, key)
+}
+
+// expire removes the settings of the batches that have had no open run for keepSetting.
+func (bt *batchTable) expire() {
+	for key, n := range bt.settings {
+		if bt.order.HasBatch(key.ID) {
+			n.used = bt.round.now
+		} else if bt.round.now.Sub(n.used) > keepSetting {
+			bt.round.releaseNote(n.note)
+			bt.order.Set(key, order.Setting{})
+			delete(bt.settings, key)
 		}
 	}
-	s.expireNames()
 }

@@ -25,17 +25,27 @@ const (
 	fullTimeout = 3 * time.Second // How long a node counts as full after it has said so.
 )
 
-// offers has what is known about actors, and what they have been told.
-type offers struct {
-	actors    map[string][]identity.ActorID // By name.
-	takers    map[identity.NodeID]bool
-	proxy     identity.NodeID // It takes the runs for nodes that take none. Zero if no node takes any.
-	refreshed time.Time       // When the fields above were set.
+// An offerTable tells actors that runs could begin, and remembers who has been told and who has refused.
+type offerTable struct {
+	round  *round
+	order  *order.Machine
+	health *order.Health
+	pools  *poolTable
 
 	told  map[order.Subqueue]map[identity.UUID]bool // The actors that know of the runs of a subqueue.
 	lacks map[need]*lack
 	since map[order.Subqueue]time.Time // Since when actors have left offered runs of a subqueue waiting.
 	full  map[recipient]time.Time      // When each node has last said that it is at its limit.
+}
+
+func newOfferTable(rd *round, o *order.Machine, health *order.Health, pools *poolTable) *offerTable {
+	return &offerTable{
+		round: rd, order: o, health: health, pools: pools,
+		told:  make(map[order.Subqueue]map[identity.UUID]bool),
+		lacks: make(map[need]*lack),
+		since: make(map[order.Subqueue]time.Time),
+		full:  make(map[recipient]time.Time),
+	}
 }
 
 // A recipient is an actor, for the runs of one subqueue.
@@ -57,80 +67,93 @@ type lack struct {
 	why    string
 }
 
-func newOffers() offers {
-	return offers{
-		told: make(map[order.Subqueue]map[identity.UUID]bool), lacks: make(map[need]*lack),
-		since: make(map[order.Subqueue]time.Time), full: make(map[recipient]time.Time),
-	}
-}
-
 // refreshActors brings what is known about actors and nodes up to date, unless it is recent.
-func (s *queueState) refreshActors() {
-	o := &s.offers
-	if s.round.now.Sub(o.refreshed) < offerEvery {
+func (pt *poolTable) refreshActors() {
+	if pt.round.now.Sub(pt.refreshed) < offerEvery {
 		return
 	}
-	o.actors = make(map[string][]identity.ActorID)
-	o.takers = s.cfg.Takers()
-	o.proxy = identity.NodeID{}
-	o.refreshed = s.round.now
-	for _, a := range s.cfg.Actors(func(a identity.ActorID) bool { return s.isKnown(a.Name) || s.order.Waiting(a.Name) > 0 }) {
-		o.actors[a.Name] = append(o.actors[a.Name], a)
+	pt.actors = make(map[string][]identity.ActorID)
+	pt.takers = pt.cfg.Takers()
+	pt.proxy = identity.NodeID{}
+	pt.refreshed = pt.round.now
+	for _, a := range pt.cfg.Actors(func(a identity.ActorID) bool { return pt.isKnown(a.Name) || pt.order.Waiting(a.Name) > 0 }) {
+		pt.actors[a.Name] = append(pt.actors[a.Name], a)
 	}
-	for node, takes := range o.takers {
-		if takes && (o.proxy == identity.NodeID{} || slices.Compare(node.UUID[:], o.proxy.UUID[:]) < 0) {
-			o.proxy = node
+	for node, takes := range pt.takers {
+		if takes && (pt.proxy == identity.NodeID{} || slices.Compare(node.UUID[:], pt.proxy.UUID[:]) < 0) {
+			pt.proxy = node
 		}
 	}
 }
 
 // actorsOf returns the live actors with a name that is known, or for which runs wait.
-func (s *queueState) actorsOf(name string) []identity.ActorID {
-	s.refreshActors()
-	return s.offers.actors[name]
+func (pt *poolTable) actorsOf(name string) []identity.ActorID {
+	pt.refreshActors()
+	return pt.actors[name]
 }
 
-// offer tells actors of the runs that they do not know of. If chores are due, it goes through all subqueues.
-func (s *queueState) offer(isDue bool) {
-	if isDue {
-		maps.DeleteFunc(s.offers.since, func(subqueue order.Subqueue, _ time.Time) bool { return !s.order.HasReady(subqueue) })
-		maps.DeleteFunc(s.offers.full, func(_ recipient, said time.Time) bool { return s.round.now.Sub(said) > fullTimeout })
+// invalidateActors makes the next lookup ask the registry again.
+func (pt *poolTable) invalidateActors() { pt.refreshed = time.Time{} }
+
+// isAnswering reports whether the registrar has heard from node if it takes runs.
+func (pt *poolTable) isAnswering(node identity.NodeID) bool {
+	_, isKnown := pt.takers[node]
+	return isKnown
+}
+
+// takerFor returns the node that takes the runs for the actors of node, or zero if there is none. A program that only
+// hosts actors takes no runs itself, so another node takes them and calls these actors.
+func (pt *poolTable) takerFor(node identity.NodeID) identity.NodeID {
+	if takes, isKnown := pt.takers[node]; isKnown && !takes {
+		return pt.proxy
 	}
-	for _, subqueue := range s.order.Subqueues(!isDue) {
-		told, actors := s.offers.told[subqueue], s.actorsOf(subqueue.Actor)
+	return node
+}
+
+// announce tells actors of the runs that they do not know of. If chores are due, it goes through all subqueues.
+func (ot *offerTable) announce(isDue bool) {
+	if isDue {
+		maps.DeleteFunc(ot.since, func(subqueue order.Subqueue, _ time.Time) bool { return !ot.order.HasReady(subqueue) })
+		maps.DeleteFunc(ot.full, func(_ recipient, said time.Time) bool { return ot.round.now.Sub(said) > fullTimeout })
+	}
+	for _, subqueue := range ot.order.Subqueues(!isDue) {
+		told, actors := ot.told[subqueue], ot.pools.actorsOf(subqueue.Actor)
 		actors = slices.DeleteFunc(slices.Clone(actors), func(a identity.ActorID) bool { return told[a.UUID] })
 		if len(actors) == 0 {
 			continue
 		}
-		ready, most := s.order.Ready(subqueue), math.MaxInt
+		ready, most := ot.order.Ready(subqueue), math.MaxInt
 		if !isDue { // Those that were told before will learn of the new runs when they ask.
-			most = max(firstOffers, s.offerFor(identity.ActorID{}, subqueue, ready).Runs)
+			most = max(firstOffers, ot.offerFor(identity.ActorID{}, subqueue, ready).Runs)
 			rand.Shuffle(len(actors), func(i, j int) { actors[i], actors[j] = actors[j], actors[i] })
 		}
 		if told == nil {
 			told = make(map[identity.UUID]bool)
-			s.offers.told[subqueue] = told
+			ot.told[subqueue] = told
 		}
 		for _, a := range actors {
 			if len(told) >= most {
 				break
 			}
-			if o := s.offerFor(a, subqueue, ready); o.Runs > 0 {
-				told[a.UUID] = s.sendOffer(o)
+			if o := ot.offerFor(a, subqueue, ready); o.Runs > 0 {
+				told[a.UUID] = ot.send(o)
 			}
 		}
 	}
 }
 
+// repeatAll forgets who has been told, so that all offers are sent again.
+func (ot *offerTable) repeatAll() { clear(ot.told) }
+
 // offerFor returns the offer of the ready runs of a subqueue, without those that the actor has just refused.
-func (s *queueState) offerFor(a identity.ActorID, subqueue order.Subqueue, ready map[string]int) queue.Offer {
+func (ot *offerTable) offerFor(a identity.ActorID, subqueue order.Subqueue, ready map[string]int) queue.Offer {
 	o := queue.Offer{Subqueue: queue.Subqueue(subqueue), Actor: a}
 	for name, n := range ready {
 		endpoint, needs := order.Split(name)
 		if needs.Avoid != "" && needs.Avoid == a.Node.Name {
 			continue
 		}
-		if l := s.offers.lacks[need{subqueue, name}]; l == nil || s.round.now.Sub(l.actors[a.UUID]) >= lackTimeout {
+		if l := ot.lacks[need{subqueue, name}]; l == nil || ot.round.now.Sub(l.actors[a.UUID]) >= lackTimeout {
 			o.Endpoints = append(o.Endpoints, endpoint)
 			o.Runs += n
 		}
@@ -140,77 +163,74 @@ func (s *queueState) offerFor(a identity.ActorID, subqueue order.Subqueue, ready
 	return o
 }
 
-// sendOffer adds o to the notice of the node that takes runs for its actor, and reports whether there was room.
-func (s *queueState) sendOffer(o queue.Offer) bool {
-	node := o.Actor.Node
-	if takes, isKnown := s.offers.takers[node]; isKnown && !takes {
-		node = s.offers.proxy
-	}
+// send adds o to the notice of the node that takes runs for its actor, and reports whether there was room.
+func (ot *offerTable) send(o queue.Offer) bool {
+	node := ot.pools.takerFor(o.Actor.Node)
 	if node == (identity.NodeID{}) {
 		return false
 	}
-	n := s.round.noticeFor(node)
+	n := ot.round.noticeFor(node)
 	if len(n.Offers) == maxOffers {
 		return false
 	}
 	n.Offers = append(n.Offers, o)
-	if subqueue := order.Subqueue(o.Subqueue); s.offers.since[subqueue].IsZero() {
-		s.offers.since[subqueue] = s.round.now
+	if subqueue := order.Subqueue(o.Subqueue); ot.since[subqueue].IsZero() {
+		ot.since[subqueue] = ot.round.now
 	}
 	return true
 }
 
 // noteWant records what an actor has said about a subqueue. isDone says that it knows of no further runs now.
-func (s *queueState) noteWant(w *queue.Want, isDone bool) {
+func (ot *offerTable) noteWant(w *queue.Want, isDone bool) {
 	subqueue := order.Subqueue(w.Subqueue)
 	if isDone {
-		delete(s.offers.told[subqueue], w.Actor.UUID)
+		delete(ot.told[subqueue], w.Actor.UUID)
 	}
-	if !s.order.HasReady(subqueue) {
-		delete(s.offers.since, subqueue)
+	if !ot.order.HasReady(subqueue) {
+		delete(ot.since, subqueue)
 	}
 	if w.IsFull {
-		s.offers.full[recipient{subqueue, w.Actor.UUID}] = s.round.now
+		ot.full[recipient{subqueue, w.Actor.UUID}] = ot.round.now
 	} else if w.Workers > 0 {
-		delete(s.offers.full, recipient{subqueue, w.Actor.UUID})
+		delete(ot.full, recipient{subqueue, w.Actor.UUID})
 	}
 	for _, endpoint := range w.Lacks {
 		n := need{subqueue, endpoint}
-		if s.offers.lacks[n] == nil {
-			s.offers.lacks[n] = &lack{actors: make(map[identity.UUID]time.Time)}
+		if ot.lacks[n] == nil {
+			ot.lacks[n] = &lack{actors: make(map[identity.UUID]time.Time)}
 		}
-		s.offers.lacks[n].actors[w.Actor.UUID], s.offers.lacks[n].why = s.round.now, w.Why
+		ot.lacks[n].actors[w.Actor.UUID], ot.lacks[n].why = ot.round.now, w.Why
 	}
 }
 
-// checkLacks finds the runs that all actors of their name refuse. It ends those whose endpoint is a typo.
-func (s *queueState) checkLacks() {
-	for n, l := range s.offers.lacks {
-		maps.DeleteFunc(l.actors, func(_ identity.UUID, said time.Time) bool { return s.round.now.Sub(said) > 2*lackTimeout })
-		actors := s.actorsOf(n.Actor)
+// checkRefusals finds the runs that all actors of their name refuse. It ends those whose endpoint is a typo.
+func (ot *offerTable) checkRefusals(endAll func([]identity.UUID, ending) *sweep) {
+	for n, l := range ot.lacks {
+		maps.DeleteFunc(l.actors, func(_ identity.UUID, said time.Time) bool { return ot.round.now.Sub(said) > 2*lackTimeout })
+		actors := ot.pools.actorsOf(n.Actor)
 		switch {
 		case len(l.actors) == 0:
-			delete(s.offers.lacks, n)
+			delete(ot.lacks, n)
 		case len(actors) == 0 || slices.ContainsFunc(actors, func(a identity.ActorID) bool { return l.actors[a.UUID].IsZero() }):
 			l.since = time.Time{}
-		case l.since.IsZero() || s.isLoading(n.Actor):
-			l.since = s.round.now
-		case s.round.now.Sub(l.since) >= lackTimeout && s.mayBeTypo(n.Actor, n.endpoint):
-			ids := s.order.Extract(func(k *order.Kind) bool {
+		case l.since.IsZero() || ot.pools.isLoading(n.Actor):
+			l.since = ot.round.now
+		case ot.round.now.Sub(l.since) >= lackTimeout && ot.pools.mayBeTypo(n.Actor, n.endpoint):
+			ids := ot.order.Extract(func(k *order.Kind) bool {
 				hasNeed := k.Actor == n.Actor && k.Endpoint == n.endpoint && k.Owner() == n.Owner
 				return hasNeed && !k.Held && !k.Later
 			})
-			s.endAll(ids, ending{state: journal.RunFailed, reason: "never begun: " + l.why})
-			delete(s.offers.lacks, n)
+			endAll(ids, ending{state: journal.RunFailed, reason: "never begun: " + l.why})
+			delete(ot.lacks, n)
 		}
 	}
 }
 
 // unserved returns for each name why all of its actors refuse some runs that could begin.
-func (s *queueState) unserved() map[string][]string {
+func (ot *offerTable) unserved() map[string][]string {
 	reasons := make(map[string][]string)
-	for n, l := range s.offers.lacks {
-		if !l.since.IsZero() && s.order.Ready(n.Subqueue)[n.endpoint] > 0 && !slices.Contains(reasons[n.Actor], l.why) {
+	for n, l := range ot.lacks {
+		if !l.since.IsZero() && ot.order.Ready(n.Subqueue)[n.endpoint] > 0 && !slices.Contains(reasons[n.Actor], l.why) {
 			all := append(reasons[n.Actor], l.why)
 			slices.Sort(all)
 			reasons[n.Actor] = all[:min(len(all), maxUnserved)]

@@ -30,9 +30,10 @@ var errTermOver = errors.New("its term is over: it has lost the other registrars
 
 // A queueState is what the dispatcher knows during one term. It belongs to one goroutine.
 type queueState struct {
-	cfg   *Config
-	round *round
-	links []link
+	cfg         *Config
+	round       *round
+	checkpoints []*store.Note
+	links       []link
 
 	order    *order.Machine
 	detector *detector.Machine
@@ -40,9 +41,7 @@ type queueState struct {
 	usage    usage
 	assigned map[identity.UUID]*assignment // The runs that nodes have. The order lacks those that discover has added.
 	sweeps   []*sweep
-	notes    notes
 	readers  readers
-	offers   offers
 	chores   chores
 	warned   bool // It has said that the queue does not last.
 
@@ -54,7 +53,11 @@ type queueState struct {
 	marks     marks
 	afters    afters
 	schedules schedules
-	keys      *keyTable // Idempotency keys.
+	keys      *keyTable   // Idempotency keys.
+	pools     *poolTable  // Which actors take which runs.
+	offers    *offerTable // What actors have been offered.
+	batches   *batchTable // Pauses and limits of batches.
+	parts     *partTable  // Pieces of large requests.
 }
 
 // A round is the transaction in which the dispatcher handles a batch of requests. It reads entries once, collects all
@@ -97,15 +100,17 @@ func newQueueState(cfg *Config, term LeaderTerm) *queueState {
 		order: order.New(), detector: detector.New(now), ancestry: tree.New(), usage: newUsage(), uniques: newUniques(),
 	}
 	s.assigned = make(map[identity.UUID]*assignment)
-	s.notes = newNotes()
 	s.readers = newReaders()
-	s.offers = newOffers()
 	s.later = later{latest: make(map[identity.UUID]time.Time), read: now}
 	s.originals = make(map[identity.UUID]*original)
 	s.marks = newMarks()
 	s.afters = newAfters()
 	s.schedules = newSchedules()
 	s.keys = newKeyTable(cfg, s.round, s.order, s.ancestry)
+	s.pools = newPoolTable(cfg, s.round, s.order)
+	s.offers = newOfferTable(s.round, s.order, &s.health, s.pools)
+	s.batches = newBatchTable(s.round, s.order)
+	s.parts = newPartTable(s.round)
 	return s
 }
 
@@ -125,12 +130,10 @@ func (s *queueState) load(ctx context.Context) error {
 
 // readOpen yields all that is open. The parts that its runs name are not loose afterwards.
 func (s *queueState) readOpen(ctx context.Context, yield func(*store.Entry)) error {
-	used := make(map[identity.UUID]bool) // The parts of requests.
+	var used []identity.UUID // The parts of requests.
 	use := func(w *queue.Waiting) {
 		if w != nil {
-			for _, id := range w.Parts {
-				used[id] = true
-			}
+			used = append(used, w.Parts...)
 		}
 	}
 	err := s.round.term.Open(ctx, func(e *store.Entry) {
@@ -143,7 +146,7 @@ func (s *queueState) readOpen(ctx context.Context, yield func(*store.Entry)) err
 	for _, e := range s.round.writes {
 		use(e.Waiting)
 	}
-	maps.DeleteFunc(s.notes.loose, func(id identity.UUID, _ time.Time) bool { return used[id] })
+	s.parts.attach(used)
 	return err
 }
 
@@ -343,9 +346,10 @@ func (s *queueState) handle(c *call) {
 	case queue.ClaimKey:
 		c.answer = s.keys.claim(r.Claim)
 	case *queue.Part:
-		c.answer = s.upload(r)
+		room, _ := s.cfg.Room()
+		c.answer = s.parts.upload(r, room-s.bytes())
 	case queue.Fetch:
-		c.answer = s.fetch(r.Part)
+		c.answer = s.parts.fetch(r.Part)
 	case *queue.Exchange:
 		c.answer = s.settle(r)
 	case queue.CancelRuns:
@@ -355,9 +359,9 @@ func (s *queueState) handle(c *call) {
 	case *queue.Await:
 		s.await(c, r)
 	case *queue.BatchChange:
-		c.answer = s.changeBatch(r)
+		c.answer = s.batches.change(r)
 	case *queue.Size:
-		s.setSize(r)
+		s.batches.setSize(r)
 	case queue.Forecast:
 		c.answer = s.forecast(r)
 	case queue.Waiters:
@@ -366,7 +370,7 @@ func (s *queueState) handle(c *call) {
 		c.answer.Status = s.status(r.IsSample)
 	case queue.Declare:
 		for _, p := range r.Pools {
-			s.declare(p)
+			s.pools.declare(p)
 		}
 	}
 }
@@ -419,7 +423,7 @@ func (s *queueState) tell(calls []*call, isDue bool) {
 		}
 	}
 	s.wakeReaders(isDue)
-	s.offer(isDue)
+	s.offers.announce(isDue)
 	for node, n := range s.round.notices {
 		_ = s.cfg.Bus.Publish(queue.NoticeSubject(s.cfg.Realm, node), "", queue.Marshal(n)) // A notice is repeated while it holds.
 	}

@@ -22,7 +22,7 @@ const (
 // answerSchedule carries out r.
 func (s *queueState) answerSchedule(ctx context.Context, r *queue.ScheduleRequest) (queue.Answer, error) {
 	if s.schedules.hasNews { // The client may just have started that pool.
-		s.offers.refreshed = time.Time{}
+		s.pools.invalidateActors()
 		s.followDeclarations()
 	}
 	var refused queue.Answer
@@ -31,7 +31,7 @@ func (s *queueState) answerSchedule(ctx context.Context, r *queue.ScheduleReques
 	case r.Action == queue.ListSchedules:
 		return s.listSchedules(ctx, r)
 	case r.Action == queue.PutSchedule && r.Put != nil:
-		if refused = s.checkTemplate(&r.Put.Template); refused.Refusal == 0 {
+		if refused = s.pools.checkTemplate(&r.Put.Template); refused.Refusal == 0 {
 			refused = s.putSchedule(r.Put, false)
 		}
 		c = s.schedules.all[r.Put.ScheduleKey]
@@ -54,9 +54,9 @@ func (s *queueState) answerSchedule(ctx context.Context, r *queue.ScheduleReques
 }
 
 // checkTemplate refuses a schedule whose runs no actor would take. A client that sets Checked has seen only the endpoint.
-func (s *queueState) checkTemplate(a *queue.Add) (refused queue.Answer) {
+func (pt *poolTable) checkTemplate(a *queue.Add) (refused queue.Answer) {
 	subqueue := subqueueOf(&a.Record.Run)
-	pool, isDeclared := s.notes.names[subqueue.Actor].poolFor(subqueue.Owner, a.Waiting.Endpoint)
+	pool, isDeclared := pt.names[subqueue.Actor].poolFor(subqueue.Owner, a.Waiting.Endpoint)
 	if isDeclared {
 		return refused
 	}
@@ -64,7 +64,7 @@ func (s *queueState) checkTemplate(a *queue.Add) (refused queue.Answer) {
 	case !pool.Allows(subqueue.Owner):
 		return refusal(queue.NotAllowed, "%q may not use this pool; the pool's operator can add that name to its setting allow", subqueue.Owner)
 	case !a.Checked:
-		return s.checkName(subqueue, a.Waiting.Endpoint)
+		return pt.checkName(subqueue, a.Waiting.Endpoint)
 	}
 	return refused
 }

@@ -36,7 +36,7 @@ func (s *queueState) followDeclarations() {
 			delete(s.schedules.declared, node)
 		}
 		for pool, all := range d.pending {
-			if s.round.written < roundBytes && slices.ContainsFunc(s.actorsOf(pool), func(a identity.ActorID) bool { return a.Node == node }) {
+			if s.round.written < roundBytes && slices.ContainsFunc(s.pools.actorsOf(pool), func(a identity.ActorID) bool { return a.Node == node }) {
 				s.addDeclared(all)
 				delete(d.pending, pool)
 			}
@@ -98,7 +98,7 @@ func (p poll) mayDeclare() bool { return p.isConfirmed || p.isUnsure || p.change
 // pollNodes compares c with what the nodes of its pool have last declared. It sends nothing.
 func (s *queueState) pollNodes(c *schedule) (p poll) {
 	pool := c.Template.Record.Run.Actor.Name
-	for _, a := range s.actorsOf(pool) {
+	for _, a := range s.pools.actorsOf(pool) {
 		p.isUp = true
 		var pools map[string][]queue.Schedule
 		if d := s.schedules.declared[a.Node]; d != nil {

@@ -156,21 +156,21 @@ func explain(r *journal.Run, cause detector.Cause) string {
 }
 
 // adoptProgress remembers the note of a stored checkpoint.
-func (s *queueState) adoptProgress(n *store.Note) { s.notes.progress = append(s.notes.progress, n) }
+func (s *queueState) adoptProgress(n *store.Note) { s.checkpoints = append(s.checkpoints, n) }
 
 // resumeProgress gives the silence the newest progress that was stored.
 func (s *queueState) resumeProgress() {
-	slices.SortFunc(s.notes.progress, func(a, b *store.Note) int { return b.Changed.Compare(a.Changed) })
+	slices.SortFunc(s.checkpoints, func(a, b *store.Note) int { return b.Changed.Compare(a.Changed) })
 	var p detector.Checkpoint
-	if len(s.notes.progress) > 0 && queue.Unmarshal(s.notes.progress[0].Data, &p) == nil {
+	if len(s.checkpoints) > 0 && queue.Unmarshal(s.checkpoints[0].Data, &p) == nil {
 		s.detector.Resume(p)
 	}
 }
 
 // saveProgress stores the progress of the silence, so that a new term does not put off long timeouts and silences.
 func (s *queueState) saveProgress() {
-	spent := s.notes.progress
-	s.notes.progress = nil
+	spent := s.checkpoints
+	s.checkpoints = nil
 	if p := s.detector.Checkpoint(expireEvery, maxProgress); len(p.Worked)+len(p.Silent) > 0 {
 		var old *store.Note
 		if len(spent) > 0 {

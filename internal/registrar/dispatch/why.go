@@ -123,7 +123,7 @@ func (s *queueState) explainWaits(runs []queue.Waiter) []*journal.Wait {
 		}
 		n := need{order.Subqueue(run.Subqueue), run.Wanted}
 		if _, isKnown := supplies[n]; !isKnown {
-			supplies[n] = s.supplyOf(n, incomplete != nil)
+			supplies[n] = s.offers.supplyOf(n, incomplete != nil)
 		}
 		waits[i] = decideWait(&run, s.order.Obstacles(run.Run, order.BatchKey{ID: run.Batch, Owner: n.Owner}), supplies[n])
 	}
@@ -132,20 +132,20 @@ func (s *queueState) explainWaits(runs []queue.Waiter) []*journal.Wait {
 
 // supplyOf counts the actors that could do the runs of n, by what keeps them from it. isDoubted says that some may be
 // missing.
-func (s *queueState) supplyOf(n need, isDoubted bool) supply {
-	since, refused := s.offers.since[n.Subqueue], s.offers.lacks[n]
-	result := supply{isDoubted: isDoubted, isLeft: !since.IsZero() && s.round.now.Sub(since) >= busyAfter}
+func (ot *offerTable) supplyOf(n need, isDoubted bool) supply {
+	since, refused := ot.since[n.Subqueue], ot.lacks[n]
+	result := supply{isDoubted: isDoubted, isLeft: !since.IsZero() && ot.round.now.Sub(since) >= busyAfter}
 	_, needs := order.Split(n.endpoint)
-	for _, a := range s.actorsOf(n.Actor) {
-		switch _, answers := s.offers.takers[a.Node]; {
-		case !answers:
+	for _, a := range ot.pools.actorsOf(n.Actor) {
+		switch {
+		case !ot.pools.isAnswering(a.Node):
 			result.silent++
 		case refused != nil && !refused.actors[a.UUID].IsZero():
 			result.refusing++
 			result.refusal = refused.why
-		case needs.Avoid != "" && needs.Avoid == a.Node.Name, s.health.IsSuspect(n.Subqueue, a.Node):
+		case needs.Avoid != "" && needs.Avoid == a.Node.Name, ot.health.IsSuspect(n.Subqueue, a.Node):
 			result.shunned++
-		case !s.offers.full[recipient{n.Subqueue, a.UUID}].IsZero():
+		case !ot.full[recipient{n.Subqueue, a.UUID}].IsZero():
 			result.full++
 		default:
 			result.willing++
