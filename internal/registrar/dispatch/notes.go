@@ -60,7 +60,7 @@ func (s *queueState) adoptNote(e *store.Entry) {
 	case store.NoteMark:
 		s.adoptMark(n)
 	case store.NoteSchedule:
-		s.adoptSchedule(n)
+		s.schedules.adopt(n)
 	case store.NotePool:
 		s.pools.adopt(n)
 	case store.NoteBatch:

@@ -52,12 +52,12 @@ type queueState struct {
 	ancestry  *tree.Index
 	marks     marks
 	afters    afters
-	schedules schedules
-	keys      *keyTable   // Idempotency keys.
-	pools     *poolTable  // Which actors take which runs.
-	offers    *offerTable // What actors have been offered.
-	batches   *batchTable // Pauses and limits of batches.
-	parts     *partTable  // Pieces of large requests.
+	keys      *keyTable      // Idempotency keys.
+	pools     *poolTable     // Which actors take which runs.
+	offers    *offerTable    // What actors have been offered.
+	batches   *batchTable    // Pauses and limits of batches.
+	parts     *partTable     // Pieces of large requests.
+	schedules *scheduleTable // Runs that are queued at regular times.
 }
 
 // A round is the transaction in which the dispatcher handles a batch of requests. It reads entries once, collects all
@@ -105,12 +105,12 @@ func newQueueState(cfg *Config, term LeaderTerm) *queueState {
 	s.originals = make(map[identity.UUID]*original)
 	s.marks = newMarks()
 	s.afters = newAfters()
-	s.schedules = newSchedules()
 	s.keys = newKeyTable(cfg, s.round, s.order, s.ancestry)
 	s.pools = newPoolTable(cfg, s.round, s.order)
 	s.offers = newOfferTable(s.round, s.order, &s.health, s.pools)
 	s.batches = newBatchTable(s.round, s.order)
 	s.parts = newPartTable(s.round)
+	s.schedules = newScheduleTable(cfg, s.round, s.pools, s.add)
 	return s
 }
 
@@ -244,7 +244,7 @@ func (s *queueState) step(ctx context.Context, calls []*call, isDue bool) error 
 	for _, c := range calls {
 		s.handle(c)
 	}
-	if err := s.serveSchedules(ctx, calls, isDue); err != nil {
+	if err := s.schedules.serve(ctx, calls, isDue); err != nil {
 		return err
 	}
 	if err := s.storeLinks(ctx); err != nil {

@@ -17,8 +17,14 @@ import (
 // briefly far behind queues no runs.
 const trustClockAfter = time.Minute
 
-// schedules has the schedules of the store, and what nodes have declared in this term.
-type schedules struct {
+// A scheduleTable has the stored schedules, and what nodes have declared in this term. At each tick, it queues a run
+// with addRun. That happens in the same round as the change of the schedule, so a tick fires exactly once.
+type scheduleTable struct {
+	cfg    *Config
+	round  *round
+	pools  *poolTable
+	addRun func(*queue.Add) queue.Answer
+
 	all      map[queue.ScheduleKey]*schedule
 	declared map[identity.NodeID]*declaration
 	hasNews  bool            // A node has declared schedules since the last chores.
@@ -26,8 +32,12 @@ type schedules struct {
 	replaced []*store.Note   // Older notes of the same schedules. There are some only after stores were merged.
 }
 
-func newSchedules() schedules {
-	return schedules{all: make(map[queue.ScheduleKey]*schedule), declared: make(map[identity.NodeID]*declaration)}
+func newScheduleTable(cfg *Config, rd *round, pools *poolTable, addRun func(*queue.Add) queue.Answer) *scheduleTable {
+	return &scheduleTable{
+		cfg: cfg, round: rd, pools: pools, addRun: addRun,
+		all:      make(map[queue.ScheduleKey]*schedule),
+		declared: make(map[identity.NodeID]*declaration),
+	}
 }
 
 // A schedule is a stored schedule, with what follows from it.
@@ -55,26 +65,26 @@ type scheduleData struct {
 	DaysAccepted bool `cbor:"38,keyasint,omitempty"`
 }
 
-// adoptSchedule adds the note of a schedule, or takes its new revision.
-func (s *queueState) adoptSchedule(n *store.Note) {
+// adopt adds the note of a schedule, or takes its new revision.
+func (st *scheduleTable) adopt(n *store.Note) {
 	var d scheduleData
 	if queue.Unmarshal(n.Data, &d) != nil || len(d.Past) == 0 {
 		return
 	}
-	c := s.schedules.all[d.ScheduleKey]
+	c := st.all[d.ScheduleKey]
 	if c == nil {
 		c = new(schedule)
-		s.schedules.all[d.ScheduleKey] = c
+		st.all[d.ScheduleKey] = c
 	} else if c.note.ID != n.ID { // Merged stores can have two notes for one schedule. The newer one wins.
 		if c.note.Changed.After(n.Changed) {
-			s.schedules.replaced = append(s.schedules.replaced, n)
+			st.replaced = append(st.replaced, n)
 			return
 		}
-		s.schedules.replaced = append(s.schedules.replaced, c.note)
+		st.replaced = append(st.replaced, c.note)
 	}
 	c.problem = ""
 	if c.expr == nil || c.Timing != d.Timing {
-		c.readExpression(&d, s.cfg.Logger)
+		c.readExpression(&d, st.cfg.Logger)
 	}
 	c.scheduleData, c.note = d, n
 	c.next = time.Time{}
@@ -107,9 +117,9 @@ func (c *schedule) reason() string {
 	return cmp.Or(obstacle, c.warning)
 }
 
-// saveSchedule writes c, which the caller has changed.
-func (s *queueState) saveSchedule(c *schedule) {
-	s.adoptSchedule(s.round.writeNote(c.note, store.NoteSchedule, queue.Marshal(c.scheduleData)))
+// save writes c, which the caller has changed.
+func (st *scheduleTable) save(c *schedule) {
+	st.adopt(st.round.writeNote(c.note, store.NoteSchedule, queue.Marshal(c.scheduleData)))
 }
 
 // nextTick returns the next tick of c, which may be due, or zero if it has none.
@@ -129,23 +139,23 @@ func (c *schedule) isDue(now time.Time) bool {
 	return !tick.IsZero() && !tick.After(now)
 }
 
-// serveSchedules handles the calls that declare, change or pause schedules, and removes replaced notes. If chores are due,
+// serve handles the calls that declare, change or pause schedules, and removes replaced notes. If chores are due,
 // it also follows the declarations of pools, and queues the runs of ticks.
-func (s *queueState) serveSchedules(ctx context.Context, calls []*call, isDue bool) (err error) {
-	for _, n := range s.schedules.replaced {
-		s.round.releaseNote(n)
+func (st *scheduleTable) serve(ctx context.Context, calls []*call, isDue bool) (err error) {
+	for _, n := range st.replaced {
+		st.round.releaseNote(n)
 	}
-	s.schedules.replaced = nil
+	st.replaced = nil
 	for _, c := range calls {
 		switch r := c.request.(type) {
 		case queue.Declare:
 			if r.Schedules != nil {
-				s.noteDeclared(r.Schedules)
+				st.noteDeclared(r.Schedules)
 			}
 		case queue.CancelRuns:
-			s.pauseCanceled(r.Cancel)
+			st.pauseCanceled(r.Cancel)
 		case *queue.ScheduleRequest:
-			if c.answer, err = s.answerSchedule(ctx, r); err != nil {
+			if c.answer, err = st.answer(ctx, r); err != nil {
 				return err
 			}
 		}
@@ -153,51 +163,51 @@ func (s *queueState) serveSchedules(ctx context.Context, calls []*call, isDue bo
 	if !isDue {
 		return nil
 	}
-	s.followDeclarations()
-	return s.tickAll(ctx)
+	st.followDeclarations()
+	return st.tickAll(ctx)
 }
 
 // tickAll handles the ticks that are due, the oldest first. Those that do not fit into the round stay due.
-func (s *queueState) tickAll(ctx context.Context) error {
+func (st *scheduleTable) tickAll(ctx context.Context) error {
 	var due []*schedule
-	for _, c := range s.schedules.all {
-		s.followClock(c)
-		if c.isDue(s.round.now) {
+	for _, c := range st.all {
+		st.followClock(c)
+		if c.isDue(st.round.now) {
 			due = append(due, c)
 		}
 	}
 	slices.SortFunc(due, func(a, b *schedule) int { return a.next.Compare(b.next) })
 	for some := range slices.Chunk(due, schedulePage) {
-		last, err := s.lastRuns(ctx, some...)
+		last, err := st.lastRuns(ctx, some...)
 		if err != nil {
 			return err
 		}
 		for i, c := range some {
-			if s.round.written >= roundBytes {
+			if st.round.written >= roundBytes {
 				return nil
 			}
-			s.tick(c, last[i])
+			st.tick(c, last[i])
 		}
 	}
 	return nil
 }
 
 // followClock starts c again if it was added under a clock that was far ahead.
-func (s *queueState) followClock(c *schedule) {
+func (st *scheduleTable) followClock(c *schedule) {
 	switch {
-	case !c.Past.IsAfter(s.round.now):
+	case !c.Past.IsAfter(st.round.now):
 		c.early = time.Time{}
 	case c.early.IsZero():
-		c.early = s.round.now
-	case s.round.now.Sub(c.early) >= trustClockAfter && s.round.written < roundBytes:
+		c.early = st.round.now
+	case st.round.now.Sub(c.early) >= trustClockAfter && st.round.written < roundBytes:
 		c.Past = c.Past.Start(c.early)
 		c.early = time.Time{}
-		s.saveSchedule(c)
+		st.save(c)
 	}
 }
 
 // lastRuns returns the entry of the last run of each schedule, or an empty one.
-func (s *queueState) lastRuns(ctx context.Context, of ...*schedule) ([]*store.Entry, error) {
+func (st *scheduleTable) lastRuns(ctx context.Context, of ...*schedule) ([]*store.Entry, error) {
 	if len(of) == 0 {
 		return nil, nil
 	}
@@ -205,9 +215,9 @@ func (s *queueState) lastRuns(ctx context.Context, of ...*schedule) ([]*store.En
 	for i, c := range of {
 		ids[i] = c.LastRun
 	}
-	entries, err := s.round.term.Get(ctx, ids, false)
+	entries, err := st.round.term.Get(ctx, ids, false)
 	for i, e := range entries {
-		entries[i] = cmp.Or(s.round.runAt(ids[i]), e, new(store.Entry))
+		entries[i] = cmp.Or(st.round.runAt(ids[i]), e, new(store.Entry))
 	}
 	return entries, err
 }
@@ -224,29 +234,29 @@ func (c *schedule) skipsTick(last *store.Entry) bool {
 }
 
 // tick queues the run for the tick of c that is due, or skips it. last is the previous run.
-func (s *queueState) tick(c *schedule, last *store.Entry) {
+func (st *scheduleTable) tick(c *schedule, last *store.Entry) {
 	if c.skipsTick(last) {
 		c.Skipped++
-	} else if refused := s.addScheduled(c, identity.New(), c.next); refused.Refusal != 0 {
+	} else if refused := st.queueRun(c, identity.New(), c.next); refused.Refusal != 0 {
 		c.problem = refused.Why
 		return
 	}
-	c.Past = c.Past.Tick(c.next, s.round.now)
-	s.saveSchedule(c)
+	c.Past = c.Past.Tick(c.next, st.round.now)
+	st.save(c)
 }
 
-// addScheduled adds a run of c. Unless that is refused, the caller must save c.
-func (s *queueState) addScheduled(c *schedule, id identity.UUID, tick time.Time) queue.Answer {
+// queueRun adds a run of c. Unless that is refused, the caller must save c.
+func (st *scheduleTable) queueRun(c *schedule, id identity.UUID, tick time.Time) queue.Answer {
 	var a queue.Add
 	_ = queue.Unmarshal(queue.Marshal(c.Template), &a) // A deep copy, which cannot fail.
 	a.Checked = true
 	a.Waiting.Replace = c.Overlap == cron.Replace
 	r := &a.Record.Run
-	r.ID, r.Since = id, s.round.now.UTC()
+	r.ID, r.Since = id, st.round.now.UTC()
 	r.Schedule, r.Tick = c.Name, tick
-	answer := s.add(&a)
+	answer := st.addRun(&a)
 	if answer.Refusal == 0 {
-		c.LastRun, c.LastAt = id, s.round.now
+		c.LastRun, c.LastAt = id, st.round.now
 		c.Skipped = 0
 	}
 	return answer

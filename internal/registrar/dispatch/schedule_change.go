@@ -19,38 +19,38 @@ const (
 	schedulePage    = 64 // How many schedules an answer has.
 )
 
-// answerSchedule carries out r.
-func (s *queueState) answerSchedule(ctx context.Context, r *queue.ScheduleRequest) (queue.Answer, error) {
-	if s.schedules.hasNews { // The client may just have started that pool.
-		s.pools.invalidateActors()
-		s.followDeclarations()
+// answer carries out r.
+func (st *scheduleTable) answer(ctx context.Context, r *queue.ScheduleRequest) (queue.Answer, error) {
+	if st.hasNews { // The client may just have started that pool.
+		st.pools.invalidateActors()
+		st.followDeclarations()
 	}
 	var refused queue.Answer
-	c := s.schedules.all[r.Key]
+	c := st.all[r.Key]
 	switch {
 	case r.Action == queue.ListSchedules:
-		return s.listSchedules(ctx, r)
+		return st.list(ctx, r)
 	case r.Action == queue.PutSchedule && r.Put != nil:
-		if refused = s.pools.checkTemplate(&r.Put.Template); refused.Refusal == 0 {
-			refused = s.putSchedule(r.Put, false)
+		if refused = st.pools.checkTemplate(&r.Put.Template); refused.Refusal == 0 {
+			refused = st.put(r.Put, false)
 		}
-		c = s.schedules.all[r.Put.ScheduleKey]
-	case slices.Contains(s.schedules.removals, r.ID):
+		c = st.all[r.Put.ScheduleKey]
+	case slices.Contains(st.removals, r.ID):
 		return queue.Answer{Schedules: []queue.ScheduleState{{ScheduleKey: r.Key}}}, nil
 	case c == nil:
 		refused = refusal(queue.Unknown, "%.255q has no schedule %.255q", r.Key.Owner, r.Key.Name)
 	case r.Action == queue.RunSchedule:
-		if err := s.round.read(ctx, []identity.UUID{r.ID, c.LastRun}); err != nil {
+		if err := st.round.read(ctx, []identity.UUID{r.ID, c.LastRun}); err != nil {
 			return refused, err
 		}
-		refused = s.runSchedule(c, r.ID)
+		refused = st.runNow(c, r.ID)
 	default:
-		refused = s.changeSchedule(c, r)
+		refused = st.change(c, r)
 	}
 	if refused.Refusal != 0 {
 		return refused, nil
 	}
-	return s.describeSchedules(ctx, c)
+	return st.describe(ctx, c)
 }
 
 // checkTemplate refuses a schedule whose runs no actor would take. A client that sets Checked has seen only the endpoint.
@@ -69,12 +69,12 @@ func (pt *poolTable) checkTemplate(a *queue.Add) (refused queue.Answer) {
 	return refused
 }
 
-// putSchedule adds a schedule, or replaces its settings. Its pause and its last run stay.
-func (s *queueState) putSchedule(next *queue.Schedule, isDeclared bool) (refused queue.Answer) {
-	c := s.schedules.all[next.ScheduleKey]
+// put adds a schedule, or replaces its settings. Its pause and its last run stay.
+func (st *scheduleTable) put(next *queue.Schedule, isDeclared bool) (refused queue.Answer) {
+	c := st.all[next.ScheduleKey]
 	if c == nil {
 		c = new(schedule)
-		refused = s.checkScheduleRoom(next.Owner, isDeclared)
+		refused = st.checkRoom(next.Owner, isDeclared)
 	}
 	if refused.Refusal != 0 {
 		return refused
@@ -82,15 +82,15 @@ func (s *queueState) putSchedule(next *queue.Schedule, isDeclared bool) (refused
 	if err := cron.Check(next.Cron, next.Timezone, next.Overlap); err != nil {
 		return refusal(queue.Invalid, "%v", err)
 	}
-	if !c.isDue(s.round.now) || c.Timing != withDefaults(next.Timing) {
-		c.Past = c.Past.Start(s.round.now)
+	if !c.isDue(st.round.now) || c.Timing != withDefaults(next.Timing) {
+		c.Past = c.Past.Start(st.round.now)
 	}
 	if c.Cron != next.Cron { // A program that adds its schedules at each start must not clear a warning that nobody has read.
 		c.DaysAccepted = true
 	}
 	c.Schedule, c.Declared = *next, isDeclared
 	c.Timing, c.expr = withDefaults(next.Timing), nil
-	s.saveSchedule(c)
+	st.save(c)
 	return refused
 }
 
@@ -98,13 +98,13 @@ func withDefaults(t queue.Timing) queue.Timing {
 	return queue.Timing{Cron: t.Cron, Timezone: cmp.Or(t.Timezone, "UTC"), Overlap: cmp.Or(t.Overlap, cron.Skip)}
 }
 
-// checkScheduleRoom returns a refusal if owner may have no further schedule.
-func (s *queueState) checkScheduleRoom(owner string, isDeclared bool) (refused queue.Answer) {
-	if n := len(s.schedules.all); n >= maxSchedules || !isDeclared && n >= maxSchedules-maxSchedules/8 {
+// checkRoom returns a refusal if owner may have no further schedule.
+func (st *scheduleTable) checkRoom(owner string, isDeclared bool) (refused queue.Answer) {
+	if n := len(st.all); n >= maxSchedules || !isDeclared && n >= maxSchedules-maxSchedules/8 {
 		return refusal(queue.Full, "the cluster has %d schedules, which is the limit; remove some", n)
 	}
 	own := 0
-	for key := range s.schedules.all {
+	for key := range st.all {
 		if key.Owner == owner {
 			own++
 		}
@@ -115,89 +115,89 @@ func (s *queueState) checkScheduleRoom(owner string, isDeclared bool) (refused q
 	return refused
 }
 
-// runSchedule queues a run of c, unless one waits already. The round has read the entries of id and of the last run.
-func (s *queueState) runSchedule(c *schedule, id identity.UUID) queue.Answer {
-	if s.round.runAt(id) != nil { // The request is a repeat.
+// runNow queues a run of c, unless one waits already. The round has read the entries of id and of the last run.
+func (st *scheduleTable) runNow(c *schedule, id identity.UUID) queue.Answer {
+	if st.round.runAt(id) != nil { // The request is a repeat.
 		return queue.Answer{}
 	}
-	if last := s.round.runAt(c.LastRun); last != nil && last.IsWaiting() && c.Overlap != cron.Replace {
+	if last := st.round.runAt(c.LastRun); last != nil && last.IsWaiting() && c.Overlap != cron.Replace {
 		return queue.Answer{}
 	}
-	answer := s.addScheduled(c, id, time.Time{})
+	answer := st.queueRun(c, id, time.Time{})
 	if answer.Refusal == 0 {
-		s.saveSchedule(c)
+		st.save(c)
 	}
 	return answer
 }
 
-// changeSchedule pauses, resumes or removes c.
-func (s *queueState) changeSchedule(c *schedule, r *queue.ScheduleRequest) (refused queue.Answer) {
+// change pauses, resumes or removes c.
+func (st *scheduleTable) change(c *schedule, r *queue.ScheduleRequest) (refused queue.Answer) {
 	switch r.Action {
 	case queue.PauseSchedule:
-		s.pauseSchedule(c, "paused by "+r.By)
+		st.pause(c, "paused by "+r.By)
 	case queue.ResumeSchedule:
-		if !c.isDue(s.round.now) {
-			c.Paused, c.Past = "", c.Past.Start(s.round.now)
+		if !c.isDue(st.round.now) {
+			c.Paused, c.Past = "", c.Past.Start(st.round.now)
 		}
 		c.DaysAccepted, c.expr = true, nil // Saving reads the expression again.
-		s.saveSchedule(c)
+		st.save(c)
 	case queue.RemoveSchedule:
-		if c.Declared && s.pollNodes(c).mayDeclare() {
+		if c.Declared && st.compareDeclarations(c).mayDeclare() {
 			return refusal(queue.Invalid, "a pool that is up declares the schedule %q; pause it, or take it out of the code", c.Name)
 		}
-		s.removeSchedule(c)
-		ids := s.schedules.removals
-		s.schedules.removals = append(ids[max(0, len(ids)-roundCalls):], r.ID)
+		st.remove(c)
+		ids := st.removals
+		st.removals = append(ids[max(0, len(ids)-roundCalls):], r.ID)
 	default:
 		return refusal(queue.Invalid, "%.40q is no action for a schedule", r.Action)
 	}
 	return refused
 }
 
-func (s *queueState) pauseSchedule(c *schedule, reason string) {
+func (st *scheduleTable) pause(c *schedule, reason string) {
 	if c.Paused == "" {
 		c.Paused = reason
-		s.saveSchedule(c)
+		st.save(c)
 	}
 }
 
-func (s *queueState) removeSchedule(c *schedule) {
-	s.round.releaseNote(c.note)
-	delete(s.schedules.all, c.ScheduleKey)
+func (st *scheduleTable) remove(c *schedule) {
+	st.round.releaseNote(c.note)
+	delete(st.all, c.ScheduleKey)
 	c.expr = nil // The answer names no next tick.
 }
 
 // pauseCanceled pauses the schedules of an owner, if cancel is for all of that owner's work.
-func (s *queueState) pauseCanceled(cancel *queue.Cancel) {
+func (st *scheduleTable) pauseCanceled(cancel *queue.Cancel) {
 	if cancel.Owner == "" || cancel.Run != (identity.UUID{}) || cancel.Batch != (identity.UUID{}) {
 		return
 	}
-	for _, c := range s.schedules.all {
+	for _, c := range st.all {
 		if journal.IsOwnedBy(c.Template.Record.Run.By, cancel.Owner) {
-			s.pauseSchedule(c, "paused when "+cancel.By.Name+" canceled all work of "+cancel.Owner)
+			st.pause(c, "paused when "+cancel.By.Name+" canceled all work of "+cancel.Owner)
 		}
 	}
 }
 
-// listSchedules returns one page of a list.
-func (s *queueState) listSchedules(ctx context.Context, r *queue.ScheduleRequest) (queue.Answer, error) {
+// list returns one page of a list.
+func (st *scheduleTable) list(ctx context.Context, r *queue.ScheduleRequest) (queue.Answer, error) {
 	compare := func(a, b queue.ScheduleKey) int {
 		return cmp.Or(cmp.Compare(a.Owner, b.Owner), cmp.Compare(a.Name, b.Name))
 	}
 	var found []*schedule
-	for key, c := range s.schedules.all {
+	for key, c := range st.all {
 		if (r.Key.Owner == "" || r.Key.Owner == key.Owner) && compare(key, r.After) > 0 {
 			found = append(found, c)
 		}
 	}
 	slices.SortFunc(found, func(a, b *schedule) int { return compare(a.ScheduleKey, b.ScheduleKey) })
-	a, err := s.describeSchedules(ctx, found[:min(len(found), schedulePage)]...)
+	a, err := st.describe(ctx, found[:min(len(found), schedulePage)]...)
 	a.More = len(found) > schedulePage
 	return a, err
 }
 
-func (s *queueState) describeSchedules(ctx context.Context, some ...*schedule) (a queue.Answer, _ error) {
-	last, err := s.lastRuns(ctx, some...)
+func (st *scheduleTable) describe(ctx context.Context, some ...*schedule) (a queue.Answer, _ error) {
+	last, err := st.lastRuns(ctx, some...)
 	if err != nil {
 		return a, err
 	}
@@ -205,7 +205,7 @@ func (s *queueState) describeSchedules(ctx context.Context, some ...*schedule) (
 		run := &c.Template.Record.Run
 		state := queue.ScheduleState{
 			ScheduleKey: c.ScheduleKey, Timing: c.Timing, Actor: run.Actor.Name, Endpoint: run.Endpoint, Declared: c.Declared,
-			Paused: c.Paused != "", Reason: c.reason(), Next: c.nextTick(s.round.now),
+			Paused: c.Paused != "", Reason: c.reason(), Next: c.nextTick(st.round.now),
 			LastRun: c.LastRun, LastAt: c.LastAt, Skipped: c.Skipped,
 		}
 		if last[i].Record != nil {
