@@ -65,8 +65,8 @@ func (u *usage) count(e *store.Entry, sign int64) {
 func (s *queueState) wait(e *store.Entry) {
 	s.order.Add(orderOf(e))
 	s.usage.count(e, +1)
-	s.expectReader(e)
-	s.setAlarm(e)
+	s.readers.expect(e)
+	s.alarms.set(e)
 	s.afters.add(e)
 	s.opened(&e.Record.Run)
 }
@@ -75,8 +75,8 @@ func (s *queueState) wait(e *store.Entry) {
 func (s *queueState) unwait(e *store.Entry) {
 	s.order.Remove(orderOf(e))
 	s.usage.count(e, -1)
-	delete(s.readers.due, e.ID())
-	s.dropAlarm(e)
+	s.readers.forget(e.ID())
+	s.alarms.remove(e)
 	s.afters.remove(e)
 }
 
@@ -99,7 +99,7 @@ func (s *queueState) add(a *queue.Add) queue.Answer {
 		s.share(r, e.ID())
 		return queue.Answer{Run: publicRun(e)}
 	}
-	if refused := s.setTimes(r, &a.Waiting); refused.Refusal != 0 {
+	if refused := s.alarms.setTimes(r, &a.Waiting); refused.Refusal != 0 {
 		return refused
 	}
 	if refused := s.checkAfter(r, &a.Waiting); refused.Refusal != 0 {
@@ -199,7 +199,7 @@ func (s *queueState) bytes() int64 { return s.usage.total + s.reserved }
 
 // memory returns roughly how many bytes of memory the waiting runs take.
 func (s *queueState) memory() int {
-	return s.order.Size() + s.later.alarms.Size() + timerCost*len(s.readers.due) + uniqueCost*len(s.uniques.keys) + afterCost*(s.afters.count+s.afters.shared.count)
+	return s.order.Size() + s.alarms.memory() + s.readers.memory() + uniqueCost*len(s.uniques.keys) + afterCost*(s.afters.count+s.afters.shared.count)
 }
 
 // checkRoom returns a refusal if the queue has no room for the run. Its last eighth is for owners with few runs.

@@ -253,7 +253,7 @@ func (s *queueState) assign(taken map[identity.UUID]taking) {
 			s.end(e, expired)
 			continue
 		}
-		waiting := s.withReaderTime(e)
+		waiting := s.readers.withReaderTime(e)
 		waiting.Endpoint = endpointOf(&waiting)
 		s.unwait(e)
 		s.pools.noteEndpoint(e.Record.Run.Actor.Name, waiting.Endpoint, true)

@@ -31,12 +31,19 @@ var (
 	planLost = ending{state: journal.RunFailed, reason: "a registrar of release 0.4 has dropped its options; update all registrars, and start it again"}
 )
 
-// later has the times for which runs wait.
-type later struct {
-	alarms order.Alarms
+// An alarmTable knows when each waiting run must be looked at again: its delay ends, it expires, or its retry may go
+// back to the node where it failed.
+type alarmTable struct {
+	round *round
+
+	pending order.Alarms
 	// latest has the monotonic ends of the pauses that the clock would prolong, because it has gone back.
-	latest map[identity.UUID]time.Time
-	read   time.Time // The last reading of the clock.
+	latest   map[identity.UUID]time.Time
+	lastRead time.Time // The last reading of the clock.
+}
+
+func newAlarmTable(rd *round) *alarmTable {
+	return &alarmTable{round: rd, latest: make(map[identity.UUID]time.Time), lastRead: rd.now}
 }
 
 // endpointOf returns the endpoint that the actor must declare.
@@ -69,21 +76,21 @@ func (rd *round) timeAfter(d time.Duration) time.Time {
 }
 
 // setTimes sets the times of a new run. It returns its refusal, or the zero Answer.
-func (s *queueState) setTimes(r *journal.Run, w *queue.Waiting) (refused queue.Answer) {
+func (at *alarmTable) setTimes(r *journal.Run, w *queue.Waiting) (refused queue.Answer) {
 	p := w.Plan
 	if p == nil {
 		return refused
 	}
 	r.NotBefore, r.Expires = p.At.UTC(), p.ExpiresAt.UTC()
 	if p.Delay > 0 {
-		r.NotBefore, w.Pause = s.round.timeAfter(p.Delay), p.Delay
+		r.NotBefore, w.Pause = at.round.timeAfter(p.Delay), p.Delay
 	}
 	if p.ExpiresIn > 0 {
-		r.Expires = s.round.timeAfter(p.ExpiresIn)
+		r.Expires = at.round.timeAfter(p.ExpiresIn)
 	}
-	w.IsDelayed = r.NotBefore.After(s.round.now)
+	w.IsDelayed = r.NotBefore.After(at.round.now)
 	switch {
-	case r.NotBefore.After(s.round.timeAfter(queue.MaxDelay)):
+	case r.NotBefore.After(at.round.timeAfter(queue.MaxDelay)):
 		return refusal(queue.Invalid, "the run would be due in more than ten years; give an earlier time")
 	case w.IsDelayed && !r.Expires.IsZero() && !r.Expires.After(r.NotBefore):
 		return refusal(queue.Invalid, "the run would expire before it is due; let it expire later, counted from now")
@@ -91,64 +98,78 @@ func (s *queueState) setTimes(r *journal.Run, w *queue.Waiting) (refused queue.A
 	return refused
 }
 
-// setAlarm sets the alarm of the waiting run e, if it needs one.
-func (s *queueState) setAlarm(e *store.Entry) {
+// set sets the alarm of the waiting run e, if it needs one.
+func (at *alarmTable) set(e *store.Entry) {
 	r, w := &e.Record.Run, e.Waiting
-	at := expiryOf(r)
+	when := expiryOf(r)
 	switch {
 	case hasLostPlan(w):
-		at = s.round.now
+		when = at.round.now
 	case w.IsDelayed:
-		at = s.endOfDelay(e)
+		when = at.endOfDelay(e)
 	case w.Avoid != "":
-		at = s.round.now.Add(avoidFor)
+		when = at.round.now.Add(avoidFor)
 	}
-	if !at.IsZero() {
-		s.later.alarms.Add(r.ID, at)
+	if !when.IsZero() {
+		at.pending.Add(r.ID, when)
 	}
 }
 
 // endOfDelay returns when the delayed run e is due. It waits no longer than its pause, whatever the clock does.
-func (s *queueState) endOfDelay(e *store.Entry) time.Time {
+func (at *alarmTable) endOfDelay(e *store.Entry) time.Time {
 	r, pause := &e.Record.Run, e.Waiting.Pause
-	left := r.NotBefore.Sub(s.round.now)
-	if pause > 0 && left > pause+clockStep && s.later.latest[r.ID].IsZero() {
-		s.later.latest[r.ID] = s.round.now.Add(pause)
+	left := r.NotBefore.Sub(at.round.now)
+	if pause > 0 && left > pause+clockStep && at.latest[r.ID].IsZero() {
+		at.latest[r.ID] = at.round.now.Add(pause)
 	}
-	if latest, ok := s.later.latest[r.ID]; ok {
-		left = min(left, latest.Sub(s.round.now))
+	if latest, ok := at.latest[r.ID]; ok {
+		left = min(left, latest.Sub(at.round.now))
 	}
-	return s.round.now.Add(left)
+	return at.round.now.Add(left)
 }
 
-// dropAlarm undoes setAlarm.
-func (s *queueState) dropAlarm(e *store.Entry) {
+// remove undoes setAlarm.
+func (at *alarmTable) remove(e *store.Entry) {
 	if e.Waiting.Plan != nil {
-		s.later.alarms.Remove(e.ID())
-		delete(s.later.latest, e.ID())
+		at.pending.Remove(e.ID())
+		delete(at.latest, e.ID())
 	}
 }
 
 // checkClock has the runs that wait for a time looked at again, if the clock has gone back. It compares the monotonic time
 // since its last call with that of the wall clock.
-func (s *queueState) checkClock() {
-	last := s.later.read
-	s.later.read = s.round.now
-	if s.round.now.Sub(last)-s.round.now.Round(0).Sub(last) >= clockStep {
-		s.later.alarms.MoveAll(s.round.now)
+func (at *alarmTable) checkClock() {
+	last := at.lastRead
+	at.lastRead = at.round.now
+	if at.round.now.Sub(last)-at.round.now.Round(0).Sub(last) >= clockStep {
+		at.pending.MoveAll(at.round.now)
 	}
 }
 
+// takeDue removes and returns the runs whose alarms are due, as many as fit into a round.
+func (at *alarmTable) takeDue() []identity.UUID {
+	at.checkClock()
+	return at.pending.TakeDue(at.round.now, roundRuns)
+}
+
+// postpone makes the alarm of a run due again in the next round.
+func (at *alarmTable) postpone(run identity.UUID) { at.pending.Add(run, at.round.now) }
+
+// next returns the time of the earliest alarm, if there is one.
+func (at *alarmTable) next() (time.Time, bool) { return at.pending.Next() }
+
+// memory returns roughly how many bytes the alarms take.
+func (at *alarmTable) memory() int { return at.pending.Size() }
+
 // wakeDue changes some runs whose alarms are due (Q16).
 func (s *queueState) wakeDue(ctx context.Context) error {
-	s.checkClock()
-	due := s.later.alarms.TakeDue(s.round.now, roundRuns)
+	due := s.alarms.takeDue()
 	if err := s.round.read(ctx, slices.Clone(due)); err != nil {
 		return err
 	}
 	for _, id := range due {
 		if s.round.isFull() {
-			s.later.alarms.Add(id, s.round.now)
+			s.alarms.postpone(id)
 		} else if e := s.round.runAt(id); s.stillWaits(e) {
 			s.wake(e)
 		}
@@ -171,7 +192,7 @@ func (s *queueState) wake(e *store.Entry) {
 		if !e.Restored { // A run on hold may have begun since the backup. Its release sets a new alarm.
 			s.end(e, expired)
 		}
-	case w.IsDelayed && s.round.hasCome(s.endOfDelay(e)):
+	case w.IsDelayed && s.round.hasCome(s.alarms.endOfDelay(e)):
 		hasOther := slices.ContainsFunc(s.pools.actorsOf(r.Actor.Name), func(a identity.ActorID) bool { return a.Node.Name != w.Avoid })
 		s.advance(e, func(w *queue.Waiting) {
 			w.IsDelayed = false
@@ -182,7 +203,7 @@ func (s *queueState) wake(e *store.Entry) {
 	case !w.IsDelayed && w.Avoid != "":
 		s.advance(e, func(w *queue.Waiting) { w.Avoid = "" })
 	default:
-		s.setAlarm(e)
+		s.alarms.set(e)
 	}
 }
 

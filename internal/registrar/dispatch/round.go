@@ -41,11 +41,9 @@ type queueState struct {
 	usage    usage
 	assigned map[identity.UUID]*assignment // The runs that nodes have. The order lacks those that discover has added.
 	sweeps   []*sweep
-	readers  readers
 	chores   chores
 	warned   bool // It has said that the queue does not last.
 
-	later     later
 	originals map[identity.UUID]*original // By run.
 	reserved  int64                       // The sum of their costs.
 	uniques   uniques
@@ -58,6 +56,8 @@ type queueState struct {
 	batches   *batchTable    // Pauses and limits of batches.
 	parts     *partTable     // Pieces of large requests.
 	schedules *scheduleTable // Runs that are queued at regular times.
+	readers   *readerTable   // Clients that wait for runs to begin.
+	alarms    *alarmTable    // Delays and expiries.
 }
 
 // A round is the transaction in which the dispatcher handles a batch of requests. It reads entries once, collects all
@@ -100,8 +100,6 @@ func newQueueState(cfg *Config, term LeaderTerm) *queueState {
 		order: order.New(), detector: detector.New(now), ancestry: tree.New(), usage: newUsage(), uniques: newUniques(),
 	}
 	s.assigned = make(map[identity.UUID]*assignment)
-	s.readers = newReaders()
-	s.later = later{latest: make(map[identity.UUID]time.Time), read: now}
 	s.originals = make(map[identity.UUID]*original)
 	s.marks = newMarks()
 	s.afters = newAfters()
@@ -111,6 +109,8 @@ func newQueueState(cfg *Config, term LeaderTerm) *queueState {
 	s.batches = newBatchTable(s.round, s.order)
 	s.parts = newPartTable(s.round)
 	s.schedules = newScheduleTable(cfg, s.round, s.pools, s.add)
+	s.readers = newReaderTable(cfg, s.round)
+	s.alarms = newAlarmTable(s.round)
 	return s
 }
 
@@ -121,7 +121,7 @@ func (s *queueState) load(ctx context.Context) error {
 	s.resumeProgress()
 	s.resumeOriginals()
 	s.resumeTrees()
-	s.excuseReaders()
+	s.readers.grantGrace()
 	// A run of a group may just have been lost, and its pause is not stored (Q8).
 	s.chores.resumeGroups = s.order.PauseGroups()
 	s.chores.resumeAt = s.round.now.Add(lostPause)
@@ -205,7 +205,7 @@ func (s *queueState) run(ctx context.Context, in *inbox) error {
 		if next, isSooner := s.nextChores(); isDue || isSooner {
 			timer.Reset(next)
 		}
-		if at, ok := s.later.alarms.Next(); ok {
+		if at, ok := s.alarms.next(); ok {
 			alarm.Reset(time.Until(at))
 		}
 	}
@@ -357,7 +357,7 @@ func (s *queueState) handle(c *call) {
 	case queue.Release:
 		c.answer = s.release(queue.Selection(r))
 	case *queue.Await:
-		s.await(c, r)
+		s.readers.await(c, r)
 	case *queue.BatchChange:
 		c.answer = s.batches.change(r)
 	case *queue.Size:
@@ -422,7 +422,7 @@ func (s *queueState) tell(calls []*call, isDue bool) {
 			s.cfg.answer(c.reply, c.answer)
 		}
 	}
-	s.wakeReaders(isDue)
+	s.readers.wake(isDue)
 	s.offers.announce(isDue)
 	for node, n := range s.round.notices {
 		_ = s.cfg.Bus.Publish(queue.NoticeSubject(s.cfg.Realm, node), "", queue.Marshal(n)) // A notice is repeated while it holds.

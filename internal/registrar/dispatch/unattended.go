@@ -20,26 +20,26 @@ type attendance struct {
 	hasVanished bool
 }
 
-// expectReader starts the clock of the waiting run e, if that needs a reader.
-func (s *queueState) expectReader(e *store.Entry) {
+// expect starts the clock of the waiting run e, if that needs a reader.
+func (rt *readerTable) expect(e *store.Entry) {
 	if w := e.Waiting; w.Unattended > 0 {
-		s.readers.due[e.ID()] = &attendance{clock: unattended.Start(w.Unattended, false), counted: s.round.now, gateway: w.Gateway}
+		rt.due[e.ID()] = &attendance{clock: unattended.Start(w.Unattended, false), counted: rt.round.now, gateway: w.Gateway}
 	}
 }
 
-// excuseReaders gives readers time to come back at the start of a term. Their gateways may have failed with the last
+// grantGrace gives readers time to come back at the start of a term. Their gateways may have failed with the last
 // dispatcher.
-func (s *queueState) excuseReaders() {
-	for _, a := range s.readers.due {
+func (rt *readerTable) grantGrace() {
+	for _, a := range rt.due {
 		a.clock = unattended.Start(a.clock.Left(), a.gateway != "")
 		a.clock.Pass(0, unattended.NoServer)
 	}
 }
 
 // attend starts the clock of e anew, for the reader that has sent w and is answered at until.
-func (s *queueState) attend(e *store.Entry, w *queue.Await, until time.Time) {
+func (rt *readerTable) attend(e *store.Entry, w *queue.Await, until time.Time) {
 	isCut := w.Gateway != "" && w.Left == 0 // That holds if this is the last request.
-	s.readers.due[e.ID()] = &attendance{
+	rt.due[e.ID()] = &attendance{
 		clock: unattended.Start(e.Waiting.Unattended, isCut), counted: until.Add(choresEvery),
 		gateway: w.Gateway, hasVanished: w.Left == queue.Vanished,
 	}
@@ -47,9 +47,9 @@ func (s *queueState) attend(e *store.Entry, w *queue.Await, until time.Time) {
 
 // withReaderTime returns e.Waiting for the node that gets e. Its Unattended includes what an outage has added, because
 // the run may begin before its client is back.
-func (s *queueState) withReaderTime(e *store.Entry) queue.Waiting {
+func (rt *readerTable) withReaderTime(e *store.Entry) queue.Waiting {
 	w := *e.Waiting
-	if a := s.readers.due[e.ID()]; a != nil {
+	if a := rt.due[e.ID()]; a != nil {
 		w.Unattended = max(w.Unattended, a.clock.Left())
 	}
 	return w
@@ -61,9 +61,9 @@ type liveNames struct {
 	alive   int
 }
 
-func (s *queueState) liveNames() liveNames {
+func (rt *readerTable) liveNames() liveNames {
 	names := liveNames{isAlive: make(map[string]bool)}
-	nodes, _ := s.cfg.Nodes() // A gateway that is not known yet counts as away.
+	nodes, _ := rt.cfg.Nodes() // A gateway that is not known yet counts as away.
 	for node, isAlive := range nodes {
 		if names.isAlive[node.Name] {
 			continue
@@ -89,27 +89,42 @@ func (a *attendance) access(names func() liveNames) unattended.Access {
 	return unattended.Open
 }
 
-// cancelUnattended cancels the runs that have been without a reader for too long.
-func (s *queueState) cancelUnattended() {
-	var ids []identity.UUID
-	names := sync.OnceValue(s.liveNames)
-	for id, a := range s.readers.due {
-		if !s.round.now.After(a.counted) {
+// forget stops the clock of a run that no longer waits.
+func (rt *readerTable) forget(run identity.UUID) { delete(rt.due, run) }
+
+// hasTimeLeft reports whether a run that needs a reader has one, or may still get one.
+func (rt *readerTable) hasTimeLeft(run identity.UUID) bool { return rt.due[run] != nil }
+
+// memory returns roughly how many bytes the clocks take.
+func (rt *readerTable) memory() int { return timerCost * len(rt.due) }
+
+// takeUnattended advances the clocks. It removes and returns the runs that have been without a reader for too long.
+func (rt *readerTable) takeUnattended() (ids []identity.UUID) {
+	names := sync.OnceValue(rt.liveNames)
+	for id, a := range rt.due {
+		if !rt.round.now.After(a.counted) {
 			continue
 		}
-		a.clock.Pass(s.round.now.Sub(a.counted), a.access(names))
-		a.counted = s.round.now
+		a.clock.Pass(rt.round.now.Sub(a.counted), a.access(names))
+		a.counted = rt.round.now
 		if a.clock.Left() == 0 {
 			ids = append(ids, id)
-			delete(s.readers.due, id)
+			delete(rt.due, id)
 		}
 	}
+	return ids
+}
+
+// cancelUnattended cancels the runs that have been without a reader for too long. That may take several rounds, and spares
+// a run whose reader comes back meanwhile.
+func (s *queueState) cancelUnattended() {
+	ids := s.readers.takeUnattended()
 	if len(ids) == 0 {
 		return
 	}
 	by := identity.ActorID{Name: s.cfg.Name, UUID: identity.New()}
 	s.sweeps = append(s.sweeps, &sweep{ids: ids, apply: func(e *store.Entry) bool {
-		if _, hasReader := s.readers.due[e.ID()]; isQueued(e) && !hasReader {
+		if isQueued(e) && !s.readers.hasTimeLeft(e.ID()) {
 			s.end(e, ending{state: journal.RunCanceled, canceller: by, reason: fmt.Sprintf("nobody was attached for %v", e.Waiting.Unattended)})
 		}
 		return true
