@@ -195,7 +195,7 @@ func (s *queueState) check(a *queue.Add, pool *queue.Pool, isDeclared bool) (ref
 }
 
 // bytes returns how much of the room of the queue is taken.
-func (s *queueState) bytes() int64 { return s.usage.total + s.reserved }
+func (s *queueState) bytes() int64 { return s.usage.total + s.retries.reservedBytes() }
 
 // memory returns roughly how many bytes of memory the waiting runs take.
 func (s *queueState) memory() int {
@@ -240,6 +240,6 @@ func (s *queueState) status(isSample bool) *queue.Status {
 			Actors: actors, Failing: s.health.Failing(name), Unserved: unserved[name],
 		})
 	}
-	s.addUnknown(status)
+	s.losses.addUnknown(status)
 	return status
 }

@@ -55,7 +55,7 @@ func (s *queueState) blockedByJob(job journal.Lineage, owner string) map[target]
 // addJob notes that a job is blocked, and with it its running ancestors, which may wait for its result.
 func (b *blockage) addJob(job journal.Lineage) {
 	for _, id := range job.IDs() {
-		if a := b.state.assigned[id]; a != nil && journal.IsOwnedBy(a.run.By, b.owner) {
+		if a := b.state.assigned.of(id); a != nil && journal.IsOwnedBy(a.run.By, b.owner) {
 			b.addWaiting(id, a.run.Batch)
 		}
 	}

@@ -2,7 +2,6 @@ package dispatch
 
 import (
 	"context"
-	"maps"
 	"slices"
 	"time"
 
@@ -48,7 +47,7 @@ func (s *queueState) doChores(ctx context.Context) error {
 	if !s.round.now.Before(s.chores.resumeAt) {
 		s.chores.resumeGroups()
 	}
-	for ids := range slices.Chunk(slices.Collect(maps.Keys(s.assigned)), 4*roundRuns) {
+	for ids := range slices.Chunk(s.assigned.ids(), 4*roundRuns) {
 		entries, err := s.round.term.Get(ctx, ids, false)
 		if err != nil {
 			return err
@@ -78,9 +77,11 @@ func (s *queueState) doChores(ctx context.Context) error {
 		s.batches.expire()
 		s.pools.expire()
 		s.expireMarks()
-		s.expireOriginals()
+		if hasLeftParts := s.retries.expire(); hasLeftParts {
+			s.chores.mustRecount = true // That finds the parts which no run names.
+		}
 		s.expireRuns()
-		s.saveProgress()
+		s.losses.saveCheckpoint()
 		if s.chores.mustRecount {
 			return s.recount(ctx)
 		}

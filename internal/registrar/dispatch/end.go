@@ -103,7 +103,7 @@ func (s *queueState) cancelMany(c *journal.KeptCancel) queue.Answer {
 		return queue.Answer{}
 	}
 	var ids, onNodes []identity.UUID
-	for id, a := range s.assigned {
+	for id, a := range s.assigned.all() {
 		if !c.Selects(&a.run) {
 			continue
 		}
@@ -122,7 +122,7 @@ func (s *queueState) cancelMany(c *journal.KeptCancel) queue.Answer {
 // cancelOne ends the run e if it waits, and reports whether it has. If e is on its way to a node, it notes the cancel. If
 // a node has e, no further attempt follows.
 func (s *queueState) cancelOne(e *store.Entry, c *journal.KeptCancel) bool {
-	s.forbidRetry(e.ID(), c)
+	s.retries.forbid(e.ID(), c)
 	switch {
 	case !e.IsOpen() || e.Waiting == nil: // It is over, or has begun.
 		return false
@@ -133,9 +133,7 @@ func (s *queueState) cancelOne(e *store.Entry, c *journal.KeptCancel) bool {
 		e = revise(e, queue.CancelVersionStep)
 		e.Waiting.Cancel = cancelFor(e.ID(), c)
 		s.round.write(e)
-		if a := s.assigned[e.ID()]; a != nil && a.cancel == nil {
-			a.cancel, a.sendAt = e.Waiting.Cancel, s.round.now.Add(queue.AnswerTimeout)
-		}
+		s.assigned.cancelLater(e.ID(), e.Waiting.Cancel)
 	}
 	return false
 }
@@ -149,19 +147,19 @@ func cancelFor(run identity.UUID, c *journal.KeptCancel) *journal.KeptCancel {
 func (s *queueState) stopRun(e *store.Entry, c *journal.KeptCancel) {
 	s.discover(e)
 	s.cancelOne(e, c)
-	if a := s.assigned[e.ID()]; a != nil && e.IsOpen() {
-		s.stopAssigned(a, c)
+	if a := s.assigned.of(e.ID()); a != nil && e.IsOpen() {
+		s.assigned.cancelNow(a, c)
 	}
 }
 
-// stopAssigned passes c to the node of a, until the run or the term is over. It reports whether c is its first cancel.
-func (s *queueState) stopAssigned(a *assignment, c *journal.KeptCancel) (isFirst bool) {
+// cancelNow passes c to the node of a, until the run or the term is over. It reports whether c is its first cancel.
+func (at *assignmentTable) cancelNow(a *assignment, c *journal.KeptCancel) (isFirst bool) {
 	isFirst = a.cancel == nil
 	if isFirst || c.Kill {
 		a.cancel = cancelFor(a.run.ID, c)
 	}
 	a.sendAt = time.Time{}
-	s.passCancel(a)
+	at.sendCancel(a)
 	return isFirst
 }
 
@@ -185,10 +183,10 @@ func (s *queueState) replace() {
 			w.done = func() { s.order.Replaced(r) }
 		}
 		for _, id := range r.Working {
-			if a := s.assigned[id]; a != nil && a.cancel == nil {
+			if a := s.assigned.of(id); a != nil && a.cancel == nil {
 				c.ID, c.Run = identity.New(), id
 				a.cancel = new(c)
-				s.passCancel(a)
+				s.assigned.sendCancel(a)
 			}
 		}
 	}

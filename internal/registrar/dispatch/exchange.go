@@ -2,6 +2,8 @@ package dispatch
 
 import (
 	"cmp"
+	"iter"
+	"maps"
 	"slices"
 	"time"
 
@@ -33,9 +35,56 @@ func (a *assignment) isUnbegun() bool { return a.run.Stored && a.run.State == jo
 // isLost reports whether the run is over, and a only remains to hold up its group until the processes are surely gone.
 func (a *assignment) isLost() bool { return !a.freeAt.IsZero() }
 
-func (s *queueState) assignmentOf(e *store.Entry) *assignment {
+// An assignmentTable has the open runs that nodes have, and passes cancels on to these nodes. It also has runs that
+// started without the queue, as far as the dispatcher has heard of them. The order does not know those.
+type assignmentTable struct {
+	round *round
+
+	byRun map[identity.UUID]*assignment
+}
+
+func newAssignmentTable(rd *round) *assignmentTable {
+	return &assignmentTable{round: rd, byRun: make(map[identity.UUID]*assignment)}
+}
+
+// of returns the assignment of a run, or nil if no node has it.
+func (at *assignmentTable) of(run identity.UUID) *assignment { return at.byRun[run] }
+
+func (at *assignmentTable) has(run identity.UUID) bool { return at.byRun[run] != nil }
+
+func (at *assignmentTable) all() iter.Seq2[identity.UUID, *assignment] { return maps.All(at.byRun) }
+
+func (at *assignmentTable) ids() []identity.UUID { return slices.Collect(maps.Keys(at.byRun)) }
+
+func (at *assignmentTable) remove(run identity.UUID) { delete(at.byRun, run) }
+
+// addJoined records a run that is about to start without the queue, so that the store does not have it yet.
+func (at *assignmentTable) addJoined(r *journal.Run) {
+	at.byRun[r.ID] = &assignment{run: *r, since: at.round.now}
+}
+
+// unbegunOn returns the runs that node has been given, and is not known to have begun.
+func (at *assignmentTable) unbegunOn(node identity.NodeID) (runs []queue.Return) {
+	for id, a := range at.byRun {
+		if a.run.Node == node && a.isUnbegun() && !a.isLost() {
+			runs = append(runs, queue.Return{Run: id, Version: a.moves})
+		}
+	}
+	return runs
+}
+
+// cancelLater records the first cancel of an assigned run, but does not send it yet. The canceller asks the node itself, and
+// could not count the run if the dispatcher had already stopped it.
+func (at *assignmentTable) cancelLater(run identity.UUID, c *journal.KeptCancel) {
+	if a := at.byRun[run]; a != nil && a.cancel == nil {
+		a.cancel, a.sendAt = c, at.round.now.Add(queue.AnswerTimeout)
+	}
+}
+
+// add records that a node has the run e.
+func (at *assignmentTable) add(e *store.Entry) {
 	r := &e.Record.Run
-	a := &assignment{since: s.round.now, run: journal.Run{ID: r.ID, Actor: r.Actor, By: r.By, Batch: r.Batch, Group: r.Group, Node: r.Node, State: r.State, Stored: r.Stored}}
+	a := &assignment{since: at.round.now, run: journal.Run{ID: r.ID, Actor: r.Actor, By: r.By, Batch: r.Batch, Group: r.Group, Node: r.Node, State: r.State, Stored: r.Stored}}
 	if e.Waiting != nil {
 		a.parts = e.Waiting.Parts
 		a.cancel = e.Waiting.Cancel
@@ -44,7 +93,7 @@ func (s *queueState) assignmentOf(e *store.Entry) *assignment {
 	if a.cancel != nil {
 		a.moves -= queue.CancelVersionStep
 	}
-	return a
+	at.byRun[r.ID] = a
 }
 
 // settle stores the ends that a node reports, and takes back the runs that it returns. A node that may have missed an
@@ -70,11 +119,7 @@ func (s *queueState) settle(x *queue.Exchange) (a queue.Answer) {
 		s.takeBack(x.Node, r)
 	}
 	if x.IsUnsure {
-		for id, given := range s.assigned {
-			if given.run.Node == x.Node && given.isUnbegun() && !given.isLost() {
-				a.Unbegun = append(a.Unbegun, queue.Return{Run: id, Version: given.moves})
-			}
-		}
+		a.Unbegun = s.assigned.unbegunOn(x.Node)
 	}
 	return a
 }
@@ -83,7 +128,7 @@ func (s *queueState) settle(x *queue.Exchange) (a queue.Answer) {
 // so the chores call finish again for it.
 func (s *queueState) finish(a *assignment, end *journal.RunRecord) {
 	r := &end.Run
-	s.parts.release(slices.Concat(a.parts, s.dropOriginal(r.ID)))
+	s.parts.release(slices.Concat(a.parts, s.retries.remove(r.ID)))
 	a.parts = nil
 	s.detector.Forget(r.ID)
 	s.noteHealth(a, end)
@@ -96,7 +141,7 @@ func (s *queueState) finish(a *assignment, end *journal.RunRecord) {
 			return
 		}
 	}
-	delete(s.assigned, r.ID)
+	s.assigned.remove(r.ID)
 	s.order.End(r.ID)
 }
 
@@ -140,7 +185,7 @@ func (s *queueState) requeue(e *store.Entry) {
 	run.Actor = identity.ActorID{Name: run.Actor.Name}
 	run.LostAfter, run.KilledAfter = 0, 0
 	s.untrack(run.ID)
-	s.dropOriginal(run.ID)
+	s.retries.remove(run.ID)
 	s.round.write(e)
 	s.wait(e) // First, so that its batch keeps its limit.
 	s.order.End(run.ID)
@@ -263,7 +308,7 @@ func (s *queueState) assign(taken map[identity.UUID]taking) {
 		run.Node = x.Node
 		run.To = x.Node
 		run.Actor = x.Wants[t.want].Actor
-		s.applyRunPolicy(e, &x.Wants[t.want], &waiting)
+		s.retries.prepareAttempt(e, &x.Wants[t.want], &waiting)
 		s.round.write(e)
 		s.track(e)
 		t.call.answer.Assigned = append(t.call.answer.Assigned, queue.Assignment{Want: t.want, Run: *publicRun(e), Waiting: waiting})
@@ -274,7 +319,7 @@ func (s *queueState) assign(taken map[identity.UUID]taking) {
 // those that are over, reminds nodes of those that have not begun, and repeats cancels.
 func (s *queueState) checkAssigned(ids []identity.UUID, entries []*store.Entry) {
 	for i, e := range entries {
-		a := s.assigned[ids[i]]
+		a := s.assigned.of(ids[i])
 		switch {
 		case e == nil && !a.run.Stored && s.round.now.Sub(a.since) < joinWithin:
 			continue
@@ -292,18 +337,18 @@ func (s *queueState) checkAssigned(ids []identity.UUID, entries []*store.Entry) 
 			}
 		}
 		a.run.Node = e.Record.Run.Node
-		s.watch(&e.Record.Run)
+		s.losses.watch(&e.Record.Run)
 		if m := s.treeMarkOf(&a.run); m != nil && a.cancel == nil {
 			a.cancel = cancelFor(ids[i], &m.Cancel)
 		}
-		s.passCancel(a)
+		s.assigned.sendCancel(a)
 	}
 }
 
 // noteBegun records that the run of a has begun, and still works. It removes the parts of the request, unless a retry
 // needs them.
 func (s *queueState) noteBegun(a *assignment) {
-	if !s.originals[a.run.ID].mayRetry() {
+	if !s.retries.of(a.run.ID).mayRetry() {
 		s.parts.release(a.parts)
 	}
 	a.parts, a.run.State = nil, journal.RunRunning
@@ -312,12 +357,12 @@ func (s *queueState) noteBegun(a *assignment) {
 	}
 }
 
-// passCancel sends the cancel of a to its node, if it has one.
-func (s *queueState) passCancel(a *assignment) {
-	if a.cancel == nil || s.round.now.Before(a.sendAt) {
+// sendCancel sends the cancel of a to its node, if it has one.
+func (at *assignmentTable) sendCancel(a *assignment) {
+	if a.cancel == nil || at.round.now.Before(a.sendAt) {
 		return
 	}
-	if n := s.round.noticeFor(a.run.Node); len(n.Cancels) < journal.MaxCancels {
+	if n := at.round.noticeFor(a.run.Node); len(n.Cancels) < journal.MaxCancels {
 		n.Cancels = append(n.Cancels, *a.cancel)
 	}
 }

@@ -125,7 +125,7 @@ func (s *queueState) dropMark(m *mark) {
 // hasOpenRun reports whether a run that m has reached is still open.
 func (s *queueState) hasOpenRun(m *mark) bool {
 	return slices.ContainsFunc(m.keys(), func(key markKey) bool {
-		return s.assigned[key.id] != nil || m.IsTree && s.ancestry.Open(tree.Root{ID: key.id, Owner: m.Cancel.Owner}) > 0
+		return s.assigned.has(key.id) || m.IsTree && s.ancestry.Open(tree.Root{ID: key.id, Owner: m.Cancel.Owner}) > 0
 	})
 }
 

@@ -54,9 +54,9 @@ func (s *queueState) adoptNote(e *store.Entry) {
 	case store.NotePart:
 		s.parts.adopt(n)
 	case store.NoteProgress:
-		s.adoptProgress(n)
+		s.losses.adopt(n)
 	case store.NoteOriginal:
-		s.adoptOriginal(n)
+		s.retries.adopt(n)
 	case store.NoteMark:
 		s.adoptMark(n)
 	case store.NoteSchedule:

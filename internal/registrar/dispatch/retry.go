@@ -2,6 +2,8 @@ package dispatch
 
 import (
 	"cmp"
+	"iter"
+	"maps"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -43,26 +45,48 @@ func (o *original) cost() int64 {
 	return costOf(&o.Run, o.Waiting)
 }
 
-func (s *queueState) adoptOriginal(n *store.Note) {
+// A retryTable has what the assigned runs need for their next attempts. A retry cannot be refused, so the table also
+// keeps room in the queue for them.
+type retryTable struct {
+	round    *round
+	assigned *assignmentTable
+
+	templates map[identity.UUID]*original // By run.
+	reserved  int64                       // The sum of their costs.
+}
+
+func newRetryTable(rd *round, assigned *assignmentTable) *retryTable {
+	return &retryTable{round: rd, assigned: assigned, templates: make(map[identity.UUID]*original)}
+}
+
+// of returns the template of a run, or nil.
+func (rt *retryTable) of(run identity.UUID) *original { return rt.templates[run] }
+
+func (rt *retryTable) all() iter.Seq2[identity.UUID, *original] { return maps.All(rt.templates) }
+
+// reservedBytes returns how much of the queue's room is kept for retries.
+func (rt *retryTable) reservedBytes() int64 { return rt.reserved }
+
+func (rt *retryTable) adopt(n *store.Note) {
 	o := &original{note: n}
 	if queue.Unmarshal(n.Data, o) != nil {
 		return
 	}
-	if old := s.originals[o.Run.ID]; old == nil || old.Run.Moves <= o.Run.Moves {
-		s.originals[o.Run.ID] = o
-		s.reserved += o.cost() - old.cost()
+	if old := rt.templates[o.Run.ID]; old == nil || old.Run.Moves <= o.Run.Moves {
+		rt.templates[o.Run.ID] = o
+		rt.reserved += o.cost() - old.cost()
 	}
 }
 
-// dropOriginal removes the original of a run, and returns the parts of its request.
-func (s *queueState) dropOriginal(run identity.UUID) (parts []identity.UUID) {
-	o := s.originals[run]
+// remove removes the original of a run, and returns the parts of its request.
+func (rt *retryTable) remove(run identity.UUID) (parts []identity.UUID) {
+	o := rt.templates[run]
 	if o == nil {
 		return nil
 	}
-	s.round.releaseNote(o.note)
-	delete(s.originals, run)
-	s.reserved -= o.cost()
+	rt.round.releaseNote(o.note)
+	delete(rt.templates, run)
+	rt.reserved -= o.cost()
 	if o.mayRetry() {
 		return o.Waiting.Parts
 	}
@@ -71,26 +95,27 @@ func (s *queueState) dropOriginal(run identity.UUID) (parts []identity.UUID) {
 
 // resumeOriginals gives the assigned runs of a new term what only their originals have.
 func (s *queueState) resumeOriginals() {
-	for id, o := range s.originals {
-		if a := s.assigned[id]; a != nil {
+	for id, o := range s.retries.all() {
+		if a := s.assigned.of(id); a != nil {
 			a.cancel = cmp.Or(a.cancel, o.Cancel)
 			s.opened(&o.Run)
 		}
 	}
 }
 
-// expireOriginals removes the originals of runs that have ended between two terms.
-func (s *queueState) expireOriginals() {
-	for id := range s.originals {
-		if s.assigned[id] == nil && len(s.dropOriginal(id)) > 0 {
-			s.chores.mustRecount = true // That finds the parts which no run names.
+// expire removes the originals of runs that have ended between two terms.
+func (rt *retryTable) expire() (hasLeftParts bool) {
+	for id := range rt.templates {
+		if !rt.assigned.has(id) && len(rt.remove(id)) > 0 {
+			hasLeftParts = true
 		}
 	}
+	return hasLeftParts
 }
 
-// applyRunPolicy sets the retries and limits of the run e, which goes to the node of want. given is what that node gets.
+// prepareAttempt sets the retries and limits of the run e, which goes to the node of want. given is what that node gets.
 // It also stores the original of the run, if that needs one.
-func (s *queueState) applyRunPolicy(e *store.Entry, want *queue.Want, given *queue.Waiting) {
+func (rt *retryTable) prepareAttempt(e *store.Entry, want *queue.Want, given *queue.Waiting) {
 	r, policy := &e.Record.Run, want.Defaults[given.Endpoint].Under(given.Plan)
 	setRetries(r, policy.Retries)
 	if l := given.Limits; l != nil && l.IsDefault && policy.Timeout > 0 {
@@ -102,9 +127,9 @@ func (s *queueState) applyRunPolicy(e *store.Entry, want *queue.Want, given *que
 		enforces.LostAfter = cmp.Or(enforces.LostAfter, enforces.InGroup)
 	}
 	enforces.Apply(r, given)
-	s.dropOriginal(r.ID)
+	rt.remove(r.ID)
 	if r.MayRetry() {
-		s.adoptOriginal(s.round.writeNote(nil, store.NoteOriginal, queue.Marshal(original{Run: *r, Waiting: e.Waiting, Policy: policy})))
+		rt.adopt(rt.round.writeNote(nil, store.NoteOriginal, queue.Marshal(original{Run: *r, Waiting: e.Waiting, Policy: policy})))
 	}
 }
 
@@ -115,24 +140,22 @@ func setRetries(r *journal.Run, retries int) {
 	}
 }
 
-// forbidRetry stores the cancel of an assigned run that may be retried (Q15).
-func (s *queueState) forbidRetry(run identity.UUID, c *journal.KeptCancel) {
-	o, a := s.originals[run], s.assigned[run]
+// forbid stores the cancel of an assigned run that may be retried (Q15).
+func (rt *retryTable) forbid(run identity.UUID, c *journal.KeptCancel) {
+	o, a := rt.templates[run], rt.assigned.of(run)
 	if a == nil || !o.mayRetry() || o.Cancel != nil {
 		return
 	}
 	o.Cancel = cancelFor(run, c)
-	s.adoptOriginal(s.round.writeNote(o.note, store.NoteOriginal, queue.Marshal(o)))
-	if a.cancel == nil {
-		a.cancel, a.sendAt = o.Cancel, s.round.now.Add(queue.AnswerTimeout)
-	}
+	rt.adopt(rt.round.writeNote(o.note, store.NoteOriginal, queue.Marshal(o)))
+	rt.assigned.cancelLater(run, o.Cancel)
 }
 
 // conclude stores the end of an attempt as that of its run, or queues the next attempt. It reports whether the run goes
 // on, also for a repeat of an earlier end (Q14). The round has read the run if that has retries.
 func (s *queueState) conclude(end *store.Entry) (isRetried bool) {
 	r := &end.Record.Run
-	stored, a := s.round.runAt(r.ID), s.assigned[r.ID]
+	stored, a := s.round.runAt(r.ID), s.assigned.of(r.ID)
 	if stored != nil && stored.Record.Run.Attempts != nil && stored.Record.Run.Moves > r.Moves {
 		return true
 	}
@@ -140,7 +163,7 @@ func (s *queueState) conclude(end *store.Entry) (isRetried bool) {
 		s.round.write(store.Merge(s.round.entries[r.ID], end))
 		return false
 	}
-	o := s.originals[r.ID]
+	o := s.retries.of(r.ID)
 	if o != nil && r.Attempt <= o.Run.Attempt { // After a restore, it may be of an earlier attempt.
 		r.Inherit(&o.Run)
 	}
@@ -154,8 +177,8 @@ func (s *queueState) conclude(end *store.Entry) (isRetried bool) {
 		return false
 	}
 	s.noteHealth(a, end.Record)
-	s.keepAttempt(merged.Record)
-	next := s.nextAttempt(o, merged.Record)
+	s.retries.keepAttempt(merged.Record)
+	next := s.retries.nextAttempt(o, merged.Record)
 	next.Restored = stored.Restored // That attempt, or a cancel, may have come since the backup (Q7).
 	s.requeue(next)
 	return true
@@ -174,15 +197,15 @@ func (o *original) wantsRetry(end *journal.RunRecord) bool {
 }
 
 // keepAttempt stores the record of an attempt that was not the last.
-func (s *queueState) keepAttempt(end *journal.RunRecord) {
+func (rt *retryTable) keepAttempt(end *journal.RunRecord) {
 	record, r := *end, &end.Run
 	record.Args, record.NoArgs = nil, true
 	record.Run.Attempts = nil
-	s.round.write(&store.Entry{Note: &store.Note{ID: queue.AttemptID(r.ID, r.Attempt), Kind: store.NoteAttempt, Owner: r.By, Data: queue.Marshal(record)}})
+	rt.round.write(&store.Entry{Note: &store.Note{ID: queue.AttemptID(r.ID, r.Attempt), Kind: store.NoteAttempt, Owner: r.By, Data: queue.Marshal(record)}})
 }
 
 // nextAttempt returns the entry with which the run of o waits again after end.
-func (s *queueState) nextAttempt(o *original, end *journal.RunRecord) *store.Entry {
+func (rt *retryTable) nextAttempt(o *original, end *journal.RunRecord) *store.Entry {
 	r, w := o.Run, *o.Waiting
 	w.Plan = cmp.Or(w.Plan, new(queue.Plan))
 	w.Pause, w.Avoid = o.Policy.Pause(r.Attempt, rand.Float64()), r.Actor.Node.Name
@@ -192,7 +215,7 @@ func (s *queueState) nextAttempt(o *original, end *journal.RunRecord) *store.Ent
 	case end.RetryIn > 0:
 		w.Pause, w.Avoid = min(end.RetryIn, queue.MaxDelay), ""
 	}
-	w.IsDelayed, r.NotBefore = true, s.round.timeAfter(w.Pause)
+	w.IsDelayed, r.NotBefore = true, rt.round.timeAfter(w.Pause)
 	earlier := append(slices.Clip(r.Earlier()), attemptOf(end))
 	r.Attempts = new(earlier[max(0, len(earlier)-maxAttempts):])
 	r.Attempt++

@@ -30,34 +30,33 @@ var errTermOver = errors.New("its term is over: it has lost the other registrars
 
 // A queueState is what the dispatcher knows during one term. It belongs to one goroutine.
 type queueState struct {
-	cfg         *Config
-	round       *round
-	checkpoints []*store.Note
-	links       []link
+	cfg   *Config
+	round *round
+	links []link
 
 	order    *order.Machine
 	detector *detector.Machine
 	health   order.Health
 	usage    usage
-	assigned map[identity.UUID]*assignment // The runs that nodes have. The order lacks those that discover has added.
 	sweeps   []*sweep
 	chores   chores
 	warned   bool // It has said that the queue does not last.
 
-	originals map[identity.UUID]*original // By run.
-	reserved  int64                       // The sum of their costs.
 	uniques   uniques
 	ancestry  *tree.Index
 	marks     marks
 	afters    afters
-	keys      *keyTable      // Idempotency keys.
-	pools     *poolTable     // Which actors take which runs.
-	offers    *offerTable    // What actors have been offered.
-	batches   *batchTable    // Pauses and limits of batches.
-	parts     *partTable     // Pieces of large requests.
-	schedules *scheduleTable // Runs that are queued at regular times.
-	readers   *readerTable   // Clients that wait for runs to begin.
-	alarms    *alarmTable    // Delays and expiries.
+	keys      *keyTable        // Idempotency keys.
+	pools     *poolTable       // Which actors take which runs.
+	offers    *offerTable      // What actors have been offered.
+	batches   *batchTable      // Pauses and limits of batches.
+	parts     *partTable       // Pieces of large requests.
+	schedules *scheduleTable   // Runs that are queued at regular times.
+	readers   *readerTable     // Clients that wait for runs to begin.
+	alarms    *alarmTable      // Delays and expiries.
+	assigned  *assignmentTable // The runs that nodes have.
+	losses    *lossMonitor     // Leases and silent nodes.
+	retries   *retryTable      // Templates for the next attempts.
 }
 
 // A round is the transaction in which the dispatcher handles a batch of requests. It reads entries once, collects all
@@ -99,8 +98,6 @@ func newQueueState(cfg *Config, term LeaderTerm) *queueState {
 		cfg: cfg, round: &round{term: term, now: now},
 		order: order.New(), detector: detector.New(now), ancestry: tree.New(), usage: newUsage(), uniques: newUniques(),
 	}
-	s.assigned = make(map[identity.UUID]*assignment)
-	s.originals = make(map[identity.UUID]*original)
 	s.marks = newMarks()
 	s.afters = newAfters()
 	s.keys = newKeyTable(cfg, s.round, s.order, s.ancestry)
@@ -111,6 +108,9 @@ func newQueueState(cfg *Config, term LeaderTerm) *queueState {
 	s.schedules = newScheduleTable(cfg, s.round, s.pools, s.add)
 	s.readers = newReaderTable(cfg, s.round)
 	s.alarms = newAlarmTable(s.round)
+	s.assigned = newAssignmentTable(s.round)
+	s.losses = newLossMonitor(s.round, s.order, s.detector, s.assigned)
+	s.retries = newRetryTable(s.round, s.assigned)
 	return s
 }
 
@@ -118,7 +118,7 @@ func newQueueState(cfg *Config, term LeaderTerm) *queueState {
 func (s *queueState) load(ctx context.Context) error {
 	err := s.readOpen(ctx, s.adopt)
 	s.order.Loaded()
-	s.resumeProgress()
+	s.losses.loadCheckpoint()
 	s.resumeOriginals()
 	s.resumeTrees()
 	s.readers.grantGrace()
@@ -140,7 +140,7 @@ func (s *queueState) readOpen(ctx context.Context, yield func(*store.Entry)) err
 		yield(e)
 		use(e.Waiting)
 	})
-	for _, o := range s.originals {
+	for _, o := range s.retries.all() {
 		use(o.Waiting)
 	}
 	for _, e := range s.round.writes {
@@ -250,7 +250,7 @@ func (s *queueState) step(ctx context.Context, calls []*call, isDue bool) error 
 	if err := s.storeLinks(ctx); err != nil {
 		return err
 	}
-	if err := s.renew(ctx, calls); err != nil {
+	if err := s.losses.renew(ctx, calls); err != nil {
 		return err
 	}
 	s.replace()
@@ -295,7 +295,7 @@ func (s *queueState) appendIDs(ids []identity.UUID, request queue.Request) []ide
 	case queue.Fetch:
 		return append(ids, r.Part)
 	case queue.Forecast:
-		return append(ids, s.untracked(r)...)
+		return append(ids, s.assigned.missing(r)...)
 	case *queue.Add:
 		return append(append(ids, r.Record.Run.ID, queue.CallID(r.Record.Run.ID)), namedAncestors(&r.Record.Run)...)
 	case queue.ClaimKey:

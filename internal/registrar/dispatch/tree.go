@@ -84,9 +84,9 @@ func (s *queueState) join(r *journal.Run) queue.Answer {
 	if refused := s.setAncestors(r); refused.Refusal != 0 {
 		return refused
 	}
-	if r.Ancestors != "" && s.round.entries[r.ID] == nil && s.assigned[r.ID] == nil {
+	if r.Ancestors != "" && s.round.entries[r.ID] == nil && !s.assigned.has(r.ID) {
 		run := journal.Run{ID: r.ID, By: r.By, Batch: r.Batch, Node: r.Node, State: journal.RunRunning, Ancestors: r.Ancestors}
-		s.assigned[r.ID] = &assignment{run: run, since: s.round.now}
+		s.assigned.addJoined(&run)
 		s.opened(&run)
 	}
 	return queue.Answer{Run: r}
@@ -128,9 +128,9 @@ func (s *queueState) cancelTree(t *queue.Tree, roots []identity.UUID) (a queue.A
 	}
 	w := &sweep{key: c.ID, cancel: c, apply: func(e *store.Entry) bool { return s.cancelOne(e, c) }}
 	for _, id := range s.below(roots, owner) {
-		if given := s.assigned[id]; given == nil {
+		if given := s.assigned.of(id); given == nil {
 			w.ids = append(w.ids, id)
-		} else if s.stopAssigned(given, c) {
+		} else if s.assigned.cancelNow(given, c) {
 			w.count++
 		}
 	}
@@ -148,7 +148,7 @@ func (s *queueState) startSweep(w *sweep) {
 // resumeTrees goes on with the cancels of trees that an earlier term has begun. The chores reach the runs on nodes.
 func (s *queueState) resumeTrees() {
 	ids := s.ancestry.Below(func(r tree.Root) bool { return s.marks.findTree(r.Owner, r.ID) != nil })
-	ids = slices.DeleteFunc(ids, func(id identity.UUID) bool { return s.assigned[id] != nil })
+	ids = slices.DeleteFunc(ids, func(id identity.UUID) bool { return s.assigned.has(id) })
 	s.startSweep(&sweep{ids: ids, apply: func(e *store.Entry) bool {
 		c := s.cancelOf(&e.Record.Run)
 		return c != nil && s.cancelOne(e, c)
@@ -170,7 +170,7 @@ func (s *queueState) describeTree(t *queue.Tree, roots []identity.UUID, shared *
 		s.noteJobWait(t.Waiter, owner, slices.Concat(roots, shared.Roots), state)
 	}
 	isRoot := func(id identity.UUID) bool { return slices.Contains(roots, id) }
-	for id, a := range s.assigned {
+	for id, a := range s.assigned.all() {
 		if _, isSilent := s.detector.SilentFor(a.run.Node.UUID); !isSilent {
 			continue
 		}

@@ -51,7 +51,7 @@ func (s *queueState) discover(e *store.Entry) {
 	if e == nil || !e.IsOpen() || e.IsUnbegun() {
 		return
 	}
-	if s.assigned[e.ID()] == nil {
+	if !s.assigned.has(e.ID()) {
 		s.track(e)
 	}
 }
@@ -70,17 +70,17 @@ func (s *queueState) forecast(runs []identity.UUID) (a queue.Answer) {
 	return a
 }
 
-// untracked returns those of the runs that s does not follow.
-func (s *queueState) untracked(runs []identity.UUID) []identity.UUID {
-	return slices.DeleteFunc(slices.Clone(runs), func(id identity.UUID) bool { return s.assigned[id] != nil })
+// missing returns those of the runs that s does not follow.
+func (at *assignmentTable) missing(runs []identity.UUID) []identity.UUID {
+	return slices.DeleteFunc(slices.Clone(runs), func(id identity.UUID) bool { return at.has(id) })
 }
 
 // addUnknown adds the runs of silent nodes to status.
-func (s *queueState) addUnknown(status *queue.Status) {
+func (lm *lossMonitor) addUnknown(status *queue.Status) {
 	var all []identity.UUID
 	byNode, byActor := make(map[identity.NodeID][]identity.UUID), make(map[string]int)
-	for id, a := range s.assigned {
-		if _, isSilent := s.detector.SilentFor(a.run.Node.UUID); !isSilent || a.isLost() {
+	for id, a := range lm.assigned.all() {
+		if _, isSilent := lm.detector.SilentFor(a.run.Node.UUID); !isSilent || a.isLost() {
 			continue
 		}
 		all = append(all, id)
@@ -90,13 +90,13 @@ func (s *queueState) addUnknown(status *queue.Status) {
 		}
 	}
 	status.Unknown = len(all)
-	behind := s.order.Behind(all)
+	behind := lm.order.Behind(all)
 	for i := range status.Queues {
 		q := &status.Queues[i]
 		q.Unknown, q.Behind = byActor[q.Actor], behind[q.Actor]
 	}
 	for node, runs := range byNode {
-		status.Silent = append(status.Silent, s.describeSilent(node, runs))
+		status.Silent = append(status.Silent, lm.describeSilent(node, runs))
 	}
 	slices.SortFunc(status.Silent, func(a, b queue.SilentNode) int {
 		return cmp.Or(a.Since.Compare(b.Since), slices.Compare(a.Node.UUID[:], b.Node.UUID[:]))
@@ -105,15 +105,15 @@ func (s *queueState) addUnknown(status *queue.Status) {
 }
 
 // describeSilent describes a silent node that has those runs.
-func (s *queueState) describeSilent(node identity.NodeID, runs []identity.UUID) queue.SilentNode {
-	silentFor, _ := s.detector.SilentFor(node.UUID)
+func (lm *lossMonitor) describeSilent(node identity.NodeID, runs []identity.UUID) queue.SilentNode {
+	silentFor, _ := lm.detector.SilentFor(node.UUID)
 	var last time.Duration
 	for _, id := range runs {
-		left, _ := s.detector.Left(id)
+		left, _ := lm.detector.Left(id)
 		last = max(last, left)
 	}
-	n := queue.SilentNode{Node: node, Runs: len(runs), Since: s.round.now.Add(-silentFor).Round(time.Second), SettlesAt: s.round.now.Add(last).Round(time.Second)}
-	for _, waiting := range s.order.Behind(runs) {
+	n := queue.SilentNode{Node: node, Runs: len(runs), Since: lm.round.now.Add(-silentFor).Round(time.Second), SettlesAt: lm.round.now.Add(last).Round(time.Second)}
+	for _, waiting := range lm.order.Behind(runs) {
 		n.Behind += waiting
 	}
 	return n

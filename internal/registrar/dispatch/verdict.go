@@ -11,6 +11,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/registrar/dispatch/detector"
+	"github.com/tandem-actors/tandem/internal/registrar/dispatch/order"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -25,52 +26,67 @@ const (
 	maxVerdicts = 2048
 )
 
+// A lossMonitor connects the failure detector with the store. It tells the detector about runs and renewals of leases,
+// stores its checkpoints for the next leader, and describes the runs of silent nodes.
+type lossMonitor struct {
+	round    *round
+	order    *order.Machine
+	detector *detector.Machine
+	assigned *assignmentTable
+
+	checkpoints []*store.Note // There are several only after stores were merged.
+}
+
+func newLossMonitor(rd *round, o *order.Machine, d *detector.Machine, assigned *assignmentTable) *lossMonitor {
+	return &lossMonitor{round: rd, order: o, detector: d, assigned: assigned}
+}
+
 // watch tells the silence what the store has just said about the open run r, which a node has.
-func (s *queueState) watch(r *journal.Run) {
+func (lm *lossMonitor) watch(r *journal.Run) {
 	run := detector.Run{ID: r.ID, Node: r.Node.UUID, Retry: max(r.Attempt-1, 0), LostAfter: r.LostAfter, KilledAfter: r.KilledAfter}
 	if r.Begun.IsZero() {
 		run.BeginsWithin = queue.BeginWithin
 	}
-	s.detector.Advance(time.Now()) // The time of the round may be from before the store had r.
-	s.detector.Watch(run)
+	lm.detector.Advance(time.Now()) // The time of the round may be from before the store had r.
+	lm.detector.Watch(run)
 }
 
 // track follows the run e, which a node has, until it is over or waits again.
 func (s *queueState) track(e *store.Entry) {
-	s.assigned[e.ID()] = s.assignmentOf(e)
-	s.watch(&e.Record.Run)
+	s.assigned.add(e)
+	s.losses.watch(&e.Record.Run)
 	s.opened(&e.Record.Run)
 }
 
 // untrack undoes track.
 func (s *queueState) untrack(run identity.UUID) {
-	delete(s.assigned, run)
+	s.assigned.remove(run)
 	s.detector.Forget(run)
 }
 
 // renew renews the leases that calls name, except for those of runs that are over (Q11). The answer lists these as over,
 // and also the canceled runs of a node that asks before it begins them.
-func (s *queueState) renew(ctx context.Context, calls []*call) error {
+func (lm *lossMonitor) renew(ctx context.Context, calls []*call) error {
 	var named []identity.UUID
 	for _, x := range callsOf[*queue.Exchange](calls) {
 		named = append(named, x.Renew...)
 	}
 	entries := make(map[identity.UUID]*store.Entry)
 	for ids := range slices.Chunk(named, queue.MaxRenewed) { // A read for each node would take too long in a database.
-		stored, err := s.round.term.Get(ctx, ids, false)
+		stored, err := lm.round.term.Get(ctx, ids, false)
 		if err != nil {
 			return err
 		}
 		for i, id := range ids {
-			entries[id] = store.Merge(stored[i], s.round.writes[id])
+			entries[id] = store.Merge(stored[i], lm.round.writes[id])
 		}
 	}
 	for c, x := range callsOf[*queue.Exchange](calls) {
 		for _, id := range x.Renew {
-			if isOverAt(x.Node, entries[id]) || x.IsLate && s.hasCancel(id) {
+			if isOverAt(x.Node, entries[id]) || x.IsLate && lm.assigned.hasCancel(id) {
 				c.answer.Over = append(c.answer.Over, id)
 			} else {
-				s.detector.Renew(x.Node.UUID, id)
+				lm.detector.Renew(x.Node.UUID, id)
 			}
 		}
 	}
@@ -78,8 +94,8 @@ func (s *queueState) renew(ctx context.Context, calls []*call) error {
 }
 
 // hasCancel reports whether a node has that run, and must cancel it.
-func (s *queueState) hasCancel(run identity.UUID) bool {
-	a := s.assigned[run]
+func (at *assignmentTable) hasCancel(run identity.UUID) bool {
+	a := at.of(run)
 	return a != nil && a.cancel != nil
 }
 
@@ -99,7 +115,7 @@ func isOverAt(node identity.NodeID, e *store.Entry) bool {
 // judge calls the runs lost whose nodes have been silent for too long. After countsFor, it already exempts them from the
 // limits of their batches. s.detector has just been told what the store has.
 func (s *queueState) judge(ctx context.Context) error {
-	for id, a := range s.assigned {
+	for id, a := range s.assigned.all() {
 		silentFor, _ := s.detector.SilentFor(a.run.Node.UUID)
 		s.order.Exempt(id, silentFor >= countsFor)
 	}
@@ -132,7 +148,7 @@ func (s *queueState) loseIfDue(e *store.Entry) bool {
 		return false
 	}
 	r := &e.Record.Run
-	s.watch(r)
+	s.losses.watch(r)
 	left, cause := s.detector.Left(r.ID)
 	if left > 0 {
 		return false
@@ -155,30 +171,30 @@ func explain(r *journal.Run, cause detector.Cause) string {
 	}
 }
 
-// adoptProgress remembers the note of a stored checkpoint.
-func (s *queueState) adoptProgress(n *store.Note) { s.checkpoints = append(s.checkpoints, n) }
+// adopt remembers the note of a stored checkpoint.
+func (lm *lossMonitor) adopt(n *store.Note) { lm.checkpoints = append(lm.checkpoints, n) }
 
-// resumeProgress gives the silence the newest progress that was stored.
-func (s *queueState) resumeProgress() {
-	slices.SortFunc(s.checkpoints, func(a, b *store.Note) int { return b.Changed.Compare(a.Changed) })
+// loadCheckpoint gives the silence the newest progress that was stored.
+func (lm *lossMonitor) loadCheckpoint() {
+	slices.SortFunc(lm.checkpoints, func(a, b *store.Note) int { return b.Changed.Compare(a.Changed) })
 	var p detector.Checkpoint
-	if len(s.checkpoints) > 0 && queue.Unmarshal(s.checkpoints[0].Data, &p) == nil {
-		s.detector.Resume(p)
+	if len(lm.checkpoints) > 0 && queue.Unmarshal(lm.checkpoints[0].Data, &p) == nil {
+		lm.detector.Resume(p)
 	}
 }
 
-// saveProgress stores the progress of the silence, so that a new term does not put off long timeouts and silences.
-func (s *queueState) saveProgress() {
-	spent := s.checkpoints
-	s.checkpoints = nil
-	if p := s.detector.Checkpoint(expireEvery, maxProgress); len(p.Worked)+len(p.Silent) > 0 {
+// saveCheckpoint stores the progress of the silence, so that a new term does not put off long timeouts and silences.
+func (lm *lossMonitor) saveCheckpoint() {
+	spent := lm.checkpoints
+	lm.checkpoints = nil
+	if p := lm.detector.Checkpoint(expireEvery, maxProgress); len(p.Worked)+len(p.Silent) > 0 {
 		var old *store.Note
 		if len(spent) > 0 {
 			old, spent = spent[0], spent[1:]
 		}
-		s.adoptProgress(s.round.writeNote(old, store.NoteProgress, queue.Marshal(p)))
+		lm.adopt(lm.round.writeNote(old, store.NoteProgress, queue.Marshal(p)))
 	}
 	for _, n := range spent {
-		s.round.releaseNote(n)
+		lm.round.releaseNote(n)
 	}
 }

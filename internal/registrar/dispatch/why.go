@@ -118,7 +118,7 @@ func (s *queueState) explainWaits(runs []queue.Waiter) []*journal.Wait {
 	_, incomplete := s.cfg.Nodes()
 	waits, supplies := make([]*journal.Wait, len(runs)), make(map[need]supply)
 	for i, run := range runs {
-		if s.assigned[run.Run] != nil || s.order.Waiting(run.Subqueue.Actor) == 0 { // The asker is behind.
+		if s.assigned.has(run.Run) || s.order.Waiting(run.Subqueue.Actor) == 0 { // The asker is behind.
 			continue
 		}
 		n := need{order.Subqueue(run.Subqueue), run.Wanted}
