@@ -87,16 +87,16 @@ func (s *queueState) add(a *queue.Add) queue.Answer {
 	r := &a.Record.Run
 	if answer, isRepeat := s.keys.findEarlier(a); isRepeat {
 		if answer.Run != nil {
-			s.shareEarlier(r, answer.Run.ID)
+			s.trees.shareEarlier(r, answer.Run.ID)
 		}
 		return answer
 	}
-	if refused := s.setAncestors(r); refused.Refusal != 0 {
+	if refused := s.trees.setAncestors(r); refused.Refusal != 0 {
 		return refused
 	}
-	r.CallerBatch = s.callerBatch(a)
+	r.CallerBatch = s.trees.callerBatch(a)
 	if e := s.holderOf(r); e != nil {
-		s.share(r, e.ID())
+		s.trees.share(r, e.ID())
 		return queue.Answer{Run: publicRun(e)}
 	}
 	if refused := s.alarms.setTimes(r, &a.Waiting); refused.Refusal != 0 {
@@ -188,7 +188,7 @@ func (s *queueState) check(a *queue.Add, pool *queue.Pool, isDeclared bool) (ref
 	if refused.Refusal == 0 {
 		return refused
 	}
-	if root, open := s.sizeOfTree(&a.Record.Run); open >= smallTree {
+	if root, open := s.trees.sizeOf(&a.Record.Run); open >= smallTree {
 		refused.Why += fmt.Sprintf("; the tree of %v has %d open runs", root, open)
 	}
 	return refused

@@ -247,15 +247,15 @@ func (s *queueState) endOf(ctx context.Context, t target, e *store.Entry) (end *
 		return nil
 	}
 	if t.kind == ofTree && end.State != journal.RunOK {
-		return cmp.Or(s.cancelOfTree(&e.Record.Run), end)
+		return cmp.Or(s.markers.outcomeOfTree(&e.Record.Run), end)
 	}
 	return end
 }
 
-// cancelOfTree returns the outcome of a tree that was canceled as a whole, or nil. That goes before the failure of one of
+// outcomeOfTree returns the outcome of a tree that was canceled as a whole, or nil. That goes before the failure of one of
 // its runs, which the cancel may have kept from a retry.
-func (s *queueState) cancelOfTree(root *journal.Run) *queue.Outcome {
-	m := s.marks.findTree(root.By, append(root.Ancestors.IDs(), root.ID)...)
+func (mt *markerTable) outcomeOfTree(root *journal.Run) *queue.Outcome {
+	m := mt.findTree(root.By, append(root.Ancestors.IDs(), root.ID)...)
 	if m == nil {
 		return nil
 	}

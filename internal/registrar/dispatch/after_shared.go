@@ -97,7 +97,7 @@ func (s *queueState) endOfTree(ctx context.Context, t target, root *journal.Run)
 		return end, nil
 	}
 	s.resolve(t, inCycle, end)
-	return s.cancelOfTree(root), nil // A canceled tree does not wait for the work of others.
+	return s.markers.outcomeOfTree(root), nil // A canceled tree does not wait for the work of others.
 }
 
 // followShared notes which of the shared trees of t are open.
@@ -131,7 +131,7 @@ func (s *queueState) openInShared(root identity.UUID, owner string) int {
 // returns the runs that wait for t, and thereby hold up its shared runs.
 func (s *queueState) checkShared(t target) (inCycle []identity.UUID, mustWait bool) {
 	w := &s.afters.shared
-	if len(w.roots[t]) == 0 || s.marks.findTree(t.owner, append(w.lineage[t].IDs(), t.id)...) != nil {
+	if len(w.roots[t]) == 0 || s.markers.findTree(t.owner, append(w.lineage[t].IDs(), t.id)...) != nil {
 		return nil, false
 	}
 	inCycle, blocked := s.blockedBy(t)
@@ -170,7 +170,7 @@ func (s *queueState) blockedBy(t target) (causes []identity.UUID, blocked map[id
 // countWithShared returns how many runs are open below roots, or in the trees of shared. It leaves out the shared runs
 // that cannot end before the job waiter, which would otherwise wait for itself.
 func (s *queueState) countWithShared(roots []identity.UUID, shared *Shared, waiter journal.Lineage) int {
-	open := s.below(shared.Roots, shared.Owner)
+	open := s.trees.below(shared.Roots, shared.Owner)
 	for _, e := range shared.Runs {
 		if e.IsOpen() {
 			open = append(open, e.ID())
@@ -178,7 +178,7 @@ func (s *queueState) countWithShared(roots []identity.UUID, shared *Shared, wait
 	}
 	blocked := s.blockedByJob(waiter, shared.Owner)
 	open = slices.DeleteFunc(open, func(id identity.UUID) bool { return blocked[target{ofRun, id, shared.Owner}] })
-	open = append(open, s.below(roots, shared.Owner)...)
+	open = append(open, s.trees.below(roots, shared.Owner)...)
 	slices.SortFunc(open, compareIDs)
 	return len(slices.Compact(open))
 }

@@ -76,7 +76,7 @@ func (s *queueState) doChores(ctx context.Context) error {
 		s.parts.expire()
 		s.batches.expire()
 		s.pools.expire()
-		s.expireMarks()
+		s.markers.expire()
 		if hasLeftParts := s.retries.expire(); hasLeftParts {
 			s.chores.mustRecount = true // That finds the parts which no run names.
 		}

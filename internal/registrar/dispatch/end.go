@@ -112,7 +112,7 @@ func (s *queueState) cancelMany(c *journal.KeptCancel) queue.Answer {
 			ids = append(ids, id)
 		}
 	}
-	s.mark(c, false, onNodes)
+	s.markers.add(c, false, onNodes)
 	onTheirWay := len(ids)
 	ids = append(ids, s.order.Extract(func(k *order.Kind) bool { return c.Selects(&journal.Run{By: k.By, Batch: k.Batch}) })...)
 	s.sweeps = append(s.sweeps, &sweep{ids: ids, key: c.ID, cancel: c, apply: func(e *store.Entry) bool { return s.cancelOne(e, c) }})

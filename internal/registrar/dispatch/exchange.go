@@ -191,7 +191,7 @@ func (s *queueState) requeue(e *store.Entry) {
 	s.order.End(run.ID)
 	c := e.Waiting.Cancel
 	if c == nil && !s.joinSweeps(e) {
-		c = s.cancelOf(run)
+		c = s.markers.cancelOf(run)
 	}
 	if c != nil {
 		s.end(e, canceledBy(c))
@@ -338,7 +338,7 @@ func (s *queueState) checkAssigned(ids []identity.UUID, entries []*store.Entry) 
 		}
 		a.run.Node = e.Record.Run.Node
 		s.losses.watch(&e.Record.Run)
-		if m := s.treeMarkOf(&a.run); m != nil && a.cancel == nil {
+		if m := s.markers.ofTreeWith(&a.run); m != nil && a.cancel == nil {
 			a.cancel = cancelFor(ids[i], &m.Cancel)
 		}
 		s.assigned.sendCancel(a)

@@ -21,45 +21,45 @@ func (l link) firstPage() identity.UUID { return store.LinksID(l.root, l.owner, 
 func (l link) bucket() identity.UUID    { return store.LinksID(l.root, l.owner, store.LinkBucket(l.run)) }
 
 // share links each ancestor of the start asked to the existing run found, unless its tree has that run anyway.
-func (s *queueState) share(asked *journal.Run, found identity.UUID) {
-	has := s.ancestorsOf(found, asked.By)
+func (tt *treeTable) share(asked *journal.Run, found identity.UUID) {
+	has := tt.ancestorsOf(found, asked.By)
 	for _, root := range asked.Ancestors.IDs() {
 		if root != found && !slices.Contains(has, root) {
-			s.links = append(s.links, link{root, found, spread.OwnerOf(asked.By)})
+			tt.links = append(tt.links, link{root, found, spread.OwnerOf(asked.By)})
 		}
 	}
 }
 
 // shareEarlier records that the start asked has got the run of an earlier start. A repeat is never refused, so this also
 // holds in a tree that takes no new runs.
-func (s *queueState) shareEarlier(asked *journal.Run, found identity.UUID) {
-	s.setAncestors(asked)
-	s.share(asked, found)
+func (tt *treeTable) shareEarlier(asked *journal.Run, found identity.UUID) {
+	tt.setAncestors(asked)
+	tt.share(asked, found)
 }
 
 // storeLinks adds the links of the round to its commit. So no job learns of a run before its tree waits for that run.
-func (s *queueState) storeLinks(ctx context.Context) error {
+func (tt *treeTable) storeLinks(ctx context.Context) error {
 	var pages []identity.UUID
-	for _, l := range s.links {
+	for _, l := range tt.links {
 		pages = append(pages, l.firstPage(), l.bucket())
 	}
-	if err := s.round.read(ctx, pages); err != nil {
+	if err := tt.round.read(ctx, pages); err != nil {
 		return err
 	}
-	for _, l := range s.links {
-		s.storeLink(l)
+	for _, l := range tt.links {
+		tt.storeLink(l)
 	}
-	s.links = nil
+	tt.links = nil
 	return nil
 }
 
 // storeLink writes l, unless it is stored. If its bucket is full, readers take the tree for too large.
-func (s *queueState) storeLink(l link) {
+func (tt *treeTable) storeLink(l link) {
 	page := l.firstPage()
-	runs := s.round.entries[page].Links()
+	runs := tt.round.entries[page].Links()
 	if len(runs) >= store.FirstLinks && !slices.Contains(runs, l.run) {
 		page = l.bucket()
-		runs = s.round.entries[page].Links()
+		runs = tt.round.entries[page].Links()
 	}
 	if slices.Contains(runs, l.run) || len(runs) >= store.BucketLinks {
 		return
@@ -68,5 +68,5 @@ func (s *queueState) storeLink(l link) {
 	for _, id := range append(runs, l.run) {
 		data = append(data, id[:]...)
 	}
-	s.round.writeAging(page, l.owner, data)
+	tt.round.writeAging(page, l.owner, data)
 }

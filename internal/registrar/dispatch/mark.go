@@ -32,10 +32,23 @@ type mark struct {
 	used time.Time // When it last had an open run.
 }
 
-// marks has the marks that are not released.
-type marks struct {
+// A markerTable remembers the cancels of trees, batches and owners. A job that has not yet heard of its cancel could
+// otherwise start further runs, which would escape it.
+type markerTable struct {
+	round    *round
+	ancestry *tree.Index
+	assigned *assignmentTable
+
 	byCancel map[identity.UUID]*mark
 	byKey    map[markKey][]*mark
+}
+
+func newMarkerTable(rd *round, ancestry *tree.Index, assigned *assignmentTable) *markerTable {
+	return &markerTable{
+		round: rd, ancestry: ancestry, assigned: assigned,
+		byCancel: make(map[identity.UUID]*mark),
+		byKey:    make(map[markKey][]*mark),
+	}
 }
 
 // A markKey is an id by which a mark is found.
@@ -43,8 +56,6 @@ type markKey struct {
 	kind string // As in a target. The mark of an owner has the zero batch.
 	id   identity.UUID
 }
-
-func newMarks() marks { return marks{make(map[identity.UUID]*mark), make(map[markKey][]*mark)} }
 
 // keys returns the keys by which m is found: the roots of its tree, or else its batch and its runs.
 func (m *mark) keys() (keys []markKey) {
@@ -61,8 +72,8 @@ func (m *mark) keys() (keys []markKey) {
 }
 
 // find returns the newest mark with that key which applies to the work of the caller by, or nil.
-func (all *marks) find(key markKey, by string) (found *mark) {
-	for _, m := range all.byKey[key] {
+func (mt *markerTable) find(key markKey, by string) (found *mark) {
+	for _, m := range mt.byKey[key] {
 		if m.Cancel.Owner != "" && !journal.IsOwnedBy(by, m.Cancel.Owner) {
 			continue
 		}
@@ -74,97 +85,97 @@ func (all *marks) find(key markKey, by string) (found *mark) {
 }
 
 // findTree returns the mark of a tree with one of the roots, or nil.
-func (all *marks) findTree(by string, roots ...identity.UUID) *mark {
+func (mt *markerTable) findTree(by string, roots ...identity.UUID) *mark {
 	for _, id := range roots {
-		if m := all.find(markKey{ofTree, id}, by); m != nil {
+		if m := mt.find(markKey{ofTree, id}, by); m != nil {
 			return m
 		}
 	}
 	return nil
 }
 
-// mark stores c, so that the jobs which it has met start no further runs. With isTree, ids are the roots of its tree, and
+// add stores c, so that the jobs which it has met start no further runs. With isTree, ids are the roots of its tree, and
 // otherwise the selected runs that nodes have. At maxMarks, it drops the least needed mark.
-func (s *queueState) mark(c *journal.KeptCancel, isTree bool, ids []identity.UUID) {
-	if old := s.marks.byCancel[c.ID]; old != nil {
-		s.dropMark(old) // A new term may have assigned further runs.
+func (mt *markerTable) add(c *journal.KeptCancel, isTree bool, ids []identity.UUID) {
+	if old := mt.byCancel[c.ID]; old != nil {
+		mt.remove(old) // A new term may have assigned further runs.
 	}
-	if len(s.marks.byCancel) >= maxMarks {
-		s.dropMark(s.leastNeededMark())
+	if len(mt.byCancel) >= maxMarks {
+		mt.remove(mt.leastNeeded())
 	}
 	// One clock that is ahead must not make later work look canceled.
-	m := mark{Cancel: *c, IsTree: isTree, At: s.round.confirmedTime()}
+	m := mark{Cancel: *c, IsTree: isTree, At: mt.round.confirmedTime()}
 	for _, id := range ids {
 		m.IDs = append(m.IDs, id[:]...)
 	}
-	s.adoptMark(s.round.writeNote(nil, store.NoteMark, queue.Marshal(m)))
+	mt.adopt(mt.round.writeNote(nil, store.NoteMark, queue.Marshal(m)))
 }
 
-func (s *queueState) adoptMark(n *store.Note) {
-	m := &mark{note: n, used: s.round.now}
-	if queue.Unmarshal(n.Data, m) != nil || s.marks.byCancel[m.Cancel.ID] != nil {
+func (mt *markerTable) adopt(n *store.Note) {
+	m := &mark{note: n, used: mt.round.now}
+	if queue.Unmarshal(n.Data, m) != nil || mt.byCancel[m.Cancel.ID] != nil {
 		return
 	}
-	s.marks.byCancel[m.Cancel.ID] = m
+	mt.byCancel[m.Cancel.ID] = m
 	for _, key := range m.keys() {
-		s.marks.byKey[key] = append(s.marks.byKey[key], m)
+		mt.byKey[key] = append(mt.byKey[key], m)
 	}
 }
 
-func (s *queueState) dropMark(m *mark) {
-	s.round.releaseNote(m.note)
-	delete(s.marks.byCancel, m.Cancel.ID)
+func (mt *markerTable) remove(m *mark) {
+	mt.round.releaseNote(m.note)
+	delete(mt.byCancel, m.Cancel.ID)
 	for _, key := range m.keys() {
-		s.marks.byKey[key] = slices.DeleteFunc(s.marks.byKey[key], func(other *mark) bool { return other == m })
-		if len(s.marks.byKey[key]) == 0 {
-			delete(s.marks.byKey, key)
+		mt.byKey[key] = slices.DeleteFunc(mt.byKey[key], func(other *mark) bool { return other == m })
+		if len(mt.byKey[key]) == 0 {
+			delete(mt.byKey, key)
 		}
 	}
 }
 
 // hasOpenRun reports whether a run that m has reached is still open.
-func (s *queueState) hasOpenRun(m *mark) bool {
+func (mt *markerTable) hasOpenRun(m *mark) bool {
 	return slices.ContainsFunc(m.keys(), func(key markKey) bool {
-		return s.assigned.has(key.id) || m.IsTree && s.ancestry.Open(tree.Root{ID: key.id, Owner: m.Cancel.Owner}) > 0
+		return mt.assigned.has(key.id) || m.IsTree && mt.ancestry.Open(tree.Root{ID: key.id, Owner: m.Cancel.Owner}) > 0
 	})
 }
 
-// leastNeededMark returns the mark that has been without an open run for longest. If all have some, it returns any.
-func (s *queueState) leastNeededMark() *mark {
+// leastNeeded returns the mark that has been without an open run for longest. If all have some, it returns any.
+func (mt *markerTable) leastNeeded() *mark {
 	var oldest, last *mark
-	for _, m := range s.marks.byCancel {
+	for _, m := range mt.byCancel {
 		last = m
-		if (oldest == nil || m.used.Before(oldest.used)) && !s.hasOpenRun(m) {
+		if (oldest == nil || m.used.Before(oldest.used)) && !mt.hasOpenRun(m) {
 			oldest = m
 		}
 	}
 	return cmp.Or(oldest, last)
 }
 
-// expireMarks releases the marks whose runs have long ended.
-func (s *queueState) expireMarks() {
-	for _, m := range s.marks.byCancel {
-		if s.hasOpenRun(m) {
-			m.used = s.round.now
-		} else if s.round.now.Sub(m.used) > keepMark && !s.round.isFull() {
-			s.dropMark(m)
+// expire releases the marks whose runs have long ended.
+func (mt *markerTable) expire() {
+	for _, m := range mt.byCancel {
+		if mt.hasOpenRun(m) {
+			m.used = mt.round.now
+		} else if mt.round.now.Sub(m.used) > keepMark && !mt.round.isFull() {
+			mt.remove(m)
 		}
 	}
 }
 
-// treeMarkOf returns the mark of a tree that has the open run r, or nil.
-func (s *queueState) treeMarkOf(r *journal.Run) *mark {
-	if m := s.marks.findTree(r.By, r.ID); m != nil {
+// ofTreeWith returns the mark of a tree that has the open run r, or nil.
+func (mt *markerTable) ofTreeWith(r *journal.Run) *mark {
+	if m := mt.findTree(r.By, r.ID); m != nil {
 		return m
 	}
-	return s.marks.findTree(r.By, s.ancestry.Ancestors(r.ID, spread.OwnerOf(r.By))...)
+	return mt.findTree(r.By, mt.ancestry.Ancestors(r.ID, spread.OwnerOf(r.By))...)
 }
 
 // cancelOf returns the marked cancel that has reached the open run r, or nil.
-func (s *queueState) cancelOf(r *journal.Run) *journal.KeptCancel {
-	m := s.marks.find(markKey{ofRun, r.ID}, r.By)
+func (mt *markerTable) cancelOf(r *journal.Run) *journal.KeptCancel {
+	m := mt.find(markKey{ofRun, r.ID}, r.By)
 	if m == nil {
-		m = s.treeMarkOf(r)
+		m = mt.ofTreeWith(r)
 	}
 	if m == nil {
 		return nil
@@ -172,17 +183,17 @@ func (s *queueState) cancelOf(r *journal.Run) *journal.KeptCancel {
 	return &m.Cancel
 }
 
-// markAbove returns the mark that forbids the new run r, or nil. callers has its last ancestors, up to a run if any.
+// forbidding returns the mark that forbids the new run r, or nil. callers has its last ancestors, up to a run if any.
 // above has those of that run. The lineage of r may be too short for all of them.
-func (s *queueState) markAbove(r *journal.Run, above, callers []identity.UUID) *mark {
-	if m := s.marks.findTree(r.By, slices.Concat(above, callers)...); m != nil {
+func (mt *markerTable) forbidding(r *journal.Run, above, callers []identity.UUID) *mark {
+	if m := mt.findTree(r.By, slices.Concat(above, callers)...); m != nil {
 		return m
 	}
 	parent := &journal.Run{ID: callers[0], By: r.By, Since: identity.Born(callers[0])} // The first call, or the nearest run.
 	for _, id := range callers {
-		parent = cmp.Or(s.round.ownRun(id, r.By), parent)
+		parent = cmp.Or(mt.round.ownRun(id, r.By), parent)
 	}
-	if m := s.marks.find(markKey{ofRun, parent.ID}, parent.By); m != nil {
+	if m := mt.find(markKey{ofRun, parent.ID}, parent.By); m != nil {
 		return m
 	}
 	// A mark names only the stored runs that it has selected. For others, their time tells whether the cancel has met them.
@@ -193,7 +204,7 @@ func (s *queueState) markAbove(r *journal.Run, above, callers []identity.UUID) *
 		batches = []identity.UUID{parent.CallerBatch}
 	}
 	for _, batch := range batches {
-		if m := s.marks.find(markKey{ofBatch, batch}, parent.By); m != nil && parent.Since.Before(m.At) {
+		if m := mt.find(markKey{ofBatch, batch}, parent.By); m != nil && parent.Since.Before(m.At) {
 			return m
 		}
 	}
@@ -202,13 +213,13 @@ func (s *queueState) markAbove(r *journal.Run, above, callers []identity.UUID) *
 
 // callerBatch returns the batch of the nearest run above the new run of a, if the new one ends with the job that has
 // queued it. Otherwise it returns zero. The ancestors must be set.
-func (s *queueState) callerBatch(a *queue.Add) (none identity.UUID) {
+func (tt *treeTable) callerBatch(a *queue.Add) (none identity.UUID) {
 	if a.Waiting.Unattended == 0 { // It outlasts the job that has queued it.
 		return none
 	}
 	r := &a.Record.Run
 	for _, id := range slices.Backward(r.Ancestors.IDs()) {
-		if caller := s.round.ownRun(id, r.By); caller != nil {
+		if caller := tt.round.ownRun(id, r.By); caller != nil {
 			return cmp.Or(caller.Batch, caller.CallerBatch)
 		}
 	}

@@ -58,7 +58,7 @@ func (s *queueState) adoptNote(e *store.Entry) {
 	case store.NoteOriginal:
 		s.retries.adopt(n)
 	case store.NoteMark:
-		s.adoptMark(n)
+		s.markers.adopt(n)
 	case store.NoteSchedule:
 		s.schedules.adopt(n)
 	case store.NotePool:

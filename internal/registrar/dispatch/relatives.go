@@ -67,7 +67,7 @@ func (s *queueState) askPast(ctx context.Context, c *call) (err error) {
 			c.roots, err = s.cfg.Past.Roots(ctx, r.Root)
 		}
 		if err == nil && r.WithShared {
-			c.shared, err = s.cfg.Past.Shared(ctx, r.Root, s.ownerOfTree(r))
+			c.shared, err = s.cfg.Past.Shared(ctx, r.Root, s.trees.ownerOf(r))
 		}
 	case *queue.Add:
 		if r.Record.Run.After != (identity.UUID{}) {

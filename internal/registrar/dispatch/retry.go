@@ -167,7 +167,7 @@ func (s *queueState) conclude(end *store.Entry) (isRetried bool) {
 	if o != nil && r.Attempt <= o.Run.Attempt { // After a restore, it may be of an earlier attempt.
 		r.Inherit(&o.Run)
 	}
-	isCanceled := a.cancel != nil || s.cancelOf(r) != nil
+	isCanceled := a.cancel != nil || s.markers.cancelOf(r) != nil
 	r.Drained = r.Drained && !isCanceled
 	merged := store.Merge(stored, end) // The answers of this round must agree with the store.
 	wasOpen := stored != nil && stored.IsOpen()

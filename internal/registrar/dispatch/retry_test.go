@@ -175,8 +175,8 @@ func TestRetry_Q15NeverFollowsACancel(t *testing.T) {
 			w.is(journal.RunCanceled, run.ID)
 		}
 		w.pass(2 * keepMark)
-		if s := w.queueState; len(s.retries.templates)+len(s.marks.byKey)+s.memory() > 0 {
-			w.Errorf("it keeps %v, %v and %d bytes", s.retries.templates, s.marks, s.memory())
+		if s := w.queueState; len(s.retries.templates)+len(s.markers.byKey)+s.memory() > 0 {
+			w.Errorf("it keeps %v, %v and %d bytes", s.retries.templates, s.markers, s.memory())
 		}
 	})
 }

@@ -32,7 +32,6 @@ var errTermOver = errors.New("its term is over: it has lost the other registrars
 type queueState struct {
 	cfg   *Config
 	round *round
-	links []link
 
 	order    *order.Machine
 	detector *detector.Machine
@@ -44,7 +43,6 @@ type queueState struct {
 
 	uniques   uniques
 	ancestry  *tree.Index
-	marks     marks
 	afters    afters
 	keys      *keyTable        // Idempotency keys.
 	pools     *poolTable       // Which actors take which runs.
@@ -57,6 +55,8 @@ type queueState struct {
 	assigned  *assignmentTable // The runs that nodes have.
 	losses    *lossMonitor     // Leases and silent nodes.
 	retries   *retryTable      // Templates for the next attempts.
+	markers   *markerTable     // Cancels that forbid new runs.
+	trees     *treeTable       // Where new runs belong.
 }
 
 // A round is the transaction in which the dispatcher handles a batch of requests. It reads entries once, collects all
@@ -98,7 +98,6 @@ func newQueueState(cfg *Config, term LeaderTerm) *queueState {
 		cfg: cfg, round: &round{term: term, now: now},
 		order: order.New(), detector: detector.New(now), ancestry: tree.New(), usage: newUsage(), uniques: newUniques(),
 	}
-	s.marks = newMarks()
 	s.afters = newAfters()
 	s.keys = newKeyTable(cfg, s.round, s.order, s.ancestry)
 	s.pools = newPoolTable(cfg, s.round, s.order)
@@ -111,6 +110,8 @@ func newQueueState(cfg *Config, term LeaderTerm) *queueState {
 	s.assigned = newAssignmentTable(s.round)
 	s.losses = newLossMonitor(s.round, s.order, s.detector, s.assigned)
 	s.retries = newRetryTable(s.round, s.assigned)
+	s.markers = newMarkerTable(s.round, s.ancestry, s.assigned)
+	s.trees = newTreeTable(s.round, s.ancestry, s.markers)
 	return s
 }
 
@@ -247,7 +248,7 @@ func (s *queueState) step(ctx context.Context, calls []*call, isDue bool) error 
 	if err := s.schedules.serve(ctx, calls, isDue); err != nil {
 		return err
 	}
-	if err := s.storeLinks(ctx); err != nil {
+	if err := s.trees.storeLinks(ctx); err != nil {
 		return err
 	}
 	if err := s.losses.renew(ctx, calls); err != nil {

@@ -21,13 +21,27 @@ const (
 	joinWithin = 10 * time.Second
 )
 
+// A treeTable places new runs in the trees of the jobs that start them. If a start gets an existing run instead, the
+// table stores a link from these trees to that run.
+type treeTable struct {
+	round    *round
+	ancestry *tree.Index
+	markers  *markerTable
+
+	links []link // Those that the current round has yet to write.
+}
+
+func newTreeTable(rd *round, ancestry *tree.Index, markers *markerTable) *treeTable {
+	return &treeTable{round: rd, ancestry: ancestry, markers: markers}
+}
+
 // setAncestors completes the ancestors that the client of the new run r has named. It drops them all if one is r itself, or
 // the first has another owner. It returns a refusal if a cancel has met one of them or trees take too much memory, or else
 // the zero Answer.
-func (s *queueState) setAncestors(r *journal.Run) (refused queue.Answer) {
+func (tt *treeTable) setAncestors(r *journal.Run) (refused queue.Answer) {
 	known := namedAncestors(r)
 	r.Ancestors = ""
-	isForeign := func(id identity.UUID) bool { return s.round.runAt(id) != nil && s.round.ownRun(id, r.By) == nil }
+	isForeign := func(id identity.UUID) bool { return tt.round.runAt(id) != nil && tt.round.ownRun(id, r.By) == nil }
 	if len(known) == 0 || slices.Contains(known, r.ID) || isForeign(known[0]) {
 		r.Parent = identity.UUID{}
 		return refused
@@ -39,17 +53,17 @@ func (s *queueState) setAncestors(r *journal.Run) (refused queue.Answer) {
 	}
 	var above []identity.UUID
 	for i, id := range slices.Backward(known) {
-		if above = s.ancestorsOf(id, r.By); above != nil {
+		if above = tt.ancestorsOf(id, r.By); above != nil {
 			known = known[i:]
 			break
 		}
 	}
 	r.Ancestors = tree.Extend(above, known)
-	if m := s.markAbove(r, above, known); m != nil {
+	if m := tt.markers.forbidding(r, above, known); m != nil {
 		return m.refuse()
 	}
-	root, open := s.sizeOfTree(r)
-	if size := s.ancestry.Size(); size > maxForest || size > maxForest-maxForest/8 && open >= smallTree {
+	root, open := tt.sizeOf(r)
+	if size := tt.ancestry.Size(); size > maxForest || size > maxForest-maxForest/8 && open >= smallTree {
 		return refusal(queue.Full, "the queue is full: trees have too many open runs, and that of %v has %d; wait, or cancel a tree", root, open)
 	}
 	return refused
@@ -59,29 +73,29 @@ func (s *queueState) setAncestors(r *journal.Run) (refused queue.Answer) {
 func namedAncestors(r *journal.Run) []identity.UUID { return r.Ancestors.With(r.Parent).IDs() }
 
 // ancestorsOf returns the ancestors of id, if that is a run with the owner of the caller by.
-func (s *queueState) ancestorsOf(id identity.UUID, by string) []identity.UUID {
-	if r := s.round.ownRun(id, by); r != nil && r.Ancestors != "" {
+func (tt *treeTable) ancestorsOf(id identity.UUID, by string) []identity.UUID {
+	if r := tt.round.ownRun(id, by); r != nil && r.Ancestors != "" {
 		return r.Ancestors.IDs()
 	}
-	return s.ancestry.Ancestors(id, spread.OwnerOf(by))
+	return tt.ancestry.Ancestors(id, spread.OwnerOf(by))
 }
 
-// sizeOfTree returns the first ancestor of r, if it has any, and how many open descendants that has.
-func (s *queueState) sizeOfTree(r *journal.Run) (root identity.UUID, open int) {
+// sizeOf returns the first ancestor of r, if it has any, and how many open descendants that has.
+func (tt *treeTable) sizeOf(r *journal.Run) (root identity.UUID, open int) {
 	if ids := r.Ancestors.IDs(); len(ids) > 0 {
 		root = ids[0]
 	}
-	return root, s.ancestry.Open(tree.Root{ID: root, Owner: spread.OwnerOf(r.By)})
+	return root, tt.ancestry.Open(tree.Root{ID: root, Owner: spread.OwnerOf(r.By)})
 }
 
 // join adds a run that starts without the queue to the tree of its parent, so that cancels and waits include it. The
 // answer has the run with all of its ancestors, or a refusal. A run that has a state exists already, and is only shared.
 func (s *queueState) join(r *journal.Run) queue.Answer {
 	if r.State != "" {
-		s.shareEarlier(r, r.ID)
+		s.trees.shareEarlier(r, r.ID)
 		return queue.Answer{}
 	}
-	if refused := s.setAncestors(r); refused.Refusal != 0 {
+	if refused := s.trees.setAncestors(r); refused.Refusal != 0 {
 		return refused
 	}
 	if r.Ancestors != "" && s.round.entries[r.ID] == nil && !s.assigned.has(r.ID) {
@@ -92,27 +106,27 @@ func (s *queueState) join(r *journal.Run) queue.Answer {
 	return queue.Answer{Run: r}
 }
 
-// ownerOfTree returns the owner of the runs of t, or "".
-func (s *queueState) ownerOfTree(t *queue.Tree) string {
-	if e := s.round.runAt(t.Root); e != nil && t.By == "" {
+// ownerOf returns the owner of the runs of t, or "".
+func (tt *treeTable) ownerOf(t *queue.Tree) string {
+	if e := tt.round.runAt(t.Root); e != nil && t.By == "" {
 		return spread.OwnerOf(e.Record.Run.By)
 	}
 	return spread.OwnerOf(t.By)
 }
 
 // below returns the open runs of owner that descend from any of roots.
-func (s *queueState) below(roots []identity.UUID, owner string) []identity.UUID {
+func (tt *treeTable) below(roots []identity.UUID, owner string) []identity.UUID {
 	isRoot := make(map[tree.Root]bool)
 	for _, id := range roots {
 		isRoot[tree.Root{ID: id, Owner: owner}] = true
 	}
-	return s.ancestry.Below(func(r tree.Root) bool { return isRoot[r] })
+	return tt.ancestry.Below(func(r tree.Root) bool { return isRoot[r] })
 }
 
 // cancelTree begins the cancel of t, if it asks for one (Q18). It marks the roots, passes the cancel to the runs on nodes,
 // and leaves the waiting ones to a sweep.
 func (s *queueState) cancelTree(t *queue.Tree, roots []identity.UUID) (a queue.Answer) {
-	owner := s.ownerOfTree(t)
+	owner := s.trees.ownerOf(t)
 	switch {
 	case t.Root == identity.UUID{} || owner == "":
 		return refusal(queue.Unknown, "the queue has no run %v", t.Root)
@@ -122,12 +136,12 @@ func (s *queueState) cancelTree(t *queue.Tree, roots []identity.UUID) (a queue.A
 	c := cancelFor(identity.UUID{}, t.Cancel)
 	marked := *c
 	marked.Owner = owner
-	s.mark(&marked, true, roots)
+	s.markers.add(&marked, true, roots)
 	if s.round.ownRun(t.Root, owner) != nil {
 		s.stopRun(s.round.runAt(t.Root), c)
 	}
 	w := &sweep{key: c.ID, cancel: c, apply: func(e *store.Entry) bool { return s.cancelOne(e, c) }}
-	for _, id := range s.below(roots, owner) {
+	for _, id := range s.trees.below(roots, owner) {
 		if given := s.assigned.of(id); given == nil {
 			w.ids = append(w.ids, id)
 		} else if s.assigned.cancelNow(given, c) {
@@ -147,21 +161,21 @@ func (s *queueState) startSweep(w *sweep) {
 
 // resumeTrees goes on with the cancels of trees that an earlier term has begun. The chores reach the runs on nodes.
 func (s *queueState) resumeTrees() {
-	ids := s.ancestry.Below(func(r tree.Root) bool { return s.marks.findTree(r.Owner, r.ID) != nil })
+	ids := s.ancestry.Below(func(r tree.Root) bool { return s.markers.findTree(r.Owner, r.ID) != nil })
 	ids = slices.DeleteFunc(ids, func(id identity.UUID) bool { return s.assigned.has(id) })
 	s.startSweep(&sweep{ids: ids, apply: func(e *store.Entry) bool {
-		c := s.cancelOf(&e.Record.Run)
+		c := s.markers.cancelOf(&e.Record.Run)
 		return c != nil && s.cancelOne(e, c)
 	}})
 }
 
 // describeTree counts the open runs of t. shared may be nil.
 func (s *queueState) describeTree(t *queue.Tree, roots []identity.UUID, shared *Shared) (state queue.TreeState) {
-	owner := s.ownerOfTree(t)
+	owner := s.trees.ownerOf(t)
 	state.IsRootOpen = s.round.ownRun(t.Root, owner) != nil && s.round.runAt(t.Root).IsOpen()
 	state.Descendants = s.ancestry.Open(tree.Root{ID: t.Root, Owner: owner})
 	if len(roots) > 1 {
-		state.Descendants = len(s.below(roots, owner))
+		state.Descendants = len(s.trees.below(roots, owner))
 	}
 	if shared != nil && len(shared.Runs) > 0 {
 		state.Descendants = s.countWithShared(roots, shared, t.Waiter)

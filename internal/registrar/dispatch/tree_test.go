@@ -144,10 +144,10 @@ func TestTree_Q18StaysCanceledAmongTooManyCancels(t *testing.T) {
 		w.ask(cancelsTree(root.ID))
 		w.pass(time.Second)
 		for range maxMarks {
-			w.queueState.mark(&queue.Cancel{ID: identity.New(), Batch: identity.New(), Owner: "bob"}, false, nil)
+			w.queueState.markers.add(&queue.Cancel{ID: identity.New(), Batch: identity.New(), Owner: "bob"}, false, nil)
 		}
 		w.expect(queue.Stopped, start(under(root.ID)))
-		if got := len(w.queueState.marks.byCancel); got != maxMarks {
+		if got := len(w.queueState.markers.byCancel); got != maxMarks {
 			w.Errorf("it keeps %d marks, want %d", got, maxMarks)
 		}
 	})
