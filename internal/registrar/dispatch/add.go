@@ -67,7 +67,7 @@ func (s *queueState) wait(e *store.Entry) {
 	s.usage.count(e, +1)
 	s.readers.expect(e)
 	s.alarms.set(e)
-	s.afters.add(e)
+	s.waits.add(e)
 	s.opened(&e.Record.Run)
 }
 
@@ -77,7 +77,7 @@ func (s *queueState) unwait(e *store.Entry) {
 	s.usage.count(e, -1)
 	s.readers.forget(e.ID())
 	s.alarms.remove(e)
-	s.afters.remove(e)
+	s.waits.remove(e)
 }
 
 // add checks a new run, and stores it with its key. If an earlier start has its key, its id or its unique text, it answers
@@ -102,7 +102,7 @@ func (s *queueState) add(a *queue.Add) queue.Answer {
 	if refused := s.alarms.setTimes(r, &a.Waiting); refused.Refusal != 0 {
 		return refused
 	}
-	if refused := s.checkAfter(r, &a.Waiting); refused.Refusal != 0 {
+	if refused := s.waits.check(r, &a.Waiting); refused.Refusal != 0 {
 		return refused
 	}
 	if a.Pool != nil {
@@ -151,7 +151,7 @@ func (s *queueState) accept(a *queue.Add) queue.Answer {
 	s.keys.hold(&a.Record)
 	s.round.write(e)
 	s.wait(e)
-	s.joinSweeps(e)
+	s.bulk.joinCancel(e)
 	if _, lasts := s.cfg.Room(); !lasts && !s.warned {
 		s.warned = true
 		// Log: The [queue](queue.md) is in temporary storage, such as a pod without a volume. See
@@ -199,7 +199,7 @@ func (s *queueState) bytes() int64 { return s.usage.total + s.retries.reservedBy
 
 // memory returns roughly how many bytes of memory the waiting runs take.
 func (s *queueState) memory() int {
-	return s.order.Size() + s.alarms.memory() + s.readers.memory() + uniqueCost*len(s.uniques.keys) + afterCost*(s.afters.count+s.afters.shared.count)
+	return s.order.Size() + s.alarms.memory() + s.readers.memory() + s.uniques.memory() + s.waits.memory()
 }
 
 // checkRoom returns a refusal if the queue has no room for the run. Its last eighth is for owners with few runs.

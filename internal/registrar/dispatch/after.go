@@ -37,8 +37,26 @@ const (
 	ofTree  = "tree"
 )
 
-// afters has the runs that wait for targets.
-type afters struct {
+// A waitQueue is what a waitTable needs of the queue.
+type waitQueue interface {
+	// discover starts to follow an open run that the dispatcher has not assigned, so that its end is noticed.
+	discover(e *store.Entry)
+	// endWaits lets the runs go on, or cancels them, now that their target has ended.
+	endWaits(t target, runs []identity.UUID, end *queue.Outcome)
+}
+
+// A waitTable has the runs that wait for the end of another run, a batch or a tree. It finds out when and how these
+// targets end, and detects cycles of waits.
+type waitTable struct {
+	cfg      *Config
+	round    *round
+	order    *order.Machine
+	ancestry *tree.Index
+	assigned *assignmentTable
+	markers  *markerTable
+	trees    *treeTable
+	queue    waitQueue
+
 	waiting map[target]map[identity.UUID]identity.UUID // The batch of each run.
 	count   int
 	due     map[target]bool // These may have ended.
@@ -47,10 +65,17 @@ type afters struct {
 	jobs    jobWaits
 }
 
-func newAfters() afters {
-	return afters{
-		waiting: make(map[target]map[identity.UUID]identity.UUID), due: make(map[target]bool), polled: make(map[target]bool),
-		shared: newSharedWaits(), jobs: make(jobWaits),
+func newWaitTable(
+	cfg *Config, rd *round, o *order.Machine, ancestry *tree.Index,
+	assigned *assignmentTable, markers *markerTable, trees *treeTable, q waitQueue,
+) *waitTable {
+	return &waitTable{
+		cfg: cfg, round: rd, order: o, ancestry: ancestry, assigned: assigned, markers: markers, trees: trees, queue: q,
+		waiting: make(map[target]map[identity.UUID]identity.UUID),
+		due:     make(map[target]bool),
+		polled:  make(map[target]bool),
+		shared:  newSharedWaits(),
+		jobs:    make(jobWaits),
 	}
 }
 
@@ -70,100 +95,107 @@ func targetOf(r *journal.Run, w *queue.Waiting) target {
 }
 
 // add notes that the run e waits for its target, if it has one. A new target is due, because it may have ended already.
-func (a *afters) add(e *store.Entry) {
+func (wt *waitTable) add(e *store.Entry) {
 	if !waitsAfter(e) {
 		return
 	}
 	t := targetOf(&e.Record.Run, e.Waiting)
-	if a.waiting[t] == nil {
-		a.waiting[t], a.due[t] = make(map[identity.UUID]identity.UUID), true
+	if wt.waiting[t] == nil {
+		wt.waiting[t], wt.due[t] = make(map[identity.UUID]identity.UUID), true
 	}
-	a.waiting[t][e.ID()] = e.Record.Run.Batch
-	a.count++
+	wt.waiting[t][e.ID()] = e.Record.Run.Batch
+	wt.count++
 }
 
-func (a *afters) remove(e *store.Entry) {
+func (wt *waitTable) remove(e *store.Entry) {
 	if !waitsAfter(e) {
 		return
 	}
-	a.removeRun(targetOf(&e.Record.Run, e.Waiting), e.ID())
+	wt.removeRun(targetOf(&e.Record.Run, e.Waiting), e.ID())
 }
 
-func (a *afters) removeRun(t target, run identity.UUID) {
-	if _, ok := a.waiting[t][run]; ok {
-		delete(a.waiting[t], run)
-		a.count--
+func (wt *waitTable) removeRun(t target, run identity.UUID) {
+	if _, ok := wt.waiting[t][run]; ok {
+		delete(wt.waiting[t], run)
+		wt.count--
 	}
-	if len(a.waiting[t]) == 0 {
-		a.forget(t)
+	if len(wt.waiting[t]) == 0 {
+		wt.forget(t)
 	}
 }
 
-func (a *afters) forget(t target) {
-	a.shared.forget(t)
-	delete(a.waiting, t)
-	delete(a.due, t)
-	delete(a.polled, t)
+func (wt *waitTable) forget(t target) {
+	wt.shared.forget(t)
+	delete(wt.waiting, t)
+	delete(wt.due, t)
+	delete(wt.polled, t)
 }
 
 // review has the next round look at t, if runs wait for it.
-func (a *afters) review(t target) {
-	if a.waiting[t] != nil {
-		a.due[t] = true
+func (wt *waitTable) review(t target) {
+	if wt.waiting[t] != nil {
+		wt.due[t] = true
 	}
 }
 
-// poll makes the polled targets due.
-func (a *afters) poll() {
-	for t := range a.polled {
-		a.review(t)
+// hasDue reports whether a target may have ended, and has not been looked at.
+func (wt *waitTable) hasDue() bool { return len(wt.due) > 0 }
+
+// memory returns roughly how many bytes the table takes.
+func (wt *waitTable) memory() int { return afterCost * (wt.count + wt.shared.count) }
+
+// poll makes the polled targets due, and forgets the jobs that no longer ask for their trees.
+func (wt *waitTable) poll() {
+	for t := range wt.polled {
+		wt.review(t)
 	}
-	clear(a.polled)
+	clear(wt.polled)
+	wt.jobs.expire(wt.round.now)
 }
 
 // isAfterBatch reports whether the new run r waits for a batch of its owner.
-func (s *queueState) isAfterBatch(ctx context.Context, r *journal.Run) (bool, error) {
+func (wt *waitTable) isAfterBatch(ctx context.Context, r *journal.Run) (bool, error) {
 	switch owner := spread.OwnerOf(r.By); {
-	case s.round.ownRun(r.After, owner) != nil:
+	case wt.round.ownRun(r.After, owner) != nil:
 		return false, nil
-	case r.After == r.Batch || s.order.IsOpen(order.BatchKey{ID: r.After, Owner: owner}):
+	case r.After == r.Batch || wt.order.IsOpen(order.BatchKey{ID: r.After, Owner: owner}):
 		return true, nil
 	default:
-		return s.cfg.Past.HasBatch(ctx, r.After, owner)
+		return wt.cfg.Past.HasBatch(ctx, r.After, owner)
 	}
 }
 
-// checkAfter refuses the new run r if it could never begin: the work that it waits for does not exist, or waits for r in
+// check refuses the new run r if it could never begin: the work that it waits for does not exist, or waits for r in
 // turn. Otherwise it returns the zero Answer.
-func (s *queueState) checkAfter(r *journal.Run, w *queue.Waiting) (refused queue.Answer) {
+func (wt *waitTable) check(r *journal.Run, w *queue.Waiting) (refused queue.Answer) {
 	if r.After != (identity.UUID{}) {
 		switch {
 		case w.Plan == nil:
 			return refusal(queue.Invalid, "a run that waits for others needs a plan")
 		case w.IsAfterBatch && w.Plan.AfterTree:
 			return refusal(queue.Invalid, "after-tree needs a run, and %v is a batch; use after", r.After)
-		case !w.IsAfterBatch && r.After != r.ID && s.round.ownRun(r.After, r.By) == nil:
+		case !w.IsAfterBatch && r.After != r.ID && wt.round.ownRun(r.After, r.By) == nil:
 			return refusal(queue.Invalid, "after: %s has no run or batch %v; queue that first", spread.OwnerOf(r.By), r.After)
 		}
 	}
-	if t, ok := s.findCycle(r, w); ok {
+	if t, ok := wt.findCycle(r, w); ok {
 		return refusal(queue.Invalid, "after: that is a cycle: the run would wait for %s %v, which cannot end before this run; change its after, group or batch", t.kind, t.id)
 	}
 	return refused
 }
 
 // findCycle goes through all that would wait for the new run r, and returns something for which r would wait in turn.
-func (s *queueState) findCycle(r *journal.Run, w *queue.Waiting) (_ target, isFound bool) {
+func (wt *waitTable) findCycle(r *journal.Run, w *queue.Waiting) (_ target, isFound bool) {
 	waitsInGroup := r.Group != "" && !w.Replace
-	if r.After == (identity.UUID{}) && (!waitsInGroup || s.afters.count == 0) {
+	if r.After == (identity.UUID{}) && (!waitsInGroup || wt.count == 0) {
 		return target{}, false
 	}
 	own := targetOf(r, w)
-	b := s.newBlockage(own.owner)
+	b := wt.newBlockage(own.owner)
 	b.addRun(r.ID, r.Batch)
 	b.add(ofTree, r.Ancestors.IDs()...)
 	for t := range b.spread {
-		isAheadInGroup := waitsInGroup && t.kind == ofRun && s.order.GroupOf(t.id) == r.Group
+		isAheadInGroup := waitsInGroup && t.kind == ofRun && wt.order.GroupOf(t.id) == r.Group
 		if t == own || isAheadInGroup {
 			return t, true
 		}
@@ -171,23 +203,23 @@ func (s *queueState) findCycle(r *journal.Run, w *queue.Waiting) (_ target, isFo
 	return target{}, false
 }
 
-// reviewTargets lets the runs go on whose targets have ended. It comes before the changes of the round, which the past
+// resolveDue lets the runs go on whose targets have ended. It comes before the changes of the round, which the past
 // does not have yet.
-func (s *queueState) reviewTargets(ctx context.Context) error {
+func (wt *waitTable) resolveDue(ctx context.Context) error {
 	var targets []target
 	var ids []identity.UUID
 	began := time.Now()
-	for t := range s.afters.due {
+	for t := range wt.due {
 		if len(targets) == roundRuns || time.Since(began) > reviewFor {
 			break
 		}
-		if s.isOpen(t) {
-			delete(s.afters.due, t)
+		if wt.isOpen(t) {
+			delete(wt.due, t)
 			continue
 		}
-		if _, mustWait := s.checkShared(t); mustWait {
-			delete(s.afters.due, t)
-			s.afters.polled[t] = true
+		if _, mustWait := wt.checkShared(t); mustWait {
+			delete(wt.due, t)
+			wt.polled[t] = true
 			continue
 		}
 		targets, ids = append(targets, t), append(ids, t.id)
@@ -195,7 +227,7 @@ func (s *queueState) reviewTargets(ctx context.Context) error {
 	if len(targets) == 0 {
 		return nil
 	}
-	entries, err := s.round.term.Get(ctx, ids, false)
+	entries, err := wt.round.term.Get(ctx, ids, false)
 	if err != nil {
 		return err
 	}
@@ -203,9 +235,9 @@ func (s *queueState) reviewTargets(ctx context.Context) error {
 	defer stop()
 	began = time.Now()
 	for i, t := range targets {
-		delete(s.afters.due, t)
-		if end := s.endOf(ctx, t, entries[i]); end != nil {
-			s.resolve(t, slices.Collect(maps.Keys(s.afters.waiting[t])), end)
+		delete(wt.due, t)
+		if end := wt.endOf(ctx, t, entries[i]); end != nil {
+			wt.resolve(t, slices.Collect(maps.Keys(wt.waiting[t])), end)
 		}
 		if time.Since(began) > reviewFor {
 			break
@@ -215,39 +247,39 @@ func (s *queueState) reviewTargets(ctx context.Context) error {
 }
 
 // isOpen reports whether s knows of an open run in the batch or below the root t.
-func (s *queueState) isOpen(t target) bool {
+func (wt *waitTable) isOpen(t target) bool {
 	switch t.kind {
 	case ofBatch:
-		return s.order.IsOpen(order.BatchKey{ID: t.id, Owner: t.owner})
+		return wt.order.IsOpen(order.BatchKey{ID: t.id, Owner: t.owner})
 	case ofTree:
-		return s.ancestry.Open(tree.Root{ID: t.id, Owner: t.owner}) > 0
+		return wt.ancestry.Open(tree.Root{ID: t.id, Owner: t.owner}) > 0
 	}
 	return false
 }
 
 // endOf returns how t has ended, or nil. e is the entry with its id, or nil. If that is open, s follows it from now on. If
 // the past cannot tell yet, t is polled.
-func (s *queueState) endOf(ctx context.Context, t target, e *store.Entry) (end *queue.Outcome) {
+func (wt *waitTable) endOf(ctx context.Context, t target, e *store.Entry) (end *queue.Outcome) {
 	var err error
 	switch {
 	case t.kind == ofBatch:
-		end, err = s.cfg.Past.BatchEnd(ctx, t.id, t.owner)
+		end, err = wt.cfg.Past.BatchEnd(ctx, t.id, t.owner)
 	case e == nil || e.Record == nil:
 		return &queue.Outcome{State: journal.RunLost, Reason: "the history no longer has it"}
 	case e.IsOpen():
-		s.discover(e)
+		wt.queue.discover(e)
 		return nil
 	case t.kind == ofTree:
-		end, err = s.endOfTree(ctx, t, &e.Record.Run)
+		end, err = wt.endOfTree(ctx, t, &e.Record.Run)
 	default:
 		return e.Outcome()
 	}
 	if end == nil || err != nil {
-		s.afters.polled[t] = true
+		wt.polled[t] = true
 		return nil
 	}
 	if t.kind == ofTree && end.State != journal.RunOK {
-		return cmp.Or(s.markers.outcomeOfTree(&e.Record.Run), end)
+		return cmp.Or(wt.markers.outcomeOfTree(&e.Record.Run), end)
 	}
 	return end
 }
@@ -262,19 +294,24 @@ func (mt *markerTable) outcomeOfTree(root *journal.Run) *queue.Outcome {
 	return &queue.Outcome{State: journal.RunCanceled, Canceller: m.Cancel.By, Reason: m.Cancel.Reason}
 }
 
-// resolve starts a sweep of the runs ids, whose target t has ended. They go on if it has succeeded or any end will do,
-// and are otherwise canceled.
-func (s *queueState) resolve(t target, ids []identity.UUID, end *queue.Outcome) {
+// resolve removes the runs ids, whose target t has ended, and hands them to the queue.
+func (wt *waitTable) resolve(t target, ids []identity.UUID, end *queue.Outcome) {
 	slices.SortFunc(ids, compareIDs)
 	for _, id := range ids {
-		s.afters.removeRun(t, id)
+		wt.removeRun(t, id)
 	}
+	wt.queue.endWaits(t, ids, end)
+}
+
+// endWaits starts a sweep of the runs ids, whose target t has ended. They go on if it has succeeded or any end will do,
+// and are otherwise canceled.
+func (s *queueState) endWaits(t target, ids []identity.UUID, end *queue.Outcome) {
 	how := ending{state: journal.RunCanceled, canceller: end.Canceller}
 	how.reason = fmt.Sprintf("it has waited for %s %s, which has ended as %s", t.kind, journal.Short(t.id), end.State)
 	if how.canceller.IsZero() {
 		how.canceller = identity.ActorID{Name: t.owner, UUID: t.id}
 	}
-	s.sweeps = append(s.sweeps, &sweep{ids: ids, isInOrder: true, apply: func(e *store.Entry) bool {
+	s.bulk.start(&sweep{ids: ids, isInOrder: true, apply: func(e *store.Entry) bool {
 		if !s.stillWaits(e) || !waitsAfter(e) || e.Restored { // The release of a run on hold lets it wait anew.
 			return true
 		}

@@ -4,14 +4,14 @@ import "github.com/tandem-actors/tandem/identity"
 
 // A blockage is a breadth-first search for the runs, batches and trees of an owner that cannot end before certain runs.
 type blockage struct {
-	state   *queueState
+	waits   *waitTable
 	owner   string
 	seen    map[target]bool
 	pending []target
 }
 
-func (s *queueState) newBlockage(owner string) *blockage {
-	return &blockage{state: s, owner: owner, seen: make(map[target]bool)}
+func (wt *waitTable) newBlockage(owner string) *blockage {
+	return &blockage{waits: wt, owner: owner, seen: make(map[target]bool)}
 }
 
 // add notes that targets are blocked.
@@ -29,14 +29,14 @@ func (b *blockage) addRun(run, batch identity.UUID) {
 	b.add(ofRun, run)
 	b.add(ofBatch, batch)
 	b.add(ofTree, run)
-	b.add(ofTree, b.state.ancestry.Ancestors(run, b.owner)...)
+	b.add(ofTree, b.waits.ancestry.Ancestors(run, b.owner)...)
 }
 
 // addWaiting notes that a run waits for something that is blocked. So do the runs behind it in its group.
 func (b *blockage) addWaiting(run, batch identity.UUID) {
 	if !b.seen[target{ofRun, run, b.owner}] {
 		b.addRun(run, batch)
-		b.state.order.Following(run, b.addRun)
+		b.waits.order.Following(run, b.addRun)
 	}
 }
 
@@ -48,7 +48,7 @@ func (b *blockage) spread(yield func(target) bool) {
 		if !yield(t) {
 			return
 		}
-		for run, batch := range b.state.afters.waiting[t] {
+		for run, batch := range b.waits.waiting[t] {
 			b.addWaiting(run, batch)
 		}
 	}

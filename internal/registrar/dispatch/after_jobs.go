@@ -28,23 +28,23 @@ func (w jobWaits) expire(now time.Time) {
 
 // noteJobWait records whether job still waits for the trees of roots once it has the answer state. So only the first job
 // of a cycle goes on, and the others then wait for its end.
-func (s *queueState) noteJobWait(job journal.Lineage, owner string, roots []identity.UUID, state queue.TreeState) {
+func (wt *waitTable) noteJobWait(job journal.Lineage, owner string, roots []identity.UUID, state queue.TreeState) {
 	for _, root := range roots {
 		t := target{ofTree, root, owner}
-		switch jobs := s.afters.jobs[t]; {
+		switch jobs := wt.jobs[t]; {
 		case state.Descendants == 0 && !state.IsRootOpen:
 			delete(jobs, job)
 		case jobs == nil:
-			s.afters.jobs[t] = map[journal.Lineage]time.Time{job: s.round.now}
+			wt.jobs[t] = map[journal.Lineage]time.Time{job: wt.round.now}
 		default:
-			jobs[job] = s.round.now
+			jobs[job] = wt.round.now
 		}
 	}
 }
 
 // blockedByJob returns the targets of owner that cannot end before job.
-func (s *queueState) blockedByJob(job journal.Lineage, owner string) map[target]bool {
-	b := s.newBlockage(owner)
+func (wt *waitTable) blockedByJob(job journal.Lineage, owner string) map[target]bool {
+	b := wt.newBlockage(owner)
 	b.addJob(job)
 	for t := range b.spread {
 		b.addIndirect(t)
@@ -55,7 +55,7 @@ func (s *queueState) blockedByJob(job journal.Lineage, owner string) map[target]
 // addJob notes that a job is blocked, and with it its running ancestors, which may wait for its result.
 func (b *blockage) addJob(job journal.Lineage) {
 	for _, id := range job.IDs() {
-		if a := b.state.assigned.of(id); a != nil && journal.IsOwnedBy(a.run.By, b.owner) {
+		if a := b.waits.assigned.of(id); a != nil && journal.IsOwnedBy(a.run.By, b.owner) {
 			b.addWaiting(id, a.run.Batch)
 		}
 	}
@@ -63,11 +63,11 @@ func (b *blockage) addJob(job journal.Lineage) {
 
 // addIndirect adds the jobs that wait for the blocked target t, and the awaited trees that share it.
 func (b *blockage) addIndirect(t target) {
-	for job := range b.state.afters.jobs[t] {
+	for job := range b.waits.jobs[t] {
 		b.addJob(job)
 	}
 	if t.kind == ofTree {
-		for sharer := range b.state.afters.shared.sharers[t.id] {
+		for sharer := range b.waits.shared.sharers[t.id] {
 			b.add(ofTree, sharer.id)
 		}
 	}

@@ -71,7 +71,7 @@ func TestJobWait_endsWhenTheJobNoLongerAsks(t *testing.T) {
 		hasA, hasB := w.asking("a"), w.asking("b")
 		w.jobSees(b.ID, hasA, 1)
 		w.live(jobWaitsFor + choresEvery)
-		if left := w.queueState.afters.jobs; len(left) > 0 {
+		if left := w.queueState.waits.jobs; len(left) > 0 {
 			w.Errorf("the dispatcher still keeps %v", left)
 		}
 		w.jobSees(a.ID, hasB, 1)

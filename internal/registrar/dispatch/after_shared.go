@@ -66,12 +66,12 @@ func (w *sharedWaits) forget(t target) {
 
 // endOfTree returns how the tree t has ended with its shared runs, or nil. Its root is over. If the open shared runs all
 // wait for t in turn, it breaks that cycle: the runs that hold them up go on with the outcome so far.
-func (s *queueState) endOfTree(ctx context.Context, t target, root *journal.Run) (*queue.Outcome, error) {
-	end, err := s.cfg.Past.TreeEnd(ctx, root)
+func (wt *waitTable) endOfTree(ctx context.Context, t target, root *journal.Run) (*queue.Outcome, error) {
+	end, err := wt.cfg.Past.TreeEnd(ctx, root)
 	if end == nil || err != nil {
 		return nil, err
 	}
-	shared, err := s.cfg.Past.Shared(ctx, t.id, t.owner)
+	shared, err := wt.cfg.Past.Shared(ctx, t.id, t.owner)
 	if errors.Is(err, ErrTooLarge) {
 		return &queue.Outcome{State: journal.RunLost, Reason: err.Error()}, nil
 	}
@@ -81,12 +81,12 @@ func (s *queueState) endOfTree(ctx context.Context, t target, root *journal.Run)
 	if len(shared.Runs) == 0 && !shared.LacksRun {
 		return end, nil
 	}
-	s.followShared(t, root, shared)
-	inCycle, mustWait := s.checkShared(t)
+	wt.followShared(t, root, shared)
+	inCycle, mustWait := wt.checkShared(t)
 	if mustWait {
 		return nil, nil
 	}
-	sharedEnd, isOpen, err := s.cfg.Past.SharedEnd(ctx, shared)
+	sharedEnd, isOpen, err := wt.cfg.Past.SharedEnd(ctx, shared)
 	if err != nil {
 		return nil, err
 	}
@@ -96,32 +96,32 @@ func (s *queueState) endOfTree(ctx context.Context, t target, root *journal.Run)
 	if !isOpen {
 		return end, nil
 	}
-	s.resolve(t, inCycle, end)
-	return s.markers.outcomeOfTree(root), nil // A canceled tree does not wait for the work of others.
+	wt.resolve(t, inCycle, end)
+	return wt.markers.outcomeOfTree(root), nil // A canceled tree does not wait for the work of others.
 }
 
 // followShared notes which of the shared trees of t are open.
-func (s *queueState) followShared(t target, root *journal.Run, shared *Shared) {
-	w := &s.afters.shared
+func (wt *waitTable) followShared(t target, root *journal.Run, shared *Shared) {
+	w := &wt.shared
 	w.forget(t)
 	w.lineage[t] = root.Ancestors
 	for _, e := range shared.Runs {
 		if e.IsOpen() {
-			s.discover(e)
+			wt.queue.discover(e)
 			w.isOpen[e.ID()] = true
 		}
 	}
 	for _, id := range shared.Roots {
-		if s.openInShared(id, t.owner) > 0 {
+		if wt.openInShared(id, t.owner) > 0 {
 			w.add(t, id)
 		}
 	}
 }
 
 // openInShared returns how many runs of a followed tree are open, including its root.
-func (s *queueState) openInShared(root identity.UUID, owner string) int {
-	open := s.ancestry.Open(tree.Root{ID: root, Owner: owner})
-	if s.afters.shared.isOpen[root] {
+func (wt *waitTable) openInShared(root identity.UUID, owner string) int {
+	open := wt.ancestry.Open(tree.Root{ID: root, Owner: owner})
+	if wt.shared.isOpen[root] {
 		open++
 	}
 	return open
@@ -129,13 +129,13 @@ func (s *queueState) openInShared(root identity.UUID, owner string) int {
 
 // checkShared reports whether t has a shared run that is known to be open, and can end before t does. Otherwise it
 // returns the runs that wait for t, and thereby hold up its shared runs.
-func (s *queueState) checkShared(t target) (inCycle []identity.UUID, mustWait bool) {
-	w := &s.afters.shared
-	if len(w.roots[t]) == 0 || s.markers.findTree(t.owner, append(w.lineage[t].IDs(), t.id)...) != nil {
+func (wt *waitTable) checkShared(t target) (inCycle []identity.UUID, mustWait bool) {
+	w := &wt.shared
+	if len(w.roots[t]) == 0 || wt.markers.findTree(t.owner, append(w.lineage[t].IDs(), t.id)...) != nil {
 		return nil, false
 	}
-	inCycle, blocked := s.blockedBy(t)
-	if slices.ContainsFunc(w.roots[t], func(root identity.UUID) bool { return s.openInShared(root, t.owner) > blocked[root] }) {
+	inCycle, blocked := wt.blockedBy(t)
+	if slices.ContainsFunc(w.roots[t], func(root identity.UUID) bool { return wt.openInShared(root, t.owner) > blocked[root] }) {
 		return nil, true
 	}
 	return inCycle, false
@@ -143,21 +143,21 @@ func (s *queueState) checkShared(t target) (inCycle []identity.UUID, mustWait bo
 
 // blockedBy counts, for each shared tree of t, the runs that cannot end before t has ended. causes has runs that wait
 // for t and hold these up, at least one for each.
-func (s *queueState) blockedBy(t target) (causes []identity.UUID, blocked map[identity.UUID]int) {
+func (wt *waitTable) blockedBy(t target) (causes []identity.UUID, blocked map[identity.UUID]int) {
 	blocked = make(map[identity.UUID]int)
-	b := s.newBlockage(t.owner)
+	b := wt.newBlockage(t.owner)
 	b.seen[t] = true // Its waiting runs are added one by one, to tell which are causes.
-	for _, waiter := range slices.SortedFunc(maps.Keys(s.afters.waiting[t]), compareIDs) {
-		b.addWaiting(waiter, s.afters.waiting[t][waiter])
+	for _, waiter := range slices.SortedFunc(maps.Keys(wt.waiting[t]), compareIDs) {
+		b.addWaiting(waiter, wt.waiting[t][waiter])
 		isCause := false
 		for next := range b.spread {
 			b.addIndirect(next)
 			if next.kind != ofRun {
 				continue
 			}
-			for _, root := range slices.Concat(s.ancestry.Ancestors(next.id, t.owner), []identity.UUID{next.id}) {
+			for _, root := range slices.Concat(wt.ancestry.Ancestors(next.id, t.owner), []identity.UUID{next.id}) {
 				blocked[root]++
-				isCause = isCause || s.afters.shared.sharers[root][t]
+				isCause = isCause || wt.shared.sharers[root][t]
 			}
 		}
 		if isCause {
@@ -169,16 +169,16 @@ func (s *queueState) blockedBy(t target) (causes []identity.UUID, blocked map[id
 
 // countWithShared returns how many runs are open below roots, or in the trees of shared. It leaves out the shared runs
 // that cannot end before the job waiter, which would otherwise wait for itself.
-func (s *queueState) countWithShared(roots []identity.UUID, shared *Shared, waiter journal.Lineage) int {
-	open := s.trees.below(shared.Roots, shared.Owner)
+func (wt *waitTable) countWithShared(roots []identity.UUID, shared *Shared, waiter journal.Lineage) int {
+	open := wt.trees.below(shared.Roots, shared.Owner)
 	for _, e := range shared.Runs {
 		if e.IsOpen() {
 			open = append(open, e.ID())
 		}
 	}
-	blocked := s.blockedByJob(waiter, shared.Owner)
+	blocked := wt.blockedByJob(waiter, shared.Owner)
 	open = slices.DeleteFunc(open, func(id identity.UUID) bool { return blocked[target{ofRun, id, shared.Owner}] })
-	open = append(open, s.trees.below(roots, shared.Owner)...)
+	open = append(open, wt.trees.below(roots, shared.Owner)...)
 	slices.SortFunc(open, compareIDs)
 	return len(slices.Compact(open))
 }

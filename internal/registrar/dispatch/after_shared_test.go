@@ -138,7 +138,7 @@ func TestShared_Q22DecidesATreeWithItsRetriesAndDescendants(t *testing.T) {
 				w.learns(waiter, "")
 				w.ask(w.ends(child, end))
 				w.learns(waiter, end)
-				if left := w.queueState.afters.shared; left.count+len(left.sharers)+len(left.lineage) > 0 {
+				if left := w.queueState.waits.shared; left.count+len(left.sharers)+len(left.lineage) > 0 {
 					w.Errorf("the dispatcher still keeps %+v", left)
 				}
 			})

@@ -60,12 +60,11 @@ func (s *queueState) doChores(ctx context.Context) error {
 	if err := s.checkHeld(ctx); err != nil {
 		return err
 	}
-	s.offers.repeatAll()                           // A notice may have been lost.
-	if s.order.Size() == 0 && len(s.sweeps) == 0 { // A run whose entry was damaged has not been subtracted.
+	s.offers.repeatAll()                         // A notice may have been lost.
+	if s.order.Size() == 0 && s.bulk.isEmpty() { // A run whose entry was damaged has not been subtracted.
 		s.usage = newUsage()
 	}
-	s.afters.poll()
-	s.afters.jobs.expire(s.round.now)
+	s.waits.poll()
 	s.offers.checkRefusals(s.endAll)
 	s.cancelUnattended()
 	s.health.Retain(func(actor string, node identity.NodeID) bool {

@@ -45,6 +45,31 @@ type sweep struct {
 	touched time.Time           // When it was last answered.
 }
 
+// A bulkTable has the bulk changes that are under way, and gives them a share of each round.
+type bulkTable struct {
+	round *round
+	order *order.Machine
+
+	active []*sweep
+}
+
+func newBulkTable(rd *round, o *order.Machine) *bulkTable {
+	return &bulkTable{round: rd, order: o}
+}
+
+// start adds w, and returns it.
+func (bt *bulkTable) start(w *sweep) *sweep {
+	bt.active = append(bt.active, w)
+	return w
+}
+
+func (bt *bulkTable) isEmpty() bool { return len(bt.active) == 0 }
+
+// hasWork reports whether any change has runs left.
+func (bt *bulkTable) hasWork() bool {
+	return slices.ContainsFunc(bt.active, func(w *sweep) bool { return len(w.ids) > 0 })
+}
+
 // end ends the waiting run e.
 func (s *queueState) end(e *store.Entry, how ending) {
 	s.unwait(e)
@@ -67,13 +92,12 @@ func (s *queueState) endAll(ids []identity.UUID, how ending) *sweep {
 	if len(ids) == 0 {
 		return nil
 	}
-	s.sweeps = append(s.sweeps, &sweep{ids: ids, apply: func(e *store.Entry) bool {
+	return s.bulk.start(&sweep{ids: ids, apply: func(e *store.Entry) bool {
 		if isQueued(e) {
 			s.end(e, how)
 		}
 		return true
 	}})
-	return s.sweeps[len(s.sweeps)-1]
 }
 
 // isQueued reports whether e is a whole run that waits.
@@ -99,7 +123,7 @@ func (s *queueState) cancel(c *journal.KeptCancel) queue.Answer {
 // cancelMany starts the cancel of a batch or an owner, unless c is a repeat. It stores a mark, so that the jobs on nodes
 // start no further runs, and leaves the runs that have not begun to a sweep.
 func (s *queueState) cancelMany(c *journal.KeptCancel) queue.Answer {
-	if s.sweepOf(c.ID) != nil {
+	if s.bulk.find(c.ID) != nil {
 		return queue.Answer{}
 	}
 	var ids, onNodes []identity.UUID
@@ -115,7 +139,7 @@ func (s *queueState) cancelMany(c *journal.KeptCancel) queue.Answer {
 	s.markers.add(c, false, onNodes)
 	onTheirWay := len(ids)
 	ids = append(ids, s.order.Extract(func(k *order.Kind) bool { return c.Selects(&journal.Run{By: k.By, Batch: k.Batch}) })...)
-	s.sweeps = append(s.sweeps, &sweep{ids: ids, key: c.ID, cancel: c, apply: func(e *store.Entry) bool { return s.cancelOne(e, c) }})
+	s.bulk.start(&sweep{ids: ids, key: c.ID, cancel: c, apply: func(e *store.Entry) bool { return s.cancelOne(e, c) }})
 	return queue.Answer{OnTheirWay: onTheirWay}
 }
 
@@ -163,11 +187,11 @@ func (at *assignmentTable) cancelNow(a *assignment, c *journal.KeptCancel) (isFi
 	return isFirst
 }
 
-// joinSweeps hands a run that has begun to wait to a cancel that is under way and selects it, if there is one.
-func (s *queueState) joinSweeps(e *store.Entry) bool {
-	for _, w := range s.sweeps {
+// joinCancel hands a run that has begun to wait to a cancel that is under way and selects it, if there is one.
+func (bt *bulkTable) joinCancel(e *store.Entry) bool {
+	for _, w := range bt.active {
 		if w.cancel != nil && w.key != nil && w.cancel.Selects(&e.Record.Run) {
-			s.order.Remove(orderOf(e))
+			bt.order.Remove(orderOf(e))
 			w.ids = append(w.ids, e.ID())
 			return true
 		}
@@ -196,8 +220,8 @@ func (s *queueState) replace() {
 func (s *queueState) release(of queue.Selection) queue.Answer {
 	selects := func(k *order.Kind) bool { return k.Held && matches(of, k) }
 	if of.Run == (identity.UUID{}) {
-		if s.sweepOf(of) == nil {
-			s.sweeps = append(s.sweeps, &sweep{ids: s.order.List(selects), key: of, apply: s.releaseOne})
+		if s.bulk.find(of) == nil {
+			s.bulk.start(&sweep{ids: s.order.List(selects), key: of, apply: s.releaseOne})
 		}
 		return queue.Answer{}
 	}
@@ -237,10 +261,10 @@ func (s *queueState) releaseOne(e *store.Entry) bool {
 	return true
 }
 
-// sweepOf returns the sweep of the request with that key, or nil.
-func (s *queueState) sweepOf(key any) *sweep {
-	if i := slices.IndexFunc(s.sweeps, func(w *sweep) bool { return w.key == key }); i >= 0 {
-		return s.sweeps[i]
+// find returns the sweep of the request with that key, or nil.
+func (bt *bulkTable) find(key any) *sweep {
+	if i := slices.IndexFunc(bt.active, func(w *sweep) bool { return w.key == key }); i >= 0 {
+		return bt.active[i]
 	}
 	return nil
 }
@@ -254,70 +278,82 @@ var ready = func() chan struct{} {
 
 // needsRound returns a channel that is ready if a sweep or a target needs another round.
 func (s *queueState) needsRound() <-chan struct{} {
-	if len(s.afters.due) > 0 || slices.ContainsFunc(s.sweeps, func(w *sweep) bool { return len(w.ids) > 0 }) {
+	if s.waits.hasDue() || s.bulk.hasWork() {
 		return ready
 	}
 	return nil
 }
 
-// sweepNext returns the runs that the sweeps change in this round. Short sweeps come first.
-func (s *queueState) sweepNext() (ids []identity.UUID) {
-	slices.SortStableFunc(s.sweeps, func(a, b *sweep) int { return cmp.Compare(len(a.ids), len(b.ids)) })
-	for _, w := range s.sweeps {
+// nextRuns returns the runs that the sweeps change in this round. Short sweeps come first.
+func (bt *bulkTable) nextRuns() (ids []identity.UUID) {
+	slices.SortStableFunc(bt.active, func(a, b *sweep) int { return cmp.Compare(len(a.ids), len(b.ids)) })
+	for _, w := range bt.active {
 		ids = append(ids, w.ids[:min(len(w.ids), roundRuns-len(ids))]...)
 	}
 	return ids
 }
 
-// sweep changes the runs of sweepNext, which the round has read, and tells the calls how far their sweeps are.
-func (s *queueState) sweep(calls []*call) {
+// applyNext changes the runs of sweepNext, which the round has read, and tells the calls how far their sweeps are.
+func (bt *bulkTable) applyNext() {
 	room := roundRuns
-	for _, w := range s.sweeps {
-		for ; len(w.ids) > 0 && room > 0 && !s.round.isFull(); w.ids, room = w.ids[1:], room-1 {
-			if e := s.round.runAt(w.ids[0]); e != nil && w.apply(e) {
+	for _, w := range bt.active {
+		for len(w.ids) > 0 && room > 0 && !bt.round.isFull() {
+			if e := bt.round.runAt(w.ids[0]); e != nil && w.apply(e) {
 				w.count++
 				if w.key != nil && len(w.changed) < maxChanged {
 					w.changed = append(w.changed, e.ID())
 				}
 			}
+			w.ids = w.ids[1:]
+			room--
 		}
 		if len(w.ids) == 0 && w.done != nil {
 			w.done() // No run is taken before the next round, so these ends are committed by then.
 		}
 	}
-	for _, c := range calls {
-		var w *sweep
-		switch r := c.request.(type) {
-		case queue.CancelRuns:
-			w = s.sweepOf(r.Cancel.ID)
-		case *queue.Tree:
-			if r.Cancel != nil {
-				w = s.sweepOf(r.Cancel.ID)
-			}
-		case queue.Release:
-			w = s.sweepOf(queue.Selection(r))
+}
+
+// ofRequest returns the change that request has started, or nil.
+func (bt *bulkTable) ofRequest(request queue.Request) *sweep {
+	switch r := request.(type) {
+	case queue.CancelRuns:
+		return bt.find(r.Cancel.ID)
+	case *queue.Tree:
+		if r.Cancel != nil {
+			return bt.find(r.Cancel.ID)
 		}
+	case queue.Release:
+		return bt.find(queue.Selection(r))
+	}
+	return nil
+}
+
+// reportProgress tells each call what its change has done since the last answer, and whether to ask again. It then drops
+// the finished changes, except those whose client may still come for the last answer.
+func (bt *bulkTable) reportProgress(calls []*call) {
+	for _, c := range calls {
+		w := bt.ofRequest(c.request)
 		if w == nil {
 			continue
 		}
 		c.answer.Count = w.count
-		c.answer.More = len(w.ids) > 0 || s.awaitsOtherSweep(w)
+		c.answer.More = len(w.ids) > 0 || bt.awaitsOthers(w)
 		w.count = 0
 		c.answer.Ended, w.changed = w.changed, nil
-		w.touched = s.round.now
+		w.touched = bt.round.now
 		if !c.answer.More {
 			w.key = nil
 		}
 	}
-	s.sweeps = slices.DeleteFunc(s.sweeps, func(w *sweep) bool {
-		return len(w.ids) == 0 && (w.key == nil || s.round.now.Sub(w.touched) > keepSweep)
+	bt.active = slices.DeleteFunc(bt.active, func(w *sweep) bool {
+		return len(w.ids) == 0 && (w.key == nil || bt.round.now.Sub(w.touched) > keepSweep)
 	})
 }
 
-// awaitsOtherSweep reports whether w is a cancel, and another sweep may still have runs that it selects. These would wait again
+// awaitsOthers reports whether w is a cancel, and another sweep may still have runs that it selects. These would wait again
 // in the next term.
-func (s *queueState) awaitsOtherSweep(w *sweep) bool {
-	return w.cancel != nil && slices.ContainsFunc(s.sweeps, func(other *sweep) bool {
+func (bt *bulkTable) awaitsOthers(w *sweep) bool {
+	return w.cancel != nil && slices.ContainsFunc(bt.active, func(other *sweep) bool {
 		if len(other.ids) == 0 {
 			return false
 		}

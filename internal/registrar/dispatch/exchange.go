@@ -190,7 +190,7 @@ func (s *queueState) requeue(e *store.Entry) {
 	s.wait(e) // First, so that its batch keeps its limit.
 	s.order.End(run.ID)
 	c := e.Waiting.Cancel
-	if c == nil && !s.joinSweeps(e) {
+	if c == nil && !s.bulk.joinCancel(e) {
 		c = s.markers.cancelOf(run)
 	}
 	if c != nil {

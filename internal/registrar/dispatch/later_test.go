@@ -101,10 +101,10 @@ func TestMemory_Q1IsKeptForOwnersWithFewRuns(t *testing.T) {
 		for range fewRuns / entryCost {
 			w.add()
 		}
-		w.queueState.afters.count = maxMemory / afterCost
+		w.queueState.waits.count = maxMemory / afterCost
 		w.expect(queue.Full, start())
 		w.add(by("bob"))
-		w.queueState.afters.count += maxMemory / 8 / afterCost
+		w.queueState.waits.count += maxMemory / 8 / afterCost
 		w.expect(queue.Full, start(by("bob")))
 	})
 }

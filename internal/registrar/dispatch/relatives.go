@@ -7,6 +7,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/spread"
 	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/registrar/dispatch/tree"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -71,7 +72,7 @@ func (s *queueState) askPast(ctx context.Context, c *call) (err error) {
 		}
 	case *queue.Add:
 		if r.Record.Run.After != (identity.UUID{}) {
-			r.Waiting.IsAfterBatch, err = s.isAfterBatch(ctx, &r.Record.Run)
+			r.Waiting.IsAfterBatch, err = s.waits.isAfterBatch(ctx, &r.Record.Run)
 		}
 	}
 	return err
@@ -96,12 +97,17 @@ func (s *queueState) opened(r *journal.Run) {
 // due.
 func (s *queueState) closed(r *journal.Run) {
 	s.uniques.remove(r.ID)
-	delete(s.afters.shared.isOpen, r.ID)
-	for _, root := range s.ancestry.Remove(r.ID) {
-		s.afters.review(target{ofTree, root.ID, root.Owner})
+	s.waits.noteEnd(r, s.ancestry.Remove(r.ID))
+}
+
+// noteEnd makes the targets due that may have ended with the run r. emptied has the trees whose last open run it was.
+func (wt *waitTable) noteEnd(r *journal.Run, emptied []tree.Root) {
+	delete(wt.shared.isOpen, r.ID)
+	for _, root := range emptied {
+		wt.review(target{ofTree, root.ID, root.Owner})
 	}
 	owner := spread.OwnerOf(r.By)
-	s.afters.review(target{ofRun, r.ID, owner})
-	s.afters.review(target{ofTree, r.ID, owner})
-	s.afters.review(target{ofBatch, r.Batch, owner})
+	wt.review(target{ofRun, r.ID, owner})
+	wt.review(target{ofTree, r.ID, owner})
+	wt.review(target{ofBatch, r.Batch, owner})
 }

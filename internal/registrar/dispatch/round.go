@@ -37,13 +37,11 @@ type queueState struct {
 	detector *detector.Machine
 	health   order.Health
 	usage    usage
-	sweeps   []*sweep
 	chores   chores
 	warned   bool // It has said that the queue does not last.
 
 	uniques   uniques
 	ancestry  *tree.Index
-	afters    afters
 	keys      *keyTable        // Idempotency keys.
 	pools     *poolTable       // Which actors take which runs.
 	offers    *offerTable      // What actors have been offered.
@@ -57,6 +55,8 @@ type queueState struct {
 	retries   *retryTable      // Templates for the next attempts.
 	markers   *markerTable     // Cancels that forbid new runs.
 	trees     *treeTable       // Where new runs belong.
+	waits     *waitTable       // Runs that wait for other work.
+	bulk      *bulkTable       // Changes that take several rounds.
 }
 
 // A round is the transaction in which the dispatcher handles a batch of requests. It reads entries once, collects all
@@ -98,7 +98,6 @@ func newQueueState(cfg *Config, term LeaderTerm) *queueState {
 		cfg: cfg, round: &round{term: term, now: now},
 		order: order.New(), detector: detector.New(now), ancestry: tree.New(), usage: newUsage(), uniques: newUniques(),
 	}
-	s.afters = newAfters()
 	s.keys = newKeyTable(cfg, s.round, s.order, s.ancestry)
 	s.pools = newPoolTable(cfg, s.round, s.order)
 	s.offers = newOfferTable(s.round, s.order, &s.health, s.pools)
@@ -112,6 +111,8 @@ func newQueueState(cfg *Config, term LeaderTerm) *queueState {
 	s.retries = newRetryTable(s.round, s.assigned)
 	s.markers = newMarkerTable(s.round, s.ancestry, s.assigned)
 	s.trees = newTreeTable(s.round, s.ancestry, s.markers)
+	s.waits = newWaitTable(cfg, s.round, s.order, s.ancestry, s.assigned, s.markers, s.trees, s)
+	s.bulk = newBulkTable(s.round, s.order)
 	return s
 }
 
@@ -256,11 +257,12 @@ func (s *queueState) step(ctx context.Context, calls []*call, isDue bool) error 
 	}
 	s.replace()
 	taken := s.take(calls)
-	if err := s.round.readTaken(ctx, s.order, taken, s.sweepNext()); err != nil {
+	if err := s.round.readTaken(ctx, s.order, taken, s.bulk.nextRuns()); err != nil {
 		return err
 	}
 	s.assign(taken)
-	s.sweep(calls)
+	s.bulk.applyNext()
+	s.bulk.reportProgress(calls)
 	for c, t := range callsOf[*queue.Tree](calls) {
 		c.answer.Tree = s.describeTree(t, c.roots, c.shared)
 	}
@@ -279,7 +281,7 @@ func (s *queueState) prepare(ctx context.Context, calls []*call, isDue bool) err
 	if err := s.readRelatives(ctx, calls); err != nil {
 		return err
 	}
-	if err := s.reviewTargets(ctx); err != nil {
+	if err := s.waits.resolveDue(ctx); err != nil {
 		return err
 	}
 	if isDue {

@@ -130,7 +130,7 @@ func (s *queueState) cancelTree(t *queue.Tree, roots []identity.UUID) (a queue.A
 	switch {
 	case t.Root == identity.UUID{} || owner == "":
 		return refusal(queue.Unknown, "the queue has no run %v", t.Root)
-	case t.Cancel == nil || s.sweepOf(t.Cancel.ID) != nil:
+	case t.Cancel == nil || s.bulk.find(t.Cancel.ID) != nil:
 		return a
 	}
 	c := cancelFor(identity.UUID{}, t.Cancel)
@@ -148,22 +148,22 @@ func (s *queueState) cancelTree(t *queue.Tree, roots []identity.UUID) (a queue.A
 			w.count++
 		}
 	}
-	s.startSweep(w)
+	s.bulk.extractAndStart(w)
 	return a
 }
 
-// startSweep takes the runs of w out of the order, and adds w.
-func (s *queueState) startSweep(w *sweep) {
+// extractAndStart takes the runs of w out of the order, and adds w.
+func (bt *bulkTable) extractAndStart(w *sweep) {
 	slices.SortFunc(w.ids, compareIDs) // The store has neighbors on one page.
-	s.order.RemoveAll(w.ids)
-	s.sweeps = append(s.sweeps, w)
+	bt.order.RemoveAll(w.ids)
+	bt.start(w)
 }
 
 // resumeTrees goes on with the cancels of trees that an earlier term has begun. The chores reach the runs on nodes.
 func (s *queueState) resumeTrees() {
 	ids := s.ancestry.Below(func(r tree.Root) bool { return s.markers.findTree(r.Owner, r.ID) != nil })
 	ids = slices.DeleteFunc(ids, func(id identity.UUID) bool { return s.assigned.has(id) })
-	s.startSweep(&sweep{ids: ids, apply: func(e *store.Entry) bool {
+	s.bulk.extractAndStart(&sweep{ids: ids, apply: func(e *store.Entry) bool {
 		c := s.markers.cancelOf(&e.Record.Run)
 		return c != nil && s.cancelOne(e, c)
 	}})
@@ -178,10 +178,10 @@ func (s *queueState) describeTree(t *queue.Tree, roots []identity.UUID, shared *
 		state.Descendants = len(s.trees.below(roots, owner))
 	}
 	if shared != nil && len(shared.Runs) > 0 {
-		state.Descendants = s.countWithShared(roots, shared, t.Waiter)
+		state.Descendants = s.waits.countWithShared(roots, shared, t.Waiter)
 	}
 	if shared != nil && t.Waiter != "" {
-		s.noteJobWait(t.Waiter, owner, slices.Concat(roots, shared.Roots), state)
+		s.waits.noteJobWait(t.Waiter, owner, slices.Concat(roots, shared.Roots), state)
 	}
 	isRoot := func(id identity.UUID) bool { return slices.Contains(roots, id) }
 	for id, a := range s.assigned.all() {

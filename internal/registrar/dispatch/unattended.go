@@ -123,7 +123,7 @@ func (s *queueState) cancelUnattended() {
 		return
 	}
 	by := identity.ActorID{Name: s.cfg.Name, UUID: identity.New()}
-	s.sweeps = append(s.sweeps, &sweep{ids: ids, apply: func(e *store.Entry) bool {
+	s.bulk.start(&sweep{ids: ids, apply: func(e *store.Entry) bool {
 		if isQueued(e) && !s.readers.hasTimeLeft(e.ID()) {
 			s.end(e, ending{state: journal.RunCanceled, canceller: by, reason: fmt.Sprintf("nobody was attached for %v", e.Waiting.Unattended)})
 		}

@@ -23,6 +23,9 @@ func newUniques() uniques {
 
 func uniqueKeyOf(r *journal.Run) uniqueKey { return uniqueKey{spread.OwnerOf(r.By), r.Unique} }
 
+// memory returns roughly how many bytes u takes.
+func (u *uniques) memory() int { return uniqueCost * len(u.keys) }
+
 func (u *uniques) add(r *journal.Run) {
 	if key := uniqueKeyOf(r); key.text != "" && u.runs[key] == (identity.UUID{}) {
 		u.runs[key], u.keys[r.ID] = r.ID, key
