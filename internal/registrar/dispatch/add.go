@@ -60,9 +60,9 @@ func (u *usage) count(e *store.Entry, sign int64) {
 	}
 }
 
-// wait enters the queued run e into the order, the usage and all else in memory that follows waiting runs. The caller has
+// enqueue enters the queued run e into the order, the usage and all else in memory that follows waiting runs. The caller has
 // written it, or read it.
-func (s *queueState) wait(e *store.Entry) {
+func (s *queueState) enqueue(e *store.Entry) {
 	s.order.Add(orderOf(e))
 	s.usage.count(e, +1)
 	s.readers.expect(e)
@@ -71,8 +71,8 @@ func (s *queueState) wait(e *store.Entry) {
 	s.opened(&e.Record.Run)
 }
 
-// unwait undoes wait. The order may have given up e already.
-func (s *queueState) unwait(e *store.Entry) {
+// dequeue undoes wait. The order may have given up e already.
+func (s *queueState) dequeue(e *store.Entry) {
 	s.order.Remove(orderOf(e))
 	s.usage.count(e, -1)
 	s.readers.forget(e.ID())
@@ -150,7 +150,7 @@ func (s *queueState) accept(a *queue.Add) queue.Answer {
 	s.parts.attach(a.Waiting.Parts)
 	s.keys.hold(&a.Record)
 	s.round.write(e)
-	s.wait(e)
+	s.enqueue(e)
 	s.bulk.joinCancel(e)
 	if _, lasts := s.cfg.Room(); !lasts && !s.warned {
 		s.warned = true

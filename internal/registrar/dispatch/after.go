@@ -60,7 +60,7 @@ type waitTable struct {
 	waiting map[target]map[identity.UUID]identity.UUID // The batch of each run.
 	count   int
 	due     map[target]bool // These may have ended.
-	polled  map[target]bool // These may end without a word to the dispatcher. They are due with the next chores.
+	polled  map[target]bool // These may end without a word to the dispatcher. They are due with the next maintenance.
 	shared  sharedWaits
 	jobs    jobWaits
 }
@@ -191,10 +191,10 @@ func (wt *waitTable) findCycle(r *journal.Run, w *queue.Waiting) (_ target, isFo
 		return target{}, false
 	}
 	own := targetOf(r, w)
-	b := wt.newBlockage(own.owner)
+	b := wt.newBlockedSearch(own.owner)
 	b.addRun(r.ID, r.Batch)
 	b.add(ofTree, r.Ancestors.IDs()...)
-	for t := range b.spread {
+	for t := range b.walk {
 		isAheadInGroup := waitsInGroup && t.kind == ofRun && wt.order.GroupOf(t.id) == r.Group
 		if t == own || isAheadInGroup {
 			return t, true
@@ -303,7 +303,7 @@ func (wt *waitTable) resolve(t target, ids []identity.UUID, end *queue.Outcome) 
 	wt.queue.endWaits(t, ids, end)
 }
 
-// endWaits starts a sweep of the runs ids, whose target t has ended. They go on if it has succeeded or any end will do,
+// endWaits starts a bulk change of the runs ids, whose target t has ended. They go on if it has succeeded or any end will do,
 // and are otherwise canceled.
 func (s *queueState) endWaits(t target, ids []identity.UUID, end *queue.Outcome) {
 	how := ending{state: journal.RunCanceled, canceller: end.Canceller}
@@ -311,7 +311,7 @@ func (s *queueState) endWaits(t target, ids []identity.UUID, end *queue.Outcome)
 	if how.canceller.IsZero() {
 		how.canceller = identity.ActorID{Name: t.owner, UUID: t.id}
 	}
-	s.bulk.start(&sweep{ids: ids, isInOrder: true, apply: func(e *store.Entry) bool {
+	s.bulk.start(&bulkChange{ids: ids, isInOrder: true, apply: func(e *store.Entry) bool {
 		if !s.stillWaits(e) || !waitsAfter(e) || e.Restored { // The release of a run on hold lets it wait anew.
 			return true
 		}

@@ -2,20 +2,20 @@ package dispatch
 
 import "github.com/tandem-actors/tandem/identity"
 
-// A blockage is a breadth-first search for the runs, batches and trees of an owner that cannot end before certain runs.
-type blockage struct {
+// A blockedSearch is a breadth-first search for the runs, batches and trees of an owner that cannot end before certain runs.
+type blockedSearch struct {
 	waits   *waitTable
 	owner   string
 	seen    map[target]bool
 	pending []target
 }
 
-func (wt *waitTable) newBlockage(owner string) *blockage {
-	return &blockage{waits: wt, owner: owner, seen: make(map[target]bool)}
+func (wt *waitTable) newBlockedSearch(owner string) *blockedSearch {
+	return &blockedSearch{waits: wt, owner: owner, seen: make(map[target]bool)}
 }
 
 // add notes that targets are blocked.
-func (b *blockage) add(kind string, ids ...identity.UUID) {
+func (b *blockedSearch) add(kind string, ids ...identity.UUID) {
 	for _, id := range ids {
 		if t := (target{kind, id, b.owner}); id != (identity.UUID{}) && !b.seen[t] {
 			b.seen[t] = true
@@ -25,7 +25,7 @@ func (b *blockage) add(kind string, ids ...identity.UUID) {
 }
 
 // addRun notes that a run is blocked, and with it its batch and its trees.
-func (b *blockage) addRun(run, batch identity.UUID) {
+func (b *blockedSearch) addRun(run, batch identity.UUID) {
 	b.add(ofRun, run)
 	b.add(ofBatch, batch)
 	b.add(ofTree, run)
@@ -33,15 +33,15 @@ func (b *blockage) addRun(run, batch identity.UUID) {
 }
 
 // addWaiting notes that a run waits for something that is blocked. So do the runs behind it in its group.
-func (b *blockage) addWaiting(run, batch identity.UUID) {
+func (b *blockedSearch) addWaiting(run, batch identity.UUID) {
 	if !b.seen[target{ofRun, run, b.owner}] {
 		b.addRun(run, batch)
 		b.waits.order.Following(run, b.addRun)
 	}
 }
 
-// spread yields each blocked target once, and adds the runs that wait for it. The caller may add more meanwhile.
-func (b *blockage) spread(yield func(target) bool) {
+// walk yields each blocked target once, and adds the runs that wait for it. The caller may add more meanwhile.
+func (b *blockedSearch) walk(yield func(target) bool) {
 	for len(b.pending) > 0 {
 		t := b.pending[0]
 		b.pending = b.pending[1:]

@@ -44,16 +44,16 @@ func (wt *waitTable) noteJobWait(job journal.Lineage, owner string, roots []iden
 
 // blockedByJob returns the targets of owner that cannot end before job.
 func (wt *waitTable) blockedByJob(job journal.Lineage, owner string) map[target]bool {
-	b := wt.newBlockage(owner)
+	b := wt.newBlockedSearch(owner)
 	b.addJob(job)
-	for t := range b.spread {
+	for t := range b.walk {
 		b.addIndirect(t)
 	}
 	return b.seen
 }
 
 // addJob notes that a job is blocked, and with it its running ancestors, which may wait for its result.
-func (b *blockage) addJob(job journal.Lineage) {
+func (b *blockedSearch) addJob(job journal.Lineage) {
 	for _, id := range job.IDs() {
 		if a := b.waits.assigned.of(id); a != nil && journal.IsOwnedBy(a.run.By, b.owner) {
 			b.addWaiting(id, a.run.Batch)
@@ -62,7 +62,7 @@ func (b *blockage) addJob(job journal.Lineage) {
 }
 
 // addIndirect adds the jobs that wait for the blocked target t, and the awaited trees that share it.
-func (b *blockage) addIndirect(t target) {
+func (b *blockedSearch) addIndirect(t target) {
 	for job := range b.waits.jobs[t] {
 		b.addJob(job)
 	}

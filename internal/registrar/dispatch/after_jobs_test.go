@@ -23,7 +23,7 @@ func TestJobWait_Q22LetsOneOfTwoJobsGoOnThatShareEachOther(t *testing.T) {
 		hasA, hasB := w.asking("a"), w.asking("b")
 		w.jobSees(b.ID, hasA, 1)
 		w.jobSees(identity.New(), hasA, 1)
-		w.pass(choresEvery)
+		w.pass(maintainEvery)
 		child := w.add(under(b.ID))
 		w.jobSees(a.ID, hasB, 1) // The child is no part of the cycle.
 		w.ask(cancels(child))
@@ -45,7 +45,7 @@ func TestJobWait_Q22SkipsOnlySharedRunsThatWaitForTheJob(t *testing.T) {
 			w.add(withText(text), waits)
 			w.add(withText(text), under(root))
 		}
-		w.pass(choresEvery)
+		w.pass(maintainEvery)
 		w.jobSees(job, root, 0)
 		bobs := &start(by("bob"), inBatch(batch), under(identity.New())).Record.Run
 		w.expect(0, queue.Join{Run: bobs})
@@ -70,7 +70,7 @@ func TestJobWait_endsWhenTheJobNoLongerAsks(t *testing.T) {
 		a, b := w.begins(w.node, w.add(withText("a"))), w.begins(w.node, w.add(withText("b")))
 		hasA, hasB := w.asking("a"), w.asking("b")
 		w.jobSees(b.ID, hasA, 1)
-		w.live(jobWaitsFor + choresEvery)
+		w.live(jobWaitsFor + maintainEvery)
 		if left := w.queueState.waits.jobs; len(left) > 0 {
 			w.Errorf("the dispatcher still keeps %v", left)
 		}

@@ -145,12 +145,12 @@ func (wt *waitTable) checkShared(t target) (inCycle []identity.UUID, mustWait bo
 // for t and hold these up, at least one for each.
 func (wt *waitTable) blockedBy(t target) (causes []identity.UUID, blocked map[identity.UUID]int) {
 	blocked = make(map[identity.UUID]int)
-	b := wt.newBlockage(t.owner)
+	b := wt.newBlockedSearch(t.owner)
 	b.seen[t] = true // Its waiting runs are added one by one, to tell which are causes.
 	for _, waiter := range slices.SortedFunc(maps.Keys(wt.waiting[t]), compareIDs) {
 		b.addWaiting(waiter, wt.waiting[t][waiter])
 		isCause := false
-		for next := range b.spread {
+		for next := range b.walk {
 			b.addIndirect(next)
 			if next.kind != ofRun {
 				continue

@@ -106,7 +106,7 @@ func (w sharing) asking(text string) identity.UUID {
 func (w sharing) learns(waiter identity.UUID, want string) {
 	w.Helper()
 	for range 3 {
-		w.pass(choresEvery)
+		w.pass(maintainEvery)
 	}
 	got := ""
 	if end := w.entries[waiter].Waiting.AfterEnd; end != nil {
@@ -181,7 +181,7 @@ func TestShared_Q22OutlastsTheCancelOfTheTree(t *testing.T) {
 		}
 		w.learns(waiter, journal.RunCanceled)
 		w.newTerm()
-		w.pass(choresEvery)
+		w.pass(maintainEvery)
 		w.is(journal.RunQueued, child, w.add(under(logo.ID)))
 		if got := w.notice(w.node).Cancels; got != nil {
 			w.Errorf("the node gets the cancels %+v", got)
@@ -228,7 +228,7 @@ func TestShared_Q22CausesNoDeadlockOfTwoTrees(t *testing.T) {
 			start(withText("b"), afterAnyEndOfTree(second)), start(withText("b"), under(first)),
 		)
 		for range 2 {
-			w.live(4 * choresEvery)
+			w.live(4 * maintainEvery)
 			got := w.ask(wants(w.node, 2)).Assigned
 			if len(got) != 1 {
 				w.Fatalf("%d runs can begin, want one after the other", len(got))

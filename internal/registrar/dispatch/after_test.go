@@ -26,10 +26,10 @@ func TestAfter_Q19FollowsASuccessOrAnyEnd(t *testing.T) {
 		for _, state := range []string{journal.RunFailed, journal.RunOK} {
 			w.ask(w.ends(w.begins(a, first), state))
 			w.newTerm()
-			w.pass(2 * choresEvery)
+			w.pass(2 * maintainEvery)
 		}
 		w.ask(w.ends(w.begins(a, second), journal.RunFailed))
-		w.live(2 * choresEvery)
+		w.live(2 * maintainEvery)
 		w.is(journal.RunCanceled, third)
 		if got := w.ask(wants(a, 2)).Assigned; len(got) != 1 || got[0].Waiting.AfterEnd.State != journal.RunCanceled || w.queueState.memory() != 0 {
 			w.Errorf("the node gets %+v, want the last run; %d bytes are left", got, w.queueState.memory())
@@ -57,10 +57,10 @@ func TestAfter_Q19RefusesCycles(t *testing.T) {
 func TestAfter_Q7WaitsForItsRelease(t *testing.T) {
 	inWorld(t, func(w *world) {
 		a, first := w.join("a", "job"), w.add()
-		second := w.add(after(first, queue.Plan{AfterAny: true, Delay: choresEvery}))
+		second := w.add(after(first, queue.Plan{AfterAny: true, Delay: maintainEvery}))
 		w.backup()()
 		w.ask(cancels(first))
-		w.live(2 * choresEvery)
+		w.live(2 * maintainEvery)
 		w.takes(a)
 		w.ask(queue.Release{Run: second})
 		w.pass(0)

@@ -20,9 +20,9 @@ const (
 	aheadLasts = 250 * time.Millisecond // After this, the next round drops the entries.
 )
 
-// ahead has the entries of waiting runs that were read before their turn. No node has ever had these runs, so only this
+// A prefetchCache has the entries of waiting runs that were read before their turn. No node has ever had these runs, so only this
 // term changes them.
-type ahead struct {
+type prefetchCache struct {
 	since   time.Time
 	entries map[identity.UUID]*store.Entry
 	bytes   int
@@ -30,17 +30,17 @@ type ahead struct {
 }
 
 // expire drops all that a has, if that is old.
-func (a *ahead) expire(now time.Time) {
+func (a *prefetchCache) expire(now time.Time) {
 	if now.Sub(a.since) >= aheadLasts {
-		*a = ahead{since: now, entries: make(map[identity.UUID]*store.Entry), taken: make(map[order.Subqueue]int)}
+		*a = prefetchCache{since: now, entries: make(map[identity.UUID]*store.Entry), taken: make(map[order.Subqueue]int)}
 	}
 }
 
-func (a *ahead) has(id identity.UUID) bool { return a.entries[id] != nil }
+func (a *prefetchCache) has(id identity.UUID) bool { return a.entries[id] != nil }
 
 // readTaken adds the runs that take has chosen to the round, and the entries with the other ids. If a chosen run must come
 // from the store, the same read fills the cache with the next runs of its subqueue.
-func (rd *round) readTaken(ctx context.Context, o *order.Machine, taken map[identity.UUID]taking, others []identity.UUID) error {
+func (rd *round) readTaken(ctx context.Context, o *order.Machine, taken map[identity.UUID]pick, others []identity.UUID) error {
 	a := &rd.ahead
 	var next []identity.UUID
 	for id, t := range taken {

@@ -53,7 +53,7 @@ func (rt *readerTable) await(c *call, r *queue.Await) {
 	}
 	until := rt.round.now.Add(queue.Park)
 	if d := e.Waiting.Unattended; d > 0 && r.Attached { // A reader may leave without a word, so it must ask often.
-		until = rt.round.now.Add(min(d/2, choresEvery))
+		until = rt.round.now.Add(min(d/2, maintainEvery))
 		rt.attend(e, r, until)
 	}
 	if rt.count < maxParked && r.Left == 0 {
@@ -63,15 +63,15 @@ func (rt *readerTable) await(c *call, r *queue.Await) {
 	}
 }
 
-// wake answers the readers of the runs that no longer wait. If chores are due, it also answers those that have
+// wake answers the readers of the runs that no longer wait. If maintenance is due, it also answers those that have
 // waited long enough, without a run.
-func (rt *readerTable) wake(isDue bool) {
+func (rt *readerTable) wake(isMaintenanceDue bool) {
 	for id, e := range rt.round.writes {
 		if len(rt.parked[id]) > 0 && !e.IsWaiting() {
 			rt.answer(id, publicRun(e), func(reader) bool { return true })
 		}
 	}
-	if !isDue {
+	if !isMaintenanceDue {
 		return
 	}
 	for id := range rt.parked {
@@ -79,10 +79,10 @@ func (rt *readerTable) wake(isDue bool) {
 	}
 }
 
-// answer answers the readers of a run for which isDue returns true.
-func (rt *readerTable) answer(id identity.UUID, run *journal.Run, isDue func(reader) bool) {
+// answer answers the readers of a run for which isReady returns true.
+func (rt *readerTable) answer(id identity.UUID, run *journal.Run, isReady func(reader) bool) {
 	rt.parked[id] = slices.DeleteFunc(rt.parked[id], func(r reader) bool {
-		if !isDue(r) {
+		if !isReady(r) {
 			return false
 		}
 		rt.cfg.answer(r.reply, queue.Answer{Run: run})

@@ -36,11 +36,11 @@ func TestAwait_isAnsweredOnceANodeHasTheRun(t *testing.T) {
 func TestAwait_isAnsweredWithoutARunWhenItsTimeIsUp(t *testing.T) {
 	inWorld(t, func(w *world) {
 		answer := w.awaits(w.add())
-		w.live(queue.Park - choresEvery)
+		w.live(queue.Park - maintainEvery)
 		if got := answer(); got != nil {
 			w.Fatalf("the reader gets %+v too early", got)
 		}
-		w.live(choresEvery)
+		w.live(maintainEvery)
 		if got := answer(); got == nil || got.Run != nil {
 			w.Errorf("the reader gets %+v, want an answer without a run", got)
 		}

@@ -12,15 +12,15 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// Intervals of chores.
+// Intervals of maintenance.
 const (
-	offerEvery  = 250 * time.Millisecond // How often new actors are looked for, while runs could begin.
-	choresEvery = time.Second
-	expireEvery = time.Minute
+	offerEvery    = 250 * time.Millisecond // How often new actors are looked for, while runs could begin.
+	maintainEvery = time.Second
+	expireEvery   = time.Minute
 )
 
-// chores says when things were last done.
-type chores struct {
+// maintenance says when things were last done.
+type maintenance struct {
 	done, expired time.Time
 	isQuick       bool            // The next ones are due after offerEvery.
 	held          []identity.UUID // The runs on hold that checkHeld reads next.
@@ -29,23 +29,23 @@ type chores struct {
 	resumeAt      time.Time
 }
 
-// nextChores returns when chores are due, and whether that is sooner than it said before.
-func (s *queueState) nextChores() (_ time.Duration, isSooner bool) {
-	wasQuick := s.chores.isQuick
-	if s.chores.isQuick = s.order.IsReady(); s.chores.isQuick {
-		return offerEvery, !wasQuick && s.round.now.Sub(s.chores.done) < choresEvery-offerEvery
+// nextMaintenance returns when maintenance is due, and whether that is sooner than it said before.
+func (s *queueState) nextMaintenance() (_ time.Duration, isSooner bool) {
+	wasQuick := s.maintenance.isQuick
+	if s.maintenance.isQuick = s.order.IsReady(); s.maintenance.isQuick {
+		return offerEvery, !wasQuick && s.round.now.Sub(s.maintenance.done) < maintainEvery-offerEvery
 	}
-	return choresEvery, false
+	return maintainEvery, false
 }
 
-// doChores does what is due by time.
-func (s *queueState) doChores(ctx context.Context) error {
-	if s.round.now.Sub(s.chores.done) < choresEvery {
+// maintain does what is due by time.
+func (s *queueState) maintain(ctx context.Context) error {
+	if s.round.now.Sub(s.maintenance.done) < maintainEvery {
 		return nil
 	}
-	s.chores.done = s.round.now
-	if !s.round.now.Before(s.chores.resumeAt) {
-		s.chores.resumeGroups()
+	s.maintenance.done = s.round.now
+	if !s.round.now.Before(s.maintenance.resumeAt) {
+		s.maintenance.resumeGroups()
 	}
 	for ids := range slices.Chunk(s.assigned.ids(), 4*roundRuns) {
 		entries, err := s.round.term.Get(ctx, ids, false)
@@ -54,7 +54,7 @@ func (s *queueState) doChores(ctx context.Context) error {
 		}
 		s.checkAssigned(ids, entries)
 	}
-	if err := s.judge(ctx); err != nil {
+	if err := s.loseOverdue(ctx); err != nil {
 		return err
 	}
 	if err := s.checkHeld(ctx); err != nil {
@@ -70,18 +70,18 @@ func (s *queueState) doChores(ctx context.Context) error {
 	s.health.Retain(func(actor string, node identity.NodeID) bool {
 		return slices.ContainsFunc(s.pools.actorsOf(actor), func(a identity.ActorID) bool { return a.Node == node })
 	})
-	if s.round.now.Sub(s.chores.expired) >= expireEvery {
-		s.chores.expired = s.round.now
+	if s.round.now.Sub(s.maintenance.expired) >= expireEvery {
+		s.maintenance.expired = s.round.now
 		s.parts.expire()
 		s.batches.expire()
 		s.pools.expire()
 		s.markers.expire()
 		if hasLeftParts := s.retries.expire(); hasLeftParts {
-			s.chores.mustRecount = true // That finds the parts which no run names.
+			s.maintenance.mustRecount = true // That finds the parts which no run names.
 		}
 		s.expireRuns()
 		s.losses.saveCheckpoint()
-		if s.chores.mustRecount {
+		if s.maintenance.mustRecount {
 			return s.recount(ctx)
 		}
 	}
@@ -90,11 +90,11 @@ func (s *queueState) doChores(ctx context.Context) error {
 
 // checkHeld reads some runs that are on hold. A node may have told the history what has become of them since the backup.
 func (s *queueState) checkHeld(ctx context.Context) error {
-	if len(s.chores.held) == 0 {
-		s.chores.held = s.order.List(func(k *order.Kind) bool { return k.Held })
+	if len(s.maintenance.held) == 0 {
+		s.maintenance.held = s.order.List(func(k *order.Kind) bool { return k.Held })
 	}
-	ids := s.chores.held[:min(len(s.chores.held), roundRuns)]
-	s.chores.held = s.chores.held[len(ids):]
+	ids := s.maintenance.held[:min(len(s.maintenance.held), roundRuns)]
+	s.maintenance.held = s.maintenance.held[len(ids):]
 	if len(ids) == 0 {
 		return nil
 	}
@@ -109,14 +109,14 @@ func (s *queueState) checkHeld(ctx context.Context) error {
 func (s *queueState) dropHeld(e *store.Entry) {
 	if e != nil && !e.IsWaiting() && s.order.RemoveHeld(e.ID()) {
 		s.adopt(e)
-		s.chores.mustRecount = true
+		s.maintenance.mustRecount = true
 	}
 }
 
 // recount reads how much room the waiting runs take. It also marks the parts of requests that no run names as loose, so
 // that they expire.
 func (s *queueState) recount(ctx context.Context) error {
-	s.usage, s.chores.mustRecount = newUsage(), false
+	s.usage, s.maintenance.mustRecount = newUsage(), false
 	return s.readOpen(ctx, func(e *store.Entry) {
 		if isQueued(e) {
 			s.usage.count(e, +1)

@@ -10,7 +10,7 @@ func TestChores_readAssignedRunsOnceASecond(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.begins(w.join("a", "job"), w.add())
 		w.reads = 0
-		for range choresEvery / offerEvery {
+		for range maintainEvery / offerEvery {
 			w.pass(offerEvery)
 		}
 		if w.reads != 1 {

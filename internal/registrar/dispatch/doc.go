@@ -97,11 +97,11 @@
 // and await.go tells readers.
 // unattended.go cancels the runs whose readers have left, and why.go says why a run waits.
 // keys.go decides idempotency keys and repeats. names.go remembers pools, and notes.go the settings of batches and the
-// parts of large requests. chores.go has what is due by time. verdict.go renews leases and ends the runs of silent
+// parts of large requests. maintenance.go has what is due by time. verdict.go renews leases and ends the runs of silent
 // nodes, and unknown.go describes these runs.
 //
 // retry.go decides on the end of an attempt, and later.go on times. unique.go, tree.go and after.go relate runs to each
-// other, with the help of relatives.go. mark.go remembers the cancels that forbid new runs. link.go stores which
+// other, with the help of relatives.go. marker.go remembers the cancels that forbid new runs. link.go stores which
 // runs a tree shares, after_shared.go waits for them, and after_blockage.go finds cycles, with the waits
 // of running jobs from after_jobs.go.
 // schedule.go queues the ticks of schedules, schedule_change.go answers clients, and schedule_declared.go follows pools.

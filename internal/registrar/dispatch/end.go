@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	keepSweep  = queue.AnswerTimeout // How long a sweep that is done waits for its request to be repeated.
-	maxChanged = 2048                // How many ids an answer names.
+	keepBulkChange = queue.AnswerTimeout // How long a bulk change that is done waits for its request to be repeated.
+	maxChanged     = 2048                // How many ids an answer names.
 )
 
 // An ending is how a run ends that has not begun.
@@ -29,15 +29,15 @@ func canceledBy(c *journal.KeptCancel) ending {
 	return ending{journal.RunCanceled, c.By, c.Reason, c.Replaces}
 }
 
-// A sweep changes more runs than fit into a round. The order no longer has them, so none begins meanwhile.
-type sweep struct {
+// A bulkChange changes more runs than fit into a round. The order no longer has them, so none begins meanwhile.
+type bulkChange struct {
 	ids   []identity.UUID         // Those that are left.
 	apply func(*store.Entry) bool // Changes one of them, and reports whether that counts.
 	done  func()                  // Is called after the last one. It may be nil.
 
 	isInOrder bool // The order still has its runs, and they are not due.
 
-	// Only the sweep of a request has the following fields.
+	// Only the bulk change of a request has the following fields.
 	key     any                 // The same for a repeat of the request.
 	cancel  *journal.KeptCancel // It also takes the runs that are added and that this selects. It may be nil.
 	count   int                 // How many runs it has changed since the last answer.
@@ -50,29 +50,29 @@ type bulkTable struct {
 	round *round
 	order *order.Machine
 
-	active []*sweep
+	active []*bulkChange
 }
 
 func newBulkTable(rd *round, o *order.Machine) *bulkTable {
 	return &bulkTable{round: rd, order: o}
 }
 
-// start adds w, and returns it.
-func (bt *bulkTable) start(w *sweep) *sweep {
-	bt.active = append(bt.active, w)
-	return w
+// start adds change, and returns it.
+func (bt *bulkTable) start(change *bulkChange) *bulkChange {
+	bt.active = append(bt.active, change)
+	return change
 }
 
 func (bt *bulkTable) isEmpty() bool { return len(bt.active) == 0 }
 
 // hasWork reports whether any change has runs left.
 func (bt *bulkTable) hasWork() bool {
-	return slices.ContainsFunc(bt.active, func(w *sweep) bool { return len(w.ids) > 0 })
+	return slices.ContainsFunc(bt.active, func(change *bulkChange) bool { return len(change.ids) > 0 })
 }
 
 // end ends the waiting run e.
 func (s *queueState) end(e *store.Entry, how ending) {
-	s.unwait(e)
+	s.dequeue(e)
 	s.parts.release(e.Waiting.Parts)
 	e = revise(e, 1)
 	r := &e.Record.Run
@@ -87,12 +87,12 @@ func (s *queueState) end(e *store.Entry, how ending) {
 	s.closed(r)
 }
 
-// endAll ends runs that the order no longer has. It returns their sweep, or nil if there are none.
-func (s *queueState) endAll(ids []identity.UUID, how ending) *sweep {
+// endAll ends runs that the order no longer has. It returns their bulk change, or nil if there are none.
+func (s *queueState) endAll(ids []identity.UUID, how ending) *bulkChange {
 	if len(ids) == 0 {
 		return nil
 	}
-	return s.bulk.start(&sweep{ids: ids, apply: func(e *store.Entry) bool {
+	return s.bulk.start(&bulkChange{ids: ids, apply: func(e *store.Entry) bool {
 		if isQueued(e) {
 			s.end(e, how)
 		}
@@ -120,8 +120,8 @@ func (s *queueState) cancel(c *journal.KeptCancel) queue.Answer {
 	}
 }
 
-// cancelMany starts the cancel of a batch or an owner, unless c is a repeat. It stores a mark, so that the jobs on nodes
-// start no further runs, and leaves the runs that have not begun to a sweep.
+// cancelMany starts the cancel of a batch or an owner, unless c is a repeat. It stores a marker, so that the jobs on nodes
+// start no further runs, and leaves the runs that have not begun to a bulk change.
 func (s *queueState) cancelMany(c *journal.KeptCancel) queue.Answer {
 	if s.bulk.find(c.ID) != nil {
 		return queue.Answer{}
@@ -139,7 +139,7 @@ func (s *queueState) cancelMany(c *journal.KeptCancel) queue.Answer {
 	s.markers.add(c, false, onNodes)
 	onTheirWay := len(ids)
 	ids = append(ids, s.order.Extract(func(k *order.Kind) bool { return c.Selects(&journal.Run{By: k.By, Batch: k.Batch}) })...)
-	s.bulk.start(&sweep{ids: ids, key: c.ID, cancel: c, apply: func(e *store.Entry) bool { return s.cancelOne(e, c) }})
+	s.bulk.start(&bulkChange{ids: ids, key: c.ID, cancel: c, apply: func(e *store.Entry) bool { return s.cancelOne(e, c) }})
 	return queue.Answer{OnTheirWay: onTheirWay}
 }
 
@@ -189,10 +189,10 @@ func (at *assignmentTable) cancelNow(a *assignment, c *journal.KeptCancel) (isFi
 
 // joinCancel hands a run that has begun to wait to a cancel that is under way and selects it, if there is one.
 func (bt *bulkTable) joinCancel(e *store.Entry) bool {
-	for _, w := range bt.active {
-		if w.cancel != nil && w.key != nil && w.cancel.Selects(&e.Record.Run) {
+	for _, change := range bt.active {
+		if change.cancel != nil && change.key != nil && change.cancel.Selects(&e.Record.Run) {
 			bt.order.Remove(orderOf(e))
-			w.ids = append(w.ids, e.ID())
+			change.ids = append(change.ids, e.ID())
 			return true
 		}
 	}
@@ -203,8 +203,8 @@ func (bt *bulkTable) joinCancel(e *store.Entry) bool {
 func (s *queueState) replace() {
 	for _, r := range s.order.Replacements() {
 		c := journal.KeptCancel{By: identity.ActorID{Name: r.By, UUID: r.Run}, Reason: "replaced by run " + journal.Short(r.Run), Wave: identity.New(), Replaces: true}
-		if w := s.endAll(r.Waiting, canceledBy(&c)); w != nil {
-			w.done = func() { s.order.Replaced(r) }
+		if change := s.endAll(r.Waiting, canceledBy(&c)); change != nil {
+			change.done = func() { s.order.Replaced(r) }
 		}
 		for _, id := range r.Working {
 			if a := s.assigned.of(id); a != nil && a.cancel == nil {
@@ -216,12 +216,12 @@ func (s *queueState) replace() {
 	}
 }
 
-// release lets the selected runs begin that are on hold. One run is released at once, and more of them by a sweep.
+// release lets the selected runs begin that are on hold. One run is released at once, and more of them by a bulk change.
 func (s *queueState) release(of queue.Selection) queue.Answer {
 	selects := func(k *order.Kind) bool { return k.Held && matches(of, k) }
 	if of.Run == (identity.UUID{}) {
 		if s.bulk.find(of) == nil {
-			s.bulk.start(&sweep{ids: s.order.List(selects), key: of, apply: s.releaseOne})
+			s.bulk.start(&bulkChange{ids: s.order.List(selects), key: of, apply: s.releaseOne})
 		}
 		return queue.Answer{}
 	}
@@ -252,18 +252,18 @@ func (s *queueState) releaseOne(e *store.Entry) bool {
 	if !isQueued(e) || !e.Restored || !s.order.Has(orderOf(e)) { // Otherwise a cancel has it.
 		return false
 	}
-	s.unwait(e)
+	s.dequeue(e)
 	e = revise(e, 1)
 	e.Restored = false
 	e.Waiting.Released = true
 	s.round.write(e)
-	s.wait(e)
+	s.enqueue(e)
 	return true
 }
 
-// find returns the sweep of the request with that key, or nil.
-func (bt *bulkTable) find(key any) *sweep {
-	if i := slices.IndexFunc(bt.active, func(w *sweep) bool { return w.key == key }); i >= 0 {
+// find returns the bulk change of the request with that key, or nil.
+func (bt *bulkTable) find(key any) *bulkChange {
+	if i := slices.IndexFunc(bt.active, func(change *bulkChange) bool { return change.key == key }); i >= 0 {
 		return bt.active[i]
 	}
 	return nil
@@ -276,7 +276,7 @@ var ready = func() chan struct{} {
 	return c
 }()
 
-// needsRound returns a channel that is ready if a sweep or a target needs another round.
+// needsRound returns a channel that is ready if a bulk change or a target needs another round.
 func (s *queueState) needsRound() <-chan struct{} {
 	if s.waits.hasDue() || s.bulk.hasWork() {
 		return ready
@@ -284,37 +284,37 @@ func (s *queueState) needsRound() <-chan struct{} {
 	return nil
 }
 
-// nextRuns returns the runs that the sweeps change in this round. Short sweeps come first.
+// nextRuns returns the runs that the bulk changes change in this round. Short bulk changes come first.
 func (bt *bulkTable) nextRuns() (ids []identity.UUID) {
-	slices.SortStableFunc(bt.active, func(a, b *sweep) int { return cmp.Compare(len(a.ids), len(b.ids)) })
-	for _, w := range bt.active {
-		ids = append(ids, w.ids[:min(len(w.ids), roundRuns-len(ids))]...)
+	slices.SortStableFunc(bt.active, func(a, b *bulkChange) int { return cmp.Compare(len(a.ids), len(b.ids)) })
+	for _, change := range bt.active {
+		ids = append(ids, change.ids[:min(len(change.ids), roundRuns-len(ids))]...)
 	}
 	return ids
 }
 
-// applyNext changes the runs of sweepNext, which the round has read, and tells the calls how far their sweeps are.
+// applyNext changes the runs of sweepNext, which the round has read, and tells the calls how far their bulk changes are.
 func (bt *bulkTable) applyNext() {
 	room := roundRuns
-	for _, w := range bt.active {
-		for len(w.ids) > 0 && room > 0 && !bt.round.isFull() {
-			if e := bt.round.runAt(w.ids[0]); e != nil && w.apply(e) {
-				w.count++
-				if w.key != nil && len(w.changed) < maxChanged {
-					w.changed = append(w.changed, e.ID())
+	for _, change := range bt.active {
+		for len(change.ids) > 0 && room > 0 && !bt.round.isFull() {
+			if e := bt.round.runAt(change.ids[0]); e != nil && change.apply(e) {
+				change.count++
+				if change.key != nil && len(change.changed) < maxChanged {
+					change.changed = append(change.changed, e.ID())
 				}
 			}
-			w.ids = w.ids[1:]
+			change.ids = change.ids[1:]
 			room--
 		}
-		if len(w.ids) == 0 && w.done != nil {
-			w.done() // No run is taken before the next round, so these ends are committed by then.
+		if len(change.ids) == 0 && change.done != nil {
+			change.done() // No run is taken before the next round, so these ends are committed by then.
 		}
 	}
 }
 
 // ofRequest returns the change that request has started, or nil.
-func (bt *bulkTable) ofRequest(request queue.Request) *sweep {
+func (bt *bulkTable) ofRequest(request queue.Request) *bulkChange {
 	switch r := request.(type) {
 	case queue.CancelRuns:
 		return bt.find(r.Cancel.ID)
@@ -332,35 +332,35 @@ func (bt *bulkTable) ofRequest(request queue.Request) *sweep {
 // the finished changes, except those whose client may still come for the last answer.
 func (bt *bulkTable) reportProgress(calls []*call) {
 	for _, c := range calls {
-		w := bt.ofRequest(c.request)
-		if w == nil {
+		change := bt.ofRequest(c.request)
+		if change == nil {
 			continue
 		}
-		c.answer.Count = w.count
-		c.answer.More = len(w.ids) > 0 || bt.awaitsOthers(w)
-		w.count = 0
-		c.answer.Ended, w.changed = w.changed, nil
-		w.touched = bt.round.now
+		c.answer.Count = change.count
+		c.answer.More = len(change.ids) > 0 || bt.awaitsOthers(change)
+		change.count = 0
+		c.answer.Ended, change.changed = change.changed, nil
+		change.touched = bt.round.now
 		if !c.answer.More {
-			w.key = nil
+			change.key = nil
 		}
 	}
-	bt.active = slices.DeleteFunc(bt.active, func(w *sweep) bool {
-		return len(w.ids) == 0 && (w.key == nil || bt.round.now.Sub(w.touched) > keepSweep)
+	bt.active = slices.DeleteFunc(bt.active, func(change *bulkChange) bool {
+		return len(change.ids) == 0 && (change.key == nil || bt.round.now.Sub(change.touched) > keepBulkChange)
 	})
 }
 
-// awaitsOthers reports whether w is a cancel, and another sweep may still have runs that it selects. These would wait again
+// awaitsOthers reports whether change is a cancel, and another bulk change may still have runs that it selects. These would wait again
 // in the next term.
-func (bt *bulkTable) awaitsOthers(w *sweep) bool {
-	return w.cancel != nil && slices.ContainsFunc(bt.active, func(other *sweep) bool {
+func (bt *bulkTable) awaitsOthers(change *bulkChange) bool {
+	return change.cancel != nil && slices.ContainsFunc(bt.active, func(other *bulkChange) bool {
 		if len(other.ids) == 0 {
 			return false
 		}
 		if other.cancel == nil {
 			return other.key == nil && !other.isInOrder
 		}
-		a, b := w.cancel.Batch, other.cancel.Batch
+		a, b := change.cancel.Batch, other.cancel.Batch
 		return a == b || a == identity.UUID{} || b == identity.UUID{}
 	})
 }

@@ -20,13 +20,13 @@ const lostPause = 5 * time.Second
 
 // An assignment is a run that a node has.
 type assignment struct {
-	run    journal.Run // Only what selects it, and its node.
-	since  time.Time
-	moves  int                 // Of the run when it was assigned.
-	parts  []identity.UUID     // Of its request, until it has begun.
-	cancel *journal.KeptCancel // The node gets it until the run is over.
-	sendAt time.Time           // Until then, the canceller may reach the node itself, and count the run.
-	freeAt time.Time           // When the group of a lost run goes on.
+	run     journal.Run // Only what selects it, and its node.
+	since   time.Time
+	version int                 // Of the run when it was assigned.
+	parts   []identity.UUID     // Of its request, until it has begun.
+	cancel  *journal.KeptCancel // The node gets it until the run is over.
+	sendAt  time.Time           // Until then, the canceller may reach the node itself, and count the run.
+	freeAt  time.Time           // When the group of a lost run goes on.
 }
 
 // isUnbegun reports whether the run came from the queue, and its node is not known to have begun it.
@@ -67,7 +67,7 @@ func (at *assignmentTable) addJoined(r *journal.Run) {
 func (at *assignmentTable) unbegunOn(node identity.NodeID) (runs []queue.Return) {
 	for id, a := range at.byRun {
 		if a.run.Node == node && a.isUnbegun() && !a.isLost() {
-			runs = append(runs, queue.Return{Run: id, Version: a.moves})
+			runs = append(runs, queue.Return{Run: id, Version: a.version})
 		}
 	}
 	return runs
@@ -88,17 +88,17 @@ func (at *assignmentTable) add(e *store.Entry) {
 	if e.Waiting != nil {
 		a.parts = e.Waiting.Parts
 		a.cancel = e.Waiting.Cancel
-		a.moves = r.Moves
+		a.version = r.Moves
 	}
 	if a.cancel != nil {
-		a.moves -= queue.CancelVersionStep
+		a.version -= queue.CancelVersionStep
 	}
 	at.byRun[r.ID] = a
 }
 
-// settle stores the ends that a node reports, and takes back the runs that it returns. A node that may have missed an
+// applyReports stores the ends that a node reports, and takes back the runs that it returns. A node that may have missed an
 // answer is also told which of its runs are not known to have begun.
-func (s *queueState) settle(x *queue.Exchange) (a queue.Answer) {
+func (s *queueState) applyReports(x *queue.Exchange) (a queue.Answer) {
 	for i := range x.Ended {
 		record := &x.Ended[i]
 		if !record.Run.IsOver() {
@@ -111,7 +111,7 @@ func (s *queueState) settle(x *queue.Exchange) (a queue.Answer) {
 		if record.Partial { // The node reports the rest in its own time.
 			e.Source = store.FromList
 		}
-		if s.conclude(e) {
+		if s.endAttempt(e) {
 			a.Retried = append(a.Retried, e.ID())
 		}
 	}
@@ -125,7 +125,7 @@ func (s *queueState) settle(x *queue.Exchange) (a queue.Answer) {
 }
 
 // finish frees what an assigned run has occupied, now that it is over. A lost run occupies its group for lostPause more,
-// so the chores call finish again for it.
+// so maintenance calls finish again for it.
 func (s *queueState) finish(a *assignment, end *journal.RunRecord) {
 	r := &end.Run
 	s.parts.release(slices.Concat(a.parts, s.retries.remove(r.ID)))
@@ -187,7 +187,7 @@ func (s *queueState) requeue(e *store.Entry) {
 	s.untrack(run.ID)
 	s.retries.remove(run.ID)
 	s.round.write(e)
-	s.wait(e) // First, so that its batch keeps its limit.
+	s.enqueue(e) // First, so that its batch keeps its limit.
 	s.order.End(run.ID)
 	c := e.Waiting.Cancel
 	if c == nil && !s.bulk.joinCancel(e) {
@@ -198,8 +198,8 @@ func (s *queueState) requeue(e *store.Entry) {
 	}
 }
 
-// A taking says for which Want of a call a run was taken.
-type taking struct {
+// A pick says for which Want of a call a run was taken.
+type pick struct {
 	call     *call
 	exchange *queue.Exchange // The request of call.
 	want     int
@@ -208,8 +208,8 @@ type taking struct {
 
 // take chooses the runs for the Wants of calls, as many as the health of each node allows. It tells each call how many
 // runs are left, and notes what its actors refuse.
-func (s *queueState) take(calls []*call) map[identity.UUID]taking {
-	taken := make(map[identity.UUID]taking)
+func (s *queueState) take(calls []*call) map[identity.UUID]pick {
+	taken := make(map[identity.UUID]pick)
 	for c, x := range callsOf[*queue.Exchange](calls) {
 		room := max(1, s.cfg.Bus.MaxPayload()/(2*queue.MaxInline)) // So many fit into the answer.
 		for i, w := range x.Wants {
@@ -221,7 +221,7 @@ func (s *queueState) take(calls []*call) map[identity.UUID]taking {
 				if !ok {
 					break
 				}
-				taken[id] = taking{c, x, i, len(taken)}
+				taken[id] = pick{c, x, i, len(taken)}
 			}
 			left := 0
 			for endpoint, n := range s.order.Ready(subqueue) {
@@ -277,7 +277,7 @@ func (s *queueState) takeFor(w *queue.Want, isFree bool) (id identity.UUID, ok b
 
 // assign writes the runs that take has chosen as those of their nodes, and adds them to the answers. It skips a run that
 // no longer waits, and ends one that has expired. The round has read them.
-func (s *queueState) assign(taken map[identity.UUID]taking) {
+func (s *queueState) assign(taken map[identity.UUID]pick) {
 	ids := make([]identity.UUID, len(taken))
 	for id, t := range taken {
 		ids[t.rank] = id
@@ -300,7 +300,7 @@ func (s *queueState) assign(taken map[identity.UUID]taking) {
 		}
 		waiting := s.readers.withReaderTime(e)
 		waiting.Endpoint = endpointOf(&waiting)
-		s.unwait(e)
+		s.dequeue(e)
 		s.pools.noteEndpoint(e.Record.Run.Actor.Name, waiting.Endpoint, true)
 		x := t.exchange
 		e = revise(e, 1)
@@ -331,9 +331,9 @@ func (s *queueState) checkAssigned(ids []identity.UUID, entries []*store.Entry) 
 			continue
 		case e.Waiting == nil:
 			s.noteBegun(a)
-		case s.round.now.Sub(a.since) >= choresEvery:
+		case s.round.now.Sub(a.since) >= maintainEvery:
 			if n := s.round.noticeFor(a.run.Node); len(n.Unbegun) < roundRuns {
-				n.Unbegun = append(n.Unbegun, queue.Return{Run: ids[i], Version: a.moves})
+				n.Unbegun = append(n.Unbegun, queue.Return{Run: ids[i], Version: a.version})
 			}
 		}
 		a.run.Node = e.Record.Run.Node

@@ -177,7 +177,7 @@ func (s *queueState) wakeDue(ctx context.Context) error {
 	return nil
 }
 
-// stillWaits reports whether e is a run that waits, and that no sweep is about to end. e may be nil.
+// stillWaits reports whether e is a run that waits, and that no bulk change is about to end. e may be nil.
 func (s *queueState) stillWaits(e *store.Entry) bool {
 	return e != nil && isQueued(e) && s.order.Has(orderOf(e))
 }
@@ -210,11 +210,11 @@ func (s *queueState) wake(e *store.Entry) {
 // advance stores the waiting run e after change has removed one thing for which it waits. Its time in the queue counts
 // anew.
 func (s *queueState) advance(e *store.Entry, change func(*queue.Waiting)) {
-	s.unwait(e)
+	s.dequeue(e)
 	e = revise(e, 1)
 	change(e.Waiting)
 	// A clock that is behind must not shorten the wait.
 	e.Waiting.Due = slices.MaxFunc([]time.Time{s.round.now, e.Record.Run.NotBefore, e.Record.Run.Since}, time.Time.Compare).Truncate(time.Second)
 	s.round.write(e)
-	s.wait(e)
+	s.enqueue(e)
 }

@@ -74,7 +74,7 @@ func TestUnique_Q17HoldsForOneOwnerWhileTheRunIsOpen(t *testing.T) {
 		}
 		w.put(w.report(run, journal.RunOK))
 		next := w.add(unique)
-		w.pass(choresEvery)
+		w.pass(maintainEvery)
 		if next == run.ID || w.add(unique) != next {
 			w.Error("the text has not passed to the next run")
 		}

@@ -15,13 +15,13 @@ import (
 
 const (
 	// Limit (runs): Time for which a canceled tree, batch or owner refuses what its jobs start: {} after its last run has
-	// ended, for the last {maxMarks} cancels. A call that outlasts this can start runs again.
-	keepMark = time.Hour
-	maxMarks = 16 << 10
+	// ended, for the last {maxMarkers} cancels. A call that outlasts this can start runs again.
+	keepMarker = time.Hour
+	maxMarkers = 16 << 10
 )
 
-// A mark is the stored cancel of a tree, a batch or an owner (Q18).
-type mark struct {
+// A cancelMarker is the stored cancel of a tree, a batch or an owner (Q18).
+type cancelMarker struct {
 	Cancel journal.KeptCancel `cbor:"1,keyasint"`
 	IsTree bool               `cbor:"2,keyasint,omitempty"`
 	// IDs has the roots of the tree. Otherwise it has the selected runs that nodes had, one after the other.
@@ -39,40 +39,40 @@ type markerTable struct {
 	ancestry *tree.Index
 	assigned *assignmentTable
 
-	byCancel map[identity.UUID]*mark
-	byKey    map[markKey][]*mark
+	byCancel map[identity.UUID]*cancelMarker
+	byKey    map[markerKey][]*cancelMarker
 }
 
 func newMarkerTable(rd *round, ancestry *tree.Index, assigned *assignmentTable) *markerTable {
 	return &markerTable{
 		round: rd, ancestry: ancestry, assigned: assigned,
-		byCancel: make(map[identity.UUID]*mark),
-		byKey:    make(map[markKey][]*mark),
+		byCancel: make(map[identity.UUID]*cancelMarker),
+		byKey:    make(map[markerKey][]*cancelMarker),
 	}
 }
 
-// A markKey is an id by which a mark is found.
-type markKey struct {
-	kind string // As in a target. The mark of an owner has the zero batch.
+// A markerKey is an id by which a marker is found.
+type markerKey struct {
+	kind string // As in a target. The marker of an owner has the zero batch.
 	id   identity.UUID
 }
 
 // keys returns the keys by which m is found: the roots of its tree, or else its batch and its runs.
-func (m *mark) keys() (keys []markKey) {
+func (m *cancelMarker) keys() (keys []markerKey) {
 	kind := ofTree
 	if !m.IsTree {
-		kind, keys = ofRun, []markKey{{ofBatch, m.Cancel.Batch}}
+		kind, keys = ofRun, []markerKey{{ofBatch, m.Cancel.Batch}}
 	}
 	for piece := range slices.Chunk(m.IDs, len(identity.UUID{})) {
-		key := markKey{kind: kind}
+		key := markerKey{kind: kind}
 		copy(key.id[:], piece)
 		keys = append(keys, key)
 	}
 	return keys
 }
 
-// find returns the newest mark with that key which applies to the work of the caller by, or nil.
-func (mt *markerTable) find(key markKey, by string) (found *mark) {
+// find returns the newest marker with that key which applies to the work of the caller by, or nil.
+func (mt *markerTable) find(key markerKey, by string) (found *cancelMarker) {
 	for _, m := range mt.byKey[key] {
 		if m.Cancel.Owner != "" && !journal.IsOwnedBy(by, m.Cancel.Owner) {
 			continue
@@ -84,10 +84,10 @@ func (mt *markerTable) find(key markKey, by string) (found *mark) {
 	return found
 }
 
-// findTree returns the mark of a tree with one of the roots, or nil.
-func (mt *markerTable) findTree(by string, roots ...identity.UUID) *mark {
+// findTree returns the marker of a tree with one of the roots, or nil.
+func (mt *markerTable) findTree(by string, roots ...identity.UUID) *cancelMarker {
 	for _, id := range roots {
-		if m := mt.find(markKey{ofTree, id}, by); m != nil {
+		if m := mt.find(markerKey{ofTree, id}, by); m != nil {
 			return m
 		}
 	}
@@ -95,16 +95,16 @@ func (mt *markerTable) findTree(by string, roots ...identity.UUID) *mark {
 }
 
 // add stores c, so that the jobs which it has met start no further runs. With isTree, ids are the roots of its tree, and
-// otherwise the selected runs that nodes have. At maxMarks, it drops the least needed mark.
+// otherwise the selected runs that nodes have. At maxMarkers, it drops the least needed marker.
 func (mt *markerTable) add(c *journal.KeptCancel, isTree bool, ids []identity.UUID) {
 	if old := mt.byCancel[c.ID]; old != nil {
 		mt.remove(old) // A new term may have assigned further runs.
 	}
-	if len(mt.byCancel) >= maxMarks {
+	if len(mt.byCancel) >= maxMarkers {
 		mt.remove(mt.leastNeeded())
 	}
 	// One clock that is ahead must not make later work look canceled.
-	m := mark{Cancel: *c, IsTree: isTree, At: mt.round.confirmedTime()}
+	m := cancelMarker{Cancel: *c, IsTree: isTree, At: mt.round.confirmedTime()}
 	for _, id := range ids {
 		m.IDs = append(m.IDs, id[:]...)
 	}
@@ -112,7 +112,7 @@ func (mt *markerTable) add(c *journal.KeptCancel, isTree bool, ids []identity.UU
 }
 
 func (mt *markerTable) adopt(n *store.Note) {
-	m := &mark{note: n, used: mt.round.now}
+	m := &cancelMarker{note: n, used: mt.round.now}
 	if queue.Unmarshal(n.Data, m) != nil || mt.byCancel[m.Cancel.ID] != nil {
 		return
 	}
@@ -122,11 +122,11 @@ func (mt *markerTable) adopt(n *store.Note) {
 	}
 }
 
-func (mt *markerTable) remove(m *mark) {
+func (mt *markerTable) remove(m *cancelMarker) {
 	mt.round.releaseNote(m.note)
 	delete(mt.byCancel, m.Cancel.ID)
 	for _, key := range m.keys() {
-		mt.byKey[key] = slices.DeleteFunc(mt.byKey[key], func(other *mark) bool { return other == m })
+		mt.byKey[key] = slices.DeleteFunc(mt.byKey[key], func(other *cancelMarker) bool { return other == m })
 		if len(mt.byKey[key]) == 0 {
 			delete(mt.byKey, key)
 		}
@@ -134,15 +134,15 @@ func (mt *markerTable) remove(m *mark) {
 }
 
 // hasOpenRun reports whether a run that m has reached is still open.
-func (mt *markerTable) hasOpenRun(m *mark) bool {
-	return slices.ContainsFunc(m.keys(), func(key markKey) bool {
+func (mt *markerTable) hasOpenRun(m *cancelMarker) bool {
+	return slices.ContainsFunc(m.keys(), func(key markerKey) bool {
 		return mt.assigned.has(key.id) || m.IsTree && mt.ancestry.Open(tree.Root{ID: key.id, Owner: m.Cancel.Owner}) > 0
 	})
 }
 
-// leastNeeded returns the mark that has been without an open run for longest. If all have some, it returns any.
-func (mt *markerTable) leastNeeded() *mark {
-	var oldest, last *mark
+// leastNeeded returns the marker that has been without an open run for longest. If all have some, it returns any.
+func (mt *markerTable) leastNeeded() *cancelMarker {
+	var oldest, last *cancelMarker
 	for _, m := range mt.byCancel {
 		last = m
 		if (oldest == nil || m.used.Before(oldest.used)) && !mt.hasOpenRun(m) {
@@ -152,19 +152,19 @@ func (mt *markerTable) leastNeeded() *mark {
 	return cmp.Or(oldest, last)
 }
 
-// expire releases the marks whose runs have long ended.
+// expire releases the markers whose runs have long ended.
 func (mt *markerTable) expire() {
 	for _, m := range mt.byCancel {
 		if mt.hasOpenRun(m) {
 			m.used = mt.round.now
-		} else if mt.round.now.Sub(m.used) > keepMark && !mt.round.isFull() {
+		} else if mt.round.now.Sub(m.used) > keepMarker && !mt.round.isFull() {
 			mt.remove(m)
 		}
 	}
 }
 
-// ofTreeWith returns the mark of a tree that has the open run r, or nil.
-func (mt *markerTable) ofTreeWith(r *journal.Run) *mark {
+// ofTreeWith returns the marker of a tree that has the open run r, or nil.
+func (mt *markerTable) ofTreeWith(r *journal.Run) *cancelMarker {
 	if m := mt.findTree(r.By, r.ID); m != nil {
 		return m
 	}
@@ -173,7 +173,7 @@ func (mt *markerTable) ofTreeWith(r *journal.Run) *mark {
 
 // cancelOf returns the marked cancel that has reached the open run r, or nil.
 func (mt *markerTable) cancelOf(r *journal.Run) *journal.KeptCancel {
-	m := mt.find(markKey{ofRun, r.ID}, r.By)
+	m := mt.find(markerKey{ofRun, r.ID}, r.By)
 	if m == nil {
 		m = mt.ofTreeWith(r)
 	}
@@ -183,9 +183,9 @@ func (mt *markerTable) cancelOf(r *journal.Run) *journal.KeptCancel {
 	return &m.Cancel
 }
 
-// forbidding returns the mark that forbids the new run r, or nil. callers has its last ancestors, up to a run if any.
+// forbidding returns the marker that forbids the new run r, or nil. callers has its last ancestors, up to a run if any.
 // above has those of that run. The lineage of r may be too short for all of them.
-func (mt *markerTable) forbidding(r *journal.Run, above, callers []identity.UUID) *mark {
+func (mt *markerTable) forbidding(r *journal.Run, above, callers []identity.UUID) *cancelMarker {
 	if m := mt.findTree(r.By, slices.Concat(above, callers)...); m != nil {
 		return m
 	}
@@ -193,10 +193,10 @@ func (mt *markerTable) forbidding(r *journal.Run, above, callers []identity.UUID
 	for _, id := range callers {
 		parent = cmp.Or(mt.round.ownRun(id, r.By), parent)
 	}
-	if m := mt.find(markKey{ofRun, parent.ID}, parent.By); m != nil {
+	if m := mt.find(markerKey{ofRun, parent.ID}, parent.By); m != nil {
 		return m
 	}
-	// A mark names only the stored runs that it has selected. For others, their time tells whether the cancel has met them.
+	// A marker names only the stored runs that it has selected. For others, their time tells whether the cancel has met them.
 	var batches []identity.UUID
 	if !parent.Stored {
 		batches = []identity.UUID{parent.Batch, {}}
@@ -204,7 +204,7 @@ func (mt *markerTable) forbidding(r *journal.Run, above, callers []identity.UUID
 		batches = []identity.UUID{parent.CallerBatch}
 	}
 	for _, batch := range batches {
-		if m := mt.find(markKey{ofBatch, batch}, parent.By); m != nil && parent.Since.Before(m.At) {
+		if m := mt.find(markerKey{ofBatch, batch}, parent.By); m != nil && parent.Since.Before(m.At) {
 			return m
 		}
 	}
@@ -227,7 +227,7 @@ func (tt *treeTable) callerBatch(a *queue.Add) (none identity.UUID) {
 }
 
 // refuse returns the answer to a start that m forbids.
-func (m *mark) refuse() queue.Answer {
+func (m *cancelMarker) refuse() queue.Answer {
 	what := "all work of its owner"
 	if m.IsTree {
 		what = "its tree"

@@ -8,7 +8,7 @@ func TestMark_Q18CancelsTheRunningRootOfATreeInANewTerm(t *testing.T) {
 		root := w.begins(a, w.add())
 		w.fails = afterWrite
 		w.ask(cancelsTree(root.ID))
-		w.pass(choresEvery)
+		w.pass(maintainEvery)
 		if got := w.notice(a).Cancels; len(got) != 1 || got[0].Run != root.ID {
 			w.Errorf("the node gets the cancels %+v, want that of %v", got, root.ID)
 		}

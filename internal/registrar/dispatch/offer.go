@@ -15,14 +15,14 @@ import (
 
 const (
 	// firstOffers is how many actors learn of a new run at once, or one for each run. The others learn of it with the
-	// next chores, if it still waits.
+	// next maintenance, if it still waits.
 	firstOffers = 16
 	maxOffers   = 512 // In one notice.
 	maxUnserved = 5   // How many reasons the status has for one name.
-	// lackTimeout is how long an actor is not offered the runs that it has refused. If all actors of the name refuse
+	// refusalTimeout is how long an actor is not offered the runs that it has refused. If all actors of the name refuse
 	// for that long an endpoint that none has ever had, its runs fail.
-	lackTimeout = 3 * time.Second
-	fullTimeout = 3 * time.Second // How long a node counts as full after it has said so.
+	refusalTimeout = 3 * time.Second
+	fullTimeout    = 3 * time.Second // How long a node counts as full after it has said so.
 )
 
 // An offerTable tells actors that runs could begin, and remembers who has been told and who has refused.
@@ -32,19 +32,19 @@ type offerTable struct {
 	health *order.Health
 	pools  *poolTable
 
-	told  map[order.Subqueue]map[identity.UUID]bool // The actors that know of the runs of a subqueue.
-	lacks map[need]*lack
-	since map[order.Subqueue]time.Time // Since when actors have left offered runs of a subqueue waiting.
-	full  map[recipient]time.Time      // When each node has last said that it is at its limit.
+	told    map[order.Subqueue]map[identity.UUID]bool // The actors that know of the runs of a subqueue.
+	refused map[need]*refusals
+	since   map[order.Subqueue]time.Time // Since when actors have left offered runs of a subqueue waiting.
+	full    map[recipient]time.Time      // When each node has last said that it is at its limit.
 }
 
 func newOfferTable(rd *round, o *order.Machine, health *order.Health, pools *poolTable) *offerTable {
 	return &offerTable{
 		round: rd, order: o, health: health, pools: pools,
-		told:  make(map[order.Subqueue]map[identity.UUID]bool),
-		lacks: make(map[need]*lack),
-		since: make(map[order.Subqueue]time.Time),
-		full:  make(map[recipient]time.Time),
+		told:    make(map[order.Subqueue]map[identity.UUID]bool),
+		refused: make(map[need]*refusals),
+		since:   make(map[order.Subqueue]time.Time),
+		full:    make(map[recipient]time.Time),
 	}
 }
 
@@ -60,8 +60,8 @@ type need struct {
 	endpoint string
 }
 
-// A lack says which actors have refused a need.
-type lack struct {
+// refusals says which actors have refused a need.
+type refusals struct {
 	actors map[identity.UUID]time.Time // When each has last said so.
 	since  time.Time                   // Since when all actors of the name have, or zero.
 	why    string
@@ -110,20 +110,20 @@ func (pt *poolTable) takerFor(node identity.NodeID) identity.NodeID {
 	return node
 }
 
-// announce tells actors of the runs that they do not know of. If chores are due, it goes through all subqueues.
-func (ot *offerTable) announce(isDue bool) {
-	if isDue {
+// announce tells actors of the runs that they do not know of. If maintenance is due, it goes through all subqueues.
+func (ot *offerTable) announce(isMaintenanceDue bool) {
+	if isMaintenanceDue {
 		maps.DeleteFunc(ot.since, func(subqueue order.Subqueue, _ time.Time) bool { return !ot.order.HasReady(subqueue) })
 		maps.DeleteFunc(ot.full, func(_ recipient, said time.Time) bool { return ot.round.now.Sub(said) > fullTimeout })
 	}
-	for _, subqueue := range ot.order.Subqueues(!isDue) {
+	for _, subqueue := range ot.order.Subqueues(!isMaintenanceDue) {
 		told, actors := ot.told[subqueue], ot.pools.actorsOf(subqueue.Actor)
 		actors = slices.DeleteFunc(slices.Clone(actors), func(a identity.ActorID) bool { return told[a.UUID] })
 		if len(actors) == 0 {
 			continue
 		}
 		ready, most := ot.order.Ready(subqueue), math.MaxInt
-		if !isDue { // Those that were told before will learn of the new runs when they ask.
+		if !isMaintenanceDue { // Those that were told before will learn of the new runs when they ask.
 			most = max(firstOffers, ot.offerFor(identity.ActorID{}, subqueue, ready).Runs)
 			rand.Shuffle(len(actors), func(i, j int) { actors[i], actors[j] = actors[j], actors[i] })
 		}
@@ -153,7 +153,7 @@ func (ot *offerTable) offerFor(a identity.ActorID, subqueue order.Subqueue, read
 		if needs.Avoid != "" && needs.Avoid == a.Node.Name {
 			continue
 		}
-		if l := ot.lacks[need{subqueue, name}]; l == nil || ot.round.now.Sub(l.actors[a.UUID]) >= lackTimeout {
+		if l := ot.refused[need{subqueue, name}]; l == nil || ot.round.now.Sub(l.actors[a.UUID]) >= refusalTimeout {
 			o.Endpoints = append(o.Endpoints, endpoint)
 			o.Runs += n
 		}
@@ -196,32 +196,32 @@ func (ot *offerTable) noteWant(w *queue.Want, isDone bool) {
 	}
 	for _, endpoint := range w.Lacks {
 		n := need{subqueue, endpoint}
-		if ot.lacks[n] == nil {
-			ot.lacks[n] = &lack{actors: make(map[identity.UUID]time.Time)}
+		if ot.refused[n] == nil {
+			ot.refused[n] = &refusals{actors: make(map[identity.UUID]time.Time)}
 		}
-		ot.lacks[n].actors[w.Actor.UUID], ot.lacks[n].why = ot.round.now, w.Why
+		ot.refused[n].actors[w.Actor.UUID], ot.refused[n].why = ot.round.now, w.Why
 	}
 }
 
 // checkRefusals finds the runs that all actors of their name refuse. It ends those whose endpoint is a typo.
-func (ot *offerTable) checkRefusals(endAll func([]identity.UUID, ending) *sweep) {
-	for n, l := range ot.lacks {
-		maps.DeleteFunc(l.actors, func(_ identity.UUID, said time.Time) bool { return ot.round.now.Sub(said) > 2*lackTimeout })
+func (ot *offerTable) checkRefusals(endAll func([]identity.UUID, ending) *bulkChange) {
+	for n, l := range ot.refused {
+		maps.DeleteFunc(l.actors, func(_ identity.UUID, said time.Time) bool { return ot.round.now.Sub(said) > 2*refusalTimeout })
 		actors := ot.pools.actorsOf(n.Actor)
 		switch {
 		case len(l.actors) == 0:
-			delete(ot.lacks, n)
+			delete(ot.refused, n)
 		case len(actors) == 0 || slices.ContainsFunc(actors, func(a identity.ActorID) bool { return l.actors[a.UUID].IsZero() }):
 			l.since = time.Time{}
 		case l.since.IsZero() || ot.pools.isLoading(n.Actor):
 			l.since = ot.round.now
-		case ot.round.now.Sub(l.since) >= lackTimeout && ot.pools.mayBeTypo(n.Actor, n.endpoint):
+		case ot.round.now.Sub(l.since) >= refusalTimeout && ot.pools.mayBeTypo(n.Actor, n.endpoint):
 			ids := ot.order.Extract(func(k *order.Kind) bool {
 				hasNeed := k.Actor == n.Actor && k.Endpoint == n.endpoint && k.Owner() == n.Owner
 				return hasNeed && !k.Held && !k.Later
 			})
 			endAll(ids, ending{state: journal.RunFailed, reason: "never begun: " + l.why})
-			delete(ot.lacks, n)
+			delete(ot.refused, n)
 		}
 	}
 }
@@ -229,7 +229,7 @@ func (ot *offerTable) checkRefusals(endAll func([]identity.UUID, ending) *sweep)
 // unserved returns for each name why all of its actors refuse some runs that could begin.
 func (ot *offerTable) unserved() map[string][]string {
 	reasons := make(map[string][]string)
-	for n, l := range ot.lacks {
+	for n, l := range ot.refused {
 		if !l.since.IsZero() && ot.order.Ready(n.Subqueue)[n.endpoint] > 0 && !slices.Contains(reasons[n.Actor], l.why) {
 			all := append(reasons[n.Actor], l.why)
 			slices.Sort(all)

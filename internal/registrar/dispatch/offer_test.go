@@ -27,7 +27,7 @@ func TestOffer_ofOneRunGoesToAFewActorsFirst(t *testing.T) {
 		if got := w.countOffers(); got != firstOffers {
 			w.Errorf("%d actors are told at once, want %d", got, firstOffers)
 		}
-		w.pass(choresEvery)
+		w.pass(maintainEvery)
 		if got := w.countOffers(); got != len(w.actors) {
 			w.Errorf("%d actors are told a second later, want all %d", got, len(w.actors))
 		}
@@ -66,7 +66,7 @@ func TestOffer_forANodeThatTakesNoRunsWaitsForAProxy(t *testing.T) {
 		w.cfg.Takers = func() map[identity.NodeID]bool { return maps.Clone(takers) }
 		a := w.join("library")
 		takers[a.Node] = false
-		w.pass(choresEvery)
+		w.pass(maintainEvery)
 		w.add(checked)
 		proxy := identity.ActorID{Node: identity.NodeID{Name: "proxy", UUID: identity.New()}}
 		takers[proxy.Node] = true

@@ -23,9 +23,9 @@ const (
 	attemptCost = 128 + maxAttemptReason // Roughly the most bytes that one of them adds to its run.
 )
 
-// An original is a run as it was assigned. It is stored as a note, because the reports of the node replace the entry of
+// A retryTemplate is a run as it was assigned. It is stored as a note, because the reports of the node replace the entry of
 // the run. A run needs one if it may be retried.
-type original struct {
+type retryTemplate struct {
 	Run     journal.Run         `cbor:"1,keyasint"`
 	Waiting *queue.Waiting      `cbor:"2,keyasint,omitempty"` // Nil if release 0.5.0 has stored only the ancestors of the run.
 	Policy  queue.Policy        `cbor:"3,keyasint"`
@@ -34,15 +34,15 @@ type original struct {
 	note *store.Note
 }
 
-// mayRetry reports whether the run has a retry left. o may be nil.
-func (o *original) mayRetry() bool { return o != nil && o.Waiting != nil }
+// mayRetry reports whether the run has a retry left. t may be nil.
+func (t *retryTemplate) mayRetry() bool { return t != nil && t.Waiting != nil }
 
-// cost returns the room that the queue keeps for the next attempt. o may be nil.
-func (o *original) cost() int64 {
-	if !o.mayRetry() {
+// cost returns the room that the queue keeps for the next attempt. t may be nil.
+func (t *retryTemplate) cost() int64 {
+	if !t.mayRetry() {
 		return 0
 	}
-	return costOf(&o.Run, o.Waiting)
+	return costOf(&t.Run, t.Waiting)
 }
 
 // A retryTable has what the assigned runs need for their next attempts. A retry cannot be refused, so the table also
@@ -51,59 +51,59 @@ type retryTable struct {
 	round    *round
 	assigned *assignmentTable
 
-	templates map[identity.UUID]*original // By run.
-	reserved  int64                       // The sum of their costs.
+	templates map[identity.UUID]*retryTemplate // By run.
+	reserved  int64                            // The sum of their costs.
 }
 
 func newRetryTable(rd *round, assigned *assignmentTable) *retryTable {
-	return &retryTable{round: rd, assigned: assigned, templates: make(map[identity.UUID]*original)}
+	return &retryTable{round: rd, assigned: assigned, templates: make(map[identity.UUID]*retryTemplate)}
 }
 
 // of returns the template of a run, or nil.
-func (rt *retryTable) of(run identity.UUID) *original { return rt.templates[run] }
+func (rt *retryTable) of(run identity.UUID) *retryTemplate { return rt.templates[run] }
 
-func (rt *retryTable) all() iter.Seq2[identity.UUID, *original] { return maps.All(rt.templates) }
+func (rt *retryTable) all() iter.Seq2[identity.UUID, *retryTemplate] { return maps.All(rt.templates) }
 
 // reservedBytes returns how much of the queue's room is kept for retries.
 func (rt *retryTable) reservedBytes() int64 { return rt.reserved }
 
 func (rt *retryTable) adopt(n *store.Note) {
-	o := &original{note: n}
-	if queue.Unmarshal(n.Data, o) != nil {
+	t := &retryTemplate{note: n}
+	if queue.Unmarshal(n.Data, t) != nil {
 		return
 	}
-	if old := rt.templates[o.Run.ID]; old == nil || old.Run.Moves <= o.Run.Moves {
-		rt.templates[o.Run.ID] = o
-		rt.reserved += o.cost() - old.cost()
+	if old := rt.templates[t.Run.ID]; old == nil || old.Run.Moves <= t.Run.Moves {
+		rt.templates[t.Run.ID] = t
+		rt.reserved += t.cost() - old.cost()
 	}
 }
 
-// remove removes the original of a run, and returns the parts of its request.
+// remove removes the retry template of a run, and returns the parts of its request.
 func (rt *retryTable) remove(run identity.UUID) (parts []identity.UUID) {
-	o := rt.templates[run]
-	if o == nil {
+	t := rt.templates[run]
+	if t == nil {
 		return nil
 	}
-	rt.round.releaseNote(o.note)
+	rt.round.releaseNote(t.note)
 	delete(rt.templates, run)
-	rt.reserved -= o.cost()
-	if o.mayRetry() {
-		return o.Waiting.Parts
+	rt.reserved -= t.cost()
+	if t.mayRetry() {
+		return t.Waiting.Parts
 	}
 	return nil
 }
 
-// resumeOriginals gives the assigned runs of a new term what only their originals have.
-func (s *queueState) resumeOriginals() {
-	for id, o := range s.retries.all() {
+// resumeRetries gives the assigned runs of a new term what only their retry templates have.
+func (s *queueState) resumeRetries() {
+	for id, t := range s.retries.all() {
 		if a := s.assigned.of(id); a != nil {
-			a.cancel = cmp.Or(a.cancel, o.Cancel)
-			s.opened(&o.Run)
+			a.cancel = cmp.Or(a.cancel, t.Cancel)
+			s.opened(&t.Run)
 		}
 	}
 }
 
-// expire removes the originals of runs that have ended between two terms.
+// expire removes the retry templates of runs that have ended between two terms.
 func (rt *retryTable) expire() (hasLeftParts bool) {
 	for id := range rt.templates {
 		if !rt.assigned.has(id) && len(rt.remove(id)) > 0 {
@@ -114,7 +114,7 @@ func (rt *retryTable) expire() (hasLeftParts bool) {
 }
 
 // prepareAttempt sets the retries and limits of the run e, which goes to the node of want. given is what that node gets.
-// It also stores the original of the run, if that needs one.
+// It also stores the retry template of the run, if that needs one.
 func (rt *retryTable) prepareAttempt(e *store.Entry, want *queue.Want, given *queue.Waiting) {
 	r, policy := &e.Record.Run, want.Defaults[given.Endpoint].Under(given.Plan)
 	setRetries(r, policy.Retries)
@@ -129,7 +129,7 @@ func (rt *retryTable) prepareAttempt(e *store.Entry, want *queue.Want, given *qu
 	enforces.Apply(r, given)
 	rt.remove(r.ID)
 	if r.MayRetry() {
-		rt.adopt(rt.round.writeNote(nil, store.NoteOriginal, queue.Marshal(original{Run: *r, Waiting: e.Waiting, Policy: policy})))
+		rt.adopt(rt.round.writeNote(nil, store.NoteOriginal, queue.Marshal(retryTemplate{Run: *r, Waiting: e.Waiting, Policy: policy})))
 	}
 }
 
@@ -142,18 +142,18 @@ func setRetries(r *journal.Run, retries int) {
 
 // forbid stores the cancel of an assigned run that may be retried (Q15).
 func (rt *retryTable) forbid(run identity.UUID, c *journal.KeptCancel) {
-	o, a := rt.templates[run], rt.assigned.of(run)
-	if a == nil || !o.mayRetry() || o.Cancel != nil {
+	t, a := rt.templates[run], rt.assigned.of(run)
+	if a == nil || !t.mayRetry() || t.Cancel != nil {
 		return
 	}
-	o.Cancel = cancelFor(run, c)
-	rt.adopt(rt.round.writeNote(o.note, store.NoteOriginal, queue.Marshal(o)))
-	rt.assigned.cancelLater(run, o.Cancel)
+	t.Cancel = cancelFor(run, c)
+	rt.adopt(rt.round.writeNote(t.note, store.NoteOriginal, queue.Marshal(t)))
+	rt.assigned.cancelLater(run, t.Cancel)
 }
 
-// conclude stores the end of an attempt as that of its run, or queues the next attempt. It reports whether the run goes
+// endAttempt stores the end of an attempt as that of its run, or queues the next attempt. It reports whether the run goes
 // on, also for a repeat of an earlier end (Q14). The round has read the run if that has retries.
-func (s *queueState) conclude(end *store.Entry) (isRetried bool) {
+func (s *queueState) endAttempt(end *store.Entry) (isRetried bool) {
 	r := &end.Record.Run
 	stored, a := s.round.runAt(r.ID), s.assigned.of(r.ID)
 	if stored != nil && stored.Record.Run.Attempts != nil && stored.Record.Run.Moves > r.Moves {
@@ -163,37 +163,37 @@ func (s *queueState) conclude(end *store.Entry) (isRetried bool) {
 		s.round.write(store.Merge(s.round.entries[r.ID], end))
 		return false
 	}
-	o := s.retries.of(r.ID)
-	if o != nil && r.Attempt <= o.Run.Attempt { // After a restore, it may be of an earlier attempt.
-		r.Inherit(&o.Run)
+	t := s.retries.of(r.ID)
+	if t != nil && r.Attempt <= t.Run.Attempt { // After a restore, it may be of an earlier attempt.
+		r.Inherit(&t.Run)
 	}
 	isCanceled := a.cancel != nil || s.markers.cancelOf(r) != nil
 	r.Drained = r.Drained && !isCanceled
 	merged := store.Merge(stored, end) // The answers of this round must agree with the store.
 	wasOpen := stored != nil && stored.IsOpen()
-	if isCanceled || !wasOpen || !o.wantsRetry(end.Record) {
+	if isCanceled || !wasOpen || !t.wantsRetry(end.Record) {
 		s.round.write(merged)
 		s.finish(a, end.Record)
 		return false
 	}
 	s.noteHealth(a, end.Record)
 	s.retries.keepAttempt(merged.Record)
-	next := s.retries.nextAttempt(o, merged.Record)
+	next := s.retries.nextAttempt(t, merged.Record)
 	next.Restored = stored.Restored // That attempt, or a cancel, may have come since the backup (Q7).
 	s.requeue(next)
 	return true
 }
 
-// wantsRetry reports whether an attempt follows end, unless the run is canceled. o may be nil.
-func (o *original) wantsRetry(end *journal.RunRecord) bool {
+// wantsRetry reports whether an attempt follows end, unless the run is canceled. t may be nil.
+func (t *retryTemplate) wantsRetry(end *journal.RunRecord) bool {
 	r := &end.Run
-	if !o.mayRetry() || end.NoRetry || r.Moves != o.Run.Moves+queue.ReportVersionStep {
+	if !t.mayRetry() || end.NoRetry || r.Moves != t.Run.Moves+queue.ReportVersionStep {
 		return false
 	}
 	if r.State == journal.RunLost && r.Ended.IsZero() { // It is known only from a backup.
 		return false
 	}
-	return o.Policy.Covers(r) || r.State == journal.RunFailed && end.RetryIn > 0
+	return t.Policy.Covers(r) || r.State == journal.RunFailed && end.RetryIn > 0
 }
 
 // keepAttempt stores the record of an attempt that was not the last.
@@ -204,11 +204,11 @@ func (rt *retryTable) keepAttempt(end *journal.RunRecord) {
 	rt.round.write(&store.Entry{Note: &store.Note{ID: queue.AttemptID(r.ID, r.Attempt), Kind: store.NoteAttempt, Owner: r.By, Data: queue.Marshal(record)}})
 }
 
-// nextAttempt returns the entry with which the run of o waits again after end.
-func (rt *retryTable) nextAttempt(o *original, end *journal.RunRecord) *store.Entry {
-	r, w := o.Run, *o.Waiting
+// nextAttempt returns the entry with which the run of t waits again after end.
+func (rt *retryTable) nextAttempt(t *retryTemplate, end *journal.RunRecord) *store.Entry {
+	r, w := t.Run, *t.Waiting
 	w.Plan = cmp.Or(w.Plan, new(queue.Plan))
-	w.Pause, w.Avoid = o.Policy.Pause(r.Attempt, rand.Float64()), r.Actor.Node.Name
+	w.Pause, w.Avoid = t.Policy.Pause(r.Attempt, rand.Float64()), r.Actor.Node.Name
 	switch {
 	case end.Run.State == journal.RunLost:
 		w.Pause = max(w.Pause, lostPause)
@@ -244,7 +244,7 @@ func (s *queueState) lose(l *queue.Loss) (a queue.Answer) {
 			break
 		}
 		if e := s.round.runAt(id); e != nil && e.IsOpen() && e.Record.Run.Node.UUID == l.Node {
-			s.conclude(e.Lose(s.round.now, l.How))
+			s.endAttempt(e.Lose(s.round.now, l.How))
 			a.Count++
 		}
 	}

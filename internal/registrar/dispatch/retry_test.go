@@ -21,7 +21,7 @@ func (w *world) begins(a identity.ActorID, id identity.UUID) journal.Run {
 	w.Helper()
 	run := w.takes(a, id)[0]
 	w.put(w.report(run, journal.RunRunning))
-	w.pass(choresEvery)
+	w.pass(maintainEvery)
 	return run
 }
 
@@ -174,7 +174,7 @@ func TestRetry_Q15NeverFollowsACancel(t *testing.T) {
 			w.round(w.ends(run, journal.RunFailed), cancel(run.ID))
 			w.is(journal.RunCanceled, run.ID)
 		}
-		w.pass(2 * keepMark)
+		w.pass(2 * keepMarker)
 		if s := w.queueState; len(s.retries.templates)+len(s.markers.byKey)+s.memory() > 0 {
 			w.Errorf("it keeps %v, %v and %d bytes", s.retries.templates, s.markers, s.memory())
 		}
@@ -254,7 +254,7 @@ func TestRetry_Q14SkipsARunThatIsLostOnlyByABackup(t *testing.T) {
 				w.add(retries(1, queue.OnLost), withLease)
 				run := w.takesWith(w.join("a", "job"), withShim)
 				w.put(w.report(run, journal.RunRunning))
-				w.pass(choresEvery)
+				w.pass(maintainEvery)
 				restore := w.backup()
 				lose(w, run)
 				w.is(journal.RunQueued, run.ID)

@@ -22,7 +22,7 @@ const (
 	roundBytes    = 2 << 20 // Of the requests.
 	roundRuns     = 256     // How many runs it ends.
 	roundAssigned = 96      // How many it assigns. Each may have 80 KB.
-	// roundWritten is the bytes of writes after which sweeps wait for the next round.
+	// roundWritten is the bytes of writes after which bulk changes wait for the next round.
 	roundWritten = 4 << 20
 )
 
@@ -33,12 +33,12 @@ type queueState struct {
 	cfg   *Config
 	round *round
 
-	order    *order.Machine
-	detector *detector.Machine
-	health   order.Health
-	usage    usage
-	chores   chores
-	warned   bool // It has said that the queue does not last.
+	order       *order.Machine
+	detector    *detector.Machine
+	health      order.Health
+	usage       usage
+	maintenance maintenance
+	warned      bool // It has said that the queue does not last.
 
 	uniques   uniques
 	ancestry  *tree.Index
@@ -64,8 +64,8 @@ type queueState struct {
 // A leader term reuses one value for all of its rounds.
 type round struct {
 	term       LeaderTerm
-	ahead      ahead     // It outlasts the round.
-	senderTime time.Time // When the latest request was sent, by the clock of its sender.
+	ahead      prefetchCache // It outlasts the round.
+	senderTime time.Time     // When the latest request was sent, by the clock of its sender.
 
 	now     time.Time                      // When the round began.
 	entries map[identity.UUID]*store.Entry // Those that were read or written; nil for an id that has none.
@@ -121,12 +121,12 @@ func (s *queueState) load(ctx context.Context) error {
 	err := s.readOpen(ctx, s.adopt)
 	s.order.Loaded()
 	s.losses.loadCheckpoint()
-	s.resumeOriginals()
+	s.resumeRetries()
 	s.resumeTrees()
 	s.readers.grantGrace()
 	// A run of a group may just have been lost, and its pause is not stored (Q8).
-	s.chores.resumeGroups = s.order.PauseGroups()
-	s.chores.resumeAt = s.round.now.Add(lostPause)
+	s.maintenance.resumeGroups = s.order.PauseGroups()
+	s.maintenance.resumeAt = s.round.now.Add(lostPause)
 	return err
 }
 
@@ -142,8 +142,8 @@ func (s *queueState) readOpen(ctx context.Context, yield func(*store.Entry)) err
 		yield(e)
 		use(e.Waiting)
 	})
-	for _, o := range s.retries.all() {
-		use(o.Waiting)
+	for _, t := range s.retries.all() {
+		use(t.Waiting)
 	}
 	for _, e := range s.round.writes {
 		use(e.Waiting)
@@ -170,7 +170,7 @@ func (s *queueState) adopt(e *store.Entry) {
 		s.order.Work(orderOf(e))
 		s.track(e)
 	case e.Waiting != nil:
-		s.wait(e)
+		s.enqueue(e)
 	}
 }
 
@@ -178,11 +178,11 @@ func (s *queueState) adopt(e *store.Entry) {
 func (s *queueState) run(ctx context.Context, in *inbox) error {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
-	alarm := time.NewTimer(choresEvery)
+	alarm := time.NewTimer(maintainEvery)
 	defer alarm.Stop()
 	for {
 		var calls []*call
-		isDue := false
+		isMaintenanceDue := false
 		select {
 		case c := <-in.calls:
 			calls = in.gather(c)
@@ -190,7 +190,7 @@ func (s *queueState) run(ctx context.Context, in *inbox) error {
 			s.applyNodeReport(v)
 			continue
 		case <-timer.C:
-			isDue = true
+			isMaintenanceDue = true
 		case <-alarm.C:
 		case <-s.needsRound():
 			if len(in.calls) > 0 {
@@ -201,10 +201,10 @@ func (s *queueState) run(ctx context.Context, in *inbox) error {
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}
-		if err := s.step(ctx, calls, isDue); err != nil {
+		if err := s.step(ctx, calls, isMaintenanceDue); err != nil {
 			return err
 		}
-		if next, isSooner := s.nextChores(); isDue || isSooner {
+		if next, isSooner := s.nextMaintenance(); isMaintenanceDue || isSooner {
 			timer.Reset(next)
 		}
 		if at, ok := s.alarms.next(); ok {
@@ -224,9 +224,9 @@ func (in *inbox) gather(first *call) []*call {
 	return calls
 }
 
-// step does one round: it reads what calls need, handles them, assigns runs, commits, and only then answers. isDue says
-// that the timer of the chores has fired. An error ends the term.
-func (s *queueState) step(ctx context.Context, calls []*call, isDue bool) error {
+// step does one round: it reads what calls need, handles them, assigns runs, commits, and only then answers. isMaintenanceDue says
+// that the timer of the maintenance has fired. An error ends the term.
+func (s *queueState) step(ctx context.Context, calls []*call, isMaintenanceDue bool) error {
 	s.round.begin(time.Now())
 	s.detector.Advance(s.round.now)
 	var named []identity.UUID
@@ -240,13 +240,13 @@ func (s *queueState) step(ctx context.Context, calls []*call, isDue bool) error 
 	if err := s.round.read(ctx, named); err != nil {
 		return err
 	}
-	if err := s.prepare(ctx, calls, isDue); err != nil {
+	if err := s.prepare(ctx, calls, isMaintenanceDue); err != nil {
 		return err
 	}
 	for _, c := range calls {
 		s.handle(c)
 	}
-	if err := s.schedules.serve(ctx, calls, isDue); err != nil {
+	if err := s.schedules.serve(ctx, calls, isMaintenanceDue); err != nil {
 		return err
 	}
 	if err := s.trees.storeLinks(ctx); err != nil {
@@ -269,12 +269,12 @@ func (s *queueState) step(ctx context.Context, calls []*call, isDue bool) error 
 	if err := s.round.commit(ctx, needsProof); err != nil {
 		return err
 	}
-	s.tell(calls, isDue)
+	s.sendResults(calls, isMaintenanceDue)
 	return nil
 }
 
 // prepare reads what else calls need, and does what is due without them.
-func (s *queueState) prepare(ctx context.Context, calls []*call, isDue bool) error {
+func (s *queueState) prepare(ctx context.Context, calls []*call, isMaintenanceDue bool) error {
 	if err := s.keys.read(ctx, calls); err != nil {
 		return err
 	}
@@ -284,8 +284,8 @@ func (s *queueState) prepare(ctx context.Context, calls []*call, isDue bool) err
 	if err := s.waits.resolveDue(ctx); err != nil {
 		return err
 	}
-	if isDue {
-		if err := s.doChores(ctx); err != nil {
+	if isMaintenanceDue {
+		if err := s.maintain(ctx); err != nil {
 			return err
 		}
 	}
@@ -354,7 +354,7 @@ func (s *queueState) handle(c *call) {
 	case queue.Fetch:
 		c.answer = s.parts.fetch(r.Part)
 	case *queue.Exchange:
-		c.answer = s.settle(r)
+		c.answer = s.applyReports(r)
 	case queue.CancelRuns:
 		c.answer = s.cancel(r.Cancel)
 	case queue.Release:
@@ -418,15 +418,15 @@ func (rd *round) commit(ctx context.Context, hasAnswers bool) error {
 	return rd.term.Commit(ctx, slices.Collect(maps.Values(rd.writes)))
 }
 
-// tell sends the answers and the notices of a round that is committed.
-func (s *queueState) tell(calls []*call, isDue bool) {
+// sendResults sends the answers and the notices of a round that is committed.
+func (s *queueState) sendResults(calls []*call, isMaintenanceDue bool) {
 	for _, c := range calls {
 		if c.reply != "" {
 			s.cfg.answer(c.reply, c.answer)
 		}
 	}
-	s.readers.wake(isDue)
-	s.offers.announce(isDue)
+	s.readers.wake(isMaintenanceDue)
+	s.offers.announce(isMaintenanceDue)
 	for node, n := range s.round.notices {
 		_ = s.cfg.Bus.Publish(queue.NoticeSubject(s.cfg.Realm, node), "", queue.Marshal(n)) // A notice is repeated while it holds.
 	}
@@ -441,13 +441,13 @@ func (rd *round) noticeFor(node identity.NodeID) *queue.Notice {
 }
 
 // revise returns a copy of the run e that may be changed, and whose Moves are higher by moves.
-func revise(e *store.Entry, moves int) *store.Entry {
+func revise(e *store.Entry, step int) *store.Entry {
 	next := *e
 	next.Record, next.Age = new(*e.Record), 0
 	if e.Waiting != nil {
 		next.Waiting = new(*e.Waiting)
 	}
-	next.Record.Run.Moves += moves
+	next.Record.Run.Moves += step
 	return &next
 }
 

@@ -84,7 +84,7 @@ func TestExchange_Q3_aNodeLearnsOfTheRunsOfALostAnswer(t *testing.T) {
 		id := w.add()
 		w.fails = afterWrite
 		w.ask(wants(a, 1))
-		w.pass(choresEvery)
+		w.pass(maintainEvery)
 		told := w.notice(a).Unbegun
 		asked := w.ask(&queue.Exchange{Node: a.Node, IsUnsure: true}).Unbegun
 		if len(told) != 1 || len(asked) != 1 || told[0] != asked[0] {
@@ -117,7 +117,7 @@ func TestCancel_Q5_holdsForARunThatItsNodeReturns(t *testing.T) {
 		w.ask(cancels(run.ID))
 		w.is(journal.RunQueued, run.ID)
 		w.newTerm()
-		w.pass(choresEvery)
+		w.pass(maintainEvery)
 		if n := w.notice(a); len(n.Cancels) != 1 || n.Unbegun[0].Version != run.Moves {
 			w.Errorf("the node is told %+v, want the cancel and the assignment", n)
 		}
@@ -168,9 +168,9 @@ func TestGroup_Q8_pausesAfterALostRun(t *testing.T) {
 		first, second := w.add(inGroup), w.add(inGroup)
 		lost := w.ends(w.takes(a, first)[0], journal.RunLost)
 		w.round(lost, lost)
-		w.pass(lostPause - choresEvery)
+		w.pass(lostPause - maintainEvery)
 		w.takes(a)
-		w.pass(choresEvery)
+		w.pass(maintainEvery)
 		w.takes(a, second)
 	})
 }
@@ -181,9 +181,9 @@ func TestGroup_Q8_pausesAcrossANewTerm(t *testing.T) {
 		first, second := w.add(inGroup), w.add(inGroup)
 		w.ask(w.ends(w.takes(a, first)[0], journal.RunLost))
 		w.newTerm()
-		w.pass(lostPause - choresEvery)
+		w.pass(lostPause - maintainEvery)
 		w.takes(a, w.add())
-		w.pass(choresEvery)
+		w.pass(maintainEvery)
 		w.takes(a, second)
 	})
 }
@@ -230,7 +230,7 @@ func TestRequest_Q9_isRemovedWhenItsRunBeginsOrEnds(t *testing.T) {
 		w.pass(2 * keepLoose)
 		w.hasParts(3)
 		w.put(w.report(runs[0], journal.RunRunning))
-		w.pass(choresEvery)
+		w.pass(maintainEvery)
 		w.hasParts(2)
 		w.round(w.ends(runs[1], journal.RunOK), cancels(waiting))
 		w.hasParts(0)

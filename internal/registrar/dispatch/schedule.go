@@ -25,11 +25,11 @@ type scheduleTable struct {
 	pools  *poolTable
 	addRun func(*queue.Add) queue.Answer
 
-	all      map[queue.ScheduleKey]*schedule
-	declared map[identity.NodeID]*declaration
-	hasNews  bool            // A node has declared schedules since the last chores.
-	removals []identity.UUID // The ids of the latest requests that have removed one.
-	replaced []*store.Note   // Older notes of the same schedules. There are some only after stores were merged.
+	all                map[queue.ScheduleKey]*schedule
+	declared           map[identity.NodeID]*declaration
+	hasNewDeclarations bool            // A node has declared schedules since the last maintenance.
+	removals           []identity.UUID // The ids of the latest requests that have removed one.
+	replaced           []*store.Note   // Older notes of the same schedules. There are some only after stores were merged.
 }
 
 func newScheduleTable(cfg *Config, rd *round, pools *poolTable, addRun func(*queue.Add) queue.Answer) *scheduleTable {
@@ -139,9 +139,9 @@ func (c *schedule) isDue(now time.Time) bool {
 	return !tick.IsZero() && !tick.After(now)
 }
 
-// serve handles the calls that declare, change or pause schedules, and removes replaced notes. If chores are due,
+// serve handles the calls that declare, change or pause schedules, and removes replaced notes. If maintenance is due,
 // it also follows the declarations of pools, and queues the runs of ticks.
-func (st *scheduleTable) serve(ctx context.Context, calls []*call, isDue bool) (err error) {
+func (st *scheduleTable) serve(ctx context.Context, calls []*call, isMaintenanceDue bool) (err error) {
 	for _, n := range st.replaced {
 		st.round.releaseNote(n)
 	}
@@ -160,7 +160,7 @@ func (st *scheduleTable) serve(ctx context.Context, calls []*call, isDue bool) (
 			}
 		}
 	}
-	if !isDue {
+	if !isMaintenanceDue {
 		return nil
 	}
 	st.followDeclarations()

@@ -21,7 +21,7 @@ const (
 
 // answer carries out r.
 func (st *scheduleTable) answer(ctx context.Context, r *queue.ScheduleRequest) (queue.Answer, error) {
-	if st.hasNews { // The client may just have started that pool.
+	if st.hasNewDeclarations { // The client may just have started that pool.
 		st.pools.invalidateActors()
 		st.followDeclarations()
 	}

@@ -25,12 +25,12 @@ func (st *scheduleTable) noteDeclared(d *queue.Declared) {
 	pending := maps.Clone(d.Pools)
 	maps.DeleteFunc(pending, func(_ string, all []queue.Schedule) bool { return len(all) == 0 })
 	st.declared[d.Node] = &declaration{pools: d.Pools, pending: pending, heard: st.round.now}
-	st.hasNews = true
+	st.hasNewDeclarations = true
 }
 
 // followDeclarations adds, changes and removes schedules as the pools declare them that are up.
 func (st *scheduleTable) followDeclarations() {
-	st.hasNews = false
+	st.hasNewDeclarations = false
 	for node, d := range st.declared {
 		if st.round.now.Sub(d.heard) > declareWithin {
 			delete(st.declared, node)
@@ -85,18 +85,18 @@ func (st *scheduleTable) updateDeclared(c *schedule) {
 	}
 }
 
-// A poll is what the live nodes with the pool of a schedule say about it.
-type poll struct {
+// A declarationCheck is what the live nodes with the pool of a schedule say about it.
+type declarationCheck struct {
 	isUp        bool            // There is such a node.
 	isConfirmed bool            // One declares it as it is.
 	isUnsure    bool            // One has said nothing yet.
 	changed     *queue.Schedule // What one declares in its place.
 }
 
-func (p poll) mayDeclare() bool { return p.isConfirmed || p.isUnsure || p.changed != nil }
+func (p declarationCheck) mayDeclare() bool { return p.isConfirmed || p.isUnsure || p.changed != nil }
 
 // compareDeclarations compares c with what the nodes of its pool have last declared. It sends nothing.
-func (st *scheduleTable) compareDeclarations(c *schedule) (p poll) {
+func (st *scheduleTable) compareDeclarations(c *schedule) (p declarationCheck) {
 	pool := c.Template.Record.Run.Actor.Name
 	for _, a := range st.pools.actorsOf(pool) {
 		p.isUp = true

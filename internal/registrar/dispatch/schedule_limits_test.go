@@ -40,7 +40,7 @@ func TestSchedule_S1TicksThatExceedARoundFireInTheNext(t *testing.T) {
 		if got := w.status().Queues[0].Waiting; got == 0 || got >= n {
 			w.Errorf("one round queues %d of %d runs, want only some", got, n)
 		}
-		w.live(2 * choresEvery)
+		w.live(2 * maintainEvery)
 		w.hasTicks(slices.Repeat([]int{1}, n)...)
 	})
 }

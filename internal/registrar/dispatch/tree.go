@@ -15,8 +15,8 @@ import (
 const (
 	// Limit (runs): Open runs that have parents: {bytes} of a registrar's memory, besides the room of the queue. The start
 	// gets status 429; the last eighth is kept for trees with fewer than {smallTree} open runs.
-	maxForest = 256 << 20
-	smallTree = 1024
+	maxAncestry = 256 << 20
+	smallTree   = 1024
 	// joinWithin is how long a run that starts without the queue counts for its tree before the store has it.
 	joinWithin = 10 * time.Second
 )
@@ -63,7 +63,7 @@ func (tt *treeTable) setAncestors(r *journal.Run) (refused queue.Answer) {
 		return m.refuse()
 	}
 	root, open := tt.sizeOf(r)
-	if size := tt.ancestry.Size(); size > maxForest || size > maxForest-maxForest/8 && open >= smallTree {
+	if size := tt.ancestry.Size(); size > maxAncestry || size > maxAncestry-maxAncestry/8 && open >= smallTree {
 		return refusal(queue.Full, "the queue is full: trees have too many open runs, and that of %v has %d; wait, or cancel a tree", root, open)
 	}
 	return refused
@@ -124,7 +124,7 @@ func (tt *treeTable) below(roots []identity.UUID, owner string) []identity.UUID 
 }
 
 // cancelTree begins the cancel of t, if it asks for one (Q18). It marks the roots, passes the cancel to the runs on nodes,
-// and leaves the waiting ones to a sweep.
+// and leaves the waiting ones to a bulk change.
 func (s *queueState) cancelTree(t *queue.Tree, roots []identity.UUID) (a queue.Answer) {
 	owner := s.trees.ownerOf(t)
 	switch {
@@ -140,30 +140,30 @@ func (s *queueState) cancelTree(t *queue.Tree, roots []identity.UUID) (a queue.A
 	if s.round.ownRun(t.Root, owner) != nil {
 		s.stopRun(s.round.runAt(t.Root), c)
 	}
-	w := &sweep{key: c.ID, cancel: c, apply: func(e *store.Entry) bool { return s.cancelOne(e, c) }}
+	change := &bulkChange{key: c.ID, cancel: c, apply: func(e *store.Entry) bool { return s.cancelOne(e, c) }}
 	for _, id := range s.trees.below(roots, owner) {
 		if given := s.assigned.of(id); given == nil {
-			w.ids = append(w.ids, id)
+			change.ids = append(change.ids, id)
 		} else if s.assigned.cancelNow(given, c) {
-			w.count++
+			change.count++
 		}
 	}
-	s.bulk.extractAndStart(w)
+	s.bulk.extractAndStart(change)
 	return a
 }
 
-// extractAndStart takes the runs of w out of the order, and adds w.
-func (bt *bulkTable) extractAndStart(w *sweep) {
-	slices.SortFunc(w.ids, compareIDs) // The store has neighbors on one page.
-	bt.order.RemoveAll(w.ids)
-	bt.start(w)
+// extractAndStart takes the runs of change out of the order, and adds change.
+func (bt *bulkTable) extractAndStart(change *bulkChange) {
+	slices.SortFunc(change.ids, compareIDs) // The store has neighbors on one page.
+	bt.order.RemoveAll(change.ids)
+	bt.start(change)
 }
 
-// resumeTrees goes on with the cancels of trees that an earlier term has begun. The chores reach the runs on nodes.
+// resumeTrees goes on with the cancels of trees that an earlier term has begun. Maintenance reaches the runs on nodes.
 func (s *queueState) resumeTrees() {
 	ids := s.ancestry.Below(func(r tree.Root) bool { return s.markers.findTree(r.Owner, r.ID) != nil })
 	ids = slices.DeleteFunc(ids, func(id identity.UUID) bool { return s.assigned.has(id) })
-	s.bulk.extractAndStart(&sweep{ids: ids, apply: func(e *store.Entry) bool {
+	s.bulk.extractAndStart(&bulkChange{ids: ids, apply: func(e *store.Entry) bool {
 		c := s.markers.cancelOf(&e.Record.Run)
 		return c != nil && s.cancelOne(e, c)
 	}})

@@ -50,7 +50,7 @@ func TestTree_Q18IsCanceledThroughEndedParentsCallsAndTerms(t *testing.T) {
 		w.ask(returns(returned))
 		w.is(journal.RunCanceled, ids...)
 		w.is(journal.RunQueued, sibling, foreign)
-		w.pass(2 * keepMark)
+		w.pass(2 * keepMarker)
 		if got := w.notice(a).Cancels; len(got) != 1 || got[0].Run != working.ID {
 			w.Errorf("the node gets the cancels %+v, want that of %v", got, working.ID)
 		}
@@ -143,12 +143,12 @@ func TestTree_Q18StaysCanceledAmongTooManyCancels(t *testing.T) {
 		root := w.begins(w.join("a", "job"), w.add())
 		w.ask(cancelsTree(root.ID))
 		w.pass(time.Second)
-		for range maxMarks {
+		for range maxMarkers {
 			w.queueState.markers.add(&queue.Cancel{ID: identity.New(), Batch: identity.New(), Owner: "bob"}, false, nil)
 		}
 		w.expect(queue.Stopped, start(under(root.ID)))
-		if got := len(w.queueState.markers.byCancel); got != maxMarks {
-			w.Errorf("it keeps %d marks, want %d", got, maxMarks)
+		if got := len(w.queueState.markers.byCancel); got != maxMarkers {
+			w.Errorf("it keeps %d marks, want %d", got, maxMarkers)
 		}
 	})
 }
@@ -192,15 +192,15 @@ func TestTree_theLastEighthOfTheMemoryIsKeptForSmallTrees(t *testing.T) {
 		// Starts would take too long. The longest lineages fill the forest with the fewest runs.
 		long := journal.Lineage(strings.Repeat(string(journal.Lineage("").With(large)), 2*journal.LineageEnd-1))
 		fill := func(size int) {
-			for forest := w.queueState.ancestry; forest.Size() <= size; {
+			for index := w.queueState.ancestry; index.Size() <= size; {
 				id := identity.New()
-				forest.Add(id, "alice", long+journal.Lineage("").With(id))
+				index.Add(id, "alice", long+journal.Lineage("").With(id))
 			}
 		}
-		fill(maxForest - maxForest/8)
+		fill(maxAncestry - maxAncestry/8)
 		w.expect(queue.Full, start(under(large)))
 		w.add(under(small))
-		fill(maxForest)
+		fill(maxAncestry)
 		w.expect(queue.Full, start(under(small)))
 		w.add()
 	})

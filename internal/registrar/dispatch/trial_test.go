@@ -115,7 +115,7 @@ func (t *trial) act() {
 			t.decide(id, journal.RunCanceled)
 		}
 	default:
-		t.pass(choresEvery)
+		t.pass(maintainEvery)
 	}
 }
 

@@ -40,7 +40,7 @@ func (rt *readerTable) grantGrace() {
 func (rt *readerTable) attend(e *store.Entry, w *queue.Await, until time.Time) {
 	isCut := w.Gateway != "" && w.Left == 0 // That holds if this is the last request.
 	rt.due[e.ID()] = &attendance{
-		clock: unattended.Start(e.Waiting.Unattended, isCut), counted: until.Add(choresEvery),
+		clock: unattended.Start(e.Waiting.Unattended, isCut), counted: until.Add(maintainEvery),
 		gateway: w.Gateway, hasVanished: w.Left == queue.Vanished,
 	}
 }
@@ -123,7 +123,7 @@ func (s *queueState) cancelUnattended() {
 		return
 	}
 	by := identity.ActorID{Name: s.cfg.Name, UUID: identity.New()}
-	s.bulk.start(&sweep{ids: ids, apply: func(e *store.Entry) bool {
+	s.bulk.start(&bulkChange{ids: ids, apply: func(e *store.Entry) bool {
 		if isQueued(e) && !s.readers.hasTimeLeft(e.ID()) {
 			s.end(e, ending{state: journal.RunCanceled, canceller: by, reason: fmt.Sprintf("nobody was attached for %v", e.Waiting.Unattended)})
 		}

@@ -86,7 +86,7 @@ func TestUnattended_aRunWithAReaderKeepsItsWholeLimit(t *testing.T) {
 		a, id := w.join("a", "job"), w.add(needsReader(limit, ""))
 		for range 5 {
 			w.ask(&queue.Await{Run: id, Attached: true})
-			w.pass(choresEvery)
+			w.pass(maintainEvery)
 		}
 		if got := w.ask(wants(a, 1)).Assigned; len(got) != 1 || got[0].Waiting.Unattended != limit {
 			w.Errorf("the node gets %+v, want the run with a limit of %v", got, limit)

@@ -34,7 +34,7 @@ func (d *Dispatcher) Tell(v NodeReport) bool {
 	}
 }
 
-// applyNodeReport applies v. Its runs may be out of date, which the next chores correct before any verdict.
+// applyNodeReport applies v. Its runs may be out of date, which the next maintenance corrects before any verdict.
 func (s *queueState) applyNodeReport(v NodeReport) {
 	s.detector.Advance(time.Now())
 	s.detector.SetSilent(v.Silent)

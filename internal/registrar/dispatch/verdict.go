@@ -19,11 +19,11 @@ import (
 const (
 	// Limit (failures): Time for which an `unknown` run counts for the limit of its batch: {}. Another run begins, and
 	// the batch may exceed its limit if the node is still working.
-	countsFor = 15 * time.Minute
-	// maxProgress is of how many runs and nodes the next term learns the progress. It counts anew for the others.
-	maxProgress = 4096
+	exemptAfter = 15 * time.Minute
+	// maxCheckpointed is of how many runs and nodes the next term learns the progress. It counts anew for the others.
+	maxCheckpointed = 4096
 	// Limit (failures): Runs of silent nodes that become `lost` in one second: {}. The others follow.
-	maxVerdicts = 2048
+	maxLostAtOnce = 2048
 )
 
 // A lossMonitor connects the failure detector with the store. It tells the detector about runs and renewals of leases,
@@ -41,7 +41,7 @@ func newLossMonitor(rd *round, o *order.Machine, d *detector.Machine, assigned *
 	return &lossMonitor{round: rd, order: o, detector: d, assigned: assigned}
 }
 
-// watch tells the silence what the store has just said about the open run r, which a node has.
+// watch tells the failure detector what the store has just said about the open run r, which a node has.
 func (lm *lossMonitor) watch(r *journal.Run) {
 	run := detector.Run{ID: r.ID, Node: r.Node.UUID, Retry: max(r.Attempt-1, 0), LostAfter: r.LostAfter, KilledAfter: r.KilledAfter}
 	if r.Begun.IsZero() {
@@ -112,16 +112,16 @@ func isOverAt(node identity.NodeID, e *store.Entry) bool {
 	return isRetriedElsewhere && !e.Restored
 }
 
-// judge calls the runs lost whose nodes have been silent for too long. After countsFor, it already exempts them from the
+// loseOverdue calls the runs lost whose nodes have been silent for too long. After exemptAfter, it already exempts them from the
 // limits of their batches. s.detector has just been told what the store has.
-func (s *queueState) judge(ctx context.Context) error {
+func (s *queueState) loseOverdue(ctx context.Context) error {
 	for id, a := range s.assigned.all() {
 		silentFor, _ := s.detector.SilentFor(a.run.Node.UUID)
-		s.order.Exempt(id, silentFor >= countsFor)
+		s.order.Exempt(id, silentFor >= exemptAfter)
 	}
 	due := slices.Collect(maps.Keys(maps.Collect(s.detector.Due())))
 	lost := make(map[identity.NodeID]int)
-	for ids := range slices.Chunk(due[:min(len(due), maxVerdicts)], roundRuns) {
+	for ids := range slices.Chunk(due[:min(len(due), maxLostAtOnce)], roundRuns) {
 		if s.round.isFull() {
 			break
 		}
@@ -153,14 +153,14 @@ func (s *queueState) loseIfDue(e *store.Entry) bool {
 	if left > 0 {
 		return false
 	}
-	verdict := e.LoseByTime(s.round.now, explain(r, cause))
-	verdict.Record.NoRetry = cause == detector.Silence // Nothing has killed its work.
-	s.conclude(verdict)
+	lost := e.LoseByTime(s.round.now, lossReason(r, cause))
+	lost.Record.NoRetry = cause == detector.Silence // Nothing has killed its work.
+	s.endAttempt(lost)
 	return true
 }
 
-// explain returns what follows the name of the node in the reason of the lost run r.
-func explain(r *journal.Run, cause detector.Cause) string {
+// lossReason returns what follows the name of the node in the reason of the lost run r.
+func lossReason(r *journal.Run, cause detector.Cause) string {
 	switch cause {
 	case detector.Lease:
 		return fmt.Sprintf("has not renewed the run's lease for %v (lost-after)", r.LostAfter)
@@ -174,7 +174,7 @@ func explain(r *journal.Run, cause detector.Cause) string {
 // adopt remembers the note of a stored checkpoint.
 func (lm *lossMonitor) adopt(n *store.Note) { lm.checkpoints = append(lm.checkpoints, n) }
 
-// loadCheckpoint gives the silence the newest progress that was stored.
+// loadCheckpoint gives the failure detector the newest progress that was stored.
 func (lm *lossMonitor) loadCheckpoint() {
 	slices.SortFunc(lm.checkpoints, func(a, b *store.Note) int { return b.Changed.Compare(a.Changed) })
 	var p detector.Checkpoint
@@ -183,11 +183,11 @@ func (lm *lossMonitor) loadCheckpoint() {
 	}
 }
 
-// saveCheckpoint stores the progress of the silence, so that a new term does not put off long timeouts and silences.
+// saveCheckpoint stores the progress of the failure detector, so that a new term does not put off long timeouts and silences.
 func (lm *lossMonitor) saveCheckpoint() {
 	spent := lm.checkpoints
 	lm.checkpoints = nil
-	if p := lm.detector.Checkpoint(expireEvery, maxProgress); len(p.Worked)+len(p.Silent) > 0 {
+	if p := lm.detector.Checkpoint(expireEvery, maxCheckpointed); len(p.Worked)+len(p.Silent) > 0 {
 		var old *store.Note
 		if len(spent) > 0 {
 			old, spent = spent[0], spent[1:]

@@ -33,10 +33,10 @@ func (w *world) takesWith(a identity.ActorID, e *queue.Enforcement) journal.Run 
 	return given[0].Run
 }
 
-// live lets time pass with all of its chores.
+// live lets time pass with all of its maintenance.
 func (w *world) live(d time.Duration) {
-	for range d / choresEvery {
-		w.pass(choresEvery)
+	for range d / maintainEvery {
+		w.pass(maintainEvery)
 	}
 }
 
@@ -98,7 +98,7 @@ func TestRenew_Q11NeedsTheTermAndNoVerdictInItsRound(t *testing.T) {
 			w.Errorf("a dispatcher without its term answers %+v", got)
 		}
 		w.live(time.Minute + detector.Margin)
-		time.Sleep(choresEvery)
+		time.Sleep(maintainEvery)
 		late := &call{request: renews(run)}
 		w.step([]*call{late}, true)
 		w.is(journal.RunLost, run.ID)
@@ -194,7 +194,7 @@ func TestBatch_Q12GoesOnBesideAnUnknownRun(t *testing.T) {
 		w.add(batch)
 		w.silence(a)
 		settles := time.Now().Add(detector.MaxSilence).Round(time.Second)
-		w.live(countsFor - time.Second)
+		w.live(exemptAfter - time.Second)
 		w.takes(b)
 		got := w.status()
 		if q, n := got.Queues[0], got.Silent[0]; !got.CountsUnknown || got.Unknown != 1 || q.Unknown != 1 || q.Behind != 3 || n.Node != a.Node || n.Behind != 3 || !n.SettlesAt.Equal(settles) {
@@ -206,7 +206,7 @@ func TestBatch_Q12GoesOnBesideAnUnknownRun(t *testing.T) {
 		w.live(time.Second)
 		w.takes(b) // With its node back, the first run counts again.
 		w.silence(a)
-		w.live(countsFor)
+		w.live(exemptAfter)
 		w.ask(w.ends(first, journal.RunOK))
 		w.takes(b, grouped)
 	})
@@ -248,7 +248,7 @@ func TestAssign_Q13KeepsALeaseFromAnOldNode(t *testing.T) {
 			w.Errorf("the offers are %+v", got)
 		}
 		w.takes(old, w.add())
-		w.live(lackTimeout + time.Second)
+		w.live(refusalTimeout + time.Second)
 		if got := w.status().Queues[0]; len(got.Unserved) != 1 {
 			w.Errorf("the queue is %+v, want a reason why the run waits", got)
 		}

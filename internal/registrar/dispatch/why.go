@@ -63,13 +63,13 @@ func (t target) wait() *journal.Wait {
 type supply struct {
 	refusing int    // They lack the endpoint, or do not allow the owner.
 	refusal  string // Why.
-	shunned  int    // These runs have failed there.
+	avoided  int    // These runs have failed there.
 	silent   int    // Their nodes do not answer, or have not yet.
 	full     int    // Their nodes are at a limit.
 	willing  int    // They would take the runs if they had a worker.
 
-	isDoubted bool // The registrar may not know all actors.
-	isLeft    bool // They have left offered runs waiting for busyAfter.
+	mayLackActors bool // The registrar may not know all actors.
+	isBacklogged  bool // They have left offered runs waiting for busyAfter.
 }
 
 // decideWait returns why a run waits that is due, or nil if that is not known.
@@ -94,20 +94,20 @@ func (s supply) wait(pool string) *journal.Wait {
 	because := func(cause, format string, args ...any) *journal.Wait {
 		return &journal.Wait{Cause: cause, Pool: pool, Text: fmt.Sprintf(format, args...)}
 	}
-	switch isMissing := s.willing+s.full+s.shunned+s.silent == 0; {
-	case isMissing && s.isDoubted:
+	switch isMissing := s.willing+s.full+s.avoided+s.silent == 0; {
+	case isMissing && s.mayLackActors:
 		return nil
 	case isMissing && s.refusing > 0:
 		return because(journal.WaitNoPool, "no machine with the pool %s takes it: %.200s", pool, s.refusal)
 	case isMissing:
 		return because(journal.WaitNoPool, "no machine has the pool %s", pool)
-	case !s.isLeft: // A free worker may be about to ask.
+	case !s.isBacklogged: // A free worker may be about to ask.
 		return nil
 	case s.willing == 0 && (s.full == 0 || s.silent > 0): // The limits of nodes do not explain it.
 		return nil
 	case s.willing == 0:
 		return because(journal.WaitLimit, "the machines with the pool %s are at their limit of runs", pool)
-	case s.full+s.shunned+s.silent+s.refusing > 0:
+	case s.full+s.avoided+s.silent+s.refusing > 0:
 		return because(journal.WaitBusy, "all workers of the pool %s that may take it are busy or starting", pool)
 	}
 	return because(journal.WaitBusy, "all workers of the pool %s are busy or starting", pool)
@@ -130,11 +130,11 @@ func (s *queueState) explainWaits(runs []queue.Waiter) []*journal.Wait {
 	return waits
 }
 
-// supplyOf counts the actors that could do the runs of n, by what keeps them from it. isDoubted says that some may be
+// supplyOf counts the actors that could do the runs of n, by what keeps them from it. mayLackActors says that some may be
 // missing.
-func (ot *offerTable) supplyOf(n need, isDoubted bool) supply {
-	since, refused := ot.since[n.Subqueue], ot.lacks[n]
-	result := supply{isDoubted: isDoubted, isLeft: !since.IsZero() && ot.round.now.Sub(since) >= busyAfter}
+func (ot *offerTable) supplyOf(n need, mayLackActors bool) supply {
+	since, refused := ot.since[n.Subqueue], ot.refused[n]
+	result := supply{mayLackActors: mayLackActors, isBacklogged: !since.IsZero() && ot.round.now.Sub(since) >= busyAfter}
 	_, needs := order.Split(n.endpoint)
 	for _, a := range ot.pools.actorsOf(n.Actor) {
 		switch {
@@ -144,7 +144,7 @@ func (ot *offerTable) supplyOf(n need, isDoubted bool) supply {
 			result.refusing++
 			result.refusal = refused.why
 		case needs.Avoid != "" && needs.Avoid == a.Node.Name, ot.health.IsSuspect(n.Subqueue, a.Node):
-			result.shunned++
+			result.avoided++
 		case !ot.full[recipient{n.Subqueue, a.UUID}].IsZero():
 			result.full++
 		default:

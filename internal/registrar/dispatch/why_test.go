@@ -70,7 +70,7 @@ func TestWhy_Q21MissesAPoolOnlyWithoutDoubt(t *testing.T) {
 	inWorld(t, func(w *world) {
 		id := w.add()
 		w.waits(id, journal.Wait{Cause: journal.WaitNoPool, Pool: "farm", Text: "no machine has the pool farm"})
-		w.doubt = "it has just started"
+		w.uncertainty = "it has just started"
 		w.waits(id, journal.Wait{})
 	})
 }

@@ -123,13 +123,13 @@ func (r recorder) Publish(subject, _ string, data []byte) error {
 type world struct {
 	*testing.T
 	memoryStore
-	cfg        Config
-	queueState *queueState
-	sent       map[string][]byte
-	actors     []identity.ActorID
-	room       int64
-	doubt      string // Why some nodes may be missing.
-	frozen     string // The name of a node that does not answer.
+	cfg         Config
+	queueState  *queueState
+	sent        map[string][]byte
+	actors      []identity.ActorID
+	room        int64
+	uncertainty string // Why some nodes may be missing.
+	frozen      string // The name of a node that does not answer.
 }
 
 func (w *world) takers() map[identity.NodeID]bool {
@@ -151,7 +151,7 @@ func inWorld(t *testing.T, test func(*world)) {
 			Store: &w.memoryStore, Bus: recorder{sent: w.sent}, Name: "r", Logger: slog.New(slog.DiscardHandler), QueueFor: []string{"farm"},
 			Actors: func(func(identity.ActorID) bool) []identity.ActorID { return w.actors },
 			Takers: w.takers,
-			Nodes:  func() (map[identity.NodeID]bool, error) { return nil, uncertain.Because(w.doubt) },
+			Nodes:  func() (map[identity.NodeID]bool, error) { return nil, uncertain.Because(w.uncertainty) },
 			Room:   func() (int64, bool) { return w.room, true },
 		}
 		w.newTerm()
@@ -199,7 +199,7 @@ func (w *world) round(requests ...queue.Request) []*queue.Answer {
 
 func (w *world) ask(r queue.Request) *queue.Answer { return w.round(r)[0] }
 
-// pass lets time pass, and then does the chores.
+// pass lets time pass, and then does the maintenance.
 func (w *world) pass(d time.Duration) {
 	time.Sleep(d)
 	w.step(nil, true)
