@@ -194,3 +194,14 @@ func (c *Config) answer(reply string, a queue.Answer) {
 	a.Level = queue.Level
 	_ = c.Bus.Publish(reply, "", queue.Marshal(a))
 }
+
+// gather returns first, and the calls that wait and fit into its round.
+func (in *inbox) gather(first *call) []*call {
+	calls, size := []*call{first}, first.size
+	for len(in.calls) > 0 && len(calls) < roundCalls && size < roundBytes {
+		c := <-in.calls
+		calls, size = append(calls, c), size+c.size
+	}
+	in.bytes.Add(int64(-size))
+	return calls
+}

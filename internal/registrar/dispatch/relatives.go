@@ -5,9 +5,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/base/spread"
 	"github.com/tandem-actors/tandem/internal/job/queue"
-	"github.com/tandem-actors/tandem/internal/registrar/dispatch/tree"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -76,38 +74,4 @@ func (s *queueState) askPast(ctx context.Context, c *call) (err error) {
 		}
 	}
 	return err
-}
-
-// ownRun returns the run with that id if the round has read it, and it has the owner of the caller by. Otherwise it
-// returns nil.
-func (rd *round) ownRun(id identity.UUID, by string) *journal.Run {
-	if e := rd.runAt(id); e != nil && spread.OwnerOf(e.Record.Run.By) == spread.OwnerOf(by) {
-		return &e.Record.Run
-	}
-	return nil
-}
-
-// opened records that r is open. It may be repeated.
-func (s *queueState) opened(r *journal.Run) {
-	s.uniques.add(r)
-	s.ancestry.Add(r.ID, spread.OwnerOf(r.By), r.Ancestors)
-}
-
-// closed records that r is over. It needs only its id, owner and batch. The targets that may have ended with it become
-// due.
-func (s *queueState) closed(r *journal.Run) {
-	s.uniques.remove(r.ID)
-	s.waits.noteEnd(r, s.ancestry.Remove(r.ID))
-}
-
-// noteEnd makes the targets due that may have ended with the run r. emptied has the trees whose last open run it was.
-func (wt *waitTable) noteEnd(r *journal.Run, emptied []tree.Root) {
-	delete(wt.shared.isOpen, r.ID)
-	for _, root := range emptied {
-		wt.review(target{ofTree, root.ID, root.Owner})
-	}
-	owner := spread.OwnerOf(r.By)
-	wt.review(target{ofRun, r.ID, owner})
-	wt.review(target{ofTree, r.ID, owner})
-	wt.review(target{ofBatch, r.Batch, owner})
 }

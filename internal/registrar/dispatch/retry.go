@@ -93,16 +93,6 @@ func (rt *retryTable) remove(run identity.UUID) (parts []identity.UUID) {
 	return nil
 }
 
-// resumeRetries gives the assigned runs of a new term what only their retry templates have.
-func (s *queueState) resumeRetries() {
-	for id, t := range s.retries.all() {
-		if a := s.assigned.of(id); a != nil {
-			a.cancel = cmp.Or(a.cancel, t.Cancel)
-			s.opened(&t.Run)
-		}
-	}
-}
-
 // expire removes the retry templates of runs that have ended between two terms.
 func (rt *retryTable) expire() (hasLeftParts bool) {
 	for id := range rt.templates {
@@ -149,39 +139,6 @@ func (rt *retryTable) forbid(run identity.UUID, c *journal.KeptCancel) {
 	t.Cancel = cancelFor(run, c)
 	rt.adopt(rt.round.writeNote(t.note, store.NoteOriginal, queue.Marshal(t)))
 	rt.assigned.cancelLater(run, t.Cancel)
-}
-
-// endAttempt stores the end of an attempt as that of its run, or queues the next attempt. It reports whether the run goes
-// on, also for a repeat of an earlier end (Q14). The round has read the run if that has retries.
-func (s *queueState) endAttempt(end *store.Entry) (isRetried bool) {
-	r := &end.Record.Run
-	stored, a := s.round.runAt(r.ID), s.assigned.of(r.ID)
-	if stored != nil && stored.Record.Run.Attempts != nil && stored.Record.Run.Moves > r.Moves {
-		return true
-	}
-	if a == nil || a.run.Node != r.Node { // The store decides.
-		s.round.write(store.Merge(s.round.entries[r.ID], end))
-		return false
-	}
-	t := s.retries.of(r.ID)
-	if t != nil && r.Attempt <= t.Run.Attempt { // After a restore, it may be of an earlier attempt.
-		r.Inherit(&t.Run)
-	}
-	isCanceled := a.cancel != nil || s.markers.cancelOf(r) != nil
-	r.Drained = r.Drained && !isCanceled
-	merged := store.Merge(stored, end) // The answers of this round must agree with the store.
-	wasOpen := stored != nil && stored.IsOpen()
-	if isCanceled || !wasOpen || !t.wantsRetry(end.Record) {
-		s.round.write(merged)
-		s.finish(a, end.Record)
-		return false
-	}
-	s.noteHealth(a, end.Record)
-	s.retries.keepAttempt(merged.Record)
-	next := s.retries.nextAttempt(t, merged.Record)
-	next.Restored = stored.Restored // That attempt, or a cancel, may have come since the backup (Q7).
-	s.requeue(next)
-	return true
 }
 
 // wantsRetry reports whether an attempt follows end, unless the run is canceled. t may be nil.
@@ -235,18 +192,4 @@ func attemptOf(end *journal.RunRecord) journal.Attempt {
 		Number: r.Attempt, Node: r.Node, Begun: r.Begun, Ended: r.Ended, State: r.State, Reason: reason,
 		Exit: r.Exit, Drained: r.Drained, Frames: end.Frames,
 	}
-}
-
-// lose ends the attempts of a node that has ended, as many as fit into the round.
-func (s *queueState) lose(l *queue.Loss) (a queue.Answer) {
-	for _, id := range l.Runs {
-		if s.round.isFull() {
-			break
-		}
-		if e := s.round.runAt(id); e != nil && e.IsOpen() && e.Record.Run.Node.UUID == l.Node {
-			s.endAttempt(e.Lose(s.round.now, l.How))
-			a.Count++
-		}
-	}
-	return a
 }

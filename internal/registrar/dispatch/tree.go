@@ -1,6 +1,7 @@
 package dispatch
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -8,7 +9,6 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/spread"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/registrar/dispatch/tree"
-	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -88,24 +88,6 @@ func (tt *treeTable) sizeOf(r *journal.Run) (root identity.UUID, open int) {
 	return root, tt.ancestry.Open(tree.Root{ID: root, Owner: spread.OwnerOf(r.By)})
 }
 
-// join adds a run that starts without the queue to the tree of its parent, so that cancels and waits include it. The
-// answer has the run with all of its ancestors, or a refusal. A run that has a state exists already, and is only shared.
-func (s *queueState) join(r *journal.Run) queue.Answer {
-	if r.State != "" {
-		s.trees.shareEarlier(r, r.ID)
-		return queue.Answer{}
-	}
-	if refused := s.trees.setAncestors(r); refused.Refusal != 0 {
-		return refused
-	}
-	if r.Ancestors != "" && s.round.entries[r.ID] == nil && !s.assigned.has(r.ID) {
-		run := journal.Run{ID: r.ID, By: r.By, Batch: r.Batch, Node: r.Node, State: journal.RunRunning, Ancestors: r.Ancestors}
-		s.assigned.addJoined(&run)
-		s.opened(&run)
-	}
-	return queue.Answer{Run: r}
-}
-
 // ownerOf returns the owner of the runs of t, or "".
 func (tt *treeTable) ownerOf(t *queue.Tree) string {
 	if e := tt.round.runAt(t.Root); e != nil && t.By == "" {
@@ -123,75 +105,17 @@ func (tt *treeTable) below(roots []identity.UUID, owner string) []identity.UUID 
 	return tt.ancestry.Below(func(r tree.Root) bool { return isRoot[r] })
 }
 
-// cancelTree begins the cancel of t, if it asks for one (Q18). It marks the roots, passes the cancel to the runs on nodes,
-// and leaves the waiting ones to a bulk change.
-func (s *queueState) cancelTree(t *queue.Tree, roots []identity.UUID) (a queue.Answer) {
-	owner := s.trees.ownerOf(t)
-	switch {
-	case t.Root == identity.UUID{} || owner == "":
-		return refusal(queue.Unknown, "the queue has no run %v", t.Root)
-	case t.Cancel == nil || s.bulk.find(t.Cancel.ID) != nil:
-		return a
+// callerBatch returns the batch of the nearest run above the new run of a, if the new one ends with the job that has
+// queued it. Otherwise it returns zero. The ancestors must be set.
+func (tt *treeTable) callerBatch(a *queue.Add) (none identity.UUID) {
+	if a.Waiting.Unattended == 0 { // It outlasts the job that has queued it.
+		return none
 	}
-	c := cancelFor(identity.UUID{}, t.Cancel)
-	marked := *c
-	marked.Owner = owner
-	s.markers.add(&marked, true, roots)
-	if s.round.ownRun(t.Root, owner) != nil {
-		s.stopRun(s.round.runAt(t.Root), c)
-	}
-	change := &bulkChange{key: c.ID, cancel: c, apply: func(e *store.Entry) bool { return s.cancelOne(e, c) }}
-	for _, id := range s.trees.below(roots, owner) {
-		if given := s.assigned.of(id); given == nil {
-			change.ids = append(change.ids, id)
-		} else if s.assigned.cancelNow(given, c) {
-			change.count++
+	r := &a.Record.Run
+	for _, id := range slices.Backward(r.Ancestors.IDs()) {
+		if caller := tt.round.ownRun(id, r.By); caller != nil {
+			return cmp.Or(caller.Batch, caller.CallerBatch)
 		}
 	}
-	s.bulk.extractAndStart(change)
-	return a
-}
-
-// extractAndStart takes the runs of change out of the order, and adds change.
-func (bt *bulkTable) extractAndStart(change *bulkChange) {
-	slices.SortFunc(change.ids, compareIDs) // The store has neighbors on one page.
-	bt.order.RemoveAll(change.ids)
-	bt.start(change)
-}
-
-// resumeTrees goes on with the cancels of trees that an earlier term has begun. Maintenance reaches the runs on nodes.
-func (s *queueState) resumeTrees() {
-	ids := s.ancestry.Below(func(r tree.Root) bool { return s.markers.findTree(r.Owner, r.ID) != nil })
-	ids = slices.DeleteFunc(ids, func(id identity.UUID) bool { return s.assigned.has(id) })
-	s.bulk.extractAndStart(&bulkChange{ids: ids, apply: func(e *store.Entry) bool {
-		c := s.markers.cancelOf(&e.Record.Run)
-		return c != nil && s.cancelOne(e, c)
-	}})
-}
-
-// describeTree counts the open runs of t. shared may be nil.
-func (s *queueState) describeTree(t *queue.Tree, roots []identity.UUID, shared *Shared) (state queue.TreeState) {
-	owner := s.trees.ownerOf(t)
-	state.IsRootOpen = s.round.ownRun(t.Root, owner) != nil && s.round.runAt(t.Root).IsOpen()
-	state.Descendants = s.ancestry.Open(tree.Root{ID: t.Root, Owner: owner})
-	if len(roots) > 1 {
-		state.Descendants = len(s.trees.below(roots, owner))
-	}
-	if shared != nil && len(shared.Runs) > 0 {
-		state.Descendants = s.waits.countWithShared(roots, shared, t.Waiter)
-	}
-	if shared != nil && t.Waiter != "" {
-		s.waits.noteJobWait(t.Waiter, owner, slices.Concat(roots, shared.Roots), state)
-	}
-	isRoot := func(id identity.UUID) bool { return slices.Contains(roots, id) }
-	for id, a := range s.assigned.all() {
-		if _, isSilent := s.detector.SilentFor(a.run.Node.UUID); !isSilent {
-			continue
-		}
-		isOpenRoot := id == t.Root && state.IsRootOpen
-		if isOpenRoot || slices.ContainsFunc(s.ancestry.Ancestors(id, owner), isRoot) {
-			state.Unknown++
-		}
-	}
-	return state
+	return none
 }

@@ -3,7 +3,6 @@ package dispatch
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"maps"
 	"slices"
 	"time"
@@ -284,16 +283,6 @@ func (wt *waitTable) endOf(ctx context.Context, t target, e *store.Entry) (end *
 	return end
 }
 
-// outcomeOfTree returns the outcome of a tree that was canceled as a whole, or nil. That goes before the failure of one of
-// its runs, which the cancel may have kept from a retry.
-func (mt *markerTable) outcomeOfTree(root *journal.Run) *queue.Outcome {
-	m := mt.findTree(root.By, append(root.Ancestors.IDs(), root.ID)...)
-	if m == nil {
-		return nil
-	}
-	return &queue.Outcome{State: journal.RunCanceled, Canceller: m.Cancel.By, Reason: m.Cancel.Reason}
-}
-
 // resolve removes the runs ids, whose target t has ended, and hands them to the queue.
 func (wt *waitTable) resolve(t target, ids []identity.UUID, end *queue.Outcome) {
 	slices.SortFunc(ids, compareIDs)
@@ -303,25 +292,16 @@ func (wt *waitTable) resolve(t target, ids []identity.UUID, end *queue.Outcome) 
 	wt.queue.endWaits(t, ids, end)
 }
 
-// endWaits starts a bulk change of the runs ids, whose target t has ended. They go on if it has succeeded or any end will do,
-// and are otherwise canceled.
-func (s *queueState) endWaits(t target, ids []identity.UUID, end *queue.Outcome) {
-	how := ending{state: journal.RunCanceled, canceller: end.Canceller}
-	how.reason = fmt.Sprintf("it has waited for %s %s, which has ended as %s", t.kind, journal.Short(t.id), end.State)
-	if how.canceller.IsZero() {
-		how.canceller = identity.ActorID{Name: t.owner, UUID: t.id}
-	}
-	s.bulk.start(&bulkChange{ids: ids, isInOrder: true, apply: func(e *store.Entry) bool {
-		if !s.stillWaits(e) || !waitsAfter(e) || e.Restored { // The release of a run on hold lets it wait anew.
-			return true
-		}
-		if end.State == journal.RunOK || e.Waiting.Plan.AfterAny {
-			s.advance(e, func(w *queue.Waiting) { w.AfterEnd = end })
-		} else {
-			s.end(e, how)
-		}
-		return true
-	}})
-}
-
 func compareIDs(a, b identity.UUID) int { return slices.Compare(a[:], b[:]) }
+
+// noteEnd makes the targets due that may have ended with the run r. emptied has the trees whose last open run it was.
+func (wt *waitTable) noteEnd(r *journal.Run, emptied []tree.Root) {
+	delete(wt.shared.isOpen, r.ID)
+	for _, root := range emptied {
+		wt.review(target{ofTree, root.ID, root.Owner})
+	}
+	owner := spread.OwnerOf(r.By)
+	wt.review(target{ofRun, r.ID, owner})
+	wt.review(target{ofTree, r.ID, owner})
+	wt.review(target{ofBatch, r.Batch, owner})
+}

@@ -1,8 +1,6 @@
 package dispatch
 
 import (
-	"context"
-	"slices"
 	"strings"
 	"time"
 
@@ -65,14 +63,6 @@ func expiryOf(r *journal.Run) time.Time {
 		return time.Time{}
 	}
 	return r.Expires
-}
-
-// hasCome reports whether t is set, and not in the future.
-func (rd *round) hasCome(t time.Time) bool { return !t.IsZero() && !rd.now.Before(t) }
-
-// timeAfter returns the time after d, as the store keeps it.
-func (rd *round) timeAfter(d time.Duration) time.Time {
-	return rd.now.Add(d + time.Millisecond - 1).UTC().Truncate(time.Millisecond)
 }
 
 // setTimes sets the times of a new run. It returns its refusal, or the zero Answer.
@@ -160,61 +150,3 @@ func (at *alarmTable) next() (time.Time, bool) { return at.pending.Next() }
 
 // memory returns roughly how many bytes the alarms take.
 func (at *alarmTable) memory() int { return at.pending.Size() }
-
-// wakeDue changes some runs whose alarms are due (Q16).
-func (s *queueState) wakeDue(ctx context.Context) error {
-	due := s.alarms.takeDue()
-	if err := s.round.read(ctx, slices.Clone(due)); err != nil {
-		return err
-	}
-	for _, id := range due {
-		if s.round.isFull() {
-			s.alarms.postpone(id)
-		} else if e := s.round.runAt(id); s.stillWaits(e) {
-			s.wake(e)
-		}
-	}
-	return nil
-}
-
-// stillWaits reports whether e is a run that waits, and that no bulk change is about to end. e may be nil.
-func (s *queueState) stillWaits(e *store.Entry) bool {
-	return e != nil && isQueued(e) && s.order.Has(orderOf(e))
-}
-
-// wake handles the alarm of the waiting run e. It ends a run that has expired or lost its plan. Otherwise it ends the
-// delay, or the time in which a retry avoids its last node. An alarm that has come early is set again.
-func (s *queueState) wake(e *store.Entry) {
-	switch r, w := &e.Record.Run, e.Waiting; {
-	case hasLostPlan(w):
-		s.end(e, planLost)
-	case s.round.hasCome(expiryOf(r)):
-		if !e.Restored { // A run on hold may have begun since the backup. Its release sets a new alarm.
-			s.end(e, expired)
-		}
-	case w.IsDelayed && s.round.hasCome(s.alarms.endOfDelay(e)):
-		hasOther := slices.ContainsFunc(s.pools.actorsOf(r.Actor.Name), func(a identity.ActorID) bool { return a.Node.Name != w.Avoid })
-		s.advance(e, func(w *queue.Waiting) {
-			w.IsDelayed = false
-			if !hasOther {
-				w.Avoid = ""
-			}
-		})
-	case !w.IsDelayed && w.Avoid != "":
-		s.advance(e, func(w *queue.Waiting) { w.Avoid = "" })
-	default:
-		s.alarms.set(e)
-	}
-}
-
-// advance stores the waiting run e after change has removed one thing for which it waits. Its time in the queue counts
-// anew.
-func (s *queueState) advance(e *store.Entry, change func(*queue.Waiting)) {
-	s.dequeue(e)
-	e = revise(e, 1)
-	change(e.Waiting)
-	// A clock that is behind must not shorten the wait.
-	e.Waiting.Due = slices.MaxFunc([]time.Time{s.round.now, e.Record.Run.NotBefore, e.Record.Run.Since}, time.Time.Compare).Truncate(time.Second)
-	s.round.write(e)
-	s.enqueue(e)
-}

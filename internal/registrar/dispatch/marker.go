@@ -211,21 +211,6 @@ func (mt *markerTable) forbidding(r *journal.Run, above, callers []identity.UUID
 	return nil
 }
 
-// callerBatch returns the batch of the nearest run above the new run of a, if the new one ends with the job that has
-// queued it. Otherwise it returns zero. The ancestors must be set.
-func (tt *treeTable) callerBatch(a *queue.Add) (none identity.UUID) {
-	if a.Waiting.Unattended == 0 { // It outlasts the job that has queued it.
-		return none
-	}
-	r := &a.Record.Run
-	for _, id := range slices.Backward(r.Ancestors.IDs()) {
-		if caller := tt.round.ownRun(id, r.By); caller != nil {
-			return cmp.Or(caller.Batch, caller.CallerBatch)
-		}
-	}
-	return none
-}
-
 // refuse returns the answer to a start that m forbids.
 func (m *cancelMarker) refuse() queue.Answer {
 	what := "all work of its owner"
@@ -236,4 +221,14 @@ func (m *cancelMarker) refuse() queue.Answer {
 	}
 	end := journal.Run{State: journal.RunCanceled, Canceller: m.Cancel.By, Reason: m.Cancel.Reason}
 	return refusal(queue.Stopped, "this job can start no further run, because %s was %s", what, end.Verdict())
+}
+
+// outcomeOfTree returns the outcome of a tree that was canceled as a whole, or nil. That goes before the failure of one of
+// its runs, which the cancel may have kept from a retry.
+func (mt *markerTable) outcomeOfTree(root *journal.Run) *queue.Outcome {
+	m := mt.findTree(root.By, append(root.Ancestors.IDs(), root.ID)...)
+	if m == nil {
+		return nil
+	}
+	return &queue.Outcome{State: journal.RunCanceled, Canceller: m.Cancel.By, Reason: m.Cancel.Reason}
 }

@@ -7,7 +7,6 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job/queue"
-	"github.com/tandem-actors/tandem/internal/registrar/dispatch/order"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -86,44 +85,6 @@ func (s *queueState) maintain(ctx context.Context) error {
 		}
 	}
 	return nil
-}
-
-// checkHeld reads some runs that are on hold. A node may have told the history what has become of them since the backup.
-func (s *queueState) checkHeld(ctx context.Context) error {
-	if len(s.maintenance.held) == 0 {
-		s.maintenance.held = s.order.List(func(k *order.Kind) bool { return k.Held })
-	}
-	ids := s.maintenance.held[:min(len(s.maintenance.held), roundRuns)]
-	s.maintenance.held = s.maintenance.held[len(ids):]
-	if len(ids) == 0 {
-		return nil
-	}
-	entries, err := s.round.term.Get(ctx, ids, false)
-	for _, e := range entries {
-		s.dropHeld(e)
-	}
-	return err
-}
-
-// dropHeld ends the hold of e if that no longer waits. e may be nil.
-func (s *queueState) dropHeld(e *store.Entry) {
-	if e != nil && !e.IsWaiting() && s.order.RemoveHeld(e.ID()) {
-		s.adopt(e)
-		s.maintenance.mustRecount = true
-	}
-}
-
-// recount reads how much room the waiting runs take. It also marks the parts of requests that no run names as loose, so
-// that they expire.
-func (s *queueState) recount(ctx context.Context) error {
-	s.usage, s.maintenance.mustRecount = newUsage(), false
-	return s.readOpen(ctx, func(e *store.Entry) {
-		if isQueued(e) {
-			s.usage.count(e, +1)
-		} else if isPart(e) {
-			s.adoptNote(e)
-		}
-	})
 }
 
 // expireRuns ends the runs that have waited for too long. The clock of another process must agree, so that one wrong

@@ -237,3 +237,19 @@ func (pt *poolTable) expireVariants(d nameData) {
 	}
 	pt.save(d)
 }
+
+// checkTemplate refuses a schedule whose runs no actor would take. A client that sets Checked has seen only the endpoint.
+func (pt *poolTable) checkTemplate(a *queue.Add) (refused queue.Answer) {
+	subqueue := subqueueOf(&a.Record.Run)
+	pool, isDeclared := pt.names[subqueue.Actor].poolFor(subqueue.Owner, a.Waiting.Endpoint)
+	if isDeclared {
+		return refused
+	}
+	switch {
+	case !pool.Allows(subqueue.Owner):
+		return refusal(queue.NotAllowed, "%q may not use this pool; the pool's operator can add that name to its setting allow", subqueue.Owner)
+	case !a.Checked:
+		return pt.checkName(subqueue, a.Waiting.Endpoint)
+	}
+	return refused
+}

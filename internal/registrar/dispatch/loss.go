@@ -51,19 +51,6 @@ func (lm *lossMonitor) watch(r *journal.Run) {
 	lm.detector.Watch(run)
 }
 
-// track follows the run e, which a node has, until it is over or waits again.
-func (s *queueState) track(e *store.Entry) {
-	s.assigned.add(e)
-	s.losses.watch(&e.Record.Run)
-	s.opened(&e.Record.Run)
-}
-
-// untrack undoes track.
-func (s *queueState) untrack(run identity.UUID) {
-	s.assigned.remove(run)
-	s.detector.Forget(run)
-}
-
 // renew renews the leases that calls name, except for those of runs that are over (Q11). The answer lists these as over,
 // and also the canceled runs of a node that asks before it begins them.
 func (lm *lossMonitor) renew(ctx context.Context, calls []*call) error {
@@ -91,12 +78,6 @@ func (lm *lossMonitor) renew(ctx context.Context, calls []*call) error {
 		}
 	}
 	return nil
-}
-
-// hasCancel reports whether a node has that run, and must cancel it.
-func (at *assignmentTable) hasCancel(run identity.UUID) bool {
-	a := at.of(run)
-	return a != nil && a.cancel != nil
 }
 
 // isOverAt reports whether the run e is over, or the attempt that node has of it. A backup cannot tell which node

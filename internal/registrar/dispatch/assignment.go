@@ -1,0 +1,123 @@
+package dispatch
+
+import (
+	"iter"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/registrar/history/store"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+// An assignment is a run that a node has.
+type assignment struct {
+	run     journal.Run // Only what selects it, and its node.
+	since   time.Time
+	version int                 // Of the run when it was assigned.
+	parts   []identity.UUID     // Of its request, until it has begun.
+	cancel  *journal.KeptCancel // The node gets it until the run is over.
+	sendAt  time.Time           // Until then, the canceller may reach the node itself, and count the run.
+	freeAt  time.Time           // When the group of a lost run goes on.
+}
+
+// isUnbegun reports whether the run came from the queue, and its node is not known to have begun it.
+func (a *assignment) isUnbegun() bool { return a.run.Stored && a.run.State == journal.RunQueued }
+
+// isLost reports whether the run is over, and a only remains to hold up its group until the processes are surely gone.
+func (a *assignment) isLost() bool { return !a.freeAt.IsZero() }
+
+// An assignmentTable has the open runs that nodes have, and passes cancels on to these nodes. It also has runs that
+// started without the queue, as far as the dispatcher has heard of them. The order does not know those.
+type assignmentTable struct {
+	round *round
+
+	byRun map[identity.UUID]*assignment
+}
+
+func newAssignmentTable(rd *round) *assignmentTable {
+	return &assignmentTable{round: rd, byRun: make(map[identity.UUID]*assignment)}
+}
+
+// cancelNow passes c to the node of a, until the run or the term is over. It reports whether c is its first cancel.
+func (at *assignmentTable) cancelNow(a *assignment, c *journal.KeptCancel) (isFirst bool) {
+	isFirst = a.cancel == nil
+	if isFirst || c.Kill {
+		a.cancel = cancelFor(a.run.ID, c)
+	}
+	a.sendAt = time.Time{}
+	at.sendCancel(a)
+	return isFirst
+}
+
+// of returns the assignment of a run, or nil if no node has it.
+func (at *assignmentTable) of(run identity.UUID) *assignment { return at.byRun[run] }
+
+func (at *assignmentTable) has(run identity.UUID) bool { return at.byRun[run] != nil }
+
+func (at *assignmentTable) all() iter.Seq2[identity.UUID, *assignment] { return maps.All(at.byRun) }
+
+func (at *assignmentTable) ids() []identity.UUID { return slices.Collect(maps.Keys(at.byRun)) }
+
+func (at *assignmentTable) remove(run identity.UUID) { delete(at.byRun, run) }
+
+// addJoined records a run that is about to start without the queue, so that the store does not have it yet.
+func (at *assignmentTable) addJoined(r *journal.Run) {
+	at.byRun[r.ID] = &assignment{run: *r, since: at.round.now}
+}
+
+// unbegunOn returns the runs that node has been given, and is not known to have begun.
+func (at *assignmentTable) unbegunOn(node identity.NodeID) (runs []queue.Return) {
+	for id, a := range at.byRun {
+		if a.run.Node == node && a.isUnbegun() && !a.isLost() {
+			runs = append(runs, queue.Return{Run: id, Version: a.version})
+		}
+	}
+	return runs
+}
+
+// cancelLater records the first cancel of an assigned run, but does not send it yet. The canceller asks the node itself, and
+// could not count the run if the dispatcher had already stopped it.
+func (at *assignmentTable) cancelLater(run identity.UUID, c *journal.KeptCancel) {
+	if a := at.byRun[run]; a != nil && a.cancel == nil {
+		a.cancel, a.sendAt = c, at.round.now.Add(queue.AnswerTimeout)
+	}
+}
+
+// add records that a node has the run e.
+func (at *assignmentTable) add(e *store.Entry) {
+	r := &e.Record.Run
+	a := &assignment{since: at.round.now, run: journal.Run{ID: r.ID, Actor: r.Actor, By: r.By, Batch: r.Batch, Group: r.Group, Node: r.Node, State: r.State, Stored: r.Stored}}
+	if e.Waiting != nil {
+		a.parts = e.Waiting.Parts
+		a.cancel = e.Waiting.Cancel
+		a.version = r.Moves
+	}
+	if a.cancel != nil {
+		a.version -= queue.CancelVersionStep
+	}
+	at.byRun[r.ID] = a
+}
+
+// sendCancel sends the cancel of a to its node, if it has one.
+func (at *assignmentTable) sendCancel(a *assignment) {
+	if a.cancel == nil || at.round.now.Before(a.sendAt) {
+		return
+	}
+	if n := at.round.noticeFor(a.run.Node); len(n.Cancels) < journal.MaxCancels {
+		n.Cancels = append(n.Cancels, *a.cancel)
+	}
+}
+
+// hasCancel reports whether a node has that run, and must cancel it.
+func (at *assignmentTable) hasCancel(run identity.UUID) bool {
+	a := at.of(run)
+	return a != nil && a.cancel != nil
+}
+
+// missing returns those of the runs that s does not follow.
+func (at *assignmentTable) missing(runs []identity.UUID) []identity.UUID {
+	return slices.DeleteFunc(slices.Clone(runs), func(id identity.UUID) bool { return at.has(id) })
+}

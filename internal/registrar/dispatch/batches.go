@@ -1,0 +1,123 @@
+package dispatch
+
+import (
+	"slices"
+	"time"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/spread"
+	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/registrar/dispatch/order"
+	"github.com/tandem-actors/tandem/internal/registrar/history/store"
+)
+
+// Limits of the settings of batches.
+const (
+	// Limit (runs): Batches that are paused or limited: {}. Status 429.
+	maxSettings = 16 << 10
+	keepSetting = time.Hour // How long the setting of a batch outlasts its last run.
+)
+
+// A batchTable stores the pauses, limits and sizes of batches. The order enforces the pauses and limits.
+type batchTable struct {
+	round *round
+	order *order.Machine
+
+	settings map[order.BatchKey]*batchNote
+}
+
+func newBatchTable(rd *round, o *order.Machine) *batchTable {
+	return &batchTable{round: rd, order: o, settings: make(map[order.BatchKey]*batchNote)}
+}
+
+type batchNote struct {
+	note *store.Note
+	used time.Time // When its batch last had runs.
+}
+
+// A batchData is the data of a note of a batch.
+type batchData struct {
+	ID     identity.UUID `cbor:"1,keyasint"`
+	Owner  string        `cbor:"2,keyasint"`
+	Limit  *int          `cbor:"3,keyasint,omitempty"`
+	Paused bool          `cbor:"4,keyasint,omitempty"`
+}
+
+// adopt applies the stored pause and limit of a batch to the order. It ignores a damaged note.
+func (bt *batchTable) adopt(n *store.Note) {
+	var b batchData
+	if queue.Unmarshal(n.Data, &b) != nil {
+		return
+	}
+	key := order.BatchKey{ID: b.ID, Owner: b.Owner}
+	bt.settings[key] = &batchNote{n, bt.round.now}
+	bt.order.Set(key, order.Setting{Limit: b.Limit, Paused: b.Paused})
+}
+
+// change changes the setting of a batch, and describes the batch.
+func (bt *batchTable) change(c *queue.BatchChange) queue.Answer {
+	find := func() []order.Batch {
+		return slices.DeleteFunc(bt.order.Batches(c.ID), func(b order.Batch) bool { return c.Owner != "" && b.Key.Owner != spread.OwnerOf(c.Owner) })
+	}
+	found := find()
+	switch {
+	case c.Limit != nil && *c.Limit < 0:
+		return refusal(queue.Invalid, "the limit of a batch cannot be negative, and this one is %d", *c.Limit)
+	case len(found) == 0:
+		return refusal(queue.Unknown, "no queued run of batch %v waits or runs", c.ID)
+	case c.Limit == nil && c.Paused == nil:
+		return describeBatch(found)
+	case len(bt.settings) >= maxSettings && bt.settings[found[0].Key] == nil:
+		return refusal(queue.Full, "%d batches have been paused or limited within an hour, which is the most; try again later", maxSettings)
+	}
+	for _, b := range found {
+		bt.save(&b, c)
+	}
+	return describeBatch(find())
+}
+
+// describeBatch sums up the parts of a batch. It has one for each owner who has added runs to it.
+func describeBatch(found []order.Batch) queue.Answer {
+	var sum queue.Batch
+	for _, b := range found {
+		sum.Limit, sum.Paused = max(sum.Limit, b.Limit), sum.Paused || b.Setting.Paused
+		sum.Waiting += b.Waiting
+		sum.Held += b.Held
+		sum.Running += b.Working
+	}
+	return queue.Answer{Batch: &sum}
+}
+
+// save applies c to b.
+func (bt *batchTable) save(b *order.Batch, c *queue.BatchChange) {
+	data := batchData{b.Key.ID, b.Key.Owner, b.Setting.Limit, b.Setting.Paused}
+	if c.Limit != nil {
+		data.Limit = c.Limit
+	}
+	if c.Paused != nil {
+		data.Paused = *c.Paused
+	}
+	var old *store.Note
+	if n := bt.settings[b.Key]; n != nil {
+		old = n.note
+	}
+	bt.adopt(bt.round.writeNote(old, store.NoteBatch, queue.Marshal(data)))
+}
+
+// setSize stores the size of a batch.
+func (bt *batchTable) setSize(size *queue.Size) {
+	bt.round.writeAging(queue.SizeID(size.Batch, size.Owner), size.Owner, queue.Marshal(size))
+}
+
+// expire removes the settings of the batches that have had no open run for keepSetting.
+func (bt *batchTable) expire() {
+	for key, n := range bt.settings {
+		if bt.order.HasBatch(key.ID) {
+			n.used = bt.round.now
+		} else if bt.round.now.Sub(n.used) > keepSetting {
+			bt.round.releaseNote(n.note)
+			bt.order.Set(key, order.Setting{})
+			delete(bt.settings, key)
+		}
+	}
+}

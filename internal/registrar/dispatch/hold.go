@@ -1,0 +1,81 @@
+package dispatch
+
+import (
+	"context"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/registrar/dispatch/order"
+	"github.com/tandem-actors/tandem/internal/registrar/history/store"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+// release lets the selected runs begin that are on hold. One run is released at once, and more of them by a bulk change.
+func (s *queueState) release(of queue.Selection) queue.Answer {
+	selects := func(k *order.Kind) bool { return k.Held && matches(of, k) }
+	if of.Run == (identity.UUID{}) {
+		if s.bulk.find(of) == nil {
+			s.bulk.start(&bulkChange{ids: s.order.List(selects), key: of, apply: s.releaseOne})
+		}
+		return queue.Answer{}
+	}
+	e := s.round.runAt(of.Run)
+	if e == nil {
+		return refusal(queue.Unknown, "the queue has no run %v", of.Run)
+	}
+	if selects(&orderOf(e).Kind) && s.order.Has(orderOf(e)) && s.releaseOne(e) {
+		return queue.Answer{Count: 1}
+	}
+	return queue.Answer{}
+}
+
+// matches reports whether the runs of k have the batch, the actor and the owner of a selection, as far as these are set.
+func matches(of queue.Selection, k *order.Kind) bool {
+	if of.Batch != (identity.UUID{}) && k.Batch != of.Batch {
+		return false
+	}
+	if of.Actor != "" && k.Actor != of.Actor {
+		return false
+	}
+	return of.Owner == "" || journal.IsOwnedBy(k.By, of.Owner)
+}
+
+// releaseOne lets e begin if it is on hold, and reports whether it was.
+func (s *queueState) releaseOne(e *store.Entry) bool {
+	s.dropHeld(e)
+	if !isQueued(e) || !e.Restored || !s.order.Has(orderOf(e)) { // Otherwise a cancel has it.
+		return false
+	}
+	s.dequeue(e)
+	e = revise(e, 1)
+	e.Restored = false
+	e.Waiting.Released = true
+	s.round.write(e)
+	s.enqueue(e)
+	return true
+}
+
+// checkHeld reads some runs that are on hold. A node may have told the history what has become of them since the backup.
+func (s *queueState) checkHeld(ctx context.Context) error {
+	if len(s.maintenance.held) == 0 {
+		s.maintenance.held = s.order.List(func(k *order.Kind) bool { return k.Held })
+	}
+	ids := s.maintenance.held[:min(len(s.maintenance.held), roundRuns)]
+	s.maintenance.held = s.maintenance.held[len(ids):]
+	if len(ids) == 0 {
+		return nil
+	}
+	entries, err := s.round.term.Get(ctx, ids, false)
+	for _, e := range entries {
+		s.dropHeld(e)
+	}
+	return err
+}
+
+// dropHeld ends the hold of e if that no longer waits. e may be nil.
+func (s *queueState) dropHeld(e *store.Entry) {
+	if e != nil && !e.IsWaiting() && s.order.RemoveHeld(e.ID()) {
+		s.adopt(e)
+		s.maintenance.mustRecount = true
+	}
+}

@@ -1,0 +1,239 @@
+package dispatch
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/job/queue"
+)
+
+var errTermOver = errors.New("its term is over: it has lost the other registrars or its store")
+
+// run does one round after the other, until the term is over.
+func (s *queueState) run(ctx context.Context, in *inbox) error {
+	timer := time.NewTimer(0)
+	defer timer.Stop()
+	alarm := time.NewTimer(maintainEvery)
+	defer alarm.Stop()
+	for {
+		var calls []*call
+		isMaintenanceDue := false
+		select {
+		case c := <-in.calls:
+			calls = in.gather(c)
+		case v := <-in.reports:
+			s.applyNodeReport(v)
+			continue
+		case <-timer.C:
+			isMaintenanceDue = true
+		case <-alarm.C:
+		case <-s.needsRound():
+			if len(in.calls) > 0 {
+				calls = in.gather(<-in.calls)
+			}
+		case <-s.round.term.Done():
+			return errTermOver
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+		if err := s.step(ctx, calls, isMaintenanceDue); err != nil {
+			return err
+		}
+		if next, isSooner := s.nextMaintenance(); isMaintenanceDue || isSooner {
+			timer.Reset(next)
+		}
+		if at, ok := s.alarms.next(); ok {
+			alarm.Reset(time.Until(at))
+		}
+	}
+}
+
+// ready is always ready to receive.
+var ready = func() chan struct{} {
+	c := make(chan struct{})
+	close(c)
+	return c
+}()
+
+// needsRound returns a channel that is ready if a bulk change or a target needs another round.
+func (s *queueState) needsRound() <-chan struct{} {
+	if s.waits.hasDue() || s.bulk.hasWork() {
+		return ready
+	}
+	return nil
+}
+
+// step does one round: it reads what calls need, handles them, assigns runs, commits, and only then answers. isMaintenanceDue says
+// that the timer of the maintenance has fired. An error ends the term.
+func (s *queueState) step(ctx context.Context, calls []*call, isMaintenanceDue bool) error {
+	s.round.begin(time.Now())
+	s.detector.Advance(s.round.now)
+	var named []identity.UUID
+	needsProof := false
+	for _, c := range calls {
+		named = s.appendIDs(named, c.request)
+		if !queue.IsSample(c.request) { // This registrar asks for samples, too, so their time may not be that of another clock.
+			s.round.senderTime, needsProof = c.sent, true
+		}
+	}
+	if err := s.round.read(ctx, named); err != nil {
+		return err
+	}
+	if err := s.prepare(ctx, calls, isMaintenanceDue); err != nil {
+		return err
+	}
+	for _, c := range calls {
+		s.handle(c)
+	}
+	if err := s.schedules.serve(ctx, calls, isMaintenanceDue); err != nil {
+		return err
+	}
+	if err := s.trees.storeLinks(ctx); err != nil {
+		return err
+	}
+	if err := s.losses.renew(ctx, calls); err != nil {
+		return err
+	}
+	s.replace()
+	taken := s.take(calls)
+	if err := s.round.readTaken(ctx, s.order, taken, s.bulk.nextRuns()); err != nil {
+		return err
+	}
+	s.assign(taken)
+	s.bulk.applyNext()
+	s.bulk.reportProgress(calls)
+	for c, t := range callsOf[*queue.Tree](calls) {
+		c.answer.Tree = s.describeTree(t, c.roots, c.shared)
+	}
+	if err := s.round.commit(ctx, needsProof); err != nil {
+		return err
+	}
+	s.sendResults(calls, isMaintenanceDue)
+	return nil
+}
+
+// prepare reads what else calls need, and does what is due without them.
+func (s *queueState) prepare(ctx context.Context, calls []*call, isMaintenanceDue bool) error {
+	if err := s.keys.read(ctx, calls); err != nil {
+		return err
+	}
+	if err := s.readRelatives(ctx, calls); err != nil {
+		return err
+	}
+	if err := s.waits.resolveDue(ctx); err != nil {
+		return err
+	}
+	if isMaintenanceDue {
+		if err := s.maintain(ctx); err != nil {
+			return err
+		}
+	}
+	return s.wakeDue(ctx)
+}
+
+// appendIDs appends the ids of the entries that the round must read before it handles request.
+func (s *queueState) appendIDs(ids []identity.UUID, request queue.Request) []identity.UUID {
+	switch r := request.(type) {
+	case queue.Fetch:
+		return append(ids, r.Part)
+	case queue.Forecast:
+		return append(ids, s.assigned.missing(r)...)
+	case *queue.Add:
+		return append(append(ids, r.Record.Run.ID, queue.CallID(r.Record.Run.ID)), namedAncestors(&r.Record.Run)...)
+	case queue.ClaimKey:
+		return append(ids, r.Claim.Attempt, r.Claim.Run, queue.CallID(r.Claim.Run))
+	case *queue.Size:
+		return append(ids, queue.SizeID(r.Batch, r.Owner))
+	case *queue.Part:
+		return append(ids, r.ID)
+	case queue.CancelRuns:
+		return append(ids, r.Cancel.Run)
+	case queue.Release:
+		return append(ids, r.Run)
+	case *queue.Await:
+		return append(ids, r.Run)
+	case *queue.Tree:
+		return append(ids, r.Root)
+	case queue.Join:
+		return append(append(ids, r.Run.ID), namedAncestors(r.Run)...)
+	case *queue.Loss:
+		return append(ids, r.Runs...)
+	case *queue.Exchange:
+		for i := range r.Ended {
+			if run := &r.Ended[i].Run; run.MayRetry() {
+				ids = append(ids, run.ID)
+			}
+		}
+		for _, returned := range r.Returned {
+			ids = append(ids, returned.Run)
+		}
+	}
+	return ids
+}
+
+// handle does for c all that needs no further entries.
+func (s *queueState) handle(c *call) {
+	if c.answer.Refusal != 0 {
+		return
+	}
+	switch r := c.request.(type) {
+	case *queue.Tree:
+		c.answer = s.cancelTree(r, c.roots)
+	case queue.Join:
+		c.answer = s.join(r.Run)
+	case *queue.Loss:
+		c.answer = s.lose(r)
+	case *queue.Add:
+		c.answer = s.add(r)
+	case queue.ClaimKey:
+		c.answer = s.keys.claim(r.Claim)
+	case *queue.Part:
+		room, _ := s.cfg.Room()
+		c.answer = s.parts.upload(r, room-s.bytes())
+	case queue.Fetch:
+		c.answer = s.parts.fetch(r.Part)
+	case *queue.Exchange:
+		c.answer = s.applyReports(r)
+	case queue.CancelRuns:
+		c.answer = s.cancel(r.Cancel)
+	case queue.Release:
+		c.answer = s.release(queue.Selection(r))
+	case *queue.Await:
+		s.readers.await(c, r)
+	case *queue.BatchChange:
+		c.answer = s.batches.change(r)
+	case *queue.Size:
+		s.batches.setSize(r)
+	case queue.Forecast:
+		c.answer = s.forecast(r)
+	case queue.Waiters:
+		c.answer.Waits = s.explainWaits(r)
+	case queue.StatusQuery:
+		c.answer.Status = s.status(r.IsSample)
+	case queue.Declare:
+		for _, p := range r.Pools {
+			s.pools.declare(p)
+		}
+	}
+}
+
+// sendResults sends the answers and the notices of a round that is committed.
+func (s *queueState) sendResults(calls []*call, isMaintenanceDue bool) {
+	for _, c := range calls {
+		if c.reply != "" {
+			s.cfg.answer(c.reply, c.answer)
+		}
+	}
+	s.readers.wake(isMaintenanceDue)
+	s.offers.announce(isMaintenanceDue)
+	for node, n := range s.round.notices {
+		_ = s.cfg.Bus.Publish(queue.NoticeSubject(s.cfg.Realm, node), "", queue.Marshal(n)) // A notice is repeated while it holds.
+	}
+}
+
+func refusal(as queue.Refusal, format string, args ...any) queue.Answer {
+	return queue.Answer{Refusal: as, Why: fmt.Sprintf(format, args...)}
+}

@@ -1,0 +1,43 @@
+package dispatch
+
+import (
+	"time"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/registrar/history/store"
+)
+
+// A NodeReport is what the registrar has found out about the nodes that have runs.
+type NodeReport struct {
+	Silent []identity.UUID // All of them that do not answer.
+	// Open has some of their runs. By these, the dispatcher learns of runs that it has not assigned.
+	Open []*store.Entry
+}
+
+// IsLeader reports whether this registrar serves the queue now.
+func (d *Dispatcher) IsLeader() bool { return d.inbox.Load() != nil }
+
+// Tell passes v on without waiting. It reports false if there is no term, or the last node report still waits.
+func (d *Dispatcher) Tell(v NodeReport) bool {
+	in := d.inbox.Load()
+	if in == nil {
+		return false
+	}
+	select {
+	case in.reports <- v:
+		return true
+	default:
+		return false
+	}
+}
+
+// applyNodeReport applies v. Its runs may be out of date, which the next maintenance corrects before any verdict.
+func (s *queueState) applyNodeReport(v NodeReport) {
+	s.detector.Advance(time.Now())
+	s.detector.SetSilent(v.Silent)
+	for _, e := range v.Open {
+		if !e.Record.Run.MayRetry() { // Otherwise it may wait again by now.
+			s.discover(e)
+		}
+	}
+}

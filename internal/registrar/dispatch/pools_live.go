@@ -1,0 +1,51 @@
+package dispatch
+
+import (
+	"slices"
+	"time"
+
+	"github.com/tandem-actors/tandem/identity"
+)
+
+// refreshActors brings what is known about actors and nodes up to date, unless it is recent.
+func (pt *poolTable) refreshActors() {
+	if pt.round.now.Sub(pt.refreshed) < offerEvery {
+		return
+	}
+	pt.actors = make(map[string][]identity.ActorID)
+	pt.takers = pt.cfg.Takers()
+	pt.proxy = identity.NodeID{}
+	pt.refreshed = pt.round.now
+	for _, a := range pt.cfg.Actors(func(a identity.ActorID) bool { return pt.isKnown(a.Name) || pt.order.Waiting(a.Name) > 0 }) {
+		pt.actors[a.Name] = append(pt.actors[a.Name], a)
+	}
+	for node, takes := range pt.takers {
+		if takes && (pt.proxy == identity.NodeID{} || slices.Compare(node.UUID[:], pt.proxy.UUID[:]) < 0) {
+			pt.proxy = node
+		}
+	}
+}
+
+// actorsOf returns the live actors with a name that is known, or for which runs wait.
+func (pt *poolTable) actorsOf(name string) []identity.ActorID {
+	pt.refreshActors()
+	return pt.actors[name]
+}
+
+// invalidateActors makes the next lookup ask the registry again.
+func (pt *poolTable) invalidateActors() { pt.refreshed = time.Time{} }
+
+// isAnswering reports whether the registrar has heard from node if it takes runs.
+func (pt *poolTable) isAnswering(node identity.NodeID) bool {
+	_, isKnown := pt.takers[node]
+	return isKnown
+}
+
+// takerFor returns the node that takes the runs for the actors of node, or zero if there is none. A program that only
+// hosts actors takes no runs itself, so another node takes them and calls these actors.
+func (pt *poolTable) takerFor(node identity.NodeID) identity.NodeID {
+	if takes, isKnown := pt.takers[node]; isKnown && !takes {
+		return pt.proxy
+	}
+	return node
+}

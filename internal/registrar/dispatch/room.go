@@ -1,0 +1,89 @@
+package dispatch
+
+import (
+	"context"
+
+	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/registrar/history/store"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+const (
+	entryCost = 768 // Roughly the bytes that a run takes in the store, without its request.
+	// Limit (runs): Room for queued runs: three quarters of the history, with {entryCost bytes} and the request for
+	// each run; {bytes} of a registrar's memory. The start gets 429; the last eighth is kept for owners with few runs.
+	// Setting: `--history-size`, `limits.max_queued`.
+	maxMemory = 64 << 20 // Bytes of the dispatcher's own memory: 2.7 million runs, or 120,000 with groups.
+	timerCost = 160      // What a run adds to that if it needs a reader.
+	// An owner whose runs take at most fewRuns bytes in the store may use an eighth more than maxMemory.
+	fewRuns = 1024 * entryCost
+)
+
+// A usage says how many bytes waiting runs take in the store.
+type usage struct {
+	total      int64
+	byOwner    map[string]int64
+	bySubqueue map[queue.Subqueue]int64
+}
+
+func newUsage() usage {
+	return usage{byOwner: make(map[string]int64), bySubqueue: make(map[queue.Subqueue]int64)}
+}
+
+// costOf returns the bytes of a waiting run. Its record has a copy of the arguments, and an index has its ancestors
+// once more. Its attempts count from the start, because a retry cannot be refused.
+func costOf(r *journal.Run, w *queue.Waiting) int64 {
+	request := w.Size + min(w.Size, journal.MaxRecordArgs)
+	attempts := attemptCost * min(max(r.Retries, 0), maxAttempts)
+	return int64(entryCost + request + attempts + len(r.Unique) + 2*len(r.Ancestors))
+}
+
+// count adds the waiting run e if sign is 1, and subtracts it if sign is -1.
+func (u *usage) count(e *store.Entry, sign int64) {
+	subqueue, bytes := subqueueOf(&e.Record.Run), sign*costOf(&e.Record.Run, e.Waiting)
+	u.total = max(0, u.total+bytes)
+	if u.byOwner[subqueue.Owner] += bytes; u.byOwner[subqueue.Owner] <= 0 {
+		delete(u.byOwner, subqueue.Owner)
+	}
+	if u.bySubqueue[subqueue] += bytes; u.bySubqueue[subqueue] <= 0 {
+		delete(u.bySubqueue, subqueue)
+	}
+}
+
+// bytes returns how much of the room of the queue is taken.
+func (s *queueState) bytes() int64 { return s.usage.total + s.retries.reservedBytes() }
+
+// memory returns roughly how many bytes of memory the waiting runs take.
+func (s *queueState) memory() int {
+	return s.order.Size() + s.alarms.memory() + s.readers.memory() + s.uniques.memory() + s.waits.memory()
+}
+
+// checkRoom returns a refusal if the queue has no room for the run. Its last eighth is for owners with few runs.
+func (s *queueState) checkRoom(a *queue.Add, pool *queue.Pool) (refused queue.Answer) {
+	subqueue, cost := subqueueOf(&a.Record.Run), costOf(&a.Record.Run, &a.Waiting)
+	room, _ := s.cfg.Room()
+	switch all, own := s.bytes()+cost, s.usage.byOwner[subqueue.Owner]+cost; {
+	case all > room || all > room-room/8 && own > room/64:
+		return refusal(queue.Full, "the queue is full: its runs take %d of %d bytes; wait, cancel some, or raise --history-size of the registrars", s.bytes(), room)
+	case s.memory() > maxMemory+maxMemory/8 || s.memory() > maxMemory && own > fewRuns:
+		return refusal(queue.Full, "the queue is full: it has too many runs, or too many different batches, groups and priorities, or too many with unique or after; wait, or cancel some")
+	case pool.MaxQueued > 0 && s.order.Waiting(subqueue.Actor) >= pool.MaxQueued:
+		return refusal(queue.Full, "%d runs wait for %q, which is the limit of its node (limits.max_queued)", s.order.Waiting(subqueue.Actor), subqueue.Actor)
+	case pool.OwnerBytes > 0 && s.usage.bySubqueue[subqueue]+cost > int64(pool.OwnerBytes):
+		return refusal(queue.Full, "the queued runs of %s for %q would take more than %d bytes (limits.owner_memory)", subqueue.Owner, subqueue.Actor, pool.OwnerBytes)
+	}
+	return refused
+}
+
+// recount reads how much room the waiting runs take. It also marks the parts of requests that no run names as loose, so
+// that they expire.
+func (s *queueState) recount(ctx context.Context) error {
+	s.usage, s.maintenance.mustRecount = newUsage(), false
+	return s.readOpen(ctx, func(e *store.Entry) {
+		if isQueued(e) {
+			s.usage.count(e, +1)
+		} else if isPart(e) {
+			s.adoptNote(e)
+		}
+	})
+}

@@ -1,0 +1,95 @@
+package dispatch
+
+import (
+	"slices"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/registrar/dispatch/tree"
+	"github.com/tandem-actors/tandem/internal/registrar/history/store"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+// join adds a run that starts without the queue to the tree of its parent, so that cancels and waits include it. The
+// answer has the run with all of its ancestors, or a refusal. A run that has a state exists already, and is only shared.
+func (s *queueState) join(r *journal.Run) queue.Answer {
+	if r.State != "" {
+		s.trees.shareEarlier(r, r.ID)
+		return queue.Answer{}
+	}
+	if refused := s.trees.setAncestors(r); refused.Refusal != 0 {
+		return refused
+	}
+	if r.Ancestors != "" && s.round.entries[r.ID] == nil && !s.assigned.has(r.ID) {
+		run := journal.Run{ID: r.ID, By: r.By, Batch: r.Batch, Node: r.Node, State: journal.RunRunning, Ancestors: r.Ancestors}
+		s.assigned.addJoined(&run)
+		s.opened(&run)
+	}
+	return queue.Answer{Run: r}
+}
+
+// cancelTree begins the cancel of t, if it asks for one (Q18). It marks the roots, passes the cancel to the runs on nodes,
+// and leaves the waiting ones to a bulk change.
+func (s *queueState) cancelTree(t *queue.Tree, roots []identity.UUID) (a queue.Answer) {
+	owner := s.trees.ownerOf(t)
+	switch {
+	case t.Root == identity.UUID{} || owner == "":
+		return refusal(queue.Unknown, "the queue has no run %v", t.Root)
+	case t.Cancel == nil || s.bulk.find(t.Cancel.ID) != nil:
+		return a
+	}
+	c := cancelFor(identity.UUID{}, t.Cancel)
+	marked := *c
+	marked.Owner = owner
+	s.markers.add(&marked, true, roots)
+	if s.round.ownRun(t.Root, owner) != nil {
+		s.stopRun(s.round.runAt(t.Root), c)
+	}
+	change := &bulkChange{key: c.ID, cancel: c, apply: func(e *store.Entry) bool { return s.cancelOne(e, c) }}
+	for _, id := range s.trees.below(roots, owner) {
+		if given := s.assigned.of(id); given == nil {
+			change.ids = append(change.ids, id)
+		} else if s.assigned.cancelNow(given, c) {
+			change.count++
+		}
+	}
+	s.bulk.extractAndStart(change)
+	return a
+}
+
+// resumeTrees goes on with the cancels of trees that an earlier term has begun. Maintenance reaches the runs on nodes.
+func (s *queueState) resumeTrees() {
+	ids := s.ancestry.Below(func(r tree.Root) bool { return s.markers.findTree(r.Owner, r.ID) != nil })
+	ids = slices.DeleteFunc(ids, func(id identity.UUID) bool { return s.assigned.has(id) })
+	s.bulk.extractAndStart(&bulkChange{ids: ids, apply: func(e *store.Entry) bool {
+		c := s.markers.cancelOf(&e.Record.Run)
+		return c != nil && s.cancelOne(e, c)
+	}})
+}
+
+// describeTree counts the open runs of t. shared may be nil.
+func (s *queueState) describeTree(t *queue.Tree, roots []identity.UUID, shared *Shared) (state queue.TreeState) {
+	owner := s.trees.ownerOf(t)
+	state.IsRootOpen = s.round.ownRun(t.Root, owner) != nil && s.round.runAt(t.Root).IsOpen()
+	state.Descendants = s.ancestry.Open(tree.Root{ID: t.Root, Owner: owner})
+	if len(roots) > 1 {
+		state.Descendants = len(s.trees.below(roots, owner))
+	}
+	if shared != nil && len(shared.Runs) > 0 {
+		state.Descendants = s.waits.countWithShared(roots, shared, t.Waiter)
+	}
+	if shared != nil && t.Waiter != "" {
+		s.waits.noteJobWait(t.Waiter, owner, slices.Concat(roots, shared.Roots), state)
+	}
+	isRoot := func(id identity.UUID) bool { return slices.Contains(roots, id) }
+	for id, a := range s.assigned.all() {
+		if _, isSilent := s.detector.SilentFor(a.run.Node.UUID); !isSilent {
+			continue
+		}
+		isOpenRoot := id == t.Root && state.IsRootOpen
+		if isOpenRoot || slices.ContainsFunc(s.ancestry.Ancestors(id, owner), isRoot) {
+			state.Unknown++
+		}
+	}
+	return state
+}
