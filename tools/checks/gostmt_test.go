@@ -16,7 +16,7 @@ var detached = map[string]string{
 	"internal/command/node/printer.go":          "a write to a stopped terminal cannot be interrupted",
 	"internal/command/node/top.go":              "a read of standard input cannot be interrupted",
 	"internal/command/node/supervised_owner.go": "a read of standard input cannot be interrupted",
-	"internal/command/node/run.go":              "a further signal exits without waiting for the node",
+	"internal/node/runner/node.go":              "a further signal exits without waiting for the node",
 	"internal/command/remote/input.go":          "a read of standard input cannot be interrupted",
 	"internal/base/process/shim/shim_linux.go":  "the shim waits for signals until it exits",
 	"internal/registrar/daemon/stop.go":         "a part that hangs must not keep the registrar from exiting",

@@ -36,7 +36,7 @@ var uses = map[string][]string{
 	"internal/lookup":    libraryAnd("internal/serve", "internal/job", "internal/viewer"),
 	"internal/gateway":   libraryAnd("internal/serve", "internal/job", "internal/lookup", "internal/viewer"),
 	"internal/registrar": libraryAnd("internal/serve", "internal/job", "internal/lookup", "internal/viewer", "internal/enroll"),
-	"internal/node":      libraryAnd("internal/serve", "internal/job", "internal/lookup", "internal/gateway", "internal/registrar", "internal/enroll", "builtin"), // Never internal/command: programs start nodes and servers, too.
+	"internal/node":      libraryAnd("internal/serve", "internal/job", "internal/lookup", "internal/gateway", "internal/registrar", "internal/enroll"), // Never internal/command: programs start nodes and servers, too.
 	"internal/command":   libraryAnd("internal/serve", "internal/job", "internal/lookup", "internal/gateway", "internal/registrar", "internal/enroll", "builtin", "internal/node"),
 	"cmd":                {"internal/base", "internal/command"},
 
@@ -85,7 +85,7 @@ var owners = map[string][]string{
 	"go.etcd.io/raft":                   {"internal/registrar/history/replica"},
 	"github.com/prometheus":             {"internal/registrar/httpapi", "internal/command/otelsetup"},
 	"github.com/spf13/cobra":            {"internal/command/cli/asking", "internal/command/cli", "internal/command/node", "internal/command/registrar", "internal/command/tandem", "internal/command/machine", "internal/command/saved", "examples/search"},
-	"net/http":                          {"internal/command/cli/asking", "internal/serve/web", "internal/serve/tunnel", "internal/lookup", "internal/gateway/budget", "internal/gateway", "internal/gateway/client", "internal/job/pool/httpworker", "internal/gateway/mcpserver", "internal/gateway/api", "internal/gateway/upload", "internal/registrar/httpapi", "internal/command/otelsetup", "internal/testkit/apidoc", "internal/testkit/otlpsink", "internal/registrar/daemon", "internal/registrar/handover", "internal/registrar/dashboard", "internal/command/registrar", "internal/enroll", "internal/command/machine"},
+	"net/http":                          {"internal/command/cli/asking", "internal/serve/web", "internal/serve/tunnel", "internal/lookup", "internal/gateway/budget", "internal/gateway", "internal/gateway/client", "internal/job/pool/httpworker", "internal/gateway/mcpserver", "internal/gateway/api", "internal/gateway/upload", "internal/registrar/httpapi", "internal/command/otelsetup", "internal/testkit/apidoc", "internal/testkit/otlpsink", "internal/registrar/daemon", "internal/registrar/handover", "internal/registrar/dashboard", "internal/command/registrar", "internal/enroll", "internal/command/machine", "internal/node/runner", "internal/node/joiner"},
 	"github.com/vbauerster/mpb":         {"examples/search"},
 	"github.com/chromedp":               {"internal/testkit/browser"},
 	"go.opentelemetry.io/otel/propagat": {"internal/gateway/mcpserver", "internal/command/remote", "internal/gateway", "internal/command/otelsetup"},
@@ -146,4 +146,22 @@ func TestLayers_importsGoDown(t *testing.T) {
 			}
 		}
 	})
+}
+
+// Nodes and servers start from structs, so neither their packages nor any below them may need a command line.
+func TestLayers_nodesAndServersNeedNoCommandLine(t *testing.T) {
+	t.Parallel()
+	folders := []string{"internal/node"}
+	for i := 0; i < len(folders); i++ {
+		for _, dep := range uses[folders[i]] {
+			if !slices.Contains(folders, dep) {
+				folders = append(folders, dep)
+			}
+		}
+	}
+	for _, pkg := range slices.Concat([]string{"internal/command"}, owners["github.com/spf13/cobra"], owners["github.com/spf13/pflag"]) {
+		if slices.Contains(folders, folderOf(pkg)) {
+			t.Errorf("internal/node may depend on %s, which reads the command line", pkg)
+		}
+	}
 }

@@ -16,7 +16,7 @@ var logTables = []struct {
 	folders *regexp.Regexp
 }{
 	{"nats", regexp.MustCompile(`^transport`)},
-	{"machines", regexp.MustCompile(`^internal/(enroll|command/machine)`)},
+	{"machines", regexp.MustCompile(`^internal/(enroll|command/machine|node/joiner|node/server)`)},
 	{"history", regexp.MustCompile(`^internal/registrar/(history|dispatch)`)},
 	{"registrars", regexp.MustCompile(`^(discovery|internal/registrar|internal/command/registrar)`)},
 	{"pools", regexp.MustCompile(`^internal/(job|node/poolset)`)},

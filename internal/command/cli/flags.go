@@ -20,18 +20,9 @@ func HideLogin(cmd *cobra.Command, flag string) {
 	f.DefValue = address.Hide(f.DefValue)
 }
 
-// newDefault is the annotation of a flag that has got these values from [SetDefault].
-const newDefault = "default"
-
 // SetDefault replaces the default of a flag, if cmd has that flag and the user has not given it.
-func SetDefault(cmd *cobra.Command, flag string, values ...string) error {
-	return setDefault(cmd.Flags().Lookup(flag), values)
-}
-
-// CopyDefault gives to the default that from has got from [SetDefault], if there is one.
-func CopyDefault(to, from *pflag.Flag) error { return setDefault(to, from.Annotations[newDefault]) }
-
-func setDefault(f *pflag.Flag, values []string) (err error) {
+func SetDefault(cmd *cobra.Command, flag string, values ...string) (err error) {
+	f := cmd.Flags().Lookup(flag)
 	if f == nil || f.Changed || len(values) == 0 {
 		return nil
 	}
@@ -40,10 +31,6 @@ func setDefault(f *pflag.Flag, values []string) (err error) {
 	} else {
 		err = f.Value.Set(values[0])
 	}
-	if f.Annotations == nil {
-		f.Annotations = make(map[string][]string)
-	}
-	f.Annotations[newDefault] = values
 	f.DefValue = address.Hide(f.Value.String())
 	f.Usage, _, _ = strings.Cut(f.Usage, " (default: ")
 	return err

@@ -23,31 +23,14 @@ const (
 	envTokenText   = "TANDEM_TOKEN"
 )
 
-// AddKeys gives cmd a flag for the directory with the cluster's keys.
-func AddKeys(cmd *cobra.Command, dir *string) {
-	cmd.Flags().StringVar(dir, "keys", os.Getenv(envKeys), "directory with the cluster's keys, see \"tandem keys\"; also $"+envKeys+" (default: none)")
+// AddKeys adds a flag for the directory with the cluster's keys.
+func AddKeys(flags *pflag.FlagSet, dir *string) {
+	flags.StringVar(dir, "keys", os.Getenv(envKeys), "directory with the cluster's keys, see \"tandem keys\"; also $"+envKeys+" (default: none)")
 }
 
-// AddCredentials adds a flag to cmd for the credentials of an external NATS server.
-func AddCredentials(cmd *cobra.Command, file *string) {
-	cmd.Flags().StringVar(file, "nats-creds", os.Getenv(envCredentials), "credentials file for a NATS that is not the cluster's own; also $"+envCredentials+" (default: none)")
-}
-
-// LoadServerKeys loads what an HTTP server needs from the keys in dir: the tokens that it accepts, and its TLS
-// configuration. Either may be nil. operatorCert, from --tls-cert, is served besides the certificate in dir, and may be
-// nil.
-func LoadServerKeys(dir string, operatorCert *keys.Brought) (tokens *keys.TokenSet, server *tls.Config, err error) {
-	if dir == "" {
-		return nil, nil, nil
-	}
-	if tokens, err = keys.OpenTokens(dir); err != nil {
-		return nil, nil, usererr.ExplainKeys(err)
-	}
-	encrypted, err := keys.OpenTLS(dir)
-	if err != nil {
-		return nil, nil, usererr.ExplainKeys(err)
-	}
-	return tokens, encrypted.Web(operatorCert), nil
+// AddCredentials adds a flag for the credentials of an external NATS server.
+func AddCredentials(flags *pflag.FlagSet, file *string) {
+	flags.StringVar(file, "nats-creds", os.Getenv(envCredentials), "credentials file for a NATS that is not the cluster's own; also $"+envCredentials+" (default: none)")
 }
 
 // A Bearer holds the flags that say which token a client sends to HTTP servers, and which
@@ -149,7 +132,7 @@ func (b *Bearer) Equip(c Client) error {
 // AddToken adds the flags --keys and --token-file to cmd.
 func AddToken(cmd *cobra.Command) *Bearer {
 	dir := new(string)
-	AddKeys(cmd, dir)
+	AddKeys(cmd.Flags(), dir)
 	return AddTokenFile(cmd, dir)
 }
 

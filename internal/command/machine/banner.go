@@ -16,25 +16,26 @@ import (
 
 // printBanner says where the server listens, and how others get in. Only the server that has made the keys prints
 // tokens, at its first start, and not into the journal.
-func (s *server) printBanner(w io.Writer, self enroll.Server) error {
-	ledger, err := s.service.State.Ledger()
+func (s *serverFlags) printBanner(w io.Writer, self enroll.Server, state *enroll.State) error {
+	ledger, err := state.Ledger()
 	if err != nil {
 		return err
 	}
 	var b strings.Builder
-	fmt.Fprintf(&b, "Tandem server %s, with its keys and history in %s. Ctrl-C stops it.\n\n", self.Name, cli.Quote(s.dir))
-	shown, gateway := self.Behind(s.fleet.front), self.At(self.Gateway)
-	if s.fleet.front != "" {
-		gateway = s.fleet.front + enroll.PathGateway
+	fmt.Fprintf(&b, "Tandem server %s, with its keys and history in %s. Ctrl-C stops it.\n\n", self.Name, cli.Quote(s.StateDir))
+	shown, gateway := self.Behind(s.Fleet.Front), self.At(self.Gateway)
+	if s.Fleet.Front != "" {
+		gateway = s.Fleet.Front + enroll.PathGateway
 	}
 	fmt.Fprintf(&b, "  dashboard  https://%s\n  gateway    https://%s\n\n", shown.At(shown.API), gateway)
-	if len(ledger.Others(self.Name)) == 1 && s.fleet.peers == "" {
+	if len(ledger.Others(self.Name)) == 1 && s.Fleet.Peers == "" {
 		b.WriteString("The cluster has two servers, and needs both until a third has joined.\n\n")
 	}
-	if len(ledger.Tokens) > 0 || !s.printsTokens || s.fleet.seed != "" || isJournal(w) {
+	isNewCluster := len(ledger.Tokens) == 0 && s.Fleet.KeysFrom == ""
+	if !isNewCluster || !s.printsTokens || isJournal(w) {
 		b.WriteString("These print the commands that add a machine, and that log in:\n\n")
 		fmt.Fprintf(&b, "  %s%s\n  %s%[2]s\n\n", cli.Named("tandem token join"), s.stateArgument(), cli.Named("tandem token login NAME"))
-	} else if err := s.printFirstTokens(&b, self); err != nil {
+	} else if err := s.printFirstTokens(&b, self, state); err != nil {
 		return err
 	}
 	_, err = io.WriteString(w, b.String())
@@ -42,16 +43,15 @@ func (s *server) printBanner(w io.Writer, self enroll.Server) error {
 }
 
 // stateArgument returns what the command token needs to find this server's state.
-func (s *server) stateArgument() string {
-	if s.state.value == "" || s.dir == systemState {
+func (s *serverFlags) stateArgument() string {
+	if s.state.value == "" || s.StateDir == systemState {
 		return ""
 	}
-	return " --state-dir " + cli.Quote(s.dir)
+	return " --state-dir " + cli.Quote(s.StateDir)
 }
 
 // printFirstTokens makes a token for machines and one for the administrator, and logs this user in.
-func (s *server) printFirstTokens(w io.Writer, self enroll.Server) error {
-	state := s.service.State
+func (s *serverFlags) printFirstTokens(w io.Writer, self enroll.Server, state *enroll.State) error {
 	expires := time.Now().Add(joinTokenLife).UTC().Truncate(time.Second)
 	join, _, err := state.Mint(enroll.Token{Kind: enroll.Join, Expires: expires})
 	if err != nil {
@@ -61,7 +61,7 @@ func (s *server) printFirstTokens(w io.Writer, self enroll.Server) error {
 	if err != nil {
 		return err
 	}
-	shown := self.Behind(s.fleet.front)
+	shown := self.Behind(s.Fleet.Front)
 	fmt.Fprintf(w, "On each machine that shall run work, within a day, and with a --pool NAME=COMMAND for each program:\n\n  %s\n\n", commandFor(enroll.Join, shown, join))
 	fmt.Fprintf(w, "On your own machine:\n\n  %s\n\n", commandFor(enroll.Login, shown, admin))
 	own := savedCluster([]enroll.Server{self}, admin, state.Authority()) // This machine may not reach the front.

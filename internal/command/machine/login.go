@@ -97,16 +97,16 @@ func (l *login) run(cmd *cobra.Command, args []string) error {
 // atServer returns a name for the cluster of a server, and how to reach it.
 func (l *login) atServer(ctx context.Context, text, token string) (name string, c saved.Cluster, err error) {
 	const hintGateway = "a gateway needs its whole URL, like https://tandem.example.com"
-	addrs, err := parseServer(text)
+	addrs, err := enroll.ParseServer(text)
 	switch {
 	case err != nil:
 		return "", c, err
 	case l.ca != "" || len(l.registrars) > 0:
 		return "", c, cli.Errorf(cli.Usage, hintGateway, "a server needs neither --ca nor --registrar")
 	case token == "":
-		return "", c, cli.Errorf(cli.Usage, hintsForTokens[enroll.Login]+"; "+hintGateway, "missing --token")
+		return "", c, cli.Errorf(cli.Usage, enroll.TokenHint(enroll.Login)+"; "+hintGateway, "missing --token")
 	}
-	pin, err := pinIn(token, enroll.Login)
+	pin, err := enroll.RequirePin(token, enroll.Login)
 	if err != nil {
 		return "", c, cli.WithHint(err, hintGateway)
 	}
@@ -116,11 +116,11 @@ func (l *login) atServer(ctx context.Context, text, token string) (name string, 
 	}
 	server, err := enroll.Choose(ctx, clients)
 	if err != nil {
-		return "", c, explain(err, enroll.Login)
+		return "", c, enroll.Explain(err, enroll.Login)
 	}
 	grant, err := server.Enroll(ctx, enroll.Login, token)
 	if err != nil {
-		return "", c, explain(err, enroll.Login)
+		return "", c, enroll.Explain(err, enroll.Login)
 	}
 	return addressOf(grant.Servers[0]), reachedAt(server.Addr, &grant.Info, token), nil
 }

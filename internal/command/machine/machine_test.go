@@ -6,7 +6,6 @@ import (
 	"bytes"
 	"fmt"
 	"net/http"
-	"net/netip"
 	"os"
 	"path/filepath"
 	"strings"
@@ -70,20 +69,8 @@ func TestExplain_hasAHintForEachFailure(t *testing.T) {
 		enroll.ErrSkew:        "set the clock",
 		web.Problemf(http.StatusUnauthorized, enroll.CodeExpired, "it has expired"): "token join",
 	} {
-		if got, ok := explain(fmt.Errorf("server a: %w", err), enroll.Join).(*cli.Error); !ok || !strings.Contains(got.Hint, want) {
+		if got, ok := enroll.Explain(fmt.Errorf("server a: %w", err), enroll.Join).(*cli.Error); !ok || !strings.Contains(got.Hint, want) {
 			t.Errorf("%v: got %+v, want the hint %q", err, got, want)
-		}
-	}
-}
-
-func TestDefaultHost_keepsAnAddressThatMayStillWork(t *testing.T) {
-	t.Parallel()
-	own := []netip.Addr{netip.MustParseAddr("10.0.0.1"), netip.MustParseAddr("10.0.0.2")}
-	for previous, want := range map[string][2]string{
-		"": {"10.0.0.1", "127.0.0.1"}, "a.example": {"a.example", "a.example"}, "10.0.0.2": {"10.0.0.2", "10.0.0.2"}, "10.0.0.9": {"10.0.0.1", "10.0.0.9"},
-	} {
-		if got := [2]string{defaultHost(previous, own), defaultHost(previous, nil)}; got != want {
-			t.Errorf("after %q, with and without a network: %v, want %v", previous, got, want)
 		}
 	}
 }

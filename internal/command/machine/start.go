@@ -7,7 +7,6 @@ import (
 	"errors"
 	"log/slog"
 	"os"
-	"path/filepath"
 	"strconv"
 	"strings"
 
@@ -19,6 +18,8 @@ import (
 	"github.com/tandem-actors/tandem/internal/command/node"
 	"github.com/tandem-actors/tandem/internal/command/saved"
 	"github.com/tandem-actors/tandem/internal/enroll"
+	"github.com/tandem-actors/tandem/internal/node/joiner"
+	"github.com/tandem-actors/tandem/internal/node/runner"
 )
 
 // systemJoinState is the state directory of join under systemd.
@@ -28,8 +29,9 @@ const hintNoCluster = "start one on this machine with: tandem local; or add --jo
 
 // A starter holds the flags of start.
 type starter struct {
-	joiner
+	joinFlags
 	join, nats string
+	token      string
 	apps       []string
 }
 
@@ -69,8 +71,7 @@ prints it, and the old code stays.
 	s.hide = addHide(cmd, s.flags)
 	cmd.Flags().StringVar(&s.join, "join", "", "`SERVER` of the cluster, with a token the first time")
 	cmd.Flags().StringVar(&s.nats, "nats", "", "`URL` of NATS, for a cluster without a server; also $TANDEM_CLUSTER")
-	s.usageHint = "usage: tandem start MODULE:APP --join SERVER --token TOKEN"
-	s.node = node.EmbedApps(cmd)
+	s.node = node.AddStartFlags(cmd)
 	cli.GroupFlags(cmd,
 		cli.FlagGroup{Title: "Flags", Flags: []string{"reload", "workers", "concurrency", "python", "pool", "config", "join", "token", "token-file", "name", "state-dir"}},
 		cli.FlagGroup{Title: "A cluster without a server", Flags: []string{"nats", "keys", "nats-creds", "realm", "insecure"}})
@@ -95,35 +96,37 @@ func serveCommand() *cobra.Command {
 // --join also takes the URL of NATS, as it did before there was --nats.
 func (s *starter) run(cmd *cobra.Command, args []string) (err error) {
 	s.apps = args
-	s.name = hostName()
 	if s.token, err = s.flags.read(cmd); err != nil {
 		return err
 	}
-	if err := errors.Join(s.node.SetApps(args), cli.SetDefault(cmd, "name", generatedName())); err != nil {
-		return err
+	s.node.AddApps(args)
+	if !cmd.Flags().Changed("name") {
+		s.node.Name = generatedName()
 	}
 	isURL := strings.Contains(s.join, "://") && !strings.HasPrefix(s.join, "https://")
 	switch {
 	case cmd.Flags().Changed("nats") && (s.join != "" || s.token != ""):
 		return cli.Errorf(cli.Usage, "for the cluster of a server, leave out --nats", "--nats takes neither --join nor a token")
 	case cmd.Flags().Changed("nats"):
-		return s.runPlain(cmd, nil)
+		return s.runPlain(cmd)
 	case cmd.Flags().Changed("join") && s.join == "":
 		return cli.Errorf(cli.Usage, "give the address of a server, or leave it out", "--join: empty")
 	case isURL && s.token != "":
 		return cli.Errorf(cli.Usage, "with a token, give the address of a server, like a.example", "--join is the URL of a NATS server, which takes no token")
 	case isURL:
-		return s.runPlain(cmd, nil)
+		return s.runPlain(cmd)
 	case s.join != "" || s.token != "":
 		return s.runJoining(cmd)
 	case s.node.NamesCluster():
-		return s.runPlain(cmd, nil)
+		return s.runPlain(cmd)
 	}
 	return s.runFound(cmd)
 }
 
 // generatedName returns the default name of the node. It has the process id, because a machine may run several nodes.
-func generatedName() string { return strings.TrimPrefix(hostName()+"-"+strconv.Itoa(os.Getpid()), "-") }
+func generatedName() string {
+	return strings.TrimPrefix(enroll.HostName()+"-"+strconv.Itoa(os.Getpid()), "-")
+}
 
 // runFound runs the node if nothing names a cluster. It looks for one on this machine, in the order that the help gives.
 func (s *starter) runFound(cmd *cobra.Command) error {
@@ -133,36 +136,39 @@ func (s *starter) runFound(cmd *cobra.Command) error {
 			return err
 		}
 		if ok {
-			return s.runPlain(cmd, map[string]string{"join": local.NATS, "realm": local.Realm, "keys": cmp.Or(local.Keys, os.Getenv("TANDEM_KEYS"))})
+			return s.runLocal(cmd, local)
 		}
 	}
-	if s.node.HasAccess() { // These settings are for the default address.
-		return s.runPlain(cmd, nil)
+	if s.node.HasAccessFlags() || s.node.Keys != "" || s.node.Credentials != "" { // These settings are for the default address.
+		return s.runPlain(cmd)
 	}
 	dirs, err := s.stateDirs()
 	if err != nil {
 		return err
 	}
-	for _, s.dir = range dirs {
-		switch _, err := enroll.OpenMember(s.dir); {
-		case errors.Is(err, enroll.ErrNoState):
+	for _, dir := range dirs {
+		_, err := enroll.OpenMember(dir)
+		if errors.Is(err, enroll.ErrNoState) {
+			continue
+		}
+		switch {
 		case err == nil:
-			if err := s.hide.apply(wholeOf(s.dir)); err != nil {
+			if err := s.hide.apply(joiner.SharedDir(dir)); err != nil {
 				return err
 			}
-			return s.runMember(cmd.Context(), s.hosting(cmd))
-		case enroll.IsServer(s.dir):
-			return s.runAtServer(cmd)
+			return s.runMember(cmd, joiner.Config{StateDir: dir})
+		case enroll.IsServer(dir):
+			return s.runAtServer(cmd, dir)
 		default:
 			return usererr.ExplainKeys(err)
 		}
 	}
 	if len(s.apps) == 0 {
-		switch err := s.runPlain(cmd, nil); {
+		switch err := s.runPlain(cmd); {
 		case errors.As(err, new(*tls.CertificateVerificationError)):
 			const hint = "add --join SERVER --token TOKEN, which a server prints with: tandem token join; or give --keys"
 			return cli.Errorf(cli.Unreachable, hint, "the cluster on this machine needs keys: %w", err)
-		case !errors.As(err, new(*node.NoClusterError)), !errors.Is(err, context.DeadlineExceeded):
+		case !errors.As(err, new(*runner.NoClusterError)), !errors.Is(err, context.DeadlineExceeded):
 			return err
 		}
 	}
@@ -183,7 +189,7 @@ func (s *starter) stateDirs() ([]string, error) {
 		return []string{joined}, err
 	}
 	server, err := (&stateFlag{role: "server"}).path()
-	dirs := []string{findOwnDir(joined, hostName()), joined, server}
+	dirs := []string{joiner.FindOwnDir(joined, enroll.HostName()), joined, server}
 	for _, dir := range []string{systemJoinState, systemState} {
 		if _, err := os.Stat(enroll.KeysIn(dir)); err == nil { // Other users cannot look into it.
 			dirs = append(dirs, dir)
@@ -192,28 +198,38 @@ func (s *starter) stateDirs() ([]string, error) {
 	return dirs, err
 }
 
-// runPlain runs the node as node run does, with these defaults for its flags.
-func (s *starter) runPlain(cmd *cobra.Command, defaults map[string]string) error {
+// runLocal runs the node in the cluster of tandem local. Flags override what that cluster has announced.
+func (s *starter) runLocal(cmd *cobra.Command, local saved.Local) error {
+	s.node.URL = local.NATS
+	if !cmd.Flags().Changed("realm") {
+		s.node.Realm = local.Realm
+	}
+	if !cmd.Flags().Changed("keys") {
+		s.node.Keys = cmp.Or(local.Keys, s.node.Keys)
+	}
+	return s.runPlain(cmd)
+}
+
+// runPlain runs the node in a cluster without a server.
+func (s *starter) runPlain(cmd *cobra.Command) error {
 	if err := s.hide.refuse(); err != nil {
 		return err
 	}
-	flags := map[string]string{}
-	for _, flag := range []string{"join", "state-dir"} {
-		if cmd.Flags().Changed(flag) {
-			flags[flag] = cmd.Flags().Lookup(flag).Value.String()
+	if cmd.Flags().Changed("nats") || cmd.Flags().Changed("join") {
+		s.node.URL = cmp.Or(s.nats, s.join)
+		s.node.Fix("join")
+	}
+	if cmd.Flags().Changed("state-dir") {
+		s.node.StateDir = s.state.value
+		s.node.Fix("state-dir")
+	}
+	return s.node.Run(cmd.Context(), cmd.ErrOrStderr(), func(ctx context.Context, cfg runner.Config) error {
+		cfg.Notes.IgnoresName = cfg.Name == generatedName()
+		cfg.Ready = func(*runner.Node) error {
+			s.logServing(cfg, cfg.URL)
+			return nil
 		}
-	}
-	if cmd.Flags().Changed("nats") {
-		flags["join"] = s.nats
-	}
-	return s.node.RunPlain(cmd.Context(), defaults, node.Hosting{
-		Flags:         flags,
-		GeneratedName: generatedName(),
-		Connect: func(_ context.Context, log *slog.Logger) (string, error) {
-			s.log = log
-			return "", nil
-		},
-		Ready: func(string) error { return s.logServing(s.node.Cluster()) },
+		return runner.Run(ctx, cfg)
 	})
 }
 
@@ -223,30 +239,24 @@ func (s *starter) runJoining(cmd *cobra.Command) (err error) {
 		const hint = "a server gives this machine its keys; to use your own, give --nats a URL, like nats://a.example:4222"
 		return cli.Errorf(cli.Usage, hint, "--keys, --realm, --nats-creds and --insecure do not apply to the cluster of a server")
 	}
+	machine := joiner.Config{Token: s.token, IsInHome: s.state.value == ""}
 	if s.join != "" {
-		if s.addrs, err = parseServer(s.join); err != nil {
+		if machine.Addrs, err = enroll.ParseServer(s.join); err != nil {
 			return err
 		}
 	}
-	if s.dir, err = s.state.path(); err != nil {
+	if machine.StateDir, err = s.state.path(); err != nil {
 		return err
 	}
-	if err := s.hide.apply(s.dir); err != nil {
+	if err := s.hide.apply(machine.StateDir); err != nil {
 		return err
 	}
-	if s.state.value == "" {
-		own, err := ownDir(s.dir, hostName())
-		if err != nil {
-			return err
-		}
-		s.preferOwnKeys(own)
-	}
-	return s.runMember(cmd.Context(), s.hosting(cmd))
+	return s.runMember(cmd, machine)
 }
 
-// runAtServer runs the node in the cluster of the server whose state directory s has.
-func (s *starter) runAtServer(cmd *cobra.Command) error {
-	state, err := enroll.Open(s.dir)
+// runAtServer runs the node in the cluster of the server whose state directory is dir.
+func (s *starter) runAtServer(cmd *cobra.Command, dir string) error {
+	state, err := enroll.Open(dir)
 	if err != nil {
 		return usererr.ExplainKeys(err)
 	}
@@ -254,37 +264,45 @@ func (s *starter) runAtServer(cmd *cobra.Command) error {
 	if err != nil {
 		return cli.Errorf(cli.Unreachable, "start it with: tandem server", "the server of this machine has not started yet: %w", err)
 	}
-	if err := s.hide.apply(s.dir); err != nil {
+	if err := s.hide.apply(dir); err != nil {
 		return err
 	}
-	url := "tls://" + self.At(self.NATS)
-	h := s.hosting(cmd)
-	h.Keys = enroll.KeysIn(s.dir)
-	h.Explain = explainNATS
-	h.Ready = func(string) error { return s.logServing(url) }
-	h.Connect = func(ctx context.Context, log *slog.Logger) (string, error) {
-		s.log = log
-		if err := enroll.CheckPort(ctx, self.At(self.NATS), "the server of this machine"); err != nil {
-			log.Warn("waiting for a server", slog.String("url", url), slog.String("error", err.Error()))
+	addr := self.At(self.NATS)
+	s.useJoinDefaults(cmd)
+	s.node.UseServerKeys(enroll.KeysIn(dir))
+	s.node.FixCluster()
+	return s.node.Run(cmd.Context(), cmd.ErrOrStderr(), func(ctx context.Context, cfg runner.Config) error {
+		cfg.Ready = func(*runner.Node) error {
+			s.logServing(cfg, "tls://"+addr)
+			return nil
 		}
-		return url, nil
+		return joiner.RunBesideServer(ctx, dir, addr, cfg)
+	})
+}
+
+// runMember runs the node on a machine that has joined a server, or that joins one now.
+func (s *starter) runMember(cmd *cobra.Command, machine joiner.Config) error {
+	machine.Name = enroll.HostName()
+	machine.UsageHint = "usage: tandem start MODULE:APP --join SERVER --token TOKEN"
+	s.useJoinDefaults(cmd)
+	return s.runMachine(cmd, machine, s.logServing)
+}
+
+// useJoinDefaults gives the node the defaults that it would have in the command join.
+func (s *starter) useJoinDefaults(cmd *cobra.Command) {
+	defaults := joiner.NodeDefaults()
+	if !cmd.Flags().Changed("ring") {
+		s.node.Ring = defaults.Ring
 	}
-	return s.node.Run(cmd.Context(), h)
+	if !cmd.Flags().Changed("join-timeout") {
+		s.node.JoinTimeout = defaults.JoinTimeout
+	}
 }
 
-// hosting gives cmd the defaults of join, and returns what a node in the cluster of a server needs. It has no state
-// directory, which is for one node alone, and notes its runs below that of the machine.
-func (s *starter) hosting(cmd *cobra.Command) node.Hosting {
-	_ = cli.SetDefault(cmd, "ring", "") // The values are valid.
-	_ = cli.SetDefault(cmd, "join-timeout", serverTimeout)
-	return node.Hosting{SharedDir: filepath.Join(wholeOf(s.dir), "serve"), Ready: func(string) error { return s.logServing(s.urls) }}
-}
-
-func (s *starter) logServing(url string) error {
+func (s *starter) logServing(cfg runner.Config, url string) {
 	if len(s.node.Apps()) == 0 {
-		return nil
+		return
 	}
 	// Log: The `apps` of `tandem start` take work from the cluster at `url`.
-	s.log.Info("serving apps", slog.String("apps", strings.Join(s.node.Apps(), " ")), slog.String("url", address.Hide(url)))
-	return nil
+	cfg.Logger.Info("serving apps", slog.String("apps", strings.Join(s.node.Apps(), " ")), slog.String("url", address.Hide(url)))
 }

@@ -7,7 +7,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/tandem-actors/tandem/internal/base/value"
 	"github.com/tandem-actors/tandem/internal/command/appcode"
@@ -47,23 +47,36 @@ type imported struct {
 // overrides are the flags that only start shows, because other commands have pools to which they do not apply.
 var overrides = []string{"workers", "concurrency"}
 
-func (a *apps) addFlags(cmd *cobra.Command) {
-	cmd.Flags().StringArrayVar(&a.names, "app", nil, usageApp)
-	cmd.Flags().StringVar(&a.python, "python", "", usagePython)
-	cmd.Flags().IntVar(&a.workers, "workers", 0, "how many worker processes each app has (default: what the app says)")
-	cmd.Flags().IntVar(&a.concurrency, "concurrency", 0, "how many jobs each worker runs at once (default: what the app says)")
+func (a *apps) addFlags(flags *pflag.FlagSet) {
+	flags.StringArrayVar(&a.names, "app", nil, usageApp)
+	flags.StringVar(&a.python, "python", "", usagePython)
+	flags.IntVar(&a.workers, "workers", 0, "how many worker processes each app has (default: what the app says)")
+	flags.IntVar(&a.concurrency, "concurrency", 0, "how many jobs each worker runs at once (default: what the app says)")
 	for _, flag := range overrides {
-		_ = cmd.Flags().MarkHidden(flag) // It fails only if there is no such flag.
+		_ = flags.MarkHidden(flag) // It fails only if there is no such flag.
 	}
 }
 
+// checkOverrides returns a usage error if there are apps, and --workers or --concurrency is out of range.
+func (a *apps) checkOverrides(flags *pflag.FlagSet) error {
+	if len(a.names) == 0 {
+		return nil
+	}
+	for flag, n := range map[string]int{"workers": a.workers, "concurrency": a.concurrency} {
+		if flags.Changed(flag) && n < 1 {
+			return cli.Errorf(cli.Usage, "give at least 1, or leave it out", "--%s %d: out of range", flag, n)
+		}
+	}
+	return nil
+}
+
 // load returns pools with those of the apps added. It imports the apps, unless a has their pools already.
-func (a *apps) load(cmd *cobra.Command, pools poolset.Configs) (poolset.Configs, settings.List, error) {
+func (a *apps) load(ctx context.Context, pools poolset.Configs, stderr io.Writer) (poolset.Configs, settings.List, error) {
 	if len(a.names) == 0 {
 		return pools, nil, nil
 	}
 	if a.pools == nil {
-		if err := a.importAll(cmd, pools); err != nil {
+		if err := a.importAll(ctx, pools, stderr); err != nil {
 			return nil, nil, err
 		}
 	}
@@ -77,13 +90,8 @@ func (a *apps) load(cmd *cobra.Command, pools poolset.Configs) (poolset.Configs,
 	return all, a.settings, nil
 }
 
-// importAll asks the apps for their settings. The output of an app that fails goes to the standard error of cmd.
-func (a *apps) importAll(cmd *cobra.Command, others poolset.Configs) error {
-	for flag, n := range map[string]int{"workers": a.workers, "concurrency": a.concurrency} {
-		if cmd.Flags().Changed(flag) && n < 1 {
-			return cli.Errorf(cli.Usage, "give at least 1, or leave it out", "--%s %d: out of range", flag, n)
-		}
-	}
+// importAll asks the apps for their settings. The output of an app that fails goes to stderr.
+func (a *apps) importAll(ctx context.Context, others poolset.Configs, stderr io.Writer) error {
 	python, err := choosePython(a.python)
 	if err != nil {
 		return err
@@ -91,7 +99,7 @@ func (a *apps) importAll(cmd *cobra.Command, others poolset.Configs) error {
 	a.pools = poolset.Configs{}
 	a.codeOf = map[string]*appcode.Code{}
 	for _, name := range a.names {
-		list, err := a.add(cmd.Context(), python, name, others, cmd.ErrOrStderr())
+		list, err := a.add(ctx, python, name, others, stderr)
 		if err != nil {
 			return err
 		}

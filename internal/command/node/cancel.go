@@ -101,7 +101,7 @@ func (c *cancellation) run(cmd *cobra.Command, targets []string) error {
 		what, targets = "--by", []string{c.by}
 	}
 	for _, target := range targets {
-		if err := errors.Join(usererr.CheckNames("--as", c.name, c.realm), usererr.CheckNames(what, target, c.realm)); err != nil {
+		if err := errors.Join(usererr.CheckNames("--as", c.Name, c.Realm), usererr.CheckNames(what, target, c.Realm)); err != nil {
 			return err
 		}
 		// Otherwise the words of a reason without quotes would cancel actors.

@@ -120,7 +120,7 @@ func TestExec_takesNamesLikeFlags(t *testing.T) {
 		if err := cmd.ParseFlags(strings.Fields(tt.args)); err != nil {
 			t.Fatal(err)
 		}
-		e.name = "ann"
+		e.Name = "ann"
 		if err := e.parse(cmd, cmd.Flags().Args()); err != nil || e.job.Actor != tt.actor || strings.Join(e.job.Args, " ") != tt.rest || e.job.Program != (tt.rest != "") {
 			t.Errorf("%s: actor %q, program %v with %q, %v", tt.args, e.job.Actor, e.job.Program, e.job.Args, err)
 		}

@@ -100,7 +100,7 @@ func (c *connection) peek(ctx context.Context, cmd *cobra.Command) (to remote.Cl
 		}
 		return remote.Through(gw), gw.Close, nil
 	}
-	c.direct = cluster.DirectOff
+	c.Direct = cluster.DirectOff
 	n, err := c.startUnlessAbsent(ctx)
 	if err != nil {
 		return nil, nil, err
@@ -120,11 +120,11 @@ func (m *member) startUnlessAbsent(ctx context.Context) (*cluster.Node, error) {
 	defer stop()
 	probe.Go(func() {
 		// The pause spares a server that answers a connection without a purpose.
-		if sleep.For(ctx, probePause) == nil && !anyListens(ctx, m.join) {
+		if sleep.For(ctx, probePause) == nil && !anyListens(ctx, m.URL) {
 			stop()
 		}
 	})
-	return m.start(ctx, nil)
+	return m.start(ctx)
 }
 
 // anyListens reports whether one of urls, which have commas between them, may accept connections.

@@ -2,8 +2,9 @@ package node
 
 import (
 	"cmp"
+	"context"
 	"fmt"
-	"log/slog"
+	"io"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -14,6 +15,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/command/settings"
 	"github.com/tandem-actors/tandem/internal/job/pool"
+	"github.com/tandem-actors/tandem/internal/node/runner"
 )
 
 // keys are the settings of node run, by their names in the settings file.
@@ -64,13 +66,13 @@ func localKeys() []settings.Key {
 
 // read reads the given settings, or the settings file at path, if path is not empty, and the pools and tools in them.
 // The directories of pools are relative to that of the file.
-func (r *runner) read(path string) (*settings.File, error) {
-	sections := map[string]any{"pools": &r.pools, "tools": &r.tools}
-	if r.given != nil {
-		file, err := settings.DecodeJSON("standard input", r.given, localKeys(), sections)
-		for name, t := range r.tools {
-			if cfg, ok := r.pools[t.ActorOf(name)]; ok && t.IsFunction() && cmp.Or(cfg.Protocol, pool.Worker) == pool.Worker {
-				r.tools[name] = t.ForApp()
+func (o *options) read(path string) (*settings.File, error) {
+	sections := map[string]any{"pools": &o.Pools, "tools": &o.Tools}
+	if o.given != nil {
+		file, err := settings.DecodeJSON("standard input", o.given, localKeys(), sections)
+		for name, t := range o.Tools {
+			if cfg, ok := o.Pools[t.ActorOf(name)]; ok && t.IsFunction() && cmp.Or(cfg.Protocol, pool.Worker) == pool.Worker {
+				o.Tools[name] = t.ForApp()
 			}
 		}
 		return file, err
@@ -79,50 +81,56 @@ func (r *runner) read(path string) (*settings.File, error) {
 		return nil, nil
 	}
 	file, err := settings.Read(path, keys, sections)
-	for name, cfg := range r.pools {
+	for name, cfg := range o.Pools {
 		if cfg.Dir != "" && !filepath.IsAbs(cfg.Dir) {
 			cfg.Dir = filepath.Join(filepath.Dir(path), cfg.Dir)
-			r.pools[name] = cfg
+			o.Pools[name] = cfg
 		}
 	}
 	return file, err
 }
 
-// load completes the flags from the environment and the settings file, checks all settings, and returns them with their
-// origins. A child of node local takes only pools, tools, limits, the lease and allowed origins from these sources, because it
-// gets everything else as flags.
-func (r *runner) load(cmd *cobra.Command) (settings.List, error) {
-	file, err := r.read(r.file)
+// load completes the options from the environment, the settings file and the apps, checks them, and returns them with
+// their origins. The output of an app that fails goes to stderr.
+func (l *Launcher) load(ctx context.Context, stderr io.Writer) (settings.List, error) {
+	file, err := l.read(l.file)
 	if err != nil {
 		return nil, err
 	}
-	r.isEmpty = file.IsEmpty()
-	if r.pools, err = r.pools.With(r.poolFlags); err != nil {
+	l.isEmpty = file.IsEmpty()
+	if l.Pools, err = l.Pools.With(l.poolFlags); err != nil {
 		return nil, err
 	}
-	known := keys
-	if r.child {
-		known = localKeys()
-	}
-	all, err := settings.Apply(cmd.Flags(), known, file)
+	all, err := settings.Apply(l.flags, l.openKeys(), file)
 	if err != nil {
 		return nil, err
 	}
-	if flag, err := r.check(); err != nil {
+	if flag, err := l.Check(); err != nil {
+		if flag == "join" { // The programs node and tandem have different names for it.
+			err = runner.CheckURL(natsFlag(), l.URL)
+		}
 		return all, all.WithOrigin(flag, err)
 	}
+	if l.Actors, err = builtInActors(l.actorNames); err != nil {
+		return all, all.WithOrigin("actor", err)
+	}
+	if err := l.apps.checkOverrides(l.flags); err != nil {
+		return all, err
+	}
 	var ofApps settings.List
-	r.pools, ofApps, err = r.apps.load(cmd, r.pools)
+	l.Pools, ofApps, err = l.apps.load(ctx, l.Pools, stderr)
+	l.AppTools = l.apps.announcements
 	return append(all, ofApps...), err
 }
 
-// warnOfTools logs why calls of tools would fail.
-func (r *runner) warnOfTools(log *slog.Logger) {
-	for _, warning := range r.tools.Warnings(r.pools) {
-		// Log: A [tool](agents.md) does not fit its pool, or its schema contradicts itself. `reason` says what to
-		// change.
-		log.Warn("calls of a tool will fail", slog.String("reason", "tools."+warning))
+// openKeys returns the settings that the environment and the file may change. A child of tandem local gets most of its
+// settings from its parent.
+func (l *Launcher) openKeys() []settings.Key {
+	known := Keys()
+	if l.child {
+		known = localKeys()
 	}
+	return slices.DeleteFunc(known, func(k settings.Key) bool { return slices.Contains(l.fixed, k.Flag) })
 }
 
 func configCommand() *cobra.Command {
@@ -140,10 +148,10 @@ $TANDEM_LIMITS_BUFFER, and so on.`,
   tandem config --config node.yaml -o json`,
 		Args: cli.Args(),
 	}
-	r := addRunner(cmd)
+	l := newLauncher(cmd.Flags(), runner.Defaults())
 	out := cli.AddOutput(cmd)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		all, err := r.load(cmd)
+		all, err := l.load(cmd.Context(), cmd.ErrOrStderr())
 		if err != nil {
 			return err
 		}
@@ -152,7 +160,7 @@ $TANDEM_LIMITS_BUFFER, and so on.`,
 				all[i].Value = address.Hide(all[i].Value)
 			}
 		}
-		for _, warning := range r.tools.Warnings(r.pools) {
+		for _, warning := range l.Tools.Warnings(l.Pools) {
 			fmt.Fprintf(cmd.ErrOrStderr(), "warning: tools.%s\n", warning)
 		}
 		return out.Print(cmd.OutOrStdout(), all)

@@ -44,7 +44,7 @@ type connection struct {
 func addConnection(cmd *cobra.Command) *connection {
 	c := &connection{member: addMember(cmd)}
 	c.addAs(cmd)
-	c.bearer = cli.AddTokenFile(cmd, &c.keys)
+	c.bearer = cli.AddTokenFile(cmd, &c.Keys)
 	c.addGateway(cmd)
 	cmd.Long += connectHelp()
 	cmd.ValidArgsFunction = c.complete
@@ -76,12 +76,12 @@ func (c *connection) address(cmd *cobra.Command) string {
 	if uses, _ := c.usesGateway(cmd); uses { // withCluster reports the error.
 		return address.Hide(c.gateway)
 	}
-	return address.Hide(c.join) + " " + c.realm
+	return address.Hide(c.URL) + " " + c.Realm
 }
 
 // client returns a client of the gateway. The caller must close it.
 func (c *connection) client() (*client.Client, error) {
-	gw, err := client.New(c.gateway, c.name)
+	gw, err := client.New(c.gateway, c.Name)
 	if err != nil {
 		return nil, cli.Errorf(cli.Usage, "give the URL of a node with --http, like http://127.0.0.1:8080", "--gateway: %w", err)
 	}
@@ -95,7 +95,7 @@ func (c *connection) client() (*client.Client, error) {
 func (c *connection) withCluster(cmd *cobra.Command, service string, f func(ctx context.Context, to remote.Cluster) error) error {
 	usesGateway, err := c.usesGateway(cmd)
 	if err == nil {
-		err = usererr.CheckNames("--as", c.name, c.realm)
+		err = usererr.CheckNames("--as", c.Name, c.Realm)
 	}
 	if err != nil {
 		return err

@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tandem-actors/tandem/internal/command/cli"
+	"github.com/tandem-actors/tandem/internal/node/runner"
 	"github.com/tandem-actors/tandem/internal/testkit"
 )
 
@@ -15,7 +16,7 @@ func TestConnection_followsOneRule(t *testing.T) {
 	testkit.WithoutSettings(t)
 	const nats, http = "nats://n:1", "http://g:1"
 	for _, tt := range []struct{ cluster, gateway, flags, want string }{
-		{"", "", "", defaultNATS},
+		{"", "", "", runner.DefaultURL},
 		{"", http, "", http},
 		{nats, http, "", nats},
 		{nats, http, "--token-file f", http},

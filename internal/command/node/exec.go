@@ -94,7 +94,7 @@ https://github.com/tandem-actors/tandem/blob/main/docs/first-job.md`,
 	e.addFileFlags(cmd)
 	e.addOrderFlags(cmd)
 	e.addPlanFlags(cmd)
-	e.grace = execGrace
+	e.CancelGrace = execGrace
 	cmd.Flags().StringVar(&e.json, "json", "", "argument of the endpoint, as JSON (default: null)")
 	cmd.Flags().StringVarP(&e.stdin, "stdin", "i", "", "also send standard input: to a program as it is, else each line as text; with --stdin=json each line is a JSON value")
 	cmd.Flags().Lookup("stdin").NoOptDefVal = stdinText
@@ -155,7 +155,7 @@ func (e *execution) parse(cmd *cobra.Command, args []string) error {
 			return cli.Errorf(cli.Usage, "give ACTOR/ENDPOINT, or leave out the slash", "%q: no endpoint after the slash", args[0])
 		}
 	}
-	if err := errors.Join(usererr.CheckNames("--as", e.name, e.realm), usererr.CheckNames("ACTOR", e.job.Actor, e.realm)); err != nil {
+	if err := errors.Join(usererr.CheckNames("--as", e.Name, e.Realm), usererr.CheckNames("ACTOR", e.job.Actor, e.Realm)); err != nil {
 		return err
 	}
 	if e.stdin == stdinText && e.json == "" && e.job.Endpoint == "" {

@@ -124,7 +124,7 @@ func explainAny(cmd *cobra.Command, c *connection, a *asker, ref batches.Ref) (c
 			return l, nil
 		}
 	}
-	ref.Me = job.Owner(c.name)
+	ref.Me = job.Owner(c.Name)
 	x, err := explain(cmd, c, a, topic{label: ref, notes: cmd.ErrOrStderr()})
 	switch {
 	case err == nil, errors.Is(err, batches.ErrAmbiguous):

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/tandem-actors/tandem/discovery"
 	"github.com/tandem-actors/tandem/identity"
@@ -24,6 +25,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/node/poolset"
+	"github.com/tandem-actors/tandem/internal/node/runner"
 	"github.com/tandem-actors/tandem/internal/registrar/daemon"
 	"github.com/tandem-actors/tandem/internal/registrar/httpapi"
 )
@@ -123,7 +125,7 @@ SIGUSR1 and SIGUSR2 make all nodes reload their pools and tools, see "tandem sta
 	cmd.Flags().StringVar(&l.gateway, "gateway", anyPort, "host:port of the gateway; port 0 picks a free port")
 	cmd.Flags().StringSliceVar(&l.origins, "allow-origin", nil, usageOrigin)
 	cmd.Flags().StringVar(&l.realm, "realm", identity.DefaultRealm, "name of the cluster on its NATS server")
-	cli.AddKeys(cmd, &l.keys)
+	cli.AddKeys(cmd.Flags(), &l.keys)
 	l.addOthersFlag(cmd)
 	cmd.Flags().BoolVar(&l.actions, "dashboard-actions", true, "let users of the dashboard cancel and kill work, pause batches and run failures again; without keys, only from this machine")
 	cmd.Flags().StringVar(&l.file, "config", os.Getenv("TANDEM_CONFIG"), "settings file whose pools, tools, limits and allowed origins apply to every node; also $TANDEM_CONFIG (default: none)")
@@ -135,7 +137,7 @@ SIGUSR1 and SIGUSR2 make all nodes reload their pools and tools, see "tandem sta
 }
 
 // check returns a usage error if a flag cannot work.
-func (l *local) check() error {
+func (l *local) check() (err error) {
 	if l.nodes < 1 || l.nodes > maxNodes {
 		return cli.Errorf(cli.Usage, fmt.Sprintf("give a number from 1 to %d", maxNodes), "--nodes %d: out of range", l.nodes)
 	}
@@ -147,7 +149,8 @@ func (l *local) check() error {
 	if err := usererr.CheckNames("", "", l.realm); err != nil {
 		return err
 	}
-	return normalizeOrigins(l.origins)
+	l.origins, err = runner.ParseOrigins(l.origins)
+	return err
 }
 
 func (l *local) run(cmd *cobra.Command, _ []string) (err error) {
@@ -222,19 +225,16 @@ func (l *local) run(cmd *cobra.Command, _ []string) (err error) {
 
 // load reads the settings as the nodes will, so that mistakes are reported once and
 // before anything starts.
-func (l *local) load(outer *cobra.Command) error {
-	cmd := new(cobra.Command)
-	cmd.SetContext(outer.Context())
-	cmd.SetErr(outer.ErrOrStderr())
-	r := addRunner(cmd)
-	r.child = true
-	r.join = defaultNATS
-	r.file = l.file
-	r.poolFlags = l.poolFlags
-	r.apps.names = l.apps
-	r.apps.python = l.python
-	_, err := r.load(cmd)
-	l.pools, l.tools = r.pools, append(slices.Sorted(maps.Keys(r.tools)), r.apps.tools...)
+func (l *local) load(cmd *cobra.Command) error {
+	n := newLauncher(new(pflag.FlagSet), runner.Defaults())
+	n.child = true
+	n.URL = runner.DefaultURL
+	n.file = l.file
+	n.poolFlags = l.poolFlags
+	n.apps.names = l.apps
+	n.apps.python = l.python
+	_, err := n.load(cmd.Context(), cmd.ErrOrStderr())
+	l.pools, l.tools = n.Pools, append(slices.Sorted(maps.Keys(n.Tools)), n.apps.tools...)
 	return err
 }
 
@@ -251,7 +251,7 @@ func (l *local) startError(ctx context.Context, err error) error {
 
 // builtIn returns the built-in actors that the nodes run: those whose name no pool has.
 func (l *local) builtIn() []string {
-	return slices.DeleteFunc(slices.Sorted(maps.Keys(actors)), func(name string) bool {
+	return slices.DeleteFunc(builtInNames(), func(name string) bool {
 		_, taken := l.pools[name]
 		return taken
 	})
@@ -309,7 +309,7 @@ func (l *local) startNodes(ctx context.Context, registrar daemon.Ready) (nodes [
 // start runs this binary with args, waits until it is ready, and decodes what it then
 // reports into ready.
 func (l *local) start(ctx context.Context, name string, ready any, grace time.Duration, args ...string) (*process.Reexec, error) {
-	ctx, cancel := context.WithTimeout(ctx, startTimeout+l.pools.StartTimeout())
+	ctx, cancel := context.WithTimeout(ctx, runner.StartTimeout+l.pools.StartTimeout())
 	defer cancel()
 	output := &childLog{name: name, out: l.out}
 	ladder := process.Ladder{Interrupt: -1, Terminate: grace}
@@ -378,7 +378,7 @@ func (l *local) watch(ctx context.Context, url string) {
 		err = cli.Equip(client, l.keys)
 	}
 	if err == nil {
-		err = client.Watch(ctx, httpapi.Query{}, "", startTimeout, func(e httpapi.Event) error {
+		err = client.Watch(ctx, httpapi.Query{}, "", runner.StartTimeout, func(e httpapi.Event) error {
 			if what := describe(e); what != "" {
 				l.out.event(e.Node.Name, what)
 			}

@@ -17,6 +17,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/job/pool"
 	"github.com/tandem-actors/tandem/internal/node/poolset"
+	"github.com/tandem-actors/tandem/internal/node/runner"
 )
 
 // Where this program is installed, the name node may no longer mean Node.js.
@@ -54,7 +55,7 @@ func TestPools_endWithTheirActor(t *testing.T) {
 	running := poolset.New(n, slog.New(slog.DiscardHandler))
 	err = running.Start(ctx, pools)
 	defer func() {
-		if err := running.Stop(ctx, errStopping); err != nil {
+		if err := running.Stop(ctx, runner.ErrStopping); err != nil {
 			t.Error(err)
 		}
 	}()

@@ -55,7 +55,7 @@ The state of a run also shows its attempt, why it waits, and its progress.
 		case *quiet:
 			_ = out.Set("name") // That format exists.
 		}
-		if err := usererr.CheckNames("--by", q.By, c.realm); err != nil {
+		if err := usererr.CheckNames("--by", q.By, c.Realm); err != nil {
 			return err
 		}
 		return c.withCluster(cmd, "node-ps", func(ctx context.Context, to remote.Cluster) error {

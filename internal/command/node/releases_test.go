@@ -15,6 +15,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/job/pool"
 	"github.com/tandem-actors/tandem/internal/node/poolset"
+	"github.com/tandem-actors/tandem/internal/node/runner"
 	"github.com/tandem-actors/tandem/internal/testkit"
 )
 
@@ -35,11 +36,11 @@ func TestSettings_ofEarlierReleasesWorkUnchanged(t *testing.T) {
 				t.Fatalf("node config lacks the row %s%s", row, &out)
 			}
 		}
-		r := new(runner)
+		r := new(options)
 		if _, err := r.read(release + ".yaml"); err != nil {
 			t.Fatal(err)
 		}
-		if got := outputOf(t, r.pools["program"]); !slices.Equal(got, []string{"hello", "from the node", "/"}) {
+		if got := outputOf(t, r.Pools["program"]); !slices.Equal(got, []string{"hello", "from the node", "/"}) {
 			t.Errorf("%s: the job prints %q", release, got)
 		}
 	}
@@ -56,7 +57,7 @@ func outputOf(t *testing.T, cfg pool.Config) (output []string) {
 	defer n.Close()
 	running := poolset.New(n, slog.New(slog.DiscardHandler))
 	err = running.Start(ctx, poolset.Configs{"program": cfg})
-	defer func() { _ = running.Stop(ctx, errStopping) }()
+	defer func() { _ = running.Stop(ctx, runner.ErrStopping) }()
 	if err != nil {
 		t.Fatal(err)
 	}

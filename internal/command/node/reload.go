@@ -5,21 +5,18 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"os"
 	"os/signal"
 	"strings"
 	"time"
 
-	"github.com/spf13/cobra"
-
-	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/base/process"
 	"github.com/tandem-actors/tandem/internal/command/appcode"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/command/settings"
-	"github.com/tandem-actors/tandem/internal/enroll"
-	"github.com/tandem-actors/tandem/internal/node/poolset"
+	"github.com/tandem-actors/tandem/internal/node/runner"
 )
 
 const (
@@ -65,12 +62,12 @@ func forwardSignals(ctx context.Context, signals <-chan os.Signal, nodes []*proc
 
 // A reloader applies the pools and tools of the settings file and the apps to a running node.
 type reloader struct {
-	runner  *runner // the settings with which the node has started
-	cmd     *cobra.Command
-	initial settings.List // the same settings, by key
-	apps    imported      // from the import whose workers run now
-	signals chan os.Signal
-	tried   os.FileInfo // the file just before it was last read; nil if it was missing
+	launcher *Launcher
+	base     options       // before variables, the file and the apps were read; each reload begins with these
+	initial  settings.List // the settings with which the node has started
+	apps     imported      // from the import whose workers run now
+	signals  chan os.Signal
+	tried    os.FileInfo // the file just before it was last read; nil if it was missing
 
 	code      loadedCode      // what the workers run now
 	watcher   appcode.Watcher // It watches nothing without --reload.
@@ -79,10 +76,28 @@ type reloader struct {
 
 // newReloader must be called before the settings are first read, so that no request or change is missed during the
 // start. The caller must close the reloader.
-func newReloader(r *runner, cmd *cobra.Command) *reloader {
-	l := &reloader{runner: r, cmd: cmd, signals: notifyReloads()}
+func newReloader(launcher *Launcher) *reloader {
+	l := &reloader{launcher: launcher, base: launcher.options, signals: notifyReloads()}
 	l.tried = l.stat()
 	return l
+}
+
+// start reads the settings for the first time, and returns those of a node that l reloads.
+func (l *reloader) start(ctx context.Context, stderr io.Writer) (cfg runner.Config, err error) {
+	if l.initial, err = l.launcher.load(ctx, stderr); err != nil {
+		return cfg, err
+	}
+	first := &l.launcher.options
+	l.apps = first.apps.imported
+	l.code = l.findCode(first, true)
+	if first.watchesCode {
+		if err := l.watchCode(first); err != nil {
+			return cfg, err
+		}
+	}
+	first.CodeHash = l.code.hash
+	first.Reload = l.run
+	return first.Config, nil
 }
 
 func (l *reloader) close() {
@@ -93,7 +108,7 @@ func (l *reloader) close() {
 // stat returns the state of the settings file, or nil. It follows symbolic links, which Kubernetes swaps to update a
 // ConfigMap.
 func (l *reloader) stat() os.FileInfo {
-	info, _ := os.Stat(l.runner.file) // A reload reports the error.
+	info, _ := os.Stat(l.base.file) // A reload reports the error.
 	return info
 }
 
@@ -102,30 +117,25 @@ func isSameVersion(a, b os.FileInfo) bool {
 	if a == nil || b == nil {
 		return a == nil && b == nil
 	}
-	return os.SameFile(a, b) && a.Size() == b.Size() && a.Mode() == b.Mode() && a.ModTime().Equal(b.ModTime())
+	hasSameContent := a.Size() == b.Size() && a.ModTime().Equal(b.ModTime())
+	return os.SameFile(a, b) && hasSameContent && a.Mode() == b.Mode()
 }
 
-// run carries out reloads, one after the other, and describes the node, until ctx is done.
-func (l *reloader) run(ctx context.Context, n *cluster.Node, pools *poolset.Set, f *httpServer, log *slog.Logger) {
-	l.apps = l.runner.apps.imported
+// run carries out reloads, one after the other, until ctx is done.
+func (l *reloader) run(ctx context.Context, n *runner.Node) {
 	defer l.watcher.End(nil, false)
 	var ticks, codeTicks <-chan time.Time
-	if l.runner.watchesCode {
+	if l.base.watchesCode {
 		codeTicks = time.Tick(appcode.Interval)
 	}
-	if l.runner.watch {
+	if l.launcher.watch {
 		ticks = time.Tick(watchInterval)
 	}
-	l.describe(n)
-	descriptionTicks := time.Tick(enroll.DescribeInterval)
 	for seen := l.tried; ctx.Err() == nil; {
 		replaceAll := false
 		select {
 		case <-ctx.Done():
 			return
-		case <-descriptionTicks:
-			l.describe(n)
-			continue
 		case sig := <-l.signals:
 			replaceAll = sig == replaceSignal
 		case <-codeTicks:
@@ -134,103 +144,93 @@ func (l *reloader) run(ctx context.Context, n *cluster.Node, pools *poolset.Set,
 				continue
 			}
 			// Log: With `--reload`, the node loads the files in `reason`. Calls wait for that.
-			log.Info(msgCodeChanged, slog.String("reason", fmt.Sprintf("%.500s", strings.Join(files, ", "))))
+			n.Logger().Info(msgCodeChanged, slog.String("reason", fmt.Sprintf("%.500s", strings.Join(files, ", "))))
 		case <-ticks:
 			before := seen
 			if seen = l.stat(); isSameVersion(seen, l.tried) || !isSameVersion(seen, before) {
 				continue
 			}
 		}
-		if applied, err := l.reload(ctx, n, pools, f, replaceAll, log); err != nil && ctx.Err() == nil && !errors.Is(err, appcode.ErrEdited) {
+		if applied, err := l.reload(ctx, n, replaceAll); err != nil && ctx.Err() == nil && !errors.Is(err, appcode.ErrEdited) {
 			outcome := "the old settings hold"
-			if l.runner.watchesCode {
+			if l.base.watchesCode {
 				outcome = "the old code stays"
 			}
 			if applied {
 				outcome = "the other changes apply; reload again"
 			}
-			if e, ok := errors.AsType[*cli.Error](err); ok && e.Hint != "" && !l.runner.watchesCode {
+			if e, ok := errors.AsType[*cli.Error](err); ok && e.Hint != "" && !l.base.watchesCode {
 				err = fmt.Errorf("%w; %s", err, cli.Named(e.Hint))
 			}
 			// Log: The old settings still apply, unless `reason` says otherwise. Correct what `error` names, and reload
 			// again.
-			log.Error(msgReloadFailed, slog.String("reason", outcome), slog.String("error", err.Error()))
+			n.Logger().Error(msgReloadFailed, slog.String("reason", outcome), slog.String("error", err.Error()))
 		}
 	}
 }
 
 // reload reads and applies the settings. With replaceAll, as after SIGUSR2, it also imports the apps again, and replaces
 // the workers of unchanged pools. If applied is false, nothing has changed.
-func (l *reloader) reload(ctx context.Context, n *cluster.Node, pools *poolset.Set, f *httpServer, replaceAll bool, log *slog.Logger) (applied bool, err error) {
+func (l *reloader) reload(ctx context.Context, n *runner.Node, replaceAll bool) (applied bool, err error) {
 	var found loadedCode
 	reading, stop := ctx, func() {}
-	if l.runner.watchesCode {
+	if l.base.watchesCode {
 		reading, stop = l.watcher.Begin(ctx)
 		defer func() { l.watcher.End(found.all, err != nil) }()
 	}
-	isFresh := replaceAll || l.runner.watchesCode
+	isFresh := replaceAll || l.base.watchesCode
 	next, all, err := l.read(reading, isFresh)
 	if err == nil {
 		found = l.findCode(next, isFresh)
 	} else if next != nil {
 		found.all = next.apps.codes
 	}
-	if err == nil && l.runner.watchesCode {
-		err = l.prepareCode(reading, next, found, pools)
+	if err == nil && l.base.watchesCode {
+		err = l.prepareCode(reading, next, found, n)
 	}
 	stop()
 	if err != nil {
 		return false, err
 	}
-	changes, applied, err := pools.Update(ctx, next.pools, found.outdated(l.code, replaceAll)...)
+	next.CodeHash = found.hash
+	changes, applied, err := n.UpdatePools(ctx, next.Workload, found.outdated(l.code, replaceAll)...)
 	if !applied {
 		return false, err
 	}
 	if err == nil { // Otherwise a pool may still run its old code.
 		l.code = found
 	}
-	l.describe(n)
 	l.apps = next.apps.imported
-	f.setTools(next.servedTools())
-	err = errors.Join(err, l.runner.announcer.Set(ctx, n, next.apps.announcements))
-	next.warnOfTools(log)
-	next.pools.WarnOfNames(l.runner.actors, log)
-	next.pools.WarnOfKeys(l.runner.keys, l.runner.credentials, log)
+	err = errors.Join(err, n.UpdateTools(ctx, next.Workload))
 	if changed := l.initial.Changed(all); len(changed) > 0 {
 		// Log: A reload applies only pools and tools. `reason` lists the other settings that differ.
-		log.Warn("changed settings need a restart", slog.String("reason", strings.Join(changed, ", ")))
+		n.Logger().Warn("changed settings need a restart", slog.String("reason", strings.Join(changed, ", ")))
 	}
 	if err == nil {
 		// Log: The pools and tools of the settings file apply. `reason` lists the pools that were started, changed or
 		// removed.
-		log.Info(msgReloaded, slog.String("reason", cmp.Or(strings.Join(changes, ", "), "no pool has changed")), slog.Int("tools", len(next.tools)+len(next.apps.tools)))
+		n.Logger().Info(msgReloaded, slog.String("reason", cmp.Or(strings.Join(changes, ", "), "no pool has changed")), slog.Int("tools", len(next.Tools)+len(next.apps.tools)))
 	}
 	return true, err
 }
 
 // read returns the settings that the node would have if it started now with the same flags. It imports the apps
 // again only if isFresh is set, because the tools of new code may not fit the workers that run the old.
-func (l *reloader) read(ctx context.Context, isFresh bool) (*runner, settings.List, error) {
-	path := l.runner.file
-	if path == "" && l.runner.given == nil && len(l.runner.apps.names) == 0 {
+func (l *reloader) read(ctx context.Context, isFresh bool) (*options, settings.List, error) {
+	path := l.base.file
+	if path == "" && l.base.given == nil && len(l.base.apps.names) == 0 {
 		return nil, nil, errors.New("the node was started without --config")
 	}
 	if l.tried = l.stat(); l.tried != nil && !l.tried.Mode().IsRegular() { // Opening a pipe may block forever.
 		return nil, nil, fmt.Errorf("%s is not a regular file, so it cannot be read again", path)
 	}
-	cmd := new(cobra.Command)
-	next := addRunner(cmd)
-	next.given = l.runner.given
+	l.launcher.options = l.base // The flags write there. The running node has a copy.
+	next := &l.launcher.options
 	if !isFresh {
 		next.apps.imported = l.apps
 	}
-	if err := settings.CopyFlags(cmd.Flags(), l.cmd.Flags()); err != nil {
-		return nil, nil, err
-	}
 	var output strings.Builder // That of an app that fails. It must not get between the lines of the log.
-	cmd.SetErr(&output)
-	cmd.SetContext(ctx)
-	all, err := next.load(cmd)
+	all, err := l.launcher.load(ctx, &output)
 	if err != nil && output.Len() > 0 {
 		err = fmt.Errorf("%w:\n%s", err, strings.TrimSpace(output.String()))
 	}

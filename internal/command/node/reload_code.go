@@ -12,6 +12,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/job/pool"
 	"github.com/tandem-actors/tandem/internal/node/poolset"
+	"github.com/tandem-actors/tandem/internal/node/runner"
 )
 
 const usageReload = "while you edit: reload apps and the scripts of workers when their code changes, which ends their entities"
@@ -23,16 +24,29 @@ type loadedCode struct {
 	all    []*appcode.Code          // in the order of reading, also that of an app that has failed
 }
 
-// findCode returns the code of the pools of r. Unless isFresh is set, pools with the same settings have their old code.
-func (l *reloader) findCode(r *runner, isFresh bool) loadedCode {
-	found := loadedCode{pools: maps.Clone(r.pools), byPool: map[string]*appcode.Code{}, all: slices.Clone(r.apps.codes)}
-	for name, cfg := range r.pools {
-		switch code, isOfApp := r.apps.codeOf[name]; {
+// hash identifies the code of the named pool, or is empty if that is unknown.
+func (c loadedCode) hash(name string) string { return c.byPool[name].Hash() }
+
+// tracksScriptOf reports whether reloads must know if the script of a pool has changed: to load it with --reload, or to
+// spare entities whose code is the same. A program for each job reads its script anew anyway, and the settings of a
+// supervised cluster never change.
+func (o *options) tracksScriptOf(cfg pool.Config) bool {
+	if o.given != nil || cfg.Protocol == pool.Lines {
+		return false
+	}
+	return cfg.PerKey || o.watchesCode
+}
+
+// findCode returns the code of the pools of o. Unless isFresh is set, pools with the same settings have their old code.
+func (l *reloader) findCode(o *options, isFresh bool) loadedCode {
+	found := loadedCode{pools: maps.Clone(o.Pools), byPool: map[string]*appcode.Code{}, all: slices.Clone(o.apps.codes)}
+	for name, cfg := range o.Pools {
+		switch code, isOfApp := o.apps.codeOf[name]; {
 		case isOfApp:
 			found.byPool[name] = code
 		case !isFresh && reflect.DeepEqual(cfg, l.code.pools[name]):
 			found.byPool[name] = l.code.byPool[name]
-		case r.given == nil && cfg.Protocol != pool.Lines && (cfg.PerKey || r.watchesCode):
+		case o.tracksScriptOf(cfg):
 			if script := appcode.OfCommand(cfg.Command, cfg.Dir); script != nil {
 				found.byPool[name] = script
 				found.all = append(found.all, script)
@@ -42,32 +56,27 @@ func (l *reloader) findCode(r *runner, isFresh bool) loadedCode {
 	return found
 }
 
-// start notes the code with which the node starts, and watches it if the node has --reload.
-func (l *reloader) start() error {
-	r := l.runner
-	l.code = l.findCode(r, true)
-	if !r.watchesCode {
-		return nil
-	}
-	if len(r.apps.codes) < len(r.apps.names) {
+// watchCode begins to watch the code with which the node starts, and makes jobs wait while changed code loads.
+func (l *reloader) watchCode(o *options) error {
+	if len(o.apps.codes) < len(o.apps.names) {
 		return cli.Errorf(cli.Usage, "update the package tandem-actors, or leave out --reload", "--reload: the Python package is too old to name the files of an app")
 	}
 	if len(l.code.all) == 0 {
 		return cli.Errorf(cli.Usage, "add --app, or a pool with a command like [node, worker.mjs]", "--reload: there is no code to watch")
 	}
 	l.watcher.End(l.code.all, false)
-	r.hold = l.watcher.Wait
-	return l.pin(r, l.code)
+	o.Hold = l.watcher.Wait
+	return l.pin(o, l.code)
 }
 
-// pin makes the workers of r run the code that was found, whatever happens to its files.
-func (l *reloader) pin(r *runner, found loadedCode) (err error) {
+// pin makes the workers of o run the code that was found, whatever happens to its files.
+func (l *reloader) pin(o *options, found loadedCode) (err error) {
 	l.snapshots.KeepOnly(l.code.byPool)
 	for name, code := range found.byPool {
 		if code == nil {
 			continue
 		}
-		if r.pools[name], err = l.snapshots.Pin(r.pools[name], code); err != nil {
+		if o.Pools[name], err = l.snapshots.Pin(o.Pools[name], code); err != nil {
 			return cli.Errorf(cli.Failed, "set $TMPDIR to a directory with free space", "pools.%s: save its code: %w", name, err)
 		}
 	}
@@ -75,16 +84,16 @@ func (l *reloader) pin(r *runner, found loadedCode) (err error) {
 }
 
 // prepareCode pins the pools of next, and looks for the errors in their code that a change of pools would not show.
-func (l *reloader) prepareCode(ctx context.Context, next *runner, found loadedCode, pools *poolset.Set) error {
+func (l *reloader) prepareCode(ctx context.Context, next *options, found loadedCode, n *runner.Node) error {
 	if err := l.pin(next, found); err != nil {
 		return err
 	}
 	for name, code := range found.byPool {
-		old, cfg := l.code.byPool[name], next.pools[name]
+		old, cfg := l.code.byPool[name], next.Pools[name]
 		err := code.CheckSince(old)
 		_, isOfApp := next.apps.codeOf[name] // Its import was its trial.
 		if cfg.PerKey && !isOfApp && code.Version() != old.Version() {
-			err = cmp.Or(err, pools.TryKey(ctx, name, cfg))
+			err = cmp.Or(err, n.TryKey(ctx, name, cfg))
 		}
 		if err != nil {
 			return fmt.Errorf("pools.%s: %w", name, err)

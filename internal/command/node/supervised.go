@@ -13,10 +13,12 @@ import (
 	"sync/atomic"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/job/pool"
 	"github.com/tandem-actors/tandem/internal/node/poolset"
+	"github.com/tandem-actors/tandem/internal/node/runner"
 	"github.com/tandem-actors/tandem/internal/registrar/daemon"
 )
 
@@ -130,7 +132,7 @@ func (s *supervised) run(ctx context.Context) error {
 	var wg sync.WaitGroup
 	wg.Go(func() {
 		failure = explainRegistrar(daemon.Registrar(serving, cfg))
-		s.stopAll(errStopping)
+		s.stopAll(runner.ErrStopping)
 	})
 	select {
 	case <-isReady:
@@ -151,58 +153,66 @@ func (s *supervised) runNodes(ctx context.Context) error {
 	s.starting.Store(int32(s.nodes))
 	failures := make(chan error, s.nodes)
 	var wg sync.WaitGroup
-	start := func(i int, h Hosting) {
+	first := s.newNode(0)
+	start := func(n *Launcher) {
 		wg.Go(func() {
-			err := s.runNode(ctx, i, h)
+			err := n.Run(ctx, os.Stderr, runner.Run)
 			isCutShort := ctx.Err() != nil && s.starting.Load() > 0
 			if err != nil && !isCutShort {
 				failures <- err
 			}
-			if err != nil || i == 0 {
-				s.stopAll(errStopping)
+			if err != nil || n == first {
+				s.stopAll(runner.ErrStopping)
 			}
 		})
 	}
-	start(0, Hosting{HTTPFlag: "gateway", listening: func(gateway string) error {
+	first.HTTP = s.gateway
+	first.HTTPFlag = "gateway"
+	first.Listening = func(gateway string) error {
 		if err := s.export(gateway); err != nil {
 			return err
 		}
 		for i := 1; i < s.nodes; i++ {
-			start(i, Hosting{hasTelemetry: true})
+			start(s.newNode(i))
 		}
 		return nil
-	}})
+	}
+	start(first)
 	wg.Wait()
 	close(failures)
 	return <-failures
 }
 
-// runNode runs the node with the index i.
-func (s *supervised) runNode(ctx context.Context, i int, h Hosting) error {
-	node := Embed(new(cobra.Command), nil)
-	node.runner.given = s.settings
-	node.runner.isOwnUserOnly = s.isOwnUserOnly
-	for flag, values := range map[string][]string{"pool": s.poolFlags, "allow-origin": s.origins} {
-		if err := node.setAll(flag, values); err != nil {
-			return err
-		}
-	}
-	h.Keys = s.keys
-	h.SharedDir = s.state
-	h.log = s.log
-	h.isSupervised = true
-	h.awaitsWorkers = true // A short script would interrupt those that still start, which then print a traceback.
-	h.Ready = s.nodeIsReady
-	h.Flags = map[string]string{
-		"name": nodeName(i), "join": s.where.Cluster, "join-timeout": startTimeout.String(), "realm": s.realm, "ring": "", "drain-grace": "0",
+// newNode returns the launcher of the node with the index i.
+func (s *supervised) newNode(i int) *Launcher {
+	n := newLauncher(new(pflag.FlagSet), runner.Defaults())
+	n.given = s.settings
+	n.poolFlags = s.poolFlags
+	n.hasTelemetry = i > 0
+	n.Name = nodeName(i)
+	n.URL = s.where.Cluster
+	n.Realm = s.realm
+	n.Keys = s.keys
+	n.JoinTimeout = runner.StartTimeout
+	n.Ring = ""
+	n.DrainGrace = 0
+	n.FixCluster()
+	n.Fix("name", "join-timeout", "ring", "drain-grace", "http")
+	if len(s.origins) > 0 {
+		n.Origins = s.origins
+		n.Fix("allow-origin")
 	}
 	if s.lostAfter != 0 {
-		h.Flags["lost-after"] = s.lostAfter.String()
+		n.LostAfter = s.lostAfter
+		n.Fix("lost-after")
 	}
-	if i == 0 {
-		h.Flags["http"] = s.gateway
-	}
-	return node.Run(ctx, h)
+	n.Notes = runner.Notes{ClusterDir: s.state, IsOff: s.state == ""}
+	n.IsOwnUserOnly = s.isOwnUserOnly
+	n.HasLocalOwners = true
+	n.AwaitsWorkers = true // A short script would interrupt those that still start, which then print a traceback.
+	n.Logger = s.log
+	n.Ready = s.nodeIsReady
+	return n
 }
 
 // export makes this cluster the one that workers find, in place of the user's local or saved one.
@@ -213,7 +223,7 @@ func (s *supervised) export(gateway string) error {
 }
 
 // nodeIsReady prints the addresses when the last node has called it.
-func (s *supervised) nodeIsReady(string) error {
+func (s *supervised) nodeIsReady(*runner.Node) error {
 	if s.starting.Add(-1) > 0 {
 		return nil
 	}

@@ -13,13 +13,14 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/command/settings"
+	"github.com/tandem-actors/tandem/internal/node/runner"
 )
 
 // These are the causes with which a supervised cluster cancels its jobs. The input also ends when the owner dies.
 const (
-	errOwnerLeft stopError = "the program that owns the local cluster has closed it, or has ended"
-	errOwnerDied stopError = "the program that owns the local cluster has ended"
-	errSignaled  stopError = "the local cluster was told to stop"
+	errOwnerLeft runner.StopError = "the program that owns the local cluster has closed it, or has ended"
+	errOwnerDied runner.StopError = "the program that owns the local cluster has ended"
+	errSignaled  runner.StopError = "the local cluster was told to stop"
 )
 
 // ownerVar may have the process id of the owner.

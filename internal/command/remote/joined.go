@@ -13,11 +13,9 @@ import (
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/parent"
 	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/internal/node/runner"
 	"github.com/tandem-actors/tandem/journal"
 )
-
-// MinLinkTimeout is three heartbeats of a node.
-const MinLinkTimeout = 1500 * time.Millisecond
 
 // joined is a [Cluster] of which the command is a node. It sends its requests to a gateway in its own process.
 //
@@ -87,7 +85,7 @@ func (c *joined) execute(ctx context.Context, e *execution) error {
 	if doubt, ok := errors.AsType[*runs.DoubtError](err); ok {
 		e.ID = doubt.ID
 	}
-	if errors.As(err, new(*cluster.LinkLost)) && pauses.longest() >= MinLinkTimeout {
+	if errors.As(err, new(*cluster.LinkLost)) && pauses.longest() >= runner.MinLinkTimeout {
 		return cli.Errorf(cli.Failed, "for work that should survive Ctrl-Z or a sleeping laptop, add --unattended 1h",
 			"%s: the work was canceled, because this command was suspended for %v and its node was taken for lost", e.Actor, pauses.longest().Round(time.Second))
 	}

@@ -83,29 +83,6 @@ func Apply(flags *pflag.FlagSet, keys []Key, file *File) (List, error) {
 	return append(all, file.sections()...), nil
 }
 
-// CopyFlags gives the flags in to the values that the user gave on the command line of from. It marks them as given, so
-// that [Apply] leaves them alone when a node reloads its settings. Flags that to does not have are skipped.
-func CopyFlags(to, from *pflag.FlagSet) (err error) {
-	from.VisitAll(func(f *pflag.Flag) { // Visit misses a flag that another set has parsed.
-		other := to.Lookup(f.Name)
-		if other == nil {
-			return
-		}
-		if !f.Changed {
-			err = errors.Join(err, cli.CopyDefault(other, f))
-			return
-		}
-		other.Changed = true
-		// The String of a list has brackets, which Set would take for a part of the items.
-		if list, isList := other.Value.(pflag.SliceValue); isList {
-			err = errors.Join(err, list.Replace(f.Value.(pflag.SliceValue).GetSlice()))
-		} else {
-			err = errors.Join(err, other.Value.Set(f.Value.String()))
-		}
-	})
-	return err
-}
-
 // set sets v from text, which may have any form that [normalize] accepts.
 func set(v pflag.Value, text string) error {
 	text, err := normalize(text, v.Type())

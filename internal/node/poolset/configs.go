@@ -81,13 +81,11 @@ func (c Configs) RemoveOldTmps() {
 	}
 }
 
-// WarnOfNames logs a warning for each pool that has the name of one of the built-in actors.
-func (c Configs) WarnOfNames(builtIn []string, log *slog.Logger) {
-	for _, name := range builtIn {
-		if _, ok := c[name]; ok {
-			// Log: Change the settings file.
-			log.Warn("a pool has the name of a built-in actor, so work may go to either: rename the pool, or do not run the actor", slog.String("name", name))
-		}
+// WarnOfName logs a warning if a pool has this name, which is that of a built-in actor.
+func (c Configs) WarnOfName(name string, log *slog.Logger) {
+	if _, ok := c[name]; ok {
+		// Log: Change the settings file.
+		log.Warn("a pool has the name of a built-in actor, so work may go to either: rename the pool, or do not run the actor", slog.String("name", name))
 	}
 }
 

@@ -1,4 +1,4 @@
-package node
+package runner
 
 import (
 	"context"
@@ -9,55 +9,58 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/base/work"
-	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/job/runs/manager"
-	"github.com/tandem-actors/tandem/internal/node/poolset"
 	"github.com/tandem-actors/tandem/internal/serve/drain"
 )
 
-// A stopError is the cause with which a stopping node cancels its pools. The node's own cancel may reach a caller
-// first, so both have the same text and match [cluster.ErrClosed].
-type stopError string
+// A StopError is the cause with which a stopping node cancels its pools. The node's own cancel may reach a caller
+// first, so both have the same text and match [cluster.ErrClosed]. To give callers a reason of your own, cancel the
+// context of the node with a StopError.
+type StopError string
 
+// These are the causes that a node gives by itself.
 const (
-	errStopping stopError = "the node is stopping"
-	errDrained  stopError = "its node was drained"
+	ErrStopping StopError = "the node is stopping"
+	errDrained  StopError = "its node was drained"
 )
 
 // Error returns the reason.
-func (e stopError) Error() string { return string(e) }
+func (e StopError) Error() string { return string(e) }
 
 // Unwrap returns [cluster.ErrClosed].
-func (stopError) Unwrap() error { return cluster.ErrClosed }
+func (StopError) Unwrap() error { return cluster.ErrClosed }
 
-// allowsDrain reports whether a signal has ended ctx that leaves time for running work.
-func (r *runner) allowsDrain(ctx context.Context) bool {
-	return cli.IsTerminated(ctx) && !r.child && r.drain > 0
+// allowsDrain reports whether ctx has ended in a way that leaves time for running work.
+func (n *Node) allowsDrain(ctx context.Context) bool {
+	if ctx.Err() == nil || n.cfg.ShouldDrain == nil {
+		return false
+	}
+	return n.cfg.ShouldDrain(ctx) && n.cfg.DrainGrace > 0
 }
 
-// drainNode waits until running work has ended, its time is over, or a signal ends the drain. ctx is done after the
+// awaitDrain waits until running work has ended, its time is over, or a signal ends the drain. ctx is done after the
 // first signal, and abort is closed after the second. It returns the cause for the work that still runs, and the
 // channel that aborts the rest of the shutdown. That is nil if abort has ended the drain; the next signal then ends the
 // process. failed reports the actors that have failed at their end.
-func (r *runner) drainNode(ctx context.Context, d *drain.Drainer, log *slog.Logger, abort <-chan struct{}) (next <-chan struct{}, why stopError, failed error) {
+func (n *Node) awaitDrain(ctx context.Context, d *drain.Drainer, abort <-chan struct{}) (next <-chan struct{}, why StopError, failed error) {
 	draining, stop := context.WithCancelCause(context.WithoutCancel(ctx))
 	defer stop(nil)
 	drained := make(chan error, 1)
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	wg.Go(func() { drained <- d.Wait(draining) })
-	for signaled, ended := ctx.Done(), r.hosting.EndsDrain; ; {
+	for signaled, ended := ctx.Done(), n.uplink.Removed; ; {
 		select {
 		case <-signaled: // If an operator has begun the drain, the first signal may come only now.
 			signaled = nil
-			if r.allowsDrain(ctx) {
+			if n.allowsDrain(ctx) {
 				d.Begin()
 			} else {
 				stop(context.Cause(ctx))
 			}
 		case <-ended:
 			ended = nil
-			stop(errStopping)
+			stop(ErrStopping)
 		case <-abort:
 			abort = nil
 			stop(context.Cause(ctx))
@@ -67,10 +70,10 @@ func (r *runner) drainNode(ctx context.Context, d *drain.Drainer, log *slog.Logg
 			}
 			if err != failed { //nolint:errorlint // The error has more than the failed ends.
 				// Log: Work did not end in time. Raise `--drain-grace` if it should.
-				log.Warn("canceling what still runs", slog.String("reason", err.Error()))
+				n.log.Warn("canceling what still runs", slog.String("reason", err.Error()))
 			}
 			if _, asked := d.State(); asked != nil && draining.Err() == nil {
-				return abort, stopError(fmt.Sprint(errDrained, " ", asked)), failed
+				return abort, StopError(fmt.Sprint(errDrained, " ", asked)), failed
 			}
 			return abort, errDrained, failed
 		}
@@ -78,12 +81,12 @@ func (r *runner) drainNode(ctx context.Context, d *drain.Drainer, log *slog.Logg
 }
 
 // leave stops the pools, reports the ends of the runs, and closes the node.
-func (r *runner) leave(n *cluster.Node, pools *poolset.Set, m *manager.Manager, why stopError) error {
-	work.BeginStop(n) // The pools may end their entities before the node closes.
+func (n *Node) leave(m *manager.Manager, why StopError) error {
+	work.BeginStop(n.cluster) // The pools may end their entities before the node closes.
 	// No timeout is needed: the ladders of the pools limit the time.
 	limited, stop := context.WithCancel(context.Background())
-	if r.child {
-		limited, stop = context.WithTimeout(limited, poolGrace)
+	if n.cfg.PoolGrace > 0 {
+		limited, stop = context.WithTimeout(limited, n.cfg.PoolGrace)
 	}
 	defer stop()
 	stopping, stopped := context.WithCancel(context.Background())
@@ -91,29 +94,29 @@ func (r *runner) leave(n *cluster.Node, pools *poolset.Set, m *manager.Manager, 
 	var failure error
 	wg.Go(func() {
 		defer stopped()
-		failure = pools.Stop(limited, why)
+		failure = n.pools.Stop(limited, why)
 	})
 	m.Leave(stopping)
-	if why != errStopping && why != errDrained {
+	if why != ErrStopping && why != errDrained {
 		wg.Wait() // The cause of the node's own cancel would not name the operator.
 	}
-	err := n.Close()
+	err := n.cluster.Close()
 	wg.Wait()
 	m.Wait()
 	return errors.Join(err, failure, m.CloseNotes(failure == nil))
 }
 
 // holdSystemd keeps systemd from killing the node between the signal that ends ctx and the call of release.
-func (r *runner) holdSystemd(ctx context.Context, log *slog.Logger) (release func()) {
+func (n *Node) holdSystemd(ctx context.Context) (release func()) {
 	held, stop := context.WithCancel(context.WithoutCancel(ctx))
 	var wg sync.WaitGroup
 	wg.Go(func() {
 		select {
 		case <-held.Done():
 		case <-ctx.Done():
-			if err := r.systemd.Extend(held); err != nil {
+			if err := n.cfg.Systemd.Extend(held); err != nil {
 				// Log: The node could not ask systemd for more time. Set `TimeoutStopSec` above `--drain-grace`.
-				log.Warn("systemd may kill the node before it has drained", slog.String("error", err.Error()))
+				n.log.Warn("systemd may kill the node before it has drained", slog.String("error", err.Error()))
 			}
 		}
 	})

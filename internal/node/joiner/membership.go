@@ -1,4 +1,4 @@
-package machine
+package joiner
 
 import (
 	"context"
@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/internal/base/sleep"
-	"github.com/tandem-actors/tandem/internal/command/cli"
+	"github.com/tandem-actors/tandem/internal/base/usererr"
 	"github.com/tandem-actors/tandem/internal/enroll"
 )
 
@@ -21,7 +21,7 @@ const (
 
 // stayMember keeps the addresses of the servers up to date for the tunnels and the next start. It returns nil when ctx is
 // done, or an error when the machine was removed.
-func (j *joiner) stayMember(ctx context.Context, isConnected func() bool) error {
+func (j *Joiner) stayMember(ctx context.Context, isConnected func() bool) error {
 	for last, pause := time.Now(), time.Duration(0); sleep.For(ctx, cutOffPause) == nil; {
 		due := pause
 		if isConnected() {
@@ -43,10 +43,10 @@ func (j *joiner) stayMember(ctx context.Context, isConnected func() bool) error 
 }
 
 // followStanding acts on what a server has last said about the machine's key. It fails if the machine was removed.
-func (j *joiner) followStanding(ctx context.Context) error {
+func (j *Joiner) followStanding(ctx context.Context) error {
 	switch standing := j.member.Standing(); {
 	case standing.Removal != enroll.Removal{}:
-		return cli.Errorf(cli.Permission, "to add it again, give it a new token; "+hintsForTokens[enroll.Join], "this machine %v", standing.Removal)
+		return usererr.Errorf(usererr.Permission, "to add it again, give it a new token; "+enroll.TokenHint(enroll.Join), "this machine %v", standing.Removal)
 	case standing.IsShared:
 		j.getOwnKey(ctx)
 	}
@@ -55,11 +55,11 @@ func (j *joiner) followStanding(ctx context.Context) error {
 
 // getOwnKey exchanges the key that nodes share for one of this machine alone, so that it can be removed. A failure is
 // only logged, because the next refresh tries again.
-func (j *joiner) getOwnKey(ctx context.Context) {
+func (j *Joiner) getOwnKey(ctx context.Context) {
 	lock, err := j.lockKeys(ctx)
 	if err == nil {
 		defer lock.Close() //nolint:errcheck // Nothing was written.
-		err = j.member.GetOwnKey(ctx, j.name)
+		err = j.member.GetOwnKey(ctx, j.cfg.Name)
 	}
 	if err != nil && ctx.Err() == nil {
 		// Log: The machine works, but cannot be removed. It keeps trying; it must be able to write to its directory of keys.

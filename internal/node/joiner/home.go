@@ -1,4 +1,4 @@
-package machine
+package joiner
 
 import (
 	"context"
@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 
 	"github.com/tandem-actors/tandem/internal/base/statedir"
-	"github.com/tandem-actors/tandem/internal/command/cli"
+	"github.com/tandem-actors/tandem/internal/base/usererr"
 	"github.com/tandem-actors/tandem/internal/enroll"
 )
 
@@ -19,17 +19,17 @@ const hostFile = "host"
 // first one has dir itself.
 func ownDir(dir, host string) (string, error) {
 	if _, err := statedir.Open(dir); err != nil {
-		return "", cli.Errorf(cli.Permission, "give --state-dir a directory that you can write to", "%w", err)
+		return "", usererr.Errorf(usererr.Permission, "give --state-dir a directory that you can write to", "%w", err)
 	}
 	// A link is made at once with its content, and only if there is none, also over NFS.
 	// If the file system has no links, or is full, the lock still keeps machines apart.
 	_ = os.Symlink(partName(host), filepath.Join(dir, hostFile))
-	return findOwnDir(dir, host), nil
+	return FindOwnDir(dir, host), nil
 }
 
-// preferOwnKeys makes j use the keys in own, which is from [ownDir], if there are any. Otherwise the host shares the key
+// preferOwnKeys makes j use the keys in own, the directory of this host, if there are any. Otherwise the host shares the key
 // of the first one, until it has a token.
-func (j *joiner) preferOwnKeys(own string) {
+func (j *Joiner) preferOwnKeys(own string) {
 	if _, err := os.Stat(enroll.KeysIn(own)); err == nil {
 		j.dir = own
 	}
@@ -40,15 +40,14 @@ func (j *joiner) preferOwnKeys(own string) {
 
 // enrollHost gets a key for a host that shares its home, and reports whether it has. If not, that of the first host
 // may still do, as when the token has expired since.
-func (j *joiner) enrollHost(ctx context.Context) bool {
-	if j.hostDir == "" || j.token == "" {
+func (j *Joiner) enrollHost(ctx context.Context) bool {
+	if j.hostDir == "" || j.cfg.Token == "" {
 		return false
 	}
 	shared, addrs := j.dir, j.addrs
 	j.dir = j.hostDir
 	err := j.becomeMember(ctx)
 	if err == nil {
-		j.node.UseKeys(enroll.KeysIn(j.dir))
 		return true
 	}
 	// Log: The host shares its home, and has not got a key of its own. If the first host has one, it counts as a part of that machine.
@@ -60,8 +59,10 @@ func (j *joiner) enrollHost(ctx context.Context) bool {
 // partName returns the name of the subdirectory for host in a shared state directory.
 func partName(host string) string { return "host-" + url.PathEscape(host) }
 
-// findOwnDir returns the same directory as [ownDir], but does not create dir or claim it for host.
-func findOwnDir(dir, host string) string {
+// FindOwnDir returns where host keeps its own state, if several hosts share the state directory dir, as in a home on NFS.
+// The first host to use dir has left a link with its name there, and has dir itself. Each other host has a subdirectory.
+// FindOwnDir writes nothing.
+func FindOwnDir(dir, host string) string {
 	name := partName(host)
 	if first, err := os.Readlink(filepath.Join(dir, hostFile)); err != nil || first == name {
 		return dir
@@ -69,9 +70,9 @@ func findOwnDir(dir, host string) string {
 	return filepath.Join(dir, name)
 }
 
-// wholeOf returns the state directory that all hosts share, given that or the directory of this host within it.
-func wholeOf(dir string) string {
-	if whole := filepath.Dir(dir); dir == findOwnDir(whole, hostName()) {
+// SharedDir returns the state directory that all hosts share, given that or the directory of this host within it.
+func SharedDir(dir string) string {
+	if whole := filepath.Dir(dir); dir == FindOwnDir(whole, enroll.HostName()) {
 		return whole
 	}
 	return dir

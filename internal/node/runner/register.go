@@ -1,4 +1,4 @@
-package node
+package runner
 
 import (
 	"context"
@@ -17,7 +17,7 @@ const registerPause = 250 * time.Millisecond
 func register(ctx context.Context, timeout time.Duration, log *slog.Logger, try func(context.Context) error) error {
 	begun := time.Now()
 	for isFirst := true; ; isFirst = false {
-		limited, stop := context.WithTimeout(ctx, startTimeout)
+		limited, stop := context.WithTimeout(ctx, StartTimeout)
 		err := try(limited)
 		stop()
 		isAway := errors.Is(err, cluster.ErrUnreachable) || errors.Is(err, context.DeadlineExceeded)

@@ -1,4 +1,4 @@
-package node
+package runner
 
 import (
 	"os"
@@ -9,19 +9,19 @@ import (
 
 func TestNotes_haveADefaultForEachClusterAndName(t *testing.T) {
 	t.Setenv("XDG_STATE_HOME", t.TempDir())
-	pathOf := func(m member) string {
-		cfg, err := (&runner{member: &m}).notesConfig()
+	pathOf := func(m Member) string {
+		cfg, err := (&Config{Member: m}).notesConfig()
 		if err != nil || strings.Contains(cfg.Cluster, "secret") {
 			t.Fatalf("got %+v, %v", cfg, err)
 		}
 		return cfg.Path
 	}
-	first := pathOf(member{name: "n", join: "a,b"})
-	for m, want := range map[member]bool{
-		{name: "n", join: "b,bob:secret@a"}:  true,
-		{name: "m", join: "a,b"}:             false,
-		{name: "n", join: "c"}:               false,
-		{name: "n", join: "a,b", realm: "r"}: false,
+	first := pathOf(Member{Name: "n", URL: "a,b"})
+	for m, want := range map[Member]bool{
+		{Name: "n", URL: "b,bob:secret@a"}:  true,
+		{Name: "m", URL: "a,b"}:             false,
+		{Name: "n", URL: "c"}:               false,
+		{Name: "n", URL: "a,b", Realm: "r"}: false,
 	} {
 		if got := pathOf(m) == first; got != want {
 			t.Errorf("%+v has the same directory: %v, want %v", m, got, want)
@@ -43,7 +43,7 @@ func TestNotes_useTheVolumeOfAPodOnlyWithoutAStateDirectory(t *testing.T) {
 	volume := t.TempDir()
 	t.Setenv(notesVar, volume)
 	for state, want := range map[string]string{"": volume, "own": "own"} {
-		cfg, err := (&runner{member: &member{state: state}}).notesConfig()
+		cfg, err := (&Config{Member: Member{StateDir: state}}).notesConfig()
 		if err != nil || filepath.Dir(cfg.Path) != want {
 			t.Errorf("with the state directory %q: got %q, %v; want a path in %s", state, cfg.Path, err, want)
 		}
@@ -68,16 +68,12 @@ func TestProtectVolume_closesOnlyWhatLacksTheStickyBit(t *testing.T) {
 	}
 }
 
-func TestNotes_ofALocalClusterAreTemporaryWithoutAStateDirectory(t *testing.T) {
-	t.Setenv("XDG_STATE_HOME", t.TempDir())
-	for state, want := range map[string]bool{"": true, t.TempDir(): false} {
-		l := &local{state: state}
-		release := l.shareNotes()
-		r := &runner{member: new(member), child: true}
-		r.sharedDir = l.notes
-		if cfg, err := r.notesConfig(); err != nil || cfg.IsTemporary != want {
-			t.Errorf("with the state directory %q: got %+v, %v", state, cfg, err)
+func TestNotes_areTemporaryOnlyInATempDir(t *testing.T) {
+	t.Parallel()
+	for where, want := range map[Notes]bool{{TempDir: "a"}: true, {ClusterDir: "a"}: false} {
+		cfg, err := (&Config{Runs: Runs{Notes: where}}).notesConfig()
+		if err != nil || cfg.IsTemporary != want || cfg.Cluster != "" {
+			t.Errorf("%+v: got %+v, %v", where, cfg, err)
 		}
-		release()
 	}
 }

@@ -1,6 +1,6 @@
 //go:build !unix
 
-package node
+package runner
 
 // completeAccount does nothing, because every process here has an account.
 func completeAccount() error { return nil }

@@ -1,4 +1,4 @@
-package machine
+package server
 
 import (
 	"context"
@@ -10,8 +10,8 @@ import (
 )
 
 // acceptTunnels returns a ctx whose node accepts direct connections at the port of the API, unless --one-port is off.
-func (s *server) acceptTunnels(ctx context.Context) context.Context {
-	if !s.hasOnePort {
+func (s *Server) acceptTunnels(ctx context.Context) context.Context {
+	if !s.cfg.HasOnePort {
 		return ctx
 	}
 	listen := func(self identity.UUID, admit func(net.Conn)) { s.sharedNode.Set(tunnel.ToNode(self, admit)) }

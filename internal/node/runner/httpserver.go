@@ -1,20 +1,23 @@
-package node
+package runner
 
 import (
 	"context"
 	"crypto/tls"
+	"errors"
 	"log/slog"
+	"net"
 	"os"
 	"sync"
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
-	keydir "github.com/tandem-actors/tandem/internal/base/keys"
-	"github.com/tandem-actors/tandem/internal/command/cli"
+	"github.com/tandem-actors/tandem/internal/base/keys"
+	"github.com/tandem-actors/tandem/internal/base/memlimit"
+	"github.com/tandem-actors/tandem/internal/base/release"
+	"github.com/tandem-actors/tandem/internal/base/usererr"
 	"github.com/tandem-actors/tandem/internal/gateway"
 	"github.com/tandem-actors/tandem/internal/gateway/mcptool"
 	"github.com/tandem-actors/tandem/internal/job/grant"
-	"github.com/tandem-actors/tandem/internal/node/poolset"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 )
 
@@ -29,65 +32,85 @@ type httpServer struct {
 	wg      sync.WaitGroup
 }
 
-const usageOrigin = "`origins` whose web pages may use the gateway (CORS), like https://app.example.com (default: none)"
-
-// normalizeOrigins rewrites the values of --allow-origin as browsers send them.
-func normalizeOrigins(origins []string) (err error) {
-	for i, text := range origins {
-		if origins[i], err = web.ParseOrigin(text); err != nil {
-			const hint = "name each site as a browser's address bar does, like https://app.example.com or http://localhost:8000"
-			return cli.Errorf(cli.Usage, hint, "--allow-origin %q: %w", text, err)
-		}
+// gatewayConfig returns the settings that the node's gateway shares with the one for its jobs.
+func (n *Node) gatewayConfig() gateway.Config {
+	c := &n.cfg
+	return gateway.Config{
+		MaxBody: int64(c.MaxMessage), MaxMemory: int64(c.HTTPMemory), MemoryLimit: memlimit.Get(),
+		OwnerRequests: c.OwnerRequests, OwnerMemory: int64(c.OwnerMemory), LocalOwners: c.HasLocalOwners,
+		Insecure: c.Insecure, Origins: c.Origins, Open: c.OpenRoutes, Tools: c.servedTools(), Hold: c.Hold,
+		Values: &n.values, Logger: n.log,
 	}
-	return nil
 }
 
-// startHTTP serves HTTP on addr until close; if addr is empty, it serves nothing. If dir names a directory of keys,
-// clients need one of its tokens. brought is the certificate of --tls-cert, or nil. isOwnUserOnly refuses the other
-// users of this machine.
-func startHTTP(addr, dir string, brought *keydir.Brought, isOwnUserOnly bool, cfg gateway.Config) (*httpServer, error) {
-	f, log := new(httpServer), cfg.Logger
-	if addr == "" {
+// startHTTP serves the node's HTTP API, if it has one, until the result is closed.
+func (n *Node) startHTTP() (*httpServer, error) {
+	f := new(httpServer)
+	if n.cfg.HTTP == "" {
 		return f, nil
 	}
-	tokens, encrypted, err := cli.LoadServerKeys(dir, brought)
+	tokens, encrypted, err := n.cfg.openKeys()
 	if err != nil {
-		return nil, err
+		return nil, usererr.ExplainKeys(err)
 	}
-	cfg.Tokens = tokens
-	l, err := web.Listen(addr)
+	l, err := web.Listen(n.cfg.HTTP)
 	if err != nil {
-		return nil, cli.Errorf(cli.Failed, "choose another address, like 127.0.0.1:0; port 0 picks a free port", "listen for http: %w", err)
+		hint := "choose another address, like 127.0.0.1:0; port 0 picks a free port"
+		if errors.As(err, new(*net.OpError)) && n.cfg.HTTPFlag != "" {
+			hint = "choose another port with --" + n.cfg.HTTPFlag + ", like :8081"
+		}
+		return nil, usererr.Errorf(usererr.Failed, hint, "listen for http: %w", err)
 	}
-	if isOwnUserOnly {
+	if n.cfg.IsOwnUserOnly {
 		l = web.OwnUserOnly(l)
 	}
 	f.url = "http://" + l.Addr().String()
 	if encrypted != nil {
 		l, f.url = tls.NewListener(l, encrypted), "https://"+l.Addr().String()
 	}
-	cfg.Version = cli.ReadVersion().Version
+	cfg := n.gatewayConfig()
+	cfg.Tokens = tokens
+	cfg.Metrics = n.cfg.Metrics
+	cfg.Version = release.Version
+	if n.cfg.SharedPort != nil {
+		cfg.Share = n.cfg.SharedPort.Set
+		cfg.IsOfServer = true
+	}
 	f.gateway = gateway.New(cfg)
 	f.wg.Go(func() {
 		if err := f.gateway.Serve(l); err != nil {
 			// Log: The gateway does not listen any more. Restart the node.
-			log.Error("http ended", slog.String("error", err.Error()))
+			n.log.Error("http ended", slog.String("error", err.Error()))
 		}
 	})
 	// Log: The gateway listens at `url`.
-	log.Info("http", slog.String("url", f.url))
+	n.log.Info("http", slog.String("url", f.url))
 	return f, nil
 }
 
+// openKeys returns the tokens that the gateway accepts, and its TLS configuration. Either may be nil.
+func (c *Config) openKeys() (*keys.TokenSet, *tls.Config, error) {
+	if c.Keys == "" {
+		return nil, nil, nil
+	}
+	tokens, err := keys.OpenTokens(c.Keys)
+	if err != nil {
+		return nil, nil, err
+	}
+	encrypted, err := keys.OpenTLS(c.Keys)
+	if err != nil {
+		return nil, nil, err
+	}
+	return tokens, encrypted.Web(c.Certificate), nil
+}
+
 // serveJobs lets the jobs of pools call other actors through n. The caller calls stop when the pools have stopped.
-func (r *runner) serveJobs(n *cluster.Node, pools *poolset.Set, log *slog.Logger) (stop func()) {
+func (n *Node) serveJobs() (stop func()) {
 	// If a job has started this node, its jobs must not inherit the rights of that one.
 	_ = os.Unsetenv(grant.EnvGateway) // It fails only for an invalid name.
 	_ = os.Unsetenv(grant.EnvToken)
-	cfg := r.gatewayConfig()
-	cfg.Logger = log
-	g := gateway.NewForJobs(cfg, n)
-	pools.Grants = g.Grants
+	g := gateway.NewForJobs(n.gatewayConfig(), n.cluster)
+	n.pools.Grants = g.Grants
 	return func() {
 		ctx, cancel := context.WithTimeout(context.Background(), httpCloseTimeout)
 		defer cancel()

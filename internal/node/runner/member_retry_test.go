@@ -1,4 +1,4 @@
-package node
+package runner
 
 import (
 	"context"
@@ -32,7 +32,7 @@ func TestMember_waitsForAServerAndItsClock(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			ctx, stop := context.WithTimeout(t.Context(), 10*time.Minute)
 			defer stop()
-			m, begun := &member{hostedURLs: c.urls}, time.Now()
+			m, begun := &Member{serverURLs: c.urls}, time.Now()
 			_, err := m.awaitServer(ctx, slog.New(slog.DiscardHandler), func() (*cluster.Node, error) {
 				if time.Since(begun) < c.lasts {
 					return nil, c.err

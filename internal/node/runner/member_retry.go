@@ -1,4 +1,4 @@
-package node
+package runner
 
 import (
 	"context"
@@ -18,12 +18,12 @@ const startPause = time.Second
 // awaitServer repeats start while the connection to a server breaks, or its certificate is not valid by this machine's
 // clock, until ctx is done. After a power failure, either side may start with a wrong clock, and a server renews its
 // certificate when its clock is set. A node of other registrars fails at once.
-func (m *member) awaitServer(ctx context.Context, log *slog.Logger, start func() (*cluster.Node, error)) (*cluster.Node, error) {
+func (m *Member) awaitServer(ctx context.Context, log *slog.Logger, start func() (*cluster.Node, error)) (*cluster.Node, error) {
 	for hasWarned := false; ; {
 		n, err := start()
 		invalid, isInvalid := errors.AsType[x509.CertificateInvalidError](err)
 		isExpired := isInvalid && invalid.Reason == x509.Expired
-		if m.hostedURLs == "" || !isExpired && !errors.Is(err, transport.ErrDisconnected) {
+		if m.serverURLs == "" || !isExpired && !errors.Is(err, transport.ErrDisconnected) {
 			return n, err
 		}
 		if isExpired && !hasWarned {

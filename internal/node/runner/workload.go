@@ -1,0 +1,103 @@
+package runner
+
+import (
+	"context"
+	"log/slog"
+	"maps"
+	"slices"
+
+	"github.com/tandem-actors/tandem/internal/base/value"
+	"github.com/tandem-actors/tandem/internal/enroll"
+	"github.com/tandem-actors/tandem/internal/gateway/mcptool"
+	"github.com/tandem-actors/tandem/internal/job/pool"
+	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/node/poolset"
+)
+
+// A Workload is the part of a node's settings that can change while it runs.
+type Workload struct {
+	// Pools run as actors of their names.
+	Pools poolset.Configs
+	// Tools are offered to agents by the gateway of this node.
+	Tools mcptool.Set
+	// AppTools are offered by all gateways. Each item is a result of [apptools.Encode].
+	AppTools []value.JSON
+	// CodeHash identifies the code of a pool in the list of machines, or returns "". It may be nil.
+	CodeHash func(pool string) string
+}
+
+// servedTools returns the tools, each with the owners that its pool allows, if the pool is on this node.
+func (w Workload) servedTools() mcptool.Set {
+	tools := maps.Clone(w.Tools)
+	for name, t := range tools {
+		t.ActorAllows = w.Pools[t.ActorOf(name)].Allow
+		tools[name] = t
+	}
+	return tools
+}
+
+// UpdatePools makes the node run the pools of w, and describes the changes. Pools keep their workers if their settings are
+// the same, unless replace names them. If applied is false, nothing has changed. Otherwise an error means that some pool
+// may still be the old one.
+func (n *Node) UpdatePools(ctx context.Context, w Workload, replace ...string) (changes []string, applied bool, err error) {
+	changes, applied, err = n.pools.Update(ctx, w.Pools, replace...)
+	if !applied {
+		return nil, false, err
+	}
+	if err == nil {
+		n.mu.Lock()
+		n.workload = w
+		n.mu.Unlock()
+	}
+	n.describe()
+	n.warnOf(w)
+	return changes, true, err
+}
+
+// UpdateTools makes the gateways offer the tools of w. Update the pools first, so that no tool lacks its pool.
+func (n *Node) UpdateTools(ctx context.Context, w Workload) error {
+	n.http.setTools(w.servedTools())
+	return n.announcer.Set(ctx, n.cluster, w.AppTools)
+}
+
+// TryKey starts and ends one worker of a pool with per_key. That finds errors in its code, which an update would miss,
+// because such workers start only when they are called.
+func (n *Node) TryKey(ctx context.Context, name string, cfg pool.Config) error {
+	return n.pools.TryKey(ctx, name, cfg)
+}
+
+// warnOf logs the mistakes in w that do not keep the node from running.
+func (n *Node) warnOf(w Workload) {
+	for _, actor := range n.cfg.Actors {
+		w.Pools.WarnOfName(actor.Name, n.log)
+	}
+	for _, warning := range w.Tools.Warnings(w.Pools) {
+		// Log: A [tool](agents.md) does not fit its pool, or its schema contradicts itself. `reason` says what to
+		// change.
+		n.log.Warn("calls of a tool will fail", slog.String("reason", "tools."+warning))
+	}
+	w.Pools.WarnOfKeys(n.cfg.Keys, n.cfg.Credentials, n.log)
+}
+
+// describe tells the servers what the node runs, for their list of machines. It is repeated, so a failure does not matter.
+func (n *Node) describe() {
+	if n.cfg.Keys == "" || n.cfg.Credentials != "" { // It is not in the cluster of a server.
+		return
+	}
+	d := enroll.Description{IsTunneled: n.uplink.IsTunneled}
+	d.KeyHash = enroll.HashIn(n.cfg.Keys)
+	if own := enroll.OwnAddresses(); len(own) > 0 {
+		d.Address = own[0].String()
+	}
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for _, name := range slices.Sorted(maps.Keys(n.workload.Pools)) {
+		p := enroll.MachinePool{Name: name}
+		if n.workload.CodeHash != nil {
+			p.Code = n.workload.CodeHash(name)
+		}
+		d.Pools = append(d.Pools, p)
+	}
+	servers := queue.ClientOf(n.cluster.Journal())
+	_ = servers.Bus.Publish(enroll.DescriptionSubject(n.cfg.Realm, n.cluster.ID().Node.UUID.String()), "", d.Encode())
+}

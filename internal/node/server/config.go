@@ -1,0 +1,103 @@
+package server
+
+import (
+	"cmp"
+	"net"
+	"strconv"
+	"time"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/lease"
+	"github.com/tandem-actors/tandem/internal/base/usererr"
+	"github.com/tandem-actors/tandem/internal/enroll"
+	"github.com/tandem-actors/tandem/internal/node/runner"
+	"github.com/tandem-actors/tandem/internal/registrar/daemon"
+)
+
+// A Config says how to run a server. Begin with [Defaults].
+type Config struct {
+	// StateDir has the keys and the history of the server. It is required.
+	StateDir string
+	// Registrar has the name of the server, its ports and its store. The server itself sets the registrar's keys, state
+	// directory, peers, routes, logger and Ready.
+	Registrar daemon.Config
+	// Gateway is the host:port of the gateway.
+	Gateway string
+	// HasOnePort also serves the gateway and NATS at the registrar's HTTP port.
+	HasOnePort bool
+	// Join is the address of another server, whose cluster this one joins with Token at its first start.
+	Join, Token string
+	// Forget has the names of servers that have stopped for good.
+	Forget []string
+	// TLSCert and TLSKey are the files of a certificate that the operator brings. Both may be empty.
+	TLSCert, TLSKey string
+	// Fleet is zero unless something like Kubernetes starts the servers.
+	Fleet Fleet
+	// Ready is called once, when all parts run. state makes tokens. An error stops the server. It may be nil.
+	Ready func(self enroll.Server, state *enroll.State) error
+}
+
+// Defaults returns the settings of a server that listens at the usual ports of all interfaces.
+func Defaults() Config {
+	return Config{
+		Registrar: daemon.Config{
+			HTTP: ":" + strconv.Itoa(enroll.DefaultPort), NATSListen: ":4222", NATSClusterPort: 6222, Gossip: ":7946", Ring: ":7947",
+		},
+		Gateway:    ":8080",
+		HasOnePort: true,
+	}
+}
+
+// NodeDefaults returns the default settings of a server's node.
+func NodeDefaults() runner.Config {
+	cfg := runner.Defaults()
+	cfg.Direct = ":7949"
+	cfg.DrainGrace = time.Hour // The calls through its gateway end with a server, on whichever machine they run.
+	return cfg
+}
+
+// Complete fills in the settings that follow from others or from the last start, and returns an error for those that
+// cannot work. It writes no file, and may be called twice.
+func (c *Config) Complete() (err error) {
+	if c.StateDir == "" {
+		return usererr.Errorf(usererr.Usage, "give --state-dir", "a server needs a state directory")
+	}
+	r := &c.Registrar
+	previous := c.previous()
+	r.Name = cmp.Or(r.Name, previous.Name, enroll.HostName(), "server")
+	if err := usererr.CheckNames("--name", r.Name, identity.DefaultRealm); err != nil {
+		return err
+	}
+	if r.Brought == nil {
+		if r.Brought, err = c.openCertificate(); err != nil {
+			return err
+		}
+	}
+	r.Keys = enroll.KeysIn(c.StateDir)
+	r.StateDir = c.StateDir
+	for flag, addr := range map[string]string{"http": r.HTTP, "gateway": c.Gateway, "nats-listen": r.NATSListen, "gossip": r.Gossip, "ring": r.Ring} {
+		if err := usererr.CheckBind(flag, addr, r.Keys, false); err != nil {
+			return err
+		}
+	}
+	if host, _, _ := net.SplitHostPort(r.HTTP); r.Advertise == "" && enroll.IsHost(host) { // CheckBind has seen the port.
+		r.Advertise = host
+	}
+	if r.Advertise == "" {
+		r.Advertise = defaultHost(previous.Host, enroll.OwnAddresses())
+	}
+	if !enroll.IsHost(r.Advertise) {
+		return usererr.Errorf(usererr.Usage, "give it without a port, like a.example or 10.0.0.1", "--advertise %q: not the name or address of a machine", r.Advertise)
+	}
+	if r.Voters < 0 || r.Voters > lease.MaxVoters {
+		return usererr.Errorf(usererr.Usage, "give the number of servers in the cluster, like --voters 3", "--voters is %d: want 1 to %d", r.Voters, lease.MaxVoters)
+	}
+	if c.Join != "" {
+		addrs, err := enroll.ParseServer(c.Join)
+		if err != nil {
+			return err
+		}
+		c.Join = addrs[0] // Servers reach each other without a proxy.
+	}
+	return c.completeFleet()
+}

@@ -1,0 +1,100 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"net"
+	"slices"
+	"strconv"
+
+	"github.com/tandem-actors/tandem/internal/base/usererr"
+	"github.com/tandem-actors/tandem/internal/enroll"
+)
+
+// A Fleet has the settings for servers that something else starts, all alike and without a token, as Kubernetes does.
+type Fleet struct {
+	// KeysFrom is a directory with the keys of the cluster, whose changes the server follows.
+	KeysFrom string
+	// Peers is a name that resolves to all servers. It needs KeysFrom, and the number of voters.
+	Peers string
+	// Front is the address of a load balancer before all servers.
+	Front string
+	// Names are further names for the certificate of this server.
+	Names []string
+}
+
+// certificateNames returns Names, and the host of the load balancer if there is one.
+func (f Fleet) certificateNames() []string {
+	if f.Front == "" {
+		return f.Names
+	}
+	host, _, _ := net.SplitHostPort(f.Front) // It was parsed.
+	return append(slices.Clip(f.Names), host)
+}
+
+// completeFleet completes the settings of the fleet, and returns an error for those that cannot work.
+func (c *Config) completeFleet() error {
+	f := &c.Fleet
+	switch {
+	case f.KeysFrom != "" && (c.Join != "" || c.Token != ""):
+		return usererr.Errorf(usererr.Usage, "give --peers to find the other servers", "with --keys-from, a server takes neither --join nor a token")
+	case f.Peers != "" && (f.KeysFrom == "" || c.Registrar.Voters == 0):
+		return usererr.Errorf(usererr.Usage, "give all servers the same keys, and their number", "--peers needs --keys-from and --voters")
+	case f.Peers != "" && !enroll.IsHost(f.Peers):
+		return usererr.Errorf(usererr.Usage, "give it without a port, like servers.example", "--peers %q: not a name", f.Peers)
+	case f.Front != "" && !c.HasOnePort:
+		return usererr.Errorf(usererr.Usage, "leave out --one-port=false", "--front needs the one port")
+	}
+	for _, name := range f.Names {
+		if !enroll.IsHost(name) {
+			return usererr.Errorf(usererr.Usage, "give names without ports or wildcards, like a.example", "--certificate-names %q: not a name or an address", name)
+		}
+	}
+	if f.Front == "" {
+		return nil
+	}
+	addrs, err := enroll.ParseAddresses(f.Front)
+	if err != nil {
+		return usererr.Errorf(usererr.Usage, "give it like tandem.example:8400 or https://tandem.example", "--front: %w", err)
+	}
+	f.Front = addrs[len(addrs)-1] // A URL without a port means 443.
+	if c.Registrar.DashboardURL == "" {
+		c.Registrar.DashboardURL = "https://" + f.Front
+	}
+	return nil
+}
+
+// openSeeded opens the state of a server whose keys come from --keys-from. It refuses a state directory of another
+// cluster.
+func (s *Server) openSeeded() (*enroll.State, error) {
+	state, err := enroll.OpenSeeded(s.cfg.StateDir, s.cfg.Fleet.KeysFrom)
+	if errors.Is(err, enroll.ErrOtherSeed) {
+		const hint = "give --keys-from the files in that directory; or remove it, and join all machines again"
+		return nil, usererr.Errorf(usererr.Failed, hint, "this server has the keys of another cluster than %s, in %s: %w", s.cfg.Fleet.KeysFrom, s.cfg.Registrar.Keys, err)
+	}
+	return state, err
+}
+
+// gossipSeeds returns where the registrar looks for the others.
+func (s *Server) gossipSeeds(ledger enroll.Ledger) (addrs []string) {
+	switch {
+	case s.cfg.Fleet.Peers == "":
+		for _, other := range ledger.Others(s.cfg.Registrar.Name) {
+			addrs = append(addrs, other.At(other.Gossip))
+		}
+	case s.cfg.Registrar.Voters > 1: // A registrar with seeds waits for another.
+		addrs = []string{net.JoinHostPort(s.cfg.Fleet.Peers, strconv.Itoa(portOf(s.cfg.Registrar.Gossip)))}
+	}
+	return addrs
+}
+
+// keepFleet starts the goroutines that follow changes of --keys-from and --peers, until ctx is done. s.wg waits for
+// them.
+func (s *Server) keepFleet(ctx context.Context) {
+	if s.cfg.Fleet.KeysFrom != "" {
+		s.wg.Go(func() { s.service.KeepSeed(ctx, s.cfg.Fleet.KeysFrom) })
+	}
+	if s.cfg.Fleet.Peers != "" {
+		s.wg.Go(func() { s.service.KeepPeers(ctx, enroll.Peers{Name: s.cfg.Fleet.Peers, Count: s.cfg.Registrar.Voters}) })
+	}
+}

@@ -1,0 +1,184 @@
+// Package server runs a server: a registrar and a node with a gateway in one process, with the keys and certificates by
+// which machines join and people log in.
+package server
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/netip"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+
+	"github.com/tandem-actors/tandem/internal/base/usererr"
+	"github.com/tandem-actors/tandem/internal/enroll"
+	"github.com/tandem-actors/tandem/internal/node/runner"
+	"github.com/tandem-actors/tandem/internal/registrar/daemon"
+	"github.com/tandem-actors/tandem/internal/serve/tunnel"
+	"github.com/tandem-actors/tandem/internal/serve/web"
+)
+
+// A Server is one start of a server.
+type Server struct {
+	cfg     Config
+	lock    io.Closer
+	service enroll.Service
+	// With one port, the registrar's HTTP server passes requests on to these, once their parts have started.
+	sharedGateway, sharedNATS, sharedNode web.Pending
+
+	registrar daemon.Ready // its addresses
+	failure   error        // why the registrar has ended; read after the wait for wg
+	wg        sync.WaitGroup
+}
+
+// Open checks cfg, and locks the state directory. It does not use the network. The caller must close the result.
+func Open(cfg Config) (*Server, error) {
+	if err := cfg.Complete(); err != nil {
+		return nil, err
+	}
+	lock, err := enroll.LockDir(cfg.StateDir)
+	if err != nil {
+		return nil, err
+	}
+	s := &Server{cfg: cfg, lock: lock}
+	s.service.Front = cfg.Fleet.Front
+	s.mount()
+	return s, nil
+}
+
+// Close unlocks the state directory.
+func (s *Server) Close() {
+	_ = s.lock.Close() // Nothing was written.
+}
+
+// Configure gives cfg the name, keys and addresses of the server's node.
+func (s *Server) Configure(cfg *runner.Config) {
+	cfg.UseServerKeys(s.cfg.Registrar.Keys)
+	cfg.Name = enroll.Server{Name: s.cfg.Registrar.Name}.Node() // Its own name lets the machine join the cluster, too.
+	cfg.StateDir = filepath.Join(s.cfg.StateDir, "node")
+	cfg.Notes = runner.Notes{ClusterDir: cfg.StateDir}
+	cfg.Ring = ""
+	if port, lacksHost := strings.CutPrefix(cfg.Direct, ":"); lacksHost {
+		cfg.Direct = net.JoinHostPort(s.directHost(), port)
+	}
+	cfg.HTTP = s.cfg.Gateway
+	cfg.HTTPFlag = "gateway"
+	cfg.SharedPort = &s.sharedGateway
+	cfg.Certificate = s.cfg.Registrar.Brought
+	cfg.OpenRoutes = s.service.At(enroll.PortGateway) // People log in with the URL of the gateway, too.
+}
+
+// directHost returns the address at which the node accepts direct connections. The node both listens there and tells it
+// to its peers, so the advertised one will do only if this machine has it.
+func (s *Server) directHost() string {
+	own := enroll.OwnAddresses()
+	if slices.ContainsFunc(own, func(ip netip.Addr) bool { return ip.String() == s.cfg.Registrar.Advertise }) {
+		return s.cfg.Registrar.Advertise
+	}
+	return defaultHost("", own)
+}
+
+var errRegistrarEnded = errors.New("the registrar has ended")
+
+// Run runs the registrar, and a node with cfg, until ctx is done or one of them ends. The registrar stops last, so that
+// the node can leave. cfg must have passed through [Server.Configure]. Run may be called once.
+func (s *Server) Run(ctx context.Context, cfg runner.Config) error {
+	ctx, stopNode := context.WithCancelCause(ctx)
+	defer stopNode(nil)
+	serving, stopServing := context.WithCancel(context.WithoutCancel(ctx))
+	defer stopServing()
+	s.cfg.Registrar.Abort = cfg.Abort
+	ready := cfg.Ready
+	cfg.Ready = func(n *runner.Node) error {
+		if err := s.announce(serving, n.GatewayURL()); err != nil || ready == nil {
+			return err
+		}
+		return ready(n)
+	}
+	n, err := runner.Prepare(ctx, cfg)
+	if err != nil {
+		return err
+	}
+	if err := s.prepare(ctx, n.Logger()); err != nil {
+		return enroll.Explain(err, enroll.JoinServer)
+	}
+	select {
+	case <-s.startRegistrar(serving, stopNode):
+		_, addr, _ := strings.Cut(s.registrar.NATSURL, "://")
+		s.sharedNATS.Set(tunnel.To(addr))
+		err = n.Run(s.acceptTunnels(ctx), runner.Uplink{URLs: s.registrar.NATSURL})
+	case <-ctx.Done():
+		err = context.Cause(ctx)
+	}
+	stopServing()
+	s.wg.Wait()
+	if errors.As(s.failure, new(*daemon.ListenError)) {
+		return usererr.Errorf(usererr.Failed, "is a server running already? for the flags that choose other ports, see: tandem server --help", "%w", s.failure)
+	}
+	if errors.Is(err, errRegistrarEnded) {
+		return s.failure
+	}
+	return errors.Join(err, s.failure)
+}
+
+// startRegistrar runs the registrar and the upkeep of its certificates until ctx is done. The result is closed when the
+// registrar is ready. When the registrar ends, it stops the node.
+func (s *Server) startRegistrar(ctx context.Context, stopNode context.CancelCauseFunc) <-chan struct{} {
+	cfg := s.cfg.Registrar
+	isReady := make(chan struct{})
+	cfg.Ready = func(r daemon.Ready) error {
+		s.registrar = r
+		close(isReady)
+		return nil
+	}
+	s.wg.Go(func() { s.service.KeepCertificate(ctx, cfg.Advertise) })
+	s.wg.Go(func() { s.watchCertificate(ctx) })
+	s.wg.Go(func() {
+		s.failure = daemon.Explain(daemon.Registrar(ctx, cfg), cfg)
+		stopNode(errRegistrarEnded)
+	})
+	return isReady
+}
+
+// mount gives the port of the API the routes for machines and, with --one-port, those of the other parts.
+func (s *Server) mount() {
+	if !s.cfg.HasOnePort {
+		s.cfg.Registrar.Enrolling = s.service.At(enroll.PortAPI)
+		return
+	}
+	s.cfg.Registrar.Enrolling = s.service.At(enroll.PortAll)
+	s.cfg.Registrar.Beside = []web.Mount{
+		web.Below(enroll.PathGateway, &s.sharedGateway),
+		{Path: "/mcp", Handler: &s.sharedGateway},
+		{Path: enroll.PathNATS, Handler: &s.sharedNATS},
+		{Path: enroll.PathNode, Handler: &s.sharedNode},
+	}
+}
+
+// announce makes the server known to machines, other servers and the caller, when all of its parts run.
+func (s *Server) announce(ctx context.Context, gateway string) error {
+	self := enroll.Server{
+		Name: s.cfg.Registrar.Name, Host: s.cfg.Registrar.Advertise, API: portOf(s.registrar.HTTPURL), Gateway: portOf(gateway),
+		NATS: portOf(s.registrar.NATSURL), Route: portOf(s.registrar.NATSRoute), Gossip: portOf(s.registrar.GossipAddr), HasOnePort: s.cfg.HasOnePort,
+	}
+	if err := s.service.Announce(self); err != nil {
+		return fmt.Errorf("announce the server: %w", err)
+	}
+	s.wg.Go(func() { s.service.Keep(ctx) })
+	s.keepFleet(ctx)
+	if s.cfg.Ready == nil {
+		return nil
+	}
+	return s.cfg.Ready(self, s.service.State)
+}
+
+// portOf returns the port at the end of an address that a listener has reported.
+func portOf(addr string) int {
+	port, _ := strconv.Atoi(addr[strings.LastIndexByte(addr, ':')+1:])
+	return port
+}
