@@ -24,7 +24,7 @@ import (
 // queueProgram queues a run of the pool s.
 func queueProgram(ctx context.Context, n *cluster.Node, arg string) error {
 	spec := jobs.Spec{Endpoint: "run", Program: &jobs.ExecArgs{Args: [][]byte{[]byte(arg)}}, NoInput: true, Unattended: runs.Forever}
-	_, err := runs.Client{Node: n}.Queue(n.As(ctx, "alice", identity.New()), "s", spec)
+	_, err := runs.Starter{Node: n}.Queue(n.As(ctx, "alice", identity.New()), "s", spec)
 	return err
 }
 

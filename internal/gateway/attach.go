@@ -86,7 +86,7 @@ func (g *Gateway) follow(to *reply, r *http.Request, n *cluster.Node, run journa
 		defer output.Close() // Watch must end before the handler does.
 		// A client that pauses must not keep others waiting. It can attach again.
 		output.Watch(func(isWanted bool) { web.LimitWriteTimeout(r, isWanted) })
-		client := runs.Client{Node: n, Room: streamRoom{output, to}, Gateway: n.ID().Node.Name}
+		client := runs.Attacher{Node: n, Room: streamRoom{output, to}, Gateway: n.ID().Node.Name}
 		client.HasVanished = func() bool { return web.HasVanished(r) }
 		end, err = client.Attach(j.Context(), run, view, to.runReader())
 		err = orCycle(j, &end, err)

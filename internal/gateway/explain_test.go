@@ -111,7 +111,7 @@ func TestIDs_lastDigitsStandOnlyForOwnWork(t *testing.T) {
 		p, err := w.near.Find(testkit.Soon(t), "math")
 		if err == nil {
 			spec := job.Spec{Endpoint: "repeat", Arg: []byte("0"), Unattended: runs.Forever}
-			_, err = runs.Client{Node: w.near}.Start(w.near.As(testkit.Soon(t), owner, endingIn(1)), p, spec)
+			_, err = runs.Starter{Node: w.near}.Start(w.near.As(testkit.Soon(t), owner, endingIn(1)), p, spec)
 		}
 		if err != nil {
 			t.Fatal(err)

@@ -102,7 +102,7 @@ func (g *Gateway) findRunWork(ctx context.Context, id string) (upload.Work, erro
 		return nil, err
 	}
 	return func(ctx context.Context, isPartial bool, send func(context.Context, job.Sink) error) error {
-		ctx, client := asClient(ctx, n), runs.Client{Node: n}
+		ctx, client := asClient(ctx, n), runs.Attacher{Node: n}
 		run, err := client.Begun(ctx, run)
 		if err != nil {
 			return api.Explain(err)
@@ -114,7 +114,7 @@ func (g *Gateway) findRunWork(ctx context.Context, id string) (upload.Work, erro
 		if err != nil && isPartial {
 			ctx, stop := context.WithTimeout(context.WithoutCancel(ctx), endTimeout)
 			defer stop()
-			_, _ = client.Cancel(ctx, run, job.Incomplete(err).Error()) // If this fails, the input still has no end.
+			_, _ = client.Client().Cancel(ctx, run, job.Incomplete(err).Error()) // If this fails, the input still has no end.
 		}
 		return err
 	}, nil

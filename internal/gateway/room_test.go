@@ -67,12 +67,12 @@ func TestRuns_resultFromTheHistoryNeedsMemory(t *testing.T) {
 	w := newRegistered(t, Config{})
 	w.spawnFill()
 	output := w.gateway.newOutput(t.Context())
-	c := runs.Client{Node: w.near, Room: answerRoom{output, 1}}
+	c := runs.Attacher{Node: w.near, Room: answerRoom{output, 1}}
 	resp, _ := w.do("POST", "/v1/actors/text/fill", "300000", "Prefer: respond-async")
 	var run journal.Run
 	testkit.Eventually(w, "the record of the result", func() bool {
-		run, _ = c.Find(t.Context(), resp.Header.Get(headerRun))
-		record, _ := c.Record(t.Context(), run)
+		run, _ = c.Client().Find(t.Context(), resp.Header.Get(headerRun))
+		record, _ := c.Client().Record(t.Context(), run)
 		return run.IsOver() && record.Result != nil
 	})
 	run.Kept = false

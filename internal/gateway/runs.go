@@ -142,7 +142,7 @@ func (g *Gateway) getRun(ctx context.Context, in *getRunInput) (*output[RunState
 		defer context.AfterFunc(ctx, func() { j.Cancel(leftBecause(ctx)) })()
 		defer g.dismissOnDrain(n, j, run)()
 		defer lendToRun(n, j, run)()
-		end, err = runs.Client{Node: n, Room: room}.Await(j.Context(), run, min(wait, g.cfg.MaxWait))
+		end, err = runs.Attacher{Node: n, Room: room}.Await(j.Context(), run, min(wait, g.cfg.MaxWait))
 		if err = orCycle(j, &end, err); err != nil {
 			return nil, api.Explain(err)
 		}
@@ -169,7 +169,7 @@ const failureTimeout = 3 * time.Second
 func endOfFailure(ctx context.Context, n *cluster.Node, run journal.Run) runs.End {
 	ctx, stop := context.WithTimeout(asClient(ctx, n), failureTimeout)
 	defer stop()
-	if end, err := (runs.Client{Node: n}).Await(ctx, run, 0); err == nil {
+	if end, err := (runs.Attacher{Node: n}).Await(ctx, run, 0); err == nil {
 		return end
 	}
 	return runs.End{Run: run}

@@ -53,7 +53,7 @@ func (c *call) findOrStart(ctx context.Context) *answer {
 	}
 	key := ownedKey{Owner: keyOwner(ctx), Text: cmp.Or(c.in.Key, "\x00"+c.in.mode.Run.String())} // No header has a zero byte.
 	first := c.g.keys.Kept(key, c.work.Request, time.Now())
-	run, ok, err := runs.Client{Node: c.node}.Repeated(ctx, c.in.Name, c.work.Spec)
+	run, ok, err := runs.Starter{Node: c.node}.Repeated(ctx, c.in.Name, c.work.Spec)
 	if err != nil {
 		return failure(api.ExplainStart(err))
 	}
@@ -67,7 +67,7 @@ func (c *call) findOrStart(ctx context.Context) *answer {
 		return a
 	}
 	// The answer may be one that this gateway has kept, of which the dispatcher hears nothing.
-	if err := (runs.Client{Node: c.node}).Share(ctx, a.run, &c.work.Spec); err != nil {
+	if err := (runs.Starter{Node: c.node}).Share(ctx, a.run, &c.work.Spec); err != nil {
 		return failure(api.ExplainStart(err))
 	}
 	return a
@@ -81,7 +81,7 @@ func (c *call) startRun(ctx context.Context) (a *answer, isFinal bool) {
 	if id != j.ID {
 		ctx = c.node.As(ctx, j.By, id)
 	}
-	run, end := runs.Client{Node: c.node}.StartJob(ctx, j, c.work)
+	run, end := runs.Starter{Node: c.node}.StartJob(ctx, j, c.work)
 	return c.answerStart(ctx, id, &run, &end)
 }
 
@@ -92,7 +92,7 @@ func (c *call) queueRun() (a *answer, isFinal bool) {
 	ctx := c.g.withOrigin(context.WithoutCancel(j.Context()), c.node, true)
 	ctx, stop := context.WithTimeout(c.node.As(ctx, j.By, id), endTimeout)
 	defer stop()
-	run, end := runs.Client{Node: c.node, Gateway: c.node.ID().Node.Name}.QueueJob(ctx, c.work)
+	run, end := runs.Starter{Node: c.node, Gateway: c.node.ID().Node.Name}.QueueJob(ctx, c.work)
 	return c.answerStart(ctx, id, &run, &end)
 }
 

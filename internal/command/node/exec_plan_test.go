@@ -106,7 +106,7 @@ func (u *batchUser) queueChild(parent, script string) string {
 	}
 	defer n.Close()
 	spec := job.Spec{Endpoint: "run", Program: &job.ExecArgs{Args: [][]byte{[]byte(script)}}, NoInput: true, Unattended: runs.Forever, Parent: list.Runs[0].ID}
-	run, err := runs.Client{Node: n}.Queue(n.As(testkit.Soon(u), list.Runs[0].By, identity.New()), "sh", spec)
+	run, err := runs.Starter{Node: n}.Queue(n.As(testkit.Soon(u), list.Runs[0].By, identity.New()), "sh", spec)
 	if err != nil {
 		u.Fatal(err)
 	}

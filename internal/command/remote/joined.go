@@ -49,7 +49,7 @@ func (c *joined) Find(ctx context.Context, id string) (journal.Run, error) {
 }
 
 func (c *joined) Attach(ctx context.Context, run journal.Run, v runs.View, r runs.Reader) (runs.End, error) {
-	return c.runs.Attach(ctx, run, v, r)
+	return c.runs.Attacher().Attach(ctx, run, v, r)
 }
 
 // Group also registers the jobs as one request, so that node cancel ends all of them by that id or by their owner.
@@ -125,7 +125,7 @@ func (c *joined) runJob(ctx context.Context, e *execution) (end job.End) {
 			return job.Ended(w.Spec, err, false)
 		}
 		w.SetID(id, e.requestHash(), true)
-		e.run, end = c.runs.QueueJob(ctx, w)
+		e.run, end = c.runs.Starter().QueueJob(ctx, w)
 		return end
 	}
 	j, err := c.jobs.Begin(ctx, c.node, job.Request{ID: id, By: name, Actor: e.Actor, Endpoint: e.Endpoint, Role: job.ForNode})
@@ -140,7 +140,7 @@ func (c *joined) runJob(ctx context.Context, e *execution) (end job.End) {
 	w.Prepare = s.prepare
 	w.Serve = s.connect
 	if e.Unattended > 0 {
-		e.run, end = c.runs.StartJob(j.Context(), j, w)
+		e.run, end = c.runs.Starter().StartJob(j.Context(), j, w)
 		j.Close()
 		if end.Err == nil && ctx.Err() == nil { // A cancel of the job's id may have crossed the start.
 			e.run, _ = c.runs.CancelStarted(ctx, e.run, context.Cause(j.Context())) // Its canceller finds the run, too.
@@ -172,10 +172,10 @@ func (c *joined) feedRun(ctx context.Context, run journal.Run, spec job.Spec, fr
 	if spec.NoInput {
 		return nil
 	}
-	if err := from(func(in job.Input) error { return c.runs.Send(ctx, run, in) }); err != nil {
+	if err := from(func(in job.Input) error { return c.runs.Attacher().Send(ctx, run, in) }); err != nil {
 		return err
 	}
-	return c.runs.Send(ctx, run, job.Input{End: true})
+	return c.runs.Attacher().Send(ctx, run, job.Input{End: true})
 }
 
 func (c *joined) CancelBatch(ctx context.Context, batch identity.UUID, reason string, kill bool) (int, error) {

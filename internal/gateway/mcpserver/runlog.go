@@ -29,16 +29,16 @@ type page struct {
 
 // viewOf returns the function that makes the result and the messages of run readable, if they are in the format of
 // package tagged. Without the record of run, it assumes that they may be.
-func viewOf(ctx context.Context, client runs.Client, run journal.Run) tagged.View {
+func viewOf(ctx context.Context, client runs.Attacher, run journal.Run) tagged.View {
 	return tagged.NewView(func() bool {
-		record, err := client.Record(ctx, run)
+		record, err := client.Client().Record(ctx, run)
 		return err != nil || runs.MayBeTagged(&record)
 	})
 }
 
 // readLog returns the page of the output of run that begins at from. If from is empty, it returns all output. If that
 // is too long, it returns both ends, and says between them how to read the rest.
-func readLog(ctx context.Context, client runs.Client, run journal.Run, shown tagged.View, from string) (page, error) {
+func readLog(ctx context.Context, client runs.Attacher, run journal.Run, shown tagged.View, from string) (page, error) {
 	var start cursor
 	_, _ = fmt.Sscanf(from, "%d:%d", &start.frames, &start.bytes) // The schema has checked it.
 	all, err := readPage(ctx, client, run, shown, start, maxOutput)
@@ -67,7 +67,7 @@ const tailFrames = 1000
 var errPageFull = errors.New("the page is full")
 
 // readPage returns up to size bytes of the output of run, from start on. It cuts no character.
-func readPage(ctx context.Context, client runs.Client, run journal.Run, shown tagged.View, start cursor, size int) (page, error) {
+func readPage(ctx context.Context, client runs.Attacher, run journal.Run, shown tagged.View, start cursor, size int) (page, error) {
 	var text []byte
 	next := start
 	_, err := client.Attach(ctx, run, runs.View{After: start.frames, NoFollow: true}, runs.Reader{

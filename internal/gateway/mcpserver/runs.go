@@ -85,7 +85,7 @@ func (c *toolCall) startRun(ctx context.Context) (*mcp.CallToolResult, error) {
 	}
 	// A run needs a new id that begins with the time. The id of a call may be a hash.
 	ctx = c.node.As(ctx, c.by, identity.New())
-	client := runs.Client{Node: c.node}
+	client := runs.Attacher{Node: c.node}
 	run, end := c.startOrQueue(ctx, w)
 	if end.Err != nil {
 		return nil, c.explain(&end)
@@ -117,7 +117,7 @@ const queueTimeout = 30 * time.Second
 
 // startOrQueue makes w a run. If that is queued, it goes on after a cancel, so that [toolCall.cancelRun] knows the run.
 func (c *toolCall) startOrQueue(ctx context.Context, w job.Work) (journal.Run, job.End) {
-	client := runs.Client{Node: c.node}
+	client := runs.Starter{Node: c.node}
 	if !c.tool.IsQueued() {
 		return client.StartJob(ctx, c.job, w)
 	}
@@ -142,7 +142,7 @@ func (s *Server) runStatus(ctx context.Context, c *toolCall) (*mcp.CallToolResul
 		return nil, err
 	}
 	room := &statusRoom{Room: c.cfg.Room(c.request)}
-	client := runs.Client{Node: c.node, Room: room}
+	client := runs.Attacher{Node: c.node, Room: room}
 	end, err := client.Await(ctx, run, time.Until(deadline))
 	if err != nil {
 		return nil, err
@@ -151,7 +151,7 @@ func (s *Server) runStatus(ctx context.Context, c *toolCall) (*mcp.CallToolResul
 	if e, ok := s.catalog.find(run.Label); ok && e.Detach && e.Actor == run.Actor.Name {
 		r.tool = e.Prepared
 	}
-	end.Run.Waits = client.WhyQueued(ctx, end.Run)
+	end.Run.Waits = client.Client().WhyQueued(ctx, end.Run)
 	// The state comes first. So if it says that the run is over, the output is complete.
 	run, state := end.Run, describeRun(end.Run)
 	if e := end.Exit; e != nil && e.Signal == "" && r.tool.IsSuccess(int(e.Status)) != (e.Status == 0) {
@@ -234,7 +234,7 @@ func withTexts(a *mcp.CallToolResult, more ...string) *mcp.CallToolResult {
 
 // replay returns the answer that a call would have given for the work of a run that has ended. It returns nil if the
 // run has no result, or if a part of it is no longer kept.
-func (r *result) replay(ctx context.Context, client runs.Client, end runs.End) (*mcp.CallToolResult, error) {
+func (r *result) replay(ctx context.Context, client runs.Attacher, end runs.End) (*mcp.CallToolResult, error) {
 	hasGap := false
 	_, err := client.Attach(ctx, end.Run, runs.View{NoFollow: true}, runs.Reader{
 		Gap: func(_, _ uint64) error { hasGap = true; return nil },

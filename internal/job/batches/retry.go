@@ -330,10 +330,10 @@ func (x *retrier) queue(ctx context.Context, ended, id identity.UUID) (run journ
 	// No header can have a zero byte, so no client's key is this one.
 	spec.SetKey(job.Owner(old.By), "\x00repeat "+old.ID.String(), sha256.Sum256(old.ID[:]))
 	ctx = x.client.Node.As(ctx, old.By, id)
-	run, err = x.client.Queue(ctx, old.Actor.Name, spec)
+	run, err = x.client.Starter().Queue(ctx, old.Actor.Name, spec)
 	if queue.IsRefused(err, queue.Stopped) { // That cancel was for the jobs of the tree, and not for this request.
 		spec.Parent, spec.Ancestors = identity.UUID{}, ""
-		run, err = x.client.Queue(ctx, old.Actor.Name, spec)
+		run, err = x.client.Starter().Queue(ctx, old.Actor.Name, spec)
 	}
 	if spec.AfterAny && queue.IsRefused(err, queue.Invalid) {
 		return journal.Run{}, spec, errAfter

@@ -51,14 +51,14 @@ func (v View) firstAttempt(run *journal.Run) int {
 }
 
 // replayAttempt gives r the output of the earlier attempt n of run, and returns the end of that attempt.
-func (c Client) replayAttempt(ctx context.Context, run journal.Run, n int, v View, r Reader) (End, error) {
-	i := slices.IndexFunc(run.Earlier(), func(a journal.Attempt) bool { return a.Number == n })
+func (a Attacher) replayAttempt(ctx context.Context, run journal.Run, n int, v View, r Reader) (End, error) {
+	i := slices.IndexFunc(run.Earlier(), func(earlier journal.Attempt) bool { return earlier.Number == n })
 	if i < 0 {
 		const text = "run %s has no attempt %d; it has those from %d to %d"
 		last := attemptOf(&run)
 		return End{}, &refusalError{fmt.Sprintf(text, journal.Short(run.ID), n, last-len(run.Earlier()), last), cluster.ErrNotFound}
 	}
-	return c.replay(ctx, queue.AttemptID(run.ID, n), atAttempt(run, &run.Earlier()[i]), v, r)
+	return a.replay(ctx, queue.AttemptID(run.ID, n), atAttempt(run, &run.Earlier()[i]), v, r)
 }
 
 // atAttempt returns run as it would be if a had been its last attempt.

@@ -25,7 +25,7 @@ func (f *storedFarm) transcript(run journal.Run, v runs.View) string {
 	f.Helper()
 	var told strings.Builder
 	note := func(what ...any) error { _, err := fmt.Fprintln(&told, what...); return err }
-	end, err := f.Attach(f.Context(), run, v, runs.Reader{
+	end, err := f.Attacher().Attach(f.Context(), run, v, runs.Reader{
 		Frame:   func(frame runs.Frame) error { return note(string(frame.Data)) },
 		Gap:     func(from, to uint64) error { return note("gap", from, to) },
 		Retried: func(now journal.Run) error { return note("attempt", now.Attempt) },
@@ -61,7 +61,7 @@ func TestAttach_followsARunAcrossItsAttempts(t *testing.T) {
 		check("with its node")
 		f.cluster.check(f.replace(m, time.Minute))
 		check("without its node")
-		if _, err := f.Attach(f.Context(), f.current(run), runs.View{Attempt: 4}, runs.Reader{}); !errors.Is(err, cluster.ErrNotFound) {
+		if _, err := f.Attacher().Attach(f.Context(), f.current(run), runs.View{Attempt: 4}, runs.Reader{}); !errors.Is(err, cluster.ErrNotFound) {
 			f.Errorf("an attempt that there never was: got %v, want ErrNotFound", err)
 		}
 	})
@@ -91,9 +91,9 @@ func (f *storedFarm) queueAt(spec job.Spec, serve func(context.Context, *counter
 	_, err := f.add("a").node.Spawn(f.Context(), "own", cluster.Task[int, cluster.None, int, int, int]("job").Serve(serve))
 	f.cluster.check(err)
 	withRetries(&spec)
-	run, err := f.Queue(f.as("alice"), "own", spec)
+	run, err := f.Starter().Queue(f.as("alice"), "own", spec)
 	f.cluster.check(err)
-	run, err = f.Begun(f.Context(), run)
+	run, err = f.Attacher().Begun(f.Context(), run)
 	f.cluster.check(err)
 	return run
 }
@@ -120,9 +120,9 @@ func TestSend_R16ReachesTheNextAttempt(t *testing.T) {
 				synctest.Wait()
 				time.Sleep(after)
 				for _, in := range []job.Input{{Value: []byte("3")}, {Value: []byte("4")}, {End: true}} {
-					f.cluster.check(f.Send(f.Context(), run, in))
+					f.cluster.check(f.Attacher().Send(f.Context(), run, in))
 				}
-				if end, err := f.Await(f.Context(), run, time.Minute); err != nil || string(end.Result) != "7" {
+				if end, err := f.Attacher().Await(f.Context(), run, time.Minute); err != nil || string(end.Result) != "7" {
 					f.Errorf("after %v: the run is %q with the sum %s, %v", after, end.Run.State, end.Result, err)
 				}
 			})
@@ -150,7 +150,7 @@ func TestCancel_R16IsFinalAtAnyMoment(t *testing.T) {
 	inStoredFarm(t, func(f *storedFarm) {
 		f.add("a")
 		for _, after := range []time.Duration{0, time.Second, 1500 * time.Millisecond} { // The attempt takes a second.
-			run, err := f.Begun(f.Context(), f.submitWith(flakyJob, withRetries))
+			run, err := f.Attacher().Begun(f.Context(), f.submitWith(flakyJob, withRetries))
 			f.cluster.check(err)
 			time.Sleep(after)
 			run, err = f.Cancel(f.as("bob"), run, "")
@@ -168,7 +168,7 @@ func TestCancel_R16IsFinalAtAnyMoment(t *testing.T) {
 func TestCancel_R16IsFinalOnASilentNode(t *testing.T) {
 	inStoredFarm(t, func(f *storedFarm) {
 		m := f.add("a")
-		run, err := f.Begun(f.Context(), f.submitWith(flakyJob, withRetries))
+		run, err := f.Attacher().Begun(f.Context(), f.submitWith(flakyJob, withRetries))
 		f.cluster.check(err)
 		f.cluster.Cut(f.Node, m.node)
 		_, _ = f.Cancel(f.as("bob"), run, "") // It may or may not learn of the end.

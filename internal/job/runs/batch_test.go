@@ -125,7 +125,7 @@ func TestCancelBatch_countsWhatAKillEndsAfterACancel(t *testing.T) {
 		}
 		batch := identity.New()
 		spec := job.Spec{Endpoint: "run", Arg: []byte("0"), Unattended: runs.Forever, Batch: batch}
-		if _, err := f.Start(f.as("alice"), f.Node.Portal(p.ID()), spec); err != nil {
+		if _, err := f.Starter().Start(f.as("alice"), f.Node.Portal(p.ID()), spec); err != nil {
 			f.Fatal(err)
 		}
 		cancel := func(kill bool) int {

@@ -11,7 +11,6 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
-	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -30,17 +29,10 @@ func (e *UnknownError) Error() string {
 	return fmt.Sprintf("no run has the id %.40q; the history reaches back to %s", e.ID, e.Oldest.Format(time.RFC3339))
 }
 
-// Errors of a [Client].
-var (
-	ErrNoManager = job.Refuse(job.CodeNoQueue, errors.New("no node of the cluster can keep a run"))
-	ErrNoInput   = errors.New("the run takes no more input")
-)
-
-// A Client starts and uses runs on all nodes, through Node. It acts under the identity that its ctx carries.
+// A Client finds and cancels runs on all nodes, through Node. It acts under the identity that its ctx carries.
 type Client struct {
 	Node *cluster.Node
 	Kill bool // Its cancels leave no time to clean up, even after another cancel.
-	Room Room // If not nil, its readers take large results and frames only when they have room.
 	// If Owner is not empty, the last digits of an id stand only for the work of this owner, and only that is explained.
 	Owner string
 	// If Me is not empty, the id of work of this owner stands only for that work, even if others use the id, too.
@@ -49,12 +41,13 @@ type Client struct {
 	Waiter journal.Lineage
 	// Wave is the id of its cancels of batches. If it is zero, each gets a new one.
 	Wave identity.UUID
-	// Gateway is the name of Node if that queues or reads for a client outside of the cluster. A run then waits for
-	// that client while no node has the name.
-	Gateway string
-	// HasVanished reports whether the machine of that client has stopped answering. It may be nil.
-	HasVanished func() bool
 }
+
+// Starter returns a [Starter] with the node and the owner of c.
+func (c Client) Starter() Starter { return Starter{Node: c.Node, Me: c.Me} }
+
+// Attacher returns an [Attacher] with the node and the owner of c.
+func (c Client) Attacher() Attacher { return Attacher{Node: c.Node, Me: c.Me} }
 
 // A refusalError reports that nothing was done. It has its own text, and wraps a standard error.
 type refusalError struct {

@@ -14,18 +14,18 @@ import (
 // tellers are the ways to learn from its node how a run has ended. Each returns the state.
 var tellers = map[string]func(*farm, journal.Run) (string, error){
 	"attach": func(f *farm, run journal.Run) (string, error) {
-		end, err := f.Attach(f.Context(), run, runs.View{}, runs.Reader{})
+		end, err := f.Attacher().Attach(f.Context(), run, runs.View{}, runs.Reader{})
 		return end.Run.State, err
 	},
 	"peek": func(f *farm, run journal.Run) (string, error) {
 		time.Sleep(time.Second)
-		end, err := f.Peek(f.Context(), run, runs.View{}, runs.Reader{})
+		end, err := f.Attacher().Peek(f.Context(), run, runs.View{}, runs.Reader{})
 		return end.Run.State, err
 	},
 	"begun": func(f *farm, run journal.Run) (string, error) {
 		time.Sleep(time.Second)
 		run.State = journal.RunQueued
-		run, err := f.Begun(f.Context(), run)
+		run, err := f.Attacher().Begun(f.Context(), run)
 		return run.State, err
 	},
 	"cancel": func(f *farm, run journal.Run) (string, error) {
@@ -44,7 +44,7 @@ func (f *farm) startJob(n int) journal.Run {
 	f.cluster.check(err)
 	spec := jobSpec(n)
 	spec.Batch = identity.New()
-	run, err := f.Start(f.as("alice"), p, spec)
+	run, err := f.Starter().Start(f.as("alice"), p, spec)
 	f.cluster.check(err)
 	time.Sleep(100 * time.Millisecond)
 	return run
@@ -118,11 +118,11 @@ func TestEnd_thatAClientHasStoredHidesNoResult(t *testing.T) {
 		f.cluster.Cut(a.node, nil)
 		f.verdict(run)
 		time.Sleep(time.Minute)
-		if end, err := f.Await(f.Context(), f.listed(run), 0); err != nil || string(end.Result) != "7" {
+		if end, err := f.Attacher().Await(f.Context(), f.listed(run), 0); err != nil || string(end.Result) != "7" {
 			f.Errorf("a later reader gets the result %q, %v; want 7", end.Result, err)
 		}
 		f.cluster.Kill(a.node)
-		if end, err := f.Await(f.Context(), f.listed(run), 0); err != nil || !end.NoResult {
+		if end, err := f.Attacher().Await(f.Context(), f.listed(run), 0); err != nil || !end.NoResult {
 			f.Errorf("without the node, a reader gets %+v, %v; want to be told that the result is gone", end, err)
 		}
 	})
@@ -134,9 +134,9 @@ func TestQueue_aRepeatGetsAResultThatOnlyItsNodeHas(t *testing.T) {
 		f.add("a").Declare(queue.Pool{Name: "farm", Endpoints: []string{"job"}, Private: true})
 		ctx := f.as("alice")
 		for try := range 2 {
-			run, err := f.Queue(ctx, "farm", jobSpec(7))
+			run, err := f.Starter().Queue(ctx, "farm", jobSpec(7))
 			f.cluster.check(err)
-			if end, err := f.Await(ctx, run, time.Minute); err != nil || string(end.Result) != "7" {
+			if end, err := f.Attacher().Await(ctx, run, time.Minute); err != nil || string(end.Result) != "7" {
 				f.Errorf("try %d gets the result %q, %v; want 7", try, end.Result, err)
 			}
 		}

@@ -146,7 +146,7 @@ func jobSpec(n int) job.Spec {
 
 func (f *farm) submit(spec job.Spec) journal.Run {
 	f.Helper()
-	run, err := f.Queue(f.as("alice"), "farm", spec)
+	run, err := f.Starter().Queue(f.as("alice"), "farm", spec)
 	if err != nil || run.State != journal.RunQueued {
 		f.Fatalf("a new run is %q, %v", run.State, err)
 	}
@@ -191,7 +191,7 @@ func (f *farm) replace(m *machine, grace time.Duration) error {
 
 func (f *farm) verdict(run journal.Run) string {
 	f.Helper()
-	end, err := f.Await(f.Context(), run, time.Hour)
+	end, err := f.Attacher().Await(f.Context(), run, time.Hour)
 	if err != nil {
 		f.Fatal(err)
 	}

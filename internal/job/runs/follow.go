@@ -22,7 +22,7 @@ var (
 
 // A follower attaches a reader wherever a run is: in the queue, and on the node of each attempt.
 type follower struct {
-	Client
+	Attacher
 	run       journal.Run // As it was last told.
 	attempt   int         // The one whose output the reader gets next.
 	view      View        // The output that the reader still wants.
@@ -32,8 +32,8 @@ type follower struct {
 
 // newFollower returns a follower whose view moves past each frame that r gets. So r gets no frame twice when it attaches
 // again.
-func (c Client) newFollower(run journal.Run, v View, r Reader) *follower {
-	f := &follower{Client: c, run: run, attempt: v.firstAttempt(&run), view: v, reader: r, mayRepeat: true}
+func (a Attacher) newFollower(run journal.Run, v View, r Reader) *follower {
+	f := &follower{Attacher: a, run: run, attempt: v.firstAttempt(&run), view: v, reader: r, mayRepeat: true}
 	f.reader.Frame = func(frame Frame) error {
 		f.view.After, f.view.Tail = frame.Seq, nil
 		if r.Frame == nil {
@@ -115,7 +115,7 @@ func (f *follower) onNode(ctx context.Context) (*End, error) {
 	case errors.Is(err, errOtherAttempt):
 		return nil, nil
 	}
-	if f.mayRepeat && f.relocate(ctx, &f.run, err) {
+	if f.mayRepeat && f.Client().relocate(ctx, &f.run, err) {
 		return nil, nil
 	}
 	followsRetries := f.run.MayRetry() && !f.view.NoFollow
@@ -137,13 +137,13 @@ func (f *follower) moveTo(ctx context.Context, now journal.Run) {
 }
 
 // askStored returns a run as the dispatcher has it now.
-func (c Client) askStored(ctx context.Context, id identity.UUID) (journal.Run, error) {
+func (a Attacher) askStored(ctx context.Context, id identity.UUID) (journal.Run, error) {
 	// With Left, the answer does not wait for the run to begin.
-	a, err := c.queueClient().Ask(ctx, &queue.Await{Run: id, Left: queue.Disconnected})
-	if err != nil || a.Run == nil {
+	answer, err := a.queueClient().Ask(ctx, &queue.Await{Run: id, Left: queue.Disconnected})
+	if err != nil || answer.Run == nil {
 		return journal.Run{}, cmp.Or[error](err, &UnknownError{ID: id.String()})
 	}
-	return *a.Run, nil
+	return *answer.Run, nil
 }
 
 // isNodeAway reports whether a reader has failed with err because the node of its run is silent or stops.
@@ -159,7 +159,7 @@ func (f *follower) awaitNode(ctx context.Context) (err error) {
 	f.mayRepeat = true
 	f.run, err = withIdle(ctx, &f.reader, func(ctx context.Context) (journal.Run, error) {
 		for sleep.For(ctx, silentPause) == nil {
-			now, err := f.Find(ctx, f.run.ID.String())
+			now, err := f.Client().Find(ctx, f.run.ID.String())
 			if err == nil && !now.IsSilent() || errors.As(err, new(*UnknownError)) {
 				return now, err
 			}
@@ -206,18 +206,18 @@ func (f *follower) tellRetry(failed []journal.Attempt) error {
 
 // awaitStored returns the state of run when it no longer waits in the queue. While there is no dispatcher, it asks the
 // lists. If isAttached is set, the wait keeps the run from being canceled as unattended.
-func (c Client) awaitStored(ctx context.Context, run journal.Run, isAttached bool) (journal.Run, error) {
+func (a Attacher) awaitStored(ctx context.Context, run journal.Run, isAttached bool) (journal.Run, error) {
 	for {
-		a, err := c.queueClient().Ask(ctx, &queue.Await{Run: run.ID, Attached: isAttached, Gateway: c.Gateway})
+		answer, err := a.queueClient().Ask(ctx, &queue.Await{Run: run.ID, Attached: isAttached, Gateway: a.Gateway})
 		switch {
-		case err == nil && a.Run == nil: // The long poll has timed out, so no pause is needed.
+		case err == nil && answer.Run == nil: // The long poll has timed out, so no pause is needed.
 			continue
-		case err == nil && !IsStored(a.Run):
-			return *a.Run, nil
+		case err == nil && !IsStored(answer.Run):
+			return *answer.Run, nil
 		case sleep.For(ctx, findPause) != nil: // The dispatcher has too many readers, or does not know the run yet.
 			return run, context.Cause(ctx)
 		case err != nil: // If the run waits for the registrars, so does its reader.
-			if now, err := c.Find(ctx, run.ID.String()); !IsStored(&now) && !errors.Is(err, cluster.ErrUnreachable) {
+			if now, err := a.Client().Find(ctx, run.ID.String()); !IsStored(&now) && !errors.Is(err, cluster.ErrUnreachable) {
 				return cmp.Or(now, run), err
 			}
 		}
@@ -228,12 +228,12 @@ func (c Client) awaitStored(ctx context.Context, run journal.Run, isAttached boo
 const leaveTimeout = 250 * time.Millisecond
 
 // leaveStored tells the dispatcher that the client of a gateway no longer reads run.
-func (c Client) leaveStored(ctx context.Context, run identity.UUID) {
+func (a Attacher) leaveStored(ctx context.Context, run identity.UUID) {
 	ctx, stop := context.WithTimeout(context.WithoutCancel(ctx), leaveTimeout)
 	defer stop()
-	last := queue.Await{Run: run, Attached: true, Gateway: c.Gateway, Left: queue.Disconnected}
-	if c.HasVanished != nil && c.HasVanished() {
+	last := queue.Await{Run: run, Attached: true, Gateway: a.Gateway, Left: queue.Disconnected}
+	if a.HasVanished != nil && a.HasVanished() {
 		last.Left = queue.Vanished
 	}
-	_, _ = c.queueClient().Try(ctx, &last) // Without it, the run only waits longer.
+	_, _ = a.queueClient().Try(ctx, &last) // Without it, the run only waits longer.
 }

@@ -9,25 +9,28 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
+// ErrNoInput says that a run is over, or that its input has ended.
+var ErrNoInput = errors.New("the run takes no more input")
+
 // Send gives input to the work of run. It waits while the run is queued, or the work does not read. The error is
-// [ErrNoInput] if the run is over, or its input has ended. To send much to a queued run, call [Client.Begun] first.
-func (c Client) Send(ctx context.Context, run journal.Run, in job.Input) error {
-	run, err := c.Begun(ctx, run)
+// [ErrNoInput] if the run is over, or its input has ended. To send much to a queued run, call [Attacher.Begun] first.
+func (a Attacher) Send(ctx context.Context, run journal.Run, in job.Input) error {
+	run, err := a.Begun(ctx, run)
 	if err != nil {
 		return err
 	}
 	if run.IsOver() {
 		return ErrNoInput
 	}
-	taken, err := SendToRun.Call(ctx, c.Node.Service(run.Node, Service), InputRequest{run.ID, in})
+	taken, err := SendToRun.Call(ctx, a.Node.Service(run.Node, Service), InputRequest{run.ID, in})
 	isRefused := err == nil && !taken || errors.As(err, new(*cluster.RemoteError))
 	if isRefused && run.Retries > 0 {
-		now, err := c.askStored(ctx, run.ID)
+		now, err := a.askStored(ctx, run.ID)
 		if err != nil {
 			return err
 		}
 		if attemptOf(&now) > attemptOf(&run) { // So no earlier attempt has taken input.
-			return c.Send(ctx, now, in)
+			return a.Send(ctx, now, in)
 		}
 	}
 	if err == nil && !taken {
@@ -36,16 +39,16 @@ func (c Client) Send(ctx context.Context, run journal.Run, in job.Input) error {
 	return err
 }
 
-// errBegun ends the wait of [Client.Begun].
+// errBegun ends the wait of [Attacher.Begun].
 var errBegun = errors.New("the run has begun")
 
 // Begun waits while run is queued, and returns it when it has begun or is over. Waiting does not count as being
 // attached.
-func (c Client) Begun(ctx context.Context, run journal.Run) (journal.Run, error) {
+func (a Attacher) Begun(ctx context.Context, run journal.Run) (journal.Run, error) {
 	if run.State != journal.RunQueued && run.State != journal.RunUnknown {
 		return run, nil
 	}
-	f := c.newFollower(run, View{OnlyEnd: true}, Reader{Attached: func(now journal.Run) error {
+	f := a.newFollower(run, View{OnlyEnd: true}, Reader{Attached: func(now journal.Run) error {
 		if now.State != journal.RunQueued {
 			return errBegun
 		}

@@ -15,23 +15,23 @@ import (
 // This file makes runs of jobs. Every entrance starts its runs here.
 
 // StartJob is [job.Job.Run] for a job that becomes a run: it waits for a worker, and returns when that has taken w. The
-// run gets the id that ctx carries; see [Client.Start].
-func (c Client) StartJob(ctx context.Context, j *job.Job, w job.Work) (run journal.Run, end job.End) {
+// run gets the id that ctx carries; see [Starter.Start].
+func (s Starter) StartJob(ctx context.Context, j *job.Job, w job.Work) (run journal.Run, end job.End) {
 	w.Start = func(ctx context.Context, p *cluster.Portal, spec job.Spec) (err error) {
-		run, err = c.Start(ctx, p, spec)
+		run, err = s.Start(ctx, p, spec)
 		return err
 	}
 	end = j.Run(ctx, &w)
 	return run, end
 }
 
-// QueueJob is [Client.Queue] for the first endpoint of w that an actor has.
-func (c Client) QueueJob(ctx context.Context, w job.Work) (run journal.Run, end job.End) {
+// QueueJob is [Starter.Queue] for the first endpoint of w that an actor has.
+func (s Starter) QueueJob(ctx context.Context, w job.Work) (run journal.Run, end job.End) {
 	ctx, tried := attempts.Begin(ctx)
 	var last job.Spec
 	queue := func(spec job.Spec) (err error) {
 		last = spec
-		run, err = c.Queue(ctx, w.Actor, spec)
+		run, err = s.Queue(ctx, w.Actor, spec)
 		return err
 	}
 	err := w.Try(ctx, queue, func(err error) bool { return !isDoubt(err) && errors.Is(err, cluster.ErrNoEndpoint) })

@@ -31,44 +31,44 @@ const (
 
 // Repeated returns the run that has the key of spec, a request for the actor name. A caller asks before it waits for a
 // worker. ok may be false although there is such a run, which Start and Queue then find.
-func (c Client) Repeated(ctx context.Context, name string, spec job.Spec) (run journal.Run, ok bool, err error) {
-	run, err = c.startOrFind(ctx, name, &spec, func() (s Started, _ error) {
-		if holder, _ := c.Node.Journal().FindKey(ctx, spec.Key); holder != nil && (holder.Started || holder.Keeps) {
-			s.Holder = holder
+func (s Starter) Repeated(ctx context.Context, name string, spec job.Spec) (run journal.Run, ok bool, err error) {
+	run, err = s.startOrFind(ctx, name, &spec, func() (started Started, _ error) {
+		if holder, _ := s.Node.Journal().FindKey(ctx, spec.Key); holder != nil && (holder.Started || holder.Keeps) {
+			started.Holder = holder
 		}
-		return s, nil
+		return started, nil
 	})
 	return run, err == nil && run.ID != identity.UUID{}, err
 }
 
 // WithKey claims the key of spec for the run that ctx names, and calls begin if the claim holds. The run is to begin on
 // node. WithKey releases the key unless the run may exist. Its error is that of begin.
-func (c Client) WithKey(ctx context.Context, node identity.NodeID, spec *job.Spec, begin func() (_ journal.Run, mayExist bool, _ error)) (s Started, err error) {
+func (s Starter) WithKey(ctx context.Context, node identity.NodeID, spec *job.Spec, begin func() (_ journal.Run, mayExist bool, _ error)) (started Started, err error) {
 	me, _ := cluster.Self(ctx)
 	claim := journal.Claim{Key: spec.Key, Request: spec.Request, Run: me.UUID, Owner: me.Name, Attempt: identity.New(), Node: node, Keeps: true}
-	s.Holder, err = c.queueClient().Claim(ctx, claim)
+	started.Holder, err = s.queueClient().Claim(ctx, claim)
 	if errors.Is(err, queue.ErrUnanswered) {
-		c.Node.Journal().ReleaseKey(claim)
+		s.Node.Journal().ReleaseKey(claim)
 	} else if errors.Is(err, queue.ErrOld) {
-		s.Holder, err = c.claimByVotes(ctx, &claim)
+		started.Holder, err = s.claimByVotes(ctx, &claim)
 	}
-	if err != nil && !errors.As(err, &s.Refused) {
-		s.Refused = &queue.RefusedError{Why: err.Error()}
+	if err != nil && !errors.As(err, &started.Refused) {
+		started.Refused = &queue.RefusedError{Why: err.Error()}
 	}
-	if s.Holder != nil || s.Refused != nil {
-		return s, nil
+	if started.Holder != nil || started.Refused != nil {
+		return started, nil
 	}
 	run, mayExist, err := begin()
 	if !mayExist && claim.Attempt != (identity.UUID{}) {
-		c.Node.Journal().ReleaseKey(claim)
+		s.Node.Journal().ReleaseKey(claim)
 	}
 	return Started{Run: run}, err
 }
 
 // startOrFind calls try, which starts a run for the actor name, and returns that run. If another request holds the key of
 // spec, it returns the run of that request instead, and calls try again while it waits for that run.
-func (c Client) startOrFind(ctx context.Context, name string, spec *job.Spec, try func() (Started, error)) (run journal.Run, err error) {
-	key := c.newKeyWait(name, spec)
+func (s Starter) startOrFind(ctx context.Context, name string, spec *job.Spec, try func() (Started, error)) (run journal.Run, err error) {
+	key := s.newKeyWait(name, spec)
 	err = RepeatStart(ctx, findPause, func() (TryResult, error) {
 		answer, err := try()
 		var isBusy bool
@@ -83,15 +83,15 @@ func (c Client) startOrFind(ctx context.Context, name string, spec *job.Spec, tr
 // A keyWait waits for the run of another request that has claimed the same idempotency key. A claim is stored before its
 // run, so the run may appear later, or never if that request fails.
 type keyWait struct {
-	starter   Client
+	starter   Starter
 	actor     string
 	spec      *job.Spec
 	deadline  time.Time
 	isLastTry bool
 }
 
-func (c Client) newKeyWait(actor string, spec *job.Spec) keyWait {
-	return keyWait{starter: c, actor: actor, spec: spec, deadline: time.Now().Add(keyTimeout)}
+func (s Starter) newKeyWait(actor string, spec *job.Spec) keyWait {
+	return keyWait{starter: s, actor: actor, spec: spec, deadline: time.Now().Add(keyTimeout)}
 }
 
 // restart gives a later try the full time to wait.
@@ -111,7 +111,7 @@ func (w *keyWait) resolve(ctx context.Context, answer *Started, err error) (none
 	case holder == nil:
 		return answer.Run, false, err
 	}
-	list, _ := w.starter.List(ctx, journal.RunQuery{ID: holder.Run.String(), Limit: 1}) // After an error, the next try asks again.
+	list, _ := w.starter.client().List(ctx, journal.RunQuery{ID: holder.Run.String(), Limit: 1}) // After an error, the next try asks again.
 	isListed, isLate := len(list.Runs) > 0, time.Now().After(w.deadline)
 	switch {
 	case holder.Request != w.spec.Request && (isLate || isListed): // Until then, the holder may release the key.
@@ -136,24 +136,24 @@ func isBareClaim(claim *journal.Claim) bool { return claim != nil && !claim.Keep
 // listAbandoned asks the registrars to list the run of claim if its node is unreachable, or has long had no such run.
 // The run may have begun there, so the key cannot be released. With a record, repeated requests get that run instead of
 // waiting for ever.
-func (c Client) listAbandoned(ctx context.Context, name string, spec *job.Spec, claim *journal.Claim) {
+func (s Starter) listAbandoned(ctx context.Context, name string, spec *job.Spec, claim *journal.Claim) {
 	if !claim.Keeps {
 		return
 	}
 	record := RecordOf(claim.Run, identity.ActorID{Name: name}, claim.Owner, spec, true)
 	record.Run.Since, record.Partial = identity.Born(claim.Attempt).UTC(), true
-	has, err := HasRun.Call(c.Node.As(ctx, claim.Owner, identity.New()), c.Node.Service(claim.Node, Service), claim.Run)
+	has, err := HasRun.Call(s.Node.As(ctx, claim.Owner, identity.New()), s.Node.Service(claim.Node, Service), claim.Run)
 	if errors.As(err, new(*cluster.LinkLost)) || !has && time.Since(record.Run.Since) > abandonedAfter {
 		add := &queue.Add{Record: *record, Abandoned: claim.Attempt}
-		_, _ = c.queueClient().Ask(ctx, add) // The next repeat tries again.
+		_, _ = s.queueClient().Ask(ctx, add) // The next repeat tries again.
 	}
 }
 
 // claimByVotes claims a key in a cluster without a queue, such as one whose registrar is part of a Go program. It
 // returns nil if the run may begin, and otherwise the claim that holds the key. It updates claim.Attempt, which is zero
 // if nothing was stored.
-func (c Client) claimByVotes(ctx context.Context, claim *journal.Claim) (*journal.Claim, error) {
-	holder, err := c.Node.Journal().ClaimKey(ctx, *claim)
+func (s Starter) claimByVotes(ctx context.Context, claim *journal.Claim) (*journal.Claim, error) {
+	holder, err := s.Node.Journal().ClaimKey(ctx, *claim)
 	claim.Attempt = holder.Attempt
 	switch {
 	case holder.Run == claim.Run, errors.Is(err, journal.ErrNoHistory): // Without a history, each gateway has its own keys.
@@ -166,11 +166,11 @@ func (c Client) claimByVotes(ctx context.Context, claim *journal.Claim) (*journa
 
 // Share lets the trees of the job that has asked for spec wait for run, which an earlier start with the same key has
 // begun. After an error, the start must be repeated, or these trees could succeed without run.
-func (c Client) Share(ctx context.Context, run *journal.Run, spec *job.Spec) error {
+func (s Starter) Share(ctx context.Context, run *journal.Run, spec *job.Spec) error {
 	if spec.Parent == (identity.UUID{}) || spec.Parent == run.Parent {
 		return nil
 	}
-	err := c.queueClient().Share(ctx, run, spec.Ancestors.With(spec.Parent))
+	err := s.queueClient().Share(ctx, run, spec.Ancestors.With(spec.Parent))
 	if err == nil || queue.IsRefused(err, queue.Stopped) {
 		return nil // Release 0.5.0 refuses the request as stopped, and shares nothing.
 	}

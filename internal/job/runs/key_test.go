@@ -43,7 +43,7 @@ func TestQueue_repeatsAStartInDoubt(t *testing.T) {
 			f.submit(jobSpec(0))
 			f.cluster.Cut(nil, f.Node)
 			time.AfterFunc(40*time.Second, f.cluster.Heal)
-			run, err := f.Queue(f.as("alice"), "farm", spec)
+			run, err := f.Starter().Queue(f.as("alice"), "farm", spec)
 			f.cluster.check(err)
 			f.verdict(run)
 			f.hasRun(2, true)
@@ -79,7 +79,7 @@ func TestStart_aCrashAtAnyMomentBlocksNoKey(t *testing.T) {
 				var wg sync.WaitGroup
 				defer wg.Wait()
 				wg.Go(func() {
-					_, _ = runs.Client{Node: gateway}.Start(gateway.As(f.Context(), "alice", identity.New()), first, spec)
+					_, _ = runs.Starter{Node: gateway}.Start(gateway.As(f.Context(), "alice", identity.New()), first, spec)
 				})
 				time.Sleep(after)
 				f.cluster.Kill(map[string]*cluster.Node{"gateway": gateway, "node": a.node}[victim])
@@ -87,7 +87,7 @@ func TestStart_aCrashAtAnyMomentBlocksNoKey(t *testing.T) {
 				if victim == "node" {
 					f.cluster.ReportGone(a.node)
 				}
-				run, err := f.Start(f.as("alice"), second, spec)
+				run, err := f.Starter().Start(f.as("alice"), second, spec)
 				f.cluster.check(err)
 				time.Sleep(90 * time.Second)
 				run, err = f.Find(f.Context(), run.ID.String())
@@ -104,9 +104,9 @@ func TestRepeated_listsTheRunOfASilentNodeAsUnknown(t *testing.T) {
 	inFarm(t, manager.Limits{}, func(f *farm) {
 		a, spec := f.add("a"), keyed(jobSpec(longJob))
 		f.onBegin = func() { f.cluster.Isolate(a.node) }
-		first, err := f.Start(f.as("alice"), f.actorOn(f.Node, a), spec)
+		first, err := f.Starter().Start(f.as("alice"), f.actorOn(f.Node, a), spec)
 		f.cluster.check(err)
-		run, ok, err := f.Repeated(f.as("alice"), "farm", spec)
+		run, ok, err := f.Starter().Repeated(f.as("alice"), "farm", spec)
 		if !ok || run.ID != first.ID || run.State != journal.RunUnknown {
 			f.Errorf("got %+v, %v, want run %v as unknown", run, err, first.ID)
 		}
@@ -126,7 +126,7 @@ func TestStart_anIDBeginsOnOneNode(t *testing.T) {
 		for _, m := range []*machine{f.add("a"), f.add("b")} {
 			p := f.actorOn(f.Node, m)
 			wg.Go(func() {
-				if _, err := f.Start(ctx, p, keyed(jobSpec(0))); err != nil {
+				if _, err := f.Starter().Start(ctx, p, keyed(jobSpec(0))); err != nil {
 					f.Error(err)
 				}
 			})
@@ -144,8 +144,8 @@ func TestStart_aRepeatFindsWorkThatHasFailedBeforeItsBegin(t *testing.T) {
 		f.cluster.check(err)
 		p, err := f.Node.Find(f.Context(), "shaky")
 		f.cluster.check(err)
-		_, first := f.Start(f.as("alice"), p, keyed(jobSpec(0)))
-		if run, err := f.Start(f.as("alice"), p, keyed(jobSpec(0))); first == nil || err != nil || run.State != journal.RunFailed {
+		_, first := f.Starter().Start(f.as("alice"), p, keyed(jobSpec(0)))
+		if run, err := f.Starter().Start(f.as("alice"), p, keyed(jobSpec(0))); first == nil || err != nil || run.State != journal.RunFailed {
 			f.Errorf("after %v, the repeat gets %q, %v", first, run.Verdict(), err)
 		}
 	})
@@ -165,7 +165,7 @@ func TestID_ofOtherWorkGivesARunNoPowerOverThat(t *testing.T) {
 		alices := identity.New()
 		f.stick(f.Node.As(f.Context(), "alice", alices), 0)
 		for kind, id := range map[string]identity.UUID{runs.KindJob: alices, runs.KindActor: actor.ID().UUID} {
-			run, err := f.Queue(f.Node.As(f.Context(), "eve", id), "stubborn", jobSpec(0))
+			run, err := f.Starter().Queue(f.Node.As(f.Context(), "eve", id), "stubborn", jobSpec(0))
 			f.cluster.check(err)
 			time.Sleep(time.Second)
 			for _, kill := range []bool{false, true} {
@@ -187,7 +187,7 @@ func TestID_ofAnotherOwnersRunShowsNoOutput(t *testing.T) {
 		f.add("a")
 		run := f.startJob(longJob)
 		run.By = "eve" // As the history says if it has lacked the first run.
-		_, err := f.Peek(f.Context(), run, runs.View{}, runs.Reader{})
+		_, err := f.Attacher().Peek(f.Context(), run, runs.View{}, runs.Reader{})
 		if !errors.As(err, new(*runs.UnknownError)) {
 			f.Errorf("got %v, want an unknown run", err)
 		}

@@ -19,21 +19,21 @@ type Room interface {
 	// done, it still succeeds if it need not wait.
 	Reserve(ctx context.Context, size int) error
 	// Passed says that the reader has passed on its frames. It is not called for a result, which the caller of
-	// [Client.Attach] holds.
+	// [Attacher.Attach] holds.
 	Passed()
 }
 
 // reserve makes room for a message of that size, if it needs any.
-func (c Client) reserve(ctx context.Context, size int) error {
-	if c.Room == nil || size <= Large {
+func (a Attacher) reserve(ctx context.Context, size int) error {
+	if a.Room == nil || size <= Large {
 		return nil
 	}
-	return c.Room.Reserve(ctx, size)
+	return a.Room.Reserve(ctx, size)
 }
 
 // accept answers the announcement of a message of that size, when there is room for it.
-func (c Client) accept(ctx context.Context, send func(context.Context, cluster.None) error, size int) error {
-	if err := c.reserve(ctx, size); err != nil {
+func (a Attacher) accept(ctx context.Context, send func(context.Context, cluster.None) error, size int) error {
+	if err := a.reserve(ctx, size); err != nil {
 		return err
 	}
 	return send(ctx, cluster.None{})
@@ -41,22 +41,22 @@ func (c Client) accept(ctx context.Context, send func(context.Context, cluster.N
 
 // makeRoom makes room for the output and the result in the record with that id. If it has to wait, it drops the record,
 // calls beforeWait, and asks for the record again afterwards.
-func (c Client) makeRoom(ctx context.Context, id identity.UUID, record *journal.RunRecord, beforeWait func() error) (err error) {
+func (a Attacher) makeRoom(ctx context.Context, id identity.UUID, record *journal.RunRecord, beforeWait func() error) (err error) {
 	run, size := record.Run, len(record.Result)
 	for _, f := range record.Output {
 		size += len(f.Data)
 	}
 	done, stop := context.WithCancel(ctx)
 	stop()
-	if c.reserve(done, size) == nil {
+	if a.reserve(done, size) == nil {
 		return nil
 	}
 	*record = journal.RunRecord{}
 	if err = beforeWait(); err != nil {
 		return err
 	}
-	if err = c.Room.Reserve(ctx, size); err == nil {
-		*record, err = c.recordAt(ctx, id, run)
+	if err = a.Room.Reserve(ctx, size); err == nil {
+		*record, err = a.Client().recordAt(ctx, id, run)
 	}
 	return err
 }

@@ -27,14 +27,14 @@ func (e *Excerpt) isOf(run *journal.Run) bool {
 	return e.Run.State != "" && checkSame(run, &e.Run) == nil && attemptOf(&e.Run) == attemptOf(run)
 }
 
-// Peek is [Client.Attach] with [View.NoFollow] and [View.Logs], for readers that ask again and again. Its result has only the
+// Peek is [Attacher.Attach] with [View.NoFollow] and [View.Logs], for readers that ask again and again. Its result has only the
 // Run, and it calls only r.Frame and r.Gap. It leaves no events and does not keep an unattended run going, unless it has to
 // attach: for a large frame, or if the manager lacks the run.
-func (c Client) Peek(ctx context.Context, run journal.Run, v View, r Reader) (End, error) {
+func (a Attacher) Peek(ctx context.Context, run journal.Run, v View, r Reader) (End, error) {
 	v.NoFollow, v.Logs = true, true
 	isCurrent := v.Attempt == 0 && v.firstAttempt(&run) == attemptOf(&run)
 	for to := uint64(math.MaxUint64); isCurrent && run.Kept && !IsStored(&run); {
-		excerpt, err := PeekLog.Call(ctx, c.Node.Service(run.Node, Service), Attachment{ID: run.ID, View: v})
+		excerpt, err := PeekLog.Call(ctx, a.Node.Service(run.Node, Service), Attachment{ID: run.ID, View: v})
 		if err != nil || !excerpt.isOf(&run) {
 			break
 		}
@@ -44,10 +44,10 @@ func (c Client) Peek(ctx context.Context, run journal.Run, v View, r Reader) (En
 			}
 		}
 		if to = min(to, excerpt.Last); excerpt.At >= excerpt.Last || excerpt.At >= to && !excerpt.Run.IsOver() {
-			return End{Run: c.confirmEnd(ctx, excerpt.Run)}, nil
+			return End{Run: a.Client().confirmEnd(ctx, excerpt.Run)}, nil
 		}
 		v = View{After: excerpt.At, NoFollow: true, Logs: true}
 	}
-	end, err := c.Attach(ctx, run, v, Reader{Frame: r.Frame, Gap: r.Gap})
+	end, err := a.Attach(ctx, run, v, Reader{Frame: r.Frame, Gap: r.Gap})
 	return End{Run: end.Run}, err
 }

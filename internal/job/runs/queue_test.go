@@ -33,7 +33,7 @@ func TestQueue_startsRunsInOrderOnAnyNode(t *testing.T) {
 		nodes := map[string]bool{}
 		for i, run := range all {
 			attached, output := 0, ""
-			end, err := f.Attach(f.Context(), run, runs.View{}, runs.Reader{
+			end, err := f.Attacher().Attach(f.Context(), run, runs.View{}, runs.Reader{
 				Attached: func(journal.Run) error { attached++; return nil },
 				Frame:    func(frame runs.Frame) error { output += string(frame.Data); return nil },
 			})
@@ -121,7 +121,7 @@ func TestQueue_doesNotCountTheAgeOfAnIDAsWaiting(t *testing.T) {
 	inFarm(t, manager.Limits{}, func(f *farm) {
 		id := identity.New()
 		binary.BigEndian.PutUint64(id[:], uint64(time.Now().Add(time.Minute-queue.MaxWait).UnixMilli())<<16)
-		run, err := f.Queue(f.Node.As(f.Context(), "alice", id), "declared", jobSpec(0))
+		run, err := f.Starter().Queue(f.Node.As(f.Context(), "alice", id), "declared", jobSpec(0))
 		f.cluster.check(err)
 		if got := f.verdict(run); got != journal.RunQueued {
 			f.Errorf("the run is %q", got)
@@ -136,11 +136,11 @@ func TestQueue_refusesAtOnce(t *testing.T) {
 		time.Sleep(time.Second / 2)
 		f.submitAll(3)
 		for name, want := range map[string]error{"farm": cluster.ErrBusy, "barn": cluster.ErrNotFound} {
-			if _, err := f.Queue(f.as("alice"), name, jobSpec(4)); !errors.Is(err, want) {
+			if _, err := f.Starter().Queue(f.as("alice"), name, jobSpec(4)); !errors.Is(err, want) {
 				f.Errorf("%s: %v, want %v", name, err, want)
 			}
 		}
-		if _, err := f.Queue(f.as("alice"), "farm", job.Spec{Endpoint: "plow"}); !errors.Is(err, cluster.ErrNoEndpoint) {
+		if _, err := f.Starter().Queue(f.as("alice"), "farm", job.Spec{Endpoint: "plow"}); !errors.Is(err, cluster.ErrNoEndpoint) {
 			f.Errorf("an endpoint that the actor lacks: %v", err)
 		}
 		f.add("b")
@@ -167,7 +167,7 @@ func TestQueue_usesItsOwnManagerIfRegistrarsNameNone(t *testing.T) {
 			f.Fatalf("the keepers are %v, %v; want none", list.Keepers, err)
 		}
 		spec := job.Spec{Endpoint: "sleep", Arg: []byte("1"), Unattended: runs.Forever}
-		if run, err := (runs.Client{Node: a.node}).Queue(a.node.As(f.Context(), "alice", identity.New()), "bare", spec); err != nil || f.verdict(run) != "ok" {
+		if run, err := (runs.Starter{Node: a.node}).Queue(a.node.As(f.Context(), "alice", identity.New()), "bare", spec); err != nil || f.verdict(run) != "ok" {
 			f.Errorf("the run is %q, %v", run.State, err)
 		}
 	})
@@ -207,7 +207,7 @@ func cancelBatchOf(t *testing.T, n int) {
 			if i == n-1 {
 				by = "bob"
 			}
-			_, err := f.Queue(f.as(by), "farm", spec)
+			_, err := f.Starter().Queue(f.as(by), "farm", spec)
 			f.cluster.check(err)
 		}
 		f.Wave = identity.New()
@@ -236,14 +236,14 @@ func TestSend_waitsWhileTheRunIsQueued(t *testing.T) {
 	inFarm(t, manager.Limits{Runs: 1}, func(f *farm) {
 		p, err := f.add("a").node.Spawn(f.Context(), "math", endpoints...)
 		f.cluster.check(err)
-		_, err = f.Start(f.as("alice"), f.Node.Portal(p.ID()), job.Spec{Endpoint: "sleep", Arg: []byte("10"), Unattended: runs.Forever})
+		_, err = f.Starter().Start(f.as("alice"), f.Node.Portal(p.ID()), job.Spec{Endpoint: "sleep", Arg: []byte("10"), Unattended: runs.Forever})
 		f.cluster.check(err)
-		run, err := f.Queue(f.as("alice"), "math", job.Spec{Endpoint: "sum", Arg: []byte("1"), Unattended: runs.Forever})
+		run, err := f.Starter().Queue(f.as("alice"), "math", job.Spec{Endpoint: "sum", Arg: []byte("1"), Unattended: runs.Forever})
 		f.cluster.check(err)
 		for _, in := range []job.Input{{Value: []byte("20")}, {End: true}} {
-			f.cluster.check(f.Send(f.Context(), run, in))
+			f.cluster.check(f.Attacher().Send(f.Context(), run, in))
 		}
-		if end, err := f.Await(f.Context(), run, time.Minute); err != nil || string(end.Result) != "21" {
+		if end, err := f.Attacher().Await(f.Context(), run, time.Minute); err != nil || string(end.Result) != "21" {
 			f.Errorf("ends with %+v, %v", end, err)
 		}
 	})
@@ -265,7 +265,7 @@ func TestAttach_followsARunThatItsNodeReturns(t *testing.T) {
 		f.cluster.check(err)
 		f.cluster.Fault(a.node, nil, transport.Fault{Delay: 30 * time.Millisecond})
 		f.cluster.Fault(f.Node, a.node, transport.Fault{Delay: 50 * time.Millisecond})
-		run, err := f.Queue(f.as("alice"), "busy", jobSpec(0))
+		run, err := f.Starter().Queue(f.as("alice"), "busy", jobSpec(0))
 		f.cluster.check(err)
 		if got := f.verdict(run); got != "ok" {
 			f.Errorf("the run is %q", got)
@@ -278,7 +278,7 @@ func TestStart_needsAManager(t *testing.T) {
 	inFarm(t, manager.Limits{}, func(f *farm) {
 		p, err := f.Node.Spawn(f.Context(), "math", endpoints...)
 		f.cluster.check(err)
-		if _, err := f.Start(f.as("alice"), p, job.Spec{}); !errors.Is(err, runs.ErrNoManager) {
+		if _, err := f.Starter().Start(f.as("alice"), p, job.Spec{}); !errors.Is(err, runs.ErrNoManager) {
 			f.Errorf("got %v, want %v", err, runs.ErrNoManager)
 		}
 	})

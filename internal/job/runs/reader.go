@@ -15,6 +15,26 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
+// An Attacher connects to existing runs through Node: it reads their output, sends them input, and waits for them. It
+// acts under the identity that its ctx carries.
+type Attacher struct {
+	Node *cluster.Node
+	// If Me is not empty, the runs of this owner are preferred to those of others with the same id.
+	Me string
+	// If Room is not nil, large results and frames are fetched only when it has memory for them.
+	Room Room
+	// Gateway is the name of Node if that reads for a client outside of the cluster. While no node has this name, the
+	// client cannot attach, so its run is not canceled as unattended.
+	Gateway string
+	// HasVanished reports whether the machine of that client has stopped answering. It may be nil.
+	HasVanished func() bool
+}
+
+// Client returns the client with which a looks up runs.
+func (a Attacher) Client() Client { return Client{Node: a.Node, Me: a.Me} }
+
+func (a Attacher) queueClient() *queue.Client { return queue.ClientOf(a.Node.Journal()) }
+
 // A Reader gets the output of a run. If one of its functions fails, the reader leaves. All may be nil.
 type Reader struct {
 	Attached func(journal.Run) error     // Is called first, with the state of the run.
@@ -35,7 +55,7 @@ type Reader struct {
 //
 // An error is never that of the work: after a [*cluster.LinkLost], too, the run may go on, and the reader may attach
 // again.
-func (c Client) Attach(ctx context.Context, run journal.Run, v View, r Reader) (End, error) {
+func (a Attacher) Attach(ctx context.Context, run journal.Run, v View, r Reader) (End, error) {
 	attached := r.Attached
 	r.Attached = func(now journal.Run) (err error) {
 		if attached != nil {
@@ -44,26 +64,26 @@ func (c Client) Attach(ctx context.Context, run journal.Run, v View, r Reader) (
 		}
 		return err
 	}
-	f := c.newFollower(run, v, r)
+	f := a.newFollower(run, v, r)
 	end, err := f.follow(ctx)
 	switch {
 	case errors.Is(err, errOtherAttempt):
-		return c.replayAttempt(ctx, f.run, v.Attempt, f.view, r)
+		return a.replayAttempt(ctx, f.run, v.Attempt, f.view, r)
 	case errors.Is(err, errGone):
-		return c.replay(ctx, queue.RecordID(&run), f.run, f.view, r)
+		return a.replay(ctx, queue.RecordID(&run), f.run, f.view, r)
 	case err != nil:
 		return end, err
 	}
-	return c.withResult(ctx, end)
+	return a.withResult(ctx, end)
 }
 
 // withResult returns end with the result from the history, if its node has dropped that.
-func (c Client) withResult(ctx context.Context, end End) (End, error) {
+func (a Attacher) withResult(ctx context.Context, end End) (End, error) {
 	if !end.NoResult {
 		return end, nil
 	}
-	record, _ := c.Record(ctx, end.Run) // Without it, the result stays missing.
-	err := c.makeRoom(ctx, end.Run.ID, &record, func() error { return nil })
+	record, _ := a.Client().Record(ctx, end.Run) // Without it, the result stays missing.
+	err := a.makeRoom(ctx, end.Run.ID, &record, func() error { return nil })
 	if record.Result != nil {
 		end.Result = record.Result
 		end.NoResult = false
@@ -76,7 +96,7 @@ func (c Client) withResult(ctx context.Context, end End) (End, error) {
 const answerGrace = 2 * time.Second
 
 // attachAt attaches r at the manager on node, and returns the last message.
-func (c Client) attachAt(ctx context.Context, node identity.NodeID, run journal.Run, v View, r Reader) (end Update, err error) {
+func (a Attacher) attachAt(ctx context.Context, node identity.NodeID, run journal.Run, v View, r Reader) (end Update, err error) {
 	if ctx.Err() != nil {
 		return end, context.Cause(ctx)
 	}
@@ -91,21 +111,21 @@ func (c Client) attachAt(ctx context.Context, node identity.NodeID, run journal.
 			abort(context.Cause(ctx))
 		}
 	})()
-	manager := c.Node.Service(node, Service).WithBuffer(cluster.Buffer{Size: Window, Overrun: cluster.OverrunBlocks})
-	a := Attachment{ID: run.ID, View: v, Paced: true}
+	manager := a.Node.Service(node, Service).WithBuffer(cluster.Buffer{Size: Window, Overrun: cluster.OverrunBlocks})
+	request := Attachment{ID: run.ID, View: v, Paced: true}
 	began := false
 	read := func(_ context.Context, s *attached, now journal.Run) error {
 		opened() // From now on, a done ctx ends the stream instead of canceling the context.
 		began = true
 		if err = cmp.Or(context.Cause(ctx), checkSame(&run, &now)); err == nil {
-			err = r.Attached(c.confirmEnd(ctx, now))
+			err = r.Attached(a.Client().confirmEnd(ctx, now))
 		}
-		pass := func(ctx context.Context) (Update, error) { return r.pass(ctx, s, c.Room) }
+		pass := func(ctx context.Context) (Update, error) { return r.pass(ctx, s, a.Room) }
 		for err == nil {
 			if end, err = withIdle(ctx, &r, pass); err != nil || end.Offer == 0 {
 				break
 			}
-			err = c.accept(ctx, s.Send, end.Offer)
+			err = a.accept(ctx, s.Send, end.Offer)
 		}
 		return nil
 	}
@@ -113,12 +133,12 @@ func (c Client) attachAt(ctx context.Context, node identity.NodeID, run journal.
 	if v.Logs {
 		endpoint = AttachLog
 	}
-	_, failure := endpoint.Open(opening, manager, a, read)
+	_, failure := endpoint.Open(opening, manager, request, read)
 	if !began { // Otherwise err says how reading has ended, and the close of the stream adds nothing.
 		return end, failure
 	}
 	if end.End != nil {
-		end.End.Run = c.confirmEnd(ctx, end.End.Run)
+		end.End.Run = a.Client().confirmEnd(ctx, end.End.Run)
 	}
 	return end, err
 }
@@ -221,20 +241,20 @@ const silentPause = 500 * time.Millisecond
 
 // Await returns the end of run, or its current state if it has not ended within timeout. With a timeout of zero, it
 // does not wait. Waiting does not count as being attached. While the node of the run is silent, it asks the registrars.
-func (c Client) Await(ctx context.Context, run journal.Run, timeout time.Duration) (End, error) {
+func (a Attacher) Await(ctx context.Context, run journal.Run, timeout time.Duration) (End, error) {
 	if timeout > 0 {
 		limited, stop := context.WithTimeout(ctx, timeout)
 		defer stop()
 		for limited.Err() == nil {
 			if !run.IsSilent() {
-				end, err := c.Attach(limited, run, View{OnlyEnd: true}, Reader{})
+				end, err := a.Attach(limited, run, View{OnlyEnd: true}, Reader{})
 				isAway := errors.As(err, new(*cluster.LinkLost)) || errors.Is(err, cluster.ErrUnreachable)
 				if err == nil || limited.Err() == nil && !isAway {
 					return end, err
 				}
 			}
 			if sleep.For(limited, silentPause) == nil {
-				if now, err := c.Find(limited, run.ID.String()); err == nil {
+				if now, err := a.Client().Find(limited, run.ID.String()); err == nil {
 					run = now
 				}
 			}
@@ -243,5 +263,5 @@ func (c Client) Await(ctx context.Context, run journal.Run, timeout time.Duratio
 	if run.IsSilent() && ctx.Err() == nil {
 		return End{Run: run}, nil
 	}
-	return c.Attach(ctx, run, View{OnlyEnd: true, NoFollow: true}, Reader{})
+	return a.Attach(ctx, run, View{OnlyEnd: true, NoFollow: true}, Reader{})
 }

@@ -41,11 +41,11 @@ func (c Client) recordAt(ctx context.Context, id identity.UUID, run journal.Run)
 
 // replay is Attach for a run that its manager no longer has in memory. In the result, Run.Kept is false if the result
 // of the run, or all of its output, is gone. id is that of the record.
-func (c Client) replay(ctx context.Context, id identity.UUID, run journal.Run, v View, r Reader) (End, error) {
-	record, err := c.recordAt(ctx, id, run)
+func (a Attacher) replay(ctx context.Context, id identity.UUID, run journal.Run, v View, r Reader) (End, error) {
+	record, err := a.Client().recordAt(ctx, id, run)
 	if err == nil {
 		now, _ := recordedRun(run, record)
-		err = c.makeRoom(ctx, id, &record, func() error { return r.Attached(now) }) // A stream can then send heartbeats.
+		err = a.makeRoom(ctx, id, &record, func() error { return r.Attached(now) }) // A stream can then send heartbeats.
 	}
 	if err != nil {
 		return End{}, err
@@ -63,8 +63,8 @@ func (c Client) replay(ctx context.Context, id identity.UUID, run journal.Run, v
 	lacksOutput := isCut || at.At+1 < frames.First
 	isIncomplete := !hasEnd || record.NoResult || lacksOutput
 	if isIncomplete && !run.Call { // No node has the log of a call.
-		if node, ok := c.findLog(ctx, run, record.Partial); ok {
-			return c.readLog(ctx, node, run, v, r)
+		if node, ok := a.findLog(ctx, run, record.Partial); ok {
+			return a.readLog(ctx, node, run, v, r)
 		}
 	}
 	if err := r.Attached(run); err != nil {
@@ -112,13 +112,13 @@ func (r *Reader) takeRecorded(frames Block, at Cursor, isCut, inLog bool) error 
 
 // findLog returns a node that has the log of run, or has it in memory after all. A node gets a new id when it restarts,
 // and perhaps a new name, so findLog asks the nodes that have the run's actor now, and others that keep runs.
-func (c Client) findLog(ctx context.Context, run journal.Run, isPartial bool) (node identity.NodeID, ok bool) {
+func (a Attacher) findLog(ctx context.Context, run journal.Run, isPartial bool) (node identity.NodeID, ok bool) {
 	brief, stop := lag.WithTimeout(ctx, 2*logTimeout)
 	defer stop()
-	nodes, unlisted := c.keepers(brief)
+	nodes, unlisted := a.Client().keepers(brief)
 	looking, stopLooking := context.WithTimeout(ctx, logTimeout+lag.Slack(brief))
 	defer stopLooking()
-	actors, _ := c.Node.FindAll(looking, run.Actor.Name)
+	actors, _ := a.Node.FindAll(looking, run.Actor.Name)
 	for _, p := range actors {
 		nodes = append(nodes, p.ID().Node)
 	}
@@ -138,10 +138,10 @@ func (c Client) findLog(ctx context.Context, run journal.Run, isPartial bool) (n
 			ctx, stop := context.WithTimeout(ctx, timeout)
 			defer stop()
 			// A node that fails to answer has no log to offer.
-			has, err := HasLog.Call(ctx, c.Node.Service(node, Service), LogID(&run))
+			has, err := HasLog.Call(ctx, a.Node.Service(node, Service), LogID(&run))
 			mayBeInMemory := mayHaveIt && node == run.Node
 			if err == nil && !has && mayBeInMemory {
-				has, _ = HasRun.Call(ctx, c.Node.Service(node, Service), LogID(&run))
+				has, _ = HasRun.Call(ctx, a.Node.Service(node, Service), LogID(&run))
 			}
 			if has {
 				answers <- node
@@ -156,16 +156,16 @@ func (c Client) findLog(ctx context.Context, run journal.Run, isPartial bool) (n
 
 // readLog attaches r to the log of run on node. Registrars know better than a log without an end what has become of
 // run.
-func (c Client) readLog(ctx context.Context, node identity.NodeID, run journal.Run, v View, r Reader) (End, error) {
+func (a Attacher) readLog(ctx context.Context, node identity.NodeID, run journal.Run, v View, r Reader) (End, error) {
 	run.Kept = true
 	attached := r.Attached
 	r.Attached = func(journal.Run) error { return attached(run) }
-	last, err := c.attachAt(ctx, node, journal.Run{ID: LogID(&run), By: run.By}, v, r)
+	last, err := a.attachAt(ctx, node, journal.Run{ID: LogID(&run), By: run.By}, v, r)
 	if err != nil {
 		return End{}, fmt.Errorf("read the log on node %v: %w", node, err)
 	}
 	if last.End.Run.By == "" || !last.End.Run.IsOver() {
 		last.End.Run = run
 	}
-	return c.withResult(ctx, *last.End)
+	return a.withResult(ctx, *last.End)
 }

@@ -159,7 +159,7 @@ func TestQueue_aRunOnASilentNodeIsNotOver(t *testing.T) {
 	inFarm(t, manager.Limits{}, func(f *farm) {
 		_, run := f.beginInSilence()
 		time.Sleep(2 * time.Minute)
-		end, err := f.Await(f.Context(), f.listed(run), time.Minute)
+		end, err := f.Attacher().Await(f.Context(), f.listed(run), time.Minute)
 		if err != nil || end.Run.State != journal.RunUnknown || !end.Run.Ended.IsZero() {
 			f.Errorf("the run is %+v, %v", end.Run, err)
 		}
@@ -216,7 +216,7 @@ func TestQueue_R7_acceptsARunOfABatchOnlyIfItIsListed(t *testing.T) {
 		f.cluster.Fault(a.node, nil, transport.Fault{Delay: time.Minute})
 		spec := jobSpec(1)
 		spec.Batch = identity.New()
-		if _, err := f.Start(f.as("alice"), p, spec); !errors.As(err, new(*runs.DoubtError)) {
+		if _, err := f.Starter().Start(f.as("alice"), p, spec); !errors.As(err, new(*runs.DoubtError)) {
 			f.Errorf("the start ends with %v", err)
 		}
 	})

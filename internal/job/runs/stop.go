@@ -134,7 +134,7 @@ func (c Client) stopTargets(ctx context.Context, o *Order, targets []journal.Tar
 	stopped, err := c.Node.StopID(ctx, w.ID.String(), c.causeOf(ctx, o))
 	if w.Kind == KindRequest {
 		hasEnded := err == nil || errors.Is(err, cluster.ErrNotFound)
-		var matter []doubt                         // A silent node does not. If the request has asked it, see [Client.cancelUnanswered].
+		var matter []doubt                         // A silent node does not. If the request has asked it, see [Starter.cancelUnanswered].
 		if hasEnded && targets[0].Endpoint == "" { // A request that has opened a context starts no run.
 			matter = []doubt{unanswered}
 		}

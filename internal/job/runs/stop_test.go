@@ -68,7 +68,7 @@ func (s *stuck) hasEnded() bool {
 func (f *farm) submitAs(owner string, batch identity.UUID) journal.Run {
 	spec := jobSpec(longJob)
 	spec.Batch = batch
-	run, err := f.Queue(f.as(owner), "farm", spec)
+	run, err := f.Starter().Queue(f.as(owner), "farm", spec)
 	f.cluster.check(err)
 	time.Sleep(time.Second / 2)
 	return run
@@ -216,7 +216,7 @@ func TestStop_findsARunThatEndsDuringItsCancel(t *testing.T) {
 	t.Parallel()
 	inFarm(t, manager.Limits{}, func(f *farm) {
 		f.add("a")
-		run, err := f.Begun(f.Context(), f.submit(jobSpec(1)))
+		run, err := f.Attacher().Begun(f.Context(), f.submit(jobSpec(1)))
 		f.cluster.check(err)
 		stop := f.withoutLists()
 		defer stop()
@@ -357,7 +357,7 @@ func TestStart_leavesItsCancelForANodeThatDoesNotAnswer(t *testing.T) {
 		time.AfterFunc(time.Second, func() {
 			cancel(&cluster.Canceled{Canceller: f.Node.ID(), Cause: errors.New("enough"), Wave: identity.New()})
 		})
-		if _, err := f.Start(ctx, p, spec); err == nil {
+		if _, err := f.Starter().Start(ctx, p, spec); err == nil {
 			f.Error("the start was answered")
 		}
 		f.cluster.Heal()

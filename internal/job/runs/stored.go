@@ -34,18 +34,18 @@ type Addition struct {
 	By        string
 	Actor     string
 	Spec      job.Spec
-	Gateway   string      // See [Client.Gateway].
+	Gateway   string      // The gateway of its client, if that is outside of the cluster.
 	IsPrivate bool        // Its pool keeps arguments out of the history.
 	IsChecked bool        // See [queue.Add].Checked.
 	Pool      *queue.Pool // It may be nil.
 }
 
 // PrepareAdd returns the request that stores r. It uploads the parts of a large one.
-func (c Client) PrepareAdd(ctx context.Context, r *Addition) (*queue.Add, error) {
-	if size, most := r.Spec.Size(), c.Node.MaxMessage(); size > most {
+func (s Starter) PrepareAdd(ctx context.Context, r *Addition) (*queue.Add, error) {
+	if size, most := r.Spec.Size(), s.Node.MaxMessage(); size > most {
 		return nil, &cluster.TooLarge{Size: size, Limit: most}
 	}
-	q, data := c.queueClient(), queue.Marshal(StoredRequest{r.Spec, traceOf(ctx), work.OriginOf(ctx)})
+	q, data := s.queueClient(), queue.Marshal(StoredRequest{r.Spec, traceOf(ctx), work.OriginOf(ctx)})
 	add := &queue.Add{
 		Record:  *RecordOf(r.ID, identity.ActorID{Name: r.Actor}, r.By, &r.Spec, r.IsPrivate),
 		Checked: r.IsChecked,
@@ -82,12 +82,12 @@ func (c Client) PrepareAdd(ctx context.Context, r *Addition) (*queue.Add, error)
 var errNoRunInAnswer = &refusalError{"the answer of the registrars lacks the run; try again later", cluster.ErrUnreachable}
 
 // Add stores a run with its key, without asking a node. After a [*DoubtError], it may exist.
-func (c Client) Add(ctx context.Context, r *Addition) (none Started, _ error) {
-	add, err := c.PrepareAdd(ctx, r)
+func (s Starter) Add(ctx context.Context, r *Addition) (none Started, _ error) {
+	add, err := s.PrepareAdd(ctx, r)
 	if err != nil {
 		return none, err
 	}
-	switch a, err := c.queueClient().Ask(ctx, add); {
+	switch a, err := s.queueClient().Ask(ctx, add); {
 	case errors.Is(err, queue.ErrUnanswered):
 		return none, &DoubtError{r.ID, err}
 	case err == nil && a.Run == nil:
@@ -103,11 +103,12 @@ func (c Client) Add(ctx context.Context, r *Addition) (none Started, _ error) {
 	}
 }
 
-// RequestOf returns the request of a run that this node has been given.
-func (c Client) RequestOf(ctx context.Context, w *queue.Waiting) (r StoredRequest, err error) {
+// RequestOf returns the request of a run that this node has been given. It downloads the parts of a large one through
+// q.
+func RequestOf(ctx context.Context, q *queue.Client, w *queue.Waiting) (r StoredRequest, err error) {
 	data := w.Request
 	for _, id := range w.Parts {
-		a, err := c.queueClient().Ask(ctx, queue.Fetch{Part: id})
+		a, err := q.Ask(ctx, queue.Fetch{Part: id})
 		if err != nil {
 			return r, err
 		}

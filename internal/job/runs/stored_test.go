@@ -100,15 +100,15 @@ func TestStored_Q1_refusesRunsWhenItIsFull(t *testing.T) {
 		f.withoutNodes()
 		large := job.Spec{Endpoint: "job", Arg: bytes.Repeat([]byte("1"), 2<<20), Unattended: runs.Forever}
 		accepted := 0
-		_, err := f.Queue(f.as("alice"), "farm", large)
-		for ; err == nil && accepted < 10; _, err = f.Queue(f.as("alice"), "farm", large) {
+		_, err := f.Starter().Queue(f.as("alice"), "farm", large)
+		for ; err == nil && accepted < 10; _, err = f.Starter().Queue(f.as("alice"), "farm", large) {
 			accepted++
 		}
 		f.restart()
 		if !errors.Is(err, cluster.ErrBusy) || f.status().Waiting != accepted {
 			f.Errorf("after %d runs, the error is %v, and the queue is %+v", accepted, err, f.status())
 		}
-		if _, err := f.Queue(f.as("bob"), "farm", jobSpec(0)); err != nil {
+		if _, err := f.Starter().Queue(f.as("bob"), "farm", jobSpec(0)); err != nil {
 			f.Errorf("another owner has no room: %v", err)
 		}
 	})
@@ -163,7 +163,7 @@ func TestStored_Q3_aDrainReturnsTheRunsOfAFailedExchange(t *testing.T) {
 		// This run is not queued, so its end causes no exchange before the one that asks for the other run.
 		p, err := f.Node.Find(f.Context(), "farm")
 		f.cluster.check(err)
-		first, err := f.Start(f.as("alice"), p, jobSpec(0))
+		first, err := f.Starter().Start(f.as("alice"), p, jobSpec(0))
 		f.cluster.check(err)
 		all := []journal.Run{first, f.submit(jobSpec(1))}
 		time.Sleep(500 * time.Millisecond)
@@ -240,7 +240,7 @@ func TestStored_Q6_theCancelOfABatchEndsAllOfIt(t *testing.T) {
 		if a, err := queue.ClientOf(f.Node.Journal()).Ask(f.Context(), cancel); !a.More || err != nil { // One round cannot end 300 runs.
 			f.Fatalf("the first answer is %+v, %v", a, err)
 		}
-		_, err := f.Add(f.Context(), late)
+		_, err := f.Starter().Add(f.Context(), late)
 		f.cluster.check(err)
 		if a, err := queue.ClientOf(f.Node.Journal()).Cancel(f.Context(), *cancel.Cancel); a.Count != 300-256 || err != nil {
 			f.Errorf("the rest of the cancel has ended %d runs, %v", a.Count, err)
@@ -289,7 +289,7 @@ func TestStored_Q7_holdsTheRunsOfABackup(t *testing.T) {
 func TestStored_Q7_freesTheRoomOfHeldRunsThatHaveRun(t *testing.T) {
 	inStoredFarm(t, func(f *storedFarm) {
 		f.withoutNodes()
-		_, err := f.Queue(f.as("alice"), "declared", jobSpec(0))
+		_, err := f.Starter().Queue(f.as("alice"), "declared", jobSpec(0))
 		f.cluster.check(err)
 		before, err := queue.ClientOf(f.Node.Journal()).Status(f.Context())
 		f.cluster.check(err)
@@ -330,7 +330,7 @@ func TestStored_Q8_aRunBeginsWhenThoseThatItReplacesHaveEnded(t *testing.T) {
 		submit := func(seconds int, replace bool) journal.Run {
 			spec := jobSpec(seconds)
 			spec.Group, spec.Replace = "main", replace
-			run, err := f.Queue(f.as("alice"), "deploy", spec)
+			run, err := f.Starter().Queue(f.as("alice"), "deploy", spec)
 			f.cluster.check(err)
 			time.Sleep(time.Second)
 			return run
@@ -343,7 +343,7 @@ func TestStored_Q8_aRunBeginsWhenThoseThatItReplacesHaveEnded(t *testing.T) {
 			f.Errorf("the runs are %q, %q and %q", f.verdict(first), f.verdict(second), f.verdict(third))
 		}
 		last := submit(1, false)
-		fourth, _ = f.Begun(f.Context(), fourth)
+		fourth, _ = f.Attacher().Begun(f.Context(), fourth)
 		nodes[slices.IndexFunc(nodes, func(m *machine) bool { return m.node.ID().Node == fourth.Node })].Stop(errors.New("its node stops"))
 		if got := f.verdict(last); got != "ok" || overlaps.Load() > 0 {
 			f.Errorf("the last run is %q, and %d have overlapped", got, overlaps.Load())
@@ -355,9 +355,9 @@ func TestStored_Q9_carriesALargeRequestAndRemovesIt(t *testing.T) {
 	inStoredFarm(t, func(f *storedFarm) {
 		_, err := f.add("a").node.Spawn(f.Context(), "declared", cluster.Func[string, int]("job").Serve(func(_ context.Context, s string) (int, error) { return len(s), nil }))
 		f.cluster.check(err)
-		run, err := f.Queue(f.as("alice"), "declared", job.Spec{Endpoint: "job", Arg: []byte(`"` + strings.Repeat("secret", 500_000) + `"`), Unattended: runs.Forever})
+		run, err := f.Starter().Queue(f.as("alice"), "declared", job.Spec{Endpoint: "job", Arg: []byte(`"` + strings.Repeat("secret", 500_000) + `"`), Unattended: runs.Forever})
 		f.cluster.check(err)
-		if end, err := f.Await(f.Context(), run, time.Minute); err != nil || string(end.Result) != "3000000" {
+		if end, err := f.Attacher().Await(f.Context(), run, time.Minute); err != nil || string(end.Result) != "3000000" {
 			f.Errorf("the run is %+v, %v", end, err)
 		}
 		var backup bytes.Buffer
@@ -373,7 +373,7 @@ func TestStored_Q10AcceptsOnlyWhatAnActorMayDo(t *testing.T) {
 	inStoredFarm(t, func(f *storedFarm) {
 		try := func(name, endpoint string, want error) journal.Run {
 			f.Helper()
-			run, err := f.Queue(f.as("alice"), name, job.Spec{Endpoint: endpoint, Arg: []byte("1"), Unattended: runs.Forever})
+			run, err := f.Starter().Queue(f.as("alice"), name, job.Spec{Endpoint: endpoint, Arg: []byte("1"), Unattended: runs.Forever})
 			if !errors.Is(err, want) {
 				f.Errorf("%s/%s: %v, want %v", name, endpoint, err, want)
 			}
@@ -431,7 +431,7 @@ func TestStored_cancelsAnUnattendedRun(t *testing.T) {
 		reading, stop := context.WithTimeout(f.Context(), time.Minute)
 		defer stop()
 		idle := 0
-		_, err := f.Attach(reading, run, runs.View{}, runs.Reader{Idle: func() error { idle++; return nil }, Pause: 7 * time.Second})
+		_, err := f.Attacher().Attach(reading, run, runs.View{}, runs.Reader{Idle: func() error { idle++; return nil }, Pause: 7 * time.Second})
 		if reading.Err() == nil || idle != 8 {
 			f.Errorf("a reader has left early with %v, or was idle %d times", err, idle)
 		}
@@ -448,7 +448,7 @@ func TestStored_servesAnActorOnANodeWithoutAManager(t *testing.T) {
 		f.cluster.check(oldest.Drain(f.Context()))
 		_, err := f.cluster.Node("program").Spawn(f.Context(), "math", endpoints...)
 		f.cluster.check(err)
-		run, err := f.Queue(f.as("alice"), "math", job.Spec{Endpoint: "sum", Arg: []byte("2"), NoInput: true, Unattended: runs.Forever})
+		run, err := f.Starter().Queue(f.as("alice"), "math", job.Spec{Endpoint: "sum", Arg: []byte("2"), NoInput: true, Unattended: runs.Forever})
 		f.cluster.check(err)
 		if f.verdict(run) != "ok" {
 			f.Errorf("the run is %q", f.verdict(run))
@@ -466,7 +466,7 @@ func TestStored_isReachedByWayOfANode(t *testing.T) {
 		}
 		old := all[1] // As a client sees it whose node has returned it.
 		old.Node, old.Stored = node, false
-		if end, err := f.Await(f.Context(), old, 0); err != nil || end.Run.State != journal.RunQueued {
+		if end, err := f.Attacher().Await(f.Context(), old, 0); err != nil || end.Run.State != journal.RunQueued {
 			f.Errorf("the node says %q, %v", end.Run.State, err)
 		}
 		if end, err := f.Cancel(f.as("carol"), old, "old"); err != nil || end.Verdict() != "canceled by carol@client: old" {
@@ -488,7 +488,7 @@ func TestClient_failsIfAnAnswerLacksItsRun(t *testing.T) {
 		})
 		f.cluster.check(err)
 		defer stop()
-		_, err = f.Queue(f.as("alice"), "farm", jobSpec(0))
+		_, err = f.Starter().Queue(f.as("alice"), "farm", jobSpec(0))
 		if !errors.As(err, new(*runs.DoubtError)) || !strings.Contains(err.Error(), "lacks the run") {
 			f.Errorf("a start gets %v, want to learn that the run may exist", err)
 		}

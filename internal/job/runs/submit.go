@@ -22,16 +22,16 @@ import (
 // [cluster.ErrNotFound] or [cluster.ErrNoEndpoint] if no actor can do the work. If another run has the
 // [job.Spec.Key], Queue returns that one.
 //
-// The queue knows no entities, so Queue starts the run of one as [Client.Start] does.
-func (c Client) Queue(ctx context.Context, name string, spec job.Spec) (journal.Run, error) {
+// The queue knows no entities, so Queue starts the run of one as [Starter.Start] does.
+func (s Starter) Queue(ctx context.Context, name string, spec job.Spec) (journal.Run, error) {
 	if err := job.CheckPublic(name, spec.Wanted()); err != nil {
 		return journal.Run{}, err
 	}
 	if lease.IsEntity(name) {
-		return c.startAtEntity(ctx, name, spec)
+		return s.startAtEntity(ctx, name, spec)
 	}
-	start := queuedStart{key: c.newKeyWait(name, &spec)}
-	err := RepeatStart(ctx, findPause, func() (TryResult, error) { return start.try(ctx, c) })
+	start := queuedStart{key: s.newKeyWait(name, &spec)}
+	err := RepeatStart(ctx, findPause, func() (TryResult, error) { return start.try(ctx, s) })
 	return start.run, err
 }
 
@@ -46,12 +46,12 @@ type queuedStart struct {
 //
 // An earlier request may have claimed the key and died before it queued its run. If the wait for that run is in vain,
 // the next try adopts its id. That is safe, because the queue accepts an id only once.
-func (q *queuedStart) try(ctx context.Context, c Client) (TryResult, error) {
+func (q *queuedStart) try(ctx context.Context, s Starter) (TryResult, error) {
 	hasAdopted := q.adopted != identity.UUID{}
 	if hasAdopted {
-		ctx = c.Node.As(ctx, c.self(ctx).Name, q.adopted)
+		ctx = s.Node.As(ctx, s.client().self(ctx).Name, q.adopted)
 	}
-	answer, err := c.queue(ctx, q.key.actor, *q.key.spec)
+	answer, err := s.queue(ctx, q.key.actor, *q.key.spec)
 	run, isBusy, err := q.key.resolve(ctx, &answer, err)
 	q.run = run
 	if isBusy {
@@ -77,59 +77,59 @@ func isPermanent(err error) bool {
 	return errors.Is(err, ErrKeyReused) || errors.Is(err, cluster.ErrMisuse) || errors.Is(err, cluster.ErrNoEndpoint)
 }
 
-func (c Client) startAtEntity(ctx context.Context, name string, spec job.Spec) (run journal.Run, err error) {
+func (s Starter) startAtEntity(ctx context.Context, name string, spec job.Spec) (run journal.Run, err error) {
 	if spec.NeedsQueue() {
 		const why = "an entity takes its runs in the order of their arrival; leave out priorities, groups and limits, and also retries, times, unique and after"
 		return run, job.Refuse(job.CodeArgument, errors.New(why))
 	}
-	search := job.Search{Node: c.Node, Name: name}
+	search := job.Search{Node: s.Node, Name: name}
 	err = search.Spread(ctx, func(p *cluster.Portal) (mayHaveBegun bool, err error) {
-		run, err = c.Start(ctx, p, spec)
+		run, err = s.Start(ctx, p, spec)
 		return !job.IsRefusal(p, &spec, err), err
 	})
 	return run, err
 }
 
 // queue adds a run, and asks a node to check it if the queue cannot.
-func (c Client) queue(ctx context.Context, name string, spec job.Spec) (s Started, err error) {
+func (s Starter) queue(ctx context.Context, name string, spec job.Spec) (started Started, err error) {
 	if err := CheckSpec(&spec); err != nil {
-		return s, err
+		return started, err
 	}
 	me, _ := cluster.Self(ctx)
-	r := Addition{ID: me.UUID, By: me.Name, Actor: name, Spec: spec, Gateway: c.Gateway}
-	s, err = c.Add(ctx, &r)
+	r := Addition{ID: me.UUID, By: me.Name, Actor: name, Spec: spec, Gateway: s.Gateway}
+	started, err = s.Add(ctx, &r)
 	isKnown := queue.IsRefused(err, queue.AskNode)
 	if !isKnown && !queue.IsRefused(err, queue.Unknown) {
-		return s, err
+		return started, err
 	}
-	s.Run, err = c.queueThroughNode(ctx, name, spec)
+	started.Run, err = s.queueThroughNode(ctx, name, spec)
 	isUnchecked := errors.Is(err, cluster.ErrNotFound) || errors.Is(err, cluster.ErrDraining) || errors.Is(err, cluster.ErrUnreachable)
 	if isKnown && !isDoubt(err) && isUnchecked {
 		r.IsChecked = true
-		return c.Add(ctx, &r)
+		return s.Add(ctx, &r)
 	}
-	return s, err
+	return started, err
 }
 
 // queueThroughNode gives a run to a manager beside an actor with that name, which checks it and adds it to the queue.
-func (c Client) queueThroughNode(ctx context.Context, name string, spec job.Spec) (run journal.Run, err error) {
+func (s Starter) queueThroughNode(ctx context.Context, name string, spec job.Spec) (run journal.Run, err error) {
 	me, _ := cluster.Self(ctx)
-	actors, err := c.Node.QueryAll(ctx, name)
+	actors, err := s.Node.QueryAll(ctx, name)
 	if err != nil {
 		return journal.Run{}, err
 	}
-	s := StartRequest{ID: me.UUID, Spec: spec}
+	request := StartRequest{ID: me.UUID, Spec: spec}
 	var refusal error
 	// try reports whether the manager on node has taken the run, or has failed.
 	try := func(node identity.NodeID) bool {
-		manager := c.Node.Service(node, Service)
-		calling := c.Node.As(ctx, me.Name, identity.New()) // As in startOn, because me.UUID is the id of the run.
+		manager := s.Node.Service(node, Service)
+		calling := s.Node.As(ctx, me.Name, identity.New()) // As in startOn, because me.UUID is the id of the run.
 		// Ask for a sign of life first, because a run that is sent to a dead node is in doubt.
-		if _, err := HasLog.Call(calling, manager, s.ID); errors.As(err, new(*cluster.LinkLost)) {
+		if _, err := HasLog.Call(calling, manager, request.ID); errors.As(err, new(*cluster.LinkLost)) {
 			refusal = cmp.Or[error](refusal, &refusalError{err.Error(), cluster.ErrUnreachable})
 			return false
 		}
-		run, err = QueueRun.Call(calling, manager.WithLateMessages(), s)
+		run, err = QueueRun.Call(calling, manager.WithLateMessages(), request)
 		switch own := asRefusal(manager, err); {
 		case errors.Is(own, ErrNoManager): // This is no refusal, since a manager on another node can check the run.
 			return false
@@ -140,7 +140,7 @@ func (c Client) queueThroughNode(ctx context.Context, name string, spec job.Spec
 		case job.IsNotAllowed(err), errors.Is(err, cluster.ErrNoEndpoint): // Another actor of the name may differ.
 			refusal = cmp.Or(refusal, err)
 		case errors.As(err, new(*cluster.LinkLost)), err != nil && ctx.Err() != nil:
-			err = &DoubtError{s.ID, err}
+			err = &DoubtError{request.ID, err}
 			return true
 		default:
 			return true
@@ -148,8 +148,8 @@ func (c Client) queueThroughNode(ctx context.Context, name string, spec job.Spec
 		return false
 	}
 	for _, p := range actors {
-		s.Actor = p.ID()
-		if try(s.Actor.Node) {
+		request.Actor = p.ID()
+		if try(request.Actor.Node) {
 			return run, err
 		}
 	}
@@ -158,8 +158,8 @@ func (c Client) queueThroughNode(ctx context.Context, name string, spec job.Spec
 	}
 	// No actor has a manager beside it. This node comes last, because registrars leave out a keeper that
 	// has been slow to answer them.
-	keepers, failure := c.keepers(ctx)
-	if slices.ContainsFunc(append(keepers, c.Node.ID().Node), try) {
+	keepers, failure := s.client().keepers(ctx)
+	if slices.ContainsFunc(append(keepers, s.Node.ID().Node), try) {
 		return run, err
 	}
 	return run, cmp.Or(refusal, failure, ErrNoManager)

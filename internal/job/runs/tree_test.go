@@ -24,7 +24,7 @@ func TestStop_endsATreeOnlyOnRequest(t *testing.T) {
 		root := f.submit(jobSpec(longJob))
 		child := f.submitWith(longJob, childOf(root.ID))
 		spec := job.Spec{Endpoint: "sleep", Arg: []byte("1000"), Unattended: runs.Forever, Parent: child.ID}
-		unqueued, err := f.Start(f.as("alice"), math, spec)
+		unqueued, err := f.Starter().Start(f.as("alice"), math, spec)
 		f.cluster.check(err)
 		f.submitWith(longJob, childOf(unqueued.ID))
 
@@ -45,7 +45,7 @@ func TestStop_endsATreeOnlyOnRequest(t *testing.T) {
 		if tree, err := f.AwaitTree(f.Context(), root, 0); err != nil || tree != (runs.Tree{Failed: 4, Over: true}) {
 			f.Errorf("after it, the tree is %+v, %v", tree, err)
 		}
-		if _, err := f.Start(f.as("alice"), math, spec); !queue.IsRefused(err, queue.Stopped) {
+		if _, err := f.Starter().Start(f.as("alice"), math, spec); !queue.IsRefused(err, queue.Stopped) {
 			f.Errorf("a start in the canceled tree: got %v", err)
 		}
 	})
@@ -66,7 +66,7 @@ func TestAwaitTree_waitsForAllDescendants(t *testing.T) {
 func TestStop_claimsNoEndOfATreeOnASilentNode(t *testing.T) {
 	inStoredFarm(t, func(f *storedFarm) {
 		m, endedJob := f.add("a"), identity.New()
-		run, err := f.Begun(f.Context(), f.submitWith(longJob, childOf(endedJob)))
+		run, err := f.Attacher().Begun(f.Context(), f.submitWith(longJob, childOf(endedJob)))
 		f.cluster.check(err)
 		f.cluster.Isolate(m.node)
 		if s, err := f.Stop(f.as("bob"), runs.Order{ID: endedJob.String(), Tree: true}); !errors.Is(err, cluster.ErrUnreachable) {

@@ -19,7 +19,7 @@ import (
 type followed struct {
 	*farm
 	run     journal.Run
-	gate    runs.Client
+	gate    runs.Attacher
 	leave   context.CancelFunc
 	reading sync.WaitGroup
 }
@@ -40,7 +40,7 @@ func whileFollowed(t *testing.T, test func(*followed)) {
 				spec := jobSpec(longJob)
 				spec.Unattended = 5 * time.Second
 				var err error
-				f.run, err = f.gate.Queue(f.gate.Node.As(f.Context(), "alice", identity.New()), "farm", spec)
+				f.run, err = runs.Starter{Node: f.gate.Node, Gateway: f.gate.Gateway}.Queue(f.gate.Node.As(f.Context(), "alice", identity.New()), "farm", spec)
 				f.cluster.check(err)
 				f.attach()
 				defer f.detach()
@@ -55,7 +55,7 @@ func whileFollowed(t *testing.T, test func(*followed)) {
 }
 
 func (f *followed) startGateway() {
-	f.gate = runs.Client{Node: f.cluster.Node("gate"), Gateway: "gate"}
+	f.gate = runs.Attacher{Node: f.cluster.Node("gate"), Gateway: "gate"}
 }
 
 func (f *followed) attach() {
@@ -123,7 +123,7 @@ func TestUnattended_U1_outlastsTheRegistrarsBesideALiveBroker(t *testing.T) {
 		f.cluster.stopHistory()
 		f.cluster.bus(nil).Kill()
 		time.Sleep(70 * time.Second)
-		if end, err := f.Await(f.Context(), run, 0); err != nil || end.Run.IsOver() {
+		if end, err := f.Attacher().Await(f.Context(), run, 0); err != nil || end.Run.IsOver() {
 			f.Errorf("the run is %q, %v; want it to go on", end.Run.Verdict(), err)
 		}
 		f.cluster.Kill(f.Node)
@@ -168,7 +168,7 @@ func TestAttach_saysWhereAnEmptyTailBegins(t *testing.T) {
 		f.add("a")
 		var got uint64
 		told := errors.New("told")
-		_, err := f.Attach(f.Context(), f.submitLong(), runs.View{Tail: new(uint64(0))}, runs.Reader{Skipped: func(to uint64) error {
+		_, err := f.Attacher().Attach(f.Context(), f.submitLong(), runs.View{Tail: new(uint64(0))}, runs.Reader{Skipped: func(to uint64) error {
 			got = to
 			return told
 		}})

@@ -118,7 +118,7 @@ func (c Client) scheduleOf(name string, timing queue.Timing, actor string, spec 
 	spec.Group = "schedule " + name
 	// So small a request needs no upload. Its runs must not join the trace of the caller.
 	ctx := work.WithOrigin(context.Background(), origin)
-	add, err := runs.Client{Node: c.Node}.PrepareAdd(ctx, &runs.Addition{By: c.By, Actor: actor, Spec: spec})
+	add, err := runs.Starter{Node: c.Node}.PrepareAdd(ctx, &runs.Addition{By: c.By, Actor: actor, Spec: spec})
 	if err != nil {
 		return nil, err
 	}

@@ -46,7 +46,7 @@ func (d *Dashboard) readLog(ctx context.Context, run journal.Run, e excerpt) (ex
 	add := func(f runs.Frame) error { return e.add(f.Shown(shown)) }
 	var end runs.End
 	err := d.cfg.WithNode(ctx, func(n *cluster.Node) (err error) {
-		end, err = runs.Client{Node: n}.Peek(ctx, run, v, runs.Reader{Frame: add, Gap: e.addGap})
+		end, err = runs.Attacher{Node: n}.Peek(ctx, run, v, runs.Reader{Frame: add, Gap: e.addGap})
 		return err
 	})
 	switch {

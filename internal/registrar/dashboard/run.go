@@ -157,10 +157,10 @@ func (d *Dashboard) contentsOf(ctx context.Context, run journal.Run, wantsResult
 	return c
 }
 
-// attach is [runs.Client.Attach] on the node of the dashboard.
+// attach is [runs.Attacher.Attach] on the node of the dashboard.
 func (d *Dashboard) attach(ctx context.Context, run journal.Run, v runs.View, r runs.Reader) (end runs.End, err error) {
 	err = d.cfg.WithNode(ctx, func(n *cluster.Node) error {
-		end, err = runs.Client{Node: n}.Attach(ctx, run, v, r)
+		end, err = runs.Attacher{Node: n}.Attach(ctx, run, v, r)
 		return err
 	})
 	return end, err

@@ -255,7 +255,7 @@ func (f *fleet) measureCancels(size int, gateway, operator *cluster.Node, worker
 			f.Errorf("runs with the id of a job: %+v, %v", list, err)
 		}
 	})
-	run, err := runs.Client{Node: gateway}.Start(gateway.As(f.Context(), "ann", identity.New()), workers[2], job.Spec{Endpoint: "task", Unattended: time.Hour})
+	run, err := runs.Starter{Node: gateway}.Start(gateway.As(f.Context(), "ann", identity.New()), workers[2], job.Spec{Endpoint: "task", Unattended: time.Hour})
 	f.must(err)
 	time.Sleep(time.Second)
 	f.count("to cancel a run by the last digits of its id", 100*time.Millisecond, few, func() {

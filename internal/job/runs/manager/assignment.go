@@ -50,7 +50,7 @@ func (t *taker) startAssigned(ctx context.Context, req *request, a *queue.Assign
 		taken.timeout = limits.Timeout
 	}
 	req.reservations[a.Want] = req.reservations[a.Want][1:]
-	stored, err := runs.Client{Node: t.node}.RequestOf(ctx, &a.Waiting)
+	stored, err := runs.RequestOf(ctx, t.dispatcher, &a.Waiting)
 	s := runs.StartRequest{ID: a.Run.ID, Actor: taken.seeker.actor.ID(), Spec: stored.Spec}
 	t.mu.Lock()
 	t.held[s.ID] = true

@@ -73,7 +73,7 @@ func TestAttempt_R16SaysWhetherARetryMayFollow(t *testing.T) {
 	t.Parallel()
 	nothing := func(*world, journal.Run) {}
 	send := func(in job.Input) func(*world, journal.Run) {
-		return func(w *world, run journal.Run) { _ = w.Send(w.Context(), run, in) }
+		return func(w *world, run journal.Run) { _ = w.Attacher().Send(w.Context(), run, in) }
 	}
 	cancel := func(w *world, run journal.Run) { w.notify(queue.Notice{Cancels: []journal.KeptCancel{{Run: run.ID}}}) }
 	data := job.Input{Value: []byte("1")}
@@ -137,7 +137,7 @@ func TestProgress_reachesReadersListsAndTheEnd(t *testing.T) {
 		})
 		var got []journal.Progress
 		reader := runs.Reader{Progress: func(p journal.Progress) error { got = append(got, p); return nil }}
-		_, err := w.Attach(w.Context(), d.run, runs.View{OnlyEnd: true}, reader)
+		_, err := w.Attacher().Attach(w.Context(), d.run, runs.View{OnlyEnd: true}, reader)
 		if err != nil || len(got) != 1 || got[0] != (journal.Progress{Done: 50, Text: "secret"}) {
 			w.Errorf("the reader gets %v, %v; want only the latest", got, err)
 		}
@@ -190,7 +190,7 @@ func TestSend_R16isRefusedIfALostRunIsRetried(t *testing.T) {
 		if err == nil || !strings.Contains(err.Error(), "takes no input") {
 			w.Errorf("got %v, want a refusal", err)
 		}
-		w.must(w.Send(w.Context(), d.run, job.Input{End: true}))
+		w.must(w.Attacher().Send(w.Context(), d.run, job.Input{End: true}))
 		if _, end := w.read(d.run, runs.View{}, time.Minute); string(end.Result) != "1" {
 			w.Errorf("the sum is %s, want 1", end.Result)
 		}

@@ -62,7 +62,7 @@ func TestCancelBatch_endsOnlyTheRunsOfThatBatchAndOwner(t *testing.T) {
 		spec := job.Spec{Endpoint: "count", Arg: []byte("100"), Unattended: runs.Forever, Batch: identity.New()}
 		meant, err := w.try(spec)
 		w.must(err)
-		ofBob, err := w.Start(w.as("bob"), w.actor, spec)
+		ofBob, err := w.Starter().Start(w.as("bob"), w.actor, spec)
 		w.must(err)
 		single := w.start("count", 100, runs.Forever)
 		got, err := runs.CancelBatch.Call(w.as("alice"), w.service(), runs.BatchCancellation{Batch: spec.Batch, Owner: "alice", Reason: "enough"})

@@ -52,7 +52,7 @@ func inEmptyWorld(t *testing.T, f func(w *world)) {
 func (w *world) transcript(ctx context.Context, run journal.Run, v runs.View) (string, runs.End) {
 	w.Helper()
 	var text strings.Builder
-	end, err := w.Attach(ctx, run, v, runs.Reader{
+	end, err := runs.Attacher{Node: w.Node, Room: w.room}.Attach(ctx, run, v, runs.Reader{
 		Frame: func(f runs.Frame) error { text.Write(f.Text()); return nil },
 		Gap:   func(from, to uint64) error { fmt.Fprintf(&text, "[%d-%d]", from, to); return nil },
 	})
@@ -82,7 +82,7 @@ func TestLog_hasWhatMemoryHasLost(t *testing.T) {
 					w.Errorf("%s, from line %d: got %.40q, then %+v", when, from, got, end)
 				}
 			}
-			if end, err := w.Await(w.Context(), large, 0); len(end.Result) != 100<<10+2 || !end.Run.Kept {
+			if end, err := w.Attacher().Await(w.Context(), large, 0); len(end.Result) != 100<<10+2 || !end.Run.Kept {
 				w.Errorf("%s: a result of %d bytes, %v", when, len(end.Result), err)
 			}
 			stop()
@@ -138,7 +138,7 @@ func (w *world) startPages(n, size int) (run journal.Run, text string) {
 			return 0, err
 		}))
 	run = w.start("pages", 0, runs.Forever)
-	_, err := w.Await(w.Context(), run, time.Minute)
+	_, err := w.Attacher().Await(w.Context(), run, time.Minute)
 	w.must(err)
 	return run, strings.Join(pages, "\n") + "\n"
 }

@@ -26,6 +26,7 @@ import (
 type world struct {
 	*testing.T
 	runs.Client
+	room    runs.Room // For the reader of transcript. It may be nil.
 	cluster *clustertest.Cluster
 	far     *cluster.Node
 	manager *Manager
@@ -118,7 +119,7 @@ func (w *world) must(err error) {
 func (w *world) as(name string) context.Context { return w.Node.As(w.Context(), name, identity.New()) }
 
 func (w *world) try(spec job.Spec) (journal.Run, error) {
-	return w.Start(w.as("alice"), w.actor, spec)
+	return w.Starter().Start(w.as("alice"), w.actor, spec)
 }
 
 func (w *world) start(endpoint string, n int, unattended time.Duration) journal.Run {
@@ -135,7 +136,7 @@ func (w *world) read(run journal.Run, v runs.View, d time.Duration) (values []st
 	w.Helper()
 	ctx, stop := context.WithTimeout(w.Context(), d)
 	defer stop()
-	end, err := w.Attach(ctx, run, v, runs.Reader{Frame: func(f runs.Frame) error { values = append(values, string(f.Data)); return nil }})
+	end, err := w.Attacher().Attach(ctx, run, v, runs.Reader{Frame: func(f runs.Frame) error { values = append(values, string(f.Data)); return nil }})
 	if err != nil && ctx.Err() == nil {
 		w.Fatal(err)
 	}
@@ -145,7 +146,7 @@ func (w *world) read(run journal.Run, v runs.View, d time.Duration) (values []st
 // is fails the test unless run has that verdict now.
 func (w *world) is(run journal.Run, want string) {
 	w.Helper()
-	if end, err := w.Await(w.Context(), run, 0); err != nil || end.Run.Verdict() != want {
+	if end, err := w.Attacher().Await(w.Context(), run, 0); err != nil || end.Run.Verdict() != want {
 		w.Errorf("the run is %q, %v; want %q", end.Run.Verdict(), err, want)
 	}
 }
@@ -179,7 +180,7 @@ func TestRun_endsWhenUnattendedForItsTime(t *testing.T) {
 		time.Sleep(29 * time.Second)
 		w.read(run, runs.View{}, time.Minute)
 		left := time.Now()
-		end, err := w.Await(w.Context(), run, time.Hour) // This is not attending.
+		end, err := w.Attacher().Await(w.Context(), run, time.Hour) // This is not attending.
 		if took := time.Since(left); err != nil || took.Round(time.Second) != 30*time.Second || end.Run.Verdict() != "canceled by far: nobody was attached for 30s" {
 			w.Errorf("after %v: %s, %v", took, end.Run.Verdict(), err)
 		}
@@ -207,7 +208,7 @@ func TestRun_outlivesItsClientAndTheBroker(t *testing.T) {
 func TestAttach_readerLearnsThatTheNodeHasDied(t *testing.T) {
 	inWorld(t, Limits{}, func(w *world) {
 		var killed time.Time
-		_, err := w.Attach(w.Context(), w.start("sleep", 1000, runs.Forever), runs.View{}, runs.Reader{Attached: func(journal.Run) error {
+		_, err := w.Attacher().Attach(w.Context(), w.start("sleep", 1000, runs.Forever), runs.View{}, runs.Reader{Attached: func(journal.Run) error {
 			w.cluster.Kill(w.far)
 			killed = time.Now()
 			return nil
@@ -231,7 +232,7 @@ func TestAttach_slowReaderHoldsUpNobodyAndLearnsWhatItMissed(t *testing.T) {
 			next = to + 1
 			return nil
 		}
-		end, err := w.Attach(w.Context(), run, runs.View{}, runs.Reader{
+		end, err := w.Attacher().Attach(w.Context(), run, runs.View{}, runs.Reader{
 			Attached: func(journal.Run) error {
 				time.Sleep(time.Minute)
 				w.is(run, "error: math@far: out of numbers")
@@ -243,7 +244,7 @@ func TestAttach_slowReaderHoldsUpNobodyAndLearnsWhatItMissed(t *testing.T) {
 		if err != nil || next != n+1 || end.Source != "math@far" {
 			w.Errorf("ends before number %d with %+v, %v", next, end, err)
 		}
-		if _, err := w.Attach(w.Context(), run, runs.View{}, runs.Reader{Gap: func(_, _ uint64) error { gaps++; return nil }}); err != nil || gaps != 1 {
+		if _, err := w.Attacher().Attach(w.Context(), run, runs.View{}, runs.Reader{Gap: func(_, _ uint64) error { gaps++; return nil }}); err != nil || gaps != 1 {
 			w.Errorf("a late reader is told of %d gaps, %v", gaps, err)
 		}
 	})
@@ -309,7 +310,7 @@ func TestSend_reachesTheWorkUntilItsInputEnds(t *testing.T) {
 	inWorld(t, Limits{}, func(w *world) {
 		run := w.start("sum", 1, runs.Forever)
 		for _, in := range []job.Input{{Value: []byte("20")}, {Value: []byte("300")}, {End: true}} {
-			if err := w.Send(w.Context(), run, in); err != nil {
+			if err := w.Attacher().Send(w.Context(), run, in); err != nil {
 				w.Fatal(err)
 			}
 		}
@@ -317,7 +318,7 @@ func TestSend_reachesTheWorkUntilItsInputEnds(t *testing.T) {
 			w.Errorf("ends with %+v", end)
 		}
 		for _, run := range []journal.Run{run, w.start("sleep", 100, runs.Forever)} {
-			if err := w.Send(w.Context(), run, job.Input{Value: []byte("1")}); !errors.Is(err, runs.ErrNoInput) {
+			if err := w.Attacher().Send(w.Context(), run, job.Input{Value: []byte("1")}); !errors.Is(err, runs.ErrNoInput) {
 				w.Errorf("%s: %v", run.Endpoint, err)
 			}
 		}
@@ -454,7 +455,7 @@ func TestStart_limitsEachOwnerSeparately(t *testing.T) {
 			if _, err := w.try(spec); !errors.Is(err, cluster.ErrBusy) || !strings.Contains(err.Error(), setting) {
 				w.Errorf("a second run gets %v, want a refusal that names %s", err, setting)
 			}
-			if _, err := w.Start(w.as("bob"), w.actor, spec); err != nil {
+			if _, err := w.Starter().Start(w.as("bob"), w.actor, spec); err != nil {
 				w.Errorf("with %s, another owner gets %v", setting, err)
 			}
 		})

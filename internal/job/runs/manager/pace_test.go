@@ -70,7 +70,7 @@ func TestAttach_sendsLargeMessagesOnlyIntoRoom(t *testing.T) {
 	read := func(w *world, want string, announcements int) {
 		w.spawnLarge()
 		room := new(slowRoom)
-		w.Room = room
+		w.room = room
 		got, end := w.transcript(w.Context(), w.start("large", 6, runs.Forever), runs.View{})
 		if got = strings.ReplaceAll(got, strings.Repeat("x", 1<<20)+"\n", "x"); got != want || len(end.Result) != 1<<20+2 || len(room.sizes) != announcements {
 			w.Errorf("got %.40q and a result of %d bytes after announcements of %v; want %q after %d", got, len(end.Result), room.sizes, want, announcements)

@@ -44,8 +44,8 @@ func TestPool_runsAProgramWithALeaseAndATimeout(t *testing.T) {
 		if run.LostAfter != time.Hour || run.KilledAfter <= time.Hour {
 			w.Errorf("the run is lost after %v, and killed after %v", run.LostAfter, run.KilledAfter)
 		}
-		w.must(w.Send(w.Context(), run, job.Input{Bytes: []byte("hello")}))
-		w.must(w.Send(w.Context(), run, job.Input{End: true}))
+		w.must(w.Attacher().Send(w.Context(), run, job.Input{Bytes: []byte("hello")}))
+		w.must(w.Attacher().Send(w.Context(), run, job.Input{End: true}))
 		if got, end := w.transcript(w.Context(), run, runs.View{}); got != "hello" || end.Run.State != journal.RunOK {
 			w.Errorf("got %q, then %s", got, end.Run.Verdict())
 		}

@@ -27,7 +27,7 @@ func TestProgress_reachesAReaderAtALimitedRate(t *testing.T) {
 		})
 		var got []int64
 		reader := runs.Reader{Progress: func(p journal.Progress) error { got = append(got, p.Done); return nil }}
-		_, err := w.Attach(w.Context(), run, runs.View{}, reader)
+		_, err := w.Attacher().Attach(w.Context(), run, runs.View{}, reader)
 		if err != nil || len(got) > 5 || !slices.Contains(got, 50) {
 			w.Errorf("the reader gets %v, %v; want at most five reports, with the last", got, err)
 		}

@@ -62,7 +62,7 @@ func TestDrain_waitsUntilTheLastReaderLeaves(t *testing.T) {
 		defer wg.Wait()
 		wg.Go(func() {
 			time.Sleep(10 * time.Second) // By now, only the unread result holds up the drain.
-			_, _ = w.Attach(w.Context(), run, runs.View{}, runs.Reader{Attached: func(journal.Run) error {
+			_, _ = w.Attacher().Attach(w.Context(), run, runs.View{}, runs.Reader{Attached: func(journal.Run) error {
 				time.Sleep(5 * time.Second)
 				hasRead.Store(true)
 				return nil

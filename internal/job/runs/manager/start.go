@@ -49,7 +49,7 @@ func (m *Manager) start(ctx context.Context, s runs.StartRequest) (journal.Run, 
 // startOnce is start for a run with a key. This node claims that itself, so no crash of the client leaves a key without
 // a run.
 func (m *Manager) startOnce(ctx context.Context, s runs.StartRequest) (runs.Started, error) {
-	return runs.Client{Node: m.node}.WithKey(m.node.As(ctx, caller(ctx).Name, s.ID), m.node.ID().Node, &s.Spec, func() (journal.Run, bool, error) {
+	return runs.Starter{Node: m.node}.WithKey(m.node.As(ctx, caller(ctx).Name, s.ID), m.node.ID().Node, &s.Spec, func() (journal.Run, bool, error) {
 		run, err := m.start(ctx, s)
 		has, _ := m.hasRun(ctx, run.ID) // It never fails.
 		return run, has || err == nil, err

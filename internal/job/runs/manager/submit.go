@@ -33,7 +33,7 @@ func (m *Manager) submit(ctx context.Context, s runs.StartRequest) (run journal.
 	}
 	next := runs.Addition{ID: s.ID, By: caller(ctx).Name, Actor: s.Actor.Name, Spec: s.Spec, IsPrivate: m.actors.isPrivate(s.Actor), IsChecked: true}
 	next.Pool = m.declarer.find(s.Actor.Name)
-	added, err := runs.Client{Node: m.node}.Add(ctx, &next)
+	added, err := runs.Starter{Node: m.node}.Add(ctx, &next)
 	switch {
 	case errors.As(err, new(*runs.DoubtError)), errors.Is(err, runs.ErrKeyReused), added.Holder != nil: // The client asks the queue again.
 		return run, &cluster.LinkLost{Peer: identity.NodeID{Name: "the registrars"}, Why: queue.ErrUnanswered.Error()}

@@ -32,7 +32,7 @@ func TestPage_cancelsTheTreeOfARunThatHasEnded(t *testing.T) {
 	client := runs.Client{Node: n}
 	queue := func(parent identity.UUID) journal.Run {
 		spec := jobs.Spec{Endpoint: "run", Unattended: runs.Forever, Delay: time.Hour, Parent: parent}
-		run, err := client.Queue(n.As(t.Context(), "alice", identity.New()), "ocr", spec)
+		run, err := client.Starter().Queue(n.As(t.Context(), "alice", identity.New()), "ocr", spec)
 		if err != nil {
 			t.Fatal(err)
 		}

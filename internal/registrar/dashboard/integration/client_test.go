@@ -131,9 +131,9 @@ func (o *office) run(by string, id, batch identity.UUID, s script) string {
 	}
 	arg, _ := json.Marshal(s) // A script can be encoded.
 	client := runs.Client{Node: o.node}
-	run, err := client.Start(o.node.As(ctx, by, id), p, tandemjob.Spec{Endpoint: "play", Arg: arg, Unattended: runs.Forever, Label: "of " + by, Batch: batch, NoInput: true})
+	run, err := client.Starter().Start(o.node.As(ctx, by, id), p, tandemjob.Spec{Endpoint: "play", Arg: arg, Unattended: runs.Forever, Label: "of " + by, Batch: batch, NoInput: true})
 	if err == nil && !s.Wait {
-		_, err = client.Await(ctx, run, testTimeout)
+		_, err = client.Attacher().Await(ctx, run, testTimeout)
 		o.until("the record of the end", func() bool {
 			record, _ := client.Record(ctx, run)
 			return record.Run.IsOver() && !record.Partial
