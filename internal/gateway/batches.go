@@ -230,9 +230,6 @@ func (g *Gateway) sizeBatch(ctx context.Context, in *sizeBatchInput) (*output[Si
 	}
 	_, err = queue.ClientOf(n.Journal()).Ask(ctx, &size)
 	recordError(ctx, err)
-	if errors.Is(err, queue.ErrUnsupported) {
-		return nil, web.Problemf(http.StatusNotImplemented, CodeOldRegistrars, "the size of a batch cannot be stored: %v", queue.ErrUnsupported)
-	}
 	return &output[SizedBatch]{SizedBatch{apiVersion, in.Size}}, explainBatch(err)
 }
 

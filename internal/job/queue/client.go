@@ -50,9 +50,6 @@ func Unmarshal(data []byte, v any) error { return decoder.Unmarshal(data, v) }
 var (
 	// ErrOld says that the registrars keep no queue. Nothing has changed.
 	ErrOld = errors.New("registrars of earlier releases keep no queue; update all registrars")
-	// ErrUnsupported says that the dispatcher is of release 0.4, and does not know the request. Unless the error also
-	// matches [ErrUnanswered], the request has not been sent.
-	ErrUnsupported = errors.New("the registrar that serves the queue is of the previous release; update it")
 	// ErrNoDispatcher says that no registrar serves the queue now. Nothing has changed.
 	ErrNoDispatcher error = unreachableError("no registrar serves the queue; more than half of them must run and be able to save it, or one must reach their database")
 	// ErrUnanswered says that a request has been sent, and may have been carried out.
@@ -118,7 +115,6 @@ type Client struct {
 	Realm string
 
 	answered atomic.Pointer[time.Time] // When the last answer came. Nil after a request without one.
-	level    atomic.Int64              // Of the last answer.
 }
 
 // Ask sends r until the dispatcher answers, or its time is up. Unless the error matches [ErrUnanswered], nothing
@@ -126,19 +122,14 @@ type Client struct {
 func (c *Client) Ask(ctx context.Context, r Request) (Answer, error) {
 	limited, stop := lag.WithTimeout(ctx, askTimeout)
 	defer stop()
-	isStart := addOf(r) != nil
+	_, isStart := r.(*Add)
 	for isSent := false; ; isSent = true {
 		err := c.Find(limited)
-		isSupported := int(c.level.Load()) >= levelOf(r)
 		switch {
 		case err != nil && isSent:
 			return Answer{}, errors.Join(ErrUnanswered, context.Cause(ctx))
 		case err != nil:
 			return Answer{}, cmp.Or(context.Cause(ctx), err)
-		case !isSupported && isSent:
-			return Answer{}, errors.Join(ErrUnanswered, ErrUnsupported)
-		case !isSupported:
-			return Answer{}, ErrUnsupported
 		}
 		a, err := c.Try(limited, r)
 		isFinal := a.Refusal == 0 || a.Refusal.isPermanent()
@@ -168,8 +159,8 @@ func (c *Client) Try(ctx context.Context, r Request) (a Answer, err error) {
 	return a, err
 }
 
-// send sends r, waits for the first answer, and notes its time and its [Level]. An answer does not count if its
-// dispatcher is too old to understand r, or if it comes too late for an exchange.
+// send sends r, waits for the first answer, and notes its time. An answer does not count if its
+// dispatcher is too old, or if it comes too late for an exchange.
 func (c *Client) send(ctx context.Context, r Request, timeout time.Duration) (a Answer, err error) {
 	ctx, stop := lag.WithTimeout(ctx, timeout)
 	defer stop()
@@ -183,8 +174,7 @@ func (c *Client) send(ctx context.Context, r Request, timeout time.Duration) (a 
 	if err != nil {
 		return a, err
 	}
-	c.level.Store(int64(a.Level))
-	if a.Level < levelOf(r) { // Its term may be over, and the next dispatcher may have carried r out.
+	if a.Level < minLevel { // Its term may be over, and the next dispatcher may have carried r out.
 		return a, ErrUnanswered
 	}
 	c.answered.Store(new(time.Now()))

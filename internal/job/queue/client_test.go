@@ -10,7 +10,7 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// A script is a bus that gives one answer after the other. Nil stands for a lost one.
+// A script is a bus that gives one answer after the other, and repeats the last. Nil stands for a lost one.
 type script struct {
 	journal.Bus
 	answers []*queue.Answer
@@ -22,31 +22,33 @@ func (s *script) Request(_ context.Context, _ string, data []byte) ([]byte, erro
 		s.sent++
 	}
 	a := s.answers[0]
-	s.answers = s.answers[1:]
+	if len(s.answers) > 1 {
+		s.answers = s.answers[1:]
+	}
 	if a == nil {
 		return nil, context.DeadlineExceeded
 	}
 	return queue.Marshal(a), nil
 }
 
-func TestClient_neverTakesThePreviousReleaseForSuccess(t *testing.T) {
+func TestClient_neverTakesAnOldDispatcherForSuccess(t *testing.T) {
 	t.Parallel()
 	old, now := &queue.Answer{}, &queue.Answer{Level: queue.Level}
 	synctest.Test(t, func(t *testing.T) {
-		for _, r := range []queue.Request{queue.Start{Add: new(queue.Add)}, queue.ClaimKey{Claim: new(journal.Claim)}} {
+		for _, r := range []queue.Request{new(queue.Add), queue.ClaimKey{Claim: new(journal.Claim)}} {
 			for name, c := range map[string]struct {
-				answers                []*queue.Answer
-				sent                   int
-				isUnsupported, isDoubt bool
+				answers           []*queue.Answer
+				sent              int
+				isAbsent, isDoubt bool
 			}{
 				"it serves":           {[]*queue.Answer{old}, 0, true, false},
-				"it takes over":       {[]*queue.Answer{now, old, old}, 1, true, true},
-				"after a lost answer": {[]*queue.Answer{now, nil, old}, 1, true, true},
+				"it takes over":       {[]*queue.Answer{now, old, old}, 1, false, true},
+				"after a lost answer": {[]*queue.Answer{now, nil, old}, 1, false, true},
 				"its term is over":    {[]*queue.Answer{now, old, now, now}, 2, false, false},
 			} {
 				bus := &script{answers: c.answers}
 				_, err := (&queue.Client{Bus: bus}).Ask(t.Context(), r)
-				if bus.sent != c.sent || errors.Is(err, queue.ErrUnsupported) != c.isUnsupported || errors.Is(err, queue.ErrUnanswered) != c.isDoubt {
+				if bus.sent != c.sent || errors.Is(err, queue.ErrNoDispatcher) != c.isAbsent || errors.Is(err, queue.ErrUnanswered) != c.isDoubt {
 					t.Errorf("%s: got %v after %d requests, want %+v", name, err, bus.sent, c)
 				}
 			}
@@ -60,7 +62,7 @@ func TestStart_afterALostTryTrustsOnlyAFinalRefusal(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for refusal, isFinal := range map[queue.Refusal]bool{queue.Full: false, queue.AskNode: false, queue.KeyReused: true, queue.IDReused: true} {
 			c := &queue.Client{Bus: &script{answers: []*queue.Answer{ping, nil, ping, {Level: queue.Level, Refusal: refusal}}}}
-			a, err := c.Ask(t.Context(), queue.Start{Add: new(queue.Add)})
+			a, err := c.Ask(t.Context(), new(queue.Add))
 			if a.Refusal != refusal || queue.IsRefused(err, refusal) != isFinal || errors.Is(err, queue.ErrUnanswered) == isFinal {
 				t.Errorf("refusal %d: got %+v, %v; want final: %t", refusal, a, err, isFinal)
 			}

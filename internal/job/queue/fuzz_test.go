@@ -87,8 +87,8 @@ func (b cannedBus) Request(context.Context, string, []byte) ([]byte, error) { re
 func FuzzAnswer_isNoSuccessIfRefusedOrUnreadable(f *testing.F) {
 	for _, a := range []queue.Answer{
 		{Refusal: queue.Full, Why: "full", Level: queue.Level},
-		{Assigned: []queue.Assignment{{Run: fuzzRun}}, Left: []int{3}},
-		{Status: &queue.Status{Queues: []queue.Queue{{Actor: "farm", Oldest: fuzzTime}}, Silent: []queue.SilentNode{{Node: fuzzNode, SettlesAt: fuzzTime}}}},
+		{Level: queue.Level, Assigned: []queue.Assignment{{Run: fuzzRun}}, Left: []int{3}},
+		{Level: queue.Level, Status: &queue.Status{Queues: []queue.Queue{{Actor: "farm", Oldest: fuzzTime}}, Silent: []queue.SilentNode{{Node: fuzzNode, SettlesAt: fuzzTime}}}},
 	} {
 		f.Add(queue.Marshal(a))
 	}
@@ -99,7 +99,7 @@ func FuzzAnswer_isNoSuccessIfRefusedOrUnreadable(f *testing.F) {
 		c := queue.Client{Bus: cannedBus{answer: data}}
 		got, err := c.Try(t.Context(), queue.StatusQuery{})
 		switch {
-		case !isRead || sent.Level < 0:
+		case !isRead || sent.Level < queue.Level:
 			if !errors.Is(err, queue.ErrUnanswered) {
 				t.Errorf("got %v, want ErrUnanswered", err)
 			}

@@ -31,9 +31,12 @@ const (
 	ReturnVersionStep = 3 // The node has returned it.
 )
 
-// Level is the level of the protocol. It is zero in release 0.4, whose dispatcher takes a Claim, Start or Size for a ping.
-// Level 2 has leases, Gone and Forecast. Level 3 has plans, trees and schedules.
+// Level is the version of the protocol that each answer states. It is 3 since release 0.5.0, and zero before.
 const Level = 3
+
+// minLevel is the lowest level whose answers a client accepts. An older dispatcher ignores requests and options that it
+// does not know, and its answer would look like a success.
+const minLevel = 3
 
 // An Answer answers a [Request]. Key 13 is retired.
 type Answer struct {

@@ -7,7 +7,7 @@ import (
 
 // A Request asks the dispatcher for one thing. Its type is its kind:
 //
-//	starting runs    [*Add], [Start], [*Part], [ClaimKey], [Join], [*Size], [*Await]
+//	starting runs    [*Add], [*Part], [ClaimKey], [Join], [*Size], [*Await]
 //	doing runs       [Declare], [*Exchange], [Fetch], [*Gone], [*Loss]
 //	managing runs    [CancelRuns], [*Tree], [Release], [*BatchChange], [*ScheduleRequest]
 //	asking           [Ping], [StatusQuery], [Forecast], [Waiters]
@@ -20,9 +20,6 @@ type Request interface {
 
 // A Ping asks whether there is a dispatcher.
 type Ping struct{}
-
-// A Start is an [Add] that only a dispatcher which checks keys and ids may carry out. It is decoded as an Add.
-type Start struct{ Add *Add }
 
 // A Fetch asks for the data of a [Part].
 type Fetch struct{ Part identity.UUID }
@@ -67,31 +64,4 @@ func IsSample(r Request) bool {
 		return r.IsSample
 	}
 	return false
-}
-
-// addOf returns the run that r queues, or nil.
-func addOf(r Request) *Add {
-	if start, ok := r.(Start); ok {
-		return start.Add
-	}
-	add, _ := r.(*Add)
-	return add
-}
-
-// levelOf returns the lowest [Level] at which a dispatcher understands r.
-func levelOf(r Request) int {
-	if add := addOf(r); add != nil && add.Waiting.Plan != nil {
-		return 3
-	} else if add != nil && add.Waiting.Limits.NeedsLease() {
-		return 2
-	}
-	switch r.(type) {
-	case *Tree, Join, *Loss, *ScheduleRequest:
-		return 3
-	case *Gone, Forecast:
-		return 2
-	case ClaimKey, Start, *Size:
-		return 1
-	}
-	return 0
 }

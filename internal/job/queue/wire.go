@@ -24,7 +24,7 @@ type wireRequest struct {
 	Status   bool             `cbor:"11,keyasint,omitempty"`
 	IsSample bool             `cbor:"13,keyasint,omitempty"`
 	Claim    *journal.Claim   `cbor:"14,keyasint,omitempty"`
-	Start    *Add             `cbor:"15,keyasint,omitempty"`
+	Start    *Add             `cbor:"15,keyasint,omitempty"` // The same as Add. Only release 0.5.0 sends it.
 	Size     *Size            `cbor:"20,keyasint,omitempty"`
 	Gone     *Gone            `cbor:"21,keyasint,omitempty"`
 	Forecast []identity.UUID  `cbor:"22,keyasint,omitempty"`
@@ -38,7 +38,6 @@ type wireRequest struct {
 
 func (Ping) putInto(*wireRequest)                 {}
 func (r *Add) putInto(w *wireRequest)             { w.Add = r }
-func (r Start) putInto(w *wireRequest)            { w.Start = r.Add }
 func (r *Part) putInto(w *wireRequest)            { w.Upload = r }
 func (r Fetch) putInto(w *wireRequest)            { w.Fetch = r.Part }
 func (r *Exchange) putInto(w *wireRequest)        { w.Exchange = r }

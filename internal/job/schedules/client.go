@@ -134,14 +134,10 @@ func (c Client) askOne(ctx context.Context, r queue.ScheduleRequest) (state queu
 	return state, err
 }
 
-// ask sends r to the dispatcher, with a new id and in the name of the caller. It explains the refusal of an earlier
-// release, and returns times in UTC.
+// ask sends r to the dispatcher, with a new id and in the name of the caller. It returns times in UTC.
 func (c Client) ask(ctx context.Context, r queue.ScheduleRequest) (queue.Answer, error) {
 	r.ID, r.By = identity.New(), c.By
 	a, err := queue.ClientOf(c.Node.Journal()).Ask(ctx, &r)
-	if errors.Is(err, queue.ErrUnsupported) && !errors.Is(err, queue.ErrUnanswered) {
-		return a, job.Refuse(job.CodeOldRegistrars, fmt.Errorf("this cluster keeps no schedules: %w", err))
-	}
 	for i := range a.Schedules {
 		s := &a.Schedules[i]
 		s.Next, s.LastAt = s.Next.UTC(), s.LastAt.UTC()

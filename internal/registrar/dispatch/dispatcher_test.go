@@ -47,14 +47,14 @@ func TestStart_Q1_outlastsATerm(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.fails = afterWrite
 		c := w.serve()
-		got, err := c.Ask(w.Context(), queue.Start{Add: start(withKey(1, 1))})
+		got, err := c.Ask(w.Context(), start(withKey(1, 1)))
 		w.check(err)
 		holder, err := c.Claim(w.Context(), *claims(1, identity.New()).Claim)
 		if err != nil || holder == nil || holder.Run != got.Run.ID {
 			w.Errorf("the key is held by %+v, %v; want run %v", holder, err, got.Run.ID)
 		}
 		w.noMoreKeys = true
-		if _, err := c.Ask(w.Context(), queue.Start{Add: start(withKey(2, 1))}); !errors.Is(err, journal.ErrKeyRefused) {
+		if _, err := c.Ask(w.Context(), start(withKey(2, 1))); !errors.Is(err, journal.ErrKeyRefused) {
 			w.Errorf("without room for keys: %v", err)
 		}
 	})

@@ -69,7 +69,7 @@ func sampleRequests() []queue.Request {
 	failed.Moves += queue.ReportVersionStep
 	schedule := putsSchedule("s", "replace")
 	return []queue.Request{
-		queue.Start{Add: start(withID(fuzzNew), inGroup, inBatch(fuzzBatch), withKey(2, 2))},
+		start(withID(fuzzNew), inGroup, inBatch(fuzzBatch), withKey(2, 2)),
 		start(withID(fuzzNew), after(fuzzWaiting, queue.Plan{AfterTree: true, Delay: time.Minute, ExpiresIn: time.Hour})),
 		wants(fuzzActor, 2),
 		returns(assigned),

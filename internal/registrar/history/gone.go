@@ -99,7 +99,7 @@ func (h *History) loseRunsOf(node identity.UUID, how string) (lost int, err erro
 			return lost, nil
 		}
 		n, err := h.loseAttempts(open, how)
-		if errors.Is(err, errNoRetries) || errors.Is(err, queue.ErrUnsupported) {
+		if errors.Is(err, errNoRetries) {
 			n, err = h.lose(open, time.Now(), how)
 		}
 		lost += n

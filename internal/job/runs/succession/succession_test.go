@@ -128,7 +128,7 @@ func TestSuccessor_S4_waitsForARegistrarThatUnderstands(t *testing.T) {
 	t.Parallel()
 	inScene(t, func(s *scene) {
 		s.level = 0
-		s.takes("kill, ok 1, return 3")
+		s.takes("kill")
 		s.level = queue.Level
 		s.takes(allSteps)
 	})
