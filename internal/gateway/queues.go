@@ -30,7 +30,7 @@ func (g *Gateway) listQueues(ctx context.Context, _ *struct{}) (*output[Queues],
 		return nil, err
 	}
 	switch status, err := queue.ClientOf(n.Journal()).Status(ctx); {
-	case errors.Is(err, queue.ErrOld):
+	case errors.Is(err, queue.ErrNoQueue):
 		return nil, web.Problemf(http.StatusNotImplemented, "old-registrars", "%v", err).WithHint(release.Upgrade)
 	case err != nil:
 		recordError(ctx, err)

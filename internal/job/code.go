@@ -122,7 +122,7 @@ func isLateRefusal(err error) bool {
 // codeOfRefusal returns the code for an error of the library, and CodeFailed for any other.
 func codeOfRefusal(err error) Code {
 	switch {
-	case errors.Is(err, queue.ErrOld):
+	case errors.Is(err, queue.ErrNoQueue):
 		return CodeOldRegistrars
 	case errors.Is(err, queue.ErrNoDispatcher):
 		return CodeNoDispatcher

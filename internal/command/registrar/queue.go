@@ -62,7 +62,7 @@ type queueState struct {
 // askQueue asks for the state of the queue. A failure is part of the result.
 func (a *asker) askQueue(ctx context.Context, c *httpapi.Client) queueState {
 	switch status, err := c.Queues(ctx); {
-	case errors.Is(err, queue.ErrOld):
+	case errors.Is(err, queue.ErrNoQueue):
 		return queueState{}
 	case errors.Is(err, queue.ErrNoDispatcher):
 		return queueState{QueueError: err.Error()}

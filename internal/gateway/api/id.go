@@ -101,7 +101,7 @@ func (m *Mode) CheckRun(ctx context.Context, n *cluster.Node) error {
 	}
 	if !m.Queue {
 		a, err := queue.ClientOf(n.Journal()).Ask(ctx, queue.Ping{})
-		if err != nil && !errors.Is(err, queue.ErrOld) {
+		if err != nil && !errors.Is(err, queue.ErrNoQueue) {
 			return err
 		}
 		if a.Level == 0 {

@@ -48,8 +48,8 @@ func Unmarshal(data []byte, v any) error { return decoder.Unmarshal(data, v) }
 
 // Errors of a [Client].
 var (
-	// ErrOld says that the registrars keep no queue. Nothing has changed.
-	ErrOld = errors.New("registrars of earlier releases keep no queue; update all registrars")
+	// ErrNoQueue says that the registrars keep no queue. Nothing has changed.
+	ErrNoQueue = errors.New("registrars of earlier releases keep no queue; update all registrars")
 	// ErrNoDispatcher says that no registrar serves the queue now. Nothing has changed.
 	ErrNoDispatcher error = unreachableError("no registrar serves the queue; more than half of them must run and be able to save it, or one must reach their database")
 	// ErrUnanswered says that a request has been sent, and may have been carried out.
@@ -182,7 +182,7 @@ func (c *Client) send(ctx context.Context, r Request, timeout time.Duration) (a 
 }
 
 // Find returns nil when there is a dispatcher. So a request is not left in doubt while there is none. The error is
-// [ErrOld], or [ErrNoDispatcher] when ctx is done, which must have a deadline.
+// [ErrNoQueue], or [ErrNoDispatcher] when ctx is done, which must have a deadline.
 func (c *Client) Find(ctx context.Context) error {
 	if at := c.answered.Load(); at != nil && time.Since(*at) < trustFor && ctx.Err() == nil {
 		return nil
@@ -194,8 +194,8 @@ func (c *Client) Find(ctx context.Context) error {
 			return nil
 		case errors.Is(err, fault.ErrClosed):
 			return ErrNoDispatcher
-		case errors.Is(err, fault.ErrUnreachable) && c.hasOldRegistrars(ctx):
-			return ErrOld
+		case errors.Is(err, fault.ErrUnreachable) && c.hasRegistrarWithoutQueue(ctx):
+			return ErrNoQueue
 		case !errors.Is(err, context.DeadlineExceeded):
 			_ = sleep.For(ctx, pingTimeout) // The loop notices the end of ctx.
 		}
@@ -203,8 +203,8 @@ func (c *Client) Find(ctx context.Context) error {
 	return ErrNoDispatcher
 }
 
-// hasOldRegistrars reports whether a registrar answers, although none listens to requests about the queue.
-func (c *Client) hasOldRegistrars(ctx context.Context) bool {
+// hasRegistrarWithoutQueue reports whether a registrar answers, although none listens to requests about the queue.
+func (c *Client) hasRegistrarWithoutQueue(ctx context.Context) bool {
 	ctx, stop := lag.WithTimeout(ctx, AnswerTimeout)
 	defer stop()
 	_, err := c.Bus.Request(ctx, prefix(c.Realm)+"api.runs", Marshal(journal.RunQuery{}))

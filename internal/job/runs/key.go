@@ -49,7 +49,7 @@ func (s Starter) WithKey(ctx context.Context, node identity.NodeID, spec *job.Sp
 	started.Holder, err = s.queueClient().Claim(ctx, claim)
 	if errors.Is(err, queue.ErrUnanswered) {
 		s.Node.Journal().ReleaseKey(claim)
-	} else if errors.Is(err, queue.ErrOld) {
+	} else if errors.Is(err, queue.ErrNoQueue) {
 		started.Holder, err = s.claimByVotes(ctx, &claim)
 	}
 	if err != nil && !errors.As(err, &started.Refused) {

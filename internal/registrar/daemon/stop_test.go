@@ -83,7 +83,7 @@ func TestStop_looksLikeNoEarlierRelease(t *testing.T) {
 		var wg sync.WaitGroup
 		wg.Go(func() { _ = stop(); stopped() })
 		for stopping.Err() == nil {
-			if err := find(5 * time.Millisecond); errors.Is(err, queue.ErrOld) {
+			if err := find(5 * time.Millisecond); errors.Is(err, queue.ErrNoQueue) {
 				t.Error(err)
 			}
 		}

@@ -192,7 +192,7 @@ func wholeJobs(shares float64) int {
 
 // samples returns the numbers of each name of which s knows something.
 func (s *survey) samples(now time.Time) []NamedPool {
-	if s.queueErr != nil && !errors.Is(s.queueErr, queue.ErrOld) { // Any number of runs may wait.
+	if s.queueErr != nil && !errors.Is(s.queueErr, queue.ErrNoQueue) { // Any number of runs may wait.
 		return nil
 	}
 	return slices.DeleteFunc(s.byName(now), func(p NamedPool) bool { return p.Partial && len(p.Nodes) == 0 && p.Waiting == 0 })

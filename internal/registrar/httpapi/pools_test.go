@@ -151,7 +151,7 @@ func TestPoolWatch_leavesGapsWhereItKnowsNothing(t *testing.T) {
 			func() { f.nodes[1].State = discovery.StateSuspect },
 			func() { f.nodes[0].State, f.nodes[1].State = discovery.StateEvicted, discovery.StateUp },
 			func() { f.queueErr = queue.ErrNoDispatcher },
-			func() { f.queueErr = queue.ErrOld },
+			func() { f.queueErr = queue.ErrNoQueue },
 			func() { f.notReady = errors.New("it is starting") },
 		} {
 			f.change(change)

@@ -27,7 +27,7 @@ func queuesOperation() huma.Operation {
 
 func (s *Server) listQueues(ctx context.Context, _ *struct{}) (*answer[Queues], error) {
 	switch status, err := s.queue.look(ctx, queue.AnswerTimeout); {
-	case errors.Is(err, queue.ErrOld):
+	case errors.Is(err, queue.ErrNoQueue):
 		return nil, web.Problemf(http.StatusNotImplemented, "old-registrars", "%v", err)
 	case err != nil:
 		return nil, web.Problemf(http.StatusServiceUnavailable, "no-dispatcher", "%v", err).WithRetry(2)
@@ -36,7 +36,7 @@ func (s *Server) listQueues(ctx context.Context, _ *struct{}) (*answer[Queues], 
 	}
 }
 
-// Queues describes the queued runs. The error is [queue.ErrOld] if a registrar is of an earlier release, and
+// Queues describes the queued runs. The error is [queue.ErrNoQueue] if a registrar is of an earlier release, and
 // [queue.ErrNoDispatcher] if none serves the queue.
 func (c *Client) Queues(ctx context.Context) (queue.Status, error) {
 	answer, err := get[Queues](ctx, c, "v1/queues", nil)
@@ -46,7 +46,7 @@ func (c *Client) Queues(ctx context.Context) (queue.Status, error) {
 	}
 	switch {
 	case e.Status == http.StatusNotFound, e.Status == http.StatusNotImplemented:
-		err = queue.ErrOld
+		err = queue.ErrNoQueue
 	case e.Type == "urn:tandem:no-dispatcher":
 		err = queue.ErrNoDispatcher
 	}
@@ -98,7 +98,7 @@ func (a *queueAsker) close() {
 // been silent for timeout. Earlier requests count toward that time, so a repeated request hardly waits.
 func (a *queueAsker) look(ctx context.Context, timeout time.Duration) (queue.Status, error) {
 	if a.ask == nil {
-		return queue.Status{}, queue.ErrOld
+		return queue.Status{}, queue.ErrNoQueue
 	}
 	if q := a.question(); q != nil {
 		select {

@@ -59,7 +59,7 @@ var (
 // believe a zero.
 func (m *metrics) collectQueue(send func(d description, value float64, labels ...string)) {
 	s, err := m.of.queue.look(context.Background(), scrapeWait)
-	if errors.Is(err, queue.ErrOld) {
+	if errors.Is(err, queue.ErrNoQueue) {
 		return
 	}
 	send(metricQueueDispatcher, number(err == nil))

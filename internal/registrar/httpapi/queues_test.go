@@ -91,7 +91,7 @@ func TestQueueMetrics_haveNoNumbersThatAreUnknown(t *testing.T) {
 		if got := queueSeries(noDispatcher); !slices.Equal(got, []string{"tandem_queue_dispatcher[] 0"}) || time.Since(begun) > scrapeWait {
 			t.Errorf("without a dispatcher: %q after %v", got, time.Since(begun))
 		}
-		if got := queueSeries(func(context.Context) (queue.Status, error) { return queue.Status{}, queue.ErrOld }); got != nil {
+		if got := queueSeries(func(context.Context) (queue.Status, error) { return queue.Status{}, queue.ErrNoQueue }); got != nil {
 			t.Errorf("beside an earlier release: %q", got)
 		}
 		got := fmt.Sprint(queueSeries(func(context.Context) (queue.Status, error) {
@@ -150,7 +150,7 @@ func TestQueueAsker_waitsOnlyOnceForAMissingDispatcher(t *testing.T) {
 func TestQueues_reachTheClient(t *testing.T) {
 	t.Parallel()
 	status := queue.Status{Dispatcher: "r1", Queues: []queue.Queue{{Actor: "m", Waiting: 2, Oldest: time.Unix(9, 0).UTC()}}}
-	for _, want := range []error{nil, queue.ErrOld, queue.ErrNoDispatcher} {
+	for _, want := range []error{nil, queue.ErrNoQueue, queue.ErrNoDispatcher} {
 		w := newWorld(t, Config{Queue: func(context.Context) (queue.Status, error) { return status, want }})
 		got, err := w.client.Queues(t.Context())
 		for errors.Is(err, queue.ErrNoDispatcher) && !errors.Is(want, err) { // A busy machine may miss the timeout.

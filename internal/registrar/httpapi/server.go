@@ -130,7 +130,7 @@ func (c Config) withDefaults() Config {
 		c.Journal = emptyJournal{journal.NewRing[journal.Event](0, 0)}
 	}
 	if c.GlanceAtQueue == nil {
-		c.GlanceAtQueue = func(context.Context) (queue.Status, error) { return queue.Status{}, queue.ErrOld }
+		c.GlanceAtQueue = func(context.Context) (queue.Status, error) { return queue.Status{}, queue.ErrNoQueue }
 	}
 	if c.Pools == nil {
 		c.Pools = func(context.Context, identity.UUID, string) ([]journal.PoolLoad, error) { return nil, nil }
