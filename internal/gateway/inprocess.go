@@ -6,10 +6,14 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"net/url"
+	"slices"
+	"strings"
 	"sync"
 	"time"
 
 	"github.com/danielgtaylor/huma/v2"
+	"github.com/danielgtaylor/huma/v2/adapters/humago"
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/serve/web"
@@ -37,12 +41,37 @@ func inProcessRoutes(n *cluster.Node) http.Handler {
 	doc.OnAddOperation = append(doc.OnAddOperation, func(_ *huma.OpenAPI, op *huma.Operation) {
 		op.SkipValidateParams, op.SkipValidateBody = true, true
 	})
+	routes.UseMiddleware(restoreLoneSlash)
 	g.register(routes)
 	mux.HandleFunc("/", web.NotFound(mux))
 	guard := &web.Guard{Where: "node", Insecure: true}
 	return guard.Protect(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		mux.ServeHTTP(w, r.WithContext(web.For(r.Context(), n.ID().Name)))
+		r = r.Clone(web.For(r.Context(), n.ID().Name))
+		hideLoneSlash(r.URL)
+		mux.ServeHTTP(w, r)
 	}), g.cfg.Logger)
+}
+
+// hideLoneSlash replaces the name "/" in the path of u by a zero byte, which no argument of a command can contain. A
+// label or an actor may have that name, but [http.ServeMux] matches no wildcard to it, even if it is escaped.
+func hideLoneSlash(u *url.URL) {
+	segments := strings.Split(u.EscapedPath(), "/")
+	if i := slices.Index(segments, "%2F"); i >= 0 {
+		segments[i] = "%00"
+		u.RawPath = strings.Join(segments, "/")
+		u.Path, _ = url.PathUnescape(u.RawPath) // Its escapes are still valid.
+	}
+}
+
+// restoreLoneSlash turns a wildcard that has matched a zero byte back into "/", before the handler reads it.
+func restoreLoneSlash(ctx huma.Context, next func(huma.Context)) {
+	r, _ := humago.Unwrap(ctx)
+	for _, wildcard := range []string{"id", "name"} {
+		if r.PathValue(wildcard) == "\x00" {
+			r.SetPathValue(wildcard, "/")
+		}
+	}
+	next(ctx)
 }
 
 // RoundTrip implements [http.RoundTripper]. If the handler has recorded the error of the cluster, RoundTrip returns that
