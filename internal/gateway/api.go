@@ -121,6 +121,30 @@ func (g *Gateway) register(routes huma.API) {
 	huma.Register(routes, run, func(_ context.Context, in *runInput) (*huma.StreamResponse, error) {
 		return rawResponse(func(w http.ResponseWriter, r *http.Request) error { return g.serveJob(w, r, in) })
 	})
+	g.registerContexts(routes)
+	send := sendOperation(routes, "send", "/v1/contexts/{id}/messages", "Send values to a stream")
+	huma.Register(routes, send, func(_ context.Context, in *sendInput) (*huma.StreamResponse, error) {
+		return g.sendResponse(in.Messages, func(ctx context.Context) (upload.Work, error) { return g.findWork(ctx, in.ID) })
+	})
+	g.registerExec(routes)
+	g.registerHold(routes)
+	g.registerRuns(routes)
+	g.registerRetry(routes)
+	g.registerBatches(routes)
+	g.registerExplain(routes)
+	g.registerListing(routes)
+	g.registerQueues(routes)
+	g.registerSchedules(routes)
+	describeMCP(routes)
+	huma.Register(routes, operation("livez", http.MethodGet, "/livez", "Whether the process works, even without its cluster"),
+		func(context.Context, *struct{}) (*output[web.Health], error) {
+			return &output[web.Health]{web.Healthy}, nil
+		})
+	huma.Register(routes, operation("readyz", http.MethodGet, "/readyz", "Whether the node is in its cluster", 503), g.readyz)
+}
+
+// registerContexts declares the operations that list contexts, and cancel them by their actor, owner or id.
+func (g *Gateway) registerContexts(routes huma.API) {
 	huma.Register(routes, operation("cancel-actor", http.MethodDelete, "/v1/actors/{name}", "Cancel an actor with all its tasks", 403, 404, 502, 503), g.cancelActor)
 	list := operation("list-contexts", http.MethodGet, pathContexts, "List what runs through this gateway, or all work of one owner", 403)
 	list.Description = "A token with the scope observe lists everyone's work. One with the scope call lists that of its owner."
@@ -141,25 +165,6 @@ func (g *Gateway) register(routes huma.API) {
 		Content:     map[string]*huma.MediaType{web.JSON: schemaOf(routes, reflect.TypeFor[Canceled]())},
 	}}
 	huma.Register(routes, cancel, g.cancelContext)
-	send := sendOperation(routes, "send", "/v1/contexts/{id}/messages", "Send values to a stream")
-	huma.Register(routes, send, func(_ context.Context, in *sendInput) (*huma.StreamResponse, error) {
-		return g.sendResponse(in.Messages, func(ctx context.Context) (upload.Work, error) { return g.findWork(ctx, in.ID) })
-	})
-	g.registerExec(routes)
-	g.registerHold(routes)
-	g.registerRuns(routes)
-	g.registerRetry(routes)
-	g.registerBatches(routes)
-	g.registerExplain(routes)
-	g.registerListing(routes)
-	g.registerQueues(routes)
-	g.registerSchedules(routes)
-	describeMCP(routes)
-	huma.Register(routes, operation("livez", http.MethodGet, "/livez", "Whether the process works, even without its cluster"),
-		func(context.Context, *struct{}) (*output[web.Health], error) {
-			return &output[web.Health]{web.Healthy}, nil
-		})
-	huma.Register(routes, operation("readyz", http.MethodGet, "/readyz", "Whether the node is in its cluster", 503), g.readyz)
 }
 
 // operation describes a route. errors are the statuses of the problems that the API's description lists for it.

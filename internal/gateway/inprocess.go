@@ -25,13 +25,52 @@ import (
 //
 // The command holds the keys of the cluster, so its requests have every right. They act as n itself.
 func InProcess(n *cluster.Node) http.RoundTripper {
-	// Building the routes takes milliseconds, and a command that only runs a job never needs them.
-	return inProcess{routes: sync.OnceValue(func() http.Handler { return inProcessRoutes(n) })}
+	return &inProcess{node: n, handlers: make(map[string]http.Handler)}
 }
 
-type inProcess struct{ routes func() http.Handler }
+type inProcess struct {
+	node *cluster.Node
 
-func inProcessRoutes(n *cluster.Node) http.Handler {
+	mu       sync.Mutex              // Guards handlers.
+	handlers map[string]http.Handler // By resource, such as "batches".
+}
+
+// handlerFor returns a handler that serves path. Building all routes would make a short command take half as long again,
+// so each resource gets its routes when it is first used.
+func (p *inProcess) handlerFor(path string) http.Handler {
+	resource, _, _ := strings.Cut(strings.TrimPrefix(path, "/v1/"), "/")
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.handlers[resource] == nil {
+		p.handlers[resource] = newInProcessHandler(p.node, resource)
+	}
+	return p.handlers[resource]
+}
+
+// registerResource declares the operations that commands use below /v1/resource. For an unlisted one, it declares all.
+func (g *Gateway) registerResource(routes huma.API, resource string) {
+	switch resource {
+	case "actors", "contexts":
+		g.registerContexts(routes)
+	case "batches":
+		g.registerBatches(routes)
+	case "explain":
+		g.registerExplain(routes)
+	case "jobs", "names":
+		g.registerListing(routes)
+	case "queues":
+		g.registerQueues(routes)
+	case "runs":
+		g.registerRuns(routes)
+		g.registerRetry(routes)
+	case "schedules":
+		g.registerSchedules(routes)
+	default:
+		g.register(routes)
+	}
+}
+
+func newInProcessHandler(n *cluster.Node, resource string) http.Handler {
 	g := newGateway(Config{})
 	g.node.Store(n)
 	mux := http.NewServeMux()
@@ -42,7 +81,7 @@ func inProcessRoutes(n *cluster.Node) http.Handler {
 		op.SkipValidateParams, op.SkipValidateBody = true, true
 	})
 	routes.UseMiddleware(restoreLoneSlash)
-	g.register(routes)
+	g.registerResource(routes, resource)
 	mux.HandleFunc("/", web.NotFound(mux))
 	guard := &web.Guard{Where: "node", Insecure: true}
 	return guard.Protect(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -76,11 +115,11 @@ func restoreLoneSlash(ctx huma.Context, next func(huma.Context)) {
 
 // RoundTrip implements [http.RoundTripper]. If the handler has recorded the error of the cluster, RoundTrip returns that
 // error in place of the problem that was made from it. The command can then give a hint that fits its flags.
-func (p inProcess) RoundTrip(r *http.Request) (*http.Response, error) {
+func (p *inProcess) RoundTrip(r *http.Request) (*http.Response, error) {
 	defer r.Body.Close() //nolint:errcheck // The body is in memory.
 	var failure error
 	w := &bufferedResponse{header: make(http.Header), status: http.StatusOK}
-	p.routes().ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), failureKey{}, &failure)))
+	p.handlerFor(r.URL.Path).ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), failureKey{}, &failure)))
 	if failure != nil {
 		return nil, failure
 	}
