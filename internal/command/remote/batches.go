@@ -80,6 +80,8 @@ func explainBatchProblem(err error) error {
 		return explainRead(err)
 	case !ok: // An in-process gateway returns the errors of the cluster as they are.
 		return ExplainBatch(err)
+	case p.Code == "no-operation": // Its status 404 must not pass for a batch or a schedule that does not exist.
+		return unknownRequest(err)
 	case p.Code == lookup.CodeBatchNotFound:
 		return cli.Errorf(cli.NotFound, hintBatches, "%w", marked{err, batches.ErrUnknown})
 	case p.Code == "ambiguous":

@@ -39,7 +39,7 @@ func ExplainGateway(err error) error {
 		return err
 	}
 	if isUnknownParameter(err) {
-		return cli.Errorf(cli.Failed, release.Upgrade, "this gateway is of an earlier release, which does not know a part of this request: %w", err)
+		return unknownRequest(err)
 	}
 	hint := p.Hint
 	switch p.Code {
@@ -51,6 +51,11 @@ func ExplainGateway(err error) error {
 		hint = "give --gateway or $TANDEM_GATEWAY the URL of a gateway; if it is older than " + release.Previous + ", " + release.Upgrade
 	}
 	return cli.Errorf(GatewayCode(err), hint, "%w", err)
+}
+
+// unknownRequest returns the error for a gateway that lacks a route or a parameter, as its answer err shows.
+func unknownRequest(err error) error {
+	return cli.Errorf(cli.Failed, release.Upgrade, "this gateway is of an earlier release, which does not know a part of this request: %w", err)
 }
 
 // explainRead gives the error of a request about runs an exit code and a hint. If the gateway or its cluster is
