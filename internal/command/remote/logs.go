@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"slices"
 	"strings"
 
 	"github.com/tandem-actors/tandem/identity"
@@ -14,7 +13,6 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/lag"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/job/batches"
-	"github.com/tandem-actors/tandem/internal/job/listing"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -71,19 +69,6 @@ func explainNoRun(ctx context.Context, c Cluster, id string, unknown error) erro
 		return cli.Errorf(cli.NotFound, hint, "%s is not a run: a job sends its output only to the client that has started it", id)
 	}
 	return ExplainRun(unknown)
-}
-
-// isOtherWork reports whether id is known, and is not that of a run. The work may have ended.
-func isOtherWork(ctx context.Context, c Cluster, id string) bool {
-	list, _ := c.Jobs(ctx, listing.Query{Limit: MaxJobs})
-	isMeant := func(j listing.ActiveJob) bool {
-		return j.Kind == listing.KindJob && strings.HasSuffix(j.ID.String(), id)
-	}
-	if slices.ContainsFunc(list.Jobs, isMeant) {
-		return true
-	}
-	x, err := c.Explain(ctx, id)
-	return err == nil && x.Of != runs.KindRun && x.Of != runs.KindBatch
 }
 
 // MaxJobs is the highest limit for [Cluster.Jobs].

@@ -2,13 +2,10 @@ package remote
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"math"
 	"slices"
-	"strings"
 
-	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/lag"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/job/runs"
@@ -53,28 +50,4 @@ func (w *waiter) endOfTree(ctx context.Context) ([]journal.Run, error) {
 	}
 	slices.Reverse(ended)
 	return ended, nil
-}
-
-// WholeID returns the id of the run, the batch or the job that ends with digits. It does not look up a whole id.
-func WholeID(ctx context.Context, c Cluster, digits string) (id identity.UUID, _ error) {
-	if id.UnmarshalText([]byte(digits)) == nil && id != (identity.UUID{}) {
-		return id, nil
-	}
-	run, missing := c.Find(ctx, digits)
-	if !errors.As(missing, new(*runs.UnknownError)) {
-		return run.ID, ExplainRun(missing)
-	}
-	ctx, stop := lag.WithTimeout(ctx, answerTimeout)
-	defer stop()
-	x, err := c.Explain(ctx, digits)
-	if err == nil {
-		for _, text := range []string{x.ID, x.Job.String()} {
-			if strings.HasSuffix(text, strings.ToLower(digits)) && id.UnmarshalText([]byte(text)) == nil && id != (identity.UUID{}) {
-				return id, nil
-			}
-		}
-	} else if cli.CodeOf(err) != cli.NotFound {
-		return id, err
-	}
-	return id, ExplainRun(missing)
 }

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"math"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
@@ -23,18 +22,6 @@ const (
 	minPoll = 50 * time.Millisecond
 	maxPoll = time.Second
 )
-
-// FindBatch reports whether id is the whole id of a batch of runs. If ok is false and it may be one nevertheless, the
-// error says why.
-func FindBatch(ctx context.Context, c Cluster, id string) (batch identity.UUID, ok bool, err error) {
-	if batch.UnmarshalText([]byte(id)) != nil || batch == (identity.UUID{}) {
-		return batch, false, nil
-	}
-	if _, ok, err = runs.FindBatch(ctx, c.List, batch, ""); !isCutOff(err) && !IsPassing(err) { // The token of a job may wait for a run, but may not list runs.
-		err = nil
-	}
-	return batch, ok, err
-}
 
 // BatchRuns returns all runs of a batch, the oldest first. It fails if some may be missing.
 func BatchRuns(ctx context.Context, c Cluster, batch identity.UUID) ([]journal.Run, error) {
@@ -149,7 +136,7 @@ func (w *waiter) check(ctx context.Context) ([]journal.Run, error) {
 	ended, err := w.endOfRun(ctx)
 	if errors.As(err, new(*runs.UnknownError)) {
 		if doubt == nil && !w.isFound {
-			doubt = w.findShortBatch(ctx)
+			w.runs.ID, w.isFound, doubt = findShortBatch(ctx, w.cluster, w.id)
 			if w.isFound {
 				return w.endOfBatch(ctx)
 			}
@@ -158,20 +145,6 @@ func (w *waiter) check(ctx context.Context) ([]journal.Run, error) {
 	}
 	w.isFound = w.isFound || err == nil
 	return ended, err
-}
-
-// findShortBatch notes the batch whose id ends with w.id, if there is one. Its explanation has the whole id. The error
-// says why there may be one that was not found.
-func (w *waiter) findShortBatch(ctx context.Context) (doubt error) {
-	x, err := w.cluster.Explain(ctx, w.id)
-	switch {
-	case err == nil:
-		isBatch := x.Of == runs.KindBatch && strings.HasSuffix(x.ID, strings.ToLower(w.id))
-		w.isFound = isBatch && w.runs.ID.UnmarshalText([]byte(x.ID)) == nil
-	case cli.CodeOf(err) == cli.Unreachable, cli.CodeOf(err) == cli.Timeout:
-		return err
-	}
-	return nil
 }
 
 // endOfRun returns the run if it has ended, and otherwise nil.
